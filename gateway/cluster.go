@@ -225,7 +225,7 @@ func (s *clusterServer) locate(ctx context.Context) {
 
 // clientURLs returns the client URLs of a member. For nil it returns those of this server.
 func (s *clusterServer) clientURLs(m *quorum.Member) []string {
-	own := m == nil || MemberID(m.ID) == s.member
+	self := m == nil || MemberID(m.ID) == s.member
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if m != nil && s.urls[m.ID] != "" {
@@ -237,19 +237,12 @@ func (s *clusterServer) clientURLs(m *quorum.Member) []string {
 		if err != nil {
 			continue // not TCP
 		}
-		if ip := net.ParseIP(host); !own || ip != nil && ip.IsUnspecified() && m != nil {
+		if ip := net.ParseIP(host); !self || ip != nil && ip.IsUnspecified() && m != nil {
 			host = m.Addrs[0].Host
 		}
-		list = append(list, s.scheme()+"://"+net.JoinHostPort(host, port))
+		list = append(list, p.scheme()+"://"+net.JoinHostPort(host, port))
 	}
 	return list
-}
-
-func (s *Server) scheme() string {
-	if s.tls != nil {
-		return "https"
-	}
-	return "http"
 }
 
 func peerURLs(m *quorum.Member) []string {

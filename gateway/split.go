@@ -202,3 +202,11 @@ type pipeAddr struct{}
 
 func (pipeAddr) Network() string { return "pipe" }
 func (pipeAddr) String() string  { return "inside" }
+
+// scheme returns the scheme of the listener's URL.
+func (s *protocolMux) scheme() string {
+	if s.tls != nil {
+		return "https"
+	}
+	return "http"
+}

@@ -1,0 +1,27 @@
+package gateway_test
+
+import (
+	"net"
+	"slices"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/gateway"
+	"zebu/gateway/gatewaytest"
+)
+
+func TestClientURLOfPlainListenerBesideTLS(t *testing.T) {
+	s := start(t, gatewaytest.Options{}, gateway.Options{TLS: newTestCA(t).server()})
+	l := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
+	go func() { _ = s.ServePlain(l) }() // returns when the server stops
+	plain := *s
+	plain.addr = l.Addr().String()
+	list, err := pb.NewClusterClient(plain.dial(t)).MemberList(testContext(t), &pb.MemberListRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if urls := list.Members[0].ClientURLs; !slices.Contains(urls, "http://"+plain.addr) {
+		t.Errorf("client URLs %v lack http://%s", urls, plain.addr)
+	}
+}
