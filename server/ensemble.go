@@ -425,7 +425,8 @@ func (e *ensemble) publish() {
 		}
 		e.s.limitRequests(p.state, p.config.Voters().Len())
 		if old == nil || old.mode != p.mode || old.serving != p.serving || old.leader != p.leader {
-			e.s.log.Info("role", zap.String("state", e.m.State().String()), zap.Bool("serving", p.serving), zap.Int64("leader", int64(p.leader)),
+			e.s.log.Info("role", zap.String("state", e.m.State().String()), zap.Bool("serving", p.serving),
+				zap.Int64("leader", max(-1, int64(p.leader))), // -1 during an election
 				zap.Int64("epoch", int64(p.current)), zap.Stringer("zxid", e.s.rep.Applied()))
 		}
 	}
