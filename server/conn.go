@@ -73,9 +73,9 @@ type conn struct {
 	inflight  atomic.Int64 // requests that the loop has received and not answered
 	queued    atomic.Int64 // the reads and syncs among them
 	gone      atomic.Bool  // the socket is closed, at least for writing
-	// held is true while the server itself delays the reading from the socket, so that it cannot
+	// paused is true while the server itself delays the reading from the socket, so that it cannot
 	// notice packets of the client.
-	held atomic.Bool
+	paused atomic.Bool
 
 	mu sync.Mutex
 	// drained is signalled when data has been sent, when all requests in flight have been answered,
@@ -227,11 +227,18 @@ func (c *conn) closeAfterFlush() {
 	c.drained.Broadcast()
 }
 
+// pauseReading keeps the session alive until resumeReading, while the reader waits for the server.
+func (c *conn) pauseReading() { c.paused.Store(true) }
+
+func (c *conn) resumeReading() {
+	c.lastSeen.Store(int64(c.s.now()))
+	c.paused.Store(false)
+}
+
 // lastActivity returns when the client last sent something. If the server itself has stopped
-// reading because too many requests are in flight, it returns the current time: pings of the
-// client may be waiting in the socket.
+// reading, it returns the current time: pings of the client may be waiting in the socket.
 func (c *conn) lastActivity() int64 {
-	if c.held.Load() {
+	if c.paused.Load() {
 		return int64(c.s.now())
 	}
 	return c.lastSeen.Load()
@@ -512,12 +519,11 @@ func (c *conn) submitBatch() error {
 		c.batch, c.batchSize = c.batch[:0], 0
 		return errClose
 	}
-	c.held.Store(true)
+	c.pauseReading()
 	c.s.addInFlight(c)
 	c.countReceived(int64(len(c.batch)))
 	ok := c.s.loop.in.push(c.batch)
-	c.lastSeen.Store(int64(c.s.now()))
-	c.held.Store(false)
+	c.resumeReading()
 	clear(c.batch)
 	c.batch, c.batchSize = c.batch[:0], 0
 	if !ok {

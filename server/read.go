@@ -102,6 +102,8 @@ func (c *conn) recordRead(req *replica.Request, code proto.ErrCode, z proto.Zxid
 // time waits for the state lock. Otherwise the loop would wait behind thousands of clients that
 // reconnect and set their watches.
 func (c *conn) withWriteLock(op proto.OpCode, f func()) {
+	c.pauseReading()
+	defer c.resumeReading()
 	c.s.exclusiveMu.Lock()
 	defer c.s.exclusiveMu.Unlock()
 	if op == proto.OpSetWatches || op == proto.OpSetWatches2 {
