@@ -24,7 +24,10 @@ var OS FS = osFS{}
 
 type osFS struct{}
 
-type osFile struct{ *os.File }
+type osFile struct {
+	*os.File
+	writebackErr error // a failed write that AwaitWriteback has seen; Sync returns it
+}
 
 // New files and directories are not accessible to all users. Existing ones keep their permissions.
 const (
@@ -37,7 +40,7 @@ func open(name string, flag int) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return osFile{f}, nil
+	return &osFile{File: f}, nil
 }
 
 func (osFS) Create(name string) (File, error)      { return open(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC) }
@@ -102,7 +105,7 @@ func (osFS) Lock(name string) (io.Closer, error) {
 	return f, nil
 }
 
-func (f osFile) Size() (int64, error) {
+func (f *osFile) Size() (int64, error) {
 	st, err := f.Stat()
 	if err != nil {
 		return 0, err

@@ -4,9 +4,9 @@ package vfs
 
 import "os"
 
-func (f osFile) Sync() error { return f.File.Sync() }
+func (f *osFile) Sync() error { return f.File.Sync() }
 
-func (f osFile) Preallocate(size int64) error {
+func (f *osFile) Preallocate(size int64) error {
 	have, err := f.Size()
 	if err != nil || have >= size {
 		return err
@@ -14,8 +14,8 @@ func (f osFile) Preallocate(size int64) error {
 	return f.Truncate(size)
 }
 
-func (osFile) StartWriteback(int64, int64) {}
-func (osFile) AwaitWriteback(int64, int64) {}
+func (*osFile) StartWriteback(int64, int64) {}
+func (*osFile) AwaitWriteback(int64, int64) {}
 
 // flock does nothing, because the standard library has no portable file locks. The data directory
 // is not protected here.

@@ -61,7 +61,7 @@ type File interface {
 	// this or another file is faster. It guarantees nothing.
 	StartWriteback(off, n int64)
 	// AwaitWriteback waits for the writes that StartWriteback has started in the given range. It
-	// guarantees nothing: only Sync makes data durable.
+	// guarantees nothing: only Sync makes data durable. If a write has failed, Sync fails.
 	AwaitWriteback(off, n int64)
 	// Size returns the length.
 	Size() (int64, error)

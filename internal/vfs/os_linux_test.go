@@ -1,0 +1,33 @@
+package vfs
+
+import (
+	"errors"
+	"path/filepath"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// TestSyncReportsWritebackError checks that Sync fails if the kernel has reported a failed write to
+// AwaitWriteback. Sync must succeed if the system only refuses sync_file_range.
+func TestSyncReportsWritebackError(t *testing.T) {
+	t.Cleanup(func() { syncFileRange = unix.SyncFileRange })
+	for reported, want := range map[error]error{
+		unix.EIO: unix.EIO, unix.ENOSPC: unix.ENOSPC, unix.ENOSYS: nil, unix.EPERM: nil,
+	} {
+		f, err := OS.Create(filepath.Join(t.TempDir(), "snapshot"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, result := range []error{nil, reported, nil} {
+			syncFileRange = func(int, int64, int64, int) error { return result }
+			f.AwaitWriteback(0, 1)
+		}
+		if err := f.Sync(); !errors.Is(err, want) {
+			t.Errorf("Sync after %q: %v, want %v", reported, err, want)
+		}
+		if err := f.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}
