@@ -328,17 +328,20 @@ func TestCorruptPages(t *testing.T) {
 	}
 }
 
-// TestCommitFails checks that Import returns the error of commit.
+// TestCommitFails checks that Import returns the error of commit and does not report the file as
+// damaged. The small file needs one batch, and the large one several.
 func TestCommitFails(t *testing.T) {
-	_, memory := sample(t, 10)
-	path := filepath.Join(t.TempDir(), "db")
-	if err := Create(path, memory.View(), nil); err != nil {
-		t.Fatal(err)
-	}
-	failed := errors.New("no space")
-	_, err := Import(path, 1, func(*mvcc.Batch) error { return failed })
-	if !errors.Is(err, failed) || errors.Is(err, ErrFile) {
-		t.Error(err)
+	for _, changes := range []int{10, 10_000} {
+		_, memory := sample(t, changes)
+		path := filepath.Join(t.TempDir(), "db")
+		if err := Create(path, memory.View(), nil); err != nil {
+			t.Fatal(err)
+		}
+		failed := errors.New("no space")
+		_, err := Import(path, 1, func(*mvcc.Batch) error { return failed })
+		if !errors.Is(err, failed) || errors.Is(err, ErrFile) {
+			t.Errorf("%d changes: %v", changes, err)
+		}
 	}
 }
 

@@ -170,8 +170,11 @@ func (r *reader) readAlarms(tx *bbolt.Tx) error {
 
 func (r *reader) readChanges(tx *bbolt.Tx) error {
 	return each(tx, bucketKey, func(key, value []byte) error {
-		if err := r.filler.Change(key, value); err != nil {
+		switch err := r.filler.Change(key, value); {
+		case errors.Is(err, mvcc.ErrDamaged):
 			return fileError(err)
+		case err != nil: // from commit
+			return err
 		}
 		r.meta.Revision = max(r.meta.Revision, int64(binary.BigEndian.Uint64(key)))
 		return nil
