@@ -56,10 +56,10 @@ func (a *Authenticator) Identify(ctx context.Context) (user string, revision uin
 	if len(values) > 0 {
 		token = strings.TrimPrefix(values[0], "Bearer ")
 	}
-	if a.keeper.signed == nil {
-		return a.holder(ctx, token)
+	if a.keeper.jwt == nil {
+		return a.simpleTokenUser(ctx, token)
 	}
-	if user, revision, ok = a.keeper.signed.read(ctx, token); !ok {
+	if user, revision, ok = a.keeper.jwt.verify(ctx, token); !ok {
 		return "", 0, rpctypes.ErrGRPCInvalidAuthToken
 	}
 	return user, revision, nil
@@ -79,9 +79,9 @@ func certificateName(ctx context.Context, md metadata.MD) string {
 	return info.State.VerifiedChains[0][0].Subject.CommonName
 }
 
-// holder returns the user of a simple token. If this server may not have applied the token's record
-// yet, holder first waits until it has caught up.
-func (a *Authenticator) holder(ctx context.Context, token string) (user string, revision uint64, err error) {
+// simpleTokenUser returns the user of a simple token. If this server may not have applied the
+// token's record yet, it first waits until the server has caught up.
+func (a *Authenticator) simpleTokenUser(ctx context.Context, token string) (user string, revision uint64, err error) {
 	user, revision, ok := a.keeper.lookUp(token)
 	if ok {
 		return user, revision, nil
@@ -112,20 +112,20 @@ func (a *Authenticator) Authenticate(ctx context.Context, r *pb.AuthenticateRequ
 		}
 		checked, err := a.checkPassword(r.Name, r.Password)
 		if err != nil {
-			return nil, outcome(err)
+			return nil, toGRPCError(err)
 		}
-		if a.keeper.signed != nil {
-			token, err := a.keeper.signed.sign(ctx, r.Name, checked)
+		if a.keeper.jwt != nil {
+			token, err := a.keeper.jwt.sign(ctx, r.Name, checked)
 			if err != nil {
-				return nil, outcome(err)
+				return nil, toGRPCError(err)
 			}
 			return &pb.AuthenticateResponse{Token: token}, nil
 		}
-		drawn, err := randomToken()
+		prefix, err := randomToken()
 		if err != nil {
-			return nil, outcome(err)
+			return nil, toGRPCError(err)
 		}
-		result, err := a.node.Propose(ctx, mvcc.NewRecord(&pb.InternalAuthenticateRequest{Name: r.Name, SimpleToken: drawn}))
+		result, err := a.node.Propose(ctx, mvcc.NewRecord(&pb.InternalAuthenticateRequest{Name: r.Name, SimpleToken: prefix}))
 		if err == nil {
 			err = result.Err
 		}
@@ -186,7 +186,7 @@ func (a *Authenticator) Prepare(request mvcc.Message) error {
 func (a *Authenticator) hash(password, hashed *string) error {
 	b, err := bcrypt.GenerateFromPassword([]byte(*password), a.keeper.cost)
 	if err != nil {
-		return outcome(err) // the password is too long
+		return toGRPCError(err) // the password is too long
 	}
 	*password, *hashed = "", base64.StdEncoding.EncodeToString(b)
 	return nil
@@ -194,22 +194,22 @@ func (a *Authenticator) hash(password, hashed *string) error {
 
 // Permit implements gateway.Authenticator.
 func (a *Authenticator) Permit(s *mvcc.Store, user string, revision uint64, r mvcc.Message) error {
-	authority := of(s)
+	authority := authorityOf(s)
 	if authority == nil {
 		return nil
 	}
-	return outcome(authority.may(&etcd.AuthInfo{Username: user, Revision: revision}, r))
+	return toGRPCError(authority.checkRequest(&etcd.AuthInfo{Username: user, Revision: revision}, r))
 }
 
 // Query implements gateway.Authenticator.
 func (a *Authenticator) Query(s *mvcc.Store, request mvcc.Message) (mvcc.Message, error) {
-	authority := of(s)
+	authority := authorityOf(s)
 	if authority == nil {
 		return nil, rpctypes.ErrGRPCAuthNotEnabled
 	}
 	response, err := authority.query(request)
 	if err != nil {
-		return nil, outcome(err)
+		return nil, toGRPCError(err)
 	}
 	return response, nil
 }

@@ -66,7 +66,7 @@ func TestLogin(t *testing.T) {
 	} {
 		_, err := s.keeper.Authenticator(s).Authenticate(t.Context(), &pb.AuthenticateRequest{Name: c.user, Password: c.password})
 		if got := status.Convert(err).Message(); got != c.want {
-			t.Errorf("%s: %q, not %q", c.user, got, c.want)
+			t.Errorf("%s: %q, want %q", c.user, got, c.want)
 		}
 	}
 	s.must("root", &pb.AuthDisableRequest{})
@@ -118,7 +118,7 @@ func TestIdentify(t *testing.T) {
 		{s.with("token", token+"1"), invalid},
 	} {
 		if got := s.identify(c.ctx); got != c.want {
-			t.Errorf("%v: %q, not %q", c.ctx, got, c.want)
+			t.Errorf("%v: %q, want %q", c.ctx, got, c.want)
 		}
 	}
 }
@@ -149,7 +149,7 @@ func TestCertificate(t *testing.T) {
 		"token as well": {shown(s.with("token", s.login("r", "pr")), tlsInfo(root)), "r"},
 	} {
 		if got := s.identify(c.ctx); got != c.want {
-			t.Errorf("%s: %q, not %q", name, got, c.want)
+			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}
 }
@@ -168,7 +168,7 @@ func TestTokenNotYetApplied(t *testing.T) {
 	}
 }
 
-func TestTokensEnd(t *testing.T) {
+func TestTokensBecomeInvalid(t *testing.T) {
 	now := time.Unix(1000, 0)
 	s := enabled(t, Options{TokenTTL: time.Minute})
 	s.keeper.tokens.now = func() time.Time { return now }
@@ -176,7 +176,7 @@ func TestTokensEnd(t *testing.T) {
 	check := func(token, want string) {
 		t.Helper()
 		if got := s.identify(s.with("token", token)); got != want {
-			t.Errorf("%q, not %q", got, want)
+			t.Errorf("%q, want %q", got, want)
 		}
 	}
 	token := s.login("r", "pr")
@@ -276,7 +276,7 @@ func TestBadOptions(t *testing.T) {
 		{Cost: 3}, {Cost: 32},
 	} {
 		if _, err := New(o); err == nil {
-			t.Errorf("%+v is taken", o)
+			t.Errorf("%+v was accepted", o)
 		}
 	}
 }
@@ -358,7 +358,7 @@ func TestPermit(t *testing.T) {
 	}
 	for i, c := range cases {
 		if got := ask(c.user, s.revision(), c.request); got != c.want {
-			t.Errorf("%d: %s: %T %v: %q, not %q", i, c.user, c.request, c.request, got, c.want)
+			t.Errorf("%d: %s: %T %v: %q, want %q", i, c.user, c.request, c.request, got, c.want)
 		}
 	}
 	if got := ask("r", s.revision()-1, &pb.RangeRequest{Key: key("a")}); got != "etcdserver: revision of auth store is old" {
@@ -405,7 +405,7 @@ func TestQuery(t *testing.T) {
 	} {
 		got, err := s.keeper.Authenticator(s).Query(s.store, c.request)
 		if text := status.Convert(err).Message(); text != c.text {
-			t.Errorf("%T: %q, not %q", c.request, text, c.text)
+			t.Errorf("%T: %q, want %q", c.request, text, c.text)
 		}
 		if c.want == nil {
 			if got != nil {
@@ -414,7 +414,7 @@ func TestQuery(t *testing.T) {
 			continue
 		}
 		if got == nil || string(marshal(got)) != string(marshal(c.want)) {
-			t.Errorf("%T: %v, not %v", c.request, got, c.want)
+			t.Errorf("%T: %v, want %v", c.request, got, c.want)
 		}
 	}
 }

@@ -20,22 +20,22 @@ type Authority struct {
 // Authority returns the Authority of a Store, for mvcc.Options. All users must log in again,
 // because the Store may come from another server and contain changes that invalidate tokens.
 func (k *Keeper) Authority(s *mvcc.Store) (mvcc.Authority, error) {
-	var damage error
+	var err error
 	s.AuthFrom("", func(key string, value []byte) bool {
-		_, _, damage = Parse(key, value)
-		return damage == nil
+		_, _, err = Parse(key, value)
+		return err == nil
 	})
-	if damage != nil {
-		return nil, damage
+	if err != nil {
+		return nil, err
 	}
 	a := &Authority{keeper: k, store: s, etcd: etcd.NewAuthStore(k.log, records{s}, k.provider, k.cost)}
-	k.tokens.forgetAll()
+	k.tokens.invalidateAll()
 	a.publish()
 	return a, nil
 }
 
-// of returns the Authority of a Store, or nil if the Store has none from this package.
-func of(s *mvcc.Store) *Authority {
+// authorityOf returns the Authority of a Store, or nil if the Store has none from this package.
+func authorityOf(s *mvcc.Store) *Authority {
 	a, _ := s.Authority().(*Authority)
 	return a
 }
@@ -50,32 +50,32 @@ func (a *Authority) Permit(r mvcc.Record) error {
 	if !a.etcd.IsAuthEnabled() {
 		return nil
 	}
-	who := &etcd.AuthInfo{Username: r.User, Revision: r.AuthRevision}
+	user := &etcd.AuthInfo{Username: r.User, Revision: r.AuthRevision}
 	var err error
 	switch q := r.Request.(type) {
 	case *pb.PutRequest:
-		err = a.mayPut(who, q)
+		err = a.checkPut(user, q)
 	case *pb.DeleteRangeRequest:
-		err = a.mayDelete(who, q)
+		err = a.checkDelete(user, q)
 	case *pb.TxnRequest:
-		err = a.mayTxn(who, q)
+		err = a.checkTxn(user, q)
 	case *pb.LeaseRevokeRequest:
 		if !r.IsInternal() { // otherwise the lease has expired, and there is no user
-			err = a.mayWriteKeys(who, q.ID)
+			err = a.checkLeaseWrite(user, q.ID)
 		}
 	case *pb.CompactionRequest, *pb.LeaseGrantRequest, *pb.LeaseCheckpointRequest, *pb.AlarmRequest, *pb.InternalAuthenticateRequest:
 		// As in etcd, these are checked before they are proposed, or proposed by servers.
 	default:
-		err = a.etcd.IsAdminPermitted(who)
+		err = a.etcd.IsAdminPermitted(user)
 	}
-	return outcome(err)
+	return toGRPCError(err)
 }
 
 // Apply implements mvcc.Authority.
 func (a *Authority) Apply(z proto.Zxid, request mvcc.Message) (mvcc.Message, error) {
 	response, err := a.apply(z, request, &pb.ResponseHeader{Revision: a.store.Revision()})
 	if err != nil {
-		return nil, outcome(err)
+		return nil, toGRPCError(err)
 	}
 	a.publish()
 	return response, nil
@@ -90,7 +90,7 @@ func (a *Authority) apply(z proto.Zxid, request mvcc.Message, h *pb.ResponseHead
 		response = &pb.AuthEnableResponse{Header: h}
 	case *pb.AuthDisableRequest:
 		a.etcd.AuthDisable()
-		a.keeper.tokens.forgetAll()
+		a.keeper.tokens.invalidateAll()
 		response = &pb.AuthDisableResponse{Header: h}
 	case *pb.AuthRoleAddRequest:
 		if len(r.Name) > MaxName {
@@ -126,7 +126,7 @@ func (a *Authority) applyUser(request mvcc.Message, h *pb.ResponseHeader) (respo
 		response = &pb.AuthUserAddResponse{Header: h}
 	case *pb.AuthUserDeleteRequest:
 		if _, err = a.etcd.UserDelete(r); err == nil {
-			a.keeper.tokens.forget(r.Name)
+			a.keeper.tokens.invalidateUser(r.Name)
 		}
 		response = &pb.AuthUserDeleteResponse{Header: h}
 	case *pb.AuthUserChangePasswordRequest:
@@ -134,7 +134,7 @@ func (a *Authority) applyUser(request mvcc.Message, h *pb.ResponseHeader) (respo
 			return nil, errPassword
 		}
 		if _, err = a.etcd.UserChangePassword(r); err == nil {
-			a.keeper.tokens.forget(r.Name)
+			a.keeper.tokens.invalidateUser(r.Name)
 		}
 		response = &pb.AuthUserChangePasswordResponse{Header: h}
 	case *pb.AuthUserGrantRoleRequest:

@@ -168,7 +168,7 @@ func enabled(t *testing.T, o Options) *server {
 	return s
 }
 
-func TestOutcomes(t *testing.T) {
+func TestApplyResults(t *testing.T) {
 	s := newServer(t, Options{})
 	long := string(bytes.Repeat([]byte("n"), MaxName+1))
 	steps := []struct {
@@ -231,7 +231,7 @@ func TestOutcomes(t *testing.T) {
 	for i, step := range steps {
 		before, size := s.revision(), s.store.Size()
 		if got := s.as(step.user, step.request); got != step.want {
-			t.Errorf("%d: %T: %q, not %q", i, step.request, got, step.want)
+			t.Errorf("%d: %T: %q, want %q", i, step.request, got, step.want)
 		}
 		if moved := s.revision() != before; moved != step.moves || moved && s.revision() != before+1 {
 			t.Errorf("%d: %T: revision from %d to %d", i, step.request, before, s.revision())
@@ -335,7 +335,7 @@ func TestPermissionsAtApply(t *testing.T) {
 	}
 	for i, step := range steps {
 		if got := s.as(step.user, step.request); got != step.want {
-			t.Errorf("%d: %s: %T %v: %q, not %q", i, step.user, step.request, step.request, got, step.want)
+			t.Errorf("%d: %s: %T %v: %q, want %q", i, step.user, step.request, step.request, got, step.want)
 		}
 	}
 	// The leader can revoke an expired lease without a user, in an ensemble and on a standalone
@@ -391,7 +391,7 @@ func TestOpenedAgain(t *testing.T) {
 		again()
 		s.open()
 		if got := fmt.Sprint(*s.keeper.state.Load()); got != want || s.store.Size() != size {
-			t.Errorf("%d: %s, not %s; size %d, not %d", i, got, want, s.store.Size(), size)
+			t.Errorf("%d: %s, want %s; size %d, want %d", i, got, want, s.store.Size(), size)
 		}
 		for b := s.store.Take(); b != nil; b = s.store.Take() {
 			t.Errorf("%d: opening has changed %d records", i, len(b.Ops))
@@ -403,7 +403,7 @@ func TestOpenedAgain(t *testing.T) {
 			t.Errorf("%d: %s", i, got)
 		}
 		if _, ok := s.keeper.tokens.user("t.1"); ok {
-			t.Errorf("%d: the token is still of use", i)
+			t.Errorf("%d: the token is still valid", i)
 		}
 		s.must("root", &pb.AuthRoleAddRequest{Name: fmt.Sprint(i)})
 	}

@@ -10,8 +10,9 @@ import (
 // errPassword is the result of a record that contains a password. No server proposes such a record.
 var errPassword = status.Error(codes.InvalidArgument, "etcdserver: password is not hashed")
 
-// outcomes maps errors of etcd's auth store to those for clients, whose texts are part of the API.
-var outcomes = map[error]error{
+// grpcErrors maps errors of etcd's auth store to those for clients, whose texts are part of the
+// API.
+var grpcErrors = map[error]error{
 	etcd.ErrRootUserNotExist:     rpctypes.ErrGRPCRootUserNotExist,
 	etcd.ErrRootRoleNotExist:     rpctypes.ErrGRPCRootRoleNotExist,
 	etcd.ErrUserAlreadyExist:     rpctypes.ErrGRPCUserAlreadyExist,
@@ -31,13 +32,13 @@ var outcomes = map[error]error{
 	etcd.ErrAuthOldRevision:      rpctypes.ErrGRPCAuthOldRevision,
 }
 
-// outcome returns the error for clients that belongs to an error of the auth store. If etcd has no
+// toGRPCError converts an error of the auth store to the error for clients. If etcd has no
 // code for the error, its text stays the same and the code is Unknown.
-func outcome(err error) error {
+func toGRPCError(err error) error {
 	if _, ok := status.FromError(err); ok { // also true for nil
 		return err
 	}
-	if known, ok := outcomes[err]; ok {
+	if known, ok := grpcErrors[err]; ok {
 		return known
 	}
 	return status.Error(codes.Unknown, err.Error())

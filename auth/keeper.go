@@ -36,7 +36,7 @@ type Keeper struct {
 	cost     int
 	provider etcd.TokenProvider // of JSON web tokens; issues none if tokens are simple
 	tokens   tokens
-	signed   *webTokens // nil if tokens are simple
+	jwt      *webTokens // nil if tokens are simple
 
 	// The state of the newest Authority, for callers that do not hold the Store's lock. It can be
 	// out of date.
@@ -66,7 +66,7 @@ func New(o Options) (*Keeper, error) {
 		k.provider, err = etcd.NewTokenProvider(o.Log, "", nil, 0)
 	case kind == "jwt":
 		if k.provider, err = etcd.NewTokenProvider(o.Log, o.Tokens, nil, 0); err == nil {
-			k.signed, err = newWebTokens(k.provider)
+			k.jwt, err = newWebTokens(k.provider)
 		}
 	default:
 		return nil, fmt.Errorf("unknown kind of tokens %q: expected \"simple\" or \"jwt,...\"",

@@ -20,7 +20,7 @@ const (
 // of a key in etcd's database.
 const MaxName = 32768
 
-// State is the record that belongs to no user or role.
+// State is the record that says whether authentication is enabled, and at which revision.
 type State struct {
 	Enabled  bool
 	Revision uint64 // of users and roles: starts at 1 and increases with each change

@@ -31,8 +31,8 @@ func randomToken() (string, error) {
 
 // simpleToken returns the token that the record at z assigns. The zxid at its end tells a server
 // whether it has already applied that record.
-func simpleToken(drawn string, z proto.Zxid) string {
-	return drawn + "." + strconv.FormatInt(int64(z), 10)
+func simpleToken(prefix string, z proto.Zxid) string {
+	return prefix + "." + strconv.FormatInt(int64(z), 10)
 }
 
 // tokenZxid returns the zxid of the record that assigned a simple token.
@@ -89,8 +89,8 @@ func (t *tokens) user(token string) (string, bool) {
 	return l.user, true
 }
 
-// forget removes all tokens of a user.
-func (t *tokens) forget(user string) {
+// invalidateUser removes all tokens of a user.
+func (t *tokens) invalidateUser(user string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for token, l := range t.users {
@@ -100,7 +100,7 @@ func (t *tokens) forget(user string) {
 	}
 }
 
-func (t *tokens) forgetAll() {
+func (t *tokens) invalidateAll() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	clear(t.users)
