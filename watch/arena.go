@@ -34,7 +34,7 @@ type arenaPart struct {
 	live int // size of the records that are not removed
 }
 
-// put stores a path and returns its place.
+// put stores a path and returns its position.
 func (a *arena) put(owner uint32, path string) pathRef {
 	size := 4 + uvarintLen(len(path)) + len(path)
 	at := pathRef{chunk: a.chunkWithSpace(size)}
@@ -107,8 +107,8 @@ func (a *arena) remove(p pathRef) {
 	}
 }
 
-// noPlace is the place of an entry without a path. No record in the arena has this place.
-var noPlace = pathRef{chunk: ^uint32(0)}
+// noPath is the pathRef of an unused entry. No record in the arena has this position.
+var noPath = pathRef{chunk: ^uint32(0)}
 
 func uvarintLen(n int) int {
 	size := 1

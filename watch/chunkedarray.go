@@ -12,19 +12,19 @@ type chunkedArray[T any] struct {
 	used   uint32 // highest index that extend has returned
 }
 
-// at returns the element at an index for which [chunkedArray.extend] or [chunkedArray.cover] has
+// at returns the element at an index for which [chunkedArray.extend] or [chunkedArray.allocate] has
 // allocated a chunk.
 func (s *chunkedArray[T]) at(i uint32) *T { return &s.chunks[i>>chunkBits][i&(chunkSize-1)] }
 
 // extend returns the next unused index.
 func (s *chunkedArray[T]) extend() uint32 {
 	s.used++
-	s.cover(s.used)
+	s.allocate(s.used)
 	return s.used
 }
 
-// cover allocates the chunk of index i if it does not exist yet.
-func (s *chunkedArray[T]) cover(i uint32) {
+// allocate allocates the chunk of index i if it does not exist yet.
+func (s *chunkedArray[T]) allocate(i uint32) {
 	for int(i>>chunkBits) >= len(s.chunks) {
 		s.chunks = append(s.chunks, nil)
 	}

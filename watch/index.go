@@ -53,7 +53,7 @@ func (x *index) insert(i, hash uint32) {
 	if x.count++; x.count > x.buckets {
 		x.grow()
 	}
-	x.members.cover(i)
+	x.members.allocate(i)
 	x.members.at(i).hash = hash
 	x.push(x.bucket(hash), i)
 }
@@ -66,7 +66,7 @@ func (x *index) push(bucket, i uint32) {
 
 // grow adds a bucket. It moves the items that belong there from the bucket that held them before.
 func (x *index) grow() {
-	x.heads.cover(x.buckets)
+	x.heads.allocate(x.buckets)
 	x.buckets++
 	if x.buckets == 1 {
 		return

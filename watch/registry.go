@@ -82,7 +82,7 @@ func (r *Registry) Fire(dst []ConnID, ev proto.EventType, path string) []ConnID 
 	if !data && !child {
 		return dst
 	}
-	r.nextRound()
+	r.nextEvent()
 	hash := r.hash(path)
 	if data {
 		dst = r.triggerAt(dst, &r.data, path, hash)
@@ -101,8 +101,8 @@ func (r *Registry) Fire(dst []ConnID, ev proto.EventType, path string) []ConnID 
 	return dst
 }
 
-// nextRound starts a new call of Fire, in which no connection has been notified yet.
-func (r *Registry) nextRound() {
+// nextEvent starts a new call of Fire, in which no connection has been notified yet.
+func (r *Registry) nextEvent() {
 	if r.eventNumber++; r.eventNumber == 0 {
 		clear(r.lastEvent)
 		r.eventNumber = 1
@@ -233,12 +233,12 @@ func (t *table) stats() TableStats {
 
 // Data calls yield for each data watch until yield returns false. The order is by path, then by
 // registration. The commands wchp and wchc print them. The registry must not change meanwhile, and
-// path is valid only until then.
+// path is valid only until its next change.
 func (r *Registry) Data(yield func(path string, c ConnID) bool) {
 	t := &r.data
 	order := make([]uint32, 0, t.pathCount)
 	for i := uint32(1); i <= t.entries.used; i++ {
-		if t.entries.at(i).pathRef != noPlace {
+		if t.entries.at(i).pathRef != noPath {
 			order = append(order, i)
 		}
 	}

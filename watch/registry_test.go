@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unsafe"
 
 	"zebu/proto"
 )
@@ -81,7 +82,11 @@ func TestFire(t *testing.T) {
 func TestAddCopiesPath(t *testing.T) {
 	r := New()
 	buf := []byte("/node")
-	r.AddData(string(buf), 1, Standard)
+	r.AddData(unsafe.String(&buf[0], len(buf)), 1, Standard) // aliases buf, as a decoded path does
+	clear(buf)
+	if !r.Contains(1, "/node", proto.WatcherData) {
+		t.Error("the path has changed with the caller's buffer")
+	}
 	for _, size := range []int{40, arenaLarge - 8, arenaLarge, 2 * arenaChunk} {
 		path := "/" + strings.Repeat("p", size)
 		r.AddData(path, 1, Standard)
@@ -91,9 +96,9 @@ func TestAddCopiesPath(t *testing.T) {
 	}
 }
 
-// TestRoundWraps checks that an event reaches a connection whose last event was 2^32 calls of Fire
-// ago.
-func TestRoundWraps(t *testing.T) {
+// TestEventNumberWraps checks that an event reaches a connection whose last event was 2^32 calls of
+// Fire ago.
+func TestEventNumberWraps(t *testing.T) {
 	r := New()
 	r.AddData("/a", 1, Persistent)
 	for range 3 {

@@ -71,7 +71,7 @@ func pairHash(path uint32, c ConnID) uint32 {
 
 // findWatch returns the watch of a connection on a path, or 0 if there is none. If long is set, the
 // path has so many watches that a new one must be added to pairs.
-func (t *table) findWatch(path uint32, c ConnID) (cell uint32, long bool) {
+func (t *table) findWatch(path uint32, c ConnID) (watch uint32, long bool) {
 	i := t.entries.at(path).head
 	for range shortListLen {
 		if i == 0 {
@@ -137,7 +137,7 @@ func (t *table) newEntry(path string, hash uint32) uint32 {
 		t.unusedEntry = t.entries.at(i).head
 	}
 	e := t.entries.at(i)
-	*e = entry{pathRef: noPlace}
+	*e = entry{pathRef: noPath}
 	e.pathRef = t.arena.put(i, path)
 	t.paths.insert(i, hash)
 	t.pathCount++
@@ -230,7 +230,7 @@ func (t *table) freeEntry(i uint32) {
 	e := t.entries.at(i)
 	t.paths.remove(i)
 	p := e.pathRef
-	*e = entry{pathRef: noPlace, head: t.unusedEntry}
+	*e = entry{pathRef: noPath, head: t.unusedEntry}
 	t.unusedEntry = i
 	t.pathCount--
 	t.arena.remove(p)
