@@ -8,7 +8,7 @@ const answerInterval proto.Millis = 100
 
 // answers records which servers have been sent this server's current vote, and in answer to which
 // vote. Without it, two servers would answer each other's answers forever if neither counts the
-// other as a voter, or if their rounds cannot meet.
+// other as a voter, or if they stay in different rounds.
 type answers []sentAnswer
 
 type sentAnswer struct {

@@ -17,9 +17,9 @@ const (
 	DefaultMaxNotification proto.Millis = 60_000
 )
 
-// avoidance is how long a server does not vote for a leader that it could not reach. If the others
-// can elect another server without it, they do so in this time.
-const avoidance proto.Millis = 1000
+// unreachableTimeout is how long a server does not vote for a leader that it could not reach. If
+// the others can elect another server without it, they do so in this time.
+const unreachableTimeout proto.Millis = 1000
 
 // noZxid is the last zxid of a server that has lost its data and must not take part
 // (ZOOKEEPER-2325).
@@ -39,14 +39,14 @@ type Options struct {
 
 // Election is the state of one server in all its elections. Use [New] to create one.
 type Election struct {
-	id       proto.ServerID
-	reconfig bool
-	min, max proto.Millis
+	id                       proto.ServerID
+	reconfig                 bool
+	minInterval, maxInterval proto.Millis
 
 	committed, lastSeen *quorum.Config
-	text                string          // committed as text
-	base                quorum.Verifier // quorums of committed
-	rule                quorum.Verifier // quorums of committed and, if it is newer, of lastSeen
+	configText          string          // committed as text
+	committedVerifier   quorum.Verifier // quorums of committed
+	verifier            quorum.Verifier // quorums of committed and, if it is newer, of lastSeen
 	voters              quorum.Set      // of both configurations
 	oracle              quorum.Oracle
 
@@ -58,24 +58,24 @@ type Election struct {
 	epoch       proto.Epoch // this server's currentEpoch at the start of the election
 	vote        Vote        // the candidate while Looking, otherwise the elected leader
 
-	received       receivedVotes // votes of this round
-	outOfElection  receivedVotes // votes of servers that follow or lead, of any round
-	earlyVotes     receivedVotes // votes of servers that started the next election before this server
-	earlyAt        proto.Millis  // when the first of them arrived
-	down           quorum.Set    // peers that refuse connections
-	outcomeWaiters quorum.Set    // non-voters that were sent a candidate and are to be sent the result
-	matching       quorum.Set    // reused by hasQuorum
+	received      receivedVotes // votes of this round
+	outOfElection receivedVotes // votes of servers that follow or lead, of any round
+	earlyVotes    receivedVotes // votes of servers that started the next election first
+	earlyAt       proto.Millis  // when the first of them arrived
+	down          quorum.Set    // peers that refuse connections
+	resultWaiters quorum.Set    // non-voters that were sent a candidate and wait for the result
+	matching      quorum.Set    // reused by hasQuorum
 
 	successor successor
 
 	unreachable      proto.ServerID // a leader that could not be reached
 	unreachableUntil proto.Millis   // this server does not vote for it before this time
 
-	interval proto.Millis // between two rounds of notifications
-	resendAt proto.Millis // time of the next round of notifications, while Looking
-	finalAt  proto.Millis // when the candidate of a quorum is elected; 0 if there is none
-	answers  answers
-	ready    Ready
+	interval   proto.Millis // between two rounds of notifications
+	resendAt   proto.Millis // time of the next round of notifications, while Looking
+	finalizeAt proto.Millis // when the candidate of a quorum is elected; 0 if there is none
+	answers    answers
+	ready      Ready
 }
 
 // Message is a notification to send. A later one to the same server may replace it.
@@ -108,12 +108,12 @@ type Ready struct {
 // New returns the state of a server that has not started yet. It sends nothing and ignores
 // notifications until the first [Election.Start].
 func New(o Options) *Election {
-	e := &Election{id: o.ID, reconfig: o.Reconfig, min: o.MinNotification, max: o.MaxNotification}
-	if e.min <= 0 {
-		e.min = DefaultMinNotification
+	e := &Election{id: o.ID, reconfig: o.Reconfig, minInterval: o.MinNotification, maxInterval: o.MaxNotification}
+	if e.minInterval <= 0 {
+		e.minInterval = DefaultMinNotification
 	}
-	if e.max <= 0 {
-		e.max = DefaultMaxNotification
+	if e.maxInterval <= 0 {
+		e.maxInterval = DefaultMaxNotification
 	}
 	e.setConfigs(o.Committed, o.LastSeen)
 	return e
@@ -136,8 +136,8 @@ func (e *Election) Ready() Ready {
 	r := e.ready
 	if e.started && e.state == proto.Looking {
 		r.Wake = e.resendAt
-		if e.finalAt != 0 {
-			r.Wake = e.finalAt
+		if e.finalizeAt != 0 {
+			r.Wake = e.finalizeAt
 		}
 		if e.successor.deadline != 0 {
 			r.Wake = min(r.Wake, e.successor.deadline)
@@ -154,10 +154,10 @@ func (e *Election) Ready() Ready {
 func (e *Election) Start(now proto.Millis, zxid proto.Zxid, epoch proto.Epoch) {
 	e.started = true
 	e.zxid, e.epoch = zxid, epoch
-	e.begin(now)
+	e.startRound(now)
 }
 
-func (e *Election) begin(now proto.Millis) {
+func (e *Election) startRound(now proto.Millis) {
 	e.state = proto.Looking
 	e.round++
 	e.received.clear()
@@ -188,15 +188,15 @@ func (e *Election) initialVote(now proto.Millis) Vote {
 func (e *Election) propose(now proto.Millis, v Vote) {
 	v.Round = e.round
 	e.vote = v
-	e.finalAt = 0
-	e.interval = e.min
+	e.finalizeAt = 0
+	e.interval = e.minInterval
 	if e.hasData() && e.voters.Has(e.id) && e.voters.Has(v.Leader) {
 		e.received.put(receivedVote{Vote: v, from: e.id})
 	}
 	e.broadcast(now)
 }
 
-// hasData reports whether this server has its data, so that votes matter to it.
+// hasData reports whether this server has its data. Without it the server does not vote.
 func (e *Election) hasData() bool { return e.zxid != noZxid }
 
 // broadcast sends this server's vote to all other voters.
@@ -212,7 +212,7 @@ func (e *Election) broadcast(now proto.Millis) {
 func (e *Election) send(to proto.ServerID, v Vote) {
 	e.ready.Messages = append(e.ready.Messages, Message{to, proto.Notification{
 		State: e.state, Leader: v.Leader, Zxid: v.Zxid, Round: v.Round, PeerEpoch: v.Epoch,
-		Version: proto.NotificationVersion, Config: e.text,
+		Version: proto.NotificationVersion, Config: e.configText,
 	}})
 }
 
@@ -221,14 +221,14 @@ func (e *Election) Tick(now proto.Millis) {
 	if !e.started || e.state != proto.Looking || e.checkSuccessor(now) {
 		return
 	}
-	if e.finalAt != 0 {
-		if now >= e.finalAt {
+	if e.finalizeAt != 0 {
+		if now >= e.finalizeAt {
 			e.decide(e.vote)
 		}
 		return
 	}
 	if now >= e.resendAt {
-		e.interval = min(2*e.interval, e.max)
+		e.interval = min(2*e.interval, e.maxInterval)
 		e.broadcast(now)
 	}
 }
@@ -267,12 +267,11 @@ func (e *Election) Designate(leader proto.ServerID, zxid proto.Zxid) {
 	e.setRole(Vote{Leader: leader, Zxid: zxid, Round: e.round, Epoch: -1})
 }
 
-// Unreachable reports that this server was to follow another one but could not connect to it,
-// without being refused. A network may work in one direction only. Then the other server's votes
-// still arrive, and it would be elected again and again. So this server does not vote for it for a
-// while.
+// Unreachable reports that this server could not connect to its leader, and that the connection was
+// not refused. A network may work in one direction only. Then the other server's votes still
+// arrive, and it would be elected again and again. So this server does not vote for it for a while.
 func (e *Election) Unreachable(now proto.Millis, id proto.ServerID) {
-	e.unreachable, e.unreachableUntil = id, now+avoidance
+	e.unreachable, e.unreachableUntil = id, now+unreachableTimeout
 }
 
 // SetOracle passes in the state of the oracle of a two-server ensemble.
@@ -294,7 +293,7 @@ func (e *Election) SetConfigs(now proto.Millis, committed, lastSeen *quorum.Conf
 	case same:
 		e.checkQuorum(now) // the quorums may have changed
 	default:
-		e.begin(now)
+		e.startRound(now)
 	}
 }
 
@@ -302,11 +301,11 @@ func (e *Election) setConfigs(committed, lastSeen *quorum.Config) {
 	if lastSeen == nil {
 		lastSeen = committed
 	}
-	e.committed, e.lastSeen, e.text = committed, lastSeen, committed.String()
-	e.base = committed.Verifier()
-	e.rule = e.base
+	e.committed, e.lastSeen, e.configText = committed, lastSeen, committed.String()
+	e.committedVerifier = committed.Verifier()
+	e.verifier = e.committedVerifier
 	if lastSeen.Version > committed.Version {
-		e.rule = quorum.NewJoint(e.rule, lastSeen.Verifier())
+		e.verifier = quorum.NewJoint(e.verifier, lastSeen.Verifier())
 	}
 	e.voters = committed.Voters().Union(lastSeen.Voters())
 }
@@ -316,14 +315,14 @@ func (e *Election) setConfigs(committed, lastSeen *quorum.Config) {
 func (e *Election) checkQuorum(now proto.Millis) {
 	own := receivedVote{Vote: e.vote}
 	switch {
-	case !e.hasData() || !e.voters.Has(e.vote.Leader) || !e.hasQuorum(e.rule, e.received, &own) && !mutant.On(mutant.ElectedByMinority):
-		e.finalAt = 0
+	case !e.hasData() || !e.voters.Has(e.vote.Leader) || !e.hasQuorum(e.verifier, e.received, &own) && !mutant.On(mutant.ElectedByMinority):
+		e.finalizeAt = 0
 	case e.awaitsSuccessor(&own):
-		e.finalAt = 0
+		e.finalizeAt = 0
 	case e.allMatch(&own):
 		e.decide(e.vote)
-	case e.finalAt == 0:
-		e.finalAt = now + finalizeWait
+	case e.finalizeAt == 0:
+		e.finalizeAt = now + finalizeWait
 	}
 }
 
@@ -345,7 +344,7 @@ func (e *Election) hasQuorum(rule quorum.Verifier, bs receivedVotes, b *received
 // start.
 func (e *Election) allMatch(b *receivedVote) bool {
 	for _, id := range e.voters.IDs() {
-		if e.rule.Weight(id) == 0 || e.hadElection && e.down.Has(id) {
+		if e.verifier.Weight(id) == 0 || e.hadElection && e.down.Has(id) {
 			continue
 		}
 		if o := e.received.get(id); o == nil || !b.matches(o) {
@@ -363,7 +362,7 @@ func (e *Election) setRole(v Vote) {
 	} else if m := e.committed.Member(e.id); m != nil && m.Observer {
 		e.state = proto.Observing
 	}
-	e.vote, e.finalAt, e.hadElection = v, 0, true
+	e.vote, e.finalizeAt, e.hadElection = v, 0, true
 	e.successor.deadline = 0
 	e.answers.clear()
 }
@@ -371,8 +370,8 @@ func (e *Election) setRole(v Vote) {
 func (e *Election) decide(v Vote) {
 	e.setRole(v)
 	e.ready.Decision = &Decision{State: e.state, Vote: v}
-	for _, id := range e.outcomeWaiters.IDs() {
+	for _, id := range e.resultWaiters.IDs() {
 		e.send(id, v)
 	}
-	e.outcomeWaiters.Clear()
+	e.resultWaiters.Clear()
 }

@@ -76,8 +76,8 @@ func TestManyUnknownServers(t *testing.T) {
 			t.Fatalf("unknown server %d: %d messages", id, len(r.Messages))
 		}
 	}
-	if len(e.answers) > maxAnswers || e.outcomeWaiters.Len() > maxAnswers {
-		t.Errorf("remembers %d and %d strangers", len(e.answers), e.outcomeWaiters.Len())
+	if len(e.answers) > maxAnswers || e.resultWaiters.Len() > maxAnswers {
+		t.Errorf("keeps %d answers and %d waiting servers", len(e.answers), e.resultWaiters.Len())
 	}
 	for _, from := range []proto.ServerID{2, 3} {
 		if err := e.Recv(2, from, &proto.Notification{Leader: 3, Round: 1, Version: 2}); err != nil {

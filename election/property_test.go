@@ -147,7 +147,7 @@ func TestSupportersHaveNoNewerHistory(t *testing.T) {
 			for end := n.now + 1000; n.step(end); {
 			}
 			if h := n.hosts[r.IntN(len(n.hosts))]; h.e.State() != proto.Looking {
-				n.look(h)
+				n.startElection(h)
 			}
 		}
 	})

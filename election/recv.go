@@ -54,7 +54,7 @@ func (e *Election) keepEarly(now proto.Millis, b receivedVote) {
 	if b.Round <= e.round || !e.voters.Has(b.Leader) {
 		return
 	}
-	if now-e.earlyAt >= e.min {
+	if now-e.earlyAt >= e.minInterval {
 		e.earlyVotes.clear()
 	}
 	if len(e.earlyVotes) == 0 {
@@ -69,7 +69,7 @@ func (e *Election) countEarly(now proto.Millis) {
 	early := e.earlyVotes
 	e.earlyVotes = nil
 	for _, b := range early {
-		if now-e.earlyAt < e.min && e.state == proto.Looking {
+		if now-e.earlyAt < e.minInterval && e.state == proto.Looking {
 			e.count(now, b)
 		}
 	}
@@ -89,8 +89,8 @@ func (e *Election) supportsCandidate(n *proto.Notification) bool {
 // there is one.
 func (e *Election) answerNonVoter(now proto.Millis, from proto.ServerID, n *proto.Notification) {
 	e.answer(now, from, n, e.vote)
-	if e.state == proto.Looking && n.State == proto.Looking && e.outcomeWaiters.Len() < maxAnswers {
-		e.outcomeWaiters.Add(from)
+	if e.state == proto.Looking && n.State == proto.Looking && e.resultWaiters.Len() < maxAnswers {
+		e.resultWaiters.Add(from)
 	}
 }
 
@@ -98,7 +98,7 @@ func (e *Election) answerNonVoter(now proto.Millis, from proto.ServerID, n *prot
 // differ, it restarts the election and returns true. The vote in the notification was then meant
 // for another ensemble and is not counted.
 func (e *Election) updateConfig(now proto.Millis, n *proto.Notification) (bool, error) {
-	if !e.reconfig || e.state != proto.Looking || n.Config == "" || n.Config == e.text {
+	if !e.reconfig || e.state != proto.Looking || n.Config == "" || n.Config == e.configText {
 		return false, nil
 	}
 	c, err := quorum.ParseConfig(n.Config)
@@ -116,7 +116,7 @@ func (e *Election) updateConfig(now proto.Millis, n *proto.Notification) (bool, 
 	e.setConfigs(c, lastSeen)
 	e.ready.Config = c
 	if !same {
-		e.begin(now)
+		e.startRound(now)
 	}
 	return !same, nil
 }
@@ -138,7 +138,7 @@ func (e *Election) countLooking(now proto.Millis, b receivedVote) {
 	if !e.voters.Has(e.id) || !e.hasData() || b.Zxid == noZxid || b.Round < e.round {
 		return
 	}
-	if b.Round > e.round && !mutant.On(mutant.RoundNotTakenOver) {
+	if b.Round > e.round && !mutant.On(mutant.LaterRoundIgnored) {
 		e.joinRound(now, b.Vote)
 	} else if e.prefers(now, b.Vote, e.vote) {
 		e.propose(now, b.Vote)
@@ -165,10 +165,10 @@ func (e *Election) joinRound(now proto.Millis, v Vote) {
 // server whose history is not older. Its vote may be needed, because a pending configuration may
 // give it another weight.
 func (e *Election) prefers(now proto.Millis, a, b Vote) bool {
-	if e.rule.Weight(b.Leader) == 0 {
+	if e.verifier.Weight(b.Leader) == 0 {
 		b.Leader = proto.NoServer
 	}
-	return (e.rule.Weight(a.Leader) != 0 || mutant.On(mutant.ZeroWeightElected)) && b.less(a) && (a.Leader != e.unreachable || now >= e.unreachableUntil)
+	return (e.verifier.Weight(a.Leader) != 0 || mutant.On(mutant.ZeroWeightElected)) && b.less(a) && (a.Leader != e.unreachable || now >= e.unreachableUntil)
 }
 
 // countOutOfElection counts the vote of a server that follows or leads.
@@ -188,34 +188,34 @@ func (e *Election) countOutOfElection(now proto.Millis, b receivedVote) {
 		kept := b
 		kept.version = 0
 		e.received.put(kept)
-		if e.hasQuorum(e.rule, e.received, &b) && e.checkLeader(e.received, b.Vote) {
+		if e.hasQuorum(e.verifier, e.received, &b) && e.checkLeader(e.received, b.Vote) {
 			e.decide(b.Vote)
 			return
 		}
 	}
-	news := e.outOfElection.put(b)
-	if e.hasQuorum(e.base, e.outOfElection, &b) && e.checkLeader(e.outOfElection, b.Vote) {
+	changed := e.outOfElection.put(b)
+	if e.hasQuorum(e.committedVerifier, e.outOfElection, &b) && e.checkLeader(e.outOfElection, b.Vote) {
 		e.round = b.Round
 		e.decide(b.Vote)
 		return
 	}
 	// In an ensemble of two, the oracle can allow one server to lead alone. The other server then
 	// joins it.
-	if b.state == proto.Leading && e.oracle.Applies(e.rule) {
+	if b.state == proto.Leading && e.oracle.Applies(e.verifier) {
 		e.decide(b.Vote)
 		return
 	}
-	if news {
+	if changed {
 		// There may be an ensemble with a leader, after a long time without one. Repeat this
 		// server's vote soon, so that the others answer.
-		e.interval = e.min
-		e.resendAt = min(e.resendAt, now+e.min)
+		e.interval = e.minInterval
+		e.resendAt = min(e.resendAt, now+e.minInterval)
 	}
 }
 
-// checkLeader reports whether the leader of v leads by its own account. If v is for this server, it
-// suffices that the others follow it in this round. They may also still follow it from before a
-// restart in which it found its history incomplete. Then it must not lead.
+// checkLeader reports whether the leader of v has itself reported that it leads. If v is for this
+// server, it suffices that the others follow it in this round. They may also still follow it from
+// before a restart in which it found its history incomplete. Then it must not lead.
 func (e *Election) checkLeader(bs receivedVotes, v Vote) bool {
 	if v.Leader == e.id {
 		return v.Round == e.round && e.hasData()

@@ -24,7 +24,7 @@ type network struct {
 	latency      func() proto.Millis                // of the next packet
 	lost         func(from, to *host) bool          // whether the next packet is lost
 	cut          map[[2]proto.ServerID]bool         // from, to: no packet passes
-	lastDelivery map[[2]proto.ServerID]proto.Millis // when the last packet arrives, to keep the order
+	lastDelivery map[[2]proto.ServerID]proto.Millis // arrival of the last packet, to keep the order
 
 	onDecision func(h *host, d Decision)
 	onConfig   func(h *host, c *quorum.Config)
@@ -71,7 +71,7 @@ func (n *network) host(id proto.ServerID) *host {
 	return n.hosts[at]
 }
 
-// startHost starts a server's process. Its clock starts at 0 again.
+// startHost starts a server's process. Its logical clock starts at 0 again.
 func (n *network) startHost(h *host, o Options) {
 	n.kill(h, false)
 	o.ID = h.id
@@ -106,8 +106,8 @@ func (n *network) kill(h *host, refused bool) {
 	}
 }
 
-// look ends a server's role.
-func (n *network) look(h *host) {
+// startElection ends a server's role.
+func (n *network) startElection(h *host) {
 	h.e.Start(n.now, h.zxid, h.epoch)
 	n.flush(h)
 }
@@ -204,8 +204,8 @@ func (n *network) deliver(p *packet) {
 	n.flush(p.to)
 }
 
-// separate blocks all packets between servers of different groups.
-func (n *network) separate(groups ...[]proto.ServerID) {
+// partition blocks all packets between servers of different groups.
+func (n *network) partition(groups ...[]proto.ServerID) {
 	for i, a := range groups {
 		for j, b := range groups {
 			for _, x := range a {
@@ -235,7 +235,7 @@ func (n *network) restoreLinks() {
 // quiet reports whether nothing will happen except repeated notifications.
 func (n *network) quiet() bool {
 	for _, h := range n.hosts {
-		if h.e != nil && h.e.finalAt != 0 {
+		if h.e != nil && h.e.finalizeAt != 0 {
 			return false
 		}
 	}

@@ -32,10 +32,12 @@ import (
 //	heal                      end all of these
 //	inject A>B STATE LEADER ...
 //	                          send a fake server's notification, with zxid=HEX round=N epoch=N
-//	                          version=N config=CONFIG or a literal text, | for a new line;
+//	                          version=N CONFIG or config=TEXT (| for a new line, ~ for =),
 //	                          old=28|40
 //	designate LEADER zxid=HEX a reconfiguration has named the next leader of all running servers
-//	configure ID... CONFIG    a reconfiguration was committed, or with seen=CONFIG proposed
+//	configure ID... CONFIG    a reconfiguration was committed, or with "seen" proposed
+//	unreachable ID... leader=N
+//	                          these servers could not connect to that leader
 //	oracle ID... grants|denies
 //	trace on|off              show all messages
 //	show                      show the states of all servers
@@ -145,7 +147,7 @@ func (s *scriptRunner) run(c []string) {
 		for _, g := range c[1:] {
 			groups = append(groups, s.list(g))
 		}
-		s.separate(groups...)
+		s.partition(groups...)
 	case "lose":
 		from, to := s.pair(a.words[0])
 		s.cut[[2]proto.ServerID{from, to}] = true
@@ -189,14 +191,14 @@ func (s *scriptRunner) each(command string, a *arguments, h *host) {
 		}
 		h.size = int(a.number("old", 10))
 		s.startHost(h, o)
-	case "unreachable": // ID cannot reach it
+	case "unreachable":
 		id, err := strconv.ParseInt(a.keys["leader"], 10, 64)
 		if err != nil {
 			s.Fatalf("%v", err)
 		}
 		h.e.Unreachable(s.now, proto.ServerID(id))
 	case "look":
-		s.look(h)
+		s.startElection(h)
 	case "synced":
 		h.e.Synced(h.epoch)
 	case "kill", "vanish":
@@ -256,7 +258,7 @@ func (s *scriptRunner) pass(a *arguments) {
 	for limit := s.sent + 10_000; !s.quiet(); {
 		end := s.now + 10_000
 		if !s.step(end) || s.sent > limit {
-			s.Fatal("no end to it")
+			s.Fatal("the election does not end")
 		}
 	}
 }

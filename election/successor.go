@@ -4,7 +4,7 @@ import "zebu/proto"
 
 // successor is the server to which the last leader transferred leadership.
 type successor struct {
-	vote     Vote         // for this server
+	vote     Vote         // the vote for the successor
 	deadline proto.Millis // 0 if there is no successor
 }
 
@@ -26,7 +26,7 @@ func (e *Election) prefersSuccessor(now proto.Millis) bool {
 		return false
 	}
 	v := &e.successor.vote
-	if v.Leader == e.id || !e.voters.Has(v.Leader) || e.rule.Weight(v.Leader) == 0 || !e.hasData() {
+	if v.Leader == e.id || !e.voters.Has(v.Leader) || e.verifier.Weight(v.Leader) == 0 || !e.hasData() {
 		return false
 	}
 	if e.down.Has(v.Leader) || v.Leader == e.unreachable && now < e.unreachableUntil {
@@ -57,7 +57,7 @@ func (e *Election) checkSuccessor(now proto.Millis) (restarted bool) {
 	waiting := e.awaitsSuccessor(&receivedVote{Vote: e.vote})
 	s.deadline = 0
 	if waiting {
-		e.begin(now)
+		e.startRound(now)
 	}
 	return waiting
 }

@@ -34,7 +34,7 @@ type receivedVote struct {
 	Vote
 	from    proto.ServerID
 	state   proto.PeerState // of the sender
-	version int32           // of the notification; see agrees
+	version int32           // of the notification; see matches
 }
 
 // matches reports whether b and o count as votes for the same leader (ZOOKEEPER-1732,

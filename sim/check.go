@@ -39,28 +39,27 @@ import (
 //     token happens before anything that is done with the next token.
 //   - Reads without a leader show a state that has existed, and nothing is written.
 type checker struct {
-	w         *World
-	txns      map[proto.Zxid]*txn
-	states    map[proto.Zxid]*state
-	config    *quorum.Config // the last committed one
-	have      quorum.Set     // used by durable, which reuses its memory
-	begins    map[proto.Epoch]epochStart
-	epoch     proto.Epoch // the last one that has started
-	committed []proto.Zxid
-	isIn      map[proto.Zxid]bool // whether a zxid is in committed
-	changes   [][]proto.Zxid      // committed changes by key, and those of the root's children
-	tokens    map[string]proto.Zxid
-	cxids     map[proto.SessionID]int32 // of the session's last committed request
-	seen      proto.Zxid                // the newest one that any client has seen
-	used      proto.Zxid                // the greatest token used so far
-	counts    map[string]int
-	model     model
-	history   [][]operation // by key
-	full      []Time        // when the history was full, or 0
-	unchecked int           // number of histories that were too complex to check in time
+	w           *World
+	txns        map[proto.Zxid]*txn
+	states      map[proto.Zxid]*state
+	config      *quorum.Config // the last committed one
+	have        quorum.Set     // used by checkDurable, which reuses its memory
+	epochStarts map[proto.Epoch]epochStart
+	epoch       proto.Epoch // the last one that has started
+	committed   []proto.Zxid
+	isCommitted map[proto.Zxid]bool // whether a zxid is in committed
+	changes     [][]proto.Zxid      // committed changes by key, and those of the root's children
+	writtenBy   map[string]proto.Zxid
+	cxids       map[proto.SessionID]int32 // of the session's last committed request
+	seen        proto.Zxid                // the newest one that any client has seen
+	maxToken    proto.Zxid                // the greatest token used so far
+	counts      map[string]int
+	model       model
+	history     [][]operation // by key
+	fullSince   []Time        // when the history was full, or 0
+	unchecked   int           // number of histories that were too complex to check in time
 }
 
-// txn is a transaction.
 type txn struct {
 	hash   uint64
 	hdr    proto.TxnHeader
@@ -104,8 +103,8 @@ func (n node) withoutSilentFields() node {
 func (c *checker) init(w *World) {
 	n := w.o.paths()
 	*c = checker{
-		w: w, txns: map[proto.Zxid]*txn{}, states: map[proto.Zxid]*state{0: {nodes: make([]node, n)}}, begins: map[proto.Epoch]epochStart{},
-		isIn: map[proto.Zxid]bool{0: true}, changes: make([][]proto.Zxid, n+1), tokens: map[string]proto.Zxid{}, cxids: map[proto.SessionID]int32{}, history: make([][]operation, w.o.Keys), full: make([]Time, w.o.Keys), counts: map[string]int{},
+		w: w, txns: map[proto.Zxid]*txn{}, states: map[proto.Zxid]*state{0: {nodes: make([]node, n)}}, epochStarts: map[proto.Epoch]epochStart{},
+		isCommitted: map[proto.Zxid]bool{0: true}, changes: make([][]proto.Zxid, n+1), writtenBy: map[string]proto.Zxid{}, cxids: map[proto.SessionID]int32{}, history: make([][]operation, w.o.Keys), fullSince: make([]Time, w.o.Keys), counts: map[string]int{},
 	}
 }
 
@@ -116,7 +115,7 @@ func (c *checker) count(what string) { c.counts[what]++ }
 // the last transaction before the epoch.
 func (c *checker) lastTxnBefore(z proto.Zxid) proto.Zxid {
 	for z.Counter() == 0 && z != 0 {
-		b, ok := c.begins[z.Epoch()]
+		b, ok := c.epochStarts[z.Epoch()]
 		if !ok {
 			c.w.failf("epoch %d has not begun", z.Epoch())
 			return 0
@@ -164,7 +163,7 @@ func (c *checker) checkLogged(h *Host, t zab.Txn) {
 // checksums are checksums of the tree and of the sessions.
 type checksums struct{ digest, sessions uint64 }
 
-func (c *checker) observe(h *Host) (s checksums) {
+func (c *checker) checksumsOf(h *Host) (s checksums) {
 	s.digest, _ = h.rep.Tree().Digest()
 	for id, timeout := range h.rep.Sessions().All {
 		x := uint64(id)*0x9e3779b97f4a7c15 + uint64(timeout)
@@ -176,7 +175,7 @@ func (c *checker) observe(h *Host) (s checksums) {
 // checkState compares a server's state with the known state at the same zxid.
 func (c *checker) checkState(h *Host) {
 	z := c.lastTxnBefore(h.rep.Applied())
-	s, known := c.observe(h), c.states[z]
+	s, known := c.checksumsOf(h), c.states[z]
 	switch {
 	case z == 0:
 	case known == nil:
@@ -190,14 +189,14 @@ func (c *checker) checkState(h *Host) {
 // checkApplied checks a transaction that a server has just applied.
 func (c *checker) checkApplied(h *Host, before proto.Zxid) {
 	z := h.rep.Applied()
-	c.w.mix(uint64(h.id), uint64(z))
+	c.w.addToHash(uint64(h.id), uint64(z))
 	p := c.lastTxnBefore(before)
 	x := c.txns[z]
 	if x == nil {
 		c.w.failf("server %d applies %s, which no server has logged", h.id, lazyZxid(z))
 		return
 	}
-	now, known := c.observe(h), c.states[z]
+	now, known := c.checksumsOf(h), c.states[z]
 	if known == nil {
 		s := &state{checksums: now, parent: p}
 		if c.w.trace != nil {
@@ -260,10 +259,10 @@ func (c *checker) checkTransition(z proto.Zxid, s *state) {
 	for k := range s.nodes {
 		old, now := &before.nodes[k], &s.nodes[k]
 		if now.exists && now.mzxid == z {
-			if other, ok := c.tokens[now.value]; ok && other != z {
+			if other, ok := c.writtenBy[now.value]; ok && other != z {
 				c.w.failf("%q was written by %s and again by %s", now.value, lazyZxid(other), lazyZxid(z))
 			}
-			c.tokens[now.value] = z
+			c.writtenBy[now.value] = z
 		}
 		if old.exists && !now.exists && x.hdr.Type == proto.OpDeleteContainer {
 			c.checkAutomaticRemoval(z, before, k)
@@ -308,19 +307,20 @@ func (c *checker) checkServing(h *Host) {
 	}
 	_, e := h.m.Epochs()
 	if h.m.State() == proto.Leading {
-		if b, ok := c.begins[e]; !ok {
+		if b, ok := c.epochStarts[e]; !ok {
 			c.checkNewLeader(h, e)
 		} else if b.leader != h {
 			c.w.failf("epoch %d has two leaders: %d and %d", e, b.leader.id, h.id)
 		}
-	} else if _, ok := c.begins[e]; !ok {
+	} else if _, ok := c.epochStarts[e]; !ok {
 		c.w.failf("server %d serves in epoch %d, which has not begun", h.id, e)
 		return
 	}
 	c.recordCommits(h, c.lastTxnBefore(h.rep.Applied()))
 }
 
-// checkNewLeader checks a new leader.
+// checkNewLeader checks that a new leader may lead, and that its history is durable on a quorum and
+// contains all committed transactions.
 func (c *checker) checkNewLeader(h *Host, e proto.Epoch) {
 	z := c.lastTxnBefore(h.rep.Applied())
 	c.w.tracef("%d leads epoch %d after %s", h.id, e, lazyZxid(z))
@@ -332,11 +332,11 @@ func (c *checker) checkNewLeader(h *Host, e proto.Epoch) {
 	for c.epoch != 0 && at.Epoch() >= c.epoch && c.states[at] != nil {
 		at = c.states[at].parent
 	}
-	if before := c.begins[c.epoch]; c.epoch != 0 && at != before.after {
+	if before := c.epochStarts[c.epoch]; c.epoch != 0 && at != before.after {
 		c.w.failf("server %d leads epoch %d at %s, which comes after %s, but the previous epoch "+
 			"%d began after %s", h.id, e, lazyZxid(z), lazyZxid(at), c.epoch, lazyZxid(before.after))
 	}
-	c.begins[e], c.epoch = epochStart{h, z}, e
+	c.epochStarts[e], c.epoch = epochStart{h, z}, e
 	c.count("epochs")
 	elected := canLead(c.config, h.id)
 	// A leader that has received a proposed configuration starts with it.
@@ -357,16 +357,16 @@ func (c *checker) checkNewLeader(h *Host, e proto.Epoch) {
 // commit anything. The later epoch must contain its history.
 func (c *checker) checkLateLeader(h *Host, e proto.Epoch, z proto.Zxid) {
 	next := c.epoch
-	for later := range c.begins {
+	for later := range c.epochStarts {
 		if later > e && later < next {
 			next = later
 		}
 	}
-	if !c.historyContains(c.begins[next].after, z) {
+	if !c.historyContains(c.epochStarts[next].after, z) {
 		c.w.failf("server %d leads epoch %d at %s, but epoch %d has begun after %s without it",
-			h.id, e, lazyZxid(z), next, lazyZxid(c.begins[next].after))
+			h.id, e, lazyZxid(z), next, lazyZxid(c.epochStarts[next].after))
 	}
-	c.begins[e] = epochStart{h, z}
+	c.epochStarts[e] = epochStart{h, z}
 	c.count("late epochs")
 }
 
@@ -393,7 +393,7 @@ func (c *checker) historyContains(z, old proto.Zxid) bool {
 func (c *checker) recordCommits(h *Host, z proto.Zxid) {
 	last := c.lastCommitted()
 	if z <= last {
-		if !c.isIn[z] {
+		if !c.isCommitted[z] {
 			c.w.failf("server %d serves at %s, which was not committed", h.id, lazyZxid(z))
 		}
 		return
@@ -410,7 +410,7 @@ func (c *checker) recordCommits(h *Host, z proto.Zxid) {
 	}
 	slices.Reverse(c.committed[at:])
 	for _, z := range c.committed[at:] {
-		c.isIn[z] = true
+		c.isCommitted[z] = true
 		c.checkSessionOrder(z)
 		if next := c.txns[z].config; next != nil {
 			c.checkDurable(z, z.Epoch()) // the old configuration needs a quorum too
@@ -418,15 +418,15 @@ func (c *checker) recordCommits(h *Host, z proto.Zxid) {
 		}
 		s := c.states[z]
 		before := c.states[s.parent]
-		family := false
+		rootChildrenChanged := false
 		for k := range s.nodes {
 			if s.nodes[k] != before.nodes[k] && s.nodes[k].withoutSilentFields() != before.nodes[k].withoutSilentFields() {
 				c.changes[k] = append(c.changes[k], z)
 				// A multi may delete a node and create it again.
-				family = family || s.nodes[k].czxid != before.nodes[k].czxid && c.w.atRoot(k)
+				rootChildrenChanged = rootChildrenChanged || s.nodes[k].czxid != before.nodes[k].czxid && c.w.atRoot(k)
 			}
 		}
-		if root := c.w.root(); family {
+		if root := c.w.root(); rootChildrenChanged {
 			c.changes[root] = append(c.changes[root], z)
 		}
 	}
@@ -468,7 +468,7 @@ func (c *checker) checkDurable(z proto.Zxid, e proto.Epoch) {
 			have.Add(o.id)
 		}
 	}
-	if c.w.o.Oracle && c.w.isolatedServer != 0 && have.Has(c.w.isolatedServer) {
+	if c.w.o.Oracle && c.w.oracleGrantedTo != 0 && have.Has(c.w.oracleGrantedTo) {
 		return
 	}
 	if !hasQuorum(c.config, *have) {
@@ -493,7 +493,7 @@ func (c *checker) missingTxn(h *Host, z proto.Zxid) proto.Zxid {
 
 // isPreviousKnown reports whether the transaction before z is known.
 func (c *checker) isPreviousKnown(z proto.Zxid) bool {
-	_, ok := c.begins[z.Epoch()]
+	_, ok := c.epochStarts[z.Epoch()]
 	return ok || z.Counter() != 0 || z == 0
 }
 
@@ -510,7 +510,7 @@ func (c *checker) checkTruncation(h *Host, z proto.Zxid) {
 // contains reports whether the history that ends with end contains z.
 func (c *checker) contains(end, z proto.Zxid) bool {
 	for end = c.lastTxnBefore(end); end.Epoch() > z.Epoch(); end = c.lastTxnBefore(proto.MakeZxid(end.Epoch(), 0)) {
-		if _, ok := c.begins[end.Epoch()]; !ok {
+		if _, ok := c.epochStarts[end.Epoch()]; !ok {
 			return false
 		}
 	}
@@ -554,7 +554,7 @@ func (c *checker) checkSessionExpired(cl *client) {
 			return
 		}
 	}
-	if !slices.ContainsFunc(c.committed[:cl.before], func(z proto.Zxid) bool {
+	if !slices.ContainsFunc(c.committed[:cl.committedAtConnect], func(z proto.Zxid) bool {
 		return c.txns[z].hdr.Type == proto.OpCreateSession && c.txns[z].hdr.ClientID == cl.session
 	}) {
 		return
@@ -579,7 +579,7 @@ func (c *checker) checkReply(cl *client, r *request, hdr *proto.ReplyHeader, d *
 	if z > c.lastCommitted() { // the server lost its role right after the commit
 		c.recordCommits(c.w.hosts[cl.e.peer.node], z)
 	}
-	if !c.isIn[z] {
+	if !c.isCommitted[z] {
 		c.w.failf("client %d: reply at %s, which was not committed", cl.index, lazyZxid(hdr.Zxid))
 		return
 	}
@@ -622,9 +622,9 @@ func (c *checker) checkReply(cl *client, r *request, hdr *proto.ReplyHeader, d *
 }
 
 func (c *checker) checkRead(cl *client, r *request, hdr *proto.ReplyHeader, d *proto.Decoder, n *node) {
-	if r.fresh && c.w.o.QuorumSync && hdr.Zxid < r.floor {
+	if r.afterSync && c.w.o.QuorumSync && hdr.Zxid < r.minZxid {
 		c.w.failf("client %d: a read after a sync has zxid %s, but must have at least %s",
-			cl.index, lazyZxid(hdr.Zxid), lazyZxid(r.floor))
+			cl.index, lazyZxid(hdr.Zxid), lazyZxid(r.minZxid))
 	}
 	want := proto.OK
 	switch {
@@ -642,8 +642,8 @@ func (c *checker) checkRead(cl *client, r *request, hdr *proto.ReplyHeader, d *p
 		return
 	}
 	// the reply to its create was lost
-	if r.key == c.w.o.key(lockNode) && n.owner == cl.session && !cl.holds {
-		cl.holds, cl.token = true, n.czxid
+	if r.key == c.w.o.key(lockNode) && n.owner == cl.session && !cl.hasLock {
+		cl.hasLock, cl.token = true, n.czxid
 	}
 	value := n.value
 	if r.op == proto.OpGetData {
@@ -696,9 +696,9 @@ func (c *checker) checkWriteReply(cl *client, r *request, hdr *proto.ReplyHeader
 			cl.index, r.op, lazyZxid(z))
 		return
 	}
-	if z <= r.floor || z <= cl.lastWrite {
+	if z <= r.minZxid || z <= cl.lastWrite {
 		c.w.failf("client %d: %v became %s, but must come after %s",
-			cl.index, r.op, lazyZxid(z), lazyZxid(max(r.floor, cl.lastWrite)))
+			cl.index, r.op, lazyZxid(z), lazyZxid(max(r.minZxid, cl.lastWrite)))
 	}
 	cl.lastWrite = z
 	if r.op == proto.OpCloseSession {

@@ -23,8 +23,8 @@ func (c *checker) recordSeen(cl *client, z proto.Zxid) {
 				cl.index, lazyZxid(z), lazyZxid(n), c.w.watched(k))
 		}
 	}
-	for k := range cl.follows {
-		for _, f := range cl.following(k) {
+	for k := range cl.persistentWatches {
+		for _, f := range cl.persistentWatchesOf(k) {
 			if !f.registered {
 				continue
 			}
@@ -76,13 +76,13 @@ func (c *checker) skipSilentChanges(cl *client, key int, f *persistentWatch, z p
 	}
 }
 
-// following returns the persistent watches that report changes of a key.
-func (c *client) following(key int) []*persistentWatch {
+// persistentWatchesOf returns the persistent watches that report changes of a key.
+func (c *client) persistentWatchesOf(key int) []*persistentWatch {
 	// A recursive watch does not report changes of the list of children.
 	if key == c.w.root() {
-		return []*persistentWatch{&c.follows[key]}
+		return []*persistentWatch{&c.persistentWatches[key]}
 	}
-	return []*persistentWatch{&c.follows[key], &c.all[key]}
+	return []*persistentWatch{&c.persistentWatches[key], &c.recursiveWatch[key]}
 }
 
 // checkEvent checks an event. It may belong to several watches.
@@ -95,7 +95,7 @@ func (c *checker) checkEvent(cl *client, hdr *proto.ReplyHeader, ev *proto.Watch
 		c.w.failf("client %d: event %d on %s, without a watch on its children",
 			cl.index, ev.Type, ev.Path)
 		return
-	case k < 0 && cl.all[0].registered:
+	case k < 0 && cl.recursiveWatch[0].registered:
 		return // a node that no client changes
 	case k < 0:
 		c.w.failf("client %d: event on %s", cl.index, ev.Path)
@@ -122,7 +122,7 @@ func (c *checker) checkEvent(cl *client, hdr *proto.ReplyHeader, ev *proto.Watch
 		*s = oneTimeWatch{}
 		c.count("events")
 	}
-	for _, f := range cl.following(k) {
+	for _, f := range cl.persistentWatchesOf(k) {
 		if f.registered && k == c.w.root() && hdr.Zxid == f.since && c.txns[hdr.Zxid].hdr.Type == proto.OpCloseSession {
 			matched = true // the event is for another node of the same session
 			continue
@@ -182,8 +182,8 @@ func (c *checker) recordWatchesReset(cl *client, hdr *proto.ReplyHeader) {
 			s.since = hdr.Zxid
 		}
 	}
-	for k := range cl.follows {
-		for _, f := range cl.following(k) {
+	for k := range cl.persistentWatches {
+		for _, f := range cl.persistentWatchesOf(k) {
 			if f.wanted {
 				f.registered, f.since = true, hdr.Zxid
 			}
@@ -199,11 +199,11 @@ func (c *checker) recordPersistentWatch(cl *client, r *request, hdr *proto.Reply
 		c.w.failf("client %d: addWatch: %v", cl.index, hdr.Err)
 	}
 	if r.key >= 0 {
-		cl.follows[r.key].begin(hdr.Zxid)
+		cl.persistentWatches[r.key].begin(hdr.Zxid)
 		return
 	}
-	for k := range cl.all {
-		cl.all[k].begin(hdr.Zxid)
+	for k := range cl.recursiveWatch {
+		cl.recursiveWatch[k].begin(hdr.Zxid)
 	}
 }
 
@@ -222,7 +222,7 @@ func (c *checker) checkChildren(cl *client, hdr *proto.ReplyHeader, d *proto.Dec
 // client.
 func (c *checker) checkWatchRemoval(cl *client, r *request, hdr *proto.ReplyHeader) {
 	root := c.w.root()
-	s, f, all := &cl.watches[r.key], &cl.follows[r.key], r.key == root && cl.all[0].registered
+	s, f, all := &cl.watches[r.key], &cl.persistentWatches[r.key], r.key == root && cl.recursiveWatch[0].registered
 	one, every := false, r.kind == proto.WatcherAny
 	switch r.kind {
 	case proto.WatcherChildren:
@@ -257,7 +257,7 @@ func (c *checker) checkWatchRemoval(cl *client, r *request, hdr *proto.ReplyHead
 		*f = persistentWatch{}
 	}
 	if r.key == root && (every || r.kind == proto.WatcherPersistentRecursive) {
-		clear(cl.all)
+		clear(cl.recursiveWatch)
 	}
 }
 
@@ -275,7 +275,7 @@ func (c *checker) recordLocked(cl *client, r *request, n *node) {
 	if n.owner != cl.session || n.czxid <= cl.token {
 		c.w.failf("client %d: has the lock as %s of session %v, after %s", cl.index, lazyZxid(n.czxid), n.owner, lazyZxid(cl.token))
 	}
-	cl.holds, cl.token = true, n.czxid
+	cl.hasLock, cl.token = true, n.czxid
 	c.count("locks")
 }
 
@@ -283,7 +283,7 @@ func (c *checker) recordLocked(cl *client, r *request, n *node) {
 // a client deletes the lock's node only in the session that has created it.
 func (c *checker) recordUnlocked(cl *client, r *request) {
 	if r.key == c.w.o.key(lockNode) {
-		cl.holds = false
+		cl.hasLock = false
 	}
 }
 
@@ -291,13 +291,13 @@ func (c *checker) recordUnlocked(cl *client, r *request) {
 // older than the last one used. In that case another client has held the lock since, so the node of
 // the refused client must be gone.
 func (c *checker) useLock(cl *client) {
-	if cl.token >= c.used {
-		c.used = cl.token
+	if cl.token >= c.maxToken {
+		c.maxToken = cl.token
 		return
 	}
 	c.count("fenced")
 	if n := c.states[c.lastCommitted()].nodes[c.w.o.key(lockNode)]; n.exists && n.czxid == cl.token {
 		c.w.failf("client %d holds the lock as %s, but another client has used it as %s",
-			cl.index, lazyZxid(cl.token), lazyZxid(c.used))
+			cl.index, lazyZxid(cl.token), lazyZxid(c.maxToken))
 	}
 }

@@ -10,30 +10,30 @@ import (
 // clientConn is the server's side of a client connection.
 type clientConn struct {
 	h  *Host
-	e  *end
+	e  *endpoint
 	rc replica.Conn
 
 	inbox []replica.Request // received but not yet passed to the member
 }
 
 // accept accepts a client connection.
-func (h *Host) accept(e *end) {
+func (h *Host) accept(e *endpoint) {
 	c := &clientConn{h: h, e: e}
 	c.rc.Handle, c.rc.IDs = c, identities[h.w.userAt(e.peer.node)]
 	h.clients = append(h.clients, c)
-	life := h.life
+	generation := h.generation
 	e.recv = func(m any) {
 		switch {
-		case h.life != life:
+		case h.generation != generation:
 		case h.paused:
-			h.input(func() { c.take(m) })
+			h.input(func() { c.receive(m) })
 		case h.advanceClock():
-			c.take(m)
+			c.receive(m)
 			h.scheduleRun()
 		}
 	}
 	e.closed = func() {
-		if h.life == life {
+		if h.generation == generation {
 			h.input(func() { c.onClose() })
 		}
 	}
@@ -67,8 +67,8 @@ func (c *clientConn) close() {
 	c.e.close(false)
 }
 
-// take handles a ConnectRequest or another request.
-func (c *clientConn) take(m any) {
+// receive handles a ConnectRequest or another request.
+func (c *clientConn) receive(m any) {
 	if !c.e.open {
 		return
 	}
@@ -116,20 +116,20 @@ type client struct {
 	node  int
 	tries int // number of attempts to connect
 
-	e         *end
-	ready     bool // the session is established
-	before    int  // number of committed transactions when the client connected
-	session   proto.SessionID
-	passwd    []byte
-	last      proto.Zxid // the newest zxid that the session has seen
-	lastWrite proto.Zxid // of the session's last write
-	lastReply Time
-	xid       int32
-	pending   []request
-	watches   []oneTimeWatch    // by key; the last one is for the root's children
-	follows   []persistentWatch // by key; the last one is for the root's children
-	all       []persistentWatch // by key; together they are one recursive watch on the root
-	holds     bool              // the client has the lock
+	e                  *endpoint
+	ready              bool // the session is established
+	committedAtConnect int  // number of committed transactions when the client connected
+	session            proto.SessionID
+	passwd             []byte
+	last               proto.Zxid // the newest zxid that the session has seen
+	lastWrite          proto.Zxid // of the session's last write
+	lastReply          Time
+	xid                int32
+	pending            []request
+	watches            []oneTimeWatch    // by key; the last one is for the root's children
+	persistentWatches  []persistentWatch // by key; the last one is for the root's children
+	recursiveWatch     []persistentWatch // by key; together they are one watch on the root
+	hasLock            bool              // the client has the lock
 	// The client has asked to end the session. The server may know that before it is logged.
 	closing           bool
 	token             proto.Zxid // of the lock
@@ -138,14 +138,14 @@ type client struct {
 	user              user
 	sentWrongPassword bool // the client has sent a wrong password
 	values            int
-	avoid             int  // the server of the last attempt
+	lastServer        int  // the server of the last attempt
 	reconnectAtOnce   bool // the client tries the next server at once
-	paused            bool
+	requestScheduled  bool
 	idle              bool // the client sends no more requests
 	stopped           bool // the client does not connect either
 	// The client sends only requests that must succeed.
 	onlySafeRequests bool
-	home             int // the preferred server, or -1
+	preferredServer  int // the preferred server, or -1
 
 	done             int // number of answered requests
 	expired          int // number of expired sessions
@@ -154,26 +154,26 @@ type client struct {
 
 // request is a request without a reply so far.
 type request struct {
-	xid     int32
-	op      proto.OpCode
-	key     int
-	value   string
-	version int32
-	watch   bool
-	kind    proto.WatcherType
-	acl     acl
-	mode    proto.CreateMode
-	steps   []action   // of a multi
-	fresh   bool       // the read must return at least the state at floor
-	floor   proto.Zxid // the newest zxid that any client had seen when the request was sent
-	call    Time
+	xid       int32
+	op        proto.OpCode
+	key       int
+	value     string
+	version   int32
+	watch     bool
+	kind      proto.WatcherType
+	acl       acl
+	mode      proto.CreateMode
+	steps     []action   // of a multi
+	afterSync bool       // the read must return at least the state at minZxid
+	minZxid   proto.Zxid // the newest zxid that any client had seen when the request was sent
+	call      Time
 }
 
 func newClient(w *World, index int) *client {
 	n := w.o.paths()
 	return &client{
-		w: w, index: index, node: w.o.Voters + w.o.Observers + index, watches: make([]oneTimeWatch, n+1), versions: make([]int32, n), avoid: -1, home: -1,
-		follows: make([]persistentWatch, n+1), all: make([]persistentWatch, n), user: w.o.userOf(index),
+		w: w, index: index, node: w.o.Voters + w.o.Observers + index, watches: make([]oneTimeWatch, n+1), versions: make([]int32, n), lastServer: -1, preferredServer: -1,
+		persistentWatches: make([]persistentWatch, n+1), recursiveWatch: make([]persistentWatch, n), user: w.o.userOf(index),
 	}
 }
 
@@ -187,13 +187,13 @@ func (c *client) connect() {
 		return
 	}
 	at := w.intn(len(w.hosts))
-	if n := len(w.hosts); at == c.avoid && n > 1 {
+	if n := len(w.hosts); at == c.lastServer && n > 1 {
 		at = (at + 1 + w.intn(n-1)) % n
 	}
-	if c.home >= 0 && !w.chance(8) {
-		at = c.home
+	if c.preferredServer >= 0 && !w.chance(8) {
+		at = c.preferredServer
 	}
-	c.avoid = at
+	c.lastServer = at
 	h := w.hosts[at]
 	c.tries++
 	try := c.tries
@@ -206,15 +206,15 @@ func (c *client) connect() {
 			return
 		}
 		here, there := w.connect(c.node, h.node)
-		c.e, c.ready, c.lastReply, c.before = here, false, w.now, len(w.check.committed)
+		c.e, c.ready, c.lastReply, c.committedAtConnect = here, false, w.now, len(w.check.committed)
 		here.recv = func(m any) {
 			if c.e == here {
-				c.take(m.([]byte))
+				c.receive(m.([]byte))
 			}
 		}
 		here.closed = func() {
 			if c.e == here {
-				c.lost("closed")
+				c.disconnect("closed")
 			}
 		}
 		h.accept(there)
@@ -222,13 +222,13 @@ func (c *client) connect() {
 			LastZxidSeen: c.last, Timeout: w.o.SessionTimeout, SessionID: c.session, Passwd: c.password(), HasReadOnly: true,
 		})
 		c.checkTimeout(here)
-		// An impatient client leaves before its session is established at this server. The
+		// Sometimes a client leaves before its session is established at this server. The
 		// server may still take over the session later.
 		if w.chance(2) && !c.onlySafeRequests && !c.idle {
 			w.after(4*w.o.Latency+3*w.o.Fsync+2*w.o.Turn+Time(w.intn(int(20*w.o.Latency))), func() {
 				if c.e == here && !c.ready {
 					c.reconnectAtOnce = true
-					c.lost("timed out")
+					c.disconnect("timed out")
 				}
 			})
 		}
@@ -245,7 +245,7 @@ func (c *client) retry() {
 }
 
 // checkTimeout sends pings, and closes the connection if the server does not answer.
-func (c *client) checkTimeout(e *end) {
+func (c *client) checkTimeout(e *endpoint) {
 	w := c.w
 	timeout := Time(w.o.SessionTimeout) * Millisecond
 	w.after(timeout/3, func() {
@@ -253,7 +253,7 @@ func (c *client) checkTimeout(e *end) {
 			return
 		}
 		if w.now-c.lastReply > timeout*2/3 {
-			c.lost("silence")
+			c.disconnect("silence")
 			return
 		}
 		if c.ready {
@@ -264,17 +264,17 @@ func (c *client) checkTimeout(e *end) {
 	})
 }
 
-// lost closes the connection. The outcome of pending requests is unknown.
-func (c *client) lost(why string) {
+// disconnect closes the connection. The outcome of pending requests is unknown.
+func (c *client) disconnect(why string) {
 	c.connectionLosses++
 	c.w.tracef("client %d leaves server %d: %s", c.index, c.e.peer.node+1, why)
 	c.e.close(true)
 	c.e, c.ready, c.sentWrongPassword = nil, false, false
-	for k := range c.follows {
-		c.follows[k].registered = false
+	for k := range c.persistentWatches {
+		c.persistentWatches[k].registered = false
 	}
-	for k := range c.all {
-		c.all[k].registered = false
+	for k := range c.recursiveWatch {
+		c.recursiveWatch[k].registered = false
 	}
 	for i := range c.pending {
 		c.w.check.recordUnknown(c, &c.pending[i])
@@ -287,9 +287,9 @@ func (c *client) lost(why string) {
 func (c *client) resetSession() {
 	c.session, c.passwd, c.last, c.lastWrite = 0, nil, 0, 0
 	clear(c.watches)
-	clear(c.follows)
-	clear(c.all)
-	c.holds, c.closing, c.sequentialNodes = false, false, nil
+	clear(c.persistentWatches)
+	clear(c.recursiveWatch)
+	c.hasLock, c.closing, c.sequentialNodes = false, false, nil
 }
 
 // password returns the password for the session. Sometimes it returns a wrong one, which the server
@@ -312,8 +312,8 @@ func (c *client) password() []byte {
 	return p
 }
 
-// take handles data from a server. It may contain several messages.
-func (c *client) take(b []byte) {
+// receive handles data from a server. It may contain several messages.
+func (c *client) receive(b []byte) {
 	c.lastReply = c.w.now
 	for len(b) > 0 && c.e != nil {
 		d := proto.NewDecoder(b)
@@ -321,7 +321,7 @@ func (c *client) take(b []byte) {
 		frame := b[4 : 4+n]
 		b = b[4+n:]
 		if c.ready {
-			c.message(frame)
+			c.handleMessage(frame)
 		} else {
 			c.handleConnectResponse(frame)
 		}
@@ -334,7 +334,7 @@ func (c *client) handleConnectResponse(frame []byte) {
 	var r proto.ConnectResponse
 	r.Decode(&d)
 	w := c.w
-	w.mix(uint64(c.node), uint64(r.SessionID))
+	w.addToHash(uint64(c.node), uint64(r.SessionID))
 	if c.sentWrongPassword {
 		if r.Timeout != 0 {
 			w.failf("client %d: server %d resumed session %v after a wrong password",
@@ -342,7 +342,7 @@ func (c *client) handleConnectResponse(frame []byte) {
 		}
 		w.check.count("wrong passwords refused")
 		c.reconnectAtOnce = true
-		c.lost("had sent a wrong password")
+		c.disconnect("had sent a wrong password")
 		return
 	}
 	if r.Timeout == 0 {
@@ -351,7 +351,7 @@ func (c *client) handleConnectResponse(frame []byte) {
 		w.check.count("sessions expired")
 		c.expired++
 		c.resetSession()
-		c.lost("expired")
+		c.disconnect("expired")
 		return
 	}
 	if r.ReadOnly {
@@ -363,7 +363,7 @@ func (c *client) handleConnectResponse(frame []byte) {
 	w.tracef("client %d: session %v at server %d", c.index, r.SessionID, c.e.peer.node+1)
 	c.session, c.passwd, c.ready = r.SessionID, append([]byte(nil), r.Passwd...), true
 	c.resetWatches()
-	c.work()
+	c.scheduleRequest()
 }
 
 // path returns the path of a key. The first keys are persistent nodes, then come the clients'
@@ -372,18 +372,18 @@ func (w *World) path(key int) string { return w.paths[key] }
 
 // The special nodes, whose keys come after those of the clients' ephemeral nodes.
 const (
-	lockNode    = iota
-	container   // its only child is created and deleted
-	inside      // that child
-	ttlNode     // removed after timeToLive without a write
-	multiParent // multis create and delete its children
-	multiChild  // one of its children
-	ownKinds    // number of special nodes
-	timeToLive  = 700 * proto.Millis(1)
+	lockNode        = iota
+	container       // its only child is created and deleted
+	containerChild  // that child
+	ttlNode         // removed after timeToLive without a write
+	multiParent     // multis create and delete its children
+	multiChild      // one of its children
+	numSpecialNodes // number of special nodes
+	timeToLive      = 700 * proto.Millis(1)
 )
 
 // paths returns the number of nodes that clients use.
-func (o *Options) paths() int { return o.Keys + o.Clients + ownKinds }
+func (o *Options) paths() int { return o.Keys + o.Clients + numSpecialNodes }
 
 // key returns the key of a special node.
 func (o *Options) key(own int) int { return o.Keys + o.Clients + own }
@@ -395,29 +395,29 @@ func (o *Options) path(key int) string {
 	case key < o.Keys+o.Clients:
 		return fmt.Sprintf("/e%d", key-o.Keys)
 	}
-	return [ownKinds]string{"/lock", "/c", "/c/x", "/t", "/s", "/s/x"}[key-o.Keys-o.Clients]
+	return [numSpecialNodes]string{"/lock", "/c", "/c/x", "/t", "/s", "/s/x"}[key-o.Keys-o.Clients]
 }
 
-// work sends requests from time to time, with at most Options.Pipeline without a reply.
-func (c *client) work() {
-	if c.paused {
+// scheduleRequest sends requests from time to time, with at most Options.Pipeline without a reply.
+func (c *client) scheduleRequest() {
+	if c.requestScheduled {
 		return
 	}
-	c.paused = true
+	c.requestScheduled = true
 	c.w.after(c.w.o.Think/2+Time(c.w.intn(int(c.w.o.Think)+1)), func() {
-		c.paused = false
+		c.requestScheduled = false
 		if !c.ready || c.idle {
 			return
 		}
 		if len(c.pending) < c.w.o.Pipeline {
-			c.request()
+			c.sendRandomRequest()
 		}
-		c.work()
+		c.scheduleRequest()
 	})
 }
 
-// request sends a random request.
-func (c *client) request() {
+// sendRandomRequest sends a random request.
+func (c *client) sendRandomRequest() {
 	w := c.w
 	key := w.intn(w.o.Keys)
 	if w.o.Locking && w.chance(6) {
@@ -444,7 +444,7 @@ func (c *client) request() {
 	case 12:
 		switch {
 		case w.o.Reaping && w.chance(2):
-			c.useServerOwned()
+			c.changeContainerOrTTLNode()
 		case w.o.Following && w.chance(2):
 			c.addPersistentWatch()
 		default:
@@ -462,7 +462,7 @@ func (c *client) request() {
 		if w.chance(2) {
 			c.multi(key, w.intn(w.o.Keys))
 		} else {
-			c.children()
+			c.changeChildren()
 		}
 	case 16:
 		c.useWatches()
@@ -497,7 +497,7 @@ func (c *client) newValue() string {
 
 func (c *client) get(key int, watch, fresh bool) {
 	body := proto.PathWatchRequest{Path: c.w.path(key), Watch: watch}
-	c.send(request{op: proto.OpGetData, key: key, watch: watch, fresh: fresh}, body.Append(nil))
+	c.send(request{op: proto.OpGetData, key: key, watch: watch, afterSync: fresh}, body.Append(nil))
 }
 
 func (c *client) exists(key int, watch bool) {
@@ -509,9 +509,9 @@ func (c *client) exists(key int, watch bool) {
 func (c *client) lock() {
 	key := c.w.o.key(lockNode)
 	switch {
-	case c.holds && c.w.chance(3):
+	case c.hasLock && c.w.chance(3):
 		c.remove(key)
-	case c.holds:
+	case c.hasLock:
 		c.w.check.useLock(c)
 	// another client has it, and an event will report its release
 	case c.watches[key].set && c.watches[key].exists:
@@ -526,26 +526,26 @@ func (c *client) lock() {
 func (c *client) sync(key int) {
 	body := proto.PathRequest{Path: c.w.path(key)}
 	c.send(request{op: proto.OpSync, key: key}, body.Append(nil))
-	floor, call := c.pending[len(c.pending)-1].floor, c.w.now
+	floor, call := c.pending[len(c.pending)-1].minZxid, c.w.now
 	c.get(key, false, true)
 	r := &c.pending[len(c.pending)-1]
-	r.floor, r.call = floor, call
+	r.minZxid, r.call = floor, call
 }
 
 func (c *client) send(r request, body []byte) {
 	c.xid++
-	r.xid, r.floor, r.call = c.xid, c.w.check.seen, c.w.now
+	r.xid, r.minZxid, r.call = c.xid, c.w.check.seen, c.w.now
 	c.pending = append(c.pending, r)
 	hdr := proto.RequestHeader{Xid: r.xid, Op: r.op}
 	c.e.send(append(hdr.Append(nil), body...))
 }
 
-// message handles a reply or an event.
-func (c *client) message(frame []byte) {
+// handleMessage handles a reply or an event.
+func (c *client) handleMessage(frame []byte) {
 	d := proto.NewDecoder(frame)
 	var hdr proto.ReplyHeader
 	hdr.Decode(&d)
-	c.w.mix(uint64(c.node), uint64(uint32(hdr.Xid)), uint64(hdr.Zxid), uint64(uint32(hdr.Err)))
+	c.w.addToHash(uint64(c.node), uint64(uint32(hdr.Xid)), uint64(hdr.Zxid), uint64(uint32(hdr.Err)))
 	switch hdr.Xid {
 	case proto.XidPing:
 		return
@@ -569,6 +569,6 @@ func (c *client) message(frame []byte) {
 	c.w.check.checkReply(c, &r, &hdr, &d)
 	if r.op == proto.OpCloseSession && hdr.Err == proto.OK {
 		c.resetSession()
-		c.lost("session closed")
+		c.disconnect("session closed")
 	}
 }

@@ -9,7 +9,6 @@ type oneTimeWatch struct {
 	since  proto.Zxid // the zxid of the state that the client knows
 }
 
-// persistentWatch is a persistent watch.
 type persistentWatch struct {
 	wanted     bool
 	registered bool // set on this connection
@@ -22,7 +21,9 @@ type persistentWatch struct {
 func (w *World) root() int { return len(w.paths) }
 
 // atRoot reports whether a node is a child of the root.
-func (w *World) atRoot(key int) bool { return key != w.o.key(inside) && key != w.o.key(multiChild) }
+func (w *World) atRoot(key int) bool {
+	return key != w.o.key(containerChild) && key != w.o.key(multiChild)
+}
 
 // watched returns the path for the key of a watch. The root has one too.
 func (w *World) watched(key int) string {
@@ -44,11 +45,11 @@ func (c *client) resetWatches() {
 		case s.set:
 			sw.ExistWatches = append(sw.ExistWatches, c.w.path(k))
 		}
-		if c.follows[k].wanted {
+		if c.persistentWatches[k].wanted {
 			sw.PersistentWatches = append(sw.PersistentWatches, c.w.watched(k))
 		}
 	}
-	if c.all[0].wanted {
+	if c.recursiveWatch[0].wanted {
 		sw.PersistentRecursiveWatches = []string{"/"}
 	}
 	switch {
@@ -79,10 +80,10 @@ func (c *client) addPersistentWatch() {
 		c.send(request{op: proto.OpAddWatch, key: -1}, body.Append(nil))
 		return
 	}
-	c.followKey(key)
+	c.addPersistentWatchOn(key)
 }
 
-func (c *client) followKey(key int) {
+func (c *client) addPersistentWatchOn(key int) {
 	body := proto.AddWatchRequest{Path: c.w.watched(key), Mode: proto.AddWatchPersistent}
 	c.send(request{op: proto.OpAddWatch, key: key}, body.Append(nil))
 }

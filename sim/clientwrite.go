@@ -52,8 +52,8 @@ func (a *action) body(w *World, b []byte) []byte {
 	return r.Append(b)
 }
 
-// change sends one action.
-func (c *client) change(a action) {
+// sendAction sends one action.
+func (c *client) sendAction(a action) {
 	r := request{op: a.op, key: a.key, value: a.value, version: a.version, acl: a.acl, mode: a.mode}
 	c.send(r, a.body(c.w, nil))
 }
@@ -64,11 +64,11 @@ func (r *request) action() action {
 }
 
 func (c *client) set(key int, version int32) {
-	c.change(action{op: proto.OpSetData, key: key, value: c.newValue(), version: version})
+	c.sendAction(action{op: proto.OpSetData, key: key, value: c.newValue(), version: version})
 }
 
 func (c *client) create(key int, mode proto.CreateMode) {
-	c.change(create(key, c.newValue(), mode, c.chooseACL(key)))
+	c.sendAction(create(key, c.newValue(), mode, c.chooseACL(key)))
 }
 
 // create returns the action that creates a node.
@@ -83,7 +83,7 @@ func create(key int, value string, mode proto.CreateMode, list acl) action {
 	return a
 }
 
-func (c *client) remove(key int) { c.change(action{op: proto.OpDelete, key: key, version: -1}) }
+func (c *client) remove(key int) { c.sendAction(action{op: proto.OpDelete, key: key, version: -1}) }
 
 // chooseACL chooses the ACL of a new node. It restricts only nodes that no other check needs, and
 // only half of the time.
@@ -92,7 +92,7 @@ func (c *client) chooseACL(key int) acl {
 	if !o.ACLs || c.idle || key >= o.Keys && key != o.key(multiParent) || c.w.chance(2) {
 		return openToAll
 	}
-	return acl(c.w.intn(int(aclKinds) + 1))
+	return acl(c.w.intn(int(numACLs) + 1))
 }
 
 // useACL changes or reads an ACL.
@@ -105,21 +105,21 @@ func (c *client) useACL(key int) {
 		c.send(request{op: proto.OpGetACL, key: key}, body.Append(nil))
 		return
 	}
-	c.change(action{op: proto.OpSetACL, key: key, version: -1, acl: acl(c.w.intn(int(aclKinds) + 1))})
+	c.sendAction(action{op: proto.OpSetACL, key: key, version: -1, acl: acl(c.w.intn(int(numACLs) + 1))})
 }
 
-// useServerOwned changes one of the nodes that servers remove themselves.
-func (c *client) useServerOwned() {
+// changeContainerOrTTLNode changes one of the nodes that servers remove themselves.
+func (c *client) changeContainerOrTTLNode() {
 	o := &c.w.o
 	switch c.w.intn(4) {
 	case 0:
-		c.change(create(o.key(container), c.newValue(), proto.Container, openToAll))
+		c.sendAction(create(o.key(container), c.newValue(), proto.Container, openToAll))
 	case 1:
-		c.create(o.key(inside), proto.Persistent)
+		c.create(o.key(containerChild), proto.Persistent)
 	case 2:
-		c.remove(o.key(inside))
+		c.remove(o.key(containerChild))
 	default:
-		c.change(create(o.key(ttlNode), c.newValue(), proto.PersistentTTL, openToAll))
+		c.sendAction(create(o.key(ttlNode), c.newValue(), proto.PersistentTTL, openToAll))
 	}
 }
 
@@ -130,17 +130,17 @@ func (c *client) multi(check, key int) {
 	seen := action{op: proto.OpCheck, key: check, version: c.versions[check]}
 	switch c.w.intn(3) {
 	case 0:
-		c.changeAll(key, seen, set)
+		c.sendMulti(key, seen, set)
 	case 1:
-		c.changeAll(key, set, seen)
+		c.sendMulti(key, set, seen)
 	default:
-		c.changeAll(key, set, create(c.w.o.Keys+c.index, set.value, proto.Ephemeral, openToAll))
+		c.sendMulti(key, set, create(c.w.o.Keys+c.index, set.value, proto.Ephemeral, openToAll))
 	}
 }
 
-// changeAll sends a multi. If the multi sets a node, key is the key of that node, and the checker
+// sendMulti sends a multi. If the multi sets a node, key is the key of that node, and the checker
 // records the request in its history.
-func (c *client) changeAll(key int, steps ...action) {
+func (c *client) sendMulti(key int, steps ...action) {
 	var body []byte
 	value := ""
 	for i := range steps {
@@ -154,13 +154,13 @@ func (c *client) changeAll(key int, steps ...action) {
 	c.send(request{op: proto.OpMulti, key: key, value: value, steps: steps}, end.Append(body))
 }
 
-// children changes the shelf or its children, with a single request or a multi. Many of these
-// multis fail after some successful operations.
-func (c *client) children() {
+// changeChildren changes multiParent or its children, with a single request or a multi. Many of
+// these multis fail after some successful operations.
+func (c *client) changeChildren() {
 	w, o := c.w, &c.w.o
-	steps := []action{c.child()}
+	steps := []action{c.randomChildAction()}
 	if w.chance(3) {
-		c.change(steps[0])
+		c.sendAction(steps[0])
 		return
 	}
 	if w.chance(2) {
@@ -174,11 +174,11 @@ func (c *client) children() {
 	if w.chance(2) { // a version that the node does not have
 		steps = append(steps, action{op: proto.OpCheck, key: o.key(multiParent), version: 1000})
 	}
-	c.changeAll(key, steps...)
+	c.sendMulti(key, steps...)
 }
 
-// child returns an action that creates or deletes the shelf or one of its children.
-func (c *client) child() action {
+// randomChildAction returns an action that creates or deletes multiParent or one of its children.
+func (c *client) randomChildAction() action {
 	w, o := c.w, &c.w.o
 	switch n := len(c.sequentialNodes); {
 	case n > 2 || n > 0 && w.chance(4):

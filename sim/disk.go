@@ -27,13 +27,13 @@ func (h *Host) write() {
 		return
 	}
 	h.writing = true
-	h.later(h.w.o.Fsync/2+Time(h.w.intn(int(h.w.o.Fsync)+1)), h.written)
+	h.later(h.w.o.Fsync/2+Time(h.w.intn(int(h.w.o.Fsync)+1)), h.finishWrite)
 }
 
-// written does the oldest writes and reports them to the member as durable.
-func (h *Host) written() {
+// finishWrite does the oldest writes and reports them to the member as durable.
+func (h *Host) finishWrite() {
 	report := h.takeWrites()
-	if err := h.perform(); !h.handleDiskError(err) {
+	if err := h.runJob(); !h.handleDiskError(err) {
 		return
 	}
 	h.writing = false
@@ -44,11 +44,11 @@ func (h *Host) written() {
 
 // job is the current task of the log writer.
 type job struct {
-	batch storage.Batch // transactions, or empty
-	write zab.Write
-	img   *replica.Image
-	state *replica.Replica // the state after a truncation, read back from the disk
-	stuck bool             // the log has no such zxid to truncate to
+	batch          storage.Batch // transactions, or empty
+	write          zab.Write
+	img            *replica.Image
+	state          *replica.Replica // the state after a truncation, read back from the disk
+	cannotTruncate bool             // the log has no such zxid to truncate to
 }
 
 // takeWrites takes the next job from the queue. The result is a function that reports the finished
@@ -92,7 +92,7 @@ func (h *Host) wrote(j *job) {
 	if j.write.Kind == zab.Truncate || j.write.Kind == zab.InstallSnapshot {
 		h.w.check.count([]string{zab.Truncate: "truncations", zab.InstallSnapshot: "snapshots installed"}[j.write.Kind])
 	}
-	if j.stuck {
+	if j.cannotTruncate {
 		h.w.check.count("impossible truncations")
 		h.w.tracef("%d cannot truncate to %s", h.id, lazyZxid(j.write.Zxid))
 		h.m.CannotTruncate()
@@ -105,11 +105,11 @@ func (h *Host) wrote(j *job) {
 	}
 }
 
-// perform does the current job on the disk.
-func (h *Host) perform() error {
+// runJob does the current job on the disk.
+func (h *Host) runJob() error {
 	j := &h.current
-	if h.rollNext {
-		h.rollNext = false
+	if h.rollLog {
+		h.rollLog = false
 		h.store.Log().Roll()
 	}
 	if j.batch.Len() > 0 {
@@ -123,7 +123,7 @@ func (h *Host) perform() error {
 	case zab.SaveConfig:
 		c, err := quorum.ParseConfig(string(j.write.Config))
 		if err == nil {
-			h.seen = c
+			h.lastSeenConfig = c
 		}
 		return err
 	case zab.InstallSnapshot:
@@ -152,8 +152,8 @@ func (h *Host) configure(c *quorum.Config) {
 			h.id, lazyZxid(c.Version), lazyZxid(h.config.Version))
 	}
 	h.config = c
-	if h.seen != nil && h.seen.Version <= c.Version {
-		h.seen = nil
+	if h.lastSeenConfig != nil && h.lastSeenConfig.Version <= c.Version {
+		h.lastSeenConfig = nil
 	}
 }
 
@@ -161,7 +161,7 @@ func (h *Host) truncate(j *job) error {
 	h.snapshotImage = nil
 	err := h.store.Truncate(j.write.Zxid)
 	if errors.Is(err, storage.ErrNoPoint) {
-		j.stuck = true
+		j.cannotTruncate = true
 		return nil
 	}
 	if err != nil {

@@ -4,7 +4,7 @@
 // gives the same run, event for event.
 //
 // A [World] has a heap of events, and the objects that the events change: servers, connections and
-// clients. Servers can crash ([World.Crash]) or pause ([World.Pause]). Connections keep the order
+// clients. Servers can crash ([Host.Crash]) or pause ([Host.Pause]). Connections keep the order
 // of messages. They can break at any time, and their two ends notice that at different times.
 // Clients use the bytes of the client protocol and work on a few nodes.
 //

@@ -8,10 +8,10 @@ import (
 // epochRecord holds the last epochs that a server has announced, promised or started, over all its
 // processes. It is reset when the server loses its disk.
 type epochRecord struct {
-	leaderEpoch proto.Epoch // by the leader that the server is joining
+	leaderEpoch proto.Epoch // announced by the leader that the server is joining
 	promised    proto.Epoch // the last epoch for which the server has promised its vote
 	announced   proto.Epoch // the last epoch that the server has announced as a leader
-	role        int         // the value of Host.term when it announced that epoch
+	roleChanges int         // the value of Host.roleChanges when it announced that epoch
 	started     proto.Epoch // the last epoch for which the server has sent NEWLEADER as a leader
 }
 
@@ -20,14 +20,14 @@ type epochRecord struct {
 // Observer masters are not checked: they only forward the epoch of their leader.
 func (c *checker) checkAnnouncedEpoch(h *Host, e proto.Epoch) {
 	r := &h.epochs
-	if h.role != proto.Leading || r.announced == e && r.role == h.term {
+	if h.role != proto.Leading || r.announced == e && r.roleChanges == h.roleChanges {
 		return
 	}
 	if e <= r.announced || e <= r.promised {
 		c.w.failf("server %d announces epoch %d as a new leader; it has announced %d and promised %d",
 			h.id, e, r.announced, r.promised)
 	}
-	r.announced, r.role = e, h.term
+	r.announced, r.roleChanges = e, h.roleChanges
 	c.count("epochs announced")
 }
 

@@ -24,7 +24,7 @@ func (w *World) committedEtcd() (zxids []proto.Zxid) {
 // key spaces and all responses to users must match that.
 func (w *World) checkEtcd(members []*Host) {
 	memory := new(mvcc.Memory)
-	truth, err := mvcc.Open(memory, mvcc.Options{Quota: -1})
+	reference, err := mvcc.Open(memory, mvcc.Options{Quota: -1})
 	if err != nil {
 		w.failf("%v", err)
 		return
@@ -32,7 +32,7 @@ func (w *World) checkEtcd(members []*Host) {
 	changes := map[int64][]*mvccpb.Event{}
 	answers := map[string]int64{} // revisions by value; every put has a different value
 	for _, z := range w.committedEtcd() {
-		res, err := truth.Apply(z, w.etcd.bodies[z])
+		res, err := reference.Apply(z, w.etcd.bodies[z])
 		if err != nil {
 			w.failf("%s: %v", lazyZxid(z), err)
 			return
@@ -43,9 +43,9 @@ func (w *World) checkEtcd(members []*Host) {
 				answers[string(e.Kv.Value)] = res.Revision
 			}
 		}
-		storeAll(memory, truth)
+		storeAll(memory, reference)
 	}
-	want, err := wholeHash(memory, truth)
+	want, err := compactedHash(memory, reference)
 	if err != nil {
 		w.failf("%v", err)
 		return
@@ -56,7 +56,7 @@ func (w *World) checkEtcd(members []*Host) {
 			w.failf("server %d has no etcd key space", h.id)
 			return
 		}
-		hash, err := wholeHash(h.etcd.memory, store)
+		hash, err := compactedHash(h.etcd.memory, store)
 		if err != nil || hash != want {
 			w.failf("server %d: etcd hash %+v (%v), but the committed transactions give %+v",
 				h.id, hash, err, want)
@@ -73,7 +73,7 @@ func (w *World) checkEtcd(members []*Host) {
 			w.checkWatch(x, watch, changes)
 		}
 	}
-	w.mix(uint64(want.Hash), uint64(truth.Revision()))
+	w.addToHash(uint64(want.Hash), uint64(reference.Revision()))
 }
 
 func storeAll(memory *mvcc.Memory, store *mvcc.Store) {
@@ -83,8 +83,8 @@ func storeAll(memory *mvcc.Memory, store *mvcc.Store) {
 	}
 }
 
-// wholeHash finishes the compaction and returns the hash of the key space.
-func wholeHash(memory *mvcc.Memory, store *mvcc.Store) (mvcc.Hash, error) {
+// compactedHash finishes the compaction and returns the hash of the key space.
+func compactedHash(memory *mvcc.Memory, store *mvcc.Store) (mvcc.Hash, error) {
 	for store.CompactStep(1000) {
 		storeAll(memory, store)
 	}

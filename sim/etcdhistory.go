@@ -87,7 +87,7 @@ func (op *etcdOp) export(w *World) EtcdOperation {
 }
 
 func (watch *etcdWatch) export(w *World, client int) EtcdWatch {
-	e := EtcdWatch{Client: client, Key: watch.from, End: watch.prefix, Revision: watch.revision, PrevKV: watch.prev}
+	e := EtcdWatch{Client: client, Key: watch.key, End: watch.rangeEnd, Revision: watch.revision, PrevKV: watch.prev}
 	for _, t := range watch.received {
 		e.Responses = append(e.Responses, w.marshal(&pb.WatchResponse{Header: &pb.ResponseHeader{Revision: t.revision}, Events: t.events}))
 	}

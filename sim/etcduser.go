@@ -14,11 +14,11 @@ import (
 
 // etcdOp is one request of a user.
 type etcdOp struct {
-	user    *etcdUser
-	kind    replica.CallKind
-	request mvcc.Message // also set for reads; nil when a lease is renewed
-	floor   int64        // the newest revision that any user had seen before
-	call    *replica.Call
+	user        *etcdUser
+	kind        replica.CallKind
+	request     mvcc.Message // also set for reads; nil when a lease is renewed
+	minRevision int64        // the newest revision that any user had seen before
+	call        *replica.Call
 
 	started, ended int64 // times in the history; ended is 0 if the outcome is unknown
 	response       mvcc.Message
@@ -37,7 +37,7 @@ type etcdUser struct {
 }
 
 func (u *etcdUser) start() {
-	u.w.after(Time(u.w.intn(int(Second))), u.act)
+	u.w.after(Time(u.w.intn(int(Second))), u.sendRequest)
 }
 
 // longLease is the longest TTL of leases, in seconds.
@@ -46,12 +46,12 @@ const longLease = 10
 // etcdTimeout is how long a user waits for a response.
 const etcdTimeout = 5 * Second
 
-// etcdPace is the longest pause between two requests of a user. With more requests the history
+// maxEtcdPause is the longest pause between two requests of a user. With more requests the history
 // would be too long to check.
-const etcdPace = 300 * Millisecond
+const maxEtcdPause = 300 * Millisecond
 
-// act sends a request.
-func (u *etcdUser) act() {
+// sendRequest sends a request.
+func (u *etcdUser) sendRequest() {
 	w := u.w
 	h := w.hosts[w.intn(len(w.hosts))]
 	if u.idle || w.failure != "" {
@@ -61,7 +61,7 @@ func (u *etcdUser) act() {
 		u.start()
 		return
 	}
-	op := &etcdOp{user: u, kind: replica.Propose, floor: w.etcd.seen, started: w.etcd.tick()}
+	op := &etcdOp{user: u, kind: replica.Propose, minRevision: w.etcd.seen, started: w.etcd.tick()}
 	u.op = op
 	u.choose(op)
 	op.call = &replica.Call{Kind: op.kind, Handle: op}
@@ -88,7 +88,7 @@ func (u *etcdUser) act() {
 	})
 }
 
-// choose chooses the request.
+// choose sets op to a random request.
 func (u *etcdUser) choose(op *etcdOp) {
 	w, c := u.w, &u.w.etcd
 	key := []byte(fmt.Sprintf("k%d", w.intn(w.o.Keys)))
@@ -170,7 +170,7 @@ func (h *Host) answerEtcd() {
 		h.finishEtcd(op)
 		u.op = nil
 		u.done++
-		h.w.after(h.w.o.Think+Time(h.w.intn(int(etcdPace))), u.act)
+		h.w.after(h.w.o.Think+Time(h.w.intn(int(maxEtcdPause))), u.sendRequest)
 	}
 }
 
@@ -207,9 +207,9 @@ func (h *Host) finishEtcd(op *etcdOp) {
 // checkAnswer checks a response against what is known so far. checkEtcd checks the rest.
 func (c *etcdChecker) checkAnswer(h *Host, op *etcdOp) {
 	w := h.w
-	if op.kind != replica.Renew && op.revision < op.floor {
+	if op.kind != replica.Renew && op.revision < op.minRevision {
 		w.failf("server %d: a response has revision %d, but must have at least %d",
-			h.id, op.revision, op.floor)
+			h.id, op.revision, op.minRevision)
 	}
 	c.seen = max(c.seen, op.revision)
 	switch q := op.request.(type) {
@@ -229,7 +229,7 @@ func (c *etcdChecker) checkAnswer(h *Host, op *etcdOp) {
 // etcdChecker checks the requests and responses of the etcd API.
 type etcdChecker struct {
 	w      *World
-	tokens int
+	lastID int
 	clock  int64            // of the history; every event has its own time
 	seen   int64            // the newest revision that any user has seen
 	acked  map[string]int64 // by key, a revision that a user has seen recently
@@ -256,7 +256,7 @@ func (c *etcdChecker) init(w *World) {
 	}
 }
 
-func (c *etcdChecker) next() int { c.tokens++; return c.tokens }
+func (c *etcdChecker) next() int { c.lastID++; return c.lastID }
 
 func (c *etcdChecker) tick() int64 { c.clock++; return c.clock }
 
@@ -269,8 +269,8 @@ func (c *etcdChecker) log(z proto.Zxid, record []byte) {
 	}
 }
 
-// state checks that all serving servers have the same revision and size at the same zxid.
-func (c *etcdChecker) state(h *Host) {
+// checkState checks that all serving servers have the same revision and size at the same zxid.
+func (c *etcdChecker) checkState(h *Host) {
 	store := h.rep.Etcd()
 	if store == nil || !h.m.Serving() || h.rep.EtcdWaiting() > 0 {
 		return

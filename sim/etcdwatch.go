@@ -26,10 +26,10 @@ type etcdWatcher struct {
 
 // etcdWatch contains the responses to one watch request.
 type etcdWatch struct {
-	from, prefix string
-	revision     int64
-	prev         bool
-	received     []etcdNotification
+	key, rangeEnd string
+	revision      int64
+	prev          bool
+	received      []etcdNotification
 }
 
 // etcdNotification is a response with events, or a progress notification.
@@ -51,13 +51,13 @@ func newEtcdWatcher(w *World, id int) *etcdWatcher {
 	return x
 }
 
-// act moves the watch to another server, requests progress, or stops reading for a while.
-func (x *etcdWatcher) act() {
+// step moves the watch to another server, requests progress, or stops reading for a while.
+func (x *etcdWatcher) step() {
 	w := x.w
 	if w.failure != "" {
 		return
 	}
-	w.after(Time(w.intn(int(2*Second))), x.act)
+	w.after(Time(w.intn(int(2*Second))), x.step)
 	if x.rep == nil || !x.host.up || x.host.rep != x.rep || w.chance(10) {
 		x.leave()
 		x.open()
@@ -99,7 +99,7 @@ func (x *etcdWatcher) open() {
 	w.etcd.streams[x.stream] = x
 	r := x.request
 	r.StartRevision = x.next
-	x.watches = append(x.watches, &etcdWatch{from: string(r.Key), prefix: string(r.RangeEnd), revision: r.StartRevision, prev: r.PrevKv})
+	x.watches = append(x.watches, &etcdWatch{key: string(r.Key), rangeEnd: string(r.RangeEnd), revision: r.StartRevision, prev: r.PrevKv})
 	w.etcd.received(h, h.rep.EtcdHub().Create(x.stream, &r))
 }
 
@@ -175,7 +175,7 @@ func (w *World) checkWatch(x *etcdWatcher, watch *etcdWatch, changes map[int64][
 	expect := func(to int64) (list []*mvccpb.Event) {
 		for ; next <= to; next++ {
 			for _, e := range changes[next] {
-				if key := string(e.Kv.Key); key == watch.from || watch.prefix != "" && key >= watch.from && key < watch.prefix {
+				if key := string(e.Kv.Key); key == watch.key || watch.rangeEnd != "" && key >= watch.key && key < watch.rangeEnd {
 					list = append(list, e)
 				}
 			}

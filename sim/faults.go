@@ -40,24 +40,24 @@ func (w *World) injectFault(f *Fault, long bool) {
 	case PowerFailureMidway:
 		h.disk.CrashAfter(d.intn(30))
 	case ClockJump:
-		h.jump += proto.Millis(d.intn(20000) - 10000)
+		h.wallOffset += proto.Millis(d.intn(20000) - 10000)
 	case ClientStorm:
 		w.moveClients(d, h)
 	case ClockDrift:
-		h.nextPace = Time(950 + d.intn(101))
+		h.nextClockRate = Time(950 + d.intn(101))
 	case DiskError:
-		h.fault, h.faultOp = 1+d.intn(100), ""
+		h.opsUntilFault, h.faultOp = 1+d.intn(100), ""
 		// Choose a rare operation, which would otherwise hardly ever fail.
 		if d.chance(2) {
-			h.fault, h.faultOp = 1, []vfs.Op{vfs.OpTruncate, vfs.OpRemove, vfs.OpRename, vfs.OpSyncDir, vfs.OpSync, vfs.OpCreate}[d.intn(6)]
+			h.opsUntilFault, h.faultOp = 1, []vfs.Op{vfs.OpTruncate, vfs.OpRemove, vfs.OpRename, vfs.OpSyncDir, vfs.OpSync, vfs.OpCreate}[d.intn(6)]
 		}
 	case FullDisk:
 		h.full = true
 		w.after(until, func() { h.full = false })
 	case BitFlip:
-		w.flip(d, h, until)
+		w.injectBitFlip(d, h, until)
 	case AddressChange:
-		h.move(d)
+		h.changeAddress(d)
 	case Reconfiguration:
 		w.reconfigure(d)
 	default:
@@ -93,7 +93,7 @@ func (w *World) injectNetworkFault(k Kind, d random, h, o *Host, until Time) {
 			}
 		})
 	case BrokenConnection:
-		w.reset(d, h, o)
+		w.breakConnection(d, h, o)
 	}
 }
 
@@ -120,9 +120,9 @@ func (w *World) pauseOrSuspend(h *Host, process bool, until Time) {
 	} else if h.up && !h.paused {
 		h.Suspend()
 	}
-	life := h.life
+	generation := h.generation
 	w.after(until, func() {
-		if h.life == life {
+		if h.generation == generation {
 			h.Resume()
 		}
 	})
@@ -134,16 +134,16 @@ func (w *World) crashNewRole(h *Host) {
 	if w.now >= w.crashNewRolesUntil || h.role != proto.Leading && !w.chance(4) {
 		return
 	}
-	life := h.life
+	generation := h.generation
 	w.after(Time(w.intn(int(20*w.o.Latency+4*w.o.Fsync))), func() {
-		if h.life == life {
+		if h.generation == generation {
 			w.crashForAWhile(h, w.chance(2), Time(w.intn(int(Second))))
 		}
 	})
 }
 
-// reset breaks a connection.
-func (w *World) reset(d random, h, o *Host) {
+// breakConnection breaks a connection.
+func (w *World) breakConnection(d random, h, o *Host) {
 	switch {
 	case !h.up || h.paused:
 	case h.leaderLink != nil && d.chance(2):
@@ -155,7 +155,7 @@ func (w *World) reset(d random, h, o *Host) {
 		l.e.close(true)
 		l.onClose()
 	case o != h:
-		if p, i := w.pair(h, o); p.end[i] != nil {
+		if p, i := w.electionConn(h, o); p.end[i] != nil {
 			p.end[i].close(true)
 			p.end[i] = nil
 			p.dial()
@@ -173,9 +173,9 @@ func (w *World) loseDisk(h *Host, until Time) {
 	w.after(until, h.start)
 }
 
-// flip damages a file of a server. Sometimes the server crashes first. Otherwise it may not notice
-// the damage before its next start.
-func (w *World) flip(d random, h *Host, until Time) {
+// injectBitFlip damages a file of a server. Sometimes the server crashes first. Otherwise it may
+// not notice the damage before its next start.
+func (w *World) injectBitFlip(d random, h *Host, until Time) {
 	if !w.canLoseDisk(h) {
 		return
 	}
@@ -224,10 +224,10 @@ func (w *World) moveClients(d random, h *Host) {
 			continue
 		}
 		for c.ready && !c.idle && len(c.pending) < w.o.Pipeline && slow {
-			c.request()
+			c.sendRandomRequest()
 		}
 		c.reconnectAtOnce = slow
-		c.lost("moves")
+		c.disconnect("moves")
 	}
 }
 

@@ -18,7 +18,7 @@ func setGroups(d random, c *quorum.Config) {
 		}
 		g := &groups[d.intn(len(groups))]
 		g.Servers = append(g.Servers, m.ID)
-		weight := int64(d.one(0, 1, 1, 1, 2, 3))
+		weight := int64(d.oneOf(0, 1, 1, 1, 2, 3))
 		total += weight
 		c.Weights = append(c.Weights, quorum.Weight{ID: m.ID, Value: weight})
 	}

@@ -32,30 +32,30 @@ type Host struct {
 
 	disk *vfs.Crashing
 	// The disk was replaced with an empty one, so its history may be incomplete.
-	diskReplaced bool
-	lost         bool        // the disk has not received the state of a leader since then
-	up           bool        // the process is running
-	logged       proto.Zxid  // the last transaction that is certainly on the disk
-	entered      proto.Epoch // the last current epoch that is certainly on the disk
-	epochs       epochRecord
-	off          bool // the machine is off, so others do not get connection errors
-	paused       bool
-	suspended    Time     // when the clock stopped, or 0
-	deferred     []func() // calls that wait until the process resumes
-	life         int      // changes when a process starts or ends
-	startedAt    Time
-	jump         proto.Millis // offset of the wall clock
-	pace         Time         // speed of the monotonic clock; 1000 is correct
-	nextPace     Time         // speed after the next start; 0 for no change
-	faulty       bool         // the disk has had an error since the process started
-	fault        int          // number of operations until the next disk error, if positive
-	faultOp      vfs.Op       // the operation that fails; "" for any
-	full         bool         // the disk is full
-	corrupt      string       // a file with a flipped bit, or ""
-	stale        []Time       // until when each other server still uses the old address
+	diskReplaced    bool
+	lost            bool        // the disk has not received the state of a leader since then
+	up              bool        // the process is running
+	logged          proto.Zxid  // the last transaction that is certainly on the disk
+	entered         proto.Epoch // the last current epoch that is certainly on the disk
+	epochs          epochRecord
+	off             bool // the machine is off, so others do not get connection errors
+	paused          bool
+	suspended       Time     // when the clock stopped, or 0
+	deferred        []func() // calls that wait until the process resumes
+	generation      int      // changes when a process starts or ends
+	startedAt       Time
+	wallOffset      proto.Millis // offset of the wall clock
+	clockRate       Time         // speed of the monotonic clock; 1000 is correct
+	nextClockRate   Time         // speed after the next start; 0 for no change
+	faulty          bool         // the disk has had an error since the process started
+	opsUntilFault   int          // number of operations until the next disk error, if positive
+	faultOp         vfs.Op       // the operation that fails; "" for any
+	full            bool         // the disk is full
+	corrupt         string       // a file with a flipped bit, or ""
+	oldAddressUntil []Time       // until when each other server still uses the old address
 
-	config *quorum.Config // in the dynamic configuration file
-	seen   *quorum.Config // in the file for the next configuration, or nil
+	config         *quorum.Config // in the dynamic configuration file
+	lastSeenConfig *quorum.Config // in the file for the next configuration, or nil
 
 	etcd        *etcdSpace // nil before the first start
 	staged      *etcdSpace // received with a snapshot
@@ -66,33 +66,33 @@ type Host struct {
 	m     *replica.Member
 
 	role         proto.PeerState
-	term         int   // number of role changes
+	roleChanges  int   // number of role changes
 	leaderLink   *link // to the leader
 	links        []*link
 	newLinks     []*link // links whose other side has not sent its id yet
 	clients      []*clientConn
 	pendingVotes []*proto.Notification
 	// Connections whose other ends have not noticed yet that this server was switched off.
-	halfOpen []*end
+	halfOpen []*endpoint
 
 	writes        []zab.Write
 	writing       bool
 	current       job
 	views         []hostView
-	rollNext      bool
+	rollLog       bool
 	snapshotImage *replica.Image
 	lastSnapshot  proto.Zxid // of the last snapshot that was started
 	runScheduled  bool
-	scheduledRun  func()       // the function that runs a turn
+	scheduledRun  func()       // calls runMember unless the process has ended
 	wakeAt        proto.Millis // when the member needs the next tick, or 0
 	alarm         proto.Millis // time of the scheduled check of wakeAt, or 0
 }
 
 func newHost(w *World, index int) *Host {
-	h := &Host{w: w, pace: 1000, config: w.config, id: proto.ServerID(index + 1), index: index, node: index, observer: index >= w.o.Voters}
+	h := &Host{w: w, clockRate: 1000, config: w.config, id: proto.ServerID(index + 1), index: index, node: index, observer: index >= w.o.Voters}
 	h.disk = h.newDisk()
 	n := w.o.Voters + w.o.Observers
-	h.links, h.pendingVotes, h.stale = make([]*link, n), make([]*proto.Notification, n), make([]Time, n)
+	h.links, h.pendingVotes, h.oldAddressUntil = make([]*link, n), make([]*proto.Notification, n), make([]Time, n)
 	return h
 }
 
@@ -102,12 +102,12 @@ func (h *Host) newDisk() *vfs.Crashing {
 }
 
 func (h *Host) mono() proto.Millis {
-	return proto.Millis((h.w.now - h.startedAt) * h.pace / 1000 / Millisecond)
+	return proto.Millis((h.w.now - h.startedAt) * h.clockRate / 1000 / Millisecond)
 }
 
 // until returns how long it takes until the server's monotonic clock shows the time at.
 func (h *Host) until(at proto.Millis) Time {
-	return max(0, h.startedAt+(Time(at)*Millisecond*1000+h.pace-1)/h.pace-h.w.now)
+	return max(0, h.startedAt+(Time(at)*Millisecond*1000+h.clockRate-1)/h.clockRate-h.w.now)
 }
 
 // errDevice is an error that a disk may return at any time.
@@ -124,8 +124,8 @@ func (h *Host) inject(op vfs.Op, _ string) *vfs.Fault {
 	if h.faultOp != "" && op != h.faultOp {
 		return nil
 	}
-	h.fault--
-	if h.fault != 0 {
+	h.opsUntilFault--
+	if h.opsUntilFault != 0 {
 		return nil
 	}
 	h.faulty = true
@@ -138,7 +138,7 @@ func (h *Host) inject(op vfs.Op, _ string) *vfs.Fault {
 }
 
 func (h *Host) clock() replica.Clock {
-	return replica.Clock{Mono: h.mono(), Wall: wallBase + proto.Millis(h.w.now/Millisecond) + h.jump}
+	return replica.Clock{Mono: h.mono(), Wall: wallBase + proto.Millis(h.w.now/Millisecond) + h.wallOffset}
 }
 
 // start starts the process.
@@ -147,17 +147,17 @@ func (h *Host) start() {
 		return
 	}
 	w := h.w
-	h.life++
-	life, turn := h.life, h.runMember
+	h.generation++
+	generation, turn := h.generation, h.runMember
 	h.scheduledRun = func() {
-		if h.life == life {
+		if h.generation == generation {
 			h.whenRunning(turn)
 		}
 	}
 	h.up, h.off, h.paused = true, false, false
 	h.startedAt, h.faulty = w.now, false
-	if h.nextPace != 0 {
-		h.pace = h.nextPace
+	if h.nextClockRate != 0 {
+		h.clockRate = h.nextClockRate
 	}
 	for _, e := range h.halfOpen {
 		e.push(eof{}, 0)
@@ -167,7 +167,7 @@ func (h *Host) start() {
 	switch {
 	case errors.Is(err, vfs.ErrCrashed), err != nil && h.faulty:
 		w.tracef("%d does not start: %v", h.id, err)
-		h.powerOff(errors.Is(err, vfs.ErrCrashed))
+		h.stop(errors.Is(err, vfs.ErrCrashed))
 		w.after(Time(w.intn(int(Second))), h.start)
 		return
 	case err != nil && h.corrupt != "":
@@ -185,7 +185,7 @@ func (h *Host) start() {
 		return
 	}
 	w.tracef("%d starts at %s, epochs %d and %d", h.id, lazyZxid(h.rep.Applied()), d.AcceptedEpoch, d.CurrentEpoch)
-	w.mix(uint64(h.id), uint64(h.rep.Applied()))
+	w.addToHash(uint64(h.id), uint64(h.rep.Applied()))
 	w.check.checkAcceptedEpoch(h, d.AcceptedEpoch)
 	w.check.checkState(h)
 	h.m = replica.NewMember(h.memberOptions(), h.rep, d)
@@ -215,7 +215,7 @@ func (h *Host) memberOptions() replica.MemberOptions {
 	return replica.MemberOptions{
 		ReadOnly: o.ReadOnly, Oracle: o.Oracle, ObserverCache: cache, LastCounter: o.LastCounter, SnapSync: o.SnapSync, EpochWait: o.EpochWait,
 		MaxSnapSyncs: syncs, MaxDiffSyncs: syncs,
-		ID: h.id, Committed: h.config, LastSeen: h.seen, Reconfig: o.Reconfigure > 0, LogSync: o.LogSync, MaxNotification: o.MaxNotification,
+		ID: h.id, Committed: h.config, LastSeen: h.lastSeenConfig, Reconfig: o.Reconfigure > 0, LogSync: o.LogSync, MaxNotification: o.MaxNotification,
 		Timing: zab.Timing{Tick: o.Tick, InitLimit: o.InitLimit, SyncLimit: o.SyncLimit},
 	}
 }
@@ -311,22 +311,22 @@ func (h *Host) Crash(power bool) {
 	if h.writing && h.w.chance(2) { // a part of the current write may reach the disk
 		h.disk.CrashAfter(h.w.intn(8))
 		h.takeWrites()
-		_ = h.perform()
+		_ = h.runJob()
 	}
-	h.powerOff(power)
+	h.stop(power)
 }
 
-func (h *Host) powerOff(power bool) {
-	h.life++
+func (h *Host) stop(power bool) {
+	h.generation++
 	h.up, h.off, h.paused, h.suspended = false, power, false, 0
 	if power {
 		h.disk.Crash()
 	} else {
 		h.disk.Kill()
 	}
-	h.deferred, h.writes, h.writing, h.runScheduled, h.wakeAt, h.alarm, h.rollNext, h.snapshotImage = nil, nil, false, false, 0, 0, false, nil
+	h.deferred, h.writes, h.writing, h.runScheduled, h.wakeAt, h.alarm, h.rollLog, h.snapshotImage = nil, nil, false, false, 0, 0, false, nil
 	h.closeLinks(power)
-	h.closeMesh(power)
+	h.closeElectionConns(power)
 	for _, c := range h.clients {
 		h.closeConn(c.e, power)
 	}
@@ -338,11 +338,11 @@ func (h *Host) powerOff(power bool) {
 		h.etcd = h.etcd.restart(h.w, power)
 	}
 	h.m, h.rep, h.store = nil, nil, nil
-	h.w.mix(uint64(h.id), uint64(h.life))
+	h.w.addToHash(uint64(h.id), uint64(h.generation))
 }
 
 // closeConn closes a connection. If silent is true, the other end is not notified.
-func (h *Host) closeConn(e *end, silent bool) {
+func (h *Host) closeConn(e *endpoint, silent bool) {
 	if !e.open {
 		return
 	}
@@ -368,7 +368,7 @@ func (h *Host) replaceDisk(err error) {
 		h.w.failf("server %d does not report which file is damaged: %v", h.id, err)
 	}
 	h.w.check.count("damage noticed")
-	h.powerOff(true)
+	h.stop(true)
 	h.LoseDisk()
 	h.w.after(Second, h.start)
 }
@@ -380,11 +380,11 @@ func (h *Host) corruptFile(d random) {
 		return
 	}
 	name := files[d.intn(len(files))]
-	h.flip(name, d.intn(h.disk.Length(name)))
+	h.flipBit(name, d.intn(h.disk.Length(name)))
 }
 
-// flip flips a bit in a file.
-func (h *Host) flip(name string, at int) {
+// flipBit flips a bit in a file.
+func (h *Host) flipBit(name string, at int) {
 	if h.disk.Corrupt(name, int64(at)) {
 		h.w.tracef("%d: a bit in %s flips", h.id, name)
 		h.corrupt = name
@@ -403,15 +403,15 @@ func (h *Host) files(prefix string) (files []string) {
 	return files
 }
 
-// move changes the address of a server. The other servers learn the new address at different times,
-// and are not notified that their connections have ended.
-func (h *Host) move(d random) {
+// changeAddress changes the address of a server. The other servers learn the new address at
+// different times, and are not notified that their connections have ended.
+func (h *Host) changeAddress(d random) {
 	if !h.up || h.paused {
 		return
 	}
 	h.w.tracef("%d has another address", h.id)
-	for i := range h.stale {
-		h.stale[i] = h.w.now + Time(d.intn(int(3*Second)))
+	for i := range h.oldAddressUntil {
+		h.oldAddressUntil[i] = h.w.now + Time(d.intn(int(3*Second)))
 	}
 	for _, l := range append([]*link{h.leaderLink}, h.links...) {
 		if l != nil {
@@ -420,13 +420,13 @@ func (h *Host) move(d random) {
 		}
 	}
 	if h.up {
-		h.closeMesh(true)
+		h.closeElectionConns(true)
 		h.halfOpen = nil
 	}
 }
 
 // canConnect reports whether a server has the current address of another one.
-func (w *World) canConnect(from, to *Host) bool { return w.now >= to.stale[from.index] }
+func (w *World) canConnect(from, to *Host) bool { return w.now >= to.oldAddressUntil[from.index] }
 
 // Pause stops the process until Resume, as SIGSTOP does.
 func (h *Host) Pause() {
@@ -455,9 +455,9 @@ func (h *Host) Resume() {
 	h.paused = false
 	missed := h.deferred
 	h.deferred = nil
-	life := h.life
+	generation := h.generation
 	for _, do := range missed {
-		if h.life == life {
+		if h.generation == generation {
 			do()
 		}
 	}
@@ -474,15 +474,15 @@ func (h *Host) whenRunning(do func()) {
 
 // later calls do in the process after some time, unless the process has ended.
 func (h *Host) later(d Time, do func()) {
-	life := h.life
+	generation := h.generation
 	h.w.after(d, func() {
-		if h.life == life {
+		if h.generation == generation {
 			h.whenRunning(do)
 		}
 	})
 }
 
-// input calls do, which passes an input to the member, and schedules a turn.
+// input calls do, which passes an input to the member, and schedules runMember.
 func (h *Host) input(do func()) {
 	if h.paused {
 		h.deferred = append(h.deferred, func() { h.input(do) })
@@ -492,8 +492,9 @@ func (h *Host) input(do func()) {
 	}
 }
 
-// advanceClock reports whether the process accepts an input now. The caller must have checked that
-// it is not paused, and must call [Host.scheduleRun] after the input.
+// advanceClock passes the time to the member. It reports whether the process accepts an input now.
+// The caller must have checked that it is not paused, and must call [Host.scheduleRun] after the
+// input.
 func (h *Host) advanceClock() bool {
 	if !h.up || h.m == nil {
 		return false
@@ -502,7 +503,7 @@ func (h *Host) advanceClock() bool {
 	return true
 }
 
-// scheduleRun schedules a turn.
+// scheduleRun sends pending replies and schedules a call of runMember.
 func (h *Host) scheduleRun() {
 	h.flush()
 	if !h.runScheduled {
@@ -551,21 +552,22 @@ func (w *World) grants(h *Host) bool {
 			return false
 		}
 	}
-	if w.isolatedServer == 0 {
-		w.isolatedServer = h.id
+	if w.oracleGrantedTo == 0 {
+		w.oracleGrantedTo = h.id
 		w.check.count("oracle's grants")
 	}
-	return w.isolatedServer == h.id
+	return w.oracleGrantedTo == h.id
 }
 
-// checkBothServe records that both servers have the same history.
-func (w *World) checkBothServe() {
+// resetOracleIfBothServe ends the oracle's grant if both servers serve. They then have the same
+// history.
+func (w *World) resetOracleIfBothServe() {
 	for _, h := range w.hosts {
 		if !h.up || !h.m.Serving() {
 			return
 		}
 	}
-	w.isolatedServer = 0
+	w.oracleGrantedTo = 0
 	w.check.count("reunions")
 }
 
@@ -580,13 +582,13 @@ func (h *Host) deliver() {
 		}
 		if h.rep.Applied() != before {
 			h.w.check.checkApplied(h, before)
-			h.w.etcd.state(h)
+			h.w.etcd.checkState(h)
 		}
 		h.storeEtcd()
 		h.flush()
 	}
-	if h.w.isolatedServer != 0 {
-		h.w.checkBothServe()
+	if h.w.oracleGrantedTo != 0 {
+		h.w.resetOracleIfBothServe()
 	}
 	h.w.check.checkServing(h)
 	h.lost = h.lost && !h.m.Serving()
@@ -643,7 +645,7 @@ func (h *Host) snapshot() {
 		return
 	}
 	img := h.rep.Image()
-	h.snapshotImage, h.lastSnapshot, h.rollNext = img, z, !h.w.chance(4)
+	h.snapshotImage, h.lastSnapshot, h.rollLog = img, z, !h.w.chance(4)
 	h.later(Time(h.w.intn(int(50*Millisecond))), func() {
 		if h.snapshotImage == img {
 			h.finishSnapshot()
@@ -675,7 +677,7 @@ func (h *Host) handleDiskError(err error) bool {
 		return true
 	case errors.Is(err, vfs.ErrCrashed), h.faulty, h.corrupt != "":
 		h.w.tracef("%d ends: %v", h.id, err)
-		h.powerOff(errors.Is(err, vfs.ErrCrashed))
+		h.stop(errors.Is(err, vfs.ErrCrashed))
 		h.w.after(Time(h.w.intn(int(Second))), h.start)
 	default:
 		h.w.failf("server %d: %v", h.id, err)

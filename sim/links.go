@@ -16,7 +16,7 @@ import (
 // link is one side of a connection between a learner and a leader or observer master.
 type link struct {
 	h       *Host
-	e       *end
+	e       *endpoint
 	id      proto.ServerID // of the other side, or 0 if it is not known yet
 	loading bool           // a snapshot is being read
 	held    []any          // messages that arrived after the snapshot
@@ -34,16 +34,16 @@ var (
 	errRefused = errors.New("no such leader")
 )
 
-// setRole changes the role of the server.
+// setRole closes the links of the old role. A learner then connects to its leader.
 func (h *Host) setRole(r *replica.Role) {
 	w := h.w
 	w.tracef("%d %v of %d (%v)", h.id, r.State, r.Leader, r.Err)
-	w.mix(uint64(h.id), uint64(r.State), uint64(r.Leader))
+	w.addToHash(uint64(h.id), uint64(r.State), uint64(r.Leader))
 	h.closeLinks(false)
 	h.role = r.State
-	h.term++
+	h.roleChanges++
 	if r.State == proto.Following || r.State == proto.Observing {
-		h.dial(r.Leader, h.term, w.now+Time(int(w.o.Tick)*w.o.InitLimit)*Millisecond)
+		h.dial(r.Leader, h.roleChanges, w.now+Time(int(w.o.Tick)*w.o.InitLimit)*Millisecond)
 	}
 	if w.hooks.role != nil {
 		w.hooks.role(h)
@@ -77,7 +77,7 @@ func (h *Host) dial(leader proto.ServerID, term int, until Time) {
 	}
 	h.later(w.latency(h.node, o.node), func() {
 		switch {
-		case h.term != term:
+		case h.roleChanges != term:
 		case o != h && o.acceptsLearners() && w.canConnect(h, o) && w.canConnect(o, h):
 			h.link(o, leader)
 		case w.now >= until && o.up && !w.canConnect(h, o):
@@ -90,7 +90,6 @@ func (h *Host) dial(leader proto.ServerID, term int, until Time) {
 	})
 }
 
-// acceptsLearners reports whether a server accepts learners.
 func (h *Host) acceptsLearners() bool {
 	return h.up && h.m != nil && (h.role == proto.Leading || h.m.ServesObservers())
 }
@@ -112,18 +111,18 @@ func (h *Host) link(o *Host, leader proto.ServerID) {
 
 // open sets the handlers for incoming messages.
 func (l *link) open() {
-	h, life := l.h, l.h.life
+	h, generation := l.h, l.h.generation
 	l.e.recv = func(m any) {
 		switch {
-		case h.life != life:
+		case h.generation != generation:
 		case h.paused:
-			h.deferred = append(h.deferred, func() { l.take(m) })
+			h.deferred = append(h.deferred, func() { l.receive(m) })
 		default:
-			l.take(m)
+			l.receive(m)
 		}
 	}
 	l.e.closed = func() {
-		if h.life == life {
+		if h.generation == generation {
 			h.whenRunning(l.onClose)
 		}
 	}
@@ -144,8 +143,8 @@ func (l *link) onClose() {
 	h.input(func() { h.m.LinkDown(l.id, errGone) })
 }
 
-// take handles an incoming message.
-func (l *link) take(m any) {
+// receive handles an incoming message.
+func (l *link) receive(m any) {
 	if l.loading {
 		l.held = append(l.held, m)
 		return
@@ -163,9 +162,9 @@ func (l *link) take(m any) {
 		return
 	}
 	if h.w.trace != nil {
-		h.w.tracef("%d<%d %s", h.id, l.id, text{p})
+		h.w.tracef("%d<%d %s", h.id, l.id, packetEntry{p})
 	}
-	h.w.mix(uint64(h.id), uint64(l.id), uint64(p.Type), uint64(p.Zxid))
+	h.w.addToHash(uint64(h.id), uint64(l.id), uint64(p.Type), uint64(p.Zxid))
 	if h.w.hooks.packet != nil {
 		h.w.hooks.packet(h, p)
 	}
@@ -236,13 +235,13 @@ func (l *link) load(s *snapshot) {
 		held := l.held
 		l.held = nil
 		for _, m := range held {
-			l.take(m)
+			l.receive(m)
 		}
 	})
 }
 
-// post sends a message from the member.
-func (h *Host) post(m *zab.Message) {
+// sendMessage sends a message from the member.
+func (h *Host) sendMessage(m *zab.Message) {
 	l := h.links[m.To-1]
 	if h.leaderLink != nil && h.leaderLink.id == m.To {
 		l = h.leaderLink
@@ -251,7 +250,7 @@ func (h *Host) post(m *zab.Message) {
 		return
 	}
 	if m.LogThrough != 0 {
-		h.stream(l, m)
+		h.sendLog(l, m)
 		return
 	}
 	p := m.Packet
@@ -289,8 +288,8 @@ func (h *Host) post(m *zab.Message) {
 	})
 }
 
-// stream sends transactions from the log.
-func (h *Host) stream(l *link, m *zab.Message) {
+// sendLog sends transactions from the log.
+func (h *Host) sendLog(l *link, m *zab.Message) {
 	last := m.LogAfter
 	err := h.store.Logged(m.LogAfter, m.LogThrough, func(z proto.Zxid, txn []byte) error {
 		l.e.send(&proto.QuorumPacket{Type: proto.PacketProposal, Zxid: z, Data: slices.Clone(txn)})
@@ -330,10 +329,10 @@ func (h *Host) drop(id proto.ServerID, err error) {
 	}
 }
 
-// text formats a packet for the trace.
-type text struct{ *proto.QuorumPacket }
+// packetEntry formats a packet for the trace.
+type packetEntry struct{ *proto.QuorumPacket }
 
-func (p text) String() string {
+func (p packetEntry) String() string {
 	s := fmt.Sprintf("%v %s", p.Type, lazyZxid(p.Zxid))
 	if p.Type == proto.PacketAckEpoch {
 		current, _ := proto.DecodeInt32(p.Data)

@@ -42,7 +42,7 @@ func (io memberIO) SendNotifications(notifications []election.Message) error {
 
 func (io memberIO) SendMessages(messages []zab.Message) error {
 	for i := range messages {
-		io.h.post(&messages[i])
+		io.h.sendMessage(&messages[i])
 	}
 	return io.ended()
 }

@@ -50,7 +50,7 @@ func (o *Options) parentOf(a *action) int {
 	switch {
 	case a.sequential():
 		return a.key
-	case a.key == o.key(inside):
+	case a.key == o.key(containerChild):
 		return o.key(container)
 	case a.key == o.key(multiChild):
 		return o.key(multiParent)

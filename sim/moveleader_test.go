@@ -13,7 +13,7 @@ import (
 	"zebu/replica"
 )
 
-var movesFlag = flag.Uint64("sim.moves", 20, "run so many seeds in which the leader is moved besides")
+var movesFlag = flag.Uint64("sim.moves", 20, "number of seeds for TestMoveLeaderUnderFaults")
 
 // mover transfers the leadership from time to time. Meanwhile it puts keys, and keeps the result of
 // each put.
@@ -35,7 +35,7 @@ func (m *mover) move() {
 		if h.up && !h.paused && h.m != nil && h.m.Serving() && h.m.State() == proto.Leading {
 			call := &replica.Call{Kind: replica.TransferLeadership, To: m.hosts[m.intn(m.o.Voters)].id}
 			m.moves = append(m.moves, call)
-			m.tracef("server %d shall make room for %d", h.id, call.To)
+			m.tracef("server %d is asked to transfer leadership to %d", h.id, call.To)
 			h.input(func() { h.m.Call(call) })
 		}
 	}
@@ -97,7 +97,7 @@ func TestMoveLeader(t *testing.T) {
 		})
 		for _, c := range s.clients {
 			c.idle = false
-			c.work()
+			c.scheduleRequest()
 		}
 		m := &mover{World: s.World}
 		m.put()
@@ -119,7 +119,7 @@ func TestMoveLeader(t *testing.T) {
 			})
 			longest = max(longest, s.now-start)
 			if got := s.currentLeader(); got != to || got.m.Vote().Epoch != epoch+1 {
-				t.Fatalf("server %d leads epoch %d; server %d led epoch %d and was to make room for %d", got.id, got.m.Vote().Epoch, from.id, epoch, to.id)
+				t.Fatalf("server %d leads epoch %d; server %d led epoch %d and its successor was %d", got.id, got.m.Vote().Epoch, from.id, epoch, to.id)
 			}
 		}
 		m.ended = true
@@ -138,7 +138,7 @@ func TestMoveLeaderUnderFaults(t *testing.T) {
 	if *seedFlag != 0 {
 		first, last = *seedFlag, *seedFlag
 	}
-	var moved, gaveUp, done, refused, unknown int
+	var moved, aborted, done, refused, unknown int
 	for seed := first; seed <= last; seed++ {
 		p := NewPlan(seed)
 		p.Options.EtcdUsers = max(1, p.Options.EtcdUsers)
@@ -171,14 +171,14 @@ func TestMoveLeaderUnderFaults(t *testing.T) {
 		for _, call := range m.moves {
 			switch {
 			case errors.Is(call.Err, replica.ErrTransferAborted):
-				gaveUp++
+				aborted++
 			case call.Err == nil:
 				moved++
 			}
 		}
 	}
-	t.Logf("%d leaders left, %d gave up; by server, %d puts were done, %d refused, %d have an unknown result", moved, gaveUp, done, refused, unknown)
-	if first != last && (moved == 0 || gaveUp == 0 || refused == 0) {
-		t.Error("that is not much")
+	t.Logf("%d transfers completed, %d aborted; summed over the servers, %d puts were done, %d refused, %d have an unknown result", moved, aborted, done, refused, unknown)
+	if first != last && (moved == 0 || aborted == 0 || refused == 0) {
+		t.Error("want at least one completed transfer, one aborted transfer and one refused put")
 	}
 }

@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	mutantFlag = flag.String("sim.mutants", "", "put back these bugs only, by name, with commas between")
-	boundFlag  = flag.Uint64("sim.bound", 60, "look at so many seeds for each bug at most")
+	mutantFlag = flag.String("sim.mutants", "", "comma-separated names of the bugs to test; empty for all")
+	boundFlag  = flag.Uint64("sim.bound", 60, "maximum number of seeds for each bug")
 	fromMutant = flag.Uint64("sim.mutantfrom", 1, "the first seed")
 )
 
@@ -43,7 +43,7 @@ func (r *recorder) fail(why string) {
 }
 
 // fails returns the failure of a scenario, or "" if it passes.
-func fails(play func(testing.TB)) string {
+func fails(run func(testing.TB)) string {
 	r := &recorder{}
 	done := make(chan struct{})
 	go func() {
@@ -53,7 +53,7 @@ func fails(play func(testing.TB)) string {
 				r.fail(fmt.Sprint("panic: ", p))
 			}
 		}()
-		play(r)
+		run(r)
 	}()
 	<-done
 	return r.why
@@ -66,7 +66,7 @@ func TestScenariosSeeTheirBugs(t *testing.T) {
 	for _, d := range scenarios {
 		for _, b := range d.bugs {
 			mutant.Active = b
-			if why := fails(d.play); why == "" {
+			if why := fails(d.run); why == "" {
 				t.Errorf("%s does not see %v", d.id, b)
 			} else {
 				t.Logf("%s sees %v: %.120s", d.id, b, why)
@@ -124,7 +124,7 @@ func firstSeed() (seed uint64, err error) {
 // firstScenario returns the first scenario that fails, and its failure.
 func firstScenario() (id, why string) {
 	for _, d := range scenarios {
-		if why = fails(d.play); why != "" {
+		if why = fails(d.run); why != "" {
 			return d.id, why
 		}
 	}

@@ -1,17 +1,17 @@
 package sim
 
-// end is one side of a connection between two nodes, which are servers or clients. Messages arrive
-// at the other end later and in order. When one end closes, the other one notices it later, and may
-// miss the last messages.
-type end struct {
+// endpoint is one side of a connection between two nodes, which are servers or clients. Messages
+// arrive at the other end later and in order. When one end closes, the other one notices it later,
+// and may miss the last messages.
+type endpoint struct {
 	w     *World
 	node  int // the node of this end
-	peer  *end
+	peer  *endpoint
 	open  bool   // this end is open
 	out   []sent // messages to the peer, in order
 	stuck bool   // the first message waits until a cut is healed
 
-	deliverFunc func() // the method value of arrive
+	deliverFunc func() // the method value of deliver
 
 	recv   func(m any) // handles an incoming message
 	closed func()      // called once when the other end has closed, unless this one closed first
@@ -28,22 +28,22 @@ type eof struct{}
 
 // connect makes a connection. The caller must set the handlers of both ends before it returns to
 // the event loop.
-func (w *World) connect(a, b int) (*end, *end) {
-	ea := &end{w: w, node: a, open: true}
-	eb := &end{w: w, node: b, open: true, peer: ea}
+func (w *World) connect(a, b int) (*endpoint, *endpoint) {
+	ea := &endpoint{w: w, node: a, open: true}
+	eb := &endpoint{w: w, node: b, open: true, peer: ea}
 	ea.peer = eb
 	ea.deliverFunc, eb.deliverFunc = ea.deliver, eb.deliver
 	return ea, eb
 }
 
 // send sends a message to the other end.
-func (e *end) send(m any) {
+func (e *endpoint) send(m any) {
 	if e.open {
 		e.push(m, 0)
 	}
 }
 
-func (e *end) push(m any, extra Time) {
+func (e *endpoint) push(m any, extra Time) {
 	w := e.w
 	at := w.now + w.latency(e.node, e.peer.node) + extra
 	if n := len(e.out); n > 0 {
@@ -55,10 +55,10 @@ func (e *end) push(m any, extra Time) {
 	}
 }
 
-func (e *end) schedule() { e.w.at(e.out[0].at, e.deliverFunc) }
+func (e *endpoint) schedule() { e.w.at(e.out[0].at, e.deliverFunc) }
 
 // deliver delivers the first message.
-func (e *end) deliver() {
+func (e *endpoint) deliver() {
 	if len(e.out) == 0 || e.out[0].at > e.w.now {
 		return // the message has been lost
 	}
@@ -96,7 +96,7 @@ func withoutFirst[T any](q []T) []T {
 }
 
 // close closes this end. If lossy is true, some messages that it has sent may be lost.
-func (e *end) close(lossy bool) {
+func (e *endpoint) close(lossy bool) {
 	if !e.open {
 		return
 	}
@@ -108,7 +108,7 @@ func (e *end) close(lossy bool) {
 }
 
 // closeWithoutReset closes this end without notifying the other one.
-func (e *end) closeWithoutReset() {
+func (e *endpoint) closeWithoutReset() {
 	if !e.open {
 		return
 	}
@@ -122,7 +122,7 @@ func (e *end) closeWithoutReset() {
 }
 
 // lose drops all messages except the first n.
-func (e *end) lose(n int) {
+func (e *endpoint) lose(n int) {
 	clear(e.out[n:])
 	e.out = e.out[:n]
 }

@@ -72,8 +72,8 @@ func NewPlan(seed uint64) *Plan {
 	p := &Plan{Seed: seed, Options: randomOptions(d)}
 	weights, total := randomWeights(d)
 	p.Long = d.chance(4) || p.Options.Oracle
-	p.Length = Time(d.one(10, 20, 40)) * Second
-	every := Time(d.one(200, 500, 1000, 3000)) * Millisecond
+	p.Length = Time(d.oneOf(10, 20, 40)) * Second
+	every := Time(d.oneOf(200, 500, 1000, 3000)) * Millisecond
 	for at := 2 * Second; at < p.Length && total > 0; at += every/2 + Time(d.intn(int(every)+1)) {
 		p.add(d, at, pick(weights, d.intn(total)))
 	}
@@ -91,46 +91,46 @@ func (p *Plan) add(d random, at Time, k Kind) {
 
 func randomOptions(d random) Options {
 	o := DefaultOptions()
-	o.Voters = d.one(1, 2, 2, 3, 3, 3, 3, 4, 5, 5, 5)
-	o.Observers = d.one(0, 0, 0, 1, 2)
-	o.Clients = d.one(2, 3, 5, 8)
-	o.Keys = d.one(1, 2, 4, 6)
-	o.Pipeline = d.one(1, 2, 5, 20)
-	o.Think = Time(d.one(2, 5, 20, 50, 100)) * Millisecond
+	o.Voters = d.oneOf(1, 2, 2, 3, 3, 3, 3, 4, 5, 5, 5)
+	o.Observers = d.oneOf(0, 0, 0, 1, 2)
+	o.Clients = d.oneOf(2, 3, 5, 8)
+	o.Keys = d.oneOf(1, 2, 4, 6)
+	o.Pipeline = d.oneOf(1, 2, 5, 20)
+	o.Think = Time(d.oneOf(2, 5, 20, 50, 100)) * Millisecond
 	o.QuorumSync = !d.chance(4)
 	o.LogSync = !d.chance(4)
-	o.Tick = proto.Millis(d.one(100, 200, 500))
-	o.InitLimit = d.one(5, 10)
-	o.SyncLimit = d.one(2, 5)
-	o.SessionTimeout = int32(d.one(2, 4, 10)) * int32(o.Tick)
-	o.Latency = Time(d.one(100, 500, 1000, 5000, 20000))
-	o.Fsync = Time(d.one(100, 1000, 10000, 40000))
-	o.Turn = Time(d.one(0, 100, 1000, 5000))
+	o.Tick = proto.Millis(d.oneOf(100, 200, 500))
+	o.InitLimit = d.oneOf(5, 10)
+	o.SyncLimit = d.oneOf(2, 5)
+	o.SessionTimeout = int32(d.oneOf(2, 4, 10)) * int32(o.Tick)
+	o.Latency = Time(d.oneOf(100, 500, 1000, 5000, 20000))
+	o.Fsync = Time(d.oneOf(100, 1000, 10000, 40000))
+	o.Turn = Time(d.oneOf(0, 100, 1000, 5000))
 	// Shorter sessions would expire before they are established.
 	o.SessionTimeout = max(o.SessionTimeout, int32(15*(o.Latency+o.Fsync)/Millisecond))
 	// With a lower limit, learners could not write the missing transactions in time.
 	o.InitLimit = max(o.InitLimit, int(30*(o.Latency+o.Fsync)/Millisecond/Time(o.Tick)))
 	// With a lower limit, learners could not reply in time.
 	o.SyncLimit = max(o.SyncLimit, int(20*(o.Latency+o.Fsync)/Millisecond/Time(o.Tick)))
-	o.SnapshotEvery = d.one(20, 100, 1000)
-	o.LogSize = int64(d.one(2, 16, 256)) << 10
+	o.SnapshotEvery = d.oneOf(20, 100, 1000)
+	o.LogSize = int64(d.oneOf(2, 16, 256)) << 10
 	o.LocalSessions = d.chance(6)
 	o.ObserverMasters, o.ReadOnly, o.Reaping = !d.chance(3), d.chance(3), d.chance(2)
 	o.LocalSessions = o.LocalSessions || o.ReadOnly && d.chance(2)
 	o.Locking, o.Following = d.chance(2), d.chance(2)
 	o.OwnLogDir = d.chance(3)
-	o.SnapSync, o.OneSync, o.EpochWait = d.chance(12), d.chance(6), proto.Millis(d.one(0, 0, 0, 100))
+	o.SnapSync, o.OneSync, o.EpochWait = d.chance(12), d.chance(6), proto.Millis(d.oneOf(0, 0, 0, 100))
 	o.Oracle = o.Voters == 2 && !d.chance(4)
 	if o.Oracle {
 		o.Observers = 0
 	}
 	if !o.Oracle && d.chance(3) {
-		o.Reconfigure = Time(d.one(500, 2000, 5000)) * Millisecond
+		o.Reconfigure = Time(d.oneOf(500, 2000, 5000)) * Millisecond
 	}
 	if d.chance(3) {
-		o.EtcdUsers = d.one(1, 3, 6)
+		o.EtcdUsers = d.oneOf(1, 3, 6)
 	} else if d.chance(4) {
-		o.LastCounter = uint32(d.one(300, 1000))
+		o.LastCounter = uint32(d.oneOf(300, 1000))
 	}
 	o.ACLs = d.chance(2)
 	if o.Voters > 2 && d.chance(4) {
@@ -179,6 +179,6 @@ func (d random) intn(n int) int {
 // chance returns true with probability 1/n.
 func (d random) chance(n int) bool { return d.intn(n) == 0 }
 
-func (d random) one(choices ...int) int { return choices[d.intn(len(choices))] }
+func (d random) oneOf(choices ...int) int { return choices[d.intn(len(choices))] }
 
 func (d random) host(w *World) *Host { return w.hosts[d.intn(len(w.hosts))] }

@@ -7,17 +7,17 @@ import "zebu/proto"
 type readOnlyClient struct {
 	w     *World
 	node  int
-	e     *end
+	e     *endpoint
 	ready bool
 	last  proto.Zxid // of this connection
 	xid   int32
 }
 
-func (l *readOnlyClient) later() { l.w.after(Time(l.w.intn(int(Second))), l.connect) }
+func (l *readOnlyClient) scheduleConnect() { l.w.after(Time(l.w.intn(int(Second))), l.connect) }
 
 func (l *readOnlyClient) connect() {
 	w := l.w
-	defer l.later()
+	defer l.scheduleConnect()
 	if l.e != nil {
 		l.e.close(true)
 		l.e = nil
@@ -30,7 +30,7 @@ func (l *readOnlyClient) connect() {
 	l.e, l.ready, l.last, l.xid = here, false, 0, 0
 	here.recv = func(m any) {
 		if l.e == here {
-			l.take(m.([]byte))
+			l.receive(m.([]byte))
 		}
 	}
 	here.closed = func() {
@@ -42,17 +42,17 @@ func (l *readOnlyClient) connect() {
 	here.send(&proto.ConnectRequest{Timeout: w.o.SessionTimeout, Passwd: []byte{}, HasReadOnly: true, ReadOnly: true})
 }
 
-// take handles data from a server.
-func (l *readOnlyClient) take(b []byte) {
+// receive handles data from a server.
+func (l *readOnlyClient) receive(b []byte) {
 	for len(b) > 0 && l.e != nil {
 		d := proto.NewDecoder(b)
 		n := d.Int32()
 		frame := b[4 : 4+n]
 		b = b[4+n:]
 		if l.ready {
-			l.answer(frame)
+			l.checkReply(frame)
 		} else {
-			l.connected(frame)
+			l.handleConnectResponse(frame)
 		}
 	}
 }
@@ -61,7 +61,7 @@ func (l *readOnlyClient) take(b []byte) {
 // reply header instead of a ConnectResponse.
 const replyHeaderSize = 16
 
-func (l *readOnlyClient) connected(frame []byte) {
+func (l *readOnlyClient) handleConnectResponse(frame []byte) {
 	if len(frame) == replyHeaderSize {
 		l.w.check.count("read-only refused")
 		return
@@ -70,28 +70,28 @@ func (l *readOnlyClient) connected(frame []byte) {
 	var r proto.ConnectResponse
 	r.Decode(&d)
 	if !r.ReadOnly { // the server has a leader
-		l.ask(proto.OpCloseSession, nil)
+		l.send(proto.OpCloseSession, nil)
 		return
 	}
 	l.w.check.count("read-only sessions")
 	l.ready = true
 	for k := range l.w.paths {
 		body := proto.PathWatchRequest{Path: l.w.path(k)}
-		l.ask(proto.OpExists, body.Append(nil))
+		l.send(proto.OpExists, body.Append(nil))
 	}
 	body := proto.SetDataRequest{Path: l.w.path(0), Data: []byte("no"), Version: -1}
-	l.ask(proto.OpSetData, body.Append(nil))
+	l.send(proto.OpSetData, body.Append(nil))
 }
 
-func (l *readOnlyClient) ask(op proto.OpCode, body []byte) {
+func (l *readOnlyClient) send(op proto.OpCode, body []byte) {
 	l.xid++
 	hdr := proto.RequestHeader{Xid: l.xid, Op: op}
 	l.e.send(append(hdr.Append(nil), body...))
 }
 
-// answer compares the result of a read with the state at its zxid. That state need not be
+// checkReply compares the result of a read with the state at its zxid. That state need not be
 // committed.
-func (l *readOnlyClient) answer(frame []byte) {
+func (l *readOnlyClient) checkReply(frame []byte) {
 	d := proto.NewDecoder(frame)
 	var hdr proto.ReplyHeader
 	hdr.Decode(&d)

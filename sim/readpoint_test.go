@@ -10,10 +10,10 @@ import (
 	"zebu/replica"
 )
 
-// ask sends a request of an etcd user to a server.
-func (s *script) ask(u *etcdUser, h *Host, kind replica.CallKind, request mvcc.Message) {
+// sendEtcdRequest sends a request of an etcd user to a server.
+func (s *script) sendEtcdRequest(u *etcdUser, h *Host, kind replica.CallKind, request mvcc.Message) {
 	s.t.Helper()
-	op := &etcdOp{user: u, kind: kind, request: request, floor: s.etcd.seen, started: s.etcd.tick()}
+	op := &etcdOp{user: u, kind: kind, request: request, minRevision: s.etcd.seen, started: s.etcd.tick()}
 	op.call = &replica.Call{Kind: kind, Handle: op}
 	if kind == replica.Propose {
 		record, err := mvcc.NewRecord(request).Encode()
@@ -38,23 +38,23 @@ func twoOfFiveReadNothing(t testing.TB) {
 		u.idle = true
 		answered := func() bool { return u.op == nil }
 		s.await("the user", answered)
-		s.ask(u, old, replica.Propose, &pb.PutRequest{Key: []byte("k0"), Value: []byte("old")})
+		s.sendEtcdRequest(u, old, replica.Propose, &pb.PutRequest{Key: []byte("k0"), Value: []byte("old")})
 		s.await("a put", answered)
-		s.ask(u, follower, replica.ReadPoint, &pb.RangeRequest{Key: []byte("k0")})
+		s.sendEtcdRequest(u, follower, replica.ReadPoint, &pb.RangeRequest{Key: []byte("k0")})
 		s.await("a read", answered)
 		old.Suspend()
 		follower.Suspend()
 		s.awaitAnotherLeader(old)
 		for _, h := range s.others(old) {
 			if h.m.Serving() && h.m.State() == proto.Leading {
-				s.ask(u, h, replica.Propose, &pb.PutRequest{Key: []byte("k0"), Value: []byte("new")})
+				s.sendEtcdRequest(u, h, replica.Propose, &pb.PutRequest{Key: []byte("k0"), Value: []byte("new")})
 			}
 		}
 		s.await("another put", answered)
 		follower.Resume()
 		old.Resume()
 		u.idle = false // the user then continues
-		s.ask(u, follower, replica.ReadPoint, &pb.RangeRequest{Key: []byte("k0")})
+		s.sendEtcdRequest(u, follower, replica.ReadPoint, &pb.RangeRequest{Key: []byte("k0")})
 		s.finish()
 	}
 }

@@ -62,30 +62,30 @@ func (w *World) result() Result {
 	return r
 }
 
-// bound returns how long an ensemble may take to serve all clients after all faults have been
-// repaired.
-func (w *World) bound() Time {
+// recoveryTimeout returns how long an ensemble may take to serve all clients after all faults have
+// been repaired.
+func (w *World) recoveryTimeout() Time {
 	init := Time(w.o.Tick) * Time(w.o.InitLimit+w.o.SyncLimit) * Millisecond
 	return 4*init + 4*Time(w.o.MaxNotification)*Millisecond + 4*Time(w.o.SessionTimeout)*Millisecond + 10*Second
 }
 
 // checkRecovery repairs all faults. All servers must then serve clients again and reach the same
-// state. If checkWithoutFaults is true, it also checks that nothing fails for a while.
-func (w *World) checkRecovery(calm bool) {
+// state. If checkStable is true, it also checks that nothing fails for a while.
+func (w *World) checkRecovery(checkStable bool) {
 	w.tracef("all faults are repaired")
 	w.crashNewRolesUntil = 0
 	w.HealAll()
 	for _, h := range w.hosts {
 		h.Resume()
 		h.disk.CrashAfter(-1)
-		h.fault, h.full = 0, false
-		clear(h.stale)
+		h.opsUntilFault, h.full = 0, false
+		clear(h.oldAddressUntil)
 		w.after(Time(w.intn(int(Second))), h.start)
 	}
 	goal := make([]int, len(w.clients))
 	for i, c := range w.clients {
 		// observers have the highest index
-		goal[i], c.onlySafeRequests, c.home = c.done+20, true, len(w.hosts)-1-i%len(w.hosts)
+		goal[i], c.onlySafeRequests, c.preferredServer = c.done+20, true, len(w.hosts)-1-i%len(w.hosts)
 	}
 	asked := make([]int, len(w.users))
 	for i, u := range w.users {
@@ -110,13 +110,13 @@ func (w *World) checkRecovery(calm bool) {
 		return true
 	}
 	healed := w.now
-	ok := w.Await(w.bound(), served)
+	ok := w.Await(w.recoveryTimeout(), served)
 	w.recovery = w.now - healed
 	if !ok {
-		w.failf("not all clients are served after %v: %s", w.bound(), w.describe())
+		w.failf("not all clients are served after %v: %s", w.recoveryTimeout(), w.describe())
 		return
 	}
-	if calm {
+	if checkStable {
 		w.checkWithoutFaults()
 	}
 	for _, c := range w.clients {
@@ -125,12 +125,12 @@ func (w *World) checkRecovery(calm bool) {
 	for _, u := range w.users {
 		u.idle = true
 	}
-	if len(w.users) > 0 && !w.Await(w.bound()+2*longLease*Second, func() bool { return leasesEnded(w.members()) }) && w.failure == "" {
-		w.failf("leases have not ended after %v", w.bound())
+	if len(w.users) > 0 && !w.Await(w.recoveryTimeout()+2*longLease*Second, func() bool { return leasesEnded(w.members()) }) && w.failure == "" {
+		w.failf("leases have not ended after %v", w.recoveryTimeout())
 	}
-	w.Await(w.bound(), func() bool { return w.isIdle() })
+	w.Await(w.recoveryTimeout(), func() bool { return w.isIdle() })
 	if w.failure == "" && !w.isIdle() {
-		w.failf("servers do not agree after %v: %s", w.bound(), w.describe())
+		w.failf("servers do not agree after %v: %s", w.recoveryTimeout(), w.describe())
 	}
 	if w.failure == "" && len(w.users) > 0 {
 		w.checkEtcd(w.members())
@@ -148,24 +148,24 @@ func (w *World) checkWithoutFaults() {
 		return
 	}
 	for _, c := range w.clients {
-		if c.e != nil && c.e.peer.node != c.home {
-			c.lost("returns to its server")
+		if c.e != nil && c.e.peer.node != c.preferredServer {
+			c.disconnect("returns to its server")
 		}
 	}
 	w.RunUntil(w.now + timeout + Second) // wait for the late effects of faults
-	epochs, expired, losses, locks := len(w.check.begins), w.expired(), w.lostSessions(), w.check.counts["locks"]
+	epochs, expired, losses, locks := len(w.check.epochStarts), w.expired(), w.connectionLosses(), w.check.counts["locks"]
 	w.RunUntil(w.now + 2*timeout + 2*Second)
-	if w.failure == "" && w.o.LastCounter == 0 && len(w.check.begins) != epochs {
+	if w.failure == "" && w.o.LastCounter == 0 && len(w.check.epochStarts) != epochs {
 		w.failf("a leader was lost without a fault: %s", w.describe())
 	}
 	if w.failure == "" && w.expired() != expired && w.o.LastCounter == 0 {
 		w.failf("a session was lost without a fault: %s", w.describe())
 	}
-	if w.failure == "" && w.lostSessions() != losses && w.o.LastCounter == 0 {
+	if w.failure == "" && w.connectionLosses() != losses && w.o.LastCounter == 0 {
 		w.failf("a connection was lost without a fault: %s", w.describe())
 	}
 	if w.failure == "" && w.o.Locking && w.o.LastCounter == 0 {
-		if !w.Await(w.bound(), func() bool { return w.check.counts["locks"] > locks }) {
+		if !w.Await(w.recoveryTimeout(), func() bool { return w.check.counts["locks"] > locks }) {
 			w.failf("no client gets the lock any more: %s", w.lockState())
 		}
 	}
@@ -177,7 +177,7 @@ func (w *World) lockState() string {
 	key := w.o.key(lockNode)
 	s := fmt.Sprintf("it is %+v;", w.check.states[w.check.lastCommitted()].nodes[key])
 	for _, c := range w.clients {
-		s += fmt.Sprintf(" client %d, session %v: holds %t %s, waits %+v;", c.index, c.session, c.holds, lazyZxid(c.token), c.watches[key])
+		s += fmt.Sprintf(" client %d, session %v: holds %t %s, waits %+v;", c.index, c.session, c.hasLock, lazyZxid(c.token), c.watches[key])
 	}
 	return s
 }
@@ -189,7 +189,7 @@ func (w *World) expired() (n int) {
 	return n
 }
 
-func (w *World) lostSessions() (n int) {
+func (w *World) connectionLosses() (n int) {
 	for _, c := range w.clients {
 		n += c.connectionLosses
 	}
@@ -199,7 +199,7 @@ func (w *World) lostSessions() (n int) {
 // waitForCleanup waits until sessions without a client have expired and empty containers have been
 // removed.
 func (w *World) waitForCleanup() {
-	ok := w.Await(w.bound(), func() bool { return w.unfinishedWork() == "" })
+	ok := w.Await(w.recoveryTimeout(), func() bool { return w.unfinishedWork() == "" })
 	if w.failure == "" && !ok {
 		w.failf("%s", w.unfinishedWork())
 	}

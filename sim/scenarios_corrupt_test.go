@@ -14,8 +14,8 @@ import (
 
 func init() {
 	scenarios = append(scenarios, []scenario{
-		{"a damaged log has no voice", corruptLogDoesNotVote, []mutant.Bug{mutant.LostDiskVotes}},
-		{"a damaged log is not forgotten", recoveryIsCutOff, []mutant.Bug{mutant.CorruptionIgnoredAtRestart, mutant.LostDiskVotes}},
+		{"a server with a damaged log does not vote", corruptLogDoesNotVote, []mutant.Bug{mutant.LostDiskVotes}},
+		{"a damaged log is not forgotten", recoveryIsInterrupted, []mutant.Bug{mutant.CorruptionIgnoredAtRestart, mutant.LostDiskVotes}},
 		{"two of five logs are damaged", minorityIsCorrupt, nil},
 		{"two of three logs are damaged", majorityIsCorrupt, []mutant.Bug{mutant.LostDiskVotes}},
 		{"a crash at every change: damaged log", crashAtEveryChange(corruptFollower), []mutant.Bug{mutant.SnapshotNotSynced}},
@@ -31,7 +31,7 @@ func (s *script) corruptLog(h *Host) {
 	if len(logs) == 0 {
 		s.t.Fatalf("server %d has no log", h.id)
 	}
-	h.flip(logs[len(logs)-1], 16+12+20)
+	h.flipBit(logs[len(logs)-1], 16+12+20)
 }
 
 // corruptFollower corrupts the log of a stopped follower. Meanwhile the other servers have
@@ -85,7 +85,7 @@ func corruptLogDoesNotVote(t testing.TB) {
 // A server with a corrupt log receives the leader's state. It is switched off at each change of its
 // disk in turn. It had acknowledged a write that only the leader has too, and then the leader
 // fails. So there must be no other leader, unless the server has received that write again.
-func recoveryIsCutOff(t testing.TB) {
+func recoveryIsInterrupted(t testing.TB) {
 	for changes, finished := 0, false; !finished; changes++ {
 		s := newScript(t, 1, func(o *Options) { o.SessionTimeout, o.SyncLimit = 30_000, 1000 })
 		c, leader := s.clients[0], s.currentLeader()
@@ -99,11 +99,11 @@ func recoveryIsCutOff(t testing.TB) {
 		s.corruptLog(damaged)
 		damaged.disk.CrashAfter(changes)
 		damaged.start()
-		life := damaged.life
+		generation := damaged.generation
 		if damaged.up {
-			s.await("the leader's state, or a crash", func() bool { return damaged.life != life || damaged.m.Serving() })
+			s.await("the leader's state, or a crash", func() bool { return damaged.generation != generation || damaged.m.Serving() })
 		}
-		finished = damaged.up && damaged.life == life
+		finished = damaged.up && damaged.generation == generation
 		leader.Crash(true)
 		damaged.Crash(true)
 		behind.Crash(true)

@@ -26,10 +26,10 @@ func errorAt(t testing.TB, prepare func(*script) *Host, n int) bool {
 	s := newScript(t, uint64(n), func(o *Options) { o.LogSync, o.SessionTimeout = false, 30_000 })
 	h := prepare(s)
 	before := s.check.counts["disk errors"]
-	h.fault = n
+	h.opsUntilFault = n
 	h.start()
-	life := h.life
-	s.await("service or an end", func() bool { return !h.up || h.life != life || h.m.Serving() })
+	generation := h.generation
+	s.await("service or an end", func() bool { return !h.up || h.generation != generation || h.m.Serving() })
 	s.RunUntil(s.now + 10*s.o.Fsync)
 	failed := s.check.counts["disk errors"] > before
 	s.finish()
@@ -80,7 +80,7 @@ func newestSnapshotIsCorrupt(t testing.TB) {
 		h.Crash(true)
 		files := h.files("snapshot.")
 		newest := files[len(files)-1]
-		h.flip(newest, h.disk.Length(newest)*i/40)
+		h.flipBit(newest, h.disk.Length(newest)*i/40)
 		h.start()
 		if s.check.counts["damage noticed"] != 0 {
 			t.Fatalf("with a bit in %s flipped the server has lost everything", newest)
@@ -102,8 +102,8 @@ func replacedHistoryIsNotLoaded(t testing.TB) {
 	h.Crash(true)
 	files := h.files("snapshot.")
 	newest := files[len(files)-1]
-	h.flip(newest, h.disk.Length(newest)/2)
+	h.flipBit(newest, h.disk.Length(newest)/2)
 	h.start()
-	s.await("another disk", func() bool { return s.check.counts["damage noticed"] == 1 })
+	s.await("the report of the damage", func() bool { return s.check.counts["damage noticed"] == 1 })
 	s.finish()
 }

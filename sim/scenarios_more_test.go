@@ -30,14 +30,14 @@ func readErrorAt(t testing.TB, n int) bool {
 	s.write(c, 0)
 	for i := range 12 { // more than one read returns
 		value := strings.Repeat(string(rune('a'+i)), 200_000)
-		c.change(action{op: proto.OpSetData, key: 0, value: value, version: -1})
+		c.sendAction(action{op: proto.OpSetData, key: 0, value: value, version: -1})
 		s.await("a large write", s.ready)
 	}
 	s.await("the follower's log", func() bool { return h.logged == s.currentLeader().rep.Applied() })
 	h.Crash(false)
-	h.fault, h.faultOp = n, vfs.OpRead
+	h.opsUntilFault, h.faultOp = n, vfs.OpRead
 	h.start()
-	failed := h.fault <= 0
+	failed := h.opsUntilFault <= 0
 	h.faultOp = ""
 	s.finish()
 	return failed
@@ -51,10 +51,10 @@ func failedSync(t testing.TB) {
 		s := newScript(t, seed, func(o *Options) { o.Voters, o.SessionTimeout = 1, 30_000 })
 		h, c := s.hosts[0], s.clients[0]
 		s.write(c, 0)
-		h.fault, h.faultOp = 1, vfs.OpSync
+		h.opsUntilFault, h.faultOp = 1, vfs.OpSync
 		value := strings.Repeat("x", 20_000) // several pages, which later writes do not change
-		c.change(action{op: proto.OpSetData, key: 0, value: value, version: -1})
-		s.await("an error", func() bool { return h.fault <= 0 })
+		c.sendAction(action{op: proto.OpSetData, key: 0, value: value, version: -1})
+		s.await("an error", func() bool { return h.opsUntilFault <= 0 })
 		h.faultOp = ""
 		s.await("service", func() bool { return h.up && s.allServing() })
 		s.write(c, 0)
@@ -95,8 +95,8 @@ func wrongPassword(t testing.TB) {
 func tryWrongPassword(s *script, c *client, h *Host) {
 	s.t.Helper()
 	id, right, refused := c.session, c.passwd, s.check.counts["wrong passwords refused"]
-	c.home = h.index
-	c.lost("tries a wrong password")
+	c.preferredServer = h.index
+	c.disconnect("tries a wrong password")
 	c.passwd, c.sentWrongPassword = password(id^1), true
 	s.await("a refusal", func() bool { return s.check.counts["wrong passwords refused"] > refused })
 	c.passwd = right
@@ -112,20 +112,20 @@ func failedMultis(t testing.TB) {
 	s := newScript(t, 1, func(o *Options) {
 		o.Clients, o.SessionTimeout, o.Fsync = 3, 30_000, 20*Millisecond
 	})
-	shelf, child := s.o.key(multiParent), s.o.key(multiChild)
+	parent, child := s.o.key(multiParent), s.o.key(multiChild)
 	c := s.clients[0]
-	c.create(shelf, proto.Persistent)
+	c.create(parent, proto.Persistent)
 	s.await("a node", s.ready)
 	for i := range 30 {
 		for k, c := range s.clients {
-			numbered := create(shelf, c.newValue(), proto.EphemeralSequential, openToAll)
+			numbered := create(parent, c.newValue(), proto.EphemeralSequential, openToAll)
 			switch (i + k) % 3 {
 			case 0:
-				c.change(numbered)
+				c.sendAction(numbered)
 			case 1:
-				c.changeAll(shelf, numbered, action{op: proto.OpCheck, key: shelf, version: 1000})
+				c.sendMulti(parent, numbered, action{op: proto.OpCheck, key: parent, version: 1000})
 			default:
-				c.changeAll(child, numbered, create(child, c.newValue(), proto.Persistent, openToAll))
+				c.sendMulti(child, numbered, create(child, c.newValue(), proto.Persistent, openToAll))
 			}
 		}
 		if i%4 == 0 {
@@ -148,7 +148,7 @@ func weightsDecide(t testing.TB) {
 				rest = others
 			}
 		}
-		s.await("service by a least quorum", s.allServing)
+		s.await("service by a minimal quorum", s.allServing)
 		s.write(s.clients[0], 0)
 		rest[0].Crash(false)
 		s.RunUntil(s.now + 10*Second)
@@ -220,7 +220,7 @@ func init() {
 		{"a failed multi behind other changes", failedMultis, []mutant.Bug{mutant.RollbackTakesOthers, mutant.MultiKeepsHalf}},
 		{"groups and weights", weightsDecide, []mutant.Bug{mutant.GroupsIgnored, mutant.EmptyGroupsWin}},
 		{"a server without weight", zeroWeightNeverLeads, []mutant.Bug{mutant.ZeroWeightElected}},
-		{"a leader that makes room, and a server without weight", zeroWeightIsNotSuccessor, []mutant.Bug{mutant.ZeroWeightElected}},
+		{"a server without weight is not the successor", zeroWeightIsNotSuccessor, []mutant.Bug{mutant.ZeroWeightElected}},
 		{"unused epochs, announced again", unusedEpochs, []mutant.Bug{mutant.LeaderEpochReused, mutant.ZxidReused}},
 	}...)
 }

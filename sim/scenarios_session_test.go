@@ -6,9 +6,7 @@ import (
 	"zebu/proto"
 )
 
-// The scenarios in this file reproduce bugs of ZooKeeper, as far as they are visible from outside a
-// server. They are named after its issues. Most scenarios only create the situation, and the
-// checkers detect the wrong results.
+// The scenarios in this file test sessions that move, expire or are closed.
 
 // A suspended leader does not know the sessions that were created under the next leader. It must
 // not report them as expired, because the client would give up a valid session. The client has not
@@ -19,12 +17,12 @@ func oldLeaderExpiresNoSession(t testing.TB) {
 		old, c := s.currentLeader(), s.clients[0]
 		old.Pause()
 		s.awaitAnotherLeader(old)
-		s.begin(c, s.others(old)[0])
-		c.home = old.index
-		c.lost("is sent elsewhere")
+		s.newSession(c, s.others(old)[0])
+		c.preferredServer = old.index
+		c.disconnect("is sent elsewhere")
 		s.await("a connection", func() bool {
 			if c.ready {
-				c.lost("is sent elsewhere")
+				c.disconnect("is sent elsewhere")
 			}
 			return c.e != nil && c.e.peer.node == old.node
 		})
@@ -63,7 +61,7 @@ func clientIsAheadOfServer(t testing.TB) {
 	s.slow[leader.node][behind.node] = 3000
 	s.write(c, 0)
 	seen := c.last
-	c.lost("moves")
+	c.disconnect("moves")
 	c.resetSession()
 	c.last = seen
 	s.move(c, behind)
@@ -78,7 +76,7 @@ func unknownSessionHasExpired(t testing.TB) {
 	s := newScript(t, 1, nil)
 	for _, h := range s.hosts {
 		c := s.clients[0]
-		c.lost("forgets")
+		c.disconnect("forgets")
 		before := c.expired
 		c.session ^= 1 << 20
 		c.passwd = password(c.session)
@@ -112,14 +110,14 @@ func oneClient(t testing.TB) {
 func ephemeralsEndWithTheirSession(t testing.TB) {
 	for seed := range uint64(30) {
 		s := newScript(t, seed, func(o *Options) { o.Clients = 2 })
-		a, b := s.clients[0], s.clients[1]
+		a := s.clients[0]
 		s.await("the clients", s.ready)
 		own := s.o.Keys + a.index
 		a.create(own, proto.Ephemeral)
 		s.await("the node", func() bool { return a.ready && len(a.pending) == 0 })
 		id := a.session
 		a.stopped = true
-		a.lost("is gone for good")
+		a.disconnect("stops")
 		// The leader crashes at about the time when the session expires.
 		s.RunUntil(s.now + Time(s.o.SessionTimeout)*Millisecond - 200*Millisecond + Time(s.intn(int(600*Millisecond))))
 		s.currentLeader().Crash(s.chance(2))
@@ -138,7 +136,6 @@ func ephemeralsEndWithTheirSession(t testing.TB) {
 			}
 			return true
 		})
-		_ = b
 		a.stopped = false
 		a.resetSession()
 		a.connect()
@@ -206,8 +203,8 @@ func multiOfAMovedSession(t testing.TB) {
 	s.move(c, leader)
 	s.write(c, 0)
 	s.slow[slow.node][leader.node] = 2000
-	c.home = slow.index
-	c.lost("moves")
+	c.preferredServer = slow.index
+	c.disconnect("moves")
 	s.await("an attempt", func() bool { return c.e != nil && c.e.peer.node == slow.node })
 	s.RunUntil(s.now + 10*s.o.Latency)
 	s.move(c, next)

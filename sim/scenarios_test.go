@@ -61,8 +61,8 @@ func lagForSnapInNewEpoch(s *script) *Host {
 	return h
 }
 
-// wipeFollower makes a follower lose its disk.
-func wipeFollower(s *script) *Host {
+// loseFollowerDisk makes a follower lose its disk.
+func loseFollowerDisk(s *script) *Host {
 	h := lagForDiff(s)
 	h.LoseDisk()
 	return h
@@ -135,11 +135,11 @@ func crashAt(t testing.TB, prepare func(*script) *Host, changes, round int) bool
 	h := prepare(s)
 	h.disk.CrashAfter(changes)
 	h.start()
-	life := h.life
+	generation := h.generation
 	if h.up {
-		s.await("service or a crash", func() bool { return h.life != life || h.m.Serving() })
+		s.await("service or a crash", func() bool { return h.generation != generation || h.m.Serving() })
 	}
-	crashed := h.life != life || !h.up
+	crashed := h.generation != generation || !h.up
 	if crashed && both {
 		for _, o := range s.hosts {
 			if o.up && o.role == proto.Leading {
@@ -159,13 +159,13 @@ func crashAt(t testing.TB, prepare func(*script) *Host, changes, round int) bool
 
 // ZOOKEEPER-2832: a leader's transactions that no other server has must be truncated when it comes
 // back.
-func uncommittedTailIsCutOff(t testing.TB) {
+func uncommittedTailIsTruncated(t testing.TB) {
 	s := newScript(t, 1, longSessions)
 	h := leaveUncommittedTail(s)
 	h.start()
 	s.await("service", s.allServing)
 	if s.check.counts["truncations"] != 1 {
-		t.Error("nothing was cut off")
+		t.Error("want exactly one truncation")
 	}
 	s.finish()
 }
@@ -185,7 +185,7 @@ func truncationBelowTheSnapshot(t testing.TB) {
 	h.start()
 	s.await("service", s.allServing)
 	if s.check.counts["truncations"] == 0 {
-		t.Error("nothing was to be cut off")
+		t.Error("the log was not truncated")
 	}
 	s.finish()
 }
@@ -211,7 +211,7 @@ func truncationTargetIsGone(t testing.TB) {
 	h.start()
 	s.await("service", s.allServing)
 	if s.check.counts["impossible truncations"] == 0 || s.check.counts["snapshots installed"] == 0 {
-		t.Error("it was cut back")
+		t.Error("want a failed truncation and an installed snapshot")
 	}
 	s.finish()
 }
@@ -220,7 +220,7 @@ func truncationTargetIsGone(t testing.TB) {
 // has received NEWLEADER.
 func leaderLostAfterSnap(t testing.TB) {
 	s := newScript(t, 1, longSessions)
-	h := wipeFollower(s)
+	h := loseFollowerDisk(s)
 	leader := s.currentLeader()
 	s.hooks.packet = func(to *Host, p *proto.QuorumPacket) {
 		if to == h && p.Type == proto.PacketNewLeader && leader.up {
@@ -243,7 +243,7 @@ func leaderLostAfterSnap(t testing.TB) {
 // epoch. It must restore that state from its own disk.
 func powerFailsAfterSnap(t testing.TB) {
 	s := newScript(t, 1, longSessions)
-	h := wipeFollower(s)
+	h := loseFollowerDisk(s)
 	received := s.currentLeader().rep.Applied()
 	h.start()
 	s.await("service", s.allServing)
@@ -351,11 +351,11 @@ func oracleGrantEnds(t testing.TB) {
 	c, alone := s.clients[0], s.currentLeader()
 	other := s.others(alone)[0]
 	other.Crash(true)
-	s.await("the oracle withdraws its grant", func() bool { return s.isolatedServer == alone.id && alone.m.Serving() })
+	s.await("the oracle's grant", func() bool { return s.oracleGrantedTo == alone.id && alone.m.Serving() })
 	s.move(c, alone)
 	s.write(c, 0)
 	other.start()
-	s.await("the other server", func() bool { return s.isolatedServer == 0 })
+	s.await("the other server", func() bool { return s.oracleGrantedTo == 0 })
 	s.slow[alone.node][other.node] = 300
 	c.set(0, -1)
 	s.await("an answer", s.ready)
@@ -477,17 +477,17 @@ func lateCommitOfNewLeader(t testing.TB) {
 func emptyDiskDoesNotVote(t testing.TB) {
 	s := newScript(t, 1, longSessions)
 	c, leader := s.clients[0], s.currentLeader()
-	behind, forgetful := s.others(leader)[0], s.others(leader)[1]
+	behind, empty := s.others(leader)[0], s.others(leader)[1]
 	s.move(c, leader)
 	behind.Crash(true)
 	s.write(c, 0) // on the other two
 	leader.Crash(true)
-	forgetful.Crash(true)
-	forgetful.LoseDisk()
-	forgetful.start()
+	empty.Crash(true)
+	empty.LoseDisk()
+	empty.start()
 	behind.start()
 	s.RunUntil(s.now + 30*Second)
-	if s.Err() != nil || behind.m.Serving() || forgetful.m.Serving() {
+	if s.Err() != nil || behind.m.Serving() || empty.m.Serving() {
 		t.Fatalf("%v: %s", s.Err(), s.describe())
 	}
 	leader.start()
@@ -529,7 +529,7 @@ func lostSyncIsDropped(t testing.TB) {
 	b.sync(0)
 	s.await("service over another link", func() bool { return slowed && h.m.Serving() })
 	s.slow[third.node][leader.node] = 0
-	s.begin(b, h) // a session that does not need a reply from the leader
+	s.newSession(b, h) // a session that does not need a reply from the leader
 	s.write(a, 0)
 	b.sync(0)
 	s.await("an answer", func() bool { return len(b.pending) == 0 })
@@ -554,7 +554,7 @@ func unusedEpochs(t testing.TB) {
 			}
 		}
 		last.start()
-		s.await("an epoch that comes to nothing", func() bool { return !last.up })
+		s.await("a crash before the epoch starts", func() bool { return !last.up })
 	}
 	s.hooks.sending = nil
 	s.hosts[1].start()
@@ -598,22 +598,21 @@ func observerIsAheadOfMaster(t testing.TB) {
 	s.finish()
 }
 
-// scenario is a scenario and the bugs that it must detect.
+// scenario is a scripted test and the bugs that it must detect.
 type scenario struct {
 	id   string // number of the issue, or a description
-	play func(testing.TB)
+	run  func(testing.TB)
 	bugs []mutant.Bug
 }
 
-// scenarios lists the scenarios.
 var scenarios = []scenario{
 	{"a crash at every change: diff (ZOOKEEPER-3911, 4643, 4646, 4785)", crashAtEveryChange(lagForDiff), []mutant.Bug{mutant.LogNotSynced, mutant.CommittedLeftOut}},
 	{"a crash at every change: snapshot (ZOOKEEPER-3642, 5094)", crashAtEveryChange(lagForSnap), []mutant.Bug{mutant.SnapshotNotSynced, mutant.SnapshotDirNotSynced}},
 	{"a crash at every change: snapshot in a new epoch (ZOOKEEPER-2872)", crashAtEveryChange(lagForSnapInNewEpoch), []mutant.Bug{mutant.SnapshotNotSynced, mutant.AckBeforeHistory}},
-	{"a crash at every change: snapshot to an empty disk", crashAtEveryChange(wipeFollower), []mutant.Bug{mutant.SnapshotNotSynced}},
+	{"a crash at every change: snapshot to an empty disk", crashAtEveryChange(loseFollowerDisk), []mutant.Bug{mutant.SnapshotNotSynced}},
 	{"a crash at every change: truncation (ZOOKEEPER-1154, 1156, 1489)", crashAtEveryChange(leaveUncommittedTail), []mutant.Bug{mutant.TruncNotDone}},
 	{"a crash at every change: leader (ZOOKEEPER-2307)", crashAtEveryChange(forceElection), []mutant.Bug{mutant.EpochNotSynced, mutant.AcceptedEpochNotWritten}},
-	{"ZOOKEEPER-2832", uncommittedTailIsCutOff, []mutant.Bug{mutant.TruncIgnored, mutant.TruncNotDone}},
+	{"ZOOKEEPER-2832", uncommittedTailIsTruncated, []mutant.Bug{mutant.TruncIgnored, mutant.TruncNotDone}},
 	{"ZOOKEEPER-4837", truncationBelowTheSnapshot, []mutant.Bug{mutant.SnapshotAfterTruncation}},
 	{"the target of a truncation is gone", truncationTargetIsGone, nil},
 	{"ZOOKEEPER-3642", leaderLostAfterSnap, nil},
@@ -621,10 +620,10 @@ var scenarios = []scenario{
 	{"ZOOKEEPER-3911", powerFailsAfterAck, []mutant.Bug{mutant.AckBeforeHistory}},
 	{"etcd 20418", pausedLeaderServesNothingStale, []mutant.Bug{mutant.SyncWithoutQuorum}},
 	{"a leader with one of four followers", twoOfFiveReadNothing, []mutant.Bug{mutant.OneFollowerIsQuorum}},
-	{"a deposed leader", oldLeaderExpiresNoSession, []mutant.Bug{mutant.OldLeaderExpiresSessions}},
+	{"a replaced leader", oldLeaderExpiresNoSession, []mutant.Bug{mutant.OldLeaderExpiresSessions}},
 	{"ZOOKEEPER-5094", linkLostDuringDiff, []mutant.Bug{mutant.MemoryAheadOfLog}},
 	{"ZOOKEEPER-3471", closedSessionCreatesNothing, []mutant.Bug{mutant.LocalMakesEphemeral}},
-	{"the oracle withdraws its grant", oracleGrantEnds, []mutant.Bug{mutant.OracleWordKept}},
+	{"the oracle withdraws its grant", oracleGrantEnds, []mutant.Bug{mutant.OracleGrantKept}},
 	{"a server behind its client", clientIsAheadOfServer, []mutant.Bug{mutant.StaleServerServes}},
 	{"ClickHouse 116690", unknownSessionHasExpired, []mutant.Bug{mutant.UnknownSessionResumes}},
 	{"ZOOKEEPER-4537", oneClient, []mutant.Bug{mutant.LeaderSyncNotCounted}},
@@ -636,7 +635,7 @@ var scenarios = []scenario{
 	{"ZOOKEEPER-2325, 3056", emptyDiskDoesNotVote, []mutant.Bug{mutant.LostDiskVotes}},
 	{"ZOOKEEPER-2355: a lost sync", lostSyncIsDropped, []mutant.Bug{mutant.SyncOfClosedLink}},
 	{"unused epochs", unusedEpochs, []mutant.Bug{mutant.LaterEpochIgnored}},
-	{"an observer ahead of its master", observerIsAheadOfMaster, []mutant.Bug{mutant.MasterCutsObserver}},
+	{"an observer ahead of its master", observerIsAheadOfMaster, []mutant.Bug{mutant.MasterTruncatesObserver}},
 	{"ZOOKEEPER-417", movedSessionWritesNothing, []mutant.Bug{mutant.MovedSessionWrites}},
 	{"ZOOKEEPER-417: an observer", movedSessionOnObserver, nil},
 	{"a multi of a moved session", multiOfAMovedSession, []mutant.Bug{mutant.MovedMultiAccepted}},
@@ -652,6 +651,6 @@ var scenarios = []scenario{
 // TestScenarios runs all scenarios.
 func TestScenarios(t *testing.T) {
 	for _, d := range scenarios {
-		t.Run(d.id, func(t *testing.T) { d.play(t) })
+		t.Run(d.id, func(t *testing.T) { d.run(t) })
 	}
 }

@@ -67,8 +67,8 @@ func (s *script) ready() bool {
 
 func (s *script) await(what string, cond func() bool) {
 	s.t.Helper()
-	if !s.Await(s.bound(), cond) {
-		s.t.Fatalf("%s: in vain: %v\n%s", what, s.Err(), s.describe())
+	if !s.Await(s.recoveryTimeout(), cond) {
+		s.t.Fatalf("timed out waiting for %s: %v\n%s", what, s.Err(), s.describe())
 	}
 }
 
@@ -97,31 +97,31 @@ func (s *script) others(h *Host) (all []*Host) {
 // move moves a client to a server.
 func (s *script) move(c *client, h *Host) {
 	s.t.Helper()
-	c.home = h.index
-	defer func() { c.home = -1 }()
+	c.preferredServer = h.index
+	defer func() { c.preferredServer = -1 }()
 	if c.e != nil {
-		c.lost("is sent elsewhere")
+		c.disconnect("is sent elsewhere")
 	}
 	s.await("the client's move", func() bool {
 		if c.ready && c.e.peer.node != h.node {
-			c.lost("is sent elsewhere")
+			c.disconnect("is sent elsewhere")
 		}
 		return c.ready
 	})
 }
 
-// begin creates a new session for a client at a server.
-func (s *script) begin(c *client, h *Host) {
+// newSession creates a new session for a client at a server.
+func (s *script) newSession(c *client, h *Host) {
 	s.t.Helper()
-	c.home = h.index
-	defer func() { c.home = -1 }()
+	c.preferredServer = h.index
+	defer func() { c.preferredServer = -1 }()
 	if c.e != nil {
-		c.lost("starts a new session")
+		c.disconnect("starts a new session")
 	}
 	c.resetSession()
 	s.await("a session", func() bool {
 		if c.e != nil && c.e.peer.node != h.node {
-			c.lost("is sent elsewhere")
+			c.disconnect("is sent elsewhere")
 			c.resetSession()
 		}
 		return c.ready
@@ -168,7 +168,7 @@ func (s *script) finish() {
 	s.t.Helper()
 	for _, c := range s.clients {
 		c.idle = false
-		c.work()
+		c.scheduleRequest()
 	}
 	s.checkRecovery(false)
 	if s.Err() != nil {
@@ -213,7 +213,7 @@ func manyWatches(t testing.TB) {
 			for k := range s.o.Keys {
 				c.exists(k, true)
 				if (i+k)%5 == 0 {
-					c.followKey(k)
+					c.addPersistentWatchOn(k)
 				}
 			}
 		}
@@ -239,7 +239,7 @@ func manyWatches(t testing.TB) {
 				if c.watches[k].set {
 					t.Fatalf("client %d got no event for %s", c.index, s.path(k))
 				}
-				if c.follows[k].registered {
+				if c.persistentWatches[k].registered {
 					c.removeWatch(proto.OpRemoveWatches, k, proto.WatcherPersistent)
 				}
 			}

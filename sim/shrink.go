@@ -12,9 +12,9 @@ import (
 // values.
 const attempts = 6
 
-// Shrink looks for a smaller plan that fails in the same way. It does at most about this many runs.
-// First it removes faults, many at a time, and then it makes the ensemble smaller. If progress is
-// not nil, it is called for each smaller plan that fails.
+// Shrink looks for a smaller plan that fails in the same way. The argument runs limits the number
+// of simulations. First it removes faults, many at a time, and then it makes the ensemble smaller.
+// If progress is not nil, it is called for each smaller plan that fails.
 func (p *Plan) Shrink(runs int, progress func(*Plan, error)) *Plan {
 	s := &reducer{best: p, runs: runs, progress: progress, why: errorKind(p.Run(nil).Err)}
 	for before := -1; before != s.best.size(); {
@@ -60,7 +60,8 @@ type reducer struct {
 	why      string // what the failures must have in common
 }
 
-// errorKind returns the first words of an error, without digits. Similar failures have the same.
+// errorKind returns the first words of an error, without digits. Similar failures have the same
+// kind.
 func errorKind(err error) string {
 	if err == nil {
 		return ""
@@ -123,19 +124,19 @@ func (s *reducer) attempt(p *Plan) bool {
 
 // Args returns the arguments of "zebu sim" that run the plan.
 func (p *Plan) Args() string {
-	drawn := NewPlan(p.Seed)
+	original := NewPlan(p.Seed)
 	args := fmt.Sprintf("--seed %d", p.Seed)
 	if p.Noise != 0 {
 		args += fmt.Sprintf(" --noise %d", p.Noise)
 	}
-	if len(p.Faults) != len(drawn.Faults) {
+	if len(p.Faults) != len(original.Faults) {
 		var kept []string
 		for _, f := range p.Faults {
 			kept = append(kept, fmt.Sprint(f.Index))
 		}
 		args += fmt.Sprintf(" --faults '%s'", strings.Join(kept, ","))
 	}
-	for _, s := range drawn.Sizes() {
+	for _, s := range original.Sizes() {
 		now := p.Sizes()[slices.IndexFunc(p.Sizes(), func(o Size) bool { return o.Name == s.Name })]
 		if *now.Value != *s.Value {
 			args += fmt.Sprintf(" --%s %d", s.Name, *now.Value)

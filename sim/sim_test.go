@@ -8,9 +8,9 @@ import (
 
 var (
 	seedFlag  = flag.Uint64("sim.seed", 0, "run this seed only")
-	seedsFlag = flag.Uint64("sim.seeds", 0, "run so many seeds; 0: 1000, or 100 in short mode")
-	fromFlag  = flag.Uint64("sim.from", 1, "the first of them")
-	lastFlag  = flag.Int("sim.last", 400, "lines of the trace to show of a failure; 0 all")
+	seedsFlag = flag.Uint64("sim.seeds", 0, "number of seeds; 0: 1000, or 100 in short mode")
+	fromFlag  = flag.Uint64("sim.from", 1, "the first seed")
+	lastFlag  = flag.Int("sim.last", 400, "number of trace lines to show after a failure; 0 for all")
 )
 
 // describeFailure runs a seed again and prints the events before the failure.
@@ -83,8 +83,8 @@ func TestWithoutFaults(t *testing.T) {
 	if r.Err != nil {
 		t.Fatal(r.Err)
 	}
-	if len(w.check.begins) != 1 || r.Replies < 1000 {
-		t.Errorf("%d epochs, %d replies: %s", len(w.check.begins), r.Replies, w.describe())
+	if len(w.check.epochStarts) != 1 || r.Replies < 1000 {
+		t.Errorf("%d epochs, %d replies: %s", len(w.check.epochStarts), r.Replies, w.describe())
 	}
 }
 

@@ -15,10 +15,10 @@ const (
 	alice                 // scheme digest
 	bob                   // scheme digest
 	anonymous             // not authenticated, and known only by its address
-	users                 // their number
+	numUsers              // their number
 )
 
-var identities = [users][]proto.ID{
+var identities = [numUsers][]proto.ID{
 	super:     {{Scheme: "ip", ID: "10.0.0.1"}, {Scheme: "super"}},
 	alice:     {{Scheme: "ip", ID: "10.0.0.1"}, {Scheme: "digest", ID: "alice:kYt1Zb0pJ8s="}},
 	bob:       {{Scheme: "ip", ID: "10.0.0.1"}, {Scheme: "digest", ID: "bob:Rm5cQe7tX2w="}},
@@ -31,7 +31,7 @@ func (o *Options) userOf(client int) user {
 	if !o.ACLs {
 		return super
 	}
-	return user(client) % users
+	return user(client) % numUsers
 }
 
 // acl is the number of an ACL in aclEntries.
@@ -46,21 +46,21 @@ const (
 	noChildren            // everyone may read and write, bob may also create and delete children
 	sharedACL             // alice may read and write, bob may read and change the ACL
 	clientAddressOnly     // only clients at the clients' address may read
-	aclKinds              // their number
+	numACLs               // their number
 	unknownACL
 )
 
 // creatorACL is the ACL with scheme auth, which means the client's own identities.
-const creatorACL = aclKinds
+const creatorACL = numACLs
 
 const permAllButAdmin = proto.PermRead | proto.PermWrite | proto.PermCreate | proto.PermDelete
 
 var (
 	world      = proto.ID{Scheme: "world", ID: "anyone"}
-	digestOf   = [users]proto.ID{alice: identities[alice][1], bob: identities[bob][1]}
+	digestOf   = [numUsers]proto.ID{alice: identities[alice][1], bob: identities[bob][1]}
 	openACL    = []proto.ACL{{Perms: proto.PermAll, ID: world}}
 	authACL    = []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "auth"}}}
-	aclEntries = [aclKinds][]proto.ACL{
+	aclEntries = [numACLs][]proto.ACL{
 		openToAll: openACL,
 		aliceOnly: {{Perms: proto.PermAll, ID: digestOf[alice]}},
 		bobOnly:   {{Perms: proto.PermAll, ID: digestOf[bob]}},

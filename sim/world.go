@@ -12,9 +12,9 @@ import (
 // Options describes an ensemble, its clients and its environment.
 type Options struct {
 	Voters, Observers, Clients int
-	Keys                       int // number of nodes that clients use
-	Pipeline                   int // maximum number of pending requests of a client
-	Think                      Time
+	Keys                       int  // number of nodes that clients use
+	Pipeline                   int  // maximum number of pending requests of a client
+	Think                      Time // average time between the requests of a client
 	QuorumSync, LogSync        bool
 	EtcdUsers                  int // users of the etcd API; 0: the API is off
 	LocalSessions              bool
@@ -56,18 +56,18 @@ func DefaultOptions() Options {
 
 // World is a simulated ensemble with its clients.
 type World struct {
-	o       Options
-	seed    uint64
-	rng     *rand.Rand
-	now     Time
-	queue   eventqueue.Queue[Time]
-	hosts   []*Host
-	clients []*client
-	pairs   []*pair
-	cut     [][]bool
-	slow    [][]Time // factors for latencies; 0 counts as 1
-	stuck   []*end
-	config  *quorum.Config
+	o             Options
+	seed          uint64
+	rng           *rand.Rand
+	now           Time
+	queue         eventqueue.Queue[Time]
+	hosts         []*Host
+	clients       []*client
+	electionConns []*electionConn
+	cut           [][]bool
+	slow          [][]Time // factors for latencies; 0 counts as 1
+	stuck         []*endpoint
+	config        *quorum.Config
 
 	paths              []string // by key
 	check              checker
@@ -82,8 +82,8 @@ type World struct {
 	crashNewRolesUntil Time // until when servers crash after a change of role
 	// The server that the oracle has allowed to continue alone, until another server has the same
 	// history.
-	isolatedServer proto.ServerID
-	readOnlyClient *readOnlyClient // nil if there is none
+	oracleGrantedTo proto.ServerID
+	readOnlyClient  *readOnlyClient // nil if there is none
 }
 
 // hooks are functions that scenarios and faults can set.
@@ -124,10 +124,10 @@ func NewWorld(seed uint64, o Options) *World {
 	for i := range o.Voters + o.Observers {
 		w.hosts = append(w.hosts, newHost(w, i))
 	}
-	w.pairs = make([]*pair, len(w.hosts)*len(w.hosts))
+	w.electionConns = make([]*electionConn, len(w.hosts)*len(w.hosts))
 	for i, a := range w.hosts {
 		for _, b := range w.hosts[i+1:] {
-			w.pairs[a.index*len(w.hosts)+b.index] = &pair{w: w, host: [2]*Host{a, b}}
+			w.electionConns[a.index*len(w.hosts)+b.index] = &electionConn{w: w, host: [2]*Host{a, b}}
 		}
 	}
 	for i := range o.Clients {
@@ -149,7 +149,7 @@ func (w *World) Start() {
 	for _, h := range w.hosts {
 		w.after(Time(w.intn(int(500*Millisecond))), h.start)
 	}
-	for _, p := range w.pairs {
+	for _, p := range w.electionConns {
 		if p != nil {
 			p.dial()
 		}
@@ -161,19 +161,19 @@ func (w *World) Start() {
 		u.start()
 	}
 	for _, x := range w.etcd.watchers {
-		w.after(Time(w.intn(int(Second))), x.act)
+		w.after(Time(w.intn(int(Second))), x.step)
 	}
 	if w.readOnlyClient != nil {
-		w.readOnlyClient.later()
+		w.readOnlyClient.scheduleConnect()
 	}
 }
 
-// pair returns the election connection of two servers, and the side of h.
-func (w *World) pair(h, o *Host) (*pair, int) {
+// electionConn returns the election connection of two servers, and the side of h.
+func (w *World) electionConn(h, o *Host) (*electionConn, int) {
 	if h.index < o.index {
-		return w.pairs[h.index*len(w.hosts)+o.index], 0
+		return w.electionConns[h.index*len(w.hosts)+o.index], 0
 	}
-	return w.pairs[o.index*len(w.hosts)+h.index], 1
+	return w.electionConns[o.index*len(w.hosts)+h.index], 1
 }
 
 // userAt returns the user of the client at a node.
@@ -202,8 +202,8 @@ func (w *World) at(t Time, do func()) {
 
 func (w *World) after(d Time, do func()) { w.at(w.now+d, do) }
 
-// mix adds numbers to the hash of the run.
-func (w *World) mix(vs ...uint64) {
+// addToHash adds numbers to the hash of the run.
+func (w *World) addToHash(vs ...uint64) {
 	for _, v := range vs {
 		w.hash = (w.hash ^ v) * 1099511628211
 		w.hash ^= w.hash >> 29
@@ -248,7 +248,7 @@ func (w *World) name(node int) string {
 	case node < len(w.hosts):
 		return fmt.Sprintf("server %d", node+1)
 	case node == len(w.hosts)+len(w.clients):
-		return "onlooker"
+		return "read-only client"
 	}
 	return fmt.Sprintf("client %d", node-len(w.hosts))
 }
@@ -261,7 +261,7 @@ func (w *World) Step() bool {
 	e := w.queue.Pop()
 	w.now = e.At
 	w.steps++
-	w.mix(uint64(e.At), e.Seq)
+	w.addToHash(uint64(e.At), e.Seq)
 	e.Do()
 	return w.failure == ""
 }

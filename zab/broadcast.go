@@ -21,7 +21,7 @@ func (l *Leader) Propose(p Proposal) error {
 	case p.Zxid.Counter() > l.o.LastCounter && !mutant.On(mutant.ZxidOverflowIgnored):
 		l.end(ErrRollover)
 		return fmt.Errorf("propose %v: %w", p.Zxid, ErrRollover)
-	case p.Zxid.Epoch() != l.epoch || p.Zxid <= l.lastProposed || p.Zxid != l.lastProposed+1 && !isFirst(l.lastProposed):
+	case p.Zxid.Epoch() != l.epoch || p.Zxid <= l.lastProposed || p.Zxid != l.lastProposed+1 && !isEpochStart(l.lastProposed):
 		return fmt.Errorf("zab: propose %v after %v", p.Zxid, l.lastProposed)
 	case p.Config != nil && l.lastSeen.Version > l.committed.Version:
 		return fmt.Errorf("propose %v: %w", p.Zxid, ErrReconfigPending)
@@ -37,9 +37,9 @@ func (l *Leader) Propose(p Proposal) error {
 func (l *Leader) broadcast(p Proposal) {
 	if p.Config != nil {
 		l.lastSeen = p.Config
-		l.setRules()
+		l.setVerifiers()
 	}
-	l.outstanding = append(l.outstanding, proposal{Txn: p.Txn, rule: l.rule, config: p.Config})
+	l.outstanding = append(l.outstanding, proposal{Txn: p.Txn, verifier: l.verifier, config: p.Config})
 	l.write(Write{Kind: AppendTxn, Txn: p.Txn})
 	for _, peer := range l.peers {
 		if peer.phase != following || peer.observer {
@@ -55,9 +55,9 @@ func (l *Leader) broadcast(p Proposal) {
 // ErrReconfigPending means that another reconfiguration is not committed yet.
 var ErrReconfigPending = errors.New("zab: another reconfiguration is pending")
 
-// acknowledge records that a follower has logged transaction z. Followers log in order, so z must
+// recordAck records that a follower has logged transaction z. Followers log in order, so z must
 // be the next one. A follower that skips a transaction has a gap in its log, which is an error.
-func (l *Leader) acknowledge(p *peer, z proto.Zxid) error {
+func (l *Leader) recordAck(p *peer, z proto.Zxid) error {
 	if z > l.lastSent() || len(l.outstanding) == 0 {
 		return fmt.Errorf("zab: %v was not proposed", z)
 	}
@@ -88,16 +88,16 @@ func (l *Leader) trackAck(p *peer, z proto.Zxid) {
 func (l *Leader) commit() {
 	for l.phase == broadcasting && !l.commitsStopped && len(l.outstanding) > 0 {
 		head := &l.outstanding[0]
-		l.counting.Clear()
+		l.ackSet.Clear()
 		if l.logged >= head.Zxid || mutant.On(mutant.CommitBeforeLog) {
-			l.counting.Add(l.o.ID)
+			l.ackSet.Add(l.o.ID)
 		}
 		for _, p := range l.peers {
 			if (p.synced || mutant.On(mutant.EarlyAckCounts)) && !p.observer && p.acked >= head.Zxid {
-				l.counting.Add(p.id)
+				l.ackSet.Add(p.id)
 			}
 		}
-		if !l.hasQuorum(head.rule, l.counting) && !(mutant.On(mutant.CommitWithMinority) && l.counting.Len() > 0) {
+		if !l.hasQuorum(head.verifier, l.ackSet) && !(mutant.On(mutant.CommitWithMinority) && l.ackSet.Len() > 0) {
 			return
 		}
 		l.commitHead()
@@ -108,13 +108,13 @@ func (l *Leader) commitHead() {
 	head := l.outstanding[0]
 	d := Delivery{Kind: Apply, Txn: head.Txn}
 	if head.config != nil {
-		d.Activate, d.Leader = true, l.chooseLeader(head.config, l.counting)
+		d.Activate, d.Leader = true, l.chooseLeader(head.config, l.ackSet)
 		l.committed = head.config
-		l.setRules()
+		l.setVerifiers()
 		// The later proposals needed quorums of both configurations until now. From now on a quorum
 		// of the new configuration is enough, because voters of the old one may have left.
 		for i := range l.outstanding {
-			l.outstanding[i].rule = l.rule
+			l.outstanding[i].verifier = l.verifier
 		}
 	}
 	l.outstanding[0] = proposal{}
@@ -158,11 +158,11 @@ func inform(d *Delivery) proto.QuorumPacket {
 	return proto.QuorumPacket{Type: proto.PacketInform, Zxid: d.Txn.Zxid, Data: d.Txn.Data}
 }
 
-// chooseLeader chooses the leader for configuration c, which acks, a quorum of c, have accepted. It
-// is this server if it remains a voter at the same address. Otherwise it is the voter with a weight
-// that has logged the most of the later transactions (docs/protocol/reconfiguration.md#commit). If
-// it is another server, this leader commits nothing more. Its learners leave it, and its role ends
-// because it lacks a quorum.
+// chooseLeader chooses the leader for configuration c. acks are the servers that have accepted c.
+// The leader is this server if it remains a voter at the same address. Otherwise it is the voter in
+// acks that has logged the most transactions and whose weight is not 0
+// (docs/protocol/reconfiguration.md#commit). If it is another server, this leader commits nothing
+// more. Its learners leave it, and its role ends because it lacks a quorum.
 func (l *Leader) chooseLeader(c *quorum.Config, acks quorum.Set) proto.ServerID {
 	if m := c.Member(l.o.ID); m != nil && !m.Observer && sameQuorumAddrs(m, l.committed.Member(l.o.ID)) {
 		return l.o.ID

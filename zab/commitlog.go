@@ -42,7 +42,7 @@ func newCache(limit int, from *CommitLog, through proto.Zxid) *CommitLog {
 	c := &CommitLog{size: math.MaxInt32, limit: limit}
 	for _, t := range from.all() {
 		if t.Zxid <= through {
-			c.keep(t)
+			c.add(t)
 		}
 	}
 	return c
@@ -59,11 +59,11 @@ func (c *CommitLog) Append(t Txn) error {
 		clear(c.txns[n:])
 		c.txns = c.txns[:n]
 	}
-	c.keep(t)
+	c.add(t)
 	return nil
 }
 
-func (c *CommitLog) keep(t Txn) {
+func (c *CommitLog) add(t Txn) {
 	c.txns = append(c.txns, t)
 	c.bytes += bytesOf(c.txns[len(c.txns)-1:])
 	for c.limit > 0 && c.bytes > c.limit {

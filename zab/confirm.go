@@ -14,10 +14,10 @@ type quorumCheck struct {
 	confirmed uint64 // last ticket that has been answered
 }
 
-// Confirm requests a confirmation that this server still leads at a moment after this call, and
-// returns a ticket. When [Ready].Confirmed has reached the ticket, a quorum of every configuration
-// in effect has answered a ping that was sent after the call. So no other server led then, and
-// everything that was committed anywhere before the call has been committed here too.
+// Confirm starts to check that this server still leads, as Raft's ReadIndex does, and returns a
+// ticket. When [Ready].Confirmed has reached the ticket, a quorum of every configuration in effect
+// has answered a ping that was sent after the call. So no other server led then, and everything
+// that was committed anywhere before the call has been committed here too.
 //
 // A read is linearizable if it waits for this, and also until everything that was committed here at
 // the time of the call has been applied. The etcd API reads like this.
@@ -29,16 +29,16 @@ func (l *Leader) Confirm() (ticket uint64) {
 	return l.quorumCheck.issued
 }
 
-// ConfirmedBy reports whether a learner's question is itself the confirmation that [Leader.Confirm]
-// requests. It is if the learner and this server are a quorum of every configuration in effect. The
-// learner followed this server when it asked, and this server still leads. So any other leader must
-// have started after the question.
+// ConfirmedBy reports whether a learner's question proves that this server still leads, so that
+// [Leader.Confirm] is not needed. That is the case if the learner and this server are a quorum of
+// every configuration in effect. The learner followed this server when it asked, and this server
+// still leads. So any other leader must have started after the question.
 func (l *Leader) ConfirmedBy(id proto.ServerID) bool {
 	at, found := l.peers.find(id)
 	if l.phase != broadcasting || !found || !l.peers[at].upToDate || l.peers[at].observer {
 		return false
 	}
-	return l.hasQuorum(l.rule, quorum.NewSet(l.o.ID, id)) || mutant.On(mutant.OneFollowerIsQuorum)
+	return l.hasQuorum(l.verifier, quorum.NewSet(l.o.ID, id)) || mutant.On(mutant.OneFollowerIsQuorum)
 }
 
 func (l *Leader) checkingQuorum() bool { return l.quorumCheck.running > l.quorumCheck.confirmed }
@@ -46,7 +46,7 @@ func (l *Leader) checkingQuorum() bool { return l.quorumCheck.running > l.quorum
 func (l *Leader) startRound() {
 	l.quorumCheck.running = l.quorumCheck.issued
 	for _, p := range l.peers {
-		p.target = 0
+		p.targetPing = 0
 		if p.upToDate && !p.observer {
 			l.ping(p)
 		}
@@ -60,8 +60,8 @@ func (l *Leader) startRound() {
 func (l *Leader) ping(p *peer) {
 	if p.upToDate {
 		p.pings++
-		if l.checkingQuorum() && p.target == 0 && !p.observer {
-			p.target = p.pings
+		if l.checkingQuorum() && p.targetPing == 0 && !p.observer {
+			p.targetPing = p.pings
 		}
 	}
 	l.send(p.id, proto.PacketPing, l.lastSent(), nil)
@@ -80,11 +80,11 @@ func (l *Leader) handlePingAnswer(p *peer) {
 func (l *Leader) checkRound() {
 	alive := quorum.NewSet(l.o.ID)
 	for _, p := range l.peers {
-		if p.target > 0 && p.answers >= p.target {
+		if p.targetPing > 0 && p.answers >= p.targetPing {
 			alive.Add(p.id)
 		}
 	}
-	if l.phase != broadcasting || !l.hasQuorum(l.rule, alive) {
+	if l.phase != broadcasting || !l.hasQuorum(l.verifier, alive) {
 		return
 	}
 	l.quorumCheck.confirmed = l.quorumCheck.running

@@ -40,7 +40,7 @@ func (l *Leader) recvInfo(p *peer, in *proto.QuorumPacket) error {
 	p.phase = registered
 	switch l.phase {
 	case waitingForEpochs:
-		l.epoch = max(l.epoch, next(in.Zxid.Epoch()))
+		l.epoch = max(l.epoch, nextEpoch(in.Zxid.Epoch()))
 		if !p.observer {
 			l.reported.Add(p.id)
 			l.chooseEpoch()
@@ -58,8 +58,8 @@ func (l *Leader) recvInfo(p *peer, in *proto.QuorumPacket) error {
 	return nil
 }
 
-// next returns the epoch after e.
-func next(e proto.Epoch) proto.Epoch {
+// nextEpoch returns the epoch after e.
+func nextEpoch(e proto.Epoch) proto.Epoch {
 	if mutant.On(mutant.ZxidReused) {
 		return max(e, 1)
 	}
@@ -68,7 +68,7 @@ func next(e proto.Epoch) proto.Epoch {
 
 // chooseEpoch fixes the new epoch once a quorum has reported its accepted epochs.
 func (l *Leader) chooseEpoch() {
-	if l.phase == waitingForEpochs && l.hasQuorum(l.base, l.reported) {
+	if l.phase == waitingForEpochs && l.hasQuorum(l.committedVerifier, l.reported) {
 		l.setPhase(writingEpoch)
 		l.write(Write{Kind: AcceptEpoch, Epoch: l.epoch})
 	}
@@ -90,14 +90,14 @@ func (l *Leader) broadcastEpoch() {
 		c := *l.committed
 		c.Version = l.lastProposed
 		l.lastSeen = &c
-		l.setRules()
+		l.setVerifiers()
 	}
 	for _, p := range l.peers {
 		if p.phase == registered {
 			l.sendLeaderInfo(p)
 		}
 	}
-	l.elected.Add(l.o.ID)
+	l.epochAcks.Add(l.o.ID)
 	l.startSync()
 }
 
@@ -133,7 +133,7 @@ func (l *Leader) recvAckEpoch(p *peer, in *proto.QuorumPacket) error {
 			return fmt.Errorf("%w: epoch %d, zxid %v", ErrAhead, e, p.last)
 		}
 		if !p.observer && p.last != -1 {
-			l.elected.Add(p.id)
+			l.epochAcks.Add(p.id)
 		}
 	}
 	p.phase = epochAcked
@@ -147,7 +147,7 @@ func (l *Leader) recvAckEpoch(p *peer, in *proto.QuorumPacket) error {
 
 // startSync starts the synchronisation once a quorum has accepted the epoch.
 func (l *Leader) startSync() {
-	if !l.hasQuorum(l.base, l.elected) && !mutant.On(mutant.PromisesNeedNoQuorum) {
+	if !l.hasQuorum(l.committedVerifier, l.epochAcks) && !mutant.On(mutant.PromisesNeedNoQuorum) {
 		return
 	}
 	l.setPhase(syncing)

@@ -15,24 +15,24 @@ var (
 	errTruncAhead = errors.New("zab: it is ahead of this server")
 )
 
-// recvOp handles the packet that says how this server's history becomes equal to the leader's (spec
-// 8.4): DIFF, TRUNC or SNAP.
-func (l *Learner) recvOp(p *proto.QuorumPacket) error {
+// recvSyncMode handles the packet that says how this server's history becomes equal to the leader's
+// (docs/protocol/zab.md#synchronisation): DIFF, TRUNC or SNAP.
+func (l *Learner) recvSyncMode(p *proto.QuorumPacket) error {
 	if l.o.Refetch && p.Type != proto.PacketSnap {
 		return errSnapshotExpected
 	}
-	l.op = p.Type
+	l.syncMode = p.Type
 	if mutant.On(mutant.EpochBeforeHistory) {
 		l.write(Write{Kind: EnterEpoch, Epoch: l.epoch})
 	}
 	switch p.Type {
 	case proto.PacketDiff:
-		l.begin(l.o.Last)
+		l.startHistory(l.o.Last)
 	case proto.PacketTrunc:
 		if p.Zxid > l.o.Last {
 			return errTruncAhead
 		}
-		l.begin(p.Zxid)
+		l.startHistory(p.Zxid)
 		if mutant.On(mutant.TruncIgnored) {
 			return nil
 		}
@@ -40,7 +40,7 @@ func (l *Learner) recvOp(p *proto.QuorumPacket) error {
 		l.logged = p.Zxid
 		l.write(Write{Kind: Truncate, Zxid: p.Zxid})
 	case proto.PacketSnap:
-		l.begin(p.Zxid)
+		l.startHistory(p.Zxid)
 		l.phase = loading
 	default:
 		return errUnexpected
@@ -48,7 +48,7 @@ func (l *Learner) recvOp(p *proto.QuorumPacket) error {
 	return nil
 }
 
-func (l *Learner) begin(base proto.Zxid) {
+func (l *Learner) startHistory(base proto.Zxid) {
 	l.phase = receiving
 	l.base, l.last, l.applied = base, base, base
 }
@@ -128,7 +128,7 @@ func (l *Learner) epochStart() proto.Zxid { return proto.MakeZxid(l.epoch, 0) }
 // inSnapshot reports whether the snapshot already contains transaction z. A leader may send
 // transactions again that it has applied between its decision to send a snapshot and the snapshot
 // itself.
-func (l *Learner) inSnapshot(z proto.Zxid) bool { return l.op == proto.PacketSnap && z <= l.base }
+func (l *Learner) inSnapshot(z proto.Zxid) bool { return l.syncMode == proto.PacketSnap && z <= l.base }
 
 // queue appends a proposal to the pending ones.
 func (l *Learner) queue(t Txn) error {
@@ -168,7 +168,7 @@ func (l *Learner) commit(z proto.Zxid, d Delivery) error {
 	d.Txn = l.pending[0]
 	l.pending[0] = Txn{}
 	l.pending = l.pending[1:]
-	return l.committed(d)
+	return l.handleCommitted(d)
 }
 
 // recvInform handles a committed transaction. It stands for PROPOSAL and COMMIT, which only
@@ -197,12 +197,12 @@ func (l *Learner) recvInform(p *proto.QuorumPacket) error {
 	return nil
 }
 
-// committed applies a committed transaction. During synchronisation it has the transaction written
+// handleCommitted applies a committed transaction. During synchronisation it logs the transaction
 // first, and applies it when it is durable. The leader's history may still turn out not to be that
 // of a quorum, so memory must not be ahead of the disk (ZOOKEEPER-5094). After a SNAP there is no
 // need for that: the transaction is applied to the loaded snapshot and becomes durable with it.
-func (l *Learner) committed(d Delivery) error {
-	if l.phase != receiving || l.op == proto.PacketSnap {
+func (l *Learner) handleCommitted(d Delivery) error {
+	if l.phase != receiving || l.syncMode == proto.PacketSnap {
 		return l.apply(d)
 	}
 	if mutant.On(mutant.MemoryAheadOfLog) {
@@ -220,7 +220,7 @@ func (l *Learner) apply(d Delivery) error {
 	if n := len(l.ready.Deliver); mutant.On(mutant.InformOutOfOrder) && l.o.Observer && n > 1 {
 		l.ready.Deliver[n-2], l.ready.Deliver[n-1] = l.ready.Deliver[n-1], l.ready.Deliver[n-2]
 	}
-	if l.phase == receiving && l.op == proto.PacketSnap {
+	if l.phase == receiving && l.syncMode == proto.PacketSnap {
 		l.staged = append(l.staged, d.Txn)
 		return nil
 	}
@@ -245,24 +245,24 @@ func (l *Learner) recvNewLeader(p *proto.QuorumPacket) error {
 	if mutant.On(mutant.AckBeforeHistory) {
 		l.send(proto.PacketAck, l.epochStart(), nil)
 	}
-	if l.op == proto.PacketSnap {
+	if l.syncMode == proto.PacketSnap {
 		l.snapshotPending = true
 		l.write(Write{Kind: InstallSnapshot, Zxid: l.applied})
 	}
 	// This server may have acknowledged the pending proposals before it lost them, and ZooKeeper's
 	// leader still counts that. So they must be durable again before EnterEpoch, which marks the
 	// history as complete.
-	l.early = l.o.Refetch && !l.o.Observer || mutant.On(mutant.EarlyAckCounts)
-	if l.early {
+	l.logsBeforeAck = l.o.Refetch && !l.o.Observer || mutant.On(mutant.EarlyAckCounts)
+	if l.logsBeforeAck {
 		l.logPending()
 	}
 	l.continueSync()
 	return nil
 }
 
-// install continues when the snapshot has been installed. It fills the committed log with the
+// finishInstall continues when the snapshot has been installed. It fills the committed log with the
 // transactions that were applied on top of the snapshot.
-func (l *Learner) install() {
+func (l *Learner) finishInstall() {
 	l.logged = l.applied
 	l.o.Log.reset()
 	for _, t := range l.staged {
@@ -292,24 +292,25 @@ func (l *Learner) continueSync() {
 	}
 	l.notDurable = l.notDurable[n:]
 	if l.ended {
-		l.drain()
+		l.replayLogged()
 		return
 	}
 	if l.phase == writingHistory && !l.snapshotPending && len(l.notDurable) == 0 && !l.awaitsPending() {
-		l.phase = writingEpochFile
+		l.phase = writingCurrentEpoch
 		l.write(Write{Kind: EnterEpoch, Epoch: l.epoch})
 	}
 }
 
 // awaitsPending reports whether pending proposals that are logged early are not durable yet.
 func (l *Learner) awaitsPending() bool {
-	return l.early && len(l.pendingAcks) > 0 && l.pendingAcks[len(l.pendingAcks)-1] > l.logged
+	return l.logsBeforeAck && len(l.pendingAcks) > 0 && l.pendingAcks[len(l.pendingAcks)-1] > l.logged
 }
 
-// drain runs when the role has ended. It applies the transactions that are durable but not known to
-// be committed, because the next election takes place with everything in the log (ZOOKEEPER-2845).
-func (l *Learner) drain() {
-	logs := l.phase == live || l.early && !l.snapshotPending
+// replayLogged runs when the role has ended. It applies the transactions that are durable but not
+// known to be committed, because the next election takes place with everything in the log
+// (ZOOKEEPER-2845).
+func (l *Learner) replayLogged() {
+	logs := l.phase == live || l.logsBeforeAck && !l.snapshotPending
 	if !logs || l.o.Observer || mutant.On(mutant.VoteWithoutLogTail) {
 		return
 	}
@@ -321,11 +322,11 @@ func (l *Learner) drain() {
 }
 
 // ackNewLeader acknowledges NEWLEADER. Only then does it log the proposals that were not committed
-// with the history, unless early is set. So their acknowledgements follow this one
+// with the history, unless logsBeforeAck is set. So their acknowledgements follow this one
 // (ZOOKEEPER-4685). Finally it handles the packets that have arrived in the meantime.
 func (l *Learner) ackNewLeader() {
 	l.phase = live
-	l.heard = l.now
+	l.lastContact = l.now
 	l.send(proto.PacketAck, l.epochStart(), nil)
 	if mutant.On(mutant.ServesDuringRecovery) {
 		l.serving, l.ready.Serving = true, true
@@ -338,10 +339,10 @@ func (l *Learner) ackNewLeader() {
 	if l.o.Observer {
 		l.pending, l.last = nil, l.applied
 	}
-	if !l.early {
+	if !l.logsBeforeAck {
 		l.logPending()
 	}
-	l.acknowledge()
+	l.sendAcks()
 	held := l.held
 	l.held = nil
 	for i := range held {
@@ -352,7 +353,8 @@ func (l *Learner) ackNewLeader() {
 	}
 }
 
-// logPending has the pending proposals written, to be acknowledged when they are durable.
+// logPending requests that the pending proposals be logged. They are acknowledged when they are
+// durable.
 func (l *Learner) logPending() {
 	for _, t := range l.pending {
 		l.log(t)

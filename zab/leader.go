@@ -62,21 +62,21 @@ const (
 
 // Leader is the state of a leader for one epoch.
 type Leader struct {
-	o          LeaderOptions
-	epoch      proto.Epoch
-	phase      leaderPhase
-	phaseSince proto.Millis
-	now        proto.Millis
-	log        *CommitLog
-	committed  *quorum.Config
-	lastSeen   *quorum.Config
-	base       quorum.Verifier // of the committed configuration
-	rule       quorum.Verifier // of both configurations, until lastSeen is committed
+	o                 LeaderOptions
+	epoch             proto.Epoch
+	phase             leaderPhase
+	phaseSince        proto.Millis
+	now               proto.Millis
+	log               *CommitLog
+	committed         *quorum.Config
+	lastSeen          *quorum.Config
+	committedVerifier quorum.Verifier // of the committed configuration
+	verifier          quorum.Verifier // of both configurations, until lastSeen is committed
 
-	reported quorum.Set // servers whose accepted epoch is known
-	elected  quorum.Set // servers that have accepted the new epoch
-	synced   quorum.Set // servers that have the history of the epoch, including this one
-	counting quorum.Set // reused to count acknowledgements
+	reported  quorum.Set // servers whose accepted epoch is known
+	epochAcks quorum.Set // servers that have accepted the new epoch
+	synced    quorum.Set // servers that have the history of the epoch, including this one
+	ackSet    quorum.Set // reused to count acknowledgements
 
 	peers peers
 
@@ -92,14 +92,14 @@ type Leader struct {
 
 	tick     int
 	halfTick bool
-	nextBeat proto.Millis
+	nextPing proto.Millis
 	ready    Ready
 }
 
 type proposal struct {
 	Txn
-	rule   quorum.Verifier // quorums that can commit it
-	config *quorum.Config  // of a reconfiguration, else nil
+	verifier quorum.Verifier // quorums that can commit it
+	config   *quorum.Config  // of a reconfiguration, else nil
 }
 
 // pendingSync is a sync request that waits until a zxid is committed.
@@ -123,14 +123,14 @@ func NewLeader(o LeaderOptions, now proto.Millis) *Leader {
 		o.LastCounter = math.MaxUint32 - 1
 	}
 	l := &Leader{
-		o: o, log: o.Log, now: now, phaseSince: now, epoch: next(o.AcceptedEpoch),
+		o: o, log: o.Log, now: now, phaseSince: now, epoch: nextEpoch(o.AcceptedEpoch),
 		committed: o.Committed, lastSeen: o.LastSeen, applied: o.Last, logged: o.Last,
 	}
 	if mutant.On(mutant.LeaderEpochReused) {
 		l.epoch = 1
 	}
 	l.reported.Add(o.ID)
-	l.setRules()
+	l.setVerifiers()
 	if o.Granted && l.AsksOracle() {
 		l.oracleAnswer = granted
 	}
@@ -138,11 +138,11 @@ func NewLeader(o LeaderOptions, now proto.Millis) *Leader {
 	return l
 }
 
-func (l *Leader) setRules() {
-	l.base = l.committed.Verifier()
-	l.rule = l.base
+func (l *Leader) setVerifiers() {
+	l.committedVerifier = l.committed.Verifier()
+	l.verifier = l.committedVerifier
 	if l.lastSeen.Version > l.committed.Version && !mutant.On(mutant.OneQuorumDecides) {
-		l.rule = quorum.NewJoint(l.base, l.lastSeen.Verifier())
+		l.verifier = quorum.NewJoint(l.committedVerifier, l.lastSeen.Verifier())
 	}
 }
 
@@ -220,13 +220,14 @@ func (l *Leader) end(err error) {
 	if l.phase != leaderEnded {
 		l.phase = leaderEnded
 		l.ready.Ended = err
-		l.drain()
+		l.replayLogged()
 	}
 }
 
-// drain runs when the role has ended. It applies the transactions that are durable but not known to
-// be committed, because the next election takes place with everything in the log (ZOOKEEPER-2845).
-func (l *Leader) drain() {
+// replayLogged runs when the role has ended. It applies the transactions that are durable but not
+// known to be committed, because the next election takes place with everything in the log
+// (ZOOKEEPER-2845).
+func (l *Leader) replayLogged() {
 	n := 0
 	if mutant.On(mutant.VoteWithoutLogTail) {
 		return
@@ -286,7 +287,7 @@ func (l *Leader) recv(peer *peer, p *proto.QuorumPacket) error {
 // must answer in time.
 func (l *Leader) SnapshotSent(id proto.ServerID) {
 	if p := l.peer(id); p != nil {
-		p.sending, p.since = false, l.now
+		p.sendingSnapshot, p.since = false, l.now
 	}
 }
 
@@ -306,7 +307,7 @@ func (l *Leader) Synced(z proto.Zxid) {
 	if z > l.logged {
 		l.logged = z
 		if l.phase == leaderEnded {
-			l.drain()
+			l.replayLogged()
 		}
 		if !mutant.On(mutant.LeaderSyncNotCounted) {
 			l.commit()
@@ -323,13 +324,13 @@ func (l *Leader) Tick(now proto.Millis) {
 	}
 	l.dropSilent()
 	if l.phase != broadcasting {
-		if l.now >= l.phaseSince+l.o.Timing.init() {
+		if l.now >= l.phaseSince+l.o.Timing.initTimeout() {
 			l.end(fmt.Errorf("%w: %v", ErrNoQuorum, l.phase))
 		}
 		return
 	}
-	for l.now >= l.nextBeat && l.phase == broadcasting {
-		l.nextBeat += l.o.Timing.pingInterval()
+	for l.now >= l.nextPing && l.phase == broadcasting {
+		l.nextPing += l.o.Timing.pingInterval()
 		l.heartbeat()
 	}
 	l.advanceTransfer()
@@ -351,9 +352,9 @@ func (l *Leader) heartbeat() {
 			}
 		}
 		if mutant.On(mutant.LeadsWithoutQuorum) {
-			alive = l.rule.Voters()
+			alive = l.verifier.Voters()
 		}
-		if !l.hasQuorum(l.rule, alive) && !(l.oracleAnswer == noAnswer && l.AsksOracle()) {
+		if !l.hasQuorum(l.verifier, alive) && !(l.oracleAnswer == noAnswer && l.AsksOracle()) {
 			l.end(fmt.Errorf("%w: active servers %v", ErrNoQuorum, alive))
 			return
 		}
@@ -370,39 +371,39 @@ func (l *Leader) heartbeat() {
 func (l *Leader) dropSilent() {
 	for i := len(l.peers) - 1; i >= 0; i-- {
 		p := l.peers[i]
-		limit := l.o.Timing.init()
+		limit := l.o.Timing.initTimeout()
 		if p.synced {
-			limit = l.o.Timing.sync()
+			limit = l.o.Timing.syncTimeout()
 		}
 		switch {
-		case l.now >= p.since+limit && !l.waits(p):
+		case l.now >= p.since+limit && !l.isPeerWaiting(p):
 			l.drop(p, ErrSilence)
-		case p.sent != 0 && l.now >= p.sentAt+l.o.Timing.sync():
+		case p.sent != 0 && l.now >= p.sentAt+l.o.Timing.syncTimeout():
 			l.drop(p, fmt.Errorf("%w: proposal %v is not acknowledged", ErrSilence, p.sent))
 		}
 	}
 }
 
-// waits reports whether the learner has nothing to send at the moment, because it waits for this
-// server or for a snapshot.
-func (l *Leader) waits(p *peer) bool {
-	return p.phase == registered || p.phase == epochAcked || p.phase == queryingLog || p.sending ||
+// isPeerWaiting reports whether the learner has nothing to send at the moment, because it waits for
+// this server or for a snapshot.
+func (l *Leader) isPeerWaiting(p *peer) bool {
+	return p.phase == registered || p.phase == epochAcked || p.phase == queryingLog || p.sendingSnapshot ||
 		p.synced && l.phase != broadcasting
 }
 
 // Looking reports that a voter is in an election. If this leader still waits for accepted epochs,
 // that voter may have changed its vote.
 func (l *Leader) Looking(id proto.ServerID) {
-	if l.phase == waitingForEpochs && l.o.EpochWait > 0 && l.now > l.phaseSince+l.o.EpochWait && l.rule.Voters().Has(id) {
+	if l.phase == waitingForEpochs && l.o.EpochWait > 0 && l.now > l.phaseSince+l.o.EpochWait && l.verifier.Voters().Has(id) {
 		l.end(fmt.Errorf("%w: server %d", ErrVoterLooking, id))
 	}
 }
 
 // wake returns when Tick must be called next.
 func (l *Leader) wake() proto.Millis {
-	at := l.phaseSince + l.o.Timing.init()
+	at := l.phaseSince + l.o.Timing.initTimeout()
 	if l.phase == broadcasting {
-		at = l.nextBeat
+		at = l.nextPing
 	}
 	if l.transfer != nil {
 		at = min(at, l.transfer.deadline)

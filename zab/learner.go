@@ -29,32 +29,32 @@ type LearnerOptions struct {
 type learnerPhase uint8
 
 const (
-	registering      learnerPhase = iota // waits for LEADERINFO
-	savingEpoch                          // the accepted epoch is being written
-	waiting                              // waits for DIFF, TRUNC or SNAP
-	loading                              // a snapshot is being received
-	receiving                            // receives the history up to NEWLEADER
-	writingHistory                       // the history is being written
-	writingEpochFile                     // the current epoch is being written
+	waitingForLeaderInfo learnerPhase = iota // waits for LEADERINFO
+	writingAcceptedEpoch                     // the accepted epoch is being written
+	waitingForSyncMode                       // waits for DIFF, TRUNC or SNAP
+	loading                                  // a snapshot is being received
+	receiving                                // receives the history up to NEWLEADER
+	writingHistory                           // the history is being written
+	writingCurrentEpoch                      // the current epoch is being written
 	live
 )
 
 // Learner is the state of a follower or observer for one epoch.
 type Learner struct {
-	o     LearnerOptions
-	phase learnerPhase
-	epoch proto.Epoch // the leader's
-	now   proto.Millis
-	heard proto.Millis // when the last packet from the leader arrived
+	o           LearnerOptions
+	phase       learnerPhase
+	epoch       proto.Epoch // the leader's
+	now         proto.Millis
+	lastContact proto.Millis // when the last packet from the leader arrived
 
-	op      proto.PacketType // DIFF, TRUNC or SNAP
-	base    proto.Zxid       // where the history that DIFF, TRUNC or SNAP leaves ends
-	last    proto.Zxid       // of the last proposal received
-	applied proto.Zxid       // of the last transaction delivered
+	syncMode proto.PacketType // DIFF, TRUNC or SNAP
+	base     proto.Zxid       // last zxid of the history after DIFF, TRUNC or SNAP
+	last     proto.Zxid       // of the last proposal received
+	applied  proto.Zxid       // of the last transaction delivered
 
 	truncatePending bool // a Truncate is not durable yet
 	snapshotPending bool // an InstallSnapshot is not durable yet
-	early           bool // pending proposals are logged before NEWLEADER is acknowledged
+	logsBeforeAck   bool // pending proposals are logged before NEWLEADER is acknowledged
 
 	pending     []Txn        // proposed but not committed, in order
 	notDurable  []Delivery   // committed before NEWLEADER was acknowledged; applied once durable
@@ -70,7 +70,7 @@ type Learner struct {
 
 // NewLearner starts to follow or observe. The link to the leader must be open.
 func NewLearner(o LearnerOptions, now proto.Millis) *Learner {
-	l := &Learner{o: o, now: now, heard: now, logged: o.Last, applied: o.Last}
+	l := &Learner{o: o, now: now, lastContact: now, logged: o.Last, applied: o.Last}
 	info := proto.LearnerInfo{
 		ServerID: o.ID, ProtocolVersion: proto.QuorumProtocolVersion, ConfigVersion: int64(o.ConfigVersion),
 	}
@@ -98,7 +98,7 @@ func (l *Learner) Serving() bool { return l.serving && !l.ended }
 func (l *Learner) Ready() Ready {
 	r := l.ready
 	if !l.ended && !l.busy() {
-		r.Wake = l.heard + l.leaderTimeout()
+		r.Wake = l.lastContact + l.leaderTimeout()
 	}
 	l.ready = Ready{Writes: l.ready.Writes[:0], Deliver: l.ready.Deliver[:0], Messages: l.ready.Messages[:0]}
 	return r
@@ -107,7 +107,7 @@ func (l *Learner) Ready() Ready {
 // busy reports whether the learner waits for its own disk or for a snapshot, and not for a packet.
 func (l *Learner) busy() bool {
 	switch l.phase {
-	case savingEpoch, loading, writingHistory, writingEpochFile:
+	case writingAcceptedEpoch, loading, writingHistory, writingCurrentEpoch:
 		return true
 	}
 	return false
@@ -116,17 +116,17 @@ func (l *Learner) busy() bool {
 // leaderTimeout returns how long the leader may be silent.
 func (l *Learner) leaderTimeout() proto.Millis {
 	if l.phase == live {
-		return l.o.Timing.sync()
+		return l.o.Timing.syncTimeout()
 	}
-	return l.o.Timing.init()
+	return l.o.Timing.initTimeout()
 }
 
 // Tick passes in the time. It may be called earlier than [Ready].Wake.
 func (l *Learner) Tick(now proto.Millis) {
 	l.now = max(l.now, now)
 	if l.busy() {
-		l.heard = l.now
-	} else if l.now >= l.heard+l.leaderTimeout() {
+		l.lastContact = l.now
+	} else if l.now >= l.lastContact+l.leaderTimeout() {
 		l.end(ErrSilence)
 	}
 }
@@ -138,7 +138,7 @@ func (l *Learner) end(err error) {
 	if !l.ended {
 		l.ended = true
 		l.ready.Ended = err
-		l.drain()
+		l.replayLogged()
 	}
 }
 
@@ -169,8 +169,8 @@ func (l *Learner) Recv(p proto.QuorumPacket) {
 	if l.ended {
 		return
 	}
-	l.heard = l.now
-	if l.phase == writingHistory || l.phase == writingEpochFile {
+	l.lastContact = l.now
+	if l.phase == writingHistory || l.phase == writingCurrentEpoch {
 		l.held = append(l.held, p)
 		return
 	}
@@ -181,10 +181,10 @@ func (l *Learner) Recv(p proto.QuorumPacket) {
 
 func (l *Learner) recv(p *proto.QuorumPacket) error {
 	switch l.phase {
-	case registering:
+	case waitingForLeaderInfo:
 		return l.recvEpoch(p)
-	case waiting:
-		return l.recvOp(p)
+	case waitingForSyncMode:
+		return l.recvSyncMode(p)
 	case receiving:
 		return l.recvHistory(p)
 	case live:
@@ -207,7 +207,7 @@ func (l *Learner) recvEpoch(p *proto.QuorumPacket) error {
 	case l.epoch == l.o.AcceptedEpoch && !mutant.On(mutant.PromiseCountsTwice, mutant.ZxidReused):
 		l.sendAckEpoch(-1)
 	default:
-		l.phase = savingEpoch
+		l.phase = writingAcceptedEpoch
 		l.write(Write{Kind: AcceptEpoch, Epoch: l.epoch})
 	}
 	return nil
@@ -217,8 +217,8 @@ func (l *Learner) recvEpoch(p *proto.QuorumPacket) error {
 // ZooKeeper server does with zxid -1. Then no leader counts it for the quorum that accepts the
 // epoch, and no leader sends it transactions instead of a snapshot.
 func (l *Learner) sendAckEpoch(current proto.Epoch) {
-	l.phase = waiting
-	l.heard = l.now
+	l.phase = waitingForSyncMode
+	l.lastContact = l.now
 	last := l.o.Last
 	if l.o.Refetch && !mutant.On(mutant.LostDiskVotes) {
 		last, current = -1, -1
@@ -235,11 +235,11 @@ func (l *Learner) Wrote(k WriteKind) {
 		l.continueSync()
 	case k == InstallSnapshot && l.snapshotPending:
 		l.snapshotPending = false
-		l.install()
+		l.finishInstall()
 	case l.ended:
-	case k == AcceptEpoch && l.phase == savingEpoch:
+	case k == AcceptEpoch && l.phase == writingAcceptedEpoch:
 		l.sendAckEpoch(l.o.CurrentEpoch)
-	case k == EnterEpoch && l.phase == writingEpochFile:
+	case k == EnterEpoch && l.phase == writingCurrentEpoch:
 		l.ackNewLeader()
 	}
 }
@@ -255,7 +255,7 @@ func (l *Learner) CannotTruncate() { l.end(ErrNoHistory) }
 func (l *Learner) SnapshotLoaded() {
 	if l.phase == loading && !l.ended {
 		l.phase = receiving
-		l.heard = l.now
+		l.lastContact = l.now
 	}
 }
 
@@ -265,13 +265,13 @@ func (l *Learner) Synced(z proto.Zxid) {
 		return
 	}
 	l.logged = z
-	l.acknowledge()
+	l.sendAcks()
 	l.continueSync()
 }
 
-// acknowledge acknowledges the proposals that are durable. It waits until NEWLEADER has been
+// sendAcks acknowledges the proposals that are durable. It waits until NEWLEADER has been
 // acknowledged (ZOOKEEPER-4685).
-func (l *Learner) acknowledge() {
+func (l *Learner) sendAcks() {
 	if l.phase != live && !mutant.On(mutant.EarlyAckCounts) {
 		return
 	}

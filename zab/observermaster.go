@@ -49,15 +49,15 @@ type ObserverMaster struct {
 	syncs          []*peer // nil means the follower itself
 	revalidations  []forwardedRevalidation
 	activeSessions []proto.Touch // active on observers since the last report to the leader
-	heard          map[proto.SessionID]struct{}
+	isActive       map[proto.SessionID]struct{}
 
-	// moved has the server that last asked for each session: this follower or one of its observers.
-	// The leader cannot tell them apart. Entries are kept for longer than an observer may be
-	// silent. After that, no request sent before the session moved can still arrive.
-	moved, movedBefore map[proto.SessionID]proto.ServerID
-	forgetAt           proto.Millis
+	// owners has the server that last asked for each session: this follower or one of its
+	// observers. The leader cannot tell them apart. Entries are kept for longer than an observer
+	// may be silent. After that, no request sent before the session moved can still arrive.
+	owners, previousOwners map[proto.SessionID]proto.ServerID
+	rotateOwnersAt         proto.Millis
 
-	nextBeat proto.Millis
+	nextPing proto.Millis
 	ready    Ready
 }
 
@@ -77,7 +77,7 @@ func NewObserverMaster(o ObserverMasterOptions, now proto.Millis) *ObserverMaste
 	}
 	return &ObserverMaster{
 		o: o, now: now, cache: newCache(o.Cache, o.Log, o.Applied), applied: max(o.Applied, proto.MakeZxid(o.Epoch, 0)),
-		heard: map[proto.SessionID]struct{}{}, moved: map[proto.SessionID]proto.ServerID{}, nextBeat: now + o.Timing.pingInterval(),
+		isActive: map[proto.SessionID]struct{}{}, owners: map[proto.SessionID]proto.ServerID{}, nextPing: now + o.Timing.pingInterval(),
 	}
 }
 
@@ -108,7 +108,7 @@ func (m *ObserverMaster) Ready() Ready {
 	}
 	r := m.ready
 	if len(m.peers) > 0 {
-		r.Wake = m.nextBeat
+		r.Wake = m.nextPing
 	}
 	m.ready = Ready{
 		Deliver: m.ready.Deliver[:0], Messages: m.ready.Messages[:0], Drop: m.ready.Drop[:0], Queries: m.ready.Queries[:0],
@@ -237,7 +237,7 @@ func (m *ObserverMaster) recvAckEpoch(o *peer, p *proto.QuorumPacket) error {
 // them. Here the observer waits, because its transactions are committed, or will be if the epoch
 // lasts.
 func (m *ObserverMaster) isAhead(o *peer) bool {
-	return !mutant.On(mutant.MasterCutsObserver) && o.last > m.applied && o.last.Epoch() == m.o.Epoch
+	return !mutant.On(mutant.MasterTruncatesObserver) && o.last > m.applied && o.last.Epoch() == m.o.Epoch
 }
 
 func (m *ObserverMaster) localHistory() localHistory {
@@ -255,7 +255,7 @@ func (m *ObserverMaster) LogAnswer(q LogQuery, a LogAnswer) {
 	sendLoggedHistory(m, o, a)
 }
 
-func (m *ObserverMaster) hasSyncRoom(o *peer, plan syncPlan) bool {
+func (m *ObserverMaster) admitSync(o *peer, plan syncPlan) bool {
 	if m.peers.canSync(plan, m.o.MaxSnapSyncs, m.o.MaxDiffSyncs) {
 		return true
 	}
@@ -263,10 +263,10 @@ func (m *ObserverMaster) hasSyncRoom(o *peer, plan syncPlan) bool {
 	return false
 }
 
-// forward sends the transactions after a zxid, and then NEWLEADER with the committed configuration.
-// The observer activates the configuration in NEWLEADER, so it must not be one that is only
-// proposed. The observer gets that one when it is committed.
-func (m *ObserverMaster) forward(o *peer, after proto.Zxid) {
+// sendThroughNewLeader sends the transactions after a zxid, and then NEWLEADER with the committed
+// configuration. The observer activates the configuration in NEWLEADER, so it must not be one that
+// is only proposed. The observer gets that one when it is committed.
+func (m *ObserverMaster) sendThroughNewLeader(o *peer, after proto.Zxid) {
 	for _, t := range m.cache.after(after) {
 		m.send(o, proto.PacketProposal, t.Zxid, t.Data)
 		m.send(o, proto.PacketCommit, t.Zxid, nil)
@@ -279,7 +279,7 @@ func (m *ObserverMaster) forward(o *peer, after proto.Zxid) {
 // recvAck handles the acknowledgement of NEWLEADER. Besides this, observers acknowledge only
 // UPTODATE.
 func (m *ObserverMaster) recvAck(o *peer, z proto.Zxid) error {
-	if o.phase != following || !isFirst(z) {
+	if o.phase != following || !isEpochStart(z) {
 		return errUnexpected
 	}
 	if !o.synced {
@@ -299,8 +299,8 @@ func (m *ObserverMaster) recvTouches(data []byte) error {
 }
 
 func (m *ObserverMaster) touch(t proto.Touch) {
-	if _, known := m.heard[t.Session]; !known {
-		m.heard[t.Session] = struct{}{}
+	if _, known := m.isActive[t.Session]; !known {
+		m.isActive[t.Session] = struct{}{}
 		m.activeSessions = append(m.activeSessions, t)
 	}
 }
@@ -310,7 +310,7 @@ func (m *ObserverMaster) touch(t proto.Touch) {
 func (m *ObserverMaster) AppendTouches(data []byte) []byte {
 	data = proto.AppendTouches(data, m.activeSessions...)
 	m.activeSessions = m.activeSessions[:0]
-	clear(m.heard)
+	clear(m.isActive)
 	return data
 }
 
@@ -332,21 +332,21 @@ func (m *ObserverMaster) Forward(p proto.QuorumPacket) bool {
 
 var errMoved = errors.New("zab: the session has moved")
 
-// hasMoved reports whether another server has asked for the session of a request since. The leader
-// assigns a session to the server that asked for it last. But it takes this follower and its
-// observers for one server, so the check must be made here.
+// hasMoved reports whether the session of a request now belongs to a server other than from. The
+// leader assigns a session to the server that asked for it last. But it cannot distinguish this
+// follower from its observers, so the check must be made here.
 func (m *ObserverMaster) hasMoved(from proto.ServerID, f *proto.ForwardedRequest) bool {
 	if f.Op == proto.OpCreateSession {
 		return false
 	}
-	to, ok := m.moved[f.Session]
+	to, ok := m.owners[f.Session]
 	if !ok {
-		to, ok = m.movedBefore[f.Session]
+		to, ok = m.previousOwners[f.Session]
 	}
 	return ok && to != from
 }
 
-// forwardToLeader forwards a request to the leader.
+// forwardToLeader forwards a request. For a sync it records which server gets the answer.
 func (m *ObserverMaster) forwardToLeader(from *peer, p *proto.QuorumPacket, op proto.OpCode) {
 	if op == proto.OpSync {
 		m.syncs = append(m.syncs, from)
@@ -365,7 +365,7 @@ func (m *ObserverMaster) revalidate(from *peer, p *proto.QuorumPacket) error {
 	}
 	for _, t := range touches {
 		m.revalidations = append(m.revalidations, forwardedRevalidation{from, t})
-		m.moved[t.Session] = id
+		m.owners[t.Session] = id
 	}
 	m.enqueue(m.o.Leader, *p)
 	return nil
@@ -373,7 +373,7 @@ func (m *ObserverMaster) revalidate(from *peer, p *proto.QuorumPacket) error {
 
 // Synced handles the leader's answer to the oldest sync. It returns false if that sync is the
 // follower's own.
-func (m *ObserverMaster) Synced() (taken bool) {
+func (m *ObserverMaster) Synced() (forObserver bool) {
 	if len(m.syncs) == 0 {
 		return false
 	}
@@ -390,7 +390,7 @@ func (m *ObserverMaster) Synced() (taken bool) {
 
 // Revalidated handles the leader's answer to the oldest REVALIDATE of a session. It returns false
 // if that request is the follower's own.
-func (m *ObserverMaster) Revalidated(p proto.QuorumPacket) (taken bool) {
+func (m *ObserverMaster) Revalidated(p proto.QuorumPacket) (forObserver bool) {
 	v, err := proto.DecodeRevalidation(p.Data)
 	if err != nil {
 		return false
@@ -430,7 +430,7 @@ func (m *ObserverMaster) Committed(d *Delivery) error {
 // must answer in time.
 func (m *ObserverMaster) SnapshotSent(id proto.ServerID) {
 	if p := m.peers.get(id); p != nil {
-		p.sending, p.since = false, m.now
+		p.sendingSnapshot, p.since = false, m.now
 	}
 }
 
@@ -440,22 +440,22 @@ func (m *ObserverMaster) Tick(now proto.Millis) {
 	m.now = max(m.now, now)
 	for i := len(m.peers) - 1; i >= 0; i-- {
 		p := m.peers[i]
-		limit := m.o.Timing.init()
+		limit := m.o.Timing.initTimeout()
 		if p.synced {
-			limit = m.o.Timing.sync()
+			limit = m.o.Timing.syncTimeout()
 		}
-		waits := p.phase == epochAcked || p.phase == queryingLog || p.sending && !p.synced
+		waits := p.phase == epochAcked || p.phase == queryingLog || p.sendingSnapshot && !p.synced
 		if m.now >= p.since+limit && !waits {
 			m.drop(p, ErrSilence)
 		}
 	}
-	if m.now < m.nextBeat {
+	if m.now < m.nextPing {
 		return
 	}
-	m.nextBeat = m.now + m.o.Timing.pingInterval()
-	if m.now >= m.forgetAt {
-		m.movedBefore, m.moved = m.moved, map[proto.SessionID]proto.ServerID{}
-		m.forgetAt = m.now + m.o.Timing.sync() + m.o.Timing.pingInterval()
+	m.nextPing = m.now + m.o.Timing.pingInterval()
+	if m.now >= m.rotateOwnersAt {
+		m.previousOwners, m.owners = m.owners, map[proto.SessionID]proto.ServerID{}
+		m.rotateOwnersAt = m.now + m.o.Timing.syncTimeout() + m.o.Timing.pingInterval()
 	}
 	for _, p := range m.peers {
 		if p.phase == following {

@@ -19,7 +19,7 @@ const (
 // and no follower is synchronised. The caller must then ask the oracle again and again, each time
 // before it calls [Leader.Tick].
 func (l *Leader) AsksOracle() bool {
-	return l.o.Oracle && l.phase != leaderEnded && quorum.Oracle{Needed: l.hasNoFollower()}.Applies(l.rule)
+	return l.o.Oracle && l.phase != leaderEnded && quorum.Oracle{Needed: l.hasNoFollower()}.Applies(l.verifier)
 }
 
 // SetOracleAnswer passes in the oracle's answer. If the oracle grants, this server alone is a
@@ -64,5 +64,5 @@ func (l *Leader) hasNoFollower() bool {
 // to continue without one.
 func (l *Leader) hasQuorum(rule quorum.Verifier, acks quorum.Set) bool {
 	return rule.HasQuorum(acks) ||
-		l.oracleAnswer == granted && acks.Has(l.o.ID) && (l.hasNoFollower() || mutant.On(mutant.OracleWordKept)) && quorum.Oracle{Needed: true, Grants: true}.HasQuorum(rule, acks)
+		l.oracleAnswer == granted && acks.Has(l.o.ID) && (l.hasNoFollower() || mutant.On(mutant.OracleGrantKept)) && quorum.Oracle{Needed: true, Grants: true}.HasQuorum(rule, acks)
 }

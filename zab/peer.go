@@ -31,7 +31,7 @@ type peer struct {
 	supportsTransfer bool       // understands the announcement of a successor
 	last             proto.Zxid // last zxid of its history
 	snap             bool       // is or was synchronised by a snapshot
-	sending          bool       // a snapshot is being sent
+	sendingSnapshot  bool       // a snapshot is being sent
 	synced           bool       // has acknowledged NEWLEADER
 	upToDate         bool       // has been sent UPTODATE
 	acked            proto.Zxid // last transaction acknowledged, or covered by the synchronisation
@@ -41,9 +41,9 @@ type peer struct {
 	// sent.
 	sent   proto.Zxid
 	sentAt proto.Millis
-	// pings counts the pings sent after UPTODATE, and answers counts the answers. target is the
+	// pings counts the pings sent after UPTODATE, and answers counts the answers. targetPing is the
 	// ping that must be answered in the current round of confirmation.
-	pings, answers, target uint64
+	pings, answers, targetPing uint64
 }
 
 // peers are in ascending order of their ids.
@@ -95,7 +95,8 @@ func (ps peers) canSync(plan syncPlan, maxSnaps, maxDiffs int) bool {
 }
 
 // dropMessagesFor drops the messages to a learner whose link is closed, and the learner's own
-// requests. Over a new link, the learner would take the answer for that to another request.
+// requests. Otherwise their answers could arrive over a new link, where the learner would match
+// them to other requests.
 func (r *Ready) dropMessagesFor(id proto.ServerID) {
 	r.Messages = slices.DeleteFunc(r.Messages, func(m Message) bool { return m.To == id })
 	r.Queries = slices.DeleteFunc(r.Queries, func(q LogQuery) bool { return q.ID == id })

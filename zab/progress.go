@@ -24,7 +24,7 @@ func (l *Leader) Stage() Stage {
 // Stage returns the learner's phase.
 func (l *Learner) Stage() Stage {
 	switch {
-	case l.phase == registering || l.phase == savingEpoch:
+	case l.phase == waitingForLeaderInfo || l.phase == writingAcceptedEpoch:
 		return Discovery
 	case l.serving:
 		return Broadcast

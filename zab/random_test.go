@@ -128,7 +128,7 @@ func (c *faultInjector) step() {
 		c.join(h)
 	case n < 95:
 		c.trace("--- time")
-		c.pass(c.timing.Tick / 2 * proto.Millis(1+c.IntN(4)))
+		c.advanceTime(c.timing.Tick / 2 * proto.Millis(1+c.IntN(4)))
 	case n < 96:
 		if h.learner != nil && h.serving && !h.observer && h.master == nil {
 			c.trace("--- %d serves observers", h.id)
@@ -253,7 +253,7 @@ func (c *faultInjector) converge() {
 		}
 		c.elect()
 		if round%20 == 19 {
-			c.pass(c.timing.Tick / 2)
+			c.advanceTime(c.timing.Tick / 2)
 		}
 	}
 	if c.failure == "" {
@@ -309,8 +309,8 @@ func (c *faultInjector) runUntilIdle() {
 			}
 		}
 		for _, l := range slices.Clone(c.links) {
-			for slices.Contains(c.links, l) && len(l.toLeader)+len(l.down) > 0 {
-				c.deliverOne(l, len(l.down) > 0)
+			for slices.Contains(c.links, l) && len(l.toLeader)+len(l.toLearner) > 0 {
+				c.deliverOne(l, len(l.toLearner) > 0)
 				moved = true
 			}
 		}

@@ -154,16 +154,17 @@ var (
 // errUnexpected means that a packet is not allowed in the current phase.
 var errUnexpected = errors.New("zab: unexpected packet")
 
-// isFirst reports whether z is the zxid at which an epoch begins. No transaction has such a zxid.
-func isFirst(z proto.Zxid) bool { return z.Counter() == 0 }
+// isEpochStart reports whether z is the zxid at which an epoch begins. No transaction has such a
+// zxid.
+func isEpochStart(z proto.Zxid) bool { return z.Counter() == 0 }
 
 // follows reports whether next can come directly after last in a history. Within an epoch there are
-// no gaps (ZOOKEEPER-4925). The first zxid of an epoch can be any.
+// no gaps (ZOOKEEPER-4925). The first transaction of an epoch can have any counter except 0.
 func follows(last, next proto.Zxid) bool {
 	if next.Epoch() == last.Epoch() {
 		return next == last+1
 	}
-	return next > last && !isFirst(next)
+	return next > last && !isEpochStart(next)
 }
 
 // Timing contains a server's time limits (docs/configuration.md).
@@ -172,8 +173,8 @@ type Timing struct {
 	InitLimit, SyncLimit int          // ticks
 }
 
-func (t *Timing) init() proto.Millis { return t.Tick * proto.Millis(t.InitLimit) }
-func (t *Timing) sync() proto.Millis { return t.Tick * proto.Millis(t.SyncLimit) }
+func (t *Timing) initTimeout() proto.Millis { return t.Tick * proto.Millis(t.InitLimit) }
+func (t *Timing) syncTimeout() proto.Millis { return t.Tick * proto.Millis(t.SyncLimit) }
 
 // pingInterval returns the time between two pings.
 func (t *Timing) pingInterval() proto.Millis { return max(1, t.Tick/2) }

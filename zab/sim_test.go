@@ -49,16 +49,16 @@ type host struct {
 	log      *CommitLog
 	refetch  bool
 
-	leader   *Leader
-	learner  *Learner
-	master   *ObserverMaster // of a follower
-	ended    bool            // the role has ended, but its writes may not be complete
-	serving  bool
-	writes   []Write
-	staged   []Txn                    // loaded beside the state in memory
-	views    map[proto.ServerID][]Txn // snapshots to send
-	upstream *link                    // of a learner
-	from     map[proto.ServerID]*link // of a leader or an observer master
+	leader     *Leader
+	learner    *Learner
+	master     *ObserverMaster // of a follower
+	ended      bool            // the role has ended, but its writes may not be complete
+	serving    bool
+	writes     []Write
+	staged     []Txn                    // loaded beside the state in memory
+	views      map[proto.ServerID][]Txn // snapshots to send
+	leaderLink *link                    // of a learner
+	from       map[proto.ServerID]*link // of a leader or an observer master
 }
 
 func (h *host) looking() bool { return h.up && h.leader == nil && h.learner == nil && !h.ended }
@@ -71,15 +71,15 @@ type envelope struct {
 
 // link connects a learner to its leader.
 type link struct {
-	leader, learner *host
-	down, toLeader  []envelope // to the learner, to the leader
-	known           bool       // the leader has had its LinkUp
+	leader, learner     *host
+	toLearner, toLeader []envelope // to the learner, to the leader
+	known               bool       // the leader has had its LinkUp
 }
 
 // bugs are bugs in the simulated environment. They show that the checks notice them.
 type bugs struct {
 	unsynced         bool // writes are reported before they are durable (ZOOKEEPER-3911, 4646)
-	staleMemory      bool // at the end of a role, memory lacks transactions in the log (ZOOKEEPER-2845)
+	staleMemory      bool // at the end of a role, memory lacks logged transactions (ZOOKEEPER-2845)
 	lateWrites       bool // writes of an old role come after a new one has started (ZOOKEEPER-4712)
 	earlySnap        bool // a snapshot is installed as soon as it is loaded (ZOOKEEPER-3642)
 	keepTail         bool // truncation does nothing (ZOOKEEPER-3701)
@@ -194,12 +194,12 @@ func (w *world) close(l *link) {
 		return
 	}
 	w.links = slices.Delete(w.links, at, at+1)
-	if l.leader.hosts() != nil && l.leader.from[l.learner.id] == l {
+	if l.leader.learnerMaster() != nil && l.leader.from[l.learner.id] == l {
 		delete(l.leader.from, l.learner.id)
-		l.leader.hosts().LinkDown(l.learner.id)
+		l.leader.learnerMaster().LinkDown(l.learner.id)
 		w.flush(l.leader)
 	}
-	if l.learner.learner != nil && l.learner.upstream == l {
+	if l.learner.learner != nil && l.learner.leaderLink == l {
 		l.learner.learner.LinkDown()
 		w.flush(l.learner)
 	}
@@ -219,7 +219,7 @@ func (w *world) lead(h *host) {
 func (w *world) follow(h, leader *host) {
 	l := &link{leader: leader, learner: h}
 	w.links = append(w.links, l)
-	h.upstream = l
+	h.leaderLink = l
 	h.learner = NewLearner(LearnerOptions{
 		ID: h.id, Leader: leader.id, Observer: h.observer, AcceptedEpoch: h.disk.accepted, CurrentEpoch: h.disk.current,
 		Last: h.disk.last(), Log: h.log, Refetch: h.refetch || h.disk.incomplete, Timing: w.timing, Extensions: proto.ExtTransfer,
@@ -228,8 +228,8 @@ func (w *world) follow(h, leader *host) {
 	w.flush(h)
 }
 
-// serving is a role that serves learners: a leader or an observer master.
-type serving interface {
+// learnerMaster is a role that serves learners: a leader or an observer master.
+type learnerMaster interface {
 	LinkUp(id proto.ServerID)
 	LinkDown(id proto.ServerID)
 	Recv(from proto.ServerID, p proto.QuorumPacket)
@@ -237,8 +237,8 @@ type serving interface {
 	SnapshotSent(id proto.ServerID)
 }
 
-// hosts returns the role that serves learners on this server, or nil.
-func (h *host) hosts() serving {
+// learnerMaster returns the role that serves learners on this server, or nil.
+func (h *host) learnerMaster() learnerMaster {
 	switch {
 	case h.leader != nil:
 		return h.leader
@@ -252,7 +252,7 @@ func (h *host) hosts() serving {
 func (w *world) serveObservers(h *host) {
 	h.from, h.views = map[proto.ServerID]*link{}, map[proto.ServerID][]Txn{}
 	h.master = NewObserverMaster(ObserverMasterOptions{
-		ID: h.id, Leader: h.upstream.leader.id, Epoch: h.learner.Epoch(), Applied: last(h.memory), Config: w.config, Log: h.log,
+		ID: h.id, Leader: h.leaderLink.leader.id, Epoch: h.learner.Epoch(), Applied: last(h.memory), Config: w.config, Log: h.log,
 		Cache: w.size * 40, LogSync: true, Timing: w.timing,
 	}, w.now)
 }
@@ -328,9 +328,9 @@ func (w *world) handle(h *host) {
 		}
 	}
 	for _, q := range r.Queries {
-		a := answer(&h.disk, q)
+		a := queryLog(&h.disk, q)
 		w.trace("%d looks at its log for %d: %s to %s, gap before %s", h.id, q.ID, zx(a.Prev), zx(a.Through), zx(a.Next))
-		h.hosts().LogAnswer(q, a)
+		h.learnerMaster().LogAnswer(q, a)
 		w.flush(h)
 	}
 	if r.Ended != nil {
@@ -338,19 +338,19 @@ func (w *world) handle(h *host) {
 		h.master = nil
 		h.ended, h.serving = true, false
 		w.unlink(h)
-		w.retire(h)
+		w.removeEndedRole(h)
 	}
 	if h.master != nil && len(r.Deliver) > 0 {
 		w.flush(h) // the observer master has new messages for what was delivered
 	}
 }
 
-// retire removes a role that has ended, when its writes are complete.
-func (w *world) retire(h *host) {
+// removeEndedRole removes a role that has ended, when its writes are complete.
+func (w *world) removeEndedRole(h *host) {
 	if !h.ended || len(h.writes) > 0 && !w.bugs.lateWrites {
 		return
 	}
-	h.leader, h.learner, h.master, h.upstream, h.ended, h.staged = nil, nil, nil, nil, false, nil
+	h.leader, h.learner, h.master, h.leaderLink, h.ended, h.staged = nil, nil, nil, nil, false, nil
 	if w.bugs.staleMemory {
 		return
 	}
@@ -359,8 +359,8 @@ func (w *world) retire(h *host) {
 	}
 }
 
-// answer searches the log on disk for a [LogQuery].
-func answer(d *disk, q LogQuery) LogAnswer {
+// queryLog searches the log on disk for a [LogQuery].
+func queryLog(d *disk, q LogQuery) LogAnswer {
 	var a LogAnswer
 	for _, t := range d.log {
 		switch {
@@ -424,10 +424,10 @@ func (w *world) deliver(h *host, d Delivery) {
 
 // enqueue adds a message to its link.
 func (w *world) enqueue(h *host, m Message) {
-	if h.learner != nil && m.To == h.upstream.leader.id {
+	if h.learner != nil && m.To == h.leaderLink.leader.id {
 		if w.fake[m.To] {
 			w.trace("%d>%d %s", h.id, m.To, text(m.Packet))
-		} else if l := h.upstream; slices.Contains(w.links, l) {
+		} else if l := h.leaderLink; slices.Contains(w.links, l) {
 			l.toLeader = append(l.toLeader, envelope{QuorumPacket: m.Packet})
 		}
 		return
@@ -448,7 +448,7 @@ func (w *world) enqueue(h *host, m Message) {
 		for _, t := range h.disk.log {
 			if t.Zxid > m.LogAfter && t.Zxid <= m.LogThrough {
 				commit := proto.QuorumPacket{Type: proto.PacketCommit, Zxid: t.Zxid}
-				l.down = append(l.down, envelope{QuorumPacket: proto.QuorumPacket{
+				l.toLearner = append(l.toLearner, envelope{QuorumPacket: proto.QuorumPacket{
 					Type: proto.PacketProposal, Zxid: t.Zxid, Data: t.Data,
 				}}, envelope{QuorumPacket: commit})
 			}
@@ -458,16 +458,16 @@ func (w *world) enqueue(h *host, m Message) {
 	p := envelope{QuorumPacket: m.Packet}
 	if m.Packet.Type == proto.PacketSnap {
 		p.state = append(make([]Txn, 0, 1), h.views[m.To]...)
-		h.hosts().SnapshotSent(m.To)
+		h.learnerMaster().SnapshotSent(m.To)
 	}
-	l.down = append(l.down, p)
+	l.toLearner = append(l.toLearner, p)
 }
 
 // deliverOne delivers the oldest packet on a link.
 func (w *world) deliverOne(l *link, downward bool) {
 	q := &l.toLeader
 	if downward {
-		q = &l.down
+		q = &l.toLearner
 	}
 	w.reorder(q)
 	if len(*q) == 0 {
@@ -478,7 +478,7 @@ func (w *world) deliverOne(l *link, downward bool) {
 	if !downward {
 		w.trace("%d>%d %s", l.learner.id, l.leader.id, text(p.QuorumPacket))
 		h := l.leader
-		if h.hosts() == nil || h.ended {
+		if h.learnerMaster() == nil || h.ended {
 			w.close(l)
 			return
 		}
@@ -488,9 +488,9 @@ func (w *world) deliverOne(l *link, downward bool) {
 			}
 			l.known = true
 			h.from[l.learner.id] = l
-			h.hosts().LinkUp(l.learner.id)
+			h.learnerMaster().LinkUp(l.learner.id)
 		}
-		h.hosts().Recv(l.learner.id, p.QuorumPacket)
+		h.learnerMaster().Recv(l.learner.id, p.QuorumPacket)
 		w.flush(h)
 		return
 	}
@@ -557,7 +557,7 @@ func (w *world) persist(h *host, n int) {
 	}
 	if h.ended {
 		w.handle(h)
-		w.retire(h)
+		w.removeEndedRole(h)
 	}
 	w.checkDisk(h)
 }
@@ -640,8 +640,8 @@ func (w *world) truncate(h *host, z proto.Zxid) bool {
 	return true
 }
 
-// pass lets the given time pass.
-func (w *world) pass(d proto.Millis) {
+// advanceTime advances the clock and calls Tick on all roles.
+func (w *world) advanceTime(d proto.Millis) {
 	w.now += d
 	for _, h := range w.hosts {
 		switch {

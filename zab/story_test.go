@@ -158,7 +158,7 @@ func (s *scriptRunner) run(c []string) {
 			s.held[w] = c[0] == "hold"
 		}
 	case "pass":
-		s.pass(proto.Millis(s.number(a.words[0])))
+		s.advanceTime(proto.Millis(s.number(a.words[0])))
 	case "inject":
 		s.inject(&a)
 	case "follow":
@@ -287,7 +287,7 @@ func (s *scriptRunner) deliverAll(a *arguments) {
 		n = int(s.number(a.words[1]))
 	}
 	for ; n > 0 && slices.Contains(s.links, l); n-- {
-		if down && len(l.down) == 0 || !down && len(l.toLeader) == 0 {
+		if down && len(l.toLearner) == 0 || !down && len(l.toLeader) == 0 {
 			return
 		}
 		s.deliverOne(l, down)
@@ -308,7 +308,7 @@ func (s *scriptRunner) runUntilIdle() {
 			for _, down := range []bool{false, true} {
 				name, queue := fmt.Sprintf("%d>%d", l.learner.id, l.leader.id), &l.toLeader
 				if down {
-					name, queue = fmt.Sprintf("%d>%d", l.leader.id, l.learner.id), &l.down
+					name, queue = fmt.Sprintf("%d>%d", l.leader.id, l.learner.id), &l.toLearner
 				}
 				for len(*queue) > 0 && !s.held[name] && slices.Contains(s.links, l) {
 					s.deliverOne(l, down)
@@ -341,7 +341,7 @@ func (s *scriptRunner) inject(a *arguments) {
 		if slices.Contains(a.words, "old") {
 			p.Data = p.Data[:8]
 		}
-		to.hosts().LinkUp(from.id)
+		to.learnerMaster().LinkUp(from.id)
 	case proto.PacketAckEpoch:
 		p.Data = proto.AppendInt32(nil, int32(s.number(a.keys["current"])))
 	case proto.PacketRevalidate:
@@ -354,13 +354,13 @@ func (s *scriptRunner) inject(a *arguments) {
 	case proto.PacketCommitAndActivate, proto.PacketInformAndActivate:
 		p.Data = proto.AppendActivation(nil, proto.ServerID(s.number(a.keys["leader"])), []byte(zx(p.Zxid)))
 	}
-	if l := to.hosts(); l != nil && (to.learner == nil || to.upstream.leader != from) {
+	if l := to.learnerMaster(); l != nil && (to.learner == nil || to.leaderLink.leader != from) {
 		l.Recv(from.id, p)
 		s.flush(to)
 		return
 	}
 	l, _ := s.link(a.words[0])
-	l.down = append(l.down, envelope{p, s.txns(a.keys["state"])})
+	l.toLearner = append(l.toLearner, envelope{p, s.txns(a.keys["state"])})
 	trace := s.trace
 	s.trace = func(string, ...any) { s.trace = trace } // the command already shows the packet
 	s.deliverOne(l, true)
@@ -398,7 +398,7 @@ func (s *scriptRunner) show() {
 		case h.leader != nil:
 			role = fmt.Sprintf("leads epoch %d", h.leader.Epoch())
 		case h.learner != nil:
-			role = fmt.Sprintf("learns from %d", h.upstream.leader.id)
+			role = fmt.Sprintf("learns from %d", h.leaderLink.leader.id)
 		case h.up:
 			role = "looking"
 		}

@@ -6,8 +6,8 @@ import (
 )
 
 // LogAnswer describes the transactions on disk around a learner's last zxid. The zero value means
-// that a snapshot is better, because the log does not reach back far enough or the transactions are
-// too large.
+// that a snapshot must be sent, because the log does not reach back far enough or the transactions
+// are too large.
 type LogAnswer struct {
 	// Prev is the greatest zxid in the log that is not greater than the learner's last one.
 	Prev proto.Zxid
@@ -32,11 +32,11 @@ func (s syncPlan) message(p *peer) Message {
 
 // choosePlan chooses a plan from the transactions around the learner's last zxid
 // (docs/protocol/zab.md#synchronisation). prev is the greatest zxid that is not greater than last.
-// next is the smallest one that is greater, or 0. A last zxid with counter 0 belongs to no
-// transaction, so there is nothing to truncate.
+// next is the smallest one that is greater, or 0. end is the zxid for a DIFF packet. A last zxid
+// with counter 0 belongs to no transaction, so there is nothing to truncate.
 func choosePlan(last, prev, next, end proto.Zxid) syncPlan {
 	switch {
-	case prev == last || isFirst(last):
+	case prev == last || isEpochStart(last):
 		return syncPlan{proto.PacketDiff, end}
 	case next != 0 && next.Epoch() == last.Epoch():
 		return syncPlan{proto.PacketTrunc, prev}
@@ -74,30 +74,30 @@ func (o *localHistory) bounds() (oldest, newest proto.Zxid) {
 // and ZooKeeper's learner then keeps one transaction too many. This package sends a snapshot
 // instead.
 //
-// When the learner has executed the plan, it has the history up to after. If ask is not 0, there
-// is no plan yet: the log on disk must be searched for last and the transactions that follow it, up
-// to ask.
-func (o *localHistory) plan(last proto.Zxid) (plan syncPlan, after, ask proto.Zxid) {
+// When the learner has executed the plan, it has the history up to after. If queryMax is not 0,
+// there is no plan yet: the log on disk must be searched for last and the transactions that follow
+// it, up to queryMax.
+func (o *localHistory) plan(last proto.Zxid) (plan syncPlan, after, queryMax proto.Zxid) {
 	oldest, newest := o.bounds()
 	switch {
 	case o.snap:
 		return snapshot, 0, 0
 	case last == o.applied:
 		return syncPlan{proto.PacketDiff, last}, last, 0
-	case last > newest && !isFirst(last) && isFirst(newest):
+	case last > newest && !isEpochStart(last) && isEpochStart(newest):
 		return snapshot, 0, 0
-	case last > newest && !isFirst(last):
+	case last > newest && !isEpochStart(last):
 		return syncPlan{proto.PacketTrunc, newest}, newest, 0
 	case oldest <= last && last <= newest:
-		return o.walkCommitted(last, newest), last, 0
+		return o.planFromCommitLog(last, newest), last, 0
 	case last < oldest && o.disk:
 		return syncPlan{}, 0, oldest
 	}
 	return snapshot, 0, 0
 }
 
-// planWith decides with the answer from the log on disk.
-func (o *localHistory) planWith(last proto.Zxid, a LogAnswer) syncPlan {
+// planFromDisk decides with the answer from the log on disk.
+func (o *localHistory) planFromDisk(last proto.Zxid, a LogAnswer) syncPlan {
 	oldest, newest := o.bounds()
 	if a.Prev != 0 && a.Next != 0 && a.Through >= oldest {
 		return choosePlan(last, a.Prev, a.Next, newest)
@@ -105,7 +105,7 @@ func (o *localHistory) planWith(last proto.Zxid, a LogAnswer) syncPlan {
 	return snapshot
 }
 
-func (o *localHistory) walkCommitted(last, newest proto.Zxid) syncPlan {
+func (o *localHistory) planFromCommitLog(last, newest proto.Zxid) syncPlan {
 	later := o.log.after(last)
 	txns := o.log.all()
 	var prev, next proto.Zxid
@@ -122,20 +122,20 @@ func (o *localHistory) walkCommitted(last, newest proto.Zxid) syncPlan {
 type historySource interface {
 	localHistory() localHistory
 	output() *Ready
-	// hasSyncRoom reports whether the learner may synchronise now. If not, it closes the link.
-	hasSyncRoom(p *peer, plan syncPlan) bool
-	// forward sends the transactions after a zxid, and then NEWLEADER.
-	forward(p *peer, after proto.Zxid)
+	// admitSync reports whether the learner may synchronise now. If not, it closes the link.
+	admitSync(p *peer, plan syncPlan) bool
+	// sendThroughNewLeader sends the transactions after a zxid, and then NEWLEADER.
+	sendThroughNewLeader(p *peer, after proto.Zxid)
 }
 
 // syncLearner sends the history of s to a learner that has accepted the epoch.
 func syncLearner(s historySource, p *peer) {
 	o := s.localHistory()
-	plan, after, ask := o.plan(p.last)
-	if ask != 0 {
+	plan, after, queryMax := o.plan(p.last)
+	if queryMax != 0 {
 		p.phase = queryingLog
 		out := s.output()
-		out.Queries = append(out.Queries, LogQuery{ID: p.id, Last: p.last, Max: ask})
+		out.Queries = append(out.Queries, LogQuery{ID: p.id, Last: p.last, Max: queryMax})
 		return
 	}
 	sendHistory(s, p, plan, after)
@@ -144,35 +144,35 @@ func syncLearner(s historySource, p *peer) {
 // sendHistory queues everything up to NEWLEADER. When the learner has executed the plan, it has
 // the history up to after.
 func sendHistory(s historySource, p *peer, plan syncPlan, after proto.Zxid) {
-	if !s.hasSyncRoom(p, plan) {
+	if !s.admitSync(p, plan) {
 		return
 	}
 	out := s.output()
 	if plan.op == proto.PacketSnap {
-		p.snap, p.sending = true, true
+		p.snap, p.sendingSnapshot = true, true
 		applied := s.localHistory().applied
 		plan.zxid, after = applied, applied
 		out.Deliver = append(out.Deliver, Delivery{Kind: View, From: p.id})
 	}
 	out.Messages = append(out.Messages, plan.message(p))
-	s.forward(p, after)
+	s.sendThroughNewLeader(p, after)
 }
 
 // sendLoggedHistory is sendHistory with a plan that depends on the log on disk.
 func sendLoggedHistory(s historySource, p *peer, a LogAnswer) {
 	o := s.localHistory()
-	plan := o.planWith(p.last, a)
+	plan := o.planFromDisk(p.last, a)
 	if plan == snapshot {
 		sendHistory(s, p, plan, 0)
 		return
 	}
-	if !s.hasSyncRoom(p, plan) {
+	if !s.admitSync(p, plan) {
 		return
 	}
 	out := s.output()
 	out.Messages = append(out.Messages, plan.message(p),
 		Message{To: p.id, LogAfter: p.last, LogThrough: a.Through})
-	s.forward(p, a.Through)
+	s.sendThroughNewLeader(p, a.Through)
 }
 
 func (l *Leader) output() *Ready { return &l.ready }
@@ -187,9 +187,9 @@ func (l *Leader) LogAnswer(q LogQuery, a LogAnswer) {
 	sendLoggedHistory(l, p, a)
 }
 
-// forward sends the transactions after a zxid, and then NEWLEADER. Everything later follows
-// NEWLEADER. This order is essential (ZOOKEEPER-3104).
-func (l *Leader) forward(p *peer, after proto.Zxid) {
+// sendThroughNewLeader sends the transactions after a zxid, and then NEWLEADER. Everything later
+// follows NEWLEADER. This order is essential (ZOOKEEPER-3104).
+func (l *Leader) sendThroughNewLeader(p *peer, after proto.Zxid) {
 	if mutant.On(mutant.NewLeaderFirst) {
 		l.send(p.id, proto.PacketNewLeader, l.epochStart(), []byte(l.lastSeen.String()))
 	}
@@ -214,9 +214,9 @@ func (l *Leader) forward(p *peer, after proto.Zxid) {
 	l.send(p.id, proto.PacketNewLeader, l.epochStart(), []byte(l.lastSeen.String()))
 }
 
-// hasSyncRoom reports whether the learner may synchronise now. Participants always may. An
+// admitSync reports whether the learner may synchronise now. Participants always may. An
 // observer's link is closed if too many learners are synchronising.
-func (l *Leader) hasSyncRoom(p *peer, plan syncPlan) bool {
+func (l *Leader) admitSync(p *peer, plan syncPlan) bool {
 	if !p.observer || l.peers.canSync(plan, l.o.MaxSnapSyncs, l.o.MaxDiffSyncs) {
 		return true
 	}
@@ -234,7 +234,7 @@ func (l *Leader) recvAck(p *peer, z proto.Zxid) error {
 	case z == l.epochStart() && !p.synced:
 		l.learnerSynced(p)
 		return nil
-	case isFirst(z) || p.observer || z <= p.acked:
+	case isEpochStart(z) || p.observer || z <= p.acked:
 		// The second ACK of NEWLEADER, which answers UPTODATE, or one for a transaction that the
 		// synchronisation covered.
 		return nil
@@ -243,7 +243,7 @@ func (l *Leader) recvAck(p *peer, z proto.Zxid) error {
 		l.trackAck(p, z)
 		return nil
 	}
-	return l.acknowledge(p, z)
+	return l.recordAck(p, z)
 }
 
 // learnerSynced records that a learner has the history of the epoch.
@@ -258,13 +258,13 @@ func (l *Leader) learnerSynced(p *peer) {
 		l.synced.Add(p.id)
 	}
 	if !p.observer {
-		if !mutant.On(mutant.OracleWordKept) {
+		if !mutant.On(mutant.OracleGrantKept) {
 			l.oracleAnswer = noAnswer
 		}
 	}
 	if l.phase == broadcasting {
 		p.deadline = l.tick + l.o.Timing.SyncLimit
-		l.upToDate(p)
+		l.sendUpToDate(p)
 		l.commit()
 		return
 	}
@@ -274,27 +274,27 @@ func (l *Leader) learnerSynced(p *peer) {
 // establish starts the broadcast once quorums of both configurations, including this server, have
 // the history of the epoch. This commits that history.
 func (l *Leader) establish() {
-	if l.phase != syncing || !l.synced.Has(l.o.ID) || !l.hasQuorum(l.rule, l.synced) && !mutant.On(mutant.EstablishWithoutQuorum) {
+	if l.phase != syncing || !l.synced.Has(l.o.ID) || !l.hasQuorum(l.verifier, l.synced) && !mutant.On(mutant.EstablishWithoutQuorum) {
 		return
 	}
 	l.setPhase(broadcasting)
-	l.nextBeat = l.now + l.o.Timing.pingInterval()
+	l.nextPing = l.now + l.o.Timing.pingInterval()
 	l.applied = l.epochStart()
 	l.ready.Serving, l.ready.Leader = true, l.o.ID
 	if l.o.Reconfig {
 		l.ready.Leader = l.chooseLeader(l.lastSeen, l.synced)
 		l.committed = l.lastSeen
-		l.setRules()
+		l.setVerifiers()
 	}
 	for _, p := range l.peers {
 		if p.synced {
 			p.since = l.now
-			l.upToDate(p)
+			l.sendUpToDate(p)
 		}
 	}
 }
 
-func (l *Leader) upToDate(p *peer) {
+func (l *Leader) sendUpToDate(p *peer) {
 	p.upToDate = true
 	l.send(p.id, proto.PacketUpToDate, -1, nil)
 }

@@ -71,7 +71,7 @@ func (l *Leader) Transferring() bool { return l.transfer != nil }
 // Successor returns the successor, and the last zxid in its log.
 func (l *Leader) Successor() (proto.Successor, proto.Zxid) {
 	z := l.transfer.lastZxid
-	if isFirst(z) { // nothing was proposed in this epoch
+	if isEpochStart(z) { // nothing was proposed in this epoch
 		z = l.o.Last
 	}
 	return proto.Successor{ID: l.transfer.successor, Epoch: l.epoch}, z
@@ -79,30 +79,30 @@ func (l *Leader) Successor() (proto.Successor, proto.Zxid) {
 
 // advanceTransfer continues the transfer as far as possible.
 func (l *Leader) advanceTransfer() {
-	h := l.transfer
-	if h == nil || l.phase != broadcasting {
+	t := l.transfer
+	if t == nil || l.phase != broadcasting {
 		return
 	}
-	if !h.successorSent {
-		p := l.peer(h.successor)
+	if !t.successorSent {
+		p := l.peer(t.successor)
 		if p == nil || !p.upToDate {
 			l.abortTransfer()
 			return
 		}
-		if len(l.outstanding) > 0 || !isFirst(h.lastZxid) && (l.logged < h.lastZxid || p.acked < h.lastZxid) {
-			if l.now >= h.deadline {
+		if len(l.outstanding) > 0 || !isEpochStart(t.lastZxid) && (l.logged < t.lastZxid || p.acked < t.lastZxid) {
+			if l.now >= t.deadline {
 				l.abortTransfer()
 			}
 			return
 		}
 		l.broadcastSuccessor()
 	}
-	for _, id := range h.withoutAck.Clone().IDs() {
+	for _, id := range t.withoutAck.Clone().IDs() {
 		if l.peer(id) == nil {
-			h.withoutAck.Remove(id)
+			t.withoutAck.Remove(id)
 		}
 	}
-	if h.withoutAck.Len() == 0 || l.now >= h.deadline {
+	if t.withoutAck.Len() == 0 || l.now >= t.deadline {
 		l.end(ErrLeadershipTransferred)
 	}
 }
@@ -112,12 +112,12 @@ func (l *Leader) advanceTransfer() {
 // proposed, and send them again to the next leader.
 func (l *Leader) broadcastSuccessor() {
 	l.transfer.successorSent, l.transfer.deadline = true, l.now+successorAckTimeout
-	heir, z := l.Successor()
+	successor, z := l.Successor()
 	for _, p := range l.peers {
 		if !p.upToDate || !p.supportsTransfer {
 			continue
 		}
-		l.send(p.id, proto.PacketTransfer, z, heir.Append(nil))
+		l.send(p.id, proto.PacketTransfer, z, successor.Append(nil))
 		l.transfer.withoutAck.Add(p.id)
 	}
 }
@@ -143,15 +143,15 @@ func (l *Leader) abortTransfer() {
 // holdBack holds back a proposal during a transfer, and reports whether it has. A reconfiguration
 // aborts the transfer instead, unless the successor has been announced.
 func (l *Leader) holdBack(p Proposal) bool {
-	h := l.transfer
-	if h != nil && p.Config != nil && !h.successorSent {
+	t := l.transfer
+	if t != nil && p.Config != nil && !t.successorSent {
 		l.abortTransfer()
 		return false
 	}
-	if h != nil {
-		h.heldBack = append(h.heldBack, p)
+	if t != nil {
+		t.heldBack = append(t.heldBack, p)
 	}
-	return h != nil
+	return t != nil
 }
 
 // hasHeldBack reports whether any proposal is held back.

@@ -13,7 +13,7 @@ import (
 func TestCommitLog(t *testing.T) {
 	c := NewCommitLog(0)
 	if c.Min() != 0 || c.Max() != 0 || c.Len() != 0 {
-		t.Error("an empty log has no ends")
+		t.Error("Min, Max and Len of an empty log must be 0")
 	}
 	z := func(n uint32) proto.Zxid { return proto.MakeZxid(1, n) }
 	for n := uint32(1); n <= 2345; n++ {
@@ -50,7 +50,7 @@ func TestCommitLog(t *testing.T) {
 	}
 	c.reset()
 	if c.Len() != 0 || c.Append(Txn{Zxid: z(77)}) != nil {
-		t.Error("an empty log begins anywhere")
+		t.Error("an empty log must accept any zxid")
 	}
 }
 
@@ -184,7 +184,7 @@ func FuzzRecv(f *testing.F) {
 	})
 }
 
-func TestWalk(t *testing.T) {
+func TestChoosePlan(t *testing.T) {
 	z := proto.MakeZxid
 	end := z(9, 9)
 	for _, c := range []struct {
@@ -241,7 +241,7 @@ func TestLogAnswer(t *testing.T) {
 		}
 		l.LogAnswer(LogQuery{ID: 2, Last: z(1)}, c.answer) // from an older link
 		if m := l.Ready().Messages; len(m) > 0 {
-			t.Errorf("took another's answer: %+v", m)
+			t.Errorf("accepted the answer to another query: %+v", m)
 		}
 		l.LogAnswer(query, c.answer)
 		if got := l.Ready().Messages[0].Packet.Type; got != c.want {
@@ -268,7 +268,7 @@ func TestLinkReplaced(t *testing.T) {
 		l.Recv(2, proto.QuorumPacket{Type: proto.PacketAckEpoch, Zxid: last, Data: proto.AppendInt32(nil, -1)})
 	}
 	join(0)
-	l.elected.Add(2)
+	l.epochAcks.Add(2)
 	l.startSync()
 	join(proto.MakeZxid(7, 0)) // synchronised by a snapshot
 	if r := l.Ready(); len(r.Deliver) != 1 || r.Deliver[0].Kind != View {
@@ -315,8 +315,8 @@ func TestObserverCache(t *testing.T) {
 // TestSnapshotsOnly sends a snapshot to a learner that lacks nothing.
 func TestSnapshotsOnly(t *testing.T) {
 	o := localHistory{log: NewCommitLog(0), applied: 7, snap: true}
-	if plan, _, ask := o.plan(7); plan != snapshot || ask != 0 {
-		t.Errorf("%v, ask %v", plan, ask)
+	if plan, _, queryMax := o.plan(7); plan != snapshot || queryMax != 0 {
+		t.Errorf("%v, queryMax %v", plan, queryMax)
 	}
 }
 

@@ -15,8 +15,8 @@ const (
 	AckBeforeHistory       // a follower acknowledges an unsynced history (ZOOKEEPER-3911, 4646)
 	CommitWithMinority     // a leader commits a transaction that only one server has logged
 	CommitBeforeLog        // a leader counts itself before it has logged a transaction
-	LeaderSyncNotCounted   // no commit if the leader's own disk completes the quorum (ZOOKEEPER-4537)
-	EarlyAckCounts         // acknowledgements before NEWLEADER are sent and counted (ZOOKEEPER-4685)
+	LeaderSyncNotCounted   // no commit if the leader's disk completes the quorum (ZOOKEEPER-4537)
+	EarlyAckCounts         // ACKs before NEWLEADER are sent and counted (ZOOKEEPER-4685)
 	EstablishWithoutQuorum // a leader's history is committed before a quorum has it
 	OneQuorumDecides       // only the old configuration decides during a reconfiguration
 	LeadsWithoutQuorum     // a leader that has lost contact with the quorum continues to lead
@@ -24,20 +24,20 @@ const (
 	OneFollowerIsQuorum    // one follower is enough to confirm that a leader still leads
 	SyncWithoutQuorum      // a sync does not check whether this server still leads
 	SyncOfClosedLink       // a sync of a closed link is answered over the next one (ZOOKEEPER-2355)
-	OracleWordKept         // the oracle's permission remains valid after a follower has joined
+	OracleGrantKept        // the oracle's permission remains valid after a follower has joined
 	ZxidOverflowIgnored    // zxids continue after the last one of their epoch (ZOOKEEPER-1277)
 	InformOutOfOrder       // an observer applies two transactions in the wrong order
-	CommitBeforeUpToDate   // a commit between NEWLEADER and UPTODATE has no proposal (ZOOKEEPER-4394)
+	CommitBeforeUpToDate   // a commit just before UPTODATE finds no proposal (ZOOKEEPER-4394)
 
 	// Epochs and elections.
 	AcceptedEpochNotWritten    // acceptedEpoch is not written
 	CurrentEpochNotWritten     // currentEpoch is not written
 	EpochNotSynced             // the epoch files are renamed before they are synced
 	EpochRenameNotSynced       // the renaming of the epoch files is not synced (ZOOKEEPER-2307)
-	EpochBeforeHistory         // currentEpoch is written before the epoch's history (ZOOKEEPER-4643)
+	EpochBeforeHistory         // currentEpoch is written before the history (ZOOKEEPER-4643)
 	ZxidReused                 // a leader continues in the previous epoch and reuses its zxids
 	LeaderEpochReused          // a leader may propose an epoch that it has accepted before
-	OldEpochAccepted           // a follower accepts an older epoch, and its leader does not step down
+	OldEpochAccepted           // a follower accepts an older epoch, and its leader stays
 	PromiseCountsTwice         // an accepted epoch counts again if the leader asks again
 	PromisesNeedNoQuorum       // a leader needs no quorum that has accepted its epoch
 	AheadFollowerElects        // a follower with a newer history helps to elect a leader
@@ -45,7 +45,7 @@ const (
 	VoteIgnoresZxid            // votes are not compared by zxid
 	VoteIgnoresEpoch           // votes are not compared by epoch
 	ElectedByMinority          // an election needs no quorum
-	RoundNotTakenOver          // a server does not change to a later round
+	LaterRoundIgnored          // a server does not change to a later round
 	LostDiskVotes              // a server that has lost its disk votes (ZOOKEEPER-2325, 3056)
 	CorruptionIgnoredAtRestart // a server forgets at a restart that its history is damaged
 	VoteWithoutLogTail         // a server votes without the end of its own log (ZOOKEEPER-2845)
@@ -66,7 +66,7 @@ const (
 	CommittedLeftOut        // a synchronisation omits a committed transaction (ZOOKEEPER-4925)
 	OutstandingLeftOut      // a synchronisation omits the proposals that are not committed yet
 	NewLeaderFirst          // NEWLEADER is sent before the history (ZOOKEEPER-3104)
-	OldHistoryKept          // the history that a snapshot has replaced is not renamed (ZOOKEEPER-3642)
+	OldHistoryKept          // history replaced by a snapshot is not renamed (ZOOKEEPER-3642)
 	SnapshotNotInstalled    // a snapshot from the leader is not written to disk (ZOOKEEPER-2872)
 	RoleEndsBeforeWrites    // a role ends before its writes have finished (ZOOKEEPER-4712)
 
@@ -102,15 +102,15 @@ const (
 	EphemeralsLeft           // every closeSession leaves ephemeral nodes
 	LocalMakesEphemeral      // another server's local session creates ephemerals (ZOOKEEPER-3471)
 	MultiKeepsHalf           // a failed multi leaves its planned changes
-	RollbackTakesOthers      // a failed multi also reverts earlier planned changes of the same nodes
+	RollbackTakesOthers      // a failed multi also reverts earlier planned changes of its nodes
 	AnswerOfAnother          // a reply is sent to another session with the same cxid
 	ReadOnlyForAll           // a read-only server accepts clients that do not allow that
 	ReadOnlyWrites           // a read-only server accepts writes
 	MasterMixesSyncs         // an observer master does not know which server a sync answer is for
-	MasterCutsObserver       // an observer master truncates the newer history of an observer
+	MasterTruncatesObserver  // an observer master truncates the newer history of an observer
 	ContainerRemovedInUse    // a container is removed although it has children
 	TTLNodeRemovedEarly      // a TTL node is removed before its TTL has passed
-	ReadyReadsIgnored        // reads that have nothing to wait for are not answered (ZOOKEEPER-4537)
+	ReadyReadsIgnored        // reads that need not wait are not answered (ZOOKEEPER-4537)
 
 	// Access control.
 	ACLOfTheTree            // requests are checked against the old ACL, not against the planned one

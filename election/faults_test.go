@@ -23,8 +23,8 @@ type faultInjector struct {
 }
 
 const (
-	beat      proto.Millis = 100
-	timeLimit proto.Millis = 1000
+	tickInterval proto.Millis = 100
+	timeLimit    proto.Millis = 1000
 )
 
 // follows reports whether f follows l and both are connected.
@@ -33,8 +33,8 @@ func (c *faultInjector) follows(f, l *host) bool {
 		!c.cut[[2]proto.ServerID{f.id, l.id}] && !c.cut[[2]proto.ServerID{l.id, f.id}]
 }
 
-// beatAll does what the roles of all servers do in 100 ms.
-func (c *faultInjector) beatAll() {
+// tickAll does what the roles of all servers do in 100 ms.
+func (c *faultInjector) tickAll() {
 	for _, h := range c.hosts {
 		if h.e == nil || h.e.State() == proto.Looking {
 			delete(c.failingSince, h.id)
@@ -54,7 +54,7 @@ func (c *faultInjector) beatAll() {
 		} else if c.now-since >= timeLimit {
 			delete(c.failingSince, h.id)
 			delete(c.leads, h.id)
-			c.look(h)
+			c.startElection(h)
 		}
 	}
 }
@@ -104,44 +104,44 @@ func (c *faultInjector) fault() {
 			i := c.r.IntN(2)
 			groups[i] = append(groups[i], x.id)
 		}
-		c.separate(groups[:]...)
+		c.partition(groups[:]...)
 	case 6, 7:
 		c.restoreLinks()
 	case 8:
 		if h.e != nil && h.e.State() != proto.Looking {
-			c.look(h)
+			c.startElection(h)
 		}
 	case 9:
 		rate := c.r.IntN(3) * 15
 		c.lost = func(*host, *host) bool { return c.r.IntN(100) < rate }
 	case 10:
-		c.handOver(h, o)
+		c.transferLeadership(h, o)
 	}
 }
 
-// handOver transfers leadership from l to heir. Some servers do not learn of it.
-func (c *faultInjector) handOver(l, heir *host) {
+// transferLeadership transfers leadership from l to successor. Some servers do not learn of it.
+func (c *faultInjector) transferLeadership(l, successor *host) {
 	for _, h := range c.hosts {
 		if l.e == nil || l.e.State() != proto.Leading || h != l && !c.follows(h, l) {
 			continue
 		}
 		if c.r.IntN(4) != 0 {
-			h.e.SetSuccessor(Vote{Leader: heir.id, Zxid: heir.zxid, Epoch: heir.epoch}, c.now+proto.Millis(c.r.IntN(1000)))
+			h.e.SetSuccessor(Vote{Leader: successor.id, Zxid: successor.zxid, Epoch: successor.epoch}, c.now+proto.Millis(c.r.IntN(1000)))
 		}
 		if h != l {
-			c.look(h)
+			c.startElection(h)
 		}
 	}
 	if l.e != nil && l.e.State() == proto.Leading {
-		c.look(l)
+		c.startElection(l)
 	}
 }
 
 func (c *faultInjector) pass(d proto.Millis) {
 	for end := c.now + d; c.now < end; {
-		for stop := c.now + beat; c.step(stop); {
+		for stop := c.now + tickInterval; c.step(stop); {
 		}
-		c.beatAll()
+		c.tickAll()
 	}
 }
 
@@ -220,7 +220,7 @@ func TestRecoversFromFaults(t *testing.T) {
 		c.repair()
 		healed := c.now
 		for !c.hasCommonLeader() {
-			c.pass(beat)
+			c.pass(tickInterval)
 			if c.now-healed > DefaultMaxNotification+10*timeLimit {
 				for _, h := range c.hosts {
 					if h.e != nil {
@@ -233,7 +233,7 @@ func TestRecoversFromFaults(t *testing.T) {
 		took := c.now - healed
 		before := c.sent
 		for range 100 {
-			c.pass(beat)
+			c.pass(tickInterval)
 			if !c.hasCommonLeader() {
 				t.Fatalf("not stable, %d ms after the last fault", c.now-healed)
 			}

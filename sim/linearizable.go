@@ -27,10 +27,10 @@ func (c *checker) record(cl *client, r *request, n *node, err proto.ErrCode) {
 	if r.key < 0 || r.key >= c.w.o.Keys {
 		return
 	}
-	if full := len(c.history[r.key]) >= maxHistory; full && c.full[r.key] == 0 {
-		c.full[r.key] = c.w.now
+	if full := len(c.history[r.key]) >= maxHistory; full && c.fullSince[r.key] == 0 {
+		c.fullSince[r.key] = c.w.now
 	}
-	if full := c.full[r.key]; full != 0 {
+	if full := c.fullSince[r.key]; full != 0 {
 		if r.call > full || r.op == proto.OpGetData {
 			return
 		}
@@ -41,7 +41,7 @@ func (c *checker) record(cl *client, r *request, n *node, err proto.ErrCode) {
 	}
 	switch r.op {
 	case proto.OpGetData:
-		if n == nil || !r.fresh || !c.w.o.QuorumSync || err == proto.ErrNoAuth {
+		if n == nil || !r.afterSync || !c.w.o.QuorumSync || err == proto.ErrNoAuth {
 			return
 		}
 	case proto.OpSetData, proto.OpDelete, proto.OpCreate2:

@@ -2,19 +2,19 @@ package sim
 
 import "zebu/proto"
 
-// pair is the election connection between two servers.
-type pair struct {
+// electionConn is the election connection between two servers.
+type electionConn struct {
 	w    *World
 	host [2]*Host
-	end  [2]*end // nil if that server has no connection
-	busy bool    // an attempt to connect is scheduled
+	end  [2]*endpoint // nil if that server has no connection
+	busy bool         // an attempt to connect is scheduled
 }
 
 // hello is the first message on an election connection.
 type hello struct{}
 
 // dial tries to connect until it succeeds.
-func (p *pair) dial() {
+func (p *electionConn) dial() {
 	if p.busy || p.end[0] != nil && p.end[1] != nil {
 		return
 	}
@@ -26,7 +26,7 @@ func (p *pair) dial() {
 	})
 }
 
-func (p *pair) attempt() {
+func (p *electionConn) attempt() {
 	w := p.w
 	a, b := p.host[0], p.host[1]
 	// the server with the larger id opens the connection
@@ -53,11 +53,11 @@ func (p *pair) attempt() {
 }
 
 // join sets up one side of a new connection.
-func (p *pair) join(i int) {
+func (p *electionConn) join(i int) {
 	h, o, e := p.host[i], p.host[1-i], p.end[i]
-	life := h.life
+	generation := h.generation
 	e.recv = func(m any) {
-		if h.life != life {
+		if h.generation != generation {
 			return
 		}
 		h.input(func() {
@@ -87,7 +87,7 @@ func (p *pair) join(i int) {
 // connection.
 func (h *Host) notify(to proto.ServerID, n proto.Notification) {
 	o := h.w.host(to)
-	p, i := h.w.pair(h, o)
+	p, i := h.w.electionConn(h, o)
 	if e := p.end[i]; e != nil && e.open {
 		e.send(&n)
 		return
@@ -95,13 +95,13 @@ func (h *Host) notify(to proto.ServerID, n proto.Notification) {
 	h.pendingVotes[o.index] = &n
 }
 
-// closeMesh closes the election connections of a server.
-func (h *Host) closeMesh(silent bool) {
+// closeElectionConns closes the election connections of a server.
+func (h *Host) closeElectionConns(silent bool) {
 	for _, o := range h.w.hosts {
 		if o == h {
 			continue
 		}
-		p, i := h.w.pair(h, o)
+		p, i := h.w.electionConn(h, o)
 		if e := p.end[i]; e != nil {
 			h.closeConn(e, silent)
 			p.end[i] = nil
