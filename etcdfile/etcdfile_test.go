@@ -110,14 +110,14 @@ func TestRoundTrip(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(image(t, memory.View()), image(t, got.View())) {
-			t.Errorf("%d changes: it is another state", changes)
+			t.Errorf("%d changes: the imported state differs", changes)
 		}
 		// Send must send the same bytes. With a checksum at the end, damage must be detected.
 		var sent bytes.Buffer
 		dir := t.TempDir()
 		err = Send(memory.View(), dir, someMembers, func(file io.Reader, size int64) error {
 			if n, err := sent.ReadFrom(file); err != nil || n != size {
-				t.Errorf("%d bytes (%v), said to be %d", n, err, size)
+				t.Errorf("%d bytes (%v), want %d", n, err, size)
 			}
 			return nil
 		})
@@ -140,10 +140,10 @@ func TestRoundTrip(t *testing.T) {
 			t.Error(err)
 		}
 		if got, err := CheckSum(summed); err != nil || got != sum {
-			t.Errorf("check sum %x (%v), and it is %x", got, err, sum)
+			t.Errorf("checksum %x (%v), want %x", got, err, sum)
 		}
 		if _, err := CheckSum(path); !errors.Is(err, ErrFile) {
-			t.Errorf("without a check sum: %v", err)
+			t.Errorf("without a checksum: %v", err)
 		}
 		whole[len(whole)/2] ^= 1
 		if err := os.WriteFile(summed, whole, 0o600); err != nil {
@@ -194,7 +194,7 @@ func TestBucketsOfEtcd(t *testing.T) {
 	var got []string
 	err = db.View(func(tx *bbolt.Tx) error {
 		for _, bucket := range [][]byte{bucketMeta, bucketMembers, bucketMembersRemoved, bucketCluster, bucketAuth, bucketAlarm, bucketLease} {
-			err := each(tx, bucket, func(key, value []byte) error {
+			err := forEach(tx, bucket, func(key, value []byte) error {
 				got = append(got, fmt.Sprintf("%s %q=%q", bucket, key, value))
 				return nil
 			})
@@ -359,7 +359,7 @@ func TestSlowClientsHoldNoView(t *testing.T) {
 	sent := false
 	err := Send(v, t.TempDir(), nil, func(io.Reader, int64) error {
 		if sent = true; !v.closed {
-			t.Error("the view is open while a client is waited for")
+			t.Error("the view is open while the file is sent")
 		}
 		return nil
 	})

@@ -34,7 +34,7 @@ const lockTimeout = time.Second
 // If there is a checksum at the end of the file, Import verifies it. Otherwise mvcc.Open must
 // detect missing records. Errors wrap [ErrFile], except errors of the disk and of commit.
 func Import(path string, applied proto.Zxid, commit func(*mvcc.Batch) error) (meta mvcc.Meta, err error) {
-	size, _, err := check(path)
+	size, _, err := verifyChecksum(path)
 	if err != nil {
 		return mvcc.Meta{}, fmt.Errorf("import %s: %w", path, err)
 	}
@@ -44,7 +44,7 @@ func Import(path string, applied proto.Zxid, commit func(*mvcc.Batch) error) (me
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
 	r := &reader{filler: mvcc.NewFiller(commit), meta: mvcc.Meta{Applied: applied, Revision: 1, Scheduled: -1, Finished: -1}}
-	if err := db.View(func(tx *bbolt.Tx) error { return r.recoverPanic(tx, size) }); err != nil {
+	if err := db.View(func(tx *bbolt.Tx) error { return r.readUntrusted(tx, size) }); err != nil {
 		return mvcc.Meta{}, fmt.Errorf("import %s: %w", path, err)
 	}
 	return r.meta, nil
@@ -53,7 +53,7 @@ func Import(path string, applied proto.Zxid, commit func(*mvcc.Batch) error) (me
 // CheckSum verifies the checksum at the end of a file and returns it. Errors wrap [ErrFile], except
 // errors of the disk.
 func CheckSum(path string) (sum [sha256.Size]byte, err error) {
-	_, stored, err := check(path)
+	_, stored, err := verifyChecksum(path)
 	switch {
 	case err != nil:
 	case stored == nil:
@@ -67,9 +67,9 @@ func CheckSum(path string) (sum [sha256.Size]byte, err error) {
 	return sum, err
 }
 
-// check verifies the checksum at the end of a file, if there is one. It returns the checksum and
-// the size of the database before it.
-func check(path string) (size int64, sum []byte, err error) {
+// verifyChecksum verifies the checksum at the end of a file, if there is one. It returns the
+// checksum and the size of the database before it.
+func verifyChecksum(path string) (size int64, sum []byte, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return 0, nil, err
@@ -102,9 +102,9 @@ type reader struct {
 	meta   mvcc.Meta
 }
 
-// recoverPanic reads a database that may be damaged. bbolt does not validate the contents of a
+// readUntrusted reads a database that may be damaged. bbolt does not validate the contents of a
 // file. It panics, or reads outside the mapped file, if they are wrong.
-func (r *reader) recoverPanic(tx *bbolt.Tx, size int64) (err error) {
+func (r *reader) readUntrusted(tx *bbolt.Tx, size int64) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
@@ -130,9 +130,9 @@ func (r *reader) read(tx *bbolt.Tx) error {
 	return r.filler.Finish(r.meta)
 }
 
-// each calls visit for all records of a bucket, which may be missing. It returns an error if the
-// keys are not in ascending order. Otherwise it might never end in a damaged file.
-func each(tx *bbolt.Tx, bucket []byte, visit func(key, value []byte) error) error {
+// forEach calls visit for all records of a bucket, which may be missing. It returns an error if the
+// keys are not in ascending order. In a damaged file the iteration might otherwise never end.
+func forEach(tx *bbolt.Tx, bucket []byte, visit func(key, value []byte) error) error {
 	b := tx.Bucket(bucket)
 	if b == nil {
 		return nil
@@ -149,7 +149,7 @@ func each(tx *bbolt.Tx, bucket []byte, visit func(key, value []byte) error) erro
 
 func (r *reader) readAlarms(tx *bbolt.Tx) error {
 	var alarms []*pb.AlarmMember
-	err := each(tx, bucketAlarm, func(key, _ []byte) error {
+	err := forEach(tx, bucketAlarm, func(key, _ []byte) error {
 		a := &pb.AlarmMember{}
 		if err := a.Unmarshal(key); err != nil {
 			return fmt.Errorf("%w: alarm %x: %w", ErrFile, key, err)
@@ -169,7 +169,7 @@ func (r *reader) readAlarms(tx *bbolt.Tx) error {
 }
 
 func (r *reader) readChanges(tx *bbolt.Tx) error {
-	return each(tx, bucketKey, func(key, value []byte) error {
+	return forEach(tx, bucketKey, func(key, value []byte) error {
 		switch err := r.filler.Change(key, value); {
 		case errors.Is(err, mvcc.ErrDamaged):
 			return fileError(err)
@@ -182,9 +182,9 @@ func (r *reader) readChanges(tx *bbolt.Tx) error {
 }
 
 func (r *reader) readLeases(tx *bbolt.Tx) error {
-	return each(tx, bucketLease, func(key, value []byte) error {
+	return forEach(tx, bucketLease, func(key, value []byte) error {
 		l := &leasepb.Lease{}
-		if err := l.Unmarshal(value); err != nil || !bytes.Equal(key, number(uint64(l.ID))) {
+		if err := l.Unmarshal(value); err != nil || !bytes.Equal(key, encodeUint64(uint64(l.ID))) {
 			return fmt.Errorf("%w: lease %x is %x", ErrFile, key, value)
 		}
 		return r.filler.Lease(mvcc.Lease{ID: mvcc.LeaseID(l.ID), TTL: l.TTL, Remaining: l.RemainingTTL})
@@ -195,7 +195,7 @@ func (r *reader) readLeases(tx *bbolt.Tx) error {
 // cluster.
 func (r *reader) readState(tx *bbolt.Tx) error {
 	s := auth.State{}
-	err := each(tx, bucketAuth, func(key, value []byte) error {
+	err := forEach(tx, bucketAuth, func(key, value []byte) error {
 		switch {
 		case bytes.Equal(key, keyAuthEnabled):
 			s.Enabled = bytes.Equal(value, []byte{1})
@@ -214,11 +214,11 @@ func (r *reader) readState(tx *bbolt.Tx) error {
 }
 
 func (r *reader) readRoles(tx *bbolt.Tx) error {
-	return each(tx, bucketAuthRoles, func(key, value []byte) error { return r.auth(auth.RoleKey(string(key)), value) })
+	return forEach(tx, bucketAuthRoles, func(key, value []byte) error { return r.auth(auth.RoleKey(string(key)), value) })
 }
 
 func (r *reader) readUsers(tx *bbolt.Tx) error {
-	return each(tx, bucketAuthUsers, func(key, value []byte) error { return r.auth(auth.UserKey(string(key)), value) })
+	return forEach(tx, bucketAuthUsers, func(key, value []byte) error { return r.auth(auth.UserKey(string(key)), value) })
 }
 
 func (r *reader) auth(key string, value []byte) error {

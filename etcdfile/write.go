@@ -23,7 +23,8 @@ const commitBytes = 8 << 20
 
 // Send writes the database of a view, without a checksum, to a temporary file in dir. Then it
 // closes the view, because sending may take long, and calls send with the file and its size. It
-// deletes the file when it returns. On Unix, no file remains after a crash either.
+// deletes the file when it returns. After an error the view may still be open. On Unix, no file
+// remains after a crash either.
 func Send(v mvcc.View, dir string, members []*pb.Member, send func(file io.Reader, size int64) error) (err error) {
 	f, err := os.CreateTemp(dir, "etcd-snapshot-*.tmp")
 	if err != nil {
@@ -158,7 +159,7 @@ func (w *writer) Lease(l mvcc.Lease) error {
 	if err != nil {
 		return err
 	}
-	return w.put(bucketLease, number(uint64(l.ID)), value)
+	return w.put(bucketLease, encodeUint64(uint64(l.ID)), value)
 }
 
 // Alarm implements mvcc.Contents.
@@ -194,18 +195,18 @@ func (w *writer) finish(m mvcc.Meta, members []*pb.Member) error {
 	type record struct{ bucket, key, value []byte }
 	records := []record{
 		{bucketAuth, keyAuthEnabled, enabled},
-		{bucketAuth, keyAuthRevision, number(w.state.Revision)},
+		{bucketAuth, keyAuthRevision, encodeUint64(w.state.Revision)},
 		// etcd does not accept 0 for either.
-		{bucketMeta, keyConsistentIndex, number(uint64(max(m.Applied, 1)))},
-		{bucketMeta, keyTerm, number(uint64(max(m.Applied.Epoch(), 1)))},
+		{bucketMeta, keyConsistentIndex, encodeUint64(uint64(max(m.Applied, 1)))},
+		{bucketMeta, keyTerm, encodeUint64(uint64(max(m.Applied.Epoch(), 1)))},
 		{bucketMeta, keyStorageVersion, []byte(storageVersion)},
 		{bucketCluster, keyClusterVersion, []byte(clusterVersion)},
 	}
 	if m.Scheduled >= 0 {
-		records = append(records, record{bucketMeta, keyScheduled, revision(m.Scheduled)})
+		records = append(records, record{bucketMeta, keyScheduled, encodeRevision(m.Scheduled)})
 	}
 	if m.Finished >= 0 {
-		records = append(records, record{bucketMeta, keyFinished, revision(m.Finished)})
+		records = append(records, record{bucketMeta, keyFinished, encodeRevision(m.Finished)})
 	}
 	conf := confState{}
 	for _, m := range members {
@@ -251,9 +252,9 @@ type (
 	}
 )
 
-func number(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
+func encodeUint64(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
-// revision returns etcd's encoding of the first change of a revision.
-func revision(main int64) []byte {
-	return append(append(number(uint64(main)), '_'), number(0)...)
+// encodeRevision returns etcd's encoding of the first change of a revision.
+func encodeRevision(main int64) []byte {
+	return append(append(encodeUint64(uint64(main)), '_'), encodeUint64(0)...)
 }

@@ -25,7 +25,7 @@ func FuzzDecode(f *testing.F) {
 		d, again := NewDecoder(b), NewDecoder(b)
 		r.Decode(&d)
 		used.Decode(&again)
-		if n := held(reflect.ValueOf(r).Elem()); n > 4*len(b) {
+		if n := vectorBytes(reflect.ValueOf(r).Elem()); n > 4*len(b) {
 			t.Errorf("%T: %d bytes of slices from %d bytes of input", r, n, len(b))
 		}
 		if d.Err() != again.Err() || d.Err() == nil && !reflect.DeepEqual(r, used) {
@@ -45,18 +45,18 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// held returns the size of the slices for vectors in a record, in bytes. Buffers and strings alias
-// the input.
-func held(v reflect.Value) int {
+// vectorBytes returns the size of the slices for vectors in a record, in bytes. Buffers and strings
+// alias the input.
+func vectorBytes(v reflect.Value) int {
 	n := 0
 	for i := range v.NumField() {
 		switch f := v.Field(i); {
 		case f.Kind() == reflect.Struct:
-			n += held(f)
+			n += vectorBytes(f)
 		case f.Kind() == reflect.Slice && f.Type().Elem().Kind() != reflect.Uint8:
 			n += f.Cap() * int(f.Type().Elem().Size())
 			for j := 0; f.Type().Elem().Kind() == reflect.Struct && j < f.Len(); j++ {
-				n += held(f.Index(j))
+				n += vectorBytes(f.Index(j))
 			}
 		}
 	}

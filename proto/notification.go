@@ -35,9 +35,9 @@ func (s PeerState) String() string {
 	return fmt.Sprintf("state(%d)", int32(s))
 }
 
-// Round is the number of elections in which a server has taken part since its start. It is the
-// logical clock of fast leader election, which ZooKeeper's source code calls "electionEpoch". It is
-// not related to [Epoch].
+// Round numbers elections. A server increments it for each election, and adopts the higher round of
+// another server. It is the logical clock of fast leader election, which ZooKeeper's source code
+// calls "electionEpoch". It is not related to [Epoch].
 type Round int64
 
 // NoServer is the vote of a server that cannot be elected itself and does not know a candidate yet.

@@ -34,7 +34,7 @@ const (
 	// data is an [Ask]. It is sent only between servers that have announced [ExtEtcd].
 	PacketAsk PacketType = 0x7a65
 	// PacketTransfer tells a learner which server will lead next, because the current leader is
-	// about to stop. zxid is the last zxid of that server, and data is an [Successor]. The learner
+	// about to stop. zxid is the last zxid of that server, and data is a [Successor]. The learner
 	// sends the packet back as an acknowledgement. It is sent only to servers that have announced
 	// [ExtTransfer].
 	PacketTransfer PacketType = 0x7a66
@@ -156,16 +156,16 @@ type Successor struct {
 	Epoch Epoch // currentEpoch of that server
 }
 
-// Append appends the encoding of h to b.
-func (h Successor) Append(b []byte) []byte {
-	return AppendInt32(AppendInt64(b, int64(h.ID)), int32(h.Epoch))
+// Append appends the encoding of s to b.
+func (s Successor) Append(b []byte) []byte {
+	return AppendInt32(AppendInt64(b, int64(s.ID)), int32(s.Epoch))
 }
 
 // DecodeSuccessor decodes the data of a [PacketTransfer].
 func DecodeSuccessor(data []byte) (Successor, error) {
 	d := NewDecoder(data)
-	h := Successor{ServerID(d.Int64()), Epoch(d.Int32())}
-	return h, d.Err()
+	s := Successor{ServerID(d.Int64()), Epoch(d.Int32())}
+	return s, d.Err()
 }
 
 // QuorumProtocolVersion is the protocol version in LEADERINFO packets and in a [LearnerInfo]. It is

@@ -36,7 +36,7 @@ func TestAsk(t *testing.T) {
 	for _, a := range []Ask{{Kind: 2, ID: 7, Value: -1}, {Kind: 7, ID: 8, Text: "1 http://h:2379\n"}} {
 		data := a.Append(nil)
 		if got, err := DecodeAsk(data); err != nil || got != a {
-			t.Errorf("%v, %v, not %v", got, err, a)
+			t.Errorf("%v, %v, want %v", got, err, a)
 		}
 		if _, err := DecodeAsk(data[:len(data)-1]); err == nil {
 			t.Errorf("%v is read though its end is missing", a)
@@ -58,7 +58,7 @@ func TestLearnerInfoForms(t *testing.T) {
 		}
 	}
 	if _, err := DecodeLearnerInfo(b[:7]); err == nil {
-		t.Error("7 bytes are no learner info")
+		t.Error("7 bytes were decoded as a LearnerInfo")
 	}
 }
 
@@ -112,7 +112,7 @@ func FuzzPacketData(f *testing.F) {
 	})
 }
 
-func TestIntroduction(t *testing.T) {
+func TestExtensions(t *testing.T) {
 	bare := QuorumPacket{Type: PacketFollowerInfo, Data: make([]byte, learnerInfoSize)}
 	for _, c := range []struct {
 		extensions Extensions

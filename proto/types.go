@@ -117,7 +117,7 @@ const (
 	WatcherPersistentRecursive WatcherType = 5
 )
 
-// Special transaction ids (xids) in headers.
+// Special request ids (xids) in headers.
 const (
 	XidWatcherEvent int32 = -1
 	XidPing         int32 = -2

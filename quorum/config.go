@@ -199,11 +199,11 @@ func (c *Config) writeWeights(b *strings.Builder) {
 	if !c.Hierarchical() {
 		return
 	}
-	weighed := c.Voters()
+	weighted := c.Voters()
 	for _, w := range c.Weights {
-		weighed.Add(w.ID)
+		weighted.Add(w.ID)
 	}
-	for _, id := range weighed.ids {
+	for _, id := range weighted.ids {
 		fmt.Fprintf(b, "weight.%d=%d\n", id, c.weight(id))
 	}
 }

@@ -252,9 +252,9 @@ func portNumber(s string) (int, error) {
 	if err == nil && n >= 0 && n <= 65535 {
 		return int(n), nil
 	}
-	fault := fmt.Errorf("%q: expected a number from 0 to 65535", s)
+	invalid := fmt.Errorf("%q: expected a number from 0 to 65535", s)
 	if err == nil {
-		return 0, malformed{fault}
+		return 0, malformed{invalid}
 	}
-	return 0, fault
+	return 0, invalid
 }

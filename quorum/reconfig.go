@@ -11,7 +11,7 @@ import (
 	"zebu/proto"
 )
 
-// ErrMalformed is the kind of error for which ZooKeeper answers a reconfiguration with
+// ErrMalformed matches the errors for which ZooKeeper answers a reconfiguration with
 // MARSHALLINGERROR, because its own checks do not detect them: ids that are not numbers, ports out
 // of range, and groups with servers that do not exist. For all other errors it answers
 // BADARGUMENTS.
@@ -113,10 +113,10 @@ func (c *Config) incremental(joining, leaving string, rules Rules) (*Config, err
 	for _, s := range splitList(joining, ",") {
 		m, err := parseJoining(s, rules)
 		if err != nil {
-			return nil, fmt.Errorf("joining server %q: %w", clip(s), err)
+			return nil, fmt.Errorf("joining server %q: %w", truncate(s), err)
 		}
 		if err := next.join(m); err != nil {
-			return nil, fmt.Errorf("joining server %q: %w", clip(s), err)
+			return nil, fmt.Errorf("joining server %q: %w", truncate(s), err)
 		}
 	}
 	return next, nil
@@ -194,7 +194,7 @@ func (m *Member) endpoints() []proto.HostPort {
 func parseID(s string) (proto.ServerID, error) {
 	id, err := strconv.ParseInt(s, 10, 64)
 	if err != nil || id < 0 {
-		return 0, malformed{fmt.Errorf("%q: expected a server's number, 0 or more", clip(s))}
+		return 0, malformed{fmt.Errorf("%q: expected a server's number, 0 or more", truncate(s))}
 	}
 	return proto.ServerID(id), nil
 }
@@ -210,5 +210,5 @@ func splitList(s, sep string) []string {
 	return list
 }
 
-// clip shortens a client's text for a message.
-func clip(s string) string { return s[:min(len(s), 80)] }
+// truncate shortens a client's text for a message.
+func truncate(s string) string { return s[:min(len(s), 80)] }

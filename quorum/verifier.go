@@ -96,9 +96,9 @@ func (h *Hierarchical) Weight(id proto.ServerID) int64 {
 // HasQuorum implements [Verifier].
 func (h *Hierarchical) HasQuorum(acks Set) bool {
 	// HasQuorum is called for every acknowledgement, so it allocates only if there are many groups.
-	var few [8]int64
-	sums := few[:]
-	if len(h.totals) > len(few) {
+	var buf [8]int64
+	sums := buf[:]
+	if len(h.totals) > len(buf) {
 		sums = make([]int64, len(h.totals))
 	}
 	sums = sums[:len(h.totals)]

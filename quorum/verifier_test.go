@@ -55,7 +55,7 @@ func TestQuorums(t *testing.T) {
 			[][]proto.ServerID{{1, 7, 8, 9}, {2, 3, 4, 5, 6}, {4, 5, 6, 7, 8, 9}},
 		},
 		{
-			"more groups than one counts on the stack",
+			"more than eight groups",
 			"server.0=a:1:2\nserver.1=a:1:2\nserver.2=a:1:2\nserver.3=a:1:2\nserver.4=a:1:2\nserver.5=a:1:2\nserver.6=a:1:2\n" +
 				"server.7=a:1:2\nserver.8=a:1:2\ngroup.0=0\ngroup.1=1\ngroup.2=2\ngroup.3=3\ngroup.4=4\ngroup.5=5\ngroup.6=6\n" +
 				"group.7=7\ngroup.8=8\n",
@@ -63,7 +63,7 @@ func TestQuorums(t *testing.T) {
 			[][]proto.ServerID{{0, 2, 4, 6}},
 		},
 		{
-			"a weighed observer in a group", three + "group.1=1:2:3:4\nweight.4=2",
+			"an observer with a weight in a group", three + "group.1=1:2:3:4\nweight.4=2",
 			[][]proto.ServerID{{1, 2, 3}},
 			[][]proto.ServerID{{1, 2, 4}, {1, 2}},
 		},
@@ -72,12 +72,12 @@ func TestQuorums(t *testing.T) {
 			v := config(t, c.text).Verifier()
 			for _, ids := range c.yes {
 				if !v.HasQuorum(NewSet(ids...)) {
-					t.Errorf("%v is a quorum", ids)
+					t.Errorf("%v must be a quorum", ids)
 				}
 			}
 			for _, ids := range c.no {
 				if v.HasQuorum(NewSet(ids...)) {
-					t.Errorf("%v is not a quorum", ids)
+					t.Errorf("%v must not be a quorum", ids)
 				}
 			}
 		})
@@ -211,7 +211,7 @@ func TestSet(t *testing.T) {
 	c := u.Clone()
 	c.Clear()
 	if u.Len() != 3 || c.Len() != 0 {
-		t.Errorf("a clone is not apart: %v %v", u, c)
+		t.Errorf("a clone shares memory with its original: %v %v", u, c)
 	}
 }
 

@@ -47,8 +47,8 @@ type slot struct {
 	head       bool
 }
 
-// dueRing is the head of the ring of sessions whose deadline has passed.
-const dueRing = 0
+// expiredRing is the head of the ring of sessions whose deadline has passed.
+const expiredRing = 0
 
 // NewTracker returns an empty tracker. tick is the server's tickTime.
 func NewTracker(tick proto.Millis) *Tracker {
@@ -110,7 +110,7 @@ func (t *Tracker) Due(now proto.Millis, dst []proto.SessionID) []proto.SessionID
 	if now >= t.passed+t.tick {
 		t.moveExpired(now)
 	}
-	for i := t.slots[dueRing].next; i != dueRing; {
+	for i := t.slots[expiredRing].next; i != expiredRing; {
 		s := &t.slots[i]
 		next := s.next
 		if s.closing {
@@ -136,10 +136,10 @@ func (t *Tracker) moveExpired(now proto.Millis) {
 	for _, d := range over {
 		h := t.buckets[d]
 		delete(t.buckets, d)
-		head, due := &t.slots[h], &t.slots[dueRing]
+		head, due := &t.slots[h], &t.slots[expiredRing]
 		t.slots[head.next].prev = due.prev
 		t.slots[due.prev].next = head.next
-		t.slots[head.prev].next = dueRing
+		t.slots[head.prev].next = expiredRing
 		due.prev = head.prev
 		t.freeSlot(h)
 	}
@@ -239,7 +239,7 @@ func (t *Tracker) Buckets() []Bucket {
 
 // addToRing adds slot i, which is in no ring, to the end of the ring of its deadline.
 func (t *Tracker) addToRing(i uint32) {
-	var h uint32 = dueRing
+	var h uint32 = expiredRing
 	if d := t.slots[i].deadline; d > t.passed {
 		var ok bool
 		if h, ok = t.buckets[d]; !ok {
@@ -261,7 +261,7 @@ func (t *Tracker) removeFromRing(i uint32) {
 	p, n := s.prev, s.next
 	t.slots[p].next, t.slots[n].prev = n, p
 	s.prev, s.next = i, i
-	if p == n && t.slots[p].head && p != dueRing {
+	if p == n && t.slots[p].head && p != expiredRing {
 		delete(t.buckets, t.slots[p].deadline)
 		t.freeSlot(p)
 	}
@@ -276,8 +276,7 @@ func (t *Tracker) newSlot() uint32 {
 	return uint32(len(t.slots) - 1)
 }
 
-// freeSlot adds slot i to the free slots. It marks the slot as a head, so that Buckets does not
-// take it for a session.
+// freeSlot adds slot i to the free slots. It marks the slot as a head, so that Buckets skips it.
 func (t *Tracker) freeSlot(i uint32) {
 	t.slots[i] = slot{head: true, next: t.firstFree}
 	t.firstFree = i

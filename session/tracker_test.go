@@ -39,14 +39,14 @@ func TestDeadline(t *testing.T) {
 	}
 }
 
-func TestTrackerLife(t *testing.T) {
+func TestTrackerLifecycle(t *testing.T) {
 	const tick = 1000
 	tr := NewTracker(tick)
 	if !tr.Track(1, 2000, 0) || tr.Track(1, 5000, 0) {
 		t.Error("Track must report once that the session is new")
 	}
 	if timeout, ok := tr.Timeout(1); !ok || timeout != 5000 {
-		t.Errorf("timeout %d, %v: a resumed session brings its own", timeout, ok)
+		t.Errorf("timeout %d, %v: a resumed session must get its new timeout", timeout, ok)
 	}
 	tr.Track(2, 2000, 0)
 	if due := tr.Due(3000, nil); !slices.Equal(due, []proto.SessionID{2}) {
@@ -56,26 +56,26 @@ func TestTrackerLife(t *testing.T) {
 		t.Errorf("still due at 3500: %v", due)
 	}
 	if !tr.Touch(2, 3600) || len(tr.Due(3600, nil)) != 0 {
-		t.Error("a touched session is not due")
+		t.Error("a touched session must not expire")
 	}
 	if due := tr.Due(9000, nil); !slices.Equal(due, []proto.SessionID{1, 2}) {
 		t.Errorf("due at 9000: %v", due)
 	}
 	if !tr.SetClosing(1) || tr.Touch(1, 9000) || tr.SetOwner(1, 3) {
-		t.Error("a closing session is neither touched nor owned")
+		t.Error("Touch and SetOwner must fail for a closing session")
 	}
 	tr.Track(1, 8000, 9000)
 	if timeout, _ := tr.Timeout(1); timeout != 5000 {
-		t.Error("a closing session is not renewed")
+		t.Error("Track must not change a closing session")
 	}
 	if due := tr.Due(20000, nil); !slices.Equal(due, []proto.SessionID{2}) {
 		t.Errorf("due at 20000: %v, want no closing session", due)
 	}
 	if !tr.Remove(1) || tr.Remove(1) || tr.SetClosing(1) || tr.Touch(1, 0) || tr.Len() != 1 {
-		t.Error("a removed session is unknown")
+		t.Error("a removed session must be unknown")
 	}
 	if _, ok := tr.Timeout(1); ok {
-		t.Error("a removed session has no timeout")
+		t.Error("a removed session must have no timeout")
 	}
 }
 
@@ -93,7 +93,7 @@ func TestCheckOwner(t *testing.T) {
 		{"other owner", tr.Check(1, 6), proto.ErrSessionMoved},
 	}
 	if !tr.SetOwner(1, 6) || tr.Owner(1) != 6 || tr.Owner(9) != 0 || tr.SetOwner(9, 1) {
-		t.Error("SetOwner moves a session that is tracked")
+		t.Error("SetOwner must succeed only for a tracked session")
 	}
 	moved := tr.Check(1, 5)
 	tr.SetClosing(1)
@@ -192,7 +192,7 @@ func TestTrackerAgainstModel(t *testing.T) {
 		}
 	}
 	if len(tr.slots) > 200 {
-		t.Errorf("%d slots for 50 sessions: vacant ones are not used again", len(tr.slots))
+		t.Errorf("%d slots for 50 sessions: free slots are not reused", len(tr.slots))
 	}
 }
 

@@ -30,8 +30,7 @@ func main() {
 	}
 }
 
-// schema is what the package declares: records in order, and the basic type under each named
-// number.
+// schema contains the package's records in order, and the underlying type of each integer type.
 type schema struct {
 	pkg     string
 	records []*ast.TypeSpec
@@ -54,7 +53,7 @@ func generate(in string) ([]byte, error) {
 	return format.Source(b.Bytes())
 }
 
-// load parses the schema file, and its siblings for the types of numbers.
+// load parses the schema file. It reads the other files of the package for their integer types.
 func load(in string) (*schema, error) {
 	s := &schema{structs: map[string]*ast.StructType{}, numbers: map[string]string{
 		"int32": "int32", "int64": "int64", "uint64": "int64", "bool": "bool", "byte": "byte",
@@ -170,8 +169,8 @@ func (s *schema) writeValue(enc, dec *bytes.Buffer, ref, typ string) error {
 	return nil
 }
 
-// minSize returns the fewest bytes that a value of the type takes, which bounds vector lengths in
-// hostile input.
+// minSize returns the minimum encoded size of a type in bytes. The decoder uses it to reject
+// impossible vector lengths.
 func (s *schema) minSize(t ast.Expr) (int, error) {
 	id, ok := t.(*ast.Ident)
 	if !ok {

@@ -35,7 +35,7 @@ func TestDocReferencesExist(t *testing.T) {
 				}
 			}
 			if anchor != "" && !strings.Contains(anchors[page], " "+anchor+" ") {
-				t.Errorf("%s names %s%s, which is no section of that page", path, page, anchor)
+				t.Errorf("%s names %s%s, which is not a section of that page", path, page, anchor)
 			}
 		}
 	}

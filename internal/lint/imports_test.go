@@ -56,7 +56,7 @@ func TestCoresArePure(t *testing.T) {
 					t.Errorf("%s imports %s: %s may import only %v of this module", path, imported, name, allowed)
 				case slices.ContainsFunc(libraries[name], func(l string) bool { return strings.HasPrefix(imported, l) }):
 				case !ours && strings.Contains(strings.Split(imported, "/")[0], "."):
-					t.Errorf("%s imports %s: a pure core imports the standard library and its fellows only", path, imported)
+					t.Errorf("%s imports %s: a pure core may import only the standard library and the modules listed in libraries", path, imported)
 				}
 			}
 		}
@@ -84,7 +84,7 @@ func TestImportsPointDown(t *testing.T) {
 				continue
 			}
 			if other := slices.Index(layers, strings.Split(local, "/")[0]); other > own {
-				t.Errorf("%s imports %s, which lies above it", rel, imported)
+				t.Errorf("%s imports %s, which is in a higher layer", rel, imported)
 			}
 		}
 	}

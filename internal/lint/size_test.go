@@ -26,7 +26,7 @@ const (
 
 const root = "../.."
 
-var update = flag.Bool("update", false, "lower the recorded ceilings to what the code has become")
+var update = flag.Bool("update", false, "lower the recorded ceilings to the current lengths")
 
 // TestSize checks that no file or function is longer than the limit, or than its entry in
 // ceilings.txt.

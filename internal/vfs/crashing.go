@@ -28,10 +28,11 @@ type Crashing struct {
 	choice func(n int) int // returns a number in [0, n)
 	dirs   map[string]*crashDir
 	locks  map[string]bool
-	// life counts the crashes. Files that were opened before the last one cannot be used any more.
-	life       int
+	// generation counts the calls of Crash and Kill. Files that were opened before the last one
+	// cannot be used any more.
+	generation int
 	untilCrash int // number of changes until the next crash; -1 if there will be none
-	failed     bool
+	failSyncs  bool
 }
 
 type crashDir struct {
@@ -39,7 +40,8 @@ type crashDir struct {
 	changes []dirChange // since the last SyncDir
 }
 
-// dirChange records that name referred to the file before. A rename consists of two changes.
+// dirChange records which file a name referred to before a change. A rename consists of two
+// changes.
 type dirChange struct {
 	name   string
 	before *crashInode // nil if the file did not exist
@@ -55,9 +57,9 @@ type crashInode struct {
 	disk []byte
 }
 
-// fileChange records that after replaced before at an offset. before is shorter than after if the
-// change extended the file. size is the length of the file before the change, and resize the length
-// after it.
+// fileChange records the old bytes (before) and the new bytes (after) at an offset. before is
+// shorter than after if the change extended the file. size is the length of the file before the
+// change, and resize the length after it.
 type fileChange struct {
 	off           int64
 	before, after []byte
@@ -82,7 +84,7 @@ func (c *Crashing) CrashAfter(n int) { c.untilCrash = n }
 // FailSyncs makes every Sync of a file fail, or succeed again. As on Linux, the data of a failed
 // sync is then treated as synced: it can be read, a later Sync does not write it, and a crash loses
 // it.
-func (c *Crashing) FailSyncs(fail bool) { c.failed = fail }
+func (c *Crashing) FailSyncs(fail bool) { c.failSyncs = fail }
 
 // Crash simulates a power failure and a restart. Unsynced changes can be lost.
 func (c *Crashing) Crash() {
@@ -102,7 +104,7 @@ func (c *Crashing) Crash() {
 
 // Kill simulates the end of all processes and a restart. Nothing is lost.
 func (c *Crashing) Kill() {
-	c.life++
+	c.generation++
 	c.untilCrash = -1
 	clear(c.locks)
 }
@@ -245,7 +247,7 @@ func (i *crashInode) crash(choice func(int) int) {
 	}
 }
 
-// replay repeats a change. If it is a write, redo repeats only the first n bytes.
+// replay repeats a change. If it is a write, replay repeats only the first n bytes.
 func (i *crashInode) replay(ch *fileChange, n int) {
 	if n == 0 && len(ch.after) > 0 {
 		return
@@ -342,7 +344,7 @@ func (c *Crashing) Create(name string) (File, error) {
 	} else {
 		i.truncate(0)
 	}
-	return &crashFile{fs: c, inode: i, name: name, life: c.life}, nil
+	return &crashFile{fs: c, inode: i, name: name, generation: c.generation}, nil
 }
 
 // Open implements [FS].
@@ -354,7 +356,7 @@ func (c *Crashing) Open(name string) (File, error) {
 	if i == nil {
 		return nil, pathError(OpOpen, name, fs.ErrNotExist)
 	}
-	return &crashFile{fs: c, inode: i, name: name, life: c.life}, nil
+	return &crashFile{fs: c, inode: i, name: name, generation: c.generation}, nil
 }
 
 // OpenWrite implements [FS].
@@ -447,17 +449,17 @@ func (c *Crashing) Lock(name string) (io.Closer, error) {
 		return nil, pathError(OpLock, name, ErrLocked)
 	}
 	c.locks[name] = true
-	return crashLock{c, name, c.life}, nil
+	return crashLock{c, name, c.generation}, nil
 }
 
 type crashLock struct {
-	fs   *Crashing
-	name string
-	life int
+	fs         *Crashing
+	name       string
+	generation int
 }
 
 func (l crashLock) Close() error {
-	if l.life == l.fs.life {
+	if l.generation == l.fs.generation {
 		delete(l.fs.locks, l.name)
 	}
 	return nil
@@ -482,15 +484,15 @@ func (i crashInfo) Mode() fs.FileMode {
 }
 
 type crashFile struct {
-	fs    *Crashing
-	inode *crashInode
-	name  string
-	life  int
-	pos   int64
+	fs         *Crashing
+	inode      *crashInode
+	name       string
+	generation int
+	pos        int64
 }
 
 func (f *crashFile) checkOpen(op Op) error {
-	if f.life != f.fs.life || f.fs.untilCrash == 0 {
+	if f.generation != f.fs.generation || f.fs.untilCrash == 0 {
 		return pathError(op, f.name, ErrCrashed)
 	}
 	return nil
@@ -544,7 +546,7 @@ func (f *crashFile) Sync() error {
 	if err := f.change(OpSync); err != nil {
 		return err
 	}
-	if f.fs.failed {
+	if f.fs.failSyncs {
 		f.inode.failSync()
 		return pathError(OpSync, f.name, syscall.EIO)
 	}

@@ -29,7 +29,8 @@ type osFile struct {
 	writebackErr error // a failed write that AwaitWriteback has seen; Sync returns it
 }
 
-// New files and directories are not accessible to all users. Existing ones keep their permissions.
+// New files and directories are accessible only to their owner and group. Existing ones keep their
+// permissions.
 const (
 	fileMode = 0o640
 	dirMode  = 0o750

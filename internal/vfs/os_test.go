@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestModes: other users of the machine can neither read new files nor enter new directories.
+// TestModes checks that other users of the machine can neither read new files nor enter new
+// directories.
 func TestModes(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data", "version-2")
 	if err := OS.MkdirAll(dir); err != nil {

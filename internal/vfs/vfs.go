@@ -35,7 +35,8 @@ type FS interface {
 	SyncDir(name string) error
 	// Lock locks a file exclusively and creates it if necessary. The lock ends when the result is
 	// closed or the process ends. If another process has the lock, Lock fails immediately with
-	// ErrLocked. On a file system without locks the result is a *NoLock.
+	// ErrLocked. On a file system without locks the result is a *NoLock. [OS] locks files only on
+	// Linux.
 	Lock(name string) (io.Closer, error)
 }
 
