@@ -148,6 +148,8 @@ func (c *commands) answer(w http.ResponseWriter, r *http.Request, name string) {
 	if out.body != nil {
 		defer func() { _ = out.body.Close() }()
 	}
+	// A snapshot or a restore can take longer than the deadline that ServeHTTP has set.
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTimeout))
 	h := w.Header()
 	for k, v := range out.header {
 		h[k] = []string{v} // set directly, because Set would change the case of the names

@@ -124,7 +124,6 @@ func restore(c *commands, r *request) reply {
 		return reply{code: http.StatusInternalServerError, err: err.Error()}
 	}
 	c.Report.Metrics.RestoreTime.Observe(time.Since(start).Milliseconds())
-	_ = http.NewResponseController(r.w).SetWriteDeadline(time.Now().Add(answerTimeout))
 	return reply{data: object{{"last_zxid", int64(zxid)}}}
 }
 
