@@ -110,6 +110,10 @@ func listen(name, addr string, log *zap.Logger, idle time.Duration, h http.Handl
 	if log == nil {
 		log = zap.NewNop()
 	}
+	errorLog, err := zap.NewStdLogAt(log, zap.WarnLevel)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
 	lc := net.ListenConfig{}
 	ln, err := lc.Listen(context.Background(), "tcp", addr)
 	if err != nil {
@@ -123,7 +127,7 @@ func listen(name, addr string, log *zap.Logger, idle time.Duration, h http.Handl
 		ReadHeaderTimeout: headerTimeout,
 		IdleTimeout:       idle,
 		MaxHeaderBytes:    maxHeader,
-		ErrorLog:          zap.NewStdLog(log.WithOptions(zap.IncreaseLevel(zap.WarnLevel))),
+		ErrorLog:          errorLog,
 	}}, nil
 }
 

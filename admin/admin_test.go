@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/status"
 	"zebu/status/statustest"
@@ -355,6 +356,28 @@ func TestRunServesAndStops(t *testing.T) {
 	}
 	if _, err := New(Options{Report: statustest.New().Report(), Addr: "256.0.0.1:0"}); err == nil {
 		t.Error("an impossible address is accepted")
+	}
+}
+
+func TestHandlerPanicIsLogged(t *testing.T) {
+	core, logs := observer.New(zap.InfoLevel)
+	s, err := New(Options{
+		Report: statustest.New().Report(), Log: zap.New(core), Addr: "127.0.0.1:0",
+		Console: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("a bug") }),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan error, 1)
+	go func() { done <- s.Run(t.Context()) }()
+	t.Cleanup(func() { <-done })
+	// Package http logs the panic before it closes the connection.
+	if res, err := http.Get("http://" + s.Addr().String() + "/console/"); err == nil {
+		_ = res.Body.Close()
+		t.Fatalf("status %d, want a closed connection", res.StatusCode)
+	}
+	if logs.FilterMessageSnippet("a bug").Len() != 1 {
+		t.Errorf("the log has %v", logs.All())
 	}
 }
 
