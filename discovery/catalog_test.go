@@ -251,3 +251,17 @@ func TestLayouts(t *testing.T) {
 		}
 	}
 }
+
+func TestNumbersInMetadataHaveNoExponent(t *testing.T) {
+	const values = `{"build":20260101,"share":0.00001}`
+	want := []string{"build=20260101", "share=0.00001"}
+	for layout, data := range map[string]string{
+		"curator": `{"address":"h","payload":{"metadata":` + values + `}}`,
+		"nerve":   `{"host":"h","labels":` + values + `}`,
+	} {
+		got, err := layouts[layout].decode("i", []byte(data))
+		if err != nil || !slices.Equal(got.Tags, want) {
+			t.Errorf("%s: tags %q, %v, want %q", layout, got.Tags, err, want)
+		}
+	}
+}

@@ -98,7 +98,7 @@ func decodeCurator(name string, data []byte) (Instance, error) {
 		for k, v := range payload.Metadata {
 			switch v.(type) {
 			case string, float64, bool:
-				i.Meta[k] = fmt.Sprint(v)
+				i.Meta[k] = formatValue(v)
 			}
 		}
 	}
@@ -221,13 +221,21 @@ func decodeNerve(name string, data []byte) (Instance, error) {
 	}
 	i := Instance{ID: name, Address: n.Host, Port: n.Port, Weight: n.Weight, Meta: map[string]string{}}
 	for k, v := range n.Labels {
-		i.Meta[k] = fmt.Sprint(v)
+		i.Meta[k] = formatValue(v)
 	}
 	i.addTags(i.Meta)
 	if n.Name != "" {
 		i.Meta["name"] = n.Name
 	}
 	return i, i.check()
+}
+
+// formatValue returns a JSON value as text. A number has no exponent.
+func formatValue(v any) string {
+	if f, ok := v.(float64); ok {
+		return strconv.FormatFloat(f, 'f', -1, 64)
+	}
+	return fmt.Sprint(v)
 }
 
 // addTags adds a tag for each entry of m: "key=value", or only "key" if the value is empty.
