@@ -119,6 +119,19 @@ func TestSetIsBounded(t *testing.T) {
 	}
 }
 
+func TestFullSetTakesNoLock(t *testing.T) {
+	var s CounterSet
+	for i := range MaxKeys + 1 {
+		s.Add(fmt.Sprint(i), 1)
+	}
+	s.by.mu.Lock()
+	unlock := time.AfterFunc(time.Minute, s.by.mu.Unlock)
+	s.Add("new", 1)
+	if !unlock.Stop() {
+		t.Error("Add has waited for the lock")
+	}
+}
+
 func TestServerRegistersEveryField(t *testing.T) {
 	s := New()
 	v := reflect.ValueOf(s).Elem()

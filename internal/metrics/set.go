@@ -28,6 +28,9 @@ func (k *keyed[M]) get(key string, create func(key string) *M) *M {
 		if m := (*all)[key]; m != nil {
 			return m
 		}
+		if m := (*all)[OtherKey]; m != nil && len(*all) >= MaxKeys {
+			return m
+		}
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
