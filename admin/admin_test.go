@@ -189,11 +189,14 @@ func TestMethods(t *testing.T) {
 // raw returns a header field whose name is not in canonical form.
 func raw(h map[string][]string, name string) string { return strings.Join(h[name], ",") }
 
+// longInterval is a RateInterval that allows one snapshot in an hour.
+const longInterval = 1000 * time.Hour
+
 func TestSnapshot(t *testing.T) {
 	dir := t.TempDir()
 	f := statustest.New()
 	report := f.Report()
-	h := Handler(Options{Report: report, RateInterval: time.Hour, TempDir: dir})
+	h := Handler(Options{Report: report, RateInterval: longInterval, TempDir: dir})
 	const path, super = "/commands/snapshot", "digest super:test"
 	if code, _, body := ask(t, h, http.MethodGet, path, "digest other:test", ""); code != 403 || !strings.Contains(body, `"Not authorized"`) {
 		t.Errorf("not allowed: %d %s", code, body)
@@ -250,7 +253,7 @@ func TestRestore(t *testing.T) {
 func TestErrorMessages(t *testing.T) {
 	const super = "digest super:test"
 	report := statustest.New().Report()
-	limited := Options{Report: report, RateInterval: time.Hour, TempDir: t.TempDir()}
+	limited := Options{Report: report, RateInterval: longInterval, TempDir: t.TempDir()}
 	for _, tt := range []struct {
 		name         string
 		options      Options
@@ -354,7 +357,7 @@ func TestRunServesAndStops(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
-	if _, err := New(Options{Report: statustest.New().Report(), Addr: "256.0.0.1:0"}); err == nil {
+	if _, err := New(Options{Report: statustest.New().Report(), Addr: "127.0.0.1:65536"}); err == nil {
 		t.Error("an impossible address is accepted")
 	}
 }

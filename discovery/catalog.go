@@ -42,8 +42,9 @@ func newService(name string, places int, instances []*Instance) *Service {
 
 // Catalog has the services of a server's tree. Its methods can be called concurrently.
 type Catalog struct {
-	source Source
-	log    *zap.Logger
+	source      Source
+	log         *zap.Logger
+	syncTimeout time.Duration
 
 	mu        sync.RWMutex
 	services  map[string]*Service
@@ -73,9 +74,9 @@ type nameList struct {
 // anyService is the key for changes of any service.
 const anyService = ""
 
-// maxSync is how long a question waits for changes that have been applied but are not in the
-// catalog yet. That usually takes microseconds.
-const maxSync = time.Second
+// defaultSyncTimeout is how long a query waits for changes that have been applied but are not in
+// the catalog yet. That usually takes microseconds.
+const defaultSyncTimeout = time.Second
 
 // update is what an updater publishes.
 type update struct {
@@ -94,7 +95,11 @@ func newCatalog(source Source, places []Place, log *zap.Logger) (*Catalog, *upda
 			return nil, nil, fmt.Errorf("%s: there is no such layout", p)
 		}
 	}
-	c := &Catalog{source: source, log: log, services: map[string]*Service{}, folded: map[string][]string{}, parents: map[string]int{}, updated: make(chan struct{}), notifiers: map[string]*notifier{}}
+	c := &Catalog{
+		source: source, log: log, syncTimeout: defaultSyncTimeout,
+		services: map[string]*Service{}, folded: map[string][]string{}, parents: map[string]int{},
+		updated: make(chan struct{}), notifiers: map[string]*notifier{},
+	}
 	u := newUpdater(c, places)
 	u.reload()
 	u.update()
@@ -198,7 +203,8 @@ func (s subscription) end() {
 	}
 }
 
-// sync waits until the catalog contains all changes that clients of this server have seen.
+// sync waits until the catalog contains all changes that clients of this server have seen. It
+// gives up after syncTimeout, and the query then gets the previous state.
 func (c *Catalog) sync(ctx context.Context) {
 	want := c.source.Changes()
 	var timeout <-chan time.Time
@@ -210,7 +216,7 @@ func (c *Catalog) sync(ctx context.Context) {
 			return
 		}
 		if timeout == nil {
-			timer := time.NewTimer(maxSync)
+			timer := time.NewTimer(c.syncTimeout)
 			defer timer.Stop()
 			timeout = timer.C
 		}

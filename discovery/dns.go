@@ -37,9 +37,7 @@ func (z *zone) ServeDNS(w dns.ResponseWriter, r *dns.Msg) {
 			size = min(max(size, int(opt.UDPSize())), maxUDP)
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), maxSync)
-	defer cancel()
-	z.c.sync(ctx)
+	z.c.sync(context.Background())
 	_ = w.WriteMsg(z.answer(r, size)) // the client asks again
 }
 

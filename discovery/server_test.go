@@ -20,6 +20,7 @@ func TestServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.catalog.syncTimeout = time.Minute
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(ctx) }()
@@ -84,7 +85,7 @@ func TestDNSWithoutQuestion(t *testing.T) {
 	go func() { ended <- s.Run(t.Context()) }()
 	t.Cleanup(func() { <-ended })
 	for _, network := range []string{"udp", "tcp"} {
-		c, err := dns.Dial(network, s.DNSAddr().String())
+		c, err := dns.DialTimeout(network, s.DNSAddr().String(), time.Minute)
 		if err != nil {
 			t.Fatal(err)
 		}

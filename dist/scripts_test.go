@@ -32,11 +32,23 @@ printf 'arg<%s>\n' "$@"
 echo "env<${SERVER_JVMFLAGS:-}><${JVMFLAGS:-}>"
 if grep -q wait "${!#}" 2>/dev/null; then
 	trap 'exit 0' TERM
+	: >"$TMPDIR/started"
 	while :; do read -rt 0.1 <> <(:) || true; done
 fi
 `
 
-// installation is an installation with the scripts and fakeZebu.
+// fakeSleep replaces the second for which "zkServer.sh start" waits. It returns when fakeZebu has
+// started or ended, or after a minute.
+const fakeSleep = `sleep() {
+	if [[ $1 != 1 ]]; then command sleep "$1"; return; fi
+	local deadline=$((SECONDS + 60))
+	while [[ ! -e $TMPDIR/started && $SECONDS -lt $deadline ]] && kill -0 $! 2>/dev/null; do
+		command sleep 0.02
+	done
+}
+`
+
+// installation is a directory with the scripts, fakeZebu and a configuration.
 type installation struct {
 	dir, bin, cfg string
 	env           []string
@@ -70,6 +82,7 @@ func install(t *testing.T, cfg string) *installation {
 		b.write(t, filepath.Join(b.bin, name), string(text))
 	}
 	b.write(t, filepath.Join(b.bin, "zebu"), fakeZebu)
+	b.write(t, filepath.Join(dir, "conf", "zookeeper-env.sh"), fakeSleep)
 	b.write(t, b.cfg, "dataDir="+dir+"/data\n"+cfg)
 	b.env = []string{"PATH=" + os.Getenv("PATH"), "HOSTNAME=host", "USER=user", "TMPDIR=" + filepath.Join(dir, "tmp"), "REAL_ZEBU=" + zebu.Binary}
 	return b

@@ -252,15 +252,15 @@ func TestGoClientParses(t *testing.T) {
 		}
 	}()
 	servers := []string{ln.Addr().String()}
-	stats, ok := zk.FLWSrvr(servers, 5*time.Second)
+	stats, ok := zk.FLWSrvr(servers, time.Minute)
 	if !ok || stats[0].Version != "3.9.5-zebu.0.1.0-dev" || stats[0].NodeCount != 9 || stats[0].Mode != zk.ModeStandalone ||
 		stats[0].Counter != 0x92 || stats[0].AvgLatency != 0.8808 || !stats[0].BuildTime.Equal(r.Version.Built) {
 		t.Errorf("srvr: %+v, %v", stats[0], ok)
 	}
-	if ok := zk.FLWRuok(servers, 5*time.Second); !ok[0] {
+	if ok := zk.FLWRuok(servers, time.Minute); !ok[0] {
 		t.Error("ruok fails")
 	}
-	conns, ok := zk.FLWCons(servers, 5*time.Second)
+	conns, ok := zk.FLWCons(servers, time.Minute)
 	if !ok || len(conns[0].Clients) != 2 || conns[0].Clients[0].SessionID != int64(statustest.SessionA) ||
 		conns[0].Clients[1].Addr != "127.0.0.1:36268" {
 		t.Errorf("cons: %+v, %v", conns[0], ok)

@@ -32,6 +32,9 @@ func writeKeytab(t *testing.T, mode os.FileMode) string {
 	if err := os.WriteFile(path, data, mode); err != nil {
 		t.Fatal(err)
 	}
+	if err := os.Chmod(path, mode); err != nil { // WriteFile applies the umask
+		t.Fatal(err)
+	}
 	return path
 }
 
