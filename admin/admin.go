@@ -27,7 +27,7 @@ const (
 	answerTimeout = 30 * time.Second // to send an answer; extended with each part of a snapshot
 	stopTimeout   = 5 * time.Second  // to finish current answers when the server stops
 	maxHeader     = 32 << 10         // size of a request's header in bytes
-	maxAtOnce     = 8                // commands that can run at the same time; others wait
+	maxConcurrent = 8                // commands that can run at the same time; others wait
 )
 
 // Options are the settings of [New].
@@ -40,8 +40,8 @@ type Options struct {
 	CommandURL  string        // admin.commandURL; "/commands" if empty
 	IdleTimeout time.Duration // admin.idleTimeout, between two requests of a connection
 	Pprof       bool          // zebu.pprof: serve Go's profiles under /debug/pprof/
-	// Names are the host names of this server. A web page can use the commands that change
-	// something only if it comes from this server: from one of these names, an IP address or
+	// Names are the host names of this server. A request with an Origin header can change
+	// something only if its page comes from this server: from one of these names, an IP address or
 	// localhost.
 	Names []string
 	// Console is served under /console/, unless it is nil.
@@ -49,8 +49,9 @@ type Options struct {
 
 	NoSnapshot bool // admin.snapshot.enabled is false
 	NoRestore  bool // admin.restore.enabled is false
-	// RateInterval (admin.rateLimiterIntervalInMS) is the minimum time between two snapshot or two
-	// restore commands. 0 means ZooKeeper's default, and a negative value means no limit.
+	// RateInterval (admin.rateLimiterIntervalInMS) is the minimum time between two restore
+	// commands. For snapshot commands it is a thousandth of that, as in ZooKeeper. 0 means five
+	// minutes, and a negative value means no limit.
 	RateInterval time.Duration
 	// TempDir is the directory for snapshots that are about to be sent. If it is empty, the
 	// system's directory is used.
@@ -145,9 +146,9 @@ func (s *Server) Run(ctx context.Context) error {
 		return fmt.Errorf("%s: %w", s.name, err)
 	case <-ctx.Done():
 	}
-	late, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
-	if err := s.http.Shutdown(late); err != nil {
+	if err := s.http.Shutdown(stopCtx); err != nil {
 		_ = s.http.Close()
 	}
 	if err := <-failed; !errors.Is(err, http.ErrServerClosed) {

@@ -86,13 +86,13 @@ var apacheCases = []struct {
 	{golden: "observers", path: "/obsr"},
 	{golden: "restore", method: http.MethodPost, path: "/rest", norm: func(s string) string { return strings.ReplaceAll(s, `"rest"`, `"restore"`) }},
 	{golden: "ruok", path: "/ruok"},
-	{golden: "server_stats", path: "/srvr", norm: numbers},
+	{golden: "server_stats", path: "/srvr", norm: maskNumbers},
 	{golden: "snap_3", path: "/snapshot", auth: "digest a b"},
 	{golden: "snap_badauth", path: "/snapshot", auth: "digest"},
 	{golden: "snap_noscheme", path: "/snapshot", auth: "foo bar"},
 	{golden: "snapshot", path: "/snapshot"},
 	{golden: "stat_reset", path: "/srst"},
-	{golden: "stats", path: "/stat", norm: numbers},
+	{golden: "stats", path: "/stat", norm: maskNumbers},
 	{golden: "stmk1", path: "/stmk"},
 	{golden: "stmk2", path: "/stmk?traceMask=zz"},
 	{golden: "stmk3", path: "/set_trace_mask?traceMask=306"},
@@ -103,7 +103,7 @@ var apacheCases = []struct {
 	{golden: "zabstate", path: "/zabstate"},
 }
 
-func numbers(s string) string { return digits.ReplaceAllString(s, "N") }
+func maskNumbers(s string) string { return digits.ReplaceAllString(s, "N") }
 
 // sorted sorts lines and lists, because Apache prints them in the order of its hash tables.
 func sorted(s string) string {
@@ -186,8 +186,8 @@ func TestMethods(t *testing.T) {
 	}
 }
 
-// raw returns a header field whose name is not in canonical form.
-func raw(h map[string][]string, name string) string { return strings.Join(h[name], ",") }
+// rawHeader returns a header field whose name is not in canonical form.
+func rawHeader(h map[string][]string, name string) string { return strings.Join(h[name], ",") }
 
 // longInterval is a RateInterval that allows one snapshot in an hour.
 const longInterval = 1000 * time.Hour
@@ -206,7 +206,7 @@ func TestSnapshot(t *testing.T) {
 	}
 	code, header, body := ask(t, h, http.MethodGet, path, super, "")
 	if code != 200 || body != statustest.Snapshot || header.Get("Content-Type") != "application/octet-stream" ||
-		raw(header, "last_zxid") != "0x92" || raw(header, "snapshot_size") != "10" {
+		rawHeader(header, "last_zxid") != "0x92" || rawHeader(header, "snapshot_size") != "10" {
 		t.Errorf("%d %v %s", code, header, body)
 	}
 	if code, _, _ := ask(t, h, http.MethodGet, path, super, ""); code != 429 || report.Metrics.SnapshotRateLimitedCount.Count() != 1 {
@@ -214,7 +214,7 @@ func TestSnapshot(t *testing.T) {
 	}
 	h = Handler(Options{Report: report, RateInterval: -1, TempDir: dir})
 	code, header, body = ask(t, h, http.MethodGet, path+"?streaming=false", super, "")
-	if code != 200 || raw(header, "last_zxid") != "0x92" || !strings.Contains(body, `"command" : "snapshot"`) {
+	if code != 200 || rawHeader(header, "last_zxid") != "0x92" || !strings.Contains(body, `"command" : "snapshot"`) {
 		t.Errorf("not streaming: %d %v %s", code, header, body)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {

@@ -14,7 +14,7 @@ import (
 // This file contains the commands that only report something or reset counters. The names and the
 // order of the JSON fields are those of ZooKeeper.
 
-func nothing(*commands, *request) reply { return reply{} }
+func ruok(*commands, *request) reply { return reply{} }
 
 func configuration(c *commands, _ *request) reply {
 	f := c.Report.Config
@@ -36,12 +36,12 @@ func statReset(c *commands, _ *request) reply {
 }
 
 func connections(c *commands, _ *request) reply {
-	return reply{data: describe(c.Report.Conns(), false)}
+	return reply{data: connectionFields(c.Report.Conns(), false)}
 }
 
-// describe returns the plain and the secure connections. If brief is set, it leaves out the
+// connectionFields returns the plain and the secure connections. If brief is set, it leaves out the
 // sessions.
-func describe(conns []status.Conn, brief bool) object {
+func connectionFields(conns []status.Conn, brief bool) object {
 	var plain, secure list
 	for i := range conns {
 		conn := &conns[i]
@@ -74,19 +74,19 @@ func dirs(c *commands, _ *request) reply {
 }
 
 func dump(c *commands, _ *request) reply {
-	expiring := map[int64][]proto.SessionID{}
+	sessionsByExpiry := map[int64][]proto.SessionID{}
 	for _, s := range c.Report.Sessions() {
 		if s.Expiry.IsZero() {
 			continue // only the leader knows the expiry
 		}
 		at := status.Millis(s.Expiry)
-		expiring[at] = append(expiring[at], s.ID)
+		sessionsByExpiry[at] = append(sessionsByExpiry[at], s.ID)
 	}
 	byExpiry := object{}
-	for _, at := range slices.Sorted(maps.Keys(expiring)) {
-		slices.Sort(expiring[at])
+	for _, at := range slices.Sorted(maps.Keys(sessionsByExpiry)) {
+		slices.Sort(sessionsByExpiry[at])
 		ids := list{}
-		for _, id := range expiring[at] {
+		for _, id := range sessionsByExpiry[at] {
 			ids = append(ids, int64(id))
 		}
 		byExpiry = append(byExpiry, field{strconv.FormatInt(at, 10), ids})
@@ -177,7 +177,7 @@ func serverStats(c *commands, _ *request) reply {
 
 func stats(c *commands, r *request) reply {
 	out := serverStats(c, r)
-	out.data = append(out.data, describe(c.Report.Conns(), true)...)
+	out.data = append(out.data, connectionFields(c.Report.Conns(), true)...)
 	return out
 }
 

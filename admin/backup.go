@@ -18,8 +18,7 @@ import (
 	"zebu/proto"
 )
 
-// maxBackups is the number of requests of backups that can run at the same time. Others are
-// refused.
+// maxBackups is the number of backup requests that can run at the same time. Others are refused.
 const maxBackups = 8
 
 // backups serves the routes that package backup describes.
@@ -42,10 +41,10 @@ func (c *commands) handleBackups(mux *http.ServeMux) {
 	mux.Handle("GET "+backup.Path+"log", b.handler(source.SendLog))
 }
 
-// limitRate applies the limit of the command snapshot.
+// limitRate applies the rate limit of the snapshot command.
 func (b *backups) limitRate(send sendFunc) sendFunc {
 	return func(ctx context.Context, r *backup.Request, w *backup.Writer) error {
-		if !b.snaps.allow() {
+		if !b.snapshotLimiter.allow() {
 			b.Report.Metrics.SnapshotRateLimitedCount.Inc()
 			return fmt.Errorf("%w: %s", backup.ErrBusy, rateLimited)
 		}
@@ -65,7 +64,7 @@ func (b *backups) handler(send sendFunc) http.HandlerFunc {
 		frames := backup.NewWriter(out)
 		err := b.serve(&request{r, w}, frames, send)
 		if out.started {
-			b.Log.Info("AdminServer: request of a backup ended", zap.String("path", r.URL.Path),
+			b.Log.Info("AdminServer: backup request ended", zap.String("path", r.URL.Path),
 				zap.String("client", r.RemoteAddr), zap.Error(err))
 		} else if err != nil {
 			w.WriteHeader(backupStatus(err))
@@ -93,14 +92,14 @@ func backupStatus(err error) int {
 }
 
 func (b *backups) serve(r *request, w *backup.Writer, send sendFunc) error {
-	if err := b.permit(r); err != nil {
+	if err := b.checkAccess(r); err != nil {
 		return err
 	}
 	q, err := parseBackupRequest(r.Request)
 	if err != nil {
 		return err
 	}
-	q.Authorize = func() error { return b.permit(r) }
+	q.Authorize = func() error { return b.checkAccess(r) }
 	select {
 	case b.running <- struct{}{}:
 		defer func() { <-b.running }()
@@ -110,8 +109,8 @@ func (b *backups) serve(r *request, w *backup.Writer, send sendFunc) error {
 	}
 }
 
-// permit applies the rules of the command snapshot.
-func (b *backups) permit(r *request) error {
+// checkAccess applies the access rules of the snapshot command. It also refuses all web pages.
+func (b *backups) checkAccess(r *request) error {
 	if r.Header.Get("Origin") != "" {
 		return fmt.Errorf("%w: web pages cannot take backups", backup.ErrDenied)
 	}

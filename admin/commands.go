@@ -34,54 +34,54 @@ type request struct {
 }
 
 type command struct {
-	names  []string // the first one is the primary name
-	method string   // GET if empty
-	idle   bool     // works even if the server does not serve clients
-	auth   bool     // requires an identity with all permissions on the root node
-	change bool     // changes something, so web pages of other servers cannot use it
-	run    func(*commands, *request) reply
+	names          []string // the first one is the primary name
+	method         string   // GET if empty
+	noServingCheck bool     // works even if the server does not serve clients
+	auth           bool     // requires an identity with all permissions on the root node
+	mutates        bool     // is refused if the Origin header names another server
+	run            func(*commands, *request) reply
 }
 
 // table contains all commands in the order of their primary names.
 var table = []*command{
 	{names: []string{"configuration", "conf", "config"}, run: configuration},
-	{names: []string{"connection_stat_reset", "crst"}, change: true, run: connectionStatReset},
+	{names: []string{"connection_stat_reset", "crst"}, mutates: true, run: connectionStatReset},
 	{names: []string{"connections", "cons"}, run: connections},
 	{names: []string{"dirs"}, run: dirs},
 	{names: []string{"dump"}, run: dump},
-	{names: []string{"environment", "env", "envi"}, idle: true, run: environment},
-	{names: []string{"get_trace_mask", "gtmk"}, idle: true, run: getTraceMask},
+	{names: []string{"environment", "env", "envi"}, noServingCheck: true, run: environment},
+	{names: []string{"get_trace_mask", "gtmk"}, noServingCheck: true, run: getTraceMask},
 	{names: []string{"hash"}, run: hash},
 	{names: []string{"initial_configuration", "icfg"}, run: initialConfiguration},
 	{names: []string{"is_read_only", "isro"}, run: isReadOnly},
 	{names: []string{"last_snapshot", "lsnp"}, run: lastSnapshot},
 	{names: []string{"leader", "lead"}, run: leader},
-	{names: []string{"monitor", "mntr"}, idle: true, run: monitor},
-	{names: []string{"observer_connection_stat_reset", "orst"}, change: true, run: observerStatReset},
+	{names: []string{"monitor", "mntr"}, noServingCheck: true, run: monitor},
+	{names: []string{"observer_connection_stat_reset", "orst"}, mutates: true, run: observerStatReset},
 	{names: []string{"observers", "obsr"}, run: observers},
-	{names: []string{"restore", "rest"}, method: http.MethodPost, auth: true, change: true, run: restore},
-	{names: []string{"ruok"}, run: nothing},
+	{names: []string{"restore", "rest"}, method: http.MethodPost, auth: true, mutates: true, run: restore},
+	{names: []string{"ruok"}, run: ruok},
 	{names: []string{"server_stats", "srvr"}, run: serverStats},
-	{names: []string{"set_trace_mask", "stmk"}, idle: true, change: true, run: setTraceMask},
-	{names: []string{"snapshot", "snap"}, auth: true, change: true, run: snapshot},
-	{names: []string{"stat_reset", "srst"}, change: true, run: statReset},
+	{names: []string{"set_trace_mask", "stmk"}, noServingCheck: true, mutates: true, run: setTraceMask},
+	{names: []string{"snapshot", "snap"}, auth: true, mutates: true, run: snapshot},
+	{names: []string{"stat_reset", "srst"}, mutates: true, run: statReset},
 	{names: []string{"stats", "stat"}, run: stats},
-	{names: []string{"system_properties", "sysp"}, idle: true, run: systemProperties},
+	{names: []string{"system_properties", "sysp"}, noServingCheck: true, run: systemProperties},
 	{names: []string{"voting_view"}, run: votingView},
 	{names: []string{"watch_summary", "wchs"}, run: watchSummary},
 	{names: []string{"watches", "wchc"}, run: watches},
 	{names: []string{"watches_by_path", "wchp"}, run: watchesByPath},
-	{names: []string{"zabstate"}, idle: true, run: zabState},
+	{names: []string{"zabstate"}, noServingCheck: true, run: zabState},
 }
 
 // commands is the handler for all commands.
 type commands struct {
 	Options
-	table  []*command
-	byName map[string][]*command // more than one command if they differ in the method
-	atOnce chan struct{}         // semaphore for maxAtOnce commands
-	snaps  *limiter
-	loads  *limiter
+	table           []*command
+	byName          map[string][]*command // more than one command if they differ in the method
+	slots           chan struct{}         // semaphore for maxConcurrent commands
+	snapshotLimiter *limiter
+	restoreLimiter  *limiter
 }
 
 func newCommands(o Options) *commands {
@@ -90,9 +90,9 @@ func newCommands(o Options) *commands {
 		interval = 5 * time.Minute
 	}
 	c := &commands{
-		Options: o, table: slices.Clone(table), byName: map[string][]*command{}, atOnce: make(chan struct{}, maxAtOnce),
+		Options: o, table: slices.Clone(table), byName: map[string][]*command{}, slots: make(chan struct{}, maxConcurrent),
 		// ZooKeeper treats the interval for snapshots as microseconds.
-		snaps: &limiter{interval: interval / 1000}, loads: &limiter{interval: interval},
+		snapshotLimiter: &limiter{interval: interval / 1000}, restoreLimiter: &limiter{interval: interval},
 	}
 	if o.Level != nil {
 		c.table = append(c.table, logLevelCommands...)
@@ -183,28 +183,28 @@ func (c *commands) run(r *request, name string) (reply, string) {
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
-	cmd, takes := c.find(name, method)
+	cmd, methodAllowed := c.find(name, method)
 	if cmd == nil {
 		return reply{err: "Unknown command: " + name}, name
 	}
-	if !cmd.idle && !c.Report.Server().Serving {
+	if !cmd.noServingCheck && !c.Report.Server().Serving {
 		return reply{err: status.ErrNotServing}, name
 	}
-	if cmd.change && !origin.Allowed(r.Request, nil) && !origin.IsSameOrigin(r.Request, c.Names) {
+	if cmd.mutates && !origin.Allowed(r.Request, nil) && !origin.IsSameOrigin(r.Request, c.Names) {
 		return reply{code: http.StatusForbidden,
-			err: "Requests of web pages (with an Origin header) may not change anything"}, name
+			err: "Requests from web pages (with an Origin header) may not change anything"}, name
 	}
 	if cmd.auth {
 		if refused := c.authorize(r); refused != nil {
 			return *refused, name
 		}
 	}
-	if !takes {
+	if !methodAllowed {
 		return reply{code: http.StatusMethodNotAllowed, err: "Method not allowed"}, name
 	}
 	select {
-	case c.atOnce <- struct{}{}:
-		defer func() { <-c.atOnce }()
+	case c.slots <- struct{}{}:
+		defer func() { <-c.slots }()
 	case <-r.Context().Done():
 		return reply{code: http.StatusServiceUnavailable, err: r.Context().Err().Error()}, name
 	}
@@ -213,7 +213,7 @@ func (c *commands) run(r *request, name string) (reply, string) {
 
 // find returns the command with this name and reports whether it accepts the method. It returns nil
 // if there is no such command.
-func (c *commands) find(name, method string) (cmd *command, takes bool) {
+func (c *commands) find(name, method string) (cmd *command, methodAllowed bool) {
 	for _, cmd = range c.byName[name] {
 		if method == cmp.Or(cmd.method, http.MethodGet) {
 			return cmd, true
@@ -236,7 +236,7 @@ func (c *commands) authorize(r *request) *reply {
 	if err != nil || strings.Contains(data, " ") || data == "" && !byConnection {
 		return &reply{code: http.StatusUnauthorized, err: "Not authenticated"}
 	}
-	known, allowed := c.mayAdminister(r, scheme, data, remote.Addr().Unmap())
+	known, allowed := c.checkRootACL(r, scheme, data, remote.Addr().Unmap())
 	switch {
 	case !known:
 		return &reply{code: http.StatusUnauthorized, err: "Not authenticated"}

@@ -86,8 +86,8 @@ func zabState(c *commands, _ *request) reply {
 		return reply{data: object{{"voting", false}, {"zabstate", ""}}}
 	}
 	return reply{data: object{
-		{"myid", int64(e.Me.ID)}, {"is_leader", e.Leading != nil}, {"quorum_address", addresses(e.Me, quorumPort)},
-		{"election_address", addresses(e.Me, electionPort)}, {"client_address", e.Client}, {"voting", e.Voting()},
+		{"myid", int64(e.Me.ID)}, {"is_leader", e.Leading != nil}, {"quorum_address", addressFields(e.Me, quorumPort)},
+		{"election_address", addressFields(e.Me, electionPort)}, {"client_address", e.Client}, {"voting", e.Voting()},
 		{"last_zxid", "0x" + strconv.FormatUint(uint64(s.Zxid), 16)}, {"zab_epoch", int64(s.Zxid.Epoch())},
 		{"zab_counter", int64(s.Zxid.Counter())}, {"zabstate", string(e.Stage)},
 	}}
@@ -106,9 +106,9 @@ func hostPorts(m *quorum.Member, port func(*quorum.PeerAddr) int) list {
 	return all
 }
 
-// addresses returns ZooKeeper's fields for the member's addresses with one of its ports. It does
-// not test whether the addresses are reachable, because they belong to this server.
-func addresses(m *quorum.Member, port func(*quorum.PeerAddr) int) object {
+// addressFields returns ZooKeeper's fields for the member's addresses with one of its ports. It
+// does not test whether the addresses are reachable, because they belong to this server.
+func addressFields(m *quorum.Member, port func(*quorum.PeerAddr) int) object {
 	all := hostPorts(m, port)
 	var wildcards, ports, hosts list
 	for i := range m.Addrs {

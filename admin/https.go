@@ -70,8 +70,8 @@ func (l httpsListener) Accept() (net.Conn, error) {
 }
 
 // httpsConn makes its handshake when it is first used, in the goroutine of the connection. Package
-// http cannot do that: it has no ports for both protocols, and it answers a failed handshake in
-// plain text.
+// http cannot do that: it cannot serve HTTP and HTTPS on one port, and it answers a failed
+// handshake in plain text.
 type httpsConn struct {
 	net.Conn
 	open func() (net.Conn, error) // returns the connection that carries HTTP
@@ -128,9 +128,9 @@ func (c *httpsConn) Close() error {
 	return c.Conn.Close()
 }
 
-// mayAdminister reports whether a client has proved an identity, and whether that has all
+// checkRootACL reports whether a client has proved an identity, and whether that identity has all
 // permissions on the root node. With the scheme x509, the identity is that of its certificate.
-func (c *commands) mayAdminister(r *request, scheme, data string, from netip.Addr) (known, allowed bool) {
+func (c *commands) checkRootACL(r *request, scheme, data string, from netip.Addr) (known, allowed bool) {
 	if scheme != "x509" {
 		return c.Report.Allowed(scheme, []byte(data), from, proto.PermAll)
 	}

@@ -63,7 +63,7 @@ func MetricsWriter(o MetricsOptions) func(io.Writer) error {
 func MetricsHandler(o MetricsOptions) http.Handler {
 	reg := o.registry(&collector{report: o.Report})
 	scrape := promhttp.HandlerFor(reg, promhttp.HandlerOpts{
-		ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: maxAtOnce, Timeout: answerTimeout,
+		ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: maxConcurrent, Timeout: answerTimeout,
 	})
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
@@ -91,7 +91,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		if c.withoutEtcd && strings.HasPrefix(g.Name, "etcd_") {
 			continue
 		}
-		send(ch, prometheus.GaugeValue, g.Name, number(g.Value))
+		send(ch, prometheus.GaugeValue, g.Name, toFloat(g.Value))
 	}
 	c.collectState(ch)
 	collectTLS(ch, now, &c.report.TLS)
@@ -101,7 +101,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		case *metrics.Counter:
 			send(ch, prometheus.CounterValue, name, float64(m.Count()))
 		case *metrics.Gauge:
-			send(ch, prometheus.GaugeValue, name, number(m.Value()))
+			send(ch, prometheus.GaugeValue, name, toFloat(m.Value()))
 		case *metrics.Summary:
 			if m != c.report.Metrics.JVMPauseTime { // jvmCollector sends it
 				sendSummary(ch, now, name, m)
@@ -118,7 +118,8 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// collectState sends as numbers what mntr has as text.
+// collectState sends the version, the serving state and the number of problems. mntr has them only
+// as text.
 func (c *collector) collectState(ch chan<- prometheus.Metric) {
 	version, server := c.report.Version, c.report.Server()
 	send(ch, prometheus.GaugeValue, "zebu_build_info", 1,
@@ -131,8 +132,8 @@ func (c *collector) collectState(ch chan<- prometheus.Metric) {
 	send(ch, prometheus.GaugeValue, "zebu_problems", float64(len(server.Problems)))
 }
 
-// number returns an int64 or float64 as a float64.
-func number(v any) float64 {
+// toFloat returns an int64 or float64 as a float64.
+func toFloat(v any) float64 {
 	if f, ok := v.(float64); ok {
 		return f
 	}
@@ -187,11 +188,11 @@ func (jvmCollector) Collect(ch chan<- prometheus.Metric) {
 	for _, area := range []struct {
 		name            string
 		used, committed uint64
-		most            float64
-	}{{"heap", r.heapUsed, r.heapHeld, r.limit}, {"nonheap", r.otherUsed, r.otherUsed, -1}} {
+		limit           float64
+	}{{"heap", r.heapUsed, r.heapCommitted, r.limit}, {"nonheap", r.otherUsed, r.otherUsed, -1}} {
 		send(ch, prometheus.GaugeValue, "jvm_memory_bytes_used", float64(area.used), "area", area.name)
 		send(ch, prometheus.GaugeValue, "jvm_memory_bytes_committed", float64(area.committed), "area", area.name)
-		send(ch, prometheus.GaugeValue, "jvm_memory_bytes_max", area.most, "area", area.name)
+		send(ch, prometheus.GaugeValue, "jvm_memory_bytes_max", area.limit, "area", area.name)
 		send(ch, prometheus.GaugeValue, "jvm_memory_bytes_init", 0, "area", area.name)
 	}
 	send(ch, prometheus.GaugeValue, "jvm_memory_pool_bytes_used", float64(r.heapUsed), "pool", "Go heap")

@@ -8,11 +8,11 @@ import (
 
 // goRuntime contains metrics of the Go runtime.
 type goRuntime struct {
-	heapUsed, heapHeld, otherUsed uint64  // bytes
-	limit                         float64 // of memory, in bytes; -1 if there is none
-	goroutines                    uint64
-	collections                   uint64
-	pauses                        pauses // stop-the-world pauses for garbage collection
+	heapUsed, heapCommitted, otherUsed uint64  // bytes
+	limit                              float64 // of memory, in bytes; -1 if there is none
+	goroutines                         uint64
+	collections                        uint64
+	pauses                             pauses // stop-the-world pauses for garbage collection
 }
 
 func readRuntime() goRuntime {
@@ -24,9 +24,9 @@ func readRuntime() goRuntime {
 	}
 	metrics.Read(s)
 	r := goRuntime{limit: -1, heapUsed: s[0].Value.Uint64()}
-	r.heapHeld = r.heapUsed + s[1].Value.Uint64() + s[2].Value.Uint64()
+	r.heapCommitted = r.heapUsed + s[1].Value.Uint64() + s[2].Value.Uint64()
 	total := s[4].Value.Uint64()
-	r.otherUsed = total - min(total, r.heapHeld+s[3].Value.Uint64())
+	r.otherUsed = total - min(total, r.heapCommitted+s[3].Value.Uint64())
 	r.goroutines, r.collections = s[5].Value.Uint64(), s[6].Value.Uint64()
 	r.pauses = summarize(s[7].Value.Float64Histogram())
 	if limit := debug.SetMemoryLimit(-1); limit < math.MaxInt64 {

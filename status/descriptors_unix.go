@@ -9,8 +9,8 @@ import (
 
 // descriptors returns the number of open file descriptors and their limit. A value is -1 if it is
 // not available.
-func descriptors() (open, most int64) {
-	open, most = -1, -1
+func descriptors() (open, maximum int64) {
+	open, maximum = -1, -1
 	for _, dir := range []string{"/proc/self/fd", "/dev/fd"} {
 		f, err := os.Open(dir)
 		if err != nil {
@@ -25,7 +25,7 @@ func descriptors() (open, most int64) {
 	}
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) == nil {
-		most = int64(limit.Cur)
+		maximum = int64(limit.Cur)
 	}
-	return open, most
+	return open, maximum
 }

@@ -173,9 +173,9 @@ func (e *Ensemble) gauges() []Gauge {
 // dumpSessions writes the sessions for dump. Sessions that this server can expire are grouped by
 // expiry. The others are in a plain list.
 func dumpSessions(w *bufio.Writer, e *Ensemble, sessions []Session) {
-	var local, global []expiring
+	var local, global []expiryRow
 	for _, s := range sessions {
-		row := expiring{s.Expiry, hexID(s.ID)}
+		row := expiryRow{s.Expiry, hexID(s.ID)}
 		if s.Local {
 			local = append(local, row)
 		} else {
@@ -184,11 +184,11 @@ func dumpSessions(w *bufio.Writer, e *Ensemble, sessions []Session) {
 	}
 	prefix := ""
 	if e != nil && e.LocalSessions {
-		writeExpiring(w, "Local Session", local)
+		writeByExpiry(w, "Local Session", local)
 		prefix = "Global "
 	}
 	if e == nil || e.State == proto.Leading {
-		writeExpiring(w, prefix+"Session", global)
+		writeByExpiry(w, prefix+"Session", global)
 		return
 	}
 	linef(w, "Global Sessions(%d):", len(global))

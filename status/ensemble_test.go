@@ -87,7 +87,7 @@ func TestReadOnlyMember(t *testing.T) {
 	f := statustest.NewMember(status.Follower)
 	f.Now.Mode = status.ReadOnly
 	if got := run(t, f.Report(), "mntr"); strings.Contains(got, "peer_state") || strings.Contains(got, "quorum_size") {
-		t.Error("mntr tells of a quorum")
+		t.Error("mntr reports a quorum")
 	}
 	got := run(t, f.Report(), "conf")
 	if !strings.HasSuffix(got, "quorumPort=29121\npeerType=0\n") {

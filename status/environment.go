@@ -25,7 +25,7 @@ func (r *Report) Environment() [][2]string {
 	if u, err := user.Current(); err == nil {
 		name = u.Username
 	}
-	free, most, total := memory()
+	free, maximum, total := memory()
 	mb := func(bytes uint64) string { return fmt.Sprintf("%dMB", bytes>>20) }
 	return [][2]string{
 		{"zookeeper.version", r.Version.String()},
@@ -44,7 +44,7 @@ func (r *Report) Environment() [][2]string {
 		{"user.home", home},
 		{"user.dir", dir},
 		{"os.memory.free", mb(free)},
-		{"os.memory.max", mb(most)},
+		{"os.memory.max", mb(maximum)},
 		{"os.memory.total", mb(total)},
 		{"zebu.version", r.Version.Zebu},
 	}
@@ -58,23 +58,22 @@ func (r *Report) envi(w *bufio.Writer) {
 }
 
 // memory returns the values that correspond to Java's free, maximum and total memory, in bytes:
-// what the Go runtime holds but does not use, its limit, and all that it holds.
-func memory() (free, most, total uint64) {
+// what the Go runtime holds apart from heap objects, its limit, and all that it holds.
+func memory() (free, maximum, total uint64) {
 	s := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}}
 	metrics.Read(s)
 	total = s[0].Value.Uint64()
 	free = total - min(total, s[1].Value.Uint64())
-	most = total
+	maximum = total
 	if limit := debug.SetMemoryLimit(-1); uint64(limit) < 1<<62 {
-		most = uint64(limit)
+		maximum = uint64(limit)
 	}
-	return free, most, total
+	return free, maximum, total
 }
 
 // osName returns Java's name of the operating system.
 func osName() string {
-	switch runtime.GOOS {
-	case "darwin":
+	if runtime.GOOS == "darwin" {
 		return "Mac OS X"
 	}
 	return strings.ToUpper(runtime.GOOS[:1]) + runtime.GOOS[1:]

@@ -27,7 +27,7 @@ type Gauge struct {
 // it.
 func (r *Report) Gauges() []Gauge {
 	s := r.Server()
-	open, most := descriptors()
+	open, maximum := descriptors()
 	gauges := []Gauge{
 		{"ephemerals_count", int64(s.EphemeralCount)},
 		{"num_alive_connections", int64(s.Connections)},
@@ -44,7 +44,7 @@ func (r *Report) Gauges() []Gauge {
 		{"watch_count", int64(s.WatchCount)},
 		{"auth_failed_count", s.AuthFailed},
 		{"min_latency", s.LatencyMin},
-		{"max_file_descriptor_count", most},
+		{"max_file_descriptor_count", maximum},
 		{"approximate_data_size", s.DataSize},
 		{"open_file_descriptor_count", open},
 		{"local_sessions", int64(s.LocalSessions)},

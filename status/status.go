@@ -14,8 +14,9 @@ import (
 	"zebu/proto"
 )
 
-// Source is a running server. All methods can be called at any time from any goroutine. Their run
-// time depends only on the size of the result, and they never wait for writes.
+// Source is a running server. All methods can be called at any time from any goroutine. Methods
+// that read the tree or the watches may wait while the server applies transactions. Those that take
+// or restore a snapshot wait for the disk.
 type Source interface {
 	Server() Server
 	Conns() []Conn

@@ -150,7 +150,7 @@ func (r *Report) cons(w *bufio.Writer) {
 }
 
 func writeConn(w *bufio.Writer, c *Conn, brief bool) {
-	_, _ = fmt.Fprintf(w, " %s[%x](queued=%d,recved=%d,sent=%d", remote(c.Remote), c.InterestOps, c.Queued, c.Received, c.Sent)
+	_, _ = fmt.Fprintf(w, " %s[%x](queued=%d,recved=%d,sent=%d", javaAddress(c.Remote), c.InterestOps, c.Queued, c.Received, c.Sent)
 	if !brief && c.Session != 0 {
 		_, _ = fmt.Fprintf(w, ",sid=%s,lop=%s,est=%d,to=%d", hexID(c.Session), OpName(c.LastOp), Millis(c.Established), c.Timeout)
 		if c.LastCxid >= 0 {
@@ -162,8 +162,8 @@ func writeConn(w *bufio.Writer, c *Conn, brief bool) {
 	line(w, ")")
 }
 
-// remote formats an address as Java does, with a slash in front.
-func remote(a netip.AddrPort) string {
+// javaAddress formats an address as Java does, with a slash in front.
+func javaAddress(a netip.AddrPort) string {
 	return "/" + netip.AddrPortFrom(a.Addr().Unmap(), a.Port()).String()
 }
 
@@ -180,7 +180,7 @@ var opNames = map[proto.OpCode]string{
 }
 
 // OpName returns the name of an operation in reports about connections. It has four letters, or six
-// for some operations. It is "NA" if there is no name.
+// for getAllChildrenNumber. It is "NA" if there is no name.
 func OpName(op proto.OpCode) string {
 	if name, ok := opNames[op]; ok {
 		return name
@@ -256,7 +256,7 @@ func (r *Report) dump(w *bufio.Writer) {
 		}
 	}
 	line(w, "Connections dump:")
-	var rows []expiring
+	var rows []expiryRow
 	for _, c := range r.Conns() {
 		at := expiry[c.Session]
 		// The expiry is unknown if the connection has no session yet, if the session is closing, or
@@ -268,23 +268,23 @@ func (r *Report) dump(w *bufio.Writer) {
 			}
 			at = at.Add(time.Duration(c.Timeout) * time.Millisecond)
 		}
-		rows = append(rows, expiring{at, fmt.Sprintf("ip: %s sessionId: 0x%x", remote(c.Remote), uint64(c.Session))})
+		rows = append(rows, expiryRow{at, fmt.Sprintf("ip: %s sessionId: 0x%x", javaAddress(c.Remote), uint64(c.Session))})
 	}
-	writeExpiring(w, "Connections", rows)
+	writeByExpiry(w, "Connections", rows)
 }
 
-// expiring is a line of dump with the time of expiry.
-type expiring struct {
+// expiryRow is a line of dump with the time of expiry.
+type expiryRow struct {
 	at   time.Time
 	text string
 }
 
-// writeExpiring writes rows in groups with the same time, the earliest first.
-func writeExpiring(w *bufio.Writer, what string, rows []expiring) {
-	slices.SortStableFunc(rows, func(a, b expiring) int {
+// writeByExpiry writes rows in groups with the same time, the earliest first.
+func writeByExpiry(w *bufio.Writer, what string, rows []expiryRow) {
+	slices.SortStableFunc(rows, func(a, b expiryRow) int {
 		return cmp.Or(a.at.Compare(b.at), cmp.Compare(a.text, b.text))
 	})
-	var groups [][]expiring
+	var groups [][]expiryRow
 	for i, row := range rows {
 		if i == 0 || !row.at.Equal(rows[i-1].at) {
 			groups = append(groups, nil)

@@ -72,7 +72,7 @@ type Options struct {
 type Report struct {
 	Source
 	Options
-	// TLS contains the certificates of all links. Whoever makes a source adds it.
+	// TLS contains the certificates of all links. The code that creates a certs.Source adds it.
 	TLS       certs.Links
 	allowed   map[string]bool
 	traceMask atomic.Int64

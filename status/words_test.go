@@ -38,15 +38,15 @@ func golden(t *testing.T, word string) string {
 }
 
 var (
-	version    = regexp.MustCompile(`3\.9\.5-\S+, built on .* UTC`)
-	date       = regexp.MustCompile(`\w\w\w \w\w\w \d\d \d\d:\d\d:\d\d \w+ \d{4}`)
-	wordConn   = regexp.MustCompile(`(?m)^ \S*\[0\].*\n`) // the connection of the request
-	emptySet   = regexp.MustCompile(`(?m)^0 expire at .*\n`)
-	setCount   = regexp.MustCompile(`Sets \(\d+\)/\(\d+\)`)
-	askingLine = regexp.MustCompile(`(?m)^\tip: \S+ sessionId: 0x0\n`)
-	groupSize  = regexp.MustCompile(`(?m)^\d+ expire`)
-	decimal    = regexp.MustCompile(`\d+`)
-	zebuOnly   = regexp.MustCompile(`(?m)^zk_\w*zebu_.*\n`)
+	version     = regexp.MustCompile(`3\.9\.5-\S+, built on .* UTC`)
+	date        = regexp.MustCompile(`\w\w\w \w\w\w \d\d \d\d:\d\d:\d\d \w+ \d{4}`)
+	wordConn    = regexp.MustCompile(`(?m)^ \S*\[0\].*\n`) // the connection of the request
+	emptySet    = regexp.MustCompile(`(?m)^0 expire at .*\n`)
+	setCount    = regexp.MustCompile(`Sets \(\d+\)/\(\d+\)`)
+	ownConnLine = regexp.MustCompile(`(?m)^\tip: \S+ sessionId: 0x0\n`)
+	groupSize   = regexp.MustCompile(`(?m)^\d+ expire`)
+	decimal     = regexp.MustCompile(`\d+`)
+	zebuOnly    = regexp.MustCompile(`(?m)^zk_\w*zebu_.*\n`)
 )
 
 // TestWordsAsApache compares the four-letter words with Apache's answers in the same state, except
@@ -68,7 +68,7 @@ func TestWordsAsApache(t *testing.T) {
 		"wchc": sorted, // Apache uses the order of its hash tables
 		"wchp": sorted,
 		"dump": func(s string) string { // Apache also prints empty buckets and its own connection
-			s = askingLine.ReplaceAllString(emptySet.ReplaceAllString(s, ""), "")
+			s = ownConnLine.ReplaceAllString(emptySet.ReplaceAllString(s, ""), "")
 			return groupSize.ReplaceAllString(setCount.ReplaceAllString(date.ReplaceAllString(s, "DATE"), "Sets"), "N expire")
 		},
 		"mntr": func(s string) string {

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"go.uber.org/zap/zapcore"
 )
 
 // rateLimited is the error of a command that a limiter rejects.
@@ -46,13 +44,13 @@ func snapshot(c *commands, r *request) reply {
 	if c.NoSnapshot {
 		return reply{code: http.StatusServiceUnavailable, err: "admin.snapshot.enabled is false"}
 	}
-	if !c.snaps.allow() {
+	if !c.snapshotLimiter.allow() {
 		c.Report.Metrics.SnapshotRateLimitedCount.Inc()
 		return reply{code: http.StatusTooManyRequests, err: rateLimited}
 	}
 	take := c.streamSnapshot
 	if q := r.URL.Query(); q.Has("streaming") && !strings.EqualFold(q.Get("streaming"), "true") {
-		take = c.keepSnapshot
+		take = c.saveSnapshot
 	}
 	out, err := take()
 	if err != nil {
@@ -63,8 +61,8 @@ func snapshot(c *commands, r *request) reply {
 	return out
 }
 
-// keepSnapshot writes a snapshot to the data directory.
-func (c *commands) keepSnapshot() (reply, error) {
+// saveSnapshot writes a snapshot to the data directory.
+func (c *commands) saveSnapshot() (reply, error) {
 	snap, err := c.Report.TakeSnapshot()
 	if err != nil {
 		return reply{}, err
@@ -84,7 +82,7 @@ func (c *commands) streamSnapshot() (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	body := &temporary{f}
+	body := &tempFile{f}
 	zxid, err := c.Report.WriteSnapshot(f)
 	if err != nil {
 		return reply{}, errors.Join(err, body.Close())
@@ -101,18 +99,18 @@ func (c *commands) streamSnapshot() (reply, error) {
 	return reply{body: body, header: header}, nil
 }
 
-// temporary is a file that Close removes.
-type temporary struct{ *os.File }
+// tempFile is a file that Close removes.
+type tempFile struct{ *os.File }
 
 // Close closes and removes the file.
-func (t *temporary) Close() error { return errors.Join(t.File.Close(), os.Remove(t.Name())) }
+func (t *tempFile) Close() error { return errors.Join(t.File.Close(), os.Remove(t.Name())) }
 
 // restore replaces the state with the snapshot in the request's body.
 func restore(c *commands, r *request) reply {
 	if c.NoRestore {
 		return reply{code: http.StatusServiceUnavailable, err: "admin.restore.enabled is false"}
 	}
-	if !c.loads.allow() {
+	if !c.restoreLimiter.allow() {
 		c.Report.Metrics.RestoreRateLimitedCount.Inc()
 		return reply{code: http.StatusTooManyRequests, err: rateLimited}
 	}
@@ -149,27 +147,4 @@ type deadlineReader struct {
 func (p *deadlineReader) Read(b []byte) (int, error) {
 	_ = p.rc.SetReadDeadline(time.Now().Add(answerTimeout))
 	return p.r.Read(b)
-}
-
-// logLevelCommands are commands that ZooKeeper does not have. GET returns the level of the server's
-// log. POST and PUT set it to the parameter level. They require the same permissions as snapshot.
-var logLevelCommands = []*command{
-	{names: []string{"log_level"}, idle: true, run: logLevel},
-	{names: []string{"log_level"}, idle: true, auth: true, change: true, method: http.MethodPost, run: setLogLevel},
-	{names: []string{"log_level"}, idle: true, auth: true, change: true, method: http.MethodPut, run: setLogLevel},
-}
-
-func logLevel(c *commands, _ *request) reply {
-	return reply{data: object{{"level", c.Level.String()}}}
-}
-
-func setLogLevel(c *commands, r *request) reply {
-	name := r.URL.Query().Get("level")
-	level, err := zapcore.ParseLevel(name)
-	if err != nil || name == "" || level > zapcore.ErrorLevel {
-		return reply{code: http.StatusBadRequest, err: fmt.Sprintf("level %q: expected debug, info, warn or error", name)}
-	}
-	c.Level.SetLevel(level)
-	c.Log.Info("log level changed", zap.Stringer("level", level), zap.String("by", r.RemoteAddr))
-	return logLevel(c, r)
 }
