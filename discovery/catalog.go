@@ -24,7 +24,7 @@ type Service struct {
 	registered []bool // by place: the service has a directory there
 	tags       func() []string
 	enabled    func() []*Instance
-	bodies     bodies
+	bodyCache  bodyCache
 }
 
 func newService(name string, places int, instances []*Instance) *Service {
@@ -46,17 +46,17 @@ type Catalog struct {
 	log         *zap.Logger
 	syncTimeout time.Duration
 
-	mu        sync.RWMutex
-	services  map[string]*Service
-	folded    map[string][]string // names by their lower-case form, for DNS
-	parents   map[string]int      // number of folded names that end with a dot and the key
-	names     *nameList           // nil until it is requested after a change
-	absent    []proto.Zxid        // by place: index of services that are not registered there
-	latest    proto.Zxid          // index of the list of services
-	seen      uint64              // number of changes of the source that the catalog contains
-	invalid   int
-	updated   chan struct{}        // closed at the next update
-	notifiers map[string]*notifier // by service, while a request waits for a change
+	mu          sync.RWMutex
+	services    map[string]*Service
+	byLowerName map[string][]string // names by their lower-case form, for DNS
+	parents     map[string]int      // by suffix: number of services named *.suffix
+	names       *nameList           // nil until it is requested after a change
+	absentIndex []proto.Zxid        // by place: index of services that are not registered there
+	latest      proto.Zxid          // index of the list of services
+	seen        uint64              // number of changes of the source that the catalog contains
+	invalid     int
+	updated     chan struct{}        // closed at the next update
+	notifiers   map[string]*notifier // by service, while a request waits for a change
 }
 
 // notifier wakes the requests that wait for a change of a service.
@@ -67,8 +67,8 @@ type notifier struct {
 
 // nameList has the names of all services with instances at one moment, and the tags of each.
 type nameList struct {
-	tags   map[string][]string
-	bodies bodies
+	tags      map[string][]string
+	bodyCache bodyCache
 }
 
 // anyService is the key for changes of any service.
@@ -80,12 +80,12 @@ const defaultSyncTimeout = time.Second
 
 // update is what an updater publishes.
 type update struct {
-	services []*Service
-	reset    bool // all other services are gone
-	absent   []proto.Zxid
-	latest   proto.Zxid
-	seen     uint64
-	invalid  int
+	services    []*Service
+	reset       bool // all other services are gone
+	absentIndex []proto.Zxid
+	latest      proto.Zxid
+	seen        uint64
+	invalid     int
 }
 
 // newCatalog returns a catalog that has read the tree, and its updater.
@@ -97,7 +97,7 @@ func newCatalog(source Source, places []Place, log *zap.Logger) (*Catalog, *upda
 	}
 	c := &Catalog{
 		source: source, log: log, syncTimeout: defaultSyncTimeout,
-		services: map[string]*Service{}, folded: map[string][]string{}, parents: map[string]int{},
+		services: map[string]*Service{}, byLowerName: map[string][]string{}, parents: map[string]int{},
 		updated: make(chan struct{}), notifiers: map[string]*notifier{},
 	}
 	u := newUpdater(c, places)
@@ -109,10 +109,10 @@ func newCatalog(source Source, places []Place, log *zap.Logger) (*Catalog, *upda
 func (c *Catalog) publish(p update) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.absent, c.latest, c.seen, c.invalid = p.absent, p.latest, p.seen, p.invalid
+	c.absentIndex, c.latest, c.seen, c.invalid = p.absentIndex, p.latest, p.seen, p.invalid
 	if p.reset {
 		clear(c.services)
-		clear(c.folded)
+		clear(c.byLowerName)
 		clear(c.parents)
 		for name := range c.notifiers {
 			c.wake(name)
@@ -142,8 +142,8 @@ func (c *Catalog) replace(s *Service) {
 	if known == exists {
 		return
 	}
-	folded := strings.ToLower(s.Name)
-	for _, rest, dotted := strings.Cut(folded, "."); dotted; _, rest, dotted = strings.Cut(rest, ".") {
+	lower := strings.ToLower(s.Name)
+	for _, rest, dotted := strings.Cut(lower, "."); dotted; _, rest, dotted = strings.Cut(rest, ".") {
 		if exists {
 			c.parents[rest]++
 		} else if c.parents[rest]--; c.parents[rest] == 0 {
@@ -151,12 +151,12 @@ func (c *Catalog) replace(s *Service) {
 		}
 	}
 	if exists {
-		c.folded[folded] = append(c.folded[folded], s.Name)
+		c.byLowerName[lower] = append(c.byLowerName[lower], s.Name)
 		return
 	}
-	left := slices.DeleteFunc(c.folded[folded], func(name string) bool { return name == s.Name })
-	if c.folded[folded] = left; len(left) == 0 {
-		delete(c.folded, folded)
+	left := slices.DeleteFunc(c.byLowerName[lower], func(name string) bool { return name == s.Name })
+	if c.byLowerName[lower] = left; len(left) == 0 {
+		delete(c.byLowerName, lower)
 	}
 }
 
@@ -175,7 +175,7 @@ type subscription struct {
 	notifier *notifier
 }
 
-// subscribe subscribes to changes of a service, or of any with anyService.
+// subscribe returns a subscription, which the caller must close. name can be anyService.
 func (c *Catalog) subscribe(name string) subscription {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -195,7 +195,7 @@ func (s subscription) next() <-chan struct{} {
 	return s.notifier.changed
 }
 
-func (s subscription) end() {
+func (s subscription) close() {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
 	if s.notifier.waiting--; s.notifier.waiting == 0 {
@@ -230,8 +230,8 @@ func (c *Catalog) sync(ctx context.Context) {
 	}
 }
 
-// service returns a service and its index. A service that does not exist has no instances, and an
-// index too.
+// service returns a service and its index. A service that does not exist has no instances, but it
+// has an index.
 //
 // The index is the zxid of the last change of the service's directory and its instances. In a place
 // where the service has no directory, it is that of the last change of the directories above.
@@ -240,10 +240,10 @@ func (c *Catalog) service(name string) (*Service, proto.Zxid) {
 	defer c.mu.RUnlock()
 	s := c.services[name]
 	if s == nil {
-		s = newService(name, len(c.absent), nil)
+		s = newService(name, len(c.absentIndex), nil)
 	}
 	index := s.index
-	for n, z := range c.absent {
+	for n, z := range c.absentIndex {
 		if !s.registered[n] {
 			index = max(index, z)
 		}
@@ -251,12 +251,12 @@ func (c *Catalog) service(name string) (*Service, proto.Zxid) {
 	return s, max(1, index)
 }
 
-// foldedServices returns the services whose names are equal to name except for case.
-func (c *Catalog) foldedServices(name string) []*Service {
+// servicesIgnoreCase returns the services whose names are equal to name except for case.
+func (c *Catalog) servicesIgnoreCase(name string) []*Service {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	var found []*Service
-	for _, n := range c.folded[strings.ToLower(name)] {
+	for _, n := range c.byLowerName[strings.ToLower(name)] {
 		found = append(found, c.services[n])
 	}
 	return found
@@ -310,7 +310,7 @@ func allTags(instances []*Instance) []string {
 	return slices.AppendSeq([]string{}, slices.Values(slices.Sorted(maps.Keys(union))))
 }
 
-// counts are the numbers in a catalog.
+// counts has the values for the metrics.
 type counts struct {
 	services, instances int
 	invalid             int // registrations that cannot be read

@@ -30,12 +30,12 @@ func content(c *Catalog, indexes bool) map[string]string {
 	for _, s := range services {
 		_, index := c.service(s.Name)
 		add("service "+s.Name, index, slices.Collect(deref(s.Instances)))
-		if !slices.Contains(c.folded[strings.ToLower(s.Name)], s.Name) {
+		if !slices.Contains(c.byLowerName[strings.ToLower(s.Name)], s.Name) {
 			all["folded "+s.Name] = "missing"
 		}
 	}
 	_, index = c.service("missing")
-	add("missing", index, c.invalid, len(c.folded), c.parents)
+	add("missing", index, c.invalid, len(c.byLowerName), c.parents)
 	return all
 }
 
@@ -44,16 +44,16 @@ func content(c *Catalog, indexes bool) map[string]string {
 // The indexes can differ only after changes of access control lists.
 func TestCatalogFollowsTheTree(t *testing.T) {
 	for _, acls := range []bool{false, true} {
-		follow(t, acls)
+		checkRandomChanges(t, acls)
 	}
 }
 
-func follow(t *testing.T, acls bool) {
+func checkRandomChanges(t *testing.T, acls bool) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(1, 2))
 	f := newTestTree(t)
 	c, u := f.catalog(allPlaces...)
-	paths := somePaths()
+	paths := instancePaths()
 	for step := range 1000 {
 		before, indexes := map[string]string{}, map[string]proto.Zxid{}
 		for _, s := range c.services {
@@ -89,7 +89,7 @@ func follow(t *testing.T, acls bool) {
 	}
 }
 
-func somePaths() (paths []string) {
+func instancePaths() (paths []string) {
 	for n := range 3 {
 		for i := range 4 {
 			paths = append(paths, fmt.Sprintf("/services/web%d/i%d", n, i), fmt.Sprintf("/twitter/sets/prod/web%d/m%d", n, i), fmt.Sprintf("/nerve/web%d/services/m%d", n, i),
@@ -99,8 +99,8 @@ func somePaths() (paths []string) {
 	return paths
 }
 
-// someData returns a registration for a path, which sometimes cannot be read.
-func someData(rng *rand.Rand, path string) string {
+// randomRegistration returns a registration for a path, which sometimes cannot be read.
+func randomRegistration(rng *rand.Rand, path string) string {
 	port := fmt.Sprint(1 + rng.IntN(3))
 	switch {
 	case rng.IntN(10) == 0:
@@ -128,16 +128,16 @@ func change(f *testTree, rng *rand.Rand, path string, acls bool) {
 	parent := path[:strings.LastIndexByte(path, '/')]
 	switch op := rng.IntN(20); {
 	case !f.exists(path):
-		f.create(path, someData(rng, path))
+		f.create(path, randomRegistration(rng, path))
 	case op < 6:
-		f.set(path, someData(rng, path))
+		f.set(path, randomRegistration(rng, path))
 	case op == 6 && acls:
-		f.setACL(path, closed)
+		f.setACL(path, privateACL)
 	case op == 7 && acls:
-		f.setACL(parent, closed)
+		f.setACL(parent, privateACL)
 	case op < 11 && acls:
-		f.setACL(path, open)
-		f.setACL(parent, open)
+		f.setACL(path, openACL)
+		f.setACL(parent, openACL)
 	default:
 		for f.remove(path); parent != ""; parent = parent[:strings.LastIndexByte(parent, '/')] {
 			if f.tree.Lookup(parent).NumChildren() > 0 || rng.IntN(3) == 0 {

@@ -117,7 +117,7 @@ func (h *handler) agentSelf(w http.ResponseWriter, r *http.Request) {
 	type member struct{ Name, Addr string }
 	type config struct{ Datacenter, NodeName string }
 	host := (&url.URL{Host: r.Host}).Hostname()
-	h.fixed(w, r, struct {
+	h.writeStatic(w, r, struct {
 		Config config
 		Member member
 	}{config{h.o.Datacenter, h.o.NodeName}, member{h.o.NodeName, host}})
@@ -125,17 +125,17 @@ func (h *handler) agentSelf(w http.ResponseWriter, r *http.Request) {
 
 func (h *handler) statusLeader(w http.ResponseWriter, r *http.Request) {
 	leader, _ := h.c.source.Leader()
-	h.fixed(w, r, leader)
+	h.writeStatic(w, r, leader)
 }
 
 func (h *handler) datacenters(w http.ResponseWriter, r *http.Request) {
-	h.fixed(w, r, []string{h.o.Datacenter})
+	h.writeStatic(w, r, []string{h.o.Datacenter})
 }
 
 func (h *handler) catalogServices(w http.ResponseWriter, r *http.Request) {
 	h.poll(w, r, anyService, func(q *query) answer {
 		names, index := h.c.list()
-		return answer{index, names.bodies.get(q.key("names"), func() []byte { return q.encode(names.tags) })}
+		return answer{index, names.bodyCache.get(q.key("names"), func() []byte { return q.encode(names.tags) })}
 	})
 }
 
@@ -164,7 +164,7 @@ func (h *handler) healthState(w http.ResponseWriter, r *http.Request) {
 	}
 	h.poll(w, r, anyService, func(q *query) answer {
 		names, index := h.c.list()
-		return answer{index, names.bodies.get(q.key("state "+state), func() []byte {
+		return answer{index, names.bodyCache.get(q.key("state "+state), func() []byte {
 			checks := []check{}
 			services, _ := h.c.all()
 			for _, s := range services {
@@ -184,7 +184,7 @@ func (h *handler) pollService(w http.ResponseWriter, r *http.Request, kind strin
 	name := r.PathValue("name")
 	h.poll(w, r, name, func(q *query) answer {
 		s, index := h.c.service(name)
-		return answer{index, s.bodies.get(q.key(kind), func() []byte { return q.encode(describe(s, q)) })}
+		return answer{index, s.bodyCache.get(q.key(kind), func() []byte { return q.encode(describe(s, q)) })}
 	})
 }
 

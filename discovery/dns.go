@@ -16,8 +16,8 @@ const (
 	// maxUDP is the size of the largest answer over UDP. A client has to ask for more than 512
 	// bytes with EDNS.
 	maxUDP = 8192
-	// leastRecord is the size of the shortest record in an answer.
-	leastRecord = 16
+	// minRecordSize is the size of the shortest record in an answer.
+	minRecordSize = 16
 )
 
 // zone answers DNS questions.
@@ -64,11 +64,11 @@ func (z *zone) answer(r *dns.Msg, size int) *dns.Msg {
 	case q.Qclass != dns.ClassINET, q.Qtype == dns.TypeAXFR, q.Qtype == dns.TypeIXFR, !dns.IsSubDomain(domain+".", name):
 		m.Authoritative, m.Rcode = false, dns.RcodeRefused
 	case q.Qtype == dns.TypeANY:
-		// RFC 8482: not everything, because that could be used to flood others.
+		// RFC 8482: a minimal answer, because a full one would allow amplification attacks.
 		m.Answer = []dns.RR{&dns.HINFO{Hdr: z.header(q.Name, dns.TypeHINFO), Cpu: "RFC8482"}}
 	default:
 		labels := dns.SplitDomainName(name)
-		z.resolve(m, q, labels[:len(labels)-1], size/leastRecord)
+		z.resolve(m, q, labels[:len(labels)-1], size/minRecordSize)
 		if len(m.Answer) == 0 {
 			m.Ns = []dns.RR{z.soa()}
 		}
@@ -77,7 +77,7 @@ func (z *zone) answer(r *dns.Msg, size int) *dns.Msg {
 	return m
 }
 
-// resolve adds the records for a name in the zone. It may stop after more than limit.
+// resolve adds the records for a name in the zone. It stops when it has more than limit records.
 func (z *zone) resolve(m *dns.Msg, q dns.Question, labels []string, limit int) {
 	kind, labels := parseName(labels, strings.ToLower(z.o.Datacenter))
 	var found []*Instance
@@ -88,26 +88,26 @@ func (z *zone) resolve(m *dns.Msg, q dns.Question, labels []string, limit int) {
 	case unknownName:
 		m.Rcode = dns.RcodeNameError
 	case zoneName:
-		z.apex(m, q)
+		z.addZoneRecords(m, q)
 	case serverName:
-		z.add(m, q, z.o.nameServer())
+		z.addAddress(m, q, z.o.nameServer())
 	case addressName:
 		if a, ok := parseAddress(labels[0]); ok {
-			z.add(m, q, a)
+			z.addAddress(m, q, a)
 		} else {
 			m.Rcode = dns.RcodeNameError
 		}
 	case serviceName:
 		if q.Qtype == dns.TypeSRV {
-			z.services(m, q, found, limit)
+			z.addSRV(m, q, found, limit)
 		} else {
-			z.hosts(m, q, found, limit)
+			z.addHosts(m, q, found, limit)
 		}
 	}
 }
 
-// apex adds the records of the zone itself.
-func (z *zone) apex(m *dns.Msg, q dns.Question) {
+// addZoneRecords adds the records of the zone itself.
+func (z *zone) addZoneRecords(m *dns.Msg, q dns.Question) {
 	switch q.Qtype {
 	case dns.TypeSOA:
 		m.Answer = []dns.RR{z.soa()}
@@ -142,16 +142,16 @@ func (z *zone) address(name string, a netip.Addr) dns.RR {
 	return &dns.AAAA{Hdr: z.header(name, dns.TypeAAAA), AAAA: a.AsSlice()}
 }
 
-// add adds the address if it is of the type that the question is about.
-func (z *zone) add(m *dns.Msg, q dns.Question, a netip.Addr) {
+// addAddress adds the address if it is of the type that the question is about.
+func (z *zone) addAddress(m *dns.Msg, q dns.Question, a netip.Addr) {
 	if a.Is4() && q.Qtype == dns.TypeA || a.Is6() && q.Qtype == dns.TypeAAAA {
 		m.Answer = append(m.Answer, z.address(q.Name, a))
 	}
 }
 
-// hosts adds each address of the instances once. Only if all instances have host names, it adds one
-// of these as a CNAME, because a CNAME must be the only record.
-func (z *zone) hosts(m *dns.Msg, q dns.Question, instances []*Instance, limit int) {
+// addHosts adds each address of the instances once. Only if all instances have host names, it adds
+// one of these as a CNAME, because a CNAME must be the only record.
+func (z *zone) addHosts(m *dns.Msg, q dns.Question, instances []*Instance, limit int) {
 	var first, last netip.Addr
 	name := ""
 	for i := range roundRobin(instances) { // sorted by address
@@ -163,7 +163,7 @@ func (z *zone) hosts(m *dns.Msg, q dns.Question, instances []*Instance, limit in
 			if last = i.ip; !first.IsValid() {
 				first = i.ip
 			}
-			z.add(m, q, i.ip)
+			z.addAddress(m, q, i.ip)
 		case name == "" && isHostName(i.Address):
 			name = i.Address
 		}
@@ -177,9 +177,9 @@ func (z *zone) hosts(m *dns.Msg, q dns.Question, instances []*Instance, limit in
 	shuffle(m.Answer)
 }
 
-// services adds an SRV record for each instance with a port, and the addresses of the targets.
-func (z *zone) services(m *dns.Msg, q dns.Question, instances []*Instance, limit int) {
-	given := map[netip.Addr]struct{}{}
+// addSRV adds an SRV record for each instance with a port, and the addresses of the targets.
+func (z *zone) addSRV(m *dns.Msg, q dns.Question, instances []*Instance, limit int) {
+	added := map[netip.Addr]struct{}{}
 	for i := range roundRobin(instances) {
 		if i.Port == 0 || !i.ip.IsValid() && !isHostName(i.Address) {
 			continue
@@ -187,8 +187,8 @@ func (z *zone) services(m *dns.Msg, q dns.Question, instances []*Instance, limit
 		target := dns.Fqdn(i.Address)
 		if i.ip.IsValid() {
 			target = addressLabel(i.ip) + ".addr." + strings.ToLower(z.o.Datacenter) + "." + domain + "."
-			if _, done := given[i.ip]; !done {
-				given[i.ip] = struct{}{}
+			if _, done := added[i.ip]; !done {
+				added[i.ip] = struct{}{}
 				m.Extra = append(m.Extra, z.address(target, i.ip))
 			}
 		}

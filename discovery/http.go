@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// maxPolls is the number of calls that can wait for a change at the same time.
+	// maxPolls is the number of requests that can wait for a change at the same time.
 	maxPolls = 8192
 	// writeTimeout is how long a client may take to receive an answer.
 	writeTimeout = time.Minute
-	// catchUpInterval is how often a call looks whether this server has reached the index that the
-	// client has from another server.
+	// catchUpInterval is how often a request checks whether this server has reached the index that
+	// the client has from another server.
 	catchUpInterval = 50 * time.Millisecond
 )
 
@@ -30,10 +30,10 @@ const notImplemented = "zebu answers only the calls that read services, see docs
 type handler struct {
 	c        *Catalog
 	o        *Options
-	stopping <-chan struct{} // closed when the calls that wait have to end
+	stopping <-chan struct{} // closed when waiting requests must return
 	polls    atomic.Int64
 	requests atomic.Int64
-	full     atomic.Bool // the log says that there are too many polls
+	warned   atomic.Bool // the warning about maxPolls has been logged
 }
 
 // answer is an answer and the zxid at which it last changed.
@@ -68,8 +68,8 @@ func (h *handler) mux() http.Handler {
 	})
 }
 
-// fixed answers a call whose answer is the same for all queries. It does not wait.
-func (h *handler) fixed(w http.ResponseWriter, r *http.Request, v any) {
+// writeStatic answers a request whose answer is the same for all queries. It does not wait.
+func (h *handler) writeStatic(w http.ResponseWriter, r *http.Request, v any) {
 	q, err := parseQuery(r, h.o.Datacenter)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -78,8 +78,9 @@ func (h *handler) fixed(w http.ResponseWriter, r *http.Request, v any) {
 	h.write(w, answer{1, q.encode(v)})
 }
 
-// poll answers a call. If the client knows the index of the current answer, poll first waits for
-// another one. read returns the current answer, and name is the service that it depends on.
+// poll answers a request that can be a blocking query. If the client knows the index of the current
+// answer, poll first waits for another one. read returns the current answer, and name is the
+// service that it depends on.
 func (h *handler) poll(w http.ResponseWriter, r *http.Request, name string, read func(*query) answer) {
 	q, err := parseQuery(r, h.o.Datacenter)
 	if err != nil {
@@ -88,7 +89,7 @@ func (h *handler) poll(w http.ResponseWriter, r *http.Request, name string, read
 	}
 	if q.consistent {
 		if err := h.c.source.ReadPoint(r.Context()); err != nil {
-			http.Error(w, "cannot ask the quorum: "+err.Error(), http.StatusInternalServerError)
+			http.Error(w, "cannot confirm the state with a quorum: "+err.Error(), http.StatusInternalServerError)
 			return
 		}
 	}
@@ -99,7 +100,7 @@ func (h *handler) poll(w http.ResponseWriter, r *http.Request, name string, read
 	}
 	defer h.polls.Add(-1)
 	if h.polls.Add(1) > maxPolls {
-		if h.full.CompareAndSwap(false, true) {
+		if h.warned.CompareAndSwap(false, true) {
 			h.c.log.Warn("too many calls wait for changes of services: more are refused", zap.Int("limit", maxPolls))
 		}
 		w.Header().Set("Retry-After", "10")
@@ -116,7 +117,7 @@ func (h *handler) poll(w http.ResponseWriter, r *http.Request, name string, read
 // one when the time is over. It returns false if the client has gone.
 func (h *handler) await(ctx context.Context, q *query, name string, read func() answer) (a answer, ok bool) {
 	changes := h.c.subscribe(name)
-	defer changes.end()
+	defer changes.close()
 	timer := time.NewTimer(q.withJitter())
 	defer timer.Stop()
 	var known []byte // the answer that the client knows

@@ -48,15 +48,15 @@ func (r role) directory() bool { return r.services || r.service != "" }
 
 // layout is the format in which a framework registers services.
 type layout struct {
-	// role returns the role of a znode. at contains the elements of its path below the place.
-	role   func(place string, at []string) role
+	// role returns the role of a znode. elems contains the elements of its path below the place.
+	role   func(place string, elems []string) role
 	decode func(name string, data []byte) (Instance, error)
 }
 
 var layouts = map[string]layout{
 	"curator":   {curatorRole, decodeCurator},
 	"dubbo":     {dubboRole, decodeDubbo},
-	"serverset": {memberRole, decodeServerset},
+	"serverset": {serversetRole, decodeServerset},
 	"nerve":     {nerveRole, decodeNerve},
 }
 
@@ -64,14 +64,14 @@ var layouts = map[string]layout{
 func IsLayout(name string) bool { return layouts[name].role != nil }
 
 // curatorRole is for BASE/SERVICE/ID.
-func curatorRole(_ string, at []string) role {
-	switch len(at) {
+func curatorRole(_ string, elems []string) role {
+	switch len(elems) {
 	case 0:
 		return role{services: true}
 	case 1:
-		return role{service: at[0]}
+		return role{service: elems[0]}
 	}
-	return role{instance: len(at) == 2}
+	return role{instance: len(elems) == 2}
 }
 
 // decodeCurator reads the JSON of Curator's JsonInstanceSerializer. Spring Cloud and Dubbo 3 put
@@ -111,20 +111,20 @@ func decodeCurator(name string, data []byte) (Instance, error) {
 		i.Meta["sslPort"] = strconv.Itoa(*c.SSLPort)
 	}
 	i.addTags(i.Meta)
-	return i, i.check()
+	return i, i.normalize()
 }
 
 // dubboRole is for BASE/INTERFACE/providers/URL.
-func dubboRole(_ string, at []string) role {
+func dubboRole(_ string, elems []string) role {
 	switch {
-	case len(at) < 2:
+	case len(elems) < 2:
 		return role{services: true}
-	case at[1] != "providers":
+	case elems[1] != "providers":
 		return role{}
-	case len(at) == 2:
-		return role{service: at[0]}
+	case len(elems) == 2:
+		return role{service: elems[0]}
 	}
-	return role{instance: len(at) == 3}
+	return role{instance: len(elems) == 3}
 }
 
 // decodeDubbo reads the escaped URL that is the name of the znode.
@@ -159,26 +159,26 @@ func decodeDubbo(name string, _ []byte) (Instance, error) {
 		}
 	}
 	i.addTags(tags)
-	return i, i.check()
+	return i, i.normalize()
 }
 
-// memberRole is for trees of any depth in which the leaves are instances. The name of a service is
-// the path of its directory below the place with dots for slashes.
-func memberRole(place string, at []string) role {
-	name := strings.Join(at, ".")
-	if len(at) == 0 {
+// serversetRole is for trees of any depth in which the leaves are instances. The name of a service
+// is the path of its directory below the place with dots for slashes.
+func serversetRole(place string, elems []string) role {
+	name := strings.Join(elems, ".")
+	if len(elems) == 0 {
 		name = place[strings.LastIndexByte(place, '/')+1:]
 	}
-	return role{instance: len(at) > 0, services: true, service: name}
+	return role{instance: len(elems) > 0, services: true, service: name}
 }
 
-// nerveRole is memberRole, except that the directory "services" in which nerve puts the instances
-// of each service does not add to the name.
-func nerveRole(place string, at []string) role {
+// nerveRole is serversetRole, except that the directory "services" in which nerve puts the
+// instances of each service does not add to the name.
+func nerveRole(place string, elems []string) role {
 	const directory = "services"
-	r := memberRole(place, at)
-	if n := len(at); n > 1 && at[n-1] == directory {
-		r.service = strings.Join(at[:n-1], ".")
+	r := serversetRole(place, elems)
+	if n := len(elems); n > 1 && elems[n-1] == directory {
+		r.service = strings.Join(elems[:n-1], ".")
 	} else if parent, found := strings.CutSuffix(place, "/"+directory); n == 0 && found && parent != "" {
 		r.service = parent[strings.LastIndexByte(parent, '/')+1:]
 	}
@@ -204,7 +204,7 @@ func decodeServerset(name string, data []byte) (Instance, error) {
 		i.Meta["shard"] = strconv.Itoa(*m.Shard)
 	}
 	i.addTags(i.Meta)
-	return i, i.check()
+	return i, i.normalize()
 }
 
 // decodeNerve reads a registration of Airbnb's nerve.
@@ -227,7 +227,7 @@ func decodeNerve(name string, data []byte) (Instance, error) {
 	if n.Name != "" {
 		i.Meta["name"] = n.Name
 	}
-	return i, i.check()
+	return i, i.normalize()
 }
 
 // formatValue returns a JSON value as text. A number has no exponent.
@@ -252,9 +252,9 @@ func (i *Instance) addTags(m map[string]string) {
 // maxWeight is the largest weight of an SRV record.
 const maxWeight = 1<<16 - 1
 
-// check reports an instance without an address, or with an impossible port. It replaces a weight
-// that cannot be used.
-func (i *Instance) check() error {
+// normalize parses the address and replaces an invalid weight. It returns an error if the address
+// is missing or the port is invalid.
+func (i *Instance) normalize() error {
 	if ip, err := netip.ParseAddr(i.Address); err == nil {
 		i.ip = ip.Unmap().WithZone("")
 	}
@@ -266,7 +266,7 @@ func (i *Instance) check() error {
 	case i.Address == "":
 		return errors.New("no address")
 	case i.Port < 0 || i.Port > 1<<16-1:
-		return fmt.Errorf("port %d", i.Port)
+		return fmt.Errorf("invalid port %d", i.Port)
 	}
 	return nil
 }
@@ -281,8 +281,8 @@ func (i *Instance) hasTags(tags []string) bool {
 	return true
 }
 
-// same reports whether two instances have the same address and port.
-func (i *Instance) same(o *Instance) bool { return i.Port == o.Port && i.Address == o.Address }
+// sameEndpoint reports whether two instances have the same address and port.
+func (i *Instance) sameEndpoint(o *Instance) bool { return i.Port == o.Port && i.Address == o.Address }
 
 // compare orders instances by address, port and id.
 func (i *Instance) compare(o *Instance) int {

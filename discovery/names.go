@@ -88,12 +88,12 @@ func (c *Catalog) lookup(labels []string) (found []*Instance, kind nameKind) {
 		if tag == "tcp" || tag == "udp" {
 			tag = ""
 		}
-		return c.tagged(strings.Join(labels[:n-1], ".")[1:], tag)
+		return c.withTag(strings.Join(labels[:n-1], ".")[1:], tag)
 	}
 	for i := range labels {
 		name := strings.Join(labels[i:], ".")
-		if len(c.foldedServices(name)) > 0 {
-			if found, kind = c.tagged(name, strings.Join(labels[:i], ".")); kind != unknownName {
+		if len(c.servicesIgnoreCase(name)) > 0 {
+			if found, kind = c.withTag(name, strings.Join(labels[:i], ".")); kind != unknownName {
 				return found, kind
 			}
 			break
@@ -105,10 +105,10 @@ func (c *Catalog) lookup(labels []string) (found []*Instance, kind nameKind) {
 	return nil, unknownName
 }
 
-// tagged returns the enabled instances of a service that have a tag, sorted. Case does not matter.
+// withTag returns the enabled instances of a service that have a tag, sorted. Case does not matter.
 // The caller must not change the result.
-func (c *Catalog) tagged(name, tag string) (found []*Instance, kind nameKind) {
-	services := c.foldedServices(name)
+func (c *Catalog) withTag(name, tag string) (found []*Instance, kind nameKind) {
+	services := c.servicesIgnoreCase(name)
 	if len(services) == 1 && tag == "" {
 		if found = services[0].enabled(); len(found) > 0 {
 			kind = serviceName

@@ -8,41 +8,41 @@ import (
 	"zebu/znode"
 )
 
-// place is what the cache has of a [Place]. Only the updater uses it.
+// place is the cached subtree of a [Place]. Only the updater uses it.
 type place struct {
 	Place
 	layout layout
 	number int
-	root   *entry // nil if the znode does not exist, or if not everybody may read it
-	// absent is the index of services that are not registered here. It moves when a service comes
-	// or goes.
-	absent proto.Zxid
+	root   *entry // nil if the znode does not exist, or if reading it needs an identity
+	// absentIndex is the index of services that are not registered here. It grows when a service is
+	// added or removed.
+	absentIndex proto.Zxid
 }
 
 // entry is a znode below a place.
 type entry struct {
 	role
 	children map[string]*entry
-	current  *Instance // nil if the znode is no instance
+	current  *Instance // nil if the znode is not an instance
 	invalid  bool      // it should be an instance, but cannot be read
 
 	// The fields below are for directories of instances.
 
-	registered bool // the directory is in updater.members
+	registered bool // the directory is in updater.serviceDirs
 
-	index    proto.Zxid  // zxid of the last change of the instances
-	list     []*Instance // sorted
-	repeated bool        // an address and port may be in the list twice
-	added    []*Instance // since the list was made
-	removed  map[*Instance]struct{}
+	index         proto.Zxid  // zxid of the last change of the instances
+	list          []*Instance // sorted
+	hasDuplicates bool        // an address and port may be in the list twice
+	added         []*Instance // since the list was made
+	removed       map[*Instance]struct{}
 }
 
 // nodeState is what has been read of a znode under the state lock. Its data belongs to the tree,
 // which never changes it in place.
 type nodeState struct {
 	place        *place
-	at           []string // elements of the path below the place
-	found        bool     // the znode exists, and everybody may read it
+	elems        []string // elements of the path below the place
+	found        bool     // the znode exists, and reading it needs no identity
 	mzxid, pzxid proto.Zxid
 	data         []byte
 	isParent     bool
@@ -55,9 +55,9 @@ const nameSize = 40
 // noIDs is a client without an identity.
 var noIDs []proto.ID
 
-// covers returns the elements of path below the place. If the path is an ancestor of the place, the
-// result is empty, because a missing place has the index of its ancestor.
-func (p *place) covers(path string) (at []string, ok bool) {
+// relativePath returns the elements of path below the place. If the path is an ancestor of the
+// place, the result is empty, because a missing place has the index of its ancestor.
+func (p *place) relativePath(path string) (elems []string, ok bool) {
 	switch {
 	case path == p.Path || path == "/" || strings.HasPrefix(p.Path, path+"/"):
 		return nil, true
@@ -67,19 +67,20 @@ func (p *place) covers(path string) (at []string, ok bool) {
 	return nil, false
 }
 
-// read reads a znode. It returns false if the znode does not matter.
-func (p *place) read(t *znode.Tree, at []string) (r nodeState, ok bool) {
-	if len(at) > 0 && p.find(at[:len(at)-1]) == nil {
+// read reads a znode. It returns false if the layout ignores the znode, or if its parent is not
+// cached.
+func (p *place) read(t *znode.Tree, elems []string) (r nodeState, ok bool) {
+	if len(elems) > 0 && p.find(elems[:len(elems)-1]) == nil {
 		return r, false // it is read when its parent is known
 	}
-	role := p.layout.role(p.Path, at)
+	role := p.layout.role(p.Path, elems)
 	if !role.instance && !role.directory() {
 		return r, false
 	}
-	r = nodeState{place: p, at: at}
-	n := t.Lookup(p.Path + strings.Join(append([]string{""}, at...), "/"))
+	r = nodeState{place: p, elems: elems}
+	n := t.Lookup(p.Path + strings.Join(append([]string{""}, elems...), "/"))
 	if n == nil || !t.Permits(t.ACL(n), proto.PermRead, noIDs) {
-		if len(at) == 0 {
+		if len(elems) == 0 {
 			r.pzxid = existingAncestor(t, p.Path).Pzxid()
 		}
 		return r, true
@@ -88,7 +89,7 @@ func (p *place) read(t *znode.Tree, at []string) (r nodeState, ok bool) {
 	if role.instance {
 		r.data = n.Data()
 	}
-	if known := p.find(at); role.directory() && (known == nil || known.children == nil) {
+	if known := p.find(elems); role.directory() && (known == nil || known.children == nil) {
 		r.children = t.AppendChildren(make([]byte, 0, nameSize*(1+n.NumChildren())), n)
 	}
 	return r, true
@@ -105,9 +106,9 @@ func existingAncestor(t *znode.Tree, path string) *znode.Node {
 }
 
 // find returns the entry of a znode, or nil.
-func (p *place) find(at []string) *entry {
+func (p *place) find(elems []string) *entry {
 	e := p.root
-	for _, name := range at {
+	for _, name := range elems {
 		if e == nil {
 			return nil
 		}
@@ -116,8 +117,9 @@ func (p *place) find(at []string) *entry {
 	return e
 }
 
-// set records an instance of a directory, or that it has gone.
-func (e *entry) set(old, now *Instance) {
+// replaceInstance records a change in a directory. old is nil for a new instance, and current is
+// nil for a removed one.
+func (e *entry) replaceInstance(old, current *Instance) {
 	if old != nil {
 		if i := slices.Index(e.added, old); i >= 0 {
 			e.added = slices.Delete(e.added, i, i+1)
@@ -128,14 +130,14 @@ func (e *entry) set(old, now *Instance) {
 			e.removed[old] = struct{}{}
 		}
 	}
-	if now != nil {
-		e.added = append(e.added, now)
+	if current != nil {
+		e.added = append(e.added, current)
 	}
 }
 
-// maxSingleUpdates is the number of changes up to which instances searches for their places in the
-// list.
-const maxSingleUpdates = 16
+// maxIncrementalChanges is the number of changes up to which the method instances updates the
+// sorted list one by one. With more changes, it sorts the list again.
+const maxIncrementalChanges = 16
 
 // instances returns the sorted instances of a directory. It never changes a slice that it has
 // returned.
@@ -143,7 +145,7 @@ func (e *entry) instances() []*Instance {
 	if len(e.added)+len(e.removed) == 0 {
 		return e.list
 	}
-	if len(e.added)+len(e.removed) <= maxSingleUpdates {
+	if len(e.added)+len(e.removed) <= maxIncrementalChanges {
 		e.list = slices.Clone(e.list)
 		for gone := range e.removed {
 			i, _ := slices.BinarySearchFunc(e.list, gone, (*Instance).compare)
@@ -153,7 +155,7 @@ func (e *entry) instances() []*Instance {
 		for _, added := range e.added {
 			i, _ := slices.BinarySearchFunc(e.list, added, (*Instance).compare)
 			e.list = slices.Insert(e.list, i, added)
-			e.repeated = e.repeated || i > 0 && added.same(e.list[i-1]) || i+1 < len(e.list) && added.same(e.list[i+1])
+			e.hasDuplicates = e.hasDuplicates || i > 0 && added.sameEndpoint(e.list[i-1]) || i+1 < len(e.list) && added.sameEndpoint(e.list[i+1])
 		}
 	} else {
 		list := slices.DeleteFunc(slices.Concat(e.list, e.added), func(i *Instance) bool {
@@ -161,27 +163,27 @@ func (e *entry) instances() []*Instance {
 			return gone
 		})
 		slices.SortFunc(list, (*Instance).compare)
-		e.list, e.repeated = list, false
-		for i := 1; i < len(list) && !e.repeated; i++ {
-			e.repeated = list[i].same(list[i-1])
+		e.list, e.hasDuplicates = list, false
+		for i := 1; i < len(list) && !e.hasDuplicates; i++ {
+			e.hasDuplicates = list[i].sameEndpoint(list[i-1])
 		}
 	}
 	e.added, e.removed = nil, nil
 	return e.list
 }
 
-// describes reports whether a znode describes an instance. If it could also be a directory, it is
-// one if it has children or no data.
-func (r *nodeState) describes(role role) bool {
+// isInstance reports whether a znode describes an instance. Where the layout also allows a
+// directory, an instance must have data and no children.
+func (r *nodeState) isInstance(role role) bool {
 	return role.instance && (!role.directory() || !r.isParent && len(r.data) > 0)
 }
 
 // decode returns the instance that a znode describes, or nil.
 func (r *nodeState) decode(role role) (*Instance, error) {
-	if !r.describes(role) {
+	if !r.isInstance(role) {
 		return nil, nil
 	}
-	i, err := r.place.layout.decode(r.at[len(r.at)-1], r.data)
+	i, err := r.place.layout.decode(r.elems[len(r.elems)-1], r.data)
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ const (
 	maxWait     = 10 * time.Minute
 )
 
-// query has the parameters of a reading call.
+// query has the parameters of an HTTP request.
 type query struct {
 	index      proto.Zxid // 0: answer at once
 	wait       time.Duration
@@ -30,11 +30,11 @@ type query struct {
 	consistent bool
 }
 
-// unsupported are the parameters that select a part of the answer and have no effect here. A list
-// that is too long would look right, so they are errors.
+// unsupported are the parameters that filter an answer in Consul, but not here. They are errors,
+// because a client would not notice that an answer is unfiltered.
 var unsupported = []string{"filter", "node-meta", "peer", "sg", "ns", "partition"}
 
-// parseQuery reads the parameters of a call. Its error is for the client.
+// parseQuery reads the parameters of a request. Its error is for the client.
 func parseQuery(r *http.Request, datacenter string) (*query, error) {
 	v, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
@@ -76,7 +76,7 @@ func parseQuery(r *http.Request, datacenter string) (*query, error) {
 	return q, nil
 }
 
-// isSet reports whether a parameter is there and does not say no.
+// isSet reports whether a parameter is present and not false.
 func isSet(v url.Values, name string) bool {
 	if !v.Has(name) {
 		return false

@@ -48,7 +48,7 @@ func (o *Options) nameServer() netip.Addr {
 	return a.Addr().Unmap()
 }
 
-// Server has the open ports.
+// Server answers DNS and HTTP queries from a [Catalog].
 type Server struct {
 	o       Options
 	catalog *Catalog
@@ -56,10 +56,10 @@ type Server struct {
 	zone    *zone
 	http    *handler
 
-	stopping chan struct{}
-	web      net.Listener // nil without HTTP
-	stream   net.Listener // nil without DNS, as is packets
-	packets  net.PacketConn
+	stopping     chan struct{}
+	httpListener net.Listener // nil without HTTP
+	tcpListener  net.Listener // nil without DNS, like udpConn
+	udpConn      net.PacketConn
 }
 
 // Open reads the tree and opens the ports. It answers questions only during [Server.Run].
@@ -76,7 +76,7 @@ func Open(o Options) (*Server, error) {
 		if err != nil {
 			return nil, fmt.Errorf("discovery's HTTP port: %w", sock.ListenError(err, "discovery.httpPort"))
 		}
-		s.web = sock.ReserveDescriptors(ln, o.Log)
+		s.httpListener = sock.ReserveDescriptors(ln, o.Log)
 	}
 	if o.DNS != "" {
 		if err := s.openDNS(); err != nil {
@@ -95,9 +95,9 @@ func (s *Server) openDNS() error {
 		if err != nil {
 			return err
 		}
-		s.packets, err = net.ListenPacket("udp", ln.Addr().String())
+		s.udpConn, err = net.ListenPacket("udp", ln.Addr().String())
 		if err == nil {
-			s.stream = netutil.LimitListener(sock.ReserveDescriptors(ln, s.o.Log), maxDNSConns)
+			s.tcpListener = netutil.LimitListener(sock.ReserveDescriptors(ln, s.o.Log), maxDNSConns)
 			return nil
 		}
 		ln.Close()
@@ -109,23 +109,23 @@ func (s *Server) openDNS() error {
 
 // DNSAddr returns the address of the DNS port, or nil.
 func (s *Server) DNSAddr() net.Addr {
-	if s == nil || s.stream == nil {
+	if s == nil || s.tcpListener == nil {
 		return nil
 	}
-	return s.stream.Addr()
+	return s.tcpListener.Addr()
 }
 
 // HTTPAddr returns the address of the HTTP port, or nil.
 func (s *Server) HTTPAddr() net.Addr {
-	if s == nil || s.web == nil {
+	if s == nil || s.httpListener == nil {
 		return nil
 	}
-	return s.web.Addr()
+	return s.httpListener.Addr()
 }
 
 // Close closes the ports of a server that will not run.
 func (s *Server) Close() {
-	for _, c := range []interface{ Close() error }{s.web, s.stream, s.packets} {
+	for _, c := range []interface{ Close() error }{s.httpListener, s.tcpListener, s.udpConn} {
 		if c != nil {
 			_ = c.Close()
 		}
@@ -147,15 +147,15 @@ func (s *Server) Run(ctx context.Context) error {
 		})
 	}
 	group.Go(func() { s.updater.run(ctx) })
-	if s.web != nil {
+	if s.httpListener != nil {
 		start(s.serveHTTP)
 	}
-	if s.stream != nil {
+	if s.tcpListener != nil {
 		start(func(ctx context.Context) error {
-			return serveDNS(ctx, &dns.Server{Listener: s.stream, Handler: s.zone})
+			return serveDNS(ctx, &dns.Server{Listener: s.tcpListener, Handler: s.zone})
 		})
 		start(func(ctx context.Context) error {
-			return serveDNS(ctx, &dns.Server{PacketConn: s.packets, Handler: s.zone, UDPSize: dns.DefaultMsgSize})
+			return serveDNS(ctx, &dns.Server{PacketConn: s.udpConn, Handler: s.zone, UDPSize: dns.DefaultMsgSize})
 		})
 	}
 	group.Wait()
@@ -164,7 +164,10 @@ func (s *Server) Run(ctx context.Context) error {
 }
 
 func (s *Server) serveHTTP(ctx context.Context) error {
-	server := &http.Server{Handler: s.http.mux(), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute, MaxHeaderBytes: 64 << 10, ErrorLog: zap.NewStdLog(zap.NewNop())}
+	server := &http.Server{
+		Handler: s.http.mux(), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute,
+		MaxHeaderBytes: 64 << 10, ErrorLog: zap.NewStdLog(zap.NewNop()),
+	}
 	var stopped sync.WaitGroup
 	defer stopped.Wait()
 	ended := make(chan struct{})
@@ -181,7 +184,7 @@ func (s *Server) serveHTTP(ctx context.Context) error {
 			_ = server.Close()
 		}
 	})
-	if err := server.Serve(s.web); !errors.Is(err, http.ErrServerClosed) {
+	if err := server.Serve(s.httpListener); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("discovery over HTTP: %w", err)
 	}
 	return nil

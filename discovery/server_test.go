@@ -56,7 +56,7 @@ func TestServer(t *testing.T) {
 		t.Error(err)
 	}
 	<-polling
-	if err := s.web.Close(); !errors.Is(err, net.ErrClosed) {
+	if err := s.httpListener.Close(); !errors.Is(err, net.ErrClosed) {
 		t.Error("the port is still open")
 	}
 }

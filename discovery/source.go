@@ -14,9 +14,9 @@ type Source interface {
 	// true, anything may have changed. The server applies no transaction until f returns. Only one
 	// goroutine may call Read.
 	Read(f func(t *znode.Tree, changed map[string]struct{}, all bool))
-	// Changed returns a channel that gets a token when there are changes to read.
+	// Changed returns a channel that receives a value when there are changes to read.
 	Changed() <-chan struct{}
-	// Changes returns how often there have been changes. It must not block, because the
+	// Changes returns a counter that grows when the tree changes. It must not block, because the
 	// function that is passed to Read calls it.
 	Changes() uint64
 	// Applied returns the zxid of the last transaction that has been applied.

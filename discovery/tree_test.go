@@ -29,8 +29,8 @@ type testTree struct {
 }
 
 var (
-	open   = []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
-	closed = []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "ip", ID: "192.0.2.1"}}}
+	openACL    = []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
+	privateACL = []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "ip", ID: "192.0.2.1"}}}
 )
 
 func newTestTree(t testing.TB) *testTree {
@@ -68,7 +68,7 @@ func (f *testTree) create(path, data string) {
 	if i := strings.LastIndexByte(path, '/'); i > 0 && !f.exists(path[:i]) {
 		f.create(path[:i], "")
 	}
-	f.apply(proto.OpCreate, (&proto.CreateTxn{Path: path, Data: []byte(data), ACL: open}).Append(nil))
+	f.apply(proto.OpCreate, (&proto.CreateTxn{Path: path, Data: []byte(data), ACL: openACL}).Append(nil))
 }
 
 func (f *testTree) set(path, data string) {

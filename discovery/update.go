@@ -26,25 +26,25 @@ type updater struct {
 	// queue has the paths to read. When it is empty after a call of read, the entries are the state
 	// of the tree during that call.
 	queue []string
-	// members has the directories of each service, and changed the services to publish.
-	members map[string][]member
-	changed map[string]struct{}
-	latest  proto.Zxid // index of the list of services
-	seen    uint64     // number of changes that the entries contain
-	reset   bool       // everything that has been published may be wrong
+	// serviceDirs has the directories of each service, and changed the services to publish.
+	serviceDirs map[string][]serviceDir
+	changed     map[string]struct{}
+	latest      proto.Zxid // index of the list of services
+	seen        uint64     // number of changes that the entries contain
+	reset       bool       // everything that has been published may be wrong
 
 	invalid int
 	logged  map[string]struct{} // invalid registrations in the log
 }
 
-// member is a directory with instances of a service.
-type member struct {
+// serviceDir is a directory with instances of a service.
+type serviceDir struct {
 	place *place
 	dir   *entry
 }
 
 func newUpdater(c *Catalog, places []Place) *updater {
-	u := &updater{c: c, members: map[string][]member{}, changed: map[string]struct{}{}, logged: map[string]struct{}{}}
+	u := &updater{c: c, serviceDirs: map[string][]serviceDir{}, changed: map[string]struct{}{}, logged: map[string]struct{}{}}
 	for n, p := range places {
 		u.places = append(u.places, &place{Place: p, layout: layouts[p.Layout], number: n})
 	}
@@ -77,7 +77,7 @@ func (u *updater) update() {
 }
 
 // read reads znodes of the queue under the state lock.
-func (u *updater) read() (readings []nodeState) {
+func (u *updater) read() (nodes []nodeState) {
 	u.c.source.Read(func(t *znode.Tree, changed map[string]struct{}, all bool) {
 		u.seen = u.c.source.Changes()
 		if all {
@@ -91,27 +91,27 @@ func (u *updater) read() (readings []nodeState) {
 			path := u.queue[len(u.queue)-1]
 			u.queue = u.queue[:len(u.queue)-1]
 			for _, p := range u.places {
-				at, covered := p.covers(path)
+				elems, covered := p.relativePath(path)
 				if !covered {
 					continue
 				}
 				left--
-				if r, ok := p.read(t, at); ok {
-					readings = append(readings, r)
+				if r, ok := p.read(t, elems); ok {
+					nodes = append(nodes, r)
 				}
 			}
 		}
 	})
-	return readings
+	return nodes
 }
 
 // reload forgets all entries and reads the places from the beginning.
 func (u *updater) reload() {
 	u.queue, u.latest, u.invalid, u.reset = u.queue[:0], 0, 0, true
-	clear(u.members)
+	clear(u.serviceDirs)
 	clear(u.changed)
 	for _, p := range u.places {
-		p.root, p.absent = nil, 0
+		p.root, p.absentIndex = nil, 0
 		u.queue = append(u.queue, p.Path)
 	}
 }
@@ -120,25 +120,25 @@ func (u *updater) reload() {
 func (u *updater) apply(r *nodeState) {
 	p := r.place
 	var parent *entry
-	if n := len(r.at); n > 0 {
-		if parent = p.find(r.at[:n-1]); parent == nil {
+	if n := len(r.elems); n > 0 {
+		if parent = p.find(r.elems[:n-1]); parent == nil {
 			return
 		}
 	}
-	e := p.find(r.at)
+	e := p.find(r.elems)
 	if !r.found {
 		if parent == nil {
-			p.absent, u.latest = max(p.absent, r.pzxid), max(u.latest, r.pzxid)
+			p.absentIndex, u.latest = max(p.absentIndex, r.pzxid), max(u.latest, r.pzxid)
 		}
-		u.remove(p, parent, r.at, e)
+		u.remove(p, parent, r.elems, e)
 		return
 	}
 	if e == nil {
-		e = &entry{role: p.layout.role(p.Path, r.at)}
+		e = &entry{role: p.layout.role(p.Path, r.elems)}
 		if parent == nil {
 			p.root = e
 		} else {
-			parent.children[r.at[len(r.at)-1]] = e
+			parent.children[r.elems[len(r.elems)-1]] = e
 		}
 	}
 	if e.directory() {
@@ -153,13 +153,13 @@ func (u *updater) apply(r *nodeState) {
 func (u *updater) applyDirectory(p *place, r *nodeState, e *entry) {
 	u.advanceIndex(e, r.pzxid)
 	if e.services {
-		p.absent = max(p.absent, r.pzxid)
+		p.absentIndex = max(p.absentIndex, r.pzxid)
 	}
-	if registers := e.service != "" && !r.describes(e.role); registers && !e.registered {
+	if isServiceDir := e.service != "" && !r.isInstance(e.role); isServiceDir && !e.registered {
 		e.registered = true
-		u.members[e.service] = append(u.members[e.service], member{p, e})
+		u.serviceDirs[e.service] = append(u.serviceDirs[e.service], serviceDir{p, e})
 		u.changed[e.service] = struct{}{}
-	} else if !registers {
+	} else if !isServiceDir {
 		u.unregister(e)
 	}
 	if e.children != nil {
@@ -167,7 +167,7 @@ func (u *updater) applyDirectory(p *place, r *nodeState, e *entry) {
 	}
 	e.children = map[string]*entry{}
 	dir := p.Path + "/"
-	for _, name := range r.at {
+	for _, name := range r.elems {
 		dir += name + "/"
 	}
 	d := proto.NewDecoder(r.children)
@@ -176,22 +176,21 @@ func (u *updater) applyDirectory(p *place, r *nodeState, e *entry) {
 	}
 }
 
-// applyInstance updates an instance.
 func (u *updater) applyInstance(r *nodeState, parent, e *entry) {
-	now, err := r.decode(e.role)
+	instance, err := r.decode(e.role)
 	u.setInvalid(e, err != nil)
 	if err != nil {
 		u.logInvalid(r, err)
 	}
 	u.advanceIndex(parent, r.mzxid)
-	if now != nil || e.current != nil {
-		parent.set(e.current, now)
-		e.current = now
+	if instance != nil || e.current != nil {
+		parent.replaceInstance(e.current, instance)
+		e.current = instance
 		u.changed[parent.service] = struct{}{}
 	}
 }
 
-// advanceIndex advances the index of a directory.
+// advanceIndex raises the index of a directory to z, and marks its service as changed.
 func (u *updater) advanceIndex(dir *entry, z proto.Zxid) {
 	if z <= dir.index {
 		return
@@ -214,7 +213,7 @@ func (u *updater) setInvalid(e *entry, invalid bool) {
 
 // logInvalid logs why a registration is not shown, once for each path.
 func (u *updater) logInvalid(r *nodeState, err error) {
-	path := r.place.Path + "/" + strings.Join(r.at, "/")
+	path := r.place.Path + "/" + strings.Join(r.elems, "/")
 	if _, done := u.logged[path]; done || len(u.logged) >= maxLogged {
 		return
 	}
@@ -223,23 +222,23 @@ func (u *updater) logInvalid(r *nodeState, err error) {
 }
 
 // remove removes an entry and everything below it.
-func (u *updater) remove(p *place, parent *entry, at []string, e *entry) {
+func (u *updater) remove(p *place, parent *entry, elems []string, e *entry) {
 	switch {
 	case e == nil:
 		return
 	case parent == nil:
 		p.root = nil
 	default:
-		delete(parent.children, at[len(at)-1])
+		delete(parent.children, elems[len(elems)-1])
 		if e.current != nil {
-			parent.set(e.current, nil)
+			parent.replaceInstance(e.current, nil)
 			u.changed[parent.service] = struct{}{}
 		}
 	}
 	u.unregisterTree(e)
 }
 
-// unregisterTree removes the directories at and below an entry from members.
+// unregisterTree removes the directories at and below an entry from serviceDirs.
 func (u *updater) unregisterTree(e *entry) {
 	u.setInvalid(e, false)
 	for _, child := range e.children {
@@ -248,15 +247,15 @@ func (u *updater) unregisterTree(e *entry) {
 	u.unregister(e)
 }
 
-// unregister removes a directory from members.
+// unregister removes a directory from serviceDirs.
 func (u *updater) unregister(e *entry) {
 	if !e.registered {
 		return
 	}
 	e.registered = false
-	left := slices.DeleteFunc(u.members[e.service], func(m member) bool { return m.dir == e })
-	if u.members[e.service] = left; len(left) == 0 {
-		delete(u.members, e.service)
+	left := slices.DeleteFunc(u.serviceDirs[e.service], func(m serviceDir) bool { return m.dir == e })
+	if u.serviceDirs[e.service] = left; len(left) == 0 {
+		delete(u.serviceDirs, e.service)
 	}
 	u.changed[e.service] = struct{}{}
 }
@@ -268,35 +267,35 @@ func (u *updater) publish() {
 		services = append(services, u.service(name))
 	}
 	clear(u.changed)
-	absent := make([]proto.Zxid, len(u.places))
+	absentIndex := make([]proto.Zxid, len(u.places))
 	for n, p := range u.places {
-		absent[n] = p.absent
+		absentIndex[n] = p.absentIndex
 	}
-	u.c.publish(update{services, u.reset, absent, u.latest, u.seen, u.invalid})
+	u.c.publish(update{services, u.reset, absentIndex, u.latest, u.seen, u.invalid})
 	u.reset = false
 }
 
 // service returns a service as it is in the tree now. Without directories it is gone.
 func (u *updater) service(name string) *Service {
 	var instances []*Instance
-	members := u.members[name]
-	repeated := len(members) > 1
-	for _, m := range members {
-		if len(members) == 1 {
+	serviceDirs := u.serviceDirs[name]
+	hasDuplicates := len(serviceDirs) > 1
+	for _, m := range serviceDirs {
+		if len(serviceDirs) == 1 {
 			instances = m.dir.instances()
 		} else {
 			instances = append(instances, m.dir.instances()...)
 		}
-		repeated = repeated || m.dir.repeated
+		hasDuplicates = hasDuplicates || m.dir.hasDuplicates
 	}
-	if len(members) > 1 {
+	if len(serviceDirs) > 1 {
 		slices.SortStableFunc(instances, (*Instance).compare)
 	}
-	if repeated {
+	if hasDuplicates {
 		instances = deduplicate(instances)
 	}
 	s := newService(name, len(u.places), instances)
-	for _, m := range members {
+	for _, m := range serviceDirs {
 		s.registered[m.place.number] = true
 		s.index = max(s.index, m.dir.index)
 	}
@@ -309,7 +308,7 @@ func deduplicate(all []*Instance) []*Instance {
 	list := make([]*Instance, 0, len(all))
 	for _, i := range all {
 		switch n := len(list); {
-		case n == 0 || !i.same(list[n-1]):
+		case n == 0 || !i.sameEndpoint(list[n-1]):
 			list = append(list, i)
 		case list[n-1].Disabled:
 			list[n-1] = i
