@@ -1,3 +1,4 @@
-// Package dist contains scripts that replace those of Apache ZooKeeper, and their tests. It has no
-// other Go code.
+// Package dist contains the files that are distributed with zebu: replacements for ZooKeeper's
+// scripts, the files of the Linux packages and the image, the Helm chart, a dashboard and alert
+// rules. Its only Go code is tests. The separate module in release builds the packages.
 package dist

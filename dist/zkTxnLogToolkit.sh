@@ -13,7 +13,7 @@ usage() {
 	exit 2
 }
 
-cannot() {
+unsupported() {
 	echo "Error: $1 is not supported: zebu does not change transaction logs. 'zebu txnlog verify' finds damage." >&2
 	echo "A member of an ensemble can get its state from the leader. For a standalone server, restore a backup." >&2
 	exit 2
@@ -24,11 +24,11 @@ while [[ ${1:-} == -* ]]; do
 	case $1 in
 	--dump | --yes) ;;
 	--verbose) options=(--data) ;;
-	--recover) cannot "$1" ;;
-	--chop | --zxid | --zxid=*) cannot "$1" ;;
+	--recover) unsupported "$1" ;;
+	--chop | --zxid | --zxid=*) unsupported "$1" ;;
 	--*) usage ;;
 	*[!dvyrlz-]*) usage ;;
-	*[rlz]*) cannot "$1" ;;
+	*[rlz]*) unsupported "$1" ;;
 	*v*) options=(--data) ;;
 	esac
 	shift

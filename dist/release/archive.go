@@ -21,10 +21,10 @@ func (r *release) writeArchive(p platform, zebu *program) error {
 	if err != nil {
 		return err
 	}
-	files := append(below("share", r.shared),
+	files := append(withPrefix("share", r.shared),
 		regular("LICENSES.txt", zebu.licenses), regular("conf/zoo_sample.cfg", sample))
 	if p.os == "windows" {
-		files = below(name, append(files, executable("bin/zebu.exe", zebu.binary)))
+		files = withPrefix(name, append(files, executable("bin/zebu.exe", zebu.binary)))
 		return r.create(name+".zip", func(w io.Writer) error { return r.writeZip(w, files) })
 	}
 	scripts, err := r.scripts()
@@ -32,7 +32,7 @@ func (r *release) writeArchive(p platform, zebu *program) error {
 		return err
 	}
 	files = append(slices.Concat(files, scripts), executable("bin/zebu", zebu.binary))
-	return r.createTarGz(name+".tar.gz", below(name, files))
+	return r.createTarGz(name+".tar.gz", withPrefix(name, files))
 }
 
 // scripts returns the replacements for ZooKeeper's scripts. The script java is not in bin, where it
@@ -44,7 +44,7 @@ func (r *release) scripts() ([]file, error) {
 		return nil, err
 	}
 	java, err := readFiles(dist, "java")
-	return slices.Concat(below("bin", scripts), below("libexec", java)), err
+	return slices.Concat(withPrefix("bin", scripts), withPrefix("libexec", java)), err
 }
 
 // writeChart writes the Helm chart with zebu's version.
@@ -63,7 +63,7 @@ func (r *release) writeChart() error {
 	if err != nil {
 		return err
 	}
-	return r.createTarGz("zebu-"+r.version+".tgz", append(files, below("zebu", license)...))
+	return r.createTarGz("zebu-"+r.version+".tgz", append(files, withPrefix("zebu", license)...))
 }
 
 func (r *release) createTarGz(name string, files []file) error {

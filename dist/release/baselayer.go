@@ -25,8 +25,8 @@ var basePackages = strings.Fields(`base-files bash busybox ca-certificates dash 
 var baseFiles = regexp.MustCompile(`^usr/(bin/(bash|busybox|dash|nc\.openbsd)|lib/os-release|` +
 	`lib(64)?/([^/]+/)?[^/]+\.so[.\d]*|share/doc/[^/]+/copyright|share/common-licenses/.+)$`)
 
-// applets are the commands that BusyBox provides.
-var applets = strings.Fields(`[ awk base64 basename cat chgrp chmod chown cmp cp cut date df diff
+// busyBoxCommands are the commands that BusyBox provides.
+var busyBoxCommands = strings.Fields(`[ awk base64 basename cat chgrp chmod chown cmp cp cut date df diff
 	dirname du echo env expr false find free grep gunzip gzip head hostname id kill less ln ls mkdir mktemp
 	mv netstat nslookup printf ps pwd readlink rm rmdir sed seq sha1sum sha256sum sleep sort
 	start-stop-daemon stat sync tail tar tee test timeout top touch tr true uname uniq vi wc wget which
@@ -49,7 +49,7 @@ func baseLayer(dir, arch string) ([]file, error) {
 		regular("etc/nsswitch.conf", []byte("hosts: files dns\n")),
 		directory("usr/lib64"), directory("root"), {name: "tmp", dir: true, mode: 0o1777},
 	}
-	for _, name := range applets {
+	for _, name := range busyBoxCommands {
 		files = append(files, symlink("usr/bin/"+name, "busybox"))
 	}
 	var authorities []byte

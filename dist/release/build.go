@@ -59,7 +59,7 @@ func output(cmd *exec.Cmd) (string, error) {
 	return string(out), nil
 }
 
-// prepare finds what is the same for all platforms. Most of it is output of zebu itself.
+// prepare sets the time, the version and the shared files. It builds and runs zebu for that.
 func (r *release) prepare() (err error) {
 	if r.time, err = sourceTime(r.source); err != nil {
 		return err

@@ -28,7 +28,7 @@ func (r *release) documents(zebu string) ([]file, error) {
 	if err != nil {
 		return nil, err
 	}
-	files := slices.Concat(below("doc/zebu", docs), below("zebu", monitoring), pages)
+	files := slices.Concat(withPrefix("doc/zebu", docs), withPrefix("zebu", monitoring), pages)
 	for _, c := range []struct{ shell, name string }{
 		{"bash", "bash-completion/completions/zebu"},
 		{"fish", "fish/vendor_completions.d/zebu.fish"},

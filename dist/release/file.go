@@ -53,8 +53,8 @@ func readFiles(dir string, patterns ...string) ([]file, error) {
 	return files, nil
 }
 
-// below returns the files with dir before their names.
-func below(dir string, files []file) []file {
+// withPrefix returns the files with dir before their names.
+func withPrefix(dir string, files []file) []file {
 	files = slices.Clone(files)
 	for i := range files {
 		files[i].name = path.Join(dir, files[i].name)

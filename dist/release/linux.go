@@ -58,7 +58,7 @@ func (r *release) packageContents(format string, zebu *program) (files.Contents,
 	if format == "deb" {
 		licenses = "usr/share/doc/zebu/copyright"
 	}
-	all := slices.Concat(below("usr/share", r.shared), below("usr/share/zebu", scripts),
+	all := slices.Concat(withPrefix("usr/share", r.shared), withPrefix("usr/share/zebu", scripts),
 		[]file{executable("usr/bin/zebu", zebu.binary), regular(licenses, zebu.licenses)})
 	contents := r.serviceContents()
 	for i, f := range withParents(all) {

@@ -55,11 +55,11 @@ func run() error {
 	if flag.NArg() > 0 {
 		return fmt.Errorf("unexpected argument %q", flag.Arg(0))
 	}
-	platforms, err := choose("platform", *platformList, allPlatforms)
+	platforms, err := parseSubset("platform", *platformList, allPlatforms)
 	if err != nil {
 		return err
 	}
-	if r.formats, err = choose("format", *formatList, allFormats); err != nil {
+	if r.formats, err = parseSubset("format", *formatList, allFormats); err != nil {
 		return err
 	}
 	if r.tmp, err = os.MkdirTemp("", "zebu-release-"); err != nil {
@@ -86,8 +86,8 @@ func run() error {
 	return os.WriteFile(filepath.Join(r.out, "SHA256SUMS"), []byte(strings.Join(r.sums, "")), 0o644)
 }
 
-// choose returns the words of list, which must be words of all. An empty list means all.
-func choose(what, list, all string) ([]string, error) {
+// parseSubset returns the words of list, which must be words of all. An empty list means all.
+func parseSubset(what, list, all string) ([]string, error) {
 	known, chosen := strings.Fields(all), strings.Fields(strings.ReplaceAll(list, ",", " "))
 	for _, word := range chosen {
 		if !slices.Contains(known, word) {
