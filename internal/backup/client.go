@@ -19,8 +19,8 @@ import (
 
 const (
 	defaultPort = "8080" // of the AdminServer
-	// silenceTimeout is how long a server may send nothing.
-	silenceTimeout = 30 * time.Second
+	// readTimeout is how long a server may send nothing.
+	readTimeout = 30 * time.Second
 )
 
 // ClientOptions say how to reach the AdminServers of an ensemble.
@@ -82,8 +82,8 @@ type call struct {
 func (c *Client) do(ctx context.Context, q call, read func(*frameReader) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	timer := time.AfterFunc(silenceTimeout, func() {
-		cancel(fmt.Errorf("no answer for %v", silenceTimeout))
+	timer := time.AfterFunc(readTimeout, func() {
+		cancel(fmt.Errorf("no answer for %v", readTimeout))
 	})
 	defer timer.Stop()
 	body, err := c.open(ctx, q)
@@ -134,7 +134,7 @@ type timedReader struct {
 }
 
 func (t timedReader) Read(b []byte) (int, error) {
-	t.timer.Reset(silenceTimeout)
+	t.timer.Reset(readTimeout)
 	defer t.timer.Stop()
 	return t.r.Read(b)
 }

@@ -61,8 +61,8 @@ func addBackup(t *testing.T, d *Dir, first proto.Zxid, txns ...proto.Zxid) *Back
 	return d.newest()
 }
 
-// checked reads the newest backup from the disk and checks it.
-func checked(t *testing.T, path string) (*Backup, error) {
+// openAndCheck reads the newest backup from the disk and checks it.
+func openAndCheck(t *testing.T, path string) (*Backup, error) {
 	d, err := Open(path)
 	if err != nil {
 		return nil, err
@@ -85,14 +85,14 @@ func TestEveryCorruptByteIsDetected(t *testing.T) {
 			for _, bad := range [][]byte{flipped, good[:i]} {
 				must(t, os.Remove(b.file(name)))
 				must(t, os.WriteFile(b.file(name), bad, fileMode))
-				if _, err := checked(t, d.Path); err == nil {
+				if _, err := openAndCheck(t, d.Path); err == nil {
 					t.Fatalf("%s of %d bytes: damage at offset %d was not found", name, len(bad), i)
 				}
 			}
 		}
 		must(t, os.WriteFile(b.file(name), good, fileMode))
 	}
-	_, err := checked(t, d.Path)
+	_, err := openAndCheck(t, d.Path)
 	must(t, err)
 }
 
@@ -121,12 +121,12 @@ func TestLogKeepsOnlyConfirmedTransactions(t *testing.T) {
 		if appendLog(b, stream) == nil {
 			t.Errorf("%s: accepted", name)
 		}
-		if got, err := checked(t, d.Path); err != nil || got.Last.Zxid != 2 {
+		if got, err := openAndCheck(t, d.Path); err != nil || got.Last.Zxid != 2 {
 			t.Fatalf("%s: %+v, %v", name, got, err)
 		}
 	}
 	must(t, appendLog(b, logStream(t, 3, 3)))
-	if got, err := checked(t, d.Path); err != nil || got.Last.Zxid != 3 {
+	if got, err := openAndCheck(t, d.Path); err != nil || got.Last.Zxid != 3 {
 		t.Fatalf("%+v, %v", got, err)
 	}
 }

@@ -28,10 +28,10 @@ const (
 var errorKinds = map[byte]error{'D': ErrDenied, 'B': ErrBusy, 'L': ErrNoLog}
 
 const (
-	frameHead  = 1 + 4
-	frameTail  = 4
-	maxFrame   = 1 << 30
-	bufferSize = 64 << 10
+	frameHeaderSize   = 1 + 4
+	frameChecksumSize = 4
+	maxFrame          = 1 << 30
+	bufferSize        = 64 << 10
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -52,7 +52,7 @@ func (w *Writer) frame(kind byte, data []byte) error {
 	}
 	head := binary.BigEndian.AppendUint32(append(w.w.AvailableBuffer(), kind), uint32(len(data)))
 	w.sum = crc32.Update(crc32.Update(w.sum, castagnoli, head), castagnoli, data)
-	w.size += int64(frameHead + len(data) + frameTail)
+	w.size += int64(frameHeaderSize + len(data) + frameChecksumSize)
 	_, _ = w.w.Write(head) // the last Write returns the first error
 	_, _ = w.w.Write(data)
 	_, err := w.w.Write(binary.BigEndian.AppendUint32(w.w.AvailableBuffer(), w.sum))
@@ -127,22 +127,22 @@ func newFrameReader(r io.Reader) *frameReader {
 // last one, so the end of the stream is always io.ErrUnexpectedEOF.
 func (r *frameReader) next() (kind byte, data []byte, err error) {
 	r.buf.Reset()
-	if err := r.fill(frameHead); err != nil {
+	if err := r.fill(frameHeaderSize); err != nil {
 		return 0, nil, err
 	}
 	size := binary.BigEndian.Uint32(r.buf.Bytes()[1:])
 	if size > maxFrame {
 		return 0, nil, fmt.Errorf("a record has the invalid length %d", size)
 	}
-	if err := r.fill(int64(size) + frameTail); err != nil {
+	if err := r.fill(int64(size) + frameChecksumSize); err != nil {
 		return 0, nil, err
 	}
-	frame := r.buf.Next(frameHead + int(size))
+	frame := r.buf.Next(frameHeaderSize + int(size))
 	r.sum = crc32.Update(r.sum, castagnoli, frame)
 	if r.sum != binary.BigEndian.Uint32(r.buf.Bytes()) {
 		return 0, nil, errors.New("a record has a wrong checksum")
 	}
-	kind, data = frame[0], frame[frameHead:]
+	kind, data = frame[0], frame[frameHeaderSize:]
 	if known := errorKinds[kind]; known != nil || kind == kindError {
 		return 0, nil, &serverError{terminal.Line(string(data)), known}
 	}
@@ -157,8 +157,8 @@ func (r *frameReader) fill(n int64) error {
 	return err
 }
 
-// untilPosition passes frames to f until it reads a position, which it returns.
-func (r *frameReader) untilPosition(f func(kind byte, data []byte) error) (p Position, err error) {
+// readUntilPosition passes frames to f until it reads a position, which it returns.
+func (r *frameReader) readUntilPosition(f func(kind byte, data []byte) error) (p Position, err error) {
 	for {
 		kind, data, err := r.next()
 		if err != nil {

@@ -22,7 +22,7 @@ const gapInterval = time.Minute
 // election, the server that has it may be the last one to serve again.
 const gapAttempts = 20
 
-// Job writes backups to a directory. All its functions must be set.
+// Job writes backups to a directory. All its callbacks must be set.
 type Job struct {
 	Client *Client
 	Path   string
@@ -39,9 +39,9 @@ type Job struct {
 	dir     *Dir
 	current *Backup   // the backup whose log can be continued, or nil
 	lastGap time.Time // of the last snapshot after a gap
-	misses  int       // attempts without a log since a server has continued it
+	misses  int       // consecutive attempts in which no server had the log
 	started bool      // a server has sent a snapshot or continued the log
-	warning string    // the last one since a server has continued the log
+	warning string    // the last warning, which is not repeated until the log continues
 }
 
 // Run takes a snapshot, or follows the log. It returns the newest backup.
@@ -111,7 +111,8 @@ func (j *Job) finish(ctx context.Context) error {
 	return j.catchUp(ctx, j.dir.newest())
 }
 
-// catchUp continues the log of b up to now. It returns only errors of the files.
+// catchUp continues the log of b up to now. It returns only errors of the local files, and warns of
+// others.
 func (j *Job) catchUp(ctx context.Context, b *Backup) error {
 	servers, err := j.servers(ctx, b)
 	if err == nil {
@@ -124,7 +125,7 @@ func (j *Job) catchUp(ctx context.Context, b *Backup) error {
 	return nil
 }
 
-func (j *Job) servers(ctx context.Context, b *Backup) ([]answer, error) {
+func (j *Job) servers(ctx context.Context, b *Backup) ([]serverPosition, error) {
 	s, err := j.Client.queryPositions(ctx, b)
 	if err != nil {
 		return nil, err
@@ -185,7 +186,7 @@ func (j *Job) acceptsGap(asked int) bool {
 
 // copyLog continues the log of b from the first server that can. With follow, it returns nil when a
 // snapshot is due. The error wraps ErrNoLog only if none of the servers has the log.
-func (j *Job) copyLog(ctx context.Context, servers []answer, b *Backup, follow bool) error {
+func (j *Job) copyLog(ctx context.Context, servers []serverPosition, b *Backup, follow bool) error {
 	var noLog, failures error
 	for _, a := range servers {
 		continued := false

@@ -14,7 +14,7 @@ import (
 	"zebu/mvcc"
 )
 
-const scratchPattern = "zebu-restore-*"
+const tempDirPattern = "zebu-restore-*"
 
 // Changes are written when there are this many, or this many bytes of them.
 const (
@@ -30,7 +30,7 @@ type keySpace struct {
 }
 
 func newKeySpace() (*keySpace, error) {
-	dir, err := os.MkdirTemp("", scratchPattern)
+	dir, err := os.MkdirTemp("", tempDirPattern)
 	if err != nil {
 		return nil, err
 	}
@@ -50,11 +50,11 @@ func (k *keySpace) load(r io.Reader) error {
 // open opens the store. It needs the users, because the log also has writes that were not
 // permitted.
 func (k *keySpace) open() error {
-	keeper, err := auth.New(auth.Options{})
+	users, err := auth.New(auth.Options{})
 	if err != nil {
 		return err
 	}
-	k.store, err = mvcc.Open(k.backend, mvcc.Options{Quota: -1, Authority: keeper.Authority})
+	k.store, err = mvcc.Open(k.backend, mvcc.Options{Quota: -1, Authority: users.Authority})
 	return err
 }
 

@@ -11,8 +11,9 @@ import (
 	"zebu/storage"
 )
 
-// idleCommit is how often the manifest gets the current time if there are no transactions.
-const idleCommit = 5 * time.Second
+// idleManifestInterval is how often the manifest gets the current time if there are no
+// transactions.
+const idleManifestInterval = 5 * time.Second
 
 // receiveLog appends transactions to the log. After each position it calls more, which says whether
 // to continue. Transactions that no position follows do not become part of the backup.
@@ -21,7 +22,7 @@ func (b *Backup) receiveLog(r *frameReader, more func() bool) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close() // all that counts has been synced
+	defer f.Close() // the part that the manifest covers is synced
 	if err := f.Truncate(b.Log.Size); err != nil {
 		return err
 	}
@@ -32,7 +33,7 @@ func (b *Backup) receiveLog(r *frameReader, more func() bool) error {
 		if err != nil {
 			return err
 		}
-		if !first && m.Txns == b.Txns && m.Last.Time.Sub(b.Last.Time) < idleCommit {
+		if !first && m.Txns == b.Txns && m.Last.Time.Sub(b.Last.Time) < idleManifestInterval {
 			continue
 		}
 		if err := f.Sync(); err != nil {
@@ -47,7 +48,7 @@ func (b *Backup) receiveLog(r *frameReader, more func() bool) error {
 
 // receiveGroup copies the transactions up to the next position, and returns m with them.
 func receiveGroup(r *frameReader, w *Writer, m Manifest) (Manifest, error) {
-	p, err := r.untilPosition(func(kind byte, txn []byte) error {
+	p, err := r.readUntilPosition(func(kind byte, txn []byte) error {
 		hdr, _, err := decodeTxn(kind, txn, m.Last.Zxid)
 		if err != nil {
 			return err

@@ -15,16 +15,16 @@ import (
 // positionTimeout is how long a server may take to report its position.
 const positionTimeout = 10 * time.Second
 
-// answer is the position that a server has reported.
-type answer struct {
+// serverPosition is the position that a server has reported.
+type serverPosition struct {
 	url string
 	Position
 }
 
 // positions has the positions of the servers of an ensemble.
 type positions struct {
-	answers  []answer // the newest state first; of equal ones, the leader's last
-	failures error    // of the servers that have not answered
+	answers  []serverPosition // highest zxid first; with equal zxids, the leader is last
+	failures error            // of the servers that have not answered
 }
 
 // queryPositions asks all servers for their positions. If b is not nil, it checks that b is their
@@ -33,37 +33,37 @@ func (c *Client) queryPositions(ctx context.Context, b *Backup) (*positions, err
 	limited, cancel := context.WithTimeoutCause(ctx, positionTimeout,
 		fmt.Errorf("no answer for %v", positionTimeout))
 	defer cancel()
-	answers, errs := make([]answer, len(c.servers)), make([]error, len(c.servers))
-	var asking sync.WaitGroup
+	answers, errs := make([]serverPosition, len(c.servers)), make([]error, len(c.servers))
+	var wg sync.WaitGroup
 	for i, server := range c.servers {
 		q := call{server: server, route: "position"}
 		if b != nil {
 			q.after = b.Last.Anchor
 		}
-		asking.Go(func() {
+		wg.Go(func() {
 			errs[i] = c.do(limited, q, func(r *frameReader) error {
-				p, err := r.untilPosition(unexpectedFrame)
+				p, err := r.readUntilPosition(unexpectedFrame)
 				if err == nil {
-					answers[i] = answer{server, p}
+					answers[i] = serverPosition{server, p}
 				}
 				return err
 			})
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	answers = slices.DeleteFunc(answers, func(a answer) bool { return a.url == "" })
+	answers = slices.DeleteFunc(answers, func(a serverPosition) bool { return a.url == "" })
 	s := &positions{answers, joinFailures(errs)}
 	if len(answers) == 0 {
 		return nil, s.failures
 	}
-	if i := slices.IndexFunc(answers, func(a answer) bool { return a.Leader }); i >= 0 {
+	if i := slices.IndexFunc(answers, func(a serverPosition) bool { return a.Leader }); i >= 0 {
 		last := len(answers) - 1
 		answers[i], answers[last] = answers[last], answers[i]
 	}
-	slices.SortStableFunc(answers, func(a, b answer) int { return cmp.Compare(b.Zxid, a.Zxid) })
+	slices.SortStableFunc(answers, func(a, b serverPosition) int { return cmp.Compare(b.Zxid, a.Zxid) })
 	for _, a := range answers[1:] {
 		if a.Config == "" || !a.sharesMember(&answers[0].Position) {
 			return nil, fmt.Errorf("%s and %s are not members of one ensemble", answers[0].url, a.url)
@@ -72,7 +72,7 @@ func (c *Client) queryPositions(ctx context.Context, b *Backup) (*positions, err
 	if b == nil {
 		return s, nil
 	}
-	return s, s.checkOwner(b)
+	return s, s.checkSameEnsemble(b)
 }
 
 // joinFailures returns an error that wraps ErrDenied only if all servers have denied access. A
@@ -85,9 +85,9 @@ func joinFailures(errs []error) error {
 	return err
 }
 
-// checkOwner returns an error if b may be the backup of another ensemble. If no log goes back to
-// the end of b, it can compare only the members and the zxids.
-func (s *positions) checkOwner(b *Backup) error {
+// checkSameEnsemble returns an error if b may be the backup of another ensemble. If no log goes
+// back to the end of b, it can compare only the members and the zxids.
+func (s *positions) checkSameEnsemble(b *Backup) error {
 	same := false
 	for _, a := range s.answers {
 		if a.Match == Different {
@@ -108,8 +108,8 @@ func (s *positions) checkOwner(b *Backup) error {
 }
 
 // serving returns the servers that serve clients and do not lag behind b, which may be nil.
-func (s *positions) serving(b *Backup) ([]answer, error) {
-	list := slices.DeleteFunc(slices.Clone(s.answers), func(a answer) bool {
+func (s *positions) serving(b *Backup) ([]serverPosition, error) {
+	list := slices.DeleteFunc(slices.Clone(s.answers), func(a serverPosition) bool {
 		return !a.Serving || b != nil && a.Zxid < b.Last.Zxid
 	})
 	if len(list) == 0 {
@@ -118,9 +118,9 @@ func (s *positions) serving(b *Backup) ([]answer, error) {
 	return list, nil
 }
 
-// isCurrent reports whether one of the servers must know the newest epoch: it serves clients, or
-// they are a quorum. Servers without data do not count.
-func (s *positions) isCurrent() bool {
+// knowsLatestEpoch reports whether one of the servers must know the newest epoch: it serves
+// clients, or they are a quorum. Servers without data do not count.
+func (s *positions) knowsLatestEpoch() bool {
 	var ids quorum.Set
 	for _, a := range s.answers {
 		if a.Serving {

@@ -8,15 +8,15 @@ import (
 
 const threeMembers = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n"
 
-func member(id proto.ServerID, z proto.Zxid, config string, m Match) answer {
-	return answer{"url", Position{Anchor: Anchor{Zxid: z}, Server: id, Config: config, Match: m}}
+func member(id proto.ServerID, z proto.Zxid, config string, m Match) serverPosition {
+	return serverPosition{"url", Position{Anchor: Anchor{Zxid: z}, Server: id, Config: config, Match: m}}
 }
 
-func TestCheckOwner(t *testing.T) {
+func TestCheckSameEnsemble(t *testing.T) {
 	const moved, others = "server.3=c:1:2\nserver.4=d:1:2\n", "server.1=x:1:2\nserver.2=y:1:2\n"
 	b := &Backup{Manifest: Manifest{Last: member(1, 5, threeMembers, Unknown).Position}}
 	for name, tt := range map[string]struct {
-		answer
+		serverPosition
 		own bool
 	}{
 		"all members replaced": {member(1, 9, others, Same), true},
@@ -26,7 +26,7 @@ func TestCheckOwner(t *testing.T) {
 		"standalone":           {member(1, 9, "", Unknown), false},
 		"data lost":            {member(1, 4, threeMembers, Unknown), false},
 	} {
-		if err := (&positions{answers: []answer{tt.answer}}).checkOwner(b); (err == nil) != tt.own {
+		if err := (&positions{answers: []serverPosition{tt.serverPosition}}).checkSameEnsemble(b); (err == nil) != tt.own {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -34,10 +34,10 @@ func TestCheckOwner(t *testing.T) {
 
 func TestCurrentEpochNeedsQuorum(t *testing.T) {
 	first := member(1, 5, threeMembers, Same)
-	for second, want := range map[answer]bool{
+	for second, want := range map[serverPosition]bool{
 		first: false, member(2, 0, threeMembers, Unknown): false, member(2, 4, threeMembers, Unknown): true,
 	} {
-		if got := (&positions{answers: []answer{first, second}}).isCurrent(); got != want {
+		if got := (&positions{answers: []serverPosition{first, second}}).knowsLatestEpoch(); got != want {
 			t.Errorf("with server %d at %v: %v", second.Server, second.Zxid, got)
 		}
 	}

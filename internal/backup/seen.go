@@ -8,13 +8,14 @@ import (
 	"zebu/proto"
 )
 
-// Seen are upper limits of what clients have seen of the old ensemble.
+// Seen has upper limits for the epoch and the revision that clients of the old ensemble have seen.
 type Seen struct {
 	Epoch    proto.Epoch
 	Revision int64 // 0 without the etcd API
 }
 
-// An ensemble continues after it was asked, until it is stopped. These margins allow for that.
+// The old ensemble may keep running after it has reported its position. These margins cover its
+// further elections and writes.
 const (
 	epochMargin    = 1000
 	revisionMargin = 1_000_000_000
@@ -57,7 +58,7 @@ func (c *Client) Seen(ctx context.Context, d *Dir) (Seen, error) {
 	if err != nil {
 		return Seen{}, err
 	}
-	if !s.isCurrent() {
+	if !s.knowsLatestEpoch() {
 		return Seen{}, errors.Join(errors.New("the servers that have answered are no quorum and "+
 			"have no leader, so others may be in a later epoch"), s.failures)
 	}

@@ -28,7 +28,7 @@ const busyAttempts = 20
 const retryPause = 500 * time.Millisecond
 
 // snapshot adds a backup to d, from the first of the servers that sends a snapshot.
-func (c *Client) snapshot(ctx context.Context, servers []answer, d *Dir, progress Progress) error {
+func (c *Client) snapshot(ctx context.Context, servers []serverPosition, d *Dir, progress Progress) error {
 	for attempt := 1; ; attempt++ {
 		var failures error
 		for _, a := range servers {
@@ -95,7 +95,7 @@ func (b *Backup) receiveParts(r *frameReader, progress Progress) (err error) {
 	}
 	defer func() { err = cmp.Or(err, etcd.close()) }()
 	parts := map[byte]*part{kindZnodes: znodes, kindEtcd: etcd}
-	b.First, err = r.untilPosition(func(kind byte, data []byte) error {
+	b.First, err = r.readUntilPosition(func(kind byte, data []byte) error {
 		if parts[kind] == nil {
 			return unexpectedFrame(kind, data)
 		}

@@ -112,7 +112,7 @@ func (c *Client) Current(ctx context.Context, progress Progress) (*State, error)
 		return nil, err
 	}
 	d := &Dir{}
-	if d.Path, err = os.MkdirTemp("", scratchPattern); err != nil {
+	if d.Path, err = os.MkdirTemp("", tempDirPattern); err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(d.Path)
@@ -135,7 +135,7 @@ type Counts struct {
 	Keys, Revision                       int64
 }
 
-// Counts counts the objects.
+// Counts returns the numbers of objects of both APIs.
 func (s *State) Counts() (Counts, error) {
 	tree, store := s.rep.Tree(), s.keys.store
 	all, err := store.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, CountOnly: true})

@@ -40,18 +40,18 @@ func readFile(c *conf.Config) (File, error) {
 	path := pathOf(c.Auth.JAASFile)
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, c.Fault(fileKey, "cannot be read: "+reason(err))
+		return nil, c.Fault(fileKey, "cannot be read: "+errorWithoutPath(err))
 	}
 	file, err := Parse(path, text)
-	var fault *Error
-	if errors.As(err, &fault) {
-		return nil, &conf.Error{Source: conf.Source{Kind: conf.FromFile, File: path, Line: fault.Line}, Problem: fault.Text}
+	var syntaxErr *Error
+	if errors.As(err, &syntaxErr) {
+		return nil, &conf.Error{Source: conf.Source{Kind: conf.FromFile, File: path, Line: syntaxErr.Line}, Problem: syntaxErr.Text}
 	}
 	return file, err
 }
 
-// reason returns the text of an error of the file system without the path.
-func reason(err error) string {
+// errorWithoutPath returns the text of an error of the file system without the path.
+func errorWithoutPath(err error) string {
 	var cause *fs.PathError
 	if errors.As(err, &cause) {
 		err = cause.Err
@@ -59,7 +59,7 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// ClientLogin has what clients can authenticate with on the client port.
+// ClientLogin has the credentials with which the server authenticates clients.
 type ClientLogin struct {
 	// Users contains the passwords for DIGEST-MD5 by name. It is nil if only Kerberos is offered.
 	Users    map[string]string
@@ -106,8 +106,7 @@ func ClientLoginOf(c *conf.Config) (*ClientLogin, error) {
 func passwords(c *conf.Config, name string, section Section) (map[string]string, error) {
 	users := section.Users()
 	_, digest := section.Digest()
-	switch {
-	case len(users) == 0 && !digest:
+	if len(users) == 0 && !digest {
 		return nil, c.Fault(fileKey, fmt.Sprintf("section %s: expected a DigestLoginModule with user_NAME=\"password\" lines", name))
 	}
 	return users, nil
@@ -150,12 +149,12 @@ func Check(c *conf.Config) []error {
 	if err != nil {
 		return []error{err}
 	}
-	var faults []error
+	var errs []error
 	if _, err := ClientLoginOf(c); err != nil {
-		faults = append(faults, err)
+		errs = append(errs, err)
 	}
 	if login, err := QuorumLoginOf(c); err != nil && c.Distributed() {
-		faults = append(faults, err)
+		errs = append(errs, err)
 	} else if login != nil && login.Kerberos != nil {
 		login.Kerberos.warn(c)
 	}
@@ -174,7 +173,7 @@ func Check(c *conf.Config) []error {
 		}
 	}
 	warnOfQuotes(c, file)
-	return faults
+	return errs
 }
 
 // warnOfQuotes warns of typographic quotes, which word processors insert. They would become a part

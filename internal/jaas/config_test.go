@@ -51,14 +51,14 @@ func TestPasswords(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			for _, form := range []string{"FILE", "=FILE", "file:FILE", "file://FILE"} {
 				c := load(t, tt.text, tt.cfg, form)
-				faults := Check(c)
+				errs := Check(c)
 				want, warned := strings.CutPrefix(tt.want, "?")
 				if want != "" && !warned {
-					if len(faults) != 1 || !strings.Contains(faults[0].Error(), want) {
-						t.Errorf("%s: faults %v, want %s", form, faults, want)
+					if len(errs) != 1 || !strings.Contains(errs[0].Error(), want) {
+						t.Errorf("%s: faults %v, want %s", form, errs, want)
 					}
-					if _, err := ClientLoginOf(c); err == nil || err.Error() != faults[0].Error() {
-						t.Errorf("%s: the start says %v, the check %v", form, err, faults[0])
+					if _, err := ClientLoginOf(c); err == nil || err.Error() != errs[0].Error() {
+						t.Errorf("%s: the start says %v, the check %v", form, err, errs[0])
 					}
 					continue
 				}
@@ -67,8 +67,8 @@ func TestPasswords(t *testing.T) {
 				if login != nil {
 					users = login.Users
 				}
-				if err != nil || len(faults) > 0 || !maps.Equal(users, tt.users) || (users == nil) != (tt.users == nil) {
-					t.Errorf("%s: users %q, %v, faults %v", form, users, err, faults)
+				if err != nil || len(errs) > 0 || !maps.Equal(users, tt.users) || (users == nil) != (tt.users == nil) {
+					t.Errorf("%s: users %q, %v, faults %v", form, users, err, errs)
 				}
 				if warned != (len(c.Warnings()) == 1) || warned && !strings.Contains(c.Warnings()[0].String(), want) {
 					t.Errorf("%s: warnings %v, want %s", form, c.Warnings(), want)
@@ -76,9 +76,9 @@ func TestPasswords(t *testing.T) {
 			}
 		})
 	}
-	faults := Check(load(t, "", "", "/nowhere/jaas.conf"))
-	if err := errors.Join(faults...); err == nil || err.Error() != "-D: "+fileKey+"=/nowhere/jaas.conf: cannot be read: no such file or directory" {
-		t.Errorf("faults %v", faults)
+	errs := Check(load(t, "", "", "/nowhere/jaas.conf"))
+	if err := errors.Join(errs...); err == nil || err.Error() != "-D: "+fileKey+"=/nowhere/jaas.conf: cannot be read: no such file or directory" {
+		t.Errorf("faults %v", errs)
 	}
 }
 
@@ -93,16 +93,16 @@ func TestQuorumLogin(t *testing.T) {
 		{"Kerberos", server + `QuorumLearner { a.Krb5LoginModule required; };`, "FILE", "expected a Krb5LoginModule in both or in neither"},
 	} {
 		c := load(t, tt.text, cfg, tt.form)
-		faults := Check(c)
+		errs := Check(c)
 		login, err := QuorumLoginOf(c)
 		if tt.want != "" {
-			if err == nil || !strings.Contains(err.Error(), tt.want) || len(faults) != 1 || faults[0].Error() != err.Error() {
-				t.Errorf("%s: error %v, faults %v, want %s", tt.name, err, faults, tt.want)
+			if err == nil || !strings.Contains(err.Error(), tt.want) || len(errs) != 1 || errs[0].Error() != err.Error() {
+				t.Errorf("%s: error %v, faults %v, want %s", tt.name, err, errs, tt.want)
 			}
 			continue
 		}
-		if err != nil || len(faults) > 0 || login.User != "m" || login.Password != "1" || login.Users["m"] != "1" {
-			t.Errorf("%s: %+v, %v, %v", tt.name, login, err, faults)
+		if err != nil || len(errs) > 0 || login.User != "m" || login.Password != "1" || login.Users["m"] != "1" {
+			t.Errorf("%s: %+v, %v, %v", tt.name, login, err, errs)
 		}
 	}
 }

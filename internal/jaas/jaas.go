@@ -26,7 +26,7 @@ type Section []Module
 
 // Module is one login module of a section.
 type Module struct {
-	Class   string            // required, requisite, sufficient or optional
+	Class   string            // Java class with its package
 	Flag    string            // required, requisite, sufficient or optional
 	Options map[string]string // if a name occurs twice, the last value counts
 	Line    int               // line of Class, from 1

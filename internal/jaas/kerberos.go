@@ -9,8 +9,8 @@ import (
 	"zebu/internal/kerberos"
 )
 
-// moduleFault returns an error in a login module.
-func moduleFault(c *conf.Config, section string, m Module, err error) *conf.Error {
+// moduleError returns an error in a login module.
+func moduleError(c *conf.Config, section string, m Module, err error) *conf.Error {
 	src := conf.Source{Kind: conf.FromFile, File: pathOf(c.Auth.JAASFile), Line: m.Line}
 	return &conf.Error{Source: src, Problem: fmt.Sprintf("section %s: %v", section, err)}
 }
@@ -24,7 +24,7 @@ func DefaultRealm(c *conf.Config) (string, error) {
 	}
 	text, err := os.ReadFile(k.File)
 	if err != nil && k.File != conf.DefaultKrb5File {
-		return "", c.Fault("java.security.krb5.conf", "cannot be read: "+reason(err))
+		return "", c.Fault("java.security.krb5.conf", "cannot be read: "+errorWithoutPath(err))
 	}
 	realm := kerberos.DefaultRealm(text)
 	if realm == "" && k.NeedsRealm {
@@ -33,11 +33,12 @@ func DefaultRealm(c *conf.Config) (string, error) {
 	return realm, nil
 }
 
-// Krb5Options returns the keytab and the principal of a Krb5LoginModule. section is its name.
+// Krb5Options returns the keytab and the principal of a Krb5LoginModule. section is the name of the
+// module's section.
 func Krb5Options(c *conf.Config, section string, m Module, realm string) (kerberos.Options, error) {
 	o, err := kerberos.ReadOptions(m.Options, realm)
 	if err != nil {
-		return o, moduleFault(c, section, m, err)
+		return o, moduleError(c, section, m, err)
 	}
 	return o, nil
 }
@@ -65,7 +66,7 @@ func clientKerberos(c *conf.Config, m Module) (*kerberos.Service, kerberos.Optio
 		},
 	})
 	if err != nil {
-		return nil, o, moduleFault(c, section, m, err)
+		return nil, o, moduleError(c, section, m, err)
 	}
 	return service, o, nil
 }
@@ -81,7 +82,7 @@ func warnOfKrb5(c *conf.Config, section string, m Module) {
 		warn(conf.Minor, strings.Join(o.Unknown, ", "), "unknown to Krb5LoginModule: it has no effect")
 	}
 	if o.Keytab == "" {
-		return // which is an error
+		return // Krb5Options reports that as an error
 	}
 	info, err := os.Stat(o.Keytab)
 	if err == nil && info.Mode().Perm()&0o007 != 0 {

@@ -83,17 +83,17 @@ func TestKerberosLogin(t *testing.T) {
 			if tt.change != nil {
 				tt.change(c)
 			}
-			faults := Check(c)
+			errs := Check(c)
 			login, err := ClientLoginOf(c)
 			want, warned := strings.CutPrefix(tt.want, "?")
 			if want != "" && !warned {
-				if len(faults) != 1 || !strings.Contains(faults[0].Error(), want) || err == nil || err.Error() != faults[0].Error() {
-					t.Errorf("faults %v, at start %v, want %s", faults, err, want)
+				if len(errs) != 1 || !strings.Contains(errs[0].Error(), want) || err == nil || err.Error() != errs[0].Error() {
+					t.Errorf("faults %v, at start %v, want %s", errs, err, want)
 				}
 				return
 			}
-			if err != nil || len(faults) > 0 {
-				t.Fatalf("%v, faults %v", err, faults)
+			if err != nil || len(errs) > 0 {
+				t.Fatalf("%v, faults %v", err, errs)
 			}
 			if login.Kerberos == nil || login.Principal != "zookeeper/zk1@A" {
 				t.Errorf("no Kerberos: %+v", login)

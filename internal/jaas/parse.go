@@ -144,7 +144,7 @@ func (p *parser) next() {
 		p.quoted()
 	case isWord(c):
 		start := p.off
-		for p.off < len(p.text) && isWord(p.text[p.off]) && p.skipInvisible() == 0 {
+		for p.off < len(p.text) && isWord(p.text[p.off]) && p.unicodeSpaceLen() == 0 {
 			p.off++
 		}
 		p.kind, p.token = word, string(p.text[start:p.off])
@@ -159,10 +159,10 @@ func isWord(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.IndexByte("._-$*", c) >= 0 || c >= 0x80
 }
 
-// skipInvisible returns the length of the next character if it is a no-break space or an invisible
-// character. Otherwise it returns 0. Such characters come from text that was copied from a web
-// page.
-func (p *parser) skipInvisible() int {
+// unicodeSpaceLen returns the length of the next character if it is a no-break space or an
+// invisible character. Otherwise it returns 0. Such characters come from text that was copied from
+// a web page.
+func (p *parser) unicodeSpaceLen() int {
 	if p.text[p.off] < utf8.RuneSelf {
 		return 0
 	}
@@ -183,8 +183,8 @@ func (p *parser) skipSpace() {
 			p.off++
 		case rest[0] <= ' ':
 			p.off++
-		case p.skipInvisible() > 0:
-			p.off += p.skipInvisible()
+		case p.unicodeSpaceLen() > 0:
+			p.off += p.unicodeSpaceLen()
 		case len(rest) > 1 && rest[0] == '/' && rest[1] == '/':
 			end := strings.IndexByte(string(rest), '\n')
 			if end < 0 {

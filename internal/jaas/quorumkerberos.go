@@ -43,10 +43,10 @@ func quorumKerberos(c *conf.Config, file File) (*QuorumLogin, error) {
 		Keytab: server.Keytab, Principal: server.Principal, AnyHost: c.Kerberos.AnyHost,
 	})
 	if err != nil {
-		return nil, moduleFault(c, serverName, serverModule, err)
+		return nil, moduleError(c, serverName, serverModule, err)
 	}
 	if k.Login, err = kerberos.NewLogin(c.Kerberos.File, learner.Keytab, learner.Principal); err != nil {
-		return nil, moduleFault(c, learnerName, learnerModule, err)
+		return nil, moduleError(c, learnerName, learnerModule, err)
 	}
 	return &QuorumLogin{Kerberos: k}, nil
 }

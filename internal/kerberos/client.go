@@ -18,8 +18,8 @@ type Ticket struct {
 	sessionKey types.EncryptionKey
 }
 
-// Client is the client's side of one exchange, without a separate proof of the server: only a
-// server that can read the ticket can sign its offer.
+// Client is the client's side of one exchange. It does not request mutual authentication, because
+// only a server that can read the ticket can sign its offer.
 type Client struct {
 	ticket   Ticket
 	now      time.Time

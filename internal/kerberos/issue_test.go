@@ -79,7 +79,7 @@ func newTestService(t testing.TB, change func(*Config), keys ...testKey) *Servic
 	return s
 }
 
-// issue returns a ticket as a KDC makes it. change may spoil its encrypted part.
+// issue returns a ticket as a KDC makes it. change may modify its encrypted part.
 func issue(
 	t testing.TB, service testKey, client Principal, session int32,
 	change func(*messages.EncTicketPart),
@@ -116,7 +116,7 @@ func issue(
 	return Ticket{client: client, ticket: ticket, sessionKey: part.Key}
 }
 
-// requestToken returns a client's first token. change may spoil the authenticator.
+// requestToken returns a client's first token. change may modify the authenticator.
 func requestToken(
 	t testing.TB, ticket Ticket, flags byte, change func(*types.Authenticator),
 ) []byte {

@@ -146,17 +146,17 @@ func (k *Keytab) Check(p Principal) error {
 		}
 		refused = append(refused, encryptionType(e.key.KeyType).String())
 	}
-	remedy := fmt.Sprintf("add one with \"kadmin ktadd -k %s %v\"", k.file, p)
+	hint := fmt.Sprintf("add one with \"kadmin ktadd -k %s %v\"", k.file, p)
 	if len(refused) > 0 {
 		return fmt.Errorf("%s has no AES key for %v, only %s: %s",
-			k.file, p, strings.Join(refused, ", "), remedy)
+			k.file, p, strings.Join(refused, ", "), hint)
 	}
 	others := "nothing else"
 	if names := k.Principals(); len(names) > 0 {
 		others = strings.Join(names, ", ")
 	}
 	return fmt.Errorf("%s has no key for %v, but for %s: %s, or correct the principal",
-		k.file, p, others, remedy)
+		k.file, p, others, hint)
 }
 
 // decryptTicket decrypts the encrypted part of a ticket for target with the keys of the service.

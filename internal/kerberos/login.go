@@ -27,7 +27,7 @@ type Login struct {
 // not connect to the KDC yet.
 func NewLogin(krb5conf, keytab string, principal Principal) (*Login, error) {
 	conf, err := config.Load(krb5conf)
-	var unsupported config.UnsupportedDirective // does not concern us
+	var unsupported config.UnsupportedDirective // the rest of the file is still valid
 	if err != nil && !errors.As(err, &unsupported) {
 		return nil, fmt.Errorf("%s: %w", krb5conf, err)
 	}
@@ -91,7 +91,7 @@ var hints = []struct{ code, text string }{
 	{"Networking_Error", "check that the KDC in krb5.conf runs and can be reached"},
 }
 
-// withHint puts the remedy before an error of gokrb5.
+// withHint puts the matching hint before an error of gokrb5.
 func withHint(err error) error {
 	for _, r := range hints {
 		if strings.Contains(err.Error(), r.code) {

@@ -26,7 +26,7 @@ const replayWindow = 2 * MaxSkew
 // the older one.
 type replayCache struct {
 	newer, previous map[requestID]struct{}
-	startTime       time.Time // the newer generation
+	startTime       time.Time // of the newer generation
 	limit           int       // of each generation
 }
 
@@ -44,8 +44,8 @@ func (c *replayCache) add(id requestID, now time.Time) bool {
 		c.newer, c.startTime = make(map[requestID]struct{}), now
 	}
 	_, inNewer := c.newer[id]
-	_, inOlder := c.previous[id]
-	if inNewer || inOlder {
+	_, inPrevious := c.previous[id]
+	if inNewer || inPrevious {
 		return false
 	}
 	c.newer[id] = struct{}{}

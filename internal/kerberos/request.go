@@ -100,16 +100,16 @@ func checkTimes(client Principal, ticket *messages.EncTicketPart, now time.Time)
 		return fmt.Errorf("the ticket of %v has not been validated by the KDC", client)
 	case begin.Sub(now) > MaxSkew:
 		return fmt.Errorf("the ticket of %v is valid from %v, it is %v now: set the clocks of "+
-			"this server and of the KDC with NTP", client, stamp(begin), stamp(now))
+			"this server and of the KDC with NTP", client, formatTime(begin), formatTime(now))
 	case now.Sub(ticket.EndTime) > MaxSkew:
 		return fmt.Errorf("the ticket of %v was valid until %v, it is %v now: the client must "+
 			"log in again (kinit), or this server's clock is wrong",
-			client, stamp(ticket.EndTime), stamp(now))
+			client, formatTime(ticket.EndTime), formatTime(now))
 	}
 	return nil
 }
 
-func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // readAuthenticator checks the part of the request that proves that the client has the session key.
 func (r *request) readAuthenticator(data types.EncryptedData, now time.Time) error {

@@ -67,7 +67,7 @@ func (s *Server) process(token []byte) ([]byte, error) {
 		}
 		return s.offer()
 	case stepChoice:
-		return nil, s.choose(token)
+		return nil, s.checkChoice(token)
 	}
 	return nil, errors.New("the exchange is over")
 }
@@ -113,9 +113,9 @@ func (s *Server) offer() ([]byte, error) {
 	return wrap(s.request.key, usageServerWrap, s.sequence, []byte{noSecurityLayer, 1, 0, 0})
 }
 
-// choose checks the client's answer to the offer. It consists of a security layer and the name that
-// the client wants to have.
-func (s *Server) choose(token []byte) error {
+// checkChoice checks the client's answer to the offer. It consists of a security layer and the name
+// that the client wants to have.
+func (s *Server) checkChoice(token []byte) error {
 	client := s.request.client
 	text, err := unwrap(s.request.key, usageClientWrap, token)
 	if err != nil {

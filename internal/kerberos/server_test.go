@@ -50,7 +50,7 @@ func TestExchange(t *testing.T) {
 	}
 }
 
-// TestMutualAuthentication plays a client that wants a proof of the server, as kazoo does.
+// TestMutualAuthentication acts as a client that wants a proof of the server, as kazoo does.
 func TestMutualAuthentication(t *testing.T) {
 	server := newTestService(t, nil, zk1Key).NewServer(now)
 	ticket := issue(t, zk1Key, alice, aes256SHA1, nil)
@@ -98,7 +98,7 @@ func TestMutualAuthentication(t *testing.T) {
 	}
 }
 
-// TestRequestRefused spoils a request in one place each time.
+// TestRequestRefused modifies a request in one place each time.
 func TestRequestRefused(t *testing.T) {
 	other := testKey{"zookeeper/zk2.example.com", 2, aes256SHA1, "secret2"}
 	backup := testKey{"backup/zk1.example.com", 2, aes256SHA1, "secret3"}
@@ -111,7 +111,7 @@ func TestRequestRefused(t *testing.T) {
 		auth   func(*types.Authenticator)
 		want   string // "" if the request is good
 	}{
-		{name: "nothing spoilt"},
+		{name: "unmodified"},
 		{name: "clock 4 minutes behind", auth: func(a *types.Authenticator) { a.CTime = a.CTime.Add(-4 * time.Minute) }},
 		{name: "clock behind", auth: func(a *types.Authenticator) { a.CTime = a.CTime.Add(-6 * time.Minute) },
 			want: "clock of alice@EXAMPLE.COM is 6m0s behind this server's, at most 5m0s are allowed: set both with NTP"},
@@ -214,7 +214,7 @@ func TestMalformedTokens(t *testing.T) {
 // matches must not get a name of its choice (CVE-2026-100252).
 func TestNames(t *testing.T) {
 	hbase := Principal{"hbase", "h1", "EXAMPLE.COM"}
-	stranger := Principal{Name: "alice", Realm: "FOREIGN"}
+	foreignUser := Principal{Name: "alice", Realm: "FOREIGN"}
 	for _, tt := range []struct {
 		client     Principal
 		wanted, id string // id is "" if the server refuses
@@ -229,10 +229,10 @@ func TestNames(t *testing.T) {
 		{hbase, "hbase/h1@EXAMPLE.COM", "hbase/h1@EXAMPLE.COM", false},
 		{hbase, "hbase/h1@EXAMPLE.COM", "hbase", true},
 		{hbase, "hbase/h2@EXAMPLE.COM", "", true},
-		{stranger, "alice@FOREIGN", "alice@FOREIGN", true},
-		{stranger, "", "alice@FOREIGN", true},
-		{stranger, "alice", "", true},
-		{stranger, "alice@EXAMPLE.COM", "", false},
+		{foreignUser, "alice@FOREIGN", "alice@FOREIGN", true},
+		{foreignUser, "", "alice@FOREIGN", true},
+		{foreignUser, "alice", "", true},
+		{foreignUser, "alice@EXAMPLE.COM", "", false},
 	} {
 		s := newTestService(t, func(c *Config) {
 			c.Names.RemoveHost, c.Names.RemoveRealm = tt.short, tt.short
@@ -255,7 +255,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestChoiceRefused spoils the client's last token.
+// TestChoiceRefused modifies the client's last token.
 func TestChoiceRefused(t *testing.T) {
 	s := newTestService(t, nil, zk1Key)
 	ticket := issue(t, zk1Key, alice, aes256SHA1, nil)
@@ -264,7 +264,7 @@ func TestChoiceRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	spoil := func(change func(b []byte) []byte) []byte { return change(slices.Clone(good)) }
+	modified := func(change func(b []byte) []byte) []byte { return change(slices.Clone(good)) }
 	layer, _ := wrap(ticket.sessionKey, usageClientWrap, 77, []byte{4, 0, 0, 0})
 	short, _ := wrap(ticket.sessionKey, usageClientWrap, 77, []byte{1})
 	fromServer, _ := wrap(ticket.sessionKey, usageServerWrap, 77, []byte{1, 0, 0, 0})
@@ -273,15 +273,15 @@ func TestChoiceRefused(t *testing.T) {
 		want  string
 	}{
 		"good":        {good, ""},
-		"rotated":     {spoil(rotate), ""},
+		"rotated":     {modified(rotate), ""},
 		"layer":       {layer, `set its quality of protection to "auth"`},
 		"short":       {short, `quality of protection`},
 		"from server": {fromServer, "malformed"},
 		"empty":       {nil, "too short"},
 		"header only": {good[:16], "too short"},
-		"encrypted":   {spoil(func(b []byte) []byte { b[2] |= 2; return b }), "encrypted"},
-		"other name":  {spoil(func(b []byte) []byte { b[20] = 'b'; return b }), "wrong checksum"},
-		"long sum":    {spoil(func(b []byte) []byte { b[4] = 255; return b }), "malformed"},
+		"encrypted":   {modified(func(b []byte) []byte { b[2] |= 2; return b }), "encrypted"},
+		"other name":  {modified(func(b []byte) []byte { b[20] = 'b'; return b }), "wrong checksum"},
+		"long sum":    {modified(func(b []byte) []byte { b[4] = 255; return b }), "malformed"},
 	} {
 		server := s.NewServer(now)
 		if _, _, err := server.Step(requestToken(t, ticket, 0, nil)); err != nil {

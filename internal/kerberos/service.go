@@ -21,10 +21,10 @@ type Service struct {
 	service service
 	names   Names
 
-	mu      sync.Mutex // guards what follows
-	file    *keytabFile
-	problem string // what Reload has returned last
-	seen    *replayCache
+	mu        sync.Mutex // guards what follows
+	file      *keytabFile
+	lastError string // what Reload has returned last
+	seen      *replayCache
 }
 
 // NewService reads the keytab. It returns an error if the keytab has no usable key for the
@@ -52,13 +52,13 @@ func (s *Service) Reload() (changed bool, err error) {
 	defer s.mu.Unlock()
 	changed, err = s.file.reload()
 	if err == nil {
-		s.problem = ""
+		s.lastError = ""
 		return changed, nil
 	}
-	if err.Error() == s.problem {
+	if err.Error() == s.lastError {
 		return false, nil
 	}
-	s.problem = err.Error()
+	s.lastError = err.Error()
 	return false, fmt.Errorf("%w; the previous keys stay in effect", err)
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // MaxToken is the length of the longest token that is accepted. Tickets of users with many groups
-// have some ten thousand bytes.
+// have tens of kilobytes.
 const MaxToken = 64 << 10
 
 // Object identifiers of GSSAPI mechanisms, with their tags and lengths.
@@ -47,7 +47,7 @@ func parseFrame(token, kind []byte) ([]byte, error) {
 	}
 	body, ok := bytes.CutPrefix(raw.Bytes, kerberosOID)
 	if !ok {
-		return nil, errors.New("the token is for another mechanism than Kerberos 5")
+		return nil, errors.New("the token is for a mechanism other than Kerberos 5")
 	}
 	message, ok := bytes.CutPrefix(body, kind)
 	if !ok {

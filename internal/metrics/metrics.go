@@ -1,7 +1,7 @@
 // Package metrics records what a server does, under ZooKeeper's metric names. It has [Counter],
 // [Summary], sets of them by key, and gauges whose value is computed when it is read.
 //
-// Recording takes a few atomic operations. It does not wait, and it allocates only for the first
+// Recording takes a few atomic operations. It takes a lock and allocates only for the first
 // value of a new key. So every request can be recorded.
 //
 // The four-letter word mntr, the AdminServer's monitor command and the Prometheus endpoint all read
@@ -51,37 +51,37 @@ func (c *Counter) Reset() { c.v.Store(0) }
 
 // Gauge is a number that is computed when it is read.
 type Gauge struct {
-	name string
-	ask  func() any
+	name    string
+	compute func() any
 }
 
 // Name implements [Metric].
 func (g *Gauge) Name() string { return g.name }
 
 // Value returns the current value, an int64 or float64.
-func (g *Gauge) Value() any { return g.ask() }
+func (g *Gauge) Value() any { return g.compute() }
 
 // Values implements [Metric].
-func (g *Gauge) Values(yield func(string, any)) { yield(g.name, g.ask()) }
+func (g *Gauge) Values(yield func(string, any)) { yield(g.name, g.compute()) }
 
 // Reset implements [Metric]: it does nothing.
 func (g *Gauge) Reset() {}
 
 // GaugeSet is a set of gauges by key.
 type GaugeSet struct {
-	name string
-	ask  func(yield func(key string, value int64))
+	name    string
+	compute func(yield func(key string, value int64))
 }
 
 // Each calls yield for each key, in the order of the function that computes the values.
-func (g *GaugeSet) Each(yield func(key string, value int64)) { g.ask(yield) }
+func (g *GaugeSet) Each(yield func(key string, value int64)) { g.compute(yield) }
 
 // Name implements [Metric].
 func (g *GaugeSet) Name() string { return g.name }
 
 // Values implements [Metric]. The key comes before the name.
 func (g *GaugeSet) Values(yield func(string, any)) {
-	g.ask(func(key string, v int64) { yield(key+"_"+g.name, v) })
+	g.compute(func(key string, v int64) { yield(key+"_"+g.name, v) })
 }
 
 // Reset implements [Metric]: it does nothing.
@@ -101,21 +101,21 @@ func (r *Registry) Add(m Metric) {
 	r.list = append(r.list, m)
 }
 
-// Gauge adds a gauge with the value that ask returns. ask may be called concurrently and must not
-// block.
-func (r *Registry) Gauge(name string, ask func() int64) {
-	r.Add(&Gauge{name: name, ask: func() any { return ask() }})
+// Gauge adds a gauge with the value that compute returns. compute may be called concurrently and
+// must not block.
+func (r *Registry) Gauge(name string, compute func() int64) {
+	r.Add(&Gauge{name: name, compute: func() any { return compute() }})
 }
 
 // FloatGauge adds a gauge with a fractional value.
-func (r *Registry) FloatGauge(name string, ask func() float64) {
-	r.Add(&Gauge{name: name, ask: func() any { return ask() }})
+func (r *Registry) FloatGauge(name string, compute func() float64) {
+	r.Add(&Gauge{name: name, compute: func() any { return compute() }})
 }
 
-// GaugeSet adds a set of gauges. ask calls yield with each key and its value. Like the function of
-// a gauge, it may be called concurrently and must not block.
-func (r *Registry) GaugeSet(name string, ask func(yield func(key string, value int64))) {
-	r.Add(&GaugeSet{name: name, ask: ask})
+// GaugeSet adds a set of gauges. compute calls yield with each key and its value. Like the function
+// of a gauge, it may be called concurrently and must not block.
+func (r *Registry) GaugeSet(name string, compute func(yield func(key string, value int64))) {
+	r.Add(&GaugeSet{name: name, compute: compute})
 }
 
 // All returns the metrics in order.

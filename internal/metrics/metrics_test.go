@@ -47,30 +47,30 @@ func TestQuantilesWithinAnEighth(t *testing.T) {
 func TestRecentForgets(t *testing.T) {
 	s := newSummary("x", true)
 	now := time.Unix(1e9, 0)
-	look := func(want int64, wantN uint64) {
+	expect := func(want int64, wantN uint64) {
 		t.Helper()
 		if q, n := s.Recent(now, 0.5); q[0] != want || n != wantN {
 			t.Errorf("after %v: median %d of %d, want %d of %d", now.Sub(time.Unix(1e9, 0)), q[0], n, want, wantN)
 		}
 	}
-	look(0, 0)
+	expect(0, 0)
 	s.Observe(1)
-	look(1, 1)
+	expect(1, 1)
 	for range 5 {
 		now = now.Add(step)
 		s.Observe(5)
 		s.Observe(5)
 		s.Recent(now)
 	}
-	look(5, 11)
+	expect(5, 11)
 	now = now.Add(3 * step)
-	look(5, 4) // only two of the last five steps have values
+	expect(5, 4) // only two of the last five steps have values
 	now = now.Add(2 * Window)
-	look(0, 0)
+	expect(0, 0)
 	s.Observe(7)
-	look(7, 1)
+	expect(7, 1)
 	s.Reset()
-	look(0, 0)
+	expect(0, 0)
 }
 
 func TestBucketsCoverEveryValue(t *testing.T) {
@@ -124,8 +124,8 @@ func TestFullSetTakesNoLock(t *testing.T) {
 	for i := range MaxKeys + 1 {
 		s.Add(fmt.Sprint(i), 1)
 	}
-	s.by.mu.Lock()
-	unlock := time.AfterFunc(time.Minute, s.by.mu.Unlock)
+	s.byKey.mu.Lock()
+	unlock := time.AfterFunc(time.Minute, s.byKey.mu.Unlock)
 	s.Add("new", 1)
 	if !unlock.Stop() {
 		t.Error("Add has waited for the lock")

@@ -138,6 +138,7 @@ type Server struct {
 
 	// The time that a batch of writes spends in each stage, in microseconds. ZooKeeper does not
 	// have these metrics.
+
 	// Convert requests to transactions.
 	PlanTime *Summary `metric:"zebu_write_stage_plan_us,advanced"`
 	LogTime  *Summary `metric:"zebu_write_stage_log_us,advanced"` // write the log and fsync it

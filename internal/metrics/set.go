@@ -15,15 +15,15 @@ const (
 	OtherKey = "other"
 )
 
-// keyed is a map that only grows. It is read without a lock.
-type keyed[M any] struct {
+// metricMap is a map that only grows. It is read without a lock.
+type metricMap[M any] struct {
 	mu  sync.Mutex
 	all atomic.Pointer[map[string]*M] // the stored map is never modified
 }
 
 // get returns the metric for key. It calls create if there is none. key may be a part of a buffer
 // that changes later.
-func (k *keyed[M]) get(key string, create func(key string) *M) *M {
+func (k *metricMap[M]) get(key string, create func(key string) *M) *M {
 	if all := k.all.Load(); all != nil {
 		if m := (*all)[key]; m != nil {
 			return m
@@ -54,7 +54,7 @@ func (k *keyed[M]) get(key string, create func(key string) *M) *M {
 }
 
 // each calls yield for all keys in sorted order.
-func (k *keyed[M]) each(yield func(key string, m *M)) {
+func (k *metricMap[M]) each(yield func(key string, m *M)) {
 	all := k.all.Load()
 	if all == nil {
 		return
@@ -68,11 +68,11 @@ func (k *keyed[M]) each(yield func(key string, m *M)) {
 type SummarySet struct {
 	name     string
 	advanced bool
-	by       keyed[Summary]
+	byKey    metricMap[Summary]
 }
 
 // Observe adds a value under key. The key may be a part of a buffer that changes later.
-func (s *SummarySet) Observe(key string, v int64) { s.by.get(key, s.create).Observe(v) }
+func (s *SummarySet) Observe(key string, v int64) { s.byKey.get(key, s.create).Observe(v) }
 
 func (s *SummarySet) create(key string) *Summary {
 	m := newSummary(s.name, s.advanced)
@@ -84,40 +84,40 @@ func (s *SummarySet) create(key string) *Summary {
 func (s *SummarySet) Advanced() bool { return s.advanced }
 
 // Each calls yield for all keys in sorted order.
-func (s *SummarySet) Each(yield func(key string, m *Summary)) { s.by.each(yield) }
+func (s *SummarySet) Each(yield func(key string, m *Summary)) { s.byKey.each(yield) }
 
 // Name implements [Metric].
 func (s *SummarySet) Name() string { return s.name }
 
 // Values implements [Metric]. The key comes before the name.
 func (s *SummarySet) Values(yield func(string, any)) {
-	s.by.each(func(_ string, m *Summary) { m.Values(yield) })
+	s.byKey.each(func(_ string, m *Summary) { m.Values(yield) })
 }
 
 // Reset implements [Metric]. It keeps the keys.
-func (s *SummarySet) Reset() { s.by.each(func(_ string, m *Summary) { m.Reset() }) }
+func (s *SummarySet) Reset() { s.byKey.each(func(_ string, m *Summary) { m.Reset() }) }
 
 // CounterSet is a set of counters by key.
 type CounterSet struct {
-	name string
-	by   keyed[Counter]
+	name  string
+	byKey metricMap[Counter]
 }
 
 // Add adds n under key. The key may be a part of a buffer that changes later.
-func (s *CounterSet) Add(key string, n int64) { s.by.get(key, s.create).Add(n) }
+func (s *CounterSet) Add(key string, n int64) { s.byKey.get(key, s.create).Add(n) }
 
 func (s *CounterSet) create(key string) *Counter { return &Counter{name: key + "_" + s.name} }
 
 // Each calls yield for all keys in sorted order.
-func (s *CounterSet) Each(yield func(key string, m *Counter)) { s.by.each(yield) }
+func (s *CounterSet) Each(yield func(key string, m *Counter)) { s.byKey.each(yield) }
 
 // Name implements [Metric].
 func (s *CounterSet) Name() string { return s.name }
 
 // Values implements [Metric]. The key comes before the name.
 func (s *CounterSet) Values(yield func(string, any)) {
-	s.by.each(func(_ string, m *Counter) { m.Values(yield) })
+	s.byKey.each(func(_ string, m *Counter) { m.Values(yield) })
 }
 
 // Reset implements [Metric]. It keeps the keys.
-func (s *CounterSet) Reset() { s.by.each(func(_ string, m *Counter) { m.Reset() }) }
+func (s *CounterSet) Reset() { s.byKey.each(func(_ string, m *Counter) { m.Reset() }) }

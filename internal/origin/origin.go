@@ -2,7 +2,9 @@
 //
 // A browser sends the requests of any page to any server that it can reach, including servers on
 // the user's own machine. It puts the page's origin (scheme, host and port) into the header Origin.
-// Other programs do not send this header, so requests without it are always allowed.
+// Other programs do not send this header, so requests without it are always allowed. Browsers also
+// omit it from the GET request for a link or an image, whose answer the page cannot read. This
+// package does not recognise such requests.
 //
 // [net/http.CrossOriginProtection] is not sufficient, because it allows every GET, and some GET
 // commands of the AdminServer change something.

@@ -70,7 +70,7 @@ func TestSameOrigin(t *testing.T) {
 		{"127.0.0.1.evil.example:8080", "http://127.0.0.1.evil.example:8080", false},
 	} {
 		if got := IsSameOrigin(request(tt.host, tt.origin), names); got != tt.want {
-			t.Errorf("IsOwnHost(Host %s, Origin %s) = %v", tt.host, tt.origin, got)
+			t.Errorf("IsSameOrigin(Host %s, Origin %s) = %v", tt.host, tt.origin, got)
 		}
 	}
 	if IsSameOrigin(request("127.0.0.1:8080"), names) {

@@ -73,7 +73,7 @@ func (c *Client) respond(f map[string]string) ([]byte, error) {
 		x.realm = c.names.Realm
 	}
 	var b strings.Builder
-	user := string(octets(x.user))
+	user := string(hashInput(x.user))
 	if strings.EqualFold(f["charset"], "utf-8") {
 		b.WriteString("charset=utf-8,")
 		user = x.user

@@ -52,7 +52,7 @@ type exchange struct {
 
 // response returns the client's response. With an empty prefix, it returns the server's rspauth.
 func (x *exchange) response(prefix string) string {
-	secret := md5.Sum(bytes.Join([][]byte{octets(x.user), octets(x.realm), octets(x.password)}, []byte{':'}))
+	secret := md5.Sum(bytes.Join([][]byte{hashInput(x.user), hashInput(x.realm), hashInput(x.password)}, []byte{':'}))
 	a1 := append(secret[:], ":"+x.nonce+":"+x.cnonce...)
 	if x.hasAuthzid {
 		a1 = append(a1, ":"+x.authzid...)
@@ -61,9 +61,9 @@ func (x *exchange) response(prefix string) string {
 		md5hex([]byte(prefix+":"+x.uri))))
 }
 
-// octets returns the bytes of s that are hashed. They are ISO 8859-1 if all characters exist there,
-// otherwise UTF-8 (RFC 2831, 2.1.2.1).
-func octets(s string) []byte {
+// hashInput returns the bytes of s that are hashed. They are ISO 8859-1 if all characters exist
+// there, otherwise UTF-8 (RFC 2831, 2.1.2.1).
+func hashInput(s string) []byte {
 	latin := make([]byte, 0, len(s))
 	for _, r := range s {
 		if r > 0xFF {

@@ -132,7 +132,7 @@ func TestServerRejects(t *testing.T) {
 // TestHandshakesShareNoState tests ZOOKEEPER-4839: after a successful handshake, the next
 // handshake with an unknown user must not authenticate as the previous user.
 func TestHandshakesShareNoState(t *testing.T) {
-	shake := func(user, password string) (*Server, error) {
+	handshake := func(user, password string) (*Server, error) {
 		s, c := NewServer(QuorumLinks, "n", users), NewClient(QuorumLinks, user, password, "c")
 		challenge, err := s.Step(nil)
 		if err != nil {
@@ -151,19 +151,19 @@ func TestHandshakesShareNoState(t *testing.T) {
 	}
 	for _, user := range []string{"bob", "zoë", "odd", "empty", "日本"} {
 		password, _ := users(user)
-		if s, err := shake(user, password); err != nil || s.User() != user {
+		if s, err := handshake(user, password); err != nil || s.User() != user {
 			t.Errorf("%s: %q, %v", user, s.User(), err)
 		}
 		for _, bad := range []string{"eve", "", user + "x"} {
-			if s, err := shake(bad, password); err == nil || s.Done() {
+			if s, err := handshake(bad, password); err == nil || s.Done() {
 				t.Errorf("%q passes after %s", bad, user)
 			}
 		}
-		if s, err := shake(user, password+"x"); !errors.Is(err, ErrDenied) || s.Done() {
+		if s, err := handshake(user, password+"x"); !errors.Is(err, ErrDenied) || s.Done() {
 			t.Errorf("%s with a wrong password: %v", user, err)
 		}
 	}
-	if _, err := shake("eve", ""); !errors.Is(err, ErrDenied) {
+	if _, err := handshake("eve", ""); !errors.Is(err, ErrDenied) {
 		t.Errorf("an unknown user with the empty password: %v", err)
 	}
 }
