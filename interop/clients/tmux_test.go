@@ -107,14 +107,14 @@ func TestTerminal(t *testing.T) {
 	term.shows("watch /fruit")
 	other := peertest.Connect(t, 10*time.Second, s.Addr)
 	// Repeat until the shell has set its watch.
-	for n := 0; !strings.Contains(term.tmux("capture-pane", "-p"), "/fruit/plum"); n++ {
-		if n > 200 {
-			t.Fatalf("the shell does not follow:\n%s", term.tmux("capture-pane", "-p"))
-		}
+	var screen string
+	peertest.Poll(t, peertest.StepTimeout, "event in the shell", func() bool {
 		if _, err := other.Create("/fruit/plum", nil, 0, zk.WorldACL(zk.PermAll)); err != nil {
 			_ = other.Delete("/fruit/plum", -1)
 		}
-	}
+		screen = term.tmux("capture-pane", "-p")
+		return strings.Contains(screen, "/fruit/plum")
+	}, &screen)
 	term.sendKeys("C-c")
 	term.sendLine("whoami")
 	term.shows("Auth scheme")

@@ -72,18 +72,12 @@ func freeAddress(t *testing.T) string { return fmt.Sprint("127.0.0.1:", peertest
 // awaitEtcd waits until a server answers etcdctl.
 func awaitEtcd(t *testing.T, shell peertest.EtcdTool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	for {
+	var stderr string
+	peertest.Poll(t, time.Minute, "answer to etcdctl", func() (ok bool) {
+		_, stderr, ok = shell.Run(t.Context(), "get", "awaited")
 		// An authentication error is an answer, too.
-		_, stderr, ok := shell.Run(ctx, "get", "awaited")
-		switch {
-		case ok || strings.Contains(stderr, "user name is empty"):
-			return
-		case ctx.Err() != nil:
-			t.Fatalf("the server does not serve: %s", stderr)
-		}
-	}
+		return ok || strings.Contains(stderr, "user name is empty")
+	}, &stderr)
 }
 
 // authScript has the commands of administrators and users, including some that must fail.

@@ -51,24 +51,17 @@ func etcdClient(e *peertest.Ensemble, ids ...int) *clientv3.Client {
 	return c
 }
 
-// eventually repeats f until it succeeds. It waits long enough for an ensemble to elect a leader.
+// eventually is [peertest.Poll] for a request that must succeed. Each attempt has its own timeout.
 func eventually(t *testing.T, what string, f func(ctx context.Context) error) {
 	t.Helper()
-	var last error
-	deadline := time.Now().Add(30 * time.Second)
-	for time.Now().Before(deadline) {
+	var last string
+	peertest.Poll(t, peertest.RecoveryLimit, "success of "+what, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		last = f(ctx)
-		cancel()
-		if last == nil {
-			return
-		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-t.Context().Done():
-		}
-	}
-	t.Fatalf("%s: %v", what, last)
+		defer cancel()
+		err := f(ctx)
+		last = fmt.Sprint(err)
+		return err == nil
+	}, &last)
 }
 
 // sameEtcd waits until all running members have the same key space, and returns its revision.

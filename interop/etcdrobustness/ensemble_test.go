@@ -6,12 +6,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"zebu/internal/freeport"
 	"zebu/internal/peers"
+	"zebu/internal/peertest"
 )
 
 // build compiles zebu with the versions in its own go.mod.
@@ -130,17 +130,18 @@ func (e *ensemble) serving(m *member) {
 }
 
 // leader waits for a leader.
-func (e *ensemble) leader() *member {
+func (e *ensemble) leader() (leader *member) {
 	e.t.Helper()
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); e.wait(20 * time.Millisecond) {
+	peertest.Poll(e.t, time.Minute, "leader", func() bool {
 		for _, m := range e.members {
-			if text, err := peers.FourLetterWord(m.addr(), "srvr"); err == nil && strings.Contains(text, "Mode: leader") {
-				return m
+			if peertest.WordField(m.addr(), "srvr", "Mode: ") == "leader" {
+				leader = m
+				return true
 			}
 		}
-	}
-	e.t.Fatal("no leader")
-	return nil
+		return false
+	})
+	return leader
 }
 
 // follower returns a random member that does not lead, perhaps the observer. It waits until this

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -25,6 +26,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"zebu/internal/peers"
+	"zebu/internal/peertest"
 )
 
 // load is a kind of traffic from etcd's tests.
@@ -184,17 +186,14 @@ func final(ctx context.Context, e *ensemble, set *client.ClientSet) {
 	if err != nil {
 		e.t.Fatal(err)
 	}
-	for {
+	var last string
+	peertest.Poll(e.t, 2*time.Minute, "successful write", func() bool {
 		bounded, cancel := context.WithTimeout(ctx, 5*time.Second)
-		_, err = c.Put(bounded, "tombstone", "true")
-		cancel()
-		if err == nil {
-			return
-		}
-		if ctx.Err() != nil {
-			e.t.Fatal(err)
-		}
-	}
+		defer cancel()
+		_, err := c.Put(bounded, "tombstone", "true")
+		last = fmt.Sprint(err)
+		return err == nil
+	}, &last)
 }
 
 // equal waits until all servers have the same key space.
@@ -205,25 +204,21 @@ func equal(ctx context.Context, e *ensemble) {
 		e.t.Fatal(err)
 	}
 	defer c.Close()
-	for {
-		seen, what := map[string]bool{}, ""
+	var last string
+	peertest.Poll(e.t, 2*time.Minute, "equal key spaces", func() bool {
+		var seen []string
 		for _, endpoint := range e.endpoints() {
 			h, err := c.HashKV(ctx, endpoint, 0)
-			if ctx.Err() != nil {
-				e.t.Fatalf("key spaces are not equal: %s: %v", what, err)
+			if err != nil {
+				seen = append(seen, err.Error())
+				continue
 			}
-			state := fmt.Sprint(err)
-			if err == nil {
-				state = fmt.Sprintf("%x at %d, compacted at %d", h.Hash, h.HashRevision, h.CompactRevision)
-			}
-			seen[state] = true
-			what += state + "; "
+			seen = append(seen,
+				fmt.Sprintf("%x at %d, compacted at %d", h.Hash, h.HashRevision, h.CompactRevision))
 		}
-		if len(seen) == 1 {
-			return
-		}
-		e.wait(50 * time.Millisecond)
-	}
+		last = strings.Join(seen, "; ")
+		return len(slices.Compact(seen)) == 1
+	}, &last)
 }
 
 // check compares the results of the clients with the logs and with etcd's model.
