@@ -194,10 +194,14 @@ func TestEtcdctlSnapshot(t *testing.T) {
 	must(peertest.Etcdutl(t), "snapshot", "restore", saved, "--data-dir="+restored, "--initial-cluster=default=http://"+endpoint, "--initial-advertise-peer-urls=http://"+endpoint)
 	theirs := peertest.Etcdctl(t, etcdServer(t, restored))
 	for _, line := range []string{
-		"get --prefix --rev=3 \x00", "--user=root:secret get --from-key a -w fields", "--user=root:secret get a --rev=2", "--user=u:pw get a", "--user=u:pw get c",
+		"--user=root:secret get --from-key a --rev=3",
+		"--user=root:secret get --from-key a -w fields", "--user=root:secret get a --rev=2", "--user=u:pw get a", "--user=u:pw get c",
 		"--user=root:secret lease list", "--user=root:secret role get r", "--user=root:secret user get u",
 	} {
 		want, got := etcdctlOutput(t.Context(), ours, strings.Fields(line)), etcdctlOutput(t.Context(), theirs, strings.Fields(line))
+		if strings.Contains(want, "fork/exec") {
+			t.Errorf("etcdctl %q has not started: %s", line, want)
+		}
 		for _, own := range []string{"MemberID", "ClusterID", "RaftTerm"} {
 			want, got = withoutField(want, own), withoutField(got, own)
 		}

@@ -78,8 +78,8 @@ func sameEtcd(e *peertest.Ensemble) (revision int64) {
 			cancel()
 			c.Close()
 			if err != nil {
-				seen = append(seen, err.Error())
-				continue
+				hashes = fmt.Sprintf("member %d: %v", id, err)
+				return false
 			}
 			seen = append(seen, fmt.Sprintf("%x at %d", h.Hash, h.HashRevision))
 			revision = h.HashRevision

@@ -210,8 +210,8 @@ func equal(ctx context.Context, e *ensemble) {
 		for _, endpoint := range e.endpoints() {
 			h, err := c.HashKV(ctx, endpoint, 0)
 			if err != nil {
-				seen = append(seen, err.Error())
-				continue
+				last = fmt.Sprintf("%s: %v", endpoint, err)
+				return false
 			}
 			seen = append(seen,
 				fmt.Sprintf("%x at %d, compacted at %d", h.Hash, h.HashRevision, h.CompactRevision))
