@@ -28,7 +28,7 @@ func StartProcess(log, program string, args ...string) (*Process, error) {
 	defer out.Close()
 	p := &Process{cmd: exec.Command(program, args...), log: log, ended: make(chan struct{})}
 	p.cmd.Stdout, p.cmd.Stderr = out, out
-	dieWithParent(p.cmd)
+	KillWithParent(p.cmd)
 	if err := p.cmd.Start(); err != nil {
 		return nil, err
 	}

@@ -5,6 +5,8 @@ import (
 	"syscall"
 )
 
-// dieWithParent makes the kernel kill the server when the test process ends without cleaning up,
-// for example after a test timeout.
-func dieWithParent(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
+// KillWithParent makes the kernel kill cmd when the test process ends without cleaning up, for
+// example after a test timeout.
+func KillWithParent(cmd *exec.Cmd) {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+}

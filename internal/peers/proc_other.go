@@ -4,4 +4,5 @@ package peers
 
 import "os/exec"
 
-func dieWithParent(*exec.Cmd) {}
+// KillWithParent has an effect only on Linux.
+func KillWithParent(*exec.Cmd) {}

@@ -101,7 +101,7 @@ func Launch(m Factory, c Config) (*Server, error) {
 	s.cmd = m.Command(cfg, c.Properties)
 	s.cmd.Stdout, s.cmd.Stderr = log, log
 	s.cmd.Dir = c.Dir
-	dieWithParent(s.cmd)
+	KillWithParent(s.cmd)
 	if err := s.cmd.Start(); err != nil {
 		log.Close()
 		return nil, err

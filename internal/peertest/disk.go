@@ -5,7 +5,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"syscall"
 	"testing"
 
 	"zebu/internal/peers"
@@ -26,7 +25,7 @@ func NewSmallDisk(t *testing.T, size string) *SmallDisk {
 	// The process prints a line when the file system is mounted. Then it only keeps the namespace
 	// alive.
 	d.holder = exec.Command("unshare", "-rm", "sh", "-c", `mount -t tmpfs -o "size=$0" none "$1" && echo && exec sleep 1000000`, size, d.Dir)
-	d.holder.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	peers.KillWithParent(d.holder)
 	out, err := d.holder.StdoutPipe()
 	if err == nil {
 		err = d.holder.Start()

@@ -16,6 +16,7 @@ import (
 
 	"zebu/internal/fourletter"
 	"zebu/internal/freeport"
+	"zebu/internal/peers"
 )
 
 // Network connects the members of a [FaultCluster].
@@ -160,7 +161,7 @@ func (c *FaultCluster) Start(m *FaultMember) {
 	defer log.Close()
 	cmd := c.net.command(m.ID, exec.Command(c.binary, "server", filepath.Join(c.home(m.ID), "zoo.cfg")))
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	peers.KillWithParent(cmd)
 	if err := cmd.Start(); err != nil {
 		c.t.Fatal(err)
 	}

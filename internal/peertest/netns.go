@@ -8,8 +8,9 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
+
+	"zebu/internal/peers"
 )
 
 // NamespaceNetwork gives each member its own network namespace. The test's process routes packets
@@ -41,7 +42,7 @@ func inNamespace(t *testing.T) (here, done bool) {
 	}
 	cmd := exec.CommandContext(t.Context(), "unshare", args...)
 	cmd.Env = append(os.Environ(), inNamespaceVariable+"=1", "ZEBU_BINARY="+Zebu(t).Binary)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	peers.KillWithParent(cmd)
 	out, err := cmd.CombinedOutput()
 	t.Logf("in network namespaces:\n%s", out)
 	if err != nil {
@@ -85,7 +86,7 @@ func (l *NamespaceNetwork) join(id int) {
 	// The process prints a line when it runs in the new namespace. Then it only keeps the namespace
 	// alive.
 	h := exec.Command("unshare", "-n", "sh", "-c", "echo; exec sleep 1000000")
-	h.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	peers.KillWithParent(h)
 	out, err := h.StdoutPipe()
 	if err == nil {
 		err = h.Start()
