@@ -75,6 +75,7 @@ func TestQuota(t *testing.T) {
 func TestLeases(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
 	c, ctx := s.client(t), testContext(t)
+	began := time.Now()
 	short := must[*clientv3.LeaseGrantResponse](t)(c.Grant(ctx, 1))
 	kept := must[*clientv3.LeaseGrantResponse](t)(c.Grant(ctx, 2))
 	if short.TTL != 2 || short.ID == kept.ID {
@@ -86,8 +87,7 @@ func TestLeases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	began := time.Now()
-	watching := c.Watch(ctx, "short")
+	watching := c.Watch(ctx, "short", clientv3.WithRev(1))
 	for r := range watching {
 		if len(r.Events) > 0 && r.Events[0].Type == clientv3.EventTypeDelete {
 			break

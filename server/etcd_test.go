@@ -29,7 +29,7 @@ func etcdConfig(t *testing.T) *conf.Config {
 
 func (s *Server) mustPut(t *testing.T, key, value string) int64 {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	res, err := s.Propose(ctx, mvcc.NewRecord(&pb.PutRequest{Key: []byte(key), Value: []byte(value)}))
 	if err = errors.Join(err, res.Err); err != nil {

@@ -471,8 +471,12 @@ func TestNamesAreResolvedAgain(t *testing.T) {
 
 func TestBindRetries(t *testing.T) {
 	t.Parallel()
-	taken := listenRaw(t)
-	addr := hostPort(t, taken.Addr())
+	addr := freePort(t) // the kernel could give one of its own ports to another connection
+	taken, err := net.Listen("tcp", addr.String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
 	o := MeshOptions{ID: 1, Addrs: []proto.HostPort{addr}, BindTries: 3}
 	if m, err := startMesh(t.Context(), o, time.Millisecond); err == nil {
 		m.Close()

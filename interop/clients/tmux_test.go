@@ -56,7 +56,7 @@ func (term *terminal) sendLine(text string) {
 func (term *terminal) shows(texts ...string) {
 	term.t.Helper()
 	screen := ""
-	peertest.Poll(term.t, 15*time.Second, strings.Join(texts, ", "), func() bool {
+	peertest.Poll(term.t, peertest.StepTimeout, strings.Join(texts, ", "), func() bool {
 		screen = term.tmux("capture-pane", "-p")
 		for _, text := range texts {
 			if !strings.Contains(screen, text) {

@@ -159,6 +159,10 @@ func TestEnsembleBackToZooKeeper(t *testing.T) {
 	putEtcd(t, e.Member(1).EtcdPort, "key", "1")
 	e.Kill(3) // for transactions in another epoch
 	putEtcd(t, e.Member(2).EtcdPort, "key", "2")
+	peertest.Poll(t, peertest.StepTimeout, "connection after the election", func() bool {
+		_, err := c.Sync("/")
+		return err == nil
+	})
 	c.MustSync()
 	c.MustCreate("/later", "x", 0)
 	c.Close()

@@ -69,7 +69,7 @@ func (d *diskServer) put(most int) error {
 // requireKeys checks that all acknowledged keys exist.
 func (d *diskServer) requireKeys() {
 	d.t.Helper()
-	ctx, cancel := context.WithTimeout(d.t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(d.t.Context(), peertest.StepTimeout)
 	defer cancel()
 	resp, err := d.etcd.Get(ctx, "", clientv3.WithPrefix(), clientv3.WithCountOnly())
 	if err != nil {

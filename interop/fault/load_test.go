@@ -190,7 +190,10 @@ func (c *faultClient) run() {
 // checkError reports whether a server failure explains an error. It reports any other error as a
 // violation.
 func (c *faultClient) checkError(err error) bool {
-	if errors.Is(err, zk.ErrConnectionClosed) || errors.Is(err, zk.ErrNoServer) || errors.Is(err, zk.ErrSessionExpired) || errors.Is(err, zk.ErrSessionMoved) {
+	var send *net.OpError // go-zookeeper returns the error of a failed write to its socket
+	if errors.As(err, &send) || errors.Is(err, zk.ErrConnectionClosed) ||
+		errors.Is(err, zk.ErrNoServer) || errors.Is(err, zk.ErrSessionExpired) ||
+		errors.Is(err, zk.ErrSessionMoved) {
 		return true
 	}
 	if !c.bad[err.Error()] {
