@@ -45,7 +45,7 @@ func Consecutive(n int) (int, error) {
 	defer pool.mu.Unlock()
 	for free := 0; ; {
 		if pool.next%block == 0 {
-			if err := claim(); err != nil {
+			if err := reserveBlock(); err != nil {
 				return 0, err
 			}
 			free = 0
@@ -65,10 +65,10 @@ func Consecutive(n int) (int, error) {
 	}
 }
 
-// claim reserves a block that no other process has, by listening on its first port.
-func claim() error {
+// reserveBlock reserves a block that no other process has, by listening on its first port.
+func reserveBlock() error {
 	start := rand.IntN(blocks)
-	var refused error
+	var lastErr error
 	for i := range blocks {
 		port := first + (start+i)%blocks*block
 		l, err := listen(port)
@@ -77,9 +77,9 @@ func claim() error {
 			pool.next = port + 1
 			return nil
 		}
-		refused = err
+		lastErr = err
 	}
-	return fmt.Errorf("no block of %d free ports from %d to %d: %w", block, first, end-1, refused)
+	return fmt.Errorf("no block of %d free ports from %d to %d: %w", block, first, end-1, lastErr)
 }
 
 func listen(port int) (net.Listener, error) {

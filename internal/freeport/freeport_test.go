@@ -24,7 +24,7 @@ func TestNext(t *testing.T) {
 		return
 	}
 	seen := map[int]bool{}
-	draw := func(port int) {
+	record := func(port int) {
 		if seen[port] {
 			t.Errorf("port %d twice", port)
 		}
@@ -38,7 +38,7 @@ func TestNext(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		draw(port)
+		record(port)
 		l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 		if err != nil {
 			t.Fatal(err)
@@ -57,7 +57,7 @@ func TestNext(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			draw(port)
+			record(port)
 		}
 	}
 	if len(seen) != 2*n {

@@ -77,7 +77,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		}
 		failed = failed || !ok
 	}
-	r.summary()
+	r.printSummary()
 	if failed {
 		return errFailed
 	}

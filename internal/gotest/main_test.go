@@ -34,7 +34,7 @@ func TestReporter(t *testing.T) {
 	if err := r.read(strings.NewReader(stream)); err != nil {
 		t.Fatal(err)
 	}
-	r.summary()
+	r.printSummary()
 	want := `    x_test.go:7: wrong
 --- FAIL: TestBad (0.00s)
 === RUN   TestStuck

@@ -66,28 +66,28 @@ func (r *reporter) read(events io.Reader) error {
 			if !ok {
 				return readErr
 			}
-			if r.line(line) {
+			if r.handleLine(line) {
 				progress.Reset(progressInterval)
 			}
 		case now := <-progress.C:
-			r.progress(now)
+			r.printProgress(now)
 		}
 	}
 }
 
-// line processes one line and reports whether a package has ended.
-func (r *reporter) line(line []byte) bool {
+// handleLine processes one line and reports whether a package has ended.
+func (r *reporter) handleLine(line []byte) bool {
 	var e event
 	if json.Unmarshal(line, &e) != nil {
 		fmt.Fprintf(r.out, "%s", line) // go test prints some errors as plain text
 		return false
 	}
-	r.take(e)
+	r.handleEvent(e)
 	return e.Test == "" && (e.Action == "pass" || e.Action == "fail" || e.Action == "skip")
 }
 
-// progress prints the test that has been running longest.
-func (r *reporter) progress(now time.Time) {
+// printProgress prints the test that has been running longest.
+func (r *reporter) printProgress(now time.Time) {
 	var longest test
 	since := now
 	for t, started := range r.running {
@@ -107,7 +107,7 @@ func (r *reporter) progress(now time.Time) {
 	fmt.Fprintf(r.out, "... %v: running %s of %s%s\n", passed, longest.Name, longest.Package, others)
 }
 
-func (r *reporter) take(e event) {
+func (r *reporter) handleEvent(e event) {
 	t := test{e.Package, e.Test}
 	switch e.Action {
 	case "run":
@@ -125,12 +125,12 @@ func (r *reporter) take(e event) {
 		r.finish(t, e.Test == "")
 	case "fail":
 		if e.Test == "" {
-			r.unfinished(e.Package)
+			r.printUnfinished(e.Package)
 		}
 		r.finish(t, true)
 	case "skip":
 		if e.Test != "" {
-			why := reason(r.output[t])
+			why := skipReason(r.output[t])
 			if strings.HasPrefix(why, "not in short mode") {
 				r.long++
 			} else {
@@ -141,9 +141,9 @@ func (r *reporter) take(e event) {
 	}
 }
 
-// unfinished prints the output of tests that were still running when their package failed. One of
+// printUnfinished prints the output of tests that were still running when their package failed. One of
 // them may have ended the process.
-func (r *reporter) unfinished(pkg string) {
+func (r *reporter) printUnfinished(pkg string) {
 	var left []test
 	for t := range r.output {
 		if t.Package == pkg && t.Name != "" {
@@ -165,9 +165,9 @@ func (r *reporter) finish(t test, show bool) {
 	delete(r.running, t)
 }
 
-// reason returns the text that a test passed to Skip: the last line that go test did not write
+// skipReason returns the text that a test passed to Skip: the last line that go test did not write
 // itself.
-func reason(output []string) string {
+func skipReason(output []string) string {
 	for _, line := range slices.Backward(output) {
 		line = strings.TrimSpace(line)
 		if line == "" || strings.HasPrefix(line, "=== ") || strings.HasPrefix(line, "--- ") {
@@ -181,8 +181,8 @@ func reason(output []string) string {
 	return "no reason given"
 }
 
-// summary prints the skipped tests by reason.
-func (r *reporter) summary() {
+// printSummary prints the skipped tests by reason.
+func (r *reporter) printSummary() {
 	if r.long > 0 {
 		fmt.Fprintf(r.out, "\n%d long tests were skipped: make test-all runs them.\n", r.long)
 	}

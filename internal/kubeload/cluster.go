@@ -107,8 +107,8 @@ func buildAPIServer(ctx context.Context) (string, error) {
 	return program, nil
 }
 
-// kubeconfig names the API server itself. It requires the address of a kube-apiserver, but needs no
-// answers from it.
+// kubeconfig points to the API server itself. The API server requires the address of a
+// kube-apiserver, but needs no answers from it.
 const kubeconfig = `{"apiVersion": "v1", "kind": "Config", "current-context": "self",
 "contexts": [{"name": "self", "context": {"cluster": "self", "user": "self"}}],
 "clusters": [{"name": "self", "cluster": {"server": %q, "certificate-authority": "ca.crt"}}],

@@ -1,7 +1,6 @@
 // Package peers starts the servers that tests compare zebu with, and that benchmarks measure:
-// Apache ZooKeeper 3.9 from Maven, Apache ZooKeeper 3.8 from Debian, and zebu itself. Each runs in
-// its own process, with its own configuration file, on free ports of 127.0.0.1. Only tests and
-// benchmarks use this package.
+// Apache ZooKeeper 3.9 from Maven, Apache ZooKeeper 3.8 from Debian, etcd, and zebu itself. Each
+// runs in its own process, on free ports of 127.0.0.1. Only tests and benchmarks use this package.
 package peers
 
 import (

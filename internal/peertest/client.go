@@ -137,17 +137,17 @@ func RequireSameNode(t *testing.T, clients []*Client, path string) {
 }
 
 // CreateNodes creates n nodes below a new node, through all clients at once.
-func CreateNodes(t *testing.T, clients []*Client, under string, n int) {
+func CreateNodes(t *testing.T, clients []*Client, parent string, n int) {
 	t.Helper()
-	clients[0].MustCreate(under, "", 0)
+	clients[0].MustCreate(parent, "", 0)
 	var writing sync.WaitGroup
-	const lanes = 8 // concurrent writes of each client
+	const writers = 8 // concurrent writes of each client
 	for i, c := range clients {
 		c.MustSync()
-		for lane := range lanes {
+		for writer := range writers {
 			writing.Go(func() {
-				for k := i*lanes + lane; k < n; k += len(clients) * lanes {
-					path := fmt.Sprintf("%s/%05d", under, k)
+				for k := i*writers + writer; k < n; k += len(clients) * writers {
+					path := fmt.Sprintf("%s/%05d", parent, k)
 					if _, err := c.Create(path, []byte(strings.Repeat("x", k%50)), 0, WorldACL); err != nil {
 						t.Errorf("create %s through %s: %v", path, c.Server(), err)
 						return
@@ -157,7 +157,7 @@ func CreateNodes(t *testing.T, clients []*Client, under string, n int) {
 		}
 	}
 	writing.Wait()
-	t.Logf("%s loaded %s", time.Now().UTC().Format(LogTimeFormat), under)
+	t.Logf("%s loaded %s", time.Now().UTC().Format(LogTimeFormat), parent)
 }
 
 // QuietLogger discards what go-zookeeper logs.

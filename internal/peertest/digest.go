@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 	"time"
+
 	"zebu/internal/peers"
 	"zebu/proto"
 )
@@ -16,9 +17,9 @@ import (
 // target is a member that a [digestChecker] polls.
 type target struct{ name, addr string }
 
-// digestChecker collects what members report about their trees. These are the digests that the
-// four-letter word hash returns for every 128th zxid. And it is the number of transactions after
-// which the digest differed from the leader's.
+// digestChecker collects what members report about their trees. The four-letter word hash returns
+// the digest of every 128th zxid. mntr returns the number of transactions after which the digest
+// differed from the leader's.
 type digestChecker struct {
 	mu       sync.Mutex
 	targets  []target
@@ -64,7 +65,7 @@ func (d *digestChecker) lastZxid() (last proto.Zxid) {
 	return last
 }
 
-func (d *digestChecker) target(name, addr string) {
+func (d *digestChecker) addTarget(name, addr string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.targets = append(d.targets, target{name, addr})

@@ -122,7 +122,7 @@ func (e *Ensemble) Add(kind string) *Member {
 		QuorumPort: FreePort(e.T), ElectionPort: FreePort(e.T), ClientPort: FreePort(e.T),
 	}
 	e.Members = append(e.Members, m)
-	e.Digests.target(strconv.Itoa(m.ID), m.Addr())
+	e.Digests.addTarget(strconv.Itoa(m.ID), m.Addr())
 	if err := os.MkdirAll(filepath.Join(m.Dir, "data"), 0o755); err != nil {
 		e.T.Fatal(err)
 	}
@@ -172,7 +172,7 @@ func (e *Ensemble) Launch(ids ...int) {
 		if before, err := os.Stat(filepath.Join(m.Dir, "server.log")); err == nil {
 			m.logged, c.KeepFile = int(before.Size()), e.KeepConfig
 		}
-		e.note("start", m)
+		e.logEvent("start", m)
 		e.Digests.processStarted(strconv.Itoa(m.ID), m.Factory)
 		s, err := peers.Launch(m.Factory, c)
 		if err != nil {
@@ -189,8 +189,8 @@ func (e *Ensemble) Start(ids ...int) {
 	e.AwaitServing(ids...)
 }
 
-// note logs an event with the time, in the format of the servers' logs.
-func (e *Ensemble) note(what string, m *Member) {
+// logEvent logs an event with the time, in the format of the servers' logs.
+func (e *Ensemble) logEvent(what string, m *Member) {
 	e.T.Helper()
 	e.T.Logf("%s %s %v", time.Now().UTC().Format(LogTimeFormat), what, m)
 }
@@ -205,7 +205,7 @@ func (e *Ensemble) AwaitServing(ids ...int) {
 		if err := e.Member(id).Server.AwaitServing(e.T.Context()); err != nil {
 			e.T.Fatalf("member %v: %v", e.Member(id), err)
 		}
-		e.note("serving:", e.Member(id))
+		e.logEvent("serving:", e.Member(id))
 	}
 }
 
@@ -272,7 +272,7 @@ func Field(text, key string) string {
 func (e *Ensemble) Stop(id int) {
 	e.T.Helper()
 	m := e.Member(id)
-	e.note("stop", m)
+	e.logEvent("stop", m)
 	if err := m.Server.Stop(); err != nil {
 		e.T.Fatal(err)
 	}
@@ -282,7 +282,7 @@ func (e *Ensemble) Stop(id int) {
 // Kill stops a member with SIGKILL.
 func (e *Ensemble) Kill(id int) {
 	m := e.Member(id)
-	e.note("kill", m)
+	e.logEvent("kill", m)
 	m.Server.Kill()
 	m.Server = nil
 }
@@ -342,7 +342,7 @@ func (e *Ensemble) RequireSameData() {
 	var first *Member
 	for _, id := range e.Running() {
 		m := e.Member(id)
-		e.note("dump", m)
+		e.logEvent("dump", m)
 		got := e.dump(m)
 		if first == nil {
 			first, want = m, got

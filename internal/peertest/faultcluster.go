@@ -113,14 +113,14 @@ func NewFaultCluster(t *testing.T, n int, network Network) *FaultCluster {
 	return c
 }
 
-func (c *FaultCluster) home(id int) string { return filepath.Join(c.dir, strconv.Itoa(id)) }
+func (c *FaultCluster) memberDir(id int) string { return filepath.Join(c.dir, strconv.Itoa(id)) }
 
 func (c *FaultCluster) configure(id, n int) error {
 	host, port, err := net.SplitHostPort(c.net.client(id))
 	if err != nil {
 		return err
 	}
-	data := filepath.Join(c.home(id), "data")
+	data := filepath.Join(c.memberDir(id), "data")
 	lines := []string{
 		fmt.Sprintf("tickTime=%d", faultTick.Milliseconds()), "initLimit=20", fmt.Sprintf("syncLimit=%d", faultSyncLimit),
 		"dataDir=" + data, "clientPort=" + port, "clientPortAddress=" + host, "admin.enableServer=false", "4lw.commands.whitelist=*",
@@ -133,7 +133,7 @@ func (c *FaultCluster) configure(id, n int) error {
 		return err
 	}
 	return errors.Join(os.WriteFile(filepath.Join(data, "myid"), fmt.Appendln(nil, id), 0o644),
-		os.WriteFile(filepath.Join(c.home(id), "zoo.cfg"), []byte(strings.Join(lines, "\n")+"\n"), 0o644))
+		os.WriteFile(filepath.Join(c.memberDir(id), "zoo.cfg"), []byte(strings.Join(lines, "\n")+"\n"), 0o644))
 }
 
 // end kills all members. If the test has failed, it logs the end of their logs.
@@ -146,7 +146,7 @@ func (c *FaultCluster) end() {
 	}
 	for _, m := range c.Members {
 		// If there is no log, an empty one is shown.
-		log, _ := os.ReadFile(filepath.Join(c.home(m.ID), "log"))
+		log, _ := os.ReadFile(filepath.Join(c.memberDir(m.ID), "log"))
 		c.t.Logf("log of member %d ends:\n%s", m.ID, log[max(0, len(log)-6000):])
 	}
 }
@@ -154,12 +154,12 @@ func (c *FaultCluster) end() {
 // Start starts a member with its existing data.
 func (c *FaultCluster) Start(m *FaultMember) {
 	c.t.Helper()
-	log, err := os.OpenFile(filepath.Join(c.home(m.ID), "log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	log, err := os.OpenFile(filepath.Join(c.memberDir(m.ID), "log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	defer log.Close()
-	cmd := c.net.command(m.ID, exec.Command(c.binary, "server", filepath.Join(c.home(m.ID), "zoo.cfg")))
+	cmd := c.net.command(m.ID, exec.Command(c.binary, "server", filepath.Join(c.memberDir(m.ID), "zoo.cfg")))
 	cmd.Stdout, cmd.Stderr = log, log
 	peers.KillWithParent(cmd)
 	if err := cmd.Start(); err != nil {

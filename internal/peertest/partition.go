@@ -3,14 +3,14 @@ package peertest
 // partition describes which directions between members are cut, relative to the leader.
 type partition struct {
 	Name              string
-	LeaderLosesQuorum bool // the leader loses its quorum
+	LeaderLosesQuorum bool
 	Cut               func(n PartitionableNetwork, leader *FaultMember, others []*FaultMember)
 	// Minority returns the members that cannot serve.
 	Minority func(leader *FaultMember, others []*FaultMember) []*FaultMember
 }
 
-// both cuts the connection between two members in both directions.
-func both(n PartitionableNetwork, a, b *FaultMember) {
+// cutBothWays cuts the connection between two members in both directions.
+func cutBothWays(n PartitionableNetwork, a, b *FaultMember) {
 	n.Cut(a.ID, b.ID)
 	n.Cut(b.ID, a.ID)
 }
@@ -25,7 +25,7 @@ var Partitions = []partition{
 		Name: "the leader alone", LeaderLosesQuorum: true, Minority: onlyLeader,
 		Cut: func(n PartitionableNetwork, leader *FaultMember, others []*FaultMember) {
 			for _, o := range others {
-				both(n, leader, o)
+				cutBothWays(n, leader, o)
 			}
 		},
 	}, {
@@ -46,12 +46,14 @@ var Partitions = []partition{
 		Name: "a follower alone", Minority: firstOther,
 		Cut: func(n PartitionableNetwork, leader *FaultMember, others []*FaultMember) {
 			for _, o := range append(others[1:len(others):len(others)], leader) {
-				both(n, others[0], o)
+				cutBothWays(n, others[0], o)
 			}
 		},
 	}, {
 		Name: "only the link between a follower and the leader is cut", Minority: firstOther,
-		Cut: func(n PartitionableNetwork, leader *FaultMember, others []*FaultMember) { both(n, leader, others[0]) },
+		Cut: func(n PartitionableNetwork, leader *FaultMember, others []*FaultMember) {
+			cutBothWays(n, leader, others[0])
+		},
 	}, {
 		Name: "a follower receives nothing", Minority: firstOther,
 		Cut: func(n PartitionableNetwork, leader *FaultMember, others []*FaultMember) {

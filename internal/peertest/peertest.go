@@ -123,7 +123,7 @@ func StopServer(t *testing.T, s *peers.Server) {
 	}
 }
 
-// SuperDigest sets the password of the super user to "test".
+// SuperDigest is a property that sets the password of the super user to "test".
 const SuperDigest = "zookeeper.DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU="
 
 // Properties are the Java system properties that most tests use.

@@ -12,7 +12,7 @@ import (
 // replies.
 type Proxy struct {
 	ln net.Listener
-	// Closed is true after the test has closed the session.
+	// Closed is for tests, to record that the client has closed its session. The proxy ignores it.
 	Closed bool
 
 	mu     sync.Mutex
