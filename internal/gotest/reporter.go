@@ -141,8 +141,8 @@ func (r *reporter) handleEvent(e event) {
 	}
 }
 
-// printUnfinished prints the output of tests that were still running when their package failed. One of
-// them may have ended the process.
+// printUnfinished prints the output of tests that were still running when their package failed. One
+// of them may have ended the process.
 func (r *reporter) printUnfinished(pkg string) {
 	var left []test
 	for t := range r.output {

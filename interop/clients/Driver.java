@@ -23,14 +23,14 @@ import org.apache.zookeeper.data.Id;
 import org.apache.zookeeper.data.Stat;
 
 /**
- * Executes the steps of interop scenarios with ZooKeeper's Java client: one step a line on standard input, one result a
- * line on standard output.
+ * Executes the steps of interop scenarios with ZooKeeper's Java client. It reads one step from each
+ * line of its standard input, and prints one line with the result.
  */
 public final class Driver {
     private static final long WAIT_MS = 30_000;
     private static final Map<String, Session> SESSIONS = new HashMap<>();
 
-    /** One client handle; it is also its only watcher, so that an event is recorded once however often it is watched. */
+    /** A client and its only watcher. So an event is recorded once, even with several watches. */
     private static final class Session implements Watcher {
         ZooKeeper zk;
         private Event.KeeperState state = Event.KeeperState.Disconnected;

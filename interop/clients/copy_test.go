@@ -105,9 +105,8 @@ func session(t *testing.T, addr string) *ours.Client {
 	return c
 }
 
-// digestACL is the second ACL of the tree. In spite of its name it has no digest id, because
-// servers would mask it.
-var digestACL = append(ours.OpenACL(), proto.ACL{Perms: proto.PermRead, ID: proto.ID{Scheme: "ip", ID: "10.1.2.0/24"}})
+// ipACL is the second ACL of the tree. It has no digest id, because servers would mask it.
+var ipACL = append(ours.OpenACL(), proto.ACL{Perms: proto.PermRead, ID: proto.ID{Scheme: "ip", ID: "10.1.2.0/24"}})
 
 // createTree creates a tree of n nodes below root. It has flat and deep parts, null, empty and
 // large data, and two ACLs.
@@ -135,7 +134,7 @@ func createTree(t *testing.T, c *ours.Client, root string, n int) {
 			o.Data = bytes.Repeat([]byte{byte(i)}, random.IntN(200))
 		}
 		if i%7 == 0 {
-			o.ACL = digestACL
+			o.ACL = ipACL
 		}
 		if i == n/2 {
 			o.Data = bytes.Repeat([]byte("large"), 180_000)
@@ -304,7 +303,7 @@ func createDifferences(t *testing.T, c *ours.Client, src, dst string, want map[s
 		}
 	}
 	slices.Sort(leaves)
-	_, setErr := c.Set(t.Context(), "/back"+leaves[0], []byte("spoilt"), -1)
+	_, setErr := c.Set(t.Context(), "/back"+leaves[0], []byte("changed"), -1)
 	_, aclErr := c.SetACL(t.Context(), "/back"+leaves[1], []proto.ACL{{Perms: proto.PermRead | proto.PermAdmin, ID: proto.ID{Scheme: "world", ID: "anyone"}}}, -1)
 	delErr := c.Delete(t.Context(), "/back"+leaves[2], -1)
 	_, _, mkErr := c.Create(t.Context(), ours.Create{Path: "/back/extra", ACL: ours.OpenACL()})

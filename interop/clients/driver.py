@@ -1,4 +1,4 @@
-"""Executes the steps of interop scenarios with kazoo: a step a line on standard input, a result a line on output."""
+"""Executes the steps of interop scenarios with kazoo. It prints one line for each input line."""
 
 import logging
 import os
@@ -18,7 +18,7 @@ options = {}  # for later sessions
 
 
 class Session:
-    """One client; its watch method is its only watcher, so that an event is recorded once however often it is watched."""
+    """A client and its only watcher. So an event is recorded once, even with several watches."""
 
     def __init__(self, addr, timeout, client_id=None):
         # The default delay between attempts to connect grows until it exceeds the session timeout.
@@ -46,7 +46,7 @@ class Session:
             self.seen.append("%d:%s" % (TYPES[event.type], event.path))
 
     def events(self):
-        """Watchers run in order on one thread: what is dispatched after a round trip runs after them."""
+        """Returns the events so far. It first waits for the thread that runs the watchers."""
         self.zk.exists("/")
         done = threading.Event()
         self.zk.handler.dispatch_callback(type("Call", (), {"func": staticmethod(done.set), "args": ()})())

@@ -31,12 +31,12 @@ type goSession struct {
 	conn *zk.Conn
 	tls  *tls.Config
 
-	mu      sync.Mutex
-	state   zk.State
-	expired bool // remains set, because the client opens a new session at once
-	events  []string
-	moved   chan struct{} // closed and replaced when the state changes
-	was     bool          // there was a disconnection since the last wait for a connection
+	mu           sync.Mutex
+	state        zk.State
+	expired      bool // remains set, because the client opens a new session at once
+	events       []string
+	changed      chan struct{} // closed and replaced when the state changes
+	disconnected bool          // since the last wait for a connection
 
 	setWatchesSent chan struct{} // signalled when the client sends setWatches
 }
@@ -151,7 +151,7 @@ func (g *goClients) connect(w []string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	s := &goSession{tls: g.tls, moved: make(chan struct{}), setWatchesSent: make(chan struct{}, 1)}
+	s := &goSession{tls: g.tls, changed: make(chan struct{}), setWatchesSent: make(chan struct{}, 1)}
 	conn, events, err := zk.Connect([]string{w[2]}, time.Duration(ms)*time.Millisecond,
 		zk.WithEventCallback(s.event), zk.WithDialer(s.dial), zk.WithLogger(peertest.QuietLogger{}))
 	if err != nil {
@@ -174,10 +174,10 @@ func (s *goSession) event(e zk.Event) {
 	defer s.mu.Unlock()
 	if e.Type == zk.EventSession {
 		s.state = e.State
-		s.was = s.was || e.State == zk.StateDisconnected
+		s.disconnected = s.disconnected || e.State == zk.StateDisconnected
 		s.expired = s.expired || e.State == zk.StateExpired
-		close(s.moved)
-		s.moved = make(chan struct{})
+		close(s.changed)
+		s.changed = make(chan struct{})
 		return
 	}
 	if e.Type != zk.EventNotWatching {
@@ -189,11 +189,11 @@ func (s *goSession) wait(want string) (string, error) {
 	deadline := time.After(peertest.StepTimeout)
 	for {
 		s.mu.Lock()
-		connected, moved := s.state == zk.StateHasSession, s.moved
+		connected, changed := s.state == zk.StateHasSession, s.changed
 		is := map[string]bool{"connected": connected, "disconnected": !connected, "expired": s.expired}[want]
-		again := is && want == "connected" && s.was
+		again := is && want == "connected" && s.disconnected
 		if again {
-			s.was = false
+			s.disconnected = false
 		}
 		s.mu.Unlock()
 		if again {
@@ -206,7 +206,7 @@ func (s *goSession) wait(want string) (string, error) {
 			return "state=" + want, nil
 		}
 		select {
-		case <-moved:
+		case <-changed:
 		case <-deadline:
 			return "state=timeout", nil
 		}

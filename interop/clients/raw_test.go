@@ -129,7 +129,7 @@ func (x *rawRun) collect(w *peertest.RawClient, what string, op proto.OpCode) {
 	for {
 		f, err := w.ReadReply()
 		if err != nil {
-			x.logf("%s => %s", what, closed(err))
+			x.logf("%s => %s", what, describeReadError(err))
 			return
 		}
 		if f.Xid == proto.XidWatcherEvent {
@@ -141,8 +141,8 @@ func (x *rawRun) collect(w *peertest.RawClient, what string, op proto.OpCode) {
 	}
 }
 
-// closed distinguishes a closed connection from a timeout.
-func closed(err error) string {
+// describeReadError distinguishes a closed connection from a timeout.
+func describeReadError(err error) string {
 	var t net.Error
 	if errors.As(err, &t) && t.Timeout() {
 		return "silence"

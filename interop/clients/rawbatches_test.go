@@ -12,7 +12,7 @@ import (
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 // pipeline sends all requests with one write, then records the replies.
-func (x *rawRun) pipeline(w *peertest.RawClient, requests []pipelined) {
+func (x *rawRun) pipeline(w *peertest.RawClient, requests []rawRequest) {
 	var batch []byte
 	for i, r := range requests {
 		batch = append(batch, frameOf(peertest.EncodeRequest(w.Xid+int32(i)+1, r.op, r.body))...)
@@ -27,7 +27,7 @@ func (x *rawRun) pipeline(w *peertest.RawClient, requests []pipelined) {
 	}
 }
 
-type pipelined struct {
+type rawRequest struct {
 	op   proto.OpCode
 	body peertest.Record
 }
@@ -36,22 +36,22 @@ type pipelined struct {
 // before it, and events must arrive in the right order.
 func rawPipeline(x *rawRun) {
 	w := x.session()
-	create := func(p string) pipelined {
-		return pipelined{proto.OpCreate, &proto.CreateRequest{Path: p, Data: []byte("0"), ACL: peertest.OpenACL}}
+	create := func(p string) rawRequest {
+		return rawRequest{proto.OpCreate, &proto.CreateRequest{Path: p, Data: []byte("0"), ACL: peertest.OpenACL}}
 	}
-	get := func(p string, watch bool) pipelined {
-		return pipelined{proto.OpGetData, &proto.PathWatchRequest{Path: p, Watch: watch}}
+	get := func(p string, watch bool) rawRequest {
+		return rawRequest{proto.OpGetData, &proto.PathWatchRequest{Path: p, Watch: watch}}
 	}
-	set := func(p, d string, v int32) pipelined {
-		return pipelined{proto.OpSetData, &proto.SetDataRequest{Path: p, Data: []byte(d), Version: v}}
+	set := func(p, d string, v int32) rawRequest {
+		return rawRequest{proto.OpSetData, &proto.SetDataRequest{Path: p, Data: []byte(d), Version: v}}
 	}
-	exists := func(p string) pipelined {
-		return pipelined{proto.OpExists, &proto.PathWatchRequest{Path: p, Watch: true}}
+	exists := func(p string) rawRequest {
+		return rawRequest{proto.OpExists, &proto.PathWatchRequest{Path: p, Watch: true}}
 	}
-	del := func(p string) pipelined {
-		return pipelined{proto.OpDelete, &proto.PathVersion{Path: p, Version: -1}}
+	del := func(p string) rawRequest {
+		return rawRequest{proto.OpDelete, &proto.PathVersion{Path: p, Version: -1}}
 	}
-	x.pipeline(w, []pipelined{
+	x.pipeline(w, []rawRequest{
 		exists("/pipe"), create("/pipe"), get("/pipe", true), set("/pipe", "1", 0), get("/pipe", true), set("/pipe", "2", 0),
 		set("/pipe", "2", 1), get("/pipe", false), create("/pipe/a"), create("/pipe/a"), del("/pipe"), exists("/pipe/a"),
 		del("/pipe/a"), get("/pipe/a", true), {proto.OpSync, &proto.PathRequest{Path: "/pipe"}}, exists("/pipe/a"),
@@ -64,13 +64,13 @@ func rawPipeline(x *rawRun) {
 		x.exchange(other, "watch "+p, proto.OpExists, &proto.PathWatchRequest{Path: p, Watch: true})
 	}
 	x.exchange(other, "watch children", proto.OpGetChildren, &proto.PathWatchRequest{Path: "/pipe", Watch: true})
-	x.pipeline(w, []pipelined{create("/pipe/x"), create("/pipe/y"), set("/pipe/x", "1", -1), set("/pipe", "1", -1), del("/pipe/x"), del("/pipe/y"), del("/pipe")})
+	x.pipeline(w, []rawRequest{create("/pipe/x"), create("/pipe/y"), set("/pipe/x", "1", -1), set("/pipe", "1", -1), del("/pipe/x"), del("/pipe/y"), del("/pipe")})
 	x.exchange(other, "the watcher", proto.OpSync, &proto.PathRequest{Path: "/"})
 	// A long pipeline must get sequence numbers and versions without gaps.
-	var many []pipelined
+	var many []rawRequest
 	many = append(many, create("/many"))
 	for i := range 200 {
-		many = append(many, pipelined{proto.OpCreate, &proto.CreateRequest{Path: "/many/s-", ACL: peertest.OpenACL, Flags: proto.CreateMode(2 + i%2)}}, set("/many", fmt.Sprint(i), int32(i)))
+		many = append(many, rawRequest{proto.OpCreate, &proto.CreateRequest{Path: "/many/s-", ACL: peertest.OpenACL, Flags: proto.CreateMode(2 + i%2)}}, set("/many", fmt.Sprint(i), int32(i)))
 	}
 	x.pipeline(w, append(many, get("/many", false)))
 }
@@ -92,7 +92,7 @@ func rawMulti(x *rawRun) {
 		"05 fails in the middle":   peertest.EncodeMulti(create("/multi/m", 0), create("/multi/m", 0), create("/multi/n", 0)),
 		"06 read op inside":        peertest.EncodeMulti(set("/multi", 1), peertest.EncodeMultiOp(proto.OpGetData, &proto.PathWatchRequest{Path: "/multi"})),
 		"07 only read ops":         peertest.EncodeMulti(peertest.EncodeMultiOp(proto.OpGetData, &proto.PathWatchRequest{Path: "/multi"})),
-		"08 unknown op":            peertest.EncodeMulti(set("/multi", 1), peertest.EncodeMultiOp(77, str2("/multi"))),
+		"08 unknown op":            peertest.EncodeMulti(set("/multi", 1), peertest.EncodeMultiOp(77, stringRecord("/multi"))),
 		"09 setACL":                peertest.EncodeMulti(peertest.EncodeMultiOp(proto.OpSetACL, &proto.SetACLRequest{Path: "/multi", ACL: peertest.OpenACL, Version: -1})),
 		"10 multi inside":          peertest.EncodeMulti(peertest.EncodeMultiOp(proto.OpMulti, peertest.EncodeMulti())),
 		"11 no end":                peertest.JoinBytes(set("/multi", 1)),
@@ -121,7 +121,7 @@ func rawMulti(x *rawRun) {
 	x.recordZxids(x.session())
 }
 
-func str2(s string) peertest.EncodedRecord { return peertest.EncodedRecord(str(s)) }
+func stringRecord(s string) peertest.EncodedRecord { return peertest.EncodedRecord(str(s)) }
 
 func multiHeader(op proto.OpCode, done bool, err proto.ErrCode) []byte {
 	h := proto.MultiHeader{Op: op, Done: done, Err: err}
@@ -163,7 +163,7 @@ func rawWatchTypes(x *rawRun) {
 	for _, mode := range []int32{-1, 2, 3, 100, -2147483648} {
 		x.exchange(w, fmt.Sprintf("addWatch mode %d", mode), proto.OpAddWatch, &proto.AddWatchRequest{Path: "/wt", Mode: mode})
 	}
-	register := map[string]pipelined{
+	register := map[string]rawRequest{
 		"a nothing":    {proto.OpPing, nil},
 		"b data":       {proto.OpGetData, &proto.PathWatchRequest{Path: "/wt", Watch: true}},
 		"c exists":     {proto.OpExists, &proto.PathWatchRequest{Path: "/wt", Watch: true}},
@@ -260,7 +260,7 @@ func rawWatchOrder(x *rawRun) {
 		}
 		x.exchange(w, "exists", proto.OpExists, &proto.PathWatchRequest{Path: "/wo/b", Watch: true})
 	}
-	changes := []pipelined{
+	changes := []rawRequest{
 		{proto.OpSetData, &proto.SetDataRequest{Path: "/wo/a", Version: -1}},
 		{proto.OpCreate, &proto.CreateRequest{Path: "/wo/b", ACL: peertest.OpenACL}},
 		{proto.OpDelete, &proto.PathVersion{Path: "/wo/b", Version: -1}},

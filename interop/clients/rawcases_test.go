@@ -28,8 +28,8 @@ func rawCases() []rawCase {
 		{name: "watch-order", run: rawWatchOrder},
 		{name: "auth", run: rawAuth},
 		{name: "xids", run: rawXids},
-		{name: "close-session", run: rawCloseSession, anyZxid: "what is sent behind closeSession may or may not get a transaction before the connection closes"},
-		{name: "reconfig-sasl-whoami", run: rawOddOps},
+		{name: "close-session", run: rawCloseSession, anyZxid: "a request after closeSession may or may not get a transaction before the connection closes"},
+		{name: "reconfig-sasl-whoami", run: rawReconfigAndSASL},
 		{name: "versions", run: rawVersions},
 		{name: "create-container-by-op-1", run: rawContainerByCreate},
 		{name: "nulls", run: rawNulls,
@@ -67,7 +67,7 @@ func (x *rawRun) handshake(what string, frame []byte) *peertest.RawClient {
 	}
 	b, err := w.ReadFrame()
 	if err != nil {
-		x.logf("%s => %s", what, closed(err))
+		x.logf("%s => %s", what, describeReadError(err))
 		return w
 	}
 	d := proto.NewDecoder(b)
@@ -178,7 +178,7 @@ func rawUnknownOpcodes(x *rawRun) {
 		x.collect(w, "then", proto.OpNotification)
 	}
 	w := x.session()
-	x.exchange(w, "op -10 with nothing", proto.OpNotification, nil)
+	x.exchange(w, "op 0 without a body", proto.OpNotification, nil)
 	x.recordZxids(control)
 }
 
@@ -439,7 +439,7 @@ func rawXids(x *rawRun) {
 		}
 		f, err := w.ReadReply()
 		if err != nil {
-			x.logf("exists with xid %d => %s", xid, closed(err))
+			x.logf("exists with xid %d => %s", xid, describeReadError(err))
 			continue
 		}
 		x.logf("exists with xid %d => xid %d err=%v %s", xid, f.Xid, f.Err, x.body(proto.OpExists, f))
@@ -487,7 +487,7 @@ func rawCloseSession(x *rawRun) {
 
 func frameOf(b []byte) []byte { return append(i32(int32(len(b))), b...) }
 
-func rawOddOps(x *rawRun) {
+func rawReconfigAndSASL(x *rawRun) {
 	control := x.session()
 	for _, body := range []peertest.Record{
 		&proto.ReconfigRequest{NewMembers: []byte("server.1=127.0.0.1:1:2"), CurConfigID: -1},

@@ -193,9 +193,9 @@ func runShell(t *testing.T, command []string, input string) (string, int) {
 	return text, cmd.ProcessState.ExitCode()
 }
 
-// events separates watch events from the rest of the output. zkCli prints events in a separate
+// splitEvents separates watch events from the rest of the output. zkCli prints events in a separate
 // thread, so they can appear anywhere. Empty lines around events are dropped.
-func events(text string) (rest, watched string) {
+func splitEvents(text string) (rest, watched string) {
 	var a, b strings.Builder
 	for line := range strings.Lines(text) {
 		switch {
@@ -228,7 +228,7 @@ func TestShells(t *testing.T) {
 				if code != 0 {
 					t.Errorf("%s: exit code %d", name, code)
 				}
-				rest[j], watched[j] = events(text)
+				rest[j], watched[j] = splitEvents(text)
 			}
 			if len(rest[0]) < 3000 || strings.Count(watched[0], "\n") < 18 {
 				t.Fatalf("too little:\n%s\n%s", rest[0], watched[0])
@@ -285,7 +285,7 @@ func TestShellCommands(t *testing.T) {
 			var codes [2]int
 			for j, name := range []string{"zkCli", "zkCli.sh"} {
 				text, code := runShell(t, both[name](append([]string{"-server", s.Addr}, args...)...), "")
-				rest[j], _ = events(text)
+				rest[j], _ = splitEvents(text)
 				codes[j] = code
 			}
 			if args[0] == "create" {

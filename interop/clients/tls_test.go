@@ -22,12 +22,12 @@ import (
 func TestTLSClients(t *testing.T) {
 	t.Parallel()
 	pinned := certstest.Expired(t, nil, "pinned")
-	endedCA := certstest.Issue(t, nil, ca.Request{
+	expiredCA := certstest.Issue(t, nil, ca.Request{
 		Name: "Ended CA", Authority: true,
 		NotBefore: time.Now().AddDate(-1, 0, 0), NotAfter: time.Now().AddDate(0, 0, -1),
 	})
 	onBoth(t, func(t *testing.T, m peers.Factory) {
-		s := startTLSServer(t, m, []*ca.Pair{pinned, endedCA})
+		s := startTLSServer(t, m, []*ca.Pair{pinned, expiredCA})
 		for _, kind := range []*driverKind{javaDriver(), pythonDriver(), secureCDriver(), goDriver()} {
 			t.Run(kind.name, func(t *testing.T) {
 				d := steps{t, kind.start(t)}
@@ -41,9 +41,9 @@ func TestTLSClients(t *testing.T) {
 			cert     *ca.Pair
 			accepted bool
 		}{
-			"has ended and is in the trust store": {pinned, true},
-			"is from an authority that has ended": {certstest.Client(t, endedCA, "a"), true},
-			"has ended":                           {certstest.Expired(t, s.authority, "a"), false},
+			"has expired and is in the trust store": {pinned, true},
+			"is from an authority that has expired": {certstest.Client(t, expiredCA, "a"), true},
+			"has expired":                           {certstest.Expired(t, s.authority, "a"), false},
 		} {
 			if got := ruok(tls.Client(s.dial(t, "127.0.0.1"), s.config(tt.cert))); got != tt.accepted {
 				t.Errorf("a certificate that %s: accepted is %t", name, got)

@@ -52,8 +52,8 @@ func (term *terminal) sendLine(text string) {
 	term.sendKeys("Enter")
 }
 
-// shows waits until the screen contains all given texts.
-func (term *terminal) shows(texts ...string) {
+// awaitText waits until the screen contains all given texts.
+func (term *terminal) awaitText(texts ...string) {
 	term.t.Helper()
 	screen := ""
 	peertest.Poll(term.t, peertest.StepTimeout, strings.Join(texts, ", "), func() bool {
@@ -72,39 +72,39 @@ func TestTerminal(t *testing.T) {
 	t.Parallel()
 	s := peertest.StartServer(t, peertest.Zebu(t), scenarioConfig(t.TempDir()))
 	term := newTerminal(t, peertest.Zebu(t).Binary+" cli --server "+s.Addr+"; echo ended $?; sleep 1000")
-	term.shows(s.Addr)
+	term.awaitText(s.Addr)
 	term.sendLine("create /fruit x")
-	term.shows("Created /fruit")
+	term.awaitText("Created /fruit")
 	term.sendLine("create /fruit/apple red")
-	term.shows("Created /fruit/apple")
+	term.awaitText("Created /fruit/apple")
 	term.sendLine("create /fruit/pear green")
-	term.shows("Created /fruit/pear")
+	term.awaitText("Created /fruit/pear")
 
 	term.sendKeys("C-l")
 	term.tmux("send-keys", "-l", "get /fruit/ap") // Tab completes the path of an existing node
 	term.sendKeys("Tab")
-	term.shows("get /fruit/apple")
+	term.awaitText("get /fruit/apple")
 	term.sendKeys("Enter")
-	term.shows("red")
+	term.awaitText("red")
 
 	term.sendKeys("C-l")
 	term.tmux("send-keys", "-l", "getAllCh") // Tab completes a command
 	term.sendKeys("Tab")
-	term.shows("getAllChildrenNumber")
+	term.awaitText("getAllChildrenNumber")
 	term.tmux("send-keys", "-l", " /fruit")
 	term.sendKeys("Enter")
-	term.shows("2")
+	term.awaitText("2")
 
 	term.sendKeys("C-l")
 	term.sendKeys("Up", "Up", "Up") // the third last command from the history
-	term.shows("create /fruit/pear green")
+	term.awaitText("create /fruit/pear green")
 	term.sendKeys("C-u")
 	term.sendLine("tree /fruit")
-	term.shows("apple", "pear")
+	term.awaitText("apple", "pear")
 	term.sendLine("get /nothing")
-	term.shows("Node does not exist: /nothing")
+	term.awaitText("Node does not exist: /nothing")
 	term.sendLine("watch /fruit")
-	term.shows("watch /fruit")
+	term.awaitText("watch /fruit")
 	other := peertest.Connect(t, 10*time.Second, s.Addr)
 	// Repeat until the shell has set its watch.
 	var screen string
@@ -117,7 +117,7 @@ func TestTerminal(t *testing.T) {
 	}, &screen)
 	term.sendKeys("C-c")
 	term.sendLine("whoami")
-	term.shows("Auth scheme")
+	term.awaitText("Auth scheme")
 	term.sendLine("quit")
-	term.shows("ended 0")
+	term.awaitText("ended 0")
 }

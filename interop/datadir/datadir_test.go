@@ -19,8 +19,8 @@ import (
 
 // These tests go back to Apache ZooKeeper after the etcd API was used.
 
-// etcdOf returns a client for the etcd API on a local port.
-func etcdOf(t *testing.T, port int) *clientv3.Client {
+// etcdClient returns a client for the etcd API on a local port.
+func etcdClient(t *testing.T, port int) *clientv3.Client {
 	t.Helper()
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{fmt.Sprintf("127.0.0.1:%d", port)}, Logger: zap.NewNop()})
 	if err != nil {
@@ -33,7 +33,7 @@ func etcdOf(t *testing.T, port int) *clientv3.Client {
 // putEtcd puts a key. It retries until the ensemble accepts etcd requests.
 func putEtcd(t *testing.T, port int, key, value string) {
 	t.Helper()
-	c := etcdOf(t, port)
+	c := etcdClient(t, port)
 	defer c.Close()
 	var err error
 	seen := ""
@@ -49,10 +49,10 @@ func putEtcd(t *testing.T, port int, key, value string) {
 
 // forZooKeeper converts the directory data next to a zoo.cfg for ZooKeeper, and replaces it. It
 // returns the output of the command and the new name of zebu's own directory.
-func forZooKeeper(t *testing.T, dir string, properties []string) (said, before string) {
+func forZooKeeper(t *testing.T, dir string, properties []string) (output, before string) {
 	t.Helper()
-	data, made := filepath.Join(dir, "data"), filepath.Join(dir, "made")
-	args := []string{"datadir", "for-zookeeper", made, "--config", filepath.Join(dir, "zoo.cfg")}
+	data, converted := filepath.Join(dir, "data"), filepath.Join(dir, "converted")
+	args := []string{"datadir", "for-zookeeper", converted, "--config", filepath.Join(dir, "zoo.cfg")}
 	for _, p := range properties {
 		args = append(args, "-D"+p)
 	}
@@ -61,7 +61,7 @@ func forZooKeeper(t *testing.T, dir string, properties []string) (said, before s
 		t.Fatalf("%v: %s", err, out)
 	}
 	before = data + ".zebu"
-	for _, r := range [][2]string{{data, before}, {made, data}} {
+	for _, r := range [][2]string{{data, before}, {converted, data}} {
 		if err := os.Rename(r[0], r[1]); err != nil {
 			t.Fatal(err)
 		}
@@ -95,13 +95,13 @@ func TestBackToZooKeeper(t *testing.T) {
 			x.fill()
 			putEtcd(t, port, "last", "2")
 			x.end(c.end)
-			said, before := forZooKeeper(t, x.config.Dir, properties)
+			output, before := forZooKeeper(t, x.config.Dir, properties)
 			// The server was killed. So its etcd key space may lack the last transaction, but the
 			// log has it.
-			whole := strings.Contains(said, "2 keys at revision 3, 0 leases and 0 users") && !strings.Contains(said, "the keys do not include")
-			lacks := strings.Contains(said, "1 keys at revision 2,") && strings.Contains(said, "; the keys do not include 1 of them")
-			if !whole && !lacks || !strings.Contains(said, "2 etcd transactions in the logs") {
-				t.Errorf("it said:\n%s", said)
+			whole := strings.Contains(output, "2 keys at revision 3, 0 leases and 0 users") && !strings.Contains(output, "the keys do not include")
+			lacks := strings.Contains(output, "1 keys at revision 2,") && strings.Contains(output, "; the keys do not include 1 of them")
+			if !whole && !lacks || !strings.Contains(output, "2 etcd transactions in the logs") {
+				t.Errorf("output:\n%s", output)
 			}
 			apache := c.back(t)
 			x.start(apache)
@@ -118,7 +118,7 @@ func TestBackToZooKeeper(t *testing.T) {
 				t.Error("ZooKeeper has started on a log with etcd transactions")
 			}
 			s := peertest.StartServer(t, peertest.Zebu(t), config)
-			kv, err := etcdOf(t, port).Get(t.Context(), "last")
+			kv, err := etcdClient(t, port).Get(t.Context(), "last")
 			if err != nil || len(kv.Kvs) != 1 || kv.Header.Revision != 3 {
 				t.Errorf("zebu on its own directory: %v, %v", kv, err)
 			}
@@ -171,9 +171,9 @@ func TestEnsembleBackToZooKeeper(t *testing.T) {
 	for i, kind := range []string{"3.9", "3.8", "3.9"} {
 		e.Stop(i + 1)
 		m := e.Member(i + 1)
-		said, _ := forZooKeeper(t, m.Dir, e.Properties)
-		if !strings.Contains(said, "etcd transactions in the logs, the last one 0x") {
-			t.Errorf("it said:\n%s", said)
+		output, _ := forZooKeeper(t, m.Dir, e.Properties)
+		if !strings.Contains(output, "etcd transactions in the logs, the last one 0x") {
+			t.Errorf("output:\n%s", output)
 		}
 		for _, name := range []string{"myid", "version-2/acceptedEpoch", "version-2/currentEpoch"} {
 			was, err := os.ReadFile(filepath.Join(m.Dir, "data.zebu", name))

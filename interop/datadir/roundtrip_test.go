@@ -252,9 +252,9 @@ func tearLastRecord(logs []string, zeros bool) error {
 }
 
 func logZxid(name string) int64 {
-	_, hexa, _ := strings.Cut(filepath.Base(name), ".")
-	hexa, _, _ = strings.Cut(hexa, ".")    // .gz
-	z, _ := strconv.ParseInt(hexa, 16, 64) // names without a zxid become 0 and sort first
+	_, suffix, _ := strings.Cut(filepath.Base(name), ".")
+	suffix, _, _ = strings.Cut(suffix, ".")  // .gz
+	z, _ := strconv.ParseInt(suffix, 16, 64) // names without a zxid become 0 and sort first
 	return z
 }
 

@@ -60,7 +60,7 @@ func TestLoad(t *testing.T) {
 		polling.Go(func() {
 			url := fmt.Sprintf("http://127.0.0.1:%d/v1/health/service/web%d", with.http, i%services)
 			for index := "0"; ctx.Err() == nil; answers.Add(1) {
-				body, next := poll(ctx, client, url+"?index="+index)
+				body, next := blockingQuery(ctx, client, url+"?index="+index)
 				if index = next; strings.Contains(body, "192.0.2.254") {
 					last.Add(1)
 					return
@@ -78,7 +78,7 @@ func TestLoad(t *testing.T) {
 	var took [2][]time.Duration
 	for range rounds {
 		for i, c := range conns {
-			took[i] = append(took[i], work(t, c)...)
+			took[i] = append(took[i], measureOperations(t, c)...)
 		}
 	}
 	for i, name := range []string{"without discovery", "with discovery"} {
@@ -131,9 +131,9 @@ func fill(t *testing.T, c *zk.Conn) {
 	}
 }
 
-// work lets a service flap for a while, with reads between the writes. It returns how long each
-// operation took.
-func work(t *testing.T, c *zk.Conn) (took []time.Duration) {
+// measureOperations lets a service flap for a while, with reads between the writes. It returns how
+// long each operation took.
+func measureOperations(t *testing.T, c *zk.Conn) (took []time.Duration) {
 	t.Helper()
 	for i := range 2000 {
 		start := time.Now()
@@ -151,8 +151,8 @@ func work(t *testing.T, c *zk.Conn) (took []time.Duration) {
 	return took
 }
 
-// poll returns the body and the index of an answer.
-func poll(ctx context.Context, c *http.Client, url string) (body, index string) {
+// blockingQuery returns the body and the index of an answer.
+func blockingQuery(ctx context.Context, c *http.Client, url string) (body, index string) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return "", "0"

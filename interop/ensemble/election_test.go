@@ -37,18 +37,18 @@ type voter struct {
 	waiting   sync.WaitGroup
 
 	mu    sync.Mutex
-	conns []*recorded
+	conns []*recordingConn
 }
 
-// recorded is a connection that records all data from the peer.
-type recorded struct {
+// recordingConn is a connection that records all data from the peer.
+type recordingConn struct {
 	net.Conn
 	v        *voter
 	accepted bool
 	bytes    []byte // guarded by v.mu
 }
 
-func (r *recorded) Read(b []byte) (int, error) {
+func (r *recordingConn) Read(b []byte) (int, error) {
 	n, err := r.Conn.Read(b)
 	r.v.mu.Lock()
 	defer r.v.mu.Unlock()
@@ -58,7 +58,7 @@ func (r *recorded) Read(b []byte) (int, error) {
 
 func (v *voter) record(accepted bool) func(net.Conn) (net.Conn, error) {
 	return func(c net.Conn) (net.Conn, error) {
-		r := &recorded{Conn: c, v: v, accepted: accepted}
+		r := &recordingConn{Conn: c, v: v, accepted: accepted}
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		v.conns = append(v.conns, r)
@@ -141,8 +141,8 @@ func (v *voter) handle(e *election.Election, now proto.Millis, event transport.E
 	}
 }
 
-// split returns the hellos and notifications that peers have sent so far.
-func (v *voter) split() (hellos, notifications [][]byte) {
+// receivedMessages returns the hellos and notifications that peers have sent so far.
+func (v *voter) receivedMessages() (hellos, notifications [][]byte) {
 	v.t.Helper()
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -171,8 +171,8 @@ func (v *voter) split() (hellos, notifications [][]byte) {
 	return hellos, notifications
 }
 
-// decision waits for the end of the election.
-func (v *voter) decision() election.Decision {
+// awaitDecision waits for the end of the election.
+func (v *voter) awaitDecision() election.Decision {
 	v.t.Helper()
 	select {
 	case d := <-v.decisions:
@@ -183,8 +183,8 @@ func (v *voter) decision() election.Decision {
 	}
 }
 
-// connected waits for a connection to a peer.
-func (v *voter) connected(id proto.ServerID) {
+// awaitPeer waits for a connection to a peer.
+func (v *voter) awaitPeer(id proto.ServerID) {
 	v.t.Helper()
 	for deadline := time.After(30 * time.Second); ; {
 		select {
@@ -202,7 +202,7 @@ func (v *voter) connected(id proto.ServerID) {
 // by byte.
 func (v *voter) check() {
 	v.t.Helper()
-	hellos, notifications := v.split()
+	hellos, notifications := v.receivedMessages()
 	if len(notifications) == 0 {
 		v.t.Error("no notification")
 	}
@@ -227,9 +227,9 @@ func (v *voter) check() {
 	}
 }
 
-// loopback returns the configuration of an ensemble on free local ports. types has the roles of its
-// members.
-func loopback(t *testing.T, types ...string) *quorum.Config {
+// loopbackConfig returns the configuration of an ensemble on free local ports. types has the roles
+// of its members.
+func loopbackConfig(t *testing.T, types ...string) *quorum.Config {
 	t.Helper()
 	var text strings.Builder
 	for i, role := range types {
@@ -246,8 +246,8 @@ func loopback(t *testing.T, types ...string) *quorum.Config {
 	return c
 }
 
-// member returns the configuration of one server of the ensemble.
-func member(t *testing.T, c *quorum.Config, id proto.ServerID) peers.Config {
+// memberConfig returns the configuration of one server of the ensemble.
+func memberConfig(t *testing.T, c *quorum.Config, id proto.ServerID) peers.Config {
 	t.Helper()
 	dir := t.TempDir()
 	if err := os.MkdirAll(filepath.Join(dir, "data"), 0o755); err != nil {
@@ -283,16 +283,16 @@ func startWithoutQuorum(t *testing.T, m peers.Factory, c peers.Config) {
 func TestApacheElectsZebu(t *testing.T) {
 	t.Parallel()
 	apache := peertest.Apache39(t)
-	config := loopback(t, "participant", "participant", "participant", "observer")
+	config := loopbackConfig(t, "participant", "participant", "participant", "observer")
 	at := config.Member(3).Addrs[0]
 	quorumPort, err := net.Listen("tcp", proto.HostPort{Host: at.Host, Port: at.Quorum}.String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer quorumPort.Close()
-	startWithoutQuorum(t, apache, member(t, config, 1))
+	startWithoutQuorum(t, apache, memberConfig(t, config, 1))
 	v := startVoter(t, config, 3, 0, 0)
-	if d := v.decision(); d.State != proto.Leading || d.Vote.Leader != 3 {
+	if d := v.awaitDecision(); d.State != proto.Leading || d.Vote.Leader != 3 {
 		t.Errorf("%+v", d)
 	}
 	defer time.AfterFunc(time.Minute, func() { quorumPort.Close() }).Stop()
@@ -313,10 +313,10 @@ func TestApacheElectsZebu(t *testing.T) {
 func TestZebuElectsApache(t *testing.T) {
 	t.Parallel()
 	apache := peertest.Apache38(t)
-	config := loopback(t, "participant", "participant", "participant")
-	startWithoutQuorum(t, apache, member(t, config, 3))
+	config := loopbackConfig(t, "participant", "participant", "participant")
+	startWithoutQuorum(t, apache, memberConfig(t, config, 3))
 	v := startVoter(t, config, 1, 0, 0)
-	if d := v.decision(); d.State != proto.Following || d.Vote.Leader != 3 {
+	if d := v.awaitDecision(); d.State != proto.Following || d.Vote.Leader != 3 {
 		t.Errorf("%+v", d)
 	}
 	v.check()
@@ -332,10 +332,10 @@ func TestZebuElectsApache(t *testing.T) {
 func TestZebuJoinsApache(t *testing.T) {
 	t.Parallel()
 	apache := peertest.Apache39(t)
-	config := loopback(t, "participant", "participant", "participant", "observer")
+	config := loopbackConfig(t, "participant", "participant", "participant", "observer")
 	var starting sync.WaitGroup
 	for _, id := range []proto.ServerID{2, 3} {
-		c := member(t, config, id)
+		c := memberConfig(t, config, id)
 		starting.Add(1)
 		go func() {
 			defer starting.Done()
@@ -354,15 +354,15 @@ func TestZebuJoinsApache(t *testing.T) {
 	// Apache's servers first send the votes that they had queued for this server while it did not
 	// run. So it may still see the election, and the epoch before it.
 	late := startVoter(t, config, 1, 0, 0)
-	if d := late.decision(); d.State != proto.Following || d.Vote.Leader != 3 {
+	if d := late.awaitDecision(); d.State != proto.Following || d.Vote.Leader != 3 {
 		t.Errorf("a late voter: %+v", d)
 	}
 	late.check()
-	if hellos, _ := late.split(); len(hellos) == 0 {
+	if hellos, _ := late.receivedMessages(); len(hellos) == 0 {
 		t.Error("no hello; servers with greater ids dial back")
 	}
 	observer := startVoter(t, config, 4, 0, 0)
-	if d := observer.decision(); d.State != proto.Observing || d.Vote.Leader != 3 || d.Vote.Epoch != 1 {
+	if d := observer.awaitDecision(); d.State != proto.Observing || d.Vote.Leader != 3 || d.Vote.Epoch != 1 {
 		t.Errorf("an observer: %+v", d)
 	}
 }

@@ -1,7 +1,8 @@
 """Loads an ensemble with kazoo and prints what was acknowledged.
 
-Arguments: addresses, session timeout in ms. Lines of output: "session ID" at the start, "created PATH", "set VALUE", "watched
-VALUE", "lost" when the session is. A line on standard input ends the load, which "done" answers; the end of input ends all.
+The arguments are the addresses and the session timeout in ms. It prints "session ID" at the start,
+then "created PATH", "set VALUE" and "watched VALUE". It prints "lost" if the session expires. After
+a line of input it stops the load and prints "done". It exits at the end of the input.
 """
 
 import logging

@@ -27,7 +27,7 @@ func TestObserverMasters(t *testing.T) {
 		t.Run(strings.Join(kinds, "_"), func(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, kinds...)
-			observerMasters(e)
+			enableObserverMasters(e)
 			e.StartWithLeader(3)
 			o := e.Member(4)
 			awaitObserverMaster(e, o)
@@ -83,7 +83,7 @@ func TestObserversCatchUp(t *testing.T) {
 	}
 	t.Parallel()
 	e := peertest.NewEnsemble(t, "zebu", "zebu", "zebu", "zebu+o")
-	observerMasters(e)
+	enableObserverMasters(e)
 	e.StartWithLeader(3)
 	c := e.Connect(10 * time.Second)[:3]
 	for i, n := range []int{2000, 200} { // 2000 are more than the leader keeps in memory
@@ -101,8 +101,9 @@ func TestObserversCatchUp(t *testing.T) {
 	}
 }
 
-// observerMasters gives every member its own address, because all use the same observerMasterPort.
-func observerMasters(e *peertest.Ensemble) {
+// enableObserverMasters gives every member its own address, because all use the same
+// observerMasterPort.
+func enableObserverMasters(e *peertest.Ensemble) {
 	for _, m := range e.Members {
 		m.Host = fmt.Sprintf("127.0.0.%d", 1+m.ID)
 	}

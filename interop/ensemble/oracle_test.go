@@ -9,9 +9,9 @@ import (
 	"zebu/internal/peertest"
 )
 
-// TestOracle tests ensembles of two servers with an oracle (oraclePath). When one server dies, the
-// other one must serve alone if its oracle permits it. The oracle of the first server does not, so
-// that server must follow when it returns.
+// TestOracle tests ensembles of two servers with an oracle (oraclePath). When one server is killed,
+// the other one must serve alone if its oracle permits it. The oracle of the killed server does
+// not, so that server must follow when it returns.
 func TestOracle(t *testing.T) {
 	t.Parallel()
 	for _, kinds := range [][]string{{"zebu", "zebu"}, {"zebu", "3.9"}, {"3.9", "zebu"}} {
@@ -37,7 +37,7 @@ func TestOracle(t *testing.T) {
 			c := peertest.Connect(t, 10*time.Second, e.Member(1).Addr())
 			c.MustCreate("/alone", "", 0)
 
-			// Start the first server again. It must follow and receive the new data.
+			// Start the killed server again. It must follow and receive the new data.
 			e.Start(2)
 			if got := e.Member(2).Mode(); got != "follower" {
 				t.Errorf("the member has the mode %s", got)

@@ -36,7 +36,7 @@ func TestQuorumAuth(t *testing.T) {
 		DialerRequired: true, User: "member", Password: "sesame",
 		AccepterRequired: true, Users: map[string]string{"member": "sesame"},
 	}
-	config := loopback(t, "participant", "participant", "participant")
+	config := loopbackConfig(t, "participant", "participant", "participant")
 	leader := config.Member(3).Addrs[0]
 	events := make(chan transport.LinkEvent)
 	l, err := transport.Listen(t.Context(), transport.ListenOptions{
@@ -48,7 +48,7 @@ func TestQuorumAuth(t *testing.T) {
 	}
 	defer l.Close()
 
-	m := member(t, config, 2)
+	m := memberConfig(t, config, 2)
 	jaas := filepath.Join(m.Dir, "jaas.conf")
 	if err := os.WriteFile(jaas, []byte(quorumJAAS), 0o600); err != nil {
 		t.Fatal(err)
@@ -60,15 +60,15 @@ func TestQuorumAuth(t *testing.T) {
 	secure := func(o *transport.MeshOptions) { o.Auth = auth }
 	dialed := startVoter(t, config, 1, 0, 0, secure)
 	dialing := startVoter(t, config, 3, 0, 0, secure)
-	denied := startVoter(t, loopback(t, "participant", "participant", "participant", "observer"), 4, 0, 0, func(o *transport.MeshOptions) {
+	denied := startVoter(t, loopbackConfig(t, "participant", "participant", "participant", "observer"), 4, 0, 0, func(o *transport.MeshOptions) {
 		o.Auth = &transport.Auth{DialerRequired: true, User: "member", Password: "open"}
 		o.Peers = transport.ElectionPeers(config)
 	})
 	for _, v := range []*voter{dialed, dialing} {
-		if d := v.decision(); d.Vote.Leader != 3 {
+		if d := v.awaitDecision(); d.Vote.Leader != 3 {
 			t.Errorf("%+v", d)
 		}
-		v.connected(2)
+		v.awaitPeer(2)
 	}
 	select {
 	case e := <-events:

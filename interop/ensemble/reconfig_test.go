@@ -46,7 +46,7 @@ func TestMixedReconfiguration(t *testing.T) {
 
 func reconfigure(t *testing.T, e *peertest.Ensemble, joiner string) {
 	t.Helper()
-	atLeader, atFollower := admin(t, e.Member(3)), admin(t, e.Member(2))
+	atLeader, atFollower := connectAsSuper(t, e.Member(3)), connectAsSuper(t, e.Member(2))
 	awaitSameConfig(e, 1, 2, 3)
 	peertest.CreateNodes(t, []*peertest.Client{atFollower}, "/before", 150)
 
@@ -57,24 +57,24 @@ func reconfigure(t *testing.T, e *peertest.Ensemble, joiner string) {
 	if mode := four.Mode(); mode != "observer" {
 		t.Errorf("member 4 is a %s", mode)
 	}
-	peertest.CreateNodes(t, []*peertest.Client{atLeader, admin(t, four)}, "/observed", 150)
+	peertest.CreateNodes(t, []*peertest.Client{atLeader, connectAsSuper(t, four)}, "/observed", 150)
 
 	four.Observer = false
 	reconfig(atLeader, []string{"server.4=" + four.ServerLine(four.QuorumPort)}, nil)
 	awaitSameConfig(e, 1, 2, 3, 4)
 	e.AwaitMode(4, "follower")
-	peertest.CreateNodes(t, []*peertest.Client{atLeader, admin(t, four)}, "/joined", 150)
+	peertest.CreateNodes(t, []*peertest.Client{atLeader, connectAsSuper(t, four)}, "/joined", 150)
 	e.RequireSameData()
 
-	replace(atFollower, e.Member(2), e.Member(3), four)
+	replaceMembers(atFollower, e.Member(2), e.Member(3), four)
 	awaitSameConfig(e, 2, 3, 4)
 	e.Stop(1)
-	peertest.CreateNodes(t, []*peertest.Client{atFollower, admin(t, four)}, "/removed", 150)
+	peertest.CreateNodes(t, []*peertest.Client{atFollower, connectAsSuper(t, four)}, "/removed", 150)
 
 	reconfig(atFollower, nil, []string{"3"})
 	awaitSameConfig(e, 2, 4)
 	e.Stop(3)
-	peertest.CreateNodes(t, []*peertest.Client{atFollower, admin(t, four)}, "/resigned", 150)
+	peertest.CreateNodes(t, []*peertest.Client{atFollower, connectAsSuper(t, four)}, "/resigned", 150)
 	e.RequireSameData()
 	if atFollower.Expired() {
 		t.Error("the session was lost")
@@ -92,8 +92,8 @@ func reconfigure(t *testing.T, e *peertest.Ensemble, joiner string) {
 	}
 }
 
-// admin returns a client that may change the configuration.
-func admin(t *testing.T, m *peertest.Member) *peertest.Client {
+// connectAsSuper returns a client that may change the configuration.
+func connectAsSuper(t *testing.T, m *peertest.Member) *peertest.Client {
 	t.Helper()
 	c := peertest.Connect(t, 30*time.Second, m.Addr())
 	if err := c.AddAuth("digest", []byte("super:test")); err != nil {
@@ -112,8 +112,8 @@ func reconfig(c *peertest.Client, joining, leaving []string) {
 	}
 }
 
-// replace sets the complete list of members.
-func replace(c *peertest.Client, members ...*peertest.Member) {
+// replaceMembers sets the complete list of members.
+func replaceMembers(c *peertest.Client, members ...*peertest.Member) {
 	c.T.Helper()
 	var all []string
 	for _, m := range members {
@@ -133,7 +133,7 @@ func awaitSameConfig(e *peertest.Ensemble, ids ...int) {
 	peertest.Poll(e.T, peertest.StepTimeout, "common configuration", func() bool {
 		want := ""
 		for _, id := range ids {
-			text, err := config(e, id)
+			text, err := configInTree(e, id)
 			if err != nil {
 				problem = err.Error()
 				return false
@@ -166,8 +166,8 @@ func awaitSameConfig(e *peertest.Ensemble, ids ...int) {
 	e.T.Logf("%s same configuration", time.Now().UTC().Format(peertest.LogTimeFormat))
 }
 
-// config returns the configuration in a member's tree.
-func config(e *peertest.Ensemble, id int) (string, error) {
+// configInTree returns the configuration in a member's tree.
+func configInTree(e *peertest.Ensemble, id int) (string, error) {
 	var r proto.GetDataResponse
 	err := e.Member(id).WithSession(func(w *peertest.RawClient) error {
 		b, err := w.MustCall(proto.OpGetData, &proto.PathWatchRequest{Path: "/zookeeper/config"})

@@ -38,34 +38,34 @@ func roll(t *testing.T, kinds []string, end func(*peertest.Ensemble, int)) {
 	e := peertest.NewEnsemble(t, kinds...)
 	e.StartWithLeader(3)
 	addrs := []string{e.Member(1).Addr(), e.Member(2).Addr(), e.Member(3).Addr()}
-	observer := peertest.Connect(t, 30*time.Second, addrs...)
-	observer.MustCreate("/watched", "before", 0)
-	observer.MustSync()
+	idle := peertest.Connect(t, 30*time.Second, addrs...)
+	idle.MustCreate("/watched", "before", 0)
+	idle.MustSync()
 	g := startGoLoad(t, addrs)
 	p := startPythonLoad(t, addrs)
 
 	for _, round := range [][]string{{"zebu", "zebu", "zebu"}, kinds} {
 		for i, kind := range round {
 			id := i + 1
-			g.progress(100)
-			p.progress(50)
+			g.awaitProgress(100)
+			p.awaitProgress(50)
 			awaitApplied(e)
 			end(e, id)
-			g.progress(20) // the other servers continue, perhaps after an election
+			g.awaitProgress(20) // the other servers continue, perhaps after an election
 			e.Member(id).Factory = peertest.Factory(t, kind)
 			e.Start(id)
 		}
 	}
-	g.progress(100)
-	p.progress(50)
+	g.awaitProgress(100)
+	p.awaitProgress(50)
 	g.end()
 	p.stop()
 
 	peertest.Poll(t, time.Minute, "connection of the idle client", func() bool {
-		_, err := observer.Sync("/")
+		_, err := idle.Sync("/")
 		return err == nil
 	})
-	if _, err := observer.Set("/watched", []byte("after"), 0); err != nil {
+	if _, err := idle.Set("/watched", []byte("after"), 0); err != nil {
 		t.Fatal(err)
 	}
 	g.AwaitEvent(g.watch, zk.EventNodeDataChanged, "/watched")
@@ -214,8 +214,8 @@ func (g *goLoad) count() int {
 	return len(g.written.created)
 }
 
-// progress waits for n more writes.
-func (g *goLoad) progress(n int) {
+// awaitProgress waits for n more writes.
+func (g *goLoad) awaitProgress(n int) {
 	g.T.Helper()
 	n += g.count()
 	peertest.Poll(g.T, 60*time.Second, "progress of go-zookeeper", func() bool { return g.count() >= n })
@@ -310,8 +310,8 @@ func (p *pythonLoad) await(what string, f func() bool) {
 	})
 }
 
-// progress waits for n more writes.
-func (p *pythonLoad) progress(n int) {
+// awaitProgress waits for n more writes.
+func (p *pythonLoad) awaitProgress(n int) {
 	p.t.Helper()
 	p.mu.Lock()
 	n += len(p.written.created)

@@ -94,7 +94,7 @@ func TestMixedTLS(t *testing.T) {
 		t.Run(tt.kinds, func(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, strings.Fields(tt.kinds)...)
-			observerMasters(e)
+			enableObserverMasters(e)
 			issueCertificates(e)
 			e.Lines = append(append(e.Lines, strictTLS...), "ssl.quorum.enabledProtocols="+tt.protocol)
 			e.Properties = append(e.Properties, "zookeeper.forceSnapshotSync=true")
@@ -160,7 +160,7 @@ func TestRollToTLS(t *testing.T) {
 	} {
 		for _, m := range e.Members {
 			e.Stop(m.ID)
-			g.progress(5)
+			g.awaitProgress(5)
 			m.Lines = strings.Fields(step.lines)
 			e.Start(m.ID)
 			awaitApplied(e)
@@ -169,7 +169,7 @@ func TestRollToTLS(t *testing.T) {
 			return peertest.WordField(addrs[2], "mntr", "zk_quorum_plain_text_peers") == step.plainPeers
 		})
 	}
-	g.progress(5)
+	g.awaitProgress(5)
 	g.end()
 	e.RequireSameData()
 	for _, c := range e.Connect(30 * time.Second) {

@@ -42,7 +42,7 @@ public final class Jetcd {
     private final Set<String> watched = new LinkedHashSet<>();
     private long lastWatched;
     private String wrong = "";
-    private volatile String trouble = "none";
+    private volatile String lastError = "none";
     private final AtomicInteger renewals = new AtomicInteger();
     private long session;
     private ByteSequence lock;
@@ -74,42 +74,42 @@ public final class Jetcd {
         return keys() + "; " + transactions() + "; " + leases() + "; " + election() + "; " + hold() + "; " + write("before");
     }
 
-    /** What was held before is held still, and everything goes on. */
+    /** Checks that the watch, the lease and the lock have survived. */
     private String after() throws Exception {
         String written = write("after");
         int n = renewals.get();
         await(() -> renewals.get() > n);
-        var left = until(() -> a.getLeaseClient().timeToLive(session, LeaseOption.builder().withAttachedKeys().build()));
+        var left = retry(() -> a.getLeaseClient().timeToLive(session, LeaseOption.builder().withAttachedKeys().build()));
         check(left.getTTL() > 0 && left.getGrantedTTL() == 12);
         check(!waiting.isDone());
-        until(() -> a.getLockClient().unlock(lock));
+        retry(() -> a.getLockClient().unlock(lock));
         ByteSequence second = waiting.get(20, TimeUnit.SECONDS);
-        until(() -> b.getLockClient().unlock(second));
+        retry(() -> b.getLockClient().unlock(second));
         watcher.close();
         return written + "; lease has " + left.getKeys().size() + " keys; " + keys() + "; " + transactions() + "; " + leases() + "; " + election();
     }
 
     private String keys() throws Exception {
         var kv = a.getKVClient();
-        until(() -> kv.delete(bytes("k/"), DeleteOption.builder().isPrefix(true).build()));
+        retry(() -> kv.delete(bytes("k/"), DeleteOption.builder().isPrefix(true).build()));
         for (String name : List.of("k/a", "k/c", "k/b")) {
-            until(() -> kv.put(bytes(name), bytes("1")));
+            retry(() -> kv.put(bytes(name), bytes("1")));
         }
-        long revision = until(() -> kv.put(bytes("k/b"), bytes("2"), PutOption.builder().withPrevKV().build())).getHeader().getRevision();
-        GetResponse sorted = until(() -> b.getKVClient().get(bytes("k/"), GetOption.builder().isPrefix(true).withLimit(2)
+        long revision = retry(() -> kv.put(bytes("k/b"), bytes("2"), PutOption.builder().withPrevKV().build())).getHeader().getRevision();
+        GetResponse sorted = retry(() -> b.getKVClient().get(bytes("k/"), GetOption.builder().isPrefix(true).withLimit(2)
             .withSortField(GetOption.SortTarget.KEY).withSortOrder(GetOption.SortOrder.DESCEND).build()));
-        GetResponse old = until(() -> b.getKVClient().get(bytes("k/b"), GetOption.builder().withRevision(revision - 1).build()));
-        var gone = until(() -> kv.delete(bytes("k/c"), DeleteOption.builder().withPrevKV(true).build()));
+        GetResponse old = retry(() -> b.getKVClient().get(bytes("k/b"), GetOption.builder().withRevision(revision - 1).build()));
+        var gone = retry(() -> kv.delete(bytes("k/c"), DeleteOption.builder().withPrevKV(true).build()));
         return "keys " + show(sorted.getKvs()) + " of " + sorted.getCount() + " more " + sorted.isMore() + ", before " + show(old.getKvs())
             + ", deleted " + gone.getDeleted() + " " + show(gone.getPrevKvs());
     }
 
     private String transactions() throws Exception {
         var kv = a.getKVClient();
-        until(() -> kv.put(bytes("t"), bytes("x")));
+        retry(() -> kv.put(bytes("t"), bytes("x")));
         List<String> seen = new ArrayList<>();
         for (String want : List.of("x", "none")) {
-            TxnResponse r = until(() -> kv.txn()
+            TxnResponse r = retry(() -> kv.txn()
                 .If(new Cmp(bytes("t"), Cmp.Op.EQUAL, CmpTarget.value(bytes(want))), new Cmp(bytes("none"), Cmp.Op.EQUAL, CmpTarget.version(0)))
                 .Then(Op.put(bytes("t"), bytes("y"), PutOption.DEFAULT), Op.get(bytes("t"), GetOption.DEFAULT))
                 .Else(Op.get(bytes("t"), GetOption.DEFAULT)).commit());
@@ -119,11 +119,11 @@ public final class Jetcd {
     }
 
     private String leases() throws Exception {
-        long id = until(() -> a.getLeaseClient().grant(60)).getID();
-        until(() -> a.getKVClient().put(bytes("l/1"), bytes("v"), PutOption.builder().withLeaseId(id).build()));
-        int attached = until(() -> b.getLeaseClient().timeToLive(id, LeaseOption.builder().withAttachedKeys().build())).getKeys().size();
+        long id = retry(() -> a.getLeaseClient().grant(60)).getID();
+        retry(() -> a.getKVClient().put(bytes("l/1"), bytes("v"), PutOption.builder().withLeaseId(id).build()));
+        int attached = retry(() -> b.getLeaseClient().timeToLive(id, LeaseOption.builder().withAttachedKeys().build())).getKeys().size();
         a.getLeaseClient().revoke(id).get(10, TimeUnit.SECONDS);
-        long count = until(() -> b.getKVClient().get(bytes("l/1"))).getCount();
+        long count = retry(() -> b.getKVClient().get(bytes("l/1"))).getCount();
         String refused = "nothing";
         try {
             b.getLeaseClient().revoke(id).get(10, TimeUnit.SECONDS);
@@ -134,16 +134,16 @@ public final class Jetcd {
     }
 
     private String election() throws Exception {
-        long id = until(() -> a.getLeaseClient().grant(60)).getID();
-        var won = until(() -> a.getElectionClient().campaign(bytes("e"), id, bytes("me")));
-        String leader = show(List.of(until(() -> b.getElectionClient().leader(bytes("e"))).getKv()));
-        until(() -> a.getElectionClient().resign(won.getLeader()));
+        long id = retry(() -> a.getLeaseClient().grant(60)).getID();
+        var won = retry(() -> a.getElectionClient().campaign(bytes("e"), id, bytes("me")));
+        String leader = show(List.of(retry(() -> b.getElectionClient().leader(bytes("e"))).getKv()));
+        retry(() -> a.getElectionClient().resign(won.getLeader()));
         return "elected " + leader.endsWith("=me");
     }
 
-    /** Opens what has to outlive the leader: a watch, a lease that is kept alive, a lock, and somebody who waits for it. */
+    /** Opens a watch, a lease with keep-alive, a lock, and a request that waits for it. */
     private String hold() throws Exception {
-        long revision = until(() -> a.getKVClient().get(bytes("w/"))).getHeader().getRevision();
+        long revision = retry(() -> a.getKVClient().get(bytes("w/"))).getHeader().getRevision();
         WatchOption option = WatchOption.builder().isPrefix(true).withRevision(revision + 1).build();
         watcher = b.getWatchClient().watch(bytes("w/"), option, response -> {
             synchronized (watched) {
@@ -155,29 +155,29 @@ public final class Jetcd {
                     watched.add(show(List.of(e.getKeyValue())));
                 }
             }
-        }, e -> trouble = e.toString()); // jetcd tells that a connection is lost, and goes on at another server
-        session = until(() -> a.getLeaseClient().grant(12)).getID();
+        }, e -> lastError = e.toString()); // jetcd reports a lost connection and reconnects
+        session = retry(() -> a.getLeaseClient().grant(12)).getID();
         a.getLeaseClient().keepAlive(session, Observers.<LeaseKeepAliveResponse>observer(r -> renewals.incrementAndGet()));
-        lock = until(() -> a.getLockClient().lock(bytes("lock"), session)).getKey();
-        long other = until(() -> b.getLeaseClient().grant(60)).getID();
+        lock = retry(() -> a.getLockClient().lock(bytes("lock"), session)).getKey();
+        long other = retry(() -> b.getLeaseClient().grant(60)).getID();
         waiting = CompletableFuture.supplyAsync(() -> {
             try {
-                return until(() -> b.getLockClient().lock(bytes("lock"), other)).getKey();
+                return retry(() -> b.getLockClient().lock(bytes("lock"), other)).getKey();
             } catch (Exception e) {
                 throw new IllegalStateException(e);
             }
         });
-        await(() -> until(() -> b.getKVClient().get(bytes("lock/"), GetOption.builder().isPrefix(true).build())).getCount() == 2);
+        await(() -> retry(() -> b.getKVClient().get(bytes("lock/"), GetOption.builder().isPrefix(true).build())).getCount() == 2);
         await(() -> renewals.get() > 0);
         return "held";
     }
 
-    /** Writes keys, and waits until the watch has told of all. */
+    /** Writes keys, and waits until the watch has reported all of them. */
     private String write(String name) throws Exception {
         Set<String> want = new LinkedHashSet<>();
         for (int i = 0; i < WRITES; i++) {
             String key = "w/" + name + i;
-            until(() -> a.getKVClient().put(bytes(key), bytes("v")));
+            retry(() -> a.getKVClient().put(bytes(key), bytes("v")));
             want.add(key + "=v");
         }
         await(() -> {
@@ -209,14 +209,14 @@ public final class Jetcd {
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(25);
         while (!f.call()) {
             if (System.nanoTime() > end) {
-                throw new TimeoutException("last trouble of the watch: " + trouble);
+                throw new TimeoutException("last error of the watch: " + lastError);
             }
             Thread.sleep(20);
         }
     }
 
-    /** Asks until there is an answer, for as long as servers may be without a leader. */
-    private static <T> T until(Callable<CompletableFuture<T>> f) throws Exception {
+    /** Repeats a request while the servers may have no leader. */
+    private static <T> T retry(Callable<CompletableFuture<T>> f) throws Exception {
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(25);
         while (true) {
             CompletableFuture<T> asked = f.call();

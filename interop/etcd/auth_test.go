@@ -15,9 +15,9 @@ import (
 	"zebu/internal/peertest"
 )
 
-// etcdServer starts an etcd server with one member on free ports, and waits until it serves. It
+// startEtcd starts an etcd server with one member on free ports, and waits until it serves. It
 // uses existing data in dir. It returns the endpoint.
-func etcdServer(t *testing.T, dir string) string {
+func startEtcd(t *testing.T, dir string) string {
 	t.Helper()
 	client := launchEtcd(t, dir, "http")
 	awaitEtcd(t, peertest.Etcdctl(t, client))
@@ -48,9 +48,9 @@ func launchEtcd(t *testing.T, dir, scheme string, flags ...string) string {
 	return client
 }
 
-// zebuEtcd starts a zebu server with the etcd API, and waits until it serves. It returns the
+// startZebuEtcd starts a zebu server with the etcd API, and waits until it serves. It returns the
 // endpoint of the etcd API.
-func zebuEtcd(t *testing.T) string {
+func startZebuEtcd(t *testing.T) string {
 	t.Helper()
 	endpoint := launchZebuEtcd(t)
 	awaitEtcd(t, peertest.Etcdctl(t, endpoint))
@@ -146,7 +146,7 @@ get --from-key a --keys-only
 // TestEtcdctlAuth runs the same commands on etcd and on zebu, and compares the output.
 func TestEtcdctlAuth(t *testing.T) {
 	t.Parallel()
-	ours, theirs := peertest.Etcdctl(t, zebuEtcd(t)), peertest.Etcdctl(t, etcdServer(t, filepath.Join(t.TempDir(), "etcd")))
+	ours, theirs := peertest.Etcdctl(t, startZebuEtcd(t)), peertest.Etcdctl(t, startEtcd(t, filepath.Join(t.TempDir(), "etcd")))
 	done := 0
 	for _, line := range strings.Split(strings.TrimSpace(authScript), "\n") {
 		args := strings.Fields(line)
@@ -169,7 +169,7 @@ func TestEtcdctlAuth(t *testing.T) {
 // restores it for etcd.
 func TestEtcdctlSnapshot(t *testing.T) {
 	t.Parallel()
-	ours := peertest.Etcdctl(t, zebuEtcd(t))
+	ours := peertest.Etcdctl(t, startZebuEtcd(t))
 	must := func(s peertest.EtcdTool, args ...string) string {
 		t.Helper()
 		out, stderr, ok := s.Run(t.Context(), args...)
@@ -192,7 +192,7 @@ func TestEtcdctlSnapshot(t *testing.T) {
 	}
 	endpoint := freeAddress(t)
 	must(peertest.Etcdutl(t), "snapshot", "restore", saved, "--data-dir="+restored, "--initial-cluster=default=http://"+endpoint, "--initial-advertise-peer-urls=http://"+endpoint)
-	theirs := peertest.Etcdctl(t, etcdServer(t, restored))
+	theirs := peertest.Etcdctl(t, startEtcd(t, restored))
 	for _, line := range []string{
 		"--user=root:secret get --from-key a --rev=3",
 		"--user=root:secret get --from-key a -w fields", "--user=root:secret get a --rev=2", "--user=u:pw get a", "--user=u:pw get c",
@@ -228,5 +228,5 @@ func etcdctlOutput(ctx context.Context, s peertest.EtcdTool, args []string) stri
 			lines = append(lines, line)
 		}
 	}
-	return fmt.Sprintf("%s%s\nexit well: %v\n", out, strings.Join(lines, "\n"), ok)
+	return fmt.Sprintf("%s%s\nsuccess: %v\n", out, strings.Join(lines, "\n"), ok)
 }

@@ -36,7 +36,7 @@ func TestJetcd(t *testing.T) {
 	}
 	e := withEtcd(peertest.NewEnsemble(t, "zebu", "zebu", "zebu"))
 	e.Start(1, 2, 3)
-	sameEtcdClient(t, e, program)
+	compareClientOutput(t, e, program)
 }
 
 // TestAetcd does the same with a Python client. This client does not repeat requests or resume
@@ -52,12 +52,12 @@ func TestAetcd(t *testing.T) {
 	}
 	e := withEtcd(peertest.NewEnsemble(t, "zebu", "zebu", "zebu"))
 	e.Start(1, 2, 3)
-	sameEtcdClient(t, e, program)
+	compareClientOutput(t, e, program)
 }
 
-// sameEtcdClient runs a client program in two parts, on zebu and on etcd. It kills zebu's leader
-// between the parts. The output must be the same.
-func sameEtcdClient(t *testing.T, e *peertest.Ensemble, program func(endpoints ...string) peertest.Driver) {
+// compareClientOutput runs a client program in two parts, on zebu and on etcd. It kills zebu's
+// leader between the parts. The output must be the same.
+func compareClientOutput(t *testing.T, e *peertest.Ensemble, program func(endpoints ...string) peertest.Driver) {
 	t.Helper()
 	reference := launchEtcd(t, filepath.Join(t.TempDir(), "etcd"), "http")
 	awaitEtcd(t, peertest.Etcdctl(t, reference))

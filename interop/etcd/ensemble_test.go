@@ -64,8 +64,9 @@ func eventually(t *testing.T, what string, f func(ctx context.Context) error) {
 	}, &last)
 }
 
-// sameEtcd waits until all running members have the same key space, and returns its revision.
-func sameEtcd(e *peertest.Ensemble) (revision int64) {
+// awaitSameKeySpace waits until all running members have the same key space, and returns its
+// revision.
+func awaitSameKeySpace(e *peertest.Ensemble) (revision int64) {
 	e.T.Helper()
 	e.AwaitSameZxid()
 	hashes := ""
@@ -129,8 +130,8 @@ func startEtcdWriters(e *peertest.Ensemble, n int) *etcdWriters {
 	return w
 }
 
-// progress waits until n more puts are acknowledged.
-func (w *etcdWriters) progress(t *testing.T, n int64) {
+// awaitProgress waits until n more puts are acknowledged.
+func (w *etcdWriters) awaitProgress(t *testing.T, n int64) {
 	t.Helper()
 	until := w.count.Load() + n
 	peertest.Poll(t, time.Minute, "progress of writers", func() bool { return w.count.Load() >= until })
@@ -211,28 +212,28 @@ func TestEtcdEnsemble(t *testing.T) {
 	e.Start(1, 2, 3)
 	histories := []*etcdHistory{watchAll(t, etcdClient(e)), watchAll(t, etcdClient(e))}
 	w := startEtcdWriters(e, 4)
-	w.progress(t, 300)
+	w.awaitProgress(t, 300)
 	for _, lost := range []string{"version-2", "version-2/etcd"} {
 		leader := e.Leader()
 		e.Kill(leader)
-		w.progress(t, 100)
+		w.awaitProgress(t, 100)
 		e.Start(leader)
 		follower := leader%3 + 1
 		e.Kill(follower)
-		w.progress(t, 1500) // more than the leader keeps in memory
+		w.awaitProgress(t, 1500) // more than the leader keeps in memory
 		if err := os.RemoveAll(filepath.Join(e.Member(follower).Dir, "data", lost)); err != nil {
 			t.Fatal(err)
 		}
 		e.Start(follower)
-		w.progress(t, 100)
+		w.awaitProgress(t, 100)
 	}
 	for _, m := range e.Members { // kill all members at the same time
 		e.Kill(m.ID)
 	}
 	e.Start(1, 2, 3)
-	w.progress(t, 100)
+	w.awaitProgress(t, 100)
 	acked := w.end()
-	revision := sameEtcd(e)
+	revision := awaitSameKeySpace(e)
 	e.RequireSameData()
 	for _, id := range e.Running() {
 		c := etcdClient(e, id)
@@ -329,7 +330,7 @@ func TestEtcdConcurrency(t *testing.T) {
 	if n := int64(len(resp.Kvs[0].Value)); n < counted.Load() || n > counted.Load()+unknown.Load() {
 		t.Errorf("counted %d, and %d more may have been: the count is %d", counted.Load(), unknown.Load(), n)
 	}
-	sameEtcd(e)
+	awaitSameKeySpace(e)
 }
 
 // TestEtcdMixed tests an ensemble with one Apache ZooKeeper server. Etcd writes must fail with a
@@ -364,7 +365,7 @@ func TestEtcdMixed(t *testing.T) {
 			return err
 		})
 	}
-	sameEtcd(e)
+	awaitSameKeySpace(e)
 
 	e.Stop(2)
 	e.Member(2).Factory = apache
@@ -385,7 +386,7 @@ func TestEtcdMixed(t *testing.T) {
 		return err
 	})
 	e.Kill(2)
-	sameEtcd(e)
+	awaitSameKeySpace(e)
 }
 
 // TestEtcdMembers changes the members with etcd's API. A new server joins as a learner and becomes
@@ -426,7 +427,7 @@ func TestEtcdMembers(t *testing.T) {
 	e.AwaitServing(4)
 	members("a learner", "server.1 false", "server.2 false", "server.3 false", "server.4 true")
 	eventually(t, "put", func(ctx context.Context) error { _, err := c.Put(ctx, "k", "v"); return err })
-	sameEtcd(e)
+	awaitSameKeySpace(e)
 
 	if _, err := c.MemberPromote(t.Context(), 4); err != nil {
 		t.Fatal(err)
@@ -441,5 +442,5 @@ func TestEtcdMembers(t *testing.T) {
 	e.Digests.Poll() // while the removed server still answers
 	e.Stop(2)
 	eventually(t, "put", func(ctx context.Context) error { _, err := c.Put(ctx, "k", "w"); return err })
-	sameEtcd(e)
+	awaitSameKeySpace(e)
 }

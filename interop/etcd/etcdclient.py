@@ -1,7 +1,7 @@
-"""Uses the servers that the arguments name through aetcd.
+"""Uses aetcd with the servers in the arguments.
 
-For each line of input, "before" and "after" the death of their leader, it prints one with what any etcd must answer alike, or with what
-went wrong.
+The input lines "before" and "after" start the steps before and after the leader is killed. For
+each, it prints one line with the results or an error.
 """
 
 import asyncio
@@ -12,7 +12,7 @@ import traceback
 import aetcd
 
 WRITES = 20
-PATIENCE = 25  # seconds
+TIMEOUT = 25  # seconds
 
 
 def client(endpoints):
@@ -26,9 +26,9 @@ def show(kvs):
     return " ".join("%s=%s" % (kv.key.decode(), kv.value.decode()) for kv in kvs)
 
 
-async def until(f):
+async def retry(f):
     """Repeats a request while the servers may have no leader."""
-    end = time.monotonic() + PATIENCE
+    end = time.monotonic() + TIMEOUT
     while True:
         try:
             return await f()
@@ -38,9 +38,9 @@ async def until(f):
             await asyncio.sleep(0.05)
 
 
-async def become(f):
+async def wait_until(f):
     """Waits until a condition is true."""
-    end = time.monotonic() + PATIENCE
+    end = time.monotonic() + TIMEOUT
     while not f():
         if time.monotonic() > end:
             raise TimeoutError
@@ -59,40 +59,40 @@ class Run:
         """Checks that the watch, the lease and the lock have survived."""
         written = await self.write("after")
         n = self.renewals
-        await become(lambda: self.renewals > n)
-        info = await until(lambda: self.a.get_lease_info(self.session.id))
+        await wait_until(lambda: self.renewals > n)
+        info = await retry(lambda: self.a.get_lease_info(self.session.id))
         assert info.TTL > 0 and info.grantedTTL == 12, info
         assert not self.waiting.done()
-        assert await until(self.lock.release)
-        assert await asyncio.wait_for(self.waiting, PATIENCE)
+        assert await retry(self.lock.release)
+        assert await asyncio.wait_for(self.waiting, TIMEOUT)
         for task in self.watching, self.renewing:
             task.cancel()
         return "; ".join([written, "lease has %s" % [k.decode() for k in info.keys], await self.keys(), await self.transactions(), await self.leases()])
 
     async def keys(self):
-        await until(lambda: self.a.delete_prefix(b"k/"))
+        await retry(lambda: self.a.delete_prefix(b"k/"))
         for name in b"k/a", b"k/c", b"k/b":
-            await until(lambda: self.a.put(name, b"1"))
-        before = (await until(lambda: self.a.put(b"k/b", b"2", prev_kv=True))).prev_kv
-        found = await until(lambda: self.b.get_prefix(b"k/", sort_order="descend"))
-        gone = await until(lambda: self.a.delete(b"k/c", prev_kv=True))
-        missing = await until(lambda: self.b.get(b"k/c"))
+            await retry(lambda: self.a.put(name, b"1"))
+        before = (await retry(lambda: self.a.put(b"k/b", b"2", prev_kv=True))).prev_kv
+        found = await retry(lambda: self.b.get_prefix(b"k/", sort_order="descend"))
+        gone = await retry(lambda: self.a.delete(b"k/c", prev_kv=True))
+        missing = await retry(lambda: self.b.get(b"k/c"))
         return "keys %s, before %s, deleted %s, then %s" % (show(found), show([before]), show([gone.prev_kv]), missing)
 
     async def transactions(self):
-        await until(lambda: self.a.put(b"t", b"x"))
+        await retry(lambda: self.a.put(b"t", b"x"))
         t, seen = self.a.transactions, []
         for want in b"x", b"none":
-            ok, answers = await until(lambda: self.a.transaction(
+            ok, answers = await retry(lambda: self.a.transaction(
                 compare=[t.value(b"t") == want, t.version(b"none") == 0], success=[t.put(b"t", b"y"), t.get(b"t")], failure=[t.get(b"t")]))
             seen.append("%s %d %s" % (ok, len(answers), show(kv for _, kv in answers[-1])))
         return "transactions %s" % seen
 
     async def leases(self):
-        lease = await until(lambda: self.a.lease(60))
-        await until(lambda: self.a.put(b"l/1", b"v", lease=lease))
-        attached = (await until(lambda: self.b.get_lease_info(lease.id))).keys
-        renewed = (await until(lease.refresh)).TTL
+        lease = await retry(lambda: self.a.lease(60))
+        await retry(lambda: self.a.put(b"l/1", b"v", lease=lease))
+        attached = (await retry(lambda: self.b.get_lease_info(lease.id))).keys
+        renewed = (await retry(lease.refresh)).TTL
         await lease.revoke()
         refused = "nothing"
         try:
@@ -100,18 +100,18 @@ class Run:
         except aetcd.ClientError as e:
             refused = e
         return "lease of %d s with %d keys, revoked: %s, %d s left, again: %s" % (
-            renewed, len(attached), await until(lambda: self.b.get(b"l/1")), (await until(lease.refresh)).TTL, refused)
+            renewed, len(attached), await retry(lambda: self.b.get(b"l/1")), (await retry(lease.refresh)).TTL, refused)
 
     async def hold(self):
         """Opens a watch, a lease with keep-alive, a lock, and a request that waits for it."""
-        self.watching = asyncio.create_task(self.watch((await until(lambda: self.a.put(b"start", b""))).header.revision + 1))
-        self.session = await until(lambda: self.a.lease(12))
-        await until(lambda: self.a.put(b"held", b"v", lease=self.session))
+        self.watching = asyncio.create_task(self.watch((await retry(lambda: self.a.put(b"start", b""))).header.revision + 1))
+        self.session = await retry(lambda: self.a.lease(12))
+        await retry(lambda: self.a.put(b"held", b"v", lease=self.session))
         self.renewing = asyncio.create_task(self.renew())
         self.lock, other = self.a.lock(b"lock", ttl=60), self.b.lock(b"lock", ttl=60)
-        assert await until(self.lock.acquire)
-        self.waiting = asyncio.create_task(until(lambda: other.acquire(timeout=None)))
-        await become(lambda: self.renewals > 0)
+        assert await retry(self.lock.acquire)
+        self.waiting = asyncio.create_task(retry(lambda: other.acquire(timeout=None)))
+        await wait_until(lambda: self.renewals > 0)
         return "held"
 
     async def watch(self, revision):
@@ -129,7 +129,7 @@ class Run:
 
     async def renew(self):
         while True:
-            if (await until(self.session.refresh)).TTL != 12:
+            if (await retry(self.session.refresh)).TTL != 12:
                 self.wrong = "the lease was lost"
             self.renewals += 1
             await asyncio.sleep(1)
@@ -139,9 +139,9 @@ class Run:
         want = set()
         for i in range(WRITES):
             key = "w/%s%d" % (name, i)
-            await until(lambda: self.a.put(key.encode(), b"v"))
+            await retry(lambda: self.a.put(key.encode(), b"v"))
             want.add(key + "=v")
-        await become(lambda: want.issubset(self.watched) or self.wrong)
+        await wait_until(lambda: want.issubset(self.watched) or self.wrong)
         assert not self.wrong, self.wrong
         return "watched %d" % len(set(self.watched))
 

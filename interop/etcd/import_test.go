@@ -30,9 +30,9 @@ func fromEtcd(t *testing.T, snapshot, dir string, args ...string) string {
 	return string(out)
 }
 
-// digest returns the hash of a server's key space, with its revision and the last compacted
+// hashKV returns the hash of a server's key space, with its revision and the last compacted
 // revision.
-func digest(s peertest.EtcdTool, t *testing.T, flags ...string) string {
+func hashKV(s peertest.EtcdTool, t *testing.T, flags ...string) string {
 	t.Helper()
 	out, stderr, ok := s.Run(t.Context(), append(flags, "endpoint", "hashkv", "-w", "json")...)
 	var answers []struct {
@@ -92,7 +92,7 @@ func requireSameResults(t *testing.T, ours, theirs peertest.EtcdTool) {
 			t.Errorf("etcdctl %s\n-- before:\n%s-- after:\n%s", line, want, got)
 		}
 	}
-	if want, got := digest(theirs, t, "--user=root:secret"), digest(ours, t, "--user=root:secret"); got != want {
+	if want, got := hashKV(theirs, t, "--user=root:secret"), hashKV(ours, t, "--user=root:secret"); got != want {
 		t.Errorf("digest %s, before %s", got, want)
 	}
 }
@@ -109,7 +109,7 @@ func TestFromEtcd(t *testing.T) {
 		}
 		return out
 	}
-	etcd := peertest.Etcdctl(t, etcdServer(t, filepath.Join(t.TempDir(), "etcd")))
+	etcd := peertest.Etcdctl(t, startEtcd(t, filepath.Join(t.TempDir(), "etcd")))
 	for _, line := range strings.Split(importScript, "\n") {
 		out := must(etcd, strings.Fields(line)...)
 		if id, granted := strings.CutPrefix(out, "lease "); granted {
@@ -136,7 +136,7 @@ func TestFromEtcd(t *testing.T) {
 
 	peer, restored := freeAddress(t), filepath.Join(dir, "restored")
 	must(peertest.Etcdutl(t), "snapshot", "restore", second, "--data-dir="+restored, "--initial-cluster=default=http://"+peer, "--initial-advertise-peer-urls=http://"+peer)
-	again := peertest.Etcdctl(t, etcdServer(t, restored))
+	again := peertest.Etcdctl(t, startEtcd(t, restored))
 	requireSameResults(t, again, ours)
 
 	// The server accepts new writes, and has all imported data after a restart.
@@ -159,7 +159,7 @@ func TestFromEtcd(t *testing.T) {
 // third member.
 func TestFromEtcdEnsemble(t *testing.T) {
 	t.Parallel()
-	source := peertest.Etcdctl(t, zebuEtcd(t))
+	source := peertest.Etcdctl(t, startZebuEtcd(t))
 	for i := range 5 {
 		if _, stderr, ok := source.Run(t.Context(), "put", fmt.Sprint("k", i), "v"); !ok {
 			t.Fatal(stderr)
@@ -191,7 +191,7 @@ func TestFromEtcdEnsemble(t *testing.T) {
 			t.Errorf("an empty server did not get a snapshot: %s", peertest.LogTail(log, 20))
 		}
 		eventually(t, "put", func(ctx context.Context) error { _, err := etcdClient(e, 3).Put(ctx, key, "v"); return err })
-		sameEtcd(e)
+		awaitSameKeySpace(e)
 		resp, err := etcdClient(e, 3).Get(t.Context(), "k", clientv3.WithPrefix(), clientv3.WithSerializable())
 		if err != nil || len(resp.Kvs) != 5 || resp.Kvs[4].ModRevision != 6 {
 			t.Fatalf("the server that was empty has %v, %v", resp, err)
@@ -199,5 +199,5 @@ func TestFromEtcdEnsemble(t *testing.T) {
 		e.Kill(3)
 	}
 	e.Start(3)
-	sameEtcd(e)
+	awaitSameKeySpace(e)
 }

@@ -95,7 +95,7 @@ func TestEtcdWatchesAcrossLeaders(t *testing.T) {
 		watches = append(watches, watchWithLeader(t, fmt.Sprint("watch at server ", m.ID), etcdClient(e, m.ID)))
 	}
 	writers := startEtcdWriters(e, 2)
-	writers.progress(t, 50)
+	writers.awaitProgress(t, 50)
 	rounds := 8
 	if testing.Short() {
 		rounds = 1
@@ -108,13 +108,13 @@ func TestEtcdWatchesAcrossLeaders(t *testing.T) {
 			e.Kill(leader)
 		}
 		if round%2 == 0 {
-			writers.progress(t, 50)
+			writers.awaitProgress(t, 50)
 		}
 		e.Start(leader)
-		writers.progress(t, 50)
+		writers.awaitProgress(t, 50)
 	}
 	acked := writers.end()
-	revision := sameEtcd(e)
+	revision := awaitSameKeySpace(e)
 	for _, w := range watches {
 		w.requireComplete(t, revision, acked)
 	}

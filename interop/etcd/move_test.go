@@ -62,8 +62,8 @@ func (w *sequentialWriter) record(key string, resp *clientv3.PutResponse, err er
 	w.last = now
 }
 
-// pause returns the longest time without an answer since the last call.
-func (w *sequentialWriter) pause() time.Duration {
+// takeLongestPause returns the longest time without an answer since the last call.
+func (w *sequentialWriter) takeLongestPause() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	longest := w.longest
@@ -100,7 +100,7 @@ func TestEtcdMoveLeader(t *testing.T) {
 		for _, w := range writers {
 			n := w.count()
 			peertest.Poll(t, 30*time.Second, "writes", func() bool { return w.count() >= n+20 })
-			w.pause()
+			w.takeLongestPause()
 		}
 		before := e.Leader()
 		out, stderr, ok := shell.Run(t.Context(), "move-leader", fmt.Sprintf("%x", to))
@@ -114,7 +114,7 @@ func TestEtcdMoveLeader(t *testing.T) {
 		n := writers[0].count()
 		peertest.Poll(t, 30*time.Second, "writes", func() bool { return writers[0].count() >= n+20 })
 		for _, w := range writers {
-			pauses = append(pauses, w.pause().Round(time.Millisecond))
+			pauses = append(pauses, w.takeLongestPause().Round(time.Millisecond))
 		}
 	}
 	acked := map[string]int64{}
@@ -132,7 +132,7 @@ func TestEtcdMoveLeader(t *testing.T) {
 		}
 	}
 	t.Logf("%d writes; longest pauses by move and member: %v; with unknown result: %v", len(acked), pauses, unknown)
-	history.requireComplete(t, sameEtcd(e), acked)
+	history.requireComplete(t, awaitSameKeySpace(e), acked)
 	e.RequireSameData()
 	checkInvalidTransfers(t, e, endpoints)
 }

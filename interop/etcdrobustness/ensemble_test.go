@@ -57,13 +57,13 @@ func start(t *testing.T, z *peers.Zebu, observers int) *ensemble {
 	e := &ensemble{t: t, zebu: z}
 	// This voter has a long syncLimit. If it is disconnected as the leader, it continues to lead
 	// while the others elect another leader.
-	replacements := 1 + rand.IntN(voters)
+	longSyncLimitID := 1 + rand.IntN(voters)
 	for id := 1; id <= voters+observers; id++ {
 		m := &member{id: id, quorum: port(t), election: port(t), config: peers.Config{Dir: t.TempDir(), Port: port(t)}}
 		p := port(t)
 		m.etcd = fmt.Sprintf("127.0.0.1:%d", p)
 		m.config.Extra = []string{"tickTime=200", "initLimit=50", "syncLimit=10", "snapCount=1000", fmt.Sprintf("etcd.clientPort=%d", p)}
-		if id == replacements {
+		if id == longSyncLimitID {
 			m.config.Extra[2] = "syncLimit=30"
 		}
 		if id > voters {
@@ -81,7 +81,7 @@ func start(t *testing.T, z *peers.Zebu, observers int) *ensemble {
 		for _, o := range e.members {
 			quorum, election := o.quorum, o.election
 			if o != m { // each pair of servers has its own proxies
-				quorum, election = e.net.way(t, m.id, o.id, quorum), e.net.way(t, m.id, o.id, election)
+				quorum, election = e.net.startProxy(t, m.id, o.id, quorum), e.net.startProxy(t, m.id, o.id, election)
 			}
 			role := "participant"
 			if o.id > voters {
@@ -100,7 +100,7 @@ func start(t *testing.T, z *peers.Zebu, observers int) *ensemble {
 		}
 	})
 	for _, m := range e.members {
-		e.serving(m)
+		e.awaitServing(m)
 	}
 	return e
 }
@@ -122,7 +122,7 @@ func (e *ensemble) launch(m *member) {
 	}
 }
 
-func (e *ensemble) serving(m *member) {
+func (e *ensemble) awaitServing(m *member) {
 	e.t.Helper()
 	if err := m.process.AwaitServing(e.t.Context()); err != nil {
 		e.t.Fatal(err)
@@ -151,7 +151,7 @@ func (e *ensemble) follower() *member {
 	leader := e.leader()
 	for {
 		if m := e.members[rand.IntN(len(e.members))]; m != leader {
-			e.serving(m)
+			e.awaitServing(m)
 			return m
 		}
 	}

@@ -22,13 +22,13 @@ type fault struct {
 
 var faults = []fault{
 	{"kill the leader", func(e *ensemble) { e.restart(e.leader()) }},
-	{"stop a follower", func(e *ensemble) { e.stop(time.Second, e.follower()) }},
+	{"stop a follower", func(e *ensemble) { e.suspend(time.Second, e.follower()) }},
 	{"stop the leader", func(e *ensemble) {
 		// This is longer than syncLimit. So another leader is elected, while the old one still
 		// considers itself the leader when it continues.
-		e.stop(3*time.Second, e.leader())
+		e.suspend(3*time.Second, e.leader())
 	}},
-	{"stop all", func(e *ensemble) { e.stop(3*time.Second, e.members...) }},
+	{"stop all", func(e *ensemble) { e.suspend(3*time.Second, e.members...) }},
 	{"kill a follower", func(e *ensemble) { e.restart(e.follower()) }},
 	{"kill one leader after the other", func(e *ensemble) {
 		for range 3 {
@@ -46,7 +46,7 @@ var faults = []fault{
 	{"power loss", (*ensemble).powerLoss},
 	{"move the leader", func(e *ensemble) {
 		for range 3 {
-			e.move()
+			e.moveLeader()
 		}
 	}},
 }
@@ -61,17 +61,17 @@ func (e *ensemble) restart(members ...*member) {
 		e.launch(m)
 	}
 	for _, m := range members {
-		e.serving(m)
+		e.awaitServing(m)
 	}
 }
 
-func (e *ensemble) stop(d time.Duration, members ...*member) {
+func (e *ensemble) suspend(d time.Duration, members ...*member) {
 	e.t.Helper()
 	e.signal(syscall.SIGSTOP, members...)
 	e.wait(d)
 	e.signal(syscall.SIGCONT, members...)
 	for _, m := range members {
-		e.serving(m)
+		e.awaitServing(m)
 	}
 }
 
@@ -91,16 +91,16 @@ func (e *ensemble) cut(m *member, how cut) {
 	e.net.cut(m.id, how)
 	e.wait(2500*time.Millisecond + rand.N(2*time.Second))
 	e.net.heal()
-	e.serving(m)
+	e.awaitServing(m)
 }
 
-// move transfers the leadership to another voter.
-func (e *ensemble) move() {
+// moveLeader transfers the leadership to another voter.
+func (e *ensemble) moveLeader() {
 	e.t.Helper()
 	from := e.leader()
 	to := from.id%voters + 1
 	for _, m := range e.members {
-		e.serving(m)
+		e.awaitServing(m)
 	}
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{from.etcd}, Logger: zap.NewNop()})
 	if err != nil {
@@ -124,7 +124,7 @@ func (e *ensemble) removeFiles(m *member, files string) {
 	e.leader()
 	for _, o := range e.members {
 		if o != m {
-			e.serving(o)
+			e.awaitServing(o)
 		}
 	}
 	m.numDeletions++
@@ -132,7 +132,7 @@ func (e *ensemble) removeFiles(m *member, files string) {
 		e.t.Fatal(err)
 	}
 	e.launch(m)
-	e.serving(m)
+	e.awaitServing(m)
 }
 
 // powerLoss simulates a power failure of all servers. It restores an older copy of the etcd key
@@ -159,7 +159,7 @@ func (e *ensemble) powerLoss() {
 		if err != nil || err2 != nil {
 			e.t.Fatal(err, err2)
 		}
-		if err := tear(m.data()); err != nil {
+		if err := appendPartialRecord(m.data()); err != nil {
 			e.t.Fatal(err)
 		}
 		if !bytes.Equal(before, now) {

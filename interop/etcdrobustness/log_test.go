@@ -87,8 +87,8 @@ func readLog(name string, to map[proto.Zxid][]byte) (end int64, err error) {
 	}
 }
 
-// tear writes an incomplete record to the end of the newest log in a data directory.
-func tear(dir string) error {
+// appendPartialRecord writes an incomplete record to the end of the newest log in a data directory.
+func appendPartialRecord(dir string) error {
 	logs, err := filepath.Glob(filepath.Join(dir, "version-2", "log.*"))
 	if err != nil || len(logs) == 0 {
 		return err

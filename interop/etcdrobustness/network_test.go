@@ -42,8 +42,8 @@ func (n *network) heal() {
 	close(n.healed)
 }
 
-// open waits until data may pass from one server to another.
-func (n *network) open(from, to int) {
+// awaitConnected waits until data may pass from one server to another.
+func (n *network) awaitConnected(from, to int) {
 	n.mu.Lock()
 	healed, cut := n.healed, n.off == from && n.how != inbound || n.off == to && n.how != outbound
 	n.mu.Unlock()
@@ -52,8 +52,8 @@ func (n *network) open(from, to int) {
 	}
 }
 
-// way starts a proxy from one server to a port of another, and returns its port.
-func (n *network) way(t *testing.T, from, to, port int) int {
+// startProxy starts a proxy from one server to a port of another, and returns its port.
+func (n *network) startProxy(t *testing.T, from, to, port int) int {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -62,46 +62,46 @@ func (n *network) way(t *testing.T, from, to, port int) int {
 	t.Cleanup(func() { l.Close() })
 	go func() {
 		for {
-			near, err := l.Accept()
+			client, err := l.Accept()
 			if err != nil {
 				return
 			}
-			go n.forward(t.Context(), near, from, to, port)
+			go n.forward(t.Context(), client, from, to, port)
 		}
 	}()
 	return l.Addr().(*net.TCPAddr).Port
 }
 
-func (n *network) forward(ctx context.Context, near net.Conn, from, to, port int) {
-	defer near.Close()
-	n.open(from, to)
-	n.open(to, from)
-	far, err := dial(ctx, port)
+func (n *network) forward(ctx context.Context, client net.Conn, from, to, port int) {
+	defer client.Close()
+	n.awaitConnected(from, to)
+	n.awaitConnected(to, from)
+	server, err := dial(ctx, port)
 	if err != nil {
 		return
 	}
-	defer far.Close()
+	defer server.Close()
 	var ends sync.WaitGroup
 	pass := func(src, dst net.Conn, from, to int) {
 		// When one side closes the connection, close both.
-		_, _ = io.Copy(dst, held{src, func() { n.open(from, to) }})
-		near.Close()
-		far.Close()
+		_, _ = io.Copy(dst, delayedConn{src, func() { n.awaitConnected(from, to) }})
+		client.Close()
+		server.Close()
 	}
-	ends.Go(func() { pass(near, far, from, to) })
-	ends.Go(func() { pass(far, near, to, from) })
+	ends.Go(func() { pass(client, server, from, to) })
+	ends.Go(func() { pass(server, client, to, from) })
 	ends.Wait()
 }
 
 // dial connects to a port. It retries for a tenth of a second, because a new leader may not listen
 // yet.
-func dial(ctx context.Context, port int) (far net.Conn, err error) {
+func dial(ctx context.Context, port int) (server net.Conn, err error) {
 	again := time.NewTicker(5 * time.Millisecond)
 	defer again.Stop()
 	var dialer net.Dialer
 	for range 20 {
-		if far, err = dialer.DialContext(ctx, "tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
-			return far, nil
+		if server, err = dialer.DialContext(ctx, "tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
+			return server, nil
 		}
 		select {
 		case <-again.C:
@@ -112,14 +112,14 @@ func dial(ctx context.Context, port int) (far net.Conn, err error) {
 	return nil, err
 }
 
-// held is a connection whose data is held back while the connection is cut.
-type held struct {
+// delayedConn is a connection whose data is held back while the connection is cut.
+type delayedConn struct {
 	net.Conn
-	open func()
+	awaitConnected func()
 }
 
-func (h held) Read(b []byte) (int, error) {
+func (h delayedConn) Read(b []byte) (int, error) {
 	n, err := h.Conn.Read(b)
-	h.open()
+	h.awaitConnected()
 	return n, err
 }

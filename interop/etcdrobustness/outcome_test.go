@@ -18,7 +18,7 @@ import (
 type entry struct {
 	revision  int64 // revision after the request
 	answer    int64 // revision in the model's response
-	by        int64 // when the first client could know that the request was executed
+	seenAt    int64 // when the first client could know that the request was executed
 	requested bool  // the client's request for this entry has been found
 }
 
@@ -51,7 +51,7 @@ func outcomes(reports []report.ClientReport, requests []model.EtcdRequest) ([]re
 				continue
 			}
 			resolved[i].KeyValue = append(resolved[i].KeyValue, op)
-			if !claim(entries[describe(request)], request, response) {
+			if !matchEntry(entries[describe(request)], request, response) {
 				problems = append(problems, fmt.Errorf("%v was answered with %+v, and is not in the logs", describe(request), response))
 			}
 		}
@@ -70,7 +70,7 @@ func outcomes(reports []report.ClientReport, requests []model.EtcdRequest) ([]re
 			}
 			op := *ops[0] // if several requests are equal, use any of them
 			ops = ops[1:]
-			if op.Return = e.by; op.Return <= op.Call {
+			if op.Return = e.seenAt; op.Return <= op.Call {
 				problems = append(problems, fmt.Errorf("%s, revision %d, was seen before it was requested", name, e.revision))
 			}
 			op.Output = model.MaybeEtcdResponse{Persisted: true, PersistedRevision: e.answer}
@@ -111,11 +111,11 @@ func replay(requests []model.EtcdRequest, seen func(int64) int64) (entries map[s
 		if next.Equal(state) {
 			continue
 		}
-		e := &entry{revision: next.Revision, answer: response.Revision, by: seen(next.Revision)}
+		e := &entry{revision: next.Revision, answer: response.Revision, seenAt: seen(next.Revision)}
 		// The revision has not changed, so an answer with this revision may be older than the
 		// request.
 		if next.Revision == state.Revision {
-			e.by = seen(next.Revision + 1)
+			e.seenAt = seen(next.Revision + 1)
 		}
 		entries[describe(r)] = append(entries[describe(r)], e)
 		effective = append(effective, r)
@@ -127,30 +127,30 @@ func replay(requests []model.EtcdRequest, seen func(int64) int64) (entries map[s
 // firstSeen returns a function. It returns the time of the first answer with at least the given
 // revision.
 func firstSeen(reports []report.ClientReport) func(revision int64) int64 {
-	type sight struct{ revision, at int64 }
-	var sights []sight
+	type observation struct{ revision, at int64 }
+	var observations []observation
 	for _, r := range reports {
 		for _, op := range r.KeyValue {
 			if response := op.Output.(model.MaybeEtcdResponse); response.Revision > 0 {
-				sights = append(sights, sight{response.Revision, op.Return})
+				observations = append(observations, observation{response.Revision, op.Return})
 			}
 		}
 	}
-	slices.SortFunc(sights, func(a, b sight) int { return cmp.Compare(a.revision, b.revision) })
-	for i := len(sights) - 2; i >= 0; i-- {
-		sights[i].at = min(sights[i].at, sights[i+1].at)
+	slices.SortFunc(observations, func(a, b observation) int { return cmp.Compare(a.revision, b.revision) })
+	for i := len(observations) - 2; i >= 0; i-- {
+		observations[i].at = min(observations[i].at, observations[i+1].at)
 	}
 	return func(revision int64) int64 {
-		i, _ := slices.BinarySearchFunc(sights, revision, func(s sight, revision int64) int { return cmp.Compare(s.revision, revision) })
-		if i == len(sights) {
+		i, _ := slices.BinarySearchFunc(observations, revision, func(s observation, revision int64) int { return cmp.Compare(s.revision, revision) })
+		if i == len(observations) {
 			return math.MaxInt64
 		}
-		return sights[i].at
+		return observations[i].at
 	}
 }
 
-// claim finds the entry for an answer. It returns false if there must be one, but is none.
-func claim(entries []*entry, request model.EtcdRequest, response model.MaybeEtcdResponse) bool {
+// matchEntry finds the entry for an answer. It returns false if there must be one, but is none.
+func matchEntry(entries []*entry, request model.EtcdRequest, response model.MaybeEtcdResponse) bool {
 	if !changed(request, response) {
 		return true
 	}
@@ -213,7 +213,7 @@ func TestOutcomes(t *testing.T) {
 		want    string // call, return and revision of the executed requests without an answer
 		problem string
 	}{
-		{name: "taken effect, seen by who comes after it", want: "[[1 9 2]]",
+		{name: "executed, and seen by a later request", want: "[[1 9 2]]",
 			ops: []porcupine.Operation{op(put("a", "1"), none, 1, 3), op(put("a", "2"), at(3, 0), 4, 9)}, log: []model.EtcdRequest{put("a", "1"), put("a", "2")}},
 		{name: "lost", want: "[]",
 			ops: []porcupine.Operation{op(put("a", "1"), none, 1, 3), op(put("a", "2"), at(2, 0), 4, 9)}, log: []model.EtcdRequest{put("a", "2")}},
@@ -222,7 +222,7 @@ func TestOutcomes(t *testing.T) {
 			log: []model.EtcdRequest{put("a", "1"), del("a"), del("a")}},
 		{name: "a compaction, seen by no client", want: "[[3 9223372036854775807 -1]]",
 			ops: []porcupine.Operation{op(put("a", "1"), at(2, 0), 1, 2), op(compact, none, 3, 4)}, log: []model.EtcdRequest{put("a", "1"), compact}},
-		{name: "an answer of what is not there", problem: "not in the logs",
+		{name: "an answer without a log entry", problem: "not in the logs",
 			ops: []porcupine.Operation{op(put("a", "1"), at(2, 0), 1, 3), op(put("a", "2"), at(3, 0), 4, 9)}, log: []model.EtcdRequest{put("a", "1")}},
 		{name: "an answer with another revision", problem: "not in the logs",
 			ops: []porcupine.Operation{op(put("a", "1"), at(3, 0), 1, 3)}, log: []model.EtcdRequest{put("a", "1")}},

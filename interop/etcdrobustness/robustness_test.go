@@ -41,20 +41,20 @@ type load struct {
 var all = traffic.Profile{KeyValue: &traffic.KeyValueMedium, Watch: &traffic.WatchDefault, Compaction: &traffic.CompactionDefault}
 
 var loads = []load{
-	{"etcd", lagging{traffic.EtcdPutDeleteLease}, all},
+	{"etcd", compactingTraffic{traffic.EtcdPutDeleteLease}, all},
 	{"kubernetes", traffic.Kubernetes, all},
 	{"puts", traffic.EtcdPut, traffic.Profile{KeyValue: &traffic.KeyValueMedium}},
-	{"puts and deletes", lagging{traffic.EtcdDelete}, all},
+	{"puts and deletes", compactingTraffic{traffic.EtcdDelete}, all},
 	{"kubernetes that creates and deletes", traffic.KubernetesCreateDelete, all},
 }
 
-// lagging is traffic from etcd's tests with its own compaction loop. The original loop panics if
-// the server has not received the last compaction yet.
-type lagging struct{ traffic.Traffic }
+// compactingTraffic is traffic from etcd's tests with its own compaction loop. The original loop
+// panics if the server has not received the last compaction yet.
+type compactingTraffic struct{ traffic.Traffic }
 
 // RunCompactLoop compacts at random revisions. Some of them have been compacted already, others do
 // not exist yet.
-func (lagging) RunCompactLoop(ctx context.Context, c *client.RecordingClient, p traffic.RunCompactLoopParam) {
+func (compactingTraffic) RunCompactLoop(ctx context.Context, c *client.RecordingClient, p traffic.RunCompactLoopParam) {
 	for last := int64(2); ; {
 		select {
 		case <-ctx.Done():
@@ -86,8 +86,8 @@ func TestRobustness(t *testing.T) {
 	z := build(t)
 	minutes, _ := strconv.Atoi(os.Getenv("ROBUSTNESS_MINUTES"))
 	if minutes == 0 {
-		t.Run("etcd, kill the leader", func(t *testing.T) { robustness(t, z, loads[0], faults[:1], 0) })
-		t.Run("kubernetes, stop a follower", func(t *testing.T) { robustness(t, z, loads[1], faults[1:2], 0) })
+		t.Run("etcd, kill the leader", func(t *testing.T) { runWithFaults(t, z, loads[0], faults[:1], 0) })
+		t.Run("kubernetes, stop a follower", func(t *testing.T) { runWithFaults(t, z, loads[1], faults[1:2], 0) })
 		return
 	}
 	rounds, done := 0, map[string]int{}
@@ -104,12 +104,12 @@ func TestRobustness(t *testing.T) {
 			name += ", " + f.name
 			done[f.name]++
 		}
-		t.Run(name, func(t *testing.T) { robustness(t, z, l, picked, observers) })
+		t.Run(name, func(t *testing.T) { runWithFaults(t, z, l, picked, observers) })
 	}
 	t.Logf("%d rounds, %v", rounds, done)
 }
 
-func robustness(t *testing.T, z *peers.Zebu, l load, picked []fault, observers int) {
+func runWithFaults(t *testing.T, z *peers.Zebu, l load, picked []fault, observers int) {
 	e := start(t, z, observers)
 	ids, base := identity.NewIDProvider(), time.Now()
 	requests, watches := client.NewSet(ids, base), client.NewSet(ids, base)
@@ -126,7 +126,7 @@ func robustness(t *testing.T, z *peers.Zebu, l load, picked []fault, observers i
 			Lg: zap.NewNop(), Endpoints: e.endpoints(), MaxRevisionChan: last, ClientSet: watches,
 		})
 	}()
-	finish := run(ctx, e, l, requests)
+	finish := startTraffic(ctx, e, l, requests)
 	e.wait(1500 * time.Millisecond)
 	for _, f := range picked {
 		f.do(e)
@@ -134,7 +134,7 @@ func robustness(t *testing.T, z *peers.Zebu, l load, picked []fault, observers i
 		e.wait(1500 * time.Millisecond)
 	}
 	finish()
-	final(ctx, e, requests)
+	writeLastKey(ctx, e, requests)
 	reports := requests.Reports()
 	last <- report.OperationsMaxRevision(reports)
 	select {
@@ -146,12 +146,12 @@ func robustness(t *testing.T, z *peers.Zebu, l load, picked []fault, observers i
 	case <-ctx.Done():
 		t.Error("some servers did not send all events")
 	}
-	equal(ctx, e)
+	awaitSameKeySpace(ctx, e)
 	check(e, l, append(reports, watches.Reports()...))
 }
 
-// run starts the traffic and returns a function that stops it.
-func run(ctx context.Context, e *ensemble, l load, set *client.ClientSet) (finish func()) {
+// startTraffic starts the traffic and returns a function that stops it.
+func startTraffic(ctx context.Context, e *ensemble, l load, set *client.ClientSet) (finish func()) {
 	e.t.Helper()
 	var wg sync.WaitGroup
 	done := make(chan struct{})
@@ -178,9 +178,9 @@ func run(ctx context.Context, e *ensemble, l load, set *client.ClientSet) (finis
 	return func() { close(done); wg.Wait() }
 }
 
-// final repeats a write until it succeeds. After that, the results of all earlier requests are
-// final.
-func final(ctx context.Context, e *ensemble, set *client.ClientSet) {
+// writeLastKey repeats a write until it succeeds. After that, the results of all earlier requests
+// are final.
+func writeLastKey(ctx context.Context, e *ensemble, set *client.ClientSet) {
 	e.t.Helper()
 	c, err := set.NewClient(e.endpoints())
 	if err != nil {
@@ -196,8 +196,8 @@ func final(ctx context.Context, e *ensemble, set *client.ClientSet) {
 	}, &last)
 }
 
-// equal waits until all servers have the same key space.
-func equal(ctx context.Context, e *ensemble) {
+// awaitSameKeySpace waits until all servers have the same key space.
+func awaitSameKeySpace(ctx context.Context, e *ensemble) {
 	e.t.Helper()
 	c, err := clientv3.New(clientv3.Config{Endpoints: e.endpoints(), Logger: zap.NewNop()})
 	if err != nil {

@@ -53,9 +53,9 @@ func TestSimulated(t *testing.T) {
 	if seeds == 0 {
 		seeds = 12
 	}
-	var total tally
+	var total checkCounts
 	for seed := range seeds {
-		simulated(t, binary, seed+1, &total)
+		checkSeed(t, binary, seed+1, &total)
 	}
 	t.Logf("%d seeds: %+v", seeds, total)
 	if total.Operations < 100*seeds/2 || total.Events < 20*seeds || total.Undecided > seeds/4 {
@@ -63,8 +63,8 @@ func TestSimulated(t *testing.T) {
 	}
 }
 
-// tally counts the checked operations and events.
-type tally struct{ Operations, Unknown, Events, Undecided int }
+// checkCounts counts the checked operations and events.
+type checkCounts struct{ Operations, Unknown, Events, Undecided int }
 
 // TestSimulatedInvalidHistories checks that wrong histories are detected.
 func TestSimulatedInvalidHistories(t *testing.T) {
@@ -72,7 +72,7 @@ func TestSimulatedInvalidHistories(t *testing.T) {
 		t.Skip("not in short mode: builds zebu")
 	}
 	binary := build(t).Binary
-	for name, spoil := range map[string]func(h *history){
+	for name, corrupt := range map[string]func(h *history){
 		"a write that is lost":    func(h *history) { h.Committed = h.Committed[:len(h.Committed)/2] },
 		"writes in another order": func(h *history) { slices.Reverse(h.Committed[len(h.Committed)/4 : len(h.Committed)/2]) },
 		"an old answer": func(h *history) {
@@ -93,7 +93,7 @@ func TestSimulatedInvalidHistories(t *testing.T) {
 		},
 	} {
 		h := simulate(t, binary, 3)
-		spoil(h)
+		corrupt(h)
 		if isValid(h) {
 			t.Errorf("%s passes", name)
 		}
@@ -149,7 +149,7 @@ func (h *history) validate() (result validate.RobustnessResult, reports []report
 	return validate.ValidateAndReturnVisualize(zap.NewNop(), validate.Config{}, reports, persisted, 20*time.Second), reports, nil
 }
 
-func simulated(t *testing.T, binary string, seed int, total *tally) {
+func checkSeed(t *testing.T, binary string, seed int, total *checkCounts) {
 	t.Helper()
 	h := simulate(t, binary, seed)
 	result, reports, err := h.validate()
@@ -232,7 +232,7 @@ func (h *history) reports() ([]report.ClientReport, error) {
 			if err := goproto.Unmarshal(b, &resp); err != nil {
 				return nil, err
 			}
-			op.Responses = append(op.Responses, watched(&resp))
+			op.Responses = append(op.Responses, watchResponse(&resp))
 		}
 		r := at(math.MaxInt32 - w.Client)
 		r.Watch = append(r.Watch, op)
@@ -324,7 +324,7 @@ func valueRevision(kv *mvccpb.KeyValue) model.ValueRevision {
 	return model.ValueRevision{Value: model.ToValueOrHash(string(kv.Value)), ModRevision: kv.ModRevision, Version: kv.Version}
 }
 
-func watched(resp *pb.WatchResponse) model.WatchResponse {
+func watchResponse(resp *pb.WatchResponse) model.WatchResponse {
 	w := model.WatchResponse{Revision: resp.Header.Revision, IsProgressNotify: len(resp.Events) == 0}
 	for _, e := range resp.Events {
 		event := model.WatchEvent{PersistedEvent: model.PersistedEvent{

@@ -48,7 +48,7 @@ func (l *faultLoad) verify(c *peertest.FaultCluster) {
 	l.verifyHistory()
 	verifyDigests(t, c)
 	t.Log(l.report())
-	if len(l.wrong) > 0 {
+	if len(l.violations) > 0 {
 		t.Error("see above")
 	}
 }
@@ -61,7 +61,7 @@ type faultNode struct {
 
 // walk reads a member's tree after a sync. It leaves out /zookeeper.
 func (l *faultLoad) walk(addr string) (map[string]faultNode, error) {
-	w, err := peertest.ConnectRaw(addr, faultSession)
+	w, err := peertest.ConnectRaw(addr, sessionTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -325,11 +325,11 @@ func TestFaultChecks(t *testing.T) {
 	versions := [][]int64{{1, 5}, {3}}
 	l.verifySession(&faultClient{ops: []faultOp{{session: 1, key: 0, mzxid: 1}, {session: 1, key: 1, mzxid: 3}, {session: 1, key: 0, mzxid: 5}}}, versions)
 	l.verifySession(&faultClient{ops: []faultOp{{session: 1, key: 0, mzxid: 5}, {session: 2, key: 0, mzxid: 1}}}, versions)
-	if len(l.wrong) != 0 {
-		t.Errorf("sessions in order: %v", l.wrong)
+	if len(l.violations) != 0 {
+		t.Errorf("sessions in order: %v", l.violations)
 	}
 	l.verifySession(&faultClient{ops: []faultOp{{session: 1, key: 0, mzxid: 5}, {session: 1, key: 0, mzxid: 1}}}, versions)
-	if len(l.wrong) != 1 {
-		t.Errorf("a session that reads an older version: %v", l.wrong)
+	if len(l.violations) != 1 {
+		t.Errorf("a session that reads an older version: %v", l.violations)
 	}
 }

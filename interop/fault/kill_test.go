@@ -16,7 +16,7 @@ func TestFaultKill(t *testing.T) {
 	l := startFaultLoad(t, c.Addrs())
 	for range peertest.Rounds(2) {
 		for _, role := range []string{"leader", "follower", "all"} {
-			l.progress(200)
+			l.awaitProgress(200)
 			leader := c.Leader()
 			targets := c.Members
 			switch role {
@@ -28,7 +28,7 @@ func TestFaultKill(t *testing.T) {
 			t.Logf("killing %s", role)
 			c.Kill(targets...)
 			if len(targets) == 1 {
-				l.progress(200)
+				l.awaitProgress(200)
 			}
 			for _, m := range targets {
 				c.Start(m)
@@ -36,7 +36,7 @@ func TestFaultKill(t *testing.T) {
 			c.AwaitServing(c.Members...)
 		}
 	}
-	l.progress(200)
+	l.awaitProgress(200)
 	l.verify(c)
 }
 
@@ -46,17 +46,17 @@ func TestFaultKillTwoOfFive(t *testing.T) {
 	c := peertest.NewFaultCluster(t, 5, peertest.NewLoopbackNetwork(t, 5))
 	l := startFaultLoad(t, c.Addrs())
 	for i := range peertest.Rounds(3) {
-		l.progress(200)
+		l.awaitProgress(200)
 		leader := c.Leader()
 		targets := []*peertest.FaultMember{leader, c.Others(leader)[i%4]}
 		c.Kill(targets...)
-		l.progress(200)
+		l.awaitProgress(200)
 		for _, m := range targets {
 			c.Start(m)
 		}
 		c.AwaitServing(c.Members...)
 	}
-	l.progress(200)
+	l.awaitProgress(200)
 	l.verify(c)
 }
 
@@ -68,16 +68,16 @@ func TestFaultPause(t *testing.T) {
 	c := peertest.NewFaultCluster(t, 3, peertest.NewLoopbackNetwork(t, 3))
 	l := startFaultLoad(t, c.Addrs())
 	for range peertest.Rounds(3) {
-		l.progress(200)
+		l.awaitProgress(200)
 		old := c.Leader()
-		w, err := peertest.ConnectRaw(old.Addr, faultSession)
+		w, err := peertest.ConnectRaw(old.Addr, sessionTimeout)
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.Signal(old, syscall.SIGSTOP)
 		stale := l.sendStaleRequests(t, w, old.ID)
 		next := c.Leader(c.Others(old)...)
-		l.progress(200)
+		l.awaitProgress(200)
 		c.Signal(old, syscall.SIGCONT)
 		l.readStaleReplies(w, stale)
 		w.Close()
@@ -86,7 +86,7 @@ func TestFaultPause(t *testing.T) {
 			t.Errorf("member %d lost the leadership when member %d returned", next.ID, old.ID)
 		}
 	}
-	l.progress(200)
+	l.awaitProgress(200)
 	l.verify(c)
 }
 

@@ -26,8 +26,8 @@ const (
 	ephemeralDir = "/ephemeral"
 )
 
-// faultSession is the session timeout of the clients.
-const faultSession = 3 * time.Second
+// sessionTimeout is the session timeout of the clients.
+const sessionTimeout = 3 * time.Second
 
 func registerPath(key int) string { return fmt.Sprintf("/register%d", key) }
 
@@ -57,9 +57,9 @@ type faultLoad struct {
 	quit      chan struct{}
 	running   sync.WaitGroup
 
-	mu    sync.Mutex
-	extra []faultOp // operations of other connections, which tests open
-	wrong []string
+	mu         sync.Mutex
+	extra      []faultOp // operations of other connections, which tests open
+	violations []string
 }
 
 type faultClient struct {
@@ -81,7 +81,7 @@ type faultClient struct {
 func startFaultLoad(t *testing.T, addrs []string) *faultLoad {
 	t.Helper()
 	l := &faultLoad{t: t, startTime: time.Now(), quit: make(chan struct{})}
-	w, err := peertest.ConnectRaw(addrs[0], faultSession)
+	w, err := peertest.ConnectRaw(addrs[0], sessionTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func startFaultLoad(t *testing.T, addrs []string) *faultLoad {
 	w.Close()
 	seed := uint64(time.Now().UnixNano())
 	for i := range faultClients {
-		conn, events, err := zk.Connect(addrs, faultSession, zk.WithLogger(peertest.QuietLogger{}), zk.WithDialer(dialWithDeadline))
+		conn, events, err := zk.Connect(addrs, sessionTimeout, zk.WithLogger(peertest.QuietLogger{}), zk.WithDialer(dialWithDeadline))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -125,7 +125,7 @@ func startFaultLoad(t *testing.T, addrs []string) *faultLoad {
 type deadlineConn struct{ net.Conn }
 
 func (c deadlineConn) SetReadDeadline(at time.Time) error {
-	if limit := time.Now().Add(faultSession); !at.IsZero() && at.After(limit) {
+	if limit := time.Now().Add(sessionTimeout); !at.IsZero() && at.After(limit) {
 		at = limit
 	}
 	return c.Conn.SetReadDeadline(at)
@@ -151,8 +151,8 @@ func (l *faultLoad) stop() {
 	l.running.Wait()
 }
 
-// progress waits for n more acknowledged writes and some reads.
-func (l *faultLoad) progress(n int64) {
+// awaitProgress waits for n more acknowledged writes and some reads.
+func (l *faultLoad) awaitProgress(n int64) {
 	l.t.Helper()
 	writes, reads := l.acked.Load()+n, l.reads.Load()+n/4
 	peertest.Poll(l.t, peertest.RecoveryLimit, "progress", func() bool { return l.acked.Load() >= writes && l.reads.Load() >= reads })
@@ -161,7 +161,7 @@ func (l *faultLoad) progress(n int64) {
 func (l *faultLoad) reportViolation(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.wrong = append(l.wrong, fmt.Sprintf(format, args...))
+	l.violations = append(l.violations, fmt.Sprintf(format, args...))
 }
 
 func (c *faultClient) run() {
@@ -306,5 +306,5 @@ func (l *faultLoad) report() string {
 		}
 	}
 	return fmt.Sprintf("%d operations, %d acknowledged writes, %d writes of unknown outcome, %d sessions expired; %s", ops, l.acked.Load(), unknown,
-		expired, strings.Join(l.wrong, "; "))
+		expired, strings.Join(l.violations, "; "))
 }

@@ -18,7 +18,7 @@ func TestFaultPartition(t *testing.T) {
 	c := peertest.NewFaultCluster(t, 3, n)
 	l := startFaultLoad(t, c.Addrs())
 	for _, p := range peertest.Partitions {
-		l.progress(200)
+		l.awaitProgress(200)
 		leader := c.Leader()
 		others := c.Others(leader)
 		t.Logf("%s: member %d leads", p.Name, leader.ID)
@@ -31,11 +31,11 @@ func TestFaultPartition(t *testing.T) {
 		if !p.LeaderLosesQuorum && next != leader {
 			t.Errorf("%s: member %d has taken over from %d, which had its quorum", p.Name, next.ID, leader.ID)
 		}
-		l.progress(200)
+		l.awaitProgress(200)
 		n.Restore()
 		c.AwaitServing(c.Members...)
 	}
-	l.progress(200)
+	l.awaitProgress(200)
 	l.verify(c)
 }
 
@@ -54,7 +54,7 @@ func TestFaultPartitionRandom(t *testing.T) {
 	c := peertest.NewFaultCluster(t, 5, n)
 	l := startFaultLoad(t, c.Addrs())
 	for range 4 {
-		l.progress(200)
+		l.awaitProgress(200)
 		off := 1 + rand.IntN(3) // bits: disconnect the first or the second of the last two, or both
 		for i, m := range c.Members[3:] {
 			if off&(1<<i) == 0 {
@@ -67,10 +67,10 @@ func TestFaultPartitionRandom(t *testing.T) {
 				}
 			}
 		}
-		l.progress(200) // three members always remain connected
+		l.awaitProgress(200) // three members always remain connected
 		n.Restore()
 		c.AwaitServing(c.Members...)
 	}
-	l.progress(200)
+	l.awaitProgress(200)
 	l.verify(c)
 }

@@ -27,9 +27,9 @@ import org.apache.curator.x.discovery.ServiceDiscoveryBuilder;
 import org.apache.curator.x.discovery.ServiceInstance;
 
 /**
- * Uses Apache Curator's recipes at the server of the first argument: a command a line on standard input, answers on
- * output. hold KIND ID PATH acquires in a thread of its own and says "held ID", after drop ID "dropped ID"; try KIND PATH
- * answers yes or no.
+ * Uses Apache Curator's recipes at the server of the first argument. Each input line is a command.
+ * "hold KIND ID PATH" acquires in its own thread and prints "held ID". "drop ID" releases and
+ * prints "dropped ID". "try KIND PATH" prints yes or no.
  */
 public final class RecipesDriver {
     private interface Holder {
@@ -109,7 +109,7 @@ public final class RecipesDriver {
                 output(new TreeMap<>(m.getCurrentMembers()).keySet().toString());
                 m.close();
             }
-            default -> output("what?");
+            default -> output("unknown command");
         }
     }
 
@@ -245,7 +245,7 @@ public final class RecipesDriver {
         output("put");
     }
 
-    /** Takes two items, or what there is within a second. */
+    /** Takes two items. It waits ten seconds for the first and two for the second. */
     private static void take(String kind, String path) throws Exception {
         LinkedBlockingQueue<String> taken = new LinkedBlockingQueue<>();
         QueueConsumer<String> consumer = new QueueConsumer<>() {

@@ -43,8 +43,8 @@ func TestRecipesPartition(t *testing.T) {
 			}
 			put++
 		}
-		mutex.progress(steps)
-		election.progress(steps)
+		mutex.awaitProgress(steps)
+		election.awaitProgress(steps)
 	}
 	progress(3)
 	for _, p := range peertest.Partitions {

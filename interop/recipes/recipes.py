@@ -1,8 +1,8 @@
-"""Uses kazoo's recipes at the server of the first argument: a command a line on standard input, answers on output.
+"""Uses kazoo's recipes at the server of the first argument. Each input line is a command.
 
-hold KIND ID PATH   acquire in a thread of its own; "held ID" when that is done, "dropped ID" when drop has been obeyed
-drop ID             let go
-try KIND PATH       "yes" or "no": could it be acquired at once? It is let go again
+hold KIND ID PATH   acquires in its own thread, then prints "held ID"
+drop ID             releases, then prints "dropped ID"
+try KIND PATH       tries to acquire without waiting, releases, and prints "yes" or "no"
 """
 
 import logging

@@ -162,8 +162,8 @@ func (r *resource) await(what string, f func() bool) {
 	}
 }
 
-// progress waits for n more critical sections.
-func (r *resource) progress(n int) {
+// awaitProgress waits for n more critical sections.
+func (r *resource) awaitProgress(n int) {
 	r.t.Helper()
 	r.mu.Lock()
 	goal := r.entered + n
@@ -238,14 +238,14 @@ func TestMutualExclusion(t *testing.T) {
 		t.Run(task, func(t *testing.T) {
 			t.Parallel()
 			c := newWorkerPool(t, task, 3)
-			c.r.progress(5)
-			c.restartServers(func() { c.r.progress(3) })
+			c.r.awaitProgress(5)
+			c.restartServers(func() { c.r.awaitProgress(3) })
 			for range 2 { // kill the worker inside
 				c.r.withHolder(func(pid int) {
 					_ = c.workers[pid].Process.Kill() // the cleanup calls Wait
 				})
 				c.addWorker(c.servers)
-				c.r.progress(3)
+				c.r.awaitProgress(3)
 			}
 			var cut []*peertest.Proxy // disconnect one worker from all servers
 			var addrs []string
@@ -264,7 +264,7 @@ func TestMutualExclusion(t *testing.T) {
 				}
 				return true
 			})
-			c.r.progress(4) // it must have left before the others enter
+			c.r.awaitProgress(4) // it must have left before the others enter
 			c.r.mu.Lock()
 			c.r.holdPID = 0
 			c.r.mu.Unlock()
@@ -288,7 +288,7 @@ func TestFencingStopsSuspended(t *testing.T) {
 	}
 	t.Parallel()
 	c := newWorkerPool(t, "unchecked", 3)
-	c.r.progress(3)
+	c.r.awaitProgress(3)
 	for range 2 {
 		old := 0
 		c.r.mu.Lock()
@@ -301,7 +301,7 @@ func TestFencingStopsSuspended(t *testing.T) {
 		}
 		c.r.mu.Unlock()
 		c.r.await("a suspended worker", func() bool { return old != 0 })
-		c.r.progress(2) // now others have had the lock
+		c.r.awaitProgress(2) // now others have had the lock
 		if err := c.workers[old].Process.Signal(syscall.SIGCONT); err != nil {
 			t.Fatal(err)
 		}

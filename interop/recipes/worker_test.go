@@ -20,7 +20,7 @@ import (
 const (
 	workerTask     = "RECIPES_WORKER"
 	workerServers  = "RECIPES_SERVERS"
-	workerResource = "RECIPES_REFEREE"
+	workerResource = "RECIPES_RESOURCE"
 )
 
 // workerTimeout is the session timeout of workers. The recipes are safe only if a round trip takes

@@ -125,7 +125,7 @@ public final class Recipes {
         }
     }
 
-    private static <T> CompletableFuture<T> meanwhile(Callable<T> f) {
+    private static <T> CompletableFuture<T> inBackground(Callable<T> f) {
         return CompletableFuture.supplyAsync(() -> {
             try {
                 return f.call();
@@ -206,7 +206,7 @@ public final class Recipes {
         List<CompletableFuture<Boolean>> done = new ArrayList<>();
         for (int i = 0; i < 4; i++) {
             InterProcessMutex m = new InterProcessMutex(i % 2 == 0 ? a : b, "/mutex");
-            done.add(meanwhile(() -> {
+            done.add(inBackground(() -> {
                 for (int k = 0; k < 25; k++) {
                     m.acquire();
                     m.acquire();
@@ -393,12 +393,12 @@ public final class Recipes {
     private static Object barriers(CuratorFramework a, CuratorFramework b) throws Exception {
         DistributedBarrier barrier = new DistributedBarrier(a, "/barrier");
         barrier.setBarrier();
-        var passed = meanwhile(() -> new DistributedBarrier(b, "/barrier").waitOnBarrier(10, TimeUnit.SECONDS));
+        var passed = inBackground(() -> new DistributedBarrier(b, "/barrier").waitOnBarrier(10, TimeUnit.SECONDS));
         barrier.removeBarrier();
         check(passed.get());
         DistributedDoubleBarrier mine = new DistributedDoubleBarrier(a, "/double", 2);
         DistributedDoubleBarrier other = new DistributedDoubleBarrier(b, "/double", 2);
-        passed = meanwhile(() -> other.enter(10, TimeUnit.SECONDS) && other.leave(10, TimeUnit.SECONDS));
+        passed = inBackground(() -> other.enter(10, TimeUnit.SECONDS) && other.leave(10, TimeUnit.SECONDS));
         check(mine.enter(10, TimeUnit.SECONDS) && mine.leave(10, TimeUnit.SECONDS));
         check(passed.get());
         return "ok";
@@ -407,7 +407,7 @@ public final class Recipes {
     private static Object counters(CuratorFramework a, CuratorFramework b) throws Exception {
         DistributedAtomicLong one = new DistributedAtomicLong(a, "/counter", new RetryNTimes(100, 5));
         DistributedAtomicLong two = new DistributedAtomicLong(b, "/counter", new RetryNTimes(100, 5));
-        var done = meanwhile(() -> {
+        var done = inBackground(() -> {
             for (int i = 0; i < 50; i++) {
                 check(one.increment().succeeded());
             }
@@ -429,7 +429,7 @@ public final class Recipes {
     private static Object queue(CuratorFramework a, CuratorFramework b) throws Exception {
         SimpleDistributedQueue in = new SimpleDistributedQueue(a, "/queue");
         SimpleDistributedQueue out = new SimpleDistributedQueue(b, "/queue");
-        var waits = meanwhile(() -> new String(out.take()));
+        var waits = inBackground(() -> new String(out.take()));
         in.offer("1".getBytes());
         String first = waits.get(10, TimeUnit.SECONDS);
         in.offer("2".getBytes());
@@ -504,9 +504,9 @@ public final class Recipes {
             c.create().withMode(CreateMode.EPHEMERAL).forPath("/lost");
             ZooKeeper z = c.getZookeeperClient().getZooKeeper();
             // Another connection takes the session and closes it.
-            ZooKeeper thief = new ZooKeeper(server, 6000, e -> { }, z.getSessionId(), z.getSessionPasswd());
-            eventually(() -> thief.getState().isConnected());
-            thief.close();
+            ZooKeeper second = new ZooKeeper(server, 6000, e -> { }, z.getSessionId(), z.getSessionPasswd());
+            eventually(() -> second.getState().isConnected());
+            second.close();
             check(again.await(20, TimeUnit.SECONDS));
             check(c.checkExists().forPath("/lost") == null);
             return states.contains(ConnectionState.LOST);

@@ -1,5 +1,5 @@
-/* Executes the steps of interop scenarios with ZooKeeper's C client: a step a line on standard input, a result a line
- * on standard output. */
+/* Executes the steps of interop scenarios with ZooKeeper's C client. It reads one step from each
+ * line of its standard input, and prints one line with the result. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <pthread.h>
@@ -104,7 +104,7 @@ static void print_hex(const char *b, int n) {
         print("%02x", (unsigned char)b[i]);
 }
 
-/* Decodes a data word into memory that is freed by nobody: the process is short. NULL and -1 are null. */
+/* Decodes a data word into memory that is never freed. For null it returns NULL, and n is -1. */
 static char *data(const char *word, int *n) {
     char *b;
     *n = -1;
