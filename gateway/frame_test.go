@@ -54,17 +54,17 @@ func TestEncodings(t *testing.T) {
 		t.Error("encoded twice")
 	}
 	if part := encode(list[:2]); len(part) >= len(first) {
-		t.Error("a part is taken for the whole")
+		t.Error("two events have the encoding of all three")
 	}
 	if allocs := testing.AllocsPerRun(100, func() { _, _ = shared.encode(list[:2]) }); allocs != 0 {
 		t.Errorf("%v allocations", allocs)
 	}
 	other := events(3, 10)
 	if b := encode(other); !bytes.Equal(b, first) || &b[0] == &first[0] {
-		t.Error("others are taken for them")
+		t.Error("other events have a wrong or a shared encoding")
 	}
 	large := events(2, maxEncoded)
 	if one, two := encode(large), encode(large); &one[0] == &two[0] {
-		t.Error("a large one is kept")
+		t.Error("a large encoding is cached")
 	}
 }

@@ -131,8 +131,8 @@ func TestRangeStream(t *testing.T) {
 	}
 }
 
-// TestRangeStreamRights reads with and without permission.
-func TestRangeStreamRights(t *testing.T) {
+// TestRangeStreamPermissions reads with and without permission.
+func TestRangeStreamPermissions(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{Authenticator: prefixAuth{}})
 	conn, ctx := s.dial(t), testContext(t)
 	summary, _ := partsOf(ctx, t, conn, &pb.RangeRequest{Key: []byte("u")})

@@ -54,7 +54,7 @@ func TestLocks(t *testing.T) {
 	}()
 	select {
 	case err := <-got:
-		t.Fatalf("two have the lock: %v", err)
+		t.Fatalf("two clients have the lock: %v", err)
 	case <-time.After(50 * time.Millisecond):
 	}
 	must[*v3lockpb.UnlockResponse](t)(locks.Unlock(ctx, &v3lockpb.UnlockRequest{Key: first.Key}))
@@ -180,10 +180,10 @@ func TestHealthAndReflection(t *testing.T) {
 
 // TestManySnapshots requests more snapshots than the server makes at the same time.
 func TestManySnapshots(t *testing.T) {
-	begun, goOn := make(chan struct{}, 100), make(chan struct{})
+	begun, resume := make(chan struct{}, 100), make(chan struct{})
 	write := func(_ mvcc.View, send func(io.Reader, int64) error) error {
 		begun <- struct{}{}
-		<-goOn
+		<-resume
 		return send(bytes.NewReader(make([]byte, 512)), 512)
 	}
 	s := start(t, gatewaytest.Options{}, gateway.Options{SnapshotFile: write})
@@ -204,10 +204,10 @@ func TestManySnapshots(t *testing.T) {
 	}
 	select {
 	case <-begun:
-		t.Error("more than there may be")
+		t.Error("too many snapshots run at the same time")
 	case <-time.After(50 * time.Millisecond):
 	}
-	close(goOn)
+	close(resume)
 	for range n {
 		if err := <-done; err != nil {
 			t.Error(err)
@@ -243,7 +243,7 @@ func TestSnapshot(t *testing.T) {
 		}
 		left = max(0, left-len(part.Blob))
 		if part.RemainingBytes != uint64(left) {
-			t.Errorf("%d bytes are said to remain, not %d", part.RemainingBytes, left)
+			t.Errorf("RemainingBytes is %d, want %d", part.RemainingBytes, left)
 		}
 	}
 	none := start(t, gatewaytest.Options{}, gateway.Options{})
@@ -336,7 +336,7 @@ func TestMembers(t *testing.T) {
 	}
 	must[*clientv3.MoveLeaderResponse](t)(c.MoveLeader(ctx, 2))
 	if _, err := c.MoveLeader(ctx, 1); err == nil || err.Error() != rpctypes.ErrNotLeader.Error() {
-		t.Errorf("a leader moved by another: %v", err)
+		t.Errorf("MoveLeader at a follower: %v", err)
 	}
 }
 

@@ -89,7 +89,7 @@ func TestSocketIdle(t *testing.T) {
 	defer cancel()
 	s.Stop(ctx)
 	if ctx.Err() != nil {
-		t.Error("the server waits for them")
+		t.Error("the server waits for idle WebSockets")
 	}
 }
 

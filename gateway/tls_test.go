@@ -255,13 +255,13 @@ func TestTLSUsers(t *testing.T) {
 	named := *o
 	named.ClientCertAuth = true
 	const noUser = "etcdserver: user name is empty"
-	const mistaken = "CommonName of client sending a request against gateway will be ignored and not used as expected\n"
+	const nameIgnored = "CommonName of client sending a request against gateway will be ignored and not used as expected\n"
 	for name, c := range map[string]struct {
 		tls        *gateway.TLSOptions
 		commonName string
 		grpc, json string
 	}{
-		"user":              {&named, "u", "", mistaken},
+		"user":              {&named, "u", "", nameIgnored},
 		"no name":           {&named, "", noUser, `"message":"` + noUser + `"`},
 		"no ClientCertAuth": {o, "u", noUser, `"message":"` + noUser + `"`},
 	} {

@@ -236,9 +236,9 @@ func TestWithoutLeader(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{ElectionTimeout: 10 * time.Millisecond})
 	c, ctx := s.client(t), testContext(t)
 	needs := c.Watch(clientv3.WithRequireLeader(ctx), "k", clientv3.WithCreatedNotify())
-	calm := c.Watch(ctx, "k", clientv3.WithCreatedNotify())
+	ordinary := c.Watch(ctx, "k", clientv3.WithCreatedNotify())
 	<-needs
-	<-calm
+	<-ordinary
 	stream := must[pb.Lease_LeaseKeepAliveClient](t)(pb.NewLeaseClient(s.dial(t)).LeaseKeepAlive(clientv3.WithRequireLeader(ctx)))
 	if err := stream.Send(&pb.LeaseKeepAliveRequest{ID: 1}); err != nil {
 		t.Fatal(err)
@@ -260,7 +260,7 @@ func TestWithoutLeader(t *testing.T) {
 	}
 	s.node.SetLeader(1)
 	must[*clientv3.PutResponse](t)(c.Put(ctx, "k", ""))
-	if r := <-calm; len(r.Events) != 1 {
+	if r := <-ordinary; len(r.Events) != 1 {
 		t.Errorf("the other watch: %+v", r)
 	}
 }

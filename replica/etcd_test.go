@@ -30,7 +30,7 @@ func etcdBench(t *testing.T, o mvcc.Options) *bench {
 	return b
 }
 
-// ask makes a call.
+// ask passes a call to the replica and returns it.
 func (b *bench) ask(c *Call) *Call {
 	b.r.Call(c)
 	return c
@@ -115,12 +115,12 @@ func TestLeaseExpiresOverQuota(t *testing.T) {
 		b.commit()
 	}
 	if b.r.Etcd().NumLeases() != 0 {
-		t.Error("it is still there")
+		t.Error("the lease has not expired")
 	}
 }
 
-// TestCallsGoRound checks that calls are answered after their cxids have wrapped around.
-func TestCallsGoRound(t *testing.T) {
+// TestCallCxidsWrapAround checks that calls are answered after their cxids have wrapped around.
+func TestCallCxidsWrapAround(t *testing.T) {
 	b := etcdBench(t, mvcc.Options{})
 	b.r.kv.cxid = math.MaxInt32 - 2
 	for range 5 {
@@ -132,8 +132,8 @@ func TestCallsGoRound(t *testing.T) {
 	}
 }
 
-// TestAnswersToQuestions checks that the leader's answers can arrive in any order.
-func TestAnswersToQuestions(t *testing.T) {
+// TestAnswersInAnyOrder checks that the leader's answers can arrive in any order.
+func TestAnswersInAnyOrder(t *testing.T) {
 	leader := etcdBench(t, mvcc.Options{})
 	b := etcdBench(t, mvcc.Options{})
 	b.r.stopServing()
@@ -177,20 +177,20 @@ func TestPartitionedLeaderExpiresNoLease(t *testing.T) {
 		b.r.Tick()
 	}
 	if len(b.log.txns) != 0 {
-		t.Errorf("it ends at %d", b.now)
+		t.Errorf("the lease has expired before %d ms", b.now)
 	}
 }
 
-// TestAdoptedKeySpaceIsCompacted checks that a new leader compacts a key space that it received in
+// TestReceivedKeySpaceIsCompacted checks that a new leader compacts a key space that it received in
 // a snapshot.
-func TestAdoptedKeySpaceIsCompacted(t *testing.T) {
+func TestReceivedKeySpaceIsCompacted(t *testing.T) {
 	b := etcdBench(t, mvcc.Options{})
 	opt := b.r.opt
 	opt.Compact.Keep = 10
 	r := New(opt)
 	r.replaceState(b.r)
 	if r.kv.compact == nil {
-		t.Error("it is not")
+		t.Error("the new replica does not compact")
 	}
 }
 

@@ -29,7 +29,7 @@ func newLearner(t *testing.T, names ...string) (b *bench, leader *bench, conns [
 }
 
 // pass passes the learner's forwarded requests to the leader, except those with the given cxids.
-func (b *bench) pass(leader *bench, but ...int32) {
+func (b *bench) pass(leader *bench, except ...int32) {
 	b.t.Helper()
 	for _, p := range b.r.leaderRequests.packets {
 		f, err := proto.DecodeForwardedRequest(p.Data)
@@ -37,7 +37,7 @@ func (b *bench) pass(leader *bench, but ...int32) {
 			b.t.Fatal(err)
 		}
 		skip := f.Op == proto.OpSync
-		for _, cxid := range but {
+		for _, cxid := range except {
 			skip = skip || f.Cxid == cxid && cxid != 0
 		}
 		if skip {
@@ -98,9 +98,9 @@ func TestSyncSkipsRequest(t *testing.T) {
 	b.want(b.sent())
 }
 
-// TestForwardedOperationThatIsNone forwards an operation that is not a write. ZooKeeper's followers
+// TestForwardedNonWrite forwards an operation that is not a write. ZooKeeper's followers
 // do that; zebu's followers answer it themselves.
-func TestForwardedOperationThatIsNone(t *testing.T) {
+func TestForwardedNonWrite(t *testing.T) {
 	b, leader, c := newLearner(t, "a")
 	for _, op := range []proto.OpCode{proto.OpCheck, proto.OpDeleteContainer, proto.OpCode(12345)} {
 		f := proto.ForwardedRequest{Session: c[0].Session, Cxid: 1, Op: op}
@@ -136,14 +136,14 @@ func TestSnapshotIsVerifiedByLaterDigest(t *testing.T) {
 		return r, l.Finish(img.Zxid())
 	}
 	if _, err := load(true); err == nil {
-		t.Error("a whole snapshot with a wrong digest is taken")
+		t.Error("a whole snapshot with a wrong digest is accepted")
 	}
 	r, err := load(false)
 	if err != nil || r.DigestError() == nil {
-		t.Fatalf("%v, unproven: %v", err, r.DigestError())
+		t.Fatalf("%v, digest error: %v", err, r.DigestError())
 	}
 	if err := r.replay(next); err != nil || r.DigestError() != nil {
-		t.Errorf("%v, unproven: %v", err, r.DigestError())
+		t.Errorf("%v, digest error: %v", err, r.DigestError())
 	}
 }
 

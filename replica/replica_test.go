@@ -122,7 +122,7 @@ func create(path string, flags proto.CreateMode) *proto.CreateRequest {
 	return &proto.CreateRequest{Path: path, Data: []byte("x"), ACL: openACL, Flags: flags}
 }
 
-func TestWritesPipelineAndReadsKeepTheirPlace(t *testing.T) {
+func TestPipelineKeepsOrder(t *testing.T) {
 	b := newBench(t)
 	c := b.connect("a")
 	b.submit(c, 1, proto.OpCreate, create("/n", 0))
@@ -438,11 +438,11 @@ func TestMovedSessionIsDisconnected(t *testing.T) {
 	b.want(b.commit(), "a: close")
 }
 
-// TestEphemeralsNeedASessionOfTheEnsemble checks a leader with local sessions. It accepts writes of
+// TestEphemeralsNeedGlobalSession checks a leader with local sessions. It accepts writes of
 // sessions that it does not know, because they may be local to another server. But a session that
 // creates an ephemeral node must be known. Otherwise the node could outlive a session that has been
 // closed (ZOOKEEPER-1208).
-func TestEphemeralsNeedASessionOfTheEnsemble(t *testing.T) {
+func TestEphemeralsNeedGlobalSession(t *testing.T) {
 	b := newBench(t)
 	b.r.opt.LocalSessions, b.r.locals = true, session.NewTracker(1000)
 	const elsewhere proto.SessionID = 7 << 56
@@ -457,9 +457,9 @@ func TestEphemeralsNeedASessionOfTheEnsemble(t *testing.T) {
 	}
 }
 
-// TestPastSessionIsNotLocal moves a global session to another server and closes it there. A late
+// TestClosedSessionIsNotLocal moves a global session to another server and closes it there. A late
 // request from the first server must be refused. It must not be taken for one of a local session.
-func TestPastSessionIsNotLocal(t *testing.T) {
+func TestClosedSessionIsNotLocal(t *testing.T) {
 	b := newBench(t)
 	b.r.opt.LocalSessions, b.r.locals = true, session.NewTracker(1000)
 	const elsewhere proto.SessionID = 7 << 56
@@ -478,6 +478,6 @@ func TestPastSessionIsNotLocal(t *testing.T) {
 		b.r.past.add(8<<56 + s)
 	}
 	if n := len(b.r.past.ids); n != maxPast || len(b.r.past.order) != maxPast || b.r.past.has(8<<56+maxPast-1) || !b.r.past.has(8<<56+maxPast) {
-		t.Errorf("%d are remembered, and not the last", n)
+		t.Errorf("%d closed sessions are stored; want only the newest ones", n)
 	}
 }

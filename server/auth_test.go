@@ -184,7 +184,7 @@ func TestIPAndEnsembleSchemes(t *testing.T) {
 	r.closed()
 }
 
-// saslConfig returns a configuration with SASL DIGEST-MD5 for the users bob and super.
+// saslConfig returns a configuration with SASL DIGEST-MD5 for the users bob and boss.
 func saslConfig(t *testing.T) *conf.Config {
 	t.Helper()
 	cfg := testConfig(t)

@@ -109,9 +109,9 @@ func lastZxid(r *raw) proto.Zxid {
 	return hdr.Zxid
 }
 
-// TestRequestsBeforeARestoreAreNotForTheNewState checks that pending requests are not executed
+// TestRestoreDropsPendingRequests checks that pending requests are not executed
 // after a restore, even if their session is in the snapshot.
-func TestRequestsBeforeARestoreAreNotForTheNewState(t *testing.T) {
+func TestRestoreDropsPendingRequests(t *testing.T) {
 	s, _ := startServer(t, testConfig(t))
 	for range 10 {
 		r := newClient(t, s)

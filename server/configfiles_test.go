@@ -82,6 +82,6 @@ func TestReconfigWithReadOnlyDirectory(t *testing.T) {
 	f, _ = start(writable)
 	must(f.SaveSeen([]byte(two + "version=10000000c")))
 	if _, seen = start(writable); seen != 0 { // package conf reads it from there
-		t.Errorf("%v is kept twice", seen)
+		t.Errorf("%v is stored in both directories", seen)
 	}
 }

@@ -188,10 +188,10 @@ func TestEtcdWaitsInTheLog(t *testing.T) {
 	}
 }
 
-// TestEtcdCutOffInstall starts a member that was killed after it had written a leader's snapshot,
-// but before it had made the received key space the current one. That key space also contains
-// transactions after its image.
-func TestEtcdCutOffInstall(t *testing.T) {
+// TestEtcdInterruptedInstall starts a member that was killed after it had written a leader's
+// snapshot, but before it had made the received key space the current one. That key space also
+// contains transactions after its image.
+func TestEtcdInterruptedInstall(t *testing.T) {
 	cfg := etcdConfig(t)
 	s, stop := startServer(t, cfg)
 	s.mustPut(t, "old", "v")

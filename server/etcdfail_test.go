@@ -16,8 +16,8 @@ func TestEtcdSyncFails(t *testing.T) {
 	s, failed := startFaulty(t, cfg, func(vfs.Op, string) *vfs.Fault { return nil })
 	s.mustPut(t, "k", "v")
 	want := s.etcdDump(t)
-	inTheWay := filepath.Join(s.etcd.root, "0", "STATE.new")
-	if err := os.Mkdir(inTheWay, 0o750); err != nil {
+	blockingDir := filepath.Join(s.etcd.root, "0", "STATE.new")
+	if err := os.Mkdir(blockingDir, 0o750); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.etcd.sync(); err == nil {
@@ -27,7 +27,7 @@ func TestEtcdSyncFails(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "write etcd storage") || strings.Contains(err.Error(), "\n") {
 		t.Errorf("the server ends with %v", err)
 	}
-	if err := os.Remove(inTheWay); err != nil {
+	if err := os.Remove(blockingDir); err != nil {
 		t.Fatal(err)
 	}
 	// This process still has the files open, so the next server needs another directory.

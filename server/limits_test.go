@@ -108,7 +108,7 @@ func TestFrameLengthAllocatesNoMemory(t *testing.T) {
 	s.connMu.Unlock()
 	await(t, "the connection ends", func() bool { return s.Server().Connections == 0 })
 	if c != nil && cap(c.in) > busyReadBuffer {
-		t.Errorf("%d bytes set aside for a frame of which 100 have come", cap(c.in))
+		t.Errorf("%d bytes allocated for a frame of which 100 have arrived", cap(c.in))
 	}
 }
 

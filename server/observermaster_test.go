@@ -9,9 +9,9 @@ import (
 	"zebu/proto"
 )
 
-// TestMasters checks that an observer tries all voters except the leader in turn, and the leader
-// only after all others have failed.
-func TestMasters(t *testing.T) {
+// TestMasterSelector checks that an observer tries all voters except the leader in turn, and the
+// leader only after all others have failed.
+func TestMasterSelector(t *testing.T) {
 	var p masterSelector
 	voters := []proto.ServerID{1, 2, 3}
 	var got []proto.ServerID
@@ -19,7 +19,7 @@ func TestMasters(t *testing.T) {
 		got = append(got, p.pick(voters, 2))
 	}
 	if got[2] != 2 || got[5] != 2 || !slices.Equal(slices.Sorted(slices.Values(got[:2])), []proto.ServerID{1, 3}) || got[0] != got[3] || got[1] != got[4] {
-		t.Errorf("in vain: %v", got)
+		t.Errorf("after failed connections: %v", got)
 	}
 	got = nil
 	for range 6 {
@@ -27,7 +27,7 @@ func TestMasters(t *testing.T) {
 		p.reached()
 	}
 	if slices.Contains(got, 2) || got[0] == got[1] || got[1] == got[2] {
-		t.Errorf("one after the other: %v", got)
+		t.Errorf("after successful connections: %v", got)
 	}
 	if id := p.pick([]proto.ServerID{2}, 2); id != 2 || p.id != 2 {
 		t.Errorf("without other voters: %d", id)
@@ -47,6 +47,6 @@ func TestOracleFile(t *testing.T) {
 		}
 	}
 	if oracleGrants(dir) || oracleGrants(dir+"/none") {
-		t.Error("what cannot be read grants it")
+		t.Error("an unreadable oracle file grants the quorum")
 	}
 }

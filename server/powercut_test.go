@@ -22,7 +22,7 @@ import (
 	"zebu/proto"
 )
 
-// machine is the disk of a server that has a power failure. Logs and snapshots are in memory and
+// machine simulates the disk of a server in a power failure. Logs and snapshots are in memory and
 // lose unsynced data. Badger writes the etcd keys to real files. After a power failure, these have
 // the contents of their last sync. The file STATE shows when they were synced.
 type machine struct {

@@ -15,7 +15,7 @@ func TestServiceAwait(t *testing.T) {
 			return time.Since(begin)
 		}
 		if d := waited(nil); d != serviceWait {
-			t.Errorf("waited for %v in vain, expected %v", d, serviceWait)
+			t.Errorf("waited for %v without service, expected %v", d, serviceWait)
 		}
 		time.AfterFunc(time.Millisecond, func() { s.set(true) })
 		if d := waited(nil); d != time.Millisecond {

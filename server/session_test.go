@@ -51,7 +51,7 @@ func TestResumingASession(t *testing.T) {
 		r.closed()
 	}
 	if _, ok := dialRaw(t, s).resume(resp.SessionID, resp.Passwd, 1<<40); ok {
-		t.Error("a client from the future was answered")
+		t.Error("a client with a newer zxid was answered")
 	}
 	// the attempts have not affected this connection
 	first.must(3, proto.OpGetData, readReq("/e", false))
@@ -69,7 +69,7 @@ func TestResumingASession(t *testing.T) {
 	second.must(2, proto.OpCloseSession, nil)
 	second.closed()
 	if s.exists("/e") || s.sessionCount() != 0 {
-		t.Error("the session outlived its end")
+		t.Error("the closed session or its ephemeral node remains")
 	}
 	r := dialRaw(t, s)
 	if got, ok := r.resume(resp.SessionID, resp.Passwd, 0); !ok || got.SessionID != 0 {

@@ -13,8 +13,8 @@ import (
 
 // auths returns the authentication options of both sides.
 func auths() (dialer, accepter *Auth) {
-	return &Auth{DialerRequired: true, User: "lerner", Password: "geheim"},
-		&Auth{AccepterRequired: true, Users: map[string]string{"lerner": "geheim", "other": "x"}}
+	return &Auth{DialerRequired: true, User: "learner", Password: "secret"},
+		&Auth{AccepterRequired: true, Users: map[string]string{"learner": "secret", "other": "x"}}
 }
 
 func TestAuthOnLinks(t *testing.T) {
@@ -29,9 +29,9 @@ func TestAuthOnLinks(t *testing.T) {
 		"not required":    {good, optional, true},
 		"rolling upgrade": {nil, optional, true},
 		"not asked":       {nil, server, false},
-		"wrong password":  {&Auth{DialerRequired: true, User: "lerner", Password: "x"}, server, false},
-		"unknown user":    {&Auth{DialerRequired: true, User: "nobody", Password: "geheim"}, server, false},
-		"wrong, optional": {&Auth{DialerRequired: true, User: "lerner", Password: "x"}, optional, false},
+		"wrong password":  {&Auth{DialerRequired: true, User: "learner", Password: "x"}, server, false},
+		"unknown user":    {&Auth{DialerRequired: true, User: "nobody", Password: "secret"}, server, false},
+		"wrong, optional": {&Auth{DialerRequired: true, User: "learner", Password: "x"}, optional, false},
 		"no server auth":  {good, nil, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -74,14 +74,14 @@ func TestAuthInMesh(t *testing.T) {
 	a.Send(2, &v)
 	b.received(1)
 
-	c := newMesh(t, 3, set(freePort(t), &Auth{DialerRequired: true, User: "lerner", Password: "x"}), at(1, one))
-	stranger := dialRaw(t, one)
-	mustWrite(t, stranger, append(proto.AppendInt64(nil, 4), frame(v)...))
-	status, _, err := receiveAuth(stranger)
+	c := newMesh(t, 3, set(freePort(t), &Auth{DialerRequired: true, User: "learner", Password: "x"}), at(1, one))
+	withoutAuth := dialRaw(t, one)
+	mustWrite(t, withoutAuth, append(proto.AppendInt64(nil, 4), frame(v)...))
+	status, _, err := receiveAuth(withoutAuth)
 	if err != nil || status != authError {
 		t.Errorf("status %d, %v", status, err)
 	}
-	mustEnd(t, stranger)
+	mustEnd(t, withoutAuth)
 	a.Send(3, &v)
 	for _, e := range append(a.Events(), c.Events()...) {
 		switch e {
@@ -131,7 +131,7 @@ func TestOtherAuthorizationIDIsRejected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := sendAuth(c, authInProgress, impersonate("lerner", "geheim", "other", string(challenge))); err != nil {
+	if err := sendAuth(c, authInProgress, impersonate("learner", "secret", "other", string(challenge))); err != nil {
 		t.Fatal(err)
 	}
 	if status, _, err := receiveAuth(c); err != nil || status != authError {
@@ -145,7 +145,7 @@ func TestOtherAuthorizationIDIsRejected(t *testing.T) {
 	if _, challenge, err = receiveAuth(c); err != nil {
 		t.Fatal(err)
 	}
-	if err := sendAuth(c, authInProgress, impersonate("lerner", "geheim", "lerner", string(challenge))); err != nil {
+	if err := sendAuth(c, authInProgress, impersonate("learner", "secret", "learner", string(challenge))); err != nil {
 		t.Fatal(err)
 	}
 	if status, _, err := receiveAuth(c); err != nil || status != authSuccess {

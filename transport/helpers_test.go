@@ -134,7 +134,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	defer again.Stop()
 	for deadline := time.Now().Add(testTimeout); !ok(); <-again.C {
 		if time.Now().After(deadline) {
-			t.Fatalf("%s: not so", what)
+			t.Fatalf("%s: timed out", what)
 		}
 	}
 }

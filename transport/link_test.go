@@ -201,7 +201,7 @@ func TestSnapshotInStream(t *testing.T) {
 	leader.Send(proto.QuorumPacket{Type: proto.PacketSnap, Zxid: 5})
 	leader.Stream(writerTo(func(w io.Writer) (int64, error) {
 		n, err := w.Write(make([]byte, 10))
-		return int64(n), errors.Join(err, errors.New("disk on fire"))
+		return int64(n), errors.Join(err, errors.New("disk error"))
 	}))
 	e := await(t, events)
 	got, err := io.ReadAll(e.Snapshot)

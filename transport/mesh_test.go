@@ -142,9 +142,9 @@ func TestAcceptsLarger(t *testing.T) {
 	}
 }
 
-// TestCallsSmallerBack checks that connections from peers with smaller ids are closed and that
+// TestDialsBackSmallerID checks that connections from peers with smaller ids are closed and that
 // these peers are dialed: at the addresses in their hello, or else at the configured ones.
-func TestCallsSmallerBack(t *testing.T) {
+func TestDialsBackSmallerID(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		hello func(peer proto.HostPort) []byte

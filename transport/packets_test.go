@@ -11,8 +11,8 @@ import (
 	"zebu/proto"
 )
 
-// all reads packets until the stream ends.
-func all(r io.Reader, limit int) ([]proto.QuorumPacket, error) {
+// readAllPackets reads packets until the stream ends.
+func readAllPackets(r io.Reader, limit int) ([]proto.QuorumPacket, error) {
 	p := packetReader{r: r, max: limit}
 	var got []proto.QuorumPacket
 	for {
@@ -47,13 +47,13 @@ func TestFragmentedPackets(t *testing.T) {
 		"whole": bytes.NewReader(b), "bytes": iotest.OneByteReader(bytes.NewReader(b)), "halves": iotest.HalfReader(bytes.NewReader(b)),
 		"with the end": iotest.DataErrReader(bytes.NewReader(b)),
 	} {
-		got, err := all(r, DefaultMaxPacket)
+		got, err := readAllPackets(r, DefaultMaxPacket)
 		if err != io.EOF || !reflect.DeepEqual(got, samples) {
 			t.Errorf("%s: %d packets, %v", name, len(got), err)
 		}
 	}
 	for cut := 1; cut < packetHead+30; cut++ {
-		if _, err := all(bytes.NewReader(b[:len(b)-cut]), DefaultMaxPacket); err != io.EOF && err != io.ErrUnexpectedEOF {
+		if _, err := readAllPackets(bytes.NewReader(b[:len(b)-cut]), DefaultMaxPacket); err != io.EOF && err != io.ErrUnexpectedEOF {
 			t.Errorf("cut by %d: %v", cut, err)
 		}
 	}
@@ -65,7 +65,7 @@ func TestPacketsDoNotChange(t *testing.T) {
 	for i := range 5000 {
 		want = append(want, proto.QuorumPacket{Type: proto.PacketProposal, Zxid: proto.Zxid(i), Data: bytes.Repeat([]byte{byte(i)}, i%100)})
 	}
-	got, err := all(iotest.HalfReader(bytes.NewReader(encode(want...))), DefaultMaxPacket)
+	got, err := readAllPackets(iotest.HalfReader(bytes.NewReader(encode(want...))), DefaultMaxPacket)
 	if err != io.EOF || !reflect.DeepEqual(got, want) {
 		t.Errorf("%d packets, %v", len(got), err)
 	}
@@ -92,13 +92,13 @@ func TestInvalidPackets(t *testing.T) {
 		"scheme of -2 bytes": append(bad(idCount, 0, 0, 0, 1), 0xff, 0xff, 0xff, 0xfe),
 		"scheme of 2 GB":     append(bad(idCount, 0, 0, 0, 1), 0x7f, 0xff, 0xff, 0xff),
 	} {
-		got, err := all(iotest.OneByteReader(bytes.NewReader(b)), 256)
+		got, err := readAllPackets(iotest.OneByteReader(bytes.NewReader(b)), 256)
 		if err == nil || err == io.EOF || err == io.ErrUnexpectedEOF || len(got) > 0 {
 			t.Errorf("%s: %d packets, %v", name, len(got), err)
 		}
 	}
 	// Packets before the error are returned.
-	if got, err := all(bytes.NewReader(append(good, "GET /index.html HTTP/1.1"...)), 256); len(got) != 1 || err == io.EOF {
+	if got, err := readAllPackets(bytes.NewReader(append(good, "GET /index.html HTTP/1.1"...)), 256); len(got) != 1 || err == io.EOF {
 		t.Errorf("%d packets, %v", len(got), err)
 	}
 }
@@ -111,12 +111,12 @@ func FuzzPackets(f *testing.F) {
 	f.Add([]byte("GET / HTTP/1.1\r\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		const limit = 1 << 16
-		whole, err := all(bytes.NewReader(b), limit)
-		pieces, err2 := all(iotest.OneByteReader(bytes.NewReader(b)), limit)
+		whole, err := readAllPackets(bytes.NewReader(b), limit)
+		pieces, err2 := readAllPackets(iotest.OneByteReader(bytes.NewReader(b)), limit)
 		if !reflect.DeepEqual(whole, pieces) || err.Error() != err2.Error() {
 			t.Errorf("%d packets, %v; in pieces %d, %v", len(whole), err, len(pieces), err2)
 		}
-		again, err := all(bytes.NewReader(encode(whole...)), limit)
+		again, err := readAllPackets(bytes.NewReader(encode(whole...)), limit)
 		if len(whole) != len(again) || !errors.Is(err, io.EOF) {
 			t.Errorf("%d packets became %d, %v", len(whole), len(again), err)
 		}
