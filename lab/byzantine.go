@@ -47,12 +47,12 @@ func (sc *Scenario) HasByzantineFaults() bool {
 func byzantineVerb(how ByzantineFault) verb {
 	return verb{string(how), func(w *world, a *args) string {
 		w.makeByzantine(a.left, how)
-		return servers(a.left)
+		return formatServers(a.left)
 	}}
 }
 
 func (w *world) makeByzantine(ids []int, how ByzantineFault) {
-	w.tally.fault(w, ids)
+	w.stats.countFault(w, ids)
 	for _, id := range ids {
 		s := w.servers[id-1]
 		s.byzantine = how
@@ -60,7 +60,6 @@ func (w *world) makeByzantine(ids []int, how ByzantineFault) {
 	}
 }
 
-// numByzantine returns the number of Byzantine servers.
 func (w *world) numByzantine() int {
 	n := 0
 	for _, s := range w.servers {
@@ -86,13 +85,13 @@ func (w *world) tooManyByzantine() bool {
 // getsOtherWrite reports whether a server is in the upper half of the correct servers.
 func (w *world) getsOtherWrite(id int) bool {
 	isByzantine := func(id int) bool { return w.servers[id-1].byzantine != "" }
-	correct := slices.DeleteFunc(slices.Clone(w.initial), isByzantine)
+	correct := slices.DeleteFunc(slices.Clone(w.initialVoters), isByzantine)
 	return slices.Contains(correct[len(correct)/2:], id)
 }
 
 // tamper returns the message that a Byzantine server sends in place of m.
 func (s *Server) tamper(to int, m *Message) *Message {
-	p, ok := s.w.p.(tamperer)
+	p, ok := s.w.protocol.(tamperer)
 	if !ok || s.byzantine == Equivocate && !s.w.getsOtherWrite(to) {
 		return m
 	}

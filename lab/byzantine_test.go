@@ -18,26 +18,26 @@ func lastAnswer(r *Run) (last Micros) {
 }
 
 func TestByzantineFaults(t *testing.T) {
-	broken := func(t *testing.T, r *Run) { between(t, r, "violations", r.Measures.ByzantineViolations, 1, 1000) }
+	broken := func(t *testing.T, r *Run) { checkRange(t, r, "violations", r.Measures.ByzantineViolations, 1, 1000) }
 	recovers := func(t *testing.T, r *Run) {
-		between(t, r, "violations", r.Measures.ByzantineViolations, 0, 0)
-		between(t, r, "new leaders", r.Measures.Leaders, 1, 2)
-		between(t, r, "last answer", lastAnswer(r), r.Duration-200*Millisecond, r.Duration)
+		checkRange(t, r, "violations", r.Measures.ByzantineViolations, 0, 0)
+		checkRange(t, r, "new leaders", r.Measures.Leaders, 1, 2)
+		checkRange(t, r, "last answer", lastAnswer(r), r.Duration-200*Millisecond, r.Duration)
 	}
 	for _, scenario := range []string{"byzantine-equivocates", "byzantine-forges", "byzantine-two-of-seven"} {
-		seedsOf(t, scenario, crashTolerant, 2, broken)
-		seedsOf(t, scenario, []string{PBFT}, 3, recovers)
+		forEachRun(t, scenario, crashTolerant, 2, broken)
+		forEachRun(t, scenario, []string{PBFT}, 3, recovers)
 	}
-	seedsOf(t, "byzantine-mute", Protocols(), 2, recovers)
-	seedsOf(t, "byzantine-too-many", Protocols(), 2, broken)
+	forEachRun(t, "byzantine-mute", Protocols(), 2, recovers)
+	forEachRun(t, "byzantine-too-many", Protocols(), 2, broken)
 }
 
 // TestCorrectServersDiverge checks that f+1 Byzantine servers make correct servers differ from each
 // other, and not only from the Byzantine servers.
 func TestCorrectServersDiverge(t *testing.T) {
 	for _, p := range Protocols() {
-		w := session(t, p, 4, false).w
-		w.makeByzantine([]int{w.leading(), w.followers()[0]}, Equivocate)
+		w := newTestSession(t, p, 4, false).w
+		w.makeByzantine([]int{w.leaderID(), w.followers()[0]}, Equivocate)
 		w.sendBurst(2)
 		w.runUntil(w.now + 50*Millisecond)
 		logs := map[string]bool{}
@@ -74,13 +74,14 @@ func TestRandomAndByzantineFaults(t *testing.T) {
 
 // TestCostsOfPaxosAndPBFT expects 3(n-1) and 2n(n-1) messages for a write, plus periodic ones.
 func TestCostsOfPaxosAndPBFT(t *testing.T) {
-	seedsOf(t, "steady", []string{Paxos}, 3, func(t *testing.T, r *Run) {
-		between(t, r, "messages a commit", r.Measures.MessagesPerCommit, 12, 13)
-		between(t, r, "round trips", r.Measures.RoundTrips, 0.85, 1.2)
+	forEachRun(t, "steady", []string{Paxos}, 3, func(t *testing.T, r *Run) {
+		checkRange(t, r, "messages a commit", r.Measures.MessagesPerCommit, 12, 13)
+		checkRange(t, r, "round trips", r.Measures.RoundTrips, 0.85, 1.2)
 	})
-	seedsOf(t, "steady", []string{PBFT}, 3, func(t *testing.T, r *Run) {
-		between(t, r, "messages a commit", r.Measures.MessagesPerCommit, 40, 44)
-		between(t, r, "round trips", r.Measures.RoundTrips, 1.4, 3) // overlapping writes wait for the disk
+	forEachRun(t, "steady", []string{PBFT}, 3, func(t *testing.T, r *Run) {
+		checkRange(t, r, "messages a commit", r.Measures.MessagesPerCommit, 40, 44)
+		// Overlapping writes wait for the disk.
+		checkRange(t, r, "round trips", r.Measures.RoundTrips, 1.4, 3)
 	})
 }
 

@@ -27,11 +27,11 @@ type unsafeNode struct {
 
 func (n *unsafeNode) Start() {
 	if n.s.ID() == 1 {
-		n.s.Took("leader", 1, 1, "")
-		n.s.Serves(true, 1, 0)
+		n.s.RecordRole("leader", 1, 1, "")
+		n.s.RecordServing(true, 1, 0)
 		return
 	}
-	n.s.Took("follower", 1, 1, "")
+	n.s.RecordRole("follower", 1, 1, "")
 }
 
 func (n *unsafeNode) add(cmd int) {
@@ -82,8 +82,8 @@ func TestCheckersReportViolations(t *testing.T) {
 			t.Fatal(err)
 		}
 		w := newWorld(sc, unsafeProtocol{tc.lossy}, 1, true)
-		w.begin()
-		w.runUntil(w.zero + sc.Duration)
+		w.start()
+		w.runUntil(w.startTime + sc.Duration)
 		if r := w.finish(); !strings.Contains(strings.Join(r.Violations, "\n"), tc.want) {
 			t.Errorf("%s: %v", tc.name, r.Violations)
 		}
@@ -97,8 +97,8 @@ func TestCutOfCommitted(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := newWorld(sc, zabProtocol{}, 1, true)
-	w.begin()
-	w.runUntil(w.zero + 100*Millisecond)
+	w.start()
+	w.runUntil(w.startTime + 100*Millisecond)
 	h := w.history[len(w.history)-1]
 	w.servers[0].Removed(h.cmd, h.epoch, h.index, "a bug")
 	if r := w.finish(); len(r.Violations) != 1 || !strings.Contains(r.Violations[0], "was committed") {

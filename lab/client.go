@@ -2,24 +2,25 @@ package lab
 
 // Timeouts and waits of clients.
 const (
-	tryTimeout   = 300 * Millisecond // for one attempt
-	writeTimeout = 10 * Second       // for all attempts
-	retryWait    = 20 * Millisecond  // after a server has refused a command
+	attemptTimeout = 300 * Millisecond // for one attempt
+	writeTimeout   = 10 * Second       // for all attempts
+	retryWait      = 20 * Millisecond  // after a server has refused a command
 )
 
 // client sends writes or reads. It sends the next command when the last one is answered, or at
 // regular times.
 type client struct {
-	w      *world
-	id     int
-	g      *Group
-	home   int // the server that it uses, unless it looks for the leader
-	leader int // the last known leader, 0 if none
-	last   int // the server that it has sent the last command to
-	next   Micros
+	w          *world
+	id         int
+	group      *Group
+	home       int // the server that it uses, unless it looks for the leader
+	leader     int // the last known leader, 0 if none
+	lastServer int // the server that it has sent the last command to
+	nextSend   Micros
 }
 
-// makeClients creates the scenario's clients. The first client is for bursts.
+// makeClients creates the scenario's clients. An extra first client sends the writes of bursts and
+// of [Session.ClientWrite].
 func (w *world) makeClients() {
 	groups := append([]Group{{Writers: true, Once: true}}, w.sc.Groups...)
 	for i := range groups {
@@ -29,66 +30,66 @@ func (w *world) makeClients() {
 			if home == 0 {
 				home = k%w.sc.Servers + 1
 			}
-			w.clients = append(w.clients, &client{w: w, id: len(w.clients) + 1, g: g, home: home})
+			w.clients = append(w.clients, &client{w: w, id: len(w.clients) + 1, group: g, home: home})
 		}
 	}
 }
 
-// start starts a client.
+// start schedules the client's first command.
 func (c *client) start() {
 	switch {
-	case c.g.Count == 0:
-	case c.g.Every > 0:
-		c.next = c.w.zero + c.g.From + Micros(c.w.random.work.Int64N(int64(c.g.Every)))
-		c.w.at(c.next, c.pace)
+	case c.group.Count == 0:
+	case c.group.Every > 0:
+		c.nextSend = c.w.startTime + c.group.From + Micros(c.w.random.client.Int64N(int64(c.group.Every)))
+		c.w.at(c.nextSend, c.sendPeriodically)
 	default:
-		c.w.at(c.w.zero+c.g.From+Micros(c.w.random.work.Int64N(int64(2*Millisecond))), c.issue)
+		c.w.at(c.w.startTime+c.group.From+Micros(c.w.random.client.Int64N(int64(2*Millisecond))), c.sendNext)
 	}
 }
 
-// pace sends commands at regular times, even if the last one has not been answered.
-func (c *client) pace() {
-	if c.over() {
+// sendPeriodically sends commands at regular times, even if the last one has not been answered.
+func (c *client) sendPeriodically() {
+	if c.finished() {
 		return
 	}
-	c.issue()
-	c.next += c.g.Every
-	c.w.at(c.next, c.pace)
+	c.sendNext()
+	c.nextSend += c.group.Every
+	c.w.at(c.nextSend, c.sendPeriodically)
 }
 
-// over reports whether the client must stop sending commands.
-func (c *client) over() bool {
-	t := c.w.now - c.w.zero
-	return c.w.ended || t >= c.w.sc.Duration || c.g.Until > 0 && t >= c.g.Until
+// finished reports whether the client must stop sending commands.
+func (c *client) finished() bool {
+	t := c.w.now - c.w.startTime
+	return c.w.ended || t >= c.w.sc.Duration || c.group.Until > 0 && t >= c.group.Until
 }
 
-// issue creates the next command and sends it.
-func (c *client) issue() {
-	if c.over() {
+// sendNext creates the next command and sends it.
+func (c *client) sendNext() {
+	if c.finished() {
 		return
 	}
-	cmd := c.w.writes.issue(c)
-	cmd.floor = c.w.acked
-	if c.g.Writers {
-		c.w.tally.waits(c.w)
+	cmd := c.w.writes.newCommand(c)
+	cmd.minEntries = c.w.ackedEntries
+	if c.group.Writers {
+		c.w.stats.writeSent(c.w)
 	} else {
-		cmd.Op = c.w.p.Reads(c.g.Read)
+		cmd.Op = c.w.protocol.Reads(c.group.Read)
 	}
-	c.try(cmd)
+	c.attempt(cmd)
 }
 
-// try sends a command to a server. It is called for the first attempt and for each further one.
-func (c *client) try(cmd *Command) {
+// attempt sends a command to a server, and calls retry if there is no answer in time.
+func (c *client) attempt(cmd *Command) {
 	w := c.w
 	cmd.Tries++
 	attempt := cmd.Tries
 	to := c.home
-	if c.g.Writers && !c.g.Spread || !c.g.Writers && c.g.Read == ReadLeader || c.usesPBFT() {
+	if c.group.Writers && !c.group.Spread || !c.group.Writers && c.group.Read == ReadLeader || c.usesPBFT() {
 		if to = c.leader; to == 0 {
-			to = c.another(c.last)
+			to = c.nextServer(c.lastServer)
 		}
 	}
-	cmd.Server, c.last = to, to
+	cmd.Server, c.lastServer = to, to
 	sent := Event{Kind: ClientSend, Server: to, Index: -1, Client: c.id, Command: cmd.ID}
 	if c.usesPBFT() && attempt > 1 {
 		sent.Name = "multicast"
@@ -96,12 +97,12 @@ func (c *client) try(cmd *Command) {
 	} else {
 		c.send(w.servers[to-1], cmd)
 	}
-	if c.g.Writers {
+	if c.group.Writers {
 		w.record(sent)
 	}
-	w.after(tryTimeout, func() {
+	w.after(attemptTimeout, func() {
 		if cmd.Tries == attempt && cmd.Done == 0 {
-			c.again(cmd, 0)
+			c.retry(cmd, 0)
 		}
 	})
 }
@@ -113,118 +114,120 @@ func (c *client) send(s *Server, cmd *Command) {
 		switch {
 		case s.up:
 			c.deliver(s, cmd)
-		case !s.off:
-			w.after(w.clientLatency(), func() { c.refused(cmd, 0) })
+		case !s.poweredOff:
+			w.after(w.clientLatency(), func() { c.handleRefusal(cmd, 0) })
 		}
 	})
 }
 
 func (c *client) deliver(s *Server, cmd *Command) {
-	s.work(recvCost, func() {
-		if c.g.Writers {
+	s.runOnCPU(recvCost, func() {
+		if c.group.Writers {
 			s.node.Write(cmd)
 		} else {
-			s.node.Read(cmd, c.g.Read)
+			s.node.Read(cmd, c.group.Read)
 		}
 	})
 }
 
-// another returns the server that follows id, or the client's own server if id is 0.
-func (c *client) another(id int) int {
+// nextServer returns the server that follows id, or the client's own server if id is 0.
+func (c *client) nextServer(id int) int {
 	if id == 0 {
 		return c.home
 	}
 	return id%c.w.sc.Servers + 1
 }
 
-// refused handles a server's refusal. The hint is the server that may accept the command, or 0.
-func (c *client) refused(cmd *Command, hint int) {
+// handleRefusal handles a server's refusal. The hint is the server that may accept the command, or
+// 0.
+func (c *client) handleRefusal(cmd *Command, hint int) {
 	if cmd.Done != 0 {
 		return
 	}
 	attempt := cmd.Tries
 	c.w.after(retryWait, func() {
 		if cmd.Tries == attempt && cmd.Done == 0 {
-			c.again(cmd, hint)
+			c.retry(cmd, hint)
 		}
 	})
 }
 
-// again sends the command to another server, or gives up.
-func (c *client) again(cmd *Command, hint int) {
+// retry sends the command to another server, or gives up.
+func (c *client) retry(cmd *Command, hint int) {
 	w := c.w
-	repeatRead := (c.g.Read == ReadLeader || c.usesPBFT()) && cmd.Tries < 3
-	if !c.g.Writers && !repeatRead || c.g.Once && !cmd.repeat || w.now-cmd.sent >= writeTimeout {
+	repeatRead := (c.group.Read == ReadLeader || c.usesPBFT()) && cmd.Tries < 3
+	if !c.group.Writers && !repeatRead || c.group.Once && !cmd.alwaysRetry || w.now-cmd.sent >= writeTimeout {
 		c.fail(cmd)
 		return
 	}
 	if c.leader == cmd.Server || c.leader == 0 {
 		c.leader = hint
 	}
-	if c.g.Spread {
-		c.home = c.another(cmd.Server)
+	if c.group.Spread {
+		c.home = c.nextServer(cmd.Server)
 	}
-	c.try(cmd)
+	c.attempt(cmd)
 }
 
 func (c *client) fail(cmd *Command) {
-	cmd.Done = c.w.now - c.w.zero
-	if c.g.Writers {
-		c.w.tally.failed(c.w)
+	cmd.Done = c.w.now - c.w.startTime
+	if c.group.Writers {
+		c.w.stats.writeFailed(c.w)
 		c.w.record(Event{Kind: ClientFail, Server: cmd.Server, Index: -1, Client: c.id, Command: cmd.ID})
 	} else {
-		c.w.tally.readsFailed++
+		c.w.stats.readsFailed++
 	}
-	c.after()
+	c.scheduleNext()
 }
 
-// after sends the next command of a client that waits for answers.
-func (c *client) after() {
-	if c.g.Count > 0 && c.g.Every == 0 {
-		c.w.after(c.g.Think, c.issue)
+// scheduleNext sends the next command of a client that waits for answers.
+func (c *client) scheduleNext() {
+	if c.group.Count > 0 && c.group.Every == 0 {
+		c.w.after(c.group.Think, c.sendNext)
 	}
 }
 
-// acked handles the answer to a write. position is the write's position in the committed history.
-func (c *client) acked(cmd *Command, position int) {
+// handleWriteReply handles the answer to a write. position is the write's position in the committed
+// history.
+func (c *client) handleWriteReply(cmd *Command, position int) {
 	w := c.w
 	h := &w.history[position]
 	if h.ackedAt == 0 {
 		h.ackedAt = w.now
-		w.acked = max(w.acked, position+1)
+		w.ackedEntries = max(w.ackedEntries, position+1)
 	}
 	if cmd.Done != 0 {
 		return
 	}
-	cmd.Done, cmd.OK, c.leader = w.now-w.zero, true, cmd.Server
-	w.tally.acked(w, w.now-cmd.sent)
+	cmd.Done, cmd.OK, c.leader = w.now-w.startTime, true, cmd.Server
+	w.stats.writeAcked(w, w.now-cmd.sent)
 	w.record(Event{
 		Kind: ClientAck, Dur: w.now - cmd.sent, Server: cmd.Server, Epoch: h.epoch, Index: h.index, Client: c.id, Command: cmd.ID,
 	})
-	c.after()
+	c.scheduleNext()
 }
 
-// read handles the answer to a read. entries is the number of committed entries that the answer is
-// based on.
-func (c *client) read(cmd *Command, server, entries int) {
+// handleReadReply handles the answer to a read. entries is the number of committed entries that the
+// answer is based on.
+func (c *client) handleReadReply(cmd *Command, server, entries int) {
 	w := c.w
 	if cmd.Done != 0 {
 		return
 	}
-	cmd.Done, cmd.OK, cmd.Server = w.now-w.zero, true, server
+	cmd.Done, cmd.OK, cmd.Server = w.now-w.startTime, true, server
 	kind := ClientRead
-	for i := entries; i < cmd.floor; i++ {
+	for i := entries; i < cmd.minEntries; i++ {
 		if at := w.history[i].ackedAt; at != 0 && at <= cmd.sent {
 			cmd.Stale++
 		}
 	}
 	if cmd.Stale > 0 {
 		kind = StaleRead
-		if w.p.Linearizable(c.g.Read) {
+		if w.protocol.Linearizable(c.group.Read) {
 			w.reportViolation("%s read %d of server %d misses %d acknowledged writes", cmd.Op, cmd.ID, server, cmd.Stale)
 		}
 	}
-	w.tally.read(w, w.now-cmd.sent, cmd.Stale > 0)
+	w.stats.readAnswered(w, w.now-cmd.sent, cmd.Stale > 0)
 	index, epoch := int64(-1), int64(0)
 	if entries > 0 && entries <= len(w.history) {
 		index, epoch = w.history[entries-1].index, w.history[entries-1].epoch
@@ -233,14 +236,14 @@ func (c *client) read(cmd *Command, server, entries int) {
 	w.record(Event{
 		Kind: kind, Dur: w.now - cmd.sent, Server: server, Epoch: epoch, Index: index, Name: cmd.Op, Client: c.id, Command: cmd.ID,
 	})
-	c.after()
+	c.scheduleNext()
 }
 
 // sendBurst sends n writes to the leader at the same time. They are not repeated.
 func (w *world) sendBurst(n int) {
 	c := w.clients[0]
-	c.leader = w.leading()
+	c.leader = w.leaderID()
 	for range n {
-		c.issue()
+		c.sendNext()
 	}
 }

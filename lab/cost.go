@@ -72,7 +72,7 @@ func CostModel() string {
 			"a reader sends to its own server. An attempt ends after %d ms, and a write "+
 			"fails after %d s. Clients can reach all servers, even if links between the "+
 			"servers are cut.",
-			tryTimeout/Millisecond, writeTimeout/Second),
+			attemptTimeout/Millisecond, writeTimeout/Second),
 		"Implementations. ZAB is zebu's election and broadcast, without batches. The election " +
 			"ends as soon as all voters that can be reached vote for the same candidate. If a voter " +
 			"does not answer, the election waits 200 ms for a better vote, as ZooKeeper always " +

@@ -20,9 +20,9 @@ type Write struct {
 // disk simulates a disk. Requests wait while it is busy. Log writes that wait together share one
 // sync.
 type disk struct {
-	waiting []Write
-	batch   []Write // being written
-	slow    float64 // factor by which syncs are slower; 0 for normal speed
+	waiting  []Write
+	batch    []Write // being written
+	slowdown float64 // factor by which syncs are slower; 0 for normal speed
 }
 
 // Write requests a write.
@@ -31,22 +31,21 @@ func (s *Server) Write(wr Write) {
 	if wr.Lazy && len(d.waiting) == 0 && len(d.batch) == 0 {
 		wr.Persist()
 		if wr.Done != nil {
-			s.later(0, func() { wr.Done(false) })
+			s.after(0, func() { wr.Done(false) })
 		}
 		return
 	}
 	d.waiting = append(d.waiting, wr)
 	if len(d.batch) == 0 {
-		d.begin(s)
+		d.startBatch(s)
 	}
 }
 
-// shares reports whether a write can share a sync with others.
-func shares(w *Write) bool { return w.Kind == "log" || w.Kind == "vote" }
+func canShareSync(w *Write) bool { return w.Kind == "log" || w.Kind == "vote" }
 
-func (d *disk) begin(s *Server) {
+func (d *disk) startBatch(s *Server) {
 	n, bytes, sync := 0, 0, false
-	for n < len(d.waiting) && (n == 0 || shares(&d.waiting[n]) && shares(&d.waiting[0])) {
+	for n < len(d.waiting) && (n == 0 || canShareSync(&d.waiting[n]) && canShareSync(&d.waiting[0])) {
 		bytes += d.waiting[n].Bytes
 		sync = sync || !d.waiting[n].Lazy
 		n++
@@ -59,32 +58,32 @@ func (d *disk) begin(s *Server) {
 	if sync {
 		took = s.fsyncTime(bytes)
 		last := &d.batch[n-1]
-		s.w.tally.fsync(s.w, took)
+		s.w.stats.countFsync(s.w, took)
 		s.w.record(Event{Kind: Fsync, Dur: took, Server: s.id, Epoch: s.epoch, Index: last.Index, Name: last.Kind, Bytes: bytes})
 	}
-	s.later(took, func() { d.end(s) })
+	s.after(took, func() { d.finishBatch(s) })
 }
 
-func (d *disk) end(s *Server) {
+func (d *disk) finishBatch(s *Server) {
 	batch := d.batch
 	d.batch = nil
 	for i := range batch {
 		batch[i].Persist()
 	}
-	life := s.life
+	generation := s.generation
 	for i := range batch {
-		if batch[i].Done != nil && s.life == life {
+		if batch[i].Done != nil && s.generation == generation {
 			batch[i].Done(i+1 < len(batch))
 		}
 	}
-	if s.life == life && len(d.batch) == 0 && len(d.waiting) > 0 {
-		d.begin(s)
+	if s.generation == generation && len(d.batch) == 0 && len(d.waiting) > 0 {
+		d.startBatch(s)
 	}
 }
 
-// crash drops requests that are not on the disk yet, and returns a text about them. If only the
-// process was killed, the write in progress is completed by the machine. If the power has failed,
-// only a part of it may be.
+// crash drops the writes that are not on the disk yet, and returns a text about them. If only the
+// process was killed, the machine completes the current batch. A power failure loses at least the
+// last write of that batch.
 func (d *disk) crash(s *Server, power bool) string {
 	kept := len(d.batch)
 	if power && kept > 0 {
@@ -110,8 +109,8 @@ func (d *disk) crash(s *Server, power bool) string {
 func (s *Server) fsyncTime(bytes int) Micros {
 	base := s.w.sc.Fsync
 	t := base*4/5 + Micros(s.w.random.disk.Int64N(int64(base*2/5)+1)) + Micros(bytes/diskBytesPerMicro)
-	if s.disk.slow > 0 {
-		t = Micros(float64(t) * s.disk.slow)
+	if s.disk.slowdown > 0 {
+		t = Micros(float64(t) * s.disk.slowdown)
 	}
 	return t
 }

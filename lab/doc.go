@@ -13,7 +13,7 @@
 //     the methods of the node. The node calls those of the server to send messages, open
 //     connections, write to the disk, set timers and answer clients. It also reports what it
 //     does, which becomes the [Event] values and [Measures] of the run. To add a protocol,
-//     implement these two interfaces; checkers_test.go has a small example.
+//     implement these two interfaces and list it in run.go; checkers_test.go has a small example.
 //   - cost.go defines how long operations take. [CostModel] explains it in words.
 //   - Every run is checked. All servers must commit the same entries at the same positions.
 //     Committed entries must not be removed from a log. Linearizable reads must not miss

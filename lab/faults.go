@@ -14,20 +14,19 @@ type trigger struct {
 	on   Kind
 }
 
-// schedule schedules the scenario's steps.
-func (w *world) schedule() {
+func (w *world) scheduleSteps() {
 	for i := range w.sc.Steps {
 		st := &w.sc.Steps[i]
 		at := st.At
 		if st.Spread > 0 {
 			at += Micros(w.random.fault.Int64N(int64(st.Spread)))
 		}
-		w.at(w.zero+at, func() {
+		w.at(w.startTime+at, func() {
 			if st.On != "" {
 				w.triggers = append(w.triggers, &trigger{st, st.On})
 				return
 			}
-			w.do(st)
+			w.runStep(st)
 		})
 	}
 }
@@ -36,17 +35,16 @@ func (w *world) schedule() {
 func (w *world) runTriggers(e *Event) {
 	for i := 0; i < len(w.triggers); i++ {
 		t := w.triggers[i]
-		if e.Kind != t.on || e.Server != w.leading() || t.on == Propose && e.Command == 0 || t.on == Serve && e.Name != "leads" {
+		if e.Kind != t.on || e.Server != w.leaderID() || t.on == Propose && e.Command == 0 || t.on == Serve && e.Name != "leads" {
 			continue
 		}
 		w.triggers = slices.Delete(w.triggers, i, i+1)
 		i--
-		w.after(0, func() { w.do(t.step) })
+		w.after(0, func() { w.runStep(t.step) })
 	}
 }
 
-// do runs a step.
-func (w *world) do(st *Step) {
+func (w *world) runStep(st *Step) {
 	if w.ended {
 		return
 	}
@@ -56,12 +54,12 @@ func (w *world) do(st *Step) {
 		return
 	}
 	a := newArgs(w, st.Args)
-	said := v.do(w, a)
+	detail := v.do(w, a)
 	text := st.Text
-	if said != "" {
-		text += ": " + said
+	if detail != "" {
+		text += ": " + detail
 	}
-	w.marks = append(w.marks, Mark{At: w.now - w.zero, Text: text})
+	w.marks = append(w.marks, Mark{At: w.now - w.startTime, Text: text})
 }
 
 // args are the arguments of a step. The servers are resolved when the step runs.
@@ -85,40 +83,40 @@ func verbs() []verb {
 				return "no server"
 			}
 			w.names[a.words[len(a.words)-1]] = a.left[0]
-			return servers(a.left[:1])
+			return formatServers(a.left[:1])
 		}},
-		{"crash", func(w *world, a *args) string { return w.stop(a.left, false) }},
-		{"power", func(w *world, a *args) string { return w.stop(a.left, true) }},
+		{"crash", func(w *world, a *args) string { return w.crashServers(a.left, false) }},
+		{"power", func(w *world, a *args) string { return w.crashServers(a.left, true) }},
 		{"start", startServers},
 		{"isolate", func(w *world, a *args) string {
-			w.tally.fault(w, a.left)
+			w.stats.countFault(w, a.left)
 			w.isolate(a.left)
-			return servers(a.left)
+			return formatServers(a.left)
 		}},
 		{"cut", cutLinks},
-		{"heal", restoreLinks},
+		{"heal", healLinks},
 		{"disk", func(w *world, a *args) string {
-			w.tally.fault(w, nil)
+			w.stats.countFault(w, nil)
 			for _, id := range a.left {
-				w.servers[id-1].disk.slow = a.factor
+				w.servers[id-1].disk.slowdown = a.factor
 				w.record(Event{Kind: SlowDisk, Server: id, Index: -1, Note: fmt.Sprintf("%g times as slow", a.factor)})
 			}
-			return servers(a.left)
+			return formatServers(a.left)
 		}},
 		{"link", slowLinks},
 		{"clock", func(w *world, a *args) string {
-			w.tally.fault(w, nil)
+			w.stats.countFault(w, nil)
 			for _, id := range a.left {
-				w.servers[id-1].setRate(a.factor)
+				w.servers[id-1].setClockRate(a.factor)
 				w.record(Event{Kind: Clock, Server: id, Index: -1, Note: fmt.Sprintf("runs at %g "+
 					"times the normal speed", a.factor)})
 			}
-			return servers(a.left)
+			return formatServers(a.left)
 		}},
 		{"flap", flapLinks},
 		byzantineVerb(Equivocate), byzantineVerb(Forge), byzantineVerb(Mute),
-		{"add", func(w *world, a *args) string { return w.change(a.left, true) }},
-		{"remove", func(w *world, a *args) string { return w.change(a.left, false) }},
+		{"add", func(w *world, a *args) string { return w.changeVoters(a.left, true) }},
+		{"remove", func(w *world, a *args) string { return w.changeVoters(a.left, false) }},
 		{"burst", func(w *world, a *args) string {
 			n, _ := strconv.Atoi(a.words[0])
 			w.sendBurst(n)
@@ -143,7 +141,7 @@ func (st *Step) check(sc *Scenario) error {
 		return err
 	}
 	if st.Verb == "flap" {
-		if _, _, _, err := flapTimes(st.Args); err != nil {
+		if _, _, _, err := parseFlap(st.Args); err != nil {
 			return err
 		}
 	}
@@ -171,7 +169,7 @@ func (st *Step) check(sc *Scenario) error {
 		case st.Verb == "flap" && slices.Contains([]string{"off", "on", "times"}, w):
 			i++
 		case st.Verb == "call" && i == len(st.Args)-1:
-		case sc.calls(w):
+		case sc.definesName(w):
 		default:
 			return fmt.Errorf("%q: expected a server", w)
 		}
@@ -182,8 +180,8 @@ func (st *Step) check(sc *Scenario) error {
 	return nil
 }
 
-// calls reports whether a step of the scenario gives a server this name.
-func (sc *Scenario) calls(name string) bool {
+// definesName reports whether a step of the scenario gives a server this name.
+func (sc *Scenario) definesName(name string) bool {
 	return slices.ContainsFunc(sc.Steps, func(s Step) bool {
 		return s.Verb == "call" && len(s.Args) > 0 && s.Args[len(s.Args)-1] == name
 	})
@@ -217,18 +215,18 @@ func newArgs(w *world, words []string) *args {
 		case strings.HasPrefix(word, "x") && isFactor(word[1:]):
 			a.factor, _ = strconv.ParseFloat(word[1:], 64)
 		default:
-			*side = append(*side, w.named(word, a.left)...)
+			*side = append(*side, w.resolveServers(word, a.left)...)
 		}
 	}
 	return a
 }
 
-// named returns the servers that a word stands for. The word others stands for all servers that are
-// not in but.
-func (w *world) named(word string, but []int) []int {
+// resolveServers returns the servers that a word stands for. The word "others" stands for all
+// servers that are not in except.
+func (w *world) resolveServers(word string, except []int) []int {
 	switch word {
 	case "leader":
-		if l := w.leading(); l != 0 {
+		if l := w.leaderID(); l != 0 {
 			return []int{l}
 		}
 		return nil
@@ -238,7 +236,7 @@ func (w *world) named(word string, but []int) []int {
 		var ids []int
 		for _, s := range w.servers {
 			switch {
-			case word == "others" && slices.Contains(but, s.id), word == "down" && s.up, word == "spares" && s.id <= w.sc.Servers,
+			case word == "others" && slices.Contains(except, s.id), word == "down" && s.up, word == "spares" && s.id <= w.sc.Servers,
 				word == "all" && s.id > w.sc.Servers:
 			default:
 				ids = append(ids, s.id)
@@ -252,31 +250,31 @@ func (w *world) named(word string, but []int) []int {
 	return nil
 }
 
-func (w *world) stop(ids []int, power bool) string {
-	w.tally.fault(w, ids)
+func (w *world) crashServers(ids []int, power bool) string {
+	w.stats.countFault(w, ids)
 	for _, id := range ids {
 		w.servers[id-1].crash(power)
 	}
-	return servers(ids)
+	return formatServers(ids)
 }
 
 func startServers(w *world, a *args) string {
 	for _, id := range a.left {
 		w.servers[id-1].start()
-		w.tally.serverStarted(w)
+		w.stats.serverStarted(w)
 	}
-	return servers(a.left)
+	return formatServers(a.left)
 }
 
 // isolate cuts servers off from all others, but not from each other.
 func (w *world) isolate(ids []int) {
-	w.between(ids, w.named("others", ids), func(a, b int) {
+	w.forEachLink(ids, w.resolveServers("others", ids), func(a, b int) {
 		w.cut(a, b)
 		w.cut(b, a)
 	})
 }
 
-func (w *world) between(left, right []int, do func(a, b int)) {
+func (w *world) forEachLink(left, right []int, do func(a, b int)) {
 	for _, a := range left {
 		for _, b := range right {
 			if a != b {
@@ -287,27 +285,27 @@ func (w *world) between(left, right []int, do func(a, b int)) {
 }
 
 func cutLinks(w *world, a *args) string {
-	w.tally.fault(w, slices.Concat(a.left, a.right))
-	w.between(a.left, a.right, func(x, y int) {
+	w.stats.countFault(w, slices.Concat(a.left, a.right))
+	w.forEachLink(a.left, a.right, func(x, y int) {
 		w.cut(x, y)
 		if a.both {
 			w.cut(y, x)
 		}
 	})
-	return servers(a.left) + " from " + servers(a.right)
+	return formatServers(a.left) + " from " + formatServers(a.right)
 }
 
-// restoreLinks heals all cuts of the given servers, or of all servers.
-func restoreLinks(w *world, a *args) string {
+// healLinks heals all cuts of the given servers, or of all servers.
+func healLinks(w *world, a *args) string {
 	ids := a.left
 	if len(a.words) == 0 {
-		ids = w.named("all", nil)
+		ids = w.resolveServers("all", nil)
 	}
 	w.healAll(ids)
 	if len(a.words) == 0 {
 		return ""
 	}
-	return servers(ids)
+	return formatServers(ids)
 }
 
 func (w *world) healAll(ids []int) {
@@ -321,22 +319,22 @@ func (w *world) healAll(ids []int) {
 }
 
 func slowLinks(w *world, a *args) string {
-	w.tally.fault(w, nil)
+	w.stats.countFault(w, nil)
 	slow := func(x, y int) {
-		w.slow[x-1][y-1] = a.factor
+		w.slowdown[x-1][y-1] = a.factor
 		w.record(Event{Kind: SlowLink, Server: x, Peer: y, Index: -1, Note: fmt.Sprintf("%g times as slow", a.factor)})
 	}
-	w.between(a.left, a.right, func(x, y int) {
+	w.forEachLink(a.left, a.right, func(x, y int) {
 		slow(x, y)
 		if a.both {
 			slow(y, x)
 		}
 	})
-	return servers(a.left) + " to " + servers(a.right)
+	return formatServers(a.left) + " to " + formatServers(a.right)
 }
 
-// flapTimes parses "off TIME on TIME times N".
-func flapTimes(words []string) (off, on Micros, times int, err error) {
+// parseFlap parses "off TIME on TIME times N".
+func parseFlap(words []string) (off, on Micros, times int, err error) {
 	times = 1
 	for i := 0; i+1 < len(words); i++ {
 		switch words[i] {
@@ -359,24 +357,24 @@ func flapTimes(words []string) (off, on Micros, times int, err error) {
 
 // flapLinks isolates servers several times for a while.
 func flapLinks(w *world, a *args) string {
-	off, on, times, _ := flapTimes(a.words)
+	off, on, times, _ := parseFlap(a.words)
 	for i := range times {
 		at := Micros(i) * (off + on)
 		w.after(at, func() {
-			w.tally.fault(w, a.left)
+			w.stats.countFault(w, a.left)
 			w.isolate(a.left)
 		})
 		w.after(at+off, func() { w.healAll(a.left) })
 	}
-	return servers(a.left)
+	return formatServers(a.left)
 }
 
-// change adds voters to the ensemble or removes them.
-func (w *world) change(ids []int, add bool) string {
-	if usesSlots(w.p.Name()) {
+// changeVoters adds voters to the ensemble or removes them.
+func (w *world) changeVoters(ids []int, add bool) string {
+	if usesSlots(w.protocol.Name()) {
 		return "ignored"
 	}
-	l := w.leading()
+	l := w.leaderID()
 	if l == 0 {
 		return "there is no leader"
 	}
@@ -389,5 +387,5 @@ func (w *world) change(ids []int, add bool) string {
 	}
 	slices.Sort(voters)
 	w.servers[l-1].node.Change(voters)
-	return servers(ids)
+	return formatServers(ids)
 }

@@ -34,7 +34,7 @@ func digest(t *testing.T, r *Run) [sha256.Size]byte {
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-// TestSameSeedSameRun runs every scenario twice, the second time in parallel with others.
+// TestSameSeedSameRun runs every scenario twice, in parallel with the other scenarios.
 func TestSameSeedSameRun(t *testing.T) {
 	for _, sc := range Scenarios() {
 		t.Run(sc.Name, func(t *testing.T) {
@@ -135,7 +135,7 @@ func TestAggregate(t *testing.T) {
 		t.Errorf("%+v", s.Stats)
 	}
 	if slices.ContainsFunc(s.Stats, func(st Stat) bool { return st.Name == "roundTrips" }) {
-		t.Error("what was not measured is in the series")
+		t.Error("the series has a measure that no run has")
 	}
 }
 

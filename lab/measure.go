@@ -2,250 +2,250 @@ package lab
 
 import "slices"
 
-// tally collects the values of [Measures].
-type tally struct {
-	counting               bool
-	messages, bytes, syncs int64
-	commits                int64
-	elections, leaders     int
-	lastRound              int64
-	faults                 int
-	cuts, stale, reads     int64
-	readsFailed            int64
-	byzantineViolations    int
-	ackCount, failCount    int64
+// collector collects the values of [Measures].
+type collector struct {
+	counting                    bool
+	messages, bytes, fsyncCount int64
+	commits                     int64
+	elections, leaders          int
+	lastRound                   int64
+	faults                      int
+	removed, stale, reads       int64
+	readsFailed                 int64
+	byzantineViolations         int
+	ackCount, failCount         int64
 
-	since        Micros // when the ensemble lost its leader; -1 if it has one
-	sinceEpoch   int64
-	startLeader  Micros
-	faultLeaders []Micros
+	leaderlessSince        Micros // when the ensemble lost its leader; -1 if it has one
+	lostEpoch              int64  // only a leader of a higher epoch ends that time
+	leaderTimeAtStart      Micros
+	leaderTimesAfterFaults []Micros
 
-	waiting     int // number of writes that wait for an answer
-	waitingFrom Micros
-	longest     Micros
+	waiting      int // number of writes that wait for an answer
+	waitingSince Micros
+	longestWait  Micros
 
-	proposals  map[place]Micros
-	commitLat  []Micros
-	ackLat     []Micros
-	readLat    []Micros
-	fsyncs     []Micros
-	diffs      int
-	truncs     int
-	snaps      int
-	probes     int
-	probeRow   map[int]int
-	longestRow int
+	proposals            map[entryRef]Micros // when each uncommitted entry was proposed
+	commitLat            []Micros
+	ackLat               []Micros
+	readLat              []Micros
+	fsyncTimes           []Micros
+	diffs                int
+	truncs               int
+	snaps                int
+	probes               int
+	consecutiveProbes    map[int]int // by follower
+	maxConsecutiveProbes int
 }
 
-func (t *tally) init() {
-	t.proposals, t.probeRow = map[place]Micros{}, map[int]int{}
-	t.since, t.startLeader = -1, -1
+func (c *collector) init() {
+	c.proposals, c.consecutiveProbes = map[entryRef]Micros{}, map[int]int{}
+	c.leaderlessSince, c.leaderTimeAtStart = -1, -1
 }
 
-// open starts the measurement.
-func (t *tally) open(w *world) {
-	t.counting = true
-	if w.leading() == 0 {
-		t.since = w.now
+func (c *collector) start(w *world) {
+	c.counting = true
+	if w.leaderID() == 0 {
+		c.leaderlessSince = w.now
 	}
 }
 
-// close ends the measurement, including times that are still running.
-func (t *tally) close(w *world) {
-	if t.waiting > 0 {
-		t.longest = max(t.longest, w.now-t.waitingFrom)
+// stop ends the measurement, including times that are still running.
+func (c *collector) stop(w *world) {
+	if c.waiting > 0 {
+		c.longestWait = max(c.longestWait, w.now-c.waitingSince)
 	}
-	t.counting = false
+	c.counting = false
 }
 
-func (t *tally) message(_ *world, bytes int) {
-	if t.counting {
-		t.messages++
-		t.bytes += int64(bytes)
-	}
-}
-
-func (t *tally) fsync(_ *world, took Micros) {
-	if t.counting {
-		t.syncs++
-		t.fsyncs = append(t.fsyncs, took)
+func (c *collector) countMessage(_ *world, bytes int) {
+	if c.counting {
+		c.messages++
+		c.bytes += int64(bytes)
 	}
 }
 
-// election counts new rounds (ZAB) or terms (Raft).
-func (t *tally) election(round int64) {
-	if round > t.lastRound {
-		t.lastRound = round
-		if t.counting {
-			t.elections++
+func (c *collector) countFsync(_ *world, took Micros) {
+	if c.counting {
+		c.fsyncCount++
+		c.fsyncTimes = append(c.fsyncTimes, took)
+	}
+}
+
+// countElection counts each round, term, ballot or view once.
+func (c *collector) countElection(round int64) {
+	if round > c.lastRound {
+		c.lastRound = round
+		if c.counting {
+			c.elections++
 		}
 	}
 }
 
-// fault counts a fault. If it hits the leader, the time without a leader may begin.
-func (t *tally) fault(w *world, hit []int) {
-	t.faults++
-	if l := w.leading(); t.since < 0 && l != 0 && slices.Contains(hit, l) {
+// countFault counts a fault. If it disables the leader, the time without a leader begins.
+func (c *collector) countFault(w *world, hit []int) {
+	c.faults++
+	if l := w.leaderID(); c.leaderlessSince < 0 && l != 0 && slices.Contains(hit, l) {
 		// The leader may still have a quorum, so check after the fault.
 		epoch := w.servers[l-1].epoch
 		w.after(0, func() {
-			if s := w.servers[l-1]; t.since < 0 && (!s.up || s.byzantine != "" || !w.hasQuorum(l)) {
-				t.since, t.sinceEpoch = w.now, epoch
+			if s := w.servers[l-1]; c.leaderlessSince < 0 && (!s.up || s.byzantine != "" || !w.hasQuorum(l)) {
+				c.leaderlessSince, c.lostEpoch = w.now, epoch
 			}
 		})
 	}
 }
 
 // lostLeader records that there is no leader.
-func (t *tally) lostLeader(w *world) {
-	if !t.counting || t.since >= 0 {
+func (c *collector) lostLeader(w *world) {
+	if !c.counting || c.leaderlessSince >= 0 {
 		return
 	}
-	t.since, t.sinceEpoch = w.now, 0
-	// The leader may have lost its quorum before. Then its oldest uncommitted proposal shows since
-	// when.
-	for _, at := range t.proposals {
-		t.since = min(t.since, at)
+	c.leaderlessSince, c.lostEpoch = w.now, 0
+	// The leader may have lost its quorum before. Then the time counts from its oldest uncommitted
+	// proposal.
+	for _, at := range c.proposals {
+		c.leaderlessSince = min(c.leaderlessSince, at)
 	}
 }
 
 // serverStarted restarts the measurement of the time to a leader if this server completes a
 // quorum. Without a quorum, no leader could be elected.
-func (t *tally) serverStarted(w *world) {
-	if t.counting && w.leading() == 0 && len(w.live()) == w.quorum() {
-		t.since, t.sinceEpoch = w.now, 0
+func (c *collector) serverStarted(w *world) {
+	if c.counting && w.leaderID() == 0 && len(w.running()) == w.quorum() {
+		c.leaderlessSince, c.lostEpoch = w.now, 0
 	}
 }
 
 // leaderServes records a leader that can propose.
-func (t *tally) leaderServes(w *world, s *Server) {
-	if !t.counting {
+func (c *collector) leaderServes(w *world, s *Server) {
+	if !c.counting {
 		return
 	}
-	t.leaders++
-	clear(t.proposals)
-	if t.since < 0 || s.epoch <= t.sinceEpoch {
+	c.leaders++
+	clear(c.proposals)
+	if c.leaderlessSince < 0 || s.epoch <= c.lostEpoch {
 		return
 	}
-	took := w.now - t.since
-	t.since = -1
-	if t.faults == 0 {
-		t.startLeader = max(t.startLeader, took)
+	took := w.now - c.leaderlessSince
+	c.leaderlessSince = -1
+	if c.faults == 0 {
+		c.leaderTimeAtStart = max(c.leaderTimeAtStart, took)
 	} else {
-		t.faultLeaders = append(t.faultLeaders, took)
+		c.leaderTimesAfterFaults = append(c.leaderTimesAfterFaults, took)
 	}
 }
 
-func (t *tally) cut(*world) {
-	if t.counting {
-		t.cuts++
+func (c *collector) countRemoval(*world) {
+	if c.counting {
+		c.removed++
 	}
 }
 
-func (t *tally) sync(_ *world, learner int, how string) {
-	if !t.counting {
+func (c *collector) countLearnerSync(_ *world, learner int, how string) {
+	if !c.counting {
 		return
 	}
 	if how == "probe" {
-		t.probes++
-		t.probeRow[learner]++
-		t.longestRow = max(t.longestRow, t.probeRow[learner])
+		c.probes++
+		c.consecutiveProbes[learner]++
+		c.maxConsecutiveProbes = max(c.maxConsecutiveProbes, c.consecutiveProbes[learner])
 		return
 	}
-	t.probeRow[learner] = 0
+	c.consecutiveProbes[learner] = 0
 	switch how {
 	case "DIFF":
-		t.diffs++
+		c.diffs++
 	case "TRUNC":
-		t.truncs++
+		c.truncs++
 	case "SNAP", "snapshot":
-		t.snaps++
+		c.snaps++
 	}
 }
 
-func (t *tally) proposed(w *world, epoch, index int64) { t.proposals[place{0, epoch, index}] = w.now }
+func (c *collector) proposed(w *world, epoch, index int64) {
+	c.proposals[entryRef{0, epoch, index}] = w.now
+}
 
 // committed records the commit latency of all proposals up to an entry.
-func (t *tally) committed(w *world, epoch, index int64) {
-	p := place{0, epoch, index}
+func (c *collector) committed(w *world, epoch, index int64) {
+	p := entryRef{0, epoch, index}
 	for {
-		at, ok := t.proposals[p]
+		at, ok := c.proposals[p]
 		if !ok {
 			return
 		}
-		delete(t.proposals, p)
-		if t.counting {
-			t.commitLat = append(t.commitLat, w.now-at)
+		delete(c.proposals, p)
+		if c.counting {
+			c.commitLat = append(c.commitLat, w.now-at)
 		}
 		p.index--
 	}
 }
 
-// waits records that a client waits for the answer to a write.
-func (t *tally) waits(w *world) {
-	if t.waiting == 0 {
-		t.waitingFrom = w.now
+// writeSent records that a client waits for the answer to a write.
+func (c *collector) writeSent(w *world) {
+	if c.waiting == 0 {
+		c.waitingSince = w.now
 	}
-	t.waiting++
+	c.waiting++
 }
 
-func (t *tally) acked(w *world, took Micros) {
-	t.ackCount++
-	t.ackLat = append(t.ackLat, took)
-	t.longest = max(t.longest, w.now-t.waitingFrom)
-	t.waitingFrom = w.now
-	t.waiting--
+func (c *collector) writeAcked(w *world, took Micros) {
+	c.ackCount++
+	c.ackLat = append(c.ackLat, took)
+	c.longestWait = max(c.longestWait, w.now-c.waitingSince)
+	c.waitingSince = w.now
+	c.waiting--
 }
 
-// failed records a write whose client has given up. This does not end the time without an answer,
-// unless no other write waits.
-func (t *tally) failed(w *world) {
-	t.failCount++
-	if t.waiting--; t.waiting == 0 {
-		t.longest = max(t.longest, w.now-t.waitingFrom)
+// writeFailed records a write whose client has given up. This does not end the time without an
+// answer, unless no other write waits.
+func (c *collector) writeFailed(w *world) {
+	c.failCount++
+	if c.waiting--; c.waiting == 0 {
+		c.longestWait = max(c.longestWait, w.now-c.waitingSince)
 	}
 }
 
-func (t *tally) read(_ *world, took Micros, stale bool) {
-	t.reads++
-	t.readLat = append(t.readLat, took)
+func (c *collector) readAnswered(_ *world, took Micros, stale bool) {
+	c.reads++
+	c.readLat = append(c.readLat, took)
 	if stale {
-		t.stale++
+		c.stale++
 	}
 }
 
-// measures returns the results.
-func (t *tally) measures(w *world) Measures {
+func (c *collector) measures(w *world) Measures {
 	m := Measures{
-		TimeToLeader: -1, Unavailable: -1, Messages: t.messages, Bytes: t.bytes, Fsyncs: t.syncs, Commits: t.commits, Elections: t.elections,
-		Leaders: t.leaders, Cut: t.cuts, StaleReads: t.stale, Reads: t.reads, ReadsFailed: t.readsFailed, Acked: t.ackCount, Failed: t.failCount,
-		CommitLatency: quantiles(t.commitLat), AckLatency: quantiles(t.ackLat), ReadLatency: quantiles(t.readLat),
-		Diffs: t.diffs, Truncs: t.truncs, Snaps: t.snaps, Probes: t.probes, LongestProbeRounds: t.longestRow,
-		ByzantineServers: w.numByzantine(), ByzantineViolations: t.byzantineViolations,
+		TimeToLeader: -1, Unavailable: -1, Messages: c.messages, Bytes: c.bytes, Fsyncs: c.fsyncCount, Commits: c.commits, Elections: c.elections,
+		Leaders: c.leaders, Cut: c.removed, StaleReads: c.stale, Reads: c.reads, ReadsFailed: c.readsFailed, Acked: c.ackCount, Failed: c.failCount,
+		CommitLatency: quantiles(c.commitLat), AckLatency: quantiles(c.ackLat), ReadLatency: quantiles(c.readLat),
+		Diffs: c.diffs, Truncs: c.truncs, Snaps: c.snaps, Probes: c.probes, LongestProbeRounds: c.maxConsecutiveProbes,
+		ByzantineServers: w.numByzantine(), ByzantineViolations: c.byzantineViolations,
 		RoundTrips: -1, MessagesPerCommit: -1, BytesPerCommit: -1, FsyncsPerCommit: -1, ElectionsPerFault: -1,
 	}
-	m.TimeToLeader = t.startLeader
-	for _, took := range t.faultLeaders {
+	m.TimeToLeader = c.leaderTimeAtStart
+	for _, took := range c.leaderTimesAfterFaults {
 		m.TimeToLeader = max(m.TimeToLeader, took)
 	}
-	if t.ackCount > 0 || t.failCount > 0 || t.waiting > 0 {
-		m.Unavailable = t.longest
+	if c.ackCount > 0 || c.failCount > 0 || c.waiting > 0 {
+		m.Unavailable = c.longestWait
 	}
-	if t.commits > 0 {
-		n := float64(t.commits)
-		m.MessagesPerCommit, m.BytesPerCommit, m.FsyncsPerCommit = float64(t.messages)/n, float64(t.bytes)/n, float64(t.syncs)/n
+	if c.commits > 0 {
+		n := float64(c.commits)
+		m.MessagesPerCommit, m.BytesPerCommit, m.FsyncsPerCommit = float64(c.messages)/n, float64(c.bytes)/n, float64(c.fsyncCount)/n
 	}
-	if t.faults > 0 {
-		m.ElectionsPerFault = float64(t.elections) / float64(t.faults)
+	if c.faults > 0 {
+		m.ElectionsPerFault = float64(c.elections) / float64(c.faults)
 	}
-	if len(t.commitLat) > 0 {
-		disk := quantiles(t.fsyncs).P50
-		if w.p.Name() == PBFT {
+	if len(c.commitLat) > 0 {
+		disk := quantiles(c.fsyncTimes).P50
+		if w.protocol.Name() == PBFT {
 			disk *= 3 // one sync before each phase
 		}
 		m.RoundTrips = float64(max(0, m.CommitLatency.P50-disk)) / float64(2*w.sc.Latency)
 	}
-	m.Throughput = float64(t.ackCount) * float64(Second) / float64(max(1, w.now-w.zero))
+	m.Throughput = float64(c.ackCount) * float64(Second) / float64(max(1, w.now-w.startTime))
 	return m
 }
 

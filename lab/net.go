@@ -4,17 +4,17 @@ import "slices"
 
 // pipe carries messages from one server to another, in order.
 type pipe struct {
-	w        *world
-	from, to int
-	link     *Link // nil for messages of [Server.Send]
-	last     Micros
-	held     []packet // messages that a cut holds back in the sender's machine
+	w           *world
+	from, to    int
+	link        *Link // nil for messages of [Server.Send]
+	lastArrival Micros
+	held        []packet // messages that wait at the sender because the link is cut
 }
 
 // packet is a message in transit. If m is nil, it is the end of a connection.
 type packet struct {
-	m    *Message
-	life int // of the sender
+	m          *Message
+	generation int // of the sender's process
 }
 
 // Send sends a message to another server. Messages to the same server arrive in order, unless they
@@ -30,39 +30,40 @@ func (s *Server) Send(to int, m *Message) {
 func (p *pipe) send(s *Server, m *Message) {
 	w := p.w
 	if s.byzantine == Mute && m != nil {
-		p.report(packet{m, s.life}, false)
+		p.notifySender(packet{m, s.generation}, false)
 		return
 	}
 	if m != nil {
 		if s.byzantine != "" {
 			m = s.tamper(p.to, m)
 		}
-		w.msgs++
-		m.id = w.msgs
-		w.tally.message(w, m.Bytes)
+		w.lastMessageID++
+		m.id = w.lastMessageID
+		w.stats.countMessage(w, m.Bytes)
 		w.record(Event{Kind: Send, Server: p.from, Peer: p.to, Epoch: m.Epoch, Index: m.Index, Name: m.Name, Msg: m.id, Bytes: m.Bytes, Note: m.Note})
-		s.cpuFree = max(w.now, s.cpuFree) + sendCost
+		s.cpuFreeAt = max(w.now, s.cpuFreeAt) + sendCost
 	}
-	pk := packet{m, s.life}
+	pk := packet{m, s.generation}
 	switch {
 	case !w.isCut(p.from, p.to):
-		p.launch(s, pk)
+		p.transmit(s, pk)
 	case p.link == nil && w.now-w.cutAt[p.from-1][p.to-1] > connTimeout:
-		p.lose(pk)
+		p.recordLoss(pk)
 	default:
 		p.held = append(p.held, pk)
 	}
 }
 
-func (p *pipe) launch(s *Server, pk packet) {
+// transmit schedules the arrival of a packet, which never overtakes an earlier one.
+func (p *pipe) transmit(s *Server, pk packet) {
 	w := p.w
 	bytes := 40
 	if pk.m != nil {
 		bytes = pk.m.Bytes + frameBytes
 	}
-	s.wireFree = max(w.now, s.wireFree) + Micros(bytes/wireBytesPerMicro)
-	at := max(p.last, s.wireFree+w.latency(p.from, p.to))
-	p.last = at
+	s.wireFreeAt = max(w.now, s.wireFreeAt) + Micros(bytes/wireBytesPerMicro)
+	at := max(p.lastArrival, s.wireFreeAt+w.latency(p.from, p.to))
+	p.lastArrival = at
 	w.at(at, func() { p.deliver(pk) })
 }
 
@@ -72,33 +73,33 @@ func (p *pipe) deliver(pk packet) {
 	switch {
 	case pk.m == nil:
 		if s.up && p.link != nil {
-			p.link.ended(s)
+			p.link.handlePeerClose(s)
 		}
 		return
-	case !s.up, p.link != nil && !p.link.open(s):
-		p.lose(pk)
+	case !s.up, p.link != nil && !p.link.isOpen(s):
+		p.recordLoss(pk)
 		return
 	}
-	life := s.life
-	start := max(p.w.now, s.cpuFree)
-	s.cpuFree = start + recvCost
+	generation := s.generation
+	start := max(p.w.now, s.cpuFreeAt)
+	s.cpuFreeAt = start + recvCost
 	if start == p.w.now {
-		p.hand(s, pk)
+		p.receive(s, pk)
 		return
 	}
 	p.w.at(start, func() {
-		if s.life != life || p.link != nil && !p.link.open(s) {
-			p.lose(pk)
+		if s.generation != generation || p.link != nil && !p.link.isOpen(s) {
+			p.recordLoss(pk)
 			return
 		}
-		p.hand(s, pk)
+		p.receive(s, pk)
 	})
 }
 
-func (p *pipe) hand(s *Server, pk packet) {
+func (p *pipe) receive(s *Server, pk packet) {
 	m := pk.m
 	p.w.record(Event{Kind: Recv, Server: p.to, Peer: p.from, Epoch: m.Epoch, Index: m.Index, Name: m.Name, Msg: m.id, Bytes: m.Bytes, Note: m.Note})
-	p.report(pk, true)
+	p.notifySender(pk, true)
 	if p.link == nil {
 		s.node.Recv(p.from, m)
 	} else {
@@ -106,23 +107,23 @@ func (p *pipe) hand(s *Server, pk packet) {
 	}
 }
 
-func (p *pipe) lose(pk packet) {
+func (p *pipe) recordLoss(pk packet) {
 	m := pk.m
 	if m == nil {
 		return
 	}
 	p.w.record(Event{Kind: Lost, Server: p.to, Peer: p.from, Epoch: m.Epoch, Index: m.Index, Name: m.Name, Msg: m.id, Bytes: m.Bytes})
-	p.report(pk, false)
+	p.notifySender(pk, false)
 }
 
-// report tells the sender's process whether a message has arrived.
-func (p *pipe) report(pk packet, arrived bool) {
+// notifySender tells the sender's process whether a message has arrived.
+func (p *pipe) notifySender(pk packet, arrived bool) {
 	if pk.m.Sent == nil {
 		return
 	}
 	from := p.w.servers[p.from-1]
 	p.w.after(0, func() {
-		if from.life == pk.life {
+		if from.generation == pk.generation {
 			pk.m.Sent(arrived)
 		}
 	})
@@ -134,10 +135,10 @@ func (p *pipe) release() {
 	p.held = nil
 	s := p.w.servers[p.from-1]
 	for _, pk := range held {
-		if pk.life != s.life {
-			p.lose(pk)
+		if pk.generation != s.generation {
+			p.recordLoss(pk)
 		} else {
-			p.launch(s, pk)
+			p.transmit(s, pk)
 		}
 	}
 }
@@ -147,7 +148,7 @@ func (p *pipe) drop() {
 	held := p.held
 	p.held = nil
 	for _, pk := range held {
-		p.lose(pk)
+		p.recordLoss(pk)
 	}
 }
 
@@ -160,13 +161,13 @@ func (w *world) dropHeld(from int) {
 
 // Link is a connection that one server has opened to another.
 type Link struct {
-	w       *world
-	ends    [2]*Server // the server that has opened the connection, and the other one
-	life    [2]int
-	is      [2]bool // whether each end is open
-	forward *pipe
-	back    *pipe
-	Greeted bool // set by the accepting node when it has received the first message
+	w          *world
+	ends       [2]*Server // the server that has opened the connection, and the other one
+	generation [2]int
+	endOpen    [2]bool // whether each end is open
+	forward    *pipe
+	back       *pipe
+	Greeted    bool // set by the accepting node when it has received the first message
 }
 
 // Peer returns the server at the other end.
@@ -179,9 +180,9 @@ func (l *Link) side(s *Server) int {
 	return 1
 }
 
-func (l *Link) open(s *Server) bool {
+func (l *Link) isOpen(s *Server) bool {
 	i := l.side(s)
-	return l.is[i] && l.life[i] == s.life
+	return l.endOpen[i] && l.generation[i] == s.generation
 }
 
 func (l *Link) out(s *Server) *pipe {
@@ -193,7 +194,7 @@ func (l *Link) out(s *Server) *pipe {
 
 // Send sends a message, if this end of the connection is open.
 func (l *Link) Send(s *Server, m *Message) {
-	if l.open(s) {
+	if l.isOpen(s) {
 		l.out(s).send(s, m)
 	}
 }
@@ -201,42 +202,31 @@ func (l *Link) Send(s *Server, m *Message) {
 // Close closes this end of the connection. The other end is closed after it has received all
 // messages in transit.
 func (l *Link) Close(s *Server) {
-	if i := l.side(s); l.is[i] {
-		l.is[i] = false
-		l.forget(s)
+	if i := l.side(s); l.endOpen[i] {
+		l.endOpen[i] = false
+		l.removeFrom(s)
 		l.out(s).send(s, nil)
 	}
 }
 
-// abandon closes this end without informing the other one.
-func (l *Link) abandon(s *Server) {
-	l.is[l.side(s)] = false
-	l.forget(s)
+// closeSilently closes this end without informing the other one, even after a restart. Only a
+// timeout of the protocol closes the other end.
+func (l *Link) closeSilently(s *Server) {
+	l.endOpen[l.side(s)] = false
+	l.removeFrom(s)
 	l.out(s).drop()
 }
 
-// ended closes this end because the other one has been closed.
-func (l *Link) ended(s *Server) {
-	if l.open(s) {
-		l.is[l.side(s)] = false
-		l.forget(s)
+// handlePeerClose closes this end because the other one has been closed.
+func (l *Link) handlePeerClose(s *Server) {
+	if l.isOpen(s) {
+		l.endOpen[l.side(s)] = false
+		l.removeFrom(s)
 		s.node.(Linked).LinkClosed(l)
 	}
 }
 
-// reset ends a connection that was open before the machine of s restarted. The other end is closed
-// after a while, as if by a TCP reset.
-func (l *Link) reset(s *Server) {
-	o := l.ends[1-l.side(s)]
-	l.w.after(l.w.latency(s.id, o.id), func() {
-		if o.up {
-			l.ended(o)
-		}
-	})
-	l.forget(s)
-}
-
-func (l *Link) forget(s *Server) {
+func (l *Link) removeFrom(s *Server) {
 	if at := slices.Index(s.links, l); at >= 0 {
 		s.links = slices.Delete(s.links, at, at+1)
 	}
@@ -248,37 +238,37 @@ func (l *Link) forget(s *Server) {
 func (s *Server) Dial(to int, until Micros, wanted func() bool) {
 	w := s.w
 	o := w.servers[to-1]
-	s.later(w.latency(s.id, to), func() {
+	s.after(w.latency(s.id, to), func() {
 		n, ok := o.node.(Linked)
 		switch {
 		case !wanted():
 		case o.up && ok && n.Accepts() && !w.isCut(s.id, to) && !w.isCut(to, s.id):
-			l := &Link{w: w, ends: [2]*Server{s, o}, life: [2]int{s.life, o.life}, is: [2]bool{true, true}}
+			l := &Link{w: w, ends: [2]*Server{s, o}, generation: [2]int{s.generation, o.generation}, endOpen: [2]bool{true, true}}
 			l.forward = &pipe{w: w, from: s.id, to: to, link: l}
 			l.back = &pipe{w: w, from: to, to: s.id, link: l}
 			s.links, o.links = append(s.links, l), append(o.links, l)
-			s.later(w.latency(to, s.id), func() { s.node.(Linked).Linked(l) })
+			s.after(w.latency(to, s.id), func() { s.node.(Linked).Linked(l) })
 		case s.Clock() >= until:
 			s.node.(Linked).LinkFailed(to)
 		default:
-			s.later(redialInterval, func() { s.Dial(to, until, wanted) })
+			s.after(redialInterval, func() { s.Dial(to, until, wanted) })
 		}
 	})
 }
 
-// notifyPeers tells two servers about each other after a while. Each learns whether the other
-// accepts connections. A machine without power sends nothing, so it is not reported as down.
+// notifyPeers tells each of two servers whether the other accepts connections, after about one
+// redialInterval. A machine without power sends nothing, so it is not reported as down.
 func (w *world) notifyPeers(a, b *Server) {
-	la, lb := a.life, b.life
+	genA, genB := a.generation, b.generation
 	w.after(redialInterval/2+Micros(w.random.net.Int64N(int64(redialInterval))), func() {
 		switch {
-		case a.life != la || b.life != lb || w.isCut(a.id, b.id) || w.isCut(b.id, a.id):
+		case a.generation != genA || b.generation != genB || w.isCut(a.id, b.id) || w.isCut(b.id, a.id):
 		case a.up && b.up:
 			a.node.PeerUp(b.id)
 			b.node.PeerUp(a.id)
-		case a.up && !b.off:
+		case a.up && !b.poweredOff:
 			a.node.PeerDown(b.id)
-		case b.up && !a.off:
+		case b.up && !a.poweredOff:
 			b.node.PeerDown(a.id)
 		}
 	})
@@ -289,7 +279,7 @@ func (w *world) notifyPeers(a, b *Server) {
 func (w *world) latency(from, to int) Micros {
 	mean := w.sc.Latency
 	d := mean*4/5 + min(Micros(w.random.net.ExpFloat64()*float64(mean)/5), 10*mean)
-	if f := w.slow[from-1][to-1]; f > 0 {
+	if f := w.slowdown[from-1][to-1]; f > 0 {
 		d = Micros(float64(d) * f)
 	}
 	return d
@@ -302,12 +292,12 @@ func (w *world) cut(from, to int) {
 	if w.cuts[from-1][to-1]++; w.cuts[from-1][to-1] == 1 {
 		w.cutAt[from-1][to-1] = w.now
 		w.record(Event{Kind: Partition, Server: from, Peer: to, Index: -1})
-		w.after(connTimeout, func() { w.breakOff(from, to) })
+		w.after(connTimeout, func() { w.expireConn(from, to) })
 	}
 }
 
-// breakOff ends the connection between two servers if the cut has lasted for connTimeout.
-func (w *world) breakOff(from, to int) {
+// expireConn ends the connection between two servers if the cut has lasted for connTimeout.
+func (w *world) expireConn(from, to int) {
 	if !w.isCut(from, to) || w.now-w.cutAt[from-1][to-1] < connTimeout {
 		return
 	}

@@ -25,13 +25,13 @@ func (paxosProtocol) Reads(s Strategy) string {
 func (paxosProtocol) Linearizable(s Strategy) bool { return s == ReadQuorum }
 
 func (paxosProtocol) Boot(s *Server) Node {
-	if s.ID() > len(s.Initial()) {
+	if s.ID() > len(s.InitialVoters()) {
 		return newSpareNode(s)
 	}
 	d := slotDiskOf[paxos.Record](s)
 	return &paxosNode{
-		slotNode: slotNode{s: s, log: &d.log}, d: d, waiting: map[int]*Command{},
-		core: paxos.New(s.ID(), len(s.Initial()), d.records),
+		slotNode: slotNode{s: s, log: &d.log}, disk: d, waiting: map[int]*Command{},
+		core: paxos.New(s.ID(), len(s.InitialVoters()), d.records),
 	}
 }
 
@@ -47,7 +47,7 @@ func (paxosProtocol) tamper(body any, replace func(int) int) any {
 // paxosNode is the process of a server.
 type paxosNode struct {
 	slotNode
-	d       *slotDisk[paxos.Record]
+	disk    *slotDisk[paxos.Record]
 	core    *paxos.Server
 	timeout int              // ticks without a leader after which the server starts phase 1
 	waiting map[int]*Command // commands of this server's clients
@@ -58,7 +58,7 @@ func (n *paxosNode) Start() {
 	n.resetTimeout()
 	n.startTicks(func() {
 		n.core.Tick()
-		if n.core.Status().Silence >= n.timeout {
+		if n.core.Status().Elapsed >= n.timeout {
 			n.core.Campaign()
 			n.s.Campaigned(int64(n.core.Status().Ballot))
 		}
@@ -77,7 +77,7 @@ func (n *paxosNode) resetTimeout() {
 func (n *paxosNode) Recv(from int, m *Message) {
 	msg := m.Body.(paxos.Message)
 	if msg.Type == paxos.CatchUp {
-		n.s.Syncs(from, "decisions", m.Epoch, m.Index, "")
+		n.s.RecordLearnerSync(from, "decisions", m.Epoch, m.Index, "")
 	}
 	n.core.Recv(msg)
 	n.handleReady()
@@ -115,7 +115,7 @@ func (n *paxosNode) handleReady() {
 		n.perform(v)
 	}
 	if k := len(r.Perform); k > 0 {
-		n.s.Commits(int64(r.Perform[k-1].Ballot), int64(len(n.applied)))
+		n.s.RecordCommitIndex(int64(r.Perform[k-1].Ballot), int64(len(n.applied)))
 		n.s.Applied(int64(r.Perform[k-1].Ballot), int64(len(n.applied)))
 	}
 	n.store(r.Record, r.AfterSync)
@@ -133,9 +133,9 @@ func (n *paxosNode) reportRole() {
 	} else if st.Leader == n.s.ID() {
 		role = "leader"
 	}
-	n.s.Took(role, st.Leader, int64(st.Ballot), "")
+	n.s.RecordRole(role, st.Leader, int64(st.Ballot), "")
 	if role == "leader" && !n.s.serving {
-		n.s.Serves(true, int64(st.Ballot), int64(len(n.applied)))
+		n.s.RecordServing(true, int64(st.Ballot), int64(len(n.applied)))
 	}
 }
 
@@ -164,7 +164,7 @@ func (n *paxosNode) store(rec paxos.Record, then []paxos.Message) {
 		wr.Index = int64(v.Slot)
 	}
 	wr.Persist = func() {
-		n.d.records = append(n.d.records, rec)
+		n.disk.records = append(n.disk.records, rec)
 		for _, v := range rec.Accepted {
 			n.logged(int(v.Command), int64(v.Ballot), int64(v.Slot))
 		}
@@ -191,7 +191,7 @@ func (n *paxosNode) send(messages []paxos.Message) {
 			msg.Note = fmt.Sprintf("accepted values: %d", len(m.Values))
 		}
 		if m.To == n.s.ID() {
-			n.s.later(0, func() { n.Recv(m.From, msg) })
+			n.s.after(0, func() { n.Recv(m.From, msg) })
 		} else {
 			n.s.Send(m.To, msg)
 		}

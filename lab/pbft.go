@@ -36,7 +36,7 @@ func (pbftProtocol) Boot(s *Server) Node {
 		Interval: checkpointInterval,
 	}
 	return &pbftNode{
-		slotNode: slotNode{s: s, log: &d.log}, d: d, core: pbft.New(cfg, d.records),
+		slotNode: slotNode{s: s, log: &d.log}, disk: d, core: pbft.New(cfg, d.records),
 		views: make([]pbft.View, sc.Servers),
 	}
 }
@@ -60,7 +60,7 @@ func (p pbftProtocol) tamper(body any, replace func(int) int) any {
 // pbftNode is the process of a server.
 type pbftNode struct {
 	slotNode
-	d     *slotDisk[pbft.Record]
+	disk  *slotDisk[pbft.Record]
 	core  *pbft.Replica
 	views []pbft.View // the highest view in each server's messages
 }
@@ -107,7 +107,7 @@ func (n *pbftNode) Read(c *Command, how Strategy) {
 func (n *pbftNode) reply(c *Command) {
 	view, _ := n.core.View()
 	r := pbftReply{n.s.ID(), int(n.core.ExecutedAt(pbft.Digest(c.ID))), n.core.Primary(view)}
-	n.s.w.reply(n.s, c, func(cl *client) { cl.collect(c, r) })
+	n.s.w.reply(n.s, c, func(cl *client) { cl.handlePBFTReply(c, r) })
 }
 
 func (n *pbftNode) handleReady() {
@@ -126,7 +126,7 @@ func (n *pbftNode) handleReady() {
 				n.reply(c)
 			}
 		}
-		n.s.Commits(n.s.epoch, int64(len(n.applied)))
+		n.s.RecordCommitIndex(n.s.epoch, int64(len(n.applied)))
 		n.s.Applied(n.s.epoch, int64(len(n.applied)))
 	}
 	if len(r.Records)+len(r.Messages) > 0 {
@@ -141,14 +141,14 @@ func (n *pbftNode) reportRole() {
 	switch primary := n.core.Primary(view); {
 	case changing:
 		n.s.Campaigned(int64(view))
-		n.s.Took("view-change", 0, int64(view), "")
+		n.s.RecordRole("view-change", 0, int64(view), "")
 	case primary != n.s.ID():
-		n.s.Took("backup", primary, int64(view), "")
+		n.s.RecordRole("backup", primary, int64(view), "")
 	case !n.s.serving || n.s.epoch != int64(view):
-		n.s.Took("primary", primary, int64(view), "")
+		n.s.RecordRole("primary", primary, int64(view), "")
 		same := slices.DeleteFunc(slices.Clone(n.views), func(v pbft.View) bool { return v != view })
 		if len(same) >= n.s.w.quorum() {
-			n.s.Serves(true, int64(view), int64(len(n.applied)))
+			n.s.RecordServing(true, int64(view), int64(len(n.applied)))
 		}
 	}
 }
@@ -169,7 +169,7 @@ func (n *pbftNode) store(records []pbft.Record, then []pbft.Envelope) {
 		}
 	}
 	wr.Persist = func() {
-		n.d.records = append(n.d.records, records...)
+		n.disk.records = append(n.disk.records, records...)
 		for _, rec := range records {
 			if m := rec.PrePrepare; m != nil {
 				n.logged(int(m.Digest), int64(m.View), int64(m.Seq))
@@ -190,11 +190,11 @@ func (n *pbftNode) send(to int, m *pbft.Message) {
 		msg.Index = int64(m.Seq)
 	}
 	if to == n.s.ID() {
-		n.s.later(0, func() { n.Recv(to, msg) })
+		n.s.after(0, func() { n.Recv(to, msg) })
 		return
 	}
 	if m.Executed != nil {
-		n.s.Syncs(to, "snapshot", msg.Epoch, msg.Index, "the state at a stable checkpoint")
+		n.s.RecordLearnerSync(to, "snapshot", msg.Epoch, msg.Index, "the state at a stable checkpoint")
 	}
 	n.s.Send(to, msg)
 }

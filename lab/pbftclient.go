@@ -8,12 +8,12 @@ import "slices"
 type pbftReply struct{ server, seq, primary int }
 
 // usesPBFT reports whether the client's commands are PBFT requests.
-func (c *client) usesPBFT() bool { return c.w.p.Name() == PBFT && c.g.Read != ReadLocal }
+func (c *client) usesPBFT() bool { return c.w.protocol.Name() == PBFT && c.group.Read != ReadLocal }
 
 // multicast sends a request to all servers. The backups then wait for it, and replace the primary
 // if it is not executed.
 func (c *client) multicast(cmd *Command) {
-	for _, id := range c.w.initial {
+	for _, id := range c.w.initialVoters {
 		s := c.w.servers[id-1]
 		c.w.after(c.w.clientLatency(), func() {
 			if s.up {
@@ -23,8 +23,8 @@ func (c *client) multicast(cmd *Command) {
 	}
 }
 
-// collect accepts a result when f+1 servers have sent it. At least one of them is correct.
-func (c *client) collect(cmd *Command, r pbftReply) {
+// handlePBFTReply accepts a result when f+1 servers have sent it. At least one of them is correct.
+func (c *client) handlePBFTReply(cmd *Command, r pbftReply) {
 	sameServer := func(o pbftReply) bool { return o.server == r.server }
 	if cmd.Done != 0 || slices.ContainsFunc(cmd.replies, sameServer) {
 		return
@@ -40,10 +40,10 @@ func (c *client) collect(cmd *Command, r pbftReply) {
 		return
 	}
 	cmd.Server, cmd.replies = r.server, nil
-	if c.g.Writers {
-		c.acked(cmd, r.seq-1)
+	if c.group.Writers {
+		c.handleWriteReply(cmd, r.seq-1)
 	} else {
-		c.read(cmd, r.server, r.seq)
+		c.handleReadReply(cmd, r.server, r.seq)
 	}
 	c.leader = r.primary
 }

@@ -113,5 +113,5 @@ type LogEntry struct {
 	Committed bool  `json:"committed"` // as far as the server knows
 }
 
-// tail is the number of log entries in a [State].
-const tail = 12
+// maxStateEntries is the number of log entries in a [State].
+const maxStateEntries = 12

@@ -41,18 +41,18 @@ func (p raftProtocol) Boot(s *Server) Node {
 	if s.Stored == nil {
 		s.Stored = newRaftDisk(s)
 	}
-	n := &raftNode{s: s, d: s.Stored.(*raft.MemoryStorage)}
+	n := &raftNode{s: s, storage: s.Stored.(*raft.MemoryStorage)}
 	sc := s.Settings()
 	n.tick, n.electionTick = sc.Heartbeat, int(sc.Timeout/sc.Heartbeat)
-	hs, cs, _ := n.d.InitialState()
-	snap, _ := n.d.Snapshot()
+	hs, cs, _ := n.storage.InitialState()
+	snap, _ := n.storage.Snapshot()
 	n.applied, n.committed, n.voters = snap.Metadata.Index, snap.Metadata.Index, cs.Voters
 	n.term, n.vote = hs.Term, hs.Vote
 	n.savedTerm, n.savedVote = hs.Term, hs.Vote
 	var err error
 	n.rn, err = raft.NewRawNode(&raft.Config{
-		ID: uint64(s.ID()), ElectionTick: n.electionTick, HeartbeatTick: 1, Storage: n.d, AsyncStorageWrites: true, MaxSizePerMsg: 1 << 20,
-		MaxInflightMsgs: 512, CheckQuorum: p.preVote, PreVote: p.preVote, Logger: quiet{}, StepDownOnRemoval: true,
+		ID: uint64(s.ID()), ElectionTick: n.electionTick, HeartbeatTick: 1, Storage: n.storage, AsyncStorageWrites: true, MaxSizePerMsg: 1 << 20,
+		MaxInflightMsgs: 512, CheckQuorum: p.preVote, PreVote: p.preVote, Logger: discardLogger{}, StepDownOnRemoval: true,
 	})
 	if err != nil {
 		panic(err) // the scenario has been validated
@@ -67,11 +67,11 @@ const firstIndex = 1
 
 func newRaftDisk(s *Server) *raft.MemoryStorage {
 	d := raft.NewMemoryStorage()
-	if !slices.Contains(s.Initial(), s.ID()) {
+	if !slices.Contains(s.InitialVoters(), s.ID()) {
 		return d
 	}
 	var cs raftpb.ConfState
-	for _, id := range s.Initial() {
+	for _, id := range s.InitialVoters() {
 		cs.Voters = append(cs.Voters, uint64(id))
 	}
 	_ = d.ApplySnapshot(raftpb.Snapshot{Metadata: raftpb.SnapshotMetadata{ConfState: cs, Index: firstIndex, Term: 1}})
@@ -81,9 +81,9 @@ func newRaftDisk(s *Server) *raft.MemoryStorage {
 
 // raftNode is the process of a server.
 type raftNode struct {
-	s  *Server
-	d  *raft.MemoryStorage
-	rn *raft.RawNode
+	s       *Server
+	storage *raft.MemoryStorage
+	rn      *raft.RawNode
 
 	tick         Micros
 	electionTick int
@@ -97,11 +97,12 @@ type raftNode struct {
 	lead       uint64
 	committed  uint64
 	applied    uint64
-	// first is the first entry of this leader's own term. It is 0 if the server does not lead, and
-	// 1 until the entry is known. The leader can serve when it is committed.
-	first   uint64
-	serving bool
-	voters  []uint64
+	// termStartIndex is the index of the first entry of this leader's own term. It is 0 if the
+	// server does not lead, and 1 until the entry is known. The leader can serve when it is
+	// committed.
+	termStartIndex uint64
+	serving        bool
+	voters         []uint64
 
 	savedTerm, savedVote uint64 // the last values sent to the disk
 
@@ -128,21 +129,21 @@ func (n *raftNode) resetElectionTimeout() {
 
 // Start starts the ticks. Each server has its own random offset.
 func (n *raftNode) Start() {
-	n.s.At(n.s.Clock()+Micros(n.s.Rand().Int64N(int64(n.tick)))+1, n.beat)
+	n.s.At(n.s.Clock()+Micros(n.s.Rand().Int64N(int64(n.tick)))+1, n.handleTick)
 	n.handleReady()
 }
 
-func (n *raftNode) beat() {
-	n.s.At(n.s.Clock()+n.tick, n.beat)
+func (n *raftNode) handleTick() {
+	n.s.At(n.s.Clock()+n.tick, n.handleTick)
 	if n.state == raft.StateLeader {
 		n.rn.Tick()
 	} else {
 		// This is the only way to count ticks without the library's random timeout; see
 		// resetElectionTimeout.
-		n.rn.TickQuiesced() //nolint:staticcheck // the only way to let the library count without rolling its dice; see draw
+		n.rn.TickQuiesced() //nolint:staticcheck // deprecated, but has no replacement
 		if n.elapsed++; n.elapsed >= n.electionTimeout {
 			n.elapsed = 0
-			_ = n.rn.Campaign() // only the message that it handles itself could fail
+			_ = n.rn.Campaign() // does not fail for the local message MsgHup
 		}
 	}
 	n.handleReady()
@@ -158,7 +159,7 @@ func (n *raftNode) Recv(_ int, m *Message) {
 		}
 	}
 	if msg.Type == raftpb.MsgAppResp && msg.Reject && n.state == raft.StateLeader && msg.Term == n.term {
-		n.s.Syncs(int(msg.From), "probe", int64(msg.Term), int64(msg.Index)-firstIndex, "")
+		n.s.RecordLearnerSync(int(msg.From), "probe", int64(msg.Term), int64(msg.Index)-firstIndex, "")
 	}
 	_ = n.rn.Step(msg) // the library may reject a message
 	n.handleReady()
@@ -167,10 +168,10 @@ func (n *raftNode) Recv(_ int, m *Message) {
 // PeerUp does nothing, because Raft sends lost messages again.
 func (n *raftNode) PeerUp(int) {}
 
-// PeerLost reports the server as unreachable to the library, as etcd's transport does.
+// PeerLost does the same as PeerDown.
 func (n *raftNode) PeerLost(id int) { n.PeerDown(id) }
 
-// PeerDown does the same.
+// PeerDown reports the server as unreachable to the library, as etcd's transport does.
 func (n *raftNode) PeerDown(id int) {
 	n.rn.ReportUnreachable(uint64(id))
 	n.handleReady()
@@ -178,25 +179,25 @@ func (n *raftNode) PeerDown(id int) {
 
 // handleReady processes what the library has to do: messages, writes, entries to apply.
 func (n *raftNode) handleReady() {
-	n.look()
+	n.updateState()
 	for n.rn.HasReady() {
 		rd := n.rn.Ready()
-		n.look()
-		n.note(&rd)
+		n.updateState()
+		n.reportProposals(&rd)
 		for _, rs := range rd.ReadStates {
-			n.readState(rs)
+			n.handleReadState(rs)
 		}
 		for i := range rd.Messages {
-			n.handle(rd.Messages[i])
+			n.dispatch(rd.Messages[i])
 		}
-		n.look()
+		n.updateState()
 	}
 	n.answerReads()
 }
 
-// look records changes of the server's state. It chooses a new election timeout when the library
-// does.
-func (n *raftNode) look() {
+// updateState records changes of the server's state. It chooses a new election timeout when the
+// library does.
+func (n *raftNode) updateState() {
 	st := n.rn.BasicStatus()
 	if st.RaftState != n.state || st.Term != n.term {
 		if st.RaftState != raft.StatePreCandidate {
@@ -207,9 +208,9 @@ func (n *raftNode) look() {
 		}
 		if st.RaftState != raft.StateLeader {
 			n.serving = false
-			n.first = 0
+			n.termStartIndex = 0
 		} else if n.state != raft.StateLeader {
-			n.first = 1
+			n.termStartIndex = 1
 		}
 	}
 	if st.Vote != n.vote && st.Vote != 0 || st.Vote != 0 && st.Term != n.term {
@@ -217,16 +218,16 @@ func (n *raftNode) look() {
 	}
 	n.state, n.term, n.vote, n.lead = st.RaftState, st.Term, st.Vote, st.Lead
 	if n.s.role != raftRoles[n.state] || n.s.leader != int(n.lead) || n.s.epoch != int64(n.term) {
-		n.took()
+		n.reportRole()
 	}
 	if st.Commit > n.committed {
-		n.commits(st.Commit)
+		n.reportCommit(st.Commit)
 	}
 }
 
-func (n *raftNode) took() {
+func (n *raftNode) reportRole() {
 	serving := n.serving
-	n.s.Took(raftRoles[n.state], int(n.lead), int64(n.term), "")
+	n.s.RecordRole(raftRoles[n.state], int(n.lead), int64(n.term), "")
 	n.s.serving = serving
 }
 
@@ -234,8 +235,9 @@ var raftRoles = [...]string{
 	raft.StateFollower: "follower", raft.StateCandidate: "candidate", raft.StateLeader: "leader", raft.StatePreCandidate: "pre-candidate",
 }
 
-// note records a new leader's first entry, and the commands that a leader appends to its log.
-func (n *raftNode) note(rd *raft.Ready) {
+// reportProposals records a new leader's first entry, and the commands that a leader appends to its
+// log.
+func (n *raftNode) reportProposals(rd *raft.Ready) {
 	if n.state != raft.StateLeader {
 		return
 	}
@@ -244,8 +246,8 @@ func (n *raftNode) note(rd *raft.Ready) {
 		if e.Term != n.term {
 			continue
 		}
-		if n.first == 1 && !n.serving {
-			n.first = e.Index
+		if n.termStartIndex == 1 && !n.serving {
+			n.termStartIndex = e.Index
 		}
 		if cmd := commandOf(e.Data); cmd != 0 && e.Type == raftpb.EntryNormal {
 			n.s.Proposed(cmd, int64(e.Term), int64(e.Index)-firstIndex)
@@ -253,18 +255,19 @@ func (n *raftNode) note(rd *raft.Ready) {
 	}
 }
 
-// commits records a new commit index.
-func (n *raftNode) commits(index uint64) {
+// reportCommit records a new commit index. A leader begins to serve when it has committed an entry
+// of its term.
+func (n *raftNode) reportCommit(index uint64) {
 	n.committed = index
-	if n.state == raft.StateLeader && !n.serving && n.first > 1 && index >= n.first {
+	if n.state == raft.StateLeader && !n.serving && n.termStartIndex > 1 && index >= n.termStartIndex {
 		n.serving = true
-		n.s.Serves(true, int64(n.term), int64(index)-firstIndex)
+		n.s.RecordServing(true, int64(n.term), int64(index)-firstIndex)
 	}
-	n.s.Commits(int64(n.term), int64(index)-firstIndex)
+	n.s.RecordCommitIndex(int64(n.term), int64(index)-firstIndex)
 }
 
-// handle sends a message to another server, to the disk or to the state machine.
-func (n *raftNode) handle(m raftpb.Message) {
+// dispatch sends a message to another server, to the disk or to the state machine.
+func (n *raftNode) dispatch(m raftpb.Message) {
 	switch m.To {
 	case raft.LocalAppendThread:
 		n.append(m)
@@ -291,7 +294,7 @@ func (n *raftNode) send(m raftpb.Message) {
 	case raftpb.MsgSnap:
 		msg.Index = int64(m.Snapshot.Metadata.Index) - firstIndex
 		msg.Bytes += snapshotBytes(int(msg.Index), n.s.Settings().Size)
-		n.s.Syncs(int(m.To), "snapshot", int64(m.Snapshot.Metadata.Term), msg.Index, "")
+		n.s.RecordLearnerSync(int(m.To), "snapshot", int64(m.Snapshot.Metadata.Term), msg.Index, "")
 		msg.Sent = func(arrived bool) {
 			status := raft.SnapshotFinish
 			if !arrived {
@@ -349,7 +352,7 @@ func (n *raftNode) append(m raftpb.Message) {
 	wr.Persist = func() { n.persist(&m) }
 	wr.Done = func(bool) {
 		if m.Snapshot != nil {
-			n.restored(m.Snapshot)
+			n.applySnapshot(m.Snapshot)
 		}
 		for _, r := range m.Responses {
 			if r.To == uint64(n.s.ID()) {
@@ -366,18 +369,18 @@ func (n *raftNode) append(m raftpb.Message) {
 // persist updates the contents of the disk.
 func (n *raftNode) persist(m *raftpb.Message) {
 	if m.Snapshot != nil {
-		_ = n.d.ApplySnapshot(*m.Snapshot)
+		_ = n.storage.ApplySnapshot(*m.Snapshot)
 	}
 	if m.Term != 0 || m.Vote != 0 || m.Commit != 0 {
-		_ = n.d.SetHardState(raftpb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit})
+		_ = n.storage.SetHardState(raftpb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit})
 	}
 	if len(m.Entries) == 0 {
 		return
 	}
 	from := m.Entries[0].Index
-	first, _ := n.d.FirstIndex()
-	if end, _ := n.d.LastIndex(); end >= from && from >= first {
-		old, _ := n.d.Entries(from, end+1, 1<<40)
+	first, _ := n.storage.FirstIndex()
+	if end, _ := n.storage.LastIndex(); end >= from && from >= first {
+		old, _ := n.storage.Entries(from, end+1, 1<<40)
 		for i := range old {
 			e := &old[i]
 			why := fmt.Sprintf("an append by the leader of term %d took its place", n.term)
@@ -390,7 +393,7 @@ func (n *raftNode) persist(m *raftpb.Message) {
 			n.s.Removed(raftCommand(e), int64(e.Term), int64(e.Index)-firstIndex, why)
 		}
 	}
-	_ = n.d.Append(m.Entries)
+	_ = n.storage.Append(m.Entries)
 	for i := range m.Entries {
 		e := &m.Entries[i]
 		n.s.Logged(raftCommand(e), int64(e.Term), int64(e.Index)-firstIndex)

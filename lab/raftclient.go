@@ -23,17 +23,17 @@ func (n *raftNode) apply(entries []raftpb.Entry) {
 		if cmd != 0 {
 			n.answer(cmd, position)
 		}
-		n.configure(e)
+		n.applyConfChange(e)
 	}
 	if len(entries) > 0 {
 		last := &entries[len(entries)-1]
 		n.s.Applied(int64(last.Term), int64(last.Index)-firstIndex)
 	}
-	n.snapshot()
+	n.maybeSnapshot()
 }
 
-// configure applies a change of the membership.
-func (n *raftNode) configure(e *raftpb.Entry) {
+// applyConfChange applies an entry if it changes the membership.
+func (n *raftNode) applyConfChange(e *raftpb.Entry) {
 	if e.Type != raftpb.EntryConfChangeV2 {
 		return
 	}
@@ -42,14 +42,14 @@ func (n *raftNode) configure(e *raftpb.Entry) {
 		return
 	}
 	cs := n.rn.ApplyConfChange(cc)
-	n.member(cs)
+	n.setVoters(cs)
 	// The snapshot that a new server receives must contain a configuration with this server.
-	_, _ = n.d.CreateSnapshot(e.Index, cs, nil)
+	_, _ = n.storage.CreateSnapshot(e.Index, cs, nil)
 }
 
-func (n *raftNode) member(cs *raftpb.ConfState) {
+func (n *raftNode) setVoters(cs *raftpb.ConfState) {
 	n.voters = cs.Voters
-	n.s.Members(ints(cs.Voters))
+	n.s.RecordVoters(ints(cs.Voters))
 }
 
 func ints(ids []uint64) []int {
@@ -67,39 +67,39 @@ func (n *raftNode) answer(cmd, position int) {
 	}
 }
 
-// restored continues from a snapshot of the leader.
-func (n *raftNode) restored(snap *raftpb.Snapshot) {
+// applySnapshot continues from a snapshot of the leader.
+func (n *raftNode) applySnapshot(snap *raftpb.Snapshot) {
 	if snap.Metadata.Index > n.applied {
 		n.applied = snap.Metadata.Index
-		n.member(&snap.Metadata.ConfState)
+		n.setVoters(&snap.Metadata.ConfState)
 	}
 }
 
-// snapshot creates a snapshot and compacts the log when enough entries have been applied.
-func (n *raftNode) snapshot() {
+// maybeSnapshot creates a snapshot and compacts the log when enough entries have been applied.
+func (n *raftNode) maybeSnapshot() {
 	sc := n.s.Settings()
-	snap, _ := n.d.Snapshot()
+	snap, _ := n.storage.Snapshot()
 	if n.applied < snap.Metadata.Index+uint64(sc.Snapshot) {
 		return
 	}
 	cs := n.rn.Status().Config
-	state := raftpb.ConfState{Voters: sorted(cs.Voters.IDs())}
+	state := raftpb.ConfState{Voters: sortedIDs(cs.Voters.IDs())}
 	if len(cs.Voters[1]) > 0 { // a change is in progress
 		return
 	}
-	_, _ = n.d.CreateSnapshot(n.applied, &state, nil)
+	_, _ = n.storage.CreateSnapshot(n.applied, &state, nil)
 	// A restart fails if the stored commit index is smaller than the first index of the log. The
 	// write of the newer commit index may not be finished yet.
-	if hs, _, _ := n.d.InitialState(); hs.Commit < n.applied {
+	if hs, _, _ := n.storage.InitialState(); hs.Commit < n.applied {
 		hs.Commit = n.applied
-		_ = n.d.SetHardState(hs)
+		_ = n.storage.SetHardState(hs)
 	}
 	if n.applied > uint64(sc.Retain) {
-		_ = n.d.Compact(n.applied - uint64(sc.Retain))
+		_ = n.storage.Compact(n.applied - uint64(sc.Retain))
 	}
 }
 
-func sorted(ids map[uint64]struct{}) []uint64 {
+func sortedIDs(ids map[uint64]struct{}) []uint64 {
 	var out []uint64
 	for id := range ids {
 		out = append(out, id)
@@ -118,13 +118,13 @@ func (n *raftNode) Write(c *Command) {
 		n.writes = append(n.writes, c)
 	}
 	if n.rn.Propose(c.payload) != nil {
-		n.s.Refuse(c, n.hint())
+		n.s.Refuse(c, n.leaderHint())
 	}
 	n.handleReady()
 }
 
-// hint returns the server that a client should try instead, or 0.
-func (n *raftNode) hint() int {
+// leaderHint returns the server that a client should try instead, or 0.
+func (n *raftNode) leaderHint() int {
 	if int(n.lead) == n.s.ID() {
 		return 0
 	}
@@ -141,7 +141,7 @@ func (n *raftNode) Read(c *Command, how Strategy) {
 		// of its term. With CheckQuorum, a leader without a quorum steps down after the election
 		// timeout, by its own clock. Without CheckQuorum, it may never do so.
 		if n.state != raft.StateLeader || !n.serving {
-			n.s.Refuse(c, n.hint())
+			n.s.Refuse(c, n.leaderHint())
 			return
 		}
 		n.reads = append(n.reads, raftRead{c: c, index: n.committed})
@@ -158,7 +158,7 @@ func (n *raftNode) Read(c *Command, how Strategy) {
 	}
 }
 
-func (n *raftNode) readState(rs raft.ReadState) {
+func (n *raftNode) handleReadState(rs raft.ReadState) {
 	ticket := ticketOf(rs.RequestCtx)
 	for i := range n.reads {
 		if n.reads[i].ticket == ticket && ticket != 0 {
@@ -205,17 +205,17 @@ func (n *raftNode) State() State {
 		Role: n.s.role, Leader: int(n.lead), Serving: n.serving, Epoch: int64(n.term), Accepted: int64(n.term), Vote: int(n.vote), Round: int64(n.term),
 		Committed: int64(n.committed) - firstIndex, Applied: max(0, int(n.applied)-firstIndex), Voters: ints(n.voters),
 	}
-	if t, err := n.d.Term(n.committed); err == nil {
+	if t, err := n.storage.Term(n.committed); err == nil {
 		st.CommitIn = int64(t)
 	}
-	end, _ := n.d.LastIndex()
-	first, _ := n.d.FirstIndex()
-	from := max(first, end+1-min(end+1, tail), firstIndex+1)
+	end, _ := n.storage.LastIndex()
+	first, _ := n.storage.FirstIndex()
+	from := max(first, end+1-min(end+1, maxStateEntries), firstIndex+1)
 	st.Skipped = max(0, int(from)-firstIndex-1)
 	if from > end {
 		return st
 	}
-	entries, _ := n.d.Entries(from, end+1, 1<<40)
+	entries, _ := n.storage.Entries(from, end+1, 1<<40)
 	for i := range entries {
 		e := &entries[i]
 		st.Log = append(st.Log, LogEntry{
@@ -225,21 +225,20 @@ func (n *raftNode) State() State {
 	return st
 }
 
-// quiet is a logger that discards everything.
-type quiet struct{}
+type discardLogger struct{}
 
-func (quiet) Debug(...any)            {}
-func (quiet) Debugf(string, ...any)   {}
-func (quiet) Error(...any)            {}
-func (quiet) Errorf(string, ...any)   {}
-func (quiet) Info(...any)             {}
-func (quiet) Infof(string, ...any)    {}
-func (quiet) Warning(...any)          {}
-func (quiet) Warningf(string, ...any) {}
-func (quiet) Fatal(...any)            {}
-func (quiet) Fatalf(string, ...any)   {}
+func (discardLogger) Debug(...any)            {}
+func (discardLogger) Debugf(string, ...any)   {}
+func (discardLogger) Error(...any)            {}
+func (discardLogger) Errorf(string, ...any)   {}
+func (discardLogger) Info(...any)             {}
+func (discardLogger) Infof(string, ...any)    {}
+func (discardLogger) Warning(...any)          {}
+func (discardLogger) Warningf(string, ...any) {}
+func (discardLogger) Fatal(...any)            {}
+func (discardLogger) Fatalf(string, ...any)   {}
 
 // Panic and Panicf report errors in the library or in the adapter. The library expects them not to
 // return.
-func (quiet) Panic(v ...any)                 { panic(v) }
-func (quiet) Panicf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }
+func (discardLogger) Panic(v ...any)                 { panic(v) }
+func (discardLogger) Panicf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }

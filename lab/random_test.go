@@ -17,28 +17,28 @@ func randomScenario(seed uint64) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "servers %d\nduration 16s\nsnapshot 60\nretain 500\nwriters 3 every 30ms\nwriters 1 every 50ms spread\n", 3+2*r.IntN(2))
 	fmt.Fprintf(&b, "readers 2 local every 100ms\nreaders 2 leader every 100ms\nreaders 2 quorum every 100ms\nheartbeat 50ms\ntimeout 300ms\nfsync %dus\n", 200+r.IntN(4000))
-	someone := func() string {
+	randomServers := func() string {
 		return [...]string{"leader", "follower 1", "follower 2", "server 1", "server 2", "server 3", "leader follower 1", "all"}[r.IntN(8)]
 	}
 	for range 4 + r.IntN(20) {
 		var step string
 		switch r.IntN(9) {
 		case 0:
-			step = "crash " + someone()
+			step = "crash " + randomServers()
 		case 1:
-			step = "power " + someone()
+			step = "power " + randomServers()
 		case 2, 3:
 			step = "start down"
 		case 4:
-			step = "isolate " + someone()
+			step = "isolate " + randomServers()
 		case 5:
-			step = "cut " + someone() + " > " + someone()
+			step = "cut " + randomServers() + " > " + randomServers()
 		case 6:
 			step = "heal"
 		case 7:
-			step = fmt.Sprintf("disk %s x%d", someone(), 1+r.IntN(30))
+			step = fmt.Sprintf("disk %s x%d", randomServers(), 1+r.IntN(30))
 		case 8:
-			step = fmt.Sprintf("flap %s off %dms on %dms times %d", someone(), 50+r.IntN(800), 50+r.IntN(300), 1+r.IntN(3))
+			step = fmt.Sprintf("flap %s off %dms on %dms times %d", randomServers(), 50+r.IntN(800), 50+r.IntN(300), 1+r.IntN(3))
 		}
 		on := [...]string{"", "", "on propose ", "on commit "}[r.IntN(4)]
 		fmt.Fprintf(&b, "at %dms %s%s\n", r.IntN(6000), on, step)

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// seedsOf runs a scenario with several seeds and calls a check for each run.
-func seedsOf(t *testing.T, scenario string, protocols []string, seeds uint64, check func(t *testing.T, r *Run)) {
+// forEachRun runs a scenario with several seeds and calls a check for each run.
+func forEachRun(t *testing.T, scenario string, protocols []string, seeds uint64, check func(t *testing.T, r *Run)) {
 	t.Helper()
 	for _, p := range protocols {
 		for seed := uint64(1); seed <= seeds; seed++ {
@@ -17,11 +17,11 @@ func seedsOf(t *testing.T, scenario string, protocols []string, seeds uint64, ch
 
 var (
 	onlyZAB      = []string{ZAB}
-	rafts        = []string{Raft, RaftPreVote}
-	allProtocols = []string{ZAB, Raft, RaftPreVote}
+	raftVariants = []string{Raft, RaftPreVote}
+	zabAndRaft   = []string{ZAB, Raft, RaftPreVote}
 )
 
-func between[T int | int64 | float64 | Micros](t *testing.T, r *Run, what string, v, low, high T) {
+func checkRange[T int | int64 | float64 | Micros](t *testing.T, r *Run, what string, v, low, high T) {
 	t.Helper()
 	if v < low || v > high {
 		t.Errorf("%s, %s, seed %d: %s is %v, expected %v to %v", r.Scenario, r.Protocol, r.Seed, what, v, low, high)
@@ -33,22 +33,22 @@ func between[T int | int64 | float64 | Micros](t *testing.T, r *Run, what string
 // second append contains the new commit index. Both need one round trip, and a sync on every
 // server.
 func TestCosts(t *testing.T) {
-	seedsOf(t, "steady", allProtocols, 3, func(t *testing.T, r *Run) {
+	forEachRun(t, "steady", zabAndRaft, 3, func(t *testing.T, r *Run) {
 		low := 12.0
 		if r.Protocol != ZAB {
 			low = 16
 		}
-		between(t, r, "messages a commit", r.Measures.MessagesPerCommit, low, low+2.5)
-		between(t, r, "syncs a commit", r.Measures.FsyncsPerCommit, 4.8, 5.2)
-		between(t, r, "round trips", r.Measures.RoundTrips, 0.85, 1.15)
-		between(t, r, "elections", r.Measures.Elections, 0, 0)
+		checkRange(t, r, "messages a commit", r.Measures.MessagesPerCommit, low, low+2.5)
+		checkRange(t, r, "syncs a commit", r.Measures.FsyncsPerCommit, 4.8, 5.2)
+		checkRange(t, r, "round trips", r.Measures.RoundTrips, 0.85, 1.15)
+		checkRange(t, r, "elections", r.Measures.Elections, 0, 0)
 	})
 }
 
 func TestSharedSyncs(t *testing.T) {
-	seedsOf(t, "saturated", allProtocols, 1, func(t *testing.T, r *Run) {
-		between(t, r, "syncs a commit", r.Measures.FsyncsPerCommit, 0.05, 1)
-		between(t, r, "writes a second", r.Measures.Throughput, 5000, 50000)
+	forEachRun(t, "saturated", zabAndRaft, 1, func(t *testing.T, r *Run) {
+		checkRange(t, r, "syncs a commit", r.Measures.FsyncsPerCommit, 0.05, 1)
+		checkRange(t, r, "writes a second", r.Measures.Throughput, 5000, 50000)
 	})
 }
 
@@ -56,7 +56,7 @@ func TestSharedSyncs(t *testing.T) {
 // greatest id, so it becomes the leader. It stays the leader when the fourth and fifth server
 // start.
 func TestOneByOne(t *testing.T) {
-	seedsOf(t, "one-by-one", onlyZAB, 5, func(t *testing.T, r *Run) {
+	forEachRun(t, "one-by-one", onlyZAB, 5, func(t *testing.T, r *Run) {
 		var leaders []int
 		for _, e := range r.Events {
 			if e.Kind == Serve && e.Name == "leads" {
@@ -67,22 +67,22 @@ func TestOneByOne(t *testing.T) {
 			t.Errorf("seed %d: leaders %v", r.Seed, leaders)
 		}
 	})
-	seedsOf(t, "one-by-one", rafts, 5, func(t *testing.T, r *Run) { between(t, r, "leaders", r.Measures.Leaders, 1, 1) })
+	forEachRun(t, "one-by-one", raftVariants, 5, func(t *testing.T, r *Run) { checkRange(t, r, "leaders", r.Measures.Leaders, 1, 1) })
 }
 
 // TestFailureDetection checks how failures are detected. ZAB's servers detect a killed leader by
 // its closed connections. Raft's servers do not watch connections. No protocol detects a machine
 // without power before the timeout.
 func TestFailureDetection(t *testing.T) {
-	seedsOf(t, "leader-crash", onlyZAB, 5, func(t *testing.T, r *Run) {
-		between(t, r, "time to a leader", r.Measures.TimeToLeader, 5*Millisecond, 60*Millisecond)
+	forEachRun(t, "leader-crash", onlyZAB, 5, func(t *testing.T, r *Run) {
+		checkRange(t, r, "time to a leader", r.Measures.TimeToLeader, 5*Millisecond, 60*Millisecond)
 	})
-	seedsOf(t, "leader-crash", rafts, 5, func(t *testing.T, r *Run) {
-		between(t, r, "time to a leader", r.Measures.TimeToLeader, 800*Millisecond, 4*Second)
+	forEachRun(t, "leader-crash", raftVariants, 5, func(t *testing.T, r *Run) {
+		checkRange(t, r, "time to a leader", r.Measures.TimeToLeader, 800*Millisecond, 4*Second)
 	})
-	seedsOf(t, "leader-power", allProtocols, 5, func(t *testing.T, r *Run) {
-		between(t, r, "time to a leader", r.Measures.TimeToLeader, 800*Millisecond, 4*Second)
-		between(t, r, "elections", r.Measures.Elections, 1, 3)
+	forEachRun(t, "leader-power", zabAndRaft, 5, func(t *testing.T, r *Run) {
+		checkRange(t, r, "time to a leader", r.Measures.TimeToLeader, 800*Millisecond, 4*Second)
+		checkRange(t, r, "elections", r.Measures.Elections, 1, 3)
 	})
 }
 
@@ -98,17 +98,17 @@ func burstOutcomes(r *Run) map[Fate]int {
 }
 
 // TestInFlight checks which proposals survive the leader. ZAB's election prefers the longest
-// history, so it keeps every entry that a follower has. Raft keeps it if that follower wins or
-// votes. Entries that only the old leader has are removed.
+// history, so it keeps every entry that a follower has. Raft keeps it if that follower wins.
+// Entries that only the old leader has are removed.
 func TestInFlight(t *testing.T) {
-	seedsOf(t, "in-flight-one", onlyZAB, 10, func(t *testing.T, r *Run) {
+	forEachRun(t, "in-flight-one", onlyZAB, 10, func(t *testing.T, r *Run) {
 		if f := burstOutcomes(r); f[Committed] != 3 {
 			t.Errorf("seed %d: %v", r.Seed, f)
 		}
 	})
-	for _, p := range rafts {
+	for _, p := range raftVariants {
 		kept, cut := 0, 0
-		seedsOf(t, "in-flight-one", []string{p}, 20, func(t *testing.T, r *Run) {
+		forEachRun(t, "in-flight-one", []string{p}, 20, func(t *testing.T, r *Run) {
 			switch f := burstOutcomes(r); {
 			case f[Committed] == 3:
 				kept++
@@ -122,13 +122,13 @@ func TestInFlight(t *testing.T) {
 			t.Errorf("%s: kept in %d runs, cut in %d: expected both to happen", p, kept, cut)
 		}
 	}
-	seedsOf(t, "in-flight-none", allProtocols, 5, func(t *testing.T, r *Run) {
+	forEachRun(t, "in-flight-none", zabAndRaft, 5, func(t *testing.T, r *Run) {
 		if f := burstOutcomes(r); f[CutOff] != 5 {
 			t.Errorf("%s, seed %d: %v", r.Protocol, r.Seed, f)
 		}
-		between(t, r, "entries cut", r.Measures.Cut, 5, 5)
+		checkRange(t, r, "entries cut", r.Measures.Cut, 5, 5)
 		if r.Protocol == ZAB {
-			between(t, r, "TRUNCs", r.Measures.Truncs, 1, 1)
+			checkRange(t, r, "TRUNCs", r.Measures.Truncs, 1, 1)
 		}
 	})
 }
@@ -136,7 +136,7 @@ func TestInFlight(t *testing.T) {
 // TestKnownToOne checks that the next leader has a write that only the old leader and its client
 // knew to be committed.
 func TestKnownToOne(t *testing.T) {
-	seedsOf(t, "known-to-one", allProtocols, 5, func(t *testing.T, r *Run) {
+	forEachRun(t, "known-to-one", zabAndRaft, 5, func(t *testing.T, r *Run) {
 		var last *Command
 		for i := range r.Commands {
 			if c := &r.Commands[i]; c.OK && c.Done < 600*Millisecond {
@@ -158,20 +158,20 @@ func TestKnownToOne(t *testing.T) {
 // TestCatchUp checks that a learner receives a few missing entries one by one, but a snapshot if
 // there are many.
 func TestCatchUp(t *testing.T) {
-	seedsOf(t, "lag-short", allProtocols, 3, func(t *testing.T, r *Run) {
-		between(t, r, "snapshots", r.Measures.Snaps, 0, 0)
+	forEachRun(t, "lag-short", zabAndRaft, 3, func(t *testing.T, r *Run) {
+		checkRange(t, r, "snapshots", r.Measures.Snaps, 0, 0)
 		if r.Protocol == ZAB {
-			between(t, r, "DIFFs", r.Measures.Diffs, 1, 1)
+			checkRange(t, r, "DIFFs", r.Measures.Diffs, 1, 1)
 		}
 	})
-	seedsOf(t, "lag-long", allProtocols, 2, func(t *testing.T, r *Run) { between(t, r, "snapshots", r.Measures.Snaps, 1, 1) })
-	seedsOf(t, "divergence", allProtocols, 3, func(t *testing.T, r *Run) {
-		between(t, r, "entries cut", r.Measures.Cut, 10, 1000)
+	forEachRun(t, "lag-long", zabAndRaft, 2, func(t *testing.T, r *Run) { checkRange(t, r, "snapshots", r.Measures.Snaps, 1, 1) })
+	forEachRun(t, "divergence", zabAndRaft, 3, func(t *testing.T, r *Run) {
+		checkRange(t, r, "entries cut", r.Measures.Cut, 10, 1000)
 		if r.Protocol == ZAB { // TRUNC works only within one epoch
-			between(t, r, "snapshots", r.Measures.Snaps, 1, 2)
+			checkRange(t, r, "snapshots", r.Measures.Snaps, 1, 2)
 		} else {
-			between(t, r, "snapshots", r.Measures.Snaps, 0, 0)
-			between(t, r, "rejected appends", r.Measures.Probes, 1, 5)
+			checkRange(t, r, "snapshots", r.Measures.Snaps, 0, 0)
+			checkRange(t, r, "rejected appends", r.Measures.Probes, 1, 5)
 		}
 	})
 }
@@ -179,13 +179,13 @@ func TestCatchUp(t *testing.T) {
 // TestStaleReads checks that local reads can be stale. The checks of each run ensure that quorum
 // reads never are. In the minority, quorum reads get no answer.
 func TestStaleReads(t *testing.T) {
-	seedsOf(t, "reads-local", rafts, 3, func(t *testing.T, r *Run) { between(t, r, "stale reads", r.Measures.StaleReads, 20, 200) })
-	seedsOf(t, "reads-leader", []string{Raft}, 3, func(t *testing.T, r *Run) { between(t, r, "stale reads", r.Measures.StaleReads, 20, 300) })
-	seedsOf(t, "reads-lagging", allProtocols, 2, func(t *testing.T, r *Run) { between(t, r, "stale reads", r.Measures.StaleReads, 20, 60) })
-	seedsOf(t, "clock-skew", allProtocols, 2, func(t *testing.T, r *Run) { between(t, r, "stale reads", r.Measures.StaleReads, 20, 400) })
-	seedsOf(t, "reads-quorum", allProtocols, 5, func(t *testing.T, r *Run) {
-		between(t, r, "stale reads", r.Measures.StaleReads, 0, 0)
-		between(t, r, "reads", r.Measures.Reads, 100, 300)
+	forEachRun(t, "reads-local", raftVariants, 3, func(t *testing.T, r *Run) { checkRange(t, r, "stale reads", r.Measures.StaleReads, 20, 200) })
+	forEachRun(t, "reads-leader", []string{Raft}, 3, func(t *testing.T, r *Run) { checkRange(t, r, "stale reads", r.Measures.StaleReads, 20, 300) })
+	forEachRun(t, "reads-lagging", zabAndRaft, 2, func(t *testing.T, r *Run) { checkRange(t, r, "stale reads", r.Measures.StaleReads, 20, 60) })
+	forEachRun(t, "clock-skew", zabAndRaft, 2, func(t *testing.T, r *Run) { checkRange(t, r, "stale reads", r.Measures.StaleReads, 20, 400) })
+	forEachRun(t, "reads-quorum", zabAndRaft, 5, func(t *testing.T, r *Run) {
+		checkRange(t, r, "stale reads", r.Measures.StaleReads, 0, 0)
+		checkRange(t, r, "reads", r.Measures.Reads, 100, 300)
 	})
 }
 
@@ -193,16 +193,16 @@ func TestStaleReads(t *testing.T) {
 // plain Raft, but not in ZAB or with PreVote.
 func TestDisruption(t *testing.T) {
 	for _, scenario := range []string{"flapping", "deaf"} {
-		seedsOf(t, scenario, []string{Raft}, 3, func(t *testing.T, r *Run) {
-			between(t, r, "leaders", r.Measures.Leaders, 1, 5)
-			between(t, r, "longest wait", r.Measures.Unavailable, 300*Millisecond, 6*Second)
+		forEachRun(t, scenario, []string{Raft}, 3, func(t *testing.T, r *Run) {
+			checkRange(t, r, "leaders", r.Measures.Leaders, 1, 5)
+			checkRange(t, r, "longest wait", r.Measures.Unavailable, 300*Millisecond, 6*Second)
 		})
-		seedsOf(t, scenario, []string{ZAB, RaftPreVote}, 3, func(t *testing.T, r *Run) {
-			between(t, r, "leaders", r.Measures.Leaders, 0, 0)
-			between(t, r, "longest wait", r.Measures.Unavailable, 0, 20*Millisecond)
+		forEachRun(t, scenario, []string{ZAB, RaftPreVote}, 3, func(t *testing.T, r *Run) {
+			checkRange(t, r, "leaders", r.Measures.Leaders, 0, 0)
+			checkRange(t, r, "longest wait", r.Measures.Unavailable, 0, 20*Millisecond)
 		})
 	}
-	seedsOf(t, "partial", []string{ZAB, RaftPreVote}, 3, func(t *testing.T, r *Run) { between(t, r, "leaders", r.Measures.Leaders, 0, 0) })
+	forEachRun(t, "partial", []string{ZAB, RaftPreVote}, 3, func(t *testing.T, r *Run) { checkRange(t, r, "leaders", r.Measures.Leaders, 0, 0) })
 }
 
 // TestSlowDisks checks that a commit waits only for the fastest quorum of disks. In Raft, clients
@@ -210,19 +210,19 @@ func TestDisruption(t *testing.T) {
 // written them.
 func TestSlowDisks(t *testing.T) {
 	for _, scenario := range []string{"slow-disk-leader", "slow-disk-follower"} {
-		seedsOf(t, scenario, allProtocols, 2, func(t *testing.T, r *Run) {
-			between(t, r, "commit latency", r.Measures.CommitLatency.P99, Millisecond, 5*Millisecond)
+		forEachRun(t, scenario, zabAndRaft, 2, func(t *testing.T, r *Run) {
+			checkRange(t, r, "commit latency", r.Measures.CommitLatency.P99, Millisecond, 5*Millisecond)
 		})
 	}
-	seedsOf(t, "slow-disk-leader", rafts, 2, func(t *testing.T, r *Run) {
-		between(t, r, "write latency", r.Measures.AckLatency.P99, 15*Millisecond, 60*Millisecond)
+	forEachRun(t, "slow-disk-leader", raftVariants, 2, func(t *testing.T, r *Run) {
+		checkRange(t, r, "write latency", r.Measures.AckLatency.P99, 15*Millisecond, 60*Millisecond)
 	})
 }
 
 // TestMembership adds a sixth server and removes a follower and the leader. In the end the sixth
 // votes and the other two do not. In ZAB, the new configuration names the next leader.
 func TestMembership(t *testing.T) {
-	seedsOf(t, "membership", allProtocols, 5, func(t *testing.T, r *Run) {
+	forEachRun(t, "membership", zabAndRaft, 5, func(t *testing.T, r *Run) {
 		last := ""
 		for _, e := range r.Events {
 			if e.Kind == Member && e.Server == 6 {
@@ -233,7 +233,7 @@ func TestMembership(t *testing.T) {
 			t.Errorf("%s, seed %d: server 6 knows of %s", r.Protocol, r.Seed, last)
 		}
 		if r.Protocol == ZAB {
-			between(t, r, "time to a leader", r.Measures.TimeToLeader, 1, 100*Millisecond)
+			checkRange(t, r, "time to a leader", r.Measures.TimeToLeader, 1, 100*Millisecond)
 		}
 	})
 }
@@ -242,7 +242,7 @@ func TestMembership(t *testing.T) {
 // leader. In ZAB all servers agree on one candidate.
 func TestSplitVotes(t *testing.T) {
 	split := 0
-	seedsOf(t, "split-votes", []string{Raft}, 20, func(_ *testing.T, r *Run) {
+	forEachRun(t, "split-votes", []string{Raft}, 20, func(_ *testing.T, r *Run) {
 		if r.Measures.Elections > 1 {
 			split++
 		}
@@ -250,12 +250,12 @@ func TestSplitVotes(t *testing.T) {
 	if split == 0 {
 		t.Error("no vote was split in 20 runs")
 	}
-	seedsOf(t, "split-votes", onlyZAB, 10, func(t *testing.T, r *Run) { between(t, r, "elections", r.Measures.Elections, 1, 1) })
+	forEachRun(t, "split-votes", onlyZAB, 10, func(t *testing.T, r *Run) { checkRange(t, r, "elections", r.Measures.Elections, 1, 1) })
 }
 
 func TestColdStart(t *testing.T) {
-	seedsOf(t, "cold-start", allProtocols, 3, func(t *testing.T, r *Run) {
-		between(t, r, "leaders", r.Measures.Leaders, 1, 2)
-		between(t, r, "time to a leader", r.Measures.TimeToLeader, 1, 3*Second)
+	forEachRun(t, "cold-start", zabAndRaft, 3, func(t *testing.T, r *Run) {
+		checkRange(t, r, "leaders", r.Measures.Leaders, 1, 2)
+		checkRange(t, r, "time to a leader", r.Measures.TimeToLeader, 1, 3*Second)
 	})
 }

@@ -41,8 +41,8 @@ func Execute(sc *Scenario, protocolName string, seed uint64, record bool) (*Run,
 		return nil, err
 	}
 	w := newWorld(sc, p, seed, record)
-	w.begin()
-	w.runUntil(w.zero + sc.Duration)
+	w.start()
+	w.runUntil(w.startTime + sc.Duration)
 	return w.finish(), nil
 }
 

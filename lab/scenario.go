@@ -105,7 +105,7 @@ func Lookup(name string) *Scenario {
 func ParseScenario(name, text string) (*Scenario, error) {
 	sc := newScenario(name, text)
 	for i, line := range strings.Split(text, "\n") {
-		if err := sc.parse(strings.TrimSpace(line)); err != nil {
+		if err := sc.parseLine(strings.TrimSpace(line)); err != nil {
 			return nil, fmt.Errorf("%s, line %d: %w", name, i+1, err)
 		}
 	}
@@ -148,13 +148,11 @@ func (sc *Scenario) validate() error {
 	return nil
 }
 
-// changes reports whether the scenario changes the membership.
-func (sc *Scenario) changes() bool {
+func (sc *Scenario) changesVoters() bool {
 	return slices.ContainsFunc(sc.Steps, func(s Step) bool { return s.Verb == "add" || s.Verb == "remove" })
 }
 
-// parse parses one line.
-func (sc *Scenario) parse(line string) (err error) {
+func (sc *Scenario) parseLine(line string) (err error) {
 	words := strings.Fields(line)
 	if len(words) == 0 || strings.HasPrefix(line, "#") {
 		return nil

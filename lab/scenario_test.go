@@ -24,7 +24,7 @@ func TestAllScenariosParse(t *testing.T) {
 			continue
 		}
 		if sc.Title == sc.Name || len(sc.About) < 60 {
-			t.Errorf("%s says too little of itself", path)
+			t.Errorf("%s needs a title and a longer description", path)
 		}
 	}
 	if len(paths) < 20 || len(Scenarios()) != len(paths) {

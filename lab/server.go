@@ -13,19 +13,19 @@ type Server struct {
 	// start.
 	Stored any
 
-	w    *world
-	id   int
-	up   bool
-	off  bool // the machine has no power, so other servers are not told that the process has ended
-	life int  // incremented when a process starts or ends
-	node Node
+	w          *world
+	id         int
+	up         bool
+	poweredOff bool // other servers do not notice that the process has ended
+	generation int  // incremented when a process starts or ends
+	node       Node
 
-	// The server's clock showed clockAt at the simulation's time clockReal.
-	clockAt, clockReal Micros
-	rate               float64
-	cpuFree, wireFree  Micros
-	disk               disk
-	links              []*Link
+	// The server's clock showed clockBase at the simulation's time clockSetAt.
+	clockBase, clockSetAt Micros
+	clockRate             float64
+	cpuFreeAt, wireFreeAt Micros
+	disk                  disk
+	links                 []*Link
 
 	role    string
 	epoch   int64
@@ -39,8 +39,8 @@ type Server struct {
 // ID returns the number of the server, from 1.
 func (s *Server) ID() int { return s.id }
 
-// Initial returns the first voters of the ensemble.
-func (s *Server) Initial() []int { return s.w.initial }
+// InitialVoters returns the first voters of the ensemble.
+func (s *Server) InitialVoters() []int { return s.w.initialVoters }
 
 // Settings returns the scenario.
 func (s *Server) Settings() *Scenario { return s.w.sc }
@@ -50,12 +50,11 @@ func (s *Server) Rand() *rand.Rand { return s.w.random.server[s.id-1] }
 
 // Clock returns the time of the server's monotonic clock.
 func (s *Server) Clock() Micros {
-	return s.clockAt + Micros(float64(s.w.now-s.clockReal)*s.rate)
+	return s.clockBase + Micros(float64(s.w.now-s.clockSetAt)*s.clockRate)
 }
 
-// setRate changes the speed of the clock.
-func (s *Server) setRate(rate float64) {
-	s.clockAt, s.clockReal, s.rate = s.Clock(), s.w.now, rate
+func (s *Server) setClockRate(rate float64) {
+	s.clockBase, s.clockSetAt, s.clockRate = s.Clock(), s.w.now, rate
 }
 
 // At calls do when the server's clock has reached the given time, unless the process has ended by
@@ -63,37 +62,37 @@ func (s *Server) setRate(rate float64) {
 func (s *Server) At(local Micros, do func()) {
 	wait := Micros(0)
 	if d := local - s.Clock(); d > 0 {
-		wait = Micros(float64(d)/s.rate) + 1
+		wait = Micros(float64(d)/s.clockRate) + 1
 	}
-	s.later(wait, do)
+	s.after(wait, do)
 }
 
-// later calls do after a while, unless the process has ended by then.
-func (s *Server) later(d Micros, do func()) {
-	life := s.life
+// after calls do after d of the simulation's time, unless the process has ended by then.
+func (s *Server) after(d Micros, do func()) {
+	generation := s.generation
 	s.w.after(d, func() {
-		if s.life == life {
+		if s.generation == generation {
 			do()
 		}
 	})
 }
 
-// work calls do when the processor is free, and keeps the processor busy for cost.
-func (s *Server) work(cost Micros, do func()) {
-	start := max(s.w.now, s.cpuFree)
-	s.cpuFree = start + cost
+// runOnCPU calls do when the processor is free, and keeps the processor busy for cost.
+func (s *Server) runOnCPU(cost Micros, do func()) {
+	start := max(s.w.now, s.cpuFreeAt)
+	s.cpuFreeAt = start + cost
 	if start == s.w.now {
 		do()
 		return
 	}
-	s.later(start-s.w.now, do)
+	s.after(start-s.w.now, do)
 }
 
 // Recording reports whether events are recorded. If not, nodes need not create notes for them.
 func (s *Server) Recording() bool { return s.w.rec.on }
 
-// Took reports a new role, leader or epoch of the server.
-func (s *Server) Took(role string, leader int, epoch int64, note string) {
+// RecordRole reports a new role, leader or epoch of the server.
+func (s *Server) RecordRole(role string, leader int, epoch int64, note string) {
 	if s.role == role && s.leader == leader && s.epoch == epoch {
 		return
 	}
@@ -102,8 +101,8 @@ func (s *Server) Took(role string, leader int, epoch int64, note string) {
 	s.w.rolesChanged()
 }
 
-// Enter reports that the server has entered an epoch without changing its role.
-func (s *Server) Enter(epoch int64) { s.epoch = epoch }
+// SetEpoch reports that the server has entered an epoch without changing its role.
+func (s *Server) SetEpoch(epoch int64) { s.epoch = epoch }
 
 // Voted reports that the server has voted for a candidate.
 func (s *Server) Voted(candidate int, round int64, note string) {
@@ -111,10 +110,10 @@ func (s *Server) Voted(candidate int, round int64, note string) {
 }
 
 // Campaigned reports that an election with this round or term has begun.
-func (s *Server) Campaigned(round int64) { s.w.tally.election(round) }
+func (s *Server) Campaigned(round int64) { s.w.stats.countElection(round) }
 
-// Serves reports that the server leads and may propose, or that it follows and serves reads.
-func (s *Server) Serves(leads bool, epoch, index int64) {
+// RecordServing reports that the server leads and may propose, or that it follows and serves reads.
+func (s *Server) RecordServing(leads bool, epoch, index int64) {
 	s.epoch = epoch
 	name := "follows"
 	if leads {
@@ -138,12 +137,12 @@ func (s *Server) Logged(cmd int, epoch, index int64) { s.w.writes.logged(s.id, c
 // Removed reports that an entry has been removed from the server's log.
 func (s *Server) Removed(cmd int, epoch, index int64, note string) {
 	s.w.record(Event{Kind: Cut, Server: s.id, Epoch: epoch, Index: index, Command: cmd, Note: note})
-	s.w.tally.cut(s.w)
+	s.w.stats.countRemoval(s.w)
 	s.w.writes.removed(s.w, s.id, cmd, epoch, index, note)
 }
 
-// Commits reports that the server knows that all entries up to this one are committed.
-func (s *Server) Commits(epoch, index int64) {
+// RecordCommitIndex reports that the server knows that all entries up to this one are committed.
+func (s *Server) RecordCommitIndex(epoch, index int64) {
 	s.w.record(Event{Kind: Commit, Server: s.id, Epoch: epoch, Index: index})
 	if s.serving {
 		s.w.committed(s, epoch, index)
@@ -159,34 +158,34 @@ func (s *Server) Applied(epoch, index int64) {
 // RecordCommit reports that the server has a committed entry at a position of the common history.
 // Positions begin with 0.
 func (s *Server) RecordCommit(position, cmd int, epoch, index int64) {
-	s.w.check(s, position, cmd, epoch, index)
+	s.w.checkCommit(s, position, cmd, epoch, index)
 }
 
-// Syncs reports how this server, the leader, synchronises another one.
-func (s *Server) Syncs(learner int, how string, epoch, index int64, note string) {
+// RecordLearnerSync reports how this server, the leader, synchronises another one.
+func (s *Server) RecordLearnerSync(learner int, how string, epoch, index int64, note string) {
 	s.w.record(Event{Kind: Sync, Server: s.id, Peer: learner, Epoch: epoch, Index: index, Name: how, Note: note})
-	s.w.tally.sync(s.w, learner, how)
+	s.w.stats.countLearnerSync(s.w, learner, how)
 }
 
-// Members reports the configuration that this server uses.
-func (s *Server) Members(voters []int) {
+// RecordVoters reports the configuration that this server uses.
+func (s *Server) RecordVoters(voters []int) {
 	s.w.record(Event{Kind: Member, Server: s.id, Epoch: s.epoch, Index: -1, Note: fmt.Sprint("voters ", voters)})
 }
 
 // Answer tells a client that its command has been applied.
 func (s *Server) Answer(c *Command, position int) {
-	s.w.reply(s, c, func(cl *client) { cl.acked(c, position) })
+	s.w.reply(s, c, func(cl *client) { cl.handleWriteReply(c, position) })
 }
 
 // Refuse tells a client that its command has not been accepted. The hint is a server that may
 // accept it, or 0.
 func (s *Server) Refuse(c *Command, hint int) {
-	s.w.reply(s, c, func(cl *client) { cl.refused(c, hint) })
+	s.w.reply(s, c, func(cl *client) { cl.handleRefusal(c, hint) })
 }
 
 // AnswerRead answers a read with the state after the given number of entries of the common history.
 func (s *Server) AnswerRead(c *Command, entries int) {
-	s.w.reply(s, c, func(cl *client) { cl.read(c, s.id, entries) })
+	s.w.reply(s, c, func(cl *client) { cl.handleReadReply(c, s.id, entries) })
 }
 
 // start starts the process.
@@ -195,15 +194,11 @@ func (s *Server) start() {
 		return
 	}
 	w := s.w
-	s.life++
-	s.up, s.off = true, false
-	s.cpuFree, s.wireFree = w.now, w.now
+	s.generation++
+	s.up, s.poweredOff = true, false
+	s.cpuFreeAt, s.wireFreeAt = w.now, w.now
 	w.record(Event{Kind: Restart, Server: s.id, Epoch: s.epoch, Index: -1})
-	// From before the restart; the machine does not know them.
-	for _, l := range slices.Clone(s.links) {
-		l.reset(s)
-	}
-	s.node = w.p.Boot(s)
+	s.node = w.protocol.Boot(s)
 	s.node.Start()
 	for _, o := range w.servers {
 		if o != s {
@@ -224,26 +219,26 @@ func (s *Server) crash(power bool) {
 	}
 	note += s.disk.crash(s, power)
 	w.record(Event{Kind: Crash, Server: s.id, Epoch: s.epoch, Index: -1, Note: note})
-	s.life++
-	s.up, s.off, s.node, s.serving = false, power, nil, false
+	s.generation++
+	s.up, s.poweredOff, s.node, s.serving = false, power, nil, false
 	for _, l := range slices.Clone(s.links) {
 		if power {
-			l.abandon(s)
+			l.closeSilently(s)
 		} else {
 			l.Close(s)
 		}
 	}
 	w.dropHeld(s.id)
-	s.Took("down", 0, s.epoch, "")
-	if len(w.live()) == 0 {
-		w.tally.lastRound = 0 // rounds of elections begin again
+	s.RecordRole("down", 0, s.epoch, "")
+	if len(w.running()) == 0 {
+		w.stats.lastRound = 0 // rounds of elections begin again
 	}
 	if power {
 		return
 	}
 	for _, o := range w.servers {
 		if o != s && o.up && !w.isCut(o.id, s.id) {
-			o.later(w.latency(s.id, o.id), func() {
+			o.after(w.latency(s.id, o.id), func() {
 				if !s.up {
 					o.node.PeerDown(s.id)
 				}

@@ -12,8 +12,8 @@ type Session struct {
 	w *world
 }
 
-// maxSession is the largest number of events in a session. It limits the memory.
-const maxSession = 200_000
+// maxSessionEvents is the largest number of events in a session. It limits the memory.
+const maxSessionEvents = 200_000
 
 // ErrSessionOver means that a session has reached its largest length.
 var ErrSessionOver = errors.New("lab: the session has ended: start another one")
@@ -34,12 +34,12 @@ func NewSession(sc *Scenario, protocolName string, seed uint64) (*Session, error
 		return nil, err
 	}
 	w := newWorld(sc, p, seed, true)
-	w.begin()
+	w.start()
 	return &Session{w}, nil
 }
 
 // Now returns the time of the session.
-func (s *Session) Now() Micros { return s.w.now - s.w.zero }
+func (s *Session) Now() Micros { return s.w.now - s.w.startTime }
 
 // Next returns the time of the next action of the simulation, and false if there is none. An action
 // may cause no event.
@@ -48,7 +48,7 @@ func (s *Session) Next() (Micros, bool) {
 	if !ok {
 		return 0, false
 	}
-	return at - s.w.zero, true
+	return at - s.w.startTime, true
 }
 
 // Step continues until n more events have happened, or until a second has passed without an event.
@@ -57,7 +57,7 @@ func (s *Session) Step(n int) (int, error) {
 	w := s.w
 	begun, limit := len(w.rec.events), w.now+Second
 	for len(w.rec.events)-begun < n {
-		if len(w.rec.events) >= maxSession {
+		if len(w.rec.events) >= maxSessionEvents {
 			return len(w.rec.events) - begun, ErrSessionOver
 		}
 		if !w.queue.Due(limit) {
@@ -76,17 +76,16 @@ func (s *Session) Step(n int) (int, error) {
 // RunUntil continues until the given time.
 func (s *Session) RunUntil(t Micros) error {
 	w := s.w
-	for w.queue.Due(w.zero + t) {
-		if len(w.rec.events) >= maxSession {
+	for w.queue.Due(w.startTime + t) {
+		if len(w.rec.events) >= maxSessionEvents {
 			return ErrSessionOver
 		}
 		w.step()
 	}
-	w.now = max(w.now, w.zero+t)
+	w.now = max(w.now, w.startTime+t)
 	return nil
 }
 
-// server returns the server with an id.
 func (s *Session) server(id int) (*Server, error) {
 	if id < 1 || id > len(s.w.servers) {
 		return nil, fmt.Errorf("server %d does not exist", id)
@@ -101,8 +100,8 @@ func (s *Session) mark(format string, args ...any) {
 
 // Crash kills the process of a server. If power is true, the whole machine fails.
 func (s *Session) Crash(id int, power bool) error {
-	h, err := s.server(id)
-	if err != nil || !h.up {
+	server, err := s.server(id)
+	if err != nil || !server.up {
 		return err
 	}
 	what := "crash"
@@ -110,29 +109,29 @@ func (s *Session) Crash(id int, power bool) error {
 		what = "power"
 	}
 	s.mark("%s server %d", what, id)
-	s.w.stop([]int{id}, power)
+	s.w.crashServers([]int{id}, power)
 	return nil
 }
 
 // Restart starts the process of a server, unless it runs.
 func (s *Session) Restart(id int) error {
-	h, err := s.server(id)
-	if err != nil || h.up {
+	server, err := s.server(id)
+	if err != nil || server.up {
 		return err
 	}
 	s.mark("start server %d", id)
-	h.start()
-	s.w.tally.serverStarted(s.w)
+	server.start()
+	s.w.stats.serverStarted(s.w)
 	return nil
 }
 
 // Cut stops all messages from one server to another. It does not affect the other direction.
 func (s *Session) Cut(from, to int) error {
-	if err := s.pair(from, to); err != nil || s.w.isCut(from, to) {
+	if err := s.checkLink(from, to); err != nil || s.w.isCut(from, to) {
 		return err
 	}
 	s.mark("cut server %d > server %d", from, to)
-	s.w.tally.fault(s.w, []int{from, to})
+	s.w.stats.countFault(s.w, []int{from, to})
 	s.w.cut(from, to)
 	return nil
 }
@@ -141,10 +140,10 @@ func (s *Session) Cut(from, to int) error {
 func (s *Session) Heal(from, to int) error {
 	if from == 0 && to == 0 {
 		s.mark("heal")
-		s.w.healAll(s.w.named("all", nil))
+		s.w.healAll(s.w.resolveServers("all", nil))
 		return nil
 	}
-	if err := s.pair(from, to); err != nil || !s.w.isCut(from, to) {
+	if err := s.checkLink(from, to); err != nil || !s.w.isCut(from, to) {
 		return err
 	}
 	s.mark("heal server %d > server %d", from, to)
@@ -152,7 +151,7 @@ func (s *Session) Heal(from, to int) error {
 	return nil
 }
 
-func (s *Session) pair(from, to int) error {
+func (s *Session) checkLink(from, to int) error {
 	if _, err := s.server(from); err != nil {
 		return err
 	}
@@ -180,7 +179,7 @@ func (s *Session) Cuts() [][2]int {
 
 // SlowDisk makes the syncs of a server slower by a factor. 1 is the normal speed.
 func (s *Session) SlowDisk(id int, factor float64) error {
-	h, err := s.server(id)
+	server, err := s.server(id)
 	if err != nil {
 		return err
 	}
@@ -188,7 +187,7 @@ func (s *Session) SlowDisk(id int, factor float64) error {
 		return fmt.Errorf("the disk cannot be %g times as slow", factor)
 	}
 	s.mark("disk server %d x%g", id, factor)
-	h.disk.slow = factor
+	server.disk.slowdown = factor
 	s.w.record(Event{Kind: SlowDisk, Server: id, Index: -1, Note: fmt.Sprintf("%g times as slow", factor)})
 	return nil
 }
@@ -212,8 +211,8 @@ func (s *Session) Isolate(id int) error {
 		return err
 	}
 	s.mark("isolate server %d", id)
-	s.w.tally.fault(s.w, []int{id})
-	for _, other := range s.w.named("others", []int{id}) {
+	s.w.stats.countFault(s.w, []int{id})
+	for _, other := range s.w.resolveServers("others", []int{id}) {
 		for _, link := range [][2]int{{id, other}, {other, id}} {
 			if !s.w.isCut(link[0], link[1]) {
 				s.w.cut(link[0], link[1])
@@ -233,15 +232,15 @@ func (s *Session) ClientWrite(server int) (int, error) {
 			return 0, err
 		}
 		c.leader = server
-	} else if l := s.w.leading(); l != 0 {
+	} else if l := s.w.leaderID(); l != 0 {
 		c.leader = l
 	}
-	if c.over() {
+	if c.finished() {
 		return 0, ErrSessionOver
 	}
-	c.issue()
+	c.sendNext()
 	id := len(s.w.writes.all)
-	s.w.writes.command(id).repeat = c.usesPBFT()
+	s.w.writes.command(id).alwaysRetry = c.usesPBFT()
 	return id, nil
 }
 
@@ -254,20 +253,20 @@ func (s *Session) ClientRead(server int, how Strategy) (int, error) {
 		return 0, fmt.Errorf("%q: expected local, leader or quorum", how)
 	}
 	w := s.w
-	c := &client{w: w, id: len(w.clients) + 1, g: &Group{Read: how}, home: server, leader: server}
-	if c.over() {
+	c := &client{w: w, id: len(w.clients) + 1, group: &Group{Read: how}, home: server, leader: server}
+	if c.finished() {
 		return 0, ErrSessionOver
 	}
 	w.clients = append(w.clients, c)
-	c.issue()
+	c.sendNext()
 	return len(w.writes.all), nil
 }
 
 // State returns a description of every server.
 func (s *Session) State() []State {
 	var out []State
-	for _, h := range s.w.servers {
-		out = append(out, h.state())
+	for _, server := range s.w.servers {
+		out = append(out, server.state())
 	}
 	return out
 }
@@ -282,8 +281,8 @@ func (s *Session) Events(since int) (events []Event, next int) {
 func (s *Session) Run() *Run {
 	w := s.w
 	return &Run{
-		Scenario: w.sc.Name, Title: w.sc.Title, About: w.sc.About, Protocol: w.p.Name(), Seed: w.seed, Servers: w.sc.Servers,
-		Duration: s.Now(), Marks: w.marks, Events: w.rec.events, Measures: w.tally.measures(w), Commands: w.writes.commands(w), Violations: w.problems,
-		ByzantineViolations: w.byzantineProblems, Focus: w.sc.Focus,
+		Scenario: w.sc.Name, Title: w.sc.Title, About: w.sc.About, Protocol: w.protocol.Name(), Seed: w.seed, Servers: w.sc.Servers,
+		Duration: s.Now(), Marks: w.marks, Events: w.rec.events, Measures: w.stats.measures(w), Commands: w.writes.commands(w), Violations: w.violations,
+		ByzantineViolations: w.byzantineViolations, Focus: w.sc.Focus,
 	}
 }

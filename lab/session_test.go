@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func session(t *testing.T, protocol string, servers int, cold bool) *Session {
+func newTestSession(t *testing.T, protocol string, servers int, cold bool) *Session {
 	t.Helper()
 	sc, err := Playground(servers, cold)
 	if err != nil {
@@ -19,17 +19,17 @@ func session(t *testing.T, protocol string, servers int, cold bool) *Session {
 	return s
 }
 
-// play runs the same actions in a new session and returns the results.
-func play(t *testing.T, protocol string) (*Run, []State) {
+// runActions runs the same actions in a new session and returns the results.
+func runActions(t *testing.T, protocol string) (*Run, []State) {
 	t.Helper()
-	s := session(t, protocol, 5, false)
+	s := newTestSession(t, protocol, 5, false)
 	do := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	leader := s.w.leading()
+	leader := s.w.leaderID()
 	for range 3 {
 		_, err := s.ClientWrite(0)
 		do(err)
@@ -50,8 +50,8 @@ func play(t *testing.T, protocol string) (*Run, []State) {
 
 func TestSession(t *testing.T) {
 	for _, p := range Protocols() {
-		run, states := play(t, p)
-		again, statesAgain := play(t, p)
+		run, states := runActions(t, p)
+		again, statesAgain := runActions(t, p)
 		if digest(t, run) != digest(t, again) || !reflect.DeepEqual(states, statesAgain) {
 			t.Errorf("%s: the same calls lead to different runs", p)
 		}
@@ -75,7 +75,7 @@ func TestSession(t *testing.T) {
 }
 
 func TestSessionSteps(t *testing.T) {
-	s := session(t, ZAB, 3, true)
+	s := newTestSession(t, ZAB, 3, true)
 	if n, err := s.Step(5); n != 0 || err != nil || s.Now() != Second {
 		t.Errorf("nothing runs, and %d events happened until %d (%v)", n, s.Now(), err)
 	}
@@ -94,7 +94,7 @@ func TestSessionSteps(t *testing.T) {
 }
 
 func TestSessionRejectsBadInput(t *testing.T) {
-	s := session(t, Raft, 3, false)
+	s := newTestSession(t, Raft, 3, false)
 	_, readErr := s.ClientRead(1, "wildly")
 	_, writeErr := s.ClientWrite(-1)
 	for i, err := range []error{
@@ -105,10 +105,10 @@ func TestSessionRejectsBadInput(t *testing.T) {
 		}
 	}
 	if _, err := NewSession(s.w.sc, "chain", 1); err == nil {
-		t.Error("there is a protocol chain")
+		t.Error("an unknown protocol is accepted")
 	}
 	if _, err := Playground(99, false); err == nil {
-		t.Error("99 servers")
+		t.Error("99 servers are accepted")
 	}
 	if err := s.RunUntil(600 * Second); err != nil && !errors.Is(err, ErrSessionOver) {
 		t.Error(err)
@@ -117,7 +117,7 @@ func TestSessionRejectsBadInput(t *testing.T) {
 
 func TestSessionReads(t *testing.T) {
 	for _, p := range Protocols() {
-		s := session(t, p, 3, false)
+		s := newTestSession(t, p, 3, false)
 		if _, err := s.ClientWrite(0); err != nil {
 			t.Fatal(err)
 		}
@@ -125,7 +125,7 @@ func TestSessionReads(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, how := range []Strategy{ReadLocal, ReadLeader, ReadQuorum} {
-			if _, err := s.ClientRead(s.w.leading(), how); err != nil {
+			if _, err := s.ClientRead(s.w.leaderID(), how); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -86,7 +86,7 @@ func (n *slotNode) State() State {
 	s := n.s
 	st := State{
 		Role: s.role, Leader: s.leader, Serving: s.serving, Epoch: s.epoch, Accepted: s.epoch,
-		Round: s.epoch, Committed: -1, Applied: len(n.applied), Voters: s.Initial(),
+		Round: s.epoch, Committed: -1, Applied: len(n.applied), Voters: s.InitialVoters(),
 	}
 	if k := len(n.applied); k > 0 {
 		st.Committed, st.CommitIn = int64(k), n.applied[k-1].Epoch
@@ -97,7 +97,7 @@ func (n *slotNode) State() State {
 			log = append(log, p[len(p)-1])
 		}
 	}
-	st.Skipped = max(0, len(log)-tail)
+	st.Skipped = max(0, len(log)-maxStateEntries)
 	st.Log = log[st.Skipped:]
 	return st
 }
@@ -107,7 +107,7 @@ type spareNode struct{ slotNode }
 
 func newSpareNode(s *Server) Node { return &spareNode{slotNode{s: s, log: &slotLog{}}} }
 
-func (n *spareNode) Start()                      { n.s.Took("spare", 0, 0, "") }
+func (n *spareNode) Start()                      { n.s.RecordRole("spare", 0, 0, "") }
 func (n *spareNode) Recv(int, *Message)          {}
 func (n *spareNode) Write(c *Command)            { n.s.Refuse(c, 0) }
 func (n *spareNode) Read(c *Command, _ Strategy) { n.s.Refuse(c, 0) }

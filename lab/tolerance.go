@@ -15,10 +15,10 @@ func Quorum(protocolName string, servers int) int {
 	return servers/2 + 1
 }
 
-func (w *world) quorum() int { return Quorum(w.p.Name(), w.sc.Servers) }
+func (w *world) quorum() int { return Quorum(w.protocol.Name(), w.sc.Servers) }
 
 func (w *world) maxByzantine() int {
-	if w.p.Name() == PBFT {
+	if w.protocol.Name() == PBFT {
 		return pbft.MaxFaulty(w.sc.Servers)
 	}
 	return 0
@@ -31,7 +31,7 @@ func usesSlots(protocolName string) bool { return protocolName == Paxos || proto
 // servers for the faults, or that it ignores steps.
 func Warnings(sc *Scenario, protocolName string, seed uint64) []string {
 	var warnings []string
-	if usesSlots(protocolName) && sc.changes() {
+	if usesSlots(protocolName) && sc.changesVoters() {
 		warnings = append(warnings, "the members are fixed, so the steps add and remove do nothing")
 	}
 	if protocolName != PBFT {
@@ -55,19 +55,19 @@ func Warnings(sc *Scenario, protocolName string, seed uint64) []string {
 // by their roles, so this runs the scenario up to the last step.
 func countFaults(sc *Scenario, seed uint64) (faulty, byzantine int) {
 	w := newWorld(sc, pbftProtocol{}, seed, false)
-	w.begin()
-	for changes := 0; len(w.marks) < len(sc.Steps) && w.queue.Due(w.zero+sc.Duration); {
+	w.start()
+	for changes := 0; len(w.marks) < len(sc.Steps) && w.queue.Due(w.startTime+sc.Duration); {
 		w.step()
 		w.runUntil(w.now)
-		if changes == len(w.marks)+w.tally.faults {
+		if changes == len(w.marks)+w.stats.faults {
 			continue
 		}
-		changes = len(w.marks) + w.tally.faults
-		correct := slices.DeleteFunc(slices.Clone(w.initial), func(id int) bool {
+		changes = len(w.marks) + w.stats.faults
+		correct := slices.DeleteFunc(slices.Clone(w.initialVoters), func(id int) bool {
 			return !w.servers[id-1].up || w.servers[id-1].byzantine != ""
 		})
 		// In a cold start, no protocol can work before a majority runs.
-		if n := w.largestConnected(correct); n > sc.Servers/2 || n > 0 && w.tally.faults > 0 {
+		if n := w.largestConnected(correct); n > sc.Servers/2 || n > 0 && w.stats.faults > 0 {
 			faulty = max(faulty, sc.Servers-n)
 		}
 	}

@@ -13,7 +13,8 @@ const (
 // Names of protocols.
 const (
 	ZAB = "zab" // zebu's packages election and zab
-	// Go.etcd.io/raft/v3 without PreVote and CheckQuorum, as in the main part of the Raft paper.
+	// Raft is go.etcd.io/raft/v3 without PreVote and CheckQuorum, as in the main part of the Raft
+	// paper.
 	Raft        = "raft"
 	RaftPreVote = "raft-prevote" // the same with PreVote and CheckQuorum, as in etcd
 	Paxos       = "paxos"        // Multi-Paxos
@@ -30,7 +31,7 @@ type Run struct {
 	Servers  int    `json:"servers"`
 	Duration Micros `json:"duration"`
 	// From SkipFrom to SkipUntil, frequent events such as messages and writes are measured but not
-	// recorded. There are no such events if the two are equal.
+	// recorded. If the two are equal, all events are recorded.
 	SkipFrom  Micros `json:"skipFrom,omitempty"`
 	SkipUntil Micros `json:"skipUntil,omitempty"`
 	// Marks are the faults and other steps of the scenario, in order of time.
@@ -48,7 +49,7 @@ type Run struct {
 	ByzantineViolations []string `json:"byzantineViolations,omitempty"`
 	// Focus is that of the [Scenario].
 	Focus string `json:"focus,omitempty"`
-	// Warnings is for the result of [Warnings]. The caller sets it, and reports show it.
+	// Warnings holds the result of [Warnings]. The caller sets it, and reports show it.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -92,13 +93,15 @@ const (
 	// Propose means that the leader has appended a client's command to its log.
 	Propose Kind = "propose"
 	// Commit means that Server knows that an entry is committed, and Apply that it has applied an
-	// entry. The leader commits first.
+	// entry. The leader commits first, except in PBFT. ZAB has no events of kind Apply, because it
+	// applies an entry when it commits it.
 	Commit Kind = "commit"
 	Apply  Kind = "apply"
 	// Cut means that an entry was removed from Server's log, because the leader does not have it.
 	Cut Kind = "cut"
 	// Sync is the synchronisation of a learner. Server is the leader and Peer the learner. Name is
-	// "DIFF", "TRUNC" or "SNAP" (ZAB), or "probe" (a rejected MsgApp) or "snapshot" (Raft).
+	// "DIFF", "TRUNC" or "SNAP" (ZAB), or "probe" (a rejected MsgApp) or "snapshot" (Raft). Paxos
+	// has "decisions", and PBFT "snapshot".
 	Sync Kind = "sync"
 	// Crash and Restart are the end and the start of a process. The Note of Crash says what was
 	// lost.
@@ -126,7 +129,8 @@ const (
 	ClientAck  Kind = "clientAck"  // the write was answered
 	ClientFail Kind = "clientFail" // the client gave up; Commands has the result of the write
 	ClientRead Kind = "clientRead" // a read was answered; Index is the last entry that it saw
-	// The same, but the read missed a write that had been acknowledged before the read began.
+	// StaleRead is like ClientRead, but the read missed a write that had been acknowledged before
+	// the read began.
 	StaleRead Kind = "staleRead"
 )
 
@@ -142,7 +146,8 @@ func (k Kind) frequent() bool {
 // Event is an event of a run. The events of a run are in order of time.
 type Event struct {
 	At Micros `json:"at"`
-	// Of Fsync; for answers to clients, the time since the command was sent.
+	// Dur is the duration of an Fsync. For an answer to a client, it is the time since the command
+	// was sent.
 	Dur     Micros `json:"dur,omitempty"`
 	Kind    Kind   `json:"kind"`
 	Server  int    `json:"server,omitempty"` // from 1; 0 for none
@@ -193,9 +198,9 @@ type Command struct {
 	payload []byte
 	sent    Micros // in the time of the simulation
 	// Number of entries that contained all acknowledged writes when the command was sent.
-	floor   int
-	replies []pbftReply
-	repeat  bool // it is sent again even if its client has the option once
+	minEntries  int
+	replies     []pbftReply
+	alwaysRetry bool // it is sent again even if its client has the option once
 }
 
 // Measures are the results of one run. Times are -1 if there was nothing to measure.
@@ -234,7 +239,7 @@ type Measures struct {
 	ElectionsPerFault float64 `json:"electionsPerFault"`
 	Diffs             int     `json:"diffs"`  // learners synchronised with DIFF (ZAB)
 	Truncs            int     `json:"truncs"` // with TRUNC (ZAB)
-	Snaps             int     `json:"snaps"`  // with a snapshot (both)
+	Snaps             int     `json:"snaps"`  // with a snapshot
 	// Appends rejected while the leader looked for the common prefix (Raft).
 	Probes              int `json:"probes"`
 	LongestProbeRounds  int `json:"longestProbeRounds"`

@@ -10,38 +10,38 @@ import (
 
 // world is the simulation of a scenario with one protocol and one seed.
 type world struct {
-	sc      *Scenario
-	p       Protocol
-	seed    uint64
-	now     Micros
-	queue   eventqueue.Queue[Micros]
-	initial []int
-	servers []*Server
-	clients []*client
-	pipes   [][]*pipe
-	cuts    [][]int
-	cutAt   [][]Micros
-	slow    [][]float64
-	msgs    int64
+	sc            *Scenario
+	protocol      Protocol
+	seed          uint64
+	now           Micros
+	queue         eventqueue.Queue[Micros]
+	initialVoters []int
+	servers       []*Server
+	clients       []*client
+	pipes         [][]*pipe // by sender and receiver, like the next three fields
+	cuts          [][]int   // number of cuts that are not healed
+	cutAt         [][]Micros
+	slowdown      [][]float64 // factor of the latency; 0 for normal speed
+	lastMessageID int64
 
 	random struct {
-		net, disk, fault, work *rand.Rand
-		server                 []*rand.Rand
+		net, disk, fault, client *rand.Rand
+		server                   []*rand.Rand
 	}
 
-	started           bool   // the scenario's time has begun; earlier events do not count
-	zero              Micros // when the scenario's time began
-	ended             bool
-	rec               recorder
-	tally             tally
-	writes            writeLog
-	history           []entry
-	acked             int // number of entries that contain all acknowledged writes
-	names             map[string]int
-	triggers          []*trigger
-	marks             []Mark
-	problems          []string
-	byzantineProblems []string
+	started             bool   // the scenario's time has begun; earlier events do not count
+	startTime           Micros // when the scenario's time began
+	ended               bool
+	rec                 recorder
+	stats               collector
+	writes              commandTracker
+	history             []entry
+	ackedEntries        int            // number of entries that contain all acknowledged writes
+	names               map[string]int // servers that the step "call" has named
+	triggers            []*trigger
+	marks               []Mark
+	violations          []string
+	byzantineViolations []string
 }
 
 // entry is an entry of the common history of all servers.
@@ -51,7 +51,6 @@ type entry struct {
 	ackedAt      Micros // when its client received the answer, in the simulation's time; 0 if never
 }
 
-// recorder stores events.
 type recorder struct {
 	on     bool
 	events []Event
@@ -59,16 +58,16 @@ type recorder struct {
 
 // newWorld creates the simulation. Nothing runs yet.
 func newWorld(sc *Scenario, p Protocol, seed uint64, record bool) *world {
-	w := &world{sc: sc, p: p, seed: seed, names: map[string]int{}}
+	w := &world{sc: sc, protocol: p, seed: seed, names: map[string]int{}}
 	w.rec.on = record
-	dice := func(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, stream)) }
-	w.random.net, w.random.disk, w.random.fault, w.random.work = dice(1), dice(2), dice(3), dice(4)
+	newRand := func(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, stream)) }
+	w.random.net, w.random.disk, w.random.fault, w.random.client = newRand(1), newRand(2), newRand(3), newRand(4)
 	n := sc.Servers + sc.Spares
 	for id := 1; id <= n; id++ {
-		w.servers = append(w.servers, &Server{w: w, id: id, rate: 1})
-		w.random.server = append(w.random.server, dice(uint64(100+id)))
+		w.servers = append(w.servers, &Server{w: w, id: id, clockRate: 1})
+		w.random.server = append(w.random.server, newRand(uint64(100+id)))
 		if id <= sc.Servers {
-			w.initial = append(w.initial, id)
+			w.initialVoters = append(w.initialVoters, id)
 		}
 	}
 	for from := 1; from <= n; from++ {
@@ -77,10 +76,10 @@ func newWorld(sc *Scenario, p Protocol, seed uint64, record bool) *world {
 			row = append(row, &pipe{w: w, from: from, to: to})
 		}
 		w.pipes = append(w.pipes, row)
-		w.cuts, w.cutAt, w.slow = append(w.cuts, make([]int, n)), append(w.cutAt, make([]Micros, n)), append(w.slow, make([]float64, n))
+		w.cuts, w.cutAt, w.slowdown = append(w.cuts, make([]int, n)), append(w.cutAt, make([]Micros, n)), append(w.slowdown, make([]float64, n))
 	}
 	w.writes.init()
-	w.tally.init()
+	w.stats.init()
 	w.makeClients()
 	return w
 }
@@ -118,28 +117,28 @@ func (w *world) record(e Event) {
 	if len(w.triggers) > 0 {
 		w.runTriggers(&e)
 	}
-	if e.At = w.now - w.zero; w.rec.on && (e.At < w.sc.SkipFrom || e.At >= w.sc.SkipUntil || !e.Kind.frequent()) {
+	if e.At = w.now - w.startTime; w.rec.on && (e.At < w.sc.SkipFrom || e.At >= w.sc.SkipUntil || !e.Kind.frequent()) {
 		w.rec.events = append(w.rec.events, e)
 	}
 }
 
 // reportViolation records that the protocol has broken a guarantee.
 func (w *world) reportViolation(format string, args ...any) {
-	text, list := fmt.Sprintf(format, args...), &w.problems
+	text, list := fmt.Sprintf(format, args...), &w.violations
 	if w.tooManyByzantine() {
-		list = &w.byzantineProblems
-		if w.tally.byzantineViolations++; len(*list) == 0 {
+		list = &w.byzantineViolations
+		if w.stats.byzantineViolations++; len(*list) == 0 {
 			w.record(Event{Kind: Violation, Index: -1, Note: text})
 		}
 	}
 	if len(*list) < 20 {
-		*list = append(*list, fmt.Sprintf("at %d us: %s", w.now-w.zero, text))
+		*list = append(*list, fmt.Sprintf("at %d us: %s", w.now-w.startTime, text))
 	}
 }
 
-// check compares a committed entry of a server with the entry of other servers at the same
+// checkCommit compares a committed entry of a server with the entry of other servers at the same
 // position.
-func (w *world) check(s *Server, position, cmd int, epoch, index int64) {
+func (w *world) checkCommit(s *Server, position, cmd int, epoch, index int64) {
 	if cmd == forgedCommand {
 		w.reportViolation("server %d applied a command that no client has sent as %d:%d",
 			s.id, epoch, index)
@@ -152,7 +151,7 @@ func (w *world) check(s *Server, position, cmd int, epoch, index int64) {
 				"%d as %d:%d", s.id, cmd, epoch, index, h.cmd, h.epoch, h.index)
 		}
 		if cmd != 0 {
-			w.writes.recordLearned(s, cmd)
+			w.writes.recordSecondCommit(s, cmd)
 		}
 	case position > len(w.history):
 		w.reportViolation("server %d applied entry %d, but there are only %d entries",
@@ -165,9 +164,9 @@ func (w *world) check(s *Server, position, cmd int, epoch, index int64) {
 	}
 }
 
-// leading returns the server that leads, or 0. If several servers lead, it returns the one with the
+// leaderID returns the leader that serves, or 0. If there are several, it returns the one with the
 // highest epoch, because the others have been replaced.
-func (w *world) leading() int {
+func (w *world) leaderID() int {
 	best := 0
 	for _, s := range w.servers {
 		if s.up && s.serving && (best == 0 || s.epoch > w.servers[best-1].epoch) {
@@ -178,23 +177,23 @@ func (w *world) leading() int {
 }
 
 // leaderServes is called for every leader that may propose.
-func (w *world) leaderServes(s *Server) { w.tally.leaderServes(w, s) }
+func (w *world) leaderServes(s *Server) { w.stats.leaderServes(w, s) }
 
 // rolesChanged is called when a server has a new role.
 func (w *world) rolesChanged() {
-	if w.started && w.leading() == 0 {
-		w.tally.lostLeader(w)
+	if w.started && w.leaderID() == 0 {
+		w.stats.lostLeader(w)
 	}
 }
 
 func (w *world) proposed(s *Server, cmd int, epoch, index int64) {
-	if s.id == w.leading() {
-		w.tally.proposed(w, epoch, index)
+	if s.id == w.leaderID() {
+		w.stats.proposed(w, epoch, index)
 	}
 	w.writes.proposed(s.id, cmd, epoch, index)
 }
 
-func (w *world) committed(s *Server, epoch, index int64) { w.tally.committed(w, epoch, index) }
+func (w *world) committed(s *Server, epoch, index int64) { w.stats.committed(w, epoch, index) }
 
 // reply sends a server's answer to a client.
 func (w *world) reply(s *Server, c *Command, do func(cl *client)) {
@@ -208,16 +207,16 @@ func (w *world) reply(s *Server, c *Command, do func(cl *client)) {
 // clientLatency returns a random time for a message between a client and a server.
 func (w *world) clientLatency() Micros {
 	mean := w.sc.Latency
-	return mean*4/5 + min(Micros(w.random.work.ExpFloat64()*float64(mean)/5), 10*mean)
+	return mean*4/5 + min(Micros(w.random.client.ExpFloat64()*float64(mean)/5), 10*mean)
 }
 
-// ready reports whether there is a leader and all servers follow it.
-func (w *world) ready() bool {
-	l := w.leading()
+// allFollowLeader reports whether there is a leader and all servers follow it.
+func (w *world) allFollowLeader() bool {
+	l := w.leaderID()
 	if l == 0 {
 		return false
 	}
-	for _, id := range w.initial {
+	for _, id := range w.initialVoters {
 		s := w.servers[id-1]
 		if !s.up || id != l && s.leader != l {
 			return false
@@ -226,18 +225,18 @@ func (w *world) ready() bool {
 	return true
 }
 
-// begin starts the servers. Unless the scenario is cold, it waits for a leader before the
+// start starts the servers. Unless the scenario is cold, it waits for a leader before the
 // scenario's time begins.
-func (w *world) begin() {
+func (w *world) start() {
 	if w.sc.Cold {
-		w.open()
+		w.startScenario()
 		return
 	}
-	for _, id := range w.initial {
+	for _, id := range w.initialVoters {
 		s := w.servers[id-1]
 		w.after(Micros(w.random.fault.Int64N(int64(20*Millisecond))), s.start)
 	}
-	for w.now < warmupLimit && !w.ready() {
+	for w.now < warmupLimit && !w.allFollowLeader() {
 		if !w.step() {
 			break
 		}
@@ -246,18 +245,18 @@ func (w *world) begin() {
 	w.runUntil(w.now + warmupAfterLeader + Micros(w.random.fault.Int64N(int64(2*w.sc.Heartbeat))))
 	// If the timeout is close to the network's latency, the leader may have been replaced
 	// meanwhile.
-	for w.now < warmupLimit && !w.ready() && w.step() {
+	for w.now < warmupLimit && !w.allFollowLeader() && w.step() {
 	}
-	if w.leading() == 0 {
+	if w.leaderID() == 0 {
 		w.reportViolation("no leader after %d us", w.now)
 	}
-	w.open()
+	w.startScenario()
 }
 
-// open begins the scenario's time.
-func (w *world) open() {
-	w.started, w.zero = true, w.now
-	w.tally.open(w)
+// startScenario begins the scenario's time.
+func (w *world) startScenario() {
+	w.started, w.startTime = true, w.now
+	w.stats.start(w)
 	for _, s := range w.servers {
 		if !s.up {
 			continue
@@ -268,10 +267,10 @@ func (w *world) open() {
 		}
 	}
 	for _, c := range w.clients {
-		c.leader = w.leading()
+		c.leader = w.leaderID()
 		c.start()
 	}
-	w.schedule()
+	w.scheduleSteps()
 }
 
 // Times before the scenario begins.
@@ -283,12 +282,12 @@ const (
 // finish ends the run and returns the result.
 func (w *world) finish() *Run {
 	w.ended = true
-	w.tally.close(w)
+	w.stats.stop(w)
 	r := &Run{
-		Scenario: w.sc.Name, Title: w.sc.Title, About: w.sc.About, Protocol: w.p.Name(), Seed: w.seed, Servers: w.sc.Servers, Duration: w.sc.Duration,
+		Scenario: w.sc.Name, Title: w.sc.Title, About: w.sc.About, Protocol: w.protocol.Name(), Seed: w.seed, Servers: w.sc.Servers, Duration: w.sc.Duration,
 		SkipFrom: w.sc.SkipFrom, SkipUntil: w.sc.SkipUntil,
-		Marks: w.marks, Events: w.rec.events, Measures: w.tally.measures(w), Violations: w.problems,
-		ByzantineViolations: w.byzantineProblems, Focus: w.sc.Focus,
+		Marks: w.marks, Events: w.rec.events, Measures: w.stats.measures(w), Violations: w.violations,
+		ByzantineViolations: w.byzantineViolations, Focus: w.sc.Focus,
 	}
 	if w.rec.on {
 		r.Commands = w.writes.commands(w)
@@ -299,7 +298,7 @@ func (w *world) finish() *Run {
 // hasQuorum reports whether a server and the servers that it can reach are a quorum.
 func (w *world) hasQuorum(id int) bool {
 	n := 1
-	for _, o := range w.initial {
+	for _, o := range w.initialVoters {
 		if o != id && w.servers[o-1].up && !w.isCut(id, o) && !w.isCut(o, id) {
 			n++
 		}
@@ -307,8 +306,8 @@ func (w *world) hasQuorum(id int) bool {
 	return n >= w.quorum()
 }
 
-// live returns the servers whose process runs.
-func (w *world) live() []int {
+// running returns the servers whose process runs.
+func (w *world) running() []int {
 	var ids []int
 	for _, s := range w.servers {
 		if s.up {
@@ -320,6 +319,6 @@ func (w *world) live() []int {
 
 // followers returns the running servers that do not lead, sorted by id.
 func (w *world) followers() []int {
-	l := w.leading()
-	return slices.DeleteFunc(w.live(), func(id int) bool { return id == l })
+	l := w.leaderID()
+	return slices.DeleteFunc(w.running(), func(id int) bool { return id == l })
 }

@@ -30,12 +30,12 @@ func (zabProtocol) Linearizable(s Strategy) bool { return s == ReadQuorum }
 
 func (zabProtocol) Boot(s *Server) Node {
 	if s.Stored == nil {
-		s.Stored = &zabDisk{config: zabConfig(s.Initial(), 0)}
+		s.Stored = &zabDisk{config: zabConfig(s.InitialVoters(), 0)}
 	}
-	n := &zabNode{s: s, d: s.Stored.(*zabDisk), from: map[int]*Link{}, views: map[int][]zab.Txn{}}
+	n := &zabNode{s: s, disk: s.Stored.(*zabDisk), learnerLinks: map[int]*Link{}, snapshots: map[int][]zab.Txn{}}
 	n.restore()
-	n.config, n.seen = n.d.config, nil
-	n.el = election.New(election.Options{ID: n.id(), Committed: n.config, Reconfig: n.reconfig()})
+	n.config, n.lastSeenConfig = n.disk.config, nil
+	n.election = election.New(election.Options{ID: n.id(), Committed: n.config, Reconfig: n.reconfig()})
 	return n
 }
 
@@ -59,8 +59,8 @@ type zabDisk struct {
 	config            *quorum.Config
 }
 
-// last returns the zxid that the server reports in elections.
-func (d *zabDisk) last() proto.Zxid {
+// lastZxid returns the zxid that the server reports in elections.
+func (d *zabDisk) lastZxid() proto.Zxid {
 	if n := len(d.log); n > 0 {
 		return max(d.snapZxid, d.log[n-1].Zxid)
 	}
@@ -75,37 +75,37 @@ func (d *zabDisk) history() []zab.Txn {
 
 // zabNode is the process of a server.
 type zabNode struct {
-	s       *Server
-	d       *zabDisk
-	el      *election.Election
-	leader  *zab.Leader
-	learner *zab.Learner
-	head    int // the server that the last election has chosen, 0 during an election
-	log     *zab.CommitLog
-	mem     []zab.Txn // applied transactions
-	known   int       // number of these that are known to be committed
+	s         *Server
+	disk      *zabDisk
+	election  *election.Election
+	leader    *zab.Leader
+	learner   *zab.Learner
+	leaderID  int // the server that the last election has chosen, 0 during an election
+	log       *zab.CommitLog
+	applied   []zab.Txn // applied transactions
+	committed int       // number of these that are known to be committed
 
-	config, seen    *quorum.Config
-	proposedConfig  *quorum.Config
-	committedConfig *zabConfigCommit // to be activated
-	// The next role if a configuration names another leader; begins when this role has ended.
+	config, lastSeenConfig *quorum.Config
+	proposedConfig         *quorum.Config
+	committedConfig        *zabConfigCommit // to be activated
+	// nextRole is set if a configuration names another leader. It begins when this role has ended.
 	nextRole *zabConfigCommit
 
-	ended, serving, needsSnapshot, stuck bool
-	under                                int // writes in progress
-	durable                              proto.Zxid
+	ended, serving, needsSnapshot, truncateFailed bool
+	pendingWrites                                 int // writes in progress
+	durable                                       proto.Zxid
 
-	up     *Link
-	from   map[int]*Link
-	views  map[int][]zab.Txn
-	staged []zab.Txn
-	isSnap bool // a snapshot is being received, so transactions belong to staged
+	leaderLink        *Link
+	learnerLinks      map[int]*Link     // by server id
+	snapshots         map[int][]zab.Txn // to be sent, by server id
+	receivedSnapshot  []zab.Txn
+	receivingSnapshot bool // transactions go to receivedSnapshot
 
-	writes      []*Command // writes of this server's clients, not answered yet
-	syncs       []*Command // reads that wait for a SYNC packet
-	quorumSyncs []quorumSync
-	passed      []zab.Delivery
-	vote        election.Vote
+	writes         []*Command // writes of this server's clients, not answered yet
+	syncs          []*Command // reads that wait for a SYNC packet
+	quorumSyncs    []quorumSync
+	pendingPackets []zab.Delivery // for handleDeliveries
+	vote           election.Vote
 
 	wakeAt, electionWake, roleWake proto.Millis
 }
@@ -128,7 +128,7 @@ func (n *zabNode) now() proto.Millis  { return proto.Millis(n.s.Clock() / Millis
 
 // reconfig reports whether reconfiguration is enabled. It is off by default, as in ZooKeeper,
 // unless the scenario changes the membership.
-func (n *zabNode) reconfig() bool { return n.s.Settings().changes() }
+func (n *zabNode) reconfig() bool { return n.s.Settings().changesVoters() }
 
 func (n *zabNode) timing() zab.Timing {
 	sc := n.s.Settings()
@@ -139,12 +139,12 @@ func (n *zabNode) timing() zab.Timing {
 
 // restore reads the disk.
 func (n *zabNode) restore() {
-	d := n.d
-	d.current = max(d.current, d.last().Epoch())
+	d := n.disk
+	d.current = max(d.current, d.lastZxid().Epoch())
 	d.accepted = max(d.accepted, d.current)
-	n.mem = d.history()
+	n.applied = d.history()
 	n.log = zab.NewCommitLog(0)
-	for _, t := range n.mem[max(0, len(n.mem)-n.s.Settings().Retain):] {
+	for _, t := range n.applied[max(0, len(n.applied)-n.s.Settings().Retain):] {
 		if err := n.log.Append(t); err != nil {
 			n.s.w.reportViolation("server %d: log: %v", n.s.ID(), err)
 		}
@@ -152,13 +152,13 @@ func (n *zabNode) restore() {
 }
 
 // Start starts the first election.
-func (n *zabNode) Start() { n.input(n.look) }
+func (n *zabNode) Start() { n.step(n.startElection) }
 
-// input passes the current time and one event to the election, leader and learner. Then it handles
-// everything that they request.
-func (n *zabNode) input(do func()) {
+// step passes the current time to the election and the role, and calls do, which passes an input to
+// them. Then it handles everything that they request.
+func (n *zabNode) step(do func()) {
 	now := n.now()
-	n.el.Tick(now)
+	n.election.Tick(now)
 	switch {
 	case n.leader != nil:
 		n.leader.Tick(now)
@@ -168,19 +168,18 @@ func (n *zabNode) input(do func()) {
 	do()
 	for n.handleElection() || n.handleRole() || n.handleDeliveries() {
 	}
-	n.wake()
+	n.resetTimer()
 }
 
-// look starts an election.
-func (n *zabNode) look() {
-	n.head = 0
-	n.el.Start(n.now(), n.d.last(), n.d.current)
-	n.s.Campaigned(int64(n.el.Round()))
-	n.s.Took("looking", 0, int64(n.d.current), "")
+func (n *zabNode) startElection() {
+	n.leaderID = 0
+	n.election.Start(n.now(), n.disk.lastZxid(), n.disk.current)
+	n.s.Campaigned(int64(n.election.Round()))
+	n.s.RecordRole("looking", 0, int64(n.disk.current), "")
 }
 
-// wake sets a timer for the next time that the election or the role needs.
-func (n *zabNode) wake() {
+// resetTimer sets a timer for the next time that the election or the role needs.
+func (n *zabNode) resetTimer() {
 	at := minDeadline(n.electionWake, n.roleWake)
 	if at == 0 || at == n.wakeAt {
 		return
@@ -189,7 +188,7 @@ func (n *zabNode) wake() {
 	n.s.At(Micros(at)*Millisecond, func() {
 		if n.wakeAt == at {
 			n.wakeAt = 0
-			n.input(func() {})
+			n.step(func() {})
 		}
 	})
 }
@@ -204,29 +203,28 @@ func minDeadline(a, b proto.Millis) proto.Millis {
 // handleElection sends the messages of the election and begins a role when the election has ended.
 // It reports whether there was anything to do.
 func (n *zabNode) handleElection() bool {
-	r := n.el.Ready()
+	r := n.election.Ready()
 	n.electionWake = r.Wake
 	for i := range r.Messages {
-		n.notify(&r.Messages[i])
+		n.sendNotification(&r.Messages[i])
 	}
 	if r.Config != nil {
 		n.setConfig(r.Config)
 	}
-	if v := n.el.Vote(); n.el.State() == proto.Looking && v != n.vote {
+	if v := n.election.Vote(); n.election.State() == proto.Looking && v != n.vote {
 		n.vote = v
 		n.s.Campaigned(int64(v.Round))
 		if n.s.Recording() && v.Leader > 0 {
-			n.s.Voted(int(v.Leader), int64(v.Round), fmt.Sprintf("round %d: epoch %d, zxid %s", v.Round, v.Epoch, zx(v.Zxid)))
+			n.s.Voted(int(v.Leader), int64(v.Round), fmt.Sprintf("round %d: epoch %d, zxid %s", v.Round, v.Epoch, formatZxid(v.Zxid)))
 		}
 	}
 	if r.Decision != nil {
-		n.take(r.Decision)
+		n.startRole(r.Decision)
 	}
 	return len(r.Messages) > 0 || r.Decision != nil
 }
 
-// notify sends a notification.
-func (n *zabNode) notify(m *election.Message) {
+func (n *zabNode) sendNotification(m *election.Message) {
 	nt := m.Notification
 	msg := &Message{
 		Name: "notification", Epoch: int64(nt.PeerEpoch), Index: -1, Bytes: notificationBytes + len(nt.Config), Body: &nt,
@@ -250,27 +248,27 @@ func notificationNote(n *proto.Notification) string {
 	if n.Leader == proto.NoServer {
 		return fmt.Sprintf("%v, round %d: who leads?", n.State, n.Round)
 	}
-	return fmt.Sprintf("%v, round %d: server %d, epoch %d, zxid %s", n.State, n.Round, n.Leader, n.PeerEpoch, zx(n.Zxid))
+	return fmt.Sprintf("%v, round %d: server %d, epoch %d, zxid %s", n.State, n.Round, n.Leader, n.PeerEpoch, formatZxid(n.Zxid))
 }
 
-func zx(z proto.Zxid) string { return fmt.Sprintf("%d:%d", z.Epoch(), z.Counter()) }
+func formatZxid(z proto.Zxid) string { return fmt.Sprintf("%d:%d", z.Epoch(), z.Counter()) }
 
-// take begins the role that an election has decided.
-func (n *zabNode) take(d *election.Decision) {
-	n.head, n.ended, n.serving, n.stuck = int(d.Vote.Leader), false, false, false
-	n.durable = n.d.last()
+// startRole begins the role that an election has decided.
+func (n *zabNode) startRole(d *election.Decision) {
+	n.leaderID, n.ended, n.serving, n.truncateFailed = int(d.Vote.Leader), false, false, false
+	n.durable = n.disk.lastZxid()
 	if d.State == proto.Leading {
 		n.leader = zab.NewLeader(zab.LeaderOptions{
-			ID: n.id(), AcceptedEpoch: n.d.accepted, CurrentEpoch: n.d.current, Last: n.d.last(), Log: n.log, Committed: n.config,
-			LastSeen: n.seen, Reconfig: n.reconfig(), LogSync: true, Timing: n.timing(),
+			ID: n.id(), AcceptedEpoch: n.disk.accepted, CurrentEpoch: n.disk.current, Last: n.disk.lastZxid(), Log: n.log, Committed: n.config,
+			LastSeen: n.lastSeenConfig, Reconfig: n.reconfig(), LogSync: true, Timing: n.timing(),
 		}, n.now())
-		n.s.Took("leading", n.head, int64(n.d.current), "")
+		n.s.RecordRole("leading", n.leaderID, int64(n.disk.current), "")
 		return
 	}
-	n.s.Took("following", n.head, int64(n.d.current), "")
-	head := n.head
+	n.s.RecordRole("following", n.leaderID, int64(n.disk.current), "")
+	leaderID := n.leaderID
 	sc := n.s.Settings()
-	n.s.Dial(head, n.s.Clock()+2*sc.Timeout, func() bool { return n.head == head && n.learner == nil && n.leader == nil })
+	n.s.Dial(leaderID, n.s.Clock()+2*sc.Timeout, func() bool { return n.leaderID == leaderID && n.learner == nil && n.leader == nil })
 }
 
 // Accepts reports whether learners may connect.
@@ -278,14 +276,14 @@ func (n *zabNode) Accepts() bool { return n.leader != nil && !n.ended }
 
 // Linked starts to follow the leader.
 func (n *zabNode) Linked(l *Link) {
-	if n.head != l.Peer(n.s) || n.learner != nil || n.leader != nil {
+	if n.leaderID != l.Peer(n.s) || n.learner != nil || n.leader != nil {
 		l.Close(n.s)
 		return
 	}
-	n.up = l
-	n.input(func() {
+	n.leaderLink = l
+	n.step(func() {
 		o := zab.LearnerOptions{
-			ID: n.id(), Leader: proto.ServerID(n.head), AcceptedEpoch: n.d.accepted, CurrentEpoch: n.d.current, Last: n.d.last(), Log: n.log,
+			ID: n.id(), Leader: proto.ServerID(n.leaderID), AcceptedEpoch: n.disk.accepted, CurrentEpoch: n.disk.current, Last: n.disk.lastZxid(), Log: n.log,
 			Refetch: n.needsSnapshot, Timing: n.timing(),
 		}
 		if n.reconfig() {
@@ -297,12 +295,12 @@ func (n *zabNode) Linked(l *Link) {
 
 // LinkFailed starts a new election, because the leader could not be reached.
 func (n *zabNode) LinkFailed(to int) {
-	if n.head != to || n.learner != nil || n.leader != nil {
+	if n.leaderID != to || n.learner != nil || n.leader != nil {
 		return
 	}
-	n.input(func() {
-		n.el.Unreachable(n.now(), proto.ServerID(to))
-		n.look()
+	n.step(func() {
+		n.election.Unreachable(n.now(), proto.ServerID(to))
+		n.startElection()
 	})
 }
 
@@ -310,20 +308,20 @@ func (n *zabNode) LinkFailed(to int) {
 func (n *zabNode) LinkRecv(l *Link, m *Message) {
 	peer := l.Peer(n.s)
 	p := *m.Body.(*zabPacket)
-	n.input(func() {
+	n.step(func() {
 		switch {
-		case n.learner != nil && l == n.up:
-			n.takePacket(p)
+		case n.learner != nil && l == n.leaderLink:
+			n.handleLeaderPacket(p)
 		case n.leader != nil && !n.ended:
-			if n.from[peer] != l {
+			if n.learnerLinks[peer] != l {
 				if l.Greeted {
 					return
 				}
-				if old := n.from[peer]; old != nil {
+				if old := n.learnerLinks[peer]; old != nil {
 					old.Close(n.s)
 				}
 				l.Greeted = true
-				n.from[peer] = l
+				n.learnerLinks[peer] = l
 				n.leader.LinkUp(proto.ServerID(peer))
 			}
 			n.leader.Recv(proto.ServerID(peer), p.QuorumPacket)
@@ -339,26 +337,26 @@ type zabPacket struct {
 	state []zab.Txn
 }
 
-// takePacket handles a packet from the leader, including a snapshot.
-func (n *zabNode) takePacket(p zabPacket) {
+// handleLeaderPacket handles a packet from the leader, including a snapshot.
+func (n *zabNode) handleLeaderPacket(p zabPacket) {
 	n.learner.Recv(p.QuorumPacket)
 	if p.Type == proto.PacketSnap && !n.ended {
-		n.staged, n.isSnap = slices.Clip(p.state), true
+		n.receivedSnapshot, n.receivingSnapshot = slices.Clip(p.state), true
 		n.learner.SnapshotLoaded()
 	}
 }
 
 // LinkClosed handles the end of a connection.
 func (n *zabNode) LinkClosed(l *Link) {
-	n.input(func() {
+	n.step(func() {
 		switch peer := l.Peer(n.s); {
-		case l == n.up:
-			n.up = nil
+		case l == n.leaderLink:
+			n.leaderLink = nil
 			if n.learner != nil {
 				n.learner.LinkDown()
 			}
-		case n.leader != nil && n.from[peer] == l:
-			delete(n.from, peer)
+		case n.leader != nil && n.learnerLinks[peer] == l:
+			delete(n.learnerLinks, peer)
 			n.leader.LinkDown(proto.ServerID(peer))
 			if a := n.nextRole; a != nil && int(a.leader) == peer {
 				n.leader.Resign()
@@ -370,8 +368,8 @@ func (n *zabNode) LinkClosed(l *Link) {
 // Recv handles a notification.
 func (n *zabNode) Recv(from int, m *Message) {
 	nt := *m.Body.(*proto.Notification)
-	n.input(func() {
-		if err := n.el.Recv(n.now(), proto.ServerID(from), &nt); err != nil {
+	n.step(func() {
+		if err := n.election.Recv(n.now(), proto.ServerID(from), &nt); err != nil {
 			n.s.w.reportViolation("server %d: notification from %d: %v", n.s.ID(), from, err)
 		}
 		if n.leader != nil && nt.State == proto.Looking {
@@ -381,28 +379,28 @@ func (n *zabNode) Recv(from int, m *Message) {
 }
 
 // PeerUp tells the election that a server accepts connections.
-func (n *zabNode) PeerUp(id int) { n.input(func() { n.el.PeerUp(n.now(), proto.ServerID(id)) }) }
+func (n *zabNode) PeerUp(id int) { n.step(func() { n.election.PeerUp(n.now(), proto.ServerID(id)) }) }
 
 // PeerDown tells the election that a server refuses connections.
 func (n *zabNode) PeerDown(id int) {
-	n.input(func() { n.el.PeerDown(n.now(), proto.ServerID(id)) })
+	n.step(func() { n.election.PeerDown(n.now(), proto.ServerID(id)) })
 }
 
 // PeerLost does nothing, because the election repeats its notifications.
 func (n *zabNode) PeerLost(int) {}
 
-// end ends the role. It closes the links and refuses the waiting commands of clients.
-func (n *zabNode) end(err error) {
+// endRole ends the role. It closes the links and refuses the waiting commands of clients.
+func (n *zabNode) endRole(err error) {
 	n.ended, n.serving = true, false
 	n.needsSnapshot = n.needsSnapshot || errors.Is(err, zab.ErrNoHistory)
-	if n.up != nil {
-		n.up.Close(n.s)
-		n.up = nil
+	if n.leaderLink != nil {
+		n.leaderLink.Close(n.s)
+		n.leaderLink = nil
 	}
 	for id := 1; id <= len(n.s.w.servers); id++ {
-		if l := n.from[id]; l != nil {
+		if l := n.learnerLinks[id]; l != nil {
 			l.Close(n.s)
-			delete(n.from, id)
+			delete(n.learnerLinks, id)
 		}
 	}
 	for _, c := range n.writes {
@@ -411,28 +409,28 @@ func (n *zabNode) end(err error) {
 	for _, c := range n.syncs {
 		n.s.Refuse(c, 0)
 	}
-	n.writes, n.syncs, n.quorumSyncs, n.passed, n.proposedConfig = nil, nil, nil, nil, nil
-	n.s.Took("looking", 0, n.epoch(), err.Error())
+	n.writes, n.syncs, n.quorumSyncs, n.pendingPackets, n.proposedConfig = nil, nil, nil, nil, nil
+	n.s.RecordRole("looking", 0, n.epoch(), err.Error())
 }
 
-// retire leaves a role that has ended, after its last write has finished. Then it starts an
-// election, or the next role if a new configuration names a leader.
-func (n *zabNode) retire() {
-	if !n.ended || n.under > 0 || n.leader == nil && n.learner == nil {
+// startNextRole drops a role that has ended, once its last write has finished. Then it starts an
+// election. If a new configuration names the leader, it starts the next role without one.
+func (n *zabNode) startNextRole() {
+	if !n.ended || n.pendingWrites > 0 || n.leader == nil && n.learner == nil {
 		return
 	}
-	n.leader, n.learner, n.staged, n.isSnap = nil, nil, nil, false
-	if h := n.d.history(); len(h) != len(n.mem) {
-		n.s.w.reportViolation("server %d: memory holds %d transactions, the disk %d", n.s.ID(), len(n.mem), len(h))
+	n.leader, n.learner, n.receivedSnapshot, n.receivingSnapshot = nil, nil, nil, false
+	if h := n.disk.history(); len(h) != len(n.applied) {
+		n.s.w.reportViolation("server %d: memory holds %d transactions, the disk %d", n.s.ID(), len(n.applied), len(h))
 		n.restore()
 	}
 	if s := n.nextRole; s != nil {
 		n.nextRole = nil
-		n.el.Designate(s.leader, s.zxid)
-		n.take(&election.Decision{State: n.el.State(), Vote: n.el.Vote()})
+		n.election.Designate(s.leader, s.zxid)
+		n.startRole(&election.Decision{State: n.election.State(), Vote: n.election.Vote()})
 		return
 	}
-	n.look()
+	n.startElection()
 }
 
 func (n *zabNode) epoch() int64 {
@@ -442,5 +440,5 @@ func (n *zabNode) epoch() int64 {
 	case n.learner != nil && n.learner.Epoch() != 0:
 		return int64(n.learner.Epoch())
 	}
-	return int64(n.d.current)
+	return int64(n.disk.current)
 }

@@ -12,8 +12,8 @@ import (
 // the text of a configuration. The data of a learner's request is a client's command, or eight
 // zeros and one of these numbers.
 const (
-	askSync       = 1
-	askQuorumSync = 2
+	opSync       = 1
+	opQuorumSync = 2
 )
 
 var noCommand [8]byte
@@ -30,13 +30,13 @@ func configOf(data []byte) string {
 // leader.
 func (n *zabNode) Write(c *Command) {
 	if !n.serving || n.ended {
-		n.s.Refuse(c, n.hint())
+		n.s.Refuse(c, n.leaderHint())
 		return
 	}
 	if !slices.Contains(n.writes, c) {
 		n.writes = append(n.writes, c)
 	}
-	n.input(func() {
+	n.step(func() {
 		if n.leader != nil {
 			n.propose(zab.Proposal{Txn: zab.Txn{Data: c.payload}})
 			return
@@ -45,12 +45,12 @@ func (n *zabNode) Write(c *Command) {
 	})
 }
 
-// hint returns the server that a client should try instead, or 0.
-func (n *zabNode) hint() int {
-	if n.head == n.s.ID() {
+// leaderHint returns the server that a client should try instead, or 0.
+func (n *zabNode) leaderHint() int {
+	if n.leaderID == n.s.ID() {
 		return 0
 	}
-	return n.head
+	return n.leaderID
 }
 
 func (n *zabNode) propose(p zab.Proposal) {
@@ -69,33 +69,33 @@ func (n *zabNode) propose(p zab.Proposal) {
 func (n *zabNode) Read(c *Command, how Strategy) {
 	switch {
 	case !n.serving || n.ended:
-		n.s.Refuse(c, n.hint())
+		n.s.Refuse(c, n.leaderHint())
 		return
 	case how == ReadLocal:
-		n.s.AnswerRead(c, len(n.mem))
+		n.s.AnswerRead(c, len(n.applied))
 		return
 	}
 	n.syncs = append(n.syncs, c)
-	ask := byte(askSync)
+	op := byte(opSync)
 	if how == ReadQuorum {
-		ask = askQuorumSync
+		op = opQuorumSync
 	}
-	n.input(func() {
+	n.step(func() {
 		if n.leader != nil {
-			n.sync(n.id(), ask)
+			n.sync(n.id(), op)
 			return
 		}
-		n.learner.Send(proto.QuorumPacket{Type: proto.PacketRequest, Zxid: -1, Data: append(noCommand[:], ask)})
+		n.learner.Send(proto.QuorumPacket{Type: proto.PacketRequest, Zxid: -1, Data: append(noCommand[:], op)})
 	})
 }
 
-// sync answers a server's sync when all earlier proposals are committed. For askQuorumSync, a
+// sync answers a server's sync when all earlier proposals are committed. For opQuorumSync, a
 // quorum must also confirm that this server still leads. Syncs of the same server are answered in
 // order.
-func (n *zabNode) sync(from proto.ServerID, ask byte) {
+func (n *zabNode) sync(from proto.ServerID, op byte) {
 	behind := slices.ContainsFunc(n.quorumSyncs, func(c quorumSync) bool { return c.from == from })
 	switch {
-	case ask == askQuorumSync:
+	case op == opQuorumSync:
 		n.quorumSyncs = append(n.quorumSyncs, quorumSync{n.leader.Confirm(), from})
 	case behind:
 		n.quorumSyncs = append(n.quorumSyncs, quorumSync{0, from})
@@ -104,8 +104,8 @@ func (n *zabNode) sync(from proto.ServerID, ask byte) {
 	}
 }
 
-// confirmed continues the syncs whose tickets have been confirmed.
-func (n *zabNode) confirmed(ticket uint64) {
+// handleConfirmed continues the syncs whose tickets have been confirmed.
+func (n *zabNode) handleConfirmed(ticket uint64) {
 	if ticket == 0 {
 		return
 	}
@@ -123,36 +123,36 @@ func (n *zabNode) confirmed(ticket uint64) {
 // handleDeliveries handles the packets that the leader or learner has passed on. It also activates
 // a committed configuration. It reports whether there was anything to do.
 func (n *zabNode) handleDeliveries() bool {
-	passed := n.passed
-	n.passed = nil
-	for i := range passed {
-		p := &passed[i].Packet
+	packets := n.pendingPackets
+	n.pendingPackets = nil
+	for i := range packets {
+		p := &packets[i].Packet
 		switch {
 		case p.Type == proto.PacketSync:
 			n.syncDone()
 		case n.learner != nil && p.Type == proto.PacketPing:
 			n.learner.Send(*p)
 		case n.leader != nil && p.Type == proto.PacketRequest && !n.ended:
-			n.request(passed[i].From, p.Data)
+			n.handleRequest(packets[i].From, p.Data)
 		}
 	}
 	a := n.committedConfig
 	n.committedConfig = nil
 	if a != nil && !n.ended {
-		n.activate(*a)
+		n.activateConfig(*a)
 	}
-	return len(passed) > 0 || a != nil
+	return len(packets) > 0 || a != nil
 }
 
 func (n *zabNode) syncDone() {
 	if len(n.syncs) > 0 {
-		n.s.AnswerRead(n.syncs[0], len(n.mem))
+		n.s.AnswerRead(n.syncs[0], len(n.applied))
 		n.syncs = n.syncs[1:]
 	}
 }
 
-// request handles a learner's request for one of its clients.
-func (n *zabNode) request(from proto.ServerID, data []byte) {
+// handleRequest handles a learner's request for one of its clients.
+func (n *zabNode) handleRequest(from proto.ServerID, data []byte) {
 	if commandOf(data) == 0 && len(data) == 9 {
 		n.sync(from, data[8])
 		return
@@ -165,28 +165,28 @@ func (n *zabNode) Change(voters []int) {
 	if n.leader == nil || !n.serving {
 		return
 	}
-	n.input(func() { n.propose(zab.Proposal{Config: zabConfig(voters, 0)}) })
+	n.step(func() { n.propose(zab.Proposal{Config: zabConfig(voters, 0)}) })
 }
 
-// see records a proposed configuration.
-func (n *zabNode) see(c *quorum.Config) {
+// setLastSeenConfig records a proposed configuration.
+func (n *zabNode) setLastSeenConfig(c *quorum.Config) {
 	newest := n.config
-	if n.seen != nil {
-		newest = n.seen
+	if n.lastSeenConfig != nil {
+		newest = n.lastSeenConfig
 	}
 	if c.Version > newest.Version {
-		n.seen = c
-		n.el.SetConfigs(n.now(), n.config, n.seen)
+		n.lastSeenConfig = c
+		n.election.SetConfigs(n.now(), n.config, n.lastSeenConfig)
 	}
 }
 
 // setConfig records a committed configuration.
 func (n *zabNode) setConfig(c *quorum.Config) {
-	n.config, n.d.config = c, c
-	if n.seen != nil && n.seen.Version <= c.Version {
-		n.seen = nil
+	n.config, n.disk.config = c, c
+	if n.lastSeenConfig != nil && n.lastSeenConfig.Version <= c.Version {
+		n.lastSeenConfig = nil
 	}
-	n.s.Members(voters(c))
+	n.s.RecordVoters(voters(c))
 }
 
 func voters(c *quorum.Config) []int {
@@ -197,15 +197,15 @@ func voters(c *quorum.Config) []int {
 	return ids
 }
 
-// activate activates a configuration. If it names another leader, the current role ends, and the
-// next one begins without an election.
-func (n *zabNode) activate(a zabConfigCommit) {
+// activateConfig begins to use a committed configuration. If that names another leader, the current
+// role ends, and the next one begins without an election.
+func (n *zabNode) activateConfig(a zabConfigCommit) {
 	n.setConfig(a.config)
-	n.el.SetConfigs(n.now(), n.config, n.seen)
+	n.election.SetConfigs(n.now(), n.config, n.lastSeenConfig)
 	switch {
 	case n.leader != nil && a.leader != n.id():
 		n.nextRole = &a
-	case n.learner != nil && int(a.leader) != n.head:
+	case n.learner != nil && int(a.leader) != n.leaderID:
 		n.nextRole = &a
 		n.learner.LinkDown()
 	}
@@ -214,10 +214,10 @@ func (n *zabNode) activate(a zabConfigCommit) {
 // State returns a description of the server.
 func (n *zabNode) State() State {
 	st := State{
-		Role: n.s.role, Leader: n.head, Serving: n.serving && !n.ended, Epoch: n.epoch(), Accepted: int64(n.d.accepted), Round: int64(n.el.Round()),
-		Committed: -1, Applied: len(n.mem), Voters: voters(n.config),
+		Role: n.s.role, Leader: n.leaderID, Serving: n.serving && !n.ended, Epoch: n.epoch(), Accepted: int64(n.disk.accepted), Round: int64(n.election.Round()),
+		Committed: -1, Applied: len(n.applied), Voters: voters(n.config),
 	}
-	if v := n.el.Vote(); v.Leader > 0 {
+	if v := n.election.Vote(); v.Leader > 0 {
 		st.Vote = int(v.Leader)
 	}
 	switch {
@@ -228,16 +228,16 @@ func (n *zabNode) State() State {
 	default:
 		st.Phase = "election"
 	}
-	if n.known > 0 {
-		z := n.mem[n.known-1].Zxid
+	if n.committed > 0 {
+		z := n.applied[n.committed-1].Zxid
 		st.Committed, st.CommitIn = int64(z.Counter()), int64(z.Epoch())
 	}
-	txns := n.d.history()
-	from := max(0, len(txns)-tail)
+	txns := n.disk.history()
+	from := max(0, len(txns)-maxStateEntries)
 	st.Skipped = from
 	for i, t := range txns[from:] {
 		st.Log = append(st.Log, LogEntry{
-			Epoch: int64(t.Zxid.Epoch()), Index: int64(t.Zxid.Counter()), Command: commandOf(t.Data), Durable: true, Committed: from+i < n.known,
+			Epoch: int64(t.Zxid.Epoch()), Index: int64(t.Zxid.Counter()), Command: commandOf(t.Data), Durable: true, Committed: from+i < n.committed,
 		})
 	}
 	return st

@@ -28,58 +28,58 @@ func (n *zabNode) handleRole() bool {
 		n.write(&r.Writes[i])
 	}
 	if r.Serving {
-		n.serve(&r)
+		n.startServing(&r)
 	}
 	for i := range r.Deliver {
 		n.deliver(&r.Deliver[i])
 	}
 	for i := range r.Messages {
-		n.post(&r.Messages[i])
+		n.send(&r.Messages[i])
 	}
 	for _, d := range r.Drop {
-		if l := n.from[int(d.ID)]; l != nil {
-			delete(n.from, int(d.ID))
+		if l := n.learnerLinks[int(d.ID)]; l != nil {
+			delete(n.learnerLinks, int(d.ID))
 			l.Close(n.s)
 		}
 	}
-	n.confirmed(r.Confirmed)
+	n.handleConfirmed(r.Confirmed)
 	if len(r.Queries) > 0 {
 		for _, q := range slices.Clone(r.Queries) {
-			n.leader.LogAnswer(q, n.d.queryLog(q))
+			n.leader.LogAnswer(q, n.disk.queryLog(q))
 		}
 	}
 	if r.Ended != nil {
-		n.end(r.Ended)
+		n.endRole(r.Ended)
 	}
-	n.retire()
+	n.startNextRole()
 	return busy
 }
 
-// serve begins to serve clients, because the epoch is established. The whole history of the leader
-// is committed now.
-func (n *zabNode) serve(r *zab.Ready) {
+// startServing begins to serve clients, because the epoch is established. The whole history of the
+// leader is committed now.
+func (n *zabNode) startServing(r *zab.Ready) {
 	n.serving, n.needsSnapshot = true, false
 	epoch := n.epoch()
-	n.el.Synced(proto.Epoch(epoch))
-	c, leader := n.proposedConfig, proto.ServerID(n.head)
+	n.election.Synced(proto.Epoch(epoch))
+	c, leader := n.proposedConfig, proto.ServerID(n.leaderID)
 	role := "following"
 	if n.leader != nil {
 		c, _ = n.leader.Configs()
 		leader, role = r.Leader, "leading"
 	}
-	n.s.Took(role, n.head, epoch, "")
+	n.s.RecordRole(role, n.leaderID, epoch, "")
 	n.checkAgreement()
-	n.s.Serves(n.leader != nil, epoch, int64(last(n.mem).Counter()))
-	if n.leader != nil && len(n.mem) > 0 {
-		z := last(n.mem)
-		n.s.Commits(int64(z.Epoch()), int64(z.Counter()))
+	n.s.RecordServing(n.leader != nil, epoch, int64(lastZxid(n.applied).Counter()))
+	if n.leader != nil && len(n.applied) > 0 {
+		z := lastZxid(n.applied)
+		n.s.RecordCommitIndex(int64(z.Epoch()), int64(z.Counter()))
 	}
 	if n.reconfig() && c != nil && c != n.config && c.Version >= n.config.Version {
 		n.committedConfig = &zabConfigCommit{c, leader, c.Version}
 	}
 }
 
-func last(txns []zab.Txn) proto.Zxid {
+func lastZxid(txns []zab.Txn) proto.Zxid {
 	if len(txns) == 0 {
 		return 0
 	}
@@ -88,32 +88,32 @@ func last(txns []zab.Txn) proto.Zxid {
 
 // checkAgreement compares newly committed transactions with those of other servers.
 func (n *zabNode) checkAgreement() {
-	for ; n.known < len(n.mem); n.known++ {
-		t := &n.mem[n.known]
-		n.s.RecordCommit(n.known, commandOf(t.Data), int64(t.Zxid.Epoch()), int64(t.Zxid.Counter()))
+	for ; n.committed < len(n.applied); n.committed++ {
+		t := &n.applied[n.committed]
+		n.s.RecordCommit(n.committed, commandOf(t.Data), int64(t.Zxid.Epoch()), int64(t.Zxid.Counter()))
 	}
 }
 
 func (n *zabNode) deliver(d *zab.Delivery) {
 	switch d.Kind {
 	case zab.View:
-		n.views[int(d.From)] = slices.Clip(n.mem)
+		n.snapshots[int(d.From)] = slices.Clip(n.applied)
 	case zab.Pass:
-		n.passed = append(n.passed, *d)
+		n.pendingPackets = append(n.pendingPackets, *d)
 	case zab.Replay:
-		n.mem = append(n.mem, d.Txn)
+		n.applied = append(n.applied, d.Txn)
 	case zab.Apply:
-		if n.isSnap {
-			n.staged = append(n.staged, d.Txn)
+		if n.receivingSnapshot {
+			n.receivedSnapshot = append(n.receivedSnapshot, d.Txn)
 			return
 		}
-		n.mem = append(n.mem, d.Txn)
+		n.applied = append(n.applied, d.Txn)
 		if !n.serving {
 			return
 		}
 		z := d.Txn.Zxid
 		n.checkAgreement()
-		n.s.Commits(int64(z.Epoch()), int64(z.Counter()))
+		n.s.RecordCommitIndex(int64(z.Epoch()), int64(z.Counter()))
 		n.answer(commandOf(d.Txn.Data))
 		if d.Activate {
 			if c, err := quorum.ParseConfig(configOf(d.Txn.Data)); err == nil && n.reconfig() {
@@ -126,49 +126,49 @@ func (n *zabNode) deliver(d *zab.Delivery) {
 // answer answers the client of a command, if it is connected to this server.
 func (n *zabNode) answer(cmd int) {
 	if at := slices.IndexFunc(n.writes, func(c *Command) bool { return c.ID == cmd }); at >= 0 {
-		n.s.Answer(n.writes[at], len(n.mem)-1)
+		n.s.Answer(n.writes[at], len(n.applied)-1)
 		n.writes = slices.Delete(n.writes, at, at+1)
 	}
 }
 
 // write starts a write to the disk.
 func (n *zabNode) write(wr *zab.Write) {
-	n.under++
+	n.pendingWrites++
 	w := *wr
 	out := Write{Index: -1, Bytes: 8}
-	done := func() { n.input(func() { n.wrote(w.Kind) }) }
+	done := func() { n.step(func() { n.handleWritten(w.Kind) }) }
 	switch w.Kind {
 	case zab.AppendTxn:
 		n.append(w.Txn)
 		return
 	case zab.AcceptEpoch:
 		out.Kind = "epoch"
-		out.Persist = func() { n.d.accepted = w.Epoch }
+		out.Persist = func() { n.disk.accepted = w.Epoch }
 	case zab.EnterEpoch:
 		out.Kind = "epoch"
-		out.Persist = func() { n.d.current = w.Epoch }
+		out.Persist = func() { n.disk.current = w.Epoch }
 	case zab.SaveConfig:
 		c, err := quorum.ParseConfig(string(w.Config))
 		out.Kind, out.Lazy, out.Persist = "epoch", true, func() {}
 		if err == nil && n.reconfig() {
 			n.proposedConfig = c
-			n.see(c)
+			n.setLastSeenConfig(c)
 		}
 	case zab.Truncate:
 		out.Kind, out.Index = "truncate", int64(w.Zxid.Counter())
 		out.Persist = func() { n.truncate(w.Zxid) }
-		done = func() { n.input(n.truncated) }
+		done = func() { n.step(n.handleTruncated) }
 	case zab.InstallSnapshot:
-		out.Kind, out.Index, out.Bytes = "snapshot", int64(w.Zxid.Counter()), snapshotBytes(len(n.mem), n.s.Settings().Size)
-		out.Persist = func() { n.install(w.Zxid) }
+		out.Kind, out.Index, out.Bytes = "snapshot", int64(w.Zxid.Counter()), snapshotBytes(len(n.applied), n.s.Settings().Size)
+		out.Persist = func() { n.installSnapshot(w.Zxid) }
 		done = func() {
-			n.mem, n.staged, n.isSnap = n.d.history(), nil, false
-			n.known = 0
-			n.input(func() { n.wrote(zab.InstallSnapshot) })
+			n.applied, n.receivedSnapshot, n.receivingSnapshot = n.disk.history(), nil, false
+			n.committed = 0
+			n.step(func() { n.handleWritten(zab.InstallSnapshot) })
 		}
 	}
 	out.Done = func(bool) {
-		n.under--
+		n.pendingWrites--
 		done()
 	}
 	n.s.Write(out)
@@ -182,38 +182,38 @@ const headerBytes = 48
 func (n *zabNode) append(t zab.Txn) {
 	if c := configOf(t.Data); c != "" {
 		if cfg, err := quorum.ParseConfig(c); err == nil {
-			n.see(cfg)
+			n.setLastSeenConfig(cfg)
 		}
 	}
 	n.s.Write(Write{
 		Kind: "log", Index: int64(t.Zxid.Counter()), Bytes: len(t.Data) + headerBytes,
 		Persist: func() {
-			if !n.stuck {
-				n.d.log = append(n.d.log, t)
+			if !n.truncateFailed {
+				n.disk.log = append(n.disk.log, t)
 				n.s.Logged(commandOf(t.Data), int64(t.Zxid.Epoch()), int64(t.Zxid.Counter()))
 			}
 		},
 		Done: func(more bool) {
-			n.under--
+			n.pendingWrites--
 			n.durable = t.Zxid
 			if !more {
-				n.input(n.synced)
+				n.step(n.handleLogSynced)
 			}
 		},
 	})
 }
 
-func (n *zabNode) synced() {
+func (n *zabNode) handleLogSynced() {
 	switch {
 	case n.leader != nil:
 		n.leader.Synced(n.durable)
 	case n.learner != nil:
 		n.learner.Synced(n.durable)
 	}
-	n.snapshot()
+	n.maybeSnapshot()
 }
 
-func (n *zabNode) wrote(k zab.WriteKind) {
+func (n *zabNode) handleWritten(k zab.WriteKind) {
 	switch {
 	case n.leader != nil:
 		n.leader.Wrote(k)
@@ -224,34 +224,34 @@ func (n *zabNode) wrote(k zab.WriteKind) {
 
 // truncate removes the transactions after z from the log.
 func (n *zabNode) truncate(z proto.Zxid) {
-	at := slices.IndexFunc(n.d.log, func(t zab.Txn) bool { return t.Zxid == z })
-	if at < 0 && z != n.d.snapZxid || z < n.d.snapZxid {
-		n.stuck = true
+	at := slices.IndexFunc(n.disk.log, func(t zab.Txn) bool { return t.Zxid == z })
+	if at < 0 && z != n.disk.snapZxid || z < n.disk.snapZxid {
+		n.truncateFailed = true
 		return
 	}
-	n.lose(n.d.log[at+1:], nil, fmt.Sprintf("TRUNC to %s by server %d, the leader of epoch %d", zx(z), n.head, n.epoch()))
-	n.d.log = n.d.log[: at+1 : at+1]
+	n.reportRemoved(n.disk.log[at+1:], nil, fmt.Sprintf("TRUNC to %s by server %d, the leader of epoch %d", formatZxid(z), n.leaderID, n.epoch()))
+	n.disk.log = n.disk.log[: at+1 : at+1]
 }
 
-func (n *zabNode) truncated() {
-	if n.stuck {
+func (n *zabNode) handleTruncated() {
+	if n.truncateFailed {
 		n.learner.CannotTruncate()
 		return
 	}
-	n.mem = n.d.history()
-	n.known = min(n.known, len(n.mem))
-	n.wrote(zab.Truncate)
+	n.applied = n.disk.history()
+	n.committed = min(n.committed, len(n.applied))
+	n.handleWritten(zab.Truncate)
 }
 
-// install replaces the history with the leader's snapshot.
-func (n *zabNode) install(z proto.Zxid) {
-	n.lose(n.d.log, n.staged, fmt.Sprintf("the snapshot of server %d, the leader of epoch %d, "+
-		"does not contain it", n.head, n.epoch()))
-	n.d.snap, n.d.snapZxid, n.d.log = slices.Clip(n.staged), z, nil
+// installSnapshot replaces the history with the leader's snapshot.
+func (n *zabNode) installSnapshot(z proto.Zxid) {
+	n.reportRemoved(n.disk.log, n.receivedSnapshot, fmt.Sprintf("the snapshot of server %d, the leader of epoch %d, "+
+		"does not contain it", n.leaderID, n.epoch()))
+	n.disk.snap, n.disk.snapZxid, n.disk.log = slices.Clip(n.receivedSnapshot), z, nil
 }
 
-// lose reports the removal of transactions, except those in kept.
-func (n *zabNode) lose(txns, kept []zab.Txn, why string) {
+// reportRemoved reports the removal of transactions, except those in kept.
+func (n *zabNode) reportRemoved(txns, kept []zab.Txn, why string) {
 	for _, t := range txns {
 		if !slices.ContainsFunc(kept, func(k zab.Txn) bool { return k.Zxid == t.Zxid }) {
 			n.s.Removed(commandOf(t.Data), int64(t.Zxid.Epoch()), int64(t.Zxid.Counter()), why)
@@ -259,17 +259,17 @@ func (n *zabNode) lose(txns, kept []zab.Txn, why string) {
 	}
 }
 
-// snapshot creates a snapshot if enough transactions have been applied. It also removes old
+// maybeSnapshot creates a snapshot if enough transactions have been applied. It also removes old
 // transactions from the log.
-func (n *zabNode) snapshot() {
+func (n *zabNode) maybeSnapshot() {
 	sc := n.s.Settings()
-	if !n.serving || n.ended || len(n.mem)-len(n.d.snap) < sc.Snapshot || n.d.last() < last(n.mem) {
+	if !n.serving || n.ended || len(n.applied)-len(n.disk.snap) < sc.Snapshot || n.disk.lastZxid() < lastZxid(n.applied) {
 		return
 	}
-	n.d.snap, n.d.snapZxid = slices.Clip(n.mem), last(n.mem)
-	at := slices.IndexFunc(n.d.log, func(t zab.Txn) bool { return t.Zxid == n.d.snapZxid })
+	n.disk.snap, n.disk.snapZxid = slices.Clip(n.applied), lastZxid(n.applied)
+	at := slices.IndexFunc(n.disk.log, func(t zab.Txn) bool { return t.Zxid == n.disk.snapZxid })
 	if from := at + 1 - sc.Retain; from > 0 {
-		n.d.log = slices.Clone(n.d.log[from:])
+		n.disk.log = slices.Clone(n.disk.log[from:])
 	}
 }
 
@@ -291,21 +291,21 @@ func (d *zabDisk) queryLog(q zab.LogQuery) (a zab.LogAnswer) {
 	return a
 }
 
-// post sends a message of the leader or learner.
-func (n *zabNode) post(m *zab.Message) {
+// send sends a message of the leader or learner.
+func (n *zabNode) send(m *zab.Message) {
 	to := int(m.To)
-	l := n.from[to]
+	l := n.learnerLinks[to]
 	if n.learner != nil {
-		l = n.up
+		l = n.leaderLink
 	}
 	if l == nil {
 		return
 	}
 	if m.LogThrough != 0 {
-		for _, t := range n.d.log {
+		for _, t := range n.disk.log {
 			if t.Zxid > m.LogAfter && t.Zxid <= m.LogThrough {
-				n.packet(l, proto.QuorumPacket{Type: proto.PacketProposal, Zxid: t.Zxid, Data: t.Data})
-				n.packet(l, proto.QuorumPacket{Type: proto.PacketCommit, Zxid: t.Zxid})
+				n.sendPacket(l, proto.QuorumPacket{Type: proto.PacketProposal, Zxid: t.Zxid, Data: t.Data})
+				n.sendPacket(l, proto.QuorumPacket{Type: proto.PacketCommit, Zxid: t.Zxid})
 			}
 		}
 		return
@@ -313,12 +313,12 @@ func (n *zabNode) post(m *zab.Message) {
 	switch m.Packet.Type {
 	case proto.PacketDiff, proto.PacketTrunc, proto.PacketSnap:
 		z := m.Packet.Zxid
-		n.s.Syncs(to, m.Packet.Type.String(), int64(z.Epoch()), int64(z.Counter()), "")
+		n.s.RecordLearnerSync(to, m.Packet.Type.String(), int64(z.Epoch()), int64(z.Counter()), "")
 	}
-	n.packet(l, m.Packet)
+	n.sendPacket(l, m.Packet)
 }
 
-func (n *zabNode) packet(l *Link, p proto.QuorumPacket) {
+func (n *zabNode) sendPacket(l *Link, p proto.QuorumPacket) {
 	m := &Message{
 		Name: p.Type.String(), Epoch: int64(p.Zxid.Epoch()), Index: int64(p.Zxid.Counter()), Bytes: packetBytes + len(p.Data),
 		Body: &zabPacket{QuorumPacket: p},
@@ -332,12 +332,12 @@ func (n *zabNode) packet(l *Link, p proto.QuorumPacket) {
 		}
 	case proto.PacketSnap:
 		to := l.Peer(n.s)
-		state := n.views[to]
-		delete(n.views, to)
+		state := n.snapshots[to]
+		delete(n.snapshots, to)
 		m.Body = &zabPacket{QuorumPacket: p, state: state}
 		m.Bytes += snapshotBytes(len(state), n.s.Settings().Size)
 		m.Sent = func(bool) {
-			n.input(func() {
+			n.step(func() {
 				if n.leader != nil {
 					n.leader.SnapshotSent(proto.ServerID(to))
 				}

@@ -14,42 +14,42 @@ const oldLeader = -1
 
 // action is something that a user can do to a session.
 type action struct {
-	do func(s *lab.Session, o userAction) error
-	// did completes a sentence about the server, or about the protocol if the action is global.
-	did    string
-	global bool
-	fault  bool
+	do func(s *lab.Session, ua userAction) error
+	// message completes a sentence about the server, or about the protocol if the action is global.
+	message string
+	global  bool
+	fault   bool
 }
 
 var actions = map[string]action{
-	"crash": {did: "crashed", fault: true,
-		do: func(s *lab.Session, o userAction) error { return s.Crash(o.Server, false) }},
-	"power": {did: "lost power", fault: true,
-		do: func(s *lab.Session, o userAction) error { return s.Crash(o.Server, true) }},
-	"isolate": {did: "is cut off from the other servers", fault: true,
-		do: func(s *lab.Session, o userAction) error { return s.Isolate(o.Server) }},
-	"disk": {did: "has a disk that is {factor} times as slow", fault: true,
-		do: func(s *lab.Session, o userAction) error { return s.SlowDisk(o.Server, o.Factor) }},
-	"equivocate": {did: "will send different writes to different servers", fault: true, do: makeByzantine},
-	"forge":      {did: "will forge writes", fault: true, do: makeByzantine},
-	"mute":       {did: "sends nothing from now on", fault: true, do: makeByzantine},
-	"start": {did: "started",
-		do: func(s *lab.Session, o userAction) error { return s.Restart(o.Server) }},
-	"cut": {did: "cannot send to S{to}",
-		do: func(s *lab.Session, o userAction) error { return s.Cut(o.Server, o.To) }},
-	"heal": {did: "can send to S{to} again",
-		do: func(s *lab.Session, o userAction) error { return s.Heal(o.Server, o.To) }},
-	"write": {did: "was sent a write", do: func(s *lab.Session, o userAction) error {
-		_, err := s.ClientWrite(o.Server)
+	"crash": {message: "crashed", fault: true,
+		do: func(s *lab.Session, ua userAction) error { return s.Crash(ua.Server, false) }},
+	"power": {message: "lost power", fault: true,
+		do: func(s *lab.Session, ua userAction) error { return s.Crash(ua.Server, true) }},
+	"isolate": {message: "is cut off from the other servers", fault: true,
+		do: func(s *lab.Session, ua userAction) error { return s.Isolate(ua.Server) }},
+	"disk": {message: "has a disk that is {factor} times as slow", fault: true,
+		do: func(s *lab.Session, ua userAction) error { return s.SlowDisk(ua.Server, ua.Factor) }},
+	"equivocate": {message: "will send different writes to different servers", fault: true, do: makeByzantine},
+	"forge":      {message: "will forge writes", fault: true, do: makeByzantine},
+	"mute":       {message: "sends nothing from now on", fault: true, do: makeByzantine},
+	"start": {message: "started",
+		do: func(s *lab.Session, ua userAction) error { return s.Restart(ua.Server) }},
+	"cut": {message: "cannot send to S{to}",
+		do: func(s *lab.Session, ua userAction) error { return s.Cut(ua.Server, ua.To) }},
+	"heal": {message: "can send to S{to} again",
+		do: func(s *lab.Session, ua userAction) error { return s.Heal(ua.Server, ua.To) }},
+	"write": {message: "was sent a write", do: func(s *lab.Session, ua userAction) error {
+		_, err := s.ClientWrite(ua.Server)
 		return err
 	}},
-	"read": {did: "was sent a read", do: func(s *lab.Session, o userAction) error {
-		_, err := s.ClientRead(o.Server, o.How)
+	"read": {message: "was sent a read", do: func(s *lab.Session, ua userAction) error {
+		_, err := s.ClientRead(ua.Server, ua.How)
 		return err
 	}},
-	"whole": {did: "has no cut links now", global: true,
+	"whole": {message: "has no cut links now", global: true,
 		do: func(s *lab.Session, _ userAction) error { return s.Heal(0, 0) }},
-	"start-all": {did: "started {down}", global: true, do: func(s *lab.Session, _ userAction) error {
+	"start-all": {message: "started {down}", global: true, do: func(s *lab.Session, _ userAction) error {
 		for _, st := range s.State() {
 			if err := s.Restart(st.ID); err != nil {
 				return err
@@ -59,58 +59,59 @@ var actions = map[string]action{
 	}},
 }
 
-func makeByzantine(s *lab.Session, o userAction) error {
-	return s.MakeByzantine(o.Server, lab.ByzantineFault(o.Do))
+func makeByzantine(s *lab.Session, ua userAction) error {
+	return s.MakeByzantine(ua.Server, lab.ByzantineFault(ua.Do))
 }
 
-// act does an action in all chosen sessions, or in none, and notes what it did.
-func (g *simulation) act(o userAction) error {
-	a, ok := actions[o.Do]
+// applyAction applies an action to the chosen sessions, and adds a note about it. If the action
+// needs a leader and one session has none, it changes no session.
+func (sim *simulation) applyAction(ua userAction) error {
+	a, ok := actions[ua.Do]
 	if !ok {
-		return fmt.Errorf("unknown action %q", o.Do)
+		return fmt.Errorf("unknown action %q", ua.Do)
 	}
 	var chosen []int
 	var missing []string
-	for i := range g.sessions {
-		if len(o.Protocols) == 0 || slices.Contains(o.Protocols, i) {
+	for i := range sim.sessions {
+		if len(ua.Protocols) == 0 || slices.Contains(ua.Protocols, i) {
 			chosen = append(chosen, i)
-			if server, _ := g.resolve(i, o.Server); server == 0 {
-				missing = append(missing, g.names[i])
+			if server, _ := sim.resolve(i, ua.Server); server == 0 {
+				missing = append(missing, sim.names[i])
 			}
 		}
 	}
 	if len(chosen) == 0 {
-		return fmt.Errorf("there is no protocol with an index in %v", o.Protocols)
+		return fmt.Errorf("there is no protocol with an index in %v", ua.Protocols)
 	}
 	// A client can write without knowing a leader.
-	if len(missing) > 0 && !a.global && (o.Do != "write" || o.Server != 0) {
-		g.note(noLeaderMessage(o, missing))
+	if len(missing) > 0 && !a.global && (ua.Do != "write" || ua.Server != 0) {
+		sim.addNote(noLeaderMessage(ua, missing))
 		return nil
 	}
 	var clauses []string
 	for _, i := range chosen {
-		one := o
+		resolved := ua
 		var subject string
-		if one.Server, subject = g.resolve(i, o.Server); a.global {
-			subject = g.names[i]
+		if resolved.Server, subject = sim.resolve(i, ua.Server); a.global {
+			subject = sim.names[i]
 		}
-		values := strings.NewReplacer("{to}", fmt.Sprint(o.To), "{factor}", fmt.Sprint(o.Factor),
-			"{down}", downServers(g.sessions[i]))
-		if a.fault && one.Server == leader(g.sessions[i]) {
-			g.oldLeaders[i] = one.Server
+		values := strings.NewReplacer("{to}", fmt.Sprint(ua.To), "{factor}", fmt.Sprint(ua.Factor),
+			"{down}", downServers(sim.sessions[i]))
+		if a.fault && resolved.Server == leader(sim.sessions[i]) {
+			sim.oldLeaders[i] = resolved.Server
 		}
-		if err := a.do(g.sessions[i], one); err != nil {
+		if err := a.do(sim.sessions[i], resolved); err != nil {
 			return err
 		}
-		clauses = append(clauses, subject+" "+values.Replace(a.did))
+		clauses = append(clauses, subject+" "+values.Replace(a.message))
 	}
-	g.note(strings.Join(clauses, "; ") + ".")
+	sim.addNote(strings.Join(clauses, "; ") + ".")
 	return nil
 }
 
-func noLeaderMessage(o userAction, protocols []string) string {
+func noLeaderMessage(ua userAction, protocols []string) string {
 	names := strings.Join(protocols, " and ")
-	if o.Server == oldLeader {
+	if ua.Server == oldLeader {
 		return "No fault has hit a leader in " + names + " yet, so nothing was done."
 	}
 	text := "There is no leader in " + names + ". Nothing was done in any protocol, to keep the " +
@@ -122,22 +123,22 @@ func noLeaderMessage(o userAction, protocols []string) string {
 }
 
 // resolve returns the server that an action means in a session, or 0, and its name for a sentence.
-func (g *simulation) resolve(session, server int) (int, string) {
+func (sim *simulation) resolve(session, server int) (int, string) {
 	role := ""
 	switch server {
 	case 0:
-		server, role = leader(g.sessions[session]), "leader "
+		server, role = leader(sim.sessions[session]), "leader "
 	case oldLeader:
-		server, role = g.oldLeaders[session], "old leader "
+		server, role = sim.oldLeaders[session], "old leader "
 	}
 	if server == 0 {
-		return 0, g.names[session] + ", which has no leader,"
+		return 0, sim.names[session] + ", which has no leader,"
 	}
-	return server, fmt.Sprintf("%s's %sS%d", g.names[session], role, server)
+	return server, fmt.Sprintf("%s's %sS%d", sim.names[session], role, server)
 }
 
-func (g *simulation) note(text string) {
-	g.notes = append(g.notes, lab.Mark{At: g.now(), Text: text})
+func (sim *simulation) addNote(text string) {
+	sim.notes = append(sim.notes, lab.Mark{At: sim.now(), Text: text})
 }
 
 // leader returns the leader with the highest epoch, or 0.

@@ -33,7 +33,7 @@ const (
 func Handler() (http.Handler, error) {
 	page, err := files.ReadFile("assets/live.html")
 	if err != nil {
-		return nil, fmt.Errorf("the page's parts: %w", err)
+		return nil, fmt.Errorf("read an embedded file: %w", err)
 	}
 	legend, err := report.Legend()
 	if err != nil {
@@ -44,13 +44,13 @@ func Handler() (http.Handler, error) {
 	for _, name := range []string{"link.js", "narration.js", "servers.js", "tour.js", "live.js"} {
 		script, err := files.ReadFile("assets/" + name)
 		if err != nil {
-			return nil, fmt.Errorf("the page's parts: %w", err)
+			return nil, fmt.Errorf("read an embedded file: %w", err)
 		}
 		own = append(own, script...)
 	}
 	ownCSS, err := files.ReadFile("assets/live.css")
 	if err != nil {
-		return nil, fmt.Errorf("the page's parts: %w", err)
+		return nil, fmt.Errorf("read an embedded file: %w", err)
 	}
 	css, js, err := report.Assets()
 	if err != nil {
@@ -61,7 +61,7 @@ func Handler() (http.Handler, error) {
 	mux.Handle("GET /{$}", static("text/html; charset=utf-8", page))
 	mux.Handle("GET /live.css", static("text/css; charset=utf-8", append([]byte(css), ownCSS...)))
 	mux.Handle("GET /live.js", static("text/javascript; charset=utf-8", append([]byte(js), own...)))
-	mux.HandleFunc("GET /api/scenarios", scenarios)
+	mux.HandleFunc("GET /api/scenarios", listScenarios)
 	mux.HandleFunc("POST /api/begin", h.begin)
 	mux.HandleFunc("POST /api/do", h.do)
 	return http.NewCrossOriginProtection().Handler(mux), nil
@@ -85,8 +85,8 @@ type handler struct {
 	order       []string // ids, oldest first
 }
 
-// scenarios lists the scenarios that a simulation can use.
-func scenarios(w http.ResponseWriter, _ *http.Request) {
+// listScenarios lists the scenarios that a simulation can use.
+func listScenarios(w http.ResponseWriter, _ *http.Request) {
 	type named struct {
 		Name  string `json:"name"`
 		Title string `json:"title"`
@@ -95,34 +95,34 @@ func scenarios(w http.ResponseWriter, _ *http.Request) {
 	for _, sc := range lab.Scenarios() {
 		all = append(all, named{sc.Name, sc.Title})
 	}
-	answer(w, all, nil)
+	writeJSON(w, all, nil)
 }
 
-// errSimulationOver means that a simulation does not exist, or has been deleted.
-var errSimulationOver = errors.New("this simulation has ended: start another one")
+// errNoSimulation means that a simulation does not exist, or has been deleted.
+var errNoSimulation = errors.New("this simulation has ended: start another one")
 
 func (h *handler) begin(w http.ResponseWriter, r *http.Request) {
 	var o options
-	if !read(w, r, &o) {
+	if !readJSON(w, r, &o) {
 		return
 	}
-	g, err := newSimulation(o)
+	sim, err := newSimulation(o)
 	if err != nil {
-		fail(w, http.StatusBadRequest, err)
+		writeError(w, http.StatusBadRequest, err)
 		return
 	}
 	id := rand.Text()
 	h.mu.Lock()
-	h.simulations[id] = g
+	h.simulations[id] = sim
 	h.order = append(h.order, id)
 	if len(h.order) > maxSimulations {
 		delete(h.simulations, h.order[0])
 		h.order = h.order[1:]
 	}
 	h.mu.Unlock()
-	news, err := g.update(make([]int, len(g.sessions)))
-	news.ID = id
-	answer(w, news, err)
+	u, err := sim.update(make([]int, len(sim.sessions)))
+	u.ID = id
+	writeJSON(w, u, err)
 }
 
 // request is an action in a simulation.
@@ -134,40 +134,41 @@ type request struct {
 
 func (h *handler) do(w http.ResponseWriter, r *http.Request) {
 	var q request
-	if !read(w, r, &q) {
+	if !readJSON(w, r, &q) {
 		return
 	}
 	h.mu.Lock()
-	g := h.simulations[q.ID]
+	sim := h.simulations[q.ID]
 	h.mu.Unlock()
-	if g == nil {
-		fail(w, http.StatusNotFound, errSimulationOver)
+	if sim == nil {
+		writeError(w, http.StatusNotFound, errNoSimulation)
 		return
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if err := g.do(q.userAction); err != nil && !errors.Is(err, lab.ErrSessionOver) {
-		fail(w, http.StatusBadRequest, err)
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	if err := sim.do(q.userAction); err != nil && !errors.Is(err, lab.ErrSessionOver) {
+		writeError(w, http.StatusBadRequest, err)
 		return
 	}
-	news, err := g.update(q.Since)
-	answer(w, news, err)
+	u, err := sim.update(q.Since)
+	writeJSON(w, u, err)
 }
 
-// read decodes the body of a request. If that fails, it answers with an error and returns false.
-func read(w http.ResponseWriter, r *http.Request, into any) bool {
+// readJSON decodes the body of a request. If that fails, it answers with an error and returns
+// false.
+func readJSON(w http.ResponseWriter, r *http.Request, into any) bool {
 	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody))
 	d.DisallowUnknownFields()
 	if err := d.Decode(into); err != nil {
-		fail(w, http.StatusBadRequest, err)
+		writeError(w, http.StatusBadRequest, err)
 		return false
 	}
 	return true
 }
 
-func answer(w http.ResponseWriter, v any, err error) {
+func writeJSON(w http.ResponseWriter, v any, err error) {
 	if err != nil {
-		fail(w, http.StatusBadRequest, err)
+		writeError(w, http.StatusBadRequest, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
@@ -176,7 +177,7 @@ func answer(w http.ResponseWriter, v any, err error) {
 	_ = json.NewEncoder(w).Encode(v)
 }
 
-func fail(w http.ResponseWriter, status int, err error) {
+func writeError(w http.ResponseWriter, status int, err error) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(map[string]string{"error": err.Error()})

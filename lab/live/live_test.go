@@ -156,14 +156,14 @@ func TestOldestSimulationIsDeleted(t *testing.T) {
 
 // TestNoLeader crashes the leader when only ZAB has a new one.
 func TestNoLeader(t *testing.T) {
-	g, err := newSimulation(options{Servers: 5, Seed: 1, Protocols: []string{lab.ZAB, lab.Raft},
+	sim, err := newSimulation(options{Servers: 5, Seed: 1, Protocols: []string{lab.ZAB, lab.Raft},
 		Actions: []userAction{{Do: "crash"}, {Do: "run", For: 100 * lab.Millisecond}, {Do: "crash"}}})
 	must(t, err)
-	want := fmt.Sprintf("ZAB's leader S%d crashed; Raft's leader S%d crashed.", g.oldLeaders[0], g.oldLeaders[1])
-	if g.notes[0].Text != want || !strings.HasPrefix(g.notes[1].Text, "There is no leader in Raft.") {
-		t.Errorf("notes: %v", g.notes)
+	want := fmt.Sprintf("ZAB's leader S%d crashed; Raft's leader S%d crashed.", sim.oldLeaders[0], sim.oldLeaders[1])
+	if sim.notes[0].Text != want || !strings.HasPrefix(sim.notes[1].Text, "There is no leader in Raft.") {
+		t.Errorf("notes: %v", sim.notes)
 	}
-	if leader(g.sessions[0]) == 0 {
+	if leader(sim.sessions[0]) == 0 {
 		t.Error("only ZAB has lost a second leader")
 	}
 }

@@ -34,7 +34,7 @@ const maxActions = 500
 
 func newSimulation(o options) (*simulation, error) {
 	if len(o.Protocols) == 0 || len(o.Protocols) > len(lab.Protocols()) {
-		return nil, errors.New("expected at least one protocol")
+		return nil, fmt.Errorf("expected 1 to %d protocols", len(lab.Protocols()))
 	}
 	if len(o.Actions) > maxActions {
 		return nil, fmt.Errorf("expected at most %d actions to replay", maxActions)
@@ -43,26 +43,26 @@ func newSimulation(o options) (*simulation, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &simulation{servers: sc.Servers + sc.Spares, oldLeaders: make([]int, len(o.Protocols))}
+	sim := &simulation{servers: sc.Servers + sc.Spares, oldLeaders: make([]int, len(o.Protocols))}
 	for _, p := range o.Protocols {
 		s, err := lab.NewSession(sc, p, o.Seed)
 		if err != nil {
 			return nil, err
 		}
-		g.sessions = append(g.sessions, s)
-		g.names = append(g.names, report.ProtocolName(p))
+		sim.sessions = append(sim.sessions, s)
+		sim.names = append(sim.names, report.ProtocolName(p))
 		for _, warning := range lab.Warnings(sc, p, o.Seed) {
-			g.note(report.ProtocolName(p) + ": " + warning + ".")
+			sim.addNote(report.ProtocolName(p) + ": " + warning + ".")
 		}
 	}
 	for i, action := range o.Actions {
-		// Like [simulation.news] between two requests, this runs what is due now.
-		_ = g.runUntil(g.now())
-		if err := g.do(action); err != nil && !errors.Is(err, lab.ErrSessionOver) {
+		// Like [simulation.update] between two requests, this runs what is due now.
+		_ = sim.runUntil(sim.now())
+		if err := sim.do(action); err != nil && !errors.Is(err, lab.ErrSessionOver) {
 			return nil, fmt.Errorf("action %d: %w", i+1, err)
 		}
 	}
-	return g, nil
+	return sim, nil
 }
 
 func scenario(o options) (*lab.Scenario, error) {
@@ -94,36 +94,36 @@ type userAction struct {
 	Factor float64      `json:"factor"`
 }
 
-// longest is the longest time that one request may simulate.
-const longest = 5 * lab.Second
+// maxRunTime is the longest time that one request may simulate.
+const maxRunTime = 5 * lab.Second
 
 // do executes an action.
-func (g *simulation) do(o userAction) error {
-	switch o.Do {
+func (sim *simulation) do(ua userAction) error {
+	switch ua.Do {
 	case "run":
-		if o.For < 0 || o.For > longest {
-			return fmt.Errorf("expected a time from 0 to %d µs", longest)
+		if ua.For < 0 || ua.For > maxRunTime {
+			return fmt.Errorf("expected a time from 0 to %d µs", maxRunTime)
 		}
-		return g.runUntil(g.now() + o.For)
+		return sim.runUntil(sim.now() + ua.For)
 	case "event":
-		return g.event()
+		return sim.runToNextEvent()
 	case "":
 		return nil
 	}
-	return g.act(o)
+	return sim.applyAction(ua)
 }
 
 // now returns the time of the simulation, which is that of the session that is furthest ahead.
-func (g *simulation) now() lab.Micros {
+func (sim *simulation) now() lab.Micros {
 	t := lab.Micros(0)
-	for _, s := range g.sessions {
+	for _, s := range sim.sessions {
 		t = max(t, s.Now())
 	}
 	return t
 }
 
-func (g *simulation) runUntil(t lab.Micros) error {
-	for _, s := range g.sessions {
+func (sim *simulation) runUntil(t lab.Micros) error {
+	for _, s := range sim.sessions {
 		if err := s.RunUntil(t); err != nil {
 			return err
 		}
@@ -131,40 +131,40 @@ func (g *simulation) runUntil(t lab.Micros) error {
 	return nil
 }
 
-// event simulates until there is an event in one of the sessions, or a second has passed.
-func (g *simulation) event() error {
-	end := g.now() + lab.Second
+// runToNextEvent simulates until there is an event in one of the sessions, or a second has passed.
+func (sim *simulation) runToNextEvent() error {
+	end := sim.now() + lab.Second
 	for {
 		at, next := end, -1
-		for i, s := range g.sessions {
+		for i, s := range sim.sessions {
 			if t, ok := s.Next(); ok && t < at {
 				at, next = t, i
 			}
 		}
 		if next < 0 {
-			return g.runUntil(end)
+			return sim.runUntil(end)
 		}
-		_, before := g.sessions[next].Events(0)
-		if err := g.sessions[next].RunUntil(at); err != nil {
+		_, before := sim.sessions[next].Events(0)
+		if err := sim.sessions[next].RunUntil(at); err != nil {
 			return err
 		}
-		if _, after := g.sessions[next].Events(0); after > before {
-			return g.runUntil(g.now())
+		if _, after := sim.sessions[next].Events(0); after > before {
+			return sim.runUntil(sim.now())
 		}
 	}
 }
 
 // update is the part of a simulation that a page does not have yet.
 type update struct {
-	ID    string     `json:"id,omitempty"`
-	Now   lab.Micros `json:"now"`
-	Over  bool       `json:"over"` // a session cannot go on
-	Runs  []progress `json:"runs"`
-	Notes []lab.Mark `json:"notes"`
+	ID    string          `json:"id,omitempty"`
+	Now   lab.Micros      `json:"now"`
+	Over  bool            `json:"over"` // a session cannot go on
+	Runs  []sessionUpdate `json:"runs"`
+	Notes []lab.Mark      `json:"notes"`
 }
 
-// progress is that part for one session.
-type progress struct {
+// sessionUpdate is the part of an update that concerns one session.
+type sessionUpdate struct {
 	Protocol string         `json:"protocol"`
 	Servers  int            `json:"servers"`
 	Next     int            `json:"next"` // total number of events
@@ -179,19 +179,19 @@ type progress struct {
 
 // update returns everything that is new for a page. since has the number of events of each session
 // that the page has already.
-func (g *simulation) update(since []int) (update, error) {
-	if len(since) != len(g.sessions) {
-		return update{}, fmt.Errorf("%d counts for %d protocols", len(since), len(g.sessions))
+func (sim *simulation) update(since []int) (update, error) {
+	if len(since) != len(sim.sessions) {
+		return update{}, fmt.Errorf("%d counts for %d protocols", len(since), len(sim.sessions))
 	}
-	n := update{Now: g.now(), Notes: g.notes}
-	g.notes = nil
-	for i, s := range g.sessions {
-		n.Over = errors.Is(s.RunUntil(s.Now()), lab.ErrSessionOver) || n.Over
+	u := update{Now: sim.now(), Notes: sim.notes}
+	sim.notes = nil
+	for i, s := range sim.sessions {
+		u.Over = errors.Is(s.RunUntil(s.Now()), lab.ErrSessionOver) || u.Over
 		r := s.Run()
-		p := progress{Protocol: r.Protocol, Servers: g.servers, Marks: report.Steps(r.Marks), Commands: r.Commands, States: s.State(), Cuts: s.Cuts(), Problems: r.Violations}
+		p := sessionUpdate{Protocol: r.Protocol, Servers: sim.servers, Marks: report.Steps(r.Marks), Commands: r.Commands, States: s.State(), Cuts: s.Cuts(), Problems: r.Violations}
 		p.Events, p.Next = s.Events(since[i])
 		p.Phases = report.Phases(*r)
-		n.Runs = append(n.Runs, p)
+		u.Runs = append(u.Runs, p)
 	}
-	return n, nil
+	return u, nil
 }

@@ -28,43 +28,42 @@ type Window struct {
 
 // measureWords are the words for sentences about a measure.
 type measureWords struct {
-	lead    string            // what was measured
-	more    string            // the verb in "Raft took 2 times what ZAB took"
-	good    bool              // greater values are better
+	subject string            // what was measured
+	verb    string            // the verb in "Raft took 2 times what ZAB took"
 	reasons map[string]string // why a protocol has a greater value than ZAB or Paxos
 }
 
-// words has the measures that get a sentence, in the order of the page.
-var words = []struct {
+// comparedMeasures has the measures that get a sentence, in the order of the page.
+var comparedMeasures = []struct {
 	name string
 	measureWords
 }{
-	{"byzantineViolations", measureWords{lead: "Violations of safety that Byzantine servers caused", more: "had"}},
-	{"timeToLeader", measureWords{lead: "From the fault or the start to a leader that can commit",
-		more: "took"}},
-	{"unavailable", measureWords{lead: "The longest time without an acknowledged write while " +
-		"clients waited", more: "took"}},
-	{"elections", measureWords{lead: "Elections started", more: "needed"}},
-	{"leaders", measureWords{lead: "Number of leaders", more: "had"}},
-	{"cut", measureWords{lead: "Entries removed from logs", more: "had"}},
-	{"staleReads", measureWords{lead: "Reads that missed a write that was acknowledged before",
-		more: "had"}},
-	{"commitLatency.p50", measureWords{lead: "From a leader's proposal to its commit", more: "took"}},
-	{"roundTrips", measureWords{lead: "Commit latency without the disk, in round trips", more: "took"}},
-	{"ackLatency.p50", measureWords{lead: "From a client's write to its response, median",
-		more: "took"}},
-	{"ackLatency.p99", measureWords{lead: "From a client's write to its response, 99th percentile",
-		more: "took"}},
-	{"readLatency.p50", measureWords{lead: "From a client's read to its response, median",
-		more: "took"}},
-	{"messagesPerCommit", measureWords{lead: "Messages between servers for each commit", more: "sent",
+	{"byzantineViolations", measureWords{subject: "Violations of safety that Byzantine servers caused", verb: "had"}},
+	{"timeToLeader", measureWords{subject: "From the fault or the start to a leader that can commit",
+		verb: "took"}},
+	{"unavailable", measureWords{subject: "The longest time without an acknowledged write while " +
+		"clients waited", verb: "took"}},
+	{"elections", measureWords{subject: "Elections started", verb: "needed"}},
+	{"leaders", measureWords{subject: "Number of leaders", verb: "had"}},
+	{"cut", measureWords{subject: "Entries removed from logs", verb: "had"}},
+	{"staleReads", measureWords{subject: "Reads that missed a write that was acknowledged before",
+		verb: "had"}},
+	{"commitLatency.p50", measureWords{subject: "From a leader's proposal to its commit", verb: "took"}},
+	{"roundTrips", measureWords{subject: "Commit latency without the disk, in round trips", verb: "took"}},
+	{"ackLatency.p50", measureWords{subject: "From a client's write to its response, median",
+		verb: "took"}},
+	{"ackLatency.p99", measureWords{subject: "From a client's write to its response, 99th percentile",
+		verb: "took"}},
+	{"readLatency.p50", measureWords{subject: "From a client's read to its response, median",
+		verb: "took"}},
+	{"messagesPerCommit", measureWords{subject: "Messages between servers for each commit", verb: "sent",
 		reasons: map[string]string{
 			lab.Raft: "Raft announces a commit with an append, which followers answer",
 			lab.PBFT: "in PBFT's prepare and commit phases, each server sends to all others",
 		}}},
-	{"bytesPerCommit", measureWords{lead: "Bytes between servers for each commit", more: "sent"}},
-	{"fsyncsPerCommit", measureWords{lead: "Syncs of disks for each commit", more: "needed"}},
-	{"throughput", measureWords{lead: "Acknowledged writes per second", more: "did", good: true}},
+	{"bytesPerCommit", measureWords{subject: "Bytes between servers for each commit", verb: "sent"}},
+	{"fsyncsPerCommit", measureWords{subject: "Syncs of disks for each commit", verb: "needed"}},
+	{"throughput", measureWords{subject: "Acknowledged writes per second", verb: "did"}},
 }
 
 // value is the value of a measure for one protocol.
@@ -80,12 +79,12 @@ func Differences(runs []lab.Run, series []lab.Series) []Difference {
 	ds = append(ds, describeByzantine(runs)...)
 	ds = append(ds, describePhases(runs)...)
 	var alike []string
-	for _, w := range words {
+	for _, w := range comparedMeasures {
 		values, title := valuesOf(series, w.name)
 		if len(values) < 2 || !slices.ContainsFunc(values, func(v value) bool { return v.stat.Max > 0 }) {
 			continue
 		}
-		if same(values) {
+		if similar(values) {
 			alike = append(alike, strings.ToLower(title)+" ("+formatValue(values[0].stat.Median, values[0].stat.Unit)+")")
 			continue
 		}
@@ -93,10 +92,10 @@ func Differences(runs []lab.Run, series []lab.Series) []Difference {
 			// Messages that confirm reads count as well, so the reason does not apply.
 			w.reasons = nil
 		}
-		ds = append(ds, Difference{Text: compare(w.measureWords, values)})
+		ds = append(ds, Difference{Text: describeMeasure(w.measureWords, values)})
 	}
 	if len(alike) > 0 {
-		ds = append(ds, Difference{Text: "The difference is at most a tenth: " + list(alike) + "."})
+		ds = append(ds, Difference{Text: "The difference is at most a tenth: " + joinWords(alike) + "."})
 	}
 	ds = append(ds, describeOutcomes(runs)...)
 	return append(ds, describeSyncs(runs)...)
@@ -116,8 +115,8 @@ func valuesOf(series []lab.Series, name string) (values []value, title string) {
 	return values, title
 }
 
-// same reports whether the medians differ by at most a tenth.
-func same(values []value) bool {
+// similar reports whether the medians differ by at most a tenth.
+func similar(values []value) bool {
 	least, most := values[0].stat.Median, values[0].stat.Median
 	for _, v := range values {
 		least, most = min(least, v.stat.Median), max(most, v.stat.Median)
@@ -125,8 +124,8 @@ func same(values []value) bool {
 	return most-least <= 0.1*most
 }
 
-// compare returns the sentence about one measure.
-func compare(w measureWords, values []value) string {
+// describeMeasure returns the sentence about one measure.
+func describeMeasure(w measureWords, values []value) string {
 	var medians, tails []string
 	seeds := values[0].stat.N
 	for _, v := range values {
@@ -134,12 +133,12 @@ func compare(w measureWords, values []value) string {
 		tails = append(tails, formatValue(v.stat.P99, v.stat.Unit))
 		seeds = min(seeds, v.stat.N)
 	}
-	text := w.lead + ": " + list(medians)
+	text := w.subject + ": " + joinWords(medians)
 	if seeds > 1 {
-		text += fmt.Sprintf(" (medians of %d seeds; 99th percentiles %s)", seeds, list(tails))
+		text += fmt.Sprintf(" (medians of %d seeds; 99th percentiles %s)", seeds, joinWords(tails))
 	}
 	text += compareValues(w, values) + "."
-	least := ordered(values)[0]
+	least := sortedByMedian(values)[0]
 	var reasons []string
 	for _, v := range values {
 		if reason := w.reasons[v.protocol]; reason != "" && v.stat.Median > 1.1*least.stat.Median {
@@ -152,8 +151,7 @@ func compare(w measureWords, values []value) string {
 	return text
 }
 
-// ordered returns the values in ascending order.
-func ordered(values []value) []value {
+func sortedByMedian(values []value) []value {
 	ordered := slices.Clone(values)
 	slices.SortStableFunc(ordered, func(a, b value) int { return cmp.Compare(a.stat.Median, b.stat.Median) })
 	return ordered
@@ -162,7 +160,7 @@ func ordered(values []value) []value {
 // compareValues compares the protocols with the greatest values with those with the smallest.
 // Values within a tenth of the greatest or the smallest belong to the same group.
 func compareValues(w measureWords, values []value) string {
-	all := ordered(values)
+	all := sortedByMedian(values)
 	if all[0].stat.Median == 0 {
 		return ""
 	}
@@ -178,11 +176,11 @@ func compareValues(w measureWords, values []value) string {
 			from = min(from, v.stat.Median)
 		}
 	}
-	times := number(top / base)
-	if low := number(from / base); low != times {
+	times := formatNumber(top / base)
+	if low := formatNumber(from / base); low != times {
 		times = low + " to " + times
 	}
-	return fmt.Sprintf("; %s %s %s times what %s %s", list(most), w.more, times, list(least), w.more)
+	return fmt.Sprintf("; %s %s %s times what %s %s", joinWords(most), w.verb, times, joinWords(least), w.verb)
 }
 
 // describeByzantine says for each protocol whether it has tolerated the Byzantine servers in the
@@ -199,7 +197,7 @@ func describeByzantine(runs []lab.Run) []Difference {
 			text = "is not safe: " + r.Events[i].Note
 		}
 		ds = append(ds, Difference{Drawn: true, Text: fmt.Sprintf("With %s among %d servers, %s %s.",
-			count(r.Measures.ByzantineServers, "Byzantine server", "Byzantine servers"), r.Servers, ProtocolName(r.Protocol), text)})
+			formatCount(r.Measures.ByzantineServers, "Byzantine server", "Byzantine servers"), r.Servers, ProtocolName(r.Protocol), text)})
 	}
 	return ds
 }
@@ -215,7 +213,7 @@ func describePhases(runs []lab.Run) []Difference {
 		}
 		var parts []string
 		for _, p := range all[last:] {
-			parts = append(parts, span(float64(p.To-p.From))+" of "+phaseName(p, r.Protocol))
+			parts = append(parts, formatDuration(float64(p.To-p.From))+" of "+phaseName(p, r.Protocol))
 		}
 		if len(parts) == 0 {
 			continue
@@ -224,7 +222,7 @@ func describePhases(runs []lab.Run) []Difference {
 		ds = append(ds, Difference{
 			Drawn: true,
 			Text: fmt.Sprintf("In the run of the diagram %s has no leader that can commit for "+
-				"%s: %s.", ProtocolName(r.Protocol), span(float64(to-from)), list(parts)),
+				"%s: %s.", ProtocolName(r.Protocol), formatDuration(float64(to-from)), joinWords(parts)),
 			Show: windowWithMargin(from, to, r.Duration),
 		})
 	}
@@ -277,7 +275,7 @@ func describeOutcomes(runs []lab.Run) []Difference {
 				outcomes = append(outcomes, fmt.Sprintf("%d %s", n, f.verb))
 			}
 		}
-		parts = append(parts, fmt.Sprintf("with %s %s, of which %s", ProtocolName(r.Protocol), count(len(inFlight), "write", "writes"), list(outcomes)))
+		parts = append(parts, fmt.Sprintf("with %s %s, of which %s", ProtocolName(r.Protocol), formatCount(len(inFlight), "write", "writes"), joinWords(outcomes)))
 	}
 	if len(parts) == 0 {
 		return nil
@@ -322,7 +320,7 @@ func describeSyncs(runs []lab.Run) []Difference {
 			}
 		}
 		if len(ways) > 0 {
-			parts = append(parts, ProtocolName(r.Protocol)+" "+list(ways))
+			parts = append(parts, ProtocolName(r.Protocol)+" "+joinWords(ways))
 		}
 	}
 	if len(parts) == 0 {

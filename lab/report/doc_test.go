@@ -57,7 +57,7 @@ func checkNumbers(t *testing.T, docFile, reportFile string) {
 	}
 	for name := range sections {
 		if !linked[name] {
-			t.Errorf("scenario %s shows no claim", name)
+			t.Errorf("the article does not link to scenario %s", name)
 		}
 	}
 	blocks := 0

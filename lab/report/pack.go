@@ -26,8 +26,8 @@ type packedRun struct {
 	Hidden   bool          `json:"hidden"` // the run is not shown at first
 	Commands []lab.Command `json:"commands"`
 	Strings  []string      `json:"strings"` // Kind, Name and Note are indexes into it
-	// Columns has a column for each field. colAt is the time since the previous event. colOf is 0,
-	// except for arrivals: there it is 1 plus the number of newer messages that are still in
+	// Columns has a column for each field. colAt is the time since the previous event. colSend is
+	// 0, except for arrivals: there it is 1 plus the number of newer messages that are still in
 	// transit. The other columns have differences.
 	Columns [][]int64 `json:"columns"`
 }
@@ -36,7 +36,7 @@ type packedRun struct {
 const (
 	colKind = iota
 	colAt
-	colOf
+	colSend
 	colDur
 	colServer
 	colPeer
@@ -54,18 +54,18 @@ const (
 // columnWriter converts events to columns.
 type columnWriter struct {
 	strings  []string
-	numbers  map[string]int64
+	indexes  map[string]int64
 	columns  [][]int64
 	at       lab.Micros
 	last     map[lab.Kind]lab.Event
-	underWay []lab.Event // messages in transit
+	inFlight []lab.Event // messages in transit
 }
 
 func pack(r lab.Run) packedRun {
 	phases := Phases(r)
 	r, gaps := reduce(r, phases, maxEvents)
-	p := columnWriter{numbers: map[string]int64{}, columns: make([][]int64, columns), last: map[lab.Kind]lab.Event{}}
-	p.number("")
+	p := columnWriter{indexes: map[string]int64{}, columns: make([][]int64, columns), last: map[lab.Kind]lab.Event{}}
+	p.stringIndex("")
 	for i := range p.columns {
 		p.columns[i] = make([]int64, 0, len(r.Events))
 	}
@@ -79,39 +79,39 @@ func pack(r lab.Run) packedRun {
 	}
 }
 
-// number returns the index of a string.
-func (p *columnWriter) number(s string) int64 {
-	n, ok := p.numbers[s]
+// stringIndex returns the index of s in the table of strings. It adds s if it is new.
+func (p *columnWriter) stringIndex(s string) int64 {
+	n, ok := p.indexes[s]
 	if !ok {
 		n = int64(len(p.strings))
 		p.strings = append(p.strings, s)
-		p.numbers[s] = n
+		p.indexes[s] = n
 	}
 	return n
 }
 
 func (p *columnWriter) add(e lab.Event) {
-	like, of := p.last[e.Kind], int64(0)
+	base, of := p.last[e.Kind], int64(0)
 	if e.Kind == lab.Send {
-		like.Msg++ // messages are numbered in the order in which they are sent
+		base.Msg++ // messages are numbered in the order in which they are sent
 	}
 	if e.Kind == lab.Recv || e.Kind == lab.Lost {
-		for back := 1; back <= len(p.underWay); back++ {
-			i := len(p.underWay) - back
-			if s := p.underWay[i]; s.Msg == e.Msg {
-				like, of = s, int64(back)
-				like.Server, like.Peer = s.Peer, s.Server
-				p.underWay = append(p.underWay[:i], p.underWay[i+1:]...)
+		for back := 1; back <= len(p.inFlight); back++ {
+			i := len(p.inFlight) - back
+			if s := p.inFlight[i]; s.Msg == e.Msg {
+				base, of = s, int64(back)
+				base.Server, base.Peer = s.Peer, s.Server
+				p.inFlight = append(p.inFlight[:i], p.inFlight[i+1:]...)
 				break
 			}
 		}
 	}
 	row := [columns]int64{
-		colKind: p.number(string(e.Kind)), colAt: int64(e.At - p.at), colOf: of, colDur: int64(e.Dur - like.Dur),
-		colServer: int64(e.Server - like.Server), colPeer: int64(e.Peer - like.Peer), colEpoch: e.Epoch - like.Epoch,
-		colIndex: e.Index - like.Index, colName: p.number(e.Name) - p.number(like.Name), colMsg: e.Msg - like.Msg,
-		colBytes: int64(e.Bytes - like.Bytes), colClient: int64(e.Client - like.Client),
-		colCommand: int64(e.Command - like.Command), colNote: p.number(e.Note) - p.number(like.Note),
+		colKind: p.stringIndex(string(e.Kind)), colAt: int64(e.At - p.at), colSend: of, colDur: int64(e.Dur - base.Dur),
+		colServer: int64(e.Server - base.Server), colPeer: int64(e.Peer - base.Peer), colEpoch: e.Epoch - base.Epoch,
+		colIndex: e.Index - base.Index, colName: p.stringIndex(e.Name) - p.stringIndex(base.Name), colMsg: e.Msg - base.Msg,
+		colBytes: int64(e.Bytes - base.Bytes), colClient: int64(e.Client - base.Client),
+		colCommand: int64(e.Command - base.Command), colNote: p.stringIndex(e.Note) - p.stringIndex(base.Note),
 	}
 	for i, v := range row {
 		p.columns[i] = append(p.columns[i], v)
@@ -119,7 +119,7 @@ func (p *columnWriter) add(e lab.Event) {
 	p.at = e.At
 	p.last[e.Kind] = e
 	if e.Kind == lab.Send {
-		p.underWay = append(p.underWay, e)
+		p.inFlight = append(p.inFlight, e)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"zebu/lab"
 )
 
-var shots = flag.String("shots", "", "keep screenshots in this folder, to be looked at")
+var shots = flag.String("shots", "", "save screenshots in this directory")
 
 // screenshot saves a screenshot if the flag is set.
 func screenshot(t *testing.T, p *browser.Page, name string) {
@@ -72,7 +72,7 @@ func TestPage(t *testing.T) {
 	t.Run("filter", func(t *testing.T) { filter(t, p) })
 	t.Run("step", func(t *testing.T) { step(t, p) })
 	t.Run("point", func(t *testing.T) { pointAt(t, p) })
-	t.Run("looks", func(t *testing.T) { appearance(t, p) })
+	t.Run("appearance", func(t *testing.T) { appearance(t, p) })
 	t.Run("events", func(t *testing.T) { roundTrip(t, p, runs) })
 	if problems := p.Problems(); len(problems) > 0 {
 		t.Errorf("the page has problems:\n%s", strings.Join(problems, "\n"))
@@ -175,8 +175,7 @@ func pointAt(t *testing.T, p *browser.Page) {
 	must(t, p.Mouse("mouseMoved", 5, 5))
 }
 
-// appearance takes screenshots in dark mode, for print and on a narrow screen. The test only checks
-// that there are no errors.
+// appearance checks dark mode, a narrow screen and printing.
 func appearance(t *testing.T, p *browser.Page) {
 	must(t, p.Emulate("screen", "dark"))
 	must(t, p.Await(`lab.theme(document.querySelector(".diagram")).dark`, 60))

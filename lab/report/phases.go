@@ -36,51 +36,50 @@ const waiting = "waiting"
 // until a leader was elected, and until it could commit.
 func Phases(r lab.Run) []Phase {
 	var phases []Phase
-	p := roleTracker{run: r, role: map[int]string{}, up: map[int]bool{}, elected: map[int]lab.Micros{}, syncs: map[int]lab.Micros{}, fault: -1, electionStart: -1}
+	p := roleTracker{run: r, role: map[int]string{}, up: map[int]bool{}, elected: map[int]lab.Micros{}, firstSync: map[int]lab.Micros{}, lastFault: -1, electionStart: -1}
 	for _, e := range r.Events {
-		if e.Kind == lab.Serve && leads(p.role[e.Server]) {
+		if e.Kind == lab.Serve && isLeader(p.role[e.Server]) {
 			phases = append(phases, p.phases(e)...)
 		}
-		p.take(e)
+		p.handleEvent(e)
 	}
 	return phases
 }
 
 // roleTracker tracks the roles of servers in a run.
 type roleTracker struct {
-	run     lab.Run
-	role    map[int]string
-	up      map[int]bool       // servers whose process runs
-	elected map[int]lab.Micros // when a server was elected
-	syncs   map[int]lab.Micros // when it first synchronised a learner after that
-	leader  int                // the last server that could commit as leader; 0 if none
+	run       lab.Run
+	role      map[int]string
+	up        map[int]bool       // servers whose process runs
+	elected   map[int]lab.Micros // when a server was elected
+	firstSync map[int]lab.Micros // when it first synchronised a learner after that
+	leader    int                // the last server that could commit as leader; 0 if none
 	// When the leader was lost, 0 before the first leader, -1 if there is a leader.
-	lost   lab.Micros
-	fault  lab.Micros // time of the last fault; -1 if there was none
-	commit lab.Micros // when the leader last committed an entry
+	leaderLostAt lab.Micros
+	lastFault    lab.Micros // time of the last fault; -1 if there was none
+	lastCommit   lab.Micros // when the leader last committed an entry
 	// When the first server started the current election; -1 if there is none.
 	electionStart lab.Micros
 }
 
-func leads(role string) bool { return role == "leading" || role == "leader" || role == "primary" }
+func isLeader(role string) bool { return role == "leading" || role == "leader" || role == "primary" }
 
-func looks(role string) bool {
+func isLooking(role string) bool {
 	return role == "looking" || role == "candidate" || role == "pre-candidate" || role == "scout" ||
 		role == "view-change"
 }
 
-// take processes an event.
-func (t *roleTracker) take(e lab.Event) {
+func (t *roleTracker) handleEvent(e lab.Event) {
 	switch e.Kind {
 	case lab.Role:
 		switch {
-		case leads(e.Name) && !leads(t.role[e.Server]):
+		case isLeader(e.Name) && !isLeader(t.role[e.Server]):
 			t.elected[e.Server] = e.At
-			delete(t.syncs, e.Server)
-		case looks(e.Name) && t.electionStart < 0:
+			delete(t.firstSync, e.Server)
+		case isLooking(e.Name) && t.electionStart < 0:
 			t.electionStart = e.At
-		case e.Server == t.leader && leads(t.role[e.Server]) && t.lost < 0 && t.fault < 0:
-			t.lost = e.At // it stepped down
+		case e.Server == t.leader && isLeader(t.role[e.Server]) && t.leaderLostAt < 0 && t.lastFault < 0:
+			t.leaderLostAt = e.At // it stepped down
 		}
 		t.role[e.Server] = e.Name
 		if e.Name != "down" {
@@ -88,21 +87,21 @@ func (t *roleTracker) take(e lab.Event) {
 		}
 	case lab.Partition, lab.SlowLink, lab.SlowDisk, lab.Clock, lab.Byzantine:
 		if t.electionStart < 0 {
-			t.fault = e.At
+			t.lastFault = e.At
 		}
 	case lab.Sync:
-		if _, ok := t.syncs[e.Server]; !ok {
-			t.syncs[e.Server] = e.At
+		if _, ok := t.firstSync[e.Server]; !ok {
+			t.firstSync[e.Server] = e.At
 		}
 	case lab.Commit:
 		if e.Server == t.leader {
-			t.commit = e.At
+			t.lastCommit = e.At
 		}
 	case lab.Restart:
 		t.up[e.Server] = true
-		if t.lost >= 0 && len(t.up) == lab.Quorum(t.run.Protocol, t.run.Servers) {
+		if t.leaderLostAt >= 0 && len(t.up) == lab.Quorum(t.run.Protocol, t.run.Servers) {
 			// This server completes a quorum. Before, no server could be elected.
-			t.leader, t.lost = 0, e.At
+			t.leader, t.leaderLostAt = 0, e.At
 			if t.electionStart >= 0 {
 				t.electionStart = e.At
 			}
@@ -111,11 +110,11 @@ func (t *roleTracker) take(e lab.Event) {
 		delete(t.role, e.Server)
 		delete(t.up, e.Server)
 		if e.Server == t.leader {
-			t.lost, t.electionStart = e.At, -1
+			t.leaderLostAt, t.electionStart = e.At, -1
 		}
 	case lab.Serve:
-		if leads(t.role[e.Server]) {
-			t.leader, t.lost, t.fault, t.electionStart = e.Server, -1, -1, -1
+		if isLeader(t.role[e.Server]) {
+			t.leader, t.leaderLostAt, t.lastFault, t.electionStart = e.Server, -1, -1, -1
 		}
 	}
 }
@@ -123,30 +122,30 @@ func (t *roleTracker) take(e lab.Event) {
 // phases returns the phases that have ended with the event served.
 func (t *roleTracker) phases(served lab.Event) []Phase {
 	elected, ok := t.elected[served.Server]
-	if !ok || t.leader == served.Server && t.lost < 0 {
+	if !ok || t.leader == served.Server && t.leaderLostAt < 0 {
 		return nil
 	}
-	began := t.lost
+	began := t.leaderLostAt
 	if began < 0 {
 		// The old leader still runs, but there was a fault. It may have committed entries after
 		// that.
-		began = t.fault
-		if began >= 0 && t.commit > began {
-			began = t.commit
+		began = t.lastFault
+		if began >= 0 && t.lastCommit > began {
+			began = t.lastCommit
 		}
 	}
 	if began < 0 {
 		return nil
 	}
 	elected = max(elected, began) // a PBFT primary has its role before a quorum runs
-	looked := t.electionStart
-	if looked < began || looked > elected {
-		looked = began
+	electionStart := t.electionStart
+	if electionStart < began || electionStart > elected {
+		electionStart = began
 	}
 	var phases []Phase
 	add := func(kind, name, text string, from, to lab.Micros) {
 		if to > from {
-			phases = append(phases, Phase{Kind: kind, Name: name, Text: text + " " + span(float64(to-from)) + ".", From: from, To: to})
+			phases = append(phases, Phase{Kind: kind, Name: name, Text: text + " " + formatDuration(float64(to-from)) + ".", From: from, To: to})
 		}
 	}
 	w, ok := phaseWords[t.run.Protocol]
@@ -157,9 +156,9 @@ func (t *roleTracker) phases(served lab.Event) []Phase {
 	if t.leader == 0 {
 		name, text = waiting, w.wait
 	}
-	add(detect, name, text, began, looked)
-	add(elect, w.election, fmt.Sprintf(w.elect, serverName(served.Server)), looked, elected)
-	if first, ok := t.syncs[served.Server]; ok && t.run.Protocol == lab.ZAB {
+	add(detect, name, text, began, electionStart)
+	add(elect, w.election, fmt.Sprintf(w.elect, serverName(served.Server)), electionStart, elected)
+	if first, ok := t.firstSync[served.Server]; ok && t.run.Protocol == lab.ZAB {
 		add(discover, "discovery", fmt.Sprintf("Discovery (phase 1): a quorum sends its epochs "+
 			"to %s, and promises not to follow a leader with an older epoch than the new "+
 			"one:", serverName(served.Server)), elected, first)

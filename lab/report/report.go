@@ -20,18 +20,18 @@ var scripts = []string{
 	"marks.js", "painter.js", "filters.js", "state.js", "focus.js", "diagram.js", "legend.js",
 }
 
-// Legend returns the HTML that explains the signs of the diagrams.
-func Legend() (string, error) { return read("legend.html") }
+// Legend returns the HTML that explains the symbols of the diagrams.
+func Legend() (string, error) { return readAsset("legend.html") }
 
 // Assets returns the styles and scripts for pages with diagrams. The scripts define the object lab.
 // They do not change the page unless they are called.
 func Assets() (css, js string, err error) {
-	css, err = read("page.css")
+	css, err = readAsset("page.css")
 	if err != nil {
 		return "", "", err
 	}
 	for _, name := range scripts {
-		text, err := read(name)
+		text, err := readAsset(name)
 		if err != nil {
 			return "", "", err
 		}
@@ -40,10 +40,10 @@ func Assets() (css, js string, err error) {
 	return css, js, nil
 }
 
-func read(name string) (string, error) {
+func readAsset(name string) (string, error) {
 	raw, err := files.ReadFile("assets/" + name)
 	if err != nil {
-		return "", fmt.Errorf("the page's parts: %w", err)
+		return "", fmt.Errorf("read an embedded file: %w", err)
 	}
 	return string(raw), nil
 }
@@ -56,17 +56,17 @@ func Write(w io.Writer, runs []lab.Run, series []lab.Series, cost string) error 
 	if err != nil {
 		return err
 	}
-	start, err := read("main.js")
+	start, err := readAsset("main.js")
 	if err != nil {
 		return err
 	}
-	text, err := read("page.html")
+	text, err := readAsset("page.html")
 	if err != nil {
 		return err
 	}
 	t, err := template.New("page").Funcs(functions).Parse(text)
 	if err != nil {
-		return fmt.Errorf("the page's template: %w", err)
+		return fmt.Errorf("parse the page's template: %w", err)
 	}
 	legend, err := Legend()
 	if err != nil {
@@ -82,7 +82,7 @@ func Write(w io.Writer, runs []lab.Run, series []lab.Series, cost string) error 
 		}
 		p.Scenarios = append(p.Scenarios, s)
 	}
-	p.Headline, p.Overview = overview(p.Scenarios, series)
+	p.OverviewTitles, p.Overview = overview(p.Scenarios, series)
 	if err := t.Execute(w, p); err != nil {
 		return fmt.Errorf("write the page: %w", err)
 	}
@@ -111,13 +111,13 @@ func pageTitle(runs []lab.Run, series []lab.Series) (string, map[string]bool) {
 	if len(names) == 1 {
 		return names[0] + " in a simulation", has
 	}
-	return list(names) + " side by side", has
+	return joinWords(names) + " side by side", has
 }
 
 // functions are the functions for the template.
 var functions = template.FuncMap{
 	"protocol": ProtocolName,
-	"span":     func(m lab.Micros) string { return span(float64(m)) },
+	"span":     func(m lab.Micros) string { return formatDuration(float64(m)) },
 	"logged": func(protocol string, c lab.Command) string {
 		switch {
 		case c.Fate == lab.Never || c.Index < 0:
@@ -140,43 +140,43 @@ var functions = template.FuncMap{
 		case c.Done == 0:
 			return "still waits at the end"
 		case !c.OK:
-			return "failed after " + span(float64(c.Done-c.Sent))
+			return "failed after " + formatDuration(float64(c.Done-c.Sent))
 		case c.Tries > 1:
-			return fmt.Sprintf("was answered after %s, %d tries", span(float64(c.Done-c.Sent)), c.Tries)
+			return fmt.Sprintf("was answered after %s, %d tries", formatDuration(float64(c.Done-c.Sent)), c.Tries)
 		default:
-			return "was answered after " + span(float64(c.Done-c.Sent))
+			return "was answered after " + formatDuration(float64(c.Done-c.Sent))
 		}
 	},
 }
 
 // page is the data for the template.
 type page struct {
-	Title     string
-	Has       map[string]bool // by protocol
-	Legend    template.HTML
-	CSS       template.CSS
-	JS        template.JS
-	Cost      []paragraph
-	Headline  []string // titles of the overview's columns
-	Overview  []overviewRow
-	Scenarios []scenario
+	Title          string
+	Has            map[string]bool // by protocol
+	Legend         template.HTML
+	CSS            template.CSS
+	JS             template.JS
+	Cost           []paragraph
+	OverviewTitles []string // titles of the overview's columns
+	Overview       []overviewRow
+	Scenarios      []scenario
 }
 
 // scenario is one section of the page.
 type scenario struct {
-	Name, Title, About string
-	Seeds              int
-	Servers            int
-	Columns            []string     // protocols in the table
-	Seen, Measured     []Difference // about the runs in the diagram; about many seeds
-	Table              []row
-	Zero               []string // titles of measures that are always 0
-	Fates              []outcomeTable
-	Reads              []readRow
-	Violations         []string
-	Warnings           []string
-	Runs               []runPanel
-	Thinned            bool // some routine events are left out
+	Name, Title, About                string
+	Seeds                             int
+	Servers                           int
+	Columns                           []string // protocols in the table
+	RunDifferences, SeriesDifferences []Difference
+	Table                             []row
+	Zero                              []string // titles of measures that are always 0
+	Outcomes                          []outcomeTable
+	Reads                             []readRow
+	Violations                        []string
+	Warnings                          []string
+	Runs                              []runPanel
+	Reduced                           bool // some routine events are left out
 	// Data has the packed runs for assets/unpack.js.
 	Data template.HTML
 }
@@ -194,16 +194,16 @@ func hidden(r lab.Run, runs []lab.Run, series []lab.Series) bool {
 		return false
 	}
 	for _, name := range []string{"elections", "leaders", "staleReads", "cut"} {
-		var plain, asking lab.Stat
+		var plain, preVote lab.Stat
 		for _, v := range first(valuesOf(series, name)) {
 			switch v.protocol {
 			case lab.Raft:
 				plain = v.stat
 			case lab.RaftPreVote:
-				asking = v.stat
+				preVote = v.stat
 			}
 		}
-		if plain.Median != asking.Median {
+		if plain.Median != preVote.Median {
 			return false
 		}
 	}
@@ -240,7 +240,7 @@ type outcomeTable struct {
 type readRow struct {
 	Protocol, Op         string
 	Reads, Stale, Failed int
-	Median, Worst        string
+	Median, Max          string
 }
 
 // scenarios returns the names of all scenarios in the order in which they first occur.
@@ -266,16 +266,16 @@ func newScenario(name string, runs []lab.Run, series []lab.Series) (scenario, er
 	s := scenario{Name: name, Title: name}
 	for _, d := range Differences(runs, series) {
 		if d.Drawn {
-			s.Seen = append(s.Seen, d)
+			s.RunDifferences = append(s.RunDifferences, d)
 		} else {
-			s.Measured = append(s.Measured, d)
+			s.SeriesDifferences = append(s.SeriesDifferences, d)
 		}
 	}
 	for _, one := range series {
 		s.Title, s.Servers, s.Seeds = one.Title, one.Servers, max(s.Seeds, one.Seeds)
 		s.Columns = append(s.Columns, one.Protocol)
 		if one.Violations > 0 {
-			s.Violations = append(s.Violations, fmt.Sprintf("%s: %s over all seeds", ProtocolName(one.Protocol), count(one.Violations, "violation", "violations")))
+			s.Violations = append(s.Violations, fmt.Sprintf("%s: %s over all seeds", ProtocolName(one.Protocol), formatCount(one.Violations, "violation", "violations")))
 		}
 	}
 	var packed []packedRun
@@ -288,14 +288,14 @@ func newScenario(name string, runs []lab.Run, series []lab.Series) (scenario, er
 			s.Warnings = append(s.Warnings, ProtocolName(r.Protocol)+": "+w)
 		}
 		if writes := InFlight(r); len(writes) > 0 {
-			s.Fates = append(s.Fates, outcomeTable{r.Protocol, writes})
+			s.Outcomes = append(s.Outcomes, outcomeTable{r.Protocol, writes})
 		}
 		s.Reads = append(s.Reads, readRows(r)...)
 		if len(r.Events) > 0 {
 			one := pack(r)
 			one.Hidden = hidden(r, runs, series)
 			packed = append(packed, one)
-			s.Thinned = s.Thinned || len(one.Gaps) > 0
+			s.Reduced = s.Reduced || len(one.Gaps) > 0
 			s.Runs = append(s.Runs, runPanel{r, len(one.Columns[colKind])})
 		}
 	}
@@ -389,10 +389,10 @@ func readRows(r lab.Run) []readRow {
 	}
 	for i := range rows {
 		ts := times[rows[i].Op]
-		rows[i].Median, rows[i].Worst = absent, absent
+		rows[i].Median, rows[i].Max = absent, absent
 		if len(ts) > 0 {
 			slices.Sort(ts)
-			rows[i].Median, rows[i].Worst = span(float64(ts[(len(ts)-1)/2])), span(float64(ts[len(ts)-1]))
+			rows[i].Median, rows[i].Max = formatDuration(float64(ts[(len(ts)-1)/2])), formatDuration(float64(ts[len(ts)-1]))
 		}
 	}
 	slices.SortStableFunc(rows, func(a, b readRow) int { return strings.Compare(a.Op, b.Op) })

@@ -88,8 +88,8 @@ func TestCompareValues(t *testing.T) {
 		{[]value{of(lab.ZAB, 300), of(lab.Raft, 105), of(lab.RaftPreVote, 100)}, "; ZAB took 3 times what Raft with pre-vote and Raft took"},
 		{[]value{of(lab.ZAB, 0), of(lab.Raft, 1)}, ""},
 	} {
-		if got := compareValues(measureWords{more: "took"}, c.values); got != c.want {
-			t.Errorf("verdict %q, expected %q", got, c.want)
+		if got := compareValues(measureWords{verb: "took"}, c.values); got != c.want {
+			t.Errorf("got %q, expected %q", got, c.want)
 		}
 	}
 }
@@ -177,8 +177,8 @@ func TestPhasesAfterTotalLoss(t *testing.T) {
 
 func TestUnits(t *testing.T) {
 	for v, want := range map[float64]string{0: "0 µs", 1: "1 µs", 999: "999 µs", 1500: "1.5 ms", 12345: "12.3 ms", 99960: "100 ms", 999_499: "999 ms", 999_600: "1 s", 12_345_678: "12.3 s", -1: absent} {
-		if got := span(v); got != want {
-			t.Errorf("span(%v) is %q, expected %q", v, got, want)
+		if got := formatDuration(v); got != want {
+			t.Errorf("formatDuration(%v) is %q, expected %q", v, got, want)
 		}
 	}
 	for _, c := range []struct {
@@ -186,7 +186,7 @@ func TestUnits(t *testing.T) {
 		unit, want string
 	}{{1234, "bytes", "1234 B"}, {12345, "bytes", "12.3 kB"}, {2.5e6, "bytes", "2.5 MB"}, {812.3, "1/s", "812/s"}, {1.0 / 3, "1", "0.33"}, {100, "1", "100"}} {
 		if got := formatValue(c.v, c.unit); got != c.want {
-			t.Errorf("quantity(%v, %s) is %q, expected %q", c.v, c.unit, got, c.want)
+			t.Errorf("formatValue(%v, %s) is %q, expected %q", c.v, c.unit, got, c.want)
 		}
 	}
 }

@@ -8,11 +8,11 @@ import (
 )
 
 var (
-	stepTime  = regexp.MustCompile(`^at \S+ (on \S+ )?`)
-	factor    = regexp.MustCompile(` x[\d.]+`)
-	named     = regexp.MustCompile(`\bserver (\d+)`)
-	numbers   = regexp.MustCompile(`\d+`)
-	shortener = strings.NewReplacer("servers ", "", "server ", "", ", ", " ", "and ", "")
+	stepTime     = regexp.MustCompile(`^at \S+ (on \S+ )?`)
+	factor       = regexp.MustCompile(` x[\d.]+`)
+	serverNumber = regexp.MustCompile(`\bserver (\d+)`)
+	numbers      = regexp.MustCompile(`\d+`)
+	listReplacer = strings.NewReplacer("servers ", "", "server ", "", ", ", " ", "and ", "")
 )
 
 // Steps returns the steps of a scenario in short form for the diagram. For example, "at 600ms crash
@@ -25,10 +25,10 @@ func Steps(marks []lab.Mark) []lab.Mark {
 		if verb == "call" {
 			continue
 		}
-		if asked, said, ok := strings.Cut(text, ": "); ok && strings.HasPrefix(said, "server") {
-			text = verb + " " + numbers.ReplaceAllString(shortener.Replace(said), "S$0") + factor.FindString(asked)
+		if step, detail, ok := strings.Cut(text, ": "); ok && strings.HasPrefix(detail, "server") {
+			text = verb + " " + numbers.ReplaceAllString(listReplacer.Replace(detail), "S$0") + factor.FindString(step)
 		}
-		text = named.ReplaceAllString(text, "S$1")
+		text = serverNumber.ReplaceAllString(text, "S$1")
 		short = append(short, lab.Mark{At: m.At, Text: text})
 	}
 	return short

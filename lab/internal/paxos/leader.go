@@ -58,7 +58,7 @@ func (s *Server) onP1b(m Message) {
 // adopted ends phase 1. A reported value may have been chosen, so the leader must propose it again.
 // Nothing has been chosen for the slots between these values. They get no-ops (section 3).
 func (s *Server) adopted(sc *scout) {
-	s.scout, s.leaderID, s.silence = nil, s.id, 0
+	s.scout, s.leaderID, s.elapsed = nil, s.id, 0
 	s.leader = &leader{slotIn: s.replica.slotOut, commanders: map[Slot]*commander{}}
 	s.heartbeat()
 	for s.leader.slotIn <= sc.last {

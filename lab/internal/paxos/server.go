@@ -5,7 +5,7 @@ type Server struct {
 	id, servers int
 	ballot      Ballot // the highest one seen
 	leaderID    int    // the owner of ballot if it has completed phase 1, otherwise 0
-	silence     int
+	elapsed     int
 
 	acceptor acceptor
 	replica  replica
@@ -41,11 +41,11 @@ type Status struct {
 	Ballot   Ballot // the highest one seen
 	Leader   int    // 0 if unknown
 	Scouting bool   // the server runs phase 1
-	Silence  int    // ticks since the last message of a leader, or the last new ballot
+	Elapsed  int    // ticks since the last message of a leader, or the last new ballot
 }
 
 // Status returns the current status.
-func (s *Server) Status() Status { return Status{s.ballot, s.leaderID, s.scout != nil, s.silence} }
+func (s *Server) Status() Status { return Status{s.ballot, s.leaderID, s.scout != nil, s.elapsed} }
 
 // Ready returns what the inputs since its last call have caused.
 func (s *Server) Ready() Ready {
@@ -57,7 +57,7 @@ func (s *Server) Ready() Ready {
 // Tick tells the server that one heartbeat interval has passed.
 func (s *Server) Tick() {
 	if s.leader == nil {
-		s.silence++
+		s.elapsed++
 		return
 	}
 	s.heartbeat()
@@ -92,7 +92,7 @@ func (s *Server) Recv(m Message) {
 // observe ends this server's own ballot if b is higher.
 func (s *Server) observe(b Ballot) {
 	if b > s.ballot {
-		s.ballot, s.leaderID, s.silence = b, 0, 0
+		s.ballot, s.leaderID, s.elapsed = b, 0, 0
 		s.scout, s.leader = nil, nil
 	}
 }
@@ -100,7 +100,7 @@ func (s *Server) observe(b Ballot) {
 // follow records the sender of m as the leader, unless there is a higher ballot.
 func (s *Server) follow(m Message) {
 	if m.Ballot == s.ballot && m.From != s.id {
-		s.leaderID, s.silence = m.From, 0
+		s.leaderID, s.elapsed = m.From, 0
 	}
 }
 

@@ -33,13 +33,13 @@ func (e *entry) committedIn(v View) bool { return e != nil && e.committed == v }
 
 // Submit handles a signed request from a client. A backup relays it to the primary (section 4.1).
 func (r *Replica) Submit(d Digest) {
-	r.await(d)
+	r.addWaiting(d)
 	r.relay(d)
 	r.assign()
 	r.startTimer()
 }
 
-func (r *Replica) await(d Digest) {
+func (r *Replica) addWaiting(d Digest) {
 	known := d == Null || r.executedAt[d] != 0 || slices.Contains(r.waiting, d)
 	if !known && len(r.waiting) < maxWaiting {
 		r.waiting = append(r.waiting, d)
@@ -92,7 +92,7 @@ func (r *Replica) onPrePrepare(m *Message) {
 
 // prepare enters the prepare phase. The primary sends no PREPARE: its PRE-PREPARE is its vote.
 func (r *Replica) prepare(m *Message) {
-	r.await(m.Digest)
+	r.addWaiting(m.Digest)
 	if !r.isPrimary() {
 		r.multicast(r.vote(Prepare, m))
 	}

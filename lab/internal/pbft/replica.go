@@ -106,7 +106,7 @@ func (r *Replica) Recv(m *Message) {
 	switch m.Type {
 	case Request:
 		if m.ClientSigned && r.isPrimary() {
-			r.await(m.Digest)
+			r.addWaiting(m.Digest)
 		}
 	case PrePrepare:
 		r.onPrePrepare(m)

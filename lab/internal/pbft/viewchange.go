@@ -36,11 +36,11 @@ func (r *Replica) startViewChange(v View) {
 	r.multicast(m)
 }
 
-// isAhead reports whether the replica can still enter view v.
-func (r *Replica) isAhead(v View) bool { return v > r.view || v == r.view && r.viewChange != nil }
+// canEnter reports whether the replica can still enter view v.
+func (r *Replica) canEnter(v View) bool { return v > r.view || v == r.view && r.viewChange != nil }
 
 func (r *Replica) onViewChange(m *Message) {
-	if !r.isAhead(m.View) {
+	if !r.canEnter(m.View) {
 		return
 	}
 	if !r.isValidViewChange(m) {
@@ -117,7 +117,7 @@ func (r *Replica) onNewView(m *Message) {
 			got.matches(want)
 	}
 	switch {
-	case !r.isAhead(m.View):
+	case !r.canEnter(m.View):
 	case m.Replica != r.Primary(m.View):
 		r.reject(m, "its sender is not the primary")
 	case !r.isProof(m.V, ViewChange, r.quorum, valid):

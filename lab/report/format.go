@@ -25,10 +25,10 @@ func ProtocolName(p string) string {
 // absent is shown if nothing was measured.
 const absent = "–"
 
-// number formats v with up to three significant digits.
-func number(v float64) string {
+// formatNumber formats v with up to three significant digits.
+func formatNumber(v float64) string {
 	if v < 0 {
-		return "-" + number(-v)
+		return "-" + formatNumber(-v)
 	}
 	decimals := 0
 	switch {
@@ -45,17 +45,17 @@ func number(v float64) string {
 	return s
 }
 
-// span formats a time in microseconds with a suitable unit.
-func span(v float64) string {
+// formatDuration formats a time in microseconds with a suitable unit.
+func formatDuration(v float64) string {
 	switch {
 	case v < 0:
 		return absent
 	case v < 999.5:
-		return number(v) + " µs"
+		return formatNumber(v) + " µs"
 	case v < 999_500:
-		return number(v/1e3) + " ms"
+		return formatNumber(v/1e3) + " ms"
 	default:
-		return number(v/1e6) + " s"
+		return formatNumber(v/1e6) + " s"
 	}
 }
 
@@ -63,25 +63,25 @@ func span(v float64) string {
 func formatValue(v float64, unit string) string {
 	switch unit {
 	case "us":
-		return span(v)
+		return formatDuration(v)
 	case "bytes":
 		switch {
 		case v >= 999_500:
-			return number(v/1e6) + " MB"
+			return formatNumber(v/1e6) + " MB"
 		case v >= 9995:
-			return number(v/1e3) + " kB"
+			return formatNumber(v/1e3) + " kB"
 		default:
-			return number(v) + " B"
+			return formatNumber(v) + " B"
 		}
 	case "1/s":
-		return number(v) + "/s"
+		return formatNumber(v) + "/s"
 	default:
-		return number(v)
+		return formatNumber(v)
 	}
 }
 
-// list joins words with commas and "and".
-func list(words []string) string {
+// joinWords joins words with commas and "and".
+func joinWords(words []string) string {
 	switch len(words) {
 	case 0:
 		return "none"
@@ -92,8 +92,8 @@ func list(words []string) string {
 	}
 }
 
-// count formats a number with a noun.
-func count(n int, one, many string) string {
+// formatCount formats a number with a noun.
+func formatCount(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
 	}

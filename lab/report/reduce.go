@@ -33,18 +33,18 @@ func isRoutine(events []lab.Event, i int) bool {
 }
 
 // reduce removes routine events from a run with more than limit events. It returns the parts of the
-// run where it has removed some. It keeps the events around everything else, as many as the limit
-// permits, and the phases without a leader.
+// run where it has removed some. It keeps those in the phases without a leader. Near events that
+// are not routine, it keeps as many as the limit permits.
 func reduce(r lab.Run, phases []Phase, limit int) (lab.Run, []Window) {
 	var gaps []Window
 	if r.SkipFrom < r.SkipUntil {
-		r.Events = dropHalfMessages(r)
+		r.Events = dropUnpairedMessages(r)
 		gaps = append(gaps, Window{r.SkipFrom, r.SkipUntil})
 	}
 	if len(r.Events) <= limit {
 		return r, gaps
 	}
-	kept := keep(r, phases, limit)
+	kept := windowsToKeep(r, phases, limit)
 	inside := func(t lab.Micros) bool {
 		i, found := slices.BinarySearchFunc(kept, t, func(w Window, t lab.Micros) int { return cmp.Compare(w.From, t) })
 		return found || i > 0 && t <= kept[i-1].To
@@ -67,12 +67,12 @@ func reduce(r lab.Run, phases []Phase, limit int) (lab.Run, []Window) {
 // mergeWindows sorts windows and joins those that overlap.
 func mergeWindows(ws []Window) []Window {
 	slices.SortFunc(ws, func(a, b Window) int { return cmp.Compare(a.From, b.From) })
-	return windows(ws, 0, math.MaxInt64)
+	return addMargins(ws, 0, math.MaxInt64)
 }
 
-// dropHalfMessages removes the messages for which only one end was recorded, because the other was
-// from SkipFrom to SkipUntil.
-func dropHalfMessages(r lab.Run) []lab.Event {
+// dropUnpairedMessages removes the messages whose sending or arrival was not recorded, because it
+// happened between SkipFrom and SkipUntil.
+func dropUnpairedMessages(r lab.Run) []lab.Event {
 	ends := map[int64]int{}
 	for _, e := range r.Events {
 		if e.Kind == lab.Send || e.Kind == lab.Recv || e.Kind == lab.Lost {
@@ -84,9 +84,9 @@ func dropHalfMessages(r lab.Run) []lab.Event {
 	})
 }
 
-// keep returns the parts of a run to keep. They include everything that is not routine, with the
-// greatest margin for which the number of events stays within the limit.
-func keep(r lab.Run, phases []Phase, limit int) []Window {
+// windowsToKeep returns the parts of a run to keep. They include everything that is not routine,
+// with the greatest margin for which the number of events stays within the limit.
+func windowsToKeep(r lab.Run, phases []Phase, limit int) []Window {
 	moments := []Window{{}}
 	for i, e := range r.Events {
 		if !isRoutine(r.Events, i) {
@@ -97,9 +97,9 @@ func keep(r lab.Run, phases []Phase, limit int) []Window {
 		moments = append(moments, Window{p.From, p.To})
 	}
 	slices.SortStableFunc(moments, func(a, b Window) int { return cmp.Compare(a.From, b.From) })
-	best := windows(moments, 200*lab.Microsecond, r.Duration)
+	best := addMargins(moments, 200*lab.Microsecond, r.Duration)
 	for margin := lab.Millisecond / 2; margin < r.Duration; margin = margin * 5 / 4 {
-		ws := windows(moments, margin, r.Duration)
+		ws := addMargins(moments, margin, r.Duration)
 		n := 0
 		for _, w := range ws {
 			from, _ := slices.BinarySearchFunc(r.Events, w.From, compareTime)
@@ -116,9 +116,9 @@ func keep(r lab.Run, phases []Phase, limit int) []Window {
 
 func compareTime(e lab.Event, t lab.Micros) int { return cmp.Compare(e.At, t) }
 
-// windows returns the moments with a margin, and joins those that touch. The margin before a moment
-// is smaller, because the events after it matter more.
-func windows(moments []Window, margin, end lab.Micros) []Window {
+// addMargins returns the moments with a margin, and joins those that touch. The margin before a
+// moment is smaller, because the events after it matter more.
+func addMargins(moments []Window, margin, end lab.Micros) []Window {
 	var ws []Window
 	for _, m := range moments {
 		w := Window{max(0, m.From-margin/3), min(end, m.To+margin)}

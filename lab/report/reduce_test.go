@@ -7,8 +7,8 @@ import (
 	"zebu/lab"
 )
 
-// busy returns a run with a message every 100 µs and a crash in the middle.
-func busy() lab.Run {
+// busyRun returns a run with a message every 100 µs and a crash in the middle.
+func busyRun() lab.Run {
 	m := &runBuilder{run: lab.Run{Protocol: lab.Raft, Servers: 3, Duration: lab.Second}}
 	for at := lab.Micros(0); at < m.run.Duration-lab.Millisecond; at += 100 {
 		m.send(at, 1, 2, "MsgApp", 1, int64(at), 500)
@@ -19,17 +19,17 @@ func busy() lab.Run {
 	return m.run
 }
 
-// TestThin checks that routine events far from the crash are removed.
-func TestThin(t *testing.T) {
-	r := busy()
-	thinned, gaps := reduce(r, nil, 3000)
-	if n := len(thinned.Events); n > 3200 || n < 1500 {
+// TestReduce checks that routine events far from the crash are removed.
+func TestReduce(t *testing.T) {
+	r := busyRun()
+	reduced, gaps := reduce(r, nil, 3000)
+	if n := len(reduced.Events); n > 3200 || n < 1500 {
 		t.Errorf("%d of %d events are left", n, len(r.Events))
 	}
 	var crashed bool
 	ends := map[int64]int{}
 	last := lab.Event{}
-	for _, e := range thinned.Events {
+	for _, e := range reduced.Events {
 		if e.At < last.At {
 			t.Fatalf("%+v comes after %+v", e, last)
 		}
@@ -51,26 +51,26 @@ func TestThin(t *testing.T) {
 		t.Errorf("gaps %v", gaps)
 	}
 	// The last commit before the second part is kept.
-	i := slices.IndexFunc(thinned.Events, func(e lab.Event) bool { return e.At >= gaps[0].To })
-	if before := thinned.Events[i-1]; before.Kind != lab.Commit || before.At < gaps[0].To-300 {
+	i := slices.IndexFunc(reduced.Events, func(e lab.Event) bool { return e.At >= gaps[0].To })
+	if before := reduced.Events[i-1]; before.Kind != lab.Commit || before.At < gaps[0].To-300 {
 		t.Errorf("before the crash's part comes %+v", before)
 	}
 	if same, none := reduce(r, nil, len(r.Events)); len(same.Events) != len(r.Events) || none != nil {
-		t.Error("a run that is short enough is thinned")
+		t.Error("a run that is short enough is reduced")
 	}
 }
 
-// TestThinSkipped checks that messages with only one recorded end are removed.
-func TestThinSkipped(t *testing.T) {
-	r := busy()
+// TestReduceSkipped checks that messages with only one recorded end are removed.
+func TestReduceSkipped(t *testing.T) {
+	r := busyRun()
 	r.SkipFrom, r.SkipUntil = 300*lab.Millisecond, 400*lab.Millisecond
 	r.Events = slices.DeleteFunc(r.Events, func(e lab.Event) bool { return e.At >= r.SkipFrom && e.At < r.SkipUntil })
-	thinned, gaps := reduce(r, nil, 1<<20)
+	reduced, gaps := reduce(r, nil, 1<<20)
 	if !slices.Equal(gaps, []Window{{r.SkipFrom, r.SkipUntil}}) {
 		t.Errorf("gaps %v", gaps)
 	}
 	ends := map[int64]int{}
-	for _, e := range thinned.Events {
+	for _, e := range reduced.Events {
 		if e.Msg != 0 {
 			ends[e.Msg]++
 		}
