@@ -21,7 +21,7 @@ type Page struct {
 	loads    map[string]chan struct{} // by DevTools loader; closed at the load event
 }
 
-// Open shows a page of that many CSS pixels, and returns when it has loaded.
+// Open opens a URL in a new tab, and returns when it has loaded. The size is in CSS pixels.
 func (b *Browser) Open(url string, width, height int) (*Page, error) {
 	var target struct{ TargetID string }
 	if err := b.call("", "Target.createTarget", map[string]any{"url": "about:blank"}, &target); err != nil {

@@ -23,7 +23,7 @@ const (
 	public access = iota // the answer has more details for a user who has signed in
 	readZnodes
 	writeZnodes
-	loginEtcd // the call itself checks a password
+	signInEtcd // the call itself checks a password
 	readKeys
 	writeKeys
 )
@@ -54,7 +54,7 @@ func (c *console) authorize(r *request, a access) error {
 	case a == readZnodes || a == writeZnodes:
 		return c.identify(r)
 	}
-	if err := c.checkEtcdPort(r); err != nil || a == loginEtcd {
+	if err := c.checkEtcdPort(r); err != nil || a == signInEtcd {
 		return err
 	}
 	return c.identifyForEtcd(r)
@@ -91,7 +91,8 @@ func parseAddr(text string) netip.AddrPort {
 	return netip.AddrPortFrom(a.Addr().Unmap(), a.Port())
 }
 
-// checkEtcdPort refuses users whom the settings of the etcd port would keep out.
+// checkEtcdPort refuses a request if its user could not connect to the etcd port, because of that
+// port's address or client certificates.
 func (c *console) checkEtcdPort(r *request) error {
 	if c.Etcd == nil {
 		return fail(http.StatusNotFound, "This server has no etcd API. etcd.clientPort enables it.")

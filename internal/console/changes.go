@@ -35,8 +35,8 @@ var eventKinds = map[proto.EventType]string{
 	proto.EventNodeDeleted: deleted,
 }
 
-// followZnodes reports the znodes that were written last, and then the events of a recursive watch.
-func (c *console) followZnodes(r *request, prefix []byte, q *changeQueue) error {
+// watchZnodes reports the znodes that were written last, and then the events of a recursive watch.
+func (c *console) watchZnodes(r *request, prefix []byte, q *changeQueue) error {
 	path := cmp.Or(string(prefix), "/")
 	if !znode.ValidatePath(path) {
 		return errPath
@@ -73,7 +73,7 @@ func lastWritten(sub *znode.Subtree, top string) (changes []change, last proto.Z
 		path []byte
 		*znode.Node
 	}
-	newest := smallest[written]{compare: func(a, b written) int {
+	newest := pageBuilder[written]{compare: func(a, b written) int {
 		return cmp.Compare(b.Mzxid(), a.Mzxid())
 	}}
 	add := func(path string, n *znode.Node) bool {
@@ -94,8 +94,8 @@ func lastWritten(sub *znode.Subtree, top string) (changes []change, last proto.Z
 	return changes, last
 }
 
-// followKeys reports the events of a watch that begins pageSize revisions ago.
-func (c *console) followKeys(r *request, prefix []byte, q *changeQueue) error {
+// watchKeys reports the events of a watch that begins pageSize revisions ago.
+func (c *console) watchKeys(r *request, prefix []byte, q *changeQueue) error {
 	key, end := prefixRange(prefix)
 	// A watch reports missing permissions only as text. Range returns errors that can be compared.
 	now, err := pb.NewKVClient(c.Etcd).Range(r.ctx,

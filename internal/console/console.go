@@ -92,14 +92,14 @@ func New(o Options) http.Handler {
 		"znode/create":  call(c, writeZnodes, c.createZnode),
 		"znode/set":     call(c, writeZnodes, c.setZnode),
 		"znode/delete":  call(c, writeZnodes, c.deleteZnode),
-		"znode/changes": c.stream(readZnodes, c.followZnodes),
-		"etcd/signin":   call(c, loginEtcd, c.signInToEtcd),
+		"znode/changes": c.stream(readZnodes, c.watchZnodes),
+		"etcd/signin":   call(c, signInEtcd, c.signInToEtcd),
 		"etcd/check":    call(c, readKeys, c.check),
 		"etcd/list":     call(c, readKeys, c.listKeys),
 		"etcd/get":      call(c, readKeys, c.getKey),
 		"etcd/put":      call(c, writeKeys, c.putKey),
 		"etcd/delete":   call(c, writeKeys, c.deleteKey),
-		"etcd/changes":  c.stream(readKeys, c.followKeys),
+		"etcd/changes":  c.stream(readKeys, c.watchKeys),
 	} {
 		mux.Handle("POST /api/"+name, h)
 	}

@@ -84,7 +84,7 @@ func (c *console) getKey(r *request, in *struct{ Key []byte }) (any, error) {
 
 type keyEdit struct {
 	Key, Data []byte
-	Revision  int64 `json:",string"` // that the user has seen; 0 for a new key
+	Revision  int64 `json:",string"` // when the user loaded the key; 0 for a new key
 }
 
 // putKey creates a key, or changes its value and keeps its lease.
@@ -100,7 +100,7 @@ func (c *console) deleteKey(r *request, in *keyEdit) (any, error) {
 	}})
 }
 
-// editKey runs op if the key is as the user has seen it.
+// editKey runs op if the key has not changed since the user loaded it.
 func (c *console) editKey(r *request, name string, in *keyEdit, op *pb.RequestOp) (any, error) {
 	unchanged := &pb.Compare{
 		Key: in.Key, Target: pb.Compare_MOD,

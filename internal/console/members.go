@@ -42,7 +42,7 @@ type member struct {
 	zxid proto.Zxid
 }
 
-// peerCache makes all open pages share the queries of the other members.
+// peerCache has the last answers of the other members. All open pages share it.
 type peerCache struct {
 	mu      sync.Mutex
 	at      time.Time

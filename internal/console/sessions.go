@@ -36,7 +36,8 @@ func (c *console) sessions(r *request, in *struct{ Text string }) (any, error) {
 	var table []session.Entry
 	all := make(map[proto.SessionID]sessionEntry, s.GlobalSessions)
 	c.Server.ReadState(func(rep *replica.Replica) { table = rep.Sessions().Copy(nil) })
-	// On other servers, the command dump shows only the sessions with ephemeral nodes.
+	// Without credentials, show no more than the command dump. On a learner, that lists only the
+	// sessions with ephemeral nodes.
 	complete := r.ids != nil || s.Mode == status.Leader || s.Mode == status.Standalone
 	for part := range slices.Chunk(table, pageSize) { // writes can run between the parts
 		c.Server.ReadState(func(rep *replica.Replica) {
@@ -56,7 +57,7 @@ func (c *console) sessions(r *request, in *struct{ Text string }) (any, error) {
 			}
 		}
 	}
-	first := smallest[sessionEntry]{compare: func(a, b sessionEntry) int {
+	first := pageBuilder[sessionEntry]{compare: func(a, b sessionEntry) int {
 		return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(a.ID, b.ID))
 	}}
 	for id, e := range all {
@@ -73,7 +74,7 @@ type sessionDetails struct {
 }
 
 // session returns what a session holds. The commands dump and watches show ephemeral nodes and data
-// watches to everybody. Child watches need the permission to read the znode.
+// watches without credentials. Child watches need the permission to read the znode.
 func (c *console) session(r *request, in *struct{ ID string }) (any, error) {
 	number, err := strconv.ParseUint(in.ID, 0, 64)
 	if err != nil {

@@ -36,11 +36,11 @@ func (q *changeQueue) take() (changes []change) {
 	return changes
 }
 
-// follower adds the changes below a prefix to a queue. It returns only with an error.
-type follower func(r *request, prefix []byte, q *changeQueue) error
+// watchFunc adds the changes below a prefix to a queue. It returns only with an error.
+type watchFunc func(r *request, prefix []byte, q *changeQueue) error
 
 // stream returns the handler of a call that sends batches of changes until the page disconnects.
-func (c *console) stream(a access, follow follower) http.HandlerFunc {
+func (c *console) stream(a access, follow watchFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, hr *http.Request) {
 		ctx, cancel := context.WithCancel(hr.Context())
 		defer cancel()
@@ -86,7 +86,8 @@ func (c *console) sendBatches(w http.ResponseWriter, q *changeQueue, failed <-ch
 			send(batch{failure: toFailure(err)})
 			return
 		case <-tick.C:
-			if !send(batch{Changes: q.take()}) { // empty batches keep proxies from closing the stream
+			// Empty batches keep proxies from closing the stream.
+			if !send(batch{Changes: q.take()}) {
 				return
 			}
 		}

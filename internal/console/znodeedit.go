@@ -25,7 +25,7 @@ const (
 type znodeEdit struct {
 	Path  string
 	Data  []byte
-	Mzxid string // of the znode that the user has seen
+	Mzxid string // when the user loaded the znode
 }
 
 // withSession calls f with a new client session that has the user's identities.
@@ -101,8 +101,8 @@ func (c *console) deleteZnode(r *request, in *znodeEdit) (any, error) {
 	})
 }
 
-// version returns the version of the znode if it is as the user has seen it. It compares zxids,
-// because a znode that was deleted and created again can have the same version.
+// version returns the version of the znode if it has not changed since the user loaded it. It
+// compares zxids, because a znode that was deleted and created again can have the same version.
 func (in *znodeEdit) version(ctx context.Context, s *client.Client) (int32, error) {
 	if err := s.Sync(ctx, in.Path); err != nil {
 		return 0, err

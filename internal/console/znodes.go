@@ -50,7 +50,7 @@ func (c *console) listZnodes(r *request, in *struct{ Path, After string }) (any,
 	if err != nil {
 		return nil, err
 	}
-	first := smallest[znodeEntry]{compare: byPath}
+	first := pageBuilder[znodeEntry]{compare: byPath}
 	for n := range sub.Children {
 		if path := client.Join(in.Path, n.Name()); path > in.After {
 			first.add(entryOf(sub, path, n))
@@ -65,7 +65,7 @@ func (c *console) searchZnodes(r *request, in *struct{ Text, After string }) (an
 	if err != nil {
 		return nil, err
 	}
-	first, text := smallest[znodeEntry]{compare: byPath}, []byte(in.Text)
+	first, text := pageBuilder[znodeEntry]{compare: byPath}, []byte(in.Text)
 	for path, n := range sub.Descendants {
 		if err := r.ctx.Err(); err != nil {
 			return nil, err

@@ -18,7 +18,7 @@ import (
 // maxListedWatches limits the use of wchp, which blocks writes on ZooKeeper while it runs.
 const maxListedWatches = 10_000
 
-// Collector asks servers for facts.
+// Collector reads the state of servers.
 type Collector struct {
 	Dial     client.DialFunc
 	Timeout  time.Duration // for each request
@@ -30,22 +30,23 @@ type Collector struct {
 // Auth is an identity for reading the tree.
 type Auth struct{ Scheme, Credentials string }
 
-// Collect completes f. It connects only to f.Servers. [Check] reports what could not be read.
-func (c *Collector) Collect(ctx context.Context, f *State) {
+// Collect fills in the unexported fields of state. It connects only to state.Servers. [Check]
+// reports what could not be read.
+func (c *Collector) Collect(ctx context.Context, state *State) {
 	var group sync.WaitGroup
-	for _, s := range f.Servers {
+	for _, s := range state.Servers {
 		group.Go(func() { c.collectServer(ctx, s) })
 	}
 	group.Wait()
 	// The leader has the most work, so the tree is read from another server if possible.
 	var source *Server
-	for _, s := range f.Servers {
+	for _, s := range state.Servers {
 		if s.failures["session"] == nil && (source == nil || source.Mode == status.Leader) {
 			source = s
 		}
 	}
 	if source != nil && c.MaxNodes > 0 {
-		f.tree, f.treeErr = c.readTree(ctx, source.Addr)
+		state.tree, state.treeErr = c.readTree(ctx, source.Addr)
 	}
 }
 

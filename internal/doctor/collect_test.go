@@ -43,21 +43,21 @@ func TestCollect(t *testing.T) {
 	anonymous.Auth, limited.MaxNodes, wrong.Auth = nil, 3, []Auth{{"none", "x"}}
 	for id := 1; id <= 2; id++ {
 		collect := func(c Collector) *State {
-			f := &State{Named: 1, Servers: []*Server{{Addr: e.Member(id).Addr()}}}
-			c.Collect(t.Context(), f)
-			return f
+			state := &State{Named: 1, Servers: []*Server{{Addr: e.Member(id).Addr()}}}
+			c.Collect(t.Context(), state)
+			return state
 		}
-		f := collect(owner)
-		s := f.Servers[0]
+		state := collect(owner)
+		s := state.Servers[0]
 		if len(s.failures) > 0 || s.voterIDs() != "1,2" || s.settings["tickTime"] != "200" ||
-			s.metric("cnt_fsynctime") == 0 || s.connections["127.0.0.1"] == 0 || f.Nodes() != 10 {
-			t.Errorf("server %d: %d nodes, %+v", id, f.Nodes(), s)
+			s.metric("cnt_fsynctime") == 0 || s.connections["127.0.0.1"] == 0 || state.Nodes() != 10 {
+			t.Errorf("server %d: %d nodes, %+v", id, state.Nodes(), s)
 		}
 		if s.clock == nil || s.clock.min > maxClockDifference || s.clock.max < -maxClockDifference {
 			t.Errorf("server %d has this machine's clock, but the offset is %+v", id, s.clock)
 		}
-		requireFinding(t, f, largeData, "/private has 600 KiB")
-		requireFinding(t, f, kafkaMigrating, "at /k ")
+		requireFinding(t, state, largeData, "/private has 600 KiB")
+		requireFinding(t, state, kafkaMigrating, "at /k ")
 		requireFinding(t, collect(anonymous), treeDenied, "1 of the nodes")
 		requireFinding(t, collect(limited), treeTooLarge, "limit of 3")
 		requireFinding(t, collect(wrong), notRead, "session")

@@ -42,7 +42,7 @@ type Server struct {
 	connections       map[string]int // by the client's IP address
 	watchers          map[string]int // by path
 	clock             *clockOffset
-	failures          map[string]error // by four-letter word, or "session"
+	failures          map[string]error // by four-letter word, "session" or "/zookeeper/config"
 }
 
 // clockOffset is the range in which the server's time minus this machine's time lies.
@@ -71,8 +71,8 @@ const maxDetails = 10
 
 // rule is a kind of finding.
 type rule struct {
-	severity    Severity
-	check, hint string
+	severity      Severity
+	check, advice string
 }
 
 type findings []Finding
@@ -81,7 +81,7 @@ func (all *findings) add(r rule, format string, args ...any) {
 	i := slices.IndexFunc(*all, func(f Finding) bool { return r == rule{f.Severity, f.Check, f.Advice} })
 	if i < 0 {
 		i = len(*all)
-		*all = append(*all, Finding{Severity: r.severity, Check: r.check, Advice: r.hint})
+		*all = append(*all, Finding{Severity: r.severity, Check: r.check, Advice: r.advice})
 	}
 	if f := &(*all)[i]; len(f.Details) < maxDetails {
 		f.Details = append(f.Details, fmt.Sprintf(format, args...))
@@ -91,24 +91,24 @@ func (all *findings) add(r rule, format string, args ...any) {
 }
 
 // Check returns the findings, the most urgent first.
-func Check(f *State) []Finding {
+func Check(state *State) []Finding {
 	all := findings{}
-	all.checkQuorum(f)
-	all.checkVersions(f.Servers)
-	all.checkClocks(f.Servers)
-	all.checkSettings(f.Servers)
-	for _, s := range f.Servers {
+	all.checkQuorum(state)
+	all.checkVersions(state.Servers)
+	all.checkClocks(state.Servers)
+	all.checkSettings(state.Servers)
+	for _, s := range state.Servers {
 		all.checkReplication(s)
 		all.checkDisk(s)
 		all.checkLimits(s)
 		all.checkWatches(s)
 	}
-	if f.tree != nil {
-		all = append(all, f.tree.findings...)
-		all.checkKafka(f.tree)
+	if state.tree != nil {
+		all = append(all, state.tree.findings...)
+		all.checkKafka(state.tree)
 	}
-	all.checkMigration(f)
-	all.checkCoverage(f)
+	all.checkMigration(state)
+	all.checkCoverage(state)
 	order := []Severity{Problem, Warning, Note}
 	slices.SortStableFunc(all, func(a, b Finding) int {
 		return cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity))
@@ -117,9 +117,9 @@ func Check(f *State) []Finding {
 }
 
 // Nodes returns the number of nodes that were examined.
-func (f *State) Nodes() int {
-	if f.tree == nil {
+func (state *State) Nodes() int {
+	if state.tree == nil {
 		return 0
 	}
-	return f.tree.nodes
+	return state.tree.nodes
 }

@@ -34,21 +34,21 @@ func voters(n int) *quorum.Config {
 
 // healthy returns the leader a and the followers b and c.
 func healthy(t *testing.T) *State {
-	f := &State{Named: 3, HasConfig: true, tree: &tree{}}
+	state := &State{Named: 3, HasConfig: true, tree: &tree{}}
 	for i, mode := range []status.Mode{status.Leader, status.Follower, status.Follower} {
-		f.Servers = append(f.Servers, &Server{
+		state.Servers = append(state.Servers, &Server{
 			Addr: "abc"[i : i+1], Version: "3.9.5", Mode: mode, members: voters(3), clock: &clockOffset{},
 			metrics:     fourletter.ParseMonitor(recorded(t, string(mode)+"/mntr")),
 			settings:    fourletter.ParseConfig(recorded(t, string(mode)+"/conf")),
 			connections: parseConnections(recorded(t, "cons")),
 		})
 	}
-	return f
+	return state
 }
 
-func requireFinding(t *testing.T, f *State, r rule, detail string) {
+func requireFinding(t *testing.T, state *State, r rule, detail string) {
 	t.Helper()
-	all := Check(f)
+	all := Check(state)
 	if !slices.ContainsFunc(all, func(f Finding) bool {
 		return r == rule{f.Severity, f.Check, f.Advice} && strings.Contains(f.Details[0], detail)
 	}) {
@@ -57,9 +57,9 @@ func requireFinding(t *testing.T, f *State, r rule, detail string) {
 }
 
 func TestHealthyEnsembleHasNoFindings(t *testing.T) {
-	f := healthy(t)
-	f.Servers[1].clock = &clockOffset{-time.Millisecond, 9 * time.Second} // a slow connection
-	if all := Check(f); len(all) > 0 {
+	state := healthy(t)
+	state.Servers[1].clock = &clockOffset{-time.Millisecond, 9 * time.Second} // a slow connection
+	if all := Check(state); len(all) > 0 {
 		t.Errorf("%+v", all)
 	}
 }
@@ -86,12 +86,12 @@ func TestMetricsAndSettings(t *testing.T) {
 		{"max_node_children_watch_count=1000", hotWatch, "1000 watches"},
 		{"tickTime=3000", settingsMismatch, "tickTime is 2000 on b, c; 3000 on a"},
 	} {
-		f := healthy(t)
+		state := healthy(t)
 		for pair := range strings.FieldsSeq(c.values) {
 			key, value, _ := strings.Cut(pair, "=")
-			f.Servers[0].metrics[key], f.Servers[0].settings[key] = value, value
+			state.Servers[0].metrics[key], state.Servers[0].settings[key] = value, value
 		}
-		requireFinding(t, f, c.rule, c.detail)
+		requireFinding(t, state, c.rule, c.detail)
 	}
 }
 
@@ -114,29 +114,29 @@ func TestServerState(t *testing.T) {
 		{func(s *Server) { s.clock = &clockOffset{time.Minute, time.Hour} }, clockSkew, "1m0s ahead"},
 		{func(s *Server) { s.watchers = watchers }, hotWatch, "1000 sessions on a watch /hot"},
 	} {
-		f := healthy(t)
-		c.change(f.Servers[0])
-		requireFinding(t, f, c.rule, c.detail)
+		state := healthy(t)
+		c.change(state.Servers[0])
+		requireFinding(t, state, c.rule, c.detail)
 	}
 }
 
 func TestNodes(t *testing.T) {
-	f := healthy(t)
-	f.tree.add(node{path: "/queue", children: slices.Repeat([]string{"item-0000000000"}, 30_000)})
-	f.tree.add(node{path: "/a", acl: []proto.ACL{{ID: proto.ID{Scheme: "ldap"}}}})
-	f.tree.add(node{path: "/brokers", children: []string{"ids", "topics"}})
-	requireFinding(t, f, manyChildren, "30000 children")
-	requireFinding(t, f, unknownScheme, "ldap")
-	requireFinding(t, f, kafkaFound, "at / ")
+	state := healthy(t)
+	state.tree.add(node{path: "/queue", children: slices.Repeat([]string{"item-0000000000"}, 30_000)})
+	state.tree.add(node{path: "/a", acl: []proto.ACL{{ID: proto.ID{Scheme: "ldap"}}}})
+	state.tree.add(node{path: "/brokers", children: []string{"ids", "topics"}})
+	requireFinding(t, state, manyChildren, "30000 children")
+	requireFinding(t, state, unknownScheme, "ldap")
+	requireFinding(t, state, kafkaFound, "at / ")
 }
 
 func TestOrderAndLimit(t *testing.T) {
-	f := healthy(t)
-	f.Servers[0].Version = "3.8.4"
+	state := healthy(t)
+	state.Servers[0].Version = "3.8.4"
 	for i := range maxDetails + 2 {
-		f.ConfigErrors = append(f.ConfigErrors, fmt.Sprint(i))
+		state.ConfigErrors = append(state.ConfigErrors, fmt.Sprint(i))
 	}
-	all := Check(f)
+	all := Check(state)
 	if len(all) != 2 || all[0].Severity != Problem || len(all[0].Details) != maxDetails || all[0].Omitted != 2 {
 		t.Errorf("%+v", all)
 	}

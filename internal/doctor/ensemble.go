@@ -47,14 +47,14 @@ var (
 	treeDenied   = rule{Note, "skipped", "Add --auth with an identity that may read them."}
 )
 
-func (all *findings) checkQuorum(f *State) {
-	for _, text := range f.Problems {
+func (all *findings) checkQuorum(state *State) {
+	for _, text := range state.Problems {
 		all.add(unhealthy, "%s", text)
 	}
-	for _, text := range f.Warnings {
+	for _, text := range state.Warnings {
 		all.add(reportedProblem, "%s", text)
 	}
-	for _, s := range f.Servers {
+	for _, s := range state.Servers {
 		if s.Mode == status.Standalone {
 			all.add(noRedundancy, "%s is a standalone server", s.Addr)
 		}
@@ -145,23 +145,23 @@ func (s *Server) voterIDs() string {
 	return strings.Join(ids, ",")
 }
 
-func (all *findings) checkMigration(f *State) {
-	for _, text := range f.ConfigErrors {
+func (all *findings) checkMigration(state *State) {
+	for _, text := range state.ConfigErrors {
 		all.add(configError, "%s", text)
 	}
-	for _, text := range f.ConfigWarnings {
+	for _, text := range state.ConfigWarnings {
 		all.add(configWarning, "%s", text)
 	}
 	isApache := func(s *Server) bool { return !strings.HasPrefix(s.Version, "zebu") }
-	if !f.HasConfig && slices.ContainsFunc(f.Servers, isApache) {
+	if !state.HasConfig && slices.ContainsFunc(state.Servers, isApache) {
 		all.add(noConfig, "zoo.cfg was not examined")
 	}
 }
 
 // checkCoverage reports what could not be examined.
-func (all *findings) checkCoverage(f *State) {
+func (all *findings) checkCoverage(state *State) {
 	members := 0
-	for _, s := range f.Servers {
+	for _, s := range state.Servers {
 		var refused []string
 		for _, what := range slices.Sorted(maps.Keys(s.failures)) {
 			if err := s.failures[what]; errors.Is(err, fourletter.ErrNotAllowed) {
@@ -177,16 +177,16 @@ func (all *findings) checkCoverage(f *State) {
 			members = max(members, len(s.members.Members))
 		}
 	}
-	if members > f.Named {
-		all.add(notNamed, "you have named %d of %d servers", f.Named, members)
+	if members > state.Named {
+		all.add(notNamed, "you have named %d of %d servers", state.Named, members)
 	}
-	if f.treeErr != nil {
-		all.add(notRead, "read the tree: %v", f.treeErr)
+	if state.treeErr != nil {
+		all.add(notRead, "read the tree: %v", state.treeErr)
 	}
-	if f.tree != nil && f.tree.incomplete {
-		all.add(treeTooLarge, "the tree is larger than the limit of %d", f.tree.nodes)
+	if state.tree != nil && state.tree.incomplete {
+		all.add(treeTooLarge, "the tree is larger than the limit of %d", state.tree.nodes)
 	}
-	if f.tree != nil && f.tree.forbidden > 0 {
-		all.add(treeDenied, "ACLs deny reading %d of the nodes, and all below them", f.tree.forbidden)
+	if state.tree != nil && state.tree.forbidden > 0 {
+		all.add(treeDenied, "ACLs deny reading %d of the nodes, and all below them", state.tree.forbidden)
 	}
 }

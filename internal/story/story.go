@@ -24,11 +24,11 @@ func Run(t *testing.T, pattern string, begin func(t *testing.T) func(words []str
 	}
 	for _, f := range files {
 		base := filepath.Base(f)
-		t.Run(strings.TrimSuffix(base, filepath.Ext(base)), func(t *testing.T) { play(t, f, begin(t)) })
+		t.Run(strings.TrimSuffix(base, filepath.Ext(base)), func(t *testing.T) { runFile(t, f, begin(t)) })
 	}
 }
 
-func play(t *testing.T, file string, run func(words []string) string) {
+func runFile(t *testing.T, file string, run func(words []string) string) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)

@@ -42,8 +42,7 @@ func (c *canvas) line(style tcell.Style, text string) {
 	c.y++
 }
 
-// rest returns the number of free lines.
-func (c *canvas) rest() int { return max(0, c.height-c.y) }
+func (c *canvas) freeLines() int { return max(0, c.height-c.y) }
 
 type row struct {
 	style tcell.Style
@@ -79,7 +78,7 @@ func (c *canvas) table(headings []string, rows []row, selected int) {
 
 // list draws the names around the selected one in the free lines.
 func (c *canvas) list(heading string, names []string, selected cursor) {
-	from, to := selected.window(len(names), c.rest()-1)
+	from, to := selected.window(len(names), c.freeLines()-1)
 	var rows []row
 	for _, name := range names[from:to] {
 		rows = append(rows, row{plain, []string{name}})
@@ -87,8 +86,8 @@ func (c *canvas) list(heading string, names []string, selected cursor) {
 	c.table([]string{heading}, rows, int(selected)-from)
 }
 
-// problem draws an error in as many lines as it needs.
-func (c *canvas) problem(err error) {
+// errorLines draws an error in as many lines as it needs.
+func (c *canvas) errorLines(err error) {
 	for _, line := range wrap(err.Error(), c.width) {
 		c.line(bad, line)
 	}
@@ -115,16 +114,16 @@ func (c *canvas) graph(x, height int, values []float64, top float64) {
 	}
 }
 
-func opens(e *tcell.EventKey) bool { return e.Key() == tcell.KeyRight || e.Key() == tcell.KeyEnter }
+func isOpenKey(e *tcell.EventKey) bool { return e.Key() == tcell.KeyRight || e.Key() == tcell.KeyEnter }
 
-func closes(e *tcell.EventKey) bool {
+func isCloseKey(e *tcell.EventKey) bool {
 	return e.Key() == tcell.KeyLeft || e.Key() == tcell.KeyEscape
 }
 
 // cursor is the index of the selected row of a list.
 type cursor int
 
-// move reports whether e is a key that moves the cursor in a list of n rows.
+// move moves the cursor in a list of n rows, and reports whether e is a key for that.
 func (c *cursor) move(e *tcell.EventKey, n int) bool {
 	step, ok := map[tcell.Key]int{
 		tcell.KeyUp: -1, tcell.KeyDown: 1, tcell.KeyPgUp: -10, tcell.KeyPgDn: 10,

@@ -74,7 +74,7 @@ func (v *changesView) add(rows []row) {
 
 func (*changesView) help() string { return "p pause" }
 
-func (v *changesView) key(e *tcell.EventKey) bool {
+func (v *changesView) handleKey(e *tcell.EventKey) bool {
 	if e.Rune() != 'p' {
 		return false
 	}
@@ -93,7 +93,7 @@ func (v *changesView) render(c *canvas) {
 	default:
 		c.line(dim, "Waiting for the server…")
 	}
-	rows := slices.Clone(tail(v.rows, c.rest()-1))
+	rows := slices.Clone(tail(v.rows, c.freeLines()-1))
 	slices.Reverse(rows)
 	c.table([]string{"TIME", "CHANGE", "PATH"}, rows, -1)
 }

@@ -27,8 +27,8 @@ const (
 	asText    format = 't'
 )
 
-// key reports whether e turns a format on or off.
-func (f *format) key(e *tcell.EventKey) bool {
+// handleKey turns a format on or off, and reports whether e is the key of a format.
+func (f *format) handleKey(e *tcell.EventKey) bool {
 	chosen := format(e.Rune())
 	if chosen != asHex && chosen != asText {
 		return false

@@ -112,7 +112,7 @@ func (*ensembleView) start(*tasks) {}
 
 func (*ensembleView) help() string { return "↑↓ server" }
 
-func (v *ensembleView) key(e *tcell.EventKey) bool {
+func (v *ensembleView) handleKey(e *tcell.EventKey) bool {
 	return v.selected.move(e, len(v.last.Servers))
 }
 
@@ -189,7 +189,7 @@ func (v *ensembleView) renderGraphs(c *canvas, address string) {
 			shown = append(shown, s)
 		}
 	}
-	height := max(1, min(4, c.rest()/cmp.Or(len(shown), 1)))
+	height := max(1, min(4, c.freeLines()/cmp.Or(len(shown), 1)))
 	for _, s := range shown {
 		all := v.history[seriesKey{address, s.name}]
 		values, top := tail(all, c.width-labelWidth-len(" max 1,000,000")), 0.0
@@ -198,7 +198,7 @@ func (v *ensembleView) renderGraphs(c *canvas, address string) {
 				top = value
 			}
 		}
-		c.graph(labelWidth, height, values, 1.15*max(1, top)) // leaves space below the graph above
+		c.graph(labelWidth, height, values, 1.15*max(1, top)) // leaves a gap between graphs
 		c.y--
 		c.put(labelWidth+len(values), dim, " max "+number(top))
 		c.line(plain, fmt.Sprintf("%-14s %10s %s", s.name, latest(all), s.unit))

@@ -29,9 +29,9 @@ type Etcd struct {
 	Timeout        time.Duration // of one request
 }
 
-// with calls f with a new connection. It does not use etcd's client, which retries until the
+// withConn calls f with a new connection. It does not use etcd's client, which retries until the
 // timeout and then does not say why it could not connect.
-func (e *Etcd) with(ctx context.Context, f func(context.Context, *grpc.ClientConn) error) error {
+func (e *Etcd) withConn(ctx context.Context, f func(context.Context, *grpc.ClientConn) error) error {
 	conn, err := grpc.NewClient("passthrough:///"+e.Address, grpc.WithNoProxy(),
 		grpc.WithTransportCredentials(e.Transport), grpc.WithUnaryInterceptor(e.call))
 	if err != nil {
@@ -75,7 +75,7 @@ func (e *Etcd) describeError(err error) error {
 
 // scanKeys finds the keys with a prefix that contain text and sort after a key.
 func (e *Etcd) scanKeys(ctx context.Context, sc *scan, prefix, text, after string) error {
-	return e.with(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+	return e.withConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		for {
 			resp, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{
 				Key:      []byte(max(prefix, after+"\x00")),
@@ -107,7 +107,7 @@ type value struct {
 
 func (e *Etcd) get(ctx context.Context, key string) *value {
 	v := new(value)
-	v.err = e.with(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+	v.err = e.withConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		resp, err := pb.NewKVClient(conn).Range(ctx,
 			&pb.RangeRequest{Key: []byte(key), Serializable: true})
 		if err != nil {

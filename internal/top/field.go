@@ -17,7 +17,7 @@ type field struct {
 
 func (f *field) begin() { f.draft, f.editing = "", true }
 
-// edit reports whether e has confirmed the text.
+// edit applies a key to the draft, and reports whether the user has confirmed the text.
 func (f *field) edit(e *tcell.EventKey) bool {
 	switch e.Key() {
 	case tcell.KeyEnter:

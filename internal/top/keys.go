@@ -61,7 +61,7 @@ func (v *keysView) help() string {
 	return "→ value   / search   p prefix   r reload"
 }
 
-func (v *keysView) key(e *tcell.EventKey) bool {
+func (v *keysView) handleKey(e *tcell.EventKey) bool {
 	for _, f := range []*field{&v.prefix, &v.text} {
 		if f.editing {
 			if f.edit(e) {
@@ -76,9 +76,9 @@ func (v *keysView) key(e *tcell.EventKey) bool {
 	case v.opened != "":
 		return v.valueKey(e)
 	case v.list.selected.move(e, len(v.list.names)):
-	case opens(e) && len(v.list.names) > 0:
+	case isOpenKey(e) && len(v.list.names) > 0:
 		v.open(v.list.names[v.list.selected])
-	case closes(e):
+	case isCloseKey(e):
 		v.list.stop()
 	case e.Rune() == '/':
 		v.text.begin()
@@ -96,14 +96,14 @@ func (v *keysView) key(e *tcell.EventKey) bool {
 
 func (v *keysView) valueKey(e *tcell.EventKey) bool {
 	switch {
-	case closes(e):
+	case isCloseKey(e):
 		v.cancel()
 		v.opened = ""
 	case e.Rune() == 'r':
 		v.cancel()
 		v.open(v.opened)
 	default:
-		return v.format.key(e) || v.scroll.move(e, v.hidden+1)
+		return v.format.handleKey(e) || v.scroll.move(e, v.hidden+1)
 	}
 	return true
 }
@@ -129,7 +129,7 @@ func (v *keysView) renderValue(c *canvas) {
 		return
 	}
 	if v.value.err != nil {
-		c.problem(v.value.err)
+		c.errorLines(v.value.err)
 		return
 	}
 	for _, detail := range v.value.details {
@@ -140,7 +140,7 @@ func (v *keysView) renderValue(c *canvas) {
 	}
 	c.y++
 	lines := dataLines(v.value.data, v.format, c.width)
-	v.hidden = max(0, len(lines)-c.rest())
+	v.hidden = max(0, len(lines)-c.freeLines())
 	v.scroll = min(v.scroll, cursor(v.hidden))
 	for _, line := range lines[v.scroll:] {
 		c.line(plain, line)

@@ -72,7 +72,7 @@ func (s *search) run(parent *tasks, f func(*tasks, *scan) error) {
 	})
 }
 
-// stop keeps the findings, and reports whether the search was running.
+// stop cancels the search and keeps its findings. It reports whether the search was running.
 func (s *search) stop() bool {
 	if s.cancel == nil {
 		return false
@@ -100,7 +100,7 @@ func (s *search) render(c *canvas, heading string) {
 	case s.stopped():
 		c.line(bold, counts+": "+s.err.Error())
 	default:
-		c.problem(s.err)
+		c.errorLines(s.err)
 	}
 	c.y++
 	if len(s.names) > 0 {

@@ -78,7 +78,7 @@ func parseEphemerals(text string) map[string][]string {
 
 func (*sessionsView) help() string { return "↑↓ session   r reload" }
 
-func (v *sessionsView) key(e *tcell.EventKey) bool {
+func (v *sessionsView) handleKey(e *tcell.EventKey) bool {
 	if e.Rune() == 'r' && !v.loading {
 		v.start(v.tasks)
 		return true
@@ -103,7 +103,7 @@ func (v *sessionsView) render(c *canvas) {
 	if len(v.conns) == 0 {
 		return
 	}
-	from, to := v.selected.window(len(v.conns), c.rest()*2/3)
+	from, to := v.selected.window(len(v.conns), c.freeLines()*2/3)
 	var rows []row
 	for _, s := range v.conns[from:to] {
 		rows = append(rows,
@@ -120,7 +120,7 @@ func (v *sessionsView) render(c *canvas) {
 	}
 	paths := v.ephemerals[v.conns[v.selected]["sid"]]
 	c.line(bold, fmt.Sprintf("Ephemeral znodes: %d", len(paths)))
-	for _, path := range paths[:min(len(paths), c.rest())] {
+	for _, path := range paths[:min(len(paths), c.freeLines())] {
 		c.line(plain, "  "+path)
 	}
 }

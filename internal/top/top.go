@@ -33,8 +33,8 @@ type view interface {
 	// start starts the tasks of the view. They run until the user leaves it.
 	start(t *tasks)
 	render(c *canvas)
-	// key reports whether the view has used a key.
-	key(e *tcell.EventKey) bool
+	// handleKey reports whether the view has used a key.
+	handleKey(e *tcell.EventKey) bool
 	help() string
 }
 
@@ -92,17 +92,17 @@ func (t *tasks) withSession(f func(*client.Client) error) error {
 
 type app struct {
 	Options
-	group   sync.WaitGroup
-	updates chan func()
-	views   []view
-	current int
-	leave   context.CancelFunc // ends the tasks of the current view
+	group      sync.WaitGroup
+	updates    chan func()
+	views      []view
+	current    int
+	cancelView context.CancelFunc // ends the tasks of the current view
 }
 
 // Run draws on an initialised screen until the user quits or ctx ends.
 func Run(ctx context.Context, screen tcell.Screen, o Options) {
 	ensemble := new(ensembleView)
-	a := &app{Options: o, updates: make(chan func()), leave: func() {}, views: []view{
+	a := &app{Options: o, updates: make(chan func()), cancelView: func() {}, views: []view{
 		ensemble, &sessionsView{ensemble: ensemble}, &znodesView{path: "/"}, new(changesView),
 		&watchesView{ensemble: ensemble}, &keysView{etcd: o.Etcd},
 	}}
@@ -128,7 +128,7 @@ func Run(ctx context.Context, screen tcell.Screen, o Options) {
 			case *tcell.EventResize:
 				screen.Sync()
 			case *tcell.EventKey:
-				if a.key(ctx, e) {
+				if a.handleKey(ctx, e) {
 					return
 				}
 			}
@@ -136,12 +136,12 @@ func Run(ctx context.Context, screen tcell.Screen, o Options) {
 	}
 }
 
-func (a *app) key(ctx context.Context, e *tcell.EventKey) (quit bool) {
+func (a *app) handleKey(ctx context.Context, e *tcell.EventKey) (quit bool) {
 	n := len(a.views)
 	switch {
 	case e.Key() == tcell.KeyCtrlC:
 		return true
-	case a.views[a.current].key(e):
+	case a.views[a.current].handleKey(e):
 	case e.Rune() == 'q':
 		return true
 	case e.Key() == tcell.KeyTab:
@@ -155,8 +155,8 @@ func (a *app) key(ctx context.Context, e *tcell.EventKey) (quit bool) {
 }
 
 func (a *app) show(ctx context.Context, index int) {
-	a.leave()
-	ctx, a.leave = context.WithCancel(ctx)
+	a.cancelView()
+	ctx, a.cancelView = context.WithCancel(ctx)
 	a.current = index
 	a.views[index].start(&tasks{a, ctx})
 }

@@ -114,7 +114,7 @@ func (v *watchesView) help() string {
 	return "g group by path or session   / filter   r reload"
 }
 
-func (v *watchesView) key(e *tcell.EventKey) bool {
+func (v *watchesView) handleKey(e *tcell.EventKey) bool {
 	switch {
 	case v.filter.editing:
 		if v.filter.edit(e) {
@@ -140,7 +140,7 @@ func (v *watchesView) render(c *canvas) {
 	case v.loading:
 		c.line(dim, "Waiting for the server…")
 	case v.err != nil:
-		c.problem(v.err)
+		c.errorLines(v.err)
 	default:
 		c.line(bold, fmt.Sprintf("Data watches on %s: %d", v.addr, len(v.watches)))
 		v.filter.render(c, "Filter")
@@ -157,7 +157,7 @@ func (v *watchesView) renderGroups(c *canvas) {
 	if v.bySession {
 		group, member = "SESSION", "PATHS"
 	}
-	from, to := v.selected.window(len(v.names), c.rest()/2)
+	from, to := v.selected.window(len(v.names), c.freeLines()/2)
 	var rows []row
 	for _, name := range v.names[from:to] {
 		rows = append(rows, row{plain, []string{strconv.Itoa(len(v.groups[name])), name}})

@@ -17,12 +17,12 @@ import (
 
 // znodesView shows a znode and its children.
 type znodesView struct {
-	path     string
-	wanted   chan string // the next path to load
-	node     *node       // nil while it is loaded
-	previous string      // the path before, which is selected if it is a child
-	format   format
-	find     znodeSearch
+	path       string
+	pathToLoad chan string // the next path to load
+	node       *node       // nil while it is loaded
+	previous   string      // the path before, which is selected if it is a child
+	format     format
+	find       znodeSearch
 
 	filter   string
 	editing  bool     // keys go to the filter
@@ -53,7 +53,7 @@ func loadNode(ctx context.Context, s *client.Client, path string) *node {
 
 func (v *znodesView) start(t *tasks) {
 	wanted := make(chan string, 1)
-	v.wanted, v.find.tasks = wanted, t
+	v.pathToLoad, v.find.tasks = wanted, t
 	v.find.stop() // its goroutine ended when the user left the view
 	t.repeat(func() {
 		err := t.withSession(func(s *client.Client) error {
@@ -65,25 +65,25 @@ func (v *znodesView) start(t *tasks) {
 				case <-s.Events(): // a change of the state
 				case path := <-wanted:
 					n := loadNode(t.ctx, s, path)
-					t.update(func() { v.loaded(path, n) })
+					t.update(func() { v.setNode(path, n) })
 				}
 			}
 			return proto.ErrSessionExpired
 		})
-		t.update(func() { v.loaded(v.path, &node{err: err}) })
+		t.update(func() { v.setNode(v.path, &node{err: err}) })
 	})
 }
 
 func (v *znodesView) open(path string) {
 	v.previous, v.path, v.node, v.filter, v.matches = v.path, path, nil, "", nil
 	select {
-	case <-v.wanted:
+	case <-v.pathToLoad:
 	default:
 	}
-	v.wanted <- path
+	v.pathToLoad <- path
 }
 
-func (v *znodesView) loaded(name string, n *node) {
+func (v *znodesView) setNode(name string, n *node) {
 	if name == v.path {
 		v.node, v.matches = n, n.children
 		v.selected = cursor(max(0, slices.Index(n.children, path.Base(v.previous))))
@@ -102,9 +102,9 @@ func (v *znodesView) help() string {
 	return "←→ move   / filter   s search   x hex   t text   r reload"
 }
 
-func (v *znodesView) key(e *tcell.EventKey) bool {
+func (v *znodesView) handleKey(e *tcell.EventKey) bool {
 	if v.find.visible {
-		chosen, used := v.find.key(e)
+		chosen, used := v.find.handleKey(e)
 		if chosen != "" {
 			v.open(chosen)
 		}
@@ -114,13 +114,13 @@ func (v *znodesView) key(e *tcell.EventKey) bool {
 	case v.selected.move(e, len(v.matches)):
 	case v.editing && v.node != nil:
 		v.editFilter(e)
-	case opens(e) && len(v.matches) > 0:
+	case isOpenKey(e) && len(v.matches) > 0:
 		v.open(client.Join(v.path, v.matches[v.selected]))
 	case e.Key() == tcell.KeyLeft:
 		v.open(path.Dir(v.path))
 	case e.Rune() == 'r':
 		v.open(v.path)
-	case v.format.key(e):
+	case v.format.handleKey(e):
 	case e.Rune() == 's' && !v.editing:
 		v.find.begin(v.path)
 	case e.Key() == tcell.KeyEscape:
@@ -173,7 +173,7 @@ func (v *znodesView) render(c *canvas) {
 	c.line(dim, "ACL "+formatACL(n.acl))
 	c.y++
 	lines := dataLines(n.data, v.format, c.width)
-	if room := max(1, c.rest()-min(len(n.children)+2, c.rest()/2)); len(lines) > room {
+	if room := max(1, c.freeLines()-min(len(n.children)+2, c.freeLines()/2)); len(lines) > room {
 		lines = append(lines[:room-1], "…")
 	}
 	for _, line := range lines {

@@ -27,8 +27,8 @@ func (v *znodeSearch) begin(root string) {
 	v.text.begin()
 }
 
-// key returns the path that the user has chosen, if any, and whether it has used e.
-func (v *znodeSearch) key(e *tcell.EventKey) (chosen string, used bool) {
+// handleKey returns the path that the user has chosen, if any, and whether it has used e.
+func (v *znodeSearch) handleKey(e *tcell.EventKey) (chosen string, used bool) {
 	switch {
 	case v.text.editing:
 		if v.text.edit(e) && v.text.text != "" {
@@ -41,10 +41,10 @@ func (v *znodeSearch) key(e *tcell.EventKey) (chosen string, used bool) {
 		}
 		v.visible = v.text.editing || v.text.text != ""
 	case v.selected.move(e, len(v.names)):
-	case opens(e) && len(v.names) > 0:
+	case isOpenKey(e) && len(v.names) > 0:
 		v.stop()
 		chosen, v.visible = v.names[v.selected], false
-	case closes(e):
+	case isCloseKey(e):
 		v.visible = v.stop()
 	case e.Rune() == 's':
 		v.stop()

@@ -5,7 +5,7 @@ import {call} from "./api.js";
 
 const historyLength = 5 * 60 * 1000;
 
-// samples contains the answers since the server's start, oldest first.
+// samples contains the answers of the last five minutes, oldest first. A restart empties it.
 export const samples = [];
 
 export const mayEdit = () => !samples.at(-1)?.readOnly;
