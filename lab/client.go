@@ -30,7 +30,9 @@ func (w *world) makeClients() {
 			if home == 0 {
 				home = k%w.sc.Servers + 1
 			}
-			w.clients = append(w.clients, &client{w: w, id: len(w.clients) + 1, group: g, home: home})
+			w.clients = append(w.clients, &client{
+				w: w, id: len(w.clients) + 1, group: g, home: home,
+			})
 		}
 	}
 }
@@ -43,7 +45,8 @@ func (c *client) start() {
 		c.nextSend = c.w.startTime + c.group.From + Micros(c.w.random.client.Int64N(int64(c.group.Every)))
 		c.w.at(c.nextSend, c.sendPeriodically)
 	default:
-		c.w.at(c.w.startTime+c.group.From+Micros(c.w.random.client.Int64N(int64(2*Millisecond))), c.sendNext)
+		c.w.at(c.w.startTime+c.group.From+Micros(c.w.random.client.Int64N(int64(2*Millisecond))),
+			c.sendNext)
 	}
 }
 
@@ -84,7 +87,8 @@ func (c *client) attempt(cmd *Command) {
 	cmd.Tries++
 	attempt := cmd.Tries
 	to := c.home
-	if c.group.Writers && !c.group.Spread || !c.group.Writers && c.group.Read == ReadLeader || c.usesPBFT() {
+	if c.group.Writers && !c.group.Spread || !c.group.Writers && c.group.Read == ReadLeader ||
+		c.usesPBFT() {
 		if to = c.leader; to == 0 {
 			to = c.nextServer(c.lastServer)
 		}
@@ -156,7 +160,8 @@ func (c *client) handleRefusal(cmd *Command, hint int) {
 func (c *client) retry(cmd *Command, hint int) {
 	w := c.w
 	repeatRead := (c.group.Read == ReadLeader || c.usesPBFT()) && cmd.Tries < 3
-	if !c.group.Writers && !repeatRead || c.group.Once && !cmd.alwaysRetry || w.now-cmd.sent >= writeTimeout {
+	if !c.group.Writers && !repeatRead || c.group.Once && !cmd.alwaysRetry ||
+		w.now-cmd.sent >= writeTimeout {
 		c.fail(cmd)
 		return
 	}
@@ -173,7 +178,9 @@ func (c *client) fail(cmd *Command) {
 	cmd.Done = c.w.now - c.w.startTime
 	if c.group.Writers {
 		c.w.stats.writeFailed(c.w)
-		c.w.record(Event{Kind: ClientFail, Server: cmd.Server, Index: -1, Client: c.id, Command: cmd.ID})
+		c.w.record(Event{
+			Kind: ClientFail, Server: cmd.Server, Index: -1, Client: c.id, Command: cmd.ID,
+		})
 	} else {
 		c.w.stats.readsFailed++
 	}
@@ -202,7 +209,8 @@ func (c *client) handleWriteReply(cmd *Command, position int) {
 	cmd.Done, cmd.OK, c.leader = w.now-w.startTime, true, cmd.Server
 	w.stats.writeAcked(w, w.now-cmd.sent)
 	w.record(Event{
-		Kind: ClientAck, Dur: w.now - cmd.sent, Server: cmd.Server, Epoch: h.epoch, Index: h.index, Client: c.id, Command: cmd.ID,
+		Kind: ClientAck, Dur: w.now - cmd.sent, Server: cmd.Server, Epoch: h.epoch, Index: h.index,
+		Client: c.id, Command: cmd.ID,
 	})
 	c.scheduleNext()
 }
@@ -224,7 +232,8 @@ func (c *client) handleReadReply(cmd *Command, server, entries int) {
 	if cmd.Stale > 0 {
 		kind = StaleRead
 		if w.protocol.Linearizable(c.group.Read) {
-			w.reportViolation("%s read %d of server %d misses %d acknowledged writes", cmd.Op, cmd.ID, server, cmd.Stale)
+			w.reportViolation("%s read %d of server %d misses %d acknowledged writes", cmd.Op,
+				cmd.ID, server, cmd.Stale)
 		}
 	}
 	w.stats.readAnswered(w, w.now-cmd.sent, cmd.Stale > 0)
@@ -234,7 +243,8 @@ func (c *client) handleReadReply(cmd *Command, server, entries int) {
 	}
 	cmd.Index, cmd.Epoch = index, epoch
 	w.record(Event{
-		Kind: kind, Dur: w.now - cmd.sent, Server: server, Epoch: epoch, Index: index, Name: cmd.Op, Client: c.id, Command: cmd.ID,
+		Kind: kind, Dur: w.now - cmd.sent, Server: server, Epoch: epoch, Index: index, Name: cmd.Op,
+		Client: c.id, Command: cmd.ID,
 	})
 	c.scheduleNext()
 }

@@ -35,7 +35,10 @@ func (t *commandTracker) init() { t.histories = map[int]*writeHistory{} }
 
 // newCommand creates the next command of a client.
 func (t *commandTracker) newCommand(c *client) *Command {
-	cmd := &Command{ID: len(t.all) + 1, Client: c.id, Op: "write", Sent: c.w.now - c.w.startTime, Index: -1, sent: c.w.now}
+	cmd := &Command{
+		ID: len(t.all) + 1, Client: c.id, Op: "write", Sent: c.w.now - c.w.startTime, Index: -1,
+		sent: c.w.now,
+	}
 	if c.group.Writers {
 		cmd.payload = make([]byte, c.w.sc.Size)
 		binary.BigEndian.PutUint64(cmd.payload, uint64(cmd.ID))
@@ -113,7 +116,8 @@ func (t *commandTracker) removed(w *world, server, cmd int, epoch, index int64, 
 func (t *commandTracker) committed(s *Server, cmd int, epoch, index int64) {
 	h := t.historyOf(cmd)
 	if !h.committed {
-		h.committed, h.firstCommit, h.committedAs = true, entryRef{s.id, s.epoch, 0}, entryRef{0, epoch, index}
+		h.committed, h.firstCommit, h.committedAs = true, entryRef{s.id, s.epoch, 0},
+			entryRef{0, epoch, index}
 		s.w.stats.commits++
 	}
 }
@@ -159,7 +163,8 @@ func (t *commandTracker) describeOutcome(w *world, c *Command) {
 			h.proposed[0].server, c.Epoch, c.Index)
 	default:
 		c.Fate = Pending
-		c.Why = fmt.Sprintf("%d:%d is on the disk of %s", c.Epoch, c.Index, formatServers(h.serversWith(c.Epoch, c.Index)))
+		c.Why = fmt.Sprintf("%d:%d is on the disk of %s", c.Epoch, c.Index,
+			formatServers(h.serversWith(c.Epoch, c.Index)))
 	}
 }
 
@@ -188,11 +193,13 @@ func (h *writeHistory) whyCommitted(slots bool) string {
 			fe, fi, what, e, i)
 	}
 	if !slots && h.firstCommit.epoch > e {
-		return fmt.Sprintf("kept: server %d had %d:%d in its log when it was elected for %d", h.firstCommit.server, e, i, h.firstCommit.epoch)
+		return fmt.Sprintf("kept: server %d had %d:%d in its log when it was elected for %d",
+			h.firstCommit.server, e, i, h.firstCommit.epoch)
 	}
 	if !slots && h.secondCommit.epoch > e {
 		return fmt.Sprintf("a quorum had it on disk in %d, but only server %d knew that; server "+
-			"%d had it in its log when %d began", e, h.firstCommit.server, h.secondCommit.server, h.secondCommit.epoch)
+			"%d had it in its log when %d began", e, h.firstCommit.server, h.secondCommit.server,
+			h.secondCommit.epoch)
 	}
 	return fmt.Sprintf("a quorum had it on disk in %d", e)
 }

@@ -59,7 +59,10 @@ func (d *disk) startBatch(s *Server) {
 		took = s.fsyncTime(bytes)
 		last := &d.batch[n-1]
 		s.w.stats.countFsync(s.w, took)
-		s.w.record(Event{Kind: Fsync, Dur: took, Server: s.id, Epoch: s.epoch, Index: last.Index, Name: last.Kind, Bytes: bytes})
+		s.w.record(Event{
+			Kind: Fsync, Dur: took, Server: s.id, Epoch: s.epoch, Index: last.Index,
+			Name: last.Kind, Bytes: bytes,
+		})
 	}
 	s.after(took, func() { d.finishBatch(s) })
 }

@@ -35,7 +35,8 @@ func (w *world) scheduleSteps() {
 func (w *world) runTriggers(e *Event) {
 	for i := 0; i < len(w.triggers); i++ {
 		t := w.triggers[i]
-		if e.Kind != t.on || e.Server != w.leaderID() || t.on == Propose && e.Command == 0 || t.on == Serve && e.Name != "leads" {
+		if e.Kind != t.on || e.Server != w.leaderID() || t.on == Propose && e.Command == 0 ||
+			t.on == Serve && e.Name != "leads" {
 			continue
 		}
 		w.triggers = slices.Delete(w.triggers, i, i+1)
@@ -99,7 +100,10 @@ func verbs() []verb {
 			w.stats.countFault(w, nil)
 			for _, id := range a.left {
 				w.servers[id-1].disk.slowdown = a.factor
-				w.record(Event{Kind: SlowDisk, Server: id, Index: -1, Note: fmt.Sprintf("%g times as slow", a.factor)})
+				w.record(Event{
+					Kind: SlowDisk, Server: id, Index: -1,
+					Note: fmt.Sprintf("%g times as slow", a.factor),
+				})
 			}
 			return formatServers(a.left)
 		}},
@@ -157,7 +161,8 @@ func (st *Step) check(sc *Scenario) error {
 	for i := 0; i < len(st.Args); i++ {
 		w := st.Args[i]
 		switch {
-		case slices.Contains([]string{"leader", "followers", "others", "all", "down", "spares", ">", "-"}, w):
+		case slices.Contains([]string{"leader", "followers", "others", "all", "down", "spares", ">",
+			"-"}, w):
 		case w == "server" || w == "follower":
 			if i++; i == len(st.Args) {
 				return fmt.Errorf("expected a number after %s", w)
@@ -236,7 +241,8 @@ func (w *world) resolveServers(word string, except []int) []int {
 		var ids []int
 		for _, s := range w.servers {
 			switch {
-			case word == "others" && slices.Contains(except, s.id), word == "down" && s.up, word == "spares" && s.id <= w.sc.Servers,
+			case word == "others" && slices.Contains(except, s.id), word == "down" && s.up,
+				word == "spares" && s.id <= w.sc.Servers,
 				word == "all" && s.id > w.sc.Servers:
 			default:
 				ids = append(ids, s.id)
@@ -322,7 +328,10 @@ func slowLinks(w *world, a *args) string {
 	w.stats.countFault(w, nil)
 	slow := func(x, y int) {
 		w.slowdown[x-1][y-1] = a.factor
-		w.record(Event{Kind: SlowLink, Server: x, Peer: y, Index: -1, Note: fmt.Sprintf("%g times as slow", a.factor)})
+		w.record(Event{
+			Kind: SlowLink, Server: x, Peer: y, Index: -1,
+			Note: fmt.Sprintf("%g times as slow", a.factor),
+		})
 	}
 	w.forEachLink(a.left, a.right, func(x, y int) {
 		slow(x, y)

@@ -217,12 +217,17 @@ func (c *collector) readAnswered(_ *world, took Micros, stale bool) {
 
 func (c *collector) measures(w *world) Measures {
 	m := Measures{
-		TimeToLeader: -1, Unavailable: -1, Messages: c.messages, Bytes: c.bytes, Fsyncs: c.fsyncCount, Commits: c.commits, Elections: c.elections,
-		Leaders: c.leaders, Cut: c.removed, StaleReads: c.stale, Reads: c.reads, ReadsFailed: c.readsFailed, Acked: c.ackCount, Failed: c.failCount,
-		CommitLatency: quantiles(c.commitLat), AckLatency: quantiles(c.ackLat), ReadLatency: quantiles(c.readLat),
-		Diffs: c.diffs, Truncs: c.truncs, Snaps: c.snaps, Probes: c.probes, LongestProbeRounds: c.maxConsecutiveProbes,
-		ByzantineServers: w.numByzantine(), ByzantineViolations: c.byzantineViolations,
-		RoundTrips: -1, MessagesPerCommit: -1, BytesPerCommit: -1, FsyncsPerCommit: -1, ElectionsPerFault: -1,
+		TimeToLeader: -1, Unavailable: -1, Messages: c.messages, Bytes: c.bytes,
+		Fsyncs: c.fsyncCount, Commits: c.commits, Elections: c.elections,
+		Leaders: c.leaders, Cut: c.removed, StaleReads: c.stale, Reads: c.reads,
+		ReadsFailed: c.readsFailed, Acked: c.ackCount, Failed: c.failCount,
+		CommitLatency: quantiles(c.commitLat), AckLatency: quantiles(c.ackLat),
+		ReadLatency: quantiles(c.readLat),
+		Diffs:       c.diffs, Truncs: c.truncs, Snaps: c.snaps, Probes: c.probes,
+		LongestProbeRounds: c.maxConsecutiveProbes,
+		ByzantineServers:   w.numByzantine(), ByzantineViolations: c.byzantineViolations,
+		RoundTrips: -1, MessagesPerCommit: -1, BytesPerCommit: -1, FsyncsPerCommit: -1,
+		ElectionsPerFault: -1,
 	}
 	m.TimeToLeader = c.leaderTimeAtStart
 	for _, took := range c.leaderTimesAfterFaults {
@@ -233,7 +238,8 @@ func (c *collector) measures(w *world) Measures {
 	}
 	if c.commits > 0 {
 		n := float64(c.commits)
-		m.MessagesPerCommit, m.BytesPerCommit, m.FsyncsPerCommit = float64(c.messages)/n, float64(c.bytes)/n, float64(c.fsyncCount)/n
+		m.MessagesPerCommit, m.BytesPerCommit, m.FsyncsPerCommit = float64(c.messages)/n,
+			float64(c.bytes)/n, float64(c.fsyncCount)/n
 	}
 	if c.faults > 0 {
 		m.ElectionsPerFault = float64(c.elections) / float64(c.faults)

@@ -40,7 +40,10 @@ func (p *pipe) send(s *Server, m *Message) {
 		w.lastMessageID++
 		m.id = w.lastMessageID
 		w.stats.countMessage(w, m.Bytes)
-		w.record(Event{Kind: Send, Server: p.from, Peer: p.to, Epoch: m.Epoch, Index: m.Index, Name: m.Name, Msg: m.id, Bytes: m.Bytes, Note: m.Note})
+		w.record(Event{
+			Kind: Send, Server: p.from, Peer: p.to, Epoch: m.Epoch, Index: m.Index, Name: m.Name,
+			Msg: m.id, Bytes: m.Bytes, Note: m.Note,
+		})
 		s.cpuFreeAt = max(w.now, s.cpuFreeAt) + sendCost
 	}
 	pk := packet{m, s.generation}
@@ -98,7 +101,10 @@ func (p *pipe) deliver(pk packet) {
 
 func (p *pipe) receive(s *Server, pk packet) {
 	m := pk.m
-	p.w.record(Event{Kind: Recv, Server: p.to, Peer: p.from, Epoch: m.Epoch, Index: m.Index, Name: m.Name, Msg: m.id, Bytes: m.Bytes, Note: m.Note})
+	p.w.record(Event{
+		Kind: Recv, Server: p.to, Peer: p.from, Epoch: m.Epoch, Index: m.Index, Name: m.Name,
+		Msg: m.id, Bytes: m.Bytes, Note: m.Note,
+	})
 	p.notifySender(pk, true)
 	if p.link == nil {
 		s.node.Recv(p.from, m)
@@ -112,7 +118,10 @@ func (p *pipe) recordLoss(pk packet) {
 	if m == nil {
 		return
 	}
-	p.w.record(Event{Kind: Lost, Server: p.to, Peer: p.from, Epoch: m.Epoch, Index: m.Index, Name: m.Name, Msg: m.id, Bytes: m.Bytes})
+	p.w.record(Event{
+		Kind: Lost, Server: p.to, Peer: p.from, Epoch: m.Epoch, Index: m.Index, Name: m.Name,
+		Msg: m.id, Bytes: m.Bytes,
+	})
 	p.notifySender(pk, false)
 }
 
@@ -243,7 +252,10 @@ func (s *Server) Dial(to int, until Micros, wanted func() bool) {
 		switch {
 		case !wanted():
 		case o.up && ok && n.Accepts() && !w.isCut(s.id, to) && !w.isCut(to, s.id):
-			l := &Link{w: w, ends: [2]*Server{s, o}, generation: [2]int{s.generation, o.generation}, endOpen: [2]bool{true, true}}
+			l := &Link{
+				w: w, ends: [2]*Server{s, o}, generation: [2]int{s.generation, o.generation},
+				endOpen: [2]bool{true, true},
+			}
 			l.forward = &pipe{w: w, from: s.id, to: to, link: l}
 			l.back = &pipe{w: w, from: to, to: s.id, link: l}
 			s.links, o.links = append(s.links, l), append(o.links, l)
@@ -262,7 +274,8 @@ func (w *world) notifyPeers(a, b *Server) {
 	genA, genB := a.generation, b.generation
 	w.after(redialInterval/2+Micros(w.random.net.Int64N(int64(redialInterval))), func() {
 		switch {
-		case a.generation != genA || b.generation != genB || w.isCut(a.id, b.id) || w.isCut(b.id, a.id):
+		case a.generation != genA || b.generation != genB || w.isCut(a.id, b.id) ||
+			w.isCut(b.id, a.id):
 		case a.up && b.up:
 			a.node.PeerUp(b.id)
 			b.node.PeerUp(a.id)

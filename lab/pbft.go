@@ -146,7 +146,9 @@ func (n *pbftNode) reportRole() {
 		n.s.RecordRole("backup", primary, int64(view), "")
 	case !n.s.serving || n.s.epoch != int64(view):
 		n.s.RecordRole("primary", primary, int64(view), "")
-		same := slices.DeleteFunc(slices.Clone(n.views), func(v pbft.View) bool { return v != view })
+		same := slices.DeleteFunc(slices.Clone(n.views), func(v pbft.View) bool {
+			return v != view
+		})
 		if len(same) >= n.s.w.quorum() {
 			n.s.RecordServing(true, int64(view), int64(len(n.applied)))
 		}
@@ -185,7 +187,9 @@ func (n *pbftNode) store(records []pbft.Record, then []pbft.Envelope) {
 }
 
 func (n *pbftNode) send(to int, m *pbft.Message) {
-	msg := &Message{Name: string(m.Type), Epoch: int64(m.View), Index: -1, Bytes: n.size(m), Body: m}
+	msg := &Message{
+		Name: string(m.Type), Epoch: int64(m.View), Index: -1, Bytes: n.size(m), Body: m,
+	}
 	if m.Seq > 0 {
 		msg.Index = int64(m.Seq)
 	}
@@ -194,7 +198,8 @@ func (n *pbftNode) send(to int, m *pbft.Message) {
 		return
 	}
 	if m.Executed != nil {
-		n.s.RecordLearnerSync(to, "snapshot", msg.Epoch, msg.Index, "the state at a stable checkpoint")
+		n.s.RecordLearnerSync(to, "snapshot", msg.Epoch, msg.Index,
+			"the state at a stable checkpoint")
 	}
 	n.s.Send(to, msg)
 }

@@ -51,8 +51,10 @@ func (p raftProtocol) Boot(s *Server) Node {
 	n.savedTerm, n.savedVote = hs.Term, hs.Vote
 	var err error
 	n.rn, err = raft.NewRawNode(&raft.Config{
-		ID: uint64(s.ID()), ElectionTick: n.electionTick, HeartbeatTick: 1, Storage: n.storage, AsyncStorageWrites: true, MaxSizePerMsg: 1 << 20,
-		MaxInflightMsgs: 512, CheckQuorum: p.preVote, PreVote: p.preVote, Logger: discardLogger{}, StepDownOnRemoval: true,
+		ID: uint64(s.ID()), ElectionTick: n.electionTick, HeartbeatTick: 1, Storage: n.storage,
+		AsyncStorageWrites: true, MaxSizePerMsg: 1 << 20,
+		MaxInflightMsgs: 512, CheckQuorum: p.preVote, PreVote: p.preVote, Logger: discardLogger{},
+		StepDownOnRemoval: true,
 	})
 	if err != nil {
 		panic(err) // the scenario has been validated
@@ -74,7 +76,9 @@ func newRaftDisk(s *Server) *raft.MemoryStorage {
 	for _, id := range s.InitialVoters() {
 		cs.Voters = append(cs.Voters, uint64(id))
 	}
-	_ = d.ApplySnapshot(raftpb.Snapshot{Metadata: raftpb.SnapshotMetadata{ConfState: cs, Index: firstIndex, Term: 1}})
+	_ = d.ApplySnapshot(raftpb.Snapshot{
+		Metadata: raftpb.SnapshotMetadata{ConfState: cs, Index: firstIndex, Term: 1},
+	})
 	_ = d.SetHardState(raftpb.HardState{Term: 1, Commit: firstIndex})
 	return d
 }
@@ -158,8 +162,10 @@ func (n *raftNode) Recv(_ int, m *Message) {
 			n.elapsed = 0
 		}
 	}
-	if msg.Type == raftpb.MsgAppResp && msg.Reject && n.state == raft.StateLeader && msg.Term == n.term {
-		n.s.RecordLearnerSync(int(msg.From), "probe", int64(msg.Term), int64(msg.Index)-firstIndex, "")
+	if msg.Type == raftpb.MsgAppResp && msg.Reject && n.state == raft.StateLeader &&
+		msg.Term == n.term {
+		n.s.RecordLearnerSync(int(msg.From), "probe", int64(msg.Term), int64(msg.Index)-firstIndex,
+			"")
 	}
 	_ = n.rn.Step(msg) // the library may reject a message
 	n.handleReady()
@@ -232,7 +238,8 @@ func (n *raftNode) reportRole() {
 }
 
 var raftRoles = [...]string{
-	raft.StateFollower: "follower", raft.StateCandidate: "candidate", raft.StateLeader: "leader", raft.StatePreCandidate: "pre-candidate",
+	raft.StateFollower: "follower", raft.StateCandidate: "candidate", raft.StateLeader: "leader",
+	raft.StatePreCandidate: "pre-candidate",
 }
 
 // reportProposals records a new leader's first entry, and the commands that a leader appends to its
@@ -259,7 +266,8 @@ func (n *raftNode) reportProposals(rd *raft.Ready) {
 // of its term.
 func (n *raftNode) reportCommit(index uint64) {
 	n.committed = index
-	if n.state == raft.StateLeader && !n.serving && n.termStartIndex > 1 && index >= n.termStartIndex {
+	if n.state == raft.StateLeader && !n.serving && n.termStartIndex > 1 &&
+		index >= n.termStartIndex {
 		n.serving = true
 		n.s.RecordServing(true, int64(n.term), int64(index)-firstIndex)
 	}
@@ -285,7 +293,9 @@ func (n *raftNode) send(m raftpb.Message) {
 	if m.Type == raftpb.MsgVoteResp && !m.Reject && m.Term == n.term {
 		n.elapsed = 0
 	}
-	msg := &Message{Name: m.Type.String(), Epoch: int64(m.Term), Index: -1, Bytes: m.Size(), Body: &m}
+	msg := &Message{
+		Name: m.Type.String(), Epoch: int64(m.Term), Index: -1, Bytes: m.Size(), Body: &m,
+	}
 	switch m.Type {
 	case raftpb.MsgApp:
 		msg.Index = int64(m.Index) + int64(len(m.Entries)) - firstIndex
@@ -313,10 +323,12 @@ func (n *raftNode) send(m raftpb.Message) {
 func raftNote(m *raftpb.Message) string {
 	switch m.Type {
 	case raftpb.MsgApp:
-		return fmt.Sprintf("%d entries after %d (term %d), commit %d", len(m.Entries), int64(m.Index)-firstIndex, m.LogTerm, int64(m.Commit)-firstIndex)
+		return fmt.Sprintf("%d entries after %d (term %d), commit %d", len(m.Entries),
+			int64(m.Index)-firstIndex, m.LogTerm, int64(m.Commit)-firstIndex)
 	case raftpb.MsgAppResp:
 		if m.Reject {
-			return fmt.Sprintf("rejected %d, hint %d (term %d)", int64(m.Index)-firstIndex, int64(m.RejectHint)-firstIndex, m.LogTerm)
+			return fmt.Sprintf("rejected %d, hint %d (term %d)", int64(m.Index)-firstIndex,
+				int64(m.RejectHint)-firstIndex, m.LogTerm)
 		}
 	case raftpb.MsgVote, raftpb.MsgPreVote:
 		return fmt.Sprintf("last entry %d (term %d)", int64(m.Index)-firstIndex, m.LogTerm)
@@ -338,7 +350,9 @@ func (n *raftNode) append(m raftpb.Message) {
 	if !same {
 		n.savedTerm, n.savedVote = m.Term, m.Vote
 	}
-	wr := Write{Kind: "vote", Index: -1, Bytes: 32, Lazy: same && len(m.Entries) == 0 && m.Snapshot == nil}
+	wr := Write{
+		Kind: "vote", Index: -1, Bytes: 32, Lazy: same && len(m.Entries) == 0 && m.Snapshot == nil,
+	}
 	for i := range m.Entries {
 		wr.Bytes += m.Entries[i].Size() + 16
 	}
@@ -385,7 +399,8 @@ func (n *raftNode) persist(m *raftpb.Message) {
 			e := &old[i]
 			why := fmt.Sprintf("an append by the leader of term %d took its place", n.term)
 			if n.lead != 0 {
-				why = fmt.Sprintf("an append by server %d, the leader of term %d, took its place", n.lead, n.term)
+				why = fmt.Sprintf("an append by server %d, the leader of term %d, took its place",
+					n.lead, n.term)
 			}
 			if i < len(m.Entries) && m.Entries[i].Term == e.Term {
 				continue

@@ -61,7 +61,8 @@ type Step struct {
 // newScenario returns a scenario with the default settings.
 func newScenario(name, text string) *Scenario {
 	return &Scenario{
-		Name: name, Title: name, Text: text, Servers: 5, Duration: 5 * Second, Latency: 500 * Microsecond, Fsync: Millisecond,
+		Name: name, Title: name, Text: text, Servers: 5, Duration: 5 * Second,
+		Latency: 500 * Microsecond, Fsync: Millisecond,
 		Heartbeat: 100 * Millisecond, Timeout: Second, Retain: 500, Snapshot: 1000, Size: 128,
 	}
 }
@@ -126,7 +127,8 @@ func (sc *Scenario) validate() error {
 		return errors.New("expected 1 to 15 servers, and at most 5 spares")
 	case sc.Duration <= 0 || sc.Duration > 600*Second:
 		return errors.New("expected a duration of up to 10 minutes")
-	case sc.Latency <= 0 || sc.Fsync <= 0 || sc.Heartbeat < 2*Millisecond || sc.Timeout < 2*sc.Heartbeat:
+	case sc.Latency <= 0 || sc.Fsync <= 0 || sc.Heartbeat < 2*Millisecond ||
+		sc.Timeout < 2*sc.Heartbeat:
 		return errors.New("expected a latency, an fsync time, and a timeout of at least 2 heartbeats of at least 2 ms")
 	case sc.Retain < 500 || sc.Snapshot < 1:
 		// 500 is zab.DefaultCommitLogSize.
@@ -149,7 +151,9 @@ func (sc *Scenario) validate() error {
 }
 
 func (sc *Scenario) changesVoters() bool {
-	return slices.ContainsFunc(sc.Steps, func(s Step) bool { return s.Verb == "add" || s.Verb == "remove" })
+	return slices.ContainsFunc(sc.Steps, func(s Step) bool {
+		return s.Verb == "add" || s.Verb == "remove"
+	})
 }
 
 func (sc *Scenario) parseLine(line string) (err error) {

@@ -19,32 +19,64 @@ var allMeasures = []measure{
 		}
 		return float64(m.ByzantineViolations)
 	}},
-	{"timeToLeader", "time to a leader", "us", func(m *Measures) float64 { return float64(m.TimeToLeader) }},
-	{"unavailable", "longest wait for a write", "us", func(m *Measures) float64 { return float64(m.Unavailable) }},
+	{"timeToLeader", "time to a leader", "us", func(m *Measures) float64 {
+		return float64(m.TimeToLeader)
+	}},
+	{"unavailable", "longest wait for a write", "us", func(m *Measures) float64 {
+		return float64(m.Unavailable)
+	}},
 	{"elections", "elections", "1", func(m *Measures) float64 { return float64(m.Elections) }},
 	{"leaders", "leaders", "1", func(m *Measures) float64 { return float64(m.Leaders) }},
-	{"electionsPerFault", "elections per fault", "1", func(m *Measures) float64 { return m.ElectionsPerFault }},
-	{"commitLatency.p50", "commit latency, median", "us", func(m *Measures) float64 { return float64(m.CommitLatency.P50) }},
-	{"commitLatency.p99", "commit latency, p99", "us", func(m *Measures) float64 { return float64(m.CommitLatency.P99) }},
-	{"roundTrips", "round trips per commit", "1", func(m *Measures) float64 { return m.RoundTrips }},
-	{"ackLatency.p50", "write latency, median", "us", func(m *Measures) float64 { return float64(m.AckLatency.P50) }},
-	{"ackLatency.p99", "write latency, p99", "us", func(m *Measures) float64 { return float64(m.AckLatency.P99) }},
-	{"readLatency.p50", "read latency, median", "us", func(m *Measures) float64 { return float64(m.ReadLatency.P50) }},
-	{"readLatency.p99", "read latency, p99", "us", func(m *Measures) float64 { return float64(m.ReadLatency.P99) }},
-	{"messagesPerCommit", "messages per commit", "1", func(m *Measures) float64 { return m.MessagesPerCommit }},
-	{"bytesPerCommit", "bytes per commit", "bytes", func(m *Measures) float64 { return m.BytesPerCommit }},
-	{"fsyncsPerCommit", "fsyncs per commit", "1", func(m *Measures) float64 { return m.FsyncsPerCommit }},
+	{"electionsPerFault", "elections per fault", "1", func(m *Measures) float64 {
+		return m.ElectionsPerFault
+	}},
+	{"commitLatency.p50", "commit latency, median", "us", func(m *Measures) float64 {
+		return float64(m.CommitLatency.P50)
+	}},
+	{"commitLatency.p99", "commit latency, p99", "us", func(m *Measures) float64 {
+		return float64(m.CommitLatency.P99)
+	}},
+	{"roundTrips", "round trips per commit", "1", func(m *Measures) float64 {
+		return m.RoundTrips
+	}},
+	{"ackLatency.p50", "write latency, median", "us", func(m *Measures) float64 {
+		return float64(m.AckLatency.P50)
+	}},
+	{"ackLatency.p99", "write latency, p99", "us", func(m *Measures) float64 {
+		return float64(m.AckLatency.P99)
+	}},
+	{"readLatency.p50", "read latency, median", "us", func(m *Measures) float64 {
+		return float64(m.ReadLatency.P50)
+	}},
+	{"readLatency.p99", "read latency, p99", "us", func(m *Measures) float64 {
+		return float64(m.ReadLatency.P99)
+	}},
+	{"messagesPerCommit", "messages per commit", "1", func(m *Measures) float64 {
+		return m.MessagesPerCommit
+	}},
+	{"bytesPerCommit", "bytes per commit", "bytes", func(m *Measures) float64 {
+		return m.BytesPerCommit
+	}},
+	{"fsyncsPerCommit", "fsyncs per commit", "1", func(m *Measures) float64 {
+		return m.FsyncsPerCommit
+	}},
 	{"throughput", "throughput", "1/s", func(m *Measures) float64 { return m.Throughput }},
 	{"acked", "writes answered", "1", func(m *Measures) float64 { return float64(m.Acked) }},
 	{"failed", "writes given up", "1", func(m *Measures) float64 { return float64(m.Failed) }},
 	{"reads", "reads", "1", func(m *Measures) float64 { return float64(m.Reads) }},
-	{"readsFailed", "reads given up", "1", func(m *Measures) float64 { return float64(m.ReadsFailed) }},
+	{"readsFailed", "reads given up", "1", func(m *Measures) float64 {
+		return float64(m.ReadsFailed)
+	}},
 	{"staleReads", "stale reads", "1", func(m *Measures) float64 { return float64(m.StaleReads) }},
 	{"cut", "entries cut", "1", func(m *Measures) float64 { return float64(m.Cut) }},
-	{"diffs", "learners brought up by DIFF", "1", func(m *Measures) float64 { return float64(m.Diffs) }},
+	{"diffs", "learners brought up by DIFF", "1", func(m *Measures) float64 {
+		return float64(m.Diffs)
+	}},
 	{"truncs", "by TRUNC", "1", func(m *Measures) float64 { return float64(m.Truncs) }},
 	{"snaps", "by a snapshot", "1", func(m *Measures) float64 { return float64(m.Snaps) }},
-	{"probes", "appends rejected in search of the common prefix", "1", func(m *Measures) float64 { return float64(m.Probes) }},
+	{"probes", "appends rejected in search of the common prefix", "1", func(m *Measures) float64 {
+		return float64(m.Probes)
+	}},
 }
 
 // Aggregate aggregates runs of the same scenario and protocol with successive seeds. It leaves out
@@ -52,7 +84,8 @@ var allMeasures = []measure{
 func Aggregate(runs []Run) Series {
 	first := &runs[0]
 	s := Series{
-		Scenario: first.Scenario, Title: first.Title, Protocol: first.Protocol, Servers: first.Servers, Seed: first.Seed, Seeds: len(runs),
+		Scenario: first.Scenario, Title: first.Title, Protocol: first.Protocol,
+		Servers: first.Servers, Seed: first.Seed, Seeds: len(runs),
 	}
 	for i := range runs {
 		if vs := runs[i].Violations; len(vs) > 0 {
@@ -75,7 +108,8 @@ func Aggregate(runs []Run) Series {
 		slices.Sort(vs)
 		n := len(vs)
 		s.Stats = append(s.Stats, Stat{
-			Name: m.name, Title: m.title, Unit: m.unit, N: n, Median: vs[rank(n, 50)], P99: vs[rank(n, 99)], Min: vs[0], Max: vs[n-1],
+			Name: m.name, Title: m.title, Unit: m.unit, N: n, Median: vs[rank(n, 50)],
+			P99: vs[rank(n, 99)], Min: vs[0], Max: vs[n-1],
 		})
 	}
 	return s

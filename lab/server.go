@@ -97,7 +97,9 @@ func (s *Server) RecordRole(role string, leader int, epoch int64, note string) {
 		return
 	}
 	s.role, s.leader, s.epoch, s.serving = role, leader, epoch, false
-	s.w.record(Event{Kind: Role, Server: s.id, Peer: leader, Epoch: epoch, Index: -1, Name: role, Note: note})
+	s.w.record(Event{
+		Kind: Role, Server: s.id, Peer: leader, Epoch: epoch, Index: -1, Name: role, Note: note,
+	})
 	s.w.rolesChanged()
 }
 
@@ -106,7 +108,9 @@ func (s *Server) SetEpoch(epoch int64) { s.epoch = epoch }
 
 // Voted reports that the server has voted for a candidate.
 func (s *Server) Voted(candidate int, round int64, note string) {
-	s.w.record(Event{Kind: Vote, Server: s.id, Peer: candidate, Epoch: round, Index: -1, Note: note})
+	s.w.record(Event{
+		Kind: Vote, Server: s.id, Peer: candidate, Epoch: round, Index: -1, Note: note,
+	})
 }
 
 // Campaigned reports that an election with this round or term has begun.
@@ -163,13 +167,17 @@ func (s *Server) RecordCommit(position, cmd int, epoch, index int64) {
 
 // RecordLearnerSync reports how this server, the leader, synchronises another one.
 func (s *Server) RecordLearnerSync(learner int, how string, epoch, index int64, note string) {
-	s.w.record(Event{Kind: Sync, Server: s.id, Peer: learner, Epoch: epoch, Index: index, Name: how, Note: note})
+	s.w.record(Event{
+		Kind: Sync, Server: s.id, Peer: learner, Epoch: epoch, Index: index, Name: how, Note: note,
+	})
 	s.w.stats.countLearnerSync(s.w, learner, how)
 }
 
 // RecordVoters reports the configuration that this server uses.
 func (s *Server) RecordVoters(voters []int) {
-	s.w.record(Event{Kind: Member, Server: s.id, Epoch: s.epoch, Index: -1, Note: fmt.Sprint("voters ", voters)})
+	s.w.record(Event{
+		Kind: Member, Server: s.id, Epoch: s.epoch, Index: -1, Note: fmt.Sprint("voters ", voters),
+	})
 }
 
 // Answer tells a client that its command has been applied.

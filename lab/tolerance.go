@@ -41,7 +41,8 @@ func Warnings(sc *Scenario, protocolName string, seed uint64) []string {
 	switch faulty, byzantine := countFaults(sc, seed); {
 	case byzantine > pbft.MaxFaulty(n):
 		warnings = append(warnings, fmt.Sprintf("too few servers: with %d of %d Byzantine, PBFT "+
-			"guarantees nothing; it needs 3f + 1 = %d servers for that", byzantine, n, 3*byzantine+1))
+			"guarantees nothing; it needs 3f + 1 = %d servers for that", byzantine, n,
+			3*byzantine+1))
 	case n-faulty < pbft.Quorum(n):
 		warnings = append(warnings, fmt.Sprintf("too few servers: with %d of %d faulty at the "+
 			"same time, PBFT has no quorum of %d and waits; 3f + 1 = %d servers tolerate that",

@@ -61,7 +61,8 @@ func newWorld(sc *Scenario, p Protocol, seed uint64, record bool) *world {
 	w := &world{sc: sc, protocol: p, seed: seed, names: map[string]int{}}
 	w.rec.on = record
 	newRand := func(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, stream)) }
-	w.random.net, w.random.disk, w.random.fault, w.random.client = newRand(1), newRand(2), newRand(3), newRand(4)
+	w.random.net, w.random.disk, w.random.fault, w.random.client = newRand(1), newRand(2),
+		newRand(3), newRand(4)
 	n := sc.Servers + sc.Spares
 	for id := 1; id <= n; id++ {
 		w.servers = append(w.servers, &Server{w: w, id: id, clockRate: 1})
@@ -76,7 +77,8 @@ func newWorld(sc *Scenario, p Protocol, seed uint64, record bool) *world {
 			row = append(row, &pipe{w: w, from: from, to: to})
 		}
 		w.pipes = append(w.pipes, row)
-		w.cuts, w.cutAt, w.slowdown = append(w.cuts, make([]int, n)), append(w.cutAt, make([]Micros, n)), append(w.slowdown, make([]float64, n))
+		w.cuts, w.cutAt, w.slowdown = append(w.cuts, make([]int, n)),
+			append(w.cutAt, make([]Micros, n)), append(w.slowdown, make([]float64, n))
 	}
 	w.writes.init()
 	w.stats.init()
@@ -261,7 +263,9 @@ func (w *world) startScenario() {
 		if !s.up {
 			continue
 		}
-		w.record(Event{Kind: Role, Server: s.id, Peer: s.leader, Epoch: s.epoch, Index: -1, Name: s.role})
+		w.record(Event{
+			Kind: Role, Server: s.id, Peer: s.leader, Epoch: s.epoch, Index: -1, Name: s.role,
+		})
 		if s.serving {
 			w.record(Event{Kind: Serve, Server: s.id, Epoch: s.epoch, Index: -1, Name: "leads"})
 		}
@@ -284,9 +288,11 @@ func (w *world) finish() *Run {
 	w.ended = true
 	w.stats.stop(w)
 	r := &Run{
-		Scenario: w.sc.Name, Title: w.sc.Title, About: w.sc.About, Protocol: w.protocol.Name(), Seed: w.seed, Servers: w.sc.Servers, Duration: w.sc.Duration,
+		Scenario: w.sc.Name, Title: w.sc.Title, About: w.sc.About, Protocol: w.protocol.Name(),
+		Seed: w.seed, Servers: w.sc.Servers, Duration: w.sc.Duration,
 		SkipFrom: w.sc.SkipFrom, SkipUntil: w.sc.SkipUntil,
-		Marks: w.marks, Events: w.rec.events, Measures: w.stats.measures(w), Violations: w.violations,
+		Marks: w.marks, Events: w.rec.events, Measures: w.stats.measures(w),
+		Violations:          w.violations,
 		ByzantineViolations: w.byzantineViolations, Focus: w.sc.Focus,
 	}
 	if w.rec.on {

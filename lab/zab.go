@@ -32,10 +32,15 @@ func (zabProtocol) Boot(s *Server) Node {
 	if s.Stored == nil {
 		s.Stored = &zabDisk{config: zabConfig(s.InitialVoters(), 0)}
 	}
-	n := &zabNode{s: s, disk: s.Stored.(*zabDisk), learnerLinks: map[int]*Link{}, snapshots: map[int][]zab.Txn{}}
+	n := &zabNode{
+		s: s, disk: s.Stored.(*zabDisk), learnerLinks: map[int]*Link{},
+		snapshots: map[int][]zab.Txn{},
+	}
 	n.restore()
 	n.config, n.lastSeenConfig = n.disk.config, nil
-	n.election = election.New(election.Options{ID: n.id(), Committed: n.config, Reconfig: n.reconfig()})
+	n.election = election.New(election.Options{
+		ID: n.id(), Committed: n.config, Reconfig: n.reconfig(),
+	})
 	return n
 }
 
@@ -44,7 +49,9 @@ func zabConfig(voters []int, version proto.Zxid) *quorum.Config {
 	c := &quorum.Config{Version: version}
 	for _, id := range voters {
 		addr := quorum.PeerAddr{Host: fmt.Sprintf("h%d", id), Quorum: 2888, Election: 3888}
-		c.Members = append(c.Members, quorum.Member{ID: proto.ServerID(id), Addrs: []quorum.PeerAddr{addr}})
+		c.Members = append(c.Members, quorum.Member{
+			ID: proto.ServerID(id), Addrs: []quorum.PeerAddr{addr},
+		})
 	}
 	_ = c.Check() // cannot fail for these members
 	return c
@@ -69,7 +76,9 @@ func (d *zabDisk) lastZxid() proto.Zxid {
 
 // history returns the transactions that the server has after a restart.
 func (d *zabDisk) history() []zab.Txn {
-	at, _ := slices.BinarySearchFunc(d.log, d.snapZxid+1, func(t zab.Txn, z proto.Zxid) int { return int(t.Zxid - z) })
+	at, _ := slices.BinarySearchFunc(d.log, d.snapZxid+1, func(t zab.Txn, z proto.Zxid) int {
+		return int(t.Zxid - z)
+	})
 	return slices.Concat(d.snap, d.log[at:])
 }
 
@@ -215,7 +224,8 @@ func (n *zabNode) handleElection() bool {
 		n.vote = v
 		n.s.Campaigned(int64(v.Round))
 		if n.s.Recording() && v.Leader > 0 {
-			n.s.Voted(int(v.Leader), int64(v.Round), fmt.Sprintf("round %d: epoch %d, zxid %s", v.Round, v.Epoch, formatZxid(v.Zxid)))
+			n.s.Voted(int(v.Leader), int64(v.Round),
+				fmt.Sprintf("round %d: epoch %d, zxid %s", v.Round, v.Epoch, formatZxid(v.Zxid)))
 		}
 	}
 	if r.Decision != nil {
@@ -227,7 +237,8 @@ func (n *zabNode) handleElection() bool {
 func (n *zabNode) sendNotification(m *election.Message) {
 	nt := m.Notification
 	msg := &Message{
-		Name: "notification", Epoch: int64(nt.PeerEpoch), Index: -1, Bytes: notificationBytes + len(nt.Config), Body: &nt,
+		Name: "notification", Epoch: int64(nt.PeerEpoch), Index: -1,
+		Bytes: notificationBytes + len(nt.Config), Body: &nt,
 	}
 	if nt.Leader == proto.NoServer {
 		msg.Epoch = 0
@@ -248,7 +259,8 @@ func notificationNote(n *proto.Notification) string {
 	if n.Leader == proto.NoServer {
 		return fmt.Sprintf("%v, round %d: who leads?", n.State, n.Round)
 	}
-	return fmt.Sprintf("%v, round %d: server %d, epoch %d, zxid %s", n.State, n.Round, n.Leader, n.PeerEpoch, formatZxid(n.Zxid))
+	return fmt.Sprintf("%v, round %d: server %d, epoch %d, zxid %s", n.State, n.Round, n.Leader,
+		n.PeerEpoch, formatZxid(n.Zxid))
 }
 
 func formatZxid(z proto.Zxid) string { return fmt.Sprintf("%d:%d", z.Epoch(), z.Counter()) }
@@ -259,7 +271,8 @@ func (n *zabNode) startRole(d *election.Decision) {
 	n.durable = n.disk.lastZxid()
 	if d.State == proto.Leading {
 		n.leader = zab.NewLeader(zab.LeaderOptions{
-			ID: n.id(), AcceptedEpoch: n.disk.accepted, CurrentEpoch: n.disk.current, Last: n.disk.lastZxid(), Log: n.log, Committed: n.config,
+			ID: n.id(), AcceptedEpoch: n.disk.accepted, CurrentEpoch: n.disk.current,
+			Last: n.disk.lastZxid(), Log: n.log, Committed: n.config,
 			LastSeen: n.lastSeenConfig, Reconfig: n.reconfig(), LogSync: true, Timing: n.timing(),
 		}, n.now())
 		n.s.RecordRole("leading", n.leaderID, int64(n.disk.current), "")
@@ -268,7 +281,9 @@ func (n *zabNode) startRole(d *election.Decision) {
 	n.s.RecordRole("following", n.leaderID, int64(n.disk.current), "")
 	leaderID := n.leaderID
 	sc := n.s.Settings()
-	n.s.Dial(leaderID, n.s.Clock()+2*sc.Timeout, func() bool { return n.leaderID == leaderID && n.learner == nil && n.leader == nil })
+	n.s.Dial(leaderID, n.s.Clock()+2*sc.Timeout, func() bool {
+		return n.leaderID == leaderID && n.learner == nil && n.leader == nil
+	})
 }
 
 // Accepts reports whether learners may connect.
@@ -283,7 +298,8 @@ func (n *zabNode) Linked(l *Link) {
 	n.leaderLink = l
 	n.step(func() {
 		o := zab.LearnerOptions{
-			ID: n.id(), Leader: proto.ServerID(n.leaderID), AcceptedEpoch: n.disk.accepted, CurrentEpoch: n.disk.current, Last: n.disk.lastZxid(), Log: n.log,
+			ID: n.id(), Leader: proto.ServerID(n.leaderID), AcceptedEpoch: n.disk.accepted,
+			CurrentEpoch: n.disk.current, Last: n.disk.lastZxid(), Log: n.log,
 			Refetch: n.needsSnapshot, Timing: n.timing(),
 		}
 		if n.reconfig() {
@@ -379,7 +395,9 @@ func (n *zabNode) Recv(from int, m *Message) {
 }
 
 // PeerUp tells the election that a server accepts connections.
-func (n *zabNode) PeerUp(id int) { n.step(func() { n.election.PeerUp(n.now(), proto.ServerID(id)) }) }
+func (n *zabNode) PeerUp(id int) {
+	n.step(func() { n.election.PeerUp(n.now(), proto.ServerID(id)) })
+}
 
 // PeerDown tells the election that a server refuses connections.
 func (n *zabNode) PeerDown(id int) {
@@ -421,7 +439,8 @@ func (n *zabNode) startNextRole() {
 	}
 	n.leader, n.learner, n.receivedSnapshot, n.receivingSnapshot = nil, nil, nil, false
 	if h := n.disk.history(); len(h) != len(n.applied) {
-		n.s.w.reportViolation("server %d: memory holds %d transactions, the disk %d", n.s.ID(), len(n.applied), len(h))
+		n.s.w.reportViolation("server %d: memory holds %d transactions, the disk %d", n.s.ID(),
+			len(n.applied), len(h))
 		n.restore()
 	}
 	if s := n.nextRole; s != nil {

@@ -23,7 +23,8 @@ func (n *zabNode) handleRole() bool {
 		return false
 	}
 	n.roleWake = r.Wake
-	busy := len(r.Writes)+len(r.Deliver)+len(r.Messages)+len(r.Drop)+len(r.Queries) > 0 || r.Serving || r.Confirmed > 0 || r.Ended != nil
+	busy := len(r.Writes)+len(r.Deliver)+len(r.Messages)+len(r.Drop)+len(r.Queries) > 0 ||
+		r.Serving || r.Confirmed > 0 || r.Ended != nil
 	for i := range r.Writes {
 		n.write(&r.Writes[i])
 	}
@@ -90,7 +91,8 @@ func lastZxid(txns []zab.Txn) proto.Zxid {
 func (n *zabNode) checkAgreement() {
 	for ; n.committed < len(n.applied); n.committed++ {
 		t := &n.applied[n.committed]
-		n.s.RecordCommit(n.committed, commandOf(t.Data), int64(t.Zxid.Epoch()), int64(t.Zxid.Counter()))
+		n.s.RecordCommit(n.committed, commandOf(t.Data), int64(t.Zxid.Epoch()),
+			int64(t.Zxid.Counter()))
 	}
 }
 
@@ -159,7 +161,8 @@ func (n *zabNode) write(wr *zab.Write) {
 		out.Persist = func() { n.truncate(w.Zxid) }
 		done = func() { n.step(n.handleTruncated) }
 	case zab.InstallSnapshot:
-		out.Kind, out.Index, out.Bytes = "snapshot", int64(w.Zxid.Counter()), snapshotBytes(len(n.applied), n.s.Settings().Size)
+		out.Kind, out.Index, out.Bytes = "snapshot", int64(w.Zxid.Counter()),
+			snapshotBytes(len(n.applied), n.s.Settings().Size)
 		out.Persist = func() { n.installSnapshot(w.Zxid) }
 		done = func() {
 			n.applied, n.receivedSnapshot, n.receivingSnapshot = n.disk.history(), nil, false
@@ -229,7 +232,9 @@ func (n *zabNode) truncate(z proto.Zxid) {
 		n.truncateFailed = true
 		return
 	}
-	n.reportRemoved(n.disk.log[at+1:], nil, fmt.Sprintf("TRUNC to %s by server %d, the leader of epoch %d", formatZxid(z), n.leaderID, n.epoch()))
+	n.reportRemoved(n.disk.log[at+1:], nil,
+		fmt.Sprintf("TRUNC to %s by server %d, the leader of epoch %d", formatZxid(z), n.leaderID,
+			n.epoch()))
 	n.disk.log = n.disk.log[: at+1 : at+1]
 }
 
@@ -245,8 +250,9 @@ func (n *zabNode) handleTruncated() {
 
 // installSnapshot replaces the history with the leader's snapshot.
 func (n *zabNode) installSnapshot(z proto.Zxid) {
-	n.reportRemoved(n.disk.log, n.receivedSnapshot, fmt.Sprintf("the snapshot of server %d, the leader of epoch %d, "+
-		"does not contain it", n.leaderID, n.epoch()))
+	n.reportRemoved(n.disk.log, n.receivedSnapshot,
+		fmt.Sprintf("the snapshot of server %d, the leader of epoch %d, "+
+			"does not contain it", n.leaderID, n.epoch()))
 	n.disk.snap, n.disk.snapZxid, n.disk.log = slices.Clip(n.receivedSnapshot), z, nil
 }
 
@@ -263,7 +269,8 @@ func (n *zabNode) reportRemoved(txns, kept []zab.Txn, why string) {
 // transactions from the log.
 func (n *zabNode) maybeSnapshot() {
 	sc := n.s.Settings()
-	if !n.serving || n.ended || len(n.applied)-len(n.disk.snap) < sc.Snapshot || n.disk.lastZxid() < lastZxid(n.applied) {
+	if !n.serving || n.ended || len(n.applied)-len(n.disk.snap) < sc.Snapshot ||
+		n.disk.lastZxid() < lastZxid(n.applied) {
 		return
 	}
 	n.disk.snap, n.disk.snapZxid = slices.Clip(n.applied), lastZxid(n.applied)
@@ -279,7 +286,8 @@ func (d *zabDisk) queryLog(q zab.LogQuery) (a zab.LogAnswer) {
 		switch {
 		case t.Zxid <= q.Last:
 			a.Prev, a.Through = t.Zxid, t.Zxid
-		case a.Prev == 0 || t.Zxid > q.Max || t.Zxid.Epoch() == a.Through.Epoch() && t.Zxid != a.Through+1:
+		case a.Prev == 0 || t.Zxid > q.Max ||
+			t.Zxid.Epoch() == a.Through.Epoch() && t.Zxid != a.Through+1:
 			return a
 		default:
 			if a.Next == 0 {
@@ -304,7 +312,9 @@ func (n *zabNode) send(m *zab.Message) {
 	if m.LogThrough != 0 {
 		for _, t := range n.disk.log {
 			if t.Zxid > m.LogAfter && t.Zxid <= m.LogThrough {
-				n.sendPacket(l, proto.QuorumPacket{Type: proto.PacketProposal, Zxid: t.Zxid, Data: t.Data})
+				n.sendPacket(l, proto.QuorumPacket{
+					Type: proto.PacketProposal, Zxid: t.Zxid, Data: t.Data,
+				})
 				n.sendPacket(l, proto.QuorumPacket{Type: proto.PacketCommit, Zxid: t.Zxid})
 			}
 		}
@@ -320,8 +330,9 @@ func (n *zabNode) send(m *zab.Message) {
 
 func (n *zabNode) sendPacket(l *Link, p proto.QuorumPacket) {
 	m := &Message{
-		Name: p.Type.String(), Epoch: int64(p.Zxid.Epoch()), Index: int64(p.Zxid.Counter()), Bytes: packetBytes + len(p.Data),
-		Body: &zabPacket{QuorumPacket: p},
+		Name: p.Type.String(), Epoch: int64(p.Zxid.Epoch()), Index: int64(p.Zxid.Counter()),
+		Bytes: packetBytes + len(p.Data),
+		Body:  &zabPacket{QuorumPacket: p},
 	}
 	switch p.Type {
 	case proto.PacketUpToDate, proto.PacketSync, proto.PacketRequest:

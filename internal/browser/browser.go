@@ -78,15 +78,20 @@ func find() (string, error) {
 			return path, nil
 		}
 	}
-	return "", &peers.Missing{What: "Chromium", Why: "no chromium on PATH (Debian package chromium)"}
+	return "", &peers.Missing{
+		What: "Chromium", Why: "no chromium on PATH (Debian package chromium)",
+	}
 }
 
 func start(ctx context.Context, program, profile string) (*Browser, error) {
 	// Chromium reads commands from descriptor 3 and answers on 4. Its sandbox needs privileges that
 	// CI machines lack. It is not needed: the pages are ours, and no host name is resolved.
-	cmd := exec.CommandContext(ctx, program, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
-		"--no-first-run", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--disable-background-networking", "--disable-component-update", "--disable-extensions",
-		"--force-device-scale-factor=1", "--hide-scrollbars", "--user-data-dir="+profile, "--remote-debugging-pipe", "about:blank")
+	cmd := exec.CommandContext(ctx, program, "--headless", "--no-sandbox", "--disable-gpu",
+		"--disable-dev-shm-usage",
+		"--no-first-run", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+		"--disable-background-networking", "--disable-component-update", "--disable-extensions",
+		"--force-device-scale-factor=1", "--hide-scrollbars", "--user-data-dir="+profile,
+		"--remote-debugging-pipe", "about:blank")
 	theirIn, ourOut, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -101,7 +106,10 @@ func start(ctx context.Context, program, profile string) (*Browser, error) {
 	if err != nil {
 		return nil, errors.Join(err, ourIn.Close(), ourOut.Close())
 	}
-	b := &Browser{cmd: cmd, profile: profile, out: ourOut, done: make(chan struct{}), waiting: map[int]chan reply{}, pages: map[string]*Page{}}
+	b := &Browser{
+		cmd: cmd, profile: profile, out: ourOut, done: make(chan struct{}),
+		waiting: map[int]chan reply{}, pages: map[string]*Page{},
+	}
 	go b.read(ourIn)
 	return b, nil
 }

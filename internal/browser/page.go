@@ -171,7 +171,9 @@ func (p *Page) Eval(expression string, result any) error {
 			Exception struct{ Description string }
 		}
 	}
-	err := p.call("Runtime.evaluate", map[string]any{"expression": expression, "awaitPromise": true, "returnByValue": true}, &answer)
+	err := p.call("Runtime.evaluate", map[string]any{
+		"expression": expression, "awaitPromise": true, "returnByValue": true,
+	}, &answer)
 	if err != nil {
 		return err
 	}
@@ -208,7 +210,9 @@ func (p *Page) AwaitFrame() error {
 
 // Resize sets the size of the viewport in CSS pixels.
 func (p *Page) Resize(width, height int) error {
-	return p.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil)
+	return p.call("Emulation.setDeviceMetricsOverride", map[string]any{
+		"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false,
+	}, nil)
 }
 
 // Emulate sets the medium, "screen" or "print", and the preferred colours, "light" or "dark".
@@ -235,7 +239,9 @@ func (p *Page) Key(key string) error {
 	if err := p.call("Input.dispatchKeyEvent", down, nil); err != nil {
 		return err
 	}
-	return p.call("Input.dispatchKeyEvent", map[string]any{"type": "keyUp", "key": key, "code": key}, nil)
+	return p.call("Input.dispatchKeyEvent", map[string]any{
+		"type": "keyUp", "key": key, "code": key,
+	}, nil)
 }
 
 // Type inserts text into the field that has the focus.

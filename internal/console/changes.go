@@ -89,7 +89,8 @@ func lastWritten(sub *znode.Subtree, top string) (changes []change, last proto.Z
 		if last = w.Mzxid(); last == w.Czxid() {
 			kind = created
 		}
-		changes = append(changes, change{kind, w.path, last.String(), int64(sub.Stat(w.Node).Mtime)})
+		changes = append(changes, change{kind, w.path, last.String(),
+			int64(sub.Stat(w.Node).Mtime)})
 	}
 	return changes, last
 }

@@ -26,8 +26,9 @@ func fail(code int, text string) *failure { return &failure{code: code, Text: te
 
 var (
 	errSignIn     = &failure{http.StatusUnauthorized, "Sign in to see stored data.", "znode"}
-	errEtcdSignIn = &failure{http.StatusUnauthorized, "Sign in as an etcd user to see keys.", "etcd"}
-	errChanged    = fail(http.StatusConflict,
+	errEtcdSignIn = &failure{http.StatusUnauthorized, "Sign in as an etcd user to see keys.",
+		"etcd"}
+	errChanged = fail(http.StatusConflict,
 		"Another client has changed it since it was loaded. Your change was not made.")
 	errNotServing = fail(http.StatusServiceUnavailable, "This server is not serving clients.")
 )
@@ -48,10 +49,12 @@ var knownErrors = []struct {
 	{rpctypes.ErrGRPCUserEmpty, errEtcdSignIn},
 	{rpctypes.ErrGRPCInvalidAuthToken, errEtcdSignIn},
 	{rpctypes.ErrGRPCAuthOldRevision, errEtcdSignIn},
-	{rpctypes.ErrGRPCAuthFailed, fail(http.StatusUnauthorized, "The user or the password is wrong.")},
+	{rpctypes.ErrGRPCAuthFailed, fail(http.StatusUnauthorized,
+		"The user or the password is wrong.")},
 	{rpctypes.ErrGRPCPermissionDenied, fail(http.StatusForbidden,
 		"Your etcd roles do not allow this. If they cover only some keys, enter their prefix.")},
-	{context.DeadlineExceeded, fail(http.StatusGatewayTimeout, "The server did not finish in time.")},
+	{context.DeadlineExceeded, fail(http.StatusGatewayTimeout,
+		"The server did not finish in time.")},
 }
 
 func toFailure(err error) *failure {

@@ -117,6 +117,7 @@ func (c *console) editKey(r *request, name string, in *keyEdit, op *pb.RequestOp
 		return nil, errChanged
 	}
 	c.Log.Info("etcd key changed in the console",
-		zap.String("operation", name), zap.ByteString("key", in.Key), zap.String("by", r.RemoteAddr))
+		zap.String("operation", name), zap.ByteString("key", in.Key),
+		zap.String("by", r.RemoteAddr))
 	return struct{}{}, nil
 }

@@ -141,7 +141,8 @@ func (c *console) ask(id proto.ServerID, addr string) member {
 	case err != nil:
 		m.Role, m.Note = unreachable, "Its client port does not answer this server."
 	default:
-		m.Role, m.Version, m.Note, m.Zxid, m.zxid = s.Mode, s.Version, s.Problems, s.Zxid.String(), s.Zxid
+		m.Role, m.Version, m.Note, m.Zxid, m.zxid = s.Mode, s.Version, s.Problems, s.Zxid.String(),
+			s.Zxid
 		m.Connections = max(0, s.Connections-1) // without that of srvr
 	}
 	return m

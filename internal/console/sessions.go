@@ -51,7 +51,8 @@ func (c *console) sessions(r *request, in *struct{ Text string }) (any, error) {
 	for _, conn := range c.Server.Conns() {
 		if conn.Session != 0 {
 			all[conn.Session] = sessionEntry{
-				Ephemerals: all[conn.Session].Ephemerals, Client: conn.Remote.String(), Secure: conn.Secure,
+				Ephemerals: all[conn.Session].Ephemerals, Client: conn.Remote.String(),
+				Secure:  conn.Secure,
 				Timeout: conn.Timeout, Age: time.Since(conn.Established).Milliseconds(),
 				Requests: conn.Received,
 			}
@@ -89,7 +90,8 @@ func (c *console) session(r *request, in *struct{ ID string }) (any, error) {
 		paths, _ := tree.SomeEphemerals(id, pageSize+1)
 		watches := slices.DeleteFunc(rep.SessionWatches(id, pageSize+1), func(w watch.Watch) bool {
 			n := tree.Lookup(w.Path)
-			return w.Child && (r.ids == nil || n != nil && !tree.Permits(tree.ACL(n), proto.PermRead, r.ids))
+			return w.Child && (r.ids == nil ||
+				n != nil && !tree.Permits(tree.ACL(n), proto.PermRead, r.ids))
 		})
 		d = sessionDetails{firstPage(paths), describeWatches(rep, watches)}
 	})

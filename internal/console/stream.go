@@ -54,7 +54,8 @@ func (c *console) stream(a access, follow watchFunc) http.HandlerFunc {
 		case c.streams <- struct{}{}:
 			defer func() { <-c.streams }()
 		default:
-			writeError(w, fail(http.StatusTooManyRequests, "Too many pages show changes on this server."))
+			writeError(w, fail(http.StatusTooManyRequests,
+				"Too many pages show changes on this server."))
 			return
 		}
 		var q changeQueue

@@ -78,7 +78,9 @@ type rule struct {
 type findings []Finding
 
 func (all *findings) add(r rule, format string, args ...any) {
-	i := slices.IndexFunc(*all, func(f Finding) bool { return r == rule{f.Severity, f.Check, f.Advice} })
+	i := slices.IndexFunc(*all, func(f Finding) bool {
+		return r == rule{f.Severity, f.Check, f.Advice}
+	})
 	if i < 0 {
 		i = len(*all)
 		*all = append(*all, Finding{Severity: r.severity, Check: r.check, Advice: r.advice})

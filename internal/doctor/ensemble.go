@@ -15,8 +15,9 @@ import (
 const maxClockDifference = time.Second
 
 var (
-	unhealthy = rule{Problem, "quorum", "Check that you have named all servers of one ensemble. Start " +
-		"those that are down, and read the logs of those that are looking. Stop no other server."}
+	unhealthy = rule{Problem, "quorum",
+		"Check that you have named all servers of one ensemble. Start " +
+			"those that are down, and read the logs of those that are looking. Stop no other server."}
 	missingFollowers = rule{Problem, "quorum", "Start the missing followers, or repair their " +
 		"connections to the leader. Stop no other server."}
 	reportedProblem = rule{Warning, "server", "The server's log has the details."}
@@ -27,19 +28,24 @@ var (
 		"Complete it one server at a time, with the leader last."}
 	oldVersion = rule{Warning, "versions", "Upgrade to ZooKeeper 3.8 or 3.9 before you migrate. " +
 		"zebu is tested in ensembles with these versions."}
-	clockSkew = rule{Warning, "clocks", "Synchronise the clocks with NTP. TTL nodes, the times of " +
-		"nodes, certificates and Kerberos depend on them."}
-	settingsMismatch = rule{Warning, "settings", "Use the same value in every zoo.cfg, and restart " +
-		"the changed servers one at a time."}
-	membersMismatch = rule{Problem, "settings", "Unless a reconfiguration is in progress, give all " +
-		"servers the same server lines. Different lists can lead to two leaders."}
+	clockSkew = rule{Warning, "clocks",
+		"Synchronise the clocks with NTP. TTL nodes, the times of " +
+			"nodes, certificates and Kerberos depend on them."}
+	settingsMismatch = rule{Warning, "settings",
+		"Use the same value in every zoo.cfg, and restart " +
+			"the changed servers one at a time."}
+	membersMismatch = rule{Problem, "settings",
+		"Unless a reconfiguration is in progress, give all " +
+			"servers the same server lines. Different lists can lead to two leaders."}
 	configError   = rule{Problem, "migration", "zebu does not start with this zoo.cfg. Correct it."}
 	configWarning = rule{Note, "migration", "Check that you do not depend on these settings. " +
 		"docs/compatibility.md lists all differences between zebu and ZooKeeper."}
-	noConfig = rule{Note, "skipped", "Add --config with a server's zoo.cfg, to see what zebu would " +
-		"do differently."}
-	notAllowed = rule{Note, "skipped", "Add the words to 4lw.commands.whitelist. mntr shows disks " +
-		"and limits, conf settings, cons clocks and clients, and wchp watched paths."}
+	noConfig = rule{Note, "skipped",
+		"Add --config with a server's zoo.cfg, to see what zebu would " +
+			"do differently."}
+	notAllowed = rule{Note, "skipped",
+		"Add the words to 4lw.commands.whitelist. mntr shows disks " +
+			"and limits, conf settings, cons clocks and clients, and wchp watched paths."}
 	notRead = rule{Note, "skipped", "Some checks lack this information. For a slow server raise " +
 		"--timeout, and for a refused session check --auth and maxClientCnxns."}
 	notNamed     = rule{Note, "skipped", "Name all servers of the ensemble."}
@@ -120,7 +126,8 @@ func (all *findings) checkClocks(servers []*Server) {
 
 func (all *findings) checkSettings(servers []*Server) {
 	for _, key := range []string{
-		"tickTime", "initLimit", "syncLimit", "minSessionTimeout", "maxSessionTimeout", "maxClientCnxns",
+		"tickTime", "initLimit", "syncLimit", "minSessionTimeout", "maxSessionTimeout",
+		"maxClientCnxns",
 	} {
 		if text := differences(servers, func(s *Server) string { return s.settings[key] }); text != "" {
 			all.add(settingsMismatch, "%s is %s", key, text)
@@ -187,6 +194,7 @@ func (all *findings) checkCoverage(state *State) {
 		all.add(treeTooLarge, "the tree is larger than the limit of %d", state.tree.nodes)
 	}
 	if state.tree != nil && state.tree.forbidden > 0 {
-		all.add(treeDenied, "ACLs deny reading %d of the nodes, and all below them", state.tree.forbidden)
+		all.add(treeDenied, "ACLs deny reading %d of the nodes, and all below them",
+			state.tree.forbidden)
 	}
 }

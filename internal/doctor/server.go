@@ -26,29 +26,40 @@ const (
 var (
 	lagging = rule{Warning, "lag", "Its clients read old data. Check the disk, the processor and the " +
 		"network of this server."}
-	overloaded = rule{Warning, "load", "Find the busiest clients with the word cons. If writes are " +
-		"slow, check the fsync times first."}
-	elections = rule{Note, "elections", "If you did not restart a server then, look for slow fsyncs, " +
-		"pauses and network errors in the logs of that time."}
-	expiredSessions = rule{Note, "sessions", "Their ephemeral nodes and locks were deleted. Look for " +
-		"clients that crash, pause for longer than their timeout, or do not close their sessions."}
-	digestMismatch = rule{Problem, "data", "Keep a copy of all data directories. Compare the servers " +
-		"with 'zebu cli diff'. A server with an empty data directory gets the leader's state."}
+	overloaded = rule{Warning, "load",
+		"Find the busiest clients with the word cons. If writes are " +
+			"slow, check the fsync times first."}
+	elections = rule{Note, "elections",
+		"If you did not restart a server then, look for slow fsyncs, " +
+			"pauses and network errors in the logs of that time."}
+	expiredSessions = rule{Note, "sessions",
+		"Their ephemeral nodes and locks were deleted. Look for " +
+			"clients that crash, pause for longer than their timeout, or do not close their sessions."}
+	digestMismatch = rule{Problem, "data",
+		"Keep a copy of all data directories. Compare the servers " +
+			"with 'zebu cli diff'. A server with an empty data directory gets the leader's state."}
 	counterNearEnd = rule{Warning, "limits", "The ensemble holds an election when they run out. " +
 		"Restart the leader at a time that suits you."}
-	slowFsync = rule{Warning, "disk", "Every write waits for an fsync. Put dataLogDir on a fast disk " +
-		"that no other program uses."}
-	largeDirectory = rule{Warning, "disk", "Check the free space, and set autopurge.purgeInterval=1 to " +
-		"delete old snapshots and logs."}
-	manyFiles = rule{Warning, "limits", "Raise the limit (LimitNOFILE, ulimit -n), or find the client " +
-		"that leaks connections."}
-	manyConnections = rule{Warning, "limits", "Let the programs at this address share sessions, or " +
-		"raise maxClientCnxns."}
-	etcdQuota = rule{Warning, "limits", "Compact the history, delete keys, or raise etcd.quotaBytes. " +
-		"Writes fail at the quota."}
-	certificateExpiry = rule{Warning, "certificates", "Replace its file. The server needs no restart."}
-	hotWatch          = rule{Warning, "watches", "All these clients read at the same moment after a " +
-		"change. In locks and elections, let each client watch only the node before its own."}
+	slowFsync = rule{Warning, "disk",
+		"Every write waits for an fsync. Put dataLogDir on a fast disk " +
+			"that no other program uses."}
+	largeDirectory = rule{Warning, "disk",
+		"Check the free space, and set autopurge.purgeInterval=1 to " +
+			"delete old snapshots and logs."}
+	manyFiles = rule{Warning, "limits",
+		"Raise the limit (LimitNOFILE, ulimit -n), or find the client " +
+			"that leaks connections."}
+	manyConnections = rule{Warning, "limits",
+		"Let the programs at this address share sessions, or " +
+			"raise maxClientCnxns."}
+	etcdQuota = rule{Warning, "limits",
+		"Compact the history, delete keys, or raise etcd.quotaBytes. " +
+			"Writes fail at the quota."}
+	certificateExpiry = rule{Warning, "certificates",
+		"Replace its file. The server needs no restart."}
+	hotWatch = rule{Warning, "watches",
+		"All these clients read at the same moment after a " +
+			"change. In locks and elections, let each client watch only the node before its own."}
 )
 
 func (all *findings) checkReplication(s *Server) {
@@ -74,12 +85,14 @@ func (all *findings) checkReplication(s *Server) {
 			s.Addr, led.Round(time.Second), n)
 	}
 	if used := int64(s.Zxid.Counter()); nearLimit(used, math.MaxUint32) {
-		all.add(counterNearEnd, "%s has used %d%% of its epoch's zxids", s.Addr, used*100/math.MaxUint32)
+		all.add(counterNearEnd, "%s has used %d%% of its epoch's zxids", s.Addr,
+			used*100/math.MaxUint32)
 	}
 }
 
 func (all *findings) checkDisk(s *Server) {
-	sum, count := s.metric("sum_fsynctime", "fsynctime_sum"), s.metric("cnt_fsynctime", "fsynctime_count")
+	sum, count := s.metric("sum_fsynctime", "fsynctime_sum"),
+		s.metric("cnt_fsynctime", "fsynctime_count")
 	if count > 0 && sum/count > maxAverageFsync {
 		all.add(slowFsync, "an fsync on %s takes %d ms on average", s.Addr, sum/count)
 	}
@@ -98,7 +111,9 @@ func (all *findings) checkDisk(s *Server) {
 }
 
 // nearLimit reports whether used is more than maxUsage of limit. A limit of 0 means none.
-func nearLimit(used, limit int64) bool { return limit > 0 && float64(used) > maxUsage*float64(limit) }
+func nearLimit(used, limit int64) bool {
+	return limit > 0 && float64(used) > maxUsage*float64(limit)
+}
 
 func (all *findings) checkLimits(s *Server) {
 	used, limit := s.metric("open_file_descriptor_count"), s.metric("max_file_descriptor_count")
@@ -118,7 +133,8 @@ func (all *findings) checkLimits(s *Server) {
 	if days, ok := s.metrics.Int("tls_expires_in_days"); ok && days < 0 {
 		all.add(certificateExpiry, "a certificate of %s has expired", s.Addr)
 	} else if ok && days < expiryWarningDays {
-		all.add(certificateExpiry, "a certificate of %s expires within %d days", s.Addr, max(2, days+1))
+		all.add(certificateExpiry, "a certificate of %s expires within %d days", s.Addr,
+			max(2, days+1))
 	}
 }
 

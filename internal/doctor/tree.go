@@ -19,12 +19,15 @@ const (
 )
 
 var (
-	largeData = rule{Warning, "nodes", "Split the data, or store it elsewhere. Writes and reads fail " +
-		"above jute.maxbuffer, which is 1 MiB by default."}
-	manyChildren = rule{Warning, "nodes", "Delete old children, or spread them over several parents. " +
-		"Java clients cannot list more than jute.maxbuffer, which is 1 MiB by default."}
-	unknownScheme = rule{Warning, "migration", "zebu cannot load an authentication provider that is " +
-		"written in Java. Change these ACLs to digest, ip, sasl or x509 before you migrate."}
+	largeData = rule{Warning, "nodes",
+		"Split the data, or store it elsewhere. Writes and reads fail " +
+			"above jute.maxbuffer, which is 1 MiB by default."}
+	manyChildren = rule{Warning, "nodes",
+		"Delete old children, or spread them over several parents. " +
+			"Java clients cannot list more than jute.maxbuffer, which is 1 MiB by default."}
+	unknownScheme = rule{Warning, "migration",
+		"zebu cannot load an authentication provider that is " +
+			"written in Java. Change these ACLs to digest, ip, sasl or x509 before you migrate."}
 	kafkaAdvice = "On the KRaft controllers, set zookeeper.max.in.flight.requests (default 10) to at " +
 		"least 3 + 2 for each partition of the largest topic that you will create. Otherwise the " +
 		"brokers can miss a topic that is created while the ensemble's leader fails. See docs/kafka.md."
@@ -118,7 +121,8 @@ func (t *tree) add(n node) {
 	}
 	for _, entry := range n.acl {
 		if !slices.Contains([]string{"world", "digest", "ip", "sasl", "x509"}, entry.ID.Scheme) {
-			t.findings.add(unknownScheme, "the ACL of %s has the scheme %s", n.path, entry.ID.Scheme)
+			t.findings.add(unknownScheme, "the ACL of %s has the scheme %s", n.path,
+				entry.ID.Scheme)
 		}
 	}
 	if slices.Contains(n.children, "migration") {
@@ -133,9 +137,11 @@ func (t *tree) add(n node) {
 func (all *findings) checkKafka(t *tree) {
 	for _, root := range t.kafkaRoots {
 		if slices.Contains(t.migrations, root) {
-			all.add(kafkaMigrating, "the Kafka cluster at %s has begun its migration to KRaft", root)
+			all.add(kafkaMigrating, "the Kafka cluster at %s has begun its migration to KRaft",
+				root)
 		} else {
-			all.add(kafkaFound, "the Kafka cluster at %s needs a setting when it migrates to KRaft", root)
+			all.add(kafkaFound, "the Kafka cluster at %s needs a setting when it migrates to KRaft",
+				root)
 		}
 	}
 }

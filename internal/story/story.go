@@ -24,7 +24,9 @@ func Run(t *testing.T, pattern string, begin func(t *testing.T) func(words []str
 	}
 	for _, f := range files {
 		base := filepath.Base(f)
-		t.Run(strings.TrimSuffix(base, filepath.Ext(base)), func(t *testing.T) { runFile(t, f, begin(t)) })
+		t.Run(strings.TrimSuffix(base, filepath.Ext(base)), func(t *testing.T) {
+			runFile(t, f, begin(t))
+		})
 	}
 }
 
@@ -43,7 +45,8 @@ func runFile(t *testing.T, file string, run func(words []string) string) {
 	want, have := strings.Split(string(text), "\n"), strings.Split(got, "\n")
 	for i := range max(len(want), len(have)) {
 		if i >= len(want) || i >= len(have) || want[i] != have[i] {
-			t.Fatalf("%s:%d:\n got %q\nwant %q\n\nwhole output:\n%s", file, i+1, have[min(i, len(have)-1)], want[min(i, len(want)-1)], got)
+			t.Fatalf("%s:%d:\n got %q\nwant %q\n\nwhole output:\n%s", file, i+1,
+				have[min(i, len(have)-1)], want[min(i, len(want)-1)], got)
 		}
 	}
 }

@@ -114,7 +114,9 @@ func (c *canvas) graph(x, height int, values []float64, top float64) {
 	}
 }
 
-func isOpenKey(e *tcell.EventKey) bool { return e.Key() == tcell.KeyRight || e.Key() == tcell.KeyEnter }
+func isOpenKey(e *tcell.EventKey) bool {
+	return e.Key() == tcell.KeyRight || e.Key() == tcell.KeyEnter
+}
 
 func isCloseKey(e *tcell.EventKey) bool {
 	return e.Key() == tcell.KeyLeft || e.Key() == tcell.KeyEscape

@@ -92,7 +92,8 @@ func (v *watchesView) regroup() {
 	v.groups, v.selected = map[string][]string{}, 0
 	for _, w := range v.watches {
 		switch {
-		case !strings.Contains(w.path, v.filter.text) && !strings.Contains(w.session, v.filter.text):
+		case !strings.Contains(w.path, v.filter.text) &&
+			!strings.Contains(w.session, v.filter.text):
 		case v.bySession:
 			v.groups[w.session] = append(v.groups[w.session], w.path)
 		default:

@@ -38,7 +38,9 @@ var comparedMeasures = []struct {
 	name string
 	measureWords
 }{
-	{"byzantineViolations", measureWords{subject: "Violations of safety that Byzantine servers caused", verb: "had"}},
+	{"byzantineViolations", measureWords{
+		subject: "Violations of safety that Byzantine servers caused", verb: "had",
+	}},
 	{"timeToLeader", measureWords{subject: "From the fault or the start to a leader that can commit",
 		verb: "took"}},
 	{"unavailable", measureWords{subject: "The longest time without an acknowledged write while " +
@@ -48,20 +50,27 @@ var comparedMeasures = []struct {
 	{"cut", measureWords{subject: "Entries removed from logs", verb: "had"}},
 	{"staleReads", measureWords{subject: "Reads that missed a write that was acknowledged before",
 		verb: "had"}},
-	{"commitLatency.p50", measureWords{subject: "From a leader's proposal to its commit", verb: "took"}},
-	{"roundTrips", measureWords{subject: "Commit latency without the disk, in round trips", verb: "took"}},
+	{"commitLatency.p50", measureWords{
+		subject: "From a leader's proposal to its commit", verb: "took",
+	}},
+	{"roundTrips", measureWords{
+		subject: "Commit latency without the disk, in round trips", verb: "took",
+	}},
 	{"ackLatency.p50", measureWords{subject: "From a client's write to its response, median",
 		verb: "took"}},
 	{"ackLatency.p99", measureWords{subject: "From a client's write to its response, 99th percentile",
 		verb: "took"}},
 	{"readLatency.p50", measureWords{subject: "From a client's read to its response, median",
 		verb: "took"}},
-	{"messagesPerCommit", measureWords{subject: "Messages between servers for each commit", verb: "sent",
+	{"messagesPerCommit", measureWords{subject: "Messages between servers for each commit",
+		verb: "sent",
 		reasons: map[string]string{
 			lab.Raft: "Raft announces a commit with an append, which followers answer",
 			lab.PBFT: "in PBFT's prepare and commit phases, each server sends to all others",
 		}}},
-	{"bytesPerCommit", measureWords{subject: "Bytes between servers for each commit", verb: "sent"}},
+	{"bytesPerCommit", measureWords{
+		subject: "Bytes between servers for each commit", verb: "sent",
+	}},
 	{"fsyncsPerCommit", measureWords{subject: "Syncs of disks for each commit", verb: "needed"}},
 	{"throughput", measureWords{subject: "Acknowledged writes per second", verb: "did"}},
 }
@@ -85,7 +94,8 @@ func Differences(runs []lab.Run, series []lab.Series) []Difference {
 			continue
 		}
 		if similar(values) {
-			alike = append(alike, strings.ToLower(title)+" ("+formatValue(values[0].stat.Median, values[0].stat.Unit)+")")
+			alike = append(alike, strings.ToLower(title)+" ("+formatValue(values[0].stat.Median,
+				values[0].stat.Unit)+")")
 			continue
 		}
 		if reads, _ := valuesOf(series, "reads"); slices.ContainsFunc(reads, func(v value) bool { return v.stat.Max > 0 }) {
@@ -95,7 +105,9 @@ func Differences(runs []lab.Run, series []lab.Series) []Difference {
 		ds = append(ds, Difference{Text: describeMeasure(w.measureWords, values)})
 	}
 	if len(alike) > 0 {
-		ds = append(ds, Difference{Text: "The difference is at most a tenth: " + joinWords(alike) + "."})
+		ds = append(ds, Difference{
+			Text: "The difference is at most a tenth: " + joinWords(alike) + ".",
+		})
 	}
 	ds = append(ds, describeOutcomes(runs)...)
 	return append(ds, describeSyncs(runs)...)
@@ -129,7 +141,8 @@ func describeMeasure(w measureWords, values []value) string {
 	var medians, tails []string
 	seeds := values[0].stat.N
 	for _, v := range values {
-		medians = append(medians, formatValue(v.stat.Median, v.stat.Unit)+" with "+ProtocolName(v.protocol))
+		medians = append(medians, formatValue(v.stat.Median,
+			v.stat.Unit)+" with "+ProtocolName(v.protocol))
 		tails = append(tails, formatValue(v.stat.P99, v.stat.Unit))
 		seeds = min(seeds, v.stat.N)
 	}
@@ -153,7 +166,9 @@ func describeMeasure(w measureWords, values []value) string {
 
 func sortedByMedian(values []value) []value {
 	ordered := slices.Clone(values)
-	slices.SortStableFunc(ordered, func(a, b value) int { return cmp.Compare(a.stat.Median, b.stat.Median) })
+	slices.SortStableFunc(ordered, func(a, b value) int {
+		return cmp.Compare(a.stat.Median, b.stat.Median)
+	})
 	return ordered
 }
 
@@ -180,7 +195,8 @@ func compareValues(w measureWords, values []value) string {
 	if low := formatNumber(from / base); low != times {
 		times = low + " to " + times
 	}
-	return fmt.Sprintf("; %s %s %s times what %s %s", joinWords(most), w.verb, times, joinWords(least), w.verb)
+	return fmt.Sprintf("; %s %s %s times what %s %s", joinWords(most), w.verb, times,
+		joinWords(least), w.verb)
 }
 
 // describeByzantine says for each protocol whether it has tolerated the Byzantine servers in the
@@ -196,8 +212,9 @@ func describeByzantine(runs []lab.Run) []Difference {
 		if i >= 0 {
 			text = "is not safe: " + r.Events[i].Note
 		}
-		ds = append(ds, Difference{Drawn: true, Text: fmt.Sprintf("With %s among %d servers, %s %s.",
-			formatCount(r.Measures.ByzantineServers, "Byzantine server", "Byzantine servers"), r.Servers, ProtocolName(r.Protocol), text)})
+		ds = append(ds, Difference{Drawn: true,
+			Text: fmt.Sprintf("With %s among %d servers, %s %s.",
+				formatCount(r.Measures.ByzantineServers, "Byzantine server", "Byzantine servers"), r.Servers, ProtocolName(r.Protocol), text)})
 	}
 	return ds
 }
@@ -213,7 +230,8 @@ func describePhases(runs []lab.Run) []Difference {
 		}
 		var parts []string
 		for _, p := range all[last:] {
-			parts = append(parts, formatDuration(float64(p.To-p.From))+" of "+phaseName(p, r.Protocol))
+			parts = append(parts, formatDuration(float64(p.To-p.From))+" of "+phaseName(p,
+				r.Protocol))
 		}
 		if len(parts) == 0 {
 			continue
@@ -222,7 +240,8 @@ func describePhases(runs []lab.Run) []Difference {
 		ds = append(ds, Difference{
 			Drawn: true,
 			Text: fmt.Sprintf("In the run of the diagram %s has no leader that can commit for "+
-				"%s: %s.", ProtocolName(r.Protocol), formatDuration(float64(to-from)), joinWords(parts)),
+				"%s: %s.", ProtocolName(r.Protocol), formatDuration(float64(to-from)),
+				joinWords(parts)),
 			Show: windowWithMargin(from, to, r.Duration),
 		})
 	}
@@ -275,7 +294,8 @@ func describeOutcomes(runs []lab.Run) []Difference {
 				outcomes = append(outcomes, fmt.Sprintf("%d %s", n, f.verb))
 			}
 		}
-		parts = append(parts, fmt.Sprintf("with %s %s, of which %s", ProtocolName(r.Protocol), formatCount(len(inFlight), "write", "writes"), joinWords(outcomes)))
+		parts = append(parts, fmt.Sprintf("with %s %s, of which %s", ProtocolName(r.Protocol),
+			formatCount(len(inFlight), "write", "writes"), joinWords(outcomes)))
 	}
 	if len(parts) == 0 {
 		return nil
@@ -291,7 +311,9 @@ func describeOutcomes(runs []lab.Run) []Difference {
 func InFlight(r lab.Run) []lab.Command {
 	first := slices.IndexFunc(r.Events, func(e lab.Event) bool { return e.Kind == lab.Crash })
 	if first < 0 {
-		first = slices.IndexFunc(r.Events, func(e lab.Event) bool { return e.Kind == lab.Partition })
+		first = slices.IndexFunc(r.Events, func(e lab.Event) bool {
+			return e.Kind == lab.Partition
+		})
 	}
 	if first < 0 {
 		return nil
@@ -314,7 +336,8 @@ func describeSyncs(runs []lab.Run) []Difference {
 		for _, w := range []struct {
 			n    int
 			what string
-		}{{m.Diffs, "DIFF"}, {m.Truncs, "TRUNC"}, {m.Snaps, "snapshot"}, {m.Probes, "rejected append"}} {
+		}{{m.Diffs, "DIFF"}, {m.Truncs, "TRUNC"}, {m.Snaps, "snapshot"},
+			{m.Probes, "rejected append"}} {
 			if w.n > 0 {
 				ways = append(ways, fmt.Sprintf("%d × %s", w.n, w.what))
 			}

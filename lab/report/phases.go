@@ -36,7 +36,10 @@ const waiting = "waiting"
 // until a leader was elected, and until it could commit.
 func Phases(r lab.Run) []Phase {
 	var phases []Phase
-	p := roleTracker{run: r, role: map[int]string{}, up: map[int]bool{}, elected: map[int]lab.Micros{}, firstSync: map[int]lab.Micros{}, lastFault: -1, electionStart: -1}
+	p := roleTracker{
+		run: r, role: map[int]string{}, up: map[int]bool{}, elected: map[int]lab.Micros{},
+		firstSync: map[int]lab.Micros{}, lastFault: -1, electionStart: -1,
+	}
 	for _, e := range r.Events {
 		if e.Kind == lab.Serve && isLeader(p.role[e.Server]) {
 			phases = append(phases, p.phases(e)...)
@@ -62,7 +65,9 @@ type roleTracker struct {
 	electionStart lab.Micros
 }
 
-func isLeader(role string) bool { return role == "leading" || role == "leader" || role == "primary" }
+func isLeader(role string) bool {
+	return role == "leading" || role == "leader" || role == "primary"
+}
 
 func isLooking(role string) bool {
 	return role == "looking" || role == "candidate" || role == "pre-candidate" || role == "scout" ||
@@ -78,7 +83,8 @@ func (t *roleTracker) handleEvent(e lab.Event) {
 			delete(t.firstSync, e.Server)
 		case isLooking(e.Name) && t.electionStart < 0:
 			t.electionStart = e.At
-		case e.Server == t.leader && isLeader(t.role[e.Server]) && t.leaderLostAt < 0 && t.lastFault < 0:
+		case e.Server == t.leader && isLeader(t.role[e.Server]) && t.leaderLostAt < 0 &&
+			t.lastFault < 0:
 			t.leaderLostAt = e.At // it stepped down
 		}
 		t.role[e.Server] = e.Name
@@ -145,7 +151,10 @@ func (t *roleTracker) phases(served lab.Event) []Phase {
 	var phases []Phase
 	add := func(kind, name, text string, from, to lab.Micros) {
 		if to > from {
-			phases = append(phases, Phase{Kind: kind, Name: name, Text: text + " " + formatDuration(float64(to-from)) + ".", From: from, To: to})
+			phases = append(phases, Phase{
+				Kind: kind, Name: name, Text: text + " " + formatDuration(float64(to-from)) + ".",
+				From: from, To: to,
+			})
 		}
 	}
 	w, ok := phaseWords[t.run.Protocol]
@@ -168,7 +177,9 @@ func (t *roleTracker) phases(served lab.Event) []Phase {
 	return phases
 }
 
-func usesRaftTerms(protocol string) bool { return protocol == lab.Raft || protocol == lab.RaftPreVote }
+func usesRaftTerms(protocol string) bool {
+	return protocol == lab.Raft || protocol == lab.RaftPreVote
+}
 
 // phaseWords has the texts for the phases of each protocol.
 var phaseWords = map[string]struct{ election, detect, wait, elect, short, establish string }{

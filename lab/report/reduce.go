@@ -14,7 +14,8 @@ const maxEvents = 2900
 
 // routine has the kinds of events that may be left out when nothing else happens at the same time.
 var routine = map[lab.Kind]bool{
-	lab.Send: true, lab.Recv: true, lab.Lost: true, lab.Fsync: true, lab.Propose: true, lab.Commit: true, lab.Apply: true,
+	lab.Send: true, lab.Recv: true, lab.Lost: true, lab.Fsync: true, lab.Propose: true,
+	lab.Commit: true, lab.Apply: true,
 	lab.ClientSend: true, lab.ClientAck: true, lab.ClientRead: true,
 }
 
@@ -46,7 +47,9 @@ func reduce(r lab.Run, phases []Phase, limit int) (lab.Run, []Window) {
 	}
 	kept := windowsToKeep(r, phases, limit)
 	inside := func(t lab.Micros) bool {
-		i, found := slices.BinarySearchFunc(kept, t, func(w Window, t lab.Micros) int { return cmp.Compare(w.From, t) })
+		i, found := slices.BinarySearchFunc(kept, t, func(w Window, t lab.Micros) int {
+			return cmp.Compare(w.From, t)
+		})
 		return found || i > 0 && t <= kept[i-1].To
 	}
 	r.Events = reduceEvents(r.Events, inside)
@@ -80,7 +83,8 @@ func dropUnpairedMessages(r lab.Run) []lab.Event {
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(r.Events), func(e lab.Event) bool {
-		return ends[e.Msg] == 1 && (e.Kind == lab.Send && e.At < r.SkipFrom || e.Kind == lab.Recv || e.Kind == lab.Lost)
+		return ends[e.Msg] == 1 && (e.Kind == lab.Send && e.At < r.SkipFrom || e.Kind == lab.Recv ||
+			e.Kind == lab.Lost)
 	})
 }
 
@@ -149,7 +153,8 @@ func reduceEvents(events []lab.Event, inside func(lab.Micros) bool) []lab.Event 
 	keep := make([]bool, len(events))
 	for i, e := range events {
 		switch {
-		case !isRoutine(events, i) || messages[e.Msg] && (e.Kind == lab.Send || e.Kind == lab.Recv || e.Kind == lab.Lost):
+		case !isRoutine(events, i) ||
+			messages[e.Msg] && (e.Kind == lab.Send || e.Kind == lab.Recv || e.Kind == lab.Lost):
 			keep[i] = true
 		case inside(e.At):
 			keep[i] = true

@@ -133,7 +133,8 @@ var functions = template.FuncMap{
 		}
 	},
 	"fate": func(f lab.Fate) string {
-		return map[lab.Fate]string{lab.Committed: "kept", lab.CutOff: "cut", lab.Never: "never logged", lab.Pending: "undecided"}[f]
+		return map[lab.Fate]string{lab.Committed: "kept", lab.CutOff: "cut",
+			lab.Never: "never logged", lab.Pending: "undecided"}[f]
 	},
 	"answer": func(c lab.Command) string {
 		switch {
@@ -142,7 +143,8 @@ var functions = template.FuncMap{
 		case !c.OK:
 			return "failed after " + formatDuration(float64(c.Done-c.Sent))
 		case c.Tries > 1:
-			return fmt.Sprintf("was answered after %s, %d tries", formatDuration(float64(c.Done-c.Sent)), c.Tries)
+			return fmt.Sprintf("was answered after %s, %d tries",
+				formatDuration(float64(c.Done-c.Sent)), c.Tries)
 		default:
 			return "was answered after " + formatDuration(float64(c.Done-c.Sent))
 		}
@@ -262,7 +264,9 @@ func scenarios(runs []lab.Run, series []lab.Series) []string {
 
 func newScenario(name string, runs []lab.Run, series []lab.Series) (scenario, error) {
 	runs = slices.DeleteFunc(slices.Clone(runs), func(r lab.Run) bool { return r.Scenario != name })
-	series = slices.DeleteFunc(slices.Clone(series), func(s lab.Series) bool { return s.Scenario != name })
+	series = slices.DeleteFunc(slices.Clone(series), func(s lab.Series) bool {
+		return s.Scenario != name
+	})
 	s := scenario{Name: name, Title: name}
 	for _, d := range Differences(runs, series) {
 		if d.Drawn {
@@ -275,7 +279,9 @@ func newScenario(name string, runs []lab.Run, series []lab.Series) (scenario, er
 		s.Title, s.Servers, s.Seeds = one.Title, one.Servers, max(s.Seeds, one.Seeds)
 		s.Columns = append(s.Columns, one.Protocol)
 		if one.Violations > 0 {
-			s.Violations = append(s.Violations, fmt.Sprintf("%s: %s over all seeds", ProtocolName(one.Protocol), formatCount(one.Violations, "violation", "violations")))
+			s.Violations = append(s.Violations,
+				fmt.Sprintf("%s: %s over all seeds", ProtocolName(one.Protocol),
+					formatCount(one.Violations, "violation", "violations")))
 		}
 	}
 	var packed []packedRun
@@ -356,7 +362,8 @@ func newCell(name string, s lab.Series) cell {
 	for _, st := range s.Stats {
 		if st.Name == name && st.N > 0 {
 			return cell{
-				N: st.N, Median: formatValue(st.Median, st.Unit), P99: formatValue(st.P99, st.Unit), Min: formatValue(st.Min, st.Unit), Max: formatValue(st.Max, st.Unit),
+				N: st.N, Median: formatValue(st.Median, st.Unit), P99: formatValue(st.P99, st.Unit),
+				Min: formatValue(st.Min, st.Unit), Max: formatValue(st.Max, st.Unit),
 				median: max(0, st.Median), tail: max(0, st.P99),
 			}
 		}
@@ -392,7 +399,8 @@ func readRows(r lab.Run) []readRow {
 		rows[i].Median, rows[i].Max = absent, absent
 		if len(ts) > 0 {
 			slices.Sort(ts)
-			rows[i].Median, rows[i].Max = formatDuration(float64(ts[(len(ts)-1)/2])), formatDuration(float64(ts[len(ts)-1]))
+			rows[i].Median, rows[i].Max = formatDuration(float64(ts[(len(ts)-1)/2])),
+				formatDuration(float64(ts[len(ts)-1]))
 		}
 	}
 	slices.SortStableFunc(rows, func(a, b readRow) int { return strings.Compare(a.Op, b.Op) })
@@ -400,7 +408,8 @@ func readRows(r lab.Run) []readRow {
 }
 
 // summaryMeasures has the measures in the table at the top of the page.
-var summaryMeasures = []string{"timeToLeader", "unavailable", "messagesPerCommit", "fsyncsPerCommit", "ackLatency.p50", "cut", "staleReads", "byzantineViolations"}
+var summaryMeasures = []string{"timeToLeader", "unavailable", "messagesPerCommit",
+	"fsyncsPerCommit", "ackLatency.p50", "cut", "staleReads", "byzantineViolations"}
 
 // overviewRow is a row of that table.
 type overviewRow struct {
@@ -424,7 +433,9 @@ func overview(all []scenario, series []lab.Series) (titles []string, rows []over
 			if one.Scenario != s.Name {
 				continue
 			}
-			r := overviewRow{Name: s.Name, Title: s.Title, Protocol: one.Protocol, First: len(rows) == first}
+			r := overviewRow{
+				Name: s.Name, Title: s.Title, Protocol: one.Protocol, First: len(rows) == first,
+			}
 			for _, name := range names {
 				r.Cells = append(r.Cells, newCell(name, one))
 			}

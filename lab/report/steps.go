@@ -26,7 +26,8 @@ func Steps(marks []lab.Mark) []lab.Mark {
 			continue
 		}
 		if step, detail, ok := strings.Cut(text, ": "); ok && strings.HasPrefix(detail, "server") {
-			text = verb + " " + numbers.ReplaceAllString(listReplacer.Replace(detail), "S$0") + factor.FindString(step)
+			text = verb + " " + numbers.ReplaceAllString(listReplacer.Replace(detail),
+				"S$0") + factor.FindString(step)
 		}
 		text = serverNumber.ReplaceAllString(text, "S$1")
 		short = append(short, lab.Mark{At: m.At, Text: text})

@@ -65,7 +65,9 @@ func (r *Replica) assign() {
 			return
 		}
 		if !r.ordered[d] {
-			m := r.sign(Message{Type: PrePrepare, View: r.view, Seq: n, Digest: d, ClientSigned: true})
+			m := r.sign(Message{
+				Type: PrePrepare, View: r.view, Seq: n, Digest: d, ClientSigned: true,
+			})
 			r.store(Record{PrePrepare: m})
 			r.multicast(m)
 		}
