@@ -110,9 +110,8 @@ type raftNode struct {
 
 	savedTerm, savedVote uint64 // the last values sent to the disk
 
-	writes     []*Command
-	reads      []raftRead
-	lastTicket uint64
+	writes []*Command
+	reads  []raftRead
 }
 
 // raftRead is a read that waits until the leader has confirmed an index, and until this index is

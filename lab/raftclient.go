@@ -151,9 +151,10 @@ func (n *raftNode) Read(c *Command, how Strategy) {
 			n.s.Refuse(c, 0)
 			return
 		}
-		n.lastTicket++
-		n.reads = append(n.reads, raftRead{c: c, ticket: n.lastTicket})
-		n.rn.ReadIndex(binary.BigEndian.AppendUint64(nil, n.lastTicket))
+		// The leader drops a request with the context of a pending one, even of another server.
+		ticket := uint64(c.ID)
+		n.reads = append(n.reads, raftRead{c: c, ticket: ticket})
+		n.rn.ReadIndex(binary.BigEndian.AppendUint64(nil, ticket))
 		n.handleReady()
 	}
 }

@@ -137,3 +137,21 @@ func TestSessionReads(t *testing.T) {
 		}
 	}
 }
+
+// TestConcurrentQuorumReads sends a read to every server at the same time.
+func TestConcurrentQuorumReads(t *testing.T) {
+	for _, p := range Protocols() {
+		s := newTestSession(t, p, 5, false)
+		for id := 1; id <= 5; id++ {
+			if _, err := s.ClientRead(id, ReadQuorum); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := s.RunUntil(Second); err != nil {
+			t.Fatal(err)
+		}
+		if n := s.Run().Measures.Reads; n != 5 {
+			t.Errorf("%s: %d of 5 reads were answered", p, n)
+		}
+	}
+}
