@@ -123,8 +123,8 @@ func (sc *Scenario) WithServers(n int) (*Scenario, error) {
 
 func (sc *Scenario) validate() error {
 	switch {
-	case sc.Servers < 1 || sc.Servers > 15 || sc.Spares > 5:
-		return errors.New("expected 1 to 15 servers, and at most 5 spares")
+	case sc.Servers < 1 || sc.Servers > 15 || sc.Spares < 0 || sc.Spares > 5:
+		return errors.New("expected 1 to 15 servers, and 0 to 5 spares")
 	case sc.Duration <= 0 || sc.Duration > 600*Second:
 		return errors.New("expected a duration of up to 10 minutes")
 	case sc.Latency <= 0 || sc.Fsync <= 0 || sc.Heartbeat < 2*Millisecond ||
@@ -138,7 +138,7 @@ func (sc *Scenario) validate() error {
 		return errors.New("expected a size of 8 to 65536 bytes")
 	}
 	for i := range sc.Groups {
-		if g := &sc.Groups[i]; g.Home > sc.Servers || g.Count > 1000 {
+		if g := &sc.Groups[i]; g.Home < 0 || g.Home > sc.Servers || g.Count > 1000 {
 			return errors.New("expected at most 1000 clients, of existing servers")
 		}
 	}

@@ -36,6 +36,8 @@ func TestScenarioErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"servers many":                     "line 1",
 		"servers 0":                        "1 to 15 servers",
+		"spares -1":                        "0 to 5 spares",
+		"readers 1 local home -1":          "existing servers",
 		"title x\nnonsense":                "line 2: unknown word \"nonsense\"",
 		"duration 5":                       "expected a time",
 		"duration 1h":                      "10 minutes",
