@@ -305,7 +305,7 @@ func cutLinks(w *world, a *args) string {
 func healLinks(w *world, a *args) string {
 	ids := a.left
 	if len(a.words) == 0 {
-		ids = w.resolveServers("all", nil)
+		ids = w.resolveServers("others", nil) // unlike "all", this includes the spares
 	}
 	w.healAll(ids)
 	if len(a.words) == 0 {

@@ -3,6 +3,7 @@ package lab
 import (
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"slices"
 	"testing"
 )
@@ -159,5 +160,23 @@ func TestOtherSizes(t *testing.T) {
 	}
 	if _, err := Lookup("one-by-one").WithServers(3); err == nil {
 		t.Error("a scenario with server 5 runs with three")
+	}
+}
+
+func TestHealIncludesSpares(t *testing.T) {
+	sc, err := ParseScenario("s",
+		"spares 2\nat 1ms isolate server 6\nat 2ms heal\nat 3ms isolate server 6")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := NewSession(sc, ZAB, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.RunUntil(2 * Millisecond); err != nil || len(s.Cuts()) > 0 {
+		t.Errorf("cuts after the step heal: %v (%v)", s.Cuts(), err)
+	}
+	if err := errors.Join(s.RunUntil(3*Millisecond), s.Heal(0, 0)); err != nil || len(s.Cuts()) > 0 {
+		t.Errorf("cuts after Heal: %v (%v)", s.Cuts(), err)
 	}
 }

@@ -140,7 +140,7 @@ func (s *Session) Cut(from, to int) error {
 func (s *Session) Heal(from, to int) error {
 	if from == 0 && to == 0 {
 		s.mark("heal")
-		s.w.healAll(s.w.resolveServers("all", nil))
+		s.w.healAll(s.w.resolveServers("others", nil)) // including the spares
 		return nil
 	}
 	if err := s.checkLink(from, to); err != nil || !s.w.isCut(from, to) {
