@@ -147,7 +147,7 @@ func (h *handler) do(w http.ResponseWriter, r *http.Request) {
 	}
 	sim.mu.Lock()
 	defer sim.mu.Unlock()
-	if err := sim.do(q.userAction); err != nil && !errors.Is(err, lab.ErrSessionOver) {
+	if err := sim.do(q.userAction); err != nil {
 		writeError(w, http.StatusBadRequest, err)
 		return
 	}

@@ -175,3 +175,22 @@ func TestReplayIsChecked(t *testing.T) {
 		}
 	}
 }
+
+// TestEndIsReported sends a write after the end of a scenario, in a replay and in a request.
+func TestEndIsReported(t *testing.T) {
+	s := serve(t)
+	write := userAction{Do: "write"}
+	o := options{
+		Scenario: "steady", Protocols: []string{lab.ZAB},
+		Actions: []userAction{{Do: "run", For: 2 * lab.Second}},
+	}
+	var before, after, replayed update
+	post(t, s.URL+"/api/begin", o, &before)
+	post(t, s.URL+"/api/do", request{ID: before.ID, Since: []int{0}, userAction: write}, &after)
+	o.Actions = append(o.Actions, write)
+	post(t, s.URL+"/api/begin", o, &replayed)
+	if before.Over || !after.Over || !replayed.Over {
+		t.Errorf("over is %v before the write, %v after it, and %v after a replay",
+			before.Over, after.Over, replayed.Over)
+	}
+}

@@ -27,6 +27,7 @@ type simulation struct {
 	names      []string   // of the protocols, for readers
 	oldLeaders []int      // in each session, the last leader that a fault has hit
 	notes      []lab.Mark // sentences about actions that the page does not have yet
+	over       bool       // the last action found that a session has ended
 }
 
 // maxActions is the largest number of actions in a replay. assets/link.js has the same limit.
@@ -58,7 +59,7 @@ func newSimulation(o options) (*simulation, error) {
 	for i, action := range o.Actions {
 		// Like [simulation.update] between two requests, this runs what is due now.
 		_ = sim.runUntil(sim.now())
-		if err := sim.do(action); err != nil && !errors.Is(err, lab.ErrSessionOver) {
+		if err := sim.do(action); err != nil {
 			return nil, fmt.Errorf("action %d: %w", i+1, err)
 		}
 	}
@@ -97,8 +98,16 @@ type userAction struct {
 // maxRunTime is the longest time that one request may simulate.
 const maxRunTime = 5 * lab.Second
 
-// do executes an action.
+// do executes an action. The end of a session is not an error: the next update reports it.
 func (sim *simulation) do(ua userAction) error {
+	err := sim.dispatch(ua)
+	if sim.over = errors.Is(err, lab.ErrSessionOver); sim.over {
+		return nil
+	}
+	return err
+}
+
+func (sim *simulation) dispatch(ua userAction) error {
 	switch ua.Do {
 	case "run":
 		if ua.For < 0 || ua.For > maxRunTime {
@@ -183,7 +192,7 @@ func (sim *simulation) update(since []int) (update, error) {
 	if len(since) != len(sim.sessions) {
 		return update{}, fmt.Errorf("%d counts for %d protocols", len(since), len(sim.sessions))
 	}
-	u := update{Now: sim.now(), Notes: sim.notes}
+	u := update{Now: sim.now(), Over: sim.over, Notes: sim.notes}
 	sim.notes = nil
 	for i, s := range sim.sessions {
 		u.Over = errors.Is(s.RunUntil(s.Now()), lab.ErrSessionOver) || u.Over
