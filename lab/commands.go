@@ -116,8 +116,8 @@ func (t *commandTracker) removed(w *world, server, cmd int, epoch, index int64, 
 func (t *commandTracker) committed(s *Server, cmd int, epoch, index int64) {
 	h := t.historyOf(cmd)
 	if !h.committed {
-		h.committed, h.firstCommit, h.committedAs = true, entryRef{s.id, s.epoch, 0},
-			entryRef{0, epoch, index}
+		h.committed = true
+		h.firstCommit, h.committedAs = entryRef{s.id, s.epoch, 0}, entryRef{0, epoch, index}
 		s.w.stats.commits++
 	}
 }

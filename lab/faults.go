@@ -161,8 +161,8 @@ func (st *Step) check(sc *Scenario) error {
 	for i := 0; i < len(st.Args); i++ {
 		w := st.Args[i]
 		switch {
-		case slices.Contains([]string{"leader", "followers", "others", "all", "down", "spares", ">",
-			"-"}, w):
+		case slices.Contains(
+			[]string{"leader", "followers", "others", "all", "down", "spares", ">", "-"}, w):
 		case w == "server" || w == "follower":
 			if i++; i == len(st.Args) {
 				return fmt.Errorf("expected a number after %s", w)

@@ -238,8 +238,9 @@ func (c *collector) measures(w *world) Measures {
 	}
 	if c.commits > 0 {
 		n := float64(c.commits)
-		m.MessagesPerCommit, m.BytesPerCommit, m.FsyncsPerCommit = float64(c.messages)/n,
-			float64(c.bytes)/n, float64(c.fsyncCount)/n
+		m.MessagesPerCommit = float64(c.messages) / n
+		m.BytesPerCommit = float64(c.bytes) / n
+		m.FsyncsPerCommit = float64(c.fsyncCount) / n
 	}
 	if c.faults > 0 {
 		m.ElectionsPerFault = float64(c.elections) / float64(c.faults)

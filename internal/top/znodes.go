@@ -165,8 +165,8 @@ func (v *znodesView) render(c *canvas) {
 		c.line(bad, n.err.Error())
 		return
 	}
-	c.line(dim, fmt.Sprintf("%d bytes, version %d, changed %s at zxid %v", len(n.data),
-		n.stat.Version,
+	c.line(dim, fmt.Sprintf("%d bytes, version %d, changed %s at zxid %v",
+		len(n.data), n.stat.Version,
 		time.UnixMilli(int64(n.stat.Mtime)).Format(time.DateTime), n.stat.Mzxid))
 	if n.stat.EphemeralOwner != 0 {
 		c.line(dim, "ephemeral, owned by session "+n.stat.EphemeralOwner.String())

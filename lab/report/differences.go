@@ -94,8 +94,8 @@ func Differences(runs []lab.Run, series []lab.Series) []Difference {
 			continue
 		}
 		if similar(values) {
-			alike = append(alike, strings.ToLower(title)+" ("+formatValue(values[0].stat.Median,
-				values[0].stat.Unit)+")")
+			alike = append(alike,
+				strings.ToLower(title)+" ("+formatValue(values[0].stat.Median, values[0].stat.Unit)+")")
 			continue
 		}
 		if reads, _ := valuesOf(series, "reads"); slices.ContainsFunc(reads, func(v value) bool { return v.stat.Max > 0 }) {
@@ -141,8 +141,8 @@ func describeMeasure(w measureWords, values []value) string {
 	var medians, tails []string
 	seeds := values[0].stat.N
 	for _, v := range values {
-		medians = append(medians, formatValue(v.stat.Median,
-			v.stat.Unit)+" with "+ProtocolName(v.protocol))
+		medians = append(medians,
+			formatValue(v.stat.Median, v.stat.Unit)+" with "+ProtocolName(v.protocol))
 		tails = append(tails, formatValue(v.stat.P99, v.stat.Unit))
 		seeds = min(seeds, v.stat.N)
 	}
