@@ -279,6 +279,10 @@ func (k *cache) family(p string, names []string) {
 func (k *cache) remove(p string) {
 	k.mu.Lock()
 	n := k.nodes[p]
+	// Remove the name even if the node was never read, so that a new node with it is noticed.
+	if parent := k.nodes[path.Dir(p)]; parent != nil && p != k.root {
+		delete(parent.children, path.Base(p))
+	}
 	k.mu.Unlock()
 	if n == nil {
 		return
@@ -288,9 +292,6 @@ func (k *cache) remove(p string) {
 	}
 	k.mu.Lock()
 	delete(k.nodes, p)
-	if parent := k.nodes[path.Dir(p)]; parent != nil && p != k.root {
-		delete(parent.children, path.Base(p)) // so that a new node with this name is noticed
-	}
 	k.mu.Unlock()
 	k.notify(Change{Removed, n.node})
 }

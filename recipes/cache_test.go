@@ -211,3 +211,23 @@ func (s recordingConn) Write(b []byte) (int, error) {
 	}
 	return s.Conn.Write(b)
 }
+
+// TestChildRecreatedBeforeFirstRead deletes a child that the cache has listed but not read. It
+// creates the child again before the cache lists the children again.
+func TestChildRecreatedBeforeFirstRead(t *testing.T) {
+	t.Parallel()
+	ctx, dir := within(t), fresh(t)
+	c, told := client(t), make(changes, 100)
+	for _, name := range []string{"/a", "/b", "/c"} {
+		ok(t, c.ensure(ctx, dir+name))
+	}
+	NewChildrenCache(client(t), dir, told.note, func(ch Change) {
+		switch ch.Node.Path {
+		case dir + "/a":
+			ok(t, c.remove(ctx, dir+"/b"))
+		case dir + "/c":
+			ok(t, c.ensure(ctx, dir+"/b"))
+		}
+	})
+	told.expect(t, "added "+dir+"/a=", "added "+dir+"/c=", "added "+dir+"/b=")
+}
