@@ -138,6 +138,7 @@ type Item struct {
 	q      *queue
 	name   string
 	ticket ticket
+	unlock func() error // calls queue.unlock once
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 }
@@ -313,8 +314,8 @@ func (q *queue) take(ctx context.Context, name string) (*Item, error) {
 		if err != nil {
 			return nil, err
 		}
-		// If the lock belongs to another client, unlock does nothing.
-		release := func([]zk.MultiResponse, error) { q.unlock(name, t) }
+		unlock := sync.OnceValue(func() error { return q.unlock(lock, mine, t) })
+		release := func([]zk.MultiResponse, error) { _ = unlock() }
 		results, err := callOr(ctx, q.c, func(conn *zk.Conn) ([]zk.MultiResponse, error) {
 			return conn.Multi(
 				&zk.CheckVersionRequest{Path: t.path, Version: -1},
@@ -332,7 +333,7 @@ func (q *queue) take(ctx context.Context, name string) (*Item, error) {
 			return nil, nil
 		case transient(err):
 			if err := q.c.sync(ctx, lock); err != nil {
-				q.c.spawn(func() { q.unlock(name, t) })
+				q.c.spawn(func() { _ = unlock() })
 				return nil, err
 			}
 			n, err := q.c.get(ctx, lock)
@@ -340,24 +341,24 @@ func (q *queue) take(ctx context.Context, name string) (*Item, error) {
 				break
 			}
 			if err != nil && !errors.Is(err, zk.ErrNoNode) {
-				q.c.spawn(func() { q.unlock(name, t) })
+				q.c.spawn(func() { _ = unlock() })
 				return nil, err
 			}
 			continue
 		case err != nil:
 			return nil, err
 		}
-		return q.item(ctx, name, t)
+		return q.item(ctx, name, t, unlock)
 	}
 }
 
 // item reads an item that this client has locked. It returns nil if the item is gone after all.
-func (q *queue) item(ctx context.Context, name string, t ticket) (*Item, error) {
+func (q *queue) item(ctx context.Context, name string, t ticket, unlock func() error) (*Item, error) {
 	n, err := q.c.get(ctx, path.Join(q.entries, name))
 	if err == nil && t.session.ctx.Err() != nil {
 		err = zk.ErrNoNode // the lock may be lost
 	}
-	item := &Item{q: q, name: name, ticket: t}
+	item := &Item{q: q, name: name, ticket: t, unlock: unlock}
 	if err == nil {
 		item.All = [][]byte{n.data}
 		if q.layout == Curator {
@@ -368,7 +369,7 @@ func (q *queue) item(ctx context.Context, name string, t ticket) (*Item, error) 
 		}
 	}
 	if err != nil {
-		q.c.spawn(func() { q.unlock(name, t) })
+		q.c.spawn(func() { _ = unlock() })
 		if errors.Is(err, zk.ErrNoNode) {
 			return nil, nil
 		}
@@ -381,7 +382,7 @@ func (q *queue) item(ctx context.Context, name string, t ticket) (*Item, error) 
 	context.AfterFunc(t.session.ctx, func() {
 		if item.ctx.Err() == nil {
 			item.cancel(ErrLost)
-			q.c.spawn(func() { q.unlock(name, t) }) // in case the session continues
+			q.c.spawn(func() { _ = unlock() }) // in case the session continues
 		}
 	})
 	return item, nil
@@ -427,29 +428,40 @@ func (i *Item) Ack(ctx context.Context) error {
 func (i *Item) Return(ctx context.Context) error {
 	i.cancel(ErrReleased)
 	i.q.remember(nil) // the remembered items come after this one
-	_, err := retry(ctx, i.q.c, i.q.unlockWith(i.name, i.ticket))
-	switch {
-	case err == nil || errors.Is(err, zk.ErrNoNode): // this client no longer had the item
-		return nil
-	case ctx.Err() != nil:
-		i.q.c.spawn(func() { i.q.unlock(i.name, i.ticket) })
+	result := make(chan error, 1)
+	if !i.q.c.spawn(func() { result <- i.unlock() }) {
+		return ErrClosed
 	}
-	return err
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return i.q.c.cause(ctx)
+	}
 }
 
-// unlock gives an item back in the background, unless this client no longer has it. The ticket
-// ensures that: while it exists, the session that created the lock continues. So the lock belongs
-// to this client or does not exist.
-func (q *queue) unlock(name string, t ticket) {
-	// It ends with the client, whose session owns the lock.
-	_, _ = retry(context.Background(), q.c, q.unlockWith(name, t))
-}
-
-func (q *queue) unlockWith(name string, t ticket) func(*zk.Conn) ([]zk.MultiResponse, error) {
-	return func(conn *zk.Conn) ([]zk.MultiResponse, error) {
-		return conn.Multi(
-			&zk.CheckVersionRequest{Path: t.path, Version: -1},
-			&zk.DeleteRequest{Path: path.Join(q.locks, name), Version: -1})
+// unlock deletes the lock of an item if the lock's data is id. It retries until the client is
+// closed. It reads the lock before each attempt, because another client may have taken the item
+// since a request whose response was lost. The check of the ticket fails if the session has expired
+// after that read. Calls with the same id must not overlap.
+func (q *queue) unlock(lock string, id []byte, t ticket) error {
+	ctx := context.Background()
+	for {
+		if err := q.c.sync(ctx, lock); err != nil {
+			return err
+		}
+		n, err := call(ctx, q.c, readNode(lock))
+		if err == nil && string(n.data) == string(id) {
+			_, err = q.c.multi(ctx,
+				&zk.CheckVersionRequest{Path: t.path, Version: -1},
+				&zk.DeleteRequest{Path: lock, Version: -1})
+		}
+		if errors.Is(err, zk.ErrNoNode) {
+			return nil // this client no longer has the item
+		}
+		if !transient(err) {
+			return err
+		}
 	}
 }
 

@@ -216,3 +216,20 @@ func TestItems(t *testing.T) {
 		t.Errorf("%q, %v", all, err)
 	}
 }
+
+// TestQueueKeepsOtherLocks returns an item twice, as a client does after a lost response. The lock
+// of a client that has taken the item in between must stay.
+func TestQueueKeepsOtherLocks(t *testing.T) {
+	t.Parallel()
+	ctx, dir := within(t), fresh(t)
+	q, other := NewQueue(client(t), dir, QueueOptions{}), NewQueue(client(t), dir, QueueOptions{})
+	ok(t, q.Put(ctx, []byte("a")))
+	first := must(q.Take(ctx))(t)
+	ok(t, q.c.remove(ctx, q.locks+"/"+first.Name())) // the request whose response is lost
+	second := must(other.Take(ctx))(t)
+	ok(t, first.Return(ctx))
+	if _, err := q.TryTake(ctx); !errors.Is(err, ErrNotAcquired) {
+		t.Fatalf("TryTake while another client has the item: %v", err)
+	}
+	ok(t, second.Ack(ctx))
+}
