@@ -379,12 +379,13 @@ func (q *queue) item(ctx context.Context, name string, t ticket, unlock func() e
 		item.Data = item.All[0]
 	}
 	item.ctx, item.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	context.AfterFunc(t.session.ctx, func() {
+	stop := context.AfterFunc(t.session.ctx, func() {
 		if item.ctx.Err() == nil {
 			item.cancel(ErrLost)
 			q.c.spawn(func() { _ = unlock() }) // in case the session continues
 		}
 	})
+	context.AfterFunc(item.ctx, func() { stop() }) // otherwise the session keeps the item in memory
 	return item, nil
 }
 

@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
+	"weak"
 
 	"github.com/go-zookeeper/zk"
+
+	"zebu/internal/peertest"
 )
 
 func both(t *testing.T, f func(t *testing.T, o QueueOptions)) {
@@ -232,4 +236,19 @@ func TestQueueKeepsOtherLocks(t *testing.T) {
 		t.Fatalf("TryTake while another client has the item: %v", err)
 	}
 	ok(t, second.Ack(ctx))
+}
+
+// TestQueueFreesItems checks that the session does not keep an acknowledged item in memory.
+func TestQueueFreesItems(t *testing.T) {
+	t.Parallel()
+	ctx := within(t)
+	q := NewQueue(client(t), fresh(t), QueueOptions{})
+	ok(t, q.Put(ctx, []byte("a")))
+	item := must(q.Take(ctx))(t)
+	ok(t, item.Ack(ctx))
+	pointer := weak.Make(item)
+	peertest.Poll(t, limit, "garbage collection of the item", func() bool {
+		runtime.GC()
+		return pointer.Value() == nil
+	})
 }
