@@ -5,6 +5,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 func TestParseLocation(t *testing.T) {
@@ -117,4 +120,19 @@ func TestIndex(t *testing.T) {
 	drop("/none", "/none")
 	drop("/", "/")
 	look("/", false)
+}
+
+// TestDeleteInvalidKey deletes the key PREFIX/, which is not a path. That must not change the root,
+// whose key is PREFIX.
+func TestDeleteInvalidKey(t *testing.T) {
+	e, queue := &etcdEnd{index: newIndex()}, newChangeQueue()
+	e.index.add("")
+	e.index.add("/")
+	e.event(&clientv3.Event{Type: mvccpb.DELETE, Kv: &mvccpb.KeyValue{}}, "/", queue)
+	if hasKey, _ := e.index.look("/"); !hasKey {
+		t.Error("the root has lost its key")
+	}
+	if paths, _ := queue.take(); len(paths) > 0 {
+		t.Errorf("changed paths: %q", paths)
+	}
 }

@@ -377,6 +377,9 @@ func (e *etcdEnd) event(ev *clientv3.Event, below string, f *changeQueue) {
 		}
 		return
 	}
+	if below == "/" {
+		return // the key PREFIX/ is not a path; the key of the root is PREFIX
+	}
 	for _, p := range x.drop(path) {
 		f.changed(p)
 	}
