@@ -301,3 +301,12 @@ func TestWatchBatches(t *testing.T) {
 		t.Errorf("%d watches", seen)
 	}
 }
+
+// TestMultiResult checks that the result of a successful operation is not decoded as a header.
+func TestMultiResult(t *testing.T) {
+	header, end := proto.MultiHeader{Op: proto.OpSetData}, proto.MultiHeader{Op: -1, Done: true, Err: -1}
+	stat := proto.Stat{Czxid: 256, Mzxid: 257, Pzxid: 256, Ctime: 1 << 40, Mtime: 1 << 40, Version: 1}
+	if err := multiOutcome(end.Append(stat.Append(header.Append(nil)))); err != nil {
+		t.Error(err)
+	}
+}

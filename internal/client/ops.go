@@ -105,13 +105,11 @@ func multiOutcome(reply []byte) error {
 		if h.Decode(&d); d.Err() != nil {
 			return fmt.Errorf("reply to multi: %w", d.Err())
 		}
-		if h.Done {
+		if h.Done || h.Op != proto.OpError { // all results of a failed multi have OpError
 			return nil
 		}
-		if h.Op == proto.OpError {
-			if e := proto.ErrCode(d.Int32()); e != proto.OK {
-				return e
-			}
+		if e := proto.ErrCode(d.Int32()); e != proto.OK {
+			return e
 		}
 	}
 }
