@@ -28,7 +28,7 @@ func (c *Client) Multi(ctx context.Context, ops []Op) error {
 		body = h.Append(body)
 		switch o.Op {
 		case proto.OpCreate:
-			r := proto.CreateRequest{Path: c.root + o.Path, Data: o.Data, ACL: o.ACL}
+			r := proto.CreateRequest{Path: c.real(o.Path), Data: o.Data, ACL: o.ACL}
 			body = r.Append(body)
 		case proto.OpSetData:
 			r := proto.SetDataRequest{Path: c.real(o.Path), Data: o.Data, Version: o.Version}

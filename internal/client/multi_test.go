@@ -34,3 +34,19 @@ func TestMulti(t *testing.T) {
 		t.Errorf("%q %+v %v", data, st, err)
 	}
 }
+
+// TestCreateChroot creates the node of the chroot itself, alone and in a transaction.
+func TestCreateChroot(t *testing.T) {
+	addr := servertest.Start(t)
+	c := connect(t, client.Options{Servers: addr + "/a"})
+	if p := create(t, c, "/", "", proto.Persistent); p != "/" {
+		t.Errorf("created %s", p)
+	}
+	if p := create(t, c, "/", "", proto.PersistentSequential); p != "/0000000000" {
+		t.Errorf("created %s", p)
+	}
+	ops := []client.Op{{Op: proto.OpCreate, Path: "/", ACL: client.OpenACL()}}
+	if err := connect(t, client.Options{Servers: addr + "/b"}).Multi(limit(t), ops); err != nil {
+		t.Error(err)
+	}
+}

@@ -55,14 +55,14 @@ type Create struct {
 // Create creates a node and returns its path and metadata. In a sequential mode the server adds a
 // number to the path.
 func (c *Client) Create(ctx context.Context, n Create) (string, proto.Stat, error) {
-	check := n.Path
+	check, path := n.Path, c.real(n.Path)
 	if n.Mode.Sequential() {
 		check += "1" // the server appends a number, so the path may end with a slash
+		path = c.root + n.Path
 	}
 	if err := CheckPath(check); err != nil {
 		return "", proto.Stat{}, err
 	}
-	path := c.root + n.Path
 	r := &request{op: proto.OpCreate2}
 	var in appender = &proto.CreateRequest{Path: path, Data: n.Data, ACL: n.ACL, Flags: n.Mode}
 	switch {
