@@ -163,6 +163,7 @@ func TestCommands(t *testing.T) {
 		{"find: bad pattern", "find /app -name [", "", "not a pattern", ExitUsage},
 		{"grep", "grep w.r /app", "/app/b:1:two words", "", 0},
 		{"grep -l -i", "grep -l -i IT /app", "/app/with space", "", 0},
+		{"grep: anchors", "set -b /app/b YQpiCmM=\ngrep ^b$ /app", "/app/b:2:b", "", 0},
 		{"grep -F", "grep -F w.r /app", "", "", ExitNo},
 		{"grep: bad pattern", "grep ( /app", "", "missing closing )", ExitUsage},
 		{"du", "du /app", " +BYTES +NODES +PATH\n +21 +5 +/app\n +3 +2 +/app/a\n +9 +1 +/app/b\n +5 +1 +/app/with space", "", 0},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -152,7 +153,8 @@ func grep(ctx context.Context, k *call) error {
 	}
 	found := false
 	err = k.walk(ctx, k.pathArg(1), walkOptions{data: true, depth: depth}, func(n *node) error {
-		if !pattern.Match(n.data) {
+		lines := bytes.Split(n.data, []byte("\n"))
+		if !pattern.Match(n.data) && !slices.ContainsFunc(lines, pattern.Match) {
 			return nil
 		}
 		found = true
@@ -162,7 +164,7 @@ func grep(ctx context.Context, k *call) error {
 		if !isText(string(n.data)) {
 			return k.emit(nodeJSON{Path: n.path}, n.path+": binary data matches\n")
 		}
-		for i, line := range bytes.Split(n.data, []byte("\n")) {
+		for i, line := range lines {
 			if !pattern.Match(line) {
 				continue
 			}
