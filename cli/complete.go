@@ -13,8 +13,8 @@ import (
 	"zebu/internal/terminal"
 )
 
-// completionWait is the timeout for requests to the server during completion.
-const completionWait = time.Second
+// completionWait is the timeout for requests to the server during completion. Tests raise it.
+var completionWait = time.Second
 
 // statLimit is the largest number of nodes for which completion checks whether they have children.
 // If there are more, it checks none.

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -15,12 +16,14 @@ import (
 	"github.com/creack/pty"
 
 	"zebu/internal/client"
+	"zebu/internal/freeport"
 	"zebu/server/servertest"
 )
 
 // TestMain runs the shell instead of the tests if CLI_TEST_SERVER names a server. The tests on a
 // terminal use that.
 func TestMain(m *testing.M) {
+	completionWait = 10 * time.Second
 	if server := os.Getenv("CLI_TEST_SERVER"); server != "" {
 		os.Exit(Run(context.Background(), Options{
 			Server: server, In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Terminal: true, History: os.Getenv("CLI_TEST_HISTORY"),
@@ -236,7 +239,11 @@ func TestControlCharacters(t *testing.T) {
 // TestPromptWithoutServer checks that the prompt appears at once, and that a command reports why
 // there is no response.
 func TestPromptWithoutServer(t *testing.T) {
-	x := openTerminal(t, "127.0.0.1:1", "")
+	port, err := freeport.Next()
+	if err != nil {
+		t.Fatal(err)
+	}
+	x := openTerminal(t, fmt.Sprint("127.0.0.1:", port), "")
 	x.await("(CONNECTING) 0] ")
 	x.send("ls /\r")
 	x.await("KeeperErrorCode = ConnectionLoss for /")

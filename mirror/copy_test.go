@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"zebu/internal/client"
+	"zebu/internal/freeport"
+	"zebu/internal/peertest"
 	"zebu/mirror"
 	"zebu/proto"
 	"zebu/server/servertest"
@@ -189,6 +191,10 @@ func TestOpenErrors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	closed, err := freeport.Next()
+	if err != nil {
+		t.Fatal(err)
+	}
 	for name, c := range map[string]struct {
 		src, dst string
 		o        mirror.Options
@@ -199,7 +205,7 @@ func TestOpenErrors(t *testing.T) {
 		"reserved":    {addr + "/a", addr + "/zookeeper/quota", mirror.Options{}, true},
 		"etcd's auth": {"etcd://" + addr + "/a", addr + "/b", mirror.Options{SourceAuth: []mirror.Auth{{Scheme: "digest", Credentials: "a:b"}}}, true},
 		"identity":    {addr + "/a", addr + "/b", mirror.Options{SourceAuth: []mirror.Auth{{Scheme: "nonsense"}}}, false},
-		"no server":   {addr + "/a", "127.0.0.1:1/b", mirror.Options{}, false},
+		"no server":   {addr + "/a", fmt.Sprintf("127.0.0.1:%d/b", closed), mirror.Options{}, false},
 	} {
 		o := c.o
 		o.Source, _ = mirror.ParseLocation(c.src)
@@ -277,6 +283,7 @@ func TestFollowDeletes(t *testing.T) {
 				await("/d/a=again", "/d/a/deep=1", "/d/a/deep/er=2")
 			} else {
 				await("/d/a=again", "/d/a/deep=1", "/d/a/deep/er=2", "/d/c=3", "/d/c/late=10", "/d/c/own=9", "/d/x=8")
+				peertest.Poll(t, time.Minute, "attempt to delete /d/c", func() bool { return m.Progress().Kept > 0 })
 			}
 			cancel()
 			if err := <-done; err != nil {

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/go-zookeeper/zk"
+
+	"zebu/internal/peertest"
 )
 
 func TestMutexInOrder(t *testing.T) {
@@ -83,6 +85,11 @@ func TestMutexNoHerd(t *testing.T) {
 			got <- l
 		}()
 		awaitChildCount(t, watcher, dir, i+2)
+		peertest.Poll(t, limit, "watch of the waiter", func() bool {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			return len(c.watches) > 0
+		})
 	}
 	ok(t, holder.Release(ctx))
 	until(t, got, "the next holder")

@@ -178,13 +178,13 @@ func TestDelayQueue(t *testing.T) {
 	t.Parallel()
 	ctx := within(t)
 	q := NewDelayQueue(client(t), fresh(t), "")
+	ok(t, q.Put(ctx, []byte("never"), time.Now().Add(time.Hour)))
+	if _, err := q.TryTake(ctx); !errors.Is(err, ErrNotAcquired) {
+		t.Errorf("taken before it was due: %v", err)
+	}
 	start := time.Now()
 	ok(t, q.Put(ctx, []byte("later"), start.Add(700*time.Millisecond)))
 	ok(t, q.Put(ctx, []byte("sooner"), start.Add(300*time.Millisecond)))
-	ok(t, q.Put(ctx, []byte("never"), start.Add(time.Hour)))
-	if _, err := q.TryTake(ctx); time.Since(start) < 300*time.Millisecond && !errors.Is(err, ErrNotAcquired) {
-		t.Errorf("taken before it was due: %v", err)
-	}
 	for i, want := range []string{"sooner", "later"} {
 		item := must(q.Take(ctx))(t)
 		if string(item.Data) != want {

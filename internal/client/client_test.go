@@ -249,6 +249,7 @@ func TestReconnect(t *testing.T) {
 	// for them.
 	d.cut()
 	waitState(t, c, client.Connected)
+	must(c.Exists(ctx, "/", false))(t) // the server has set the watches when it answers
 	must(other.Set(ctx, "/data", []byte("y"), -1))(t)
 	create(t, other, "/rec/y", "", proto.Persistent)
 	for {

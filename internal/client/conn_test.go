@@ -9,6 +9,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"zebu/proto"
@@ -180,18 +181,20 @@ func TestExpiry(t *testing.T) {
 // TestSilence checks that the client sends pings, and closes the connection if the server does not
 // answer them.
 func TestSilence(t *testing.T) {
-	_, ends := newPipeClient(t, Options{})
-	f := <-ends
-	f.accept(150)
-	if h := f.request(); h.Op != proto.OpPing || h.Xid != proto.XidPing {
-		t.Errorf("%+v", h)
-	}
-	select {
-	case f = <-ends:
-		f.accept(10_000)
-	case <-time.After(20 * time.Second):
-		t.Error("a silent server is not given up")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		_, ends := newPipeClient(t, Options{})
+		f := <-ends
+		f.accept(150)
+		if h := f.request(); h.Op != proto.OpPing || h.Xid != proto.XidPing {
+			t.Errorf("%+v", h)
+		}
+		select {
+		case f = <-ends:
+			f.accept(10_000)
+		case <-time.After(20 * time.Second):
+			t.Error("a silent server is not given up")
+		}
+	})
 }
 
 // TestBadServers sends invalid data to the client. The client must close the connection and return
