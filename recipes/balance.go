@@ -87,30 +87,30 @@ const ringPoints = 100
 // of n instances is added or removed, about one key in n gets another instance. Instances get keys
 // in proportion to their weights. The zero value is ready to use.
 type ConsistentHash struct {
-	mu   sync.Mutex
-	of   []Instance // the instances on the ring
-	ring []point
+	mu        sync.Mutex
+	instances []Instance // the instances on the ring
+	ring      []point
 }
 
 type point struct {
-	hash uint64
-	at   int // index in ConsistentHash.of
+	hash  uint64
+	index int // index in ConsistentHash.instances
 }
 
 // Pick implements [Balancer].
 func (b *ConsistentHash) Pick(from []Instance, key string) (Instance, func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !slices.EqualFunc(b.of, from, func(x, y Instance) bool { return x.ID == y.ID && x.weight() == y.weight() }) {
+	if !slices.EqualFunc(b.instances, from, func(x, y Instance) bool { return x.ID == y.ID && x.weight() == y.weight() }) {
 		b.build(from)
 	}
 	h := hash(key)
 	n, _ := slices.BinarySearchFunc(b.ring, h, func(p point, h uint64) int { return cmp.Compare(p.hash, h) })
-	return from[b.ring[n%len(b.ring)].at], func() {}
+	return from[b.ring[n%len(b.ring)].index], func() {}
 }
 
 func (b *ConsistentHash) build(from []Instance) {
-	b.of, b.ring = slices.Clone(from), nil
+	b.instances, b.ring = slices.Clone(from), nil
 	for at, i := range from {
 		for n := range max(1, ringPoints*i.weight()/100) {
 			b.ring = append(b.ring, point{hash(i.ID + "#" + strconv.Itoa(n)), at})

@@ -46,7 +46,7 @@ func (b *Barrier) Wait(ctx context.Context) error {
 				return nil
 			}
 		case <-ctx.Done():
-			return b.c.cause(ctx)
+			return b.c.contextError(ctx)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func NewDoubleBarrier(c *Client, dir string, members int) *DoubleBarrier {
 func (b *DoubleBarrier) Enter(ctx context.Context) error {
 	err := b.enter(ctx)
 	if err != nil {
-		b.c.discard(b.path)
+		b.c.removeAsync(b.path)
 		return fmt.Errorf("enter %s: %w", b.dir, err)
 	}
 	return nil
@@ -103,7 +103,7 @@ func (b *DoubleBarrier) enter(ctx context.Context) error {
 	if stat == nil {
 		return ErrLost
 	}
-	s := b.c.owned(stat.EphemeralOwner)
+	s := b.c.sessionByID(stat.EphemeralOwner)
 	if s == nil {
 		return ErrLost
 	}
@@ -132,7 +132,7 @@ func (b *DoubleBarrier) enter(ctx context.Context) error {
 		case <-s.ctx.Done():
 			return ErrLost
 		case <-ctx.Done():
-			return b.c.cause(ctx)
+			return b.c.contextError(ctx)
 		}
 	}
 }
@@ -156,7 +156,7 @@ func (b *DoubleBarrier) Leave(ctx context.Context) error {
 		err = ErrLost
 	}
 	if err != nil {
-		b.c.discard(b.path)
+		b.c.removeAsync(b.path)
 		return fmt.Errorf("leave %s: %w", b.dir, err)
 	}
 	return nil

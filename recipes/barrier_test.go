@@ -8,7 +8,7 @@ import (
 func TestBarrier(t *testing.T) {
 	t.Parallel()
 	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
-		ctx, p := within(t), fresh(t)
+		ctx, p := testContext(t), uniquePath(t)
 		b := NewBarrier(c, p)
 		ok(t, b.Wait(ctx))
 		ok(t, b.Set(ctx))
@@ -21,14 +21,14 @@ func TestBarrier(t *testing.T) {
 		default:
 		}
 		ok(t, NewBarrier(other, p).Remove(ctx))
-		ok(t, until(t, passed, "the barrier to open"))
+		ok(t, receive(t, passed, "the barrier to open"))
 		ok(t, b.Remove(ctx))
 	})
 }
 
 func TestDoubleBarrier(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
+	ctx, dir := testContext(t), uniquePath(t)
 	const members = 4
 	entered, left := make(chan error, members), make(chan error, members)
 	goOn := make(chan struct{})
@@ -49,11 +49,11 @@ func TestDoubleBarrier(t *testing.T) {
 		}
 	}
 	for range members {
-		ok(t, until(t, entered, "all to enter"))
+		ok(t, receive(t, entered, "all to enter"))
 	}
 	close(goOn)
 	for range members {
-		ok(t, until(t, left, "all to leave"))
+		ok(t, receive(t, left, "all to leave"))
 	}
 	awaitNoChildren(t, client(t), dir)
 }
@@ -61,7 +61,7 @@ func TestDoubleBarrier(t *testing.T) {
 func TestDoubleBarrierEachStep(t *testing.T) {
 	t.Parallel()
 	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
-		ctx, dir := within(t), fresh(t)
+		ctx, dir := testContext(t), uniquePath(t)
 		b := NewDoubleBarrier(c, dir, 1)
 		if err := b.Enter(ctx); err != nil && !errors.Is(err, ErrLost) {
 			t.Error(err)

@@ -85,8 +85,8 @@ func newCache(c *Client, root string, depth int, onChange []func(Change)) *cache
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	k.stop = stop
-	unhook := c.hook(k.event)
-	k.mark(k.root, data|nodeChildren)
+	unhook := c.addHook(k.handleEvent)
+	k.markDirty(k.root, data|nodeChildren)
 	if !c.spawn(func() {
 		defer close(k.ended)
 		defer unhook()
@@ -98,23 +98,23 @@ func newCache(c *Client, root string, depth int, onChange []func(Change)) *cache
 	return k
 }
 
-// event marks what a watch has reported as changed.
-func (k *cache) event(e zk.Event) {
-	if e.Path != k.root && !strings.HasPrefix(e.Path, k.below(k.root)) {
+// handleEvent marks what a watch has reported as changed.
+func (k *cache) handleEvent(e zk.Event) {
+	if e.Path != k.root && !strings.HasPrefix(e.Path, k.childPrefix(k.root)) {
 		return
 	}
 	switch e.Type {
 	case zk.EventNodeDataChanged:
-		k.mark(e.Path, data)
+		k.markDirty(e.Path, data)
 	case zk.EventNodeChildrenChanged:
-		k.mark(e.Path, nodeChildren)
+		k.markDirty(e.Path, nodeChildren)
 	case zk.EventNodeCreated, zk.EventNodeDeleted, zk.EventNotWatching:
-		k.mark(e.Path, data|nodeChildren)
+		k.markDirty(e.Path, data|nodeChildren)
 	}
 }
 
-// below returns the prefix of the paths below p.
-func (k *cache) below(p string) string {
+// childPrefix returns the prefix of the paths below p.
+func (k *cache) childPrefix(p string) string {
 	if p == "/" {
 		return p
 	}
@@ -126,10 +126,10 @@ func (k *cache) level(p string) int {
 	if p == k.root {
 		return 0
 	}
-	return strings.Count(p[len(k.below(k.root)):], "/") + 1
+	return strings.Count(p[len(k.childPrefix(k.root)):], "/") + 1
 }
 
-func (k *cache) mark(p string, a nodePart) {
+func (k *cache) markDirty(p string, a nodePart) {
 	k.dirtyMu.Lock()
 	defer k.dirtyMu.Unlock()
 	if k.dirty[p] == 0 {
@@ -158,7 +158,7 @@ func (k *cache) next() (string, nodePart) {
 func (k *cache) run(ctx context.Context) {
 	for {
 		for p, a := k.next(); a != 0; p, a = k.next() {
-			if err := k.look(ctx, p, a); err != nil {
+			if err := k.refresh(ctx, p, a); err != nil {
 				if ctx.Err() != nil || errors.Is(err, ErrClosed) {
 					return
 				}
@@ -178,8 +178,8 @@ func (k *cache) run(ctx context.Context) {
 	}
 }
 
-// look reads the changed parts of a node and sets their watches again.
-func (k *cache) look(ctx context.Context, p string, a nodePart) error {
+// refresh reads the changed parts of a node and sets their watches again.
+func (k *cache) refresh(ctx context.Context, p string, a nodePart) error {
 	if p != k.root && !k.has(path.Dir(p), path.Base(p)) {
 		k.remove(p)
 		return nil // no longer in the cache
@@ -193,7 +193,7 @@ func (k *cache) look(ctx context.Context, p string, a nodePart) error {
 			}
 			stat, err := readWithOwnWatch(ctx, k.c, readStatW(p))
 			if err == nil && stat != nil {
-				k.mark(p, data|nodeChildren)
+				k.markDirty(p, data|nodeChildren)
 			}
 			return err
 		}
@@ -207,13 +207,13 @@ func (k *cache) look(ctx context.Context, p string, a nodePart) error {
 	}
 	names, err := readWithOwnWatch(ctx, k.c, readChildrenW(p))
 	if errors.Is(err, zk.ErrNoNode) {
-		k.mark(p, data|nodeChildren)
+		k.markDirty(p, data|nodeChildren)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	k.family(p, names)
+	k.updateChildren(p, names)
 	return nil
 }
 
@@ -244,8 +244,8 @@ func (k *cache) put(n Node) {
 	k.notify(Change{kind, n})
 }
 
-// family compares the children of a node with the cached ones.
-func (k *cache) family(p string, names []string) {
+// updateChildren compares the children of a node with the cached ones.
+func (k *cache) updateChildren(p string, names []string) {
 	k.mu.Lock()
 	n := k.nodes[p]
 	if n == nil {
@@ -253,11 +253,11 @@ func (k *cache) family(p string, names []string) {
 		return
 	}
 	now := map[string]bool{}
-	var gone, born []string
+	var gone, added []string
 	for _, name := range names {
 		now[name] = true
 		if !n.children[name] {
-			born = append(born, name)
+			added = append(added, name)
 		}
 	}
 	for name := range n.children {
@@ -270,8 +270,8 @@ func (k *cache) family(p string, names []string) {
 	for _, name := range slices.Sorted(slices.Values(gone)) {
 		k.remove(path.Join(p, name))
 	}
-	for _, name := range slices.Sorted(slices.Values(born)) {
-		k.mark(path.Join(p, name), data|nodeChildren)
+	for _, name := range slices.Sorted(slices.Values(added)) {
+		k.markDirty(path.Join(p, name), data|nodeChildren)
 	}
 }
 

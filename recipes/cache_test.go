@@ -16,14 +16,14 @@ import (
 // changes receives the changes that a cache reports.
 type changes chan string
 
-func (ch changes) note(c Change) {
+func (ch changes) record(c Change) {
 	ch <- fmt.Sprintf("%s %s=%s", []string{"added", "updated", "removed"}[c.Type], c.Node.Path, c.Node.Data)
 }
 
 func (ch changes) expect(t *testing.T, want ...string) {
 	t.Helper()
 	for _, w := range want {
-		if got := until(t, ch, w); got != w {
+		if got := receive(t, ch, w); got != w {
 			t.Fatalf("%s, expected %s", got, w)
 		}
 	}
@@ -31,26 +31,26 @@ func (ch changes) expect(t *testing.T, want ...string) {
 
 func TestNodeCache(t *testing.T) {
 	t.Parallel()
-	ctx, p := within(t), fresh(t)
-	f, told := newFaults(-1, unsent), make(changes, 100)
-	k := NewNodeCache(faultyClient(t, f), p, told.note)
+	ctx, p := testContext(t), uniquePath(t)
+	f, reported := newFaults(-1, requestLost), make(changes, 100)
+	k := NewNodeCache(faultyClient(t, f), p, reported.record)
 	ok(t, k.Ready(ctx))
 	if _, there := k.Node(); there {
 		t.Error("a node that does not exist")
 	}
 	c := client(t)
 	must(c.create(ctx, p, []byte("1"), 0))(t)
-	told.expect(t, "added "+p+"=1")
+	reported.expect(t, "added "+p+"=1")
 	must(c.set(ctx, p, []byte("2"), -1))(t)
-	told.expect(t, "updated "+p+"=2")
-	f.cut()
+	reported.expect(t, "updated "+p+"=2")
+	f.disconnect()
 	must(c.set(ctx, p, []byte("3"), -1))(t)
-	told.expect(t, "updated "+p+"=3")
+	reported.expect(t, "updated "+p+"=3")
 	f.expire(t)
 	ok(t, c.remove(ctx, p))
-	told.expect(t, "removed "+p+"=3")
+	reported.expect(t, "removed "+p+"=3")
 	must(c.create(ctx, p, []byte("4"), 0))(t)
-	told.expect(t, "added "+p+"=4")
+	reported.expect(t, "added "+p+"=4")
 	if n, there := k.Node(); !there || string(n.Data) != "4" || n.Stat.Version != 0 {
 		t.Errorf("%+v", n)
 	}
@@ -59,21 +59,21 @@ func TestNodeCache(t *testing.T) {
 
 func TestChildrenCache(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
-	f, told := newFaults(-1, unsent), make(changes, 100)
+	ctx, dir := testContext(t), uniquePath(t)
+	f, reported := newFaults(-1, requestLost), make(changes, 100)
 	c := client(t)
-	k := NewChildrenCache(faultyClient(t, f), dir, told.note)
+	k := NewChildrenCache(faultyClient(t, f), dir, reported.record)
 	ok(t, c.ensure(ctx, dir))
 	must(c.create(ctx, dir+"/a", []byte("1"), 0))(t)
-	told.expect(t, "added "+dir+"/a=1")
+	reported.expect(t, "added "+dir+"/a=1")
 	must(c.create(ctx, dir+"/b", []byte("2"), 0))(t)
-	told.expect(t, "added "+dir+"/b=2")
+	reported.expect(t, "added "+dir+"/b=2")
 	must(c.create(ctx, dir+"/b/deep", nil, 0))(t)
 	f.expire(t)
 	must(c.set(ctx, dir+"/a", []byte("3"), -1))(t)
-	told.expect(t, "updated "+dir+"/a=3")
+	reported.expect(t, "updated "+dir+"/a=3")
 	ok(t, c.remove(ctx, dir+"/a"))
-	told.expect(t, "removed "+dir+"/a=3")
+	reported.expect(t, "removed "+dir+"/a=3")
 	if all := k.Children(); len(all) != 1 || all[0].Path != dir+"/b" {
 		t.Errorf("%+v", all)
 	}
@@ -84,21 +84,21 @@ func TestChildrenCache(t *testing.T) {
 
 func TestTreeCache(t *testing.T) {
 	t.Parallel()
-	ctx, root := within(t), fresh(t)
-	f, told := newFaults(-1, unsent), make(changes, 100)
+	ctx, root := testContext(t), uniquePath(t)
+	f, reported := newFaults(-1, requestLost), make(changes, 100)
 	c := client(t)
 	ok(t, c.ensure(ctx, root+"/a/b"))
-	k := NewTreeCache(faultyClient(t, f), root, told.note)
+	k := NewTreeCache(faultyClient(t, f), root, reported.record)
 	ok(t, k.Ready(ctx))
-	told.expect(t, "added "+root+"=", "added "+root+"/a=", "added "+root+"/a/b=")
+	reported.expect(t, "added "+root+"=", "added "+root+"/a=", "added "+root+"/a/b=")
 	must(c.create(ctx, root+"/a/b/c", []byte("x"), 0))(t)
-	told.expect(t, "added "+root+"/a/b/c=x")
+	reported.expect(t, "added "+root+"/a/b/c=x")
 	f.expire(t)
 	ok(t, c.remove(ctx, root+"/a/b/c"))
 	ok(t, c.remove(ctx, root+"/a/b"))
-	told.expect(t, "removed "+root+"/a/b/c=x", "removed "+root+"/a/b=")
+	reported.expect(t, "removed "+root+"/a/b/c=x", "removed "+root+"/a/b=")
 	must(c.set(ctx, root+"/a", []byte("y"), -1))(t)
-	told.expect(t, "updated "+root+"/a=y")
+	reported.expect(t, "updated "+root+"/a=y")
 	var paths []string
 	for _, n := range k.Nodes() {
 		paths = append(paths, n.Path)
@@ -115,17 +115,17 @@ func TestTreeCache(t *testing.T) {
 // cache reads the parent.
 func TestChildRecreated(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
-	c, told := client(t), make(changes, 100)
+	ctx, dir := testContext(t), uniquePath(t)
+	c, reported := client(t), make(changes, 100)
 	ok(t, c.ensure(ctx, dir+"/a"))
-	NewChildrenCache(client(t), dir, told.note, func(ch Change) {
+	NewChildrenCache(client(t), dir, reported.record, func(ch Change) {
 		if ch.Type == Removed {
 			must(c.create(ctx, dir+"/a", []byte("again"), 0))(t)
 		}
 	})
-	told.expect(t, "added "+dir+"/a=")
+	reported.expect(t, "added "+dir+"/a=")
 	ok(t, c.remove(ctx, dir+"/a"))
-	told.expect(t, "removed "+dir+"/a=", "added "+dir+"/a=again")
+	reported.expect(t, "removed "+dir+"/a=", "added "+dir+"/a=again")
 }
 
 // TestTreeCacheEachStep checks that the copy matches the tree in the end, whatever happens to the
@@ -133,7 +133,7 @@ func TestChildRecreated(t *testing.T) {
 func TestTreeCacheEachStep(t *testing.T) {
 	t.Parallel()
 	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
-		ctx, root := within(t), fresh(t)
+		ctx, root := testContext(t), uniquePath(t)
 		writer := client(t)
 		ok(t, writer.ensure(ctx, root+"/a/b"))
 		done := make(chan struct{})
@@ -147,7 +147,7 @@ func TestTreeCacheEachStep(t *testing.T) {
 		ok(t, writer.remove(ctx, root+"/a/c"))
 		ok(t, k.Ready(ctx))
 		must(writer.create(ctx, root+"/last", nil, 0))(t)
-		until(t, done, "the last change")
+		receive(t, done, "the last change")
 		var have []string
 		for _, n := range k.Nodes() {
 			have = append(have, n.Path[len(root):]+"="+string(n.Data))
@@ -161,20 +161,20 @@ func TestTreeCacheEachStep(t *testing.T) {
 // TestCacheOutlivesServers reads the copy while no server can be reached.
 func TestCacheOutlivesServers(t *testing.T) {
 	t.Parallel()
-	ctx, root, g := within(t), fresh(t), newGate()
+	ctx, root, g := testContext(t), uniquePath(t), newPartition()
 	c := clientWith(t, Options{Dial: g.dial, SessionTimeout: limit / 20})
 	must(c.create(ctx, root, []byte("x"), zk.FlagPersistent))(t)
-	k, told := NewNodeCache(c, root), make(changes, 10)
+	k, reported := NewNodeCache(c, root), make(changes, 10)
 	ok(t, k.Ready(ctx))
 	s := must(c.session(ctx))(t)
-	g.shut()
-	until(t, s.ctx.Done(), "the session to be given up")
+	g.start()
+	receive(t, s.ctx.Done(), "the session to be given up")
 	if n, there := k.Node(); !there || string(n.Data) != "x" {
 		t.Errorf("%+v", n)
 	}
-	again := NewNodeCache(c, root, told.note)
-	g.open()
-	told.expect(t, "added "+root+"=x")
+	again := NewNodeCache(c, root, reported.record)
+	g.heal()
+	reported.expect(t, "added "+root+"=x")
 	again.Close()
 }
 
@@ -182,8 +182,8 @@ func TestCacheOutlivesServers(t *testing.T) {
 // from before the connection was lost.
 func TestWatchesAgain(t *testing.T) {
 	t.Parallel()
-	ctx, dir, sent := within(t), fresh(t), make(chan []byte, 10)
-	f := newFaults(-1, unsent)
+	ctx, dir, sent := testContext(t), uniquePath(t), make(chan []byte, 10)
+	f := newFaults(-1, requestLost)
 	c := clientWith(t, Options{Dial: func(network, address string, timeout time.Duration) (net.Conn, error) {
 		conn, err := f.dial(network, address, timeout)
 		return recordingConn{conn, sent}, err
@@ -191,10 +191,10 @@ func TestWatchesAgain(t *testing.T) {
 	must(c.create(ctx, dir, nil, 0))(t)
 	must(c.watchChildren(ctx, dir))(t)
 	c.mu.Lock()
-	seen := c.seen
+	seen := c.lastZxid
 	c.mu.Unlock()
-	f.cut()
-	b := until(t, sent, "the watches")
+	f.disconnect()
+	b := receive(t, sent, "the watches")
 	if got := int64(binary.BigEndian.Uint64(b[12:])); got != seen || seen == 0 {
 		t.Errorf("relative to %x, expected %x", got, seen)
 	}
@@ -216,12 +216,12 @@ func (s recordingConn) Write(b []byte) (int, error) {
 // creates the child again before the cache lists the children again.
 func TestChildRecreatedBeforeFirstRead(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
-	c, told := client(t), make(changes, 100)
+	ctx, dir := testContext(t), uniquePath(t)
+	c, reported := client(t), make(changes, 100)
 	for _, name := range []string{"/a", "/b", "/c"} {
 		ok(t, c.ensure(ctx, dir+name))
 	}
-	NewChildrenCache(client(t), dir, told.note, func(ch Change) {
+	NewChildrenCache(client(t), dir, reported.record, func(ch Change) {
 		switch ch.Node.Path {
 		case dir + "/a":
 			ok(t, c.remove(ctx, dir+"/b"))
@@ -229,5 +229,5 @@ func TestChildRecreatedBeforeFirstRead(t *testing.T) {
 			ok(t, c.ensure(ctx, dir+"/b"))
 		}
 	})
-	told.expect(t, "added "+dir+"/a=", "added "+dir+"/c=", "added "+dir+"/b=")
+	reported.expect(t, "added "+dir+"/a=", "added "+dir+"/c=", "added "+dir+"/b=")
 }

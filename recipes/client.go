@@ -64,21 +64,21 @@ type Options struct {
 // Client is a ZooKeeper session for the recipes. When the session expires, the client opens
 // another. All recipes are safe for concurrent use.
 type Client struct {
-	conn *zk.Conn
-	acl  []zk.ACL
-	done chan struct{} // closed when the client is closed: no new requests
-	over chan struct{} // closed when the connection is closed: no more responses
+	conn       *zk.Conn
+	acl        []zk.ACL
+	done       chan struct{} // closed when the client is closed: no new requests
+	connClosed chan struct{} // closed when the connection is closed: no more responses
 	// authenticated is closed when the credentials have been sent. All requests wait for it.
-	authenticated chan struct{}
-	end           sync.Once
-	last          sync.Once // closes over
+	authenticated  chan struct{}
+	stopOnce       sync.Once
+	connClosedOnce sync.Once // closes connClosed
 
 	mu           sync.Mutex
 	closed       bool
 	granted      grant         // from the connect response of the current connection
 	lastResponse time.Time     // time of the last response
-	problem      error         // why there is no connection; nil if there is one
-	seen         int64         // greatest zxid in a response
+	connErr      error         // why there is no connection; nil if there is one
+	lastZxid     int64         // greatest zxid in a response
 	current      *session      // nil if there is no session to rely on
 	deadline     *time.Timer   // runs while current is disconnected
 	changed      chan struct{} // closed and replaced when current is set
@@ -95,7 +95,7 @@ type session struct {
 	id      int64
 	timeout time.Duration
 	ctx     context.Context // ends with the cause ErrLost
-	lose    context.CancelCauseFunc
+	cancel  context.CancelCauseFunc
 }
 
 // grant is what a server states about a session in its connect response.
@@ -137,11 +137,11 @@ func Connect(servers []string, o Options) (*Client, error) {
 	if o.TLSForHost != nil {
 		o.Dial = withTLS(o.Dial, o.TLSForHost, o.HostProvider)
 	}
-	c := &Client{acl: o.ACL, done: make(chan struct{}), over: make(chan struct{}), authenticated: make(chan struct{}), changed: make(chan struct{}), hooks: map[int]func(zk.Event){}, watches: map[watchKey]*watch{}, problem: fmt.Errorf("%v: still connecting", servers)}
+	c := &Client{acl: o.ACL, done: make(chan struct{}), connClosed: make(chan struct{}), authenticated: make(chan struct{}), changed: make(chan struct{}), hooks: map[int]func(zk.Event){}, watches: map[watchKey]*watch{}, connErr: fmt.Errorf("%v: still connecting", servers)}
 	if c.acl == nil {
 		c.acl = zk.WorldACL(zk.PermAll)
 	}
-	conn, events, err := zk.Connect(servers, o.SessionTimeout, zk.WithDialer(c.dialer(o.Dial)), zk.WithEventCallback(c.event),
+	conn, events, err := zk.Connect(servers, o.SessionTimeout, zk.WithDialer(c.dialer(o.Dial)), zk.WithEventCallback(c.handleEvent),
 		zk.WithHostProvider(o.HostProvider), zk.WithLogger(o.Logger), zk.WithLogInfo(false))
 	if err != nil {
 		return nil, fmt.Errorf("connect to %v: %w", servers, err)
@@ -154,7 +154,7 @@ func Connect(servers []string, o Options) (*Client, error) {
 		for range events {
 		}
 		c.stop()
-		c.last.Do(func() { close(c.over) })
+		c.connClosedOnce.Do(func() { close(c.connClosed) })
 	}()
 	// Close does not wait for this goroutine either.
 	go func() {
@@ -162,7 +162,7 @@ func Connect(servers []string, o Options) (*Client, error) {
 		if o.Scheme == "" {
 			return
 		}
-		for err := conn.AddAuth(o.Scheme, o.Auth); transient(err) && !c.ended(); err = conn.AddAuth(o.Scheme, o.Auth) {
+		for err := conn.AddAuth(o.Scheme, o.Auth); transient(err) && !c.isClosed(); err = conn.AddAuth(o.Scheme, o.Auth) {
 			// If the server rejects the credentials, it also rejects the requests that follow.
 		}
 	}()
@@ -178,12 +178,12 @@ func (c *Client) Conn() *zk.Conn { return c.conn }
 func (c *Client) Close() {
 	c.stop() // first, so that retries end
 	c.conn.Close()
-	c.last.Do(func() { close(c.over) })
+	c.connClosedOnce.Do(func() { close(c.connClosed) })
 	c.tasks.Wait()
 }
 
 func (c *Client) stop() {
-	c.end.Do(func() {
+	c.stopOnce.Do(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.closed = true
@@ -204,8 +204,9 @@ func (c *Client) spawn(f func()) bool {
 	return true
 }
 
-// hook calls f with every event of the connection, in order. f must not block or call the client.
-func (c *Client) hook(f func(zk.Event)) (remove func()) {
+// addHook calls f with every event of the connection, in order. f must not block or call the
+// client.
+func (c *Client) addHook(f func(zk.Event)) (remove func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	id := c.nextHook
@@ -218,22 +219,22 @@ func (c *Client) hook(f func(zk.Event)) (remove func()) {
 	}
 }
 
-// event is go-zookeeper's callback. It runs in the goroutines of the connection.
-func (c *Client) event(e zk.Event) {
+// handleEvent is go-zookeeper's callback. It runs in the goroutines of the connection.
+func (c *Client) handleEvent(e zk.Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e.Type == zk.EventSession {
 		switch e.State {
 		case zk.StateHasSession:
-			c.attached()
+			c.onConnected()
 		case zk.StateDisconnected:
-			if c.problem == nil {
-				c.problem = fmt.Errorf("%s closed the connection", e.Server)
+			if c.connErr == nil {
+				c.connErr = fmt.Errorf("%s closed the connection", e.Server)
 			}
-			c.detached()
+			c.onDisconnected()
 		case zk.StateExpired:
 			c.loseSession()
-			c.seen = 0
+			c.lastZxid = 0
 		}
 	}
 	for _, f := range c.hooks {
@@ -241,23 +242,23 @@ func (c *Client) event(e zk.Event) {
 	}
 }
 
-// attached is called when a server has accepted the session. The caller holds c.mu.
-func (c *Client) attached() {
-	c.problem = nil
+// onConnected is called when a server has accepted the session. The caller holds c.mu.
+func (c *Client) onConnected() {
+	c.connErr = nil
 	c.stopDeadline()
 	if c.closed || c.current != nil && c.current.id == c.granted.id {
 		return
 	}
 	c.loseSession()
 	ctx, cancel := context.WithCancelCause(context.Background())
-	c.current = &session{id: c.granted.id, timeout: c.granted.timeout, ctx: ctx, lose: cancel}
+	c.current = &session{id: c.granted.id, timeout: c.granted.timeout, ctx: ctx, cancel: cancel}
 	close(c.changed)
 	c.changed = make(chan struct{})
 }
 
-// detached starts a timer. When it fires, the client no longer relies on the session. The caller
-// holds c.mu.
-func (c *Client) detached() {
+// onDisconnected starts a timer. When it fires, the client no longer relies on the session. The
+// caller holds c.mu.
+func (c *Client) onDisconnected() {
 	s := c.current
 	if s == nil || c.deadline != nil {
 		return
@@ -282,7 +283,7 @@ func (c *Client) stopDeadline() {
 func (c *Client) loseSession() {
 	c.stopDeadline()
 	if c.current != nil {
-		c.current.lose(ErrLost)
+		c.current.cancel(ErrLost)
 		c.current = nil
 	}
 }
@@ -308,14 +309,14 @@ func (c *Client) await(ctx context.Context, ch <-chan struct{}) error {
 	case <-ch:
 		return nil
 	case <-ctx.Done():
-		return c.cause(ctx)
+		return c.contextError(ctx)
 	case <-c.done:
 		return ErrClosed
 	}
 }
 
-// owned returns the current session if it has this id, and nil otherwise.
-func (c *Client) owned(id int64) *session {
+// sessionByID returns the current session if it has this id, and nil otherwise.
+func (c *Client) sessionByID(id int64) *session {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.current != nil && c.current.id == id {

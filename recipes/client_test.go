@@ -32,13 +32,13 @@ func TestCloseUnanswered(t *testing.T) {
 	}) {
 		t.Fatal("closed already")
 	}
-	until(t, asked, "request")
+	receive(t, asked, "request")
 	closed := make(chan struct{})
 	go func() {
 		c.Close()
 		close(closed)
 	}()
-	until(t, closed, "close")
+	receive(t, closed, "close")
 	if err := <-result; !errors.Is(err, ErrClosed) {
 		t.Errorf("the request: %v", err)
 	}
@@ -59,7 +59,7 @@ func TestWithoutServer(t *testing.T) {
 		peertest.Poll(t, limit, "first attempt to connect", func() bool {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			return !strings.Contains(c.problem.Error(), "still connecting")
+			return !strings.Contains(c.connErr.Error(), "still connecting")
 		})
 		for what, call := range map[string]func(context.Context) error{
 			"lock": func(ctx context.Context) error { _, err := NewMutex(c, "/m", LockOptions{}).Lock(ctx); return err },

@@ -45,7 +45,7 @@ type ConfigOptions struct {
 type Config struct {
 	o       ConfigOptions
 	root    string
-	now     atomic.Pointer[map[string]string]
+	current atomic.Pointer[map[string]string]
 	tree    *TreeCache
 	changed chan struct{}
 	stop    context.CancelFunc
@@ -135,7 +135,7 @@ func (k *Config) apply() error {
 			next[strings.TrimPrefix(n.Path[len(k.root):], "/")] = string(n.Data)
 		}
 	}
-	last := k.now.Load()
+	last := k.current.Load()
 	if last != nil && maps.Equal(*last, next) {
 		return nil
 	}
@@ -144,7 +144,7 @@ func (k *Config) apply() error {
 			return fmt.Errorf("rejected: %w", err)
 		}
 	}
-	k.now.Store(&next)
+	k.current.Store(&next)
 	if err := k.save(next); err != nil {
 		k.fail(err)
 	}
@@ -182,7 +182,7 @@ func (k *Config) load() error {
 			return fmt.Errorf("%s: rejected: %w", k.o.File, err)
 		}
 	}
-	k.now.Store(&settings)
+	k.current.Store(&settings)
 	return nil
 }
 
@@ -223,7 +223,7 @@ func (k *Config) Close() {
 }
 
 // All returns all settings. Do not modify the map.
-func (k *Config) All() map[string]string { return *k.now.Load() }
+func (k *Config) All() map[string]string { return *k.current.Load() }
 
 // Lookup returns the setting for key, if there is one.
 func (k *Config) Lookup(key string) (string, bool) {

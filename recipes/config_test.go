@@ -12,14 +12,14 @@ import (
 
 func TestConfig(t *testing.T) {
 	t.Parallel()
-	ctx, root := within(t), fresh(t)
+	ctx, root := testContext(t), uniquePath(t)
 	c := client(t)
 	for key, v := range map[string]string{"/db/pool": "5", "/db/timeout": "250ms", "/on": "true", "/empty": ""} {
 		ok(t, c.ensure(ctx, root+key))
 		must(c.set(ctx, root+key, []byte(v), -1))(t)
 	}
 	changed, failures := make(chan []string, 10), make(chan error, 10)
-	f := newFaults(-1, unsent)
+	f := newFaults(-1, requestLost)
 	o := ConfigOptions{
 		File: filepath.Join(t.TempDir(), "settings.json"),
 		Check: func(m map[string]string) error {
@@ -45,27 +45,27 @@ func TestConfig(t *testing.T) {
 	}
 	f.expire(t)
 	must(c.set(ctx, root+"/db/pool", []byte("6"), -1))(t)
-	if keys := until(t, changed, "a change"); !slices.Equal(keys, []string{"db/pool"}) || Setting(k, "db/pool", 0) != 6 {
+	if keys := receive(t, changed, "a change"); !slices.Equal(keys, []string{"db/pool"}) || Setting(k, "db/pool", 0) != 6 {
 		t.Errorf("%q", keys)
 	}
 	must(c.set(ctx, root+"/db/pool", []byte("many"), -1))(t)
-	until(t, failures, "the refusal")
+	receive(t, failures, "the refusal")
 	if Setting(k, "db/pool", 0) != 6 {
 		t.Error("a setting that was refused is in effect")
 	}
 	must(c.set(ctx, root+"/db/pool", []byte(`{"x":1}`), -1))(t)
-	until(t, failures, "the refusal")
+	receive(t, failures, "the refusal")
 	k.Close()
 
 	// Start while no server can be reached.
-	g := newGate()
-	g.shut()
-	defer g.open()
+	g := newPartition()
+	g.start()
+	defer g.heal()
 	short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 	defer cancel()
 	cutOff := clientWith(t, Options{Dial: g.dial})
 	again := must(OpenConfig(short, cutOff, root, o))(t)
-	until(t, failures, "the note that settings are old")
+	receive(t, failures, "the note that settings are old")
 	if Setting(again, "db/pool", 0) != 6 {
 		t.Errorf("%v", again.All())
 	}
@@ -79,13 +79,13 @@ func TestConfig(t *testing.T) {
 func TestConfigEachStep(t *testing.T) {
 	t.Parallel()
 	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
-		ctx, root := within(t), fresh(t)
+		ctx, root := testContext(t), uniquePath(t)
 		writer := client(t)
 		ok(t, writer.ensure(ctx, root+"/a"))
 		changed := make(chan []string, 100)
 		k := must(OpenConfig(ctx, c, root, ConfigOptions{Settle: time.Millisecond, OnChange: func(keys []string) { changed <- keys }}))(t)
 		must(writer.set(ctx, root+"/a", []byte("1"), -1))(t)
-		until(t, changed, "the change")
+		receive(t, changed, "the change")
 		if v := Setting(k, "a", 0); v != 1 {
 			t.Errorf("%d", v)
 		}

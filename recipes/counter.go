@@ -85,14 +85,14 @@ func (n *Counter) Add(ctx context.Context, delta int64) (int64, error) {
 	}
 }
 
-// CompareAndSet sets the number to becomes if it is expected, and reports whether it was.
-func (n *Counter) CompareAndSet(ctx context.Context, expected, becomes int64) (bool, error) {
+// CompareAndSet sets the number to value if it equals expected. It reports whether it has done so.
+func (n *Counter) CompareAndSet(ctx context.Context, expected, value int64) (bool, error) {
 	for {
 		v, version, err := n.read(ctx)
 		if err != nil || v != expected {
 			return false, err
 		}
-		done, err := n.swap(ctx, becomes, version)
+		done, err := n.swap(ctx, value, version)
 		if done || err != nil {
 			return done, err
 		}

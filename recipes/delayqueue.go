@@ -26,8 +26,8 @@ func NewDelayQueue(c *Client, dir, lockPath string) *DelayQueue {
 	return &DelayQueue{q}
 }
 
-// Put adds an item that is due at the given time, in milliseconds. It is otherwise like
-// [Queue.Put].
+// Put adds an item that is due at the given time, rounded down to milliseconds. It is otherwise
+// like [Queue.Put].
 func (q *DelayQueue) Put(ctx context.Context, data []byte, at time.Time) error {
 	return q.put(ctx, fmt.Sprintf("queue-|%08X|", max(at.UnixMilli(), 0)), data)
 }

@@ -23,33 +23,33 @@ func (c *Client) dialer(dial zk.Dialer) zk.Dialer {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if err != nil {
-			c.problem = err
+			c.connErr = err
 			return nil, err
 		}
-		c.problem = fmt.Errorf("%s accepts connections but no session: it may have no quorum, or "+
+		c.connErr = fmt.Errorf("%s accepts connections but no session: it may have no quorum, or "+
 			"require TLS", address)
-		return &listener{Conn: conn, c: c, first: true, base: c.seen}, nil
+		return &trackedConn{Conn: conn, c: c, first: true, lastZxid: c.lastZxid}, nil
 	}
 }
 
-// listener is a connection that decodes the frames from a server.
-type listener struct {
+// trackedConn is a connection that decodes the frames from a server.
+type trackedConn struct {
 	net.Conn
-	c     *Client
-	base  int64    // last zxid seen before this connection
-	first bool     // the next frame is the response to the connect request
-	head  [20]byte // length and first bytes of the current frame
-	got   int      // bytes of the current frame received so far, including the length
+	c        *Client
+	lastZxid int64    // last zxid seen before this connection
+	first    bool     // the next frame is the response to the connect request
+	head     [20]byte // length and first bytes of the current frame
+	got      int      // bytes of the current frame received so far, including the length
 }
 
 // Read implements [net.Conn].
-func (l *listener) Read(b []byte) (int, error) {
+func (l *trackedConn) Read(b []byte) (int, error) {
 	n, err := l.Conn.Read(b)
-	l.follow(b[:n])
+	l.scan(b[:n])
 	if err != nil && isAlert(err) {
 		l.c.mu.Lock()
 		defer l.c.mu.Unlock()
-		l.c.problem = fmt.Errorf("TLS with %s: %w", l.RemoteAddr(), err)
+		l.c.connErr = fmt.Errorf("TLS with %s: %w", l.RemoteAddr(), err)
 	}
 	return n, err
 }
@@ -60,16 +60,16 @@ const opSetWatches = 101
 
 // Write implements [net.Conn]. It corrects the zxid in requests that set watches again. It relies
 // on go-zookeeper writing one request at a time: length, xid, operation, body.
-func (l *listener) Write(b []byte) (int, error) {
+func (l *trackedConn) Write(b []byte) (int, error) {
 	if len(b) >= 20 && binary.BigEndian.Uint32(b[8:]) == opSetWatches {
 		b = bytes.Clone(b)
-		binary.BigEndian.PutUint64(b[12:], uint64(l.base))
+		binary.BigEndian.PutUint64(b[12:], uint64(l.lastZxid))
 	}
 	return l.Conn.Write(b)
 }
 
-// follow processes the next bytes of the stream.
-func (l *listener) follow(b []byte) {
+// scan processes the next bytes of the stream.
+func (l *trackedConn) scan(b []byte) {
 	for len(b) > 0 {
 		want := 4
 		if l.got >= 4 {
@@ -82,15 +82,15 @@ func (l *listener) follow(b []byte) {
 		l.got += n
 		b = b[n:]
 		if l.got >= 4 && l.got == 4+int(binary.BigEndian.Uint32(l.head[:])) {
-			l.frame()
+			l.handleFrame()
 			l.got = 0
 		}
 	}
 }
 
-// frame processes a complete frame. Events do not count as responses, because a server sends them
-// even if it has received nothing from this client.
-func (l *listener) frame() {
+// handleFrame processes a complete frame. Events do not count as responses, because a server sends
+// them even if it has received nothing from this client.
+func (l *trackedConn) handleFrame() {
 	c := l.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,7 +104,7 @@ func (l *listener) frame() {
 	case xid == -1: // event
 		return
 	case xid >= 0: // response: xid, zxid
-		c.seen = max(c.seen, int64(binary.BigEndian.Uint64(l.head[8:])))
+		c.lastZxid = max(c.lastZxid, int64(binary.BigEndian.Uint64(l.head[8:])))
 	}
 	c.lastResponse = time.Now()
 }

@@ -33,29 +33,29 @@ type ElectionOptions struct {
 // When the session expires, the term ends. [Election.Run] then joins the election again. After
 // [Election.Campaign], the caller has to.
 type Election struct {
-	line line
-	id   string
+	waitQueue waitQueue
+	id        string
 }
 
 // NewElection returns the election at a path.
 func NewElection(c *Client, dir string, o ElectionOptions) *Election {
-	l := line{
-		c: c, dir: path.Clean(dir), layout: o.Layout, mark: curatorLatch,
-		marks: []string{curatorLatch, curatorLock, kazooLock}, data: []byte(o.ID),
+	l := waitQueue{
+		c: c, dir: path.Clean(dir), layout: o.Layout, marker: curatorLatch,
+		markers: []string{curatorLatch, curatorLock, kazooLock}, data: []byte(o.ID),
 	}
 	if o.Layout == Kazoo {
-		l.mark = kazooLock
+		l.marker = kazooLock
 	}
-	return &Election{line: l, id: o.ID}
+	return &Election{waitQueue: l, id: o.ID}
 }
 
 // Campaign joins the election and waits until the caller leads. To resign, release the lease.
 func (e *Election) Campaign(ctx context.Context) (*Lease, error) {
-	p, err := e.line.acquire(ctx, false)
+	p, err := e.waitQueue.acquire(ctx, false)
 	if err != nil {
-		return nil, fmt.Errorf("join the election %s: %w", e.line.dir, err)
+		return nil, fmt.Errorf("join the election %s: %w", e.waitQueue.dir, err)
 	}
-	return e.line.c.newLease(ctx, p, nil), nil
+	return e.waitQueue.c.newLease(ctx, p, nil), nil
 }
 
 // Run joins the election and calls lead for each term. The context of lead ends with the term or
@@ -96,13 +96,13 @@ type Leader struct {
 
 // Candidates returns all candidates, the leader first.
 func (e *Election) Candidates(ctx context.Context) ([]Leader, error) {
-	places, err := e.line.all(ctx)
+	contenders, err := e.waitQueue.contenders(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var all []Leader
-	for _, p := range places {
-		n, err := e.line.c.get(ctx, p.path())
+	for _, p := range contenders {
+		n, err := e.waitQueue.c.get(ctx, p.path())
 		if errors.Is(err, zk.ErrNoNode) {
 			continue
 		}
@@ -120,9 +120,9 @@ func (e *Election) Candidates(ctx context.Context) ([]Leader, error) {
 func (e *Election) Observe(ctx context.Context, f func(Leader) error) error {
 	last := int64(-1)
 	for {
-		now, changed, err := e.first(ctx)
+		now, changed, err := e.watchLeader(ctx)
 		if err != nil {
-			return fmt.Errorf("observe %s: %w", e.line.dir, err)
+			return fmt.Errorf("observe %s: %w", e.waitQueue.dir, err)
 		}
 		if now.Token != last {
 			last = now.Token
@@ -130,23 +130,23 @@ func (e *Election) Observe(ctx context.Context, f func(Leader) error) error {
 				return err
 			}
 		}
-		if err := e.line.c.await(ctx, changed); err != nil {
+		if err := e.waitQueue.c.await(ctx, changed); err != nil {
 			return err
 		}
 	}
 }
 
-// first returns the leader and a channel that is closed when its node changes. Without a leader,
-// the channel is closed when there may be one.
-func (e *Election) first(ctx context.Context) (Leader, <-chan struct{}, error) {
-	c := e.line.c
+// watchLeader returns the leader and a channel that is closed when its node changes. Without a
+// leader, the channel is closed when there may be one.
+func (e *Election) watchLeader(ctx context.Context) (Leader, <-chan struct{}, error) {
+	c := e.waitQueue.c
 	for {
-		places, err := e.line.all(ctx)
+		contenders, err := e.waitQueue.contenders(ctx)
 		if err != nil {
 			return Leader{}, nil, err
 		}
-		if len(places) > 0 {
-			w, err := c.watchNode(ctx, places[0].path())
+		if len(contenders) > 0 {
+			w, err := c.watchNode(ctx, contenders[0].path())
 			if errors.Is(err, zk.ErrNoNode) {
 				continue
 			}
@@ -155,9 +155,9 @@ func (e *Election) first(ctx context.Context) (Leader, <-chan struct{}, error) {
 			}
 			return Leader{string(w.value.data), w.value.stat.Czxid}, w.triggered, nil
 		}
-		w, err := c.watchChildren(ctx, e.line.dir)
+		w, err := c.watchChildren(ctx, e.waitQueue.dir)
 		if errors.Is(err, zk.ErrNoNode) {
-			w, err := c.watchExists(ctx, e.line.dir)
+			w, err := c.watchExists(ctx, e.waitQueue.dir)
 			if err != nil {
 				return Leader{}, nil, err
 			}
@@ -169,7 +169,7 @@ func (e *Election) first(ctx context.Context) (Leader, <-chan struct{}, error) {
 		if err != nil {
 			return Leader{}, nil, err
 		}
-		if !slices.ContainsFunc(w.value, func(name string) bool { _, ok := e.line.parse(name); return ok }) {
+		if !slices.ContainsFunc(w.value, func(name string) bool { _, ok := e.waitQueue.parse(name); return ok }) {
 			return Leader{}, w.triggered, nil
 		}
 	}

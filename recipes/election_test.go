@@ -9,17 +9,17 @@ import (
 func TestElectionRun(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []Layout{Curator, Kazoo} {
-		ctx, dir := within(t), fresh(t)
+		ctx, dir := testContext(t), uniquePath(t)
 		observer := NewElection(client(t), dir, ElectionOptions{Layout: layout})
 		leaders := make(chan Leader, 10)
 		go func() {
 			// Ends with the test.
 			_ = observer.Observe(ctx, func(l Leader) error { leaders <- l; return nil })
 		}()
-		if l := until(t, leaders, "the state before"); l.ID != "" || l.Token != 0 {
-			t.Errorf("%+v leads before anyone stands", l)
+		if l := receive(t, leaders, "the state before"); l.ID != "" || l.Token != 0 {
+			t.Errorf("%+v leads before there is a candidate", l)
 		}
-		fa := newFaults(-1, unsent)
+		fa := newFaults(-1, requestLost)
 		a, b := NewElection(faultyClient(t, fa), dir, ElectionOptions{layout, "a"}), NewElection(client(t), dir, ElectionOptions{layout, "b"})
 		terms, ended := make(chan int64, 10), make(chan error, 1)
 		runA, stopA := context.WithCancel(ctx)
@@ -30,8 +30,8 @@ func TestElectionRun(t *testing.T) {
 				return context.Cause(ctx)
 			})
 		}()
-		first := until(t, terms, "a to lead")
-		if l := until(t, leaders, "the observer to see a"); l != (Leader{"a", first}) {
+		first := receive(t, terms, "a to lead")
+		if l := receive(t, leaders, "the observer to see a"); l != (Leader{"a", first}) {
 			t.Errorf("%+v leads, expected a with %d", l, first)
 		}
 		bLeads := make(chan *Lease, 1)
@@ -42,8 +42,8 @@ func TestElectionRun(t *testing.T) {
 		}()
 		awaitChildCount(t, client(t), dir, 2)
 		fa.expire(t) // a notices it and joins again, behind b
-		second := until(t, bLeads, "b to lead")
-		if l := until(t, leaders, "the observer to see b"); l != (Leader{"b", second.Token()}) {
+		second := receive(t, bLeads, "b to lead")
+		if l := receive(t, leaders, "the observer to see b"); l != (Leader{"b", second.Token()}) {
 			t.Errorf("%+v leads, expected b", l)
 		}
 		awaitChildCount(t, client(t), dir, 2)
@@ -52,11 +52,11 @@ func TestElectionRun(t *testing.T) {
 			t.Errorf("candidates %+v", all)
 		}
 		ok(t, second.Release(ctx))
-		if third := until(t, terms, "a to lead again"); third <= second.Token() || second.Token() <= first {
+		if third := receive(t, terms, "a to lead again"); third <= second.Token() || second.Token() <= first {
 			t.Errorf("tokens %d, %d, %d", first, second.Token(), third)
 		}
 		stopA()
-		if err := until(t, ended, "Run to end"); !errors.Is(err, context.Canceled) {
+		if err := receive(t, ended, "Run to end"); !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
 		awaitNoChildren(t, client(t), dir)
@@ -65,7 +65,7 @@ func TestElectionRun(t *testing.T) {
 
 func TestElectionRunReturnsWhatLeadDoes(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
+	ctx, dir := testContext(t), uniquePath(t)
 	failure := errors.New("failure")
 	c := client(t)
 	err := NewElection(c, dir, ElectionOptions{}).Run(ctx, func(context.Context, int64) error { return failure })
@@ -78,7 +78,7 @@ func TestElectionRunReturnsWhatLeadDoes(t *testing.T) {
 func TestElectionEachStep(t *testing.T) {
 	t.Parallel()
 	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
-		ctx, dir := within(t), fresh(t)
+		ctx, dir := testContext(t), uniquePath(t)
 		terms := 0
 		ok(t, NewElection(c, dir, ElectionOptions{ID: "x"}).Run(ctx, func(ctx context.Context, _ int64) error {
 			terms++

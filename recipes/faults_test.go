@@ -16,16 +16,18 @@ import (
 type fault int
 
 const (
-	unsent fault = iota // the connection is lost before the request is sent
+	requestLost fault = iota // the connection is lost before the request is sent
 	// The connection is lost after the server has executed the request, before the response
 	// arrives.
-	unanswered
-	expired // the session ends before the request is sent
+	responseLost
+	expiredBefore // the session ends before the request is sent
 	// The session ends after the server has executed the request, before the response arrives.
-	killed
+	expiredAfter
 )
 
-func (f fault) String() string { return [...]string{"unsent", "unanswered", "expired", "killed"}[f] }
+func (f fault) String() string {
+	return [...]string{"requestLost", "responseLost", "expiredBefore", "expiredAfter"}[f]
+}
 
 // faults injects one fault into a client's connection, at the request with the given number. It
 // does not count pings and other requests that go-zookeeper sends by itself.
@@ -55,8 +57,8 @@ func (f *faults) dial(network, address string, timeout time.Duration) (net.Conn,
 	return conn, nil
 }
 
-// cut closes the connection.
-func (f *faults) cut() {
+// disconnect closes the connection.
+func (f *faults) disconnect() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for c := range f.conns {
@@ -109,11 +111,11 @@ func (c *faulty) Write(b []byte) (int, error) {
 		return c.Conn.Write(b)
 	}
 	switch c.f.what {
-	case expired:
+	case expiredBefore:
 		// It fails only if the server has stopped after the tests.
 		_ = closeSession(c.f.id, c.f.password)
 		fallthrough
-	case unsent:
+	case requestLost:
 		c.Conn.Close()
 		return 0, net.ErrClosed
 	}
@@ -153,7 +155,7 @@ func (c *faulty) Read(b []byte) (int, error) {
 		}
 		frame = frame[4+int(binary.BigEndian.Uint32(frame)):]
 	}
-	if c.f.what == killed {
+	if c.f.what == expiredAfter {
 		// It fails only if the server has stopped after the tests.
 		_ = closeSession(c.f.id, c.f.password)
 	}
@@ -226,16 +228,16 @@ func tryCloseSession(id int64, password []byte) (gone bool, err error) {
 // own checks must succeed every time.
 func eachStep(t *testing.T, scenario func(t *testing.T, c *Client, f *faults)) {
 	t.Helper()
-	calm := newFaults(-1, unsent)
-	t.Run("calm", func(t *testing.T) { scenario(t, faultyClient(t, calm), calm) })
+	noFaults := newFaults(-1, requestLost)
+	t.Run("noFaults", func(t *testing.T) { scenario(t, faultyClient(t, noFaults), noFaults) })
 	if t.Failed() {
 		return
 	}
-	n := calm.requests()
+	n := noFaults.requests()
 	if n == 0 {
 		t.Fatal("the scenario sends nothing")
 	}
-	for what := unsent; what <= killed; what++ {
+	for what := requestLost; what <= expiredAfter; what++ {
 		for at := range n {
 			t.Run(fmt.Sprintf("%v-%d", what, at), func(t *testing.T) {
 				t.Parallel()
@@ -251,45 +253,45 @@ func faultyClient(t *testing.T, f *faults) *Client {
 	return clientWith(t, Options{Dial: f.dial})
 }
 
-// gate is a dialer. While it is shut, it opens no connections, and its existing connections
-// transfer nothing.
-type gate struct {
+// partition is a dialer. Between start and heal, it opens no connections, and its existing
+// connections send nothing.
+type partition struct {
 	mu     sync.Mutex
-	closed chan struct{} // nil while the gate is open
+	closed chan struct{} // nil while the network works
 }
 
-func newGate() *gate { return &gate{} }
+func newPartition() *partition { return &partition{} }
 
-func (g *gate) shut() {
+func (g *partition) start() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.closed = make(chan struct{})
 }
 
-func (g *gate) open() {
+func (g *partition) heal() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	close(g.closed)
 	g.closed = nil
 }
 
-func (g *gate) dial(network, address string, timeout time.Duration) (net.Conn, error) {
+func (g *partition) dial(network, address string, timeout time.Duration) (net.Conn, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed != nil {
 		return nil, io.ErrNoProgress
 	}
 	c, err := net.DialTimeout(network, address, timeout)
-	return &gateConn{Conn: c, g: g}, err
+	return &partitionConn{Conn: c, g: g}, err
 }
 
-type gateConn struct {
+type partitionConn struct {
 	net.Conn
-	g *gate
+	g *partition
 }
 
-// Write drops the data while the gate is shut, like a network failure.
-func (c *gateConn) Write(b []byte) (int, error) {
+// Write drops the data during the partition.
+func (c *partitionConn) Write(b []byte) (int, error) {
 	c.g.mu.Lock()
 	defer c.g.mu.Unlock()
 	if c.g.closed != nil {

@@ -23,14 +23,14 @@ type Group struct {
 func NewGroup(c *Client, dir string) *Group { return &Group{c, path.Clean(dir)} }
 
 // Member is a membership in a [Group].
-type Member struct{ p *presence }
+type Member struct{ p *ephemeralNode }
 
 // Join makes the caller a member until it leaves or its client is closed. It returns when the
 // caller is a member. If another session has a member with the same id, Join waits until that is
 // gone. After a restart, that is usually the previous process.
 func (g *Group) Join(ctx context.Context, id string, data []byte) (*Member, error) {
-	p := g.c.keep(path.Join(g.dir, id), data)
-	if err := p.established(ctx); err != nil {
+	p := g.c.maintainNode(path.Join(g.dir, id), data)
+	if err := p.awaitCreated(ctx); err != nil {
 		return nil, fmt.Errorf("join %s: %w", g.dir, err)
 	}
 	return &Member{p}, nil
@@ -40,7 +40,7 @@ func (g *Group) Join(ctx context.Context, id string, data []byte) (*Member, erro
 func (m *Member) Update(data []byte) { m.p.update(data) }
 
 // Leave ends the membership.
-func (m *Member) Leave(ctx context.Context) error { return m.p.leave(ctx) }
+func (m *Member) Leave(ctx context.Context) error { return m.p.close(ctx) }
 
 // Members returns the members' data by id, as one server currently has it.
 func (g *Group) Members(ctx context.Context) (map[string][]byte, error) {

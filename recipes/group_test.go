@@ -13,7 +13,7 @@ import (
 
 func TestGroup(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
+	ctx, dir := testContext(t), uniquePath(t)
 	seen := make(chan string, 100)
 	observer := NewGroup(client(t), dir)
 	go func() {
@@ -27,12 +27,12 @@ func TestGroup(t *testing.T) {
 	}()
 	expect := func(want string) {
 		t.Helper()
-		for got := until(t, seen, want); got != want; got = until(t, seen, want) {
+		for got := receive(t, seen, want); got != want; got = receive(t, seen, want) {
 			t.Logf("meanwhile %q", got)
 		}
 	}
 	expect("")
-	f := newFaults(-1, unsent)
+	f := newFaults(-1, requestLost)
 	a := must(NewGroup(faultyClient(t, f), dir).Join(ctx, "a", []byte("1")))(t)
 	expect("a=1")
 	b := must(NewGroup(client(t), dir).Join(ctx, "b", nil))(t)
@@ -57,7 +57,7 @@ func TestGroup(t *testing.T) {
 func TestGroupEachStep(t *testing.T) {
 	t.Parallel()
 	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
-		ctx, dir := within(t), fresh(t)
+		ctx, dir := testContext(t), uniquePath(t)
 		m := must(NewGroup(c, dir).Join(ctx, "x", []byte("y")))(t)
 		awaitChildCount(t, client(t), dir, 1)
 		m.Update([]byte("z"))
@@ -80,7 +80,7 @@ func TestGroupEachStep(t *testing.T) {
 // appear after its member has left.
 func TestGroupLeaveWhileJoining(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
+	ctx, dir := testContext(t), uniquePath(t)
 	c := client(t)
 	ok(t, c.ensureContainer(ctx, dir))
 	_, err := c.session(ctx)
@@ -88,13 +88,13 @@ func TestGroupLeaveWhileJoining(t *testing.T) {
 	released := make(chan struct{})
 	c.authenticated = released // requests now wait for this channel, and then run in any order
 	const members = 100
-	all := make([]*presence, members)
+	all := make([]*ephemeralNode, members)
 	for i := range all {
-		all[i] = c.keep(path.Join(dir, strconv.Itoa(i)), nil)
+		all[i] = c.maintainNode(path.Join(dir, strconv.Itoa(i)), nil)
 	}
 	left := make(chan error, members)
 	for _, k := range all {
-		go func() { left <- k.leave(ctx) }()
+		go func() { left <- k.close(ctx) }()
 	}
 	close(released)
 	for range all {

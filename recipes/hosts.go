@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// lookupLimit is the timeout for resolving all names.
-const lookupLimit = 3 * time.Second
+// lookupTimeout is the timeout for resolving all names.
+const lookupTimeout = 3 * time.Second
 
 // hosts is a zk.HostProvider that tries the servers in random order. After all have failed, it
 // resolves their names again, so that it finds servers whose address has changed.
@@ -36,7 +36,7 @@ func (h *hosts) Init(servers []string) error {
 // resolve replaces the list. It skips names that cannot be resolved, unless none can be. The caller
 // holds h.mu.
 func (h *hosts) resolve() error {
-	ctx, cancel := context.WithTimeout(context.Background(), lookupLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
 	var list []string
 	names := map[string]string{}
@@ -77,19 +77,19 @@ func (h *hosts) Len() int {
 	return len(h.list)
 }
 
-// Next implements zk.HostProvider. If all servers have been tried, rest is true, and go-zookeeper
-// pauses.
-func (h *hosts) Next() (server string, rest bool) {
+// Next implements zk.HostProvider. If all servers have been tried, retryStart is true, and
+// go-zookeeper pauses.
+func (h *hosts) Next() (server string, retryStart bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.tried >= len(h.list) {
 		_ = h.resolve() // if that fails, keep the old addresses
-		h.tried, rest = 0, true
+		h.tried, retryStart = 0, true
 	}
 	server = h.list[h.next%len(h.list)]
 	h.next++
 	h.tried++
-	return server, rest
+	return server, retryStart
 }
 
 // Connected implements zk.HostProvider.

@@ -18,32 +18,32 @@ func TestHosts(t *testing.T) {
 	if err := h.Init([]string{"a:1", "b:2", "c:3"}); err != nil || h.Len() != 3 {
 		t.Fatal(h.Len(), err)
 	}
-	pass := func(n int) (got []string, rests int) {
+	pass := func(n int) (got []string, pauses int) {
 		for range n {
-			s, rest := h.Next()
-			if rest {
-				rests++
+			s, retryStart := h.Next()
+			if retryStart {
+				pauses++
 			}
 			got = append(got, s)
 		}
 		slices.Sort(got)
-		return got, rests
+		return got, pauses
 	}
 	all := []string{"10.0.0.1:1", "10.0.0.2:2", "10.0.0.3:2"}
-	if got, rests := pass(3); !slices.Equal(got, all) || rests != 0 {
-		t.Errorf("%v, %d rests", got, rests)
+	if got, pauses := pass(3); !slices.Equal(got, all) || pauses != 0 {
+		t.Errorf("%v, %d pauses", got, pauses)
 	}
 	h.Connected()
-	if got, rests := pass(3); !slices.Equal(got, all) || rests != 0 {
-		t.Errorf("after a connection: %v, %d rests", got, rests)
+	if got, pauses := pass(3); !slices.Equal(got, all) || pauses != 0 {
+		t.Errorf("after a connection: %v, %d pauses", got, pauses)
 	}
 	names["a"], names["b"] = []string{"10.0.0.9"}, nil
-	if got, rests := pass(1); !slices.Equal(got, []string{"10.0.0.9:1"}) || rests != 1 {
-		t.Errorf("after the servers have moved: %v, %d rests", got, rests)
+	if got, pauses := pass(1); !slices.Equal(got, []string{"10.0.0.9:1"}) || pauses != 1 {
+		t.Errorf("after the servers have moved: %v, %d pauses", got, pauses)
 	}
 	names["a"] = nil
-	if got, rests := pass(1); !slices.Equal(got, []string{"10.0.0.9:1"}) || rests != 1 {
-		t.Errorf("without a name service: %v, %d rests", got, rests)
+	if got, pauses := pass(1); !slices.Equal(got, []string{"10.0.0.9:1"}) || pauses != 1 {
+		t.Errorf("without a name service: %v, %d pauses", got, pauses)
 	}
 	if err := h.Init([]string{"a:1"}); err == nil {
 		t.Error("no address, and no error")

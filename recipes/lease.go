@@ -9,23 +9,23 @@ import (
 	"github.com/go-zookeeper/zk"
 )
 
-// Lease is the right to a lock, to a place in a semaphore, or to leadership. It is valid until it
+// Lease is the right to a lock, to a permit of a semaphore, or to leadership. It is valid until it
 // is released or lost. Either ends its context.
 type Lease struct {
-	h        *hold
+	node     *leaseNode
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
 	released atomic.Bool
 }
 
-// hold is an ephemeral node and the leases on it. A reentrant lock can have several.
-type hold struct {
-	c     *Client
-	path  string
-	token int64
-	key   *leaseKey       // finds a lease in a context; nil if that is not possible
-	ctx   context.Context // ends when the node or its session does
-	lose  context.CancelCauseFunc
+// leaseNode is an ephemeral node and the leases on it. A reentrant lock can have several.
+type leaseNode struct {
+	c      *Client
+	path   string
+	token  int64
+	key    *leaseKey       // finds a lease in a context; nil if that is not possible
+	ctx    context.Context // ends when the node or its session does
+	cancel context.CancelCauseFunc
 
 	mu    sync.Mutex
 	count int // number of leases
@@ -40,42 +40,42 @@ type leaseKey struct {
 // newLease returns a lease for the node p, and ends the lease when the node or its session does.
 // The lease's context has the values of ctx, but does not end with it. If key is nil, the lease
 // cannot be found in a context.
-func (c *Client) newLease(ctx context.Context, p place, key *leaseKey) *Lease {
-	h := &hold{c: c, path: p.path(), token: p.czxid, key: key, count: 1}
-	h.ctx, h.lose = context.WithCancelCause(context.WithoutCancel(ctx))
-	l := &Lease{h: h}
+func (c *Client) newLease(ctx context.Context, p contender, key *leaseKey) *Lease {
+	h := &leaseNode{c: c, path: p.path(), token: p.czxid, key: key, count: 1}
+	h.ctx, h.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	l := &Lease{node: h}
 	l.ctx, l.cancel = context.WithCancelCause(l.withLease(h.ctx))
-	if !c.spawn(func() { h.guard(p.owner) }) {
-		h.lose(ErrLost)
+	if !c.spawn(func() { h.monitor(p.owner) }) {
+		h.cancel(ErrLost)
 	}
 	return l
 }
 
 // withLease returns a context in which the lease can be found.
 func (l *Lease) withLease(ctx context.Context) context.Context {
-	if l.h.key == nil {
+	if l.node.key == nil {
 		return ctx
 	}
-	return context.WithValue(ctx, *l.h.key, l)
+	return context.WithValue(ctx, *l.node.key, l)
 }
 
-// again returns another lease on the same node, unless the node has been released or lost.
-func (l *Lease) again(ctx context.Context) (*Lease, bool) {
-	l.h.mu.Lock()
-	defer l.h.mu.Unlock()
-	if l.h.count == 0 || l.h.ctx.Err() != nil {
+// reenter returns another lease on the same node, unless the node has been released or lost.
+func (l *Lease) reenter(ctx context.Context) (*Lease, bool) {
+	l.node.mu.Lock()
+	defer l.node.mu.Unlock()
+	if l.node.count == 0 || l.node.ctx.Err() != nil {
 		return nil, false
 	}
-	l.h.count++
-	inner := &Lease{h: l.h}
+	l.node.count++
+	inner := &Lease{node: l.node}
 	base, cancel := context.WithCancelCause(inner.withLease(context.WithoutCancel(ctx)))
-	stop := context.AfterFunc(l.h.ctx, func() { cancel(context.Cause(l.h.ctx)) })
+	stop := context.AfterFunc(l.node.ctx, func() { cancel(context.Cause(l.node.ctx)) })
 	inner.ctx, inner.cancel = base, func(cause error) { stop(); cancel(cause) }
 	return inner, true
 }
 
-// guard ends the hold when its node or its session is gone.
-func (h *hold) guard(s *session) {
+// monitor cancels h.ctx when the node or its session is gone.
+func (h *leaseNode) monitor(s *session) {
 	ctx, cancel := context.WithCancelCause(h.ctx)
 	defer cancel(nil)
 	stop := context.AfterFunc(s.ctx, func() { cancel(ErrLost) })
@@ -93,18 +93,18 @@ func (h *hold) guard(s *session) {
 		break
 	}
 	if h.ctx.Err() == nil {
-		h.lose(ErrLost)
+		h.cancel(ErrLost)
 		// If the session continues after all, other clients must not wait for this node.
-		h.c.discard(h.path)
+		h.c.removeAsync(h.path)
 	}
 }
 
 // Token returns the fencing token: the zxid at which the holder's node was created. Later holders
 // have greater tokens. All leases of a reentrant lock that are held together have the same token.
-func (l *Lease) Token() int64 { return l.h.token }
+func (l *Lease) Token() int64 { return l.node.token }
 
 // Path returns the path of the lease's node.
-func (l *Lease) Path() string { return l.h.path }
+func (l *Lease) Path() string { return l.node.path }
 
 // Context returns a context that ends with the lease. Its cause is [ErrReleased], or [ErrLost] if
 // the session has expired, may have expired, or the node was deleted. Use it for the work that the
@@ -116,7 +116,7 @@ func (l *Lease) Context() context.Context { return l.ctx }
 // the lease no longer exists when the server executes the transaction. This protects data in
 // ZooKeeper without a gap.
 func (l *Lease) Check() *zk.CheckVersionRequest {
-	return &zk.CheckVersionRequest{Path: l.h.path, Version: -1}
+	return &zk.CheckVersionRequest{Path: l.node.path, Version: -1}
 }
 
 // Release gives the lease up. It returns [ErrLost] if the lease was lost before; another client may
@@ -126,14 +126,14 @@ func (l *Lease) Release(ctx context.Context) error {
 	if l.released.Swap(true) {
 		return nil
 	}
-	l.h.mu.Lock()
-	l.h.count--
-	last := l.h.count == 0
-	l.h.mu.Unlock()
-	lost := errors.Is(context.Cause(l.h.ctx), ErrLost)
+	l.node.mu.Lock()
+	l.node.count--
+	last := l.node.count == 0
+	l.node.mu.Unlock()
+	lost := errors.Is(context.Cause(l.node.ctx), ErrLost)
 	l.cancel(ErrReleased)
 	if last {
-		l.h.lose(ErrReleased)
+		l.node.cancel(ErrReleased)
 	}
 	switch {
 	case lost:
@@ -141,8 +141,8 @@ func (l *Lease) Release(ctx context.Context) error {
 	case !last:
 		return nil
 	}
-	if err := l.h.c.remove(ctx, l.h.path); err != nil {
-		l.h.c.discard(l.h.path)
+	if err := l.node.c.remove(ctx, l.node.path); err != nil {
+		l.node.c.removeAsync(l.node.path)
 		return err
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 func TestRWMutex(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []Layout{Curator, Kazoo} {
-		ctx, dir := within(t), fresh(t)
+		ctx, dir := testContext(t), uniquePath(t)
 		o := LockOptions{Layout: layout}
 		lock := func() *RWMutex { return NewRWMutex(client(t), dir, o) }
 		r1, r2 := must(lock().RLock(ctx))(t), must(lock().RLock(ctx))(t)
@@ -36,7 +36,7 @@ func TestRWMutex(t *testing.T) {
 		}
 		ok(t, r1.Release(ctx))
 		ok(t, r2.Release(ctx))
-		w := until(t, got, "the writer")
+		w := receive(t, got, "the writer")
 		if w.Token() <= r2.Token() {
 			t.Error("the writer's token is not the greater")
 		}
@@ -47,7 +47,7 @@ func TestRWMutex(t *testing.T) {
 		}
 		ok(t, w.Release(ctx))
 		for range 2 { // both at the same time
-			if r := until(t, got, "a reader"); r.Token() <= w.Token() {
+			if r := receive(t, got, "a reader"); r.Token() <= w.Token() {
 				t.Error("a reader's token is not greater than that of the writer before")
 			}
 		}
@@ -56,7 +56,7 @@ func TestRWMutex(t *testing.T) {
 
 func TestRWMutexReentrant(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
+	ctx, dir := testContext(t), uniquePath(t)
 	c := client(t)
 	m := NewRWMutex(c, dir, LockOptions{Reentrant: true})
 	w := must(m.Lock(ctx))(t)
@@ -64,7 +64,7 @@ func TestRWMutexReentrant(t *testing.T) {
 	ok(t, must(m.Lock(r.Context()))(t).Release(ctx))
 	ok(t, w.Release(ctx))
 	if _, err := m.TryRLock(ctx); !errors.Is(err, ErrNotAcquired) {
-		t.Errorf("a reader beside who has not released all: %v", err)
+		t.Errorf("TryRLock while the writer still has a lease: %v", err)
 	}
 	ok(t, r.Release(ctx))
 	r = must(m.RLock(ctx))(t)
@@ -72,7 +72,7 @@ func TestRWMutexReentrant(t *testing.T) {
 		t.Errorf("a reader becomes a writer: %v", err)
 	}
 	ok(t, must(m.RLock(r.Context()))(t).Release(ctx))
-	strict := NewRWMutex(c, fresh(t), LockOptions{})
+	strict := NewRWMutex(c, uniquePath(t), LockOptions{})
 	w = must(strict.Lock(ctx))(t)
 	if _, err := strict.RLock(w.Context()); !errors.Is(err, ErrDeadlock) {
 		t.Errorf("a writer reads: %v", err)
@@ -82,7 +82,7 @@ func TestRWMutexReentrant(t *testing.T) {
 func TestRWMutexEachStep(t *testing.T) {
 	t.Parallel()
 	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
-		ctx, dir := within(t), fresh(t)
+		ctx, dir := testContext(t), uniquePath(t)
 		m := NewRWMutex(c, dir, LockOptions{})
 		for _, take := range []func(context.Context) (*Lease, error){m.RLock, m.Lock} {
 			l := must(take(ctx))(t)
@@ -97,7 +97,7 @@ func TestRWMutexEachStep(t *testing.T) {
 func TestSemaphore(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []Layout{Curator, Kazoo} {
-		ctx, dir := within(t), fresh(t)
+		ctx, dir := testContext(t), uniquePath(t)
 		sem := func(id string, n int) *Semaphore {
 			return NewSemaphore(client(t), dir, n, LockOptions{Layout: layout, ID: id})
 		}
@@ -113,7 +113,7 @@ func TestSemaphore(t *testing.T) {
 			}
 		}()
 		ok(t, a.Release(ctx))
-		third := until(t, got, "the third holder")
+		third := receive(t, got, "the third holder")
 		ids, err := sem("", 2).Holders(ctx)
 		if ok(t, err); len(ids) != 2 {
 			t.Errorf("holders %q", ids)
@@ -126,7 +126,7 @@ func TestSemaphore(t *testing.T) {
 			}
 		}
 		if _, err := sem("d", 0).Acquire(ctx); err == nil {
-			t.Error("no leases, and yet one")
+			t.Error("a semaphore with 0 leases has granted one")
 		}
 	}
 }
@@ -135,7 +135,7 @@ func TestSemaphoreEachStep(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []Layout{Curator, Kazoo} {
 		eachStep(t, func(t *testing.T, c *Client, _ *faults) {
-			ctx, dir := within(t), fresh(t)
+			ctx, dir := testContext(t), uniquePath(t)
 			o := LockOptions{Layout: layout}
 			l := must(NewSemaphore(c, dir, 1, o).Acquire(ctx))(t)
 			if err := l.Release(ctx); err != nil && !errors.Is(err, ErrLost) {
@@ -152,8 +152,8 @@ func TestSemaphoreEachStep(t *testing.T) {
 
 func TestMultiLock(t *testing.T) {
 	t.Parallel()
-	ctx, a, b := within(t), fresh(t), fresh(t)
-	f := newFaults(-1, unsent)
+	ctx, a, b := testContext(t), uniquePath(t), uniquePath(t)
+	f := newFaults(-1, requestLost)
 	lock := func(c *Client, first, second string) *MultiLock {
 		return NewMultiLock(NewMutex(c, first, LockOptions{}), NewRWMutex(c, second, LockOptions{}).Reader())
 	}
@@ -168,7 +168,7 @@ func TestMultiLock(t *testing.T) {
 	awaitChildCount(t, other, a, 1) // TryLock has released the lock that it got
 	awaitChildCount(t, other, b, 1)
 	f.expire(t)
-	until(t, held.Context().Done(), "the lease to be lost")
+	receive(t, held.Context().Done(), "the lease to be lost")
 	if err := held.Release(ctx); !errors.Is(err, ErrLost) {
 		t.Error(err)
 	}
@@ -182,7 +182,7 @@ func TestMultiLock(t *testing.T) {
 func TestMultiLockEachStep(t *testing.T) {
 	t.Parallel()
 	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
-		ctx, dir := within(t), fresh(t)
+		ctx, dir := testContext(t), uniquePath(t)
 		lock := func(c *Client) *MultiLock {
 			return NewMultiLock(NewMutex(c, dir+"/b", LockOptions{}), NewMutex(c, dir+"/a", LockOptions{}))
 		}
@@ -207,14 +207,14 @@ func TestWaitOrder(t *testing.T) {
 		{"r1 w2", "w2", "w2"},
 		{"w1 w2", "w2", "w2"},
 	} {
-		var places []place
+		var contenders []contender
 		for _, name := range strings.Fields(c.before) {
-			places = append(places, place{name: name, mark: map[byte]string{'r': curatorRead, 'w': curatorWrite}[name[0]]})
+			contenders = append(contenders, contender{name: name, marker: map[byte]string{'r': curatorRead, 'w': curatorWrite}[name[0]]})
 		}
-		if p, blocked := m.read.before(places); p.name != c.reader || blocked != (c.reader != "") {
+		if p, blocked := m.read.predecessor(contenders); p.name != c.reader || blocked != (c.reader != "") {
 			t.Errorf("behind %q a reader waits for %q, expected %q", c.before, p.name, c.reader)
 		}
-		if p, blocked := m.write.before(places); p.name != c.writer || blocked != (c.writer != "") {
+		if p, blocked := m.write.predecessor(contenders); p.name != c.writer || blocked != (c.writer != "") {
 			t.Errorf("behind %q a writer waits for %q, expected %q", c.before, p.name, c.writer)
 		}
 	}

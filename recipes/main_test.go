@@ -62,7 +62,7 @@ func run(m *testing.M) int {
 // limit is the timeout for every wait in the tests.
 const limit = 30 * time.Second
 
-func within(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	t.Cleanup(cancel)
@@ -91,8 +91,8 @@ func clientWith(t *testing.T, o Options) *Client {
 
 var pathCount atomic.Int64
 
-// fresh returns a path that no other test uses.
-func fresh(t *testing.T) string {
+// uniquePath returns a path that no other test uses.
+func uniquePath(t *testing.T) string {
 	t.Helper()
 	return fmt.Sprintf("/%s-%d", strings.ReplaceAll(t.Name(), "/", "-"), pathCount.Add(1))
 }
@@ -114,8 +114,8 @@ func ok(t *testing.T, err error) {
 	}
 }
 
-// until waits until ch is closed or has a value.
-func until[T any](t *testing.T, ch <-chan T, what string) T {
+// receive waits until ch is closed or has a value.
+func receive[T any](t *testing.T, ch <-chan T, what string) T {
 	t.Helper()
 	select {
 	case v := <-ch:
@@ -129,7 +129,7 @@ func until[T any](t *testing.T, ch <-chan T, what string) T {
 // awaitChildren waits until a node's children meet a condition. It uses a watch, not polling.
 func awaitChildren(t *testing.T, c *Client, dir, what string, f func([]string) bool) []string {
 	t.Helper()
-	ctx := within(t)
+	ctx := testContext(t)
 	for {
 		w, err := c.watchChildren(ctx, dir)
 		gone := errors.Is(err, zk.ErrNoNode)

@@ -7,7 +7,7 @@ import (
 	"path"
 )
 
-// Marks in the names of the nodes of locks. Mutexes of both layouts recognise both.
+// Markers in the names of the nodes of locks. Mutexes of both layouts recognise both.
 const (
 	curatorLock = "lock-"
 	kazooLock   = "__lock__"
@@ -35,18 +35,18 @@ type LockOptions struct {
 // shorter than the session timeout does not end the lease, nor does a change to another server.
 // Waiting clients also keep their places.
 type Mutex struct {
-	line line
-	o    LockOptions
+	waitQueue waitQueue
+	o         LockOptions
 }
 
 // NewMutex returns the lock at a path. The node is created when it is first needed, in Curator's
 // layout as a container.
 func NewMutex(c *Client, dir string, o LockOptions) *Mutex {
-	l := line{c: c, dir: path.Clean(dir), layout: o.Layout, mark: curatorLock, marks: []string{curatorLock, kazooLock}, data: []byte(o.ID)}
+	l := waitQueue{c: c, dir: path.Clean(dir), layout: o.Layout, marker: curatorLock, markers: []string{curatorLock, kazooLock}, data: []byte(o.ID)}
 	if o.Layout == Kazoo {
-		l.mark = kazooLock
+		l.marker = kazooLock
 	}
-	return &Mutex{line: l, o: o}
+	return &Mutex{waitQueue: l, o: o}
 }
 
 // Lock waits until the caller holds the lock. It returns the context's error, [ErrDeadlock],
@@ -58,18 +58,18 @@ func (m *Mutex) Lock(ctx context.Context) (*Lease, error) { return m.lock(ctx, f
 func (m *Mutex) TryLock(ctx context.Context) (*Lease, error) { return m.lock(ctx, true) }
 
 func (m *Mutex) lock(ctx context.Context, try bool) (*Lease, error) {
-	return m.line.lock(ctx, try, m.o.Reentrant, "mutex")
+	return m.waitQueue.lock(ctx, try, m.o.Reentrant, "mutex")
 }
 
 // lock acquires the lock. If ctx belongs to a lease of the same kind, it returns another lease on
 // the same node, or ErrDeadlock if the lock is not reentrant.
-func (l *line) lock(ctx context.Context, try, reentrant bool, kind string) (*Lease, error) {
+func (l *waitQueue) lock(ctx context.Context, try, reentrant bool, kind string) (*Lease, error) {
 	key := leaseKey{l.c, kind + " " + l.dir}
-	if outer := l.held(ctx, kind); outer != nil {
+	if outer := l.heldLease(ctx, kind); outer != nil {
 		if !reentrant {
 			return nil, fmt.Errorf("lock %s: %w", l.dir, ErrDeadlock)
 		}
-		if inner, ok := outer.again(ctx); ok {
+		if inner, ok := outer.reenter(ctx); ok {
 			return inner, nil
 		}
 	}
@@ -83,8 +83,8 @@ func (l *line) lock(ctx context.Context, try, reentrant bool, kind string) (*Lea
 	return l.c.newLease(ctx, p, &key), nil
 }
 
-// held returns the valid lease of this kind to which ctx belongs, or nil.
-func (l *line) held(ctx context.Context, kind string) *Lease {
+// heldLease returns the valid lease of this kind to which ctx belongs, or nil.
+func (l *waitQueue) heldLease(ctx context.Context, kind string) *Lease {
 	if outer, ok := ctx.Value(leaseKey{l.c, kind + " " + l.dir}).(*Lease); ok && outer.ctx.Err() == nil {
 		return outer
 	}
@@ -92,4 +92,4 @@ func (l *line) held(ctx context.Context, kind string) *Lease {
 }
 
 // Path returns the directory of the lock's nodes.
-func (m *Mutex) Path() string { return m.line.dir }
+func (m *Mutex) Path() string { return m.waitQueue.dir }

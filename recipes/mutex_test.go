@@ -15,7 +15,7 @@ import (
 func TestMutexInOrder(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []Layout{Curator, Kazoo} {
-		ctx, dir := within(t), fresh(t)
+		ctx, dir := testContext(t), uniquePath(t)
 		o := LockOptions{Layout: layout}
 		first := must(NewMutex(client(t), dir, o).Lock(ctx))(t)
 		watcher := client(t)
@@ -42,7 +42,7 @@ func TestMutexInOrder(t *testing.T) {
 		ok(t, first.Release(ctx))
 		last := first.Token()
 		for range waiters {
-			token := until(t, order, "the next holder")
+			token := receive(t, order, "the next holder")
 			if token <= last {
 				t.Errorf("token %d after %d", token, last)
 			}
@@ -61,7 +61,7 @@ func TestMutexInOrder(t *testing.T) {
 // all clients receive.
 func TestMutexNoHerd(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
+	ctx, dir := testContext(t), uniquePath(t)
 	var mu sync.Mutex
 	events := 0
 	holder := must(NewMutex(client(t), dir, LockOptions{}).Lock(ctx))(t)
@@ -70,7 +70,7 @@ func TestMutexNoHerd(t *testing.T) {
 	watcher := client(t)
 	for i := range waiters {
 		c := client(t)
-		c.hook(func(e zk.Event) {
+		c.addHook(func(e zk.Event) {
 			mu.Lock()
 			defer mu.Unlock()
 			if e.Path != "" {
@@ -92,7 +92,7 @@ func TestMutexNoHerd(t *testing.T) {
 		})
 	}
 	ok(t, holder.Release(ctx))
-	until(t, got, "the next holder")
+	receive(t, got, "the next holder")
 	mu.Lock()
 	defer mu.Unlock()
 	if events != 1 {
@@ -102,7 +102,7 @@ func TestMutexNoHerd(t *testing.T) {
 
 func TestMutexReentrant(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
+	ctx, dir := testContext(t), uniquePath(t)
 	c := client(t)
 	m := NewMutex(c, dir, LockOptions{Reentrant: true})
 	outer := must(m.Lock(ctx))(t)
@@ -132,7 +132,7 @@ func TestMutexReentrant(t *testing.T) {
 
 func TestMutexContextEnds(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
+	ctx, dir := testContext(t), uniquePath(t)
 	holder := must(NewMutex(client(t), dir, LockOptions{}).Lock(ctx))(t)
 	short, cancel := context.WithCancel(ctx)
 	result := make(chan error, 1)
@@ -143,7 +143,7 @@ func TestMutexContextEnds(t *testing.T) {
 	}()
 	awaitChildCount(t, watcher, dir, 2)
 	cancel()
-	if err := until(t, result, "Lock to end with its context"); !errors.Is(err, context.Canceled) {
+	if err := receive(t, result, "Lock to end with its context"); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 	awaitChildCount(t, watcher, dir, 1)
@@ -155,7 +155,7 @@ func TestMutexContextEnds(t *testing.T) {
 // TestMutexOneWatch cancels many calls that wait for the same node. They must share one watch.
 func TestMutexOneWatch(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
+	ctx, dir := testContext(t), uniquePath(t)
 	must(NewMutex(client(t), dir, LockOptions{}).Lock(ctx))(t)
 	c, watcher := client(t), client(t)
 	for range 10 {
@@ -167,7 +167,7 @@ func TestMutexOneWatch(t *testing.T) {
 		}()
 		awaitChildCount(t, watcher, dir, 2)
 		cancel()
-		until(t, result, "Lock to end with its context")
+		receive(t, result, "Lock to end with its context")
 		awaitChildCount(t, watcher, dir, 1)
 	}
 	c.mu.Lock()
@@ -183,7 +183,7 @@ func TestMutexEachStep(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []Layout{Curator, Kazoo} {
 		eachStep(t, func(t *testing.T, c *Client, _ *faults) {
-			ctx, dir := within(t), fresh(t)
+			ctx, dir := testContext(t), uniquePath(t)
 			l := must(NewMutex(c, dir, LockOptions{Layout: layout}).Lock(ctx))(t)
 			err := l.Release(ctx)
 			if err != nil && !errors.Is(err, ErrLost) {
@@ -201,21 +201,21 @@ func TestMutexEachStep(t *testing.T) {
 
 func TestMutexLostWithSession(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
-	f := newFaults(-1, unsent)
+	ctx, dir := testContext(t), uniquePath(t)
+	f := newFaults(-1, requestLost)
 	l := must(NewMutex(faultyClient(t, f), dir, LockOptions{}).Lock(ctx))(t)
-	f.cut() // a lost connection does not end the lease
+	f.disconnect() // a lost connection does not end the lease
 	c := client(t)
 	if _, err := NewMutex(c, dir, LockOptions{}).TryLock(ctx); !errors.Is(err, ErrNotAcquired) {
 		t.Fatal(err)
 	}
-	ok(t, l.h.c.sync(ctx, "/"))
+	ok(t, l.node.c.sync(ctx, "/"))
 	if l.Context().Err() != nil {
 		t.Fatal("lost with the connection")
 	}
 	f.expire(t)
 	next := must(NewMutex(c, dir, LockOptions{}).Lock(ctx))(t)
-	until(t, l.Context().Done(), "the lease to be lost")
+	receive(t, l.Context().Done(), "the lease to be lost")
 	if err := context.Cause(l.Context()); !errors.Is(err, ErrLost) {
 		t.Error(err)
 	}
@@ -239,30 +239,30 @@ func TestMutexLostWithSession(t *testing.T) {
 // session times out.
 func TestMutexLostWhenCutOff(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
-	gate := newGate()
-	c := clientWith(t, Options{Dial: gate.dial, SessionTimeout: limit / 5})
+	ctx, dir := testContext(t), uniquePath(t)
+	network := newPartition()
+	c := clientWith(t, Options{Dial: network.dial, SessionTimeout: limit / 5})
 	l := must(NewMutex(c, dir, LockOptions{}).Lock(ctx))(t)
 	watcher := client(t)
 	w, err := watcher.watchNode(ctx, l.Path())
 	ok(t, err)
-	gate.shut()
-	until(t, l.Context().Done(), "the lease to be given up")
+	network.start()
+	receive(t, l.Context().Done(), "the lease to be given up")
 	select {
 	case <-w.triggered:
 		t.Error("the server was first to end the session")
 	default:
 	}
-	gate.open() // the session continues, and the client deletes the node
-	until(t, w.triggered, "the node to go")
+	network.heal() // the session continues, and the client deletes the node
+	receive(t, w.triggered, "the node to go")
 	ok(t, must(NewMutex(c, dir, LockOptions{}).Lock(ctx))(t).Release(ctx))
 }
 
 func TestMutexWaiterSurvivesItsSession(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
+	ctx, dir := testContext(t), uniquePath(t)
 	holder := must(NewMutex(client(t), dir, LockOptions{}).Lock(ctx))(t)
-	f := newFaults(-1, unsent)
+	f := newFaults(-1, requestLost)
 	c, watcher := faultyClient(t, f), client(t)
 	got := make(chan *Lease, 1)
 	go func() {
@@ -272,15 +272,15 @@ func TestMutexWaiterSurvivesItsSession(t *testing.T) {
 	}()
 	before := awaitChildCount(t, watcher, dir, 2)
 	f.expire(t)
-	awaitChildren(t, watcher, dir, "another place in the line", func(names []string) bool {
+	awaitChildren(t, watcher, dir, "a new node of the waiter", func(names []string) bool {
 		return len(names) == 2 && fmt.Sprint(names) != fmt.Sprint(before)
 	})
 	ok(t, holder.Release(ctx))
-	until(t, got, "the waiter to hold the lock")
+	receive(t, got, "the waiter to hold the lock")
 }
 
 func TestLineParse(t *testing.T) {
-	l := line{marks: []string{curatorLock, kazooLock}}
+	l := waitQueue{markers: []string{curatorLock, kazooLock}}
 	for name, want := range map[string]int32{
 		"_c_a5a3d3c6-9c53-4f8f-8a3e-0d7b52f2a3c1-lock-0000000007": 7,
 		"_c_0123456789abcdef0123456789abcdef-lock-2147483647":     2147483647,
@@ -300,7 +300,7 @@ func TestLineParse(t *testing.T) {
 // TestIdentity checks that a client sends its credentials before its first request.
 func TestIdentity(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
+	ctx, dir := testContext(t), uniquePath(t)
 	o := Options{Scheme: "digest", Auth: []byte("me:secret"), ACL: zk.DigestACL(zk.PermAll, "me", "secret")}
 	l := must(NewMutex(clientWith(t, o), dir, LockOptions{}).Lock(ctx))(t)
 	again := clientWith(t, o)

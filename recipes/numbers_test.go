@@ -12,7 +12,7 @@ import (
 func TestCounter(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []Layout{Curator, Kazoo} {
-		ctx, p := within(t), fresh(t)
+		ctx, p := testContext(t), uniquePath(t)
 		const adders, times = 4, 10
 		var all sync.WaitGroup
 		for range adders {
@@ -48,7 +48,7 @@ func TestCounter(t *testing.T) {
 func TestCounterEachStep(t *testing.T) {
 	t.Parallel()
 	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
-		ctx, p := within(t), fresh(t)
+		ctx, p := testContext(t), uniquePath(t)
 		n, unknown, want := NewCounter(c, p, Curator), int64(0), int64(0)
 		for range 2 {
 			switch v, err := n.Add(ctx, 1); {
@@ -70,7 +70,7 @@ func TestCounterEachStep(t *testing.T) {
 func TestSequenceEachStep(t *testing.T) {
 	t.Parallel()
 	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
-		ctx, dir := within(t), fresh(t)
+		ctx, dir := testContext(t), uniquePath(t)
 		s, last := NewSequence(c, dir), int64(-1)
 		for range 3 {
 			n := must(s.Next(ctx))(t)
@@ -85,7 +85,7 @@ func TestSequenceEachStep(t *testing.T) {
 func TestSegmentIDsEachStep(t *testing.T) {
 	t.Parallel()
 	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
-		ctx, p := within(t), fresh(t)
+		ctx, p := testContext(t), uniquePath(t)
 		a, b := NewSegmentIDs(c, p, 4), NewSegmentIDs(client(t), p, 4)
 		seen := map[int64]bool{}
 		for range 12 {
@@ -104,11 +104,11 @@ func TestSegmentIDsEachStep(t *testing.T) {
 // reached.
 func TestSegmentIDsWithoutServer(t *testing.T) {
 	t.Parallel()
-	ctx, g := within(t), newGate()
-	s := NewSegmentIDs(clientWith(t, Options{Dial: g.dial}), fresh(t), 100)
+	ctx, g := testContext(t), newPartition()
+	s := NewSegmentIDs(clientWith(t, Options{Dial: g.dial}), uniquePath(t), 100)
 	must(s.Next(ctx))(t)
-	g.shut()
-	defer g.open()
+	g.start()
+	defer g.heal()
 	for range 99 {
 		must(s.Next(ctx))(t)
 	}
@@ -134,10 +134,10 @@ func (c *clock) move(d time.Duration) {
 
 func TestSnowflake(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
+	ctx, dir := testContext(t), uniquePath(t)
 	k := &clock{now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
 	o := SnowflakeOptions{Clock: k.time}
-	f := newFaults(-1, unsent)
+	f := newFaults(-1, requestLost)
 	a, b := NewSnowflake(faultyClient(t, f), dir, o), NewSnowflake(client(t), dir, o)
 	var ids []int64
 	for range 3 {
@@ -159,13 +159,13 @@ func TestSnowflake(t *testing.T) {
 	// not even by a itself.
 	lease := a.lease
 	f.expire(t)
-	until(t, lease.Context().Done(), "the lease to be lost")
+	receive(t, lease.Context().Done(), "the lease to be lost")
 	again := must(a.Next(ctx))(t)
 	if Worker(again) == Worker(ids[0]) {
 		t.Error("a number is leased again while its time is reserved")
 	}
 	ids = append(ids, again)
-	k.move(2 * ahead)
+	k.move(2 * reservationTime)
 	c := NewSnowflake(client(t), dir, o)
 	first := must(c.Next(ctx))(t)
 	if Worker(first) != Worker(ids[0]) {
@@ -181,8 +181,8 @@ func TestSnowflake(t *testing.T) {
 
 func TestSnowflakeMany(t *testing.T) {
 	t.Parallel()
-	ctx := within(t)
-	s := NewSnowflake(client(t), fresh(t), SnowflakeOptions{})
+	ctx := testContext(t)
+	s := NewSnowflake(client(t), uniquePath(t), SnowflakeOptions{})
 	last := int64(0)
 	for range 3 << sequenceBits {
 		id := must(s.Next(ctx))(t)
@@ -196,7 +196,7 @@ func TestSnowflakeMany(t *testing.T) {
 func TestSnowflakeEachStep(t *testing.T) {
 	t.Parallel()
 	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
-		ctx, dir := within(t), fresh(t)
+		ctx, dir := testContext(t), uniquePath(t)
 		a, b := NewSnowflake(c, dir, SnowflakeOptions{}), NewSnowflake(client(t), dir, SnowflakeOptions{})
 		seen := map[int64]bool{}
 		for range 5 {

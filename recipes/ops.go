@@ -17,46 +17,47 @@ import (
 // context.DeadlineExceeded implements net.Error.
 type contextError struct {
 	cause   error
-	problem error // why there was no connection at that time; nil if there was one
+	connErr error // why there was no connection at that time; nil if there was one
 }
 
 func (e *contextError) Error() string {
-	if e.problem == nil {
+	if e.connErr == nil {
 		return e.cause.Error()
 	}
-	return fmt.Sprintf("%v: no connection to ZooKeeper: %v", e.cause, e.problem)
+	return fmt.Sprintf("%v: no connection to ZooKeeper: %v", e.cause, e.connErr)
 }
 
 func (e *contextError) Unwrap() error { return e.cause }
 
-// cause returns the error for a call whose context has ended.
-func (c *Client) cause(ctx context.Context) error {
+// contextError returns the error for a call whose context has ended.
+func (c *Client) contextError(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return &contextError{context.Cause(ctx), c.problem}
+	return &contextError{context.Cause(ctx), c.connErr}
 }
 
 // call runs one request and waits for the response until the context ends. The server may still
 // execute the request after that, because it cannot be cancelled.
 func call[T any](ctx context.Context, c *Client, f func(*zk.Conn) (T, error)) (T, error) {
-	return callOr(ctx, c, f, nil)
+	return callWithCleanup(ctx, c, f, nil)
 }
 
-// callOr is like call, but passes a response to late if it arrives after callOr has returned.
-func callOr[T any](ctx context.Context, c *Client, f func(*zk.Conn) (T, error), late func(T, error)) (T, error) {
+// callWithCleanup is like call, but passes a response to cleanup if it arrives after
+// callWithCleanup has returned.
+func callWithCleanup[T any](ctx context.Context, c *Client, f func(*zk.Conn) (T, error), cleanup func(T, error)) (T, error) {
 	type result struct {
 		v   T
 		err error
 	}
 	var zero T
 	if ctx.Err() != nil {
-		return zero, c.cause(ctx)
+		return zero, c.contextError(ctx)
 	}
-	if c.ended() {
+	if c.isClosed() {
 		return zero, ErrClosed
 	}
-	answer := make(chan result) // unbuffered: either the caller or late gets the result
-	gone := make(chan struct{})
+	answer := make(chan result) // unbuffered: either the caller or cleanup gets the result
+	returned := make(chan struct{})
 	// Close does not wait for this goroutine, because go-zookeeper may leave requests unanswered
 	// when it closes.
 	go func() {
@@ -67,27 +68,27 @@ func callOr[T any](ctx context.Context, c *Client, f func(*zk.Conn) (T, error), 
 		v, err := f(c.conn)
 		select {
 		case answer <- result{v, err}:
-		case <-gone:
-			if late != nil {
-				late(v, err)
+		case <-returned:
+			if cleanup != nil {
+				cleanup(v, err)
 			}
 		}
 	}()
-	defer close(gone)
+	defer close(returned)
 	select {
 	case r := <-answer:
-		if transient(r.err) && c.ended() {
+		if transient(r.err) && c.isClosed() {
 			return zero, ErrClosed
 		}
 		return r.v, r.err
 	case <-ctx.Done():
-		return zero, c.cause(ctx)
-	case <-c.over:
+		return zero, c.contextError(ctx)
+	case <-c.connClosed:
 		return zero, ErrClosed
 	}
 }
 
-func (c *Client) ended() bool {
+func (c *Client) isClosed() bool {
 	select {
 	case <-c.done:
 		return true
@@ -110,8 +111,8 @@ func retry[T any](ctx context.Context, c *Client, f func(*zk.Conn) (T, error)) (
 // transient reports whether err means that no response arrived. Errors that a server has returned
 // are not transient.
 func transient(err error) bool {
-	var over *contextError
-	if err == nil || errors.As(err, &over) {
+	var ctxErr *contextError
+	if err == nil || errors.As(err, &ctxErr) {
 		return false
 	}
 	var network net.Error
@@ -172,8 +173,8 @@ func (c *Client) remove(ctx context.Context, p string) error {
 	return err
 }
 
-// discard deletes a node in the background, however long it takes.
-func (c *Client) discard(p string) {
+// removeAsync deletes a node in the background, however long it takes.
+func (c *Client) removeAsync(p string) {
 	c.spawn(func() {
 		// It ends with the client, whose session owns the node. Any other error is final.
 		_ = c.remove(context.Background(), p)
@@ -184,7 +185,7 @@ func (c *Client) discard(p string) {
 // it waits for the deletion, so that the next attempt does not find the node.
 func (c *Client) removeFailedAttempt(ctx context.Context, p string, err error) {
 	if !errors.Is(err, ErrNotAcquired) || c.remove(ctx, p) != nil {
-		c.discard(p)
+		c.removeAsync(p)
 	}
 }
 
@@ -200,11 +201,11 @@ func (c *Client) ensure(ctx context.Context, p string) error {
 // containers, the nodes are persistent.
 func (c *Client) ensureContainer(ctx context.Context, p string) error {
 	return c.ensureWith(ctx, p, func(conn *zk.Conn, p string) (string, error) {
-		made, err := conn.CreateContainer(p, nil, zk.FlagContainer, c.acl)
+		created, err := conn.CreateContainer(p, nil, zk.FlagContainer, c.acl)
 		if err != nil && strings.HasSuffix(err.Error(), "-6") { // the code of Unimplemented
 			return conn.Create(p, nil, zk.FlagPersistent, c.acl)
 		}
-		return made, err
+		return created, err
 	})
 }
 

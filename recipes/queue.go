@@ -35,7 +35,7 @@ type QueueOptions struct {
 // [Item.Context] ends when the item may have been given to others. The order holds only for the
 // first delivery of each item.
 //
-// Clients that find no item wait in a line, and only the first one watches the queue.
+// Clients that find no item wait for a mutex, and only its holder watches the queue.
 type Queue struct{ *queue }
 
 // NewQueue returns the queue at a path.
@@ -67,19 +67,19 @@ type queue struct {
 	consumers      *Mutex                      // held by the client that watches the queue
 	fifo           bool                        // new items are delivered last
 
-	mu     sync.Mutex
-	ticket ticket
-	known  []string // if fifo: items that were free at the last listing, the next first
+	mu          sync.Mutex
+	sessionNode sessionNode
+	cachedNames []string // if fifo: items that were free at the last listing, the next first
 }
 
-// maxKnown is the number of items to remember from a listing, so that not every call has to list
+// maxCachedNames is the number of items to cache from a listing, so that not every call has to list
 // them all.
-const maxKnown = 100
+const maxCachedNames = 100
 
-// ticket is an ephemeral node of a certain session. A transaction checks that it exists, to be sure
-// that it runs in that session. Without the check, go-zookeeper could send a request that was
+// sessionNode is an ephemeral node of a certain session. A transaction checks that it exists, to be
+// sure that it runs in that session. Without the check, go-zookeeper could send a request that was
 // pending when the session expired in the next session.
-type ticket struct {
+type sessionNode struct {
 	path    string
 	session *session
 }
@@ -135,12 +135,12 @@ type Item struct {
 	// They are acknowledged together.
 	All [][]byte
 
-	q      *queue
-	name   string
-	ticket ticket
-	unlock func() error // calls queue.unlock once
-	ctx    context.Context
-	cancel context.CancelCauseFunc
+	q           *queue
+	name        string
+	sessionNode sessionNode
+	unlock      func() error // calls queue.unlock once
+	ctx         context.Context
+	cancel      context.CancelCauseFunc
 }
 
 // Name returns the name of the item's node. It is unique, and the same when the item is delivered
@@ -160,39 +160,40 @@ func (q *queue) TryTake(ctx context.Context) (*Item, error) {
 func (q *queue) Take(ctx context.Context) (*Item, error) {
 	item, _, err := q.tryTake(ctx, false)
 	for item == nil && err == nil {
-		item, err = q.takeFIFO(ctx)
+		item, err = q.waitAndTake(ctx)
 	}
 	return item, err
 }
 
-// takeFIFO waits in the line, and then for an item. It returns nil if it loses its place in the
-// line.
-func (q *queue) takeFIFO(ctx context.Context) (*Item, error) {
-	turn, err := q.consumers.Lock(ctx)
+// waitAndTake waits for the consumers' mutex, and then for an item. It returns nil if it loses the
+// mutex.
+func (q *queue) waitAndTake(ctx context.Context) (*Item, error) {
+	lease, err := q.consumers.Lock(ctx)
 	if err != nil {
 		return nil, err
 	}
 	// Nodes that remain are deleted in the background.
-	defer func() { _ = turn.Release(ctx) }()
+	defer func() { _ = lease.Release(ctx) }()
 	for {
 		item, more, err := q.tryTake(ctx, true)
 		if item != nil || err != nil {
 			return item, err
 		}
-		lost, err := more.wait(ctx, turn.Context(), q.c)
+		lost, err := more.wait(ctx, lease.Context(), q.c)
 		if lost || err != nil {
 			return nil, err
 		}
 	}
 }
 
-// news is what can make an item available: a change of the queue or of the locks, or the time.
-type news struct {
+// queueEvents are the events that can make an item available: a change of the queue or of the
+// locks, or the time.
+type queueEvents struct {
 	entries, locks <-chan struct{}
 	at             time.Time // zero: never
 }
 
-func (n news) wait(ctx, turn context.Context, c *Client) (lost bool, err error) {
+func (n queueEvents) wait(ctx, lease context.Context, c *Client) (lost bool, err error) {
 	var due <-chan time.Time
 	if !n.at.IsZero() {
 		timer := time.NewTimer(time.Until(n.at))
@@ -203,25 +204,25 @@ func (n news) wait(ctx, turn context.Context, c *Client) (lost bool, err error) 
 	case <-n.entries:
 	case <-n.locks:
 	case <-due:
-	case <-turn.Done():
+	case <-lease.Done():
 		return true, nil
 	case <-ctx.Done():
-		return false, c.cause(ctx)
+		return false, c.contextError(ctx)
 	}
 	return false, nil
 }
 
 // tryTake takes the first free item. If there is none, it returns nil, and with watch also the
 // events to wait for.
-func (q *queue) tryTake(ctx context.Context, watch bool) (*Item, news, error) {
-	if name, ok := q.nextKnown(); ok {
+func (q *queue) tryTake(ctx context.Context, watch bool) (*Item, queueEvents, error) {
+	if name, ok := q.nextCachedName(); ok {
 		if item, err := q.take(ctx, name); item != nil || err != nil {
-			return item, news{}, err
+			return item, queueEvents{}, err
 		}
-		q.remember(nil) // other clients take items too: list them again
+		q.cacheNames(nil) // other clients take items too: list them again
 	}
 	for {
-		names, n, err := q.free(ctx, watch)
+		names, n, err := q.listUnlocked(ctx, watch)
 		if err != nil {
 			return nil, n, fmt.Errorf("take from %s: %w", q.entries, err)
 		}
@@ -235,7 +236,7 @@ func (q *queue) tryTake(ctx context.Context, watch bool) (*Item, news, error) {
 			}
 			item, err := q.take(ctx, name)
 			if item != nil || err != nil {
-				q.remember(names[i+1:])
+				q.cacheNames(names[i+1:])
 				return item, n, err
 			}
 			// Another client was faster. Its change may have come before the watch was set, so list
@@ -248,29 +249,29 @@ func (q *queue) tryTake(ctx context.Context, watch bool) (*Item, news, error) {
 	}
 }
 
-// nextKnown returns the next remembered item.
-func (q *queue) nextKnown() (string, bool) {
+// nextCachedName returns the next cached name.
+func (q *queue) nextCachedName() (string, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.known) == 0 {
+	if len(q.cachedNames) == 0 {
 		return "", false
 	}
-	name := q.known[0]
-	q.known = q.known[1:]
+	name := q.cachedNames[0]
+	q.cachedNames = q.cachedNames[1:]
 	return name, true
 }
 
-// remember stores the first of the given items for the next calls.
-func (q *queue) remember(names []string) {
+// cacheNames stores the first of the given items for the next calls.
+func (q *queue) cacheNames(names []string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.fifo {
-		q.known = slices.Clone(names[:min(len(names), maxKnown)])
+		q.cachedNames = slices.Clone(names[:min(len(names), maxCachedNames)])
 	}
 }
 
-// free returns the items that no client has taken, in order.
-func (q *queue) free(ctx context.Context, watch bool) ([]string, news, error) {
+// listUnlocked returns the items that no client has taken, in order.
+func (q *queue) listUnlocked(ctx context.Context, watch bool) ([]string, queueEvents, error) {
 	list := func(dir string) ([]string, <-chan struct{}, error) {
 		for {
 			if !watch {
@@ -288,7 +289,7 @@ func (q *queue) free(ctx context.Context, watch bool) ([]string, news, error) {
 			}
 		}
 	}
-	var n news
+	var n queueEvents
 	var err error
 	var names, locked []string
 	if names, n.entries, err = list(q.entries); err != nil || len(names) == 0 {
@@ -308,26 +309,26 @@ func (q *queue) free(ctx context.Context, watch bool) ([]string, news, error) {
 
 // take locks an item and reads it. It returns nil if the item is gone or another client has it.
 func (q *queue) take(ctx context.Context, name string) (*Item, error) {
-	lock, mine := path.Join(q.locks, name), []byte(uuid())
+	lock, id := path.Join(q.locks, name), []byte(uuid())
 	for {
-		t, err := q.currentTicket(ctx)
+		t, err := q.currentSessionNode(ctx)
 		if err != nil {
 			return nil, err
 		}
-		unlock := sync.OnceValue(func() error { return q.unlock(lock, mine, t) })
+		unlock := sync.OnceValue(func() error { return q.unlock(lock, id, t) })
 		release := func([]zk.MultiResponse, error) { _ = unlock() }
-		results, err := callOr(ctx, q.c, func(conn *zk.Conn) ([]zk.MultiResponse, error) {
+		results, err := callWithCleanup(ctx, q.c, func(conn *zk.Conn) ([]zk.MultiResponse, error) {
 			return conn.Multi(
 				&zk.CheckVersionRequest{Path: t.path, Version: -1},
 				&zk.CheckVersionRequest{Path: path.Join(q.entries, name), Version: -1},
-				&zk.CreateRequest{Path: lock, Data: mine, Acl: q.c.acl, Flags: zk.FlagEphemeral})
+				&zk.CreateRequest{Path: lock, Data: id, Acl: q.c.acl, Flags: zk.FlagEphemeral})
 		}, release)
 		switch {
 		case errors.Is(err, zk.ErrNodeExists):
 			return nil, nil
 		case errors.Is(err, zk.ErrNoNode):
 			if len(results) > 0 && results[0].Error != nil {
-				q.forget(t)
+				q.dropSessionNode(t)
 				continue
 			}
 			return nil, nil
@@ -337,7 +338,7 @@ func (q *queue) take(ctx context.Context, name string) (*Item, error) {
 				return nil, err
 			}
 			n, err := q.c.get(ctx, lock)
-			if err == nil && string(n.data) == string(mine) {
+			if err == nil && string(n.data) == string(id) {
 				break
 			}
 			if err != nil && !errors.Is(err, zk.ErrNoNode) {
@@ -348,17 +349,17 @@ func (q *queue) take(ctx context.Context, name string) (*Item, error) {
 		case err != nil:
 			return nil, err
 		}
-		return q.item(ctx, name, t, unlock)
+		return q.readItem(ctx, name, t, unlock)
 	}
 }
 
-// item reads an item that this client has locked. It returns nil if the item is gone after all.
-func (q *queue) item(ctx context.Context, name string, t ticket, unlock func() error) (*Item, error) {
+// readItem reads an item that this client has locked. It returns nil if the item is gone after all.
+func (q *queue) readItem(ctx context.Context, name string, t sessionNode, unlock func() error) (*Item, error) {
 	n, err := q.c.get(ctx, path.Join(q.entries, name))
 	if err == nil && t.session.ctx.Err() != nil {
 		err = zk.ErrNoNode // the lock may be lost
 	}
-	item := &Item{q: q, name: name, ticket: t, unlock: unlock}
+	item := &Item{q: q, name: name, sessionNode: t, unlock: unlock}
 	if err == nil {
 		item.All = [][]byte{n.data}
 		if q.layout == Curator {
@@ -400,7 +401,7 @@ func (i *Item) Ack(ctx context.Context) error {
 	tried := false
 	for {
 		_, err := i.q.c.multi(ctx,
-			&zk.CheckVersionRequest{Path: i.ticket.path, Version: -1},
+			&zk.CheckVersionRequest{Path: i.sessionNode.path, Version: -1},
 			&zk.DeleteRequest{Path: path.Join(i.q.locks, i.name), Version: -1},
 			&zk.DeleteRequest{Path: path.Join(i.q.entries, i.name), Version: -1})
 		switch {
@@ -428,7 +429,7 @@ func (i *Item) Ack(ctx context.Context) error {
 // happens in the background.
 func (i *Item) Return(ctx context.Context) error {
 	i.cancel(ErrReleased)
-	i.q.remember(nil) // the remembered items come after this one
+	i.q.cacheNames(nil) // the cached items come after this one
 	result := make(chan error, 1)
 	if !i.q.c.spawn(func() { result <- i.unlock() }) {
 		return ErrClosed
@@ -437,15 +438,15 @@ func (i *Item) Return(ctx context.Context) error {
 	case err := <-result:
 		return err
 	case <-ctx.Done():
-		return i.q.c.cause(ctx)
+		return i.q.c.contextError(ctx)
 	}
 }
 
 // unlock deletes the lock of an item if the lock's data is id. It retries until the client is
 // closed. It reads the lock before each attempt, because another client may have taken the item
-// since a request whose response was lost. The check of the ticket fails if the session has expired
-// after that read. Calls with the same id must not overlap.
-func (q *queue) unlock(lock string, id []byte, t ticket) error {
+// since a request whose response was lost. The check of the session node fails if the session has
+// expired after that read. Calls with the same id must not overlap.
+func (q *queue) unlock(lock string, id []byte, t sessionNode) error {
 	ctx := context.Background()
 	for {
 		if err := q.c.sync(ctx, lock); err != nil {
@@ -466,10 +467,10 @@ func (q *queue) unlock(lock string, id []byte, t ticket) error {
 	}
 }
 
-// currentTicket returns a ticket for the current session.
-func (q *queue) currentTicket(ctx context.Context) (ticket, error) {
+// currentSessionNode returns the node of the current session.
+func (q *queue) currentSessionNode(ctx context.Context) (sessionNode, error) {
 	q.mu.Lock()
-	t := q.ticket
+	t := q.sessionNode
 	q.mu.Unlock()
 	if t.session != nil && t.session.ctx.Err() == nil {
 		return t, nil
@@ -495,22 +496,22 @@ func (q *queue) currentTicket(ctx context.Context) (ticket, error) {
 		if stat == nil {
 			continue
 		}
-		if t.session = q.c.owned(stat.EphemeralOwner); t.session == nil {
+		if t.session = q.c.sessionByID(stat.EphemeralOwner); t.session == nil {
 			continue
 		}
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		q.ticket = t
+		q.sessionNode = t
 		return t, nil
 	}
 }
 
-// forget makes admit create a new ticket.
-func (q *queue) forget(t ticket) {
+// dropSessionNode makes currentSessionNode create a new node.
+func (q *queue) dropSessionNode(t sessionNode) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.ticket == t {
-		q.ticket = ticket{}
+	if q.sessionNode == t {
+		q.sessionNode = sessionNode{}
 	}
 }
 

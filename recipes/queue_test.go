@@ -15,7 +15,7 @@ import (
 	"zebu/internal/peertest"
 )
 
-func both(t *testing.T, f func(t *testing.T, o QueueOptions)) {
+func eachLayout(t *testing.T, f func(t *testing.T, o QueueOptions)) {
 	for _, layout := range []Layout{Curator, Kazoo} {
 		t.Run([]string{"curator", "kazoo"}[layout], func(t *testing.T) {
 			t.Parallel()
@@ -26,9 +26,9 @@ func both(t *testing.T, f func(t *testing.T, o QueueOptions)) {
 
 func TestQueue(t *testing.T) {
 	t.Parallel()
-	both(t, func(t *testing.T, o QueueOptions) {
-		ctx, dir := within(t), fresh(t)
-		f := newFaults(-1, unsent)
+	eachLayout(t, func(t *testing.T, o QueueOptions) {
+		ctx, dir := testContext(t), uniquePath(t)
+		f := newFaults(-1, requestLost)
 		q, other := NewQueue(faultyClient(t, f), dir, o), NewQueue(client(t), dir, o)
 		if _, err := q.TryTake(ctx); !errors.Is(err, ErrNotAcquired) {
 			t.Fatal(err)
@@ -59,8 +59,8 @@ func TestQueue(t *testing.T) {
 		}()
 		awaitChildCount(t, client(t), other.consumers.Path(), 1) // the other client waits
 		f.expire(t)
-		redelivered := until(t, got, "delivery after the session of the taker is lost")
-		until(t, first.Context().Done(), "the first taker to learn of it")
+		redelivered := receive(t, got, "delivery after the session of the taker is lost")
+		receive(t, first.Context().Done(), "the first taker to learn of it")
 		if err := first.Ack(ctx); !errors.Is(err, ErrLost) {
 			t.Errorf("the first taker acknowledges: %v", err)
 		}
@@ -73,10 +73,10 @@ func TestQueue(t *testing.T) {
 }
 
 // TestQueueNoHerd counts the events of waiting clients. A new item must notify only the first one.
-// When that leaves the line, it notifies the next.
+// When that releases the consumers' mutex, it notifies the next.
 func TestQueueNoHerd(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
+	ctx, dir := testContext(t), uniquePath(t)
 	var mu sync.Mutex
 	events := map[int]int{}
 	watcher := client(t)
@@ -91,7 +91,7 @@ func TestQueueNoHerd(t *testing.T) {
 			}
 		}()
 		awaitChildCount(t, watcher, q.consumers.Path(), i+1)
-		c.hook(func(e zk.Event) {
+		c.addHook(func(e zk.Event) {
 			mu.Lock()
 			defer mu.Unlock()
 			if e.Path != "" {
@@ -100,7 +100,7 @@ func TestQueueNoHerd(t *testing.T) {
 		})
 	}
 	ok(t, q.Put(ctx, []byte("x")))
-	until(t, got, "the item")
+	receive(t, got, "the item")
 	awaitChildCount(t, watcher, q.consumers.Path(), 5)
 	mu.Lock()
 	defer mu.Unlock()
@@ -117,7 +117,7 @@ func TestQueueEachStep(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []Layout{Curator, Kazoo} {
 		eachStep(t, func(t *testing.T, c *Client, _ *faults) {
-			ctx, dir := within(t), fresh(t)
+			ctx, dir := testContext(t), uniquePath(t)
 			o := QueueOptions{Layout: layout}
 			q := NewQueue(c, dir, o)
 			ok(t, q.Put(ctx, []byte("a")))
@@ -151,9 +151,9 @@ func TestQueueEachStep(t *testing.T) {
 
 func TestPriorityQueue(t *testing.T) {
 	t.Parallel()
-	both(t, func(t *testing.T, o QueueOptions) {
-		ctx := within(t)
-		q := NewPriorityQueue(client(t), fresh(t), o)
+	eachLayout(t, func(t *testing.T, o QueueOptions) {
+		ctx := testContext(t)
+		q := NewPriorityQueue(client(t), uniquePath(t), o)
 		priorities, want := []int32{5, 0, 999, 5}, []string{"0-1", "5-0", "5-3", "999-2"}
 		if o.Layout == Curator {
 			priorities, want = []int32{5, -3, 1 << 30, -7}, []string{"-7-3", "-3-1", "5-0", "1073741824-2"}
@@ -176,8 +176,8 @@ func TestPriorityQueue(t *testing.T) {
 
 func TestDelayQueue(t *testing.T) {
 	t.Parallel()
-	ctx := within(t)
-	q := NewDelayQueue(client(t), fresh(t), "")
+	ctx := testContext(t)
+	q := NewDelayQueue(client(t), uniquePath(t), "")
 	ok(t, q.Put(ctx, []byte("never"), time.Now().Add(time.Hour)))
 	if _, err := q.TryTake(ctx); !errors.Is(err, ErrNotAcquired) {
 		t.Errorf("taken before it was due: %v", err)
@@ -221,11 +221,11 @@ func TestItems(t *testing.T) {
 	}
 }
 
-// TestQueueKeepsOtherLocks returns an item twice, as a client does after a lost response. The lock
-// of a client that has taken the item in between must stay.
+// TestQueueKeepsOtherLocks returns an item whose lock is already deleted, as after a lost response.
+// The lock of a client that has taken the item in between must stay.
 func TestQueueKeepsOtherLocks(t *testing.T) {
 	t.Parallel()
-	ctx, dir := within(t), fresh(t)
+	ctx, dir := testContext(t), uniquePath(t)
 	q, other := NewQueue(client(t), dir, QueueOptions{}), NewQueue(client(t), dir, QueueOptions{})
 	ok(t, q.Put(ctx, []byte("a")))
 	first := must(q.Take(ctx))(t)
@@ -241,8 +241,8 @@ func TestQueueKeepsOtherLocks(t *testing.T) {
 // TestQueueFreesItems checks that the session does not keep an acknowledged item in memory.
 func TestQueueFreesItems(t *testing.T) {
 	t.Parallel()
-	ctx := within(t)
-	q := NewQueue(client(t), fresh(t), QueueOptions{})
+	ctx := testContext(t)
+	q := NewQueue(client(t), uniquePath(t), QueueOptions{})
 	ok(t, q.Put(ctx, []byte("a")))
 	item := must(q.Take(ctx))(t)
 	ok(t, item.Ack(ctx))

@@ -92,7 +92,7 @@ type Registration struct {
 	mu       sync.Mutex
 	instance Instance
 	path     string
-	p        *presence // nil while the instance is unhealthy
+	p        *ephemeralNode // nil while the instance is unhealthy
 }
 
 // Register lists an instance until it is unregistered or the client is closed. It returns when the
@@ -118,7 +118,7 @@ func (r *Registry) Register(ctx context.Context, i Instance, h Health) (*Registr
 	running, stop := context.WithCancel(context.Background())
 	g.stop = stop
 	if h.Check == nil || h.Check(ctx) == nil {
-		if err := g.list(ctx, data); err != nil {
+		if err := g.register(ctx, data); err != nil {
 			stop()
 			return nil, fmt.Errorf("register %q: %w", i.Service, err)
 		}
@@ -132,7 +132,7 @@ func (r *Registry) Register(ctx context.Context, i Instance, h Health) (*Registr
 	}
 	if !r.c.spawn(func() {
 		defer close(g.done)
-		g.watch(running, h, data)
+		g.runHealthChecks(running, h, data)
 	}) {
 		stop()
 		return nil, ErrClosed
@@ -140,9 +140,9 @@ func (r *Registry) Register(ctx context.Context, i Instance, h Health) (*Registr
 	return g, nil
 }
 
-func (g *Registration) list(ctx context.Context, data []byte) error {
-	p := g.r.c.keep(g.path, data)
-	if err := p.established(ctx); err != nil {
+func (g *Registration) register(ctx context.Context, data []byte) error {
+	p := g.r.c.maintainNode(g.path, data)
+	if err := p.awaitCreated(ctx); err != nil {
 		return err
 	}
 	g.mu.Lock()
@@ -151,8 +151,8 @@ func (g *Registration) list(ctx context.Context, data []byte) error {
 	return nil
 }
 
-// watch runs the health checks, and adds the instance to the list or removes it.
-func (g *Registration) watch(ctx context.Context, h Health, data []byte) {
+// runHealthChecks runs the health checks, and adds the instance to the list or removes it.
+func (g *Registration) runHealthChecks(ctx context.Context, h Health, data []byte) {
 	tick := time.NewTicker(h.Interval)
 	defer tick.Stop()
 	for {
@@ -164,7 +164,7 @@ func (g *Registration) watch(ctx context.Context, h Health, data []byte) {
 			return
 		}
 		limited, cancel := context.WithTimeout(ctx, h.Interval)
-		well := h.Check(limited) == nil
+		healthy := h.Check(limited) == nil
 		cancel()
 		g.mu.Lock()
 		p := g.p
@@ -172,13 +172,13 @@ func (g *Registration) watch(ctx context.Context, h Health, data []byte) {
 		switch {
 		case ctx.Err() != nil:
 			return
-		case well && p == nil:
-			_ = g.list(ctx, data) // if it fails, the next check tries again
-		case !well && p != nil:
+		case healthy && p == nil:
+			_ = g.register(ctx, data) // if it fails, the next check tries again
+		case !healthy && p != nil:
 			g.mu.Lock()
 			g.p = nil
 			g.mu.Unlock()
-			_ = p.leave(ctx) // continues in the background
+			_ = p.close(ctx) // continues in the background
 		}
 	}
 }
@@ -199,7 +199,7 @@ func (g *Registration) Unregister(ctx context.Context) error {
 	if p == nil {
 		return nil
 	}
-	return p.leave(ctx)
+	return p.close(ctx)
 }
 
 // Services returns the names of all services.
@@ -216,10 +216,10 @@ type Service struct {
 	name string
 	k    *ChildrenCache
 
-	mu        sync.Mutex
-	list      []Instance
-	bad       map[string]error // by name of the node
-	listeners []func([]Instance)
+	mu           sync.Mutex
+	list         []Instance
+	decodeErrors map[string]error // by name of the node
+	listeners    []func([]Instance)
 }
 
 // ErrNoInstance is returned by [Service.Pick] if no enabled instance is registered.
@@ -229,8 +229,8 @@ var ErrNoInstance = errors.New("recipes: no instance of the service")
 // list has been read once. One goroutine calls the functions with every new list. They must not
 // close the service.
 func (r *Registry) Discover(ctx context.Context, service string, onChange ...func([]Instance)) (*Service, error) {
-	s := &Service{r: r, name: service, bad: map[string]error{}, listeners: onChange}
-	s.k = NewChildrenCache(r.c, r.layout.dir(r.base, service), s.change)
+	s := &Service{r: r, name: service, decodeErrors: map[string]error{}, listeners: onChange}
+	s.k = NewChildrenCache(r.c, r.layout.dir(r.base, service), s.applyChange)
 	if err := s.k.Ready(ctx); err != nil {
 		s.k.Close()
 		return nil, fmt.Errorf("discover %q: %w", service, err)
@@ -238,15 +238,15 @@ func (r *Registry) Discover(ctx context.Context, service string, onChange ...fun
 	return s, nil
 }
 
-// change applies a change to the list.
-func (s *Service) change(c Change) {
+// applyChange applies a change to the list.
+func (s *Service) applyChange(c Change) {
 	name := path.Base(c.Node.Path)
 	i, err := s.r.layout.decode(s.name, name, c.Node.Data)
 	s.mu.Lock()
 	list := slices.Clone(s.list) // callers may still use the old list
 	at, there := slices.BinarySearchFunc(list, name, func(i Instance, name string) int { return strings.Compare(i.node, name) })
 	i.node = name
-	delete(s.bad, name)
+	delete(s.decodeErrors, name)
 	switch {
 	case there && (c.Type == Removed || err != nil):
 		list = slices.Delete(list, at, at+1)
@@ -256,7 +256,7 @@ func (s *Service) change(c Change) {
 		list = slices.Insert(list, at, i)
 	}
 	if err != nil && c.Type != Removed {
-		s.bad[name] = err
+		s.decodeErrors[name] = err
 	}
 	s.list = list
 	s.mu.Unlock()
@@ -276,8 +276,8 @@ func (s *Service) Instances() []Instance {
 func (s *Service) Unreadable() map[string]error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m := make(map[string]error, len(s.bad))
-	for name, err := range s.bad {
+	m := make(map[string]error, len(s.decodeErrors))
+	for name, err := range s.decodeErrors {
 		m[name] = err
 	}
 	return m

@@ -18,35 +18,35 @@ func TestRegistry(t *testing.T) {
 	for name, layout := range map[string]RegistryLayout{"curator": CuratorServices, "dubbo": DubboServices} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ctx, base := within(t), fresh(t)
-			f, g := newFaults(-1, unsent), newGate()
+			ctx, base := testContext(t), uniquePath(t)
+			f, g := newFaults(-1, requestLost), newPartition()
 			lists := make(chan []Instance, 100)
-			asks := NewRegistry(clientWith(t, Options{Dial: g.dial}), base, layout)
-			s := must(asks.Discover(ctx, "org.example.Greeter", func(l []Instance) { lists <- l }))(t)
+			consumer := NewRegistry(clientWith(t, Options{Dial: g.dial}), base, layout)
+			s := must(consumer.Discover(ctx, "org.example.Greeter", func(l []Instance) { lists <- l }))(t)
 			if _, _, err := s.Pick(&RoundRobin{}, ""); !errors.Is(err, ErrNoInstance) {
 				t.Error(err)
 			}
-			offers := NewRegistry(faultyClient(t, f), base, layout)
+			provider := NewRegistry(faultyClient(t, f), base, layout)
 			i := Instance{Service: "org.example.Greeter", Address: "10.1.2.3", Port: 8080, Weight: 50}
-			r := must(offers.Register(ctx, i, Health{}))(t)
-			l := until(t, lists, "the instance")
+			r := must(provider.Register(ctx, i, Health{}))(t)
+			l := receive(t, lists, "the instance")
 			if len(l) != 1 || l[0].HostPort() != "10.1.2.3:8080" || l[0].ID != r.Instance().ID {
 				t.Fatalf("%+v", l)
 			}
 			f.expire(t)
-			for len(until(t, lists, "the instance to be gone or again")) != 1 {
+			for len(receive(t, lists, "the instance to be registered again")) != 1 {
 			}
-			g.shut()
+			g.start()
 			if i, done, err := s.Pick(&LeastConnections{}, ""); err != nil || i.Port != 8080 {
 				t.Errorf("%+v, %v", i, err)
 			} else {
 				done()
 			}
-			g.open()
+			g.heal()
 			ok(t, r.Unregister(ctx))
-			for len(until(t, lists, "the instance to be gone")) != 0 {
+			for len(receive(t, lists, "the instance to be gone")) != 0 {
 			}
-			if names := must(asks.Services(ctx))(t); !slices.Equal(names, []string{"org.example.Greeter"}) {
+			if names := must(consumer.Services(ctx))(t); !slices.Equal(names, []string{"org.example.Greeter"}) {
 				t.Errorf("%q", names)
 			}
 			s.Close()
@@ -57,7 +57,7 @@ func TestRegistry(t *testing.T) {
 func TestRegistryEachStep(t *testing.T) {
 	t.Parallel()
 	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
-		ctx, base := within(t), fresh(t)
+		ctx, base := testContext(t), uniquePath(t)
 		r := NewRegistry(c, base, CuratorServices)
 		g := must(r.Register(ctx, Instance{Service: "s", ID: "i", Port: 7}, Health{}))(t)
 		s := must(r.Discover(ctx, "s"))(t)
@@ -73,25 +73,25 @@ func TestRegistryEachStep(t *testing.T) {
 
 func TestRegistryHealth(t *testing.T) {
 	t.Parallel()
-	ctx, base := within(t), fresh(t)
-	var ill atomic.Bool
-	ill.Store(true)
+	ctx, base := testContext(t), uniquePath(t)
+	var unhealthy atomic.Bool
+	unhealthy.Store(true)
 	c := client(t)
 	r := must(NewRegistry(c, base, CuratorServices).Register(ctx, Instance{Service: "s", ID: "i"}, Health{
 		Interval: 10 * time.Millisecond,
 		Check: func(context.Context) error {
-			if ill.Load() {
-				return errors.New("ill")
+			if unhealthy.Load() {
+				return errors.New("unhealthy")
 			}
 			return nil
 		},
 	}))(t)
 	if stat := must(c.exists(ctx, base+"/s/i"))(t); stat != nil {
-		t.Error("an instance that is ill is listed")
+		t.Error("an unhealthy instance is listed")
 	}
-	ill.Store(false)
+	unhealthy.Store(false)
 	awaitChildCount(t, c, base+"/s", 1)
-	ill.Store(true)
+	unhealthy.Store(true)
 	awaitNoChildren(t, c, base+"/s")
 	ok(t, r.Unregister(ctx))
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// Marks in the names of the nodes of read-write locks.
+// Markers in the names of the nodes of read-write locks.
 const (
 	curatorRead  = "__READ__"
 	curatorWrite = "__WRIT__"
@@ -17,7 +17,7 @@ const (
 // RWMutex is a lock with either one writer or any number of readers. It is compatible with
 // Curator's InterProcessReadWriteLock and kazoo's ReadLock and WriteLock.
 //
-// Readers and writers queue in one line, so that none is overtaken. A reader waits for the last
+// Readers and writers wait in one queue, so that none is overtaken. A reader waits for the last
 // writer before it. A writer waits for the node before it. A release therefore notifies one writer,
 // or the readers up to the next writer.
 //
@@ -28,27 +28,27 @@ const (
 // excludes all others until both leases are released. A reader cannot become a writer: it gets
 // [ErrDeadlock], and must release its lease first.
 type RWMutex struct {
-	read, write line
+	read, write waitQueue
 	o           LockOptions
 }
 
 // NewRWMutex returns the read-write lock at a path.
 func NewRWMutex(c *Client, dir string, o LockOptions) *RWMutex {
-	marks := []string{curatorRead, curatorWrite, kazooRead, kazooLock}
+	markers := []string{curatorRead, curatorWrite, kazooRead, kazooLock}
 	m := &RWMutex{o: o}
-	m.write = line{c: c, dir: path.Clean(dir), layout: o.Layout, mark: curatorWrite, marks: marks, data: []byte(o.ID)}
+	m.write = waitQueue{c: c, dir: path.Clean(dir), layout: o.Layout, marker: curatorWrite, markers: markers, data: []byte(o.ID)}
 	m.read = m.write
-	m.read.mark = curatorRead
+	m.read.marker = curatorRead
 	if o.Layout == Kazoo {
-		m.read.mark, m.write.mark = kazooRead, kazooLock
+		m.read.marker, m.write.marker = kazooRead, kazooLock
 	}
-	m.read.ahead = func(before []place) (place, bool) {
+	m.read.findPredecessor = func(before []contender) (contender, bool) {
 		for _, p := range slices.Backward(before) {
-			if p.mark == curatorWrite || p.mark == kazooLock {
+			if p.marker == curatorWrite || p.marker == kazooLock {
 				return p, true
 			}
 		}
-		return place{}, false
+		return contender{}, false
 	}
 	return m
 }
@@ -74,14 +74,14 @@ func (m *RWMutex) TryRLock(ctx context.Context) (*Lease, error) {
 }
 
 func (m *RWMutex) exclusive(ctx context.Context, try bool) (*Lease, error) {
-	if m.write.held(ctx, "write") == nil && m.read.held(ctx, "read") != nil {
+	if m.write.heldLease(ctx, "write") == nil && m.read.heldLease(ctx, "read") != nil {
 		return nil, fmt.Errorf("lock %s: %w", m.Path(), ErrDeadlock)
 	}
 	return m.write.lock(ctx, try, m.o.Reentrant, "write")
 }
 
 func (m *RWMutex) shared(ctx context.Context, try bool) (*Lease, error) {
-	if m.write.held(ctx, "write") != nil {
+	if m.write.heldLease(ctx, "write") != nil {
 		return m.write.lock(ctx, try, m.o.Reentrant, "write")
 	}
 	return m.read.lock(ctx, try, m.o.Reentrant, "read")

@@ -26,7 +26,7 @@ type Semaphore struct {
 	max    int
 	o      LockOptions
 	mutex  *Mutex
-	leases line
+	leases waitQueue
 }
 
 // NewSemaphore returns the semaphore at a path with the given number of leases. It ignores the
@@ -34,13 +34,13 @@ type Semaphore struct {
 func NewSemaphore(c *Client, dir string, leases int, o LockOptions) *Semaphore {
 	s := &Semaphore{c: c, dir: path.Clean(dir), max: leases, o: o}
 	o.Reentrant = false
-	s.leases = line{c: c, layout: o.Layout, data: []byte(o.ID)}
+	s.leases = waitQueue{c: c, layout: o.Layout, data: []byte(o.ID)}
 	if o.Layout == Kazoo {
 		s.mutex = NewMutex(c, s.dir+"-"+kazooLock, o)
 		s.leases.dir = s.dir
 	} else {
 		s.mutex = NewMutex(c, path.Join(s.dir, "locks"), o)
-		s.leases.dir, s.leases.mark, s.leases.marks = path.Join(s.dir, "leases"), "lease-", []string{"lease-"}
+		s.leases.dir, s.leases.marker, s.leases.markers = path.Join(s.dir, "leases"), "lease-", []string{"lease-"}
 	}
 	return s
 }
@@ -56,14 +56,14 @@ func (s *Semaphore) acquire(ctx context.Context, try bool) (*Lease, error) {
 		return nil, fmt.Errorf("semaphore %s: %d leases: expected at least 1", s.dir, s.max)
 	}
 	for {
-		turn, err := s.mutex.lock(ctx, try)
+		mutexLease, err := s.mutex.lock(ctx, try)
 		if err != nil {
 			return nil, err
 		}
-		p, err := s.take(ctx, turn, try)
-		// If the turn was lost, the lease is still valid. Nodes that remain are deleted in the
+		p, err := s.take(ctx, mutexLease, try)
+		// If the mutex was lost, the lease is still valid. Nodes that remain are deleted in the
 		// background.
-		_ = turn.Release(ctx)
+		_ = mutexLease.Release(ctx)
 		switch {
 		case err == nil:
 			return s.c.newLease(ctx, p, nil), nil
@@ -75,40 +75,40 @@ func (s *Semaphore) acquire(ctx context.Context, try bool) (*Lease, error) {
 	}
 }
 
-// take creates a lease while the caller holds the mutex (turn). In Curator's layout it creates the
+// take creates a lease while the caller holds the mutex. In Curator's layout it creates the
 // node first, and the lease is valid when there are few enough nodes. In kazoo's layout it waits
 // until there is room, and then creates the node. If the mutex is lost meanwhile, take deletes the
 // node, because another client may be counting.
-func (s *Semaphore) take(ctx context.Context, turn *Lease, try bool) (place, error) {
+func (s *Semaphore) take(ctx context.Context, mutexLease *Lease, try bool) (contender, error) {
 	if s.o.Layout == Kazoo {
 		if err := s.checkLimit(ctx); err != nil {
-			return place{}, err
+			return contender{}, err
 		}
-		if err := s.room(ctx, turn, try, s.max-1); err != nil {
-			return place{}, err
+		if err := s.awaitCapacity(ctx, mutexLease, try, s.max-1); err != nil {
+			return contender{}, err
 		}
-		return s.fixed(ctx, turn)
+		return s.createKazooLease(ctx, mutexLease)
 	}
-	p, err := s.leases.enter(ctx)
+	p, err := s.leases.enqueue(ctx)
 	if err != nil {
-		return place{}, err
+		return contender{}, err
 	}
-	if err := s.room(ctx, turn, try, s.max); err != nil {
+	if err := s.awaitCapacity(ctx, mutexLease, try, s.max); err != nil {
 		s.c.removeFailedAttempt(ctx, p.path(), err)
-		return place{}, err
+		return contender{}, err
 	}
 	if stat, err := s.c.exists(ctx, p.path()); err != nil || stat == nil {
-		s.c.discard(p.path())
+		s.c.removeAsync(p.path())
 		if err == nil {
 			err = ErrLost
 		}
-		return place{}, err
+		return contender{}, err
 	}
 	return p, nil
 }
 
-// room waits until the number of leases is not greater than most.
-func (s *Semaphore) room(ctx context.Context, turn *Lease, try bool, most int) error {
+// awaitCapacity waits until there are at most limit leases.
+func (s *Semaphore) awaitCapacity(ctx context.Context, mutexLease *Lease, try bool, limit int) error {
 	for {
 		w, err := s.c.watchChildren(ctx, s.leases.dir)
 		if errors.Is(err, zk.ErrNoNode) {
@@ -118,19 +118,19 @@ func (s *Semaphore) room(ctx context.Context, turn *Lease, try bool, most int) e
 			return err
 		}
 		switch {
-		case turn.Context().Err() != nil:
+		case mutexLease.Context().Err() != nil:
 			return ErrLost
-		case len(w.value) <= most:
+		case len(w.value) <= limit:
 			return nil
 		case try:
 			return ErrNotAcquired
 		}
 		select {
 		case <-w.triggered:
-		case <-turn.Context().Done():
+		case <-mutexLease.Context().Done():
 			return ErrLost
 		case <-ctx.Done():
-			return s.c.cause(ctx)
+			return s.c.contextError(ctx)
 		}
 	}
 }
@@ -150,40 +150,40 @@ func (s *Semaphore) checkLimit(ctx context.Context) error {
 		})
 		return err
 	}
-	if there, err := strconv.Atoi(string(n.data)); err == nil && there != s.max {
-		return fmt.Errorf("the node allows %d leases, the caller %d", there, s.max)
+	if stored, err := strconv.Atoi(string(n.data)); err == nil && stored != s.max {
+		return fmt.Errorf("the node allows %d leases, the caller %d", stored, s.max)
 	}
 	return nil
 }
 
-// fixed creates the node of a lease in kazoo's layout, if the caller still holds the mutex. The
-// name is only a GUID.
-func (s *Semaphore) fixed(ctx context.Context, turn *Lease) (place, error) {
-	p := place{dir: s.dir, name: strings.ReplaceAll(uuid(), "-", "")}
+// createKazooLease creates the node of a lease in kazoo's layout, if the caller still holds the
+// mutex. The name is only a GUID.
+func (s *Semaphore) createKazooLease(ctx context.Context, mutexLease *Lease) (contender, error) {
+	p := contender{dir: s.dir, name: strings.ReplaceAll(uuid(), "-", "")}
 	create := &zk.CreateRequest{Path: p.path(), Data: s.leases.data, Acl: s.c.acl, Flags: zk.FlagEphemeral}
 	for {
-		_, err := callOr(ctx, s.c, func(conn *zk.Conn) ([]zk.MultiResponse, error) { return conn.Multi(turn.Check(), create) },
-			func([]zk.MultiResponse, error) { s.c.discard(p.path()) })
+		_, err := callWithCleanup(ctx, s.c, func(conn *zk.Conn) ([]zk.MultiResponse, error) { return conn.Multi(mutexLease.Check(), create) },
+			func([]zk.MultiResponse, error) { s.c.removeAsync(p.path()) })
 		switch {
 		case errors.Is(err, zk.ErrNoNode) || errors.Is(err, zk.ErrSessionExpired):
-			return place{}, ErrLost
+			return contender{}, ErrLost
 		case transient(err):
 			continue // the next attempt finds the node or creates it
 		case err != nil && !errors.Is(err, zk.ErrNodeExists):
-			return place{}, err
+			return contender{}, err
 		}
 		stat, err := s.c.exists(ctx, p.path())
 		if err == nil && stat != nil {
-			p.owner, p.czxid = s.c.owned(stat.EphemeralOwner), stat.Czxid
+			p.owner, p.czxid = s.c.sessionByID(stat.EphemeralOwner), stat.Czxid
 		}
 		if p.owner != nil {
 			return p, nil
 		}
-		s.c.discard(p.path())
+		s.c.removeAsync(p.path())
 		if err == nil {
 			err = ErrLost
 		}
-		return place{}, err
+		return contender{}, err
 	}
 }
 

@@ -29,17 +29,17 @@ func NewSequence(c *Client, dir string) *Sequence { return &Sequence{c, path.Cle
 // Next returns the next number. The first is 0.
 func (s *Sequence) Next(ctx context.Context) (int64, error) {
 	for {
-		made, err := callOr(ctx, s.c, func(conn *zk.Conn) (string, error) {
+		created, err := callWithCleanup(ctx, s.c, func(conn *zk.Conn) (string, error) {
 			return conn.Create(path.Join(s.dir, "id-"), nil, zk.FlagEphemeralSequential, s.c.acl)
-		}, func(made string, err error) {
+		}, func(created string, err error) {
 			if err == nil {
-				s.c.discard(made)
+				s.c.removeAsync(created)
 			}
 		})
 		switch {
 		case err == nil:
-			s.c.discard(made)
-			n, err := strconv.ParseInt(path.Base(made)[len("id-"):], 10, 32)
+			s.c.removeAsync(created)
+			n, err := strconv.ParseInt(path.Base(created)[len("id-"):], 10, 32)
 			if err == nil && n < 0 {
 				err = strconv.ErrRange
 			}

@@ -72,11 +72,11 @@ func (curatorServices) decode(service, name string, data []byte) (Instance, erro
 	if c.SSLPort != nil {
 		i.SSLPort = *c.SSLPort
 	}
-	var weighed struct {
+	var weighted struct {
 		Weight int `json:"weight"`
 	}
-	if json.Unmarshal(c.Payload, &weighed) == nil { // other kinds of payload have no weight
-		i.Weight = weighed.Weight
+	if json.Unmarshal(c.Payload, &weighted) == nil { // other kinds of payload have no weight
+		i.Weight = weighted.Weight
 	}
 	return i, nil
 }
@@ -116,7 +116,7 @@ func (dubboServices) encode(i Instance) (string, []byte, error) {
 }
 
 // plainQuery returns the query as Dubbo writes it: without its own escaping, because the whole URL
-// is escaped. Values with & or = are therefore misread, as in Dubbo.
+// is escaped. Only parameters that contain #, % or & stay escaped.
 func plainQuery(q url.Values) string {
 	escaped := q.Encode() // sorted
 	var parts []string

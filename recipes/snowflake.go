@@ -15,11 +15,11 @@ import (
 const (
 	workerBits   = 10
 	sequenceBits = 12
-	workers      = 1 << workerBits
+	maxWorkers   = 1 << workerBits
 )
 
-// ahead is how much time a Snowflake reserves at once.
-const ahead = 3 * time.Second
+// reservationTime is how much time a Snowflake reserves at once.
+const reservationTime = 3 * time.Second
 
 // ErrClock is returned by [Snowflake.Next] if the clock has gone backwards, or is behind the
 // reserved time of all free workers.
@@ -77,7 +77,7 @@ func (s *Snowflake) Next(ctx context.Context) (int64, error) {
 	select {
 	case s.lock <- struct{}{}:
 	case <-ctx.Done():
-		return 0, s.c.cause(ctx)
+		return 0, s.c.contextError(ctx)
 	}
 	defer func() { <-s.lock }()
 	for {
@@ -105,7 +105,7 @@ func (s *Snowflake) Next(ctx context.Context) (int64, error) {
 }
 
 // Worker returns the number of the worker that created an id.
-func Worker(id int64) int { return int(id >> sequenceBits & (workers - 1)) }
+func Worker(id int64) int { return int(id >> sequenceBits & (maxWorkers - 1)) }
 
 // now returns the milliseconds since the epoch. It returns ErrClock if the clock has gone backwards
 // or is outside the range of the ids.
@@ -126,7 +126,7 @@ func (s *Snowflake) tick(ctx context.Context) error {
 	case <-timer.C:
 		return nil
 	case <-ctx.Done():
-		return s.c.cause(ctx)
+		return s.c.contextError(ctx)
 	}
 }
 
@@ -146,7 +146,7 @@ func (s *Snowflake) leaseWorker(ctx context.Context) error {
 		taken[name] = true
 	}
 	behind := false
-	for n := range int64(workers) {
+	for n := range int64(maxWorkers) {
 		name := strconv.FormatInt(n, 10)
 		if taken[name] {
 			continue
@@ -164,13 +164,13 @@ func (s *Snowflake) leaseWorker(ctx context.Context) error {
 	if behind {
 		return ErrClock
 	}
-	return fmt.Errorf("all %d workers are in use: %w", workers, ErrNotAcquired)
+	return fmt.Errorf("all %d workers are in use: %w", maxWorkers, ErrNotAcquired)
 }
 
 // tryLease leases one number if it is free. late means that the reserved time of the number is not
 // over.
 func (s *Snowflake) tryLease(ctx context.Context, name string) (ok, late bool, err error) {
-	p := place{dir: path.Join(s.dir, "workers"), name: name}
+	p := contender{dir: path.Join(s.dir, "workers"), name: name}
 	until := path.Join(s.dir, "until", name)
 	n, err := s.c.get(ctx, until)
 	if errors.Is(err, zk.ErrNoNode) {
@@ -190,11 +190,11 @@ func (s *Snowflake) tryLease(ctx context.Context, name string) (ok, late bool, e
 		return false, true, nil
 	}
 	mine := []byte(uuid())
-	_, err = callOr(ctx, s.c, func(conn *zk.Conn) (string, error) {
+	_, err = callWithCleanup(ctx, s.c, func(conn *zk.Conn) (string, error) {
 		return conn.Create(p.path(), mine, zk.FlagEphemeral, s.c.acl)
 	}, func(_ string, err error) {
 		if err == nil {
-			s.c.discard(p.path())
+			s.c.removeAsync(p.path())
 		}
 	})
 	if transient(err) {
@@ -212,7 +212,7 @@ func (s *Snowflake) tryLease(ctx context.Context, name string) (ok, late bool, e
 	if err != nil {
 		return false, false, err
 	}
-	if p.owner, p.czxid = s.c.owned(there.stat.EphemeralOwner), there.stat.Czxid; p.owner == nil {
+	if p.owner, p.czxid = s.c.sessionByID(there.stat.EphemeralOwner), there.stat.Czxid; p.owner == nil {
 		return false, false, nil
 	}
 	s.lease = s.c.newLease(ctx, p, nil)
@@ -226,7 +226,7 @@ func (s *Snowflake) tryLease(ctx context.Context, name string) (ok, late bool, e
 // reserve extends the reserved time. If the node has changed since, another worker may have the
 // number, so reserve releases it.
 func (s *Snowflake) reserve(ctx context.Context, now int64) error {
-	until := now + ahead.Milliseconds()
+	until := now + reservationTime.Milliseconds()
 	stat, err := s.c.set(ctx, path.Join(s.dir, "until", path.Base(s.lease.Path())), strconv.AppendInt(nil, until, 10), s.version)
 	switch {
 	case err == nil:
@@ -246,7 +246,7 @@ func (s *Snowflake) Close(ctx context.Context) error {
 	select {
 	case s.lock <- struct{}{}:
 	case <-ctx.Done():
-		return s.c.cause(ctx)
+		return s.c.contextError(ctx)
 	}
 	defer func() { <-s.lock }()
 	if s.lease == nil {

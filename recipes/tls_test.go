@@ -67,7 +67,7 @@ func TestTLS(t *testing.T) {
 			return &pair, nil
 		},
 	})
-	lease := must(NewMutex(c, "/lock", LockOptions{}).Lock(within(t)))(t)
+	lease := must(NewMutex(c, "/lock", LockOptions{}).Lock(testContext(t)))(t)
 	if acl, _, err := c.Conn().GetACL("/lock"); err != nil || acl[0].ID != "CN=alice" {
 		t.Errorf("ACL of the lock: %v %v", acl, err)
 	}
@@ -77,7 +77,7 @@ func TestTLS(t *testing.T) {
 	ok(t, certstest.Server(t, s.authority, "localhost").Write(s.files, next))
 	own.Store(certstest.Client(t, next, "alice"))
 	s.Server = must(peers.Start(t.Context(), s.Factory, s.Config))(t)
-	ok(t, lease.Release(within(t)))
+	ok(t, lease.Release(testContext(t)))
 }
 
 // TestTLSErrors checks that a call says why it has no connection when its context ends.
@@ -91,7 +91,7 @@ func TestTLSErrors(t *testing.T) {
 	} {
 		c := s.connect(t, tt.host, &tls.Config{ServerName: tt.serverName})
 		var err error
-		for all := within(t); err == nil || !strings.Contains(err.Error(), tt.want); {
+		for all := testContext(t); err == nil || !strings.Contains(err.Error(), tt.want); {
 			if all.Err() != nil {
 				t.Fatalf("%v, want %s", err, tt.want)
 			}

@@ -22,9 +22,9 @@ type watchKey struct {
 type watchKind int
 
 const (
-	ofData watchKind = iota
-	existence
-	ofChildren
+	dataWatch watchKind = iota
+	existWatch
+	childWatch
 )
 
 // watched is a value with a watch for its next change.
@@ -36,24 +36,24 @@ type watched[T any] struct {
 // watchNode reads and watches an existing node. If the node does not exist, it returns zk.ErrNoNode
 // and sets no watch.
 func (c *Client) watchNode(ctx context.Context, p string) (watched[node], error) {
-	return retryOnWatch(ctx, c, watchKey{ofData, p}, readNode(p), readNodeW(p))
+	return readWithSharedWatch(ctx, c, watchKey{dataWatch, p}, readNode(p), readNodeW(p))
 }
 
 // watchExists watches a path. The stat is nil if there is no node.
 func (c *Client) watchExists(ctx context.Context, p string) (watched[*zk.Stat], error) {
-	return retryOnWatch(ctx, c, watchKey{existence, p}, readStat(p), readStatW(p))
+	return readWithSharedWatch(ctx, c, watchKey{existWatch, p}, readStat(p), readStatW(p))
 }
 
 // watchChildren reads and watches the children of an existing node.
 func (c *Client) watchChildren(ctx context.Context, p string) (watched[[]string], error) {
-	return retryOnWatch(ctx, c, watchKey{ofChildren, p}, readChildren(p), readChildrenW(p))
+	return readWithSharedWatch(ctx, c, watchKey{childWatch, p}, readChildren(p), readChildrenW(p))
 }
 
-// retryOnWatch reads a value and sets a watch, unless there already is one for the key. Reading
-// without a new watch is safe: a server sends the event of a change before any response that
-// contains the change. So the existing watch either has fired already or will fire at the next
+// readWithSharedWatch reads a value and sets a watch, unless there already is one for the key.
+// Reading without a new watch is safe: a server sends the event of a change before any response
+// that contains the change. So the existing watch either has fired already or will fire at the next
 // change.
-func retryOnWatch[T any](ctx context.Context, c *Client, key watchKey, read func(*zk.Conn) (T, error),
+func readWithSharedWatch[T any](ctx context.Context, c *Client, key watchKey, read func(*zk.Conn) (T, error),
 	readW func(*zk.Conn) (T, <-chan zk.Event, error),
 ) (watched[T], error) {
 	return retry(ctx, c, func(conn *zk.Conn) (watched[T], error) {

@@ -9,26 +9,26 @@ import (
 	"github.com/go-zookeeper/zk"
 )
 
-// presence keeps an ephemeral node in place. It creates the node again if the session expires or
+// ephemeralNode maintains an ephemeral node. It creates the node again if the session expires or
 // the node is deleted.
-type presence struct {
+type ephemeralNode struct {
 	c    *Client
 	path string
 	stop context.CancelFunc
 	done chan struct{} // closed when the node is no longer maintained
 
-	mu      sync.Mutex
-	data    []byte
-	session int64 // the last session that created the node
-	up      chan struct{}
-	upOnce  sync.Once
-	err     error // why the node is no longer maintained
-	again   chan struct{}
+	mu        sync.Mutex
+	data      []byte
+	session   int64 // the last session that created the node
+	ready     chan struct{}
+	readyOnce sync.Once
+	err       error // why the node is no longer maintained
+	updated   chan struct{}
 }
 
-// keep starts to maintain a node. The node exists when up is closed.
-func (c *Client) keep(p string, data []byte) *presence {
-	k := &presence{c: c, path: path.Clean(p), data: data, done: make(chan struct{}), up: make(chan struct{}), again: make(chan struct{}, 1)}
+// maintainNode starts to maintain a node. The node exists when ready is closed.
+func (c *Client) maintainNode(p string, data []byte) *ephemeralNode {
+	k := &ephemeralNode{c: c, path: path.Clean(p), data: data, done: make(chan struct{}), ready: make(chan struct{}), updated: make(chan struct{}, 1)}
 	ctx, stop := context.WithCancel(context.Background())
 	k.stop = stop
 	if !c.spawn(func() {
@@ -44,37 +44,37 @@ func (c *Client) keep(p string, data []byte) *presence {
 	return k
 }
 
-// established waits until the node exists for the first time. If ctx ends first, it gives the node
-// up. If the node belongs to another session, it waits until that one is gone, because it may
+// awaitCreated waits until the node exists for the first time. If ctx ends first, it deletes the
+// node. If the node belongs to another session, it waits until that one is gone, because it may
 // belong to this process before a restart.
-func (k *presence) established(ctx context.Context) error {
+func (k *ephemeralNode) awaitCreated(ctx context.Context) error {
 	select {
-	case <-k.up:
+	case <-k.ready:
 		return nil
 	case <-k.done:
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		return k.err
 	case <-ctx.Done():
-		_ = k.leave(ctx) // continues in the background
-		return k.c.cause(ctx)
+		_ = k.close(ctx) // continues in the background
+		return k.c.contextError(ctx)
 	}
 }
 
 // update changes the data of the node, now and whenever the node is created again.
-func (k *presence) update(data []byte) {
+func (k *ephemeralNode) update(data []byte) {
 	k.mu.Lock()
 	k.data = data
 	k.mu.Unlock()
 	select {
-	case k.again <- struct{}{}:
+	case k.updated <- struct{}{}:
 	default:
 	}
 }
 
-// leave deletes the node and stops maintaining it. If ctx ends first, the deletion continues in the
+// close deletes the node and stops maintaining it. If ctx ends first, the deletion continues in the
 // background until the client ends.
-func (k *presence) leave(ctx context.Context) error {
+func (k *ephemeralNode) close(ctx context.Context) error {
 	k.stop()
 	gone := make(chan error, 1)
 	if !k.c.spawn(func() {
@@ -87,23 +87,23 @@ func (k *presence) leave(ctx context.Context) error {
 	case err := <-gone:
 		return err
 	case <-ctx.Done():
-		return k.c.cause(ctx)
+		return k.c.contextError(ctx)
 	}
 }
 
 // remove deletes the node if this client's session owns it. It ends only with the client.
-func (k *presence) remove() error {
+func (k *ephemeralNode) remove() error {
 	ctx := context.Background()
 	stat, err := k.c.exists(ctx, k.path)
-	if err != nil || stat == nil || k.c.owned(stat.EphemeralOwner) == nil {
+	if err != nil || stat == nil || k.c.sessionByID(stat.EphemeralOwner) == nil {
 		return err
 	}
 	return k.c.remove(ctx, k.path)
 }
 
-func (k *presence) run(ctx context.Context) error {
+func (k *ephemeralNode) run(ctx context.Context) error {
 	for {
-		if err := k.place(ctx); err != nil {
+		if err := k.createOrUpdate(ctx); err != nil {
 			return err
 		}
 		w, err := k.c.watchNode(ctx, k.path)
@@ -113,31 +113,31 @@ func (k *presence) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s := k.c.owned(w.value.stat.EphemeralOwner)
+		s := k.c.sessionByID(w.value.stat.EphemeralOwner)
 		if s == nil {
 			if err := k.c.await(ctx, w.triggered); err != nil {
 				return err
 			}
 			continue
 		}
-		k.upOnce.Do(func() { close(k.up) })
+		k.readyOnce.Do(func() { close(k.ready) })
 		select {
 		case <-w.triggered:
-		case <-k.again:
+		case <-k.updated:
 		case <-s.ctx.Done():
 		case <-ctx.Done():
-			return k.c.cause(ctx)
+			return k.c.contextError(ctx)
 		case <-k.c.done:
 			return ErrClosed
 		}
 	}
 }
 
-// place creates the node, or sets its data if this session already owns it. It returns nil if
-// another session owns it. It waits for the response to a change even if ctx has ended, so that the
-// change cannot follow the deletion of the node.
-func (k *presence) place(ctx context.Context) error {
-	answered := context.WithoutCancel(ctx)
+// createOrUpdate creates the node, or sets its data if this session already owns it. It returns nil
+// if another session owns it. It waits for the response to a change even if ctx has ended, so that
+// the change cannot follow the deletion of the node.
+func (k *ephemeralNode) createOrUpdate(ctx context.Context) error {
+	uncancelled := context.WithoutCancel(ctx)
 	for ctx.Err() == nil {
 		s, err := k.c.session(ctx)
 		if err != nil {
@@ -146,13 +146,13 @@ func (k *presence) place(ctx context.Context) error {
 		k.mu.Lock()
 		data, before := k.data, k.session
 		k.mu.Unlock()
-		_, err = k.c.create(answered, k.path, data, zk.FlagEphemeral)
+		_, err = k.c.create(uncancelled, k.path, data, zk.FlagEphemeral)
 		switch {
 		case err == nil:
-			k.created(s)
+			k.setOwner(s)
 			return nil
 		case transient(err):
-			k.created(s) // the node may exist
+			k.setOwner(s) // the node may exist
 			continue
 		case errors.Is(err, zk.ErrNoNode):
 			if err := k.c.ensureContainer(ctx, path.Dir(k.path)); err != nil {
@@ -169,28 +169,28 @@ func (k *presence) place(ctx context.Context) error {
 		case err != nil:
 			return err
 		case n.stat.EphemeralOwner == s.id:
-			k.created(s)
+			k.setOwner(s)
 			if string(n.data) == string(data) {
 				return nil
 			}
-			if _, err := k.c.set(answered, k.path, data, n.stat.Version); err == nil {
+			if _, err := k.c.set(uncancelled, k.path, data, n.stat.Version); err == nil {
 				return nil
 			} else if !transient(err) && !errors.Is(err, zk.ErrNoNode) && !errors.Is(err, zk.ErrBadVersion) {
 				return err
 			}
 		// An earlier session of this client has created the node.
 		case n.stat.EphemeralOwner == before && before != 0:
-			if err := k.c.remove(answered, k.path); err != nil {
+			if err := k.c.remove(uncancelled, k.path); err != nil {
 				return err
 			}
 		default:
 			return nil
 		}
 	}
-	return k.c.cause(ctx)
+	return k.c.contextError(ctx)
 }
 
-func (k *presence) created(s *session) {
+func (k *ephemeralNode) setOwner(s *session) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.session = s.id

@@ -1,0 +1,280 @@
+package recipes
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/go-zookeeper/zk"
+)
+
+// Layout selects the names of the nodes. Programs that share a lock must use the same layout.
+type Layout int
+
+// The supported layouts.
+const (
+	Curator Layout = iota // Apache Curator, and the Lock type of go-zookeeper
+	Kazoo                 // kazoo, for Python
+)
+
+// waitQueue is a directory in which clients queue for a lock, a lease or leadership. Each has an
+// ephemeral node, and they are served in the order of the sequence numbers.
+//
+// A node's name consists of a GUID, a marker such as "lock-", and the sequence number. After a lost
+// connection, the GUID shows whether the node was created.
+type waitQueue struct {
+	c       *Client
+	dir     string
+	layout  Layout
+	marker  string   // of this client's nodes
+	markers []string // of all nodes in this queue; other nodes in the directory are ignored
+	data    []byte
+	// findPredecessor returns the node to wait for, given the nodes before this client's in order.
+	// If it is nil, that is the last of them.
+	findPredecessor func(before []contender) (contender, bool)
+}
+
+// contender is a node in a waitQueue.
+type contender struct {
+	dir, name string
+	marker    string
+	seq       int32
+	czxid     int64    // set only for this client's own nodes
+	owner     *session // set only for this client's own nodes
+}
+
+func (p contender) path() string { return path.Join(p.dir, p.name) }
+
+// parse parses a name that ends in one of the markers and a sequence number.
+func (l *waitQueue) parse(name string) (contender, bool) {
+	if len(name) < 10 {
+		return contender{}, false
+	}
+	digits := len(name) - 10
+	if prefix, ok := strings.CutSuffix(name[:digits], "-"); ok && l.endsWithMarker(prefix) {
+		digits-- // the minus sign of a sequence number that has overflowed
+	}
+	seq, err := strconv.ParseInt(name[digits:], 10, 32)
+	if err != nil {
+		return contender{}, false
+	}
+	for _, m := range l.markers {
+		if strings.HasSuffix(name[:digits], m) {
+			return contender{dir: l.dir, name: name, marker: m, seq: int32(seq)}, true
+		}
+	}
+	return contender{}, false
+}
+
+func (l *waitQueue) endsWithMarker(prefix string) bool {
+	return slices.ContainsFunc(l.markers, func(m string) bool { return strings.HasSuffix(prefix, m) })
+}
+
+// contenders returns the nodes of the queue in order.
+func (l *waitQueue) contenders(ctx context.Context) ([]contender, error) {
+	names, err := l.c.children(ctx, l.dir)
+	if err != nil && !errors.Is(err, zk.ErrNoNode) {
+		return nil, err
+	}
+	var contenders []contender
+	for _, n := range names {
+		if p, ok := l.parse(n); ok {
+			contenders = append(contenders, p)
+		}
+	}
+	slices.SortFunc(contenders, func(a, b contender) int {
+		// The difference is correct even after an overflow.
+		return cmp.Or(cmp.Compare(a.seq-b.seq, 0), cmp.Compare(a.name, b.name))
+	})
+	return contenders, nil
+}
+
+// acquire adds a node to the queue and waits for its turn. If try is set, it returns ErrNotAcquired
+// instead of waiting.
+func (l *waitQueue) acquire(ctx context.Context, try bool) (contender, error) {
+	for {
+		p, err := l.enqueue(ctx)
+		if err != nil {
+			return contender{}, err
+		}
+		err = l.wait(ctx, p, try)
+		if err == nil {
+			return p, nil
+		}
+		l.c.removeFailedAttempt(ctx, p.path(), err)
+		if !errors.Is(err, ErrLost) {
+			return contender{}, err
+		}
+	}
+}
+
+// namePrefix returns the beginning of a new name, up to the marker.
+func (l *waitQueue) namePrefix() string {
+	if l.layout == Kazoo {
+		return strings.ReplaceAll(uuid(), "-", "")
+	}
+	return "_c_" + uuid() + "-"
+}
+
+// enqueue creates a node at the end of the queue. It creates exactly one, even if the connection is
+// lost.
+func (l *waitQueue) enqueue(ctx context.Context) (contender, error) {
+	for {
+		s, err := l.c.session(ctx)
+		if err != nil {
+			return contender{}, err
+		}
+		prefix := l.namePrefix()
+		name, err := l.createOnce(ctx, s, prefix)
+		if err != nil {
+			if errors.Is(err, ErrLost) && ctx.Err() == nil {
+				continue
+			}
+			return contender{}, err
+		}
+		p, ok := l.parse(name)
+		if !ok {
+			return contender{}, fmt.Errorf("%s: the server returned the name %q", l.dir, name)
+		}
+		stat, err := l.c.exists(ctx, p.path())
+		if err != nil {
+			l.c.removeAsync(p.path())
+			return contender{}, err
+		}
+		if stat == nil {
+			continue // expired or deleted meanwhile
+		}
+		if p.owner, p.czxid = l.c.sessionByID(stat.EphemeralOwner), stat.Czxid; p.owner == nil {
+			l.c.removeAsync(p.path())
+			continue
+		}
+		return p, nil
+	}
+}
+
+// ensureDir creates the directory. In Curator's layout it is a container. In kazoo's it is
+// persistent, because kazoo checks only once that the directory exists.
+func (l *waitQueue) ensureDir(ctx context.Context) error {
+	if l.layout == Kazoo {
+		return l.c.ensure(ctx, l.dir)
+	}
+	return l.c.ensureContainer(ctx, l.dir)
+}
+
+// createOnce creates exactly one node in the session and returns its name. It returns ErrLost if
+// the session ends.
+func (l *waitQueue) createOnce(ctx context.Context, s *session, prefix string) (string, error) {
+	discard := func(created string, err error) {
+		if err == nil {
+			l.c.removeAsync(created)
+		} else if transient(err) {
+			_, _ = l.findLostNode(context.Background(), prefix, true) // ends with the client
+		}
+	}
+	for {
+		created, err := callWithCleanup(ctx, l.c, func(conn *zk.Conn) (string, error) {
+			return conn.Create(path.Join(l.dir, prefix+l.marker), l.data, zk.FlagEphemeralSequential, l.c.acl)
+		}, discard)
+		switch {
+		case err == nil:
+			return path.Base(created), nil
+		case errors.Is(err, zk.ErrNoNode):
+			if err := l.ensureDir(ctx); err != nil {
+				return "", err
+			}
+			continue
+		case !transient(err):
+			return "", err
+		}
+		if s.ctx.Err() != nil || errors.Is(err, zk.ErrSessionExpired) {
+			return "", ErrLost
+		}
+		name, err := l.findLostNode(ctx, prefix, false)
+		if err != nil {
+			l.c.spawn(func() { _, _ = l.findLostNode(context.Background(), prefix, true) })
+		}
+		if err != nil || name != "" {
+			return name, err
+		}
+		if s.ctx.Err() != nil {
+			return "", ErrLost
+		}
+	}
+}
+
+// findLostNode returns the node that a request without a response has created, or "". If discard is
+// set, it deletes the node.
+//
+// The result is final. The server that answers sync has applied all requests that were accepted
+// before. Requests from the old connection that were not accepted by then never will be, because
+// the session has moved to the new connection.
+func (l *waitQueue) findLostNode(ctx context.Context, prefix string, discard bool) (string, error) {
+	if err := l.c.sync(ctx, l.dir); err != nil {
+		return "", err
+	}
+	contenders, err := l.contenders(ctx)
+	if err != nil {
+		return "", err
+	}
+	found := ""
+	for _, p := range contenders {
+		switch {
+		case !strings.HasPrefix(p.name, prefix):
+		case found == "" && !discard:
+			found = p.name
+		default:
+			l.c.removeAsync(p.path())
+		}
+	}
+	return found, nil
+}
+
+// wait waits for the node's turn. It returns ErrLost if the node or its session is gone first.
+func (l *waitQueue) wait(ctx context.Context, p contender, try bool) error {
+	for {
+		contenders, err := l.contenders(ctx)
+		if err != nil {
+			return err
+		}
+		i := slices.IndexFunc(contenders, func(o contender) bool { return o.name == p.name })
+		if i < 0 || p.owner.ctx.Err() != nil {
+			return ErrLost
+		}
+		before, blocked := l.predecessor(contenders[:i])
+		switch {
+		case !blocked:
+			return nil
+		case try:
+			return ErrNotAcquired
+		}
+		w, err := l.c.watchNode(ctx, before.path())
+		if errors.Is(err, zk.ErrNoNode) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		select {
+		case <-w.triggered:
+		case <-p.owner.ctx.Done():
+			return ErrLost
+		case <-ctx.Done():
+			return l.c.contextError(ctx)
+		}
+	}
+}
+
+func (l *waitQueue) predecessor(contenders []contender) (contender, bool) {
+	if l.findPredecessor != nil {
+		return l.findPredecessor(contenders)
+	}
+	if len(contenders) == 0 {
+		return contender{}, false
+	}
+	return contenders[len(contenders)-1], true
+}
