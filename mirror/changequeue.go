@@ -10,10 +10,10 @@ import (
 type changeQueue struct {
 	wake chan struct{} // buffered, so that a signal is not lost
 
-	mu    sync.Mutex
-	dirty map[string]time.Time // path -> time of its first change
-	all   bool                 // events may have been missed
-	busy  time.Time            // time of the oldest change that is being copied; zero if none
+	mu          sync.Mutex
+	dirty       map[string]time.Time // path -> time of its first change
+	all         bool                 // events may have been missed
+	oldestTaken time.Time            // time of the oldest change that is being copied; zero if none
 	// taken is the number of changes that are being copied.
 	taken int
 }
@@ -22,14 +22,13 @@ func newChangeQueue() *changeQueue {
 	return &changeQueue{wake: make(chan struct{}, 1), dirty: map[string]time.Time{}}
 }
 
-// changed adds a path.
-func (f *changeQueue) changed(path string) {
+func (f *changeQueue) add(path string) {
 	f.mu.Lock()
 	if _, known := f.dirty[path]; !known {
 		f.dirty[path] = time.Now()
 	}
 	f.mu.Unlock()
-	f.ring()
+	f.signal()
 }
 
 // resync requests a comparison of the whole tree, because events may have been missed.
@@ -37,10 +36,10 @@ func (f *changeQueue) resync() {
 	f.mu.Lock()
 	f.all = true
 	f.mu.Unlock()
-	f.ring()
+	f.signal()
 }
 
-func (f *changeQueue) ring() {
+func (f *changeQueue) signal() {
 	select {
 	case f.wake <- struct{}{}:
 	default:
@@ -48,15 +47,15 @@ func (f *changeQueue) ring() {
 }
 
 // take empties the queue. The changes that it returns count as pending until the next call of take
-// or idle.
+// or markCopied.
 func (f *changeQueue) take() (paths []string, all bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.busy, f.taken = time.Time{}, len(f.dirty)
+	f.oldestTaken, f.taken = time.Time{}, len(f.dirty)
 	for p, t := range f.dirty {
 		paths = append(paths, p)
-		if f.busy.IsZero() || t.Before(f.busy) {
-			f.busy = t
+		if f.oldestTaken.IsZero() || t.Before(f.oldestTaken) {
+			f.oldestTaken = t
 		}
 	}
 	f.dirty = map[string]time.Time{}
@@ -64,10 +63,10 @@ func (f *changeQueue) take() (paths []string, all bool) {
 	return paths, all
 }
 
-// idle reports that all changes from take have been copied.
-func (f *changeQueue) idle() {
+// markCopied records that all changes from take have been copied.
+func (f *changeQueue) markCopied() {
 	f.mu.Lock()
-	f.busy, f.taken = time.Time{}, 0
+	f.oldestTaken, f.taken = time.Time{}, 0
 	f.mu.Unlock()
 }
 
@@ -75,7 +74,7 @@ func (f *changeQueue) idle() {
 func (f *changeQueue) backlog() (pending int, lag time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	oldest := f.busy
+	oldest := f.oldestTaken
 	for _, t := range f.dirty {
 		if oldest.IsZero() || t.Before(oldest) {
 			oldest = t

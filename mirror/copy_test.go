@@ -46,8 +46,8 @@ func createNodes(t *testing.T, c *client.Client, nodes ...string) {
 	}
 }
 
-// tree returns the nodes below a path in the format of plant. It ignores nodes that are deleted
-// meanwhile.
+// tree returns the nodes below a path in the format of createNodes. It ignores nodes that are
+// deleted meanwhile.
 func tree(t *testing.T, c *client.Client, path string) (found []string) {
 	t.Helper()
 	names, _, err := c.Children(t.Context(), path, false)

@@ -2,9 +2,9 @@
 // are in use, compares two trees, and keeps copying changes. Each end is a path of a ZooKeeper
 // cluster, reached through package client, or a prefix of etcd keys.
 //
-// A copy walks over the source, one wave of nodes after the other. It reads the nodes of a wave at
-// both ends, writes the differences in batches, and continues with the children. It keeps no state.
-// To resume an interrupted copy, start a new one: it finds most nodes equal.
+// A copy walks over the source, one batch of nodes after the other. It reads the nodes of a batch
+// at both ends, writes the differences in transactions, and continues with the children. It keeps
+// no state. To resume an interrupted copy, start a new one: it finds most nodes equal.
 //
 // A copy is not a snapshot. Each node is copied as it was when it was read. The destination equals
 // the source once the source has not changed for the time of one pass, or once [Mirror.Follow] has

@@ -22,15 +22,15 @@ const (
 	// etcdOps is the largest number of operations in a transaction. It is etcd's default for
 	// --max-txn-ops.
 	etcdOps = 128
-	// page is the number of keys per request when keys are listed.
-	page = 5000
+	// pageSize is the number of keys per request when keys are listed.
+	pageSize = 5000
 	// requestTimeout is the timeout of one request.
 	requestTimeout = 10 * time.Second
 )
 
-// etcdEnd is a prefix of etcd keys. The path /a/b stands for the key PREFIX/a/b, and the root for
+// etcdStore is a prefix of etcd keys. The path /a/b stands for the key PREFIX/a/b, and the root for
 // the key PREFIX.
-type etcdEnd struct {
+type etcdStore struct {
 	c                *clientv3.Client
 	prefix           string
 	reconnectTimeout time.Duration
@@ -43,7 +43,7 @@ type etcdEnd struct {
 }
 
 // openEtcd connects to an etcd cluster.
-func openEtcd(ctx context.Context, l Location, reconnectTimeout time.Duration) (*etcdEnd, error) {
+func openEtcd(ctx context.Context, l Location, reconnectTimeout time.Duration) (*etcdStore, error) {
 	config := clientv3.Config{Endpoints: l.Servers, Username: l.User, Password: l.Password, DialTimeout: requestTimeout, Logger: zap.NewNop()}
 	if l.TLS != nil {
 		var err error
@@ -51,21 +51,21 @@ func openEtcd(ctx context.Context, l Location, reconnectTimeout time.Duration) (
 			return nil, &OptionError{fmt.Errorf("%v: %w", l, err)}
 		}
 	}
-	reached, wrong := probe(ctx, l.Servers, config.TLS)
-	if reached && wrong != nil {
-		return nil, fmt.Errorf("%v: %w", l, wrong)
+	reached, probeErr := probe(ctx, l.Servers, config.TLS)
+	if reached && probeErr != nil {
+		return nil, fmt.Errorf("%v: %w", l, probeErr)
 	}
 	// If no server could be reached, try etcd's client all the same: a server may start meanwhile,
 	// and the client supports proxies.
 	c, err := clientv3.New(config)
-	e := &etcdEnd{c: c, prefix: l.Root, index: newIndex()}
+	e := &etcdStore{c: c, prefix: l.Root, index: newIndex()}
 	if err == nil {
 		if _, err = e.get(ctx, e.key("/"), clientv3.WithCountOnly()); err != nil {
 			err = errors.Join(err, c.Close())
 		}
 	}
-	if err != nil && wrong != nil && Unreachable(err) {
-		err = wrong
+	if err != nil && probeErr != nil && Unreachable(err) {
+		err = probeErr
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%v: %w", l, err)
@@ -76,7 +76,7 @@ func openEtcd(ctx context.Context, l Location, reconnectTimeout time.Duration) (
 
 // key returns the key of a path. It returns "" if the path is the root and the prefix is empty;
 // etcd has no empty key.
-func (e *etcdEnd) key(path string) string {
+func (e *etcdStore) key(path string) string {
 	if path == "/" {
 		return e.prefix
 	}
@@ -85,7 +85,7 @@ func (e *etcdEnd) key(path string) string {
 
 // do calls f until it succeeds, fails permanently, or the reconnect timeout has passed. All
 // requests of a copy can be repeated safely.
-func (e *etcdEnd) do(ctx context.Context, f func(context.Context) error) error {
+func (e *etcdStore) do(ctx context.Context, f func(context.Context) error) error {
 	deadline := time.Now().Add(e.reconnectTimeout)
 	for {
 		once, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -114,11 +114,11 @@ func (e *etcdEnd) do(ctx context.Context, f func(context.Context) error) error {
 
 // Unreachable reports whether err means that an etcd cluster could not be reached.
 func Unreachable(err error) bool {
-	var none *ConnectError
-	return errors.As(err, &none) || status.Code(err) == codes.Unavailable || errors.Is(err, context.DeadlineExceeded)
+	var connectErr *ConnectError
+	return errors.As(err, &connectErr) || status.Code(err) == codes.Unavailable || errors.Is(err, context.DeadlineExceeded)
 }
 
-func (e *etcdEnd) get(ctx context.Context, key string, o ...clientv3.OpOption) (*clientv3.GetResponse, error) {
+func (e *etcdStore) get(ctx context.Context, key string, o ...clientv3.OpOption) (*clientv3.GetResponse, error) {
 	if key == "" {
 		key = "\x00"
 	}
@@ -131,7 +131,7 @@ func (e *etcdEnd) get(ctx context.Context, key string, o ...clientv3.OpOption) (
 }
 
 // begin lists all keys at one revision.
-func (e *etcdEnd) begin(ctx context.Context) (int, error) {
+func (e *etcdStore) begin(ctx context.Context) (int, error) {
 	for {
 		x, rev, err := e.list(ctx)
 		if errors.Is(err, rpctypes.ErrCompacted) {
@@ -150,7 +150,7 @@ func (e *etcdEnd) begin(ctx context.Context) (int, error) {
 	}
 }
 
-func (e *etcdEnd) list(ctx context.Context) (*index, int64, error) {
+func (e *etcdStore) list(ctx context.Context) (*index, int64, error) {
 	x, rev := newIndex(), int64(0)
 	if e.prefix != "" {
 		r, err := e.get(ctx, e.prefix, clientv3.WithKeysOnly())
@@ -165,7 +165,7 @@ func (e *etcdEnd) list(ctx context.Context) (*index, int64, error) {
 	from := e.prefix + "/"
 	end := clientv3.GetPrefixRangeEnd(from)
 	for {
-		o := []clientv3.OpOption{clientv3.WithRange(end), clientv3.WithKeysOnly(), clientv3.WithLimit(page)}
+		o := []clientv3.OpOption{clientv3.WithRange(end), clientv3.WithKeysOnly(), clientv3.WithLimit(pageSize)}
 		if rev > 0 {
 			o = append(o, clientv3.WithRev(rev))
 		}
@@ -186,14 +186,14 @@ func (e *etcdEnd) list(ctx context.Context) (*index, int64, error) {
 	}
 }
 
-func (e *etcdEnd) tree() *index {
+func (e *etcdStore) currentIndex() *index {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.index
 }
 
-func (e *etcdEnd) read(ctx context.Context, path string, _ bool) (*node, error) {
-	key, children := e.tree().look(path)
+func (e *etcdStore) read(ctx context.Context, path string, _ bool) (*node, error) {
+	key, children := e.currentIndex().lookup(path)
 	n := &node{children: children, noKey: true}
 	if key {
 		r, err := e.get(ctx, e.key(path))
@@ -211,9 +211,9 @@ func (e *etcdEnd) read(ctx context.Context, path string, _ bool) (*node, error) 
 }
 
 // prepare does nothing: an etcd key needs no parents.
-func (e *etcdEnd) prepare(context.Context) error { return nil }
+func (e *etcdStore) prepare(context.Context) error { return nil }
 
-func (e *etcdEnd) write(ctx context.Context, changes []change) ([]failure, error) {
+func (e *etcdStore) write(ctx context.Context, changes []change) ([]failure, error) {
 	var failed []failure
 	for len(changes) > 0 {
 		var ops []clientv3.Op
@@ -230,18 +230,18 @@ func (e *etcdEnd) write(ctx context.Context, changes []change) ([]failure, error
 				ops = append(ops, op)
 			}
 		}
-		some := changes[:n]
+		batch := changes[:n]
 		changes = changes[n:]
 		if len(ops) == 0 {
 			continue
 		}
 		err := e.commit(ctx, ops)
-		var one *nodeError
+		var nodeErr *nodeError
 		switch {
 		case err == nil:
-			e.note(some)
-		case errors.As(err, &one):
-			f, err := e.applyOneByOne(ctx, some)
+			e.updateIndex(batch)
+		case errors.As(err, &nodeErr):
+			f, err := e.applyOneByOne(ctx, batch)
 			failed = append(failed, f...)
 			if err != nil {
 				return failed, err
@@ -255,7 +255,7 @@ func (e *etcdEnd) write(ctx context.Context, changes []change) ([]failure, error
 
 // op converts a change to an etcd operation. It returns false for changes that etcd does not
 // support.
-func (e *etcdEnd) op(ch *change) (clientv3.Op, bool) {
+func (e *etcdStore) op(ch *change) (clientv3.Op, bool) {
 	key := e.key(ch.path)
 	if key == "" {
 		return clientv3.Op{}, false
@@ -269,7 +269,7 @@ func (e *etcdEnd) op(ch *change) (clientv3.Op, bool) {
 	return clientv3.Op{}, false
 }
 
-func (e *etcdEnd) commit(ctx context.Context, ops []clientv3.Op) error {
+func (e *etcdStore) commit(ctx context.Context, ops []clientv3.Op) error {
 	return e.do(ctx, func(ctx context.Context) error {
 		_, err := e.c.Txn(ctx).Then(ops...).Commit()
 		return err
@@ -277,7 +277,7 @@ func (e *etcdEnd) commit(ctx context.Context, ops []clientv3.Op) error {
 }
 
 // applyOneByOne makes each change in its own transaction, after the common transaction has failed.
-func (e *etcdEnd) applyOneByOne(ctx context.Context, changes []change) ([]failure, error) {
+func (e *etcdStore) applyOneByOne(ctx context.Context, changes []change) ([]failure, error) {
 	var failed []failure
 	for i := range changes {
 		op, ok := e.op(&changes[i])
@@ -285,11 +285,11 @@ func (e *etcdEnd) applyOneByOne(ctx context.Context, changes []change) ([]failur
 			continue
 		}
 		err := e.commit(ctx, []clientv3.Op{op})
-		var one *nodeError
+		var nodeErr *nodeError
 		switch {
 		case err == nil:
-			e.note(changes[i : i+1])
-		case errors.As(err, &one):
+			e.updateIndex(changes[i : i+1])
+		case errors.As(err, &nodeErr):
 			failed = append(failed, failure{changes[i].path, err})
 		default:
 			return failed, err
@@ -298,9 +298,9 @@ func (e *etcdEnd) applyOneByOne(ctx context.Context, changes []change) ([]failur
 	return failed, nil
 }
 
-// note updates the index with changes that have been written.
-func (e *etcdEnd) note(changes []change) {
-	x := e.tree()
+// updateIndex updates the index with changes that have been written.
+func (e *etcdStore) updateIndex(changes []change) {
+	x := e.currentIndex()
 	for i := range changes {
 		switch path := changes[i].path; changes[i].kind {
 		case create, setData:
@@ -314,7 +314,7 @@ func (e *etcdEnd) note(changes []change) {
 // watch reports events from the revision of the listing on. If the watch breaks, for example
 // because etcd has compacted the revision, watch lists the keys again and requests a comparison of
 // everything.
-func (e *etcdEnd) watch(ctx context.Context, f *changeQueue) error {
+func (e *etcdStore) watch(ctx context.Context, f *changeQueue) error {
 	if _, err := e.begin(ctx); err != nil {
 		return err
 	}
@@ -334,7 +334,7 @@ func (e *etcdEnd) watch(ctx context.Context, f *changeQueue) error {
 }
 
 // follow reports events until the watch breaks.
-func (e *etcdEnd) follow(ctx context.Context, f *changeQueue) {
+func (e *etcdStore) follow(ctx context.Context, f *changeQueue) {
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel()
 	e.mu.Lock()
@@ -349,21 +349,21 @@ func (e *etcdEnd) follow(ctx context.Context, f *changeQueue) {
 			return
 		}
 		for _, ev := range r.Events {
-			below := string(ev.Kv.Key[len(e.prefix):])
-			if below != "" && below[0] != '/' {
+			suffix := string(ev.Kv.Key[len(e.prefix):])
+			if suffix != "" && suffix[0] != '/' {
 				continue // sorts between the prefix and the keys below it
 			}
-			e.event(ev, below, f)
+			e.handleEvent(ev, suffix, f)
 		}
 	}
 }
 
-// event updates the index and reports the paths that changed.
+// handleEvent updates the index and reports the paths that changed.
 //
 // The index may come from a listing that is newer than the event. It is then wrong for this key
 // until the later event of the same key arrives.
-func (e *etcdEnd) event(ev *clientv3.Event, below string, f *changeQueue) {
-	path := below
+func (e *etcdStore) handleEvent(ev *clientv3.Event, suffix string, f *changeQueue) {
+	path := suffix
 	if path == "" {
 		path = "/"
 	}
@@ -372,23 +372,23 @@ func (e *etcdEnd) event(ev *clientv3.Event, below string, f *changeQueue) {
 	e.rev = max(e.rev, ev.Kv.ModRevision)
 	e.mu.Unlock()
 	if ev.Type == mvccpb.PUT {
-		for _, p := range x.add(below) {
-			f.changed(p)
+		for _, p := range x.add(suffix) {
+			f.add(p)
 		}
 		return
 	}
-	if below == "/" {
+	if suffix == "/" {
 		return // the key PREFIX/ is not a path; the key of the root is PREFIX
 	}
 	for _, p := range x.drop(path) {
-		f.changed(p)
+		f.add(p)
 	}
 }
 
 // reserved reports whether path stands for the empty key, which etcd does not accept.
-func (e *etcdEnd) reserved(path string) bool { return e.key(path) == "" }
+func (e *etcdStore) reserved(path string) bool { return e.key(path) == "" }
 
-func (e *etcdEnd) close() {
+func (e *etcdStore) close() {
 	if e.stop != nil {
 		e.stop()
 	}

@@ -62,9 +62,9 @@ func names(p string) []string {
 	return strings.Split(p[1:], "/")
 }
 
-// match compares p with a path. whole is true if p matches the path or one of its ancestors. leads
-// is true if p may match a descendant.
-func (p pattern) match(names []string) (whole, leads bool) {
+// match compares p with a path. whole is true if p matches the path or one of its ancestors.
+// descend is true if p may match a descendant.
+func (p pattern) match(names []string) (whole, descend bool) {
 	if len(p) == 0 {
 		return true, true
 	}
@@ -88,7 +88,7 @@ func (p pattern) match(names []string) (whole, leads bool) {
 
 // selects reports whether a node is to be copied, and whether its children must be visited because
 // some of them may be selected.
-func (f *filter) selects(path string) (selected, leads bool) {
+func (f *filter) selects(path string) (selected, descend bool) {
 	n := names(path)
 	for _, p := range f.exclude {
 		if whole, _ := p.match(n); whole {
@@ -103,7 +103,7 @@ func (f *filter) selects(path string) (selected, leads bool) {
 		if whole {
 			return true, true
 		}
-		leads = leads || more
+		descend = descend || more
 	}
-	return false, leads
+	return false, descend
 }

@@ -4,9 +4,9 @@ import "testing"
 
 func TestFilter(t *testing.T) {
 	for _, c := range []struct {
-		include, exclude []string
-		path             string
-		selected, leads  bool
+		include, exclude  []string
+		path              string
+		selected, descend bool
 	}{
 		{nil, nil, "/", true, true},
 		{nil, nil, "/a/b", true, true},
@@ -39,13 +39,13 @@ func TestFilter(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if selected, leads := f.selects(c.path); selected != c.selected || leads != c.leads {
-			t.Errorf("+%q -%q: %s: %v %v, want %v %v", c.include, c.exclude, c.path, selected, leads, c.selected, c.leads)
+		if selected, descend := f.selects(c.path); selected != c.selected || descend != c.descend {
+			t.Errorf("+%q -%q: %s: %v %v, want %v %v", c.include, c.exclude, c.path, selected, descend, c.selected, c.descend)
 		}
 	}
 	for _, bad := range []string{"", "/", "//a", "/a//b", "a[", "/a/["} {
 		if _, err := newFilter([]string{bad}, nil); err == nil {
-			t.Errorf("pattern %q is taken", bad)
+			t.Errorf("pattern %q is accepted", bad)
 		}
 	}
 }

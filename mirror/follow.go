@@ -7,22 +7,22 @@ import (
 	"time"
 )
 
-// again is the interval at which failed changes are retried.
-const again = 10 * time.Second
+// retryInterval is the interval at which failed changes are retried.
+const retryInterval = 10 * time.Second
 
-// Follow copies the source and then keeps copying its changes until ctx ends. It returns nil in
-// that case, or the cause of ctx if the first pass has not finished.
+// Follow copies the source and then keeps copying its changes until ctx ends. It then returns nil.
+// If ctx ends during the first pass, it returns the cause of ctx.
 //
-// It compares the whole tree again after the connection to the source was lost, and every rescan.
-// The second is needed because a change of an ACL causes no event. If rescan is zero, there is no
-// regular comparison.
+// It compares the whole tree again after the connection to the source was lost, and at the interval
+// rescan, because a change of an ACL causes no event. If rescan is zero, there is no regular
+// comparison.
 //
 // Nodes that the source deletes while it is followed are always deleted at the destination.
 // Options.Delete concerns only nodes that the source never had.
 func (m *Mirror) Follow(ctx context.Context, rescan time.Duration) error {
 	m.known, m.retry = map[string]bool{}, map[string]struct{}{}
 	if err := m.src.watch(ctx, m.queue); err != nil {
-		return m.ended(ctx, err)
+		return m.contextCause(ctx, err)
 	}
 	if err := m.resync(ctx); err != nil {
 		return err
@@ -34,7 +34,7 @@ func (m *Mirror) Follow(ctx context.Context, rescan time.Duration) error {
 		defer t.Stop()
 		all = t.C
 	}
-	t := time.NewTicker(again)
+	t := time.NewTicker(retryInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -45,7 +45,7 @@ func (m *Mirror) Follow(ctx context.Context, rescan time.Duration) error {
 		case <-t.C:
 			m.mu.Lock()
 			for path := range m.retry {
-				m.queue.changed(path)
+				m.queue.add(path)
 			}
 			clear(m.retry)
 			m.mu.Unlock()
@@ -67,10 +67,10 @@ func (m *Mirror) catchUp(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := m.changes(ctx, paths); err != nil {
+	if err := m.copyPaths(ctx, paths); err != nil {
 		return err
 	}
-	m.queue.idle()
+	m.queue.markCopied()
 	return nil
 }
 
@@ -88,54 +88,54 @@ func (m *Mirror) resync(ctx context.Context) error {
 		}
 	}
 	m.seen = nil
-	return m.changes(ctx, lost)
+	return m.copyPaths(ctx, lost)
 }
 
-// changes copies the current state of single nodes. The order of the original changes does not
+// copyPaths copies the current state of single nodes. The order of the original changes does not
 // matter: if a node changes again after it was read here, another event reports it.
-func (m *Mirror) changes(ctx context.Context, paths []string) error {
+func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
 	slices.Sort(paths) // parents first
 	clear(m.present)
 	var removals []change
-	for some := range slices.Chunk(paths, batchNodes) {
+	for batch := range slices.Chunk(paths, batchNodes) {
 		var visits []*visit
-		for _, path := range some {
+		for _, path := range batch {
 			selected, _ := m.filter.selects(path)
 			if selected && (path == "/" || !m.src.reserved(path) && !m.dst.reserved(path)) {
 				visits = append(visits, &visit{path: path, selected: true, changed: true})
 			}
 		}
 		if err := m.fetch(ctx, visits); err != nil {
-			return m.ended(ctx, err)
+			return m.contextCause(ctx, err)
 		}
 		var writes []change
 		for _, v := range visits {
 			m.count.changes.Add(1)
 			if v.err == nil && (v.src == nil || v.src.ephemeral && !m.o.Ephemerals) {
-				gone, err := m.gone(ctx, v)
+				gone, err := m.planDeletion(ctx, v)
 				if err != nil {
-					return m.ended(ctx, err)
+					return m.contextCause(ctx, err)
 				}
 				removals = append(removals, gone...)
 				continue
 			}
-			here, _ := m.plan(v)
-			here, err := m.rooted(ctx, here)
+			planned, _ := m.plan(v)
+			planned, err := m.withParents(ctx, planned)
 			if err != nil {
-				return m.ended(ctx, err)
+				return m.contextCause(ctx, err)
 			}
-			writes = append(writes, here...)
+			writes = append(writes, planned...)
 		}
 		if err := m.commit(ctx, writes); err != nil {
-			return m.ended(ctx, err)
+			return m.contextCause(ctx, err)
 		}
 	}
 	slices.SortFunc(removals, func(a, b change) int { return cmp.Compare(b.path, a.path) })
-	return m.ended(ctx, m.commit(ctx, slices.CompactFunc(removals, func(a, b change) bool { return a.path == b.path })))
+	return m.contextCause(ctx, m.commit(ctx, slices.CompactFunc(removals, func(a, b change) bool { return a.path == b.path })))
 }
 
-// gone returns the removal of a node that no longer exists at the source.
-func (m *Mirror) gone(ctx context.Context, v *visit) ([]change, error) {
+// planDeletion returns the removal of a node that no longer exists at the source.
+func (m *Mirror) planDeletion(ctx context.Context, v *visit) ([]change, error) {
 	_, copied := m.known[v.path]
 	delete(m.known, v.path)
 	switch {
@@ -145,7 +145,7 @@ func (m *Mirror) gone(ctx context.Context, v *visit) ([]change, error) {
 	case !copied && v.src != nil:
 		return nil, nil
 	case m.o.Delete:
-		return m.extra(ctx, v.path)
+		return m.planExtraSubtree(ctx, v.path)
 	case !copied || v.dst.ephemeral && !m.o.Destination.Etcd:
 		return nil, nil
 	}

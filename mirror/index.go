@@ -19,15 +19,15 @@ type index struct {
 
 // entry is a path that has a key, or that exists only because there are keys below it.
 type entry struct {
-	key   bool
-	below map[string]*entry
+	key      bool
+	children map[string]*entry
 }
 
 func newIndex() *index { return &index{root: &entry{}, invalidKeys: map[string]bool{}} }
 
 // add adds a key, given without the prefix. It returns the path of the key and all parents that now
 // exist because of it. It returns nil if the key is not a valid path of a znode.
-func (x *index) add(key string) (fresh []string) {
+func (x *index) add(key string) (added []string) {
 	path := key
 	if path == "" {
 		path = "/"
@@ -42,16 +42,16 @@ func (x *index) add(key string) (fresh []string) {
 	e := x.root
 	list := names(path)
 	for i, name := range list {
-		next := e.below[name]
+		next := e.children[name]
 		if next == nil {
 			if i < len(list)-1 {
-				fresh = append(fresh, "/"+strings.Join(list[:i+1], "/"))
+				added = append(added, "/"+strings.Join(list[:i+1], "/"))
 			}
-			if e.below == nil {
-				e.below = map[string]*entry{}
+			if e.children == nil {
+				e.children = map[string]*entry{}
 			}
 			next = &entry{}
-			e.below[strings.Clone(name)] = next
+			e.children[strings.Clone(name)] = next
 		}
 		e = next
 	}
@@ -59,21 +59,21 @@ func (x *index) add(key string) (fresh []string) {
 		e.key = true
 		x.keys++
 	}
-	return append(fresh, path)
+	return append(added, path)
 }
 
 // drop removes a key. It returns the path of the key, then all parents that existed only because of
 // it.
 func (x *index) drop(path string) []string {
-	gone := []string{path}
+	removed := []string{path}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	list := names(path)
 	chain := []*entry{x.root}
 	for _, name := range list {
-		next := chain[len(chain)-1].below[name]
+		next := chain[len(chain)-1].children[name]
 		if next == nil {
-			return gone
+			return removed
 		}
 		chain = append(chain, next)
 	}
@@ -82,29 +82,29 @@ func (x *index) drop(path string) []string {
 		last.key = false
 		x.keys--
 	}
-	for i := len(chain) - 1; i > 0 && !chain[i].key && len(chain[i].below) == 0; i-- {
-		delete(chain[i-1].below, list[i-1])
-		if i > 1 && !chain[i-1].key && len(chain[i-1].below) == 0 {
-			gone = append(gone, "/"+strings.Join(list[:i-1], "/"))
+	for i := len(chain) - 1; i > 0 && !chain[i].key && len(chain[i].children) == 0; i-- {
+		delete(chain[i-1].children, list[i-1])
+		if i > 1 && !chain[i-1].key && len(chain[i-1].children) == 0 {
+			removed = append(removed, "/"+strings.Join(list[:i-1], "/"))
 		}
 	}
-	return gone
+	return removed
 }
 
-// look reports whether a path has a key, and returns the names of its children.
-func (x *index) look(path string) (key bool, children []string) {
+// lookup reports whether a path has a key, and returns the names of its children.
+func (x *index) lookup(path string) (key bool, children []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	e := x.root
 	for _, name := range names(path) {
-		if e = e.below[name]; e == nil {
+		if e = e.children[name]; e == nil {
 			return false, nil
 		}
 	}
-	return e.key, slices.Sorted(maps.Keys(e.below))
+	return e.key, slices.Sorted(maps.Keys(e.children))
 }
 
-func (x *index) counts() (keys, alien int) {
+func (x *index) counts() (keys, invalid int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.keys, len(x.invalidKeys)

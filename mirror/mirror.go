@@ -57,7 +57,7 @@ type Step struct {
 // Mirror copies from one end to another. Only Progress may be called while another method runs.
 type Mirror struct {
 	o           Options
-	src, dst    end
+	src, dst    store
 	filter      *filter
 	emptyIsNull bool // one end does not distinguish null from empty data
 	queue       *changeQueue
@@ -71,7 +71,7 @@ type Mirror struct {
 	known map[string]bool
 	seen  map[string]struct{} // the paths of known that the current pass has found
 
-	// mu guards retry and calls of Options.Warn. A pass writes one wave while it reads the next.
+	// mu guards retry and calls of Options.Warn. A pass writes one batch while it reads the next.
 	mu    sync.Mutex
 	retry map[string]struct{} // set by Follow: paths to retry later
 	count counters
@@ -168,7 +168,7 @@ func (e *EndError) Unwrap() error { return e.Err }
 // ErrNoSource reports that the root of the source does not exist.
 var ErrNoSource = errors.New("the source does not exist")
 
-func open(ctx context.Context, l Location, auths []Auth, reconnectTimeout time.Duration) (end, error) {
+func open(ctx context.Context, l Location, auths []Auth, reconnectTimeout time.Duration) (store, error) {
 	if l.Etcd {
 		if len(auths) > 0 {
 			return nil, &OptionError{errors.New("etcd's user and password are in its Location")}
@@ -235,24 +235,24 @@ func (m *Mirror) fail(path string, err error) {
 
 // visit is a node that a pass compares.
 type visit struct {
-	path     string
-	selected bool // otherwise the node is visited only for its descendants
-	fresh    bool // the destination does not have it, so it is not read there
-	changed  bool // read it at the destination even if the source does not have it
-	src, dst *node
-	err      error // concerns only this node
+	path         string
+	selected     bool // otherwise the node is visited only for its descendants
+	missingAtDst bool // the destination does not have it, so it is not read there
+	changed      bool // read it at the destination even if the source does not have it
+	src, dst     *node
+	err          error // concerns only this node
 }
 
-// each calls f for all visits, up to Options.Concurrency at a time. It stores errors that concern a
-// single node in the visit.
-func (m *Mirror) each(ctx context.Context, visits []*visit, f func(context.Context, *visit) error) error {
+// forEach calls f for all visits, up to Options.Concurrency at a time. It stores errors that
+// concern a single node in the visit.
+func (m *Mirror) forEach(ctx context.Context, visits []*visit, f func(context.Context, *visit) error) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(m.o.Concurrency)
 	for _, v := range visits {
 		group.Go(func() error {
 			err := f(ctx, v)
-			var one *nodeError
-			if errors.As(err, &one) {
+			var nodeErr *nodeError
+			if errors.As(err, &nodeErr) {
 				v.err = err
 				return nil
 			}
@@ -264,12 +264,12 @@ func (m *Mirror) each(ctx context.Context, visits []*visit, f func(context.Conte
 
 // fetch reads nodes at both ends.
 func (m *Mirror) fetch(ctx context.Context, visits []*visit) error {
-	return m.each(ctx, visits, func(ctx context.Context, v *visit) (err error) {
+	return m.forEach(ctx, visits, func(ctx context.Context, v *visit) (err error) {
 		v.src, err = m.src.read(ctx, v.path, v.selected && m.o.ACL == ACLCopy)
 		if err != nil {
 			return fmt.Errorf("source: %w", err)
 		}
-		if !v.fresh && (v.src != nil || v.changed) {
+		if !v.missingAtDst && (v.src != nil || v.changed) {
 			v.dst, err = m.dst.read(ctx, v.path, v.selected && m.o.ACL != ACLSkip)
 		}
 		if err != nil {
@@ -279,18 +279,18 @@ func (m *Mirror) fetch(ctx context.Context, visits []*visit) error {
 	})
 }
 
-// fetchAt reads nodes at the destination only.
-func (m *Mirror) fetchAt(ctx context.Context, visits []*visit) error {
-	return m.each(ctx, visits, func(ctx context.Context, v *visit) (err error) {
+// fetchDestination reads nodes at the destination only.
+func (m *Mirror) fetchDestination(ctx context.Context, visits []*visit) error {
+	return m.forEach(ctx, visits, func(ctx context.Context, v *visit) (err error) {
 		v.dst, err = m.dst.read(ctx, v.path, false)
 		return err
 	})
 }
 
-// batchNodes is the number of nodes in a wave: they are read, compared and written together.
+// batchNodes is the number of nodes in a batch: they are read, compared and written together.
 const batchNodes = 1024
 
-// pass walks over the source. It reads each wave while the differences of the previous one are
+// pass walks over the source. It reads each batch while the differences of the previous one are
 // being written.
 func (m *Mirror) pass(ctx context.Context) error {
 	total, err := m.src.begin(ctx)
@@ -298,16 +298,16 @@ func (m *Mirror) pass(ctx context.Context) error {
 		_, err = m.dst.begin(ctx)
 	}
 	if err != nil {
-		return m.ended(ctx, err)
+		return m.contextCause(ctx, err)
 	}
 	c := &m.count
 	for _, n := range []*atomic.Int64{&c.visited, &c.ephemerals, &c.sequential, &c.extra} {
 		n.Store(0)
 	}
 	c.total.Store(int64(total))
-	if e, ok := m.src.(*etcdEnd); ok {
-		_, alien := e.tree().counts()
-		c.unmappable.Store(int64(alien))
+	if e, ok := m.src.(*etcdStore); ok {
+		_, invalid := e.currentIndex().counts()
+		c.unmappable.Store(int64(invalid))
 	}
 	root := &visit{path: "/"}
 	root.selected, _ = m.filter.selects("/")
@@ -319,25 +319,25 @@ func (m *Mirror) pass(ctx context.Context) error {
 		stack = stack[:len(stack)-n]
 		var w *writer
 		if err := m.fetch(ctx, visits); err != nil {
-			return m.ended(ctx, errors.Join(err, writing.wait()))
+			return m.contextCause(ctx, errors.Join(err, writing.wait()))
 		}
 		if err := writing.wait(); err != nil {
-			return m.ended(ctx, err)
+			return m.contextCause(ctx, err)
 		}
 		if root.src == nil && root.err == nil {
 			return fmt.Errorf("%v: %w", m.o.Source, ErrNoSource)
 		}
 		if n > 0 && visits[0] == root && !m.verify && !m.o.DryRun {
 			if err := m.dst.prepare(ctx); err != nil {
-				return m.ended(ctx, err)
+				return m.contextCause(ctx, err)
 			}
 		}
 		if writing != nil {
 			stack = append(stack, writing.next...)
 		}
 		if n > 0 {
-			if w, err = m.start(ctx, visits); err != nil {
-				return m.ended(ctx, err)
+			if w, err = m.startBatch(ctx, visits); err != nil {
+				return m.contextCause(ctx, err)
 			}
 		}
 		writing = w
@@ -346,16 +346,16 @@ func (m *Mirror) pass(ctx context.Context) error {
 	return nil
 }
 
-// ended returns the cause of ctx if ctx has ended, because err is then only a consequence.
+// contextCause returns the cause of ctx if ctx has ended, because err is then only a consequence.
 // Otherwise it returns err.
-func (m *Mirror) ended(ctx context.Context, err error) error {
+func (m *Mirror) contextCause(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	return err
 }
 
-// writer writes the differences of a wave in its own goroutine.
+// writer writes the differences of a batch in its own goroutine.
 type writer struct {
 	next []*visit // nodes to visit after the write
 	done sync.WaitGroup
@@ -370,26 +370,26 @@ func (w *writer) wait() error {
 	return w.err
 }
 
-// start compares the nodes of a wave and starts to write the differences.
-func (m *Mirror) start(ctx context.Context, visits []*visit) (*writer, error) {
+// startBatch compares the nodes of a batch and starts to write the differences.
+func (m *Mirror) startBatch(ctx context.Context, visits []*visit) (*writer, error) {
 	w := &writer{}
 	var changes, removals []change
 	for _, v := range visits {
 		m.count.visited.Add(1)
-		here, extra := m.plan(v)
-		here, err := m.rooted(ctx, here)
+		planned, extra := m.plan(v)
+		planned, err := m.withParents(ctx, planned)
 		if err != nil {
 			return nil, err
 		}
-		changes = append(changes, here...)
+		changes = append(changes, planned...)
 		for _, path := range extra {
-			gone, err := m.extra(ctx, path)
+			gone, err := m.planExtraSubtree(ctx, path)
 			if err != nil {
 				return nil, err
 			}
 			removals = append(removals, gone...)
 		}
-		w.next = append(w.next, m.below(v)...)
+		w.next = append(w.next, m.childVisits(v)...)
 	}
 	if m.verify || m.o.DryRun {
 		m.report(changes, removals)
@@ -403,18 +403,18 @@ func (m *Mirror) start(ctx context.Context, visits []*visit) (*writer, error) {
 	return w, nil
 }
 
-// words has the name of each kind of change, in a dry run and in a comparison.
-var words = map[kind][2]string{create: {"create", "missing"}, setData: {"set", "data"}, setACL: {"acl", "acl"}, remove: {"delete", "extra"}}
+// stepNames has the name of each kind of change, in a dry run and in a comparison.
+var stepNames = map[kind][2]string{create: {"create", "missing"}, setData: {"set", "data"}, setACL: {"acl", "acl"}, remove: {"delete", "extra"}}
 
 func (m *Mirror) report(lists ...[]change) {
 	for _, changes := range lists {
 		for i := range changes {
-			w := words[changes[i].kind][0]
+			w := stepNames[changes[i].kind][0]
 			if m.verify {
-				w = words[changes[i].kind][1]
+				w = stepNames[changes[i].kind][1]
 				m.count.differences.Add(1)
 			} else {
-				m.tally(&changes[i])
+				m.countChange(&changes[i])
 			}
 			if m.o.Report != nil {
 				m.o.Report(Step{w, changes[i].path})
@@ -423,8 +423,8 @@ func (m *Mirror) report(lists ...[]change) {
 	}
 }
 
-// tally counts a change that has been made.
-func (m *Mirror) tally(ch *change) {
+// countChange counts a change that has been made.
+func (m *Mirror) countChange(ch *change) {
 	n := map[kind]*atomic.Int64{create: &m.count.created, setData: &m.count.updated, setACL: &m.count.acls, remove: &m.count.deleted}
 	n[ch.kind].Add(1)
 }
@@ -441,7 +441,7 @@ func (m *Mirror) commit(ctx context.Context, changes []change) error {
 	bad := map[string]bool{}
 	for _, f := range failed {
 		bad[f.path] = true
-		if errors.Is(f.err, errKept) {
+		if errors.Is(f.err, errNotEmpty) {
 			m.count.kept.Add(1)
 			continue
 		}
@@ -449,7 +449,7 @@ func (m *Mirror) commit(ctx context.Context, changes []change) error {
 	}
 	for i := range changes {
 		if !bad[changes[i].path] {
-			m.tally(&changes[i])
+			m.countChange(&changes[i])
 		}
 	}
 	return nil

@@ -38,10 +38,10 @@ func (m *Mirror) plan(v *visit) (changes []change, extra []string) {
 		s.noKey = true
 	}
 	if d != nil {
-		extra = m.excess(v)
+		extra = m.extraChildren(v)
 	}
 	own := m.known[v.path]
-	m.note(v)
+	m.recordSourceNode(v)
 	if !v.selected || v.path == "/" && m.dst.reserved("/") {
 		return nil, extra
 	}
@@ -49,7 +49,7 @@ func (m *Mirror) plan(v *visit) (changes []change, extra []string) {
 	if s.noKey && (m.o.Destination.Etcd || d != nil) {
 		return m.removeData(v, own || m.o.Delete || m.verify), extra
 	}
-	if masked(s.acl) {
+	if isMasked(s.acl) {
 		m.fail(v.path, errMasked)
 		return nil, extra
 	}
@@ -58,7 +58,7 @@ func (m *Mirror) plan(v *visit) (changes []change, extra []string) {
 		acl = s.acl
 	}
 	if d == nil || d.noKey {
-		return []change{{kind: create, path: v.path, data: s.data, acl: acl, keep: m.o.ACL == ACLSkip}}, extra
+		return []change{{kind: create, path: v.path, data: s.data, acl: acl, keepACL: m.o.ACL == ACLSkip}}, extra
 	}
 	if d.ephemeral && !m.o.Destination.Etcd {
 		m.fail(v.path, errEphemeral)
@@ -88,9 +88,9 @@ func (m *Mirror) removeData(v *visit, data bool) []change {
 	return nil
 }
 
-// note records that the source has a node.
-func (m *Mirror) note(v *visit) {
-	if v.selected && sequential(v.path) {
+// recordSourceNode records that the source has a node.
+func (m *Mirror) recordSourceNode(v *visit) {
+	if v.selected && isSequential(v.path) {
 		m.count.sequential.Add(1)
 	}
 	if m.known != nil && v.selected {
@@ -101,14 +101,14 @@ func (m *Mirror) note(v *visit) {
 	}
 }
 
-// masked reports whether an ACL contains a masked digest. Servers mask digests for clients without
-// the ADMIN permission.
-func masked(acl []proto.ACL) bool {
+// isMasked reports whether an ACL contains a masked digest. Servers mask digests for clients
+// without the ADMIN permission.
+func isMasked(acl []proto.ACL) bool {
 	return slices.ContainsFunc(acl, func(a proto.ACL) bool { return a.ID.Scheme == "digest" && strings.HasSuffix(a.ID.ID, ":x") })
 }
 
-// sequential reports whether a path ends with ten digits, like that of a sequential node.
-func sequential(path string) bool {
+// isSequential reports whether a path ends with ten digits, like that of a sequential node.
+func isSequential(path string) bool {
 	digits := 0
 	for i := len(path) - 1; i >= 0 && path[i] >= '0' && path[i] <= '9'; i-- {
 		digits++
@@ -124,49 +124,49 @@ func sameACL(a, b []proto.ACL) bool {
 	return slices.Equal(slices.SortedFunc(slices.Values(a), order), slices.SortedFunc(slices.Values(b), order))
 }
 
-// below returns the children of a node that must be visited.
-func (m *Mirror) below(v *visit) []*visit {
+// childVisits returns the children of a node that must be visited.
+func (m *Mirror) childVisits(v *visit) []*visit {
 	if v.err != nil || v.src == nil {
 		return nil
 	}
 	list := make([]*visit, 0, len(v.src.children))
-	there := map[string]bool{}
-	if v.dst != nil && !v.fresh {
+	exists := map[string]bool{}
+	if v.dst != nil && !v.missingAtDst {
 		for _, name := range v.dst.children {
-			there[name] = true
+			exists[name] = true
 		}
 	}
 	for _, name := range v.src.children {
 		path := client.Join(v.path, name)
-		selected, leads := m.filter.selects(path)
-		if !selected && !leads || m.src.reserved(path) || m.dst.reserved(path) {
+		selected, descend := m.filter.selects(path)
+		if !selected && !descend || m.src.reserved(path) || m.dst.reserved(path) {
 			continue
 		}
-		list = append(list, &visit{path: path, selected: selected, fresh: !there[name]})
+		list = append(list, &visit{path: path, selected: selected, missingAtDst: !exists[name]})
 	}
 	return list
 }
 
-// excess returns the children that the destination has and the source does not have.
-func (m *Mirror) excess(v *visit) (paths []string) {
-	there := map[string]bool{}
+// extraChildren returns the children that the destination has and the source does not have.
+func (m *Mirror) extraChildren(v *visit) (paths []string) {
+	exists := map[string]bool{}
 	for _, name := range v.src.children {
-		there[name] = true
+		exists[name] = true
 	}
 	for _, name := range v.dst.children {
 		path := client.Join(v.path, name)
-		if selected, leads := m.filter.selects(path); !there[name] && (selected || leads) && !m.dst.reserved(path) && !m.src.reserved(path) {
+		if selected, descend := m.filter.selects(path); !exists[name] && (selected || descend) && !m.dst.reserved(path) && !m.src.reserved(path) {
 			paths = append(paths, path)
 		}
 	}
 	return paths
 }
 
-// extra counts a subtree that only the destination has. For a comparison or with Options.Delete it
-// also returns the removals, children first. It skips nodes that the filter does not select. It
-// also skips ephemeral nodes, which end with their sessions; only in etcd, Options.Ephemerals
-// includes keys with a lease.
-func (m *Mirror) extra(ctx context.Context, path string) ([]change, error) {
+// planExtraSubtree counts a subtree that only the destination has. For a comparison or with
+// Options.Delete it also returns the removals, children first. It skips nodes that the filter does
+// not select. It also skips ephemeral nodes, which end with their sessions; only in etcd,
+// Options.Ephemerals includes keys with a lease.
+func (m *Mirror) planExtraSubtree(ctx context.Context, path string) ([]change, error) {
 	m.count.extra.Add(1)
 	if !m.o.Delete && !m.verify {
 		return nil, nil
@@ -179,7 +179,7 @@ func (m *Mirror) extra(ctx context.Context, path string) ([]change, error) {
 			visits[i] = &visit{path: p}
 		}
 		stack = stack[:len(stack)-n]
-		if err := m.fetchAt(ctx, visits); err != nil {
+		if err := m.fetchDestination(ctx, visits); err != nil {
 			return nil, err
 		}
 		for _, v := range visits {
@@ -189,11 +189,11 @@ func (m *Mirror) extra(ctx context.Context, path string) ([]change, error) {
 			if v.dst == nil {
 				continue
 			}
-			selected, leads := m.filter.selects(v.path)
+			selected, descend := m.filter.selects(v.path)
 			if selected && !v.dst.noKey && (!v.dst.ephemeral || m.o.Destination.Etcd && m.o.Ephemerals) {
 				found = append(found, change{kind: remove, path: v.path})
 			}
-			if !selected && !leads {
+			if !selected && !descend {
 				continue
 			}
 			for _, name := range v.dst.children {
@@ -206,9 +206,9 @@ func (m *Mirror) extra(ctx context.Context, path string) ([]change, error) {
 	return found, nil
 }
 
-// rooted adds the creation of missing parents before the creation of a node. Parents can be missing
-// only if the filter has include patterns.
-func (m *Mirror) rooted(ctx context.Context, changes []change) ([]change, error) {
+// withParents adds the creation of missing parents before the creation of a node. Parents can be
+// missing only if the filter has include patterns.
+func (m *Mirror) withParents(ctx context.Context, changes []change) ([]change, error) {
 	if len(m.o.Include) == 0 || m.verify || m.o.Destination.Etcd || len(changes) == 0 || changes[0].kind != create {
 		return changes, nil
 	}
@@ -223,11 +223,11 @@ func (m *Mirror) createParents(ctx context.Context, path string) ([]change, erro
 	var missing []change
 	for path != "/" {
 		path = parent(path)
-		if _, there := m.present[path]; there {
+		if _, exists := m.present[path]; exists {
 			break
 		}
 		v := &visit{path: path}
-		if err := m.fetchAt(ctx, []*visit{v}); err != nil {
+		if err := m.fetchDestination(ctx, []*visit{v}); err != nil {
 			return nil, err
 		}
 		m.present[path] = struct{}{}
@@ -235,18 +235,18 @@ func (m *Mirror) createParents(ctx context.Context, path string) ([]change, erro
 			break
 		}
 		s, err := m.src.read(ctx, path, m.o.ACL == ACLCopy)
-		var one *nodeError
-		if err != nil && !errors.As(err, &one) {
+		var nodeErr *nodeError
+		if err != nil && !errors.As(err, &nodeErr) {
 			return nil, err
 		}
-		if s == nil || err != nil || masked(s.acl) {
+		if s == nil || err != nil || isMasked(s.acl) {
 			break // the creation of the node itself will fail and report the problem
 		}
 		acl := openACL()
 		if m.o.ACL == ACLCopy {
 			acl = s.acl
 		}
-		missing = append(missing, change{kind: create, path: path, data: s.data, acl: acl, keep: true})
+		missing = append(missing, change{kind: create, path: path, data: s.data, acl: acl, keepACL: true})
 	}
 	slices.Reverse(missing)
 	return missing, nil

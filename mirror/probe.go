@@ -44,7 +44,7 @@ func probe(ctx context.Context, servers []string, c *tls.Config) (reached bool, 
 	for _, server := range servers {
 		go func() { outcomes <- probeServer(ctx, server, c) }()
 	}
-	var wrong []error
+	var errs []error
 	for range servers {
 		err := <-outcomes
 		if err == nil {
@@ -52,9 +52,9 @@ func probe(ctx context.Context, servers []string, c *tls.Config) (reached bool, 
 		}
 		var unreached *dialError
 		reached = reached || !errors.As(err, &unreached)
-		wrong = append(wrong, err)
+		errs = append(errs, err)
 	}
-	return reached, &ConnectError{errors.Join(wrong...)}
+	return reached, &ConnectError{errors.Join(errs...)}
 }
 
 // dialError reports that no connection to an address could be opened.

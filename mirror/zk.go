@@ -21,10 +21,10 @@ const (
 	// jute.maxbuffer. batchOps limits how long the server is busy with one request.
 	batchBytes = 512 << 10
 	batchOps   = 500
-	// tries is how often a request is sent if the connection breaks before the reply. The number is
-	// limited because some requests break it every time, for example if the reply is larger than
-	// jute.maxbuffer.
-	tries = 3
+	// maxAttempts is how often a request is sent if the connection breaks before the reply. The
+	// number is limited because some requests break it every time, for example if the reply is
+	// larger than jute.maxbuffer.
+	maxAttempts = 3
 	// closeTimeout is the time limit for closing a session.
 	closeTimeout = 2 * time.Second
 )
@@ -32,8 +32,8 @@ const (
 // Auth is an identity for ZooKeeper's addauth.
 type Auth struct{ Scheme, Credentials string }
 
-// zkEnd is a path of a ZooKeeper cluster.
-type zkEnd struct {
+// zkStore is a path of a ZooKeeper cluster.
+type zkStore struct {
 	servers          string
 	root             string
 	reconnectTimeout time.Duration
@@ -49,8 +49,8 @@ type zkEnd struct {
 }
 
 // openZK connects to a ZooKeeper cluster and adds the identities.
-func openZK(ctx context.Context, l Location, auths []Auth, reconnectTimeout time.Duration) (*zkEnd, error) {
-	z := &zkEnd{servers: strings.Join(l.Servers, ","), root: l.Root, reconnectTimeout: reconnectTimeout, auths: auths, batch: batchBytes}
+func openZK(ctx context.Context, l Location, auths []Auth, reconnectTimeout time.Duration) (*zkStore, error) {
+	z := &zkStore{servers: strings.Join(l.Servers, ","), root: l.Root, reconnectTimeout: reconnectTimeout, auths: auths, batch: batchBytes}
 	if z.dial = l.Dial; z.dial == nil && l.TLS != nil {
 		var err error
 		if z.dial, err = l.TLS.dialer(); err != nil {
@@ -67,7 +67,7 @@ func openZK(ctx context.Context, l Location, auths []Auth, reconnectTimeout time
 }
 
 // connect opens a session and adds the identities.
-func (z *zkEnd) connect(ctx context.Context) (*client.Client, error) {
+func (z *zkStore) connect(ctx context.Context) (*client.Client, error) {
 	c, err := client.New(client.Options{
 		Servers: z.servers, ReconnectTimeout: z.reconnectTimeout, Dial: z.dial,
 	})
@@ -94,7 +94,7 @@ func (z *zkEnd) connect(ctx context.Context) (*client.Client, error) {
 }
 
 // closeSession closes a session. If the server cannot be reached, the session expires by itself.
-func (z *zkEnd) closeSession(c *client.Client) {
+func (z *zkStore) closeSession(c *client.Client) {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	_ = c.Close(ctx)
@@ -102,7 +102,7 @@ func (z *zkEnd) closeSession(c *client.Client) {
 
 // forwardEvents reads the events of a session and reports them to f, or to z.queue if f is nil. It
 // reads them even if there is no queue, because a full event channel would delay replies.
-func (z *zkEnd) forwardEvents(c *client.Client, f *changeQueue) {
+func (z *zkStore) forwardEvents(c *client.Client, f *changeQueue) {
 	z.eventLoops.Go(func() {
 		lost := false
 		for e := range c.Events() {
@@ -125,7 +125,7 @@ func (z *zkEnd) forwardEvents(c *client.Client, f *changeQueue) {
 				f.resync()
 			case e.Path != "":
 				if path, ok := relative(z.root, e.Path); ok {
-					f.changed(path)
+					f.add(path)
 				}
 			}
 		}
@@ -133,14 +133,14 @@ func (z *zkEnd) forwardEvents(c *client.Client, f *changeQueue) {
 }
 
 // session returns the current session.
-func (z *zkEnd) session() *client.Client {
+func (z *zkStore) session() *client.Client {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	return z.c
 }
 
 // renew replaces the expired session old and sets the watch again.
-func (z *zkEnd) renew(ctx context.Context, old *client.Client) error {
+func (z *zkStore) renew(ctx context.Context, old *client.Client) error {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	if z.c != old {
@@ -174,7 +174,7 @@ func (z *zkEnd) renew(ctx context.Context, old *client.Client) error {
 // do calls f. It calls f again if the session has expired, or if the connection broke before the
 // reply. It returns a *nodeError if the server refuses the request, or if the connection breaks
 // every time.
-func (z *zkEnd) do(ctx context.Context, f func(*client.Client) error) error {
+func (z *zkStore) do(ctx context.Context, f func(*client.Client) error) error {
 	for try := 1; ; try++ {
 		c := z.session()
 		err := f(c)
@@ -193,8 +193,8 @@ func (z *zkEnd) do(ctx context.Context, f func(*client.Client) error) error {
 			if !lost.Lost {
 				return err
 			}
-			if try == tries {
-				return &nodeError{fmt.Errorf("%w (%d times; larger than jute.maxbuffer?)", err, tries)}
+			if try == maxAttempts {
+				return &nodeError{fmt.Errorf("%w (%d times; larger than jute.maxbuffer?)", err, maxAttempts)}
 			}
 		case errors.As(err, &code), errors.As(err, &path):
 			return &nodeError{err}
@@ -204,10 +204,10 @@ func (z *zkEnd) do(ctx context.Context, f func(*client.Client) error) error {
 	}
 }
 
-func (z *zkEnd) begin(ctx context.Context) (int, error) {
+func (z *zkStore) begin(ctx context.Context) (int, error) {
 	if err := z.do(ctx, func(c *client.Client) error { return c.Sync(ctx, z.root) }); err != nil {
-		var one *nodeError
-		if !errors.As(err, &one) {
+		var nodeErr *nodeError
+		if !errors.As(err, &nodeErr) {
 			return 0, err
 		}
 	}
@@ -219,14 +219,14 @@ func (z *zkEnd) begin(ctx context.Context) (int, error) {
 		}
 		return err
 	})
-	var one *nodeError
-	if errors.As(err, &one) { // the node does not exist, or the server is older than 3.6
+	var nodeErr *nodeError
+	if errors.As(err, &nodeErr) { // the node does not exist, or the server is older than 3.6
 		err = nil
 	}
 	return total, err
 }
 
-func (z *zkEnd) read(ctx context.Context, path string, acl bool) (*node, error) {
+func (z *zkStore) read(ctx context.Context, path string, acl bool) (*node, error) {
 	abs := join(z.root, path)
 	var n *node
 	err := z.do(ctx, func(c *client.Client) error {
@@ -255,13 +255,13 @@ func (z *zkEnd) read(ctx context.Context, path string, acl bool) (*node, error) 
 	return n, err
 }
 
-func (z *zkEnd) prepare(ctx context.Context) error {
+func (z *zkStore) prepare(ctx context.Context) error {
 	var above []string
 	for path := parent(z.root); path != "/"; path = parent(path) {
-		var there bool
+		var exists bool
 		err := z.do(ctx, func(c *client.Client) error {
 			_, err := c.Exists(ctx, path, false)
-			there = err == nil
+			exists = err == nil
 			if errors.Is(err, proto.ErrNoNode) {
 				err = nil
 			}
@@ -270,7 +270,7 @@ func (z *zkEnd) prepare(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
-		if there {
+		if exists {
 			break
 		}
 		above = append(above, path)
@@ -291,7 +291,7 @@ func (z *zkEnd) prepare(ctx context.Context) error {
 	return nil
 }
 
-func (z *zkEnd) write(ctx context.Context, changes []change) ([]failure, error) {
+func (z *zkStore) write(ctx context.Context, changes []change) ([]failure, error) {
 	var failed []failure
 	var acls []change
 	for len(changes) > 0 {
@@ -309,23 +309,23 @@ func (z *zkEnd) write(ctx context.Context, changes []change) ([]failure, error) 
 			}
 			ops = append(ops, z.op(ch))
 		}
-		some := changes[:n]
+		batch := changes[:n]
 		if len(ops) == 0 {
 			changes = changes[n:]
 			continue
 		}
 		err := z.do(ctx, func(c *client.Client) error { return c.Multi(ctx, ops) })
-		var one *nodeError
+		var nodeErr *nodeError
 		// The server's jute.maxbuffer may be small, so try again with smaller transactions.
-		if errors.As(err, &one) && errors.Is(err, proto.ErrConnectionLoss) && len(ops) > 1 {
+		if errors.As(err, &nodeErr) && errors.Is(err, proto.ErrConnectionLoss) && len(ops) > 1 {
 			z.batch = size / 2
 			acls = acls[:before]
 			continue
 		}
 		changes = changes[n:]
-		if errors.As(err, &one) {
+		if errors.As(err, &nodeErr) {
 			var f []failure
-			f, err = z.applyOneByOne(ctx, some)
+			f, err = z.applyOneByOne(ctx, batch)
 			failed = append(failed, f...)
 		}
 		if err != nil {
@@ -337,7 +337,7 @@ func (z *zkEnd) write(ctx context.Context, changes []change) ([]failure, error) 
 }
 
 // op converts a change to an operation of a transaction.
-func (z *zkEnd) op(ch *change) client.Op {
+func (z *zkStore) op(ch *change) client.Op {
 	o := client.Op{Op: proto.OpCreate, Path: join(z.root, ch.path), Data: ch.data, ACL: ch.acl, Version: client.AnyVersion}
 	switch ch.kind {
 	case setData:
@@ -349,17 +349,17 @@ func (z *zkEnd) op(ch *change) client.Op {
 }
 
 // applyOneByOne makes each change in its own request, after the common transaction has failed.
-func (z *zkEnd) applyOneByOne(ctx context.Context, changes []change) ([]failure, error) {
+func (z *zkStore) applyOneByOne(ctx context.Context, changes []change) ([]failure, error) {
 	var failed []failure
 	for i := range changes {
 		ch := &changes[i]
 		if ch.kind == setACL {
 			continue
 		}
-		err := z.do(ctx, func(c *client.Client) error { return z.one(ctx, c, ch) })
-		var one *nodeError
+		err := z.do(ctx, func(c *client.Client) error { return z.applyChange(ctx, c, ch) })
+		var nodeErr *nodeError
 		switch {
-		case errors.As(err, &one):
+		case errors.As(err, &nodeErr):
 			failed = append(failed, failure{ch.path, err})
 		case err != nil:
 			return failed, err
@@ -368,8 +368,9 @@ func (z *zkEnd) applyOneByOne(ctx context.Context, changes []change) ([]failure,
 	return failed, nil
 }
 
-// one makes a single change. It succeeds even if the node has been created or deleted meanwhile.
-func (z *zkEnd) one(ctx context.Context, c *client.Client, ch *change) error {
+// applyChange makes a single change. A create overwrites an existing node, and a removal accepts a
+// missing one.
+func (z *zkStore) applyChange(ctx context.Context, c *client.Client, ch *change) error {
 	abs := join(z.root, ch.path)
 	var err error
 	switch ch.kind {
@@ -378,7 +379,7 @@ func (z *zkEnd) one(ctx context.Context, c *client.Client, ch *change) error {
 		if !errors.Is(err, proto.ErrNodeExists) {
 			return err
 		}
-		if _, err = c.Set(ctx, abs, ch.data, client.AnyVersion); err == nil && !ch.keep {
+		if _, err = c.Set(ctx, abs, ch.data, client.AnyVersion); err == nil && !ch.keepACL {
 			_, err = c.SetACL(ctx, abs, ch.acl, client.AnyVersion)
 		}
 	case setData:
@@ -389,14 +390,14 @@ func (z *zkEnd) one(ctx context.Context, c *client.Client, ch *change) error {
 			err = nil
 		}
 		if errors.Is(err, proto.ErrNotEmpty) {
-			err = &nodeError{errKept}
+			err = &nodeError{errNotEmpty}
 		}
 	}
 	return err
 }
 
 // setACLs changes ACLs in separate requests, because a multi cannot contain setACL.
-func (z *zkEnd) setACLs(ctx context.Context, changes []change) (failed []failure, err error) {
+func (z *zkStore) setACLs(ctx context.Context, changes []change) (failed []failure, err error) {
 	var mu sync.Mutex
 	var group errgroup.Group
 	group.SetLimit(batchOps / 4)
@@ -406,8 +407,8 @@ func (z *zkEnd) setACLs(ctx context.Context, changes []change) (failed []failure
 				_, err := c.SetACL(ctx, join(z.root, ch.path), ch.acl, client.AnyVersion)
 				return err
 			})
-			var one *nodeError
-			if errors.As(err, &one) {
+			var nodeErr *nodeError
+			if errors.As(err, &nodeErr) {
 				mu.Lock()
 				failed = append(failed, failure{ch.path, err})
 				mu.Unlock()
@@ -420,7 +421,7 @@ func (z *zkEnd) setACLs(ctx context.Context, changes []change) (failed []failure
 	return failed, err
 }
 
-func (z *zkEnd) watch(ctx context.Context, f *changeQueue) error {
+func (z *zkStore) watch(ctx context.Context, f *changeQueue) error {
 	z.mu.Lock()
 	z.queue = f
 	z.mu.Unlock()
@@ -429,13 +430,13 @@ func (z *zkEnd) watch(ctx context.Context, f *changeQueue) error {
 		return fmt.Errorf("set a persistent recursive watch, which needs ZooKeeper 3.6: %w", err)
 	}
 	ctx, z.stop = context.WithCancel(ctx)
-	z.eventLoops.Go(func() { z.keep(ctx) })
+	z.eventLoops.Go(func() { z.renewLoop(ctx) })
 	return nil
 }
 
-// keep renews the session when it expires. Without it, only a failing request would do so, and
+// renewLoop renews the session when it expires. Without it, only a failing request would do so, and
 // following may send none.
-func (z *zkEnd) keep(ctx context.Context) {
+func (z *zkStore) renewLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		c := z.session()
 		for c.State().Alive() {
@@ -450,12 +451,12 @@ func (z *zkEnd) keep(ctx context.Context) {
 }
 
 // reserved reports whether path is /zookeeper or below it.
-func (z *zkEnd) reserved(path string) bool {
+func (z *zkStore) reserved(path string) bool {
 	abs := join(z.root, path)
 	return abs == "/zookeeper" || strings.HasPrefix(abs, "/zookeeper/")
 }
 
-func (z *zkEnd) close() {
+func (z *zkStore) close() {
 	if z.stop != nil {
 		z.stop()
 	}

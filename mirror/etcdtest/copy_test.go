@@ -38,9 +38,9 @@ func serveEtcd(t *testing.T, c *embed.Config, scheme string) string {
 	c.LogLevel = "error"
 	c.LogOutputs = []string{"/dev/null"}
 	c.UnsafeNoFsync = true
-	clients, fellows := url.URL{Scheme: scheme, Host: "127.0.0.1:0"}, url.URL{Scheme: "http", Host: "127.0.0.1:0"}
-	c.ListenClientUrls, c.ListenPeerUrls = []url.URL{clients}, []url.URL{fellows}
-	c.AdvertiseClientUrls, c.AdvertisePeerUrls = []url.URL{clients}, []url.URL{fellows}
+	clients, peers := url.URL{Scheme: scheme, Host: "127.0.0.1:0"}, url.URL{Scheme: "http", Host: "127.0.0.1:0"}
+	c.ListenClientUrls, c.ListenPeerUrls = []url.URL{clients}, []url.URL{peers}
+	c.AdvertiseClientUrls, c.AdvertisePeerUrls = []url.URL{clients}, []url.URL{peers}
 	c.InitialCluster = c.InitialClusterFromName(c.Name)
 	e, err := embed.StartEtcd(c)
 	if err != nil {

@@ -143,11 +143,11 @@ const (
 
 // change is a write to the destination. Its path is relative to the root.
 type change struct {
-	kind kind
-	path string
-	data []byte
-	acl  []proto.ACL
-	keep bool // for create: do not change the ACL of a node that exists already
+	kind    kind
+	path    string
+	data    []byte
+	acl     []proto.ACL
+	keepACL bool // for create: do not change the ACL of a node that exists already
 }
 
 func (c *change) size() int {
@@ -164,10 +164,10 @@ type failure struct {
 	err  error
 }
 
-// end is a tree at one end of a copy. Paths are relative to its root, which is "/". Methods may be
-// called concurrently. They retry for as long as Options.Patience allows. Any error except a
+// store is a tree at one end of a copy. Paths are relative to its root, which is "/". Methods may
+// be called concurrently. They retry for as long as Options.Patience allows. Any error except a
 // *nodeError ends the copy.
-type end interface {
+type store interface {
 	// begin prepares a pass. Reads that follow see at least every write that was acknowledged
 	// before the call. It returns the number of nodes, or -1 if that is unknown.
 	begin(ctx context.Context) (total int, err error)
@@ -178,7 +178,7 @@ type end interface {
 	prepare(ctx context.Context) error
 	// write makes changes in the given order. It must not be called concurrently.
 	write(ctx context.Context, changes []change) ([]failure, error)
-	// watch reports changed paths to f until ctx ends or the end is closed.
+	// watch reports changed paths to f until ctx ends or the store is closed.
 	watch(ctx context.Context, f *changeQueue) error
 	// reserved reports whether a path belongs to the server itself or cannot exist.
 	reserved(path string) bool
@@ -190,8 +190,8 @@ type nodeError struct{ error }
 
 func (e *nodeError) Unwrap() error { return e.error }
 
-// errKept reports that a node was not removed, because it has children.
-var errKept = errors.New("it has children that the source does not have")
+// errNotEmpty reports that a node was not removed, because it has children.
+var errNotEmpty = errors.New("it has children that the source does not have")
 
 // join returns the absolute path for a path relative to root.
 func join(root, path string) string {

@@ -34,7 +34,7 @@ func TestParseLocation(t *testing.T) {
 	}
 	for _, s := range []string{"", "http://h/a", "zk://", "etcd://", "etcds://", "etcd:///a", "etcd://h?x=y", "zk://h/a/", "h//a", "etcd://%zz@h"} {
 		if got, err := ParseLocation(s); err == nil {
-			t.Errorf("%q is taken for %+v", s, got)
+			t.Errorf("%q is parsed as %+v", s, got)
 		}
 	}
 }
@@ -77,25 +77,25 @@ func TestIndex(t *testing.T) {
 	x := newIndex()
 	for key, fresh := range map[string][]string{"": {"/"}, "/a/b/c": {"/a", "/a/b", "/a/b/c"}, "/x/y": {"/x", "/x/y"}} {
 		if got := x.add(key); !slices.Equal(got, fresh) {
-			t.Errorf("%q brought %q, want %q", key, got, fresh)
+			t.Errorf("%q added %q, want %q", key, got, fresh)
 		}
 	}
 	for key, fresh := range map[string][]string{"/a/b/d": {"/a/b/d"}, "/x": {"/x"}} {
 		if got := x.add(key); !slices.Equal(got, fresh) {
-			t.Errorf("%q brought %q, want %q", key, got, fresh)
+			t.Errorf("%q added %q, want %q", key, got, fresh)
 		}
 	}
 	for _, key := range []string{"/", "/a/", "//", "/a//b", "/./x", "/a/..", "/\x00"} {
 		if x.add(key) != nil {
-			t.Errorf("%q is taken", key)
+			t.Errorf("%q is accepted", key)
 		}
 	}
-	if keys, alien := x.counts(); keys != 5 || alien != 7 {
-		t.Errorf("%d keys, %d that are none", keys, alien)
+	if keys, invalid := x.counts(); keys != 5 || invalid != 7 {
+		t.Errorf("%d keys, %d invalid", keys, invalid)
 	}
 	look := func(path string, key bool, children ...string) {
 		t.Helper()
-		k, c := x.look(path)
+		k, c := x.lookup(path)
 		if k != key || !slices.Equal(c, children) {
 			t.Errorf("%s: %v %q, want %v %q", path, k, c, key, children)
 		}
@@ -108,7 +108,7 @@ func TestIndex(t *testing.T) {
 	drop := func(path string, gone ...string) {
 		t.Helper()
 		if got := x.drop(path); !slices.Equal(got, gone) {
-			t.Errorf("%s took %q with it, want %q", path, got, gone)
+			t.Errorf("%s removed %q, want %q", path, got, gone)
 		}
 	}
 	drop("/a/b/c", "/a/b/c")
@@ -125,11 +125,11 @@ func TestIndex(t *testing.T) {
 // TestDeleteInvalidKey deletes the key PREFIX/, which is not a path. That must not change the root,
 // whose key is PREFIX.
 func TestDeleteInvalidKey(t *testing.T) {
-	e, queue := &etcdEnd{index: newIndex()}, newChangeQueue()
+	e, queue := &etcdStore{index: newIndex()}, newChangeQueue()
 	e.index.add("")
 	e.index.add("/")
-	e.event(&clientv3.Event{Type: mvccpb.DELETE, Kv: &mvccpb.KeyValue{}}, "/", queue)
-	if hasKey, _ := e.index.look("/"); !hasKey {
+	e.handleEvent(&clientv3.Event{Type: mvccpb.DELETE, Kv: &mvccpb.KeyValue{}}, "/", queue)
+	if hasKey, _ := e.index.lookup("/"); !hasKey {
 		t.Error("the root has lost its key")
 	}
 	if paths, _ := queue.take(); len(paths) > 0 {
