@@ -84,8 +84,8 @@ func cutEntry(acl string) (entry, rest string, more bool) {
 	return entry, rest, more
 }
 
-// distinguishedName returns the form of a name that certificates get, because the server compares
-// character by character.
+// distinguishedName normalises a name as the server does for certificates, because the server
+// compares names character by character.
 func distinguishedName(id string) (string, error) {
 	if len(id) > 1 && id[0] == '"' && id[len(id)-1] == '"' {
 		id = id[1 : len(id)-1]
@@ -131,7 +131,7 @@ func getACL(ctx context.Context, k *call) error {
 	path := k.args[0]
 	acl, s, err := k.c.ACL(ctx, path)
 	if err != nil {
-		return at(path, err)
+		return withPath(path, err)
 	}
 	var b strings.Builder
 	for _, a := range acl {
@@ -162,20 +162,20 @@ func setACL(ctx context.Context, k *call) error {
 	if k.has("R") {
 		return k.walk(ctx, path, walkOptions{}, func(n *node) error {
 			_, err := k.c.SetACL(ctx, n.path, acl, version)
-			if gone(err) && n.path != path {
+			if isNoNode(err) && n.path != path {
 				return nil
 			}
-			return at(n.path, err)
+			return withPath(n.path, err)
 		})
 	}
 	s, err := k.c.SetACL(ctx, path, acl, version)
 	if err != nil {
-		return at(path, err)
+		return withPath(path, err)
 	}
 	if k.json {
 		return k.emit(nodeJSON{Path: path, Stat: statOf(s)}, "")
 	}
-	return k.result(nodeJSON{Path: path}, "", s)
+	return k.emitWithStat(nodeJSON{Path: path}, "", s)
 }
 
 func addAuth(ctx context.Context, k *call) error {
@@ -184,7 +184,7 @@ func addAuth(ctx context.Context, k *call) error {
 		credentials = []byte(k.args[1])
 	}
 	if err := k.c.AddAuth(ctx, k.args[0], credentials); err != nil {
-		return at("", err)
+		return withPath("", err)
 	}
 	if k.json {
 		return k.emit(map[string]string{"scheme": k.args[0]}, "")
@@ -195,7 +195,7 @@ func addAuth(ctx context.Context, k *call) error {
 func whoAmI(ctx context.Context, k *call) error {
 	infos, err := k.c.WhoAmI(ctx)
 	if err != nil {
-		return at("", err)
+		return withPath("", err)
 	}
 	type identity struct {
 		Scheme string `json:"scheme"`

@@ -79,12 +79,12 @@ func Run(ctx context.Context, o Options) int {
 	case o.Terminal:
 		return s.runInteractive(ctx)
 	}
-	return s.script(ctx)
+	return s.runScript(ctx)
 }
 
-// script runs the commands from the input, one for each line, as zkCli does without a terminal. It
-// returns the exit code of the last command.
-func (s *shell) script(ctx context.Context) int {
+// runScript runs the commands from the input, one for each line, as zkCli does without a terminal.
+// It returns the exit code of the last command.
+func (s *shell) runScript(ctx context.Context) int {
 	if s.o.Compat {
 		fmt.Fprint(s.out, "Welcome to ZooKeeper!\nJLine support is disabled\n")
 	}
@@ -96,7 +96,7 @@ func (s *shell) script(ctx context.Context) int {
 	for !s.quit && ctx.Err() == nil {
 		line, err := lines.ReadString('\n')
 		if line = trimEOL(line); line != "" {
-			code = s.line(ctx, line)
+			code = s.runLine(ctx, line)
 		}
 		if err == io.EOF {
 			break

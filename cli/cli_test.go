@@ -530,10 +530,10 @@ func TestConfigTexts(t *testing.T) {
 	if got := clientConfig(""); got != " " {
 		t.Errorf("%q", got)
 	}
-	if got, want := members(text+" tickTime=5\n"), "server.1=h:1:2:participant;k:3,server.2=h:4:5:observer;6,server.3=h:7:8,group.1=1:2"; got != want {
+	if got, want := parseMembers(text+" tickTime=5\n"), "server.1=h:1:2:participant;k:3,server.2=h:4:5:observer;6,server.3=h:7:8,group.1=1:2"; got != want {
 		t.Errorf("%q", got)
 	}
-	if got := members("group.1=1\n"); got != "" {
+	if got := parseMembers("group.1=1\n"); got != "" {
 		t.Errorf("%q", got)
 	}
 }

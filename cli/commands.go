@@ -12,15 +12,15 @@ import (
 
 // command is one command of the shell.
 type command struct {
-	name    string
-	args    string // arguments as the usage shows them
-	help    string // one line
-	flags   []flag
-	min     int  // minimum number of arguments
-	local   bool // needs no session
-	noFlags bool // words with a dash are arguments
-	ours    bool // does not exist in zkCli
-	run     func(context.Context, *call) error
+	name      string
+	args      string // arguments as the usage shows them
+	help      string // one line
+	flags     []flag
+	min       int  // minimum number of arguments
+	local     bool // needs no session
+	noFlags   bool // words with a dash are arguments
+	extension bool // does not exist in zkCli
+	run       func(context.Context, *call) error
 }
 
 var (
@@ -30,7 +30,7 @@ var (
 	fileFlag    = flag{"f", "file", "read the data from a file, or with - from standard input"}
 )
 
-// commands maps names to commands.
+// commands is filled in init, because help and redo refer to it.
 var commands map[string]*command
 
 func init() {
@@ -51,8 +51,8 @@ var oldNames = map[string]struct {
 	"rmr": {[]string{"deleteall"}, "The command 'rmr' has been deprecated. Please use 'deleteall' instead."},
 }
 
-// names returns the sorted names of all commands.
-func names() []string { return slices.Sorted(maps.Keys(commands)) }
+// commandNames returns the sorted names of all commands.
+func commandNames() []string { return slices.Sorted(maps.Keys(commands)) }
 
 // synopsis returns the command with its flags and arguments.
 func (c *command) synopsis() string {
@@ -71,19 +71,19 @@ func (c *command) synopsis() string {
 	return b.String()
 }
 
-// wrong returns the error for wrong arguments. It shows the synopsis.
-func (c *command) wrong() error { return &usageError{"Usage: " + c.synopsis()} }
+// usageError returns the error for wrong arguments. It shows the synopsis.
+func (c *command) usageError() error { return &usageError{"Usage: " + c.synopsis()} }
 
 // similarCommand returns the command that is most similar to a misspelt name. It returns "" if
 // every command differs in more than two letters.
 func similarCommand(name string) string {
-	for _, n := range names() {
+	for _, n := range commandNames() {
 		if strings.EqualFold(n, name) {
 			return n
 		}
 	}
 	best, least := "", 3
-	for _, n := range names() {
+	for _, n := range commandNames() {
 		if d := levenshtein.ComputeDistance(strings.ToLower(n), strings.ToLower(name)); d < least && d < len(name) {
 			best, least = n, d
 		}
@@ -108,16 +108,16 @@ func help(_ context.Context, k *call) error {
 		}
 		return k.emit(map[string]string{"command": c.name, "usage": c.synopsis(), "help": c.help}, b.String())
 	}
-	for _, ours := range []bool{false, true} {
-		if ours {
+	for _, extension := range []bool{false, true} {
+		if extension {
 			b.WriteString("\nNot in zkCli:\n")
 		}
-		for _, n := range names() {
-			if c := commands[n]; c.ours == ours {
+		for _, n := range commandNames() {
+			if c := commands[n]; c.extension == extension {
 				fmt.Fprintf(&b, "  %-22s %s\n", n, c.help)
 			}
 		}
 	}
 	b.WriteString("\nUse help COMMAND to list the flags of a command.\n")
-	return k.emit(names(), b.String())
+	return k.emit(commandNames(), b.String())
 }

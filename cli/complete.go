@@ -13,8 +13,8 @@ import (
 	"zebu/internal/terminal"
 )
 
-// completionWait is the timeout for requests to the server during completion. Tests raise it.
-var completionWait = time.Second
+// completionTimeout is the timeout for requests to the server during completion. Tests raise it.
+var completionTimeout = time.Second
 
 // statLimit is the largest number of nodes for which completion checks whether they have children.
 // If there are more, it checks none.
@@ -48,7 +48,7 @@ func (s *shell) candidates(text string) (values, descriptions []string) {
 	}
 	switch {
 	case len(words) == 0 || len(words) == 1 && words[0] == "help":
-		for _, n := range names() {
+		for _, n := range commandNames() {
 			if len(n) >= len(last) && strings.EqualFold(n[:len(last)], last) {
 				values, descriptions = append(values, n), append(descriptions, commands[n].help)
 			}
@@ -61,20 +61,21 @@ func (s *shell) candidates(text string) (values, descriptions []string) {
 			}
 		}
 	case strings.HasPrefix(last, "/") || last == "" && strings.Contains(commands[words[0]].args, "path"):
-		values = s.paths(last)
+		values = s.completePaths(last)
 		descriptions = make([]string, len(values))
 	}
 	return values, descriptions
 }
 
-// paths returns the nodes whose paths begin with prefix, without their descendants. It appends a
-// slash to nodes that have children. [withoutSlash] removes the slash before the command runs.
-func (s *shell) paths(prefix string) []string {
+// completePaths returns the nodes whose paths begin with prefix, without their descendants. It
+// appends a slash to nodes that have children. [withoutSlash] removes the slash before the command
+// runs.
+func (s *shell) completePaths(prefix string) []string {
 	c := s.client()
 	if c == nil || !c.State().Alive() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), completionWait)
+	ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 	defer cancel()
 	dir := parent(prefix)
 	children, _, err := c.Children(ctx, dir, false)

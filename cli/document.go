@@ -32,8 +32,8 @@ type documentNode struct {
 	ACL    []aclJSON `json:"acl,omitempty" yaml:"acl,omitempty"`
 }
 
-// exported converts a node for an export.
-func exported(path string, c content, acl bool) documentNode {
+// exportNode converts a node for an export.
+func exportNode(path string, c content, acl bool) documentNode {
 	var v nodeJSON
 	v.setData(c.data)
 	n := documentNode{Path: path, Data: v.Data, Base64: v.Base64}

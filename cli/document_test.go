@@ -44,7 +44,7 @@ func randomPath(r *rand.Rand) string {
 func documentOf(nodes map[string]content) document {
 	doc := document{Root: "/app"}
 	for _, p := range slices.Sorted(maps.Keys(nodes)) {
-		doc.Nodes = append(doc.Nodes, exported(p, nodes[p], true))
+		doc.Nodes = append(doc.Nodes, exportNode(p, nodes[p], true))
 	}
 	return doc
 }

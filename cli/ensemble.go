@@ -31,7 +31,7 @@ var ensembleCommands = []command{
 func config(ctx context.Context, k *call) error {
 	data, s, err := k.c.Config(ctx, k.has("w"))
 	if err != nil {
-		return at("/zookeeper/config", err)
+		return withPath("/zookeeper/config", err)
 	}
 	text := string(data)
 	switch {
@@ -78,7 +78,7 @@ func reconfig(ctx context.Context, k *call) error {
 	whole, parts := k.has("file") || k.has("members"), k.has("add") || k.has("remove")
 	switch {
 	case !whole && !parts:
-		return k.cmd.wrong()
+		return k.cmd.usageError()
 	case whole && parts:
 		return &usageError{"-file and -members name all members and cannot be used together with -add or -remove"}
 	case k.has("file") && k.has("members"):
@@ -103,13 +103,13 @@ func reconfig(ctx context.Context, k *call) error {
 		if err != nil {
 			return &usageError{err.Error()}
 		}
-		if r.Members = members(string(text)); r.Members == "" {
+		if r.Members = parseMembers(string(text)); r.Members == "" {
 			return &usageError{file + " has no line server.N=…"}
 		}
 	}
 	data, s, err := k.c.Reconfig(ctx, r)
 	if err != nil {
-		return at("", err)
+		return withPath("", err)
 	}
 	text := "Committed new configuration:\n" + string(data) + "\n"
 	v := struct {
@@ -123,9 +123,9 @@ func reconfig(ctx context.Context, k *call) error {
 	return k.emit(v, text)
 }
 
-// members returns the server, group and weight lines of a configuration file, joined by commas. It
-// returns "" if there is no server line.
-func members(text string) string {
+// parseMembers returns the server, group and weight lines of a configuration file, joined by
+// commas. It returns "" if there is no server line.
+func parseMembers(text string) string {
 	var lines []string
 	servers := false
 	for _, line := range strings.Split(text, "\n") {

@@ -45,8 +45,8 @@ type nodeError struct {
 func (e *nodeError) Error() string { return messageOf(e.err, e.path) }
 func (e *nodeError) Unwrap() error { return e.err }
 
-// at adds the path of the node to an error, unless the error has one already.
-func at(path string, err error) error {
+// withPath adds the path of the node to an error, unless the error has one already.
+func withPath(path string, err error) error {
 	var already *nodeError
 	if err == nil || errors.As(err, &already) {
 		return err
@@ -55,8 +55,8 @@ func at(path string, err error) error {
 }
 
 var (
-	// errNo ends a command with [ExitNo], without a message.
-	errNo = errors.New("no")
+	// errExitNo ends a command with [ExitNo], without a message.
+	errExitNo = errors.New("no")
 	// errNotConnected is returned by commands that run after close.
 	errNotConnected = errors.New("not connected")
 )
@@ -78,10 +78,10 @@ var messages = map[proto.ErrCode]string{
 func messageOf(err error, path string) string {
 	var code proto.ErrCode
 	var lost *client.ConnectionError
-	var otherwise *noSuchNode
+	var noNode *noSuchNode
 	switch {
-	case errors.As(err, &otherwise):
-		return otherwise.text
+	case errors.As(err, &noNode):
+		return noNode.text
 	case errors.As(err, &lost):
 		return fmt.Sprintf("KeeperErrorCode = ConnectionLoss for %s (%v)", path, lost)
 	case !errors.As(err, &code):
@@ -183,9 +183,9 @@ func describe(err error) failure {
 	case errors.As(err, &code):
 		f.Code = code.String()
 		hint := hints[code]
-		var orphan *missingParent
-		if errors.As(err, &orphan) {
-			hint = "Create its parent " + orphan.parent + " first."
+		var noParent *missingParent
+		if errors.As(err, &noParent) {
+			hint = "Create its parent " + noParent.parent + " first."
 		} else if code == proto.ErrNoNode && f.Path != "" && f.Path != "/" {
 			hint = "Use ls " + parent(f.Path) + " to see the existing nodes."
 		}
@@ -209,8 +209,8 @@ func parent(path string) string {
 	return "/"
 }
 
-// code returns the exit code for err.
-func (s *shell) code(err error) int {
+// exitCode returns the exit code for err.
+func (s *shell) exitCode(err error) int {
 	if !s.o.Compat {
 		return exitCode(err)
 	}
@@ -231,7 +231,7 @@ func exitCode(err error) int {
 	var path *client.PathError
 	var unknown *unknownCommand
 	switch {
-	case errors.Is(err, errNo):
+	case errors.Is(err, errExitNo):
 		return ExitNo
 	case errors.As(err, &usage), errors.As(err, &path):
 		return ExitUsage

@@ -14,7 +14,7 @@ type flag struct {
 // outputFlag is accepted by every command.
 var outputFlag = flag{"o", "json|text", "output format"}
 
-func (c *command) flag(name string) *flag {
+func (c *command) lookupFlag(name string) *flag {
 	for i := range c.flags {
 		if c.flags[i].name == name {
 			return &c.flags[i]
@@ -72,10 +72,10 @@ func parseFlags(c *command, words []string) (map[string]string, []string, error)
 // match returns the flag at the beginning of names, and the letters that follow it. It tries the
 // whole word first, then the first letter.
 func (c *command) match(names string) (f *flag, rest string) {
-	if f = c.flag(names); f != nil {
+	if f = c.lookupFlag(names); f != nil {
 		return f, ""
 	}
-	if f = c.flag(names[:1]); f != nil {
+	if f = c.lookupFlag(names[:1]); f != nil {
 		return f, names[1:]
 	}
 	if names[0] == 'o' {

@@ -9,20 +9,20 @@ import (
 	"strings"
 )
 
-// keptLines is the number of commands that a new shell loads from the history file.
-const keptLines = 1000
+// maxHistoryLines is the number of commands that a new shell loads from the history file.
+const maxHistoryLines = 1000
 
-// pastLines is the history for the line editor: the commands of this and of earlier runs. It
+// lineHistory is the history for the line editor: the commands of this and of earlier runs. It
 // implements readline's History interface.
-type pastLines struct {
+type lineHistory struct {
 	file  string // "" if the history ends with this run
 	lines []string
 }
 
-// newHistory loads the history file. If the file has more than twice keptLines lines, it shortens
-// the file. If the file cannot be read, the shell runs without it.
-func newHistory(file string) *pastLines {
-	h := &pastLines{file: file}
+// newHistory loads the history file. If the file has more than twice maxHistoryLines lines, it
+// shortens the file. If the file cannot be read, the shell runs without it.
+func newHistory(file string) *lineHistory {
+	h := &lineHistory{file: file}
 	if file == "" {
 		return h
 	}
@@ -39,9 +39,9 @@ func newHistory(file string) *pastLines {
 			h.lines = append(h.lines, string(line))
 		}
 	}
-	if n := len(h.lines); n > keptLines {
-		h.lines = h.lines[n-keptLines:]
-		if n > 2*keptLines {
+	if n := len(h.lines); n > maxHistoryLines {
+		h.lines = h.lines[n-maxHistoryLines:]
+		if n > 2*maxHistoryLines {
 			_ = os.WriteFile(file, []byte(strings.Join(h.lines, "\n")+"\n"), 0o600)
 		}
 	}
@@ -50,7 +50,7 @@ func newHistory(file string) *pastLines {
 
 // Write appends a line, unless it repeats the last one. It does not write addauth commands to the
 // file, because they contain credentials.
-func (h *pastLines) Write(line string) (int, error) {
+func (h *lineHistory) Write(line string) (int, error) {
 	line = strings.TrimSpace(line)
 	if line == "" || strings.ContainsAny(line, "\r\n") || len(h.lines) > 0 && h.lines[len(h.lines)-1] == line {
 		return len(h.lines), nil
@@ -75,7 +75,7 @@ func (h *pastLines) Write(line string) (int, error) {
 }
 
 // GetLine returns line i, counted from 0.
-func (h *pastLines) GetLine(i int) (string, error) {
+func (h *lineHistory) GetLine(i int) (string, error) {
 	if i < 0 || i >= len(h.lines) {
 		return "", fmt.Errorf("no line %d in the history", i)
 	}
@@ -83,7 +83,7 @@ func (h *pastLines) GetLine(i int) (string, error) {
 }
 
 // Len returns the number of lines.
-func (h *pastLines) Len() int { return len(h.lines) }
+func (h *lineHistory) Len() int { return len(h.lines) }
 
 // Dump returns all lines.
-func (h *pastLines) Dump() any { return h.lines }
+func (h *lineHistory) Dump() any { return h.lines }

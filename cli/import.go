@@ -27,8 +27,8 @@ type importer struct {
 	// from has the current nodes, and to those of the file, by relative path.
 	from, to map[string]content
 	done     map[string]int // number of acknowledged steps, by difference.Change
-	// maybe is the number of steps that may have been executed, though no response arrived.
-	maybe int
+	// unconfirmed is the number of steps that may have been executed, though no response arrived.
+	unconfirmed int
 }
 
 func importTree(ctx context.Context, k *call) error {
@@ -37,15 +37,15 @@ func importTree(ctx context.Context, k *call) error {
 		return err
 	}
 	if n := countMasked(to); n > 0 {
-		k.note("%s an x instead of a password hash, which the server did not show to the export. "+
-			"These users have no access.", counted(n, "ACL has", "ACLs have"))
+		k.printInfo("%s an x instead of a password hash, which the server did not show to the export. "+
+			"These users have no access.", pluralize(n, "ACL has", "ACLs have"))
 	}
 	im := &importer{call: k, root: doc.Root, to: to, done: map[string]int{}}
 	if len(k.args) > 1 {
 		im.root = k.args[1]
 	}
-	im.from, err = subtree(ctx, k.c, im.root, true, true)
-	if gone(err) {
+	im.from, err = readSubtree(ctx, k.c, im.root, true, true)
+	if isNoNode(err) {
 		im.from, err = map[string]content{}, nil
 	}
 	if err != nil {
@@ -63,7 +63,7 @@ func importTree(ctx context.Context, k *call) error {
 	if k.has("n") {
 		format = "%d to create, %d to change, %d to delete, %d unchanged"
 	}
-	k.note(format, im.done["added"], im.done["changed"], im.done["removed"], len(to)-im.done["added"]-im.done["changed"])
+	k.printInfo(format, im.done["added"], im.done["changed"], im.done["removed"], len(to)-im.done["added"]-im.done["changed"])
 	return nil
 }
 
@@ -71,11 +71,11 @@ func importTree(ctx context.Context, k *call) error {
 func (im *importer) reportStopped(steps int) {
 	done := im.done["added"] + im.done["changed"] + im.done["removed"]
 	unknown := ""
-	if im.maybe > 0 {
+	if im.unconfirmed > 0 {
 		unknown = fmt.Sprintf(" %d more changes may have been made: the server did not answer.",
-			im.maybe)
+			im.unconfirmed)
 	}
-	im.note("The import stopped after %d of %d changes.%s Run it again to continue.",
+	im.printInfo("The import stopped after %d of %d changes.%s Run it again to continue.",
 		done, steps, unknown)
 }
 
@@ -123,29 +123,29 @@ func (im *importer) size(d difference) int {
 // runBatch executes steps in one transaction. If the transaction fails, it executes them one by one
 // up to the first that fails, so that the error names the node and the steps before it are done.
 func (im *importer) runBatch(ctx context.Context, steps []difference) error {
-	unsure := false // the transaction may have been executed
+	maybeDone := false // the transaction may have been executed
 	if len(steps) > 1 {
 		err := im.c.Multi(ctx, im.ops(steps))
 		if err == nil {
 			return im.setACLs(ctx, steps)
 		}
-		if unsure = isOutcomeUnknown(err); unsure {
-			im.maybe = len(steps)
+		if maybeDone = isOutcomeUnknown(err); maybeDone {
+			im.unconfirmed = len(steps)
 			if ctx.Err() != nil {
 				return err
 			}
-			im.note("Connection lost. Reconnecting for up to %v.", im.o.Timeout)
+			im.printInfo("Connection lost. Reconnecting for up to %v.", im.o.Timeout)
 		}
 	}
 	for _, d := range steps {
-		if err := im.one(ctx, d, unsure); err != nil {
-			if isOutcomeUnknown(err) && !unsure {
-				im.maybe = 1
+		if err := im.runStep(ctx, d, maybeDone); err != nil {
+			if isOutcomeUnknown(err) && !maybeDone {
+				im.unconfirmed = 1
 			}
-			return at(absolute(im.root, d.Path), err)
+			return withPath(absolute(im.root, d.Path), err)
 		}
-		if unsure {
-			im.maybe--
+		if maybeDone {
+			im.unconfirmed--
 		}
 		if err := im.report(d); err != nil {
 			return err
@@ -196,7 +196,7 @@ func (im *importer) setACLs(ctx context.Context, steps []difference) error {
 			group.Go(func() error {
 				path := absolute(im.root, d.Path)
 				_, err := im.c.SetACL(ctx, path, want.acl, client.AnyVersion)
-				errs[i] = at(path, err)
+				errs[i] = withPath(path, err)
 				return nil
 			})
 		}
@@ -208,7 +208,7 @@ func (im *importer) setACLs(ctx context.Context, steps []difference) error {
 		case errs[i] == nil:
 			first = cmp.Or(first, im.report(d))
 		case isOutcomeUnknown(errs[i]):
-			im.maybe++
+			im.unconfirmed++
 			fallthrough
 		default:
 			first = cmp.Or(first, errs[i])
@@ -217,14 +217,14 @@ func (im *importer) setACLs(ctx context.Context, steps []difference) error {
 	return first
 }
 
-// one executes a single step. If unsure is set, an earlier transaction may have executed it
-// already, and one accepts that.
-func (im *importer) one(ctx context.Context, d difference, unsure bool) error {
+// runStep executes a single step. If maybeDone is set, an earlier transaction may have executed it
+// already, which is not an error.
+func (im *importer) runStep(ctx context.Context, d difference, maybeDone bool) error {
 	path, have, want := absolute(im.root, d.Path), im.from[d.Path], im.to[d.Path]
 	switch d.Change {
 	case "removed":
 		err := im.c.Delete(ctx, path, client.AnyVersion)
-		if unsure && gone(err) {
+		if maybeDone && isNoNode(err) {
 			return nil
 		}
 		return err
@@ -234,12 +234,12 @@ func (im *importer) one(ctx context.Context, d difference, unsure bool) error {
 			n.ACL = client.OpenACL()
 		}
 		_, _, err := im.c.Create(ctx, n)
-		if gone(err) {
+		if isNoNode(err) {
 			if err = makeParents(ctx, im.c, path); err == nil {
 				_, _, err = im.c.Create(ctx, n)
 			}
 		}
-		if unsure && errors.Is(err, proto.ErrNodeExists) {
+		if maybeDone && errors.Is(err, proto.ErrNodeExists) {
 			if data, _, gerr := im.c.Get(ctx, path, false); gerr == nil && sameData(data, want.data) {
 				return nil // the transaction has created it
 			}

@@ -15,7 +15,7 @@ import (
 )
 
 // startProxy forwards connections to a server. It calls pass for every request. If pass returns an
-// error, the proxy closes the connection. If the error is errAnswerLost, it first lets the server
+// error, the proxy closes the connection. If the error is errReplyLost, it first lets the server
 // execute the request.
 func startProxy(t *testing.T, server string, pass func(op proto.OpCode, size int) error) string {
 	t.Helper()
@@ -40,7 +40,7 @@ func startProxy(t *testing.T, server string, pass func(op proto.OpCode, size int
 	return l.Addr().String()
 }
 
-var errAnswerLost = fmt.Errorf("the answer is lost")
+var errReplyLost = fmt.Errorf("the answer is lost")
 
 func proxyConn(t *testing.T, client net.Conn, server string, pass func(op proto.OpCode, size int) error) {
 	defer client.Close()
@@ -71,7 +71,7 @@ func proxyConn(t *testing.T, client net.Conn, server string, pass func(op proto.
 			op := proto.OpCode(int32(binary.BigEndian.Uint32(frame[8:])))
 			switch err := pass(op, len(frame)); err {
 			case nil:
-			case errAnswerLost:
+			case errReplyLost:
 				client.(*net.TCPConn).CloseWrite() // the client gets no response
 				back.Write(frame)
 				waitForIdle(t, server)
@@ -151,7 +151,7 @@ func TestImportAfterConnectionLoss(t *testing.T) {
 		},
 		"answers lost": func(size int) error {
 			if size > 9000 {
-				return errAnswerLost
+				return errReplyLost
 			}
 			return nil
 		},

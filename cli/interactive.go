@@ -30,12 +30,12 @@ type editor struct {
 // printKey is an escape sequence that no keyboard sends.
 const printKey = "\x1b[9917~"
 
-// queuedTexts is the capacity of the queue. If it is full, text is printed over the line being
+// maxQueuedTexts is the capacity of the queue. If it is full, text is printed over the line being
 // edited.
-const queuedTexts = 1024
+const maxQueuedTexts = 1024
 
 func newEditor(s *shell) *editor {
-	e := &editor{rl: readline.NewShell(inputrc.WithApp("zebu")), out: s.out, queued: make(chan string, queuedTexts)}
+	e := &editor{rl: readline.NewShell(inputrc.WithApp("zebu")), out: s.out, queued: make(chan string, maxQueuedTexts)}
 	// The library can ask the terminal for the position of the cursor. Not every terminal answers,
 	// and the library would take input that was typed early for the answer.
 	_ = e.rl.Config.Set("cursor-position-probe", false)
@@ -111,8 +111,9 @@ func (e *editor) drain() string {
 	}
 }
 
-// line reads one line. It returns io.EOF at the end of the input, and an empty line after Ctrl-C.
-func (e *editor) line() (string, error) {
+// nextLine reads one line. It returns io.EOF at the end of the input, and an empty line after
+// Ctrl-C.
+func (e *editor) nextLine() (string, error) {
 	e.editing.Store(true)
 	line, err := e.readLine()
 	e.editing.Store(false)
@@ -146,7 +147,7 @@ func (s *shell) runInteractive(ctx context.Context) int {
 			"history, Ctrl-D exits.")
 	e := newEditor(s)
 	for !s.quit && ctx.Err() == nil {
-		line, err := e.line()
+		line, err := e.nextLine()
 		if err != nil {
 			if !errors.Is(err, io.EOF) {
 				return s.fail(fmt.Errorf("read the terminal: %w", err))

@@ -96,8 +96,8 @@ type nodeJSON struct {
 	Stat     *statJSON `json:"stat,omitempty" yaml:"-"`
 }
 
-// result prints v or text. With -s it adds the metadata s.
-func (k *call) result(v nodeJSON, text string, s proto.Stat) error {
+// emitWithStat prints v or text. With -s it adds the metadata s.
+func (k *call) emitWithStat(v nodeJSON, text string, s proto.Stat) error {
 	if k.has("s") {
 		v.Stat = statOf(s)
 		text += statText(s)
@@ -105,13 +105,13 @@ func (k *call) result(v nodeJSON, text string, s proto.Stat) error {
 	return k.emit(v, text)
 }
 
-// oldVersion returns the version from -v, or from argument i, where ZooKeeper 3.4 expected it. In
-// [Options.Compat] mode it ignores the argument, as zkCli has done since 3.5.
-func (k *call) oldVersion(i int, usage string) (int32, error) {
+// legacyVersion returns the version from -v, or from argument i, where ZooKeeper 3.4 expected it.
+// In [Options.Compat] mode it ignores the argument, as zkCli has done since 3.5.
+func (k *call) legacyVersion(i int, usage string) (int32, error) {
 	if len(k.args) <= i || k.has("v") {
 		return k.version()
 	}
-	k.note("'%s [version]' has been deprecated. Please use '%s' instead.", k.cmd.name+" "+k.cmd.args, usage)
+	k.printInfo("'%s [version]' has been deprecated. Please use '%s' instead.", k.cmd.name+" "+k.cmd.args, usage)
 	if k.o.Compat {
 		return client.AnyVersion, nil
 	}
@@ -125,7 +125,7 @@ func (k *call) oldVersion(i int, usage string) (int32, error) {
 // legacyWatch reports whether to set a watch: with -w, or in zkCli's old form "path watch".
 func (k *call) legacyWatch(usage string) bool {
 	if len(k.args) > 1 {
-		k.note("'%s path [watch]' has been deprecated. Please use '%s' instead.", k.cmd.name, usage)
+		k.printInfo("'%s path [watch]' has been deprecated. Please use '%s' instead.", k.cmd.name, usage)
 		return true
 	}
 	return k.has("w")
@@ -136,11 +136,11 @@ func ls(ctx context.Context, k *call) error {
 	watch := k.legacyWatch("ls [-w] path")
 	if k.has("R") {
 		if _, _, err := k.c.Get(ctx, path, watch); err != nil {
-			return at(path, err)
+			return withPath(path, err)
 		}
 		n, err := fetch(ctx, k.c, path, walkOptions{watch: watch})
 		if err != nil {
-			return at(path, err)
+			return withPath(path, err)
 		}
 		if err := k.emit(nodeJSON{Path: path}, path+"\n"); err != nil {
 			return err
@@ -149,12 +149,12 @@ func ls(ctx context.Context, k *call) error {
 	}
 	children, s, err := k.c.Children(ctx, path, watch)
 	if err != nil {
-		return at(path, err)
+		return withPath(path, err)
 	}
 	if children == nil {
 		children = []string{}
 	}
-	return k.result(nodeJSON{Path: path, Children: &children}, "["+strings.Join(children, ", ")+"]\n", s)
+	return k.emitWithStat(nodeJSON{Path: path, Children: &children}, "["+strings.Join(children, ", ")+"]\n", s)
 }
 
 // listBelow prints the children of a node, and then the descendants of each child. This is zkCli's
@@ -186,7 +186,7 @@ func get(ctx context.Context, k *call) error {
 	path := k.args[0]
 	data, s, err := k.c.Get(ctx, path, k.legacyWatch("get [-s] [-w] path"))
 	if err != nil {
-		return at(path, err)
+		return withPath(path, err)
 	}
 	v := nodeJSON{Path: path}
 	if v.setData(data); data == nil {
@@ -202,7 +202,7 @@ func get(ctx context.Context, k *call) error {
 	case k.has("b"):
 		text = base64.StdEncoding.EncodeToString(data)
 	}
-	return k.result(v, text+"\n", s)
+	return k.emitWithStat(v, text+"\n", s)
 }
 
 // hexDump returns a hex dump in zkCli's format: 16 bytes a line, with their offset and their ASCII
@@ -260,7 +260,7 @@ func (k *call) data(i int) ([]byte, error) {
 	if i >= len(k.args) {
 		return nil, nil
 	}
-	if k.cmd.flag("b") != nil && k.has("b") {
+	if k.cmd.lookupFlag("b") != nil && k.has("b") {
 		data, err := base64.StdEncoding.DecodeString(k.args[i])
 		if err != nil {
 			return nil, &usageError{"the data is not base64: " + err.Error()}
@@ -272,7 +272,7 @@ func (k *call) data(i int) ([]byte, error) {
 
 func set(ctx context.Context, k *call) error {
 	if len(k.args) < 2 && !k.has("f") {
-		return k.cmd.wrong()
+		return k.cmd.usageError()
 	}
 	path := k.args[0]
 	data, err := k.data(1)
@@ -283,18 +283,18 @@ func set(ctx context.Context, k *call) error {
 	if k.has("f") {
 		after = 1
 	}
-	version, err := k.oldVersion(after, "set [-s] [-v version] path data")
+	version, err := k.legacyVersion(after, "set [-s] [-v version] path data")
 	if err != nil {
 		return err
 	}
 	s, err := k.c.Set(ctx, path, data, version)
 	if err != nil {
-		return at(path, err)
+		return withPath(path, err)
 	}
 	if k.json {
 		return k.emit(nodeJSON{Path: path, Stat: statOf(s)}, "")
 	}
-	return k.result(nodeJSON{Path: path}, "", s)
+	return k.emitWithStat(nodeJSON{Path: path}, "", s)
 }
 
 // mode returns the create mode and the TTL that the flags select.
@@ -350,14 +350,14 @@ func create(ctx context.Context, k *call) error {
 	made, _, err := k.c.Create(ctx, n)
 	if err != nil {
 		if p := parent(path); err == proto.ErrNoNode {
-			return &missingParent{at(path, err), p}
+			return &missingParent{withPath(path, err), p}
 		}
-		return at(path, err)
+		return withPath(path, err)
 	}
 	if k.json {
 		return k.emit(nodeJSON{Path: made}, "")
 	}
-	k.note("Created %s", made)
+	k.printInfo("Created %s", made)
 	return nil
 }
 
@@ -370,17 +370,17 @@ type missingParent struct {
 func (e *missingParent) Unwrap() error { return e.error }
 
 func deleteNode(ctx context.Context, k *call) error {
-	version, err := k.oldVersion(1, "delete [-v version] path")
+	version, err := k.legacyVersion(1, "delete [-v version] path")
 	if err != nil {
 		return err
 	}
-	return k.done(k.args[0], k.c.Delete(ctx, k.args[0], version))
+	return k.emitPath(k.args[0], k.c.Delete(ctx, k.args[0], version))
 }
 
-// done ends a command that has no text output. In JSON it prints the path.
-func (k *call) done(path string, err error) error {
+// emitPath ends a command that has no text output. In JSON it prints the path.
+func (k *call) emitPath(path string, err error) error {
 	if err != nil {
-		return at(path, err)
+		return withPath(path, err)
 	}
 	if k.json {
 		return k.emit(nodeJSON{Path: path}, "")
@@ -406,10 +406,10 @@ func deleteAll(ctx context.Context, k *call) error {
 	if size <= 0 {
 		for _, p := range tree {
 			if err := k.c.Delete(ctx, p, client.AnyVersion); err != nil {
-				return at(p, err)
+				return withPath(p, err)
 			}
 		}
-		return k.done(path, nil)
+		return k.emitPath(path, nil)
 	}
 	for len(tree) > 0 && err == nil {
 		batch := tree[:min(int(size), len(tree))]
@@ -417,27 +417,27 @@ func deleteAll(ctx context.Context, k *call) error {
 		err = k.c.DeleteAll(ctx, batch)
 	}
 	if err != nil {
-		k.note("Failed to delete some node(s) in the subtree!")
+		k.printInfo("Failed to delete some node(s) in the subtree!")
 		if k.o.Compat {
 			return nil // zkCli reports success too
 		}
-		return at(path, err)
+		return withPath(path, err)
 	}
-	return k.done(path, nil)
+	return k.emitPath(path, nil)
 }
 
 func stat(ctx context.Context, k *call) error {
 	path := k.args[0]
 	s, err := k.c.Exists(ctx, path, k.legacyWatch("stat [-w] path"))
 	if err != nil {
-		return at(path, err)
+		return withPath(path, err)
 	}
 	return k.emit(nodeJSON{Path: path, Stat: statOf(s)}, statText(s))
 }
 
 func syncPath(ctx context.Context, k *call) error {
 	if err := k.c.Sync(ctx, k.args[0]); err != nil {
-		return at(k.args[0], err)
+		return withPath(k.args[0], err)
 	}
 	return k.emit(nodeJSON{Path: k.args[0]}, "Sync is OK\n")
 }
@@ -449,7 +449,7 @@ func getEphemerals(ctx context.Context, k *call) error {
 	}
 	paths, err := k.c.Ephemerals(ctx, prefix)
 	if err != nil {
-		return at(prefix, err)
+		return withPath(prefix, err)
 	}
 	if paths == nil {
 		paths = []string{}
@@ -460,7 +460,7 @@ func getEphemerals(ctx context.Context, k *call) error {
 func getAllChildrenNumber(ctx context.Context, k *call) error {
 	n, err := k.c.Descendants(ctx, k.args[0])
 	if err != nil {
-		return at(k.args[0], err)
+		return withPath(k.args[0], err)
 	}
 	return k.emit(map[string]any{"path": k.args[0], "count": n}, strconv.Itoa(n)+"\n")
 }

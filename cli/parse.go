@@ -219,9 +219,9 @@ func checkExport(tree *yaml.Node) error {
 		tree = tree.Content[0]
 	}
 	err := checkRoot(tree)
-	var shape *formatError
-	if errors.As(err, &shape) {
-		shape.json = isJSON
+	var formatErr *formatError
+	if errors.As(err, &formatErr) {
+		formatErr.json = isJSON
 	}
 	return err
 }
@@ -255,9 +255,9 @@ func checkRoot(tree *yaml.Node) error {
 	})
 }
 
-// fieldsOf returns the values of an object by key. The first keys, as many as necessary says, are
-// required. The others are optional.
-func fieldsOf(n *yaml.Node, what string, keys []string, necessary int) (map[string]*yaml.Node, error) {
+// fieldsOf returns the values of an object by key. The object must have keys[:required], and may
+// have the other keys.
+func fieldsOf(n *yaml.Node, what string, keys []string, required int) (map[string]*yaml.Node, error) {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
 	}
@@ -280,7 +280,7 @@ func fieldsOf(n *yaml.Node, what string, keys []string, necessary int) (map[stri
 		}
 		fields[key.Value] = value
 	}
-	for _, key := range keys[:necessary] {
+	for _, key := range keys[:required] {
 		if fields[key] == nil && !merged {
 			return nil, formatErrorf(n, "%s has no %q", what, key)
 		}

@@ -79,8 +79,8 @@ func (q quota) String() string {
 	return text
 }
 
-// quotaAt returns the node that stores the quota of path, as an absolute path without chroot.
-func (k *call) quotaAt(path string) string {
+// quotaPath returns the node that stores the quota of path, as an absolute path without chroot.
+func (k *call) quotaPath(path string) string {
 	if path == "/" {
 		path = ""
 	}
@@ -89,7 +89,7 @@ func (k *call) quotaAt(path string) string {
 
 func setQuota(ctx context.Context, k *call) error {
 	path := k.args[0]
-	if below(path, quotaRoot) {
+	if inSubtree(path, quotaRoot) {
 		return &usageError{"cannot set a quota under the path: " + quotaRoot}
 	}
 	want := quota{"count": -1, "bytes": -1, "countHardLimit": -1, "byteHardLimit": -1}
@@ -112,35 +112,35 @@ func setQuota(ctx context.Context, k *call) error {
 		want[key] = n
 	}
 	if !given {
-		return k.cmd.wrong()
+		return k.cmd.usageError()
 	}
 	if _, err := k.c.Exists(ctx, path, false); err != nil {
-		if gone(err) {
-			return at(path, &noSuchNode{path + " does not exist."})
+		if isNoNode(err) {
+			return withPath(path, &noSuchNode{path + " does not exist."})
 		}
-		return at(path, err)
+		return withPath(path, err)
 	}
-	c, where := k.c.Absolute(), k.quotaAt(path)
-	if err := k.otherQuotas(ctx, c, path, where); err != nil {
+	c, quotaPath := k.c.Absolute(), k.quotaPath(path)
+	if err := k.checkNestedQuotas(ctx, c, path, quotaPath); err != nil {
 		return err
 	}
-	have, err := readQuota(ctx, c, where+limitsNode)
-	if gone(err) {
-		return k.newQuota(ctx, c, path, where, want)
+	have, err := readQuota(ctx, c, quotaPath+limitsNode)
+	if isNoNode(err) {
+		return k.createQuota(ctx, c, path, quotaPath, want)
 	}
 	if err != nil {
-		return at(path, err)
+		return withPath(path, err)
 	}
 	for key, n := range want {
 		if n > -1 {
 			have[key] = n
 		}
 	}
-	if err := k.warnQuota(ctx, c, where, have); err != nil {
-		return at(path, err)
+	if err := k.warnQuota(ctx, c, quotaPath, have); err != nil {
+		return withPath(path, err)
 	}
-	_, err = c.Set(ctx, where+limitsNode, []byte(have.String()), client.AnyVersion)
-	return k.done(path, err)
+	_, err = c.Set(ctx, quotaPath+limitsNode, []byte(have.String()), client.AnyVersion)
+	return k.emitPath(path, err)
 }
 
 // noSuchNode has the text that zkCli's quota commands print instead of the usual message for a
@@ -152,45 +152,45 @@ func (e *noSuchNode) Error() string { return e.text }
 // Unwrap returns proto.ErrNoNode.
 func (e *noSuchNode) Unwrap() error { return proto.ErrNoNode }
 
-// otherQuotas returns an error if a node above or below path has a quota, because the server would
-// enforce only the deepest one.
-func (k *call) otherQuotas(ctx context.Context, c *client.Client, path, where string) error {
-	err := walkFrom(ctx, c, where, walkOptions{}, func(n *node) error {
-		if n.path != where && slices.Contains(n.children, limitsNode[1:]) {
+// checkNestedQuotas returns an error if a node above or below path has a quota, because the server
+// would enforce only the deepest one.
+func (k *call) checkNestedQuotas(ctx context.Context, c *client.Client, path, quotaPath string) error {
+	err := walkFrom(ctx, c, quotaPath, walkOptions{}, func(n *node) error {
+		if n.path != quotaPath && slices.Contains(n.children, limitsNode[1:]) {
 			return &usageError{fmt.Sprintf("%s has a child %s which has a quota", path, strings.TrimPrefix(n.path, quotaRoot))}
 		}
 		return nil
 	})
-	if err != nil && !gone(err) {
+	if err != nil && !isNoNode(err) {
 		return err
 	}
-	for up := parent(where); below(up, quotaRoot) && up != quotaRoot; up = parent(up) {
+	for up := parent(quotaPath); inSubtree(up, quotaRoot) && up != quotaRoot; up = parent(up) {
 		_, err := c.Exists(ctx, up+limitsNode, false)
 		if err == nil {
 			return &usageError{fmt.Sprintf("%s has a parent %s which has a quota", path, strings.TrimPrefix(up, quotaRoot))}
 		}
-		if !gone(err) {
-			return at(up, err)
+		if !isNoNode(err) {
+			return withPath(up, err)
 		}
 	}
 	return nil
 }
 
-// newQuota creates the nodes of a quota.
-func (k *call) newQuota(ctx context.Context, c *client.Client, path, where string, want quota) error {
-	if err := makeParents(ctx, c, where+limitsNode); err != nil {
+// createQuota creates the nodes of a quota.
+func (k *call) createQuota(ctx context.Context, c *client.Client, path, quotaPath string, want quota) error {
+	if err := makeParents(ctx, c, quotaPath+limitsNode); err != nil {
 		return err
 	}
 	for _, n := range []struct {
 		path string
 		q    quota
-	}{{where + limitsNode, want}, {where + statsNode, quota{"count": 0, "bytes": 0}}} {
+	}{{quotaPath + limitsNode, want}, {quotaPath + statsNode, quota{"count": 0, "bytes": 0}}} {
 		_, _, err := c.Create(ctx, client.Create{Path: n.path, Data: []byte(n.q.String()), ACL: client.OpenACL()})
 		if err != nil && err != proto.ErrNodeExists {
-			return at(n.path, err)
+			return withPath(n.path, err)
 		}
 	}
-	return k.done(path, k.warnQuota(ctx, c, where, want))
+	return k.emitPath(path, k.warnQuota(ctx, c, quotaPath, want))
 }
 
 // makeParents creates the missing ancestors of path.
@@ -200,14 +200,14 @@ func makeParents(ctx context.Context, c *client.Client, path string) error {
 		return nil
 	}
 	_, err := c.Exists(ctx, up, false)
-	if !gone(err) {
-		return at(up, err)
+	if !isNoNode(err) {
+		return withPath(up, err)
 	}
 	if err := makeParents(ctx, c, up); err != nil {
 		return err
 	}
 	if _, _, err := c.Create(ctx, client.Create{Path: up, ACL: client.OpenACL()}); err != nil && err != proto.ErrNodeExists {
-		return at(up, err)
+		return withPath(up, err)
 	}
 	return nil
 }
@@ -221,8 +221,8 @@ func readQuota(ctx context.Context, c *client.Client, path string) (quota, error
 }
 
 // warnQuota prints a warning if the current usage exceeds the limits.
-func (k *call) warnQuota(ctx context.Context, c *client.Client, where string, limits quota) error {
-	used, err := readQuota(ctx, c, where+statsNode)
+func (k *call) warnQuota(ctx context.Context, c *client.Client, quotaPath string, limits quota) error {
+	used, err := readQuota(ctx, c, quotaPath+statsNode)
 	if err != nil {
 		return err
 	}
@@ -239,18 +239,18 @@ func (k *call) warnQuota(ctx context.Context, c *client.Client, where string, li
 
 func listQuota(ctx context.Context, k *call) error {
 	path := k.args[0]
-	c, where := k.c.Absolute(), k.quotaAt(path)
-	k.note("absolute path is %s", where+limitsNode)
-	limits, err := readQuota(ctx, c, where+limitsNode)
+	c, quotaPath := k.c.Absolute(), k.quotaPath(path)
+	k.printInfo("absolute path is %s", quotaPath+limitsNode)
+	limits, err := readQuota(ctx, c, quotaPath+limitsNode)
 	var used quota
 	if err == nil {
-		used, err = readQuota(ctx, c, where+statsNode)
+		used, err = readQuota(ctx, c, quotaPath+statsNode)
 	}
-	if gone(err) {
+	if isNoNode(err) {
 		return k.noQuota(path, fmt.Sprintf("quota for %s does not exist.", path))
 	}
 	if err != nil {
-		return at(path, err)
+		return withPath(path, err)
 	}
 	v := struct {
 		Path   string `json:"path"`
@@ -264,7 +264,7 @@ func listQuota(ctx context.Context, k *call) error {
 // zkCli.
 func (k *call) noQuota(path, text string) error {
 	if k.o.Compat {
-		k.note("%s", text)
+		k.printInfo("%s", text)
 		return nil
 	}
 	return &nodeError{path, &noSuchNode{text}}
@@ -272,16 +272,16 @@ func (k *call) noQuota(path, text string) error {
 
 func delQuota(ctx context.Context, k *call) error {
 	path := k.args[0]
-	c, where := k.c.Absolute(), k.quotaAt(path)
-	have, err := readQuota(ctx, c, where+limitsNode)
-	if gone(err) {
+	c, quotaPath := k.c.Absolute(), k.quotaPath(path)
+	have, err := readQuota(ctx, c, quotaPath+limitsNode)
+	if isNoNode(err) {
 		if k.o.Compat {
 			return k.emit(nil, "Quota does not exist for "+path+"\n")
 		}
 		return k.noQuota(path, "Quota does not exist for "+path)
 	}
 	if err != nil {
-		return at(path, err)
+		return withPath(path, err)
 	}
 	some := false
 	for name, key := range quotaKeys {
@@ -290,21 +290,21 @@ func delQuota(ctx context.Context, k *call) error {
 		}
 	}
 	if some {
-		_, err := c.Set(ctx, where+limitsNode, []byte(have.String()), client.AnyVersion)
-		return k.done(path, err)
+		_, err := c.Set(ctx, quotaPath+limitsNode, []byte(have.String()), client.AnyVersion)
+		return k.emitPath(path, err)
 	}
-	for _, n := range []string{where + limitsNode, where + statsNode} {
-		if err := c.Delete(ctx, n, client.AnyVersion); err != nil && !gone(err) {
-			return at(n, err)
+	for _, n := range []string{quotaPath + limitsNode, quotaPath + statsNode} {
+		if err := c.Delete(ctx, n, client.AnyVersion); err != nil && !isNoNode(err) {
+			return withPath(n, err)
 		}
 	}
 	// Delete the ancestors too, up to the first that has other children.
-	for up := where; up != quotaRoot && below(up, quotaRoot); up = parent(up) {
+	for up := quotaPath; up != quotaRoot && inSubtree(up, quotaRoot); up = parent(up) {
 		if err := c.Delete(ctx, up, client.AnyVersion); errors.Is(err, proto.ErrNotEmpty) {
 			break
-		} else if err != nil && !gone(err) {
-			return at(up, err)
+		} else if err != nil && !isNoNode(err) {
+			return withPath(up, err)
 		}
 	}
-	return k.done(path, nil)
+	return k.emitPath(path, nil)
 }

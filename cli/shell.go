@@ -27,29 +27,29 @@ type shell struct {
 	done          chan struct{} // closed when all events of c have been handled
 	printedEvents uint64        // number of events of c that have been handled
 	eventPrinted  chan struct{} // closed and replaced after each event
-	// While the watch command runs, follow receives the changes of the session's state and the
-	// events at and below followPath.
-	follow     chan<- client.Event
-	followPath string
+	// While the watch command runs, watchEvents receives the changes of the session's state and the
+	// events at and below watchPath.
+	watchEvents chan<- client.Event
+	watchPath   string
 
-	history    []string    // lines of this run; the index is zkCli's number
-	hideEvents atomic.Bool // do not print watch events
-	ending     atomic.Bool // the shell is ending: do not print that the session ends
-	quit       bool
-	last       int // exit code of the last command, which quit returns
+	history      []string    // lines of this run; the index is zkCli's number
+	hideEvents   atomic.Bool // do not print watch events
+	ending       atomic.Bool // the shell is ending: do not print that the session ends
+	quit         bool
+	lastExitCode int // exit code of the last command, which quit returns
 }
 
 // output serialises the output of commands and watch events.
 type output struct {
-	mu    sync.Mutex
-	w     io.Writer
-	other func(text string) bool // takes the text, or returns false
+	mu        sync.Mutex
+	w         io.Writer
+	intercept func(text string) bool // takes the text, or returns false
 }
 
 func (o *output) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.other != nil && o.other(string(p)) {
+	if o.intercept != nil && o.intercept(string(p)) {
 		return len(p), nil
 	}
 	return o.w.Write(p)
@@ -59,7 +59,7 @@ func (o *output) Write(p []byte) (int, error) {
 func (o *output) redirect(take func(text string) bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.other = take
+	o.intercept = take
 }
 
 func newShell(o Options) *shell {
@@ -94,7 +94,7 @@ func (s *shell) connect(server string) error {
 	go func() {
 		defer close(done)
 		for e := range c.Events() {
-			s.event(e)
+			s.handleEvent(e)
 			s.mu.Lock()
 			s.printedEvents++
 			close(s.eventPrinted)
@@ -114,12 +114,12 @@ func (s *shell) awaitEvents() {
 	}
 	for want := c.Delivered(); ; {
 		s.mu.Lock()
-		shown, showed := s.printedEvents, s.eventPrinted
+		printed, next := s.printedEvents, s.eventPrinted
 		s.mu.Unlock()
-		if shown >= want {
+		if printed >= want {
 			return
 		}
-		<-showed
+		<-next
 	}
 }
 
@@ -135,12 +135,12 @@ func (s *shell) close() {
 	<-s.done
 }
 
-// event prints an event, or passes it to the watch command.
-func (s *shell) event(e client.Event) {
+// handleEvent prints an event, or passes it to the watch command.
+func (s *shell) handleEvent(e client.Event) {
 	s.mu.Lock()
-	follow, path := s.follow, s.followPath
+	follow, path := s.watchEvents, s.watchPath
 	s.mu.Unlock()
-	if follow != nil && (e.Path == "" || below(e.Path, path)) {
+	if follow != nil && (e.Path == "" || inSubtree(e.Path, path)) {
 		select {
 		case follow <- e:
 			return
@@ -209,12 +209,12 @@ func eventName(t proto.EventType) string {
 	return "event " + strconv.Itoa(int(t))
 }
 
-// word matches one argument of a line: a quoted one, or one that ends at the next space.
-var word = regexp.MustCompile(`"[^"]*"|'[^']*'|[^\s"']\S*`)
+// wordPattern matches one argument of a line: a quoted one, or one that ends at the next space.
+var wordPattern = regexp.MustCompile(`"[^"]*"|'[^']*'|[^\s"']\S*`)
 
 // split splits a line into words as zkCli does: only quotes at the beginning of a word count.
 func split(line string) []string {
-	words := word.FindAllString(line, -1)
+	words := wordPattern.FindAllString(line, -1)
 	for i, w := range words {
 		if n := len(w); n >= 2 && (w[0] == '"' || w[0] == '\'') && w[n-1] == w[0] {
 			words[i] = w[1 : n-1]
@@ -223,8 +223,8 @@ func split(line string) []string {
 	return words
 }
 
-// line runs a line of a script and adds it to the history.
-func (s *shell) line(ctx context.Context, line string) int {
+// runLine runs a line of a script and adds it to the history.
+func (s *shell) runLine(ctx context.Context, line string) int {
 	words := split(line)
 	if len(words) == 0 {
 		return 0
@@ -238,13 +238,13 @@ func (s *shell) run(ctx context.Context, words []string) int {
 	err := s.execute(ctx, words)
 	s.awaitEvents()
 	if s.quit {
-		return s.last
+		return s.lastExitCode
 	}
-	s.last = 0
+	s.lastExitCode = 0
 	if err != nil {
-		s.last = s.fail(err)
+		s.lastExitCode = s.fail(err)
 	}
-	return s.last
+	return s.lastExitCode
 }
 
 // execute finds the command, parses its flags and runs it.
@@ -267,14 +267,14 @@ func (s *shell) execute(ctx context.Context, words []string) error {
 		args = withoutSlash(cmd, args)
 	}
 	k := &call{shell: s, cmd: cmd, flags: flags, args: args, json: s.o.JSON}
-	if v, ok := flags["o"]; ok && cmd.flag("o") == nil {
+	if v, ok := flags["o"]; ok && cmd.lookupFlag("o") == nil {
 		if v != "json" && v != "text" {
 			return &usageError{fmt.Sprintf("-o %s: expected json or text", v)}
 		}
 		k.json = v == "json"
 	}
 	if len(args) < cmd.min {
-		return cmd.wrong()
+		return cmd.usageError()
 	}
 	if !cmd.local {
 		if err := k.requireConnection(); err != nil {
@@ -289,22 +289,22 @@ func (s *shell) execute(ctx context.Context, words []string) error {
 
 // fail prints err and returns its exit code.
 func (s *shell) fail(err error) int {
-	if errors.Is(err, errNo) {
-		return s.code(err)
+	if errors.Is(err, errExitNo) {
+		return s.exitCode(err)
 	}
 	f := describe(err)
 	if s.o.JSON {
 		text, merr := json.Marshal(map[string]any{"error": f})
 		if merr == nil {
 			fmt.Fprintln(s.o.Err, string(text))
-			return s.code(err)
+			return s.exitCode(err)
 		}
 	}
 	fmt.Fprintln(s.o.Err, f.Message)
 	if f.Hint != "" && (!s.o.Compat || s.o.Terminal) {
 		fmt.Fprintln(s.o.Err, "  "+f.Hint)
 	}
-	return s.code(err)
+	return s.exitCode(err)
 }
 
 // call is one run of a command.
@@ -357,8 +357,8 @@ func (k *call) emit(v any, text string) error {
 	return e.Encode(v)
 }
 
-// note prints a message to standard error, as zkCli does. In JSON mode it prints nothing.
-func (k *call) note(format string, args ...any) {
+// printInfo prints a message to standard error, as zkCli does. In JSON mode it prints nothing.
+func (k *call) printInfo(format string, args ...any) {
 	if !k.json {
 		fmt.Fprintf(k.o.Err, format+"\n", args...)
 	}

@@ -17,7 +17,7 @@ var shellCommands = []command{
 		local: true, run: printWatches},
 	{name: "quit", help: "close the session and exit", local: true, run: quit},
 	{name: "help", args: "[command]", help: "list the commands, or the flags of one command",
-		local: true, ours: true, run: help},
+		local: true, extension: true, run: help},
 }
 
 func connect(_ context.Context, k *call) error {
@@ -38,13 +38,13 @@ func closeSession(_ context.Context, k *call) error {
 
 func version(_ context.Context, k *call) error {
 	if len(k.args) > 0 {
-		return k.cmd.wrong()
+		return k.cmd.usageError()
 	}
 	return k.emit(map[string]string{"version": k.o.Version}, "ZooKeeper CLI version: "+k.o.Version+"\n")
 }
 
-// current returns the number of the running command, which is the last one in the history.
-func (s *shell) current() int { return max(len(s.history)-1, 0) }
+// commandNumber returns the number of the running command, which is the last one in the history.
+func (s *shell) commandNumber() int { return max(len(s.history)-1, 0) }
 
 func history(_ context.Context, k *call) error {
 	type item struct {
@@ -53,7 +53,7 @@ func history(_ context.Context, k *call) error {
 	}
 	var items []item
 	text := ""
-	for i := max(k.current()-10, 0); i <= k.current() && i < len(k.history); i++ {
+	for i := max(k.commandNumber()-10, 0); i <= k.commandNumber() && i < len(k.history); i++ {
 		items = append(items, item{i, k.history[i]})
 		text += strconv.Itoa(i) + " - " + k.history[i] + "\n"
 	}
@@ -65,7 +65,7 @@ func redo(ctx context.Context, k *call) error {
 	if err != nil {
 		return &usageError{k.args[0] + " is not a number: " + k.cmd.synopsis()}
 	}
-	if n < 0 || n >= k.current() {
+	if n < 0 || n >= k.commandNumber() {
 		return &usageError{"Command index out of range"}
 	}
 	line := k.history[n]

@@ -23,7 +23,7 @@ import (
 // TestMain runs the shell instead of the tests if CLI_TEST_SERVER names a server. The tests on a
 // terminal use that.
 func TestMain(m *testing.M) {
-	completionWait = 10 * time.Second
+	completionTimeout = 10 * time.Second
 	if server := os.Getenv("CLI_TEST_SERVER"); server != "" {
 		os.Exit(Run(context.Background(), Options{
 			Server: server, In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Terminal: true, History: os.Getenv("CLI_TEST_HISTORY"),
@@ -111,8 +111,8 @@ func (x *console) send(keys string) {
 	}
 }
 
-// ended waits for the end of the shell and returns its exit code.
-func (x *console) ended() int {
+// waitExit waits for the end of the shell and returns its exit code.
+func (x *console) waitExit() int {
 	x.t.Helper()
 	drained := make(chan struct{})
 	go func() {
@@ -187,7 +187,7 @@ func TestTerminal(t *testing.T) {
 	x.send("connect\r")
 	x.await("(CONNECTED) 10] ")
 	x.send("\x04")
-	if code := x.ended(); code != 0 {
+	if code := x.waitExit(); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 
@@ -205,7 +205,7 @@ func TestTerminal(t *testing.T) {
 	x.send("\r")
 	x.await("new\n")
 	x.send("quit\r")
-	if code := x.ended(); code != 0 {
+	if code := x.waitExit(); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 }
@@ -254,7 +254,7 @@ func TestPromptWithoutServer(t *testing.T) {
 	x.send("\x03")
 	x.await("(CONNECTING) 1] ")
 	x.send("quit\r")
-	if code := x.ended(); code != 0 {
+	if code := x.waitExit(); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 }
@@ -262,26 +262,26 @@ func TestPromptWithoutServer(t *testing.T) {
 func TestHistoryFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "h")
 	var b strings.Builder
-	for range 3 * keptLines {
+	for range 3 * maxHistoryLines {
 		b.WriteString("old\n")
 	}
 	if err := os.WriteFile(file, []byte(b.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	h := newHistory(file)
-	if h.Len() != keptLines {
+	if h.Len() != maxHistoryLines {
 		t.Errorf("%d lines", h.Len())
 	}
 	for _, line := range []string{"old", "new", " new ", "", "two\nlines"} {
 		h.Write(line)
 	}
-	if line, err := h.GetLine(keptLines); line != "new" || err != nil || h.Len() != keptLines+1 {
+	if line, err := h.GetLine(maxHistoryLines); line != "new" || err != nil || h.Len() != maxHistoryLines+1 {
 		t.Errorf("%q %v %d", line, err, h.Len())
 	}
 	if _, err := h.GetLine(-1); err == nil {
 		t.Error("a line before the first")
 	}
-	if again := newHistory(file); again.Len() != keptLines {
+	if again := newHistory(file); again.Len() != maxHistoryLines {
 		t.Errorf("%d lines in the file", again.Len())
 	}
 	// If the history cannot be written, it lasts as long as the shell.
@@ -294,7 +294,7 @@ func TestHistoryFile(t *testing.T) {
 func TestCandidates(t *testing.T) {
 	s := newShell(Options{})
 	for text, want := range map[string]string{
-		"":             strings.Join(names(), " "),
+		"":             strings.Join(commandNames(), " "),
 		"delq":         "delquota",
 		"GETE":         "getEphemerals",
 		"help delq":    "delquota",

@@ -19,20 +19,20 @@ import (
 )
 
 var transferCommands = []command{
-	{name: "export", args: "path [file]", help: "write a subtree as JSON or YAML", min: 1, ours: true, run: export,
+	{name: "export", args: "path [file]", help: "write a subtree as JSON or YAML", min: 1, extension: true, run: export,
 		flags: []flag{
 			{"format", "json|yaml", "file format (default: that of the file's name, or else JSON)"},
 			{"a", "", "include ACLs"},
 			{"e", "", "include ephemeral nodes"},
 		}},
 	{name: "import", args: "file [path]", help: "create and change nodes as in an export",
-		min: 1, ours: true, run: importTree,
+		min: 1, extension: true, run: importTree,
 		flags: []flag{
 			{"n", "", "only print the changes"},
 			{"d", "", "delete nodes that are not in the file"},
 		}},
 	{name: "diff", args: "path [path2]", help: "compare two subtrees, or a subtree with an export",
-		min: 1, ours: true, run: diff,
+		min: 1, extension: true, run: diff,
 		flags: []flag{
 			{"f", "file", "compare with an export"},
 			{"server", "host:port,…", "compare with a subtree on another server"},
@@ -50,10 +50,10 @@ type content struct {
 // readLimit is the number of nodes that are read concurrently.
 const readLimit = 128
 
-// subtree reads a node and everything below it, and returns the nodes by relative path. It leaves
-// out ZooKeeper's own nodes. It also leaves out ephemeral nodes, which belong to their sessions,
-// unless ephemerals is set.
-func subtree(ctx context.Context, c *client.Client, root string, acl, ephemerals bool) (map[string]content, error) {
+// readSubtree reads a node and everything below it, and returns the nodes by relative path. It
+// leaves out ZooKeeper's own nodes. It also leaves out ephemeral nodes, which belong to their
+// sessions, unless ephemerals is set.
+func readSubtree(ctx context.Context, c *client.Client, root string, acl, ephemerals bool) (map[string]content, error) {
 	nodes := map[string]content{}
 	for level := []string{root}; len(level) > 0; {
 		found := make([]*node, len(level))
@@ -62,10 +62,10 @@ func subtree(ctx context.Context, c *client.Client, root string, acl, ephemerals
 		for i, path := range level {
 			group.Go(func() (err error) {
 				found[i], err = fetchContent(gctx, c, path, acl)
-				if gone(err) && path != root { // deleted after its parent was read
+				if isNoNode(err) && path != root { // deleted after its parent was read
 					return nil
 				}
-				return at(path, err)
+				return withPath(path, err)
 			})
 		}
 		if err := group.Wait(); err != nil {
@@ -73,7 +73,7 @@ func subtree(ctx context.Context, c *client.Client, root string, acl, ephemerals
 		}
 		level = level[:0:0]
 		for _, n := range found {
-			if n == nil || n.path != root && system(c.Root(), n.path) {
+			if n == nil || n.path != root && isSystemPath(c.Root(), n.path) {
 				continue
 			}
 			if ephemeral := n.stat.EphemeralOwner != 0; !ephemeral || ephemerals {
@@ -122,19 +122,19 @@ func absolute(root, path string) string {
 	return strings.TrimSuffix(root, "/") + path
 }
 
-// order returns the paths, with parents before their children.
-func order(nodes map[string]content) []string {
+// pathsByDepth returns the paths, with parents before their children.
+func pathsByDepth(nodes map[string]content) []string {
 	paths := make([]string, 0, len(nodes))
 	for p := range nodes {
 		paths = append(paths, p)
 	}
 	slices.SortFunc(paths, func(a, b string) int {
-		return cmp.Or(cmp.Compare(levels(a), levels(b)), cmp.Compare(a, b))
+		return cmp.Or(cmp.Compare(pathDepth(a), pathDepth(b)), cmp.Compare(a, b))
 	})
 	return paths
 }
 
-func levels(path string) int {
+func pathDepth(path string) int {
 	if path == "/" {
 		return 0
 	}
@@ -153,20 +153,20 @@ func export(ctx context.Context, k *call) error {
 		return &usageError{"-format " + format + ": expected json or yaml"}
 	}
 	root := k.args[0]
-	nodes, err := subtree(ctx, k.c, root, k.has("a"), k.has("e"))
+	nodes, err := readSubtree(ctx, k.c, root, k.has("a"), k.has("e"))
 	if err != nil {
 		return err
 	}
 	doc := document{Root: root, Nodes: make([]documentNode, 0, len(nodes))}
-	paths := order(nodes)
+	paths := pathsByDepth(nodes)
 	slices.Sort(paths)
 	for _, p := range paths {
-		doc.Nodes = append(doc.Nodes, exported(p, nodes[p], k.has("a")))
+		doc.Nodes = append(doc.Nodes, exportNode(p, nodes[p], k.has("a")))
 	}
 	if n := countMasked(nodes); n > 0 && k.has("a") {
-		k.note("%s a password hash that the server does not show to you. The export has an x "+
+		k.printInfo("%s a password hash that the server does not show to you. The export has an x "+
 			"instead. To export the hash, first use addauth to add an identity with admin "+
-			"permission.", counted(n, "ACL has", "ACLs have"))
+			"permission.", pluralize(n, "ACL has", "ACLs have"))
 	}
 	text, err := encode(doc, format)
 	if err != nil {
@@ -182,7 +182,7 @@ func export(ctx context.Context, k *call) error {
 	if k.json {
 		return k.emit(map[string]any{"path": root, "file": k.args[1], "nodes": len(doc.Nodes)}, "")
 	}
-	k.note("Wrote %d nodes to %s", len(doc.Nodes), k.args[1])
+	k.printInfo("Wrote %d nodes to %s", len(doc.Nodes), k.args[1])
 	return nil
 }
 
@@ -196,8 +196,8 @@ func countMasked(nodes map[string]content) (n int) {
 	return n
 }
 
-// counted returns n with the matching word.
-func counted(n int, one, many string) string {
+// pluralize returns n with the matching word.
+func pluralize(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
 	}
@@ -231,8 +231,8 @@ func (k *call) readDocument(file string) (document, map[string]content, error) {
 	return doc, nodes, nil
 }
 
-// same reports whether two nodes are equal. It compares their ACLs only if both are known.
-func same(a, b content) bool {
+// sameContent reports whether two nodes are equal. It compares their ACLs only if both are known.
+func sameContent(a, b content) bool {
 	return sameData(a.data, b.data) && (a.acl == nil || b.acl == nil || sameACL(a.acl, b.acl))
 }
 
@@ -253,14 +253,14 @@ func (d difference) text() string {
 // first, parents before children. Then nodes are removed, children before parents.
 func differences(from, to map[string]content) []difference {
 	var steps []difference
-	for _, p := range order(to) {
+	for _, p := range pathsByDepth(to) {
 		if have, ok := from[p]; !ok {
 			steps = append(steps, difference{"added", p})
-		} else if !same(have, to[p]) {
+		} else if !sameContent(have, to[p]) {
 			steps = append(steps, difference{"changed", p})
 		}
 	}
-	old := order(from)
+	old := pathsByDepth(from)
 	slices.Reverse(old)
 	for _, p := range old {
 		if _, ok := to[p]; !ok {
@@ -276,7 +276,7 @@ func diff(ctx context.Context, k *call) error {
 	if len(k.args) > 1 {
 		second = k.args[1]
 	}
-	from, err := subtree(ctx, k.c, first, k.has("a") || k.has("f"), false)
+	from, err := readSubtree(ctx, k.c, first, k.has("a") || k.has("f"), false)
 	if err != nil {
 		return err
 	}
@@ -287,11 +287,11 @@ func diff(ctx context.Context, k *call) error {
 	case k.has("f"):
 		_, to, err = k.readDocument(k.flags["f"])
 	case k.has("server"):
-		to, err = k.remote(ctx, k.flags["server"], second)
+		to, err = k.readRemoteSubtree(ctx, k.flags["server"], second)
 	case len(k.args) < 2:
 		return &usageError{"expected a second path, -f file or -server host:port"}
 	default:
-		to, err = subtree(ctx, k.c, second, k.has("a"), false)
+		to, err = readSubtree(ctx, k.c, second, k.has("a"), false)
 	}
 	if err != nil {
 		return err
@@ -303,11 +303,11 @@ func diff(ctx context.Context, k *call) error {
 			return err
 		}
 	}
-	return orNo(nil, len(steps) == 0)
+	return exitNoUnless(nil, len(steps) == 0)
 }
 
-// remote reads a subtree from another server.
-func (k *call) remote(ctx context.Context, server, path string) (map[string]content, error) {
+// readRemoteSubtree reads a subtree from another server.
+func (k *call) readRemoteSubtree(ctx context.Context, server, path string) (map[string]content, error) {
 	c, err := k.open(server)
 	if err != nil {
 		return nil, &usageError{err.Error()}
@@ -317,5 +317,5 @@ func (k *call) remote(ctx context.Context, server, path string) (map[string]cont
 		defer cancel()
 		_ = c.Close(ctx) // if this fails, the session ends after its timeout
 	}()
-	return subtree(ctx, c, path, k.has("a"), false)
+	return readSubtree(ctx, c, path, k.has("a"), false)
 }

@@ -14,10 +14,10 @@ import (
 )
 
 var treeCommands = []command{
-	{name: "tree", args: "[path]", help: "show the subtree", ours: true, run: tree,
+	{name: "tree", args: "[path]", help: "show the subtree", extension: true, run: tree,
 		flags: []flag{depthFlag, {"s", "", "print the size of the data"}}},
 	{name: "find", args: "[path]", help: "list the nodes of a subtree that meet all conditions",
-		ours: true, run: find,
+		extension: true, run: find,
 		flags: []flag{
 			depthFlag,
 			{"name", "glob", "the name matches this pattern"},
@@ -25,7 +25,7 @@ var treeCommands = []command{
 			{"min", "bytes", "at least this much data"},
 			{"empty", "", "no data and no children"},
 		}},
-	{name: "grep", args: "pattern [path]", help: "search the data of a subtree for a regular expression", min: 1, ours: true, run: grep,
+	{name: "grep", args: "pattern [path]", help: "search the data of a subtree for a regular expression", min: 1, extension: true, run: grep,
 		flags: []flag{
 			{"i", "", "ignore case"},
 			{"F", "", "the pattern is plain text"},
@@ -33,7 +33,7 @@ var treeCommands = []command{
 			depthFlag,
 		}},
 	{name: "du", args: "[path]", help: "print the number of bytes and nodes in subtrees",
-		ours: true, run: du,
+		extension: true, run: du,
 		flags: []flag{
 			{"d", "depth", "number of levels to print (default 1); 0 prints only the total"},
 		}},
@@ -124,13 +124,13 @@ func find(ctx context.Context, k *call) error {
 		found = true
 		return k.emit(nodeJSON{Path: n.path, Stat: statOf(n.stat)}, n.path+"\n")
 	})
-	return orNo(err, found)
+	return exitNoUnless(err, found)
 }
 
-// orNo returns errNo if a search succeeded but found nothing.
-func orNo(err error, found bool) error {
-	if err == nil && !found {
-		return errNo
+// exitNoUnless returns errExitNo if err is nil and ok is false. Otherwise it returns err.
+func exitNoUnless(err error, ok bool) error {
+	if err == nil && !ok {
+		return errExitNo
 	}
 	return err
 }
@@ -179,7 +179,7 @@ func grep(ctx context.Context, k *call) error {
 		}
 		return nil
 	})
-	return orNo(err, found)
+	return exitNoUnless(err, found)
 }
 
 // usage is the total size of a subtree.
@@ -223,9 +223,9 @@ func du(ctx context.Context, k *call) error {
 	return nil
 }
 
-// system reports whether path is one of the servers' own nodes. They are visible only without a
-// chroot.
-func system(root, path string) bool { return root == "" && below(path, "/zookeeper") }
+// isSystemPath reports whether path is one of the servers' own nodes. They are visible only without
+// a chroot.
+func isSystemPath(root, path string) bool { return root == "" && inSubtree(path, "/zookeeper") }
 
 // sameACL reports whether two ACLs have the same entries, in any order.
 func sameACL(a, b []proto.ACL) bool {

@@ -42,7 +42,7 @@ func (k *call) walk(ctx context.Context, path string, o walkOptions, visit func(
 func walkFrom(ctx context.Context, c *client.Client, path string, o walkOptions, visit func(*node) error) error {
 	n, err := fetch(ctx, c, path, o)
 	if err != nil {
-		return at(path, err)
+		return withPath(path, err)
 	}
 	return descend(ctx, c, n, o, visit)
 }
@@ -54,36 +54,36 @@ func descend(ctx context.Context, c *client.Client, n *node, o walkOptions, visi
 	if o.depth > 0 && n.depth >= o.depth {
 		return nil
 	}
-	return eachChild(ctx, c, n, o, func(below *node) error { return descend(ctx, c, below, o, visit) })
+	return eachChild(ctx, c, n, o, func(child *node) error { return descend(ctx, c, child, o, visit) })
 }
 
 // eachChild visits the children of a node in order. It reads several at a time and skips those that
 // are deleted meanwhile.
 func eachChild(ctx context.Context, c *client.Client, n *node, o walkOptions, visit func(*node) error) error {
 	for from := 0; from < len(n.children); from += prefetch {
-		some := n.children[from:min(from+prefetch, len(n.children))]
-		found := make([]*node, len(some))
+		batch := n.children[from:min(from+prefetch, len(n.children))]
+		found := make([]*node, len(batch))
 		group, gctx := errgroup.WithContext(ctx)
-		for i, name := range some {
+		for i, name := range batch {
 			group.Go(func() error {
-				below, err := fetch(gctx, c, client.Join(n.path, name), o)
-				if gone(err) {
+				child, err := fetch(gctx, c, client.Join(n.path, name), o)
+				if isNoNode(err) {
 					return nil
 				}
-				found[i] = below
-				return at(client.Join(n.path, name), err)
+				found[i] = child
+				return withPath(client.Join(n.path, name), err)
 			})
 		}
 		if err := group.Wait(); err != nil {
 			return err
 		}
-		for i, below := range found {
-			if below == nil {
+		for i, child := range found {
+			if child == nil {
 				continue
 			}
-			below.depth = n.depth + 1
-			below.last = append(append([]bool(nil), n.last...), from+i == len(n.children)-1)
-			if err := visit(below); err != nil {
+			child.depth = n.depth + 1
+			child.last = append(append([]bool(nil), n.last...), from+i == len(n.children)-1)
+			if err := visit(child); err != nil {
 				return err
 			}
 		}
@@ -110,5 +110,5 @@ func fetch(ctx context.Context, c *client.Client, path string, o walkOptions) (*
 	return n, nil
 }
 
-// gone reports whether err says that the node does not exist.
-func gone(err error) bool { return errors.Is(err, proto.ErrNoNode) }
+// isNoNode reports whether err says that the node does not exist.
+func isNoNode(err error) bool { return errors.Is(err, proto.ErrNoNode) }

@@ -26,7 +26,7 @@ var watchCommands = []command{
 			{"l", "", "also forget them if no server can be reached"},
 		}},
 	{name: "watch", args: "path", help: "print the events at and below a node, until Ctrl-C",
-		min: 1, ours: true, run: watch,
+		min: 1, extension: true, run: watch,
 		flags: []flag{
 			{"n", "count", "stop after this many events"},
 			{"d", "", "also print the data of changed nodes"},
@@ -37,14 +37,14 @@ func addWatch(ctx context.Context, k *call) error {
 	path, mode := k.args[0], proto.AddWatchRecursive
 	switch m := strings.ToUpper(k.flags["m"]); {
 	case len(k.args) > 1:
-		return k.cmd.wrong()
+		return k.cmd.usageError()
 	case !k.has("m"), m == "PERSISTENT_RECURSIVE":
 	case m == "PERSISTENT":
 		mode = proto.AddWatchPersistent
 	default:
-		return k.cmd.wrong()
+		return k.cmd.usageError()
 	}
-	return k.done(path, k.c.AddWatch(ctx, path, mode))
+	return k.emitPath(path, k.c.AddWatch(ctx, path, mode))
 }
 
 func removeWatches(ctx context.Context, k *call) error {
@@ -57,7 +57,7 @@ func removeWatches(ctx context.Context, k *call) error {
 			t = f.t
 		}
 	}
-	return k.done(path, k.c.RemoveWatches(ctx, path, t, k.has("l")))
+	return k.emitPath(path, k.c.RemoveWatches(ctx, path, t, k.has("l")))
 }
 
 // eventJSON is an event that the watch command prints.
@@ -78,15 +78,15 @@ func watch(ctx context.Context, k *call) error {
 		return err
 	}
 	events := make(chan client.Event, 4096)
-	k.following(path, events)
-	defer k.following("", nil)
-	// Wait for the event that removeClientWatches causes, so that it is not printed.
+	k.redirectEvents(path, events)
+	defer k.redirectEvents("", nil)
+	// Wait for the event that removeRecursiveWatch causes, so that it is not printed.
 	defer k.awaitEvents()
 	if err := k.c.AddWatch(ctx, path, proto.AddWatchRecursive); err != nil {
-		return at(path, err)
+		return withPath(path, err)
 	}
-	defer removeClientWatches(k.c, path)
-	k.note("Watching %s and the nodes below it. Press Ctrl-C to stop.", path)
+	defer removeRecursiveWatch(k.c, path)
+	k.printInfo("Watching %s and the nodes below it. Press Ctrl-C to stop.", path)
 	was := client.Connected
 	for seen := int64(0); limit <= 0 || seen < limit; {
 		select {
@@ -104,9 +104,9 @@ func watch(ctx context.Context, k *call) error {
 				return proto.ErrSessionExpired
 			case e.State != was:
 				was = e.State
-				k.note("%s %v", time.Now().Format("15:04:05.000"), e.State)
+				k.printInfo("%s %v", time.Now().Format("15:04:05.000"), e.State)
 				if e.State != client.Connecting {
-					k.note("The watch is set again. Events in the meantime were missed.")
+					k.printInfo("The watch is set again. Events in the meantime were missed.")
 				}
 			}
 			if err != nil {
@@ -117,24 +117,24 @@ func watch(ctx context.Context, k *call) error {
 	return nil
 }
 
-// removeClientWatches removes the watch. Servers before 3.9 can remove only all watches of a path
+// removeRecursiveWatch removes the watch. Servers before 3.9 can remove only all watches of a path
 // at once. There the watch stays until the session ends.
-func removeClientWatches(c *client.Client, path string) {
+func removeRecursiveWatch(c *client.Client, path string) {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	_ = c.RemoveWatches(ctx, path, proto.WatcherPersistentRecursive, false)
 }
 
-// following passes events at and below path to a command instead of printing them. A nil channel
-// ends that.
-func (s *shell) following(path string, events chan<- client.Event) {
+// redirectEvents passes events at and below path to a command instead of printing them. A nil
+// channel ends that.
+func (s *shell) redirectEvents(path string, events chan<- client.Event) {
 	s.mu.Lock()
-	s.follow, s.followPath = events, path
+	s.watchEvents, s.watchPath = events, path
 	s.mu.Unlock()
 }
 
-// below reports whether path is root or below it.
-func below(path, root string) bool {
+// inSubtree reports whether path is root or below it.
+func inSubtree(path, root string) bool {
 	return path == root || root == "/" || strings.HasPrefix(path, root+"/")
 }
 
@@ -163,7 +163,7 @@ func (k *call) showEvent(ctx context.Context, e client.Event) error {
 				text += ": " + strings.ToValidUTF8(string(data), "\ufffd")
 			}
 		case !errors.Is(err, proto.ErrNoNode) && !errors.Is(err, proto.ErrNoAuth):
-			return at(e.Path, err)
+			return withPath(e.Path, err)
 		}
 	}
 	return k.emit(v, text+"\n")

@@ -59,12 +59,12 @@ func TestChroot(t *testing.T) {
 	for _, c := range []struct{ root, path, want string }{
 		{"", "/a", "/a"}, {"/app", "/app", "/"}, {"/app", "/app/x", "/x"}, {"/app", "/apple", "/apple"}, {"/app", "/other", "/other"},
 	} {
-		if got := strip(c.root, c.path); got != c.want {
+		if got := stripChroot(c.root, c.path); got != c.want {
 			t.Errorf("strip(%q, %q) = %q", c.root, c.path, got)
 		}
 	}
 	c := &Client{root: "/app"}
-	if c.real("/") != "/app" || c.real("/x") != "/app/x" {
-		t.Error(c.real("/"), c.real("/x"))
+	if c.serverPath("/") != "/app" || c.serverPath("/x") != "/app/x" {
+		t.Error(c.serverPath("/"), c.serverPath("/x"))
 	}
 }

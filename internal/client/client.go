@@ -90,9 +90,9 @@ func (e *ConnectionError) Unwrap() error { return e.Err }
 // Is makes a ConnectionError equal to [proto.ErrConnectionLoss].
 func (e *ConnectionError) Is(target error) bool { return target == proto.ErrConnectionLoss }
 
-// events is the capacity of the channel of events. While the channel is full, nothing is read from
-// the connection.
-const events = 1 << 14
+// eventCapacity is the capacity of the channel of events. While the channel is full, nothing is
+// read from the connection.
+const eventCapacity = 1 << 14
 
 // Client is a view of one session. Its methods may be called concurrently.
 type Client struct {
@@ -109,21 +109,21 @@ type session struct {
 	stop     context.CancelFunc
 	done     chan struct{} // closed when run has ended
 
-	mu      sync.Mutex
-	state   State
-	changed chan struct{} // closed at the next change of state
-	id      proto.SessionID
-	passwd  []byte
-	timeout time.Duration // granted by the server
-	last    proto.Zxid    // highest zxid seen
-	addr    string        // of the server connected to
-	problem error         // why there is no connection
-	auths   []proto.AuthPacket
-	watches watches
-	removed []Event // to be delivered for watches that were just removed
-	closing bool    // Close was called, so losing the connection is not reported
-	root    string  // stripped from events
-	sent    uint64  // number of events sent to the channel
+	mu       sync.Mutex
+	state    State
+	changed  chan struct{} // closed at the next change of state
+	id       proto.SessionID
+	passwd   []byte
+	timeout  time.Duration // granted by the server
+	lastZxid proto.Zxid    // highest zxid seen
+	addr     string        // of the server connected to
+	connErr  error         // why there is no connection
+	auths    []proto.AuthPacket
+	watches  watches
+	removed  []Event // to be delivered for watches that were just removed
+	closing  bool    // Close was called, so losing the connection is not reported
+	root     string  // stripped from events
+	sent     uint64  // number of events sent to the channel
 }
 
 // New starts a session in the background and returns at once. It returns an error only if o is
@@ -147,7 +147,7 @@ func New(o Options) (*Client, error) {
 	ctx, stop := context.WithCancel(context.Background())
 	s := &session{
 		o: o, servers: servers, root: root, stop: stop, timeout: o.Timeout,
-		requests: make(chan *request), events: make(chan Event, events),
+		requests: make(chan *request), events: make(chan Event, eventCapacity),
 		done: make(chan struct{}), changed: make(chan struct{}), passwd: make([]byte, 16),
 	}
 	go s.run(ctx)
@@ -192,7 +192,7 @@ func (s *session) SessionID() proto.SessionID {
 func (s *session) Connected(ctx context.Context) error {
 	for {
 		s.mu.Lock()
-		state, changed, problem := s.state, s.changed, s.problem
+		state, changed, connErr := s.state, s.changed, s.connErr
 		s.mu.Unlock()
 		switch state {
 		case Connected, ConnectedReadOnly:
@@ -203,10 +203,10 @@ func (s *session) Connected(ctx context.Context) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			if problem == nil {
-				problem = ctx.Err()
+			if connErr == nil {
+				connErr = ctx.Err()
 			}
-			return &ConnectionError{Err: problem}
+			return &ConnectionError{Err: connErr}
 		}
 	}
 }
@@ -254,12 +254,12 @@ func (s *session) setState(ctx context.Context, to State) {
 	}
 	select {
 	case s.events <- Event{State: to, Zxid: -1}:
-		s.count()
+		s.countEvent()
 	default: // the channel is full, but its reader will see it closed
 	}
 }
 
-func (s *session) count() {
+func (s *session) countEvent() {
 	s.mu.Lock()
 	s.sent++
 	s.mu.Unlock()
@@ -277,13 +277,13 @@ func (s *session) Delivered() uint64 {
 func (s *session) deliver(ctx context.Context, e Event) {
 	select {
 	case s.events <- e:
-		s.count()
+		s.countEvent()
 	case <-ctx.Done():
 	}
 }
 
-// strip removes the chroot from a path that a server sent.
-func strip(root, path string) string {
+// stripChroot removes the chroot from a path that a server sent.
+func stripChroot(root, path string) string {
 	if root == "" || !strings.HasPrefix(path, root) {
 		return path
 	}
@@ -295,8 +295,8 @@ func strip(root, path string) string {
 	return path
 }
 
-// real returns the server's path for a path of this client.
-func (c *Client) real(path string) string {
+// serverPath returns the server's path for a path of this client.
+func (c *Client) serverPath(path string) string {
 	if c.root == "" {
 		return path
 	}
@@ -310,14 +310,14 @@ func (c *Client) real(path string) string {
 type request struct {
 	op   proto.OpCode
 	body []byte
-	// again allows sending the request again if the connection breaks before the reply. It is set
-	// only for operations that can be repeated safely.
-	again bool
-	// registers, if set, records watches and identities that later connections must set again. The
+	// idempotent allows sending the request again if the connection breaks before the reply. It is
+	// set only for operations that can be repeated safely.
+	idempotent bool
+	// onReply, if set, records watches and identities that later connections must set again. The
 	// reader of the connection calls it with the result, while it holds session.mu and before it
 	// reads the next frame. So no event can arrive before its watch is recorded.
-	registers func(*session, proto.ErrCode)
-	done      chan reply // buffered
+	onReply func(*session, proto.ErrCode)
+	done    chan reply // buffered
 }
 
 type reply struct {
@@ -326,9 +326,9 @@ type reply struct {
 	err  error
 }
 
-// tries is how often a read is sent. The number is limited because some replies break the
+// maxAttempts is how often a read is sent. The number is limited because some replies break the
 // connection every time.
-const tries = 3
+const maxAttempts = 3
 
 // send waits for a connection, sends r and waits for the reply.
 func (s *session) send(ctx context.Context, r *request) ([]byte, proto.Zxid, error) {
@@ -339,27 +339,27 @@ func (s *session) send(ctx context.Context, r *request) ([]byte, proto.Zxid, err
 		case <-s.done:
 			return nil, 0, finalError(s.State())
 		case <-ctx.Done():
-			return nil, 0, s.ended(ctx)
+			return nil, 0, s.contextError(ctx)
 		}
 		var got reply
 		select {
 		case got = <-r.done:
 		case <-ctx.Done():
-			return nil, 0, s.ended(ctx)
+			return nil, 0, s.contextError(ctx)
 		}
 		var lost *ConnectionError
-		if !r.again || try == tries || !errors.As(got.err, &lost) || !lost.Lost {
+		if !r.idempotent || try == maxAttempts || !errors.As(got.err, &lost) || !lost.Lost {
 			return got.body, got.zxid, got.err
 		}
 	}
 }
 
-// ended returns the error for a call whose context has ended.
-func (s *session) ended(ctx context.Context) error {
+// contextError returns the error for a call whose context has ended.
+func (s *session) contextError(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.problem != nil && s.state == Connecting && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return &ConnectionError{Err: s.problem}
+	if s.connErr != nil && s.state == Connecting && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return &ConnectionError{Err: s.connErr}
 	}
 	return fmt.Errorf("no answer: %w", context.Cause(ctx))
 }

@@ -32,7 +32,7 @@ func (d *dialer) dial(ctx context.Context, network, addr string) (net.Conn, erro
 	return c, err
 }
 
-func (d *dialer) cut() {
+func (d *dialer) disconnect() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.last.Close()
@@ -48,7 +48,7 @@ func connect(t *testing.T, o client.Options) *client.Client {
 	return c
 }
 
-func limit(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	t.Cleanup(cancel)
 	return ctx
@@ -66,7 +66,7 @@ func must[T any](v T, err error) func(*testing.T) T {
 
 func create(t *testing.T, c *client.Client, path, data string, mode proto.CreateMode) string {
 	t.Helper()
-	p, _, err := c.Create(limit(t), client.Create{Path: path, Data: []byte(data), ACL: client.OpenACL(), Mode: mode})
+	p, _, err := c.Create(testContext(t), client.Create{Path: path, Data: []byte(data), ACL: client.OpenACL(), Mode: mode})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func wait(t *testing.T, c *client.Client, typ proto.EventType, path string) clie
 			if e.Type == typ && e.Path == path {
 				return e
 			}
-		case <-limit(t).Done():
+		case <-testContext(t).Done():
 			t.Fatalf("no event %d at %s", typ, path)
 		}
 	}
@@ -103,7 +103,7 @@ func waitState(t *testing.T, c *client.Client, want client.State) {
 			if !ok {
 				t.Fatalf("the session ended before it was %v", want)
 			}
-		case <-limit(t).Done():
+		case <-testContext(t).Done():
 			t.Fatalf("never %v", want)
 		}
 	}
@@ -113,7 +113,7 @@ func TestOperations(t *testing.T) {
 	addr := servertest.Start(t)
 	create(t, connect(t, client.Options{Servers: addr}), "/app", "", proto.Persistent)
 	c := connect(t, client.Options{Servers: addr + "/app"})
-	ctx := limit(t)
+	ctx := testContext(t)
 
 	if p := create(t, c, "/a", "one", proto.Persistent); p != "/a" {
 		t.Errorf("created %s", p)
@@ -193,7 +193,7 @@ func TestReconnect(t *testing.T) {
 	d := &dialer{}
 	c := connect(t, client.Options{Servers: addr, ReconnectTimeout: 10 * time.Second, Dial: d.dial})
 	other := connect(t, client.Options{Servers: addr})
-	ctx := limit(t)
+	ctx := testContext(t)
 	if err := c.AddAuth(ctx, "digest", []byte("u:p")); err != nil {
 		t.Fatal(err)
 	}
@@ -247,7 +247,7 @@ func TestReconnect(t *testing.T) {
 	wait(t, c, proto.EventNodeChildrenChanged, "/kids")
 	// The triggered one-shot watches must be gone. After another reconnect, there must be no event
 	// for them.
-	d.cut()
+	d.disconnect()
 	waitState(t, c, client.Connected)
 	must(c.Exists(ctx, "/", false))(t) // the server has set the watches when it answers
 	must(other.Set(ctx, "/data", []byte("y"), -1))(t)
@@ -265,7 +265,7 @@ func TestReconnect(t *testing.T) {
 
 func TestRemoveWatches(t *testing.T) {
 	c := connect(t, client.Options{Servers: servertest.Start(t)})
-	ctx := limit(t)
+	ctx := testContext(t)
 	create(t, c, "/a", "", proto.Persistent)
 	if err := c.RemoveWatches(ctx, "/a", proto.WatcherAny, false); err != proto.ErrNoWatcher {
 		t.Errorf("without a watch: %v", err)
@@ -297,7 +297,7 @@ func TestRemoveWatches(t *testing.T) {
 // TestAuthRefused adds an identity that the server refuses. The session must continue.
 func TestAuthRefused(t *testing.T) {
 	c := connect(t, client.Options{Servers: servertest.Start(t), ReconnectTimeout: 10 * time.Second})
-	ctx := limit(t)
+	ctx := testContext(t)
 	if err := c.Connected(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -319,11 +319,11 @@ func TestServerList(t *testing.T) {
 	dead := fmt.Sprint("127.0.0.1:", port)
 	addr := servertest.Start(t)
 	c := connect(t, client.Options{Servers: dead + "," + addr + "," + dead})
-	if err := c.Connected(limit(t)); err != nil || c.Server() != addr {
+	if err := c.Connected(testContext(t)); err != nil || c.Server() != addr {
 		t.Errorf("%v %s", err, c.Server())
 	}
 	nobody := connect(t, client.Options{Servers: dead})
-	_, _, err = nobody.Get(limit(t), "/", false)
+	_, _, err = nobody.Get(testContext(t), "/", false)
 	var lost *client.ConnectionError
 	if !errors.As(err, &lost) || lost.Lost || !errors.Is(err, proto.ErrConnectionLoss) || !strings.Contains(err.Error(), "refused") {
 		t.Errorf("without a server: %v", err)
@@ -340,10 +340,10 @@ func TestClose(t *testing.T) {
 	other := connect(t, client.Options{Servers: addr})
 	c := connect(t, client.Options{Servers: addr})
 	create(t, c, "/e", "", proto.Ephemeral)
-	if err := c.Close(limit(t)); err != nil {
+	if err := c.Close(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := other.Exists(limit(t), "/e", false); err != proto.ErrNoNode {
+	if _, err := other.Exists(testContext(t), "/e", false); err != proto.ErrNoNode {
 		t.Errorf("the ephemeral node of a closed session: %v", err)
 	}
 	var last client.Event
@@ -353,10 +353,10 @@ func TestClose(t *testing.T) {
 	if last.State != client.Closed || c.State() != client.Closed {
 		t.Errorf("last event %+v, state %v", last, c.State())
 	}
-	if _, _, err := c.Get(limit(t), "/", false); err != client.ErrClosed {
+	if _, _, err := c.Get(testContext(t), "/", false); err != client.ErrClosed {
 		t.Errorf("get: %v", err)
 	}
-	if err := c.Close(limit(t)); err != nil {
+	if err := c.Close(testContext(t)); err != nil {
 		t.Errorf("closed again: %v", err)
 	}
 }

@@ -25,7 +25,7 @@ var (
 	errExpired      = errors.New("session expired")
 	errOutOfOrder   = errors.New("the server sent replies in the wrong order")
 	errServerClosed = errors.New("the server closed the connection")
-	errSilent       = errors.New("the server does not respond")
+	errNoResponse   = errors.New("the server does not respond")
 )
 
 // Pauses between rounds over all servers, and the limit for connecting to one.
@@ -56,13 +56,13 @@ func (s *session) run(ctx context.Context) {
 			s.setState(ctx, Connecting)
 			pause, since = firstPause, time.Now()
 			next-- // try the same server first
-			s.noteProblem(addr, err)
+			s.setConnError(addr, err)
 			if !sleep.For(ctx, firstPause) {
 				break
 			}
 			continue
 		}
-		s.noteProblem(addr, err)
+		s.setConnError(addr, err)
 		if (next+1)%len(s.servers) != 0 {
 			continue
 		}
@@ -77,15 +77,15 @@ func (s *session) run(ctx context.Context) {
 	s.setState(ctx, Closed)
 }
 
-// note records the address of the connected server.
-func (s *session) note(addr string) {
+// setServer records the address of the connected server.
+func (s *session) setServer(addr string) {
 	s.mu.Lock()
-	s.addr, s.problem = addr, nil
+	s.addr, s.connErr = addr, nil
 	s.mu.Unlock()
 }
 
-// noteProblem records why there is no connection.
-func (s *session) noteProblem(addr string, err error) {
+// setConnError records why there is no connection.
+func (s *session) setConnError(addr string, err error) {
 	var op *net.OpError
 	if errors.As(err, &op) {
 		err = op.Err // without the address, which is added below
@@ -94,14 +94,14 @@ func (s *session) noteProblem(addr string, err error) {
 		err = errServerClosed
 	}
 	s.mu.Lock()
-	s.addr, s.problem = "", fmt.Errorf("%s: %w", addr, err)
+	s.addr, s.connErr = "", fmt.Errorf("%s: %w", addr, err)
 	s.mu.Unlock()
 }
 
 // failPending fails all calls that wait for a connection.
 func (s *session) failPending() {
 	s.mu.Lock()
-	err := &ConnectionError{Err: s.problem}
+	err := &ConnectionError{Err: s.connErr}
 	s.mu.Unlock()
 	for {
 		select {
@@ -133,10 +133,10 @@ func (s *session) connect(ctx context.Context, addr string, xid *int32) error {
 	if err != nil {
 		return err
 	}
-	greeting := c.connectRequest()
-	s.note(addr)
+	restore := c.restoreRequests()
+	s.setServer(addr)
 	writer := make(chan error, 1)
-	go func() { writer <- c.write(greeting) }()
+	go func() { writer <- c.write(restore) }()
 	if readOnly {
 		s.setState(ctx, ConnectedReadOnly)
 	} else {
@@ -161,11 +161,11 @@ type conn struct {
 	closing chan struct{}
 
 	mu      sync.Mutex
-	pending []sent // in the order in which they were sent
-	auths   []sent
+	pending []pendingRequest // in the order in which they were sent
+	auths   []pendingRequest
 }
 
-type sent struct {
+type pendingRequest struct {
 	xid int32
 	r   *request
 }
@@ -175,7 +175,7 @@ func (c *conn) handshake(limit time.Duration) (readOnly bool, err error) {
 	s := c.s
 	s.mu.Lock()
 	req := proto.ConnectRequest{
-		LastZxidSeen: s.last, Timeout: int32(s.o.Timeout.Milliseconds()), SessionID: s.id, Passwd: s.passwd,
+		LastZxidSeen: s.lastZxid, Timeout: int32(s.o.Timeout.Milliseconds()), SessionID: s.id, Passwd: s.passwd,
 		ReadOnly: s.o.ReadOnly, HasReadOnly: true,
 	}
 	s.mu.Unlock()
@@ -185,7 +185,7 @@ func (c *conn) handshake(limit time.Duration) (readOnly bool, err error) {
 	if _, err := c.nc.Write(frame(req.Append(make([]byte, 4, 64)))); err != nil {
 		return false, err
 	}
-	body, err := c.frame()
+	body, err := c.readFrame()
 	if err != nil {
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 			err = errRefused
@@ -206,8 +206,8 @@ func (c *conn) handshake(limit time.Duration) (readOnly bool, err error) {
 	return resp.ReadOnly, c.nc.SetDeadline(time.Time{})
 }
 
-// frame reads one frame.
-func (c *conn) frame() ([]byte, error) {
+// readFrame reads one frame.
+func (c *conn) readFrame() ([]byte, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(c.in, head[:]); err != nil {
 		return nil, err
@@ -234,9 +234,9 @@ func packet(xid int32, op proto.OpCode, body []byte) []byte {
 	return frame(append(h.Append(make([]byte, 4, 12+len(body))), body...))
 }
 
-// connectRequest returns the first requests of a new connection. They set the identities and
+// restoreRequests returns the first requests of a new connection. They set the identities and
 // watches of the session again.
-func (c *conn) connectRequest() []byte {
+func (c *conn) restoreRequests() []byte {
 	s := c.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -244,7 +244,7 @@ func (c *conn) connectRequest() []byte {
 	for i := range s.auths {
 		p := s.auths[i]
 		b = append(b, packet(proto.XidAuth, proto.OpAuth, p.Append(nil))...)
-		c.auths = append(c.auths, sent{r: &request{op: proto.OpAuth, done: make(chan reply, 1), registers: func(s *session, e proto.ErrCode) {
+		c.auths = append(c.auths, pendingRequest{r: &request{op: proto.OpAuth, done: make(chan reply, 1), onReply: func(s *session, e proto.ErrCode) {
 			if e != proto.OK { // this server refuses the identity: continue without it
 				s.auths = slices.DeleteFunc(s.auths, func(a proto.AuthPacket) bool {
 					return a.Scheme == p.Scheme && bytes.Equal(a.Auth, p.Auth)
@@ -252,16 +252,16 @@ func (c *conn) connectRequest() []byte {
 			}
 		}}})
 	}
-	return append(b, s.watches.again(s.last)...)
+	return append(b, s.watches.setWatchesRequests(s.lastZxid)...)
 }
 
 // write sends requests as they arrive, as many at a time as are waiting. It sends a ping when there
 // are none for a third of the timeout (docs/protocol/sessions.md#expiry).
-func (c *conn) write(greeting []byte) error {
+func (c *conn) write(restore []byte) error {
 	out := bufio.NewWriterSize(c.nc, 64<<10)
-	_, err := out.Write(greeting)
-	third := c.third()
-	idle := time.NewTimer(third)
+	_, err := out.Write(restore)
+	interval := c.pingInterval()
+	idle := time.NewTimer(interval)
 	defer idle.Stop()
 	for err == nil {
 		if err = out.Flush(); err != nil {
@@ -269,19 +269,19 @@ func (c *conn) write(greeting []byte) error {
 		}
 		select {
 		case r := <-c.s.requests:
-			err = c.put(out, r)
+			err = c.writeRequest(out, r)
 			for more := true; more && err == nil; {
 				select {
 				case r := <-c.s.requests:
-					err = c.put(out, r)
+					err = c.writeRequest(out, r)
 				default:
 					more = false
 				}
 			}
-			idle.Reset(third)
+			idle.Reset(interval)
 		case <-idle.C:
 			_, err = out.Write(packet(proto.XidPing, proto.OpPing, nil))
-			idle.Reset(third)
+			idle.Reset(interval)
 		case <-c.closing:
 			return nil
 		}
@@ -290,20 +290,20 @@ func (c *conn) write(greeting []byte) error {
 	return err
 }
 
-// third returns a third of the session timeout, the interval of pings.
-func (c *conn) third() time.Duration {
+// pingInterval returns a third of the session timeout, the interval of pings.
+func (c *conn) pingInterval() time.Duration {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
 	return c.s.timeout / 3
 }
 
-// put writes r and adds it to the requests that wait for a reply.
-func (c *conn) put(out *bufio.Writer, r *request) error {
+// writeRequest writes r and adds it to the requests that wait for a reply.
+func (c *conn) writeRequest(out *bufio.Writer, r *request) error {
 	*c.xid++
 	if *c.xid <= 0 {
 		*c.xid = 1
 	}
-	w := sent{*c.xid, r}
+	w := pendingRequest{*c.xid, r}
 	c.mu.Lock()
 	if r.op == proto.OpAuth {
 		w.xid = proto.XidAuth
@@ -312,7 +312,7 @@ func (c *conn) put(out *bufio.Writer, r *request) error {
 		c.pending = append(c.pending, w)
 	}
 	c.mu.Unlock()
-	if err := c.nc.SetWriteDeadline(time.Now().Add(2 * c.third())); err != nil {
+	if err := c.nc.SetWriteDeadline(time.Now().Add(2 * c.pingInterval())); err != nil {
 		return err
 	}
 	_, err := out.Write(packet(w.xid, r.op, r.body))
@@ -323,17 +323,17 @@ func (c *conn) put(out *bufio.Writer, r *request) error {
 // thirds of the session timeout, because a working server would have answered a ping.
 func (c *conn) read(ctx context.Context) error {
 	for {
-		if err := c.nc.SetReadDeadline(time.Now().Add(2 * c.third())); err != nil {
+		if err := c.nc.SetReadDeadline(time.Now().Add(2 * c.pingInterval())); err != nil {
 			return err
 		}
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		body, err := c.frame()
+		body, err := c.readFrame()
 		if err != nil {
 			var ne net.Error
 			if errors.As(err, &ne) && ne.Timeout() {
-				return errSilent
+				return errNoResponse
 			}
 			return err
 		}
@@ -374,10 +374,10 @@ func (c *conn) dispatch(ctx context.Context, h proto.ReplyHeader, d *proto.Decod
 	*queue = (*queue)[1:]
 	c.mu.Unlock()
 	c.s.mu.Lock()
-	c.s.last = max(c.s.last, h.Zxid)
+	c.s.lastZxid = max(c.s.lastZxid, h.Zxid)
 	var removed []Event
-	if r.registers != nil {
-		r.registers(c.s, h.Err)
+	if r.onReply != nil {
+		r.onReply(c.s, h.Err)
 		removed, c.s.removed = c.s.removed, nil
 	}
 	c.s.mu.Unlock()
@@ -404,8 +404,8 @@ func (s *session) handleEvent(ctx context.Context, e proto.WatcherEvent, z proto
 	s.mu.Lock()
 	s.watches.removeTriggered(e)
 	state := s.state
-	s.last = max(s.last, z)
+	s.lastZxid = max(s.lastZxid, z)
 	root := s.root
 	s.mu.Unlock()
-	s.deliver(ctx, Event{Type: e.Type, State: state, Path: strip(root, e.Path), Zxid: z})
+	s.deliver(ctx, Event{Type: e.Type, State: state, Path: stripChroot(root, e.Path), Zxid: z})
 }

@@ -145,7 +145,7 @@ func TestLostReply(t *testing.T) {
 func TestReplyAlwaysTooLarge(t *testing.T) {
 	c, ends := newPipeClient(t, Options{MaxFrame: 1 << 10})
 	get := inBackground(func(ctx context.Context) error { _, _, err := c.Get(ctx, "/a", false); return err })
-	for range tries {
+	for range maxAttempts {
 		f := <-ends
 		f.accept(10_000)
 		f.request()
@@ -248,7 +248,7 @@ func FuzzDecodeReply(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte, kind uint8) {
 		switch kind % 4 {
 		case 0:
-			_ = multiOutcome(body)
+			_ = multiError(body)
 		case 1:
 			d := proto.NewDecoder(body)
 			var out proto.GetChildren2Response
@@ -275,12 +275,12 @@ func TestWatchBatches(t *testing.T) {
 	var w watches
 	long := "/" + strings.Repeat("x", 1000)
 	for i := range 400 {
-		w.add(kind(i%5), long+string(rune('a'+i/26))+string(rune('a'+i%26)))
+		w.add(watchKind(i%5), long+string(rune('a'+i/26))+string(rune('a'+i%26)))
 	}
 	seen := 0
-	for b := w.again(5); len(b) > 0; {
+	for b := w.setWatchesRequests(5); len(b) > 0; {
 		n := int(binary.BigEndian.Uint32(b)) + 4
-		if n > batch+1100+100 {
+		if n > maxSetWatchesBytes+1100+100 {
 			t.Errorf("a frame of %d bytes", n)
 		}
 		d := proto.NewDecoder(b[4:n])
@@ -309,7 +309,7 @@ func TestWatchBatches(t *testing.T) {
 func TestMultiResult(t *testing.T) {
 	header, end := proto.MultiHeader{Op: proto.OpSetData}, proto.MultiHeader{Op: -1, Done: true, Err: -1}
 	stat := proto.Stat{Czxid: 256, Mzxid: 257, Pzxid: 256, Ctime: 1 << 40, Mtime: 1 << 40, Version: 1}
-	if err := multiOutcome(end.Append(stat.Append(header.Append(nil)))); err != nil {
+	if err := multiError(end.Append(stat.Append(header.Append(nil)))); err != nil {
 		t.Error(err)
 	}
 }

@@ -1,4 +1,4 @@
-// Package client is the ZooKeeper client of zebu's own commands: the shell, status and copy. It
+// Package client is the ZooKeeper client of zebu's own commands, such as the shell and copy. It
 // keeps one session over a list of servers, and sets watches and identities again after it has
 // reconnected. It supports every operation of ZooKeeper 3.9. It works with Apache ZooKeeper as well
 // as with zebu (docs/protocol/client.md#encoding and docs/protocol/client.md#operations).

@@ -28,13 +28,13 @@ func (c *Client) Multi(ctx context.Context, ops []Op) error {
 		body = h.Append(body)
 		switch o.Op {
 		case proto.OpCreate:
-			r := proto.CreateRequest{Path: c.real(o.Path), Data: o.Data, ACL: o.ACL}
+			r := proto.CreateRequest{Path: c.serverPath(o.Path), Data: o.Data, ACL: o.ACL}
 			body = r.Append(body)
 		case proto.OpSetData:
-			r := proto.SetDataRequest{Path: c.real(o.Path), Data: o.Data, Version: o.Version}
+			r := proto.SetDataRequest{Path: c.serverPath(o.Path), Data: o.Data, Version: o.Version}
 			body = r.Append(body)
 		default:
-			r := proto.PathVersion{Path: c.real(o.Path), Version: o.Version}
+			r := proto.PathVersion{Path: c.serverPath(o.Path), Version: o.Version}
 			body = r.Append(body)
 		}
 	}
@@ -43,5 +43,5 @@ func (c *Client) Multi(ctx context.Context, ops []Op) error {
 	if err != nil {
 		return err
 	}
-	return multiOutcome(reply)
+	return multiError(reply)
 }

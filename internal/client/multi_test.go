@@ -20,17 +20,17 @@ func TestMulti(t *testing.T) {
 		{Op: proto.OpSetData, Path: "/a", Data: []byte("2"), Version: 0},
 		{Op: proto.OpDelete, Path: "/a/b", Version: 7},
 	}
-	if err := c.Multi(limit(t), ops); !errors.Is(err, proto.ErrBadVersion) {
+	if err := c.Multi(testContext(t), ops); !errors.Is(err, proto.ErrBadVersion) {
 		t.Errorf("with a wrong version: %v", err)
 	}
-	if _, err := c.Exists(limit(t), "/a", false); !errors.Is(err, proto.ErrNoNode) {
+	if _, err := c.Exists(testContext(t), "/a", false); !errors.Is(err, proto.ErrNoNode) {
 		t.Errorf("a transaction that failed has done something: %v", err)
 	}
 	ops[3].Version = client.AnyVersion
-	if err := c.Multi(limit(t), ops); err != nil {
+	if err := c.Multi(testContext(t), ops); err != nil {
 		t.Fatal(err)
 	}
-	if data, st, err := c.Get(limit(t), "/a", false); err != nil || string(data) != "2" || st.Version != 1 || st.NumChildren != 0 {
+	if data, st, err := c.Get(testContext(t), "/a", false); err != nil || string(data) != "2" || st.Version != 1 || st.NumChildren != 0 {
 		t.Errorf("%q %+v %v", data, st, err)
 	}
 }
@@ -46,7 +46,7 @@ func TestCreateChroot(t *testing.T) {
 		t.Errorf("created %s", p)
 	}
 	ops := []client.Op{{Op: proto.OpCreate, Path: "/", ACL: client.OpenACL()}}
-	if err := connect(t, client.Options{Servers: addr + "/b"}).Multi(limit(t), ops); err != nil {
+	if err := connect(t, client.Options{Servers: addr + "/b"}).Multi(testContext(t), ops); err != nil {
 		t.Error(err)
 	}
 }

@@ -55,7 +55,7 @@ type Create struct {
 // Create creates a node and returns its path and metadata. In a sequential mode the server adds a
 // number to the path.
 func (c *Client) Create(ctx context.Context, n Create) (string, proto.Stat, error) {
-	check, path := n.Path, c.real(n.Path)
+	check, path := n.Path, c.serverPath(n.Path)
 	if n.Mode.Sequential() {
 		check += "1" // the server appends a number, so the path may end with a slash
 		path = c.root + n.Path
@@ -76,7 +76,7 @@ func (c *Client) Create(ctx context.Context, n Create) (string, proto.Stat, erro
 	if err := c.do(ctx, r, in, &out); err != nil {
 		return "", proto.Stat{}, err
 	}
-	return strip(c.root, out.Path), out.Stat, nil
+	return stripChroot(c.root, out.Path), out.Stat, nil
 }
 
 // Delete deletes a node without children, if it has the given version.
@@ -84,7 +84,7 @@ func (c *Client) Delete(ctx context.Context, path string, version int32) error {
 	if err := CheckPath(path); err != nil {
 		return err
 	}
-	return c.do(ctx, &request{op: proto.OpDelete}, &proto.PathVersion{Path: c.real(path), Version: version}, nil)
+	return c.do(ctx, &request{op: proto.OpDelete}, &proto.PathVersion{Path: c.serverPath(path), Version: version}, nil)
 }
 
 // DeleteAll deletes nodes in the given order, in one transaction.
@@ -96,9 +96,9 @@ func (c *Client) DeleteAll(ctx context.Context, paths []string) error {
 	return c.Multi(ctx, ops)
 }
 
-// multiOutcome returns the first error among the results of a multi
+// multiError returns the first error among the results of a multi
 // (docs/protocol/client.md#multi).
-func multiOutcome(reply []byte) error {
+func multiError(reply []byte) error {
 	d := proto.NewDecoder(reply)
 	for {
 		var h proto.MultiHeader
@@ -117,10 +117,10 @@ func multiOutcome(reply []byte) error {
 // Exists returns a node's metadata, or proto.ErrNoNode. It sets the watch in both cases.
 func (c *Client) Exists(ctx context.Context, path string, watch bool) (proto.Stat, error) {
 	var out proto.StatResponse
-	p := c.real(path)
-	r := &request{op: proto.OpExists, again: true}
+	p := c.serverPath(path)
+	r := &request{op: proto.OpExists, idempotent: true}
 	if watch {
-		r.registers = func(s *session, e proto.ErrCode) {
+		r.onReply = func(s *session, e proto.ErrCode) {
 			switch e {
 			case proto.OK:
 				s.watches.add(dataWatch, p)
@@ -129,30 +129,30 @@ func (c *Client) Exists(ctx context.Context, path string, watch bool) (proto.Sta
 			}
 		}
 	}
-	err := c.read(ctx, path, r, &proto.PathWatchRequest{Path: p, Watch: watch}, &out)
+	err := c.doOnPath(ctx, path, r, &proto.PathWatchRequest{Path: p, Watch: watch}, &out)
 	return out.Stat, err
 }
 
 // Get returns a node's data and metadata. The data is nil if it is null.
 func (c *Client) Get(ctx context.Context, path string, watch bool) ([]byte, proto.Stat, error) {
 	var out proto.GetDataResponse
-	p := c.real(path)
-	r := &request{op: proto.OpGetData, again: true, registers: onSuccess(watch, dataWatch, p)}
-	err := c.read(ctx, path, r, &proto.PathWatchRequest{Path: p, Watch: watch}, &out)
+	p := c.serverPath(path)
+	r := &request{op: proto.OpGetData, idempotent: true, onReply: onSuccess(watch, dataWatch, p)}
+	err := c.doOnPath(ctx, path, r, &proto.PathWatchRequest{Path: p, Watch: watch}, &out)
 	return out.Data, out.Stat, err
 }
 
 // Children returns the sorted names of a node's children, and the node's metadata.
 func (c *Client) Children(ctx context.Context, path string, watch bool) ([]string, proto.Stat, error) {
 	var out proto.GetChildren2Response
-	p := c.real(path)
-	r := &request{op: proto.OpGetChildren2, again: true, registers: onSuccess(watch, childWatch, p)}
-	err := c.read(ctx, path, r, &proto.PathWatchRequest{Path: p, Watch: watch}, &out)
+	p := c.serverPath(path)
+	r := &request{op: proto.OpGetChildren2, idempotent: true, onReply: onSuccess(watch, childWatch, p)}
+	err := c.doOnPath(ctx, path, r, &proto.PathWatchRequest{Path: p, Watch: watch}, &out)
 	slices.Sort(out.Children)
 	return out.Children, out.Stat, err
 }
 
-func onSuccess(watch bool, k kind, path string) func(*session, proto.ErrCode) {
+func onSuccess(watch bool, k watchKind, path string) func(*session, proto.ErrCode) {
 	if !watch {
 		return nil
 	}
@@ -163,8 +163,8 @@ func onSuccess(watch bool, k kind, path string) func(*session, proto.ErrCode) {
 	}
 }
 
-// read checks the path and calls do.
-func (c *Client) read(ctx context.Context, path string, r *request, in appender, out decoder) error {
+// doOnPath checks the path and calls do.
+func (c *Client) doOnPath(ctx context.Context, path string, r *request, in appender, out decoder) error {
 	if err := CheckPath(path); err != nil {
 		return err
 	}
@@ -174,29 +174,29 @@ func (c *Client) read(ctx context.Context, path string, r *request, in appender,
 // Set replaces a node's data, if the node has the given version.
 func (c *Client) Set(ctx context.Context, path string, data []byte, version int32) (proto.Stat, error) {
 	var out proto.StatResponse
-	in := &proto.SetDataRequest{Path: c.real(path), Data: data, Version: version}
-	err := c.read(ctx, path, &request{op: proto.OpSetData}, in, &out)
+	in := &proto.SetDataRequest{Path: c.serverPath(path), Data: data, Version: version}
+	err := c.doOnPath(ctx, path, &request{op: proto.OpSetData}, in, &out)
 	return out.Stat, err
 }
 
 // ACL returns a node's ACL and metadata.
 func (c *Client) ACL(ctx context.Context, path string) ([]proto.ACL, proto.Stat, error) {
 	var out proto.GetACLResponse
-	err := c.read(ctx, path, &request{op: proto.OpGetACL, again: true}, &proto.PathRequest{Path: c.real(path)}, &out)
+	err := c.doOnPath(ctx, path, &request{op: proto.OpGetACL, idempotent: true}, &proto.PathRequest{Path: c.serverPath(path)}, &out)
 	return out.ACL, out.Stat, err
 }
 
 // SetACL replaces a node's ACL, if the ACL has the given version.
 func (c *Client) SetACL(ctx context.Context, path string, acl []proto.ACL, version int32) (proto.Stat, error) {
 	var out proto.StatResponse
-	in := &proto.SetACLRequest{Path: c.real(path), ACL: acl, Version: version}
-	err := c.read(ctx, path, &request{op: proto.OpSetACL}, in, &out)
+	in := &proto.SetACLRequest{Path: c.serverPath(path), ACL: acl, Version: version}
+	err := c.doOnPath(ctx, path, &request{op: proto.OpSetACL}, in, &out)
 	return out.Stat, err
 }
 
 // Sync waits until the server has caught up with the leader.
 func (c *Client) Sync(ctx context.Context, path string) error {
-	return c.read(ctx, path, &request{op: proto.OpSync, again: true}, &proto.PathRequest{Path: c.real(path)}, nil)
+	return c.doOnPath(ctx, path, &request{op: proto.OpSync, idempotent: true}, &proto.PathRequest{Path: c.serverPath(path)}, nil)
 }
 
 // Ephemerals returns the session's own ephemeral nodes whose paths begin with prefix. "" selects
@@ -207,12 +207,12 @@ func (c *Client) Ephemerals(ctx context.Context, prefix string) ([]string, error
 		if err := CheckPath(prefix); err != nil {
 			return nil, err
 		}
-		p = c.real(prefix)
+		p = c.serverPath(prefix)
 	}
 	var out proto.StringsResponse
-	err := c.do(ctx, &request{op: proto.OpGetEphemerals, again: true}, &proto.PathRequest{Path: p}, &out)
+	err := c.do(ctx, &request{op: proto.OpGetEphemerals, idempotent: true}, &proto.PathRequest{Path: p}, &out)
 	for i := range out.Strings {
-		out.Strings[i] = strip(c.root, out.Strings[i])
+		out.Strings[i] = stripChroot(c.root, out.Strings[i])
 	}
 	slices.Sort(out.Strings)
 	return out.Strings, err
@@ -221,14 +221,14 @@ func (c *Client) Ephemerals(ctx context.Context, prefix string) ([]string, error
 // Descendants returns the number of nodes below path.
 func (c *Client) Descendants(ctx context.Context, path string) (int, error) {
 	var out proto.IntResponse
-	err := c.read(ctx, path, &request{op: proto.OpGetAllChildrenNumber, again: true}, &proto.PathRequest{Path: c.real(path)}, &out)
+	err := c.doOnPath(ctx, path, &request{op: proto.OpGetAllChildrenNumber, idempotent: true}, &proto.PathRequest{Path: c.serverPath(path)}, &out)
 	return int(out.Value), err
 }
 
 // WhoAmI returns the identities of the connection.
 func (c *Client) WhoAmI(ctx context.Context) ([]proto.ClientInfo, error) {
 	var out proto.WhoAmIResponse
-	err := c.do(ctx, &request{op: proto.OpWhoAmI, again: true}, nil, &out)
+	err := c.do(ctx, &request{op: proto.OpWhoAmI, idempotent: true}, nil, &out)
 	return out.ClientInfo, err
 }
 
@@ -237,7 +237,7 @@ func (c *Client) WhoAmI(ctx context.Context) ([]proto.ClientInfo, error) {
 // without the identity.
 func (c *Client) AddAuth(ctx context.Context, scheme string, auth []byte) error {
 	p := proto.AuthPacket{Scheme: scheme, Auth: auth}
-	r := &request{op: proto.OpAuth, again: true, registers: func(s *session, e proto.ErrCode) {
+	r := &request{op: proto.OpAuth, idempotent: true, onReply: func(s *session, e proto.ErrCode) {
 		if e == proto.OK {
 			s.auths = append(s.auths, p)
 		}
@@ -252,27 +252,27 @@ func (c *Client) AddWatch(ctx context.Context, path string, mode int32) error {
 	if mode == proto.AddWatchRecursive {
 		k = recursiveWatch
 	}
-	p := c.real(path)
-	r := &request{op: proto.OpAddWatch, again: true, registers: onSuccess(true, k, p)}
-	return c.read(ctx, path, r, &proto.AddWatchRequest{Path: p, Mode: mode}, nil)
+	p := c.serverPath(path)
+	r := &request{op: proto.OpAddWatch, idempotent: true, onReply: onSuccess(true, k, p)}
+	return c.doOnPath(ctx, path, r, &proto.AddWatchRequest{Path: p, Mode: mode}, nil)
 }
 
 // RemoveWatches removes the session's watches of a type from path. It returns proto.ErrNoWatcher if
 // there are none. With local set, it removes them from the client even if no server can be reached.
 func (c *Client) RemoveWatches(ctx context.Context, path string, t proto.WatcherType, local bool) error {
-	p := c.real(path)
+	p := c.serverPath(path)
 	c.mu.Lock()
 	known := c.watches.has(t, p)
 	c.mu.Unlock()
 	if !known {
 		return proto.ErrNoWatcher
 	}
-	r := &request{op: proto.OpRemoveWatches, registers: func(s *session, e proto.ErrCode) {
+	r := &request{op: proto.OpRemoveWatches, onReply: func(s *session, e proto.ErrCode) {
 		if e == proto.OK {
-			s.forget(t, p)
+			s.removeWatches(t, p)
 		}
 	}}
-	err := c.read(ctx, path, r, &proto.PathWatcherType{Path: p, Type: t}, nil)
+	err := c.doOnPath(ctx, path, r, &proto.PathWatcherType{Path: p, Type: t}, nil)
 	var code proto.ErrCode
 	if local && err != nil && !errors.As(err, &code) {
 		c.mu.Lock()
@@ -283,10 +283,10 @@ func (c *Client) RemoveWatches(ctx context.Context, path string, t proto.Watcher
 	return err
 }
 
-// forget removes watches and prepares the events that report it. The caller holds s.mu.
-func (s *session) forget(t proto.WatcherType, path string) {
+// removeWatches removes watches and prepares the events that report it. The caller holds s.mu.
+func (s *session) removeWatches(t proto.WatcherType, path string) {
 	for _, e := range s.watches.remove(t, path) {
-		s.removed = append(s.removed, Event{Type: e, State: s.state, Path: strip(s.root, path), Zxid: -1})
+		s.removed = append(s.removed, Event{Type: e, State: s.state, Path: stripChroot(s.root, path), Zxid: -1})
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 // DialFunc opens a connection to a server, as [net.Dialer.DialContext] does.
 type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// TLSSettings are what users of commands can say about TLS.
+// TLSSettings are the TLS flags and properties of a command.
 type TLSSettings struct {
 	// Properties are those of ZooKeeper's Java client. They enable TLS if zookeeper.client.secure
 	// is true.
@@ -110,8 +110,8 @@ func (t *TLS) SetFiles(flag, cacert, cert, key string) error {
 	return nil
 }
 
-// TLSFromProperties returns what the properties of ZooKeeper's Java client say about TLS, or nil if
-// they do not enable it.
+// TLSFromProperties returns the TLS settings in the properties of ZooKeeper's Java client, or nil
+// if they do not enable TLS.
 func TLSFromProperties(properties map[string]string) (*TLS, error) {
 	const prefix = "zookeeper.ssl."
 	is := func(name string) bool { return strings.EqualFold(properties[name], "true") }
@@ -129,23 +129,23 @@ func TLSFromProperties(properties map[string]string) (*TLS, error) {
 			PasswordPath: properties[name+".passwordPath"], Type: properties[name+".type"],
 		}
 	}
-	protocols := list(properties[prefix+"enabledProtocols"])
+	protocols := splitList(properties[prefix+"enabledProtocols"])
 	if protocols == nil {
-		protocols = list(properties[prefix+"protocol"])
+		protocols = splitList(properties[prefix+"protocol"])
 	}
 	names, given := properties[prefix+"hostnameVerification"]
 	return &TLS{
 		Options: certs.Options{
 			KeyPrefix: prefix, KeyStore: store("keyStore"), TrustStore: store("trustStore"),
-			Protocols: protocols, CipherSuites: list(properties[prefix+"ciphersuites"]),
+			Protocols: protocols, CipherSuites: splitList(properties[prefix+"ciphersuites"]),
 			CRL: is(prefix + "crl"), OCSP: is(prefix + "ocsp"),
 		},
 		AnyName: given && !strings.EqualFold(names, "true"),
 	}, nil
 }
 
-// list splits a list at its commas. It returns nil for an empty text.
-func list(text string) []string {
+// splitList splits a list at its commas. It returns nil for an empty text.
+func splitList(text string) []string {
 	if text == "" {
 		return nil
 	}

@@ -48,7 +48,7 @@ func exists(t *testing.T, addr string, s client.TLSSettings) error {
 	if err != nil {
 		return err
 	}
-	_, err = connect(t, client.Options{Servers: addr, Dial: dial}).Exists(limit(t), "/", false)
+	_, err = connect(t, client.Options{Servers: addr, Dial: dial}).Exists(testContext(t), "/", false)
 	return err
 }
 

@@ -8,23 +8,23 @@ import (
 )
 
 // watches records what the session watches, by the server's paths, so that a new connection can set
-// the watches again. kinds is indexed by kind.
+// the watches again. kinds is indexed by watchKind.
 type watches struct {
 	kinds [5]map[string]bool
 }
 
-// kind is one of the lists in setWatches2 (docs/protocol/watches.md#reconnecting).
-type kind int
+// watchKind is one of the lists in setWatches2 (docs/protocol/watches.md#reconnecting).
+type watchKind int
 
 const (
-	dataWatch kind = iota
+	dataWatch watchKind = iota
 	existWatch
 	childWatch
 	persistentWatch
 	recursiveWatch
 )
 
-func (w *watches) add(k kind, path string) {
+func (w *watches) add(k watchKind, path string) {
 	if w.kinds[k] == nil {
 		w.kinds[k] = map[string]bool{}
 	}
@@ -47,30 +47,30 @@ func (w *watches) removeTriggered(e proto.WatcherEvent) {
 	}
 }
 
-// of returns the kinds of watches that removeWatches removes for a type.
-func of(t proto.WatcherType) []kind {
+// kindsOf returns the kinds of watches that removeWatches removes for a type.
+func kindsOf(t proto.WatcherType) []watchKind {
 	switch t {
 	case proto.WatcherChildren:
-		return []kind{childWatch}
+		return []watchKind{childWatch}
 	case proto.WatcherData:
-		return []kind{dataWatch, existWatch}
+		return []watchKind{dataWatch, existWatch}
 	case proto.WatcherPersistent:
-		return []kind{persistentWatch}
+		return []watchKind{persistentWatch}
 	case proto.WatcherPersistentRecursive:
-		return []kind{recursiveWatch}
+		return []watchKind{recursiveWatch}
 	}
-	return []kind{dataWatch, existWatch, childWatch, persistentWatch, recursiveWatch}
+	return []watchKind{dataWatch, existWatch, childWatch, persistentWatch, recursiveWatch}
 }
 
 // has reports whether there is a watch of a type at path.
 func (w *watches) has(t proto.WatcherType, path string) bool {
-	return slices.ContainsFunc(of(t), func(k kind) bool { return w.kinds[k][path] })
+	return slices.ContainsFunc(kindsOf(t), func(k watchKind) bool { return w.kinds[k][path] })
 }
 
 // remove forgets the watches of a type at path. It returns the types of the events that report it.
 func (w *watches) remove(t proto.WatcherType, path string) []proto.EventType {
-	var told []proto.EventType
-	for _, k := range of(t) {
+	var types []proto.EventType
+	for _, k := range kindsOf(t) {
 		if !w.kinds[k][path] {
 			continue
 		}
@@ -82,25 +82,25 @@ func (w *watches) remove(t proto.WatcherType, path string) []proto.EventType {
 		case childWatch:
 			e = ChildWatchRemoved
 		}
-		if !slices.Contains(told, e) {
-			told = append(told, e)
+		if !slices.Contains(types, e) {
+			types = append(types, e)
 		}
 	}
-	return told
+	return types
 }
 
-// batch is the number of bytes of paths in one setWatches request. It keeps the frame far below
-// jute.maxbuffer.
-const batch = 128 << 10
+// maxSetWatchesBytes is the number of bytes of paths in one setWatches request. It keeps the frame
+// far below jute.maxbuffer.
+const maxSetWatchesBytes = 128 << 10
 
-// again encodes the requests that set all watches again. The server then reports changes since zxid
-// last.
-func (w *watches) again(last proto.Zxid) []byte {
+// setWatchesRequests encodes the requests that set all watches again. The server then reports
+// changes since zxid last.
+func (w *watches) setWatchesRequests(last proto.Zxid) []byte {
 	var out []byte
 	var lists [5][]string
-	size, any := 0, false
+	size, pending := 0, false
 	flush := func() {
-		if !any {
+		if !pending {
 			return
 		}
 		for k := range lists {
@@ -118,15 +118,15 @@ func (w *watches) again(last proto.Zxid) []byte {
 			}
 			out = append(out, packet(proto.XidSetWatches, proto.OpSetWatches2, r.Append(nil))...)
 		}
-		lists, size, any = [5][]string{}, 0, false
+		lists, size, pending = [5][]string{}, 0, false
 	}
 	for k := range w.kinds {
 		for _, p := range slices.Sorted(maps.Keys(w.kinds[k])) {
-			if size += len(p) + 4; size > batch {
+			if size += len(p) + 4; size > maxSetWatchesBytes {
 				flush()
 				size = len(p) + 4
 			}
-			lists[k], any = append(lists[k], p), true
+			lists[k], pending = append(lists[k], p), true
 		}
 	}
 	flush()

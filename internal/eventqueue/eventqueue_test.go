@@ -19,7 +19,7 @@ func TestOrder(t *testing.T) {
 			at, _ := a.Next()
 			e := a.Pop()
 			if e.At != at || e.before(&kept) {
-				t.Fatalf("%d, %d after %d, %d; %d was said to be next", e.At, e.Seq, kept.At, kept.Seq, at)
+				t.Fatalf("%d, %d after %d, %d; Next returned %d", e.At, e.Seq, kept.At, kept.Seq, at)
 			}
 			e.Do()
 			kept = e
@@ -29,6 +29,6 @@ func TestOrder(t *testing.T) {
 		a.Pop().Do()
 	}
 	if _, ok := a.Next(); ok || uint64(done) != a.scheduled {
-		t.Errorf("%d of %d events came", done, a.scheduled)
+		t.Errorf("%d of %d events ran", done, a.scheduled)
 	}
 }

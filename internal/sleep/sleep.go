@@ -1,4 +1,4 @@
-// Package sleep waits for a time that a context can shorten.
+// Package sleep provides a sleep that ends early when its context ends.
 package sleep
 
 import (

@@ -5,7 +5,7 @@ import "strings"
 // Line returns text for use within one line. It does what [Printable] does and also escapes tabs
 // and line breaks, so that the text cannot look like another field or line.
 func Line(text string) string {
-	if plain(text) {
+	if isPrintableASCII(text) {
 		return text
 	}
 	return breaks.Replace(string(Printable([]byte(text))))
@@ -13,8 +13,8 @@ func Line(text string) string {
 
 var breaks = strings.NewReplacer("\t", `\t`, "\n", `\n`, "\r", `\r`)
 
-// plain reports whether text is ASCII that can be printed.
-func plain(text string) bool {
+// isPrintableASCII reports whether text is ASCII that can be printed.
+func isPrintableASCII(text string) bool {
 	for i := range len(text) {
 		if text[i] < ' ' || text[i] > '~' {
 			return false

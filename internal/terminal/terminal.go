@@ -39,13 +39,13 @@ func (p printer) Write(text []byte) (int, error) {
 // Printable escapes characters that control a terminal or change the direction of the text after
 // them, for example as \u001b. JSON stays valid JSON. Tabs and line breaks stay unchanged.
 func Printable(text []byte) []byte {
-	if utf8.Valid(text) && !bytes.ContainsFunc(text, controls) {
+	if utf8.Valid(text) && !bytes.ContainsFunc(text, isControl) {
 		return text
 	}
 	out := make([]byte, 0, len(text)+16)
 	for i := 0; i < len(text); {
 		r, n := utf8.DecodeRune(text[i:])
-		if controls(r) && !bytes.HasPrefix(text[i:], []byte("\r\n")) {
+		if isControl(r) && !bytes.HasPrefix(text[i:], []byte("\r\n")) {
 			out = fmt.Appendf(out, `\u%04x`, r)
 		} else {
 			out = utf8.AppendRune(out, r) // U+FFFD for a byte that is not UTF-8
@@ -55,8 +55,8 @@ func Printable(text []byte) []byte {
 	return out
 }
 
-// controls reports whether a terminal may react to r in another way than by showing it.
-func controls(r rune) bool {
+// isControl reports whether a terminal may react to r in another way than by showing it.
+func isControl(r rune) bool {
 	switch {
 	case r == '\n', r == '\t':
 		return false
