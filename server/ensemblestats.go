@@ -55,7 +55,7 @@ type linkStats struct {
 	observer, synced         bool
 	received, sent, requests int64 // packets since the learner has been synchronised
 	lastZxid                 proto.Zxid
-	acked                    uint64 // cursor in marks
+	acked                    uint64 // cursor in timings
 	// whether it gets a snapshot, and whether synchronisation is in progress
 	snapshot, syncing bool
 }
@@ -75,7 +75,7 @@ type memberStats struct {
 	links                           map[proto.ServerID]*linkStats
 
 	timings           batchTimings
-	logged, committed uint64 // cursors in marks
+	logged, committed uint64 // cursors in timings
 	proposals         proposalSizes
 }
 

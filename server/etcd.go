@@ -40,6 +40,7 @@ type etcd struct {
 	closing bool // space is being closed and must not be used any more
 
 	queue     *commitQueue
+	committer *committer
 	proposals *proposalLimit
 
 	mu      sync.Mutex // guards streams and lastID
@@ -47,26 +48,24 @@ type etcd struct {
 	lastID  mvcc.StreamID
 
 	tasks sync.WaitGroup // the committer, and goroutines that close old key spaces
-	ended chan struct{}  // closed when the committer has ended
 	// catchUp and compact contain a token while there is something to do.
 	catchUp chan struct{}
 	compact chan struct{}
 	// lagging is true while some watches wait for changes that have not been written yet.
 	lagging atomic.Bool
-	failed  chan error // contains the error that stops the server
-
-	// roomWanted is how many bytes must be free before the server accepts requests again that add
-	// to the key space. It is 0 while there is enough room.
-	roomWanted atomic.Int64
-	// writeFailed is true if a change could not be written. No later change may be written then.
-	writeFailed atomic.Bool
 }
 
 func newEtcd(s *Server, authority func(*mvcc.Store) (mvcc.Authority, error)) *etcd {
 	e := &etcd{
-		s: s, root: filepath.Join(versionDir(s.cfg.DataDir), "etcd"), opt: mvcc.Options{Quota: s.cfg.Etcd.Quota, Authority: authority},
-		streams: map[mvcc.StreamID]*watchStream{}, catchUp: make(chan struct{}, 1), compact: make(chan struct{}, 1), failed: make(chan error, 1),
-		ended: make(chan struct{}), queue: newCommitQueue(),
+		s: s, root: filepath.Join(versionDir(s.cfg.DataDir), "etcd"),
+		opt:     mvcc.Options{Quota: s.cfg.Etcd.Quota, Authority: authority},
+		streams: map[mvcc.StreamID]*watchStream{}, queue: newCommitQueue(),
+		catchUp: make(chan struct{}, 1), compact: make(chan struct{}, 1),
+	}
+	e.committer = &committer{
+		log: s.log, dir: e.root, queue: e.queue, stopped: s.stopped,
+		collect: e.collectChanges, stored: e.stored,
+		ended: make(chan struct{}), failed: make(chan error, 1),
 	}
 	e.proposals = &proposalLimit{commits: e.queue, proposed: semaphore.NewWeighted(maxProposedBytes)}
 	return e
@@ -196,7 +195,7 @@ func (e *etcd) finishCompaction(ctx context.Context, pause time.Duration) error 
 			sleep.For(ctx, pause)
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-e.ended:
+		case <-e.committer.ended:
 			return errStopped
 		case <-e.s.stopped:
 			return errStopped
@@ -207,7 +206,7 @@ func (e *etcd) finishCompaction(ctx context.Context, pause time.Duration) error 
 
 // run starts the goroutines.
 func (e *etcd) run() {
-	e.tasks.Go(e.commitLoop)
+	e.tasks.Go(e.committer.run)
 	e.s.tasks.Go(e.compactLoop)
 	e.s.tasks.Go(e.catchUpLoop)
 }
@@ -225,9 +224,9 @@ func (e *etcd) close() error {
 	}
 	var err error
 	select {
-	case err = <-e.failed:
+	case err = <-e.committer.failed:
 	default:
-		if !e.writeFailed.Load() {
+		if !e.committer.writeFailed.Load() {
 			err = p.commit(p.store.Take)
 		}
 	}

@@ -3,78 +3,50 @@ package server
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 
-	"zebu/internal/mutant"
-	"zebu/mvcc"
+	"go.uber.org/zap"
 )
 
-// queueChanges passes the collected changes to the committer if it is idle or if there are many
-// changes. The caller holds the state lock.
-func (e *etcd) queueChanges() {
-	p := e.space
-	if p == nil {
-		return
-	}
-	if p.store.Compacting() {
-		signal(e.compact)
-	}
-	if n, bytes := p.store.BatchSize(); e.queue.idle() || n > 4096 || bytes > batchBytes {
-		for b := p.store.Take(); b != nil; b = p.store.Take() {
-			e.queue.push(etcdJob{space: p, batch: b})
-		}
-	}
+// committer writes the batches of the key space to Badger, in a goroutine of its own.
+type committer struct {
+	log     *zap.Logger
+	dir     string // contains the key spaces
+	queue   *commitQueue
+	stopped <-chan struct{} // closed when the server stops
+	collect func()          // pushes the changes that were made during a pause
+	stored  func(etcdJob)   // called after each batch
+
+	ended  chan struct{} // closed when run has returned
+	failed chan error    // contains the error that stops the server
+	// writeFailed is true if a change could not be written. No later change may be written then.
+	writeFailed atomic.Bool
+	// roomWanted is how many bytes must be free before the server accepts requests again that add
+	// to the key space. It is 0 while there is enough room.
+	roomWanted atomic.Int64
 }
 
-// commitThen passes batches, which must contain all changes so far, to the committer. When it has
-// written them, the committer calls the function then. At that moment the storage contains exactly
-// the current state. The caller holds the state lock.
-func (e *etcd) commitThen(batches []*mvcc.Batch, then func()) {
-	for _, b := range batches {
-		e.queue.push(etcdJob{space: e.space, batch: b})
-	}
-	e.queue.push(etcdJob{then: then})
-}
-
-// takeAll calls take until it returns nil, and returns the batches. take is a method of
-// [mvcc.Store].
-func takeAll(take func() *mvcc.Batch) (list []*mvcc.Batch) {
-	for b := take(); b != nil; b = take() {
-		list = append(list, b)
-	}
-	return list
-}
-
-// isBacklogFull reports whether the committer has too many bytes to write, so that the caller must
-// not produce more changes. When the backlog is small enough again, commitQueue.drained gets a
-// token.
-func (e *etcd) isBacklogFull() bool { return e != nil && e.queue.backlog.Load() > maxBacklog }
-
-// commitLoop is the committer: the goroutine that writes batches to Badger.
-func (e *etcd) commitLoop() {
-	defer close(e.ended)
-	collect := func() {
-		e.s.state.Lock()
-		defer e.s.state.Unlock()
-		e.queueChanges()
-	}
+// run handles jobs until the queue is closed or a batch cannot be written.
+func (c *committer) run() {
+	defer close(c.ended)
 	for {
-		j, more := e.queue.next(collect)
+		j, more := c.queue.next(c.collect)
 		if !more {
 			return
 		}
 		if j.batch != nil {
-			err := e.commit(j)
+			err := c.commit(j)
 			if err != nil {
-				err = e.retryWithRoom(j, err)
+				err = c.retryWithRoom(j, err)
 			}
 			if errors.Is(err, errStopping) {
 				return
 			}
 			if err != nil {
-				e.fail(err)
+				c.fail(err)
 				return
 			}
-			e.queue.written(j)
+			c.queue.written(j)
 		}
 		if j.then != nil {
 			j.then()
@@ -83,66 +55,22 @@ func (e *etcd) commitLoop() {
 }
 
 // commit writes a batch and starts a pause.
-func (e *etcd) commit(j etcdJob) error {
+func (c *committer) commit(j etcdJob) error {
 	if err := j.space.backend.Commit(j.batch); err != nil {
 		return err
 	}
-	e.checkRoom(j.space)
-	e.s.state.Lock()
-	j.space.store.Stored(j.batch)
-	e.s.state.Unlock()
-	if e.lagging.Load() {
-		signal(e.catchUp)
-	}
-	e.queue.startPause()
+	c.checkRoom(j.space)
+	c.stored(j)
+	c.queue.startPause()
 	return nil
 }
 
 // fail stops the server, because the key space cannot be written.
-func (e *etcd) fail(err error) {
-	e.writeFailed.Store(true)
+func (c *committer) fail(err error) {
+	c.writeFailed.Store(true)
 	select {
-	case e.failed <- fmt.Errorf("etcd key space: %w (check the disk of dataDir, then start the "+
+	case c.failed <- fmt.Errorf("etcd key space: %w (check the disk of dataDir, then start the "+
 		"server again. The transaction log contains all acknowledged writes)", err):
 	default:
-	}
-}
-
-// sync makes the current state of the key space durable, so that a restart does not need the logs
-// written so far.
-func (e *etcd) sync() error {
-	done := make(chan error, 1)
-	e.s.state.Lock()
-	p := e.space
-	if p == nil {
-		e.s.state.Unlock()
-		return nil
-	}
-	for _, b := range takeAll(p.store.TakeMark) {
-		e.queue.push(etcdJob{space: p, batch: b})
-	}
-	e.queue.push(etcdJob{noRoom: func(err error) { done <- err }, then: func() {
-		if mutant.On(mutant.KeysNotSynced) {
-			done <- nil
-			return
-		}
-		synced, err := p.backend.Sync()
-		if err != nil {
-			e.fail(err) // the storage accepts no more writes
-		} else {
-			err = e.setCurrent(p, synced)
-		}
-		done <- err
-	}})
-	e.s.state.Unlock()
-	select {
-	case err := <-done:
-		return err
-	case <-e.ended:
-		// The committer has failed. The loop may be waiting here. It receives the error from failed
-		// afterwards.
-		return errStopping
-	case <-e.s.stopped:
-		return errStopping
 	}
 }

@@ -119,7 +119,7 @@ const minLeaseTTL = 2
 
 // Propose proposes a mutation to the leader and waits until this server has applied it.
 func (s *Server) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
-	if err := s.etcd.requireRoom(r.Request); err != nil {
+	if err := s.etcd.committer.requireRoom(r.Request); err != nil {
 		return mvcc.Result{}, err
 	}
 	n := min(int64(r.Request.Size())+callBytes, maxProposedBytes)
@@ -299,7 +299,7 @@ func (s *Server) Snapshot(ctx context.Context) (mvcc.View, error) {
 		return v, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
-	case <-s.etcd.ended:
+	case <-s.etcd.committer.ended:
 		return nil, errStopped
 	case <-s.stopped:
 		return nil, errStopped

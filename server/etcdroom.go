@@ -26,64 +26,64 @@ const (
 )
 
 // checkRoom checks after each batch whether the disk has room for more requests.
-func (e *etcd) checkRoom(p *keySpace) {
+func (c *committer) checkRoom(p *keySpace) {
 	var noRoom *backend.RoomError
 	if err := p.backend.CheckRoom(backend.SpareRoom); errors.As(err, &noRoom) {
-		if e.roomWanted.Swap(noRoom.Needed) == 0 {
-			e.s.log.Warn("the disk is nearly full: refusing requests that add etcd keys",
+		if c.roomWanted.Swap(noRoom.Needed) == 0 {
+			c.log.Warn("the disk is nearly full: refusing requests that add etcd keys",
 				zap.Error(err))
 		}
 		return
 	}
-	e.noteRoom()
+	c.noteRoom()
 }
 
 // noteRoom records that the disk has room for more requests.
-func (e *etcd) noteRoom() {
-	if e.roomWanted.Swap(0) != 0 {
-		e.s.log.Info("the disk has enough free space again: accepting requests that add etcd keys")
+func (c *committer) noteRoom() {
+	if c.roomWanted.Swap(0) != 0 {
+		c.log.Info("the disk has enough free space again: accepting requests that add etcd keys")
 	}
 }
 
 // requireRoom returns etcd's error for an exceeded quota if a request would add to the key space
 // and the disk has no room for it.
-func (e *etcd) requireRoom(request mvcc.Message) error {
-	wanted := e.roomWanted.Load()
+func (c *committer) requireRoom(request mvcc.Message) error {
+	wanted := c.roomWanted.Load()
 	if wanted == 0 || !mvcc.Adds(request) {
 		return nil
 	}
-	if free := vfs.FreeBytes(e.root); free >= 0 && free < wanted {
+	if free := vfs.FreeBytes(c.dir); free >= 0 && free < wanted {
 		return mvcc.ErrNoSpace
 	}
-	e.noteRoom()
+	c.noteRoom()
 	return nil
 }
 
 // retryWithRoom handles an error of commit. If the disk had no room for the batch, it tries again
 // until there is some. It returns errStopping if the server stops before that. It returns other
 // errors at once.
-func (e *etcd) retryWithRoom(j etcdJob, err error) error {
+func (c *committer) retryWithRoom(j etcdJob, err error) error {
 	var noRoom *backend.RoomError
 	if !errors.As(err, &noRoom) {
 		return err
 	}
-	e.s.log.Error("the disk is full: changes to etcd keys wait in memory for free space",
+	c.log.Error("the disk is full: changes to etcd keys wait in memory for free space",
 		zap.Error(err))
-	e.checkRoom(j.space)
+	c.checkRoom(j.space)
 	tick := time.NewTicker(roomInterval)
 	defer tick.Stop()
 	for errors.As(err, &noRoom) {
-		if n := e.queue.backlog.Load(); n > maxWaitingForRoom {
+		if n := c.queue.backlog.Load(); n > maxWaitingForRoom {
 			return fmt.Errorf("%w; %d MiB of changes are waiting for free space", err, n>>20)
 		}
-		e.queue.failSyncs(err)
+		c.queue.failSyncs(err)
 		select {
 		case <-tick.C:
-		case <-e.s.stopped:
-			e.writeFailed.Store(true)
+		case <-c.stopped:
+			c.writeFailed.Store(true)
 			return errStopping
 		}
-		err = e.commit(j)
+		err = c.commit(j)
 	}
 	return err
 }

@@ -104,7 +104,7 @@ func (sh *sharedKeySpace) take() mvcc.View {
 	select {
 	case v := <-sh.ready:
 		return v
-	case <-sh.e.ended:
+	case <-sh.e.committer.ended:
 	}
 	select {
 	case v := <-sh.ready:

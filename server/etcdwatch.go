@@ -179,7 +179,7 @@ func (e *etcd) catchUpLoop() {
 		select {
 		case <-e.catchUp:
 			if err := e.catchUpAll(); err != nil {
-				e.fail(err)
+				e.committer.fail(err)
 				return
 			}
 		case <-tick.C:

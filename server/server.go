@@ -169,7 +169,7 @@ func New(opt Options) (*Server, error) {
 	}
 	if s.cfg.Etcd.Addr.IsSet() {
 		s.etcd = newEtcd(s, opt.Authority)
-		s.fatal = s.etcd.failed
+		s.fatal = s.etcd.committer.failed
 	}
 	disk, err := s.restore(opt.FS)
 	if err != nil {
