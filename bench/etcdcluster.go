@@ -63,9 +63,9 @@ func (e *etcdFactory) Command(string, []string) *exec.Cmd { return exec.Command(
 type memberPorts struct{ client, peer, election, admin int }
 
 func freeMemberPorts(n int) ([]memberPorts, error) {
-	seats := make([]memberPorts, n)
-	for i := range seats {
-		s := &seats[i]
+	ports := make([]memberPorts, n)
+	for i := range ports {
+		s := &ports[i]
 		for _, port := range []*int{&s.client, &s.peer, &s.election, &s.admin} {
 			var err error
 			if *port, err = freeport.Next(); err != nil {
@@ -73,7 +73,7 @@ func freeMemberPorts(n int) ([]memberPorts, error) {
 			}
 		}
 	}
-	return seats, nil
+	return ports, nil
 }
 
 // startCluster starts the servers and waits until they answer.
@@ -87,33 +87,33 @@ func (b *etcdBench) startCluster(ctx context.Context, id clusterSpec, pprof bool
 	if t.dir, err = os.MkdirTemp(b.dir, fmt.Sprintf("%s-%d-", id.system, id.members)); err != nil {
 		return t, err
 	}
-	seats, err := freeMemberPorts(id.members)
+	ports, err := freeMemberPorts(id.members)
 	if err != nil {
 		return t, err
 	}
-	for i := range seats {
-		s := &etcdServer{addr: fmt.Sprintf("127.0.0.1:%d", seats[i].client)}
+	for i := range ports {
+		s := &etcdServer{addr: fmt.Sprintf("127.0.0.1:%d", ports[i].client)}
 		cfg := peers.Config{Dir: filepath.Join(t.dir, fmt.Sprint(i+1))}
-		maker := b.zebu
+		factory := b.zebu
 		if id.system == "zebu" {
 			if err := os.MkdirAll(filepath.Join(cfg.Dir, "data"), 0o755); err != nil {
 				return t, err
 			}
-			cfg.Extra = zebuLines(seats, i)
+			cfg.Extra = zebuLines(ports, i)
 			if id.members > 1 {
 				if err := os.WriteFile(filepath.Join(cfg.Dir, "data", "myid"), fmt.Appendln(nil, i+1), 0o644); err != nil {
 					return t, err
 				}
 			}
 			if pprof {
-				s.admin = fmt.Sprintf("127.0.0.1:%d", seats[i].admin)
-				cfg.Extra = append(cfg.Extra, "admin.enableServer=true", "admin.serverAddress=127.0.0.1", fmt.Sprintf("admin.serverPort=%d", seats[i].admin))
+				s.admin = fmt.Sprintf("127.0.0.1:%d", ports[i].admin)
+				cfg.Extra = append(cfg.Extra, "admin.enableServer=true", "admin.serverAddress=127.0.0.1", fmt.Sprintf("admin.serverPort=%d", ports[i].admin))
 				cfg.Properties = []string{"zebu.pprof=true"}
 			}
 		} else {
-			maker = &etcdFactory{b.etcd, etcdArgs(seats, i, filepath.Join(cfg.Dir, "data"))}
+			factory = &etcdFactory{b.etcd, etcdArgs(ports, i, filepath.Join(cfg.Dir, "data"))}
 		}
-		if s.Server, err = peers.Launch(maker, cfg); err != nil {
+		if s.Server, err = peers.Launch(factory, cfg); err != nil {
 			return t, err
 		}
 		t.servers = append(t.servers, s)
@@ -122,10 +122,10 @@ func (b *etcdBench) startCluster(ctx context.Context, id clusterSpec, pprof bool
 }
 
 // zebuLines returns the lines that are added to member i's default configuration.
-func zebuLines(seats []memberPorts, i int) []string {
-	lines := append(slices.Clone(settings), fmt.Sprintf("etcd.clientPort=%d", seats[i].client), "etcd.clientPortAddress=127.0.0.1")
-	if len(seats) > 1 {
-		for j, s := range seats {
+func zebuLines(ports []memberPorts, i int) []string {
+	lines := append(slices.Clone(settings), fmt.Sprintf("etcd.clientPort=%d", ports[i].client), "etcd.clientPortAddress=127.0.0.1")
+	if len(ports) > 1 {
+		for j, s := range ports {
 			lines = append(lines, fmt.Sprintf("server.%d=127.0.0.1:%d:%d", j+1, s.peer, s.election))
 		}
 		lines = append(lines, "initLimit=10", "syncLimit=5")
@@ -135,12 +135,12 @@ func zebuLines(seats []memberPorts, i int) []string {
 
 // etcdArgs returns the flags of member i. They set only addresses, the data directory and the log
 // level.
-func etcdArgs(seats []memberPorts, i int, dir string) []string {
+func etcdArgs(ports []memberPorts, i int, dir string) []string {
 	var cluster []string
-	for j, s := range seats {
+	for j, s := range ports {
 		cluster = append(cluster, fmt.Sprintf("m%d=http://127.0.0.1:%d", j+1, s.peer))
 	}
-	client, peer := fmt.Sprintf("http://127.0.0.1:%d", seats[i].client), fmt.Sprintf("http://127.0.0.1:%d", seats[i].peer)
+	client, peer := fmt.Sprintf("http://127.0.0.1:%d", ports[i].client), fmt.Sprintf("http://127.0.0.1:%d", ports[i].peer)
 	return []string{
 		fmt.Sprintf("--name=m%d", i+1), "--data-dir=" + dir, "--log-level=warn",
 		"--listen-client-urls=" + client, "--advertise-client-urls=" + client,

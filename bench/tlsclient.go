@@ -32,22 +32,22 @@ func newTLSSetup(dir string) (*tlsSetup, error) {
 	if err != nil {
 		return nil, err
 	}
-	own, err := authority.Issue(ca.Request{Name: "bench", Hosts: []string{"127.0.0.1"}})
+	cert, err := authority.Issue(ca.Request{Name: "bench", Hosts: []string{"127.0.0.1"}})
 	if err != nil {
 		return nil, err
 	}
-	key, err := own.KeyPEM()
+	key, err := cert.KeyPEM()
 	if err != nil {
 		return nil, err
 	}
 	s := &tlsSetup{filepath.Join(dir, "key.pem"), filepath.Join(dir, "trust.pem"), &tls.Config{
 		MinVersion: tls.VersionTLS13, ServerName: "127.0.0.1", RootCAs: x509.NewCertPool(),
-		Certificates: []tls.Certificate{own.TLS()},
+		Certificates: []tls.Certificate{cert.TLS()},
 		// Both servers have this key exchange.
 		CurvePreferences: []tls.CurveID{tls.X25519},
 	}}
 	s.client.RootCAs.AddCert(authority.Cert)
-	return s, errors.Join(os.WriteFile(s.keyStore, append(own.CertPEM(), key...), 0o600),
+	return s, errors.Join(os.WriteFile(s.keyStore, append(cert.CertPEM(), key...), 0o600),
 		os.WriteFile(s.trustStore, authority.CertPEM(), 0o600))
 }
 
