@@ -53,6 +53,10 @@ The command also checks what a server needs on this machine: myid, certificates,
 JAAS file, the data directory and its data, and the ports. Run it as the user that
 runs the server. It changes nothing. With --other-machine it checks only zoo.cfg.
 
+For each TLS port with a trust store, the command says whether the server's
+certificate chain leads to that store. Only ports between servers require this. It
+warns about every certificate that expires within 30 days.
+
 Exit codes: 0 valid, 2 invalid. All errors are printed at once.`,
 		Example: `  zebu config check /etc/zookeeper/zoo.cfg
   zebu config check zoo.cfg --given
@@ -67,15 +71,17 @@ Exit codes: 0 valid, 2 invalid. All errors are printed at once.`,
 				return err
 			}
 			cfg, faults := conf.Inspect(o)
+			var tls certReport
 			if otherMachine {
 				faults = slices.DeleteFunc(faults, isOfMachine)
 			} else {
-				faults = slices.Concat(faults, fileFaults(cfg), certFaults(cfg, time.Now()), machineFaults(cfg))
+				tls = checkCerts(cfg, time.Now())
+				faults = slices.Concat(faults, fileFaults(cfg), tls.apply(cfg), machineFaults(cfg))
 			}
 			if output == "json" {
-				err = printJSON(cmd.OutOrStdout(), cfg, faults, given)
+				err = printJSON(cmd.OutOrStdout(), cfg, faults, tls, given)
 			} else {
-				err = printTable(cmd.OutOrStdout(), cfg, faults, given)
+				err = printTable(cmd.OutOrStdout(), cfg, faults, tls, given)
 			}
 			if err == nil && len(faults) > 0 {
 				err = &exitError{exitInvalid, configError{faults}}
@@ -112,29 +118,38 @@ func rows(c *conf.Config, given bool) []conf.Value {
 	return some
 }
 
-// printTable prints the values and the warnings. It does not print the faults, because the command
-// returns them as its error. If there are faults, it leaves out the values.
-func printTable(w io.Writer, c *conf.Config, faults conf.Errors, given bool) error {
+// printTable prints the values, the certificate chains and the warnings. If there are errors, it
+// leaves out the values. The caller reports the errors.
+func printTable(w io.Writer, c *conf.Config, faults conf.Errors, tls certReport, given bool) error {
 	if len(faults) == 0 {
 		if err := printValues(w, c, given); err != nil {
 			return err
 		}
 	}
-	var b strings.Builder
-	causes := slices.DeleteFunc(c.Causes(), func(cause conf.Cause) bool { return isFault(cause, faults) })
-	for i, cause := range causes {
-		if i == 0 && len(faults) == 0 {
-			b.WriteString("\nWarnings:\n")
-		} else if i == 0 {
-			b.WriteString("Warnings:\n")
+	var chains, warnings []string
+	for _, chain := range tls.chains {
+		chains = append(chains, chain.Link+": "+chain.Message)
+	}
+	for _, cause := range c.Causes() {
+		// A store can have an error and also a certificate that expires.
+		if !isFault(cause, faults) || tls.hasFinding(cause.Message) {
+			warnings = append(warnings, cause.String())
 		}
-		fmt.Fprintf(&b, "  %s\n", cause)
 	}
-	if len(faults) > 0 && b.Len() > 0 {
-		b.WriteByte('\n')
+	text := listSection("Certificate chains", chains) + listSection("Warnings", warnings)
+	if len(faults) > 0 && text != "" {
+		text = text[1:] + "\n" // no values precede the text, and the errors follow it
 	}
-	_, err := io.WriteString(w, b.String())
+	_, err := io.WriteString(w, text)
 	return err
+}
+
+// listSection returns an empty line, a title and indented lines. Without lines it returns "".
+func listSection(title string, lines []string) string {
+	if len(lines) == 0 {
+		return ""
+	}
+	return "\n" + title + ":\n  " + strings.Join(lines, "\n  ") + "\n"
 }
 
 // isFault reports whether a warning is only about a value that is also reported as a fault.
@@ -177,6 +192,7 @@ type report struct {
 	Values   []reportValue `json:"values"`
 	Warnings []reportNote  `json:"warnings"`
 	Errors   []reportNote  `json:"errors"`
+	Chains   []chainReport `json:"chains,omitempty"`
 }
 
 type reportValue struct {
@@ -191,10 +207,11 @@ type reportNote struct {
 	Message string `json:"message"`
 }
 
-func printJSON(w io.Writer, c *conf.Config, faults conf.Errors, given bool) error {
+func printJSON(w io.Writer, c *conf.Config, faults conf.Errors, tls certReport, given bool) error {
 	r := report{
 		File: c.File, Valid: len(faults) == 0, Ensemble: c.Distributed(),
 		Values: []reportValue{}, Warnings: []reportNote{}, Errors: faultNotes(faults),
+		Chains: tls.chains,
 	}
 	for _, v := range rows(c, given) {
 		r.Values = append(r.Values, reportValue{v.Key, v.Value, v.Source.String()})

@@ -40,34 +40,115 @@ func storeFaults(c *conf.Config) (faults []error) {
 	return faults
 }
 
-// certFaults checks the certificates of all ports. It returns what would make connections fail, and
-// adds warnings to the configuration.
-func certFaults(c *conf.Config, now time.Time) (faults []error) {
-	links := requiredCerts(c)
-	if adminUsesHTTPS(c) {
-		links = append(links, adminCerts(c))
+// certReport is the result of checking the certificates of all ports.
+type certReport struct {
+	findings []certs.Finding
+	chains   []chainReport
+}
+
+// chainReport says whether the certificate chain of a port leads to its trust store.
+type chainReport struct {
+	Link    string `json:"link"`
+	Key     string `json:"key"` // of the trust store
+	Trusted bool   `json:"trusted"`
+	Message string `json:"message"`
+}
+
+func checkCerts(c *conf.Config, now time.Time) (r certReport) {
+	if c.QuorumTLS() {
+		r.checkQuorum(c.QuorumCerts(), now)
 	}
-	if c.Metrics.Prometheus && c.Metrics.SecureAddr.IsSet() {
-		links = append(links, metricsCerts(c))
+	for _, o := range clientFacingCerts(c) {
+		r.checkStores(o, now)
+		r.checkClientFacingChain(o)
 	}
-	var findings []certs.Finding
-	for _, o := range links {
-		if o.KeyStore.Location != "" { // otherwise package conf has reported an error
-			findings = append(findings, certs.Check(o, now)...)
+	if c.Etcd.CertFile != "" {
+		r.addWarnings(certs.Check(etcdCerts(c), now)) // fileFaults reports the errors
+		r.checkClientFacingChain(etcdCerts(c))
+	}
+	if c.ClientTLS() {
+		// Commands and the console can have their own stores. The server starts without them.
+		o, _ := c.LocalClient()
+		if c.SSL.ClientKeyStore.Location == "" {
+			o.KeyStore = certs.Store{}
 		}
+		r.addWarnings(certs.Check(o, now))
 	}
-	findings = append(findings, etcdCertWarnings(c, now)...)
 	if c.Client.Addr.IsSet() && c.Client.SecureAddr.IsSet() && !isLoopbackHost(c.Client.Addr.Host) {
-		findings = append(findings, certs.Finding{Key: "clientPort", Warning: true,
-			Text: "accepts clients without TLS: remove it when all use secureClientPort"})
+		r.warn("clientPort", "accepts clients without TLS: remove it when all use secureClientPort")
 	}
 	if c.QuorumTLS() && c.PortUnification {
-		findings = append(findings, certs.Finding{Key: "portUnification", Warning: true,
-			Text: "accepts servers without TLS: remove it when all have sslQuorum=true"})
+		r.warn("portUnification", "accepts servers without TLS: remove it when all have sslQuorum=true")
 	}
-	for i, f := range findings {
+	return r
+}
+
+func (r *certReport) checkStores(o certs.Options, now time.Time) {
+	if o.KeyStore.Location != "" { // otherwise package conf has reported an error
+		r.findings = append(r.findings, certs.Check(o, now)...)
+	}
+}
+
+// checkQuorum assumes that the other servers have the same trust stores. If each direction has its
+// own stores, the certificate of one direction must lead to the trust store of the other.
+func (r *certReport) checkQuorum(links []certs.Options, now time.Time) {
+	for i, sender := range links {
+		r.checkStores(sender, now)
+		receiver := links[len(links)-1-i]
+		chain, ok := certs.CheckChain(sender, receiver)
 		switch {
-		case slices.Contains(findings[:i], f): // several ports use the same store
+		case !ok:
+			continue
+		case chain.Trusted:
+		case receiver.Role == certs.Server && receiver.ClientAuth == certs.None:
+			chain.Text += ". That has no effect with ssl.quorum.clientAuth=none"
+		default:
+			const refused = "the other servers would refuse this one if they trust the same authorities: "
+			r.findings = append(r.findings, certs.Finding{Key: chain.Key, Text: refused + chain.Text})
+		}
+		r.chains = append(r.chains, chainReport{sender.Link, chain.Key, chain.Trusted, chain.Text})
+	}
+}
+
+// checkClientFacingChain reports no error. The trust store of such a port is for the certificates
+// of clients, which may have their own authority.
+func (r *certReport) checkClientFacingChain(o certs.Options) {
+	chain, ok := certs.CheckChain(o, o)
+	switch {
+	case !ok:
+		return
+	case chain.OtherAuthority:
+		chain.Text += ". That is correct if clients have their own authority: they then need " +
+			"another trust store to verify this server. Otherwise a store is wrong, or the key " +
+			"store lacks an intermediate certificate"
+	case !chain.Trusted:
+		r.warn(chain.Key, "clients may refuse this server: "+chain.Text)
+	}
+	r.chains = append(r.chains, chainReport{o.Link, chain.Key, chain.Trusted, chain.Text})
+}
+
+func (r *certReport) warn(key, text string) {
+	r.findings = append(r.findings, certs.Finding{Key: key, Text: text, Warning: true})
+}
+
+// addWarnings adds the findings that are not errors.
+func (r *certReport) addWarnings(findings []certs.Finding) {
+	for _, f := range findings {
+		if f.Warning {
+			r.findings = append(r.findings, f)
+		}
+	}
+}
+
+func (r *certReport) hasFinding(text string) bool {
+	return slices.ContainsFunc(r.findings, func(f certs.Finding) bool { return f.Text == text })
+}
+
+// apply adds the warnings to the configuration, and returns the errors.
+func (r *certReport) apply(c *conf.Config) (faults []error) {
+	for i, f := range r.findings {
+		switch {
+		case slices.Contains(r.findings[:i], f): // several ports use the same store
 		case f.Warning:
 			c.Warn(conf.Warning{
 				Source: c.SourceOf(f.Key), Key: f.Key, Message: f.Text, Severity: conf.Serious,
@@ -83,14 +164,28 @@ func isLoopbackHost(host string) bool {
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
-// etcdCertWarnings checks the certificates of the etcd API. fileFaults reports their errors.
-func etcdCertWarnings(c *conf.Config, now time.Time) []certs.Finding {
-	findings := certs.Check(certs.Options{
+// clientFacingCerts returns the certificates of the client port, the AdminServer and the metrics
+// port, if they use TLS.
+func clientFacingCerts(c *conf.Config) (links []certs.Options) {
+	if c.ClientTLS() {
+		links = append(links, c.ClientCerts())
+	}
+	if adminUsesHTTPS(c) {
+		links = append(links, adminCerts(c))
+	}
+	if c.Metrics.Prometheus && c.Metrics.SecureAddr.IsSet() {
+		links = append(links, metricsCerts(c))
+	}
+	return links
+}
+
+func etcdCerts(c *conf.Config) certs.Options {
+	return certs.Options{
+		Link: "etcd API",
 		Keys: map[string]string{
 			"keyStore.location": "etcd.certFile", "trustStore.location": "etcd.trustedCAFile",
 		},
 		KeyStore:   certs.Store{Location: c.Etcd.CertFile, KeyLocation: c.Etcd.KeyFile},
 		TrustStore: certs.Store{Location: c.Etcd.TrustedCAFile},
-	}, now)
-	return slices.DeleteFunc(findings, func(f certs.Finding) bool { return !f.Warning })
+	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -20,6 +21,15 @@ func TestCheckCertificates(t *testing.T) {
 		Name: "m", Hosts: []string{loopback}, NotBefore: now.AddDate(-1, 0, 0), NotAfter: now.AddDate(0, 0, 20),
 	}))
 	onlyServer := dir(certstest.Server(t, root, loopback))
+	other := certstest.Authority(t, "other")
+	foreign := certstest.Dir(t, certstest.Member(t, other, loopback), other)
+	day := ca.Request{Name: "day", Hosts: []string{loopback}, NotAfter: now.Add(24 * time.Hour)}
+	shortLived := dir(certstest.Issue(t, root, day))
+	day.Authority = true
+	shortAuthority := certstest.Dir(t, root, certstest.Issue(t, nil, day))
+	outgoing := "ssl.quorum.client.keyStore.location=" + foreign
+	incoming := "\nssl.quorum.server.trustStore.location=" + foreign
+	clients := "client.portUnification=true\nssl.clientAuth=none\nssl.keyStore.location=" + onlyServer
 	for _, tt := range []struct {
 		name, keyStore, more string
 		code                 int
@@ -34,6 +44,15 @@ func TestCheckCertificates(t *testing.T) {
 		{"expires soon", expiring, "", 0, "expires in 20 days"},
 		{"one purpose", onlyServer, "", 0, "lacks clientAuth"},
 		{"two stores", onlyServer, "ssl.quorum.client.keyStore.location=" + good, 0, ""},
+		{"two authorities", good, outgoing + incoming, 0, ""},
+		{"untrusted as client", good, outgoing, exitInvalid, "would refuse this one"},
+		{"untrusted as server", foreign, incoming, exitInvalid, "would refuse this one"},
+		{"client is not verified", good, outgoing + "\nssl.quorum.clientAuth=none", 0, "no effect with"},
+		{"quorum chain", good, "", 0, "quorum: the chain of the certificate CN=member"},
+		{"short-lived", shortLived, "", 0, "CN=day expires in 24 hours"},
+		{"error and expiry", good, "ssl.quorum.trustStore.location=" + shortAuthority, exitInvalid, "CN=day expires"},
+		{"client port without trust store", good, clients, 0, ""},
+		{"store of commands", good, clients + "\nssl.client.keyStore.location=" + shortLived, 0, "CN=day expires"},
 		{"no second store", good, "ssl.quorum.client.keyStore.location=/none", exitInvalid, "ssl.quorum.client.keyStore.location=/none"},
 		{"protocol", good, "ssl.quorum.enabledProtocols=TLSv9", exitInvalid, "ssl.quorum.enabledProtocols"},
 		{"CRL", good, "ssl.quorum.crl=true", exitInvalid, "ssl.quorum.crl=true: zebu does not check"},
@@ -58,6 +77,50 @@ func TestCheckCertificates(t *testing.T) {
 		}
 		if code != tt.code || !found {
 			t.Errorf("%s: exit code %d, want %d and %q:\n%s", tt.name, code, tt.code, tt.want, out)
+		}
+	}
+}
+
+// TestCheckClientFacingChains checks that each port is reported, and that a separate authority for
+// clients causes neither an error nor a warning.
+func TestCheckClientFacingChains(t *testing.T) {
+	const config = `dataDir=DIR
+secureClientPort=0
+ssl.keyStore.location=DIR
+ssl.trustStore.location=DIR
+admin.serverPort=0
+admin.forceHttps=true
+ssl.quorum.keyStore.location=DIR
+ssl.quorum.trustStore.location=DIR
+metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider
+metricsProvider.httpsPort=0
+metricsProvider.ssl.keyStore.location=DIR
+metricsProvider.ssl.trustStore.location=DIR
+etcd.clientPort=0
+etcd.certFile=DIR/tls.crt
+etcd.keyFile=DIR/tls.key
+etcd.trustedCAFile=DIR/ca.crt
+`
+	root, clients := certstest.Authority(t, "root"), certstest.Authority(t, "clients")
+	for trusted, want := range map[*ca.Pair]string{
+		root:    "CN=zk1, signed by CN=root, leads to",
+		clients: "(it has CN=clients). That is correct if clients have their own authority",
+	} {
+		dir := certstest.Dir(t, certstest.Server(t, root, "zk1"), trusted)
+		file := writeText(t, "zoo.cfg", strings.ReplaceAll(config, "DIR", dir))
+		table, tableCode := run(t, "config", "check", "--given", file)
+		out, code := run(t, "config", "check", "--given", file, "-o", "json")
+		var r report
+		err := json.Unmarshal([]byte(out), &r)
+		if err != nil || code != 0 || tableCode != 0 || len(r.Warnings) > 0 || len(r.Chains) != 4 {
+			t.Fatalf("exit codes %d and %d, %v:\n%s", tableCode, code, err, out)
+		}
+		for i, link := range []string{"client port", "AdminServer", "metrics", "etcd API"} {
+			c := r.Chains[i]
+			if c.Link != link || c.Trusted != (trusted == root) || !strings.Contains(c.Message, want) ||
+				!strings.Contains(table, "\n  "+link+": "+c.Message+"\n") {
+				t.Errorf("%s: got %+v, want %q:\n%s", link, c, want, table)
+			}
 		}
 	}
 }

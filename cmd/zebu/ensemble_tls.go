@@ -21,10 +21,12 @@ func (l *layout) clientCerts() string       { return filepath.Join(l.dir, "clien
 // hasCerts reports whether an earlier run has left usable certificates for all servers and clients.
 func (l *layout) hasCerts() bool {
 	usable := func(dir string, role certs.Role) bool {
-		return len(certs.Check(certs.Options{
+		o := certs.Options{
 			Role: role, KeyStore: certs.Store{Location: dir},
 			TrustStore: certs.Store{Location: l.clientCerts()},
-		}, time.Now())) == 0
+		}
+		chain, _ := certs.CheckChain(o, o)
+		return chain.Trusted && len(certs.Check(o, time.Now())) == 0
 	}
 	for id := 1; id <= l.size(); id++ {
 		if !usable(l.serverCerts(id), certs.Member) {

@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-// Finding is something that [Check] has found.
+// Finding is an error or a warning of [Check].
 type Finding struct {
 	Key     string // the configuration key
 	Text    string
-	Warning bool // the link works nevertheless, at least for now
+	Warning bool // the configuration is valid nevertheless
 }
 
-// Check returns what is wrong with the options and their stores, and what will soon be. It logs
-// nothing.
+// Check returns errors and warnings about the options and their stores. [CheckChain] compares a
+// key store with a trust store.
 func Check(o Options, now time.Time) []Finding {
 	c := checker{Options: o, now: now}
 	if err := o.checkRevocation(); err != nil {
@@ -44,9 +44,10 @@ func Check(o Options, now time.Time) []Finding {
 			file = second
 		}
 		c.checkPermissions("keyStore.location", file)
+		c.checkKeyStoreDates(pair)
 	}
 	if pair != nil {
-		c.checkCertificate(pair, t)
+		c.checkCertificate(pair.Leaf)
 	}
 	if t != nil && t.pool != nil {
 		c.checkAuthorities(t)
@@ -90,10 +91,8 @@ func (c *checker) checkPermissions(key, file string) {
 	}
 }
 
-// checkCertificate checks the certificate that peers see.
-func (c *checker) checkCertificate(pair *tls.Certificate, t *trust) {
-	cert := pair.Leaf
-	c.checkDates("keyStore.location", cert, "the certificate")
+// checkCertificate checks the names and purposes of the certificate that peers see.
+func (c *checker) checkCertificate(cert *x509.Certificate) {
 	if len(c.Hosts) > 0 && !MatchesHost(cert, c.Hosts) {
 		c.add("keyStore.location", true, "the certificate %s is for %s; expected %s",
 			subject(cert), namesOf(cert), strings.Join(quoted(c.Hosts), " or "))
@@ -107,25 +106,27 @@ func (c *checker) checkCertificate(pair *tls.Certificate, t *trust) {
 			c.add("keyStore.location", true, "the certificate %s %s", subject(cert), text)
 		}
 	}
-	if c.Role != Member || t == nil || t.missing != "" {
-		return
+}
+
+// checkKeyStoreDates checks all certificates in the key store. pair is nil if the private key
+// cannot be used.
+func (c *checker) checkKeyStoreDates(pair *tls.Certificate) {
+	store, _, _, err := c.readStore("keyStore", &c.KeyStore, false)
+	if err != nil {
+		return // Check has reported it
 	}
-	var chain []*x509.Certificate
-	for _, der := range pair.Certificate {
-		if link, err := x509.ParseCertificate(der); err == nil {
-			chain = append(chain, link)
+	for _, cert := range store.certs {
+		what := "the certificate"
+		if cert.IsCA && (pair == nil || !cert.Equal(pair.Leaf)) {
+			what = "the authority"
 		}
-	}
-	var e *PeerError
-	_, err := t.verify(chain, x509.ExtKeyUsageAny, c.Strict, c.now)
-	if errors.As(err, &e) && e.Reason == ReasonAuthority {
-		c.add("trustStore.location", false,
-			"the other servers would refuse this one if they trust the same authorities: %s", e)
+		c.checkDates("keyStore.location", cert, what)
 	}
 }
 
-// checkDates warns about a certificate that has expired or expires soon.
+// checkDates warns about a certificate that is not valid now, or expires within 30 days.
 func (c *checker) checkDates(key string, cert *x509.Certificate, what string) {
+	left := cert.NotAfter.Sub(c.now)
 	entry := Certificate{NotBefore: cert.NotBefore, NotAfter: cert.NotAfter}
 	switch {
 	case c.now.Before(cert.NotBefore):
@@ -134,7 +135,10 @@ func (c *checker) checkDates(key string, cert *x509.Certificate, what string) {
 		c.add(key, true, "%s %s expired on %s: renew it", what, subject(cert), day(cert.NotAfter))
 	case entry.WarningLevel(c.now) > 0:
 		c.add(key, true, "%s %s expires in %s, on %s: renew it",
-			what, subject(cert), remaining(cert.NotAfter.Sub(c.now)), day(cert.NotAfter))
+			what, subject(cert), remaining(left), day(cert.NotAfter))
+	case left <= time.Duration(warnDays[0])*oneDay:
+		c.add(key, true, "%s %s expires in %s, on %s: it is short-lived, so check that it is "+
+			"renewed automatically", what, subject(cert), remaining(left), day(cert.NotAfter))
 	}
 }
 

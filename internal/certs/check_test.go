@@ -15,7 +15,7 @@ import (
 
 func TestCheck(t *testing.T) {
 	now := time.Now()
-	root, other := certstest.Authority(t, "root"), certstest.Authority(t, "other")
+	root := certstest.Authority(t, "root")
 	member := certstest.Member(t, root, "zk1")
 	quorum := func(o Options) Options {
 		o.Link, o.KeyPrefix, o.Role, o.Hosts = "quorum", "ssl.quorum.", Member, []string{"zk1"}
@@ -54,10 +54,6 @@ func TestCheck(t *testing.T) {
 			`error: ssl.keyStore.type: expected JKS, PEM or PKCS12, got "P12"`,
 			"warning: ssl.keyStore.location: every user of this machine can read " + open + "/tls.key: chmod o-r " + open + "/tls.key",
 		}},
-		{"other authority", quorum(dirOptions("", certstest.Dir(t, member, other))), []string{
-			"error: ssl.quorum.trustStore.location: the other servers would refuse this one if they trust the same authorities: " +
-				describeCert(member.Cert) + " is signed by CN=root, which is not in TRUST (it has CN=other)",
-		}},
 		{"expires soon", quorum(dirOptions("", certstest.Dir(t, soon, root))), []string{
 			"warning: ssl.quorum.keyStore.location: the certificate CN=soon expires in 10 days, on " + day(soon) + ": renew it",
 		}},
@@ -75,10 +71,6 @@ func TestCheck(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			trust := filepath.Join(c.o.TrustStore.Location, ca.TrustFile)
-			for i := range c.want {
-				c.want[i] = strings.ReplaceAll(c.want[i], "TRUST", trust)
-			}
 			var got []string
 			for _, f := range Check(c.o, now) {
 				kind := "error"
@@ -91,5 +83,33 @@ func TestCheck(t *testing.T) {
 				t.Errorf("got  %q\nwant %q", got, c.want)
 			}
 		})
+	}
+}
+
+// TestCheckExpiry checks the limit of 30 days for short-lived certificates in each position.
+func TestCheckExpiry(t *testing.T) {
+	now := time.Now().Truncate(time.Second)
+	for left, want := range map[time.Duration]string{
+		30*oneDay + time.Second: "",
+		30 * oneDay:             "30 days",
+		oneDay:                  "24 hours",
+		20 * time.Minute:        "20 minutes",
+	} {
+		issue := func(issuer *ca.Pair, name string) *ca.Pair {
+			return certstest.Issue(t, issuer, ca.Request{
+				Name: name, Authority: name != "leaf", NotBefore: now, NotAfter: now.Add(left),
+			})
+		}
+		root := issue(nil, "root")
+		leaf := issue(issue(root, "middle"), "leaf")
+		leaf.Intermediates = append(leaf.Intermediates, root.Cert)
+		got := fmt.Sprint(Check(dirOptions("", certstest.Dir(t, leaf, issue(nil, "clients"))), now))
+		for _, what := range []string{
+			"certificate CN=leaf", "authority CN=middle", "authority CN=root", "authority CN=clients",
+		} {
+			if strings.Contains(got, what+" expires in "+want) != (want != "") {
+				t.Errorf("%s with %v left: %s", what, left, got)
+			}
+		}
 	}
 }

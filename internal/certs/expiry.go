@@ -114,8 +114,11 @@ func (s *Source) warnExpiry(now time.Time) {
 	s.warned = warned
 }
 
-// remaining returns a duration in days, or in hours if it is short.
+// remaining returns a duration in days, or in hours or minutes if it is short.
 func remaining(d time.Duration) string {
+	if d < 2*time.Hour {
+		return fmt.Sprintf("%d minutes", d.Round(time.Minute)/time.Minute)
+	}
 	if d < 2*oneDay {
 		return fmt.Sprintf("%d hours", d.Round(time.Hour)/time.Hour)
 	}

@@ -58,13 +58,17 @@ func newTrust(file string, certs []*x509.Certificate) *trust {
 	t := &trust{file: file, certs: certs, pool: x509.NewCertPool()}
 	t.originals = map[string]*x509.Certificate{}
 	for _, cert := range certs {
-		endless := *cert
-		endless.NotBefore = time.Time{}
-		endless.NotAfter = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
-		t.pool.AddCert(&endless)
+		t.pool.AddCert(withoutDates(cert))
 		t.originals[string(cert.Raw)] = cert
 	}
 	return t
+}
+
+// withoutDates returns a copy of a certificate that is valid at all times.
+func withoutDates(cert *x509.Certificate) *x509.Certificate {
+	c := *cert
+	c.NotBefore, c.NotAfter = time.Time{}, time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
+	return &c
 }
 
 // verify checks the certificate of a peer and returns nil if it is trusted for this purpose. It
@@ -154,13 +158,10 @@ func isCurrent(cert *x509.Certificate, now time.Time) bool {
 func (t *trust) verifyError(chain []*x509.Certificate, err error, now time.Time) error {
 	leaf := chain[0]
 	e := &PeerError{Cert: leaf, Reason: ReasonAuthority, Err: err}
-	unsafe := []x509.SignatureAlgorithm{x509.SHA1WithRSA, x509.ECDSAWithSHA1, x509.MD5WithRSA}
-	for _, cert := range chain {
-		if alg := cert.SignatureAlgorithm; slices.Contains(unsafe, alg) && !isSelfSigned(cert) {
-			const text = "cannot be used: %s is signed with %s, which is not safe: make a new one"
-			e.Text = fmt.Sprintf(text, subject(cert), alg)
-			return e
-		}
+	if cert := unsafelySigned(chain); cert != nil {
+		const text = "cannot be used: %s is signed with %s, which is not safe: make a new one"
+		e.Text = fmt.Sprintf(text, subject(cert), cert.SignatureAlgorithm)
+		return e
 	}
 	var unknown x509.UnknownAuthorityError
 	var invalid x509.CertificateInvalidError
@@ -184,6 +185,17 @@ func (t *trust) verifyError(chain []*x509.Certificate, err error, now time.Time)
 		e.Text = fmt.Sprintf(text, name(top.RawIssuer), t.file, has)
 	}
 	return e
+}
+
+// unsafelySigned returns the first certificate that its issuer signed with SHA-1 or MD5, or nil.
+func unsafelySigned(chain []*x509.Certificate) *x509.Certificate {
+	unsafe := []x509.SignatureAlgorithm{x509.SHA1WithRSA, x509.ECDSAWithSHA1, x509.MD5WithRSA}
+	for _, cert := range chain {
+		if slices.Contains(unsafe, cert.SignatureAlgorithm) && !isSelfSigned(cert) {
+			return cert
+		}
+	}
+	return nil
 }
 
 // lastIssuer returns the last certificate on the way from the first one to its authority.
