@@ -67,11 +67,16 @@ func sameHost(a, b string) bool {
 	case errX == nil && errY == nil:
 		return x.Unmap() == y.Unmap()
 	case errX == nil:
-		return x.IsLoopback() && strings.EqualFold(b, "localhost")
+		return isLocalhost(x) && strings.EqualFold(b, "localhost")
 	case errY == nil:
-		return y.IsLoopback() && strings.EqualFold(a, "localhost")
+		return isLocalhost(y) && strings.EqualFold(a, "localhost")
 	}
 	return false
+}
+
+// isLocalhost reports whether the name localhost stands for an address.
+func isLocalhost(a netip.Addr) bool {
+	return a.Unmap() == netip.AddrFrom4([4]byte{127, 0, 0, 1}) || a == netip.IPv6Loopback()
 }
 
 // checkCollisions reports an error if two ports have the same address. If one of them is the

@@ -13,6 +13,7 @@ func TestPortConflicts(t *testing.T) {
 		{"etcd", "etcd.clientPort=2181\n", "etcd.clientPort=2181: port 2181 is also used by clientPort"},
 		{"different addresses", "clientPortAddress=10.0.0.1\netcd.clientPort=2181\n", ""},
 		{"one address, written in two ways", "clientPortAddress=localhost\netcd.clientPort=2181\n", "port 2181 is also used by clientPort"},
+		{"localhost and another loopback address", "clientPortAddress=localhost\netcd.clientPort=2181\netcd.clientPortAddress=127.0.0.2\n", ""},
 		{"metrics", prometheus + "metricsProvider.httpPort=2181\n", "metricsProvider.httpPort=2181: port 2181 is also used by clientPort"},
 		{"metrics and AdminServer", prometheus + "metricsProvider.httpPort=8080\n", "?admin.serverPort: port 8080 is also used by metricsProvider.httpPort: the AdminServer is disabled"},
 		{"AdminServer", "admin.serverPort=2181\n", "?admin.serverPort: port 2181 is also used by clientPort: the AdminServer is disabled"},
