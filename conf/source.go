@@ -92,7 +92,7 @@ func (c *Config) Fault(key, problem string) *Error {
 func clip(s string) string {
 	const most = 60
 	if len(s) > most {
-		return s[:most] + "…"
+		return strings.ToValidUTF8(s[:most], "") + "…"
 	}
 	return s
 }

@@ -125,6 +125,7 @@ func TestCausesOfFaults(t *testing.T) {
 	for _, tt := range []struct{ line, want string }{
 		{"clientPort=2181 # clients", "expected a port number from 0 to 65535; a comment must be on its own line"},
 		{`clientPort="2181"`, "quotes are part of the value"},
+		{"clientPort=" + strings.Repeat("1", 59) + `\u00fc`, "1…: expected"},
 		{"clientPort=${PORT}", "${PORT} is not replaced"},
 		{"clientPort=2181\nforceSync=yes # always", "a comment must be on its own line"},
 		{"clientPort=2181\nserver.1=zk1:2888:3888 # first", "a comment must be on its own line"},
