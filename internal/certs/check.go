@@ -25,7 +25,11 @@ func Check(o Options, now time.Time) []Finding {
 		c.failed(err)
 	}
 	_, notes, err := o.protocol()
-	c.result("ciphersuites", notes, err)
+	for _, note := range notes {
+		key, text, _ := strings.Cut(note, ": ")
+		c.findings = append(c.findings, Finding{Key: key, Text: text, Warning: true})
+	}
+	c.failed(err)
 	if o.KeyStore.Location == "" && o.Role != Client {
 		c.add("keyStore.location", false, "not set, so no connection with TLS is possible")
 	}

@@ -66,6 +66,9 @@ func TestCheck(t *testing.T) {
 		{"one purpose", quorum(dirOptions("", certstest.Dir(t, forServers, root))), []string{
 			"warning: ssl.quorum.keyStore.location: the certificate CN=zk1 is not for clients: its extended key usage lacks clientAuth",
 		}},
+		{"old protocol", Options{KeyPrefix: "ssl.", Role: Client, SystemTrust: true, Protocols: []string{"TLSv1.1", "TLSv1.2"}}, []string{
+			"warning: ssl.enabledProtocols: TLSv1.1 is not safe and stays off",
+		}},
 		{"revocation", Options{KeyPrefix: "ssl.", Role: Client, SystemTrust: true, CRL: true}, []string{
 			"error: ssl.crl: zebu does not check whether certificates were revoked: remove the key, and use short-lived certificates, or replace the authority",
 		}},

@@ -20,7 +20,7 @@ var versions = map[string]uint16{
 }
 
 // protocol translates the names of versions and cipher suites. It returns notes about names that
-// have no effect.
+// have no effect, in the form "key: text".
 func (o *Options) protocol() (protocol, []string, error) {
 	p := protocol{min: tls.VersionTLS12, max: tls.VersionTLS13}
 	var notes []string
