@@ -170,7 +170,7 @@ func (s *Source) describeAlert(alert string) (string, Reason) {
 		return "refuses the handshake, perhaps because of the version, the cipher suites or a " +
 			"missing certificate: see its log", ReasonRefused
 	}
-	return fmt.Sprintf("expired the TLS handshake (%s): see its log", alert), ReasonRefused
+	return fmt.Sprintf("aborted the TLS handshake (%s): see its log", alert), ReasonRefused
 }
 
 // describeVersions explains an error that ends with the numbers of the client's versions of TLS,

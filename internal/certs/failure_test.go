@@ -181,3 +181,12 @@ func TestStoreErrors(t *testing.T) {
 		}
 	}
 }
+
+func TestOtherAlert(t *testing.T) {
+	s, _ := newSource(t, Options{Link: "quorum"})
+	alert := &net.OpError{Op: "remote error", Err: errors.New("tls: internal error")}
+	const want = "quorum: server 2: aborted the TLS handshake (internal error): see its log"
+	if got, _ := s.Describe("server 2", alert); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
