@@ -60,7 +60,7 @@ func TestEnsemble(t *testing.T) {
 		}
 		one.Close()
 	}
-	r.command("status")
+	r.printStatus(t)
 	for id := 1; id <= 4; id++ {
 		role := "follower"
 		switch {

@@ -124,6 +124,22 @@ func startEnsemble(t *testing.T, l *layout, adjust func(*ensemble)) *testEnsembl
 
 func (r *testEnsemble) command(line string) { fmt.Fprintln(r.commands, line) }
 
+// printStatus repeats the command status until all servers answer within its short timeout. The
+// next call of await reads that table.
+func (r *testEnsemble) printStatus(t *testing.T) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); ; {
+		start := r.read
+		r.command("status")
+		r.command("help") // marks the end of the table
+		table := r.await(t, `(?s)SERVER +ID .*?Commands: `)[0]
+		if !strings.Contains(table, "no answer within") || time.Now().After(deadline) {
+			r.read = start
+			return
+		}
+	}
+}
+
 // setLeader makes a server the leader; with 0 there is no quorum.
 func (r *testEnsemble) setLeader(t *testing.T, id int) {
 	t.Helper()
@@ -176,7 +192,7 @@ func TestEnsembleCommands(t *testing.T) {
 	r.awaitAll(t, map[int]string{1: "looking for a leader", 2: "looking for a leader", 3: "looking for a leader", 4: "looking for a leader"})
 	r.setLeader(t, 3)
 	r.awaitAll(t, map[int]string{1: "follower", 2: "follower", 3: "leader of epoch 2", 4: "follower"})
-	r.command("status")
+	r.printStatus(t)
 	r.await(t, regexp.QuoteMeta(r.layout.address(3))+` +- +leader +2 +0x200000001 +0 +2 `)
 
 	n, err := strconv.Atoi(pid)

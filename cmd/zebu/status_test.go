@@ -108,10 +108,11 @@ func unusedAddr(t *testing.T) string {
 // named replaces the random ports by 20001 and so on. The widths stay the same, because all ports
 // have five digits.
 func named(text string, addrs []string) string {
+	var pairs []string
 	for i, a := range addrs {
-		text = strings.ReplaceAll(text, a, "127.0.0.1:2000"+string(rune('1'+i)))
+		pairs = append(pairs, a, fmt.Sprint("127.0.0.1:", 20001+i))
 	}
-	return text
+	return strings.NewReplacer(pairs...).Replace(text)
 }
 
 func TestStatus(t *testing.T) {
@@ -143,7 +144,7 @@ func TestStatus(t *testing.T) {
 			for _, w := range c.servers {
 				addrs = append(addrs, fakeServer(t, w))
 			}
-			out, code := run(t, append(append([]string{"status"}, addrs...), c.args...)...)
+			out, code := runStatus(t, slices.Concat(addrs, c.args)...)
 			if code != c.code {
 				t.Errorf("exit code %d, want %d", code, c.code)
 			}
@@ -206,13 +207,13 @@ func TestStatusWatch(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	seen, done := make(reportWriter), make(chan error, 1)
 	root := newRootCommand()
-	root.SetArgs([]string{"status", addr, "--watch=1ms", "-o", "json"})
+	root.SetArgs([]string{"status", addr, "--watch=1ms", "--timeout=1m", "-o", "json"})
 	root.SetOut(seen)
 	go func() { done <- root.ExecuteContext(ctx) }()
 	for range 3 {
 		var e ensembleStatus
 		if text := <-seen; json.Unmarshal([]byte(text), &e) != nil || !e.Healthy || e.Servers[0].Role != status.Standalone || strings.Count(text, "\n") != 1 {
-			t.Errorf("look %q", text)
+			t.Errorf("report %q", text)
 		}
 	}
 	cancel()
