@@ -43,11 +43,11 @@ func (l *loader) setDerivedValues() {
 	if c.Limits.LargeRequestThreshold <= 0 {
 		c.Limits.LargeRequestThreshold = -1
 	}
-	l.positive("largeRequestMaxBytes", &c.Limits.LargeRequestMaxBytes, 100<<20)
+	l.defaultIfNotPositive("largeRequestMaxBytes", &c.Limits.LargeRequestMaxBytes, 100<<20)
 	t := &c.Throttle
-	l.positive("connection_throttle_global_session_weight", &t.ConnGlobalWeight, 3)
-	l.positive("connection_throttle_renew_session_weight", &t.ConnRenewWeight, 2)
-	l.positive("connection_throttle_local_session_weight", &t.ConnLocalWeight, 1)
+	l.defaultIfNotPositive("connection_throttle_global_session_weight", &t.ConnGlobalWeight, 3)
+	l.defaultIfNotPositive("connection_throttle_renew_session_weight", &t.ConnRenewWeight, 2)
+	l.defaultIfNotPositive("connection_throttle_local_session_weight", &t.ConnLocalWeight, 1)
 	atLeast(l, "connection_throttle_global_session_weight", &t.ConnGlobalWeight, t.ConnLocalWeight)
 	atLeast(l, "connection_throttle_renew_session_weight", &t.ConnRenewWeight, t.ConnLocalWeight)
 	if c.Quorum.SnapshotSizeFactor > 1 {
@@ -65,8 +65,8 @@ func atLeast(l *loader, key string, p *int, least int) {
 	*p = least
 }
 
-// positive replaces a value that is not positive with ZooKeeper's default.
-func (l *loader) positive(key string, p *int, byDefault int) {
+// defaultIfNotPositive replaces a value that is not positive with ZooKeeper's default.
+func (l *loader) defaultIfNotPositive(key string, p *int, byDefault int) {
 	if *p <= 0 && !l.bad[key] {
 		l.warn(l.c.settings[key].Source, key, fmt.Sprintf("%d is too small: %d is used, as in ZooKeeper", *p, byDefault))
 		*p = byDefault
@@ -87,12 +87,12 @@ func (l *loader) check() {
 	l.checkCollisions()
 	l.checkQuorumAuth()
 	if l.c.AuditFile.Path != "" && !l.c.Audit {
-		l.warnOf(Serious, "zebu.audit.file", "has no effect without audit.enable=true")
+		l.warnKey(Serious, "zebu.audit.file", "has no effect without audit.enable=true")
 	}
 }
 
-// warnOf warns about the value of a key.
-func (l *loader) warnOf(s Severity, key, message string) {
+// warnKey warns about the value of a key.
+func (l *loader) warnKey(s Severity, key, message string) {
 	l.warnAs(s, l.c.settings[key].Source, key, message)
 }
 
@@ -135,17 +135,17 @@ func (l *loader) checkPorts() {
 				"is empty, which means 127.0.0.1, as in ZooKeeper: only this machine can connect")
 		}
 	}
-	if !client.Addr.IsSet() && !client.SecureAddr.IsSet() && !l.portMayFollow() {
+	if !client.Addr.IsSet() && !client.SecureAddr.IsSet() && !l.hasPortError() {
 		l.fail(Source{}, "clientPort", "",
 			"is not set"+l.similarKeyHint("clientPort")+": expected a port number, usually 2181")
 	}
 }
 
-// portMayFollow reports whether an error that has already been reported can be the reason for the
+// hasPortError reports whether an error that has already been reported can be the reason for the
 // missing client port.
-func (l *loader) portMayFollow() bool {
+func (l *loader) hasPortError() bool {
 	for key := range l.bad {
-		if key == "clientPort" || key == "secureClientPort" || key == "dynamicConfigFile" || isMember(key) {
+		if key == "clientPort" || key == "secureClientPort" || key == "dynamicConfigFile" || isMembershipKey(key) {
 			return true
 		}
 	}

@@ -45,12 +45,12 @@ func ReadProperties(file string) (map[string]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	parsed, faults := parseProperties(text)
+	parsed, errs := parseProperties(text)
 	properties := map[string]string{}
 	for _, p := range parsed {
 		properties[javaTrim(p.key)] = asWritten(javaTrim(p.value))
 	}
-	for _, f := range faults {
+	for _, f := range errs {
 		source := Source{Kind: FromFile, File: file, Line: f.line}
 		err = errors.Join(err, &Error{Source: source, Problem: f.err.Error()})
 	}

@@ -160,12 +160,12 @@ server.x=localhost:1:2
 DigestAuthenticationProvider.digestAlg=ROT13
 peerType=leader
 `, Options{Define: []string{"jute.maxbuffer=big", "=1"}})
-	var faults Errors
-	if !errors.As(err, &faults) {
+	var errs Errors
+	if !errors.As(err, &errs) {
 		t.Fatalf("error %v", err)
 	}
 	var got []string
-	for _, f := range faults {
+	for _, f := range errs {
 		got = append(got, f.Error())
 	}
 	for _, want := range []string{
@@ -368,7 +368,7 @@ func TestWords(t *testing.T) {
 		`-Da="b c" -Dd='e "f'`:     {"-Da=b c", `-Dd=e "f`},
 		`-Dp=C:\x -De="" '' x"y"z`: {`-Dp=C:\x`, "-De=", "", "xyz"},
 	} {
-		if got := words(text); !slices.Equal(got, want) {
+		if got := splitWords(text); !slices.Equal(got, want) {
 			t.Errorf("%q: %q, want %q", text, got, want)
 		}
 	}
@@ -406,7 +406,7 @@ func TestSecretsAreHidden(t *testing.T) {
 // TestTable checks the table of keys.
 func TestTable(t *testing.T) {
 	if len(index) != len(supported)+len(ignored) {
-		t.Error("a key stands in the table twice")
+		t.Error("a key is in the table twice")
 	}
 	for i := range supported {
 		d := &supported[i]

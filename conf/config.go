@@ -294,5 +294,5 @@ func (h HostPort) String() string {
 	return net.JoinHostPort(h.Host, strconv.Itoa(h.Port))
 }
 
-// all reports whether h includes all addresses of the machine.
-func (h HostPort) all() bool { return h.Host == "" || h.Host == "0.0.0.0" || h.Host == "::" }
+// isWildcard reports whether h includes all addresses of the machine.
+func (h HostPort) isWildcard() bool { return h.Host == "" || h.Host == "0.0.0.0" || h.Host == "::" }

@@ -15,7 +15,7 @@ type Discovery struct {
 	// From (discovery.from.N) contains the places in which services register, in the order of their
 	// keys.
 	From []DiscoveryPlace
-	// Datacenter (discovery.datacenter) is the name of the datacenter in questions and answers.
+	// Datacenter (discovery.datacenter) is the name of the datacenter in queries and answers.
 	Datacenter string
 	// TTL (dns.ttl) is how long resolvers may keep an answer, in whole seconds.
 	TTL time.Duration
@@ -29,18 +29,18 @@ type DiscoveryPlace struct{ Layout, Path string }
 // DiscoveryLayouts are the layouts that discovery.from.N can name.
 var DiscoveryLayouts = []string{"curator", "dubbo", "serverset", "nerve"}
 
-// fromPrefix begins the keys with places. What follows is any name.
+// fromPrefix is the prefix of the keys of [Discovery.From]. Any name can follow it.
 const fromPrefix = "discovery.from."
 
 // maxTTL is the largest value of dns.ttl.
 const maxTTL = 24 * time.Hour
 
 var discoveryKeys = []keyDef{
-	{name: "discovery.dnsPort", scope: ours, value: func(c *Config) value { return portValue{&c.Discovery.DNS} }},
-	{name: "discovery.httpPort", scope: ours, value: func(c *Config) value { return portValue{&c.Discovery.HTTP} }},
-	{name: "discovery.address", scope: ours, value: func(c *Config) value { return hostValue{&c.Discovery.address} }},
-	{name: "discovery.datacenter", scope: ours, value: func(c *Config) value { return datacenterValue{&c.Discovery.Datacenter} }},
-	{name: "dns.ttl", scope: ours, value: func(c *Config) value { return ttlValue{&c.Discovery.TTL} }},
+	{name: "discovery.dnsPort", scope: zebuKey, value: func(c *Config) value { return portValue{&c.Discovery.DNS} }},
+	{name: "discovery.httpPort", scope: zebuKey, value: func(c *Config) value { return portValue{&c.Discovery.HTTP} }},
+	{name: "discovery.address", scope: zebuKey, value: func(c *Config) value { return hostValue{&c.Discovery.address} }},
+	{name: "discovery.datacenter", scope: zebuKey, value: func(c *Config) value { return datacenterValue{&c.Discovery.Datacenter} }},
+	{name: "dns.ttl", scope: zebuKey, value: func(c *Config) value { return ttlValue{&c.Discovery.TTL} }},
 }
 
 // readDiscovery reads discovery.from.N and checks the settings of discovery.
@@ -48,12 +48,12 @@ func (l *loader) readDiscovery() {
 	d := &l.c.Discovery
 	d.DNS.Host, d.HTTP.Host = d.address.Host, d.address.Host
 	enabled := d.DNS.IsSet() || d.HTTP.IsSet() || l.bad["discovery.dnsPort"] || l.bad["discovery.httpPort"]
-	any := false // there is a place, valid or not
+	hasPlace := false // there is a place, valid or not
 	for _, key := range sortedKeys(l.c.props) {
 		if !strings.HasPrefix(key, fromPrefix) {
 			continue
 		}
-		any = true
+		hasPlace = true
 		set := l.c.props[key]
 		place, err := parsePlace(set.Value)
 		switch {
@@ -66,7 +66,7 @@ func (l *loader) readDiscovery() {
 		}
 	}
 	for _, key := range []string{"discovery.dnsPort", "discovery.httpPort"} {
-		if _, given := l.c.settings[key]; given && !any && !l.bad[key] {
+		if _, given := l.c.settings[key]; given && !hasPlace && !l.bad[key] {
 			l.reject(key, "is set but no key such as discovery.from.1=curator:/services says where services register")
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write docs/configuration.md anew")
+var update = flag.Bool("update", false, "rewrite docs/configuration.md")
 
 // TestDocs checks that docs/configuration.md contains all keys of the table.
 func TestDocs(t *testing.T) {

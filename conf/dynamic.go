@@ -90,7 +90,7 @@ func (d DynamicFiles) activate(c *quorum.Config) error {
 	if err := d.edit(c, path); err != nil {
 		return err
 	}
-	return d.forgetSeen(c.Version)
+	return d.removeNext(c.Version)
 }
 
 // edit changes zoo.cfg to refer to the dynamic file.
@@ -107,9 +107,9 @@ func (d DynamicFiles) edit(c *quorum.Config, dynamic string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", d.Static, err)
 	}
-	props, faults := parseProperties(text)
-	if len(faults) > 0 {
-		return fmt.Errorf("%s:%d: %w", d.Static, faults[0].line, faults[0].err)
+	props, errs := parseProperties(text)
+	if len(errs) > 0 {
+		return fmt.Errorf("%s:%d: %w", d.Static, errs[0].line, errs[0].err)
 	}
 	if dynamic, err = canonical(dynamic); err != nil {
 		return err
@@ -146,7 +146,7 @@ func editStatic(text []byte, props []property, me *quorum.Member, dynamic string
 	var b bytes.Buffer
 	from := 0
 	for _, p := range props {
-		if key := javaTrim(p.key); !isMember(key) && !slices.Contains(replaced, key) {
+		if key := javaTrim(p.key); !isMembershipKey(key) && !slices.Contains(replaced, key) {
 			continue
 		}
 		b.Write(bytes.TrimRight(text[from:p.from], " \t\f"))
@@ -169,8 +169,8 @@ func editStatic(text []byte, props []property, me *quorum.Member, dynamic string
 	return b.Bytes()
 }
 
-// forgetSeen removes zoo.cfg.dynamic.next unless it is newer than the committed configuration.
-func (d DynamicFiles) forgetSeen(committed proto.Zxid) error {
+// removeNext removes zoo.cfg.dynamic.next unless it is newer than the committed configuration.
+func (d DynamicFiles) removeNext(committed proto.Zxid) error {
 	path := d.Static + nextSuffix
 	text, err := os.ReadFile(path)
 	switch {

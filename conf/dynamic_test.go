@@ -280,14 +280,14 @@ func FuzzEditStatic(f *testing.F) {
 		f.Add(e.before)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		props, faults := parseProperties([]byte(text))
-		if len(faults) > 0 {
+		props, errs := parseProperties([]byte(text))
+		if len(errs) > 0 {
 			return
 		}
 		want := map[string]string{}
 		for _, p := range props {
 			key := javaTrim(p.key)
-			if !isMember(key) && key != "peerType" && key != "clientPort" && key != "clientPortAddress" && key != "dynamicConfigFile" {
+			if !isMembershipKey(key) && key != "peerType" && key != "clientPort" && key != "clientPortAddress" && key != "dynamicConfigFile" {
 				want[p.key] = p.value
 			}
 		}
@@ -313,7 +313,7 @@ func TestDynamicFileErrors(t *testing.T) {
 		{"text", s.d.SaveSeen([]byte("server.1=a")), "expected host:quorumPort"},
 		{"no zoo.cfg", DynamicFiles{Static: filepath.Join(s.dir, "none.cfg")}.Activate(&c.Quorum.Config), filepath.Join(s.dir, "none.cfg")},
 		{"no directory", DynamicFiles{Static: filepath.Join(s.dir, "none", "zoo.cfg")}.Activate(&c.Quorum.Config), "zoo.cfg.dynamic.0.tmp"},
-		{"nor then", DynamicFiles{Static: filepath.Join(s.dir, "none", "zoo.cfg")}.SaveSeen([]byte(c.Quorum.Config.String())), "zoo.cfg.dynamic.next.tmp"},
+		{"no directory for a proposal", DynamicFiles{Static: filepath.Join(s.dir, "none", "zoo.cfg")}.SaveSeen([]byte(c.Quorum.Config.String())), "zoo.cfg.dynamic.next.tmp"},
 	} {
 		if e.err == nil || !strings.Contains(e.err.Error(), e.want) {
 			t.Errorf("%s: %v", e.name, e.err)

@@ -14,10 +14,10 @@ import (
 	"zebu/quorum"
 )
 
-// isMember reports whether a key describes the ensemble: server.N, group.N or weight.N. Like
+// isMembershipKey reports whether a key describes the ensemble: server.N, group.N or weight.N. Like
 // ZooKeeper, it checks only the start of the key. A misspelt key is therefore an error and not
 // treated as a property.
-func isMember(key string) bool {
+func isMembershipKey(key string) bool {
 	return strings.HasPrefix(key, "server.") || strings.HasPrefix(key, "group") || strings.HasPrefix(key, "weight")
 }
 
@@ -28,7 +28,7 @@ func (l *loader) readEnsemble() {
 	entries := l.file
 	if q.DynamicFile != "" && !l.bad["dynamicConfigFile"] {
 		for _, e := range l.file {
-			if isMember(e.key) {
+			if isMembershipKey(e.key) {
 				l.fail(e.set.Source, e.key, e.set.Value, "must be in the dynamic file "+
 					""+q.DynamicFile+", because dynamicConfigFile is set")
 			}
@@ -36,16 +36,16 @@ func (l *loader) readEnsemble() {
 		entries = l.readDynamic(q.DynamicFile)
 	}
 	for _, e := range entries {
-		if isMember(e.key) {
+		if isMembershipKey(e.key) {
 			l.c.settings[e.key] = e.set
-			l.member(&q.Config, e)
+			l.addMember(&q.Config, e)
 		}
 	}
 	if q.DynamicFile != "" {
 		l.readNext(l.c.File + nextSuffix)
 	}
 	l.readMyID()
-	l.takeMyLine()
+	l.applyServerLine()
 	l.checkEnsemble()
 }
 
@@ -69,7 +69,7 @@ func (l *loader) readDynamic(path string) []fileEntry {
 		case e.key == "version":
 			l.fail(e.set.Source, e.key, e.set.Value,
 				"is not allowed in a dynamic file: the file's name ends with the version")
-		case !isMember(e.key):
+		case !isMembershipKey(e.key):
 			l.fail(e.set.Source, e.key, e.set.Value, "expected only server.N, group.N and weight.N in a dynamic file")
 		default:
 			entries = slices.DeleteFunc(entries, func(old fileEntry) bool { return old.key == e.key })
@@ -98,7 +98,7 @@ func (l *loader) readNext(path string) {
 	next := &quorum.Config{}
 	for _, e := range l.entries(path, text) {
 		if e.key != "version" {
-			l.member(next, e)
+			l.addMember(next, e)
 			continue
 		}
 		v, err := strconv.ParseInt(e.set.Value, 16, 64)
@@ -119,9 +119,9 @@ func (l *loader) readNext(path string) {
 	}
 }
 
-// member adds a server.N, group.N or weight.N line to c.
-func (l *loader) member(c *quorum.Config, e fileEntry) {
-	e.set.Value, _ = visible(e.set.Value)
+// addMember adds a server.N, group.N or weight.N line to c.
+func (l *loader) addMember(c *quorum.Config, e fileEntry) {
+	e.set.Value, _ = visibleText(e.set.Value)
 	if err := c.Set(e.key, e.set.Value); err != nil {
 		l.fail(e.set.Source, e.key, e.set.Value, withCause(err.Error(), e.set.Value))
 		return
@@ -134,8 +134,8 @@ func (l *loader) member(c *quorum.Config, e fileEntry) {
 	}
 }
 
-// takeMyLine sets this server's client address and role from its server line.
-func (l *loader) takeMyLine() {
+// applyServerLine sets this server's client address and role from its server line.
+func (l *loader) applyServerLine() {
 	q := &l.c.Quorum
 	me := q.Config.Member(q.ServerID)
 	if me == nil {
@@ -146,17 +146,17 @@ func (l *loader) takeMyLine() {
 			"is ignored, because the line of this server has another role")
 	}
 	q.Observer = me.Observer
-	l.takeClientAddr("clientPort", &l.c.Client.Addr, me.ID, me.Client)
-	l.takeClientAddr("secureClientPort", &l.c.Client.SecureAddr, me.ID, me.SecureClient)
+	l.applyClientAddr("clientPort", &l.c.Client.Addr, me.ID, me.Client)
+	l.applyClientAddr("secureClientPort", &l.c.Client.SecureAddr, me.ID, me.SecureClient)
 }
 
-// takeClientAddr sets a client address from this server's line. It reports an error if zoo.cfg
+// applyClientAddr sets a client address from this server's line. It reports an error if zoo.cfg
 // contains a different one.
-func (l *loader) takeClientAddr(key string, static *HostPort, me proto.ServerID, line proto.HostPort) {
+func (l *loader) applyClientAddr(key string, static *HostPort, me proto.ServerID, line proto.HostPort) {
 	if line == (proto.HostPort{}) {
 		return
 	}
-	if static.IsSet() && (static.Port != line.Port || !static.all() && !maybeSameHost(static.Host, line.Host)) {
+	if static.IsSet() && (static.Port != line.Port || !static.isWildcard() && !maybeSameHost(static.Host, line.Host)) {
 		l.reject(key, fmt.Sprintf("the client address %v differs from %v in the line of server %d", static, line, me))
 		return
 	}
@@ -180,7 +180,7 @@ func (l *loader) checkEnsemble() {
 	q := &l.c.Quorum
 	voters := q.Voters()
 	for key := range l.bad {
-		if isMember(key) {
+		if isMembershipKey(key) {
 			return
 		}
 	}

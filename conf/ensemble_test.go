@@ -41,17 +41,17 @@ func TestEnsemble(t *testing.T) {
 func TestEnsembleFaults(t *testing.T) {
 	for _, c := range []struct{ name, myid, text, want string }{
 		{"no myid", "", three, "myid"},
-		{"stranger", "9", three, "no server line has the number 9"},
+		{"unknown id", "9", three, "no server line has the number 9"},
 		{"limits", "1", three + "initLimit=0\n", "initLimit=0: expected a number of ticks"},
 		{"not grouped", "1", three + "group.1=1:2\n", "server 4 is in no group"},
 		{"grouped twice", "1", three + "group.1=1:2\ngroup.2=2:4\n", "server 2 is in more than one group"},
-		{"grouped stranger", "1", three + "group.1=1:2:4:8\n", "names server 8, which has no server line"},
+		{"unknown id in a group", "1", three + "group.1=1:2:4:8\n", "names server 8, which has no server line"},
 		{"bad group", "1", three + "group.1=a\n", "expected server ids between colons"},
 		{"bad weight", "1", three + "weight.1=-2\n", "expected a whole number from 0"},
 		{"grouping", "1", three + "groupie=1\n", "groupie=1: expected server.N, group.N or weight.N"},
 		{"observers", "1", "server.1=a:1:2:observer\n", "expected a participant"},
 		{"one voter", "1", "server.1=a:1:2\nserver.2=b:1:2:observer\n", "observers need an ensemble"},
-		{"nobody", "1", "standaloneEnabled=false\n", "standaloneEnabled=false: is false, so at least one participant"},
+		{"no servers", "1", "standaloneEnabled=false\n", "standaloneEnabled=false: is false, so at least one participant"},
 		{"two addresses", "1", "server.1=a:1:2|b:1:2\n", "several addresses need multiAddress.enabled=true"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -160,7 +160,7 @@ func TestMyLine(t *testing.T) {
 				}
 			}
 		}
-		if want, fault := strings.CutPrefix(c.want, "! "); !strings.Contains(got, want) || fault != (err != nil) || !fault && got != want {
+		if want, failure := strings.CutPrefix(c.want, "! "); !strings.Contains(got, want) || failure != (err != nil) || !failure && got != want {
 			t.Errorf("%s, %q: %s, want %s", c.line, c.text, got, c.want)
 		}
 	}

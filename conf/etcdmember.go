@@ -34,10 +34,10 @@ func LoadEtcdMember(o EtcdMemberOptions) (*Config, error) {
 	l := &loader{c: javaDefaults(), bad: map[string]bool{"clientPort": true}}
 	c := l.c
 	if o.File != "" {
-		l.readText(o.File, l.content(o.File))
+		l.readText(o.File, l.readFile(o.File))
 	}
 	for _, e := range l.file {
-		if isMember(e.key) || slices.Contains(reservedKeys, e.key) {
+		if isMembershipKey(e.key) || slices.Contains(reservedKeys, e.key) {
 			l.fail(e.set.Source, e.key, e.set.Value, "etcd's flags determine this: remove the key")
 		}
 	}
@@ -49,9 +49,9 @@ func LoadEtcdMember(o EtcdMemberOptions) (*Config, error) {
 	}
 	c.DataDir, c.Etcd.Addr, c.Etcd.Member = o.DataDir, Address("", 0), true
 	l.apply()
-	l.applyFamilies()
+	l.applyNumberedKeys()
 	l.readDiscovery()
-	l.noteTheRest()
+	l.warnIgnored()
 	l.setDerivedValues()
 	l.check()
 	if o.MembersFile != "" && len(l.errs) == 0 {
@@ -64,7 +64,7 @@ func LoadEtcdMember(o EtcdMemberOptions) (*Config, error) {
 	return c, nil
 }
 
-func (l *loader) content(path string) []byte {
+func (l *loader) readFile(path string) []byte {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		l.errs = append(l.errs, &Error{Problem: "read configuration: " + err.Error()})
@@ -76,14 +76,14 @@ func (l *loader) content(path string) []byte {
 func (l *loader) readMembersFile(path string) {
 	q := &l.c.Quorum
 	l.c.File, q.Standalone, q.Reconfig, q.MultiAddress = path, false, true, true
-	entries := l.entries(path, l.content(path))
+	entries := l.entries(path, l.readFile(path))
 	if len(entries) == 1 && entries[0].key == "dynamicConfigFile" {
 		// The path in the file is wrong if the directory has been moved.
 		q.DynamicFile = filepath.Join(filepath.Dir(path), filepath.Base(entries[0].set.Value))
 		entries = l.readDynamic(q.DynamicFile)
 	}
 	for _, e := range entries {
-		l.member(&q.Config, e)
+		l.addMember(&q.Config, e)
 	}
 	if err := q.Config.Check(); err != nil {
 		l.fail(Source{Kind: FromFile, File: path, Line: 1}, "", "", err.Error())

@@ -15,7 +15,7 @@ func parseDefine(s string) define {
 // options.
 func definesIn(flags string) []define {
 	var found []define
-	for _, word := range words(flags) {
+	for _, word := range splitWords(flags) {
 		if d, ok := strings.CutPrefix(word, "-D"); ok && d != "" {
 			found = append(found, parseDefine(d))
 		}
@@ -23,8 +23,8 @@ func definesIn(flags string) []define {
 	return found
 }
 
-// words splits s at white space. Single and double quotes group words, and words removes them.
-func words(s string) []string {
+// splitWords splits s at white space. Single and double quotes group words, and are removed.
+func splitWords(s string) []string {
 	var out []string
 	var word strings.Builder
 	var quote rune

@@ -16,10 +16,10 @@ const (
 	asProperty
 	// inBoth keys are properties "zookeeper.<name>" that a key in zoo.cfg overrides.
 	inBoth
-	// bare keys are Java system properties without a prefix. zoo.cfg cannot set them.
-	plainKey
-	// ours are zebu's own keys. The name is the same in zoo.cfg and for -D.
-	ours
+	// plainProperty keys are Java system properties without a prefix. zoo.cfg cannot set them.
+	plainProperty
+	// zebuKey marks zebu's own keys. The name is the same in zoo.cfg and for -D.
+	zebuKey
 )
 
 // keyDef defines a key. A key with a value has an effect. For a key without a value, there is a
@@ -42,14 +42,14 @@ func (d *keyDef) property() string {
 	switch d.scope {
 	case asProperty, inBoth:
 		return "zookeeper." + d.name
-	case plainKey, ours:
+	case plainProperty, zebuKey:
 		return d.name
 	}
 	return ""
 }
 
 // inZooCfg reports whether the key can be set in zoo.cfg.
-func (d *keyDef) inZooCfg() bool { return d.scope != plainKey }
+func (d *keyDef) inZooCfg() bool { return d.scope != plainProperty }
 
 // isSecret reports whether the value of a key or property is secret and must not be printed.
 func isSecret(name string) bool {
@@ -72,17 +72,17 @@ var clientKeys = []keyDef{
 	{name: "clientPortAddress", value: func(c *Config) value { return hostValue{&c.Client.Addr} }},
 	{name: "secureClientPort", value: func(c *Config) value { return portValue{&c.Client.SecureAddr} }},
 	{name: "secureClientPortAddress", value: func(c *Config) value { return hostValue{&c.Client.SecureAddr} }},
-	{name: "clientPortListenBacklog", value: func(c *Config) value { return whole(&c.Client.Backlog, math.MinInt32) }},
+	{name: "clientPortListenBacklog", value: func(c *Config) value { return intAtLeast(&c.Client.Backlog, math.MinInt32) }},
 	{name: "clientTcpKeepAlive", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Client.KeepAlive} }},
 	{name: "nio.sessionlessCnxnTimeout", scope: asProperty, value: func(c *Config) value { return millis(&c.Client.HandshakeTimeout, 1) }},
-	{name: "tickTime", value: func(c *Config) value { return whole(&c.TickTime, 1) }},
-	{name: "minSessionTimeout", value: func(c *Config) value { return whole(&c.Session.MinTimeout, -1) }},
-	{name: "maxSessionTimeout", value: func(c *Config) value { return whole(&c.Session.MaxTimeout, -1) }},
+	{name: "tickTime", value: func(c *Config) value { return intAtLeast(&c.TickTime, 1) }},
+	{name: "minSessionTimeout", value: func(c *Config) value { return intAtLeast(&c.Session.MinTimeout, -1) }},
+	{name: "maxSessionTimeout", value: func(c *Config) value { return intAtLeast(&c.Session.MaxTimeout, -1) }},
 	{name: "closeSessionTxn.enabled", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Session.CloseTxn} }},
-	{name: "maxClientCnxns", value: func(c *Config) value { return whole(&c.Limits.MaxClientCnxns, math.MinInt32) }},
-	{name: "maxCnxns", scope: asProperty, value: func(c *Config) value { return whole(&c.Limits.MaxCnxns, math.MinInt32) }},
-	{name: "jute.maxbuffer", scope: plainKey, value: func(c *Config) value { return whole(&c.Limits.MaxBuffer, 1) }},
-	{name: "readonlymode.enabled", scope: plainKey, value: func(c *Config) value { return propertyBool{&c.ReadOnlyMode} }},
+	{name: "maxClientCnxns", value: func(c *Config) value { return intAtLeast(&c.Limits.MaxClientCnxns, math.MinInt32) }},
+	{name: "maxCnxns", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Limits.MaxCnxns, math.MinInt32) }},
+	{name: "jute.maxbuffer", scope: plainProperty, value: func(c *Config) value { return intAtLeast(&c.Limits.MaxBuffer, 1) }},
+	{name: "readonlymode.enabled", scope: plainProperty, value: func(c *Config) value { return propertyBool{&c.ReadOnlyMode} }},
 }
 
 var storageKeys = []keyDef{
@@ -92,14 +92,14 @@ var storageKeys = []keyDef{
 	{name: "fsync.warningthresholdms", scope: asProperty, alias: "fsync.warningthresholdms", value: func(c *Config) value { return millis(&c.Log.FsyncWarn, math.MinInt32) }},
 	{name: "datadir.autocreate", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Log.AutoCreateDirs} }},
 	{name: "db.autocreate", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Log.AutoCreateDB} }},
-	{name: "snapCount", scope: asProperty, value: func(c *Config) value { return whole(&c.Snapshot.Count, math.MinInt32) }},
+	{name: "snapCount", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Snapshot.Count, math.MinInt32) }},
 	{name: "snapSizeLimitInKb", scope: asProperty, value: func(c *Config) value { return multipleOf(&c.Snapshot.LogLimit, math.MinInt32, 1024) }},
 	{name: "snapshot.compression.method", scope: asProperty, value: func(c *Config) value {
 		return enumValue{&c.Snapshot.Compression, []string{"", "gz", "snappy"}, map[string]string{"none": ""}}
 	}},
 	{name: "serializeLastProcessedZxid.enabled", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Snapshot.LastZxid} }},
 	{name: "snapshot.trust.empty", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Snapshot.TrustEmpty} }},
-	{name: "autopurge.snapRetainCount", value: func(c *Config) value { return whole(&c.Snapshot.Retain, math.MinInt32) }},
+	{name: "autopurge.snapRetainCount", value: func(c *Config) value { return intAtLeast(&c.Snapshot.Retain, math.MinInt32) }},
 	{name: "autopurge.purgeInterval", value: func(c *Config) value { return intervalValue{&c.Snapshot.PurgeInterval} }},
 }
 
@@ -109,9 +109,9 @@ var treeKeys = []keyDef{
 	{name: "digest.enabled", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Tree.Digest} }},
 	{name: "enforceQuota", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Tree.EnforceQuota} }},
 	{name: "skipACL", scope: asProperty, value: func(c *Config) value { return yesNoValue{&c.Tree.SkipACL, true} }},
-	{name: "znode.container.checkIntervalMs", scope: plainKey, value: func(c *Config) value { return millis(&c.Tree.ContainerCheck, 1) }},
-	{name: "znode.container.maxPerMinute", scope: plainKey, value: func(c *Config) value { return whole(&c.Tree.ContainerPerMinute, 1) }},
-	{name: "znode.container.maxNeverUsedIntervalMs", scope: plainKey, value: func(c *Config) value { return millis(&c.Tree.ContainerMaxNeverUsed, 0) }},
+	{name: "znode.container.checkIntervalMs", scope: plainProperty, value: func(c *Config) value { return millis(&c.Tree.ContainerCheck, 1) }},
+	{name: "znode.container.maxPerMinute", scope: plainProperty, value: func(c *Config) value { return intAtLeast(&c.Tree.ContainerPerMinute, 1) }},
+	{name: "znode.container.maxNeverUsedIntervalMs", scope: plainProperty, value: func(c *Config) value { return millis(&c.Tree.ContainerMaxNeverUsed, 0) }},
 }
 
 var authKeys = []keyDef{
@@ -122,7 +122,7 @@ var authKeys = []keyDef{
 	{name: "X509AuthenticationProvider.superUser", scope: asProperty, value: func(c *Config) value { return textValue{&c.Auth.X509SuperUser} }},
 	{name: "letAnySaslUserDoX", scope: asProperty, value: func(c *Config) value { return textValue{&c.Auth.LetAnySASLUser} }},
 	{name: "ensembleAuthName", scope: asProperty, value: func(c *Config) value { return listValue{&c.Auth.EnsembleNames} }},
-	{name: "java.security.auth.login.config", scope: plainKey, value: func(c *Config) value { return textValue{&c.Auth.JAASFile} }},
+	{name: "java.security.auth.login.config", scope: plainProperty, value: func(c *Config) value { return textValue{&c.Auth.JAASFile} }},
 	{name: "sasl.serverconfig", scope: asProperty, value: func(c *Config) value { return textValue{&c.Auth.JAASSection} }},
 	{name: "allowSaslFailedClients", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Auth.AllowFailedSASL} }},
 	{name: "kerberos.removeHostFromPrincipal", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Auth.RemoveHost} }},
@@ -147,9 +147,9 @@ var digestAliases = map[string]string{
 var reportKeys = []keyDef{
 	{name: "4lw.commands.whitelist", scope: asProperty, value: func(c *Config) value { return listValue{&c.FourLetterWords} }},
 	{name: "audit.enable", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Audit} }},
-	{name: "zebu.audit.file", scope: ours, value: func(c *Config) value { return textValue{&c.AuditFile.Path} }},
-	{name: "zebu.audit.fileSizeLimitInKb", scope: ours, value: func(c *Config) value { return whole(&c.AuditFile.MaxKiB, 1) }},
-	{name: "zebu.audit.retainCount", scope: ours, value: func(c *Config) value { return whole(&c.AuditFile.Keep, 1) }},
+	{name: "zebu.audit.file", scope: zebuKey, value: func(c *Config) value { return textValue{&c.AuditFile.Path} }},
+	{name: "zebu.audit.fileSizeLimitInKb", scope: zebuKey, value: func(c *Config) value { return intAtLeast(&c.AuditFile.MaxKiB, 1) }},
+	{name: "zebu.audit.retainCount", scope: zebuKey, value: func(c *Config) value { return intAtLeast(&c.AuditFile.Keep, 1) }},
 	{name: "admin.enableServer", scope: asProperty, value: func(c *Config) value { return boolValue{&c.Admin.Enabled} }},
 	{name: "admin.serverPort", scope: asProperty, value: func(c *Config) value { return portValue{&c.Admin.Addr} }},
 	{name: "admin.serverAddress", scope: asProperty, value: func(c *Config) value { return hostValue{&c.Admin.Addr} }},
@@ -163,32 +163,32 @@ var reportKeys = []keyDef{
 	{name: "metricsProvider.httpPort", value: func(c *Config) value { return noPortValue{portValue{&c.Metrics.Addr}} }},
 	{name: "metricsProvider.httpsPort", value: func(c *Config) value { return noPortValue{portValue{&c.Metrics.SecureAddr}} }},
 	{name: "metricsProvider.exportJvmInfo", value: func(c *Config) value { return boolValue{&c.Metrics.ExportJVM} }},
-	{name: "zebu.pprof", scope: ours, value: func(c *Config) value { return boolValue{&c.Admin.Profiling} }},
+	{name: "zebu.pprof", scope: zebuKey, value: func(c *Config) value { return boolValue{&c.Admin.Profiling} }},
 }
 
 var throttleKeys = []keyDef{
-	{name: "globalOutstandingLimit", scope: asProperty, value: func(c *Config) value { return whole(&c.Limits.Outstanding, math.MinInt32) }},
-	{name: "largeRequestThreshold", scope: asProperty, value: func(c *Config) value { return whole(&c.Limits.LargeRequestThreshold, math.MinInt32) }},
-	{name: "largeRequestMaxBytes", scope: asProperty, value: func(c *Config) value { return whole(&c.Limits.LargeRequestMaxBytes, math.MinInt32) }},
-	{name: "request_throttle_max_requests", scope: asProperty, value: func(c *Config) value { return whole(&c.Throttle.MaxRequests, math.MinInt32) }},
+	{name: "globalOutstandingLimit", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Limits.Outstanding, math.MinInt32) }},
+	{name: "largeRequestThreshold", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Limits.LargeRequestThreshold, math.MinInt32) }},
+	{name: "largeRequestMaxBytes", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Limits.LargeRequestMaxBytes, math.MinInt32) }},
+	{name: "request_throttle_max_requests", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Throttle.MaxRequests, math.MinInt32) }},
 	{name: "throttled_op_wait_time", scope: asProperty, value: func(c *Config) value { return millis(&c.Throttle.OpWaitTime, math.MinInt32) }},
-	{name: "connection_throttle_tokens", scope: asProperty, value: func(c *Config) value { return whole(&c.Throttle.ConnTokens, math.MinInt32) }},
+	{name: "connection_throttle_tokens", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Throttle.ConnTokens, math.MinInt32) }},
 	{name: "connection_throttle_fill_time", scope: asProperty, value: func(c *Config) value { return millis(&c.Throttle.ConnFillTime, 1) }},
-	{name: "connection_throttle_fill_count", scope: asProperty, value: func(c *Config) value { return whole(&c.Throttle.ConnFillCount, 1) }},
+	{name: "connection_throttle_fill_count", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Throttle.ConnFillCount, 1) }},
 	{name: "connection_throttle_freeze_time", scope: asProperty, value: func(c *Config) value { return millis(&c.Throttle.ConnFreezeTime, -1) }},
 	{name: "connection_throttle_drop_increase", scope: asProperty, value: func(c *Config) value { return floatValue{&c.Throttle.ConnDropIncrease} }},
 	{name: "connection_throttle_drop_decrease", scope: asProperty, value: func(c *Config) value { return floatValue{&c.Throttle.ConnDropDecrease} }},
 	{name: "connection_throttle_decrease_ratio", scope: asProperty, value: func(c *Config) value { return floatValue{&c.Throttle.ConnDecreaseRatio} }},
 	{name: "connection_throttle_weight_enabled", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Throttle.ConnWeighted} }},
-	{name: "connection_throttle_global_session_weight", scope: asProperty, value: func(c *Config) value { return whole(&c.Throttle.ConnGlobalWeight, math.MinInt32) }},
-	{name: "connection_throttle_renew_session_weight", scope: asProperty, value: func(c *Config) value { return whole(&c.Throttle.ConnRenewWeight, math.MinInt32) }},
-	{name: "connection_throttle_local_session_weight", scope: asProperty, value: func(c *Config) value { return whole(&c.Throttle.ConnLocalWeight, math.MinInt32) }},
+	{name: "connection_throttle_global_session_weight", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Throttle.ConnGlobalWeight, math.MinInt32) }},
+	{name: "connection_throttle_renew_session_weight", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Throttle.ConnRenewWeight, math.MinInt32) }},
+	{name: "connection_throttle_local_session_weight", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Throttle.ConnLocalWeight, math.MinInt32) }},
 }
 
 var quorumKeys = []keyDef{
-	{name: "initLimit", value: func(c *Config) value { return whole(&c.Quorum.InitLimit, 0) }},
-	{name: "syncLimit", value: func(c *Config) value { return whole(&c.Quorum.SyncLimit, 0) }},
-	{name: "connectToLearnerMasterLimit", value: func(c *Config) value { return whole(&c.Quorum.ConnectToLearnerMaster, math.MinInt32) }},
+	{name: "initLimit", value: func(c *Config) value { return intAtLeast(&c.Quorum.InitLimit, 0) }},
+	{name: "syncLimit", value: func(c *Config) value { return intAtLeast(&c.Quorum.SyncLimit, 0) }},
+	{name: "connectToLearnerMasterLimit", value: func(c *Config) value { return intAtLeast(&c.Quorum.ConnectToLearnerMaster, math.MinInt32) }},
 	{name: "electionAlg", value: func(*Config) value { return onlyValue("3") }},
 	{name: "peerType", value: func(c *Config) value { return choiceValue{&c.Quorum.Observer, "participant", "observer"} }},
 	{name: "observerMasterPort", value: func(c *Config) value {
@@ -209,28 +209,28 @@ var quorumKeys = []keyDef{
 }
 
 var quorumLimitKeys = []keyDef{
-	{name: "commitLogCount", scope: asProperty, value: func(c *Config) value { return whole(&c.Quorum.CommitLogCount, math.MinInt32) }},
+	{name: "commitLogCount", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Quorum.CommitLogCount, math.MinInt32) }},
 	{name: "snapshotSizeFactor", scope: asProperty, value: func(c *Config) value { return anyFloat{&c.Quorum.SnapshotSizeFactor} }},
 	{name: "localSessionsEnabled", value: func(c *Config) value { return boolValue{&c.Quorum.LocalSessions} }},
 	{name: "localSessionsUpgradingEnabled", value: func(c *Config) value { return boolValue{&c.Quorum.LocalSessionsUpgrading} }},
 	{name: "leaderServes", scope: asProperty, value: func(c *Config) value { return yesNoValue{&c.Quorum.LeaderServes, false} }},
 	{name: "cnxTimeout", scope: asProperty, value: func(c *Config) value { return millis(&c.Quorum.ConnTimeout, 1) }},
 	{name: "quorumCnxnTimeoutMs", scope: asProperty, value: func(c *Config) value { return millis(&c.Quorum.HandshakeTimeout, math.MinInt32) }},
-	{name: "electionPortBindRetry", scope: asProperty, value: func(c *Config) value { return whole(&c.Quorum.BindRetries, math.MinInt32) }},
+	{name: "electionPortBindRetry", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Quorum.BindRetries, math.MinInt32) }},
 	{name: "fastleader.minNotificationInterval", scope: asProperty, value: func(c *Config) value { return millis(&c.Quorum.MinNotification, 1) }},
 	{name: "fastleader.maxNotificationInterval", scope: asProperty, value: func(c *Config) value { return millis(&c.Quorum.MaxNotification, 1) }},
 	{name: "leader.maxTimeToWaitForEpoch", scope: asProperty, value: func(c *Config) value { return millis(&c.Quorum.MaxTimeToWaitForEpoch, -1) }},
-	{name: "leader.maxConcurrentSnapSyncs", scope: asProperty, value: func(c *Config) value { return whole(&c.Quorum.MaxConcurrentSnapSyncs, 1) }},
-	{name: "leader.maxConcurrentDiffSyncs", scope: asProperty, value: func(c *Config) value { return whole(&c.Quorum.MaxConcurrentDiffSyncs, 1) }},
+	{name: "leader.maxConcurrentSnapSyncs", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Quorum.MaxConcurrentSnapSyncs, 1) }},
+	{name: "leader.maxConcurrentDiffSyncs", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Quorum.MaxConcurrentDiffSyncs, 1) }},
 	{name: "leaderConnectDelayDuringRetryMs", scope: asProperty, value: func(c *Config) value { return millis(&c.Quorum.LeaderConnectDelay, 0) }},
 	{name: "observer.reconnectDelayMs", scope: asProperty, value: func(c *Config) value { return millis(&c.Quorum.ObserverReconnectDelay, math.MinInt32) }},
 	{name: "observer.election.DelayMs", scope: asProperty, value: func(c *Config) value { return millis(&c.Quorum.ObserverElectionDelay, math.MinInt32) }},
-	{name: "observerMaster.sizeLimit", scope: asProperty, value: func(c *Config) value { return whole(&c.Quorum.ObserverMasterCache, 1) }},
+	{name: "observerMaster.sizeLimit", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Quorum.ObserverMasterCache, 1) }},
 	{name: "tcpKeepAlive", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Quorum.KeepAlive} }},
-	{name: "leader.nodelay", scope: plainKey, value: func(c *Config) value { return propertyBool{&c.Quorum.LeaderNoDelay} }},
-	{name: "follower.nodelay", scope: plainKey, value: func(c *Config) value { return propertyBool{&c.Quorum.FollowerNoDelay} }},
+	{name: "leader.nodelay", scope: plainProperty, value: func(c *Config) value { return propertyBool{&c.Quorum.LeaderNoDelay} }},
+	{name: "follower.nodelay", scope: plainProperty, value: func(c *Config) value { return propertyBool{&c.Quorum.FollowerNoDelay} }},
 	{name: "forceSnapshotSync", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Quorum.ForceSnapshotSync} }},
-	{name: "zebu.sync.quorum", scope: ours, value: func(c *Config) value { return boolValue{&c.Quorum.SyncQuorum} }},
+	{name: "zebu.sync.quorum", scope: zebuKey, value: func(c *Config) value { return boolValue{&c.Quorum.SyncQuorum} }},
 }
 
 func join(lists ...[]keyDef) []keyDef {

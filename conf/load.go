@@ -47,9 +47,9 @@ func Default() *Config {
 //
 // As in ZooKeeper, a key in zoo.cfg overrides the same property from -D or the environment.
 func Load(o Options) (*Config, error) {
-	c, faults := Inspect(o)
-	if len(faults) > 0 {
-		return nil, faults
+	c, errs := Inspect(o)
+	if len(errs) > 0 {
+		return nil, errs
 	}
 	return c, nil
 }
@@ -73,9 +73,9 @@ func Inspect(o Options) (*Config, Errors) {
 		l.readText(o.File, text)
 	}
 	l.apply()
-	l.applyFamilies()
+	l.applyNumberedKeys()
 	l.readDiscovery()
-	l.noteTheRest()
+	l.warnIgnored()
 	l.setDerivedValues()
 	l.readEnsemble()
 	l.check()
@@ -163,7 +163,7 @@ func (l *loader) readText(name string, data []byte) {
 		l.file = append(l.file, e)
 	}
 	for _, e := range l.file {
-		l.take(e)
+		l.storeEntry(e)
 	}
 }
 
@@ -174,8 +174,8 @@ func (l *loader) entries(path string, data []byte) []fileEntry {
 		l.fail(Source{Kind: FromFile, File: path, Line: 1}, "", "", err.Error())
 		return nil
 	}
-	props, faults := parseProperties(text)
-	for _, f := range faults {
+	props, errs := parseProperties(text)
+	for _, f := range errs {
 		l.fail(Source{Kind: FromFile, File: path, Line: f.line}, "", "", f.err.Error())
 	}
 	entries := make([]fileEntry, 0, len(props))
@@ -185,11 +185,11 @@ func (l *loader) entries(path string, data []byte) []fileEntry {
 			continue // an editor or a crash can leave such a line at the end
 		}
 		e := fileEntry{key, Setting{javaTrim(p.value), Source{Kind: FromFile, File: path, Line: p.line}}, string(text[p.from:p.to])}
-		seen, name := visible(key)
+		seen, name := visibleText(key)
 		if marked && p.from == 0 {
 			name = invisibleRuneName(byteOrderMark)
 		}
-		if name != "" && (isMember(seen) || find(seen) != nil) {
+		if name != "" && (isMembershipKey(seen) || find(seen) != nil) {
 			e.key = seen
 			l.warn(e.set.Source, seen, name+" is next to the key; ZooKeeper treats it as part of "+
 				"the key and does not read the value")
@@ -199,12 +199,12 @@ func (l *loader) entries(path string, data []byte) []fileEntry {
 	return entries
 }
 
-// take stores an entry of zoo.cfg as a setting or as a property.
-func (l *loader) take(e fileEntry) {
-	if isMember(e.key) {
+// storeEntry stores an entry of zoo.cfg as a setting or as a property.
+func (l *loader) storeEntry(e fileEntry) {
+	if isMembershipKey(e.key) {
 		return // see readEnsemble
 	}
-	l.noteLiteral(e)
+	l.warnLiteral(e)
 	if full, ok := strings.CutPrefix(e.key, "zookeeper."); ok {
 		if d := find(full); d != nil && d.inZooCfg() {
 			l.warn(e.set.Source, e.key, "has no effect in zoo.cfg: write "+full)
@@ -217,7 +217,7 @@ func (l *loader) take(e fileEntry) {
 		return
 	}
 	name := "zookeeper." + e.key
-	if d != nil && d.scope == ours || isOurs(e.key) {
+	if d != nil && d.scope == zebuKey || hasZebuPrefix(e.key) {
 		name = e.key
 	}
 	if old, ok := l.c.props[name]; ok && old.Value != e.set.Value {
@@ -236,19 +236,19 @@ func (l *loader) apply() {
 		}
 		l.c.settings[d.name] = set
 		v := d.value(l.c)
-		if err := v.set(l.readable(d.name, v, set)); err != nil {
+		if err := v.set(l.cleanValue(d.name, v, set)); err != nil {
 			l.fail(set.Source, d.name, set.Value, withCause(err.Error(), set.Value))
 		}
 	}
 }
 
-// readable returns the text of a setting. If the value is not free text, readable removes
+// cleanValue returns the text of a setting. If the value is not free text, it removes
 // characters that are invisible in an editor, with a warning.
-func (l *loader) readable(key string, v value, set Setting) string {
+func (l *loader) cleanValue(key string, v value, set Setting) string {
 	if set.Source.Kind != FromFile || isFreeText(v) {
 		return set.Value
 	}
-	text, name := visible(set.Value)
+	text, name := visibleText(set.Value)
 	if name != "" {
 		l.warn(set.Source, key, name+" is in the value; ZooKeeper treats it as part of the value")
 	}
@@ -264,9 +264,9 @@ func isFreeText(v value) bool {
 	return false
 }
 
-// noteLiteral warns about free text that probably contains a mistake.
-func (l *loader) noteLiteral(e fileEntry) {
-	isPath, free := false, isFamily(e.key)
+// warnLiteral warns about free text that probably contains a mistake.
+func (l *loader) warnLiteral(e fileEntry) {
+	isPath, free := false, isNumberedKey(e.key)
 	if d := find(e.key); d != nil && d.value != nil {
 		v := d.value(l.c)
 		_, isPath = v.(pathValue)
@@ -275,7 +275,7 @@ func (l *loader) noteLiteral(e fileEntry) {
 	if !free {
 		return
 	}
-	if note := literalNote(e.set.Value, e.raw, isPath); note != "" {
+	if note := literalWarning(e.set.Value, e.raw, isPath); note != "" {
 		l.warnAs(Serious, e.set.Source, e.key, note)
 	}
 }
@@ -303,8 +303,8 @@ var knownProviders = map[string]string{
 	"org.apache.zookeeper.server.auth.KeyAuthenticationProvider":      "key",
 }
 
-// applyFamilies reads the properties with variable names: authProvider.<n> and superUser[.<n>].
-func (l *loader) applyFamilies() {
+// applyNumberedKeys reads the properties with variable names: authProvider.<n> and superUser[.<n>].
+func (l *loader) applyNumberedKeys() {
 	a := &l.c.Auth
 	for _, name := range sortedKeys(l.c.props) {
 		set := l.c.props[name]

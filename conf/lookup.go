@@ -37,31 +37,31 @@ func find(name string) *keyDef {
 	}
 }
 
-// isFamily reports whether applyFamilies or readDiscovery reads the key.
-func isFamily(name string) bool {
+// isNumberedKey reports whether applyNumberedKeys or readDiscovery reads the key.
+func isNumberedKey(name string) bool {
 	return name == "superUser" || strings.HasPrefix(name, "superUser.") || strings.HasPrefix(name, "authProvider.") || strings.HasPrefix(name, fromPrefix)
 }
 
-// noteTheRest warns about all configured keys and properties that have no effect.
-func (l *loader) noteTheRest() {
+// warnIgnored warns about all configured keys and properties that have no effect.
+func (l *loader) warnIgnored() {
 	for _, key := range sortedKeys(l.c.settings) {
 		if d := find(key); d != nil && d.warns(l.c.settings[key].Value) {
 			l.warnAs(d.severity(), l.c.settings[key].Source, key, d.note)
 		}
 	}
 	for _, name := range sortedKeys(l.c.props) {
-		l.noteProperty(name, l.c.props[name])
+		l.warnProperty(name, l.c.props[name])
 	}
 }
 
-// noteProperty warns about a property. It does not warn if the property has an effect, is silent,
+// warnProperty warns about a property. It does not warn if the property has an effect, is silent,
 // or belongs neither to ZooKeeper nor to zebu.
-func (l *loader) noteProperty(name string, set Setting) {
+func (l *loader) warnProperty(name string, set Setting) {
 	src := set.Source
 	short, ofZooKeeper := strings.CutPrefix(name, "zookeeper.")
 	d := find(short)
 	switch {
-	case (ofZooKeeper || isOurs(name)) && isFamily(short), d == nil && !ofZooKeeper && !isOurs(name):
+	case (ofZooKeeper || hasZebuPrefix(name)) && isNumberedKey(short), d == nil && !ofZooKeeper && !hasZebuPrefix(name):
 		return
 	case d == nil:
 		message := "unknown key"
@@ -72,7 +72,7 @@ func (l *loader) noteProperty(name string, set Setting) {
 	case d.alias == name:
 	case d.scope == inFile && d.value != nil:
 		l.warn(src, name, "has no effect: ZooKeeper reads "+short+" from zoo.cfg only")
-	case d.scope == plainKey && ofZooKeeper:
+	case d.scope == plainProperty && ofZooKeeper:
 		l.warn(src, short, "has no effect: ZooKeeper reads the property "+short+", which zoo.cfg cannot set; pass -D"+short+"=… or put it in SERVER_JVMFLAGS")
 	case (d.scope == asProperty || d.scope == inBoth) && !ofZooKeeper:
 		if d.value != nil {
@@ -96,8 +96,8 @@ func (d *keyDef) warns(text string) bool {
 	return d.value == nil && !d.silent && (d.same == "" || !strings.EqualFold(text, d.same))
 }
 
-// isOurs reports whether a name has one of zebu's own prefixes.
-func isOurs(name string) bool {
+// hasZebuPrefix reports whether a name has one of zebu's own prefixes.
+func hasZebuPrefix(name string) bool {
 	return strings.HasPrefix(name, "zebu.") || strings.HasPrefix(name, "etcd.") || strings.HasPrefix(name, "discovery.")
 }
 

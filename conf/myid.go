@@ -58,7 +58,7 @@ func (l *loader) readMyID() {
 func firstLine(all string) (text string, line int) {
 	lines := strings.FieldsFunc(all, func(r rune) bool { return r == '\n' || r == '\r' })
 	for _, s := range lines {
-		s, _ = visible(s)
+		s, _ = visibleText(s)
 		if s = javaTrim(s); s != "" {
 			before, _, _ := strings.Cut(all, s)
 			return s, 1 + strings.Count(before, "\n")

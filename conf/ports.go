@@ -14,8 +14,8 @@ type Port struct {
 	Addr HostPort
 }
 
-// Ports returns the addresses on which a server with configuration c listens, in the order in which
-// it opens them.
+// Ports returns the addresses on which a server with configuration c listens. It leaves out
+// addresses with port 0, and etcd.listenMetricsUrls.
 func (c *Config) Ports() []Port {
 	ports := []Port{{"clientPort", c.Client.Addr}, {"secureClientPort", c.Client.SecureAddr}}
 	q := &c.Quorum
@@ -53,7 +53,7 @@ func (c *Config) Ports() []Port {
 
 // overlaps reports whether two sockets cannot listen on both addresses at the same time.
 func (h HostPort) overlaps(o HostPort) bool {
-	return h.Port == o.Port && (h.all() || o.all() || sameHost(h.Host, o.Host))
+	return h.Port == o.Port && (h.isWildcard() || o.isWildcard() || sameHost(h.Host, o.Host))
 }
 
 // sameHost reports whether two hosts are known to be the same without resolving names.

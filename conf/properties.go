@@ -19,30 +19,30 @@ type property struct {
 //
 // The only possible error is a malformed \u escape. parseProperties reports it with its line number
 // and continues with the next line.
-func parseProperties(text []byte) (props []property, faults []lineFault) {
+func parseProperties(text []byte) (props []property, errs []lineError) {
 	r := lineReader{text: text, line: 1}
 	for {
 		logical, line, from, ok := r.next()
 		if !ok {
-			return props, faults
+			return props, errs
 		}
 		rawKey, rawValue := splitProperty(logical)
 		key, err := unescape(rawKey)
 		if err != nil {
-			faults = append(faults, lineFault{line, err})
+			errs = append(errs, lineError{line, err})
 			continue
 		}
 		value, err := unescape(rawValue)
 		if err != nil {
-			faults = append(faults, lineFault{line, fmt.Errorf("%s: %w", key, err)})
+			errs = append(errs, lineError{line, fmt.Errorf("%s: %w", key, err)})
 			continue
 		}
 		props = append(props, property{key: key, value: value, line: line, from: from, to: r.end})
 	}
 }
 
-// lineFault is an error in a line.
-type lineFault struct {
+// lineError is an error in a line.
+type lineError struct {
 	line int
 	err  error
 }

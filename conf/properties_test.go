@@ -24,9 +24,9 @@ func TestPropertiesAgainstJava(t *testing.T) {
 		for i := 1; i+1 < len(words); i += 2 {
 			want[words[i]] = words[i+1]
 		}
-		props, faults := parseProperties(latin1(words[0]))
-		if malformed != (len(faults) > 0) {
-			t.Errorf("%q: faults %v, Java found it malformed: %v", words[0], faults, malformed)
+		props, errs := parseProperties(latin1(words[0]))
+		if malformed != (len(errs) > 0) {
+			t.Errorf("%q: faults %v, Java found it malformed: %v", words[0], errs, malformed)
 			continue
 		}
 		got := map[string]string{}
@@ -73,12 +73,12 @@ func latin1(s string) []byte {
 }
 
 func TestPropertyLines(t *testing.T) {
-	props, faults := parseProperties([]byte("# c\n\na=1\\\n  2\r\nb=\\u12\nc=3\n"))
+	props, errs := parseProperties([]byte("# c\n\na=1\\\n  2\r\nb=\\u12\nc=3\n"))
 	if len(props) != 2 || props[0].line != 3 || props[1].line != 6 {
 		t.Errorf("properties %+v", props)
 	}
-	if len(faults) != 1 || faults[0].line != 5 {
-		t.Errorf("faults %+v", faults)
+	if len(errs) != 1 || errs[0].line != 5 {
+		t.Errorf("faults %+v", errs)
 	}
 }
 

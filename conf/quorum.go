@@ -80,7 +80,7 @@ type Quorum struct {
 func (q *Quorum) Hosts(id proto.ServerID) (hosts []string) {
 	if m := q.Config.Member(id); m != nil {
 		for _, a := range m.Addrs {
-			if !Address(a.Host, a.Quorum).all() {
+			if !Address(a.Host, a.Quorum).isWildcard() {
 				hosts = append(hosts, a.Host)
 			}
 		}

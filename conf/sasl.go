@@ -23,8 +23,8 @@ const DefaultKrb5File = "/etc/krb5.conf"
 
 var kerberosKeys = []keyDef{
 	{name: "security.auth_to_local", scope: asProperty, value: func(c *Config) value { return textValue{&c.Kerberos.AuthToLocal} }},
-	{name: "java.security.krb5.conf", scope: plainKey, value: func(c *Config) value { return textValue{&c.Kerberos.File} }},
-	{name: "java.security.krb5.realm", scope: plainKey, value: func(c *Config) value { return textValue{&c.Kerberos.Realm} }},
+	{name: "java.security.krb5.conf", scope: plainProperty, value: func(c *Config) value { return textValue{&c.Kerberos.File} }},
+	{name: "java.security.krb5.realm", scope: plainProperty, value: func(c *Config) value { return textValue{&c.Kerberos.Realm} }},
 	{name: "requireKerberosConfig", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Kerberos.NeedsRealm} }},
-	{name: "zebu.kerberos.anyHost", scope: ours, value: func(c *Config) value { return boolValue{&c.Kerberos.AnyHost} }},
+	{name: "zebu.kerberos.anyHost", scope: zebuKey, value: func(c *Config) value { return boolValue{&c.Kerberos.AnyHost} }},
 }

@@ -97,8 +97,8 @@ func clip(s string) string {
 	return s
 }
 
-// Errors contains all errors in a configuration, in the order in which they were found. It is never
-// empty.
+// Errors contains all errors in a configuration, in the order in which they were found. As an
+// error, it is never empty.
 type Errors []error
 
 // Error returns one line for each error.

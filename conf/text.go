@@ -82,10 +82,10 @@ func asWritten(s string) string {
 	return s
 }
 
-// visible returns s without characters that are invisible in an editor, and with normal spaces
+// visibleText returns s without characters that are invisible in an editor, and with normal spaces
 // instead of other white space. name describes the first such character, or is empty if there is
 // none.
-func visible(s string) (text, name string) {
+func visibleText(s string) (text, name string) {
 	written := asWritten(s)
 	text = strings.Map(func(r rune) rune {
 		if r < utf8.RuneSelf || unicode.IsGraphic(r) && !unicode.IsSpace(r) {
@@ -155,11 +155,11 @@ func inQuotes(s string) bool {
 	return len(s) > 1 && (s[0] == '"' || s[0] == '\'') && s[len(s)-1] == s[0]
 }
 
-// literalNote returns a warning for a value that ZooKeeper accepts but that probably contains a
+// literalWarning returns a warning for a value that ZooKeeper accepts but that probably contains a
 // mistake. raw is the line of the file.
-func literalNote(value, raw string, isPath bool) string {
+func literalWarning(value, raw string, isPath bool) string {
 	const taken = "; ZooKeeper uses the whole line as the value"
-	if _, name := visible(value); name != "" {
+	if _, name := visibleText(value); name != "" {
 		return name + " is part of the value"
 	}
 	if c := cause(value); c != "" && (isPath || !placeholder.MatchString(value)) && !strings.Contains(raw, `\#`) {
@@ -181,13 +181,13 @@ func literalNote(value, raw string, isPath bool) string {
 	case strings.HasPrefix(value, "~"):
 		return "~ is not replaced: write the path of the home directory"
 	case hasHighByte(raw):
-		return latinNote(value)
+		return encodingWarning(value)
 	}
 	return ""
 }
 
-// latinNote describes how ZooKeeper reads a path with characters that are not ASCII.
-func latinNote(value string) string {
+// encodingWarning describes how ZooKeeper reads a path with characters that are not ASCII.
+func encodingWarning(value string) string {
 	note := fmt.Sprintf("is %q, because ZooKeeper reads the file as ISO-8859-1", value)
 	written := asWritten(value)
 	if written == value {

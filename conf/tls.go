@@ -37,9 +37,9 @@ func (l *loader) checkX509SuperUser() {
 	const key = "X509AuthenticationProvider.superUser"
 	written := l.c.Auth.X509SuperUser
 	if name, err := certs.ParseName(written); err != nil {
-		l.warnOf(Serious, key, "matches no certificate: expected a name such as CN=admin,O=example")
+		l.warnKey(Serious, key, "matches no certificate: expected a name such as CN=admin,O=example")
 	} else if name != written {
-		l.warnOf(Serious, key, "matches no certificate in this form: write "+name)
+		l.warnKey(Serious, key, "matches no certificate in this form: write "+name)
 	}
 }
 
@@ -114,7 +114,7 @@ func (l *loader) checkSecureQuorum() {
 		l.reject("sslQuorum", missing+": the servers need certificates, and must trust each other's")
 	} else if missing != "" {
 		c.PortUnification = false
-		l.warnOf(Serious, "portUnification", "servers that use TLS cannot connect, because "+missing)
+		l.warnKey(Serious, "portUnification", "servers that use TLS cannot connect, because "+missing)
 	}
 	const supplier = "ssl.quorum.context.supplier.class"
 	if set, ok := c.props["zookeeper."+supplier]; ok && c.QuorumTLS() {
@@ -122,7 +122,7 @@ func (l *loader) checkSecureQuorum() {
 	}
 	checksAll := t.HostnameVerification && t.ClientHostnameVerification && t.ClientAuth == certs.Need
 	if c.StrictNames != nil && *c.StrictNames && !checksAll {
-		l.warnOf(Serious, "zebu.ssl.quorum.strictNames", "does not apply to all connections: that "+
+		l.warnKey(Serious, "zebu.ssl.quorum.strictNames", "does not apply to all connections: that "+
 			"needs the defaults of ssl.quorum.hostnameVerification, clientHostnameVerification and "+
 			"clientAuth")
 	}
@@ -136,12 +136,12 @@ func (l *loader) checkSecureAdmin() {
 	case !a.Enabled:
 	case a.ForceHTTPS && !hasKeys:
 		a.Enabled = false
-		l.warnOf(Serious, "admin.forceHttps", "the AdminServer stays off"+missing)
+		l.warnKey(Serious, "admin.forceHttps", "the AdminServer stays off"+missing)
 	case a.PortUnification && !hasKeys:
 		a.PortUnification = false
-		l.warnOf(Serious, "admin.portUnification", "the AdminServer accepts only plain HTTP"+missing)
+		l.warnKey(Serious, "admin.portUnification", "the AdminServer accepts only plain HTTP"+missing)
 	case a.NeedClientAuth && !a.ForceHTTPS:
-		l.warnOf(Minor, "admin.needClientAuth",
+		l.warnKey(Minor, "admin.needClientAuth",
 			"clients that use plain HTTP need no certificate: set admin.forceHttps=true")
 	}
 }
@@ -162,11 +162,11 @@ func (l *loader) checkSecureMetrics() {
 		m.Addr.set = false
 	} else if m.Addr == m.SecureAddr && m.Addr.Port != 0 {
 		m.Addr.set = false
-		l.warnOf(Serious, plainKey, "is also "+secureKey+": the port accepts only HTTPS")
+		l.warnKey(Serious, plainKey, "is also "+secureKey+": the port accepts only HTTPS")
 	}
 	if m.SSL.KeyStore.Location == "" {
 		m.SecureAddr.set = false
-		l.warnOf(Serious, secureKey,
+		l.warnKey(Serious, secureKey,
 			"the port stays closed, because metricsProvider.ssl.keyStore.location is not set")
 	}
 }

@@ -24,7 +24,7 @@ func TestSecurePorts(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			dir, _ := inDir(t, "1")
 			c, err := loadText(t, "dataDir="+dir+"\n"+tt.text, Options{})
-			if want, fault := strings.CutPrefix(tt.want, "! "); fault {
+			if want, failure := strings.CutPrefix(tt.want, "! "); failure {
 				if err == nil || !strings.Contains(err.Error(), want) {
 					t.Errorf("error %v, want %s", err, want)
 				}

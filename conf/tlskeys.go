@@ -42,7 +42,7 @@ var tlsKeys = join(
 	linkKeys("ssl.", func(c *Config) *TLS { return &c.SSL }),
 	[]keyDef{
 		{name: "ssl.authProvider", scope: asProperty, value: func(*Config) value { return onlyValue("x509") }},
-		{name: "netty.server.outstandingHandshake.limit", scope: asProperty, value: func(c *Config) value { return whole(&c.Client.MaxHandshakes, math.MinInt32) }},
+		{name: "netty.server.outstandingHandshake.limit", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Client.MaxHandshakes, math.MinInt32) }},
 		{name: "netty.server.earlyDropSecureConnectionHandshakes", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Client.DropEarly} }},
 	},
 	[]keyDef{
@@ -52,7 +52,7 @@ var tlsKeys = join(
 	linkKeys("ssl.quorum.", func(c *Config) *TLS { return &c.QuorumSSL }),
 	[]keyDef{
 		{name: "ssl.quorum.handshakeDetectionTimeoutMillis", scope: asProperty, value: func(c *Config) value { return millis(&c.QuorumSSL.DetectionTimeout, math.MinInt32) }},
-		{name: "zebu.ssl.quorum.strictNames", scope: ours, value: func(c *Config) value { return optionalBool{&c.StrictNames} }},
+		{name: "zebu.ssl.quorum.strictNames", scope: zebuKey, value: func(c *Config) value { return optionalBool{&c.StrictNames} }},
 		{name: "admin.portUnification", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Admin.PortUnification} }},
 		{name: "admin.forceHttps", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Admin.ForceHTTPS} }},
 		{name: "admin.needClientAuth", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Admin.NeedClientAuth} }},

@@ -13,7 +13,7 @@ const (
 	noTicket     = "has no effect: zebu gets and renews tickets itself, if it needs any"
 	noTracker    = "has no effect: it configures a debugging feature of ZooKeeper's leader"
 	noPathStats  = "not supported: zebu has no request statistics by path"
-	learnerLater = "has no effect: zebu always sends and closes asynchronously"
+	alwaysAsync  = "has no effect: zebu always sends and closes asynchronously"
 	alwaysKeeps  = "has no effect: an observer always keeps its log and snapshots"
 	allAddresses = "has no effect: zebu tries all addresses of a server at once and uses the " +
 		"first that answers"
@@ -71,9 +71,9 @@ var ignored = []keyDef{
 	{name: "messageTracker.Enabled", scope: asProperty, note: noTracker},
 	{name: "leader.ackLoggingFrequency", scope: asProperty, note: noTracker},
 	{name: "pathStats.", scope: asProperty, note: noPathStats},
-	{name: "learner.closeSocketAsync", scope: asProperty, alias: "learner.closeSocketAsync", note: learnerLater},
-	{name: "leader.closeSocketAsync", scope: asProperty, alias: "leader.closeSocketAsync", note: learnerLater},
-	{name: "learner.asyncSending", scope: asProperty, alias: "learner.asyncSending", note: learnerLater},
+	{name: "learner.closeSocketAsync", scope: asProperty, alias: "learner.closeSocketAsync", note: alwaysAsync},
+	{name: "leader.closeSocketAsync", scope: asProperty, alias: "leader.closeSocketAsync", note: alwaysAsync},
+	{name: "learner.asyncSending", scope: asProperty, alias: "learner.asyncSending", note: alwaysAsync},
 	{name: "audit.impl.class", scope: asProperty, note: "not supported: zebu cannot load Java " +
 		"classes; it writes audit lines to its own log or to zebu.audit.file"},
 	{name: "admin.httpVersion", scope: asProperty,

@@ -58,8 +58,8 @@ func parseInt(text string) (int64, error) {
 	return strconv.ParseInt(sign+digits, 10, 64)
 }
 
-// whole returns an integer value of at least min.
-func whole[T number](p *T, min int64) value {
+// intAtLeast returns an integer value of at least min.
+func intAtLeast[T number](p *T, min int64) value {
 	return intValue[T]{p, min, math.MaxInt32, 1}
 }
 
@@ -167,15 +167,15 @@ func meansYes(text string) bool {
 // compares the text with only one of the two words, and any other text means the opposite. Words
 // that it would misunderstand are errors here.
 type yesNoValue struct {
-	p     *bool
-	known bool // ZooKeeper compares with "yes" if true, otherwise with "no"
+	p           *bool
+	comparesYes bool // ZooKeeper compares with "yes" if true, otherwise with "no"
 }
 
 func (v yesNoValue) set(text string) error {
 	switch {
-	case text == "yes" || !v.known && meansYes(text):
+	case text == "yes" || !v.comparesYes && meansYes(text):
 		*v.p = true
-	case text == "no" || v.known && meansNo(text):
+	case text == "no" || v.comparesYes && meansNo(text):
 		*v.p = false
 	default:
 		return expected("yes or no")

@@ -17,23 +17,23 @@ func (c *Config) Values() []Value {
 	for i := range supported {
 		d := &supported[i]
 		done[d.name], done[d.property()], done[d.alias] = true, true, true
-		out = append(out, Value{d.name, show(d.name, d.value(c).String()), c.settings[d.name].Source})
+		out = append(out, Value{d.name, redactValue(d.name, d.value(c).String()), c.settings[d.name].Source})
 	}
 	for _, key := range sortedKeys(c.settings) {
 		if !done[key] {
 			done["zookeeper."+key] = true
-			out = append(out, Value{key, show(key, c.settings[key].Value), c.settings[key].Source})
+			out = append(out, Value{key, redactValue(key, c.settings[key].Value), c.settings[key].Source})
 		}
 	}
 	for _, name := range sortedKeys(c.props) {
-		if !done[name] && (isOurs(name) || strings.HasPrefix(name, "zookeeper.")) {
-			out = append(out, Value{name, show(name, c.props[name].Value), c.props[name].Source})
+		if !done[name] && (hasZebuPrefix(name) || strings.HasPrefix(name, "zookeeper.")) {
+			out = append(out, Value{name, redactValue(name, c.props[name].Value), c.props[name].Source})
 		}
 	}
 	return out
 }
 
-func show(key, text string) string {
+func redactValue(key, text string) string {
 	if text != "" && isSecret(key) {
 		return hidden
 	}
@@ -44,7 +44,7 @@ func show(key, text string) string {
 func (c *Config) Properties() map[string]string {
 	m := make(map[string]string, len(c.props))
 	for name, set := range c.props {
-		m[name] = show(name, set.Value)
+		m[name] = redactValue(name, set.Value)
 	}
 	return m
 }

@@ -31,7 +31,8 @@ func (f *backupAccessFlags) add(cmd *cobra.Command) {
 		"`FILE` with the private key of the client certificate, if --cert does not contain it")
 }
 
-// client returns a client. Each element of servers can be a list with commas.
+// client returns a client of the AdminServers. Each element of servers can be a comma-separated
+// list.
 func (f *backupAccessFlags) client(servers []string) (_ *backup.Client, err error) {
 	o := backup.ClientOptions{Servers: strings.Split(strings.Join(servers, ","), ",")}
 	if o.Authorization, err = f.authorization(); err != nil {
@@ -49,7 +50,7 @@ func (f *backupAccessFlags) client(servers []string) (_ *backup.Client, err erro
 	return backup.NewClient(o)
 }
 
-// authorization returns the value of that HTTP header.
+// authorization returns the value of the HTTP header Authorization.
 func (f *backupAccessFlags) authorization() (string, error) {
 	text, err := fromFile(f.auth)
 	scheme, credentials, _ := strings.Cut(text, ":")

@@ -69,11 +69,11 @@ func newCLICommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o := cli.Options{TLS: client.TLSSettings{Properties: conf.ClientProperties(os.Getenv)}, In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr(), Version: zooKeeperVersion + " (zebu " + version + revision() + ")"}
 			var server configFlags
-			asked, err := cliFlags(&o, &server, args)
+			help, err := parseCLIFlags(&o, &server, args)
 			if err != nil {
 				return &exitError{exitInvalid, usageError{cmd, err}}
 			}
-			if asked {
+			if help {
 				return cmd.Help()
 			}
 			if server.file == "" {
@@ -94,9 +94,9 @@ func newCLICommand() *cobra.Command {
 // errReported is returned when the error has already been printed.
 var errReported = errors.New("")
 
-// cliFlags parses the flags before the command; -server and --server are the same. It returns
+// parseCLIFlags parses the flags before the command; -server and --server are the same. It returns
 // help=true for -h and -help.
-func cliFlags(o *cli.Options, server *configFlags, args []string) (help bool, err error) {
+func parseCLIFlags(o *cli.Options, server *configFlags, args []string) (help bool, err error) {
 	for len(args) > 0 && len(args[0]) > 1 && args[0][0] == '-' {
 		name, value, given := strings.Cut(strings.TrimPrefix(args[0][1:], "-"), "=")
 		args = args[1:]
@@ -128,7 +128,7 @@ func cliFlags(o *cli.Options, server *configFlags, args []string) (help bool, er
 		}
 		if name == "config" {
 			server.file = value
-		} else if err := cliFlag(o, name, value); err != nil {
+		} else if err := setCLIFlag(o, name, value); err != nil {
 			return false, err
 		}
 	}
@@ -136,8 +136,8 @@ func cliFlags(o *cli.Options, server *configFlags, args []string) (help bool, er
 	return false, nil
 }
 
-// cliFlag sets the option for a flag with a value.
-func cliFlag(o *cli.Options, name, value string) error {
+// setCLIFlag sets the option for a flag with a value.
+func setCLIFlag(o *cli.Options, name, value string) error {
 	switch name {
 	case "server":
 		o.Server = value

@@ -44,7 +44,7 @@ func TestCLIFlags(t *testing.T) {
 		{args: "-secure", err: "unknown flag"},
 	} {
 		var o cli.Options
-		_, err := cliFlags(&o, new(configFlags), strings.Fields(c.args))
+		_, err := parseCLIFlags(&o, new(configFlags), strings.Fields(c.args))
 		if c.err != "" {
 			if err == nil || !strings.Contains(err.Error(), c.err) {
 				t.Errorf("%s: %v", c.args, err)

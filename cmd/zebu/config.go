@@ -29,7 +29,7 @@ func newConfigDefaultCommand() *cobra.Command {
 		Use:     "default",
 		Short:   "Print the configuration of a server that is started without a file",
 		Example: "  zebu config default > zoo.cfg",
-		Args:    atMost(0),
+		Args:    maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			_, err := io.WriteString(cmd.OutOrStdout(), conf.DefaultText())
 			return err
@@ -61,7 +61,7 @@ Exit codes: 0 valid, 2 invalid. All errors are printed at once.`,
 		Example: `  zebu config check /etc/zookeeper/zoo.cfg
   zebu config check zoo.cfg --given
   zebu config check zoo.cfg -Dzookeeper.snapCount=10000 -o json | jq .warnings`,
-		Args: atMost(4),
+		Args: maxArgs(4),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if output != "table" && output != "json" {
 				return &exitError{exitInvalid, fmt.Errorf("--output %s: expected table or json", output)}
@@ -70,21 +70,21 @@ Exit codes: 0 valid, 2 invalid. All errors are printed at once.`,
 			if err != nil {
 				return err
 			}
-			cfg, faults := conf.Inspect(o)
+			cfg, errs := conf.Inspect(o)
 			var tls certReport
 			if otherMachine {
-				faults = slices.DeleteFunc(faults, isOfMachine)
+				errs = slices.DeleteFunc(errs, isMissingMyID)
 			} else {
 				tls = checkCerts(cfg, time.Now())
-				faults = slices.Concat(faults, fileFaults(cfg), tls.apply(cfg), machineFaults(cfg))
+				errs = slices.Concat(errs, fileErrors(cfg), tls.apply(cfg), machineErrors(cfg))
 			}
 			if output == "json" {
-				err = printJSON(cmd.OutOrStdout(), cfg, faults, tls, given)
+				err = printJSON(cmd.OutOrStdout(), cfg, errs, tls, given)
 			} else {
-				err = printTable(cmd.OutOrStdout(), cfg, faults, tls, given)
+				err = printTable(cmd.OutOrStdout(), cfg, errs, tls, given)
 			}
-			if err == nil && len(faults) > 0 {
-				err = &exitError{exitInvalid, configError{faults}}
+			if err == nil && len(errs) > 0 {
+				err = &exitError{exitInvalid, configError{errs}}
 			}
 			return err
 		},
@@ -97,14 +97,14 @@ Exit codes: 0 valid, 2 invalid. All errors are printed at once.`,
 	return cmd
 }
 
-// isOfMachine reports whether the fault is a missing myid file on this machine.
-func isOfMachine(err error) bool {
-	var fault *conf.Error
-	return errors.As(err, &fault) && fault.Key == "myid" && fault.Source.Kind == conf.FromDefault
+// isMissingMyID reports whether err says that the myid file is missing or cannot be read.
+func isMissingMyID(err error) bool {
+	var failure *conf.Error
+	return errors.As(err, &failure) && failure.Key == "myid" && failure.Source.Kind == conf.FromDefault
 }
 
-// rows returns the values to print. If given is set, it leaves out defaults.
-func rows(c *conf.Config, given bool) []conf.Value {
+// valuesToPrint returns the values to print. If given is set, it leaves out defaults.
+func valuesToPrint(c *conf.Config, given bool) []conf.Value {
 	all := c.Values()
 	if !given {
 		return all
@@ -120,8 +120,8 @@ func rows(c *conf.Config, given bool) []conf.Value {
 
 // printTable prints the values, the certificate chains and the warnings. If there are errors, it
 // leaves out the values. The caller reports the errors.
-func printTable(w io.Writer, c *conf.Config, faults conf.Errors, tls certReport, given bool) error {
-	if len(faults) == 0 {
+func printTable(w io.Writer, c *conf.Config, errs conf.Errors, tls certReport, given bool) error {
+	if len(errs) == 0 {
 		if err := printValues(w, c, given); err != nil {
 			return err
 		}
@@ -132,12 +132,12 @@ func printTable(w io.Writer, c *conf.Config, faults conf.Errors, tls certReport,
 	}
 	for _, cause := range c.Causes() {
 		// A store can have an error and also a certificate that expires.
-		if !isFault(cause, faults) || tls.hasFinding(cause.Message) {
+		if !repeatsError(cause, errs) || tls.hasFinding(cause.Message) {
 			warnings = append(warnings, cause.String())
 		}
 	}
 	text := listSection("Certificate chains", chains) + listSection("Warnings", warnings)
-	if len(faults) > 0 && text != "" {
+	if len(errs) > 0 && text != "" {
 		text = text[1:] + "\n" // no values precede the text, and the errors follow it
 	}
 	_, err := io.WriteString(w, text)
@@ -152,18 +152,18 @@ func listSection(title string, lines []string) string {
 	return "\n" + title + ":\n  " + strings.Join(lines, "\n  ") + "\n"
 }
 
-// isFault reports whether a warning is only about a value that is also reported as a fault.
-func isFault(cause conf.Cause, faults conf.Errors) bool {
-	return slices.ContainsFunc(faults, func(err error) bool {
-		var fault *conf.Error
-		return errors.As(err, &fault) && fault.Key == cause.Keys() && fault.Source.String() == cause.Sources()
+// repeatsError reports whether a warning is only about a value that is also reported as an error.
+func repeatsError(cause conf.Cause, errs conf.Errors) bool {
+	return slices.ContainsFunc(errs, func(err error) bool {
+		var failure *conf.Error
+		return errors.As(err, &failure) && failure.Key == cause.Keys() && failure.Source.String() == cause.Sources()
 	})
 }
 
 func printValues(w io.Writer, c *conf.Config, given bool) error {
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(tw, "KEY\tVALUE\tSOURCE")
-	for _, v := range rows(c, given) {
+	for _, v := range valuesToPrint(c, given) {
 		value := v.Value
 		if value == "" {
 			value = "-"
@@ -207,13 +207,13 @@ type reportNote struct {
 	Message string `json:"message"`
 }
 
-func printJSON(w io.Writer, c *conf.Config, faults conf.Errors, tls certReport, given bool) error {
+func printJSON(w io.Writer, c *conf.Config, errs conf.Errors, tls certReport, given bool) error {
 	r := report{
-		File: c.File, Valid: len(faults) == 0, Ensemble: c.Distributed(),
-		Values: []reportValue{}, Warnings: []reportNote{}, Errors: faultNotes(faults),
+		File: c.File, Valid: len(errs) == 0, Ensemble: c.Distributed(),
+		Values: []reportValue{}, Warnings: []reportNote{}, Errors: errorNotes(errs),
 		Chains: tls.chains,
 	}
-	for _, v := range rows(c, given) {
+	for _, v := range valuesToPrint(c, given) {
 		r.Values = append(r.Values, reportValue{v.Key, v.Value, v.Source.String()})
 	}
 	for _, n := range c.Warnings() {
@@ -225,14 +225,14 @@ func printJSON(w io.Writer, c *conf.Config, faults conf.Errors, tls certReport, 
 	return e.Encode(r)
 }
 
-func faultNotes(faults conf.Errors) []reportNote {
+func errorNotes(errs conf.Errors) []reportNote {
 	notes := []reportNote{}
-	for _, fault := range faults {
+	for _, failure := range errs {
 		var f *conf.Error
-		if errors.As(fault, &f) {
+		if errors.As(failure, &f) {
 			notes = append(notes, reportNote{f.Source.String(), f.Key, f.Problem})
 		} else {
-			notes = append(notes, reportNote{Message: fault.Error()})
+			notes = append(notes, reportNote{Message: failure.Error()})
 		}
 	}
 	return notes

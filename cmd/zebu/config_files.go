@@ -20,36 +20,36 @@ func (f *configFlags) loadForServer(cmd *cobra.Command, args []string) (*conf.Co
 	if err != nil {
 		return nil, err
 	}
-	c, faults := conf.Inspect(o)
-	if faults = slices.Concat(faults, fileFaults(c), storeFaults(c)); len(faults) > 0 {
-		return nil, &exitError{exitInvalid, configError{faults}}
+	c, errs := conf.Inspect(o)
+	if errs = slices.Concat(errs, fileErrors(c), storeErrors(c)); len(errs) > 0 {
+		return nil, &exitError{exitInvalid, configError{errs}}
 	}
 	return c, nil
 }
 
-// fileFaults checks the files that a server reads besides zoo.cfg: JAAS users, certificates and
-// keys.
-func fileFaults(c *conf.Config) []error {
-	faults := jaas.Check(c)
+// fileErrors checks the JAAS file, the audit file, and the certificates and token keys of the etcd
+// API.
+func fileErrors(c *conf.Config) []error {
+	errs := jaas.Check(c)
 	l := launch{cfg: c, log: zap.NewNop()}
 	if c.Etcd.CertFile != "" && c.Etcd.KeyFile != "" {
 		if err := l.checkEtcd(); err != nil {
-			faults = append(faults, err)
+			errs = append(errs, err)
 		}
 	}
-	if _, err := l.etcdUsers(); err != nil {
+	if _, err := l.newAuthKeeper(); err != nil {
 		const key = "etcd.authToken"
 		if cause := errors.Unwrap(err); cause != nil {
 			err = c.Fault(key, cause.Error())
 		}
-		faults = append(faults, err)
+		errs = append(errs, err)
 	}
 	if c.Audit && c.AuditFile.Path != "" {
 		if err := checkAuditFile(c.AuditFile.Path); err != nil {
-			faults = append(faults, c.Fault("zebu.audit.file", "cannot be written: "+err.Error()))
+			errs = append(errs, c.Fault("zebu.audit.file", "cannot be written: "+err.Error()))
 		}
 	}
-	return faults
+	return errs
 }
 
 // checkAuditFile returns an error if the server could not write and rename a file.

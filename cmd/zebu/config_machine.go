@@ -25,26 +25,26 @@ import (
 // nothing on disk.
 type machineCheck struct {
 	c       *conf.Config
-	faults  []error
+	errs    []error
 	running bool // a zebu server uses the data directory
 }
 
 // portInUse is the warning for a port that the server needs and that is in use.
 const portInUse = "the port is in use; it must be free when the server starts"
 
-// machineFaults returns the faults that depend on this machine. It adds warnings to the
+// machineErrors returns the errors that depend on this machine. It adds warnings to the
 // configuration.
-func machineFaults(c *conf.Config) []error {
+func machineErrors(c *conf.Config) []error {
 	if c.DataDir == "" {
 		return nil
 	}
 	m := &machineCheck{c: c}
-	m.directories()
-	if len(m.faults) == 0 && !m.running && m.c.Etcd.Addr.IsSet() {
-		m.etcdKeys()
+	m.checkDirs()
+	if len(m.errs) == 0 && !m.running && m.c.Etcd.Addr.IsSet() {
+		m.checkEtcdDir()
 	}
 	if !m.running {
-		m.ports()
+		m.checkPorts()
 	}
 	if c.File != "" && c.Quorum.Reconfig && c.Distributed() {
 		dir := filepath.Dir(c.File)
@@ -53,13 +53,13 @@ func machineFaults(c *conf.Config) []error {
 				"save a changed configuration", dir, err))
 		}
 	}
-	return m.faults
+	return m.errs
 }
 
 func (m *machineCheck) fail(key, problem string) {
-	fault := m.c.Fault(key, problem)
-	if !slices.ContainsFunc(m.faults, func(err error) bool { return err.Error() == fault.Error() }) {
-		m.faults = append(m.faults, fault)
+	failure := m.c.Fault(key, problem)
+	if !slices.ContainsFunc(m.errs, func(err error) bool { return err.Error() == failure.Error() }) {
+		m.errs = append(m.errs, failure)
 	}
 }
 
@@ -67,27 +67,27 @@ func (m *machineCheck) warn(key, message string) {
 	m.c.Warn(conf.Warning{Source: m.c.SourceOf(key), Key: key, Message: message, Severity: conf.Serious})
 }
 
-// directories checks the directories of snapshots and logs, and the data in them.
-func (m *machineCheck) directories() {
-	usable := m.directory("dataDir", m.c.DataDir)
+// checkDirs checks the directories of snapshots and logs, and the data in them.
+func (m *machineCheck) checkDirs() {
+	usable := m.checkDir("dataDir", m.c.DataDir)
 	if filepath.Clean(m.c.DataLogDir) != filepath.Clean(m.c.DataDir) {
-		usable = m.directory("dataLogDir", m.c.DataLogDir) && usable
+		usable = m.checkDir("dataLogDir", m.c.DataLogDir) && usable
 	}
 	if usable {
-		m.data()
+		m.checkData()
 	}
 }
 
-// directory reports whether a data directory exists and can be used. If it cannot be used or
-// created, that is a fault.
-func (m *machineCheck) directory(key, dir string) bool {
+// checkDir reports whether a data directory exists and can be used. If it cannot be used or
+// created, that is an error.
+func (m *machineCheck) checkDir(key, dir string) bool {
 	path := filepath.Join(dir, "version-2")
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && !m.c.Log.AutoCreateDirs:
 		m.fail(key, path+" does not exist, and datadir.autocreate is false")
 	case errors.Is(err, fs.ErrNotExist):
-		if problem := cannotMake(path); problem != "" {
+		if problem := checkCreatable(path); problem != "" {
 			m.fail(key, problem)
 		}
 	case err != nil:
@@ -95,7 +95,7 @@ func (m *machineCheck) directory(key, dir string) bool {
 	case !info.IsDir():
 		m.fail(key, path+" is not a directory")
 	default:
-		if problem := cannotWrite(path); problem != "" {
+		if problem := checkWritable(path); problem != "" {
 			m.fail(key, problem)
 			return false
 		}
@@ -104,8 +104,8 @@ func (m *machineCheck) directory(key, dir string) bool {
 	return false
 }
 
-// cannotMake returns why a directory cannot be created, or "".
-func cannotMake(path string) string {
+// checkCreatable returns why a directory cannot be created, or "".
+func checkCreatable(path string) string {
 	for parent := filepath.Dir(absolute(path)); ; parent = filepath.Dir(parent) {
 		_, err := os.Stat(parent)
 		if errors.Is(err, fs.ErrNotExist) && parent != filepath.Dir(parent) {
@@ -122,9 +122,9 @@ func cannotMake(path string) string {
 	}
 }
 
-// cannotWrite returns why a server could not work in a directory, or "". The reason can be the
+// checkWritable returns why a server could not work in a directory, or "". The reason can be the
 // directory itself, or a file in it that another user has written.
-func cannotWrite(dir string) string {
+func checkWritable(dir string) string {
 	paths, err := filepath.Glob(filepath.Join(escapeGlob(dir), "*"))
 	if err != nil {
 		return err.Error()
@@ -146,11 +146,11 @@ func escapeGlob(path string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(path)
 }
 
-// lookFS reads files and changes nothing. Its Lock fails if another process has the lock. Otherwise
-// it releases the lock at once, because a server may start meanwhile.
-type lookFS struct{ vfs.FS }
+// inspectFS reads files and changes nothing. Its Lock fails if another process has the lock.
+// Otherwise it releases the lock at once, because a server may start meanwhile.
+type inspectFS struct{ vfs.FS }
 
-func (f lookFS) Lock(name string) (io.Closer, error) {
+func (f inspectFS) Lock(name string) (io.Closer, error) {
 	if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) {
 		return io.NopCloser(nil), nil
 	}
@@ -161,11 +161,11 @@ func (f lookFS) Lock(name string) (io.Closer, error) {
 	return io.NopCloser(nil), lock.Close()
 }
 
-// data reads the data directory as a starting server would.
-func (m *machineCheck) data() {
+// checkData reads the data directory as a starting server would.
+func (m *machineCheck) checkData() {
 	opt := storage.DefaultOptions(m.c.DataDir)
 	opt.LogDir, opt.TrustEmpty, opt.AutoCreateDB = m.c.DataLogDir, m.c.Snapshot.TrustEmpty, m.c.Log.AutoCreateDB
-	opt.FS = lookFS{vfs.ReadOnly(vfs.OS)}
+	opt.FS = inspectFS{vfs.ReadOnly(vfs.OS)}
 	err := func() error {
 		store, err := storage.Open(opt)
 		if err != nil {
@@ -173,21 +173,21 @@ func (m *machineCheck) data() {
 		}
 		info, err := store.Restore(storage.NopBuilder{}, func(*proto.TxnHeader, []byte, []byte) error { return nil })
 		if err == nil && m.c.Distributed() {
-			err = epochFault(store, info.LastZxid.Epoch())
+			err = checkEpochs(store, info.LastZxid.Epoch())
 		}
 		return errors.Join(err, store.Close())
 	}()
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
 		m.running = true
-	// ErrReadOnly: a starting server would write here, which is not a fault.
+	// ErrReadOnly: a starting server would write here, which is not an error.
 	case err != nil && !errors.Is(err, vfs.ErrReadOnly):
 		m.fail("dataDir", err.Error())
 	}
 }
 
-// etcdKeys checks the directory with the keys of the etcd API.
-func (m *machineCheck) etcdKeys() {
+// checkEtcdDir checks the directory with the keys of the etcd API.
+func (m *machineCheck) checkEtcdDir() {
 	if dir := server.EtcdDir(m.c); dir != "" {
 		paths, err := filepath.Glob(filepath.Join(escapeGlob(dir), "*"))
 		for _, path := range append([]string{dir}, paths...) {
@@ -205,8 +205,8 @@ func (m *machineCheck) etcdKeys() {
 	}
 }
 
-// epochFault returns what is wrong with the epoch files of an ensemble's server.
-func epochFault(store *storage.Store, last proto.Epoch) error {
+// checkEpochs returns what is wrong with the epoch files of an ensemble's server.
+func checkEpochs(store *storage.Store, last proto.Epoch) error {
 	accepted, err := store.AcceptedEpoch()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -222,8 +222,8 @@ func epochFault(store *storage.Store, last proto.Epoch) error {
 	return err
 }
 
-// ports checks whether the server's ports can be opened.
-func (m *machineCheck) ports() {
+// checkPorts checks whether the server's ports can be opened.
+func (m *machineCheck) checkPorts() {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	var config net.ListenConfig
@@ -233,15 +233,15 @@ func (m *machineCheck) ports() {
 			err = ln.Close()
 		}
 		if err != nil {
-			m.port(p, err)
+			m.reportPort(p, err)
 		}
 	}
 }
 
-// port reports a port that cannot be opened now. A port in use is only a warning, because the
-// server that uses it may be the one to be replaced. So are the HTTP ports, without which a server
-// starts.
-func (m *machineCheck) port(p conf.Port, err error) {
+// reportPort reports a port that cannot be opened now. A port in use is only a warning, because the
+// server that uses it may be the one to be replaced. An error of an HTTP port is a warning too,
+// because a server starts without such ports.
+func (m *machineCheck) reportPort(p conf.Port, err error) {
 	optional := p.Key == "admin.serverPort" || strings.HasPrefix(p.Key, "metricsProvider.")
 	var name *net.DNSError
 	isName := errors.As(err, &name)
@@ -252,18 +252,18 @@ func (m *machineCheck) port(p conf.Port, err error) {
 		m.warn(p.Key, portInUse)
 	case optional:
 		m.warn(p.Key, fmt.Sprintf("%s cannot be opened: %v; the server would run without it",
-			p.Addr, cause(err)))
+			p.Addr, syscallError(err)))
 	case isName && !name.IsNotFound:
 		m.warn(p.Key, "cannot look up "+p.Addr.Host+", the address to listen on: "+name.Err)
 	case isName:
 		m.fail(p.Key, "the host name "+p.Addr.Host+" has no address on this machine")
 	default:
-		m.fail(p.Key, fmt.Sprintf("%s cannot be opened: %v", p.Addr, cause(err)))
+		m.fail(p.Key, fmt.Sprintf("%s cannot be opened: %v", p.Addr, syscallError(err)))
 	}
 }
 
-// cause returns the system error inside an error of package net.
-func cause(err error) error {
+// syscallError returns the system error inside an error of package net.
+func syscallError(err error) error {
 	var code syscall.Errno
 	if errors.As(err, &code) {
 		return code

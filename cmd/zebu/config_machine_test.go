@@ -117,7 +117,7 @@ func TestCheckBeforeStart(t *testing.T) {
 	}
 }
 
-// TestCheckWithRunningServer checks that a port in use is not a fault, because the running server
+// TestCheckWithRunningServer checks that a port in use is not an error, because the running server
 // may be the one whose configuration is to change.
 func TestCheckWithRunningServer(t *testing.T) {
 	c := serverDir{t, t.TempDir()}
@@ -133,22 +133,22 @@ func TestCheckWithRunningServer(t *testing.T) {
 	}
 }
 
-// TestCheckNames checks host names without an address: they are a fault if the name does not exist,
-// and a warning if the lookup fails.
+// TestCheckNames checks host names without an address: they are an error if the name does not
+// exist, and a warning if the lookup fails.
 func TestCheckNames(t *testing.T) {
 	port := conf.Port{Key: "clientPort", Addr: conf.Address("zk1", 2181)}
 	for _, unknown := range []bool{true, false} {
 		m := &machineCheck{c: &conf.Config{}}
 		for range 2 { // a server has several ports with the same host name
-			m.port(port, &net.OpError{Op: "listen", Err: &net.DNSError{Err: "no answer", Name: "zk1", IsNotFound: unknown}})
+			m.reportPort(port, &net.OpError{Op: "listen", Err: &net.DNSError{Err: "no answer", Name: "zk1", IsNotFound: unknown}})
 		}
-		if len(m.faults) == 1 != unknown || len(m.c.Warnings()) > 0 == unknown {
-			t.Errorf("unknown %v: faults %v, warnings %v", unknown, m.faults, m.c.Warnings())
+		if len(m.errs) == 1 != unknown || len(m.c.Warnings()) > 0 == unknown {
+			t.Errorf("unknown %v: faults %v, warnings %v", unknown, m.errs, m.c.Warnings())
 		}
 	}
 }
 
-// TestCheckHTTPPorts checks that HTTP ports that cannot be opened are not faults, because a server
+// TestCheckHTTPPorts checks that HTTP ports that cannot be opened are not errors, because a server
 // runs without them.
 func TestCheckHTTPPorts(t *testing.T) {
 	c := serverDir{t, t.TempDir()}
@@ -175,7 +175,7 @@ metricsProvider.httpPort=%d
 }
 
 // TestCheckReportsCauseOnce checks that there is no warning about a key that is already reported as
-// a fault.
+// an error.
 func TestCheckReportsCauseOnce(t *testing.T) {
 	c := serverDir{t, t.TempDir()}
 	c.write("data/myid", "1")

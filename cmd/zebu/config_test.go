@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 // run runs zebu with the given arguments and returns its output and exit code.
 func run(t *testing.T, args ...string) (string, int) {

@@ -25,8 +25,8 @@ func requiredCerts(c *conf.Config) []certs.Options {
 	return links
 }
 
-// storeFaults returns the errors in key stores and trust stores that prevent a start.
-func storeFaults(c *conf.Config) (faults []error) {
+// storeErrors returns the errors in key stores and trust stores that prevent a start.
+func storeErrors(c *conf.Config) (errs []error) {
 	for _, o := range requiredCerts(c) {
 		_, err := certs.New(o, zap.NewNop())
 		var store *certs.Error
@@ -34,10 +34,10 @@ func storeFaults(c *conf.Config) (faults []error) {
 			err = c.Fault(store.Key, store.Err.Error())
 		}
 		if err != nil {
-			faults = append(faults, err)
+			errs = append(errs, err)
 		}
 	}
-	return faults
+	return errs
 }
 
 // certReport is the result of checking the certificates of all ports.
@@ -63,7 +63,7 @@ func checkCerts(c *conf.Config, now time.Time) (r certReport) {
 		r.checkClientFacingChain(o)
 	}
 	if c.Etcd.CertFile != "" {
-		r.addWarnings(certs.Check(etcdCerts(c), now)) // fileFaults reports the errors
+		r.addWarnings(certs.Check(etcdCerts(c), now)) // fileErrors reports the errors
 		r.checkClientFacingChain(etcdCerts(c))
 	}
 	if c.ClientTLS() {
@@ -145,7 +145,7 @@ func (r *certReport) hasFinding(text string) bool {
 }
 
 // apply adds the warnings to the configuration, and returns the errors.
-func (r *certReport) apply(c *conf.Config) (faults []error) {
+func (r *certReport) apply(c *conf.Config) (errs []error) {
 	for i, f := range r.findings {
 		switch {
 		case slices.Contains(r.findings[:i], f): // several ports use the same store
@@ -154,10 +154,10 @@ func (r *certReport) apply(c *conf.Config) (faults []error) {
 				Source: c.SourceOf(f.Key), Key: f.Key, Message: f.Text, Severity: conf.Serious,
 			})
 		default:
-			faults = append(faults, c.Fault(f.Key, f.Text))
+			errs = append(errs, c.Fault(f.Key, f.Text))
 		}
 	}
-	return faults
+	return errs
 }
 
 func isLoopbackHost(host string) bool {

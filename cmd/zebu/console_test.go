@@ -96,7 +96,7 @@ func consoleRoles(port int) (roles []string) {
 	}
 	json.NewDecoder(resp.Body).Decode(&overview)
 	for _, m := range overview.Members {
-		roles = append(roles, m.Role+" "+reported(m.Lag))
+		roles = append(roles, m.Role+" "+formatOptional(m.Lag))
 	}
 	return roles
 }

@@ -32,8 +32,8 @@ type copyFlags struct {
 	srcTLS, dstTLS           mirror.TLS
 	verify, follow, quiet    bool
 	rescan, reconnectTimeout time.Duration
-	warned                   int
-	how                      string
+	warnings                 int
+	mode                     string
 }
 
 func newCopyCommand() *cobra.Command {
@@ -97,7 +97,7 @@ Exit codes:
 		}
 		return nil
 	}
-	f.how = "copy"
+	f.mode = "copy"
 	f.add(cmd)
 	return cmd
 }
@@ -141,8 +141,8 @@ func (f *copyFlags) parse(args []string) (err error) {
 	if f.o.Destination, err = mirror.ParseLocation(args[1]); err != nil {
 		return fmt.Errorf("destination: %w", err)
 	}
-	if f.o.SourceAuth, err = identify("src", &f.o.Source, f.srcAuth, f.srcTLS); err == nil {
-		f.o.DestinationAuth, err = identify("dst", &f.o.Destination, f.dstAuth, f.dstTLS)
+	if f.o.SourceAuth, err = parseCredentials("src", &f.o.Source, f.srcAuth, f.srcTLS); err == nil {
+		f.o.DestinationAuth, err = parseCredentials("dst", &f.o.Destination, f.dstAuth, f.dstTLS)
 	}
 	f.o.ACL = mirror.ACLPolicy(f.acl)
 	f.o.Patience = f.reconnectTimeout
@@ -163,11 +163,11 @@ func (f *copyFlags) parse(args []string) (err error) {
 	}
 	switch {
 	case f.verify:
-		f.how = "verify"
+		f.mode = "verify"
 	case f.follow:
-		f.how = "follow"
+		f.mode = "follow"
 	case f.o.DryRun:
-		f.how = "dry-run"
+		f.mode = "dry-run"
 	}
 	return err
 }
@@ -186,12 +186,12 @@ func (f *copyFlags) run(ctx context.Context, out, errs io.Writer) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	context.AfterFunc(ctx, stop)
-	p := &copyProgress{w: errs, terminal: terminal.Is(errs), quiet: f.quiet, how: f.how, start: time.Now()}
+	p := &copyProgress{w: errs, terminal: terminal.Is(errs), quiet: f.quiet, mode: f.mode, start: time.Now()}
 	f.o.Report = func(s mirror.Step) { f.step(out, p, s) }
 	f.o.Warn = func(path string, err error) {
-		if f.warned++; f.warned <= maxWarnings {
+		if f.warnings++; f.warnings <= maxWarnings {
 			p.line(fmt.Sprintf("zebu: %s: %v%s", path, err, copyHint(err)))
-		} else if f.warned == maxWarnings+1 {
+		} else if f.warnings == maxWarnings+1 {
 			p.line("zebu: more nodes failed; their names are not printed")
 		}
 	}
@@ -244,7 +244,7 @@ type copySummary struct {
 // finish prints the summary and returns the error with its exit code.
 func (f *copyFlags) finish(ctx context.Context, out io.Writer, p *copyProgress, done mirror.Progress, err error) error {
 	s := copySummary{
-		Mode: f.how, Source: f.o.Source.String(), Destination: f.o.Destination.String(), Result: "done",
+		Mode: f.mode, Source: f.o.Source.String(), Destination: f.o.Destination.String(), Result: "done",
 		ElapsedMS: time.Since(p.start).Milliseconds(), Progress: done,
 	}
 	code := 0

@@ -14,8 +14,8 @@ import (
 	"zebu/proto"
 )
 
-// tlsFlags adds the TLS flags for one end. Each end has its own, because two clusters usually have
-// certificates from different authorities.
+// tlsFlags adds the TLS flags for the source or the destination. Each has its own, because two
+// clusters usually have certificates from different authorities.
 func tlsFlags(cmd *cobra.Command, side, end string, t *mirror.TLS) {
 	flags := cmd.Flags()
 	flags.StringVar(&t.CACert, side+"-cacert", "",
@@ -24,8 +24,9 @@ func tlsFlags(cmd *cobra.Command, side, end string, t *mirror.TLS) {
 	flags.StringVar(&t.Key, side+"-key", "", "FILE with the private key of the client certificate")
 }
 
-// identify parses the credentials for one end. For etcd, it stores them in the location.
-func identify(side string, l *mirror.Location, auths []string, t mirror.TLS) ([]mirror.Auth, error) {
+// parseCredentials parses the credentials for the source or the destination. For etcd, it stores
+// them in the location.
+func parseCredentials(side string, l *mirror.Location, auths []string, t mirror.TLS) ([]mirror.Auth, error) {
 	switch {
 	case l.TLS != nil:
 		t.Flags = "--" + side + "-"
@@ -90,7 +91,7 @@ func copyHint(err error) string {
 	return ""
 }
 
-// endHint returns a hint for an end that could not be opened.
+// endHint returns a hint for a source or destination that could not be opened.
 func endHint(err *mirror.EndError) string {
 	side := "src"
 	if err.Destination {

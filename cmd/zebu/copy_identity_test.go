@@ -118,7 +118,7 @@ func TestCopyIdentity(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		auths, err := identify("src", &l, strings.Fields(c.auth), mirror.TLS{})
+		auths, err := parseCredentials("src", &l, strings.Fields(c.auth), mirror.TLS{})
 		got := fmt.Sprint(l.User, ":", l.Password, auths)
 		if err != nil {
 			got = err.Error()

@@ -15,15 +15,15 @@ import (
 // The intervals at which progress is shown: on a terminal in a line that changes, elsewhere as log
 // lines.
 const (
-	minDuration = 500 * time.Millisecond
-	inLog       = 10 * time.Second
+	terminalInterval = 500 * time.Millisecond
+	logInterval      = 10 * time.Second
 )
 
 // copyProgress prints the progress, and messages above it, to standard error.
 type copyProgress struct {
 	w               io.Writer
 	terminal, quiet bool
-	how             string
+	mode            string
 	start           time.Time
 
 	mu      sync.Mutex
@@ -44,7 +44,7 @@ func (p *copyProgress) clearLine() {
 	}
 }
 
-// line prints a message that stays.
+// line prints a message that the next progress line does not overwrite.
 func (p *copyProgress) line(s string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -52,14 +52,14 @@ func (p *copyProgress) line(s string) {
 	fmt.Fprintln(terminal.Writer(p.w), s)
 }
 
-// show shows the progress until ctx ends.
+// show prints the progress at intervals until ctx ends.
 func (p *copyProgress) show(ctx context.Context, now func() mirror.Progress) {
 	if p.quiet {
 		return
 	}
-	every := inLog
+	every := logInterval
 	if p.terminal {
-		every = minDuration
+		every = terminalInterval
 	}
 	t := time.NewTicker(every)
 	defer t.Stop()
@@ -95,7 +95,7 @@ func (p *copyProgress) text(g, before mirror.Progress, d time.Duration) string {
 			g.Changes, g.Pending, float64(g.LagMillis)/1000, g.Created, g.Updated, g.Deleted, g.Failed)
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s: %d", p.how, g.Visited)
+	fmt.Fprintf(&b, "%s: %d", p.mode, g.Visited)
 	if g.Total > 0 {
 		fmt.Fprintf(&b, " of %d", max(g.Total, g.Visited))
 	}

@@ -104,7 +104,7 @@ func TestCopyError(t *testing.T) {
 }
 
 func TestCopyProgress(t *testing.T) {
-	p := &copyProgress{how: "copy"}
+	p := &copyProgress{mode: "copy"}
 	for _, c := range []struct {
 		now, before mirror.Progress
 		want        string

@@ -30,7 +30,7 @@ both. If there are fewer valid snapshots than -n, nothing is removed.
 Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
 		Example: `  zebu datadir purge --config /etc/zookeeper/zoo.cfg -n 5
   zebu datadir purge /var/lib/zookeeper`,
-		Args: atMost(2),
+		Args: maxArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if keep < storage.MinRetain {
 				return &exitError{exitInvalid, usageError{cmd, fmt.Errorf("-n %d: expected at "+
@@ -58,7 +58,7 @@ Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
 
 // purge removes files and prints their names.
 func purge(w io.Writer, opt storage.Options, keep int) error {
-	r := &removals{FS: vfs.OS, w: w}
+	r := &printingFS{FS: vfs.OS, w: w}
 	opt.FS = r
 	if err := storage.PurgeFiles(opt, keep); err != nil {
 		return err
@@ -70,8 +70,8 @@ func purge(w io.Writer, opt storage.Options, keep int) error {
 	return nil
 }
 
-// removals is a file system that prints the names of removed files.
-type removals struct {
+// printingFS is a file system that prints the names of removed files.
+type printingFS struct {
 	vfs.FS
 	w io.Writer
 	n int
@@ -79,7 +79,7 @@ type removals struct {
 
 // Remove removes a file. It returns nil if the file is already gone, because a running server may
 // purge at the same time.
-func (r *removals) Remove(name string) error {
+func (r *printingFS) Remove(name string) error {
 	if err := r.FS.Remove(name); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil

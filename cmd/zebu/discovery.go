@@ -39,7 +39,7 @@ func (l launch) openDiscovery(s *server.Server) (*discovery.Server, error) {
 	return d, nil
 }
 
-// runDiscovery answers questions until ctx ends. An error ends only discovery, because ZooKeeper's
+// runDiscovery answers queries until ctx ends. An error ends only discovery, because ZooKeeper's
 // clients are more important.
 func (l launch) runDiscovery(ctx context.Context, d *discovery.Server) {
 	if d == nil {
@@ -50,7 +50,7 @@ func (l launch) runDiscovery(ctx context.Context, d *discovery.Server) {
 	}
 }
 
-// logDiscoveryAddresses prints where the server answers questions about services.
+// logDiscoveryAddresses prints where the server answers queries about services.
 func (l launch) logDiscoveryAddresses(d *discovery.Server) {
 	if d == nil {
 		return

@@ -34,7 +34,7 @@ func discoveryFrom(v fourletter.Values) *discoveryStatus {
 	return &d
 }
 
-// writeDiscovery writes a row for each server that answers questions about services.
+// writeDiscovery writes a row for each server that answers queries about services.
 func (e *ensembleStatus) writeDiscovery(b *strings.Builder) {
 	if !slices.ContainsFunc(e.Servers, func(s serverStatus) bool { return s.Discovery != nil }) {
 		return

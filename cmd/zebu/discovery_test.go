@@ -17,7 +17,7 @@ func TestStatusOfDiscovery(t *testing.T) {
 		if code != 0 {
 			t.Errorf("exit code %d", code)
 		}
-		golden(t, name, named(out, addrs))
+		golden(t, name, withFixedPorts(out, addrs))
 	}
 }
 

@@ -98,7 +98,7 @@ func (f *doctorFlags) parse() error {
 }
 
 func (f *doctorFlags) run(cmd *cobra.Command, q *query) error {
-	q.one = len(q.addrs) == 1
+	q.single = len(q.addrs) == 1
 	state := q.run(cmd.Context())
 	facts := doctorInput(state)
 	if f.server.file != "" {
@@ -148,10 +148,10 @@ func doctorInput(e *ensembleStatus) *doctor.State {
 
 // addConfigInput checks a zoo.cfg, which may be that of another machine.
 func addConfigInput(facts *doctor.State, o conf.Options) {
-	c, faults := conf.Inspect(o)
+	c, errs := conf.Inspect(o)
 	facts.HasConfig = true
-	for _, fault := range slices.DeleteFunc(faults, isOfMachine) {
-		facts.ConfigErrors = append(facts.ConfigErrors, fault.Error())
+	for _, failure := range slices.DeleteFunc(errs, isMissingMyID) {
+		facts.ConfigErrors = append(facts.ConfigErrors, failure.Error())
 	}
 	for _, warning := range c.Warnings() {
 		facts.ConfigWarnings = append(facts.ConfigWarnings, warning.String())

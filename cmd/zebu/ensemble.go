@@ -46,8 +46,8 @@ You can also signal the printed process ids: kill -STOP suspends a server, and k
 A majority of the servers must run: an ensemble of 3 can lose 1, and an ensemble of
 5 can lose 2. Observers serve clients but do not vote.
 
-With --tls, all ports use TLS and require certificates. The command makes these.
-Those for clients are in DIR/client.
+With --tls, all ports use TLS. All except those of --admin require client
+certificates. The command creates the certificates; the client's is in DIR/client.
 
 DIR/N has the files of server N: zoo.cfg, data and zebu.log. If you run the command
 again with the same DIR, it uses the same data, the same number of servers and, if
@@ -60,7 +60,7 @@ properties (-Dname=value) for all servers.`,
   zebu ensemble --servers 5 --observers 1 --dir "$(mktemp -d)"
   zebu ensemble --servers 1 --base-port 21810   # a standalone server
   zebu cli --server 127.0.0.1:2181,127.0.0.1:2182,127.0.0.1:2183`,
-		Args: atMost(0),
+		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.run(cmd)
 		},
@@ -129,8 +129,8 @@ func (f *ensembleFlags) check() error {
 			f.servers, f.observers, maxServers)
 	}
 	l := layout{voters: f.servers, observers: f.observers, admin: f.admin}
-	if last := 65536 - l.ports(); f.basePort < 0 || f.basePort > last {
-		return fmt.Errorf("--base-port %d: expected 1 to %d, for %d ports", f.basePort, last, l.ports())
+	if last := 65536 - l.portCount(); f.basePort < 0 || f.basePort > last {
+		return fmt.Errorf("--base-port %d: expected 1 to %d, for %d ports", f.basePort, last, l.portCount())
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ const (
 	// on. lastBase, the last one, is below the ports that systems assign to clients.
 	portStep = 100
 	lastBase = 9981
-	// maxServers is limited because each server needs four ports.
+	// maxServers is the number of servers whose four ports fit between two base ports.
 	maxServers = portStep / 4
 )
 
@@ -43,15 +43,15 @@ func (l *layout) standalone() bool { return l.voters == 1 && l.observers == 0 }
 
 func (l *layout) size() int { return l.voters + l.observers }
 
-// ports returns the number of ports that the servers need.
-func (l *layout) ports() int {
+// portCount returns the number of ports that the servers need.
+func (l *layout) portCount() int {
 	if l.admin {
-		return l.requiredPorts() + l.size()
+		return l.requiredPortCount() + l.size()
 	}
-	return l.requiredPorts()
+	return l.requiredPortCount()
 }
 
-func (l *layout) adminPort(id int) int { return l.base + l.requiredPorts() + id - 1 }
+func (l *layout) adminPort(id int) int { return l.base + l.requiredPortCount() + id - 1 }
 
 // consoles returns the URLs of the AdminServers.
 func (l *layout) consoles() string {
@@ -66,7 +66,7 @@ func (l *layout) consoles() string {
 	return strings.Join(all, " ")
 }
 
-func (l *layout) requiredPorts() int {
+func (l *layout) requiredPortCount() int {
 	if l.standalone() {
 		return 2
 	}
@@ -74,7 +74,7 @@ func (l *layout) requiredPorts() int {
 }
 
 // etcdPort returns the port of server id for etcd clients.
-func (l *layout) etcdPort(id int) int { return l.base + l.requiredPorts() - l.size() + id - 1 }
+func (l *layout) etcdPort(id int) int { return l.base + l.requiredPortCount() - l.size() + id - 1 }
 
 // endpoints returns the addresses for etcd clients.
 func (l *layout) endpoints() string {
@@ -89,10 +89,10 @@ func (l *layout) endpoints() string {
 	return strings.Join(all, ",")
 }
 
-func (l *layout) home(id int) string   { return filepath.Join(l.dir, strconv.Itoa(id)) }
-func (l *layout) config(id int) string { return filepath.Join(l.home(id), "zoo.cfg") }
-func (l *layout) log(id int) string    { return filepath.Join(l.home(id), "zebu.log") }
-func (l *layout) data(id int) string   { return filepath.Join(l.home(id), "data") }
+func (l *layout) serverDir(id int) string { return filepath.Join(l.dir, strconv.Itoa(id)) }
+func (l *layout) config(id int) string    { return filepath.Join(l.serverDir(id), "zoo.cfg") }
+func (l *layout) log(id int) string       { return filepath.Join(l.serverDir(id), "zebu.log") }
+func (l *layout) data(id int) string      { return filepath.Join(l.serverDir(id), "data") }
 
 // address returns the address of server id for ZooKeeper clients.
 func (l *layout) address(id int) string {
@@ -133,8 +133,8 @@ func previousLayout(dir string) (*layout, error) {
 func (l *layout) choosePorts(asked, before int) error {
 	if asked > 0 {
 		l.base = asked
-		if err := l.portsFree(); err != nil {
-			return fmt.Errorf("ports %d to %d must be free: %w", l.base, l.base+l.ports()-1, err)
+		if err := l.checkPortsFree(); err != nil {
+			return fmt.Errorf("ports %d to %d must be free: %w", l.base, l.base+l.portCount()-1, err)
 		}
 		return nil
 	}
@@ -147,16 +147,16 @@ func (l *layout) choosePorts(asked, before int) error {
 	}
 	var err error
 	for _, l.base = range candidates {
-		if err = l.portsFree(); err == nil {
+		if err = l.checkPortsFree(); err == nil {
 			return nil
 		}
 	}
 	return fmt.Errorf("no free ports found (choose one with --base-port): %w", err)
 }
 
-// portsFree returns an error if one of the ports cannot be opened.
-func (l *layout) portsFree() error {
-	for port := l.base; port < l.base+l.ports(); port++ {
+// checkPortsFree returns an error if one of the ports cannot be opened.
+func (l *layout) checkPortsFree() error {
+	for port := l.base; port < l.base+l.portCount(); port++ {
 		listener, err := net.Listen("tcp", net.JoinHostPort(loopback, strconv.Itoa(port)))
 		if err != nil {
 			return err
@@ -195,7 +195,7 @@ func (l *layout) configText(id int) string {
 		portKey = "secureClientPort"
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, `# Server %d of an ensemble for trying things out. 'zebu ensemble' writes this file anew at every start.
+	fmt.Fprintf(&b, `# Server %d of a test ensemble. 'zebu ensemble' overwrites this file at every start.
 %s=%d
 %sAddress=%s
 dataDir=%s

@@ -18,7 +18,7 @@ import (
 func newLayout(t *testing.T, voters, observers int) *layout {
 	t.Helper()
 	l := &layout{dir: t.TempDir(), voters: voters, observers: observers}
-	base, err := freeport.Consecutive(l.ports())
+	base, err := freeport.Consecutive(l.portCount())
 	if err == nil {
 		err = l.choosePorts(base, 0)
 	}
@@ -59,8 +59,8 @@ func TestLayout(t *testing.T) {
 				}
 			}
 		}
-		if len(ports) != l.ports() || !ports[l.base] || !ports[l.base+l.ports()-1] {
-			t.Errorf("%+v: ports %v, %d from %d on expected", c, ports, l.ports(), l.base)
+		if len(ports) != l.portCount() || !ports[l.base] || !ports[l.base+l.portCount()-1] {
+			t.Errorf("%+v: ports %v, %d from %d on expected", c, ports, l.portCount(), l.base)
 		}
 		before, err := previousLayout(l.dir)
 		if err != nil || *before != *l {
@@ -171,7 +171,7 @@ func TestLayoutWithAdminServers(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			last := l.base + l.ports() - 1
+			last := l.base + l.portCount() - 1
 			if a := c.Admin; !a.Enabled || a.Addr.Host != loopback || a.Addr.Port != last || a.ForceHTTPS != tls {
 				t.Errorf("%+v: %+v", l, a)
 			}

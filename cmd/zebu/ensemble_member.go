@@ -25,14 +25,14 @@ type member struct {
 	requested string        // "stopped" or "killed" after such a command
 	seen      observedState // as last printed
 	missed    bool          // it did not answer the last poll
-	failed    bool          // it exited without a command or a signal that killed it
+	failed    bool          // it exited by itself, not because of a command or a signal
 }
 
 // process is a running server.
 type process struct {
 	member  *member
 	cmd     *exec.Cmd
-	looking bool // a poll is in progress
+	polling bool // a poll is in progress
 }
 
 // exit reports the end of a process.
@@ -80,8 +80,8 @@ func (m *member) stop() {
 	terminate(m.process.cmd.Process)
 }
 
-// ended records the end of the process and returns the reason.
-func (m *member) ended(state *os.ProcessState) string {
+// recordExit records the end of the process and returns the reason.
+func (m *member) recordExit(state *os.ProcessState) string {
 	m.process, m.seen = nil, observedState{}
 	switch {
 	case m.requested != "":
@@ -111,17 +111,17 @@ func lastLine(name string) string {
 	return lines[len(lines)-1]
 }
 
-// look polls a server. last is the previous result. If it is the zero value, a server that does not
-// answer may still be starting.
-func look(ctx context.Context, dial client.DialFunc, address string, last observedState) observedState {
-	s, err := summary(ctx, dial, address)
+// pollServer asks a server for its role. last is the previous result. If it is the zero value, a
+// server that does not answer may still be starting.
+func pollServer(ctx context.Context, dial client.DialFunc, address string, last observedState) observedState {
+	s, err := querySummary(ctx, dial, address)
 	switch {
 	case errors.Is(err, fourletter.ErrNotServing):
 		return observedState{role: roleLooking, detail: " for a leader"}
 	case err != nil && last.role == "":
 		return last
 	case err != nil:
-		return observedState{role: roleDown, detail: ": " + reason(err, pollTimeout)}
+		return observedState{role: roleDown, detail: ": " + failureReason(err, pollTimeout)}
 	case s.Mode == status.Leader:
 		return observedState{role: s.Mode, detail: fmt.Sprintf(" of epoch %d", s.Zxid.Epoch())}
 	}

@@ -40,10 +40,10 @@ type ensemble struct {
 	// stopTimeout is how long a server may take to stop before it is killed.
 	stopTimeout time.Duration
 
-	members      []*member
-	exits        chan exit
-	pollResults  chan pollResult
-	reportWriter sync.WaitGroup
+	members     []*member
+	exits       chan exit
+	pollResults chan pollResult
+	polls       sync.WaitGroup
 }
 
 // pollResult is the result of polling a process.
@@ -78,8 +78,8 @@ func (e *ensemble) run(ctx context.Context, lines <-chan string) error {
 		}
 	}
 	e.printHelp()
-	defer e.reportWriter.Wait()
-	looking, cancel := context.WithCancel(ctx)
+	defer e.polls.Wait()
+	polling, cancel := context.WithCancel(ctx)
 	defer cancel()
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -94,9 +94,9 @@ func (e *ensemble) run(ctx context.Context, lines <-chan string) error {
 				return nil
 			}
 		case x := <-e.exits:
-			e.ended(x)
+			e.handleExit(x)
 		case <-tick.C:
-			e.watchMembers(looking)
+			e.pollMembers(polling)
 		case found := <-e.pollResults:
 			e.printChange(found)
 		}
@@ -157,23 +157,23 @@ func (e *ensemble) allFailed() bool {
 	return true
 }
 
-func (e *ensemble) ended(x exit) {
+func (e *ensemble) handleExit(x exit) {
 	m := x.process.member
-	e.printEvent(m, "down: %s. Enter 'start %d' to start it again", m.ended(x.state), m.id)
+	e.printEvent(m, "down: %s. Enter 'start %d' to start it again", m.recordExit(x.state), m.id)
 }
 
-// watchMembers polls every running server, except those whose last poll is still in progress.
-func (e *ensemble) watchMembers(ctx context.Context) {
+// pollMembers polls every running server, except those whose last poll is still in progress.
+func (e *ensemble) pollMembers(ctx context.Context) {
 	for _, m := range e.members {
 		p, last := m.process, m.seen
-		if p == nil || p.looking {
+		if p == nil || p.polling {
 			continue
 		}
-		p.looking = true
-		e.reportWriter.Go(func() {
+		p.polling = true
+		e.polls.Go(func() {
 			limited, cancel := context.WithTimeout(ctx, pollTimeout)
 			defer cancel()
-			found := pollResult{p, look(limited, e.dial, m.address, last)}
+			found := pollResult{p, pollServer(limited, e.dial, m.address, last)}
 			select {
 			case e.pollResults <- found:
 			case <-ctx.Done():
@@ -185,7 +185,7 @@ func (e *ensemble) watchMembers(ctx context.Context) {
 // printChange prints the result of a poll if it is new.
 func (e *ensemble) printChange(found pollResult) {
 	m := found.process.member
-	found.process.looking = false
+	found.process.polling = false
 	if m.process != found.process || m.requested != "" || m.seen == found.state {
 		m.missed = false
 		return // the process has been replaced or is stopping
@@ -281,13 +281,13 @@ func (e *ensemble) stopAll() {
 	defer cancel()
 	ctx, cancel = context.WithTimeout(ctx, e.stopTimeout)
 	defer cancel()
-	impatient := ctx.Done()
+	timeout := ctx.Done()
 	for e.running() > 0 {
 		select {
 		case x := <-e.exits:
-			x.process.member.ended(x.state)
-		case <-impatient:
-			impatient = nil
+			x.process.member.recordExit(x.state)
+		case <-timeout:
+			timeout = nil
 			for _, m := range e.members {
 				if m.process != nil {
 					e.printEvent(m, "still running; killing it")

@@ -277,7 +277,7 @@ func TestEnsembleKillsAfterTimeout(t *testing.T) {
 	if err := l.write(); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(l.home(2), "no-sigterm"), nil, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(l.serverDir(2), "no-sigterm"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	r := startEnsemble(t, l, func(e *ensemble) { e.stopTimeout = 200 * time.Millisecond })
@@ -298,7 +298,7 @@ func TestEnsembleFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	for id := 1; id <= 2; id++ {
-		if err := os.WriteFile(filepath.Join(l.home(id), "broken"), nil, 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(l.serverDir(id), "broken"), nil, 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -325,8 +325,8 @@ func TestEnsembleFails(t *testing.T) {
 	}
 }
 
-// TestDyingParent is not a test. It runs an ensemble in its own process for the next test.
-func TestDyingParent(t *testing.T) {
+// TestParentProcess is not a test. It runs an ensemble in its own process for the next test.
+func TestParentProcess(t *testing.T) {
 	dir := os.Getenv(fakeServerVariable + "_PARENT")
 	if dir == "" {
 		return // this process runs the tests
@@ -347,7 +347,7 @@ func TestEnsembleEndsWithParent(t *testing.T) {
 	if err := l.write(); err != nil {
 		t.Fatal(err)
 	}
-	parent := exec.Command(os.Args[0], "-test.run=^TestDyingParent$")
+	parent := exec.Command(os.Args[0], "-test.run=^TestParentProcess$")
 	parent.Env = append(os.Environ(), fakeServerVariable+"_PARENT="+l.dir)
 	out, err := parent.StdoutPipe()
 	if err != nil {

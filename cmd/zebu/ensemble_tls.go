@@ -15,7 +15,7 @@ import (
 )
 
 // serverCerts and clientCerts return directories with the files tls.crt, tls.key and ca.crt.
-func (l *layout) serverCerts(id int) string { return filepath.Join(l.home(id), "certs") }
+func (l *layout) serverCerts(id int) string { return filepath.Join(l.serverDir(id), "certs") }
 func (l *layout) clientCerts() string       { return filepath.Join(l.dir, "client") }
 
 // hasCerts reports whether an earlier run has left usable certificates for all servers and clients.

@@ -65,8 +65,8 @@ func closeEtcdPorts(ports []etcdPort) {
 	}
 }
 
-// etcdUsers returns the part of etcd's authentication that is not replicated.
-func (l launch) etcdUsers() (*auth.Keeper, error) {
+// newAuthKeeper returns the part of etcd's authentication that is not replicated.
+func (l launch) newAuthKeeper() (*auth.Keeper, error) {
 	o := auth.Options{Tokens: l.cfg.Etcd.AuthToken, Log: l.log.Named("auth")}
 	if m := l.member; m != nil {
 		o.TokenTTL, o.Cost = m.flags.TokenTTL, m.flags.BcryptCost
@@ -142,7 +142,7 @@ func (l launch) openEtcdMetrics() (open []etcdPort) {
 // The share of the memory that responses of the etcd API may use until clients have read them.
 const (
 	unreadShare = 4 // a quarter
-	leastUnread = 16 << 20
+	minUnread   = 16 << 20
 )
 
 // maxUnread returns the limit for unread responses. It depends on Go's memory limit, or on the
@@ -155,7 +155,7 @@ func maxUnread(limit int64) int64 {
 		}
 		limit = int64(min(total, math.MaxInt64))
 	}
-	return max(leastUnread, limit/unreadShare)
+	return max(minUnread, limit/unreadShare)
 }
 
 // etcdURL returns the URL at which other machines reach the etcd API that listens at addr. The host
@@ -190,9 +190,9 @@ func (l launch) etcdTLS() *gateway.TLSOptions {
 	return &gateway.TLSOptions{CertFile: c.CertFile, KeyFile: c.KeyFile, TrustedCAFile: c.TrustedCAFile, ClientCertAuth: c.ClientCertAuth}
 }
 
-// handleBusErrors makes the process print in one line why it ends if the disk cannot write or read
-// a page of a mapped file. The storage of etcd keys reserves space for such pages, but other
-// programs may use it up.
+// handleBusErrors makes the process exit with a one-line message on SIGBUS. That signal means that
+// the disk cannot read or write a page of a mapped file. The storage of etcd keys reserves space
+// for such pages, but other programs may use it up.
 func (l launch) handleBusErrors() error {
 	if !l.cfg.Etcd.Addr.IsSet() {
 		return nil
@@ -255,7 +255,7 @@ func (a *etcdAPI) run(ctx context.Context) error {
 	return clients.Wait()
 }
 
-// stop stops the gateway.
+// stop stops the gateway, and gives pending requests etcdStopTimeout to finish.
 func (a *etcdAPI) stop() {
 	if a == nil {
 		return

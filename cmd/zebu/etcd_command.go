@@ -106,7 +106,7 @@ func (l launch) checkEtcdFlags() (err error) {
 	if l.cfg, err = conf.LoadEtcdMember(f.Server); err != nil {
 		return err
 	}
-	if _, err := l.etcdUsers(); err != nil {
+	if _, err := l.newAuthKeeper(); err != nil {
 		return err
 	}
 	if err := l.checkEtcd(); err != nil || f.PeerTLS == nil {

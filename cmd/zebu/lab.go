@@ -34,7 +34,7 @@ func newLabListCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "List the scenarios",
-		Args:  atMost(0),
+		Args:  maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
 			for _, sc := range lab.Scenarios() {
@@ -152,7 +152,7 @@ type labResult struct {
 // run runs the scenarios and writes the results.
 func (f *labFlags) run(out, errs io.Writer, scenarios []*lab.Scenario) error {
 	result := labResult{Cost: lab.CostModel()}
-	violations, deceived := 0, false
+	violations, byzantineViolations := 0, false
 	warnings := f.warn(errs, scenarios)
 	all := len(scenarios) * len(f.protocols) * f.seeds
 	var finished atomic.Int64
@@ -169,7 +169,7 @@ func (f *labFlags) run(out, errs io.Writer, scenarios []*lab.Scenario) error {
 				return err
 			}
 			run.Warnings = warnings[len(result.Runs)]
-			deceived = deceived || slices.ContainsFunc(s.Stats, func(st lab.Stat) bool {
+			byzantineViolations = byzantineViolations || slices.ContainsFunc(s.Stats, func(st lab.Stat) bool {
 				return st.Name == "byzantineViolations" && st.Max > 0
 			})
 			result.Runs, series = append(result.Runs, *run), append(series, s)
@@ -195,7 +195,7 @@ func (f *labFlags) run(out, errs io.Writer, scenarios []*lab.Scenario) error {
 	case f.json == "-":
 		out = errs
 	case violations > 0:
-	case deceived:
+	case byzantineViolations:
 		fmt.Fprintf(out, "More Byzantine servers than a protocol tolerates caused violations. "+
 			"There were no other violations in %d runs.\n", all)
 	default:
@@ -277,14 +277,14 @@ func labTable(out io.Writer, sc *lab.Scenario, series []lab.Series) error {
 func labRows(series []lab.Series) (rows [][]string) {
 	var names []string
 	cells := map[string][]string{}
-	matters := map[string]bool{}
+	nonZero := map[string]bool{}
 	for i := range series {
 		for _, st := range series[i].Stats {
 			if cells[st.Name] == nil {
 				names = append(names, st.Name)
 				cells[st.Name] = append([]string{"  " + st.Title}, slices.Repeat([]string{"-"}, len(series))...)
 			}
-			matters[st.Name] = matters[st.Name] || st.Max > 0
+			nonZero[st.Name] = nonZero[st.Name] || st.Max > 0
 			text := labValue(st.Unit, st.Median)
 			if series[i].Seeds > 1 {
 				text += " (" + labValue(st.Unit, st.P99) + ")"
@@ -295,7 +295,7 @@ func labRows(series []lab.Series) (rows [][]string) {
 	order := lab.MeasureNames()
 	slices.SortStableFunc(names, func(a, b string) int { return slices.Index(order, a) - slices.Index(order, b) })
 	for _, name := range names {
-		if matters[name] {
+		if nonZero[name] {
 			rows = append(rows, cells[name])
 		}
 	}

@@ -38,7 +38,7 @@ func TestLabRun(t *testing.T) {
 		}
 	}
 	if strings.Contains(first, "prevote") || strings.Contains(first, "stale reads") {
-		t.Errorf("what is not there is printed:\n%s", first)
+		t.Errorf("the output has a protocol or measure that was not used:\n%s", first)
 	}
 }
 

@@ -30,7 +30,7 @@ Anyone who can reach the address can use the page, which takes memory. So listen
 only on the loopback interface.`,
 		Example: `  zebu lab serve
   zebu lab serve --listen 127.0.0.1:8090`,
-		Args: atMost(0),
+		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return serveLab(cmd.Context(), listen, cmd.OutOrStdout())
 		},

@@ -39,6 +39,6 @@ func TestLabServe(t *testing.T) {
 		t.Error(err)
 	}
 	if err := serveLab(t.Context(), "nowhere.invalid:x", io.Discard); err == nil {
-		t.Error("an address that is none is accepted")
+		t.Error("an invalid address was accepted")
 	}
 }

@@ -14,8 +14,8 @@ import (
 // small, because the tree is large and lives long. The minimum prevents constant collections of a
 // small heap.
 const (
-	leastGarbage      = 40 << 20 // bytes
-	leastGarbageShare = 25       // percent of the live heap
+	minGarbage        = 40 << 20 // bytes
+	minGarbagePercent = 25       // percent of the live heap
 )
 
 // containerShare is the share of a container's memory that Go may use. The rest is for memory that
@@ -70,5 +70,5 @@ func tuneGC(ctx context.Context) {
 
 func garbagePercent(live uint64) int {
 	live = max(live, 4<<20)
-	return int(max(leastGarbageShare, leastGarbage*100/live))
+	return int(max(minGarbagePercent, minGarbage*100/live))
 }

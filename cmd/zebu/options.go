@@ -39,7 +39,7 @@ func (f *configFlags) options(cmd *cobra.Command, args []string) (conf.Options, 
 }
 
 // load reads the configuration from the flags, the arguments and the environment. It returns all
-// faults as one error.
+// errors as one error.
 func (f *configFlags) load(cmd *cobra.Command, args []string) (*conf.Config, error) {
 	o, err := f.options(cmd, args)
 	if err != nil {
@@ -52,25 +52,25 @@ func (f *configFlags) load(cmd *cobra.Command, args []string) (*conf.Config, err
 	return c, nil
 }
 
-// inspect reads the configuration even if it has faults. It returns an error only if the file
+// inspect reads the configuration even if it has errors. It returns an error only if the file
 // cannot be read.
 func (f *configFlags) inspect(cmd *cobra.Command) (*conf.Config, error) {
 	o, err := f.options(cmd, nil)
 	if err != nil {
 		return nil, err
 	}
-	c, faults := conf.Inspect(o)
-	if c.DataDir == "" && len(faults) > 0 {
-		return nil, &exitError{exitInvalid, configError{faults}}
+	c, errs := conf.Inspect(o)
+	if c.DataDir == "" && len(errs) > 0 {
+		return nil, &exitError{exitInvalid, configError{errs}}
 	}
 	return c, nil
 }
 
-// configError lists the faults of a configuration, one on each line.
-type configError struct{ faults error }
+// configError lists the errors of a configuration, one on each line.
+type configError struct{ errs error }
 
 func (e configError) Error() string {
-	return "invalid configuration\n  " + strings.ReplaceAll(e.faults.Error(), "\n", "\n  ")
+	return "invalid configuration\n  " + strings.ReplaceAll(e.errs.Error(), "\n", "\n  ")
 }
 
-func (e configError) Unwrap() error { return e.faults }
+func (e configError) Unwrap() error { return e.errs }

@@ -21,14 +21,14 @@ type progress struct {
 }
 
 func newProgress(w io.Writer) *progress {
-	p := &progress{w: w, every: inLog, last: time.Now()}
+	p := &progress{w: w, every: logInterval, last: time.Now()}
 	if terminal.Is(w) {
-		p.every = minDuration
+		p.every = terminalInterval
 	}
 	return p
 }
 
-// show shows the progress, unless it did so less than one interval ago.
+// show prints the progress, unless it did so less than one interval ago.
 func (p *progress) show(text func() string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -36,7 +36,7 @@ func (p *progress) show(text func() string) {
 		return
 	}
 	p.last = time.Now()
-	if p.every == minDuration {
+	if p.every == terminalInterval {
 		fmt.Fprint(p.w, "\r\x1b[K"+text())
 		p.visible = true
 	} else {

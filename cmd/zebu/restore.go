@@ -211,12 +211,12 @@ func (r *restoreRun) findSeen(ctx context.Context, dir *backup.Dir) (known bool,
 }
 
 func (r *restoreRun) write(ctx context.Context, state *backup.State) error {
-	same := fmt.Sprintf("--zxid %v --seen-epoch %d", state.Zxid(), r.seen.Epoch)
+	flags := fmt.Sprintf("--zxid %v --seen-epoch %d", state.Zxid(), r.seen.Epoch)
 	if r.seen.Revision > 0 {
-		same += fmt.Sprintf(" --seen-revision %d", r.seen.Revision)
+		flags += fmt.Sprintf(" --seen-revision %d", r.seen.Revision)
 	}
 	if r.endSessions {
-		same += " --end-sessions"
+		flags += " --end-sessions"
 	}
 	restored, err := state.Restore(r.seen, r.endSessions)
 	if err != nil {
@@ -229,7 +229,7 @@ func (r *restoreRun) write(ctx context.Context, state *backup.State) error {
 	r.out.printf(".\n")
 	if r.dryRun {
 		r.out.printf("Nothing was written. To restore this state, use these flags on every member:\n"+
-			"  %s\n", same)
+			"  %s\n", flags)
 		return nil
 	}
 	r.out.printf("Writing %s.\n", absolute(r.cfg.DataDir))
@@ -238,7 +238,7 @@ func (r *restoreRun) write(ctx context.Context, state *backup.State) error {
 	}
 	r.out.printf("Done. The user that zebu runs as must own the directory.\n")
 	if r.cfg.Distributed() {
-		r.out.printf("Before you start any member, restore all of them with these flags:\n  %s\n", same)
+		r.out.printf("Before you start any member, restore all of them with these flags:\n  %s\n", flags)
 	}
 	return nil
 }

@@ -40,8 +40,8 @@ func (e usageError) Error() string {
 
 func (e usageError) Unwrap() error { return e.err }
 
-// atMost is cobra.MaximumNArgs with exit code 2.
-func atMost(n int) cobra.PositionalArgs {
+// maxArgs is cobra.MaximumNArgs with exit code 2.
+func maxArgs(n int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := cobra.MaximumNArgs(n)(cmd, args); err != nil {
 			return &exitError{exitInvalid, usageError{cmd, err}}

@@ -17,8 +17,8 @@ import (
 	"zebu/status"
 )
 
-// run starts the server and its HTTP ports. It returns when ctx has ended and all of them have
-// stopped.
+// run starts the server, its HTTP ports, discovery and the etcd API. It returns when ctx has ended
+// and all of them have stopped.
 func (l launch) run(ctx context.Context) error {
 	if limit, err := limitMemory(memlimit.FromCgroup); err != nil {
 		l.log.Debug("cannot set a memory limit from the container's limit", zap.Error(err))
@@ -33,7 +33,7 @@ func (l launch) run(ctx context.Context) error {
 	if err := l.checkEtcd(); err != nil {
 		return &exitError{exitInvalid, err}
 	}
-	keeper, err := l.etcdUsers()
+	keeper, err := l.newAuthKeeper()
 	if err != nil {
 		return &exitError{exitInvalid, err}
 	}
@@ -43,7 +43,7 @@ func (l launch) run(ctx context.Context) error {
 	})
 	restored()
 	if err != nil {
-		return &exitError{startCode(err), err}
+		return &exitError{startExitCode(err), err}
 	}
 	services, err := l.openDiscovery(s)
 	if err != nil {
@@ -87,8 +87,8 @@ func (l launch) run(ctx context.Context) error {
 	return group.Wait()
 }
 
-// startCode returns the exit code for a server that could not start.
-func startCode(err error) int {
+// startExitCode returns the exit code for a server that could not start.
+func startExitCode(err error) int {
 	var port *server.PortError
 	if errors.As(err, &port) {
 		return exitPort

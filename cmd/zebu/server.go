@@ -48,7 +48,7 @@ Exit codes:
   zebu server zoo.cfg -Dzookeeper.snapCount=10000 -Djute.maxbuffer=4194304
   SERVER_JVMFLAGS=-Dzookeeper.extendedTypesEnabled=true zebu server --config zoo.cfg --log-format json
   zebu server 2181 /var/lib/zookeeper`,
-		Args: atMost(4),
+		Args: maxArgs(4),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := config.loadForServer(cmd, args)
 			if err != nil {
@@ -98,7 +98,7 @@ func serve(ctx context.Context, l launch) error {
 	return nil
 }
 
-// logAddresses prints how to connect to the server, and where its data are.
+// logAddresses prints how to connect to the server, and where its data is.
 func (l launch) logAddresses(addr, etcd net.Addr) {
 	if addr == nil {
 		return // 'zebu etcd' logs its URLs when it is ready

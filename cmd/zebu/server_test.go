@@ -66,7 +66,7 @@ func TestServer(t *testing.T) {
 	}
 }
 
-// TestServerThatCannotStart checks the exit codes for different faults.
+// TestServerThatCannotStart checks the exit codes for different errors.
 func TestServerThatCannotStart(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

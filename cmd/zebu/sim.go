@@ -22,17 +22,17 @@ import (
 
 // simFlags select the ensembles to simulate.
 type simFlags struct {
-	seed, noise    uint64
-	seeds          string
-	minutes        float64
-	shrink         bool
-	runs           int // limit for --shrink
-	last           int
-	workers        int
-	faults         string
-	etcd           string // file for the history of the etcd clients
-	sizes          map[string]*int
-	one, hasFaults bool // --seed and --faults were given
+	seed, noise        uint64
+	seeds              string
+	minutes            float64
+	shrink             bool
+	runs               int // limit for --shrink
+	last               int
+	workers            int
+	faults             string
+	etcd               string // file for the history of the etcd clients
+	sizes              map[string]*int
+	hasSeed, hasFaults bool // --seed and --faults were given
 }
 
 func newSimCommand() *cobra.Command {
@@ -49,9 +49,9 @@ served again.`,
   zebu sim --seeds 1..1000           # these seeds
   zebu sim --seed 42                 # one seed; prints a hash of all events
   zebu sim --seed 42 --shrink        # finds a smaller run that fails`,
-		Args: atMost(0),
+		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			f.one, f.hasFaults = cmd.Flags().Changed("seed"), cmd.Flags().Changed("faults")
+			f.hasSeed, f.hasFaults = cmd.Flags().Changed("seed"), cmd.Flags().Changed("faults")
 			return f.run(cmd)
 		},
 	}
@@ -80,7 +80,7 @@ served again.`,
 }
 
 func (f *simFlags) run(cmd *cobra.Command) error {
-	if f.one {
+	if f.hasSeed {
 		p, err := f.plan()
 		if err != nil {
 			return &exitError{exitInvalid, usageError{cmd, err}}

@@ -50,15 +50,15 @@ func TestProgress(t *testing.T) {
 	p := newProgress(&log)
 	text := func() string { return "1 of 2" }
 	p.show(text) // too early
-	p.last = p.last.Add(-inLog)
+	p.last = p.last.Add(-logInterval)
 	p.show(text)
 	p.clear()
 	if log.String() != "1 of 2\n" {
 		t.Errorf("in a log: %q", log.String())
 	}
 	log.Reset()
-	p.every = minDuration
-	p.last = p.last.Add(-minDuration)
+	p.every = terminalInterval
+	p.last = p.last.Add(-terminalInterval)
 	p.show(text)
 	p.clear()
 	p.clear()

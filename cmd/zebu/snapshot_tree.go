@@ -90,7 +90,7 @@ zkSnapshotRecursiveSummaryToolkit.sh, sorted by name.`,
 				return fmt.Errorf("%s: node %s does not exist", args[0], printable(path))
 			}
 			var b strings.Builder
-			n.summary(&b, 0, depth)
+			n.writeSummary(&b, 0, depth)
 			_, err = fmt.Fprintln(terminal.Writer(cmd.OutOrStdout()), b.String())
 			return err
 		},
@@ -99,8 +99,8 @@ zkSnapshotRecursiveSummaryToolkit.sh, sorted by name.`,
 	return cmd
 }
 
-// summary prints a node and its descendants, down to the given depth.
-func (n *sizedNode) summary(b *strings.Builder, level, depth int) {
+// writeSummary prints a node and its descendants, down to the given depth.
+func (n *sizedNode) writeSummary(b *strings.Builder, level, depth int) {
 	if len(n.children) == 0 || depth > 0 && level > depth {
 		return
 	}
@@ -111,7 +111,7 @@ func (n *sizedNode) summary(b *strings.Builder, level, depth int) {
 	fmt.Fprintf(b, "%s %s\n%s   children: %d\n%s   data: %d\n", indent, printable(path), indent, n.nodes-1, indent, n.bytes)
 	slices.SortFunc(n.children, func(x, y *sizedNode) int { return strings.Compare(x.path, y.path) })
 	for _, child := range n.children {
-		child.summary(b, level+1, depth)
+		child.writeSummary(b, level+1, depth)
 	}
 }
 

@@ -181,8 +181,9 @@ func (f *statusFlags) print(out io.Writer, e *ensembleStatus) error {
 	return err
 }
 
-// addresses returns the addresses of the servers in the arguments, in order and without duplicates.
-func addresses(args []string) ([]string, error) {
+// parseAddresses returns the addresses of the servers in the arguments, in order and without
+// duplicates.
+func parseAddresses(args []string) ([]string, error) {
 	if len(args) == 0 {
 		return []string{net.JoinHostPort("127.0.0.1", defaultPort)}, nil
 	}
@@ -190,7 +191,7 @@ func addresses(args []string) ([]string, error) {
 	for _, arg := range args {
 		servers, _, _ := strings.Cut(arg, "/") // remove a chroot
 		for server := range strings.SplitSeq(servers, ",") {
-			addr, err := address(strings.TrimSpace(server))
+			addr, err := parseAddress(strings.TrimSpace(server))
 			if err != nil {
 				return nil, fmt.Errorf("%q: %w", arg, err)
 			}
@@ -202,9 +203,9 @@ func addresses(args []string) ([]string, error) {
 	return addrs, nil
 }
 
-// address adds the default port if there is none. It accepts HOST, HOST:PORT, [IPV6] and
+// parseAddress adds the default port if there is none. It accepts HOST, HOST:PORT, [IPV6] and
 // [IPV6]:PORT.
-func address(server string) (string, error) {
+func parseAddress(server string) (string, error) {
 	host, port, err := net.SplitHostPort(server)
 	if err != nil {
 		bare := strings.TrimSuffix(strings.TrimPrefix(server, "["), "]")

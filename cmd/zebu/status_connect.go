@@ -41,19 +41,19 @@ func (f *connectFlags) add(cmd *cobra.Command) {
 
 // query returns the servers to query. Without arguments, that is the server of this machine.
 func (f *connectFlags) query(cmd *cobra.Command, args []string) (*query, error) {
-	addrs, err := addresses(args)
+	addrs, err := parseAddresses(args)
 	if err != nil {
 		return nil, err
 	}
-	q := &query{addrs: addrs, one: len(args) == 0}
+	q := &query{addrs: addrs, single: len(args) == 0}
 	if q.dial, err = f.dialer(); err != nil {
 		return nil, err
 	}
 	local, err := f.localServer(cmd)
-	if err != nil && (q.one || f.server.file != "") {
+	if err != nil && (q.single || f.server.file != "") {
 		return nil, err
 	}
-	if local != nil && q.one {
+	if local != nil && q.single {
 		addr := localAddress(local, q.dial != nil)
 		if addr == "" {
 			return nil, noClientPort(local)

@@ -105,9 +105,9 @@ func unusedAddr(t *testing.T) string {
 	return fmt.Sprint("127.0.0.1:", port)
 }
 
-// named replaces the random ports by 20001 and so on. The widths stay the same, because all ports
-// have five digits.
-func named(text string, addrs []string) string {
+// withFixedPorts replaces the random ports by 20001 and so on. The widths stay the same, because
+// all ports have five digits.
+func withFixedPorts(text string, addrs []string) string {
 	var pairs []string
 	for i, a := range addrs {
 		pairs = append(pairs, a, fmt.Sprint("127.0.0.1:", 20001+i))
@@ -148,7 +148,7 @@ func TestStatus(t *testing.T) {
 			if code != c.code {
 				t.Errorf("exit code %d, want %d", code, c.code)
 			}
-			golden(t, "status-"+c.name+".golden", named(out, addrs))
+			golden(t, "status-"+c.name+".golden", withFixedPorts(out, addrs))
 		})
 	}
 }
@@ -161,7 +161,7 @@ func TestStatusDown(t *testing.T) {
 	if code != exitUnexpected {
 		t.Errorf("exit code %d", code)
 	}
-	golden(t, "status-down.golden", named(out, addrs))
+	golden(t, "status-down.golden", withFixedPorts(out, addrs))
 
 	out, code = run(t, "status", fakeServer(t, nil), "--timeout", "100ms")
 	if code != exitUnexpected || !strings.Contains(out, "is down: no answer within 100ms\n") {
@@ -181,12 +181,12 @@ func TestStatusUsage(t *testing.T) {
 }
 
 func TestAddresses(t *testing.T) {
-	got, err := addresses([]string{"zk1", "zk2:2182, zk3:2183/some/chroot", "::1", "[::1]:2181", "[fe80::1]", "zk1:2181"})
+	got, err := parseAddresses([]string{"zk1", "zk2:2182, zk3:2183/some/chroot", "::1", "[::1]:2181", "[fe80::1]", "zk1:2181"})
 	want := []string{"zk1:2181", "zk2:2182", "zk3:2183", "[::1]:2181", "[fe80::1]:2181"}
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("%q, %v", got, err)
 	}
-	if got, err = addresses(nil); err != nil || !slices.Equal(got, []string{"127.0.0.1:2181"}) {
+	if got, err = parseAddresses(nil); err != nil || !slices.Equal(got, []string{"127.0.0.1:2181"}) {
 		t.Errorf("none: %q, %v", got, err)
 	}
 }

@@ -84,7 +84,7 @@ func (e *ensembleStatus) writeTLS(b *strings.Builder) {
 			plain = cmp.Or(strings.Join(t.PlainTextPeers, ","), "none")
 		}
 		fmt.Fprintf(tw, "%s\t%d\t%s\t%s\n",
-			e.Servers[i].Address, t.ExpiresInDays, reported(t.SSLQuorum), plain)
+			e.Servers[i].Address, t.ExpiresInDays, formatOptional(t.SSLQuorum), plain)
 	}
 	tw.Flush() // writes to memory
 }

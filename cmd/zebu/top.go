@@ -123,7 +123,7 @@ func (f *topFlags) options(q *query) top.Options {
 			case errors.Is(err, fourletter.ErrNotAllowed):
 				return "", fmt.Errorf("%s on %s: %w", word, addr, err)
 			case err != nil:
-				return "", fmt.Errorf("%s on %s: %s", word, addr, reason(err, q.timeout))
+				return "", fmt.Errorf("%s on %s: %s", word, addr, failureReason(err, q.timeout))
 			}
 			return text, nil
 		},
@@ -151,7 +151,7 @@ func topSample(ctx context.Context, q *query) top.Sample {
 	for i := range e.Servers {
 		s := &e.Servers[i]
 		sample.Servers = append(sample.Servers, top.Server{
-			Address: s.Address, Role: s.Role, Lag: reported(s.Lag), Version: shortVersion(s.Version),
+			Address: s.Address, Role: s.Role, Lag: formatOptional(s.Lag), Version: shortVersion(s.Version),
 			Summary: s.srvr, Monitor: s.mntr, Config: s.conf,
 		})
 	}

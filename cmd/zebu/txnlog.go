@@ -359,8 +359,8 @@ func newTxnlogVerifyCommand() *cobra.Command {
 		Short: "Check log files for damage and gaps",
 		Long: `Check the checksum of every transaction, and that no zxid is missing within a file
 or between two files. An incomplete transaction at the end of a file is reported,
-but it is not an error: a crash can cause it. A gap between two files is not an
-error if a snapshot covers it, as after a snapshot from the leader.
+but it is not an error: a crash can cause it. The command reads no snapshots. So it
+also reports the harmless gap that a snapshot from the leader leaves between files.
 
 Exit codes: 0 no damage, 1 damage or a gap.`,
 		Example: `  zebu txnlog verify /var/lib/zookeeper/version-2/log.*`,

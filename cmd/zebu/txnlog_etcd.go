@@ -50,7 +50,7 @@ func (v *opView) viewRequest(m mvcc.Message, data bool) {
 	switch q := m.(type) {
 	case *pb.PutRequest:
 		e.Request, e.Lease = "put", leaseText(q.Lease)
-		e.keys(q.Key, nil)
+		e.setRange(q.Key, nil)
 		n := len(q.Value)
 		v.Size = &n
 		if data {
@@ -58,10 +58,10 @@ func (v *opView) viewRequest(m mvcc.Message, data bool) {
 		}
 	case *pb.DeleteRangeRequest:
 		e.Request = "deleteRange"
-		e.keys(q.Key, q.RangeEnd)
+		e.setRange(q.Key, q.RangeEnd)
 	case *pb.RangeRequest:
 		e.Request, e.Revision = "range", q.Revision
-		e.keys(q.Key, q.RangeEnd)
+		e.setRange(q.Key, q.RangeEnd)
 	case *pb.TxnRequest:
 		e.Request, e.Compares = "txn", len(q.Compare)
 		v.viewBranch("then", q.Success, data)
@@ -131,11 +131,11 @@ func (e *etcdView) viewAuth(m mvcc.Message) {
 	case *pb.AuthRoleGrantPermissionRequest:
 		e.Request, e.Name = "roleGrantPermission", q.Name
 		if q.Perm != nil {
-			e.keys(q.Perm.Key, q.Perm.RangeEnd)
+			e.setRange(q.Perm.Key, q.Perm.RangeEnd)
 		}
 	case *pb.AuthRoleRevokePermissionRequest:
 		e.Request, e.Name = "roleRevokePermission", q.Role
-		e.keys(q.Key, q.RangeEnd)
+		e.setRange(q.Key, q.RangeEnd)
 	default:
 		e.Request = fmt.Sprintf("%T", m)
 	}
@@ -148,8 +148,8 @@ func leaseText(id int64) string {
 	return strconv.FormatInt(id, 16) // as etcdctl does
 }
 
-// keys sets a key or a range of keys.
-func (e *etcdView) keys(key, end []byte) {
+// setRange sets a key or a range of keys.
+func (e *etcdView) setRange(key, end []byte) {
 	k, to := printable(string(key)), printable(string(end))
 	e.Key, e.RangeEnd = jsonKey(key), jsonKey(end)
 	switch {

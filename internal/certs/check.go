@@ -22,28 +22,28 @@ type Finding struct {
 func Check(o Options, now time.Time) []Finding {
 	c := checker{Options: o, now: now}
 	if err := o.checkRevocation(); err != nil {
-		c.failed(err)
+		c.addError(err)
 	}
 	_, notes, err := o.protocol()
 	for _, note := range notes {
 		key, text, _ := strings.Cut(note, ": ")
 		c.findings = append(c.findings, Finding{Key: key, Text: text, Warning: true})
 	}
-	c.failed(err)
+	c.addError(err)
 	if o.KeyStore.Location == "" && o.Role != Client {
 		c.add("keyStore.location", false, "not set, so no connection with TLS is possible")
 	}
 	pair, notes, err := o.readKeys()
-	c.result("keyStore.location", notes, err)
+	c.addResult("keyStore.location", notes, err)
 	t, notes, err := o.readTrust()
-	c.result("trustStore.location", notes, err)
+	c.addResult("trustStore.location", notes, err)
 	if t != nil && t.missing != "" && (o.Role != Server || o.ClientAuth != None) {
 		c.add("trustStore.location", false, "not set, so no certificate of a peer can be trusted")
 	}
 	c.checkPermissions("keyStore.passwordPath", o.KeyStore.PasswordPath)
 	c.checkPermissions("trustStore.passwordPath", o.TrustStore.PasswordPath)
 	if o.KeyStore.Location != "" {
-		file, second := o.KeyStore.open(false)
+		file, second := o.KeyStore.files(false)
 		if second != "" {
 			file = second
 		}
@@ -70,19 +70,19 @@ func (c *checker) add(key string, warning bool, format string, args ...any) {
 	c.findings = append(c.findings, f)
 }
 
-func (c *checker) failed(err error) {
+func (c *checker) addError(err error) {
 	var e *Error
 	if errors.As(err, &e) {
 		c.findings = append(c.findings, Finding{Key: e.Key, Text: e.Err.Error()})
 	}
 }
 
-// result adds what reading a part of the options has returned.
-func (c *checker) result(key string, notes []string, err error) {
+// addResult adds the warnings and the error from reading a store.
+func (c *checker) addResult(key string, notes []string, err error) {
 	for _, n := range notes {
 		c.add(key, true, "%s", n)
 	}
-	c.failed(err)
+	c.addError(err)
 }
 
 // checkPermissions warns if all users can read a secret file.
@@ -99,7 +99,7 @@ func (c *checker) checkPermissions(key, file string) {
 func (c *checker) checkCertificate(cert *x509.Certificate) {
 	if len(c.Hosts) > 0 && !MatchesHost(cert, c.Hosts) {
 		c.add("keyStore.location", true, "the certificate %s is for %s; expected %s",
-			subject(cert), namesOf(cert), strings.Join(quoted(c.Hosts), " or "))
+			subject(cert), namesOf(cert), strings.Join(escapeAll(c.Hosts), " or "))
 	}
 	for _, p := range []struct {
 		purpose x509.ExtKeyUsage
@@ -134,15 +134,15 @@ func (c *checker) checkDates(key string, cert *x509.Certificate, what string) {
 	entry := Certificate{NotBefore: cert.NotBefore, NotAfter: cert.NotAfter}
 	switch {
 	case c.now.Before(cert.NotBefore):
-		c.add(key, true, "%s %s is valid only from %s", what, subject(cert), day(cert.NotBefore))
+		c.add(key, true, "%s %s is valid only from %s", what, subject(cert), formatTime(cert.NotBefore))
 	case c.now.After(cert.NotAfter):
-		c.add(key, true, "%s %s expired on %s: renew it", what, subject(cert), day(cert.NotAfter))
+		c.add(key, true, "%s %s expired on %s: renew it", what, subject(cert), formatTime(cert.NotAfter))
 	case entry.WarningLevel(c.now) > 0:
 		c.add(key, true, "%s %s expires in %s, on %s: renew it",
-			what, subject(cert), remaining(left), day(cert.NotAfter))
+			what, subject(cert), formatDuration(left), formatTime(cert.NotAfter))
 	case left <= time.Duration(warnDays[0])*oneDay:
 		c.add(key, true, "%s %s expires in %s, on %s: it is short-lived, so check that it is "+
-			"renewed automatically", what, subject(cert), remaining(left), day(cert.NotAfter))
+			"renewed automatically", what, subject(cert), formatDuration(left), formatTime(cert.NotAfter))
 	}
 }
 

@@ -29,7 +29,7 @@ func TestCheck(t *testing.T) {
 	if err := os.Chmod(filepath.Join(open, ca.KeyFile), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	day := func(cert *ca.Pair) string { return day(cert.Cert.NotAfter) }
+	day := func(cert *ca.Pair) string { return formatTime(cert.Cert.NotAfter) }
 	expired := certstest.Expired(t, root, "expired", "zk1")
 	forServers := certstest.Server(t, root, "zk1")
 	for _, c := range []struct {

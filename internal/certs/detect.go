@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// helloSize is the number of bytes that tell TLS from plain text: the header of a TLS record.
-const helloSize = 5
+// recordHeaderSize is the number of bytes that tell TLS from plain text: the header of a TLS
+// record.
+const recordHeaderSize = 5
 
 // IsTLS reports whether a connection that begins with these bytes is TLS. If enough is false, more
 // bytes are needed to decide. Five bytes are always enough.
@@ -18,7 +19,7 @@ func IsTLS(first []byte) (yes, enough bool) {
 		return false, true
 	case len(first) > 1 && first[1] != 3: // the major version
 		return false, true
-	case len(first) < helloSize:
+	case len(first) < recordHeaderSize:
 		return false, false
 	}
 	return first[3] != 0 || first[4] != 0, true // the length
@@ -31,9 +32,9 @@ func Detect(c net.Conn, timeout time.Duration) (again net.Conn, isTLS bool, err 
 	if err := c.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return nil, false, err
 	}
-	first := make([]byte, 0, helloSize)
+	first := make([]byte, 0, recordHeaderSize)
 	for enough := false; !enough; {
-		n, err := c.Read(first[len(first):helloSize])
+		n, err := c.Read(first[len(first):recordHeaderSize])
 		first = first[:len(first)+n]
 		if isTLS, enough = IsTLS(first); enough {
 			break
@@ -48,17 +49,17 @@ func Detect(c net.Conn, timeout time.Duration) (again net.Conn, isTLS bool, err 
 	if err := c.SetReadDeadline(time.Time{}); err != nil {
 		return nil, false, err
 	}
-	return &readConn{Conn: c, first: first}, isTLS, nil
+	return &peekedConn{Conn: c, first: first}, isTLS, nil
 }
 
-// readConn is a connection of which some bytes have been read. Its first reads return them.
-type readConn struct {
+// peekedConn is a connection of which some bytes have been read. Its first reads return them.
+type peekedConn struct {
 	net.Conn
 	first []byte
 }
 
 // Read implements net.Conn.
-func (c *readConn) Read(p []byte) (int, error) {
+func (c *peekedConn) Read(p []byte) (int, error) {
 	if len(c.first) == 0 {
 		return c.Conn.Read(p)
 	}
@@ -67,5 +68,5 @@ func (c *readConn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// NetConn returns the connection itself.
-func (c *readConn) NetConn() net.Conn { return c.Conn }
+// NetConn returns the underlying connection.
+func (c *peekedConn) NetConn() net.Conn { return c.Conn }

@@ -12,7 +12,8 @@ import (
 	"zebu/internal/terminal"
 )
 
-// rdnSET is a relative name: one or more attributes. Package asn1 requires the end of its name.
+// rdnSET is a relative name: one or more attributes. The suffix SET makes package asn1 read it as a
+// set.
 type rdnSET []struct {
 	Type  asn1.ObjectIdentifier
 	Value asn1.RawValue
@@ -140,8 +141,8 @@ func subjects(certs []*x509.Certificate) string {
 	return strings.Join(shorten(list), "; ")
 }
 
-// quoted escapes control characters of texts that others wrote.
-func quoted(texts []string) []string {
+// escapeAll escapes control characters in untrusted texts.
+func escapeAll(texts []string) []string {
 	list := make([]string, 0, len(texts))
 	for _, t := range texts {
 		list = append(list, terminal.Line(t))

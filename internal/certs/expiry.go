@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// Certificate is one that a [Source] shows or trusts.
+// Certificate describes a certificate that a [Source] presents or trusts.
 type Certificate struct {
 	Subject   string // in the form of [SubjectName]
 	File      string
@@ -37,7 +37,7 @@ func (s *Source) certificates() []Certificate {
 		})
 	}
 	if pair := s.keys.value; pair != nil {
-		file, _ := s.options.KeyStore.open(false)
+		file, _ := s.options.KeyStore.files(false)
 		for _, der := range pair.Certificate {
 			if cert, err := x509.ParseCertificate(der); err == nil {
 				add(cert, file, false)
@@ -69,16 +69,16 @@ func (c *Certificate) WarningLevel(now time.Time) int {
 	if left > first {
 		return 0
 	}
-	stage := 1
+	level := 1
 	for _, days := range warnDays[1:] {
 		if limit := time.Duration(days) * oneDay; limit < first && left <= limit {
-			stage++
+			level++
 		}
 	}
 	if left <= 0 {
-		stage++
+		level++
 	}
-	return stage
+	return level
 }
 
 // Poll reads files that have changed and logs warnings about certificates that expire soon. The
@@ -95,9 +95,9 @@ func (s *Source) warnExpiry(now time.Time) {
 	warned := map[string]int{}
 	for _, c := range s.certificates() {
 		id := fmt.Sprint(c.Subject, c.File, c.NotAfter.Unix())
-		stage := c.WarningLevel(now)
-		warned[id] = max(stage, s.warned[id])
-		if stage <= s.warned[id] {
+		level := c.WarningLevel(now)
+		warned[id] = max(level, s.warned[id])
+		if level <= s.warned[id] {
 			continue
 		}
 		what := "certificate"
@@ -106,16 +106,16 @@ func (s *Source) warnExpiry(now time.Time) {
 		}
 		if left := c.NotAfter.Sub(now); left > 0 {
 			s.warnf("%s %s in %s expires in %s, on %s: renew it",
-				what, c.Subject, c.File, remaining(left), day(c.NotAfter))
+				what, c.Subject, c.File, formatDuration(left), formatTime(c.NotAfter))
 		} else {
-			s.warnf("%s %s in %s expired on %s: renew it", what, c.Subject, c.File, day(c.NotAfter))
+			s.warnf("%s %s in %s expired on %s: renew it", what, c.Subject, c.File, formatTime(c.NotAfter))
 		}
 	}
 	s.warned = warned
 }
 
-// remaining returns a duration in days, or in hours or minutes if it is short.
-func remaining(d time.Duration) string {
+// formatDuration returns a duration in days, or in hours or minutes if it is short.
+func formatDuration(d time.Duration) string {
 	if d < 2*time.Hour {
 		return fmt.Sprintf("%d minutes", d.Round(time.Minute)/time.Minute)
 	}
@@ -125,14 +125,14 @@ func remaining(d time.Duration) string {
 	return fmt.Sprintf("%d days", d.Round(oneDay)/oneDay)
 }
 
-func day(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") }
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") }
 
 // logCertificates logs what the source uses after the files have been read.
 func (s *Source) logCertificates() {
 	if pair := s.keys.value; pair != nil {
-		file, _ := s.options.KeyStore.open(false)
+		file, _ := s.options.KeyStore.files(false)
 		s.log.Info(s.options.Link+": certificate", zap.String("subject", subject(pair.Leaf)),
-			zap.String("names", namesOf(pair.Leaf)), zap.String("end", day(pair.Leaf.NotAfter)),
+			zap.String("names", namesOf(pair.Leaf)), zap.String("end", formatTime(pair.Leaf.NotAfter)),
 			zap.String("file", file))
 	}
 	if t := s.trust.value; len(t.certs) > 0 {

@@ -14,7 +14,7 @@ func TestWarningLevel(t *testing.T) {
 	end := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	for _, c := range []struct {
 		life, left time.Duration
-		stage      int
+		level      int
 	}{
 		{365 * oneDay, 31 * oneDay, 0}, {365 * oneDay, 30 * oneDay, 1}, {365 * oneDay, 14 * oneDay, 2}, {365 * oneDay, 7 * oneDay, 3},
 		{365 * oneDay, 3 * oneDay, 4}, {365 * oneDay, 1 * oneDay, 5}, {365 * oneDay, time.Hour, 5}, {365 * oneDay, 0, 6}, {365 * oneDay, -400 * oneDay, 6},
@@ -22,8 +22,8 @@ func TestWarningLevel(t *testing.T) {
 		{oneDay, 9 * time.Hour, 0}, {oneDay, 8 * time.Hour, 1}, {oneDay, time.Minute, 1}, {oneDay, 0, 2},
 	} {
 		cert := Certificate{NotBefore: end.Add(-c.life), NotAfter: end}
-		if got := cert.WarningLevel(end.Add(-c.left)); got != c.stage {
-			t.Errorf("life %s, left %s: stage %d, want %d", c.life, c.left, got, c.stage)
+		if got := cert.WarningLevel(end.Add(-c.left)); got != c.level {
+			t.Errorf("life %s, left %s: level %d, want %d", c.life, c.left, got, c.level)
 		}
 	}
 }

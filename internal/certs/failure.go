@@ -25,7 +25,7 @@ import (
 // Reason says why a TLS handshake failed. It is a label of metrics.
 type Reason string
 
-// The reasons.
+// Reasons for failed handshakes.
 const (
 	ReasonClosed        Reason = "closed"         // the peer closed the connection, as port checks do
 	ReasonTimeout       Reason = "timeout"        // the peer did not answer in time
@@ -165,7 +165,7 @@ func (s *Source) describeAlert(alert string) (string, Reason) {
 	case strings.Contains(alert, "certificate"), alert == "access denied":
 		return fmt.Sprintf("refuses our certificate (%s): see its log", alert), ReasonRefused
 	case alert == "protocol version not supported":
-		return "does not accept our versions of TLS; " + s.enabled(), ReasonVersion
+		return "does not accept our versions of TLS; " + s.describeEnabled(), ReasonVersion
 	case alert == "handshake failure":
 		return "refuses the handshake, perhaps because of the version, the cipher suites or a " +
 			"missing certificate: see its log", ReasonRefused
@@ -187,11 +187,11 @@ func (s *Source) describeVersions(text string) string {
 	if names != nil {
 		offer = strings.Join(names, ", ")
 	}
-	return "offers " + offer + "; " + s.enabled()
+	return "offers " + offer + "; " + s.describeEnabled()
 }
 
-// enabled says which versions of TLS are enabled.
-func (s *Source) enabled() string {
+// describeEnabled says which versions of TLS are enabled.
+func (s *Source) describeEnabled() string {
 	return s.options.key("enabledProtocols") + " has " + s.protocol.String()
 }
 
@@ -232,7 +232,7 @@ type Counters struct {
 	HandshakeFailures map[Reason]uint64
 }
 
-// Counters returns the present numbers.
+// Counters returns a copy of the counters.
 func (s *Source) Counters() Counters {
 	s.mu.Lock()
 	defer s.mu.Unlock()

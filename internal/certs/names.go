@@ -64,13 +64,13 @@ func CheckNames(cert *x509.Certificate, hosts []string) error {
 	if MatchesHost(cert, hosts) {
 		return nil
 	}
-	expected := strings.Join(quoted(hosts), " or ")
+	expected := strings.Join(escapeAll(hosts), " or ")
 	return reject(cert, ReasonName, "is for %s; expected %s", namesOf(cert), expected)
 }
 
 // namesOf returns the names in a certificate for messages.
 func namesOf(cert *x509.Certificate) string {
-	list := quoted(cert.DNSNames)
+	list := escapeAll(cert.DNSNames)
 	for _, a := range addrs(cert) {
 		list = append(list, a.String())
 	}
@@ -78,7 +78,7 @@ func namesOf(cert *x509.Certificate) string {
 	case len(list) > 0:
 		return strings.Join(shorten(list), ", ")
 	case cert.Subject.CommonName != "":
-		return quoted([]string{cert.Subject.CommonName})[0]
+		return escapeAll([]string{cert.Subject.CommonName})[0]
 	}
 	return "no host"
 }

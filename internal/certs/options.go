@@ -17,7 +17,7 @@ type Store struct {
 	KeyLocation  string
 	Password     string // opens the store and the key in it
 	PasswordPath string // a file that contains the password. It takes precedence over Password
-	// Type is checked, and otherwise has no effect: JKS, PEM, PKCS12, BCFKS or nothing.
+	// Type is checked, and otherwise has no effect: JKS, PEM, PKCS12 or empty. BCFKS is refused.
 	Type string
 }
 
@@ -58,8 +58,8 @@ func ParseClientAuth(value string) (ClientAuth, error) {
 type Options struct {
 	// Link is the name of the link in messages: "client port", "quorum", "AdminServer", "etcd API".
 	Link string
-	// KeyPrefix is how the configuration keys of the link begin in messages, such as "ssl." or
-	// "ssl.quorum.". Keys contains complete names for keys that have others, such as
+	// KeyPrefix is the prefix of the configuration keys in messages, such as "ssl." or
+	// "ssl.quorum.". Keys contains the full names of keys that do not follow this pattern, such as
 	// "keyStore.location": "etcd.certFile".
 	KeyPrefix string
 	Keys      map[string]string
@@ -83,7 +83,7 @@ type Options struct {
 	NextProtos   []string // application protocols (ALPN)
 	ClientAuth   ClientAuth
 	// ClientNames requires that a client's certificate fits its address: the address is in it, or a
-	// DNS name that leads to the address. Addresses are never looked up.
+	// DNS name that resolves to the address. Addresses are never looked up.
 	ClientNames bool
 	// Lookup returns the addresses of a host. The default asks the system's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)

@@ -176,10 +176,10 @@ func decodeOneKey(text []byte, key privateKey, password string) (*contents, erro
 	return c, nil
 }
 
-// outsideChain returns the certificates that are in the store for themselves. Java writes those
-// that belong to the private key once for it, and a second time if they are also trusted.
+// outsideChain returns the certificates that are not part of the private key's chain. If a
+// certificate of that chain is also trusted, Java stores a second copy of it.
 func (c *contents) outsideChain() []*x509.Certificate {
-	chain := chainOf(c.own(), c.certs)
+	chain := chainOf(c.leafIndex(), c.certs)
 	var rest []*x509.Certificate
 	for i, cert := range c.certs {
 		if !slices.Contains(chain, i) {
@@ -191,11 +191,11 @@ func (c *contents) outsideChain() []*x509.Certificate {
 
 // decodeCerts reads a store without private keys whose certificates lack Java's mark.
 func decodeCerts(parts []contentInfo, password string) (*contents, error) {
-	filler, err := newTemplateStore()
+	template, err := newTemplateStore()
 	if err != nil {
 		return nil, err
 	}
-	text, err := seal(append(slices.Clone(parts), filler[1]), password)
+	text, err := encodePFX(append(slices.Clone(parts), template[1]), password)
 	if err != nil {
 		return nil, err
 	}
@@ -210,7 +210,7 @@ func decodeCerts(parts []contentInfo, password string) (*contents, error) {
 
 // decryptKey decrypts a private key in the form of PKCS#8.
 func decryptKey(der []byte, password string) (crypto.Signer, error) {
-	filler, err := newTemplateStore()
+	template, err := newTemplateStore()
 	if err != nil {
 		return nil, err
 	}
@@ -221,7 +221,7 @@ func decryptKey(der []byte, password string) (crypto.Signer, error) {
 	if inner, err = asn1.Marshal(inner); err != nil {
 		return nil, err
 	}
-	text, err := seal([]contentInfo{filler[0], {Type: oidData, Content: explicit(inner)}}, password)
+	text, err := encodePFX([]contentInfo{template[0], {Type: oidData, Content: explicit(inner)}}, password)
 	if err != nil {
 		return nil, err
 	}
@@ -260,8 +260,8 @@ func algorithm(oid asn1.ObjectIdentifier, parameters any) (pkix.AlgorithmIdentif
 	return pkix.AlgorithmIdentifier{Algorithm: oid, Parameters: asn1.RawValue{FullBytes: der}}, err
 }
 
-// seal makes a store from parts.
-func seal(parts []contentInfo, password string) ([]byte, error) {
+// encodePFX makes a store from parts.
+func encodePFX(parts []contentInfo, password string) ([]byte, error) {
 	inner, err := asn1.Marshal(parts)
 	if err != nil {
 		return nil, err

@@ -77,7 +77,7 @@ func (o *Options) chooseSuites(p *protocol) ([]string, error) {
 	}
 	var notes []string
 	if unknown != nil {
-		list := strings.Join(quoted(unknown), ", ")
+		list := strings.Join(escapeAll(unknown), ", ")
 		notes = append(notes, key+": not supported and left out: "+list)
 	}
 	if p.min > p.max {

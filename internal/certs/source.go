@@ -28,19 +28,19 @@ type Source struct {
 	expired  loglimit.Limiter // warnings about expired certificates of peers
 
 	mu       sync.Mutex // guards the fields below
-	keys     part[*tls.Certificate]
-	trust    part[*trust]
+	keys     loadedStore[*tls.Certificate]
+	trust    loadedStore[*trust]
 	server   *tls.Config // made from keys and trust
 	warned   map[string]int
 	counters Counters
 }
 
-// part is what was read from one store.
-type part[T any] struct {
-	value T
-	seen  stamps    // of the files, from before they were read
-	retry time.Time // when to read the files again although they have not changed. Zero: never
-	fault string    // why the files could not be read last time
+// loadedStore is the content of a store, and the state for reloading it.
+type loadedStore[T any] struct {
+	value     T
+	seen      fileInfos // of the files, from before they were read
+	retry     time.Time // when to read the files again although they have not changed. Zero: never
+	lastError string    // why the files could not be read last time
 }
 
 // New reads the stores. If a store cannot be used, the error is an [Error].
@@ -59,12 +59,12 @@ func New(o Options, log *zap.Logger) (*Source, error) {
 	}
 	s := &Source{options: o, protocol: p, log: log, warned: map[string]int{}}
 	s.failures.Period, s.expired.Period = time.Minute, 24*time.Hour
-	s.keys.seen = o.KeyStore.stamps(false)
+	s.keys.seen = o.KeyStore.statFiles(false)
 	keyNotes, err := s.loadKeys()
 	if err != nil {
 		return nil, err
 	}
-	s.trust.seen = o.TrustStore.stamps(true)
+	s.trust.seen = o.TrustStore.statFiles(true)
 	trustNotes, err := s.loadTrust()
 	if err != nil {
 		return nil, err
@@ -159,22 +159,22 @@ func (o *Options) readStore(
 	if err != nil {
 		return nil, "", "", &Error{o.key(name + ".passwordPath"), err}
 	}
-	first, second = store.open(trust)
+	first, second = store.files(trust)
 	if c, err = read(first, password); err != nil {
 		return nil, "", "", &Error{o.key(name + ".location"), err}
 	}
 	return c, first, second, nil
 }
 
-// current reads files that have changed and returns the present configuration for clients. If the
-// files of a store cannot be used, the last good ones stay in use. That happens, for example, when
-// the certificate has been replaced but not yet its key.
+// current reads files that have changed and returns the configuration for accepted connections, the
+// certificate and the trust store. If the files of a store cannot be used, the last good ones stay
+// in use. That happens, for example, when the certificate has been replaced but not yet its key.
 func (s *Source) current() (*tls.Config, *tls.Certificate, *trust) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	newKeys := reload(s, &s.keys, s.options.KeyStore.stamps(false), now, s.loadKeys)
-	newTrust := reload(s, &s.trust, s.options.TrustStore.stamps(true), now, s.loadTrust)
+	newKeys := reload(s, &s.keys, s.options.KeyStore.statFiles(false), now, s.loadKeys)
+	newTrust := reload(s, &s.trust, s.options.TrustStore.statFiles(true), now, s.loadTrust)
 	if newKeys || newTrust {
 		s.server = s.serverConfig()
 		s.logCertificates()
@@ -184,7 +184,7 @@ func (s *Source) current() (*tls.Config, *tls.Certificate, *trust) {
 
 // reload reads a store again if its files have changed. It reports whether it has done so.
 func reload[T any](
-	s *Source, p *part[T], files stamps, now time.Time, load func() ([]string, error),
+	s *Source, p *loadedStore[T], files fileInfos, now time.Time, load func() ([]string, error),
 ) bool {
 	if files.equal(p.seen) && (p.retry.IsZero() || now.Before(p.retry)) {
 		return false
@@ -193,24 +193,24 @@ func reload[T any](
 	p.seen = files
 	notes, err := load()
 	if err != nil {
-		if changed || p.fault != err.Error() {
+		if changed || p.lastError != err.Error() {
 			s.counters.ReloadFailures++
 			s.warnf("cannot use the changed certificates, the previous ones stay in use: %v", err)
 		}
-		p.fault, p.retry = err.Error(), now.Add(time.Second)
+		p.lastError, p.retry = err.Error(), now.Add(time.Second)
 		return false
 	}
 	for _, note := range notes {
 		s.warnf("%s", note)
 	}
-	p.fault = ""
+	p.lastError = ""
 	p.scheduleReload(now)
 	return true
 }
 
 // scheduleReload plans to read the files once more if they were written just before they were read.
 // A later change might then leave the same time and size.
-func (p *part[T]) scheduleReload(now time.Time) {
+func (p *loadedStore[T]) scheduleReload(now time.Time) {
 	const granularity = 50 * time.Millisecond
 	p.retry = time.Time{}
 	for _, f := range p.seen {
@@ -220,17 +220,17 @@ func (p *part[T]) scheduleReload(now time.Time) {
 	}
 }
 
-// stamps are the properties of files that change with their content. A file that cannot be accessed
-// has nil.
-type stamps []os.FileInfo
+// fileInfos are the properties of files that change with their content. A file that cannot be
+// accessed has nil.
+type fileInfos []os.FileInfo
 
-// stamps returns those of the files to which the names of the store lead now.
-func (s *Store) stamps(trust bool) stamps {
+// statFiles returns the current properties of the files of a store. It follows symbolic links.
+func (s *Store) statFiles(trust bool) fileInfos {
 	if s.Location == "" {
 		return nil
 	}
-	first, second := s.open(trust)
-	var list stamps
+	first, second := s.files(trust)
+	var list fileInfos
 	for _, name := range []string{first, second, s.PasswordPath} {
 		if name == "" {
 			continue
@@ -244,7 +244,7 @@ func (s *Store) stamps(trust bool) stamps {
 	return list
 }
 
-func (s stamps) equal(t stamps) bool {
+func (s fileInfos) equal(t fileInfos) bool {
 	return slices.EqualFunc(s, t, func(a, b os.FileInfo) bool {
 		if a == nil || b == nil {
 			return a == nil && b == nil

@@ -36,9 +36,9 @@ type privateKey struct {
 	err   error // why the key cannot be read. That does not matter in a trust store
 }
 
-// open returns the files of a store. second is the file that contains the private key if it is
+// files returns the files of a store. second is the file that contains the private key if it is
 // another one.
-func (s *Store) open(trust bool) (first, second string) {
+func (s *Store) files(trust bool) (first, second string) {
 	first, second = s.Location, s.KeyLocation
 	if info, err := os.Stat(s.Location); err == nil && info.IsDir() {
 		if trust {
@@ -74,11 +74,11 @@ func (s *Store) checkType() error {
 
 func errBCFKS(file string) error {
 	const text = "%s is a BCFKS store, which only Bouncy Castle reads: convert it with %s"
-	return fmt.Errorf(text, file, convert(file, "BCFKS"))
+	return fmt.Errorf(text, file, convertCommand(file, "BCFKS"))
 }
 
-// convert returns the command that converts a store to PKCS#12.
-func convert(file, from string) string {
+// convertCommand returns the command that converts a store to PKCS#12.
+func convertCommand(file, from string) string {
 	command := fmt.Sprintf("keytool -importkeystore -srckeystore %s -srcstoretype %s "+
 		"-destkeystore %s.p12 -deststoretype PKCS12",
 		file, from, strings.TrimSuffix(file, filepath.Ext(file)))
@@ -118,7 +118,7 @@ func read(name, password string) (*contents, error) {
 		return nil, errBCFKS(name)
 	case errors.Is(err, errIsJCEKS):
 		const text = "%s is a JCEKS store: convert it with %s"
-		return nil, fmt.Errorf(text, name, convert(name, "JCEKS"))
+		return nil, fmt.Errorf(text, name, convertCommand(name, "JCEKS"))
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
@@ -228,7 +228,7 @@ func (c *contents) pair(certFile, keyFile string) (*tls.Certificate, error) {
 	if len(c.certs) == 0 {
 		return nil, fmt.Errorf("there is no certificate in %s", certFile)
 	}
-	if own := c.own(); own >= 0 {
+	if own := c.leafIndex(); own >= 0 {
 		p := &tls.Certificate{PrivateKey: c.keys[0].key, Leaf: c.certs[own]}
 		for _, i := range chainOf(own, c.certs) {
 			if i == own || !isSelfSigned(c.certs[i]) { // the peer has the authority
@@ -254,11 +254,11 @@ func aliases(keys []privateKey) string {
 	if names == nil {
 		return ""
 	}
-	return ": " + strings.Join(shorten(quoted(names)), ", ")
+	return ": " + strings.Join(shorten(escapeAll(names)), ", ")
 }
 
-// own returns the index of the certificate that belongs to the first private key, or -1.
-func (c *contents) own() int {
+// leafIndex returns the index of the certificate that belongs to the first private key, or -1.
+func (c *contents) leafIndex() int {
 	public, ok := c.keys[0].key.Public().(interface{ Equal(crypto.PublicKey) bool })
 	if !ok {
 		return -1

@@ -94,15 +94,15 @@ func describeValidity(leaf, expired *x509.Certificate, now time.Time) string {
 		what = "its authority " + subject(expired)
 	}
 	if now.Before(expired.NotBefore) {
-		return fmt.Sprintf("%s is valid only from %s", what, day(expired.NotBefore))
+		return fmt.Sprintf("%s is valid only from %s", what, formatTime(expired.NotBefore))
 	}
-	return fmt.Sprintf("%s expired on %s", what, day(expired.NotAfter))
+	return fmt.Sprintf("%s expired on %s", what, formatTime(expired.NotAfter))
 }
 
 // verify applies Java's rules. A certificate that is itself in the trust store is accepted. Others
 // must lead to an authority in it and have the right purpose. The dates of authorities count only
-// if strict is set. It returns the certificate outside its dates that was accepted, if there is
-// one.
+// if strict is set. If verify accepts a certificate that has expired or is not yet valid, it
+// returns that certificate.
 func (t *trust) verify(
 	chain []*x509.Certificate, purpose x509.ExtKeyUsage, strict bool, now time.Time,
 ) (expired *x509.Certificate, err error) {
@@ -172,10 +172,10 @@ func (t *trust) verifyError(chain []*x509.Certificate, err error, now time.Time)
 	case !errors.As(err, &unknown):
 		e.Text = "cannot be used: " + strings.TrimPrefix(err.Error(), "x509: ")
 	case isSelfSigned(leaf):
-		e.Text = fmt.Sprintf("is self-signed and not in %s%s", t.file, t.has())
+		e.Text = fmt.Sprintf("is self-signed and not in %s%s", t.file, t.describeContents())
 	default:
 		top := lastIssuer(chain)
-		text, has := "is signed by %s, which is not in %s%s", t.has()
+		text, has := "is signed by %s, which is not in %s%s", t.describeContents()
 		if slices.ContainsFunc(t.certs, func(cert *x509.Certificate) bool {
 			return bytes.Equal(cert.RawSubject, top.RawIssuer)
 		}) {
@@ -208,8 +208,8 @@ func lastIssuer(chain []*x509.Certificate) *x509.Certificate {
 	return last
 }
 
-// has says which certificates the trust store contains.
-func (t *trust) has() string {
+// describeContents says which certificates the trust store contains.
+func (t *trust) describeContents() string {
 	if len(t.certs) == 0 {
 		return ""
 	}

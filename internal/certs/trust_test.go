@@ -21,20 +21,20 @@ func TestTrust(t *testing.T) {
 		r.Name, r.Authority = name, true
 		return certstest.Issue(t, nil, r)
 	}
-	root, endedRoot := authority("root", year(-1, 1)), authority("expired root", year(-2, -1))
+	root, expiredRoot := authority("root", year(-1, 1)), authority("expired root", year(-2, -1))
 	futureRoot := authority("future root", year(1, 2))
 	middle := certstest.Issue(t, root, ca.Request{Name: "middle", Authority: true})
 	expired := year(-2, -1)
 	expired.Name, expired.Authority = "expired middle", true
-	endedMiddle := certstest.Issue(t, root, expired)
+	expiredMiddle := certstest.Issue(t, root, expired)
 	expired.Authority = false
 	expired.Name = "expired"
-	pinnedEnded := certstest.Issue(t, nil, expired)
+	pinnedExpired := certstest.Issue(t, nil, expired)
 	selfSigned := certstest.Issue(t, nil, ca.Request{Name: "self"})
 	forServers, pinnedServer := certstest.Server(t, root, "a"), certstest.Server(t, nil, "pinned")
 	trusted := newTrust("ca.crt", []*x509.Certificate{
-		root.Cert, endedRoot.Cert, futureRoot.Cert,
-		pinnedEnded.Cert, selfSigned.Cert, pinnedServer.Cert,
+		root.Cert, expiredRoot.Cert, futureRoot.Cert,
+		pinnedExpired.Cert, selfSigned.Cert, pinnedServer.Cert,
 	})
 	for _, c := range []struct {
 		name         string
@@ -44,12 +44,12 @@ func TestTrust(t *testing.T) {
 	}{
 		{"current", certstest.Client(t, root, "a"), "", "", false},
 		{"intermediate authority", certstest.Client(t, middle, "a"), "", "", false},
-		{"intermediate authority has expired", certstest.Client(t, endedMiddle, "a"), ReasonExpired, ReasonExpired, false},
-		{"authority has expired", certstest.Client(t, endedRoot, "a"), "", ReasonExpired, true},
+		{"intermediate authority has expired", certstest.Client(t, expiredMiddle, "a"), ReasonExpired, ReasonExpired, false},
+		{"authority has expired", certstest.Client(t, expiredRoot, "a"), "", ReasonExpired, true},
 		{"authority is not yet valid", certstest.Client(t, futureRoot, "a"), "", ReasonExpired, true},
 		{"expired", certstest.Issue(t, root, expired), ReasonExpired, ReasonExpired, false},
 		{"in the trust store", selfSigned, "", "", false},
-		{"in the trust store and expired", pinnedEnded, "", ReasonExpired, true},
+		{"in the trust store and expired", pinnedExpired, "", ReasonExpired, true},
 		{"in the trust store with another purpose", pinnedServer, "", ReasonPurpose, false},
 		{"other purpose", forServers, ReasonPurpose, ReasonPurpose, false},
 		{"no purpose", certstest.Issue(t, root, ca.Request{Name: "a", Purposes: []x509.ExtKeyUsage{}}), "", "", false},

@@ -58,13 +58,13 @@ func Parse(args, environ []string) (*Flags, error) {
 	f := &Flags{
 		PrintVersion: v.isTrue("version"), Name: v.text("name"),
 		DataDir: cmp.Or(v.text("data-dir"), v.text("name")+".etcd"), WALDir: v.text("wal-dir"),
-		SelfSignedYears:   int(v.numberFrom("self-signed-cert-validity", 1, 1000)),
+		SelfSignedYears:   int(v.numberInRange("self-signed-cert-validity", 1, 1000)),
 		MaxStreams:        v.number("max-concurrent-streams"),
 		KeepaliveMinTime:  v.duration("grpc-keepalive-min-time"),
 		KeepaliveInterval: v.duration("grpc-keepalive-interval"),
 		KeepaliveTimeout:  v.duration("grpc-keepalive-timeout"),
 		TokenTTL:          time.Duration(v.number("auth-token-ttl")) * time.Second,
-		BcryptCost:        int(v.numberFrom("bcrypt-cost", 4, 31)),
+		BcryptCost:        int(v.numberInRange("bcrypt-cost", 4, 31)),
 		LogLevel:          v.text("log-level"), LogFormat: v.text("log-format"),
 		LogOutputs: v.list("log-outputs"),
 	}
@@ -76,10 +76,10 @@ func Parse(args, environ []string) (*Flags, error) {
 	v.readPeerTLS(f)
 	v.readServerKeys(f)
 	f.Warnings = v.warnings
-	return f, errors.Join(v.faults...)
+	return f, errors.Join(v.errs...)
 }
 
-func (v *values) numberFrom(name string, least, most uint32) uint32 {
+func (v *values) numberInRange(name string, least, most uint32) uint32 {
 	n := v.number(name)
 	if n < least || n > most {
 		v.reject(name, fmt.Sprintf("expected a number from %d to %d", least, most))
@@ -185,15 +185,15 @@ const syncTime = 60_000
 
 func (v *values) readServerKeys(f *Flags) {
 	// A leader pings twice in a tick. A follower of etcd waits for up to two election timeouts.
-	heartbeat := v.numberFrom("heartbeat-interval", 1, 10_000)
-	election := v.numberFrom("election-timeout", 5*heartbeat, 50_000)
-	tick, silence := int(2*heartbeat), int(election/heartbeat)
+	heartbeat := v.numberInRange("heartbeat-interval", 1, 10_000)
+	election := v.numberInRange("election-timeout", 5*heartbeat, 50_000)
+	tick, syncLimit := int(2*heartbeat), int(election/heartbeat)
 	f.Server = conf.EtcdMemberOptions{
 		File: v.text("zookeeper-config"), Settings: map[string]conf.Setting{},
 		Defaults: map[string]string{
-			"tickTime": strconv.Itoa(tick), "syncLimit": strconv.Itoa(silence),
-			"initLimit":                   strconv.Itoa(max(silence, syncTime/tick)),
-			"connectToLearnerMasterLimit": strconv.Itoa(silence),
+			"tickTime": strconv.Itoa(tick), "syncLimit": strconv.Itoa(syncLimit),
+			"initLimit":                   strconv.Itoa(max(syncLimit, syncTime/tick)),
+			"connectToLearnerMasterLimit": strconv.Itoa(syncLimit),
 			"minSessionTimeout":           "4000", "maxSessionTimeout": "40000",
 			"admin.enableServer": "false", "autopurge.purgeInterval": "5m",
 		},
@@ -206,8 +206,8 @@ func (v *values) readServerKeys(f *Flags) {
 		case d.key == "":
 		case v.has(d.name):
 			f.Server.Settings[d.key] = v.given[d.name]
-		case d.fallback != "":
-			f.Server.Defaults[d.key] = d.fallback
+		case d.defaultValue != "":
+			f.Server.Defaults[d.key] = d.defaultValue
 		}
 	}
 	if v.isTrue("unsafe-no-fsync") {

@@ -143,7 +143,7 @@ func TestDocs(t *testing.T) {
 	const path = "../../docs/etcd-flags.md"
 	want := docsHead
 	for _, d := range supported {
-		row := fmt.Sprintf("| `--%s` | %s | `%s` |\n", strings.TrimSuffix(d.name+"="+d.fallback, "="), d.help, d.key)
+		row := fmt.Sprintf("| `--%s` | %s | `%s` |\n", strings.TrimSuffix(d.name+"="+d.defaultValue, "="), d.help, d.key)
 		want += strings.Replace(row, "`` ", "", 1)
 	}
 	want += docsMiddle

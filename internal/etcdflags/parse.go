@@ -31,8 +31,8 @@ var entries = func() map[string]entry {
 	for _, group := range ignored {
 		for word := range strings.FieldsSeq(group.flags) {
 			e := entry{reason: group.reason}
-			e.name, e.fallback, _ = strings.Cut(word, "=")
-			if e.fallback == "true" || e.fallback == "false" {
+			e.name, e.defaultValue, _ = strings.Cut(word, "=")
+			if e.defaultValue == "true" || e.defaultValue == "false" {
 				e.kind = boolean
 			}
 			all[e.name] = e
@@ -48,7 +48,7 @@ var entries = func() map[string]entry {
 type values struct {
 	given    map[string]conf.Setting
 	warnings []conf.Warning
-	faults   []error
+	errs     []error
 }
 
 // read collects the values. As in etcd, a configuration file replaces flags and variables.
@@ -69,11 +69,11 @@ func read(args, environ []string) (*values, error) {
 			return nil, fmt.Errorf("--config-file %s: %w", file, err)
 		}
 	}
-	return v, errors.Join(v.faults...)
+	return v, errors.Join(v.errs...)
 }
 
-// named returns a source that messages print as name.
-func named(name string) conf.Source { return conf.Source{Kind: conf.FromEnv, Name: name} }
+// namedSource returns a source that messages print as name.
+func namedSource(name string) conf.Source { return conf.Source{Kind: conf.FromEnv, Name: name} }
 
 func (v *values) readArgs(args []string) error {
 	flags := flag.NewFlagSet("etcd", flag.ContinueOnError)
@@ -84,7 +84,7 @@ func (v *values) readArgs(args []string) error {
 			define = flags.BoolFunc
 		}
 		define(name, "", func(value string) error {
-			v.set(e, value, named("--"+name))
+			v.set(e, value, namedSource("--"+name))
 			return nil
 		})
 	}
@@ -107,11 +107,11 @@ func (v *values) readEnviron(environ []string) {
 		}
 		e, known := entries[strings.ReplaceAll(strings.ToLower(suffix), "_", "-")]
 		if other, given := v.given[e.name]; given {
-			v.warn(named(variable), e.name, "has no effect, because "+other.Source.String()+" is set")
+			v.warn(namedSource(variable), e.name, "has no effect, because "+other.Source.String()+" is set")
 		} else if known {
-			v.set(e, value, named(variable))
+			v.set(e, value, namedSource(variable))
 		} else {
-			v.warn(named(variable), variable, "is not a variable of etcd 3.6")
+			v.warn(namedSource(variable), variable, "is not a variable of etcd 3.6")
 		}
 	}
 }
@@ -141,7 +141,7 @@ func (v *values) set(e entry, value string, source conf.Source) {
 			v.reject(e.name, "expected a time such as 5s or 10m")
 		}
 	}
-	if e.reason != "" && value != e.fallback {
+	if e.reason != "" && value != e.defaultValue {
 		v.warn(source, e.name, "has no effect: "+e.reason)
 	}
 }
@@ -159,7 +159,7 @@ func (v *values) reject(name, problem string) {
 			where += ": " + name
 		}
 	}
-	v.faults = append(v.faults, fmt.Errorf("%s=%s: %s", where, v.text(name), problem))
+	v.errs = append(v.errs, fmt.Errorf("%s=%s: %s", where, v.text(name), problem))
 }
 
 func (v *values) has(name string) bool {
@@ -171,7 +171,7 @@ func (v *values) text(name string) string {
 	if set, ok := v.given[name]; ok {
 		return set.Value
 	}
-	return entries[name].fallback
+	return entries[name].defaultValue
 }
 
 func (v *values) isTrue(name string) bool { return v.text(name) == "true" }
@@ -203,7 +203,7 @@ func sortedNames(settings map[string]conf.Setting) []string {
 func Help() string {
 	var b strings.Builder
 	for _, d := range supported {
-		fmt.Fprintf(&b, "  --%s\n        %s\n", strings.TrimSuffix(d.name+"="+d.fallback, "="), d.help)
+		fmt.Fprintf(&b, "  --%s\n        %s\n", strings.TrimSuffix(d.name+"="+d.defaultValue, "="), d.help)
 	}
 	return b.String()
 }

@@ -12,11 +12,11 @@ const (
 
 // flagSpec describes a flag that has an effect.
 type flagSpec struct {
-	name     string
-	kind     kind
-	fallback string // the default
-	key      string // the key of zoo.cfg that gets the value, if there is one
-	help     string
+	name         string
+	kind         kind
+	defaultValue string // the default
+	key          string // the key of zoo.cfg that gets the value, if there is one
+	help         string
 }
 
 var supported = []flagSpec{

@@ -25,7 +25,7 @@ import (
 	"zebu/server"
 )
 
-// cluster is a cluster with this member in it.
+// cluster describes the cluster of this member at its first start.
 type cluster struct {
 	id     uint64
 	config *quorum.Config

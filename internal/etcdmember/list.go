@@ -19,7 +19,8 @@ type attributes struct {
 	ClientURLs []string `json:"clientURLs,omitempty"`
 }
 
-// Announcement returns the attributes of this member as one word, which it sends to each leader.
+// Announcement returns the attributes of this member as a URL query string. The server sends it to
+// each leader.
 func (m *Member) Announcement() string {
 	return url.Values{"name": {m.flags.Name}, "url": m.flags.AdvertiseClient.StringSlice()}.Encode()
 }
@@ -76,8 +77,8 @@ func (m *Member) SetPeerURLs(server *quorum.Member, urls []string) error {
 }
 
 // NewID implements gateway.Membership. The id contains the version of the configuration, so a
-// removed member cannot pass for a new one. Its lowest byte must be unique too, because that is a
-// part of session ids.
+// removed member cannot be mistaken for a new one. Its lowest byte must be unique too, because that
+// is a part of session ids.
 func (m *Member) NewID(c *quorum.Config) proto.ServerID {
 	low := uint8(1)
 	inUse := func(other quorum.Member) bool { return uint8(other.ID) == low }

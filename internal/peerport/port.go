@@ -130,9 +130,9 @@ func (p *Port) handle(ctx context.Context, raw net.Conn, members *quorum.Config)
 		p.warn(mismatch, from)
 		respond(c, http.StatusPreconditionFailed, mismatch)
 	case path == electionPath:
-		return p.Election.take(ctx, c)
+		return p.Election.deliver(ctx, c)
 	default:
-		return p.Quorum.take(ctx, c)
+		return p.Quorum.deliver(ctx, c)
 	}
 	return false
 }
@@ -173,8 +173,8 @@ func (p *Protocol) Listen() net.Listener {
 	return l
 }
 
-// take passes a connection to the listener, if one is open.
-func (p *Protocol) take(ctx context.Context, c net.Conn) bool {
+// deliver passes a connection to the listener, if one is open.
+func (p *Protocol) deliver(ctx context.Context, c net.Conn) bool {
 	p.mu.Lock()
 	l := p.listener
 	p.mu.Unlock()

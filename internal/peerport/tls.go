@@ -98,8 +98,8 @@ func (t *TLS) client(ctx context.Context, raw net.Conn, host string) (net.Conn, 
 	return tlsConn{c}, c.HandshakeContext(ctx)
 }
 
-// server makes the handshake of an accepted connection and logs a failure. hosts are those of the
-// members.
+// server performs the handshake of an accepted connection and logs a failure. hosts are those of
+// the members.
 func (t *TLS) server(ctx context.Context, raw net.Conn, hosts []string) (net.Conn, error) {
 	if t == nil {
 		return raw, nil

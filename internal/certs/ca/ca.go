@@ -1,4 +1,5 @@
-// Package ca makes certificate authorities and certificates, for trying things out and for tests.
+// Package ca makes certificate authorities and certificates, for tests, 'zebu ensemble --tls' and
+// etcd's --auto-tls.
 package ca
 
 import (

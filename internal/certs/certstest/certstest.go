@@ -24,11 +24,11 @@ func Authority(tb testing.TB, name string) *ca.Pair {
 // Issue makes a certificate that authority signs. If authority is nil, it is self-signed.
 func Issue(tb testing.TB, authority *ca.Pair, r ca.Request) *ca.Pair {
 	tb.Helper()
-	make := ca.SelfSigned
+	issue := ca.SelfSigned
 	if authority != nil {
-		make = authority.Issue
+		issue = authority.Issue
 	}
-	p, err := make(r)
+	p, err := issue(r)
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -89,8 +89,8 @@ type query struct {
 	addrs   []string
 	dial    client.DialFunc
 	timeout time.Duration // for each server
-	// one means that addrs has one server, which may be in an ensemble with others.
-	one bool
+	// single means that addrs has one server, which may be in an ensemble with others.
+	single bool
 }
 
 // run queries all servers concurrently.
@@ -98,20 +98,20 @@ func (q *query) run(ctx context.Context) *ensembleStatus {
 	e := &ensembleStatus{Problems: []string{}, Servers: make([]serverStatus, len(q.addrs))}
 	var group sync.WaitGroup
 	for i, addr := range q.addrs {
-		group.Go(func() { e.Servers[i] = q.ask(ctx, addr) })
+		group.Go(func() { e.Servers[i] = q.queryServer(ctx, addr) })
 	}
 	group.Wait()
-	e.findProblems(q.one)
+	e.findProblems(q.single)
 	return e
 }
 
-// ask queries a server. It first sends srvr, which every server answers, and then the
+// queryServer first sends srvr, which every server answers, and then the
 // commands that may be disabled.
-func (q *query) ask(ctx context.Context, addr string) serverStatus {
+func (q *query) queryServer(ctx context.Context, addr string) serverStatus {
 	ctx, cancel := context.WithTimeout(ctx, q.timeout)
 	defer cancel()
 	s := serverStatus{Address: addr}
-	sum, err := summary(ctx, s.recordCertificate(q.dial), addr)
+	sum, err := querySummary(ctx, s.recordCertificate(q.dial), addr)
 	switch {
 	case errors.Is(err, fourletter.ErrNotServing):
 		s.Role, s.Reason = roleLooking, "it is electing or joining a leader"
@@ -121,7 +121,7 @@ func (q *query) ask(ctx context.Context, addr string) serverStatus {
 		}
 		return s
 	case err != nil:
-		s.Role, s.Reason = roleDown, reason(err, q.timeout)
+		s.Role, s.Reason = roleDown, failureReason(err, q.timeout)
 		return s
 	}
 	s.Role, s.Version, s.zxid, s.warning = sum.Mode, sum.Version, sum.Zxid, sum.Problems
@@ -175,8 +175,8 @@ func etcdFrom(v fourletter.Values) *etcdStatus {
 	return &e
 }
 
-// summary sends srvr to a server.
-func summary(
+// querySummary sends srvr to a server.
+func querySummary(
 	ctx context.Context, dial client.DialFunc, addr string,
 ) (fourletter.Summary, error) {
 	text, err := fourletter.AskWith(ctx, dial, addr, "srvr")
@@ -186,8 +186,8 @@ func summary(
 	return fourletter.ParseSummary(text)
 }
 
-// reason returns a short description of why a server did not answer.
-func reason(err error, limit time.Duration) string {
+// failureReason returns a short description of why a server did not answer.
+func failureReason(err error, limit time.Duration) string {
 	var dns *net.DNSError
 	var timed net.Error
 	switch {
@@ -211,15 +211,15 @@ func reason(err error, limit time.Duration) string {
 
 // findProblems finds the leader, the lag of the other servers, and all problems. If only one server
 // of an ensemble was queried, it need not be the leader.
-func (e *ensembleStatus) findProblems(one bool) {
-	var leaders, alone []*serverStatus
+func (e *ensembleStatus) findProblems(single bool) {
+	var leaders, standalone []*serverStatus
 	for i := range e.Servers {
 		s := &e.Servers[i]
 		switch s.Role {
 		case status.Leader:
 			leaders = append(leaders, s)
 		case status.Standalone:
-			alone = append(alone, s)
+			standalone = append(standalone, s)
 		case status.ReadOnly:
 			e.problem("%s is read-only: it has no quorum", s.Address)
 		case roleLooking, roleDown:
@@ -235,11 +235,11 @@ func (e *ensembleStatus) findProblems(one bool) {
 	case len(leaders) > 1:
 		e.problem("%d leaders: the servers are in different ensembles, or an old leader has not "+
 			"stepped down yet", len(leaders))
-	case len(alone) == 0 && !one:
+	case len(standalone) == 0 && !single:
 		e.problem("none of these servers is the leader")
 	}
-	if len(alone) > 0 && len(e.Servers) > 1 {
-		e.problem("%s is standalone: it is not in an ensemble with the others", alone[0].Address)
+	if len(standalone) > 0 && len(e.Servers) > 1 {
+		e.problem("%s is standalone: it is not in an ensemble with the others", standalone[0].Address)
 	}
 	e.Healthy = len(e.Problems) == 0
 	for i := range e.Servers {
@@ -282,15 +282,15 @@ func (e *ensembleStatus) writeJSON(w io.Writer, indent bool) error {
 	return encoder.Encode(e)
 }
 
-// writeTable writes a row for each server, then the rows of the etcd API, then the problems and
-// warnings.
+// writeTable writes a row for each server, then the tables of the etcd API, discovery and TLS, then
+// the problems and warnings.
 func (e *ensembleStatus) writeTable(b *strings.Builder) {
 	tw := tabwriter.NewWriter(b, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(tw, "SERVER\tID\tROLE\tEPOCH\tZXID\tLAG\tCONNS\tSESSIONS\tLATENCY\tNODES\tVERSION")
 	for i := range e.Servers {
 		s := &e.Servers[i]
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Address, reported(s.ID), s.Role, reported(s.Epoch), reported(s.Zxid),
-			reported(s.Lag), reported(s.Connections), reported(s.Sessions), s.Latency, reported(s.Nodes), shortVersion(s.Version))
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Address, formatOptional(s.ID), s.Role, formatOptional(s.Epoch), formatOptional(s.Zxid),
+			formatOptional(s.Lag), formatOptional(s.Connections), formatOptional(s.Sessions), s.Latency, formatOptional(s.Nodes), shortVersion(s.Version))
 	}
 	tw.Flush() // writes to memory
 	e.writeEtcd(b)
@@ -333,8 +333,8 @@ func (e *ensembleStatus) writeEtcd(b *strings.Builder) {
 	tw.Flush() // writes to memory
 }
 
-// reported formats a value for the table, with "-" for nil.
-func reported[T any](value *T) string {
+// formatOptional formats a value for the table, with "-" for nil.
+func formatOptional[T any](value *T) string {
 	if value == nil {
 		return "-"
 	}
