@@ -284,8 +284,8 @@ type reader struct {
 // readPoint returns the zxid of the last transaction that has been committed here, applied or not.
 func (m *Member) readPoint() proto.Zxid {
 	z := m.r.applied
-	for i := range m.deliveries {
-		if d := &m.deliveries[i]; d.Txn.Zxid > z {
+	for i := range m.toDeliver.queue {
+		if d := &m.toDeliver.queue[i]; d.Txn.Zxid > z {
 			z = d.Txn.Zxid
 		}
 	}

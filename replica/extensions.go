@@ -94,7 +94,7 @@ var errWithoutEtcd = errors.New("the leader's snapshot has no etcd key space: th
 
 // rejectLearner closes the link of a learner that may not join.
 func (m *Member) rejectLearner(id proto.ServerID) {
-	m.drops = append(m.drops, zab.Drop{ID: id, Err: errNoEtcdSupport})
+	m.nextReady.drops = append(m.nextReady.drops, zab.Drop{ID: id, Err: errNoEtcdSupport})
 	m.LinkDown(id, errNoEtcdSupport)
 }
 

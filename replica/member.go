@@ -70,49 +70,44 @@ type Member struct {
 
 	accepted, current   proto.Epoch // as on disk
 	committed, lastSeen *quorum.Config
-	leaderConfig        *quorum.Config // received with NEWLEADER
 	// needsSnapshot means that the next history must be a leader's snapshot. lost means the same,
 	// and that this server must not vote until then.
 	lost, needsSnapshot bool
 
-	phase         phase
-	leader        *zab.Leader
-	learner       *zab.Learner
-	master        *zab.ObserverMaster // of a follower that serves observers
-	leaderID      proto.ServerID
-	serving       bool
-	electionStart proto.Millis // start of the election
-	readOnly      bool         // serves reads without a leader
-	incoming      *Replica     // loaded from the leader's snapshot, and not installed yet
-	electionDelay proto.Millis // delay before the next election
-	electAt       proto.Millis // end of that delay, 0 if there is none
-	arena         []byte       // memory for planned transactions
+	phase    phase
+	leader   *zab.Leader
+	learner  *zab.Learner
+	master   *zab.ObserverMaster // of a follower that serves observers
+	leaderID proto.ServerID
+	serving  bool
+	readOnly bool     // serves reads without a leader
+	incoming *Replica // loaded from the leader's snapshot, and not installed yet
+	arena    []byte   // memory for planned transactions
 
 	owners    map[proto.ServerID]session.Owner // numbers of the learners' links
 	lastOwner session.Owner
 
+	electionTimer electionTimer
+	reconfig      reconfigState
 	peers         peerInfo
 	transfer      leaderTransfer
 	revalidations revalidations
 	oracle        oracleState
 	readers       []reader // wait for a read point, by ticket
 
-	writes pendingWrites
+	writes     pendingWrites
+	nextReady  pendingReady
+	toDeliver  pendingDeliver
+	toContinue pendingContinue
+	views      []View        // for [Member.TakeViews]
+	touches    []proto.Touch // buffer for decoding
+}
 
-	drops                     []zab.Drop        // learners that have sent invalid packets
-	orphanSessions            []proto.SessionID // sessions that own ephemeral nodes but do not exist
-	deliveries                []zab.Delivery
-	delivered                 int
-	startPending, stopPending bool           // service must begin or end in the replica
-	rolePackets               []zab.Delivery // packets for the role; Continue handles them
-	views                     []View
-	committedReconfig         *committedReconfig
-	nextRole                  *committedReconfig // next role, if a reconfiguration has assigned one
-	leaving                   bool               // the current role ends when the last Ready has been carried out
-
-	role      *Role
-	newConfig *quorum.Config
-	touches   []proto.Touch
+// electionTimer has the times of a member's current or next election.
+type electionTimer struct {
+	start    proto.Millis // when the member entered the phase inElection
+	delay    proto.Millis // before the next election; see [Member.DelayElection]
+	delayEnd proto.Millis // 0 if no delay is in progress
 }
 
 // Role tells the caller what the member does from now on. If State is Looking, the caller closes
@@ -184,7 +179,7 @@ func (m *Member) now() proto.Millis { return m.r.now.Mono }
 // disk.
 func (m *Member) prepareElection() {
 	m.phase, m.leaderID = inElection, proto.NoServer
-	m.electionStart = m.now()
+	m.electionTimer.start = m.now()
 	m.current = max(m.current, m.r.applied.Epoch())
 	m.accepted = max(m.accepted, m.current)
 	m.writes.lastLogged, m.writes.durable = m.r.applied, m.r.applied
@@ -195,12 +190,12 @@ func (m *Member) prepareElection() {
 // DelayElection sets a delay between the end of the current or next role and the election that
 // follows. It keeps a large number of observers from returning all at once
 // (observer.election.DelayMs).
-func (m *Member) DelayElection(d proto.Millis) { m.electionDelay = d }
+func (m *Member) DelayElection(d proto.Millis) { m.electionTimer.delay = d }
 
 // scheduleElection starts an election, after the delay if there is one.
 func (m *Member) scheduleElection() {
-	if m.electionDelay > 0 {
-		m.electAt, m.electionDelay = m.now()+m.electionDelay, 0
+	if m.electionTimer.delay > 0 {
+		m.electionTimer.delayEnd, m.electionTimer.delay = m.now()+m.electionTimer.delay, 0
 		return
 	}
 	m.elect()
@@ -220,12 +215,12 @@ func (m *Member) elect() {
 func (m *Member) Advance(now Clock) {
 	m.r.Advance(now)
 	m.el.Tick(m.now())
-	if m.electAt != 0 && m.now() >= m.electAt {
-		m.electAt = 0
+	if m.electionTimer.delayEnd != 0 && m.now() >= m.electionTimer.delayEnd {
+		m.electionTimer.delayEnd = 0
 		m.elect()
 	}
-	if m.waitsToRead() && m.now() >= m.electionStart+m.readOnlyDelay() {
-		m.readOnly, m.startPending = true, true
+	if m.waitsToRead() && m.now() >= m.electionTimer.start+m.readOnlyDelay() {
+		m.readOnly, m.toDeliver.startService = true, true
 	}
 	switch {
 	case m.leader != nil:
@@ -314,7 +309,7 @@ func (m *Member) LinkDown(id proto.ServerID, err error) {
 	case m.leader != nil:
 		delete(m.owners, id)
 		m.leader.LinkDown(id)
-		if s := m.nextRole; s != nil && s.leader == id && s.resignAt == 0 {
+		if s := m.reconfig.nextRole; s != nil && s.leader == id && s.resignAt == 0 {
 			s.resignAt = m.now() + m.o.Timing.Tick/2
 		}
 		m.resignIfReplaced()
@@ -323,7 +318,7 @@ func (m *Member) LinkDown(id proto.ServerID, err error) {
 	case m.master != nil:
 		m.master.LinkDown(id)
 	case m.phase == dialing && id == m.leaderID:
-		m.role = &Role{State: proto.Looking, Err: err}
+		m.nextReady.role = &Role{State: proto.Looking, Err: err}
 		m.prepareElection()
 		m.scheduleElection()
 	}

@@ -14,6 +14,27 @@ import (
 	"zebu/znode"
 )
 
+// pendingReady contains outputs for the next [Member.Ready].
+type pendingReady struct {
+	role   *Role
+	config *quorum.Config
+	drops  []zab.Drop // learners that may not join or have sent invalid packets
+}
+
+// pendingDeliver is the work for [Member.Deliver].
+type pendingDeliver struct {
+	queue        []zab.Delivery // of the last Ready
+	done         int            // number of entries of queue that have been handled
+	startService bool           // before the deliveries
+	stopService  bool           // after the deliveries
+}
+
+// pendingContinue is the work that Deliver leaves for [Member.Continue].
+type pendingContinue struct {
+	packets        []zab.Delivery    // to be answered through the leader or learner
+	orphanSessions []proto.SessionID // own ephemeral nodes but do not exist
+}
+
 // Ready returns what has become due since the last call.
 func (m *Member) Ready() (out Ready) {
 	m.r.EndBatch()
@@ -26,7 +47,7 @@ func (m *Member) Ready() (out Ready) {
 		if m.lastSeen != nil && m.lastSeen.Version <= e.Config.Version {
 			m.lastSeen = nil
 		}
-		m.newConfig = e.Config
+		m.nextReady.config = e.Config
 	}
 	if e.Decision != nil {
 		m.startRole(e.Decision)
@@ -43,16 +64,16 @@ func (m *Member) Ready() (out Ready) {
 	if z.Wake != 0 {
 		out.Wake = z.Wake
 	} else if m.waitsToRead() {
-		out.Wake = minDeadline(out.Wake, m.electionStart+m.readOnlyDelay())
+		out.Wake = minDeadline(out.Wake, m.electionTimer.start+m.readOnlyDelay())
 	}
-	out.Wake = minDeadline(out.Wake, m.electAt)
-	m.deliveries, m.delivered = z.Deliver, 0
+	out.Wake = minDeadline(out.Wake, m.electionTimer.delayEnd)
+	m.toDeliver.queue, m.toDeliver.done = z.Deliver, 0
 	if z.Confirmed != 0 {
 		m.revalidations.confirmed = z.Confirmed
 		m.answerReaders(z.Confirmed)
 	}
-	out.Messages, out.Drop, out.Queries = z.Messages, append(z.Drop, m.drops...), z.Queries
-	m.drops = m.drops[:0]
+	out.Messages, out.Drop, out.Queries = z.Messages, append(z.Drop, m.nextReady.drops...), z.Queries
+	m.nextReady.drops = m.nextReady.drops[:0]
 	out.Writes, out.DeliverFirst = m.trackWrites(z.Writes)
 	for i := range z.Deliver {
 		out.DeliverFirst = out.DeliverFirst || z.Deliver[i].Kind == zab.View
@@ -65,9 +86,10 @@ func (m *Member) Ready() (out Ready) {
 		m.endRole(z.Ended)
 	}
 	m.finishTransfer()
-	out.Deliver = len(m.deliveries) > 0 || m.startPending || m.stopPending || len(m.r.kv.replies) > 0 || m.countConfirmed(m.revalidations.clients) > 0
-	out.Role, m.role = m.role, nil
-	out.Config, m.newConfig = m.newConfig, nil
+	out.Deliver = len(m.toDeliver.queue) > 0 || m.toDeliver.startService || m.toDeliver.stopService ||
+		len(m.r.kv.replies) > 0 || m.countConfirmed(m.revalidations.clients) > 0
+	out.Role, m.nextReady.role = m.nextReady.role, nil
+	out.Config, m.nextReady.config = m.nextReady.config, nil
 	return out
 }
 
@@ -89,11 +111,11 @@ func (r *Ready) Empty() bool {
 func (m *Member) startRole(d *election.Decision) {
 	m.leaderID = d.Vote.Leader
 	if m.readOnly {
-		m.readOnly, m.startPending, m.stopPending = false, false, true
+		m.readOnly, m.toDeliver.startService, m.toDeliver.stopService = false, false, true
 	}
 	if d.State != proto.Leading {
 		m.phase = dialing
-		m.role = &Role{State: d.State, Leader: m.leaderID}
+		m.nextReady.role = &Role{State: d.State, Leader: m.leaderID}
 		return
 	}
 	m.phase = inRole
@@ -103,13 +125,13 @@ func (m *Member) startRole(d *election.Decision) {
 		Oracle: m.o.Oracle, Granted: m.oracle.granted, EpochWait: m.o.EpochWait, Timing: m.o.Timing,
 		MaxSnapSyncs: m.o.MaxSnapSyncs, MaxDiffSyncs: m.o.MaxDiffSyncs, LastCounter: m.o.LastCounter, Extensions: m.localExtensions(), MaxBuffer: m.o.MaxBuffer,
 	}, m.now())
-	m.role = &Role{State: proto.Leading, Leader: m.o.ID}
+	m.nextReady.role = &Role{State: proto.Leading, Leader: m.o.ID}
 }
 
 // serve starts service in an epoch that is established.
 func (m *Member) serve(designated proto.ServerID) {
-	m.serving, m.startPending = true, true
-	c, leader := m.leaderConfig, m.leaderID
+	m.serving, m.toDeliver.startService = true, true
+	c, leader := m.reconfig.fromLeader, m.leaderID
 	if m.leader != nil {
 		m.el.Synced(m.leader.Epoch())
 		c, _ = m.leader.Configs()
@@ -127,19 +149,20 @@ func (m *Member) serve(designated proto.ServerID) {
 	// Learners are not informed of the designated leader, as they would be with a commit. They find
 	// it with an election.
 	if m.leader != nil && designated != m.o.ID {
-		m.nextRole, m.leaving = nil, true
+		m.reconfig.nextRole, m.reconfig.mustResign = nil, true
 	}
 }
 
 // endRole handles the end of the role.
 func (m *Member) endRole(err error) {
-	m.phase, m.serving, m.startPending, m.stopPending = ending, false, false, true
+	m.phase, m.serving = ending, false
+	m.toDeliver.startService, m.toDeliver.stopService = false, true
 	m.needsSnapshot = m.needsSnapshot || errors.Is(err, zab.ErrNoHistory)
-	m.leaderConfig, m.master = nil, nil
+	m.reconfig.fromLeader, m.master = nil, nil
 	if errors.Is(err, zab.ErrLeadershipTransferred) {
 		m.setSuccessor(m.leader.Successor())
 	}
-	m.role = &Role{State: proto.Looking, Err: err}
+	m.nextReady.role = &Role{State: proto.Looking, Err: err}
 }
 
 // Deliver handles at most n of the deliveries of the last Ready, and starts or ends service for
@@ -147,28 +170,29 @@ func (m *Member) endRole(err error) {
 // needs exclusive access to the state. An error means that the state is corrupt and the server must
 // stop.
 func (m *Member) Deliver(n int) (more bool, err error) {
-	if m.startPending {
-		m.startPending = false
+	if m.toDeliver.startService {
+		m.toDeliver.startService = false
 		if err := m.beginService(); err != nil {
 			return false, err
 		}
 	}
-	for ; n > 0 && m.delivered < len(m.deliveries); n-- {
-		if next := m.deliveries[m.delivered:]; m.delivered%znode.PrefetchSize == 0 {
+	for ; n > 0 && m.toDeliver.done < len(m.toDeliver.queue); n-- {
+		if m.toDeliver.done%znode.PrefetchSize == 0 {
+			next := m.toDeliver.queue[m.toDeliver.done:]
 			m.r.tree.PrefetchTxns(len(next), func(i int) []byte { return next[i].Txn.Data })
 		}
-		d := &m.deliveries[m.delivered]
-		m.delivered++
+		d := &m.toDeliver.queue[m.toDeliver.done]
+		m.toDeliver.done++
 		if err := m.deliver(d); err != nil {
 			return false, err
 		}
 	}
-	if m.delivered < len(m.deliveries) {
+	if m.toDeliver.done < len(m.toDeliver.queue) {
 		return true, nil
 	}
 	m.answerClients()
-	if m.stopPending {
-		m.stopPending = false
+	if m.toDeliver.stopService {
+		m.toDeliver.stopService = false
 		m.r.stopServing()
 		m.failReaders()
 		m.dropRevalidations()
@@ -187,7 +211,7 @@ func (m *Member) beginService() error {
 		m.sendClientURL()
 		return err
 	}
-	m.orphanSessions = m.r.orphans()
+	m.toContinue.orphanSessions = m.r.orphans()
 	return m.r.lead(m.leader.NextZxid() - 1)
 }
 
@@ -201,7 +225,9 @@ func (m *Member) deliver(d *zab.Delivery) error {
 			// A server that cannot parse a configuration continues with the one that it has; see
 			// [Member.recordProposedConfig].
 			if c, err := quorum.ParseConfig(string(reconfigTxn(d.Txn.Data))); err == nil {
-				m.committedReconfig = &committedReconfig{config: c, leader: d.Leader, zxid: d.Txn.Zxid}
+				m.reconfig.toActivate = &committedReconfig{
+					config: c, leader: d.Leader, zxid: d.Txn.Zxid,
+				}
 			}
 		}
 		if err := m.r.Apply(d.Txn.Data); err != nil || m.master == nil {
@@ -216,11 +242,11 @@ func (m *Member) deliver(d *zab.Delivery) error {
 	case zab.Pass:
 		switch {
 		case m.leader != nil || d.Packet.Type == proto.PacketPing:
-			m.rolePackets = append(m.rolePackets, *d)
+			m.toContinue.packets = append(m.toContinue.packets, *d)
 		case d.Packet.Type == proto.PacketTransfer:
 			if successor, err := proto.DecodeSuccessor(d.Packet.Data); err == nil {
 				m.setSuccessor(successor, d.Packet.Zxid)
-				m.rolePackets = append(m.rolePackets, *d)
+				m.toContinue.packets = append(m.toContinue.packets, *d)
 			}
 		case m.master != nil && m.forwardToObserver(d.Packet):
 		case d.Packet.Type == proto.PacketAsk:
@@ -248,11 +274,11 @@ func (m *Member) TakeViews() []View {
 // Continue handles the results of the deliveries. The caller calls it when Deliver has nothing more
 // to do and everything in Ready has been passed on.
 func (m *Member) Continue() {
-	for i := range m.rolePackets {
+	for i := range m.toContinue.packets {
 		if m.leader != nil {
-			m.serveLearner(&m.rolePackets[i])
+			m.serveLearner(&m.toContinue.packets[i])
 		} else if m.learner != nil {
-			p := m.rolePackets[i].Packet
+			p := m.toContinue.packets[i].Packet
 			if p.Type == proto.PacketPing {
 				p.Data = m.r.touches()
 				if m.master != nil {
@@ -261,26 +287,28 @@ func (m *Member) Continue() {
 			}
 			m.learner.Send(p)
 		}
-		m.rolePackets[i] = zab.Delivery{}
+		m.toContinue.packets[i] = zab.Delivery{}
 	}
-	m.rolePackets = m.rolePackets[:0]
+	m.toContinue.packets = m.toContinue.packets[:0]
 	m.answerLearners()
-	for _, s := range m.orphanSessions {
+	for _, s := range m.toContinue.orphanSessions {
 		if m.r.role == leading {
 			m.r.plan(nil, 0, s, &Request{Op: proto.OpCloseSession})
 		}
 	}
-	m.orphanSessions = nil
-	if a := m.committedReconfig; a != nil {
-		m.committedReconfig = nil
+	m.toContinue.orphanSessions = nil
+	if a := m.reconfig.toActivate; a != nil {
+		m.reconfig.toActivate = nil
 		if m.o.Reconfig && m.phase == inRole {
 			m.activate(*a)
 		}
 	}
-	if m.leaving {
+	if m.reconfig.mustResign {
 		m.resign()
 	}
-	if m.phase == ending && len(m.writes.others) == 0 && (m.writes.lastLogged == m.writes.durable || mutant.On(mutant.RoleEndsBeforeWrites)) && m.delivered == len(m.deliveries) {
+	if m.phase == ending && len(m.writes.others) == 0 &&
+		(m.writes.lastLogged == m.writes.durable || mutant.On(mutant.RoleEndsBeforeWrites)) &&
+		m.toDeliver.done == len(m.toDeliver.queue) {
 		m.dropRole()
 	}
 }
@@ -289,14 +317,14 @@ func (m *Member) Continue() {
 func (m *Member) dropRole() {
 	m.leader, m.learner, m.incoming = nil, nil, nil
 	clear(m.owners)
-	s := m.nextRole
-	m.nextRole = nil
+	s := m.reconfig.nextRole
+	m.reconfig.nextRole = nil
 	m.prepareElection()
 	if s == nil {
 		m.scheduleElection()
 		return
 	}
-	m.electionDelay = 0
+	m.electionTimer.delay = 0
 	m.el.Designate(s.leader, s.zxid)
 	m.startRole(&election.Decision{State: m.el.State(), Vote: m.el.Vote()})
 }
@@ -310,7 +338,8 @@ func (m *Member) serveLearner(d *zab.Delivery) {
 	if err := m.serveRequest(owner, d); err != nil {
 		// The packet is invalid. Without an answer, the learner's client would wait forever, so
 		// close the link.
-		m.drops = append(m.drops, zab.Drop{ID: d.From, Err: fmt.Errorf("%v from server %d: %w", d.Packet.Type, d.From, err)})
+		err = fmt.Errorf("%v from server %d: %w", d.Packet.Type, d.From, err)
+		m.nextReady.drops = append(m.nextReady.drops, zab.Drop{ID: d.From, Err: err})
 		m.leader.LinkDown(d.From)
 	}
 }

@@ -8,7 +8,15 @@ import (
 	"zebu/znode"
 )
 
-// committedReconfig is a committed reconfiguration.
+// reconfigState is what a member keeps until a change of the configuration is complete.
+type reconfigState struct {
+	fromLeader *quorum.Config     // received with NEWLEADER
+	toActivate *committedReconfig // has been applied; Continue activates it
+	nextRole   *committedReconfig // decides the next role without an election; usually nil
+	mustResign bool               // the role ends when the last Ready has been carried out
+}
+
+// committedReconfig is a committed configuration with its designated leader.
 type committedReconfig struct {
 	config *quorum.Config
 	leader proto.ServerID
@@ -77,7 +85,7 @@ func (m *Member) newestConfig() *quorum.Config {
 // another leader, the current role ends, and the next one starts without an election
 // (docs/protocol/reconfiguration.md#commit).
 func (m *Member) activate(a committedReconfig) {
-	m.committed, m.newConfig = a.config, a.config
+	m.committed, m.nextReady.config = a.config, a.config
 	if m.lastSeen != nil && m.lastSeen.Version <= a.config.Version {
 		m.lastSeen = nil
 	}
@@ -89,16 +97,16 @@ func (m *Member) activate(a committedReconfig) {
 	observer := member != nil && member.Observer
 	switch {
 	case m.leader != nil && a.leader != m.o.ID:
-		m.nextRole = &a // see resignIfReplaced
+		m.reconfig.nextRole = &a // see resignIfReplaced
 	case m.learner != nil && (a.leader != m.leaderID || observer != (m.el.State() == proto.Observing)):
-		m.nextRole, m.leaving = &a, true
+		m.reconfig.nextRole, m.reconfig.mustResign = &a, true
 	}
 }
 
 // resign ends a role that a configuration has taken away. It does not run at once, because the end
 // of the role changes memory that the last Ready still refers to.
 func (m *Member) resign() {
-	m.leaving = false
+	m.reconfig.mustResign = false
 	if m.leader != nil {
 		m.leader.Resign()
 	} else if m.learner != nil {
@@ -110,7 +118,8 @@ func (m *Member) resign() {
 // learners close their links, which they do when they have handled the commit. A learner that
 // missed the commit would start an election, and the new leader would wait for it until initLimit.
 func (m *Member) resignIfReplaced() {
-	if s := m.nextRole; s != nil && s.resignAt != 0 && (len(m.owners) == 0 || m.now() >= s.resignAt) {
+	s := m.reconfig.nextRole
+	if s != nil && s.resignAt != 0 && (len(m.owners) == 0 || m.now() >= s.resignAt) {
 		m.leader.Resign()
 	}
 }
