@@ -40,7 +40,7 @@ func (s *Store) Apply(z proto.Zxid, record []byte) (Result, error) {
 		return Result{}, fmt.Errorf("apply %v: %w", z, err)
 	}
 	s.meta.Applied = z
-	s.seal()
+	s.closeBatchIfFull()
 	result.Revision = s.meta.Revision
 	return result, nil
 }
@@ -65,18 +65,18 @@ func (s *Store) apply(z proto.Zxid, r Record) (Result, error) {
 		response, err := s.authority.Apply(z, r.Request)
 		return Result{Response: response, Err: err}, nil
 	}
-	over := s.exceeds(cost)
+	overQuota := s.exceeds(cost)
 	w := s.writer()
 	defer w.close()
-	response, outcome := s.execute(w, r.Request)
+	response, clientErr := s.execute(w, r.Request)
 	if w.failure != nil {
 		return Result{}, w.failure
 	}
-	if outcome != nil {
-		return Result{Err: outcome}, nil
+	if clientErr != nil {
+		return Result{Err: clientErr}, nil
 	}
 	result := Result{Response: response, Events: w.events}
-	if over {
+	if overQuota {
 		result.Response, result.Err = nil, ErrNoSpace // the write has taken effect nevertheless
 	}
 	return result, nil

@@ -8,9 +8,9 @@ import (
 
 const minute proto.Millis = 60 * 1000
 
-// drive calls Tick when it is due, while the revision grows by one a minute. It returns the minute
-// and the revision of each compaction. Proposals in the minutes up to lost are lost.
-func drive(a *AutoCompact, minutes proto.Millis, lost proto.Millis) (list [][2]int64) {
+// runAutoCompact calls Tick when it is due, while the revision grows by one a minute. It returns
+// the minute and the revision of each compaction. Proposals in the minutes up to lost are lost.
+func runAutoCompact(a *AutoCompact, minutes proto.Millis, lost proto.Millis) (list [][2]int64) {
 	compacted := int64(-1)
 	for a.Next() <= minutes*minute {
 		now := a.Next()
@@ -38,7 +38,7 @@ func TestAutoCompact(t *testing.T) {
 		"by revision":      {CompactByRevision(0, 7), 20, 0, [][2]int64{{10, 4}, {15, 9}, {20, 14}}},
 		"by revision, all": {CompactByRevision(0, 1000), 20, 0, nil},
 	} {
-		got := drive(c.a, c.minutes, c.lost)
+		got := runAutoCompact(c.a, c.minutes, c.lost)
 		if len(got) != len(c.want) {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
 			continue

@@ -6,7 +6,7 @@ import (
 
 // Limits on one round of catching up.
 const (
-	maxRound          = 512      // watches
+	maxRoundWatches   = 512      // watches
 	maxRoundRevisions = 1000     // revisions
 	maxRoundWork      = 64 << 10 // revisions times watches, because nothing else is done meanwhile
 	maxRoundBytes     = 4 << 20  // of values
@@ -35,10 +35,10 @@ func (h *Hub) StartCatchUp(s *Store) ([]Delivery, *CatchUp, error) {
 	left := h.lagging[:0]
 	taken := 0
 	for _, w := range h.lagging {
-		if w.gone {
+		if w.removed {
 			continue
 		}
-		if w.stream.blocked || taken >= maxRound {
+		if w.stream.blocked || taken >= maxRoundWatches {
 			left = append(left, w)
 			continue
 		}
@@ -76,13 +76,13 @@ func (c *CatchUp) Read(view View) (err error) {
 	if c.history, c.to, err = readHistory(view, c.from, c.to, maxRoundBytes); err != nil {
 		return err
 	}
-	chain := chainAfter(c.from - 1)
+	gaps := newGapChecker(c.from - 1)
 	for _, changes := range c.history {
-		if err := chain.add(Revision{Main: changes.Revision}); err != nil {
+		if err := gaps.add(Revision{Main: changes.Revision}); err != nil {
 			return err
 		}
 	}
-	return chain.end(c.to)
+	return gaps.end(c.to)
 }
 
 // FinishCatchUp delivers the history to the watches of a round. They are synced if nothing has been
@@ -93,7 +93,7 @@ func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]Delivery, error) {
 	prev := prevCache{previous: s}
 	for _, w := range c.watchers {
 		// If there was a compaction since, the history may have gaps.
-		if w.gone || w.stream.blocked || w.next > c.to || w.next < s.meta.Scheduled {
+		if w.removed || w.stream.blocked || w.next > c.to || w.next < s.meta.Scheduled {
 			continue
 		}
 		d, err := w.replay(c.history, c.to, h.revision, &prev)
@@ -109,8 +109,8 @@ func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]Delivery, error) {
 	return out, nil
 }
 
-// rotate removes watches that are gone or synced from the lagging ones. It moves the remaining
-// watches of the round behind the others.
+// rotate removes watches that have ended or are synced from the lagging ones. It moves the
+// remaining watches of the round behind the others.
 func (h *Hub) rotate(c *CatchUp) {
 	served := make(map[*watcher]bool, len(c.watchers))
 	for _, w := range c.watchers {
@@ -119,7 +119,7 @@ func (h *Hub) rotate(c *CatchUp) {
 	var first, last []*watcher
 	for _, w := range h.lagging {
 		switch {
-		case w.gone || w.place >= 0:
+		case w.removed || w.syncedIndex >= 0:
 		case served[w]:
 			last = append(last, w)
 		default:
@@ -138,13 +138,13 @@ func (w *watcher) replay(history []Changes, to, current int64, prev *prevCache) 
 			continue
 		}
 		for _, e := range c.Events {
-			if w.on.keys.contains(string(e.Kv.Key)) {
+			if w.group.keys.contains(string(e.Kv.Key)) {
 				events = append(events, e)
 			}
 		}
 	}
 	w.next = to + 1
-	events, err := prev.selectEvents(w.class, events)
+	events, err := prev.selectEvents(w.options, events)
 	if err != nil || len(events) == 0 {
 		return nil, err
 	}

@@ -4,9 +4,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// maxDrops limits how many superseded changes one step of compaction deletes. They go into one
-// write of the storage, and a single key may have any number of them.
-const maxDrops = 1024
+// maxCompactDeletes limits how many superseded changes one step of compaction deletes. They go into
+// one write of the storage, and a single key may have any number of them.
+const maxCompactDeletes = 1024
 
 // applyCompact makes all revisions below the given one unreadable at once. CompactStep deletes the
 // changes that cannot be read any more.
@@ -33,33 +33,33 @@ func (s *Store) CompactStep(n int) bool {
 	if !s.Compacting() {
 		return false
 	}
-	var gone []string
+	var emptyKeys []string
 	next := ""
-	drops := maxDrops
+	drops := maxCompactDeletes
 	s.index.keys.Ascend(s.cursor, func(key string, e *entry) bool {
 		if n == 0 || drops == 0 {
 			next = key
 			return false
 		}
 		n--
-		var whole bool
-		if drops, whole = e.compact(s.meta.Scheduled, drops, s.drop); !whole {
+		var done bool
+		if drops, done = e.compact(s.meta.Scheduled, drops, s.drop); !done {
 			next = key
 			return false
 		}
 		if e.empty() {
-			gone = append(gone, key)
+			emptyKeys = append(emptyKeys, key)
 		}
 		return true
 	})
-	for _, key := range gone {
+	for _, key := range emptyKeys {
 		s.index.remove(key)
 	}
 	s.cursor = next
 	if next == "" {
 		s.meta.Finished = s.meta.Scheduled
 	}
-	s.seal()
+	s.closeBatchIfFull()
 	return s.Compacting()
 }
 

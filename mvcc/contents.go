@@ -24,7 +24,7 @@ func ReadContents(v View, c Contents) (Meta, error) {
 	if err != nil {
 		return Meta{}, err
 	}
-	chain := chainAfter(meta.Scheduled)
+	gaps := newGapChecker(meta.Scheduled)
 	for _, step := range []struct {
 		prefix byte
 		visit  func(key, value []byte) error
@@ -44,7 +44,7 @@ func ReadContents(v View, c Contents) (Meta, error) {
 			case r.Main > meta.Revision:
 				return nil // of a batch that is being committed in parts
 			}
-			if err := chain.add(r); err != nil {
+			if err := gaps.add(r); err != nil {
 				return err
 			}
 			return c.Change(key[1:], value)
@@ -62,7 +62,7 @@ func ReadContents(v View, c Contents) (Meta, error) {
 			return Meta{}, err
 		}
 	}
-	return meta, chain.end(meta.Revision)
+	return meta, gaps.end(meta.Revision)
 }
 
 // Filler fills an empty storage with batches of records from another format. [Filler.Finish] adds
@@ -84,7 +84,7 @@ func NewFiller(commit func(*Batch) error) *Filler {
 // add adds a record and keeps it.
 func (f *Filler) add(op Op) error {
 	f.batch.Ops = append(f.batch.Ops, op)
-	if f.size += len(op.Key) + len(op.Value); f.size < imageBatch && len(f.batch.Ops) < maxRepeated {
+	if f.size += len(op.Key) + len(op.Value); f.size < imageBatch && len(f.batch.Ops) < maxAtomicOps {
 		return nil
 	}
 	b := f.batch

@@ -23,7 +23,7 @@ func TestContents(t *testing.T) {
 		t.Fatal(meta, err)
 	}
 	if found, _ := to.View().Get(MetaKey(), func([]byte) error { return nil }); found {
-		t.Error("a state before the end")
+		t.Error("the meta record exists before Finish")
 	}
 	if err := filler.Finish(meta); err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func TestContents(t *testing.T) {
 	from.Commit(&Batch{Ops: []Op{{Key: appendChangeKey(nil, cut, false), Delete: true}}})
 	var want bytes.Buffer
 	if err := WriteImage(&want, from.View()); err != nil || !bytes.Equal(got.Bytes(), want.Bytes()) {
-		t.Error("it is another state", err)
+		t.Error("the copy differs", err)
 	}
 }
 

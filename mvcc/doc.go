@@ -14,7 +14,7 @@
 //
 // Writes. For each committed transaction of type [TxnType], the server holds the lock of its state
 // and calls [Store.Apply], then [Hub.Publish] with the result. Then it answers the client. For
-// other transactions it calls [Store.Advance]. After the transactions of a turn, it calls
+// other transactions it calls [Store.Advance]. After a batch of transactions, it calls
 // [Store.Take]. Another goroutine commits the batch, and the server then calls [Store.Stored],
 // again with the lock held. So neither the log nor Apply waits for the storage.
 //

@@ -109,7 +109,7 @@ func (h *Hashing) Finish() (Hash, error) {
 			return ErrDamaged
 		}
 		last = r
-		if h.counts(r) {
+		if h.includes(r) {
 			add(key, value)
 		}
 		return nil
@@ -119,7 +119,7 @@ func (h *Hashing) Finish() (Hash, error) {
 	}
 	for _, p := range h.pending {
 		tombstone := p.kv.CreateRevision == 0
-		if p.r.Main < last.Main || p.r.Main == last.Main && p.r.Sub <= last.Sub || !h.counts(p.r) {
+		if p.r.Main < last.Main || p.r.Main == last.Main && p.r.Sub <= last.Sub || !h.includes(p.r) {
 			continue
 		}
 		kv := *p.kv
@@ -136,7 +136,7 @@ func (h *Hashing) Finish() (Hash, error) {
 	return h.result, nil
 }
 
-func (h *Hashing) counts(r Revision) bool {
+func (h *Hashing) includes(r Revision) bool {
 	switch {
 	case r.Main > h.result.HashRevision:
 		return false

@@ -51,15 +51,15 @@ type Previous interface {
 // catches up with the history ([Hub.StartCatchUp]). Each watch gets every revision once, in order
 // and whole. Like the Store, a Hub has no lock.
 type Hub struct {
-	revision int64
-	streams  map[StreamID]*stream
-	single   map[string]*watcherGroup
-	ranges   intervals
-	lagging  []*watcher // in the order in which they are served
-	recent   []Changes  // the last revisions, for watches that lag a little
-	sizes    []int      // of the entries in recent, in bytes
-	kept     int        // sum of sizes
-	watches  int
+	revision    int64
+	streams     map[StreamID]*stream
+	single      map[string]*watcherGroup
+	ranges      intervals
+	lagging     []*watcher // in the order in which they are served
+	recent      []Changes  // the last revisions, for watches that lag a little
+	recentSizes []int      // of the entries in recent, in bytes
+	recentBytes int        // sum of recentSizes
+	watches     int
 }
 
 // stream contains the watches of a client's stream.
@@ -74,15 +74,15 @@ type stream struct {
 type watcher struct {
 	stream        *stream
 	id            int64
-	on            *watcherGroup
-	class         watchOptions
-	place         int   // index in on.synced[class], -1 if it lags
+	group         *watcherGroup
+	options       watchOptions
+	syncedIndex   int   // index in group.synced[options], -1 if it lags
 	start         int64 // first revision that the client has requested, 0 if none
 	next          int64 // first revision to deliver, if it lags or starts in the future
 	sentSinceTick bool  // has had a delivery since the last progress tick
 	progress      bool
 	fragment      bool
-	gone          bool
+	removed       bool
 }
 
 // watchOptions distinguishes watches of the same keys: by their filters, and by whether they need
@@ -93,7 +93,7 @@ const (
 	noPut watchOptions = 1 << iota
 	noDelete
 	withPrev
-	classes = 1 << iota
+	numWatchOptions = 1 << iota
 )
 
 // wants reports whether watches with these options get an event.
@@ -107,7 +107,7 @@ func (c watchOptions) wants(e *mvccpb.Event) bool {
 // watcherGroup contains all watches of the same keys.
 type watcherGroup struct {
 	keys    interval
-	synced  [classes][]*watcher
+	synced  [numWatchOptions][]*watcher
 	watches int             // including lagging ones
 	events  []*mvccpb.Event // of the revision being published
 }
@@ -123,7 +123,7 @@ func (h *Hub) Watches() int { return h.watches }
 // Lagging returns the number of watches that are not synced.
 func (h *Hub) Lagging() (n int) {
 	for _, w := range h.lagging {
-		if !w.gone {
+		if !w.removed {
 			n++
 		}
 	}
@@ -154,7 +154,7 @@ func (h *Hub) Create(id StreamID, r *pb.WatchCreateRequest) Delivery {
 		refused.Reason = reasonDuplicate
 		return refused
 	}
-	w := &watcher{stream: s, id: r.WatchId, start: r.StartRevision, next: r.StartRevision, progress: r.ProgressNotify, fragment: r.Fragment, place: -1}
+	w := &watcher{stream: s, id: r.WatchId, start: r.StartRevision, next: r.StartRevision, progress: r.ProgressNotify, fragment: r.Fragment, syncedIndex: -1}
 	if w.id == 0 {
 		for s.watches[s.next] != nil {
 			s.next++
@@ -165,17 +165,17 @@ func (h *Hub) Create(id StreamID, r *pb.WatchCreateRequest) Delivery {
 	for _, f := range r.Filters {
 		switch f {
 		case pb.WatchCreateRequest_NOPUT:
-			w.class |= noPut
+			w.options |= noPut
 		case pb.WatchCreateRequest_NODELETE:
-			w.class |= noDelete
+			w.options |= noDelete
 		}
 	}
 	if r.PrevKv {
-		w.class |= withPrev
+		w.options |= withPrev
 	}
 	s.watches[w.id] = w
 	h.watches++
-	h.join(w, keys)
+	h.addToGroup(w, keys)
 	if w.next == 0 || w.next > h.revision {
 		w.sync()
 	} else {
@@ -184,38 +184,38 @@ func (h *Hub) Create(id StreamID, r *pb.WatchCreateRequest) Delivery {
 	return Delivery{Stream: id, Watch: w.id, Revision: h.revision, Created: true}
 }
 
-// join adds a watch to the group for the given keys, and creates the group if necessary.
-func (h *Hub) join(w *watcher, keys interval) {
-	on := h.single[keys.key]
+// addToGroup adds a watch to the group for the given keys, and creates the group if necessary.
+func (h *Hub) addToGroup(w *watcher, keys interval) {
+	group := h.single[keys.key]
 	if !keys.single {
-		on = h.ranges.find(keys)
+		group = h.ranges.find(keys)
 	}
-	if on == nil {
-		on = &watcherGroup{keys: keys}
+	if group == nil {
+		group = &watcherGroup{keys: keys}
 		if keys.single {
-			h.single[keys.key] = on
+			h.single[keys.key] = group
 		} else {
-			h.ranges.insert(on)
+			h.ranges.insert(group)
 		}
 	}
-	on.watches++
-	w.on = on
+	group.watches++
+	w.group = group
 }
 
 func (w *watcher) sync() {
-	list := &w.on.synced[w.class]
-	w.place = len(*list)
+	list := &w.group.synced[w.options]
+	w.syncedIndex = len(*list)
 	*list = append(*list, w)
 }
 
 func (w *watcher) unsync() {
-	list := w.on.synced[w.class]
+	list := w.group.synced[w.options]
 	last := len(list) - 1
-	list[w.place] = list[last]
-	list[w.place].place = w.place
+	list[w.syncedIndex] = list[last]
+	list[w.syncedIndex].syncedIndex = w.syncedIndex
 	list[last] = nil
-	w.on.synced[w.class] = list[:last]
-	w.place = -1
+	w.group.synced[w.options] = list[:last]
+	w.syncedIndex = -1
 }
 
 // markUnsynced makes a synced watch lag. It then catches up from revision next on.
@@ -237,19 +237,19 @@ func (h *Hub) Cancel(id StreamID, watch int64) []Delivery {
 
 // drop removes a watch. It may remain in h.lagging until the next round.
 func (h *Hub) drop(w *watcher) {
-	if w.place >= 0 {
+	if w.syncedIndex >= 0 {
 		w.unsync()
 	}
-	w.gone = true
+	w.removed = true
 	delete(w.stream.watches, w.id)
 	h.watches--
-	if w.on.watches--; w.on.watches > 0 {
+	if w.group.watches--; w.group.watches > 0 {
 		return
 	}
-	if w.on.keys.single {
-		delete(h.single, w.on.keys.key)
+	if w.group.keys.single {
+		delete(h.single, w.group.keys.key)
 	} else {
-		h.ranges.remove(w.on.keys)
+		h.ranges.remove(w.group.keys)
 	}
 }
 
@@ -293,10 +293,10 @@ func (h *Hub) Unblock(id StreamID) {
 // received.
 func (h *Hub) Reset(revision int64) {
 	seen := h.revision
-	h.revision, h.recent, h.sizes, h.kept = revision, nil, nil, 0
+	h.revision, h.recent, h.recentSizes, h.recentBytes = revision, nil, nil, 0
 	for _, id := range slices.Sorted(maps.Keys(h.streams)) {
 		for _, w := range h.streams[id].inOrder() {
-			if w.place >= 0 {
+			if w.syncedIndex >= 0 {
 				h.markUnsynced(w, seen+1)
 			}
 		}
@@ -312,16 +312,16 @@ func (h *Hub) Progress(id StreamID) []Delivery {
 		return nil
 	}
 	for _, w := range s.watches {
-		if !h.uptodate(w) {
+		if !h.upToDate(w) {
 			return nil
 		}
 	}
 	return []Delivery{{Stream: id, Watch: NoWatch, Revision: h.revision}}
 }
 
-// uptodate reports whether a watch has started and has received everything up to the current
+// upToDate reports whether a watch has started and has received everything up to the current
 // revision.
-func (h *Hub) uptodate(w *watcher) bool { return w.place >= 0 && w.start <= h.revision }
+func (h *Hub) upToDate(w *watcher) bool { return w.syncedIndex >= 0 && w.start <= h.revision }
 
 // ProgressTick must be called once per interval. It returns a progress message for each watch that
 // has requested them and has had no delivery since the last call.
@@ -329,7 +329,7 @@ func (h *Hub) ProgressTick() (out []Delivery) {
 	for _, id := range slices.Sorted(maps.Keys(h.streams)) {
 		s := h.streams[id]
 		for _, w := range s.inOrder() {
-			if w.progress && !w.sentSinceTick && !s.blocked && h.uptodate(w) {
+			if w.progress && !w.sentSinceTick && !s.blocked && h.upToDate(w) {
 				out = append(out, Delivery{Stream: id, Watch: w.id, Revision: h.revision})
 			}
 			w.sentSinceTick = false

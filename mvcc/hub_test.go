@@ -18,24 +18,24 @@ import (
 
 // watchModel drives a Store and a Hub at random. It records what each watch must have received.
 type watchModel struct {
-	t       *testing.T
-	g       *rand.Rand
-	mem     *Memory
-	store   *Store
-	hub     *Hub
-	zxid    proto.Zxid
-	flights []*Batch
-	history []*mvccpb.Event // all events so far, with their previous values
-	before  map[string]*mvccpb.KeyValue
-	watches map[[2]int64]*watchedModel
-	job     *CatchUp
-	view    View
-	blocked map[StreamID]bool
-	seen    map[string]int // how often each situation has occurred
+	t           *testing.T
+	g           *rand.Rand
+	mem         *Memory
+	store       *Store
+	hub         *Hub
+	zxid        proto.Zxid
+	uncommitted []*Batch
+	history     []*mvccpb.Event // all events so far, with their previous values
+	before      map[string]*mvccpb.KeyValue
+	watches     map[[2]int64]*clientWatch
+	job         *CatchUp
+	view        View
+	blocked     map[StreamID]bool
+	seen        map[string]int // how often each situation has occurred
 }
 
-// watchedModel is a watch as its client sees it.
-type watchedModel struct {
+// clientWatch is a watch as its client sees it.
+type clientWatch struct {
 	request *pb.WatchCreateRequest
 	from    int64 // first revision that it must receive
 	got     []*mvccpb.Event
@@ -45,7 +45,7 @@ type watchedModel struct {
 func newWatchModel(t *testing.T, seed uint64) *watchModel {
 	m := &watchModel{
 		t: t, g: rand.New(rand.NewPCG(seed, 1)), mem: &Memory{}, before: map[string]*mvccpb.KeyValue{},
-		watches: map[[2]int64]*watchedModel{}, blocked: map[StreamID]bool{}, seen: map[string]int{},
+		watches: map[[2]int64]*clientWatch{}, blocked: map[StreamID]bool{}, seen: map[string]int{},
 	}
 	var err error
 	if m.store, err = Open(m.mem, Options{}); err != nil {
@@ -103,12 +103,12 @@ func (m *watchModel) write() {
 
 func (m *watchModel) persist() {
 	if b := m.store.Take(); b != nil {
-		m.flights = append(m.flights, b)
+		m.uncommitted = append(m.uncommitted, b)
 	}
-	for len(m.flights) > 0 && m.g.IntN(3) == 0 {
-		m.mem.Commit(m.flights[0])
-		m.store.Stored(m.flights[0])
-		m.flights = m.flights[1:]
+	for len(m.uncommitted) > 0 && m.g.IntN(3) == 0 {
+		m.mem.Commit(m.uncommitted[0])
+		m.store.Stored(m.uncommitted[0])
+		m.uncommitted = m.uncommitted[1:]
 	}
 }
 
@@ -144,7 +144,7 @@ func (m *watchModel) create(stream StreamID) {
 	if w := m.watches[id]; w != nil && !w.ended {
 		m.t.Fatalf("watch %v is there twice", id)
 	}
-	w := &watchedModel{request: r, from: r.StartRevision}
+	w := &clientWatch{request: r, from: r.StartRevision}
 	if w.from == 0 {
 		w.from = m.store.Revision() + 1
 	}
@@ -152,7 +152,7 @@ func (m *watchModel) create(stream StreamID) {
 }
 
 // expected returns what a watch must have received once it has all revisions up to upto.
-func (m *watchModel) expected(w *watchedModel, upto int64) (list []*mvccpb.Event) {
+func (m *watchModel) expected(w *clientWatch, upto int64) (list []*mvccpb.Event) {
 	keys := makeInterval(w.request.Key, w.request.RangeEnd)
 	for _, e := range m.history {
 		rev := e.Kv.ModRevision
@@ -202,7 +202,7 @@ func (m *watchModel) deliver(out []Delivery) {
 	}
 }
 
-func (m *watchModel) checkDelivery(w *watchedModel, d Delivery) {
+func (m *watchModel) checkDelivery(w *clientWatch, d Delivery) {
 	m.t.Helper()
 	if n := len(w.got); n > 0 && w.got[n-1].Kv.ModRevision >= d.Events[0].Kv.ModRevision {
 		m.t.Fatalf("revision %d again, or torn: %+v", w.got[n-1].Kv.ModRevision, d)
@@ -230,7 +230,7 @@ func (m *watchModel) find(e *mvccpb.Event) int {
 }
 
 // checkProgress checks that a watch has received everything up to a revision, and nothing else.
-func (m *watchModel) checkProgress(w *watchedModel, rev int64) {
+func (m *watchModel) checkProgress(w *clientWatch, rev int64) {
 	m.t.Helper()
 	want := m.expected(w, rev)
 	if len(want) != len(w.got) {
@@ -362,7 +362,7 @@ func TestWatchModel(t *testing.T) {
 		"refused: " + reasonDuplicate, "refused: " + reasonEmpty,
 	} {
 		if seen[what] == 0 {
-			t.Errorf("never came up: %s", what)
+			t.Errorf("never occurred: %s", what)
 		}
 	}
 }
@@ -380,7 +380,7 @@ func TestWatchLongHistory(t *testing.T) {
 	if d.Watch != 0 || d.Revision != m.store.Revision() {
 		t.Fatalf("%+v", d)
 	}
-	w := &watchedModel{request: &pb.WatchCreateRequest{Key: []byte("k")}, from: 2}
+	w := &clientWatch{request: &pb.WatchCreateRequest{Key: []byte("k")}, from: 2}
 	m.watches[[2]int64{1, 0}] = w
 	rounds := 0
 	for ; m.hub.Lagging() > 0; rounds++ {
@@ -392,9 +392,9 @@ func TestWatchLongHistory(t *testing.T) {
 	}
 }
 
-// TestWatchShares checks that watches of the same keys share one slice of events, which is then
-// encoded only once.
-func TestWatchShares(t *testing.T) {
+// TestWatchesShareEvents checks that watches of the same keys share one slice of events, which is
+// then encoded only once.
+func TestWatchesShareEvents(t *testing.T) {
 	h := NewHub(1)
 	for s := range StreamID(3) {
 		h.Create(s, &pb.WatchCreateRequest{Key: []byte("a"), RangeEnd: []byte("b")})
@@ -405,16 +405,16 @@ func TestWatchShares(t *testing.T) {
 	}
 }
 
-type failing struct{}
+type failingPrevious struct{}
 
 var errDisk = errors.New("disk")
 
-func (failing) PrevKV([]byte, int64) (*mvccpb.KeyValue, error) { return nil, errDisk }
+func (failingPrevious) PrevKV([]byte, int64) (*mvccpb.KeyValue, error) { return nil, errDisk }
 
 func TestWatchStorageFails(t *testing.T) {
 	h := NewHub(1)
 	h.Create(1, &pb.WatchCreateRequest{Key: []byte("a"), PrevKv: true})
-	_, err := h.Publish(2, []*mvccpb.Event{{Type: mvccpb.DELETE, Kv: &mvccpb.KeyValue{Key: []byte("a"), ModRevision: 2}}}, failing{})
+	_, err := h.Publish(2, []*mvccpb.Event{{Type: mvccpb.DELETE, Kv: &mvccpb.KeyValue{Key: []byte("a"), ModRevision: 2}}}, failingPrevious{})
 	if !errors.Is(err, errDisk) {
 		t.Fatal(err)
 	}
@@ -423,7 +423,7 @@ func TestWatchStorageFails(t *testing.T) {
 func TestIntervals(t *testing.T) {
 	g := rand.New(rand.NewPCG(5, 6))
 	var tree intervals
-	there := map[interval]*watcherGroup{}
+	want := map[interval]*watcherGroup{}
 	random := func() interval {
 		b := func() []byte { return []byte{byte('a' + g.IntN(8)), byte('a' + g.IntN(3))} }
 		if g.IntN(5) == 0 {
@@ -433,22 +433,22 @@ func TestIntervals(t *testing.T) {
 	}
 	for range 20000 {
 		r := random()
-		if got := tree.find(r); got != there[r] {
+		if got := tree.find(r); got != want[r] {
 			t.Fatalf("find %v", r)
 		}
-		if there[r] != nil {
+		if want[r] != nil {
 			tree.remove(r)
-			delete(there, r)
+			delete(want, r)
 		} else {
-			there[r] = &watcherGroup{keys: r}
-			tree.insert(there[r])
+			want[r] = &watcherGroup{keys: r}
+			tree.insert(want[r])
 		}
 		key := string([]byte{byte('a' + g.IntN(8)), byte('a' + g.IntN(3))})
 		hit := map[*watcherGroup]bool{}
-		tree.stab(key, func(on *watcherGroup) { hit[on] = true })
-		for r, on := range there {
-			if r.contains(key) != hit[on] {
-				t.Fatalf("%q in %v: %v", key, r, hit[on])
+		tree.stab(key, func(group *watcherGroup) { hit[group] = true })
+		for r, group := range want {
+			if r.contains(key) != hit[group] {
+				t.Fatalf("%q in %v: %v", key, r, hit[group])
 			}
 		}
 	}
@@ -500,7 +500,7 @@ func BenchmarkPublish(b *testing.B) {
 // TestWatchLargeHistory catches up with large values. The amount read at once must be limited, and
 // nothing may be missing.
 func TestWatchLargeHistory(t *testing.T) {
-	s := newSpace(t, Options{})
+	s := newTestStore(t, Options{})
 	value := strings.Repeat("v", 1<<20)
 	const n = 3 * maxRoundBytes >> 20
 	for range n {
@@ -531,7 +531,7 @@ func TestWatchLargeHistory(t *testing.T) {
 				}
 			}
 			if d.Bytes < len(d.Events)<<20 {
-				t.Errorf("%d events are said to have %d bytes", len(d.Events), d.Bytes)
+				t.Errorf("%d events, but Bytes is %d", len(d.Events), d.Bytes)
 			}
 		}
 	}
@@ -543,7 +543,7 @@ func TestWatchLargeHistory(t *testing.T) {
 // TestGapsAreDetected removes a change from the storage. No watch may get a history without it, and
 // no server a copy without it.
 func TestGapsAreDetected(t *testing.T) {
-	s := newSpace(t, Options{})
+	s := newTestStore(t, Options{})
 	for i := range 20 {
 		s.do(put(fmt.Sprint(i), "v", 0), nil)
 	}
@@ -552,17 +552,17 @@ func TestGapsAreDetected(t *testing.T) {
 	}
 	s.store()
 	for rev := int64(6); rev <= s.Revision(); rev++ {
-		holed := s.mem.Copy()
-		if _, ok := holed.records.Delete(string(appendChangeKey(nil, Revision{Main: rev}, false))); !ok {
+		withGap := s.mem.Copy()
+		if _, ok := withGap.records.Delete(string(appendChangeKey(nil, Revision{Main: rev}, false))); !ok {
 			t.Fatal(rev)
 		}
 		for _, whole := range []bool{true, false} {
 			view := s.mem.View()
 			if !whole {
-				view = holed.View()
+				view = withGap.View()
 			}
 			job := &CatchUp{from: 5, to: s.Revision()}
-			_, contents := ReadContents(view, nothing{})
+			_, contents := ReadContents(view, nopContents{})
 			for what, err := range map[string]error{"history": job.Read(view), "image": WriteImage(io.Discard, view), "contents": contents} {
 				if whole != (err == nil) || err != nil && !errors.Is(err, ErrDamaged) {
 					t.Errorf("%s without revision %d (%t): %v", what, rev, !whole, err)
@@ -572,10 +572,10 @@ func TestGapsAreDetected(t *testing.T) {
 	}
 }
 
-// nothing ignores the contents of a state.
-type nothing struct{}
+// nopContents ignores the contents of a state.
+type nopContents struct{}
 
-func (nothing) Change(_, _ []byte) error      { return nil }
-func (nothing) Lease(Lease) error             { return nil }
-func (nothing) Alarm(*pb.AlarmMember) error   { return nil }
-func (nothing) Auth(_ string, _ []byte) error { return nil }
+func (nopContents) Change(_, _ []byte) error      { return nil }
+func (nopContents) Lease(Lease) error             { return nil }
+func (nopContents) Alarm(*pb.AlarmMember) error   { return nil }
+func (nopContents) Auth(_ string, _ []byte) error { return nil }

@@ -67,7 +67,7 @@ func TestImage(t *testing.T) {
 			t.Errorf("cut at %d: %v", i, err)
 		}
 		if found, _ := mem.View().Get(MetaKey(), func([]byte) error { return nil }); found {
-			t.Errorf("cut at %d: taken for a state", i)
+			t.Errorf("cut at %d: the meta record was written", i)
 		}
 	}
 	if _, err := ReadImage(bytes.NewReader(image), func(*Batch) error { return errDisk }); !errors.Is(err, errDisk) {

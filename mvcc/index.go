@@ -96,7 +96,7 @@ func (e *entry) end(v version) {
 //
 // The newest version at or before rev stays. A deletion exactly at rev stays too, so that a watch
 // that starts at rev sees it, as in etcd since 3.5.16.
-func (e *entry) compact(rev int64, limit int, drop func(v version, tombstone bool)) (left int, whole bool) {
+func (e *entry) compact(rev int64, limit int, drop func(v version, tombstone bool)) (left int, done bool) {
 	for len(e.past) > 0 && e.past[0].versions[len(e.past[0].versions)-1].main < rev {
 		g := &e.past[0]
 		n := min(limit, len(g.versions))

@@ -13,7 +13,7 @@ type intervals struct {
 }
 
 type intervalNode struct {
-	on          *watcherGroup
+	group       *watcherGroup
 	priority    uint32
 	last        bound // the greatest end in this subtree
 	left, right *intervalNode
@@ -46,7 +46,7 @@ func (r interval) compare(o interval) int {
 }
 
 func (n *intervalNode) update() {
-	n.last = n.on.keys.bound()
+	n.last = n.group.keys.bound()
 	for _, child := range []*intervalNode{n.left, n.right} {
 		if child != nil && child.last.compare(n.last) > 0 {
 			n.last = child.last
@@ -57,9 +57,9 @@ func (n *intervalNode) update() {
 // find returns the group for exactly these keys, or nil if there is none.
 func (t *intervals) find(r interval) *watcherGroup {
 	for n := t.root; n != nil; {
-		switch c := r.compare(n.on.keys); {
+		switch c := r.compare(n.group.keys); {
 		case c == 0:
-			return n.on
+			return n.group
 		case c < 0:
 			n = n.left
 		default:
@@ -70,12 +70,12 @@ func (t *intervals) find(r interval) *watcherGroup {
 }
 
 // insert adds a group. There must be none for the same keys yet.
-func (t *intervals) insert(on *watcherGroup) {
+func (t *intervals) insert(group *watcherGroup) {
 	h := fnv.New32a()
-	for _, s := range []string{on.keys.key, "\x00", on.keys.end} {
+	for _, s := range []string{group.keys.key, "\x00", group.keys.end} {
 		h.Write([]byte(s)) // cannot fail
 	}
-	t.root = t.root.insert(&intervalNode{on: on, priority: h.Sum32()})
+	t.root = t.root.insert(&intervalNode{group: group, priority: h.Sum32()})
 }
 
 func (n *intervalNode) insert(x *intervalNode) *intervalNode {
@@ -84,10 +84,10 @@ func (n *intervalNode) insert(x *intervalNode) *intervalNode {
 		x.update()
 		return x
 	case x.priority > n.priority:
-		x.left, x.right = n.split(x.on.keys)
+		x.left, x.right = n.split(x.group.keys)
 		x.update()
 		return x
-	case x.on.keys.compare(n.on.keys) < 0:
+	case x.group.keys.compare(n.group.keys) < 0:
 		n.left = n.left.insert(x)
 	default:
 		n.right = n.right.insert(x)
@@ -97,14 +97,14 @@ func (n *intervalNode) insert(x *intervalNode) *intervalNode {
 }
 
 // split splits a subtree into the ranges before at and those from at on.
-func (n *intervalNode) split(at interval) (before, behind *intervalNode) {
+func (n *intervalNode) split(at interval) (before, after *intervalNode) {
 	if n == nil {
 		return nil, nil
 	}
-	if n.on.keys.compare(at) < 0 {
-		n.right, behind = n.right.split(at)
+	if n.group.keys.compare(at) < 0 {
+		n.right, after = n.right.split(at)
 		n.update()
-		return n, behind
+		return n, after
 	}
 	before, n.left = n.left.split(at)
 	n.update()
@@ -118,7 +118,7 @@ func (n *intervalNode) remove(r interval) *intervalNode {
 	if n == nil {
 		return nil
 	}
-	switch c := r.compare(n.on.keys); {
+	switch c := r.compare(n.group.keys); {
 	case c == 0:
 		return merge(n.left, n.right)
 	case c < 0:
@@ -154,11 +154,11 @@ func (n *intervalNode) stab(key string, f func(*watcherGroup)) {
 		return
 	}
 	n.left.stab(key, f)
-	if n.on.keys.key > key {
+	if n.group.keys.key > key {
 		return
 	}
-	if n.on.keys.bound().includes(key) {
-		f(n.on)
+	if n.group.keys.bound().includes(key) {
+		f(n.group)
 	}
 	n.right.stab(key, f)
 }

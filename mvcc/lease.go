@@ -74,16 +74,16 @@ func (s *Store) LeaseKeys(id LeaseID) []string {
 }
 
 // CompleteGrant completes a LeaseGrant before it is proposed. If the client has not chosen an id,
-// it derives one from drawn, a random number. It also raises the TTL to minTTL, the shortest TTL in
-// seconds that this ensemble can keep.
-func (s *Store) CompleteGrant(r *pb.LeaseGrantRequest, minTTL int64, drawn uint64) {
+// it derives one from the given random number. It also raises the TTL to minTTL, the shortest TTL
+// in seconds that this ensemble can keep.
+func (s *Store) CompleteGrant(r *pb.LeaseGrantRequest, minTTL int64, random uint64) {
 	r.TTL = max(r.TTL, minTTL)
 	for r.ID == 0 {
-		id := int64(drawn &^ (1 << 63))
+		id := int64(random &^ (1 << 63))
 		if _, taken := s.leases[LeaseID(id)]; id != 0 && !taken {
 			r.ID = id
 		}
-		drawn++
+		random++
 	}
 }
 

@@ -24,9 +24,9 @@ const (
 // its epoch. It takes effect only when it is applied. A Lessor lives as long as the leadership.
 // Times are from a monotonic clock.
 type Lessor struct {
-	leases  map[LeaseID]*timedLease
-	expiry  leaseHeap
-	nextCps leaseHeap // leases to checkpoint, by time
+	leases      map[LeaseID]*timedLease
+	expiry      leaseHeap
+	checkpoints leaseHeap // leases to checkpoint, by time
 }
 
 // timedLease is a lease with its times.
@@ -35,10 +35,10 @@ type timedLease struct {
 	ttl                int64 // seconds
 	remaining          int64 // seconds at the last checkpoint, proposed or applied; 0 if none
 	clearingCheckpoint bool  // it has been proposed to clear the checkpoint
-	ends               proto.Millis
-	report             proto.Millis // when to report it as expired
-	checkpoint         proto.Millis // when to make a checkpoint
-	place              [2]int       // index in expiry and in nextCps, or -1
+	expiresAt          proto.Millis
+	reportAt           proto.Millis // when to report it as expired
+	checkpointAt       proto.Millis // when to make a checkpoint
+	heapIndex          [2]int       // index in expiry and in checkpoints, or -1
 }
 
 // NewLessor returns a Lessor for the leases of a state to which the whole log of earlier epochs has
@@ -47,29 +47,29 @@ type timedLease struct {
 // the election may have taken. The expiry times are spread, so that not all leases expire at once.
 func NewLessor(now proto.Millis, leases []Lease, extend proto.Millis) *Lessor {
 	l := &Lessor{
-		leases:  make(map[LeaseID]*timedLease, len(leases)),
-		expiry:  leaseHeap{which: 0},
-		nextCps: leaseHeap{which: 1},
+		leases:      make(map[LeaseID]*timedLease, len(leases)),
+		expiry:      leaseHeap{which: 0},
+		checkpoints: leaseHeap{which: 1},
 	}
 	perSecond := map[proto.Millis]int{}
 	later := map[proto.Millis]proto.Millis{} // where to continue if a second is full
 	for _, lease := range leases {
-		t := &timedLease{id: lease.ID, ttl: lease.TTL, remaining: lease.Remaining, place: [2]int{-1, -1}}
+		t := &timedLease{id: lease.ID, ttl: lease.TTL, remaining: lease.Remaining, heapIndex: [2]int{-1, -1}}
 		l.leases[t.id] = t
-		ends := now + extend + t.span()
-		second := ends / 1000
+		expiresAt := now + extend + t.lifetime()
+		second := expiresAt / 1000
 		for perSecond[second] >= leaseRevokeRate {
 			second = max(second+1, later[second])
 		}
-		later[ends/1000] = second
+		later[expiresAt/1000] = second
 		perSecond[second]++
-		l.setExpiry(now, t, second*1000+ends%1000)
+		l.setExpiry(now, t, second*1000+expiresAt%1000)
 	}
 	return l
 }
 
-// span returns how long a lease lives after a renewal or a change of leader.
-func (t *timedLease) span() proto.Millis {
+// lifetime returns how long a lease lives after a renewal or a change of leader.
+func (t *timedLease) lifetime() proto.Millis {
 	if t.remaining > 0 {
 		return proto.Millis(t.remaining) * 1000
 	}
@@ -77,12 +77,12 @@ func (t *timedLease) span() proto.Millis {
 }
 
 // setExpiry sets when a lease expires.
-func (l *Lessor) setExpiry(now proto.Millis, t *timedLease, ends proto.Millis) {
-	t.ends, t.report = ends, ends
+func (l *Lessor) setExpiry(now proto.Millis, t *timedLease, expiresAt proto.Millis) {
+	t.expiresAt, t.reportAt = expiresAt, expiresAt
 	l.expiry.set(t)
-	if ends-now > CheckpointInterval && t.place[1] < 0 {
-		t.checkpoint = now + CheckpointInterval
-		l.nextCps.set(t)
+	if expiresAt-now > CheckpointInterval && t.heapIndex[1] < 0 {
+		t.checkpointAt = now + CheckpointInterval
+		l.checkpoints.set(t)
 	}
 }
 
@@ -91,16 +91,16 @@ func (l *Lessor) Granted(now proto.Millis, id LeaseID, ttl int64) {
 	if l.leases[id] != nil {
 		return
 	}
-	t := &timedLease{id: id, ttl: ttl, place: [2]int{-1, -1}}
+	t := &timedLease{id: id, ttl: ttl, heapIndex: [2]int{-1, -1}}
 	l.leases[id] = t
-	l.setExpiry(now, t, now+t.span())
+	l.setExpiry(now, t, now+t.lifetime())
 }
 
 // Revoked reports that a lease has been revoked.
 func (l *Lessor) Revoked(id LeaseID) {
 	if t, ok := l.leases[id]; ok {
 		l.expiry.drop(t)
-		l.nextCps.drop(t)
+		l.checkpoints.drop(t)
 		delete(l.leases, id)
 	}
 }
@@ -115,9 +115,9 @@ func (l *Lessor) Checkpointed(now proto.Millis, id LeaseID, remaining int64) {
 	if remaining == 0 {
 		t.clearingCheckpoint = false
 	}
-	if t.span() > CheckpointInterval {
-		t.checkpoint = now + CheckpointInterval
-		l.nextCps.set(t)
+	if t.lifetime() > CheckpointInterval {
+		t.checkpointAt = now + CheckpointInterval
+		l.checkpoints.set(t)
 	}
 }
 
@@ -145,7 +145,7 @@ func (l *Lessor) Renew(now proto.Millis, id LeaseID) (int64, Renewal) {
 	switch {
 	case !ok:
 		return 0, Missing
-	case t.ends <= now:
+	case t.expiresAt <= now:
 		return 0, Expired
 	case t.clearingCheckpoint:
 		return 0, Clearing
@@ -153,7 +153,7 @@ func (l *Lessor) Renew(now proto.Millis, id LeaseID) (int64, Renewal) {
 		t.clearingCheckpoint = true
 		return 0, Unchecked
 	}
-	l.setExpiry(now, t, now+t.span())
+	l.setExpiry(now, t, now+t.lifetime())
 	return t.ttl, Renewed
 }
 
@@ -164,15 +164,15 @@ func (l *Lessor) Remaining(now proto.Millis, id LeaseID) int64 {
 	if !ok {
 		return -1
 	}
-	return int64(max(0, t.ends-now) / 1000)
+	return int64(max(0, t.expiresAt-now) / 1000)
 }
 
 // Expired returns up to limit expired leases that have not been reported within [RevokeRetry]. The
 // caller proposes to revoke them, only in the epoch of this leadership.
 func (l *Lessor) Expired(now proto.Millis, limit int) (ids []LeaseID) {
-	for len(ids) < limit && len(l.expiry.list) > 0 && l.expiry.list[0].report <= now {
+	for len(ids) < limit && len(l.expiry.list) > 0 && l.expiry.list[0].reportAt <= now {
 		t := l.expiry.list[0]
-		t.report = now + RevokeRetry
+		t.reportAt = now + RevokeRetry
 		l.expiry.set(t)
 		ids = append(ids, t.id)
 	}
@@ -182,10 +182,10 @@ func (l *Lessor) Expired(now proto.Millis, limit int) (ids []LeaseID) {
 // Checkpoints returns up to limit leases whose remaining time must be written to the log now. The
 // caller proposes that at once, so that each later renewal comes after it.
 func (l *Lessor) Checkpoints(now proto.Millis, limit int) (list []*pb.LeaseCheckpoint) {
-	for len(list) < limit && len(l.nextCps.list) > 0 && l.nextCps.list[0].checkpoint <= now {
-		t := l.nextCps.list[0]
-		l.nextCps.drop(t)
-		if left := int64((t.ends - now + 999) / 1000); t.ends > now && left < t.ttl && !t.clearingCheckpoint {
+	for len(list) < limit && len(l.checkpoints.list) > 0 && l.checkpoints.list[0].checkpointAt <= now {
+		t := l.checkpoints.list[0]
+		l.checkpoints.drop(t)
+		if left := int64((t.expiresAt - now + 999) / 1000); t.expiresAt > now && left < t.ttl && !t.clearingCheckpoint {
 			t.remaining = left
 			list = append(list, &pb.LeaseCheckpoint{ID: int64(t.id), Remaining_TTL: left})
 		}
@@ -198,10 +198,10 @@ func (l *Lessor) Checkpoints(now proto.Millis, limit int) (list []*pb.LeaseCheck
 func (l *Lessor) Next() (proto.Millis, bool) {
 	at, ok := proto.Millis(0), false
 	if len(l.expiry.list) > 0 {
-		at, ok = l.expiry.list[0].report, true
+		at, ok = l.expiry.list[0].reportAt, true
 	}
-	if len(l.nextCps.list) > 0 && (!ok || l.nextCps.list[0].checkpoint < at) {
-		at, ok = l.nextCps.list[0].checkpoint, true
+	if len(l.checkpoints.list) > 0 && (!ok || l.checkpoints.list[0].checkpointAt < at) {
+		at, ok = l.checkpoints.list[0].checkpointAt, true
 	}
 	return at, ok
 }
@@ -215,9 +215,9 @@ type leaseHeap struct {
 
 func (h *leaseHeap) time(i int) proto.Millis {
 	if h.which == 0 {
-		return h.list[i].report
+		return h.list[i].reportAt
 	}
-	return h.list[i].checkpoint
+	return h.list[i].checkpointAt
 }
 
 func (h *leaseHeap) Len() int { return len(h.list) }
@@ -232,12 +232,12 @@ func (h *leaseHeap) Less(i, j int) bool {
 
 func (h *leaseHeap) Swap(i, j int) {
 	h.list[i], h.list[j] = h.list[j], h.list[i]
-	h.list[i].place[h.which], h.list[j].place[h.which] = i, j
+	h.list[i].heapIndex[h.which], h.list[j].heapIndex[h.which] = i, j
 }
 
 func (h *leaseHeap) Push(x any) {
 	t := x.(*timedLease)
-	t.place[h.which] = len(h.list)
+	t.heapIndex[h.which] = len(h.list)
 	h.list = append(h.list, t)
 }
 
@@ -246,13 +246,13 @@ func (h *leaseHeap) Pop() any {
 	t := h.list[last]
 	h.list[last] = nil
 	h.list = h.list[:last]
-	t.place[h.which] = -1
+	t.heapIndex[h.which] = -1
 	return t
 }
 
 // set adds a lease, or moves it to the place for its time.
 func (h *leaseHeap) set(t *timedLease) {
-	if i := t.place[h.which]; i >= 0 {
+	if i := t.heapIndex[h.which]; i >= 0 {
 		heap.Fix(h, i)
 	} else {
 		heap.Push(h, t)
@@ -260,7 +260,7 @@ func (h *leaseHeap) set(t *timedLease) {
 }
 
 func (h *leaseHeap) drop(t *timedLease) {
-	if i := t.place[h.which]; i >= 0 {
+	if i := t.heapIndex[h.which]; i >= 0 {
 		heap.Remove(h, i)
 	}
 }

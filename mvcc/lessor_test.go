@@ -68,9 +68,9 @@ func TestLessorCheckpoints(t *testing.T) {
 	}
 }
 
-// TestLessorSpread takes over many leases with the same TTL. They must expire at a limited rate,
-// and none before its TTL.
-func TestLessorSpread(t *testing.T) {
+// TestLessorLimitsExpiryRate takes over many leases with the same TTL. They must expire at a
+// limited rate, and none before its TTL.
+func TestLessorLimitsExpiryRate(t *testing.T) {
 	var leases []Lease
 	for id := range LeaseID(100_000) {
 		leases = append(leases, Lease{ID: id + 1, TTL: 10})
@@ -95,9 +95,9 @@ func TestLessorSpread(t *testing.T) {
 	}
 }
 
-// TestLessorClears renews leases while a checkpoint is on its way through the log. The remaining
-// time must not end up less than what the client has received.
-func TestLessorClears(t *testing.T) {
+// TestLessorClearsCheckpoint renews leases while a checkpoint is on its way through the log. The
+// remaining time must not end up less than what the client has received.
+func TestLessorClearsCheckpoint(t *testing.T) {
 	l := NewLessor(0, []Lease{{ID: 1, TTL: 3600}}, 0)
 	now := CheckpointInterval
 	if got := l.Checkpoints(now, 10); len(got) != 1 {

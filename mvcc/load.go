@@ -15,7 +15,7 @@ func (s *Store) load(view View) error {
 		{prefixLease, s.loadLease},
 		{prefixAlarm, s.loadAlarm},
 		{prefixAuth, s.loadAuth},
-		{prefixChange, (&changeLoader{s: s, chain: chainAfter(s.meta.Scheduled)}).load},
+		{prefixChange, (&changeLoader{s: s, gaps: newGapChecker(s.meta.Scheduled)}).load},
 	}
 	for _, step := range steps {
 		if err := view.Scan([]byte{step.prefix}, []byte{step.prefix + 1}, step.visit); err != nil {
@@ -70,24 +70,24 @@ func (s *Store) loadAuth(key, value []byte) error {
 
 // changeLoader adds changes to the index, in the order in which they were made.
 type changeLoader struct {
-	s     *Store
-	chain chain
-	kv    mvccpb.KeyValue
+	s    *Store
+	gaps gapChecker
+	kv   mvccpb.KeyValue
 }
 
-// chain checks a sequence of changes for gaps. A storage may mistake a damaged page for the end of
-// its data. Changes at or before a compaction may be missing.
-type chain struct {
+// gapChecker checks a sequence of changes for gaps. A storage may mistake a damaged page for the
+// end of its data. Changes at or before a compaction may be missing.
+type gapChecker struct {
 	floor int64
 	last  Revision
 }
 
-func chainAfter(rev int64) chain {
+func newGapChecker(rev int64) gapChecker {
 	rev = max(rev, 1)
-	return chain{rev, Revision{Main: rev, Sub: -1}}
+	return gapChecker{rev, Revision{Main: rev, Sub: -1}}
 }
 
-func (c *chain) add(r Revision) error {
+func (c *gapChecker) add(r Revision) error {
 	if r.Main <= c.floor {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (c *chain) add(r Revision) error {
 }
 
 // end checks that the changes reach revision rev.
-func (c *chain) end(rev int64) error {
+func (c *gapChecker) end(rev int64) error {
 	if rev > c.last.Main {
 		return fmt.Errorf("%w: revision %d is missing", ErrDamaged, c.last.Main+1)
 	}
@@ -116,7 +116,7 @@ func (l *changeLoader) load(key, value []byte) error {
 		return fmt.Errorf("%w: change %d.%d is above the revision", ErrDamaged, r.Main, r.Sub)
 	}
 	compacted := r.Main <= l.s.meta.Scheduled
-	if err := l.chain.add(r); err != nil {
+	if err := l.gaps.add(r); err != nil {
 		return err
 	}
 	l.kv.Reset()

@@ -44,7 +44,7 @@ func TestDecodable(t *testing.T) {
 		}
 		for n := range min(len(b), 100) {
 			if Decodable(b[:n]) && r.Unmarshal(b[:n]) != nil {
-				t.Errorf("%d levels: cut off at %d it seems to be sound", levels, n)
+				t.Errorf("%d levels: the first %d bytes are accepted", levels, n)
 			}
 		}
 	}
@@ -55,13 +55,12 @@ func TestDecodable(t *testing.T) {
 		"a length beyond": "\x12\x04\x22\x05\x12\x00",
 	} {
 		if Decodable([]byte(b)) {
-			t.Errorf("%s is sound", name)
+			t.Errorf("%s is accepted", name)
 		}
 	}
 }
 
-// FuzzDecodable checks that whatever is decodable can be decoded, or is not one of etcd's messages,
-// and is not nested too deeply.
+// FuzzDecodable checks that no transaction that Decodable accepts is nested too deeply.
 func FuzzDecodable(f *testing.F) {
 	f.Add(nested(f, 3))
 	f.Add([]byte("\x12\x08\x22\x06\x12\x04\x22\x02\x12\x00"))

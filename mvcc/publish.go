@@ -22,11 +22,11 @@ func (h *Hub) Publish(revision int64, events []*mvccpb.Event, previous Previous)
 	touched := h.match(events)
 	prev := prevCache{previous: previous}
 	var out []Delivery
-	for _, on := range touched {
-		list := on.events
-		on.events = nil
-		for c := range on.synced {
-			if len(on.synced[c]) == 0 {
+	for _, group := range touched {
+		list := group.events
+		group.events = nil
+		for c := range group.synced {
+			if len(group.synced[c]) == 0 {
 				continue
 			}
 			selected, err := prev.selectEvents(watchOptions(c), list)
@@ -34,7 +34,7 @@ func (h *Hub) Publish(revision int64, events []*mvccpb.Event, previous Previous)
 				return nil, err
 			}
 			if len(selected) > 0 {
-				out = h.notify(out, on.synced[c], selected)
+				out = h.notify(out, group.synced[c], selected)
 			}
 		}
 	}
@@ -44,15 +44,15 @@ func (h *Hub) Publish(revision int64, events []*mvccpb.Event, previous Previous)
 // match adds each event to the groups that watch its key, and returns these groups.
 func (h *Hub) match(events []*mvccpb.Event) (touched []*watcherGroup) {
 	for _, e := range events {
-		add := func(on *watcherGroup) {
-			if on.events == nil {
-				touched = append(touched, on)
+		add := func(group *watcherGroup) {
+			if group.events == nil {
+				touched = append(touched, group)
 			}
-			on.events = append(on.events, e)
+			group.events = append(group.events, e)
 		}
 		key := string(e.Kv.Key)
-		if on := h.single[key]; on != nil {
-			add(on)
+		if group := h.single[key]; group != nil {
+			add(group)
 		}
 		h.ranges.stab(key, add)
 	}
@@ -100,14 +100,14 @@ func (h *Hub) keepRecent(c Changes) {
 	for _, e := range c.Events {
 		size += e.Size()
 	}
-	h.recent, h.sizes, h.kept = append(h.recent, c), append(h.sizes, size), h.kept+size
+	h.recent, h.recentSizes, h.recentBytes = append(h.recent, c), append(h.recentSizes, size), h.recentBytes+size
 	drop := 0
-	for h.kept > maxRecentSize || len(h.recent)-drop > maxRecent {
-		h.kept -= h.sizes[drop]
+	for h.recentBytes > maxRecentSize || len(h.recent)-drop > maxRecent {
+		h.recentBytes -= h.recentSizes[drop]
 		h.recent[drop] = Changes{}
 		drop++
 	}
-	h.recent, h.sizes = h.recent[drop:], h.sizes[drop:]
+	h.recent, h.recentSizes = h.recent[drop:], h.recentSizes[drop:]
 }
 
 // prevCache reads each previous value only once, however many watches need it.
@@ -129,7 +129,7 @@ func (p *prevCache) selectEvents(c watchOptions, events []*mvccpb.Event) ([]*mvc
 		}
 		if c&withPrev != 0 {
 			var err error
-			if e, err = p.with(e); err != nil {
+			if e, err = p.addPrevKV(e); err != nil {
 				return nil, err
 			}
 		}
@@ -138,7 +138,7 @@ func (p *prevCache) selectEvents(c watchOptions, events []*mvccpb.Event) ([]*mvc
 	return selected, nil
 }
 
-func (p *prevCache) with(e *mvccpb.Event) (*mvccpb.Event, error) {
+func (p *prevCache) addPrevKV(e *mvccpb.Event) (*mvccpb.Event, error) {
 	if e.Type == mvccpb.PUT && e.Kv.CreateRevision == e.Kv.ModRevision {
 		return e, nil // the key did not exist before
 	}

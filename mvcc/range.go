@@ -20,7 +20,7 @@ type Read struct {
 	one      [1]version                    // space for one version, enough for most reads
 	pending  map[Revision]*mvccpb.KeyValue // values of versions that are not stored yet
 	view     View
-	given    int64 // keys returned in parts so far
+	returned int64 // keys returned in parts so far
 	more     bool  // the limit leaves out some keys
 }
 
@@ -152,12 +152,12 @@ func InParts(r *pb.RangeRequest) bool {
 // returns. Only the last one has header, count and more. Part calls grow with the number of bytes
 // that each key adds. If grow returns false, the part ends before that key.
 func (r *Read) Part(n int, grow func(size int) bool) (part *pb.RangeResponse, last bool, err error) {
-	if limit := r.request.Limit; limit > 0 && int64(len(r.versions)) > limit-r.given {
-		r.versions, r.more = r.versions[:limit-r.given], true
+	if limit := r.request.Limit; limit > 0 && int64(len(r.versions)) > limit-r.returned {
+		r.versions, r.more = r.versions[:limit-r.returned], true
 	}
 	part = &pb.RangeResponse{}
 	for i, v := range r.versions[:min(n, len(r.versions))] {
-		kv, err := r.keyValue(int(r.given)+i, v, r.get)
+		kv, err := r.keyValue(int(r.returned)+i, v, r.get)
 		if err != nil {
 			return nil, false, err
 		}
@@ -170,7 +170,7 @@ func (r *Read) Part(n int, grow func(size int) bool) (part *pb.RangeResponse, la
 		part.Kvs = append(part.Kvs, kv)
 	}
 	n = len(part.Kvs)
-	r.versions, r.given = r.versions[n:], r.given+int64(n)
+	r.versions, r.returned = r.versions[n:], r.returned+int64(n)
 	if len(r.versions) > 0 {
 		return part, false, nil
 	}

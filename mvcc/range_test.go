@@ -17,7 +17,7 @@ func numberedKey(i int) []byte { return fmt.Appendf(nil, "%06d", i) }
 func TestLargeRanges(t *testing.T) {
 	const keys = 12 * maxSegment
 	g := rand.New(rand.NewPCG(1, 2))
-	s := newSpace(t, Options{})
+	s := newTestStore(t, Options{})
 	s.do(&pb.LeaseGrantRequest{ID: 1, TTL: 100}, nil)
 	for round := range 80 {
 		first := g.IntN(keys)

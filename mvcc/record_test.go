@@ -115,7 +115,7 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-func TestFence(t *testing.T) {
+func TestRecordOfOtherEpoch(t *testing.T) {
 	s, err := Open(&Memory{}, Options{})
 	if err != nil {
 		t.Fatal(err)

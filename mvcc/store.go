@@ -40,11 +40,11 @@ type Store struct {
 	auth    authRecords
 	size    int64 // bytes of all records
 
-	batch    Batch    // changes since the last Take
-	repeated int      // operations in batch that are not new changes
-	full     []*Batch // full batches, older than batch
-	taken    Meta     // Meta of the last batch taken or sealed
-	cursor   string   // the key at which compaction continues
+	batch     Batch    // changes since the last Take
+	atomicOps int      // operations in batch that are not new changes
+	full      []*Batch // full batches, older than batch
+	taken     Meta     // Meta of the last batch taken or sealed
+	cursor    string   // the key at which compaction continues
 }
 
 // Open returns a Store with the contents of a storage, which may be empty. It reads all changes,
@@ -145,14 +145,14 @@ func (s *Store) TakeMark() *Batch {
 	return s.close()
 }
 
-// maxRepeated limits the operations in a batch that are not new changes. A storage must commit
+// maxAtomicOps limits the operations in a batch that are not new changes. A storage must commit
 // these at once, and may be able to do so only with some thousands. The last record or step of
 // compaction in a batch may exceed the limit.
-const maxRepeated = 4096
+const maxAtomicOps = 4096
 
-// seal closes a batch that must not grow any more. It is called between two records.
-func (s *Store) seal() {
-	if s.repeated >= maxRepeated {
+// closeBatchIfFull closes a batch that must not grow any more. It is called between two records.
+func (s *Store) closeBatchIfFull() {
+	if s.atomicOps >= maxAtomicOps {
 		s.full = append(s.full, s.close())
 	}
 }
@@ -171,7 +171,7 @@ func (s *Store) close() *Batch {
 	b := s.batch
 	b.Meta = s.meta
 	b.Ops = append(b.Ops, Op{Key: metaKey, Value: s.meta.encode()})
-	s.taken, s.batch, s.repeated = s.meta, Batch{}, 0
+	s.taken, s.batch, s.atomicOps = s.meta, Batch{}, 0
 	return &b
 }
 
@@ -232,12 +232,12 @@ func (s *Store) PrevKV(key []byte, rev int64) (*mvccpb.KeyValue, error) {
 // set and remove write records other than changes of keys.
 func (s *Store) set(key, value []byte) {
 	s.write(Op{Key: key, Value: value})
-	s.repeated++
+	s.atomicOps++
 }
 
 func (s *Store) remove(key []byte) {
 	s.write(Op{Key: key, Delete: true})
-	s.repeated++
+	s.atomicOps++
 }
 
 func (s *Store) write(op Op) {

@@ -21,22 +21,22 @@ func encode(t *testing.T, m Message) []byte {
 	return b
 }
 
-// space is a Store on a Memory, with methods for tests.
-type space struct {
+// testStore is a Store on a Memory, with methods for tests.
+type testStore struct {
 	*Store
 	t    *testing.T
 	mem  *Memory
 	opts Options
 }
 
-func newSpace(t *testing.T, o Options) *space {
-	s := &space{t: t, mem: &Memory{}, opts: o}
+func newTestStore(t *testing.T, o Options) *testStore {
+	s := &testStore{t: t, mem: &Memory{}, opts: o}
 	s.open()
 	return s
 }
 
 // open opens the Store again with what is stored.
-func (s *space) open() {
+func (s *testStore) open() {
 	s.t.Helper()
 	var err error
 	if s.Store, err = Open(s.mem, s.opts); err != nil {
@@ -45,7 +45,7 @@ func (s *space) open() {
 }
 
 // store commits all batches.
-func (s *space) store() {
+func (s *testStore) store() {
 	for b := s.Take(); b != nil; b = s.Take() {
 		s.mem.Commit(b)
 		s.Stored(b)
@@ -53,7 +53,7 @@ func (s *space) store() {
 }
 
 // do applies a request, checks its error, and returns the response.
-func (s *space) do(m Message, want error) Message {
+func (s *testStore) do(m Message, want error) Message {
 	s.t.Helper()
 	result, err := s.Apply(s.Applied()+1, encode(s.t, m))
 	if err != nil || result.Err != want || want == nil && result.Response == nil {
@@ -67,7 +67,7 @@ func put(key, value string, lease int64) *pb.PutRequest {
 }
 
 func TestReopen(t *testing.T) {
-	s := newSpace(t, Options{})
+	s := newTestStore(t, Options{})
 	for i := range 3 {
 		s.do(put("a", fmt.Sprint(i), 0), nil)
 	}
@@ -99,7 +99,7 @@ func TestReopen(t *testing.T) {
 // TestOpenCorrupt removes each record in turn from the storage. Open must notice that, unless a
 // compaction has made the record superfluous.
 func TestOpenCorrupt(t *testing.T) {
-	s := newSpace(t, Options{})
+	s := newTestStore(t, Options{})
 	for i := range 20 {
 		s.do(put(fmt.Sprint(i%3), "v", 0), nil)
 		if i%5 == 4 {
@@ -142,7 +142,7 @@ func TestOpenCorrupt(t *testing.T) {
 // TestParts compares the parts of an answer with the whole one. Some changes are stored and some
 // are not, and there are compactions in between.
 func TestParts(t *testing.T) {
-	s := newSpace(t, Options{})
+	s := newTestStore(t, Options{})
 	for i := range 40 {
 		if i == 25 {
 			s.store()
@@ -185,7 +185,7 @@ func TestParts(t *testing.T) {
 }
 
 func TestCompact(t *testing.T) {
-	s := newSpace(t, Options{})
+	s := newTestStore(t, Options{})
 	s.do(put("a", "1", 0), nil)                         // 2
 	s.do(put("b", "1", 0), nil)                         // 3
 	s.do(put("a", "2", 0), nil)                         // 4
@@ -234,10 +234,10 @@ func TestCompact(t *testing.T) {
 
 // TestCompactLarge deletes more than fits into one batch, while nothing else happens.
 func TestCompactLarge(t *testing.T) {
-	s := newSpace(t, Options{})
-	for i := range 6*maxDrops + 10 { // one key with many versions, and many keys with a few
-		s.do(put(fmt.Sprint(max(0, i-4*maxDrops)%100), "", 0), nil)
-		if i == 2*maxDrops {
+	s := newTestStore(t, Options{})
+	for i := range 6*maxCompactDeletes + 10 { // one key with many versions, and many keys with a few
+		s.do(put(fmt.Sprint(max(0, i-4*maxCompactDeletes)%100), "", 0), nil)
+		if i == 2*maxCompactDeletes {
 			s.do(&pb.DeleteRangeRequest{Key: []byte("0")}, nil)
 		}
 	}
@@ -247,7 +247,7 @@ func TestCompactLarge(t *testing.T) {
 	steps := 0
 	for s.CompactStep(1 << 20) {
 		b := s.Take()
-		if b == nil || len(b.Ops) > maxDrops+1 {
+		if b == nil || len(b.Ops) > maxCompactDeletes+1 {
 			t.Fatalf("step %d: %v", steps, b)
 		}
 		s.mem.Commit(b)
@@ -272,7 +272,7 @@ func TestCompactLarge(t *testing.T) {
 }
 
 // state returns as text what can be read at the current revision and just after the compaction.
-func (s *space) state() string {
+func (s *testStore) state() string {
 	s.t.Helper()
 	text := ""
 	for _, rev := range []int64{0, s.Compacted()} {
@@ -292,17 +292,17 @@ func (s *space) state() string {
 // TestBatchesAreBounded applies more operations at once than fit into one batch, none of which is a
 // new change. They must be committed in several batches.
 func TestBatchesAreBounded(t *testing.T) {
-	s := newSpace(t, Options{})
-	const n = 3*maxRepeated + 7
+	s := newTestStore(t, Options{})
+	const n = 3*maxAtomicOps + 7
 	for i := range int64(n) {
 		s.do(&pb.LeaseGrantRequest{ID: i + 1, TTL: 10}, nil)
 	}
 	if got, bytes := s.BatchSize(); got < n || bytes < n*leaseRecordLen {
-		t.Errorf("%d untaken, of %d bytes", got, bytes)
+		t.Errorf("the batch has %d writes of %d bytes", got, bytes)
 	}
 	leases := 0
 	for b := s.Take(); b != nil; b = s.Take() {
-		if len(b.Ops) > maxRepeated+1 {
+		if len(b.Ops) > maxAtomicOps+1 {
 			t.Errorf("a batch of %d", len(b.Ops))
 		}
 		leases += len(b.Ops) - 1
@@ -321,7 +321,7 @@ func TestBatchesAreBounded(t *testing.T) {
 // TestRevisionUnchanged compacts a deletion that is the newest change. The revision must not
 // decrease (etcd issue 17780).
 func TestRevisionUnchanged(t *testing.T) {
-	s := newSpace(t, Options{})
+	s := newTestStore(t, Options{})
 	s.do(put("a", "1", 0), nil)
 	s.do(&pb.DeleteRangeRequest{Key: []byte("a")}, nil)
 	s.do(put("b", "1", 0), nil)
@@ -337,7 +337,7 @@ func TestRevisionUnchanged(t *testing.T) {
 }
 
 func TestLeases(t *testing.T) {
-	s := newSpace(t, Options{})
+	s := newTestStore(t, Options{})
 	s.do(&pb.LeaseGrantRequest{ID: 0, TTL: 5}, ErrLeaseNotFound)
 	s.do(&pb.LeaseGrantRequest{ID: 1, TTL: MaxTTL + 1}, ErrLeaseTooLarge)
 	s.do(&pb.LeaseGrantRequest{ID: 1, TTL: 5}, nil)
@@ -381,7 +381,7 @@ func TestLeases(t *testing.T) {
 }
 
 func TestCompleteGrant(t *testing.T) {
-	s := newSpace(t, Options{})
+	s := newTestStore(t, Options{})
 	r := &pb.LeaseGrantRequest{TTL: -3}
 	s.CompleteGrant(r, 2, 1<<63)
 	if r.ID != 1 || r.TTL != 2 {
@@ -400,7 +400,7 @@ func TestCompleteGrant(t *testing.T) {
 }
 
 func TestAlarms(t *testing.T) {
-	s := newSpace(t, Options{})
+	s := newTestStore(t, Options{})
 	alarm := func(a pb.AlarmRequest_AlarmAction, member uint64, kind pb.AlarmType, want ...uint64) {
 		t.Helper()
 		var got []uint64
@@ -445,7 +445,7 @@ func TestAlarms(t *testing.T) {
 }
 
 func TestQuota(t *testing.T) {
-	s := newSpace(t, Options{Quota: 1000})
+	s := newTestStore(t, Options{Quota: 1000})
 	if err := s.CheckQuota(put("a", "", 0)); err != nil {
 		t.Error(err)
 	}
@@ -463,13 +463,13 @@ func TestQuota(t *testing.T) {
 	if err := s.CheckQuota(&pb.DeleteRangeRequest{}); err != nil {
 		t.Error(err)
 	}
-	s = newSpace(t, Options{Quota: -1})
+	s = newTestStore(t, Options{Quota: -1})
 	if err := s.CheckQuota(put("a", string(make([]byte, 1<<20)), 0)); err != nil {
 		t.Error(err)
 	}
 }
 
-// fakeAuthority permits everything to the user "root", and counts users in a record.
+// fakeAuthority permits everything to the user "root", and stores a record for each user.
 type fakeAuthority struct {
 	s *Store
 }
@@ -491,7 +491,7 @@ func (j *fakeAuthority) Apply(_ proto.Zxid, request Message) (Message, error) {
 }
 
 func TestAuthority(t *testing.T) {
-	s := newSpace(t, Options{Authority: func(s *Store) (Authority, error) { return &fakeAuthority{s}, nil }})
+	s := newTestStore(t, Options{Authority: func(s *Store) (Authority, error) { return &fakeAuthority{s}, nil }})
 	s.do(put("a", "", 0), ErrEmptyKey)
 	as := func(m Message) {
 		t.Helper()

@@ -35,10 +35,10 @@ func Serializable(r *pb.TxnRequest) bool {
 	return every(r, func(op *pb.RequestOp) bool { return op.GetRequestRange().GetSerializable() })
 }
 
-func every(r *pb.TxnRequest, holds func(*pb.RequestOp) bool) bool {
+func every(r *pb.TxnRequest, predicate func(*pb.RequestOp) bool) bool {
 	for _, branch := range [][]*pb.RequestOp{r.Success, r.Failure} {
 		for _, op := range branch {
-			if !holds(op) {
+			if !predicate(op) {
 				return false
 			}
 		}
@@ -104,9 +104,9 @@ func (t *TxnRead) Answer(grow func(size int) error) (*pb.TxnResponse, error) {
 }
 
 func (s *Store) applyTxn(w *writer, r *pb.TxnRequest) (Message, error) {
-	resp, outcome := s.runTxn(w, r)
-	if outcome != nil {
-		return nil, outcome
+	resp, clientErr := s.runTxn(w, r)
+	if clientErr != nil {
+		return nil, clientErr
 	}
 	w.end()
 	return resp, nil

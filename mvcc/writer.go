@@ -110,24 +110,24 @@ func (w *writer) record(kv *mvccpb.KeyValue, t mvccpb.Event_EventType) version {
 
 func (w *writer) deleteRange(r *pb.DeleteRangeRequest) *pb.DeleteRangeResponse {
 	response := &pb.DeleteRangeResponse{}
-	type victim struct {
+	type match struct {
 		key string
 		e   *entry
 	}
-	var victims []victim
+	var matches []match
 	w.s.index.visit(makeInterval(r.Key, r.RangeEnd), func(key string, e *entry) bool {
 		if len(e.live.versions) > 0 {
-			victims = append(victims, victim{key, e})
+			matches = append(matches, match{key, e})
 		}
 		return true
 	})
-	for _, v := range victims {
+	for _, v := range matches {
 		if r.PrevKv {
 			response.PrevKvs = append(response.PrevKvs, w.fetch(v.e.live.versions[len(v.e.live.versions)-1]))
 		}
 		w.delete(v.key, v.e)
 	}
-	response.Deleted = int64(len(victims))
+	response.Deleted = int64(len(matches))
 	response.Header = &pb.ResponseHeader{Revision: w.revision()}
 	return response
 }

@@ -34,42 +34,42 @@ const opsPerAuthSeed = 600
 // not make them.
 func TestAuthDifferential(t *testing.T) {
 	var denied, allowed atomic.Int64
-	ops := histories(t, opsPerAuthSeed, 3*time.Second, func(t *testing.T, seed uint64) {
+	ops := runHistories(t, opsPerAuthSeed, 3*time.Second, func(t *testing.T, seed uint64) {
 		d, a := authHistory(t, seed)
 		denied.Add(int64(d))
 		allowed.Add(int64(a))
 	})
 	t.Logf("%d reads refused, %d not", denied.Load(), allowed.Load())
 	if *seedFlag == 0 && int(min(denied.Load(), allowed.Load())) < ops/10 {
-		t.Error("the histories are too plain")
+		t.Error("too few reads were allowed, or too few were denied")
 	}
 }
 
-// authPair is the two under comparison.
+// authPair contains the states of etcd and zebu that are compared.
 type authPair struct {
 	t *testing.T
 	*rand.Rand
-	applier apply.UberApplier
-	users   auth.AuthStore
-	lessor  lease.Lessor
-	keeper  *ourauth.Keeper
-	asks    *ourauth.Authenticator
-	storage *ours.Memory
-	store   *ours.Store
-	zxid    proto.Zxid
-	denied  int // reads
-	allowed int
+	applier       apply.UberApplier
+	users         auth.AuthStore
+	lessor        lease.Lessor
+	keeper        *ourauth.Keeper
+	authenticator *ourauth.Authenticator
+	storage       *ours.Memory
+	store         *ours.Store
+	zxid          proto.Zxid
+	denied        int // reads
+	allowed       int
 }
 
-// alone is etcd's server as its applier sees it.
-type alone struct{}
+// singleMember is etcd's server as its applier sees it.
+type singleMember struct{}
 
-func (alone) MemberID() types.ID     { return 1 }
-func (alone) Leader() types.ID       { return 1 }
-func (alone) CommittedIndex() uint64 { return 1 }
-func (alone) AppliedIndex() uint64   { return 1 }
-func (alone) Term() uint64           { return 1 }
-func (alone) ForceSnapshot()         {}
+func (singleMember) MemberID() types.ID     { return 1 }
+func (singleMember) Leader() types.ID       { return 1 }
+func (singleMember) CommittedIndex() uint64 { return 1 }
+func (singleMember) AppliedIndex() uint64   { return 1 }
+func (singleMember) Term() uint64           { return 1 }
+func (singleMember) ForceSnapshot()         {}
 
 func authHistory(t *testing.T, seed uint64) (denied, allowed int) {
 	e, lg := newEtcd(t), zap.NewNop()
@@ -88,7 +88,7 @@ func authHistory(t *testing.T, seed uint64) (denied, allowed int) {
 			t.Error(err)
 		}
 	})
-	p.applier = apply.NewUberApplier(lg, e.backend, e.kv, alarms, p.users, e.lessor, membership.NewCluster(lg), alone{}, alone{},
+	p.applier = apply.NewUberApplier(lg, e.backend, e.kv, alarms, p.users, e.lessor, membership.NewCluster(lg), singleMember{}, singleMember{},
 		cindex.NewFakeConsistentIndex(1), time.Hour, false, -1)
 	if p.keeper, err = ourauth.New(ourauth.Options{Cost: bcrypt.MinCost}); err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ func (p *authPair) open() {
 	if p.store, err = ours.Open(p.storage, ours.Options{Authority: p.keeper.Authority}); err != nil {
 		p.t.Fatal(err)
 	}
-	p.asks = p.keeper.Authenticator(nil)
+	p.authenticator = p.keeper.Authenticator(nil)
 }
 
 func (p *authPair) user() string { return []string{"root", "a", "b", "c", ""}[p.IntN(5)] }
@@ -131,7 +131,7 @@ func (p *authPair) end(key []byte) []byte {
 	return nil
 }
 
-// request is one that goes through the log.
+// request returns a random request that goes through the log.
 func (p *authPair) request() ours.Message {
 	key := p.key()
 	end := p.end(key)
@@ -201,7 +201,7 @@ func (p *authPair) txn(depth int) *pb.TxnRequest {
 	return r
 }
 
-// step gives a request of a user's to both.
+// step applies a user's request to etcd and zebu, and compares the results.
 func (p *authPair) step(user string, request ours.Message) {
 	p.t.Helper()
 	revision := p.users.Revision()
@@ -211,9 +211,9 @@ func (p *authPair) step(user string, request ours.Message) {
 	if user == "" {
 		revision = 0
 	}
-	p.mayRead(user, revision)
+	p.compareReadPermission(user, revision)
 
-	// A copy for each: etcd keeps what it is given.
+	// Encode the request first, because etcd keeps references to it.
 	record := ours.NewRecord(request)
 	record.User, record.AuthRevision = user, revision
 	encoded, err := record.Encode()
@@ -239,7 +239,7 @@ func (p *authPair) step(user string, request ours.Message) {
 	}
 }
 
-// fill puts a request into etcd's envelope.
+// fill puts a request into the matching field of r.
 func (p *authPair) fill(r *pb.InternalRaftRequest, request ours.Message) {
 	switch q := request.(type) {
 	case *pb.PutRequest:
@@ -281,13 +281,13 @@ func (p *authPair) fill(r *pb.InternalRaftRequest, request ours.Message) {
 	}
 }
 
-// mayRead compares what a user may read.
-func (p *authPair) mayRead(user string, revision uint64) {
+// compareReadPermission compares what a user may read.
+func (p *authPair) compareReadPermission(user string, revision uint64) {
 	p.t.Helper()
 	key := p.key()
 	r := &pb.RangeRequest{Key: key, RangeEnd: p.end(key)}
 	want := authError(p.t, p.users.IsRangePermitted(&auth.AuthInfo{Username: user, Revision: revision}, r.Key, r.RangeEnd))
-	if got := p.asks.Permit(p.store, user, revision, r); !errors.Is(got, want) {
+	if got := p.authenticator.Permit(p.store, user, revision, r); !errors.Is(got, want) {
 		p.t.Fatalf("%q at %d reads %q to %q: etcd says %v, zebu %v", user, revision, r.Key, r.RangeEnd, want, got)
 	}
 	if want != nil {
@@ -297,11 +297,11 @@ func (p *authPair) mayRead(user string, revision uint64) {
 	}
 }
 
-// compare compares all that can be asked.
+// compare compares the status of authentication, the users and the roles.
 func (p *authPair) compare() {
 	p.t.Helper()
 	ask := func(r ours.Message) string {
-		m, err := p.asks.Query(p.store, r)
+		m, err := p.authenticator.Query(p.store, r)
 		return fmt.Sprint(m, err)
 	}
 	same := func(got, format string, want ...any) {
@@ -326,7 +326,7 @@ func (p *authPair) compare() {
 	}
 }
 
-// authError is the error that etcd's API makes of one of its packages.
+// authError converts an error of etcd's packages as etcd's API does.
 func authError(t *testing.T, err error) error {
 	t.Helper()
 	for from, to := range map[error]error{

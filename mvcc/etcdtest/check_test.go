@@ -40,7 +40,7 @@ func TestCheckDifferential(t *testing.T) {
 		r := g.txn(0)
 		invalidate(g, r)
 		maxOps := ours.MaxTxnOps
-		if g.flip(3) {
+		if g.oneIn(3) {
 			maxOps = g.IntN(8)
 		}
 		want, got := etcdCheck(r, maxOps), ours.Check(r, maxOps)
@@ -52,7 +52,7 @@ func TestCheckDifferential(t *testing.T) {
 	t.Log(seen)
 	for _, err := range []error{nil, ours.ErrEmptyKey, ours.ErrKeyNotFound, ours.ErrValueProvided, ours.ErrLeaseProvided, ours.ErrTooManyOps, ours.ErrDuplicateKey, ours.ErrInvalidSort} {
 		if seen[err] == 0 {
-			t.Errorf("never came up: %v", err)
+			t.Errorf("never occurred: %v", err)
 		}
 	}
 }
@@ -60,7 +60,7 @@ func TestCheckDifferential(t *testing.T) {
 // invalidate makes some requests invalid.
 func invalidate(g *generator, r *pb.TxnRequest) {
 	for _, c := range r.Compare {
-		if g.flip(40) {
+		if g.oneIn(40) {
 			c.Key = nil
 		}
 	}
@@ -68,7 +68,7 @@ func invalidate(g *generator, r *pb.TxnRequest) {
 		for _, op := range ops {
 			switch o := op.Request.(type) {
 			case *pb.RequestOp_RequestRange:
-				if g.flip(40) {
+				if g.oneIn(40) {
 					o.RequestRange.SortTarget = pb.RangeRequest_SortTarget(g.IntN(9) - 2)
 				}
 			case *pb.RequestOp_RequestPut:

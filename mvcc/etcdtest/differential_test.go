@@ -31,13 +31,13 @@ const opsPerSeed = 4000
 
 // TestDifferential runs histories until time or operations are used up.
 func TestDifferential(t *testing.T) {
-	histories(t, opsPerSeed, 8*time.Second, history)
+	runHistories(t, opsPerSeed, 8*time.Second, history)
 }
 
-// histories runs those of seeds from 1 on for a time, or with -ops those of seeds never seen until
-// the operations are done. Several run at once, for etcd's watches make them wait. It returns the
-// number of operations.
-func histories(t *testing.T, opsPerSeed int, limit time.Duration, run func(*testing.T, uint64)) (ops int) {
+// runHistories calls run with seeds from 1 on until the time limit. With -ops it uses new seeds
+// until that many operations are done. Several histories run at once, because they wait for etcd's
+// watches. It returns the number of operations.
+func runHistories(t *testing.T, opsPerSeed int, limit time.Duration, run func(*testing.T, uint64)) (ops int) {
 	t.Helper()
 	if *seedFlag != 0 {
 		run(t, *seedFlag)
@@ -66,28 +66,28 @@ func histories(t *testing.T, opsPerSeed int, limit time.Duration, run func(*test
 	return ops
 }
 
-// pair is the two under comparison.
+// pair contains the states of etcd and zebu that are compared.
 type pair struct {
-	t       *testing.T
-	g       *generator
-	etcd    *etcd
-	memory  *ours.Memory
-	badger  *backend.Backend // instead of memory, if it is not nil
-	store   *ours.Store
-	zxid    proto.Zxid
-	flights []*ours.Batch // taken, not committed
-	dir     string        // of badger
-	floors  map[int64]bool
-	trace   []string
+	t           *testing.T
+	g           *generator
+	etcd        *etcd
+	memory      *ours.Memory
+	badger      *backend.Backend // instead of memory, if it is not nil
+	store       *ours.Store
+	zxid        proto.Zxid
+	uncommitted []*ours.Batch // taken, not committed
+	dir         string        // of badger
+	compactions map[int64]bool
+	trace       []string
 }
 
 func history(t *testing.T, seed uint64) {
 	p := &pair{
-		t:      t,
-		g:      &generator{Rand: rand.New(rand.NewPCG(seed, 0)), revision: 1, compacted: -1},
-		etcd:   newEtcd(t),
-		memory: &ours.Memory{},
-		floors: map[int64]bool{},
+		t:           t,
+		g:           &generator{Rand: rand.New(rand.NewPCG(seed, 0)), revision: 1, compacted: -1},
+		etcd:        newEtcd(t),
+		memory:      &ours.Memory{},
+		compactions: map[int64]bool{},
 	}
 	if seed%8 == 0 {
 		p.openBadger(t.TempDir())
@@ -112,7 +112,7 @@ func (p *pair) open() {
 	}
 }
 
-// openBadger has the storage on disk, until the end of the history or of a run.
+// openBadger opens a storage on disk. It is closed at the end of the test at the latest.
 func (p *pair) openBadger(dir string) {
 	p.t.Helper()
 	b, err := backend.Open(dir, zap.NewNop())
@@ -151,20 +151,20 @@ func (p *pair) step() {
 	if wantErr != gotErr || wantErr == nil && fmt.Sprint(want) != fmt.Sprint(got) {
 		p.fail("etcd answers %v, %v\nzebu answers %v, %v", want, wantErr, got, gotErr)
 	}
-	compareEvents(p, p.etcd.changed(), events)
+	compareEvents(p, p.etcd.takeEvents(), events)
 	if p.store.Revision() != p.etcd.kv.Rev() {
 		p.fail("etcd is at revision %d, zebu at %d", p.etcd.kv.Rev(), p.store.Revision())
 	}
 	if p.store.Compacted() > p.g.compacted {
-		p.floors[p.store.Compacted()] = true
+		p.compactions[p.store.Compacted()] = true
 	}
 	p.g.revision, p.g.compacted = p.store.Revision(), p.store.Compacted()
 	p.persist()
-	if p.g.flip(50) {
+	if p.g.oneIn(50) {
 		p.compareHash()
 		p.compareLeases()
 	}
-	if p.g.flip(500) {
+	if p.g.oneIn(500) {
 		p.compareHistory()
 	}
 }
@@ -206,30 +206,29 @@ func (p *pair) do(r ours.Message) (ours.Message, []*mvccpb.Event, error) {
 	return result.Response, result.Events, result.Err
 }
 
-// persist lets batches take their way to the storage at random times, and now and then starts again
-// from there.
+// persist commits batches at random times. Sometimes it opens the store again.
 func (p *pair) persist() {
-	if p.g.flip(4) {
+	if p.g.oneIn(4) {
 		p.store.CompactStep(p.g.IntN(6))
 	}
-	if p.g.flip(3) {
+	if p.g.oneIn(3) {
 		if b := p.store.Take(); b != nil {
-			p.flights = append(p.flights, b)
+			p.uncommitted = append(p.uncommitted, b)
 		}
 	}
-	if len(p.flights) > 0 && p.g.flip(3) {
-		b := p.flights[0]
-		p.flights = p.flights[1:]
+	if len(p.uncommitted) > 0 && p.g.oneIn(3) {
+		b := p.uncommitted[0]
+		p.uncommitted = p.uncommitted[1:]
 		p.commit(b)
 		p.store.Stored(b)
 	}
-	if p.g.flip(200) {
-		for _, b := range append(p.flights, p.store.Take()) {
+	if p.g.oneIn(200) {
+		for _, b := range append(p.uncommitted, p.store.Take()) {
 			if b != nil {
 				p.commit(b)
 			}
 		}
-		p.flights = nil
+		p.uncommitted = nil
 		size := p.store.Size()
 		if p.badger != nil {
 			p.closeBadger()
@@ -244,8 +243,8 @@ func (p *pair) persist() {
 
 func (p *pair) compareHash() {
 	p.t.Helper()
-	rev := max(0, p.g.some())
-	if p.floors[rev] {
+	rev := max(0, p.g.randomRevision())
+	if p.compactions[rev] {
 		return // etcd has a hash of that from its compaction, see ours.Store.HashKV
 	}
 	want, current, wantErr := p.etcd.kv.(interface{ HashStorage() etcdmvcc.HashStorage }).HashStorage().HashByRev(rev)
@@ -271,7 +270,7 @@ func (p *pair) compareLeases() {
 	}
 }
 
-// compareHistory watches all there is.
+// compareHistory compares all events since the last compaction.
 func (p *pair) compareHistory() {
 	p.t.Helper()
 	from := max(1, p.g.compacted)

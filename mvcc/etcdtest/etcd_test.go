@@ -57,7 +57,7 @@ func newEtcd(t testing.TB) *etcd {
 	return e
 }
 
-// grpcError is the error that etcd's API makes of one of its packages.
+// grpcError converts an error of etcd's packages as etcd's API does.
 func grpcError(t testing.TB, err error) error {
 	t.Helper()
 	for from, to := range map[error]error{
@@ -116,8 +116,8 @@ func (e *etcd) do(t testing.TB, request ours.Message) (ours.Message, error) {
 	return nil, nil
 }
 
-// changed returns the events since the last call.
-func (e *etcd) changed() (events []*mvccpb.Event) {
+// takeEvents returns the events since the last call.
+func (e *etcd) takeEvents() (events []*mvccpb.Event) {
 	for {
 		select {
 		case resp := <-e.events.Chan():

@@ -9,7 +9,7 @@ import (
 	ours "zebu/mvcc"
 )
 
-// generator makes requests at random, of few keys and leases so that they meet.
+// generator makes random requests. It uses few keys and leases, so that they conflict.
 type generator struct {
 	*rand.Rand
 	revision  int64 // current
@@ -28,7 +28,7 @@ func (g *generator) key() []byte {
 	return fmt.Appendf(nil, "%c%d", 'a'+g.IntN(4), g.IntN(6))
 }
 
-// end is the end of a range: none, from here on, a prefix's, or another key.
+// end returns a range end: none, an open end, the end of a prefix, or another key.
 func (g *generator) end(key []byte) []byte {
 	switch g.IntN(6) {
 	case 0:
@@ -43,8 +43,8 @@ func (g *generator) end(key []byte) []byte {
 
 func (g *generator) lease() int64 { return int64(max(0, g.IntN(12)-5)) }
 
-// some is a revision: mostly 0, else one about those there are.
-func (g *generator) some() int64 {
+// randomRevision returns 0, a negative number, or a revision in or near the history.
+func (g *generator) randomRevision() int64 {
 	switch g.IntN(8) {
 	case 0:
 		return g.revision - int64(g.IntN(5))
@@ -60,7 +60,7 @@ func (g *generator) some() int64 {
 	return 0
 }
 
-func (g *generator) flip(n int) bool { return g.IntN(n) == 0 }
+func (g *generator) oneIn(n int) bool { return g.IntN(n) == 0 }
 
 func (g *generator) value() []byte {
 	b := make([]byte, g.IntN(4)*g.IntN(4))
@@ -71,58 +71,58 @@ func (g *generator) value() []byte {
 }
 
 func (g *generator) get() *pb.RangeRequest {
-	r := &pb.RangeRequest{Key: g.key(), Revision: g.some(), Serializable: g.flip(2)}
+	r := &pb.RangeRequest{Key: g.key(), Revision: g.randomRevision(), Serializable: g.oneIn(2)}
 	r.RangeEnd = g.end(r.Key)
-	if g.flip(3) {
+	if g.oneIn(3) {
 		r.Limit = int64(g.IntN(8)) - 1
 	}
-	if g.flip(3) {
+	if g.oneIn(3) {
 		r.SortOrder, r.SortTarget = pb.RangeRequest_SortOrder(g.IntN(3)), pb.RangeRequest_SortTarget(g.IntN(5))
 	}
-	if g.flip(4) {
+	if g.oneIn(4) {
 		for _, f := range []*int64{&r.MinModRevision, &r.MaxModRevision, &r.MinCreateRevision, &r.MaxCreateRevision} {
-			if g.flip(3) {
-				*f = g.some()
+			if g.oneIn(3) {
+				*f = g.randomRevision()
 			}
 		}
 	}
-	r.KeysOnly, r.CountOnly = g.flip(8), g.flip(10)
+	r.KeysOnly, r.CountOnly = g.oneIn(8), g.oneIn(10)
 	return r
 }
 
 func (g *generator) put() *pb.PutRequest {
-	r := &pb.PutRequest{Key: g.key(), PrevKv: g.flip(3)}
-	if r.IgnoreValue = g.flip(8); !r.IgnoreValue {
+	r := &pb.PutRequest{Key: g.key(), PrevKv: g.oneIn(3)}
+	if r.IgnoreValue = g.oneIn(8); !r.IgnoreValue {
 		r.Value = g.value()
 	}
-	if r.IgnoreLease = g.flip(8); !r.IgnoreLease && g.flip(2) {
+	if r.IgnoreLease = g.oneIn(8); !r.IgnoreLease && g.oneIn(2) {
 		r.Lease = g.lease()
 	}
 	return r
 }
 
 func (g *generator) del() *pb.DeleteRangeRequest {
-	r := &pb.DeleteRangeRequest{Key: g.key(), PrevKv: g.flip(3)}
+	r := &pb.DeleteRangeRequest{Key: g.key(), PrevKv: g.oneIn(3)}
 	r.RangeEnd = g.end(r.Key)
 	return r
 }
 
 func (g *generator) compare() *pb.Compare {
 	c := &pb.Compare{Key: g.key(), Result: pb.Compare_CompareResult(g.IntN(5)), Target: pb.Compare_CompareTarget(g.IntN(6))}
-	if g.flip(3) {
+	if g.oneIn(3) {
 		c.RangeEnd = g.end(c.Key)
 	}
 	target := c.Target
-	if g.flip(16) { // with the wrong member of the union, or none
+	if g.oneIn(16) { // with the wrong member of the union, or none
 		target = pb.Compare_CompareTarget(g.IntN(6))
 	}
 	switch target {
 	case pb.Compare_VERSION:
 		c.TargetUnion = &pb.Compare_Version{Version: int64(g.IntN(4))}
 	case pb.Compare_CREATE:
-		c.TargetUnion = &pb.Compare_CreateRevision{CreateRevision: g.some()}
+		c.TargetUnion = &pb.Compare_CreateRevision{CreateRevision: g.randomRevision()}
 	case pb.Compare_MOD:
-		c.TargetUnion = &pb.Compare_ModRevision{ModRevision: g.some()}
+		c.TargetUnion = &pb.Compare_ModRevision{ModRevision: g.randomRevision()}
 	case pb.Compare_VALUE:
 		c.TargetUnion = &pb.Compare_Value{Value: g.value()}
 	case pb.Compare_LEASE:
@@ -137,7 +137,7 @@ func (g *generator) ops(depth int) (ops []*pb.RequestOp) {
 		switch n := g.IntN(10); {
 		case n < 3:
 			r := g.get()
-			if g.flip(2) {
+			if g.oneIn(2) {
 				r.Revision = 0 // most others fail the transaction
 			}
 			op.Request = &pb.RequestOp_RequestRange{RequestRange: r}
@@ -161,7 +161,7 @@ func (g *generator) txn(depth int) *pb.TxnRequest {
 	return r
 }
 
-// next makes one request that etcd's API would let through.
+// next makes one request that etcd's API accepts.
 func (g *generator) next() ours.Message {
 	for {
 		var r ours.Message
@@ -175,25 +175,25 @@ func (g *generator) next() ours.Message {
 		case n < 89:
 			r = g.txn(0)
 		case n < 91:
-			r = &pb.CompactionRequest{Revision: g.some()}
+			r = &pb.CompactionRequest{Revision: g.randomRevision()}
 		case n < 96:
 			r = &pb.LeaseGrantRequest{ID: g.lease(), TTL: 1 + g.Int64N(100)}
-			if g.flip(20) {
+			if g.oneIn(20) {
 				r.(*pb.LeaseGrantRequest).TTL = ours.MaxTTL + g.Int64N(2)
 			}
 		default:
 			r = &pb.LeaseRevokeRequest{ID: g.lease()}
 		}
-		if ours.Check(r, ours.MaxTxnOps) == nil && !rewrites(r) {
+		if ours.Check(r, ours.MaxTxnOps) == nil && !putsAndDeletesOpenRange(r) {
 			return r
 		}
 	}
 }
 
-// rewrites reports whether a transaction may write a key that it has deleted with an open range.
-// etcd accepts that, and then loses the key at the next compaction or panics. zebu does
+// putsAndDeletesOpenRange reports whether a transaction may write a key that it has deleted with an
+// open range. etcd accepts that, and then loses the key at the next compaction or panics. zebu does
 // neither, so there is nothing to compare.
-func rewrites(m ours.Message) bool {
+func putsAndDeletesOpenRange(m ours.Message) bool {
 	r, ok := m.(*pb.TxnRequest)
 	if !ok {
 		return false

@@ -35,26 +35,26 @@ const (
 	secret  = "root's password"
 )
 
-// space is a key space of ours.
-type space struct {
+// keySpace is zebu's store, in memory.
+type keySpace struct {
 	*testing.T
 	memory *mvcc.Memory
 	store  *mvcc.Store
 	keeper *auth.Keeper
 }
 
-func newSpace(t *testing.T) *space {
+func newKeySpace(t *testing.T) *keySpace {
 	t.Helper()
 	keeper, err := auth.New(auth.Options{Cost: bcrypt.MinCost})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &space{T: t, memory: &mvcc.Memory{}, keeper: keeper}
+	s := &keySpace{T: t, memory: &mvcc.Memory{}, keeper: keeper}
 	s.open()
 	return s
 }
 
-func (s *space) open() {
+func (s *keySpace) open() {
 	s.Helper()
 	var err error
 	if s.store, err = mvcc.Open(s.memory, mvcc.Options{Authority: s.keeper.Authority}); err != nil {
@@ -62,13 +62,13 @@ func (s *space) open() {
 	}
 }
 
-func (s *space) commit(b *mvcc.Batch) error {
+func (s *keySpace) commit(b *mvcc.Batch) error {
 	s.memory.Commit(b)
 	return nil
 }
 
 // do applies a request and returns the answer.
-func (s *space) do(m mvcc.Message) mvcc.Message {
+func (s *keySpace) do(m mvcc.Message) mvcc.Message {
 	s.Helper()
 	if err := s.keeper.Authenticator(nil).Prepare(m); err != nil {
 		s.Fatal(err)
@@ -84,15 +84,15 @@ func (s *space) do(m mvcc.Message) mvcc.Message {
 	return r.Response
 }
 
-func (s *space) save() {
+func (s *keySpace) save() {
 	if b := s.store.TakeMark(); b != nil {
 		s.memory.Commit(b)
 		s.store.Stored(b)
 	}
 }
 
-// write makes a file of the space, with check sum as it comes from a server.
-func (s *space) write(path string) {
+// write writes a snapshot file with a checksum, as a server sends it.
+func (s *keySpace) write(path string) {
 	s.Helper()
 	s.save()
 	f, err := os.Create(path)
@@ -116,10 +116,10 @@ func (s *space) write(path string) {
 	}
 }
 
-// read is the space in a file.
-func read(t *testing.T, path string) *space {
+// read imports a database file of etcd.
+func read(t *testing.T, path string) *keySpace {
 	t.Helper()
-	s := newSpace(t)
+	s := newKeySpace(t)
 	if _, err := etcdfile.Import(path, 1, s.commit); err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +127,7 @@ func read(t *testing.T, path string) *space {
 	return s
 }
 
-// server is an etcd.
+// server is an embedded etcd with a client.
 type server struct {
 	*testing.T
 	etcd   *embed.Etcd
@@ -232,8 +232,8 @@ func restore(t *testing.T, path string, bump uint64) (dir string) {
 	return dir
 }
 
-// same compares the contents and the responses of both stores.
-func same(s *server, ours *space) {
+// compareStores compares the contents and the responses of both stores.
+func compareStores(s *server, ours *keySpace) {
 	s.Helper()
 	ctx := s.Context()
 	endpoint := s.etcd.Clients[0].Addr().String()
@@ -249,7 +249,7 @@ func same(s *server, ours *space) {
 		s.Errorf("etcd has hash %+v, zebu %+v", got, hash)
 	}
 	for _, rev := range []int64{0, max(1, ours.store.Compacted()), (ours.store.Revision() + max(1, ours.store.Compacted())) / 2} {
-		sameRange(s, ours, rev)
+		compareRange(s, ours, rev)
 	}
 	leases, err := s.client.Leases(ctx)
 	if err != nil {
@@ -272,10 +272,10 @@ func same(s *server, ours *space) {
 			s.Errorf("lease %x: etcd has %d s and keys %q, zebu %d s and %q", l.ID, r.GrantedTTL, keys, l.TTL, ours.store.LeaseKeys(l.ID))
 		}
 	}
-	sameUsers(s, ours)
+	compareUsers(s, ours)
 }
 
-func sameRange(s *server, ours *space, rev int64) {
+func compareRange(s *server, ours *keySpace, rev int64) {
 	s.Helper()
 	all := []byte{0}
 	want, err := ours.store.Range(&pb.RangeRequest{Key: all, RangeEnd: all, Revision: rev})
@@ -291,11 +291,11 @@ func sameRange(s *server, ours *space, rev int64) {
 	}
 }
 
-func sameUsers(s *server, ours *space) {
+func compareUsers(s *server, ours *keySpace) {
 	s.Helper()
-	ctx, asks := s.Context(), ours.keeper.Authenticator(nil)
+	ctx, authenticator := s.Context(), ours.keeper.Authenticator(nil)
 	query := func(r mvcc.Message) mvcc.Message {
-		m, err := asks.Query(ours.store, r)
+		m, err := authenticator.Query(ours.store, r)
 		if err != nil {
 			s.Fatal(err)
 		}
@@ -342,7 +342,7 @@ func sameUsers(s *server, ours *space) {
 	}
 }
 
-// history is traffic that leaves something of everything behind. do must give the answer.
+// history calls do with requests that write keys, leases, users and roles, and that compact.
 func history(seed uint64, do func(mvcc.Message)) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	do(&pb.LeaseGrantRequest{ID: 1 << 40, TTL: 10000})
@@ -380,10 +380,10 @@ func history(seed uint64, do func(mvcc.Message)) {
 	do(&pb.AuthUserGrantRoleRequest{User: "u", Role: "r"})
 }
 
-// TestEtcdStartsFromOurs restores a file of ours with etcdutl and starts an etcd of it.
-func TestEtcdStartsFromOurs(t *testing.T) {
+// TestEtcdStartsFromZebu restores a snapshot of zebu with etcdutl and starts etcd from it.
+func TestEtcdStartsFromZebu(t *testing.T) {
 	for seed := range uint64(3) {
-		ours := newSpace(t)
+		ours := newKeySpace(t)
 		compacted := false
 		history(seed, func(m mvcc.Message) {
 			if c, ok := m.(*pb.CompactionRequest); ok && c.Revision <= ours.store.Compacted() {
@@ -410,13 +410,13 @@ func TestEtcdStartsFromOurs(t *testing.T) {
 		}
 		s := start(t, restore(t, path, 0))
 		s.login("root", secret)
-		same(s, ours)
+		compareStores(s, ours)
 		if _, err := s.client.Put(t.Context(), "new", "value"); err != nil {
 			t.Error(err)
 		}
 		s.login("u", "p")
 		if _, err := s.client.Put(t.Context(), "new", "value"); err == nil {
-			t.Error("u may write what it may not")
+			t.Error("u has written a key without permission")
 		}
 		s.stop()
 		if seed == 2 && !compacted {
@@ -425,9 +425,9 @@ func TestEtcdStartsFromOurs(t *testing.T) {
 	}
 }
 
-// TestOursStartsFromEtcd reads a snapshot of an etcd, and makes one of that which etcd takes for
-// the same.
-func TestOursStartsFromEtcd(t *testing.T) {
+// TestZebuStartsFromEtcd imports a snapshot of etcd and exports it again. Both files must give etcd
+// the same state.
+func TestZebuStartsFromEtcd(t *testing.T) {
 	s := start(t, filepath.Join(t.TempDir(), "etcd"))
 	history(7, func(m mvcc.Message) { s.do(m) })
 	if _, err := s.client.AuthEnable(t.Context()); err != nil {
@@ -438,11 +438,11 @@ func TestOursStartsFromEtcd(t *testing.T) {
 	first, second := filepath.Join(dir, "first"), filepath.Join(dir, "second")
 	s.save(first)
 	ours := read(t, first)
-	same(s, ours)
+	compareStores(s, ours)
 	s.stop()
 
-	// The hash of status is over all buckets, the indices and members included that are not ours to
-	// keep.
+	// The hashes in the status differ. They cover Raft's indexes and the members, which zebu does
+	// not keep.
 	ours.write(second)
 	a, b := status(t, first), status(t, second)
 	if a.Revision != b.Revision || a.TotalKey != b.TotalKey || b.Version != "3.6.0" {
@@ -455,12 +455,12 @@ func TestOursStartsFromEtcd(t *testing.T) {
 	}
 	again := start(t, restore(t, second, 0))
 	again.login("root", secret)
-	same(again, ours)
+	compareStores(again, ours)
 }
 
-// TestBumped reads a database that etcdutl has restored with a higher revision.
-func TestBumped(t *testing.T) {
-	ours := newSpace(t)
+// TestRevisionBump reads a database that etcdutl has restored with a higher revision.
+func TestRevisionBump(t *testing.T) {
+	ours := newKeySpace(t)
 	for i := range 5 {
 		ours.do(&pb.PutRequest{Key: fmt.Append(nil, i)})
 	}
@@ -475,15 +475,15 @@ func TestBumped(t *testing.T) {
 		bumped.store.CompactStep(1000)
 	}
 	s := start(t, dir)
-	sameRange(s, bumped, 0)
+	compareRange(s, bumped, 0)
 	if _, err := s.client.Put(t.Context(), "a", "b"); err != nil {
 		t.Fatal(err)
 	}
 	bumped.do(&pb.PutRequest{Key: []byte("a"), Value: []byte("b")})
-	same(s, bumped)
+	compareStores(s, bumped)
 }
 
-// TestRunningEtcd refuses the file of an etcd that runs.
+// TestRunningEtcd checks that Import refuses the file of a running etcd.
 func TestRunningEtcd(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "etcd")
 	start(t, dir)
