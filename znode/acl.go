@@ -36,18 +36,18 @@ func (t *Tree) matches(id *proto.ID, ids []proto.ID) bool {
 		if ids[i].Scheme != id.Scheme {
 			continue
 		}
-		who := ids[i].ID
+		client := ids[i].ID
 		ok := false
 		switch id.Scheme {
 		case "digest":
-			ok = !t.opts.NoDigestACL && who == id.ID
+			ok = !t.opts.NoDigestACL && client == id.ID
 		case "ip":
-			ok = matchIP(who, id.ID)
+			ok = matchIP(client, id.ID)
 		case "sasl":
-			ok = t.opts.SASL && (who == id.ID || who == "super" ||
+			ok = t.opts.SASL && (client == id.ID || client == "super" ||
 				t.opts.LetAnySASLUser != "" && id.ID == t.opts.LetAnySASLUser)
 		case "x509":
-			ok = t.opts.X509 && (who == id.ID || t.opts.X509SuperUser != "" && who == t.opts.X509SuperUser)
+			ok = t.opts.X509 && (client == id.ID || t.opts.X509SuperUser != "" && client == t.opts.X509SuperUser)
 		}
 		if ok {
 			return true
@@ -130,8 +130,8 @@ func validDigest(id string) bool {
 
 // validKerberos reports whether id is a plain name or a Kerberos principal: service[/host]@realm.
 func validKerberos(id string) bool {
-	who, realm, ok := strings.Cut(id, "@")
-	return !ok || !strings.ContainsAny(realm, "/@") && strings.Count(who, "/") <= 1
+	client, realm, ok := strings.Cut(id, "@")
+	return !ok || !strings.ContainsAny(realm, "/@") && strings.Count(client, "/") <= 1
 }
 
 // MaskACL appends acl to dst and masks the secrets of digest ids. getACL returns this list to

@@ -49,11 +49,12 @@ type Result struct {
 	Digest    proto.TxnDigest
 }
 
-// maxRoom is the largest capacity of Changes and Ops that a Result keeps for the next transaction.
-const maxRoom = 1 << 14
+// maxKeptResults is the largest capacity of Changes and Ops that a Result keeps for the next
+// transaction.
+const maxKeptResults = 1 << 14
 
 func (r *Result) reset(op proto.OpCode) {
-	if cap(r.Changes) > maxRoom || cap(r.Ops) > maxRoom {
+	if cap(r.Changes) > maxKeptResults || cap(r.Ops) > maxKeptResults {
 		*r = Result{}
 	}
 	clear(r.Changes)

@@ -174,9 +174,9 @@ func BenchmarkMillion(b *testing.B) {
 	}
 }
 
-// BenchmarkSetDataBesideView changes nodes in different parts of a tree of 100,000 nodes after a
+// BenchmarkSetDataWithView changes nodes in different parts of a tree of 100,000 nodes after a
 // view was taken. Most changes are the first one of their chunk, which must then be copied.
-func BenchmarkSetDataBesideView(b *testing.B) {
+func BenchmarkSetDataWithView(b *testing.B) {
 	t, paths := benchTree(b, 100_000)
 	hdr := header(proto.OpSetData, t.LastZxid())
 	data := make([]byte, 100)

@@ -23,7 +23,7 @@ type ChildList struct {
 // ChildList returns the current children of n. It shares chunks with the tree, like a [View]. The
 // caller must exclude changes of the tree and other calls of ChildList, but not [Tree.View].
 func (t *Tree) ChildList(n *Node) ChildList {
-	t.listed = true
+	t.sharedWithList = true
 	return ChildList{slices.Clone(t.chunks), n.firstChild, int(n.numChildren)}
 }
 

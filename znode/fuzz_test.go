@@ -46,7 +46,7 @@ func FuzzApply(f *testing.F) {
 		h := proto.TxnHeader{ClientID: proto.SessionID(session), Zxid: tr.LastZxid() + 1, Time: 1, Type: proto.OpCode(op)}
 		var res Result
 		if err := tr.Apply(&h, body, &res); err != nil && (tr.digest != before || tr.LastZxid() == h.Zxid) {
-			t.Errorf("%v, but it did something", err)
+			t.Errorf("%v, but the tree has changed", err)
 		}
 		check(t, tr)
 	})

@@ -39,8 +39,8 @@ func (x *index) shard(h uint64) *shard { return &x.shards[h>>(64-shardBits)] }
 // number uses the high bits.
 func slotOf(h uint64, idx uint32) uint64 { return h<<32 | uint64(idx) }
 
-// home returns the position at which a lookup of slot starts.
-func home(slot uint64, mask uint32) uint32 { return uint32(slot>>32) & mask }
+// startPosition returns the position at which a lookup of slot starts.
+func startPosition(slot uint64, mask uint32) uint32 { return uint32(slot>>32) & mask }
 
 // find returns the child of parent with this name, or 0 if there is none.
 func (t *Tree) find(parent uint32, name string) uint32 {
@@ -51,7 +51,7 @@ func (t *Tree) find(parent uint32, name string) uint32 {
 	}
 	want := slotOf(h, 0)
 	mask := uint32(len(s.slots) - 1)
-	for i := home(want, mask); ; i = (i + 1) & mask {
+	for i := startPosition(want, mask); ; i = (i + 1) & mask {
 		slot := s.slots[i]
 		if slot == 0 {
 			return 0
@@ -89,7 +89,7 @@ func (t *Tree) indexAdd(idx uint32) {
 
 func (s *shard) put(slot uint64) {
 	mask := uint32(len(s.slots) - 1)
-	i := home(slot, mask)
+	i := startPosition(slot, mask)
 	for s.slots[i] != 0 {
 		i = (i + 1) & mask
 	}
@@ -101,14 +101,14 @@ func (s *shard) put(slot uint64) {
 func (t *Tree) indexRemove(idx uint32) {
 	h := t.hashOf(idx)
 	s := t.index.shard(h)
-	gone := slotOf(h, idx)
+	removed := slotOf(h, idx)
 	mask := uint32(len(s.slots) - 1)
-	i := home(gone, mask)
-	for s.slots[i] != gone {
+	i := startPosition(removed, mask)
+	for s.slots[i] != removed {
 		i = (i + 1) & mask
 	}
 	for j := (i + 1) & mask; s.slots[j] != 0; j = (j + 1) & mask {
-		if k := home(s.slots[j], mask); (j-k)&mask >= (j-i)&mask {
+		if k := startPosition(s.slots[j], mask); (j-k)&mask >= (j-i)&mask {
 			s.slots[i] = s.slots[j]
 			i = j
 		}

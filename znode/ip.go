@@ -81,10 +81,10 @@ func validIP(id string) bool {
 	return ok
 }
 
-// matchIP reports whether the address who is in the range id of an ACL.
-func matchIP(who, id string) bool {
+// matchIP reports whether the address of a client is in the range id of an ACL.
+func matchIP(client, id string) bool {
 	r, bits, ok := parseIPRange(id)
-	a, ok2 := parseIP(who)
+	a, ok2 := parseIP(client)
 	if !ok || !ok2 || a.n != r.n {
 		return false
 	}

@@ -67,8 +67,8 @@ func prefixCRC(path string, data []byte) uint32 {
 // Flags in Node.flagsLen. The lower bits are the length of the name.
 const (
 	flagNull   = 1 << 31 // the data is null, not empty
-	flagHidden = 1 << 30 // below /zookeeper, so not in the digest
-	lenMask    = flagHidden - 1
+	flagSystem = 1 << 30 // below /zookeeper, so not in the digest
+	lenMask    = flagSystem - 1
 )
 
 // Node is one znode. A pointer to a Node is valid until the next change of the tree. The children
@@ -81,7 +81,7 @@ type Node struct {
 	numChildren                    uint32
 	acl                            uint32 // index in Tree.acls
 	flagsLen                       uint32
-	digest                         uint32 // 0 if hidden
+	digest                         uint32 // 0 with flagSystem
 }
 
 func stringBytes(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }
@@ -114,7 +114,7 @@ func (n *Node) Data() []byte {
 
 func (n *Node) dataLen() int { return len(n.payload) - int(n.flagsLen&lenMask) }
 
-func (n *Node) hidden() bool { return n.flagsLen&flagHidden != 0 }
+func (n *Node) isSystem() bool { return n.flagsLen&flagSystem != 0 }
 
 // Czxid returns the zxid of the transaction that created the node.
 func (n *Node) Czxid() proto.Zxid { return n.czxid }

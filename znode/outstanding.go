@@ -31,8 +31,8 @@ type record struct {
 
 func (r *record) path() string { return unsafe.String(unsafe.SliceData(r.key), len(r.key)) }
 
-// touch records that transaction zxid changes rec.
-type touch struct {
+// recordChange records that transaction zxid changes rec.
+type recordChange struct {
 	zxid proto.Zxid
 	rec  *record
 }
@@ -40,7 +40,7 @@ type touch struct {
 // undo is a record as it was before an operation of a multi.
 type undo struct {
 	rec     *record
-	fresh   bool // the record did not exist
+	isNew   bool // the record did not exist
 	state   state
 	zxid    proto.Zxid
 	session proto.SessionID
@@ -51,7 +51,7 @@ type undo struct {
 type outstanding struct {
 	t       *Tree
 	records map[string]*record
-	touches []touch // from head on, in order of zxid
+	changes []recordChange // from head on, in order of zxid
 	head    int
 	spare   []*record
 	// created holds, for each session, the newest ephemeral node that an outstanding transaction
@@ -74,7 +74,7 @@ const (
 // begin starts planning transaction z.
 func (o *outstanding) begin(z proto.Zxid) {
 	o.zxid = z
-	if o.head == len(o.touches) {
+	if o.head == len(o.changes) {
 		o.digest, _ = o.t.Digest()
 	}
 }
@@ -114,7 +114,7 @@ func (o *outstanding) put(path string, s *state) *record {
 	}
 	old := s.digest
 	switch {
-	case !s.exists || o.t.opts.NoDigest || hiddenPath(path):
+	case !s.exists || o.t.opts.NoDigest || isSystemPath(path):
 		s.digest = 0
 	default:
 		s.digest = s.meta.digest(&o.buf)
@@ -122,17 +122,17 @@ func (o *outstanding) put(path string, s *state) *record {
 	o.digest += uint64(s.digest) - uint64(old)
 
 	r := o.records[path]
-	fresh := r == nil
-	if fresh {
-		r = o.take(path)
+	isNew := r == nil
+	if isNew {
+		r = o.newRecord(path)
 	}
 	if o.multi {
-		o.undos = append(o.undos, undo{rec: r, fresh: fresh, state: r.state, zxid: r.zxid, session: r.session})
+		o.undos = append(o.undos, undo{rec: r, isNew: isNew, state: r.state, zxid: r.zxid, session: r.session})
 	}
 	r.state = *s
 	if r.zxid != o.zxid {
 		r.zxid = o.zxid
-		o.touches = append(o.touches, touch{o.zxid, r})
+		o.changes = append(o.changes, recordChange{o.zxid, r})
 	}
 	if r.session != 0 && !s.exists {
 		o.unlink(r)
@@ -155,7 +155,7 @@ func (o *outstanding) remove(path string, s *state) {
 	o.put(path, s)
 }
 
-func (o *outstanding) take(path string) *record {
+func (o *outstanding) newRecord(path string) *record {
 	var r *record
 	if n := len(o.spare); n > 0 {
 		r, o.spare = o.spare[n-1], o.spare[:n-1]
@@ -204,29 +204,29 @@ func (o *outstanding) unlink(r *record) {
 
 // applied drops the records of transactions up to z, because the tree includes them.
 func (o *outstanding) applied(z proto.Zxid) {
-	for o.head < len(o.touches) && o.touches[o.head].zxid <= z {
-		if t := o.touches[o.head]; t.rec.zxid == t.zxid {
+	for o.head < len(o.changes) && o.changes[o.head].zxid <= z {
+		if t := o.changes[o.head]; t.rec.zxid == t.zxid {
 			o.drop(t.rec)
 		}
-		o.touches[o.head] = touch{}
+		o.changes[o.head] = recordChange{}
 		o.head++
 	}
-	if o.head == len(o.touches) || o.head >= 1024 && o.head > len(o.touches)/2 {
-		n := copy(o.touches, o.touches[o.head:])
-		clear(o.touches[n:])
-		o.touches, o.head = o.touches[:n], 0
+	if o.head == len(o.changes) || o.head >= 1024 && o.head > len(o.changes)/2 {
+		n := copy(o.changes, o.changes[o.head:])
+		clear(o.changes[n:])
+		o.changes, o.head = o.changes[:n], 0
 	}
 }
 
 // savepoint is the state at the start of a multi.
 type savepoint struct {
-	touches int
+	changes int
 	digest  uint64
 }
 
 func (o *outstanding) beginMulti() savepoint {
 	o.multi = true
-	return savepoint{len(o.touches), o.digest}
+	return savepoint{len(o.changes), o.digest}
 }
 
 func (o *outstanding) endMulti() {
@@ -250,13 +250,13 @@ func (o *outstanding) rollback(m savepoint) {
 			o.unlink(u.rec)
 		}
 		u.rec.state, u.rec.zxid = u.state, u.zxid
-		if u.fresh || mutant.On(mutant.RollbackTakesOthers) {
+		if u.isNew || mutant.On(mutant.RollbackTakesOthers) {
 			o.drop(u.rec)
 		} else if u.session != 0 {
 			o.link(u.rec, u.session)
 		}
 	}
-	o.touches, o.digest = o.touches[:m.touches], m.digest
+	o.changes, o.digest = o.changes[:m.changes], m.digest
 	o.endMulti()
 }
 

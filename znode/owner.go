@@ -79,21 +79,21 @@ func (w *owned) add(kind ownerKind, owner proto.SessionID, idx uint32) {
 func (w *owned) remove(kind ownerKind, owner proto.SessionID, idx uint32) {
 	switch kind {
 	case ownerSession:
-		if l := w.cut(w.sessions[owner], idx); len(l) == 0 {
+		if l := w.removeFrom(w.sessions[owner], idx); len(l) == 0 {
 			delete(w.sessions, owner)
 		} else {
 			w.sessions[owner] = l
 		}
 		w.ephemerals--
 	case ownerContainer:
-		w.containers = w.cut(w.containers, idx)
+		w.containers = w.removeFrom(w.containers, idx)
 	case ownerTTL:
-		w.ttls = w.cut(w.ttls, idx)
+		w.ttls = w.removeFrom(w.ttls, idx)
 	}
 }
 
-// cut removes idx from l. It moves the last element to its place.
-func (w *owned) cut(l []uint32, idx uint32) []uint32 {
+// removeFrom removes idx from l. It moves the last element to its place.
+func (w *owned) removeFrom(l []uint32, idx uint32) []uint32 {
 	p, last := w.pos[idx], l[len(l)-1]
 	l[p] = last
 	w.pos[last] = p

@@ -73,9 +73,9 @@ func isReserved(path string) bool {
 	return path == "/" || path == systemPath || path == quotaPath || path == configPath
 }
 
-// hiddenPath reports whether the node at path is left out of the digest: all nodes below /zookeeper
-// are.
-func hiddenPath(path string) bool {
+// isSystemPath reports whether the node at path is left out of the digest: all nodes below
+// /zookeeper are.
+func isSystemPath(path string) bool {
 	return len(path) > len(systemPath) && path[:len(systemPath)] == systemPath && path[len(systemPath)] == '/'
 }
 

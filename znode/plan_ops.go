@@ -49,7 +49,7 @@ func (p *Planner) planDelete(dst []byte, d *proto.Decoder) ([]byte, proto.OpCode
 	const op = proto.OpDelete
 	var r proto.PathVersion
 	r.Decode(d)
-	err := orElse(decodeError(d), orElse(p.req.SessionErr, checkDelete(r.Path)))
+	err := firstError(decodeError(d), firstError(p.req.SessionErr, checkDelete(r.Path)))
 	if err != proto.OK {
 		return dst, op, err
 	}
@@ -81,13 +81,13 @@ func (p *Planner) recordDelete(path, parentPath string, node, parent *state) {
 	p.o.remove(path, node)
 }
 
-// planReap plans the removal of a container or TTL node that [Tree.Reapable] has returned. The node
-// may have changed since. If it is no longer due, or is now of another kind, planReap returns
-// ErrBadVersion, whereas Apache ZooKeeper deletes it.
-func (p *Planner) planReap(dst []byte, d *proto.Decoder) ([]byte, proto.OpCode, proto.ErrCode) {
+// planDeleteContainer plans the removal of a container or TTL node that [Tree.Reapable] has
+// returned. The node may have changed since. If it is no longer due, or is now of another kind,
+// planDeleteContainer returns ErrBadVersion, whereas Apache ZooKeeper deletes it.
+func (p *Planner) planDeleteContainer(dst []byte, d *proto.Decoder) ([]byte, proto.OpCode, proto.ErrCode) {
 	const op = proto.OpDeleteContainer
 	path := d.Str()
-	if err := orElse(decodeError(d), checkDelete(path)); err != proto.OK {
+	if err := firstError(decodeError(d), checkDelete(path)); err != proto.OK {
 		return dst, op, err
 	}
 	var parent, node state
@@ -130,7 +130,7 @@ func (p *Planner) planSetData(dst []byte, d *proto.Decoder) ([]byte, proto.OpCod
 	const op = proto.OpSetData
 	var r proto.SetDataRequest
 	r.Decode(d)
-	err := orElse(decodeError(d), orElse(p.req.SessionErr, validPath(r.Path)))
+	err := firstError(decodeError(d), firstError(p.req.SessionErr, validPath(r.Path)))
 	if err != proto.OK {
 		return dst, op, err
 	}
@@ -147,7 +147,7 @@ func (p *Planner) planSetData(dst []byte, d *proto.Decoder) ([]byte, proto.OpCod
 	}
 	node.dataSet(p.o.zxid, p.now, version)
 	node.size = int32(len(r.Data))
-	if !p.o.t.opts.NoDigest && !hiddenPath(r.Path) {
+	if !p.o.t.opts.NoDigest && !isSystemPath(r.Path) {
 		// the only valid path with a final slash is "/"
 		node.prefix = prefixCRC(strings.TrimSuffix(r.Path, "/"), r.Data)
 	}
@@ -160,7 +160,7 @@ func (p *Planner) planSetACL(dst []byte, d *proto.Decoder) ([]byte, proto.OpCode
 	const op = proto.OpSetACL
 	r := &p.setACL
 	r.Decode(d)
-	err := orElse(decodeError(d), orElse(p.req.SessionErr, validPath(r.Path)))
+	err := firstError(decodeError(d), firstError(p.req.SessionErr, validPath(r.Path)))
 	if err != proto.OK {
 		return dst, op, err
 	}
@@ -187,7 +187,7 @@ func (p *Planner) planCheck(dst []byte, d *proto.Decoder) ([]byte, proto.OpCode,
 	const op = proto.OpCheck
 	var r proto.PathVersion
 	r.Decode(d)
-	err := orElse(decodeError(d), orElse(p.req.SessionErr, validPath(r.Path)))
+	err := firstError(decodeError(d), firstError(p.req.SessionErr, validPath(r.Path)))
 	if err != proto.OK {
 		return dst, op, err
 	}

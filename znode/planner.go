@@ -103,7 +103,7 @@ func (p *Planner) plan(dst []byte, op proto.OpCode, d *proto.Decoder) ([]byte, p
 	case proto.OpSetACL:
 		return p.planSetACL(dst, d)
 	case proto.OpDeleteContainer:
-		return p.planReap(dst, d)
+		return p.planDeleteContainer(dst, d)
 	case proto.OpEtcd:
 		return proto.AppendBuf(dst, d.Rest()), op, proto.OK
 	case proto.OpCheck:
@@ -137,7 +137,7 @@ func decodeError(d *proto.Decoder) proto.ErrCode {
 	return proto.OK
 }
 
-func orElse(err, other proto.ErrCode) proto.ErrCode {
+func firstError(err, other proto.ErrCode) proto.ErrCode {
 	if err != proto.OK {
 		return err
 	}
@@ -158,8 +158,8 @@ func (p *Planner) decodeCreate(op proto.OpCode, d *proto.Decoder) proto.ErrCode 
 	return decodeError(d)
 }
 
-// modeErr checks a create's flags and TTL.
-func (p *Planner) modeErr(op proto.OpCode, c *proto.CreateTTLRequest) proto.ErrCode {
+// checkMode checks a create's flags and TTL.
+func (p *Planner) checkMode(op proto.OpCode, c *proto.CreateTTLRequest) proto.ErrCode {
 	switch mode := c.Flags; {
 	case !mode.Valid():
 		return proto.ErrBadArguments
@@ -183,7 +183,7 @@ func (p *Planner) modeErr(op proto.OpCode, c *proto.CreateTTLRequest) proto.ErrC
 // (docs/protocol/client.md#node-types).
 func (p *Planner) planCreate(dst []byte, op proto.OpCode) ([]byte, proto.OpCode, proto.ErrCode) {
 	c := &p.create
-	if err := p.modeErr(op, c); err != proto.OK {
+	if err := p.checkMode(op, c); err != proto.OK {
 		return dst, op, err
 	}
 	if p.req.SessionErr != proto.OK {
@@ -245,7 +245,7 @@ func (p *Planner) recordCreate(op proto.OpCode, path, parentPath string, parent 
 	}
 	node := state{acl: p.o.t.acls.clone(acl), size: int32(len(c.Data)), exists: true}
 	node.created(p.o.zxid, p.now, owner)
-	if !p.o.t.opts.NoDigest && !hiddenPath(path) {
+	if !p.o.t.opts.NoDigest && !isSystemPath(path) {
 		node.prefix = prefixCRC(path, c.Data)
 	}
 	parent.childCreated(cversion, p.o.zxid)

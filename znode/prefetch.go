@@ -76,7 +76,7 @@ func (t *Tree) prefetchChildren(lookups []lookup) (sum uint32) {
 	for i := range lookups {
 		h := lookups[i].hash
 		if slots := t.index.shard(h).slots; len(slots) > 0 {
-			sum += uint32(slots[home(slotOf(h, 0), uint32(len(slots)-1))])
+			sum += uint32(slots[startPosition(slotOf(h, 0), uint32(len(slots)-1))])
 		}
 	}
 	for i := range lookups {
@@ -102,7 +102,7 @@ func (x *index) firstWithHash(h uint64) uint32 {
 		return 0
 	}
 	want, mask := slotOf(h, 0), uint32(len(slots)-1)
-	i := home(want, mask)
+	i := startPosition(want, mask)
 	for slots[i] != 0 && slots[i]>>32 != want>>32 {
 		i = (i + 1) & mask
 	}

@@ -100,14 +100,14 @@ func (t *Tree) quotaPrefix(path string) (prefix string, ok bool) {
 
 // quotaCreated updates quotas after the creation of a node. The node itself can define a quota.
 func (t *Tree) quotaCreated(parent, name, path string, size int) {
-	if on, ok := quotaOf(parent); ok {
+	if target, ok := quotaOf(parent); ok {
 		switch name {
 		case limitsName:
-			if on != "" {
-				t.quotas[strings.Clone(on)] = struct{}{}
+			if target != "" {
+				t.quotas[strings.Clone(target)] = struct{}{}
 			}
 		case statsName:
-			t.updateQuotaUsage(on)
+			t.updateQuotaUsage(target)
 		}
 	}
 	t.quotaChanged(path, 1, size)
@@ -115,8 +115,8 @@ func (t *Tree) quotaCreated(parent, name, path string, size int) {
 
 // quotaDeleted updates quotas after the deletion of a node.
 func (t *Tree) quotaDeleted(parent, name, path string, size int) {
-	if on, ok := quotaOf(parent); ok && name == limitsName {
-		delete(t.quotas, on)
+	if target, ok := quotaOf(parent); ok && name == limitsName {
+		delete(t.quotas, target)
 	}
 	t.quotaChanged(path, -1, -size)
 }
@@ -189,17 +189,17 @@ func (t *Tree) quotaSetup() {
 		}
 	})
 	for _, parent := range limits {
-		if on, ok := quotaOf(t.pathOf(parent)); ok && on != "" {
-			t.quotas[on] = struct{}{}
-			t.updateQuotaUsage(on)
+		if target, ok := quotaOf(t.pathOf(parent)); ok && target != "" {
+			t.quotas[target] = struct{}{}
+			t.updateQuotaUsage(target)
 		}
 	}
 }
 
-// quotaAllows checks the hard limits for a request that adds count nodes and size bytes at path. It
-// ignores planned transactions that are not applied yet, as ZooKeeper does
+// checkHardLimits checks the hard limits for a request that adds count nodes and size bytes at
+// path. It ignores planned transactions that are not applied yet, as ZooKeeper does
 // (docs/protocol/client.md#quotas).
-func (t *Tree) quotaAllows(path string, count, size int) proto.ErrCode {
+func (t *Tree) checkHardLimits(path string, count, size int) proto.ErrCode {
 	if !t.opts.EnforceQuota {
 		return proto.OK
 	}
@@ -219,10 +219,10 @@ func (t *Tree) quotaAllows(path string, count, size int) proto.ErrCode {
 	return proto.OK
 }
 
-// checkQuota is [Tree.quotaAllows]. It also records the first element of the path if a quota is
+// checkQuota is [Tree.checkHardLimits]. It also records the first element of the path if a quota is
 // exceeded.
 func (p *Planner) checkQuota(path string, count, size int) proto.ErrCode {
-	err := p.o.t.quotaAllows(path, count, size)
+	err := p.o.t.checkHardLimits(path, count, size)
 	if err != proto.OK && path != "/" { // the root has no first element
 		namespace, _, _ := strings.Cut(path[1:], "/")
 		p.overQuota = append(p.overQuota, strings.Clone(namespace))

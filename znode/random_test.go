@@ -281,8 +281,8 @@ func TestPlanAhead(t *testing.T) {
 		if err := sameDump(dump(slow.View()), dump(fast.View())); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
-		if len(pf.o.records) != 0 || len(pf.o.created) != 0 || len(pf.o.touches) != 0 {
-			t.Errorf("seed %d: %d records, %d sessions, %d touches are left", seed, len(pf.o.records), len(pf.o.created), len(pf.o.touches))
+		if len(pf.o.records) != 0 || len(pf.o.created) != 0 || len(pf.o.changes) != 0 {
+			t.Errorf("seed %d: %d records, %d sessions, %d changes are left", seed, len(pf.o.records), len(pf.o.created), len(pf.o.changes))
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 // A TTL node can be written after Reapable has returned it, and a container can be deleted and
 // created again. Neither must then be removed.
-func TestReapSparesWhatIsBeingChanged(t *testing.T) {
+func TestReapSkipsChangedNodes(t *testing.T) {
 	tree := New(Options{ExtendedTypes: true})
 	p := NewPlanner(tree)
 	var res Result
@@ -23,12 +23,12 @@ func TestReapSparesWhatIsBeingChanged(t *testing.T) {
 		return txn, hdr.Type
 	}
 	ttl := proto.CreateTTLRequest{Path: "/t", ACL: acl, Flags: proto.PersistentTTL, TTL: 10}
-	box := proto.CreateRequest{Path: "/c", ACL: acl, Flags: proto.Container}
+	container := proto.CreateRequest{Path: "/c", ACL: acl, Flags: proto.Container}
 	child := proto.CreateRequest{Path: "/c/x", ACL: acl}
 	txns := [][]byte{}
 	add := func(txn []byte, _ proto.OpCode) { txns = append(txns, txn) }
 	add(plan(proto.OpCreateTTL, 1, ttl.Append(nil)))
-	add(plan(proto.OpCreateContainer, 1, box.Append(nil)))
+	add(plan(proto.OpCreateContainer, 1, container.Append(nil)))
 	add(plan(proto.OpCreate, 1, child.Append(nil)))
 	add(plan(proto.OpDelete, 1, (&proto.PathVersion{Path: "/c/x", Version: -1}).Append(nil)))
 	for _, txn := range txns {
@@ -42,19 +42,19 @@ func TestReapSparesWhatIsBeingChanged(t *testing.T) {
 		return plan(proto.OpDeleteContainer, 100, (&proto.PathRequest{Path: path}).Append(nil))
 	}
 	written, _ := plan(proto.OpSetData, 100, (&proto.SetDataRequest{Path: "/t", Version: -1}).Append(nil))
-	spared, op := reap("/t")
+	rejected, op := reap("/t")
 	if op != proto.OpError {
 		t.Errorf("a TTL node that is being written is removed: %v", op)
 	}
-	gone, op := reap("/c")
+	removed, op := reap("/c")
 	if op != proto.OpDeleteContainer {
 		t.Errorf("an empty container is not removed: %v", op)
 	}
-	again, _ := plan(proto.OpCreateContainer, 100, box.Append(nil))
+	again, _ := plan(proto.OpCreateContainer, 100, container.Append(nil))
 	if _, op := reap("/c"); op != proto.OpError {
 		t.Errorf("a container that has just been made is removed: %v", op)
 	}
-	for _, txn := range [][]byte{written, spared, gone, again} {
+	for _, txn := range [][]byte{written, rejected, removed, again} {
 		d := proto.NewDecoder(txn)
 		var hdr proto.TxnHeader
 		hdr.Decode(&d)

@@ -34,14 +34,14 @@ func reconfigBody(joining, leaving, members *string, from int64) []byte {
 	return r.Append(nil)
 }
 
-// TestReconfigAsApache repeats the requests of a client to an ensemble of three synced Apache
+// TestReconfigMatchesApache repeats the requests of a client to an ensemble of three synced Apache
 // ZooKeeper 3.9.5 servers and compares the results. The first line of the file is the initial
 // configuration.
 //
 // Two joining servers were changed in the file, because zebu rejects the originals. One had no
 // host, which ZooKeeper treats as localhost. The other (other.invalid) had the name and the ports
 // of another server, which ZooKeeper compares only if it can resolve the name.
-func TestReconfigAsApache(t *testing.T) {
+func TestReconfigMatchesApache(t *testing.T) {
 	text, err := os.ReadFile("testdata/apache-3.9.5.reconfig")
 	if err != nil {
 		t.Fatal(err)

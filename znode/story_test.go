@@ -31,13 +31,13 @@ import (
 // After "auth N ID", the session also has this digest identity.
 func TestStories(t *testing.T) {
 	story.Run(t, "testdata/*.story", func(t *testing.T) func([]string) string {
-		s := &world{T: t}
+		s := &storyRunner{T: t}
 		s.start(nil)
 		return s.run
 	})
 }
 
-type world struct {
+type storyRunner struct {
 	*testing.T
 	tree    *Tree
 	planner *Planner
@@ -47,7 +47,7 @@ type world struct {
 	ids     map[int][]proto.ID
 }
 
-func (s *world) start(options []string) {
+func (s *storyRunner) start(options []string) {
 	var o Options
 	for _, name := range options {
 		switch name {
@@ -66,7 +66,7 @@ func (s *world) start(options []string) {
 	s.zxid, s.planned, s.ids = 0, nil, map[int][]proto.ID{}
 }
 
-func (s *world) run(c []string) string {
+func (s *storyRunner) run(c []string) string {
 	switch c[0] {
 	case "options":
 		s.start(c[1:])
@@ -98,16 +98,16 @@ func (s *world) run(c []string) string {
 		due := s.tree.Reapable(proto.Millis(now), proto.Millis(never), 100, nil)
 		return strings.Join(append(due, ""), "\n")
 	case "stat", "get", "acl", "ls":
-		return s.look(c[0], c[1])
+		return s.showNode(c[0], c[1])
 	}
-	who, err := strconv.Atoi(c[0])
+	session, err := strconv.Atoi(c[0])
 	if err != nil {
 		s.Fatalf("no command %q", c)
 	}
-	return s.plan(who, c[1:])
+	return s.plan(session, c[1:])
 }
 
-func (s *world) look(what, path string) string {
+func (s *storyRunner) showNode(what, path string) string {
 	n := s.tree.Lookup(path)
 	if n == nil {
 		return "none\n"
@@ -146,7 +146,7 @@ func showACL(acl []proto.ACL) string {
 }
 
 // args returns the key=value arguments after a path, with defaults.
-func (s *world) args(words []string) map[string]string {
+func (s *storyRunner) args(words []string) map[string]string {
 	m := map[string]string{"version": "-1", "data": "", "acl": "31:world:anyone", "mode": "0", "ttl": "-1", "session": "0"}
 	for _, w := range words {
 		k, v, ok := strings.Cut(w, "=")
@@ -158,7 +158,7 @@ func (s *world) args(words []string) map[string]string {
 	return m
 }
 
-func (s *world) int(v string) int64 {
+func (s *storyRunner) int(v string) int64 {
 	n, err := strconv.ParseInt(v, 0, 64)
 	if err != nil {
 		s.Fatal(err)
@@ -166,7 +166,7 @@ func (s *world) int(v string) int64 {
 	return n
 }
 
-func (s *world) acl(v string) []proto.ACL {
+func (s *storyRunner) acl(v string) []proto.ACL {
 	var l []proto.ACL
 	for _, e := range strings.Split(v, ",") {
 		p := strings.SplitN(e, ":", 3)
@@ -183,7 +183,7 @@ func bytesOf(v string) []byte {
 }
 
 // request returns the type and the body of a request.
-func (s *world) request(c []string) (proto.OpCode, []byte) {
+func (s *storyRunner) request(c []string) (proto.OpCode, []byte) {
 	switch c[0] {
 	case "close":
 		return proto.OpCloseSession, nil
@@ -224,11 +224,11 @@ func (s *world) request(c []string) (proto.OpCode, []byte) {
 	return 0, nil
 }
 
-func (s *world) plan(who int, c []string) string {
+func (s *storyRunner) plan(session int, c []string) string {
 	op, body := s.request(c)
 	s.zxid++
-	r := Request{Session: proto.SessionID(who), Cxid: int32(s.zxid), Op: op, Body: body,
-		IDs: append([]proto.ID{{Scheme: "ip", ID: fmt.Sprint("10.0.0.", who)}}, s.ids[who]...)}
+	r := Request{Session: proto.SessionID(session), Cxid: int32(s.zxid), Op: op, Body: body,
+		IDs: append([]proto.ID{{Scheme: "ip", ID: fmt.Sprint("10.0.0.", session)}}, s.ids[session]...)}
 	txn := s.planner.Plan(nil, &r, s.zxid, proto.Millis(s.zxid))
 	s.planned = append(s.planned, txn)
 	d := proto.NewDecoder(txn)
@@ -238,8 +238,8 @@ func (s *world) plan(who int, c []string) string {
 }
 
 // show formats a transaction's body.
-func (s *world) show(h *proto.TxnHeader, d *proto.Decoder) string {
-	var x decoded
+func (s *storyRunner) show(h *proto.TxnHeader, d *proto.Decoder) string {
+	var x txnDecoder
 	if err := x.decode(h, h.Type, d); err != nil {
 		s.Fatal(err)
 	}
@@ -274,7 +274,7 @@ func (x *txn) show() string {
 }
 
 // log applies a transaction that was not planned.
-func (s *world) log(c []string) string {
+func (s *storyRunner) log(c []string) string {
 	path, words := "", c[1:]
 	if c[0] != "closeSession" {
 		path, words = c[1], c[2:]
@@ -311,7 +311,7 @@ func (s *world) log(c []string) string {
 	return s.apply(append(h.Append(nil), body...))
 }
 
-func (s *world) apply(txn []byte) string {
+func (s *storyRunner) apply(txn []byte) string {
 	apply(s.T, s.tree, txn, &s.res)
 	check(s.T, s.tree)
 	s.planner.Applied(s.tree.LastZxid())

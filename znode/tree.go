@@ -32,12 +32,12 @@ func (c *chunk) node(idx uint32) *Node {
 type Tree struct {
 	opts Options
 
-	chunks []*chunk
-	gens   []uint32 // for each chunk, the value of gen when it was created or copied
-	gen    uint32   // number of views taken; a view may share any chunk with an older generation
-	listed bool     // a ChildList shares the chunks, and gen must grow before the next change
-	top    uint32   // lowest node number that was never used
-	free   uint32   // first of the free nodes
+	chunks         []*chunk
+	gens           []uint32 // for each chunk, the value of gen when it was created or copied
+	gen            uint32   // number of views taken; a view may share any chunk with an older generation
+	sharedWithList bool     // a ChildList shares the chunks, and gen must grow before the next change
+	top            uint32   // lowest node number that was never used
+	free           uint32   // first of the free nodes
 
 	index  *index
 	acls   aclTable
@@ -50,7 +50,7 @@ type Tree struct {
 	last     proto.Zxid
 
 	buf  [60]byte // for meta.digest
-	txns decoded
+	txns txnDecoder
 }
 
 // newEmpty returns a tree without any node, even the root.
@@ -93,8 +93,8 @@ func (t *Tree) node(idx uint32) *Node { return t.chunks[idx>>chunkBits].node(idx
 
 // writable returns a node for writing. It first copies the node's chunk if a view may share it.
 func (t *Tree) writable(idx uint32) *Node {
-	if t.listed {
-		t.gen, t.listed = t.gen+1, false
+	if t.sharedWithList {
+		t.gen, t.sharedWithList = t.gen+1, false
 	}
 	c := idx >> chunkBits
 	if t.gens[c] != t.gen {
@@ -113,8 +113,8 @@ func (t *Tree) insert(parent uint32, name, path string, data []byte, acl uint32,
 	n := t.writable(idx)
 	payload, flagsLen := makePayload(name, data)
 	*n = Node{payload: payload, meta: *m, parent: parent, acl: acl, flagsLen: flagsLen}
-	if hiddenPath(path) {
-		n.flagsLen |= flagHidden
+	if isSystemPath(path) {
+		n.flagsLen |= flagSystem
 	}
 	if parent != 0 {
 		p := t.writable(parent)
@@ -128,7 +128,7 @@ func (t *Tree) insert(parent uint32, name, path string, data []byte, acl uint32,
 	}
 	t.count++
 	t.dataSize += pathLen(path) + int64(len(data))
-	if t.digests(n) {
+	if t.inDigest(n) {
 		n.prefix = prefixCRC(path, data)
 		t.updateDigest(n)
 	}
@@ -171,11 +171,11 @@ func (t *Tree) alloc() uint32 {
 	return idx
 }
 
-func (t *Tree) digests(n *Node) bool { return !t.opts.NoDigest && !n.hidden() }
+func (t *Tree) inDigest(n *Node) bool { return !t.opts.NoDigest && !n.isSystem() }
 
 // updateDigest updates the tree's digest after a change of n's metadata.
 func (t *Tree) updateDigest(n *Node) {
-	if t.digests(n) {
+	if t.inDigest(n) {
 		d := n.meta.digest(&t.buf)
 		t.digest += uint64(d) - uint64(n.digest)
 		n.digest = d
@@ -186,8 +186,8 @@ func (t *Tree) updateDigest(n *Node) {
 func (t *Tree) setPayload(n *Node, path string, data []byte) {
 	t.dataSize += int64(len(data) - n.dataLen())
 	payload, flagsLen := makePayload(n.Name(), data)
-	n.payload, n.flagsLen = payload, flagsLen|n.flagsLen&flagHidden
-	if t.digests(n) {
+	n.payload, n.flagsLen = payload, flagsLen|n.flagsLen&flagSystem
+	if t.inDigest(n) {
 		if path == "/" {
 			path = ""
 		}
@@ -263,7 +263,7 @@ func (t *Tree) Stat(n *Node, st *proto.Stat) {
 func (t *Tree) ACL(n *Node) []proto.ACL { return t.acls.entries[n.acl].list }
 
 // Descendants returns the number of nodes below n, as getAllChildrenNumber reports it
-// (docs/protocol/client.md#reads). It visits all of them, except for the root.
+// (docs/protocol/client.md#reads). It visits all of them, unless n is the root.
 func (t *Tree) Descendants(n *Node) int {
 	if n.parent == 0 {
 		return t.count - 1

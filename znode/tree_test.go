@@ -160,10 +160,10 @@ func TestUnknownACL(t *testing.T) {
 	for range 2 {
 		acl := tr.ACL(tr.Lookup("/a"))
 		if tr.Permits(acl, proto.PermAll, []proto.ID{{Scheme: "ip", ID: "::1"}}) {
-			t.Errorf("%v lets everybody in", acl)
+			t.Errorf("%v allows access without authentication", acl)
 		}
 		if !tr.Permits(acl, proto.PermRead, []proto.ID{{Scheme: "super"}}) {
-			t.Error("super is shut out")
+			t.Error("the super user has no access")
 		}
 		check(t, tr)
 		tr = reload(t, tr, tr.opts)
@@ -176,18 +176,18 @@ func TestUnknownACL(t *testing.T) {
 func TestLoaderErrors(t *testing.T) {
 	var st proto.StatPersisted
 	if _, err := NewLoader(Options{}).Finish(1); err == nil {
-		t.Error("a snapshot without nodes is fine")
+		t.Error("a snapshot without nodes is accepted")
 	}
 	l := NewLoader(Options{})
 	if err := l.AddACL(1, nil); err == nil {
-		t.Error("a null ACL is fine")
+		t.Error("a null ACL is accepted")
 	}
 	if err := l.AddNode("", nil, -1, &st); err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range []string{"", "/", "a", "/a/b", "/a/", "//", "//a"} {
 		if err := l.AddNode(p, nil, -1, &st); err == nil {
-			t.Errorf("%q is fine", p)
+			t.Errorf("%q is accepted", p)
 		}
 	}
 }
@@ -197,7 +197,7 @@ func TestManyNodes(t *testing.T) {
 	tr := New(Options{})
 	g := rand.New(rand.NewPCG(1, 2))
 	var res Result
-	there := map[string]bool{}
+	exists := map[string]bool{}
 	for z := proto.Zxid(1); z <= 60_000; z++ {
 		path := fmt.Sprintf("/%d", g.IntN(20_000))
 		h := proto.TxnHeader{Zxid: z, Type: proto.OpCreate}
@@ -211,19 +211,19 @@ func TestManyNodes(t *testing.T) {
 		}
 		want := proto.OK
 		switch {
-		case h.Type == proto.OpCreate && there[path]:
+		case h.Type == proto.OpCreate && exists[path]:
 			want = proto.ErrNodeExists
-		case h.Type == proto.OpDelete && !there[path]:
+		case h.Type == proto.OpDelete && !exists[path]:
 			want = proto.ErrNoNode
 		}
 		if res.Err != want {
 			t.Fatalf("%v %s: %v, want %v", h.Type, path, res.Err, want)
 		}
-		there[path] = h.Type == proto.OpCreate
+		exists[path] = h.Type == proto.OpCreate
 	}
 	for i := range 20_000 {
-		if path := fmt.Sprintf("/%d", i); (tr.Lookup(path) != nil) != there[path] {
-			t.Errorf("%s is there: %v", path, !there[path])
+		if path := fmt.Sprintf("/%d", i); (tr.Lookup(path) != nil) != exists[path] {
+			t.Errorf("%s is there: %v", path, !exists[path])
 		}
 	}
 	check(t, tr)

@@ -25,8 +25,8 @@ type txn struct {
 	paths   []string
 }
 
-// decoded holds records that are reused to decode each transaction.
-type decoded struct {
+// txnDecoder holds records that are reused to decode each transaction.
+type txnDecoder struct {
 	txn       txn
 	multi     proto.MultiTxn
 	create    proto.CreateTxn
@@ -37,7 +37,7 @@ type decoded struct {
 }
 
 // decode decodes a transaction's body into x.txn, or into x.multi for a multi.
-func (x *decoded) decode(h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder) error {
+func (x *txnDecoder) decode(h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder) error {
 	switch op {
 	case proto.OpMulti:
 		x.multi.Decode(d)
@@ -63,7 +63,7 @@ func (x *decoded) decode(h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder) 
 //
 // A check outside a multi changes nothing. Clients could write one to the logs of ZooKeeper before
 // 3.8.5 and 3.9.3, and these servers could not restart.
-func (x *decoded) decodeSub(h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder) error {
+func (x *txnDecoder) decodeSub(h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder) error {
 	switch op {
 	case proto.OpCreate, proto.OpCreate2:
 		return x.decodeCreate(h, op, d, false)
@@ -74,7 +74,7 @@ func (x *decoded) decodeSub(h *proto.TxnHeader, op proto.OpCode, d *proto.Decode
 	return errTxnType
 }
 
-func (x *decoded) decodeBody(h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder) error {
+func (x *txnDecoder) decodeBody(h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder) error {
 	t := &x.txn
 	*t = txn{op: op}
 	switch op {
@@ -106,7 +106,7 @@ func (x *decoded) decodeBody(h *proto.TxnHeader, op proto.OpCode, d *proto.Decod
 
 // decodeCreate decodes a create or create2 transaction. If v0 is set, it also accepts the old
 // format without parentCVersion (docs/protocol/files.md#transactions).
-func (x *decoded) decodeCreate(h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder, v0 bool) error {
+func (x *txnDecoder) decodeCreate(h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder, v0 bool) error {
 	start := *d
 	r := &x.create
 	r.Decode(d)
@@ -143,7 +143,7 @@ func checkCreate(path string, d *proto.Decoder) error {
 // decodeClose decodes a closeSession transaction. Some transactions have no list of paths: those of
 // older releases, and those of servers with closeSessionTxn.enabled=false. The latter can contain a
 // digest, which must not be decoded as a list.
-func (x *decoded) decodeClose(d *proto.Decoder) {
+func (x *txnDecoder) decodeClose(d *proto.Decoder) {
 	x.txn = txn{op: proto.OpCloseSession}
 	start := *d
 	if n := d.Remaining(); n == 0 || n == digestLen && d.Int32() == proto.DigestVersion {

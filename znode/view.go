@@ -11,12 +11,12 @@ import (
 // the tree changes. It need not be closed: the garbage collector frees the chunks that it shares
 // with the tree.
 type View struct {
-	chunks []*chunk
-	acls   [][]proto.ACL // nil for unused indexes
-	count  int
-	zxid   proto.Zxid
-	digest uint64
-	hasDig bool
+	chunks    []*chunk
+	acls      [][]proto.ACL // nil for unused indexes
+	count     int
+	zxid      proto.Zxid
+	digest    uint64
+	hasDigest bool
 }
 
 // View returns an image of the current tree. It copies one pointer for every 64 nodes and one for
@@ -24,7 +24,7 @@ type View struct {
 // view. The caller must exclude other calls that change the tree, but readers may continue.
 func (t *Tree) View() *View {
 	v := &View{chunks: slices.Clone(t.chunks), acls: make([][]proto.ACL, len(t.acls.entries)), count: t.count, zxid: t.last}
-	v.digest, v.hasDig = t.Digest()
+	v.digest, v.hasDigest = t.Digest()
 	for i := range t.acls.entries {
 		if e := &t.acls.entries[i]; e.refs > 0 && (uint32(i) != aclNoPermissions || e.refs > 1) {
 			v.acls[i] = e.list
@@ -38,7 +38,7 @@ func (t *Tree) View() *View {
 func (v *View) Zxid() proto.Zxid { return v.zxid }
 
 // Digest returns the image's digest. It returns false if digests are off.
-func (v *View) Digest() (uint64, bool) { return v.digest, v.hasDig }
+func (v *View) Digest() (uint64, bool) { return v.digest, v.hasDigest }
 
 // NumNodes returns the number of nodes. It counts the root once.
 func (v *View) NumNodes() int { return v.count }
