@@ -102,15 +102,15 @@ func withoutTrailers(t *testing.T, log []byte) []byte {
 }
 
 var (
-	text   = bytes.Repeat([]byte("zebu "), 260)
-	nulls  = make([]byte, 1300)
-	sparse = append(append(make([]byte, 700), 1), make([]byte, 700)...)
+	text     = bytes.Repeat([]byte("zebu "), 260)
+	zeroData = make([]byte, 1300)
+	sparse   = append(append(make([]byte, 700), 1), make([]byte, 700)...)
 )
 
 // TestEveryCorruptByteIsDetected changes each byte of a log in turn. All transactions were
 // acknowledged. So a reader must either return all of them or report damage.
 func TestEveryCorruptByteIsDetected(t *testing.T) {
-	states := writeLog(t, [][]byte{text[:30]}, [][]byte{nulls, text}, [][]byte{sparse}, [][]byte{text[:5], nulls, nulls[:7]})
+	states := writeLog(t, [][]byte{text[:30]}, [][]byte{zeroData, text}, [][]byte{sparse}, [][]byte{text[:5], zeroData, zeroData[:7]})
 	last := states[len(states)-1]
 	end := bytes.LastIndexByte(last.after, proto.TxnEOR) + 1
 	for name, log := range map[string][]byte{
@@ -148,11 +148,11 @@ func TestRecoveryAfterEveryPowerLoss(t *testing.T) {
 		step = 5
 	}
 	for name, last := range map[string][][]byte{
-		"text": {text}, "zeros": {nulls}, "small": {text[:9], nulls[:3], text[:200]}, "several": {text[:300], nulls, text[:5]},
+		"text": {text}, "zeros": {zeroData}, "small": {text[:9], zeroData[:3], text[:200]}, "several": {text[:300], zeroData, text[:5]},
 		"one": {nil},
 	} {
 		for shift := 0; shift < sectorSize; shift += step {
-			states := writeLog(t, [][]byte{text[:50]}, [][]byte{text[:shift], nulls[:600]}, last)
+			states := writeLog(t, [][]byte{text[:50]}, [][]byte{text[:shift], zeroData[:600]}, last)
 			after := states[2].synced
 			for _, before := range [][]byte{states[1].synced, states[1].after} {
 				var changed []int // offsets of the changed sectors

@@ -67,7 +67,7 @@ func (s *Store) makeDurable(log dataFile, tail Tail) error {
 		}
 	}
 	if err == nil && end > 0 {
-		err = s.cutLog(log.path, end)
+		err = s.truncateLog(log.path, end)
 	}
 	if errors.Is(err, vfs.ErrReadOnly) {
 		return nil
@@ -153,8 +153,8 @@ func (s *Store) copyLog(name, source string, from, to int64) error {
 	return s.opt.FS.SyncDir(s.logDir)
 }
 
-// cutLog truncates a log at the end of a record. Everything before that must be durable.
-func (s *Store) cutLog(path string, end int64) error {
+// truncateLog truncates a log at the end of a record. Everything before that must be durable.
+func (s *Store) truncateLog(path string, end int64) error {
 	f, err := s.opt.FS.OpenWrite(path)
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ func TestFailedSync(t *testing.T) {
 			disk := vfs.NewCrashing(rand.New(rand.NewPCG(uint64(size), uint64(crashAt))).IntN)
 			opt := options("/data")
 			opt.FS = disk
-			seed(t, opt, 5, 1)
+			populate(t, opt, 5, 1)
 			s, _, _, _ := restore(t, opt)
 			for z := proto.Zxid(6); z <= 12; z += 2 {
 				if err := s.Log().Append(batchOf(z, z+1, size)); err != nil {
@@ -63,7 +63,7 @@ func TestStartCopiesOnlyWhatMayBeLost(t *testing.T) {
 	disk := memDisk().(*vfs.Crashing)
 	opt := options("/data")
 	opt.FS = disk
-	seed(t, opt, 100, 10)
+	populate(t, opt, 100, 10)
 	s, _, _, _ := restore(t, opt)
 	if err := s.Log().Append(batchOf(101, 200, 2000)); err != nil {
 		t.Fatal(err)
@@ -85,7 +85,7 @@ func TestReadErrorIsNotTheEnd(t *testing.T) {
 	disk := memDisk().(*vfs.Crashing)
 	opt := options("/data")
 	opt.FS = disk
-	seed(t, opt, 300, 10)
+	populate(t, opt, 300, 10)
 	base := contents(t, disk, "/data/version-2/log.1")
 	for _, log := range [][]byte{base, withoutTrailers(t, base), base[:len(base)-700], withoutTrailers(t, base)[:len(base)-700]} {
 		for nth, failed := 1, true; failed; nth++ {
@@ -124,7 +124,7 @@ func TestReadErrorIsNotTheEnd(t *testing.T) {
 func TestLogEndsWhereTheNextBegins(t *testing.T) {
 	opt := options("/data")
 	opt.FS = memDisk()
-	seed(t, opt, 5, 1)
+	populate(t, opt, 5, 1)
 	s, _, _, _ := restore(t, opt)
 	if err := errors.Join(s.Log().Append(batchOf(6, 9, 100)), s.Close()); err != nil {
 		t.Fatal(err)
@@ -148,6 +148,6 @@ func TestLogEndsWhereTheNextBegins(t *testing.T) {
 		t.Errorf("%+v, %v", rep, err)
 	}
 	if _, err := VerifyLog(opt.FS, "/data/version-2/log.1", opt.MaxRecord); err == nil {
-		t.Error("alone, the log is damaged")
+		t.Error("VerifyLog finds no damage without the next log")
 	}
 }

@@ -146,12 +146,12 @@ func TestGoldenDirectoryRestores(t *testing.T) {
 	for _, src := range goldenDirs {
 		for _, snap := range []string{"snapshot.0", "snapshot.18", "snapshot.18.gz", "snapshot.18.snappy"} {
 			dir := t.TempDir()
-			v2 := filepath.Join(dir, versionDir)
-			if err := os.Mkdir(v2, 0o755); err != nil {
+			dataPath := filepath.Join(dir, versionDir)
+			if err := os.Mkdir(dataPath, 0o755); err != nil {
 				t.Fatal(err)
 			}
 			for _, f := range []string{"log.1", snap} {
-				if err := os.WriteFile(filepath.Join(v2, f), readFile(t, filepath.Join(src, f)), 0o644); err != nil {
+				if err := os.WriteFile(filepath.Join(dataPath, f), readFile(t, filepath.Join(src, f)), 0o644); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -163,9 +163,9 @@ func batchOf(first, last proto.Zxid, size int) *Batch {
 	return &b
 }
 
-// seed writes a snapshot at 0 and the transactions 1 to last, in batches of step transactions. Then
-// it closes the store.
-func seed(t *testing.T, opt Options, last, step proto.Zxid) {
+// populate writes a snapshot at 0 and the transactions 1 to last, in batches of step transactions.
+// Then it closes the store.
+func populate(t *testing.T, opt Options, last, step proto.Zxid) {
 	t.Helper()
 	s, _, _, _ := restore(t, opt)
 	if _, err := s.WriteSnapshot(image(0)); err != nil {

@@ -8,11 +8,11 @@ import (
 	"zebu/proto"
 )
 
-// TestSpanAcrossAHole checks a log that lacks a transaction. A leader can apply a transaction after
+// TestSpanAcrossGap checks a log that lacks a transaction. A leader can apply a transaction after
 // a quorum has logged it, but before it is in its own log. If it writes a snapshot and then
 // crashes, the log continues after the snapshot, and the transaction is missing. It can also be the
 // first one of an epoch. Such a log must not be used to synchronise learners across the gap.
-func TestSpanAcrossAHole(t *testing.T) {
+func TestSpanAcrossGap(t *testing.T) {
 	opt := DefaultOptions("/data")
 	opt.FS = vfs.NewCrashing(func(int) int { return 0 })
 	opt.PreallocBytes = 0
@@ -44,8 +44,8 @@ func TestSpanAcrossAHole(t *testing.T) {
 	}
 }
 
-// TestSpanAcrossAHoleAtTheEndOfAnEpoch checks a gap that the zxids in the logs do not show.
-func TestSpanAcrossAHoleAtTheEndOfAnEpoch(t *testing.T) {
+// TestSpanAcrossGapAtEndOfEpoch checks a gap that the zxids in the logs do not show.
+func TestSpanAcrossGapAtEndOfEpoch(t *testing.T) {
 	s := storeWithoutEndOfEpoch(t)
 	span, err := s.SpanAround(proto.MakeZxid(1, 1), proto.MakeZxid(2, 2), 1<<40)
 	if err != nil || span.Through != proto.MakeZxid(1, 3) {

@@ -162,7 +162,7 @@ func (s *Store) renameCorrupt() error {
 		return err
 	}
 	for _, path := range files {
-		kept, err := s.freeName(path)
+		kept, err := s.unusedName(path)
 		if err != nil {
 			return err
 		}
@@ -180,8 +180,8 @@ func (s *Store) renameCorrupt() error {
 	return nil
 }
 
-// freeName returns an unused name for a damaged file.
-func (s *Store) freeName(path string) (string, error) {
+// unusedName returns an unused name for a damaged file.
+func (s *Store) unusedName(path string) (string, error) {
 	dir, name := filepath.Split(path)
 	free := filepath.Join(dir, corruptPrefix+name)
 	for n := 2; ; n++ {

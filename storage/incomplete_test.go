@@ -18,7 +18,7 @@ func corruptDisk(t *testing.T, choice func(int) int) (disk *vfs.Crashing, opt Op
 	t.Helper()
 	disk = vfs.NewCrashing(choice)
 	opt = crashOptions(disk)
-	seed(t, opt, 10, 1)
+	populate(t, opt, 10, 1)
 	disk.Crash() // makes everything durable
 	log = "/data/version-2/log.1"
 	at := bytes.Index(readAll(t, disk, log), txn(5, 50)[28:])
@@ -41,8 +41,8 @@ func readAll(t *testing.T, fsys vfs.FS, name string) []byte {
 	return b
 }
 
-// kept reports whether the disk still has a file with the contents of the damaged log.
-func kept(t *testing.T, disk *vfs.Crashing, content []byte) bool {
+// hasFileWith reports whether the disk still has a file with the contents of the damaged log.
+func hasFileWith(t *testing.T, disk *vfs.Crashing, content []byte) bool {
 	t.Helper()
 	for _, name := range disk.Files("/data/version-2") {
 		if bytes.Equal(readAll(t, disk, "/data/version-2/"+name), content) {
@@ -56,7 +56,7 @@ func kept(t *testing.T, disk *vfs.Crashing, content []byte) bool {
 // at each change of the disk in turn. If the history can be restored after that, it must be the
 // leader's.
 func TestIncompleteHistory(t *testing.T) {
-	const leaders = proto.Zxid(7) // a snapshot with this zxid exists already
+	const leaderZxid = proto.Zxid(7) // the damaged log contains this zxid too
 	for _, lose := range []int{0, 1} {
 		for changes := 0; ; changes++ {
 			disk, opt, _, content := corruptDisk(t, func(int) int { return lose })
@@ -66,17 +66,17 @@ func TestIncompleteHistory(t *testing.T) {
 				t.Fatalf("restore: %v", err)
 			}
 			disk.CrashAfter(changes)
-			err = replaceCorrupt(s, reason, leaders)
+			err = replaceCorrupt(s, reason, leaderZxid)
 			if err != nil && !errors.Is(err, vfs.ErrCrashed) {
 				t.Fatal(err)
 			}
 			finished := err == nil
 			disk.Crash()
-			if !kept(t, disk, content) {
+			if !hasFileWith(t, disk, content) {
 				t.Fatalf("crashed after %d changes: the damaged log is gone; there are %v", changes, disk.Files("/data/version-2"))
 			}
 			_, img, log, res, err := tryRestore(t, opt)
-			if _, damaged := CorruptionReason(err); !damaged && (err != nil || res.LastZxid != leaders || img.zxid != leaders || len(log.zxids) > 0) {
+			if _, damaged := CorruptionReason(err); !damaged && (err != nil || res.LastZxid != leaderZxid || img.zxid != leaderZxid || len(log.zxids) > 0) {
 				t.Fatalf("crashed after %d changes: started with %+v, %v, error %v", changes, res, log.zxids, err)
 			}
 			if finished {
@@ -111,7 +111,7 @@ func replaceCorrupt(s *Store, reason string, z proto.Zxid) error {
 // readable. The files must not be purged, and must not overwrite each other when they are renamed.
 func TestIncompleteHistoryIsKept(t *testing.T) {
 	opt := options(t.TempDir())
-	seed(t, opt, 10, 1)
+	populate(t, opt, 10, 1)
 	s, _, _, _ := restore(t, opt)
 	for _, z := range []proto.Zxid{3, 5, 8, 10} {
 		if _, err := s.WriteSnapshot(image(z)); err != nil {
@@ -139,7 +139,7 @@ func TestIncompleteHistoryIsKept(t *testing.T) {
 		if reason, damaged := CorruptionReason(err); !damaged || reason != "log.1: a sector is unreadable" {
 			t.Fatalf("restore: %v", err)
 		}
-		if err := errors.Join(s.BeginReplace(10), write(s, 10), s.EndReplace(10), s.Close()); err != nil {
+		if err := errors.Join(s.BeginReplace(10), writeSnapshot(s, 10), s.EndReplace(10), s.Close()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -150,7 +150,7 @@ func TestIncompleteHistoryIsKept(t *testing.T) {
 	}
 }
 
-func write(s *Store, z proto.Zxid) error {
+func writeSnapshot(s *Store, z proto.Zxid) error {
 	_, err := s.WriteSnapshot(image(z))
 	return err
 }

@@ -25,7 +25,7 @@ func zxids(first, last proto.Zxid) []proto.Zxid {
 
 func TestAppendedTransactionsAreRestored(t *testing.T) {
 	opt := options(t.TempDir())
-	seed(t, opt, 100, 7)
+	populate(t, opt, 100, 7)
 	s, _, log, res := restore(t, opt)
 	if !slices.Equal(log.zxids, zxids(1, 100)) || res.LastZxid != 100 || res.Txns != 100 || !res.HasSnapshot || res.Empty {
 		t.Fatalf("restored %v, %+v", log.zxids, res)
@@ -194,10 +194,10 @@ func TestAppendFailures(t *testing.T) {
 		{vfs.OpPreallocate, 1, vfs.Fault{Err: syscall.EIO}},
 	} {
 		opt := options(t.TempDir())
-		seed(t, opt, 10, 10)
-		count, armed := 0, false
+		populate(t, opt, 10, 10)
+		count, failing := 0, false
 		opt.FS = vfs.NewFaulty(vfs.OS, func(op vfs.Op, name string) *vfs.Fault {
-			if armed && op == c.op {
+			if failing && op == c.op {
 				if count++; count == c.nth {
 					return &c.fault
 				}
@@ -205,7 +205,7 @@ func TestAppendFailures(t *testing.T) {
 			return nil
 		})
 		s, _, _, _ := restore(t, opt)
-		armed = true
+		failing = true
 		acked, failed := proto.Zxid(10), false
 		for z := proto.Zxid(11); z < 41; z += 3 {
 			err := s.Log().Append(batchOf(z, z+2, 40))
@@ -224,7 +224,7 @@ func TestAppendFailures(t *testing.T) {
 		if !failed {
 			t.Fatalf("%+v: nothing failed", c)
 		}
-		armed = false
+		failing = false
 		_ = s.Close()
 		s, _, log, res := restore(t, opt)
 		if res.LastZxid < acked || !slices.Equal(log.zxids, zxids(1, res.LastZxid)) {
@@ -249,7 +249,7 @@ func TestNoRoomToPreallocateIsNoFailure(t *testing.T) {
 			}
 			return nil
 		})
-		seed(t, opt, 10, 3)
+		populate(t, opt, 10, 3)
 		if _, _, log, _ := restore(t, opt); !slices.Equal(log.zxids, zxids(1, 10)) {
 			t.Errorf("%v: restored %v", answer, log.zxids)
 		}
@@ -267,7 +267,7 @@ func TestCorruptLogs(t *testing.T) {
 	flip := func(at int) func([]byte) []byte {
 		return func(b []byte) []byte { b[at] ^= 0x10; return b }
 	}
-	// size of a record that seed writes
+	// size of a record that populate writes
 	const rec = frameSize + minTxnSize + 4 + 2 + 4 + 50 + 4 + eorSize
 	at := func(i, off int) int { return fileHeaderSize + (i-1)*rec + off }
 	for _, c := range []struct {
@@ -289,8 +289,8 @@ func TestCorruptLogs(t *testing.T) {
 		{"cut in the last frame", func(b []byte) []byte { return b[:at(10, 5)] }, 9, ""},
 		{"cut at a record's end", func(b []byte) []byte { return b[:at(10, 0)] }, 9, ""},
 		{"last record half zeros", func(b []byte) []byte { clear(b[at(10, 40):]); return b }, 9, ""},
-		{"rubbish after the end", func(b []byte) []byte { copy(b[at(11, 0):], "rubbish"); return b }, 10, ""},
-		{"rubbish far after the end", func(b []byte) []byte { copy(b[at(11, 9000):], "rubbish"); return b }, 10, ""},
+		{"garbage after the end", func(b []byte) []byte { copy(b[at(11, 0):], "garbage"); return b }, 10, ""},
+		{"garbage far after the end", func(b []byte) []byte { copy(b[at(11, 9000):], "garbage"); return b }, 10, ""},
 		{"no records", func(b []byte) []byte { return b[:fileHeaderSize] }, -1, ""},
 		{"half a header", func(b []byte) []byte { return b[:7] }, -1, ""},
 		{"empty file", func([]byte) []byte { return nil }, -1, ""},
@@ -301,7 +301,7 @@ func TestCorruptLogs(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			opt := options(t.TempDir())
-			seed(t, opt, 10, 10)
+			populate(t, opt, 10, 10)
 			name := filepath.Join(opt.DataDir, versionDir, "log.1")
 			if err := os.WriteFile(name, c.do(padded(t, name)), 0o644); err != nil {
 				t.Fatal(err)
@@ -338,7 +338,7 @@ func TestFsyncIsReported(t *testing.T) {
 	opt := options(t.TempDir())
 	n := 0
 	opt.OnFsync = func(time.Duration) { n++ }
-	seed(t, opt, 10, 2)
+	populate(t, opt, 10, 2)
 	if n != 5 {
 		t.Errorf("%d syncs for 5 batches", n)
 	}
@@ -350,5 +350,5 @@ func TestFsyncIsReported(t *testing.T) {
 		}
 		return nil
 	})
-	seed(t, opt, 10, 2)
+	populate(t, opt, 10, 2)
 }

@@ -97,9 +97,9 @@ func (r *LogReader) readHeader() error {
 		return err
 	}
 	if len(head) < fileHeaderSize || zeros(head) {
-		if _, _, remains, err := r.nextTrailer(); err != nil {
+		if _, _, nonZero, err := r.nextTrailer(); err != nil {
 			return err
-		} else if remains && len(head) == fileHeaderSize {
+		} else if nonZero && len(head) == fileHeaderSize {
 			return &CorruptError{r.name, 0, "no file header"}
 		}
 		r.tail = Tail{Torn: "no file header"}
@@ -130,18 +130,18 @@ func (r *LogReader) Next() (Record, error) {
 	if r.err != nil {
 		return Record{}, r.err
 	}
-	rec, raw, bad, err := r.record()
-	for err == nil && bad != "" {
-		err = r.classify(raw, bad)
+	rec, raw, problem, err := r.record()
+	for err == nil && problem != "" {
+		err = r.classify(raw, problem)
 		var corrupt *CorruptError
 		if !errors.As(err, &corrupt) {
 			break
 		}
 		// A server may be writing this record at the moment. Read it again until it no longer
 		// changes.
-		before := bad
+		before := problem
 		r.buf, r.at = r.buf[:0], 0
-		if rec, raw, bad, err = r.record(); err == nil && bad == before {
+		if rec, raw, problem, err = r.record(); err == nil && problem == before {
 			err = corrupt
 		}
 	}
@@ -165,15 +165,16 @@ func (r *LogReader) Size() int64 { return r.size }
 func (r *LogReader) Close() error { return r.f.Close() }
 
 // record decodes the record at the current offset. raw contains all its bytes. It is nil if the
-// length field cannot be right. bad says what is wrong with the record, or is "" if it is complete.
-func (r *LogReader) record() (rec Record, raw []byte, bad string, err error) {
-	const breaksOff = "the file ends in the middle of a record"
+// length field cannot be right. problem says what is wrong with the record, or is "" if it is
+// complete.
+func (r *LogReader) record() (rec Record, raw []byte, problem string, err error) {
+	const truncated = "the file ends in the middle of a record"
 	frame, err := r.peek(frameSize)
 	if err != nil {
 		return rec, nil, "", err
 	}
 	if len(frame) < frameSize {
-		return rec, nil, breaksOff, nil
+		return rec, nil, truncated, nil
 	}
 	sum := binary.BigEndian.Uint64(frame)
 	length := int32(binary.BigEndian.Uint32(frame[8:]))
@@ -182,14 +183,14 @@ func (r *LogReader) record() (rec Record, raw []byte, bad string, err error) {
 	}
 	n := frameSize + int(length) + eorSize
 	if int64(n) > r.size-r.off {
-		return rec, nil, breaksOff, nil
+		return rec, nil, truncated, nil
 	}
 	raw, err = r.peek(n)
 	if err != nil {
 		return rec, nil, "", err
 	}
 	if len(raw) < n { // the file has been truncated since it was opened
-		return rec, nil, breaksOff, nil
+		return rec, nil, truncated, nil
 	}
 	rec.Txn = raw[frameSize : n-1 : n-1]
 	d := proto.NewDecoder(rec.Txn)

@@ -53,8 +53,8 @@ func (s *Store) BeginReplace(z proto.Zxid) error {
 	for _, f := range files {
 		names.WriteString(filepath.Base(f) + "\n")
 	}
-	note := replaceMarkerPrefix + strings.TrimPrefix(snapshotName(z, CompressNone), snapshotPrefix)
-	if err := s.replaceFile(filepath.Join(s.snapDir, note), []byte(names.String())); err != nil {
+	marker := replaceMarkerPrefix + strings.TrimPrefix(snapshotName(z, CompressNone), snapshotPrefix)
+	if err := s.replaceFile(filepath.Join(s.snapDir, marker), []byte(names.String())); err != nil {
 		return fmt.Errorf("replace the history: %w", err)
 	}
 	return nil
@@ -81,19 +81,19 @@ func (s *Store) filesExcept(keep string) (paths []string, err error) {
 
 // finishReplace completes replacements that a crash has interrupted.
 func (s *Store) finishReplace() error {
-	notes, err := list(s.opt.FS, s.snapDir, replaceMarkerPrefix)
+	markers, err := list(s.opt.FS, s.snapDir, replaceMarkerPrefix)
 	if err != nil {
 		return err
 	}
-	for _, note := range notes {
-		snap, ok, _, err := s.newestValid(note.zxid)
+	for _, marker := range markers {
+		snap, ok, _, err := s.newestValid(marker.zxid)
 		if err != nil {
 			return err
 		}
-		if !ok || snap.zxid != note.zxid {
+		if !ok || snap.zxid != marker.zxid {
 			continue
 		}
-		names, err := s.read(note.path)
+		names, err := s.read(marker.path)
 		if err != nil {
 			return err
 		}
@@ -107,7 +107,7 @@ func (s *Store) finishReplace() error {
 			return err
 		}
 	}
-	return s.replaced(notes)
+	return s.removeMarkers(markers)
 }
 
 func (s *Store) read(path string) ([]byte, error) {
@@ -119,15 +119,15 @@ func (s *Store) read(path string) ([]byte, error) {
 	return b, errors.Join(err, f.Close())
 }
 
-// replaced removes the files that BeginReplace has written. That must be done before the log
+// removeMarkers removes the files that BeginReplace has written. That must be done before the log
 // continues.
-func (s *Store) replaced(notes []dataFile) error {
-	for _, note := range notes {
-		if err := s.opt.FS.Remove(note.path); err != nil {
+func (s *Store) removeMarkers(markers []dataFile) error {
+	for _, marker := range markers {
+		if err := s.opt.FS.Remove(marker.path); err != nil {
 			return err
 		}
 	}
-	if len(notes) == 0 {
+	if len(markers) == 0 {
 		return nil
 	}
 	return s.syncDir(s.snapDir)
@@ -161,11 +161,11 @@ func (s *Store) replaceBy(z proto.Zxid) error {
 	if err := s.renameReplaced(files); err != nil {
 		return err
 	}
-	notes, err := list(s.opt.FS, s.snapDir, replaceMarkerPrefix)
+	markers, err := list(s.opt.FS, s.snapDir, replaceMarkerPrefix)
 	if err != nil {
 		return err
 	}
-	return s.replaced(notes)
+	return s.removeMarkers(markers)
 }
 
 // renameReplaced renames files so that they are no longer part of the history.

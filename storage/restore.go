@@ -74,7 +74,7 @@ func (s *Store) Restore(b Builder, apply func(hdr *proto.TxnHeader, txn, body []
 		if res.FuzzyUntil, err = s.loadSnapshot(snap, b); err != nil {
 			return res, fmt.Errorf("restore: %w", err)
 		}
-		if _, err = s.noteSnapshot(snap.zxid, snap.path); err != nil {
+		if _, err = s.setLastSnapshot(snap.zxid, snap.path); err != nil {
 			return res, fmt.Errorf("restore: %w", err)
 		}
 		if err = s.syncFile(snap.path); err != nil {

@@ -14,9 +14,9 @@ import (
 	"zebu/proto"
 )
 
-func v2(opt Options, name string) string { return filepath.Join(opt.DataDir, versionDir, name) }
+func dataPath(opt Options, name string) string { return filepath.Join(opt.DataDir, versionDir, name) }
 
-func put(t *testing.T, path, content string) {
+func writeFile(t *testing.T, path, content string) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		t.Fatal(err)
@@ -26,8 +26,9 @@ func put(t *testing.T, path, content string) {
 	}
 }
 
-// history writes snapshots and logs that begin at the given zxids. The last transaction is last.
-func history(t *testing.T, opt Options, snaps, logs []proto.Zxid, last proto.Zxid) {
+// writeHistory writes snapshots and logs that begin at the given zxids. The last transaction is
+// last.
+func writeHistory(t *testing.T, opt Options, snaps, logs []proto.Zxid, last proto.Zxid) {
 	t.Helper()
 	s, _, _, _ := restore(t, opt)
 	for _, z := range snaps {
@@ -54,19 +55,19 @@ func history(t *testing.T, opt Options, snaps, logs []proto.Zxid, last proto.Zxi
 
 func TestRestoreSelectsValidFiles(t *testing.T) {
 	none := func(*testing.T, *Options) {}
-	spoil := func(names ...string) func(*testing.T, *Options) {
+	corrupt := func(names ...string) func(*testing.T, *Options) {
 		return func(t *testing.T, opt *Options) {
 			for _, n := range names {
-				b := readFile(t, v2(*opt, n))
+				b := readFile(t, dataPath(*opt, n))
 				b[len(b)/2] ^= 1
-				put(t, v2(*opt, n), string(b))
+				writeFile(t, dataPath(*opt, n), string(b))
 			}
 		}
 	}
 	remove := func(names ...string) func(*testing.T, *Options) {
 		return func(t *testing.T, opt *Options) {
 			for _, n := range names {
-				if err := os.Remove(v2(*opt, n)); err != nil {
+				if err := os.Remove(dataPath(*opt, n)); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -86,33 +87,33 @@ func TestRestoreSelectsValidFiles(t *testing.T) {
 		{"log continues after the snapshot", z{0, 5}, z{1}, 12, none, 5, 12, 6, ""},
 		{"snapshot is newer than the log", z{0, 20}, z{1}, 12, none, 20, 20, 0, ""},
 		{"log after a snapshot from a leader", z{0, 20}, z{1, 21}, 25, remove("log.1"), 20, 25, 21, ""},
-		{"newest snapshot damaged", z{0, 5, 9}, z{1, 6, 10}, 12, spoil("snapshot.9"), 5, 12, 6, ""},
-		{"two newest damaged", z{0, 5, 9}, z{1, 6, 10}, 12, spoil("snapshot.9", "snapshot.5"), 0, 12, 1, ""},
-		{"all damaged", z{0, 5, 9}, z{1, 6, 10}, 12, spoil("snapshot.9", "snapshot.5", "snapshot.0"), 0, 0, 0, "contains no valid snapshot"},
-		{"damaged, and the logs do not reach it", z{0, 20}, z{1}, 12, spoil("snapshot.14"), 0, 0, 0, "history ends at 0xc"},
+		{"newest snapshot damaged", z{0, 5, 9}, z{1, 6, 10}, 12, corrupt("snapshot.9"), 5, 12, 6, ""},
+		{"two newest damaged", z{0, 5, 9}, z{1, 6, 10}, 12, corrupt("snapshot.9", "snapshot.5"), 0, 12, 1, ""},
+		{"all damaged", z{0, 5, 9}, z{1, 6, 10}, 12, corrupt("snapshot.9", "snapshot.5", "snapshot.0"), 0, 0, 0, "contains no valid snapshot"},
+		{"damaged, and the logs do not reach it", z{0, 20}, z{1}, 12, corrupt("snapshot.14"), 0, 0, 0, "history ends at 0xc"},
 		{"snapshots gone", z{0}, z{1}, 12, remove("snapshot.0"), 0, 0, 0, "contains no snapshot"},
 		{"trust empty", z{0}, z{1}, 12, func(t *testing.T, o *Options) { remove("snapshot.0")(t, o); o.TrustEmpty = true }, 0, 12, 1, ""},
 		{"log in the middle gone", z{0}, z{1, 5, 9}, 12, remove("log.5"), 0, 0, 0, "log.9: corrupt at offset 16: transaction 0x9 does not follow 0x4"},
 		{"first log gone", z{0}, z{1, 5, 9}, 12, remove("log.1"), 0, 0, 0, "0x5 does not follow 0x0"},
 		{"first log gone but not needed", z{0, 5}, z{1, 5, 9}, 12, remove("log.1"), 5, 12, 6, ""},
-		{"empty newest snapshot", z{0, 5}, z{1}, 12, func(t *testing.T, o *Options) { put(t, v2(*o, "snapshot.c"), "") }, 5, 12, 6, ""},
+		{"empty newest snapshot", z{0, 5}, z{1}, 12, func(t *testing.T, o *Options) { writeFile(t, dataPath(*o, "snapshot.c"), "") }, 5, 12, 6, ""},
 		{"foreign names", z{0}, z{1}, 3, func(t *testing.T, o *Options) {
 			for _, n := range []string{"log.zz", "log.", "logs", "snapshot.9.bak", "snapshot.9.gz.old", "tmp.snapshot.9", "snapshot.ffffffffffffffff", "log.1.bak", "x"} {
-				put(t, v2(*o, n), "?")
+				writeFile(t, dataPath(*o, n), "?")
 			}
 		}, 0, 3, 1, ""},
 		{"torn log, next one continues", z{0}, z{1, 5}, 8, func(t *testing.T, o *Options) {
-			b := padded(t, v2(*o, "log.1"))
+			b := padded(t, dataPath(*o, "log.1"))
 			b[fileHeaderSize+4*(frameSize+minTxnSize+14+20+eorSize)+20] = 7
-			put(t, v2(*o, "log.1"), string(b))
+			writeFile(t, dataPath(*o, "log.1"), string(b))
 		}, 0, 8, 1, ""},
 		{"log with the end cut, next one continues after it", z{0}, z{1, 5}, 8, func(t *testing.T, o *Options) {
-			put(t, v2(*o, "log.1"), string(readFile(t, v2(*o, "log.1"))[:200]))
+			writeFile(t, dataPath(*o, "log.1"), string(readFile(t, dataPath(*o, "log.1"))[:200]))
 		}, 0, 0, 0, "does not follow"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			opt := options(t.TempDir())
-			history(t, opt, c.snaps, c.logs, c.last)
+			writeHistory(t, opt, c.snaps, c.logs, c.last)
 			c.do(t, &opt)
 			s, _, log, res, err := tryRestore(t, opt)
 			if c.want != "" {
@@ -147,7 +148,7 @@ func TestRestoreOfAnEmptyDirectory(t *testing.T) {
 		opt.LogDir = t.TempDir()
 		opt.AutoCreateDB = c.auto
 		if c.initialize {
-			put(t, filepath.Join(opt.LogDir, "initialize"), "")
+			writeFile(t, filepath.Join(opt.LogDir, "initialize"), "")
 		}
 		_, img, _, res := restore(t, opt)
 		if !res.Empty || res.LastZxid != c.last || res.HasSnapshot || img.finished {
@@ -159,7 +160,7 @@ func TestRestoreOfAnEmptyDirectory(t *testing.T) {
 	}
 	// The first start has crashed while it wrote the first snapshot.
 	opt := options(t.TempDir())
-	put(t, v2(opt, "snapshot.0"), "")
+	writeFile(t, dataPath(opt, "snapshot.0"), "")
 	if _, _, _, res := restore(t, opt); !res.Empty {
 		t.Errorf("%+v", res)
 	}
@@ -167,7 +168,7 @@ func TestRestoreOfAnEmptyDirectory(t *testing.T) {
 
 func TestFuzzySnapshot(t *testing.T) {
 	opt := options(t.TempDir())
-	history(t, opt, []proto.Zxid{0}, []proto.Zxid{1}, 9)
+	writeHistory(t, opt, []proto.Zxid{0}, []proto.Zxid{1}, 9)
 	digest := uint64(77)
 	img := image(8)
 	img.digest = &digest
@@ -180,7 +181,7 @@ func TestFuzzySnapshot(t *testing.T) {
 	// One snapshot began at 4 and ended at 8. The other is from a leader at <1, 0>.
 	for name, until := range map[string]proto.Zxid{"snapshot.4": 8, "snapshot.100000000": 1 << 32} {
 		b := readFile(t, info.Name)
-		if err := os.Rename(info.Name, v2(opt, name)); err != nil {
+		if err := os.Rename(info.Name, dataPath(opt, name)); err != nil {
 			t.Fatal(err)
 		}
 		s, got, _, res := restore(t, opt)
@@ -188,10 +189,10 @@ func TestFuzzySnapshot(t *testing.T) {
 			t.Errorf("%s: %+v, digest %v", name, res, got.digest)
 		}
 		_ = s.Close()
-		if err := os.Remove(v2(opt, name)); err != nil {
+		if err := os.Remove(dataPath(opt, name)); err != nil {
 			t.Fatal(err)
 		}
-		put(t, info.Name, string(b))
+		writeFile(t, info.Name, string(b))
 	}
 }
 
@@ -203,13 +204,13 @@ func TestOpenChecksDirectories(t *testing.T) {
 		if inLogs {
 			dir = opt.LogDir
 		}
-		put(t, filepath.Join(dir, versionDir, name), "")
+		writeFile(t, filepath.Join(dir, versionDir, name), "")
 		return opt
 	}
 	missing := options(filepath.Join(t.TempDir(), "no", "such"))
 	missing.AutoCreateDir = false
 	file := options(t.TempDir())
-	put(t, filepath.Join(file.DataDir, versionDir), "")
+	writeFile(t, filepath.Join(file.DataDir, versionDir), "")
 	codec := options(t.TempDir())
 	codec.Compression = "zip"
 	for want, opt := range map[string]Options{
@@ -274,7 +275,7 @@ func TestTruncate(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			opt := options(t.TempDir())
-			history(t, opt, c.snaps, c.logs, c.last)
+			writeHistory(t, opt, c.snaps, c.logs, c.last)
 			s, _, _, before := restore(t, opt)
 			err := s.Truncate(c.to)
 			if errors.Is(err, ErrNoPoint) != c.missing || err != nil && !c.missing {
@@ -320,11 +321,11 @@ func TestTruncate(t *testing.T) {
 func TestTruncateFailures(t *testing.T) {
 	for nth := 1; ; nth++ {
 		opt := options(t.TempDir())
-		history(t, opt, []proto.Zxid{0, 5, 10, 12}, []proto.Zxid{1, 6, 11}, 15)
-		armed, count := false, 0
+		writeHistory(t, opt, []proto.Zxid{0, 5, 10, 12}, []proto.Zxid{1, 6, 11}, 15)
+		failing, count := false, 0
 		opt.FS = vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
 			changes := op == vfs.OpRemove || op == vfs.OpTruncate || op == vfs.OpSync || op == vfs.OpSyncDir
-			if armed && changes {
+			if failing && changes {
 				if count++; count >= nth { // all later operations fail too
 					return &vfs.Fault{Err: syscall.ENOSPC}
 				}
@@ -332,9 +333,9 @@ func TestTruncateFailures(t *testing.T) {
 			return nil
 		})
 		s, _, _, _ := restore(t, opt)
-		armed = true
+		failing = true
 		err := s.Truncate(8)
-		armed = false
+		failing = false
 		if err == nil {
 			if nth < 6 {
 				t.Fatalf("only %d steps", nth)
@@ -357,7 +358,7 @@ func TestPurge(t *testing.T) {
 	for _, c := range []struct {
 		name                string
 		snaps, logs         z
-		spoil               z // snapshots to damage
+		corrupt             z // snapshots to damage
 		keep                int
 		wantSnaps, wantLogs z
 	}{
@@ -372,10 +373,10 @@ func TestPurge(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			opt := options(t.TempDir())
-			history(t, opt, c.snaps, c.logs, 15)
+			writeHistory(t, opt, c.snaps, c.logs, 15)
 			s, _, _, _ := restore(t, opt)
-			for _, z := range c.spoil {
-				put(t, v2(opt, snapshotName(z, "")), "spoilt")
+			for _, z := range c.corrupt {
+				writeFile(t, dataPath(opt, snapshotName(z, "")), "corrupt")
 			}
 			if err := s.Purge(c.keep); err != nil {
 				t.Fatal(err)
@@ -412,15 +413,15 @@ func TestEpochs(t *testing.T) {
 	if a != 12 || c != 6 || errA != nil || errC != nil {
 		t.Errorf("epochs %d %v, %d %v", a, errA, c, errC)
 	}
-	if got := string(readFile(t, v2(opt, "acceptedEpoch"))); got != "12" {
+	if got := string(readFile(t, dataPath(opt, "acceptedEpoch"))); got != "12" {
 		t.Errorf("file holds %q", got)
 	}
-	put(t, v2(opt, "currentEpoch"), "x")
+	writeFile(t, dataPath(opt, "currentEpoch"), "x")
 	if _, err := s.CurrentEpoch(); err == nil {
 		t.Error("no error")
 	}
 	// The rename of the file was lost.
-	if err := os.Rename(v2(opt, "acceptedEpoch"), v2(opt, "acceptedEpoch.tmp")); err != nil {
+	if err := os.Rename(dataPath(opt, "acceptedEpoch"), dataPath(opt, "acceptedEpoch.tmp")); err != nil {
 		t.Fatal(err)
 	}
 	if a, err := s.AcceptedEpoch(); a != 12 || err != nil {
@@ -431,9 +432,9 @@ func TestEpochs(t *testing.T) {
 func TestEpochFailuresLeaveTheOldOne(t *testing.T) {
 	for _, bad := range []vfs.Op{vfs.OpCreate, vfs.OpWrite, vfs.OpSync, vfs.OpRename} {
 		opt := options(t.TempDir())
-		armed := false
+		failing := false
 		opt.FS = vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
-			if armed && op == bad {
+			if failing && op == bad {
 				return &vfs.Fault{Err: syscall.ENOSPC}
 			}
 			return nil
@@ -442,11 +443,11 @@ func TestEpochFailuresLeaveTheOldOne(t *testing.T) {
 		if err := s.SetCurrentEpoch(3); err != nil {
 			t.Fatal(err)
 		}
-		armed = true
+		failing = true
 		if err := s.SetCurrentEpoch(4); !errors.Is(err, syscall.ENOSPC) {
 			t.Errorf("%s: error %v", bad, err)
 		}
-		armed = false
+		failing = false
 		if e, err := s.CurrentEpoch(); e != 3 || err != nil {
 			t.Errorf("%s: epoch %d, %v", bad, e, err)
 		}
@@ -463,7 +464,7 @@ func FuzzLog(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		name := filepath.Join(t.TempDir(), "log.1")
-		put(t, name, string(b))
+		writeFile(t, name, string(b))
 		var out Batch
 		var tail Tail
 		err := eachRecord(vfs.OS, name, 1<<20, func(rec *Record) error {
@@ -480,14 +481,14 @@ func FuzzLog(f *testing.F) {
 	})
 }
 
-// TestReplacementCutOff stops a server after it has written a leader's snapshot, but before it has
-// renamed the old history. Later transactions must not be treated as a continuation of the old
+// TestInterruptedReplacement stops a server after it has written a leader's snapshot, but before it
+// has renamed the old history. Later transactions must not be treated as a continuation of the old
 // logs, although a new epoch could begin in this way.
-func TestReplacementCutOff(t *testing.T) {
+func TestInterruptedReplacement(t *testing.T) {
 	const replacement = proto.Zxid(2<<32 | 1)
 	for _, written := range []bool{false, true} {
 		opt := options(t.TempDir())
-		history(t, opt, []proto.Zxid{0}, []proto.Zxid{1}, 9)
+		writeHistory(t, opt, []proto.Zxid{0}, []proto.Zxid{1}, 9)
 		s, _, _, _ := restore(t, opt)
 		if err := s.BeginReplace(replacement); err != nil {
 			t.Fatal(err)
@@ -526,13 +527,13 @@ func TestReplacementCutOff(t *testing.T) {
 	}
 }
 
-// TestReplacementByAnother stops a server before it has written a leader's snapshot. Then ZooKeeper
-// uses the directory, receives the same snapshot and logs more transactions. These must remain when
-// zebu starts again.
-func TestReplacementByAnother(t *testing.T) {
+// TestReplacementByZooKeeper stops a server before it has written a leader's snapshot. Then
+// ZooKeeper uses the directory, receives the same snapshot and logs more transactions. These must
+// remain when zebu starts again.
+func TestReplacementByZooKeeper(t *testing.T) {
 	const replacement = proto.Zxid(2<<32 | 1)
 	opt := options(t.TempDir())
-	history(t, opt, []proto.Zxid{0}, []proto.Zxid{1}, 9)
+	writeHistory(t, opt, []proto.Zxid{0}, []proto.Zxid{1}, 9)
 	s, _, _, _ := restore(t, opt)
 	if err := s.BeginReplace(replacement); err != nil {
 		t.Fatal(err)
@@ -541,9 +542,9 @@ func TestReplacementByAnother(t *testing.T) {
 		t.Fatal(err)
 	}
 	other := options(t.TempDir())
-	history(t, other, []proto.Zxid{replacement}, []proto.Zxid{replacement + 1}, replacement+5)
+	writeHistory(t, other, []proto.Zxid{replacement}, []proto.Zxid{replacement + 1}, replacement+5)
 	for _, name := range []string{snapshotName(replacement, other.Compression), logName(replacement + 1)} {
-		if err := os.Rename(v2(other, name), v2(opt, name)); err != nil {
+		if err := os.Rename(dataPath(other, name), dataPath(opt, name)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -556,9 +557,9 @@ func TestReplacementByAnother(t *testing.T) {
 	}
 }
 
-func TestSetAside(t *testing.T) {
+func TestEndReplace(t *testing.T) {
 	opt := options(t.TempDir())
-	history(t, opt, []proto.Zxid{0, 5}, []proto.Zxid{1, 6}, 9)
+	writeHistory(t, opt, []proto.Zxid{0, 5}, []proto.Zxid{1, 6}, 9)
 	s, _, _, res := restore(t, opt)
 	if res.LastZxid != 9 {
 		t.Fatalf("history ends at %v", res.LastZxid)
@@ -601,7 +602,7 @@ func TestSetAside(t *testing.T) {
 	}
 	// Without the new snapshot, Restore must refuse the directory. The old history would have a
 	// gap.
-	if err := os.Remove(v2(opt, "snapshot.100000000")); err != nil {
+	if err := os.Remove(dataPath(opt, "snapshot.100000000")); err != nil {
 		t.Fatal(err)
 	}
 	if s, err = Open(opt); err != nil {

@@ -47,12 +47,12 @@ func (s *Store) WriteSnapshot(img Image) (SnapshotInfo, error) {
 		return SnapshotInfo{}, fmt.Errorf("write %s: %w", path, err)
 	}
 	if mutant.On(mutant.SnapshotDirNotSynced) {
-		return s.noteSnapshot(z, path)
+		return s.setLastSnapshot(z, path)
 	}
 	if err := s.syncDir(s.snapDir); err != nil {
 		return SnapshotInfo{}, fmt.Errorf("write %s: %w", path, err)
 	}
-	return s.noteSnapshot(z, path)
+	return s.setLastSnapshot(z, path)
 }
 
 func (s *Store) writeSnapshotFile(path string, img Image) error {
@@ -97,15 +97,15 @@ func (p *throttledWriter) Write(b []byte) (int, error) {
 			return total, err
 		}
 		b = b[n:]
-		p.pace()
+		p.throttle()
 		runtime.Gosched()
 	}
 	return total, nil
 }
 
-// pace ensures that at most two chunks are being written to disk. A sync of the log waits for no
-// more than that.
-func (p *throttledWriter) pace() {
+// throttle ensures that at most two chunks are being written to disk. A sync of the log waits for
+// no more than that.
+func (p *throttledWriter) throttle() {
 	if p.written-p.started < writebackChunk {
 		return
 	}
@@ -195,7 +195,7 @@ func (s *Store) loadSnapshot(df dataFile, b Builder) (fuzzyUntil proto.Zxid, err
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", df.path, err)
 	}
-	if err := nameTooHigh(df, tail); err != nil {
+	if err := checkNameNotTooHigh(df, tail); err != nil {
 		return 0, err
 	}
 	fuzzyUntil = df.zxid

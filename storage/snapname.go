@@ -23,7 +23,7 @@ func CheckSnapshotName(fsys vfs.FS, name string, tail SnapshotTail, newest proto
 	if !ok {
 		return fmt.Errorf("%s: a snapshot's name is snapshot.<zxid in hexadecimal>", name)
 	}
-	if err := nameTooHigh(df, tail); err != nil {
+	if err := checkNameNotTooHigh(df, tail); err != nil {
 		return err
 	}
 	newest = max(newest, tail.LastZxid)
@@ -53,10 +53,10 @@ func CheckSnapshotName(fsys vfs.FS, name string, tail SnapshotTail, newest proto
 		name, newest, snapshotName(newest, df.compression), df.zxid)
 }
 
-// nameTooHigh returns an error if a snapshot is older than its name says. Otherwise the
+// checkNameNotTooHigh returns an error if a snapshot is older than its name says. Otherwise the
 // transactions in between would be skipped when the logs are replayed. Snapshots at <epoch, 0> are
 // excluded: a leader that has not proposed anything yet uses that name.
-func nameTooHigh(df dataFile, tail SnapshotTail) error {
+func checkNameNotTooHigh(df dataFile, tail SnapshotTail) error {
 	if !tail.HasLastZxid || tail.LastZxid >= df.zxid || df.zxid.Counter() == 0 {
 		return nil
 	}

@@ -34,15 +34,15 @@ func TestSnapshotUnderWrongName(t *testing.T) {
 	} {
 		opt := options(t.TempDir())
 		if c.logs > 0 {
-			seed(t, opt, c.logs, 1)
-			if err := os.Remove(v2(opt, "snapshot.0")); err != nil {
+			populate(t, opt, c.logs, 1)
+			if err := os.Remove(dataPath(opt, "snapshot.0")); err != nil {
 				t.Fatal(err)
 			}
-		} else if err := os.MkdirAll(v2(opt, ""), 0o750); err != nil {
+		} else if err := os.MkdirAll(dataPath(opt, ""), 0o750); err != nil {
 			t.Fatal(err)
 		}
-		path := v2(opt, c.name)
-		put(t, path, b)
+		path := dataPath(opt, c.name)
+		writeFile(t, path, b)
 		err := CheckSnapshotName(vfs.OS, path, SnapshotTail{HasLastZxid: true, LastZxid: 8}, 8)
 		if c.ok != (err == nil) || err != nil && !strings.Contains(err.Error(), "snapshot.8") {
 			t.Errorf("%s with %v transactions: %v", c.name, c.logs, err)

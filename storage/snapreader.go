@@ -303,14 +303,14 @@ func (s *snapReader) file(b Builder) (SnapshotTail, error) {
 // Each is followed by a checksum. If there is only one part, only the number of remaining bytes
 // shows which one it is.
 func (s *snapReader) readTail(t *SnapshotTail) error {
-	left, err := s.r.Peek(8 + sealSize + 1)
+	left, err := s.r.Peek(8 + checksumSize + 1)
 	if err != nil && err != io.EOF {
 		return err
 	}
 	if len(left) == 0 {
 		return nil
 	}
-	if len(left) != 8+sealSize {
+	if len(left) != 8+checksumSize {
 		t.HasDigest = true
 		if err := s.digest(t); err != nil {
 			return err
@@ -359,14 +359,14 @@ func (s *snapReader) readChecksum() error {
 	if s.sum != nil {
 		want = s.sum.Sum32()
 	}
-	raw, err := s.next(sealSize)
+	raw, err := s.next(checksumSize)
 	if err != nil {
 		return err
 	}
 	d := proto.NewDecoder(raw)
 	got, mark := d.Int64(), d.Str()
 	if mark != endOfNodes || s.sum != nil && got != int64(want) {
-		return errSeal
+		return errChecksum
 	}
 	s.done()
 	return nil

@@ -32,7 +32,7 @@ const (
 	snapshotVersion = 2
 	snapshotDBID    = -1
 	endOfNodes      = "/"
-	sealSize        = 8 + 4 + 1     // checksum and the string "/"
+	checksumSize    = 8 + 4 + 1     // checksum and the string "/"
 	statSize        = 5*8 + 3*4 + 8 // StatPersisted
 	writeChunk      = 1 << 20       // bytes that are written to the file at a time
 	nodeTailSize    = 8 + statSize  // size of a node without its path and data
@@ -182,8 +182,8 @@ func WriteSnapshotStream(w io.Writer, img Image, tails SnapshotTails) error {
 	return s.err
 }
 
-// errSeal reports that the checksum of a snapshot is missing or wrong.
-var errSeal = errors.New("the checksum at the end of the snapshot does not match")
+// errChecksum reports that the checksum of a snapshot is missing or wrong.
+var errChecksum = errors.New("the checksum at the end of the snapshot does not match")
 
 // VerifySnapshotStream reads a complete uncompressed snapshot file. It checks the magic number at
 // the beginning, and the last checksum, which covers the whole file. It does not decode the body.
@@ -201,7 +201,7 @@ func VerifySnapshotStream(r io.Reader) error {
 		}
 		total += n
 		n += held
-		if held = min(n, sealSize); n > held {
+		if held = min(n, checksumSize); n > held {
 			_, _ = sum.Write(buf[:n-held]) // never fails
 			copy(buf, buf[n-held:n])
 		}
@@ -212,11 +212,11 @@ func VerifySnapshotStream(r io.Reader) error {
 			return err
 		}
 	}
-	if total < fileHeaderSize+sealSize {
+	if total < fileHeaderSize+checksumSize {
 		return io.ErrUnexpectedEOF
 	}
-	if string(buf[8:sealSize]) != "\x00\x00\x00\x01/" || binary.BigEndian.Uint64(buf) != uint64(sum.Sum32()) {
-		return errSeal
+	if string(buf[8:checksumSize]) != "\x00\x00\x00\x01/" || binary.BigEndian.Uint64(buf) != uint64(sum.Sum32()) {
+		return errChecksum
 	}
 	return nil
 }

@@ -182,7 +182,7 @@ type wrongCountImage struct{ *memImage }
 
 func (wrongCountImage) NumACLs() int { return 1 }
 
-// TestEveryCorruptionIsDetected changes each bit of a snapshot and truncates it at each length.
+// TestEveryCorruptionIsDetected changes each byte of a snapshot and truncates it at each length.
 func TestEveryCorruptionIsDetected(t *testing.T) {
 	var buf bytes.Buffer
 	if err := WriteSnapshotStream(&buf, image(3), SnapshotTails{Digest: true, LastZxid: true}); err != nil {
@@ -190,7 +190,7 @@ func TestEveryCorruptionIsDetected(t *testing.T) {
 	}
 	b := buf.Bytes()
 	// Without these parts at the end, the snapshot is still valid.
-	lastTail, digestTail := 8+sealSize, 8+4+8+sealSize
+	lastTail, digestTail := 8+checksumSize, 8+4+8+checksumSize
 	for i := range b {
 		bad := slices.Clone(b)
 		bad[i] ^= 1
@@ -216,10 +216,10 @@ func TestFailedSnapshotLeavesTheOneBefore(t *testing.T) {
 		{vfs.OpCreate, 1, ""}, {vfs.OpWrite, 1, ""}, {vfs.OpWrite, 2, ""}, {vfs.OpSync, 1, ""}, {vfs.OpClose, 1, ""}, {vfs.OpRename, 1, ""},
 	} {
 		opt := options(t.TempDir())
-		seed(t, opt, 10, 10)
-		armed, count := false, 0
+		populate(t, opt, 10, 10)
+		failing, count := false, 0
 		opt.FS = vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
-			if armed && op == c.op {
+			if failing && op == c.op {
 				if count++; count == c.nth {
 					return &vfs.Fault{Err: syscall.ENOSPC, Short: 100}
 				}
@@ -227,13 +227,13 @@ func TestFailedSnapshotLeavesTheOneBefore(t *testing.T) {
 			return nil
 		})
 		s, _, _, _ := restore(t, opt)
-		armed = true
+		failing = true
 		img := fullImage()
 		img.zxid = 10
 		if _, err := s.WriteSnapshot(img); !errors.Is(err, syscall.ENOSPC) {
 			t.Errorf("%+v: error %v", c, err)
 		}
-		armed = false
+		failing = false
 		if err := s.Log().Append(batchOf(11, 11, 10)); err != nil {
 			t.Errorf("%+v: the log is affected: %v", c, err)
 		}

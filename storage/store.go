@@ -272,7 +272,7 @@ func (s *Store) LastSnapshot() (SnapshotInfo, bool) {
 	return s.lastSnap, s.hasSnap
 }
 
-func (s *Store) noteSnapshot(z proto.Zxid, path string) (SnapshotInfo, error) {
+func (s *Store) setLastSnapshot(z proto.Zxid, path string) (SnapshotInfo, error) {
 	st, err := s.opt.FS.Stat(path)
 	if err != nil {
 		return SnapshotInfo{}, fmt.Errorf("snapshot: %w", err)

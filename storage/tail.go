@@ -23,17 +23,18 @@ const sectorSize = 512
 const maxZxidDistance = 1 << 20
 
 // classify decides what the invalid record at the current offset means. raw contains the whole
-// record, or is nil if its length cannot be right. bad says what is wrong with it. classify returns
-// io.EOF and sets r.tail if the log ends here. It returns a [CorruptError] if the log is damaged.
-func (r *LogReader) classify(raw []byte, bad string) error {
+// record, or is nil if its length cannot be right. problem says what is wrong with it. classify
+// returns io.EOF and sets r.tail if the log ends here. It returns a [CorruptError] if the log is
+// damaged.
+func (r *LogReader) classify(raw []byte, problem string) error {
 	r.tail = Tail{Offset: r.off}
-	t, found, remains, err := r.nextTrailer()
+	t, found, nonZero, err := r.nextTrailer()
 	if err != nil {
 		return err
 	}
 	var damage string
 	switch {
-	case !remains:
+	case !nonZero:
 		return io.EOF
 	case found && t.end == r.off:
 		r.tail.Synced = t.synced
@@ -42,11 +43,11 @@ func (r *LogReader) classify(raw []byte, bad string) error {
 		r.tail.Synced = t.end
 	case found:
 		r.tail.Synced = t.synced
-		damage, err = r.corruptionBefore(t, bad)
+		damage, err = r.corruptionBefore(t, problem)
 	case r.trailers:
-		damage, err = r.corruptionBeforeRecord(bad)
+		damage, err = r.corruptionBeforeRecord(problem)
 	default:
-		damage, err = r.corruptionWithoutTrailer(raw, bad)
+		damage, err = r.corruptionWithoutTrailer(raw, problem)
 	}
 	if err != nil {
 		return err
@@ -54,43 +55,43 @@ func (r *LogReader) classify(raw []byte, bad string) error {
 	if damage != "" && !mutant.On(mutant.CorruptLogCut) {
 		return &CorruptError{r.name, r.off, damage}
 	}
-	r.tail.Torn = bad
+	r.tail.Torn = problem
 	return io.EOF
 }
 
-// nextTrailer returns the first trailer after the current offset. remains reports whether there is
+// nextTrailer returns the first trailer after the current offset. nonZero reports whether there is
 // anything other than zeros.
-func (r *LogReader) nextTrailer() (t trailer, found, remains bool, err error) {
-	err = r.window(r.off, r.size, 0, func(at int64, b []byte) bool {
+func (r *LogReader) nextTrailer() (t trailer, found, nonZero bool, err error) {
+	err = r.scan(r.off, r.size, 0, func(at int64, b []byte) bool {
 		if zeros(b) {
 			return true
 		}
-		remains = true
+		nonZero = true
 		for i := (sectorSize - at%sectorSize) % sectorSize; i < int64(len(b)) && !found; i += sectorSize {
 			t, found = parseTrailer(b[i:], at+i)
 		}
 		return !found
 	})
-	return t, found, remains, err
+	return t, found, nonZero, err
 }
 
 // corruptionBefore returns what is wrong with the record at the current offset. It returns "" if
 // the record was never written completely. t is the trailer of its batch or of a later one.
-func (r *LogReader) corruptionBefore(t trailer, bad string) (string, error) {
+func (r *LogReader) corruptionBefore(t trailer, problem string) (string, error) {
 	if t.synced > r.off {
-		return fmt.Sprintf("%s, but everything before offset %d was durable", bad, t.synced), nil
+		return fmt.Sprintf("%s, but everything before offset %d was durable", problem, t.synced), nil
 	}
 	empty, err := r.emptySectors(t.synced, t.end)
 	if err != nil || empty > t.empty {
 		return "", err
 	}
-	return bad + ", but its batch was written completely", nil
+	return problem + ", but its batch was written completely", nil
 }
 
 // corruptionBeforeRecord handles a log whose last trailer is missing. That means that the last
 // batch was not written completely. But the record at the current offset can belong to an earlier
 // batch.
-func (r *LogReader) corruptionBeforeRecord(bad string) (string, error) {
+func (r *LogReader) corruptionBeforeRecord(problem string) (string, error) {
 	next, err := r.findRecord(r.off + 1)
 	if err != nil || next < 0 {
 		return "", err
@@ -99,37 +100,37 @@ func (r *LogReader) corruptionBeforeRecord(bad string) (string, error) {
 	if err != nil || empty > 0 {
 		return "", err
 	}
-	return fmt.Sprintf("%s, but a complete record follows at offset %d", bad, next), nil
+	return fmt.Sprintf("%s, but a complete record follows at offset %d", problem, next), nil
 }
 
 // corruptionWithoutTrailer handles logs without trailers, which ZooKeeper and older versions of
 // zebu have written.
-func (r *LogReader) corruptionWithoutTrailer(raw []byte, bad string) (string, error) {
+func (r *LogReader) corruptionWithoutTrailer(raw []byte, problem string) (string, error) {
 	next, err := r.findRecord(r.off + 1)
 	if err != nil {
 		return "", err
 	}
 	if next >= 0 {
-		return fmt.Sprintf("%s, but a complete record follows at offset %d", bad, next), nil
+		return fmt.Sprintf("%s, but a complete record follows at offset %d", problem, next), nil
 	}
 	if raw != nil {
 		eor := raw[len(raw)-1]
 		if eor == proto.TxnEOR || eor != 0 && isChecksumValid(raw) {
-			return bad, nil
+			return problem, nil
 		}
 	}
-	whole, err := r.lastIsWhole()
+	whole, err := r.onlyLengthIsWrong()
 	if err != nil || !whole {
 		return "", err
 	}
-	return bad + ", but its transaction is complete", nil
+	return problem + ", but its transaction is complete", nil
 }
 
-// lastIsWhole reports whether the record at the current offset is the last one and only its length
-// is wrong. Such a record ends with the last byte of the file that is not 0.
-func (r *LogReader) lastIsWhole() (bool, error) {
+// onlyLengthIsWrong reports whether the record at the current offset is the last one and only its
+// length is wrong. Such a record ends with the last byte of the file that is not 0.
+func (r *LogReader) onlyLengthIsWrong() (bool, error) {
 	last := r.off
-	err := r.window(r.off, r.size, 0, func(at int64, b []byte) bool {
+	err := r.scan(r.off, r.size, 0, func(at int64, b []byte) bool {
 		if n := len(bytes.TrimRight(b, "\x00")); n > 0 {
 			last = at + int64(n) - 1
 		}
@@ -142,10 +143,10 @@ func (r *LogReader) lastIsWhole() (bool, error) {
 	return r.hasRecordAt(r.off, int(length))
 }
 
-// window calls f with successive parts of the file between two offsets, until f returns false. Each
+// scan calls f with successive parts of the file between two offsets, until f returns false. Each
 // part overlaps the previous one by overlap bytes. If overlap is 0, the parts end at sector
 // boundaries.
-func (r *LogReader) window(off, to int64, overlap int, f func(at int64, b []byte) bool) error {
+func (r *LogReader) scan(off, to int64, overlap int, f func(at int64, b []byte) bool) error {
 	const size = 256 << 10
 	buf := make([]byte, min(size, max(0, to-off)))
 	for off < to {
@@ -168,7 +169,7 @@ func (r *LogReader) readError(off int64, err error) error {
 
 // emptySectors counts the sectors between two offsets that contain only zeros.
 func (r *LogReader) emptySectors(from, to int64) (n int32, err error) {
-	err = r.window(from, to, 0, func(at int64, b []byte) bool {
+	err = r.scan(from, to, 0, func(at int64, b []byte) bool {
 		n += emptySectors(b, at)
 		return true
 	})
@@ -181,7 +182,7 @@ func (r *LogReader) findRecord(off int64) (int64, error) {
 	const head = frameSize + 20 // up to and including the zxid in the header of the transaction
 	found := int64(-1)
 	var readErr error
-	err := r.window(off, r.size, head-1, func(at int64, b []byte) bool {
+	err := r.scan(off, r.size, head-1, func(at int64, b []byte) bool {
 		for i := 0; i+head <= len(b); i++ {
 			// The checksum has 4 bytes in a field of 8. So the first 4 bytes are 0, which excludes
 			// most offsets.

@@ -12,8 +12,8 @@ import (
 // requested zxid. Nothing has been changed.
 var ErrNoPoint = errors.New("the history on disk cannot be truncated there")
 
-// cut describes what a truncation changes.
-type cut struct {
+// truncation describes what a truncation changes.
+type truncation struct {
 	snapshots []dataFile // to remove
 	logs      []dataFile // to remove
 	file      *dataFile  // the log to shorten
@@ -38,13 +38,13 @@ func (s *Store) Truncate(z proto.Zxid) error {
 	}
 	s.snapMu.Lock()
 	defer s.snapMu.Unlock()
-	c, err := s.planCut(z)
+	c, err := s.planTruncation(z)
 	if reason, damaged := CorruptionReason(err); damaged { // in a file that Restore does not read
 		err = fmt.Errorf("%s: %w", reason, ErrNoPoint)
 	}
 	if err == nil {
 		if err = s.log.finish(); err == nil {
-			err = s.cut(c)
+			err = s.truncate(c)
 			if mutant.On(mutant.TruncErrorIgnored) {
 				err = nil
 			}
@@ -60,9 +60,10 @@ func (s *Store) Truncate(z proto.Zxid) error {
 	return nil
 }
 
-// planCut determines what must be removed. It checks that the rest of the history leads to z.
-func (s *Store) planCut(z proto.Zxid) (cut, error) {
-	var c cut
+// planTruncation determines what must be removed. It checks that the rest of the history leads to
+// z.
+func (s *Store) planTruncation(z proto.Zxid) (truncation, error) {
+	var c truncation
 	snaps, err := list(s.opt.FS, s.snapDir, snapshotPrefix)
 	if err != nil {
 		return c, err
@@ -119,9 +120,9 @@ func (s *Store) planCut(z proto.Zxid) (cut, error) {
 	return c, nil
 }
 
-// cut removes files, starting at the end of the history. Each step is durable before the next one
-// starts. Therefore a crash leaves a shorter history without a gap.
-func (s *Store) cut(c cut) error {
+// truncate removes files, starting at the end of the history. Each step is durable before the next
+// one starts. Therefore a crash leaves a shorter history without a gap.
+func (s *Store) truncate(c truncation) error {
 	if mutant.On(mutant.TruncNotDone) {
 		return nil
 	}
@@ -144,5 +145,5 @@ func (s *Store) cut(c cut) error {
 	if c.file == nil {
 		return nil
 	}
-	return s.cutLog(c.file.path, c.at)
+	return s.truncateLog(c.file.path, c.at)
 }
