@@ -22,11 +22,11 @@ type Conn struct {
 	// changed in place.
 	IDs []proto.ID
 
-	hasReadOnly bool // the handshake contained the byte readOnly, so the answer must contain it too
-	open        bool // has a slot
-	gone        bool // has been disconnected
-	local       bool // only this server knows its session
-	active      bool // is in leaderRequests.activeConns
+	hasReadOnly  bool // the handshake contained the byte readOnly, so the answer must contain it too
+	open         bool // has a slot
+	disconnected bool // has been disconnected
+	local        bool // only this server knows its session
+	active       bool // is in leaderRequests.activeConns
 
 	// submitted and completed count this connection's writes. A read that arrives after an
 	// unfinished write waits in queue.
@@ -173,7 +173,7 @@ func (r *Replica) resumeSession(c *Conn, at proto.Millis) bool {
 // resumeOrReject answers a client whose session was unknown, after a quorum has confirmed that this
 // server still leads.
 func (r *Replica) resumeOrReject(c *Conn, at proto.Millis) {
-	if !c.gone && !r.resumeSession(c, at) {
+	if !c.disconnected && !r.resumeSession(c, at) {
 		r.answerConnect(c, false, at)
 	}
 }
@@ -203,7 +203,7 @@ func (r *Replica) attach(c *Conn) {
 // call does nothing.
 func (r *Replica) Disconnect(c *Conn) {
 	c.queue, c.queueBuf = nil, nil
-	c.gone = true
+	c.disconnected = true
 	if !c.open {
 		return
 	}

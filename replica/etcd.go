@@ -42,9 +42,9 @@ type keyspace struct {
 	waitingForTxn     []*Call // wait for their transaction, in the order of their cxids
 	asks              []ask   // questions to the leader
 	lastAsk           int64
-	pointAsk          int64                    // the pending question for a read point, or 0
+	readPointAsk      int64                    // the pending question for a read point, or 0
 	readers           []*Call                  // wait for the next question for a read point
-	reached           []*Call                  // wait until a zxid is applied
+	waitingForZxid    []*Call                  // wait until a zxid is applied
 	pendingKeepAlives map[mvcc.LeaseID][]*Call // keepalives that wait for a transaction on their lease
 	done              []*Call
 	replies           []*Call // finished calls of other servers
@@ -183,14 +183,14 @@ func (r *Replica) stopEtcd() {
 			k.finish(c, mvcc.ErrFenced)
 		}
 	}
-	for _, list := range [][]*Call{k.readers, k.reached} {
+	for _, list := range [][]*Call{k.readers, k.waitingForZxid} {
 		for _, c := range list {
 			k.finish(c, mvcc.ErrFenced)
 		}
 	}
 	k.failKeepAlives()
-	k.waitingForTxn, k.asks, k.readers, k.reached = nil, nil, nil, nil
-	k.session, k.lessor, k.pointAsk = 0, nil, 0
+	k.waitingForTxn, k.asks, k.readers, k.waitingForZxid = nil, nil, nil, nil
+	k.session, k.lessor, k.readPointAsk = 0, nil, 0
 }
 
 // failKeepAlives ends the keepalives that wait for a transaction.
@@ -203,9 +203,9 @@ func (k *keyspace) failKeepAlives() {
 	k.pendingKeepAlives = map[mvcc.LeaseID][]*Call{}
 }
 
-// stepEtcd applies an etcd transaction, or keeps it until it is known to be committed. For any
-// other transaction it only advances the zxid of the key space.
-func (r *Replica) stepEtcd(hdr *proto.TxnHeader, record []byte) error {
+// applyToKeyspace applies an etcd transaction, or keeps it until it is known to be committed. For
+// any other transaction it only advances the zxid of the key space.
+func (r *Replica) applyToKeyspace(hdr *proto.TxnHeader, record []byte) error {
 	k := &r.kv
 	serving := !k.replaying && (r.role == leading || r.role == forwarding)
 	if hdr.Type != proto.OpEtcd {

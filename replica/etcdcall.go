@@ -195,17 +195,17 @@ func (r *Replica) askLeader(kind CallKind, value int64, calls []*Call) {
 // while the previous question was pending, so the number of questions does not grow with the load.
 // The leader answers each question as long as it leads.
 func (r *Replica) askReadPoint() {
-	if k := &r.kv; len(k.readers) > 0 && k.pointAsk == 0 {
+	if k := &r.kv; len(k.readers) > 0 && k.readPointAsk == 0 {
 		r.askLeader(ReadPoint, 0, k.readers)
-		k.readers, k.pointAsk = nil, k.lastAsk
+		k.readers, k.readPointAsk = nil, k.lastAsk
 	}
 }
 
 // handleAnswer handles the leader's answer to a question.
 func (r *Replica) handleAnswer(a proto.Ask) {
 	k := &r.kv
-	if a.ID == k.pointAsk {
-		k.pointAsk = 0
+	if a.ID == k.readPointAsk {
+		k.readPointAsk = 0
 	}
 	i, found := slices.BinarySearchFunc(k.asks, a.ID, func(q ask, id int64) int { return cmp.Compare(q.id, id) })
 	if !found {
@@ -232,25 +232,25 @@ func (r *Replica) finishAt(c *Call, z proto.Zxid) {
 		r.kv.finish(c, nil)
 		return
 	}
-	r.kv.reached = append(r.kv.reached, c)
+	r.kv.waitingForZxid = append(r.kv.waitingForZxid, c)
 }
 
-// finishReached answers the calls whose transaction has been applied now.
-func (r *Replica) finishReached() {
+// finishAppliedReads answers the calls whose transaction has been applied now.
+func (r *Replica) finishAppliedReads() {
 	k := &r.kv
-	if len(k.reached) == 0 {
+	if len(k.waitingForZxid) == 0 {
 		return
 	}
-	left := k.reached[:0]
-	for _, c := range k.reached {
+	left := k.waitingForZxid[:0]
+	for _, c := range k.waitingForZxid {
 		if c.zxid <= r.applied {
 			k.finish(c, nil)
 		} else {
 			left = append(left, c)
 		}
 	}
-	clear(k.reached[len(left):])
-	k.reached = left
+	clear(k.waitingForZxid[len(left):])
+	k.waitingForZxid = left
 }
 
 // Call handles a call; see [Replica.Call].
@@ -269,14 +269,15 @@ func (m *Member) Call(c *Call) {
 		c.URLs = m.clientURLs()
 		m.r.kv.finish(c, nil)
 	case c.Kind == ReadPoint && m.r.role == leading:
-		m.readers = append(m.readers, reader{m.leader.Confirm(), c})
+		m.readers = append(m.readers, pendingReadPoint{m.leader.Confirm(), c})
 	default:
 		m.r.Call(c)
 	}
 }
 
-// reader is a call for a read point. It waits for the confirmation that this server still leads.
-type reader struct {
+// pendingReadPoint is a call for a read point. It waits for the confirmation that this server still
+// leads.
+type pendingReadPoint struct {
 	ticket uint64
 	call   *Call
 }
@@ -341,9 +342,9 @@ func (m *Member) handleAsk(from proto.ServerID, data []byte) error {
 	return fmt.Errorf("unknown question %d", a.Kind)
 }
 
-// forwardedEtcd plans a mutation that a learner has forwarded. A mutation that cannot be applied
-// must not get into the log.
-func (m *Member) forwardedEtcd(f *proto.ForwardedRequest) error {
+// planForwardedEtcd plans a mutation that a learner has forwarded. A mutation that cannot be
+// applied must not get into the log.
+func (m *Member) planForwardedEtcd(f *proto.ForwardedRequest) error {
 	if _, err := mvcc.DecodeRecord(f.Body); err != nil {
 		return err
 	}

@@ -73,13 +73,13 @@ func (m *Member) allServeEtcd() bool {
 func (m *Member) mayJoin(from proto.ServerID, p *proto.QuorumPacket) bool {
 	switch p.Type {
 	case proto.PacketFollowerInfo, proto.PacketObserverInfo:
-		shares := m.peers.servesEtcd(from)
+		servesEtcd := m.peers.servesEtcd(from)
 		// This server is a follower, and the learner is an observer. Observers with an etcd key
 		// space must connect to the leader.
 		if m.leader == nil {
-			return !shares && !m.r.kv.used
+			return !servesEtcd && !m.r.kv.used
 		}
-		return shares || !m.r.kv.used
+		return servesEtcd || !m.r.kv.used
 	}
 	return true
 }

@@ -78,16 +78,16 @@ func (l *Loader) Finish(z proto.Zxid) error {
 	if err != nil {
 		return err
 	}
-	var unproven error
+	var digestErr error
 	if got, on := tree.Digest(); on && l.at == z && l.version == proto.DigestVersion && got != l.digest {
-		unproven = fmt.Errorf("snapshot at %v: the tree has digest %#x instead of %#x", z, got,
+		digestErr = fmt.Errorf("snapshot at %v: the tree has digest %#x instead of %#x", z, got,
 			l.digest)
 		if l.r.opt.StrictDigest || l.Whole {
-			return unproven
+			return digestErr
 		}
 	}
 	l.r.tree, l.r.table, l.r.applied = tree, l.table, z
-	l.r.fuzzyUntil, l.r.digestError = max(l.at, z), unproven
+	l.r.fuzzyUntil, l.r.digestError = max(l.at, z), digestErr
 	if l.Etcd != nil {
 		l.Etcd.Advance(z)
 		l.r.kv.store, l.r.kv.used = l.Etcd, !l.Etcd.Empty()
@@ -108,7 +108,7 @@ func (r *Replica) Replay(hdr *proto.TxnHeader, body []byte) error {
 		return nil
 	}
 	r.kv.replaying = true
-	err := r.step(hdr, body)
+	err := r.applyToState(hdr, body)
 	r.kv.replaying = false
 	r.opt.StrictDigest = strict
 	if hdr.Zxid <= r.fuzzyUntil {

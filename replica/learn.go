@@ -92,8 +92,8 @@ func canProduce(op, txn proto.OpCode) bool {
 	return op == txn || txn == proto.OpError
 }
 
-// synced answers the oldest sync after a SYNC from the leader. It drops the requests before it, as
-// matchForwarded does.
+// synced answers the oldest sync after a SYNC from the leader. It drops the requests before it,
+// as matchForwarded does.
 func (r *Replica) synced() {
 	for i := range r.pending.len() {
 		p := r.pending.at(i)
@@ -124,7 +124,7 @@ func (r *Replica) handleRevalidation(v proto.Revalidation) {
 		}
 		u.revalidations = append(u.revalidations[:i], u.revalidations[i+1:]...)
 		switch {
-		case w.conn.gone:
+		case w.conn.disconnected:
 		case v.Valid:
 			r.replaceConn(w.conn)
 			r.touch(w.conn)

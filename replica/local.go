@@ -28,12 +28,12 @@ func (r *Replica) resumeLocal(c *Conn, at proto.Millis) bool {
 	return true
 }
 
-// serverByte is the position, in bits, of the server's id in a session id
+// serverIDShift is the position, in bits, of the server's id in a session id
 // (docs/protocol/sessions.md#session-id-and-password).
-const serverByte = 56
+const serverIDShift = 56
 
-// check checks whether a request of session s may be carried out. owner is the connection or link
-// that it came from.
+// check checks whether a request of session s may be carried out. owner is the connection or
+// link that it came from.
 //
 // With local sessions, the leader may not know a session that another server has created, because
 // it is local to a learner. Its requests are allowed, with two exceptions:
@@ -48,7 +48,7 @@ func (r *Replica) check(s proto.SessionID, owner session.Owner, req *Request) pr
 			return proto.OK
 		}
 		_, known := r.tracker.Timeout(s)
-		if !known && (!r.past.has(s) || mutant.On(mutant.LocalMakesEphemeral)) && proto.ServerID(uint64(s)>>serverByte) != r.opt.ServerID {
+		if !known && (!r.past.has(s) || mutant.On(mutant.LocalMakesEphemeral)) && proto.ServerID(uint64(s)>>serverIDShift) != r.opt.ServerID {
 			return proto.OK
 		}
 	}

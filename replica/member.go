@@ -53,7 +53,7 @@ type phase uint8
 const (
 	inElection phase = iota
 	dialing          // a learner that has no link to its leader yet
-	inRole           // in a role
+	inRole           // has a zab.Leader or zab.Learner
 	ending           // the role has ended, but its writes are not complete
 )
 
@@ -93,7 +93,7 @@ type Member struct {
 	transfer      leaderTransfer
 	revalidations revalidations
 	oracle        oracleState
-	readers       []reader // wait for a read point, by ticket
+	readers       []pendingReadPoint // wait for a read point, by ticket
 
 	writes     pendingWrites
 	nextReady  pendingReady
@@ -219,7 +219,7 @@ func (m *Member) Advance(now Clock) {
 		m.electionTimer.delayEnd = 0
 		m.elect()
 	}
-	if m.waitsToRead() && m.now() >= m.electionTimer.start+m.readOnlyDelay() {
+	if m.readOnlyPending() && m.now() >= m.electionTimer.start+m.readOnlyDelay() {
 		m.readOnly, m.toDeliver.startService = true, true
 	}
 	switch {
@@ -234,9 +234,9 @@ func (m *Member) Advance(now Clock) {
 	}
 }
 
-// waitsToRead reports whether this server will serve reads if no leader is found in time. A server
-// without any state has nothing to serve.
-func (m *Member) waitsToRead() bool {
+// readOnlyPending reports whether this server will serve reads if no leader is found in time. A
+// server without any state has nothing to serve.
+func (m *Member) readOnlyPending() bool {
 	return m.o.ReadOnly && m.phase == inElection && !m.readOnly && !(m.lost && m.r.applied == 0)
 }
 
@@ -433,8 +433,8 @@ func (m *Member) LastSeen() *quorum.Config { return m.lastSeen }
 
 // Begin and End implement [Log]: the member proposes the transactions that its replica plans.
 func (m *Member) Begin() []byte {
-	const chunk, least = 64 << 10, 1 << 10
-	if cap(m.arena)-len(m.arena) < least {
+	const chunk, minFree = 64 << 10, 1 << 10
+	if cap(m.arena)-len(m.arena) < minFree {
 		m.arena = make([]byte, 0, chunk)
 	}
 	return m.arena[len(m.arena):len(m.arena):cap(m.arena)]

@@ -13,7 +13,7 @@ type oracleState struct {
 
 // AsksOracle reports whether the caller must now ask the oracle of a two-server ensemble
 // (oraclePath, docs/protocol/election.md#quorums) and call [Member.SetOracleAnswer]. The caller
-// checks this every turn, before [Member.Ready].
+// checks this in each iteration of its loop, before [Member.Ready].
 func (m *Member) AsksOracle() bool {
 	wanted := false
 	switch {

@@ -6,8 +6,8 @@ import (
 	"zebu/zab"
 )
 
-// Stage returns the phase of the member's role. engaged is false during elections.
-func (m *Member) Stage() (stage zab.Stage, engaged bool) {
+// Stage returns the phase of the member's role. ok is false during elections.
+func (m *Member) Stage() (stage zab.Stage, ok bool) {
 	switch {
 	case m.phase == inElection || m.phase == ending:
 		return 0, false

@@ -87,16 +87,16 @@ func (r *Replica) Read(c *Conn, req *Request, dst []byte) ([]byte, Effect) {
 	}
 	dst = appendReplyHeader(dst, req.Xid, r.applied, proto.OK)
 	d := proto.NewDecoder(req.Body)
-	dst, fx := r.readBody(c, req.Op, &d, dst)
-	if fx.Err != proto.OK {
+	dst, effect := r.readBody(c, req.Op, &d, dst)
+	if effect.Err != proto.OK {
 		z := r.applied
-		if fx.Err == proto.ErrUnimplemented {
+		if effect.Err == proto.ErrUnimplemented {
 			z = -1
 		}
-		dst = appendReplyHeader(dst[:start], req.Xid, z, fx.Err)
+		dst = appendReplyHeader(dst[:start], req.Xid, z, effect.Err)
 	}
 	endFrame(dst, start)
-	return dst, fx
+	return dst, effect
 }
 
 // fail is an Effect with an error.
@@ -130,19 +130,19 @@ func (r *Replica) readNode(c *Conn, op proto.OpCode, d *proto.Decoder, dst []byt
 	if req.Decode(d); d.Err() != nil {
 		return dst, fail(proto.ErrMarshalling)
 	}
-	var fx Effect
+	var effect Effect
 	if req.Watch {
-		fx.Watch = Watch{Path: req.Path, Child: op == proto.OpGetChildren || op == proto.OpGetChildren2}
+		effect.Watch = Watch{Path: req.Path, Child: op == proto.OpGetChildren || op == proto.OpGetChildren2}
 	}
 	n := r.tree.Lookup(req.Path)
 	if n == nil {
 		if op != proto.OpExists {
-			fx.Watch = Watch{}
+			effect.Watch = Watch{}
 		} else if hasNUL(req.Path) {
 			return dst, fail(proto.ErrBadArguments)
 		}
-		fx.Err = proto.ErrNoNode
-		return dst, fx
+		effect.Err = proto.ErrNoNode
+		return dst, effect
 	}
 	if !r.tree.Permits(r.tree.ACL(n), proto.PermRead, c.IDs) {
 		return dst, fail(proto.ErrNoAuth)
@@ -158,7 +158,7 @@ func (r *Replica) readNode(c *Conn, op proto.OpCode, d *proto.Decoder, dst []byt
 		r.tree.Stat(n, &st)
 		dst = st.Append(dst)
 	}
-	return dst, fx
+	return dst, effect
 }
 
 func hasNUL(path string) bool {

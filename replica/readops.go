@@ -101,15 +101,15 @@ func (r *Replica) multiRead(c *Conn, d *proto.Decoder, dst []byte) ([]byte, Effe
 		}
 		at := len(dst)
 		ok := proto.MultiHeader{Op: h.Op}
-		var fx Effect
-		dst, fx = r.readNode(c, h.Op, d, ok.Append(dst))
-		switch fx.Err {
+		var effect Effect
+		dst, effect = r.readNode(c, h.Op, d, ok.Append(dst))
+		switch effect.Err {
 		case proto.OK:
 		case proto.ErrMarshalling:
-			return dst, fx
+			return dst, effect
 		default:
-			bad := proto.MultiHeader{Op: proto.OpError, Err: fx.Err}
-			dst = proto.AppendInt32(bad.Append(dst[:at]), int32(fx.Err))
+			bad := proto.MultiHeader{Op: proto.OpError, Err: effect.Err}
+			dst = proto.AppendInt32(bad.Append(dst[:at]), int32(effect.Err))
 		}
 	}
 }

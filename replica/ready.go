@@ -63,7 +63,7 @@ func (m *Member) Ready() (out Ready) {
 	}
 	if z.Wake != 0 {
 		out.Wake = z.Wake
-	} else if m.waitsToRead() {
+	} else if m.readOnlyPending() {
 		out.Wake = minDeadline(out.Wake, m.electionTimer.start+m.readOnlyDelay())
 	}
 	out.Wake = minDeadline(out.Wake, m.electionTimer.delayEnd)
@@ -204,7 +204,7 @@ func (m *Member) beginService() error {
 	var ignored znode.Result // there are no watches yet
 	m.r.tree.SetConfig(m.committed, m.r.now.Wall, &ignored)
 	if m.readOnly {
-		return m.r.readOnlyService()
+		return m.r.startReadOnly()
 	}
 	if m.leader == nil {
 		err := m.r.startForwarding(proto.MakeZxid(m.learner.Epoch(), 0))
@@ -368,7 +368,7 @@ func (m *Member) serveRequest(owner session.Owner, d *zab.Delivery) (err error) 
 	}
 	switch f.Op {
 	case proto.OpEtcd:
-		return m.forwardedEtcd(&f)
+		return m.planForwardedEtcd(&f)
 	case proto.OpSync:
 		m.r.planBarrier()
 		m.leader.Sync(d.From)

@@ -128,7 +128,7 @@ type Replica struct {
 
 	request           znode.Request // reused, to avoid an allocation for each request
 	res               znode.Result
-	hits              []watch.ConnID
+	watchers          []watch.ConnID
 	due               []proto.SessionID
 	reap              reaper
 	lastTick          proto.Millis // last call of Tick

@@ -63,9 +63,9 @@ func (r *Replica) startForwarding(beginning proto.Zxid) error {
 	return r.serveEtcd()
 }
 
-// readOnlyService serves the state of this server without a leader, to clients that accept that
+// startReadOnly serves the state of this server without a leader, to clients that accept that
 // (docs/protocol/sessions.md#read-only-mode).
-func (r *Replica) readOnlyService() error {
+func (r *Replica) startReadOnly() error {
 	if err := r.prepareSessions(); err != nil {
 		return err
 	}

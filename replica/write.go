@@ -139,7 +139,7 @@ func (r *Replica) sync(c *Conn, req *Request) bool {
 // planBarrier plans an empty transaction for a sync to wait for, if QuorumSync is set. When it is
 // committed, a quorum has followed this leader after the sync arrived. So everything that any
 // leader had committed by then has been applied. All syncs that arrive before the proposals of this
-// turn are sent share one such transaction.
+// batch are sent share one such transaction.
 func (r *Replica) planBarrier() {
 	if !r.opt.QuorumSync || r.barrier != 0 || mutant.On(mutant.SyncWithoutQuorum) {
 		return
@@ -202,7 +202,7 @@ func (r *Replica) Apply(txn []byte) error {
 	if r.HasReadyRequests() {
 		r.AnswerReadyRequests()
 	}
-	if err := r.step(&hdr, d.Rest()); err != nil {
+	if err := r.applyToState(&hdr, d.Rest()); err != nil {
 		return err
 	}
 	if !mutant.On(mutant.EventAfterReply) {
@@ -216,7 +216,7 @@ func (r *Replica) Apply(txn []byte) error {
 	}
 	r.answerUpTo(hdr.Zxid, &r.res)
 	r.answerCall(&hdr)
-	r.finishReached()
+	r.finishAppliedReads()
 	if mutant.On(mutant.EventAfterReply) {
 		r.sendEvents(hdr.Zxid)
 	}
@@ -233,8 +233,8 @@ func (r *Replica) Apply(txn []byte) error {
 	return nil
 }
 
-// step applies one transaction to the tree and the session table.
-func (r *Replica) step(hdr *proto.TxnHeader, body []byte) error {
+// applyToState applies one transaction to the tree and the session table.
+func (r *Replica) applyToState(hdr *proto.TxnHeader, body []byte) error {
 	if err := checkZxidOrder(r.applied, hdr.Zxid); err != nil {
 		return err
 	}
@@ -254,7 +254,7 @@ func (r *Replica) step(hdr *proto.TxnHeader, body []byte) error {
 	case proto.OpError:
 		r.counts.FailedTxns++
 	}
-	if err := r.stepEtcd(hdr, r.res.Record); err != nil {
+	if err := r.applyToKeyspace(hdr, r.res.Record); err != nil {
 		return err
 	}
 	r.counts.Transactions++
@@ -388,16 +388,16 @@ func (r *Replica) runQueue(c *Conn) {
 
 func (r *Replica) runRead(c *Conn, req *Request) {
 	start := len(r.buf)
-	var fx Effect
-	r.buf, fx = r.Read(c, req, r.buf)
-	if fx.Watch.Path != "" {
-		r.Register(c, fx.Watch)
+	var effect Effect
+	r.buf, effect = r.Read(c, req, r.buf)
+	if effect.Watch.Path != "" {
+		r.Register(c, effect.Watch)
 	}
 	r.emit(Output{
-		Conn: c, Start: start, End: len(r.buf), Close: fx.Close, Reply: true,
-		Xid: req.Xid, Op: req.Op, Err: fx.Err, At: req.At, Zxid: r.applied,
+		Conn: c, Start: start, End: len(r.buf), Close: effect.Close, Reply: true,
+		Xid: req.Xid, Op: req.Op, Err: effect.Err, At: req.At, Zxid: r.applied,
 	})
-	if fx.Close {
+	if effect.Close {
 		if c.local && req.Op == proto.OpCloseSession {
 			r.locals.Remove(c.Session)
 		}
@@ -491,9 +491,9 @@ func appendOpResult(b []byte, op *znode.OpResult) []byte {
 func (r *Replica) sendEvents(z proto.Zxid) {
 	for i := range r.res.Changes {
 		ch := &r.res.Changes[i]
-		r.hits = r.watches.Fire(r.hits[:0], ch.Type, ch.Path)
-		r.triggered = append(r.triggered, TriggeredWatch{ch.Type, ch.Path, ch.Size, len(r.hits)})
-		for _, id := range r.hits {
+		r.watchers = r.watches.Fire(r.watchers[:0], ch.Type, ch.Path)
+		r.triggered = append(r.triggered, TriggeredWatch{ch.Type, ch.Path, ch.Size, len(r.watchers)})
+		for _, id := range r.watchers {
 			c := r.conns[id]
 			if !r.tree.Permits(ch.ACL, proto.PermRead, c.IDs) && !mutant.On(mutant.EventsIgnoreACL) {
 				continue
