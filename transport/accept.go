@@ -144,7 +144,7 @@ func (a *acceptor) accept(l net.Listener) {
 			continue
 		}
 		a.running.Go(func() {
-			defer a.leave(source)
+			defer a.release(source)
 			a.handshake(c)
 		})
 	}
@@ -186,7 +186,7 @@ func (a *acceptor) acquire(source string) bool {
 	return true
 }
 
-func (a *acceptor) leave(source string) {
+func (a *acceptor) release(source string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.total--

@@ -54,17 +54,17 @@ func (b *inbox) put(e Event) {
 			b.received++
 		}
 	case PeerUp:
-		b.forget(e.ID)
+		b.removePeerState(e.ID)
 	case PeerDown:
-		b.forget(e.ID)
+		b.removePeerState(e.ID)
 	}
 	b.events = append(b.events, e)
 	b.mu.Unlock()
 	wake(b.wake)
 }
 
-// forget removes an older PeerUp or PeerDown of the peer.
-func (b *inbox) forget(id proto.ServerID) {
+// removePeerState removes an older PeerUp or PeerDown of the peer.
+func (b *inbox) removePeerState(id proto.ServerID) {
 	b.events = slices.DeleteFunc(b.events, func(o Event) bool { return o == Event(PeerUp{id}) || o == Event(PeerDown{id}) })
 }
 

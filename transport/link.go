@@ -73,8 +73,8 @@ type Link struct {
 	written chan struct{} // closed when the writer has ended
 	release func()        // called after the last event; may be nil
 
-	clock clock
-	queue queue
+	deadlines deadlines
+	queue     queue
 }
 
 // newLink starts a link on a connection. learner says that this server is the learner, which
@@ -85,20 +85,20 @@ func newLink(c *conn, learner bool, o LinkOptions, release func()) *Link {
 	o.QueueBytes = orDefault(o.QueueBytes, DefaultQueueBytes)
 	l := &Link{
 		conn: c.Conn, o: o, resume: make(chan struct{}, 1), closed: make(chan struct{}), written: make(chan struct{}), release: release,
-		clock: clock{conn: c.Conn, timeout: o.Timeout},
-		queue: queue{maxPackets: o.QueuePackets, maxBytes: o.QueueBytes, wake: make(chan struct{}, 1), dead: make(chan struct{})},
+		deadlines: deadlines{conn: c.Conn, timeout: o.Timeout},
+		queue:     queue{maxPackets: o.QueuePackets, maxBytes: o.QueueBytes, wake: make(chan struct{}, 1), failed: make(chan struct{})},
 	}
 	if w := sock.NewWriter(c.Conn); w != nil {
 		l.queue.direct = func(b []byte) int {
-			if l.clock.beforeWrite() != nil {
+			if l.deadlines.beforeWrite() != nil {
 				return 0
 			}
 			n, _ := w.Try(b) // the next ordinary write reports the error
 			return n
 		}
 	}
-	ahead, _ := c.br.Peek(c.br.Buffered()) // returns all buffered bytes
-	l.packets = packetReader{r: linkReader{l}, max: o.MaxPacket, snaps: learner, chunk: ahead}
+	buffered, _ := c.br.Peek(c.br.Buffered()) // returns all buffered bytes
+	l.packets = packetReader{r: linkReader{l}, max: o.MaxPacket, snaps: learner, chunk: buffered}
 	l.running.Go(l.read)
 	l.running.Go(l.write)
 	return l
@@ -138,7 +138,7 @@ func (l *Link) Stream(src io.WriterTo) { l.queue.putStream(src) }
 
 // SetTimeout changes how long the peer may be silent: tickTime*syncLimit once a learner is
 // synchronised.
-func (l *Link) SetTimeout(d time.Duration) { l.clock.setTimeout(d) }
+func (l *Link) SetTimeout(d time.Duration) { l.deadlines.setTimeout(d) }
 
 // Resume reports that the snapshot of the last event has been read to its end.
 func (l *Link) Resume() {
@@ -163,7 +163,7 @@ func (l *Link) Close(reason error) {
 // fail ends the link without waiting. The reader closes the connection when the writer has ended.
 func (l *Link) fail(err error) {
 	if l.queue.fail(err) {
-		l.clock.expire()
+		l.deadlines.expire()
 	}
 }
 
@@ -205,7 +205,7 @@ func (l *Link) receive() error {
 		select {
 		case <-l.resume:
 			stream.resume()
-		case <-l.queue.dead:
+		case <-l.queue.failed:
 			return ErrClosed // the queue has the real reason
 		}
 	}
@@ -221,7 +221,7 @@ func (l *Link) write() {
 		}
 		var err error
 		if s.stream != nil {
-			l.clock.streaming()
+			l.deadlines.recordStreamProgress()
 			_, err = s.stream.WriteTo(linkWriter{l, true})
 		} else {
 			_, err = linkWriter{l, false}.Write(s.bytes)

@@ -12,11 +12,11 @@ import (
 	"zebu/proto"
 )
 
-// writeSlice is the largest write with one deadline.
-const writeSlice = 256 << 10
+// maxWrite is the largest write with one deadline.
+const maxWrite = 256 << 10
 
-// clock sets the deadlines of a connection.
-type clock struct {
+// deadlines implements the timeout of a connection.
+type deadlines struct {
 	conn net.Conn
 
 	mu      sync.Mutex
@@ -25,11 +25,11 @@ type clock struct {
 	stream  time.Time // when the peer last accepted a part of a stream
 }
 
-// beforeRead and beforeWrite start the timeout anew. They fail once the clock has expired.
-func (c *clock) beforeRead() error  { return c.set(c.conn.SetReadDeadline) }
-func (c *clock) beforeWrite() error { return c.set(c.conn.SetWriteDeadline) }
+// beforeRead and beforeWrite start the timeout anew. They fail after expire.
+func (c *deadlines) beforeRead() error  { return c.set(c.conn.SetReadDeadline) }
+func (c *deadlines) beforeWrite() error { return c.set(c.conn.SetWriteDeadline) }
 
-func (c *clock) set(deadline func(time.Time) error) error {
+func (c *deadlines) set(deadline func(time.Time) error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -42,7 +42,7 @@ func (c *clock) set(deadline func(time.Time) error) error {
 }
 
 // setTimeout also affects a read that is in progress.
-func (c *clock) setTimeout(d time.Duration) {
+func (c *deadlines) setTimeout(d time.Duration) {
 	c.mu.Lock()
 	c.timeout = d
 	c.mu.Unlock()
@@ -50,7 +50,7 @@ func (c *clock) setTimeout(d time.Duration) {
 }
 
 // expire interrupts all reads and writes, and makes later ones fail.
-func (c *clock) expire() {
+func (c *deadlines) expire() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.expired = true
@@ -58,15 +58,15 @@ func (c *clock) expire() {
 	_ = c.conn.SetDeadline(time.Unix(1, 0))
 }
 
-// streaming records that a stream starts, or that the peer has accepted a part of it.
-func (c *clock) streaming() {
+// recordStreamProgress records that a stream starts, or that the peer has accepted a part of it.
+func (c *deadlines) recordStreamProgress() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.stream = time.Now()
 }
 
 // peerReceiving reports whether the peer has accepted a part of a stream within the timeout.
-func (c *clock) peerReceiving() bool {
+func (c *deadlines) peerReceiving() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return !c.expired && time.Since(c.stream) < c.timeout
@@ -80,14 +80,14 @@ type linkReader struct{ l *Link }
 func (r linkReader) Read(b []byte) (int, error) {
 	l := r.l
 	for {
-		if err := l.clock.beforeRead(); err != nil {
+		if err := l.deadlines.beforeRead(); err != nil {
 			return 0, err
 		}
 		n, err := l.conn.Read(b)
 		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return n, err
 		}
-		if !l.clock.peerReceiving() {
+		if !l.deadlines.peerReceiving() {
 			return 0, ErrSilent
 		}
 	}
@@ -102,10 +102,10 @@ type linkWriter struct {
 
 func (w linkWriter) Write(b []byte) (int, error) {
 	for at := 0; at < len(b); {
-		if err := w.l.clock.beforeWrite(); err != nil {
+		if err := w.l.deadlines.beforeWrite(); err != nil {
 			return at, err
 		}
-		n, err := w.l.conn.Write(b[at:min(at+writeSlice, len(b))])
+		n, err := w.l.conn.Write(b[at:min(at+maxWrite, len(b))])
 		at += n
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			err = ErrSilent
@@ -114,7 +114,7 @@ func (w linkWriter) Write(b []byte) (int, error) {
 			return at, err
 		}
 		if w.stream {
-			w.l.clock.streaming()
+			w.l.deadlines.recordStreamProgress()
 		}
 	}
 	return len(b), nil
@@ -130,8 +130,8 @@ type section struct {
 // queue is the send queue of a link.
 type queue struct {
 	maxPackets, maxBytes int
-	wake                 chan struct{} // holds one
-	dead                 chan struct{} // closed by fail
+	wake                 chan struct{} // has room for one value
+	failed               chan struct{} // closed by fail
 
 	// direct writes as much as the socket accepts at once, and returns how much that was. It is nil
 	// if the connection does not support that.
@@ -227,7 +227,7 @@ func (q *queue) take() (section, bool) {
 		q.mu.Unlock()
 		select {
 		case <-q.wake:
-		case <-q.dead:
+		case <-q.failed:
 		}
 	}
 }
@@ -253,7 +253,7 @@ func (q *queue) fail(err error) bool {
 	}
 	q.err = err
 	q.waiting, q.spare = nil, nil
-	close(q.dead)
+	close(q.failed)
 	return true
 }
 

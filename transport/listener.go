@@ -72,7 +72,7 @@ func (l *Listener) accepted(ctx context.Context, c *conn) {
 	defer stop()
 	err := l.o.Auth.accepted(c)
 	if err == nil {
-		err = firstPacket(c)
+		err = checkFirstPacket(c)
 	}
 	if err == nil && isEncrypted(c.Conn) {
 		err = l.checkLearner(c)
@@ -95,8 +95,8 @@ func (l *Listener) accepted(ctx context.Context, c *conn) {
 	_ = c.Close()
 }
 
-// firstPacket waits for the start of a learner's first packet.
-func firstPacket(c *conn) error {
+// checkFirstPacket waits for the start of a learner's first packet.
+func checkFirstPacket(c *conn) error {
 	b, err := c.br.Peek(4)
 	if err != nil {
 		return fmt.Errorf("first packet: %w", err)

@@ -154,7 +154,7 @@ func (m *Mesh) Send(to proto.ServerID, n *proto.Notification) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if p := m.peers[to]; p != nil {
-		p.slot = frame
+		p.unsent = frame
 		wake(p.wake)
 	}
 }
@@ -273,7 +273,7 @@ func (m *Mesh) accepted(ctx context.Context, c *conn) {
 	case hello.ID == m.opts.ID:
 		m.warnLocalID(c.server)
 	case hello.ID < m.opts.ID:
-		if !m.call(hello, c.server) {
+		if !m.handleDialRequest(hello, c.server) {
 			log.Warn("election port: too many unknown servers")
 		}
 	case !stop():
@@ -305,10 +305,10 @@ func readHello(r io.Reader) (proto.ElectionHello, error) {
 	}
 }
 
-// call handles the hello of a peer with a smaller id, which is a request to be dialed. The peer has
-// lost its connection to this server, so the old one is closed. This server then dials the
-// addresses in the hello. from is the peer's election address as seen from here.
-func (m *Mesh) call(h proto.ElectionHello, from string) bool {
+// handleDialRequest handles the hello of a peer with a smaller id, which is a request to be dialed.
+// The peer has lost its connection to this server, so the old one is closed. This server then dials
+// the addresses in the hello. from is the peer's election address as seen from here.
+func (m *Mesh) handleDialRequest(h proto.ElectionHello, from string) bool {
 	var old *conn
 	m.mu.Lock()
 	p := m.peerOf(h.ID)
@@ -317,8 +317,8 @@ func (m *Mesh) call(h proto.ElectionHello, from string) bool {
 	}
 	if p != nil && (p.conn == nil || time.Since(p.conn.since) >= stableAfter) {
 		old, p.conn = p.conn, nil
-		p.hint = slices.DeleteFunc(h.Addrs, func(a proto.HostPort) bool { return isWildcard(a.Host) || a.Port == 0 })
-		p.called = true
+		p.helloAddrs = slices.DeleteFunc(h.Addrs, func(a proto.HostPort) bool { return isWildcard(a.Host) || a.Port == 0 })
+		p.dialRequested = true
 		p.dialAt = time.Time{}
 		wake(p.wake)
 	}

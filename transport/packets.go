@@ -12,13 +12,13 @@ import (
 const (
 	// readChunk is the smallest size of a read buffer.
 	readChunk = 64 << 10
-	// minRoom is the least free space in a chunk. With less, a new chunk is allocated.
-	minRoom = 4 << 10
+	// minFree is the least free space in a chunk. With less, a new chunk is allocated.
+	minFree = 4 << 10
 	// maxIDs limits the identities in a packet.
 	maxIDs = 4096
-	// maxFirst limits the size of the first packet of a link, with which a server introduces
+	// maxFirstPacket limits the size of the first packet of a link, with which a server introduces
 	// itself.
-	maxFirst = 1 << 20
+	maxFirstPacket = 1 << 20
 	// maxBatchHint limits the number of packets for which space is allocated in advance.
 	maxBatchHint = 1024
 	// packetHead is the size of a packet up to and including the length of its data.
@@ -46,7 +46,7 @@ func (p *packetReader) next() ([]proto.QuorumPacket, error) {
 	for {
 		limit := p.max
 		if !p.started {
-			limit = min(limit, maxFirst)
+			limit = min(limit, maxFirstPacket)
 		}
 		size, need, err := measurePacket(p.chunk, limit)
 		switch {
@@ -78,8 +78,8 @@ func (p *packetReader) next() ([]proto.QuorumPacket, error) {
 // fill reads at least one byte. need is the least size of the next packet. The buffer grows with
 // the bytes received rather than with need, which may be wrong.
 func (p *packetReader) fill(need int) error {
-	if cap(p.chunk)-len(p.chunk) < minRoom {
-		p.chunk = append(make([]byte, 0, max(readChunk, min(need, 4*len(p.chunk))+minRoom)), p.chunk...)
+	if cap(p.chunk)-len(p.chunk) < minFree {
+		p.chunk = append(make([]byte, 0, max(readChunk, min(need, 4*len(p.chunk))+minFree)), p.chunk...)
 	}
 	n, err := p.r.Read(p.chunk[len(p.chunk):cap(p.chunk)])
 	p.chunk = p.chunk[:len(p.chunk)+n]
@@ -120,8 +120,8 @@ func (s *streamReader) Read(b []byte) (int, error) {
 // resume gives the bytes that br has buffered, but not returned, back to the packetReader.
 func (s *streamReader) resume() {
 	p := s.packets
-	ahead, _ := s.br.Peek(s.br.Buffered()) // returns all buffered bytes
-	p.chunk = append(append(make([]byte, 0, max(readChunk, len(ahead)+len(p.chunk))), ahead...), p.chunk...)
+	buffered, _ := s.br.Peek(s.br.Buffered()) // returns all buffered bytes
+	p.chunk = append(append(make([]byte, 0, max(readChunk, len(buffered)+len(p.chunk))), buffered...), p.chunk...)
 }
 
 // measurePacket returns the size of the packet at the start of b. If size is 0, need is the number

@@ -20,20 +20,20 @@ type peer struct {
 	id   proto.ServerID
 	wake chan struct{} // wakes run; has room for one value
 
-	known bool // listed by SetPeers
-	addrs []proto.HostPort
-	slot  []byte // the newest message, until it is sent
-	last  []byte // the message that was sent last
-	conn  *conn  // nil without a connection
-	down  bool   // PeerDown has been reported
+	known  bool // listed by SetPeers
+	addrs  []proto.HostPort
+	unsent []byte // the newest message, until it is sent
+	last   []byte // the message that was sent last
+	conn   *conn  // nil without a connection
+	down   bool   // PeerDown has been reported
 
-	hint    []proto.HostPort   // addresses from the peer's last hello
-	called  bool               // the peer has asked to be dialed
-	dialing context.CancelFunc // cancels a dial in progress, else nil
-	dialAt  time.Time          // time of the next attempt
-	backoff time.Duration      // delay after the next failed attempt
-	denied  bool               // the last attempt failed in the authentication
-	sameID  sameID
+	helloAddrs    []proto.HostPort   // addresses from the peer's last hello
+	dialRequested bool               // the peer has asked to be dialed
+	dialing       context.CancelFunc // cancels a dial in progress, else nil
+	dialAt        time.Time          // time of the next attempt
+	backoff       time.Duration      // delay after the next failed attempt
+	denied        bool               // the last attempt failed in the authentication
+	sameID        sameID
 }
 
 // run dials the peer while there is no connection, and writes messages while there is one.
@@ -75,12 +75,12 @@ func (p *peer) next() (c *conn, message []byte, dialAt time.Time, end bool) {
 	case m.ctx.Err() != nil:
 		return nil, nil, dialAt, true
 	case p.conn != nil:
-		message = p.slot
+		message = p.unsent
 		if message != nil {
-			p.slot, p.last = nil, message
+			p.unsent, p.last = nil, message
 		}
 		return p.conn, message, dialAt, false
-	case !p.known && !p.called:
+	case !p.known && !p.dialRequested:
 		delete(m.peers, p.id)
 		m.unknownPeers--
 		return nil, nil, dialAt, true
@@ -103,12 +103,12 @@ func (p *peer) write(c *conn, message []byte) {
 func (p *peer) setConn(c *conn) (old *conn) {
 	old, p.conn = p.conn, c
 	c.since = time.Now()
-	p.down, p.called, p.hint = false, false, nil
+	p.down, p.dialRequested, p.helloAddrs = false, false, nil
 	if p.dialing != nil {
 		p.dialing()
 	}
-	if p.slot == nil {
-		p.slot = p.last
+	if p.unsent == nil {
+		p.unsent = p.last
 	}
 	p.m.inbox.put(PeerUp{p.id})
 	p.m.running.Go(func() { p.dropConn(c, p.read(c)) })
@@ -133,13 +133,13 @@ func (p *peer) dropConn(c *conn, err error) {
 	if time.Since(c.since) >= stableAfter {
 		p.backoff = minBackoff
 	} else {
-		p.wait()
+		p.delayDial()
 	}
 	wake(p.wake)
 }
 
-// wait delays the next attempt. The caller holds the lock.
-func (p *peer) wait() {
+// delayDial delays the next attempt. The caller holds the lock.
+func (p *peer) delayDial() {
 	p.dialAt = time.Now().Add(p.backoff)
 	p.backoff = min(2*p.backoff, maxBackoff)
 }
@@ -182,11 +182,11 @@ func (p *peer) dial() {
 		m.mu.Unlock()
 		return
 	}
-	addrs, hinted := p.addrs, len(p.hint) > 0
-	if hinted {
-		addrs = p.hint
+	addrs, fromHello := p.addrs, len(p.helloAddrs) > 0
+	if fromHello {
+		addrs = p.helloAddrs
 	}
-	p.hint, p.called, p.dialing = nil, false, cancel
+	p.helloAddrs, p.dialRequested, p.dialing = nil, false, cancel
 	m.mu.Unlock()
 
 	c, err := p.connect(ctx, addrs)
@@ -201,11 +201,11 @@ func (p *peer) dial() {
 	case keep:
 		old = p.setConn(c)
 	case p.conn != nil || m.ctx.Err() != nil:
-	case err != nil && hinted && p.known:
+	case err != nil && fromHello && p.known:
 		p.dialAt = time.Time{} // try the configured addresses next, at once
 	default:
-		p.wait()
-		if errors.Is(err, ErrRefused) && !hinted && !p.down {
+		p.delayDial()
+		if errors.Is(err, ErrRefused) && !fromHello && !p.down {
 			p.down = true
 			m.inbox.put(PeerDown{p.id})
 		}

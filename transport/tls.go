@@ -130,7 +130,7 @@ func (t *TLS) accepted(ctx context.Context, raw net.Conn, deadline time.Time) (*
 		return expectPlain(newConn(raw))
 	}
 	if t.o.AcceptPlain {
-		again, isTLS, err := certs.Detect(raw, min(t.o.DetectionTimeout, time.Until(deadline)))
+		buffered, isTLS, err := certs.Detect(raw, min(t.o.DetectionTimeout, time.Until(deadline)))
 		if err == nil {
 			err = raw.SetDeadline(deadline)
 		}
@@ -138,9 +138,9 @@ func (t *TLS) accepted(ctx context.Context, raw net.Conn, deadline time.Time) (*
 			return nil, err
 		}
 		if !isTLS {
-			return &conn{Conn: raw, br: bufio.NewReader(again)}, nil
+			return &conn{Conn: raw, br: bufio.NewReader(buffered)}, nil
 		}
-		raw = again
+		raw = buffered
 	}
 	c := tls.Server(raw, t.o.Accept.ServerConfig())
 	return (&tlsConn{c, t.o.Accept, raw.RemoteAddr().String()}).handshake(ctx)
@@ -170,12 +170,12 @@ func (t *TLS) verifyPeer(c *conn, id proto.ServerID) error {
 	if !ok || !t.o.CheckAccepted {
 		return nil
 	}
-	shown := secure.ConnectionState().PeerCertificates
-	if len(shown) == 0 {
+	chain := secure.ConnectionState().PeerCertificates
+	if len(chain) == 0 {
 		return nil // ssl.quorum.clientAuth allows that
 	}
 	secure.peer = fmt.Sprintf("server %d (%s)", id, sourceOf(c))
-	if err := t.checkNames(shown[0], id, secure.peer); err != nil {
+	if err := t.checkNames(chain[0], id, secure.peer); err != nil {
 		return secure.failed(err)
 	}
 	return nil
