@@ -75,8 +75,7 @@ func apply(s *mvcc.Store, z proto.Zxid, m mvcc.Message) error {
 	return err
 }
 
-// advance applies the history up to a zxid, as a server does. It also compacts along the way.
-// commit may be nil.
+// advance applies the history up to a zxid, as a server does. It also compacts in between.
 func advance(s *mvcc.Store, to proto.Zxid, commit func(*mvcc.Batch) error) error {
 	for z := s.Applied() + 1; z <= to; z++ {
 		if err := apply(s, z, request(z)); err != nil {
@@ -251,7 +250,7 @@ func TestKill(t *testing.T) {
 // It starts again if Badger creates or removes files meanwhile.
 func copyOpenDir(t *testing.T, dir string) string {
 	t.Helper()
-	look := func() string {
+	listFiles := func() string {
 		entries, err := os.ReadDir(dir)
 		manifest, err2 := os.ReadFile(filepath.Join(dir, "MANIFEST"))
 		if err := errors.Join(err, err2); err != nil {
@@ -260,9 +259,9 @@ func copyOpenDir(t *testing.T, dir string) string {
 		return fmt.Sprint(entries, string(manifest))
 	}
 	for range 1000 {
-		before, to := look(), memoryDir(t)
+		before, to := listFiles(), memoryDir(t)
 		err := os.CopyFS(to, noLock{os.DirFS(dir)})
-		if look() != before {
+		if listFiles() != before {
 			continue
 		}
 		if err != nil {
@@ -347,9 +346,9 @@ func TestLostTail(t *testing.T) {
 	t.Log("left at", at)
 }
 
-// TestHole removes the end of an older memtable's log and keeps a newer log. The newer one must
-// then be removed too. The batches only renew leases, so no revision is missing.
-func TestHole(t *testing.T) {
+// TestGapBetweenLogs removes the end of an older memtable's log and keeps a newer log. The newer
+// one must then be removed too. The batches only renew leases, so no revision is missing.
+func TestGapBetweenLogs(t *testing.T) {
 	b, s := mustOpen(t, memoryDir(t), 4<<20)
 	const before, lost = 100, 40
 	if err := advance(s, before, b.Commit); err != nil {
@@ -528,7 +527,8 @@ func TestLargeBatch(t *testing.T) {
 	}
 }
 
-// TestImage copies a state to a directory that already has one. Then it imports a truncated image.
+// TestImage copies a state to a directory that already has one. The import of a truncated image
+// must leave the directory empty.
 func TestImage(t *testing.T) {
 	b, s := mustOpen(t, memoryDir(t), 4<<20)
 	defer b.Close()

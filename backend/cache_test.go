@@ -22,7 +22,7 @@ func TestRecentValues(t *testing.T) {
 		}
 		held, found := slot.get(key)
 		if found && string(held) != value {
-			t.Fatalf("%x: %q is held, want %q", key, held, value)
+			t.Fatalf("%x: cached %q, want %q", key, held, value)
 		}
 		if !found {
 			slot.offer(number, key, []byte(value))

@@ -113,8 +113,8 @@ func TestLargeValues(t *testing.T) {
 	}
 }
 
-// TestLargeCutOff opens a directory with parts of a value whose batch is missing.
-func TestLargeCutOff(t *testing.T) {
+// TestLargeValueWithoutBatch opens a directory with parts of a value whose batch is missing.
+func TestLargeValueWithoutBatch(t *testing.T) {
 	b, s := mustOpen(t, memoryDir(t), smallMemTable)
 	if err := advance(s, 100, b.Commit); err != nil {
 		t.Fatal(err)

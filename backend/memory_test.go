@@ -60,21 +60,21 @@ func TestIdleMemory(t *testing.T) {
 	}
 }
 
-// mapped returns the resident memory of a directory's tables, in KiB.
-func mapped(t *testing.T, b *Backend) (sum int) {
+// residentTables returns the resident memory of a directory's tables, in KiB.
+func residentTables(t *testing.T, b *Backend) (sum int) {
 	t.Helper()
 	f, err := os.Open("/proc/self/smaps")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	ours := false
+	isTable := false
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		line := lines.Text()
 		if strings.Contains(line, " r") && strings.Contains(line, "-") {
-			ours = strings.Contains(line, b.abs) && strings.HasSuffix(line, ".sst")
+			isTable = strings.Contains(line, b.abs) && strings.HasSuffix(line, ".sst")
 		}
-		if kib, ok := strings.CutPrefix(line, "Rss:"); ok && ours {
+		if kib, ok := strings.CutPrefix(line, "Rss:"); ok && isTable {
 			n := 0
 			if _, err := fmt.Sscan(kib, &n); err != nil {
 				t.Fatal(line)
@@ -99,13 +99,13 @@ func TestReleaseMemory(t *testing.T) {
 	}
 	b, s = mustOpen(t, dir, 1<<20)
 	defer b.Close()
-	before := mapped(t, b)
+	before := residentTables(t, b)
 	deadline := time.Now().Add(20 * time.Second)
 	for { // repeat while Badger still merges tables after the start, because that reads them
 		if err := b.Release(); err != nil {
 			t.Fatal(err)
 		}
-		after := mapped(t, b)
+		after := residentTables(t, b)
 		if before >= 1000 && after <= before/10 {
 			break
 		}

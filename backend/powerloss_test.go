@@ -25,7 +25,7 @@ import (
 const smallMemTable = 1 << 20
 
 // syncForever runs in the process whose machine loses power. It syncs and prints the zxid. Then it
-// reads a number from its input and commits as many batches, while garbage is collected. It prints
+// reads a number from its input and applies as many requests, while garbage is collected. It prints
 // the zxid of each batch, waits for another line, and starts again.
 func syncForever(dir string) {
 	fail := func(err error) {
@@ -125,9 +125,9 @@ func isZero(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
 func partialWrite(g *rand.Rand, old, now []byte) []byte {
 	torn := make([]byte, len(now))
 	copy(torn, old)
-	likely := []float64{0, 0.03, 0.5, 0.9, 0.98, 1}[g.IntN(6)]
+	probability := []float64{0, 0.03, 0.5, 0.9, 0.98, 1}[g.IntN(6)]
 	for at := 0; at < len(now); at += page {
-		if g.Float64() < likely {
+		if g.Float64() < probability {
 			copy(torn[at:min(at+page, len(now))], now[at:])
 		}
 	}
@@ -257,7 +257,7 @@ func (p *process) kill() {
 	_ = p.cmd.Wait()
 }
 
-// readUntil reads lines until one contains the given text, and returns the number in that line.
+// readUntil reads lines until one begins with the given text, and returns the number in that line.
 func (p *process) readUntil(what string) proto.Zxid {
 	p.t.Helper()
 	for line := range p.lines {
@@ -294,14 +294,14 @@ func (p *process) changes(old files) (all []files) {
 	return all
 }
 
-// outcomes are the states that were restored.
-type outcomes struct {
+// recoveredStates are the states that were restored.
+type recoveredStates struct {
 	t     *testing.T
 	found map[proto.Zxid]map[string]string // descriptions of the states, and where each comes from
 	n     int
 }
 
-func (o *outcomes) record(label string, s *mvcc.Store) {
+func (o *recoveredStates) record(label string, s *mvcc.Store) {
 	o.t.Helper()
 	z := s.Applied()
 	if o.found[z] == nil {
@@ -311,7 +311,7 @@ func (o *outcomes) record(label string, s *mvcc.Store) {
 }
 
 // open opens what is left on disk. If replay is not 0, it replays the history up to that zxid.
-func (o *outcomes) open(label string, left files, synced, replay proto.Zxid) {
+func (o *recoveredStates) open(label string, left files, synced, replay proto.Zxid) {
 	o.t.Helper()
 	o.n++
 	dir := memoryDir(o.t)
@@ -342,7 +342,7 @@ func (o *outcomes) open(label string, left files, synced, replay proto.Zxid) {
 }
 
 // compare compares all states with the same history in memory.
-func (o *outcomes) compare() {
+func (o *recoveredStates) compare() {
 	o.t.Helper()
 	mem := &mvcc.Memory{}
 	model, err := mvcc.Open(mem, mvcc.Options{})
@@ -375,7 +375,7 @@ func TestPowerLoss(t *testing.T) {
 		rounds, losses, again, minStates = 2, 4, 1, 2
 	}
 	g := rand.New(rand.NewPCG(8, 9))
-	o := &outcomes{t: t, found: map[proto.Zxid]map[string]string{}}
+	o := &recoveredStates{t: t, found: map[proto.Zxid]map[string]string{}}
 	p := startProcess(t, memoryDir(t))
 	defer func() { p.kill() }()
 	for round := range rounds {
@@ -445,7 +445,7 @@ func TestCorruption(t *testing.T) {
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
-	o := &outcomes{t: t, found: map[proto.Zxid]map[string]string{}}
+	o := &recoveredStates{t: t, found: map[proto.Zxid]map[string]string{}}
 	g := rand.New(rand.NewPCG(5, 6))
 	rejected := map[string]int{}
 	for try := range tries {
