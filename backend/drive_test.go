@@ -160,14 +160,16 @@ func (s *server) catchUp() {
 	s.mu.Lock()
 	out, job, err := s.hub.StartCatchUp(s.store)
 	s.deliver(out)
+	view := s.backend.View()
+	defer view.Close()
 	s.mu.Unlock()
-	if err != nil || job == nil {
+	if err != nil {
+		s.t.Error(err)
+	}
+	if job == nil {
 		return
 	}
-	view := s.backend.View()
-	err = job.Read(view)
-	view.Close()
-	if err != nil {
+	if err := job.Read(view); err != nil {
 		s.t.Error(err)
 	}
 	s.mu.Lock()

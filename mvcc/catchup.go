@@ -71,7 +71,8 @@ func (h *Hub) StartCatchUp(s *Store) ([]Delivery, *CatchUp, error) {
 	return out, job, nil
 }
 
-// Read reads the history for the round. The view must have been taken after the start of the round.
+// Read reads the history for the round. The view must have been taken after the start of the round,
+// and before the Store changes. Otherwise a compaction may have removed a part of the history.
 func (c *CatchUp) Read(view View) (err error) {
 	if c.history, c.to, err = readHistory(view, c.from, c.to, maxRoundBytes); err != nil {
 		return err
