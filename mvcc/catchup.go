@@ -14,9 +14,10 @@ const (
 
 // CatchUp is one round of catching up: some lagging watches, and the revisions to read for them.
 type CatchUp struct {
-	from, to int64
-	watchers []*watcher
-	history  []Changes
+	from, to  int64
+	compacted int64 // data imported from etcd may have no change at this revision
+	watchers  []*watcher
+	history   []Changes
 }
 
 // StartCatchUp starts a round. It handles the lagging watches in three ways:
@@ -30,7 +31,7 @@ type CatchUp struct {
 // streams, or wait for revisions that are not stored yet.
 func (h *Hub) StartCatchUp(s *Store) ([]Delivery, *CatchUp, error) {
 	var out []Delivery
-	job := &CatchUp{from: s.stored + 1}
+	job := &CatchUp{from: s.stored + 1, compacted: s.meta.Scheduled}
 	prev := prevCache{previous: s}
 	left := h.lagging[:0]
 	taken := 0
@@ -77,7 +78,7 @@ func (c *CatchUp) Read(view View) (err error) {
 	if c.history, c.to, err = readHistory(view, c.from, c.to, maxRoundBytes); err != nil {
 		return err
 	}
-	gaps := newGapChecker(c.from - 1)
+	gaps := newGapChecker(max(c.from-1, c.compacted))
 	for _, changes := range c.history {
 		if err := gaps.add(Revision{Main: changes.Revision}); err != nil {
 			return err

@@ -1,0 +1,41 @@
+package mvcc
+
+import (
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// Before 3.5.16, etcd removes a deletion at the revision of a compaction. So imported data can have
+// no change at that revision. A watch may still start there.
+func TestWatchFromCompactionWithoutChange(t *testing.T) {
+	const compacted = 3
+	for later := range 2 {
+		s := newTestStore(t, Options{})
+		s.do(put("a", "", 0), nil)
+		s.do(&pb.DeleteRangeRequest{Key: []byte("a")}, nil)
+		s.do(&pb.CompactionRequest{Revision: compacted}, nil)
+		for s.CompactStep(10) {
+		}
+		for range later {
+			s.do(put("a", "", 0), nil)
+		}
+		s.store()
+		s.mem.records.Delete(string(appendChangeKey(nil, Revision{Main: compacted}, true)))
+		s.open()
+
+		h := NewHub(s.Revision())
+		h.Create(1, &pb.WatchCreateRequest{Key: []byte("a"), StartRevision: compacted})
+		_, round, err := h.StartCatchUp(s.Store)
+		if err != nil || round == nil {
+			t.Fatal(round, err)
+		}
+		if err := round.Read(s.mem.View()); err != nil {
+			t.Fatalf("%d later changes: %v", later, err)
+		}
+		out, err := h.FinishCatchUp(round, s.Store)
+		if err != nil || len(out) != later || h.Lagging() != 0 {
+			t.Errorf("%d later changes: delivered %v, %d watches lag: %v", later, out, h.Lagging(), err)
+		}
+	}
+}
