@@ -109,7 +109,8 @@ var kazooParts = []struct {
 	{"recipes", true, []string{"cache", "election", "lease", "lock", "partitioner", "party", "queue"}},
 }
 
-// kazooLeftOut has single tests that are left out, with the reason. test_patient.py replaces them.
+// kazooLeftOut has single tests that are left out, with the reason. Their replacements are in
+// test_kazoo_replacements.py.
 var kazooLeftOut = map[string]string{
 	"test_invalid_sasl_auth":    "depends on the order of two threads",
 	"test_connect_sasl_auth":    "gives the other servers 0.1 s to have a node",
@@ -125,7 +126,7 @@ func TestKazooEnsembleSuite(t *testing.T) {
 	}
 	python := peertest.PythonWith(t, "kazoo's own tests", "kazoo")
 	t.Parallel()
-	replacements, err := filepath.Abs("test_patient.py")
+	replacements, err := filepath.Abs("test_kazoo_replacements.py")
 	if err != nil {
 		t.Fatal(err)
 	}
