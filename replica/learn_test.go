@@ -7,109 +7,109 @@ import (
 	"zebu/session"
 )
 
-// newLearner returns a bench whose replica forwards writes. It has one session for each name,
+// newLearner returns a fixture whose replica forwards writes. It has one session for each name,
 // committed by the leader.
-func newLearner(t *testing.T, names ...string) (b *bench, leader *bench, conns []*Conn) {
+func newLearner(t *testing.T, names ...string) (f *fixture, leader *fixture, conns []*Conn) {
 	t.Helper()
-	leader = newBench(t)
-	b = &bench{t: t, r: New(leader.r.opt), now: leader.now}
-	b.advance(0)
-	if err := b.r.startForwarding(0); err != nil {
+	leader = newFixture(t)
+	f = &fixture{t: t, r: New(leader.r.opt), now: leader.now}
+	f.advance(0)
+	if err := f.r.startForwarding(0); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range names {
 		c := &Conn{Handle: name}
-		b.r.LendBuffer(nil)
-		b.r.Connect(c, &proto.ConnectRequest{Timeout: 4000, Passwd: make([]byte, session.PasswordLen)}, 0)
+		f.r.LendBuffer(nil)
+		f.r.Connect(c, &proto.ConnectRequest{Timeout: 4000, Passwd: make([]byte, session.PasswordLen)}, 0)
 		conns = append(conns, c)
 	}
-	b.pass(leader)
-	b.commitFrom(leader)
-	return b, leader, conns
+	f.pass(leader)
+	f.commitFrom(leader)
+	return f, leader, conns
 }
 
 // pass passes the learner's forwarded requests to the leader, except those with the given cxids.
-func (b *bench) pass(leader *bench, except ...int32) {
-	b.t.Helper()
-	for _, p := range b.r.leaderRequests.packets {
-		f, err := proto.DecodeForwardedRequest(p.Data)
+func (f *fixture) pass(leader *fixture, except ...int32) {
+	f.t.Helper()
+	for _, p := range f.r.leaderRequests.packets {
+		forwarded, err := proto.DecodeForwardedRequest(p.Data)
 		if err != nil {
-			b.t.Fatal(err)
+			f.t.Fatal(err)
 		}
-		skip := f.Op == proto.OpSync
+		skip := forwarded.Op == proto.OpSync
 		for _, cxid := range except {
-			skip = skip || f.Cxid == cxid && cxid != 0
+			skip = skip || forwarded.Cxid == cxid && cxid != 0
 		}
 		if skip {
 			continue
 		}
-		if err := leader.r.forwarded(-1, &f, p.AuthInfo); err != nil {
-			b.t.Fatal(err)
+		if err := leader.r.forwarded(-1, &forwarded, p.AuthInfo); err != nil {
+			f.t.Fatal(err)
 		}
 	}
-	b.r.leaderRequests.packets = b.r.leaderRequests.packets[:0]
+	f.r.leaderRequests.packets = f.r.leaderRequests.packets[:0]
 }
 
 // commitFrom applies the leader's planned transactions to both replicas. It returns what the
 // learner's clients were sent.
-func (b *bench) commitFrom(leader *bench) []string {
-	b.t.Helper()
-	b.r.LendBuffer(nil)
+func (f *fixture) commitFrom(leader *fixture) []string {
+	f.t.Helper()
+	f.r.LendBuffer(nil)
 	for _, txn := range leader.log.txns {
-		if err := b.r.Apply(txn); err != nil {
-			b.t.Fatal(err)
+		if err := f.r.Apply(txn); err != nil {
+			f.t.Fatal(err)
 		}
 	}
 	leader.commit()
-	return b.sent()
+	return f.sent()
 }
 
 func TestLearnerMatchesLocalRequests(t *testing.T) {
-	b, leader, c := newLearner(t, "a", "b")
-	b.submit(c[0], 1, proto.OpCreate, create("/x", 0))
-	b.submit(c[1], 1, proto.OpCreate, create("/x", 0))
-	b.submit(c[0], 2, proto.OpExists, &proto.PathWatchRequest{Path: "/x"})
-	b.pass(leader)
-	b.want(b.commitFrom(leader), "a: reply 1 OK 0x3", "a: reply 2 OK 0x3", "b: reply 1 NODEEXISTS 0x4")
+	f, leader, c := newLearner(t, "a", "b")
+	f.submit(c[0], 1, proto.OpCreate, create("/x", 0))
+	f.submit(c[1], 1, proto.OpCreate, create("/x", 0))
+	f.submit(c[0], 2, proto.OpExists, &proto.PathWatchRequest{Path: "/x"})
+	f.pass(leader)
+	f.want(f.commitFrom(leader), "a: reply 1 OK 0x3", "a: reply 2 OK 0x3", "b: reply 1 NODEEXISTS 0x4")
 }
 
 // TestLeaderSkipsRequest checks what happens if the leader does not answer a request. The
 // client's connection must be closed, and other clients must get their answers.
 func TestLeaderSkipsRequest(t *testing.T) {
-	b, leader, c := newLearner(t, "a", "b")
-	b.submit(c[0], 7, proto.OpCreate, create("/lost", 0))
-	b.submit(c[1], 1, proto.OpCreate, create("/x", 0))
-	b.pass(leader, 7)
-	b.want(b.commitFrom(leader), "a: close", "b: reply 1 OK 0x3")
-	if b.r.Outstanding() != 0 {
-		t.Errorf("%d requests still wait", b.r.Outstanding())
+	f, leader, c := newLearner(t, "a", "b")
+	f.submit(c[0], 7, proto.OpCreate, create("/lost", 0))
+	f.submit(c[1], 1, proto.OpCreate, create("/x", 0))
+	f.pass(leader, 7)
+	f.want(f.commitFrom(leader), "a: close", "b: reply 1 OK 0x3")
+	if f.r.Outstanding() != 0 {
+		t.Errorf("%d requests still wait", f.r.Outstanding())
 	}
 }
 
 func TestSyncSkipsRequest(t *testing.T) {
-	b, _, c := newLearner(t, "a", "b")
-	b.submit(c[0], 7, proto.OpCreate, create("/lost", 0))
-	b.submit(c[1], 1, proto.OpSync, &proto.PathRequest{Path: "/"})
-	b.r.LendBuffer(nil)
-	b.r.synced()
-	b.want(b.sent(), "a: close", "b: reply 1 OK 0x2")
-	b.r.LendBuffer(nil)
-	b.r.synced() // one SYNC too many
-	b.want(b.sent())
+	f, _, c := newLearner(t, "a", "b")
+	f.submit(c[0], 7, proto.OpCreate, create("/lost", 0))
+	f.submit(c[1], 1, proto.OpSync, &proto.PathRequest{Path: "/"})
+	f.r.LendBuffer(nil)
+	f.r.synced()
+	f.want(f.sent(), "a: close", "b: reply 1 OK 0x2")
+	f.r.LendBuffer(nil)
+	f.r.synced() // one SYNC too many
+	f.want(f.sent())
 }
 
 // TestForwardedNonWrite forwards an operation that is not a write. ZooKeeper's followers
 // do that; zebu's followers answer it themselves.
 func TestForwardedNonWrite(t *testing.T) {
-	b, leader, c := newLearner(t, "a")
+	f, leader, c := newLearner(t, "a")
 	for _, op := range []proto.OpCode{proto.OpCheck, proto.OpDeleteContainer, proto.OpCode(12345)} {
-		f := proto.ForwardedRequest{Session: c[0].Session, Cxid: 1, Op: op}
-		if err := leader.r.forwarded(-1, &f, nil); err != nil {
+		forwarded := proto.ForwardedRequest{Session: c[0].Session, Cxid: 1, Op: op}
+		if err := leader.r.forwarded(-1, &forwarded, nil); err != nil {
 			t.Fatalf("%v: %v", op, err)
 		}
 	}
 	before := leader.r.Counts().FailedTxns
-	b.commitFrom(leader)
+	f.commitFrom(leader)
 	if got := leader.r.Counts().FailedTxns - before; got != 3 {
 		t.Errorf("%d failed, want 3", got)
 	}
@@ -118,14 +118,14 @@ func TestForwardedNonWrite(t *testing.T) {
 // TestSnapshotIsVerifiedByLaterDigest loads a snapshot whose digest lacks the last changes, as
 // ZooKeeper may write it.
 func TestSnapshotIsVerifiedByLaterDigest(t *testing.T) {
-	b := newBench(t)
-	c := b.connect("a")
-	b.submit(c, 1, proto.OpCreate, create("/x", 0))
-	b.commit()
-	img := b.r.Image()
+	f := newFixture(t)
+	c := f.connect("a")
+	f.submit(c, 1, proto.OpCreate, create("/x", 0))
+	f.commit()
+	img := f.r.Image()
 	digest, _ := img.Digest()
-	b.submit(c, 2, proto.OpSetData, &proto.SetDataRequest{Path: "/x", Data: []byte("y"), Version: -1})
-	next := b.log.txns[0]
+	f.submit(c, 2, proto.OpSetData, &proto.SetDataRequest{Path: "/x", Data: []byte("y"), Version: -1})
+	next := f.log.txns[0]
 
 	load := func(whole bool) (*Replica, error) {
 		r := New(Options{})

@@ -8,38 +8,38 @@ import (
 	"zebu/znode"
 )
 
-// reapBench returns a leader with empty containers that are due for removal.
-func reapBench(t *testing.T, containers int, interval proto.Millis, perMinute int) *bench {
+// reapFixture returns a leader with empty containers that are due for removal.
+func reapFixture(t *testing.T, containers int, interval proto.Millis, perMinute int) *fixture {
 	t.Helper()
-	b := &bench{t: t, r: New(Options{
+	f := &fixture{t: t, r: New(Options{
 		ServerID: 1, Tick: 1000, MinSessionTimeout: 2000, MaxSessionTimeout: 20000, StrictDigest: true,
 		ReapInterval: interval, ReapPerCheck: 1000, ReapPerMinute: perMinute, MaxNeverUsed: 1,
 		Znode: znode.Options{ExtendedTypes: true},
 	})}
-	b.advance(1)
-	if err := b.r.Lead(); err != nil {
+	f.advance(1)
+	if err := f.r.Lead(); err != nil {
 		t.Fatal(err)
 	}
-	b.r.LendLog(&b.log)
-	c := b.connect("maker")
+	f.r.LendLog(&f.log)
+	c := f.connect("maker")
 	for i := range containers {
-		b.submit(c, int32(i), proto.OpCreateContainer, create(fmt.Sprintf("/c%d", i), proto.Container))
+		f.submit(c, int32(i), proto.OpCreateContainer, create(fmt.Sprintf("/c%d", i), proto.Container))
 	}
-	b.commit()
-	return b
+	f.commit()
+	return f
 }
 
 // reap ticks every 10 ms. It returns how many nodes are left at the end of each period.
-func (b *bench) reap(periods int, period proto.Millis) []int {
+func (f *fixture) reap(periods int, period proto.Millis) []int {
 	left := make([]int, periods)
 	for i := range left {
-		for end := b.now + period; b.now < end; {
-			b.advance(10)
-			b.r.LendBuffer(nil)
-			b.r.Reap()
-			b.commit()
+		for end := f.now + period; f.now < end; {
+			f.advance(10)
+			f.r.LendBuffer(nil)
+			f.r.Reap()
+			f.commit()
 		}
-		left[i] = b.r.Tree().NodeCount() - empty
+		left[i] = f.r.Tree().NodeCount() - empty
 	}
 	return left
 }
@@ -61,8 +61,8 @@ func TestRemovalRateIsLimited(t *testing.T) {
 		{1000, 60_000, []int{29, 0, 0, 0, 0}}, // one each ms; each tick removes those due
 		{1000, 0, []int{0, 0, 0, 0, 0}},
 	} {
-		b := reapBench(t, 30, tt.interval, tt.perMinute)
-		if got := b.reap(5, 1000); fmt.Sprint(got) != fmt.Sprint(tt.want) {
+		f := reapFixture(t, 30, tt.interval, tt.perMinute)
+		if got := f.reap(5, 1000); fmt.Sprint(got) != fmt.Sprint(tt.want) {
 			t.Errorf("every %d ms, %d a minute: %v left, want %v", tt.interval, tt.perMinute, got, tt.want)
 		}
 	}
@@ -70,18 +70,18 @@ func TestRemovalRateIsLimited(t *testing.T) {
 
 // TestReapAt checks the reported times of the next check and the next removal.
 func TestReapAt(t *testing.T) {
-	b := reapBench(t, 3, 500, 600)
+	f := reapFixture(t, 3, 500, 600)
 	for _, want := range []proto.Millis{501, 601, 701, 1001} { // it has been the leader since 1
-		at, ok := b.r.ReapAt()
+		at, ok := f.r.ReapAt()
 		if !ok || at != want {
 			t.Fatalf("%d, %t; want %d", at, ok, want)
 		}
-		b.advance(at - b.now)
-		b.r.LendBuffer(nil)
-		b.r.Reap()
-		b.commit()
+		f.advance(at - f.now)
+		f.r.LendBuffer(nil)
+		f.r.Reap()
+		f.commit()
 	}
-	if n := b.r.Tree().NodeCount() - empty; n != 0 {
+	if n := f.r.Tree().NodeCount() - empty; n != 0 {
 		t.Errorf("%d nodes are left", n)
 	}
 }

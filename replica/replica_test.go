@@ -15,49 +15,49 @@ type memLog struct{ txns [][]byte }
 func (l *memLog) Begin() []byte                { return nil }
 func (l *memLog) End(buf []byte, _ proto.Zxid) { l.txns = append(l.txns, buf) }
 
-// bench drives a replica step by step. Planned transactions stay in the log until commit.
-type bench struct {
+// fixture drives a replica step by step. Planned transactions stay in the log until commit.
+type fixture struct {
 	t   *testing.T
 	r   *Replica
 	log memLog
 	now proto.Millis
 }
 
-func newBench(t *testing.T) *bench {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	b := &bench{t: t, r: New(Options{
+	f := &fixture{t: t, r: New(Options{
 		ServerID: 1, Tick: 1000, MinSessionTimeout: 2000, MaxSessionTimeout: 20000, ReapInterval: 60000, ReapPerCheck: 100, StrictDigest: true,
 	})}
-	b.advance(1)
-	if err := b.r.Lead(); err != nil {
+	f.advance(1)
+	if err := f.r.Lead(); err != nil {
 		t.Fatal(err)
 	}
-	b.r.LendLog(&b.log)
-	return b
+	f.r.LendLog(&f.log)
+	return f
 }
 
-func (b *bench) advance(d proto.Millis) {
-	b.now += d
-	b.r.Advance(Clock{Mono: b.now, Wall: 1_700_000_000_000 + b.now})
+func (f *fixture) advance(d proto.Millis) {
+	f.now += d
+	f.r.Advance(Clock{Mono: f.now, Wall: 1_700_000_000_000 + f.now})
 }
 
 // commit applies everything planned. It returns as text what each connection was sent.
-func (b *bench) commit() []string {
-	b.t.Helper()
-	b.r.LendBuffer(nil)
-	for _, txn := range b.log.txns {
-		if err := b.r.Apply(txn); err != nil {
-			b.t.Fatal(err)
+func (f *fixture) commit() []string {
+	f.t.Helper()
+	f.r.LendBuffer(nil)
+	for _, txn := range f.log.txns {
+		if err := f.r.Apply(txn); err != nil {
+			f.t.Fatal(err)
 		}
 	}
-	b.log.txns = nil
-	b.r.AnswerReadyRequests()
-	return b.sent()
+	f.log.txns = nil
+	f.r.AnswerReadyRequests()
+	return f.sent()
 }
 
 // sent returns the outputs since LendBuffer as text.
-func (b *bench) sent() []string {
-	outs, buf := b.r.Outputs()
+func (f *fixture) sent() []string {
+	outs, buf := f.r.Outputs()
 	var all []string
 	for _, o := range outs {
 		name := o.Conn.Handle.(string)
@@ -92,27 +92,27 @@ func render(o Output, frame []byte) string {
 	return fmt.Sprintf("reply %d %s %v", hdr.Xid, hdr.Err.String(), hdr.Zxid)
 }
 
-func (b *bench) connect(name string) *Conn {
-	b.t.Helper()
+func (f *fixture) connect(name string) *Conn {
+	f.t.Helper()
 	c := &Conn{Handle: name, IDs: []proto.ID{{Scheme: "ip", ID: "127.0.0.1"}}}
-	b.r.LendBuffer(nil)
-	b.r.Connect(c, &proto.ConnectRequest{Timeout: 4000, HasReadOnly: true}, b.now)
-	b.want(b.commit(), name+": connect timeout=4000 session=true")
+	f.r.LendBuffer(nil)
+	f.r.Connect(c, &proto.ConnectRequest{Timeout: 4000, HasReadOnly: true}, f.now)
+	f.want(f.commit(), name+": connect timeout=4000 session=true")
 	return c
 }
 
-func (b *bench) submit(c *Conn, xid int32, op proto.OpCode, body interface{ Append([]byte) []byte }) {
-	req := Request{Xid: xid, Op: op, IDs: c.IDs, At: b.now}
+func (f *fixture) submit(c *Conn, xid int32, op proto.OpCode, body interface{ Append([]byte) []byte }) {
+	req := Request{Xid: xid, Op: op, IDs: c.IDs, At: f.now}
 	if body != nil {
 		req.Body = body.Append(nil)
 	}
-	b.r.Submit(c, &req)
+	f.r.Submit(c, &req)
 }
 
-func (b *bench) want(got []string, want ...string) {
-	b.t.Helper()
+func (f *fixture) want(got []string, want ...string) {
+	f.t.Helper()
 	if strings.Join(got, "\n") != strings.Join(want, "\n") {
-		b.t.Fatalf("got:\n  %s\nwant:\n  %s", strings.Join(got, "\n  "), strings.Join(want, "\n  "))
+		f.t.Fatalf("got:\n  %s\nwant:\n  %s", strings.Join(got, "\n  "), strings.Join(want, "\n  "))
 	}
 }
 
@@ -123,18 +123,18 @@ func create(path string, flags proto.CreateMode) *proto.CreateRequest {
 }
 
 func TestPipelineKeepsOrder(t *testing.T) {
-	b := newBench(t)
-	c := b.connect("a")
-	b.submit(c, 1, proto.OpCreate, create("/n", 0))
-	b.submit(c, 2, proto.OpCreate, create("/n", 0))
-	b.submit(c, 3, proto.OpExists, &proto.PathWatchRequest{Path: "/n"})
-	b.submit(c, 4, proto.OpSetData, &proto.SetDataRequest{Path: "/n", Version: 0})
-	b.submit(c, 5, proto.OpSync, &proto.PathRequest{Path: "/n"})
-	b.submit(c, 6, proto.OpPing, nil)
+	f := newFixture(t)
+	c := f.connect("a")
+	f.submit(c, 1, proto.OpCreate, create("/n", 0))
+	f.submit(c, 2, proto.OpCreate, create("/n", 0))
+	f.submit(c, 3, proto.OpExists, &proto.PathWatchRequest{Path: "/n"})
+	f.submit(c, 4, proto.OpSetData, &proto.SetDataRequest{Path: "/n", Version: 0})
+	f.submit(c, 5, proto.OpSync, &proto.PathRequest{Path: "/n"})
+	f.submit(c, 6, proto.OpPing, nil)
 	if !c.Busy() {
 		t.Fatal("connection with writes in flight is not busy")
 	}
-	b.want(b.commit(),
+	f.want(f.commit(),
 		"a: reply 1 OK 0x2", "a: reply 2 NODEEXISTS 0x3", "a: reply 3 OK 0x3", "a: reply 4 OK 0x4", "a: reply 5 OK 0x4", "a: reply -2 OK 0x4")
 	if c.Busy() {
 		t.Fatal("connection without writes in flight is busy")
@@ -142,160 +142,160 @@ func TestPipelineKeepsOrder(t *testing.T) {
 }
 
 func TestSyncWithNothingOutstanding(t *testing.T) {
-	b := newBench(t)
-	c := b.connect("a")
-	b.submit(c, 1, proto.OpSync, &proto.PathRequest{Path: "/"})
-	if !b.r.HasReadyRequests() {
+	f := newFixture(t)
+	c := f.connect("a")
+	f.submit(c, 1, proto.OpSync, &proto.PathRequest{Path: "/"})
+	if !f.r.HasReadyRequests() {
 		t.Fatal("the sync is not pending")
 	}
-	b.want(b.commit(), "a: reply 1 OK 0x1")
+	f.want(f.commit(), "a: reply 1 OK 0x1")
 }
 
 func TestSyncInEmptyEpoch(t *testing.T) {
-	b := newBench(t)
-	c := b.connect("a")
-	if err := b.r.lead(proto.MakeZxid(1, 0)); err != nil {
+	f := newFixture(t)
+	c := f.connect("a")
+	if err := f.r.lead(proto.MakeZxid(1, 0)); err != nil {
 		t.Fatal(err)
 	}
-	b.submit(c, 1, proto.OpSync, &proto.PathRequest{Path: "/"})
-	if !b.r.HasReadyRequests() {
+	f.submit(c, 1, proto.OpSync, &proto.PathRequest{Path: "/"})
+	if !f.r.HasReadyRequests() {
 		t.Fatal("the sync is not pending")
 	}
-	b.want(b.commit(), "a: reply 1 OK 0x1")
+	f.want(f.commit(), "a: reply 1 OK 0x1")
 }
 
 func TestEventBeforeWriteReply(t *testing.T) {
-	b := newBench(t)
-	a, w := b.connect("a"), b.connect("w")
+	f := newFixture(t)
+	a, w := f.connect("a"), f.connect("w")
 	for _, c := range []*Conn{a, w} {
-		_, fx := b.r.Read(c, &Request{Op: proto.OpExists, Body: (&proto.PathWatchRequest{Path: "/n", Watch: true}).Append(nil)}, nil)
+		_, fx := f.r.Read(c, &Request{Op: proto.OpExists, Body: (&proto.PathWatchRequest{Path: "/n", Watch: true}).Append(nil)}, nil)
 		if fx.Err != proto.ErrNoNode || fx.Watch.Path != "/n" {
 			t.Fatalf("exists on a missing node: %+v", fx)
 		}
-		b.r.Register(c, fx.Watch)
+		f.r.Register(c, fx.Watch)
 	}
-	b.submit(a, 1, proto.OpCreate, create("/n", 0))
-	b.want(b.commit(), "a: event 1 /n", "w: event 1 /n", "a: reply 1 OK 0x3")
-	b.submit(a, 2, proto.OpSetData, &proto.SetDataRequest{Path: "/n", Version: -1})
-	b.want(b.commit(), "a: reply 2 OK 0x4")
+	f.submit(a, 1, proto.OpCreate, create("/n", 0))
+	f.want(f.commit(), "a: event 1 /n", "w: event 1 /n", "a: reply 1 OK 0x3")
+	f.submit(a, 2, proto.OpSetData, &proto.SetDataRequest{Path: "/n", Version: -1})
+	f.want(f.commit(), "a: reply 2 OK 0x4")
 }
 
 func TestEventsAreForReadersOnly(t *testing.T) {
-	b := newBench(t)
-	a, w := b.connect("a"), b.connect("w")
+	f := newFixture(t)
+	a, w := f.connect("a"), f.connect("w")
 	a.IDs = append(a.IDs, proto.ID{Scheme: "digest", ID: "u:h"})
-	if _, fx := b.r.Read(w, &Request{Op: proto.OpAddWatch, Body: (&proto.AddWatchRequest{Path: "/", Mode: proto.AddWatchRecursive}).Append(nil)}, nil); fx.Err != proto.OK {
+	if _, fx := f.r.Read(w, &Request{Op: proto.OpAddWatch, Body: (&proto.AddWatchRequest{Path: "/", Mode: proto.AddWatchRecursive}).Append(nil)}, nil); fx.Err != proto.OK {
 		t.Fatal(fx.Err)
 	}
 	secret := create("/secret", 0)
 	secret.ACL = []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "digest", ID: "u:h"}}}
-	b.submit(a, 1, proto.OpCreate, secret)
-	b.submit(a, 2, proto.OpCreate, create("/open", 0))
-	b.submit(a, 3, proto.OpDelete, &proto.PathVersion{Path: "/secret", Version: -1})
-	b.want(b.commit(), "a: reply 1 OK 0x3", "w: event 1 /open", "a: reply 2 OK 0x4", "a: reply 3 OK 0x5")
+	f.submit(a, 1, proto.OpCreate, secret)
+	f.submit(a, 2, proto.OpCreate, create("/open", 0))
+	f.submit(a, 3, proto.OpDelete, &proto.PathVersion{Path: "/secret", Version: -1})
+	f.want(f.commit(), "a: reply 1 OK 0x3", "w: event 1 /open", "a: reply 2 OK 0x4", "a: reply 3 OK 0x5")
 }
 
 func TestCloseSessionRemovesEphemeralsAndRejectsWhatFollows(t *testing.T) {
-	b := newBench(t)
-	a, w := b.connect("a"), b.connect("w")
-	b.submit(a, 1, proto.OpCreate, create("/e", proto.Ephemeral))
-	b.want(b.commit(), "a: reply 1 OK 0x3")
-	_, fx := b.r.Read(w, &Request{Op: proto.OpGetData, Body: (&proto.PathWatchRequest{Path: "/e", Watch: true}).Append(nil)}, nil)
-	b.r.Register(w, fx.Watch)
+	f := newFixture(t)
+	a, w := f.connect("a"), f.connect("w")
+	f.submit(a, 1, proto.OpCreate, create("/e", proto.Ephemeral))
+	f.want(f.commit(), "a: reply 1 OK 0x3")
+	_, fx := f.r.Read(w, &Request{Op: proto.OpGetData, Body: (&proto.PathWatchRequest{Path: "/e", Watch: true}).Append(nil)}, nil)
+	f.r.Register(w, fx.Watch)
 	// This write is planned but not applied when the close is planned.
-	b.submit(a, 2, proto.OpCreate, create("/f", proto.Ephemeral))
-	b.submit(a, 3, proto.OpCloseSession, nil)
-	b.submit(a, 4, proto.OpCreate, create("/g", proto.Ephemeral))
-	b.want(b.commit(), "a: reply 2 OK 0x4", "w: event 2 /e", "a: reply 3 OK 0x5", "a: close")
+	f.submit(a, 2, proto.OpCreate, create("/f", proto.Ephemeral))
+	f.submit(a, 3, proto.OpCloseSession, nil)
+	f.submit(a, 4, proto.OpCreate, create("/g", proto.Ephemeral))
+	f.want(f.commit(), "a: reply 2 OK 0x4", "w: event 2 /e", "a: reply 3 OK 0x5", "a: close")
 	for _, p := range []string{"/e", "/f", "/g"} {
-		if b.r.Tree().Lookup(p) != nil {
+		if f.r.Tree().Lookup(p) != nil {
 			t.Errorf("%s outlived its session", p)
 		}
 	}
-	if b.r.Sessions().Len() != 1 {
-		t.Errorf("%d sessions, want 1", b.r.Sessions().Len())
+	if f.r.Sessions().Len() != 1 {
+		t.Errorf("%d sessions, want 1", f.r.Sessions().Len())
 	}
 }
 
 func TestSessionExpiryClosesConnection(t *testing.T) {
-	b := newBench(t)
-	a := b.connect("a")
-	w := b.connect("w")
-	b.submit(a, 1, proto.OpCreate, create("/e", proto.Ephemeral))
-	b.commit()
+	f := newFixture(t)
+	a := f.connect("a")
+	w := f.connect("w")
+	f.submit(a, 1, proto.OpCreate, create("/e", proto.Ephemeral))
+	f.commit()
 	for range 10 {
-		b.advance(500)
-		b.r.Touch(w, b.now)
-		b.r.LendBuffer(nil)
-		b.r.Tick()
+		f.advance(500)
+		f.r.Touch(w, f.now)
+		f.r.LendBuffer(nil)
+		f.r.Tick()
 	}
-	b.want(b.commit(), "a: close")
-	if b.r.Tree().Lookup("/e") != nil {
+	f.want(f.commit(), "a: close")
+	if f.r.Tree().Lookup("/e") != nil {
 		t.Error("ephemeral outlived its expired session")
 	}
-	if b.r.Counts().ExpiredSessions != 1 {
-		t.Errorf("expired %d sessions, want 1", b.r.Counts().ExpiredSessions)
+	if f.r.Counts().ExpiredSessions != 1 {
+		t.Errorf("expired %d sessions, want 1", f.r.Counts().ExpiredSessions)
 	}
 }
 
 func TestMaxExpired(t *testing.T) {
-	b := newBench(t)
-	b.r.opt.MaxExpired = 2
+	f := newFixture(t)
+	f.r.opt.MaxExpired = 2
 	for _, name := range []string{"a", "b", "c"} {
-		b.connect(name)
+		f.connect(name)
 	}
-	for i := 0; i < 10 && b.r.Counts().ExpiredSessions == 0; i++ {
-		b.advance(500)
-		b.r.LendBuffer(nil)
-		b.r.Tick()
+	for i := 0; i < 10 && f.r.Counts().ExpiredSessions == 0; i++ {
+		f.advance(500)
+		f.r.LendBuffer(nil)
+		f.r.Tick()
 	}
-	b.want(b.commit(), "a: close", "b: close")
-	b.r.Tick()
-	b.want(b.commit(), "c: close")
+	f.want(f.commit(), "a: close", "b: close")
+	f.r.Tick()
+	f.want(f.commit(), "c: close")
 }
 
 func TestServerPauseExpiresNoSession(t *testing.T) {
-	b := newBench(t)
-	alive := b.connect("alive")
-	b.connect("dead")
-	b.r.Tick()
+	f := newFixture(t)
+	alive := f.connect("alive")
+	f.connect("dead")
+	f.r.Tick()
 	// The process was suspended. What alive has sent meanwhile waits in its socket.
-	b.advance(60_000)
-	b.r.LendBuffer(nil)
-	b.r.Tick()
-	b.want(b.commit())
-	b.r.Touch(alive, b.now)
+	f.advance(60_000)
+	f.r.LendBuffer(nil)
+	f.r.Tick()
+	f.want(f.commit())
+	f.r.Touch(alive, f.now)
 	for range 2 {
-		b.advance(500)
-		b.r.LendBuffer(nil)
-		b.r.Tick()
+		f.advance(500)
+		f.r.LendBuffer(nil)
+		f.r.Tick()
 	}
-	b.want(b.commit(), "dead: close")
+	f.want(f.commit(), "dead: close")
 }
 
 func TestUnblockedReadsRunBeforeNextWrite(t *testing.T) {
-	b := newBench(t)
-	c := b.connect("a")
-	b.submit(c, 1, proto.OpExists, &proto.PathWatchRequest{Path: "/n", Watch: true})
-	b.submit(c, 2, proto.OpSync, &proto.PathRequest{Path: "/n"})
-	b.submit(c, 3, proto.OpExists, &proto.PathWatchRequest{Path: "/n"})
-	b.submit(c, 4, proto.OpCreate, create("/n", 0))
-	b.submit(c, 5, proto.OpExists, &proto.PathWatchRequest{Path: "/n"})
-	b.want(b.commit(), "a: reply 1 NONODE 0x1", "a: reply 2 OK 0x1", "a: reply 3 NONODE 0x1", "a: event 1 /n", "a: reply 4 OK 0x2", "a: reply 5 OK 0x2")
+	f := newFixture(t)
+	c := f.connect("a")
+	f.submit(c, 1, proto.OpExists, &proto.PathWatchRequest{Path: "/n", Watch: true})
+	f.submit(c, 2, proto.OpSync, &proto.PathRequest{Path: "/n"})
+	f.submit(c, 3, proto.OpExists, &proto.PathWatchRequest{Path: "/n"})
+	f.submit(c, 4, proto.OpCreate, create("/n", 0))
+	f.submit(c, 5, proto.OpExists, &proto.PathWatchRequest{Path: "/n"})
+	f.want(f.commit(), "a: reply 1 NONODE 0x1", "a: reply 2 OK 0x1", "a: reply 3 NONODE 0x1", "a: event 1 /n", "a: reply 4 OK 0x2", "a: reply 5 OK 0x2")
 }
 
 func TestMultiReadIsBounded(t *testing.T) {
-	b := newBench(t)
-	c := b.connect("a")
-	b.submit(c, 1, proto.OpCreate, &proto.CreateRequest{Path: "/n", Data: make([]byte, 1<<20), ACL: openACL})
-	b.commit()
+	f := newFixture(t)
+	c := f.connect("a")
+	f.submit(c, 1, proto.OpCreate, &proto.CreateRequest{Path: "/n", Data: make([]byte, 1<<20), ACL: openACL})
+	f.commit()
 	for n, want := range map[int]proto.ErrCode{60: proto.OK, 70: proto.ErrMarshalling} {
 		var body []byte
 		for range n {
 			body = (&proto.PathWatchRequest{Path: "/n"}).Append((&proto.MultiHeader{Op: proto.OpGetData, Err: -1}).Append(body))
 		}
 		body = (&proto.MultiHeader{Op: -1, Done: true, Err: -1}).Append(body)
-		buf, fx := b.r.Read(c, &Request{Op: proto.OpMultiRead, Body: body}, nil)
+		buf, fx := f.r.Read(c, &Request{Op: proto.OpMultiRead, Body: body}, nil)
 		if fx.Err != want || want != proto.OK && len(buf) != 20 {
 			t.Errorf("%d times a megabyte: %v, %d bytes", n, fx.Err, len(buf))
 		}
@@ -303,65 +303,65 @@ func TestMultiReadIsBounded(t *testing.T) {
 }
 
 func TestWallClockJumpExpiresNoSession(t *testing.T) {
-	b := newBench(t)
-	b.connect("a")
+	f := newFixture(t)
+	f.connect("a")
 	for _, wall := range []proto.Millis{1 << 41, 0, 1 << 60, -1 << 60} {
-		b.r.Advance(Clock{Mono: b.now, Wall: wall})
-		b.r.LendBuffer(nil)
-		b.r.Tick()
-		b.r.Advance(Clock{Mono: b.now - 100_000, Wall: wall}) // a monotonic clock never does this
-		b.r.Tick()
-		b.want(b.commit())
+		f.r.Advance(Clock{Mono: f.now, Wall: wall})
+		f.r.LendBuffer(nil)
+		f.r.Tick()
+		f.r.Advance(Clock{Mono: f.now - 100_000, Wall: wall}) // a monotonic clock never does this
+		f.r.Tick()
+		f.want(f.commit())
 	}
-	if b.r.Sessions().Len() != 1 {
+	if f.r.Sessions().Len() != 1 {
 		t.Error("the session expired")
 	}
 }
 
 func TestResume(t *testing.T) {
-	b := newBench(t)
-	a := b.connect("a")
+	f := newFixture(t)
+	a := f.connect("a")
 	pw := session.Password(a.Session)
 	again := func(name string, id proto.SessionID, passwd []byte, seen proto.Zxid) []string {
-		b.r.LendBuffer(nil)
+		f.r.LendBuffer(nil)
 		c := &Conn{Handle: name}
-		b.r.Connect(c, &proto.ConnectRequest{SessionID: id, Passwd: passwd, Timeout: 6000, LastZxidSeen: seen}, b.now)
-		return b.sent()
+		f.r.Connect(c, &proto.ConnectRequest{SessionID: id, Passwd: passwd, Timeout: 6000, LastZxidSeen: seen}, f.now)
+		return f.sent()
 	}
-	b.want(again("wrong", a.Session, make([]byte, 16), 0), "wrong: connect timeout=0 session=false", "wrong: close")
-	b.want(again("unknown", 77, pw[:], 0), "unknown: connect timeout=0 session=false", "unknown: close")
-	b.want(again("ahead", a.Session, pw[:], 99), "ahead: close")
-	b.want(again("b", a.Session, pw[:], 1), "a: close", "b: connect timeout=6000 session=true")
+	f.want(again("wrong", a.Session, make([]byte, 16), 0), "wrong: connect timeout=0 session=false", "wrong: close")
+	f.want(again("unknown", 77, pw[:], 0), "unknown: connect timeout=0 session=false", "unknown: close")
+	f.want(again("ahead", a.Session, pw[:], 99), "ahead: close")
+	f.want(again("b", a.Session, pw[:], 1), "a: close", "b: connect timeout=6000 session=true")
 }
 
 func TestSetWatchesSendsWhatWasMissed(t *testing.T) {
-	b := newBench(t)
-	c := b.connect("a")
-	b.submit(c, 1, proto.OpCreate, create("/old", 0))
-	b.submit(c, 2, proto.OpCreate, create("/new", 0))
-	b.submit(c, 3, proto.OpCreate, create("/old/kid", 0))
-	b.commit()
+	f := newFixture(t)
+	c := f.connect("a")
+	f.submit(c, 1, proto.OpCreate, create("/old", 0))
+	f.submit(c, 2, proto.OpCreate, create("/new", 0))
+	f.submit(c, 3, proto.OpCreate, create("/old/kid", 0))
+	f.commit()
 	body := &proto.SetWatches{
 		RelativeZxid: 2, DataWatches: []string{"/old", "/new", "/gone"}, ExistWatches: []string{"/new", "/later"}, ChildWatches: []string{"/old", "/new"},
 	}
-	buf, fx := b.r.Read(c, &Request{Xid: proto.XidSetWatches, Op: proto.OpSetWatches, Body: body.Append(nil)}, nil)
+	buf, fx := f.r.Read(c, &Request{Xid: proto.XidSetWatches, Op: proto.OpSetWatches, Body: body.Append(nil)}, nil)
 	if fx.Err != proto.OK {
 		t.Fatal(fx.Err)
 	}
-	b.r.LendBuffer(buf)
-	b.r.emit(Output{Conn: c, End: len(buf)})
-	b.want(b.sent(), "a: event 3 /new", "a: event 2 /gone", "a: event 1 /new", "a: event 4 /old", "a: event 4 /new", "a: reply -8 OK 0x4")
-	b.submit(c, 4, proto.OpSetData, &proto.SetDataRequest{Path: "/old", Version: -1})
-	b.submit(c, 5, proto.OpCreate, create("/later", 0))
-	b.submit(c, 6, proto.OpSetData, &proto.SetDataRequest{Path: "/new", Version: -1})
-	b.want(b.commit(), "a: event 3 /old", "a: reply 4 OK 0x5", "a: event 1 /later", "a: reply 5 OK 0x6", "a: reply 6 OK 0x7")
+	f.r.LendBuffer(buf)
+	f.r.emit(Output{Conn: c, End: len(buf)})
+	f.want(f.sent(), "a: event 3 /new", "a: event 2 /gone", "a: event 1 /new", "a: event 4 /old", "a: event 4 /new", "a: reply -8 OK 0x4")
+	f.submit(c, 4, proto.OpSetData, &proto.SetDataRequest{Path: "/old", Version: -1})
+	f.submit(c, 5, proto.OpCreate, create("/later", 0))
+	f.submit(c, 6, proto.OpSetData, &proto.SetDataRequest{Path: "/new", Version: -1})
+	f.want(f.commit(), "a: event 3 /old", "a: reply 4 OK 0x5", "a: event 1 /later", "a: reply 5 OK 0x6", "a: reply 6 OK 0x7")
 }
 
 func TestUnknownOperationClosesConnection(t *testing.T) {
-	b := newBench(t)
-	c := b.connect("a")
+	f := newFixture(t)
+	c := f.connect("a")
 	for _, op := range []proto.OpCode{0, 10, 20, -10, -1, proto.OpCheck, 999} {
-		buf, fx := b.r.Read(c, &Request{Xid: 5, Op: op}, nil)
+		buf, fx := f.r.Read(c, &Request{Xid: 5, Op: op}, nil)
 		d := proto.NewDecoder(buf[4:])
 		var hdr proto.ReplyHeader
 		hdr.Decode(&d)
@@ -372,14 +372,14 @@ func TestUnknownOperationClosesConnection(t *testing.T) {
 }
 
 func TestReadOnClosedConnectionLeavesNoState(t *testing.T) {
-	b := newBench(t)
-	old := b.connect("old")
+	f := newFixture(t)
+	old := f.connect("old")
 	pw := session.Password(old.Session)
-	b.submit(old, 1, proto.OpCreate, create("/n", 0))
-	b.commit()
-	b.r.LendBuffer(nil)
+	f.submit(old, 1, proto.OpCreate, create("/n", 0))
+	f.commit()
+	f.r.LendBuffer(nil)
 	next := &Conn{Handle: "next"}
-	b.r.Connect(next, &proto.ConnectRequest{SessionID: old.Session, Passwd: pw[:], Timeout: 4000}, b.now)
+	f.r.Connect(next, &proto.ConnectRequest{SessionID: old.Session, Passwd: pw[:], Timeout: 4000}, f.now)
 	if next.ID != old.ID {
 		t.Fatalf("slots %d and %d: the test wants the slot used again", old.ID, next.ID)
 	}
@@ -388,35 +388,35 @@ func TestReadOnClosedConnectionLeavesNoState(t *testing.T) {
 		{Op: proto.OpAddWatch, Body: (&proto.AddWatchRequest{Path: "/n", Mode: proto.AddWatchRecursive}).Append(nil)},
 		{Op: proto.OpSetWatches, Body: (&proto.SetWatches{DataWatches: []string{"/n"}}).Append(nil)},
 	} {
-		if buf, fx := b.r.Read(old, req, nil); len(buf) > 0 || !fx.Close || fx.Watch.Path != "" {
+		if buf, fx := f.r.Read(old, req, nil); len(buf) > 0 || !fx.Close || fx.Watch.Path != "" {
 			t.Errorf("op %d: % x %+v", req.Op, buf, fx)
 		}
 	}
-	b.r.Disconnect(next)
-	b.submit(b.connect("w"), 1, proto.OpSetData, &proto.SetDataRequest{Path: "/n", Version: -1})
-	b.want(b.commit(), "w: reply 1 OK 0x4")
-	if st := b.r.Watches().Stats(); st.Data.Watches != 0 {
+	f.r.Disconnect(next)
+	f.submit(f.connect("w"), 1, proto.OpSetData, &proto.SetDataRequest{Path: "/n", Version: -1})
+	f.want(f.commit(), "w: reply 1 OK 0x4")
+	if st := f.r.Watches().Stats(); st.Data.Watches != 0 {
 		t.Errorf("%+v", st)
 	}
 }
 
 func TestQueuedReadsAreReleased(t *testing.T) {
-	b := newBench(t)
-	c := b.connect("a")
-	b.submit(c, 1, proto.OpCreate, create("/n", 0))
-	b.commit()
+	f := newFixture(t)
+	c := f.connect("a")
+	f.submit(c, 1, proto.OpCreate, create("/n", 0))
+	f.commit()
 	read := &proto.PathWatchRequest{Path: "/n"}
-	b.submit(c, 0, proto.OpSetData, &proto.SetDataRequest{Path: "/n", Version: -1})
+	f.submit(c, 0, proto.OpSetData, &proto.SetDataRequest{Path: "/n", Version: -1})
 	// One write is always in progress, with a read waiting for it.
 	for i := range int32(1000) {
-		b.submit(c, 2*i, proto.OpGetData, read)
-		ready := b.log.txns
-		b.log.txns = nil
-		b.submit(c, 2*i+1, proto.OpSetData, &proto.SetDataRequest{Path: "/n", Version: -1})
-		b.submit(c, 2*i+1, proto.OpGetData, read)
-		b.log.txns, ready = ready, b.log.txns
-		b.commit()
-		b.log.txns = ready
+		f.submit(c, 2*i, proto.OpGetData, read)
+		ready := f.log.txns
+		f.log.txns = nil
+		f.submit(c, 2*i+1, proto.OpSetData, &proto.SetDataRequest{Path: "/n", Version: -1})
+		f.submit(c, 2*i+1, proto.OpGetData, read)
+		f.log.txns, ready = ready, f.log.txns
+		f.commit()
+		f.log.txns = ready
 		if len(c.queue) == 0 {
 			t.Fatal("the queue ran empty")
 		}
@@ -429,13 +429,13 @@ func TestQueuedReadsAreReleased(t *testing.T) {
 // TestMovedSessionIsDisconnected lets a client use two servers at once. The server that has lost
 // the session must close its connection, also after a multi.
 func TestMovedSessionIsDisconnected(t *testing.T) {
-	b := newBench(t)
-	c := b.connect("a")
-	b.r.tracker.SetOwner(c.Session, 99)
+	f := newFixture(t)
+	c := f.connect("a")
+	f.r.tracker.SetOwner(c.Session, 99)
 	h, end := proto.MultiHeader{Op: proto.OpDelete, Err: -1}, proto.MultiHeader{Op: proto.OpError, Done: true, Err: -1}
 	body := proto.PathVersion{Path: "/n", Version: -1}
-	b.r.Submit(c, &Request{Xid: 1, Op: proto.OpMulti, IDs: c.IDs, Body: end.Append(body.Append(h.Append(nil)))})
-	b.want(b.commit(), "a: close")
+	f.r.Submit(c, &Request{Xid: 1, Op: proto.OpMulti, IDs: c.IDs, Body: end.Append(body.Append(h.Append(nil)))})
+	f.want(f.commit(), "a: close")
 }
 
 // TestEphemeralsNeedGlobalSession checks a leader with local sessions. It accepts writes of
@@ -443,15 +443,15 @@ func TestMovedSessionIsDisconnected(t *testing.T) {
 // creates an ephemeral node must be known. Otherwise the node could outlive a session that has been
 // closed (ZOOKEEPER-1208).
 func TestEphemeralsNeedGlobalSession(t *testing.T) {
-	b := newBench(t)
-	b.r.opt.LocalSessions, b.r.locals = true, session.NewTracker(1000)
+	f := newFixture(t)
+	f.r.opt.LocalSessions, f.r.locals = true, session.NewTracker(1000)
 	const elsewhere proto.SessionID = 7 << 56
 	for _, c := range []struct {
 		flags proto.CreateMode
 		want  proto.ErrCode
 	}{{proto.Persistent, proto.OK}, {proto.Ephemeral, proto.ErrSessionExpired}} {
 		body := create("/n", c.flags)
-		if got := b.r.check(elsewhere, 5, &Request{Op: proto.OpCreate, Body: body.Append(nil)}); got != c.want {
+		if got := f.r.check(elsewhere, 5, &Request{Op: proto.OpCreate, Body: body.Append(nil)}); got != c.want {
 			t.Errorf("mode %d: %v, want %v", c.flags, got, c.want)
 		}
 	}
@@ -460,24 +460,24 @@ func TestEphemeralsNeedGlobalSession(t *testing.T) {
 // TestClosedSessionIsNotLocal moves a global session to another server and closes it there. A late
 // request from the first server must be refused. It must not be taken for one of a local session.
 func TestClosedSessionIsNotLocal(t *testing.T) {
-	b := newBench(t)
-	b.r.opt.LocalSessions, b.r.locals = true, session.NewTracker(1000)
+	f := newFixture(t)
+	f.r.opt.LocalSessions, f.r.locals = true, session.NewTracker(1000)
 	const elsewhere proto.SessionID = 7 << 56
 	late := &Request{Op: proto.OpDelete}
-	b.r.tracker.Track(elsewhere, 4000, 0)
-	b.r.tracker.SetOwner(elsewhere, 6)
-	if got := b.r.check(elsewhere, 5, late); got != proto.ErrSessionMoved {
+	f.r.tracker.Track(elsewhere, 4000, 0)
+	f.r.tracker.SetOwner(elsewhere, 6)
+	if got := f.r.check(elsewhere, 5, late); got != proto.ErrSessionMoved {
 		t.Errorf("of a session that has moved: %v", got)
 	}
-	b.r.plan(nil, 6, elsewhere, &Request{Op: proto.OpCloseSession})
-	b.commit()
-	if got := b.r.check(elsewhere, 5, late); got != proto.ErrSessionExpired {
+	f.r.plan(nil, 6, elsewhere, &Request{Op: proto.OpCloseSession})
+	f.commit()
+	if got := f.r.check(elsewhere, 5, late); got != proto.ErrSessionExpired {
 		t.Errorf("of a session that has ended: %v", got)
 	}
 	for s := range proto.SessionID(2 * maxPast) {
-		b.r.past.add(8<<56 + s)
+		f.r.past.add(8<<56 + s)
 	}
-	if n := len(b.r.past.ids); n != maxPast || len(b.r.past.order) != maxPast || b.r.past.has(8<<56+maxPast-1) || !b.r.past.has(8<<56+maxPast) {
+	if n := len(f.r.past.ids); n != maxPast || len(f.r.past.order) != maxPast || f.r.past.has(8<<56+maxPast-1) || !f.r.past.has(8<<56+maxPast) {
 		t.Errorf("%d closed sessions are stored; want only the newest ones", n)
 	}
 }
