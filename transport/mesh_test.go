@@ -507,28 +507,56 @@ func TestBindRetries(t *testing.T) {
 		t.Error(err)
 	}
 	// One address that can be bound is enough.
-	o.BindTries, o.Addrs = 1, []proto.HostPort{{Host: "192.0.2.1", Port: addr.Port}, addr}
+	occupied := newMesh(t, 2, nil).addr
+	o.BindTries, o.Addrs = 1, []proto.HostPort{occupied, addr}
 	go start()
 	if err := <-ended; err != nil {
 		t.Error(err)
 	}
 }
 
+// TestIPv6AndAllIPs reads from the log which addresses a mesh tries to bind. The ports are out of
+// range, so each try fails before it resolves a name or opens a socket.
 func TestIPv6AndAllIPs(t *testing.T) {
 	t.Parallel()
-	l, err := net.Listen("tcp", "[::1]:0")
-	if err != nil {
-		t.Skip("no IPv6 here")
+	addrs := []proto.HostPort{
+		{Host: "::1", Port: 70001}, {Host: "127.0.0.1", Port: 70001}, {Host: "localhost", Port: 70002},
 	}
-	one := hostPort(t, l.Addr())
-	l.Close()
-	a := newMesh(t, 1, func(o *MeshOptions) { o.Addrs = []proto.HostPort{one} })
-	b := newMesh(t, 2, func(o *MeshOptions) { o.ListenAllIPs, o.Addrs[0].Host = true, "unknown.invalid" }, at(1, one))
+	for allIPs, want := range map[bool][]string{
+		false: {"127.0.0.1:70001", "[::1]:70001", "localhost:70002"},
+		true:  {":70001", ":70002"},
+	} {
+		core, logs := observer.New(zap.ErrorLevel)
+		o := MeshOptions{Net: Net{Log: zap.New(core)}, ID: 1, Addrs: addrs, ListenAllIPs: allIPs, BindTries: 1}
+		if m, err := StartMesh(t.Context(), o); err == nil {
+			m.Close()
+			t.Fatal("bound a port that is out of range")
+		}
+		var got []string
+		for _, entry := range logs.All() {
+			got = append(got, fmt.Sprint(entry.ContextMap()["address"]))
+		}
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
+			t.Errorf("ListenAllIPs=%v: tried %q, want %q", allIPs, got, want)
+		}
+	}
+}
+
+// TestDialIPv6 checks the address that a mesh dials. The connection itself uses 127.0.0.1.
+func TestDialIPv6(t *testing.T) {
+	t.Parallel()
+	a := newMesh(t, 1, nil)
+	b := newMesh(t, 2, func(o *MeshOptions) {
+		o.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+			if network != "tcp" || address != "[::1]:3888" {
+				t.Errorf("dialed %s %s", network, address)
+			}
+			return new(net.Dialer).DialContext(ctx, "tcp", a.addr.String())
+		}
+	}, at(1, proto.HostPort{Host: "::1", Port: 3888}))
 	a.up(2)
 	b.up(1)
-	c := dialRaw(t, proto.HostPort{Host: "::1", Port: b.addr.Port})
-	mustWrite(t, c, proto.AppendInt64(nil, 3))
-	b.up(3)
 }
 
 func TestElectionPeers(t *testing.T) {
