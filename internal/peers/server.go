@@ -2,6 +2,7 @@ package peers
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,9 +23,12 @@ type Config struct {
 	Dir        string   // holds zoo.cfg, server.log and, unless Extra sets dataDir, data
 	Extra      []string // lines for zoo.cfg; they replace default lines with the same key
 	Properties []string // Java system properties, such as "zookeeper.extendedTypesEnabled=true"
+	Host       string   // for clients; "" for 127.0.0.1
 	Port       int      // for clients; 0 for any free port
 	KeepFile   bool     // keep the existing zoo.cfg; Port must be its client port
 }
+
+func (c Config) host() string { return cmp.Or(c.Host, "127.0.0.1") }
 
 // startTimeout limits the time until a server serves. A Java server on a busy machine may need ten
 // seconds.
@@ -97,7 +101,7 @@ func Launch(m Factory, c Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{Factory: m, Config: c, Addr: net.JoinHostPort("127.0.0.1", fmt.Sprint(port)), log: log, done: make(chan struct{})}
+	s := &Server{Factory: m, Config: c, Addr: net.JoinHostPort(c.host(), fmt.Sprint(port)), log: log, done: make(chan struct{})}
 	s.cmd = m.Command(cfg, c.Properties)
 	s.cmd.Stdout, s.cmd.Stderr = log, log
 	s.cmd.Dir = c.Dir
@@ -118,7 +122,7 @@ func configText(c Config, port int) string {
 	lines := []string{
 		"tickTime=500",
 		"dataDir=" + filepath.Join(c.Dir, "data"),
-		"clientPortAddress=127.0.0.1",
+		"clientPortAddress=" + c.host(),
 		fmt.Sprintf("clientPort=%d", port),
 		"maxClientCnxns=0",
 		"4lw.commands.whitelist=*",
@@ -184,6 +188,9 @@ func fourLetterWord(addr, word string, limit time.Duration) (string, error) {
 
 // PID returns the process id of the server.
 func (s *Server) PID() int { return s.cmd.Process.Pid }
+
+// Signal sends a signal to the process and does not wait for its effect.
+func (s *Server) Signal(sig os.Signal) error { return s.cmd.Process.Signal(sig) }
 
 // Done returns a channel that is closed when the process has ended.
 func (s *Server) Done() <-chan struct{} { return s.done }

@@ -1,6 +1,7 @@
 package peertest
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -31,33 +32,59 @@ func FreePort(t *testing.T) int {
 	return port
 }
 
+// FreePorts returns the first of n successive free ports.
+func FreePorts(t *testing.T, n int) int {
+	t.Helper()
+	base, err := freeport.Consecutive(n)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return base
+}
+
 // Member is one server of an ensemble: its data directory, its ports, and its process while it
 // runs. Between two starts, a test may replace ZooKeeper by zebu and the reverse.
 type Member struct {
 	ID                                   int
 	Observer                             bool
 	Host                                 string // address for the other members
+	ClientHost                           string // address for clients
 	Dir                                  string
 	QuorumPort, ElectionPort, ClientPort int
 	EtcdPort                             int      // port of the etcd API; 0 for none
 	Lines, Properties                    []string // added to those of the ensemble
 	Factory                              peers.Factory
 	Server                               *peers.Server // nil while it does not run
-	logged                               int           // length of the log at the last start
+	// Proxies has, by id, the ports that this member dials instead of those of another member.
+	Proxies map[int]ProxyPorts
+	logged  int // length of the log at the last start
 }
 
+// ProxyPorts are the ports of the proxies to a member. Zero means a direct connection.
+type ProxyPorts struct{ Quorum, Election int }
+
 // Addr returns the address for clients.
-func (m *Member) Addr() string { return fmt.Sprintf("127.0.0.1:%d", m.ClientPort) }
+func (m *Member) Addr() string { return fmt.Sprintf("%s:%d", m.ClientHost, m.ClientPort) }
+
+// EtcdAddr returns the address for clients of the etcd API.
+func (m *Member) EtcdAddr() string { return fmt.Sprintf("%s:%d", m.ClientHost, m.EtcdPort) }
+
+// DataDir returns the directory that contains myid and version-2.
+func (m *Member) DataDir() string { return filepath.Join(m.Dir, "data") }
 
 func (m *Member) String() string { return fmt.Sprintf("%d (%s)", m.ID, m.Factory.Name()) }
 
 // ServerLine returns the value of server.N for this member in zoo.cfg.
-func (m *Member) ServerLine(quorumPort int) string {
+func (m *Member) ServerLine() string { return m.peerAddr(ProxyPorts{}) + ";" + m.Addr() }
+
+// peerAddr returns the part of the server line before the address for clients.
+func (m *Member) peerAddr(proxy ProxyPorts) string {
 	role := "participant"
 	if m.Observer {
 		role = "observer"
 	}
-	return fmt.Sprintf("%s:%d:%d:%s;127.0.0.1:%d", m.Host, quorumPort, m.ElectionPort, role, m.ClientPort)
+	quorum, election := cmp.Or(proxy.Quorum, m.QuorumPort), cmp.Or(proxy.Election, m.ElectionPort)
+	return fmt.Sprintf("%s:%d:%d:%s", m.Host, quorum, election, role)
 }
 
 // LogSinceStart returns what the server has logged since its last start.
@@ -68,33 +95,43 @@ func (m *Member) LogSinceStart() string {
 	return m.Server.Log()[m.logged:]
 }
 
-// Ensemble is a set of servers. It compares the digests of all members from the first start to the
-// end of the test.
+// Ensemble configures and starts a set of servers. It kills them at the end of the test.
 type Ensemble struct {
 	T       *testing.T
 	Members []*Member // by id, from 1
 	Lines   []string  // added to every zoo.cfg
 	// Properties are Java system properties for all members.
 	Properties []string
-	// ProxyPorts maps a member's id to the port that the others use instead of its quorum port.
-	ProxyPorts map[int]int
+	// OmitClientAddrs leaves the addresses for clients out of the server lines.
+	OmitClientAddrs bool
+	// Standalone leaves out myid and the server lines. Set it before the member is added.
+	Standalone bool
 	// KeepConfig keeps zoo.cfg as the server has rewritten it, also when it starts again.
 	KeepConfig bool
 
-	Digests digestChecker
+	Digests *digestChecker // nil unless [NewEnsemble] has created the ensemble
+	dir     string         // contains the directories of the members
+}
+
+// NewEmptyEnsemble creates an ensemble without members. The lines are added to every zoo.cfg.
+func NewEmptyEnsemble(t *testing.T, lines ...string) *Ensemble {
+	t.Helper()
+	e := &Ensemble{T: t, Lines: lines, dir: t.TempDir()}
+	t.Cleanup(e.end) // runs before the directory is removed
+	return e
 }
 
 // NewEnsemble creates an ensemble of the given kinds of servers: "zebu", "3.9" or "3.8", followed
-// by "+o" for an observer. Their ids are 1, 2 and so on. It does not start them.
+// by "+o" for an observer. Their ids are 1, 2 and so on. It does not start them. The ensemble
+// compares the digests of all members from the first start to the end of the test.
 func NewEnsemble(t *testing.T, kinds ...string) *Ensemble {
 	t.Helper()
 	ensembleSlots <- struct{}{}
 	t.Cleanup(func() { <-ensembleSlots })
-	e := &Ensemble{
-		T: t, ProxyPorts: map[int]int{}, Properties: slices.Clone(Properties),
-		Lines: []string{"tickTime=200", "initLimit=50", "syncLimit=25", "minSessionTimeout=400", "maxSessionTimeout=60000"},
-	}
-	e.Digests = digestChecker{
+	e := NewEmptyEnsemble(t,
+		"tickTime=200", "initLimit=50", "syncLimit=25", "minSessionTimeout=400", "maxSessionTimeout=60000")
+	e.Properties = slices.Clone(Properties)
+	e.Digests = &digestChecker{
 		seen: map[proto.Zxid]map[string]string{}, mismatch: map[string]string{}, reported: map[string]bool{}, atStart: map[string]string{},
 		replayed: map[string]proto.Zxid{},
 	}
@@ -107,7 +144,6 @@ func NewEnsemble(t *testing.T, kinds ...string) *Ensemble {
 		close(stop)
 		watching.Wait()
 		e.Digests.report(t)
-		e.end()
 	})
 	watching.Go(func() { e.Digests.run(stop) })
 	return e
@@ -117,19 +153,59 @@ func NewEnsemble(t *testing.T, kinds ...string) *Ensemble {
 func (e *Ensemble) Add(kind string) *Member {
 	e.T.Helper()
 	name, observer := strings.CutSuffix(kind, "+o")
+	m := e.AddServer(Factory(e.T, name))
+	m.Observer = observer
+	return m
+}
+
+// AddServer adds a voter that f starts. The caller may change the member before its start.
+func (e *Ensemble) AddServer(f peers.Factory) *Member {
+	e.T.Helper()
+	id := len(e.Members) + 1
+	name := strconv.Itoa(id)
 	m := &Member{
-		ID: len(e.Members) + 1, Observer: observer, Host: "127.0.0.1", Dir: e.T.TempDir(), Factory: Factory(e.T, name),
+		ID: id, Factory: f, Dir: filepath.Join(e.dir, name),
+		Host: "127.0.0.1", ClientHost: "127.0.0.1", Proxies: map[int]ProxyPorts{},
 		QuorumPort: FreePort(e.T), ElectionPort: FreePort(e.T), ClientPort: FreePort(e.T),
 	}
 	e.Members = append(e.Members, m)
-	e.Digests.addTarget(strconv.Itoa(m.ID), m.Addr())
-	if err := os.MkdirAll(filepath.Join(m.Dir, "data"), 0o755); err != nil {
+	if e.Digests != nil {
+		e.Digests.addTarget(name, m.Addr())
+	}
+	if e.Standalone {
+		return m
+	}
+	if err := os.MkdirAll(m.DataDir(), 0o755); err != nil {
 		e.T.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(m.Dir, "data", "myid"), []byte(strconv.Itoa(m.ID)), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(m.DataDir(), "myid"), []byte(name), 0o644); err != nil {
 		e.T.Fatal(err)
 	}
 	return m
+}
+
+// ProxyQuorumPort makes the other members dial port instead of the quorum port of a member.
+func (e *Ensemble) ProxyQuorumPort(id, port int) {
+	for _, m := range e.Members {
+		if m.ID != id {
+			m.Proxies[id] = ProxyPorts{Quorum: port}
+		}
+	}
+}
+
+// serverLines returns the server.N lines for the zoo.cfg of m.
+func (e *Ensemble) serverLines(m *Member) (lines []string) {
+	if e.Standalone {
+		return nil
+	}
+	for _, o := range e.Members {
+		line := fmt.Sprintf("server.%d=%s", o.ID, o.peerAddr(m.Proxies[o.ID]))
+		if !e.OmitClientAddrs {
+			line += ";" + o.Addr()
+		}
+		lines = append(lines, line)
+	}
+	return lines
 }
 
 // Factory returns the factory of a kind of server.
@@ -156,15 +232,9 @@ func (e *Ensemble) Launch(ids ...int) {
 	for _, id := range ids {
 		m := e.Member(id)
 		c := peers.Config{
-			Dir: m.Dir, Port: m.ClientPort,
-			Properties: slices.Concat(e.Properties, m.Properties), Extra: slices.Concat(e.Lines, m.Lines),
-		}
-		for _, o := range e.Members {
-			port := o.QuorumPort
-			if d := e.ProxyPorts[o.ID]; d != 0 && o != m {
-				port = d
-			}
-			c.Extra = append(c.Extra, fmt.Sprintf("server.%d=%s", o.ID, o.ServerLine(port)))
+			Dir: m.Dir, Host: m.ClientHost, Port: m.ClientPort,
+			Properties: slices.Concat(e.Properties, m.Properties),
+			Extra:      slices.Concat(e.Lines, m.Lines, e.serverLines(m)),
 		}
 		if m.EtcdPort != 0 && m.Factory.Name() == "zebu" {
 			c.Extra = append(c.Extra, fmt.Sprintf("etcd.clientPort=%d", m.EtcdPort))
@@ -173,7 +243,9 @@ func (e *Ensemble) Launch(ids ...int) {
 			m.logged, c.KeepFile = int(before.Size()), e.KeepConfig
 		}
 		e.logEvent("start", m)
-		e.Digests.processStarted(strconv.Itoa(m.ID), m.Factory)
+		if e.Digests != nil {
+			e.Digests.processStarted(strconv.Itoa(m.ID), m.Factory)
+		}
 		s, err := peers.Launch(m.Factory, c)
 		if err != nil {
 			e.T.Fatal(err)
@@ -229,18 +301,27 @@ func (e *Ensemble) StartWithLeader(leader int) {
 }
 
 // Leader waits for a leader and returns its id.
-func (e *Ensemble) Leader() (id int) {
+func (e *Ensemble) Leader() int {
 	e.T.Helper()
-	Poll(e.T, 30*time.Second, "leader", func() bool {
-		for _, m := range e.Members {
+	return e.AwaitLeader(30 * time.Second).ID
+}
+
+// AwaitLeader waits for a leader among the given members, or among all.
+func (e *Ensemble) AwaitLeader(limit time.Duration, among ...*Member) (leader *Member) {
+	e.T.Helper()
+	if len(among) == 0 {
+		among = e.Members
+	}
+	Poll(e.T, limit, "leader", func() bool {
+		for _, m := range among {
 			if m.Server != nil && m.Mode() == "leader" {
-				id = m.ID
+				leader = m
 				return true
 			}
 		}
 		return false
 	})
-	return id
+	return leader
 }
 
 // Mode returns the mode that srvr reports, or "" if the server does not serve.
@@ -350,7 +431,9 @@ func (e *Ensemble) RequireSameData() {
 		}
 		RequireSameTree(e.T, fmt.Sprintf("member %v after member %v", m, first), want, got)
 	}
-	e.Digests.Poll()
+	if e.Digests != nil {
+		e.Digests.Poll()
+	}
 }
 
 // dump reads a member's tree. It leaves out /zookeeper/config, which each server writes when it

@@ -120,15 +120,26 @@ func (l *NamespaceNetwork) run(args ...string) {
 	}
 }
 
-func (l *NamespaceNetwork) server(_, id int) string { return namespaceAddr(id, 2) + ":2888:3888" }
-
-func (l *NamespaceNetwork) client(id int) string { return namespaceAddr(id, 2) + ":2181" }
-
-func (l *NamespaceNetwork) command(id int, cmd *exec.Cmd) *exec.Cmd {
-	return exec.Command("nsenter", append([]string{"-t", strconv.Itoa(l.holders[id-1].Process.Pid), "-n"}, cmd.Args...)...)
+// attach makes a member run in its namespace.
+func (l *NamespaceNetwork) attach(m *Member) {
+	m.Host = namespaceAddr(m.ID, 2)
+	m.ClientHost = m.Host
+	m.Factory = namespaceFactory{m.Factory, l.holders[m.ID-1].Process.Pid}
 }
 
-// Cut implements [PartitionableNetwork].
+// namespaceFactory starts servers in the network namespace of the process pid.
+type namespaceFactory struct {
+	peers.Factory
+	pid int
+}
+
+// Command implements [peers.Factory].
+func (f namespaceFactory) Command(cfg string, properties []string) *exec.Cmd {
+	args := f.Factory.Command(cfg, properties).Args
+	return exec.Command("nsenter", append([]string{"-t", strconv.Itoa(f.pid), "-n"}, args...)...)
+}
+
+// Cut drops all packets from one member to another. Neither of them gets an error.
 func (l *NamespaceNetwork) Cut(from, to int) {
 	l.t.Helper()
 	rule := []string{"iif", fmt.Sprintf("m%d", from), "to", namespaceAddr(to, 2), "blackhole"}
@@ -136,7 +147,7 @@ func (l *NamespaceNetwork) Cut(from, to int) {
 	l.cuts = append(l.cuts, rule)
 }
 
-// Restore implements [PartitionableNetwork].
+// Restore ends all cuts.
 func (l *NamespaceNetwork) Restore() {
 	l.t.Helper()
 	for _, rule := range l.cuts {

@@ -4,59 +4,59 @@ package peertest
 type partition struct {
 	Name              string
 	LeaderLosesQuorum bool
-	Cut               func(n PartitionableNetwork, leader *FaultMember, others []*FaultMember)
+	Cut               func(n *NamespaceNetwork, leader *Member, others []*Member)
 	// Minority returns the members that cannot serve.
-	Minority func(leader *FaultMember, others []*FaultMember) []*FaultMember
+	Minority func(leader *Member, others []*Member) []*Member
 }
 
 // cutBothWays cuts the connection between two members in both directions.
-func cutBothWays(n PartitionableNetwork, a, b *FaultMember) {
+func cutBothWays(n *NamespaceNetwork, a, b *Member) {
 	n.Cut(a.ID, b.ID)
 	n.Cut(b.ID, a.ID)
 }
 
-func onlyLeader(leader *FaultMember, _ []*FaultMember) []*FaultMember { return []*FaultMember{leader} }
+func onlyLeader(leader *Member, _ []*Member) []*Member { return []*Member{leader} }
 
-func firstOther(_ *FaultMember, others []*FaultMember) []*FaultMember { return others[:1] }
+func firstOther(_ *Member, others []*Member) []*Member { return others[:1] }
 
 // Partitions are the partitions that tests create in an ensemble of three.
 var Partitions = []partition{
 	{
 		Name: "the leader alone", LeaderLosesQuorum: true, Minority: onlyLeader,
-		Cut: func(n PartitionableNetwork, leader *FaultMember, others []*FaultMember) {
+		Cut: func(n *NamespaceNetwork, leader *Member, others []*Member) {
 			for _, o := range others {
 				cutBothWays(n, leader, o)
 			}
 		},
 	}, {
 		Name: "the leader sends nothing", LeaderLosesQuorum: true, Minority: onlyLeader,
-		Cut: func(n PartitionableNetwork, leader *FaultMember, others []*FaultMember) {
+		Cut: func(n *NamespaceNetwork, leader *Member, others []*Member) {
 			for _, o := range others {
 				n.Cut(leader.ID, o.ID)
 			}
 		},
 	}, {
 		Name: "the leader receives nothing", LeaderLosesQuorum: true, Minority: onlyLeader,
-		Cut: func(n PartitionableNetwork, leader *FaultMember, others []*FaultMember) {
+		Cut: func(n *NamespaceNetwork, leader *Member, others []*Member) {
 			for _, o := range others {
 				n.Cut(o.ID, leader.ID)
 			}
 		},
 	}, {
 		Name: "a follower alone", Minority: firstOther,
-		Cut: func(n PartitionableNetwork, leader *FaultMember, others []*FaultMember) {
+		Cut: func(n *NamespaceNetwork, leader *Member, others []*Member) {
 			for _, o := range append(others[1:len(others):len(others)], leader) {
 				cutBothWays(n, others[0], o)
 			}
 		},
 	}, {
 		Name: "only the link between a follower and the leader is cut", Minority: firstOther,
-		Cut: func(n PartitionableNetwork, leader *FaultMember, others []*FaultMember) {
+		Cut: func(n *NamespaceNetwork, leader *Member, others []*Member) {
 			cutBothWays(n, leader, others[0])
 		},
 	}, {
 		Name: "a follower receives nothing", Minority: firstOther,
-		Cut: func(n PartitionableNetwork, leader *FaultMember, others []*FaultMember) {
+		Cut: func(n *NamespaceNetwork, leader *Member, others []*Member) {
 			for _, o := range append(others[1:len(others):len(others)], leader) {
 				n.Cut(o.ID, others[0].ID)
 			}

@@ -27,7 +27,7 @@ func roles(t *testing.T, nodes []*node) (leader *node, followers []*node) {
 	peertest.Poll(t, timeout, "leader with its followers", func() bool {
 		leader, followers = nil, nil
 		for _, n := range nodes {
-			switch peertest.WordField(n.client, "srvr", "Mode: ") {
+			switch n.member.Mode() {
 			case "leader":
 				leader = n
 			case "follower":
@@ -89,7 +89,7 @@ func TestRestoreInPlace(t *testing.T) {
 	nodes[1].Kill()
 	nodes[2].Kill()
 	peertest.Poll(t, timeout, "loss of the quorum", func() bool {
-		return peertest.WordField(nodes[0].client, "srvr", "Mode: ") == ""
+		return nodes[0].member.Mode() == ""
 	})
 	zebu(t, 1, "no quorum", "restore", dir, "--old", admins(nodes), "--dry-run")
 	nodes[0].restore(dir, strings.Fields(flags)...)

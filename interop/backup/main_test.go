@@ -46,62 +46,43 @@ func timeoutContext(t *testing.T) context.Context {
 type node struct {
 	*peers.Server
 	t                   *testing.T
-	config              peers.Config
+	ensemble            *peertest.Ensemble
+	member              *peertest.Member
 	client, admin, etcd string
 }
 
 func loopback(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
 
-func newNode(t *testing.T, lines ...string) *node {
-	client, admin, etcd := peertest.FreePort(t), peertest.FreePort(t), peertest.FreePort(t)
-	n := &node{t: t, client: loopback(client), admin: loopback(admin), etcd: loopback(etcd)}
-	n.config = peers.Config{Dir: t.TempDir(), Port: client, Properties: []string{peertest.SuperDigest}}
-	n.config.Extra = append([]string{
+// startNodes starts an ensemble, or a standalone server if size is 1.
+func startNodes(t *testing.T, size int, lines []string) (nodes []*node) {
+	e := peertest.NewEmptyEnsemble(t,
 		"tickTime=200", "initLimit=50", "syncLimit=20", "maxSessionTimeout=120000", "preAllocSize=64",
-		"admin.enableServer=true", "admin.serverAddress=127.0.0.1", fmt.Sprint("admin.serverPort=", admin),
-		"etcd.clientPortAddress=127.0.0.1", fmt.Sprint("etcd.clientPort=", etcd),
-	}, lines...)
-	t.Cleanup(func() {
-		if n.Server == nil {
-			return
-		}
-		n.Kill()
-		if t.Failed() {
-			t.Logf("log of %s ends:\n%s", n.admin, n.LogTail(20))
-		}
-	})
-	return n
-}
-
-func startNode(t *testing.T, lines ...string) *node {
-	n := newNode(t, lines...)
-	start(n)
-	return n
-}
-
-func startEnsemble(t *testing.T, lines ...string) (nodes []*node) {
-	for id := 1; id <= 3; id++ {
-		lines = append(lines,
-			fmt.Sprintf("server.%d=%s:%d", id, loopback(peertest.FreePort(t)), peertest.FreePort(t)))
-	}
-	for id := 1; id <= 3; id++ {
-		n := newNode(t, lines...)
-		must(t, os.Mkdir(n.path("data"), 0o750))
-		must(t, os.WriteFile(n.path("data/myid"), fmt.Append(nil, id), 0o600))
-		nodes = append(nodes, n)
+		"admin.enableServer=true", "admin.serverAddress=127.0.0.1", "etcd.clientPortAddress=127.0.0.1")
+	e.Properties = []string{peertest.SuperDigest}
+	e.Standalone, e.OmitClientAddrs = size == 1, true
+	for range size {
+		m, admin := e.AddServer(peertest.Zebu(t)), peertest.FreePort(t)
+		m.EtcdPort = peertest.FreePort(t)
+		m.Lines = append([]string{fmt.Sprint("admin.serverPort=", admin)}, lines...)
+		nodes = append(nodes, &node{
+			t: t, ensemble: e, member: m, client: m.Addr(), admin: loopback(admin), etcd: m.EtcdAddr(),
+		})
 	}
 	start(nodes...)
 	return nodes
 }
 
+func startNode(t *testing.T, lines ...string) *node { return startNodes(t, 1, lines)[0] }
+
+func startEnsemble(t *testing.T, lines ...string) []*node { return startNodes(t, 3, lines) }
+
 func start(nodes ...*node) {
 	for _, n := range nodes {
-		s, err := peers.Launch(peertest.Zebu(n.t), n.config)
-		must(n.t, err)
-		n.Server = s
+		n.ensemble.Launch(n.member.ID)
+		n.Server = n.member.Server
 	}
 	for _, n := range nodes {
-		must(n.t, n.AwaitServing(timeoutContext(n.t)))
+		n.ensemble.AwaitServing(n.member.ID)
 	}
 }
 
@@ -113,7 +94,7 @@ func admins(nodes []*node) string {
 	return strings.Join(list, ",")
 }
 
-func (n *node) path(name string) string { return filepath.Join(n.config.Dir, name) }
+func (n *node) path(name string) string { return filepath.Join(n.member.Dir, name) }
 
 // removeData kills the server and removes its data.
 func (n *node) removeData() {

@@ -2,9 +2,7 @@ package discovery
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -25,56 +23,21 @@ func TestObserver(t *testing.T) {
 		t.Fatal(err)
 	}
 	z := &zebu{}
-	factories := []peers.Factory{apache, apache, &peers.Zebu{Binary: b}}
-	configs := make([]peers.Config, len(factories))
-	var members []string
-	for i := range configs {
-		configs[i] = peers.Config{Dir: t.TempDir(), Port: port(t)}
-		line := fmt.Sprintf("server.%d=127.0.0.1:%d:%d", i+1, port(t), port(t))
-		if i == 2 {
-			line += ":observer"
-		}
-		members = append(members, line)
-	}
-	servers := make([]*peers.Server, len(factories))
-	launch := func(i int) {
-		t.Helper()
-		c := &configs[i]
-		c.Extra = append([]string{"initLimit=20", "syncLimit=10"}, members...)
-		if i == 2 {
-			c.Extra = append(append(c.Extra, "peerType=observer"), z.settings(t)...)
-		}
-		data := filepath.Join(c.Dir, "data")
-		if err := os.MkdirAll(data, 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(data, "myid"), fmt.Append(nil, i+1), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		if servers[i], err = peers.Launch(factories[i], *c); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup((&zebu{Server: servers[i]}).end(t))
-	}
-	serving := func(i int) {
-		t.Helper()
-		if err := servers[i].AwaitServing(t.Context()); err != nil {
-			t.Fatalf("%v\n%s", err, servers[i].LogTail(40))
-		}
-	}
-	launch(0)
-	launch(1)
-	serving(0)
-	serving(1)
-	client, err := recipes.Connect([]string{servers[0].Addr}, recipes.Options{})
+	e := peertest.NewEmptyEnsemble(t, "initLimit=20", "syncLimit=10")
+	e.OmitClientAddrs = true
+	e.AddServer(apache)
+	e.AddServer(apache)
+	observer := e.AddServer(&peers.Zebu{Binary: b})
+	observer.Observer, observer.Lines = true, append(z.settings(t), "peerType=observer")
+	e.Start(1, 2)
+	client, err := recipes.Connect([]string{e.Member(1).Addr()}, recipes.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close() // before the servers stop
 	r := recipes.NewRegistry(client, "/services", recipes.CuratorServices)
 	register(t, r, recipes.Instance{Service: "web", ID: "a", Address: "192.0.2.1", Port: 80})
-	launch(2)
-	serving(2)
+	e.Start(observer.ID)
 	c := z.consul(t)
 	// expect waits until the observer knows n instances.
 	expect := func(n int, leader bool) {
@@ -97,16 +60,16 @@ func TestObserver(t *testing.T) {
 		t.Errorf("after a change: %d instances, %v", len(found), err)
 	}
 	// The observer gets this change during its synchronisation with the leader.
-	servers[2].Kill()
+	e.Kill(observer.ID)
 	missed := register(t, r, recipes.Instance{Service: "web", ID: "c", Address: "192.0.2.3", Port: 80})
-	launch(2)
+	e.Launch(observer.ID)
 	c = z.consul(t)
 	expect(3, true)
 	if err := missed.Unregister(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	expect(2, true)
-	servers[1].Kill()
+	e.Kill(2)
 	expect(2, false)
 	if dig, err := exec.LookPath("dig"); err == nil {
 		out, err := exec.Command(dig, "@127.0.0.1", "-p", fmt.Sprint(z.dns), "+short", "web.service.consul").CombinedOutput()
@@ -114,6 +77,6 @@ func TestObserver(t *testing.T) {
 			t.Errorf("without a leader: %s, %v", out, err)
 		}
 	}
-	launch(1)
+	e.Launch(2)
 	expect(2, true)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"zebu/internal/peers"
+	"zebu/internal/peertest"
 )
 
 // Sizes of TestLoad.
@@ -38,10 +39,7 @@ func TestLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if plain.Server, err = peers.Start(t.Context(), &peers.Zebu{Binary: b}, peers.Config{Dir: t.TempDir()}); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(plain.end(t))
+	plain.Server = peertest.StartServer(t, &peers.Zebu{Binary: b}, peers.Config{Dir: t.TempDir()})
 	var conns []*zk.Conn
 	for _, z := range []*zebu{plain, with} {
 		c := connect(t, z.Addr)

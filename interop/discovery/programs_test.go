@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/internal/peertest"
 	"zebu/recipes"
 )
 
@@ -68,7 +69,7 @@ func TestHAProxy(t *testing.T) {
 	z := start(t)
 	r := z.registry(t, "/services", recipes.CuratorServices)
 	a := register(t, r, backend(t, "a"))
-	front := port(t)
+	front := peertest.FreePort(t)
 	config := filepath.Join(t.TempDir(), "haproxy.cfg")
 	if err := os.WriteFile(config, fmt.Appendf(nil, `
 defaults
@@ -130,7 +131,7 @@ func TestPrometheus(t *testing.T) {
 	z := start(t)
 	r := z.registry(t, "/services", recipes.CuratorServices)
 	register(t, r, backend(t, "a"))
-	dir, web := t.TempDir(), port(t)
+	dir, web := t.TempDir(), peertest.FreePort(t)
 	config := filepath.Join(dir, "prometheus.yml")
 	if err := os.WriteFile(config, fmt.Appendf(nil, `
 global: {scrape_interval: 1s}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"zebu/internal/freeport"
 	"zebu/internal/peers"
 	"zebu/internal/peertest"
 	"zebu/recipes"
@@ -56,7 +55,7 @@ type zebu struct {
 // settings returns the lines for zoo.cfg that enable discovery on free ports.
 func (z *zebu) settings(t *testing.T) []string {
 	t.Helper()
-	z.dns, z.http = port(t), port(t)
+	z.dns, z.http = peertest.FreePort(t), peertest.FreePort(t)
 	return []string{
 		fmt.Sprintf("discovery.dnsPort=%d", z.dns), fmt.Sprintf("discovery.httpPort=%d", z.http),
 		"discovery.from.1=curator:/services", "discovery.from.2=dubbo:/dubbo",
@@ -70,30 +69,9 @@ func start(t *testing.T) *zebu {
 		t.Fatal(err)
 	}
 	z := &zebu{}
-	if z.Server, err = peers.Start(t.Context(), &peers.Zebu{Binary: b}, peers.Config{Dir: t.TempDir(), Extra: z.settings(t)}); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(z.end(t))
+	config := peers.Config{Dir: t.TempDir(), Extra: z.settings(t)}
+	z.Server = peertest.StartServer(t, &peers.Zebu{Binary: b}, config)
 	return z
-}
-
-// end returns a function that stops the server and prints its log if the test has failed.
-func (z *zebu) end(t *testing.T) func() {
-	return func() {
-		z.Kill()
-		if t.Failed() {
-			t.Logf("the log of %s ends:\n%s", z.Addr, z.LogTail(40))
-		}
-	}
-}
-
-func port(t *testing.T) int {
-	t.Helper()
-	p, err := freeport.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return p
 }
 
 func (z *zebu) consul(t *testing.T) *api.Client {

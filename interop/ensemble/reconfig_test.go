@@ -52,7 +52,7 @@ func reconfigure(t *testing.T, e *peertest.Ensemble, joiner string) {
 
 	four := e.Add(joiner + "+o")
 	e.Start(4)
-	reconfig(atFollower, []string{"server.4=" + four.ServerLine(four.QuorumPort)}, nil)
+	reconfig(atFollower, []string{"server.4=" + four.ServerLine()}, nil)
 	awaitSameConfig(e, 1, 2, 3, 4)
 	if mode := four.Mode(); mode != "observer" {
 		t.Errorf("member 4 is a %s", mode)
@@ -60,7 +60,7 @@ func reconfigure(t *testing.T, e *peertest.Ensemble, joiner string) {
 	peertest.CreateNodes(t, []*peertest.Client{atLeader, connectAsSuper(t, four)}, "/observed", 150)
 
 	four.Observer = false
-	reconfig(atLeader, []string{"server.4=" + four.ServerLine(four.QuorumPort)}, nil)
+	reconfig(atLeader, []string{"server.4=" + four.ServerLine()}, nil)
 	awaitSameConfig(e, 1, 2, 3, 4)
 	e.AwaitMode(4, "follower")
 	peertest.CreateNodes(t, []*peertest.Client{atLeader, connectAsSuper(t, four)}, "/joined", 150)
@@ -117,7 +117,7 @@ func replaceMembers(c *peertest.Client, members ...*peertest.Member) {
 	c.T.Helper()
 	var all []string
 	for _, m := range members {
-		all = append(all, fmt.Sprintf("server.%d=%s", m.ID, m.ServerLine(m.QuorumPort)))
+		all = append(all, fmt.Sprintf("server.%d=%s", m.ID, m.ServerLine()))
 	}
 	c.T.Logf("%s reconfig %v", time.Now().UTC().Format(peertest.LogTimeFormat), all)
 	if _, err := c.Reconfig(all, -1); err != nil && !errors.Is(err, zk.ErrConnectionClosed) {

@@ -158,7 +158,7 @@ func hasSnapshot(m *peertest.Member, t *testing.T, size int64) bool {
 func checkTruncation(t *testing.T, e *peertest.Ensemble) {
 	t.Helper()
 	p := quorumProxy(t, e.Member(3))
-	e.ProxyPorts[3] = p.Port()
+	e.ProxyQuorumPort(3, p.Port())
 	e.StartWithLeader(3)
 	peertest.CreateNodes(t, e.Connect(30*time.Second), "/before", 50)
 	writeOnLeaderOnly(t, e, p, "/unshared")
@@ -185,7 +185,7 @@ func replaceDiverged(t *testing.T, e *peertest.Ensemble) {
 	p := quorumProxy(t, e.Member(3))
 	for _, id := range []int{1, 2} { // restart them with the proxy in their configuration
 		e.Stop(id)
-		e.ProxyPorts[3] = p.Port()
+		e.ProxyQuorumPort(3, p.Port())
 		e.Start(id)
 		e.AwaitServing(3)
 	}

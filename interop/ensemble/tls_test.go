@@ -257,7 +257,7 @@ func TestJoinWithStrictNames(t *testing.T) {
 	if err := c.AddAuth("digest", []byte("super:test")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.IncrementalReconfig([]string{"server.4=" + m.ServerLine(m.QuorumPort)}, nil, -1); err != nil {
+	if _, err := c.IncrementalReconfig([]string{"server.4=" + m.ServerLine()}, nil, -1); err != nil {
 		t.Fatal(err)
 	}
 	e.AwaitServing(m.ID)

@@ -12,6 +12,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"zebu/internal/peertest"
 )
 
 // fault is a fault that a test creates in an ensemble with traffic. do also ends the fault.
@@ -28,14 +30,14 @@ var faults = []fault{
 		// considers itself the leader when it continues.
 		e.suspend(3*time.Second, e.leader())
 	}},
-	{"stop all", func(e *ensemble) { e.suspend(3*time.Second, e.members...) }},
+	{"stop all", func(e *ensemble) { e.suspend(3*time.Second, e.Members...) }},
 	{"kill a follower", func(e *ensemble) { e.restart(e.follower()) }},
 	{"kill one leader after the other", func(e *ensemble) {
 		for range 3 {
 			e.restart(e.leader())
 		}
 	}},
-	{"kill all", func(e *ensemble) { e.restart(e.members...) }},
+	{"kill all", func(e *ensemble) { e.restart(e.Members...) }},
 	{"cut the leader off", func(e *ensemble) { e.cut(e.leader(), both) }},
 	{"the leader sends nothing", func(e *ensemble) { e.cut(e.leader(), outbound) }},
 	{"the leader receives nothing", func(e *ensemble) { e.cut(e.leader(), inbound) }},
@@ -52,65 +54,65 @@ var faults = []fault{
 }
 
 // restart kills servers and starts them again.
-func (e *ensemble) restart(members ...*member) {
-	e.t.Helper()
+func (e *ensemble) restart(members ...*peertest.Member) {
+	e.T.Helper()
 	for _, m := range members {
-		m.process.Kill()
+		m.Server.Kill()
 	}
 	for _, m := range members {
-		e.launch(m)
+		e.Launch(m.ID)
 	}
 	for _, m := range members {
-		e.awaitServing(m)
+		e.AwaitServing(m.ID)
 	}
 }
 
-func (e *ensemble) suspend(d time.Duration, members ...*member) {
-	e.t.Helper()
+func (e *ensemble) suspend(d time.Duration, members ...*peertest.Member) {
+	e.T.Helper()
 	e.signal(syscall.SIGSTOP, members...)
 	e.wait(d)
 	e.signal(syscall.SIGCONT, members...)
 	for _, m := range members {
-		e.awaitServing(m)
+		e.AwaitServing(m.ID)
 	}
 }
 
-func (e *ensemble) signal(s syscall.Signal, members ...*member) {
-	e.t.Helper()
+func (e *ensemble) signal(s syscall.Signal, members ...*peertest.Member) {
+	e.T.Helper()
 	for _, m := range members {
-		if err := syscall.Kill(m.process.PID(), s); err != nil {
-			e.t.Fatal(err)
+		if err := m.Server.Signal(s); err != nil {
+			e.T.Fatal(err)
 		}
 	}
 }
 
 // cut disconnects a server from the others for longer than syncLimit. If it leads, the others elect
 // another leader, while clients still use all servers.
-func (e *ensemble) cut(m *member, how cut) {
-	e.t.Helper()
-	e.net.cut(m.id, how)
+func (e *ensemble) cut(m *peertest.Member, how cut) {
+	e.T.Helper()
+	e.net.cut(m.ID, how)
 	e.wait(2500*time.Millisecond + rand.N(2*time.Second))
 	e.net.heal()
-	e.awaitServing(m)
+	e.AwaitServing(m.ID)
 }
 
 // moveLeader transfers the leadership to another voter.
 func (e *ensemble) moveLeader() {
-	e.t.Helper()
+	e.T.Helper()
 	from := e.leader()
-	to := from.id%voters + 1
-	for _, m := range e.members {
-		e.awaitServing(m)
+	to := from.ID%voters + 1
+	for _, m := range e.Members {
+		e.AwaitServing(m.ID)
 	}
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{from.etcd}, Logger: zap.NewNop()})
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{from.EtcdAddr()}, Logger: zap.NewNop()})
 	if err != nil {
-		e.t.Fatal(err)
+		e.T.Fatal(err)
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(e.t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(e.T.Context(), 20*time.Second)
 	defer cancel()
 	if _, err := c.MoveLeader(ctx, uint64(to)); err != nil {
-		e.t.Errorf("move the leader from %d to %d: %v", from.id, to, err)
+		e.T.Errorf("move the leader from %d to %d: %v", from.ID, to, err)
 	}
 	e.wait(300 * time.Millisecond)
 }
@@ -118,59 +120,59 @@ func (e *ensemble) moveLeader() {
 // removeFiles deletes files of a server while it does not run. It first waits until the other
 // servers serve. Then they have all committed transactions, and the deleted ones can be restored
 // from them. It keeps the logs for [committed].
-func (e *ensemble) removeFiles(m *member, files string) {
-	e.t.Helper()
-	m.process.Kill()
+func (e *ensemble) removeFiles(m *peertest.Member, files string) {
+	e.T.Helper()
+	m.Server.Kill()
 	e.leader()
-	for _, o := range e.members {
+	for _, o := range e.Members {
 		if o != m {
-			e.awaitServing(o)
+			e.AwaitServing(o.ID)
 		}
 	}
-	m.numDeletions++
-	if err := os.Rename(filepath.Join(m.data(), files), filepath.Join(m.data(), fmt.Sprint("lost.", m.numDeletions))); err != nil {
-		e.t.Fatal(err)
+	e.numDeletions[m.ID]++
+	if err := os.Rename(filepath.Join(m.DataDir(), files), filepath.Join(m.DataDir(), fmt.Sprint("lost.", e.numDeletions[m.ID]))); err != nil {
+		e.T.Fatal(err)
 	}
-	e.launch(m)
-	e.awaitServing(m)
+	e.Launch(m.ID)
+	e.AwaitServing(m.ID)
 }
 
 // powerLoss simulates a power failure of all servers. It restores an older copy of the etcd key
 // space, unless the server has synced it since. It also adds a part of a transaction to the log.
 func (e *ensemble) powerLoss() {
-	kept := map[*member]string{}
-	for _, m := range e.members {
-		kept[m] = e.t.TempDir()
+	kept := map[*peertest.Member]string{}
+	for _, m := range e.Members {
+		kept[m] = e.T.TempDir()
 		e.signal(syscall.SIGSTOP, m) // so that all files are from the same time
-		err := os.CopyFS(kept[m], os.DirFS(filepath.Join(m.data(), "version-2", "etcd")))
+		err := os.CopyFS(kept[m], os.DirFS(filepath.Join(m.DataDir(), "version-2", "etcd")))
 		e.signal(syscall.SIGCONT, m)
 		if err != nil {
-			e.t.Fatal(err)
+			e.T.Fatal(err)
 		}
 	}
 	e.wait(time.Second)
-	for _, m := range e.members {
-		m.process.Kill()
+	for _, m := range e.Members {
+		m.Server.Kill()
 	}
-	for _, m := range e.members {
-		own := filepath.Join(m.data(), "version-2", "etcd")
+	for _, m := range e.Members {
+		own := filepath.Join(m.DataDir(), "version-2", "etcd")
 		before, err := os.ReadFile(filepath.Join(kept[m], "CURRENT"))
 		now, err2 := os.ReadFile(filepath.Join(own, "CURRENT"))
 		if err != nil || err2 != nil {
-			e.t.Fatal(err, err2)
+			e.T.Fatal(err, err2)
 		}
-		if err := appendPartialRecord(m.data()); err != nil {
-			e.t.Fatal(err)
+		if err := appendPartialRecord(m.DataDir()); err != nil {
+			e.T.Fatal(err)
 		}
 		if !bytes.Equal(before, now) {
 			continue
 		}
 		if err := os.RemoveAll(own); err != nil {
-			e.t.Fatal(err)
+			e.T.Fatal(err)
 		}
 		if err := os.CopyFS(own, os.DirFS(kept[m])); err != nil {
-			e.t.Fatal(err)
+			e.T.Fatal(err)
 		}
 	}
-	e.restart(e.members...)
+	e.restart(e.Members...)
 }

@@ -152,7 +152,7 @@ func runWithFaults(t *testing.T, z *peers.Zebu, l load, picked []fault, observer
 
 // startTraffic starts the traffic and returns a function that stops it.
 func startTraffic(ctx context.Context, e *ensemble, l load, set *client.ClientSet) (finish func()) {
-	e.t.Helper()
+	e.T.Helper()
 	var wg sync.WaitGroup
 	done := make(chan struct{})
 	limiter := rate.NewLimiter(rate.Limit(l.profile.KeyValue.MaximalQPS), l.profile.KeyValue.BurstableQPS)
@@ -173,7 +173,7 @@ func startTraffic(ctx context.Context, e *ensemble, l load, set *client.ClientSe
 		})
 	}
 	if err != nil {
-		e.t.Fatal(err)
+		e.T.Fatal(err)
 	}
 	return func() { close(done); wg.Wait() }
 }
@@ -181,13 +181,13 @@ func startTraffic(ctx context.Context, e *ensemble, l load, set *client.ClientSe
 // writeLastKey repeats a write until it succeeds. After that, the results of all earlier requests
 // are final.
 func writeLastKey(ctx context.Context, e *ensemble, set *client.ClientSet) {
-	e.t.Helper()
+	e.T.Helper()
 	c, err := set.NewClient(e.endpoints())
 	if err != nil {
-		e.t.Fatal(err)
+		e.T.Fatal(err)
 	}
 	var last string
-	peertest.Poll(e.t, 2*time.Minute, "successful write", func() bool {
+	peertest.Poll(e.T, 2*time.Minute, "successful write", func() bool {
 		bounded, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		_, err := c.Put(bounded, "tombstone", "true")
@@ -198,14 +198,14 @@ func writeLastKey(ctx context.Context, e *ensemble, set *client.ClientSet) {
 
 // awaitSameKeySpace waits until all servers have the same key space.
 func awaitSameKeySpace(ctx context.Context, e *ensemble) {
-	e.t.Helper()
+	e.T.Helper()
 	c, err := clientv3.New(clientv3.Config{Endpoints: e.endpoints(), Logger: zap.NewNop()})
 	if err != nil {
-		e.t.Fatal(err)
+		e.T.Fatal(err)
 	}
 	defer c.Close()
 	var last string
-	peertest.Poll(e.t, 2*time.Minute, "equal key spaces", func() bool {
+	peertest.Poll(e.T, 2*time.Minute, "equal key spaces", func() bool {
 		var seen []string
 		for _, endpoint := range e.endpoints() {
 			h, err := c.HashKV(ctx, endpoint, 0)
@@ -223,14 +223,14 @@ func awaitSameKeySpace(ctx context.Context, e *ensemble) {
 
 // check compares the results of the clients with the logs and with etcd's model.
 func check(e *ensemble, l load, reports []report.ClientReport) {
-	e.t.Helper()
+	e.T.Helper()
 	var dirs []string
-	for _, m := range e.members[:voters] {
-		dirs = append(dirs, m.data())
+	for _, m := range e.Members[:voters] {
+		dirs = append(dirs, m.DataDir())
 	}
 	persisted, err := committed(dirs)
 	if err != nil {
-		e.t.Fatal(err)
+		e.T.Fatal(err)
 	}
 	operations, failed, events, written := 0, 0, 0, []int64{}
 	for _, r := range reports {
@@ -245,22 +245,22 @@ func check(e *ensemble, l load, reports []report.ClientReport) {
 		}
 		events += r.WatchEventCount()
 	}
-	e.t.Logf("%d operations, %d of them failed; %d requests in the logs; %d events; at most %v without a write",
+	e.T.Logf("%d operations, %d of them failed; %d requests in the logs; %d events; at most %v without a write",
 		operations, failed, len(persisted), events, longestGap(written).Round(time.Millisecond))
 	if operations-failed < 100 || len(persisted) < 50 || events == 0 {
-		e.t.Error("too few operations for a meaningful check")
+		e.T.Error("too few operations for a meaningful check")
 	}
 	if reports, persisted, err = outcomes(reports, persisted); err != nil {
-		e.t.Error(err)
+		e.T.Error(err)
 	}
 	config := validate.Config{ExpectRevisionUnique: l.traffic.ExpectUniqueRevision()}
 	start := time.Now()
 	result := validate.ValidateAndReturnVisualize(zap.NewNop(), config, reports, persisted, time.Minute)
-	e.t.Logf("checked in %v", time.Since(start).Round(time.Millisecond))
+	e.T.Logf("checked in %v", time.Since(start).Round(time.Millisecond))
 	if err := result.Error(); err != nil {
-		e.t.Error(err)
-		logWrongResponses(e.t, reports, persisted)
-		renderHistory(e.t, result.Linearization)
+		e.T.Error(err)
+		logWrongResponses(e.T, reports, persisted)
+		renderHistory(e.T, result.Linearization)
 	}
 }
 

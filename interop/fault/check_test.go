@@ -30,7 +30,7 @@ func (l *faultLoad) verify(c *peertest.FaultCluster) {
 	peertest.Poll(t, peertest.RecoveryLimit, "agreement of all members", func() bool {
 		for i, m := range c.Members {
 			var err error
-			if trees[i], err = l.walk(m.Addr); err != nil {
+			if trees[i], err = l.walk(m.Addr()); err != nil {
 				t.Fatalf("member %d: %v", m.ID, err)
 			}
 		}
@@ -123,7 +123,7 @@ func (l *faultLoad) verifyEphemerals(c *peertest.FaultCluster) {
 	await := func(what string) {
 		for _, m := range c.Members {
 			peertest.Poll(t, peertest.RecoveryLimit, what, func() bool {
-				tree, err := l.walk(m.Addr)
+				tree, err := l.walk(m.Addr())
 				if err != nil {
 					t.Fatalf("member %d: %v", m.ID, err)
 				}
@@ -272,14 +272,14 @@ func verifyDigests(t *testing.T, c *peertest.FaultCluster) {
 	for _, m := range c.Members {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		monitor, err := fourletter.Ask(ctx, m.Addr, "mntr")
+		monitor, err := fourletter.Ask(ctx, m.Addr(), "mntr")
 		if err != nil {
 			t.Fatal(err)
 		}
 		if !strings.Contains(monitor, "zk_digest_mismatches_count\t0\n") {
 			t.Errorf("member %d reports digest mismatches:\n%s", m.ID, monitor)
 		}
-		hash, err := fourletter.Ask(ctx, m.Addr, "hash")
+		hash, err := fourletter.Ask(ctx, m.Addr(), "hash")
 		// The member has just answered mntr, so it does not refuse connections. Only every 128th
 		// zxid is recorded. A member that has received fewer transactions after a snapshot has
 		// none, and sends an empty answer.

@@ -12,7 +12,7 @@ import (
 // TestFaultKill kills the leader, a follower, and all members of an ensemble of three under load.
 func TestFaultKill(t *testing.T) {
 	t.Parallel()
-	c := peertest.NewFaultCluster(t, 3, peertest.NewLoopbackNetwork(t, 3))
+	c := peertest.NewFaultCluster(t, 3, nil)
 	l := startFaultLoad(t, c.Addrs())
 	for range peertest.Rounds(2) {
 		for _, role := range []string{"leader", "follower", "all"} {
@@ -21,7 +21,7 @@ func TestFaultKill(t *testing.T) {
 			targets := c.Members
 			switch role {
 			case "leader":
-				targets = []*peertest.FaultMember{leader}
+				targets = []*peertest.Member{leader}
 			case "follower":
 				targets = c.Others(leader)[:1]
 			}
@@ -43,12 +43,12 @@ func TestFaultKill(t *testing.T) {
 // TestFaultKillTwoOfFive kills the leader and a follower of five members at the same time.
 func TestFaultKillTwoOfFive(t *testing.T) {
 	t.Parallel()
-	c := peertest.NewFaultCluster(t, 5, peertest.NewLoopbackNetwork(t, 5))
+	c := peertest.NewFaultCluster(t, 5, nil)
 	l := startFaultLoad(t, c.Addrs())
 	for i := range peertest.Rounds(3) {
 		l.awaitProgress(200)
 		leader := c.Leader()
-		targets := []*peertest.FaultMember{leader, c.Others(leader)[i%4]}
+		targets := []*peertest.Member{leader, c.Others(leader)[i%4]}
 		c.Kill(targets...)
 		l.awaitProgress(200)
 		for _, m := range targets {
@@ -65,12 +65,12 @@ func TestFaultKillTwoOfFive(t *testing.T) {
 // also must not answer reads after a sync with old data.
 func TestFaultPause(t *testing.T) {
 	t.Parallel()
-	c := peertest.NewFaultCluster(t, 3, peertest.NewLoopbackNetwork(t, 3))
+	c := peertest.NewFaultCluster(t, 3, nil)
 	l := startFaultLoad(t, c.Addrs())
 	for range peertest.Rounds(3) {
 		l.awaitProgress(200)
 		old := c.Leader()
-		w, err := peertest.ConnectRaw(old.Addr, sessionTimeout)
+		w, err := peertest.ConnectRaw(old.Addr(), sessionTimeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -82,7 +82,7 @@ func TestFaultPause(t *testing.T) {
 		l.readStaleReplies(w, stale)
 		w.Close()
 		peertest.Poll(t, peertest.RecoveryLimit, "return of the old leader as a follower", func() bool { return old.Mode() == "follower" })
-		if peertest.WordField(next.Addr, "srvr", "Mode: ") != "leader" {
+		if peertest.WordField(next.Addr(), "srvr", "Mode: ") != "leader" {
 			t.Errorf("member %d lost the leadership when member %d returned", next.ID, old.ID)
 		}
 	}

@@ -2,6 +2,7 @@ package fault
 
 import (
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"zebu/internal/peertest"
@@ -61,7 +62,7 @@ func TestFaultPartitionRandom(t *testing.T) {
 				continue
 			}
 			for _, o := range c.Members {
-				if o != m && (!peertest.ContainsMember(c.Members[3:], o) || rand.IntN(2) == 0 || off != 3) {
+				if o != m && (!slices.Contains(c.Members[3:], o) || rand.IntN(2) == 0 || off != 3) {
 					n.Cut(m.ID, o.ID)
 					n.Cut(o.ID, m.ID)
 				}

@@ -17,13 +17,13 @@ import (
 // writes before them do. Sessions must continue on other members.
 func TestFaultPipelines(t *testing.T) {
 	t.Parallel()
-	c := peertest.NewFaultCluster(t, 3, peertest.NewLoopbackNetwork(t, 3))
+	c := peertest.NewFaultCluster(t, 3, nil)
 	seed := uint64(time.Now().UnixNano())
 	r := rand.New(rand.NewPCG(seed, 0))
 	var clients []*durableClient
 	for i := range 6 {
 		client := &durableClient{dir: fmt.Sprintf("/c%d", i), rand: rand.New(rand.NewPCG(seed, uint64(i+1)))}
-		if err := client.resume(c.Members[i%3].Addr); err != nil {
+		if err := client.resume(c.Members[i%3].Addr()); err != nil {
 			t.Fatal(err)
 		}
 		clients = append(clients, client)
@@ -45,7 +45,7 @@ func TestFaultPipelines(t *testing.T) {
 		c.Start(leader)
 		c.AwaitServing(c.Members...)
 		for i, client := range clients {
-			if err := client.moveTo(c.Members[(i+round)%3].Addr); err != nil {
+			if err := client.moveTo(c.Members[(i+round)%3].Addr()); err != nil {
 				t.Errorf("round %d, member %d killed, %d took over: %v", round, leader.ID, next.ID, err)
 			}
 		}
