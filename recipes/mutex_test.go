@@ -313,3 +313,20 @@ func TestIdentity(t *testing.T) {
 	ok(t, l.Release(ctx))
 	ok(t, must(NewMutex(again, dir, LockOptions{}).TryLock(ctx))(t).Release(ctx))
 }
+
+// TestMutexSessionSurvives loses the response to the creation of the lock's node. The client gives
+// up the session, but the session still exists after the reconnect.
+func TestMutexSessionSurvives(t *testing.T) {
+	t.Parallel()
+	ctx, dir := testContext(t), uniquePath(t)
+	ok(t, client(t).ensure(ctx, dir))
+	c := faultyClient(t, newFaults(0, responseLost))
+	c.addHook(func(e zk.Event) {
+		if e.State == zk.StateDisconnected {
+			c.loseSession() // hooks run with c.mu held
+		}
+	})
+	lease := must(NewMutex(c, dir, LockOptions{}).TryLock(ctx))(t)
+	ok(t, lease.Release(ctx))
+	awaitNoChildren(t, c, dir)
+}

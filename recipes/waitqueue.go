@@ -166,8 +166,8 @@ func (l *waitQueue) ensureDir(ctx context.Context) error {
 	return l.c.ensureContainer(ctx, l.dir)
 }
 
-// createOnce creates exactly one node in the session and returns its name. It returns ErrLost if
-// the session ends.
+// createOnce creates exactly one node and returns its name. It returns ErrLost if the session has
+// ended and there is no node.
 func (l *waitQueue) createOnce(ctx context.Context, s *session, prefix string) (string, error) {
 	discard := func(created string, err error) {
 		if err == nil {
@@ -191,9 +191,7 @@ func (l *waitQueue) createOnce(ctx context.Context, s *session, prefix string) (
 		case !transient(err):
 			return "", err
 		}
-		if s.ctx.Err() != nil || errors.Is(err, zk.ErrSessionExpired) {
-			return "", ErrLost
-		}
+		// Look for the node even if s has ended, because the ZooKeeper session may still exist.
 		name, err := l.findLostNode(ctx, prefix, false)
 		if err != nil {
 			l.c.spawn(func() { _, _ = l.findLostNode(context.Background(), prefix, true) })
