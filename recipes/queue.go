@@ -138,7 +138,8 @@ type Item struct {
 	q           *queue
 	name        string
 	sessionNode sessionNode
-	unlock      func() error // calls queue.unlock once
+	unlock      func() error  // calls queue.unlock once
+	idle        chan struct{} // contains a value unless a request of Ack is running
 	ctx         context.Context
 	cancel      context.CancelCauseFunc
 }
@@ -359,7 +360,8 @@ func (q *queue) readItem(ctx context.Context, name string, t sessionNode, unlock
 	if err == nil && t.session.ctx.Err() != nil {
 		err = zk.ErrNoNode // the lock may be lost
 	}
-	item := &Item{q: q, name: name, sessionNode: t, unlock: unlock}
+	item := &Item{q: q, name: name, sessionNode: t, unlock: unlock, idle: make(chan struct{}, 1)}
+	item.idle <- struct{}{}
 	if err == nil {
 		item.All = [][]byte{n.data}
 		if q.layout == Curator {
@@ -383,7 +385,7 @@ func (q *queue) readItem(ctx context.Context, name string, t sessionNode, unlock
 	stop := context.AfterFunc(t.session.ctx, func() {
 		if item.ctx.Err() == nil {
 			item.cancel(ErrLost)
-			q.c.spawn(func() { _ = unlock() }) // in case the session continues
+			q.c.spawn(func() { _ = item.release() }) // in case the session continues
 		}
 	})
 	context.AfterFunc(item.ctx, func() { stop() }) // otherwise the session keeps the item in memory
@@ -395,15 +397,12 @@ func (q *queue) readItem(ctx context.Context, name string, t sessionNode, unlock
 func (i *Item) Context() context.Context { return i.ctx }
 
 // Ack removes the item from the queue, because the work on it is done. It returns [ErrLost] if the
-// session was lost before; the item is then delivered again. After any other error, the item may or
-// may not have been removed.
+// item was returned or the session was lost before; the item is then delivered again. After any
+// other error, the item may or may not have been removed.
 func (i *Item) Ack(ctx context.Context) error {
 	tried := false
 	for {
-		_, err := i.q.c.multi(ctx,
-			&zk.CheckVersionRequest{Path: i.sessionNode.path, Version: -1},
-			&zk.DeleteRequest{Path: path.Join(i.q.locks, i.name), Version: -1},
-			&zk.DeleteRequest{Path: path.Join(i.q.entries, i.name), Version: -1})
+		_, err := call(ctx, i.q.c, i.sendAck)
 		switch {
 		case err == nil:
 			i.cancel(ErrReleased)
@@ -411,10 +410,13 @@ func (i *Item) Ack(ctx context.Context) error {
 		case transient(err):
 			tried = true
 			continue
-		case !errors.Is(err, zk.ErrNoNode):
+		case !errors.Is(err, zk.ErrNoNode) && !errors.Is(err, errItemEnded):
 			return fmt.Errorf("acknowledge %s: %w", i.name, err)
 		}
 		if tried {
+			if err := i.q.c.sync(ctx, i.q.entries); err != nil {
+				return fmt.Errorf("acknowledge %s: %w", i.name, err)
+			}
 			if stat, err := i.q.c.exists(ctx, path.Join(i.q.entries, i.name)); err != nil || stat == nil {
 				i.cancel(ErrReleased)
 				return err
@@ -425,13 +427,41 @@ func (i *Item) Ack(ctx context.Context) error {
 	}
 }
 
+var errItemEnded = errors.New("the context of the item has ended")
+
+// sendAck sends one request to delete the item and its lock. It sends nothing after the item's
+// context has ended, because the lock may then belong to another client.
+func (i *Item) sendAck(conn *zk.Conn) ([]zk.MultiResponse, error) {
+	if err := i.q.c.await(context.Background(), i.idle); err != nil {
+		return nil, err
+	}
+	defer func() { i.idle <- struct{}{} }()
+	if i.ctx.Err() != nil {
+		return nil, errItemEnded
+	}
+	return conn.Multi(
+		&zk.CheckVersionRequest{Path: i.sessionNode.path, Version: -1},
+		&zk.DeleteRequest{Path: path.Join(i.q.locks, i.name), Version: -1},
+		&zk.DeleteRequest{Path: path.Join(i.q.entries, i.name), Version: -1})
+}
+
+// release deletes the lock of an item whose context has ended. It first waits for a running request
+// of Ack, which must not arrive after another client has taken the item.
+func (i *Item) release() error {
+	if err := i.q.c.await(context.Background(), i.idle); err != nil {
+		return err
+	}
+	i.idle <- struct{}{}
+	return i.unlock()
+}
+
 // Return gives the item back, so that it is delivered again. If the context ends first, that
 // happens in the background.
 func (i *Item) Return(ctx context.Context) error {
 	i.cancel(ErrReleased)
 	i.q.cacheNames(nil) // the cached items come after this one
 	result := make(chan error, 1)
-	if !i.q.c.spawn(func() { result <- i.unlock() }) {
+	if !i.q.c.spawn(func() { result <- i.release() }) {
 		return ErrClosed
 	}
 	select {

@@ -252,3 +252,29 @@ func TestQueueFreesItems(t *testing.T) {
 		return pointer.Value() == nil
 	})
 }
+
+// TestLateAck acknowledges an item that another client has taken since.
+func TestLateAck(t *testing.T) {
+	t.Parallel()
+	for _, returned := range []bool{true, false} {
+		ctx, dir, c := testContext(t), uniquePath(t), client(t)
+		q, other := NewQueue(c, dir, QueueOptions{}), NewQueue(client(t), dir, QueueOptions{})
+		ok(t, q.Put(ctx, []byte("a")))
+		first := must(q.Take(ctx))(t)
+		if returned {
+			ok(t, first.Return(ctx))
+		} else { // the client gives up a session that survives
+			c.mu.Lock()
+			c.loseSession()
+			c.onConnected()
+			c.mu.Unlock()
+		}
+		second := must(other.Take(ctx))(t)
+		if err := first.Ack(ctx); !errors.Is(err, ErrLost) {
+			t.Errorf("returned %t: late Ack: %v", returned, err)
+		}
+		if err := second.Ack(ctx); err != nil {
+			t.Errorf("returned %t: Ack of the holder: %v", returned, err)
+		}
+	}
+}
