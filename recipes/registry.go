@@ -186,9 +186,24 @@ func (g *Registration) runHealthChecks(ctx context.Context, h Health, data []byt
 // Instance returns the registered instance, with its ID.
 func (g *Registration) Instance() Instance { return g.instance }
 
-// Unregister removes the instance from the list.
+// Unregister removes the instance from the list. If the context ends first, that happens in the
+// background.
 func (g *Registration) Unregister(ctx context.Context) error {
 	g.stop()
+	result := make(chan error, 1)
+	if !g.r.c.spawn(func() { result <- g.removeNode(context.WithoutCancel(ctx)) }) {
+		return ErrClosed
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return g.r.c.contextError(ctx)
+	}
+}
+
+// removeNode waits for the end of the health checks, and then deletes the instance's node.
+func (g *Registration) removeNode(ctx context.Context) error {
 	if err := g.r.c.await(ctx, g.done); err != nil {
 		return err
 	}

@@ -198,3 +198,29 @@ func TestConsistentHash(t *testing.T) {
 		}
 	}
 }
+
+// TestUnregisterWithEndedContext calls Unregister while a health check is running.
+func TestUnregisterWithEndedContext(t *testing.T) {
+	t.Parallel()
+	c, dir := client(t), uniquePath(t)
+	ctx, cancel := context.WithCancel(testContext(t))
+	defer cancel()
+	checking, unregistered := make(chan struct{}), make(chan struct{})
+	var checks atomic.Int64
+	h := Health{Interval: time.Millisecond, Check: func(context.Context) error {
+		if checks.Add(1) == 2 {
+			close(checking)
+			<-unregistered
+		}
+		return nil
+	}}
+	g := must(NewRegistry(c, dir, CuratorServices).Register(ctx, Instance{Service: "web"}, h))(t)
+	awaitChildCount(t, c, dir+"/web", 1)
+	receive(t, checking, "the second health check")
+	cancel()
+	if err := g.Unregister(ctx); !errors.Is(err, context.Canceled) {
+		t.Errorf("Unregister: %v", err)
+	}
+	close(unregistered)
+	awaitNoChildren(t, c, dir+"/web")
+}
