@@ -14,6 +14,9 @@ import (
 // Counter is a number in a node, changed by compare-and-set. It is compatible with Curator's
 // DistributedAtomicLong (eight bytes) and kazoo's Counter (decimal text). It belongs to no session.
 //
+// A node of Curator's DistributedAtomicInteger keeps its four bytes. A change fails if the result
+// does not fit into them.
+//
 // A change that returns nil was made exactly once. If the connection is lost during a change, and
 // the node does not show afterwards whether the change was made, the result is [ErrUnknownOutcome].
 type Counter struct {
@@ -34,20 +37,20 @@ func (n *Counter) Value(ctx context.Context) (int64, error) {
 	return v, err
 }
 
-// read returns the number and the version of the node, which is -1 if there is no node.
-func (n *Counter) read(ctx context.Context) (int64, int32, error) {
-	node, err := n.c.get(ctx, n.path)
+// read returns the number and its node. The stat is nil if there is no node.
+func (n *Counter) read(ctx context.Context) (int64, node, error) {
+	current, err := n.c.get(ctx, n.path)
 	if errors.Is(err, zk.ErrNoNode) {
-		return 0, -1, nil
+		return 0, node{}, nil
 	}
 	if err != nil {
-		return 0, 0, fmt.Errorf("counter %s: %w", n.path, err)
+		return 0, node{}, fmt.Errorf("counter %s: %w", n.path, err)
 	}
-	v, err := n.decode(node.data)
+	v, err := n.decode(current.data)
 	if err != nil {
-		return 0, 0, fmt.Errorf("counter %s: %w", n.path, err)
+		return 0, node{}, fmt.Errorf("counter %s: %w", n.path, err)
 	}
-	return v, node.stat.Version, nil
+	return v, current, nil
 }
 
 func (n *Counter) decode(b []byte) (int64, error) {
@@ -74,11 +77,11 @@ func (n *Counter) encode(v int64) []byte {
 // Add adds delta to the number and returns the result.
 func (n *Counter) Add(ctx context.Context, delta int64) (int64, error) {
 	for {
-		v, version, err := n.read(ctx)
+		v, old, err := n.read(ctx)
 		if err != nil {
 			return 0, err
 		}
-		done, err := n.swap(ctx, v+delta, version)
+		done, err := n.swap(ctx, v+delta, old)
 		if done || err != nil {
 			return v + delta, err
 		}
@@ -88,11 +91,11 @@ func (n *Counter) Add(ctx context.Context, delta int64) (int64, error) {
 // CompareAndSet sets the number to value if it equals expected. It reports whether it has done so.
 func (n *Counter) CompareAndSet(ctx context.Context, expected, value int64) (bool, error) {
 	for {
-		v, version, err := n.read(ctx)
+		v, old, err := n.read(ctx)
 		if err != nil || v != expected {
 			return false, err
 		}
-		done, err := n.swap(ctx, value, version)
+		done, err := n.swap(ctx, value, old)
 		if done || err != nil {
 			return done, err
 		}
@@ -102,25 +105,31 @@ func (n *Counter) CompareAndSet(ctx context.Context, expected, value int64) (boo
 // Set sets the number, whatever it is.
 func (n *Counter) Set(ctx context.Context, v int64) error {
 	for {
-		_, version, err := n.read(ctx)
+		_, old, err := n.read(ctx)
 		if err != nil {
 			return err
 		}
-		if done, err := n.swap(ctx, v, version); done || err != nil {
+		if done, err := n.swap(ctx, v, old); done || err != nil {
 			return err
 		}
 	}
 }
 
-// swap writes v if the node still has the given version. Otherwise it returns false.
-func (n *Counter) swap(ctx context.Context, v int64, version int32) (bool, error) {
-	if version < 0 {
-		if err := n.c.ensure(ctx, n.path); err != nil {
-			return false, err
-		}
-		version = 0
+// swap writes v if the node still has the version of old. Otherwise it returns false.
+func (n *Counter) swap(ctx context.Context, v int64, old node) (bool, error) {
+	var version int32
+	if old.stat != nil {
+		version = old.stat.Version
+	} else if err := n.c.ensure(ctx, n.path); err != nil {
+		return false, err
 	}
 	data := n.encode(v)
+	if n.layout == Curator && len(old.data) == 4 {
+		if int64(int32(v)) != v {
+			return false, fmt.Errorf("counter %s: %d does not fit into its four bytes", n.path, v)
+		}
+		data = data[4:]
+	}
 	for {
 		_, err := n.c.set(ctx, n.path, data, version)
 		switch {

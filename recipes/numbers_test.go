@@ -223,3 +223,18 @@ func TestCounterLayouts(t *testing.T) {
 		t.Error("five bytes are accepted")
 	}
 }
+
+// TestCounterKeepsFourBytes changes a node in the format of Curator's DistributedAtomicInteger.
+func TestCounterKeepsFourBytes(t *testing.T) {
+	t.Parallel()
+	ctx, p, c := testContext(t), uniquePath(t), client(t)
+	must(c.create(ctx, p, []byte{0, 0, 0, 5}, 0))(t)
+	n := NewCounter(c, p, Curator)
+	must(n.Add(ctx, -7))(t)
+	if err := n.Set(ctx, 1<<31); err == nil {
+		t.Error("Set accepts a number that does not fit")
+	}
+	if got := must(c.get(ctx, p))(t).data; string(got) != "\xff\xff\xff\xfe" {
+		t.Errorf("the node contains %x", got)
+	}
+}
