@@ -35,8 +35,38 @@ type Location struct {
 //	etcds://[user:password@]host:port,host:port/prefix
 //
 // The schemes zks and etcds use TLS and trust the authorities of the system. If the keys in etcd do
-// not begin with a slash, write ?prefix=KEY instead of /prefix.
+// not begin with a slash, write ?prefix=KEY instead of /prefix. Errors do not contain the password.
 func ParseLocation(s string) (Location, error) {
+	l, err := parseLocation(s)
+	redacted := redactPassword(s)
+	if err == nil || redacted == s {
+		return l, err
+	}
+	// Errors quote parts of the address, so return the error for the redacted one.
+	if _, err := parseLocation(redacted); err != nil {
+		return Location{}, err
+	}
+	return Location{}, fmt.Errorf("%q: expected a percent-encoded password", redacted)
+}
+
+// redactPassword replaces the text between the first colon after the scheme and the last @.
+func redactPassword(s string) string {
+	colon := strings.IndexByte(s, ':')
+	if colon >= 0 && strings.HasPrefix(s[colon:], "://") {
+		next := strings.IndexByte(s[colon+1:], ':')
+		if next < 0 {
+			return s
+		}
+		colon += 1 + next
+	}
+	at := strings.LastIndexByte(s, '@')
+	if colon < 0 || at < colon {
+		return s
+	}
+	return s[:colon] + ":xxxxx" + s[at:]
+}
+
+func parseLocation(s string) (Location, error) {
 	scheme, rest, given := strings.Cut(s, "://")
 	if !given {
 		scheme, rest = "zk", s

@@ -136,3 +136,20 @@ func TestDeleteInvalidKey(t *testing.T) {
 		t.Errorf("changed paths: %q", paths)
 	}
 }
+
+func TestParseLocationHidesPassword(t *testing.T) {
+	for s, want := range map[string]string{
+		"http://joe:qq@h/a":    "expected zk://",
+		"etcd://joe:qq@h?x=y":  "expected ?prefix=",
+		"etcds://joe:qq@qq@/a": "at least one server",
+		"etcd://joe:%qq@h":     "percent-encoded",
+		"etcd://joe:qq?qq@h":   "percent-encoded",
+		"zk://joe:qq@h":        "connect string",
+		"joe:qq@h/a":           "connect string",
+	} {
+		_, err := ParseLocation(s)
+		if err == nil || strings.Contains(err.Error(), "qq") || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q and no password", s, err, want)
+		}
+	}
+}
