@@ -295,3 +295,23 @@ func TestFollowDeletes(t *testing.T) {
 		})
 	}
 }
+
+func TestFollowDryRun(t *testing.T) {
+	c, addr := startServer(t)
+	createNodes(t, c, "/s=", "/d=")
+	follow := func(m *mirror.Mirror, ctx context.Context) error {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		done := make(chan error, 1)
+		go func() { done <- m.Follow(ctx, 0) }()
+		peertest.Poll(t, time.Minute, "first pass", func() bool { return m.Progress().Following })
+		createNodes(t, c, "/s/a=1")
+		peertest.Poll(t, time.Minute, "new node", func() bool { return m.Progress().Created > 0 })
+		cancel()
+		return <-done
+	}
+	_, steps := run(t, mirror.Options{DryRun: true, Patience: time.Minute}, addr+"/s", addr+"/d", follow)
+	if got := tree(t, c, "/d"); len(got) > 0 || !slices.Contains(steps, "create /a") {
+		t.Errorf("destination %q, steps %q", got, steps)
+	}
+}

@@ -429,9 +429,13 @@ func (m *Mirror) countChange(ch *change) {
 	n[ch.kind].Add(1)
 }
 
-// commit writes changes and counts them.
+// commit writes changes and counts them. In a dry run, it reports them instead of writing them.
 func (m *Mirror) commit(ctx context.Context, changes []change) error {
 	if len(changes) == 0 {
+		return nil
+	}
+	if m.o.DryRun {
+		m.report(changes)
 		return nil
 	}
 	failed, err := m.dst.write(ctx, changes)
