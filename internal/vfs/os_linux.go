@@ -10,15 +10,6 @@ import (
 // syncFileRange is a variable so that tests can make it fail.
 var syncFileRange = unix.SyncFileRange
 
-// retry repeats a system call while signals interrupt it.
-func retry(f func() error) error {
-	for {
-		if err := f(); !errors.Is(err, unix.EINTR) {
-			return err
-		}
-	}
-}
-
 func (f *osFile) Sync() error {
 	if f.writebackErr != nil {
 		return f.writebackErr
@@ -55,12 +46,4 @@ func (f *osFile) AwaitWriteback(off, n int64) {
 	if err != nil && !isUnsupported(err) && !errors.Is(err, unix.EPERM) {
 		f.writebackErr = os.NewSyscallError("sync_file_range", err)
 	}
-}
-
-func flock(f *os.File) error {
-	err := retry(func() error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) })
-	if errors.Is(err, unix.EWOULDBLOCK) {
-		return ErrLocked
-	}
-	return os.NewSyscallError("flock", err)
 }

@@ -2,8 +2,6 @@
 
 package vfs
 
-import "os"
-
 func (f *osFile) Sync() error { return f.File.Sync() }
 
 func (f *osFile) Preallocate(size int64) error {
@@ -16,7 +14,3 @@ func (f *osFile) Preallocate(size int64) error {
 
 func (*osFile) StartWriteback(int64, int64) {}
 func (*osFile) AwaitWriteback(int64, int64) {}
-
-// flock does nothing, because the standard library has no portable file locks. The data directory
-// is not protected here.
-func flock(*os.File) error { return nil }

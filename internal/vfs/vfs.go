@@ -36,7 +36,7 @@ type FS interface {
 	// Lock locks a file exclusively and creates it if necessary. The lock ends when the result is
 	// closed or the process ends. If another process has the lock, Lock fails immediately with
 	// ErrLocked. On a file system without locks the result is a *NoLock. [OS] locks files only on
-	// Linux.
+	// Linux, macOS and BSD, and returns a *NoLock elsewhere.
 	Lock(name string) (io.Closer, error)
 }
 

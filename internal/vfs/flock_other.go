@@ -1,0 +1,10 @@
+//go:build !linux && !darwin && !dragonfly && !freebsd && !netbsd && !openbsd
+
+package vfs
+
+import (
+	"errors"
+	"os"
+)
+
+func flock(*os.File) error { return os.NewSyscallError("flock", errors.ErrUnsupported) }
