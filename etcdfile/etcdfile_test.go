@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"go.etcd.io/bbolt"
@@ -365,5 +366,20 @@ func TestSlowClientsHoldNoView(t *testing.T) {
 	})
 	if err != nil || !sent {
 		t.Error(sent, err)
+	}
+}
+
+// TestImportLockedFile imports a database that is open for writing, as in a running etcd.
+func TestImportLockedFile(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "db")
+	db, err := bbolt.Open(path, 0o600, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	_, err = imported(t, path, 1)
+	if err == nil || errors.Is(err, ErrFile) || !strings.Contains(err.Error(), "stop etcd") {
+		t.Errorf("error: %v", err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/lease/leasepb"
 
@@ -32,13 +33,18 @@ const lockTimeout = time.Second
 // Import skips members, term and index.
 //
 // If there is a checksum at the end of the file, Import verifies it. Otherwise mvcc.Open must
-// detect missing records. Errors wrap [ErrFile], except errors of the disk and of commit.
+// detect missing records. Errors wrap [ErrFile], except errors of the disk and of commit, and the
+// error for a locked file.
 func Import(path string, applied proto.Zxid, commit func(*mvcc.Batch) error) (meta mvcc.Meta, err error) {
 	size, _, err := verifyChecksum(path)
 	if err != nil {
 		return mvcc.Meta{}, fmt.Errorf("import %s: %w", path, err)
 	}
 	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: lockTimeout})
+	if errors.Is(err, bolterrors.ErrTimeout) {
+		return mvcc.Meta{}, fmt.Errorf("import %s: another process has locked the file: stop etcd, "+
+			"or import a file from etcdctl snapshot save", path)
+	}
 	if err != nil {
 		return mvcc.Meta{}, fmt.Errorf("import %s: %w: %w", path, ErrFile, err)
 	}
