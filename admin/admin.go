@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"net/url"
 	"strings"
 	"time"
 
@@ -82,19 +83,24 @@ func Handler(o Options) http.Handler {
 	}
 	mux := http.NewServeMux()
 	c := newCommands(o)
-	mux.Handle(o.CommandURL, c)
-	mux.Handle(o.CommandURL+"/", c)
+	mux.Handle(escapePath(o.CommandURL), c)
+	mux.Handle(escapePath(o.CommandURL)+"/", c)
 	c.handleBackups(mux)
 	addConsole(mux, o)
-	if o.Pprof {
-		mux.Handle("/debug/pprof/", withoutDeadlines(pprof.Index))
-		mux.Handle("/debug/pprof/cmdline", withoutDeadlines(pprof.Cmdline))
-		mux.Handle("/debug/pprof/profile", withoutDeadlines(pprof.Profile))
-		mux.Handle("/debug/pprof/symbol", withoutDeadlines(pprof.Symbol))
-		mux.Handle("/debug/pprof/trace", withoutDeadlines(pprof.Trace))
+	if o.Pprof && o.CommandURL != "/debug/pprof" {
+		profiles := http.NewServeMux() // separate, so that no pattern conflicts with the commands
+		mux.Handle("/debug/pprof/", profiles)
+		profiles.Handle("/debug/pprof/", withoutDeadlines(pprof.Index))
+		profiles.Handle("/debug/pprof/cmdline", withoutDeadlines(pprof.Cmdline))
+		profiles.Handle("/debug/pprof/profile", withoutDeadlines(pprof.Profile))
+		profiles.Handle("/debug/pprof/symbol", withoutDeadlines(pprof.Symbol))
+		profiles.Handle("/debug/pprof/trace", withoutDeadlines(pprof.Trace))
 	}
 	return mux
 }
+
+// escapePath escapes a path for a link or for a ServeMux, which gives braces and spaces a meaning.
+func escapePath(path string) string { return (&url.URL{Path: path}).EscapedPath() }
 
 // withoutDeadlines removes the connection's deadlines, which an earlier command may have set. The
 // client chooses how long a profile takes.

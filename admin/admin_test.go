@@ -408,3 +408,19 @@ func TestTextIsEscaped(t *testing.T) {
 		t.Errorf("%q", body)
 	}
 }
+
+// TestCommandURLIsLiteral uses paths that have a meaning for ServeMux, or that other handlers have.
+func TestCommandURLIsLiteral(t *testing.T) {
+	for path, escaped := range map[string]string{
+		"/a{": "/a%7B", "/{a}": "/%7Ba%7D", "/a b": "/a%20b", `/a/"%`: "/a/%22%25",
+		"/debug/pprof": "/debug/pprof", "/debug/pprof/trace": "/debug/pprof/trace",
+	} {
+		h := Handler(Options{Report: statustest.New().Report(), CommandURL: path, Pprof: true})
+		if code, _, body := ask(t, h, http.MethodGet, escaped+"/ruok", "", ""); code != 200 {
+			t.Errorf("%s: %d %s", path, code, body)
+		}
+		if body := get(t, h, escaped); !strings.Contains(body, `href="`+escaped+`/ruok"`) {
+			t.Errorf("%s: %s", path, body)
+		}
+	}
+}

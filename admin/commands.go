@@ -133,10 +133,11 @@ func (c *commands) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // index writes a list of links to all commands.
 func (c *commands) index(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	base := escapePath(c.CommandURL)
 	var last string
 	for _, cmd := range c.table {
 		if name := cmd.names[0]; name != last {
-			_, _ = fmt.Fprintf(w, "<a href=\"%s/%s\">%s</a>\n<br/>\n", c.CommandURL, name, name)
+			_, _ = fmt.Fprintf(w, "<a href=\"%s/%s\">%s</a>\n<br/>\n", base, name, name)
 			last = name
 		}
 	}
