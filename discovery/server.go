@@ -1,6 +1,7 @@
 package discovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -164,9 +165,13 @@ func (s *Server) Run(ctx context.Context) error {
 }
 
 func (s *Server) serveHTTP(ctx context.Context) error {
+	errorLog, err := zap.NewStdLogAt(cmp.Or(s.o.Log, zap.NewNop()), zap.WarnLevel)
+	if err != nil {
+		return fmt.Errorf("discovery over HTTP: %w", err)
+	}
 	server := &http.Server{
 		Handler: s.http.mux(), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute,
-		MaxHeaderBytes: 64 << 10, ErrorLog: zap.NewStdLog(zap.NewNop()),
+		MaxHeaderBytes: 64 << 10, ErrorLog: errorLog,
 	}
 	var stopped sync.WaitGroup
 	defer stopped.Wait()

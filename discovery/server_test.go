@@ -11,6 +11,7 @@ import (
 
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 )
 
 func TestServer(t *testing.T) {
@@ -99,5 +100,25 @@ func TestDNSWithoutQuestion(t *testing.T) {
 		if m, err := c.ReadMsg(); err != nil || m.Rcode != dns.RcodeFormatError {
 			t.Errorf("%s: %v %v", network, m, err)
 		}
+	}
+}
+
+func TestHTTPPanicIsLogged(t *testing.T) {
+	core, logs := observer.New(zap.WarnLevel)
+	s, err := Open(Options{Source: newTestTree(t), Log: zap.New(core), HTTP: "127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.http.o = nil // makes the handler panic
+	ended := make(chan error, 1)
+	go func() { ended <- s.Run(t.Context()) }()
+	t.Cleanup(func() { <-ended })
+	if r, err := http.Get("http://" + s.HTTPAddr().String() + "/v1/catalog/datacenters"); err == nil {
+		r.Body.Close()
+		t.Fatal("the handler did not panic")
+	}
+	// Package http logs a panic before it closes the connection.
+	if logs.FilterMessageSnippet("panic").Len() == 0 {
+		t.Errorf("log: %v", logs.All())
 	}
 }
