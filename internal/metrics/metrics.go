@@ -58,7 +58,7 @@ type Gauge struct {
 // Name implements [Metric].
 func (g *Gauge) Name() string { return g.name }
 
-// Value returns the current value, an int64 or float64.
+// Value returns the current value, an int64.
 func (g *Gauge) Value() any { return g.compute() }
 
 // Values implements [Metric].
@@ -104,11 +104,6 @@ func (r *Registry) Add(m Metric) {
 // Gauge adds a gauge with the value that compute returns. compute may be called concurrently and
 // must not block.
 func (r *Registry) Gauge(name string, compute func() int64) {
-	r.Add(&Gauge{name: name, compute: func() any { return compute() }})
-}
-
-// FloatGauge adds a gauge with a fractional value.
-func (r *Registry) FloatGauge(name string, compute func() float64) {
 	r.Add(&Gauge{name: name, compute: func() any { return compute() }})
 }
 
