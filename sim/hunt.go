@@ -26,7 +26,7 @@ type Totals struct {
 	Recovery                        Time   // the longest one
 	Slowest                         uint64 // the seed of the run with the longest recovery
 	Elapsed                         time.Duration
-	Failed                          uint64 // the smallest failed seed, or 0
+	Failed                          uint64 // the smallest failed seed, if Err is not nil
 	Err                             error  // the error of that run
 }
 
@@ -43,7 +43,7 @@ func (t *Totals) add(seed uint64, r *Result) {
 	if r.Recovery > t.Recovery {
 		t.Recovery, t.Slowest = r.Recovery, seed
 	}
-	if r.Err != nil && (t.Failed == 0 || seed < t.Failed) {
+	if r.Err != nil && (t.Err == nil || seed < t.Failed) {
 		t.Failed, t.Err = seed, r.Err
 	}
 }
@@ -68,7 +68,7 @@ func (h *Hunt) Run() *Totals {
 	take := func() (seed uint64, ok bool) {
 		mu.Lock()
 		defer mu.Unlock()
-		if t.Failed != 0 || h.To != 0 && next > h.To || !h.Until.IsZero() && time.Now().After(h.Until) {
+		if t.Err != nil || h.To != 0 && next > h.To || !h.Until.IsZero() && time.Now().After(h.Until) {
 			return 0, false
 		}
 		next++

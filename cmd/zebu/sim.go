@@ -119,6 +119,9 @@ func seedRange(s string) (from, to uint64, err error) {
 	if to, err = strconv.ParseUint(b, 10, 64); err != nil || to < from {
 		return 0, 0, fmt.Errorf("--seeds %s: expected A..B", s)
 	}
+	if to == 0 {
+		return 0, 0, fmt.Errorf("--seeds %s: the last seed must be at least 1", s)
+	}
 	return from, to, nil
 }
 
@@ -189,7 +192,7 @@ func (f *simFlags) search(out io.Writer, shown *progress, h *sim.Hunt) error {
 	t := h.Run()
 	shown.clear()
 	fmt.Fprintf(out, "%v\n%s\n", t, countsText(t.Counts))
-	if t.Failed == 0 {
+	if t.Err == nil {
 		fmt.Fprintf(out,
 			"All %d seeds passed: nothing was lost, and all clients were served at the "+
 				"end.\n", t.Seeds)

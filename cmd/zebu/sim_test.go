@@ -69,7 +69,7 @@ func TestProgress(t *testing.T) {
 
 // TestSimInvalid checks the exit code for wrong command lines.
 func TestSimInvalid(t *testing.T) {
-	for _, args := range [][]string{{}, {"--seeds", "3"}, {"--seeds", "3..1"}, {"--seed", "1", "--faults", "a"}, {"--seed", "1", "--voters", "0"}, {"x"}} {
+	for _, args := range [][]string{{}, {"--seeds", "3"}, {"--seeds", "3..1"}, {"--seeds", "0..0"}, {"--seed", "1", "--faults", "a"}, {"--seed", "1", "--voters", "0"}, {"x"}} {
 		if out, err := runSim(t, args...); exitCode(err) != exitInvalid {
 			t.Errorf("%v: %v, %s", args, err, out)
 		}
