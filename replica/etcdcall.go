@@ -9,6 +9,7 @@ import (
 
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/session"
 )
 
 // CallKind is the kind of a [Call]. Its numbers are used in [proto.Ask].
@@ -61,8 +62,9 @@ type ask struct {
 
 // remoteCaller is the Handle of a call from another server.
 type remoteCaller struct {
-	from proto.ServerID
-	ask  proto.Ask
+	from  proto.ServerID
+	owner session.Owner // the link on which the question came
+	ask   proto.Ask
 }
 
 func (k *keyspace) finish(c *Call, err error) {
@@ -324,7 +326,8 @@ func (m *Member) handleAsk(from proto.ServerID, data []byte) error {
 	if err != nil {
 		return err
 	}
-	c := &Call{Kind: CallKind(a.Kind), Lease: mvcc.LeaseID(a.Value), Handle: remoteCaller{from, a}}
+	caller := remoteCaller{from, m.owners[from], a}
+	c := &Call{Kind: CallKind(a.Kind), Lease: mvcc.LeaseID(a.Value), Handle: caller}
 	switch c.Kind {
 	case ClientURLs:
 		m.peers.urls[from] = a.Text
@@ -356,12 +359,13 @@ func (m *Member) planForwardedEtcd(f *proto.ForwardedRequest) error {
 	return nil
 }
 
-// answerAsks sends the finished answers to the questions of other servers.
+// answerAsks sends the finished answers to the questions of other servers. It skips those whose
+// link has been closed or replaced, because a restarted server uses the same ids again.
 func (m *Member) answerAsks() {
 	k := &m.r.kv
 	for _, c := range k.replies {
 		q, _ := c.Handle.(remoteCaller)
-		if _, linked := m.owners[q.from]; m.leader == nil || !linked || c.Err != nil {
+		if m.leader == nil || m.owners[q.from] != q.owner || c.Err != nil {
 			continue
 		}
 		q.ask.Value, q.ask.Text = c.Value, c.URLs

@@ -1,0 +1,56 @@
+package replica
+
+import (
+	"testing"
+
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/zab"
+)
+
+// A restarted learner numbers its questions from 1 again. It would take the answer to a question
+// from before the restart for the answer to a new one.
+func TestAnswerIsOnlyForTheLinkThatAsked(t *testing.T) {
+	config, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2:observer")
+	if err != nil {
+		t.Fatal(err)
+	}
+	timing := zab.Timing{Tick: 1000, InitLimit: 10, SyncLimit: 5}
+	for _, restart := range []bool{false, true} {
+		log := zab.NewCommitLog(1)
+		m := NewMember(MemberOptions{ID: 1, Committed: config}, etcdFixture(t, mvcc.Options{}).r, Disk{Log: log})
+		m.r.role = leading
+		m.leader = zab.NewLeader(zab.LeaderOptions{ID: 1, Committed: config, Log: log, Timing: timing}, 1)
+		m.leader.Wrote(zab.AcceptEpoch)
+		m.leader.Wrote(zab.EnterEpoch)
+		connectObserver(m, 2)
+		ask := proto.Ask{Kind: int32(Remaining), ID: 1}
+		m.serveLearner(&zab.Delivery{From: 2, Packet: proto.QuorumPacket{Type: proto.PacketAsk, Data: ask.Append(nil)}})
+		if restart {
+			connectObserver(m, 2)
+		}
+		m.answerAsks()
+		answered := false
+		for _, message := range m.leader.Ready().Messages {
+			answered = answered || message.Packet.Type == proto.PacketAsk
+		}
+		if answered == restart {
+			t.Errorf("the observer has restarted: %t; it got the answer: %t", restart, answered)
+		}
+	}
+}
+
+// connectObserver synchronises an empty observer with the leader of epoch 1.
+func connectObserver(m *Member, id proto.ServerID) {
+	info := proto.LearnerInfo{ServerID: id, ProtocolVersion: proto.QuorumProtocolVersion}
+	m.LinkUp(id)
+	for _, p := range []proto.QuorumPacket{
+		{Type: proto.PacketObserverInfo, Data: info.Append(nil)},
+		{Type: proto.PacketAckEpoch, Data: proto.AppendInt32(nil, 0)},
+		{Type: proto.PacketAck, Zxid: proto.MakeZxid(1, 0)},
+	} {
+		m.leader.Recv(id, p)
+		m.leader.Ready()
+	}
+}
