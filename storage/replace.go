@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -86,9 +87,15 @@ func (s *Store) finishReplace() error {
 		return err
 	}
 	for _, marker := range markers {
-		snap, ok, _, err := s.newestValid(marker.zxid)
+		snap, ok, invalid, err := s.newestValid(marker.zxid)
 		if err != nil {
 			return err
+		}
+		for _, bad := range invalid {
+			// After an error of the file system, it is unknown whether the snapshot is valid.
+			if bad.zxid == marker.zxid && errors.As(bad.err, new(*fs.PathError)) {
+				return bad.err
+			}
 		}
 		if !ok || snap.zxid != marker.zxid {
 			continue
