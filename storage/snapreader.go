@@ -178,8 +178,14 @@ func (s *snapReader) acls(b Builder) error {
 	if err != nil {
 		return err
 	}
+	switch {
+	case n < 0:
+		return b.AddACL(id, nil)
+	case n == 0:
+		return b.AddACL(id, []proto.ACL{})
+	}
 	s.acl = s.acl[:0]
-	for ; n > 0; n-- { // -1 means null, which is treated as empty
+	for range n {
 		var a proto.ACL
 		if a.Perms, err = s.int32(); err != nil {
 			return err

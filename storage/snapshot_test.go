@@ -294,3 +294,18 @@ func FuzzSnappy(f *testing.F) {
 		}
 	})
 }
+
+// The tree refuses a null list of ACLs but accepts an empty one, also as the first of a snapshot.
+func TestEmptyACLListIsNotNull(t *testing.T) {
+	opt := options(t.TempDir())
+	s, _, _, _ := restore(t, opt)
+	written := image(1)
+	written.acls = []memACL{{1, []proto.ACL{}}}
+	_, err := s.WriteSnapshot(written)
+	if err = errors.Join(err, s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if _, read, _, _ := restore(t, opt); !reflect.DeepEqual(read.acls, written.acls) {
+		t.Errorf("read %#v, want %#v", read.acls, written.acls)
+	}
+}
