@@ -182,20 +182,17 @@ func (st *Step) check(sc *Scenario) error {
 	return st.checkRequiredArgs()
 }
 
-// checkRequiredArgs returns an error if servers or a factor are missing.
+// checkRequiredArgs returns an error if servers are missing. A missing factor means x1.
 func (st *Step) checkRequiredArgs() error {
 	words := slices.DeleteFunc(slices.Clone(st.Args), func(w string) bool {
 		return strings.HasPrefix(w, "x") && isFactor(w[1:])
 	})
-	hasFactor := len(words) < len(st.Args)
 	separator := slices.IndexFunc(words, func(w string) bool { return w == ">" || w == "-" })
 	switch {
 	case len(words) == 0 && st.Verb != "heal":
 		return errors.New("expected servers")
 	case (st.Verb == "cut" || st.Verb == "link") && (separator < 1 || separator == len(words)-1):
 		return errors.New("expected servers on both sides of > or -")
-	case (st.Verb == "disk" || st.Verb == "clock" || st.Verb == "link") && !hasFactor:
-		return errors.New("expected a factor such as x10")
 	}
 	return nil
 }
