@@ -73,10 +73,15 @@ func TestMove(t *testing.T) {
 	}
 	newClient(t, s).must(1, proto.OpCreate, createReq("/a", 0))
 
-	// reserved for documentation, so it is never a local address
-	s.moveAndWait(at(s.Addr(), "192.0.2.1"))
+	// The port stays the same, so the server closes its listener first and must open it again.
+	samePort, err := net.Listen("tcp", at(s.Addr(), "127.0.0.3").String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer samePort.Close()
+	s.moveAndWait(at(s.Addr(), "127.0.0.3"))
 	if s.Addr().String() != before {
-		t.Errorf("the address is not this machine's, and the server listens at %v, not %s", s.Addr(), before)
+		t.Errorf("the address is taken, and the server listens at %v, not %s", s.Addr(), before)
 	}
 	newClient(t, s).must(1, proto.OpCreate, createReq("/b", 0))
 
