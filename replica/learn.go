@@ -92,9 +92,9 @@ func canProduce(op, txn proto.OpCode) bool {
 	return op == txn || txn == proto.OpError
 }
 
-// synced answers the oldest sync after a SYNC from the leader. It drops the requests before it,
+// answerSync answers the oldest sync after a SYNC from the leader. It drops the requests before it,
 // as matchForwarded does.
-func (r *Replica) synced() {
+func (r *Replica) answerSync() {
 	for i := range r.pending.len() {
 		p := r.pending.at(i)
 		if p.op != proto.OpSync || p.zxid != unknownZxid {
@@ -157,8 +157,8 @@ func (r *Replica) touches() []byte {
 	return data
 }
 
-// forwarded plans a request that a learner has forwarded. owner stands for the learner's link.
-func (r *Replica) forwarded(owner session.Owner, f *proto.ForwardedRequest, ids []proto.ID) error {
+// planForwarded plans a request that a learner has forwarded. owner stands for the learner's link.
+func (r *Replica) planForwarded(owner session.Owner, f *proto.ForwardedRequest, ids []proto.ID) error {
 	switch {
 	case f.Op == proto.OpCreateSession:
 		d := proto.NewDecoder(f.Body)

@@ -43,7 +43,7 @@ func (f *fixture) pass(leader *fixture, except ...int32) {
 		if skip {
 			continue
 		}
-		if err := leader.r.forwarded(-1, &forwarded, p.AuthInfo); err != nil {
+		if err := leader.r.planForwarded(-1, &forwarded, p.AuthInfo); err != nil {
 			f.t.Fatal(err)
 		}
 	}
@@ -91,10 +91,10 @@ func TestSyncSkipsRequest(t *testing.T) {
 	f.submit(c[0], 7, proto.OpCreate, create("/lost", 0))
 	f.submit(c[1], 1, proto.OpSync, &proto.PathRequest{Path: "/"})
 	f.r.LendBuffer(nil)
-	f.r.synced()
+	f.r.answerSync()
 	f.want(f.sent(), "a: close", "b: reply 1 OK 0x2")
 	f.r.LendBuffer(nil)
-	f.r.synced() // one SYNC too many
+	f.r.answerSync() // one SYNC too many
 	f.want(f.sent())
 }
 
@@ -104,7 +104,7 @@ func TestForwardedNonWrite(t *testing.T) {
 	f, leader, c := newLearner(t, "a")
 	for _, op := range []proto.OpCode{proto.OpCheck, proto.OpDeleteContainer, proto.OpCode(12345)} {
 		forwarded := proto.ForwardedRequest{Session: c[0].Session, Cxid: 1, Op: op}
-		if err := leader.r.forwarded(-1, &forwarded, nil); err != nil {
+		if err := leader.r.planForwarded(-1, &forwarded, nil); err != nil {
 			t.Fatalf("%v: %v", op, err)
 		}
 	}

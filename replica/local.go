@@ -32,7 +32,7 @@ func (r *Replica) resumeLocal(c *Conn, at proto.Millis) bool {
 // (docs/protocol/sessions.md#session-id-and-password).
 const serverIDShift = 56
 
-// check checks whether a request of session s may be carried out. owner is the connection or
+// checkSession checks whether a request of session s may be carried out. owner is the connection or
 // link that it came from.
 //
 // With local sessions, the leader may not know a session that another server has created, because
@@ -42,7 +42,7 @@ const serverIDShift = 56
 //     outlive the session.
 //   - Requests of a global session that has ended are refused. They may still arrive from a server
 //     that the client has left. ZooKeeper's leaders carry them out.
-func (r *Replica) check(s proto.SessionID, owner session.Owner, req *Request) proto.ErrCode {
+func (r *Replica) checkSession(s proto.SessionID, owner session.Owner, req *Request) proto.ErrCode {
 	if r.opt.LocalSessions && (!makesEphemeral(req.Op, req.Body) || mutant.On(mutant.LocalMakesEphemeral)) {
 		if _, ok := r.locals.Timeout(s); ok {
 			return proto.OK

@@ -254,7 +254,7 @@ func (m *Member) deliver(d *zab.Delivery) error {
 				m.r.handleAnswer(a)
 			}
 		case d.Packet.Type == proto.PacketSync:
-			m.r.synced()
+			m.r.answerSync()
 		case d.Packet.Type == proto.PacketRevalidate:
 			if v, err := proto.DecodeRevalidation(d.Packet.Data); err == nil {
 				m.r.handleRevalidation(v)
@@ -380,5 +380,5 @@ func (m *Member) serveRequest(owner session.Owner, d *zab.Delivery) (err error) 
 			owner = 0
 		}
 	}
-	return m.r.forwarded(owner, &f, d.Packet.AuthInfo)
+	return m.r.planForwarded(owner, &f, d.Packet.AuthInfo)
 }

@@ -451,7 +451,7 @@ func TestEphemeralsNeedGlobalSession(t *testing.T) {
 		want  proto.ErrCode
 	}{{proto.Persistent, proto.OK}, {proto.Ephemeral, proto.ErrSessionExpired}} {
 		body := create("/n", c.flags)
-		if got := f.r.check(elsewhere, 5, &Request{Op: proto.OpCreate, Body: body.Append(nil)}); got != c.want {
+		if got := f.r.checkSession(elsewhere, 5, &Request{Op: proto.OpCreate, Body: body.Append(nil)}); got != c.want {
 			t.Errorf("mode %d: %v, want %v", c.flags, got, c.want)
 		}
 	}
@@ -466,12 +466,12 @@ func TestClosedSessionIsNotLocal(t *testing.T) {
 	late := &Request{Op: proto.OpDelete}
 	f.r.tracker.Track(elsewhere, 4000, 0)
 	f.r.tracker.SetOwner(elsewhere, 6)
-	if got := f.r.check(elsewhere, 5, late); got != proto.ErrSessionMoved {
+	if got := f.r.checkSession(elsewhere, 5, late); got != proto.ErrSessionMoved {
 		t.Errorf("of a session that has moved: %v", got)
 	}
 	f.r.plan(nil, 6, elsewhere, &Request{Op: proto.OpCloseSession})
 	f.commit()
-	if got := f.r.check(elsewhere, 5, late); got != proto.ErrSessionExpired {
+	if got := f.r.checkSession(elsewhere, 5, late); got != proto.ErrSessionExpired {
 		t.Errorf("of a session that has ended: %v", got)
 	}
 	for s := range proto.SessionID(2 * maxPast) {

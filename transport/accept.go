@@ -20,8 +20,8 @@ import (
 // Limits on concurrent handshakes, in total and from one source address. Members of an ensemble
 // that share a host stay far below them.
 const (
-	maxHandshakes       = 256
-	maxHandshakesSource = 64
+	maxHandshakes          = 256
+	maxHandshakesPerSource = 64
 )
 
 const (
@@ -178,7 +178,7 @@ func sourceOf(c net.Conn) string {
 func (a *acceptor) acquire(source string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.total >= maxHandshakes || a.sources[source] >= maxHandshakesSource {
+	if a.total >= maxHandshakes || a.sources[source] >= maxHandshakesPerSource {
 		return false
 	}
 	a.total++

@@ -331,7 +331,7 @@ func TestHandshakeCap(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t, nil)
 	var idle []net.Conn
-	for range maxHandshakesSource {
+	for range maxHandshakesPerSource {
 		idle = append(idle, dialRaw(t, l.addr))
 	}
 	mustEnd(t, dialRaw(t, l.addr))
@@ -339,7 +339,7 @@ func TestHandshakeCap(t *testing.T) {
 	eventually(t, "a handshake has ended", func() bool {
 		l.acceptor.mu.Lock()
 		defer l.acceptor.mu.Unlock()
-		return l.acceptor.total < maxHandshakesSource
+		return l.acceptor.total < maxHandshakesPerSource
 	})
 	l.join(t, nil)
 	for _, c := range idle {
