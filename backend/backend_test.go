@@ -88,7 +88,7 @@ func advance(s *mvcc.Store, to proto.Zxid, commit func(*mvcc.Batch) error) error
 		}
 		b := s.Take()
 		if b == nil && z == to {
-			b = s.TakeMark()
+			b = s.ForceTake()
 		}
 		if b != nil {
 			if err := commit(b); err != nil {

@@ -25,7 +25,7 @@ var largeScenarios = []struct {
 	{"lists", (*comparison).longLists},
 	{"fanout", (*comparison).fanOut},
 	{"connect", (*comparison).manyConnects},
-	{"expiry", (*comparison).manyExpiries},
+	{"expiry", (*comparison).expireSessions},
 }
 
 func largeCommand() *cobra.Command {

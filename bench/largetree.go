@@ -198,7 +198,7 @@ func (c *comparison) manyConnects(ctx context.Context, s *server) error {
 	return err
 }
 
-func (c *comparison) manyExpiries(ctx context.Context, s *server) error {
+func (c *comparison) expireSessions(ctx context.Context, s *server) error {
 	// A restart gives all sessions a new timeout, so they expire at the same time.
 	short := options{lines: []string{"maxSessionTimeout=14000", "clientPortListenBacklog=4096"}}
 	dir, err := os.MkdirTemp(c.dir, "expiry-")

@@ -49,7 +49,7 @@ func Import(path string, applied proto.Zxid, commit func(*mvcc.Batch) error) (me
 		return mvcc.Meta{}, fmt.Errorf("import %s: %w: %w", path, ErrFile, err)
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
-	r := &reader{filler: mvcc.NewFiller(commit), meta: mvcc.Meta{Applied: applied, Revision: 1, Scheduled: -1, Finished: -1}}
+	r := &reader{importer: mvcc.NewImporter(commit), meta: mvcc.Meta{Applied: applied, Revision: 1, Scheduled: -1, Finished: -1}}
 	if err := db.View(func(tx *bbolt.Tx) error { return r.readUntrusted(tx, size) }); err != nil {
 		return mvcc.Meta{}, fmt.Errorf("import %s: %w", path, err)
 	}
@@ -104,8 +104,8 @@ func verifyChecksum(path string) (size int64, sum []byte, err error) {
 }
 
 type reader struct {
-	filler *mvcc.Filler
-	meta   mvcc.Meta
+	importer *mvcc.Importer
+	meta     mvcc.Meta
 }
 
 // readUntrusted reads a database that may be damaged. bbolt does not validate the contents of a
@@ -133,7 +133,7 @@ func (r *reader) read(tx *bbolt.Tx) error {
 			return err
 		}
 	}
-	return r.filler.Finish(r.meta)
+	return r.importer.Finish(r.meta)
 }
 
 // forEach calls visit for all records of a bucket, which may be missing. It returns an error if the
@@ -167,7 +167,7 @@ func (r *reader) readAlarms(tx *bbolt.Tx) error {
 		return err
 	}
 	for _, a := range alarms {
-		if err := r.filler.Alarm(a); err != nil {
+		if err := r.importer.Alarm(a); err != nil {
 			return err
 		}
 	}
@@ -176,7 +176,7 @@ func (r *reader) readAlarms(tx *bbolt.Tx) error {
 
 func (r *reader) readChanges(tx *bbolt.Tx) error {
 	return forEach(tx, bucketKey, func(key, value []byte) error {
-		switch err := r.filler.Change(key, value); {
+		switch err := r.importer.Change(key, value); {
 		case errors.Is(err, mvcc.ErrDamaged):
 			return fileError(err)
 		case err != nil: // from commit
@@ -193,7 +193,7 @@ func (r *reader) readLeases(tx *bbolt.Tx) error {
 		if err := l.Unmarshal(value); err != nil || !bytes.Equal(key, encodeUint64(uint64(l.ID))) {
 			return fmt.Errorf("%w: lease %x is %x", ErrFile, key, value)
 		}
-		return r.filler.Lease(mvcc.Lease{ID: mvcc.LeaseID(l.ID), TTL: l.TTL, Remaining: l.RemainingTTL})
+		return r.importer.Lease(mvcc.Lease{ID: mvcc.LeaseID(l.ID), TTL: l.TTL, Remaining: l.RemainingTTL})
 	})
 }
 
@@ -216,7 +216,7 @@ func (r *reader) readState(tx *bbolt.Tx) error {
 	if err != nil || !s.Enabled && s.Revision <= 1 {
 		return err
 	}
-	return r.filler.Auth(auth.StateKey, s.Encode())
+	return r.importer.Auth(auth.StateKey, s.Encode())
 }
 
 func (r *reader) readRoles(tx *bbolt.Tx) error {
@@ -231,7 +231,7 @@ func (r *reader) auth(key string, value []byte) error {
 	if _, _, err := auth.Parse(key, value); err != nil {
 		return fileError(err)
 	}
-	return r.filler.Auth(key, value)
+	return r.importer.Auth(key, value)
 }
 
 // readMeta reads the revisions of the last compaction and adjusts the current revision.

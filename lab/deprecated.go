@@ -55,3 +55,8 @@ func (s *Server) Members(voters []int) {
 func (s *Server) Initial() []int {
 	return s.InitialVoters()
 }
+
+// Campaigned is the former name of [Server.RecordElection].
+//
+// Deprecated: use [Server.RecordElection].
+func (s *Server) Campaigned(round int64) { s.RecordElection(round) }

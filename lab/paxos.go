@@ -60,7 +60,7 @@ func (n *paxosNode) Start() {
 		n.core.Tick()
 		if n.core.Status().Elapsed >= n.timeout {
 			n.core.Campaign()
-			n.s.Campaigned(int64(n.core.Status().Ballot))
+			n.s.RecordElection(int64(n.core.Status().Ballot))
 		}
 		n.handleReady()
 	})

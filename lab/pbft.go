@@ -140,7 +140,7 @@ func (n *pbftNode) reportRole() {
 	view, changing := n.core.View()
 	switch primary := n.core.Primary(view); {
 	case changing:
-		n.s.Campaigned(int64(view))
+		n.s.RecordElection(int64(view))
 		n.s.RecordRole("view-change", 0, int64(view), "")
 	case primary != n.s.ID():
 		n.s.RecordRole("backup", primary, int64(view), "")

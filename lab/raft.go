@@ -209,7 +209,7 @@ func (n *raftNode) updateState() {
 			n.resetElectionTimeout()
 		}
 		if st.RaftState == raft.StateCandidate && st.Term > n.term {
-			n.s.Campaigned(int64(st.Term))
+			n.s.RecordElection(int64(st.Term))
 		}
 		if st.RaftState != raft.StateLeader {
 			n.serving = false

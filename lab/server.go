@@ -113,8 +113,8 @@ func (s *Server) Voted(candidate int, round int64, note string) {
 	})
 }
 
-// Campaigned reports that an election with this round or term has begun.
-func (s *Server) Campaigned(round int64) { s.w.stats.countElection(round) }
+// RecordElection reports that an election with this round or term has begun.
+func (s *Server) RecordElection(round int64) { s.w.stats.countElection(round) }
 
 // RecordServing reports that the server leads and may propose, or that it follows and serves reads.
 func (s *Server) RecordServing(leads bool, epoch, index int64) {

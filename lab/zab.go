@@ -183,7 +183,7 @@ func (n *zabNode) step(do func()) {
 func (n *zabNode) startElection() {
 	n.leaderID = 0
 	n.election.Start(n.now(), n.disk.lastZxid(), n.disk.current)
-	n.s.Campaigned(int64(n.election.Round()))
+	n.s.RecordElection(int64(n.election.Round()))
 	n.s.RecordRole("looking", 0, int64(n.disk.current), "")
 }
 
@@ -222,7 +222,7 @@ func (n *zabNode) handleElection() bool {
 	}
 	if v := n.election.Vote(); n.election.State() == proto.Looking && v != n.vote {
 		n.vote = v
-		n.s.Campaigned(int64(v.Round))
+		n.s.RecordElection(int64(v.Round))
 		if n.s.Recording() && v.Leader > 0 {
 			n.s.Voted(int(v.Leader), int64(v.Round),
 				fmt.Sprintf("round %d: epoch %d, zxid %s", v.Round, v.Epoch, formatZxid(v.Zxid)))

@@ -65,24 +65,24 @@ func ReadContents(v View, c Contents) (Meta, error) {
 	return meta, gaps.end(meta.Revision)
 }
 
-// Filler fills an empty storage with batches of records from another format. [Filler.Finish] adds
-// the meta record last. Without it, a partially filled storage counts as empty. Filler does not
-// check whether the records are a valid state; [Open] does.
-type Filler struct {
+// Importer fills an empty storage with batches of records from another format. [Importer.Finish]
+// adds the meta record last. Without it, a partially filled storage counts as empty. Importer does
+// not check whether the records are a valid state; [Open] does.
+type Importer struct {
 	commit func(*Batch) error
 	batch  *Batch
 	size   int
 }
 
-var _ Contents = (*Filler)(nil)
+var _ Contents = (*Importer)(nil)
 
-// NewFiller returns a Filler that passes its batches to commit.
-func NewFiller(commit func(*Batch) error) *Filler {
-	return &Filler{commit: commit, batch: &Batch{}}
+// NewImporter returns an Importer that passes its batches to commit.
+func NewImporter(commit func(*Batch) error) *Importer {
+	return &Importer{commit: commit, batch: &Batch{}}
 }
 
 // add adds a record and keeps it.
-func (f *Filler) add(op Op) error {
+func (f *Importer) add(op Op) error {
 	f.batch.Ops = append(f.batch.Ops, op)
 	if f.size += len(op.Key) + len(op.Value); f.size < imageBatch && len(f.batch.Ops) < maxAtomicOps {
 		return nil
@@ -93,7 +93,7 @@ func (f *Filler) add(op Op) error {
 }
 
 // Change implements [Contents]. Errors wrap ErrDamaged if key is not a key of etcd's changes.
-func (f *Filler) Change(key, value []byte) error {
+func (f *Importer) Change(key, value []byte) error {
 	stored := append([]byte{prefixChange}, key...)
 	if _, _, ok := parseChangeKey(stored); !ok {
 		return fmt.Errorf("%w: key %x of a change", ErrDamaged, key)
@@ -102,22 +102,22 @@ func (f *Filler) Change(key, value []byte) error {
 }
 
 // Lease implements [Contents].
-func (f *Filler) Lease(l Lease) error {
+func (f *Importer) Lease(l Lease) error {
 	return f.add(Op{Key: leaseKey(l.ID), Value: (&lease{ttl: l.TTL, remaining: l.Remaining}).encode()})
 }
 
 // Alarm implements [Contents].
-func (f *Filler) Alarm(a *pb.AlarmMember) error {
+func (f *Importer) Alarm(a *pb.AlarmMember) error {
 	return f.add(Op{Key: alarmKey(alarm{a.Alarm, a.MemberID}), Value: []byte{}})
 }
 
 // Auth implements [Contents].
-func (f *Filler) Auth(key string, value []byte) error {
+func (f *Importer) Auth(key string, value []byte) error {
 	return f.add(Op{Key: authKey(key), Value: append([]byte{}, value...)})
 }
 
 // Finish commits the last batch, with the meta record.
-func (f *Filler) Finish(m Meta) error {
+func (f *Importer) Finish(m Meta) error {
 	if _, err := decodeMeta(m.encode()); err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ func TestContents(t *testing.T) {
 	// What is left over from an interrupted batch does not belong to the state.
 	cut := Revision{Main: s.Revision() + 1}
 	from.Commit(&Batch{Ops: []Op{{Key: appendChangeKey(nil, cut, false)}, {Key: authKey("u"), Value: []byte("v")}}})
-	filler := NewFiller(func(b *Batch) error { to.Commit(b); return nil })
+	filler := NewImporter(func(b *Batch) error { to.Commit(b); return nil })
 	meta, err := ReadContents(from.View(), filler)
 	if err != nil || meta != s.meta {
 		t.Fatal(meta, err)
@@ -43,11 +43,11 @@ func TestContentsCorrupt(t *testing.T) {
 	for _, key := range []string{"k1", "l1", "a1", "z"} {
 		m := &Memory{}
 		m.Commit(&Batch{Ops: []Op{{Key: []byte(key)}}})
-		if _, err := ReadContents(m.View(), NewFiller(func(*Batch) error { return nil })); !errors.Is(err, ErrDamaged) {
+		if _, err := ReadContents(m.View(), NewImporter(func(*Batch) error { return nil })); !errors.Is(err, ErrDamaged) {
 			t.Errorf("%s: %v", key, err)
 		}
 	}
-	f := NewFiller(func(*Batch) error { return nil })
+	f := NewImporter(func(*Batch) error { return nil })
 	if err := f.Change([]byte("short"), nil); !errors.Is(err, ErrDamaged) {
 		t.Error(err)
 	}
@@ -59,7 +59,7 @@ func TestContentsCorrupt(t *testing.T) {
 // TestFillerInBatches checks that batches stay small, and that errors are returned.
 func TestFillerInBatches(t *testing.T) {
 	batches, failed := 0, fmt.Errorf("no space")
-	f := NewFiller(func(b *Batch) error {
+	f := NewImporter(func(b *Batch) error {
 		if batches++; batches == 3 {
 			return failed
 		}

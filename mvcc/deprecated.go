@@ -26,3 +26,28 @@ func Leftovers(m Meta) (from, to []byte) { return PartialBatchKeys(m) }
 //
 // Deprecated: use [Store.BatchSize].
 func (s *Store) Untaken() (n, bytes int) { return s.BatchSize() }
+
+// ErrForeign is the former name of [ErrMixedEnsemble].
+//
+// Deprecated: use [ErrMixedEnsemble].
+var ErrForeign = ErrMixedEnsemble
+
+// TakeMark is the former name of [Store.ForceTake].
+//
+// Deprecated: use [Store.ForceTake].
+func (s *Store) TakeMark() *Batch { return s.ForceTake() }
+
+// Unchecked is the former name of [HasCheckpoint].
+//
+// Deprecated: use [HasCheckpoint].
+const Unchecked = HasCheckpoint
+
+// Filler is the former name of [Importer].
+//
+// Deprecated: use [Importer].
+type Filler = Importer
+
+// NewFiller is the former name of [NewImporter].
+//
+// Deprecated: use [NewImporter].
+func NewFiller(commit func(*Batch) error) *Importer { return NewImporter(commit) }

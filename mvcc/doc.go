@@ -20,7 +20,7 @@
 //
 // Start. The server calls [Open] and replays the log from [Store.Applied] on. If the log ends
 // before that, it has lost transactions that the storage has, and the storage must be filled again.
-// Before old logs are deleted, the server calls [Store.TakeMark], commits the batch and syncs the
+// Before old logs are deleted, the server calls [Store.ForceTake], commits the batch and syncs the
 // storage. Then the logs up to the synced zxid are no longer needed.
 //
 // Reads. [Store.StartRange] and [Store.StartHash] need the read lock; Finish does not. A

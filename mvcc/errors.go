@@ -41,8 +41,8 @@ var (
 	ErrUnknown  = rpctypes.ErrGRPCTimeoutDueToLeaderFail
 )
 
-// ErrForeign is returned for a mutation while the ensemble has a server that cannot apply it.
-var ErrForeign = status.Error(codes.Unavailable, "zebu: the etcd API is read-only while a server "+
+// ErrMixedEnsemble is returned for a mutation while the ensemble has a server that cannot apply it.
+var ErrMixedEnsemble = status.Error(codes.Unavailable, "zebu: the etcd API is read-only while a server "+
 	"of the ensemble runs Apache ZooKeeper, has no etcd.clientPort, or is not connected")
 
 // ErrRecord is wrapped by the errors of [Store.Apply] and [DecodeRecord] for bytes that are not a

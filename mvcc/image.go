@@ -106,7 +106,7 @@ func (in *imageReader) read(commit func(*Batch) error) (Meta, error) {
 	}
 	var last []byte
 	var meta *Op
-	filler := NewFiller(commit)
+	filler := NewImporter(commit)
 	for {
 		key, value, err := in.record()
 		if err != nil {

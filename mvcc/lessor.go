@@ -131,9 +131,9 @@ const (
 	// Expired means that the lease is about to be revoked and cannot be renewed. Call Renew again
 	// when the revocation has been applied.
 	Expired
-	// Unchecked means that the lease's checkpoint must be cleared first. Propose a checkpoint with
-	// Remaining_TTL 0, and call Renew again when it has been applied.
-	Unchecked
+	// HasCheckpoint means that the lease's checkpoint must be cleared first. Propose a checkpoint
+	// with Remaining_TTL 0, and call Renew again when it has been applied.
+	HasCheckpoint
 	// Clearing means that such a checkpoint has already been proposed. Call Renew again when it has
 	// been applied.
 	Clearing
@@ -151,7 +151,7 @@ func (l *Lessor) Renew(now proto.Millis, id LeaseID) (int64, Renewal) {
 		return 0, Clearing
 	case t.remaining > 0:
 		t.clearingCheckpoint = true
-		return 0, Unchecked
+		return 0, HasCheckpoint
 	}
 	l.setExpiry(now, t, now+t.lifetime())
 	return t.ttl, Renewed

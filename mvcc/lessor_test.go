@@ -43,7 +43,7 @@ func TestLessor(t *testing.T) {
 	if got := l.Remaining(13000, 2); got != 7 {
 		t.Error("remaining after a checkpoint", got)
 	}
-	renew(13000, 2, 0, Unchecked)
+	renew(13000, 2, 0, HasCheckpoint)
 	l.Checkpointed(13000, 2, 0)
 	renew(13000, 2, 100, Renewed)
 	expired(112999, 1)
@@ -109,7 +109,7 @@ func TestLessorClearsCheckpoint(t *testing.T) {
 			t.Errorf("%d, %v, want %v", ttl, r, want)
 		}
 	}
-	renew(Unchecked) // the checkpoint is not applied yet, but precedes the renewal
+	renew(HasCheckpoint) // the checkpoint is not applied yet, but precedes the renewal
 	renew(Clearing)
 	l.Checkpointed(now, 1, 3300)
 	renew(Clearing)

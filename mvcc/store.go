@@ -100,7 +100,7 @@ func (s *Store) Empty() bool {
 func (s *Store) Size() int64 { return s.size }
 
 // Advance records that all transactions up to z have been handled, and that the new ones were not
-// for the etcd key space. The storage gets the zxid with the next batch, or with [Store.TakeMark].
+// for the etcd key space. The storage gets the zxid with the next batch, or with [Store.ForceTake].
 func (s *Store) Advance(z proto.Zxid) {
 	if z > s.meta.Applied {
 		s.meta.Applied = z
@@ -130,12 +130,13 @@ func (s *Store) Take() *Batch {
 	if s.meta == before && len(s.batch.Ops) == 0 {
 		return nil
 	}
-	return s.TakeMark()
+	return s.ForceTake()
 }
 
-// TakeMark is like Take, but returns a batch even if only the zxid has changed. It is called before
-// logs are deleted, so that transactions that were not for the key space need not be replayed.
-func (s *Store) TakeMark() *Batch {
+// ForceTake is like Take, but returns a batch even if only the zxid has changed. It is called
+// before logs are deleted, so that transactions that were not for the key space need not be
+// replayed.
+func (s *Store) ForceTake() *Batch {
 	if b := s.takeFullBatch(); b != nil {
 		return b
 	}

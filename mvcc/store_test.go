@@ -80,10 +80,10 @@ func TestReopen(t *testing.T) {
 	if s.Take() != nil {
 		t.Error("a batch for the zxid alone")
 	}
-	b := s.TakeMark()
+	b := s.ForceTake()
 	s.mem.Commit(b)
 	s.Stored(b)
-	if s.TakeMark() != nil {
+	if s.ForceTake() != nil {
 		t.Error("a batch for nothing")
 	}
 	s.open()

@@ -1,6 +1,9 @@
 package replica
 
-import "zebu/proto"
+import (
+	"zebu/proto"
+	"zebu/zab"
+)
 
 // ErrGaveUp is the former name of [ErrTransferAborted].
 //
@@ -53,3 +56,8 @@ func (m *Member) Notified(from proto.ServerID, n *proto.Notification) error {
 //
 // Deprecated: use [Replica.EndBatch].
 func (r *Replica) EndTurn() { r.EndBatch() }
+
+// Census is the former name of [Member.LearnerCounts].
+//
+// Deprecated: use [Member.LearnerCounts].
+func (m *Member) Census() zab.LearnerCounts { return m.LearnerCounts() }

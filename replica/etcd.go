@@ -282,7 +282,7 @@ func (r *Replica) renewAgain(id mvcc.LeaseID) {
 	waiting := k.pendingKeepAlives[id]
 	delete(k.pendingKeepAlives, id)
 	for _, c := range waiting {
-		if r.renewLease(c) == mvcc.Unchecked {
+		if r.renewLease(c) == mvcc.HasCheckpoint {
 			k.finish(c, mvcc.ErrFenced)
 		}
 	}

@@ -146,7 +146,7 @@ func (r *Replica) answerCall(hdr *proto.TxnHeader) {
 			c.Config, c.Code = string(r.res.Config), r.res.Err
 			k.finish(c, nil)
 		case hdr.Type != proto.OpEtcd:
-			k.finish(c, mvcc.ErrForeign)
+			k.finish(c, mvcc.ErrMixedEnsemble)
 		default:
 			c.Result = k.result
 			k.finish(c, nil)
@@ -157,7 +157,7 @@ func (r *Replica) answerCall(hdr *proto.TxnHeader) {
 // keepAlive handles a keepalive on the leader. If the lease has a checkpoint, it proposes to clear
 // that first, so that no later leader starts from the old remaining time.
 func (r *Replica) keepAlive(c *Call) {
-	if r.renewLease(c) == mvcc.Unchecked {
+	if r.renewLease(c) == mvcc.HasCheckpoint {
 		r.kv.pendingKeepAlives[c.Lease] = append(r.kv.pendingKeepAlives[c.Lease], c)
 		r.proposeEtcd(&pb.LeaseCheckpointRequest{Checkpoints: []*pb.LeaseCheckpoint{{ID: int64(c.Lease)}}})
 	}
@@ -261,12 +261,12 @@ func (m *Member) Call(c *Call) {
 	case c.Kind == TransferLeadership:
 		m.transferLeadership(c)
 	case c.Kind == Propose && m.r.role == leading && !m.allServeEtcd():
-		m.r.kv.finish(c, mvcc.ErrForeign)
+		m.r.kv.finish(c, mvcc.ErrMixedEnsemble)
 	case c.Kind == Reconfigure && m.r.role == leading:
 		m.updatePlanner()
 		m.r.Call(c)
 	case m.r.role == forwarding && !m.peers.servesEtcd(m.leaderID):
-		m.r.kv.finish(c, mvcc.ErrForeign)
+		m.r.kv.finish(c, mvcc.ErrMixedEnsemble)
 	case c.Kind == ClientURLs && m.r.role == leading:
 		c.URLs = m.clientURLs()
 		m.r.kv.finish(c, nil)
@@ -379,7 +379,7 @@ func (m *Member) view(to proto.ServerID) View {
 	v := View{To: to, Image: m.r.Image()}
 	if store := m.r.kv.store; store != nil && m.SharesEtcd(to) {
 		v.Etcd, v.Tail = true, m.r.EtcdTail()
-		for b := store.TakeMark(); b != nil; b = store.TakeMark() {
+		for b := store.ForceTake(); b != nil; b = store.ForceTake() {
 			v.Marks = append(v.Marks, b)
 		}
 	}

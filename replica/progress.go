@@ -19,15 +19,15 @@ func (m *Member) Stage() (stage zab.Stage, ok bool) {
 	return zab.Discovery, true
 }
 
-// Census counts the learners of a leader, or the observers that a follower serves.
-func (m *Member) Census() zab.Census {
+// LearnerCounts counts the learners of a leader, or the observers that a follower serves.
+func (m *Member) LearnerCounts() zab.LearnerCounts {
 	switch {
 	case m.leader != nil:
-		return m.leader.Census()
+		return m.leader.LearnerCounts()
 	case m.master != nil:
-		return m.master.Census()
+		return m.master.LearnerCounts()
 	}
-	return zab.Census{}
+	return zab.LearnerCounts{}
 }
 
 // ServesObservers reports whether this server is a follower that serves observers.

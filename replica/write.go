@@ -491,7 +491,7 @@ func appendOpResult(b []byte, op *znode.OpResult) []byte {
 func (r *Replica) sendEvents(z proto.Zxid) {
 	for i := range r.res.Changes {
 		ch := &r.res.Changes[i]
-		r.watchers = r.watches.Fire(r.watchers[:0], ch.Type, ch.Path)
+		r.watchers = r.watches.Trigger(r.watchers[:0], ch.Type, ch.Path)
 		r.triggered = append(r.triggered, TriggeredWatch{ch.Type, ch.Path, ch.Size, len(r.watchers)})
 		for _, id := range r.watchers {
 			c := r.conns[id]

@@ -158,7 +158,7 @@ func (s *Server) shareKeySpace() *sharedKeySpace {
 		return nil
 	}
 	p, sh := s.etcd.space, &sharedKeySpace{e: s.etcd, ready: make(chan mvcc.View, 1)}
-	s.etcd.commitThen(takeAll(p.store.TakeMark), func() { sh.ready <- p.backend.View() })
+	s.etcd.commitThen(takeAll(p.store.ForceTake), func() { sh.ready <- p.backend.View() })
 	return sh
 }
 

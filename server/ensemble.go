@@ -34,7 +34,7 @@ type roleState struct {
 	state             proto.PeerState
 	stage             status.Stage
 	leaderSince       time.Time // when this server became the leader
-	census            zab.Census
+	learners          zab.LearnerCounts
 	master            proto.ServerID // the server from which an observer learns
 	servesObservers   bool           // this follower serves observers
 }
@@ -554,7 +554,7 @@ func (e *ensemble) truncate(z proto.Zxid) {
 		e.s.snapshotMu.Lock()
 		defer e.s.snapshotMu.Unlock()
 		err := e.s.store.Truncate(z)
-		if errors.Is(err, storage.ErrNoPoint) {
+		if errors.Is(err, storage.ErrCannotTruncate) {
 			q.skipBatches = true
 			return nil
 		}

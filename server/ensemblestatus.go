@@ -18,7 +18,7 @@ func (e *ensemble) advance() {
 
 // describe adds the fields to p that only status reports use.
 func (e *ensemble) describe(p *roleState) {
-	p.self, p.state, p.stage, p.census = e.self, e.m.State(), status.Election, e.m.Census()
+	p.self, p.state, p.stage, p.learners = e.self, e.m.State(), status.Election, e.m.LearnerCounts()
 	if stage, engaged := e.m.Stage(); engaged {
 		p.stage = [...]status.Stage{
 			zab.Discovery: status.Discovery, zab.Synchronization: status.Synchronization, zab.Broadcast: status.Broadcast,
@@ -44,14 +44,14 @@ func (s *Server) Ensemble() *status.Ensemble {
 	e := &status.Ensemble{
 		State: p.state, Stage: p.stage, Leader: p.leader, Config: p.config, Me: p.self, Client: s.clientAddress(p.self),
 		InitLimit: q.InitLimit, SyncLimit: q.SyncLimit, LocalSessions: q.LocalSessions,
-		Master: p.master, ServesObservers: p.servesObservers, SyncedObservers: p.census.SyncedObservers,
+		Master: p.master, ServesObservers: p.servesObservers, SyncedObservers: p.learners.SyncedObservers,
 		TLS: s.ensemble.security.status(s.cfg),
 	}
 	if p.serving && p.state == proto.Leading {
 		e.Leading = &status.Leading{
-			Since: p.leaderSince, Learners: p.census.Learners, SyncedFollowers: p.census.SyncedFollowers,
-			NonVotingFollowers: p.census.NonVotingFollowers, SyncedObservers: p.census.SyncedObservers,
-			PendingSyncs: p.census.PendingSyncs, Proposals: s.ensemble.stats.proposals.load(),
+			Since: p.leaderSince, Learners: p.learners.Learners, SyncedFollowers: p.learners.SyncedFollowers,
+			NonVotingFollowers: p.learners.NonVotingFollowers, SyncedObservers: p.learners.SyncedObservers,
+			PendingSyncs: p.learners.PendingSyncs, Proposals: s.ensemble.stats.proposals.load(),
 		}
 	}
 	return e

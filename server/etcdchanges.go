@@ -56,7 +56,7 @@ func (e *etcd) sync() error {
 		e.s.state.Unlock()
 		return nil
 	}
-	for _, b := range takeAll(p.store.TakeMark) {
+	for _, b := range takeAll(p.store.ForceTake) {
 		e.queue.push(etcdJob{space: p, batch: b})
 	}
 	e.queue.push(etcdJob{noRoom: func(err error) { done <- err }, then: func() {

@@ -283,7 +283,7 @@ func (s *Server) Snapshot(ctx context.Context) (mvcc.View, error) {
 		s.state.Unlock()
 		return nil, mvcc.ErrNoLeader
 	}
-	s.etcd.commitThen(takeAll(p.store.TakeMark), func() {
+	s.etcd.commitThen(takeAll(p.store.ForceTake), func() {
 		v := p.backend.View()
 		select {
 		case views <- v:

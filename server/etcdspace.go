@@ -20,7 +20,7 @@ func (p *keySpace) close() error { return p.backend.Close() }
 
 // sync makes all changes durable. The caller must be the only user of the key space.
 func (p *keySpace) sync() error {
-	if err := p.commit(p.store.TakeMark); err != nil {
+	if err := p.commit(p.store.ForceTake); err != nil {
 		return err
 	}
 	_, err := p.backend.Sync()

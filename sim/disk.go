@@ -160,7 +160,7 @@ func (h *Host) configure(c *quorum.Config) {
 func (h *Host) truncate(j *job) error {
 	h.snapshotImage = nil
 	err := h.store.Truncate(j.write.Zxid)
-	if errors.Is(err, storage.ErrNoPoint) {
+	if errors.Is(err, storage.ErrCannotTruncate) {
 		j.cannotTruncate = true
 		return nil
 	}

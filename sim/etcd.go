@@ -71,7 +71,7 @@ func (h *Host) restoreEtcd(info storage.Restored) error {
 	}
 	h.rep.AttachEtcd(store)
 	if fresh {
-		h.etcd.commit(store, store.TakeMark())
+		h.etcd.commit(store, store.ForceTake())
 		h.etcd.sync()
 	}
 	return nil
@@ -116,7 +116,7 @@ type hostView struct {
 // syncEtcd makes the key space durable. This must happen before a snapshot is written.
 func (h *Host) syncEtcd() {
 	if store := h.rep.Etcd(); store != nil {
-		h.etcd.commit(store, store.TakeMark())
+		h.etcd.commit(store, store.ForceTake())
 		h.etcd.sync()
 	}
 }
@@ -148,7 +148,7 @@ func (h *Host) loadEtcd(from proto.ServerID, s *snapshot, r *bufio.Reader, l *re
 // advance sets the zxid of a key space that is not in use yet, and makes it durable.
 func (s *etcdSpace) advance(store *mvcc.Store, z proto.Zxid) {
 	store.Advance(z)
-	s.commit(store, store.TakeMark())
+	s.commit(store, store.ForceTake())
 	s.sync()
 }
 

@@ -31,7 +31,7 @@ func (w *World) injectFault(f *Fault, long bool) {
 		}
 	case CrashLeader:
 		w.crashForAWhile(w.leader(d), d.chance(2), until)
-	case CrashBeginners:
+	case CrashAfterRoleChange:
 		w.crashNewRolesUntil = w.now + 2*until
 	case PauseProcess:
 		w.pauseOrSuspend(h, d.chance(2), until)
@@ -128,8 +128,8 @@ func (w *World) pauseOrSuspend(h *Host, process bool, until Time) {
 	})
 }
 
-// crashNewRole crashes a server that has just changed its role, if the fault CrashBeginners is
-// active.
+// crashNewRole crashes a server that has just changed its role, if the fault CrashAfterRoleChange
+// is active.
 func (w *World) crashNewRole(h *Host) {
 	if w.now >= w.crashNewRolesUntil || h.role != proto.Leading && !w.chance(4) {
 		return

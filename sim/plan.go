@@ -38,10 +38,10 @@ const (
 	PowerFailure      // of one machine
 	CrashAll
 	CrashLeader
-	CrashBeginners // for some time, servers crash after they have changed their role
-	PauseProcess   // or suspend the machine
-	Isolation      // of one server, perhaps in one direction
-	Cut            // between two servers, perhaps in one direction
+	CrashAfterRoleChange // for some time, servers crash after they have changed their role
+	PauseProcess         // or suspend the machine
+	Isolation            // of one server, perhaps in one direction
+	Cut                  // between two servers, perhaps in one direction
 	SlowLink
 	BrokenConnection
 	LostDisk
@@ -146,7 +146,7 @@ func randomWeights(d random) (weights [Reconfiguration]int, total int) {
 			continue
 		}
 		weights[k] = 1 + d.intn(4)
-		if Kind(k) == CrashAll || Kind(k) == CrashBeginners {
+		if Kind(k) == CrashAll || Kind(k) == CrashAfterRoleChange {
 			weights[k] = 1
 		}
 		total += weights[k]

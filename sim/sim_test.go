@@ -40,7 +40,7 @@ func TestSeeds(t *testing.T) {
 			seeds = 100
 		}
 	}
-	h := Hunt{From: *fromFlag, To: *fromFlag + seeds - 1, Workers: runtime.GOMAXPROCS(0)}
+	h := SeedRunner{From: *fromFlag, To: *fromFlag + seeds - 1, Workers: runtime.GOMAXPROCS(0)}
 	total := h.Run()
 	t.Log(total, total.Counts)
 	if total.Failed != 0 {

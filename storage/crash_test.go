@@ -49,7 +49,7 @@ func (w *workload) step() error {
 			return nil
 		}
 		w.least = to
-		if err := w.s.Truncate(to); err != nil && !errors.Is(err, ErrNoPoint) {
+		if err := w.s.Truncate(to); err != nil && !errors.Is(err, ErrCannotTruncate) {
 			return err
 		} else if err == nil {
 			w.acked, w.atMost = to, to

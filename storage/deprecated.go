@@ -11,3 +11,8 @@ func (s *Store) Replacing(z proto.Zxid) error { return s.BeginReplace(z) }
 //
 // Deprecated: use [Store.EndReplace].
 func (s *Store) SetAside(z proto.Zxid) error { return s.EndReplace(z) }
+
+// ErrNoPoint is the former name of [ErrCannotTruncate].
+//
+// Deprecated: use [ErrCannotTruncate].
+var ErrNoPoint = ErrCannotTruncate

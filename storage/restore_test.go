@@ -278,7 +278,7 @@ func TestTruncate(t *testing.T) {
 			writeHistory(t, opt, c.snaps, c.logs, c.last)
 			s, _, _, before := restore(t, opt)
 			err := s.Truncate(c.to)
-			if errors.Is(err, ErrNoPoint) != c.missing || err != nil && !c.missing {
+			if errors.Is(err, ErrCannotTruncate) != c.missing || err != nil && !c.missing {
 				t.Fatal(err)
 			}
 			check := func(prefix string, want z) {

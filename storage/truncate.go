@@ -8,9 +8,9 @@ import (
 	"zebu/proto"
 )
 
-// ErrNoPoint is returned by [Store.Truncate] if the history on disk cannot be truncated at the
-// requested zxid. Nothing has been changed.
-var ErrNoPoint = errors.New("the history on disk cannot be truncated there")
+// ErrCannotTruncate is returned by [Store.Truncate] if the history on disk cannot be truncated at
+// the requested zxid. Nothing has been changed.
+var ErrCannotTruncate = errors.New("the history on disk cannot be truncated there")
 
 // truncation describes what a truncation changes.
 type truncation struct {
@@ -25,8 +25,8 @@ type truncation struct {
 //
 // It also removes the snapshots that contain later transactions, because Restore would load them. A
 // valid snapshot at or before z must remain, and logs without a gap from there up to z. Otherwise
-// Truncate changes nothing and returns [ErrNoPoint]. The log continues after z in a new file. The
-// caller must also restore the tree in memory again.
+// Truncate changes nothing and returns [ErrCannotTruncate]. The log continues after z in a new
+// file. The caller must also restore the tree in memory again.
 //
 // After any other error the log accepts no more transactions. If the server crashes during
 // Truncate, the history ends somewhere between z and its previous end. The leader then truncates it
@@ -40,7 +40,7 @@ func (s *Store) Truncate(z proto.Zxid) error {
 	defer s.snapMu.Unlock()
 	c, err := s.planTruncation(z)
 	if reason, damaged := CorruptionReason(err); damaged { // in a file that Restore does not read
-		err = fmt.Errorf("%s: %w", reason, ErrNoPoint)
+		err = fmt.Errorf("%s: %w", reason, ErrCannotTruncate)
 	}
 	if err == nil {
 		if err = s.log.finish(); err == nil {
@@ -78,7 +78,7 @@ func (s *Store) planTruncation(z proto.Zxid) (truncation, error) {
 		return c, err
 	}
 	if !ok && !s.opt.TrustEmpty {
-		return c, fmt.Errorf("no valid snapshot at or before it: %w", ErrNoPoint)
+		return c, fmt.Errorf("no valid snapshot at or before it: %w", ErrCannotTruncate)
 	}
 	logs, err := list(s.opt.FS, s.logDir, logPrefix)
 	if err != nil {
@@ -115,7 +115,7 @@ func (s *Store) planTruncation(z proto.Zxid) (truncation, error) {
 	// A leader that has not proposed anything yet is at <epoch, 0>. That is the end of the previous
 	// epoch.
 	if last != z && (z.Counter() != 0 || last > z) {
-		return c, fmt.Errorf("the last transaction at or before it is %v: %w", last, ErrNoPoint)
+		return c, fmt.Errorf("the last transaction at or before it is %v: %w", last, ErrCannotTruncate)
 	}
 	return c, nil
 }

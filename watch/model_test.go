@@ -195,8 +195,8 @@ func TestRegistryAgainstModel(t *testing.T) {
 					modelAdd(m.child, path, c, mode&^Recursive)
 				case op < 85:
 					ev := proto.EventType(1 + rng.IntN(4))
-					if got, want := r.Fire(nil, ev, path), m.trigger(ev, path); !slices.Equal(got, want) {
-						t.Fatalf("step %d: Fire(%d, %.20q) = %v, want %v", step, ev, path, got, want)
+					if got, want := r.Trigger(nil, ev, path), m.trigger(ev, path); !slices.Equal(got, want) {
+						t.Fatalf("step %d: Trigger(%d, %.20q) = %v, want %v", step, ev, path, got, want)
 					}
 				case op < 98:
 					if got, want := r.Remove(c, path, kind), m.remove(c, path, kind); got != want {

@@ -30,7 +30,8 @@ type Registry struct {
 	data, child table
 	// seed prevents clients from choosing paths whose hashes collide. No result depends on it.
 	seed maphash.Seed
-	// lastEvent holds, for each connection, the number of the last call of Fire that returned it.
+	// lastEvent holds, for each connection, the number of the last call of Trigger that returned
+	// it.
 	lastEvent   []uint32
 	eventNumber uint32
 }
@@ -64,7 +65,7 @@ func (r *Registry) Add(path string, c ConnID, mode Mode) {
 	r.AddChild(path, c, mode)
 }
 
-// Fire appends to dst the connections that must receive the event (ev, path), each only once. It
+// Trigger appends to dst the connections that must receive the event (ev, path), each only once. It
 // removes the Standard watches that the event triggers.
 //
 // NodeCreated and NodeDataChanged trigger data watches, NodeChildrenChanged triggers child watches,
@@ -75,8 +76,8 @@ func (r *Registry) Add(path string, c ConnID, mode Mode) {
 // then the child watches. Watches on the same path are in the order of their registration.
 //
 // A creation or deletion is also a NodeChildrenChanged event of the parent, for which the caller
-// must call Fire again.
-func (r *Registry) Fire(dst []ConnID, ev proto.EventType, path string) []ConnID {
+// must call Trigger again.
+func (r *Registry) Trigger(dst []ConnID, ev proto.EventType, path string) []ConnID {
 	data := ev != proto.EventNodeChildrenChanged && r.data.watchCount > 0
 	child := (ev == proto.EventNodeChildrenChanged || ev == proto.EventNodeDeleted) && r.child.watchCount > 0
 	if !data && !child {
@@ -101,7 +102,7 @@ func (r *Registry) Fire(dst []ConnID, ev proto.EventType, path string) []ConnID 
 	return dst
 }
 
-// nextEvent starts a new call of Fire, in which no connection has been notified yet.
+// nextEvent starts a new call of Trigger, in which no connection has been notified yet.
 func (r *Registry) nextEvent() {
 	if r.eventNumber++; r.eventNumber == 0 {
 		clear(r.lastEvent)
@@ -109,7 +110,7 @@ func (r *Registry) nextEvent() {
 	}
 }
 
-// notify appends c to dst unless this call of Fire has already done so.
+// notify appends c to dst unless this call of Trigger has already done so.
 func (r *Registry) notify(dst []ConnID, c ConnID) []ConnID {
 	for int(c) >= len(r.lastEvent) {
 		r.lastEvent = append(r.lastEvent, 0)

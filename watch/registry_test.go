@@ -71,8 +71,8 @@ func TestFire(t *testing.T) {
 			r := New()
 			tt.add(r)
 			for _, f := range tt.fires {
-				if got := r.Fire(nil, f.ev, f.path); !slices.Equal(got, f.want) {
-					t.Errorf("Fire(%d, %q) = %v, want %v", f.ev, f.path, got, f.want)
+				if got := r.Trigger(nil, f.ev, f.path); !slices.Equal(got, f.want) {
+					t.Errorf("Trigger(%d, %q) = %v, want %v", f.ev, f.path, got, f.want)
 				}
 			}
 		})
@@ -97,15 +97,15 @@ func TestAddCopiesPath(t *testing.T) {
 }
 
 // TestEventNumberWraps checks that an event reaches a connection whose last event was 2^32 calls of
-// Fire ago.
+// Trigger ago.
 func TestEventNumberWraps(t *testing.T) {
 	r := New()
 	r.AddData("/a", 1, Persistent)
 	for range 3 {
 		r.lastEvent = []uint32{0, 1}
 		r.eventNumber = ^uint32(0)
-		if got := r.Fire(nil, proto.EventNodeDataChanged, "/a"); len(got) != 1 {
-			t.Fatalf("Fire = %v", got)
+		if got := r.Trigger(nil, proto.EventNodeDataChanged, "/a"); len(got) != 1 {
+			t.Fatalf("Trigger = %v", got)
 		}
 	}
 }
@@ -117,7 +117,7 @@ func TestArenaIsBounded(t *testing.T) {
 	for i := range 200000 {
 		r.AddData(fmt.Sprintf("/some/parent/that/is/long/%d", i), ConnID(i%10), Standard)
 		if i%100 != 0 {
-			r.Fire(nil, proto.EventNodeDeleted, fmt.Sprintf("/some/parent/that/is/long/%d", i))
+			r.Trigger(nil, proto.EventNodeDeleted, fmt.Sprintf("/some/parent/that/is/long/%d", i))
 		}
 	}
 	total, live := 0, 0
@@ -132,7 +132,7 @@ func TestArenaIsBounded(t *testing.T) {
 		t.Errorf("stats %+v", got)
 	}
 	for i := 0; i < 200000; i += 100 {
-		if got := r.Fire(nil, proto.EventNodeDeleted, fmt.Sprintf("/some/parent/that/is/long/%d", i)); len(got) != 1 {
+		if got := r.Trigger(nil, proto.EventNodeDeleted, fmt.Sprintf("/some/parent/that/is/long/%d", i)); len(got) != 1 {
 			t.Fatalf("path %d: %v", i, got)
 		}
 	}
@@ -199,7 +199,7 @@ func TestFireWithoutWatchersAllocatesNothing(t *testing.T) {
 		r.AddData(longPath(i), 1, Standard)
 	}
 	dst := make([]ConnID, 0, 4)
-	if n := testing.AllocsPerRun(100, func() { dst = r.Fire(dst[:0], proto.EventNodeDataChanged, "/services/none") }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { dst = r.Trigger(dst[:0], proto.EventNodeDataChanged, "/services/none") }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
@@ -210,7 +210,7 @@ func BenchmarkFireMiss(b *testing.B) {
 	var dst []ConnID
 	path := "/services/payments/node-none"
 	for b.Loop() {
-		dst = r.Fire(dst[:0], proto.EventNodeDataChanged, path)
+		dst = r.Trigger(dst[:0], proto.EventNodeDataChanged, path)
 	}
 }
 
@@ -218,7 +218,7 @@ func BenchmarkFireNoWatches(b *testing.B) {
 	r := New()
 	var dst []ConnID
 	for b.Loop() {
-		dst = r.Fire(dst[:0], proto.EventNodeDataChanged, "/services/payments/node")
+		dst = r.Trigger(dst[:0], proto.EventNodeDataChanged, "/services/payments/node")
 	}
 }
 
@@ -235,7 +235,7 @@ func BenchmarkAddFire(b *testing.B) {
 	for b.Loop() {
 		path := paths[i%len(paths)]
 		r.AddData(path, ConnID(i%10000), Standard)
-		dst = r.Fire(dst[:0], proto.EventNodeDataChanged, path)
+		dst = r.Trigger(dst[:0], proto.EventNodeDataChanged, path)
 		i++
 	}
 }
@@ -248,7 +248,7 @@ func BenchmarkFanOut(b *testing.B) {
 	}
 	var dst []ConnID
 	for b.Loop() {
-		dst = r.Fire(dst[:0], proto.EventNodeDataChanged, "/a")
+		dst = r.Trigger(dst[:0], proto.EventNodeDataChanged, "/a")
 	}
 }
 

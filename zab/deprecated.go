@@ -41,3 +41,18 @@ func (l *Leader) OracleSays(grants bool) { l.SetOracleAnswer(grants) }
 //
 // Deprecated: use [ErrVoterLooking].
 var ErrDisloyal = ErrVoterLooking
+
+// Census is the former name of [LearnerCounts].
+//
+// Deprecated: use [LearnerCounts].
+type Census = LearnerCounts
+
+// Census is the former name of [Leader.LearnerCounts].
+//
+// Deprecated: use [Leader.LearnerCounts].
+func (l *Leader) Census() LearnerCounts { return l.LearnerCounts() }
+
+// Census is the former name of [ObserverMaster.LearnerCounts].
+//
+// Deprecated: use [ObserverMaster.LearnerCounts].
+func (m *ObserverMaster) Census() LearnerCounts { return m.LearnerCounts() }

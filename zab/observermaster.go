@@ -84,9 +84,9 @@ func NewObserverMaster(o ObserverMasterOptions, now proto.Millis) *ObserverMaste
 // SetConfig sets the committed configuration.
 func (m *ObserverMaster) SetConfig(c *quorum.Config) { m.o.Config = c }
 
-// Census counts the observers.
-func (m *ObserverMaster) Census() Census {
-	c := Census{Learners: len(m.peers)}
+// LearnerCounts counts the observers.
+func (m *ObserverMaster) LearnerCounts() LearnerCounts {
+	c := LearnerCounts{Learners: len(m.peers)}
 	for _, p := range m.peers {
 		if p.synced {
 			c.SyncedObservers++
@@ -255,7 +255,7 @@ func (m *ObserverMaster) LogAnswer(q LogQuery, a LogAnswer) {
 	sendLoggedHistory(m, o, a)
 }
 
-func (m *ObserverMaster) admitSync(o *peer, plan syncPlan) bool {
+func (m *ObserverMaster) acquireSync(o *peer, plan syncPlan) bool {
 	if m.peers.canSync(plan, m.o.MaxSnapSyncs, m.o.MaxDiffSyncs) {
 		return true
 	}

@@ -32,8 +32,8 @@ func (l *Learner) Stage() Stage {
 	return Synchronization
 }
 
-// Census counts the learners of a leader or observer master, and their pending syncs.
-type Census struct {
+// LearnerCounts counts the learners of a leader or observer master, and their pending syncs.
+type LearnerCounts struct {
 	Learners           int // connected
 	SyncedFollowers    int // followers that have the history of the epoch
 	NonVotingFollowers int // those that are not participants of the committed configuration
@@ -41,9 +41,9 @@ type Census struct {
 	PendingSyncs       int // sync requests that wait for a commit
 }
 
-// Census counts the leader's learners.
-func (l *Leader) Census() Census {
-	c := Census{Learners: len(l.peers), PendingSyncs: len(l.syncs)}
+// LearnerCounts counts the leader's learners.
+func (l *Leader) LearnerCounts() LearnerCounts {
+	c := LearnerCounts{Learners: len(l.peers), PendingSyncs: len(l.syncs)}
 	for _, p := range l.peers {
 		switch {
 		case !p.synced:

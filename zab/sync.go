@@ -122,8 +122,8 @@ func (o *localHistory) planFromCommitLog(last, newest proto.Zxid) syncPlan {
 type historySource interface {
 	localHistory() localHistory
 	output() *Ready
-	// admitSync reports whether the learner may synchronise now. If not, it closes the link.
-	admitSync(p *peer, plan syncPlan) bool
+	// acquireSync reports whether the learner may synchronise now. If not, it closes the link.
+	acquireSync(p *peer, plan syncPlan) bool
 	// sendThroughNewLeader sends the transactions after a zxid, and then NEWLEADER.
 	sendThroughNewLeader(p *peer, after proto.Zxid)
 }
@@ -144,7 +144,7 @@ func syncLearner(s historySource, p *peer) {
 // sendHistory queues everything up to NEWLEADER. When the learner has executed the plan, it has
 // the history up to after.
 func sendHistory(s historySource, p *peer, plan syncPlan, after proto.Zxid) {
-	if !s.admitSync(p, plan) {
+	if !s.acquireSync(p, plan) {
 		return
 	}
 	out := s.output()
@@ -166,7 +166,7 @@ func sendLoggedHistory(s historySource, p *peer, a LogAnswer) {
 		sendHistory(s, p, plan, 0)
 		return
 	}
-	if !s.admitSync(p, plan) {
+	if !s.acquireSync(p, plan) {
 		return
 	}
 	out := s.output()
@@ -214,9 +214,9 @@ func (l *Leader) sendThroughNewLeader(p *peer, after proto.Zxid) {
 	l.send(p.id, proto.PacketNewLeader, l.epochStart(), []byte(l.lastSeen.String()))
 }
 
-// admitSync reports whether the learner may synchronise now. Participants always may. An
+// acquireSync reports whether the learner may synchronise now. Participants always may. An
 // observer's link is closed if too many learners are synchronising.
-func (l *Leader) admitSync(p *peer, plan syncPlan) bool {
+func (l *Leader) acquireSync(p *peer, plan syncPlan) bool {
 	if !p.observer || l.peers.canSync(plan, l.o.MaxSnapSyncs, l.o.MaxDiffSyncs) {
 		return true
 	}

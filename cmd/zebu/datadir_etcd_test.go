@@ -35,7 +35,7 @@ func etcdSnapshot(t *testing.T, keys int) string {
 			t.Fatal(r.Err, err)
 		}
 	}
-	memory.Commit(s.TakeMark())
+	memory.Commit(s.ForceTake())
 	var b bytes.Buffer
 	err = etcdfile.Send(memory.View(), t.TempDir(), nil, func(file io.Reader, _ int64) error {
 		_, err := b.ReadFrom(file)

@@ -87,7 +87,7 @@ func (f *simFlags) run(cmd *cobra.Command) error {
 		}
 		return f.runOne(cmd.OutOrStdout(), p)
 	}
-	h := sim.Hunt{From: 1, Workers: f.workers}
+	h := sim.SeedRunner{From: 1, Workers: f.workers}
 	var err error
 	switch {
 	case f.seeds != "":
@@ -186,7 +186,7 @@ func countsText(counts map[string]int) string {
 }
 
 // search runs many seeds and shows the progress.
-func (f *simFlags) search(out io.Writer, shown *progress, h *sim.Hunt) error {
+func (f *simFlags) search(out io.Writer, shown *progress, h *sim.SeedRunner) error {
 	fmt.Fprintf(out, "seeds from %d on, %d at a time; %s\n", h.From, h.Workers, buildCommit())
 	h.Progress = func(t *sim.Totals) { shown.show(func() string { return searchProgress(h, t) }) }
 	t := h.Run()
@@ -202,7 +202,7 @@ func (f *simFlags) search(out io.Writer, shown *progress, h *sim.Hunt) error {
 }
 
 // searchProgress returns how many seeds are done, and how many seeds or how much time is left.
-func searchProgress(h *sim.Hunt, t *sim.Totals) string {
+func searchProgress(h *sim.SeedRunner, t *sim.Totals) string {
 	text := strconv.Itoa(t.Seeds)
 	if h.To != 0 {
 		text += fmt.Sprintf(" of %d", h.To-h.From+1)

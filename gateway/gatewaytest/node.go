@@ -318,7 +318,7 @@ func (n *Node) Renew(ctx context.Context, id mvcc.LeaseID) (int64, error) {
 		if err == nil {
 			ttl, outcome = n.lessor.Renew(n.now(), id)
 		}
-		if err == nil && outcome == mvcc.Unchecked {
+		if err == nil && outcome == mvcc.HasCheckpoint {
 			_, err = n.apply(mvcc.NewRecord(&pb.LeaseCheckpointRequest{Checkpoints: []*pb.LeaseCheckpoint{{ID: int64(id)}}}))
 		}
 		changed := n.changed
@@ -329,7 +329,7 @@ func (n *Node) Renew(ctx context.Context, id mvcc.LeaseID) (int64, error) {
 		case outcome == mvcc.Renewed || outcome == mvcc.Missing:
 			n.notify()
 			return ttl, nil
-		case outcome == mvcc.Unchecked:
+		case outcome == mvcc.HasCheckpoint:
 			continue
 		}
 		select {

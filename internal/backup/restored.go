@@ -98,7 +98,7 @@ func (r *Restored) Nodes(yield func(string, []byte, int64, *proto.StatPersisted)
 // WriteEtcd fills an empty storage with the key space. All earlier revisions are compacted. The
 // server deletes their records when it runs.
 func (r *Restored) WriteEtcd(commit func(*mvcc.Batch) error) error {
-	filler := mvcc.NewFiller(commit)
+	filler := mvcc.NewImporter(commit)
 	if err := r.keys.contents(filler); err != nil {
 		return err
 	}

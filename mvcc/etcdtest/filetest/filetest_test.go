@@ -85,7 +85,7 @@ func (s *keySpace) do(m mvcc.Message) mvcc.Message {
 }
 
 func (s *keySpace) save() {
-	if b := s.store.TakeMark(); b != nil {
+	if b := s.store.ForceTake(); b != nil {
 		s.memory.Commit(b)
 		s.store.Stored(b)
 	}

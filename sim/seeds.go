@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Hunt runs simulations with consecutive seeds, in parallel, until one fails.
-type Hunt struct {
+// SeedRunner runs simulations with consecutive seeds, in parallel, until one fails.
+type SeedRunner struct {
 	From, To uint64    // the first and last seed; To is 0 for no limit
 	Until    time.Time // when to stop, unless zero
 	Workers  int
@@ -60,7 +60,7 @@ func (t *Totals) String() string {
 }
 
 // Run runs the simulations.
-func (h *Hunt) Run() *Totals {
+func (h *SeedRunner) Run() *Totals {
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // runs are short and keep little memory
 	t := &Totals{Counts: map[string]int{}}
 	start, next := time.Now(), h.From
