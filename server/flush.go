@@ -63,3 +63,34 @@ func flushQueued(conns []*conn) {
 		c.flushOrDefer()
 	}
 }
+
+// maxIdleFlushers limits the goroutines that wait for [Server.flushInBackground].
+const maxIdleFlushers = 32
+
+// flushInBackground flushes a connection with TLS, whose writes can block. It reuses goroutines,
+// because growing the stack of a new one costs almost as much as the encryption.
+func (s *Server) flushInBackground(c *conn) {
+	select {
+	case s.flushRequests <- c:
+	default:
+		s.tasks.Go(func() {
+			for next := c; next != nil; next = s.awaitFlushRequest() {
+				next.flush()
+			}
+		})
+	}
+}
+
+// awaitFlushRequest returns nil if enough goroutines wait already, or if the server stops.
+func (s *Server) awaitFlushRequest() *conn {
+	defer s.idleFlushers.Add(-1)
+	if s.idleFlushers.Add(1) > maxIdleFlushers {
+		return nil
+	}
+	select {
+	case c := <-s.flushRequests:
+		return c
+	case <-s.stopped:
+		return nil
+	}
+}

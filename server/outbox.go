@@ -152,7 +152,7 @@ func (c *conn) flush() { c.write(false) }
 // at once. Another goroutine writes the rest.
 func (c *conn) flushOrDefer() {
 	if c.sock == nil {
-		c.s.tasks.Go(c.flush)
+		c.s.flushInBackground(c)
 		return
 	}
 	c.write(true)

@@ -121,6 +121,9 @@ type Server struct {
 	snapshotMu sync.Mutex // held while a snapshot is written
 	ending     atomic.Bool
 	stopped    chan struct{}
+
+	flushRequests chan *conn // see flushInBackground
+	idleFlushers  atomic.Int32
 }
 
 // PortError reports that the client port or the election port could not be opened.
@@ -136,7 +139,8 @@ func (e *PortError) Unwrap() error { return e.Err }
 func New(opt Options) (*Server, error) {
 	s := &Server{
 		cfg: opt.Config, log: opt.Log, metrics: opt.Metrics, start: time.Now(), conns: map[*conn]struct{}{}, past: newPacketStats(),
-		auth: newAuthenticator(&opt.Config.Auth), enforce: enforcesAuth(&opt.Config.Auth), stopped: make(chan struct{}),
+		auth: newAuthenticator(&opt.Config.Auth), enforce: enforcesAuth(&opt.Config.Auth),
+		stopped: make(chan struct{}), flushRequests: make(chan *conn),
 		addrs: newAddressLimit(opt.Config.Limits), closeTimeout: 5 * time.Second,
 	}
 	s.plain, s.secure = newPorts(s)
