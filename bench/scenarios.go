@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ type phase struct {
 	name   string
 	mix    string
 	single bool // one connection, one request at a time
+	depth  int  // requests in flight on each connection; 0 for the default
 }
 
 // phases has the loads in the order in which they run. The deletes remove the nodes of the creates.
@@ -132,7 +134,7 @@ func mustMix(s string) Mix {
 
 // phase runs a load once and adds the result to those of earlier rounds.
 func (c *comparison) phase(ctx context.Context, r *loadServer, p phase, round int) error {
-	run, t := Run{Depth: depth, Duration: c.size.phase}, r.many
+	run, t := Run{Depth: cmp.Or(p.depth, depth), Duration: c.size.phase}, r.many
 	switch {
 	case p.single:
 		run.Depth, t = 1, r.one

@@ -16,7 +16,9 @@ import (
 // tlsLimit is the time limit for the whole comparison.
 const tlsLimit = 10 * time.Minute
 
-var tlsPhases = []phase{{name: "get", mix: "get"}, {name: "set", mix: "set"}}
+var tlsPhases = []phase{
+	{name: "get", mix: "get"}, {name: "set", mix: "set"}, {name: "set 64", mix: "set", depth: 64},
+}
 
 func tlsCommand() *cobra.Command {
 	var f compareFlags
@@ -49,7 +51,8 @@ func (f *compareFlags) compareTLS(cmd *cobra.Command) error {
 	}
 	defer os.RemoveAll(c.dir)
 	c.progress = cmd.ErrOrStderr()
-	c.size.phase /= 2
+	// The speed of a shared machine varies. With many short rounds, that affects both servers alike.
+	c.size.phase, c.size.rounds = c.size.phase/4, c.size.rounds*4
 	setup, err := newTLSSetup(c.dir)
 	if err != nil {
 		return err
@@ -128,6 +131,9 @@ var tlsRows = []row{
 	{"set, throughput", "/s", ratioAtLeast, 4, ofLoad("set", (*Result).Rate)},
 	{"set, CPU per operation", "us", ratioAtMost, .25, ofLoad("set", serverCPU)},
 	{"set, p99", "ms", none, 0, ofLoad("set", p99)},
+	{"set with 64 in flight each, throughput", "/s", ratioAtLeast, 4, ofLoad("set 64", (*Result).Rate)},
+	{"set with 64 in flight each, CPU per operation", "us", ratioAtMost, .25, ofLoad("set 64", serverCPU)},
+	{"set with 64 in flight each, p99", "ms", none, 0, ofLoad("set 64", p99)},
 	{"handshakes with a new session", "/s", none, 0, ofValue("sessions per second")},
 	{"CPU of the three servers for each", "us", none, 0, ofValue("CPU per session")},
 	{"all clients served after the leader was killed", "s", ratioAtMost, .5,
