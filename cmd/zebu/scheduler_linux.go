@@ -10,24 +10,25 @@ import (
 )
 
 const (
-	minProcs   = 4
-	timerSlack = 500 * time.Microsecond
+	schedulerSlots = 8
+	timerSlack     = 500 * time.Microsecond
 )
 
 // tuneScheduler adapts Go's scheduler to a machine with two or three processors. GOMAXPROCS in the
 // environment turns that off.
 //
 // A goroutine that syncs the log or writes a snapshot keeps its slot in the scheduler, and so does
-// the garbage collector. Additional slots let requests run meanwhile.
+// the garbage collector. Badger merges tables with five or more goroutines. Additional slots let
+// requests run meanwhile.
 //
 // While a goroutine is in a system call, a thread of the runtime wakes up every 20 µs. That takes
 // about a seventh of the processor time of writes. The timer slack lets it sleep longer. In return,
 // all timers can be that much late.
 func tuneScheduler() {
-	if n := runtime.NumCPU(); n < 2 || n >= minProcs || os.Getenv("GOMAXPROCS") != "" {
+	if n := runtime.NumCPU(); n < 2 || n > 3 || os.Getenv("GOMAXPROCS") != "" {
 		return
 	}
-	runtime.GOMAXPROCS(minProcs)
+	runtime.GOMAXPROCS(schedulerSlots)
 	// This fails in a binary with cgo, which then is only slower.
 	_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0)
 }
