@@ -220,6 +220,12 @@ func (x *roundTrip) end(how string) {
 	x.server.Kill()
 	if strings.HasPrefix(how, "torn") {
 		x.ok(tearLastRecord(x.files("log.*"), how == "torn-zeros"))
+		// The last write may have started a snapshot. An interrupted write cannot do that.
+		for _, name := range x.files("snapshot.*") {
+			if logZxid(name) >= int64(x.admin.LastZxid) {
+				x.ok(os.Remove(name))
+			}
+		}
 	}
 }
 
