@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,10 +40,6 @@ type roleState struct {
 	servesObservers   bool           // this follower serves observers
 }
 
-// linkEvents is the number of events from quorum links that can wait for the loop. Beyond that, the
-// readers of the links wait.
-const linkEvents = 256
-
 // ensemble is the part of the loop that only a member of an ensemble has. It drives the
 // [replica.Member]: it writes to disk and sends to other servers what the member returns from
 // Ready. Only the loop uses its fields.
@@ -55,18 +52,18 @@ type ensemble struct {
 	mesh     *transport.Mesh
 	self     *quorum.Member // from the last configuration that contained this server
 
-	role     proto.PeerState // there are no links while it is Looking
-	listener *transport.Listener
-	masters  masterSelector
-	dialing  context.CancelFunc // cancels the connection to the leader
-	links    map[proto.ServerID]*transport.Link
-	peers    map[*transport.Link]proto.ServerID
-	events   chan transport.LinkEvent
-	dialed   chan dialResult
-	loaded   chan loadedSnapshot
-	answers  chan logAnswer
-	views    []snapshotView    // for SNAP messages that are about to be sent
-	shared   []*sharedKeySpace // opened in the current role
+	role      proto.PeerState // there are no links while it is Looking
+	listener  *transport.Listener
+	masters   masterSelector
+	dialing   context.CancelFunc // cancels the connection to the leader
+	links     map[proto.ServerID]*transport.Link
+	peers     map[*transport.Link]proto.ServerID
+	fromLinks *linkInbox
+	dialed    chan dialResult
+	loaded    chan loadedSnapshot
+	answers   chan logAnswer
+	views     []snapshotView    // for SNAP messages that are about to be sent
+	shared    []*sharedKeySpace // opened in the current role
 	// staged is the etcd key space that was received with a leader's snapshot. It is installed
 	// together with the snapshot.
 	staged *keySpace
@@ -135,9 +132,10 @@ func newEnsemble(l *loop, disk replica.Disk) (*ensemble, error) {
 	e := &ensemble{
 		l: l, s: s, security: security, self: self, files: files, role: proto.Looking,
 		links: map[proto.ServerID]*transport.Link{}, peers: map[*transport.Link]proto.ServerID{},
-		events: make(chan transport.LinkEvent, linkEvents), dialed: make(chan dialResult), loaded: make(chan loadedSnapshot), answers: make(chan logAnswer),
+		dialed: make(chan dialResult), loaded: make(chan loadedSnapshot), answers: make(chan logAnswer),
 		timer: time.NewTimer(time.Hour), outbox: map[proto.ServerID][]proto.QuorumPacket{}, stats: newMemberStats(s.metrics, q.ServerID),
 	}
+	e.fromLinks = newLinkInbox(l.in.wake, e.handleInline)
 	e.m = replica.NewMember(replica.MemberOptions{
 		ID: q.ServerID, Committed: &q.Config, LastSeen: lastSeen, Reconfig: q.Reconfig, LogSync: q.SnapshotSizeFactor >= 0,
 		ReadOnly: s.cfg.ReadOnlyMode, SnapSync: q.ForceSnapshotSync, Oracle: q.OraclePath != "", Rules: rules(q),
@@ -185,13 +183,13 @@ func (e *ensemble) stop() {
 	drained := make(chan struct{})
 	// The goroutines end only after the loop below has received what they send.
 	go func() {
-		e.closing.Wait()
 		e.ports.Wait()
+		e.closing.Wait()
 		close(drained)
 	}()
 	for {
 		select {
-		case <-e.events:
+		case <-e.fromLinks.events:
 		case d := <-e.dialed:
 			if d.link != nil {
 				e.close(d.link, errStopping)
@@ -213,72 +211,70 @@ func (e *ensemble) run(ctx context.Context, tick <-chan time.Time) error {
 		drained = l.s.etcd.queue.drained
 	}
 	for {
-		events := e.events
-		if l.log.full() || l.s.etcd.isBacklogFull() {
-			events = nil // the leader sends faster than the disk can write
+		events, votes := e.fromLinks.events, e.mesh.Wake()
+		if e.diskIsBehind() {
+			events = nil
 		}
-		var job *logJob
-		ticked := false
-		var event *transport.LinkEvent
-		var later func() error
+		input := func() error { return nil }
+		var stopped bool
+		var fatal error
+		e.fromLinks.release()
 		select {
 		case <-ctx.Done():
-			return l.drain()
+			stopped = true
+		case fatal = <-l.s.fatal:
 		case <-l.in.wake:
-			// Under load, other connections have requests too. Let them add these, so that one turn
-			// handles all of them.
+			// Under load, other connections have requests too. Let them add these, so that one
+			// iteration handles all of them.
 			runtime.Gosched()
-		case j := <-l.fromLog:
-			job = &j
-		case f := <-l.calls:
-			later = f
+		case job := <-l.fromLog:
+			input = func() error { return e.handleLogJob(&job) }
+		case input = <-l.calls:
 		case <-tick:
-			ticked = true
+			input = func() error { l.tick(e.expireSessions, e.m.Reap); return nil }
 		case <-e.timer.C:
-			e.wakeAt = 0
-		case <-e.mesh.Wake():
+			input = func() error { e.wakeAt = 0; return nil }
+		case <-votes:
 		case <-drained: // events must be checked again
 		case ev := <-events:
-			event = &ev
+			input = func() error { e.fromLinks.drain(&ev, e.linkEvent); return nil }
 		case d := <-e.dialed:
-			later = func() error { e.handleDial(d); return nil }
+			input = func() error { e.handleDial(d); return nil }
 		case ld := <-e.loaded:
-			later = func() error { e.snapshotLoaded(ld); return nil }
+			input = func() error { e.snapshotLoaded(ld); return nil }
 		case a := <-e.answers:
-			later = func() error { e.m.LogAnswer(a.query, a.answer); return nil }
-		case err := <-l.s.fatal:
+			input = func() error { e.m.LogAnswer(a.query, a.answer); return nil }
+		}
+		if err := cmp.Or(e.fromLinks.acquire(), fatal); err != nil {
 			return err
 		}
-		l.s.rep.LendBuffer(l.out[:0])
-		e.advance()
-		if err := e.handle(job, event, later, ticked); err != nil {
+		if stopped {
+			return l.drain()
+		}
+		if err := e.handle(input); err != nil {
 			return err
 		}
 	}
 }
 
-// handle handles the input of one iteration of run and everything that results from it.
-func (e *ensemble) handle(job *logJob, event *transport.LinkEvent, later func() error, ticked bool) error {
+// diskIsBehind reports whether packets must wait, because they arrive faster than the disk writes.
+func (e *ensemble) diskIsBehind() bool { return e.l.log.full() || e.s.etcd.isBacklogFull() }
+
+// handleInline runs an iteration in the reader of a link; see [linkInbox].
+func (e *ensemble) handleInline(ev transport.LinkEvent) (bool, error) {
+	if !e.m.Serving() || e.diskIsBehind() {
+		return false, nil
+	}
+	return true, e.handle(func() error { e.linkEvent(&ev); return nil })
+}
+
+// handle is one iteration of the loop. It calls input, and handles everything that results from it.
+func (e *ensemble) handle(input func() error) error {
 	l := e.l
-	if job != nil {
-		if err := e.handleLogJob(job); err != nil {
-			return err
-		}
-	}
-	if event != nil {
-		e.linkEvent(event)
-		for range len(e.events) {
-			ev := <-e.events
-			e.linkEvent(&ev)
-		}
-	}
-	if later != nil {
-		if err := later(); err != nil {
-			return err
-		}
-	}
-	if ticked {
-		l.tick(e.expireSessions, e.m.Reap)
+	l.s.rep.LendBuffer(l.out[:0])
+	e.advance()
+	if err := input(); err != nil {
+		return err
 	}
 	for _, ev := range e.mesh.Events() {
 		e.meshEvent(ev)

@@ -65,7 +65,7 @@ func (e *ensemble) ticks(n int) time.Duration {
 
 func (e *ensemble) linkOptions() transport.LinkOptions {
 	return transport.LinkOptions{
-		Events: e.events, Timeout: e.ticks(e.s.cfg.Quorum.InitLimit),
+		Handler: e.fromLinks, Timeout: e.ticks(e.s.cfg.Quorum.InitLimit),
 		MaxPacket: max(transport.DefaultMaxPacket, 2*e.s.cfg.Limits.MaxBuffer),
 	}
 }
@@ -200,7 +200,10 @@ func (e *ensemble) closeLinks(reason error) {
 	e.staged = nil
 	if l := e.listener; l != nil {
 		e.listener = nil
-		e.ports.Go(l.Close)
+		e.ports.Go(func() {
+			l.StopListening()
+			e.closing.Go(l.Close) // the next role waits for the port, but must not wait for links
+		})
 	}
 }
 
@@ -521,5 +524,6 @@ func (e *ensemble) setConfig(c *quorum.Config) error {
 		return &PortError{sock.ListenError(err, e.serverLine())}
 	}
 	e.mesh = mesh
+	signal(e.l.in.wake) // the loop may be waiting for the old mesh; see linkInbox
 	return nil
 }

@@ -38,8 +38,9 @@ const quickSync = 2 * time.Millisecond
 // it, requests stay in the inbox, and readers wait when that is full.
 const maxBatchBytes = 8 << 20
 
-// loop is the only goroutine that writes to the replica. It plans requests and adds them to log
-// batches. It applies durable batches and answers their requests.
+// loop is the only writer of the replica. It plans requests and adds them to log batches. It
+// applies durable batches and answers their requests. It is one goroutine, except as [linkInbox]
+// describes.
 //
 // This type has the steps that all servers share. [standalone] and [ensemble] call them.
 type loop struct {
@@ -50,6 +51,7 @@ type loop struct {
 	// writer need not wait for the loop.
 	fromLog chan logJob
 	calls   chan func() error
+	ended   chan struct{} // closed when run returns
 
 	out         []byte
 	toFlush     flushLists
@@ -66,7 +68,8 @@ type loop struct {
 
 func newLoop(s *Server) *loop {
 	l := &loop{
-		s: s, in: newInbox(), log: newLogQueue(), fromLog: make(chan logJob, numBatches), calls: make(chan func() error),
+		s: s, in: newInbox(), log: newLogQueue(), fromLog: make(chan logJob, numBatches),
+		calls: make(chan func() error), ended: make(chan struct{}),
 	}
 	l.snapAt, l.bytesSinceSnap = s.nextSnapTrigger(), s.replayBytes
 	return l
@@ -143,6 +146,7 @@ func withHint(err error) error {
 // run lets the standalone server or the member serve, until ctx ends or until an error prevents it
 // from continuing. Nothing is acknowledged after that.
 func (l *loop) run(ctx context.Context, serve func(context.Context) error) error {
+	defer close(l.ended)
 	defer l.log.close()
 	defer l.in.close()
 	l.ticks = newTicks(l.s.cfg.TickTime)
@@ -324,14 +328,18 @@ func (l *loop) drain() error {
 // do calls f in the loop's goroutine and waits for it. It returns false if the loop has ended. If f
 // returns an error, the server stops.
 func (l *loop) do(f func() error) bool {
-	done := make(chan struct{})
+	done, called := make(chan struct{}), false
 	select {
-	case l.calls <- func() error { defer close(done); return f() }:
-		<-done
-		return true
+	case l.calls <- func() error { defer close(done); called = true; return f() }:
 	case <-l.s.stopped:
 		return false
 	}
+	// The loop does not call f if it finds that an earlier iteration has failed.
+	select {
+	case <-done:
+	case <-l.ended:
+	}
+	return called
 }
 
 // maybeSnapshot starts a snapshot if enough transactions have been written since the last one.

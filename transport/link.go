@@ -39,6 +39,15 @@ type LinkOptions struct {
 	// MaxPacket limits the size of a received packet. QueuePackets and QueueBytes limit the send
 	// queue. 0 selects the defaults.
 	MaxPacket, QueuePackets, QueueBytes int
+	// Handler gets the events instead of Events, if it is not nil.
+	Handler LinkHandler
+}
+
+// LinkHandler receives events in the goroutines of the links.
+type LinkHandler interface {
+	// HandleEvent must stop waiting when closed is closed. It must not wait for [Link.Close] or
+	// [Listener.Close], because these wait for it.
+	HandleEvent(e LinkEvent, closed <-chan struct{})
 }
 
 // LinkEvent is an event from a link. Exactly one of Packets, Sent and Err is set.
@@ -169,6 +178,10 @@ func (l *Link) fail(err error) {
 
 func (l *Link) sendEvent(e LinkEvent) {
 	e.Link = l
+	if l.o.Handler != nil {
+		l.o.Handler.HandleEvent(e, l.closed)
+		return
+	}
 	select {
 	case l.o.Events <- e:
 	case <-l.closed:

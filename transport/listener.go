@@ -50,12 +50,17 @@ func Listen(ctx context.Context, o ListenOptions) (*Listener, error) {
 	return l, nil
 }
 
-// Close stops listening, closes all accepted links, and waits for them.
-func (l *Listener) Close() {
+// StopListening closes the port and waits until it is free. Accepted links stay open.
+func (l *Listener) StopListening() {
 	l.mu.Lock()
 	l.closed = true
 	l.mu.Unlock()
 	l.acceptor.close()
+}
+
+// Close stops listening, closes all accepted links, and waits for them.
+func (l *Listener) Close() {
+	l.StopListening()
 	l.mu.Lock()
 	links := make([]*Link, 0, len(l.links))
 	for k := range l.links {
