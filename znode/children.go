@@ -38,7 +38,7 @@ func (l ChildList) Append(dst []byte) []byte {
 		if n == sample {
 			dst = slices.Grow(dst, l.count*min((len(dst)-start)/sample+1, maxEstimate))
 		}
-		c := l.chunks[i>>chunkBits].node(i)
+		c := l.chunks[i/chunkLen].node(i)
 		dst = proto.AppendStr(dst, c.Name())
 		i = c.next
 	}

@@ -85,7 +85,7 @@ func (t *Tree) prefetchChildren(lookups []lookup) (sum uint32) {
 	for i := range lookups {
 		idx := lookups[i].node
 		n := t.node(idx) // it can lie in three cache lines
-		sum += uint32(len(n.payload)) + uint32(n.owner) + n.digest + t.gens[idx>>chunkBits]
+		sum += uint32(len(n.payload)) + uint32(n.owner) + n.digest + t.gens[idx/chunkLen]
 	}
 	for i := range lookups {
 		if p := t.node(lookups[i].node).payload; p != "" {

@@ -9,11 +9,10 @@ import (
 )
 
 const (
-	// Copying a chunk takes 2 µs; with 8 bits it would take 9 µs. Creating a view of a million
-	// nodes takes 25 µs.
-	chunkBits = 6
-	chunkLen  = 1 << chunkBits
-	root      = 1 // node number of the root; 0 means none
+	// chunkLen nodes fill an allocation of 8 KiB. A chunk of 64 nodes would need as much memory.
+	// Copying a chunk takes 2 µs, and creating a view of a million nodes 25 µs.
+	chunkLen = 73
+	root     = 1 // node number of the root; 0 means none
 )
 
 // chunk is the unit that a [View] shares with the tree.
@@ -25,7 +24,7 @@ func (c *chunk) node(idx uint32) *Node {
 	if c == nil {
 		panic("znode: missing chunk")
 	}
-	return &c[idx&(chunkLen-1)]
+	return &c[idx%chunkLen]
 }
 
 // Tree is the tree of znodes. Nodes refer to one another by number.
@@ -89,14 +88,14 @@ func (t *Tree) addReserved() {
 	}
 }
 
-func (t *Tree) node(idx uint32) *Node { return t.chunks[idx>>chunkBits].node(idx) }
+func (t *Tree) node(idx uint32) *Node { return t.chunks[idx/chunkLen].node(idx) }
 
 // writable returns a node for writing. It first copies the node's chunk if a view may share it.
 func (t *Tree) writable(idx uint32) *Node {
 	if t.sharedWithList {
 		t.gen, t.sharedWithList = t.gen+1, false
 	}
-	c := idx >> chunkBits
+	c := idx / chunkLen
 	if t.gens[c] != t.gen {
 		private := *t.chunks[c]
 		t.chunks[c] = &private
@@ -164,7 +163,7 @@ func (t *Tree) alloc() uint32 {
 	}
 	idx := t.top
 	t.top++
-	if int(idx>>chunkBits) == len(t.chunks) {
+	if int(idx/chunkLen) == len(t.chunks) {
 		t.chunks = append(t.chunks, new(chunk))
 		t.gens = append(t.gens, t.gen)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+	"unsafe"
 
 	"zebu/proto"
 )
@@ -269,5 +270,15 @@ func TestACLTable(t *testing.T) {
 	}
 	if n := len(tr.acls.entries); n > fixed+60 {
 		t.Errorf("%d entries for 60 lists", n-fixed)
+	}
+}
+
+func TestChunkFillsItsAllocation(t *testing.T) {
+	if unsafe.Sizeof(uintptr(0)) < 8 {
+		t.Skip("chunkLen is chosen for 64-bit processors")
+	}
+	const room = 8<<10 - 8 // Go's allocator adds a header
+	if want := room / unsafe.Sizeof(Node{}); chunkLen != want {
+		t.Errorf("chunkLen is %d, but there is room for %d nodes", chunkLen, want)
 	}
 }

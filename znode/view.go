@@ -63,7 +63,7 @@ func (v *View) ACLs(yield func(id int64, acl []proto.ACL) bool) {
 	}
 }
 
-func (v *View) node(idx uint32) *Node { return v.chunks[idx>>chunkBits].node(idx) }
+func (v *View) node(idx uint32) *Node { return v.chunks[idx/chunkLen].node(idx) }
 
 // Nodes yields each node after its parent. The root's path is "". path, data and st are valid only
 // until yield returns.
