@@ -2,6 +2,7 @@ package server
 
 import (
 	"encoding/binary"
+	"runtime"
 	"slices"
 	"time"
 
@@ -170,6 +171,9 @@ func (c *conn) readLongList(req *replica.Request) (fx replica.Effect) {
 	if reply == nil {
 		return fx
 	}
+	// This thread has probably just stopped polling the network. Go wakes another one to do that
+	// only when a goroutine yields. Otherwise no request would be noticed during the encoding.
+	runtime.Gosched()
 	out := reply.Append(append(*listBuffers.Get().(*[]byte), earlier...))
 	c.mu.Lock()
 	if !c.dead {
