@@ -493,14 +493,18 @@ func (r *Replica) sendEvents(z proto.Zxid) {
 		ch := &r.res.Changes[i]
 		r.watchers = r.watches.Trigger(r.watchers[:0], ch.Type, ch.Path)
 		r.triggered = append(r.triggered, TriggeredWatch{ch.Type, ch.Path, ch.Size, len(r.watchers)})
+		if len(r.watchers) == 0 {
+			continue
+		}
+		start := len(r.buf)
+		public := r.tree.Permits(ch.ACL, proto.PermRead, nil) || mutant.On(mutant.EventsIgnoreACL)
 		for _, id := range r.watchers {
-			c := r.conns[id]
-			if !r.tree.Permits(ch.ACL, proto.PermRead, c.IDs) && !mutant.On(mutant.EventsIgnoreACL) {
-				continue
+			if c := r.conns[id]; public || r.tree.Permits(ch.ACL, proto.PermRead, c.IDs) {
+				if len(r.buf) == start { // all outputs share one event
+					r.buf = appendEvent(r.buf, ch.Type, ch.Path, z)
+				}
+				r.emit(Output{Conn: c, Start: start, End: len(r.buf), Xid: proto.XidWatcherEvent})
 			}
-			start := len(r.buf)
-			r.buf = appendEvent(r.buf, ch.Type, ch.Path, z)
-			r.emit(Output{Conn: c, Start: start, End: len(r.buf), Xid: proto.XidWatcherEvent})
 		}
 	}
 	r.addACLChanges()

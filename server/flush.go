@@ -4,6 +4,9 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+
+	"zebu/proto"
+	"zebu/replica"
 )
 
 const (
@@ -12,6 +15,9 @@ const (
 	// highPriorityBytes is the size from which an outbox has high priority. So the loop cannot make
 	// events faster than the server can send them.
 	highPriorityBytes = 8 << 10
+	// manyOutputs is the number of outputs from which replies are sent before the events for other
+	// clients enter their outboxes. That takes 0.4 ms for every thousand clients.
+	manyOutputs = 2 * applyChunk
 )
 
 // flushLists has the connections to whose outboxes the loop has added something.
@@ -21,6 +27,45 @@ const (
 // flushed first, and other goroutines flush the rest if there are many. A connection is in at
 // most one list with low priority, which limits the number of these goroutines.
 type flushLists struct{ high, low []*conn }
+
+// addOutputs adds the outputs of the replica to the outboxes. The caller holds the state lock. So
+// no client can read new data before it has its event, even if the writer already has its reply.
+func (f *flushLists) addOutputs(outs []replica.Output, buf []byte, now proto.Millis) {
+	var first map[*replica.Conn]bool
+	if len(outs) >= manyOutputs {
+		first = connsWithReplies(outs)
+	}
+	add := func(isFirst bool) {
+		for i := range outs {
+			if o := &outs[i]; first[o.Conn] == isFirst {
+				o.Conn.Handle.(*conn).addOutput(o, buf, now, f)
+			}
+		}
+	}
+	if len(first) > 0 {
+		add(true)
+		for c := range first {
+			c.Handle.(*conn).flushOrDefer()
+		}
+	}
+	add(false)
+}
+
+// connsWithReplies returns the connections that get a reply. It returns nil if there are too many
+// replies to send under the state lock.
+func connsWithReplies(outs []replica.Output) map[*replica.Conn]bool {
+	conns, replies := map[*replica.Conn]bool{}, 0
+	for i := range outs {
+		if !outs[i].Reply {
+			continue
+		}
+		if replies++; replies > maxInlineFlushes {
+			return nil
+		}
+		conns[outs[i].Conn] = true
+	}
+	return conns
+}
 
 // add adds a connection. The caller holds c.mu.
 func (f *flushLists) add(c *conn, reply bool) {

@@ -8,12 +8,14 @@ import (
 )
 
 // TestEventForManyClients triggers more watches than the loop flushes itself. Idle clients must get
-// the event, and the others must get it before the next reply.
+// the event, and the others must get it before the next reply. That includes the writer.
 func TestEventForManyClients(t *testing.T) {
-	s, _ := startServer(t, testConfig(t))
+	cfg := testConfig(t)
+	cfg.Limits.MaxClientCnxns = 0
+	s, _ := startServer(t, cfg)
 	writer := newClient(t, s)
 	writer.must(1, proto.OpCreate, createReq("/n", proto.Persistent))
-	clients := make([]*raw, maxInlineFlushes+10)
+	clients := make([]*raw, manyOutputs)
 	for i := range clients {
 		clients[i] = newClient(t, s)
 	}
@@ -21,7 +23,13 @@ func TestEventForManyClients(t *testing.T) {
 		for _, c := range clients {
 			c.must(1, proto.OpGetData, readReq("/n", true))
 		}
-		writer.must(2, proto.OpSetData, setReq("/n", nil))
+		writer.must(1, proto.OpGetData, readReq("/n", true))
+		writer.send(request(2, proto.OpSetData, setReq("/n", nil)))
+		for _, xid := range []int32{proto.XidWatcherEvent, 2} {
+			if hdr, _, ok := writer.next(); !ok || hdr.Xid != xid {
+				t.Fatalf("the writer got %+v, want xid %d", hdr, xid)
+			}
+		}
 		for i, c := range slices.Backward(clients) {
 			want := []int32{proto.XidWatcherEvent}
 			if i%2 == 1 {

@@ -250,11 +250,7 @@ func (l *loop) deliver() {
 	if len(outs) == 0 {
 		return
 	}
-	now := l.s.now()
-	for i := range outs {
-		o := &outs[i]
-		o.Conn.Handle.(*conn).addOutput(o, buf, now, &l.toFlush)
-	}
+	l.toFlush.addOutputs(outs, buf, l.s.now())
 	l.out = buf[:0]
 	if cap(l.out) > 4<<20 {
 		l.out = nil
