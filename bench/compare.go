@@ -34,9 +34,10 @@ type sizes struct {
 	watches        int // per session
 }
 
+// The speed of a shared machine varies. With many short rounds, that affects all servers alike.
 var (
 	fullSize = sizes{
-		keys: 10_000, rounds: 2, phase: 4 * time.Second, warmUp: 4 * time.Second, creates: 200_000,
+		keys: 10_000, rounds: 8, phase: time.Second, warmUp: 4 * time.Second, creates: 100_000,
 		tree: 1_000_000, snapshots: 8 * time.Second, snapshotRounds: 5, sessions: 10_000, watches: 100,
 	}
 	quickSize = sizes{
@@ -53,8 +54,8 @@ type scenario struct {
 }
 
 var scenarios = []scenario{
-	{"load", 4 * time.Minute, loadScenario},
-	{"tree", 8 * time.Minute, treeScenario},
+	{"load", 6 * time.Minute, loadScenario},
+	{"tree", 15 * time.Minute, treeScenario},
 	{"sessions", time.Minute, sessionsScenario},
 	{"watches", 2 * time.Minute, watchesScenario},
 }
@@ -115,7 +116,7 @@ func (c *comparison) note(m *serverKind, what string, err error) {
 	fmt.Fprintf(c.progress, "%s, %s: %v\n", m.name, what, err)
 }
 
-// compareFlags are the flags of the commands compare and ensemble.
+// compareFlags are the flags of the commands that compare zebu with Apache ZooKeeper.
 type compareFlags struct {
 	servers []string
 	only    []string

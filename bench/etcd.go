@@ -32,7 +32,7 @@ type etcdSizes struct {
 
 var (
 	etcdFull = etcdSizes{
-		rounds: 3, phase: 1500 * time.Millisecond, warmUp: time.Second, watch: 3 * time.Second,
+		rounds: 9, phase: time.Second, warmUp: time.Second, watch: time.Second,
 		revisions: 1_000_000, idleRounds: 15, idlePhase: 700 * time.Millisecond,
 	}
 	etcdShort = etcdSizes{
@@ -44,7 +44,7 @@ var (
 // etcdSystems are the systems to compare.
 var etcdSystems = []string{"zebu", "etcd"}
 
-// partMemory and partIdle are parts of the comparison. The other parts are those of keyLoads.
+// partMemory and partIdle are parts of the comparison. The other parts are those of etcdLoads.
 const (
 	partMemory = "memory"
 	partIdle   = "idle"
@@ -86,8 +86,8 @@ type etcdFlags struct {
 
 func etcdPartNames() []string {
 	var names []string
-	for i := range keyLoads {
-		if name := keyLoads[i].part; !slices.Contains(names, name) {
+	for i := range etcdLoads {
+		if name := etcdLoads[i].part; !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -107,8 +107,8 @@ func etcdCommand() *cobra.Command {
 	fl.BoolVar(&f.short, "short", false, "run everything briefly, to test the benchmark itself")
 	fl.IntVar(&f.revisions, "revisions", 0,
 		"number of revisions to write before the memory is measured (default 1000000)")
-	fl.IntVar(&f.rounds, "rounds", 0, "number of rounds of each load (default 3)")
-	fl.DurationVar(&f.phase, "phase", 0, "duration of a load in one round (default 1.5s)")
+	fl.IntVar(&f.rounds, "rounds", 0, "number of rounds of each load (default 9)")
+	fl.DurationVar(&f.phase, "phase", 0, "duration of a load in one round (default 1s)")
 	fl.IntVar(&f.procs, "procs", 1, "number of processors for the clients")
 	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
 	fl.StringVar(&f.dir, "dir", "",
@@ -211,7 +211,7 @@ func alternateOrder[T any](systems []T, round int) []T {
 
 // measureLoads runs the loads on both systems in turns. All servers run at the same time.
 func (b *etcdBench) measureLoads(ctx context.Context, members int) error {
-	if !slices.ContainsFunc(keyLoads, func(l keyLoad) bool { return b.wants(l.part) }) {
+	if !slices.ContainsFunc(etcdLoads, func(l etcdLoad) bool { return b.wants(l.part) }) {
 		return nil
 	}
 	var ensembles []*etcdCluster
@@ -235,13 +235,13 @@ func (b *etcdBench) measureLoads(ctx context.Context, members int) error {
 		}
 	}
 	for round := range b.size.rounds {
-		for i := range keyLoads {
-			if !b.wants(keyLoads[i].part) {
+		for i := range etcdLoads {
+			if !b.wants(etcdLoads[i].part) {
 				continue
 			}
 			for _, t := range alternateOrder(ensembles, round) {
-				if err := b.measureLoad(ctx, t, &keyLoads[i]); err != nil {
-					return fmt.Errorf("%s, %s: %w", t.id.system, keyLoads[i].name, err)
+				if err := b.measureLoad(ctx, t, &etcdLoads[i]); err != nil {
+					return fmt.Errorf("%s, %s: %w", t.id.system, etcdLoads[i].name, err)
 				}
 			}
 		}
@@ -250,7 +250,7 @@ func (b *etcdBench) measureLoads(ctx context.Context, members int) error {
 }
 
 // measureLoad runs one load on one system.
-func (b *etcdBench) measureLoad(ctx context.Context, t *etcdCluster, l *keyLoad) error {
+func (b *etcdBench) measureLoad(ctx context.Context, t *etcdCluster, l *etcdLoad) error {
 	d := b.size.phase
 	if l.run == nil {
 		d = b.size.watch
@@ -265,7 +265,7 @@ func (b *etcdBench) measureLoad(ctx context.Context, t *etcdCluster, l *keyLoad)
 			if l.run == nil {
 				return t.watchLoad(ctx, d)
 			}
-			return t.drive(ctx, l, d)
+			return t.runLoad(ctx, l, d)
 		})
 	})
 	if err != nil {

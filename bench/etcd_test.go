@@ -14,11 +14,11 @@ func TestMiddle(t *testing.T) {
 		want float64
 	}{{[]float64{3}, 3}, {[]float64{9, 1, 2}, 2}, {[]float64{4, 1, 9, 2}, 3}} {
 		given := slices.Clone(c.of)
-		if got := middle(c.of); got != c.want || !slices.Equal(c.of, given) {
+		if got := median(c.of); got != c.want || !slices.Equal(c.of, given) {
 			t.Errorf("middle of %v is %v, want %v; then they are %v", given, got, c.want, c.of)
 		}
 	}
-	if got := middle(nil); !math.IsNaN(got) {
+	if got := median(nil); !math.IsNaN(got) {
 		t.Errorf("middle of nothing is %v", got)
 	}
 }

@@ -20,13 +20,13 @@ import (
 )
 
 const (
-	keyConnections = 10
-	keyClients     = 100
-	keySize        = 8
-	valueSize      = 256
-	keySpace       = 100_000 // number of keys for puts
+	etcdConnections = 10
+	etcdClients     = 100
+	keySize         = 8
+	valueSize       = 256
+	keySpace        = 100_000 // number of keys for puts
 
-	keyTimeout   = 20 * time.Second // for one request
+	etcdTimeout  = 20 * time.Second // for one request
 	startTimeout = 60 * time.Second
 )
 
@@ -148,9 +148,9 @@ func etcdArgs(ports []memberPorts, i int, dir string) []string {
 	}
 }
 
-// dialKeys connects to one server.
-func dialKeys(addr string) (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{Endpoints: []string{addr}, DialTimeout: keyTimeout, Logger: zap.NewNop()})
+// dialEtcd connects to one server.
+func dialEtcd(addr string) (*clientv3.Client, error) {
+	return clientv3.New(clientv3.Config{Endpoints: []string{addr}, DialTimeout: etcdTimeout, Logger: zap.NewNop()})
 }
 
 // await waits until all servers answer a linearizable read.
@@ -191,7 +191,7 @@ func (s *etcdServer) await(ctx context.Context) error {
 
 // ask sends a linearizable read on a new connection.
 func (s *etcdServer) ask(ctx context.Context) error {
-	c, err := dialKeys(s.addr)
+	c, err := dialEtcd(s.addr)
 	if err != nil {
 		return err
 	}
@@ -204,8 +204,8 @@ func (s *etcdServer) ask(ctx context.Context) error {
 
 // connect opens the connections for the loads.
 func (t *etcdCluster) connect(ctx context.Context) error {
-	for i := range keyConnections {
-		c, err := dialKeys(t.servers[i%len(t.servers)].addr)
+	for i := range etcdConnections {
+		c, err := dialEtcd(t.servers[i%len(t.servers)].addr)
 		if err != nil {
 			return err
 		}

@@ -18,9 +18,9 @@ type counter struct{ n atomic.Int64 }
 
 func (c *counter) take() int64 { return c.n.Add(1) - 1 }
 
-// keyLoad is a load on the etcd API. Each client has one request in flight. If run is nil, it is
+// etcdLoad is a load on the etcd API. Each client has one request in flight. If run is nil, it is
 // the load of watches.
-type keyLoad struct {
+type etcdLoad struct {
 	part, name string
 	// clients is the number of clients. A single one uses the leader. Several use connections that
 	// are spread over the members.
@@ -28,26 +28,26 @@ type keyLoad struct {
 	run     func(ctx context.Context, t *etcdCluster, c *clientv3.Client) error
 }
 
-var keyLoads = []keyLoad{
+var etcdLoads = []etcdLoad{
 	{"put", "put, 1 client", 1, putOne},
-	{"put", "put, 100 clients", keyClients, putOne},
+	{"put", "put, 100 clients", etcdClients, putOne},
 	{"range", "range, 1 client", 1, rangeLinearizable},
-	{"range", "range, 100 clients", keyClients, rangeLinearizable},
-	{"serializable", "serializable range, 100 clients", keyClients, rangeSerializable},
-	{"txn", "txn with a put, 100 clients", keyClients, txnOne},
-	{"lease", "lease keepalive, 100 clients", keyClients, keepAlive},
+	{"range", "range, 100 clients", etcdClients, rangeLinearizable},
+	{"serializable", "serializable range, 100 clients", etcdClients, rangeSerializable},
+	{"txn", "txn with a put, 100 clients", etcdClients, txnOne},
+	{"lease", "lease keepalive, 100 clients", etcdClients, keepAlive},
 	{"watch", "watch", 0, nil},
 }
 
 // sequentialKey returns the key with number n. It has keySize bytes.
 func sequentialKey(n int64) string {
 	var b [keySize]byte
-	binary.BigEndian.PutUint64(b[:], uint64(n)) //nolint:gosec // of any kind
+	binary.BigEndian.PutUint64(b[:], uint64(n)) //nolint:gosec // never negative
 	return string(b[:])
 }
 
-// keyValue returns a value that cannot be compressed much.
-func keyValue() string {
+// randomValue returns a value that cannot be compressed much.
+func randomValue() string {
 	b := make([]byte, valueSize)
 	rng := rand.New(rand.NewPCG(1, 2))
 	for i := range b {
@@ -56,15 +56,15 @@ func keyValue() string {
 	return string(b)
 }
 
-var theValue = keyValue()
+var putValue = randomValue()
 
 func putOne(ctx context.Context, t *etcdCluster, c *clientv3.Client) error {
-	_, err := c.Put(ctx, sequentialKey(t.next.take()%keySpace), theValue)
+	_, err := c.Put(ctx, sequentialKey(t.next.take()%keySpace), putValue)
 	return err
 }
 
 func txnOne(ctx context.Context, t *etcdCluster, c *clientv3.Client) error {
-	_, err := c.Txn(ctx).Then(clientv3.OpPut(sequentialKey(t.next.take()%keySpace), theValue)).Commit()
+	_, err := c.Txn(ctx).Then(clientv3.OpPut(sequentialKey(t.next.take()%keySpace), putValue)).Commit()
 	return err
 }
 
@@ -94,7 +94,7 @@ func keepAlive(ctx context.Context, t *etcdCluster, c *clientv3.Client) error {
 
 // prepareLoads writes the keys for reads, creates a lease, and warms the servers up.
 func (t *etcdCluster) prepareLoads(ctx context.Context, warmUp time.Duration) error {
-	if _, err := t.fillKeys(ctx, readKeys, keyClients); err != nil {
+	if _, err := t.fillKeys(ctx, readKeys, etcdClients); err != nil {
 		return err
 	}
 	grant, err := t.leader.Grant(ctx, 1000)
@@ -102,9 +102,9 @@ func (t *etcdCluster) prepareLoads(ctx context.Context, warmUp time.Duration) er
 		return err
 	}
 	t.lease = grant.ID
-	for i := range keyLoads {
-		if l := &keyLoads[i]; l.clients > 1 {
-			if _, err := t.drive(ctx, l, warmUp/4); err != nil {
+	for i := range etcdLoads {
+		if l := &etcdLoads[i]; l.clients > 1 {
+			if _, err := t.runLoad(ctx, l, warmUp/4); err != nil {
 				return fmt.Errorf("%s: %w", l.name, err)
 			}
 		}
@@ -116,10 +116,10 @@ func (t *etcdCluster) prepareLoads(ctx context.Context, warmUp time.Duration) er
 func (t *etcdCluster) fillKeys(ctx context.Context, n int64, clients int) (*Result, error) {
 	var left atomic.Int64
 	left.Store(n)
-	return t.work(clients, func(c *clientv3.Client, h *Histogram) error {
+	return t.runClients(clients, func(c *clientv3.Client, h *Histogram) error {
 		for left.Add(-1) >= 0 {
 			begin := time.Now()
-			if _, err := c.Put(ctx, sequentialKey(t.next.take()), theValue); err != nil {
+			if _, err := c.Put(ctx, sequentialKey(t.next.take()), putValue); err != nil {
 				return err
 			}
 			h.Record(time.Since(begin))
@@ -128,13 +128,13 @@ func (t *etcdCluster) fillKeys(ctx context.Context, n int64, clients int) (*Resu
 	})
 }
 
-// drive runs a load for the time d. It stops at the first error.
-func (t *etcdCluster) drive(ctx context.Context, l *keyLoad, d time.Duration) (*Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, d+keyTimeout)
+// runLoad runs a load for the time d. It stops at the first error.
+func (t *etcdCluster) runLoad(ctx context.Context, l *etcdLoad, d time.Duration) (*Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, d+etcdTimeout)
 	defer cancel()
 	var failed atomic.Bool
 	end := time.Now().Add(d)
-	return t.work(l.clients, func(c *clientv3.Client, h *Histogram) error {
+	return t.runClients(l.clients, func(c *clientv3.Client, h *Histogram) error {
 		begin := time.Now()
 		for begin.Before(end) && !failed.Load() {
 			if err := l.run(ctx, t, c); err != nil {
@@ -149,9 +149,9 @@ func (t *etcdCluster) drive(ctx context.Context, l *keyLoad, d time.Duration) (*
 	})
 }
 
-// work runs several clients at the same time and returns the sum of their results. A single client
+// runClients runs several clients at the same time and returns the sum of their results. A single client
 // uses the leader.
-func (t *etcdCluster) work(clients int, run func(*clientv3.Client, *Histogram) error) (*Result, error) {
+func (t *etcdCluster) runClients(clients int, run func(*clientv3.Client, *Histogram) error) (*Result, error) {
 	var wg sync.WaitGroup
 	hists, errs := make([]Histogram, clients), make([]error, clients)
 	begin := time.Now()
@@ -167,26 +167,26 @@ func (t *etcdCluster) work(clients int, run func(*clientv3.Client, *Histogram) e
 	for i := range hists {
 		res.Latency.Merge(&hists[i])
 	}
-	res.Ops = int64(res.Latency.Count()) //nolint:gosec // far from the bound
+	res.Ops = int64(res.Latency.Count()) //nolint:gosec // the count is small
 	return res, errors.Join(errs...)
 }
 
 // Settings of the watch load.
 const (
-	keyWatchers = 100
-	watchRate   = 500 // puts per second
-	watchPuts   = 4   // puts in flight
+	etcdWatchers = 100
+	watchRate    = 500 // puts per second
+	watchPuts    = 4   // puts in flight
 )
 
 // watchLoad puts one key at a fixed rate, while several clients watch it. It records the time from
 // sending each put until each client has received the event.
 func (t *etcdCluster) watchLoad(ctx context.Context, d time.Duration) (*Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, d+keyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, d+etcdTimeout)
 	defer cancel()
 	t.watched++
 	key := fmt.Sprintf("watched-%d", t.watched)
 	var chans []clientv3.WatchChan
-	for i := range keyWatchers {
+	for i := range etcdWatchers {
 		ch := t.conns[i%len(t.conns)].Watch(clientv3.WithRequireLeader(ctx), key, clientv3.WithCreatedNotify())
 		if r, ok := <-ch; !ok || r.Err() != nil {
 			return nil, fmt.Errorf("watch: %w", r.Err())
@@ -198,7 +198,7 @@ func (t *etcdCluster) watchLoad(ctx context.Context, d time.Duration) (*Result, 
 	puts := make(chan error, 1)
 	go func() { puts <- t.putAtRate(ctx, key, begin, sent) }()
 	var wg sync.WaitGroup
-	hists, errs := make([]Histogram, keyWatchers), make([]error, keyWatchers)
+	hists, errs := make([]Histogram, etcdWatchers), make([]error, etcdWatchers)
 	for i, ch := range chans {
 		wg.Go(func() { errs[i] = takeEvents(ch, begin, sent, &hists[i]) })
 	}
@@ -221,7 +221,7 @@ func (t *etcdCluster) putAtRate(ctx context.Context, key string, begin time.Time
 	errs := make([]error, watchPuts)
 	for w := range watchPuts {
 		wg.Go(func() {
-			value := []byte(theValue)
+			value := []byte(putValue)
 			for i := w; i < len(sent) && errs[w] == nil; i += watchPuts {
 				time.Sleep(time.Until(begin.Add(time.Duration(i) * time.Second / watchRate)))
 				binary.BigEndian.PutUint64(value, uint64(i)) //nolint:gosec // an index

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// middle returns the median, or NaN if there are no values.
-func middle(v []float64) float64 {
+// median returns the median, or NaN if there are no values.
+func median(v []float64) float64 {
 	if len(v) == 0 {
 		return math.NaN()
 	}
@@ -24,21 +24,21 @@ func (b *etcdBench) ofRounds(id clusterSpec, load string, of func(*Result) float
 	for _, r := range b.loads[id][load] {
 		v = append(v, of(r))
 	}
-	return middle(v)
+	return median(v)
 }
 
-// keyRow is a row of the comparison tables.
-type keyRow struct {
+// etcdRow is a row of the comparison tables.
+type etcdRow struct {
 	row
 	value func(b *etcdBench, id clusterSpec) float64
 }
 
-func roundsRow(title, unit string, bound bound, limit float64, load string, of func(*Result) float64) keyRow {
-	return keyRow{row{title: title, unit: unit, bound: bound, limit: limit}, func(b *etcdBench, id clusterSpec) float64 { return b.ofRounds(id, load, of) }}
+func roundsRow(title, unit string, bound bound, limit float64, load string, of func(*Result) float64) etcdRow {
+	return etcdRow{row{title: title, unit: unit, bound: bound, limit: limit}, func(b *etcdBench, id clusterSpec) float64 { return b.ofRounds(id, load, of) }}
 }
 
-func valueRow(title, unit string, bound bound, limit float64, key string) keyRow {
-	return keyRow{row{title: title, unit: unit, bound: bound, limit: limit}, func(b *etcdBench, id clusterSpec) float64 { return middle(b.values[id][key]) }}
+func valueRow(title, unit string, bound bound, limit float64, key string) etcdRow {
+	return etcdRow{row{title: title, unit: unit, bound: bound, limit: limit}, func(b *etcdBench, id clusterSpec) float64 { return median(b.values[id][key]) }}
 }
 
 func p50(r *Result) float64 { return millis(r.Latency.Quantile(.5)) }
@@ -48,12 +48,12 @@ var throughputTargets = map[string]float64{
 	"put, 1 client": 1.2, "put, 100 clients": 1.5, "range, 1 client": 1.5, "range, 100 clients": 1.6, "txn with a put, 100 clients": 1.5,
 }
 
-// keyRows returns the rows for one size of ensemble.
-func (b *etcdBench) keyRows(members int) []keyRow {
-	var rows []keyRow
-	for i := range keyLoads {
-		name := keyLoads[i].name
-		if keyLoads[i].run == nil {
+// etcdRows returns the rows for one size of ensemble.
+func (b *etcdBench) etcdRows(members int) []etcdRow {
+	var rows []etcdRow
+	for i := range etcdLoads {
+		name := etcdLoads[i].name
+		if etcdLoads[i].run == nil {
 			continue
 		}
 		bound, limit := none, throughputTargets[name]
@@ -66,8 +66,8 @@ func (b *etcdBench) keyRows(members int) []keyRow {
 		roundsRow("watch latency, p50", "ms", none, 0, "watch", p50),
 		roundsRow("watch latency, p99", "ms", ratioAtMost, 1, "watch", p99),
 	)
-	for i := range keyLoads {
-		if name := keyLoads[i].name; keyLoads[i].run != nil {
+	for i := range etcdLoads {
+		if name := etcdLoads[i].name; etcdLoads[i].run != nil {
 			rows = append(rows, roundsRow(name+": server CPU per operation", "us", none, 0, name, serverCPU))
 		}
 	}
@@ -100,7 +100,7 @@ func (b *etcdBench) report(sizes []int) string {
 		"%d clients on %d connections, spread over the members; one client alone at the leader. Keys of %d bytes in sequence, values of %d bytes.\n"+
 		"Watches: %d on one key, %d puts a second; from the sending of the put to the event. Loads of %v, %d rounds in turns; medians of the rounds.\n"+
 		"Ratio is zebu over etcd. CPU is that of all servers.\n",
-		runtime.GOMAXPROCS(0), keyClients, keyConnections, keySize, valueSize, keyWatchers, watchRate, b.size.phase, b.size.rounds)
+		runtime.GOMAXPROCS(0), etcdClients, etcdConnections, keySize, valueSize, etcdWatchers, watchRate, b.size.phase, b.size.rounds)
 	for _, members := range sizes {
 		b.reportSize(&out, members)
 	}
@@ -116,7 +116,7 @@ func (b *etcdBench) reportSize(out *strings.Builder, members int) {
 	}
 	zebu, etcd := clusterSpec{"zebu", members}, clusterSpec{"etcd", members}
 	fmt.Fprintf(out, "\n## %s\n\n| | zebu | etcd | ratio | target | met |\n|---|---:|---:|---:|---:|---|\n", title)
-	for _, r := range b.keyRows(members) {
+	for _, r := range b.etcdRows(members) {
 		v, w := r.value(b, zebu), r.value(b, etcd)
 		if math.IsNaN(v) && math.IsNaN(w) {
 			continue
@@ -129,9 +129,9 @@ func (b *etcdBench) reportSize(out *strings.Builder, members int) {
 	}
 	out.WriteString("\nAll rounds together; CPU in microseconds per operation, latencies in milliseconds:\n\n" +
 		"| load | server | operations/s | server CPU | client CPU | p50 | p90 | p99 | p99.9 | max |\n|---|---|---:|---:|---:|---:|---:|---:|---:|---:|\n")
-	for i := range keyLoads {
+	for i := range etcdLoads {
 		for _, system := range etcdSystems {
-			rounds := b.loads[clusterSpec{system, members}][keyLoads[i].name]
+			rounds := b.loads[clusterSpec{system, members}][etcdLoads[i].name]
 			if len(rounds) == 0 {
 				continue
 			}
@@ -139,7 +139,7 @@ func (b *etcdBench) reportSize(out *strings.Builder, members int) {
 			for _, r := range rounds {
 				sum.Merge(r)
 			}
-			reportLoad(out, keyLoads[i].name, system, sum)
+			reportLoad(out, etcdLoads[i].name, system, sum)
 		}
 	}
 }
@@ -159,7 +159,7 @@ func (b *etcdBench) reportIdle(out *strings.Builder) {
 	if len(ratios) == 0 {
 		return
 	}
-	ratio, met := middle(ratios), "**no**"
+	ratio, met := median(ratios), "**no**"
 	if ratio >= .97 {
 		met = "yes"
 	}
@@ -167,7 +167,7 @@ func (b *etcdBench) reportIdle(out *strings.Builder) {
 		"One zebu server each, %d connections with %d sets of %d bytes in flight each, %d rounds of %v in turns; the ratio is the median of all rounds.\n\n"+
 		"| | gateway on, idle | gateway off | ratio | target | met |\n|---|---:|---:|---:|---:|---|\n", connections, depth, dataSize, len(ratios), b.size.idlePhase)
 	line := func(title, key string, ratio float64, target, met string) {
-		on, off := middle(b.values[idleOn][key]), middle(b.values[idleOff][key])
+		on, off := median(b.values[idleOn][key]), median(b.values[idleOff][key])
 		if math.IsNaN(ratio) {
 			ratio = on / off
 		}
@@ -175,7 +175,7 @@ func (b *etcdBench) reportIdle(out *strings.Builder) {
 	}
 	line("set, throughput (/s)", "idle.rate", ratio, ">= 0.97 x", met)
 	line("set, server CPU per operation (us)", "idle.cpu", math.NaN(), "", "")
-	cost := middle(b.values[idleOn]["idle.memory"]) - middle(b.values[idleOff]["idle.memory"])
+	cost := median(b.values[idleOn]["idle.memory"]) - median(b.values[idleOff]["idle.memory"])
 	met = "yes"
 	if cost >= 60 {
 		met = "**no**"

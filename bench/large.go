@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -21,7 +22,6 @@ var largeScenarios = []struct {
 	name string
 	run  func(*comparison, context.Context, *server) error
 }{
-	{"sets", (*comparison).setsOnLargeTrees},
 	{"lists", (*comparison).longLists},
 	{"fanout", (*comparison).fanOut},
 	{"connect", (*comparison).manyConnects},
@@ -66,14 +66,17 @@ func (f *compareFlags) executeLarge(cmd *cobra.Command) error {
 		}
 		defer c.control.Kill()
 	}
+	if slices.Contains(f.only, "sets") {
+		if err := c.setsOnLargeTrees(ctx); err != nil {
+			return err
+		}
+	}
 	for _, scenario := range largeScenarios {
 		if !slices.Contains(f.only, scenario.name) {
 			continue
 		}
 		if err := c.each(ctx, scenario.name, func(m *serverKind, dir string) error {
-			s, err := m.start(ctx, dir, options{
-				pprof: f.profile != "" && m.name == "zebu", lines: []string{"clientPortListenBacklog=4096"},
-			})
+			s, err := m.start(ctx, dir, options{lines: []string{"clientPortListenBacklog=4096"}})
 			if err != nil {
 				return err
 			}
@@ -97,7 +100,8 @@ func (c *comparison) largeReport() string {
 		describeMachine(c.dir))
 	fmt.Fprintf(&b, "Servers: %s with a heap of 6 GB, and etcd 3.6; all standalone, with fsync.\n", c.serverList())
 	b.WriteString("Times are medians. The other client writes every 2 ms; a stall counts for each write that\n" +
-		"was due meanwhile. Ratio is zebu over the other server.\n")
+		"was due meanwhile. For sets and for the etcd API, the servers take turns, and the waiting\n" +
+		"ones are paused. Ratio is zebu over the other server.\n")
 	c.reportRows(&b, "ZooKeeper API", "Apache", largeRows)
 	c.reportRows(&b, "etcd API", "etcd", largeEtcdRows)
 	for _, note := range c.notes {
@@ -128,4 +132,13 @@ func medianTime(n int, f func() error) (float64, error) {
 func wait(ctx context.Context, d time.Duration) error {
 	sleep.For(ctx, d)
 	return ctx.Err()
+}
+
+// runAndPause lets a server run only during f. Otherwise its snapshots and merges would continue
+// while another server is measured.
+func runAndPause(s *peers.Server, f func() error) error {
+	if err := setPaused(s, false); err != nil {
+		return err
+	}
+	return errors.Join(f(), setPaused(s, true))
 }

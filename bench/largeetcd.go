@@ -26,98 +26,124 @@ var largeEtcdRows = []row{
 	{"CPU time of a new server in 10 idle seconds", "ms", ratioAtMost, 1, ofValue("etcd.idle")},
 }
 
+// largeEtcdRounds is the number of turns that each server has for each step.
+const largeEtcdRounds = 5
+
+// etcdStep measures one round of a load.
+type etcdStep func(*etcdCluster, context.Context) (float64, error)
+
+var largeEtcdSteps = []struct {
+	key string
+	run etcdStep
+}{
+	{"etcd.idle", (*etcdCluster).idleCPU},
+	{"etcd.puts", (*etcdCluster).putInRandomOrder},
+	{"etcd.all", ranges(1, 1, rangeKeys)},
+	{"etcd.keys", ranges(3, 1, rangeKeys, clientv3.WithKeysOnly())},
+	{"etcd.count", ranges(20, 1, rangeKeys, clientv3.WithCountOnly())},
+	{"etcd.page", ranges(50, rangeKeys, rangeKeys, clientv3.WithLimit(500))},
+	{"etcd.hundred", ranges(500, rangeKeys, 100)},
+	{"etcd.large", (*etcdCluster).putLarge},
+	{"etcd.compact", (*etcdCluster).putDuringCompaction},
+}
+
 func (c *comparison) largeEtcd(ctx context.Context, zebuBinary string) error {
 	b, err := (&etcdFlags{zebu: zebuBinary, dir: c.dir}).prepare(ctx)
 	if err != nil {
 		return err
 	}
-	for _, system := range []string{"zebu", "etcd"} {
+	b.progress = c.progress
+	var clusters []*etcdCluster
+	for _, system := range etcdSystems {
 		t, err := b.startCluster(ctx, clusterSpec{system: system, members: 1}, c.profiles != "")
 		if err != nil {
 			return err
 		}
-		kind := &serverKind{name: system}
-		if err := c.largeKeySpace(ctx, kind, t); err != nil {
-			c.note(kind, "etcd API", err)
+		defer t.close()
+		if err := t.connect(ctx); err != nil {
+			return err
 		}
-		t.close()
+		clusters = append(clusters, t)
 	}
-	return ctx.Err()
-}
-
-func rangeKey(i int) string { return fmt.Sprintf("/registry/%08d", i) }
-
-func (c *comparison) largeKeySpace(ctx context.Context, kind *serverKind, t *etcdCluster) error {
-	if err := t.connect(ctx); err != nil {
-		return err
-	}
-	idle, err := measure(t.pids(), func() (*Result, error) { return new(Result), wait(ctx, 10*time.Second) })
-	if err != nil {
-		return err
-	}
-	c.set(kind, "etcd.idle", millis(idle.ServerCPU))
-	// ranges reads n ranges. Each starts at a random key below spread.
-	ranges := func(n, spread, keys int, options ...clientv3.OpOption) func() (float64, error) {
-		return func() (float64, error) {
-			return medianTime(n, func() error {
-				from := rand.IntN(spread)
-				resp, err := t.leader.Get(ctx, rangeKey(from), append(options, clientv3.WithRange(rangeKey(from+keys)))...)
-				if want := min(keys, rangeKeys-from); err == nil && resp.Count != int64(want) {
-					err = fmt.Errorf("%d keys, expected %d", resp.Count, want)
+	for _, step := range largeEtcdSteps {
+		for round := range largeEtcdRounds {
+			file := filepath.Join(c.profiles, fmt.Sprintf("%s-%d.pprof", step.key, round))
+			for _, t := range alternateOrder(clusters, round) {
+				value, err := t.runStep(ctx, step.run, file)
+				if err != nil {
+					return fmt.Errorf("%v, %s: %w", t.id, step.key, err)
 				}
-				return err
-			})
-		}
-	}
-	for _, step := range []struct {
-		key string
-		run func() (float64, error)
-	}{
-		{"etcd.puts", func() (float64, error) { return t.putInRandomOrder(ctx) }},
-		{"etcd.all", ranges(5, 1, rangeKeys)},
-		{"etcd.keys", ranges(9, 1, rangeKeys, clientv3.WithKeysOnly())},
-		{"etcd.count", ranges(50, 1, rangeKeys, clientv3.WithCountOnly())},
-		{"etcd.page", ranges(200, rangeKeys, rangeKeys, clientv3.WithLimit(500))},
-		{"etcd.hundred", ranges(1000, rangeKeys, 100)},
-		{"etcd.large", func() (float64, error) { return medianTime(3, func() error { return t.putLarge(ctx) }) }},
-		{"etcd.compact", func() (float64, error) { return t.putDuringCompaction(ctx) }},
-	} {
-		file := filepath.Join(c.profiles, step.key+".pprof")
-		if _, err := withProfile(ctx, t.servers[0].admin, 2*time.Second, file, func() (*Result, error) {
-			value, err := step.run()
-			if err == nil {
-				c.set(kind, step.key, value)
+				b.set(t.id, step.key, value)
 			}
-			return new(Result), err
-		}); err != nil {
-			return fmt.Errorf("%s: %w", step.key, err)
+		}
+		for _, t := range clusters {
+			c.set(&serverKind{name: t.id.system}, step.key, median(b.values[t.id][step.key]))
 		}
 	}
 	return nil
 }
 
-// putInRandomOrder puts the keys for the ranges, and returns the puts per second.
+func (t *etcdCluster) runStep(ctx context.Context, step etcdStep, profile string) (value float64, err error) {
+	s := t.servers[0]
+	err = runAndPause(s.Server, func() error {
+		_, err := withProfile(ctx, s.admin, time.Second, profile, func() (_ *Result, err error) {
+			value, err = step(t, ctx)
+			return new(Result), err
+		})
+		return err
+	})
+	return value, err
+}
+
+func (t *etcdCluster) idleCPU(ctx context.Context) (float64, error) {
+	idle, err := measure(t.pids(), func() (*Result, error) { return new(Result), wait(ctx, 10*time.Second) })
+	if err != nil {
+		return 0, err
+	}
+	return millis(idle.ServerCPU), nil
+}
+
+// ranges returns a step that reads n ranges. Each starts at a random key below spread.
+func ranges(n, spread, keys int, options ...clientv3.OpOption) etcdStep {
+	return func(t *etcdCluster, ctx context.Context) (float64, error) {
+		return medianTime(n, func() error {
+			from := rand.IntN(spread)
+			resp, err := t.leader.Get(ctx, rangeKey(from), append(options, clientv3.WithRange(rangeKey(from+keys)))...)
+			if want := min(keys, rangeKeys-from); err == nil && resp.Count != int64(want) {
+				err = fmt.Errorf("%d keys, expected %d", resp.Count, want)
+			}
+			return err
+		})
+	}
+}
+
+func rangeKey(i int) string { return fmt.Sprintf("/registry/%08d", i) }
+
+// putInRandomOrder puts the next part of the keys for the ranges. It returns the puts per second.
 func (t *etcdCluster) putInRandomOrder(ctx context.Context) (float64, error) {
-	order, value := rand.Perm(rangeKeys), strings.Repeat(theValue, 1024/valueSize)
-	res, err := t.work(200, func(c *clientv3.Client, _ *Histogram) error {
-		for i := t.next.take(); i < rangeKeys; i = t.next.take() {
-			if _, err := c.Put(ctx, rangeKey(order[i]), value); err != nil {
+	const part = rangeKeys / largeEtcdRounds
+	var sent counter
+	order := rand.New(rand.NewPCG(1, 2)).Perm(rangeKeys)
+	value := strings.Repeat(putValue, 1024/valueSize)
+	res, err := t.runClients(200, func(c *clientv3.Client, _ *Histogram) error {
+		for sent.take() < part {
+			if _, err := c.Put(ctx, rangeKey(order[t.next.take()]), value); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-	return rangeKeys / res.Elapsed.Seconds(), err
+	return part / res.Elapsed.Seconds(), err
 }
 
-func (t *etcdCluster) putLarge(ctx context.Context) error {
-	value := strings.Repeat(theValue, 1_000_000/valueSize)
+func (t *etcdCluster) putLarge(ctx context.Context) (float64, error) {
+	value, begin := strings.Repeat(putValue, 1_000_000/valueSize), time.Now()
 	for i := range 50 {
 		if _, err := t.leader.Put(ctx, fmt.Sprint("/large/", i), value); err != nil {
-			return err
+			return 0, err
 		}
 	}
-	return nil
+	return millis(time.Since(begin)), nil
 }
 
 // putDuringCompaction changes 100 keys 10,000 times. It returns the p99 of puts while these changes

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
 
 	"zebu/proto"
@@ -28,43 +27,6 @@ var largeRows = []row{
 	{"other client's p99 meanwhile, over its usual one", "", atMost, 2, ratioOf("fanout.p99", "fanout.idle.p99")},
 	{"other client's p99 while 5,000 clients connect and restore 50 watches each", "ms", atMost, 20, ofValue("connect.p99")},
 	{"other client's p99 while 10,000 sessions expire", "ms", atMost, 20, ofValue("expiry.p99")},
-}
-
-func (c *comparison) setsOnLargeTrees(ctx context.Context, s *server) error {
-	t, err := openTree(ctx, []string{s.Addr}, connections, dataSize, c.seed)
-	if err != nil {
-		return err
-	}
-	defer t.close()
-	for _, load := range []struct {
-		key                   string
-		nodes, depth, seconds int
-	}{
-		{"sets.warmup", 10_000, depth, 4},
-		{"sets.single", 10_000, 1, 4},
-		{"sets.10000", 10_000, depth, 4},
-		// These last long enough to include a snapshot.
-		{"sets.1000000", 1_000_000, depth, 8},
-		{"sets.5000000", 5_000_000, depth, 25},
-	} {
-		if _, err := t.fill(ctx, load.nodes); err != nil {
-			return err
-		}
-		run := Run{Depth: load.depth, Duration: time.Duration(load.seconds) * time.Second}
-		res, err := s.measure(func() (*Result, error) {
-			return withProfile(ctx, s.admin, run.Duration, filepath.Join(c.profiles, load.key+".pprof"),
-				func() (*Result, error) { return t.mixed(ctx, only(opSet), run) })
-		})
-		if err == nil {
-			err = complete(ctx, res)
-		}
-		if err != nil {
-			return err
-		}
-		c.set(s.kind, load.key, res.Rate())
-		c.set(s.kind, load.key+".cpu", serverCPU(res))
-	}
-	return nil
 }
 
 // repeated is a source that sends the same request again and again.

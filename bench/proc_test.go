@@ -13,7 +13,7 @@ func TestParseStat(t *testing.T) {
 	}
 	for _, bad := range []string{"", "42 (x) S 1", "42 (x) S 1 42 42 0 -1 4194304 100 0 0 0 x 5 0"} {
 		if _, err := parseStat(bad); err == nil {
-			t.Errorf("%q was taken", bad)
+			t.Errorf("%q was accepted", bad)
 		}
 	}
 }

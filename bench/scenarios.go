@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -175,7 +175,8 @@ const mb = 1e6
 // wait while it is written to a snapshot.
 func treeScenario(ctx context.Context, c *comparison) error {
 	return c.each(ctx, "tree", func(m *serverKind, dir string) error {
-		return errors.Join(c.fillTree(ctx, m, dir), c.restartTree(ctx, m, dir), c.snapshotTree(ctx, m, dir))
+		return errors.Join(c.fillTree(ctx, m, dir), c.compareStarts(ctx, m, dir),
+			c.restartTree(ctx, m, dir), c.snapshotTree(ctx, m, dir))
 	})
 }
 
@@ -208,6 +209,40 @@ func (c *comparison) fillTree(ctx context.Context, m *serverKind, dir string) er
 	return s.Stop()
 }
 
+// compareStarts starts all servers in turns, on copies of the directory that writer has filled.
+func (c *comparison) compareStarts(ctx context.Context, writer *serverKind, dir string) error {
+	times, copied := map[*serverKind][]float64{}, dir+"-copy"
+	for range c.size.snapshotRounds {
+		for _, m := range c.kinds {
+			if err := copyAndSync(copied, dir); err != nil {
+				return err
+			}
+			s, err := m.start(ctx, copied, options{})
+			if err != nil {
+				return err
+			}
+			err = s.requireCount("srvr", "Node count: ", c.size.tree)
+			s.Kill()
+			if err := errors.Join(err, os.RemoveAll(copied)); err != nil {
+				return err
+			}
+			times[m] = append(times[m], s.startTime.Seconds())
+		}
+	}
+	for m, seconds := range times {
+		c.set(m, "tree.start."+writer.name, median(seconds))
+	}
+	return nil
+}
+
+// copyAndSync copies a directory. It waits for the disk, so that the next measurement need not.
+func copyAndSync(to, from string) error {
+	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
+		return err
+	}
+	return exec.Command("sync", "-f", to).Run()
+}
+
 func (c *comparison) restartTree(ctx context.Context, m *serverKind, dir string) error {
 	s, err := m.start(ctx, dir, options{})
 	if err != nil {
@@ -217,7 +252,6 @@ func (c *comparison) restartTree(ctx context.Context, m *serverKind, dir string)
 	if err := s.requireCount("srvr", "Node count: ", c.size.tree); err != nil {
 		return err
 	}
-	c.set(m, "tree.start", s.startTime.Seconds())
 	mem, err := stableMemory(s.PID())
 	if err != nil {
 		return err
@@ -266,11 +300,6 @@ func (c *comparison) snapshotTree(ctx context.Context, m *serverKind, dir string
 	c.set(m, "snapshot.time", all.millis/all.count/1000)
 	c.set(m, "snapshot.extra", median(measured["snapshot.max"])-median(measured["quiet.max"]))
 	return nil
-}
-
-func median(values []float64) float64 {
-	slices.Sort(values)
-	return values[len(values)/2]
 }
 
 // snapshots has the number of snapshots that a server has written, and the total time in

@@ -26,7 +26,8 @@ var settings = []string{"tickTime=2000", "maxSessionTimeout=600000", "globalOuts
 type serverKind struct {
 	name string
 	peers.Factory
-	version string // from srvr, after the first start
+	lines   []string // added to its configuration
+	version string   // from srvr, after the first start
 }
 
 // serverKinds returns the kinds of servers with the given names.
@@ -38,12 +39,15 @@ func serverKinds(ctx context.Context, names []string, zebuBinary string) ([]*ser
 		switch name {
 		case "zebu":
 			c.Factory, err = zebuFactory(ctx, zebuBinary)
+		case "nosync": // shows how much faster zebu would be with a disk that takes no time
+			c.Factory, err = zebuFactory(ctx, zebuBinary)
+			c.lines = []string{"forceSync=no"}
 		case "apache":
 			c.Factory, err = apacheFactory(ctx)
 		case "echo":
 			c.Factory, err = newEchoFactory()
 		default:
-			err = fmt.Errorf("unknown server %q, expected zebu, apache or echo", name)
+			err = fmt.Errorf("unknown server %q, expected zebu, nosync, apache or echo", name)
 		}
 		if err != nil {
 			return nil, err
@@ -103,7 +107,7 @@ type options struct {
 // start starts a server and waits until it serves. dir may contain data from an earlier start.
 func (c *serverKind) start(ctx context.Context, dir string, opt options) (*server, error) {
 	s := &server{kind: c}
-	cfg := peers.Config{Dir: dir, Extra: slices.Concat(settings, opt.lines)}
+	cfg := peers.Config{Dir: dir, Extra: slices.Concat(settings, c.lines, opt.lines)}
 	if opt.pprof {
 		port, err := freeport.Next()
 		if err != nil {

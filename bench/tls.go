@@ -27,7 +27,7 @@ func tlsCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.compareTLS(cmd) },
 	}
 	fl := cmd.Flags()
-	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache"}, "servers to measure")
+	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache", "nosync"}, "servers to measure")
 	fl.StringSliceVar(&f.only, "only", []string{"load", "reconnects"}, "scenarios to run")
 	fl.BoolVar(&f.quick, "quick", false, "run everything briefly, to test the benchmark itself")
 	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
@@ -51,8 +51,6 @@ func (f *compareFlags) compareTLS(cmd *cobra.Command) error {
 	}
 	defer os.RemoveAll(c.dir)
 	c.progress = cmd.ErrOrStderr()
-	// The speed of a shared machine varies. With many short rounds, that affects both servers alike.
-	c.size.phase, c.size.rounds = c.size.phase/4, c.size.rounds*4
 	setup, err := newTLSSetup(c.dir)
 	if err != nil {
 		return err
@@ -60,6 +58,7 @@ func (f *compareFlags) compareTLS(cmd *cobra.Command) error {
 	if slices.Contains(f.only, "load") {
 		err = c.tlsLoads(ctx, setup)
 	}
+	c.kinds = slices.DeleteFunc(c.kinds, func(m *serverKind) bool { return m.name == "nosync" })
 	if err == nil && slices.Contains(f.only, "reconnects") {
 		err = c.each(ctx, "reconnects", func(m *serverKind, dir string) error {
 			return c.tlsReconnects(ctx, setup, m, dir)
@@ -131,6 +130,10 @@ var tlsRows = []row{
 	{"set, throughput", "/s", ratioAtLeast, 4, ofLoad("set", (*Result).Rate)},
 	{"set, CPU per operation", "us", ratioAtMost, .25, ofLoad("set", serverCPU)},
 	{"set, p99", "ms", none, 0, ofLoad("set", p99)},
+	{"set, throughput if only zebu runs without fsync", "/s", none, 0,
+		func(c *comparison, server string) float64 {
+			return ofLoad("set", (*Result).Rate)(c, strings.Replace(server, "zebu", "nosync", 1))
+		}},
 	{"set with 64 in flight each, throughput", "/s", ratioAtLeast, 4, ofLoad("set 64", (*Result).Rate)},
 	{"set with 64 in flight each, CPU per operation", "us", ratioAtMost, .25, ofLoad("set 64", serverCPU)},
 	{"set with 64 in flight each, p99", "ms", none, 0, ofLoad("set 64", p99)},

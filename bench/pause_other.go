@@ -1,0 +1,11 @@
+//go:build !unix
+
+package main
+
+import (
+	"errors"
+
+	"zebu/internal/peers"
+)
+
+func setPaused(*peers.Server, bool) error { return errors.ErrUnsupported }
