@@ -132,7 +132,7 @@ func parseBackupRequest(r *http.Request) (*backup.Request, error) {
 		return nil, errBackupRequest
 	}
 	q := &backup.Request{
-		After:  backup.Anchor{Zxid: proto.Zxid(zxid), Txn: query.Get("txn"), Token: query.Get("token")},
+		After:  backup.HistoryPoint{Zxid: proto.Zxid(zxid), Txn: query.Get("txn"), Token: query.Get("token")},
 		Follow: query.Get("follow") == "true", TLS: r.TLS,
 	}
 	q.EtcdUser, q.EtcdPassword, _ = strings.Cut(string(user), ":")

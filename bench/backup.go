@@ -36,10 +36,10 @@ type backupBench struct {
 	admins   []string
 	tree     *tree
 
-	idle, saving, following Result
-	times                   []time.Duration // of the snapshots
-	size, logSize, txns     int64
-	restoreTime             time.Duration
+	idle, withBackup, following Result
+	times                       []time.Duration // of the snapshots
+	size, logSize, txns         int64
+	restoreTime                 time.Duration
 }
 
 func backupCommand() *cobra.Command {
@@ -185,7 +185,7 @@ func (b *backupBench) snapshots(ctx context.Context) error {
 		}
 		running, stop := context.WithCancel(ctx)
 		loaded := make(chan error, 1)
-		go func() { loaded <- b.load(running, 0, &b.saving) }()
+		go func() { loaded <- b.load(running, 0, &b.withBackup) }()
 		begin := time.Now()
 		err := b.command(ctx, "backup", strings.Join(b.admins, ","), backupDir(i)).Run()
 		b.times = append(b.times, time.Since(begin))
@@ -236,21 +236,21 @@ func (b *backupBench) report() string {
 		time.Now().Format("2 January 2006"))
 	fmt.Fprintf(&w, "Machine: %s; all servers, the clients and the backup on it.\n", describeMachine(b.dir))
 	fmt.Fprintf(&w, "An ensemble of three with %s znodes of %d random bytes.\nThe servers write no "+
-		"snapshots of their own meanwhile.\n\n| | |\n|---|---:|\n", formatThousands(b.nodes), dataSize)
+		"snapshots of their own meanwhile.\n\n| | |\n|---|---:|\n", formatCount(b.nodes), dataSize)
 	fmt.Fprintf(&w, "| `zebu backup`, median of %d | %s s |\n", backupRounds, number(b.times[backupRounds/2].Seconds()))
 	fmt.Fprintf(&w, "| size of the snapshot | %s MiB |\n", number(float64(b.size)/(1<<20)))
 	fmt.Fprintf(&w, "| size of a write in the log | %d bytes |\n", b.logSize/max(1, b.txns))
-	fmt.Fprintf(&w, "| `zebu restore`, with %s transactions | %s s |\n\n", formatThousands(int(b.txns)),
+	fmt.Fprintf(&w, "| `zebu restore`, with %s transactions | %s s |\n\n", formatCount(int(b.txns)),
 		number(b.restoreTime.Seconds()))
 	fmt.Fprintf(&w, "Latency of %s sets per second over all members, in milliseconds:\n\n"+
-		"| | sets | median | p99 | most | ratio of p99 |\n|---|---:|---:|---:|---:|---:|\n", formatThousands(backupRate))
+		"| | sets | median | p99 | most | ratio of p99 |\n|---|---:|---:|---:|---:|---:|\n", formatCount(backupRate))
 	row := func(name string, r *Result) {
-		fmt.Fprintf(&w, "| %s | %s | %s | %s | %s | %s |\n", name, formatThousands(int(r.Ops)),
+		fmt.Fprintf(&w, "| %s | %s | %s | %s | %s | %s |\n", name, formatCount(int(r.Ops)),
 			number(millis(r.Latency.Quantile(.5))), number(p99(r)), number(millis(r.Latency.Max())),
 			number(p99(r)/p99(&b.idle)))
 	}
 	row("without a backup", &b.idle)
-	row("during the snapshot", &b.saving)
+	row("during the snapshot", &b.withBackup)
 	row("with `--follow`", &b.following)
 	return w.String() + "\n" + notesMark + "\n"
 }

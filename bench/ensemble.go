@@ -248,7 +248,7 @@ func (c *comparison) ensembleReport() string {
 	fmt.Fprintf(&b, "Servers: %s. \"mixed\" is two zebu servers, one of which leads, and one Apache ZooKeeper follower.\n", c.serverList())
 	fmt.Fprintf(&b, "Default configuration with fsync, except globalOutstandingLimit=100000 in all; Apache ZooKeeper's heap is -Xms256m -Xmx1g.\n")
 	fmt.Fprintf(&b, "%d bytes of data; %d connections spread over the members, with %d requests in flight each, on %s nodes, %d rounds in turns.\n",
-		dataSize, connections, depth, formatThousands(c.size.keys), c.size.rounds)
+		dataSize, connections, depth, formatCount(c.size.keys), c.size.rounds)
 	b.WriteString("\n| | zebu | Apache | ratio | target | met | mixed |\n|---|---:|---:|---:|---:|---|---:|\n")
 	for _, r := range ensembleRows {
 		zebu, apache, mixed := r.value(c, "zebu"), r.value(c, "apache"), r.value(c, "mixed")

@@ -198,9 +198,9 @@ func (b *etcdBench) set(id clusterSpec, key string, value float64) {
 	fmt.Fprintf(b.progress, "%-7v %-28s %.4g\n", id, key, value)
 }
 
-// alternateOrder returns the systems in the order for a round. The order changes with each round,
+// orderForRound returns the systems in the order for a round. The order changes with each round,
 // so that each system is first equally often.
-func alternateOrder[T any](systems []T, round int) []T {
+func orderForRound[T any](systems []T, round int) []T {
 	if round%2 == 0 {
 		return systems
 	}
@@ -239,7 +239,7 @@ func (b *etcdBench) measureLoads(ctx context.Context, members int) error {
 			if !b.wants(etcdLoads[i].part) {
 				continue
 			}
-			for _, t := range alternateOrder(ensembles, round) {
+			for _, t := range orderForRound(ensembles, round) {
 				if err := b.measureLoad(ctx, t, &etcdLoads[i]); err != nil {
 					return fmt.Errorf("%s, %s: %w", t.id.system, etcdLoads[i].name, err)
 				}

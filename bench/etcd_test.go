@@ -23,8 +23,8 @@ func TestMiddle(t *testing.T) {
 	}
 }
 
-func TestTurn(t *testing.T) {
-	if a, b := alternateOrder(etcdSystems, 2), alternateOrder(etcdSystems, 3); a[0] != "zebu" || b[0] != "etcd" || etcdSystems[0] != "zebu" {
+func TestOrderForRound(t *testing.T) {
+	if a, b := orderForRound(etcdSystems, 2), orderForRound(etcdSystems, 3); a[0] != "zebu" || b[0] != "etcd" || etcdSystems[0] != "zebu" {
 		t.Errorf("turns begin with %s and %s, then the systems with %s", a[0], b[0], etcdSystems[0])
 	}
 }

@@ -149,8 +149,8 @@ func (t *etcdCluster) runLoad(ctx context.Context, l *etcdLoad, d time.Duration)
 	})
 }
 
-// runClients runs several clients at the same time and returns the sum of their results. A single client
-// uses the leader.
+// runClients runs several clients at the same time and returns the sum of their results. A single
+// client uses the leader.
 func (t *etcdCluster) runClients(clients int, run func(*clientv3.Client, *Histogram) error) (*Result, error) {
 	var wg sync.WaitGroup
 	hists, errs := make([]Histogram, clients), make([]error, clients)

@@ -55,7 +55,7 @@ func (b *etcdBench) fillCluster(ctx context.Context, id clusterSpec) error {
 			return err
 		}
 		b.set(id, "fill.memory", float64(m.rss)/1e6)
-		b.set(id, "fill.peak", float64(m.peak)/1e6)
+		b.set(id, "fill.peak", float64(m.maxRSS)/1e6)
 		size, err := diskUse(ctx, s.Config.Dir)
 		if err != nil {
 			return err
@@ -154,7 +154,7 @@ func (b *etcdBench) measureIdle(ctx context.Context) error {
 		trees, servers = append(trees, t), append(servers, s)
 	}
 	for round := range b.size.idleRounds {
-		for _, i := range alternateOrder([]int{0, 1}, round) {
+		for _, i := range orderForRound([]int{0, 1}, round) {
 			res, err := servers[i].measure(func() (*Result, error) {
 				return trees[i].mixed(ctx, mustMix("set"), Run{Depth: depth, Duration: b.size.idlePhase})
 			})

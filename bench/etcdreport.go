@@ -43,8 +43,8 @@ func valueRow(title, unit string, bound bound, limit float64, key string) etcdRo
 
 func p50(r *Result) float64 { return millis(r.Latency.Quantile(.5)) }
 
-// throughputTargets are the smallest ratios that meet the targets.
-var throughputTargets = map[string]float64{
+// rateTargets are the smallest ratios that meet the targets.
+var rateTargets = map[string]float64{
 	"put, 1 client": 1.2, "put, 100 clients": 1.5, "range, 1 client": 1.5, "range, 100 clients": 1.6, "txn with a put, 100 clients": 1.5,
 }
 
@@ -56,7 +56,7 @@ func (b *etcdBench) etcdRows(members int) []etcdRow {
 		if etcdLoads[i].run == nil {
 			continue
 		}
-		bound, limit := none, throughputTargets[name]
+		bound, limit := none, rateTargets[name]
 		if limit > 0 {
 			bound = ratioAtLeast
 		}
@@ -71,7 +71,7 @@ func (b *etcdBench) etcdRows(members int) []etcdRow {
 			rows = append(rows, roundsRow(name+": server CPU per operation", "us", none, 0, name, serverCPU))
 		}
 	}
-	filled := fmt.Sprintf("%s revisions of %d bytes", formatThousands(b.size.revisions), valueSize)
+	filled := fmt.Sprintf("%s revisions of %d bytes", formatCount(b.size.revisions), valueSize)
 	rows = append(rows,
 		roundsRow("watch: server CPU per event", "us", none, 0, "watch", serverCPU),
 		valueRow(filled+": written at", "/s", none, 0, "fill.rate"),

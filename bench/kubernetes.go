@@ -125,7 +125,7 @@ func usageOfMembers(members []*peers.EtcdMember) (cpu time.Duration, peak int64,
 	for _, m := range members {
 		used, cpuErr := cpuTime(m.PID())
 		memory, memoryErr := memoryOf(m.PID())
-		cpu, peak, err = cpu+used, max(peak, memory.peak), errors.Join(err, cpuErr, memoryErr)
+		cpu, peak, err = cpu+used, max(peak, memory.maxRSS), errors.Join(err, cpuErr, memoryErr)
 	}
 	return cpu, peak, err
 }

@@ -68,7 +68,7 @@ func (c *comparison) largeEtcd(ctx context.Context, zebuBinary string) error {
 	for _, step := range largeEtcdSteps {
 		for round := range largeEtcdRounds {
 			file := filepath.Join(c.profiles, fmt.Sprintf("%s-%d.pprof", step.key, round))
-			for _, t := range alternateOrder(clusters, round) {
+			for _, t := range orderForRound(clusters, round) {
 				value, err := t.runStep(ctx, step.run, file)
 				if err != nil {
 					return fmt.Errorf("%v, %s: %w", t.id, step.key, err)

@@ -49,7 +49,7 @@ func (c *comparison) setsOnLargeTrees(ctx context.Context) error {
 		}
 	}
 	for round := range setRounds {
-		for _, s := range alternateOrder(servers, round) {
+		for _, s := range orderForRound(servers, round) {
 			profile := filepath.Join(c.profiles, fmt.Sprintf("%s-%d.pprof", s.key, round))
 			s.many.seed++ // other nodes in each round
 			if err := runAndPause(s.Server, func() error { return s.runRound(ctx, profile) }); err != nil {

@@ -190,7 +190,7 @@ func (f *loadFlags) report(out io.Writer, r *Result) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "process %d: resident %d MB, at most %d MB\n", pid, m.rss/1e6, m.peak/1e6)
+		fmt.Fprintf(out, "process %d: resident %d MB, at most %d MB\n", pid, m.rss/1e6, m.maxRSS/1e6)
 	}
 	return nil
 }

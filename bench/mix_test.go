@@ -20,7 +20,7 @@ func TestMixParsing(t *testing.T) {
 	}
 }
 
-func TestMixRefuses(t *testing.T) {
+func TestInvalidMix(t *testing.T) {
 	for _, in := range []string{"", "get=", "get=-1", "get=x", "sync=1", "get=0", "get=1;set=2", "get=99999999"} {
 		m := only(opExists)
 		if err := m.Set(in); err == nil {

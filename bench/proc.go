@@ -42,19 +42,19 @@ func parseStat(stat string) (ticks int64, err error) {
 }
 
 // memory has the current and the largest resident memory of a process, in bytes.
-type memory struct{ rss, peak int64 }
+type memory struct{ rss, maxRSS int64 }
 
 func memoryOf(pid int) (memory, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return memory{}, err
 	}
-	return memory{rss: parseKilobytes(string(status), "VmRSS:"), peak: parseKilobytes(string(status), "VmHWM:")}, nil
+	return memory{rss: parseMemoryLine(string(status), "VmRSS:"), maxRSS: parseMemoryLine(string(status), "VmHWM:")}, nil
 }
 
-// parseKilobytes returns the value of a line such as "VmRSS:  123 kB" in bytes, or 0 if there is
+// parseMemoryLine returns the value of a line such as "VmRSS:  123 kB" in bytes, or 0 if there is
 // none.
-func parseKilobytes(text, key string) int64 {
+func parseMemoryLine(text, key string) int64 {
 	for line := range strings.Lines(text) {
 		if f := strings.Fields(line); len(f) >= 2 && f[0] == key {
 			n, _ := strconv.ParseInt(f[1], 10, 64)
@@ -96,7 +96,7 @@ func describeMachine(dir string) string {
 		}
 	}
 	info, _ := os.ReadFile("/proc/meminfo")
-	mem := float64(parseKilobytes(string(info), "MemTotal:")) / (1 << 30)
+	mem := float64(parseMemoryLine(string(info), "MemTotal:")) / (1 << 30)
 	return fmt.Sprintf("%s, %.0f GiB of memory, %s", cores, mem, describeDisk(dir))
 }
 

@@ -18,12 +18,12 @@ func TestParseStat(t *testing.T) {
 	}
 }
 
-func TestOwnProcessHasMemory(t *testing.T) {
+func TestMemoryOf(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("no /proc")
 	}
 	m, err := memoryOf(os.Getpid())
-	if err != nil || m.rss < 1<<20 || m.peak < m.rss {
+	if err != nil || m.rss < 1<<20 || m.maxRSS < m.rss {
 		t.Errorf("%+v, %v", m, err)
 	}
 	if _, err := cpuTime(os.Getpid()); err != nil {

@@ -61,9 +61,9 @@ func (c *comparison) rows() []row {
 	for _, op := range []string{"get", "set", "create"} {
 		rows = append(rows, row{op + ", p99", "ms", ratioAtMost, .25, ofLoad(op, p99)})
 	}
-	tree := fmt.Sprintf("tree of %s nodes", formatThousands(c.size.tree))
-	sessions := fmt.Sprintf("%s idle sessions", formatThousands(c.size.sessions))
-	watches := fmt.Sprintf("%s watches on %s connections", formatThousands(c.size.watches*c.size.sessions), formatThousands(c.size.sessions))
+	tree := fmt.Sprintf("tree of %s nodes", formatCount(c.size.tree))
+	sessions := fmt.Sprintf("%s idle sessions", formatCount(c.size.sessions))
+	watches := fmt.Sprintf("%s watches on %s connections", formatCount(c.size.watches*c.size.sessions), formatCount(c.size.sessions))
 	return append(rows,
 		row{"one get at a time, throughput", "/s", ratioAtLeast, 1.5, ofLoad("one get at a time", (*Result).Rate)},
 		row{"one set at a time, throughput", "/s", ratioAtLeast, 1.5, ofLoad("one set at a time", (*Result).Rate)},
@@ -118,19 +118,19 @@ func number(v float64) string {
 	case math.IsNaN(v) || math.IsInf(v, 0):
 		return "–"
 	case math.Abs(v) >= 1000:
-		return formatThousands(int(math.Round(v)))
+		return formatCount(int(math.Round(v)))
 	case math.Abs(v) >= 100:
 		return fmt.Sprintf("%.0f", v)
 	}
 	return fmt.Sprintf("%.3g", v)
 }
 
-// formatThousands formats n with commas.
-func formatThousands(n int) string {
+// formatCount formats n with commas.
+func formatCount(n int) string {
 	if n < 1000 {
 		return fmt.Sprint(n)
 	}
-	return fmt.Sprintf("%s,%03d", formatThousands(n/1000), n%1000)
+	return fmt.Sprintf("%s,%03d", formatCount(n/1000), n%1000)
 }
 
 // report returns all results as Markdown.
@@ -140,7 +140,7 @@ func (c *comparison) report() string {
 	fmt.Fprintf(&b, "Machine: %s; generator and servers on the same cores.\n", describeMachine(c.dir))
 	fmt.Fprintf(&b, "Servers: %s.\nOne standalone server each, default configuration with fsync, except globalOutstandingLimit=100000 in both;\n", c.serverList())
 	fmt.Fprintf(&b, "Apache ZooKeeper's heap is -Xms512m -Xmx2g. %d bytes of data; loads over %d connections with %d requests in flight each,\n", dataSize, connections, depth)
-	fmt.Fprintf(&b, "on %s nodes, %d rounds in turns. Ratio is zebu over Apache ZooKeeper.\n", formatThousands(c.size.keys), c.size.rounds)
+	fmt.Fprintf(&b, "on %s nodes, %d rounds in turns. Ratio is zebu over Apache ZooKeeper.\n", formatCount(c.size.keys), c.size.rounds)
 	c.reportRows(&b, "Targets", "Apache", c.rows())
 	c.reportLoads(&b)
 	if len(c.notes) > 0 {

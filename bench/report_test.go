@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestJudge(t *testing.T) {
+func TestCheckTarget(t *testing.T) {
 	nan := math.NaN()
 	for _, c := range []struct {
 		bound        bound

@@ -93,7 +93,7 @@ func TestPacedRunKeepsItsRate(t *testing.T) {
 	}
 }
 
-func TestStallIsFeltByAllThatItHeldUp(t *testing.T) {
+func TestStallCountsForEachDelayedRequest(t *testing.T) {
 	const stall = 50 * time.Millisecond
 	w := &worker{begin: time.Now().Add(time.Millisecond - stall), interval: time.Millisecond}
 	for due := range time.Duration(50) {
@@ -205,7 +205,7 @@ func TestRepliesInPiecesWithEventsBetween(t *testing.T) {
 	}
 }
 
-func TestRunRefusesWhatIsNoReply(t *testing.T) {
+func TestRunRejectsInvalidFrames(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		b    []byte

@@ -205,7 +205,7 @@ func (c *comparison) fillTree(ctx context.Context, m *serverKind, dir string) er
 		return err
 	}
 	c.set(m, "tree.memory", float64(mem.rss)/mb)
-	c.set(m, "tree.peak", float64(mem.peak)/mb)
+	c.set(m, "tree.peak", float64(mem.maxRSS)/mb)
 	return s.Stop()
 }
 

@@ -21,7 +21,7 @@ func startAdmin(t *testing.T, f http.HandlerFunc) string {
 	return strings.TrimPrefix(s.URL, "http://")
 }
 
-func TestProfileIsSavedBesideTheLoad(t *testing.T) {
+func TestWithProfile(t *testing.T) {
 	admin := startAdmin(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.URL) })
 	file := filepath.Join(t.TempDir(), "p")
 	res, err := withProfile(t.Context(), admin, 2500*time.Millisecond, file, func() (*Result, error) { return &Result{Ops: 7}, nil })
@@ -38,7 +38,7 @@ func TestProfileIsSavedBesideTheLoad(t *testing.T) {
 	}
 }
 
-func TestConfirmReadsTheServersOwnCount(t *testing.T) {
+func TestRequireCount(t *testing.T) {
 	addr := startEcho(t)
 	s := &server{Server: &peers.Server{Addr: addr}}
 	for label, ok := range map[string]bool{"Mode: ": false, "Node count: ": true, "Total watches:": false} {

@@ -87,7 +87,7 @@ func (c *comparison) tlsLoads(ctx context.Context, setup *tlsSetup) error {
 		clients, err := setup.dialPool(ctx, []string{addr}, connections)
 		if err == nil {
 			s.many = &tree{pool: clients, space: new(space), dataSize: dataSize}
-			err = c.warmUpTLS(ctx, s.many)
+			err = c.prepareTLSLoads(ctx, s.many)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", m.name, err)
@@ -106,8 +106,8 @@ func (c *comparison) tlsLoads(ctx context.Context, setup *tlsSetup) error {
 	return nil
 }
 
-// warmUpTLS creates the nodes and runs each load once.
-func (c *comparison) warmUpTLS(ctx context.Context, t *tree) error {
+// prepareTLSLoads creates the nodes and runs each load once.
+func (c *comparison) prepareTLSLoads(ctx context.Context, t *tree) error {
 	if err := t.conns[0].makeNode(root); err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func (c *comparison) tlsReport() string {
 	fmt.Fprintf(&b, "# Clients with TLS\n\nWritten by `make bench` (`go run ./bench tls`) on %s.\n\n",
 		time.Now().UTC().Format("2 January 2006"))
 	fmt.Fprintf(&b, tlsHeader, describeMachine(c.dir), c.serverList(),
-		dataSize, connections, depth, formatThousands(c.size.sessions))
+		dataSize, connections, depth, formatCount(c.size.sessions))
 	for _, r := range tlsRows {
 		zebu, apache := r.value(c, "zebu"), r.value(c, "apache")
 		target, met := r.checkTarget(zebu, apache)

@@ -75,7 +75,7 @@ func Run(ctx context.Context, o Options) int {
 	}
 	switch {
 	case len(o.Command) > 0:
-		return s.runInterruptible(ctx, o.Command)
+		return s.runUntilInterrupt(ctx, o.Command)
 	case o.Terminal:
 		return s.runInteractive(ctx)
 	}
@@ -115,8 +115,8 @@ func trimEOL(line string) string {
 	return line
 }
 
-// runInterruptible runs one command. Ctrl-C cancels it.
-func (s *shell) runInterruptible(ctx context.Context, words []string) int {
+// runUntilInterrupt runs one command. Ctrl-C cancels it.
+func (s *shell) runUntilInterrupt(ctx context.Context, words []string) int {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
 	defer stop()
 	return s.run(ctx, words)

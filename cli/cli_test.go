@@ -553,7 +553,7 @@ func FuzzLine(f *testing.F) {
 				t.Errorf("%d arguments of %d words", len(args), len(words))
 			}
 		}
-		similarCommand(words[0])
+		suggestCommand(words[0])
 		_, _ = parseACL(line)
 		_ = parseQuota(line).String()
 	})

@@ -74,9 +74,9 @@ func (c *command) synopsis() string {
 // usageError returns the error for wrong arguments. It shows the synopsis.
 func (c *command) usageError() error { return &usageError{"Usage: " + c.synopsis()} }
 
-// similarCommand returns the command that is most similar to a misspelt name. It returns "" if
+// suggestCommand returns the command that is most similar to a misspelt name. It returns "" if
 // every command differs in more than two letters.
-func similarCommand(name string) string {
+func suggestCommand(name string) string {
 	for _, n := range commandNames() {
 		if strings.EqualFold(n, name) {
 			return n

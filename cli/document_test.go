@@ -41,8 +41,8 @@ func randomPath(r *rand.Rand) string {
 	}
 }
 
-func documentOf(nodes map[string]content) document {
-	doc := document{Root: "/app"}
+func exportFileOf(nodes map[string]content) exportFile {
+	doc := exportFile{Root: "/app"}
 	for _, p := range slices.Sorted(maps.Keys(nodes)) {
 		doc.Nodes = append(doc.Nodes, exportNode(p, nodes[p], true))
 	}
@@ -53,7 +53,7 @@ func documentOf(nodes map[string]content) document {
 func checkExported(t *testing.T, want map[string]content) {
 	t.Helper()
 	for _, format := range []string{"json", "yaml"} {
-		text, err := encode(documentOf(want), format)
+		text, err := encode(exportFileOf(want), format)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -175,7 +175,7 @@ func describe(err error) failure {
 		f.Hint = "Use connect to open a session."
 	case errors.As(err, &unknown):
 		f.Hint = "Use help to list the commands."
-		if near := similarCommand(unknown.name); near != "" {
+		if near := suggestCommand(unknown.name); near != "" {
 			f.Hint = "Did you mean " + near + "? Use help to list the commands."
 		}
 	case errors.Is(err, context.Canceled):

@@ -32,13 +32,13 @@ type importer struct {
 }
 
 func importTree(ctx context.Context, k *call) error {
-	doc, to, err := k.readDocument(k.args[0])
+	doc, to, err := k.readExportFile(k.args[0])
 	if err != nil {
 		return err
 	}
 	if n := countMasked(to); n > 0 {
 		k.printInfo("%s an x instead of a password hash, which the server did not show to the export. "+
-			"These users have no access.", pluralize(n, "ACL has", "ACLs have"))
+			"These users have no access.", formatCount(n, "ACL has", "ACLs have"))
 	}
 	im := &importer{call: k, root: doc.Root, to: to, done: map[string]int{}}
 	if len(k.args) > 1 {

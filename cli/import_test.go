@@ -95,12 +95,12 @@ func waitForIdle(t *testing.T, server string) {
 
 // exportOf returns an export of n nodes with size bytes of data each.
 func exportOf(n, size int) string {
-	doc := document{Root: "/in"}
+	doc := exportFile{Root: "/in"}
 	data := strings.Repeat("x", size)
 	for i := range n {
-		doc.Nodes = append(doc.Nodes, documentNode{Path: fmt.Sprintf("/n%04d", i), Data: &data})
+		doc.Nodes = append(doc.Nodes, fileNode{Path: fmt.Sprintf("/n%04d", i), Data: &data})
 	}
-	doc.Nodes = append(doc.Nodes, documentNode{Path: "/"})
+	doc.Nodes = append(doc.Nodes, fileNode{Path: "/"})
 	text, _ := json.Marshal(doc)
 	return string(text)
 }

@@ -21,10 +21,10 @@ import (
 // while a line is being edited is therefore queued. The library prints it when it receives
 // printKey, to which printQueued is bound.
 type editor struct {
-	rl      *readline.Shell
-	out     *output
-	editing atomic.Bool
-	queued  chan string
+	rl          *readline.Shell
+	out         *output
+	readingLine atomic.Bool
+	queued      chan string
 }
 
 // printKey is an escape sequence that no keyboard sends.
@@ -68,7 +68,7 @@ func newEditor(s *shell) *editor {
 // print queues text if a line is being edited. Otherwise, or if the queue is full, it returns
 // false, and [output] writes the text directly.
 func (e *editor) print(text string) bool {
-	if !e.editing.Load() {
+	if !e.readingLine.Load() {
 		return false
 	}
 	select {
@@ -114,9 +114,9 @@ func (e *editor) drain() string {
 // nextLine reads one line. It returns io.EOF at the end of the input, and an empty line after
 // Ctrl-C.
 func (e *editor) nextLine() (string, error) {
-	e.editing.Store(true)
+	e.readingLine.Store(true)
 	line, err := e.readLine()
-	e.editing.Store(false)
+	e.readingLine.Store(false)
 	if text := e.drain(); text != "" {
 		fmt.Fprint(e.out, text)
 	}
@@ -165,7 +165,7 @@ func (s *shell) runInteractive(ctx context.Context) int {
 		s.mu.Lock()
 		s.history = append(s.history, line)
 		s.mu.Unlock()
-		s.runInterruptible(ctx, words)
+		s.runUntilInterrupt(ctx, words)
 	}
 	return 0
 }

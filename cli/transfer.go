@@ -157,7 +157,7 @@ func export(ctx context.Context, k *call) error {
 	if err != nil {
 		return err
 	}
-	doc := document{Root: root, Nodes: make([]documentNode, 0, len(nodes))}
+	doc := exportFile{Root: root, Nodes: make([]fileNode, 0, len(nodes))}
 	paths := pathsByDepth(nodes)
 	slices.Sort(paths)
 	for _, p := range paths {
@@ -166,7 +166,7 @@ func export(ctx context.Context, k *call) error {
 	if n := countMasked(nodes); n > 0 && k.has("a") {
 		k.printInfo("%s a password hash that the server does not show to you. The export has an x "+
 			"instead. To export the hash, first use addauth to add an identity with admin "+
-			"permission.", pluralize(n, "ACL has", "ACLs have"))
+			"permission.", formatCount(n, "ACL has", "ACLs have"))
 	}
 	text, err := encode(doc, format)
 	if err != nil {
@@ -196,8 +196,8 @@ func countMasked(nodes map[string]content) (n int) {
 	return n
 }
 
-// pluralize returns n with the matching word.
-func pluralize(n int, one, many string) string {
+// formatCount returns n with the matching word.
+func formatCount(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
 	}
@@ -215,11 +215,11 @@ func formatOf(file string) string {
 	return ""
 }
 
-// readDocument reads an export from a file, or from the input if file is "-".
-func (k *call) readDocument(file string) (document, map[string]content, error) {
+// readExportFile reads an export from a file, or from the input if file is "-".
+func (k *call) readExportFile(file string) (exportFile, map[string]content, error) {
 	text, err := k.readFile(file)
 	if err != nil {
-		return document{}, nil, err
+		return exportFile{}, nil, err
 	}
 	doc, nodes, err := decode(text)
 	if err != nil {
@@ -285,7 +285,7 @@ func diff(ctx context.Context, k *call) error {
 	case k.has("f") && (k.has("server") || len(k.args) > 1):
 		return &usageError{"-f and a second path cannot be used together"}
 	case k.has("f"):
-		_, to, err = k.readDocument(k.flags["f"])
+		_, to, err = k.readExportFile(k.flags["f"])
 	case k.has("server"):
 		to, err = k.readRemoteSubtree(ctx, k.flags["server"], second)
 	case len(k.args) < 2:
@@ -303,7 +303,7 @@ func diff(ctx context.Context, k *call) error {
 			return err
 		}
 	}
-	return exitNoUnless(nil, len(steps) == 0)
+	return exitStatusOf(nil, len(steps) == 0)
 }
 
 // readRemoteSubtree reads a subtree from another server.

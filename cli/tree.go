@@ -124,11 +124,11 @@ func find(ctx context.Context, k *call) error {
 		found = true
 		return k.emit(nodeJSON{Path: n.path, Stat: statOf(n.stat)}, n.path+"\n")
 	})
-	return exitNoUnless(err, found)
+	return exitStatusOf(err, found)
 }
 
-// exitNoUnless returns errExitNo if err is nil and ok is false. Otherwise it returns err.
-func exitNoUnless(err error, ok bool) error {
+// exitStatusOf returns errExitNo if err is nil and ok is false. Otherwise it returns err.
+func exitStatusOf(err error, ok bool) error {
 	if err == nil && !ok {
 		return errExitNo
 	}
@@ -179,7 +179,7 @@ func grep(ctx context.Context, k *call) error {
 		}
 		return nil
 	})
-	return exitNoUnless(err, found)
+	return exitStatusOf(err, found)
 }
 
 // usage is the total size of a subtree.

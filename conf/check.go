@@ -26,7 +26,7 @@ func (l *loader) setDerivedValues() {
 	if c.Auth.requireSASL {
 		c.Auth.Enforce, c.Auth.EnforceSchemes = true, []string{"sasl"}
 	}
-	l.deriveTLS()
+	l.resolveTLS()
 	if c.Quorum.ObserverMasterPort < 0 {
 		c.Quorum.ObserverMasterPort = 0
 	}
@@ -104,7 +104,7 @@ func (l *loader) reject(key, problem string) {
 
 func (l *loader) checkPaths() {
 	if l.c.DataDir == "" && !l.bad["dataDir"] {
-		l.fail(Source{}, "dataDir", "", "is not set"+l.similarKeyHint("dataDir")+": expected the path of the directory for snapshots and logs")
+		l.fail(Source{}, "dataDir", "", "is not set"+l.closestKeyHint("dataDir")+": expected the path of the directory for snapshots and logs")
 	}
 	for _, key := range []string{"dataDir", "dataLogDir"} {
 		set, given := l.c.settings[key]
@@ -137,7 +137,7 @@ func (l *loader) checkPorts() {
 	}
 	if !client.Addr.IsSet() && !client.SecureAddr.IsSet() && !l.hasPortError() {
 		l.fail(Source{}, "clientPort", "",
-			"is not set"+l.similarKeyHint("clientPort")+": expected a port number, usually 2181")
+			"is not set"+l.closestKeyHint("clientPort")+": expected a port number, usually 2181")
 	}
 }
 
@@ -154,11 +154,11 @@ func (l *loader) hasPortError() bool {
 		slices.ContainsFunc(q.Config.Members, func(m quorum.Member) bool { return m.Client != (proto.HostPort{}) })
 }
 
-// similarKeyHint returns a hint to the line of zoo.cfg whose key is probably a misspelling of the
+// closestKeyHint returns a hint to the line of zoo.cfg whose key is probably a misspelling of the
 // missing key.
-func (l *loader) similarKeyHint(key string) string {
+func (l *loader) closestKeyHint(key string) string {
 	for _, e := range l.file {
-		if find(e.key) == nil && similarKey(e.key) == key {
+		if find(e.key) == nil && closestKey(e.key) == key {
 			return fmt.Sprintf("; line %d has %s", e.set.Source.Line, e.key)
 		}
 	}

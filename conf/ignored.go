@@ -17,8 +17,8 @@ const (
 	alwaysKeeps  = "has no effect: an observer always keeps its log and snapshots"
 	allAddresses = "has no effect: zebu tries all addresses of a server at once and uses the " +
 		"first that answers"
-	forJVM         = "has no effect: it concerns the Java virtual machine"
-	onlyDocumented = "ZooKeeper's guide names this key, but ZooKeeper does not read it; use "
+	forJVM    = "has no effect: it concerns the Java virtual machine"
+	neverRead = "ZooKeeper's guide names this key, but ZooKeeper does not read it; use "
 )
 
 // ignored contains the keys that have no effect, each with the reason.
@@ -111,21 +111,21 @@ var ignored = []keyDef{
 	{name: "test.allowDiscontinuousProposals", scope: asProperty, note: "not supported: it disables a check in ZooKeeper's own tests"},
 	{name: "testingonly.initialZxid", scope: asProperty, note: "not supported: it serves ZooKeeper's own tests"},
 
-	{name: "requestThrottleLimit", scope: asProperty, note: onlyDocumented + "request_throttle_max_requests"},
-	{name: "requestThrottleStallTime", scope: asProperty, note: onlyDocumented + "request_throttle_stall_time"},
-	{name: "requestThrottleDropStale", scope: asProperty, note: onlyDocumented + "request_throttle_drop_stale"},
-	{name: "requestStaleLatencyCheck", scope: asProperty, note: onlyDocumented + "request_stale_latency_check"},
-	{name: "requestStaleConnectionCheck", scope: asProperty, note: onlyDocumented + "request_stale_connection_check"},
-	{name: "throttledOpWaitTime", scope: asProperty, note: onlyDocumented + "throttled_op_wait_time"},
-	{name: "connectionMaxTokens", scope: asProperty, note: onlyDocumented + "connection_throttle_tokens"},
-	{name: "connectionTokenFillTime", scope: asProperty, note: onlyDocumented + "connection_throttle_fill_time"},
-	{name: "connectionTokenFillCount", scope: asProperty, note: onlyDocumented + "connection_throttle_fill_count"},
-	{name: "connectionFreezeTime", scope: asProperty, note: onlyDocumented + "connection_throttle_freeze_time"},
-	{name: "connectionDropIncrease", scope: asProperty, note: onlyDocumented + "connection_throttle_drop_increase"},
-	{name: "connectionDropDecrease", scope: asProperty, note: onlyDocumented + "connection_throttle_drop_decrease"},
-	{name: "connectionDecreaseRatio", scope: asProperty, note: onlyDocumented + "connection_throttle_decrease_ratio"},
-	{name: "maxConcurrentSnapSyncs", scope: asProperty, note: onlyDocumented + "leader.maxConcurrentSnapSyncs"},
-	{name: "maxConcurrentDiffSyncs", scope: asProperty, note: onlyDocumented + "leader.maxConcurrentDiffSyncs"},
-	{name: "maxTimeToWaitForEpoch", scope: asProperty, note: onlyDocumented + "leader.maxTimeToWaitForEpoch"},
-	{name: "advancedFlowControlEnabled", scope: asProperty, note: onlyDocumented + "netty.advancedFlowControl.enabled"},
+	{name: "requestThrottleLimit", scope: asProperty, note: neverRead + "request_throttle_max_requests"},
+	{name: "requestThrottleStallTime", scope: asProperty, note: neverRead + "request_throttle_stall_time"},
+	{name: "requestThrottleDropStale", scope: asProperty, note: neverRead + "request_throttle_drop_stale"},
+	{name: "requestStaleLatencyCheck", scope: asProperty, note: neverRead + "request_stale_latency_check"},
+	{name: "requestStaleConnectionCheck", scope: asProperty, note: neverRead + "request_stale_connection_check"},
+	{name: "throttledOpWaitTime", scope: asProperty, note: neverRead + "throttled_op_wait_time"},
+	{name: "connectionMaxTokens", scope: asProperty, note: neverRead + "connection_throttle_tokens"},
+	{name: "connectionTokenFillTime", scope: asProperty, note: neverRead + "connection_throttle_fill_time"},
+	{name: "connectionTokenFillCount", scope: asProperty, note: neverRead + "connection_throttle_fill_count"},
+	{name: "connectionFreezeTime", scope: asProperty, note: neverRead + "connection_throttle_freeze_time"},
+	{name: "connectionDropIncrease", scope: asProperty, note: neverRead + "connection_throttle_drop_increase"},
+	{name: "connectionDropDecrease", scope: asProperty, note: neverRead + "connection_throttle_drop_decrease"},
+	{name: "connectionDecreaseRatio", scope: asProperty, note: neverRead + "connection_throttle_decrease_ratio"},
+	{name: "maxConcurrentSnapSyncs", scope: asProperty, note: neverRead + "leader.maxConcurrentSnapSyncs"},
+	{name: "maxConcurrentDiffSyncs", scope: asProperty, note: neverRead + "leader.maxConcurrentDiffSyncs"},
+	{name: "maxTimeToWaitForEpoch", scope: asProperty, note: neverRead + "leader.maxTimeToWaitForEpoch"},
+	{name: "advancedFlowControlEnabled", scope: asProperty, note: neverRead + "netty.advancedFlowControl.enabled"},
 }

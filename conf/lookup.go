@@ -65,7 +65,7 @@ func (l *loader) warnProperty(name string, set Setting) {
 		return
 	case d == nil:
 		message := "unknown key"
-		if near := similarKey(short); near != "" {
+		if near := closestKey(short); near != "" {
 			message = "unknown; did you mean " + near + "?"
 		}
 		l.warn(src, short, message)
@@ -101,8 +101,8 @@ func hasZebuPrefix(name string) bool {
 	return strings.HasPrefix(name, "zebu.") || strings.HasPrefix(name, "etcd.") || strings.HasPrefix(name, "discovery.")
 }
 
-// similarKey returns the known key that is most similar to name, or "" if none is similar.
-func similarKey(name string) string {
+// closestKey returns the known key that is most similar to name, or "" if none is similar.
+func closestKey(name string) string {
 	best, distance := "", 1+len(name)/4
 	for _, known := range sortedKeys(index) {
 		if strings.HasSuffix(known, ".") {

@@ -149,8 +149,8 @@ func (v clientAuthValue) String() string {
 	return "need"
 }
 
-// deriveTLS sets the values that depend on others.
-func (l *loader) deriveTLS() {
+// resolveTLS sets the values that depend on others.
+func (l *loader) resolveTLS() {
 	c := l.c
 	for _, t := range []*TLS{&c.SSL, &c.QuorumSSL} {
 		if len(t.Protocols) == 0 && strings.HasPrefix(t.protocol, "TLSv") {

@@ -28,12 +28,12 @@ const notImplemented = "zebu answers only the calls that read services, see docs
 
 // handler answers HTTP requests.
 type handler struct {
-	c        *Catalog
-	o        *Options
-	stopping <-chan struct{} // closed when waiting requests must return
-	polls    atomic.Int64
-	requests atomic.Int64
-	warned   atomic.Bool // the warning about maxPolls has been logged
+	c           *Catalog
+	o           *Options
+	stopping    <-chan struct{} // closed when waiting requests must return
+	polls       atomic.Int64
+	requests    atomic.Int64
+	limitLogged atomic.Bool // the warning about maxPolls has been logged
 }
 
 // answer is an answer and the zxid at which it last changed.
@@ -100,7 +100,7 @@ func (h *handler) poll(w http.ResponseWriter, r *http.Request, name string, read
 	}
 	defer h.polls.Add(-1)
 	if h.polls.Add(1) > maxPolls {
-		if h.warned.CompareAndSwap(false, true) {
+		if h.limitLogged.CompareAndSwap(false, true) {
 			h.c.log.Warn("too many calls wait for changes of services: more are refused", zap.Int("limit", maxPolls))
 		}
 		w.Header().Set("Retry-After", "10")

@@ -292,7 +292,7 @@ func (u *updater) service(name string) *Service {
 		slices.SortStableFunc(instances, (*Instance).compare)
 	}
 	if hasDuplicates {
-		instances = deduplicate(instances)
+		instances = removeDuplicates(instances)
 	}
 	s := newService(name, len(u.places), instances)
 	for _, m := range serviceDirs {
@@ -302,9 +302,9 @@ func (u *updater) service(name string) *Service {
 	return s
 }
 
-// deduplicate returns the sorted instances with each address and port once. An enabled instance is
-// preferred.
-func deduplicate(all []*Instance) []*Instance {
+// removeDuplicates returns the sorted instances with each address and port once. An enabled
+// instance is preferred.
+func removeDuplicates(all []*Instance) []*Instance {
 	list := make([]*Instance, 0, len(all))
 	for _, i := range all {
 		switch n := len(list); {

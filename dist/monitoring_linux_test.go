@@ -62,7 +62,7 @@ func TestMonitoringUsesRealMetrics(t *testing.T) {
 	certificates := certstest.Dir(t, certstest.Server(t, certstest.Authority(t, "ca"), "localhost"))
 	common, ports := e.Lines, map[int]int{}
 	for id := 1; id <= 2; id++ {
-		port, err := freeport.Consecutive(3)
+		port, err := freeport.NextRange(3)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -42,14 +42,14 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) {
 // errTxn is the error for a transaction that is not safe to decode.
 var errTxn = errors.New("the transaction is damaged or nested too deeply")
 
-// maxPooledBuffer is the largest size of buffers that are reused. The pool would keep larger ones
+// maxPoolBufferSize is the largest size of buffers that are reused. The pool would keep larger ones
 // for a while, and would use them for small messages too.
-const maxPooledBuffer = 1 << 20
+const maxPoolBufferSize = 1 << 20
 
 // marshal encodes a message. It uses a pooled buffer for medium sizes.
 func marshal(m mvcc.Message) (mem.Buffer, error) {
 	size := m.Size()
-	if mem.IsBelowBufferPoolingThreshold(size) || size > maxPooledBuffer {
+	if mem.IsBelowBufferPoolingThreshold(size) || size > maxPoolBufferSize {
 		b := make([]byte, size)
 		_, err := m.MarshalToSizedBuffer(b)
 		return mem.SliceBuffer(b), err

@@ -106,7 +106,7 @@ func (s *protocolMux) readPreface(c net.Conn) (*pipeListener, net.Conn, error) {
 		m, err = c.Read(head[n:])
 		n += m
 	}
-	known := &peekedConn{Conn: c, head: head[:n]}
+	known := &bufferedConn{Conn: c, head: head[:n]}
 	if string(head[:n]) == preface {
 		return s.http2, known, err
 	}
@@ -128,13 +128,13 @@ func (s *protocolMux) close() {
 	_ = s.http2.Close()
 }
 
-// peekedConn is a connection whose first bytes have been read already. It returns them again.
-type peekedConn struct {
+// bufferedConn is a connection whose first bytes have been read already. It returns them again.
+type bufferedConn struct {
 	net.Conn
 	head []byte
 }
 
-func (c *peekedConn) Read(b []byte) (int, error) {
+func (c *bufferedConn) Read(b []byte) (int, error) {
 	if len(c.head) == 0 {
 		return c.Conn.Read(b)
 	}

@@ -28,13 +28,13 @@ const (
 
 var byzantineFaults = []ByzantineFault{Equivocate, Forge, Mute}
 
-// forgedCommand is the number of the command that [Forge] invents.
-const forgedCommand = -1
+// fakeCommand is the number of the command that [Forge] invents.
+const fakeCommand = -1
 
-// tamperer is a protocol whose messages a Byzantine server can change.
-type tamperer interface {
-	// tamper returns a copy of a message's body in which each command is replaced.
-	tamper(body any, replace func(cmd int) int) any
+// faultInjector is a protocol whose messages a Byzantine server can change.
+type faultInjector interface {
+	// corrupt returns a copy of a message's body in which each command is replaced.
+	corrupt(body any, replace func(cmd int) int) any
 }
 
 // HasByzantineFaults reports whether a step of the scenario makes a server Byzantine.
@@ -75,7 +75,7 @@ func (w *world) numByzantine() int {
 func (w *world) tooManyByzantine() bool {
 	n := 0
 	for _, s := range w.servers {
-		if s.tampered {
+		if s.corrupted {
 			n++
 		}
 	}
@@ -89,24 +89,24 @@ func (w *world) getsOtherWrite(id int) bool {
 	return slices.Contains(correct[len(correct)/2:], id)
 }
 
-// tamper returns the message that a Byzantine server sends in place of m.
-func (s *Server) tamper(to int, m *Message) *Message {
-	p, ok := s.w.protocol.(tamperer)
+// corrupt returns the message that a Byzantine server sends in place of m.
+func (s *Server) corrupt(to int, m *Message) *Message {
+	p, ok := s.w.protocol.(faultInjector)
 	if !ok || s.byzantine == Equivocate && !s.w.getsOtherWrite(to) {
 		return m
 	}
 	changed := *m
-	changed.Body = p.tamper(m.Body, func(cmd int) int {
+	changed.Body = p.corrupt(m.Body, func(cmd int) int {
 		if c := s.w.writes.command(cmd); c == nil || c.Op != "write" {
 			return cmd
 		}
-		other, name := forgedCommand, "a forged command"
+		other, name := fakeCommand, "a forged command"
 		if s.byzantine == Equivocate {
 			other = s.w.writes.previousWrite(cmd)
 			name = fmt.Sprintf("write %d", other)
 		}
 		if other != cmd {
-			s.tampered, changed.tampered = true, true
+			s.corrupted, changed.corrupted = true, true
 			changed.Note = fmt.Sprintf("false content: %s in place of write %d", name, cmd)
 		}
 		return other
@@ -123,7 +123,7 @@ func replaceCommand(data []byte, replace func(int) int) []byte {
 	return data
 }
 
-func (zabProtocol) tamper(body any, replace func(int) int) any {
+func (zabProtocol) corrupt(body any, replace func(int) int) any {
 	p, ok := body.(*zabPacket)
 	if !ok || p.Type != proto.PacketProposal && p.Type != proto.PacketRequest {
 		return body
@@ -133,7 +133,7 @@ func (zabProtocol) tamper(body any, replace func(int) int) any {
 	return &changed
 }
 
-func (raftProtocol) tamper(body any, replace func(int) int) any {
+func (raftProtocol) corrupt(body any, replace func(int) int) any {
 	m := *body.(*raftpb.Message)
 	if m.Type != raftpb.MsgApp && m.Type != raftpb.MsgProp {
 		return body

@@ -43,21 +43,21 @@ func (c *client) start() {
 	case c.group.Count == 0:
 	case c.group.Every > 0:
 		c.nextSend = c.w.startTime + c.group.From + Micros(c.w.random.client.Int64N(int64(c.group.Every)))
-		c.w.at(c.nextSend, c.sendPeriodically)
+		c.w.at(c.nextSend, c.sendAtIntervals)
 	default:
 		c.w.at(c.w.startTime+c.group.From+Micros(c.w.random.client.Int64N(int64(2*Millisecond))),
 			c.sendNext)
 	}
 }
 
-// sendPeriodically sends commands at regular times, even if the last one has not been answered.
-func (c *client) sendPeriodically() {
+// sendAtIntervals sends commands at regular times, even if the last one has not been answered.
+func (c *client) sendAtIntervals() {
 	if c.finished() {
 		return
 	}
 	c.sendNext()
 	c.nextSend += c.group.Every
-	c.w.at(c.nextSend, c.sendPeriodically)
+	c.w.at(c.nextSend, c.sendAtIntervals)
 }
 
 // finished reports whether the client must stop sending commands.
@@ -118,8 +118,8 @@ func (c *client) send(s *Server, cmd *Command) {
 		switch {
 		case s.up:
 			c.deliver(s, cmd)
-		case !s.poweredOff:
-			w.after(w.clientLatency(), func() { c.handleRefusal(cmd, 0) })
+		case !s.hostDown:
+			w.after(w.clientLatency(), func() { c.handleReject(cmd, 0) })
 		}
 	})
 }
@@ -142,9 +142,9 @@ func (c *client) nextServer(id int) int {
 	return id%c.w.sc.Servers + 1
 }
 
-// handleRefusal handles a server's refusal. The hint is the server that may accept the command, or
+// handleReject handles a server's refusal. The hint is the server that may accept the command, or
 // 0.
-func (c *client) handleRefusal(cmd *Command, hint int) {
+func (c *client) handleReject(cmd *Command, hint int) {
 	if cmd.Done != 0 {
 		return
 	}
@@ -236,7 +236,7 @@ func (c *client) handleReadReply(cmd *Command, server, entries int) {
 				cmd.ID, server, cmd.Stale)
 		}
 	}
-	w.stats.readAnswered(w, w.now-cmd.sent, cmd.Stale > 0)
+	w.stats.recordRead(w, w.now-cmd.sent, cmd.Stale > 0)
 	index, epoch := int64(-1), int64(0)
 	if entries > 0 && entries <= len(w.history) {
 		index, epoch = w.history[entries-1].index, w.history[entries-1].epoch

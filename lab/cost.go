@@ -16,8 +16,8 @@ const (
 	frameBytes = 66
 	// diskBytesPerMicro is the write speed of a disk: 200 MB/s. The sync takes additional time.
 	diskBytesPerMicro = 200
-	// redialInterval is the time between two attempts to connect.
-	redialInterval = 20 * Millisecond
+	// reconnectInterval is the time between two attempts to connect.
+	reconnectInterval = 20 * Millisecond
 	// connTimeout is how long a connection survives without data. Then it breaks, and held messages
 	// are lost.
 	connTimeout = Second
@@ -47,7 +47,7 @@ func CostModel() string {
 			"breaks and loses them, except those of ZAB, which has its own timeouts. The "+
 			"two directions can be cut separately, as if TCP needed no acknowledgements. "+
 			"A server that cannot connect tries again every %d ms.",
-			wireBytesPerMicro, frameBytes, connTimeout/Millisecond, redialInterval/Millisecond),
+			wireBytesPerMicro, frameBytes, connTimeout/Millisecond, reconnectInterval/Millisecond),
 		fmt.Sprintf("Disk. A write with its sync takes the scenario's fsync time, plus or minus "+
 			"up to a fifth, and a microsecond for every %d bytes. Log entries that arrive "+
 			"during a sync share the next one. ZAB's epoch files and snapshots have their "+

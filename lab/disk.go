@@ -20,9 +20,9 @@ type Write struct {
 // disk simulates a disk. Requests wait while it is busy. Log writes that wait together share one
 // sync.
 type disk struct {
-	waiting  []Write
-	batch    []Write // being written
-	slowdown float64 // factor by which syncs are slower; 0 for normal speed
+	waiting     []Write
+	batch       []Write // being written
+	delayFactor float64 // factor by which syncs are slower; 0 for normal speed
 }
 
 // Write requests a write.
@@ -112,8 +112,8 @@ func (d *disk) crash(s *Server, power bool) string {
 func (s *Server) fsyncTime(bytes int) Micros {
 	base := s.w.sc.Fsync
 	t := base*4/5 + Micros(s.w.random.disk.Int64N(int64(base*2/5)+1)) + Micros(bytes/diskBytesPerMicro)
-	if s.disk.slowdown > 0 {
-		t = Micros(float64(t) * s.disk.slowdown)
+	if s.disk.delayFactor > 0 {
+		t = Micros(float64(t) * s.disk.delayFactor)
 	}
 	return t
 }

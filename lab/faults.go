@@ -95,11 +95,11 @@ func verbs() []verb {
 			return formatServers(a.left)
 		}},
 		{"cut", cutLinks},
-		{"heal", healLinks},
+		{"heal", restoreLinks},
 		{"disk", func(w *world, a *args) string {
 			w.stats.countFault(w, nil)
 			for _, id := range a.left {
-				w.servers[id-1].disk.slowdown = a.factor
+				w.servers[id-1].disk.delayFactor = a.factor
 				w.record(Event{
 					Kind: SlowDisk, Server: id, Index: -1,
 					Note: fmt.Sprintf("%g times as slow", a.factor),
@@ -313,24 +313,24 @@ func cutLinks(w *world, a *args) string {
 	return formatServers(a.left) + " from " + formatServers(a.right)
 }
 
-// healLinks heals all cuts of the given servers, or of all servers.
-func healLinks(w *world, a *args) string {
+// restoreLinks heals all cuts of the given servers, or of all servers.
+func restoreLinks(w *world, a *args) string {
 	ids := a.left
 	if len(a.words) == 0 {
 		ids = w.resolveServers("others", nil) // unlike "all", this includes the spares
 	}
-	w.healAll(ids)
+	w.restoreAllLinks(ids)
 	if len(a.words) == 0 {
 		return ""
 	}
 	return formatServers(ids)
 }
 
-func (w *world) healAll(ids []int) {
+func (w *world) restoreAllLinks(ids []int) {
 	for from := range w.cuts {
 		for to, n := range w.cuts[from] {
 			for ; n > 0 && (slices.Contains(ids, from+1) || slices.Contains(ids, to+1)); n-- {
-				w.heal(from+1, to+1)
+				w.restoreLink(from+1, to+1)
 			}
 		}
 	}
@@ -339,7 +339,7 @@ func (w *world) healAll(ids []int) {
 func slowLinks(w *world, a *args) string {
 	w.stats.countFault(w, nil)
 	slow := func(x, y int) {
-		w.slowdown[x-1][y-1] = a.factor
+		w.delayFactor[x-1][y-1] = a.factor
 		w.record(Event{
 			Kind: SlowLink, Server: x, Peer: y, Index: -1,
 			Note: fmt.Sprintf("%g times as slow", a.factor),
@@ -385,7 +385,7 @@ func flapLinks(w *world, a *args) string {
 			w.stats.countFault(w, a.left)
 			w.isolate(a.left)
 		})
-		w.after(at+off, func() { w.healAll(a.left) })
+		w.after(at+off, func() { w.restoreAllLinks(a.left) })
 	}
 	return formatServers(a.left)
 }

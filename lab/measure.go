@@ -15,7 +15,7 @@ type collector struct {
 	byzantineViolations         int
 	ackCount, failCount         int64
 
-	leaderlessSince        Micros // when the ensemble lost its leader; -1 if it has one
+	noLeaderSince          Micros // when the ensemble lost its leader; -1 if it has one
 	lostEpoch              int64  // only a leader of a higher epoch ends that time
 	leaderTimeAtStart      Micros
 	leaderTimesAfterFaults []Micros
@@ -24,28 +24,28 @@ type collector struct {
 	waitingSince Micros
 	longestWait  Micros
 
-	proposals            map[entryRef]Micros // when each uncommitted entry was proposed
-	commitLat            []Micros
-	ackLat               []Micros
-	readLat              []Micros
-	fsyncTimes           []Micros
-	diffs                int
-	truncs               int
-	snaps                int
-	probes               int
-	consecutiveProbes    map[int]int // by follower
-	maxConsecutiveProbes int
+	proposals       map[entryRef]Micros // when each uncommitted entry was proposed
+	commitLat       []Micros
+	ackLat          []Micros
+	readLat         []Micros
+	fsyncTimes      []Micros
+	diffs           int
+	truncs          int
+	snaps           int
+	probes          int
+	probesInARow    map[int]int // by follower
+	maxProbesInARow int
 }
 
 func (c *collector) init() {
-	c.proposals, c.consecutiveProbes = map[entryRef]Micros{}, map[int]int{}
-	c.leaderlessSince, c.leaderTimeAtStart = -1, -1
+	c.proposals, c.probesInARow = map[entryRef]Micros{}, map[int]int{}
+	c.noLeaderSince, c.leaderTimeAtStart = -1, -1
 }
 
 func (c *collector) start(w *world) {
 	c.counting = true
 	if w.leaderID() == 0 {
-		c.leaderlessSince = w.now
+		c.noLeaderSince = w.now
 	}
 }
 
@@ -84,12 +84,12 @@ func (c *collector) countElection(round int64) {
 // countFault counts a fault. If it disables the leader, the time without a leader begins.
 func (c *collector) countFault(w *world, hit []int) {
 	c.faults++
-	if l := w.leaderID(); c.leaderlessSince < 0 && l != 0 && slices.Contains(hit, l) {
+	if l := w.leaderID(); c.noLeaderSince < 0 && l != 0 && slices.Contains(hit, l) {
 		// The leader may still have a quorum, so check after the fault.
 		epoch := w.servers[l-1].epoch
 		w.after(0, func() {
-			if s := w.servers[l-1]; c.leaderlessSince < 0 && (!s.up || s.byzantine != "" || !w.hasQuorum(l)) {
-				c.leaderlessSince, c.lostEpoch = w.now, epoch
+			if s := w.servers[l-1]; c.noLeaderSince < 0 && (!s.up || s.byzantine != "" || !w.hasQuorum(l)) {
+				c.noLeaderSince, c.lostEpoch = w.now, epoch
 			}
 		})
 	}
@@ -97,14 +97,14 @@ func (c *collector) countFault(w *world, hit []int) {
 
 // lostLeader records that there is no leader.
 func (c *collector) lostLeader(w *world) {
-	if !c.counting || c.leaderlessSince >= 0 {
+	if !c.counting || c.noLeaderSince >= 0 {
 		return
 	}
-	c.leaderlessSince, c.lostEpoch = w.now, 0
+	c.noLeaderSince, c.lostEpoch = w.now, 0
 	// The leader may have lost its quorum before. Then the time counts from its oldest uncommitted
 	// proposal.
 	for _, at := range c.proposals {
-		c.leaderlessSince = min(c.leaderlessSince, at)
+		c.noLeaderSince = min(c.noLeaderSince, at)
 	}
 }
 
@@ -112,7 +112,7 @@ func (c *collector) lostLeader(w *world) {
 // quorum. Without a quorum, no leader could be elected.
 func (c *collector) serverStarted(w *world) {
 	if c.counting && w.leaderID() == 0 && len(w.running()) == w.quorum() {
-		c.leaderlessSince, c.lostEpoch = w.now, 0
+		c.noLeaderSince, c.lostEpoch = w.now, 0
 	}
 }
 
@@ -123,11 +123,11 @@ func (c *collector) leaderServes(w *world, s *Server) {
 	}
 	c.leaders++
 	clear(c.proposals)
-	if c.leaderlessSince < 0 || s.epoch <= c.lostEpoch {
+	if c.noLeaderSince < 0 || s.epoch <= c.lostEpoch {
 		return
 	}
-	took := w.now - c.leaderlessSince
-	c.leaderlessSince = -1
+	took := w.now - c.noLeaderSince
+	c.noLeaderSince = -1
 	if c.faults == 0 {
 		c.leaderTimeAtStart = max(c.leaderTimeAtStart, took)
 	} else {
@@ -147,11 +147,11 @@ func (c *collector) countLearnerSync(_ *world, learner int, how string) {
 	}
 	if how == "probe" {
 		c.probes++
-		c.consecutiveProbes[learner]++
-		c.maxConsecutiveProbes = max(c.maxConsecutiveProbes, c.consecutiveProbes[learner])
+		c.probesInARow[learner]++
+		c.maxProbesInARow = max(c.maxProbesInARow, c.probesInARow[learner])
 		return
 	}
-	c.consecutiveProbes[learner] = 0
+	c.probesInARow[learner] = 0
 	switch how {
 	case "DIFF":
 		c.diffs++
@@ -207,7 +207,7 @@ func (c *collector) writeFailed(w *world) {
 	}
 }
 
-func (c *collector) readAnswered(_ *world, took Micros, stale bool) {
+func (c *collector) recordRead(_ *world, took Micros, stale bool) {
 	c.reads++
 	c.readLat = append(c.readLat, took)
 	if stale {
@@ -224,7 +224,7 @@ func (c *collector) measures(w *world) Measures {
 		CommitLatency: quantiles(c.commitLat), AckLatency: quantiles(c.ackLat),
 		ReadLatency: quantiles(c.readLat),
 		Diffs:       c.diffs, Truncs: c.truncs, Snaps: c.snaps, Probes: c.probes,
-		LongestProbeRounds: c.maxConsecutiveProbes,
+		LongestProbeRounds: c.maxProbesInARow,
 		ByzantineServers:   w.numByzantine(), ByzantineViolations: c.byzantineViolations,
 		RoundTrips: -1, MessagesPerCommit: -1, BytesPerCommit: -1, FsyncsPerCommit: -1,
 		ElectionsPerFault: -1,

@@ -4,11 +4,11 @@ import "slices"
 
 // pipe carries messages from one server to another, in order.
 type pipe struct {
-	w           *world
-	from, to    int
-	link        *Link // nil for messages of [Server.Send]
-	lastArrival Micros
-	held        []packet // messages that wait at the sender because the link is cut
+	w            *world
+	from, to     int
+	link         *Link // nil for messages of [Server.Send]
+	lastDelivery Micros
+	held         []packet // messages that wait at the sender because the link is cut
 }
 
 // packet is a message in transit. If m is nil, it is the end of a connection.
@@ -35,7 +35,7 @@ func (p *pipe) send(s *Server, m *Message) {
 	}
 	if m != nil {
 		if s.byzantine != "" {
-			m = s.tamper(p.to, m)
+			m = s.corrupt(p.to, m)
 		}
 		w.lastMessageID++
 		m.id = w.lastMessageID
@@ -65,8 +65,8 @@ func (p *pipe) transmit(s *Server, pk packet) {
 		bytes = pk.m.Bytes + frameBytes
 	}
 	s.wireFreeAt = max(w.now, s.wireFreeAt) + Micros(bytes/wireBytesPerMicro)
-	at := max(p.lastArrival, s.wireFreeAt+w.latency(p.from, p.to))
-	p.lastArrival = at
+	at := max(p.lastDelivery, s.wireFreeAt+w.latency(p.from, p.to))
+	p.lastDelivery = at
 	w.at(at, func() { p.deliver(pk) })
 }
 
@@ -218,9 +218,9 @@ func (l *Link) Close(s *Server) {
 	}
 }
 
-// closeSilently closes this end without informing the other one, even after a restart. Only a
+// closeLocalEnd closes this end without informing the other one, even after a restart. Only a
 // timeout of the protocol closes the other end.
-func (l *Link) closeSilently(s *Server) {
+func (l *Link) closeLocalEnd(s *Server) {
 	l.endOpen[l.side(s)] = false
 	l.removeFrom(s)
 	l.out(s).drop()
@@ -263,25 +263,25 @@ func (s *Server) Dial(to int, until Micros, wanted func() bool) {
 		case s.Clock() >= until:
 			s.node.(Linked).LinkFailed(to)
 		default:
-			s.after(redialInterval, func() { s.Dial(to, until, wanted) })
+			s.after(reconnectInterval, func() { s.Dial(to, until, wanted) })
 		}
 	})
 }
 
 // notifyPeers tells each of two servers whether the other accepts connections, after about one
-// redialInterval. A machine without power sends nothing, so it is not reported as down.
+// reconnectInterval. A machine without power sends nothing, so it is not reported as down.
 func (w *world) notifyPeers(a, b *Server) {
 	genA, genB := a.generation, b.generation
-	w.after(redialInterval/2+Micros(w.random.net.Int64N(int64(redialInterval))), func() {
+	w.after(reconnectInterval/2+Micros(w.random.net.Int64N(int64(reconnectInterval))), func() {
 		switch {
 		case a.generation != genA || b.generation != genB || w.isCut(a.id, b.id) ||
 			w.isCut(b.id, a.id):
 		case a.up && b.up:
 			a.node.PeerUp(b.id)
 			b.node.PeerUp(a.id)
-		case a.up && !b.poweredOff:
+		case a.up && !b.hostDown:
 			a.node.PeerDown(b.id)
-		case b.up && !a.poweredOff:
+		case b.up && !a.hostDown:
 			b.node.PeerDown(a.id)
 		}
 	})
@@ -292,7 +292,7 @@ func (w *world) notifyPeers(a, b *Server) {
 func (w *world) latency(from, to int) Micros {
 	mean := w.sc.Latency
 	d := mean*4/5 + min(Micros(w.random.net.ExpFloat64()*float64(mean)/5), 10*mean)
-	if f := w.slowdown[from-1][to-1]; f > 0 {
+	if f := w.delayFactor[from-1][to-1]; f > 0 {
 		d = Micros(float64(d) * f)
 	}
 	return d
@@ -320,8 +320,8 @@ func (w *world) expireConn(from, to int) {
 	}
 }
 
-// heal removes one cut.
-func (w *world) heal(from, to int) {
+// restoreLink removes one cut.
+func (w *world) restoreLink(from, to int) {
 	if !w.isCut(from, to) {
 		return
 	}

@@ -35,7 +35,7 @@ func (paxosProtocol) Boot(s *Server) Node {
 	}
 }
 
-func (paxosProtocol) tamper(body any, replace func(int) int) any {
+func (paxosProtocol) corrupt(body any, replace func(int) int) any {
 	m := body.(paxos.Message)
 	m.Values = slices.Clone(m.Values)
 	for i, v := range m.Values {

@@ -41,15 +41,15 @@ func (pbftProtocol) Boot(s *Server) Node {
 	}
 }
 
-// tamper cannot create a client's signature. A Byzantine server also cannot sign for another
+// corrupt cannot create a client's signature. A Byzantine server also cannot sign for another
 // server; [pbftNode.Recv] ensures that.
-func (p pbftProtocol) tamper(body any, replace func(int) int) any {
+func (p pbftProtocol) corrupt(body any, replace func(int) int) any {
 	m := *body.(*pbft.Message)
 	m.Digest = pbft.Digest(replace(int(m.Digest)))
-	m.ClientSigned = m.ClientSigned && m.Digest != forgedCommand
+	m.ClientSigned = m.ClientSigned && m.Digest != fakeCommand
 	m.O, m.Executed = slices.Clone(m.O), slices.Clone(m.Executed)
 	for i, o := range m.O {
-		m.O[i] = p.tamper(o, replace).(*pbft.Message)
+		m.O[i] = p.corrupt(o, replace).(*pbft.Message)
 	}
 	for i, d := range m.Executed {
 		m.Executed[i] = pbft.Digest(replace(int(d)))
@@ -77,7 +77,7 @@ func (n *pbftNode) Start() {
 // Recv handles a message from another server.
 func (n *pbftNode) Recv(from int, m *Message) {
 	msg := m.Body.(*pbft.Message)
-	if m.tampered {
+	if m.corrupted {
 		msg.Signer = from
 	}
 	n.views[from-1] = max(n.views[from-1], msg.View)

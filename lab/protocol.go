@@ -64,8 +64,8 @@ type Message struct {
 	// Sent, if set, is called at the sender when the message has arrived or is lost.
 	Sent func(arrived bool)
 
-	id       int64
-	tampered bool // a Byzantine server has changed it
+	id        int64
+	corrupted bool // a Byzantine server has changed it
 }
 
 // Strategy is a way to read.

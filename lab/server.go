@@ -16,7 +16,7 @@ type Server struct {
 	w          *world
 	id         int
 	up         bool
-	poweredOff bool // other servers do not notice that the process has ended
+	hostDown   bool // other servers do not notice that the process has ended
 	generation int  // incremented when a process starts or ends
 	node       Node
 
@@ -33,7 +33,7 @@ type Server struct {
 	serving bool // leads and may propose
 
 	byzantine ByzantineFault // "" for a correct server
-	tampered  bool           // it has sent a false message
+	corrupted bool           // it has sent a false message
 }
 
 // ID returns the number of the server, from 1.
@@ -188,7 +188,7 @@ func (s *Server) Answer(c *Command, position int) {
 // Refuse tells a client that its command has not been accepted. The hint is a server that may
 // accept it, or 0.
 func (s *Server) Refuse(c *Command, hint int) {
-	s.w.reply(s, c, func(cl *client) { cl.handleRefusal(c, hint) })
+	s.w.reply(s, c, func(cl *client) { cl.handleReject(c, hint) })
 }
 
 // AnswerRead answers a read with the state after the given number of entries of the common history.
@@ -203,7 +203,7 @@ func (s *Server) start() {
 	}
 	w := s.w
 	s.generation++
-	s.up, s.poweredOff = true, false
+	s.up, s.hostDown = true, false
 	s.cpuFreeAt, s.wireFreeAt = w.now, w.now
 	w.record(Event{Kind: Restart, Server: s.id, Epoch: s.epoch, Index: -1})
 	s.node = w.protocol.Boot(s)
@@ -228,10 +228,10 @@ func (s *Server) crash(power bool) {
 	note += s.disk.crash(s, power)
 	w.record(Event{Kind: Crash, Server: s.id, Epoch: s.epoch, Index: -1, Note: note})
 	s.generation++
-	s.up, s.poweredOff, s.node, s.serving = false, power, nil, false
+	s.up, s.hostDown, s.node, s.serving = false, power, nil, false
 	for _, l := range slices.Clone(s.links) {
 		if power {
-			l.closeSilently(s)
+			l.closeLocalEnd(s)
 		} else {
 			l.Close(s)
 		}

@@ -140,14 +140,14 @@ func (s *Session) Cut(from, to int) error {
 func (s *Session) Heal(from, to int) error {
 	if from == 0 && to == 0 {
 		s.mark("heal")
-		s.w.healAll(s.w.resolveServers("others", nil)) // including the spares
+		s.w.restoreAllLinks(s.w.resolveServers("others", nil)) // including the spares
 		return nil
 	}
 	if err := s.checkLink(from, to); err != nil || !s.w.isCut(from, to) {
 		return err
 	}
 	s.mark("heal server %d > server %d", from, to)
-	s.w.heal(from, to)
+	s.w.restoreLink(from, to)
 	return nil
 }
 
@@ -187,7 +187,7 @@ func (s *Session) SlowDisk(id int, factor float64) error {
 		return fmt.Errorf("the disk cannot be %g times as slow", factor)
 	}
 	s.mark("disk server %d x%g", id, factor)
-	server.disk.slowdown = factor
+	server.disk.delayFactor = factor
 	s.w.record(Event{
 		Kind: SlowDisk, Server: id, Index: -1, Note: fmt.Sprintf("%g times as slow", factor),
 	})

@@ -21,7 +21,7 @@ type world struct {
 	pipes         [][]*pipe // by sender and receiver, like the next three fields
 	cuts          [][]int   // number of cuts that are not healed
 	cutAt         [][]Micros
-	slowdown      [][]float64 // factor of the latency; 0 for normal speed
+	delayFactor   [][]float64 // factor of the latency; 0 for normal speed
 	lastMessageID int64
 
 	random struct {
@@ -77,8 +77,8 @@ func newWorld(sc *Scenario, p Protocol, seed uint64, record bool) *world {
 			row = append(row, &pipe{w: w, from: from, to: to})
 		}
 		w.pipes = append(w.pipes, row)
-		w.cuts, w.cutAt, w.slowdown = append(w.cuts, make([]int, n)),
-			append(w.cutAt, make([]Micros, n)), append(w.slowdown, make([]float64, n))
+		w.cuts, w.cutAt, w.delayFactor = append(w.cuts, make([]int, n)),
+			append(w.cutAt, make([]Micros, n)), append(w.delayFactor, make([]float64, n))
 	}
 	w.writes.init()
 	w.stats.init()
@@ -141,14 +141,14 @@ func (w *world) reportViolation(format string, args ...any) {
 // checkCommit compares a committed entry of a server with the entry of other servers at the same
 // position.
 func (w *world) checkCommit(s *Server, position, cmd int, epoch, index int64) {
-	if cmd == forgedCommand {
+	if cmd == fakeCommand {
 		w.reportViolation("server %d applied a command that no client has sent as %d:%d",
 			s.id, epoch, index)
 	}
 	switch {
 	case position < len(w.history):
 		h := w.history[position]
-		if cmd != forgedCommand && (h.cmd != cmd || h.epoch != epoch || h.index != index) {
+		if cmd != fakeCommand && (h.cmd != cmd || h.epoch != epoch || h.index != index) {
 			w.reportViolation("server %d applied command %d as %d:%d, but other servers command "+
 				"%d as %d:%d", s.id, cmd, epoch, index, h.cmd, h.epoch, h.index)
 		}
@@ -238,16 +238,16 @@ func (w *world) start() {
 		s := w.servers[id-1]
 		w.after(Micros(w.random.fault.Int64N(int64(20*Millisecond))), s.start)
 	}
-	for w.now < warmupLimit && !w.allFollowLeader() {
+	for w.now < startupTimeout && !w.allFollowLeader() {
 		if !w.step() {
 			break
 		}
 	}
 	// Begin at a random time between two heartbeats, so that runs do not all have the same phase.
-	w.runUntil(w.now + warmupAfterLeader + Micros(w.random.fault.Int64N(int64(2*w.sc.Heartbeat))))
+	w.runUntil(w.now + delayAfterElection + Micros(w.random.fault.Int64N(int64(2*w.sc.Heartbeat))))
 	// If the timeout is close to the network's latency, the leader may have been replaced
 	// meanwhile.
-	for w.now < warmupLimit && !w.allFollowLeader() && w.step() {
+	for w.now < startupTimeout && !w.allFollowLeader() && w.step() {
 	}
 	if w.leaderID() == 0 {
 		w.reportViolation("no leader after %d us", w.now)
@@ -279,8 +279,8 @@ func (w *world) startScenario() {
 
 // Times before the scenario begins.
 const (
-	warmupLimit       = 60 * Second
-	warmupAfterLeader = 300 * Millisecond
+	startupTimeout     = 60 * Second
+	delayAfterElection = 300 * Millisecond
 )
 
 // finish ends the run and returns the result.

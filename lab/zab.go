@@ -113,7 +113,7 @@ type zabNode struct {
 	writes         []*Command // writes of this server's clients, not answered yet
 	syncs          []*Command // reads that wait for a SYNC packet
 	quorumSyncs    []quorumSync
-	pendingPackets []zab.Delivery // for handleDeliveries
+	pendingPackets []zab.Delivery // for handlePendingPackets
 	vote           election.Vote
 
 	wakeAt, electionWake, roleWake proto.Millis
@@ -175,7 +175,7 @@ func (n *zabNode) step(do func()) {
 		n.learner.Tick(now)
 	}
 	do()
-	for n.handleElection() || n.handleRole() || n.handleDeliveries() {
+	for n.handleElection() || n.handleRole() || n.handlePendingPackets() {
 	}
 	n.resetTimer()
 }

@@ -122,9 +122,9 @@ func (n *zabNode) handleConfirmed(ticket uint64) {
 	}
 }
 
-// handleDeliveries handles the packets that the leader or learner has passed on. It also activates
-// a committed configuration. It reports whether there was anything to do.
-func (n *zabNode) handleDeliveries() bool {
+// handlePendingPackets handles the packets that the leader or learner has passed on. It also
+// activates a committed configuration. It reports whether there was anything to do.
+func (n *zabNode) handlePendingPackets() bool {
 	packets := n.pendingPackets
 	n.pendingPackets = nil
 	for i := range packets {
@@ -225,9 +225,9 @@ func (n *zabNode) State() State {
 	}
 	switch {
 	case n.leader != nil:
-		st.Phase = zabStages[n.leader.Stage()]
+		st.Phase = zabPhases[n.leader.Stage()]
 	case n.learner != nil:
-		st.Phase = zabStages[n.learner.Stage()]
+		st.Phase = zabPhases[n.learner.Stage()]
 	default:
 		st.Phase = "election"
 	}
@@ -247,5 +247,5 @@ func (n *zabNode) State() State {
 	return st
 }
 
-var zabStages = [...]string{zab.Discovery: "discovery", zab.Synchronization: "synchronization",
+var zabPhases = [...]string{zab.Discovery: "discovery", zab.Synchronization: "synchronization",
 	zab.Broadcast: "broadcast"}

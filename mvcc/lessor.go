@@ -31,14 +31,14 @@ type Lessor struct {
 
 // timedLease is a lease with its times.
 type timedLease struct {
-	id                 LeaseID
-	ttl                int64 // seconds
-	remaining          int64 // seconds at the last checkpoint, proposed or applied; 0 if none
-	clearingCheckpoint bool  // it has been proposed to clear the checkpoint
-	expiresAt          proto.Millis
-	reportAt           proto.Millis // when to report it as expired
-	checkpointAt       proto.Millis // when to make a checkpoint
-	heapIndex          [2]int       // index in expiry and in checkpoints, or -1
+	id            LeaseID
+	ttl           int64 // seconds
+	remaining     int64 // seconds at the last checkpoint, proposed or applied; 0 if none
+	clearProposed bool  // it has been proposed to clear the checkpoint
+	expiresAt     proto.Millis
+	reportAt      proto.Millis // when to report it as expired
+	checkpointAt  proto.Millis // when to make a checkpoint
+	heapIndex     [2]int       // index in expiry and in checkpoints, or -1
 }
 
 // NewLessor returns a Lessor for the leases of a state to which the whole log of earlier epochs has
@@ -113,7 +113,7 @@ func (l *Lessor) Checkpointed(now proto.Millis, id LeaseID, remaining int64) {
 	}
 	t.remaining = remaining
 	if remaining == 0 {
-		t.clearingCheckpoint = false
+		t.clearProposed = false
 	}
 	if t.lifetime() > CheckpointInterval {
 		t.checkpointAt = now + CheckpointInterval
@@ -147,10 +147,10 @@ func (l *Lessor) Renew(now proto.Millis, id LeaseID) (int64, Renewal) {
 		return 0, Missing
 	case t.expiresAt <= now:
 		return 0, Expired
-	case t.clearingCheckpoint:
+	case t.clearProposed:
 		return 0, Clearing
 	case t.remaining > 0:
-		t.clearingCheckpoint = true
+		t.clearProposed = true
 		return 0, HasCheckpoint
 	}
 	l.setExpiry(now, t, now+t.lifetime())
@@ -185,7 +185,7 @@ func (l *Lessor) Checkpoints(now proto.Millis, limit int) (list []*pb.LeaseCheck
 	for len(list) < limit && len(l.checkpoints.list) > 0 && l.checkpoints.list[0].checkpointAt <= now {
 		t := l.checkpoints.list[0]
 		l.checkpoints.drop(t)
-		if left := int64((t.expiresAt - now + 999) / 1000); t.expiresAt > now && left < t.ttl && !t.clearingCheckpoint {
+		if left := int64((t.expiresAt - now + 999) / 1000); t.expiresAt > now && left < t.ttl && !t.clearProposed {
 			t.remaining = left
 			list = append(list, &pb.LeaseCheckpoint{ID: int64(t.id), Remaining_TTL: left})
 		}

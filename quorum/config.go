@@ -217,7 +217,7 @@ func (m *Member) String() string {
 		if i > 0 {
 			b.WriteByte('|')
 		}
-		fmt.Fprintf(&b, "%s:%d:%d", withBrackets(a.Host), a.Quorum, a.Election)
+		fmt.Fprintf(&b, "%s:%d:%d", formatHost(a.Host), a.Quorum, a.Election)
 	}
 	if m.Observer {
 		b.WriteString(":observer")
@@ -225,18 +225,18 @@ func (m *Member) String() string {
 		b.WriteString(":participant")
 	}
 	if m.Client != (proto.HostPort{}) {
-		fmt.Fprintf(&b, ";%s:%d", withBrackets(m.Client.Host), m.Client.Port)
+		fmt.Fprintf(&b, ";%s:%d", formatHost(m.Client.Host), m.Client.Port)
 	}
 	if m.SecureClient != (proto.HostPort{}) {
 		if m.Client == (proto.HostPort{}) {
 			b.WriteByte(';')
 		}
-		fmt.Fprintf(&b, ";%s:%d", withBrackets(m.SecureClient.Host), m.SecureClient.Port)
+		fmt.Fprintf(&b, ";%s:%d", formatHost(m.SecureClient.Host), m.SecureClient.Port)
 	}
 	return b.String()
 }
 
-func withBrackets(host string) string {
+func formatHost(host string) string {
 	host = hostText(host)
 	if strings.Contains(host, ":") {
 		return "[" + host + "]"

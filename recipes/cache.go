@@ -185,13 +185,13 @@ func (k *cache) refresh(ctx context.Context, p string, a nodePart) error {
 		return nil // no longer in the cache
 	}
 	if a&data != 0 {
-		n, err := readWithOwnWatch(ctx, k.c, readNodeW(p))
+		n, err := readWithNewWatch(ctx, k.c, readNodeW(p))
 		if errors.Is(err, zk.ErrNoNode) {
 			k.remove(p)
 			if p != k.root {
 				return nil // the watch of its parent reports when it exists again
 			}
-			stat, err := readWithOwnWatch(ctx, k.c, readStatW(p))
+			stat, err := readWithNewWatch(ctx, k.c, readStatW(p))
 			if err == nil && stat != nil {
 				k.markDirty(p, data|nodeChildren)
 			}
@@ -205,7 +205,7 @@ func (k *cache) refresh(ctx context.Context, p string, a nodePart) error {
 	if a&nodeChildren == 0 || k.level(p) == k.depth {
 		return nil
 	}
-	names, err := readWithOwnWatch(ctx, k.c, readChildrenW(p))
+	names, err := readWithNewWatch(ctx, k.c, readChildrenW(p))
 	if errors.Is(err, zk.ErrNoNode) {
 		k.markDirty(p, data|nodeChildren)
 		return nil

@@ -26,8 +26,8 @@ type ephemeralNode struct {
 	updated   chan struct{}
 }
 
-// maintainNode starts to maintain a node. The node exists when ready is closed.
-func (c *Client) maintainNode(p string, data []byte) *ephemeralNode {
+// keepNode starts to maintain a node. The node exists when ready is closed.
+func (c *Client) keepNode(p string, data []byte) *ephemeralNode {
 	k := &ephemeralNode{c: c, path: path.Clean(p), data: data, done: make(chan struct{}), ready: make(chan struct{}), updated: make(chan struct{}, 1)}
 	ctx, stop := context.WithCancel(context.Background())
 	k.stop = stop

@@ -29,7 +29,7 @@ type Member struct{ p *ephemeralNode }
 // caller is a member. If another session has a member with the same id, Join waits until that is
 // gone. After a restart, that is usually the previous process.
 func (g *Group) Join(ctx context.Context, id string, data []byte) (*Member, error) {
-	p := g.c.maintainNode(path.Join(g.dir, id), data)
+	p := g.c.keepNode(path.Join(g.dir, id), data)
 	if err := p.awaitCreated(ctx); err != nil {
 		return nil, fmt.Errorf("join %s: %w", g.dir, err)
 	}

@@ -90,7 +90,7 @@ func TestGroupLeaveWhileJoining(t *testing.T) {
 	const members = 100
 	all := make([]*ephemeralNode, members)
 	for i := range all {
-		all[i] = c.maintainNode(path.Join(dir, strconv.Itoa(i)), nil)
+		all[i] = c.keepNode(path.Join(dir, strconv.Itoa(i)), nil)
 	}
 	left := make(chan error, members)
 	for _, k := range all {

@@ -141,7 +141,7 @@ func (r *Registry) Register(ctx context.Context, i Instance, h Health) (*Registr
 }
 
 func (g *Registration) register(ctx context.Context, data []byte) error {
-	p := g.r.c.maintainNode(g.path, data)
+	p := g.r.c.keepNode(g.path, data)
 	if err := p.awaitCreated(ctx); err != nil {
 		return err
 	}

@@ -146,9 +146,9 @@ func readChildrenW(p string) func(*zk.Conn) ([]string, <-chan zk.Event, error) {
 	}
 }
 
-// readWithOwnWatch reads with a watch that is not shared. The caller receives the event through a
+// readWithNewWatch reads with a watch that is not shared. The caller receives the event through a
 // hook.
-func readWithOwnWatch[T any](ctx context.Context, c *Client, readW func(*zk.Conn) (T, <-chan zk.Event, error)) (T, error) {
+func readWithNewWatch[T any](ctx context.Context, c *Client, readW func(*zk.Conn) (T, <-chan zk.Event, error)) (T, error) {
 	return retry(ctx, c, func(conn *zk.Conn) (T, error) {
 		v, _, err := readW(conn)
 		return v, err

@@ -17,12 +17,12 @@ type EtcdTxn struct {
 	Record []byte // see package mvcc
 }
 
-// keyspace is the etcd key space beside the tree.
+// keySpace is the etcd key space beside the tree.
 //
 // It contains only committed transactions, because it is stored on disk and cannot be rolled back.
 // Transactions that are replayed from the log, or received at a synchronisation, wait until service
 // begins. By then everything in the history is committed.
-type keyspace struct {
+type keySpace struct {
 	store   *mvcc.Store // nil on a server without a key space, and in a state that is being loaded
 	hub     *mvcc.Hub
 	waiting []EtcdTxn
@@ -47,7 +47,7 @@ type keyspace struct {
 	waitingForZxid    []*Call                  // wait until a zxid is applied
 	pendingKeepAlives map[mvcc.LeaseID][]*Call // keepalives that wait for a transaction on their lease
 	done              []*Call
-	replies           []*Call // finished calls of other servers
+	remoteResults     []*Call // finished calls of other servers
 	leases            LeaseCounts
 	result            mvcc.Result // of the transaction just applied
 	deliveries        []mvcc.Delivery
@@ -128,7 +128,7 @@ type LeaseCounts struct{ Granted, Revoked, Renewed int64 }
 // LeaseCounts returns the counts of etcd's leases.
 func (r *Replica) LeaseCounts() LeaseCounts { return r.kv.leases }
 
-func (k *keyspace) apply(zxid proto.Zxid, record []byte) (mvcc.Result, error) {
+func (k *keySpace) apply(zxid proto.Zxid, record []byte) (mvcc.Result, error) {
 	before := k.store.NumLeases()
 	result, err := k.store.Apply(zxid, record)
 	if more := int64(k.store.NumLeases() - before); more > 0 {
@@ -194,7 +194,7 @@ func (r *Replica) stopEtcd() {
 }
 
 // failKeepAlives ends the keepalives that wait for a transaction.
-func (k *keyspace) failKeepAlives() {
+func (k *keySpace) failKeepAlives() {
 	for _, id := range slices.Sorted(maps.Keys(k.pendingKeepAlives)) {
 		for _, c := range k.pendingKeepAlives[id] {
 			k.finish(c, mvcc.ErrFenced)
@@ -203,9 +203,9 @@ func (k *keyspace) failKeepAlives() {
 	k.pendingKeepAlives = map[mvcc.LeaseID][]*Call{}
 }
 
-// applyToKeyspace applies an etcd transaction, or keeps it until it is known to be committed. For
+// applyToKeySpace applies an etcd transaction, or keeps it until it is known to be committed. For
 // any other transaction it only advances the zxid of the key space.
-func (r *Replica) applyToKeyspace(hdr *proto.TxnHeader, record []byte) error {
+func (r *Replica) applyToKeySpace(hdr *proto.TxnHeader, record []byte) error {
 	k := &r.kv
 	serving := !k.replaying && (r.role == leading || r.role == forwarding)
 	if hdr.Type != proto.OpEtcd {
@@ -331,7 +331,7 @@ func (r *Replica) proposeEtcd(m mvcc.Message) {
 // replaceWith takes over the key space of another state. A state from a leader's snapshot has its
 // own key space. A state that was read again from disk has none: it is an earlier state of this
 // server, so only the later transactions are dropped.
-func (k *keyspace) replaceWith(o *keyspace, applied proto.Zxid) {
+func (k *keySpace) replaceWith(o *keySpace, applied proto.Zxid) {
 	k.used = k.used || o.used
 	if o.store == nil {
 		k.waiting = slices.DeleteFunc(k.waiting, func(t EtcdTxn) bool { return t.Zxid > applied })

@@ -67,10 +67,10 @@ type remoteCaller struct {
 	ask   proto.Ask
 }
 
-func (k *keyspace) finish(c *Call, err error) {
+func (k *keySpace) finish(c *Call, err error) {
 	c.Err = err
 	if _, remote := c.Handle.(remoteCaller); remote {
-		k.replies = append(k.replies, c)
+		k.remoteResults = append(k.remoteResults, c)
 		return
 	}
 	k.done = append(k.done, c)
@@ -363,7 +363,7 @@ func (m *Member) planForwardedEtcd(f *proto.ForwardedRequest) error {
 // link has been closed or replaced, because a restarted server uses the same ids again.
 func (m *Member) answerAsks() {
 	k := &m.r.kv
-	for _, c := range k.replies {
+	for _, c := range k.remoteResults {
 		q, _ := c.Handle.(remoteCaller)
 		if m.leader == nil || m.owners[q.from] != q.owner || c.Err != nil {
 			continue
@@ -371,7 +371,7 @@ func (m *Member) answerAsks() {
 		q.ask.Value, q.ask.Text = c.Value, c.URLs
 		m.leader.Send(q.from, proto.QuorumPacket{Type: proto.PacketAsk, Zxid: -1, Data: q.ask.Append(nil)})
 	}
-	k.replies = nil
+	k.remoteResults = nil
 }
 
 // view returns the current state for a learner.

@@ -87,7 +87,7 @@ func (m *Member) Ready() (out Ready) {
 	}
 	m.finishTransfer()
 	out.Deliver = len(m.toDeliver.queue) > 0 || m.toDeliver.startService || m.toDeliver.stopService ||
-		len(m.r.kv.replies) > 0 || m.countConfirmed(m.revalidations.clients) > 0
+		len(m.r.kv.remoteResults) > 0 || m.countConfirmed(m.revalidations.clients) > 0
 	out.Role, m.nextReady.role = m.nextReady.role, nil
 	out.Config, m.nextReady.config = m.nextReady.config, nil
 	return out

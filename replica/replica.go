@@ -107,10 +107,10 @@ type Replica struct {
 	epochStart     proto.Zxid     // beginning of the epoch; all transactions of earlier epochs are applied
 	leaderRequests leaderRequests // of a learner
 	standalone     bool           // a standalone server: no other server can lead
-	// transferring means that the leader transfers leadership. Planned transactions may never be
-	// proposed.
-	transferring     bool
-	newRevalidations []pendingRevalidation // clients that wait until this server is confirmed as the leader
+	// transferInProgress means that the leader transfers leadership. Planned transactions may never
+	// be proposed.
+	transferInProgress bool
+	newRevalidations   []pendingRevalidation // clients that wait until this server is confirmed as the leader
 	// barrier is the transaction that syncs wait for. It was planned since the last
 	// [Replica.EndBatch]; 0 means that there is none.
 	barrier proto.Zxid
@@ -135,7 +135,7 @@ type Replica struct {
 	expiryPausedUntil proto.Millis // nothing expires before this time
 	digests           digestRing
 	counts            Counts
-	kv                keyspace
+	kv                keySpace
 
 	buf       []byte
 	out       []Output

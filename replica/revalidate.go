@@ -68,7 +68,7 @@ func (m *Member) revalidate(learner proto.ServerID, owner session.Owner, t proto
 // During a leadership transfer it returns 0. The leader then holds back new transactions and may
 // never propose them, so it cannot tell which sessions have been created or closed.
 func (m *Member) countConfirmed(queue []pendingRevalidation) int {
-	if m.leader == nil || m.r.role != leading || m.r.transferring {
+	if m.leader == nil || m.r.role != leading || m.r.transferInProgress {
 		return 0
 	}
 	n := 0

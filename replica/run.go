@@ -34,7 +34,7 @@ type MemberIO interface {
 	ServeObservers() error
 }
 
-var errRepliesOutsideDeliver = errors.New("replica: replies were made outside of Deliver")
+var errOutputOutsideDeliver = errors.New("replica: replies were made outside of Deliver")
 
 // Run carries out each [Ready] until the member has nothing more to do. wake is the latest time for
 // the next call of [Member.Advance], or 0 if no call is needed.
@@ -68,7 +68,7 @@ func (m *Member) continueRole() error {
 	before := len(m.r.out)
 	m.Continue()
 	if len(m.r.out) > before {
-		return errRepliesOutsideDeliver
+		return errOutputOutsideDeliver
 	}
 	return nil
 }

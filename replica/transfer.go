@@ -32,7 +32,7 @@ func (m *Member) transferLeadership(c *Call) {
 		m.r.kv.finish(c, err)
 		return
 	}
-	m.transfer.call, m.r.transferring = c, true
+	m.transfer.call, m.r.transferInProgress = c, true
 }
 
 // finishTransfer answers the call when the transfer is complete or aborted. Once the role has
@@ -49,7 +49,7 @@ func (m *Member) finishTransfer() {
 	default:
 		m.r.kv.finish(c, mvcc.ErrFenced)
 	}
-	m.transfer.call, m.r.transferring = nil, false
+	m.transfer.call, m.r.transferInProgress = nil, false
 }
 
 // setSuccessor records that the leader, perhaps this server, has transferred leadership. last is

@@ -254,7 +254,7 @@ func (r *Replica) applyToState(hdr *proto.TxnHeader, body []byte) error {
 	case proto.OpError:
 		r.counts.FailedTxns++
 	}
-	if err := r.applyToKeyspace(hdr, r.res.Record); err != nil {
+	if err := r.applyToKeySpace(hdr, r.res.Record); err != nil {
 		return err
 	}
 	r.counts.Transactions++

@@ -28,8 +28,8 @@ const backupInterval = 250 * time.Millisecond
 
 var errNotInSync = errors.New("the server is not in sync with a leader")
 
-// backupKey signs the token in a [backup.Anchor]. A client cannot forge a token, so it cannot read
-// the log before its snapshot.
+// backupKey signs the token in a [backup.HistoryPoint]. A client cannot forge a token, so it cannot
+// read the log before its snapshot.
 var backupKey = sync.OnceValue(rand.Text)
 
 // backupPosition is a position, and the generation of the history that it belongs to.
@@ -229,7 +229,7 @@ func (s *Server) awaitLogged(ctx context.Context, p *backupPosition, z proto.Zxi
 }
 
 // checkPosition reports whether the history up to p contains a.
-func (s *Server) checkPosition(ctx context.Context, p *backupPosition, a backup.Anchor) (backup.Match, error) {
+func (s *Server) checkPosition(ctx context.Context, p *backupPosition, a backup.HistoryPoint) (backup.Match, error) {
 	if hmac.Equal([]byte(a.Token), []byte(s.backupToken(p.generation, a.Zxid))) {
 		return backup.Same, nil
 	}

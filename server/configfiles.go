@@ -28,9 +28,9 @@ type configFiles struct {
 	configured conf.DynamicFiles
 	first      *quorum.Config // the configuration in zoo.cfg
 	// the file in the data directory, if the one next to zoo.cfg cannot be written
-	spare  string
-	log    *zap.Logger
-	warned bool
+	spare         string
+	log           *zap.Logger
+	warningLogged bool
 }
 
 func newConfigFiles(cfg *conf.Config, log *zap.Logger) *configFiles {
@@ -95,10 +95,10 @@ func (f *configFiles) lastSeen(q *conf.Quorum) (*quorum.Config, error) {
 }
 
 func (f *configFiles) warn(err error) {
-	if f.warned {
+	if f.warningLogged {
 		return
 	}
-	f.warned = true
+	f.warningLogged = true
 	f.log.Warn("cannot write the configuration next to zoo.cfg; writing it to the data directory",
 		zap.Error(err))
 }

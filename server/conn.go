@@ -83,7 +83,7 @@ type conn struct {
 	drained       sync.Cond
 	out           []byte // frames that have not been written to the socket
 	pendingBytes  int    // the length of out and of the data that is being written
-	flushing      bool
+	sending       bool
 	hasListBuffer bool // the next buffer that is sent goes to listBuffers
 	flushQueued   bool // a flush with low priority is still to come; see flushLists
 	closing       bool // the connection is to be closed when out is empty

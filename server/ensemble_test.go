@@ -16,7 +16,7 @@ import (
 // startOnlyMember starts an ensemble of one server.
 func startOnlyMember(t *testing.T, id int) *Server {
 	t.Helper()
-	port, err := freeport.Consecutive(3)
+	port, err := freeport.NextRange(3)
 	dir := t.TempDir()
 	text := fmt.Appendf(nil, "dataDir=%s\ninitLimit=10\nsyncLimit=5\nstandaloneEnabled=false\n"+
 		"server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", dir, id, port, port+1, port+2)

@@ -115,7 +115,7 @@ func TestLeaderStats(t *testing.T) {
 // startMembers starts three participants and an observer and returns them by id.
 func startMembers(t *testing.T) map[proto.ServerID]*Server {
 	t.Helper()
-	base, err := freeport.Consecutive(12)
+	base, err := freeport.NextRange(12)
 	if err != nil {
 		t.Fatal(err)
 	}

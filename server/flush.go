@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// maxInlineFlushes is the number of connections with low priority that the loop flushes itself.
-	maxInlineFlushes = 32
+	// maxInlineConns is the number of connections with low priority that the loop flushes itself.
+	maxInlineConns = 32
 	// highPriorityBytes is the size from which an outbox has high priority. So the loop cannot make
 	// events faster than the server can send them.
 	highPriorityBytes = 8 << 10
@@ -33,7 +33,7 @@ type flushLists struct{ high, low []*conn }
 func (f *flushLists) addOutputs(outs []replica.Output, buf []byte, now proto.Millis) {
 	var first map[*replica.Conn]bool
 	if len(outs) >= manyOutputs {
-		first = connsWithReplies(outs)
+		first = connsWithReply(outs)
 	}
 	add := func(isFirst bool) {
 		for i := range outs {
@@ -51,15 +51,15 @@ func (f *flushLists) addOutputs(outs []replica.Output, buf []byte, now proto.Mil
 	add(false)
 }
 
-// connsWithReplies returns the connections that get a reply. It returns nil if there are too many
+// connsWithReply returns the connections that get a reply. It returns nil if there are too many
 // replies to send under the state lock.
-func connsWithReplies(outs []replica.Output) map[*replica.Conn]bool {
+func connsWithReply(outs []replica.Output) map[*replica.Conn]bool {
 	conns, replies := map[*replica.Conn]bool{}, 0
 	for i := range outs {
 		if !outs[i].Reply {
 			continue
 		}
-		if replies++; replies > maxInlineFlushes {
+		if replies++; replies > maxInlineConns {
 			return nil
 		}
 		conns[outs[i].Conn] = true
@@ -87,10 +87,10 @@ func (f *flushLists) flush(tasks *sync.WaitGroup) {
 	for _, c := range f.high {
 		c.flushOrDefer()
 	}
-	if low := f.low; len(low) > maxInlineFlushes {
+	if low := f.low; len(low) > maxInlineConns {
 		f.low = nil
 		workers := max(1, runtime.GOMAXPROCS(0)/2)
-		for part := range slices.Chunk(low, max(maxInlineFlushes, len(low)/workers+1)) {
+		for part := range slices.Chunk(low, max(maxInlineConns, len(low)/workers+1)) {
 			tasks.Go(func() { flushQueued(part) })
 		}
 	}

@@ -161,10 +161,10 @@ func (c *conn) flushOrDefer() {
 func (c *conn) write(try bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.flushing {
+	if c.sending {
 		return
 	}
-	c.flushing = true
+	c.sending = true
 	for len(c.out) > 0 && !c.dead {
 		buf := c.out
 		c.out = nil
@@ -184,7 +184,7 @@ func (c *conn) write(try bool) {
 			// The socket is full. New output comes after the rest of this buffer.
 			c.out = append(append(make([]byte, 0, len(left)+len(c.out)), left...), c.out...)
 			c.s.tasks.Go(func() { c.resume() })
-			return // flushing stays true until resume continues
+			return // sending stays true until resume continues
 		}
 		if c.hasListBuffer {
 			empty := buf[:0]
@@ -201,14 +201,14 @@ func (c *conn) write(try bool) {
 // resume continues a flush that stopped because the socket was full.
 func (c *conn) resume() {
 	c.mu.Lock()
-	c.flushing = false
+	c.sending = false
 	c.mu.Unlock()
 	c.flush()
 }
 
 // finishFlush ends a flush. The caller holds c.mu.
 func (c *conn) finishFlush() {
-	c.flushing = false
+	c.sending = false
 	if c.closing && !c.dead {
 		c.closeSending()
 	}

@@ -152,17 +152,17 @@ func isChildrenRead(op proto.OpCode) bool {
 }
 
 // readLongList serves a getChildren request without delaying writes. Events that arrive while it
-// encodes the reply must follow the reply. So it sets flushing, which keeps other goroutines from
+// encodes the reply must follow the reply. So it sets sending, which keeps other goroutines from
 // sending them. If one of these is sending already, the request is served like any other read.
 func (c *conn) readLongList(req *replica.Request) (fx replica.Effect) {
 	var reply *replica.ChildrenReply
 	var earlier []byte
 	c.withWriteLock(req.Op, func() {
-		if !c.flushing {
+		if !c.sending {
 			reply = c.s.rep.ReadChildren(&c.rc, req)
 		}
 		if reply != nil {
-			c.flushing = true
+			c.sending = true
 			earlier, c.out = c.out, nil
 		} else if fx = c.read(req, c.s.now()); fx.Watch.Path != "" {
 			c.s.rep.Register(&c.rc, fx.Watch)

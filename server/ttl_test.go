@@ -21,7 +21,7 @@ import (
 // memberConfig returns the configuration of an ensemble with one server.
 func memberConfig(t *testing.T) *conf.Config {
 	t.Helper()
-	base, err := freeport.Consecutive(3)
+	base, err := freeport.NextRange(3)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -77,7 +77,7 @@ type state struct {
 	checksums
 	parent proto.Zxid
 	nodes  []node
-	dirs   [numDirectories]directory
+	dirs   [numDirs]directory
 }
 
 // node is the state of the node of a key.
@@ -117,7 +117,7 @@ func (c *checker) lastTxnBefore(z proto.Zxid) proto.Zxid {
 	for z.Counter() == 0 && z != 0 {
 		b, ok := c.epochStarts[z.Epoch()]
 		if !ok {
-			c.w.failf("epoch %d has not begun", z.Epoch())
+			c.w.recordFailure("epoch %d has not begun", z.Epoch())
 			return 0
 		}
 		z = b.after
@@ -132,7 +132,7 @@ func (c *checker) checkLogged(h *Host, t zab.Txn) {
 	hash := f.Sum64()
 	if old := c.txns[t.Zxid]; old != nil {
 		if old.hash != hash {
-			c.w.failf("server %d: %s is not the same transaction as on other servers",
+			c.w.recordFailure("server %d: %s is not the same transaction as on other servers",
 				h.id, lazyZxid(t.Zxid))
 		}
 		return
@@ -141,16 +141,16 @@ func (c *checker) checkLogged(h *Host, t zab.Txn) {
 	x := &txn{hash: hash}
 	x.hdr.Decode(&d)
 	if last := c.w.o.LastCounter; last != 0 && t.Zxid.Counter() > last {
-		c.w.failf("server %d: %s comes after the last zxid of its epoch", h.id, lazyZxid(t.Zxid))
+		c.w.recordFailure("server %d: %s comes after the last zxid of its epoch", h.id, lazyZxid(t.Zxid))
 	}
 	if x.hdr.Zxid != t.Zxid {
-		c.w.failf("server %d: transaction %s has zxid %s in its header",
+		c.w.recordFailure("server %d: transaction %s has zxid %s in its header",
 			h.id, lazyZxid(t.Zxid), lazyZxid(x.hdr.Zxid))
 	}
 	if text, ok := znode.ConfigOf(x.hdr.Type, d.Rest()); ok {
 		config, err := quorum.ParseConfig(string(text))
 		if err != nil {
-			c.w.failf("%s: %v", lazyZxid(t.Zxid), err)
+			c.w.recordFailure("%s: %v", lazyZxid(t.Zxid), err)
 		}
 		x.config = config
 	}
@@ -179,9 +179,9 @@ func (c *checker) checkState(h *Host) {
 	switch {
 	case z == 0:
 	case known == nil:
-		c.w.failf("server %d is at %s, which no server has reached", h.id, lazyZxid(z))
+		c.w.recordFailure("server %d is at %s, which no server has reached", h.id, lazyZxid(z))
 	case s.digest != known.digest || s.sessions != known.sessions:
-		c.w.failf("server %d: state at %s differs from that of other servers: digest %t, "+
+		c.w.recordFailure("server %d: state at %s differs from that of other servers: digest %t, "+
 			"sessions %t", h.id, lazyZxid(z), s.digest != known.digest, s.sessions != known.sessions)
 	}
 }
@@ -193,7 +193,7 @@ func (c *checker) checkApplied(h *Host, before proto.Zxid) {
 	p := c.lastTxnBefore(before)
 	x := c.txns[z]
 	if x == nil {
-		c.w.failf("server %d applies %s, which no server has logged", h.id, lazyZxid(z))
+		c.w.recordFailure("server %d applies %s, which no server has logged", h.id, lazyZxid(z))
 		return
 	}
 	now, known := c.checksumsOf(h), c.states[z]
@@ -213,11 +213,11 @@ func (c *checker) checkApplied(h *Host, before proto.Zxid) {
 		return
 	}
 	if known.parent != p {
-		c.w.failf("server %d applies %s after %s, other servers after %s",
+		c.w.recordFailure("server %d applies %s after %s, other servers after %s",
 			h.id, lazyZxid(z), lazyZxid(p), lazyZxid(known.parent))
 	}
 	if now != known.checksums {
-		c.w.failf("server %d: state after %s differs from that of other servers", h.id, lazyZxid(z))
+		c.w.recordFailure("server %d: state after %s differs from that of other servers", h.id, lazyZxid(z))
 	}
 }
 
@@ -243,7 +243,7 @@ func (c *checker) readNodes(h *Host, s *state) {
 func (c *checker) checkEphemerals(h *Host) {
 	for owner := range h.rep.Tree().EphemeralOwners() {
 		if _, ok := h.rep.Sessions().Timeout(owner); !ok {
-			c.w.failf("server %d at %s: session %v has ended, but has ephemeral nodes",
+			c.w.recordFailure("server %d at %s: session %v has ended, but has ephemeral nodes",
 				h.id, lazyZxid(h.rep.Applied()), owner)
 		}
 	}
@@ -253,14 +253,14 @@ func (c *checker) checkEphemerals(h *Host) {
 func (c *checker) checkTransition(z proto.Zxid, s *state) {
 	x, before := c.txns[z], c.states[s.parent]
 	if before == nil {
-		c.w.failf("%s follows %s, which no server has reached", lazyZxid(z), lazyZxid(s.parent))
+		c.w.recordFailure("%s follows %s, which no server has reached", lazyZxid(z), lazyZxid(s.parent))
 		return
 	}
 	for k := range s.nodes {
 		old, now := &before.nodes[k], &s.nodes[k]
 		if now.exists && now.mzxid == z {
 			if other, ok := c.writtenBy[now.value]; ok && other != z {
-				c.w.failf("%q was written by %s and again by %s", now.value, lazyZxid(other), lazyZxid(z))
+				c.w.recordFailure("%q was written by %s and again by %s", now.value, lazyZxid(other), lazyZxid(z))
 			}
 			c.writtenBy[now.value] = z
 		}
@@ -271,7 +271,7 @@ func (c *checker) checkTransition(z proto.Zxid, s *state) {
 		if old.exists && !now.exists && old.owner != 0 {
 			deletes := x.hdr.Type == proto.OpDelete || x.hdr.Type == proto.OpMulti
 			if !deletes && (x.hdr.Type != proto.OpCloseSession || x.hdr.ClientID != old.owner) {
-				c.w.failf("%s (%v of %v) changes the ephemeral node of session %v",
+				c.w.recordFailure("%s (%v of %v) changes the ephemeral node of session %v",
 					lazyZxid(z), x.hdr.Type, x.hdr.ClientID, old.owner)
 			}
 		}
@@ -282,7 +282,7 @@ func (c *checker) checkTransition(z proto.Zxid, s *state) {
 func (c *checker) checkAutomaticRemoval(z proto.Zxid, before *state, key int) {
 	i := c.w.o.directoryOf(key)
 	if i < 0 {
-		c.w.failf("%s removes %s, which is neither a container nor a TTL node",
+		c.w.recordFailure("%s removes %s, which is neither a container nor a TTL node",
 			lazyZxid(z), c.w.path(key))
 		return
 	}
@@ -295,7 +295,7 @@ func (c *checker) checkAutomaticRemoval(z proto.Zxid, before *state, key int) {
 	}
 	c.count("reaped")
 	if !due || d.children > 0 {
-		c.w.failf("%s removes %s, which has %d children and was changed at %d; the time is %d",
+		c.w.recordFailure("%s removes %s, which has %d children and was changed at %d; the time is %d",
 			lazyZxid(z), c.w.path(key), d.children, d.mtime, c.txns[z].hdr.Time)
 	}
 }
@@ -310,10 +310,10 @@ func (c *checker) checkServing(h *Host) {
 		if b, ok := c.epochStarts[e]; !ok {
 			c.checkNewLeader(h, e)
 		} else if b.leader != h {
-			c.w.failf("epoch %d has two leaders: %d and %d", e, b.leader.id, h.id)
+			c.w.recordFailure("epoch %d has two leaders: %d and %d", e, b.leader.id, h.id)
 		}
 	} else if _, ok := c.epochStarts[e]; !ok {
-		c.w.failf("server %d serves in epoch %d, which has not begun", h.id, e)
+		c.w.recordFailure("server %d serves in epoch %d, which has not begun", h.id, e)
 		return
 	}
 	c.recordCommits(h, c.lastTxnBefore(h.rep.Applied()))
@@ -325,7 +325,7 @@ func (c *checker) checkNewLeader(h *Host, e proto.Epoch) {
 	z := c.lastTxnBefore(h.rep.Applied())
 	c.w.tracef("%d leads epoch %d after %s", h.id, e, lazyZxid(z))
 	if e < c.epoch {
-		c.checkLateLeader(h, e, z)
+		c.checkStaleLeader(h, e, z)
 		return
 	}
 	at := z
@@ -333,7 +333,7 @@ func (c *checker) checkNewLeader(h *Host, e proto.Epoch) {
 		at = c.states[at].parent
 	}
 	if before := c.epochStarts[c.epoch]; c.epoch != 0 && at != before.after {
-		c.w.failf("server %d leads epoch %d at %s, which comes after %s, but the previous epoch "+
+		c.w.recordFailure("server %d leads epoch %d at %s, which comes after %s, but the previous epoch "+
 			"%d began after %s", h.id, e, lazyZxid(z), lazyZxid(at), c.epoch, lazyZxid(before.after))
 	}
 	c.epochStarts[e], c.epoch = epochStart{h, z}, e
@@ -344,18 +344,18 @@ func (c *checker) checkNewLeader(h *Host, e proto.Epoch) {
 		c.config = config
 	}
 	if !elected && !canLead(c.config, h.id) {
-		c.w.failf("server %d leads epoch %d, but has no vote in\n%v", h.id, e, c.config)
+		c.w.recordFailure("server %d leads epoch %d, but has no vote in\n%v", h.id, e, c.config)
 	}
 	c.checkDurable(z, e)
 	if lastCommitted := c.lastCommitted(); !c.historyContains(z, lastCommitted) {
-		c.w.failf("server %d leads epoch %d at %s without %s, which was committed", h.id, e, lazyZxid(z), lazyZxid(lastCommitted))
+		c.w.recordFailure("server %d leads epoch %d at %s without %s, which was committed", h.id, e, lazyZxid(z), lazyZxid(lastCommitted))
 	}
 }
 
-// checkLateLeader checks a leader whose history a quorum has acknowledged, but which receives the
+// checkStaleLeader checks a leader whose history a quorum has acknowledged, but which receives the
 // last acknowledgements only after a later epoch has started. It serves for a moment but cannot
 // commit anything. The later epoch must contain its history.
-func (c *checker) checkLateLeader(h *Host, e proto.Epoch, z proto.Zxid) {
+func (c *checker) checkStaleLeader(h *Host, e proto.Epoch, z proto.Zxid) {
 	next := c.epoch
 	for later := range c.epochStarts {
 		if later > e && later < next {
@@ -363,7 +363,7 @@ func (c *checker) checkLateLeader(h *Host, e proto.Epoch, z proto.Zxid) {
 		}
 	}
 	if !c.historyContains(c.epochStarts[next].after, z) {
-		c.w.failf("server %d leads epoch %d at %s, but epoch %d has begun after %s without it",
+		c.w.recordFailure("server %d leads epoch %d at %s, but epoch %d has begun after %s without it",
 			h.id, e, lazyZxid(z), next, lazyZxid(c.epochStarts[next].after))
 	}
 	c.epochStarts[e] = epochStart{h, z}
@@ -394,12 +394,12 @@ func (c *checker) recordCommits(h *Host, z proto.Zxid) {
 	last := c.lastCommitted()
 	if z <= last {
 		if !c.isCommitted[z] {
-			c.w.failf("server %d serves at %s, which was not committed", h.id, lazyZxid(z))
+			c.w.recordFailure("server %d serves at %s, which was not committed", h.id, lazyZxid(z))
 		}
 		return
 	}
 	if !c.historyContains(z, last) {
-		c.w.failf("server %d commits %s, but its history lacks %s, which was committed",
+		c.w.recordFailure("server %d commits %s, but its history lacks %s, which was committed",
 			h.id, lazyZxid(z), lazyZxid(last))
 		return
 	}
@@ -450,7 +450,7 @@ func (c *checker) checkSessionOrder(z proto.Zxid) {
 	// it starts. If the clock was set back, ids of an earlier start may be used again.
 	again := hdr.Type == proto.OpEtcd && hdr.Cxid == 1
 	if last := c.cxids[hdr.ClientID]; hdr.Cxid <= last && !again {
-		c.w.failf("%s is request %d of session %v, but request %d was before it",
+		c.w.recordFailure("%s is request %d of session %v, but request %d was before it",
 			lazyZxid(z), hdr.Cxid, hdr.ClientID, last)
 	}
 	c.cxids[hdr.ClientID] = hdr.Cxid
@@ -472,7 +472,7 @@ func (c *checker) checkDurable(z proto.Zxid, e proto.Epoch) {
 		return
 	}
 	if !hasQuorum(c.config, *have) {
-		c.w.failf("%s is committed in epoch %d, but only on the disks of %v; the voters are %v",
+		c.w.recordFailure("%s is committed in epoch %d, but only on the disks of %v; the voters are %v",
 			lazyZxid(z), e, *have, c.config.Voters())
 	}
 }
@@ -502,7 +502,7 @@ func (c *checker) isPreviousKnown(z proto.Zxid) bool {
 // observer only has transactions that were committed before.
 func (c *checker) checkTruncation(h *Host, z proto.Zxid) {
 	if lost := c.missingTxn(h, z); lost != 0 && h.observer && c.w.o.Reconfigure == 0 {
-		c.w.failf("observer %d has %s and must truncate to %s: that loses %s, which was committed",
+		c.w.recordFailure("observer %d has %s and must truncate to %s: that loses %s, which was committed",
 			h.id, lazyZxid(h.logged), lazyZxid(z), lazyZxid(lost))
 	}
 }
@@ -523,7 +523,7 @@ func (c *checker) checkLooking(h *Host) {
 		return
 	}
 	if disk := h.store.Log().Last(); disk != h.rep.Applied() && disk >= 0 {
-		c.w.failf("server %d votes with %s in memory and %s on disk", h.id, lazyZxid(h.rep.Applied()), lazyZxid(disk))
+		c.w.recordFailure("server %d votes with %s in memory and %s on disk", h.id, lazyZxid(h.rep.Applied()), lazyZxid(disk))
 	}
 }
 
@@ -559,7 +559,7 @@ func (c *checker) checkSessionExpired(cl *client) {
 	}) {
 		return
 	}
-	c.w.failf("client %d: session %v was reported as expired, but no transaction closed it",
+	c.w.recordFailure("client %d: session %v was reported as expired, but no transaction closed it",
 		cl.index, cl.session)
 }
 
@@ -580,7 +580,7 @@ func (c *checker) checkReply(cl *client, r *request, hdr *proto.ReplyHeader, d *
 		c.recordCommits(c.w.hosts[cl.e.peer.node], z)
 	}
 	if !c.isCommitted[z] {
-		c.w.failf("client %d: reply at %s, which was not committed", cl.index, lazyZxid(hdr.Zxid))
+		c.w.recordFailure("client %d: reply at %s, which was not committed", cl.index, lazyZxid(hdr.Zxid))
 		return
 	}
 	if r.watch {
@@ -623,7 +623,7 @@ func (c *checker) checkReply(cl *client, r *request, hdr *proto.ReplyHeader, d *
 
 func (c *checker) checkRead(cl *client, r *request, hdr *proto.ReplyHeader, d *proto.Decoder, n *node) {
 	if r.afterSync && c.w.o.QuorumSync && hdr.Zxid < r.minZxid {
-		c.w.failf("client %d: a read after a sync has zxid %s, but must have at least %s",
+		c.w.recordFailure("client %d: a read after a sync has zxid %s, but must have at least %s",
 			cl.index, lazyZxid(hdr.Zxid), lazyZxid(r.minZxid))
 	}
 	want := proto.OK
@@ -634,7 +634,7 @@ func (c *checker) checkRead(cl *client, r *request, hdr *proto.ReplyHeader, d *p
 		want = proto.ErrNoAuth
 	}
 	if hdr.Err != want {
-		c.w.failf("client %d (user %d): %v of %s at %s: %v, expected %v: %+v",
+		c.w.recordFailure("client %d (user %d): %v of %s at %s: %v, expected %v: %+v",
 			cl.index, cl.user, r.op, c.w.path(r.key), lazyZxid(hdr.Zxid), hdr.Err, want, *n)
 		return
 	}
@@ -652,7 +652,7 @@ func (c *checker) checkRead(cl *client, r *request, hdr *proto.ReplyHeader, d *p
 	var st proto.Stat
 	st.Decode(d)
 	if value != n.value || st.Mzxid != n.mzxid || st.Version != n.version || st.EphemeralOwner != n.owner {
-		c.w.failf("client %d: %s at %s is %q of %s, but the client read %q of %s",
+		c.w.recordFailure("client %d: %s at %s is %q of %s, but the client read %q of %s",
 			cl.index, c.w.path(r.key), lazyZxid(hdr.Zxid), n.value, lazyZxid(n.mzxid), value, lazyZxid(st.Mzxid))
 	}
 }
@@ -667,7 +667,7 @@ func (c *checker) checkReadACL(cl *client, hdr *proto.ReplyHeader, d *proto.Deco
 		want = proto.ErrNoAuth
 	}
 	if hdr.Err != want {
-		c.w.failf("client %d (user %d): getACL of %s at %s: %v, expected %v: %+v",
+		c.w.recordFailure("client %d (user %d): getACL of %s at %s: %v, expected %v: %+v",
 			cl.index, cl.user, c.w.path(key), lazyZxid(hdr.Zxid), hdr.Err, want, *n)
 	}
 	if hdr.Err != proto.OK || want != proto.OK {
@@ -679,7 +679,7 @@ func (c *checker) checkReadACL(cl *client, hdr *proto.ReplyHeader, d *proto.Deco
 	}
 	var r proto.GetACLResponse
 	if r.Decode(d); !slices.Equal(r.ACL, entries) || r.Stat.Aversion != n.aversion {
-		c.w.failf("client %d (user %d): the ACL of %s at %s is %v, expected %v",
+		c.w.recordFailure("client %d (user %d): the ACL of %s at %s is %v, expected %v",
 			cl.index, cl.user, c.w.path(key), lazyZxid(hdr.Zxid), r.ACL, entries)
 	}
 }
@@ -692,12 +692,12 @@ func (c *checker) checkWriteReply(cl *client, r *request, hdr *proto.ReplyHeader
 	z := hdr.Zxid
 	x := c.txns[z]
 	if x == nil || x.hdr.ClientID != cl.session || x.hdr.Cxid != r.xid && r.op != proto.OpCloseSession {
-		c.w.failf("client %d: the response to %v has zxid %s, which is not its transaction",
+		c.w.recordFailure("client %d: the response to %v has zxid %s, which is not its transaction",
 			cl.index, r.op, lazyZxid(z))
 		return
 	}
 	if z <= r.minZxid || z <= cl.lastWrite {
-		c.w.failf("client %d: %v became %s, but must come after %s",
+		c.w.recordFailure("client %d: %v became %s, but must come after %s",
 			cl.index, r.op, lazyZxid(z), lazyZxid(max(r.minZxid, cl.lastWrite)))
 	}
 	cl.lastWrite = z

@@ -10,7 +10,7 @@ import (
 // start of an epoch, which counts like the last transaction before it.
 func (c *checker) recordSeen(cl *client, z proto.Zxid) {
 	if z < cl.last && c.lastTxnBefore(z) < c.lastTxnBefore(cl.last) {
-		c.w.failf("client %d: the zxid of session %v went back from %s to %s",
+		c.w.recordFailure("client %d: the zxid of session %v went back from %s to %s",
 			cl.index, cl.session, lazyZxid(cl.last), lazyZxid(z))
 	}
 	cl.last = z
@@ -19,7 +19,7 @@ func (c *checker) recordSeen(cl *client, z proto.Zxid) {
 		c.removeForbiddenWatch(cl, k, z)
 		s := &cl.watches[k]
 		if n := c.nextChange(k, s.since); s.set && n != 0 && n <= z {
-			c.w.failf("client %d sees %s before the event of %s on %s",
+			c.w.recordFailure("client %d sees %s before the event of %s on %s",
 				cl.index, lazyZxid(z), lazyZxid(n), c.w.watched(k))
 		}
 	}
@@ -30,7 +30,7 @@ func (c *checker) recordSeen(cl *client, z proto.Zxid) {
 			}
 			c.skipSilentChanges(cl, k, f, z)
 			if n := c.nextChange(k, f.since); n != 0 && n <= z {
-				c.w.failf("client %d sees %s before its persistent watch reports %s on %s",
+				c.w.recordFailure("client %d sees %s before its persistent watch reports %s on %s",
 					cl.index, lazyZxid(z), lazyZxid(n), c.w.watched(k))
 			}
 		}
@@ -92,13 +92,13 @@ func (c *checker) checkEvent(cl *client, hdr *proto.ReplyHeader, ev *proto.Watch
 	case ev.Type == proto.EventNodeChildrenChanged && ev.Path == "/":
 		k = c.w.root()
 	case ev.Type == proto.EventNodeChildrenChanged:
-		c.w.failf("client %d: event %d on %s, without a watch on its children",
+		c.w.recordFailure("client %d: event %d on %s, without a watch on its children",
 			cl.index, ev.Type, ev.Path)
 		return
 	case k < 0 && cl.recursiveWatch[0].registered:
 		return // a node that no client changes
 	case k < 0:
-		c.w.failf("client %d: event on %s", cl.index, ev.Path)
+		c.w.recordFailure("client %d: event on %s", cl.index, ev.Path)
 		return
 	}
 	// the server lost its role right after the commit
@@ -108,7 +108,7 @@ func (c *checker) checkEvent(cl *client, hdr *proto.ReplyHeader, ev *proto.Watch
 	s := &cl.watches[k]
 	if hdr.Zxid == -1 {
 		if n := c.nextChange(k, s.since); !s.set || n == 0 {
-			c.w.failf("client %d: old event %d on %s, which has not changed since %s",
+			c.w.recordFailure("client %d: old event %d on %s, which has not changed since %s",
 				cl.index, ev.Type, ev.Path, lazyZxid(s.since))
 		}
 		*s = oneTimeWatch{}
@@ -135,7 +135,7 @@ func (c *checker) checkEvent(cl *client, hdr *proto.ReplyHeader, ev *proto.Watch
 		}
 	}
 	if !matched {
-		c.w.failf("client %d: event %d on %s, without a watch", cl.index, ev.Type, ev.Path)
+		c.w.recordFailure("client %d: event %d on %s, without a watch", cl.index, ev.Type, ev.Path)
 	}
 }
 
@@ -145,14 +145,14 @@ func (c *checker) matchesNextChange(cl *client, hdr *proto.ReplyHeader, ev *prot
 	n := c.nextChange(k, since)
 	switch {
 	case n == 0:
-		c.w.failf("client %d: event %d on %s, which has not changed since %s", cl.index, ev.Type, ev.Path, lazyZxid(since))
+		c.w.recordFailure("client %d: event %d on %s, which has not changed since %s", cl.index, ev.Type, ev.Path, lazyZxid(since))
 		return true
 	case hdr.Zxid != n:
-		c.w.failf("client %d: event of %s on %s, which changed at %s", cl.index, lazyZxid(hdr.Zxid), ev.Path, lazyZxid(n))
+		c.w.recordFailure("client %d: event of %s on %s, which changed at %s", cl.index, lazyZxid(hdr.Zxid), ev.Path, lazyZxid(n))
 		return true
 	}
 	if want := c.eventTypeOf(n, k); ev.Type != want {
-		c.w.failf("client %d: event %d on %s at %s, expected %d",
+		c.w.recordFailure("client %d: event %d on %s at %s, expected %d",
 			cl.index, ev.Type, ev.Path, lazyZxid(n), want)
 	}
 	return true
@@ -175,7 +175,7 @@ func (c *checker) eventTypeOf(z proto.Zxid, k int) proto.EventType {
 // for a node that was created and deleted meanwhile.
 func (c *checker) recordWatchesReset(cl *client, hdr *proto.ReplyHeader) {
 	if hdr.Err != proto.OK {
-		c.w.failf("client %d: setWatches: %v", cl.index, hdr.Err)
+		c.w.recordFailure("client %d: setWatches: %v", cl.index, hdr.Err)
 	}
 	for k := range cl.watches {
 		if s := &cl.watches[k]; s.set && !s.exists && !c.states[c.lastTxnBefore(hdr.Zxid)].nodes[k].exists {
@@ -196,7 +196,7 @@ func (c *checker) recordWatchesReset(cl *client, hdr *proto.ReplyHeader) {
 // path has no effect.
 func (c *checker) recordPersistentWatch(cl *client, r *request, hdr *proto.ReplyHeader) {
 	if hdr.Err != proto.OK {
-		c.w.failf("client %d: addWatch: %v", cl.index, hdr.Err)
+		c.w.recordFailure("client %d: addWatch: %v", cl.index, hdr.Err)
 	}
 	if r.key >= 0 {
 		cl.persistentWatches[r.key].begin(hdr.Zxid)
@@ -213,7 +213,7 @@ func (c *checker) checkChildren(cl *client, hdr *proto.ReplyHeader, d *proto.Dec
 	r.Decode(d)
 	for k, n := range c.states[c.lastTxnBefore(hdr.Zxid)].nodes {
 		if c.w.atRoot(k) && n.exists != slices.Contains(r.Children, c.w.path(k)[1:]) {
-			c.w.failf("client %d: children at %s are %v, and %s exists is %t", cl.index, lazyZxid(hdr.Zxid), r.Children, c.w.path(k), n.exists)
+			c.w.recordFailure("client %d: children at %s are %v, and %s exists is %t", cl.index, lazyZxid(hdr.Zxid), r.Children, c.w.path(k), n.exists)
 		}
 	}
 }
@@ -242,7 +242,7 @@ func (c *checker) checkWatchRemoval(cl *client, r *request, hdr *proto.ReplyHead
 	}
 	c.count("watches looked for")
 	if hdr.Err != want {
-		c.w.failf("client %d: %v of kind %d on %s: %v, but it has: one-shot %t, persistent %t, "+
+		c.w.recordFailure("client %d: %v of kind %d on %s: %v, but it has: one-shot %t, persistent %t, "+
 			"recursive %t",
 			cl.index, r.op, r.kind, c.w.watched(r.key), hdr.Err, s.set, f.registered, all)
 	}
@@ -273,7 +273,7 @@ func (c *checker) recordLocked(cl *client, r *request, n *node) {
 		return
 	}
 	if n.owner != cl.session || n.czxid <= cl.token {
-		c.w.failf("client %d: has the lock as %s of session %v, after %s", cl.index, lazyZxid(n.czxid), n.owner, lazyZxid(cl.token))
+		c.w.recordFailure("client %d: has the lock as %s of session %v, after %s", cl.index, lazyZxid(n.czxid), n.owner, lazyZxid(cl.token))
 	}
 	cl.hasLock, cl.token = true, n.czxid
 	c.count("locks")
@@ -297,7 +297,7 @@ func (c *checker) useLock(cl *client) {
 	}
 	c.count("fenced")
 	if n := c.states[c.lastCommitted()].nodes[c.w.o.key(lockNode)]; n.exists && n.czxid == cl.token {
-		c.w.failf("client %d holds the lock as %s, but another client has used it as %s",
+		c.w.recordFailure("client %d holds the lock as %s, but another client has used it as %s",
 			cl.index, lazyZxid(cl.token), lazyZxid(c.maxToken))
 	}
 }

@@ -80,7 +80,7 @@ func (c *clientConn) receive(m any) {
 	d := proto.NewDecoder(m.([]byte))
 	var hdr proto.RequestHeader
 	if hdr.Decode(&d); d.Err() != nil {
-		h.w.failf("request: %v", d.Err())
+		h.w.recordFailure("request: %v", d.Err())
 		return
 	}
 	req := replica.Request{Xid: hdr.Xid, Op: hdr.Op, Body: d.Rest(), IDs: c.rc.IDs, At: now}
@@ -147,9 +147,9 @@ type client struct {
 	onlySafeRequests bool
 	preferredServer  int // the preferred server, or -1
 
-	done             int // number of answered requests
-	expired          int // number of expired sessions
-	connectionLosses int // number of lost connections
+	done            int // number of answered requests
+	expired         int // number of expired sessions
+	lostConnections int // number of lost connections
 }
 
 // request is a request without a reply so far.
@@ -266,7 +266,7 @@ func (c *client) checkTimeout(e *endpoint) {
 
 // disconnect closes the connection. The outcome of pending requests is unknown.
 func (c *client) disconnect(why string) {
-	c.connectionLosses++
+	c.lostConnections++
 	c.w.tracef("client %d leaves server %d: %s", c.index, c.e.peer.node+1, why)
 	c.e.close(true)
 	c.e, c.ready, c.sentWrongPassword = nil, false, false
@@ -337,7 +337,7 @@ func (c *client) handleConnectResponse(frame []byte) {
 	w.addToHash(uint64(c.node), uint64(r.SessionID))
 	if c.sentWrongPassword {
 		if r.Timeout != 0 {
-			w.failf("client %d: server %d resumed session %v after a wrong password",
+			w.recordFailure("client %d: server %d resumed session %v after a wrong password",
 				c.index, c.e.peer.node+1, c.session)
 		}
 		w.check.count("wrong passwords refused")
@@ -355,10 +355,10 @@ func (c *client) handleConnectResponse(frame []byte) {
 		return
 	}
 	if r.ReadOnly {
-		w.failf("client %d got a read-only session without requesting one", c.index)
+		w.recordFailure("client %d got a read-only session without requesting one", c.index)
 	}
 	if c.session != 0 && r.SessionID != c.session {
-		w.failf("client %d requested session %v and got %v", c.index, c.session, r.SessionID)
+		w.recordFailure("client %d requested session %v and got %v", c.index, c.session, r.SessionID)
 	}
 	w.tracef("client %d: session %v at server %d", c.index, r.SessionID, c.e.peer.node+1)
 	c.session, c.passwd, c.ready = r.SessionID, append([]byte(nil), r.Passwd...), true
@@ -556,13 +556,13 @@ func (c *client) handleMessage(frame []byte) {
 		return
 	}
 	if len(c.pending) == 0 || c.pending[0].xid != hdr.Xid {
-		c.w.failf("client %d: reply to %d is out of order", c.index, hdr.Xid)
+		c.w.recordFailure("client %d: reply to %d is out of order", c.index, hdr.Xid)
 		return
 	}
 	r := c.pending[0]
 	c.pending = append(c.pending[:0], c.pending[1:]...)
 	if d.Err() != nil {
-		c.w.failf("client %d: reply to %v: %v", c.index, r.op, d.Err())
+		c.w.recordFailure("client %d: reply to %v: %v", c.index, r.op, d.Err())
 		return
 	}
 	c.done++

@@ -148,7 +148,7 @@ func (h *Host) runJob() error {
 func (h *Host) configure(c *quorum.Config) {
 	h.w.tracef("%d has configuration %s: %v, observers %v", h.id, lazyZxid(c.Version), c.Voters(), c.Observers())
 	if c.Version < h.config.Version {
-		h.w.failf("server %d: configuration %s replaces %s",
+		h.w.recordFailure("server %d: configuration %s replaces %s",
 			h.id, lazyZxid(c.Version), lazyZxid(h.config.Version))
 	}
 	h.config = c

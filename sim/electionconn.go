@@ -63,7 +63,7 @@ func (p *electionConn) join(i int) {
 		h.input(func() {
 			if n, ok := m.(*proto.Notification); ok {
 				if err := h.m.HandleNotification(o.id, n); err != nil {
-					p.w.failf("server %d: notification from %d: %v", h.id, o.id, err)
+					p.w.recordFailure("server %d: notification from %d: %v", h.id, o.id, err)
 				}
 				return
 			}

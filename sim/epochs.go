@@ -8,26 +8,26 @@ import (
 // epochRecord holds the last epochs that a server has announced, promised or started, over all its
 // processes. It is reset when the server loses its disk.
 type epochRecord struct {
-	leaderEpoch proto.Epoch // announced by the leader that the server is joining
-	promised    proto.Epoch // the last epoch for which the server has promised its vote
-	announced   proto.Epoch // the last epoch that the server has announced as a leader
-	roleChanges int         // the value of Host.roleChanges when it announced that epoch
-	started     proto.Epoch // the last epoch for which the server has sent NEWLEADER as a leader
+	leaderEpoch   proto.Epoch // announced by the leader that the server is joining
+	promised      proto.Epoch // the last epoch for which the server has promised its vote
+	proposedEpoch proto.Epoch // the last epoch that the server has announced as a leader
+	roleChanges   int         // the value of Host.roleChanges when it announced that epoch
+	started       proto.Epoch // the last epoch for which the server has sent NEWLEADER as a leader
 }
 
-// checkAnnouncedEpoch checks an epoch that a leader announces. It must be higher than all epochs
+// checkProposedEpoch checks an epoch that a leader announces. It must be higher than all epochs
 // that the server has promised or announced before, because each leader needs an epoch of its own.
 // Observer masters are not checked: they only forward the epoch of their leader.
-func (c *checker) checkAnnouncedEpoch(h *Host, e proto.Epoch) {
+func (c *checker) checkProposedEpoch(h *Host, e proto.Epoch) {
 	r := &h.epochs
-	if h.role != proto.Leading || r.announced == e && r.roleChanges == h.roleChanges {
+	if h.role != proto.Leading || r.proposedEpoch == e && r.roleChanges == h.roleChanges {
 		return
 	}
-	if e <= r.announced || e <= r.promised {
-		c.w.failf("server %d announces epoch %d as a new leader; it has announced %d and promised %d",
-			h.id, e, r.announced, r.promised)
+	if e <= r.proposedEpoch || e <= r.promised {
+		c.w.recordFailure("server %d announces epoch %d as a new leader; it has announced %d and promised %d",
+			h.id, e, r.proposedEpoch, r.promised)
 	}
-	r.announced, r.roleChanges = e, h.roleChanges
+	r.proposedEpoch, r.roleChanges = e, h.roleChanges
 	c.count("epochs announced")
 }
 
@@ -37,16 +37,16 @@ func (c *checker) checkAnnouncedEpoch(h *Host, e proto.Epoch) {
 func (c *checker) checkPromise(h *Host, p *proto.QuorumPacket) {
 	current, err := proto.DecodeInt32(p.Data)
 	if err != nil {
-		c.w.failf("server %d: ACKEPOCH: %v", h.id, err)
+		c.w.recordFailure("server %d: ACKEPOCH: %v", h.id, err)
 		return
 	}
 	r := &h.epochs
 	if current == -1 {
 		return
 	}
-	if r.leaderEpoch <= r.promised || r.leaderEpoch <= r.announced {
-		c.w.failf("server %d promises epoch %d; it has promised %d and announced %d",
-			h.id, r.leaderEpoch, r.promised, r.announced)
+	if r.leaderEpoch <= r.promised || r.leaderEpoch <= r.proposedEpoch {
+		c.w.recordFailure("server %d promises epoch %d; it has promised %d and announced %d",
+			h.id, r.leaderEpoch, r.promised, r.proposedEpoch)
 	}
 	r.promised = r.leaderEpoch
 }
@@ -66,7 +66,7 @@ func (c *checker) checkNewLeaderPacket(h *Host, e proto.Epoch) {
 		}
 	}
 	if !hasQuorum(c.config, promised) && !hasQuorum(h.m.Config(), promised) {
-		c.w.failf("server %d begins epoch %d, but only %v have promised their votes",
+		c.w.recordFailure("server %d begins epoch %d, but only %v have promised their votes",
 			h.id, e, promised)
 	}
 }
@@ -74,8 +74,8 @@ func (c *checker) checkNewLeaderPacket(h *Host, e proto.Epoch) {
 // checkAcceptedEpoch checks the accepted epoch that a server reads when it starts. It must not be
 // below an epoch that the server has promised or announced.
 func (c *checker) checkAcceptedEpoch(h *Host, accepted proto.Epoch) {
-	if e := max(h.epochs.promised, h.epochs.announced); accepted < e {
-		c.w.failf("server %d starts with accepted epoch %d, but has promised or announced epoch %d",
+	if e := max(h.epochs.promised, h.epochs.proposedEpoch); accepted < e {
+		c.w.recordFailure("server %d starts with accepted epoch %d, but has promised or announced epoch %d",
 			h.id, accepted, e)
 	}
 }
@@ -84,7 +84,7 @@ func (c *checker) checkAcceptedEpoch(h *Host, accepted proto.Epoch) {
 func (c *checker) checkSentPacket(h *Host, p *proto.QuorumPacket) {
 	switch p.Type {
 	case proto.PacketLeaderInfo:
-		c.checkAnnouncedEpoch(h, p.Zxid.Epoch())
+		c.checkProposedEpoch(h, p.Zxid.Epoch())
 	case proto.PacketNewLeader:
 		c.checkNewLeaderPacket(h, p.Zxid.Epoch())
 	case proto.PacketAckEpoch:

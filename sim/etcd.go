@@ -66,7 +66,7 @@ func (h *Host) restoreEtcd(info storage.Restored) error {
 	if fresh {
 		store.Advance(max(0, info.SnapshotZxid))
 	} else if store.Applied() < info.SnapshotZxid {
-		h.w.failf("server %d has an etcd key space at %s, but a snapshot at %s",
+		h.w.recordFailure("server %d has an etcd key space at %s, but a snapshot at %s",
 			h.id, lazyZxid(store.Applied()), lazyZxid(info.SnapshotZxid))
 	}
 	h.rep.AttachEtcd(store)
@@ -88,7 +88,7 @@ func (h *Host) storeEtcd() {
 				h.etcd.commit(store, b)
 			}
 			if err := mvcc.WriteImage(&view.image, h.etcd.memory.View()); err != nil {
-				h.w.failf("server %d: %v", h.id, err)
+				h.w.recordFailure("server %d: %v", h.id, err)
 			}
 		}
 		h.views = append(h.views, view)
@@ -161,7 +161,7 @@ func (h *Host) finishStaged(z proto.Zxid) {
 	for _, t := range h.m.StagedTail() {
 		h.w.check.count("etcd transactions behind an image")
 		if _, err := h.stagedStore.Apply(t.Zxid, t.Record); err != nil {
-			h.w.failf("server %d: %v", h.id, err)
+			h.w.recordFailure("server %d: %v", h.id, err)
 			return
 		}
 	}

@@ -26,7 +26,7 @@ func (w *World) checkEtcd(members []*Host) {
 	memory := new(mvcc.Memory)
 	reference, err := mvcc.Open(memory, mvcc.Options{Quota: -1})
 	if err != nil {
-		w.failf("%v", err)
+		w.recordFailure("%v", err)
 		return
 	}
 	changes := map[int64][]*mvccpb.Event{}
@@ -34,7 +34,7 @@ func (w *World) checkEtcd(members []*Host) {
 	for _, z := range w.committedEtcd() {
 		res, err := reference.Apply(z, w.etcd.bodies[z])
 		if err != nil {
-			w.failf("%s: %v", lazyZxid(z), err)
+			w.recordFailure("%s: %v", lazyZxid(z), err)
 			return
 		}
 		for _, e := range res.Events {
@@ -47,24 +47,24 @@ func (w *World) checkEtcd(members []*Host) {
 	}
 	want, err := compactedHash(memory, reference)
 	if err != nil {
-		w.failf("%v", err)
+		w.recordFailure("%v", err)
 		return
 	}
 	for _, h := range members {
 		store := h.rep.Etcd()
 		if store == nil {
-			w.failf("server %d has no etcd key space", h.id)
+			w.recordFailure("server %d has no etcd key space", h.id)
 			return
 		}
 		hash, err := compactedHash(h.etcd.memory, store)
 		if err != nil || hash != want {
-			w.failf("server %d: etcd hash %+v (%v), but the committed transactions give %+v",
+			w.recordFailure("server %d: etcd hash %+v (%v), but the committed transactions give %+v",
 				h.id, hash, err, want)
 		}
 	}
 	for _, op := range w.etcd.ops {
 		if put, ok := op.request.(*pb.PutRequest); ok && op.ended != 0 && op.refused == nil && answers[string(put.Value)] != op.revision {
-			w.failf("%s was acknowledged at revision %d, but was put at %d",
+			w.recordFailure("%s was acknowledged at revision %d, but was put at %d",
 				put.Value, op.revision, answers[string(put.Value)])
 		}
 	}

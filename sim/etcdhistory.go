@@ -52,7 +52,7 @@ func (w *World) etcdHistory() *EtcdHistory {
 		h.Committed = append(h.Committed, body)
 		r, err := mvcc.DecodeRecord(body)
 		if err != nil {
-			w.failf("%s: %v", lazyZxid(z), err)
+			w.recordFailure("%s: %v", lazyZxid(z), err)
 			return h
 		}
 		if r.IsInternal() {
@@ -98,7 +98,7 @@ func (watch *etcdWatch) export(w *World, client int) EtcdWatch {
 func (w *World) marshal(m mvcc.Message) []byte {
 	b := make([]byte, m.Size())
 	if _, err := m.MarshalToSizedBuffer(b); err != nil {
-		w.failf("%v", err)
+		w.recordFailure("%v", err)
 	}
 	return b
 }

@@ -69,7 +69,7 @@ func (u *etcdUser) sendRequest() {
 	case replica.Propose:
 		record, err := mvcc.NewRecord(op.request).Encode()
 		if err != nil {
-			w.failf("%v", err)
+			w.recordFailure("%v", err)
 			return
 		}
 		op.call.Record = record
@@ -208,7 +208,7 @@ func (h *Host) finishEtcd(op *etcdOp) {
 func (c *etcdChecker) checkAnswer(h *Host, op *etcdOp) {
 	w := h.w
 	if op.kind != replica.Renew && op.revision < op.minRevision {
-		w.failf("server %d: a response has revision %d, but must have at least %d",
+		w.recordFailure("server %d: a response has revision %d, but must have at least %d",
 			h.id, op.revision, op.minRevision)
 	}
 	c.seen = max(c.seen, op.revision)
@@ -285,7 +285,7 @@ func (c *etcdChecker) checkState(h *Host) {
 	case !ok:
 		known = etcdState{store.Revision(), size, c.tick()}
 	case known.revision != store.Revision() || known.size != size && min(known.size, size) >= 0:
-		h.w.failf("server %d: etcd at %s: revision %d with %d bytes, on other servers %d with %d",
+		h.w.recordFailure("server %d: etcd at %s: revision %d with %d bytes, on other servers %d with %d",
 			h.id, lazyZxid(z), store.Revision(), size, known.revision, known.size)
 	}
 	known.size = max(known.size, size)

@@ -115,7 +115,7 @@ func (c *etcdChecker) received(h *Host, d mvcc.Delivery) {
 	switch {
 	case x == nil || x.host != h || d.Created:
 	case d.Canceled && d.CompactRevision == 0:
-		h.w.failf("server %d: a watch is canceled: %q", h.id, d.Reason)
+		h.w.recordFailure("server %d: a watch is canceled: %q", h.id, d.Reason)
 	case d.Canceled:
 		x.leave()
 		x.next = d.CompactRevision
@@ -142,7 +142,7 @@ func (h *Host) catchUp() {
 	store, hub := h.rep.Etcd(), h.rep.EtcdHub()
 	out, round, err := hub.StartCatchUp(store)
 	if err != nil {
-		h.w.failf("server %d: catch up: %v", h.id, err)
+		h.w.recordFailure("server %d: catch up: %v", h.id, err)
 		return
 	}
 	h.w.etcd.checkDeliveries(h, out)
@@ -161,7 +161,7 @@ func (h *Host) catchUp() {
 			out, err = hub.FinishCatchUp(round, rep.Etcd())
 		}
 		if err != nil {
-			h.w.failf("server %d: catch up: %v", h.id, err)
+			h.w.recordFailure("server %d: catch up: %v", h.id, err)
 			return
 		}
 		h.w.etcd.checkDeliveries(h, out)
@@ -197,7 +197,7 @@ func (w *World) checkWatch(x *etcdWatcher, watch *etcdWatch, changes map[int64][
 		from := next
 		want := expect(to)
 		if !slices.EqualFunc(t.events, want, sameEvent) {
-			w.failf("etcd watcher %d from revision %d on: got %v up to revision %d, expected %v",
+			w.recordFailure("etcd watcher %d from revision %d on: got %v up to revision %d, expected %v",
 				x.id, from, t.events, to, want)
 			return
 		}

@@ -41,7 +41,7 @@ type Host struct {
 	off             bool // the machine is off, so others do not get connection errors
 	paused          bool
 	suspended       Time     // when the clock stopped, or 0
-	deferred        []func() // calls that wait until the process resumes
+	onResume        []func() // calls that wait until the process resumes
 	generation      int      // changes when a process starts or ends
 	startedAt       Time
 	wallOffset      proto.Millis // offset of the wall clock
@@ -174,12 +174,12 @@ func (h *Host) start() {
 		h.replaceDisk(err)
 		return
 	case err != nil:
-		w.failf("server %d does not start: %v", h.id, err)
+		w.recordFailure("server %d does not start: %v", h.id, err)
 		h.up = false
 		return
 	}
 	if z := w.check.missingTxn(h, h.rep.Applied()); z != 0 && !h.lost {
-		w.failf("server %d had %s, but starts at %s without %s (damaged: %q)",
+		w.recordFailure("server %d had %s, but starts at %s without %s (damaged: %q)",
 			h.id, lazyZxid(h.logged), lazyZxid(h.rep.Applied()), lazyZxid(z), h.corrupt)
 		h.up = false
 		return
@@ -263,7 +263,7 @@ func (h *Host) restore() (d replica.Disk, err error) {
 func (h *Host) withoutHistory(d *replica.Disk, reason string) (storage.Restored, error) {
 	h.w.tracef("%d has a damaged history: %s", h.id, reason)
 	if h.corrupt == "" && !h.lost {
-		h.w.failf("server %d reports damage, but there is none: %s", h.id, reason)
+		h.w.recordFailure("server %d reports damage, but there is none: %s", h.id, reason)
 	}
 	if h.corrupt != "" {
 		h.w.check.count("damage noticed")
@@ -324,7 +324,7 @@ func (h *Host) stop(power bool) {
 	} else {
 		h.disk.Kill()
 	}
-	h.deferred, h.writes, h.writing, h.runScheduled, h.wakeAt, h.alarm, h.rollLog, h.snapshotImage = nil, nil, false, false, 0, 0, false, nil
+	h.onResume, h.writes, h.writing, h.runScheduled, h.wakeAt, h.alarm, h.rollLog, h.snapshotImage = nil, nil, false, false, 0, 0, false, nil
 	h.closeLinks(power)
 	h.closeElectionConns(power)
 	for _, c := range h.clients {
@@ -365,7 +365,7 @@ func (h *Host) LoseDisk() {
 func (h *Host) replaceDisk(err error) {
 	h.w.tracef("%d does not start: %v", h.id, err)
 	if !strings.Contains(err.Error(), "/version-2") {
-		h.w.failf("server %d does not report which file is damaged: %v", h.id, err)
+		h.w.recordFailure("server %d does not report which file is damaged: %v", h.id, err)
 	}
 	h.w.check.count("damage noticed")
 	h.stop(true)
@@ -453,8 +453,8 @@ func (h *Host) Resume() {
 	}
 	h.w.tracef("%d resumes", h.id)
 	h.paused = false
-	missed := h.deferred
-	h.deferred = nil
+	missed := h.onResume
+	h.onResume = nil
 	generation := h.generation
 	for _, do := range missed {
 		if h.generation == generation {
@@ -466,7 +466,7 @@ func (h *Host) Resume() {
 // whenRunning calls do in the process, now or when it is no longer paused.
 func (h *Host) whenRunning(do func()) {
 	if h.paused {
-		h.deferred = append(h.deferred, do)
+		h.onResume = append(h.onResume, do)
 	} else {
 		do()
 	}
@@ -485,7 +485,7 @@ func (h *Host) later(d Time, do func()) {
 // input calls do, which passes an input to the member, and schedules runMember.
 func (h *Host) input(do func()) {
 	if h.paused {
-		h.deferred = append(h.deferred, func() { h.input(do) })
+		h.onResume = append(h.onResume, func() { h.input(do) })
 	} else if h.advanceClock() {
 		do()
 		h.scheduleRun()
@@ -523,7 +523,7 @@ func (h *Host) runMember() {
 	case errors.Is(err, errHostEnded), h.w.failure != "":
 		return
 	case err != nil:
-		h.w.failf("server %d: %v", h.id, err)
+		h.w.recordFailure("server %d: %v", h.id, err)
 		return
 	}
 	h.wake(wake)
@@ -577,7 +577,7 @@ func (h *Host) deliver() {
 		before := h.rep.Applied()
 		var err error
 		if more, err = h.m.Deliver(1); err != nil {
-			h.w.failf("server %d: deliver: %v", h.id, err)
+			h.w.recordFailure("server %d: deliver: %v", h.id, err)
 			return
 		}
 		if h.rep.Applied() != before {
@@ -680,7 +680,7 @@ func (h *Host) handleDiskError(err error) bool {
 		h.stop(errors.Is(err, vfs.ErrCrashed))
 		h.w.after(Time(h.w.intn(int(Second))), h.start)
 	default:
-		h.w.failf("server %d: %v", h.id, err)
+		h.w.recordFailure("server %d: %v", h.id, err)
 	}
 	return false
 }

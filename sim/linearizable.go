@@ -120,7 +120,7 @@ func (c *checker) checkLinearizable() {
 		}
 		switch porcupine.CheckOperationsTimeout(model, ops, 100*time.Millisecond) {
 		case porcupine.Illegal:
-			c.w.failf("%s: the responses are not linearizable", c.w.path(key))
+			c.w.recordFailure("%s: the responses are not linearizable", c.w.path(key))
 		case porcupine.Unknown:
 			c.unchecked++
 		}

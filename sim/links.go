@@ -116,7 +116,7 @@ func (l *link) open() {
 		switch {
 		case h.generation != generation:
 		case h.paused:
-			h.deferred = append(h.deferred, func() { l.receive(m) })
+			h.onResume = append(h.onResume, func() { l.receive(m) })
 		default:
 			l.receive(m)
 		}
@@ -188,7 +188,7 @@ func (l *link) identify(m any) bool {
 	h.newLinks = slices.Delete(h.newLinks, at, at+1)
 	info, err := proto.DecodeLearnerInfo(p.Data)
 	if err != nil {
-		h.w.failf("server %d: first packet: %v", h.id, err)
+		h.w.recordFailure("server %d: first packet: %v", h.id, err)
 		return false
 	}
 	l.id = info.ServerID
@@ -223,12 +223,12 @@ func (l *link) load(s *snapshot) {
 			err = h.loadEtcd(l.id, s, body, loader)
 		}
 		if err != nil {
-			w.failf("server %d: snapshot from %d: %v", h.id, l.id, err)
+			w.recordFailure("server %d: snapshot from %d: %v", h.id, l.id, err)
 			return
 		}
 		h.input(func() {
 			if err := h.m.SnapshotLoaded(loader, s.packet.Zxid); err != nil {
-				w.failf("server %d: snapshot from %d: %v", h.id, l.id, err)
+				w.recordFailure("server %d: snapshot from %d: %v", h.id, l.id, err)
 			}
 		})
 		l.loading = false
@@ -268,12 +268,12 @@ func (h *Host) sendMessage(m *zab.Message) {
 		at--
 	}
 	if at < 0 {
-		h.w.failf("server %d: no view for SNAP to %d", h.id, m.To)
+		h.w.recordFailure("server %d: no view for SNAP to %d", h.id, m.To)
 		return
 	}
 	var body bytes.Buffer
 	if err := storage.EncodeSnapshot(&body, h.views[at].Image); err != nil {
-		h.w.failf("server %d: snapshot for %d: %v", h.id, m.To, err)
+		h.w.recordFailure("server %d: snapshot for %d: %v", h.id, m.To, err)
 		return
 	}
 	body.Write(h.views[at].image.Bytes())

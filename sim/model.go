@@ -15,7 +15,7 @@ type model struct {
 	session proto.SessionID
 	zxid    proto.Zxid
 	nodes   []node
-	dirs    [numDirectories]directory
+	dirs    [numDirs]directory
 }
 
 // directory is the state of a node's children, and the time of the node's last write.
@@ -29,7 +29,7 @@ const (
 	containerDir = iota
 	ttlDir
 	multiParentDir
-	numDirectories
+	numDirs
 )
 
 // directoryOf returns the directory of a key, or -1 if it has none.
@@ -206,7 +206,7 @@ func (c *checker) checkWrite(cl *client, r *request, hdr *proto.ReplyHeader, d *
 		why = m.difference(c.states[z])
 	}
 	if why != "" {
-		c.w.failf("client %d (user %d): %v of %s at %s: %s",
+		c.w.recordFailure("client %d (user %d): %v of %s at %s: %s",
 			cl.index, cl.user, r.op, c.w.path(r.key), lazyZxid(z), why)
 	}
 }

@@ -53,7 +53,7 @@ func (m *mover) put() {
 	}
 	record, err := mvcc.NewRecord(&pb.PutRequest{Key: fmt.Appendf(nil, "m%d", len(m.puts))}).Encode()
 	if err != nil {
-		m.failf("%v", err)
+		m.recordFailure("%v", err)
 		return
 	}
 	call := &replica.Call{Kind: replica.Propose, Record: record}

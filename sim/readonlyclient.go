@@ -99,13 +99,13 @@ func (l *readOnlyClient) checkReply(frame []byte) {
 	key := int(hdr.Xid) - 1
 	if key == len(w.paths) {
 		if hdr.Err != proto.ErrNotReadOnly {
-			w.failf("a write without a leader: %v", hdr.Err)
+			w.recordFailure("a write without a leader: %v", hdr.Err)
 		}
 		return
 	}
 	s := w.check.states[w.check.lastTxnBefore(hdr.Zxid)]
 	if s == nil || hdr.Zxid < l.last {
-		w.failf("read without a leader at %s, after %s", lazyZxid(hdr.Zxid), lazyZxid(l.last))
+		w.recordFailure("read without a leader at %s, after %s", lazyZxid(hdr.Zxid), lazyZxid(l.last))
 		return
 	}
 	l.last = hdr.Zxid
@@ -115,7 +115,7 @@ func (l *readOnlyClient) checkReply(frame []byte) {
 		st.Decode(&d)
 	}
 	if (hdr.Err == proto.OK) != n.exists || hdr.Err == proto.OK && (st.Mzxid != n.mzxid || st.EphemeralOwner != n.owner) {
-		w.failf("read without a leader of %s at %s: %v, of %s, but it is %+v",
+		w.recordFailure("read without a leader of %s at %s: %v, of %s, but it is %+v",
 			w.path(key), lazyZxid(hdr.Zxid), hdr.Err, lazyZxid(st.Mzxid), *n)
 	}
 }

@@ -113,7 +113,7 @@ func (w *World) checkRecovery(checkStable bool) {
 	ok := w.Await(w.recoveryTimeout(), served)
 	w.recovery = w.now - healed
 	if !ok {
-		w.failf("not all clients are served after %v: %s", w.recoveryTimeout(), w.describe())
+		w.recordFailure("not all clients are served after %v: %s", w.recoveryTimeout(), w.describe())
 		return
 	}
 	if checkStable {
@@ -126,11 +126,11 @@ func (w *World) checkRecovery(checkStable bool) {
 		u.idle = true
 	}
 	if len(w.users) > 0 && !w.Await(w.recoveryTimeout()+2*longLease*Second, func() bool { return leasesEnded(w.members()) }) && w.failure == "" {
-		w.failf("leases have not ended after %v", w.recoveryTimeout())
+		w.recordFailure("leases have not ended after %v", w.recoveryTimeout())
 	}
 	w.Await(w.recoveryTimeout(), func() bool { return w.isIdle() })
 	if w.failure == "" && !w.isIdle() {
-		w.failf("servers do not agree after %v: %s", w.recoveryTimeout(), w.describe())
+		w.recordFailure("servers do not agree after %v: %s", w.recoveryTimeout(), w.describe())
 	}
 	if w.failure == "" && len(w.users) > 0 {
 		w.checkEtcd(w.members())
@@ -153,20 +153,20 @@ func (w *World) checkWithoutFaults() {
 		}
 	}
 	w.RunUntil(w.now + timeout + Second) // wait for the late effects of faults
-	epochs, expired, losses, locks := len(w.check.epochStarts), w.expired(), w.connectionLosses(), w.check.counts["locks"]
+	epochs, expired, losses, locks := len(w.check.epochStarts), w.expired(), w.lostConnections(), w.check.counts["locks"]
 	w.RunUntil(w.now + 2*timeout + 2*Second)
 	if w.failure == "" && w.o.LastCounter == 0 && len(w.check.epochStarts) != epochs {
-		w.failf("a leader was lost without a fault: %s", w.describe())
+		w.recordFailure("a leader was lost without a fault: %s", w.describe())
 	}
 	if w.failure == "" && w.expired() != expired && w.o.LastCounter == 0 {
-		w.failf("a session was lost without a fault: %s", w.describe())
+		w.recordFailure("a session was lost without a fault: %s", w.describe())
 	}
-	if w.failure == "" && w.connectionLosses() != losses && w.o.LastCounter == 0 {
-		w.failf("a connection was lost without a fault: %s", w.describe())
+	if w.failure == "" && w.lostConnections() != losses && w.o.LastCounter == 0 {
+		w.recordFailure("a connection was lost without a fault: %s", w.describe())
 	}
 	if w.failure == "" && w.o.Locking && w.o.LastCounter == 0 {
 		if !w.Await(w.recoveryTimeout(), func() bool { return w.check.counts["locks"] > locks }) {
-			w.failf("no client gets the lock any more: %s", w.lockState())
+			w.recordFailure("no client gets the lock any more: %s", w.lockState())
 		}
 	}
 	w.waitForCleanup()
@@ -189,9 +189,9 @@ func (w *World) expired() (n int) {
 	return n
 }
 
-func (w *World) connectionLosses() (n int) {
+func (w *World) lostConnections() (n int) {
 	for _, c := range w.clients {
-		n += c.connectionLosses
+		n += c.lostConnections
 	}
 	return n
 }
@@ -201,7 +201,7 @@ func (w *World) connectionLosses() (n int) {
 func (w *World) waitForCleanup() {
 	ok := w.Await(w.recoveryTimeout(), func() bool { return w.unfinishedWork() == "" })
 	if w.failure == "" && !ok {
-		w.failf("%s", w.unfinishedWork())
+		w.recordFailure("%s", w.unfinishedWork())
 	}
 }
 

@@ -22,7 +22,7 @@ func (p *Plan) Shrink(runs int, progress func(*Plan, error)) *Plan {
 		for n := len(s.best.Faults); n > 0; n /= 2 {
 			s.without(n)
 		}
-		for _, smaller := range reductions {
+		for _, smaller := range shrinkSteps {
 			for s.try(smaller) {
 			}
 		}
@@ -36,8 +36,8 @@ func (p *Plan) size() int {
 	return len(p.Faults) + o.Voters + o.Observers + o.Clients + o.Keys + o.Pipeline
 }
 
-// reductions make an ensemble smaller. They return false if it cannot be smaller.
-var reductions = []func(*Options) bool{
+// shrinkSteps make an ensemble smaller. They return false if it cannot be smaller.
+var shrinkSteps = []func(*Options) bool{
 	func(o *Options) bool { return reduce(&o.Observers, 0) },
 	func(o *Options) bool { return reduce(&o.Clients, 1) },
 	func(o *Options) bool { return reduce(&o.Pipeline, 1) },

@@ -118,7 +118,7 @@ func NewWorld(seed uint64, o Options) *World {
 		setGroups(newRandom(o.Groups, 0), w.config)
 	}
 	if err := w.config.Check(); err != nil {
-		w.failf("configuration: %v", err)
+		w.recordFailure("configuration: %v", err)
 	}
 	w.check.config = w.config
 	for i := range o.Voters + o.Observers {
@@ -227,7 +227,7 @@ func (w *World) Err() error {
 	return fmt.Errorf("seed %d, at %v: %s", w.seed, w.now, w.failure)
 }
 
-func (w *World) failf(format string, args ...any) {
+func (w *World) recordFailure(format string, args ...any) {
 	if w.failure == "" {
 		w.failure = fmt.Sprintf(format, args...)
 		w.tracef("FAILURE: %s", w.failure)

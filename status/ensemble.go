@@ -121,16 +121,16 @@ func (e *Ensemble) Voting() bool {
 
 // conf writes the lines of conf about the ensemble, without a newline at the end.
 func (e *Ensemble) conf(w *bufio.Writer, readOnly bool) {
-	linef(w, "initLimit=%d", e.InitLimit)
-	linef(w, "syncLimit=%d", e.SyncLimit)
-	linef(w, "electionAlg=%d", electionAlg)
+	writeLine(w, "initLimit=%d", e.InitLimit)
+	writeLine(w, "syncLimit=%d", e.SyncLimit)
+	writeLine(w, "electionAlg=%d", electionAlg)
 	line(w, "electionPort=", ports(e.Me, func(a quorum.PeerAddr) int { return a.Election }))
 	line(w, "quorumPort=", ports(e.Me, func(a quorum.PeerAddr) int { return a.Quorum }))
 	peerType := 0
 	if e.Me.Observer {
 		peerType = 1
 	}
-	linef(w, "peerType=%d", peerType)
+	writeLine(w, "peerType=%d", peerType)
 	if readOnly {
 		return
 	}
@@ -191,11 +191,11 @@ func dumpSessions(w *bufio.Writer, e *Ensemble, sessions []Session) {
 		writeByExpiry(w, prefix+"Session", global)
 		return
 	}
-	linef(w, "Global Sessions(%d):", len(global))
+	writeLine(w, "Global Sessions(%d):", len(global))
 	slices.SortFunc(sessions, func(a, b Session) int { return cmp.Compare(a.ID, b.ID) })
 	for _, s := range sessions {
 		if !s.Local {
-			linef(w, "%s\t%dms", hexID(s.ID), s.Timeout)
+			writeLine(w, "%s\t%dms", hexID(s.ID), s.Timeout)
 		}
 	}
 }

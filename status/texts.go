@@ -27,7 +27,7 @@ func line(w *bufio.Writer, parts ...string) {
 	_ = w.WriteByte('\n')
 }
 
-func linef(w *bufio.Writer, format string, args ...any) {
+func writeLine(w *bufio.Writer, format string, args ...any) {
 	_, _ = fmt.Fprintf(w, format, args...)
 	_ = w.WriteByte('\n')
 }
@@ -85,24 +85,24 @@ func (r *Report) ResetStats() {
 
 func (r *Report) dirs(w *bufio.Writer) {
 	d := r.Dirs()
-	linef(w, "datadir_size: %d", d.DataSize)
-	linef(w, "logdir_size: %d", d.LogSize)
+	writeLine(w, "datadir_size: %d", d.DataSize)
+	writeLine(w, "logdir_size: %d", d.LogSize)
 }
 
 func (r *Report) conf(w *bufio.Writer) {
 	c, d := r.Config, r.Dirs()
-	linef(w, "clientPort=%d", c.ClientPort)
-	linef(w, "secureClientPort=%d", c.SecureClientPort)
-	linef(w, "dataDir=%s", c.DataDir)
-	linef(w, "dataDirSize=%d", d.DataSize)
-	linef(w, "dataLogDir=%s", c.DataLogDir)
-	linef(w, "dataLogSize=%d", d.LogSize)
-	linef(w, "tickTime=%d", c.TickTime)
-	linef(w, "maxClientCnxns=%d", c.MaxClientCnxns)
-	linef(w, "minSessionTimeout=%d", c.MinSessionTimeout)
-	linef(w, "maxSessionTimeout=%d", c.MaxSessionTimeout)
-	linef(w, "clientPortListenBacklog=%d", c.Backlog)
-	linef(w, "serverId=%d", c.ServerID)
+	writeLine(w, "clientPort=%d", c.ClientPort)
+	writeLine(w, "secureClientPort=%d", c.SecureClientPort)
+	writeLine(w, "dataDir=%s", c.DataDir)
+	writeLine(w, "dataDirSize=%d", d.DataSize)
+	writeLine(w, "dataLogDir=%s", c.DataLogDir)
+	writeLine(w, "dataLogSize=%d", d.LogSize)
+	writeLine(w, "tickTime=%d", c.TickTime)
+	writeLine(w, "maxClientCnxns=%d", c.MaxClientCnxns)
+	writeLine(w, "minSessionTimeout=%d", c.MinSessionTimeout)
+	writeLine(w, "maxSessionTimeout=%d", c.MaxSessionTimeout)
+	writeLine(w, "clientPortListenBacklog=%d", c.Backlog)
+	writeLine(w, "serverId=%d", c.ServerID)
 	if e := r.Ensemble(); e != nil {
 		e.conf(w, r.Server().Mode == ReadOnly)
 	}
@@ -125,20 +125,20 @@ func (r *Report) summary(w *bufio.Writer, clients bool) {
 		}
 		line(w)
 	}
-	linef(w, "Latency min/avg/max: %d/%s/%d", s.LatencyMin, Float(s.LatencyAvg), s.LatencyMax)
-	linef(w, "Received: %d", s.Received)
-	linef(w, "Sent: %d", s.Sent)
-	linef(w, "Connections: %d", s.Connections)
-	linef(w, "Outstanding: %d", s.Outstanding)
-	linef(w, "Zxid: 0x%x", uint64(s.Zxid))
-	linef(w, "Mode: %s", s.Mode)
-	linef(w, "Node count: %d", s.NodeCount)
+	writeLine(w, "Latency min/avg/max: %d/%s/%d", s.LatencyMin, Float(s.LatencyAvg), s.LatencyMax)
+	writeLine(w, "Received: %d", s.Received)
+	writeLine(w, "Sent: %d", s.Sent)
+	writeLine(w, "Connections: %d", s.Connections)
+	writeLine(w, "Outstanding: %d", s.Outstanding)
+	writeLine(w, "Zxid: 0x%x", uint64(s.Zxid))
+	writeLine(w, "Mode: %s", s.Mode)
+	writeLine(w, "Node count: %d", s.NodeCount)
 	if e := r.Ensemble(); e != nil && e.Leading != nil {
 		p := e.Leading.Proposals
-		linef(w, "Proposal sizes last/min/max: %d/%d/%d", p.Last, p.Min, p.Max)
+		writeLine(w, "Proposal sizes last/min/max: %d/%d/%d", p.Last, p.Min, p.Max)
 	}
 	if len(s.Problems) > 0 {
-		linef(w, ProblemsLine+": %s", s.problems())
+		writeLine(w, ProblemsLine+": %s", s.problems())
 	}
 }
 
@@ -190,14 +190,14 @@ func OpName(op proto.OpCode) string {
 
 func (r *Report) hash(w *bufio.Writer) {
 	for _, d := range r.Digests() {
-		linef(w, "%x: %d", uint64(d.Zxid), int64(d.Digest))
+		writeLine(w, "%x: %d", uint64(d.Zxid), int64(d.Digest))
 	}
 }
 
 func (r *Report) wchs(w *bufio.Writer) {
 	s := r.WatchSummary()
-	linef(w, "%d connections watching %d paths", s.Connections, s.Paths)
-	linef(w, "Total watches:%d", s.Watches)
+	writeLine(w, "%d connections watching %d paths", s.Connections, s.Paths)
+	writeLine(w, "Total watches:%d", s.Watches)
 }
 
 func (r *Report) wchp(w *bufio.Writer) {
@@ -248,7 +248,7 @@ func (r *Report) dump(w *bufio.Writer) {
 	line(w, "SessionTracker dump:")
 	dumpSessions(w, r.Ensemble(), sessions)
 	line(w, "ephemeral nodes dump:")
-	linef(w, "Sessions with Ephemerals (%d):", len(ephemerals))
+	writeLine(w, "Sessions with Ephemerals (%d):", len(ephemerals))
 	for _, id := range slices.Sorted(maps.Keys(ephemerals)) {
 		line(w, hexID(id), ":")
 		for _, p := range ephemerals[id] {
@@ -292,9 +292,9 @@ func writeByExpiry(w *bufio.Writer, what string, rows []expiryRow) {
 		last := &groups[len(groups)-1]
 		*last = append(*last, row)
 	}
-	linef(w, "%s Sets (%d)/(%d):", what, len(groups), len(rows))
+	writeLine(w, "%s Sets (%d)/(%d):", what, len(groups), len(rows))
 	for _, g := range groups {
-		linef(w, "%d expire at %s:", len(g), g[0].at.Format(javaDate))
+		writeLine(w, "%d expire at %s:", len(g), g[0].at.Format(javaDate))
 		for _, row := range g {
 			line(w, "\t", row.text)
 		}

@@ -38,13 +38,13 @@ type Log struct {
 	opt *Options
 	dir string
 
-	f         vfs.File // nil if the next Append must create a file
-	name      string
-	pos       int64 // offset of the next record
-	allocated int64 // length of f, unless the disk was too full to preallocate
-	zeroed    int64 // f contains transactions or zeros up to this offset
-	ready     bool  // Restore or Truncate has set the position in the history
-	err       error // the first error; it is permanent
+	f           vfs.File // nil if the next Append must create a file
+	name        string
+	pos         int64 // offset of the next record
+	allocated   int64 // length of f, unless the disk was too full to preallocate
+	writtenUpTo int64 // f contains transactions or zeros up to this offset
+	ready       bool  // Restore or Truncate has set the position in the history
+	err         error // the first error; it is permanent
 
 	last atomic.Int64 // zxid of the last durable transaction
 	size atomic.Int64
@@ -139,7 +139,7 @@ func (l *Log) create(z proto.Zxid) error {
 		return fmt.Errorf("create a log: %w", err)
 	}
 	l.f, l.name = f, name
-	l.pos, l.allocated, l.zeroed = fileHeaderSize, fileHeaderSize, fileHeaderSize
+	l.pos, l.allocated, l.writtenUpTo = fileHeaderSize, fileHeaderSize, fileHeaderSize
 	if err := writeLogHeader(f, !l.opt.NoSync); err != nil {
 		return fmt.Errorf("create a log: write %s: %w", name, err)
 	}
@@ -204,15 +204,15 @@ func (l *Log) extend(n int64) error {
 // large too, and one change of the journal is a small cost for so much data.
 func (l *Log) fill(n int64) error {
 	end := l.pos + n
-	if end <= l.zeroed {
+	if end <= l.writtenUpTo {
 		return nil
 	}
-	l.zeroed = end
+	l.writtenUpTo = end
 	if n >= zeroAhead || end >= l.allocated {
 		return nil
 	}
-	l.zeroed = min(end+zeroAhead, l.allocated)
-	_, err := l.f.WriteAt(zeroBlock[:l.zeroed-end], end)
+	l.writtenUpTo = min(end+zeroAhead, l.allocated)
+	_, err := l.f.WriteAt(zeroBlock[:l.writtenUpTo-end], end)
 	return err
 }
 

@@ -186,7 +186,7 @@ func (r *LogReader) findRecord(off int64) (int64, error) {
 		for i := 0; i+head <= len(b); i++ {
 			// The checksum has 4 bytes in a field of 8. So the first 4 bytes are 0, which excludes
 			// most offsets.
-			if binary.BigEndian.Uint32(b[i:]) != 0 || !r.isPossibleHeader(b[i:i+head]) {
+			if binary.BigEndian.Uint32(b[i:]) != 0 || !r.mayBeHeader(b[i:i+head]) {
 				continue
 			}
 			whole, err := r.hasRecordAt(at+int64(i), int(binary.BigEndian.Uint32(b[i+8:])))
@@ -200,9 +200,9 @@ func (r *LogReader) findRecord(off int64) (int64, error) {
 	return found, errors.Join(err, readErr)
 }
 
-// isPossibleHeader reports whether b can be the beginning of a record that follows the last good
+// mayBeHeader reports whether b can be the beginning of a record that follows the last good
 // one.
-func (r *LogReader) isPossibleHeader(b []byte) bool {
+func (r *LogReader) mayBeHeader(b []byte) bool {
 	length := int32(binary.BigEndian.Uint32(b[8:]))
 	if length < minTxnSize || int64(length) > int64(r.maxRecord) {
 		return false

@@ -154,7 +154,7 @@ func (m *Mesh) Send(to proto.ServerID, n *proto.Notification) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if p := m.peers[to]; p != nil {
-		p.unsent = frame
+		p.pending = frame
 		wake(p.wake)
 	}
 }

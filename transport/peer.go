@@ -20,12 +20,12 @@ type peer struct {
 	id   proto.ServerID
 	wake chan struct{} // wakes run; has room for one value
 
-	known  bool // listed by SetPeers
-	addrs  []proto.HostPort
-	unsent []byte // the newest message, until it is sent
-	last   []byte // the message that was sent last
-	conn   *conn  // nil without a connection
-	down   bool   // PeerDown has been reported
+	known   bool // listed by SetPeers
+	addrs   []proto.HostPort
+	pending []byte // the newest message, until it is sent
+	last    []byte // the message that was sent last
+	conn    *conn  // nil without a connection
+	down    bool   // PeerDown has been reported
 
 	helloAddrs    []proto.HostPort   // addresses from the peer's last hello
 	dialRequested bool               // the peer has asked to be dialed
@@ -75,9 +75,9 @@ func (p *peer) next() (c *conn, message []byte, dialAt time.Time, end bool) {
 	case m.ctx.Err() != nil:
 		return nil, nil, dialAt, true
 	case p.conn != nil:
-		message = p.unsent
+		message = p.pending
 		if message != nil {
-			p.unsent, p.last = nil, message
+			p.pending, p.last = nil, message
 		}
 		return p.conn, message, dialAt, false
 	case !p.known && !p.dialRequested:
@@ -107,8 +107,8 @@ func (p *peer) setConn(c *conn) (old *conn) {
 	if p.dialing != nil {
 		p.dialing()
 	}
-	if p.unsent == nil {
-		p.unsent = p.last
+	if p.pending == nil {
+		p.pending = p.last
 	}
 	p.m.inbox.put(PeerUp{p.id})
 	p.m.running.Go(func() { p.dropConn(c, p.read(c)) })

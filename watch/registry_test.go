@@ -11,8 +11,8 @@ import (
 	"zebu/proto"
 )
 
-// TestFire checks the rules of docs/protocol/watches.md#triggers.
-func TestFire(t *testing.T) {
+// TestTrigger checks the rules of docs/protocol/watches.md#triggers.
+func TestTrigger(t *testing.T) {
 	const created, deleted = proto.EventNodeCreated, proto.EventNodeDeleted
 	const changed, children = proto.EventNodeDataChanged, proto.EventNodeChildrenChanged
 	type fire struct {
@@ -193,7 +193,7 @@ func TestMemoryPerWatch(t *testing.T) {
 	}
 }
 
-func TestFireWithoutWatchersAllocatesNothing(t *testing.T) {
+func TestTriggerWithoutWatchersAllocatesNothing(t *testing.T) {
 	r := New()
 	for i := range 1000 {
 		r.AddData(longPath(i), 1, Standard)
@@ -204,7 +204,7 @@ func TestFireWithoutWatchersAllocatesNothing(t *testing.T) {
 	}
 }
 
-func BenchmarkFireMiss(b *testing.B) {
+func BenchmarkTriggerMiss(b *testing.B) {
 	r := New()
 	distributions[0].add(r)
 	var dst []ConnID
@@ -214,7 +214,7 @@ func BenchmarkFireMiss(b *testing.B) {
 	}
 }
 
-func BenchmarkFireNoWatches(b *testing.B) {
+func BenchmarkTriggerNoWatches(b *testing.B) {
 	r := New()
 	var dst []ConnID
 	for b.Loop() {
@@ -222,8 +222,8 @@ func BenchmarkFireNoWatches(b *testing.B) {
 	}
 }
 
-// BenchmarkAddFire adds a watch and fires it while there are a million other watches.
-func BenchmarkAddFire(b *testing.B) {
+// BenchmarkAddAndTrigger adds a watch and fires it while there are a million other watches.
+func BenchmarkAddAndTrigger(b *testing.B) {
 	r := New()
 	distributions[0].add(r)
 	paths := make([]string, 4096)

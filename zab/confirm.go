@@ -23,7 +23,7 @@ type quorumCheck struct {
 // the time of the call has been applied. The etcd API reads like this.
 func (l *Leader) Confirm() (ticket uint64) {
 	l.quorumCheck.issued++
-	if l.phase == broadcasting && !l.checkingQuorum() {
+	if l.phase == broadcasting && !l.quorumCheckRunning() {
 		l.startRound()
 	}
 	return l.quorumCheck.issued
@@ -41,7 +41,7 @@ func (l *Leader) ConfirmedBy(id proto.ServerID) bool {
 	return l.hasQuorum(l.verifier, quorum.NewSet(l.o.ID, id)) || mutant.On(mutant.OneFollowerIsQuorum)
 }
 
-func (l *Leader) checkingQuorum() bool { return l.quorumCheck.running > l.quorumCheck.confirmed }
+func (l *Leader) quorumCheckRunning() bool { return l.quorumCheck.running > l.quorumCheck.confirmed }
 
 func (l *Leader) startRound() {
 	l.quorumCheck.running = l.quorumCheck.issued
@@ -60,7 +60,7 @@ func (l *Leader) startRound() {
 func (l *Leader) ping(p *peer) {
 	if p.upToDate {
 		p.pings++
-		if l.checkingQuorum() && p.targetPing == 0 && !p.observer {
+		if l.quorumCheckRunning() && p.targetPing == 0 && !p.observer {
 			p.targetPing = p.pings
 		}
 	}
@@ -70,7 +70,7 @@ func (l *Leader) ping(p *peer) {
 // handlePingAnswer records the answer to a ping.
 func (l *Leader) handlePingAnswer(p *peer) {
 	p.answers++
-	if l.checkingQuorum() {
+	if l.quorumCheckRunning() {
 		l.checkRound()
 	}
 }

@@ -326,7 +326,7 @@ func (l *Learner) replayLogged() {
 // (ZOOKEEPER-4685). Finally it handles the packets that have arrived in the meantime.
 func (l *Learner) ackNewLeader() {
 	l.phase = live
-	l.lastContact = l.now
+	l.lastReceived = l.now
 	l.send(proto.PacketAck, l.epochStart(), nil)
 	if mutant.On(mutant.ServesDuringRecovery) {
 		l.serving, l.ready.Serving = true, true

@@ -387,7 +387,7 @@ func (l *Leader) dropSilent() {
 // isPeerWaiting reports whether the learner has nothing to send at the moment, because it waits for
 // this server or for a snapshot.
 func (l *Leader) isPeerWaiting(p *peer) bool {
-	return p.phase == registered || p.phase == epochAcked || p.phase == queryingLog || p.sendingSnapshot ||
+	return p.phase == registered || p.phase == epochAcked || p.phase == waitingForLog || p.sendingSnapshot ||
 		p.synced && l.phase != broadcasting
 }
 

@@ -41,11 +41,11 @@ const (
 
 // Learner is the state of a follower or observer for one epoch.
 type Learner struct {
-	o           LearnerOptions
-	phase       learnerPhase
-	epoch       proto.Epoch // the leader's
-	now         proto.Millis
-	lastContact proto.Millis // when the last packet from the leader arrived
+	o            LearnerOptions
+	phase        learnerPhase
+	epoch        proto.Epoch // the leader's
+	now          proto.Millis
+	lastReceived proto.Millis // when the last packet from the leader arrived
 
 	syncMode proto.PacketType // DIFF, TRUNC or SNAP
 	base     proto.Zxid       // last zxid of the history after DIFF, TRUNC or SNAP
@@ -70,7 +70,7 @@ type Learner struct {
 
 // NewLearner starts to follow or observe. The link to the leader must be open.
 func NewLearner(o LearnerOptions, now proto.Millis) *Learner {
-	l := &Learner{o: o, now: now, lastContact: now, logged: o.Last, applied: o.Last}
+	l := &Learner{o: o, now: now, lastReceived: now, logged: o.Last, applied: o.Last}
 	info := proto.LearnerInfo{
 		ServerID: o.ID, ProtocolVersion: proto.QuorumProtocolVersion, ConfigVersion: int64(o.ConfigVersion),
 	}
@@ -98,7 +98,7 @@ func (l *Learner) Serving() bool { return l.serving && !l.ended }
 func (l *Learner) Ready() Ready {
 	r := l.ready
 	if !l.ended && !l.busy() {
-		r.Wake = l.lastContact + l.leaderTimeout()
+		r.Wake = l.lastReceived + l.leaderTimeout()
 	}
 	l.ready = Ready{Writes: l.ready.Writes[:0], Deliver: l.ready.Deliver[:0], Messages: l.ready.Messages[:0]}
 	return r
@@ -125,8 +125,8 @@ func (l *Learner) leaderTimeout() proto.Millis {
 func (l *Learner) Tick(now proto.Millis) {
 	l.now = max(l.now, now)
 	if l.busy() {
-		l.lastContact = l.now
-	} else if l.now >= l.lastContact+l.leaderTimeout() {
+		l.lastReceived = l.now
+	} else if l.now >= l.lastReceived+l.leaderTimeout() {
 		l.end(ErrSilence)
 	}
 }
@@ -169,7 +169,7 @@ func (l *Learner) Recv(p proto.QuorumPacket) {
 	if l.ended {
 		return
 	}
-	l.lastContact = l.now
+	l.lastReceived = l.now
 	if l.phase == writingHistory || l.phase == writingCurrentEpoch {
 		l.held = append(l.held, p)
 		return
@@ -218,7 +218,7 @@ func (l *Learner) recvEpoch(p *proto.QuorumPacket) error {
 // epoch, and no leader sends it transactions instead of a snapshot.
 func (l *Learner) sendAckEpoch(current proto.Epoch) {
 	l.phase = waitingForSyncMode
-	l.lastContact = l.now
+	l.lastReceived = l.now
 	last := l.o.Last
 	if l.o.Refetch && !mutant.On(mutant.LostDiskVotes) {
 		last, current = -1, -1
@@ -255,7 +255,7 @@ func (l *Learner) CannotTruncate() { l.end(ErrNoHistory) }
 func (l *Learner) SnapshotLoaded() {
 	if l.phase == loading && !l.ended {
 		l.phase = receiving
-		l.lastContact = l.now
+		l.lastReceived = l.now
 	}
 }
 

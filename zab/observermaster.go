@@ -249,7 +249,7 @@ func (m *ObserverMaster) output() *Ready { return &m.ready }
 // LogAnswer passes in the answer to a [LogQuery]; see [Leader.LogAnswer].
 func (m *ObserverMaster) LogAnswer(q LogQuery, a LogAnswer) {
 	o := m.peers.get(q.ID)
-	if o == nil || o.phase != queryingLog || o.last != q.Last {
+	if o == nil || o.phase != waitingForLog || o.last != q.Last {
 		return
 	}
 	sendLoggedHistory(m, o, a)
@@ -444,7 +444,7 @@ func (m *ObserverMaster) Tick(now proto.Millis) {
 		if p.synced {
 			limit = m.o.Timing.syncTimeout()
 		}
-		waits := p.phase == epochAcked || p.phase == queryingLog || p.sendingSnapshot && !p.synced
+		waits := p.phase == epochAcked || p.phase == waitingForLog || p.sendingSnapshot && !p.synced
 		if m.now >= p.since+limit && !waits {
 			m.drop(p, ErrSilence)
 		}

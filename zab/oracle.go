@@ -44,7 +44,7 @@ func (l *Leader) SetOracleAnswer(grants bool) {
 		l.establish()
 	case broadcasting:
 		l.commit()
-		if l.checkingQuorum() {
+		if l.quorumCheckRunning() {
 			l.checkRound()
 		}
 	}

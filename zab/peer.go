@@ -18,8 +18,8 @@ const (
 	// epochAcked: has sent ACKEPOCH. It waits until a quorum has done so, or until the observer
 	// master has its last transaction.
 	epochAcked
-	queryingLog // the log on disk is being searched for its history
-	following   // has been sent NEWLEADER, and gets new transactions
+	waitingForLog // the log on disk is being searched for its history
+	following     // has been sent NEWLEADER, and gets new transactions
 )
 
 // peer is the state of a connected learner.

@@ -133,7 +133,7 @@ func syncLearner(s historySource, p *peer) {
 	o := s.localHistory()
 	plan, after, queryMax := o.plan(p.last)
 	if queryMax != 0 {
-		p.phase = queryingLog
+		p.phase = waitingForLog
 		out := s.output()
 		out.Queries = append(out.Queries, LogQuery{ID: p.id, Last: p.last, Max: queryMax})
 		return
@@ -181,7 +181,7 @@ func (l *Leader) output() *Ready { return &l.ready }
 // log until the messages that follow have been sent.
 func (l *Leader) LogAnswer(q LogQuery, a LogAnswer) {
 	p := l.peer(q.ID)
-	if p == nil || p.phase != queryingLog || p.last != q.Last || l.phase == leaderEnded {
+	if p == nil || p.phase != waitingForLog || p.last != q.Last || l.phase == leaderEnded {
 		return
 	}
 	sendLoggedHistory(l, p, a)

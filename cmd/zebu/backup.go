@@ -45,7 +45,7 @@ func newBackupCommand() *cobra.Command {
 			if err != nil {
 				return &exitError{exitInvalid, usageError{cmd, err}}
 			}
-			return runInterruptible(cmd, func(ctx context.Context, out *backupOutput) error {
+			return runUntilInterrupt(cmd, func(ctx context.Context, out *backupOutput) error {
 				return runBackup(ctx, &job, out)
 			})
 		},
@@ -78,9 +78,9 @@ func checkBackupArgs(cmd *cobra.Command, args []string, job *backup.Job) error {
 	return nil
 }
 
-// runInterruptible calls run with a context that SIGINT and SIGTERM end. A second signal ends the
+// runUntilInterrupt calls run with a context that SIGINT and SIGTERM end. A second signal ends the
 // process.
-func runInterruptible(cmd *cobra.Command, run func(context.Context, *backupOutput) error) error {
+func runUntilInterrupt(cmd *cobra.Command, run func(context.Context, *backupOutput) error) error {
 	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	context.AfterFunc(ctx, stop)

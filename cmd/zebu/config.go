@@ -132,7 +132,7 @@ func printTable(w io.Writer, c *conf.Config, errs conf.Errors, tls certReport, g
 	}
 	for _, cause := range c.Causes() {
 		// A store can have an error and also a certificate that expires.
-		if !repeatsError(cause, errs) || tls.hasFinding(cause.Message) {
+		if !repeatsError(cause, errs) || tls.hasProblem(cause.Message) {
 			warnings = append(warnings, cause.String())
 		}
 	}

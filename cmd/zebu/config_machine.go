@@ -87,7 +87,7 @@ func (m *machineCheck) checkDir(key, dir string) bool {
 	case errors.Is(err, fs.ErrNotExist) && !m.c.Log.AutoCreateDirs:
 		m.fail(key, path+" does not exist, and datadir.autocreate is false")
 	case errors.Is(err, fs.ErrNotExist):
-		if problem := checkCreatable(path); problem != "" {
+		if problem := checkCanCreate(path); problem != "" {
 			m.fail(key, problem)
 		}
 	case err != nil:
@@ -104,8 +104,8 @@ func (m *machineCheck) checkDir(key, dir string) bool {
 	return false
 }
 
-// checkCreatable returns why a directory cannot be created, or "".
-func checkCreatable(path string) string {
+// checkCanCreate returns why a directory cannot be created, or "".
+func checkCanCreate(path string) string {
 	for parent := filepath.Dir(absolute(path)); ; parent = filepath.Dir(parent) {
 		_, err := os.Stat(parent)
 		if errors.Is(err, fs.ErrNotExist) && parent != filepath.Dir(parent) {

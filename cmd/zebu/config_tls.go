@@ -42,7 +42,7 @@ func storeErrors(c *conf.Config) (errs []error) {
 
 // certReport is the result of checking the certificates of all ports.
 type certReport struct {
-	findings []certs.Finding
+	problems []certs.Problem
 	chains   []chainReport
 }
 
@@ -58,13 +58,13 @@ func checkCerts(c *conf.Config, now time.Time) (r certReport) {
 	if c.QuorumTLS() {
 		r.checkQuorum(c.QuorumCerts(), now)
 	}
-	for _, o := range clientFacingCerts(c) {
+	for _, o := range certsForClients(c) {
 		r.checkStores(o, now)
-		r.checkClientFacingChain(o)
+		r.checkChainForClients(o)
 	}
 	if c.Etcd.CertFile != "" {
 		r.addWarnings(certs.Check(etcdCerts(c), now)) // fileErrors reports the errors
-		r.checkClientFacingChain(etcdCerts(c))
+		r.checkChainForClients(etcdCerts(c))
 	}
 	if c.ClientTLS() {
 		// Commands and the console can have their own stores. The server starts without them.
@@ -85,7 +85,7 @@ func checkCerts(c *conf.Config, now time.Time) (r certReport) {
 
 func (r *certReport) checkStores(o certs.Options, now time.Time) {
 	if o.KeyStore.Location != "" { // otherwise package conf has reported an error
-		r.findings = append(r.findings, certs.Check(o, now)...)
+		r.problems = append(r.problems, certs.Check(o, now)...)
 	}
 }
 
@@ -104,15 +104,15 @@ func (r *certReport) checkQuorum(links []certs.Options, now time.Time) {
 			chain.Text += ". That has no effect with ssl.quorum.clientAuth=none"
 		default:
 			const refused = "the other servers would refuse this one if they trust the same authorities: "
-			r.findings = append(r.findings, certs.Finding{Key: chain.Key, Text: refused + chain.Text})
+			r.problems = append(r.problems, certs.Problem{Key: chain.Key, Text: refused + chain.Text})
 		}
 		r.chains = append(r.chains, chainReport{sender.Link, chain.Key, chain.Trusted, chain.Text})
 	}
 }
 
-// checkClientFacingChain reports no error. The trust store of such a port is for the certificates
+// checkChainForClients reports no error. The trust store of such a port is for the certificates
 // of clients, which may have their own authority.
-func (r *certReport) checkClientFacingChain(o certs.Options) {
+func (r *certReport) checkChainForClients(o certs.Options) {
 	chain, ok := certs.CheckChain(o, o)
 	switch {
 	case !ok:
@@ -128,27 +128,27 @@ func (r *certReport) checkClientFacingChain(o certs.Options) {
 }
 
 func (r *certReport) warn(key, text string) {
-	r.findings = append(r.findings, certs.Finding{Key: key, Text: text, Warning: true})
+	r.problems = append(r.problems, certs.Problem{Key: key, Text: text, Warning: true})
 }
 
-// addWarnings adds the findings that are not errors.
-func (r *certReport) addWarnings(findings []certs.Finding) {
-	for _, f := range findings {
+// addWarnings adds the problems that are not errors.
+func (r *certReport) addWarnings(problems []certs.Problem) {
+	for _, f := range problems {
 		if f.Warning {
-			r.findings = append(r.findings, f)
+			r.problems = append(r.problems, f)
 		}
 	}
 }
 
-func (r *certReport) hasFinding(text string) bool {
-	return slices.ContainsFunc(r.findings, func(f certs.Finding) bool { return f.Text == text })
+func (r *certReport) hasProblem(text string) bool {
+	return slices.ContainsFunc(r.problems, func(f certs.Problem) bool { return f.Text == text })
 }
 
 // apply adds the warnings to the configuration, and returns the errors.
 func (r *certReport) apply(c *conf.Config) (errs []error) {
-	for i, f := range r.findings {
+	for i, f := range r.problems {
 		switch {
-		case slices.Contains(r.findings[:i], f): // several ports use the same store
+		case slices.Contains(r.problems[:i], f): // several ports use the same store
 		case f.Warning:
 			c.Warn(conf.Warning{
 				Source: c.SourceOf(f.Key), Key: f.Key, Message: f.Text, Severity: conf.Serious,
@@ -164,9 +164,9 @@ func isLoopbackHost(host string) bool {
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
-// clientFacingCerts returns the certificates of the client port, the AdminServer and the metrics
+// certsForClients returns the certificates of the client port, the AdminServer and the metrics
 // port, if they use TLS.
-func clientFacingCerts(c *conf.Config) (links []certs.Options) {
+func certsForClients(c *conf.Config) (links []certs.Options) {
 	if c.ClientTLS() {
 		links = append(links, c.ClientCerts())
 	}

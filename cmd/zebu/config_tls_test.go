@@ -81,9 +81,9 @@ func TestCheckCertificates(t *testing.T) {
 	}
 }
 
-// TestCheckClientFacingChains checks that each port is reported, and that a separate authority for
+// TestCheckChainsForClients checks that each port is reported, and that a separate authority for
 // clients causes neither an error nor a warning.
-func TestCheckClientFacingChains(t *testing.T) {
+func TestCheckChainsForClients(t *testing.T) {
 	const config = `dataDir=DIR
 secureClientPort=0
 ssl.keyStore.location=DIR

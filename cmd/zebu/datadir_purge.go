@@ -58,7 +58,7 @@ Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
 
 // purge removes files and prints their names.
 func purge(w io.Writer, opt storage.Options, keep int) error {
-	r := &printingFS{FS: vfs.OS, w: w}
+	r := &verboseFS{FS: vfs.OS, w: w}
 	opt.FS = r
 	if err := storage.PurgeFiles(opt, keep); err != nil {
 		return err
@@ -70,8 +70,8 @@ func purge(w io.Writer, opt storage.Options, keep int) error {
 	return nil
 }
 
-// printingFS is a file system that prints the names of removed files.
-type printingFS struct {
+// verboseFS is a file system that prints the names of removed files.
+type verboseFS struct {
 	vfs.FS
 	w io.Writer
 	n int
@@ -79,7 +79,7 @@ type printingFS struct {
 
 // Remove removes a file. It returns nil if the file is already gone, because a running server may
 // purge at the same time.
-func (r *printingFS) Remove(name string) error {
+func (r *verboseFS) Remove(name string) error {
 	if err := r.FS.Remove(name); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil

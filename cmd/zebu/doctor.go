@@ -171,7 +171,7 @@ func (r *doctorReport) text() string {
 		if f.Omitted > 0 {
 			fmt.Fprintf(&b, "  - and %d more\n", f.Omitted)
 		}
-		writeHint(&b, f.Advice)
+		writeHint(&b, f.Hint)
 	}
 	fmt.Fprintf(&b, "\nProblems: %d. Warnings: %d. Notes: %d. Nodes examined: %d.\n",
 		counts[doctor.Problem], counts[doctor.Warning], counts[doctor.Note], r.Nodes)

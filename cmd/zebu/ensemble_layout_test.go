@@ -18,7 +18,7 @@ import (
 func newLayout(t *testing.T, voters, observers int) *layout {
 	t.Helper()
 	l := &layout{dir: t.TempDir(), voters: voters, observers: observers}
-	base, err := freeport.Consecutive(l.portCount())
+	base, err := freeport.NextRange(l.portCount())
 	if err == nil {
 		err = l.choosePorts(base, 0)
 	}

@@ -30,9 +30,9 @@ type member struct {
 
 // process is a running server.
 type process struct {
-	member  *member
-	cmd     *exec.Cmd
-	polling bool // a poll is in progress
+	member       *member
+	cmd          *exec.Cmd
+	pollInFlight bool // a poll is in progress
 }
 
 // exit reports the end of a process.

@@ -166,10 +166,10 @@ func (e *ensemble) handleExit(x exit) {
 func (e *ensemble) pollMembers(ctx context.Context) {
 	for _, m := range e.members {
 		p, last := m.process, m.seen
-		if p == nil || p.polling {
+		if p == nil || p.pollInFlight {
 			continue
 		}
-		p.polling = true
+		p.pollInFlight = true
 		e.polls.Go(func() {
 			limited, cancel := context.WithTimeout(ctx, pollTimeout)
 			defer cancel()
@@ -185,7 +185,7 @@ func (e *ensemble) pollMembers(ctx context.Context) {
 // printChange prints the result of a poll if it is new.
 func (e *ensemble) printChange(found pollResult) {
 	m := found.process.member
-	found.process.polling = false
+	found.process.pollInFlight = false
 	if m.process != found.process || m.requested != "" || m.seen == found.state {
 		m.missed = false
 		return // the process has been replaced or is stopping

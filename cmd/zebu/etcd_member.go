@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	announcementInterval = time.Second
+	publishInterval      = time.Second
 	removalCheckInterval = 200 * time.Millisecond
 	// promotionTime is how long a learner can be missing in the configuration while it becomes the
 	// second voter.
@@ -101,7 +101,7 @@ func (m *etcdMember) configure(s *server.Server, o *gateway.Options) {
 		m.Remember(announcements)
 		return announcements, err
 	}
-	s.SetEtcdURL(m.Announcement())
+	s.SetEtcdURL(m.EncodeAttributes())
 	m.tls.Register(&s.Report().TLS)
 }
 
@@ -139,7 +139,7 @@ func (m *etcdMember) followMembers(ctx context.Context, s *server.Server, log *z
 			m.Remember(announcements)
 			ready.Do(func() { m.reportReady(log) })
 		}
-		if !sleep.For(ctx, announcementInterval) {
+		if !sleep.For(ctx, publishInterval) {
 			return
 		}
 	}

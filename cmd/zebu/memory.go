@@ -39,10 +39,10 @@ func relaxGC() (done func()) {
 	return func() { debug.SetGCPercent(before) }
 }
 
-// tuneGC limits the heap's share of garbage until ctx ends, because Go's default would double
+// adjustGC limits the heap's share of garbage until ctx ends, because Go's default would double
 // the memory of a large tree. It also follows the memory limit of the container. GOGC and
 // GOMEMLIMIT in the environment take precedence.
-func tuneGC(ctx context.Context) {
+func adjustGC(ctx context.Context) {
 	debug.FreeOSMemory() // the garbage from reading the state
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()

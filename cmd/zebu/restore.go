@@ -72,7 +72,7 @@ func newRestoreCommand() *cobra.Command {
 			if r.cfg, err = r.config.load(cmd, nil); err != nil {
 				return err
 			}
-			return runInterruptible(cmd, func(ctx context.Context, out *backupOutput) error {
+			return runUntilInterrupt(cmd, func(ctx context.Context, out *backupOutput) error {
 				r.out = out
 				return r.run(ctx, args[0])
 			})

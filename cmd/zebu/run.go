@@ -28,7 +28,7 @@ func (l launch) run(ctx context.Context) error {
 	if err := l.handleBusErrors(); err != nil {
 		l.log.Debug("cannot set the message for a full or faulty disk", zap.Error(err))
 	}
-	tuneScheduler()
+	configureScheduler()
 	restored := relaxGC()
 	if err := l.checkEtcd(); err != nil {
 		return &exitError{exitInvalid, err}
@@ -69,7 +69,7 @@ func (l launch) run(ctx context.Context) error {
 		return nil
 	})
 	group.Go(func() error { return l.member.run(ctx, s, l.log) })
-	group.Go(func() error { tuneGC(ctx); return nil })
+	group.Go(func() error { adjustGC(ctx); return nil })
 	group.Go(func() error { s.Report().TLS.Run(ctx); return nil })
 	group.Go(func() error { l.runDiscovery(ctx, services); return nil })
 	group.Go(func() error { l.runPorts(ctx, ports); return nil })

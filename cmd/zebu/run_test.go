@@ -20,7 +20,7 @@ import (
 // TestTakenHTTPPorts checks that a server serves clients even if its HTTP ports are in use.
 func TestTakenHTTPPorts(t *testing.T) {
 	adminPort, metricsPort := takenPort(t), takenPort(t)
-	base, err := freeport.Consecutive(2)
+	base, err := freeport.NextRange(2)
 	if err != nil {
 		t.Fatal(err)
 	}

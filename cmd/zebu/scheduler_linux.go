@@ -14,8 +14,8 @@ const (
 	timerSlack     = 500 * time.Microsecond
 )
 
-// tuneScheduler adapts Go's scheduler to a machine with two or three processors. GOMAXPROCS in the
-// environment turns that off.
+// configureScheduler adapts Go's scheduler to a machine with two or three processors. GOMAXPROCS in
+// the environment turns that off.
 //
 // A goroutine that syncs the log or writes a snapshot keeps its slot in the scheduler, and so does
 // the garbage collector. Badger merges tables with five or more goroutines. Additional slots let
@@ -24,7 +24,7 @@ const (
 // While a goroutine is in a system call, a thread of the runtime wakes up every 20 µs. That takes
 // about a seventh of the processor time of writes. The timer slack lets it sleep longer. In return,
 // all timers can be that much late.
-func tuneScheduler() {
+func configureScheduler() {
 	if n := runtime.NumCPU(); n < 2 || n > 3 || os.Getenv("GOMAXPROCS") != "" {
 		return
 	}

@@ -2,5 +2,5 @@
 
 package main
 
-// tuneScheduler does nothing on this system.
-func tuneScheduler() {}
+// configureScheduler does nothing on this system.
+func configureScheduler() {}

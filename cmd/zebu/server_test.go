@@ -15,7 +15,7 @@ import (
 
 // TestServer starts a server with a zoo.cfg, connects to the printed address, and stops the server.
 func TestServer(t *testing.T) {
-	tuneScheduler() // otherwise the result depends on whether another test has started a server
+	configureScheduler() // otherwise the result depends on whether another test has started a server
 	processors := runtime.GOMAXPROCS(0)
 	file := filepath.Join(t.TempDir(), "zoo.cfg")
 	text := "dataDir=" + t.TempDir() + "\nclientPort=0\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n"

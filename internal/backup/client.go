@@ -74,7 +74,7 @@ func NewClient(o ClientOptions) (*Client, error) {
 // call is a request to one server.
 type call struct {
 	server, route string
-	after         Anchor
+	after         HistoryPoint
 	follow        bool
 }
 

@@ -7,7 +7,7 @@
 //
 //	position  one position
 //	snapshot  the znodes and sessions, an image of the etcd key space, and their position
-//	log       the transactions after an [Anchor], and a position after each group of them
+//	log       the transactions after a [HistoryPoint], and a position after each group of them
 //
 // A frame is a kind (1 byte), a length (4), the data, and a CRC-32C (4) of the kinds, lengths and
 // data of all frames so far. Numbers are big-endian. A frame with an error can end any stream.
@@ -16,11 +16,11 @@
 //
 // A server sends only what it had applied at a moment when it served clients. All of that is
 // committed, so every later leader has it too. The receiver keeps transactions only when a position
-// has followed them. By then the server has found no gap between the anchor and its state.
+// has followed them. By then the server has found no gap between the history point and its state.
 //
-// Ensembles have no ids, and different ones use the same zxids. So an anchor also has a hash of the
-// transaction's header, which contains a session and a time. A server continues a backup only if it
-// has that transaction.
+// Ensembles have no ids, and different ones use the same zxids. So a history point also has a hash
+// of the transaction's header, which contains a session and a time. A server continues a backup
+// only if it has that transaction.
 //
 // # Files
 //

@@ -25,7 +25,7 @@ func must(t *testing.T, err error) {
 
 // positionAt returns a position. In these tests, the time of a transaction is its zxid in seconds.
 func positionAt(z proto.Zxid) *Position {
-	return &Position{Anchor: Anchor{Zxid: z}, Time: time.Unix(int64(z), 0)}
+	return &Position{HistoryPoint: HistoryPoint{Zxid: z}, Time: time.Unix(int64(z), 0)}
 }
 
 func snapshotStream(t *testing.T, z proto.Zxid) []byte {

@@ -190,7 +190,7 @@ func (j *Job) copyLog(ctx context.Context, servers []serverPosition, b *Backup, 
 	var noLog, failures error
 	for _, a := range servers {
 		continued := false
-		q := call{server: a.url, route: "log", after: b.Last.Anchor, follow: follow}
+		q := call{server: a.url, route: "log", after: b.Last.HistoryPoint, follow: follow}
 		err := j.Client.do(ctx, q, func(r *frameReader) error {
 			return b.receiveLog(r, func() bool {
 				continued, j.started, j.warning, j.misses = true, true, "", 0

@@ -38,7 +38,7 @@ func (c *Client) queryPositions(ctx context.Context, b *Backup) (*positions, err
 	for i, server := range c.servers {
 		q := call{server: server, route: "position"}
 		if b != nil {
-			q.after = b.Last.Anchor
+			q.after = b.Last.HistoryPoint
 		}
 		wg.Go(func() {
 			errs[i] = c.do(limited, q, func(r *frameReader) error {
@@ -118,9 +118,9 @@ func (s *positions) serving(b *Backup) ([]serverPosition, error) {
 	return list, nil
 }
 
-// knowsLatestEpoch reports whether one of the servers must know the newest epoch: it serves
+// hasLatestEpoch reports whether one of the servers must know the newest epoch: it serves
 // clients, or they are a quorum. Servers without data do not count.
-func (s *positions) knowsLatestEpoch() bool {
+func (s *positions) hasLatestEpoch() bool {
 	var ids quorum.Set
 	for _, a := range s.answers {
 		if a.Serving {

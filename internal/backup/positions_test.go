@@ -9,7 +9,7 @@ import (
 const threeMembers = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n"
 
 func member(id proto.ServerID, z proto.Zxid, config string, m Match) serverPosition {
-	return serverPosition{"url", Position{Anchor: Anchor{Zxid: z}, Server: id, Config: config, Match: m}}
+	return serverPosition{"url", Position{HistoryPoint: HistoryPoint{Zxid: z}, Server: id, Config: config, Match: m}}
 }
 
 func TestCheckSameEnsemble(t *testing.T) {
@@ -37,7 +37,7 @@ func TestCurrentEpochNeedsQuorum(t *testing.T) {
 	for second, want := range map[serverPosition]bool{
 		first: false, member(2, 0, threeMembers, Unknown): false, member(2, 4, threeMembers, Unknown): true,
 	} {
-		if got := (&positions{answers: []serverPosition{first, second}}).knowsLatestEpoch(); got != want {
+		if got := (&positions{answers: []serverPosition{first, second}}).hasLatestEpoch(); got != want {
 			t.Errorf("with server %d at %v: %v", second.Server, second.Zxid, got)
 		}
 	}

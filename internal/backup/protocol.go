@@ -44,7 +44,7 @@ type Source interface {
 
 // Request is a request to a [Source].
 type Request struct {
-	After  Anchor
+	After  HistoryPoint
 	Follow bool // send transactions until the context ends
 
 	// Authorize returns an error unless the client may take snapshots of the znodes now.
@@ -54,8 +54,8 @@ type Request struct {
 	Local                  netip.Addr           // the address at which the request has arrived
 }
 
-// Anchor identifies a point in the history of an ensemble.
-type Anchor struct {
+// HistoryPoint identifies a point in the history of an ensemble.
+type HistoryPoint struct {
 	Zxid proto.Zxid `json:"zxid"`
 	// Txn is the [TxnHash] of the transaction, or "" if the server's log did not contain it.
 	Txn string `json:"txn,omitempty"`
@@ -72,7 +72,7 @@ func TxnHash(txn []byte) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// Match says whether a server's history contains an [Anchor].
+// Match says whether a server's history contains a [HistoryPoint].
 type Match string
 
 // The values of Match.
@@ -84,7 +84,7 @@ const (
 
 // Position describes the state of a server at one moment.
 type Position struct {
-	Anchor
+	HistoryPoint
 	Time  time.Time   `json:"time"`  // on the server's clock
 	Epoch proto.Epoch `json:"epoch"` // the highest that the server has accepted
 	// Revision is 0 without the etcd API. If the server does not serve clients, it is an upper
@@ -95,7 +95,7 @@ type Position struct {
 	Config  string         `json:"config,omitempty"` // of the ensemble; "" for a standalone server
 	Serving bool           `json:"serving"`
 	Leader  bool           `json:"leader"`
-	Match   Match          `json:"match,omitempty"` // for the anchor in the request
+	Match   Match          `json:"match,omitempty"` // for the history point in the request
 
 	ExtendedTypes bool `json:"extendedTypes"`
 	Emulate353TTL bool `json:"emulate353TTL"`

@@ -58,7 +58,7 @@ func (c *Client) Seen(ctx context.Context, d *Dir) (Seen, error) {
 	if err != nil {
 		return Seen{}, err
 	}
-	if !s.knowsLatestEpoch() {
+	if !s.hasLatestEpoch() {
 		return Seen{}, errors.Join(errors.New("the servers that have answered are no quorum and "+
 			"have no leader, so others may be in a later epoch"), s.failures)
 	}

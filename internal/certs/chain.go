@@ -43,6 +43,6 @@ func CheckChain(sender, receiver Options) (ChainResult, bool) {
 		return r, true
 	}
 	r.Text = fmt.Sprintf("the certificate %s %s", subject(pair.Leaf), refused.Text)
-	r.OtherAuthority = errors.As(err, new(x509.UnknownAuthorityError)) && unsafelySigned(chain) == nil
+	r.OtherAuthority = errors.As(err, new(x509.UnknownAuthorityError)) && findInsecureSignature(chain) == nil
 	return r, true
 }

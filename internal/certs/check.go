@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Finding is an error or a warning of [Check].
-type Finding struct {
+// Problem is an error or a warning of [Check].
+type Problem struct {
 	Key     string // the configuration key
 	Text    string
 	Warning bool // the configuration is valid nevertheless
@@ -19,7 +19,7 @@ type Finding struct {
 
 // Check returns errors and warnings about the options and their stores. [CheckChain] compares a
 // key store with a trust store.
-func Check(o Options, now time.Time) []Finding {
+func Check(o Options, now time.Time) []Problem {
 	c := checker{Options: o, now: now}
 	if err := o.checkRevocation(); err != nil {
 		c.addError(err)
@@ -27,7 +27,7 @@ func Check(o Options, now time.Time) []Finding {
 	_, notes, err := o.protocol()
 	for _, note := range notes {
 		key, text, _ := strings.Cut(note, ": ")
-		c.findings = append(c.findings, Finding{Key: key, Text: text, Warning: true})
+		c.problems = append(c.problems, Problem{Key: key, Text: text, Warning: true})
 	}
 	c.addError(err)
 	if o.KeyStore.Location == "" && o.Role != Client {
@@ -56,24 +56,24 @@ func Check(o Options, now time.Time) []Finding {
 	if t != nil && t.pool != nil {
 		c.checkAuthorities(t)
 	}
-	return c.findings
+	return c.problems
 }
 
 type checker struct {
 	Options
 	now      time.Time
-	findings []Finding
+	problems []Problem
 }
 
 func (c *checker) add(key string, warning bool, format string, args ...any) {
-	f := Finding{Key: c.key(key), Warning: warning, Text: fmt.Sprintf(format, args...)}
-	c.findings = append(c.findings, f)
+	f := Problem{Key: c.key(key), Warning: warning, Text: fmt.Sprintf(format, args...)}
+	c.problems = append(c.problems, f)
 }
 
 func (c *checker) addError(err error) {
 	var e *Error
 	if errors.As(err, &e) {
-		c.findings = append(c.findings, Finding{Key: e.Key, Text: e.Err.Error()})
+		c.problems = append(c.problems, Problem{Key: e.Key, Text: e.Err.Error()})
 	}
 }
 

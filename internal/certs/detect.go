@@ -49,17 +49,17 @@ func Detect(c net.Conn, timeout time.Duration) (again net.Conn, isTLS bool, err 
 	if err := c.SetReadDeadline(time.Time{}); err != nil {
 		return nil, false, err
 	}
-	return &peekedConn{Conn: c, first: first}, isTLS, nil
+	return &bufferedConn{Conn: c, first: first}, isTLS, nil
 }
 
-// peekedConn is a connection of which some bytes have been read. Its first reads return them.
-type peekedConn struct {
+// bufferedConn is a connection of which some bytes have been read. Its first reads return them.
+type bufferedConn struct {
 	net.Conn
 	first []byte
 }
 
 // Read implements net.Conn.
-func (c *peekedConn) Read(p []byte) (int, error) {
+func (c *bufferedConn) Read(p []byte) (int, error) {
 	if len(c.first) == 0 {
 		return c.Conn.Read(p)
 	}
@@ -69,4 +69,4 @@ func (c *peekedConn) Read(p []byte) (int, error) {
 }
 
 // NetConn returns the underlying connection.
-func (c *peekedConn) NetConn() net.Conn { return c.Conn }
+func (c *bufferedConn) NetConn() net.Conn { return c.Conn }

@@ -96,8 +96,8 @@ func (s *Source) warnExpiry(now time.Time) {
 	for _, c := range s.certificates() {
 		id := fmt.Sprint(c.Subject, c.File, c.NotAfter.Unix())
 		level := c.WarningLevel(now)
-		warned[id] = max(level, s.warned[id])
-		if level <= s.warned[id] {
+		warned[id] = max(level, s.lastWarning[id])
+		if level <= s.lastWarning[id] {
 			continue
 		}
 		what := "certificate"
@@ -111,7 +111,7 @@ func (s *Source) warnExpiry(now time.Time) {
 			s.warnf("%s %s in %s expired on %s: renew it", what, c.Subject, c.File, formatTime(c.NotAfter))
 		}
 	}
-	s.warned = warned
+	s.lastWarning = warned
 }
 
 // formatDuration returns a duration in days, or in hours or minutes if it is short.

@@ -27,12 +27,12 @@ type Source struct {
 	failures loglimit.Limiter
 	expired  loglimit.Limiter // warnings about expired certificates of peers
 
-	mu       sync.Mutex // guards the fields below
-	keys     loadedStore[*tls.Certificate]
-	trust    loadedStore[*trust]
-	server   *tls.Config // made from keys and trust
-	warned   map[string]int
-	counters Counters
+	mu          sync.Mutex // guards the fields below
+	keys        loadedStore[*tls.Certificate]
+	trust       loadedStore[*trust]
+	server      *tls.Config // made from keys and trust
+	lastWarning map[string]int
+	counters    Counters
 }
 
 // loadedStore is the content of a store, and the state for reloading it.
@@ -57,7 +57,7 @@ func New(o Options, log *zap.Logger) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Source{options: o, protocol: p, log: log, warned: map[string]int{}}
+	s := &Source{options: o, protocol: p, log: log, lastWarning: map[string]int{}}
 	s.failures.Period, s.expired.Period = time.Minute, 24*time.Hour
 	s.keys.seen = o.KeyStore.statFiles(false)
 	keyNotes, err := s.loadKeys()

@@ -158,7 +158,7 @@ func isCurrent(cert *x509.Certificate, now time.Time) bool {
 func (t *trust) verifyError(chain []*x509.Certificate, err error, now time.Time) error {
 	leaf := chain[0]
 	e := &PeerError{Cert: leaf, Reason: ReasonAuthority, Err: err}
-	if cert := unsafelySigned(chain); cert != nil {
+	if cert := findInsecureSignature(chain); cert != nil {
 		const text = "cannot be used: %s is signed with %s, which is not safe: make a new one"
 		e.Text = fmt.Sprintf(text, subject(cert), cert.SignatureAlgorithm)
 		return e
@@ -187,8 +187,9 @@ func (t *trust) verifyError(chain []*x509.Certificate, err error, now time.Time)
 	return e
 }
 
-// unsafelySigned returns the first certificate that its issuer signed with SHA-1 or MD5, or nil.
-func unsafelySigned(chain []*x509.Certificate) *x509.Certificate {
+// findInsecureSignature returns the first certificate that its issuer signed with SHA-1 or MD5, or
+// nil.
+func findInsecureSignature(chain []*x509.Certificate) *x509.Certificate {
 	unsafe := []x509.SignatureAlgorithm{x509.SHA1WithRSA, x509.ECDSAWithSHA1, x509.MD5WithRSA}
 	for _, cert := range chain {
 		if slices.Contains(unsafe, cert.SignatureAlgorithm) && !isSelfSigned(cert) {

@@ -56,7 +56,7 @@ func (c *Collector) collectServer(ctx context.Context, s *Server) {
 	s.settings = fourletter.ParseConfig(c.ask(ctx, s, "conf"))
 	if watches := s.metric("watch_count"); watches > maxListedWatches {
 		s.failures["wchp"] = fmt.Errorf("listing %d watches would slow the server down", watches)
-	} else if watches >= hotWatchers {
+	} else if watches >= maxWatchers {
 		s.watchers = parseWatchers(c.ask(ctx, s, "wchp"))
 	}
 	before := time.Now()

@@ -64,26 +64,26 @@ type Finding struct {
 	Check    string   `json:"check"`
 	Details  []string `json:"details"`
 	Omitted  int      `json:"omitted,omitempty"` // number of further details
-	Advice   string   `json:"advice"`
+	Hint     string   `json:"advice"`
 }
 
 const maxDetails = 10
 
 // rule is a kind of finding.
 type rule struct {
-	severity      Severity
-	check, advice string
+	severity    Severity
+	check, hint string
 }
 
 type findings []Finding
 
 func (all *findings) add(r rule, format string, args ...any) {
 	i := slices.IndexFunc(*all, func(f Finding) bool {
-		return r == rule{f.Severity, f.Check, f.Advice}
+		return r == rule{f.Severity, f.Check, f.Hint}
 	})
 	if i < 0 {
 		i = len(*all)
-		*all = append(*all, Finding{Severity: r.severity, Check: r.check, Advice: r.advice})
+		*all = append(*all, Finding{Severity: r.severity, Check: r.check, Hint: r.hint})
 	}
 	if f := &(*all)[i]; len(f.Details) < maxDetails {
 		f.Details = append(f.Details, fmt.Sprintf(format, args...))

@@ -50,7 +50,7 @@ func requireFinding(t *testing.T, state *State, r rule, detail string) {
 	t.Helper()
 	all := Check(state)
 	if !slices.ContainsFunc(all, func(f Finding) bool {
-		return r == rule{f.Severity, f.Check, f.Advice} && strings.Contains(f.Details[0], detail)
+		return r == rule{f.Severity, f.Check, f.Hint} && strings.Contains(f.Details[0], detail)
 	}) {
 		t.Errorf("no %s with %q in %+v", r.severity, detail, all)
 	}
@@ -83,7 +83,7 @@ func TestMetricsAndSettings(t *testing.T) {
 		{"maxClientCnxns=3", manyConnections, "127.0.0.1 uses 3 of 3"},
 		{"tls_expires_in_days=13", certificateExpiry, "14 days"},
 		{"tls_expires_in_days=-1", certificateExpiry, "has expired"},
-		{"max_node_children_watch_count=1000", hotWatch, "1000 watches"},
+		{"max_node_children_watch_count=1000", manyWatchers, "1000 watches"},
 		{"tickTime=3000", settingsMismatch, "tickTime is 2000 on b, c; 3000 on a"},
 	} {
 		state := healthy(t)
@@ -105,14 +105,14 @@ func TestServerState(t *testing.T) {
 		{func(s *Server) { s.Version = "3.4.14" }, oldVersion, "3.4.14"},
 		{func(s *Server) { s.Version = "zebu 0.1.0" }, mixedVersions, "zebu 0.1.0 on a"},
 		{func(s *Server) { s.Lag = 10_001 }, lagging, "10001"},
-		{func(s *Server) { s.Outstanding = 501 }, overloaded, "501"},
-		{func(s *Server) { s.Zxid = 0x1f0000000 }, counterNearEnd, "93%"},
-		{func(s *Server) { s.members = voters(2) }, noRedundancy, "fewer than three"},
+		{func(s *Server) { s.Outstanding = 501 }, highLoad, "501"},
+		{func(s *Server) { s.Zxid = 0x1f0000000 }, fewZxidsLeft, "93%"},
+		{func(s *Server) { s.members = voters(2) }, tooFewVoters, "fewer than three"},
 		{func(s *Server) { s.members = voters(4) }, evenVoters, "4 voters"},
 		{func(s *Server) { s.members = voters(5) }, notNamed, "3 of 5"},
 		{func(s *Server) { s.members = voters(1) }, membersMismatch, "1 on a; 1,2,3 on b, c"},
 		{func(s *Server) { s.clock = &clockOffset{time.Minute, time.Hour} }, clockSkew, "1m0s ahead"},
-		{func(s *Server) { s.watchers = watchers }, hotWatch, "1000 sessions on a watch /hot"},
+		{func(s *Server) { s.watchers = watchers }, manyWatchers, "1000 sessions on a watch /hot"},
 	} {
 		state := healthy(t)
 		c.change(state.Servers[0])

@@ -21,7 +21,7 @@ var (
 	missingFollowers = rule{Problem, "quorum", "Start the missing followers, or repair their " +
 		"connections to the leader. Stop no other server."}
 	reportedProblem = rule{Warning, "server", "The server's log has the details."}
-	noRedundancy    = rule{Note, "quorum", "Use three or five voters if clients must survive the " +
+	tooFewVoters    = rule{Note, "quorum", "Use three or five voters if clients must survive the " +
 		"failure of a server."}
 	evenVoters    = rule{Note, "quorum", "Add a voter, or make one an observer."}
 	mixedVersions = rule{Note, "versions", "This is normal during an upgrade or a migration. " +
@@ -62,7 +62,7 @@ func (all *findings) checkQuorum(state *State) {
 	}
 	for _, s := range state.Servers {
 		if s.Mode == status.Standalone {
-			all.add(noRedundancy, "%s is a standalone server", s.Addr)
+			all.add(tooFewVoters, "%s is a standalone server", s.Addr)
 		}
 		if s.Mode != status.Leader || s.members == nil {
 			continue
@@ -74,7 +74,7 @@ func (all *findings) checkQuorum(state *State) {
 		switch {
 		case s.members.Hierarchical():
 		case voters < 3:
-			all.add(noRedundancy, "the ensemble has fewer than three voters")
+			all.add(tooFewVoters, "the ensemble has fewer than three voters")
 		case voters%2 == 0:
 			all.add(evenVoters, "%d voters survive no more failures than %d", voters, voters-1)
 		}

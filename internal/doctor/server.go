@@ -18,7 +18,7 @@ const (
 	maxDirSize      = 20 << 30
 	maxUsage        = 0.75 // share of a limit
 
-	hotWatchers       = 1000
+	maxWatchers       = 1000
 	recentElection    = 24 * time.Hour
 	expiryWarningDays = 14
 )
@@ -26,7 +26,7 @@ const (
 var (
 	lagging = rule{Warning, "lag", "Its clients read old data. Check the disk, the processor and the " +
 		"network of this server."}
-	overloaded = rule{Warning, "load",
+	highLoad = rule{Warning, "load",
 		"Find the busiest clients with the word cons. If writes are " +
 			"slow, check the fsync times first."}
 	elections = rule{Note, "elections",
@@ -38,7 +38,7 @@ var (
 	digestMismatch = rule{Problem, "data",
 		"Keep a copy of all data directories. Compare the servers " +
 			"with 'zebu cli diff'. A server with an empty data directory gets the leader's state."}
-	counterNearEnd = rule{Warning, "limits", "The ensemble holds an election when they run out. " +
+	fewZxidsLeft = rule{Warning, "limits", "The ensemble holds an election when they run out. " +
 		"Restart the leader at a time that suits you."}
 	slowFsync = rule{Warning, "disk",
 		"Every write waits for an fsync. Put dataLogDir on a fast disk " +
@@ -57,7 +57,7 @@ var (
 			"Writes fail at the quota."}
 	certificateExpiry = rule{Warning, "certificates",
 		"Replace its file. The server needs no restart."}
-	hotWatch = rule{Warning, "watches",
+	manyWatchers = rule{Warning, "watches",
 		"All these clients read at the same moment after a " +
 			"change. In locks and elections, let each client watch only the node before its own."}
 )
@@ -67,7 +67,7 @@ func (all *findings) checkReplication(s *Server) {
 		all.add(lagging, "%s is %d transactions behind the leader", s.Addr, s.Lag)
 	}
 	if s.Outstanding > maxOutstanding {
-		all.add(overloaded, "%s has %d requests without a reply", s.Addr, s.Outstanding)
+		all.add(highLoad, "%s has %d requests without a reply", s.Addr, s.Outstanding)
 	}
 	if s.metric("digest_mismatches_count") > 0 {
 		all.add(digestMismatch, "%s has found that its data differs from the leader's", s.Addr)
@@ -85,7 +85,7 @@ func (all *findings) checkReplication(s *Server) {
 			s.Addr, led.Round(time.Second), n)
 	}
 	if used := int64(s.Zxid.Counter()); nearLimit(used, math.MaxUint32) {
-		all.add(counterNearEnd, "%s has used %d%% of its epoch's zxids", s.Addr,
+		all.add(fewZxidsLeft, "%s has used %d%% of its epoch's zxids", s.Addr,
 			used*100/math.MaxUint32)
 	}
 }
@@ -140,15 +140,15 @@ func (all *findings) checkLimits(s *Server) {
 
 func (all *findings) checkWatches(s *Server) {
 	for _, path := range slices.Sorted(maps.Keys(s.watchers)) {
-		if n := s.watchers[path]; n >= hotWatchers {
-			all.add(hotWatch, "%d sessions on %s watch %s", n, s.Addr, path)
+		if n := s.watchers[path]; n >= maxWatchers {
+			all.add(manyWatchers, "%d sessions on %s watch %s", n, s.Addr, path)
 		}
 	}
 	var most int64
 	for _, event := range []string{"created", "changed", "deleted", "children"} {
 		most = max(most, s.metric("max_node_"+event+"_watch_count"))
 	}
-	if most >= hotWatchers {
-		all.add(hotWatch, "one change has triggered %d watches on %s", most, s.Addr)
+	if most >= maxWatchers {
+		all.add(manyWatchers, "one change has triggered %d watches on %s", most, s.Addr)
 	}
 }

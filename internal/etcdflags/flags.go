@@ -173,7 +173,7 @@ func (v *values) readPeerTLS(f *Flags) {
 	case o.SelfSigned && verifies:
 		v.reject("peer-auto-tls", "self-signed certificates cannot be verified: remove "+
 			"--peer-client-cert-auth and --peer-trusted-ca-file")
-	case o.Policy.RestrictsNames() && !verifies:
+	case o.Policy.HasAllowedNames() && !verifies:
 		v.reject("peer-trusted-ca-file", "expected a file, because only some names are allowed")
 	default:
 		f.PeerTLS = o

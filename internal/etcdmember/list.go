@@ -19,9 +19,9 @@ type attributes struct {
 	ClientURLs []string `json:"clientURLs,omitempty"`
 }
 
-// Announcement returns the attributes of this member as a URL query string. The server sends it to
-// each leader.
-func (m *Member) Announcement() string {
+// EncodeAttributes returns the attributes of this member as a URL query string. The server sends it
+// to each leader.
+func (m *Member) EncodeAttributes() string {
 	return url.Values{"name": {m.flags.Name}, "url": m.flags.AdvertiseClient.StringSlice()}.Encode()
 }
 

@@ -29,8 +29,8 @@ type Policy struct {
 	AllowedCNs, AllowedHosts []string
 }
 
-// RestrictsNames reports whether only certificates with certain names are accepted.
-func (p *Policy) RestrictsNames() bool { return len(p.AllowedCNs)+len(p.AllowedHosts) > 0 }
+// HasAllowedNames reports whether only certificates with certain names are accepted.
+func (p *Policy) HasAllowedNames() bool { return len(p.AllowedCNs)+len(p.AllowedHosts) > 0 }
 
 // Restrict returns a copy of c with the versions and cipher suites of p.
 func (p *Protocol) Restrict(c *tls.Config) (*tls.Config, error) {
@@ -72,7 +72,7 @@ func AddCheck(c *tls.Config, check func(chain []*x509.Certificate) error) {
 }
 
 func (p *Policy) checkNames(chain []*x509.Certificate) error {
-	if !p.RestrictsNames() {
+	if !p.HasAllowedNames() {
 		return nil
 	}
 	if len(chain) == 0 {

@@ -34,10 +34,10 @@ var pool struct {
 }
 
 // Next returns a free port of 127.0.0.1. No later call returns it again.
-func Next() (int, error) { return Consecutive(1) }
+func Next() (int, error) { return NextRange(1) }
 
-// Consecutive returns the first of n successive free ports. n is at most 127.
-func Consecutive(n int) (int, error) {
+// NextRange returns the first of n successive free ports. n is at most 127.
+func NextRange(n int) (int, error) {
 	if n >= block {
 		return 0, fmt.Errorf("%d successive ports are too many: at most %d", n, block-1)
 	}

@@ -86,7 +86,7 @@ func (c *Cluster) defineAndWatch(ctx context.Context) error {
 	if err := retry(ctx, func() error { return c.call(ctx, c.url+objectsPath, "", &list) }); err != nil {
 		return err
 	}
-	c.watching.Go(func() {
+	c.watchers.Go(func() {
 		version, err := list.Metadata.ResourceVersion, error(nil)
 		for err == nil {
 			version, err = c.watch(ctx, version)

@@ -32,7 +32,7 @@ type Cluster struct {
 	url       string
 	client    http.Client
 	lastName  atomic.Int64
-	watching  sync.WaitGroup
+	watchers  sync.WaitGroup
 
 	mu       sync.Mutex
 	created  map[string]creation
@@ -63,7 +63,7 @@ func (c *Cluster) Stop() {
 	for _, m := range c.Members {
 		m.End(os.Kill)
 	}
-	c.watching.Wait()
+	c.watchers.Wait()
 }
 
 func (c *Cluster) startMembers(ctx context.Context, dir string) (err error) {

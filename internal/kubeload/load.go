@@ -24,8 +24,8 @@ const (
 
 // creation is an acknowledged create.
 type creation struct {
-	version            string
-	sent, acknowledged time.Time
+	version     string
+	sent, acked time.Time
 }
 
 func (c *Cluster) createOne(ctx context.Context) error {
@@ -74,19 +74,19 @@ func (c *Cluster) KillLeader(ctx context.Context) (gap time.Duration, err error)
 		return 0, err
 	}
 	// The last creates may have waited for a timeout while the others succeeded again.
-	times := c.acknowledgedSince(start)
+	times := c.ackedSince(start)
 	for i := 1; i < len(times)-Writers; i++ {
 		gap = max(gap, times[i].Sub(times[i-1]))
 	}
 	return gap, c.start(ctx, leader)
 }
 
-func (c *Cluster) acknowledgedSince(start time.Time) (times []time.Time) {
+func (c *Cluster) ackedSince(start time.Time) (times []time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, o := range c.created {
-		if o.acknowledged.After(start) {
-			times = append(times, o.acknowledged)
+		if o.acked.After(start) {
+			times = append(times, o.acked)
 		}
 	}
 	slices.SortFunc(times, time.Time.Compare)
@@ -140,7 +140,7 @@ func (c *Cluster) Latencies() (responses, events []time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for name, o := range c.created {
-		responses = append(responses, o.acknowledged.Sub(o.sent))
+		responses = append(responses, o.acked.Sub(o.sent))
 		events = append(events, c.watched[name].Sub(o.sent))
 	}
 	slices.Sort(responses)

@@ -103,7 +103,7 @@ type EtcdMember struct {
 func NewEtcdCluster(dir, scheme string, n int) ([]*EtcdMember, error) {
 	var members []*EtcdMember
 	for i := range n {
-		port, err := freeport.Consecutive(2)
+		port, err := freeport.NextRange(2)
 		if err != nil {
 			return nil, err
 		}

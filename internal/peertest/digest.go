@@ -29,9 +29,9 @@ type digestChecker struct {
 	reported map[string]bool
 	// atStart is the number of differences when the process started, or "" if it is not known yet.
 	atStart map[string]string
-	// replayed is set for Apache servers that have been restarted. It is the last zxid that they
+	// replayEnd is set for Apache servers that have been restarted. It is the last zxid that they
 	// may have replayed from their logs.
-	replayed map[string]proto.Zxid
+	replayEnd map[string]proto.Zxid
 }
 
 // processStarted records the start of a process. It makes the checker ignore two kinds of wrong
@@ -45,9 +45,9 @@ func (d *digestChecker) processStarted(name string, m peers.Factory) {
 	last := d.lastZxid()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.atStart[name], d.replayed[name] = "", last
+	d.atStart[name], d.replayEnd[name] = "", last
 	if m.Name() == "zebu" {
-		d.atStart[name], d.replayed[name] = "0", 0
+		d.atStart[name], d.replayEnd[name] = "0", 0
 	}
 }
 
@@ -124,7 +124,7 @@ func (d *digestChecker) add(name, text string) {
 	for s := bufio.NewScanner(strings.NewReader(text)); s.Scan(); {
 		hex, digest, ok := strings.Cut(s.Text(), ": ")
 		z, err := strconv.ParseUint(hex, 16, 64)
-		if !ok || err != nil || proto.Zxid(z) <= d.replayed[name] {
+		if !ok || err != nil || proto.Zxid(z) <= d.replayEnd[name] {
 			continue
 		}
 		at := d.seen[proto.Zxid(z)]
@@ -139,8 +139,8 @@ func (d *digestChecker) add(name, text string) {
 	}
 }
 
-// NumCompared returns the number of zxids for which at least two members reported a digest.
-func (d *digestChecker) NumCompared() (n int) {
+// NumChecked returns the number of zxids for which at least two members reported a digest.
+func (d *digestChecker) NumChecked() (n int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, by := range d.seen {

@@ -35,7 +35,7 @@ func FreePort(t *testing.T) int {
 // FreePorts returns the first of n successive free ports.
 func FreePorts(t *testing.T, n int) int {
 	t.Helper()
-	base, err := freeport.Consecutive(n)
+	base, err := freeport.NextRange(n)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +133,7 @@ func NewEnsemble(t *testing.T, kinds ...string) *Ensemble {
 	e.Properties = slices.Clone(Properties)
 	e.Digests = &digestChecker{
 		seen: map[proto.Zxid]map[string]string{}, mismatch: map[string]string{}, reported: map[string]bool{}, atStart: map[string]string{},
-		replayed: map[string]proto.Zxid{},
+		replayEnd: map[string]proto.Zxid{},
 	}
 	for _, kind := range kinds {
 		e.Add(kind)

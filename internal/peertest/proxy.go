@@ -51,7 +51,7 @@ func (p *Proxy) Addr() string { return p.ln.Addr().String() }
 // Port returns the port of the proxy.
 func (p *Proxy) Port() int { return p.ln.Addr().(*net.TCPAddr).Port }
 
-// Set changes the server behind the proxy and ends the delay of [Proxy.HoldReplies]. If cut is
+// Set changes the server behind the proxy and ends the delay of [Proxy.HoldResponses]. If cut is
 // true, it also closes all connections and refuses new ones.
 func (p *Proxy) Set(target string, cut bool) {
 	p.mu.Lock()
@@ -65,8 +65,8 @@ func (p *Proxy) Set(target string, cut bool) {
 	}
 }
 
-// HoldReplies delays all data from the server until the next call of [Proxy.Set].
-func (p *Proxy) HoldReplies() {
+// HoldResponses delays all data from the server until the next call of [Proxy.Set].
+func (p *Proxy) HoldResponses() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.hold = true

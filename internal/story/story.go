@@ -35,7 +35,7 @@ func runFile(t *testing.T, file string, run func(words []string) string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := runStory(t, string(text), run)
+	got := runCommands(t, string(text), run)
 	if *update {
 		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
 			t.Fatal(err)
@@ -51,8 +51,8 @@ func runFile(t *testing.T, file string, run func(words []string) string) {
 	}
 }
 
-// runStory runs the commands of a story and returns the story with the actual output.
-func runStory(t *testing.T, text string, run func(words []string) string) string {
+// runCommands runs the commands of a story and returns the story with the actual output.
+func runCommands(t *testing.T, text string, run func(words []string) string) string {
 	var out strings.Builder
 	command := false
 	for line := range strings.Lines(text) {

@@ -24,7 +24,7 @@ var changeNames = map[proto.EventType]string{
 // changesView shows the events of a recursive watch, which exists only while the view is shown.
 type changesView struct {
 	rows     []row // oldest first
-	watching bool
+	hasWatch bool
 	paused   bool
 	err      error
 }
@@ -33,7 +33,7 @@ func (v *changesView) start(t *tasks) {
 	*v = changesView{}
 	t.repeat(func() {
 		err := t.withSession(func(s *client.Client) error { return v.follow(t, s) })
-		t.update(func() { v.watching, v.err = false, err })
+		t.update(func() { v.hasWatch, v.err = false, err })
 	})
 }
 
@@ -41,7 +41,7 @@ func (v *changesView) follow(t *tasks, s *client.Client) error {
 	if err := s.AddWatch(t.ctx, "/", proto.AddWatchRecursive); err != nil {
 		return fmt.Errorf("add a recursive watch, which ZooKeeper has since 3.6: %w", err)
 	}
-	t.update(func() { v.watching, v.err = true, nil })
+	t.update(func() { v.hasWatch, v.err = true, nil })
 	tick := time.NewTicker(batchInterval)
 	defer tick.Stop()
 	var pending []row
@@ -88,7 +88,7 @@ func (v *changesView) render(c *canvas) {
 		c.line(bad, v.err.Error())
 	case v.paused:
 		c.line(bold, "Paused: changes are skipped")
-	case v.watching:
+	case v.hasWatch:
 		c.line(bold, "Watching all znodes")
 	default:
 		c.line(dim, "Waiting for the server…")

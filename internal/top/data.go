@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	maxDisplayed = 16 << 10         // bytes of data
-	maxIndented  = 4 * maxDisplayed // JSON that grows beyond this is shown as text
+	maxDataBytes = 16 << 10         // bytes of data
+	maxIndented  = 4 * maxDataBytes // JSON that grows beyond this is shown as text
 )
 
 // format says how data is shown. Its value is the key that selects it.
@@ -45,7 +45,7 @@ func dataLines(data []byte, f format, width int) []string {
 	if f == automatic && (!utf8.Valid(data) || bytes.IndexByte(data, 0) >= 0) {
 		f = asHex
 	}
-	data = data[:min(len(data), maxDisplayed)]
+	data = data[:min(len(data), maxDataBytes)]
 	var indented bytes.Buffer
 	switch {
 	case f == asHex:

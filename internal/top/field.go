@@ -10,26 +10,26 @@ const fieldHelp = "Enter apply   Esc cancel"
 
 // field is a line of text that the user edits.
 type field struct {
-	text    string // as confirmed with Enter
-	draft   string
-	editing bool
+	text        string // as confirmed with Enter
+	input       string
+	inputActive bool
 }
 
-func (f *field) begin() { f.draft, f.editing = "", true }
+func (f *field) begin() { f.input, f.inputActive = "", true }
 
-// edit applies a key to the draft, and reports whether the user has confirmed the text.
+// edit applies a key to the input, and reports whether the user has confirmed the text.
 func (f *field) edit(e *tcell.EventKey) bool {
 	switch e.Key() {
 	case tcell.KeyEnter:
-		f.text, f.editing = f.draft, false
+		f.text, f.inputActive = f.input, false
 		return true
 	case tcell.KeyEscape:
-		f.editing = false
+		f.inputActive = false
 	case tcell.KeyRune:
-		f.draft += string(e.Rune())
+		f.input += string(e.Rune())
 	case tcell.KeyBackspace, tcell.KeyBackspace2:
-		_, size := utf8.DecodeLastRuneInString(f.draft)
-		f.draft = f.draft[:len(f.draft)-size]
+		_, size := utf8.DecodeLastRuneInString(f.input)
+		f.input = f.input[:len(f.input)-size]
 	default:
 	}
 	return false
@@ -37,8 +37,8 @@ func (f *field) edit(e *tcell.EventKey) bool {
 
 func (f *field) render(c *canvas, label string) {
 	x := c.put(0, dim, label+": ")
-	if f.editing {
-		c.put(c.put(x, bold, f.draft), plain.Reverse(true), " ")
+	if f.inputActive {
+		c.put(c.put(x, bold, f.input), plain.Reverse(true), " ")
 	} else {
 		c.put(x, bold, f.text)
 	}

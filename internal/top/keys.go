@@ -51,7 +51,7 @@ func (v *keysView) help() string {
 	switch {
 	case v.etcd == nil:
 		return ""
-	case v.prefix.editing || v.text.editing:
+	case v.prefix.inputActive || v.text.inputActive:
 		return fieldHelp
 	case v.opened != "":
 		return "← keys   ↑↓ scroll   x hex   t text   r reload"
@@ -63,7 +63,7 @@ func (v *keysView) help() string {
 
 func (v *keysView) handleKey(e *tcell.EventKey) bool {
 	for _, f := range []*field{&v.prefix, &v.text} {
-		if f.editing {
+		if f.inputActive {
 			if f.edit(e) {
 				v.load("")
 			}
@@ -135,8 +135,8 @@ func (v *keysView) renderValue(c *canvas) {
 	for _, detail := range v.value.details {
 		c.line(dim, detail)
 	}
-	if len(v.value.data) > maxDisplayed {
-		c.line(dim, fmt.Sprintf("Only the first %d bytes are shown.", maxDisplayed))
+	if len(v.value.data) > maxDataBytes {
+		c.line(dim, fmt.Sprintf("Only the first %d bytes are shown.", maxDataBytes))
 	}
 	c.y++
 	lines := dataLines(v.value.data, v.format, c.width)

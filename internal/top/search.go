@@ -18,18 +18,18 @@ var (
 	errStopped = errors.New("stopped")
 )
 
-// findings are the results of a search so far.
-type findings struct {
+// searchResults are the results of a search so far.
+type searchResults struct {
 	names           []string // only appended to, so goroutines can share them
 	scanned, denied int
 	last            string // the last name that was examined
 }
 
-// scan collects findings in the goroutine of a search.
+// scan collects results in the goroutine of a search.
 type scan struct {
-	findings
-	publish   func(findings)
-	published time.Time
+	searchResults
+	publish    func(searchResults)
+	lastUpdate time.Time
 }
 
 // add records an examined name, or returns errLimit.
@@ -42,16 +42,16 @@ func (s *scan) add(name string, matches bool) error {
 	if matches {
 		s.names = append(s.names, name)
 	}
-	if time.Since(s.published) >= batchInterval {
-		s.publish(s.findings)
-		s.published = time.Now()
+	if time.Since(s.lastUpdate) >= batchInterval {
+		s.publish(s.searchResults)
+		s.lastUpdate = time.Now()
 	}
 	return nil
 }
 
 // search is a list that a goroutine fills.
 type search struct {
-	findings
+	searchResults
 	cancel   context.CancelFunc // nil unless it runs
 	err      error
 	selected cursor
@@ -63,16 +63,16 @@ func (s *search) run(parent *tasks, f func(*tasks, *scan) error) {
 	t, cancel := parent.child()
 	*s = search{cancel: cancel}
 	t.group.Go(func() {
-		sc := &scan{publish: func(now findings) { t.update(func() { s.findings = now }) }}
+		sc := &scan{publish: func(now searchResults) { t.update(func() { s.searchResults = now }) }}
 		err := f(t, sc)
 		t.update(func() {
 			s.stop()
-			s.findings, s.err = sc.findings, err
+			s.searchResults, s.err = sc.searchResults, err
 		})
 	})
 }
 
-// stop cancels the search and keeps its findings. It reports whether the search was running.
+// stop cancels the search and keeps its results. It reports whether the search was running.
 func (s *search) stop() bool {
 	if s.cancel == nil {
 		return false

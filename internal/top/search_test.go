@@ -8,7 +8,7 @@ import (
 
 func TestSearchLimits(t *testing.T) {
 	for matches, limit := range map[bool]int{true: maxFound, false: maxScanned} {
-		sc := &scan{publish: func(findings) {}}
+		sc := &scan{publish: func(searchResults) {}}
 		for range limit {
 			if err := sc.add("within", matches); err != nil {
 				t.Fatal(err)

@@ -55,7 +55,7 @@ func (v *watchesView) load() {
 		watches, err := askWatches(t, addr)
 		t.update(func() {
 			v.loading, v.watches, v.err = false, watches, err
-			v.regroup()
+			v.updateGroups()
 		})
 	})
 }
@@ -88,7 +88,7 @@ func parseWatches(text string) (watches []watch) {
 	return watches
 }
 
-func (v *watchesView) regroup() {
+func (v *watchesView) updateGroups() {
 	v.groups, v.selected = map[string][]string{}, 0
 	for _, w := range v.watches {
 		switch {
@@ -109,7 +109,7 @@ func (v *watchesView) regroup() {
 }
 
 func (v *watchesView) help() string {
-	if v.filter.editing {
+	if v.filter.inputActive {
 		return fieldHelp
 	}
 	return "g group by path or session   / filter   r reload"
@@ -117,15 +117,15 @@ func (v *watchesView) help() string {
 
 func (v *watchesView) handleKey(e *tcell.EventKey) bool {
 	switch {
-	case v.filter.editing:
+	case v.filter.inputActive:
 		if v.filter.edit(e) {
-			v.regroup()
+			v.updateGroups()
 		}
 	case e.Rune() == '/' && len(v.watches) > 0:
 		v.filter.begin()
 	case e.Rune() == 'g':
 		v.bySession = !v.bySession
-		v.regroup()
+		v.updateGroups()
 	case e.Rune() == 'r':
 		v.load()
 	default:

@@ -24,10 +24,10 @@ type znodesView struct {
 	format     format
 	find       znodeSearch
 
-	filter   string
-	editing  bool     // keys go to the filter
-	matches  []string // the children that contain filter
-	selected cursor
+	filter      string
+	inputActive bool     // keys go to the filter
+	matches     []string // the children that contain filter
+	selected    cursor
 }
 
 type node struct {
@@ -92,9 +92,9 @@ func (v *znodesView) setNode(name string, n *node) {
 
 func (v *znodesView) help() string {
 	switch {
-	case v.editing:
+	case v.inputActive:
 		return "Enter ends the filter"
-	case v.find.text.editing:
+	case v.find.text.inputActive:
 		return fieldHelp
 	case v.find.visible:
 		return "→ open (Esc returns here)   ← tree   s search"
@@ -112,7 +112,7 @@ func (v *znodesView) handleKey(e *tcell.EventKey) bool {
 	}
 	switch {
 	case v.selected.move(e, len(v.matches)):
-	case v.editing && v.node != nil:
+	case v.inputActive && v.node != nil:
 		v.editFilter(e)
 	case isOpenKey(e) && len(v.matches) > 0:
 		v.open(client.Join(v.path, v.matches[v.selected]))
@@ -121,12 +121,12 @@ func (v *znodesView) handleKey(e *tcell.EventKey) bool {
 	case e.Rune() == 'r':
 		v.open(v.path)
 	case v.format.handleKey(e):
-	case e.Rune() == 's' && !v.editing:
+	case e.Rune() == 's' && !v.inputActive:
 		v.find.begin(v.path)
 	case e.Key() == tcell.KeyEscape:
 		v.find.visible = len(v.find.names) > 0
 	case e.Rune() == '/':
-		v.editing = true
+		v.inputActive = true
 	default:
 		return false
 	}
@@ -141,9 +141,9 @@ func (v *znodesView) editFilter(e *tcell.EventKey) {
 		_, size := utf8.DecodeLastRuneInString(v.filter)
 		v.filter = v.filter[:len(v.filter)-size]
 	case tcell.KeyEscape:
-		v.filter, v.editing = "", false
+		v.filter, v.inputActive = "", false
 	default:
-		v.editing = false
+		v.inputActive = false
 		return
 	}
 	v.selected, v.matches = 0, slices.DeleteFunc(slices.Clone(v.node.children),
@@ -182,7 +182,7 @@ func (v *znodesView) render(c *canvas) {
 	}
 	c.y += min(1, len(lines))
 	heading := fmt.Sprintf("CHILDREN: %d", len(v.matches))
-	if v.editing || v.filter != "" {
+	if v.inputActive || v.filter != "" {
 		heading += fmt.Sprintf(" with %q", v.filter)
 	}
 	c.list(heading, v.matches, v.selected)

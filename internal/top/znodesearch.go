@@ -30,7 +30,7 @@ func (v *znodeSearch) begin(root string) {
 // handleKey returns the path that the user has chosen, if any, and whether it has used e.
 func (v *znodeSearch) handleKey(e *tcell.EventKey) (chosen string, used bool) {
 	switch {
-	case v.text.editing:
+	case v.text.inputActive:
 		if v.text.edit(e) && v.text.text != "" {
 			root, text := v.root, v.text.text
 			v.run(v.tasks, func(t *tasks, sc *scan) error {
@@ -39,7 +39,7 @@ func (v *znodeSearch) handleKey(e *tcell.EventKey) (chosen string, used bool) {
 				})
 			})
 		}
-		v.visible = v.text.editing || v.text.text != ""
+		v.visible = v.text.inputActive || v.text.text != ""
 	case v.selected.move(e, len(v.names)):
 	case isOpenKey(e) && len(v.names) > 0:
 		v.stop()
@@ -57,7 +57,7 @@ func (v *znodeSearch) handleKey(e *tcell.EventKey) (chosen string, used bool) {
 
 func (v *znodeSearch) render(c *canvas) {
 	v.text.render(c, "Search in paths and data from "+v.root)
-	if !v.text.editing {
+	if !v.text.inputActive {
 		v.search.render(c, "PATH")
 	}
 }

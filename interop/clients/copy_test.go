@@ -251,7 +251,7 @@ func TestCopyRoundTrip(t *testing.T) {
 
 	r := startCopy(t, src, p.Addr()+"/far/away/copy")
 	peertest.Poll(t, time.Minute, "copied nodes", reached("/far/away/copy", 2000))
-	p.HoldReplies()
+	p.HoldResponses()
 	if err := r.cmd.Process.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}

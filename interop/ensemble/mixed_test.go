@@ -40,7 +40,7 @@ func TestMixedEnsembles(t *testing.T) {
 			checkExpiry(t, all, e)
 			peertest.CreateNodes(t, all, "/load", 300)
 			e.RequireSameData()
-			if n := e.Digests.NumCompared(); n < 2 {
+			if n := e.Digests.NumChecked(); n < 2 {
 				t.Errorf("digests compared at %d zxids only", n)
 			}
 		})

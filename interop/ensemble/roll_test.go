@@ -82,11 +82,11 @@ func roll(t *testing.T, kinds []string, end func(*peertest.Ensemble, int)) {
 	if p.lost {
 		t.Error("kazoo lost its session")
 	}
-	if n := e.Digests.NumCompared(); n < 5 {
+	if n := e.Digests.NumChecked(); n < 5 {
 		t.Errorf("digests compared at %d zxids only", n)
 	}
 	t.Logf("acknowledged: %d creates and %d sets by go-zookeeper, %d and %d by kazoo; digests compared at %d zxids",
-		len(g.written.created), g.written.sets, len(p.written.created), p.written.sets, e.Digests.NumCompared())
+		len(g.written.created), g.written.sets, len(p.written.created), p.written.sets, e.Digests.NumChecked())
 }
 
 // awaitApplied waits until each member has applied all transactions that were committed before the

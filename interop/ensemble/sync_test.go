@@ -52,7 +52,7 @@ func TestObservers(t *testing.T) {
 			e.AwaitServing(1, 3)
 			peertest.CreateNodes(t, e.Connect(10*time.Second), "/again", 150)
 			e.RequireSameData()
-			if n := e.Digests.NumCompared(); n < 3 {
+			if n := e.Digests.NumChecked(); n < 3 {
 				t.Errorf("digests compared at %d zxids only", n)
 			}
 		})
@@ -99,7 +99,7 @@ func writeOnLeaderOnly(t *testing.T, e *peertest.Ensemble, p *peertest.Proxy, pa
 	t.Helper()
 	c := peertest.Connect(t, 30*time.Second, e.Member(3).Addr())
 	e.AwaitSameZxid()
-	p.HoldReplies()
+	p.HoldResponses()
 	go c.Create(path, nil, 0, peertest.WorldACL) //nolint:errcheck // it gets no answer
 	peertest.Poll(t, peertest.StepTimeout, "write on the leader's disk", func() bool { return hasLogged(e.Member(3), t, path) })
 	e.Kill(3)
@@ -262,7 +262,7 @@ func catchUpFromLogs(t *testing.T, e *peertest.Ensemble) {
 	}
 	c.MustCreate("/ephemeral", "", zk.FlagEphemeral)
 	e.RequireSameData()
-	if n := e.Digests.NumCompared(); n < 5 {
+	if n := e.Digests.NumChecked(); n < 5 {
 		t.Errorf("digests compared at %d zxids only", n)
 	}
 }

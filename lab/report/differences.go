@@ -33,8 +33,8 @@ type measureWords struct {
 	reasons map[string]string // why a protocol has a greater value than ZAB or Paxos
 }
 
-// comparedMeasures has the measures that get a sentence, in the order of the page.
-var comparedMeasures = []struct {
+// measuresToCompare has the measures that get a sentence, in the order of the page.
+var measuresToCompare = []struct {
 	name string
 	measureWords
 }{
@@ -88,12 +88,12 @@ func Differences(runs []lab.Run, series []lab.Series) []Difference {
 	ds = append(ds, describeByzantine(runs)...)
 	ds = append(ds, describePhases(runs)...)
 	var alike []string
-	for _, w := range comparedMeasures {
+	for _, w := range measuresToCompare {
 		values, title := valuesOf(series, w.name)
 		if len(values) < 2 || !slices.ContainsFunc(values, func(v value) bool { return v.stat.Max > 0 }) {
 			continue
 		}
-		if similar(values) {
+		if almostEqual(values) {
 			alike = append(alike,
 				strings.ToLower(title)+" ("+formatValue(values[0].stat.Median, values[0].stat.Unit)+")")
 			continue
@@ -127,8 +127,8 @@ func valuesOf(series []lab.Series, name string) (values []value, title string) {
 	return values, title
 }
 
-// similar reports whether the medians differ by at most a tenth.
-func similar(values []value) bool {
+// almostEqual reports whether the medians differ by at most a tenth.
+func almostEqual(values []value) bool {
 	least, most := values[0].stat.Median, values[0].stat.Median
 	for _, v := range values {
 		least, most = min(least, v.stat.Median), max(most, v.stat.Median)

@@ -39,7 +39,7 @@ func isRoutine(events []lab.Event, i int) bool {
 func reduce(r lab.Run, phases []Phase, limit int) (lab.Run, []Window) {
 	var gaps []Window
 	if r.SkipFrom < r.SkipUntil {
-		r.Events = dropUnpairedMessages(r)
+		r.Events = dropIncompleteMessages(r)
 		gaps = append(gaps, Window{r.SkipFrom, r.SkipUntil})
 	}
 	if len(r.Events) <= limit {
@@ -73,9 +73,9 @@ func mergeWindows(ws []Window) []Window {
 	return addMargins(ws, 0, math.MaxInt64)
 }
 
-// dropUnpairedMessages removes the messages whose sending or arrival was not recorded, because it
+// dropIncompleteMessages removes the messages whose sending or arrival was not recorded, because it
 // happened between SkipFrom and SkipUntil.
-func dropUnpairedMessages(r lab.Run) []lab.Event {
+func dropIncompleteMessages(r lab.Run) []lab.Event {
 	ends := map[int64]int{}
 	for _, e := range r.Events {
 		if e.Kind == lab.Send || e.Kind == lab.Recv || e.Kind == lab.Lost {

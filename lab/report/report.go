@@ -177,14 +177,14 @@ type scenario struct {
 	Reads                             []readRow
 	Violations                        []string
 	Warnings                          []string
-	Runs                              []runPanel
+	Runs                              []runSection
 	Reduced                           bool // some routine events are left out
 	// Data has the packed runs for assets/unpack.js.
 	Data template.HTML
 }
 
-// runPanel is a run in the diagram. Kept is the number of events that the page contains.
-type runPanel struct {
+// runSection is a run in the diagram. Kept is the number of events that the page contains.
+type runSection struct {
 	lab.Run
 	Kept int
 }
@@ -302,7 +302,7 @@ func newScenario(name string, runs []lab.Run, series []lab.Series) (scenario, er
 			one.Hidden = hidden(r, runs, series)
 			packed = append(packed, one)
 			s.Reduced = s.Reduced || len(one.Gaps) > 0
-			s.Runs = append(s.Runs, runPanel{r, len(one.Columns[colKind])})
+			s.Runs = append(s.Runs, runSection{r, len(one.Columns[colKind])})
 		}
 	}
 	s.Table, s.Zero = table(series)

@@ -17,15 +17,15 @@ import (
 	"zebu/proto"
 )
 
-// document is an exported subtree. The paths of its nodes are relative to Root.
-type document struct {
-	Root  string         `json:"root" yaml:"root"`
-	Nodes []documentNode `json:"nodes" yaml:"nodes"`
+// exportFile is an exported subtree. The paths of its nodes are relative to Root.
+type exportFile struct {
+	Root  string     `json:"root" yaml:"root"`
+	Nodes []fileNode `json:"nodes" yaml:"nodes"`
 }
 
-// documentNode is a node of an export. Its data is in Data if it is text, and otherwise in Base64.
+// fileNode is a node of an export. Its data is in Data if it is text, and otherwise in Base64.
 // Both are nil if the node's data is null.
-type documentNode struct {
+type fileNode struct {
 	Path   string    `json:"path" yaml:"path"`
 	Data   *string   `json:"data,omitempty" yaml:"data,omitempty"`
 	Base64 *string   `json:"base64,omitempty" yaml:"base64,omitempty"`
@@ -33,10 +33,10 @@ type documentNode struct {
 }
 
 // exportNode converts a node for an export.
-func exportNode(path string, c content, acl bool) documentNode {
+func exportNode(path string, c content, acl bool) fileNode {
 	var v nodeJSON
 	v.setData(c.data)
-	n := documentNode{Path: path, Data: v.Data, Base64: v.Base64}
+	n := fileNode{Path: path, Data: v.Data, Base64: v.Base64}
 	if acl {
 		n.ACL = aclsOf(c.acl)
 	}
@@ -44,7 +44,7 @@ func exportNode(path string, c content, acl bool) documentNode {
 }
 
 // encode returns an export in format "json" or "yaml".
-func encode(doc document, format string) ([]byte, error) {
+func encode(doc exportFile, format string) ([]byte, error) {
 	var b bytes.Buffer
 	if format == "yaml" {
 		e := yaml.NewEncoder(&b)
@@ -61,7 +61,7 @@ func encode(doc document, format string) ([]byte, error) {
 
 // tree returns the export as YAML nodes. [textNode] quotes the strings so that every YAML library
 // reads them back unchanged.
-func (doc document) tree() *yaml.Node {
+func (doc exportFile) tree() *yaml.Node {
 	nodes := &yaml.Node{Kind: yaml.SequenceNode}
 	for _, n := range doc.Nodes {
 		fields := []*yaml.Node{textNode("path"), textNode(n.Path)}
@@ -129,8 +129,8 @@ func isBlock(s string) bool {
 
 // decode parses an export in JSON or YAML. It also returns the contents of the nodes by their
 // relative paths.
-func decode(text []byte) (document, map[string]content, error) {
-	var doc document
+func decode(text []byte) (exportFile, map[string]content, error) {
+	var doc exportFile
 	text, err := textfile.Decode(text)
 	if err != nil {
 		return doc, nil, err
@@ -165,7 +165,7 @@ func decode(text []byte) (document, map[string]content, error) {
 	return doc, nodes, nil
 }
 
-func (n documentNode) content() (content, error) {
+func (n fileNode) content() (content, error) {
 	var c content
 	switch {
 	case n.Data != nil && n.Base64 != nil:
