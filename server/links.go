@@ -245,6 +245,8 @@ func (e *ensemble) linkEvent(ev *transport.LinkEvent) {
 		}
 		e.close(ev.Link, ev.Err)
 		return
+	case !known && ev.Link.Err() != nil:
+		return // it has ended, and must not replace a newer link of the same learner
 	case !known && e.listener != nil && isFirstPacket(ev.Packets):
 		if id, known = e.identify(ev.Link, &ev.Packets[0]); !known {
 			return

@@ -477,3 +477,33 @@ func TestLinkErrorsNameThePeer(t *testing.T) {
 		t.Errorf("%v does not name %s", e.Err, peer)
 	}
 }
+
+type handlerFunc func(LinkEvent)
+
+func (f handlerFunc) HandleEvent(e LinkEvent, _ <-chan struct{}) { f(e) }
+
+// A handler may wait for StopListening, as a leader does when its role changes.
+func TestStopListeningInHandler(t *testing.T) {
+	t.Parallel()
+	listener := make(chan *testLeader, 1)
+	l := newLeader(t, func(o *ListenOptions) {
+		events := o.Link.Events
+		o.Link.Handler = handlerFunc(func(e LinkEvent) {
+			select {
+			case l := <-listener:
+				l.StopListening()
+			default:
+			}
+			if e.Err == nil {
+				events <- e
+			}
+		})
+	})
+	learner, _, leader := l.join(t, nil)
+	listener <- l
+	learner.Send(proposal(1))
+	await(t, l.events)
+	if err := leader.Err(); !errors.Is(err, ErrClosed) {
+		t.Errorf("the link has the error %v, want %v", err, ErrClosed)
+	}
+}

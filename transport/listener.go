@@ -50,10 +50,14 @@ func Listen(ctx context.Context, o ListenOptions) (*Listener, error) {
 	return l, nil
 }
 
-// StopListening closes the port and waits until it is free. Accepted links stay open.
+// StopListening closes the port and waits until it is free. It ends the accepted links, but does
+// not wait for their goroutines.
 func (l *Listener) StopListening() {
 	l.mu.Lock()
 	l.closed = true
+	for k := range l.links {
+		k.fail(ErrClosed)
+	}
 	l.mu.Unlock()
 	l.acceptor.close()
 }
