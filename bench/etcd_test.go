@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestMiddle(t *testing.T) {
+func TestMedian(t *testing.T) {
 	for _, c := range []struct {
 		of   []float64
 		want float64

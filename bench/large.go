@@ -66,11 +66,6 @@ func (f *compareFlags) executeLarge(cmd *cobra.Command) error {
 		}
 		defer c.control.Kill()
 	}
-	if slices.Contains(f.only, "sets") {
-		if err := c.setsOnLargeTrees(ctx); err != nil {
-			return err
-		}
-	}
 	for _, scenario := range largeScenarios {
 		if !slices.Contains(f.only, scenario.name) {
 			continue
@@ -88,6 +83,12 @@ func (f *compareFlags) executeLarge(cmd *cobra.Command) error {
 	}
 	if slices.Contains(f.only, "etcd") {
 		if err := c.largeEtcd(ctx, f.zebu); err != nil {
+			return err
+		}
+	}
+	// The sets come last, because the disk stays slow for minutes after them.
+	if slices.Contains(f.only, "sets") {
+		if err := c.setsOnLargeTrees(ctx); err != nil {
 			return err
 		}
 	}

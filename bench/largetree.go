@@ -24,7 +24,8 @@ var largeRows = []row{
 	{"other client's p50 meanwhile, over its usual one", "", atMost, 2, ratioOf("list.1000000.p50", "list.idle.p50")},
 	{"set with 5,000 watchers: last event", "ms", ratioAtMost, .5, ofValue("fanout.last")},
 	{"reply to the set, less the time without watchers", "ms", atMost, 1, ofValue("fanout.reply")},
-	{"other client's p99 meanwhile, over its usual one", "", atMost, 2, ratioOf("fanout.p99", "fanout.idle.p99")},
+	{"other client's p99 meanwhile", "ms", none, 0, ofValue("fanout.p99")},
+	{"the same over its usual one", "", atMost, 2, ratioOf("fanout.p99", "fanout.idle.p99")},
 	{"other client's p99 while 5,000 clients connect and restore 50 watches each", "ms", atMost, 20, ofValue("connect.p99")},
 	{"other client's p99 while 10,000 sessions expire", "ms", atMost, 20, ofValue("expiry.p99")},
 }
