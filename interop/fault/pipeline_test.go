@@ -35,6 +35,12 @@ func TestFaultPipelines(t *testing.T) {
 		for _, client := range clients {
 			g.Go(func() error { return client.load(killed) })
 		}
+		// A slow machine may commit almost nothing before the kill, and then has no digests.
+		for _, m := range c.Members {
+			peertest.Poll(t, time.Minute, "a digest", func() bool {
+				return peertest.WordField(m.Addr(), "hash", "") != ""
+			})
+		}
 		<-time.After(time.Duration(50+r.IntN(150)) * time.Millisecond) // kill at a random time
 		close(killed)
 		c.Kill(leader)
