@@ -12,8 +12,8 @@ import (
 // setRounds of one second each are enough to include a snapshot of the largest tree.
 const setRounds = 30
 
-// setServer is a server for one load of sets.
-type setServer struct {
+// setLoadServer is a server for one load of sets.
+type setLoadServer struct {
 	loadServer
 	key   string
 	depth int
@@ -23,7 +23,7 @@ type setServer struct {
 // setsOnLargeTrees starts servers for each load. They take turns, because the speed of a shared
 // machine varies.
 func (c *comparison) setsOnLargeTrees(ctx context.Context) error {
-	var servers []*setServer
+	var servers []*setLoadServer
 	for _, load := range []struct {
 		key          string
 		nodes, depth int
@@ -40,7 +40,7 @@ func (c *comparison) setsOnLargeTrees(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			s := &setServer{loadServer: loadServer{server: started}, key: load.key, depth: load.depth}
+			s := &setLoadServer{loadServer: loadServer{server: started}, key: load.key, depth: load.depth}
 			defer s.close()
 			if err := runAndPause(s.Server, func() error { return s.fill(ctx, load.nodes) }); err != nil {
 				return err
@@ -65,7 +65,7 @@ func (c *comparison) setsOnLargeTrees(ctx context.Context) error {
 }
 
 // fill creates the nodes and warms the server up.
-func (s *setServer) fill(ctx context.Context, nodes int) (err error) {
+func (s *setLoadServer) fill(ctx context.Context, nodes int) (err error) {
 	if s.many, err = openTree(ctx, []string{s.Addr}, connections, dataSize, 1); err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (s *setServer) fill(ctx context.Context, nodes int) (err error) {
 	return err
 }
 
-func (s *setServer) runRound(ctx context.Context, profile string) error {
+func (s *setLoadServer) runRound(ctx context.Context, profile string) error {
 	run := Run{Depth: s.depth, Duration: time.Second}
 	res, err := s.measure(func() (*Result, error) {
 		return withProfile(ctx, s.admin, run.Duration, profile,

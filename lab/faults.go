@@ -313,7 +313,7 @@ func cutLinks(w *world, a *args) string {
 	return formatServers(a.left) + " from " + formatServers(a.right)
 }
 
-// restoreLinks heals all cuts of the given servers, or of all servers.
+// restoreLinks removes all cuts of the given servers, or of all servers.
 func restoreLinks(w *world, a *args) string {
 	ids := a.left
 	if len(a.words) == 0 {

@@ -192,7 +192,7 @@ func (e *ensemble) stop() {
 		case <-e.fromLinks.events:
 		case d := <-e.dialed:
 			if d.link != nil {
-				d.link.Close(errStopping) // closing must not grow while it is waited for
+				d.link.Close(errStopping) // e.close would race with closing.Wait
 			}
 		case ld := <-e.loaded:
 			e.replaceStaged(nil, ld.space)

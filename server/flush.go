@@ -16,7 +16,7 @@ const (
 	// events faster than the server can send them.
 	highPriorityBytes = 8 << 10
 	// manyOutputs is the number of outputs from which replies are sent before the events for other
-	// clients enter their outboxes. That takes 0.4 ms for every thousand clients.
+	// clients enter their outboxes. Filling a thousand outboxes takes 0.4 ms.
 	manyOutputs = 2 * applyChunk
 )
 

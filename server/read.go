@@ -152,7 +152,7 @@ func isChildrenRead(op proto.OpCode) bool {
 }
 
 // readLongList serves a getChildren request without delaying writes. Events that arrive while it
-// encodes the reply must follow the reply. So it sets sending, which keeps other goroutines from
+// encodes the reply must follow the reply. So it sets c.sending, which keeps other goroutines from
 // sending them. If one of these is sending already, the request is served like any other read.
 func (c *conn) readLongList(req *replica.Request) (fx replica.Effect) {
 	var reply *replica.ChildrenReply

@@ -45,8 +45,8 @@ type LinkOptions struct {
 
 // LinkHandler receives events in the goroutines of the links.
 type LinkHandler interface {
-	// HandleEvent must stop waiting when closed is closed. It must not wait for [Link.Close] or
-	// [Listener.Close], because these wait for it.
+	// HandleEvent must stop waiting when the channel is closed. It must not wait for [Link.Close]
+	// or [Listener.Close], because these wait for it.
 	HandleEvent(e LinkEvent, closed <-chan struct{})
 }
 

@@ -32,7 +32,7 @@ type member struct {
 type process struct {
 	member       *member
 	cmd          *exec.Cmd
-	pollInFlight bool // a poll is in progress
+	pollInFlight bool
 }
 
 // exit reports the end of a process.
