@@ -37,7 +37,7 @@ func largeCommand() *cobra.Command {
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache"}, "ZooKeeper servers to measure")
 	fl.StringSliceVar(&f.only, "only", []string{"sets", "lists", "fanout", "connect", "expiry", "etcd"},
-		"scenarios to run")
+		"scenarios to run; etcd.STEP selects one step of etcd, for example etcd.large")
 	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
 	fl.StringVar(&f.dir, "dir", "", "directory for the servers' data (default: a temporary one)")
 	fl.StringVar(&f.out, "out", "", "also write the results to this file")
@@ -81,8 +81,8 @@ func (f *compareFlags) executeLarge(cmd *cobra.Command) error {
 			return err
 		}
 	}
-	if slices.Contains(f.only, "etcd") {
-		if err := c.largeEtcd(ctx, f.zebu); err != nil {
+	if steps := selectEtcdSteps(f.only); len(steps) > 0 {
+		if err := c.largeEtcd(ctx, f.zebu, steps); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -32,10 +33,12 @@ const largeEtcdRounds = 5
 // etcdStep measures one round of a load.
 type etcdStep func(*etcdCluster, context.Context) (float64, error)
 
-var largeEtcdSteps = []struct {
+type namedEtcdStep struct {
 	key string
 	run etcdStep
-}{
+}
+
+var largeEtcdSteps = []namedEtcdStep{
 	{"etcd.idle", (*etcdCluster).idleCPU},
 	{"etcd.puts", (*etcdCluster).putInRandomOrder},
 	{"etcd.all", ranges(1, 1, rangeKeys)},
@@ -47,7 +50,14 @@ var largeEtcdSteps = []struct {
 	{"etcd.compact", (*etcdCluster).putDuringCompaction},
 }
 
-func (c *comparison) largeEtcd(ctx context.Context, zebuBinary string) error {
+// selectEtcdSteps returns the steps that --only names. The ranges need the keys of etcd.puts.
+func selectEtcdSteps(only []string) []namedEtcdStep {
+	return slices.DeleteFunc(slices.Clone(largeEtcdSteps), func(step namedEtcdStep) bool {
+		return !slices.Contains(only, "etcd") && !slices.Contains(only, step.key)
+	})
+}
+
+func (c *comparison) largeEtcd(ctx context.Context, zebuBinary string, steps []namedEtcdStep) error {
 	b, err := (&etcdFlags{zebu: zebuBinary, dir: c.dir}).prepare(ctx)
 	if err != nil {
 		return err
@@ -65,7 +75,7 @@ func (c *comparison) largeEtcd(ctx context.Context, zebuBinary string) error {
 		}
 		clusters = append(clusters, t)
 	}
-	for _, step := range largeEtcdSteps {
+	for _, step := range steps {
 		for round := range largeEtcdRounds {
 			file := filepath.Join(c.profiles, fmt.Sprintf("%s-%d.pprof", step.key, round))
 			for _, t := range orderForRound(clusters, round) {
