@@ -2,7 +2,6 @@ package storage
 
 import (
 	"encoding/binary"
-	"hash/adler32"
 
 	"zebu/proto"
 )
@@ -85,7 +84,7 @@ func (b *Batch) Reset() { b.buf, b.txns = b.buf[:0], b.txns[:0] }
 func (b *Batch) seal() []byte {
 	at := 0
 	for _, t := range b.txns {
-		sum := adler32.Checksum(b.buf[at+frameSize : t.end-eorSize])
+		sum := checksumOf(b.buf[at+frameSize : t.end-eorSize])
 		binary.BigEndian.PutUint64(b.buf[at:], uint64(sum))
 		at = t.end
 	}

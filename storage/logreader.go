@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/adler32"
 	"io"
 	"io/fs"
 	"math"
@@ -199,7 +198,7 @@ func (r *LogReader) record() (rec Record, raw []byte, problem string, err error)
 	if eor := raw[n-1]; eor != proto.TxnEOR {
 		return rec, raw, fmt.Sprintf("the record ends with %#x", eor), nil
 	}
-	if got := adler32.Checksum(rec.Txn); uint64(got) != sum {
+	if got := checksumOf(rec.Txn); uint64(got) != sum {
 		return rec, raw, fmt.Sprintf("the transaction has checksum %#x instead of %#x", got,
 			sum), nil
 	}

@@ -3,8 +3,6 @@ package storage
 import (
 	"bufio"
 	"fmt"
-	"hash"
-	"hash/adler32"
 	"io"
 	"strconv"
 	"unsafe"
@@ -57,7 +55,8 @@ type snapReader struct {
 	r     *bufio.Reader
 	big   []byte // used for data that is larger than the buffer
 	used  int    // size of the last Peek, to be discarded before the next one
-	sum   hash.Hash32
+	check bool   // verify the checksums
+	sum   checksum
 	acl   []proto.ACL
 	stat  proto.StatPersisted
 	nodes int
@@ -68,11 +67,7 @@ func newSnapReader(r io.Reader, check bool) *snapReader {
 	if !ok {
 		br = bufio.NewReaderSize(r, readChunk)
 	}
-	s := &snapReader{r: br}
-	if check {
-		s.sum = adler32.New()
-	}
-	return s
+	return &snapReader{r: br, check: check, sum: emptyChecksum}
 }
 
 // next consumes the next n bytes and returns them. They are valid until the next call.
@@ -96,8 +91,8 @@ func (s *snapReader) next(n int) ([]byte, error) {
 		}
 		return nil, err
 	}
-	if s.sum != nil {
-		_, _ = s.sum.Write(b) // never fails
+	if s.check {
+		s.sum = s.sum.add(b)
 	}
 	return b, nil
 }
@@ -361,17 +356,14 @@ func (s *snapReader) digest(t *SnapshotTail) error {
 
 // readChecksum reads a checksum. It compares it, unless the file has been verified before.
 func (s *snapReader) readChecksum() error {
-	var want uint32
-	if s.sum != nil {
-		want = s.sum.Sum32()
-	}
+	want := s.sum
 	raw, err := s.next(checksumSize)
 	if err != nil {
 		return err
 	}
 	d := proto.NewDecoder(raw)
 	got, mark := d.Int64(), d.Str()
-	if mark != endOfNodes || s.sum != nil && got != int64(want) {
+	if mark != endOfNodes || s.check && got != int64(want) {
 		return errChecksum
 	}
 	s.done()

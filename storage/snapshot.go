@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash"
-	"hash/adler32"
 	"io"
 	"runtime"
 	"sync"
@@ -49,14 +47,14 @@ var chunks = sync.Pool{New: func() any { return new(chunk) }}
 
 // snapWriter collects the bytes of a snapshot in a buffer and computes their checksum.
 type snapWriter struct {
-	w    io.Writer
-	buf  []byte
-	hash hash.Hash32
-	err  error
+	w   io.Writer
+	buf []byte
+	sum checksum
+	err error
 }
 
 func newSnapWriter(w io.Writer) *snapWriter {
-	return &snapWriter{w: w, buf: chunks.Get().(*chunk)[:0], hash: adler32.New()}
+	return &snapWriter{w: w, buf: chunks.Get().(*chunk)[:0], sum: emptyChecksum}
 }
 
 // release returns the buffer to the pool.
@@ -71,7 +69,7 @@ func (s *snapWriter) release() {
 // while it writes a snapshot.
 func (s *snapWriter) flush() {
 	if s.err == nil && len(s.buf) > 0 {
-		_, _ = s.hash.Write(s.buf) // never fails
+		s.sum = s.sum.add(s.buf)
 		_, s.err = s.w.Write(s.buf)
 		runtime.Gosched()
 	}
@@ -89,7 +87,7 @@ func (s *snapWriter) flushIfFull() bool {
 // writeChecksum writes the checksum of everything before it.
 func (s *snapWriter) writeChecksum() {
 	s.flush()
-	s.buf = proto.AppendInt64(s.buf, int64(s.hash.Sum32()))
+	s.buf = proto.AppendInt64(s.buf, int64(s.sum))
 	s.buf = proto.AppendStr(s.buf, endOfNodes)
 }
 
@@ -188,7 +186,7 @@ var errChecksum = errors.New("the checksum at the end of the snapshot does not m
 // VerifySnapshotStream reads a complete uncompressed snapshot file. It checks the magic number at
 // the beginning, and the last checksum, which covers the whole file. It does not decode the body.
 func VerifySnapshotStream(r io.Reader) error {
-	sum := adler32.New()
+	sum := emptyChecksum
 	c := chunks.Get().(*chunk)
 	defer chunks.Put(c)
 	buf := c[:writeChunk]
@@ -202,7 +200,7 @@ func VerifySnapshotStream(r io.Reader) error {
 		total += n
 		n += held
 		if held = min(n, checksumSize); n > held {
-			_, _ = sum.Write(buf[:n-held]) // never fails
+			sum = sum.add(buf[:n-held])
 			copy(buf, buf[n-held:n])
 		}
 		if err == io.EOF {
@@ -215,7 +213,7 @@ func VerifySnapshotStream(r io.Reader) error {
 	if total < fileHeaderSize+checksumSize {
 		return io.ErrUnexpectedEOF
 	}
-	if string(buf[8:checksumSize]) != "\x00\x00\x00\x01/" || binary.BigEndian.Uint64(buf) != uint64(sum.Sum32()) {
+	if string(buf[8:checksumSize]) != "\x00\x00\x00\x01/" || binary.BigEndian.Uint64(buf) != uint64(sum) {
 		return errChecksum
 	}
 	return nil

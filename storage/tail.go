@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/adler32"
 	"io"
 
 	"zebu/internal/mutant"
@@ -240,5 +239,5 @@ func (r *LogReader) hasRecordAt(off int64, length int) (bool, error) {
 
 // isChecksumValid reports whether the checksum of a record is correct.
 func isChecksumValid(raw []byte) bool {
-	return binary.BigEndian.Uint64(raw) == uint64(adler32.Checksum(raw[frameSize:len(raw)-1]))
+	return binary.BigEndian.Uint64(raw) == uint64(checksumOf(raw[frameSize:len(raw)-1]))
 }
