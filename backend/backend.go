@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
-	"time"
+	"syscall"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/options"
@@ -21,13 +21,11 @@ import (
 )
 
 const (
-	// releaseEvery is the number of bytes read or written after which the memory of tables is
-	// released at once. Otherwise that happens every releaseTick. There is at least releasePause
-	// between two releases.
-	releaseEvery = 32 << 20
-	releaseTick  = time.Second
-	releasePause = time.Second / 4
 	memTableSize = 8 << 20
+	// tableSize is the size of merged tables. The level below level 0 has room for only two of them.
+	// Badger uses one goroutine for every three tables that it merges into. Several goroutines
+	// would take the processors and the disk away from the log.
+	tableSize = 8 << 20
 	// maxUnsynced is the number of batches after which Commit syncs by itself. Open must look for
 	// that many batches.
 	maxUnsynced = 1 << 15
@@ -38,8 +36,8 @@ const (
 // 100. New changes may use two thirds of that. The rest is for operations that must stay together.
 const opSize = 120
 
-// A write may use a tenth of a memtable, and a value half of that. Larger values are split into
-// parts. Badger would store values from badgerLarge on in separate files.
+// A write may use a tenth of a memtable, and a value half of that. Larger values get files of
+// their own. Badger would store values from badgerLarge on in its value log.
 const (
 	writePart   = 10
 	valuePart   = 2 * writePart
@@ -58,6 +56,7 @@ type Backend struct {
 	logID int                    // number of the log that Badger writes to; see allocateLog
 
 	large map[string]large // the large values, by key; only for Commit
+	files *valueFiles
 
 	tableTraffic atomic.Int64  // approximate bytes of tables read and written since the last release
 	release      chan struct{} // requests a release
@@ -65,6 +64,7 @@ type Backend struct {
 	tasks        sync.WaitGroup
 
 	mergeMu sync.Mutex // held during a merge on demand, or while everything is removed
+	merging bool       // Badger's merge goroutines are running; guarded by mergeMu
 	writeMu sync.Mutex // held while something is written
 	disk    sync.Mutex // held while files are synced, or everything is removed
 	state   state      // contents of STATE; guarded by disk
@@ -88,10 +88,18 @@ func Open(dir string, log *zap.Logger) (*Backend, error) {
 
 // open is Open with another size of memtables, for tests.
 func open(dir string, log *zap.Logger, memTable int64) (*Backend, error) {
+	return openWithValuesOn(vfs.OS, dir, log, memTable)
+}
+
+// openWithValuesOn is open with another file system for large values, for tests.
+func openWithValuesOn(fsys vfs.FS, dir string, log *zap.Logger, memTable int64) (*Backend, error) {
 	if log == nil {
 		log = zap.NewNop()
 	}
-	b := &Backend{dir: dir, log: log, free: vfs.FreeBytes, logID: -1, release: make(chan struct{}, 1), closing: make(chan struct{})}
+	b := &Backend{
+		dir: dir, log: log, free: vfs.FreeBytes, logID: -1, files: newValueFiles(fsys, dir),
+		merging: true, release: make(chan struct{}, 1), closing: make(chan struct{}),
+	}
 	if err := b.open(memTable); err != nil {
 		return nil, fmt.Errorf("open etcd storage %s: %w", dir, err)
 	}
@@ -123,54 +131,12 @@ func (b *Backend) open(memTable int64) (err error) {
 		}
 		return errors.Join(err, b.guard.Close())
 	}
-	b.tasks.Go(b.releaseLoop)
 	if err := b.start(); err != nil {
 		return errors.Join(err, b.stop())
 	}
 	b.started = true
+	b.tasks.Go(b.runBackground)
 	return nil
-}
-
-// touch records that about n bytes of tables were read or written.
-func (b *Backend) touch(n int) {
-	if b.tableTraffic.Add(int64(n)) < releaseEvery {
-		return
-	}
-	b.tableTraffic.Store(0)
-	select {
-	case b.release <- struct{}{}:
-	default: // a release has already been requested
-	}
-}
-
-// releaseLoop releases the memory of tables, in a goroutine of its own: soon after much has been
-// read or written, and otherwise now and then. When that has stopped, it does so once more, because
-// Badger continues to merge tables for a while.
-func (b *Backend) releaseLoop() {
-	tick := time.NewTicker(releaseTick)
-	defer tick.Stop()
-	busy := false
-	for {
-		select {
-		case <-b.closing:
-			return
-		case <-tick.C:
-			was := busy
-			if busy = b.tableTraffic.Swap(0) > 0; !busy && !was {
-				continue
-			}
-		case <-b.release:
-			busy = true
-		}
-		if err := b.Release(); err != nil {
-			b.log.Warn("cannot release the memory of the etcd storage", zap.Error(err))
-		}
-		select {
-		case <-b.closing:
-			return
-		case <-time.After(releasePause):
-		}
-	}
 }
 
 func badgerOptions(dir string, log badger.Logger, memTable int64) badger.Options {
@@ -182,8 +148,8 @@ func badgerOptions(dir string, log badger.Logger, memTable int64) badger.Options
 		WithNumMemtables(3).
 		WithNumLevelZeroTables(4).
 		WithNumLevelZeroTablesStall(16).
-		WithBaseTableSize(4 << 20).
-		WithBaseLevelSize(32 << 20).
+		WithBaseTableSize(tableSize).
+		WithBaseLevelSize(2 * tableSize).
 		WithNumCompactors(2).
 		WithCompression(options.None).
 		WithBlockCacheSize(0).
@@ -200,7 +166,7 @@ func badgerOptions(dir string, log badger.Logger, memTable int64) badger.Options
 
 // start determines the state of the directory, and checks that it is complete.
 func (b *Backend) start() error {
-	v := view{b, b.db.NewTransaction(false)}
+	v := b.newView()
 	defer v.Close()
 	b.version = b.lastVersion()
 	// Nothing has been written since all records were removed, and Badger's versions start anew.
@@ -237,18 +203,21 @@ func (b *Backend) start() error {
 	}
 	switch {
 	case whole:
-		return b.removePartialBatch(v.txn, last, meta)
-	case b.version == b.state.base:
-		return nil // nothing has ever been written
+		if err := b.removePartialBatch(v.txn, last, meta); err != nil {
+			return err
+		}
+	case b.version != b.state.base: // otherwise nothing has ever been written
+		b.log.Info("etcd storage: deleting an incomplete import", zap.String("dir", b.dir))
+		return b.clear()
 	}
-	b.log.Info("etcd storage: deleting an incomplete import", zap.String("dir", b.dir))
-	return b.clear()
+	return b.files.keepOnly(b.seq, b.large)
 }
 
 // clear removes all records.
 func (b *Backend) clear() error {
 	b.mergeMu.Lock()
 	defer b.mergeMu.Unlock()
+	b.setMerging(true) // DropAll would start the goroutines in any case
 	b.disk.Lock()
 	defer b.disk.Unlock()
 	// Badger needs several steps to remove everything. If they are interrupted, the next Open
@@ -257,7 +226,7 @@ func (b *Backend) clear() error {
 	if err := b.state.write(b.dir); err != nil {
 		return fmt.Errorf("clear etcd storage: %w", err)
 	}
-	if err := b.db.DropAll(); err != nil {
+	if err := errors.Join(b.db.DropAll(), b.files.keepOnly(0, nil)); err != nil {
 		return fmt.Errorf("clear etcd storage: %w", err)
 	}
 	b.mu.Lock()
@@ -280,7 +249,7 @@ func (b *Backend) lastVersion() uint64 {
 }
 
 // removePartialBatch removes what is left of a batch that was interrupted: changes above the
-// revision of the state, and parts of large values.
+// revision of the state, and in format 1 parts of large values.
 func (b *Backend) removePartialBatch(txn *badger.Txn, last mark, meta mvcc.Meta) error {
 	item, err := txn.Get(last.key())
 	if err != nil {
@@ -331,7 +300,7 @@ func (b *Backend) Commit(batch *mvcc.Batch) error {
 	b.mu.Lock()
 	seq, synced := b.seq+1, b.synced
 	b.mu.Unlock()
-	if seq-synced > maxUnsynced {
+	if seq-synced > maxUnsynced || b.files.needsSync(synced) {
 		if _, err := b.Sync(); err != nil {
 			return err
 		}
@@ -339,8 +308,13 @@ func (b *Backend) Commit(batch *mvcc.Batch) error {
 	w := b.writes()
 	defer w.discard()
 	this, value, old := b.mark(seq, batch)
-	s := batchWriter{b: b, w: w, now: map[string]*large{}, next: large{main: this.main, seq: seq, part: uint64(b.db.Opts().MemTableSize / valuePart)}}
-	s.split(batch.Ops)
+	s := b.newBatchWriter(w)
+	if err := s.write(seq, batch.Ops); errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return &RoomError{Dir: b.dir, Free: b.free(b.dir), Needed: minRoom + int64(batch.Bytes)}
+	} else if err != nil {
+		b.fail(err)
+		return b.failed()
+	}
 	// Delete as many old marks as fit into this write. Each table with such a deletion overlaps the
 	// tables written after that mark, and makes Badger rewrite them.
 	old = old[:min(len(old), max(2, (w.limit-w.bytes)/(2*opSize)))]
@@ -351,7 +325,7 @@ func (b *Backend) Commit(batch *mvcc.Batch) error {
 	if err := w.commit(); err != nil {
 		return fmt.Errorf("commit batch %d up to %v to etcd storage: %w", seq, batch.Meta.Applied, err)
 	}
-	s.done()
+	s.done(seq)
 	b.touch(w.total)
 	version := b.lastVersion()
 	b.mu.Lock()
@@ -548,7 +522,9 @@ func (b *Backend) stop() error {
 	if err == nil && b.failed() == nil && b.started {
 		b.disk.Lock()
 		defer b.disk.Unlock()
-		err = b.recordSynced(b.seq, b.version)
+		if err = b.recordSynced(b.seq, b.version); err == nil {
+			err = b.files.removeObsolete(b.seq)
+		}
 	}
 	return errors.Join(err, b.guard.Close())
 }

@@ -607,14 +607,14 @@ func TestCollect(t *testing.T) {
 		t.Fatal(err)
 	}
 	sum := int64(0)
-	tables, err := list(dir, "*.sst")
+	tables, err := list(dir, "*.sst", "*"+valueSuffix)
 	for _, path := range tables {
 		if info, err := os.Stat(path); err == nil {
 			sum += info.Size()
 		}
 	}
 	if err != nil || sum > 10*1_400_000 {
-		t.Errorf("tables of %d bytes, %v", sum, err)
+		t.Errorf("files of %d bytes, %v", sum, err)
 	}
 	got, err := s.Range(&pb.RangeRequest{Key: []byte("large")})
 	if err != nil || !bytes.Equal(got.Kvs[0].Value, large(versions-1)) {

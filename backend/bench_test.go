@@ -39,6 +39,21 @@ func BenchmarkPut(b *testing.B) {
 	}
 }
 
+func BenchmarkPutLarge(b *testing.B) {
+	back, err := Open(b.TempDir(), nil)
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer back.Close()
+	batch := &mvcc.Batch{Ops: []mvcc.Op{{Key: []byte("user"), Value: make([]byte, 1_000_000)}}}
+	b.SetBytes(1_000_000)
+	for b.Loop() {
+		if err := back.Commit(batch); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
 // filledStore returns a store with 100,000 keys that were not written in their order.
 func filledStore(b *testing.B) *mvcc.Store {
 	b.Helper()
@@ -46,8 +61,9 @@ func filledStore(b *testing.B) *mvcc.Store {
 	if err != nil {
 		b.Fatal(err)
 	}
-	b.Cleanup(func() { back.Close() })
-	s, err := mvcc.Open(back, mvcc.Options{})
+	shared := &Shared{Backend: back}
+	b.Cleanup(func() { shared.Close() })
+	s, err := mvcc.Open(shared, mvcc.Options{})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -58,7 +74,7 @@ func filledStore(b *testing.B) *mvcc.Store {
 		}
 	}
 	batch := s.Take()
-	if err := back.Commit(batch); err != nil {
+	if err := shared.Commit(batch); err != nil {
 		b.Fatal(err)
 	}
 	s.Stored(batch)

@@ -2,34 +2,56 @@ package backend
 
 import (
 	"encoding/binary"
-	"sync/atomic"
+	"runtime/debug"
+	"sync"
+	"time"
 )
 
-// recentValues caches small values that have recently been read more than once. It saves the search
-// in Badger's tables for keys that are read often.
+// valueCache keeps values that have been read recently. Keys that are neighbours in a range were
+// usually written at different times, so each needs a search in Badger's tables. The cache is more
+// than ten times as fast.
 //
 // Cached values are never out of date, because the value of a revision never changes. They need no
 // removal either: readers look up the revision in the index first, and so ask only for those that
 // exist.
-type recentValues [recentSlots]recentSlot
-
-const (
-	recentSlots = 1 << 13
-	recentBytes = 1 << 10 // of one value; all together take at most 8 MiB
-)
-
-// recentSlot stores one value. Revisions with the same remainder share a slot.
-type recentSlot struct {
-	// missed identifies the last value that was not found here. A value is stored only after it was
-	// missed twice in succession, so that a single read of many keys does not replace the cached
-	// values.
-	missed atomic.Uint64
-	value  atomic.Pointer[recentValue]
+//
+// Values are appended to segments, and the oldest segment is dropped first. There is no pointer for
+// each value, so the cache adds no work to a garbage collection. The zero value is an empty cache.
+type valueCache struct {
+	mu       sync.RWMutex
+	places   map[changeID]place
+	segments []*segment
+	first    uint32      // number of segments[0]
+	expiry   *time.Timer // runs while there are segments
+	// missed has the last values that were read alone and not found.
+	missed [missedSlots]changeID
 }
 
-type recentValue struct {
-	key   string
-	value []byte
+const (
+	segmentBytes = 1 << 20
+	// The cache may use a sixteenth of Go's memory limit, but at most maxSegments.
+	cacheShare  = 16
+	maxSegments = 128
+	// entryBytes is about the memory that a cached value needs outside of its segment.
+	entryBytes     = 80
+	maxCachedValue = 64 << 10
+	// segmentLifetime is the time after which a segment is dropped, so that the memory of values
+	// that are no longer read becomes free.
+	segmentLifetime = 2 * time.Minute
+	missedSlots     = 1 << 13
+)
+
+// changeID is the revision of a change, and its number within the revision.
+type changeID struct{ main, sub uint64 }
+
+type place struct{ segment, offset, size uint32 }
+
+// segment has values that were cached at about the same time. Its bytes never change, so readers
+// can use them without the lock.
+type segment struct {
+	values  []byte
+	ids     []changeID
+	created time.Time
 }
 
 // The format of a key in package mvcc: a letter, the revision, a separator, and the number of the
@@ -39,27 +61,98 @@ const (
 	changeKeyLetter = 'k'
 )
 
-// slot returns the slot for a key and a number that identifies the key. It returns nil if the key
-// is not that of a value.
-func (r *recentValues) slot(key []byte) (slot *recentSlot, number uint64) {
+// parseChangeID returns false if the key is not that of a value.
+func parseChangeID(key []byte) (changeID, bool) {
 	if len(key) != changeKeyLen || key[0] != changeKeyLetter {
-		return nil, 0
+		return changeID{}, false
 	}
+	return changeID{binary.BigEndian.Uint64(key[1:]), binary.BigEndian.Uint64(key[10:])}, true
+}
+
+func (c *valueCache) get(id changeID) (value []byte, found bool) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	p, found := c.places[id]
+	if !found {
+		return nil, false
+	}
+	end := p.offset + p.size
+	return c.segments[p.segment-c.first].values[p.offset:end:end], true
+}
+
+// offer stores a value that was not in the cache. A value that was read alone is stored only the
+// second time. Many of these are read just once, by the write that replaces them.
+func (c *valueCache) offer(id changeID, value []byte, alone bool) {
+	if len(value) > maxCachedValue {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	// The factor can be any odd number.
-	number = binary.BigEndian.Uint64(key[1:]) + 2654435761*binary.BigEndian.Uint64(key[10:])
-	return &r[number%recentSlots], number
+	if slot := &c.missed[(id.main+2654435761*id.sub)%missedSlots]; alone && *slot != id {
+		*slot = id
+		return
+	}
+	if _, found := c.places[id]; found {
+		return // another reader was faster
+	}
+	s := c.segmentWithRoom(len(value))
+	number := c.first + uint32(len(c.segments)-1)
+	c.places[id] = place{number, uint32(len(s.values)), uint32(len(value))}
+	s.values, s.ids = append(s.values, value...), append(s.ids, id)
 }
 
-func (s *recentSlot) get(key []byte) (value []byte, found bool) {
-	if v := s.value.Load(); v != nil && v.key == string(key) {
-		return v.value, true
+// segmentWithRoom returns the last segment. It adds one if size more bytes do not fit.
+func (c *valueCache) segmentWithRoom(size int) *segment {
+	if n := len(c.segments); n > 0 {
+		if s := c.segments[n-1]; len(s.values)+size+entryBytes*len(s.ids) <= segmentBytes {
+			return s
+		}
 	}
-	return nil, false
+	limit := min(maxSegments, max(1, debug.SetMemoryLimit(-1)/cacheShare/segmentBytes))
+	for int64(len(c.segments)) >= limit {
+		c.dropOldest()
+	}
+	if c.places == nil {
+		c.places = map[changeID]place{}
+	}
+	if c.expiry == nil {
+		c.expiry = time.AfterFunc(segmentLifetime, c.expire)
+	}
+	s := &segment{values: make([]byte, 0, segmentBytes), created: time.Now()}
+	c.segments = append(c.segments, s)
+	return s
 }
 
-// offer stores a value that was not in the cache, if it has been missed before.
-func (s *recentSlot) offer(number uint64, key, value []byte) {
-	if len(value) <= recentBytes && s.missed.Swap(number) == number {
-		s.value.Store(&recentValue{string(key), append([]byte(nil), value...)})
+func (c *valueCache) dropOldest() {
+	for _, id := range c.segments[0].ids {
+		delete(c.places, id)
 	}
+	c.segments[0] = nil
+	c.segments, c.first = c.segments[1:], c.first+1
+}
+
+// expire drops the oldest segment if its time has come. It drops one at a time, so that readers do
+// not wait long.
+func (c *valueCache) expire() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.segments) > 0 && time.Since(c.segments[0].created) >= segmentLifetime {
+		c.dropOldest()
+	}
+	if len(c.segments) == 0 {
+		c.places, c.expiry = nil, nil
+		return
+	}
+	c.expiry.Reset(segmentLifetime - time.Since(c.segments[0].created))
+}
+
+// close frees the memory. The cache must not be used afterwards.
+func (c *valueCache) close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.expiry != nil {
+		c.expiry.Stop()
+	}
+	c.places, c.segments = nil, nil
 }

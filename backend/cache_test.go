@@ -1,57 +1,123 @@
 package backend
 
 import (
+	"bytes"
 	"encoding/binary"
+	"runtime/debug"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/mvcc"
 )
 
-func cacheKey(revision, sub uint64) []byte {
-	b := binary.BigEndian.AppendUint64([]byte{changeKeyLetter}, revision)
-	return binary.BigEndian.AppendUint64(append(b, '_'), sub)
+// valueOf returns a value that differs for each id.
+func valueOf(id changeID, size int) []byte {
+	return binary.BigEndian.AppendUint64(make([]byte, size), id.main<<8|id.sub)
 }
 
-// TestRecentValues checks that a value is stored when it is read again, and that values that share
-// a slot are not confused. Large values and keys without a value must not be stored.
-func TestRecentValues(t *testing.T) {
-	var r recentValues
-	read := func(key []byte, value string) (found bool) {
-		t.Helper()
-		slot, number := r.slot(key)
-		if slot == nil {
-			return false
-		}
-		held, found := slot.get(key)
-		if found && string(held) != value {
-			t.Fatalf("%x: cached %q, want %q", key, held, value)
-		}
-		if !found {
-			slot.offer(number, key, []byte(value))
-		}
-		return found
+func isCached(t *testing.T, c *valueCache, id changeID, size int) bool {
+	t.Helper()
+	value, found := c.get(id)
+	if found && !bytes.Equal(value, valueOf(id, size)) {
+		t.Fatalf("%v has the wrong value", id)
 	}
-	const other = 7 + recentSlots
-	for i, c := range []struct {
-		key   []byte
-		value string
-		found bool
+	return found
+}
+
+func TestCacheAdmission(t *testing.T) {
+	var c valueCache
+	defer c.close()
+	for i, step := range []struct {
+		id          changeID
+		size        int
+		alone, want bool
 	}{
-		{cacheKey(7, 0), "a", false},
-		{cacheKey(7, 0), "a", false},
-		{cacheKey(7, 0), "a", true},
-		{cacheKey(other, 0), "b", false},
-		{cacheKey(7, 0), "a", true}, // a single read of another key does not replace it
-		{cacheKey(other, 0), "b", false},
-		{cacheKey(other, 0), "b", true},
-		{cacheKey(7, 0), "a", false},
-		{cacheKey(7, 1), "c", false},
-		{cacheKey(9, 0), string(make([]byte, recentBytes+1)), false},
-		{cacheKey(9, 0), string(make([]byte, recentBytes+1)), false},
-		{cacheKey(9, 0), string(make([]byte, recentBytes+1)), false},
-		{[]byte("z"), "meta", false},
-		{append(cacheKey(7, 0), 't'), "", false},
+		{changeID{7, 0}, 10, true, false},
+		{changeID{7, 0}, 10, true, true},
+		{changeID{7 + missedSlots, 0}, 10, true, false},
+		{changeID{7, 1}, 20, false, true},
+		{changeID{8, 0}, maxCachedValue, false, false},
 	} {
-		if found := read(c.key, c.value); found != c.found {
-			t.Fatalf("step %d, %x: found %v, want %v", i, c.key, found, c.found)
+		c.offer(step.id, valueOf(step.id, step.size), step.alone)
+		if got := isCached(t, &c, step.id, step.size); got != step.want {
+			t.Errorf("step %d: cached is %v", i, got)
+		}
+	}
+}
+
+// TestCacheLimit fills the cache of a process with little memory, with small and large values.
+func TestCacheLimit(t *testing.T) {
+	const segments = 32
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(segments * segmentBytes * cacheShare))
+	for _, size := range []int{0, 5000} {
+		var c valueCache
+		fit := uint64(segments * segmentBytes / (size + 8 + entryBytes))
+		for main := range fit * 3 / 2 {
+			c.offer(changeID{main, 0}, valueOf(changeID{main, 0}, size), false)
+		}
+		for main := range fit * 3 / 2 {
+			cached := isCached(t, &c, changeID{main, 0}, size)
+			if cached && main < fit*4/10 || !cached && main > fit*6/10 {
+				t.Fatalf("%d values fit, and for value %d cached is %v", fit, main, cached)
+			}
+		}
+		c.close()
+	}
+}
+
+func TestCacheExpiry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = maxCachedValue - 8
+		var c valueCache
+		defer c.close()
+		pass := func(d time.Duration) {
+			<-time.After(d)
+			synctest.Wait()
+		}
+		for round := range uint64(2) { // the second one begins with an expired cache
+			old, young := changeID{round, 0}, changeID{round, 40}
+			for sub := range young.sub {
+				c.offer(changeID{round, sub}, valueOf(changeID{round, sub}, size), false)
+				if sub == 20 {
+					pass(segmentLifetime / 2)
+				}
+			}
+			c.offer(young, valueOf(young, size), false)
+			pass(segmentLifetime / 2)
+			if isCached(t, &c, old, size) || !isCached(t, &c, young, size) {
+				t.Error("only the older value should have expired")
+			}
+			pass(segmentLifetime / 2)
+			if isCached(t, &c, young, size) {
+				t.Error("the younger value has not expired")
+			}
+		}
+	})
+}
+
+// TestRangesFillTheCache reads the same keys from Badger and from the cache.
+func TestRangesFillTheCache(t *testing.T) {
+	b, _ := mustOpen(t, memoryDir(t), smallMemTable)
+	shared := &Shared{Backend: b}
+	defer shared.Close()
+	s, err := mvcc.Open(shared, mvcc.Options{})
+	if err == nil {
+		err = advance(s, 300, shared.Commit)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	var answers [3]string
+	for i := range answers {
+		got, err := s.Range(&pb.RangeRequest{Key: []byte("key0"), RangeEnd: []byte("key3"), Limit: 5})
+		if err != nil || len(got.Kvs) != 5 {
+			t.Fatal(got, err)
+		}
+		if answers[i] = got.String(); answers[i] != answers[0] || len(shared.cache.places) < 4 {
+			t.Errorf("answer %d differs, or only %d values are cached", i, len(shared.cache.places))
 		}
 	}
 }

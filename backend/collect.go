@@ -23,7 +23,13 @@ const (
 func (b *Backend) Collect() error {
 	b.mergeMu.Lock()
 	defer b.mergeMu.Unlock()
-	if err := b.collect(); err != nil {
+	b.setMerging(true)
+	err := b.collect()
+	if err == nil && b.files.hasObsolete() {
+		_, err = b.Sync()
+		b.removeObsoleteFiles()
+	}
+	if err != nil {
 		return fmt.Errorf("collect garbage of etcd storage: %w", err)
 	}
 	return nil

@@ -2,8 +2,8 @@
 //
 // # What survives a crash
 //
-// Commit does not wait for the disk. The ZAB log already has every record, so what is lost here is
-// applied again.
+// Commit waits for the disk only for large values. The ZAB log already has every record, so what is
+// lost here is applied again.
 //
 // If the process is killed, nothing is lost. If the machine loses power, the disk has everything
 // that [Backend.Sync] has waited for. Of later writes, any page may be missing, even in the middle
@@ -33,8 +33,7 @@
 //     reads most of them anyway.
 //
 //   - Badger stores large values in separate files (*.vlog), and does not sync these before the
-//     tables that refer to them. So there are no such values: values above a twentieth of a
-//     memtable are split into parts.
+//     tables that refer to them. So Badger gets no such values; see below.
 //
 //   - Badger removes all records in several steps. STATE says that this is in progress, and after
 //     an interruption it is repeated.
@@ -61,19 +60,27 @@
 //	k main(8) '~' number(8)
 //	    The mark of a batch that reached a revision: the number of the last batch known to be
 //	    synced (8), the main(8) of the mark before, mvcc's record z.
-//	k main(8) '^' number(8) no(4) part(4)
-//	    Part of a large value, which was the no-th of a batch.
 //	k ff…ff(8) '^' key
 //	    The value of key is large. This record has the same value as key itself, whose user meta
-//	    in Badger is 1: main(8), number(8) and no(4) of the parts, the size of the value (8), and
-//	    that of each part but the last (8).
+//	    in Badger is 1: number(8) no(4) size(8) CRC-32C(4).
 //
 // mvcc's record z has no key of its own. Everything new is together at the end of the keys. So
 // Badger's new tables do not overlap the old ones, and need not be merged with them.
 //
 // If a batch is too large for one write of Badger, it is split. The last write has everything
-// except new changes and parts of large values. Until it exists, the other writes have no effect,
-// and the next Open removes them.
+// except new changes. Until it exists, the other writes have no effect, and the next Open removes
+// them.
+//
+// # Large values
+//
+// A value above a twentieth of a memtable has a file of its own. The no-th large value of a batch
+// is in <number>-<no>.value. Commit syncs that file before Badger gets the record. The file is
+// removed when the deletion of the record is synced and all older views are closed. Open verifies
+// these files, and removes those without a record.
+//
+// Directories of format 1 have large values in parts, with the keys k main(8) '^' number(8) no(4)
+// part(4). The record of such a value is main(8) number(8) no(4), the size of the value (8), and
+// that of each part but the last (8). These values stay where they are until they are deleted.
 //
 // # Memory
 //
@@ -81,5 +88,5 @@
 // MiB. Here, memtables have 8 MiB. Tables are not compressed, and are read through the system's
 // page cache. Conflicts are not tracked, because there is only one writer. Tables are mapped into
 // memory, and the pages in use count as memory of the process. A goroutine releases them when many
-// have been used ([Backend.Release]).
+// have been used ([Backend.Release]). [Shared] caches up to 128 MiB of values that were read.
 package backend

@@ -3,7 +3,6 @@ package backend
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 
 	"github.com/dgraph-io/badger/v4"
@@ -11,125 +10,91 @@ import (
 	"zebu/mvcc"
 )
 
-// Badger would store a large value in a separate file, and does not sync that file before the table
-// that refers to it. After a power failure, the table could exist without the value. So large
-// values are split into parts.
-
-// large describes where the parts of a value are.
+// large describes where a large value is. Badger stores this description instead of the value.
 type large struct {
-	main int64  // revision in the mark of its batch
 	seq  uint64 // number of its batch
 	no   uint32 // index among the large values of the batch
 	size uint64
+	sum  uint32 // CRC-32C of a value in a file
+
+	// Only for a value in parts:
+	main int64  // revision in the mark of its batch
 	part uint64 // size of each part but the last
 }
 
+func (l large) inFile() bool { return l.part == 0 }
+
 const (
-	largeMeta     = 1 // Badger's user meta of a record whose value is an encoded large
-	largeLen      = 8 + 8 + 4 + 8 + 8
-	partSeparator = '^' // where a change has '_'
-	partLen       = 1 + 8 + 1 + 8 + 4 + 4
-	indexLen      = 1 + 8 + 1 // followed by the key
+	largeMeta      = 1 // Badger's user meta of a record whose value is an encoded large
+	fileRecordLen  = 8 + 4 + 8 + 4
+	largeSeparator = '^'       // where a change has '_'
+	indexLen       = 1 + 8 + 1 // followed by the key
 	// largestSize limits the size of a value, so that a damaged record is detected.
 	largestSize = 1 << 31
 )
 
+// encode encodes the description of a value in a file.
 func (l large) encode() []byte {
-	b := binary.BigEndian.AppendUint64(nil, uint64(l.main))
-	b = binary.BigEndian.AppendUint64(b, l.seq)
+	b := binary.BigEndian.AppendUint64(nil, l.seq)
 	b = binary.BigEndian.AppendUint32(b, l.no)
 	b = binary.BigEndian.AppendUint64(b, l.size)
-	return binary.BigEndian.AppendUint64(b, l.part)
+	return binary.BigEndian.AppendUint32(b, l.sum)
 }
 
-func decodeLarge(b []byte) (large, error) {
-	if len(b) != largeLen {
-		return large{}, fmt.Errorf("%w: the record of a large value has %d bytes", mvcc.ErrDamaged,
-			len(b))
+func decodeLarge(b []byte) (l large, err error) {
+	u32, u64 := binary.BigEndian.Uint32, binary.BigEndian.Uint64
+	valid := false
+	switch len(b) {
+	case fileRecordLen:
+		l, valid = large{seq: u64(b), no: u32(b[8:]), size: u64(b[12:]), sum: u32(b[20:])}, true
+	case partsRecordLen:
+		l = decodePartsRecord(b)
+		valid = l.part > 0
 	}
-	u := binary.BigEndian.Uint64
-	l := large{int64(u(b)), u(b[8:]), binary.BigEndian.Uint32(b[16:]), u(b[20:]), u(b[28:])}
-	if l.size > largestSize || l.part == 0 {
-		return large{}, fmt.Errorf("%w: a large value has %d bytes in parts of %d", mvcc.ErrDamaged,
-			l.size, l.part)
+	if !valid || l.size > largestSize {
+		return large{}, fmt.Errorf("%w: the record of a large value is %x", mvcc.ErrDamaged,
+			b[:min(len(b), 2*partsRecordLen)])
 	}
 	return l, nil
-}
-
-// parts returns the number of parts.
-func (l large) parts() int { return int((l.size + l.part - 1) / l.part) }
-
-// key returns the key of a part. Like the batch's mark, it sorts among the new keys.
-func (l large) key(part int) []byte {
-	b := binary.BigEndian.AppendUint64([]byte{'k'}, uint64(l.main))
-	b = binary.BigEndian.AppendUint64(append(b, partSeparator), l.seq)
-	b = binary.BigEndian.AppendUint32(b, l.no)
-	return binary.BigEndian.AppendUint32(b, uint32(part))
-}
-
-// partSeq returns the number of the batch that the key of a part belongs to.
-func partSeq(key []byte) (seq uint64, ok bool) {
-	if len(key) != partLen || key[0] != 'k' || key[9] != partSeparator {
-		return 0, false
-	}
-	return binary.BigEndian.Uint64(key[10:]), true
 }
 
 // indexKey returns the key of the record that says that the value of key is large. It sorts after
 // all marks.
 func indexKey(key []byte) []byte {
 	b := binary.BigEndian.AppendUint64([]byte{'k'}, 1<<64-1)
-	return append(append(b, partSeparator), key...)
+	return append(append(b, largeSeparator), key...)
 }
 
 // isInternalKey reports whether a key belongs to this package and not to mvcc.
 func isInternalKey(key []byte) bool {
-	return len(key) >= indexLen && key[0] == 'k' && (key[9] == partSeparator || key[9] == markSeparator)
+	return len(key) >= indexLen && key[0] == 'k' &&
+		(key[9] == largeSeparator || key[9] == markSeparator)
 }
 
-// read returns the whole value.
-func (l large) read(txn *badger.Txn) ([]byte, error) {
-	value := make([]byte, 0, l.size)
-	for i := range l.parts() {
-		item, err := txn.Get(l.key(i))
-		if errors.Is(err, badger.ErrKeyNotFound) {
-			return nil, fmt.Errorf("%w: part %d of a large value of batch %d is missing", mvcc.ErrDamaged, i, l.seq)
-		}
-		if err != nil {
-			return nil, err
-		}
-		if err := item.Value(func(b []byte) error { value = append(value, b...); return nil }); err != nil {
-			return nil, err
-		}
-	}
-	if uint64(len(value)) != l.size {
-		return nil, fmt.Errorf("%w: a large value of batch %d has %d bytes instead of %d",
-			mvcc.ErrDamaged, l.seq, len(value), l.size)
-	}
-	return value, nil
-}
-
-// use calls f with the value of a record, which may be large.
-func use(txn *badger.Txn, item *badger.Item, f func([]byte) error) error {
+// useValue calls f with the value of a record, which may be large.
+func (v *view) useValue(item *badger.Item, f func([]byte) error) error {
 	if item.UserMeta() != largeMeta {
 		return item.Value(f)
 	}
-	var l large
-	err := item.Value(func(b []byte) (err error) {
-		l, err = decodeLarge(b)
-		return err
+	return item.Value(func(record []byte) error {
+		l, err := decodeLarge(record)
+		if err != nil {
+			return err
+		}
+		var value []byte
+		if l.inFile() {
+			value, err = v.backend.files.read(l)
+		} else {
+			value, err = l.readParts(v.txn)
+		}
+		if err != nil {
+			return err
+		}
+		return f(value)
 	})
-	if err != nil {
-		return err
-	}
-	value, err := l.read(txn)
-	if err != nil {
-		return err
-	}
-	return f(value)
 }
 
-// loadLarge reads which values are large.
+// loadLarge reads which values are large, and verifies their files.
 func (b *Backend) loadLarge(txn *badger.Txn) error {
 	it := txn.NewIterator(badger.IteratorOptions{PrefetchValues: false})
 	defer it.Close()
@@ -138,6 +103,9 @@ func (b *Backend) loadLarge(txn *badger.Txn) error {
 	for it.Seek(prefix); it.ValidForPrefix(prefix); it.Next() {
 		err := it.Item().Value(func(value []byte) error {
 			l, err := decodeLarge(value)
+			if err == nil && l.inFile() {
+				_, err = b.files.read(l)
+			}
 			b.large[string(it.Item().Key()[len(prefix):])] = l
 			return err
 		})
@@ -148,23 +116,36 @@ func (b *Backend) loadLarge(txn *badger.Txn) error {
 	return nil
 }
 
-// batchWriter splits a batch into writes, and its large values into parts.
+// batchWriter splits a batch into files for its large values and writes of Badger.
 type batchWriter struct {
-	b       *Backend
-	w       *txnWriter
-	next    large             // describes the next large value
-	written []large           // with written parts, in the order of their operations
-	now     map[string]*large // changes to Backend.large; nil means removed
+	b        *Backend
+	w        *txnWriter
+	maxSmall int               // larger values get files
+	now      map[string]*large // changes to Backend.large; nil means removed
+	obsolete []large           // files of the values that the batch deletes or replaces
 }
 
-// split first writes what may exist before the rest of the batch: parts of large values, and new
-// changes. That may take several writes. Then it writes the rest.
-func (s *batchWriter) split(ops []mvcc.Op) {
+func (b *Backend) newBatchWriter(w *txnWriter) *batchWriter {
+	maxSmall := int(b.db.Opts().MemTableSize / valuePart)
+	return &batchWriter{b: b, w: w, maxSmall: maxSmall, now: map[string]*large{}}
+}
+
+// write first writes what may exist before the rest of the batch: the files, and new changes. That
+// may take several writes of Badger. Then it adds the rest to the last write. If it returns an
+// error, Badger has got nothing.
+func (s *batchWriter) write(seq uint64, ops []mvcc.Op) error {
+	var values [][]byte
 	for _, op := range ops {
-		switch {
-		case s.isLarge(op):
-			s.parts(op.Value)
-		case s.isEarly(op):
+		if s.isLarge(op) {
+			values = append(values, op.Value)
+		}
+	}
+	files, err := s.b.files.write(seq, values)
+	if err != nil {
+		return err
+	}
+	for _, op := range ops {
+		if s.isEarly(op) {
 			s.w.add(op, 0, true)
 		}
 	}
@@ -177,18 +158,15 @@ func (s *batchWriter) split(ops []mvcc.Op) {
 			s.w.add(op, 0, false)
 			continue
 		}
-		l := s.written[0]
-		s.written = s.written[1:]
-		record := l.encode()
+		record := files[0].encode()
 		s.w.add(mvcc.Op{Key: op.Key, Value: record}, largeMeta, false)
 		s.w.add(mvcc.Op{Key: indexKey(op.Key), Value: record}, 0, false)
-		s.now[string(op.Key)] = &l
+		s.now[string(op.Key)], files = &files[0], files[1:]
 	}
+	return nil
 }
 
-func (s *batchWriter) isLarge(op mvcc.Op) bool {
-	return !op.Delete && uint64(len(op.Value)) > s.next.part
-}
+func (s *batchWriter) isLarge(op mvcc.Op) bool { return !op.Delete && len(op.Value) > s.maxSmall }
 
 // isEarly reports whether an operation is a new change. Such a change has no effect before the
 // revision of the state has reached it.
@@ -200,36 +178,28 @@ func (s *batchWriter) isEarly(op mvcc.Op) bool {
 	return !was
 }
 
-// parts writes the parts of a large value.
-func (s *batchWriter) parts(value []byte) {
-	l := s.next
-	l.size = uint64(len(value))
-	for i := range l.parts() {
-		from := uint64(i) * l.part
-		s.w.add(mvcc.Op{Key: l.key(i), Value: value[from:min(from+l.part, l.size)]}, 0, true)
-	}
-	s.written = append(s.written, l)
-	s.next.no++
-}
-
-// release deletes the parts of the large value that a key has, if any.
+// release deletes the large value that a key has, if any.
 func (s *batchWriter) release(key []byte) {
 	old, changed := s.now[string(key)]
 	if l, ok := s.b.large[string(key)]; ok && !changed {
 		old = &l
 	}
-	if old == nil {
+	switch {
+	case old == nil:
 		return
-	}
-	for i := range old.parts() {
-		s.w.add(mvcc.Op{Key: old.key(i), Delete: true}, 0, false)
+	case old.inFile():
+		s.obsolete = append(s.obsolete, *old)
+	default:
+		for i := range old.parts() {
+			s.w.add(mvcc.Op{Key: old.partKey(i), Delete: true}, 0, false)
+		}
 	}
 	s.w.add(mvcc.Op{Key: indexKey(key), Delete: true}, 0, false)
 	s.now[string(key)] = nil
 }
 
-// done updates Backend.large after the commit.
-func (s *batchWriter) done() {
+// done updates the Backend after Badger has committed the batch.
+func (s *batchWriter) done(seq uint64) {
 	for key, l := range s.now {
 		if l == nil {
 			delete(s.b.large, key)
@@ -237,4 +207,5 @@ func (s *batchWriter) done() {
 			s.b.large[key] = *l
 		}
 	}
+	s.b.files.recordBatch(seq, s.obsolete)
 }

@@ -1,147 +1,298 @@
 package backend
 
 import (
+	"archive/zip"
 	"bytes"
-	"maps"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/dgraph-io/badger/v4"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 )
 
-// countLargeRecords returns the number of records for large values.
-func countLargeRecords(t *testing.T, b *Backend) (parts, index int) {
+// largeSize is the size of a value that is large for smallMemTable.
+const largeSize = 200_000
+
+func largeValue(i int) []byte { return bytes.Repeat([]byte{byte(i)}, largeSize) }
+
+func putLarge(t *testing.T, b *Backend, s *mvcc.Store, key string, i int) {
 	t.Helper()
+	do(t, s, &pb.PutRequest{Key: []byte(key), Value: largeValue(i)})
+	commitAll(t, b, s)
+}
+
+func requireLarge(t *testing.T, s *mvcc.Store, key string, i int) {
+	t.Helper()
+	got, err := s.Range(&pb.RangeRequest{Key: []byte(key)})
+	if err != nil || len(got.Kvs) != 1 || !bytes.Equal(got.Kvs[0].Value, largeValue(i)) {
+		t.Fatalf("%s does not have value %d: %v", key, i, err)
+	}
+}
+
+func compactAll(t *testing.T, b *Backend, s *mvcc.Store) {
+	t.Helper()
+	do(t, s, &pb.CompactionRequest{Revision: s.Revision()})
+	for s.CompactStep(100) {
+	}
+	commitAll(t, b, s)
+}
+
+func listValueFiles(t *testing.T, dir string) []string {
+	t.Helper()
+	paths, err := list(dir, "*"+valueSuffix)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return paths
+}
+
+// requireValueFiles removes the obsolete files, and counts the others.
+func requireValueFiles(t *testing.T, b *Backend, want int) {
+	t.Helper()
+	b.removeObsoleteFiles()
+	if got := listValueFiles(t, b.dir); len(got) != want {
+		t.Fatalf("files %v, want %d", got, want)
+	}
+}
+
+func mustSync(t *testing.T, b *Backend) {
+	t.Helper()
+	if _, err := b.Sync(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func mustClose(t *testing.T, b *Backend) {
+	t.Helper()
+	if err := b.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestLargeValues checks that the file of a deleted value stays until the deletion is on disk and
+// no view can read the value.
+func TestLargeValues(t *testing.T) {
+	b, s := mustOpen(t, memoryDir(t), smallMemTable)
+	putLarge(t, b, s, "k", 1)
+	do(t, s, &pb.PutRequest{Key: []byte("k"), Value: largeValue(2)}) // deleted in its own batch
+	do(t, s, &pb.PutRequest{Key: []byte("k"), Value: largeValue(3)})
+	compactAll(t, b, s)
+	requireValueFiles(t, b, 3)
+	mustSync(t, b)
+	requireValueFiles(t, b, 1)
+
+	read, err := s.StartRange(&pb.RangeRequest{Key: []byte("k")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	putLarge(t, b, s, "k", 4)
+	compactAll(t, b, s)
+	mustSync(t, b)
+	requireValueFiles(t, b, 2)
+	if got, err := read.Finish(); err != nil || !bytes.Equal(got.Kvs[0].Value, largeValue(3)) {
+		t.Fatal("the old view has lost its value:", err)
+	}
+	requireValueFiles(t, b, 1)
+
+	putLarge(t, b, s, "k", 5)
+	compactAll(t, b, s)
+	killed := copyOpenDir(t, b.dir)
+	mustClose(t, b)
+	for _, dir := range []string{b.dir, killed} {
+		b, s := mustOpen(t, dir, smallMemTable)
+		requireLarge(t, s, "k", 5)
+		requireValueFiles(t, b, 1)
+		mustClose(t, b)
+	}
+}
+
+// TestLargeRecordIsOverwritten changes a record that keeps its key, like that of a user.
+func TestLargeRecordIsOverwritten(t *testing.T) {
+	b, _ := mustOpen(t, memoryDir(t), smallMemTable)
+	defer mustClose(t, b)
+	key := []byte("user")
+	for i, size := range []int{largeSize, 10, largeSize, largeSize - 1, 0} {
+		value := largeValue(i)[:size]
+		batch := &mvcc.Batch{Ops: []mvcc.Op{{Key: key, Value: value, Delete: size == 0}}}
+		if err := b.Commit(batch); err != nil {
+			t.Fatal(err)
+		}
+		view := b.View()
+		found, err := view.Get(key, func(got []byte) error {
+			if !bytes.Equal(got, value) {
+				t.Errorf("value %d has %d bytes of %d", i, len(got), size)
+			}
+			return nil
+		})
+		view.Close()
+		if err != nil || found != (size > 0) {
+			t.Fatal(found, err)
+		}
+		mustSync(t, b)
+		requireValueFiles(t, b, size/(largeSize-1))
+	}
+}
+
+// TestObsoleteFilesCauseSync checks that deleted values do not fill the disk between snapshots.
+func TestObsoleteFilesCauseSync(t *testing.T) {
+	const limit = maxObsoleteBytes / largeSize
+	b, s := mustOpen(t, memoryDir(t), smallMemTable)
+	defer mustClose(t, b)
+	for i := range limit + 20 {
+		putLarge(t, b, s, "k", i)
+		compactAll(t, b, s)
+	}
+	b.removeObsoleteFiles()
+	if n := len(listValueFiles(t, b.dir)); n > 30 {
+		t.Errorf("%d files for one value", n)
+	}
+}
+
+// TestValueFileAndPowerLoss lets the power fail at each step of writing a file. Badger's own files
+// lose nothing, which is the worst case. The value must be whole, or its batch must be missing.
+func TestValueFileAndPowerLoss(t *testing.T) {
+	for step, committed := 0, false; !committed; step++ {
+		for _, loss := range []func(int) int{func(int) int { return 0 }, func(n int) int { return n - 1 }} {
+			dir, disk := memoryDir(t), vfs.NewCrashing(loss)
+			if err := disk.MkdirAll(dir); err != nil {
+				t.Fatal(err)
+			}
+			b, err := openWithValuesOn(disk, dir, nil, smallMemTable)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, s := mustStore(t, b)
+			putLarge(t, b, s, "k", 1)
+			disk.CrashAfter(step)
+			committed = b.Commit(put(t, s, "k", largeValue(2))) == nil
+			mustClose(t, b)
+			disk.Crash()
+			if b, err = openWithValuesOn(disk, dir, nil, smallMemTable); err != nil {
+				t.Fatalf("step %d: %v", step, err)
+			}
+			want := 1
+			if committed {
+				want = 2
+			}
+			_, s = mustStore(t, b)
+			requireLarge(t, s, "k", want)
+			if files := disk.Files(dir); len(files) != want {
+				t.Errorf("step %d: files %v, want %d", step, files, want)
+			}
+			mustClose(t, b)
+		}
+	}
+}
+
+// TestValueFileErrors checks that a batch can be committed again after the disk was full, but not
+// after a failed sync.
+func TestValueFileErrors(t *testing.T) {
+	var failing vfs.Op
+	var cause error
+	disk := vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
+		if op == failing {
+			return &vfs.Fault{Err: cause}
+		}
+		return nil
+	})
+	b, err := openWithValuesOn(disk, memoryDir(t), nil, smallMemTable)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer mustClose(t, b)
+	_, s := mustStore(t, b)
+	batch := put(t, s, "k", largeValue(1))
+	failing, cause = vfs.OpWrite, syscall.ENOSPC
+	requireNoRoom(t, b.Commit(batch))
+	requireValueFiles(t, b, 0)
+	failing = ""
+	if err := b.Commit(batch); err != nil {
+		t.Fatal(err)
+	}
+	s.Stored(batch)
+	requireLarge(t, s, "k", 1)
+
+	batch = put(t, s, "k", largeValue(2))
+	cause = syscall.EIO
+	for _, failing = range []vfs.Op{vfs.OpSync, ""} {
+		if err := b.Commit(batch); !errors.Is(err, syscall.EIO) {
+			t.Errorf("%v, want the error of the sync", err)
+		}
+	}
+}
+
+func TestDamagedValueFile(t *testing.T) {
+	for name, damage := range map[string]func(path string) error{
+		"missing": os.Remove,
+		"short":   func(path string) error { return os.Truncate(path, largeSize/2) },
+		"changed": func(path string) error { return os.WriteFile(path, make([]byte, 2*largeSize), 0) },
+	} {
+		b, s := mustOpen(t, memoryDir(t), smallMemTable)
+		putLarge(t, b, s, "k", 1)
+		path := listValueFiles(t, b.dir)[0]
+		if err := damage(path); err != nil {
+			t.Fatal(err)
+		}
+		_, readErr := s.Range(&pb.RangeRequest{Key: []byte("k")})
+		mustClose(t, b)
+		_, openErr := open(b.dir, nil, smallMemTable)
+		for _, err := range []error{readErr, openErr} {
+			if !errors.Is(err, mvcc.ErrDamaged) || !strings.Contains(err.Error(), filepath.Base(path)) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	}
+}
+
+func countParts(b *Backend) (parts int) {
 	txn := b.db.NewTransaction(false)
 	defer txn.Discard()
 	it := txn.NewIterator(badger.IteratorOptions{})
 	defer it.Close()
 	for it.Rewind(); it.Valid(); it.Next() {
-		if bytes.HasPrefix(it.Item().Key(), indexKey(nil)) {
-			index++
-		} else if _, ok := partSeq(it.Item().Key()); ok {
+		if _, ok := partSeq(it.Item().Key()); ok {
 			parts++
 		}
 	}
-	return parts, index
+	return parts
 }
 
-// TestLargeValues writes, reads, overwrites and deletes values that are split into parts. Some of
-// them are not changes of keys, and one is deleted in the same batch.
-func TestLargeValues(t *testing.T) {
+// TestValuesInParts opens a directory that commit 2cd06a6 has written with smallMemTable. Key i has
+// largeValue(i), for i from 1 to 3, in four parts each. Further parts belong to a batch that was
+// interrupted.
+func TestValuesInParts(t *testing.T) {
+	archive, err := zip.OpenReader("testdata/parts.zip")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer archive.Close()
 	dir := memoryDir(t)
-	b, s := mustOpen(t, dir, smallMemTable)
-	z := proto.Zxid(0)
-	do := func(m mvcc.Message, commit bool) {
-		t.Helper()
-		z++
-		if err := apply(s, z, m); err != nil {
-			t.Fatal(err)
-		}
-		if !commit {
-			return
-		}
-		for s.CompactStep(100) {
-		}
-		batch := s.Take()
-		if err := b.Commit(batch); err != nil {
-			t.Fatal(err)
-		}
-		s.Stored(batch)
-	}
-	value := func(i, n int) []byte { return bytes.Repeat([]byte{byte(i)}, n) }
-	size := int(b.db.Opts().MemTableSize / valuePart)
-	put := func(i, n int) mvcc.Message { return &pb.PutRequest{Key: []byte("large"), Value: value(i, n)} }
-	check := func(i, n, parts int) {
-		t.Helper()
-		got, err := s.Range(&pb.RangeRequest{Key: []byte("large")})
-		if err != nil || !bytes.Equal(got.Kvs[0].Value, value(i, n)) {
-			t.Fatal(err)
-		}
-		if p, index := countLargeRecords(t, b); p != parts || index != min(parts, 1) {
-			t.Fatalf("%d parts, %d in the index", p, index)
-		}
-	}
-	do(put(1, 10*size), true)
-	check(1, 10*size, 11) // the record contains the key too
-	do(put(2, 5*size), false)
-	do(put(3, size/2), false)
-	do(&pb.CompactionRequest{Revision: 4}, true)
-	check(3, size/2, 0)
-	do(put(4, 3*size), false)
-	do(put(5, 2*size), false)
-	do(&pb.CompactionRequest{Revision: 6}, true)
-	check(5, 2*size, 3)
-	if err := b.Close(); err != nil {
+	if err := os.CopyFS(dir, archive); err != nil {
 		t.Fatal(err)
 	}
-	b, s = mustOpen(t, dir, smallMemTable)
-	defer func() { b.Close() }()
-	check(5, 2*size, 3)
-	// Now the same for a record that is overwritten in place.
-	key := []byte("user")
-	before := maps.Clone(b.large)
-	for i, n := range []int{3 * size, 10, 2 * size, 4 * size, 0} {
-		meta := mvcc.Meta{Applied: z, Revision: s.Revision(), Scheduled: s.Compacted(), Finished: s.Compacted()}
-		if err := b.Commit(&mvcc.Batch{Ops: []mvcc.Op{{Key: key, Value: value(i, n), Delete: n == 0}}, Meta: meta}); err != nil {
-			t.Fatal(err)
+	for replaced := 0; replaced <= 3; replaced++ {
+		b, s := mustOpen(t, dir, smallMemTable)
+		if replaced > 0 {
+			putLarge(t, b, s, fmt.Sprint(replaced), replaced)
+			compactAll(t, b, s)
 		}
-		view := b.View()
-		found, err := view.Get(key, func(got []byte) error {
-			if !bytes.Equal(got, value(i, n)) {
-				t.Errorf("%d bytes of %d", len(got), n)
-			}
-			return nil
-		})
-		view.Close()
-		if err != nil || found != (n > 0) {
-			t.Fatal(found, err)
+		for i := 1; i <= 3; i++ {
+			requireLarge(t, s, fmt.Sprint(i), i)
 		}
-		want := 3
-		if n > size {
-			want += n / size
+		if parts := countParts(b); parts != 4*(3-replaced) {
+			t.Errorf("%d parts after %d values were replaced", parts, replaced)
 		}
-		if parts, _ := countLargeRecords(t, b); parts != want {
-			t.Errorf("%d bytes: %d parts, want %d", n, parts, want)
-		}
-	}
-	if !maps.Equal(b.large, before) {
-		t.Errorf("%v, want %v", b.large, before)
-	}
-}
-
-// TestLargeValueWithoutBatch opens a directory with parts of a value whose batch is missing.
-func TestLargeValueWithoutBatch(t *testing.T) {
-	b, s := mustOpen(t, memoryDir(t), smallMemTable)
-	if err := advance(s, 100, b.Commit); err != nil {
-		t.Fatal(err)
-	}
-	before, _ := countLargeRecords(t, b)
-	w := b.writes()
-	split := batchWriter{b: b, w: w, next: large{main: s.Revision() + 1, seq: b.seq + 1, part: 50_000}}
-	split.parts(make([]byte, 1_000_000))
-	if err := w.commit(); err != nil {
-		t.Fatal(err)
-	}
-	dir := copyOpenDir(t, b.dir)
-	b.Close()
-	for range 2 {
-		b, s = mustOpen(t, dir, smallMemTable)
-		if parts, _ := countLargeRecords(t, b); parts != before {
-			t.Errorf("%d parts, %d before", parts, before)
-		}
-		compare(t, s)
-		if err := advance(s, s.Applied()+20, b.Commit); err != nil {
-			t.Fatal(err)
-		}
-		compare(t, s)
-		before, _ = countLargeRecords(t, b)
-		if err := b.Close(); err != nil {
-			t.Fatal(err)
-		}
+		requireValueFiles(t, b, replaced)
+		mustClose(t, b)
 	}
 }
 
@@ -168,6 +319,7 @@ func TestClear(t *testing.T) {
 	if err := b.clear(); err != nil {
 		t.Fatal(err)
 	}
+	requireValueFiles(t, b, 0)
 	empty := copyOpenDir(t, dir)
 	// Versions continue in the same process, and also after a kill and a new start.
 	if _, s = mustStore(t, b); s.Applied() != 0 {

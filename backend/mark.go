@@ -96,7 +96,7 @@ func lastMark(txn *badger.Txn) (last mark, value markValue, found bool, err erro
 
 // checkMarks follows the marks from the last one back to the last batch that is known to be synced.
 // None of them may be missing.
-func (b *Backend) checkMarks(v view, last mark, value markValue) error {
+func (b *Backend) checkMarks(v *view, last mark, value markValue) error {
 	b.seq, b.synced = last.seq, max(value.synced, b.state.seq)
 	if b.synced > b.seq {
 		return fmt.Errorf("%w: the last batch is %d, but batch %d was synced", mvcc.ErrDamaged,

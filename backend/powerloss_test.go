@@ -150,6 +150,8 @@ func afterPowerLoss(g *rand.Rand, t *testing.T, old, now files) files {
 		switch {
 		case isTable && tables[id], name == "KEYREGISTRY", name == stateName:
 			left[name] = data
+		case isValueFile(name): // see TestValueFileAndPowerLoss
+			left[name] = data
 		case name == "MANIFEST":
 			left[name] = slices.Clone(data)
 			if g.IntN(3) == 0 { // the next change was in progress
@@ -173,8 +175,13 @@ func afterPowerLoss(g *rand.Rand, t *testing.T, old, now files) files {
 	if g.IntN(4) == 0 { // a table was being written
 		left["099999.sst"] = make([]byte, g.IntN(3)*1000)
 	}
+	if g.IntN(4) == 0 { // a large value was being written
+		left["99999-0"+valueSuffix] = make([]byte, g.IntN(3)*1000)
+	}
 	return left
 }
+
+func isValueFile(name string) bool { return strings.HasSuffix(name, valueSuffix) }
 
 func manifestOf(t *testing.T, all files) map[uint64]bool {
 	t.Helper()
@@ -454,6 +461,9 @@ func TestCorruption(t *testing.T) {
 			all, at = maps.Clone(synced), end+150
 		}
 		names := slices.Sorted(maps.Keys(all))
+		// Most files have large values. Keep one of them, so that the others are chosen too.
+		someValue := names[slices.IndexFunc(names, isValueFile)]
+		names = append(slices.DeleteFunc(names, isValueFile), someValue)
 		name := names[g.IntN(len(names))]
 		data := slices.Clone(all[name])
 		if len(data) == 0 {
@@ -491,7 +501,7 @@ func TestCorruption(t *testing.T) {
 	if testing.Short() {
 		return // too few tries to reach each type of file
 	}
-	if rejected[".sst"] == 0 || rejected[".mem"] == 0 || rejected[""] == 0 {
+	if rejected[".sst"] == 0 || rejected[".mem"] == 0 || rejected[valueSuffix] == 0 || rejected[""] == 0 {
 		t.Error("no corruption was detected in one type of file")
 	}
 }

@@ -116,8 +116,8 @@ func inspect(dir string, s state, found bool) (f recovery, err error) {
 	return f, nil
 }
 
-// Check returns the error with which Open would refuse a directory, or nil. It changes nothing. The
-// directory must not be open.
+// Check returns the error with which Open would refuse a directory, or nil. It does not check the
+// files of large values. It changes nothing. The directory must not be open.
 func Check(dir string) error {
 	s, found, err := readState(dir)
 	if err == nil && !s.clearPending {

@@ -6,12 +6,12 @@ import (
 	"zebu/mvcc"
 )
 
-// Shared is a Backend for many concurrent readers. They share views, and a cache of values that are
-// read often. Import must not be called after the first View, because it does not clear the cache.
+// Shared is a Backend for many concurrent readers. They share views, and a cache of
+// values. Import must not be called after the first View, because it does not clear the cache.
 type Shared struct {
 	*Backend
-	users  sync.WaitGroup // open views, and callers of Retain
-	recent recentValues
+	users sync.WaitGroup // open views, and callers of Retain
+	cache valueCache
 
 	mu sync.Mutex // guards latest and its users
 	// latest is the view with all batches. It is nil if there has been no reader since the last
@@ -35,6 +35,7 @@ func (s *Shared) Retain() (release func()) {
 func (s *Shared) Close() error {
 	s.Refresh()
 	s.users.Wait()
+	s.cache.close()
 	return s.Backend.Close()
 }
 
@@ -54,7 +55,7 @@ func (s *Shared) View() mvcc.View {
 		s.latest = &sharedView{View: s.Backend.View(), users: 1}
 	}
 	s.latest.users++
-	return &viewUser{s.latest, s}
+	return &viewUser{sharedView: s.latest, shared: s}
 }
 
 // release removes a user of a view. The last one closes it.
@@ -83,19 +84,21 @@ func (s *Shared) Refresh() {
 type viewUser struct {
 	*sharedView
 	shared *Shared
+	reads  int
 }
 
 // Get implements [mvcc.View].
 func (v *viewUser) Get(key []byte, visit func([]byte) error) (bool, error) {
-	slot, number := v.shared.recent.slot(key)
-	if slot == nil {
+	id, ok := parseChangeID(key)
+	if !ok {
 		return v.sharedView.Get(key, visit)
 	}
-	if value, found := slot.get(key); found {
+	v.reads++
+	if value, found := v.shared.cache.get(id); found {
 		return true, visit(value)
 	}
 	return v.sharedView.Get(key, func(value []byte) error {
-		slot.offer(number, key, value)
+		v.shared.cache.offer(id, value, v.reads == 1)
 		return visit(value)
 	})
 }

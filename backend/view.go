@@ -14,19 +14,32 @@ import (
 )
 
 // View implements mvcc.Storage.
-func (b *Backend) View() mvcc.View { return view{b, b.db.NewTransaction(false)} }
+func (b *Backend) View() mvcc.View { return b.newView() }
 
 type view struct {
-	backend *Backend
-	txn     *badger.Txn
+	backend  *Backend
+	txn      *badger.Txn
+	retained uint64 // see valueFiles.retain
+	closed   bool
+}
+
+func (b *Backend) newView() *view {
+	retained := b.files.retain()
+	return &view{backend: b, txn: b.db.NewTransaction(false), retained: retained}
 }
 
 // readAheadBytes is how much of a table the system maps when one value is read.
 const readAheadBytes = 16 << 10
 
-func (v view) Close() { v.txn.Discard() }
+func (v *view) Close() {
+	if !v.closed {
+		v.closed = true
+		v.txn.Discard()
+		v.backend.files.release(v.retained)
+	}
+}
 
-func (v view) Get(key []byte, visit func([]byte) error) (bool, error) {
+func (v *view) Get(key []byte, visit func([]byte) error) (bool, error) {
 	if bytes.Equal(key, mvcc.MetaKey()) {
 		meta, err := v.meta()
 		if meta == nil || err != nil {
@@ -42,11 +55,11 @@ func (v view) Get(key []byte, visit func([]byte) error) (bool, error) {
 		return false, fmt.Errorf("read etcd storage: %w", err)
 	}
 	v.backend.touch(readAheadBytes)
-	return true, use(v.txn, item, visit)
+	return true, v.useValue(item, visit)
 }
 
 // meta returns mvcc's meta record, which is in the mark of the last batch, or nil if there is none.
-func (v view) meta() ([]byte, error) {
+func (v *view) meta() ([]byte, error) {
 	_, value, found, err := lastMark(v.txn)
 	if err != nil || !found || len(value.meta) == 0 {
 		return nil, err
@@ -54,7 +67,7 @@ func (v view) meta() ([]byte, error) {
 	return value.meta, nil
 }
 
-func (v view) Scan(from, to []byte, visit func(key, value []byte) error) error {
+func (v *view) Scan(from, to []byte, visit func(key, value []byte) error) error {
 	it := v.txn.NewIterator(badger.IteratorOptions{PrefetchValues: false})
 	defer it.Close()
 	read := 0
@@ -72,7 +85,7 @@ func (v view) Scan(from, to []byte, visit func(key, value []byte) error) error {
 			v.backend.touch(read)
 			read = 0
 		}
-		if err := use(v.txn, item, func(value []byte) error { return visit(key, value) }); err != nil {
+		if err := v.useValue(item, func(value []byte) error { return visit(key, value) }); err != nil {
 			return err
 		}
 	}

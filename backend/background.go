@@ -1,0 +1,109 @@
+package backend
+
+import (
+	"slices"
+	"time"
+	_ "unsafe" // for go:linkname
+
+	"github.com/dgraph-io/badger/v4"
+	"go.uber.org/zap"
+)
+
+const (
+	// releaseEvery is the number of bytes read or written after which the memory of tables is
+	// released at once. Otherwise that happens every releaseTick. There is at least releasePause
+	// between two releases.
+	releaseEvery = 32 << 20
+	releaseTick  = time.Second
+	releasePause = time.Second / 4
+)
+
+// touch records that about n bytes of tables were read or written.
+func (b *Backend) touch(n int) {
+	if b.tableTraffic.Add(int64(n)) < releaseEvery {
+		return
+	}
+	b.tableTraffic.Store(0)
+	select {
+	case b.release <- struct{}{}:
+	default: // a release has already been requested
+	}
+}
+
+// runBackground is the goroutine of a Backend. It releases the memory of tables: soon after much
+// has been read or written, and otherwise now and then. When that has stopped, it does so once
+// more, because Badger continues to merge tables for a while.
+func (b *Backend) runBackground() {
+	tick := time.NewTicker(releaseTick)
+	defer tick.Stop()
+	busy := false
+	for {
+		was := busy
+		select {
+		case <-b.closing:
+			return
+		case <-tick.C:
+			busy = b.tableTraffic.Swap(0) > 0
+		case <-b.release:
+			busy = true
+		}
+		b.removeObsoleteFiles()
+		b.adjustMerging(busy || was)
+		if !busy && !was {
+			continue
+		}
+		if err := b.Release(); err != nil {
+			b.log.Warn("cannot release the memory of the etcd storage", zap.Error(err))
+		}
+		select {
+		case <-b.closing:
+			return
+		case <-time.After(releasePause):
+		}
+	}
+}
+
+func (b *Backend) removeObsoleteFiles() {
+	b.disk.Lock() // clear must not reuse the names meanwhile
+	defer b.disk.Unlock()
+	if err := b.files.removeObsolete(b.state.seq); err != nil {
+		b.log.Warn("cannot remove the file of a deleted etcd value; the next start tries again",
+			zap.Error(err))
+	}
+}
+
+// adjustMerging stops Badger's merge goroutines while they have nothing to do, and starts them
+// again when they have. They look for work every 50 ms, which would take most of the processor
+// time of an idle server.
+func (b *Backend) adjustMerging(busy bool) {
+	if !b.mergeMu.TryLock() {
+		return // Collect or clear is running
+	}
+	defer b.mergeMu.Unlock()
+	b.setMerging(busy || b.needsMerge())
+}
+
+// needsMerge reports whether a level is above its limit.
+func (b *Backend) needsMerge() bool {
+	return slices.ContainsFunc(b.db.Levels(), func(l badger.LevelInfo) bool { return l.Score >= 1 })
+}
+
+// setMerging starts or stops the merge goroutines. The caller holds mergeMu.
+func (b *Backend) setMerging(on bool) {
+	switch {
+	case on && !b.merging:
+		startCompactions(b.db)
+	case !on && b.merging:
+		stopCompactions(b.db) // waits for a merge that has begun
+	}
+	b.merging = on
+}
+
+// Badger stops and starts its merge goroutines in Flatten and DropAll, but does not export the two
+// methods. If a new version of Badger lacks them, the program does not link.
+
+//go:linkname stopCompactions github.com/dgraph-io/badger/v4.(*DB).stopCompactions
+func stopCompactions(*badger.DB)
+
+//go:linkname startCompactions github.com/dgraph-io/badger/v4.(*DB).startCompactions
+func startCompactions(*badger.DB)
