@@ -95,6 +95,10 @@ func (l *Loader) Finish(z proto.Zxid) error {
 	return nil
 }
 
+// PrefetchTxns prepares the replica for transactions that will be replayed soon; see
+// [znode.Tree.PrefetchTxns].
+func (l *Loader) PrefetchTxns(n int, txn func(i int) []byte) { l.r.tree.PrefetchTxns(n, txn) }
+
 // Replay applies a transaction from the log to a replica that has not started yet. A fuzzy snapshot
 // may already contain effects of the transactions that are replayed on it. So digests are compared
 // only after the fuzzy range.

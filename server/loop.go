@@ -360,4 +360,7 @@ func (l *loop) maybeSnapshot() {
 	})
 }
 
-var _ replica.Log = (*storage.Batch)(nil)
+var (
+	_ replica.Log        = (*storage.Batch)(nil)
+	_ storage.Prefetcher = (*replica.Loader)(nil)
+)

@@ -41,6 +41,8 @@ type Record struct {
 	Header proto.TxnHeader
 	Txn    []byte // header, body and usually a digest
 	Body   []byte // Txn after the header
+
+	following []byte // the buffered bytes after the record; they have not been verified
 }
 
 // Tail describes the end of a log.
@@ -151,6 +153,7 @@ func (r *LogReader) Next() (Record, error) {
 	rec.Offset = r.off
 	r.last = rec.Header.Zxid
 	r.skip(len(raw))
+	rec.following = r.buf[r.at:]
 	return rec, nil
 }
 

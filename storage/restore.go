@@ -84,7 +84,7 @@ func (s *Store) Restore(b Builder, apply func(hdr *proto.TxnHeader, txn, body []
 	} else if err := s.withoutSnapshot(&res, logs, invalid, trusted); err != nil {
 		return res, fmt.Errorf("restore: %w", err)
 	}
-	if err := s.replay(&res, logs, apply); err != nil {
+	if err := s.replay(&res, logs, newReadAhead(b), apply); err != nil {
 		return res, fmt.Errorf("restore: %w", err)
 	}
 	if err := s.checkEnd(&res, invalid); err != nil {
@@ -164,7 +164,10 @@ func (s *Store) dropEmptyLog(logs []dataFile) ([]dataFile, error) {
 }
 
 // replay applies the transactions after res.LastZxid.
-func (s *Store) replay(res *Restored, logs []dataFile, apply func(hdr *proto.TxnHeader, txn, body []byte) error) error {
+func (s *Store) replay(
+	res *Restored, logs []dataFile, ahead *readAhead,
+	apply func(hdr *proto.TxnHeader, txn, body []byte) error,
+) error {
 	known := res.HasSnapshot || res.Empty
 	logs = logsFrom(logs, res.LastZxid+1)
 	var tail Tail
@@ -177,6 +180,7 @@ func (s *Store) replay(res *Restored, logs []dataFile, apply func(hdr *proto.Txn
 			if known && !Follows(res.LastZxid, z) {
 				return gapError(df.path, rec.Offset, res.LastZxid, z)
 			}
+			ahead.before(rec)
 			if err := apply(&rec.Header, rec.Txn, rec.Body); err != nil {
 				return fmt.Errorf("%s at offset %d: apply %v: %w", df.path, rec.Offset, z, err)
 			}

@@ -17,6 +17,9 @@ type Loader struct {
 	// The parent of the previous node. In a snapshot, siblings without children follow one another.
 	parentPath string
 	parent     uint32
+	// unindexed has the last nodes. They enter the index together, so that the processor waits for
+	// all their slots at once; see [Tree.Prefetch].
+	unindexed []lookup
 }
 
 // NewLoader returns a loader with an empty tree.
@@ -45,7 +48,7 @@ func (l *Loader) AddACL(id int64, acl []proto.ACL) error {
 }
 
 // AddNode adds a node. Its parent must have been added before. path is "" for the root, and nil
-// data means null.
+// data means null. If the node already exists, a later call or Finish may return the error.
 //
 // If AddACL has not defined aclID, only super users can access the node. This happens in a fuzzy
 // snapshot, and replaying the log that belongs to the snapshot repairs it.
@@ -58,6 +61,9 @@ func (l *Loader) AddNode(path string, data []byte, aclID int64, st *proto.StatPe
 		var parentPath string
 		parentPath, name = split(path)
 		if l.parent == 0 || l.parentPath != parentPath {
+			if err := l.indexNodes(); err != nil {
+				return err
+			}
 			if l.parent = l.t.resolve(parentPath); l.parent == 0 {
 				return fmt.Errorf("load node %q: %w", path, errNoParent)
 			}
@@ -65,7 +71,7 @@ func (l *Loader) AddNode(path string, data []byte, aclID int64, st *proto.StatPe
 		}
 		parent = l.parent
 	}
-	if path == "" && l.t.count > 0 || l.t.find(parent, name) != 0 {
+	if path == "" && l.t.count > 0 {
 		return fmt.Errorf("load node %q: %w", path, errDuplicate)
 	}
 	acl, ok := l.acls[aclID]
@@ -80,7 +86,24 @@ func (l *Loader) AddNode(path string, data []byte, aclID int64, st *proto.StatPe
 		czxid: st.Czxid, mzxid: st.Mzxid, pzxid: st.Pzxid, ctime: st.Ctime, mtime: st.Mtime, owner: st.EphemeralOwner,
 		version: st.Version, cversion: st.Cversion, aversion: st.Aversion,
 	}
-	l.t.insert(parent, name, path, data, acl, &m)
+	if idx := l.t.insertWithoutIndex(parent, name, path, data, acl, &m); idx != root {
+		l.unindexed = append(l.unindexed, lookup{node: idx, hash: l.t.hashOf(idx)})
+	}
+	if len(l.unindexed) < PrefetchSize {
+		return nil
+	}
+	return l.indexNodes()
+}
+
+func (l *Loader) indexNodes() error {
+	l.t.index.prefetchSlots(l.unindexed)
+	for _, added := range l.unindexed {
+		if n := l.t.node(added.node); l.t.find(n.parent, n.Name()) != 0 {
+			return fmt.Errorf("load node %q: %w", l.t.pathOf(added.node), errDuplicate)
+		}
+		l.t.indexAdd(added.node)
+	}
+	l.unindexed = l.unindexed[:0]
 	return nil
 }
 
@@ -90,6 +113,9 @@ func (l *Loader) AddNode(path string, data []byte, aclID int64, st *proto.StatPe
 func (l *Loader) Finish(z proto.Zxid) (*Tree, error) {
 	if l.t.count == 0 {
 		return nil, fmt.Errorf("load snapshot: %w", errNoRoot)
+	}
+	if err := l.indexNodes(); err != nil {
+		return nil, err
 	}
 	for _, acl := range l.acls {
 		l.t.acls.release(acl)

@@ -73,12 +73,7 @@ type lookup struct {
 //
 //go:noinline
 func (t *Tree) prefetchChildren(lookups []lookup) (sum uint32) {
-	for i := range lookups {
-		h := lookups[i].hash
-		if slots := t.index.shard(h).slots; len(slots) > 0 {
-			sum += uint32(slots[startPosition(slotOf(h, 0), uint32(len(slots)-1))])
-		}
-	}
+	sum = t.index.prefetchSlots(lookups)
 	for i := range lookups {
 		lookups[i].node = t.index.firstWithHash(lookups[i].hash)
 	}
@@ -90,6 +85,19 @@ func (t *Tree) prefetchChildren(lookups []lookup) (sum uint32) {
 	for i := range lookups {
 		if p := t.node(lookups[i].node).payload; p != "" {
 			sum += uint32(p[0])
+		}
+	}
+	return sum
+}
+
+// prefetchSlots reads the slot at which each lookup starts. Its result has no meaning either.
+//
+//go:noinline
+func (x *index) prefetchSlots(lookups []lookup) (sum uint32) {
+	for i := range lookups {
+		h := lookups[i].hash
+		if slots := x.shard(h).slots; len(slots) > 0 {
+			sum += uint32(slots[startPosition(slotOf(h, 0), uint32(len(slots)-1))])
 		}
 	}
 	return sum

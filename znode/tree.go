@@ -108,6 +108,16 @@ func (t *Tree) writable(idx uint32) *Node {
 // node is the root. The caller's reference to acl passes to the node. insert computes m.prefix and
 // copies name.
 func (t *Tree) insert(parent uint32, name, path string, data []byte, acl uint32, m *meta) uint32 {
+	idx := t.insertWithoutIndex(parent, name, path, data, acl, m)
+	if parent != 0 {
+		t.indexAdd(idx)
+	}
+	return idx
+}
+
+func (t *Tree) insertWithoutIndex(
+	parent uint32, name, path string, data []byte, acl uint32, m *meta,
+) uint32 {
 	idx := t.alloc()
 	n := t.writable(idx)
 	payload, flagsLen := makePayload(name, data)
@@ -122,7 +132,6 @@ func (t *Tree) insert(parent uint32, name, path string, data []byte, acl uint32,
 		}
 		p.firstChild = idx
 		p.numChildren++
-		t.indexAdd(idx)
 		t.owned.add(t.opts.kind(n.owner), n.owner, idx)
 	}
 	t.count++

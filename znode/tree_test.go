@@ -193,6 +193,33 @@ func TestLoaderErrors(t *testing.T) {
 	}
 }
 
+// The loader indexes nodes in groups. It must find a duplicate at every distance, and before it
+// adds children to it.
+func TestLoadDuplicate(t *testing.T) {
+	for between := range 2 * PrefetchSize {
+		for _, child := range []bool{false, true} {
+			paths := []string{"", "/same"}
+			for i := range between {
+				paths = append(paths, fmt.Sprint("/", i))
+			}
+			if paths = append(paths, "/same"); child {
+				paths = append(paths, "/same/child")
+			}
+			l := NewLoader(Options{})
+			var err error
+			for i := 0; i < len(paths) && err == nil; i++ {
+				err = l.AddNode(paths[i], nil, -1, &proto.StatPersisted{})
+			}
+			if err == nil {
+				_, err = l.Finish(1)
+			}
+			if want := `load node "/same": it already exists`; err == nil || err.Error() != want {
+				t.Errorf("%d nodes in between: %v, want %s", between, err, want)
+			}
+		}
+	}
+}
+
 // The index must find exactly the existing nodes while it grows and shrinks.
 func TestManyNodes(t *testing.T) {
 	tr := New(Options{})
