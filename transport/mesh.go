@@ -73,6 +73,10 @@ const (
 	// The delay between two connection attempts starts at minBackoff and doubles up to maxBackoff.
 	minBackoff = 10 * time.Millisecond
 	maxBackoff = 3 * time.Second
+	// quickBackoff comes before minBackoff when a stable connection has broken. The port of a killed
+	// process can accept one more connection while the system closes its files. The election waits
+	// for the refusal that follows.
+	quickBackoff = 2 * time.Millisecond
 	// stableAfter is the age at which a connection counts as stable. If a connection breaks
 	// earlier, the next attempt is delayed. A younger connection is also not replaced when the peer
 	// asks for a new one, because it was made for just such a request. Otherwise two servers could

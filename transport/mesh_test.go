@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"slices"
@@ -571,5 +572,26 @@ func TestElectionPeers(t *testing.T) {
 	if got := fmt.Sprint(ElectionPeers(c, next, nil)); got != "[{1 [a:2 a:3]} {2 [b:2]} {3 [[::1]:2]}]" &&
 		got != "[{1 [a:2 a:3]} {2 [b:2]} {3 [[0:0:0:0:0:0:0:1]:2]}]" {
 		t.Error(got)
+	}
+}
+
+// TestRedialDelays follows the delays after a stable connection has broken, for a peer that accepts
+// connections but does not keep them.
+func TestRedialDelays(t *testing.T) {
+	m := newMesh(t, 1, nil)
+	near, far := net.Pipe()
+	defer far.Close()
+	c := newConn(near)
+	c.since = time.Now().Add(-stableAfter)
+	p := &peer{m: m.Mesh, id: 2, conn: c, backoff: maxBackoff}
+	p.dropConn(c, io.EOF)
+	if time.Until(p.dialAt) > 0 {
+		t.Error("the first attempt is delayed")
+	}
+	for _, want := range []time.Duration{quickBackoff, minBackoff, 2 * minBackoff} {
+		if p.backoff != want {
+			t.Errorf("delay %v, want %v", p.backoff, want)
+		}
+		p.delayDial()
 	}
 }

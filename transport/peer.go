@@ -131,7 +131,7 @@ func (p *peer) dropConn(c *conn, err error) {
 	p.m.log.Info("election connection lost", zap.Int64("id", int64(p.id)), zap.Stringer("peer", c.RemoteAddr()), zap.Error(err))
 	p.dialAt = time.Now()
 	if time.Since(c.since) >= stableAfter {
-		p.backoff = minBackoff
+		p.backoff = quickBackoff
 	} else {
 		p.delayDial()
 	}
@@ -141,7 +141,7 @@ func (p *peer) dropConn(c *conn, err error) {
 // delayDial delays the next attempt. The caller holds the lock.
 func (p *peer) delayDial() {
 	p.dialAt = time.Now().Add(p.backoff)
-	p.backoff = min(2*p.backoff, maxBackoff)
+	p.backoff = min(max(2*p.backoff, minBackoff), maxBackoff)
 }
 
 // read receives notifications until the connection breaks or delivers something else.
@@ -193,7 +193,10 @@ func (p *peer) dial() {
 	m.mu.Lock()
 	keep := err == nil && p.id < m.opts.ID && !m.closed
 	denied := errors.Is(err, ErrDenied)
-	first := p.backoff == minBackoff || denied && !p.denied
+	if p.backoff == quickBackoff && errors.Is(err, ErrRefused) {
+		p.backoff = minBackoff
+	}
+	first := p.backoff <= minBackoff || denied && !p.denied
 	p.denied = denied
 	p.dialing = nil
 	var old *conn
