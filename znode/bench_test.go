@@ -210,3 +210,21 @@ func BenchmarkChildList(b *testing.B) {
 		out = t.ChildList(t.Lookup("/")).Append(out[:0])
 	}
 }
+
+// BenchmarkViewNodes copies the data of a million nodes that were set in random order, as a
+// snapshot does.
+func BenchmarkViewNodes(b *testing.B) {
+	t, paths := benchTree(b, 1_000_000)
+	data := make([]byte, 100)
+	for i := range paths {
+		path := paths[i*7919%len(paths)]
+		t.setPayload(t.Lookup(path), path, data)
+	}
+	view := t.View()
+	for b.Loop() {
+		view.Nodes(func(_ string, d []byte, _ int64, _ *proto.StatPersisted) bool {
+			copy(data, d)
+			return true
+		})
+	}
+}

@@ -1,8 +1,6 @@
 package znode
 
 import (
-	"encoding/binary"
-	"hash/crc32"
 	"unsafe"
 
 	"zebu/proto"
@@ -15,22 +13,7 @@ type meta struct {
 	ctime, mtime                proto.Millis
 	owner                       proto.SessionID
 	version, cversion, aversion int32
-	prefix                      uint32 // CRC-32 of path and data; digest continues from it
-}
-
-// digest returns the node's part of the tree digest (docs/protocol/files.md#digests). The caller
-// provides buf, because a local array would escape to the heap.
-func (m *meta) digest(buf *[60]byte) uint32 {
-	binary.BigEndian.PutUint64(buf[0:], uint64(m.czxid))
-	binary.BigEndian.PutUint64(buf[8:], uint64(m.mzxid))
-	binary.BigEndian.PutUint64(buf[16:], uint64(m.pzxid))
-	binary.BigEndian.PutUint64(buf[24:], uint64(m.ctime))
-	binary.BigEndian.PutUint64(buf[32:], uint64(m.mtime))
-	binary.BigEndian.PutUint32(buf[40:], uint32(m.version))
-	binary.BigEndian.PutUint32(buf[44:], uint32(m.cversion))
-	binary.BigEndian.PutUint32(buf[48:], uint32(m.aversion))
-	binary.BigEndian.PutUint64(buf[52:], uint64(m.owner))
-	return crc32.Update(m.prefix, crc32.IEEETable, buf[:])
+	prefix                      uint32 // CRC-32 of path and data; the digest continues from it
 }
 
 // childCreated updates the parent of a child that transaction z created. pcv is the parent's new
@@ -57,11 +40,6 @@ func (m *meta) created(z proto.Zxid, now proto.Millis, owner proto.SessionID) {
 // dataSet updates the metadata after a change of the data.
 func (m *meta) dataSet(z proto.Zxid, now proto.Millis, version int32) {
 	m.mzxid, m.mtime, m.version = z, now, version
-}
-
-// prefixCRC returns meta.prefix for a node with this path ("" for the root) and data.
-func prefixCRC(path string, data []byte) uint32 {
-	return crc32.Update(crc32.ChecksumIEEE(stringBytes(path)), crc32.IEEETable, data)
 }
 
 // Flags in Node.flagsLen. The lower bits are the length of the name.

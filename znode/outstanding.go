@@ -62,7 +62,8 @@ type outstanding struct {
 	zxid   proto.Zxid
 	multi  bool // record undos
 	undos  []undo
-	buf    [60]byte
+
+	digester digester
 }
 
 const (
@@ -117,7 +118,7 @@ func (o *outstanding) put(path string, s *state) *record {
 	case !s.exists || o.t.opts.NoDigest || isSystemPath(path):
 		s.digest = 0
 	default:
-		s.digest = s.meta.digest(&o.buf)
+		s.digest = o.digester.node(&s.meta)
 	}
 	o.digest += uint64(s.digest) - uint64(old)
 

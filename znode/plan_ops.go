@@ -149,7 +149,7 @@ func (p *Planner) planSetData(dst []byte, d *proto.Decoder) ([]byte, proto.OpCod
 	node.size = int32(len(r.Data))
 	if !p.o.t.opts.NoDigest && !isSystemPath(r.Path) {
 		// the only valid path with a final slash is "/"
-		node.prefix = prefixCRC(strings.TrimSuffix(r.Path, "/"), r.Data)
+		node.prefix = p.o.digester.prefix(strings.TrimSuffix(r.Path, "/"), r.Data)
 	}
 	p.o.put(r.Path, &node)
 	t := proto.SetDataTxn{Path: r.Path, Data: r.Data, Version: version}

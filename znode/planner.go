@@ -246,7 +246,7 @@ func (p *Planner) recordCreate(op proto.OpCode, path, parentPath string, parent 
 	node := state{acl: p.o.t.acls.clone(acl), size: int32(len(c.Data)), exists: true}
 	node.created(p.o.zxid, p.now, owner)
 	if !p.o.t.opts.NoDigest && !isSystemPath(path) {
-		node.prefix = prefixCRC(path, c.Data)
+		node.prefix = p.o.digester.prefix(path, c.Data)
 	}
 	parent.childCreated(cversion, p.o.zxid)
 	parent.children++

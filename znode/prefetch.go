@@ -103,6 +103,26 @@ func (x *index) prefetchSlots(lookups []lookup) (sum uint32) {
 	return sum
 }
 
+// prefetchPayloads reads the names and the data of PrefetchSize nodes from idx on, and returns the
+// node after them. Data that was set at different times is scattered in memory, and a snapshot
+// would wait for each.
+//
+//go:noinline
+func (v *View) prefetchPayloads(idx uint32) (next uint32, sum byte) {
+	var payloads [PrefetchSize]string
+	for i := 0; i < len(payloads) && idx != 0; i++ {
+		n := v.node(idx)
+		payloads[i] = n.payload
+		idx, _ = v.after(n)
+	}
+	for _, p := range payloads {
+		if p != "" {
+			sum += p[0] + p[len(p)/2] + p[len(p)-1]
+		}
+	}
+	return idx, sum
+}
+
 // firstWithHash returns the first node whose slot matches a hash, or 0.
 func (x *index) firstWithHash(h uint64) uint32 {
 	slots := x.shard(h).slots

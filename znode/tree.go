@@ -48,8 +48,8 @@ type Tree struct {
 	digest   uint64
 	last     proto.Zxid
 
-	buf  [60]byte // for meta.digest
-	txns txnDecoder
+	digester digester
+	txns     txnDecoder
 }
 
 // newEmpty returns a tree without any node, even the root.
@@ -137,7 +137,7 @@ func (t *Tree) insertWithoutIndex(
 	t.count++
 	t.dataSize += pathLen(path) + int64(len(data))
 	if t.inDigest(n) {
-		n.prefix = prefixCRC(path, data)
+		n.prefix = t.digester.prefix(path, data)
 		t.updateDigest(n)
 	}
 	return idx
@@ -184,7 +184,7 @@ func (t *Tree) inDigest(n *Node) bool { return !t.opts.NoDigest && !n.isSystem()
 // updateDigest updates the tree's digest after a change of n's metadata.
 func (t *Tree) updateDigest(n *Node) {
 	if t.inDigest(n) {
-		d := n.meta.digest(&t.buf)
+		d := t.digester.node(&n.meta)
 		t.digest += uint64(d) - uint64(n.digest)
 		n.digest = d
 	}
@@ -199,7 +199,7 @@ func (t *Tree) setPayload(n *Node, path string, data []byte) {
 		if path == "/" {
 			path = ""
 		}
-		n.prefix = prefixCRC(path, data)
+		n.prefix = t.digester.prefix(path, data)
 	}
 }
 

@@ -70,7 +70,11 @@ func (v *View) node(idx uint32) *Node { return v.chunks[idx/chunkLen].node(idx) 
 func (v *View) Nodes(yield func(path string, data []byte, aclID int64, st *proto.StatPersisted) bool) {
 	var st proto.StatPersisted
 	var path []byte
-	for idx := uint32(root); ; {
+	ahead, passed := uint32(root), 0 // the nodes before ahead have been prefetched
+	for idx := uint32(root); ; passed++ {
+		if passed%PrefetchSize == 0 {
+			ahead, _ = v.prefetchPayloads(ahead)
+		}
 		n := v.node(idx)
 		n.persisted(&st)
 		acl := int64(n.acl)
@@ -80,16 +84,23 @@ func (v *View) Nodes(yield func(path string, data []byte, aclID int64, st *proto
 		if !yield(unsafe.String(unsafe.SliceData(path), len(path)), n.Data(), acl, &st) {
 			return
 		}
-		next := n.firstChild
-		for next == 0 && n.parent != 0 {
-			path = path[:len(path)-len(n.Name())-1]
-			if next = n.next; next == 0 {
-				n = v.node(n.parent)
-			}
-		}
-		if idx = next; idx == 0 {
+		var leftBytes int
+		if idx, leftBytes = v.after(n); idx == 0 {
 			return
 		}
-		path = append(append(path, '/'), v.node(idx).Name()...)
+		path = append(append(path[:len(path)-leftBytes], '/'), v.node(idx).Name()...)
 	}
+}
+
+// after returns the node that Nodes yields after n, or 0. Its parent's path is that of n without
+// the last leftBytes.
+func (v *View) after(n *Node) (next uint32, leftBytes int) {
+	next = n.firstChild
+	for next == 0 && n.parent != 0 {
+		leftBytes += 1 + len(n.Name())
+		if next = n.next; next == 0 {
+			n = v.node(n.parent)
+		}
+	}
+	return next, leftBytes
 }
