@@ -103,7 +103,7 @@ func (c *comparison) each(ctx context.Context, what string, f func(m *serverKind
 		if err := f(m, dir); err != nil {
 			c.note(m, what, err)
 		}
-		if err := errors.Join(ctx.Err(), os.RemoveAll(dir)); err != nil {
+		if err := errors.Join(ctx.Err(), os.RemoveAll(dir), syncDisk(c.dir)); err != nil {
 			return err
 		}
 	}

@@ -20,6 +20,7 @@ var largeEtcdRows = []row{
 	{"range of all these keys", "ms", ratioAtMost, .8, ofValue("etcd.all")},
 	{"the same, keys only", "ms", ratioAtMost, .5, ofValue("etcd.keys")},
 	{"the same, count only", "ms", ratioAtMost, .2, ofValue("etcd.count")},
+	{"first range of 100 of them, without cached values", "ms", none, 0, ofValue("etcd.uncached")},
 	{"a page of 500 of them", "ms", ratioAtMost, .5, ofValue("etcd.page")},
 	{"range of 100 of them", "ms", ratioAtMost, .7, ofValue("etcd.hundred")},
 	{"50 puts of 1 MB", "ms", ratioAtMost, .8, ofValue("etcd.large")},
@@ -44,6 +45,7 @@ var largeEtcdSteps = []namedEtcdStep{
 	{"etcd.all", ranges(1, 1, rangeKeys)},
 	{"etcd.keys", ranges(3, 1, rangeKeys, clientv3.WithKeysOnly())},
 	{"etcd.count", ranges(20, 1, rangeKeys, clientv3.WithCountOnly())},
+	{"etcd.uncached", ranges(20, rangeKeys, 100)},
 	{"etcd.page", ranges(50, rangeKeys, rangeKeys, clientv3.WithLimit(500))},
 	{"etcd.hundred", ranges(500, rangeKeys, 100)},
 	{"etcd.large", (*etcdCluster).putLarge},
@@ -57,8 +59,8 @@ func selectEtcdSteps(only []string) []namedEtcdStep {
 	})
 }
 
-func (c *comparison) largeEtcd(ctx context.Context, zebuBinary string, steps []namedEtcdStep) error {
-	b, err := (&etcdFlags{zebu: zebuBinary, dir: c.dir}).prepare(ctx)
+func (c *comparison) largeEtcd(ctx context.Context, binary string, steps []namedEtcdStep) error {
+	b, err := (&etcdFlags{zebu: binary, dir: c.dir}).prepare(ctx)
 	if err != nil {
 		return err
 	}
@@ -76,6 +78,9 @@ func (c *comparison) largeEtcd(ctx context.Context, zebuBinary string, steps []n
 		clusters = append(clusters, t)
 	}
 	for _, step := range steps {
+		if err := syncDisk(c.dir); err != nil {
+			return err
+		}
 		for round := range largeEtcdRounds {
 			file := filepath.Join(c.profiles, fmt.Sprintf("%s-%d.pprof", step.key, round))
 			for _, t := range orderForRound(clusters, round) {

@@ -240,8 +240,12 @@ func copyAndSync(to, from string) error {
 	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
 		return err
 	}
-	return exec.Command("sync", "-f", to).Run()
+	return syncDisk(to)
 }
+
+// syncDisk waits until the file system of a directory has written everything. Otherwise the next
+// measurement would wait for the writes of the previous one.
+func syncDisk(dir string) error { return exec.Command("sync", "-f", dir).Run() }
 
 func (c *comparison) restartTree(ctx context.Context, m *serverKind, dir string) error {
 	s, err := m.start(ctx, dir, options{})
