@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/options"
@@ -309,7 +308,7 @@ func (b *Backend) Commit(batch *mvcc.Batch) error {
 	defer w.discard()
 	this, value, old := b.mark(seq, batch)
 	s := b.newBatchWriter(w)
-	if err := s.write(seq, batch.Ops); errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if err := s.write(seq, batch.Ops); isDiskFull(err) {
 		return &RoomError{Dir: b.dir, Free: b.free(b.dir), Needed: minRoom + int64(batch.Bytes)}
 	} else if err != nil {
 		b.fail(err)

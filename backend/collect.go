@@ -24,10 +24,13 @@ func (b *Backend) Collect() error {
 	b.mergeMu.Lock()
 	defer b.mergeMu.Unlock()
 	b.setMerging(true)
-	err := b.collect()
-	if err == nil && b.files.hasObsolete() {
+	var err error
+	if b.files.hasObsolete() { // first, because this makes room for the merge
 		_, err = b.Sync()
 		b.removeObsoleteFiles()
+	}
+	if err == nil {
+		err = b.collect()
 	}
 	if err != nil {
 		return fmt.Errorf("collect garbage of etcd storage: %w", err)

@@ -13,7 +13,7 @@ import (
 // Badger writes to files that it has mapped into memory. If the disk has no room for a page of such
 // a file, the system kills the process with SIGBUS. So there must be enough room before Badger
 // writes. It needs the most when it merges tables, because it writes the new ones before it deletes
-// the old ones. With 60 MB of keys that were changed and compacted at random, that was up to 44
+// the old ones. With 60 MB of keys that were changed and compacted at random, that was up to 53
 // MiB.
 const (
 	minRoom = 24 << 20 // for a memtable's log, the table that it becomes, and a reserve
@@ -40,6 +40,10 @@ func (e *RoomError) Error() string {
 
 // Unwrap returns [syscall.ENOSPC].
 func (e *RoomError) Unwrap() error { return syscall.ENOSPC }
+
+func isDiskFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
 
 // CheckRoom returns a [RoomError] if the disk has too little room for the next batch and the given
 // number of further bytes.
@@ -117,7 +121,7 @@ func (b *Backend) allocate(path string) error {
 	}
 	size := b.db.Opts().MemTableSize
 	err = vfs.Allocate(f, size+size/4)
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if isDiskFull(err) {
 		err = &RoomError{Dir: b.dir, Free: b.free(b.dir), Needed: minRoom}
 	}
 	return errors.Join(err, f.Close())
