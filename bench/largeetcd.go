@@ -42,7 +42,7 @@ type namedEtcdStep struct {
 var largeEtcdSteps = []namedEtcdStep{
 	{"etcd.idle", (*etcdCluster).idleCPU},
 	{"etcd.puts", (*etcdCluster).putInRandomOrder},
-	{"etcd.all", ranges(1, 1, rangeKeys)},
+	{"etcd.all", ranges(3, 1, rangeKeys)},
 	{"etcd.keys", ranges(3, 1, rangeKeys, clientv3.WithKeysOnly())},
 	{"etcd.count", ranges(20, 1, rangeKeys, clientv3.WithCountOnly())},
 	{"etcd.uncached", ranges(20, rangeKeys, 100)},
