@@ -44,6 +44,7 @@ func (d *directReads) serve(req *replica.Request) error {
 	if fx.Watch.Path != "" {
 		if mutant.On(mutant.WatchSetAfterRead) {
 			d.release()
+			runtime.Gosched() // otherwise a write seldom comes in between
 		}
 		s.watchMu.Lock()
 		s.rep.Register(&c.rc, fx.Watch)
