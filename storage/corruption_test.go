@@ -83,7 +83,7 @@ func lastRead(t *testing.T, log []byte) (last proto.Zxid, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = eachRecord(fsys, "/log.1", 1<<20, func(rec *Record) error {
+	err = eachRecord(fsys, "/log.1", 1<<20, func(rec *bufferedRecord) error {
 		if last++; rec.Header.Zxid != last {
 			return fmt.Errorf("%v is not %v", rec.Header.Zxid, last)
 		}

@@ -17,7 +17,7 @@ import (
 const largestPage = 64 << 10
 
 // eachRecord calls f for the records of logs[i].
-func (s *Store) eachRecord(logs []dataFile, i int, f func(rec *Record) error, tail *Tail) error {
+func (s *Store) eachRecord(logs []dataFile, i int, f func(rec *bufferedRecord) error, tail *Tail) error {
 	next := noNextLog
 	if i+1 < len(logs) {
 		next = logs[i+1].zxid
@@ -32,8 +32,8 @@ const noNextLog = proto.Zxid(math.MaxInt64)
 // The records from next on are ignored, for two reasons: makeDurable copies records to a new log
 // before it removes them, and ZooKeeper does not remove incomplete records after a crash. If it
 // stops at next, it does not set tail.
-func eachRecordBefore(fsys vfs.FS, name string, maxRecord int, next proto.Zxid, f func(rec *Record) error, tail *Tail) error {
-	return eachRecord(fsys, name, maxRecord, func(rec *Record) error {
+func eachRecordBefore(fsys vfs.FS, name string, maxRecord int, next proto.Zxid, f func(rec *bufferedRecord) error, tail *Tail) error {
+	return eachRecord(fsys, name, maxRecord, func(rec *bufferedRecord) error {
 		if rec.Header.Zxid >= next {
 			return errStop
 		}
@@ -95,7 +95,7 @@ func (s *Store) copyUnsynced(log dataFile, tail Tail) (end int64, err error) {
 	// after it. If that write failed, the whole page may be lost.
 	safe := tail.Synced / largestPage * largestPage
 	from, first := tail.Offset, proto.Zxid(0)
-	err = eachRecord(s.opt.FS, log.path, s.opt.MaxRecord, func(rec *Record) error {
+	err = eachRecord(s.opt.FS, log.path, s.opt.MaxRecord, func(rec *bufferedRecord) error {
 		if rec.Offset+int64(frameSize+len(rec.Txn)+eorSize) <= safe {
 			return nil
 		}

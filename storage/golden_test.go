@@ -34,7 +34,7 @@ func TestGoldenLogRoundTrip(t *testing.T) {
 		var b Batch
 		next := proto.Zxid(1)
 		var tail Tail
-		err := eachRecord(vfs.OS, name, 1<<20, func(rec *Record) error {
+		err := eachRecord(vfs.OS, name, 1<<20, func(rec *bufferedRecord) error {
 			if rec.Header.Zxid != next {
 				t.Errorf("%s: zxid %v, want %v", name, rec.Header.Zxid, next)
 			}

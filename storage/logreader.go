@@ -41,8 +41,12 @@ type Record struct {
 	Header proto.TxnHeader
 	Txn    []byte // header, body and usually a digest
 	Body   []byte // Txn after the header
+}
 
-	following []byte // the buffered bytes after the record; they have not been verified
+// bufferedRecord is a record with the bytes that the reader has buffered after it.
+type bufferedRecord struct {
+	Record
+	following []byte // not verified yet
 }
 
 // Tail describes the end of a log.
@@ -153,7 +157,6 @@ func (r *LogReader) Next() (Record, error) {
 	rec.Offset = r.off
 	r.last = rec.Header.Zxid
 	r.skip(len(raw))
-	rec.following = r.buf[r.at:]
 	return rec, nil
 }
 
@@ -263,7 +266,7 @@ func VerifyLogBefore(fsys vfs.FS, name, nextName string, maxRecord int) (LogRepo
 		next = df.zxid
 	}
 	end := int64(0)
-	err := eachRecordBefore(fsys, name, maxRecord, next, func(rec *Record) error {
+	err := eachRecordBefore(fsys, name, maxRecord, next, func(rec *bufferedRecord) error {
 		z := rec.Header.Zxid
 		if rep.Txns > 0 && !Follows(rep.Last, z) {
 			return gapError(name, rec.Offset, rep.Last, z)
@@ -289,7 +292,7 @@ var errStop = errors.New("stop")
 
 // eachRecord calls f for every record of a log. At the end of the log it sets tail, unless tail is
 // nil.
-func eachRecord(fsys vfs.FS, name string, maxRecord int, f func(rec *Record) error, tail *Tail) error {
+func eachRecord(fsys vfs.FS, name string, maxRecord int, f func(rec *bufferedRecord) error, tail *Tail) error {
 	r, err := OpenLog(fsys, name, maxRecord)
 	if err != nil {
 		return err
@@ -304,7 +307,7 @@ func eachRecord(fsys vfs.FS, name string, maxRecord int, f func(rec *Record) err
 			break
 		}
 		if err == nil {
-			err = f(&rec)
+			err = f(&bufferedRecord{rec, r.buf[r.at:]})
 		}
 		if err == errStop {
 			return nil

@@ -25,7 +25,7 @@ func newReadAhead(b Builder) *readAhead {
 }
 
 // before must be called before each record is replayed.
-func (a *readAhead) before(rec *Record) {
+func (a *readAhead) before(rec *bufferedRecord) {
 	if a.left--; a.left > 0 || a.to == nil {
 		return
 	}

@@ -172,7 +172,7 @@ func (s *Store) replay(
 	logs = logsFrom(logs, res.LastZxid+1)
 	var tail Tail
 	for i, df := range logs {
-		err := s.eachRecord(logs, i, func(rec *Record) error {
+		err := s.eachRecord(logs, i, func(rec *bufferedRecord) error {
 			z := rec.Header.Zxid
 			if known && z <= res.LastZxid && res.Txns == 0 {
 				return nil // the snapshot contains it

@@ -467,7 +467,7 @@ func FuzzLog(f *testing.F) {
 		writeFile(t, name, string(b))
 		var out Batch
 		var tail Tail
-		err := eachRecord(vfs.OS, name, 1<<20, func(rec *Record) error {
+		err := eachRecord(vfs.OS, name, 1<<20, func(rec *bufferedRecord) error {
 			out.Add(rec.Header.Zxid, rec.Txn)
 			return nil
 		}, &tail)

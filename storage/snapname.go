@@ -36,7 +36,7 @@ func CheckSnapshotName(fsys vfs.FS, name string, tail SnapshotTail, newest proto
 	}
 	reached := false
 	for _, log := range logsFrom(logs, newest) {
-		err = errors.Join(err, eachRecord(fsys, log.path, math.MaxInt32, func(rec *Record) error {
+		err = errors.Join(err, eachRecord(fsys, log.path, math.MaxInt32, func(rec *bufferedRecord) error {
 			reached = rec.Header.Zxid >= newest
 			if reached {
 				return errStop

@@ -88,7 +88,7 @@ func (s *Store) planTruncation(z proto.Zxid) (truncation, error) {
 	logs = logsFrom(logs, base.zxid+1)
 	for i, df := range logs {
 		at := int64(fileHeaderSize)
-		err := s.eachRecord(logs, i, func(rec *Record) error {
+		err := s.eachRecord(logs, i, func(rec *bufferedRecord) error {
 			next := rec.Header.Zxid
 			if next > z {
 				return errStop
