@@ -8,8 +8,7 @@ import (
 )
 
 // valueCache keeps values that have been read recently. Keys that are neighbours in a range were
-// usually written at different times, so each needs a search in Badger's tables. The cache is more
-// than ten times as fast.
+// usually written at different times, so each needs a search in Badger's tables.
 //
 // Cached values are never out of date, because the value of a revision never changes. They need no
 // removal either: readers look up the revision in the index first, and so ask only for those that
