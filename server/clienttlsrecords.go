@@ -138,6 +138,6 @@ func (c *conn) closeWriting() {
 		_ = t.CloseWrite()
 	}
 	if half, ok := c.raw.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
-		c.raw.Close()
+		c.interrupt()
 	}
 }

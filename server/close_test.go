@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -105,4 +106,46 @@ func TestServerClosesAfterFourLetterWord(t *testing.T) {
 		t.Fatalf("got %q, %v", answer, err)
 	}
 	await(t, "the connection is removed", func() bool { return s.Server().Connections == 0 })
+}
+
+// A client can close its side so quickly that the server learns of it together with the last
+// request. No further event tells the reader that the connection has ended.
+func TestCloseDirectlyAfterRequest(t *testing.T) {
+	s, _ := startServer(t, testConfig(t))
+	r := newClient(t, s)
+	s.state.Lock() // makes the reader wait in the first request
+	before := s.metrics.BytesReceivedCount.Count()
+	r.send(request(1, proto.OpExists, readReq("/", false)))
+	await(t, "the first request is read", func() bool { return s.metrics.BytesReceivedCount.Count() > before })
+	r.send(request(2, proto.OpExists, readReq("/", false)))
+	err := r.nc.(*net.TCPConn).CloseWrite()
+	s.state.Unlock()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for xid := int32(1); xid <= 2; xid++ {
+		if hdr, _ := r.reply(); hdr.Xid != xid || hdr.Err != proto.OK {
+			t.Fatalf("reply %+v, want one to request %d", hdr, xid)
+		}
+	}
+	r.closed()
+}
+
+// The loop closes connections while it holds the state lock, for which their readers may wait.
+func TestAbortDoesNotWaitForTheReader(t *testing.T) {
+	s, _ := startServer(t, testConfig(t))
+	r := newClient(t, s)
+	c := connOf(t, s, r)
+	s.state.Lock()
+	defer s.state.Unlock()
+	before := s.metrics.BytesReceivedCount.Count()
+	r.send(request(1, proto.OpExists, readReq("/", false)))
+	await(t, "the request is read", func() bool { return s.metrics.BytesReceivedCount.Count() > before })
+	var aborted atomic.Bool
+	go func() {
+		c.abort()
+		aborted.Store(true)
+	}()
+	await(t, "abort returns", aborted.Load)
+	r.closed()
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -145,15 +146,41 @@ func (c *conn) serve() {
 	}
 	// The loop must check gone, because closeSending may have set a read deadline just before it
 	// was cleared above.
-	for !c.gone.Load() {
-		if err := c.process(); err != nil {
-			c.logTooLarge(err)
-			return
-		}
-		if err := c.fill(); err != nil {
-			return
-		}
+	err = c.process()
+	for err == nil && !c.gone.Load() {
+		err = c.processMore()
 	}
+	c.logTooLarge(err)
+}
+
+// processMore waits for input and processes it. Most connections are idle most of the time. They
+// have no buffer while they wait, unless the socket requires one.
+func (c *conn) processMore() (err error) {
+	if len(c.in) > 0 || c.sock == nil {
+		if err := c.fill(); err != nil {
+			return err
+		}
+		return c.process()
+	}
+	c.releaseInput()
+	readErr := c.sock.readEach(func(input []byte) bool {
+		c.in = input
+		c.noteInput(len(input))
+		c.shrinkBeforeWaiting()
+		err = c.process()
+		return c.releaseInput() && err == nil && !c.gone.Load()
+	})
+	return cmp.Or(err, readErr)
+}
+
+// releaseInput returns the read buffer. It returns false and keeps the buffer if that has input.
+func (c *conn) releaseInput() bool {
+	if len(c.in) > 0 {
+		return false
+	}
+	putBuffer(c.in)
+	c.in = nil
+	return true
 }
 
 // end runs when the reader has finished. It sends the last replies and releases all resources.
@@ -184,8 +211,20 @@ func (c *conn) abort() {
 // closeLocked closes the socket and wakes all goroutines that wait for the connection. The caller
 // holds c.mu.
 func (c *conn) closeLocked() {
-	c.raw.Close()
 	c.release()
+	c.interrupt()
+}
+
+// interrupt ends the connection for the client, and makes reads and writes fail. Only the reader
+// closes a TCP connection, because Close would wait until it has left [socket.readEach].
+func (c *conn) interrupt() {
+	t, ok := c.raw.(*net.TCPConn)
+	if !ok {
+		c.raw.Close()
+		return
+	}
+	// These fail only if the connection has ended already.
+	_, _, _ = t.CloseWrite(), t.CloseRead(), t.SetDeadline(time.Now())
 }
 
 // closeSending closes the connection for writing after the last reply has been sent. The reader
@@ -195,7 +234,7 @@ func (c *conn) closeLocked() {
 func (c *conn) closeSending() {
 	c.release()
 	if c.raw.SetReadDeadline(time.Now().Add(drainTime)) != nil {
-		c.raw.Close()
+		c.interrupt()
 	}
 	if c.below == nil {
 		c.closeWriting()
@@ -250,23 +289,21 @@ func (c *conn) fill() error {
 	if err != nil {
 		return err
 	}
-	c.readAt = c.s.now()
-	c.lastSeen.Store(int64(c.readAt))
-	c.s.metrics.BytesReceivedCount.Add(int64(n))
+	c.noteInput(n)
 	return nil
 }
 
-// receive waits for input. Most connections are idle most of the time. They have no buffer while
-// they wait, unless the socket requires one.
+// noteInput records that n bytes have been received.
+func (c *conn) noteInput(n int) {
+	c.readAt = c.s.now()
+	c.lastSeen.Store(int64(c.readAt))
+	c.s.metrics.BytesReceivedCount.Add(int64(n))
+}
+
+// receive waits for input.
 func (c *conn) receive() (n int, err error) {
-	if len(c.in) == 0 && c.established {
-		putBuffer(c.in)
-		c.in = nil
-		if c.sock != nil {
-			c.in, err = c.sock.read()
-			c.shrinkBeforeWaiting()
-			return len(c.in), err
-		}
+	if c.established {
+		c.releaseInput()
 	}
 	if c.in == nil {
 		c.in = make([]byte, 0, firstReadBuffer)

@@ -16,4 +16,4 @@ type socket struct{ *sock.Writer }
 
 func newSocket(net.Conn) *socket { return nil }
 
-func (*socket) read() ([]byte, error) { return nil, net.ErrClosed }
+func (*socket) readEach(func([]byte) bool) error { return net.ErrClosed }

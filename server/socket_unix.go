@@ -3,6 +3,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"net"
@@ -31,13 +32,7 @@ func setBacklog(ln net.Listener, n int) error {
 // there is input, and it can write without blocking. One goroutine may read while another writes.
 type socket struct {
 	*sock.Writer
-	raw syscall.RawConn
-	buf []byte
-	n   int
-	err error
-	// step is the method value of readStep. It is stored because it would otherwise be allocated
-	// for each read.
-	step func(fd uintptr) bool
+	receiver *sock.Receiver
 }
 
 // newSocket returns nil if nc is not a plain TCP connection.
@@ -46,42 +41,35 @@ func newSocket(nc net.Conn) *socket {
 	if w == nil {
 		return nil
 	}
-	s := &socket{Writer: w, raw: w.Raw()}
-	s.step = s.readStep
-	return s
+	return &socket{w, sock.NewReceiver(w.Raw())}
 }
 
-// readStep makes one system call. The runtime's poller calls it. If it returns false, the goroutine
-// waits for input, without a buffer.
-func (s *socket) readStep(fd uintptr) bool {
-	s.buf = getBuffer()
-	for {
-		s.n, s.err = syscall.Read(int(fd), s.buf[:cap(s.buf)])
-		if !errors.Is(s.err, syscall.EINTR) {
-			break
+// readEach passes input to handle until that returns false. handle owns the buffer, which is from
+// [getBuffer]. Closing the connection waits for handle; see [conn.interrupt].
+//
+// Each new call of Read in package net must try the socket before it may wait. For a client with
+// one request at a time, that try finds nothing. readEach saves it, because it is a single Read.
+func (s *socket) readEach(handle func([]byte) bool) (err error) {
+	// If this function returns false, the goroutine waits for input, without a buffer.
+	waitErr := s.Raw().Read(func(fd uintptr) (done bool) {
+		for {
+			buf := getBuffer()
+			n, empty, readErr := s.receiver.Receive(fd, buf[:cap(buf)])
+			if n > 0 {
+				if done = !handle(buf[:n]); done || empty {
+					return done
+				}
+				continue
+			}
+			putBuffer(buf)
+			switch {
+			case errors.Is(readErr, syscall.EAGAIN):
+				return false
+			case !errors.Is(readErr, syscall.EINTR):
+				err = cmp.Or(readErr, io.EOF)
+				return true
+			}
 		}
-	}
-	if errors.Is(s.err, syscall.EAGAIN) {
-		putBuffer(s.buf)
-		s.buf = nil
-		return false
-	}
-	return true
-}
-
-// read waits for input and returns it in a buffer from [getBuffer].
-func (s *socket) read() ([]byte, error) {
-	if err := s.raw.Read(s.step); err != nil {
-		return nil, err
-	}
-	buf, n, err := s.buf, s.n, s.err
-	s.buf = nil
-	if n <= 0 {
-		putBuffer(buf)
-		if err == nil {
-			err = io.EOF
-		}
-		return nil, err
-	}
-	return buf[:n], nil
+	})
+	return cmp.Or(err, waitErr)
 }

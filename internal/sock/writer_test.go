@@ -10,22 +10,7 @@ import (
 )
 
 func TestWriter(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	near, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer near.Close()
-	far, err := l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer far.Close()
-
+	near, far := connectedPair(t)
 	w := NewWriter(near)
 	part := bytes.Repeat([]byte("x"), 1<<20)
 	sent := 0
@@ -51,4 +36,21 @@ func TestWriter(t *testing.T) {
 	if NewWriter(struct{ net.Conn }{far}) != nil {
 		t.Error("a writer for what is not plain TCP")
 	}
+}
+
+func connectedPair(t *testing.T) (near, far net.Conn) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	if far, err = net.Dial("tcp", l.Addr().String()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { far.Close() })
+	if near, err = l.Accept(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { near.Close() })
+	return near, far
 }
