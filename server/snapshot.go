@@ -18,7 +18,7 @@ import (
 // ensemble from writing snapshots at the same time.
 type snapTrigger struct {
 	txns  int
-	share float64 // of the size of the tree
+	share float64 // the size of the log over that of the tree; its limit is 2
 	bytes int64   // 0 if there is no limit
 }
 
@@ -41,7 +41,7 @@ func (t snapTrigger) due(txns int, logged, size int64) bool {
 
 func (s *Server) nextSnapTrigger() snapTrigger {
 	half := s.cfg.Snapshot.Count / 2
-	t := snapTrigger{txns: half + rand.IntN(half+1), share: (1 + rand.Float64()) / 2} //nolint:gosec // spreads load
+	t := snapTrigger{txns: half + rand.IntN(half+1), share: 1 + rand.Float64()} //nolint:gosec // spreads load
 	if limit := s.cfg.Snapshot.LogLimit; limit > 0 {
 		t.bytes = limit/2 + rand.Int64N(limit/2+1) //nolint:gosec // spreads load
 	}

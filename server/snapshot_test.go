@@ -2,6 +2,16 @@ package server
 
 import "testing"
 
+func TestLargeTreeNeedsOneToTwoTimesItsSizeInLog(t *testing.T) {
+	const size = smallTree + 200<<20
+	s := &Server{cfg: testConfig(t)}
+	for range 100 {
+		if trigger := s.nextSnapTrigger(); trigger.due(1e6, 199<<20, size) || !trigger.due(1e6, 400<<20, size) {
+			t.Fatalf("%+v", trigger)
+		}
+	}
+}
+
 func TestSnapshotIsDue(t *testing.T) {
 	trigger := snapTrigger{txns: 100, share: .5, bytes: 1 << 30}
 	for name, c := range map[string]struct {
