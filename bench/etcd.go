@@ -24,15 +24,29 @@ type etcdSizes struct {
 	rounds     int           // how often each load runs
 	phase      time.Duration // length of a load in one round
 	warmUp     time.Duration
-	watch      time.Duration // length of the watch load in one round
+	watch      time.Duration // length of the watch load, which runs in every watchEvery-th round
 	revisions  int           // number of revisions for the measurement of memory
 	idleRounds int           // rounds of ZooKeeper sets with and without the gateway
 	idlePhase  time.Duration
 }
 
+const watchEvery = 5
+
+// shortTurn is how long a server gets a load before the next one has its turn. The speed of a shared
+// machine changes within seconds, so longer turns would make ratios less exact.
+const shortTurn = 250 * time.Millisecond
+
+// turnLength returns shortTurn, or the shortest time of a CPU profile if profiles are wanted.
+func turnLength(profiles string) time.Duration {
+	if profiles != "" {
+		return time.Second
+	}
+	return shortTurn
+}
+
 var (
 	etcdFull = etcdSizes{
-		rounds: 9, phase: time.Second, warmUp: time.Second, watch: time.Second,
+		rounds: 50, phase: shortTurn, warmUp: time.Second, watch: time.Second,
 		revisions: 1_000_000, idleRounds: 15, idlePhase: 700 * time.Millisecond,
 	}
 	etcdShort = etcdSizes{
@@ -107,8 +121,8 @@ func etcdCommand() *cobra.Command {
 	fl.BoolVar(&f.short, "short", false, "run everything briefly, to test the benchmark itself")
 	fl.IntVar(&f.revisions, "revisions", 0,
 		"number of revisions to write before the memory is measured (default 1000000)")
-	fl.IntVar(&f.rounds, "rounds", 0, "number of rounds of each load (default 9)")
-	fl.DurationVar(&f.phase, "phase", 0, "duration of a load in one round (default 1s)")
+	fl.IntVar(&f.rounds, "rounds", 0, "number of rounds of each load (default 50)")
+	fl.DurationVar(&f.phase, "phase", 0, "duration of a load in one round (default 250ms, with --profile 1s)")
 	fl.IntVar(&f.procs, "procs", 1, "number of processors for the clients")
 	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
 	fl.StringVar(&f.dir, "dir", "",
@@ -117,7 +131,7 @@ func etcdCommand() *cobra.Command {
 	fl.StringVar(&f.out, "out", "",
 		"also write the results to this file; notes below its last line are kept")
 	fl.StringVar(&f.profile, "profile", "",
-		"directory for CPU profiles of zebu's first server, under each load of at least a second")
+		"directory for CPU profiles of zebu's first server, under each load")
 	return cmd
 }
 
@@ -164,6 +178,9 @@ func (f *etcdFlags) prepare(ctx context.Context) (*etcdBench, error) {
 	}
 	if f.revisions > 0 {
 		b.size.revisions = f.revisions
+	}
+	if f.profile != "" {
+		b.size.phase = turnLength(f.profile)
 	}
 	if f.phase > 0 {
 		b.size.phase = f.phase
@@ -236,7 +253,7 @@ func (b *etcdBench) measureLoads(ctx context.Context, members int) error {
 	}
 	for round := range b.size.rounds {
 		for i := range etcdLoads {
-			if !b.wants(etcdLoads[i].part) {
+			if !b.wants(etcdLoads[i].part) || etcdLoads[i].run == nil && round%watchEvery != 0 {
 				continue
 			}
 			for _, t := range orderForRound(ensembles, round) {

@@ -23,6 +23,13 @@ func TestMedian(t *testing.T) {
 	}
 }
 
+func TestOverallRate(t *testing.T) {
+	// 12 requests take 3 seconds in one round, and 1 second in the other.
+	if got := overallRate([]float64{4, 12}); math.Abs(got-6) > 1e-9 {
+		t.Errorf("the rate is %v, want 6", got)
+	}
+}
+
 func TestOrderForRound(t *testing.T) {
 	if a, b := orderForRound(etcdSystems, 2), orderForRound(etcdSystems, 3); a[0] != "zebu" || b[0] != "etcd" || etcdSystems[0] != "zebu" {
 		t.Errorf("turns begin with %s and %s, then the systems with %s", a[0], b[0], etcdSystems[0])

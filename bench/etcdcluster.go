@@ -110,8 +110,8 @@ func (b *etcdBench) startCluster(ctx context.Context, id clusterSpec, pprof bool
 				cfg.Extra = append(cfg.Extra, "admin.enableServer=true", "admin.serverAddress=127.0.0.1", fmt.Sprintf("admin.serverPort=%d", ports[i].admin))
 				cfg.Properties = []string{"zebu.pprof=true"}
 			}
-		} else {
-			factory = &etcdFactory{b.etcd, etcdArgs(ports, i, filepath.Join(cfg.Dir, "data"))}
+		} else if factory, err = b.otherFactory(id.system, ports, i, filepath.Join(cfg.Dir, "data")); err != nil {
+			return t, err
 		}
 		if s.Server, err = peers.Launch(factory, cfg); err != nil {
 			return t, err
@@ -119,6 +119,15 @@ func (b *etcdBench) startCluster(ctx context.Context, id clusterSpec, pprof bool
 		t.servers = append(t.servers, s)
 	}
 	return t, t.await(ctx)
+}
+
+// otherFactory returns the factory for member i of etcd, or for the [minimalServer].
+func (b *etcdBench) otherFactory(system string, ports []memberPorts, i int, dir string) (peers.Factory, error) {
+	if system == "etcd" {
+		return &etcdFactory{b.etcd, etcdArgs(ports, i, dir)}, nil
+	}
+	self, err := os.Executable()
+	return &etcdFactory{self, []string{"minimal", fmt.Sprintf("127.0.0.1:%d", ports[i].client), dir}}, err
 }
 
 // zebuLines returns the lines that are added to member i's default configuration.

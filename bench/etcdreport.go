@@ -18,13 +18,22 @@ func median(v []float64) float64 {
 	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
 }
 
-// ofRounds returns the median of a value over all rounds of a load.
+// ofRounds returns a value for all rounds of a load together. A median would leave out the rounds
+// in which a server collects garbage or merges tables.
 func (b *etcdBench) ofRounds(id clusterSpec, load string, of func(*Result) float64) float64 {
-	var v []float64
-	for _, r := range b.loads[id][load] {
-		v = append(v, of(r))
+	rounds := b.loads[id][load]
+	if len(rounds) == 0 {
+		return math.NaN()
 	}
-	return median(v)
+	return of(merged(rounds))
+}
+
+func merged(rounds []*Result) *Result {
+	sum := new(Result)
+	for _, r := range rounds {
+		sum.Merge(r)
+	}
+	return sum
 }
 
 // etcdRow is a row of the comparison tables.
@@ -98,7 +107,7 @@ func (b *etcdBench) report(sizes []int) string {
 	fmt.Fprintf(&out, "Servers: zebu and etcd 3.6.16 in their default configurations, with fsync; etcd with --log-level=warn.\n")
 	fmt.Fprintf(&out, "Clients: etcd's Go client, the same program with the same settings for both, on %d of the processors; each client with one request in flight;\n"+
 		"%d clients on %d connections, spread over the members; one client alone at the leader. Keys of %d bytes in sequence, values of %d bytes.\n"+
-		"Watches: %d on one key, %d puts a second; from the sending of the put to the event. Loads of %v, %d rounds in turns; medians of the rounds.\n"+
+		"Watches: %d on one key, %d puts a second; from the sending of the put to the event. Loads of %v, %d rounds in turns; all rounds together.\n"+
 		"Ratio is zebu over etcd. CPU is that of all servers.\n",
 		runtime.GOMAXPROCS(0), etcdClients, etcdConnections, keySize, valueSize, etcdWatchers, watchRate, b.size.phase, b.size.rounds)
 	for _, members := range sizes {
@@ -127,7 +136,7 @@ func (b *etcdBench) reportSize(out *strings.Builder, members int) {
 	if len(b.loads[zebu]) == 0 {
 		return
 	}
-	out.WriteString("\nAll rounds together; CPU in microseconds per operation, latencies in milliseconds:\n\n" +
+	out.WriteString("\nCPU in microseconds per operation, latencies in milliseconds:\n\n" +
 		"| load | server | operations/s | server CPU | client CPU | p50 | p90 | p99 | p99.9 | max |\n|---|---|---:|---:|---:|---:|---:|---:|---:|---:|\n")
 	for i := range etcdLoads {
 		for _, system := range etcdSystems {
@@ -135,11 +144,7 @@ func (b *etcdBench) reportSize(out *strings.Builder, members int) {
 			if len(rounds) == 0 {
 				continue
 			}
-			sum := new(Result)
-			for _, r := range rounds {
-				sum.Merge(r)
-			}
-			reportLoad(out, etcdLoads[i].name, system, sum)
+			reportLoad(out, etcdLoads[i].name, system, merged(rounds))
 		}
 	}
 }

@@ -102,7 +102,8 @@ func (c *comparison) largeReport() string {
 	fmt.Fprintf(&b, "Servers: %s with a heap of 6 GB, and etcd 3.6; all standalone, with fsync.\n", c.serverList())
 	b.WriteString("Times are medians. The other client writes every 2 ms; a stall counts for each write that\n" +
 		"was due meanwhile. For sets and for the etcd API, the servers take turns, and the waiting\n" +
-		"ones are paused. Ratio is zebu over the other server.\n")
+		"ones are paused. Ratio is zebu over the other server. The minimal server only receives puts with\n" +
+		"gRPC, syncs them to a log and writes them to Badger (`bench/minimal.go`).\n")
 	c.reportRows(&b, "ZooKeeper API", "Apache", largeRows)
 	c.reportRows(&b, "etcd API", "etcd", largeEtcdRows)
 	for _, note := range c.notes {

@@ -16,7 +16,8 @@ import (
 const rangeKeys = 100_000
 
 var largeEtcdRows = []row{
-	{"puts of 100,000 keys of 1 kB in random order, 200 clients", "/s", ratioAtLeast, 1.5, ofValue("etcd.puts")},
+	{"puts of 100,000 keys of 1 kB in random order, 200 clients", "/s", ratioAtLeast, 1.5, ofValue(putsStep)},
+	{"the same with a minimal server instead of zebu", "/s", none, 0, minimalPuts},
 	{"range of all these keys", "ms", ratioAtMost, .8, ofValue("etcd.all")},
 	{"the same, keys only", "ms", ratioAtMost, .5, ofValue("etcd.keys")},
 	{"the same, count only", "ms", ratioAtMost, .2, ofValue("etcd.count")},
@@ -28,8 +29,21 @@ var largeEtcdRows = []row{
 	{"CPU time of a new server in 10 idle seconds", "ms", ratioAtMost, 1, ofValue("etcd.idle")},
 }
 
-// largeEtcdRounds is the number of turns that each server has for each step.
-const largeEtcdRounds = 5
+// minimalPuts returns the rate of the [minimalServer] in the place of zebu's.
+func minimalPuts(c *comparison, server string) float64 {
+	if server == "zebu" {
+		server = "minimal"
+	}
+	return ofValue(putsStep)(c, server)
+}
+
+// The number of turns that each server has for the puts, and for each other step.
+const (
+	putRounds       = 40
+	largeEtcdRounds = 5
+)
+
+const putsStep = "etcd.puts"
 
 // etcdStep measures one round of a load.
 type etcdStep func(*etcdCluster, context.Context) (float64, error)
@@ -41,7 +55,7 @@ type namedEtcdStep struct {
 
 var largeEtcdSteps = []namedEtcdStep{
 	{"etcd.idle", (*etcdCluster).idleCPU},
-	{"etcd.puts", (*etcdCluster).putInRandomOrder},
+	{putsStep, (*etcdCluster).putInRandomOrder},
 	{"etcd.all", ranges(3, 1, rangeKeys)},
 	{"etcd.keys", ranges(3, 1, rangeKeys, clientv3.WithKeysOnly())},
 	{"etcd.count", ranges(20, 1, rangeKeys, clientv3.WithCountOnly())},
@@ -64,9 +78,8 @@ func (c *comparison) largeEtcd(ctx context.Context, binary string, steps []named
 	if err != nil {
 		return err
 	}
-	b.progress = c.progress
 	var clusters []*etcdCluster
-	for _, system := range etcdSystems {
+	for _, system := range append(slices.Clone(etcdSystems), "minimal") {
 		t, err := b.startCluster(ctx, clusterSpec{system: system, members: 1}, c.profiles != "")
 		if err != nil {
 			return err
@@ -81,21 +94,43 @@ func (c *comparison) largeEtcd(ctx context.Context, binary string, steps []named
 		if err := syncDisk(c.dir); err != nil {
 			return err
 		}
-		for round := range largeEtcdRounds {
-			file := filepath.Join(c.profiles, fmt.Sprintf("%s-%d.pprof", step.key, round))
-			for _, t := range orderForRound(clusters, round) {
-				value, err := t.runStep(ctx, step.run, file)
-				if err != nil {
-					return fmt.Errorf("%v, %s: %w", t.id, step.key, err)
-				}
-				b.set(t.id, step.key, value)
-			}
-		}
-		for _, t := range clusters {
-			c.set(&serverKind{name: t.id.system}, step.key, median(b.values[t.id][step.key]))
+		if err := c.etcdStepInTurns(ctx, clusters, step); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// etcdStepInTurns measures one step. The last of the clusters is the minimal server.
+func (c *comparison) etcdStepInTurns(ctx context.Context, clusters []*etcdCluster, step namedEtcdStep) error {
+	rounds, summary := putRounds, overallRate
+	if step.key != putsStep {
+		rounds, summary, clusters = largeEtcdRounds, median, clusters[:len(clusters)-1]
+	}
+	values := map[string][]float64{}
+	for round := range rounds {
+		file := filepath.Join(c.profiles, fmt.Sprintf("%s-%d.pprof", step.key, round))
+		for _, t := range orderForRound(clusters, round) {
+			value, err := t.runStep(ctx, step.run, file)
+			if err != nil {
+				return fmt.Errorf("%v, %s: %w", t.id, step.key, err)
+			}
+			values[t.id.system] = append(values[t.id.system], value)
+		}
+	}
+	for _, t := range clusters {
+		c.set(&serverKind{name: t.id.system}, step.key, summary(values[t.id.system]))
+	}
+	return nil
+}
+
+// overallRate returns the rate of rounds that had the given rates and the same number of requests.
+func overallRate(rates []float64) float64 {
+	var sum float64
+	for _, rate := range rates {
+		sum += 1 / rate
+	}
+	return float64(len(rates)) / sum
 }
 
 func (t *etcdCluster) runStep(ctx context.Context, step etcdStep, profile string) (value float64, err error) {
@@ -136,7 +171,7 @@ func rangeKey(i int) string { return fmt.Sprintf("/registry/%08d", i) }
 
 // putInRandomOrder puts the next part of the keys for the ranges. It returns the puts per second.
 func (t *etcdCluster) putInRandomOrder(ctx context.Context) (float64, error) {
-	const part = rangeKeys / largeEtcdRounds
+	const part = rangeKeys / putRounds
 	var sent counter
 	order := rand.New(rand.NewPCG(1, 2)).Perm(rangeKeys)
 	value := strings.Repeat(putValue, 1024/valueSize)

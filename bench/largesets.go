@@ -9,8 +9,11 @@ import (
 	"time"
 )
 
-// setRounds of one second each are enough to include a snapshot of the largest tree.
-const setRounds = 30
+// setTime is how long each server gets sets. That includes a snapshot of the largest tree.
+const setTime = time.Minute
+
+// noSnapshots are configuration lines with which zebu writes no snapshots.
+var noSnapshots = []string{"snapCount=2000000000", "snapSizeLimitInKb=-1"}
 
 // setLoadServer is a server for one load of sets.
 type setLoadServer struct {
@@ -27,16 +30,22 @@ func (c *comparison) setsOnLargeTrees(ctx context.Context) error {
 	for _, load := range []struct {
 		key          string
 		nodes, depth int
+		zebuLines    []string // if there are any, only zebu gets this load
 	}{
-		{"sets.5000000", 5_000_000, depth}, // first, because other sessions could expire meanwhile
-		{"sets.1000000", 1_000_000, depth},
-		{"sets.10000", 10_000, depth},
-		{"sets.single", 10_000, 1},
+		{"sets.5000000", 5_000_000, depth, nil}, // first, because other sessions could expire meanwhile
+		{"sets.nosnapshots", 5_000_000, depth, noSnapshots},
+		{"sets.1000000", 1_000_000, depth, nil},
+		{"sets.10000", 10_000, depth, nil},
+		{"sets.single", 10_000, 1, nil},
 	} {
 		for _, m := range slices.Backward(c.kinds) {
+			if load.zebuLines != nil && m.name != "zebu" {
+				continue
+			}
 			dir := filepath.Join(c.dir, m.name+"-"+load.key)
 			defer os.RemoveAll(dir)
-			started, err := m.start(ctx, dir, options{pprof: c.profiles != "" && m.name == "zebu"})
+			opt := options{pprof: c.profiles != "" && m.name == "zebu", lines: load.zebuLines}
+			started, err := m.start(ctx, dir, opt)
 			if err != nil {
 				return err
 			}
@@ -48,11 +57,16 @@ func (c *comparison) setsOnLargeTrees(ctx context.Context) error {
 			servers = append(servers, s)
 		}
 	}
-	for round := range setRounds {
+	return c.setsInTurns(ctx, servers)
+}
+
+func (c *comparison) setsInTurns(ctx context.Context, servers []*setLoadServer) error {
+	turn := turnLength(c.profiles)
+	for round := range int(setTime / turn) {
 		for _, s := range orderForRound(servers, round) {
 			profile := filepath.Join(c.profiles, fmt.Sprintf("%s-%d.pprof", s.key, round))
 			s.many.seed++ // other nodes in each round
-			if err := runAndPause(s.Server, func() error { return s.runRound(ctx, profile) }); err != nil {
+			if err := runAndPause(s.Server, func() error { return s.runRound(ctx, turn, profile) }); err != nil {
 				return fmt.Errorf("%s, %s: %w", s.kind.name, s.key, err)
 			}
 		}
@@ -76,8 +90,8 @@ func (s *setLoadServer) fill(ctx context.Context, nodes int) (err error) {
 	return err
 }
 
-func (s *setLoadServer) runRound(ctx context.Context, profile string) error {
-	run := Run{Depth: s.depth, Duration: time.Second}
+func (s *setLoadServer) runRound(ctx context.Context, d time.Duration, profile string) error {
+	run := Run{Depth: s.depth, Duration: d}
 	res, err := s.measure(func() (*Result, error) {
 		return withProfile(ctx, s.admin, run.Duration, profile,
 			func() (*Result, error) { return s.many.mixed(ctx, only(opSet), run) })

@@ -16,6 +16,7 @@ var largeRows = []row{
 	{"their CPU time over that on 10,000 nodes", "", atMost, 1.3, ratioOf("sets.1000000.cpu", "sets.10000.cpu")},
 	{"sets on 5,000,000 nodes", "/s", ratioAtLeast, 4, ofValue("sets.5000000")},
 	{"their CPU time over that on 10,000 nodes", "", atMost, 1.3, ratioOf("sets.5000000.cpu", "sets.10000.cpu")},
+	{"the same without snapshots", "", none, 0, ratioOf("sets.nosnapshots.cpu", "sets.10000.cpu")},
 	{"16 clients, one set at a time each", "/s", ratioAtLeast, 1.5, ofValue("sets.single")},
 	{"their CPU time", "us", ratioAtMost, .7, ofValue("sets.single.cpu")},
 	{"list of 100,000 children", "ms", ratioAtMost, .5, ofValue("list.100000")},

@@ -40,7 +40,7 @@ func main() {
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	cmd := &cobra.Command{Use: "bench", Short: "Measure ZooKeeper servers", SilenceUsage: true, SilenceErrors: true}
 	cmd.AddCommand(loadCommand(), compareCommand(), ensembleCommand(), recoveryCommand(), etcdCommand(), echoCommand())
-	cmd.AddCommand(largeCommand(), probeCommand(), kubernetesCommand(), tlsCommand(), backupCommand())
+	cmd.AddCommand(largeCommand(), probeCommand(), kubernetesCommand(), tlsCommand(), backupCommand(), minimalCommand())
 	err := cmd.ExecuteContext(ctx)
 	peers.RemoveBuild()
 	cancel()
