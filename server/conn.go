@@ -144,9 +144,11 @@ func (c *conn) serve() {
 	if err := c.raw.SetReadDeadline(time.Time{}); err != nil {
 		return
 	}
-	// The loop must check gone, because closeSending may have set a read deadline just before it
+	// The reader must check gone, because closeSending may have set a read deadline just before it
 	// was cleared above.
-	err = c.process()
+	if !c.gone.Load() {
+		err = c.process() // requests that arrived with the handshake
+	}
 	for err == nil && !c.gone.Load() {
 		err = c.processMore()
 	}
