@@ -24,16 +24,17 @@ type etcdSizes struct {
 	rounds     int           // how often each load runs
 	phase      time.Duration // length of a load in one round
 	warmUp     time.Duration
-	watch      time.Duration // length of the watch load, which runs in every watchEvery-th round
+	watch      time.Duration // length of the watch load in one round
 	revisions  int           // number of revisions for the measurement of memory
 	idleRounds int           // rounds of ZooKeeper sets with and without the gateway
 	idlePhase  time.Duration
 }
 
+// watchEvery is the number of rounds from one watch load to the next.
 const watchEvery = 5
 
-// shortTurn is how long a server gets a load before the next one has its turn. The speed of a shared
-// machine changes within seconds, so longer turns would make ratios less exact.
+// shortTurn is how long a server gets a load before the next one has its turn. The speed of a
+// shared machine changes within seconds, so longer turns would make ratios less exact.
 const shortTurn = 250 * time.Millisecond
 
 // turnLength returns shortTurn, or the shortest time of a CPU profile if profiles are wanted.
@@ -131,7 +132,7 @@ func etcdCommand() *cobra.Command {
 	fl.StringVar(&f.out, "out", "",
 		"also write the results to this file; notes below its last line are kept")
 	fl.StringVar(&f.profile, "profile", "",
-		"directory for CPU profiles of zebu's first server, under each load")
+		"directory for CPU profiles of zebu's first server, under each load of at least a second")
 	return cmd
 }
 

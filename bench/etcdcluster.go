@@ -110,7 +110,7 @@ func (b *etcdBench) startCluster(ctx context.Context, id clusterSpec, pprof bool
 				cfg.Extra = append(cfg.Extra, "admin.enableServer=true", "admin.serverAddress=127.0.0.1", fmt.Sprintf("admin.serverPort=%d", ports[i].admin))
 				cfg.Properties = []string{"zebu.pprof=true"}
 			}
-		} else if factory, err = b.otherFactory(id.system, ports, i, filepath.Join(cfg.Dir, "data")); err != nil {
+		} else if factory, err = b.etcdOrMinimalFactory(id.system, ports, i, filepath.Join(cfg.Dir, "data")); err != nil {
 			return t, err
 		}
 		if s.Server, err = peers.Launch(factory, cfg); err != nil {
@@ -121,8 +121,8 @@ func (b *etcdBench) startCluster(ctx context.Context, id clusterSpec, pprof bool
 	return t, t.await(ctx)
 }
 
-// otherFactory returns the factory for member i of etcd, or for the [minimalServer].
-func (b *etcdBench) otherFactory(system string, ports []memberPorts, i int, dir string) (peers.Factory, error) {
+// etcdOrMinimalFactory returns the factory for member i of etcd, or for the [minimalServer].
+func (b *etcdBench) etcdOrMinimalFactory(system string, ports []memberPorts, i int, dir string) (peers.Factory, error) {
 	if system == "etcd" {
 		return &etcdFactory{b.etcd, etcdArgs(ports, i, dir)}, nil
 	}

@@ -25,10 +25,10 @@ func (b *etcdBench) ofRounds(id clusterSpec, load string, of func(*Result) float
 	if len(rounds) == 0 {
 		return math.NaN()
 	}
-	return of(merged(rounds))
+	return of(mergeResults(rounds))
 }
 
-func merged(rounds []*Result) *Result {
+func mergeResults(rounds []*Result) *Result {
 	sum := new(Result)
 	for _, r := range rounds {
 		sum.Merge(r)
@@ -107,9 +107,11 @@ func (b *etcdBench) report(sizes []int) string {
 	fmt.Fprintf(&out, "Servers: zebu and etcd 3.6.16 in their default configurations, with fsync; etcd with --log-level=warn.\n")
 	fmt.Fprintf(&out, "Clients: etcd's Go client, the same program with the same settings for both, on %d of the processors; each client with one request in flight;\n"+
 		"%d clients on %d connections, spread over the members; one client alone at the leader. Keys of %d bytes in sequence, values of %d bytes.\n"+
-		"Watches: %d on one key, %d puts a second; from the sending of the put to the event. Loads of %v, %d rounds in turns; all rounds together.\n"+
+		"Watches: %d on one key, %d puts a second; from the sending of the put to the event; for %v in one of %d rounds.\n"+
+		"Other loads take %v in each of %d rounds. The servers take turns. Figures are for all rounds together.\n"+
 		"Ratio is zebu over etcd. CPU is that of all servers.\n",
-		runtime.GOMAXPROCS(0), etcdClients, etcdConnections, keySize, valueSize, etcdWatchers, watchRate, b.size.phase, b.size.rounds)
+		runtime.GOMAXPROCS(0), etcdClients, etcdConnections, keySize, valueSize, etcdWatchers, watchRate,
+		b.size.watch, watchEvery, b.size.phase, b.size.rounds)
 	for _, members := range sizes {
 		b.reportSize(&out, members)
 	}
@@ -144,7 +146,7 @@ func (b *etcdBench) reportSize(out *strings.Builder, members int) {
 			if len(rounds) == 0 {
 				continue
 			}
-			reportLoad(out, etcdLoads[i].name, system, merged(rounds))
+			reportLoad(out, etcdLoads[i].name, system, mergeResults(rounds))
 		}
 	}
 }

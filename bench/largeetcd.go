@@ -17,7 +17,7 @@ const rangeKeys = 100_000
 
 var largeEtcdRows = []row{
 	{"puts of 100,000 keys of 1 kB in random order, 200 clients", "/s", ratioAtLeast, 1.5, ofValue(putsStep)},
-	{"the same with a minimal server instead of zebu", "/s", none, 0, minimalPuts},
+	{"the same with a minimal server instead of zebu", "/s", none, 0, minimalPutRate},
 	{"range of all these keys", "ms", ratioAtMost, .8, ofValue("etcd.all")},
 	{"the same, keys only", "ms", ratioAtMost, .5, ofValue("etcd.keys")},
 	{"the same, count only", "ms", ratioAtMost, .2, ofValue("etcd.count")},
@@ -29,8 +29,8 @@ var largeEtcdRows = []row{
 	{"CPU time of a new server in 10 idle seconds", "ms", ratioAtMost, 1, ofValue("etcd.idle")},
 }
 
-// minimalPuts returns the rate of the [minimalServer] in the place of zebu's.
-func minimalPuts(c *comparison, server string) float64 {
+// minimalPutRate returns the rate of the [minimalServer] in the place of zebu's.
+func minimalPutRate(c *comparison, server string) float64 {
 	if server == "zebu" {
 		server = "minimal"
 	}

@@ -25,8 +25,8 @@ const (
 )
 
 // minimalServer does only what every put in zebu needs from gRPC, the disk and Badger. It has no
-// index, revisions, watches or limits, and it cannot read. So it shows how fast zebu could be if
-// its own code took no time.
+// index, revisions, watches or limits, and it cannot read. So it shows roughly how fast zebu could
+// be if these took no time.
 type minimalServer struct {
 	pb.UnimplementedKVServer
 	pb.UnimplementedMaintenanceServer
@@ -83,8 +83,8 @@ func (s *minimalServer) writeLog(log vfs.File) error {
 	}
 }
 
-// store writes the values to Badger in batches, with ascending keys, as zebu does.
-func (s *minimalServer) store(db *backend.Backend) error {
+// writeBadger writes the values to Badger in batches, with ascending keys, as zebu does.
+func (s *minimalServer) writeBadger(db *backend.Backend) error {
 	for revision := int64(0); ; time.Sleep(minimalStorePause) {
 		var batch mvcc.Batch
 		for len(batch.Ops) == 0 || len(s.toStore) > 0 {
@@ -130,7 +130,7 @@ func serveMinimal(ctx context.Context, addr, dir string) error {
 	pb.RegisterMaintenanceServer(server, s)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.writeLog(log) })
-	g.Go(func() error { return s.store(db) })
+	g.Go(func() error { return s.writeBadger(db) })
 	g.Go(func() error { return server.Serve(listener) })
 	<-ctx.Done()
 	return context.Cause(ctx)
@@ -138,7 +138,7 @@ func serveMinimal(ctx context.Context, addr, dir string) error {
 
 func minimalCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "minimal ADDRESS DIRECTORY", Short: "Log and store etcd puts, as a baseline of large",
+		Use: "minimal ADDRESS DIRECTORY", Short: "Log and store etcd puts, for comparison with zebu",
 		Hidden: true,
 		Args:   cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {

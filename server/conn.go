@@ -150,33 +150,33 @@ func (c *conn) serve() {
 		err = c.process() // requests that arrived with the handshake
 	}
 	for err == nil && !c.gone.Load() {
-		err = c.processMore()
+		err = c.readAndProcess()
 	}
 	c.logTooLarge(err)
 }
 
-// processMore waits for input and processes it. Most connections are idle most of the time. They
-// have no buffer while they wait, unless the socket requires one.
-func (c *conn) processMore() (err error) {
+// readAndProcess waits for input and processes it. On a plain socket it continues until a frame is
+// incomplete or the connection ends. Such a connection has no buffer while it is idle.
+func (c *conn) readAndProcess() (err error) {
 	if len(c.in) > 0 || c.sock == nil {
 		if err := c.fill(); err != nil {
 			return err
 		}
 		return c.process()
 	}
-	c.releaseInput()
+	c.releaseBufferIfEmpty()
 	readErr := c.sock.readEach(func(input []byte) bool {
 		c.in = input
-		c.noteInput(len(input))
+		c.recordInput(len(input))
 		c.shrinkBeforeWaiting()
 		err = c.process()
-		return c.releaseInput() && err == nil && !c.gone.Load()
+		return c.releaseBufferIfEmpty() && err == nil && !c.gone.Load()
 	})
 	return cmp.Or(err, readErr)
 }
 
-// releaseInput returns the read buffer. It returns false and keeps the buffer if that has input.
-func (c *conn) releaseInput() bool {
+// releaseBufferIfEmpty frees the read buffer if it is empty, and reports whether it was.
+func (c *conn) releaseBufferIfEmpty() bool {
 	if len(c.in) > 0 {
 		return false
 	}
@@ -203,22 +203,21 @@ func (c *conn) end() {
 	c.s.removeConn(c)
 }
 
-// abort closes the socket at once. That also ends the reader.
+// abort ends the connection at once. That also ends the reader.
 func (c *conn) abort() {
 	c.mu.Lock()
 	c.closeLocked()
 	c.mu.Unlock()
 }
 
-// closeLocked closes the socket and wakes all goroutines that wait for the connection. The caller
-// holds c.mu.
+// closeLocked ends the connection and wakes all goroutines that wait for it. The caller holds c.mu.
 func (c *conn) closeLocked() {
 	c.release()
 	c.interrupt()
 }
 
-// interrupt ends the connection for the client, and makes reads and writes fail. Only the reader
-// closes a TCP connection, because Close would wait until it has left [socket.readEach].
+// interrupt shuts the socket down, and makes reads and writes fail. The reader closes the socket
+// afterwards. Close would block here until the reader has returned from [socket.readEach].
 func (c *conn) interrupt() {
 	t, ok := c.raw.(*net.TCPConn)
 	if !ok {
@@ -291,12 +290,12 @@ func (c *conn) fill() error {
 	if err != nil {
 		return err
 	}
-	c.noteInput(n)
+	c.recordInput(n)
 	return nil
 }
 
-// noteInput records that n bytes have been received.
-func (c *conn) noteInput(n int) {
+// recordInput records that n bytes have been received.
+func (c *conn) recordInput(n int) {
 	c.readAt = c.s.now()
 	c.lastSeen.Store(int64(c.readAt))
 	c.s.metrics.BytesReceivedCount.Add(int64(n))
@@ -305,7 +304,7 @@ func (c *conn) noteInput(n int) {
 // receive waits for input.
 func (c *conn) receive() (n int, err error) {
 	if c.established {
-		c.releaseInput()
+		c.releaseBufferIfEmpty()
 	}
 	if c.in == nil {
 		c.in = make([]byte, 0, firstReadBuffer)

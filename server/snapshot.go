@@ -18,7 +18,7 @@ import (
 // ensemble from writing snapshots at the same time.
 type snapTrigger struct {
 	txns  int
-	share float64 // the size of the log over that of the tree; its limit is 2
+	share float64 // bytes to log for each byte of the tree, from 1 to 2
 	bytes int64   // 0 if there is no limit
 }
 

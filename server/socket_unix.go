@@ -47,8 +47,9 @@ func newSocket(nc net.Conn) *socket {
 // readEach passes input to handle until that returns false. handle owns the buffer, which is from
 // [getBuffer]. Closing the connection waits for handle; see [conn.interrupt].
 //
-// Each new call of Read in package net must try the socket before it may wait. For a client with
-// one request at a time, that try finds nothing. readEach saves it, because it is a single Read.
+// Every Read of package net first reads the socket, and waits only if that returns EAGAIN. So a
+// client with one request at a time would cost two system calls for each. readEach stays inside
+// one Read, and waits directly when the socket is empty.
 func (s *socket) readEach(handle func([]byte) bool) (err error) {
 	// If this function returns false, the goroutine waits for input, without a buffer.
 	waitErr := s.Raw().Read(func(fd uintptr) (done bool) {
