@@ -24,7 +24,7 @@ func (l *faultLoad) verify(c *peertest.FaultCluster) {
 	t := l.t
 	t.Helper()
 	l.stop()
-	c.AwaitServing(c.Members...)
+	awaitCommitting(t, c)
 	l.verifyEphemerals(c)
 	trees := make([]map[string]faultNode, len(c.Members))
 	peertest.Poll(t, peertest.RecoveryLimit, "agreement of all members", func() bool {
@@ -53,6 +53,21 @@ func (l *faultLoad) verify(c *peertest.FaultCluster) {
 	}
 }
 
+// awaitCommitting waits until every member can open and close a session, which needs the leader.
+// The mode of a member is not enough. After a short partition, TCP may retransmit so late that the
+// link times out although the network works again. The member reports its old mode until then.
+func awaitCommitting(t *testing.T, c *peertest.FaultCluster) {
+	t.Helper()
+	for _, m := range c.Members {
+		var last string
+		peertest.Poll(t, peertest.RecoveryLimit, fmt.Sprintf("session at member %d", m.ID), func() bool {
+			err := m.WithSession(func(*peertest.RawClient) error { return nil })
+			last = fmt.Sprint(err)
+			return err == nil
+		}, &last)
+	}
+}
+
 // faultNode is the state of a node. It must be the same on every member.
 type faultNode struct {
 	data string
@@ -76,6 +91,9 @@ func (l *faultLoad) walk(addr string) (map[string]faultNode, error) {
 		path := todo[0]
 		todo = todo[1:]
 		b, err := w.MustCall(proto.OpGetData, &proto.PathWatchRequest{Path: path})
+		if errors.Is(err, proto.ErrNoNode) && strings.HasPrefix(path, ephemeralDir+"/") {
+			continue // its session has expired since the parent was listed
+		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
