@@ -1,5 +1,6 @@
 // Command gotest runs the project's tests and prints the output of "go test". It also prints how
-// long the tests take, which of them are running, and at the end which were skipped and why.
+// long the tests take, which of them are running, and at the end which were skipped or have
+// failed, and why.
 //
 //	gotest test             all tests in short mode
 //	gotest rest             the tests that short mode skips, and further cases of others

@@ -11,6 +11,7 @@ const stream = `{"Action":"start","Package":"p"}
 {"Action":"output","Package":"p","Test":"TestGood","Output":"chatter\n"}
 {"Action":"pass","Package":"p","Test":"TestGood"}
 {"Action":"output","Package":"p","Test":"TestBad","Output":"    x_test.go:7: wrong\n"}
+{"Action":"output","Package":"p","Test":"TestBad","Output":"        a server's log\n"}
 {"Action":"output","Package":"p","Test":"TestBad","Output":"--- FAIL: TestBad (0.00s)\n"}
 {"Action":"fail","Package":"p","Test":"TestBad"}
 {"Action":"output","Package":"p","Test":"TestGone","Output":"    x_test.go:9: no Java\n"}
@@ -36,6 +37,7 @@ func TestReporter(t *testing.T) {
 	}
 	r.printSummary()
 	want := `    x_test.go:7: wrong
+        a server's log
 --- FAIL: TestBad (0.00s)
 === RUN   TestStuck
 panic: test timed out
@@ -48,6 +50,10 @@ q.go:1: syntax error
 *** LEFT OUT:
 ***   no Java
 ***       p TestGone
+
+*** FAILED:
+***   p TestBad
+***       x_test.go:7: wrong
 `
 	if out.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", out.String(), want)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -32,6 +33,14 @@ type reporter struct {
 	running map[test]time.Time // tests that have started, without subtests
 	skipped map[string][]test  // by reason
 	long    int                // number of tests that short mode skips
+	failed  []failure
+}
+
+// failure is a failed test with its last messages. The summary repeats them, because the logs of
+// servers can follow them for hundreds of lines.
+type failure struct {
+	test
+	messages []string
 }
 
 func newReporter(out io.Writer) *reporter {
@@ -126,6 +135,8 @@ func (r *reporter) handleEvent(e event) {
 	case "fail":
 		if e.Test == "" {
 			r.printUnfinished(e.Package)
+		} else {
+			r.failed = append(r.failed, failure{t, lastMessages(r.output[t])})
 		}
 		r.finish(t, true)
 	case "skip":
@@ -181,8 +192,34 @@ func skipReason(output []string) string {
 	return "no reason given"
 }
 
-// printSummary prints the skipped tests by reason.
+// messageStart matches the first line of a message from Log, Error or Fatal.
+var messageStart = regexp.MustCompile(`^\s+\S+\.go:\d+: `)
+
+// lastMessages returns the first lines of the last ten messages of a test.
+func lastMessages(output []string) (messages []string) {
+	for _, line := range output {
+		if messageStart.MatchString(line) {
+			messages = append(messages, strings.TrimSpace(line))
+		}
+	}
+	return messages[max(0, len(messages)-10):]
+}
+
+// printSummary prints the skipped tests by reason, and then the failed tests.
 func (r *reporter) printSummary() {
+	r.printSkipped()
+	if len(r.failed) > 0 {
+		fmt.Fprintln(r.out, "\n*** FAILED:")
+	}
+	for _, f := range r.failed {
+		fmt.Fprintf(r.out, "***   %s %s\n", f.Package, f.Name)
+		for _, message := range f.messages {
+			fmt.Fprintf(r.out, "***       %s\n", message)
+		}
+	}
+}
+
+func (r *reporter) printSkipped() {
 	if r.long > 0 {
 		fmt.Fprintf(r.out, "\n%d long tests were skipped: make test-all runs them.\n", r.long)
 	}
