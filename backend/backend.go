@@ -61,6 +61,7 @@ type Backend struct {
 	release      chan struct{} // requests a release
 	closing      chan struct{}
 	tasks        sync.WaitGroup
+	flushErrors  chan error
 
 	mergeMu sync.Mutex // held during a merge on demand, or while everything is removed
 	merging bool       // Badger's merge goroutines are running; guarded by mergeMu
@@ -98,6 +99,7 @@ func openWithValuesOn(fsys vfs.FS, dir string, log *zap.Logger, memTable int64) 
 	b := &Backend{
 		dir: dir, log: log, free: vfs.FreeBytes, logID: -1, files: newValueFiles(fsys, dir),
 		merging: true, release: make(chan struct{}, 1), closing: make(chan struct{}),
+		flushErrors: make(chan error, 1),
 	}
 	if err := b.open(memTable); err != nil {
 		return nil, fmt.Errorf("open etcd storage %s: %w", dir, err)
@@ -124,7 +126,8 @@ func (b *Backend) open(memTable int64) (err error) {
 	if b.state, err = prepare(b.abs, b.log); err != nil {
 		return errors.Join(err, b.guard.Close())
 	}
-	if b.db, err = badger.Open(badgerOptions(b.dir, logger{b.log.Sugar(), b.fail}, memTable)); err != nil {
+	log := logger{b.log.Sugar(), b.fail, b.flushErrors}
+	if b.db, err = badger.Open(badgerOptions(b.dir, log, memTable)); err != nil {
 		if errors.Is(err, badger.ErrEncryptionKeyMismatch) {
 			err = fmt.Errorf("%w: %w", mvcc.ErrDamaged, err)
 		}
@@ -494,6 +497,10 @@ func (b *Backend) Import(r io.Reader) (mvcc.Meta, error) {
 
 // Size returns how many bytes the files use on disk.
 func (b *Backend) Size() int64 { return vfs.DiskUsage(b.dir) }
+
+// FlushErrors receives an error when Badger cannot write a memtable as a table. Badger tries again
+// every second, and Close waits until it succeeds. The channel keeps one error until it is read.
+func (b *Backend) FlushErrors() <-chan error { return b.flushErrors }
 
 // Close closes the directory. No view may be open.
 func (b *Backend) Close() error {

@@ -101,8 +101,9 @@ func (v *view) Scan(from, to []byte, visit func(key, value []byte) error) error 
 
 // logger passes Badger's messages on. Messages about its normal work are logged at debug level.
 type logger struct {
-	log  *zap.SugaredLogger
-	fail func(error) // called when Badger could not write or sync a file
+	log         *zap.SugaredLogger
+	fail        func(error)  // called when Badger could not write or sync a file
+	flushErrors chan<- error // see [Backend.FlushErrors]
 }
 
 // Errorf implements [badger.Logger].
@@ -126,7 +127,14 @@ func (l logger) Debugf(format string, args ...any) { l.log.Debugf("badger: "+for
 // check looks for input and output errors. Badger retries after such an error, and reports it only
 // in its log. It does not always wrap the system's error, so check searches the text.
 func (l logger) check(format string, args []any) {
-	if text := fmt.Sprintf(format, args...); strings.Contains(text, syscall.EIO.Error()) {
-		l.fail(errors.New(strings.TrimSpace(text)))
+	text := strings.TrimSpace(fmt.Sprintf(format, args...))
+	if strings.Contains(text, syscall.EIO.Error()) {
+		l.fail(errors.New(text))
+	}
+	if strings.HasPrefix(text, "error flushing memtable") {
+		select {
+		case l.flushErrors <- errors.New(strings.TrimSuffix(text, ", retrying")):
+		default: // nobody has received the previous error
+		}
 	}
 }

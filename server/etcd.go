@@ -230,7 +230,7 @@ func (e *etcd) close() error {
 			err = p.commit(p.store.Take)
 		}
 	}
-	return errors.Join(err, p.close())
+	return errors.Join(err, p.closeAtStop())
 }
 
 // signal puts a token into c, which has room for one, unless there is one already.

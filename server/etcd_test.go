@@ -8,12 +8,15 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
+	"zebu/backend"
 	"zebu/conf"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -251,6 +254,53 @@ func TestEtcdStopWaitsForView(t *testing.T) {
 	v.Close()
 	if err := <-ended; err != nil {
 		t.Error(err)
+	}
+}
+
+// TestEtcdStopWithoutDirectory stops a server whose key space has been moved away. Badger cannot
+// write its last table, and tries again forever. The server must stop nevertheless.
+func TestEtcdStopWithoutDirectory(t *testing.T) {
+	cfg := etcdConfig(t)
+	s, err := New(Options{Config: cfg, Log: zap.NewNop()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := s.etcd.space.dir
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() { ended <- s.Run(ctx) }()
+	s.mustPut(t, "k", "v")
+	want := s.etcdDump(t)
+	v, err := s.Snapshot(t.Context()) // waits until Badger has the key
+	if err != nil {
+		t.Fatal(err)
+	}
+	v.Close()
+
+	if err := os.Rename(dir, dir+".moved"); err != nil {
+		t.Fatal(err)
+	}
+	cancel()
+	select {
+	case err = <-ended:
+	case <-time.After(testTimeout):
+		t.Fatal("the server does not stop")
+	}
+	if err == nil || !strings.Contains(err.Error(), syscall.ENOENT.Error()) {
+		t.Errorf("the server stopped with %v", err)
+	}
+
+	// Badger's next attempt succeeds. The directory is locked until then.
+	if err := os.Rename(dir+".moved", dir); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "the end of the lock", func() bool {
+		b, err := backend.Open(dir, nil)
+		return err == nil && b.Close() == nil
+	})
+	s, _ = startServer(t, cfg)
+	if got := s.etcdDump(t); got != want {
+		t.Errorf("%s, expected %s", got, want)
 	}
 }
 

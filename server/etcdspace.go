@@ -1,6 +1,8 @@
 package server
 
 import (
+	"fmt"
+
 	"zebu/backend"
 	"zebu/mvcc"
 )
@@ -17,6 +19,24 @@ func newKeySpace(dir string, b *backend.Backend) *keySpace {
 }
 
 func (p *keySpace) close() error { return p.backend.Close() }
+
+// closeAtStop is like close, but returns an error if Badger cannot write its last table. The next
+// start then recovers the key space as after a crash. Badger keeps trying until the process ends.
+// So a running server must use close, or Badger could write into a new directory of the same name.
+func (p *keySpace) closeAtStop() error {
+	select {
+	case <-p.backend.FlushErrors(): // Badger may have recovered from this one
+	default:
+	}
+	closed := make(chan error, 1)
+	go func() { closed <- p.close() }()
+	select {
+	case err := <-closed:
+		return err
+	case err := <-p.backend.FlushErrors():
+		return fmt.Errorf("close etcd storage: %w", err)
+	}
+}
 
 // sync makes all changes durable. The caller must be the only user of the key space.
 func (p *keySpace) sync() error {
