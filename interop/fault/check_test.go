@@ -59,8 +59,8 @@ func (l *faultLoad) verify(c *peertest.FaultCluster) {
 func awaitCommitting(t *testing.T, c *peertest.FaultCluster) {
 	t.Helper()
 	for _, m := range c.Members {
-		var last string
-		peertest.Poll(t, peertest.RecoveryLimit, fmt.Sprintf("session at member %d", m.ID), func() bool {
+		what, last := fmt.Sprintf("session at member %d", m.ID), ""
+		peertest.Poll(t, peertest.RecoveryLimit, what, func() bool {
 			err := m.WithSession(func(*peertest.RawClient) error { return nil })
 			last = fmt.Sprint(err)
 			return err == nil

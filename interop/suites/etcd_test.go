@@ -101,7 +101,10 @@ func etcdTests(pkg string) goSuite {
 		// A new member needs the scheme of the others.
 		{"common/member_test.go", `"http(://localhost:123")`, `map[bool]string{true: "http", false: "https"}[c.PeerTLS == config.NoTLS] + "$1`},
 		// A removed member must end before the test deletes its directory.
-		{"e2e/member_no_proxy_test.go", `epc\.Procs = append\(epc\.Procs\[:1\], `, "require.NoError(t, epc.Procs[1].Wait(ctx)); $0"},
+		{
+			"e2e/member_no_proxy_test.go", `epc\.Procs = append\(epc\.Procs\[:1\], `,
+			"require.NoError(t, epc.Procs[1].Wait(ctx)); $0",
+		},
 		// Servers must not use addresses that do not belong to the tests.
 		{pkg + "/*_test.go", `//(localhost:123|10\.0\.0\.12:2380)"`, "//" + lockAddress + `"`},
 		{pkg + "/*_test.go", `EtcdProcessBasePort\+11\b`, "EtcdProcessBasePort+99"},

@@ -102,7 +102,8 @@ func writeSource(t *testing.T, path, text string) {
 
 // goFailures returns the lines of a test program's output that describe failures.
 func goFailures(out string) string {
-	const pattern = `(?m)^\s*--- (FAIL|SKIP).*|^panic.*|^\s+Error(:| Trace:).*|^\s+(expected|actual) *:.*|^.*(desc = |have leaked|TempDir ).*`
+	const pattern = `(?m)^\s*--- (FAIL|SKIP).*|^panic.*|^\s+Error(:| Trace:).*|^\s+(expected|actual) *:.*` +
+		`|^.*(desc = |have leaked|TempDir ).*`
 	lines := regexp.MustCompile(pattern).FindAllString(out, -1)
 	return strings.Join(lines[max(0, len(lines)-80):], "\n")
 }
