@@ -25,7 +25,7 @@ func (p *keySpace) close() error { return p.backend.Close() }
 // So a running server must use close, or Badger could write into a new directory of the same name.
 func (p *keySpace) closeAtStop() error {
 	select {
-	case <-p.backend.FlushErrors(): // Badger may have recovered from this one
+	case <-p.backend.FlushErrors(): //nolint:errcheck // Badger may have recovered since
 	default:
 	}
 	closed := make(chan error, 1)
