@@ -124,8 +124,9 @@ func (l logger) Infof(format string, args ...any) { l.log.Debugf("badger: "+form
 // Debugf implements [badger.Logger].
 func (l logger) Debugf(format string, args ...any) { l.log.Debugf("badger: "+format, args...) }
 
-// check looks for input and output errors. Badger retries after such an error, and reports it only
-// in its log. It does not always wrap the system's error, so check searches the text.
+// check looks for input and output errors and for failed flushes. Badger retries after such an
+// error, and reports it only in its log. It does not always wrap the system's error, so check
+// searches the text.
 func (l logger) check(format string, args []any) {
 	text := strings.TrimSpace(fmt.Sprintf(format, args...))
 	if strings.Contains(text, syscall.EIO.Error()) {
