@@ -176,8 +176,7 @@ func removeFiles(dir string, patterns ...string) error {
 // copySuffix is the end of a copy's name until the copy is complete.
 const copySuffix = ".copy"
 
-// rewrite replaces a file by a copy of its first size bytes. The copy is durable when the directory
-// has been synced.
+// rewrite replaces a file by a copy of its first size bytes.
 //
 // It would not be enough to sync the file itself. If an earlier sync has failed, perhaps in another
 // process, Linux keeps the pages in its cache but does not write them again. They can be read, and
@@ -188,15 +187,14 @@ func rewrite(path string, size int64) error {
 		return err
 	}
 	defer from.Close()
-	to, err := os.Create(path + copySuffix)
-	if err != nil {
-		return err
-	}
-	_, err = io.CopyN(to, from, size)
-	if err = errors.Join(err, to.Sync(), to.Close()); err != nil {
-		return errors.Join(err, os.Remove(to.Name()))
-	}
-	return os.Rename(to.Name(), path)
+	return vfs.Replace(vfs.OS, vfs.Replacement{
+		Path: path,
+		Temp: path + copySuffix,
+		Write: func(to vfs.File) error {
+			_, err := io.CopyN(to, from, size)
+			return err
+		},
+	})
 }
 
 // logScanner reads the memtables' logs.

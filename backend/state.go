@@ -62,16 +62,5 @@ func (s state) write(dir string) error {
 	}
 	b = binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 	path := filepath.Join(dir, stateName)
-	f, err := os.Create(path + ".new")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(path+".new", path); err != nil {
-		return err
-	}
-	return vfs.OS.SyncDir(dir)
+	return vfs.Replace(vfs.OS, vfs.Replacement{Path: path, Temp: path + ".new", Write: vfs.Content(b)})
 }

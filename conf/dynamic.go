@@ -225,23 +225,5 @@ func escapeValue(s string) string {
 
 // replaceFile replaces a file atomically and durably.
 func replaceFile(path string, content []byte, perm fs.FileMode) error {
-	tmp := path + ".tmp"
-	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, perm)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	if err == nil {
-		err = f.Chmod(perm) // independent of the umask and of an existing file
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	if err := errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(tmp, path); err != nil {
-		return err
-	}
-	return vfs.OS.SyncDir(filepath.Dir(path))
+	return vfs.Replace(vfs.OS, vfs.Replacement{Path: path, Perm: perm, Write: vfs.Content(content)})
 }

@@ -54,7 +54,7 @@ func (f *configFiles) SaveSeen(text []byte) error {
 	if _, err := os.Stat(f.spare); errors.Is(err, fs.ErrNotExist) && sameQuorums(c, f.first) {
 		return nil
 	}
-	if err := replaceFile(f.spare, text); err != nil {
+	if err := vfs.ReplaceFile(vfs.OS, f.spare, text); err != nil {
 		return fmt.Errorf("save proposed configuration %x: %w", int64(c.Version), err)
 	}
 	return nil
@@ -114,25 +114,4 @@ func (f *configFiles) removeSpare() error {
 func sameQuorums(a, b *quorum.Config) bool {
 	return a.Voters().Equal(b.Voters()) && slices.Equal(a.Weights, b.Weights) &&
 		slices.EqualFunc(a.Groups, b.Groups, func(x, y quorum.Group) bool { return x.ID == y.ID && slices.Equal(x.Servers, y.Servers) })
-}
-
-// replaceFile replaces a file atomically: after a crash, the file has either the old or the new
-// content.
-func replaceFile(path string, content []byte) error {
-	tmp := path + ".tmp"
-	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o640)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err := errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(tmp, path); err != nil {
-		return err
-	}
-	return vfs.OS.SyncDir(filepath.Dir(path))
 }

@@ -152,19 +152,8 @@ func (e *etcd) makeCurrent(p *keySpace) error {
 
 // setCurrent records in the file CURRENT that p is in use and at which zxid it was synced.
 func (e *etcd) setCurrent(p *keySpace, synced proto.Zxid) error {
-	path := filepath.Join(e.root, currentName)
-	f, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintf(f, "%s %x\n", filepath.Base(p.dir), uint64(synced))
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(path+".new", path); err != nil {
-		return err
-	}
-	return vfs.OS.SyncDir(e.root)
+	text := fmt.Appendf(nil, "%s %x\n", filepath.Base(p.dir), uint64(synced))
+	return vfs.ReplaceFile(vfs.OS, filepath.Join(e.root, currentName), text)
 }
 
 // removeOthers removes all directories except the current one.

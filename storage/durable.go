@@ -127,30 +127,22 @@ func (s *Store) copyLog(name, source string, from, to int64) error {
 		return err
 	}
 	defer func() { _ = src.Close() }() // read only
-	tmp := filepath.Join(s.logDir, tmpPrefix+filepath.Base(name))
-	f, err := s.opt.FS.Create(tmp)
-	if err != nil {
-		return err
+	write := func(f vfs.File) error {
+		if err := writeLogHeader(f, true); err != nil {
+			return err
+		}
+		records := io.NewSectionReader(src, from, to-from)
+		buf := make([]byte, min(readChunk, to-from))
+		if _, err := io.CopyBuffer(io.NewOffsetWriter(f, fileHeaderSize), records, buf); err != nil {
+			return err
+		}
+		return writeTrailer(f, fileHeaderSize+to-from)
 	}
-	end := fileHeaderSize + to - from
-	err = writeLogHeader(f, true)
-	if err == nil {
-		_, err = io.CopyBuffer(io.NewOffsetWriter(f, fileHeaderSize), io.NewSectionReader(src, from, to-from),
-			make([]byte, min(readChunk, to-from)))
-	}
-	if err == nil {
-		err = writeTrailer(f, end)
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = s.opt.FS.Rename(tmp, name)
-	}
-	if err != nil {
-		return errors.Join(err, s.opt.FS.Remove(tmp))
-	}
-	return s.opt.FS.SyncDir(s.logDir)
+	return vfs.Replace(s.opt.FS, vfs.Replacement{
+		Path:  name,
+		Temp:  filepath.Join(s.logDir, tmpPrefix+filepath.Base(name)),
+		Write: write,
+	})
 }
 
 // truncateLog truncates a log at the end of a record. Everything before that must be durable.

@@ -109,23 +109,5 @@ func (s *Store) writeEpoch(name string, e proto.Epoch) error {
 }
 
 func (s *Store) replaceFile(path string, content []byte) error {
-	tmp := path + ".tmp"
-	f, err := s.opt.FS.Create(tmp)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	if err == nil && !mutant.On(mutant.EpochNotSynced) {
-		err = f.Sync()
-	}
-	if err := errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := s.opt.FS.Rename(tmp, path); err != nil {
-		return err
-	}
-	if mutant.On(mutant.EpochRenameNotSynced) {
-		return nil
-	}
-	return s.opt.FS.SyncDir(s.snapDir)
+	return vfs.ReplaceFile(s.withBugs(mutant.EpochNotSynced, mutant.EpochRenameNotSynced), path, content)
 }

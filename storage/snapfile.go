@@ -38,33 +38,18 @@ func (s *Store) WriteSnapshot(img Image) (SnapshotInfo, error) {
 	defer s.snapMu.Unlock()
 	z := img.Zxid()
 	name := snapshotName(z, s.opt.Compression)
-	path, tmp := filepath.Join(s.snapDir, name), filepath.Join(s.snapDir, tmpPrefix+name)
-	if err := s.writeSnapshotFile(tmp, img); err != nil {
-		_ = s.opt.FS.Remove(tmp) // if that fails, the next Open removes it
-		return SnapshotInfo{}, fmt.Errorf("write %s: %w", path, err)
-	}
-	if err := s.opt.FS.Rename(tmp, path); err != nil {
-		return SnapshotInfo{}, fmt.Errorf("write %s: %w", path, err)
-	}
-	if mutant.On(mutant.SnapshotDirNotSynced) {
-		return s.setLastSnapshot(z, path)
-	}
-	if err := s.syncDir(s.snapDir); err != nil {
+	path := filepath.Join(s.snapDir, name)
+	fsys := s.withBugs(mutant.SnapshotNotSynced, mutant.SnapshotDirNotSynced)
+	err := vfs.Replace(fsys, vfs.Replacement{
+		Path:   path,
+		Temp:   filepath.Join(s.snapDir, tmpPrefix+name), // Open removes such files
+		NoSync: s.opt.NoSync,
+		Write:  func(f vfs.File) error { return s.compressTo(&throttledWriter{f: f}, img) },
+	})
+	if err != nil {
 		return SnapshotInfo{}, fmt.Errorf("write %s: %w", path, err)
 	}
 	return s.setLastSnapshot(z, path)
-}
-
-func (s *Store) writeSnapshotFile(path string, img Image) error {
-	f, err := s.opt.FS.Create(path)
-	if err != nil {
-		return err
-	}
-	err = s.compressTo(&throttledWriter{f: f}, img)
-	if err == nil && !s.opt.NoSync && !mutant.On(mutant.SnapshotNotSynced) {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
 }
 
 func (s *Store) compressTo(w io.Writer, img Image) error {

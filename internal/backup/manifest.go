@@ -106,20 +106,17 @@ func (b *Backup) writeManifest(m *Manifest) error {
 	if err != nil {
 		return err
 	}
-	tmp := b.file("tmp." + manifestName)
-	f, err := createFile(tmp)
-	if err != nil {
-		return err
+	file := manifestFile{format, data, crc32.Checksum(data, castagnoli)}
+	err = vfs.Replace(vfs.OS, vfs.Replacement{
+		Path:  b.file(manifestName),
+		Temp:  b.file("tmp." + manifestName),
+		Perm:  fileMode,
+		Write: func(f vfs.File) error { return json.NewEncoder(f).Encode(file) },
+	})
+	if err == nil {
+		b.Manifest = *m
 	}
-	err = json.NewEncoder(f).Encode(manifestFile{format, data, crc32.Checksum(data, castagnoli)})
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(tmp, b.file(manifestName)); err != nil {
-		return err
-	}
-	b.Manifest = *m
-	return vfs.OS.SyncDir(b.Path)
+	return err
 }
 
 func createFile(path string) (*os.File, error) {

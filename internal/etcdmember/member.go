@@ -123,16 +123,9 @@ func (m *Member) save() error {
 
 // write replaces a file atomically and durably.
 func (m *Member) write(name, content string) error {
-	f, err := os.OpenFile(m.path(name+".tmp"), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(content)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), m.path(name)); err != nil {
-		return err
-	}
-	return vfs.OS.SyncDir(m.path(""))
+	return vfs.Replace(vfs.OS, vfs.Replacement{
+		Path:  m.path(name),
+		Perm:  0o600,
+		Write: vfs.Content([]byte(content)),
+	})
 }

@@ -113,3 +113,14 @@ func (f *osFile) Size() (int64, error) {
 	}
 	return st.Size(), nil
 }
+
+func (osFS) createWithPerm(name string, perm fs.FileMode) (File, error) {
+	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, perm)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.Chmod(perm); err != nil { // independent of the umask and of an existing file
+		return nil, errors.Join(err, f.Close())
+	}
+	return &osFile{File: f}, nil
+}
