@@ -93,6 +93,9 @@ func (s *Server) health(w http.ResponseWriter, r *http.Request) {
 // healthProblem returns the reason why the server is unhealthy, in etcd's words, or "" if it is
 // healthy.
 func (s *Server) healthProblem(ctx context.Context, excluded []string, serializable bool) string {
+	if err := s.checkProgress(); err != nil {
+		return fmt.Sprintf("RANGE ERROR:%s", err)
+	}
 	for _, a := range s.alarms() {
 		if !slices.Contains(excluded, a.Alarm.String()) {
 			return "ALARM " + a.Alarm.String()
@@ -131,7 +134,11 @@ func (s *Server) answerChecks(w http.ResponseWriter, r *http.Request, path strin
 		if len(checks) > 1 && slices.Contains(query["exclude"], c.name) {
 			continue
 		}
-		if err := c.test(r.Context()); err != nil {
+		err := s.checkProgress()
+		if err == nil {
+			err = c.test(r.Context())
+		}
+		if err != nil {
 			failed = true
 			fmt.Fprintf(&report, "[-]%s failed: %v\n", c.name, err)
 		} else {

@@ -73,6 +73,9 @@ func (s *Server) readState(f func(*mvcc.Store) error) error {
 
 // read calls f with the state if the caller has permission for the request.
 func (s *Server) read(ctx context.Context, r mvcc.Message, f func(*mvcc.Store) error) error {
+	if s.stalled() {
+		return errStalled
+	}
 	c, err := s.identify(ctx)
 	if err != nil {
 		return err

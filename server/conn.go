@@ -92,6 +92,9 @@ type conn struct {
 	// largeSizes has an element for each request in flight, oldest first: the size of a large
 	// request, otherwise 0. It is not used if large requests are not limited.
 	largeSizes []int64
+	// stallLimit is how long the loop may make no progress before the reader stops answering. It is 0
+	// until the client has a session. Then it does not change, and the reader needs no lock for it.
+	stallLimit proto.Millis
 	word       bool         // the client has sent a four-letter word
 	audits     []auditEntry // the writes in flight, oldest first, if there is an audit log
 	stats      connStats    // since the last crst command
@@ -391,6 +394,9 @@ func (c *conn) handshake() error {
 				return errClose
 			}
 			c.countReceived(1)
+			if err := c.checkProgress(c.s.progress.limit); err != nil {
+				return err
+			}
 			c.s.service.await(c.s.stopped)
 			if !c.s.loop.in.push([]item{connectItem(c, body, c.readAt)}) {
 				return errClose
@@ -425,6 +431,9 @@ func deadlineOr(err error) error {
 
 // process handles all complete frames in the buffer, then sends the replies that are ready.
 func (c *conn) process() error {
+	if err := c.checkProgress(c.stallLimit); err != nil {
+		return err
+	}
 	b := c.in
 	reads := directReads{c: c}
 	for {

@@ -114,6 +114,9 @@ func (w *TreeWatch) ReadPoint(ctx context.Context) error { return w.s.ReadPoint(
 // Leader implements discovery.Source. The address is that of the leader's quorum port. A standalone
 // server leads itself.
 func (w *TreeWatch) Leader() (address string, missing time.Duration) {
+	if now := w.s.now(); w.s.progress.stalled(now) {
+		return "", duration(w.s.progress.gap(now))
+	}
 	p := w.s.role.Load()
 	if p == nil {
 		return w.s.Addr().String(), 0

@@ -84,8 +84,8 @@ type ensemble struct {
 	txns   int64
 	logged int64
 
-	syncTook time.Duration // duration of the last append to the log
-	stats    *memberStats
+	oracle oracleReader
+	stats  *memberStats
 }
 
 // dialResult is the result of connecting to the leader.
@@ -256,7 +256,35 @@ func (e *ensemble) run(ctx context.Context, tick <-chan time.Time) error {
 }
 
 // diskIsBehind reports whether packets must wait, because they arrive faster than the disk writes.
-func (e *ensemble) diskIsBehind() bool { return e.l.log.full() || e.s.etcd.isBacklogFull() }
+func (e *ensemble) diskIsBehind() bool { return e.l.full() || e.s.etcd.isBacklogFull() }
+
+// waitsForDisk reports whether the iterations of the loop do not count as progress, because of a
+// disk.
+func (e *ensemble) waitsForDisk() bool {
+	now := e.stats.now.Mono
+	writing := e.l.log.appending.elapsed(now)
+	if e.m.Serving() { // otherwise it may be installing a snapshot, which can take long
+		if e.diskIsBehind() {
+			return true
+		}
+		writing = max(writing, e.l.log.calling.elapsed(now))
+	}
+	return writing > e.s.progress.limit && e.m.NeedsOwnDisk()
+}
+
+// catchUp begins an iteration of a loop that is late. The member must act on the time before it
+// sees any request. For example, a leader that has been replaced must not renew a lease.
+func (e *ensemble) catchUp(now proto.Millis) error {
+	e.s.closeOverdue(now)
+	patience := e.s.progress.limit
+	if e.l.log.full() { // unlike the etcd key space, a busy log never pauses for long
+		patience /= 2
+	}
+	if e.diskIsBehind() && e.s.progress.gap(now) > patience {
+		e.m.ResignForDisk()
+	}
+	return e.runMember()
+}
 
 // handleInline runs an iteration in the reader of a link; see [linkInbox].
 func (e *ensemble) handleInline(ev transport.LinkEvent) (bool, error) {
@@ -271,23 +299,27 @@ func (e *ensemble) handle(input func() error) error {
 	l := e.l
 	l.s.rep.LendBuffer(l.out[:0])
 	e.advance()
+	if now := e.stats.now.Mono; e.s.progress.late(now) {
+		if err := e.catchUp(now); err != nil {
+			return err
+		}
+	}
 	if err := input(); err != nil {
 		return err
 	}
 	for _, ev := range e.mesh.Events() {
 		e.meshEvent(ev)
 	}
-	if !l.log.full() {
+	if !l.full() {
 		l.rejectClients = e.role == proto.Leading && !e.s.cfg.Quorum.LeaderServes
 		l.plan(l.in.take(), e.m)
 	}
-	if e.m.AsksOracle() {
-		e.m.SetOracleAnswer(oracleGrants(e.s.cfg.Quorum.OraclePath))
-	}
+	e.askOracle()
 	if err := e.runMember(); err != nil {
 		return err
 	}
 	l.answerReady()
+	l.recordProgress(e.waitsForDisk())
 	l.finish()
 	return nil
 }
@@ -312,7 +344,6 @@ func (e *ensemble) handleLogJob(job *logJob) error {
 		e.l.log.finishBatch(job.batch)
 		return nil
 	}
-	e.syncTook = job.appendTime
 	e.m.Synced(job.batch.Last())
 	e.logged += int64(job.batch.Bytes())
 	e.stats.wrote(job.batch, e.role)
@@ -322,41 +353,13 @@ func (e *ensemble) handleLogJob(job *logJob) error {
 
 // runMember lets the member run until only further input or time can change anything.
 func (e *ensemble) runMember() error {
-	for {
-		wake, err := e.m.Run(memberIO{e})
-		if err != nil {
-			return err
-		}
-		wrote, err := e.writeInline()
-		if err != nil {
-			return err
-		}
-		if !wrote {
-			e.setTimer(wake)
-			e.publish()
-			return nil
-		}
+	wake, err := e.m.Run(memberIO{e})
+	if err != nil {
+		return err
 	}
-}
-
-// writeInline writes the current batch itself if the batch is small, the log writer is idle and the
-// last append was fast. Otherwise the log writer does it, and the loop can handle messages
-// meanwhile.
-func (e *ensemble) writeInline() (wrote bool, err error) {
-	n := inlineTxns
-	if e.syncTook > quickSync {
-		n = 0
-	}
-	job, ok := e.l.log.takeInline(n)
-	if !ok {
-		return false, nil
-	}
-	if e.l.log.skipBatches {
-		job.skipped = true
-	} else {
-		job.err = e.l.append(&job)
-	}
-	return true, e.handleLogJob(&job)
+	e.setTimer(wake)
+	e.publish()
+	return nil
 }
 
 // deliver lets the member apply transactions. Between chunks it releases the state lock, so that
@@ -462,10 +465,7 @@ func (e *ensemble) write(writes []zab.Write) {
 		for ; i < len(writes) && writes[i].Kind == zab.AppendTxn; i++ {
 			q.current.Add(writes[i].Txn.Zxid, writes[i].Txn.Data)
 		}
-		many := q.current.Len() > inlineTxns
 		q.mu.Unlock()
-		if many { // otherwise writeInline decides
-			q.wake()
-		}
+		q.wake()
 	}
 }

@@ -86,6 +86,25 @@ func (e *etcd) deliver(h *mvcc.Hub, out []mvcc.Delivery) {
 	}
 }
 
+// endStreams ends all streams with an error. e is nil if the server has no etcd API.
+func (e *etcd) endStreams(err error) {
+	if e == nil {
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, w := range e.streams {
+		w.fail(err)
+	}
+}
+
+func (w *watchStream) fail(err error) {
+	w.mu.Lock()
+	w.failed = err
+	w.mu.Unlock()
+	signal(w.wake)
+}
+
 // errNoKeySpace ends a stream if the client creates a watch while the server has no key space.
 // Clients then continue at another server.
 var errNoKeySpace = grpcstatus.Error(codes.Unavailable, "etcdserver: server waits for the key space from the leader")
@@ -93,10 +112,7 @@ var errNoKeySpace = grpcstatus.Error(codes.Unavailable, "etcdserver: server wait
 // Create starts a watch.
 func (w *watchStream) Create(r *pb.WatchCreateRequest) {
 	if !w.e.hub(func(h *mvcc.Hub) []mvcc.Delivery { return []mvcc.Delivery{h.Create(w.id, r)} }) {
-		w.mu.Lock()
-		w.failed = errNoKeySpace
-		w.mu.Unlock()
-		signal(w.wake)
+		w.fail(errNoKeySpace)
 		return
 	}
 	if r.StartRevision > 0 {

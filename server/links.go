@@ -308,20 +308,23 @@ func (e *ensemble) identify(link *transport.Link, first *proto.QuorumPacket) (pr
 
 // load reads the snapshot that follows a SNAP packet. It does not change the current state.
 func (e *ensemble) load(link *transport.Link, r *bufio.Reader, snap *proto.QuorumPacket) {
-	if err := e.checkRoom(snapshotSizeOf(snap)); err != nil {
-		e.failSnapshot(e.m.Leader(), err)
-		return
-	}
-	z, free := snap.Zxid, vfs.FreeBytes(e.s.cfg.DataDir)
-	loader := e.m.NewLoader()
+	size := snapshotSizeOf(snap)
+	ld := loadedSnapshot{link: link, zxid: snap.Zxid, loader: e.m.NewLoader()}
 	withEtcd := e.m.SharesEtcd(e.m.Leader())
 	e.closing.Go(func() {
-		ld := loadedSnapshot{link: link, zxid: z, loader: loader}
-		if ld.err = storage.DecodeSnapshot(r, loader); ld.err == nil {
+		free := vfs.FreeBytes(e.s.cfg.DataDir)
+		ld.err = e.checkRoom(size)
+		if ld.err == nil {
+			ld.err = storage.DecodeSnapshot(r, ld.loader)
+		}
+		if ld.err == nil {
 			ld.err = readSignature(r)
 		}
 		if ld.err == nil && withEtcd {
-			ld.space, ld.err = e.s.etcd.receive(r, z)
+			ld.space, ld.err = e.s.etcd.receive(r, ld.zxid)
+		}
+		if ld.err == nil {
+			ld.err = e.checkRoom(snapshotSize{tree: treeSize(ld.loader.Tree())})
 		}
 		ld.err = asRoomError(ld.err, free)
 		e.loaded <- ld
@@ -348,9 +351,6 @@ func (e *ensemble) snapshotLoaded(ld loadedSnapshot) {
 	}
 	if ld.space != nil {
 		ld.loader.Etcd = ld.space.store
-	}
-	if ld.err == nil {
-		ld.err = e.checkRoom(snapshotSize{tree: treeSize(ld.loader.Tree())})
 	}
 	if ld.err == nil {
 		ld.err = e.m.SnapshotLoaded(ld.loader, ld.zxid)

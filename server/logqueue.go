@@ -3,8 +3,9 @@ package server
 import (
 	"slices"
 	"sync"
-	"time"
+	"sync/atomic"
 
+	"zebu/proto"
 	"zebu/storage"
 )
 
@@ -15,12 +16,11 @@ const numBatches = 4
 // logJob is a batch to append to the log, or a function to run between two appends. The log writer
 // returns finished jobs to the loop.
 type logJob struct {
-	batch      *storage.Batch // nil for a function
-	roll       bool           // start a new log file for the batch
-	run        func() error   // called by the log writer
-	done       func() error   // called by the loop after run has succeeded
-	appendTime time.Duration
-	err        error
+	batch *storage.Batch // nil for a function
+	roll  bool           // start a new log file for the batch
+	run   func() error   // called by the log writer
+	done  func() error   // called by the loop after run has succeeded
+	err   error
 
 	skipped bool // the batch was not written, so it must not be acknowledged
 }
@@ -40,9 +40,26 @@ type logQueue struct {
 	inFlight int              // jobs that the loop has not finished with
 	closed   bool
 
-	// skipBatches makes the log writer skip batches; see ensemble.truncate. It is not guarded by
-	// mu: the loop reads it only while the log writer is idle.
+	// skipBatches makes the log writer skip batches; see ensemble.truncate. Only the log writer uses
+	// it.
 	skipBatches bool
+
+	appending, calling stopwatch // the job that is running
+}
+
+// stopwatch measures how long a job has been running. Any goroutine may read it.
+type stopwatch struct{ startPlusOne atomic.Int64 }
+
+func (w *stopwatch) start(now proto.Millis) { w.startPlusOne.Store(int64(now) + 1) }
+
+func (w *stopwatch) stop() { w.startPlusOne.Store(0) }
+
+// elapsed returns 0 if no job is running.
+func (w *stopwatch) elapsed(now proto.Millis) proto.Millis {
+	if n := w.startPlusOne.Load(); n != 0 {
+		return now - proto.Millis(n-1)
+	}
+	return 0
 }
 
 func newLogQueue() *logQueue {
@@ -93,8 +110,8 @@ func (q *logQueue) enqueueFunc(run, done func() error) {
 // wake tells the log writer that there may be transactions to write.
 func (q *logQueue) wake() { q.cond.Signal() }
 
-// takeInline takes the current batch for the loop to write itself, which is faster under light
-// load. It does so only if the batch has at most limit transactions and no job is in flight.
+// takeInline takes the current batch for the loop of a standalone server to write itself. It does
+// so only if the batch has at most limit transactions and no job is in flight.
 // Otherwise it returns false and leaves the batch to the log writer.
 func (q *logQueue) takeInline(limit int) (logJob, bool) {
 	q.mu.Lock()

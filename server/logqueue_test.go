@@ -5,7 +5,7 @@ import "testing"
 // TestNoWriteAfterFailedTruncation checks that batches are skipped after a truncation has failed.
 // They do not continue the history that is on disk.
 func TestNoWriteAfterFailedTruncation(t *testing.T) {
-	l := &loop{log: newLogQueue(), fromLog: make(chan logJob, numBatches)} // without a store: a write would panic
+	l := &loop{s: new(Server), log: newLogQueue(), fromLog: make(chan logJob, numBatches)} // without a store: a write would panic
 	done := func() error { return nil }
 	l.log.enqueueFunc(func() error { l.log.skipBatches = true; return nil }, done)
 	l.log.current.Add(1, []byte("transaction"))

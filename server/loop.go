@@ -22,18 +22,6 @@ import (
 // readers.
 const applyChunk = 256
 
-// inlineTxns is the largest number of transactions that the loop writes itself if the log writer is
-// idle. Under light load that is faster, because it saves two switches between goroutines.
-const inlineTxns = 4
-
-// standaloneInlineTxns is larger, because no messages of other servers wait meanwhile.
-const standaloneInlineTxns = 15
-
-// quickSync is how long the last append may have taken if the loop of a member is to do the next
-// one itself. If the disk is slower or hangs, the log writer does it, so that the loop can still
-// handle messages from other servers.
-const quickSync = 2 * time.Millisecond
-
 // maxBatchBytes limits the size of the batch that is planned while the log writer is busy. Above
 // it, requests stay in the inbox, and readers wait when that is full.
 const maxBatchBytes = 8 << 20
@@ -50,12 +38,13 @@ type loop struct {
 	// fromLog returns finished jobs to the loop. It has room for all batches, so that the log
 	// writer need not wait for the loop.
 	fromLog chan logJob
+	audits  *auditQueue
 	calls   chan func() error
 	ended   chan struct{} // closed when run returns
 
 	out         []byte
 	toFlush     flushLists
-	auditEvents []audit.Event // events to log when no lock is held
+	auditEvents []audit.Event // of the current iteration
 
 	ticks *ticks
 
@@ -69,7 +58,7 @@ type loop struct {
 func newLoop(s *Server) *loop {
 	l := &loop{
 		s: s, in: newInbox(), log: newLogQueue(), fromLog: make(chan logJob, numBatches),
-		calls: make(chan func() error), ended: make(chan struct{}),
+		calls: make(chan func() error), ended: make(chan struct{}), audits: newAuditQueue(),
 	}
 	l.snapAt, l.bytesSinceSnap = s.nextSnapTrigger(), s.replayBytes
 	return l
@@ -85,7 +74,9 @@ func (l *loop) runLog() {
 		}
 		switch {
 		case job.run != nil:
+			l.log.calling.start(l.s.now())
 			job.err = job.run()
+			l.log.calling.stop()
 		case l.log.skipBatches:
 			job.skipped = true
 		default:
@@ -98,10 +89,12 @@ func (l *loop) runLog() {
 	}
 }
 
-// append writes a batch to the log and makes it durable. The log writer calls it. The loop calls it
-// only while the log writer is idle.
+// append writes a batch to the log and makes it durable. The log writer calls it. So does the loop of
+// a standalone server, while the log writer is idle.
 func (l *loop) append(job *logJob) error {
 	log, met := l.s.store.Log(), l.s.metrics
+	l.log.appending.start(l.s.now())
+	defer l.log.appending.stop()
 	if job.roll {
 		log.Roll()
 	}
@@ -113,7 +106,6 @@ func (l *loop) append(job *logJob) error {
 		return logError(err)
 	}
 	took := time.Since(start)
-	job.appendTime = took
 	met.SyncProcessTime.Observe(took.Milliseconds())
 	met.SyncProcessorFlushTime.Observe(took.Milliseconds())
 	met.LogTime.Observe(took.Microseconds())
@@ -153,6 +145,9 @@ func (l *loop) run(ctx context.Context, serve func(context.Context) error) error
 	defer l.ticks.Stop()
 	return serve(ctx)
 }
+
+// full reports whether the loop must take no more requests until a disk has caught up.
+func (l *loop) full() bool { return l.log.full() || l.audits.full() }
 
 // requestHandler is the [replica.Replica] of a standalone server, or a [replica.Member].
 type requestHandler interface {
@@ -266,9 +261,7 @@ func (l *loop) finish() {
 		l.toFlush.flush(&l.s.tasks)
 		l.s.metrics.ReplyTime.Observe(time.Since(start).Microseconds())
 	}
-	for i := range l.auditEvents {
-		l.s.audit.Log(l.auditEvents[i])
-	}
+	l.audits.push(l.auditEvents)
 	clear(l.auditEvents)
 	l.auditEvents = l.auditEvents[:0]
 	for _, ns := range l.s.rep.TakeOverQuota() {
@@ -285,7 +278,8 @@ func (l *loop) tick(expire, reap func()) {
 	rep := l.s.rep
 	rep.Advance(l.s.clock())
 	now := l.s.now()
-	if l.ticks.expiryDue(now) {
+	// While the loop is late, signs of life may wait in its inputs. So nothing may expire.
+	if !l.s.progress.late(now) && l.ticks.expiryDue(now) {
 		l.touchSessions()
 		before := rep.Counts().ExpiredSessions
 		expire()

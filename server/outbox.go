@@ -102,6 +102,7 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 func (c *conn) recordReply(o *replica.Output, frame []byte, now proto.Millis) {
 	c.record(o.Op, o.Xid, o.Zxid, o.At, now, len(frame))
 	if o.Op == proto.OpCreateSession {
+		c.setStallLimit()
 		c.connected <- o.Err == proto.OK
 		return
 	}

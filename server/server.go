@@ -71,6 +71,10 @@ type Server struct {
 	role     atomic.Pointer[roleState] // nil on a standalone server
 	problems problems
 	service  *service
+	progress *progress
+
+	dirSizes diskQuery[status.Dirs]
+	etcdSize diskQuery[int64]
 
 	replayBytes int64 // size of the transactions that the start has read from the log
 	mismatches  int64 // number of digest mismatches already reported; used only by the loop
@@ -174,7 +178,7 @@ func New(opt Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.loop = newLoop(s)
+	s.loop, s.progress = newLoop(s), newProgress(s.cfg.TickTime, s.now())
 	s.service = newService(!s.cfg.Distributed())
 	if s.cfg.Distributed() {
 		if s.ensemble, err = newEnsemble(s.loop, disk); err != nil {
@@ -228,6 +232,9 @@ func (s *Server) Run(ctx context.Context) error {
 	defer s.auditSelf(audit.ServerStop, audit.Invoked)
 	var logDone sync.WaitGroup
 	logDone.Go(s.loop.runLog)
+	logDone.Go(s.loop.runAudit)
+	s.progress.record(s.now())
+	s.tasks.Go(s.watchLoop)
 	s.plain.run()
 	s.secure.run()
 	s.tasks.Go(s.purge)

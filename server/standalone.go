@@ -9,6 +9,11 @@ import (
 	"zebu/znode"
 )
 
+// inlineTxns is the largest number of transactions that the loop writes itself if the log writer is
+// idle. Under light load that is faster, because it saves two switches between goroutines. A member
+// never does that, because the other servers can continue while its disk hangs.
+const inlineTxns = 15
+
 // standalone is the loop of a server without an ensemble. The replica plans transactions directly
 // into the current log batch. A batch is committed as soon as it is durable.
 type standalone struct {
@@ -61,11 +66,11 @@ func (l *standalone) handle(done *logJob) error {
 		durable = done.batch
 	}
 	l.s.rep.LendBuffer(l.out[:0])
-	if !l.log.full() {
+	if !l.full() {
 		items := l.in.take()
 		l.withBatch(func() { l.plan(items, l.s.rep) })
 	}
-	if job, ok := l.log.takeInline(standaloneInlineTxns); ok {
+	if job, ok := l.log.takeInline(inlineTxns); ok {
 		if err := l.append(&job); err != nil {
 			return err
 		}
@@ -77,6 +82,7 @@ func (l *standalone) handle(done *logJob) error {
 		}
 	}
 	l.answerReady()
+	l.recordProgress(l.full() || l.log.appending.elapsed(l.s.now()) > l.s.progress.limit)
 	l.finish()
 	return nil
 }

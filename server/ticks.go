@@ -23,8 +23,13 @@ type ticks struct {
 	moreExpired bool // the last tick has reached maxExpired
 }
 
+// tickInterval returns the longest time between two ticks.
+func tickInterval(tickTime proto.Millis) time.Duration {
+	return min(max(duration(tickTime)/4, minTick), 500*time.Millisecond)
+}
+
 func newTicks(tickTime proto.Millis) *ticks {
-	every := min(max(time.Duration(tickTime)*time.Millisecond/4, minTick), 500*time.Millisecond)
+	every := tickInterval(tickTime)
 	return &ticks{Ticker: time.NewTicker(every), every: every, expireEvery: every}
 }
 

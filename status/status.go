@@ -69,6 +69,7 @@ const (
 // Server contains the general state of the server.
 type Server struct {
 	Serving        bool
+	Stalled        bool // it makes no progress; the values of its state may be missing
 	Mode           Mode
 	ServerID       proto.ServerID
 	StartTime      time.Time

@@ -52,7 +52,22 @@ func Millis(t time.Time) int64 {
 	return t.UnixMilli()
 }
 
-func (r *Report) ruok(w *bufio.Writer) { _, _ = w.WriteString("imok") }
+// ruok says imok even without a leader, as ZooKeeper does, but not if the server is stalled.
+func (r *Report) ruok(w *bufio.Writer) {
+	if s := r.Server(); s.Stalled {
+		writeNotServing(w, &s)
+		return
+	}
+	_, _ = w.WriteString("imok")
+}
+
+// writeNotServing writes the answer of a server that does not serve clients, and the reasons.
+func writeNotServing(w *bufio.Writer, s *Server) {
+	line(w, notServing)
+	for _, p := range s.Problems {
+		line(w, terminal.Line(p))
+	}
+}
 
 func (r *Report) gtmk(w *bufio.Writer) { _, _ = w.WriteString(strconv.FormatInt(r.TraceMask(), 10)) }
 

@@ -12,7 +12,6 @@ import (
 
 	"zebu/internal/certs"
 	"zebu/internal/metrics"
-	"zebu/internal/terminal"
 )
 
 // notServing is the answer of a four-letter word or an AdminServer command while the server does
@@ -169,10 +168,8 @@ func (r *Report) Run(out io.Writer, word string) error {
 		r.SetTraceMask(int64(binary.BigEndian.Uint64([]byte(word[4:12]))))
 		r.gtmk(w)
 	case !entry.always && !r.Server().Serving:
-		line(w, notServing)
-		for _, p := range r.Server().Problems {
-			line(w, terminal.Line(p))
-		}
+		s := r.Server()
+		writeNotServing(w, &s)
 	default:
 		entry.write(r, w)
 	}

@@ -1,0 +1,88 @@
+package gateway
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/health"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+)
+
+// ProgressReporter is a [Node] that knows whether it hangs. Its methods never hang themselves.
+type ProgressReporter interface {
+	// Stalled reports whether the node has made no progress for some time. It is called for every
+	// read, so it must be fast on a healthy node.
+	Stalled() bool
+	// Responsive reports whether the node is not stalled, and [Node.Read] can be called without
+	// hanging. It may wait until that is known.
+	Responsive() bool
+}
+
+// errStalled makes clients continue at another server.
+var errStalled = status.Error(codes.Unavailable, "etcdserver: server makes no progress")
+
+func (s *Server) stalled() bool {
+	node, ok := s.Node.(ProgressReporter)
+	return ok && node.Stalled()
+}
+
+// checkProgress must precede every health check.
+func (s *Server) checkProgress() error {
+	if node, ok := s.Node.(ProgressReporter); ok && !node.Responsive() {
+		return errStalled
+	}
+	return nil
+}
+
+// healthServer is gRPC's Health service. It reports NOT_SERVING while the node hangs.
+type healthServer struct {
+	*health.Server
+	s *Server
+}
+
+func (s *Server) newHealthServer() *healthServer { return &healthServer{health.NewServer(), s} }
+
+func (h *healthServer) update() {
+	serving := healthpb.HealthCheckResponse_SERVING
+	if h.s.checkProgress() != nil {
+		serving = healthpb.HealthCheckResponse_NOT_SERVING
+	}
+	h.SetServingStatus("", serving)
+}
+
+// Check implements healthpb.HealthServer.
+func (h *healthServer) Check(
+	ctx context.Context, r *healthpb.HealthCheckRequest,
+) (*healthpb.HealthCheckResponse, error) {
+	h.update()
+	return h.Server.Check(ctx, r)
+}
+
+// List implements healthpb.HealthServer.
+func (h *healthServer) List(
+	ctx context.Context, r *healthpb.HealthListRequest,
+) (*healthpb.HealthListResponse, error) {
+	h.update()
+	return h.Server.List(ctx, r)
+}
+
+// Watch implements healthpb.HealthServer. It updates the status once in each election timeout.
+func (h *healthServer) Watch(
+	r *healthpb.HealthCheckRequest, stream healthpb.Health_WatchServer,
+) error {
+	h.update()
+	ended := make(chan error, 1)
+	go func() { ended <- h.Server.Watch(r, stream) }()
+	ticker := time.NewTicker(h.s.ElectionTimeout)
+	defer ticker.Stop()
+	for {
+		select {
+		case err := <-ended:
+			return err
+		case <-ticker.C:
+			h.update()
+		}
+	}
+}

@@ -1,0 +1,90 @@
+package server
+
+import (
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	grpcstatus "google.golang.org/grpc/status"
+
+	"zebu/proto"
+)
+
+// This file has what health checks need. Nothing in it waits for a loop that hangs.
+
+const (
+	// resumeTime is how long a health check waits for a loop that seems stalled. If the whole process
+	// was suspended, the check may only have been faster than the loop.
+	resumeTime proto.Millis = 200
+	// healthPoll is the interval at which a health check looks again.
+	healthPoll = time.Millisecond
+)
+
+// errStalled makes etcd clients continue at another server.
+var errStalled = grpcstatus.Error(codes.Unavailable, "etcdserver: server makes no progress")
+
+// Stalled reports whether the server has made no progress for two ticks, or for two seconds if that
+// is longer. It then serves no clients.
+func (s *Server) Stalled() bool {
+	p := s.progress
+	for now := s.now(); p.stalled(now) && !s.ending.Load(); now = s.now() {
+		noticed := p.noticed.Load()
+		if noticed <= p.last.Load() {
+			p.noticed.CompareAndSwap(noticed, int64(now))
+		} else if now-proto.Millis(noticed) >= resumeTime {
+			return true
+		}
+		time.Sleep(healthPoll)
+	}
+	return false
+}
+
+// Responsive reports whether the server is not stalled, and its state can be read.
+func (s *Server) Responsive() bool {
+	if !s.lockForReport() {
+		return false
+	}
+	s.state.RUnlock()
+	return !s.Stalled()
+}
+
+// lockForReport takes the state lock for reading. It gives up and returns false if the server is
+// stalled, or if the lock is not free for as long as a stall takes.
+func (s *Server) lockForReport() bool {
+	deadline := s.now() + s.progress.limit + resumeTime
+	for !s.state.TryRLock() {
+		if s.Stalled() || s.now() > deadline {
+			return false
+		}
+		time.Sleep(healthPoll)
+	}
+	return true
+}
+
+// stallReason describes a stall for the operator.
+func (s *Server) stallReason() string {
+	now := s.now()
+	cause := "a disk may hang"
+	switch {
+	case s.loop.log.appending.elapsed(now) > s.progress.limit:
+		cause = "a write to its transaction log does not finish; check the disk of dataLogDir"
+	case s.loop.audits.full():
+		cause = "its audit log cannot be written"
+	case s.etcd.isBacklogFull():
+		cause = "its etcd keys cannot be written; check the disk of dataDir"
+	}
+	return fmt.Sprintf("it has made no progress for %d s: %s", s.progress.gap(now)/1000, cause)
+}
+
+// hangProblems returns the problem of a server that is stalled, or that continues although its disk
+// hangs.
+func (s *Server) hangProblems(stalled bool) []string {
+	if stalled {
+		return []string{s.stallReason()}
+	}
+	if took := s.loop.log.appending.elapsed(s.now()); took > s.progress.limit {
+		return []string{fmt.Sprintf("a write to its transaction log has not finished for %d s; "+
+			"check the disk of dataLogDir", took/1000)}
+	}
+	return nil
+}

@@ -1,0 +1,17 @@
+package zab
+
+import "errors"
+
+// ErrDiskHangs ends the role of a leader that has given up because of its own disk.
+var ErrDiskHangs = errors.New("zab: this server's disk hangs, so another server is to lead")
+
+// NeedsOwnDisk reports whether proposals can be committed only after this server has logged them,
+// because its followers alone are no quorum.
+func (l *Leader) NeedsOwnDisk() bool {
+	followers := l.InSync()
+	followers.Remove(l.o.ID)
+	return l.phase != broadcasting || !l.verifier.HasQuorum(followers)
+}
+
+// ResignForDisk ends the role with [ErrDiskHangs].
+func (l *Leader) ResignForDisk() { l.end(ErrDiskHangs) }
