@@ -72,7 +72,11 @@ type Report struct {
 	Source
 	Options
 	// TLS contains the certificates of all links. The code that creates a certs.Source adds it.
-	TLS       certs.Links
+	TLS certs.Links
+	// AdminOpen reports whether other machines get data from the AdminServer without credentials.
+	// It is nil if there is no AdminServer. It must be set before the server runs.
+	AdminOpen func() bool
+
 	allowed   map[string]bool
 	traceMask atomic.Int64
 }
