@@ -57,12 +57,15 @@ func (s *Server) serveJSON() error {
 	if err != nil {
 		return err
 	}
-	s.web = &http.Server{Handler: s.checkOrigin(renameBeta(mux)), ConnContext: withConn, ReadHeaderTimeout: headerTimeout, ErrorLog: log}
+	handler := s.Restrictions.checkHost(s.checkOrigin(renameBeta(mux)))
+	s.web = &http.Server{Handler: handler, ConnContext: withConn, ReadHeaderTimeout: headerTimeout, ErrorLog: log}
 	if s.tls != nil {
 		s.web.Handler = s.serveMixed(s.web.Handler)
 		s.web.HTTP2 = &http.HTTP2Config{MaxConcurrentStreams: int(min(s.MaxConcurrentStreams, math.MaxInt32))}
 	}
-	mux.Handle("/v3/", s.sockets(s.limitBody(s.jsonCalls.handler(gateway))))
+	if !s.Restrictions.NoJSON {
+		mux.Handle("/v3/", s.sockets(s.limitBody(s.jsonCalls.handler(gateway))))
+	}
 	mux.HandleFunc("/version", s.serveVersion)
 	s.serveReports(mux)
 	reports := http.NewServeMux()
@@ -77,12 +80,13 @@ func (s *Server) serveReports(mux *http.ServeMux) {
 	s.serveHealth(mux)
 }
 
-// ServeMetrics serves only /metrics, /health, /livez and /readyz, and asks for no client
-// certificates. It returns when the server is stopped or the listener fails. If secure is true it
-// accepts only TLS, with the server's certificate; [Options.TLS] must then be set.
+// ServeMetrics serves only /metrics, /health, /livez and /readyz. It returns when the server is
+// stopped or the listener fails. If secure is true it accepts only TLS, with the server's
+// certificate; [Options.TLS] must then be set. It asks for client certificates only with
+// [Restrictions.MetricsClientCerts].
 func (s *Server) ServeMetrics(l net.Listener, secure bool) error {
 	if secure {
-		l = &secureListener{l, s.tls.withoutClientCerts()}
+		l = &secureListener{l, s.tls.metricsConfig(s.Restrictions.MetricsClientCerts)}
 	}
 	if err := s.reports.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("accept connections for metrics: %w", err)

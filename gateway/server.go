@@ -22,10 +22,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	_ "google.golang.org/grpc/encoding/gzip" // lets clients compress requests
-	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 
+	"zebu/internal/audit"
 	"zebu/internal/certs"
 	"zebu/internal/etcdtls"
 	"zebu/mvcc"
@@ -64,6 +64,8 @@ type Options struct {
 	TLS           *TLSOptions    // nil: plain text
 	TLSPolicy     etcdtls.Policy // further restrictions of TLS
 	Membership    Membership     // nil: members are described by their server lines
+	Audit         *audit.Logger  // nil: there is no audit log
+	Restrictions  Restrictions
 	// ClientURLs returns the client URLs of the members, for MemberList. For a member without an
 	// entry, MemberList returns the member's host with the port of this server. If ClientURLs is
 	// nil, it does so for all members.
@@ -207,9 +209,7 @@ func (s *Server) register() {
 	pb.RegisterAuthServer(s.grpc, &authServer{s})
 	v3lockpb.RegisterLockServer(s.grpc, v3lock.NewLockServer(s.local))
 	v3electionpb.RegisterElectionServer(s.grpc, v3election.NewElectionServer(s.local))
-	h := health.NewServer()
-	h.SetServingStatus("", healthpb.HealthCheckResponse_SERVING)
-	healthpb.RegisterHealthServer(s.grpc, h)
+	healthpb.RegisterHealthServer(s.grpc, s.newHealthServer())
 	reflect(s.grpc)
 	s.calls.addMethods(s.grpc.GetServiceInfo())
 }
@@ -224,6 +224,7 @@ func (s *Server) ServePlain(l net.Listener) error { return s.serve(l, nil) }
 
 func (s *Server) serve(l net.Listener, secure *tlsServer) error {
 	split := newProtocolMux(l, secure, s.unread)
+	split.protocols = s.Restrictions.protocolsAt(l.Addr())
 	s.mu.Lock()
 	if s.ended {
 		s.mu.Unlock()

@@ -21,6 +21,7 @@ const prefaceTimeout = 10 * time.Second
 type protocolMux struct {
 	net.Listener
 	tls          *tlsServer // nil: plain text
+	protocols    protocols
 	unread       *responseLimit
 	http1, http2 *pipeListener
 	mu           sync.Mutex
@@ -83,6 +84,12 @@ func (s *protocolMux) dispatch(c net.Conn) {
 		}
 		_ = c.Close()
 		return
+	}
+	switch s.protocols {
+	case grpcOnly:
+		to = s.http2
+	case httpOnly:
+		to = s.http1
 	}
 	to.deliver(known)
 }

@@ -128,9 +128,8 @@ func (s *tlsServer) handshake(c net.Conn) (secure *tls.Conn, onlyGRPC bool, err 
 	return secure, !hello.usesHTTP1 && secure.ConnectionState().NegotiatedProtocol == protocolHTTP2, nil
 }
 
-// withoutClientCerts returns a configuration with the same certificate that does not request client
-// certificates.
-func (s *tlsServer) withoutClientCerts() *tls.Config {
+// metricsConfig returns a configuration for HTTP/1 with the same certificate.
+func (s *tlsServer) metricsConfig(clientCerts bool) *tls.Config {
 	config := s.source.ServerConfig()
 	current := config.GetConfigForClient
 	config.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -139,7 +138,11 @@ func (s *tlsServer) withoutClientCerts() *tls.Config {
 			return nil, err
 		}
 		c = c.Clone()
-		c.ClientAuth, c.NextProtos = tls.NoClientCert, []string{"http/1.1"}
+		c.NextProtos = []string{"http/1.1"}
+		if clientCerts {
+			return s.policy.Apply(c)
+		}
+		c.ClientAuth = tls.NoClientCert
 		return s.policy.Restrict(c)
 	}
 	return config
@@ -199,8 +202,9 @@ func (s *Server) serveMixed(next http.Handler) http.Handler {
 			state := s.tls.clientState(*r.TLS)
 			r.TLS = &state
 		}
+		isGRPC := r.ProtoMajor == 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc")
 		switch {
-		case r.ProtoMajor == 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc"):
+		case isGRPC && !s.Restrictions.separatesHTTP():
 			s.grpc.ServeHTTP(w, r)
 		case s.hasIgnoredCommonName(r):
 			http.Error(w, "CommonName of client sending a request against gateway will be ignored and not used as expected", http.StatusBadRequest)
