@@ -35,6 +35,9 @@ func (s *Server) openAudit() error {
 	return nil
 }
 
+// AuditLog returns the audit log, or nil if there is none.
+func (s *Server) AuditLog() *audit.Logger { return s.audit }
+
 // auditUser returns the operating system user of the server. The audit log names it for actions of
 // the server itself.
 func auditUser() string {

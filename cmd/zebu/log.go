@@ -2,12 +2,15 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"os"
 
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"zebu/internal/audit"
+	"zebu/internal/spool"
 	"zebu/internal/terminal"
 )
 
@@ -30,7 +33,20 @@ func (f *logFlags) open() (*zap.Logger, zap.AtomicLevel, error) {
 	if err != nil {
 		return nil, level, err
 	}
-	return zap.New(zapcore.NewCore(encoder, zapcore.Lock(logWriter{os.Stderr}), level)), level, nil
+	return newLog(encoder, os.Stderr, level), level, nil
+}
+
+// newLog returns a logger that does not block if w does. Only audit lines wait for w.
+func newLog(encoder zapcore.Encoder, w io.Writer, level zap.AtomicLevel, o ...zap.Option) *zap.Logger {
+	out := spool.New(w)
+	log := zap.New(audit.Core{
+		Core:     zapcore.NewCore(encoder, logWriter{out}, level),
+		Lossless: zapcore.NewCore(encoder, logWriter{zapcore.AddSync(out.Lossless())}, level),
+	}, o...)
+	out.Dropped = func(lines int) {
+		log.Warn("the log could not be written for some time", zap.Int("droppedLines", lines))
+	}
+	return log
 }
 
 // logEncoder returns the encoder for a log format.

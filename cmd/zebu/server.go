@@ -78,6 +78,7 @@ type launch struct {
 
 // serve runs a server until it receives a signal.
 func serve(ctx context.Context, l launch) error {
+	defer func() { _ = l.log.Sync() }() // some lines may still be in memory
 	for _, c := range l.cfg.Causes() {
 		l.log.Warn("configuration: "+c.Message, zap.String("key", c.Keys()), zap.String("source", c.Sources()))
 	}

@@ -1,5 +1,6 @@
 // Package audit writes ZooKeeper's audit log. It has one line for the result of every write
-// (docs/protocol/administration.md#audit-log).
+// (docs/protocol/administration.md#audit-log). zebu adds lines for the AdminServer and the etcd API
+// (docs/security.md#audit-log).
 package audit
 
 import (
@@ -31,6 +32,16 @@ const (
 	EphemeralDeletion Operation = "ephemeralZNodeDeletionOnSessionCloseOrExpire"
 )
 
+// Operations of the AdminServer. Those of the etcd API are in package gateway.
+const (
+	Snapshot    Operation = "snapshot"
+	Restore     Operation = "restore"
+	Backup      Operation = "backup"
+	SetLogLevel Operation = "setLogLevel"
+	Profile     Operation = "profile"
+	Console     Operation = "console" // only for a refused call; changes have their own lines
+)
+
 // Result is the result of an operation.
 type Result string
 
@@ -39,6 +50,7 @@ const (
 	Success Result = "success"
 	Failure Result = "failure"
 	Invoked Result = "invoked" // only for ServerStop
+	Unknown Result = "unknown" // an etcd request has timed out, and may still take effect
 )
 
 // Event is one line of the log. Empty fields are left out.
@@ -53,7 +65,9 @@ type Event struct {
 	// NodeType is the name of the create mode in lower case. [NodeType] returns it.
 	NodeType string
 	ACL      []proto.ACL // the new ACL, for SetACL
-	Result   Result
+	// Key and RangeEnd are an etcd key or range. Target is any other object of the operation.
+	Key, RangeEnd, Target string
+	Result                Result
 }
 
 // NodeType returns the log's name for a create mode, such as "persistent_sequential_with_ttl". It
@@ -80,9 +94,12 @@ type Logger struct {
 }
 
 // New returns a logger that writes to l. Like ZooKeeper, it logs failures at level error, and
-// everything else at level info.
+// everything else at level info. The level of l hides none of them.
 func New(l *zap.Logger) *Logger {
-	return &Logger{log: l, bufs: sync.Pool{New: func() any { return new(bytes.Buffer) }}}
+	return &Logger{
+		log:  l.WithOptions(zap.WrapCore(auditCore)),
+		bufs: sync.Pool{New: func() any { return new(bytes.Buffer) }},
+	}
 }
 
 // Enabled reports whether events are written. Callers can avoid the work of creating an event if it
@@ -112,7 +129,7 @@ func (l *Logger) Log(e Event) {
 		l.log.Error("cannot write the audit file; its lines go to this log meanwhile", zap.Error(err))
 	}
 	if err != nil {
-		l.log.Error(text) // no log level hides it
+		l.log.Error(text)
 	}
 }
 
@@ -169,6 +186,9 @@ func (e *Event) append(b *bytes.Buffer) {
 	field("znode", e.Path)
 	field("znode_type", e.NodeType)
 	field("acl", aclText(e.ACL))
+	field("key", e.Key)
+	field("range_end", e.RangeEnd)
+	field("target", e.Target)
 	field("result", string(e.Result))
 }
 
