@@ -17,23 +17,23 @@ var _ status.Source = (*Server)(nil)
 
 // Server implements [status.Source].
 func (s *Server) Server() status.Server {
-	st := status.Server{Serving: !s.ending.Load(), Mode: status.Standalone, StartTime: s.start, Outstanding: s.inflight.Load(), Problems: s.problems.list()}
+	st := status.Server{
+		Serving:     !s.ending.Load(),
+		Mode:        status.Standalone,
+		StartTime:   s.start,
+		Outstanding: s.inflight.Load(),
+	}
 	if p := s.role.Load(); p != nil {
 		st.Mode, st.Serving, st.ServerID = p.mode, st.Serving && p.serving, s.cfg.Quorum.ServerID
 	}
-	leading := st.Mode == status.Leader && st.Serving
-	s.state.RLock()
-	tree := s.rep.Tree()
-	if st.Zxid = s.rep.Applied(); leading {
-		st.Zxid = s.rep.Reached()
+	readable := s.lockForReport()
+	if readable {
+		s.describeState(&st)
+		s.state.RUnlock()
 	}
-	st.NodeCount, st.EphemeralCount, st.DataSize = tree.NodeCount(), tree.EphemeralCount(), tree.DataSize()
-	st.GlobalSessions, st.LocalSessions = s.rep.Sessions().Len(), s.rep.LocalSessions()
-	s.watchMu.Lock()
-	ws := s.rep.Watches().Stats()
-	s.watchMu.Unlock()
-	s.state.RUnlock()
-	st.WatchCount = ws.Data.Watches + ws.Child.Watches
+	st.Stalled = !readable || s.Stalled()
+	st.Serving = st.Serving && !st.Stalled
+	st.Problems = append(s.hangProblems(st.Stalled), s.problems.list()...)
 
 	s.connMu.Lock()
 	sum := s.past
@@ -53,6 +53,21 @@ func (s *Server) Server() status.Server {
 		st.TLSHandshakes = s.tls.inProgress.Load()
 	}
 	return st
+}
+
+// describeState adds the values of the replica to st. The caller holds the state lock.
+func (s *Server) describeState(st *status.Server) {
+	tree := s.rep.Tree()
+	st.Zxid = s.rep.Applied()
+	if st.Mode == status.Leader && st.Serving {
+		st.Zxid = s.rep.Reached()
+	}
+	st.NodeCount, st.EphemeralCount, st.DataSize = tree.NodeCount(), tree.EphemeralCount(), tree.DataSize()
+	st.GlobalSessions, st.LocalSessions = s.rep.Sessions().Len(), s.rep.LocalSessions()
+	s.watchMu.Lock()
+	defer s.watchMu.Unlock()
+	ws := s.rep.Watches().Stats()
+	st.WatchCount = ws.Data.Watches + ws.Child.Watches
 }
 
 // Conns implements [status.Source].
@@ -177,8 +192,10 @@ func (s *Server) Digests() []status.Digest {
 
 // Dirs implements [status.Source].
 func (s *Server) Dirs() status.Dirs {
-	data, log := s.store.Sizes()
-	return status.Dirs{DataSize: data, LogSize: log}
+	return s.dirSizes.get(func() status.Dirs {
+		data, log := s.store.Sizes()
+		return status.Dirs{DataSize: data, LogSize: log}
+	})
 }
 
 // LastSnapshot implements [status.Source].
@@ -261,12 +278,5 @@ func (s *Server) permitsOnRoot(ids []proto.ID, perms int32) bool {
 	s.state.RLock()
 	defer s.state.RUnlock()
 	tree := s.rep.Tree()
-	acl := tree.ACL(tree.Lookup("/"))
-	// Each permission is checked separately (CVE-2025-58457).
-	for bit := int32(1); bit <= proto.PermAdmin; bit <<= 1 {
-		if perms&bit != 0 && !tree.Permits(acl, bit, ids) {
-			return false
-		}
-	}
-	return true
+	return tree.PermitsAll(tree.ACL(tree.Lookup("/")), perms, ids)
 }
