@@ -461,7 +461,7 @@ func (b *Backend) recordSynced(seq, version uint64) error {
 // contents.
 func syncFiles(dir string, patterns ...string) error {
 	for _, pattern := range patterns {
-		paths, err := filepath.Glob(filepath.Join(dir, pattern))
+		paths, err := list(dir, pattern)
 		if err != nil {
 			return err
 		}

@@ -80,6 +80,7 @@ func prepare(dir string, log *zap.Logger) (state, error) {
 type recovery struct {
 	fresh       bool  // there is nothing in it
 	whole, size int64 // of MANIFEST: the length of its valid part, and of the whole file
+	tables      map[uint64]bool
 	walk        logScanner
 }
 
@@ -87,7 +88,7 @@ type recovery struct {
 // mvcc.ErrDamaged if something is missing that was synced.
 func inspect(dir string, s state, found bool) (f recovery, err error) {
 	tables, whole, size, err := readManifest(dir)
-	f.fresh, f.whole, f.size = errors.Is(err, os.ErrNotExist), whole, size
+	f.fresh, f.whole, f.size, f.tables = errors.Is(err, os.ErrNotExist), whole, size, tables
 	if err != nil && !f.fresh {
 		return f, err
 	}
@@ -116,22 +117,6 @@ func inspect(dir string, s state, found bool) (f recovery, err error) {
 	return f, nil
 }
 
-// Check returns the error with which Open would refuse a directory, or nil. It does not check the
-// files of large values. It changes nothing. The directory must not be open.
-func Check(dir string) error {
-	s, found, err := readState(dir)
-	if err == nil && !s.clearPending {
-		_, err = inspect(dir, s, found)
-	}
-	if err == nil {
-		err = checkRoomToOpen(dir, freeBytes(dir))
-	}
-	if err != nil {
-		return fmt.Errorf("etcd storage %s: %w", dir, err)
-	}
-	return nil
-}
-
 // freeBytes returns how many bytes are free for a directory, which need not exist yet, or -1 if
 // that is unknown.
 func freeBytes(dir string) int64 {
@@ -145,15 +130,20 @@ func freeBytes(dir string) int64 {
 	return vfs.FreeBytes(dir)
 }
 
-// list returns the files that match the patterns, in the order of their numbers.
+// list returns the files whose names match the patterns, in the order of their numbers.
 func list(dir string, patterns ...string) ([]string, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
 	var all []string
-	for _, pattern := range patterns {
-		paths, err := filepath.Glob(filepath.Join(dir, pattern))
-		if err != nil {
-			return nil, err
+	for _, entry := range entries {
+		if slices.ContainsFunc(patterns, func(pattern string) bool {
+			matched, _ := filepath.Match(pattern, entry.Name()) // the patterns are constants
+			return matched
+		}) {
+			all = append(all, filepath.Join(dir, entry.Name()))
 		}
-		all = append(all, paths...)
 	}
 	slices.SortFunc(all, func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
 	return all, nil
@@ -332,7 +322,7 @@ func (w *logScanner) log(path string) (end int64, ended bool, err error) {
 	if binary.BigEndian.Uint64(head[:]) != 0 { // the id of the encryption key
 		return 0, false, nil
 	}
-	r := logReader{in: bufio.NewReaderSize(f, 64<<10), at: logHead, size: info.Size(), sum: crc32.New(castagnoli)}
+	r := newLogReader(f, info.Size())
 	end = r.at
 	open := uint64(0) // version of a write whose end has not been read yet
 	for {
@@ -391,6 +381,16 @@ type logReader struct {
 	size int64
 	sum  hash.Hash32
 	buf  []byte
+}
+
+// newLogReader returns a reader for a log of the given size. in must be at the first entry.
+func newLogReader(in io.Reader, size int64) *logReader {
+	return &logReader{
+		in:   bufio.NewReaderSize(in, 64<<10),
+		at:   logHead,
+		size: size,
+		sum:  crc32.New(castagnoli),
+	}
 }
 
 // next reads an entry. It returns io.EOF at the end of the file, or if there are only zeros.

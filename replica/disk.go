@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"zebu/internal/mutant"
 	"zebu/proto"
 	"zebu/zab"
 )
@@ -69,6 +70,12 @@ func (m *Member) Wrote(state *Replica) {
 	case zab.EnterEpoch:
 		m.current = w.Epoch
 		m.needsSnapshot, m.lost = false, false
+		// The leader's history has all committed transactions, so it must contain those in the
+		// keys. It does not if servers have lost their disks, or if the keys are foreign.
+		if !m.r.EtcdFits() && !mutant.On(mutant.KeysAheadOfLeader) {
+			m.lost = true
+			m.resign()
+		}
 	case zab.Truncate:
 		m.r.replaceState(state)
 	case zab.InstallSnapshot:

@@ -27,6 +27,7 @@ type keySpace struct {
 	hub     *mvcc.Hub
 	waiting []EtcdTxn
 	seen    proto.Zxid // the store has all transactions up to here, so they need not wait
+	skipped bool       // the history has passed seen without a transaction of that zxid
 	// replaying means that the current transaction is not known to be committed. At the end of a
 	// role, the role itself does not show that yet.
 	replaying bool
@@ -56,7 +57,7 @@ type keySpace struct {
 // AttachEtcd gives the replica its key space. The key space must contain at least what is in the
 // snapshot that the replica was loaded from. On a member it may even be ahead of the log. A
 // transaction is committed when others have logged it, and may be applied here before it is durable
-// here. The others still have it.
+// here. The others still have it. [Member.Wrote] checks that.
 func (r *Replica) AttachEtcd(store *mvcc.Store) {
 	k := &r.kv
 	k.store, k.hub = store, mvcc.NewHub(store.Revision())
@@ -78,7 +79,19 @@ func (r *Replica) startAutoCompact() {
 
 // EtcdSeen sets the zxid up to which the key space has applied the log, before anything is replayed
 // and before the key space is attached. Transactions up to there need not be kept in memory.
-func (r *Replica) EtcdSeen(z proto.Zxid) { r.kv.seen = z }
+func (r *Replica) EtcdSeen(z proto.Zxid) { r.kv.seen, r.kv.skipped = z, false }
+
+// EtcdFits reports whether the history contains the zxid that was passed to [Replica.EtcdSeen].
+// Otherwise the key space has transactions that this history lacks.
+func (r *Replica) EtcdFits() bool { return r.kv.seen <= r.applied && !r.kv.skipped }
+
+// EtcdApplied returns the last zxid that the key space contains, or 0 if there is none.
+func (r *Replica) EtcdApplied() proto.Zxid {
+	if r.kv.store == nil {
+		return 0
+	}
+	return r.kv.store.Applied()
+}
 
 // Etcd returns the key space, or nil if there is none. The caller must hold the state lock while it
 // uses it.
@@ -207,6 +220,10 @@ func (k *keySpace) failKeepAlives() {
 // any other transaction it only advances the zxid of the key space.
 func (r *Replica) applyToKeySpace(hdr *proto.TxnHeader, record []byte) error {
 	k := &r.kv
+	// No transaction has the zxid at which an epoch begins.
+	if r.applied < k.seen && k.seen < hdr.Zxid && k.seen.Counter() != 0 {
+		k.skipped = true
+	}
 	serving := !k.replaying && (r.role == leading || r.role == forwarding)
 	if hdr.Type != proto.OpEtcd {
 		if serving && k.store != nil {
@@ -333,6 +350,7 @@ func (r *Replica) proposeEtcd(m mvcc.Message) {
 // server, so only the later transactions are dropped.
 func (k *keySpace) replaceWith(o *keySpace, applied proto.Zxid) {
 	k.used = k.used || o.used
+	k.seen, k.skipped = 0, false
 	if o.store == nil {
 		k.waiting = slices.DeleteFunc(k.waiting, func(t EtcdTxn) bool { return t.Zxid > applied })
 		return

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 
+	"go.uber.org/zap"
+
+	"zebu/internal/history"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
@@ -37,29 +40,20 @@ func (e *ensemble) writeOther(w *zab.Write) {
 	}
 }
 
-// install replaces the history on disk with the leader's snapshot. Before that it advances the
-// received etcd key space to the zxid of the snapshot. If the server is killed before install has
-// finished, the next start can tell from the zxid that the two belong together.
+// install replaces the history on disk with the leader's snapshot.
 func (e *ensemble) install(img *replica.Image, staged *keySpace, tail []replica.EtcdTxn) error {
+	var received *history.KeySpace
 	if staged != nil {
-		if err := staged.advance(tail, img.Zxid()); err != nil {
-			return fmt.Errorf("update the leader's etcd key space: %w", err)
-		}
+		received = staged.KeySpace
 	}
 	// A snapshot of the previous state must not be finished later.
 	e.s.snapshotMu.Lock()
 	defer e.s.snapshotMu.Unlock()
-	if err := e.s.store.BeginReplace(img.Zxid()); err != nil {
-		return err
-	}
-	if _, err := e.s.writeSnapshot(img); err != nil {
+	_, err := e.s.reportSnapshot(func() (storage.SnapshotInfo, error) {
+		return e.s.history().Install(img, received, tail)
+	})
+	if err != nil {
 		return fmt.Errorf("write the leader's snapshot: %w", err)
-	}
-	if err := e.s.store.EndReplace(img.Zxid()); err != nil {
-		return err
-	}
-	if staged != nil {
-		return e.s.etcd.setCurrent(staged, img.Zxid())
 	}
 	return nil
 }
@@ -83,27 +77,15 @@ func (e *ensemble) replaced(state *replica.Replica, staged *keySpace) error {
 // truncation are not written either. They would not follow the last transaction on disk.
 func (e *ensemble) truncate(z proto.Zxid) {
 	var state *replica.Replica
-	q := e.l.log
-	q.enqueueFunc(func() error {
+	q, keys := e.l.log, e.s.rep.EtcdApplied()
+	q.enqueueFunc(func() (err error) {
 		e.s.snapshotMu.Lock()
 		defer e.s.snapshotMu.Unlock()
-		err := e.s.store.Truncate(z)
+		state, err = e.s.history().Truncate(z, keys)
 		if errors.Is(err, storage.ErrCannotTruncate) {
+			e.s.log.Warn("this server needs the leader's snapshot", zap.Error(err))
 			q.skipBatches = true
 			return nil
-		}
-		if err == nil {
-			state = replica.New(replicaOptions(e.s.cfg))
-			// The etcd key space is not truncated. It keeps the transactions that wait to be
-			// confirmed.
-			state.EtcdSeen(z)
-			_, err = e.s.store.Restore(state.Loader(), func(hdr *proto.TxnHeader, _, body []byte) error { return state.Replay(hdr, body) })
-		}
-		if err == nil {
-			err = state.DigestError()
-		}
-		if err == nil && state.Applied() != z {
-			err = fmt.Errorf("truncate to %v: the history on disk ends at %v", z, state.Applied())
 		}
 		return err
 	}, func() error {

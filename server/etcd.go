@@ -3,37 +3,26 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
 	"golang.org/x/sync/semaphore"
 
-	"zebu/backend"
+	"zebu/internal/history"
 	"zebu/internal/sleep"
 	"zebu/mvcc"
-	"zebu/proto"
-	"zebu/storage"
 )
 
 // etcd manages the key space of the etcd API: its directory, and the goroutines that write it and
 // serve its watches. The keys themselves are in [replica.Replica.Etcd], which the server's state
-// lock guards.
-//
-// The directory version-2/etcd in dataDir contains a directory for the first key space, and one for
-// each that was received with a leader's snapshot. The file CURRENT names the one that belongs to
-// the snapshots and logs of this server.
+// lock guards. Package history describes the files.
 type etcd struct {
 	s    *Server
+	keys *history.Keys
 	root string
-	opt  mvcc.Options
 
-	// opened is the key space that openCurrent has opened during the start. It may become the
-	// current one.
-	opened *keySpace
 	// space is the current key space. The loop uses it without a lock, all others hold the state
 	// lock.
 	space   *keySpace
@@ -56,11 +45,16 @@ type etcd struct {
 }
 
 func newEtcd(s *Server, authority func(*mvcc.Store) (mvcc.Authority, error)) *etcd {
+	opt := mvcc.Options{Quota: s.cfg.Etcd.Quota, Authority: authority}
+	keys := history.BadgerKeys(s.cfg.DataDir, opt, s.log)
 	e := &etcd{
-		s: s, root: filepath.Join(versionDir(s.cfg.DataDir), "etcd"),
-		opt:     mvcc.Options{Quota: s.cfg.Etcd.Quota, Authority: authority},
-		streams: map[mvcc.StreamID]*watchStream{}, queue: newCommitQueue(),
-		catchUp: make(chan struct{}, 1), compact: make(chan struct{}, 1),
+		s:       s,
+		keys:    keys,
+		root:    keys.Root(),
+		streams: map[mvcc.StreamID]*watchStream{},
+		queue:   newCommitQueue(),
+		catchUp: make(chan struct{}, 1),
+		compact: make(chan struct{}, 1),
 	}
 	e.committer = &committer{
 		log: s.log, dir: e.root, queue: e.queue, stopped: s.stopped,
@@ -69,85 +63,6 @@ func newEtcd(s *Server, authority func(*mvcc.Store) (mvcc.Authority, error)) *et
 	}
 	e.proposals = &proposalLimit{commits: e.queue, proposed: semaphore.NewWeighted(maxProposedBytes)}
 	return e
-}
-
-// open opens the key space in a directory.
-func (e *etcd) open(dir string) (*keySpace, error) {
-	b, err := backend.Open(dir, e.s.log.Named("etcd"))
-	if err != nil {
-		return nil, err
-	}
-	p := newKeySpace(dir, b)
-	if p.store, err = mvcc.Open(p.backend, e.opt); err != nil {
-		return nil, errors.Join(err, p.close())
-	}
-	return p, nil
-}
-
-// openCurrent opens the current key space and returns the zxid of the last transaction that it
-// contains. It returns 0 if there is an error, which restore will report.
-func (e *etcd) openCurrent() proto.Zxid {
-	dir, _, err := e.current()
-	if err == nil {
-		e.opened, err = e.openOld(dir)
-	}
-	if err != nil {
-		return 0
-	}
-	return e.opened.store.Applied()
-}
-
-// closeUnused closes the key space that openCurrent has opened, if restore has not used it.
-func (e *etcd) closeUnused() error {
-	if e == nil || e.opened == nil {
-		return nil
-	}
-	defer func() { e.opened = nil }()
-	return e.opened.close()
-}
-
-// restore opens the key space that belongs to the snapshots and logs, and gives it to the replica.
-//
-// The key space is synced before each snapshot is written. Therefore the logs after the snapshot
-// contain all transactions that the key space may lack. The error wraps errSpaceLost if the key
-// space contains less than when it was last synced.
-func (e *etcd) restore(info storage.Restored) error {
-	current, synced, err := e.current()
-	var p *keySpace
-	switch {
-	case errors.Is(err, os.ErrNotExist) && e.wasCreated():
-		err = fmt.Errorf("%w: %w", errSpaceLost, err)
-	case errors.Is(err, os.ErrNotExist):
-		p, err = e.createEmpty(info)
-	case err == nil:
-		p, err = e.find(current, synced, info.SnapshotZxid)
-	}
-	if err != nil {
-		return err
-	}
-	if applied := p.store.Applied(); applied > e.s.rep.Applied() && !e.s.cfg.Distributed() {
-		err = fmt.Errorf("%s contains transactions up to %v, but the log ends at %v", p.dir,
-			applied, e.s.rep.Applied())
-		return errors.Join(err, p.close())
-	}
-	e.s.rep.AttachEtcd(p.store)
-	e.space = p
-	return errors.Join(e.setCreated(), e.removeOthers())
-}
-
-// applyCommitted applies all etcd transactions that wait to be confirmed. A standalone server calls
-// it before it serves clients: its whole history is committed.
-func (e *etcd) applyCommitted() error {
-	const chunk = 1000
-	for more := true; more; more = e.s.rep.EtcdWaiting() > 0 {
-		if err := e.s.rep.ConfirmEtcd(chunk); err != nil {
-			return err
-		}
-		if err := e.space.commit(e.space.store.Take); err != nil {
-			return err
-		}
-	}
-	return e.makeCurrent(e.space) // must come before the next snapshot
 }
 
 // replace makes p, which was received with a leader's snapshot, the key space in use. The caller
@@ -160,6 +75,16 @@ func (e *etcd) replace(p *keySpace) {
 		e.queue.push(etcdJob{then: func() { e.discard(old) }})
 	}
 	signal(e.catchUp)
+}
+
+// discard closes a key space and removes its directory, in a goroutine of its own.
+func (e *etcd) discard(p *keySpace) {
+	e.tasks.Go(func() {
+		if err := e.keys.Discard(p.KeySpace); err != nil {
+			e.s.log.Warn("cannot remove an old etcd key space", zap.String("dir", p.Dir),
+				zap.Error(err))
+		}
+	})
 }
 
 // compactionPause is the time between two steps of a compaction. It leaves processors and disk to
@@ -227,7 +152,7 @@ func (e *etcd) close() error {
 	case err = <-e.committer.failed:
 	default:
 		if !e.committer.writeFailed.Load() {
-			err = p.commit(p.store.Take)
+			err = p.Commit()
 		}
 	}
 	return errors.Join(err, p.closeAtStop())

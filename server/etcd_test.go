@@ -18,10 +18,10 @@ import (
 
 	"zebu/backend"
 	"zebu/conf"
+	"zebu/internal/history"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/replica"
 )
 
 func etcdConfig(t *testing.T) *conf.Config {
@@ -88,7 +88,7 @@ func TestEtcdLost(t *testing.T) {
 	for name, damage := range map[string]func(root string) error{
 		"gone":        func(root string) error { return os.RemoveAll(filepath.Join(root, "0")) },
 		"all gone":    os.RemoveAll,
-		"not current": func(root string) error { return os.Remove(filepath.Join(root, currentName)) },
+		"not current": func(root string) error { return os.Remove(filepath.Join(root, "CURRENT")) },
 		"older": func(root string) error {
 			if err := os.RemoveAll(filepath.Join(root, "0")); err != nil {
 				return err
@@ -121,7 +121,7 @@ func TestEtcdLost(t *testing.T) {
 			if err := damage(root); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := New(Options{Config: cfg, Log: zaptest.NewLogger(t)}); !errors.Is(err, errSpaceLost) {
+			if _, err := New(Options{Config: cfg, Log: zaptest.NewLogger(t)}); !errors.As(err, new(*history.KeysError)) {
 				t.Errorf("start: %v", err)
 			}
 			if o, err := OpenOffline(cfg, zaptest.NewLogger(t)); err != nil {
@@ -129,10 +129,10 @@ func TestEtcdLost(t *testing.T) {
 			} else if lost := o.Etcd.Err != nil; lost != (name != "older") || o.Etcd.Dir == "" || o.Close() != nil {
 				t.Errorf("offline: %+v", o.Etcd)
 			}
-			if err := errors.Join(os.RemoveAll(root), os.Remove(s.etcd.createdFile())); err != nil {
+			if err := errors.Join(os.RemoveAll(root), os.Remove(root+"Begun")); err != nil {
 				t.Fatal(err)
 			}
-			startServer(t, cfg) // with an empty key space, as the error message suggests
+			startServer(t, cfg) // as the error message suggests
 		})
 	}
 }
@@ -191,54 +191,6 @@ func TestEtcdWaitsInTheLog(t *testing.T) {
 	}
 }
 
-// TestEtcdInterruptedInstall starts a member that was killed after it had written a leader's
-// snapshot, but before it had made the received key space the current one. That key space also
-// contains transactions after its image.
-func TestEtcdInterruptedInstall(t *testing.T) {
-	cfg := etcdConfig(t)
-	s, stop := startServer(t, cfg)
-	s.mustPut(t, "old", "v")
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
-	e := newEtcd(s, nil)
-	const z = proto.Zxid(5<<32 | 10)
-	dir, err := e.create(z)
-	if err != nil {
-		t.Fatal(err)
-	}
-	staged, err := e.open(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	staged.store.Advance(z)
-	record, err := mvcc.NewRecord(&pb.PutRequest{Key: []byte("new")}).Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := staged.advance([]replica.EtcdTxn{{Zxid: z + 1, Record: record}}, z+3); err != nil {
-		t.Fatal(err)
-	}
-	if err := staged.close(); err != nil {
-		t.Fatal(err)
-	}
-	current, synced, err := e.current()
-	if err != nil {
-		t.Fatal(err)
-	}
-	p, err := e.find(current, synced, z+3)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.close()
-	if p.dir != dir || p.store.Revision() != 2 || p.store.Applied() != z+3 {
-		t.Errorf("%s, revision %d, %v", p.dir, p.store.Revision(), p.store.Applied())
-	}
-	if current, _, err = e.current(); current != dir || err != nil {
-		t.Error(current, err)
-	}
-}
-
 // TestEtcdStopWaitsForView stops a server while there is an open view of its key space. The server
 // must wait until the view is closed.
 func TestEtcdStopWaitsForView(t *testing.T) {
@@ -265,7 +217,7 @@ func TestEtcdStopWithoutDirectory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := s.etcd.space.dir
+	dir := s.etcd.space.Dir
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(ctx) }()

@@ -1,7 +1,9 @@
 package server
 
 import (
-	"zebu/internal/mutant"
+	"errors"
+
+	"zebu/internal/history"
 	"zebu/mvcc"
 )
 
@@ -60,15 +62,9 @@ func (e *etcd) sync() error {
 		e.queue.push(etcdJob{space: p, batch: b})
 	}
 	e.queue.push(etcdJob{noRoom: func(err error) { done <- err }, then: func() {
-		if mutant.On(mutant.KeysNotSynced) {
-			done <- nil
-			return
-		}
-		synced, err := p.backend.Sync()
-		if err != nil {
-			e.committer.fail(err) // the storage accepts no more writes
-		} else {
-			err = e.setCurrent(p, synced)
+		err := e.keys.Sync(p.KeySpace)
+		if errors.Is(err, history.ErrSyncFailed) {
+			e.committer.fail(err)
 		}
 		done <- err
 	}})

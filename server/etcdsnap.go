@@ -2,24 +2,17 @@ package server
 
 import (
 	"bufio"
-	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"sync"
 
-	"zebu/backend"
+	"zebu/internal/history"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/zab"
 )
-
-// A SNAP to a server that shares the etcd key space continues after ZooKeeper's data. First comes
-// an image of the key space, which package mvcc defines. Then come the transactions after the
-// image, up to the zxid of the snapshot: their number, and for each the zxid, the length of the
-// record and the record. All numbers have 8 bytes.
 
 // snapshotView is the state that is sent with a SNAP.
 type snapshotView struct {
@@ -131,116 +124,16 @@ func (sh *sharedKeySpace) write(w io.Writer) error {
 		return errors.New("the etcd key space is closed")
 	}
 	defer v.Close()
-	if err := mvcc.WriteImage(w, v); err != nil {
-		return err
-	}
-	b := binary.BigEndian.AppendUint64(nil, uint64(len(sh.tail)))
-	for _, t := range sh.tail {
-		b = binary.BigEndian.AppendUint64(b, uint64(t.Zxid))
-		b = binary.BigEndian.AppendUint64(b, uint64(len(t.Record)))
-		b = append(b, t.Record...)
-	}
-	_, err := w.Write(b)
-	return err
+	return history.SendKeys(w, v, sh.tail)
 }
 
-// maxTailRecord is the largest size of a transaction after the image.
-const maxTailRecord = 1 << 30
-
-// receive reads the key space that follows a snapshot. It writes it to a new directory.
-func (e *etcd) receive(r *bufio.Reader, z proto.Zxid) (*keySpace, error) {
-	dir, err := e.create(z)
-	if err != nil {
-		return nil, err
-	}
-	p, err := e.receiveInto(dir, r, z)
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("receive the etcd key space: %w", err),
-			backend.Remove(dir))
-	}
-	return p, nil
-}
-
-func (e *etcd) receiveInto(dir string, r *bufio.Reader, z proto.Zxid) (*keySpace, error) {
-	b, err := backend.Open(dir, e.s.log.Named("etcd"))
-	if err != nil {
-		return nil, err
-	}
-	p := newKeySpace(dir, b)
-	if _, err = b.Import(r); err == nil {
-		p.store, err = mvcc.Open(p.backend, e.opt)
-	}
-	if err == nil {
-		err = p.receiveTail(r, z)
-	}
-	if err != nil {
-		return nil, errors.Join(err, p.close())
-	}
-	return p, nil
-}
-
-// receiveTail applies the transactions after the image. They may not be committed yet. That is
-// safe: if the ensemble continues without them, this server cannot truncate its history to a point
-// before the snapshot, and gets a new snapshot.
-//
-// Finally it advances the key space to the zxid of the snapshot, because the logs before the
-// snapshot will be removed.
-func (p *keySpace) receiveTail(r io.Reader, z proto.Zxid) error {
-	var head [16]byte
-	if _, err := io.ReadFull(r, head[:8]); err != nil {
-		return err
-	}
-	for n := binary.BigEndian.Uint64(head[:8]); n > 0; n-- {
-		if _, err := io.ReadFull(r, head[:]); err != nil {
-			return err
-		}
-		size := binary.BigEndian.Uint64(head[8:])
-		if size > maxTailRecord {
-			return fmt.Errorf("a record of %d bytes is too large", size)
-		}
-		record, err := io.ReadAll(io.LimitReader(r, int64(size)))
-		if err == nil && uint64(len(record)) < size {
-			err = io.ErrUnexpectedEOF
-		}
-		if err == nil {
-			err = p.apply(replica.EtcdTxn{Zxid: proto.Zxid(binary.BigEndian.Uint64(head[:8])), Record: record})
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return p.advance(nil, z)
-}
-
-// apply applies a transaction and writes the changes.
-func (p *keySpace) apply(t replica.EtcdTxn) error {
-	if _, err := p.store.Apply(t.Zxid, t.Record); err != nil {
-		return err
-	}
-	return p.commit(p.store.Take)
-}
-
-// advance applies the transactions in tail, advances the key space to z and makes it durable. The
-// key space must not be in use yet.
-func (p *keySpace) advance(tail []replica.EtcdTxn, z proto.Zxid) error {
-	for _, t := range tail {
-		if err := p.apply(t); err != nil {
-			return err
-		}
-	}
-	p.store.Advance(z)
-	return p.sync()
-}
-
-// commit writes the collected changes. take is a method of [mvcc.Store].
-func (p *keySpace) commit(take func() *mvcc.Batch) error {
-	for _, b := range takeAll(take) {
-		if err := p.backend.Commit(b); err != nil {
-			return err
-		}
-		p.store.Stored(b)
-	}
-	return nil
+// receiveSnapshot reads the data after a SNAP packet into loader. It returns the key space, if
+// withEtcd says that there is one.
+func (s *Server) receiveSnapshot(
+	r *bufio.Reader, loader *replica.Loader, z proto.Zxid, withEtcd bool,
+) (*keySpace, error) {
+	p, err := s.history().Receive(r, loader, z, withEtcd)
+	return newKeySpace(p), err
 }
 
 // replaceStaged sets e.staged to the key space in, and discards the previous one. The staged key

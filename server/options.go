@@ -6,6 +6,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/history"
 	"zebu/internal/vfs"
 	"zebu/proto"
 	"zebu/replica"
@@ -29,6 +30,17 @@ func storageOptions(cfg *conf.Config, log *zap.Logger) storage.Options {
 	opt.AutoCreateDir = cfg.Log.AutoCreateDirs
 	opt.AutoCreateDB = cfg.Log.AutoCreateDB
 	return opt
+}
+
+// newHistory returns the history in store, without etcd keys.
+func newHistory(cfg *conf.Config, store *storage.Store, log *zap.Logger) *history.History {
+	return &history.History{
+		Store:     store,
+		Replica:   replicaOptions(cfg),
+		Member:    cfg.Distributed(),
+		CommitLog: cfg.Quorum.CommitLogCount,
+		Log:       log,
+	}
 }
 
 func replicaOptions(cfg *conf.Config) replica.Options {

@@ -68,7 +68,7 @@ func (m *machine) before(op vfs.Op, name string) *vfs.Fault {
 // synced separately.
 func (m *machine) copySynced() error {
 	// CURRENT is copied first, so that its copy is never newer than that of the keys.
-	current := filepath.Join("etcd", currentName)
+	current := filepath.Join("etcd", "CURRENT")
 	err := copyFile(filepath.Join(m.dir, current), filepath.Join(m.copied, current))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -1,13 +1,11 @@
 package server
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"time"
 
 	"go.uber.org/zap"
 
-	"zebu/internal/mutant"
 	"zebu/replica"
 	"zebu/storage"
 	"zebu/znode"
@@ -48,19 +46,15 @@ func (s *Server) nextSnapTrigger() snapTrigger {
 	return t
 }
 
-// writeSnapshot writes a snapshot. Before that, it makes the etcd key space durable. Then the key
-// space contains everything up to the snapshot, and a restart does not need older logs.
+// writeSnapshot writes a snapshot of the server's own state.
 func (s *Server) writeSnapshot(img *replica.Image) (storage.SnapshotInfo, error) {
+	return s.reportSnapshot(func() (storage.SnapshotInfo, error) { return s.history().Snapshot(img) })
+}
+
+// reportSnapshot calls write, and records the result in the log and the metrics.
+func (s *Server) reportSnapshot(write func() (storage.SnapshotInfo, error)) (storage.SnapshotInfo, error) {
 	start := time.Now()
-	if mutant.On(mutant.SnapshotBeforeKeys) {
-		defer func() { _ = s.etcd.sync() }()
-	} else if s.etcd != nil {
-		if err := s.etcd.sync(); err != nil {
-			s.metrics.SnapshotErrorCount.Inc()
-			return storage.SnapshotInfo{}, fmt.Errorf("sync the etcd key space: %w", err)
-		}
-	}
-	info, err := s.store.WriteSnapshot(img)
+	info, err := write()
 	if err != nil {
 		s.metrics.SnapshotErrorCount.Inc()
 		return info, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net"
 	"os"
@@ -16,9 +15,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/vfs"
-	"zebu/proto"
 	"zebu/server"
-	"zebu/storage"
 )
 
 // machineCheck looks for reasons why a server could not start on this machine now. It changes
@@ -40,9 +37,6 @@ func machineErrors(c *conf.Config) []error {
 	}
 	m := &machineCheck{c: c}
 	m.checkDirs()
-	if len(m.errs) == 0 && !m.running && m.c.Etcd.Addr.IsSet() {
-		m.checkEtcdDir()
-	}
 	if !m.running {
 		m.checkPorts()
 	}
@@ -69,18 +63,20 @@ func (m *machineCheck) warn(key, message string) {
 
 // checkDirs checks the directories of snapshots and logs, and the data in them.
 func (m *machineCheck) checkDirs() {
-	usable := m.checkDir("dataDir", m.c.DataDir)
+	m.checkDir("dataDir", m.c.DataDir)
 	if filepath.Clean(m.c.DataLogDir) != filepath.Clean(m.c.DataDir) {
-		usable = m.checkDir("dataLogDir", m.c.DataLogDir) && usable
+		m.checkDir("dataLogDir", m.c.DataLogDir)
 	}
-	if usable {
+	if m.c.Etcd.Addr.IsSet() && len(m.errs) == 0 {
+		m.checkEtcdDir()
+	}
+	if len(m.errs) == 0 {
 		m.checkData()
 	}
 }
 
-// checkDir reports whether a data directory exists and can be used. If it cannot be used or
-// created, that is an error.
-func (m *machineCheck) checkDir(key, dir string) bool {
+// checkDir checks that a data directory can be used or created.
+func (m *machineCheck) checkDir(key, dir string) {
 	path := filepath.Join(dir, "version-2")
 	info, err := os.Stat(path)
 	switch {
@@ -97,11 +93,8 @@ func (m *machineCheck) checkDir(key, dir string) bool {
 	default:
 		if problem := checkWritable(path); problem != "" {
 			m.fail(key, problem)
-			return false
 		}
-		return true
 	}
-	return false
 }
 
 // checkCanCreate returns why a directory cannot be created, or "".
@@ -125,11 +118,11 @@ func checkCanCreate(path string) string {
 // checkWritable returns why a server could not work in a directory, or "". The reason can be the
 // directory itself, or a file in it that another user has written.
 func checkWritable(dir string) string {
-	paths, err := filepath.Glob(filepath.Join(escapeGlob(dir), "*"))
+	paths, err := withEntries(dir)
 	if err != nil {
 		return err.Error()
 	}
-	for _, path := range append([]string{dir}, paths...) {
+	for _, path := range paths {
 		name := filepath.Base(path)
 		if path != dir && name != "zebu.lock" && !strings.HasPrefix(name, "log.") {
 			continue // other files are replaced, not written to
@@ -141,85 +134,42 @@ func checkWritable(dir string) string {
 	return ""
 }
 
-// escapeGlob escapes a path for use in a pattern.
-func escapeGlob(path string) string {
-	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(path)
-}
-
-// inspectFS reads files and changes nothing. Its Lock fails if another process has the lock.
-// Otherwise it releases the lock at once, because a server may start meanwhile.
-type inspectFS struct{ vfs.FS }
-
-func (f inspectFS) Lock(name string) (io.Closer, error) {
-	if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) {
-		return io.NopCloser(nil), nil
+// withEntries returns the path of a directory and those of its entries.
+func withEntries(dir string) ([]string, error) {
+	entries, err := os.ReadDir(dir)
+	paths := []string{dir}
+	for _, entry := range entries {
+		paths = append(paths, filepath.Join(dir, entry.Name()))
 	}
-	lock, err := f.FS.Lock(name)
-	if err != nil {
-		return nil, err
-	}
-	return io.NopCloser(nil), lock.Close()
+	return paths, err
 }
 
 // checkData reads the data directory as a starting server would.
 func (m *machineCheck) checkData() {
-	opt := storage.DefaultOptions(m.c.DataDir)
-	opt.LogDir, opt.TrustEmpty, opt.AutoCreateDB = m.c.DataLogDir, m.c.Snapshot.TrustEmpty, m.c.Log.AutoCreateDB
-	opt.FS = inspectFS{vfs.ReadOnly(vfs.OS)}
-	err := func() error {
-		store, err := storage.Open(opt)
-		if err != nil {
-			return err
-		}
-		info, err := store.Restore(storage.NopBuilder{}, func(*proto.TxnHeader, []byte, []byte) error { return nil })
-		if err == nil && m.c.Distributed() {
-			err = checkEpochs(store, info.LastZxid.Epoch())
-		}
-		return errors.Join(err, store.Close())
-	}()
+	problem, err := server.CheckData(m.c)
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
 		m.running = true
-	// ErrReadOnly: a starting server would write here, which is not an error.
-	case err != nil && !errors.Is(err, vfs.ErrReadOnly):
+	case err != nil:
 		m.fail("dataDir", err.Error())
+	case problem != "":
+		m.warn("dataDir", problem)
 	}
 }
 
-// checkEtcdDir checks the directory with the keys of the etcd API.
+// checkEtcdDir checks that the files with the keys of the etcd API can be written.
 func (m *machineCheck) checkEtcdDir() {
-	if dir := server.EtcdDir(m.c); dir != "" {
-		paths, err := filepath.Glob(filepath.Join(escapeGlob(dir), "*"))
-		for _, path := range append([]string{dir}, paths...) {
-			if err == nil {
-				err = writable(path)
-			}
-			if err != nil && !errors.Is(err, fs.ErrNotExist) {
-				m.fail("dataDir", fmt.Sprintf("%s is not writable for this user: %v", path, err))
-				return
-			}
+	dir := server.EtcdDir(m.c)
+	if dir == "" {
+		return
+	}
+	paths, _ := withEntries(dir) // checkData reports a directory that cannot be read
+	for _, path := range paths {
+		if err := writable(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			m.fail("dataDir", fmt.Sprintf("%s is not writable for this user: %v", path, err))
+			return
 		}
 	}
-	if err := server.CheckEtcd(m.c); err != nil {
-		m.fail("dataDir", err.Error())
-	}
-}
-
-// checkEpochs returns what is wrong with the epoch files of an ensemble's server.
-func checkEpochs(store *storage.Store, last proto.Epoch) error {
-	accepted, err := store.AcceptedEpoch()
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	current, errCurrent := store.CurrentEpoch()
-	if errors.Is(errCurrent, fs.ErrNotExist) {
-		errCurrent = nil
-	}
-	if err = errors.Join(err, errCurrent); err == nil && accepted < max(current, last) {
-		err = fmt.Errorf("acceptedEpoch is %d, but must be at least currentEpoch, %d",
-			accepted, max(current, last))
-	}
-	return err
 }
 
 // checkPorts checks whether the server's ports can be opened.

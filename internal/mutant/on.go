@@ -25,9 +25,7 @@ func named(name string) Bug {
 // InServers contains the bugs in parts of a server that the simulation does not run, and for each
 // the test of package server that finds it.
 var InServers = map[Bug]string{
-	WatchSetAfterRead:  "TestWatchesMissNoChange",
-	SnapshotBeforeKeys: "TestPowerCuts",
-	KeysNotSynced:      "TestPowerCuts",
+	WatchSetAfterRead: "TestWatchesMissNoChange",
 }
 
 // On reports whether one of the bugs is active.
@@ -109,6 +107,21 @@ var names = [Count]string{
 	ReadErrorEndsLog:           "ReadErrorEndsLog",
 	SnapshotBeforeKeys:         "SnapshotBeforeKeys",
 	KeysNotSynced:              "KeysNotSynced",
+	InstallNotAnnounced:        "InstallNotAnnounced",
+	OldHistoryEndsFirst:        "OldHistoryEndsFirst",
+	KeysBeforeInstall:          "KeysBeforeInstall",
+	ReceivedKeysNotSynced:      "ReceivedKeysNotSynced",
+	ReceivedKeysNotNamed:       "ReceivedKeysNotNamed",
+	ReceivedKeysNotUsed:        "ReceivedKeysNotUsed",
+	SnapshotWithoutTail:        "SnapshotWithoutTail",
+	InstallWithoutTail:         "InstallWithoutTail",
+	UncommittedKeysApplied:     "UncommittedKeysApplied",
+	DamageNotRecorded:          "DamageNotRecorded",
+	OldKeysNotReplayed:         "OldKeysNotReplayed",
+	GapInKeysIgnored:           "GapInKeysIgnored",
+	ForeignKeysUsed:            "ForeignKeysUsed",
+	KeysSurviveTruncation:      "KeysSurviveTruncation",
+	KeysAheadOfLeader:          "KeysAheadOfLeader",
 	ServesDuringRecovery:       "ServesDuringRecovery",
 	StaleServerServes:          "StaleServerServes",
 	ClientsKeptAfterRole:       "ClientsKeptAfterRole",

@@ -1,0 +1,35 @@
+// Package history is the recovery of a server: how its logs, snapshots, epochs and etcd keys are
+// read at the start, and in which order they are changed. The server, the simulator and "zebu
+// config check" all call it. It has no goroutine and no clock.
+//
+// # The keys belong to their log
+//
+// The etcd keys are not part of a snapshot. They are synced before each snapshot, and cannot be
+// rolled back. So they normally end somewhere between the snapshot and the end of the log. In all
+// other cases [History.Recover] needs evidence:
+//
+//   - The keys end before the snapshot. If the logs have everything in between, it is applied.
+//     Otherwise the file etcdBegun must show that no later keys were ever synced. That is the case
+//     if the snapshot was written while the etcd API was off.
+//   - The keys end after the log. A member may have applied a transaction that only others had
+//     logged. It checks after each synchronisation that the leader's history contains it. A
+//     standalone server has lost transactions.
+//   - The keys have another id than etcdBegun, or end at a zxid that the log skips. They belong to
+//     another history.
+//
+// Without such evidence a member does not vote until it has received a leader's state, and a
+// standalone server does not start. A [KeysError] says how to go on.
+//
+// # Files
+//
+// These are in version-2 of dataDir. Zxids are hexadecimal.
+//
+//	etcd/<zxid>[.<n>]/     a key space that began with the state at this zxid
+//	etcd/<zxid>[.<n>]/ID   its id; copies of the directory have the same one
+//	etcd/CURRENT           "<directory> <zxid>": the key space in use, and where it was synced
+//	etcd/NEXT              "<directory> <zxid>": it replaces CURRENT if the history is the leader's
+//	                       snapshot at this zxid
+//	etcdBegun              "<id> <zxid>": the same facts as CURRENT, but they remain if etcd/ is
+//	                       lost or replaced. Older versions leave the file empty
+//	acceptEtcdKeys         created by an operator: use the keys as they are, once
+package history

@@ -1,0 +1,227 @@
+package history
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"zebu/internal/mutant"
+	"zebu/mvcc"
+	"zebu/proto"
+)
+
+// This file decides which key space belongs to a history. It changes nothing.
+
+// candidate is a key space that may belong to the history.
+type candidate struct {
+	Summary
+	dir   string
+	id    string    // "" if an older version has made the directory
+	space *KeySpace // nil in a dry run
+}
+
+// plan says with which keys a server starts.
+type plan struct {
+	from     *candidate // nil for a new key space
+	begun    pointer    // the contents of etcdBegun
+	accepted *KeysError // the problem that the operator has accepted, or nil
+}
+
+// open opens a key space that exists. The error is a [KeysError] if it is missing or damaged.
+func (r *recovery) open(name string) (*candidate, error) {
+	k := r.h.Keys
+	c := &candidate{dir: k.path(name)}
+	var err error
+	if r.dryRun {
+		c.id, err = k.readID(c.dir)
+		if err == nil {
+			c.Summary, err = k.Engine.Inspect(c.dir)
+		}
+	} else if c.space, err = k.Open(c.dir); err == nil {
+		c.id, c.Summary = c.space.id, Summary{c.space.Store.Applied(), c.space.Store.Empty()}
+	}
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, mvcc.ErrDamaged) {
+		return nil, k.lost(err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.opened = append(r.opened, c)
+	return c, nil
+}
+
+// openCurrent opens the key space that CURRENT names. It comes before the log is read, so that
+// transactions which the keys contain need no memory.
+func (r *recovery) openCurrent() {
+	k := r.h.Keys
+	current, err := k.current()
+	var c *candidate
+	if err == nil {
+		c, err = r.open(current.name)
+	}
+	if err == nil && c.Applied < current.zxid {
+		c, err = nil, k.lost(fmt.Errorf("%s ends at %v, but was synced at %v", c.dir, c.Applied,
+			current.zxid))
+	}
+	r.currentName, r.current, r.currentErr = current.name, c, err
+}
+
+// match returns the plan for the keys. The error is a [KeysError] if there are no usable ones.
+func (r *recovery) match() (p plan, err error) {
+	k := r.h.Keys
+	if p.begun, err = k.begun(); err != nil {
+		return p, err
+	}
+	if p.from, err = r.received(); p.from != nil || err != nil {
+		return p, err
+	}
+	if r.currentErr != nil && !errors.Is(r.currentErr, ErrNoKeys) {
+		return p, r.currentErr
+	}
+	p.from = r.current
+	if r.Damage != "" {
+		return p, nil
+	}
+	if c := p.from; c != nil && c.Empty && r.Info.Empty && (c.Applied > 0 || !p.sameID()) {
+		p.from = nil // both are empty
+		r.Replica.EtcdSeen(0)
+	}
+	problem, err := r.compare(p)
+	if problem == nil || err != nil {
+		return p, err
+	}
+	if accept, err := k.exists(k.acceptFile()); err != nil {
+		return p, err
+	} else if !accept || problem.loss == "" {
+		return p, problem
+	}
+	p.accepted = problem
+	return p, nil
+}
+
+// sameID reports whether the ids allow that the keys belong to the history.
+func (p plan) sameID() bool {
+	return p.from.id == "" || p.begun.name == "" || p.from.id == p.begun.name
+}
+
+// received returns the key space of a leader's snapshot, if Install was interrupted after that
+// snapshot had replaced the history. Otherwise it returns nil.
+func (r *recovery) received() (*candidate, error) {
+	k, z := r.h.Keys, r.Info.SnapshotZxid
+	if !r.Info.HasSnapshot {
+		return nil, nil
+	}
+	var names []string
+	next, err := k.readPointer(k.path(nextName))
+	var lost *KeysError
+	switch {
+	case err == nil && next.zxid == z && r.Info.LastZxid == z:
+		names = []string{next.name}
+	case err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errMalformed):
+		return nil, err
+	case errors.As(r.currentErr, &lost), r.current != nil && r.current.Applied < z:
+		// Older versions write no NEXT.
+		if names, err = k.dirs(); err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range names {
+		c := r.current
+		if name != r.currentName {
+			if c, err = r.open(name); err != nil && !errors.As(err, &lost) {
+				return nil, err
+			}
+		}
+		if c != nil && c.Applied == z && (c.id == "" || name == next.name) {
+			return c, nil
+		}
+	}
+	return nil, nil
+}
+
+// compare compares the keys of a plan with the history. It returns nil if they belong together.
+func (r *recovery) compare(p plan) (*KeysError, error) {
+	k, c, last := r.h.Keys, p.from, r.Replica.Applied()
+	gap, err := r.findGap(p)
+	if c == nil || err != nil {
+		return gap, err
+	}
+	if mutant.On(mutant.ForeignKeysUsed) {
+		return gap, nil
+	}
+	ahead := c.Applied > last
+	var problem *KeysError
+	switch {
+	case ahead && (!r.h.Member || r.Info.Empty):
+		problem = k.ahead(c.dir, c.Applied, last)
+	case !p.sameID():
+		problem = k.foreign(fmt.Sprintf("%s has the id %s, but %s names %s", c.dir, c.id,
+			k.begunFile(), p.begun.name))
+	case !ahead && !r.Replica.EtcdFits():
+		problem = k.foreign(fmt.Sprintf("%s ends at %v, which is not in the log", c.dir, c.Applied))
+	case gap != nil:
+		problem = gap
+	case p.begun.name == "" && !c.Empty && !ahead:
+		if problem, err = r.findUnlogged(c); err != nil {
+			return nil, err
+		}
+	}
+	if problem != nil && ahead && r.h.Member {
+		problem.loss = "" // a member cannot skip zxids on its own
+	}
+	return problem, nil
+}
+
+// findGap returns a problem if etcd transactions between the keys and the snapshot may be missing.
+// It sets CaughtUp if the logs contain any.
+func (r *recovery) findGap(p plan) (*KeysError, error) {
+	c, snapshot := p.from, r.Info.SnapshotZxid
+	if c == nil {
+		c = &candidate{Summary: Summary{Empty: true}}
+	}
+	if c.Applied >= snapshot {
+		return nil, nil
+	}
+	complete, found, err := r.scan(c.Applied, snapshot)
+	r.CaughtUp = found
+	if complete || err != nil || mutant.On(mutant.GapInKeysIgnored) {
+		return nil, err
+	}
+	k := r.h.Keys
+	switch {
+	case p.from == nil && (found || r.Replica.EtcdWaiting() > 0):
+		return k.absent(), nil
+	case p.from == nil:
+		return nil, nil
+	case found || c.Applied < p.begun.zxid:
+		return k.gap(c.dir, c.Applied, snapshot, "the writes in between are lost"), nil
+	case p.begun.name == "" && !c.Empty:
+		return k.gap(c.dir, c.Applied, snapshot, "the writes in between are lost, unless the "+
+			"etcd API was off during that time"), nil
+	}
+	return nil, nil
+}
+
+// findUnlogged returns a problem if keys without a known id cannot have come from this history: the
+// logs go back to the first transaction, and have none of the etcd API up to the end of the keys.
+func (r *recovery) findUnlogged(c *candidate) (*KeysError, error) {
+	if first, err := r.h.Store.LogsBeginAtZero(); !first || err != nil {
+		return nil, err
+	}
+	complete, found, err := r.scan(0, c.Applied)
+	if !complete || found || err != nil {
+		return nil, err
+	}
+	return r.h.Keys.foreign(fmt.Sprintf("the logs have none of the writes in %s",
+		c.dir)), nil
+}
+
+// scan reports whether the logs have all transactions in (after, through], and whether they have
+// one of the etcd API there.
+func (r *recovery) scan(after, through proto.Zxid) (complete, found bool, err error) {
+	complete, err = r.h.Store.Scan(after, through, func(hdr *proto.TxnHeader, _ []byte) error {
+		found = found || hdr.Type == proto.OpEtcd
+		return nil
+	})
+	return complete, found, err
+}

@@ -1,0 +1,90 @@
+package server
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/internal/history"
+	"zebu/internal/vfs"
+	"zebu/mvcc"
+	"zebu/storage"
+)
+
+func keysOf(cfg *conf.Config) *history.Keys {
+	return history.BadgerKeys(cfg.DataDir, mvcc.Options{}, zap.NewNop())
+}
+
+// EtcdDir returns the directory that contains the etcd keys. It returns "" if there is none.
+func EtcdDir(cfg *conf.Config) string {
+	dir, _ := keysOf(cfg).CurrentDir()
+	return dir
+}
+
+// CheckEtcd returns an error if missing or damaged etcd keys would prevent the server from
+// starting. It changes nothing. The server must not be running. [CheckData] also compares the keys
+// with the logs.
+func CheckEtcd(cfg *conf.Config) error {
+	err := keysOf(cfg).CheckKeys()
+	if cfg.Distributed() && errors.As(err, new(*history.KeysError)) {
+		return nil // the leader sends the keys
+	}
+	return err
+}
+
+// CheckData reads the data directories as a starting server does, but changes nothing. It returns
+// the error with which the start would fail. If a member would start but not vote, problem says
+// why. If a server is running, the error wraps [vfs.ErrLocked].
+func CheckData(cfg *conf.Config) (problem string, err error) {
+	opt := storageOptions(cfg, zap.NewNop())
+	opt.FS = inspectFS{vfs.ReadOnly(vfs.OS)}
+	store, err := storage.Open(opt)
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, store.Close()) }()
+	h := newHistory(cfg, store, nil)
+	if cfg.Etcd.Addr.IsSet() {
+		h.Keys = keysOf(cfg)
+	}
+	r, err := h.Check()
+	switch {
+	case err != nil:
+		return "", err
+	case r.Damage != "":
+		return damageProblem(r.Damage, store), nil
+	case r.BadKeys != nil:
+		return keysProblem(r.BadKeys), nil
+	}
+	return "", nil
+}
+
+// inspectFS reads files and changes nothing. A directory that the server would create is empty.
+type inspectFS struct{ vfs.FS }
+
+func (inspectFS) MkdirAll(string) error { return nil }
+
+func (f inspectFS) ReadDir(name string) ([]string, error) {
+	names, err := f.FS.ReadDir(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return names, err
+}
+
+// Lock fails if another process has the lock. Otherwise it releases the lock at once, because a
+// server may start meanwhile.
+func (f inspectFS) Lock(name string) (io.Closer, error) {
+	if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) {
+		return io.NopCloser(nil), nil
+	}
+	lock, err := f.FS.Lock(name)
+	if err != nil {
+		return nil, err
+	}
+	return io.NopCloser(nil), lock.Close()
+}
