@@ -83,6 +83,9 @@ func (s *Server) call(ctx context.Context, asked replica.Call) (replica.Call, er
 // callOnce sends a call to the loop once and waits for the answer. answered is false if there was
 // none.
 func (s *Server) callOnce(ctx context.Context, c *etcdCall) (answered bool, err error) {
+	if s.Stalled() {
+		return false, errStalled
+	}
 	c.Handle = c
 	if !s.loop.in.push([]item{{kind: itemCall, call: c}}) {
 		return false, errStopped
@@ -184,7 +187,7 @@ func (s *Server) Term() (proto.Epoch, proto.ServerID) {
 	switch {
 	case p == nil:
 		return 1, standaloneID
-	case !p.serving || p.state == proto.Looking:
+	case !p.serving || p.state == proto.Looking || s.progress.stalled(s.now()):
 		return p.current, proto.NoServer
 	}
 	return p.current, p.leader
@@ -194,7 +197,7 @@ func (s *Server) Term() (proto.Epoch, proto.ServerID) {
 func (s *Server) Status() status.Etcd {
 	var size int64
 	if s.etcd != nil {
-		size = vfs.DiskUsage(s.etcd.root)
+		size = s.etcdSize.get(func() int64 { return vfs.DiskUsage(s.etcd.root) })
 	}
 	st := status.Etcd{ServerID: standaloneID, Quota: max(0, s.cfg.Etcd.Quota), Serving: !s.ending.Load()}
 	if s.cfg.Etcd.Quota == 0 {
@@ -205,7 +208,11 @@ func (s *Server) Status() status.Etcd {
 		st.ServerID, st.Config = s.cfg.Quorum.ServerID, p.config
 		st.Serving, st.Observer = p.serving && st.Leader != proto.NoServer, p.mode == status.Observer
 	}
-	s.state.RLock()
+	readable := s.lockForReport()
+	st.Serving = st.Serving && readable && !s.Stalled()
+	if !readable {
+		return st
+	}
 	defer s.state.RUnlock()
 	st.Applied = s.rep.Applied()
 	st.Proposed = max(proto.Zxid(s.proposed.Load()), st.Applied)
