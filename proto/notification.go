@@ -79,6 +79,41 @@ type Notification struct {
 	// (docs/protocol/reconfiguration.md#configuration-text). It must contain a participant, because
 	// otherwise the election of an Apache ZooKeeper server that receives it fails.
 	Config string
+	// History follows ZooKeeper's fields. Only zebu servers that have a history send it.
+	History SenderHistory
+}
+
+// SenderHistory describes the history of the sender of a [Notification].
+type SenderHistory struct {
+	Exists  bool // false if the notification does not have these fields
+	Serving bool // the sender serves clients with this history
+	Origin  Zxid // of the state with which the history began; 0 if it began empty
+	// Voters lists the voters of the last ensemble in which the sender has served: their ids,
+	// separated by spaces. It is "" if they are unknown.
+	Voters string
+}
+
+func (h *SenderHistory) append(b []byte) []byte {
+	if !h.Exists {
+		return b
+	}
+	b = AppendBool(AppendInt32(b, extensionMagic), h.Serving)
+	return AppendStr(AppendInt64(b, int64(h.Origin)), h.Voters)
+}
+
+// decodeSenderHistory returns the zero value for bytes that zebu has not written.
+func decodeSenderHistory(b []byte) SenderHistory {
+	d := NewDecoder(b)
+	h := SenderHistory{
+		Exists:  d.Int32() == extensionMagic,
+		Serving: d.Bool(),
+		Origin:  Zxid(d.Int64()),
+		Voters:  d.Str(),
+	}
+	if !h.Exists || d.Err() != nil {
+		return SenderHistory{}
+	}
+	return h
 }
 
 // Append appends n in version 2. It ignores n.Version.
@@ -89,7 +124,7 @@ func (n *Notification) Append(b []byte) []byte {
 	b = AppendInt64(b, int64(n.Round))
 	b = AppendInt64(b, int64(n.PeerEpoch))
 	b = AppendInt32(b, NotificationVersion)
-	return AppendStr(b, n.Config)
+	return n.History.append(AppendStr(b, n.Config))
 }
 
 // Decode decodes a message in any version that ZooKeeper 3.9 supports. As in ZooKeeper, it ignores
@@ -126,6 +161,9 @@ func (n *Notification) Decode(b []byte) error {
 	}
 	if err := d.Err(); err != nil {
 		return fmt.Errorf("notification of %d bytes: %w", len(b), err)
+	}
+	if n.Version >= NotificationVersion {
+		n.History = decodeSenderHistory(d.Rest())
 	}
 	return nil
 }

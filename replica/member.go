@@ -45,6 +45,8 @@ type Disk struct {
 	// Lost says that the history is incomplete, or that there may have been one that is gone. This
 	// server must not vote until it has received a leader's state; see package zab.
 	Lost bool
+	// Voting is the last result of [Member.Voting] that has become durable.
+	Voting Voting
 }
 
 // phase is the state of a member between two elections.
@@ -90,6 +92,9 @@ type Member struct {
 	electionTimer electionTimer
 	reconfig      reconfigState
 	peers         peerInfo
+	empty         emptyState
+	origins       originState
+	lastVoters    string // see [Voting]
 	transfer      leaderTransfer
 	revalidations revalidations
 	oracle        oracleState
@@ -159,6 +164,9 @@ func NewMember(o MemberOptions, r *Replica, d Disk) *Member {
 		o: o, r: r, log: d.Log, accepted: d.AcceptedEpoch, current: d.CurrentEpoch, lost: d.Lost,
 		committed: o.Committed, lastSeen: o.LastSeen, owners: map[proto.ServerID]session.Owner{},
 		peers: newPeerInfo(), revalidations: revalidations{byLearner: map[proto.ServerID]int{}},
+		lastVoters: d.Voting.LastVoters,
+		empty:      newEmptyState(d.Voting),
+		origins:    originState{strangers: map[proto.ServerID]stranger{}},
 		el: election.New(election.Options{
 			ID: o.ID, Committed: o.Committed, LastSeen: o.LastSeen, Reconfig: o.Reconfig,
 			MinNotification: o.MinNotification, MaxNotification: o.MaxNotification,
@@ -183,6 +191,7 @@ func (m *Member) prepareElection() {
 	m.current = max(m.current, m.r.applied.Epoch())
 	m.accepted = max(m.accepted, m.current)
 	m.writes.lastLogged, m.writes.durable = m.r.applied, m.r.applied
+	m.empty.forgetReports()
 	m.oracle.granted = false
 	m.el.SetOracle(m.now(), quorum.Oracle{})
 }
@@ -205,11 +214,14 @@ func (m *Member) scheduleElection() {
 // candidate.
 func (m *Member) elect() {
 	zxid, epoch := m.r.applied, m.current
-	if m.lost && !mutant.On(mutant.LostDiskVotes) {
+	if m.abstains() && !mutant.On(mutant.LostDiskVotes) {
 		zxid, epoch = -1, 0
 	}
 	m.el.Start(m.now(), zxid, epoch)
 }
+
+// abstains reports whether this server must not vote.
+func (m *Member) abstains() bool { return m.Lost() || m.origins.supersededBy != nil }
 
 // Advance passes in the time. It must be called before the inputs of that time.
 func (m *Member) Advance(now Clock) {
@@ -237,7 +249,8 @@ func (m *Member) Advance(now Clock) {
 // readOnlyPending reports whether this server will serve reads if no leader is found in time. A
 // server without any state has nothing to serve.
 func (m *Member) readOnlyPending() bool {
-	return m.o.ReadOnly && m.phase == inElection && !m.readOnly && !(m.lost && m.r.applied == 0)
+	noState := (m.Lost() && m.r.applied == 0) || m.origins.supersededBy != nil
+	return m.o.ReadOnly && m.phase == inElection && !m.readOnly && !noState
 }
 
 // readOnlyDelay returns how long an election may take before this server serves reads without a
@@ -248,6 +261,7 @@ func (m *Member) readOnlyDelay() proto.Millis { return max(2000, m.o.Timing.Tick
 // leadership transfer it does nothing: the leader might report a session as expired although the
 // transaction that closes it is never proposed.
 func (m *Member) Tick() {
+	m.origins.expire(m.now())
 	if m.leader == nil || !m.leader.Transferring() {
 		m.r.Tick()
 	}
@@ -255,14 +269,12 @@ func (m *Member) Tick() {
 
 // HandleNotification handles a notification. The error is only for the log.
 func (m *Member) HandleNotification(from proto.ServerID, n *proto.Notification) error {
-	// A server with etcd's flags cannot tell its first start from one after the loss of its disk.
-	// If others have a history, it may have acknowledged transactions that they lack.
-	empty := m.current == 0 && m.r.applied == 0
-	if m.r.opt.AllEtcd && empty && !m.lost && n.Zxid > 0 && m.el.State() == proto.Looking {
-		m.lost = true
-		m.elect()
+	if !m.checkOrigin(from, n) {
+		return nil
 	}
+	m.abstainIfEmpty(from, n)
 	err := m.el.Recv(m.now(), from, n)
+	m.voteIfNew()
 	if m.leader != nil && n.State == proto.Looking {
 		m.leader.Looking(from)
 	}
@@ -270,7 +282,10 @@ func (m *Member) HandleNotification(from proto.ServerID, n *proto.Notification) 
 }
 
 // PeerUp reports that the mesh has a connection to a peer.
-func (m *Member) PeerUp(id proto.ServerID) { m.el.PeerUp(m.now(), id) }
+func (m *Member) PeerUp(id proto.ServerID) {
+	m.origins.remove(id) // it may have been emptied
+	m.el.PeerUp(m.now(), id)
+}
 
 // PeerDown reports that a peer's election port refuses connections.
 func (m *Member) PeerDown(id proto.ServerID) { m.el.PeerDown(m.now(), id) }
@@ -294,7 +309,7 @@ func (m *Member) LinkUp(id proto.ServerID) {
 func (m *Member) learnerOptions() zab.LearnerOptions {
 	o := zab.LearnerOptions{
 		ID: m.o.ID, Leader: m.leaderID, Observer: m.el.State() == proto.Observing, AcceptedEpoch: m.accepted,
-		CurrentEpoch: m.current, Last: m.r.applied, Log: m.log, Refetch: m.needsSnapshot || m.lost, Timing: m.o.Timing,
+		CurrentEpoch: m.current, Last: m.r.applied, Log: m.log, Refetch: m.needsSnapshot || m.Lost(), Timing: m.o.Timing,
 		Extensions: m.localExtensions(), MaxBuffer: m.o.MaxBuffer,
 	}
 	if m.o.Reconfig {
@@ -334,6 +349,8 @@ func (m *Member) Unreachable(id proto.ServerID, err error) {
 func (m *Member) Recv(from proto.ServerID, p proto.QuorumPacket) {
 	m.peers.record(from, &p)
 	switch {
+	case m.hasOtherOrigin(&p):
+		m.rejectStranger(from)
 	case !m.mayJoin(from, &p):
 		m.rejectLearner(from)
 	case m.leader != nil:
@@ -426,7 +443,7 @@ func (m *Member) Config() *quorum.Config { return m.committed }
 func (m *Member) MaxBuffer(of proto.ServerID) int32 { return m.peers.maxBuffers[of] }
 
 // Lost reports whether this server needs a leader's state before it may vote.
-func (m *Member) Lost() bool { return m.lost }
+func (m *Member) Lost() bool { return m.lost || m.empty.abstains }
 
 // LastSeen returns the last proposed configuration, or nil if that is in force.
 func (m *Member) LastSeen() *quorum.Config { return m.lastSeen }

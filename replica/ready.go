@@ -41,7 +41,7 @@ func (m *Member) Ready() (out Ready) {
 	m.answerAsks()
 	m.requestQuorumChecks()
 	e := m.el.Ready()
-	out.Notifications, out.Wake = e.Messages, e.Wake
+	out.Notifications, out.Wake = m.describeHistory(e.Messages), e.Wake
 	if e.Config != nil {
 		m.committed = e.Config
 		if m.lastSeen != nil && m.lastSeen.Version <= e.Config.Version {
@@ -75,6 +75,7 @@ func (m *Member) Ready() (out Ready) {
 	out.Messages, out.Drop, out.Queries = z.Messages, append(z.Drop, m.nextReady.drops...), z.Queries
 	m.nextReady.drops = m.nextReady.drops[:0]
 	out.Writes, out.DeliverFirst = m.trackWrites(z.Writes)
+	m.empty.checkWrites(out.Writes)
 	for i := range z.Deliver {
 		out.DeliverFirst = out.DeliverFirst || z.Deliver[i].Kind == zab.View
 	}
@@ -146,6 +147,7 @@ func (m *Member) serve(designated proto.ServerID) {
 	if m.o.Reconfig && c != nil && c != m.committed && (c.Version >= m.committed.Version || mutant.On(mutant.OlderConfigActivated)) {
 		m.activate(committedReconfig{config: c, leader: leader, zxid: c.Version})
 	}
+	m.recordVoters()
 	// Learners are not informed of the designated leader, as they would be with a commit. They find
 	// it with an election.
 	if m.leader != nil && designated != m.o.ID {
@@ -301,6 +303,7 @@ func (m *Member) Continue() {
 		m.reconfig.toActivate = nil
 		if m.o.Reconfig && m.phase == inRole {
 			m.activate(*a)
+			m.recordVoters()
 		}
 	}
 	if m.reconfig.mustResign {

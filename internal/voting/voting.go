@@ -1,0 +1,60 @@
+// Package voting stores a member's [replica.Voting] in its data directory.
+package voting
+
+import (
+	"errors"
+	"io/fs"
+
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/storage"
+)
+
+// The file has one of these lines, or the ids of the last voters.
+const (
+	awaitsHistory = "unknown: this server was empty, and waits for a leader's state"
+	standalone    = "standalone"
+)
+
+// Load reads the state of the member id, whose history ends at last.
+func Load(store *storage.Store, id proto.ServerID, last proto.Zxid) (replica.Voting, error) {
+	line, err := store.Voters()
+	if err != nil {
+		return replica.Voting{}, err
+	}
+	switch {
+	case line == awaitsHistory:
+		// The file is out of date if the server has entered an epoch since.
+		current, err := store.CurrentEpoch()
+		return replica.Voting{AwaitsHistory: err != nil || current == 0}, nil
+	case line == standalone, line == "" && last > 0 && !wasMember(store):
+		return replica.Voting{LastVoters: replica.FormatIDs(id)}, nil
+	}
+	return replica.Voting{LastVoters: replica.FormatIDs(replica.ParseIDs(line).IDs()...)}, nil
+}
+
+// Save stores the state of a member durably.
+func Save(store *storage.Store, v replica.Voting) error {
+	if v.AwaitsHistory {
+		return store.SetVoters(awaitsHistory)
+	}
+	return store.SetVoters(v.LastVoters)
+}
+
+// SetStandalone records that a standalone server continues the history. It writes nothing into the
+// directory of a server that has never been a member.
+func SetStandalone(store *storage.Store) error {
+	line, err := store.Voters()
+	switch {
+	case err != nil:
+		return err
+	case line == standalone, line == "" && !wasMember(store):
+		return nil
+	}
+	return store.SetVoters(standalone)
+}
+
+func wasMember(store *storage.Store) bool {
+	_, err := store.AcceptedEpoch()
+	return !errors.Is(err, fs.ErrNotExist)
+}

@@ -1,0 +1,85 @@
+package replica
+
+import (
+	"testing"
+
+	"zebu/proto"
+)
+
+const testOrigin proto.Zxid = 1002<<32 | 7
+
+func startWithHistory(t *testing.T, origin, last proto.Zxid) *Member {
+	r := New(Options{})
+	r.tree.SetOrigin(origin)
+	r.applied = last
+	return startLast(t, 3, r, Disk{})
+}
+
+// TestStrangerIsIgnored checks that the votes of a stranger never count, and that it gets no vote.
+func TestStrangerIsIgnored(t *testing.T) {
+	for name, first := range map[string]ownVote{
+		"older, without an origin": {1, 0x200000005, "", 3},
+		"newer, with origin 0":     {1, testOrigin + 1<<40, "1 2 3", 3},
+	} {
+		m := startWithHistory(t, testOrigin, testOrigin)
+		m.Ready()
+		first.sendTo(t, m)
+		vote := m.Vote()
+		adopted := proto.Notification{Leader: 3, Zxid: vote.Zxid, Round: vote.Round, PeerEpoch: vote.Epoch}
+		if err := m.HandleNotification(1, &adopted); err != nil {
+			t.Fatal(err)
+		}
+		answers := m.Ready().Notifications
+		if len(answers) != 1 || answers[0].Notification.Leader != proto.NoServer ||
+			answers[0].Notification.History.Origin != testOrigin {
+			t.Errorf("%s: it gets %+v", name, answers)
+		}
+		m.Advance(Clock{Mono: 5000})
+		if m.State() != proto.Looking || m.Vote().Leader != 3 || m.Exclusions().Strangers != "1" {
+			t.Errorf("%s: %v with %+v and %+v", name, m.State(), m.Vote(), m.Exclusions())
+		}
+		m.PeerUp(1)
+		if got := m.Exclusions().Strangers; got != "" {
+			t.Errorf("%s: after its restart, the strangers are %q", name, got)
+		}
+	}
+}
+
+// TestStrangerGetsNoEpoch checks the leader's side, for a stranger that the election has missed.
+func TestStrangerGetsNoEpoch(t *testing.T) {
+	for accepted, refused := range map[proto.Epoch]bool{0: false, 2: true, testOrigin.Epoch(): false} {
+		m := startWithHistory(t, testOrigin, testOrigin)
+		vote := m.Vote()
+		n := proto.Notification{Leader: 3, Zxid: vote.Zxid, Round: vote.Round, PeerEpoch: vote.Epoch}
+		if err := m.HandleNotification(1, &n); err != nil {
+			t.Fatal(err)
+		}
+		m.Advance(Clock{Mono: 1000})
+		m.Ready()
+		m.LinkUp(1)
+		info := proto.LearnerInfo{ServerID: 1, ProtocolVersion: proto.QuorumProtocolVersion}
+		m.Recv(1, proto.QuorumPacket{
+			Type: proto.PacketFollowerInfo,
+			Zxid: proto.MakeZxid(accepted, 0),
+			Data: info.Append(nil),
+		})
+		ready := m.Ready()
+		if (len(ready.Drop) == 1) != refused || (len(ready.Writes) == 0) != refused {
+			t.Errorf("accepted epoch %d: %+v", accepted, ready)
+		}
+	}
+}
+
+// TestSupersededMemberAbstains checks that old members elect no leader once the new ensemble serves.
+func TestSupersededMemberAbstains(t *testing.T) {
+	for _, serving := range []bool{false, true} {
+		m := startWithHistory(t, 0, 0x200000005)
+		n := proto.Notification{History: proto.SenderHistory{Exists: true, Serving: serving, Origin: testOrigin}}
+		if err := m.HandleNotification(1, &n); err != nil {
+			t.Fatal(err)
+		}
+		if abstains := m.Vote().Zxid == -1; abstains != serving || m.Exclusions().Superseded != serving {
+			t.Errorf("serving %v: the vote is %+v, with %+v", serving, m.Vote(), m.Exclusions())
+		}
+	}
+}

@@ -1,0 +1,94 @@
+package replica
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/zab"
+)
+
+func votersConfig(t *testing.T, n int) *quorum.Config {
+	t.Helper()
+	var lines []string
+	for id := 1; id <= n; id++ {
+		lines = append(lines, fmt.Sprintf("server.%d=host%[1]d:1:2", id))
+	}
+	config, err := quorum.ParseConfig(strings.Join(lines, "\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return config
+}
+
+// ownVote is the first notification of a server that has the voters 1 to size. writers is "" for a
+// server that does not describe its history.
+type ownVote struct {
+	from    proto.ServerID
+	last    proto.Zxid
+	writers string
+	size    int
+}
+
+func (v ownVote) sendTo(t *testing.T, m *Member) {
+	t.Helper()
+	n := proto.Notification{
+		Leader:    v.from,
+		Zxid:      v.last,
+		Round:     1,
+		PeerEpoch: max(0, v.last.Epoch()),
+		Version:   proto.NotificationVersion,
+		Config:    votersConfig(t, v.size).String(),
+		History:   proto.SenderHistory{Exists: v.writers != "", Voters: v.writers},
+	}
+	if err := m.HandleNotification(v.from, &n); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startLast starts the last of size voters.
+func startLast(t *testing.T, size int, r *Replica, disk Disk) *Member {
+	disk.Log = zab.NewCommitLog(1)
+	m := NewMember(MemberOptions{ID: proto.ServerID(size), Committed: votersConfig(t, size)}, r, disk)
+	m.Start()
+	return m
+}
+
+func TestEmptyMemberVotes(t *testing.T) {
+	const last = 0x200000005
+	for name, c := range map[string]struct {
+		size  int
+		disk  Disk
+		heard []ownVote
+		votes bool
+	}{
+		"first start":          {3, Disk{}, []ownVote{{1, 0, "", 3}}, true},
+		"nothing was written":  {3, Disk{}, []ownVote{{1, 0x100000000, "", 3}}, true},
+		"wiped":                {3, Disk{}, []ownVote{{1, last, "1 2 3", 3}}, false},
+		"two are wiped":        {3, Disk{}, []ownVote{{1, last, "1 2 3", 3}, {2, -1, "", 3}}, false},
+		"after a restart":      {3, Disk{Voting: Voting{AwaitsHistory: true}}, []ownVote{{2, 0, "", 3}}, false},
+		"discarded history":    {3, Disk{AcceptedEpoch: 2}, []ownVote{{1, last, "1 2 3", 3}}, true},
+		"from standalone":      {3, Disk{}, []ownVote{{1, 5, "1", 3}}, true},
+		"new after a restart":  {3, Disk{Voting: Voting{AwaitsHistory: true}}, []ownVote{{1, last, "1", 3}}, true},
+		"leader stays alone":   {3, Disk{}, []ownVote{{1, last, "1", 1}, {2, -1, "", 3}}, false},
+		"one of three says so": {7, Disk{}, []ownVote{{1, last, "1 2 3", 7}}, false},
+		"two of three say so":  {7, Disk{}, []ownVote{{1, last, "1 2 3", 7}, {2, last, "1 2 3", 7}}, true},
+		"one knows better":     {3, Disk{}, []ownVote{{1, 5, "1", 3}, {2, last, "1 2 3", 3}}, false},
+		"Apache standalone":    {3, Disk{}, []ownVote{{1, 5, "", 3}}, true},
+		"Apache may lag":       {3, Disk{}, []ownVote{{1, last, "", 3}}, false},
+		"Apache and all":       {3, Disk{}, []ownVote{{1, last, "", 3}, {2, -1, "", 3}}, true},
+	} {
+		m := startLast(t, c.size, New(Options{}), c.disk)
+		for _, v := range c.heard {
+			v.sendTo(t, m)
+		}
+		if votes := m.Vote().Zxid != -1; votes != c.votes || m.Exclusions().Empty == c.votes {
+			t.Errorf("%s: the vote is %+v, with %+v", name, m.Vote(), m.Exclusions())
+		}
+		if !c.votes && !m.Voting().AwaitsHistory {
+			t.Errorf("%s: it would vote after a restart", name)
+		}
+	}
+}
