@@ -3,6 +3,8 @@ package server
 import (
 	"bytes"
 	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,9 +17,9 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/auth"
-	"zebu/backend"
 	"zebu/conf"
 	"zebu/etcdfile"
+	"zebu/internal/history"
 	"zebu/internal/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -25,20 +27,27 @@ import (
 	"zebu/storage"
 )
 
-// importEpoch is the epoch of data that is imported from etcd. It is the first one, so that the
-// epochs of the ensemble come after it.
-const importEpoch proto.Epoch = 1
+// The epoch of data from a cluster exceeds the term of its file by importEpochMargin. So the old
+// members are behind it even after more elections. That identifies those which report no origin.
+const (
+	importEpochMargin = 0x1000
+	maxImportedTerm   = 1 << 30 // leaves half of the epochs to the new ensemble
+)
 
 // importPattern matches the directories of imports that are not complete.
 const importPattern = ".from-etcd.*"
 
-// importZxid returns the zxid of the data that is imported from a file. It is greater than 0,
-// because then a server with an empty directory, at zxid 0, gets a snapshot from the leader: no log
-// leads to that state. The counter consists of 24 bits of the checksum. Therefore servers whose
-// directories were made from different files get different zxids, and do not treat their states as
-// equal.
-func importZxid(sum [32]byte) proto.Zxid {
-	return proto.MakeZxid(importEpoch, 1+uint32(sum[0])<<16+uint32(sum[1])<<8+uint32(sum[2]))
+// importZxid returns the zxid of the data that is imported from a file. It is also the origin of the
+// new history. Its counter consists of 28 bits of sum, so servers whose directories were made from
+// different files refuse each other. It is not 0, because a server with an empty directory must get
+// a snapshot from the leader: no log leads to that state.
+func importZxid(from etcdSource) (proto.Zxid, error) {
+	term, err := etcdfile.Term(from.file)
+	epoch := proto.Epoch(1)
+	if term > 0 || from.member {
+		epoch = proto.Epoch(min(term, maxImportedTerm)) + importEpochMargin
+	}
+	return proto.MakeZxid(epoch, 1+binary.BigEndian.Uint32(from.sum[:])>>4), err
 }
 
 // ImportEtcd creates the data directory of a new server from a file written by `etcdctl snapshot
@@ -53,12 +62,29 @@ func ImportEtcd(cfg *conf.Config, file, dir string, log *zap.Logger) (made Offli
 	if err != nil {
 		return made, err
 	}
-	return importSource(cfg, etcdSource{file: file, zxid: importZxid(sum)}, filepath.Clean(dir), log)
+	return importSource(cfg, etcdSource{file: file, sum: sum}, filepath.Clean(dir), log)
 }
 
 // ImportEtcdMember is like [ImportEtcd] for the database of a stopped etcd member, and the writes
 // of its log that the database lacks. It creates the dataDir of cfg.
 func ImportEtcdMember(cfg *conf.Config, database string, writes []mvcc.Record, log *zap.Logger) (OfflineEtcd, error) {
+	from := etcdSource{file: database, writes: writes, member: true}
+	_, _ = rand.Read(from.sum[:]) // no other server has this state
+	return importMember(cfg, from, log)
+}
+
+// ImportRestoredMember is like [ImportEtcdMember] for one of several databases that etcdutl has
+// restored. Servers with the same snapshot and the same id of etcd's cluster form one ensemble.
+func ImportRestoredMember(cfg *conf.Config, database string, clusterID uint64, log *zap.Logger) (OfflineEtcd, error) {
+	content, err := etcdfile.ContentSum(database)
+	if err != nil {
+		return OfflineEtcd{}, err
+	}
+	sum := sha256.Sum256(binary.BigEndian.AppendUint64(content[:], clusterID))
+	return importMember(cfg, etcdSource{file: database, sum: sum, member: true}, log)
+}
+
+func importMember(cfg *conf.Config, from etcdSource, log *zap.Logger) (OfflineEtcd, error) {
 	if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
 		return OfflineEtcd{}, err
 	}
@@ -74,27 +100,26 @@ func ImportEtcdMember(cfg *conf.Config, database string, writes []mvcc.Record, l
 			return OfflineEtcd{}, err
 		}
 	}
-	var unique [32]byte // no other server has this state
-	_, _ = rand.Read(unique[:])
-	return importSource(cfg, etcdSource{database, importZxid(unique), writes}, cfg.DataDir, log)
+	return importSource(cfg, from, cfg.DataDir, log)
 }
 
-// etcdSource is a database of etcd, the zxid that its state gets, and the writes that follow.
+// etcdSource is a database of etcd, and the writes that follow it.
 type etcdSource struct {
 	file   string
-	zxid   proto.Zxid
+	sum    [sha256.Size]byte // identifies the state
 	writes []mvcc.Record
+	member bool // the file is in the directory of a member
 }
 
-// replay applies the writes. A write that etcd has refused is refused again.
-func (s etcdSource) replay(store *mvcc.Store) error {
+// replay applies the writes to the state at z. A write that etcd has refused is refused again.
+func (s etcdSource) replay(store *mvcc.Store, z proto.Zxid) error {
 	for i, write := range s.writes {
 		if grant, ok := write.Request.(*pb.LeaseGrantRequest); ok {
 			grant.TTL = max(grant.TTL, minLeaseTTL) // etcd does this after it has logged the request
 		}
 		record, err := write.Encode()
 		if err == nil {
-			_, err = store.Apply(s.zxid+proto.Zxid(i+1), record)
+			_, err = store.Apply(z+proto.Zxid(i+1), record)
 		}
 		if err != nil {
 			return fmt.Errorf("apply etcd's log: %w", err)
@@ -145,7 +170,7 @@ func checkUnused(cfg *conf.Config, dir string) error {
 		return err
 	}
 	if logs := filepath.Clean(cfg.DataLogDir); logs != filepath.Clean(cfg.DataDir) {
-		if old, err := filepath.Glob(filepath.Join(versionDir(logs), "log.*")); err != nil || len(old) > 0 {
+		if old, err := fs.Glob(os.DirFS(versionDir(logs)), "log.*"); err != nil || len(old) > 0 {
 			return errors.Join(err, fmt.Errorf("dataLogDir %s contains logs of a server", logs))
 		}
 	}
@@ -164,55 +189,44 @@ func checkUnused(cfg *conf.Config, dir string) error {
 
 // writeImported writes the imported state into an empty data directory.
 func writeImported(cfg *conf.Config, from etcdSource, log *zap.Logger) (made OfflineEtcd, err error) {
-	z := from.zxid + proto.Zxid(len(from.writes))
+	first, err := importZxid(from)
+	if err != nil {
+		return made, err
+	}
+	z := first + proto.Zxid(len(from.writes))
 	users, err := auth.New(auth.Options{})
 	if err != nil {
 		return made, err
 	}
 	opt := replicaOptions(cfg)
 	opt.Etcd = true
-	o := &Offline{cfg: cfg, accepted: importEpoch, current: importEpoch, epochs: true}
+	o := &Offline{cfg: cfg, accepted: z.Epoch(), current: z.Epoch(), epochs: true}
 	if o.rep, err = firstState(opt, z); err != nil {
 		return made, err
 	}
+	o.rep.Tree().SetOrigin(z)
 	if err := o.writeState(cfg.DataDir); err != nil {
 		return made, err
 	}
-	e := newEtcd(&Server{cfg: cfg, log: log}, users.Authority)
-	if err := os.Mkdir(e.root, 0o750); err != nil {
-		return made, err
-	}
-	dir, err := e.create(z)
-	if err != nil {
-		return made, err
-	}
-	if err := importInto(dir, from.file, from.zxid, log); err != nil {
-		return made, err
-	}
-	p, err := e.open(dir) // checks the state as a server would
-	if err != nil {
-		if errors.Is(err, mvcc.ErrDamaged) {
-			err = fmt.Errorf("import %s: %w: %w", from.file, etcdfile.ErrFile, err)
-		}
-		return made, err
-	}
-	if err := from.replay(p.store); err != nil {
-		return made, errors.Join(err, p.close())
-	}
-	if err := errors.Join(e.makeCurrent(p), p.close()); err != nil {
-		return made, err
-	}
-	return made, made.read(e, dir)
-}
-
-// importInto imports the file into an empty directory.
-func importInto(dir, file string, z proto.Zxid, log *zap.Logger) error {
-	b, err := backend.Open(dir, log.Named("etcd"))
-	if err != nil {
+	keyOptions := mvcc.Options{Quota: cfg.Etcd.Quota, Authority: users.Authority}
+	keys := history.BadgerKeys(cfg.DataDir, keyOptions, log)
+	p, err := keys.Create(z, func(s history.Storage) error {
+		_, err := etcdfile.Import(from.file, first, s.Commit)
 		return err
+	})
+	if errors.Is(err, mvcc.ErrDamaged) {
+		err = fmt.Errorf("import %s: %w: %w", from.file, etcdfile.ErrFile, err)
 	}
-	_, err = etcdfile.Import(file, z, b.Commit)
-	return errors.Join(err, b.Close())
+	if err != nil {
+		return made, err
+	}
+	if err = from.replay(p.Store, first); err == nil {
+		err = keys.Use(p)
+	}
+	if err := errors.Join(err, p.Close()); err != nil {
+		return made, err
+	}
+	return made, made.read(keys)
 }
 
 // firstState returns the state of a new server, at zxid z.

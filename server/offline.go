@@ -13,7 +13,9 @@ import (
 
 	"zebu/auth"
 	"zebu/conf"
+	"zebu/internal/history"
 	"zebu/internal/vfs"
+	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
@@ -48,7 +50,8 @@ type OfflineEtcd struct {
 	Revision     int64
 	Keys, Leases int64
 	Users        int
-	Size         int64 // bytes of keys and values, including old revisions
+	AuthRevision uint64 // counts the changes of users and roles
+	Size         int64  // bytes of keys and values, including old revisions
 }
 
 // OpenOffline opens the data directories in cfg and reads their state.
@@ -101,7 +104,7 @@ func (o *Offline) readEpochs() (err error) {
 	_, err = o.store.AcceptedEpoch()
 	o.epochs = err == nil || o.cfg.Distributed()
 	if o.epochs {
-		o.accepted, o.current, err = readEpochs(o.store, o.cfg.DataDir, o.rep.Applied().Epoch())
+		o.accepted, o.current, err = history.Epochs(o.store, o.rep.Applied().Epoch())
 		return err
 	}
 	return nil
@@ -126,33 +129,28 @@ func (o *Offline) countEtcd() error {
 // openEtcd reads the key space. It stores an error in Etcd.Err, because the rest of the data can
 // still be used.
 func (o *Offline) openEtcd(log *zap.Logger) {
-	e := newEtcd(&Server{cfg: o.cfg, log: log}, nil)
-	dir, _, err := e.current()
-	if errors.Is(err, fs.ErrNotExist) && !e.wasCreated() {
-		return
+	keys := history.BadgerKeys(o.cfg.DataDir, mvcc.Options{}, log)
+	if err := o.Etcd.read(keys); !errors.Is(err, history.ErrNoKeys) {
+		o.Etcd.Dir, o.Etcd.Err = keys.Root(), err
 	}
-	o.Etcd.Dir = e.root
-	if err == nil {
-		_, err = os.Stat(dir) // open would create it
-	}
-	if err == nil {
-		err = o.Etcd.read(e, dir)
-	}
-	o.Etcd.Err = err
 }
 
-func (oe *OfflineEtcd) read(e *etcd, dir string) error {
-	p, err := e.open(dir)
+func (oe *OfflineEtcd) read(keys *history.Keys) error {
+	p, err := keys.OpenCurrent()
 	if err != nil {
 		return err
 	}
-	store := p.store
+	store := p.Store
 	all, err := store.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, CountOnly: true})
 	if err != nil {
-		return errors.Join(err, p.close())
+		return errors.Join(err, p.Close())
 	}
 	oe.Keys, oe.Leases, oe.Size = all.Count, int64(store.NumLeases()), store.Size()
 	oe.Zxid, oe.Revision = store.Applied(), store.Revision()
+	if record, ok := store.Auth(auth.StateKey); ok {
+		state, _ := auth.DecodeState(record) // open has checked it
+		oe.AuthRevision = state.Revision
+	}
 	store.AuthFrom(auth.UserKey(""), func(key string, _ []byte) bool {
 		isUser := strings.HasPrefix(key, auth.UserKey(""))
 		if isUser {
@@ -160,7 +158,7 @@ func (oe *OfflineEtcd) read(e *etcd, dir string) error {
 		}
 		return isUser
 	})
-	return p.close()
+	return p.Close()
 }
 
 // Zxid returns the zxid of the last transaction.
