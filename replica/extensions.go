@@ -13,6 +13,7 @@ type peerInfo struct {
 	extensions map[proto.ServerID]proto.Extensions
 	maxBuffers map[proto.ServerID]int32  // jute.maxbuffer
 	urls       map[proto.ServerID]string // of the etcd API
+	observers  map[proto.ServerID]bool   // whether the last link was that of an observer
 }
 
 func newPeerInfo() peerInfo {
@@ -20,6 +21,7 @@ func newPeerInfo() peerInfo {
 		extensions: map[proto.ServerID]proto.Extensions{},
 		maxBuffers: map[proto.ServerID]int32{},
 		urls:       map[proto.ServerID]string{},
+		observers:  map[proto.ServerID]bool{},
 	}
 }
 
@@ -28,6 +30,7 @@ func (i *peerInfo) record(from proto.ServerID, p *proto.QuorumPacket) {
 	if p.Type.HasServerInfo() {
 		i.extensions[from] = proto.PacketExtensions(p)
 		i.maxBuffers[from] = proto.PacketMaxBuffer(p)
+		i.observers[from] = p.Type == proto.PacketObserverInfo
 	}
 }
 
@@ -93,9 +96,11 @@ var errWithoutEtcd = errors.New("the leader's snapshot has no etcd key space: th
 	"a zebu server with etcd.clientPort")
 
 // rejectLearner closes the link of a learner that may not join.
-func (m *Member) rejectLearner(id proto.ServerID) {
-	m.nextReady.drops = append(m.nextReady.drops, zab.Drop{ID: id, Err: errNoEtcdSupport})
-	m.LinkDown(id, errNoEtcdSupport)
+func (m *Member) rejectLearner(id proto.ServerID) { m.closeLink(id, errNoEtcdSupport) }
+
+func (m *Member) closeLink(id proto.ServerID, reason error) {
+	m.nextReady.drops = append(m.nextReady.drops, zab.Drop{ID: id, Err: reason})
+	m.LinkDown(id, reason)
 }
 
 // rejectObservers closes the links of a follower's observers once an etcd transaction has been

@@ -10,10 +10,11 @@ import (
 
 // reconfigState is what a member keeps until a change of the configuration is complete.
 type reconfigState struct {
-	fromLeader *quorum.Config     // received with NEWLEADER
-	toActivate *committedReconfig // has been applied; Continue activates it
-	nextRole   *committedReconfig // decides the next role without an election; usually nil
-	mustResign bool               // the role ends when the last Ready has been carried out
+	fromLeader  *quorum.Config     // received with NEWLEADER
+	toActivate  *committedReconfig // has been applied; Continue activates it
+	nextRole    *committedReconfig // decides the next role without an election; usually nil
+	mustResign  bool               // the role ends when the last Ready has been carried out
+	readmission readmission
 }
 
 // committedReconfig is a committed configuration with its designated leader.
@@ -85,6 +86,7 @@ func (m *Member) newestConfig() *quorum.Config {
 // another leader, the current role ends, and the next one starts without an election
 // (docs/protocol/reconfiguration.md#commit).
 func (m *Member) activate(a committedReconfig) {
+	before, linkedAsObserver := m.committed, m.connectsAsObserver()
 	m.committed, m.nextReady.config = a.config, a.config
 	if m.lastSeen != nil && m.lastSeen.Version <= a.config.Version {
 		m.lastSeen = nil
@@ -95,11 +97,19 @@ func (m *Member) activate(a committedReconfig) {
 	}
 	member := a.config.Member(m.o.ID)
 	observer := member != nil && member.Observer
+	needsOtherLink := linkedAsObserver != (observer && !m.observersFollow())
+	if m.leader != nil {
+		m.dismissRemoved(before)
+	}
 	switch {
 	case m.leader != nil && a.leader != m.o.ID:
 		m.reconfig.nextRole = &a // see resignIfReplaced
-	case m.learner != nil && (a.leader != m.leaderID || observer != (m.el.State() == proto.Observing)):
+	case m.learner != nil && (a.leader != m.leaderID || needsOtherLink):
 		m.reconfig.nextRole, m.reconfig.mustResign = &a, true
+	case m.learner != nil && observer != (m.el.State() == proto.Observing):
+		// The link is that of a follower already, and a leader of two cannot do without it.
+		m.el.Designate(a.leader, a.zxid)
+		m.el.Synced(m.learner.Epoch())
 	}
 }
 
