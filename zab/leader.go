@@ -122,8 +122,14 @@ func NewLeader(o LeaderOptions, now proto.Millis) *Leader {
 	if o.LastCounter == 0 {
 		o.LastCounter = math.MaxUint32 - 1
 	}
+	// The files of the configuration outlive a data directory that is emptied or restored. The
+	// version of a later configuration must still be greater.
+	lastEpoch := o.AcceptedEpoch
+	if o.Reconfig {
+		lastEpoch = max(lastEpoch, o.Committed.Version.Epoch(), o.LastSeen.Version.Epoch())
+	}
 	l := &Leader{
-		o: o, log: o.Log, now: now, phaseSince: now, epoch: nextEpoch(o.AcceptedEpoch),
+		o: o, log: o.Log, now: now, phaseSince: now, epoch: nextEpoch(lastEpoch),
 		committed: o.Committed, lastSeen: o.LastSeen, applied: o.Last, logged: o.Last,
 	}
 	if mutant.On(mutant.LeaderEpochReused) {
