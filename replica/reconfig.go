@@ -86,7 +86,7 @@ func (m *Member) newestConfig() *quorum.Config {
 // another leader, the current role ends, and the next one starts without an election
 // (docs/protocol/reconfiguration.md#commit).
 func (m *Member) activate(a committedReconfig) {
-	before, linkedAsObserver := m.committed, m.connectsAsObserver()
+	before := m.committed
 	m.committed, m.nextReady.config = a.config, a.config
 	if m.lastSeen != nil && m.lastSeen.Version <= a.config.Version {
 		m.lastSeen = nil
@@ -97,14 +97,14 @@ func (m *Member) activate(a committedReconfig) {
 	}
 	member := a.config.Member(m.o.ID)
 	observer := member != nil && member.Observer
-	needsOtherLink := linkedAsObserver != (observer && !m.observersFollow())
+	observerLink := observer && !m.observersFollow()
 	if m.leader != nil {
 		m.dismissRemoved(before)
 	}
 	switch {
 	case m.leader != nil && a.leader != m.o.ID:
 		m.reconfig.nextRole = &a // see resignIfReplaced
-	case m.learner != nil && (a.leader != m.leaderID || needsOtherLink):
+	case m.learner != nil && (a.leader != m.leaderID || observerLink != m.learner.Observer()):
 		m.reconfig.nextRole, m.reconfig.mustResign = &a, true
 	case m.learner != nil && observer != (m.el.State() == proto.Observing):
 		// The link is that of a follower already, and a leader of two cannot do without it.

@@ -91,6 +91,9 @@ func appendExtensions(data []byte, e proto.Extensions, maxBuffer int32) []byte {
 // Epoch returns the leader's epoch, or 0 before it is known.
 func (l *Learner) Epoch() proto.Epoch { return l.epoch }
 
+// Observer reports whether the learner has connected as an observer.
+func (l *Learner) Observer() bool { return l.o.Observer }
+
 // Serving reports whether clients may be served.
 func (l *Learner) Serving() bool { return l.serving && !l.ended }
 
