@@ -12,13 +12,13 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/http/pprof"
 	"net/url"
 	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
+	"zebu/internal/guard"
 	"zebu/internal/sock"
 	"zebu/status"
 )
@@ -45,6 +45,9 @@ type Options struct {
 	// something only if its page comes from this server: from one of these names, an IP address or
 	// localhost.
 	Names []string
+	// Guard decides who may use the routes that give or change data or settings. If it is nil, the
+	// source of Report provides it.
+	Guard *guard.Guard
 	// Console is served under /console/, unless it is nil.
 	Console http.Handler
 
@@ -81,37 +84,21 @@ func Handler(o Options) http.Handler {
 	if o.CommandURL == "/" {
 		o.CommandURL = "/commands"
 	}
+	if o.Guard == nil {
+		o.Guard = defaultGuard(o)
+	}
 	mux := http.NewServeMux()
 	c := newCommands(o)
 	mux.Handle(escapePath(o.CommandURL), c)
 	mux.Handle(escapePath(o.CommandURL)+"/", c)
 	c.handleBackups(mux)
 	addConsole(mux, o)
-	if o.Pprof && o.CommandURL != "/debug/pprof" {
-		profiles := http.NewServeMux() // separate, so that no pattern conflicts with the commands
-		mux.Handle("/debug/pprof/", profiles)
-		profiles.Handle("/debug/pprof/", withoutDeadlines(pprof.Index))
-		profiles.Handle("/debug/pprof/cmdline", withoutDeadlines(pprof.Cmdline))
-		profiles.Handle("/debug/pprof/profile", withoutDeadlines(pprof.Profile))
-		profiles.Handle("/debug/pprof/symbol", withoutDeadlines(pprof.Symbol))
-		profiles.Handle("/debug/pprof/trace", withoutDeadlines(pprof.Trace))
-	}
+	addProfiles(mux, o)
 	return mux
 }
 
 // escapePath escapes a path for a link or for a ServeMux, which gives braces and spaces a meaning.
 func escapePath(path string) string { return (&url.URL{Path: path}).EscapedPath() }
-
-// withoutDeadlines removes the connection's deadlines, which an earlier command may have set. The
-// client chooses how long a profile takes.
-func withoutDeadlines(h http.HandlerFunc) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		rc := http.NewResponseController(w)
-		_ = rc.SetReadDeadline(time.Time{})
-		_ = rc.SetWriteDeadline(time.Time{})
-		h(w, r)
-	})
-}
 
 func listen(name, addr string, log *zap.Logger, idle time.Duration, h http.Handler) (*Server, error) {
 	if log == nil {

@@ -150,7 +150,7 @@ func TestEveryAliasIsJSON(t *testing.T) {
 			var v map[string]any
 			if err := json.Unmarshal([]byte(get(t, h, "/commands/"+name)), &v); err != nil {
 				t.Errorf("%s: %v", name, err)
-			} else if got := v["command"]; got != cmd.names[0] && !cmd.auth {
+			} else if got := v["command"]; got != cmd.names[0] && cmd.need == open {
 				t.Errorf("%s calls itself %v", name, got)
 			}
 		}

@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"strconv"
 	"strings"
@@ -14,7 +13,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/internal/audit"
 	"zebu/internal/backup"
+	"zebu/internal/guard"
 	"zebu/proto"
 )
 
@@ -62,7 +63,7 @@ func (b *backups) handler(send sendFunc) http.HandlerFunc {
 			_ = out.rc.SetReadDeadline(time.Now().Add(answerTimeout))
 		}
 		frames := backup.NewWriter(out)
-		err := b.serve(&request{r, w}, frames, send)
+		err := b.serve(r, out, frames, send)
 		if out.started {
 			b.Log.Info("AdminServer: backup request ended", zap.String("path", r.URL.Path),
 				zap.String("client", r.RemoteAddr), zap.Error(err))
@@ -91,64 +92,90 @@ func backupStatus(err error) int {
 	return http.StatusServiceUnavailable
 }
 
-func (b *backups) serve(r *request, w *backup.Writer, send sendFunc) error {
-	if err := b.checkAccess(r); err != nil {
+// serve checks a request and sends the answer. The audit log gets a line when a download begins,
+// because it can last for days, and one for a refusal.
+func (b *backups) serve(r *http.Request, out *streamWriter, w *backup.Writer, send sendFunc) error {
+	v := newVisit(r, audit.Backup)
+	v.Event.Target = strings.TrimPrefix(r.URL.Path, backup.Path)
+	user, userErr := base64.StdEncoding.DecodeString(r.Header.Get(backup.EtcdUserHeader))
+	if name, password, ok := strings.Cut(string(user), ":"); ok {
+		v.EtcdUser, v.EtcdPassword = name, password
+	}
+	if err := b.checkAccess(r, v); err != nil {
 		return err
 	}
-	q, err := parseBackupRequest(r.Request)
-	if err != nil {
-		return err
+	q, err := parseBackupRequest(r)
+	if err != nil || userErr != nil {
+		return errBackupRequest
 	}
-	q.Authorize = func() error { return b.checkAccess(r) }
+	q.Authorize = func() error { return b.checkAccess(r, v) }
+	if v.Event.Target == "position" { // that has no data
+		return b.send(r.Context(), q, w, send)
+	}
+	out.onStart = func() { b.Guard.Record(v, audit.Success) }
+	err = b.send(r.Context(), q, w, send)
+	out.onStart = nil // the error is no download
+	if !out.started && !errors.Is(err, backup.ErrDenied) {
+		b.Guard.Record(v, audit.Failure)
+	}
+	return err
+}
+
+// send calls f unless too many requests run.
+func (b *backups) send(ctx context.Context, q *backup.Request, w *backup.Writer, f sendFunc) error {
 	select {
 	case b.running <- struct{}{}:
 		defer func() { <-b.running }()
-		return send(r.Context(), q, w)
+		return f(ctx, q, w)
 	default:
 		return fmt.Errorf("%w: it serves %d backups", backup.ErrBusy, maxBackups)
 	}
 }
 
-// checkAccess applies the access rules of the snapshot command. It also refuses all web pages.
-func (b *backups) checkAccess(r *request) error {
+// checkAccess asks the guard. It also refuses all web pages.
+func (b *backups) checkAccess(r *http.Request, v *guard.Visit) error {
 	if r.Header.Get("Origin") != "" {
+		b.Guard.Record(v, audit.Failure)
 		return fmt.Errorf("%w: web pages cannot take backups", backup.ErrDenied)
 	}
-	if b.authorize(r) != nil {
+	err := b.Guard.Admit(r.Context(), guard.Backup, v)
+	refusal, refused := errors.AsType[*guard.Refusal](err)
+	switch {
+	case refused && refusal.Standing < guard.Anonymous:
 		return fmt.Errorf("%w: a backup needs an identity with all permissions on / (--auth)",
 			backup.ErrDenied)
-	}
-	if b.NoSnapshot {
+	case refused:
+		return fmt.Errorf("%w: %w", backup.ErrDenied, err)
+	case err == nil && b.NoSnapshot:
+		b.Guard.Record(v, audit.Failure)
 		return fmt.Errorf("%w: admin.snapshot.enabled is false", backup.ErrDenied)
 	}
-	return nil
+	return err
 }
 
 func parseBackupRequest(r *http.Request) (*backup.Request, error) {
 	query := r.URL.Query()
-	zxid, zxidErr := strconv.ParseUint(cmp.Or(query.Get("zxid"), "0"), 0, 63)
-	user, userErr := base64.StdEncoding.DecodeString(r.Header.Get(backup.EtcdUserHeader))
-	if zxidErr != nil || userErr != nil {
-		return nil, errBackupRequest
+	zxid, err := strconv.ParseUint(cmp.Or(query.Get("zxid"), "0"), 0, 63)
+	if err != nil {
+		return nil, err
 	}
-	q := &backup.Request{
+	return &backup.Request{
 		After:  backup.HistoryPoint{Zxid: proto.Zxid(zxid), Txn: query.Get("txn"), Token: query.Get("token")},
-		Follow: query.Get("follow") == "true", TLS: r.TLS,
-	}
-	q.EtcdUser, q.EtcdPassword, _ = strings.Cut(string(user), ":")
-	if local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr); ok {
-		q.Local = local.AddrPort().Addr().Unmap()
-	}
-	return q, nil
+		Follow: query.Get("follow") == "true",
+	}, nil
 }
 
 // streamWriter sends each write at once.
 type streamWriter struct {
 	deadlineWriter
 	started bool
+	onStart func() // if it is set, it is called before the first write
 }
 
 func (s *streamWriter) Write(b []byte) (int, error) {
+	if !s.started && s.onStart != nil {
+		s.onStart()
+	}
 	s.started = true
 	n, err := s.deadlineWriter.Write(b)
 	if err != nil {

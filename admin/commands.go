@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
+	"zebu/internal/audit"
+	"zebu/internal/guard"
 	"zebu/internal/origin"
 	"zebu/internal/terminal"
 	"zebu/status"
@@ -25,53 +26,73 @@ type reply struct {
 	err    string // null in JSON if empty
 	header map[string]string
 	body   io.ReadCloser // sent unchanged
+	// recorded is true if the audit log has the result already.
+	recorded bool
 }
 
 // request is the HTTP request for a command.
 type request struct {
 	*http.Request
-	w http.ResponseWriter
+	w     http.ResponseWriter
+	visit *guard.Visit
 }
 
 type command struct {
 	names          []string // the first one is the primary name
 	method         string   // GET if empty
 	noServingCheck bool     // works even if the server does not serve clients
-	auth           bool     // requires an identity with all permissions on the root node
-	mutates        bool     // is refused if the Origin header names another server
+	need           guard.Need
+	audit          audit.Operation // its name in the audit log, if it is logged
+	mutates        bool            // is refused if the Origin header names another server
 	run            func(*commands, *request) reply
 }
 
+// open is the need of the commands that ZooKeeper answers without authentication.
+const open = guard.Nothing
+
 // table contains all commands in the order of their primary names.
 var table = []*command{
-	{names: []string{"configuration", "conf", "config"}, run: configuration},
-	{names: []string{"connection_stat_reset", "crst"}, mutates: true, run: connectionStatReset},
-	{names: []string{"connections", "cons"}, run: connections},
-	{names: []string{"dirs"}, run: dirs},
-	{names: []string{"dump"}, run: dump},
-	{names: []string{"environment", "env", "envi"}, noServingCheck: true, run: environment},
-	{names: []string{"get_trace_mask", "gtmk"}, noServingCheck: true, run: getTraceMask},
-	{names: []string{"hash"}, run: hash},
-	{names: []string{"initial_configuration", "icfg"}, run: initialConfiguration},
-	{names: []string{"is_read_only", "isro"}, run: isReadOnly},
-	{names: []string{"last_snapshot", "lsnp"}, run: lastSnapshot},
-	{names: []string{"leader", "lead"}, run: leader},
-	{names: []string{"monitor", "mntr"}, noServingCheck: true, run: monitor},
-	{names: []string{"observer_connection_stat_reset", "orst"}, mutates: true, run: observerStatReset},
-	{names: []string{"observers", "obsr"}, run: observers},
-	{names: []string{"restore", "rest"}, method: http.MethodPost, auth: true, mutates: true, run: restore},
-	{names: []string{"ruok"}, run: ruok},
-	{names: []string{"server_stats", "srvr"}, run: serverStats},
-	{names: []string{"set_trace_mask", "stmk"}, noServingCheck: true, mutates: true, run: setTraceMask},
-	{names: []string{"snapshot", "snap"}, auth: true, mutates: true, run: snapshot},
-	{names: []string{"stat_reset", "srst"}, mutates: true, run: statReset},
-	{names: []string{"stats", "stat"}, run: stats},
-	{names: []string{"system_properties", "sysp"}, noServingCheck: true, run: systemProperties},
-	{names: []string{"voting_view"}, run: votingView},
-	{names: []string{"watch_summary", "wchs"}, run: watchSummary},
-	{names: []string{"watches", "wchc"}, run: watches},
-	{names: []string{"watches_by_path", "wchp"}, run: watchesByPath},
-	{names: []string{"zabstate"}, noServingCheck: true, run: zabState},
+	{names: []string{"configuration", "conf", "config"}, need: open, run: configuration},
+	{names: []string{"connection_stat_reset", "crst"}, mutates: true, need: open, run: connectionStatReset},
+	{names: []string{"connections", "cons"}, need: open, run: connections},
+	{names: []string{"dirs"}, need: open, run: dirs},
+	{names: []string{"dump"}, need: open, run: dump},
+	{names: []string{"environment", "env", "envi"}, noServingCheck: true, need: open, run: environment},
+	{names: []string{"get_trace_mask", "gtmk"}, noServingCheck: true, need: open, run: getTraceMask},
+	{names: []string{"hash"}, need: open, run: hash},
+	{names: []string{"initial_configuration", "icfg"}, need: open, run: initialConfiguration},
+	{names: []string{"is_read_only", "isro"}, need: open, run: isReadOnly},
+	{names: []string{"last_snapshot", "lsnp"}, need: open, run: lastSnapshot},
+	{names: []string{"leader", "lead"}, need: open, run: leader},
+	{names: []string{"monitor", "mntr"}, noServingCheck: true, need: open, run: monitor},
+	{names: []string{"observer_connection_stat_reset", "orst"}, mutates: true, need: open, run: observerStatReset},
+	{names: []string{"observers", "obsr"}, need: open, run: observers},
+	{
+		names:   []string{"restore", "rest"},
+		method:  http.MethodPost,
+		need:    guard.Restore,
+		audit:   audit.Restore,
+		mutates: true,
+		run:     restore,
+	},
+	{names: []string{"ruok"}, need: open, run: ruok},
+	{names: []string{"server_stats", "srvr"}, need: open, run: serverStats},
+	{names: []string{"set_trace_mask", "stmk"}, noServingCheck: true, mutates: true, need: open, run: setTraceMask},
+	{
+		names:   []string{"snapshot", "snap"},
+		need:    guard.Snapshot,
+		audit:   audit.Snapshot,
+		mutates: true,
+		run:     snapshot,
+	},
+	{names: []string{"stat_reset", "srst"}, mutates: true, need: open, run: statReset},
+	{names: []string{"stats", "stat"}, need: open, run: stats},
+	{names: []string{"system_properties", "sysp"}, noServingCheck: true, need: open, run: systemProperties},
+	{names: []string{"voting_view"}, need: open, run: votingView},
+	{names: []string{"watch_summary", "wchs"}, need: open, run: watchSummary},
+	{names: []string{"watches", "wchc"}, need: open, run: watches},
+	{names: []string{"watches_by_path", "wchp"}, need: open, run: watchesByPath},
+	{names: []string{"zabstate"}, noServingCheck: true, need: open, run: zabState},
 }
 
 // commands is the handler for all commands.
@@ -145,7 +166,7 @@ func (c *commands) index(w http.ResponseWriter) {
 
 // answer runs a command and sends its result.
 func (c *commands) answer(w http.ResponseWriter, r *http.Request, name string) {
-	out, name := c.run(&request{r, w}, name)
+	out, name := c.run(&request{Request: r, w: w}, name)
 	if out.body != nil {
 		defer func() { _ = out.body.Close() }()
 	}
@@ -191,14 +212,14 @@ func (c *commands) run(r *request, name string) (reply, string) {
 	if !cmd.noServingCheck && !c.Report.Server().Serving {
 		return reply{err: status.ErrNotServing}, name
 	}
-	if cmd.mutates && !origin.Allowed(r.Request, nil) && !origin.IsSameOrigin(r.Request, c.Names) {
+	r.visit = newVisit(r.Request, cmd.audit)
+	if cmd.mutates && !origin.Allowed(r.Request, nil) && !origin.IsSameOrigin(r.Request, c.Guard.Names) {
+		c.Guard.Record(r.visit, audit.Failure)
 		return reply{code: http.StatusForbidden,
 			err: "Requests from web pages (with an Origin header) may not change anything"}, name
 	}
-	if cmd.auth {
-		if refused := c.authorize(r); refused != nil {
-			return *refused, name
-		}
+	if err := c.Guard.Admit(r.Context(), cmd.need, r.visit); err != nil {
+		return refusalReply(err), name
 	}
 	if !methodAllowed {
 		return reply{code: http.StatusMethodNotAllowed, err: "Method not allowed"}, name
@@ -209,7 +230,15 @@ func (c *commands) run(r *request, name string) (reply, string) {
 	case <-r.Context().Done():
 		return reply{code: http.StatusServiceUnavailable, err: r.Context().Err().Error()}, name
 	}
-	return cmd.run(c, r), cmd.names[0]
+	out := cmd.run(c, r)
+	switch {
+	case out.recorded:
+	case out.err != "":
+		c.Guard.Record(r.visit, audit.Failure)
+	default:
+		c.Guard.Record(r.visit, audit.Success)
+	}
+	return out, cmd.names[0]
 }
 
 // find returns the command with this name and reports whether it accepts the method. It returns nil
@@ -221,28 +250,4 @@ func (c *commands) find(name, method string) (cmd *command, methodAllowed bool) 
 		}
 	}
 	return cmd, false
-}
-
-// authorize checks the header "Authorization: scheme data". It returns nil if the identity has all
-// permissions on the root node, and the error reply otherwise.
-func (c *commands) authorize(r *request) *reply {
-	header := r.Header.Get("Authorization")
-	if header == "" {
-		return &reply{code: http.StatusUnauthorized, err: "Auth info is missing for the command"}
-	}
-	scheme, data, _ := strings.Cut(header, " ")
-	remote, err := netip.ParseAddrPort(r.RemoteAddr)
-	// The connection itself identifies the client, so these schemes need no data.
-	byConnection := scheme == "ip" || scheme == "x509"
-	if err != nil || strings.Contains(data, " ") || data == "" && !byConnection {
-		return &reply{code: http.StatusUnauthorized, err: "Not authenticated"}
-	}
-	known, allowed := c.checkRootACL(r, scheme, data, remote.Addr().Unmap())
-	switch {
-	case !known:
-		return &reply{code: http.StatusUnauthorized, err: "Not authenticated"}
-	case !allowed:
-		return &reply{code: http.StatusForbidden, err: "Not authorized"}
-	}
-	return nil
 }

@@ -6,15 +6,12 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"zebu/internal/certs"
 	"zebu/internal/metrics"
-	"zebu/proto"
-	"zebu/status"
 )
 
 // HTTPS are the settings of [Server.UseHTTPS].
@@ -126,21 +123,4 @@ func (c *httpsConn) Close() error {
 		return secure.Close()
 	}
 	return c.Conn.Close()
-}
-
-// checkRootACL reports whether a client has proved an identity, and whether that identity has all
-// permissions on the root node. With the scheme x509, the identity is that of its certificate.
-func (c *commands) checkRootACL(r *request, scheme, data string, from netip.Addr) (known, allowed bool) {
-	if scheme != "x509" {
-		return c.Report.Allowed(scheme, []byte(data), from, proto.PermAll)
-	}
-	source, ok := c.Report.Source.(status.SubjectAuthorizer)
-	if !ok || r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
-		return false, false
-	}
-	subject, err := certs.SubjectName(r.TLS.PeerCertificates[0].RawSubject)
-	if err != nil {
-		return false, false
-	}
-	return true, source.SubjectAllowed(subject, proto.PermAll)
 }

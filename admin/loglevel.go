@@ -6,15 +6,30 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+
+	"zebu/internal/audit"
+	"zebu/internal/guard"
 )
 
 // logLevelCommands are commands that ZooKeeper does not have. GET returns the level of the server's
 // log. POST and PUT set it to the parameter level. These two require the same permissions as
 // snapshot.
 var logLevelCommands = []*command{
-	{names: []string{"log_level"}, noServingCheck: true, run: logLevel},
-	{names: []string{"log_level"}, noServingCheck: true, auth: true, mutates: true, method: http.MethodPost, run: setLogLevel},
-	{names: []string{"log_level"}, noServingCheck: true, auth: true, mutates: true, method: http.MethodPut, run: setLogLevel},
+	{names: []string{"log_level"}, noServingCheck: true, need: guard.Reports, run: logLevel},
+	setLogLevelCommand(http.MethodPost),
+	setLogLevelCommand(http.MethodPut),
+}
+
+func setLogLevelCommand(method string) *command {
+	return &command{
+		names:          []string{"log_level"},
+		method:         method,
+		noServingCheck: true,
+		need:           guard.Settings,
+		audit:          audit.SetLogLevel,
+		mutates:        true,
+		run:            setLogLevel,
+	}
 }
 
 func logLevel(c *commands, _ *request) reply {
@@ -28,6 +43,7 @@ func setLogLevel(c *commands, r *request) reply {
 		return reply{code: http.StatusBadRequest, err: fmt.Sprintf("level %q: expected debug, info, warn or error", name)}
 	}
 	c.Level.SetLevel(level)
+	r.visit.Event.Target = level.String()
 	c.Log.Info("log level changed", zap.Stringer("level", level), zap.String("by", r.RemoteAddr))
 	return logLevel(c, r)
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"zebu/internal/guard"
 )
 
 // rateLimited is the error of a command that a limiter rejects.
@@ -57,6 +59,14 @@ func snapshot(c *commands, r *request) reply {
 		c.Report.Metrics.SnapshotErrorCount.Inc()
 		c.Log.Warn("AdminServer: cannot take a snapshot", zap.Error(err))
 		return reply{code: http.StatusInternalServerError, err: err.Error()}
+	}
+	if out.body == nil {
+		return out
+	}
+	// The snapshot may have data that was written after the visitor lost the permission.
+	if err := c.Guard.Admit(r.Context(), guard.Snapshot, r.visit); err != nil {
+		_ = out.body.Close()
+		return refusalReply(err)
 	}
 	return out
 }

@@ -86,6 +86,8 @@ func (l *loader) check() {
 	l.checkWords()
 	l.checkCollisions()
 	l.checkQuorumAuth()
+	l.checkHostNames()
+	l.checkDiscoveryAccess()
 	if l.c.AuditFile.Path != "" && !l.c.Audit {
 		l.warnKey(Serious, "zebu.audit.file", "has no effect without audit.enable=true")
 	}

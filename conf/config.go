@@ -254,6 +254,9 @@ type Admin struct {
 	PortUnification bool
 	ForceHTTPS      bool // admin.forceHttps: accept only HTTPS
 	NeedClientAuth  bool // admin.needClientAuth: clients need a certificate for HTTPS
+	// Anonymous (zebu.admin.anonymous) is [AnonymousAuto], [AnonymousAllow] or [AnonymousDeny].
+	Anonymous string
+	HostNames []string // zebu.admin.hostNames: further names of this server; "*" means all
 }
 
 // Metrics contains the settings of the Prometheus endpoint

@@ -27,7 +27,7 @@ func javaDefaults() *Config {
 	c.AuditFile = AuditFile{MaxKiB: 10 << 10, Keep: 10}
 	c.Admin = Admin{
 		Enabled: true, Addr: Address("", 8080), CommandURL: "/commands", IdleTimeout: 30 * time.Second,
-		Snapshot: true, Restore: true, RateInterval: 5 * time.Minute,
+		Snapshot: true, Restore: true, RateInterval: 5 * time.Minute, Anonymous: AnonymousAuto,
 	}
 	c.Metrics = Metrics{Addr: Address("", 7000), ExportJVM: true, needCert: true, wantCert: true}
 	c.SSL = TLS{HostnameVerification: true, DetectionTimeout: defaultDetection}

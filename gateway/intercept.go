@@ -36,8 +36,11 @@ func (s *Server) checkCall(ctx context.Context) error {
 
 func (s *Server) unary(ctx context.Context, r any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (resp any, err error) {
 	call := s.calls.start(info.FullMethod)
+	audited := s.startAudit(ctx, info.FullMethod, r)
 	if err = s.checkCall(ctx); err == nil {
-		resp, err = s.answer(ctx, r, info, handle)
+		resp, err = s.answer(ctx, r, info, audited.wrap(handle))
+	} else {
+		audited.end(r, nil, err)
 	}
 	call.ended(err)
 	return resp, err
@@ -63,7 +66,9 @@ func (s *Server) answer(ctx context.Context, r any, info *grpc.UnaryServerInfo, 
 
 func (s *Server) stream(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 	call := s.calls.start(info.FullMethod)
+	audited := s.startAudit(stream.Context(), info.FullMethod, nil)
 	err := s.handleStream(server, stream, handle)
+	audited.end(nil, nil, err)
 	call.ended(err)
 	return err
 }

@@ -9,6 +9,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
+
+	"zebu/internal/audit"
 )
 
 // jsonCost is how much memory an answer uses while it is converted to JSON, as a multiple of its
@@ -61,6 +63,7 @@ func (j *jsonCalls) find(ctx context.Context) *jsonCall {
 // handler serves JSON requests and counts their answers against [Options.MaxUnread].
 func (j *jsonCalls) handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r = r.WithContext(audit.WithCaller(r.Context(), callerAt(r.RemoteAddr, r.TLS)))
 		conn, ok := r.Context().Value(connKey{}).(*clientConn)
 		if !ok {
 			next.ServeHTTP(w, r)
@@ -164,9 +167,9 @@ func jsonMetadata(ctx context.Context) context.Context {
 }
 
 func nameUnary(ctx context.Context, method string, r, resp any, conn *grpc.ClientConn, call grpc.UnaryInvoker, o ...grpc.CallOption) error {
-	return call(jsonMetadata(ctx), method, r, resp, conn, o...)
+	return call(withCaller(jsonMetadata(ctx)), method, r, resp, conn, o...)
 }
 
 func nameStream(ctx context.Context, d *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer, o ...grpc.CallOption) (grpc.ClientStream, error) {
-	return open(jsonMetadata(ctx), d, conn, method, o...)
+	return open(withCaller(jsonMetadata(ctx)), d, conn, method, o...)
 }

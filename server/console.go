@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"zebu/conf"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/znode"
@@ -17,6 +18,8 @@ import (
 // client certificate, or "". The error is ErrAuthFailed if the data is not valid,
 // ErrSessionClosedRequireSASL if enforce.auth requires another scheme, and ErrNoAuth if a
 // permission on the root node is missing.
+//
+// Deprecated: it does not compare the visitor with the client ports. Use [Server.NewGuard].
 func (s *Server) Authorize(
 	scheme string, auth []byte, remote netip.Addr, subject string,
 ) ([]proto.ID, error) {
@@ -66,6 +69,7 @@ func (s *Server) DialLocal(remote netip.AddrPort, ids []proto.ID) (net.Conn, err
 	c := newConn(s.plain, serverEnd)
 	c.remote, c.rc.IDs = remote, nil
 	c.addIDs(ids)
+	c.authenticated = c.authenticated || s.cfg.Admin.Anonymous == conf.AnonymousAllow
 	s.connMu.Lock()
 	defer s.connMu.Unlock()
 	if s.ending.Load() {

@@ -58,6 +58,13 @@ func (r *Report) Gauges() []Gauge {
 		days := math.Floor(time.Until(end).Hours() / 24)
 		gauges = append(gauges, Gauge{"tls_expires_in_days", int64(days)})
 	}
+	if r.AdminOpen != nil && s.Serving {
+		open := int64(0)
+		if r.AdminOpen() {
+			open = 1
+		}
+		gauges = append(gauges, Gauge{"zebu_admin_open", open})
+	}
 	if e := r.Ensemble(); e != nil && s.Mode != ReadOnly {
 		gauges = append(gauges, e.gauges()...)
 	}

@@ -71,6 +71,7 @@ Exit codes: 0 valid, 2 invalid. All errors are printed at once.`,
 				return err
 			}
 			cfg, errs := conf.Inspect(o)
+			warnOpenAdmin(cfg)
 			var tls certReport
 			if otherMachine {
 				errs = slices.DeleteFunc(errs, isMissingMyID)

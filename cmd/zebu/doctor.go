@@ -14,6 +14,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/doctor"
+	"zebu/internal/guard"
 	"zebu/internal/terminal"
 )
 
@@ -22,8 +23,8 @@ a failure. Each finding says what to do about it.
 
 The command checks versions, quorum, lag, elections, clocks, fsync times, disk usage,
 limits, large nodes, nodes with many watchers, settings that differ between the
-servers, and Kafka's migration to KRaft. With --config, it also says what zebu would
-do differently with that zoo.cfg.
+servers, AdminServers that are open to other machines, and Kafka's migration to KRaft.
+With --config, it also says what zebu would do differently with that zoo.cfg.
 
 Name all servers, as for 'zebu status'. The command opens a session on each, and reads
 the sizes and ACLs of nodes from one. It changes no node. It uses the four-letter
@@ -149,7 +150,7 @@ func doctorInput(e *ensembleStatus) *doctor.State {
 // addConfigInput checks a zoo.cfg, which may be that of another machine.
 func addConfigInput(facts *doctor.State, o conf.Options) {
 	c, errs := conf.Inspect(o)
-	facts.HasConfig = true
+	facts.HasConfig, facts.ConfigAdminOpen = true, guard.MayBeOpen(c)
 	for _, failure := range slices.DeleteFunc(errs, isMissingMyID) {
 		facts.ConfigErrors = append(facts.ConfigErrors, failure.Error())
 	}

@@ -47,7 +47,8 @@ A majority of the servers must run: an ensemble of 3 can lose 1, and an ensemble
 5 can lose 2. Observers serve clients but do not vote.
 
 With --tls, all ports use TLS. All except those of --admin require client
-certificates. The command creates the certificates; the client's is in DIR/client.
+certificates, so with --admin every user of this machine reaches the data. The
+command creates the certificates; the client's is in DIR/client.
 
 DIR/N has the files of server N: zoo.cfg, data and zebu.log. If you run the command
 again with the same DIR, it uses the same data, the same number of servers and, if

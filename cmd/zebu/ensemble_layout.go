@@ -213,6 +213,10 @@ etcd.clientPortAddress=%s
 		fmt.Fprintf(&b, "admin.serverAddress=%s\nadmin.serverPort=%d\nadmin.forceHttps=%t\n",
 			loopback, l.adminPort(id), l.tls)
 	}
+	if l.admin && l.tls {
+		// A browser has no client certificate, and only this machine reaches the AdminServer.
+		b.WriteString(conf.AnonymousKey + "=" + conf.AnonymousAllow + "\n")
+	}
 	if l.tls {
 		b.WriteString(l.tlsConfigText(id))
 	}

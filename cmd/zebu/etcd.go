@@ -92,6 +92,7 @@ func (l launch) openEtcd(s *server.Server, keeper *auth.Keeper) (*etcdAPI, error
 	options := gateway.Options{
 		Node: node, TLS: l.etcdTLS(), ClientURLs: s.EtcdURLs, Log: l.log.Named("etcd"), Authenticator: keeper.Authenticator(node), MaxRequestBytes: c.MaxRequest, MaxTxnOps: c.MaxTxnOps,
 		TLSPolicy: c.TLSPolicy, CORS: c.CORS, MaxUnread: maxUnread(debug.SetMemoryLimit(-1)),
+		Audit: s.AuditLog(),
 		SnapshotFile: func(v mvcc.View, send func(io.Reader, int64) error) error {
 			return etcdfile.Send(v, l.cfg.DataDir, nil, send)
 		},

@@ -14,6 +14,7 @@ import (
 	"zebu/admin"
 	"zebu/conf"
 	"zebu/internal/certs"
+	"zebu/internal/guard"
 	"zebu/internal/sock"
 	"zebu/status"
 )
@@ -21,7 +22,7 @@ import (
 // openPorts opens the AdminServer and the Prometheus endpoint, if they are configured. If a port
 // cannot be opened, the server logs a warning and runs without it, because serving clients is more
 // important.
-func (l launch) openPorts(report *status.Report, console http.Handler) []*admin.Server {
+func (l launch) openPorts(report *status.Report, g *guard.Guard, console http.Handler) []*admin.Server {
 	var open []*admin.Server
 	c := l.cfg
 	add := func(s *admin.Server, err error, setting string) {
@@ -37,10 +38,13 @@ func (l launch) openPorts(report *status.Report, console http.Handler) []*admin.
 			Report: report, Log: l.log, Level: &l.level, Addr: c.Admin.Addr.String(), CommandURL: c.Admin.CommandURL,
 			IdleTimeout: c.Admin.IdleTimeout, Pprof: c.Admin.Profiling, NoSnapshot: !c.Admin.Snapshot,
 			NoRestore: !c.Admin.Restore, RateInterval: rateInterval(c.Admin.RateInterval),
-			TempDir: filepath.Join(c.DataDir, "version-2"), Names: hostNames(c), Console: console,
+			TempDir: filepath.Join(c.DataDir, "version-2"), Guard: g, Console: console,
 		})
 		if err == nil && adminUsesHTTPS(c) {
 			err = l.useHTTPS(s, report, adminCerts(c), !c.Admin.ForceHTTPS)
+		}
+		if err == nil {
+			l.reportOpenAdmin(report, g, s)
 		}
 		add(s, err, "admin.serverPort, or turn off the AdminServer with admin.enableServer=false")
 	}
@@ -93,17 +97,6 @@ func metricsCerts(c *conf.Config) certs.Options {
 	o := c.Metrics.SSL.Options("metrics", "metricsProvider.ssl.", certs.Server)
 	o.Keys["clientAuth"] = "metricsProvider.ssl.need.client.auth"
 	return o
-}
-
-// hostNames returns the host names that the configuration gives this server.
-func hostNames(c *conf.Config) []string {
-	names := []string{c.Admin.Addr.Host, c.Client.Addr.Host}
-	if m := c.Quorum.Config.Member(c.Quorum.ServerID); m != nil {
-		for i := range m.Addrs {
-			names = append(names, m.Addrs[i].Host)
-		}
-	}
-	return names
 }
 
 // rateInterval converts the configuration's value for no limit, 0, to that of package admin.

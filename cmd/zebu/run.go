@@ -53,7 +53,8 @@ func (l launch) run(ctx context.Context) error {
 	if err != nil {
 		return &exitError{exitPort, errors.Join(err, s.Close())}
 	}
-	ports := l.openPorts(s.Report(), l.console(s, api))
+	g := l.newGuard(s, api)
+	ports := l.openPorts(s.Report(), g, l.console(s, api, g))
 	l.logAddresses(s.Addr(), api.addr())
 	l.logDiscoveryAddresses(services)
 	group, ctx := errgroup.WithContext(ctx)

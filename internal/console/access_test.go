@@ -53,7 +53,8 @@ func TestSettingsThatLimitAccess(t *testing.T) {
 		},
 		"admin.restore.enabled": {func(o *Options) { o.Config.Admin.Restore = false }, writeCalls},
 		"client certificates": {
-			func(o *Options) { o.Config.Etcd.ClientCertAuth = true }, []string{"etcd/signin", "etcd/list"},
+			func(o *Options) { o.Config.Etcd.CertFile, o.Config.Etcd.ClientCertAuth = "unused", true },
+			[]string{"etcd/signin", "etcd/list"},
 		},
 		"enforce.auth": {func(o *Options) {
 			o.Config.Auth.Enforce, o.Config.Auth.EnforceSchemes = true, []string{"digest"}
@@ -76,7 +77,7 @@ func TestConnectionProperties(t *testing.T) {
 	for _, tt := range []struct{ name, call, want string }{
 		{"other", "znode/create", "all permissions"},
 		{"admin", "znode/create", "{}"},
-		{"admin", "etcd/list", "listens only on 127.0.0.1"},
+		{"admin", "etcd/list", "does not listen at 192.0.2.2"},
 	} {
 		subject, _ := asn1.Marshal(pkix.Name{CommonName: tt.name}.ToRDNSequence())
 		ctx := context.WithValue(t.Context(),

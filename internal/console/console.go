@@ -14,7 +14,6 @@ import (
 	"context"
 	"embed"
 	"encoding/json"
-	"net"
 	"net/http"
 	"path"
 	"time"
@@ -24,6 +23,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/client"
+	"zebu/internal/guard"
 	"zebu/proto"
 	"zebu/server"
 )
@@ -52,13 +52,12 @@ var contentTypes = map[string]string{
 
 // Options are the settings of [New].
 type Options struct {
-	Server   *server.Server
-	Config   *conf.Config
-	Log      *zap.Logger
-	Names    []string         // host names of this server, for package origin
-	Dial     client.DialFunc  // connects to the client ports of the other members
-	Etcd     *grpc.ClientConn // nil if the server has no etcd API
-	EtcdAddr net.Addr         // where the etcd API listens
+	Server *server.Server
+	Config *conf.Config
+	Log    *zap.Logger
+	Guard  *guard.Guard
+	Dial   client.DialFunc  // connects to the client ports of the other members
+	Etcd   *grpc.ClientConn // nil if the server has no etcd API
 }
 
 type console struct {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -54,9 +53,7 @@ func start(t *testing.T, adjust ...func(*Options)) *fixture {
 	c.DataDir = t.TempDir()
 	c.DataLogDir, c.Log.PreAlloc, c.Log.ForceSync = c.DataDir, 1<<20, false
 	c.Client.Addr, c.Etcd.Addr = conf.Address("127.0.0.1", 0), conf.Address("127.0.0.1", 0)
-	f := &fixture{t: t, Options: Options{
-		Config: c, Log: zap.NewNop(), EtcdAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)},
-	}}
+	f := &fixture{t: t, Options: Options{Config: c, Log: zap.NewNop()}}
 	for _, a := range adjust {
 		a(&f.Options)
 	}
@@ -67,9 +64,10 @@ func start(t *testing.T, adjust ...func(*Options)) *fixture {
 	node := etcdNode{f.Server}
 	api, err := gateway.New(gateway.Options{
 		Node: node, Log: f.Log, Authenticator: keeper.Authenticator(node), RequestTimeout: time.Minute,
+		Audit: f.Server.AuditLog(),
 	})
 	f.must(err)
-	f.Etcd = api.LocalConn()
+	f.Etcd, f.Guard = api.LocalConn(), f.Server.NewGuard(nil)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- f.Server.Run(ctx) }()

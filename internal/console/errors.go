@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/status"
 
+	"zebu/internal/guard"
 	"zebu/proto"
 )
 
@@ -43,9 +44,6 @@ var knownErrors = []struct {
 	{proto.ErrNodeExists, fail(http.StatusConflict, "The znode exists already.")},
 	{proto.ErrNotEmpty, fail(http.StatusConflict, "The znode has children. Delete them first.")},
 	{proto.ErrBadVersion, errChanged},
-	{proto.ErrAuthFailed, fail(http.StatusUnauthorized, "The credentials are not valid.")},
-	{proto.ErrSessionClosedRequireSASL,
-		fail(http.StatusForbidden, "enforce.auth.schemes does not contain this scheme.")},
 	{rpctypes.ErrGRPCUserEmpty, errEtcdSignIn},
 	{rpctypes.ErrGRPCInvalidAuthToken, errEtcdSignIn},
 	{rpctypes.ErrGRPCAuthOldRevision, errEtcdSignIn},
@@ -61,6 +59,9 @@ func toFailure(err error) *failure {
 	if f, ok := errors.AsType[*failure](err); ok {
 		return f
 	}
+	if refusal, ok := errors.AsType[*guard.Refusal](err); ok {
+		return refusalFailure(refusal)
+	}
 	for _, e := range knownErrors {
 		if errors.Is(err, e.err) {
 			return e.failure
@@ -73,6 +74,19 @@ func toFailure(err error) *failure {
 		return fail(http.StatusBadRequest, err.Error())
 	}
 	return fail(http.StatusServiceUnavailable, err.Error())
+}
+
+func refusalFailure(r *guard.Refusal) *failure {
+	switch {
+	case r.Standing == guard.NoCredentials:
+		return errSignIn
+	case r.Standing == guard.BadCredentials:
+		return fail(http.StatusUnauthorized, "The credentials are not valid.")
+	case r.Standing == guard.NoPermission:
+		return &failure{http.StatusForbidden,
+			"The credentials are wrong, or do not have all permissions on the znode /.", "znode"}
+	}
+	return fail(http.StatusForbidden, "Not authorized: "+r.Text+".")
 }
 
 func writeError(w http.ResponseWriter, err error) {

@@ -18,6 +18,8 @@ import (
 
 const (
 	closeTimeout = 2 * time.Second
+	// unusedAddr is the address for a session inside the process. The server may have no port.
+	unusedAddr = "127.0.0.1:2181"
 	// requestOverhead is the size of a request without its path, data and ACL, in bytes.
 	requestOverhead = 24
 )
@@ -33,7 +35,7 @@ func (c *console) withSession(r *request, f func(*client.Client) error) error {
 	dial := func(context.Context, string, string) (net.Conn, error) {
 		return c.Server.DialLocal(r.remote(), r.ids)
 	}
-	session, err := client.New(client.Options{Servers: c.Server.Addr().String(), Dial: dial})
+	session, err := client.New(client.Options{Servers: unusedAddr, Dial: dial})
 	if err != nil {
 		return err
 	}

@@ -23,6 +23,8 @@ type State struct {
 	// ConfigErrors and ConfigWarnings are those of 'zebu config check'.
 	ConfigErrors, ConfigWarnings []string
 	HasConfig                    bool // a zoo.cfg was checked
+	// ConfigAdminOpen is true if that zoo.cfg opens the AdminServer to other machines.
+	ConfigAdminOpen bool
 
 	tree    *tree // nil if it was not read
 	treeErr error
@@ -109,6 +111,7 @@ func Check(state *State) []Finding {
 		all = append(all, state.tree.findings...)
 		all.checkKafka(state.tree)
 	}
+	all.checkAdminServers(state)
 	all.checkMigration(state)
 	all.checkCoverage(state)
 	order := []Severity{Problem, Warning, Note}

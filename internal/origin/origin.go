@@ -47,11 +47,20 @@ func IsSameOrigin(r *http.Request, names []string) bool {
 	if r.TLS != nil && !strings.EqualFold(page.Scheme, "https") {
 		return false // an attacker in the network can modify a page without TLS
 	}
-	host := page.Hostname()
-	if _, err := netip.ParseAddr(host); err == nil || strings.EqualFold(host, "localhost") {
+	return page.Hostname() != "" && IsOwnHost(r.Host, names)
+}
+
+// IsOwnHost reports whether the value of a Host header is an IP address, localhost, or one of names,
+// in which "*" stands for all. It may also be empty, because browsers always send it.
+func IsOwnHost(header string, names []string) bool {
+	host := strings.TrimSuffix((&url.URL{Host: header}).Hostname(), ".")
+	if _, err := netip.ParseAddr(host); err == nil || header == "" {
 		return true
 	}
-	return host != "" && slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, host) })
+	matches := func(name string) bool {
+		return name == "*" || (name != "" && strings.EqualFold(strings.TrimSuffix(name, "."), host))
+	}
+	return matches("localhost") || slices.ContainsFunc(names, matches)
 }
 
 // same reports whether two origins are equal. It ignores case, and whether the scheme's default

@@ -1,0 +1,313 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/internal/certs/ca"
+	"zebu/internal/certs/certstest"
+	"zebu/internal/client"
+	"zebu/internal/console"
+	"zebu/internal/guard"
+	"zebu/proto"
+	"zebu/server"
+)
+
+// TestCommandsHaveANeed fails for a new command until its author has decided who may use it.
+func TestCommandsHaveANeed(t *testing.T) {
+	ofZooKeeper, err := os.ReadFile("testdata/apache-3.9.5/index.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range slices.Concat(table, logLevelCommands) {
+		isOwn := !bytes.Contains(ofZooKeeper, []byte(">"+c.names[0]+"<"))
+		if c.need == 0 || (isOwn && c.need == open) {
+			t.Errorf("%s: choose its need in package guard", c.names[0])
+		}
+		if c.need > guard.Reports && c.audit == "" {
+			t.Errorf("%s: choose its name in the audit log", c.names[0])
+		}
+	}
+}
+
+// guarded is a real server on loopback. Tests call its handler with any addresses.
+type guarded struct {
+	t       *testing.T
+	cfg     *conf.Config
+	server  *server.Server
+	guard   *guard.Guard
+	handler http.Handler
+}
+
+const (
+	superDigest = "super:D/InIHSb7yEEbrWz8b9l71RjZJU=" // of super:test
+	asSuper     = "digest super:test"
+	otherHost   = "192.0.2.9"
+)
+
+func startGuarded(t *testing.T, adjust func(*conf.Config)) *guarded {
+	c := conf.Default()
+	c.DataDir = t.TempDir()
+	c.DataLogDir, c.Log.PreAlloc, c.Log.ForceSync = c.DataDir, 1<<16, false
+	c.Client.Addr, c.Etcd.Addr, c.Auth.SuperDigest = conf.Address("127.0.0.1", 0), conf.HostPort{}, superDigest
+	if adjust != nil {
+		adjust(c)
+	}
+	s, err := server.New(server.Options{Config: c, Log: zap.NewNop()})
+	check(t, err)
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- s.Run(ctx) }()
+	t.Cleanup(func() {
+		cancel()
+		check(t, <-done)
+	})
+	g, level := s.NewGuard(nil), zap.NewAtomicLevel()
+	return &guarded{t: t, cfg: c, server: s, guard: g, handler: Handler(Options{
+		Report:       s.Report(),
+		Level:        &level,
+		Pprof:        true,
+		RateInterval: -1,
+		TempDir:      t.TempDir(),
+		Guard:        g,
+		Console:      console.New(console.Options{Server: s, Config: c, Log: zap.NewNop(), Guard: g}),
+	})}
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// visitor describes requests. Empty fields stand for "ip" and 127.0.0.1.
+type visitor struct {
+	auth, host, from, at string
+	cert                 *ca.Pair
+}
+
+// guardedRoutes has one request for each kind of guarded route.
+var guardedRoutes = map[string]string{
+	"snapshot": "GET /commands/snapshot",
+	"restore":  "POST /commands/restore",
+	"backup":   "GET /zebu/backup/snapshot",
+	"position": "GET /zebu/backup/position",
+	"level":    "PUT /commands/log_level?level=info",
+	"pprof":    "GET /debug/pprof/cmdline",
+	"list":     "POST /console/api/znode/list",
+}
+
+const allRoutes = "snapshot restore backup position level pprof list"
+
+func (g *guarded) ask(v visitor, route string, body []byte) *httptest.ResponseRecorder {
+	or := func(text string) string {
+		if text == "" {
+			return "127.0.0.1"
+		}
+		return text
+	}
+	method, path, _ := strings.Cut(route, " ")
+	local := &net.TCPAddr{IP: net.ParseIP(or(v.at))}
+	ctx := context.WithValue(g.t.Context(), http.LocalAddrContextKey, local)
+	r := httptest.NewRequestWithContext(ctx, method, path, bytes.NewReader(body))
+	r.Host, r.RemoteAddr = or(v.host)+":8080", or(v.from)+":5000"
+	r.Header.Set("Authorization", "ip")
+	if v.auth != "" {
+		r.Header.Set("Authorization", v.auth)
+	}
+	if v.cert != nil {
+		r.TLS = &tls.ConnectionState{PeerCertificates: v.cert.Chain()}
+	}
+	w := httptest.NewRecorder()
+	g.handler.ServeHTTP(w, r)
+	return w
+}
+
+// want checks that exactly the named routes are refused, with a text. A restore changes nothing.
+func (g *guarded) want(v visitor, refused, text string) {
+	g.t.Helper()
+	for name, route := range guardedRoutes {
+		body := []byte(`{"Path":"/"}`)
+		if name == "restore" {
+			var b bytes.Buffer
+			_, err := g.server.WriteSnapshot(&b)
+			check(g.t, err)
+			body = b.Bytes()
+		}
+		w := g.ask(v, route, body)
+		if !slices.Contains(strings.Fields(refused), name) {
+			if w.Code != http.StatusOK {
+				g.t.Errorf("%s for %+v: %d %s", name, v, w.Code, w.Body)
+			}
+		} else if w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), text) {
+			g.t.Errorf("%s for %+v: %d %.300q, want 403 with %q", name, v, w.Code, w.Body, text)
+		}
+	}
+	for _, command := range []string{"ruok", "mntr", "stat"} {
+		if w := g.ask(v, "GET /commands/"+command, nil); w.Code != http.StatusOK {
+			g.t.Errorf("%s for %+v: %d", command, v, w.Code)
+		}
+	}
+}
+
+// setACL gives a znode an ACL, and creates it if necessary.
+func (g *guarded) setACL(path string, acl ...proto.ACL) {
+	g.t.Helper()
+	dial := func(context.Context, string, string) (net.Conn, error) {
+		return g.server.DialLocal(netip.MustParseAddrPort("127.0.0.1:1"), []proto.ID{{Scheme: "super"}})
+	}
+	c, err := client.New(client.Options{Servers: "127.0.0.1:1", Dial: dial})
+	check(g.t, err)
+	ctx := g.t.Context()
+	defer c.Close(ctx)
+	c.Create(ctx, client.Create{Path: path, ACL: acl})
+	_, err = c.SetACL(ctx, path, acl, -1)
+	check(g.t, err)
+}
+
+func grant(perms int32, scheme, id string) proto.ACL {
+	return proto.ACL{Perms: perms, ID: proto.ID{Scheme: scheme, ID: id}}
+}
+
+var (
+	anyoneAll  = grant(proto.PermAll, "world", "anyone")
+	anyoneRead = grant(proto.PermRead, "world", "anyone")
+	ownerAll   = grant(proto.PermAll, "digest", "test:V28q/NynI4JI3Rk54h0r8O5kMug=") // test:test
+)
+
+const asOwner = "digest test:test"
+
+func TestForeignHost(t *testing.T) {
+	g := startGuarded(t, func(c *conf.Config) { c.Admin.HostNames = []string{"zk.example"} })
+	hostname, err := os.Hostname()
+	check(t, err)
+	for _, host := range []string{"localhost", "[::1]", "ZK.example.", hostname} {
+		g.want(visitor{host: host}, "", "")
+	}
+	const page = "page.example"
+	g.want(visitor{host: page}, allRoutes, conf.HostNamesKey)
+	g.want(visitor{host: page, auth: "digest made:up"}, allRoutes, conf.HostNamesKey)
+	g.want(visitor{host: page, auth: asSuper}, "", "")
+	for _, route := range []string{"GET /commands/log_level", "POST /console/api/sessions"} {
+		if w := g.ask(visitor{host: page}, route, []byte("{}")); w.Code != http.StatusForbidden {
+			t.Errorf("%s: %d", route, w.Code)
+		}
+	}
+}
+
+func TestClientPortWithCertificates(t *testing.T) {
+	clients, others := certstest.Authority(t, "clients"), certstest.Authority(t, "others")
+	dir := certstest.Dir(t, certstest.Server(t, clients, "127.0.0.1"), clients)
+	tlsOnly := func(c *conf.Config) {
+		c.Client.Addr, c.Client.SecureAddr = conf.HostPort{}, conf.Address("127.0.0.1", 0)
+		c.SSL.KeyStore.Location, c.SSL.TrustStore.Location = dir, dir
+	}
+	g := startGuarded(t, tlsOnly)
+	g.want(visitor{}, allRoutes, conf.AnonymousKey)
+	g.want(visitor{auth: "x509", cert: certstest.Client(t, others, "app")}, allRoutes, "certificate")
+	g.want(visitor{auth: "x509", cert: certstest.Client(t, clients, "app")}, "", "")
+
+	// These are the remedies that the refusal names.
+	g.want(visitor{auth: asSuper}, "", "")
+	g.want(visitor{auth: asOwner}, allRoutes, "the ACL of /")
+	g.setACL("/", anyoneAll, ownerAll)
+	g.want(visitor{auth: asOwner}, "", "")
+	startGuarded(t, func(c *conf.Config) {
+		tlsOnly(c)
+		c.Admin.Anonymous = conf.AnonymousAllow
+	}).want(visitor{}, "", "")
+}
+
+func TestClientPortWithAuthentication(t *testing.T) {
+	requireSASL := func(c *conf.Config) { c.Auth.Enforce, c.Auth.EnforceSchemes = true, []string{"sasl"} }
+	g := startGuarded(t, requireSASL)
+	g.want(visitor{auth: "digest made:up"}, allRoutes, conf.AnonymousKey)
+	g.want(visitor{auth: asSuper}, "list", "enforce.auth.schemes")
+
+	g = startGuarded(t, func(c *conf.Config) {
+		requireSASL(c)
+		c.Admin.Anonymous = conf.AnonymousAllow
+	})
+	g.want(visitor{}, "", "")
+	if w := g.ask(visitor{}, "POST /console/api/znode/create", []byte(`{"Path":"/a"}`)); w.Code != 200 {
+		t.Errorf("create: %d %s", w.Code, w.Body)
+	}
+}
+
+func TestClientPortOnLoopback(t *testing.T) {
+	g := startGuarded(t, func(c *conf.Config) { c.Tree.SkipACL = true })
+	v := visitor{from: otherHost, at: "192.0.2.1"}
+	g.want(v, allRoutes, "no client port listens at 192.0.2.1")
+	g.setACL("/", ownerAll)
+	g.want(v, allRoutes, conf.AnonymousKey) // skipACL names no identity
+	v.auth = asOwner
+	g.want(v, "", "")
+}
+
+func TestZnodeShutsVisitorOut(t *testing.T) {
+	g := startGuarded(t, nil)
+	const whole = "snapshot restore backup position"
+	remote := visitor{from: otherHost}
+	g.want(remote, "", "")
+	g.setACL("/a", anyoneRead)
+	g.want(remote, "restore", conf.AnonymousKey)
+	g.setACL("/a", anyoneRead, ownerAll) // a snapshot has the hash of the password
+	g.want(remote, whole, "the ACL of a znode")
+	g.setACL("/a", ownerAll)
+	g.want(remote, whole, "the ACL of a znode")
+	g.want(visitor{}, "", "")
+	g.want(visitor{from: otherHost, auth: asOwner}, "", "")
+	g.setACL("/a", grant(proto.PermAll, "ip", otherHost))
+	g.want(visitor{from: otherHost, auth: "digest made:up"}, "", "")
+	g.want(visitor{from: "192.0.2.10"}, whole, "the ACL of a znode")
+	g.setACL("/a", anyoneAll)
+	g.want(visitor{from: "192.0.2.10"}, "", "")
+}
+
+func TestDenyAnonymous(t *testing.T) {
+	g := startGuarded(t, func(c *conf.Config) { c.Admin.Anonymous = conf.AnonymousDeny })
+	g.want(visitor{}, allRoutes, conf.AnonymousKey)
+	g.want(visitor{auth: asSuper}, "", "")
+}
+
+// TestIsOpen also follows each remedy of the warning.
+func TestIsOpen(t *testing.T) {
+	g := startGuarded(t, func(c *conf.Config) { c.Admin.Anonymous = conf.AnonymousAllow })
+	all, loopback := netip.IPv6Unspecified(), netip.MustParseAddr("127.0.0.1")
+	if !g.guard.IsOpen(&g.cfg.Admin, all) || g.guard.IsOpen(&g.cfg.Admin, loopback) {
+		t.Error("it must be open on all addresses, and not on loopback")
+	}
+	for _, policy := range []string{conf.AnonymousAuto, conf.AnonymousDeny} {
+		other := *g.guard
+		other.Policy = policy
+		if other.IsOpen(&g.cfg.Admin, all) {
+			t.Errorf("open with %s, although the client port listens on loopback", policy)
+		}
+	}
+	g.setACL("/", anyoneRead, ownerAll)
+	if g.guard.IsOpen(&g.cfg.Admin, all) {
+		t.Error("open with a restricted ACL")
+	}
+}
+
+func TestCommandLineIsHidden(t *testing.T) {
+	g := startGuarded(t, nil)
+	for _, path := range []string{"/debug/pprof/cmdline", "/debug/vars", "/commands/envi", "/commands/sysp"} {
+		if w := g.ask(visitor{}, "GET "+path, nil); strings.Contains(w.Body.String(), "-test.") {
+			t.Errorf("%s: %s", path, w.Body)
+		}
+	}
+}

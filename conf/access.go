@@ -1,0 +1,74 @@
+package conf
+
+import (
+	"slices"
+	"strings"
+
+	"zebu/internal/certs"
+)
+
+// The keys that say who may use the AdminServer (docs/security.md#the-adminserver).
+const (
+	AnonymousKey = "zebu.admin.anonymous"
+	HostNamesKey = "zebu.admin.hostNames"
+)
+
+// The values of [Admin.Anonymous]. They say what a visitor gets whom the ACL of / does not name.
+const (
+	AnonymousAuto  = "auto"  // what a client port would give
+	AnonymousAllow = "allow" // all that the ACL of / allows
+	AnonymousDeny  = "deny"  // nothing
+)
+
+var accessKeys = []keyDef{
+	{name: AnonymousKey, scope: zebuKey, value: func(c *Config) value {
+		return enumValue{&c.Admin.Anonymous, []string{AnonymousAuto, AnonymousAllow, AnonymousDeny}, nil}
+	}},
+	{name: HostNamesKey, scope: zebuKey, value: func(c *Config) value {
+		return listValue{&c.Admin.HostNames}
+	}},
+}
+
+// NeedsCredentials reports whether enforce.auth refuses clients that know no secret. The schemes ip
+// and digest accept every client.
+func (a *Auth) NeedsCredentials() bool {
+	return a.Enforce && !slices.Contains(a.EnforceSchemes, "ip") &&
+		!slices.Contains(a.EnforceSchemes, "digest")
+}
+
+func (l *loader) checkHostNames() {
+	for _, name := range l.c.Admin.HostNames {
+		if name != "*" && strings.ContainsAny(name, ":/* ") {
+			l.reject(HostNamesKey, "expected * or host names without a port, with commas between them")
+			return
+		}
+	}
+}
+
+// checkDiscoveryAccess warns if discovery shows to everybody what clients must authenticate for.
+func (l *loader) checkDiscoveryAccess() {
+	c := l.c
+	onlySecure := c.Client.SecureAddr.IsSet() && !c.Client.Addr.IsSet()
+	// A plain port on loopback, as for probes, does not serve the machines that discovery serves.
+	if c.Client.SecureAddr.IsSet() && c.Client.Addr.isLoopback() && !c.Discovery.address.isLoopback() {
+		onlySecure = true
+	}
+	needsCertificate := onlySecure && c.SSL.ClientAuth == certs.Need
+	needsScheme := c.Auth.Enforce && !slices.Contains(c.Auth.EnforceSchemes, "ip")
+	if !needsCertificate && !needsScheme {
+		return
+	}
+	const text = "discovery shows the registered services to everybody who reaches this port, " +
+		"although clients must authenticate to read them. To hide a service, remove world:anyone " +
+		"from the ACL of its znode"
+	if c.Discovery.DNS.IsSet() {
+		l.warnKey(Serious, "discovery.dnsPort", text)
+	}
+	if c.Discovery.HTTP.IsSet() {
+		l.warnKey(Serious, "discovery.httpPort", text)
+	}
+}
+
+func (h HostPort) isLoopback() bool {
+	return h.Host == "localhost" || h.Host == "::1" || strings.HasPrefix(h.Host, "127.")
+}
