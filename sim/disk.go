@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 
+	"zebu/internal/history"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica"
@@ -46,9 +47,11 @@ func (h *Host) finishWrite() {
 type job struct {
 	batch          storage.Batch // transactions, or empty
 	write          zab.Write
-	img            *replica.Image
-	state          *replica.Replica // the state after a truncation, read back from the disk
-	cannotTruncate bool             // the log has no such zxid to truncate to
+	img            *replica.Image    // the leader's snapshot
+	received       *history.KeySpace // its keys, or nil
+	tail           []replica.EtcdTxn // what they lack
+	state          *replica.Replica  // the state after a truncation, read back from the disk
+	cannotTruncate bool              // the log has no such zxid to truncate to
 }
 
 // takeWrites takes the next job from the queue. The result is a function that reports the finished
@@ -61,8 +64,11 @@ func (h *Host) takeWrites() (report func()) {
 		j.write = h.writes[0]
 		h.writes = withoutFirst(h.writes)
 		if j.write.Kind == zab.InstallSnapshot {
-			j.img = h.m.Staged()
-			h.finishStaged(j.img.Zxid())
+			j.img, j.tail = h.m.Staged(), h.m.StagedTail()
+			j.received, h.staged = h.staged, nil
+			if len(j.tail) > 0 {
+				h.w.check.count("etcd transactions behind an image")
+			}
 		}
 		if j.write.Kind == zab.InstallSnapshot || j.write.Kind == zab.Truncate {
 			h.w.check.checkTruncation(h, j.write.Zxid)
@@ -99,6 +105,10 @@ func (h *Host) wrote(j *job) {
 		return
 	}
 	h.m.Wrote(j.state)
+	if j.received != nil {
+		h.discardEtcd(h.etcd)
+		h.etcd = j.received
+	}
 	if j.write.Kind == zab.Truncate || j.write.Kind == zab.InstallSnapshot {
 		h.lastSnapshot = h.rep.Applied()
 		h.w.check.checkState(h)
@@ -128,16 +138,8 @@ func (h *Host) runJob() error {
 		return err
 	case zab.InstallSnapshot:
 		h.snapshotImage = nil
-		if err := h.store.BeginReplace(j.write.Zxid); err != nil {
-			return err
-		}
-		if _, err := h.store.WriteSnapshot(j.img); err != nil {
-			return err
-		}
-		if err := h.store.EndReplace(j.write.Zxid); err != nil || h.staged == nil {
-			return err
-		}
-		h.etcd, h.staged = h.staged, nil
+		_, err := h.history.Install(j.img, j.received, j.tail)
+		return err
 	case zab.Truncate:
 		return h.truncate(j)
 	}
@@ -157,19 +159,13 @@ func (h *Host) configure(c *quorum.Config) {
 	}
 }
 
-func (h *Host) truncate(j *job) error {
+func (h *Host) truncate(j *job) (err error) {
 	h.snapshotImage = nil
-	err := h.store.Truncate(j.write.Zxid)
+	j.state, err = h.history.Truncate(j.write.Zxid, h.rep.EtcdApplied())
 	if errors.Is(err, storage.ErrCannotTruncate) {
 		j.cannotTruncate = true
 		return nil
 	}
-	if err != nil {
-		return err
-	}
-	state := replica.New(h.replicaOptions())
-	_, err = h.store.Restore(state.Loader(), func(hdr *proto.TxnHeader, _, body []byte) error { return state.Replay(hdr, body) })
-	j.state = state
 	return err
 }
 

@@ -56,7 +56,7 @@ func (w *World) checkEtcd(members []*Host) {
 			w.recordFailure("server %d has no etcd key space", h.id)
 			return
 		}
-		hash, err := compactedHash(h.etcd.memory, store)
+		hash, err := compactedHash(h.etcd.Storage.(*keyStorage).memory, store)
 		if err != nil || hash != want {
 			w.recordFailure("server %d: etcd hash %+v (%v), but the committed transactions give %+v",
 				h.id, hash, err, want)

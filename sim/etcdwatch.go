@@ -149,7 +149,7 @@ func (h *Host) catchUp() {
 	if round == nil {
 		return
 	}
-	view := h.etcd.memory.View()
+	view := h.etcd.Storage.View()
 	rep := h.rep
 	h.later(Time(h.w.intn(int(10*Millisecond))), func() {
 		err := round.Read(view)

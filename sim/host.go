@@ -3,12 +3,12 @@ package sim
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"syscall"
 
+	"zebu/internal/history"
 	"zebu/internal/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -57,13 +57,17 @@ type Host struct {
 	config         *quorum.Config // in the dynamic configuration file
 	lastSeenConfig *quorum.Config // in the file for the next configuration, or nil
 
-	etcd        *etcdSpace // nil before the first start
-	staged      *etcdSpace // received with a snapshot
-	stagedStore *mvcc.Store
+	keys   keyEngine
+	etcd   *history.KeySpace // the key space in use, or nil
+	staged *history.KeySpace // received with a snapshot
+	// keysChanged says that an operator has changed the keys or their log, and that the server has
+	// not served since.
+	keysChanged bool
 
-	store *storage.Store
-	rep   *replica.Replica
-	m     *replica.Member
+	history *history.History
+	store   *storage.Store
+	rep     *replica.Replica
+	m       *replica.Member
 
 	role         proto.PeerState
 	roleChanges  int   // number of role changes
@@ -90,15 +94,22 @@ type Host struct {
 
 func newHost(w *World, index int) *Host {
 	h := &Host{w: w, clockRate: 1000, config: w.config, id: proto.ServerID(index + 1), index: index, node: index, observer: index >= w.o.Voters}
-	h.disk = h.newDisk()
+	h.emptyDisk()
 	n := w.o.Voters + w.o.Observers
 	h.links, h.pendingVotes, h.oldAddressUntil = make([]*link, n), make([]*proto.Notification, n), make([]Time, n)
 	return h
 }
 
-// newDisk returns an empty disk with its own source of random choices.
-func (h *Host) newDisk() *vfs.Crashing {
-	return vfs.NewCrashing(rand.New(rand.NewPCG(h.w.rng.Uint64(), uint64(h.id))).IntN)
+// Directories on the disk of a server.
+const (
+	dataDir = "/data/version-2"
+	keysDir = dataDir + "/etcd"
+)
+
+// emptyDisk gives the server an empty disk with its own source of random choices.
+func (h *Host) emptyDisk() {
+	h.disk = vfs.NewCrashing(rand.New(rand.NewPCG(h.w.rng.Uint64(), uint64(h.id))).IntN)
+	h.keys = keyEngine{h, map[string]*keyStorage{}}
 }
 
 func (h *Host) mono() proto.Millis {
@@ -232,73 +243,61 @@ func (h *Host) restore() (d replica.Disk, err error) {
 	if h.store, err = storage.Open(opt); err != nil {
 		return d, err
 	}
-	info, err := h.readHistory(&d)
-	if reason, damaged := storage.CorruptionReason(err); damaged && !errors.Is(err, vfs.ErrCrashed) {
-		info, err = h.withoutHistory(&d, reason)
+	h.history = &history.History{
+		Store:    h.store,
+		SyncKeys: h.syncEtcd,
+		Replica:  h.replicaOptions(),
+		Member:   true,
+		Replayed: func(r *replica.Replica, before proto.Zxid) {
+			h.rep = r
+			h.w.check.checkApplied(h, before)
+		},
 	}
+	if h.w.o.EtcdUsers > 0 {
+		h.history.Keys = &history.Keys{
+			FS:      opt.FS,
+			Dir:     dataDir,
+			Engine:  h.keys,
+			Options: mvcc.Options{Quota: -1},
+		}
+	}
+	r, err := h.history.Recover(h.clock())
 	if err != nil {
 		return d, err
 	}
-	if err = h.restoreEtcd(info); err != nil {
-		return d, err
-	}
-	d.Lost = info.LastZxid < 0
-	if d.AcceptedEpoch, err = epoch(h.store.AcceptedEpoch); err != nil {
-		return d, err
-	}
-	if d.CurrentEpoch, err = epoch(h.store.CurrentEpoch); err != nil {
-		return d, err
-	}
-	if d.AcceptedEpoch < d.CurrentEpoch {
-		return d, fmt.Errorf("accepted epoch %d, current epoch %d", d.AcceptedEpoch, d.CurrentEpoch)
-	}
-	if !info.HasSnapshot && !d.Lost {
-		_, err = h.store.WriteSnapshot(h.rep.Image())
-	}
-	return d, err
+	h.rep, h.etcd = r.Replica, r.Keys
+	h.checkRecovered(r)
+	return r.Disk, nil
 }
 
-// withoutHistory starts a server that has found damage in its history. The function of the same
-// name in package server explains it.
-func (h *Host) withoutHistory(d *replica.Disk, reason string) (storage.Restored, error) {
-	h.w.tracef("%d has a damaged history: %s", h.id, reason)
-	if h.corrupt == "" && !h.lost {
-		h.w.recordFailure("server %d reports damage, but there is none: %s", h.id, reason)
-	}
-	if h.corrupt != "" {
-		h.w.check.count("damage noticed")
-	}
-	h.lost, h.logged, h.entered, h.corrupt = true, 0, 0, ""
-	h.rep = replica.New(h.replicaOptions())
-	h.rep.Advance(h.clock())
-	d.Log = zab.NewCommitLog(0)
-	return storage.Restored{Empty: true, LastZxid: -1}, h.store.SetIncomplete(reason)
-}
-
-// readHistory reads the snapshot and the logs.
-func (h *Host) readHistory(d *replica.Disk) (storage.Restored, error) {
-	h.rep = replica.New(h.replicaOptions())
-	h.rep.Advance(h.clock())
-	d.Log = zab.NewCommitLog(0)
-	return h.store.Restore(h.rep.Loader(), func(hdr *proto.TxnHeader, txn, body []byte) error {
-		if err := d.Log.Append(zab.Txn{Zxid: hdr.Zxid, Data: slices.Clone(txn)}); err != nil {
-			return err
+// checkRecovered checks that a start reports only damage that exists.
+func (h *Host) checkRecovered(r *history.Recovered) {
+	w := h.w
+	if r.Damage != "" {
+		w.tracef("%d has a damaged history: %s", h.id, r.Damage)
+		if h.corrupt == "" && !h.lost {
+			w.recordFailure("server %d reports damage, but there is none: %s", h.id, r.Damage)
 		}
-		before := h.rep.Applied()
-		err := h.rep.Replay(hdr, body)
-		if err == nil {
-			h.w.check.checkApplied(h, before)
+		if h.corrupt != "" {
+			w.check.count("damage noticed")
 		}
-		return err
-	})
-}
-
-func epoch(read func() (proto.Epoch, error)) (proto.Epoch, error) {
-	e, err := read()
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil
+		h.lost, h.logged, h.entered, h.corrupt = true, 0, 0, ""
 	}
-	return e, err
+	// A damaged snapshot or log can look like the end of the history.
+	expected := h.keysChanged || h.lost || h.corrupt != ""
+	if r.BadKeys != nil {
+		w.tracef("%d cannot use its keys: %s", h.id, r.BadKeys.Problem)
+		w.check.count("keys refused")
+		if !expected {
+			w.recordFailure("server %d refuses its own keys: %s", h.id, r.BadKeys.Problem)
+		}
+	} else if r.CaughtUp {
+		w.check.count("old keys caught up")
+		if !expected {
+			w.recordFailure("server %d has etcd keys that are older than its snapshot at %s",
+				h.id, lazyZxid(r.Info.SnapshotZxid))
+		}
+	}
 }
 
 // Crash ends the process. If power is true, the machine is switched off. Data that was not synced
@@ -321,6 +320,7 @@ func (h *Host) stop(power bool) {
 	h.up, h.off, h.paused, h.suspended = false, power, false, 0
 	if power {
 		h.disk.Crash()
+		h.keys.crash()
 	} else {
 		h.disk.Kill()
 	}
@@ -334,10 +334,7 @@ func (h *Host) stop(power bool) {
 	clear(h.pendingVotes)
 	h.role = proto.Looking
 	h.views = nil
-	if h.etcd != nil {
-		h.etcd = h.etcd.restart(h.w, power)
-	}
-	h.m, h.rep, h.store = nil, nil, nil
+	h.m, h.rep, h.store, h.history, h.etcd, h.staged = nil, nil, nil, nil, nil, nil
 	h.w.addToHash(uint64(h.id), uint64(h.generation))
 }
 
@@ -357,8 +354,9 @@ func (h *Host) closeConn(e *endpoint, silent bool) {
 // LoseDisk replaces the disk of a stopped server with an empty one.
 func (h *Host) LoseDisk() {
 	h.w.tracef("%d has lost its disk", h.id)
-	h.disk, h.diskReplaced, h.lost, h.logged, h.entered, h.corrupt = h.newDisk(), true, true, 0, 0, ""
-	h.etcd, h.staged, h.epochs = nil, nil, epochRecord{}
+	h.emptyDisk()
+	h.diskReplaced, h.lost, h.logged, h.entered, h.corrupt = true, true, 0, 0, ""
+	h.epochs = epochRecord{}
 }
 
 // replaceDisk replaces the disk when a server reports a damaged file, as an operator does.
@@ -591,7 +589,9 @@ func (h *Host) deliver() {
 		h.w.resetOracleIfBothServe()
 	}
 	h.w.check.checkServing(h)
-	h.lost = h.lost && !h.m.Serving()
+	if h.m.Serving() {
+		h.lost, h.keysChanged = false, false
+	}
 	h.snapshot()
 }
 
@@ -656,8 +656,7 @@ func (h *Host) snapshot() {
 func (h *Host) finishSnapshot() {
 	img := h.snapshotImage
 	h.snapshotImage = nil
-	h.syncEtcd()
-	_, err := h.store.WriteSnapshot(img)
+	_, err := h.history.Snapshot(img)
 	if err == nil && h.w.chance(3) {
 		err = h.store.Purge(storage.MinRetain)
 	}

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"slices"
 
+	"zebu/internal/history"
 	"zebu/proto"
 	"zebu/replica"
-	"zebu/storage"
 	"zebu/zab"
 )
 
@@ -26,7 +26,6 @@ type link struct {
 type snapshot struct {
 	packet proto.QuorumPacket
 	body   []byte
-	tail   []replica.EtcdTxn // transactions that follow the key space in body
 }
 
 var (
@@ -218,14 +217,12 @@ func (l *link) load(s *snapshot) {
 		}
 		loader := h.m.NewLoader()
 		body := bufio.NewReaderSize(bytes.NewReader(s.body), 64<<10)
-		err := storage.DecodeSnapshot(body, loader)
-		if err == nil {
-			err = h.loadEtcd(l.id, s, body, loader)
-		}
-		if err != nil {
-			w.recordFailure("server %d: snapshot from %d: %v", h.id, l.id, err)
+		received, err := h.history.Receive(body, loader, s.packet.Zxid, h.m.SharesEtcd(l.id))
+		if !h.handleDiskError(err) {
 			return
 		}
+		h.discardEtcd(h.staged)
+		h.staged = received
 		h.input(func() {
 			if err := h.m.SnapshotLoaded(loader, s.packet.Zxid); err != nil {
 				w.recordFailure("server %d: snapshot from %d: %v", h.id, l.id, err)
@@ -272,15 +269,14 @@ func (h *Host) sendMessage(m *zab.Message) {
 		return
 	}
 	var body bytes.Buffer
-	if err := storage.EncodeSnapshot(&body, h.views[at].Image); err != nil {
+	if err := history.SendTree(&body, h.views[at].Image); err != nil {
 		h.w.recordFailure("server %d: snapshot for %d: %v", h.id, m.To, err)
 		return
 	}
-	body.Write(h.views[at].image.Bytes())
-	tail := h.views[at].Tail
+	body.Write(h.views[at].keys.Bytes())
 	h.views = slices.DeleteFunc(h.views, func(v hostView) bool { return v.To == m.To })
 	took := Time(h.w.intn(int(200 * Millisecond)))
-	l.e.push(&snapshot{p, body.Bytes(), tail}, took)
+	l.e.push(&snapshot{p, body.Bytes()}, took)
 	h.later(took, func() {
 		if h.links[l.id-1] == l {
 			h.input(func() { h.m.SnapshotSent(l.id) })

@@ -43,7 +43,9 @@ func newScript(t testing.TB, seed uint64, change func(o *Options)) *script {
 		c.idle = true
 	}
 	s.Start()
-	s.await("service", s.allServing)
+	s.await("service", func() bool {
+		return s.allServing() && !slices.ContainsFunc(s.hosts, func(h *Host) bool { return !h.up })
+	})
 	return s
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"zebu/internal/mutant"
 	"zebu/internal/vfs"
+	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
@@ -30,12 +31,14 @@ type Recovered struct {
 	BadKeys *KeysError // why its keys cannot be used, or nil
 }
 
-// recovery is one call of Recover or Check.
+// recovery is one call of Recover, Check or Read.
 type recovery struct {
 	h *History
 	Recovered
 	now    replica.Clock
-	dryRun bool
+	dryRun bool // key spaces are only inspected
+	// keepFiles says that damage is an error for a member too, because it cannot be recorded.
+	keepFiles bool
 
 	currentName string     // the directory that CURRENT names
 	current     *candidate // the key space in it, or nil
@@ -145,7 +148,7 @@ func (r *recovery) readLog() (err error) {
 	switch {
 	case err == nil, errors.Is(err, vfs.ErrCrashed):
 		return err
-	case damaged && r.h.Member:
+	case damaged && r.h.Member && !r.keepFiles:
 		return r.withoutHistory(reason)
 	}
 	return withLogAdvice(err)
@@ -270,7 +273,7 @@ func (r *recovery) align(space *KeySpace) error {
 			return err
 		}
 	}
-	if err := r.catchUp(space); err != nil {
+	if err := r.catchUp(space.Store, space.apply); err != nil {
 		return err
 	}
 	rep := r.Replica
@@ -290,9 +293,10 @@ func (r *recovery) align(space *KeySpace) error {
 	return nil
 }
 
-// catchUp applies the etcd transactions in the logs up to the snapshot.
-func (r *recovery) catchUp(space *KeySpace) error {
-	from, to := space.Store.Applied(), r.Info.SnapshotZxid
+// catchUp brings store to the zxid of the snapshot. It passes the etcd transactions in the logs up
+// to there to apply.
+func (r *recovery) catchUp(store *mvcc.Store, apply func(replica.EtcdTxn) error) error {
+	from, to := store.Applied(), r.Info.SnapshotZxid
 	if from >= to {
 		return nil
 	}
@@ -308,13 +312,13 @@ func (r *recovery) catchUp(space *KeySpace) error {
 			if d.Err() != nil {
 				return fmt.Errorf("transaction %v: %w", hdr.Zxid, d.Err())
 			}
-			return space.apply(replica.EtcdTxn{Zxid: hdr.Zxid, Record: record})
+			return apply(replica.EtcdTxn{Zxid: hdr.Zxid, Record: record})
 		})
 		if err != nil {
 			return err
 		}
 	}
-	space.Store.Advance(to)
+	store.Advance(to)
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -319,6 +320,39 @@ func (c *Crashing) change(op Op, name string) error {
 	return nil
 }
 
+// Change counts a change of something that a test keeps outside the file system, but on the same
+// machine. It returns an error if the crash comes first.
+func (c *Crashing) Change(op Op, name string) error { return c.change(op, name) }
+
+// RemoveAll removes a directory with everything in it. That is durable immediately.
+func (c *Crashing) RemoveAll(name string) error {
+	if err := c.change(OpRemove, name); err != nil {
+		return err
+	}
+	maps.DeleteFunc(c.dirs, func(dir string, _ *crashDir) bool { return isWithin(dir, name) })
+	return nil
+}
+
+func isWithin(dir, root string) bool {
+	rest, ok := strings.CutPrefix(dir, filepath.Clean(root))
+	return ok && (rest == "" || rest[0] == filepath.Separator)
+}
+
+// CopyTo copies a directory with everything in it to the same path of another file system. The
+// copy is durable. It replaces what was there.
+func (c *Crashing) CopyTo(to *Crashing, name string) {
+	maps.DeleteFunc(to.dirs, func(dir string, _ *crashDir) bool { return isWithin(dir, name) })
+	for dir, d := range c.dirs {
+		if !isWithin(dir, name) {
+			continue
+		}
+		to.dirs[dir] = &crashDir{files: map[string]*crashInode{}}
+		for file, i := range d.files {
+			to.dirs[dir].files[file] = &crashInode{data: slices.Clone(i.data)}
+		}
+	}
+}
+
 func (c *Crashing) dir(name string) *crashDir { return c.dirs[filepath.Clean(name)] }
 
 func (c *Crashing) lookup(name string) *crashInode {
@@ -398,7 +432,14 @@ func (c *Crashing) ReadDir(name string) ([]string, error) {
 	case d == nil:
 		return nil, pathError(OpReadDir, name, fs.ErrNotExist)
 	}
-	return slices.Sorted(maps.Keys(d.files)), nil
+	names := slices.Collect(maps.Keys(d.files))
+	for dir, sub := range c.dirs {
+		if sub != d && c.dir(filepath.Dir(dir)) == d {
+			names = append(names, filepath.Base(dir))
+		}
+	}
+	slices.Sort(names)
+	return names, nil
 }
 
 // MkdirAll implements [FS]. New directories are durable immediately.
