@@ -10,6 +10,7 @@ import (
 
 	"zebu/internal/history"
 	"zebu/internal/vfs"
+	"zebu/internal/voting"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"
@@ -68,6 +69,7 @@ type Host struct {
 	store   *storage.Store
 	rep     *replica.Replica
 	m       *replica.Member
+	voting  replica.Voting // as on the disk
 
 	role         proto.PeerState
 	roleChanges  int   // number of role changes
@@ -265,7 +267,7 @@ func (h *Host) restore() (d replica.Disk, err error) {
 	if err != nil {
 		return d, err
 	}
-	h.rep, h.etcd = r.Replica, r.Keys
+	h.rep, h.etcd, h.voting = r.Replica, r.Keys, r.Disk.Voting
 	h.checkRecovered(r)
 	return r.Disk, nil
 }
@@ -529,6 +531,12 @@ func (h *Host) runMember() {
 		h.rep.AnswerReadyRequests()
 	}
 	h.flush()
+	if v := h.m.Voting(); v != h.voting {
+		h.voting = v
+		if !h.handleDiskError(voting.Save(h.store, v)) {
+			return
+		}
+	}
 	h.write()
 	h.w.check.checkLooking(h)
 }

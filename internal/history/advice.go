@@ -105,10 +105,20 @@ func (k *Keys) NotInLeadersHistory() *KeysError {
 // quorum.
 func DamageAdvice(store *storage.Store) string {
 	dir, _ := store.Dirs()
-	return fmt.Sprintf("If the other servers cannot elect a leader without it, stop it, restore "+
-		"undamaged copies of its logs and snapshots, remove %s/incomplete, and start it. If "+
-		"there are no copies, see docs/recovery.md: 'zebu recover' continues with the data of "+
-		"one undamaged server, and the writes that only damaged servers have are lost.", dir)
+	return fmt.Sprintf("If the other servers cannot elect a leader without it, stop it, "+
+		"restore undamaged copies of its logs and snapshots, remove %[1]s/incomplete, and start "+
+		"it. If there are no copies, move log.*, snapshot.*, currentEpoch, incomplete, etcd and "+
+		"etcdBegun out of %[2]s, and start it. Then the writes that only damaged servers have are "+
+		"lost. Do that only until the ensemble has a quorum. Otherwise it may start empty.",
+		dir, bothDirs(store))
+}
+
+func bothDirs(store *storage.Store) string {
+	snapshots, logs := store.Dirs()
+	if logs == snapshots {
+		return logs
+	}
+	return snapshots + " and " + logs
 }
 
 // withLogAdvice adds to an error about a damaged log how to repair a standalone server.
@@ -125,10 +135,6 @@ func withLogAdvice(err error) error {
 
 // withEpochAdvice adds to an error about the epoch files how to repair a member.
 func withEpochAdvice(err error, store *storage.Store) error {
-	all, logs := store.Dirs()
-	if logs != all {
-		all += " and " + logs
-	}
 	return fmt.Errorf("%w (while the other servers have a leader, move %s away: this server then "+
-		"gets the leader's state. Otherwise see docs/recovery.md)", err, all)
+		"gets the leader's state. Otherwise see docs/recovery.md)", err, bothDirs(store))
 }

@@ -9,6 +9,7 @@ import (
 
 	"zebu/internal/mutant"
 	"zebu/internal/vfs"
+	"zebu/internal/voting"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
@@ -101,6 +102,9 @@ func (r *recovery) run() error {
 	if r.dryRun {
 		return nil
 	}
+	if err := r.recoverVoting(); err != nil {
+		return err
+	}
 	rep := r.Replica
 	if !r.h.Member {
 		if err := rep.Lead(); err != nil {
@@ -190,6 +194,18 @@ func (r *recovery) readEpochs() (err error) {
 		d.AcceptedEpoch, d.CurrentEpoch, err = Epochs(r.h.Store, last)
 	}
 	return err
+}
+
+// recoverVoting reads who has written the history, or records that a standalone server does.
+func (r *recovery) recoverVoting() (err error) {
+	if !r.h.Member {
+		return voting.SetStandalone(r.h.Store)
+	}
+	r.Disk.Voting, err = voting.Load(r.h.Store, r.h.Replica.ServerID, r.Replica.Applied())
+	if err != nil || r.Disk.Voting.LastVoters == "" {
+		return err
+	}
+	return voting.Save(r.h.Store, r.Disk.Voting) // it may be derived from files that will change
 }
 
 // recoverKeys gives the replica the key space that belongs to its history.
