@@ -61,6 +61,7 @@ func (s *Store) applyAlarm(r *pb.AlarmRequest) (Message, error) {
 		}
 		delete(s.alarms, a)
 		s.remove(alarmKey(a))
+		s.digest.remove(alarmKey(a), nil)
 		s.size -= alarmRecordLen
 		resp.Alarms = []*pb.AlarmMember{a.message()}
 	}

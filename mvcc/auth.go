@@ -38,6 +38,7 @@ func (s *Store) SetAuth(key string, value []byte) {
 func (s *Store) RemoveAuth(key string) {
 	if value, ok := s.auth.records.Delete(key); ok {
 		s.remove(authKey(key))
+		s.digest.remove(authKey(key), value)
 		s.size -= int64(1 + len(key) + len(value))
 	}
 }

@@ -18,6 +18,7 @@ func (s *Store) applyCompact(r *pb.CompactionRequest) (Message, error) {
 		return nil, ErrFutureRev
 	}
 	s.meta.Scheduled = r.Revision
+	s.digest.compact(r.Revision)
 	s.cursor = ""
 	return &pb.CompactionResponse{Header: s.header()}, nil
 }

@@ -45,6 +45,10 @@ var (
 var ErrMixedEnsemble = status.Error(codes.Unavailable, "zebu: the etcd API is read-only while a server "+
 	"of the ensemble runs Apache ZooKeeper, has no etcd.clientPort, or is not connected")
 
+// ErrKeysDiffer is returned by a member whose key space differs from that of another member.
+var ErrKeysDiffer = status.Error(codes.Unavailable, "zebu: the keys of the members differ, so "+
+	"this one does not serve them: see 'zebu status'")
+
 // ErrRecord is wrapped by the errors of [Store.Apply] and [DecodeRecord] for bytes that are not a
 // record of this version.
 var ErrRecord = errors.New("not an etcd record")

@@ -32,6 +32,7 @@ type entry struct {
 	// leaseMissing says that the last change names a lease that does not exist. Data imported from
 	// etcd can have such keys.
 	leaseMissing bool
+	checksum     uint32 // of the last change, if the key exists; see [digest]
 }
 
 func (e *entry) exists() bool { return len(e.live.versions) > 0 }

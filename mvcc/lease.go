@@ -127,7 +127,8 @@ func (s *Store) applyLeaseGrant(r *pb.LeaseGrantRequest) (Message, error) {
 
 func (s *Store) applyLeaseRevoke(w *writer, r *pb.LeaseRevokeRequest) (Message, error) {
 	id := LeaseID(r.ID)
-	if _, ok := s.leases[id]; !ok {
+	l, ok := s.leases[id]
+	if !ok {
 		return nil, ErrLeaseNotFound
 	}
 	for _, key := range s.LeaseKeys(id) {
@@ -135,6 +136,7 @@ func (s *Store) applyLeaseRevoke(w *writer, r *pb.LeaseRevokeRequest) (Message, 
 	}
 	delete(s.leases, id)
 	s.remove(leaseKey(id))
+	s.digest.remove(leaseKey(id), l.encode())
 	s.size -= leaseRecordLen
 	w.end()
 	return &pb.LeaseRevokeResponse{Header: s.header()}, nil
@@ -143,6 +145,7 @@ func (s *Store) applyLeaseRevoke(w *writer, r *pb.LeaseRevokeRequest) (Message, 
 func (s *Store) applyLeaseCheckpoint(r *pb.LeaseCheckpointRequest) (Message, error) {
 	for _, c := range r.Checkpoints {
 		if l, ok := s.leases[LeaseID(c.ID)]; ok {
+			s.digest.remove(leaseKey(LeaseID(c.ID)), l.encode())
 			l.remaining = c.Remaining_TTL
 			s.set(leaseKey(LeaseID(c.ID)), l.encode())
 		}

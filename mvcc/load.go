@@ -49,6 +49,7 @@ func (s *Store) loadLease(key, value []byte) error {
 	}
 	s.leases[l.ID] = &lease{ttl: l.TTL, remaining: l.Remaining}
 	s.size += leaseRecordLen
+	s.digest.add(key, value)
 	return nil
 }
 
@@ -59,12 +60,14 @@ func (s *Store) loadAlarm(key, _ []byte) error {
 	}
 	s.alarms[a] = struct{}{}
 	s.size += alarmRecordLen
+	s.digest.add(key, nil)
 	return nil
 }
 
 func (s *Store) loadAuth(key, value []byte) error {
 	s.auth.records.Set(string(key[1:]), append([]byte(nil), value...))
 	s.size += int64(len(key) + len(value))
+	s.digest.add(key, value)
 	return nil
 }
 
@@ -128,6 +131,7 @@ func (l *changeLoader) load(key, value []byte) error {
 	v := version{main: r.Main, sub: uint32(r.Sub), size: uint32(size)}
 	name := string(l.kv.Key)
 	e := l.s.index.entry(name)
+	l.s.digest.addChange(e, r.Main, key, value, tombstone)
 	if tombstone {
 		if len(e.live.versions) == 0 && !compacted {
 			return fmt.Errorf("%w: change %d.%d deletes what does not exist", ErrDamaged, r.Main, r.Sub)

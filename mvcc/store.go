@@ -39,6 +39,7 @@ type Store struct {
 	alarms  map[alarm]struct{}
 	auth    authRecords
 	size    int64 // bytes of all records
+	digest  digest
 
 	batch     Batch    // changes since the last Take
 	atomicOps int      // operations in batch that are not new changes
@@ -68,6 +69,7 @@ func Open(storage Storage, o Options) (*Store, error) {
 		return nil, fmt.Errorf("open etcd storage: %w", err)
 	}
 	s.taken, s.stored = s.meta, s.meta.Revision
+	s.digest = newDigest(s.meta.Scheduled)
 	if err := s.load(view); err != nil {
 		return nil, fmt.Errorf("open etcd storage at zxid %v, revision %d: %w", s.meta.Applied, s.meta.Revision, err)
 	}
@@ -230,8 +232,10 @@ func (s *Store) PrevKV(key []byte, rev int64) (*mvccpb.KeyValue, error) {
 	return s.fetch(view, v)
 }
 
-// set and remove write records other than changes of keys.
+// set writes a record other than a change of a key. The caller has taken an earlier value out of the
+// digest.
 func (s *Store) set(key, value []byte) {
+	s.digest.add(key, value)
 	s.write(Op{Key: key, Value: value})
 	s.atomicOps++
 }

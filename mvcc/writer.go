@@ -72,7 +72,7 @@ func (w *writer) put(r *pb.PutRequest) *pb.PutResponse {
 	if len(e.live.versions) > 0 {
 		kv.CreateRevision = e.live.created
 	}
-	w.s.index.put(key, e, w.record(kv, mvccpb.PUT))
+	w.s.index.put(key, e, w.record(e, kv, mvccpb.PUT))
 	w.s.attach(key, e, id)
 	response := &pb.PutResponse{Header: &pb.ResponseHeader{Revision: kv.ModRevision}}
 	if r.PrevKv {
@@ -83,12 +83,13 @@ func (w *writer) put(r *pb.PutRequest) *pb.PutResponse {
 
 // delete deletes a key that exists.
 func (w *writer) delete(key string, e *entry) {
-	w.s.index.end(key, e, w.record(&mvccpb.KeyValue{Key: []byte(key)}, mvccpb.DELETE))
+	w.s.index.end(key, e, w.record(e, &mvccpb.KeyValue{Key: []byte(key)}, mvccpb.DELETE))
 	w.s.attach(key, e, 0)
 }
 
-// record adds a change to the batch, the events and the pending changes.
-func (w *writer) record(kv *mvccpb.KeyValue, t mvccpb.Event_EventType) version {
+// record adds a change of the key with entry e to the batch, the digest, the events and the pending
+// changes.
+func (w *writer) record(e *entry, kv *mvccpb.KeyValue, t mvccpb.Event_EventType) version {
 	s := w.s
 	r := Revision{s.meta.Revision + 1, int64(len(w.events))}
 	value, err := kv.Marshal()
@@ -97,6 +98,7 @@ func (w *writer) record(kv *mvccpb.KeyValue, t mvccpb.Event_EventType) version {
 	}
 	key := appendChangeKey(make([]byte, 0, tombstoneKeyLen), r, t == mvccpb.DELETE)
 	s.write(Op{Key: key, Value: value})
+	s.digest.addChange(e, r.Main, key, value, t == mvccpb.DELETE)
 	s.batch.stored = append(s.batch.stored, r)
 	size := len(key) + len(value)
 	s.size += int64(size)
