@@ -53,6 +53,12 @@ const (
 	ExtDurable
 	// ExtTransfer means that a server supports [PacketTransfer].
 	ExtTransfer
+	// ExtCompare means that a server compares its etcd key space with those of the others.
+	ExtCompare
+	// ExtKeysShared means that a quorum of voters is known to share a leader's etcd key space.
+	ExtKeysShared
+	// ExtKeysDiffer means that a leader's etcd key space is known to differ from another voter's.
+	ExtKeysDiffer
 )
 
 // HasServerInfo reports whether a packet of this type describes its sender. Only such packets

@@ -82,6 +82,7 @@ func (m *Member) Wrote(state *Replica) {
 		m.incoming.fuzzyUntil = m.incoming.applied
 		m.r.replaceState(m.incoming)
 		m.incoming = nil
+		m.keys.state = KeysUnchecked
 	}
 	switch {
 	case m.leader != nil:

@@ -35,6 +35,8 @@ type keySpace struct {
 
 	lessor  *mvcc.Lessor      // on the leader
 	compact *mvcc.AutoCompact // nil if automatic compaction is off
+	// leasesPaused means that the leader's keys may be wrong, so it proposes nothing on its own.
+	leasesPaused bool
 
 	url               string          // where clients reach this server's etcd API, "" if unknown
 	session           proto.SessionID // identifies this server in transactions; 0 while it does not serve
@@ -170,9 +172,14 @@ func (r *Replica) serveEtcd() error {
 	k.session, k.cxid, k.transferComplete = r.ids.Next(), 0, false
 	k.failKeepAlives()
 	if r.role == leading {
-		k.lessor = mvcc.NewLessor(r.now.Mono, k.store.Leases(), proto.Millis(max(leaseExtraTicks, r.opt.SyncLimit+2))*r.opt.Tick)
+		r.startLessor()
 	}
 	return nil
+}
+
+func (r *Replica) startLessor() {
+	extension := proto.Millis(max(leaseExtraTicks, r.opt.SyncLimit+2)) * r.opt.Tick
+	r.kv.lessor = mvcc.NewLessor(r.now.Mono, r.kv.store.Leases(), extension)
 }
 
 // leaseExtraTicks is the least extension of leases after a change of leader, in ticks. It makes up
@@ -322,7 +329,7 @@ func (r *Replica) tickEtcd() {
 	if k.compact != nil {
 		compactAt = k.compact.Tick(r.now.Mono, k.store.Revision(), k.store.Compacted())
 	}
-	if r.role != leading || k.lessor == nil {
+	if r.role != leading || k.lessor == nil || k.leasesPaused {
 		return
 	}
 	for _, id := range k.lessor.Expired(r.now.Mono, maxRevokes) {

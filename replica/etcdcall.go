@@ -190,7 +190,7 @@ func (r *Replica) askLeader(kind CallKind, value int64, calls []*Call) {
 	if kind == ClientURLs {
 		a.Text = k.url
 	}
-	r.leaderRequests.packets = append(r.leaderRequests.packets, proto.QuorumPacket{Type: proto.PacketAsk, Zxid: -1, Data: a.Append(nil)})
+	r.leaderRequests.packets = append(r.leaderRequests.packets, askPacket(a))
 }
 
 // askReadPoint asks the leader for a read point. It asks once for all calls that have arrived
@@ -257,6 +257,9 @@ func (r *Replica) finishAppliedReads() {
 
 // Call handles a call; see [Replica.Call].
 func (m *Member) Call(c *Call) {
+	if m.holdCall(c) {
+		return
+	}
 	switch {
 	case c.Kind == TransferLeadership:
 		m.transferLeadership(c)
@@ -326,6 +329,10 @@ func (m *Member) handleAsk(from proto.ServerID, data []byte) error {
 	if err != nil {
 		return err
 	}
+	if a.Kind == askForDigest || a.Kind == askSameDigest || a.Kind == askOtherDigest {
+		m.handleKeyReport(from, a)
+		return nil
+	}
 	caller := remoteCaller{from, m.owners[from], a}
 	c := &Call{Kind: CallKind(a.Kind), Lease: mvcc.LeaseID(a.Value), Handle: caller}
 	switch c.Kind {
@@ -369,7 +376,7 @@ func (m *Member) answerAsks() {
 			continue
 		}
 		q.ask.Value, q.ask.Text = c.Value, c.URLs
-		m.leader.Send(q.from, proto.QuorumPacket{Type: proto.PacketAsk, Zxid: -1, Data: q.ask.Append(nil)})
+		m.leader.Send(q.from, askPacket(q.ask))
 	}
 	k.remoteResults = nil
 }

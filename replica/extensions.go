@@ -40,7 +40,7 @@ func (i *peerInfo) servesEtcd(id proto.ServerID) bool { return i.extensions[id]&
 func (m *Member) localExtensions() proto.Extensions {
 	ext := proto.ExtDurable | proto.ExtTransfer
 	if m.r.opt.Etcd {
-		ext |= proto.ExtEtcd
+		ext |= proto.ExtEtcd | proto.ExtCompare
 	}
 	return ext
 }

@@ -47,6 +47,9 @@ type Disk struct {
 	Lost bool
 	// Voting is the last result of [Member.Voting] that has become durable.
 	Voting Voting
+	// KeysDiffer says that the etcd key space was found to differ from another member's; see
+	// [KeyState.Differs].
+	KeysDiffer bool
 }
 
 // phase is the state of a member between two elections.
@@ -98,6 +101,7 @@ type Member struct {
 	transfer      leaderTransfer
 	revalidations revalidations
 	oracle        oracleState
+	keys          keyCheck
 	readers       []pendingReadPoint // wait for a read point, by ticket
 
 	writes     pendingWrites
@@ -167,6 +171,7 @@ func NewMember(o MemberOptions, r *Replica, d Disk) *Member {
 		lastVoters: d.Voting.LastVoters,
 		empty:      newEmptyState(d.Voting),
 		origins:    originState{strangers: map[proto.ServerID]stranger{}},
+		keys:       newKeyCheck(d.KeysDiffer),
 		el: election.New(election.Options{
 			ID: o.ID, Committed: o.Committed, LastSeen: o.LastSeen, Reconfig: o.Reconfig,
 			MinNotification: o.MinNotification, MaxNotification: o.MaxNotification,
@@ -262,6 +267,7 @@ func (m *Member) readOnlyDelay() proto.Millis { return max(2000, m.o.Timing.Tick
 // transaction that closes it is never proposed.
 func (m *Member) Tick() {
 	m.origins.expire(m.now())
+	m.tickKeyCheck()
 	if m.leader == nil || !m.leader.Transferring() {
 		m.r.Tick()
 	}
@@ -356,7 +362,7 @@ func (m *Member) Recv(from proto.ServerID, p proto.QuorumPacket) {
 	case m.leader != nil:
 		m.leader.Recv(from, p)
 	case m.learner != nil && from == m.leaderID:
-		m.learner.Recv(p)
+		m.recvFromLeader(&p)
 	case m.master != nil:
 		m.master.Recv(from, p)
 	}

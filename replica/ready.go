@@ -124,7 +124,8 @@ func (m *Member) startRole(d *election.Decision) {
 		ID: m.o.ID, AcceptedEpoch: m.accepted, CurrentEpoch: m.current, Last: m.r.applied, Log: m.log,
 		Committed: m.committed, LastSeen: m.lastSeen, Reconfig: m.o.Reconfig, LogSync: m.o.LogSync, SnapSync: m.o.SnapSync,
 		Oracle: m.o.Oracle, Granted: m.oracle.granted, EpochWait: m.o.EpochWait, Timing: m.o.Timing,
-		MaxSnapSyncs: m.o.MaxSnapSyncs, MaxDiffSyncs: m.o.MaxDiffSyncs, LastCounter: m.o.LastCounter, Extensions: m.localExtensions(), MaxBuffer: m.o.MaxBuffer,
+		MaxSnapSyncs: m.o.MaxSnapSyncs, MaxDiffSyncs: m.o.MaxDiffSyncs, LastCounter: m.o.LastCounter, MaxBuffer: m.o.MaxBuffer,
+		Extensions: m.localExtensions() | m.keyExtensions(false),
 	}, m.now())
 	m.nextReady.role = &Role{State: proto.Leading, Leader: m.o.ID}
 }
@@ -197,6 +198,7 @@ func (m *Member) Deliver(n int) (more bool, err error) {
 		m.toDeliver.stopService = false
 		m.r.stopServing()
 		m.failReaders()
+		m.stopKeyCheck()
 		m.dropRevalidations()
 	}
 	return false, nil
@@ -208,6 +210,7 @@ func (m *Member) beginService() error {
 	if m.readOnly {
 		return m.r.startReadOnly()
 	}
+	m.startKeyCheck()
 	if m.leader == nil {
 		err := m.r.startForwarding(proto.MakeZxid(m.learner.Epoch(), 0))
 		m.sendClientURL()
@@ -253,7 +256,7 @@ func (m *Member) deliver(d *zab.Delivery) error {
 		case m.master != nil && m.forwardToObserver(d.Packet):
 		case d.Packet.Type == proto.PacketAsk:
 			if a, err := proto.DecodeAsk(d.Packet.Data); err == nil {
-				m.r.handleAnswer(a)
+				m.handleLeaderAsk(a)
 			}
 		case d.Packet.Type == proto.PacketSync:
 			m.r.answerSync()
@@ -293,6 +296,7 @@ func (m *Member) Continue() {
 	}
 	m.toContinue.packets = m.toContinue.packets[:0]
 	m.answerLearners()
+	m.continueKeyCheck()
 	for _, s := range m.toContinue.orphanSessions {
 		if m.r.role == leading {
 			m.r.plan(nil, 0, s, &Request{Op: proto.OpCloseSession})

@@ -272,7 +272,7 @@ func (c *etcdChecker) log(z proto.Zxid, record []byte) {
 // checkState checks that all serving servers have the same revision and size at the same zxid.
 func (c *etcdChecker) checkState(h *Host) {
 	store := h.rep.Etcd()
-	if store == nil || !h.m.Serving() || h.rep.EtcdWaiting() > 0 {
+	if store == nil || !h.m.Serving() || h.rep.EtcdWaiting() > 0 || h.w.keysMayDiffer {
 		return
 	}
 	size := store.Size()

@@ -526,6 +526,9 @@ func (h *Host) runMember() {
 		h.w.recordFailure("server %d: %v", h.id, err)
 		return
 	}
+	if h.m.KeyState().Differs() && !h.w.keysMayDiffer {
+		h.w.recordFailure("server %d has found that its etcd keys differ", h.id)
+	}
 	h.wake(wake)
 	if h.rep.HasReadyRequests() {
 		h.rep.AnswerReadyRequests()

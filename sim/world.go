@@ -84,6 +84,7 @@ type World struct {
 	// history.
 	oracleGrantedTo proto.ServerID
 	readOnlyClient  *readOnlyClient // nil if there is none
+	keysMayDiffer   bool            // a scenario makes the etcd key spaces differ
 }
 
 // hooks are functions that scenarios and faults can set.

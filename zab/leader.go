@@ -171,6 +171,9 @@ func (l *Leader) InSync() quorum.Set {
 	return s
 }
 
+// SetExtensions replaces [LeaderOptions].Extensions for the learners that connect from now on.
+func (l *Leader) SetExtensions(e proto.Extensions) { l.o.Extensions = e }
+
 // Resign ends the role because another server is to lead.
 func (l *Leader) Resign() { l.end(ErrResigned) }
 

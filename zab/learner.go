@@ -134,6 +134,17 @@ func (l *Learner) Tick(now proto.Millis) {
 	}
 }
 
+// RequestSnapshot sets [LearnerOptions].Refetch. It has no effect once LEADERINFO has been passed to
+// Recv.
+func (l *Learner) RequestSnapshot() {
+	if l.phase == waitingForLeaderInfo {
+		l.o.Refetch = true
+	}
+}
+
+// Leave ends the role for a reason of the caller.
+func (l *Learner) Leave(reason error) { l.end(reason) }
+
 // LinkDown reports that the link to the leader is closed.
 func (l *Learner) LinkDown() { l.end(ErrLinkDown) }
 

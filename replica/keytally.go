@@ -1,0 +1,102 @@
+package replica
+
+import (
+	"zebu/proto"
+	"zebu/quorum"
+)
+
+// keyTally is what follows from the learners' reports about their key spaces.
+type keyTally struct {
+	shared       bool       // a quorum has the leader's keys
+	others       quorum.Set // a quorum that shares other keys, or empty
+	voterDiffers bool       // from the leader
+	// incomplete means that reports are on their way: a voter in sync has not reported since the
+	// last doubt, or those that differ have not reported on the same zxid.
+	incomplete bool
+}
+
+// tallyKeys counts the reports of the given learners.
+func (m *Member) tallyKeys(learners []proto.ServerID) (t keyTally) {
+	type version struct {
+		zxid   proto.Zxid
+		digest uint64
+	}
+	rounds := &m.keys.leading
+	committed, lastSeen := m.leader.Configs()
+	rule := quorum.NewJoint(committed.Verifier(), lastSeen.Verifier())
+	voters := committed.Voters().Union(lastSeen.Voters())
+
+	same := quorum.NewSet(m.o.ID)
+	reported := quorum.NewSet(m.o.ID)
+	groups := map[version]quorum.Set{}
+	for _, id := range learners {
+		r := rounds.reports[id]
+		if r.zxid == 0 || !voters.Has(id) {
+			continue
+		}
+		if r.zxid >= rounds.doubt {
+			reported.Add(id)
+		}
+		if r.differs {
+			t.voterDiffers = true
+			v := version{r.zxid, r.digest}
+			groups[v] = groups[v].Union(quorum.NewSet(id))
+			if rule.HasQuorum(groups[v]) {
+				t.others = groups[v]
+			}
+		} else if reported.Has(id) {
+			same.Add(id)
+		}
+	}
+	var zxid proto.Zxid
+	for v := range groups {
+		if zxid != 0 && v.zxid != zxid {
+			t.incomplete = true
+		}
+		zxid = v.zxid
+	}
+	t.shared = rule.HasQuorum(same)
+	inSync := m.leader.InSync()
+	for _, id := range inSync.IDs() {
+		if voters.Has(id) && m.comparesKeys(id) && !reported.Has(id) {
+			t.incomplete = true
+		}
+	}
+	return t
+}
+
+// leaderState returns the state of the leader's keys. before is the state so far.
+func (t *keyTally) leaderState(before KeyState) KeyState {
+	switch {
+	case t.shared:
+		return KeysEqual
+	case t.others.Len() > 0:
+		return KeysWrong
+	case t.voterDiffers && !t.incomplete:
+		return KeysDisputed
+	case before.Differs(): // only a quorum ends that, not the departure of a witness
+		return before
+	case t.voterDiffers:
+		return KeysUnchecked
+	case t.incomplete:
+		return before
+	}
+	return KeysEqual // the other voters cannot compare
+}
+
+// learnerState returns the state of a learner's keys. leader is the state of the leader's.
+func (t *keyTally) learnerState(id proto.ServerID, r *keyReport, leader KeyState) KeyState {
+	switch {
+	case r.zxid == 0:
+		return KeysUnchecked
+	case t.others.Has(id):
+		return KeysEqual
+	case r.differs && t.shared:
+		return KeysWrong
+	case r.differs && t.incomplete:
+		return KeysUnchecked
+	case r.differs || leader == KeysWrong:
+		return KeysDisputed
+	}
+	return leader
+}
