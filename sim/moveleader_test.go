@@ -51,14 +51,18 @@ func (m *mover) put() {
 	if !h.up || h.paused || h.m == nil || m.o.EtcdUsers == 0 {
 		return
 	}
+	m.putAt(h)
+}
+
+func (m *mover) putAt(h *Host) *replica.Call {
 	record, err := mvcc.NewRecord(&pb.PutRequest{Key: fmt.Appendf(nil, "m%d", len(m.puts))}).Encode()
 	if err != nil {
 		m.recordFailure("%v", err)
-		return
 	}
 	call := &replica.Call{Kind: replica.Propose, Record: record}
 	m.puts = append(m.puts, call)
 	h.input(func() { h.m.Call(call) })
+	return call
 }
 
 // verify compares the keys with the results of the puts. If a put failed because there was no
