@@ -130,6 +130,11 @@ func (c *collector) collectState(ch chan<- prometheus.Metric) {
 	}
 	send(ch, prometheus.GaugeValue, "zebu_serving", serving)
 	send(ch, prometheus.GaugeValue, "zebu_problems", float64(len(server.Problems)))
+	keysDiffer := 0.0
+	if server.KeysDiffer {
+		keysDiffer = 1
+	}
+	send(ch, prometheus.GaugeValue, "zebu_etcd_keys_differ", keysDiffer)
 }
 
 // toFloat returns an int64 or float64 as a float64.

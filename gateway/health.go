@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -25,13 +26,22 @@ type check struct {
 func (s *Server) serveHealth(mux *http.ServeMux) {
 	mux.HandleFunc("/health", s.health)
 	local := check{"serializable_read", func(ctx context.Context) error { return s.tryRead(ctx, true) }}
-	s.serveChecks(mux, "/livez", []check{local})
+	s.serveChecks(mux, "/livez", []check{{local.name, s.checkAlive}})
 	s.serveChecks(mux, "/readyz", []check{
 		{"data_corruption", s.checkCorruption},
 		{"linearizable_read", func(ctx context.Context) error { return s.tryRead(ctx, false) }},
 		{"non_learner", func(context.Context) error { return nil }},
 		local,
 	})
+}
+
+// checkAlive does a local read. A server whose keys differ is alive: a restart would not help it,
+// and it is needed to find out which keys are right.
+func (s *Server) checkAlive(ctx context.Context) error {
+	if err := s.tryRead(ctx, true); !errors.Is(err, mvcc.ErrKeysDiffer) {
+		return err
+	}
+	return nil
 }
 
 // tryRead does a read without a user.

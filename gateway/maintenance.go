@@ -78,6 +78,9 @@ func (s *maintenanceServer) Status(ctx context.Context, r *pb.StatusRequest) (*p
 	} else {
 		resp.Leader = MemberID(node.Leader)
 	}
+	if node.KeysDiffer {
+		resp.Errors = append(resp.Errors, mvcc.ErrKeysDiffer.Error())
+	}
 	s.Node.Read(func(state *mvcc.Store) {
 		for _, a := range state.Alarms(pb.AlarmType_NONE) {
 			resp.Errors = append(resp.Errors, a.String())

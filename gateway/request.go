@@ -66,9 +66,16 @@ func (s *Server) identify(ctx context.Context) (caller, error) {
 
 // readState calls f with the state. It returns ErrNoLeader if the server has no state.
 func (s *Server) readState(f func(*mvcc.Store) error) error {
-	err := mvcc.ErrNoLeader
-	s.Node.Read(func(state *mvcc.Store) { err = f(state) })
-	return err
+	var err error
+	hasState := false
+	s.Node.Read(func(state *mvcc.Store) { hasState, err = true, f(state) })
+	switch {
+	case hasState:
+		return err
+	case s.Node.Status().KeysDiffer:
+		return mvcc.ErrKeysDiffer
+	}
+	return mvcc.ErrNoLeader
 }
 
 // read calls f with the state if the caller has permission for the request.

@@ -79,6 +79,9 @@ func (s *Server) backupPosition(capture func()) (p backupPosition, err error) {
 func (s *Server) runBackup(
 	ctx context.Context, r *backup.Request, f func(ctx context.Context, authorize func() error) error,
 ) error {
+	if s.keysDiffer() {
+		return errKeysDiffer
+	}
 	access := &backupAccess{s: s, r: r}
 	if err := access.checkAddress(ctx); err != nil {
 		return err

@@ -65,6 +65,9 @@ type ensemble struct {
 	// staged is the etcd key space that was received with a leader's snapshot. It is installed
 	// together with the snapshot.
 	staged *keySpace
+	// keyState is the member's state of the key space keyStateOf, as last published.
+	keyState   replica.KeyState
+	keyStateOf *keySpace
 	// closing counts the links that are being closed, and the goroutines that send to the channels
 	// above.
 	closing sync.WaitGroup
@@ -409,6 +412,7 @@ func (e *ensemble) publish() {
 	e.describe(&p)
 	e.updateMembers()
 	e.updatePlainPeers()
+	e.publishKeyState()
 	if e.m.ReadOnly() {
 		p.mode, p.serving = status.ReadOnly, true
 	}

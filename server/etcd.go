@@ -42,19 +42,23 @@ type etcd struct {
 	compact chan struct{}
 	// lagging is true while some watches wait for changes that have not been written yet.
 	lagging atomic.Bool
+	// differs is true while the keys must not be served; see [replica.KeyState.Differs].
+	differs  atomic.Bool
+	findKept chan struct{} // contains a token if a key space that differed may have been replaced
 }
 
 func newEtcd(s *Server, authority func(*mvcc.Store) (mvcc.Authority, error)) *etcd {
 	opt := mvcc.Options{Quota: s.cfg.Etcd.Quota, Authority: authority}
 	keys := history.BadgerKeys(s.cfg.DataDir, opt, s.log)
 	e := &etcd{
-		s:       s,
-		keys:    keys,
-		root:    keys.Root(),
-		streams: map[mvcc.StreamID]*watchStream{},
-		queue:   newCommitQueue(),
-		catchUp: make(chan struct{}, 1),
-		compact: make(chan struct{}, 1),
+		s:        s,
+		keys:     keys,
+		root:     keys.Root(),
+		streams:  map[mvcc.StreamID]*watchStream{},
+		queue:    newCommitQueue(),
+		catchUp:  make(chan struct{}, 1),
+		compact:  make(chan struct{}, 1),
+		findKept: make(chan struct{}, 1),
 	}
 	e.committer = &committer{
 		log: s.log, dir: e.root, queue: e.queue, stopped: s.stopped,
@@ -134,6 +138,7 @@ func (e *etcd) run() {
 	e.tasks.Go(e.committer.run)
 	e.s.tasks.Go(e.compactLoop)
 	e.s.tasks.Go(e.catchUpLoop)
+	e.s.tasks.Go(e.reportKeptLoop)
 }
 
 // close writes the remaining changes and closes the key space. It waits for all readers.

@@ -157,12 +157,12 @@ func (s *Server) ReadPoint(ctx context.Context) error {
 }
 
 // Read calls f with the keys. It returns false and does not call f if this server has no key space,
-// or has closed it.
+// has closed it, or must not serve it.
 func (s *Server) Read(f func(*mvcc.Store)) bool {
 	s.state.RLock()
 	defer s.state.RUnlock()
 	store := s.rep.Etcd()
-	if store == nil || s.etcd.closing {
+	if store == nil || s.etcd.closing || s.keysDiffer() {
 		return false
 	}
 	f(store)
@@ -204,6 +204,7 @@ func (s *Server) Status() status.Etcd {
 		st.Quota = mvcc.DefaultQuota
 	}
 	st.Epoch, st.Leader = s.Term()
+	st.KeysDiffer = s.keysDiffer()
 	if p := s.role.Load(); p != nil {
 		st.ServerID, st.Config = s.cfg.Quorum.ServerID, p.config
 		st.Serving, st.Observer = p.serving && st.Leader != proto.NoServer, p.mode == status.Observer
@@ -283,6 +284,9 @@ func (s *Server) Reconfigure(ctx context.Context, joining, leaving string) (stri
 
 // Snapshot returns a view of the key space in its current state.
 func (s *Server) Snapshot(ctx context.Context) (mvcc.View, error) {
+	if s.keysDiffer() {
+		return nil, mvcc.ErrKeysDiffer
+	}
 	views := make(chan mvcc.View)
 	s.state.Lock()
 	p := s.etcd.space

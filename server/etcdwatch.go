@@ -111,6 +111,10 @@ var errNoKeySpace = grpcstatus.Error(codes.Unavailable, "etcdserver: server wait
 
 // Create starts a watch.
 func (w *watchStream) Create(r *pb.WatchCreateRequest) {
+	if w.e.differs.Load() {
+		w.fail(mvcc.ErrKeysDiffer)
+		return
+	}
 	if !w.e.hub(func(h *mvcc.Hub) []mvcc.Delivery { return []mvcc.Delivery{h.Create(w.id, r)} }) {
 		w.fail(errNoKeySpace)
 		return

@@ -40,6 +40,7 @@ func (s *Server) restore(fsys vfs.FS) (disk replica.Disk, err error) {
 	s.rep, s.replayBytes = r.Replica, r.Bytes
 	if s.etcd != nil {
 		s.etcd.space = newKeySpace(r.Keys)
+		s.etcd.differs.Store(r.Disk.KeysDiffer && s.cfg.Distributed())
 	}
 	if r.Damage != "" {
 		s.reportDamage(r.Damage)

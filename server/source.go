@@ -22,6 +22,7 @@ func (s *Server) Server() status.Server {
 		Mode:        status.Standalone,
 		StartTime:   s.start,
 		Outstanding: s.inflight.Load(),
+		KeysDiffer:  s.keysDiffer(),
 	}
 	if p := s.role.Load(); p != nil {
 		st.Mode, st.Serving, st.ServerID = p.mode, st.Serving && p.serving, s.cfg.Quorum.ServerID

@@ -23,9 +23,14 @@ type Etcd struct {
 	Quota    int64          // limit for InUse, in bytes; 0 if there is none
 	Watches  int
 	Leases   int
+	// KeysDiffer means that the server does not serve its keys, because those of the members differ.
+	KeysDiffer bool
 	// Numbers since the start. Only the leader renews leases.
 	LeasesGranted, LeasesRevoked, LeasesRenewed int64
 }
+
+// KeysDiffer begins the problem that a server reports while [Etcd].KeysDiffer is set.
+const KeysDiffer = "the etcd keys differ"
 
 // EtcdGauge is a metric under the name that etcd uses for it.
 type EtcdGauge struct {

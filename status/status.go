@@ -70,6 +70,7 @@ const (
 type Server struct {
 	Serving        bool
 	Stalled        bool // it makes no progress; the values of its state may be missing
+	KeysDiffer     bool // see [Etcd]
 	Mode           Mode
 	ServerID       proto.ServerID
 	StartTime      time.Time

@@ -225,6 +225,10 @@ func (e *ensembleStatus) findProblems(single bool) {
 		case roleLooking, roleDown:
 			e.problem("%s is %s: %s", s.Address, s.Role, s.Reason)
 		}
+		if strings.Contains(s.warning, status.KeysDiffer) {
+			e.problem("%s: %s", s.Address, s.warning)
+			s.warning = ""
+		}
 	}
 	switch {
 	case len(leaders) == 1:

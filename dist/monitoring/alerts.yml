@@ -44,6 +44,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports a problem"
           description: zebu status prints the problem and what to do.
+      - alert: ZebuEtcdKeysDiffer
+        expr: zebu_etcd_keys_differ > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} serves no etcd keys, because the members differ"
+          description: zebu status says how to go on.
       - alert: ZebuDigestMismatch
         expr: digest_mismatches_count > 0 and on (job, instance) zebu_build_info
         labels: {severity: critical}

@@ -26,6 +26,8 @@
 //
 //	etcd/<zxid>[.<n>]/     a key space that began with the state at this zxid
 //	etcd/<zxid>[.<n>]/ID   its id; copies of the directory have the same one
+//	etcd/<zxid>[.<n>]/DIFFERS
+//	                       it differed from another member's keys, and is kept when it is replaced
 //	etcd/CURRENT           "<directory> <zxid>": the key space in use, and where it was synced
 //	etcd/NEXT              "<directory> <zxid>": it replaces CURRENT if the history is the leader's
 //	                       snapshot at this zxid

@@ -167,7 +167,7 @@ func (k *Keys) cleanUp(p *KeySpace) error {
 		if name == filepath.Base(p.Dir) {
 			continue
 		}
-		if err := k.Engine.Remove(k.path(name)); err != nil {
+		if err := k.removeDir(k.path(name)); err != nil {
 			return err
 		}
 	}

@@ -166,8 +166,9 @@ func (k *Keys) prepare(p *KeySpace, tail []replica.EtcdTxn, z proto.Zxid) error 
 	return k.writePointer(k.path(nextName), p.pointer(z))
 }
 
-// Discard closes a key space that is not in use, and removes its directory.
-func (k *Keys) Discard(p *KeySpace) error { return errors.Join(p.Close(), k.Engine.Remove(p.Dir)) }
+// Discard closes a key space that is not in use. It removes its directory, unless
+// [Keys.SetDiffers] has marked it.
+func (k *Keys) Discard(p *KeySpace) error { return errors.Join(p.Close(), k.removeDir(p.Dir)) }
 
 // Close closes the storage.
 func (p *KeySpace) Close() error { return p.Storage.Close() }

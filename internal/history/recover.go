@@ -231,6 +231,9 @@ func (r *recovery) recoverKeys() error {
 		return err
 	}
 	r.Keys = space
+	if r.Disk.KeysDiffer, err = r.h.Keys.differs(space.Dir); err != nil {
+		return err
+	}
 	if err := r.closeUnused(); err != nil {
 		return err
 	}

@@ -1,0 +1,244 @@
+package etcd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"zebu/internal/history"
+	"zebu/internal/peers"
+	"zebu/internal/peertest"
+	"zebu/mvcc"
+)
+
+// These tests make the keys of members differ, in a way that no member can see on its own.
+
+// comparedEnsemble is an ensemble of three whose key k has the value "right".
+type comparedEnsemble struct{ *peertest.Ensemble }
+
+// newComparedEnsemble returns the ensemble with all members stopped.
+func newComparedEnsemble(t *testing.T) comparedEnsemble {
+	e := comparedEnsemble{withEtcd(peertest.NewEnsemble(t, "zebu", "zebu", "zebu"))}
+	e.Lines = append(e.Lines, "4lw.commands.whitelist=*")
+	e.Start(1, 2, 3)
+	e.put("k", "right")
+	awaitSameKeySpace(e.Ensemble)
+	e.stop(1, 2, 3)
+	return e
+}
+
+func (e comparedEnsemble) stop(ids ...int) {
+	for _, id := range ids {
+		e.Stop(id)
+	}
+}
+
+func (e comparedEnsemble) put(key, value string) {
+	e.T.Helper()
+	c := etcdClient(e.Ensemble)
+	eventually(e.T, "a put", func(ctx context.Context) error {
+		_, err := c.Put(ctx, key, value)
+		return err
+	})
+}
+
+// spoil replaces the stored value of the only key of a stopped member.
+func (e comparedEnsemble) spoil(id int, value string) {
+	e.T.Helper()
+	keys := history.BadgerKeys(e.Member(id).DataDir(), mvcc.Options{}, zap.NewNop())
+	space, err := keys.OpenCurrent()
+	requireNoError(e.T, err)
+	defer func() { requireNoError(e.T, space.Close()) }()
+	view := space.Storage.View()
+	defer view.Close()
+	var batch mvcc.Batch
+	batch.Meta, err = mvcc.ReadMeta(view)
+	requireNoError(e.T, err)
+	requireNoError(e.T, view.Scan([]byte{0}, []byte{0xff}, func(key, stored []byte) error {
+		op := mvcc.Op{Key: []byte(string(key)), Value: []byte(string(stored))}
+		if mvcc.IsChange(key) {
+			var kv mvccpb.KeyValue
+			requireNoError(e.T, kv.Unmarshal(stored))
+			kv.Value = []byte(value)
+			op.Value, err = kv.Marshal()
+		}
+		batch.Ops = append(batch.Ops, op)
+		return err
+	}))
+	requireNoError(e.T, space.Storage.Commit(&batch))
+}
+
+func requireNoError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// requireValue waits until a server serves k. The first value that it serves must be the wanted one.
+func requireValue(t *testing.T, c *clientv3.Client, want string) {
+	t.Helper()
+	eventually(t, "a read", func(ctx context.Context) error {
+		resp, err := c.Get(ctx, "k")
+		if err == nil && string(resp.Kvs[0].Value) != want {
+			t.Fatalf("%v serves %q", c.Endpoints(), resp.Kvs[0].Value)
+		}
+		return err
+	})
+}
+
+// awaitProblem waits until the problems of a member match a pattern, and returns the submatches.
+func (e comparedEnsemble) awaitProblem(id int, pattern string) (match []string) {
+	e.T.Helper()
+	var seen string
+	peertest.Poll(e.T, peertest.RecoveryLimit, "the problem "+pattern, func() bool {
+		seen = peertest.WordField(e.Member(id).Addr(), "srvr", "Problems: ")
+		match = regexp.MustCompile(pattern).FindStringSubmatch(seen)
+		return match != nil
+	}, &seen)
+	return match
+}
+
+func (e comparedEnsemble) get(id int, path string) (code int, body string) {
+	e.T.Helper()
+	url := "http://" + e.Member(id).EtcdAddr() + path
+	req, err := http.NewRequestWithContext(e.T.Context(), http.MethodGet, url, nil)
+	requireNoError(e.T, err)
+	resp, err := http.DefaultClient.Do(req)
+	requireNoError(e.T, err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	requireNoError(e.T, err)
+	return resp.StatusCode, string(text)
+}
+
+func shell(t *testing.T, dir, script string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", script, err, out)
+	}
+}
+
+// Member 3 wins the election, because all logs are equal.
+func TestDifferentKeysAreReplacedAndKept(t *testing.T) {
+	for name, wrong := range map[string]int{"follower": 1, "leader": 3} {
+		t.Run(name, func(t *testing.T) {
+			e := newComparedEnsemble(t)
+			e.spoil(wrong, "wrong")
+			e.Launch(3, 2, 1)
+			for id := 1; id <= 3; id++ {
+				requireValue(t, etcdClient(e.Ensemble, id), "right")
+			}
+			e.awaitProblem(wrong, `^its etcd keys differed`)
+			e.Stop(wrong)
+			e.Start(wrong)
+			kept := e.awaitProblem(wrong, `The old keys are in (\S+):`)[1]
+
+			// The steps of docs/recovery.md to look at them.
+			dir, port := t.TempDir(), peertest.FreePort(t)
+			shell(t, dir, fmt.Sprintf(`mkdir -p data/version-2/etcd
+				cp -a %s data/version-2/etcd/0
+				echo '0 0' >data/version-2/etcd/CURRENT
+				touch data/version-2/acceptEtcdKeys`, kept))
+			peertest.StartServer(t, peertest.Zebu(t), peers.Config{
+				Dir:   dir,
+				Extra: []string{fmt.Sprint("etcd.clientPort=", port)},
+			})
+			c, err := clientv3.NewFromURL(fmt.Sprint("127.0.0.1:", port))
+			requireNoError(t, err)
+			defer c.Close()
+			requireValue(t, c, "wrong")
+
+			requireNoError(t, os.RemoveAll(kept))
+			e.awaitProblem(wrong, `^$`)
+		})
+	}
+}
+
+func TestDifferentKeysWithoutQuorum(t *testing.T) {
+	e := newComparedEnsemble(t)
+	e.spoil(2, "two")
+	e.spoil(3, "three")
+	e.Start(1, 2, 3)
+	for id := 1; id <= 3; id++ {
+		e.awaitProblem(id, `the etcd keys differ .* no quorum`)
+		e.requireNoKeysServed(id)
+	}
+	e.Connect(peertest.RecoveryLimit)[0].MustCreate("/znodes-work", "", 0)
+	all := e.Member(1).Addr() + "," + e.Member(2).Addr() + "," + e.Member(3).Addr()
+	for _, command := range []string{"status", "doctor"} {
+		out, err := exec.CommandContext(t.Context(), peertest.Zebu(t).Binary, command, all).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), "keys differ") {
+			t.Errorf("zebu %s: %v\n%s", command, err, out)
+		}
+	}
+
+	// A member still knows after a restart, before it has a leader.
+	e.stop(1, 2, 3)
+	e.Launch(3)
+	peertest.Poll(t, peertest.RecoveryLimit, "the start", func() bool {
+		return strings.Contains(e.Member(3).LogSinceStart(), "does not serve etcd keys")
+	})
+	e.requireNoKeysServed(3)
+	e.Stop(3)
+
+	// The advice of the problem, with member 2 as the choice.
+	for _, id := range []int{1, 3} {
+		from := filepath.Join(e.Member(2).DataDir(), "version-2")
+		shell(t, e.Member(id).DataDir(), fmt.Sprintf(`mv version-2/etcd old-keys
+			cp -a %[1]s/etcd %[1]s/etcdBegun version-2`, from))
+	}
+	e.Start(1, 2, 3)
+	for id := 1; id <= 3; id++ {
+		requireValue(t, etcdClient(e.Ensemble, id), "two")
+		e.awaitProblem(id, `^$`)
+	}
+	e.put("next", "x")
+	awaitSameKeySpace(e.Ensemble)
+}
+
+func (e comparedEnsemble) requireNoKeysServed(id int) {
+	e.T.Helper()
+	post := func(path, body string) string {
+		url := "http://" + e.Member(id).EtcdAddr() + path
+		req, err := http.NewRequestWithContext(e.T.Context(), http.MethodPost, url, strings.NewReader(body))
+		requireNoError(e.T, err)
+		resp, err := http.DefaultClient.Do(req)
+		requireNoError(e.T, err)
+		defer resp.Body.Close()
+		text, _ := io.ReadAll(resp.Body)
+		return string(text)
+	}
+	for _, request := range [][2]string{
+		{"/v3/kv/range", `{"key":"aw=="}`},
+		{"/v3/kv/range", `{"key":"aw==","serializable":true}`},
+		{"/v3/kv/put", `{"key":"aw=="}`},
+		{"/v3/watch", `{"create_request":{"key":"aw==","start_revision":1}}`},
+		{"/v3/maintenance/snapshot", `{}`},
+	} {
+		if answer := post(request[0], request[1]); !strings.Contains(answer, "members differ") {
+			e.T.Errorf("member %d answers %v with %s", id, request, answer)
+		}
+	}
+	for path, want := range map[string]int{"/livez": 200, "/readyz": 503, "/health": 503} {
+		if code, body := e.get(id, path); code != want {
+			e.T.Errorf("member %d answers %s with %d: %s", id, path, code, body)
+		}
+	}
+	if _, metrics := e.get(id, "/metrics"); !strings.Contains(metrics, "\nzebu_etcd_keys_differ 1\n") {
+		e.T.Errorf("member %d has no metric zebu_etcd_keys_differ of 1", id)
+	}
+}
