@@ -88,6 +88,7 @@ type ensemble struct {
 	logged int64
 
 	oracle oracleReader
+	voting votingState
 	stats  *memberStats
 }
 
@@ -137,6 +138,9 @@ func newEnsemble(l *loop, disk replica.Disk) (*ensemble, error) {
 		timer: time.NewTimer(time.Hour), outbox: map[proto.ServerID][]proto.QuorumPacket{}, stats: newMemberStats(s.metrics, q.ServerID),
 	}
 	e.fromLinks = newLinkInbox(l.in.wake, e.handleInline)
+	if err := e.voting.load(s, &disk); err != nil {
+		return nil, err
+	}
 	e.m = replica.NewMember(replica.MemberOptions{
 		ID: q.ServerID, Committed: &q.Config, LastSeen: lastSeen, Reconfig: q.Reconfig, LogSync: q.SnapshotSizeFactor >= 0,
 		ReadOnly: s.cfg.ReadOnlyMode, SnapSync: q.ForceSnapshotSync, Oracle: q.OraclePath != "", Rules: rules(q),
@@ -409,6 +413,7 @@ func (e *ensemble) setTimer(at proto.Millis) {
 func (e *ensemble) publish() {
 	p := roleState{mode: mode(e.m.State()), serving: e.m.Serving(), leader: e.m.Leader(), vote: e.m.Vote(), config: e.m.Config()}
 	p.accepted, p.current = e.m.Epochs()
+	e.voting.update(e)
 	e.describe(&p)
 	e.updateMembers()
 	e.updatePlainPeers()

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/history"
 	"zebu/internal/sleep"
 	"zebu/internal/sock"
 	"zebu/internal/vfs"
@@ -22,10 +23,6 @@ import (
 	"zebu/transport"
 	"zebu/zab"
 )
-
-// snapshotSignature is the end of a snapshot on a quorum link
-// (docs/protocol/zab.md#synchronisation).
-const snapshotSignature = "BenWasHere"
 
 func rules(q *conf.Quorum) quorum.Rules {
 	return quorum.Rules{Standalone: q.Standalone, MultiAddress: q.MultiAddress}
@@ -315,13 +312,7 @@ func (e *ensemble) load(link *transport.Link, r *bufio.Reader, snap *proto.Quoru
 		free := vfs.FreeBytes(e.s.cfg.DataDir)
 		ld.err = e.checkRoom(size)
 		if ld.err == nil {
-			ld.err = storage.DecodeSnapshot(r, ld.loader)
-		}
-		if ld.err == nil {
-			ld.err = readSignature(r)
-		}
-		if ld.err == nil && withEtcd {
-			ld.space, ld.err = e.s.etcd.receive(r, ld.zxid)
+			ld.space, ld.err = e.s.receiveSnapshot(r, ld.loader, ld.zxid, withEtcd)
 		}
 		if ld.err == nil {
 			ld.err = e.checkRoom(snapshotSize{tree: treeSize(ld.loader.Tree())})
@@ -331,26 +322,11 @@ func (e *ensemble) load(link *transport.Link, r *bufio.Reader, snap *proto.Quoru
 	})
 }
 
-func readSignature(r io.Reader) error {
-	b := make([]byte, 4+len(snapshotSignature))
-	if _, err := io.ReadFull(r, b); err != nil {
-		return fmt.Errorf("end of the snapshot: %w", err)
-	}
-	d := proto.NewDecoder(b)
-	if s := d.Str(); d.Err() != nil || s != snapshotSignature {
-		return fmt.Errorf("end of the snapshot: %q, expected %q", b, snapshotSignature)
-	}
-	return nil
-}
-
 func (e *ensemble) snapshotLoaded(ld loadedSnapshot) {
 	id, ok := e.peers[ld.link]
 	if !ok {
 		e.replaceStaged(nil, ld.space) // the link has been closed
 		return
-	}
-	if ld.space != nil {
-		ld.loader.Etcd = ld.space.store
 	}
 	if ld.err == nil {
 		ld.err = e.m.SnapshotLoaded(ld.loader, ld.zxid)
@@ -432,10 +408,7 @@ type snapshotStream struct{ view snapshotView }
 // WriteTo implements [io.WriterTo].
 func (s snapshotStream) WriteTo(w io.Writer) (int64, error) {
 	c := countingWriter{w: bufio.NewWriterSize(w, 256<<10)}
-	if err := storage.EncodeSnapshot(&c, s.view.Image); err != nil {
-		return c.n, err
-	}
-	if _, err := c.Write(proto.AppendStr(nil, snapshotSignature)); err != nil {
+	if err := history.SendTree(&c, s.view.Image); err != nil {
 		return c.n, err
 	}
 	if s.view.etcd != nil {

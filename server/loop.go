@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
-	"strings"
 	"syscall"
 	"time"
 
@@ -121,18 +119,6 @@ func logError(err error) error {
 	}
 	return fmt.Errorf("transaction log: %w (%s, then start the server again. No acknowledged "+
 		"write is lost)", err, hint)
-}
-
-// withHint adds to an error about a damaged log how to repair a standalone server.
-func withHint(err error) error {
-	var corrupt *storage.CorruptError
-	if !errors.As(err, &corrupt) || !strings.HasPrefix(filepath.Base(corrupt.File), "log.") {
-		return err
-	}
-	return fmt.Errorf("%w (the server does not start, because it would lose transactions. "+
-		"Restore a backup of the data directory. To delete this transaction and all later ones "+
-		"instead, save a copy of the directory, move later logs away, and run: truncate -s %d %s)",
-		err, corrupt.Offset, corrupt.File)
 }
 
 // run lets the standalone server or the member serve, until ctx ends or until an error prevents it

@@ -69,6 +69,13 @@ func writeNotServing(w *bufio.Writer, s *Server) {
 	}
 }
 
+// zxid is a word of zebu. It gives the last zxid, which srvr omits while the server does not serve.
+func (r *Report) zxid(w *bufio.Writer) {
+	if s := r.Server(); !s.Stalled {
+		line(w, "Zxid: ", s.Zxid.String())
+	}
+}
+
 func (r *Report) gtmk(w *bufio.Writer) { _, _ = w.WriteString(strconv.FormatInt(r.TraceMask(), 10)) }
 
 func (r *Report) isro(w *bufio.Writer) {

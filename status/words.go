@@ -81,9 +81,9 @@ type Report struct {
 	traceMask atomic.Int64
 }
 
-// NewReport returns a report about src. It always allows srvr, as ZooKeeper does.
+// NewReport returns a report about src. It always allows srvr, as ZooKeeper does, and zxid.
 func NewReport(src Source, o Options) *Report {
-	r := &Report{Source: src, Options: o, allowed: map[string]bool{"srvr": true}}
+	r := &Report{Source: src, Options: o, allowed: map[string]bool{"srvr": true, "zxid": true}}
 	r.traceMask.Store(defaultTraceMask)
 	for _, w := range o.Whitelist {
 		if w = strings.TrimSpace(w); w == "*" {
@@ -130,6 +130,7 @@ var words = map[string]struct {
 	"wchc": {write: (*Report).wchc},
 	"wchp": {write: (*Report).wchp},
 	"wchs": {write: (*Report).wchs},
+	"zxid": {write: (*Report).zxid, always: true},
 }
 
 // wordNames contains all four-letter words as bytes.
