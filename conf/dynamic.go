@@ -143,6 +143,12 @@ func editStatic(text []byte, props []property, me *quorum.Member, dynamic string
 	if me != nil && me.SecureClient != (proto.HostPort{}) {
 		replaced = append(replaced, "secureClientPort", "secureClientPortAddress")
 	}
+	return append(withoutKeys(text, props, replaced), "dynamicConfigFile="+escapeValue(dynamic)+"\n"...)
+}
+
+// withoutKeys returns the text of zoo.cfg without the members and without the replaced keys. Lines
+// can be appended to the result.
+func withoutKeys(text []byte, props []property, replaced []string) []byte {
 	var b bytes.Buffer
 	from := 0
 	for _, p := range props {
@@ -165,7 +171,6 @@ func editStatic(text []byte, props []property, me *quorum.Member, dynamic string
 	if bytes.HasSuffix(bytes.TrimRight(kept, "\r\n"), []byte{'\\'}) {
 		b.WriteByte('\n') // otherwise the backslash would join the next line
 	}
-	b.WriteString("dynamicConfigFile=" + escapeValue(dynamic) + "\n")
 	return b.Bytes()
 }
 

@@ -48,6 +48,7 @@ type Options struct {
 	TrustEmpty    bool // accept logs without a snapshot as complete (snapshot.trust.empty)
 	AutoCreateDir bool // create missing directories (datadir.autocreate)
 	AutoCreateDB  bool // treat an empty directory as new, not as lost (db.autocreate)
+	Recovering    bool // open the directory despite [ErrRecovering]
 }
 
 // DefaultOptions returns ZooKeeper's defaults (docs/configuration.md) for a data directory.
@@ -116,6 +117,9 @@ func Open(opt Options) (*Store, error) {
 		}
 	}
 	if err := s.takeLocks(); err != nil {
+		return nil, errors.Join(err, s.releaseLocks())
+	}
+	if err := s.checkNotRecovering(); err != nil {
 		return nil, errors.Join(err, s.releaseLocks())
 	}
 	if err := s.removeTemporary(); err != nil {

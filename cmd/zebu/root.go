@@ -23,7 +23,7 @@ API.`,
 	root.AddCommand(newServerCommand(), newEtcdCommand(), newEnsembleCommand(), newConfigCommand(), newTxnlogCommand(), newSnapshotCommand(), newDatadirCommand(), newStatusCommand(), newVersionCommand())
 	root.AddCommand(newCLICommand(), newTopCommand())
 	root.AddCommand(newCopyCommand(), newSimCommand(), newDoctorCommand())
-	root.AddCommand(newBackupCommand(), newRestoreCommand())
+	root.AddCommand(newBackupCommand(), newRestoreCommand(), newRecoverCommand())
 	root.AddCommand(newLabCommand())
 	return root
 }

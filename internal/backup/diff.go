@@ -136,3 +136,6 @@ func (x *index) Auth(key string, value []byte) error {
 	}
 	return err
 }
+
+// configPath is the znode with the members of the ensemble.
+const configPath = "/zookeeper/config"

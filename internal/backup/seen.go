@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"zebu/internal/recovery"
 	"zebu/proto"
 )
 
@@ -13,19 +14,6 @@ type Seen struct {
 	Epoch    proto.Epoch
 	Revision int64 // 0 without the etcd API
 }
-
-// The old ensemble may keep running after it has reported its position. These margins cover its
-// further elections and writes.
-const (
-	epochMargin    = 1000
-	revisionMargin = 1_000_000_000
-)
-
-// These limits leave half of the numbers to the restored ensemble.
-const (
-	maxEpoch    = 1 << 30
-	maxRevision = 1 << 62
-)
 
 // Seen returns the highest epoch and revision in the backups.
 func (d *Dir) Seen() (s Seen) {
@@ -42,12 +30,12 @@ func (s *Seen) include(p *Position) {
 // Check returns an error if s is too high, or if the backups show that clients have seen more.
 func (s Seen) Check(d *Dir) error {
 	switch least := d.Seen(); {
-	case s.Epoch < least.Epoch || s.Epoch > maxEpoch:
+	case s.Epoch < least.Epoch || s.Epoch > recovery.MaxEpoch:
 		return fmt.Errorf("epoch %d: expected at least %d, which the backup has reached, and at "+
-			"most %d", s.Epoch, least.Epoch, maxEpoch)
-	case s.Revision < least.Revision || s.Revision > maxRevision:
+			"most %d", s.Epoch, least.Epoch, recovery.MaxEpoch)
+	case s.Revision < least.Revision || s.Revision > recovery.MaxRevision:
 		return fmt.Errorf("revision %d: expected at least %d, which the backup has reached, and at "+
-			"most %d", s.Revision, least.Revision, int64(maxRevision))
+			"most %d", s.Revision, least.Revision, int64(recovery.MaxRevision))
 	}
 	return nil
 }
@@ -66,9 +54,9 @@ func (c *Client) Seen(ctx context.Context, d *Dir) (Seen, error) {
 	for _, a := range s.answers {
 		seen.include(&a.Position)
 	}
-	seen.Epoch += epochMargin
+	seen.Epoch += recovery.EpochMargin
 	if seen.Revision > 0 {
-		seen.Revision += revisionMargin
+		seen.Revision += recovery.RevisionMargin
 	}
 	return seen, nil
 }

@@ -1,0 +1,113 @@
+package survivor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica"
+	"zebu/server"
+)
+
+// askTimeout is how long the other members may take to answer.
+const askTimeout = 5 * time.Second
+
+// Answer describes another member that is running.
+type Answer struct {
+	ID        proto.ServerID
+	HasLeader bool
+	NoData    bool       // it is empty or does not vote
+	Zxid      proto.Zxid // of the best candidate that it knows; 0 if that is unknown
+}
+
+// AskByElection asks the other members of a zoo.cfg for their votes.
+func AskByElection(ctx context.Context, cfg *conf.Config) (answers []Answer, err error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	notifications, err := server.AskMembers(ctx, cfg, zap.NewNop())
+	for id, n := range notifications {
+		answers = append(answers, Answer{
+			ID:        id,
+			HasLeader: n.History.Serving || n.State == proto.Leading || n.State == proto.Following,
+			NoData:    n.Zxid <= 0,
+			Zxid:      n.Zxid,
+		})
+	}
+	return answers, err
+}
+
+// AskByConnecting counts each member whose port accepts a connection as one that has data. It needs
+// none of the certificates that etcd's flags name.
+func AskByConnecting(ctx context.Context, cfg *conf.Config) (answers []Answer, _ error) {
+	dialer := net.Dialer{Timeout: askTimeout}
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for _, m := range cfg.Quorum.Config.Members {
+		if m.ID == cfg.Quorum.ServerID {
+			continue
+		}
+		asking.Go(func() {
+			for _, a := range m.Addrs {
+				c, err := dialer.DialContext(ctx, "tcp", proto.HostPort{Host: a.Host, Port: a.Election}.String())
+				if err != nil {
+					continue
+				}
+				_ = c.Close()
+				mu.Lock()
+				defer mu.Unlock()
+				answers = append(answers, Answer{ID: m.ID})
+				return
+			}
+		})
+	}
+	asking.Wait()
+	return answers, nil
+}
+
+// checkOthers returns an error if the old ensemble works, or could work with more of its data.
+func (j *job) checkOthers(ctx context.Context, last proto.Zxid) error {
+	if j.Ask == nil {
+		return nil
+	}
+	answers, err := j.Ask(ctx, j.cfg)
+	if err := cmp.Or(ctx.Err(), err); err != nil {
+		return fmt.Errorf("ask the other members: %w", err)
+	}
+	return checkAnswers(&j.cfg.Quorum, last, answers)
+}
+
+func checkAnswers(q *conf.Quorum, last proto.Zxid, answers []Answer) error {
+	slices.SortFunc(answers, func(a, b Answer) int { return cmp.Compare(a.ID, b.ID) })
+	var withData quorum.Set
+	for _, a := range answers {
+		if a.HasLeader {
+			return fmt.Errorf("server %d has a leader, so a quorum is running. Nothing was changed. "+
+				"Start this server instead. If that ensemble has the wrong data, stop it first", a.ID)
+		}
+		if !a.NoData {
+			withData.Add(a.ID)
+		}
+	}
+	others := replica.FormatIDs(withData.IDs()...)
+	withData.Add(q.ServerID)
+	if others != "" && q.Config.Verifier().HasQuorum(withData) {
+		return fmt.Errorf("this server is a quorum together with those that answer: %s. Nothing was "+
+			"changed. Start this server instead. If no leader is elected then, stop all servers", others)
+	}
+	for _, a := range answers {
+		if a.Zxid > last {
+			return fmt.Errorf("server %d knows of zxid %v, but this server ends at %v. Nothing was "+
+				"changed. Stop all servers, and recover the one with the highest zxid", a.ID, a.Zxid, last)
+		}
+	}
+	return nil
+}
