@@ -314,7 +314,7 @@ func (m *Member) LinkUp(id proto.ServerID) {
 
 func (m *Member) learnerOptions() zab.LearnerOptions {
 	o := zab.LearnerOptions{
-		ID: m.o.ID, Leader: m.leaderID, Observer: m.el.State() == proto.Observing, AcceptedEpoch: m.accepted,
+		ID: m.o.ID, Leader: m.leaderID, Observer: m.connectsAsObserver(), AcceptedEpoch: m.accepted,
 		CurrentEpoch: m.current, Last: m.r.applied, Log: m.log, Refetch: m.needsSnapshot || m.Lost(), Timing: m.o.Timing,
 		Extensions: m.localExtensions(), MaxBuffer: m.o.MaxBuffer,
 	}
@@ -359,6 +359,8 @@ func (m *Member) Recv(from proto.ServerID, p proto.QuorumPacket) {
 		m.rejectStranger(from)
 	case !m.mayJoin(from, &p):
 		m.rejectLearner(from)
+	case m.joinsNonMember(from, &p):
+		m.closeLink(from, errNoMember)
 	case m.leader != nil:
 		m.leader.Recv(from, p)
 	case m.learner != nil && from == m.leaderID:

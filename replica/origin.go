@@ -7,7 +7,6 @@ import (
 
 	"zebu/election"
 	"zebu/proto"
-	"zebu/zab"
 )
 
 // A recovery or an import begins a new history, whose first zxid is its origin; see
@@ -120,8 +119,7 @@ func (m *Member) hasOtherOrigin(p *proto.QuorumPacket) bool {
 // rejectStranger closes the link of a learner that is a stranger.
 func (m *Member) rejectStranger(id proto.ServerID) {
 	m.origins.add(id, m.now())
-	m.nextReady.drops = append(m.nextReady.drops, zab.Drop{ID: id, Err: errOtherOrigin})
-	m.LinkDown(id, errOtherOrigin)
+	m.closeLink(id, errOtherOrigin)
 }
 
 // describeHistory adds this server's history to its notifications. Strangers get only that.

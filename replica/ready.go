@@ -354,6 +354,7 @@ func (m *Member) serveLearner(d *zab.Delivery) {
 func (m *Member) serveRequest(owner session.Owner, d *zab.Delivery) (err error) {
 	switch d.Packet.Type {
 	case proto.PacketPing:
+		m.checkMembership(d.From)
 		if m.touches, err = proto.DecodeTouches(m.touches[:0], d.Packet.Data); err == nil {
 			m.r.touchSessions(m.touches)
 		}

@@ -117,6 +117,12 @@ func (m *Member) isEmpty() bool {
 	return m.current == 0 && m.r.applied == 0 && (m.accepted == 0 || m.r.opt.AllEtcd)
 }
 
+// keptOnlyEpochs reports whether this server has no transactions, but would win against a server
+// that has some. That happens if only the logs and snapshots were removed.
+func (m *Member) keptOnlyEpochs(n *proto.Notification) bool {
+	return m.r.applied == 0 && n.Zxid > 0 && n.Zxid.Counter() > 0 && n.PeerEpoch < m.current
+}
+
 // showsHistory reports whether the sender or its candidate has a history. ZooKeeper's servers vote
 // with the start of the first epoch although nothing has been written.
 func showsHistory(n *proto.Notification) bool {
@@ -129,7 +135,7 @@ func (m *Member) abstainIfEmpty(from proto.ServerID, n *proto.Notification) {
 	if m.el.State() != proto.Looking {
 		return
 	}
-	if !e.heard && !m.isEmpty() {
+	if !e.heard && !m.isEmpty() && !m.keptOnlyEpochs(n) {
 		return
 	}
 	e.heard = e.heard || showsHistory(n)

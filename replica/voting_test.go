@@ -70,6 +70,8 @@ func TestEmptyMemberVotes(t *testing.T) {
 		"two are wiped":        {3, Disk{}, []ownVote{{1, last, "1 2 3", 3}, {2, -1, "", 3}}, false},
 		"after a restart":      {3, Disk{Voting: Voting{AwaitsHistory: true}}, []ownVote{{2, 0, "", 3}}, false},
 		"discarded history":    {3, Disk{AcceptedEpoch: 2}, []ownVote{{1, last, "1 2 3", 3}}, true},
+		"only epochs are left": {3, Disk{AcceptedEpoch: 3, CurrentEpoch: 3}, []ownVote{{1, last, "1 2 3", 3}}, false},
+		"missed the writes":    {3, Disk{AcceptedEpoch: 2, CurrentEpoch: 2}, []ownVote{{1, last, "1 2 3", 3}}, true},
 		"from standalone":      {3, Disk{}, []ownVote{{1, 5, "1", 3}}, true},
 		"new after a restart":  {3, Disk{Voting: Voting{AwaitsHistory: true}}, []ownVote{{1, last, "1", 3}}, true},
 		"leader stays alone":   {3, Disk{}, []ownVote{{1, last, "1", 1}, {2, -1, "", 3}}, false},

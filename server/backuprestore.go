@@ -7,9 +7,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/backend"
 	"zebu/conf"
 	"zebu/internal/backup"
+	"zebu/internal/history"
 	"zebu/internal/vfs"
 	"zebu/mvcc"
 	"zebu/storage"
@@ -67,22 +67,12 @@ func writeRestoredTree(cfg *conf.Config, r *backup.Restored) error {
 }
 
 func writeRestoredKeys(ctx context.Context, cfg *conf.Config, r *backup.Restored) error {
-	e := newEtcd(&Server{cfg: cfg, log: zap.NewNop()}, nil)
-	dir, err := e.create(r.Zxid())
+	keys := history.BadgerKeys(cfg.DataDir, mvcc.Options{}, zap.NewNop())
+	p, err := keys.Create(r.Zxid(), func(s history.Storage) error {
+		return r.WriteEtcd(func(b *mvcc.Batch) error { return errors.Join(ctx.Err(), s.Commit(b)) })
+	})
 	if err != nil {
 		return err
 	}
-	b, err := backend.Open(dir, zap.NewNop())
-	if err != nil {
-		return err
-	}
-	err = r.WriteEtcd(func(batch *mvcc.Batch) error { return errors.Join(ctx.Err(), b.Commit(batch)) })
-	if err := errors.Join(err, b.Close()); err != nil {
-		return err
-	}
-	p, err := e.open(dir) // checks the state as a server would
-	if err != nil {
-		return err
-	}
-	return errors.Join(e.makeCurrent(p), p.close(), e.setCreated())
+	return errors.Join(keys.Use(p), p.Close())
 }

@@ -21,8 +21,6 @@ const (
 		"it may have lost acknowledged writes. Start the servers that have data. If they are no " +
 		"quorum, stop all servers and run 'zebu recover' on the one with the highest zxid; see " +
 		"docs/recovery.md"
-	noKeysReason = "its etcd keys are incomplete, and it does not vote until it has received a " +
-		"leader's state. If no leader is elected, see docs/recovery.md"
 	supersededReason = "it does not vote: it has data from before the recovery or import of " +
 		"server %d. To join that server, stop this one and empty it; see docs/recovery.md"
 )
@@ -31,28 +29,13 @@ const (
 type votingState struct {
 	saved    replica.Voting
 	reported replica.Exclusions
-	// lostReason is why the server has started without a vote, unless another problem says that.
-	lostReason string
+	noData   bool // the server has started empty, with db.autocreate=false
 }
 
-// load completes disk with the member's [replica.Voting].
-func (v *votingState) load(s *Server, disk *replica.Disk) (err error) {
-	disk.Voting, err = voting.Load(s.store, s.cfg.Quorum.ServerID, s.rep.Applied())
-	if err != nil {
-		return err
-	}
-	v.saved = disk.Voting
-	if disk.Lost && len(s.problems.list()) == 0 {
-		v.lostReason = noKeysReason
-		if s.rep.Applied() == 0 {
-			v.lostReason = emptyReason
-		}
-		v.report(s)
-	}
-	if v.saved.LastVoters == "" {
-		return nil
-	}
-	return voting.Save(s.store, v.saved) // it may have been derived from files that will change
+// load takes over the state of the start. Damaged files have been reported by then.
+func (v *votingState) load(s *Server, disk *replica.Disk) error {
+	v.saved, v.noData = disk.Voting, disk.Lost && len(s.problems.list()) == 0
+	return nil
 }
 
 // update saves what the member must remember, and tells the operator who is excluded.
@@ -62,11 +45,10 @@ func (v *votingState) update(e *ensemble) {
 		save := func() error { return voting.Save(e.s.store, now) }
 		e.l.log.enqueueFunc(save, func() error { return nil })
 	}
-	if v.lostReason != "" && !e.m.Lost() {
-		v.lostReason = ""
-		v.report(e.s)
-	}
-	if now := e.m.Exclusions(); now != v.reported {
+	now := e.m.Exclusions()
+	v.noData = v.noData && e.m.Lost()
+	now.Empty = now.Empty || v.noData
+	if now != v.reported {
 		v.reported = now
 		v.report(e.s)
 	}
@@ -90,7 +72,7 @@ func (v *votingState) whyNotVoting() string {
 	case v.reported.Empty:
 		return emptyReason
 	}
-	return v.lostReason
+	return ""
 }
 
 func whyRefused(x replica.Exclusions) string {
