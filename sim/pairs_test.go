@@ -114,10 +114,11 @@ func runPair(t *testing.T, seed uint64, first, second event) {
 	m.verify(t)
 }
 
-// checkEveryServerWorks writes and reads through each server.
+// checkEveryServerWorks resumes a session, writes and reads at each server.
 func (s *script) checkEveryServerWorks(m *mover) {
 	s.t.Helper()
 	for _, h := range s.hosts {
+		s.move(s.clients[0], h)
 		k := keyScript{s}
 		k.awaitKeys(replica.KeysEqual, h)
 		put := m.putAt(h)
