@@ -67,7 +67,7 @@ func TestCheckCertificates(t *testing.T) {
 		c.write("myid", "1")
 		c.write("zoo.cfg", fmt.Sprintf("dataDir=%s\nclientPort=0\ninitLimit=5\nsyncLimit=5\n"+
 			"server.1=127.0.0.1:%d:%d\nserver.2=127.0.0.2:1:2\nserver.3=127.0.0.3:1:2\n"+
-			"admin.serverPort=0\nadmin.forceHttps=true\n"+
+			"admin.serverPort=0\nadmin.forceHttps=true\nadmin.serverAddress=127.0.0.1\n"+
 			"sslQuorum=true\nssl.quorum.trustStore.location=%s\nssl.quorum.keyStore.location=%s\n%s\n",
 			c.dir, c.port(), c.port(), good, tt.keyStore, tt.more))
 		out, code := run(t, "config", "check", "--given", filepath.Join(c.dir, "zoo.cfg"))

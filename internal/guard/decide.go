@@ -212,15 +212,16 @@ func (f *Facts) checkEtcdPorts(need Need) *Refusal {
 		return refuse("the etcd API does not listen at " + f.Local.String() + ". Use an address " +
 			"at which it listens" + orAllow)
 	}
+	isPlain := func(p Port) bool { return !p.TLS }
+	if need == Backup && !f.HTTPS && !slices.ContainsFunc(ports, isPlain) {
+		return refuse("the etcd API uses TLS, so a backup needs HTTPS (admin.forceHttps)" + orAllow)
+	}
 	if !f.EtcdCertificate {
 		ports = slices.DeleteFunc(ports, func(p Port) bool { return p.NeedsCertificate })
 	}
 	if len(ports) == 0 {
 		return refuse("the etcd API requires client certificates. Use HTTPS with " +
 			"admin.needClientAuth=true and a client certificate that the etcd API accepts" + orAllow)
-	}
-	if need == Backup && !f.HTTPS && !slices.ContainsFunc(ports, func(p Port) bool { return !p.TLS }) {
-		return refuse("the etcd API uses TLS, so a backup needs HTTPS (admin.forceHttps)" + orAllow)
 	}
 	return nil
 }
