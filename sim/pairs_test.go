@@ -114,11 +114,18 @@ func runPair(t *testing.T, seed uint64, first, second event) {
 	m.verify(t)
 }
 
-// checkEveryServerWorks resumes a session, writes and reads at each server.
+// checkEveryServerWorks resumes a session, writes and reads at each server. An unknown session
+// must be reported as expired, for which the leader asks a quorum.
 func (s *script) checkEveryServerWorks(m *mover) {
 	s.t.Helper()
+	c := s.clients[0]
+	c.disconnect("forgets")
+	before := c.expired
+	c.resetSession()
+	c.session, c.passwd = 1<<20, password(1<<20)
+	s.await("an expired session", func() bool { return c.expired > before })
 	for _, h := range s.hosts {
-		s.move(s.clients[0], h)
+		s.move(c, h)
 		k := keyScript{s}
 		k.awaitKeys(replica.KeysEqual, h)
 		put := m.putAt(h)
