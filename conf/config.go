@@ -66,6 +66,8 @@ type Config struct {
 	props    map[string]Setting // all active Java system properties by their full names
 	settings map[string]Setting // all configured keys
 	warnings []Warning
+
+	startErrs Errors // see StartErrors
 }
 
 // AuditFile contains the settings of the file for the audit log.
