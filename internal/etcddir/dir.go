@@ -29,6 +29,13 @@ type Dir struct {
 	// Members are those of etcd's cluster, by id. [Dir.ReadLog] updates them.
 	Members map[uint64]Member
 
+	// [Dir.ReadLog] sets the following fields.
+
+	Self, ClusterID uint64
+	// Restored means that etcdutl has created the directory from a snapshot, and that etcd has
+	// added nothing to its log.
+	Restored bool
+
 	wal     string
 	applied uint64 // index of the last entry that the database contains
 	db      *bbolt.DB

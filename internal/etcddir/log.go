@@ -59,10 +59,18 @@ func (d *Dir) unappliedEntries() (entries []raftpb.Entry, commit uint64, err err
 		return nil, 0, err
 	}
 	// ReadAll closes the files of a log that is open for reading.
-	_, state, entries, err := log.ReadAll()
+	metadata, state, entries, err := log.ReadAll()
 	if err != nil {
 		return nil, 0, err
 	}
+	var ids pb.Metadata
+	if err := ids.Unmarshal(metadata); err != nil {
+		return nil, 0, err
+	}
+	d.Self, d.ClusterID = ids.NodeID, ids.ClusterID
+	// etcdutl logs one entry for each member, in term 1, and a snapshot after them. Each leader
+	// would have added an entry in a later term.
+	d.Restored = start.Term == 1 && start.Index == uint64(len(d.Members)) && len(entries) == 0
 	last, needed := start.Index+uint64(len(entries)), max(d.applied, state.Commit)
 	if last < needed {
 		return nil, 0, fmt.Errorf("it ends at entry %d, but entry %d was committed", last, needed)
