@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/url"
@@ -73,8 +74,11 @@ func (s *clusterServer) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (
 	if taken(config, &added) {
 		return nil, rpctypes.ErrGRPCPeerURLExist
 	}
+	if limit := s.Restrictions.MaxLearners; r.IsLearner && limit != nil && config.Observers().Len() >= *limit {
+		return nil, rpctypes.ErrGRPCTooManyLearners
+	}
 	if !r.IsLearner && s.hasOneVoter() {
-		return nil, errSecondVoter
+		added.DeferVote()
 	}
 	members, err := s.reconfigure(ctx, serverLine(&added), "")
 	if err != nil {
@@ -84,7 +88,7 @@ func (s *clusterServer) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (
 	// The new member has no name, as in etcd until it starts. etcdctl prints its instructions only
 	// then.
 	resp.Member = s.Membership.Describe(&added)
-	resp.Member.Name, resp.Member.ClientURLs = "", nil
+	resp.Member.Name, resp.Member.ClientURLs, resp.Member.IsLearner = "", nil, r.IsLearner
 	return resp, nil
 }
 
@@ -149,11 +153,9 @@ func (s *clusterServer) MemberPromote(ctx context.Context, r *pb.MemberPromoteRe
 		return nil, rpctypes.ErrGRPCLearnerNotReady
 	}
 	m.Observer = false
-	var members []*pb.Member
-	if s.hasOneVoter() {
-		members, err = s.promoteSecond(m)
-	} else {
-		members, err = s.reconfigure(ctx, serverLine(&m), "")
+	members, err := s.reconfigure(ctx, serverLine(&m), "")
+	if errors.Is(err, rpctypes.ErrGRPCUnhealthy) && s.hasOneVoter() {
+		members, err = s.promoteObserver(m)
 	}
 	if err != nil {
 		return nil, err

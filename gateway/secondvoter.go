@@ -7,18 +7,15 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"zebu/internal/sleep"
+	"zebu/proto"
 	"zebu/quorum"
 )
 
 // A quorum of the new voters must acknowledge a reconfiguration. So the second voter of a cluster
-// must already follow the leader when it is added. An observer does not count.
-
-var errSecondVoter = status.Error(codes.FailedPrecondition,
-	"zebu: add the second member as a learner, start it, and promote it")
+// must already follow the leader when it gets its vote. It is added as a learner, and the learners
+// of a single voter connect as followers.
 
 const promotePause = 100 * time.Millisecond
 
@@ -30,9 +27,14 @@ func (s *clusterServer) hasOneVoter() bool {
 	return !hasZooCfg && config != nil && config.Voters().Len() == 1
 }
 
-// promoteSecond removes an observer, which then follows the leader without a vote, and adds it as a
-// voter. If that fails, it adds it as an observer again. It continues if the client disconnects.
-func (s *clusterServer) promoteSecond(m quorum.Member) ([]*pb.Member, error) {
+// promoteObserver promotes the second voter if it runs an earlier version, which connects as a
+// follower only while it is no member. So it removes the learner and adds it as a voter. If that
+// fails, it adds it as a learner again. It continues if the client disconnects.
+func (s *clusterServer) promoteObserver(m quorum.Member) ([]*pb.Member, error) {
+	versions, ok := s.Membership.(interface{ FollowsSingleVoter(proto.ServerID) bool })
+	if ok && versions.FollowsSingleVoter(m.ID) {
+		return nil, rpctypes.ErrGRPCLearnerNotReady
+	}
 	ctx, cancel := context.WithTimeout(s.stopping, s.RequestTimeout)
 	defer cancel()
 	// If this fails, the removal may have been committed nevertheless.

@@ -1,12 +1,16 @@
 package server
 
-import "zebu/transport"
+import (
+	"zebu/internal/peerport"
+	"zebu/transport"
+)
 
 // electionNet returns the options for the connections of elections.
 func (e *ensemble) electionNet() transport.Net {
 	n := e.net(true)
 	if p := e.s.peerPort; p != nil {
 		n.Listen, n.DialContext = p.Election.Listen, p.Election.Dial
+		n.MaxBackoff = peerport.RedialInterval
 	}
 	return n
 }

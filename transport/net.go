@@ -33,6 +33,8 @@ type Net struct {
 	Listen    func() net.Listener
 	KeepAlive bool // tcpKeepAlive
 	Nagle     bool // leader.nodelay or follower.nodelay is false
+	// MaxBackoff limits the delay between two attempts of a mesh to connect; 0 means 3 seconds.
+	MaxBackoff time.Duration
 	// Log receives a line for each connection that ends unexpectedly; nil means no log.
 	Log *zap.Logger
 }

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -141,7 +142,7 @@ func (p *peer) dropConn(c *conn, err error) {
 // delayDial delays the next attempt. The caller holds the lock.
 func (p *peer) delayDial() {
 	p.dialAt = time.Now().Add(p.backoff)
-	p.backoff = min(max(2*p.backoff, minBackoff), maxBackoff)
+	p.backoff = min(max(2*p.backoff, minBackoff), cmp.Or(p.m.opts.MaxBackoff, maxBackoff))
 }
 
 // read receives notifications until the connection breaks or delivers something else.

@@ -121,7 +121,7 @@ func (l launch) checkEtcdFlags() (err error) {
 func createSelfSigned(f *etcdflags.Flags) (err error) {
 	dir := filepath.Join(f.Server.DataDir, "fixtures")
 	if f.AutoTLS {
-		urls := slices.Concat(f.ListenClient, f.AdvertiseClient)
+		urls := slices.Concat(f.ListenClient, f.ListenHTTP, f.AdvertiseClient)
 		cert, key, err := etcdtls.SelfSigned(filepath.Join(dir, "client"), urls, f.SelfSignedYears)
 		if err != nil {
 			return err
@@ -162,5 +162,5 @@ func openEtcdLog(f *etcdflags.Flags) (*zap.Logger, zap.AtomicLevel, error) {
 	if err != nil {
 		return nil, level, fmt.Errorf("--log-outputs: %w", err)
 	}
-	return zap.New(zapcore.NewCore(encoder, logWriter{out}, level), zap.AddCaller()), level, nil
+	return newLog(encoder, out, level, zap.AddCaller()), level, nil
 }

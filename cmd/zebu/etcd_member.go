@@ -8,12 +8,14 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
 	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
 
 	"zebu/gateway"
 	"zebu/internal/etcdflags"
@@ -22,14 +24,15 @@ import (
 	"zebu/internal/sleep"
 	"zebu/internal/sock"
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/server"
 )
 
 const (
 	publishInterval      = time.Second
 	removalCheckInterval = 200 * time.Millisecond
-	// promotionTime is how long a learner can be missing in the configuration while it becomes the
-	// second voter.
+	// promotionTime is how long a learner can be missing in the configuration while an earlier
+	// version makes it the second voter.
 	promotionTime = 2 * gateway.DefaultRequestTimeout
 )
 
@@ -40,6 +43,7 @@ type etcdMember struct {
 	tls   *peerport.TLS
 	port  *peerport.Port
 	peers []etcdPort
+	http  []etcdPort // the client ports of --listen-client-http-urls
 }
 
 // peerPort returns nil if m is nil.
@@ -57,8 +61,13 @@ func (m *etcdMember) listen() (clients []etcdPort, err error) {
 	}
 	if clients, err = listenURLs(m.flags.ListenClient, "--listen-client-urls"); err != nil {
 		closeEtcdPorts(m.peers)
+		return nil, err
 	}
-	return clients, err
+	if m.http, err = listenURLs(m.flags.ListenHTTP, "--listen-client-http-urls"); err != nil {
+		closeEtcdPorts(slices.Concat(m.peers, clients))
+		return nil, err
+	}
+	return slices.Concat(clients, m.http), nil
 }
 
 func listenURLs(urls []url.URL, flag string) (open []etcdPort, err error) {
@@ -96,6 +105,15 @@ func (m *etcdMember) configure(s *server.Server, o *gateway.Options) {
 	o.Membership, o.MaxConcurrentStreams = m.Member, f.MaxStreams
 	o.KeepaliveMinTime, o.KeepaliveInterval = f.KeepaliveMinTime, f.KeepaliveInterval
 	o.KeepaliveTimeout = f.KeepaliveTimeout
+	o.Restrictions = gateway.Restrictions{
+		NoJSON:             !f.JSON,
+		Hosts:              f.HostWhitelist,
+		MetricsClientCerts: true,
+		MaxLearners:        f.MaxLearners,
+	}
+	for _, p := range m.http {
+		o.Restrictions.HTTPOnly = append(o.Restrictions.HTTPOnly, p.listener.Addr())
+	}
 	o.ClientURLs = func(ctx context.Context) (map[proto.ServerID]string, error) {
 		announcements, err := s.EtcdURLs(ctx)
 		m.Remember(announcements)
@@ -105,25 +123,51 @@ func (m *etcdMember) configure(s *server.Server, o *gateway.Options) {
 	m.tls.Register(&s.Report().TLS)
 }
 
-// run serves the peer URLs until ctx ends or this member is removed from the cluster.
+// run serves the peer URLs until ctx ends or this member must stop.
 func (m *etcdMember) run(ctx context.Context, s *server.Server, log *zap.Logger) error {
 	if m == nil {
 		return nil
 	}
-	var tasks sync.WaitGroup
-	defer tasks.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	for _, p := range m.peers {
-		tasks.Go(func() { m.port.Serve(ctx, p.listener, s.Members) })
+	callers := make(chan quorum.PeerAddr, 1)
+	state := func() peerport.State {
+		state := peerport.State{Members: s.Members(), HasLeader: hasLeader(s)}
+		if m.ExpectsNoCallers(state.Members) {
+			state.Callers = callers
+		}
+		return state
 	}
-	tasks.Go(func() { m.followMembers(ctx, s, log) })
+	tasks, ctx := errgroup.WithContext(ctx)
+	for _, p := range m.peers {
+		tasks.Go(func() error { m.port.Serve(ctx, p.listener, state); return nil })
+	}
+	tasks.Go(func() error { m.followMembers(ctx, s, log); return nil })
+	tasks.Go(func() error { return m.awaitRemoval(ctx, s) })
+	tasks.Go(func() error {
+		hasWrites := func() bool { return !hasLeader(s) || s.Status().Revision > 1 }
+		if err := m.WatchCallers(ctx, callers, hasWrites); err != nil {
+			return &exitError{exitDataDir, err}
+		}
+		return nil
+	})
+	return tasks.Wait()
+}
+
+func hasLeader(s *server.Server) bool {
+	_, leader := s.Term()
+	return leader != proto.NoServer
+}
+
+// awaitRemoval returns an error when this member has been removed, or nil when ctx ends.
+func (m *etcdMember) awaitRemoval(ctx context.Context, s *server.Server) error {
 	learner, lastListed := m.Config.Quorum.Observer, time.Now()
 	for sleep.For(ctx, removalCheckInterval) {
 		c := s.Members()
 		if self := c.Member(m.Config.Quorum.ServerID); self != nil {
 			learner, lastListed = self.Observer, time.Now()
-		} else if !learner || c.Voters().Len() > 1 || time.Since(lastListed) > promotionTime {
+			continue
+		}
+		mayReturn := learner && c.Voters().Len() == 1 && hasLeader(s)
+		if !mayReturn || time.Since(lastListed) > promotionTime {
 			return etcdmember.ErrRemoved
 		}
 	}

@@ -25,6 +25,14 @@ type Flags struct {
 	ListenClient, AdvertiseClient types.URLs
 	ListenPeer, AdvertisePeer     types.URLs
 
+	// If there are addresses in ListenHTTP, those in ListenClient serve only gRPC.
+	ListenHTTP    types.URLs
+	JSON          bool // --enable-grpc-gateway
+	HostWhitelist []string
+	MaxLearners   *int // nil if there is no limit
+
+	ForceNewCluster bool
+
 	// These fields count only at the first start.
 	InitialCluster types.URLsMap
 	Token          string
@@ -110,13 +118,15 @@ func (v *values) readClientURLs(f *Flags) {
 	if f.AdvertiseClient = v.urls("advertise-client-urls"); f.AdvertiseClient == nil {
 		f.AdvertiseClient = f.ListenClient
 	}
-	f.ListenClient = slices.Concat(f.ListenClient, v.urls("listen-client-http-urls"))
-	secure := slices.ContainsFunc(f.ListenClient, UsesTLS)
+	f.ListenHTTP = v.urls("listen-client-http-urls")
+	f.JSON, f.HostWhitelist = v.isTrue("enable-grpc-gateway"), v.list("host-whitelist")
+	all := slices.Concat(f.ListenClient, f.ListenHTTP)
+	secure := slices.ContainsFunc(all, UsesTLS)
 	f.AutoTLS = v.isTrue("auto-tls") && !v.has("cert-file")
 	if secure && !f.AutoTLS && !v.has("cert-file") {
 		v.reject("listen-client-urls", "TLS needs --cert-file and --key-file, or --auto-tls")
 	}
-	for _, u := range f.ListenClient {
+	for _, u := range all {
 		if !UsesTLS(u) && (v.has("cert-file") || f.AutoTLS) {
 			v.warn(v.given["listen-client-urls"].Source, "listen-client-urls",
 				u.String()+" accepts plain text and asks for no certificate")
@@ -129,6 +139,11 @@ func (v *values) readCluster(f *Flags) {
 	if slices.ContainsFunc(f.ListenPeer, IsUnix) {
 		v.reject("listen-peer-urls", "expected http or https: members connect with TCP")
 	}
+	if v.has("max-learners") {
+		limit := int(v.number("max-learners"))
+		f.MaxLearners = &limit
+	}
+	f.ForceNewCluster = v.isTrue("force-new-cluster")
 	f.Token = v.text("initial-cluster-token")
 	state := v.text("initial-cluster-state")
 	if f.Existing = state == "existing"; !f.Existing && state != "new" {

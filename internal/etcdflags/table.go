@@ -27,7 +27,9 @@ var supported = []flagSpec{
 	{"version", boolean, "", "", "print the version and exit"},
 
 	{"listen-client-urls", text, "http://localhost:2379", "", "addresses for clients"},
-	{"listen-client-http-urls", text, "", "", "more addresses for clients; all serve gRPC and JSON"},
+	{"listen-client-http-urls", text, "", "", "addresses only for HTTP; the others then serve only gRPC"},
+	{"enable-grpc-gateway", boolean, "true", "", "serve the API as JSON too"},
+	{"host-whitelist", text, "*", "", "hosts that HTTP requests without TLS may name"},
 	{"advertise-client-urls", text, "", "", "client URLs in the list of members"},
 	{"listen-metrics-urls", text, "", "etcd.listenMetricsUrls", "addresses for metrics and probes"},
 	{"listen-peer-urls", text, "http://localhost:2380", "", "addresses for other members"},
@@ -35,6 +37,8 @@ var supported = []flagSpec{
 	{"initial-cluster", text, "", "", "NAME=URL of each member, for the first start"},
 	{"initial-cluster-state", text, "new", "", "new, or existing after 'etcdctl member add'"},
 	{"initial-cluster-token", text, "etcd-cluster", "", "distinguishes clusters with the same URLs"},
+	{"force-new-cluster", boolean, "", "", "remove all other members, after the majority is lost"},
+	{"max-learners", number, "", "", "limit for learners; by default there is none"},
 	{"heartbeat-interval", number, "100", "", "milliseconds between pings of the leader"},
 	{"election-timeout", number, "1000", "", "milliseconds; an election starts after twice this silence"},
 
@@ -109,8 +113,6 @@ var ignored = []unsupported{
 		"it tunes Raft, and zebu replicates with ZAB",
 	},
 	{"strict-reconfig-check=true", "zebu always refuses a change of members that would lose the quorum"},
-	{"max-learners", "zebu has no separate limit for learners"},
-	{"force-new-cluster=false", "zebu keeps its members; restore a snapshot to start a new cluster"},
 	{
 		"discovery discovery-srv discovery-srv-name discovery-endpoints discovery-token " +
 			"discovery-fallback discovery-proxy discovery-dial-timeout discovery-request-timeout " +
@@ -122,19 +124,17 @@ var ignored = []unsupported{
 	{
 		"experimental-initial-corrupt-check=false corrupt-check-time compact-hash-check-time " +
 			"experimental-compact-hash-check-enabled=false",
-		"members do not compare their hashes; 'etcdctl endpoint hashkv --cluster' prints them",
+		"zebu members always compare their keys",
 	},
 	{
 		"feature-gates",
-		"zebu has no feature gates; it always has lease checkpoints, and members do not compare hashes",
+		"zebu has no feature gates; it always has lease checkpoints, and members always compare their keys",
 	},
 	{
 		"experimental-enable-lease-checkpoint=true experimental-enable-lease-checkpoint-persist=true",
 		"zebu always stores checkpoints of long leases",
 	},
 	{"client-cert-file client-key-file", "zebu does not connect to its own client URLs"},
-	{"enable-grpc-gateway=true", "zebu always serves JSON"},
-	{"host-whitelist=*", "zebu checks the origin of requests from web pages instead (--cors)"},
 	{"socket-reuse-port=false socket-reuse-address=true", "zebu sets SO_REUSEADDR, but not SO_REUSEPORT"},
 	{"logger=zap", "zebu always logs with zap"},
 	{"enable-log-rotation=false log-rotation-config-json", "zebu does not rotate its log"},

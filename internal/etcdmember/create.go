@@ -11,18 +11,16 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
+	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.uber.org/zap"
 
 	"zebu/conf"
 	"zebu/internal/etcddir"
 	"zebu/internal/peerport"
 	"zebu/internal/vfs"
-	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/server"
 )
 
 // cluster describes the cluster of this member at its first start.
@@ -42,18 +40,21 @@ func (m *Member) create(ctx context.Context, old *etcddir.Dir) error {
 	if logs, _ := fs.Glob(os.DirFS(m.path("")), "version-2/log.*"); logs != nil && exists(m.path(membersFile)) {
 		return fmt.Errorf("%s is missing: restore it, or replace this member", m.path(stateFile))
 	}
-	c, err := m.initialCluster()
+	var c *cluster
+	var err error
 	switch {
-	case err != nil:
 	case old != nil:
 		m.state.Etcd = old.Fingerprint
-		err = m.migrate(old, hasData)
-	case !hasData:
-		m.state.Joined, err = m.join(ctx, c)
+		c, err = m.migrate(ctx, old, hasData)
+	case hasData && m.flags.ForceNewCluster:
+		c, err = m.newCluster(m.onlySelf())
+	default:
+		c, err = m.initialCluster(ctx, hasData)
 	}
 	if err != nil {
 		return err
 	}
+	m.state.Forced = m.flags.ForceNewCluster
 	return m.store(c)
 }
 
@@ -62,9 +63,24 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// initialCluster numbers the members of --initial-cluster in the order of their names. The id of
-// the cluster depends on the result, so members with different numbers cannot connect.
-func (m *Member) initialCluster() (*cluster, error) {
+// initialCluster returns the cluster of --initial-cluster. A member without data joins that cluster
+// if it runs already.
+func (m *Member) initialCluster(ctx context.Context, hasData bool) (*cluster, error) {
+	members, err := m.namedMembers()
+	if err != nil {
+		return nil, err
+	}
+	c, err := m.newCluster(members)
+	if err != nil || hasData {
+		return c, err
+	}
+	m.state.Joined, err = m.join(ctx, c)
+	m.state.Founded = !m.state.Joined && len(members) == 1
+	return c, err
+}
+
+// namedMembers returns the members of --initial-cluster.
+func (m *Member) namedMembers() (types.URLsMap, error) {
 	f := m.flags
 	if f.Discovery {
 		return nil, errors.New("zebu does not discover members: list them in --initial-cluster")
@@ -76,9 +92,25 @@ func (m *Member) initialCluster() (*cluster, error) {
 		m.log.Warn("--initial-advertise-peer-urls differs from --initial-cluster, which counts",
 			zap.Stringer("peerURLs", own))
 	}
+	return f.InitialCluster, nil
+}
+
+// onlySelf returns a list of members with only this one.
+func (m *Member) onlySelf() types.URLsMap {
+	f := m.flags
+	if own, ok := f.InitialCluster[f.Name]; ok {
+		return types.URLsMap{f.Name: own}
+	}
+	return types.URLsMap{f.Name: f.AdvertisePeer}
+}
+
+// newCluster numbers the members in the order of their names. The id of the cluster depends on the
+// result, so members with different numbers cannot connect.
+func (m *Member) newCluster(members types.URLsMap) (*cluster, error) {
+	f := m.flags
 	c := &cluster{config: &quorum.Config{}, names: map[quorum.PeerAddr]string{}}
-	for i, name := range slices.Sorted(maps.Keys(f.InitialCluster)) {
-		addrs, err := peerport.Addrs(f.InitialCluster[name], m.tls.Scheme())
+	for i, name := range slices.Sorted(maps.Keys(members)) {
+		addrs, err := peerport.Addrs(members[name], m.tls.Scheme())
 		if err != nil {
 			return nil, fmt.Errorf("--initial-cluster: %w", err)
 		}
@@ -94,67 +126,9 @@ func (m *Member) initialCluster() (*cluster, error) {
 			c.self = id
 		}
 	}
-	sum := sha256.Sum256([]byte(f.Token + "\n" + f.InitialCluster.String()))
+	sum := sha256.Sum256([]byte(f.Token + "\n" + members.String()))
 	c.id = binary.BigEndian.Uint64(sum[:])
 	return c, nil
-}
-
-// migrate imports etcd's data, unless the directory has been created from a snapshot.
-//
-// The flags do not show how many members etcd had: kubeadm's first member always names only itself.
-// If it continued alone, there would be two clusters.
-func (m *Member) migrate(old *etcddir.Dir, fromSnapshot bool) error {
-	writes, err := old.ReadLog()
-	if err != nil {
-		return err
-	}
-	named := len(m.flags.InitialCluster)
-	switch {
-	case fromSnapshot && named < len(old.Members):
-		return fmt.Errorf("etcd had %d members, but --initial-cluster names %d. Start each member with "+
-			"--initial-cluster=%s. If you want fewer members, move %s away", len(old.Members), named,
-			initialClusterOf(old), filepath.Join(m.flags.DataDir, "member"))
-	case fromSnapshot:
-		return nil
-	case len(old.Members) > 1:
-		return fmt.Errorf(multiMemberMessage, m.flags.DataDir, m.path(""), initialClusterOf(old))
-	case named > 1:
-		return fmt.Errorf(multiMemberMessage, m.flags.DataDir, m.path(""), m.flags.InitialCluster)
-	}
-	return m.importEtcd(old, writes)
-}
-
-func (m *Member) importEtcd(old *etcddir.Dir, writes []mvcc.Record) error {
-	cfg, err := conf.LoadEtcdMember(m.flags.Server)
-	if err != nil {
-		return err
-	}
-	m.log.Info("importing etcd's data", zap.String("from", old.Database), zap.Int("logEntries", len(writes)))
-	made, err := server.ImportEtcdMember(cfg, old.Database, writes, m.log)
-	if err != nil {
-		return err
-	}
-	m.log.Info("imported etcd's data; etcd's files will not get later writes",
-		zap.Int64("keys", made.Keys), zap.Int64("revision", made.Revision), zap.Int64("leases", made.Leases))
-	return nil
-}
-
-const multiMemberMessage = `%s has the data of one of several etcd members. Nothing was changed.
-zebu cannot join etcd's cluster, so all members must move together:
-  1. Stop all clients, and take one snapshot: etcdctl snapshot save etcd.db
-  2. Stop all etcd members.
-  3. For each member, with that same file: zebu datadir from-etcd etcd.db %s
-  4. Start each member with --initial-cluster=%s`
-
-func initialClusterOf(old *etcddir.Dir) string {
-	var list []string
-	for _, member := range old.Members {
-		for _, u := range member.PeerURLs {
-			list = append(list, member.Name+"="+u)
-		}
-	}
-	slices.Sort(list)
-	return strings.Join(list, ",")
 }
 
 // store writes the files that describe the cluster.

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"go.uber.org/zap"
+
 	"zebu/internal/peerport"
 	"zebu/quorum"
 )
@@ -20,7 +22,7 @@ const askTimeout = 5 * time.Second
 // starts with its original flags.
 func (m *Member) join(ctx context.Context, c *cluster) (joined bool, err error) {
 	own := c.config.Member(c.self).Addrs
-	answers, failures := m.askOthers(ctx, c)
+	answers, failures := m.ask(ctx, m.findOthers(ctx, c))
 	for _, answer := range answers {
 		config, err := quorum.ParseConfig(answer.Config)
 		if err != nil {
@@ -45,21 +47,41 @@ func (m *Member) join(ctx context.Context, c *cluster) (joined bool, err error) 
 		m.flags.InitialCluster[m.flags.Name])
 }
 
-func (m *Member) askOthers(ctx context.Context, c *cluster) (answers []peerport.Cluster, failures error) {
+// findOthers returns the addresses of the other members of c. If c has no others, the cluster may
+// have grown since; then one of its members connects to this one.
+func (m *Member) findOthers(ctx context.Context, c *cluster) (others []quorum.PeerAddr) {
+	for addr, name := range c.names {
+		if name != m.flags.Name {
+			others = append(others, addr)
+		}
+	}
+	if others != nil {
+		return others
+	}
+	caller, called := m.awaitCaller(ctx, c)
+	if !called {
+		return nil
+	}
+	m.log.Warn("the cluster exists already and has more members, so this member joins it. To found "+
+		"a new one, empty the data directory and change --initial-cluster-token",
+		zap.String("peerURL", m.peerURL(caller)))
+	return []quorum.PeerAddr{caller}
+}
+
+// ask asks members for the descriptions of their clusters.
+func (m *Member) ask(ctx context.Context, members []quorum.PeerAddr) (answers map[quorum.PeerAddr]peerport.Cluster, failures error) {
+	answers = map[quorum.PeerAddr]peerport.Cluster{}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var asking sync.WaitGroup
-	for addr, name := range c.names {
-		if name == m.flags.Name {
-			continue
-		}
+	for _, addr := range members {
 		asking.Go(func() {
 			answer, err := peerport.AskCluster(ctx, m.tls, addr)
 			mu.Lock()
 			defer mu.Unlock()
 			if failures = errors.Join(failures, err); err == nil {
-				answers = append(answers, answer)
+				answers[addr] = answer
 			}
 		})
 	}

@@ -2,6 +2,7 @@ package etcdmember
 
 import (
 	"net/url"
+	"reflect"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -17,13 +18,33 @@ import (
 type attributes struct {
 	Name       string   `json:"name"`
 	ClientURLs []string `json:"clientURLs,omitempty"`
+	// Follows means that the member connects as a follower while it is the learner of one voter.
+	Follows bool `json:"follows,omitempty"`
 }
 
 // EncodeAttributes returns the attributes of this member as a URL query string. The server sends it
 // to each leader.
 func (m *Member) EncodeAttributes() string {
-	return url.Values{"name": {m.flags.Name}, "url": m.flags.AdvertiseClient.StringSlice()}.Encode()
+	own := m.ownAttributes()
+	return url.Values{"name": {own.Name}, "url": own.ClientURLs, "follows": {"1"}}.Encode()
 }
+
+func (m *Member) ownAttributes() attributes {
+	return attributes{m.flags.Name, m.flags.AdvertiseClient.StringSlice(), true}
+}
+
+func (m *Member) attributesOf(id proto.ServerID) attributes {
+	if id == m.Config.Quorum.ServerID {
+		return m.ownAttributes()
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.state.Members[id]
+}
+
+// FollowsSingleVoter tells the gateway whether a learner can be promoted to be the second voter in
+// one step.
+func (m *Member) FollowsSingleVoter(id proto.ServerID) bool { return m.attributesOf(id).Follows }
 
 // Remember stores the announcements of members, so that they can be listed while they are down.
 func (m *Member) Remember(announcements map[proto.ServerID]string) {
@@ -32,8 +53,8 @@ func (m *Member) Remember(announcements map[proto.ServerID]string) {
 	changed := false
 	for id, text := range announcements {
 		values, err := url.ParseQuery(text)
-		now, before := attributes{values.Get("name"), values["url"]}, m.state.Members[id]
-		if err == nil && (now.Name != before.Name || !slices.Equal(now.ClientURLs, before.ClientURLs)) {
+		now := attributes{values.Get("name"), values["url"], values.Has("follows")}
+		if err == nil && !reflect.DeepEqual(now, m.state.Members[id]) {
 			m.state.Members[id], changed = now, true
 		}
 	}
@@ -47,19 +68,13 @@ func (m *Member) Remember(announcements map[proto.ServerID]string) {
 
 // Describe implements gateway.Membership.
 func (m *Member) Describe(server *quorum.Member) *pb.Member {
-	m.mu.Lock()
-	a := m.state.Members[server.ID]
-	m.mu.Unlock()
-	if server.ID == m.Config.Quorum.ServerID {
-		a = attributes{m.flags.Name, m.flags.AdvertiseClient.StringSlice()}
-	}
+	a := m.attributesOf(server.ID)
 	d := &pb.Member{ID: uint64(server.ID), Name: a.Name, ClientURLs: a.ClientURLs, IsLearner: server.Observer}
 	if server.Observer && len(a.ClientURLs) == 0 {
 		d.Name = "" // it is only known from --initial-cluster
 	}
 	for _, addr := range server.Addrs {
-		host := proto.HostPort{Host: addr.Host, Port: addr.Quorum}
-		d.PeerURLs = append(d.PeerURLs, m.tls.Scheme()+"://"+host.String())
+		d.PeerURLs = append(d.PeerURLs, m.peerURL(addr))
 	}
 	return d
 }
@@ -71,7 +86,9 @@ func (m *Member) SetPeerURLs(server *quorum.Member, urls []string) error {
 		return err
 	}
 	// A reconfiguration requires a client address in the server line. Members do not open it.
-	server.SecureClient = proto.HostPort{Host: "127.0.0.1"}
+	if !server.AwaitsPromotion() {
+		server.SecureClient = proto.HostPort{Host: "127.0.0.1"}
+	}
 	server.Addrs, err = peerport.Addrs(parsed, m.tls.Scheme())
 	return err
 }

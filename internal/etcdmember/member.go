@@ -6,6 +6,7 @@
 //	myid          the id of this member
 //	members.cfg*  the server lines; a reconfiguration replaces them
 //	cluster.json  the id of the cluster, and the names and client URLs of its members
+//	duplicate     if it exists, the reason why this cluster must not run beside another one
 //
 // The first start writes cluster.json last. From then on the flags --initial-* have no effect.
 package etcdmember
@@ -47,6 +48,10 @@ type state struct {
 	// Joined means that the cluster existed before this directory. The member may have lost an
 	// earlier directory, so it must not vote before it has the state of a leader.
 	Joined bool `json:"joined,omitempty"`
+	// Founded means that this member has formed the cluster alone and without data.
+	Founded bool `json:"founded,omitempty"`
+	// Forced means that --force-new-cluster has had its effect, and was set at each start since.
+	Forced bool `json:"forced,omitempty"`
 	// Etcd is the fingerprint that etcd's data had at the first start.
 	Etcd    string                        `json:"etcd,omitempty"`
 	Members map[proto.ServerID]attributes `json:"members"`
@@ -68,6 +73,9 @@ type Member struct {
 func Open(ctx context.Context, f *etcdflags.Flags, t *peerport.TLS, log *zap.Logger) (*Member, error) {
 	m := &Member{flags: f, tls: t, log: log}
 	m.state.Members = map[proto.ServerID]attributes{}
+	if err := m.checkDuplicate(); err != nil {
+		return nil, err
+	}
 	old, err := etcddir.Open(f.DataDir, f.WALDir)
 	if err != nil {
 		return nil, err
@@ -82,19 +90,29 @@ func Open(ctx context.Context, f *etcdflags.Flags, t *peerport.TLS, log *zap.Log
 	if old != nil && old.Fingerprint != m.state.Etcd {
 		return nil, fmt.Errorf("etcd's data in %[1]s has changed since zebu created %[2]s, so each may "+
 			"have writes that the other lacks. To continue with zebu's data, move %[1]s away. To "+
-			"continue with etcd's data, move %[2]s away", filepath.Join(f.DataDir, "member"), m.path(""))
+			"continue with etcd's data, move %[2]s away", m.etcdPath(), m.path(""))
 	}
-	options := f.Server
-	options.MembersFile = m.path(membersFile)
-	if m.Config, err = conf.LoadEtcdMember(options); err != nil {
+	if err := m.loadConfig(); err != nil {
 		return nil, err
 	}
+	if err := m.applyForce(ctx); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+func (m *Member) loadConfig() (err error) {
+	options := m.flags.Server
+	options.MembersFile = m.path(membersFile)
+	if m.Config, err = conf.LoadEtcdMember(options); err != nil {
+		return err
+	}
 	if q := &m.Config.Quorum; q.Config.Member(q.ServerID) == nil {
-		return nil, fmt.Errorf("%w: to join again, delete %s and run 'etcdctl member add'",
-			ErrRemoved, f.DataDir)
+		return fmt.Errorf("%w: to join again, delete %s and run 'etcdctl member add'",
+			ErrRemoved, m.flags.DataDir)
 	}
 	m.Config.Log.AutoCreateDB = !m.state.Joined
-	return m, nil
+	return nil
 }
 
 // ClusterID returns the id that all members of the cluster share.

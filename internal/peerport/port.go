@@ -46,10 +46,24 @@ const (
 	acceptDelay      = 100 * time.Millisecond
 )
 
+// RedialInterval is the longest time between two attempts to connect to a member, as in etcd.
+const RedialInterval = 100 * time.Millisecond
+
 // Cluster describes a cluster to a member that joins it.
 type Cluster struct {
 	ID     uint64 `json:"id,string"`
 	Config string `json:"config"` // in the format of [quorum.Config.String]
+	// HasLeader says whether the member leads or follows a leader. It is nil for earlier versions.
+	HasLeader *bool `json:"hasLeader,omitempty"`
+}
+
+// State is what the port needs to know about its member.
+type State struct {
+	Members   *quorum.Config // nil if the member belongs to no cluster yet
+	HasLeader bool
+	// Callers is set if no other member should exist. Connections for elections are then closed,
+	// and Callers gets the addresses of the members that opened them.
+	Callers chan<- quorum.PeerAddr
 }
 
 // Port is the peer port of one member.
@@ -70,9 +84,8 @@ func New(clusterID uint64, t *TLS, log *zap.Logger) *Port {
 	return p
 }
 
-// Serve accepts connections until ctx ends, and closes l. members returns the current
-// configuration.
-func (p *Port) Serve(ctx context.Context, l net.Listener, members func() *quorum.Config) {
+// Serve accepts connections until ctx ends, and closes l. It calls state for each connection.
+func (p *Port) Serve(ctx context.Context, l net.Listener, state func() State) {
 	defer context.AfterFunc(ctx, func() { _ = l.Close() })()
 	var handshakes errgroup.Group
 	handshakes.SetLimit(maxHandshakes)
@@ -87,7 +100,7 @@ func (p *Port) Serve(ctx context.Context, l net.Listener, members func() *quorum
 			continue
 		}
 		handshakes.Go(func() error {
-			if !p.handle(ctx, raw, members()) {
+			if !p.handle(ctx, raw, state()) {
 				_ = raw.Close()
 			}
 			return nil
@@ -103,11 +116,11 @@ func (p *Port) warn(message string, detail zap.Field) {
 }
 
 // handle answers the request of a connection. It reports whether a protocol has taken it.
-func (p *Port) handle(ctx context.Context, raw net.Conn, members *quorum.Config) bool {
+func (p *Port) handle(ctx context.Context, raw net.Conn, state State) bool {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
-	c, err := p.tls.server(ctx, raw, hosts(members))
+	c, err := p.tls.server(ctx, raw, hosts(state.Members))
 	if err != nil {
 		return false
 	}
@@ -118,8 +131,10 @@ func (p *Port) handle(ctx context.Context, raw net.Conn, members *quorum.Config)
 	}
 	from := zap.Stringer("peer", raw.RemoteAddr())
 	switch path := r.URL.Path; {
+	case path == clusterPath && state.Members == nil:
+		respond(c, http.StatusServiceUnavailable, "")
 	case path == clusterPath:
-		body, _ := json.Marshal(Cluster{p.clusterID, members.String()})
+		body, _ := json.Marshal(Cluster{p.clusterID, state.Members.String(), &state.HasLeader})
 		respond(c, http.StatusOK, string(body))
 	case path != electionPath && path != quorumPath:
 		p.warn("unknown request; etcd and zebu cannot be members of one cluster", from)
@@ -129,6 +144,10 @@ func (p *Port) handle(ctx context.Context, raw net.Conn, members *quorum.Config)
 			"--initial-cluster and --initial-cluster-token"
 		p.warn(mismatch, from)
 		respond(c, http.StatusPreconditionFailed, mismatch)
+	case path == electionPath && state.Callers != nil:
+		reportCaller(c, state.Callers)
+	case state.Callers != nil:
+		respond(c, http.StatusServiceUnavailable, "")
 	case path == electionPath:
 		return p.Election.deliver(ctx, c)
 	default:
@@ -140,6 +159,9 @@ func (p *Port) handle(ctx context.Context, raw net.Conn, members *quorum.Config)
 func (p *Port) cluster() string { return strconv.FormatUint(p.clusterID, 16) }
 
 func hosts(c *quorum.Config) (list []string) {
+	if c == nil {
+		return nil
+	}
 	for _, m := range c.Members {
 		for _, a := range m.Addrs {
 			list = append(list, a.Host)
