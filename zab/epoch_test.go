@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"zebu/proto"
+	"zebu/quorum"
 )
 
 // sendEpochs sends LEADERINFO packets to a learner that has accepted epoch 5. It makes each write
@@ -62,5 +63,17 @@ func TestLeaderInfoEpochs(t *testing.T) {
 		if !slices.Equal(written, c.written) || !slices.Equal(acks, c.acks) || !errors.Is(end, c.end) {
 			t.Errorf("announced %v: wrote %v, acknowledged %v, ended with %v; want %+v", c.announced, written, acks, end, c)
 		}
+	}
+}
+
+// TestEpochFollowsTheConfiguration checks a leader whose data is older than its configuration.
+func TestEpochFollowsTheConfiguration(t *testing.T) {
+	config, err := quorum.ParseConfig("server.1=a:1:2\nversion=500000003")
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := NewLeader(LeaderOptions{ID: 1, AcceptedEpoch: 1, Committed: config, Reconfig: true}, 1)
+	if l.Epoch() != 6 {
+		t.Errorf("epoch %d", l.Epoch())
 	}
 }

@@ -131,9 +131,6 @@ func TestKubeadmJoin(t *testing.T) {
 	startMembers(t, zebu, flags, all[0])
 	c := connectTo(t, all[0].ClientURL, secure)
 	putKey(t, c, "a")
-	if _, err := c.MemberAdd(t.Context(), []string{all[1].PeerURL}); err == nil || !strings.Contains(err.Error(), "as a learner") {
-		t.Fatalf("a second voter that has not started: %v", err)
-	}
 	joining := append(flags, "--initial-cluster-state=existing")
 	for i, m := range all[1:] {
 		requireStartError(t, m, zebu, "run 'etcdctl member add' first", joining...)

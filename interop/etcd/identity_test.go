@@ -1,0 +1,152 @@
+package etcd
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"zebu/internal/peers"
+	"zebu/internal/peertest"
+)
+
+// These tests check that two clusters never mix, and that only members get data.
+
+const otherHistory = "data of another history"
+
+func TestFirstMemberLosesItsDirectory(t *testing.T) {
+	t.Parallel()
+	_, zebu := programs(t)
+	all := newMembers(t, "http", 3)
+	first, others := all[0], all[1:]
+	first.InitialCluster = peers.InitialCluster(first) // as with kubeadm
+	startMembers(t, zebu, nil, first)
+	c := connectTo(t, first.ClientURL, nil)
+	for i, m := range others {
+		addMember(t, c, m)
+		startMembers(t, zebu, existing, m)
+		awaitMembers(t, c, all[:i+2]...)
+	}
+	putKey(t, c, "a")
+
+	// The others are down, so nothing shows that the cluster exists.
+	killMembers(all...)
+	emptyMembers(t, first)
+	startMembers(t, zebu, nil, first)
+	putKey(t, c, "stray")
+	putKey(t, c, "another stray")
+	startMembers(t, zebu, nil, others...)
+	if code := first.Wait(); code <= 0 {
+		t.Fatalf("exit code %d", code)
+	}
+	requireStartError(t, first, zebu, "move "+filepath.Join(first.DataDir, "zebu")+" away")
+	advised := regexp.MustCompile(`start with (\S+) (\S+);`).FindStringSubmatch(first.Log())[1:]
+	noError(t, os.Rename(filepath.Join(first.DataDir, "zebu"), filepath.Join(t.TempDir(), "zebu")))
+	startMembers(t, zebu, advised, first)
+	requireKeys(t, c, 1)
+	awaitMembers(t, c, all...)
+}
+
+func TestRemovedMemberGetsNothing(t *testing.T) {
+	t.Parallel()
+	_, zebu := programs(t)
+	all := newMembers(t, "http", 3)
+	removed := all[2]
+	startMembers(t, zebu, nil, all...)
+	removed.End(syscall.SIGTERM)
+	c := connectTo(t, all[0].ClientURL, nil)
+	eventually(t, "removal", func(ctx context.Context) error {
+		_, _ = c.MemberRemove(ctx, 3)
+		if list, err := c.MemberList(ctx); err != nil || len(list.Members) != 2 {
+			return fmt.Errorf("%v, %v", list, err)
+		}
+		return nil
+	})
+	const secret = "written after the removal"
+	putKey(t, c, secret)
+	noError(t, removed.Start(zebu))
+	if code := removed.Wait(); code != 0 || !strings.Contains(removed.Log(), "permanently removed") {
+		t.Errorf("exit code %d", code)
+	}
+	noError(t, filepath.WalkDir(removed.DataDir, func(path string, _ fs.DirEntry, err error) error {
+		if data, _ := os.ReadFile(path); strings.Contains(string(data), secret) {
+			t.Errorf("%s has the new key", path)
+		}
+		return err
+	}))
+}
+
+// TestImportsDoNotMix restores with the old flags: one member from an earlier snapshot, one from a
+// later one, and the third not at all.
+func TestImportsDoNotMix(t *testing.T) {
+	t.Parallel()
+	_, zebu := programs(t)
+	all := newMembers(t, "http", 3)
+	startMembers(t, zebu, nil, all...)
+	c := connectTo(t, all[0].ClientURL, nil)
+	var snapshots []string
+	for _, key := range []string{"a", "b"} {
+		putKey(t, c, key)
+		snapshots = append(snapshots, saveSnapshot(t, all[0]))
+	}
+	putKey(t, c, "c")
+	killMembers(all...)
+	restore := func(m *peers.EtcdMember, snapshot string) {
+		emptyMembers(t, m)
+		fromEtcd(t, snapshot, filepath.Join(m.DataDir, "zebu"))
+		noError(t, m.Start(zebu))
+	}
+	restore(all[0], snapshots[0])
+	restore(all[1], snapshots[1])
+	noError(t, all[2].Start(zebu))
+	for _, m := range all {
+		noError(t, m.AwaitLog(t.Context(), otherHistory))
+	}
+	if slices.ContainsFunc(all, func(m *peers.EtcdMember) bool { return strings.Contains(m.Log(), peers.EtcdReady) }) {
+		t.Fatal("members with different data have elected a leader")
+	}
+	restore(all[1], snapshots[0])
+	requireKeys(t, c, 1)
+	if strings.Contains(all[2].Log(), peers.EtcdReady) {
+		t.Fatal("the old member has joined")
+	}
+	emptyMembers(t, all[2])
+	startMembers(t, zebu, nil, all[2])
+	requireKeys(t, connectTo(t, all[2].ClientURL, nil), 1)
+}
+
+func TestImportsWithZooCfgDoNotMix(t *testing.T) {
+	t.Parallel()
+	source := &peers.EtcdMember{ClientURL: startZebuEtcd(t)}
+	e := withEtcd(peertest.NewEnsemble(t, "zebu", "zebu", "zebu"))
+	var snapshots []string
+	for _, key := range []string{"a", "b"} {
+		putKey(t, connectTo(t, source.ClientURL, nil), key)
+		snapshots = append(snapshots, saveSnapshot(t, source))
+	}
+	restore := func(id int, snapshot string) {
+		noError(t, os.RemoveAll(filepath.Join(e.Member(id).DataDir(), "version-2")))
+		fromEtcd(t, snapshot, e.Member(id).DataDir())
+		e.Launch(id)
+	}
+	e.Digests.Skip("2") // it reports nothing while it is refused
+	restore(1, snapshots[0])
+	restore(2, snapshots[1])
+	peertest.Poll(t, peertest.RecoveryLimit, "refusal", func() bool {
+		return strings.Contains(e.Member(1).LogSinceStart(), otherHistory)
+	})
+	restore(3, snapshots[0])
+	requireKeys(t, etcdClient(e, 1), 1)
+	if mode := e.Member(2).Mode(); mode != "" {
+		t.Errorf("the member with other data is %s", mode)
+	}
+	e.Kill(2)
+	restore(2, snapshots[0])
+	requireKeys(t, etcdClient(e, 2), 1)
+}

@@ -1,0 +1,165 @@
+package etcd
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"zebu/internal/peers"
+	"zebu/internal/peertest"
+)
+
+// These tests follow etcd's procedures for changes of members and for disasters.
+
+var existing = []string{"--initial-cluster-state=existing"}
+
+func killMembers(members ...*peers.EtcdMember) {
+	for _, m := range members {
+		m.End(os.Kill)
+	}
+}
+
+func emptyMembers(t *testing.T, members ...*peers.EtcdMember) {
+	t.Helper()
+	for _, m := range members {
+		m.End(os.Kill)
+		noError(t, os.RemoveAll(m.DataDir))
+	}
+}
+
+// addMember is a plain 'etcdctl member add'. It returns the id.
+func addMember(t *testing.T, c *clientv3.Client, m *peers.EtcdMember) (id uint64) {
+	t.Helper()
+	eventually(t, "member add", func(ctx context.Context) error {
+		if added, err := c.MemberAdd(ctx, []string{m.PeerURL}); err == nil {
+			id = added.Member.ID
+			return nil
+		}
+		var err error
+		id, err = idOf(ctx, c, m) // an earlier attempt may have succeeded
+		return err
+	})
+	return id
+}
+
+func idOf(ctx context.Context, c *clientv3.Client, m *peers.EtcdMember) (uint64, error) {
+	list, err := c.MemberList(ctx)
+	if err != nil {
+		return 0, err
+	}
+	for _, listed := range list.Members {
+		if listed.PeerURLs[0] == m.PeerURL {
+			return listed.ID, nil
+		}
+	}
+	return 0, fmt.Errorf("%s is not in %v", m.PeerURL, list.Members)
+}
+
+func saveSnapshot(t *testing.T, m *peers.EtcdMember) string {
+	t.Helper()
+	snapshot := filepath.Join(t.TempDir(), "etcd.db")
+	mustRun(t, peertest.Etcdctl(t, m.ClientURL), "snapshot", "save", snapshot)
+	return snapshot
+}
+
+func TestSecondMemberWaitsAsALearner(t *testing.T) {
+	t.Parallel()
+	_, zebu := programs(t)
+	all := newMembers(t, "http", 3)
+	first, second, learner := all[0], all[1], all[2]
+	first.InitialCluster = peers.InitialCluster(first)
+	limit := []string{"--max-learners=1"}
+	startMembers(t, zebu, limit, first)
+	c := connectTo(t, first.ClientURL, nil)
+	added, err := c.MemberAddAsLearner(t.Context(), []string{learner.PeerURL})
+	noError(t, err)
+	if _, err := c.MemberAddAsLearner(t.Context(), []string{second.PeerURL}); err == nil || !strings.Contains(err.Error(), "too many learner") {
+		t.Errorf("a learner beyond the limit: %v", err)
+	}
+	startMembers(t, zebu, existing, learner)
+	addMember(t, c, second)
+	putKey(t, c, "while the second member has not started")
+	first.End(os.Kill)
+	startMembers(t, zebu, limit, first)
+	startMembers(t, zebu, existing, second)
+	eventually(t, "promotion", func(ctx context.Context) error {
+		list, err := c.MemberList(ctx)
+		if err == nil && (!list.Members[1].IsLearner || list.Members[2].IsLearner) {
+			err = fmt.Errorf("the members are %v", list.Members)
+		}
+		return err
+	})
+	eventually(t, "removal", func(ctx context.Context) error {
+		_, _ = c.MemberRemove(ctx, added.Member.ID)
+		if _, err := idOf(ctx, c, learner); err == nil {
+			return fmt.Errorf("%s is a member", learner.Name)
+		}
+		return nil
+	})
+	awaitMembers(t, c, first, second)
+	requireKeys(t, connectTo(t, second.ClientURL, nil), 1)
+}
+
+func TestEtcdutlRestoresThreeMembers(t *testing.T) {
+	t.Parallel()
+	_, zebu := programs(t)
+	all := newMembers(t, "http", 3)
+	startMembers(t, zebu, nil, all...)
+	c := connectTo(t, all[0].ClientURL, nil)
+	putKey(t, c, "saved")
+	snapshot := saveSnapshot(t, all[0])
+	putKey(t, c, "lost")
+	emptyMembers(t, all...)
+	for _, m := range all {
+		mustRun(t, peertest.Etcdutl(t), "snapshot", "restore", snapshot, "--data-dir="+m.DataDir, "--name="+m.Name,
+			"--initial-cluster="+m.InitialCluster, "--initial-advertise-peer-urls="+m.PeerURL)
+		m.InitialCluster = "" // etcd's guide starts the members without it
+	}
+	startMembers(t, zebu, nil, all...)
+	awaitMembers(t, c, all...)
+	requireKeys(t, connectTo(t, all[2].ClientURL, nil), 1)
+}
+
+func TestForceNewCluster(t *testing.T) {
+	t.Parallel()
+	_, zebu := programs(t)
+	all, force := newMembers(t, "http", 3), []string{"--force-new-cluster"}
+	survivor := all[0]
+	startMembers(t, zebu, nil, all...)
+	c := connectTo(t, survivor.ClientURL, nil)
+	putKey(t, c, "a")
+	survivor.End(os.Kill)
+	putKey(t, connectTo(t, all[1].ClientURL, nil), "lost")
+	requireStartError(t, survivor, zebu, "start without the flag", force...)
+	startMembers(t, zebu, nil, survivor)
+	requireKeys(t, c, 2)
+
+	killMembers(all...)
+	startMembers(t, zebu, force, survivor)
+	requireKeys(t, c, 2)
+	awaitMembers(t, c, survivor)
+	emptyMembers(t, all[1])
+	addMember(t, c, all[1])
+	startMembers(t, zebu, existing, all[1])
+	awaitMembers(t, c, all[:2]...)
+
+	// A flag that is left in place has no second effect, until a start without it.
+	killMembers(all...)
+	noError(t, survivor.Start(zebu, force...))
+	noError(t, survivor.AwaitLog(t.Context(), "start once without it"))
+	startMembers(t, zebu, nil, all[1])
+	awaitMembers(t, c, all[:2]...)
+	killMembers(all...)
+	noError(t, survivor.Start(zebu))
+	noError(t, survivor.AwaitLog(t.Context(), "state restored"))
+	survivor.End(syscall.SIGTERM)
+	startMembers(t, zebu, force, survivor)
+	awaitMembers(t, c, survivor)
+	requireKeys(t, c, 2)
+}

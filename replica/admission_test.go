@@ -1,0 +1,49 @@
+package replica
+
+import (
+	"testing"
+
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/zab"
+)
+
+// TestOnlyMembersLearn removes the connected learner of a single voter with etcd's flags.
+func TestOnlyMembersLearn(t *testing.T) {
+	const voter, learner = "server.1=a:1:2\n", "server.2=b:1:2:observer\n"
+	parse := func(text string) *quorum.Config {
+		c, err := quorum.ParseConfig(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	// A learner of an earlier version connects as an observer, and is removed for its promotion.
+	for link, readmitted := range map[proto.PacketType]bool{proto.PacketFollowerInfo: false, proto.PacketObserverInfo: true} {
+		options := MemberOptions{
+			ID:        1,
+			Committed: parse(voter + learner),
+			Timing:    zab.Timing{Tick: readmissionTime, InitLimit: 10, SyncLimit: 10},
+		}
+		m := NewMember(options, New(Options{AllEtcd: true}), Disk{Log: zab.NewCommitLog(1)})
+		m.Start()
+		m.Ready()
+		joins := func(id proto.ServerID, first proto.PacketType) bool {
+			info := proto.LearnerInfo{ServerID: id, ProtocolVersion: proto.QuorumProtocolVersion}
+			m.LinkUp(id)
+			m.Recv(id, proto.QuorumPacket{Type: first, Data: info.Append(nil)})
+			return len(m.Ready().Drop) == 0
+		}
+		if !joins(2, link) || joins(3, link) {
+			t.Fatalf("%v: expected that only the member joins", link)
+		}
+		m.activate(committedReconfig{config: parse(voter + "version=1"), leader: 1})
+		if _, linked := m.owners[2]; linked != readmitted || joins(2, proto.PacketFollowerInfo) != readmitted {
+			t.Errorf("%v: after the removal, linked is %v", link, linked)
+		}
+		m.Advance(Clock{Mono: readmissionTime})
+		if joins(2, proto.PacketFollowerInfo) {
+			t.Errorf("%v: the removed learner joins later", link)
+		}
+	}
+}
