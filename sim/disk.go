@@ -138,6 +138,7 @@ func (h *Host) runJob() error {
 		return err
 	case zab.InstallSnapshot:
 		h.snapshotImage = nil
+		h.failDuringRecovery()
 		_, err := h.history.Install(j.img, j.received, j.tail)
 		return err
 	case zab.Truncate:
@@ -161,6 +162,7 @@ func (h *Host) configure(c *quorum.Config) {
 
 func (h *Host) truncate(j *job) (err error) {
 	h.snapshotImage = nil
+	h.failDuringRecovery()
 	j.state, err = h.history.Truncate(j.write.Zxid, h.rep.EtcdApplied())
 	if errors.Is(err, storage.ErrCannotTruncate) {
 		j.cannotTruncate = true

@@ -54,7 +54,7 @@ func newEtcdWatcher(w *World, id int) *etcdWatcher {
 // step moves the watch to another server, requests progress, or stops reading for a while.
 func (x *etcdWatcher) step() {
 	w := x.w
-	if w.failure != "" {
+	if w.failure != "" || w.dismissed {
 		return
 	}
 	w.after(Time(w.intn(int(2*Second))), x.step)

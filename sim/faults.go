@@ -60,6 +60,12 @@ func (w *World) injectFault(f *Fault, long bool) {
 		h.changeAddress(d)
 	case Reconfiguration:
 		w.reconfigure(d)
+	case WipedDisk, OldKeys, OldDisk:
+		w.operate(f.Kind, d, h, until)
+	case PowerFailureInRecovery:
+		w.failRecoveriesUntil = w.now + 2*Second + until
+	case OldQuorum:
+		w.disaster = &disaster{kind: f.Kind, d: d}
 	default:
 		w.injectNetworkFault(f.Kind, d, h, o, until)
 	}
@@ -190,7 +196,7 @@ func (w *World) injectBitFlip(d random, h *Host, until Time) {
 func (w *World) canLoseDisk(h *Host) bool {
 	var others quorum.Set
 	for _, o := range w.hosts {
-		if o.lost || o.corrupt != "" {
+		if o.lost || o.keysChanged || o.corrupt != "" {
 			return false
 		}
 		if o != h {

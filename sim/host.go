@@ -40,6 +40,7 @@ type Host struct {
 	entered         proto.Epoch // the last current epoch that is certainly on the disk
 	epochs          epochRecord
 	off             bool // the machine is off, so others do not get connection errors
+	keptOff         bool // the operator lets no earlier fault start the process
 	paused          bool
 	suspended       Time     // when the clock stopped, or 0
 	onResume        []func() // calls that wait until the process resumes
@@ -156,7 +157,7 @@ func (h *Host) clock() replica.Clock {
 
 // start starts the process.
 func (h *Host) start() {
-	if h.up {
+	if h.up || h.keptOff {
 		return
 	}
 	w := h.w
@@ -176,6 +177,7 @@ func (h *Host) start() {
 		e.push(eof{}, 0)
 	}
 	h.halfOpen = nil
+	h.failDuringRecovery()
 	d, err := h.restore()
 	switch {
 	case errors.Is(err, vfs.ErrCrashed), err != nil && h.faulty:
@@ -667,6 +669,7 @@ func (h *Host) snapshot() {
 func (h *Host) finishSnapshot() {
 	img := h.snapshotImage
 	h.snapshotImage = nil
+	h.failDuringRecovery()
 	_, err := h.history.Snapshot(img)
 	if err == nil && h.w.chance(3) {
 		err = h.store.Purge(storage.MinRetain)

@@ -54,6 +54,11 @@ const (
 	BitFlip       // in a snapshot or log
 	AddressChange // of a server; the others learn it later
 	Reconfiguration
+	WipedDisk              // by an operator; the server does not know that it had data
+	OldKeys                // an operator restores an old copy of the etcd keys, or removes them
+	OldDisk                // an operator restores an old copy of a whole disk
+	PowerFailureInRecovery // for some time, during starts, snapshots and truncations
+	OldQuorum              // at the end of the run, an operator restores old copies on a quorum
 	kinds
 )
 
@@ -63,6 +68,8 @@ func (k Kind) String() string {
 		"a server is isolated", "two servers are cut off from each other", "a link is slow", "a connection breaks", "a disk is lost",
 		"the power fails midway", "a wall clock jumps", "clients move", "a clock drifts", "a disk fails", "a disk is full",
 		"a bit flips", "an address changes", "a reconfiguration",
+		"a disk is wiped", "old keys are restored", "an old disk is restored",
+		"the power fails during recoveries", "a quorum is restored",
 	}[k]
 }
 
@@ -82,7 +89,19 @@ func NewPlan(seed uint64) *Plan {
 			p.add(d, at, Reconfiguration)
 		}
 	}
+	p.addOperator(newRandom(seed, 0x6f70))
 	return p
+}
+
+// addOperator adds an operator to most plans with the etcd API, and to some of the others.
+func (p *Plan) addOperator(d random) {
+	if !d.chance(3) && (p.Options.EtcdUsers == 0 || d.chance(4)) {
+		return
+	}
+	for at := 2 * Second; at < p.Length; at += Time(d.intn(int(2 * Second))) {
+		p.add(d, at, WipedDisk+Kind(d.intn(int(OldQuorum-WipedDisk))))
+	}
+	p.add(d, p.Length, OldQuorum)
 }
 
 func (p *Plan) add(d random, at Time, k Kind) {

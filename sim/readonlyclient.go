@@ -23,7 +23,7 @@ func (l *readOnlyClient) connect() {
 		l.e = nil
 	}
 	h := w.hosts[w.intn(len(w.hosts))]
-	if !h.up || w.cut[l.node][h.node] || w.cut[h.node][l.node] {
+	if !h.up || w.dismissed || w.cut[l.node][h.node] || w.cut[h.node][l.node] {
 		return
 	}
 	here, there := w.connect(l.node, h.node)

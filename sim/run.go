@@ -48,7 +48,17 @@ func (p *Plan) Run(trace func(format string, args ...any)) Result {
 	if w.RunUntil(p.Length) {
 		w.checkRecovery(true)
 	}
-	return w.result()
+	r := w.result()
+	if w.disaster == nil || r.Err != nil {
+		return r
+	}
+	if r.Etcd != nil {
+		history := r.Etcd()
+		r.Etcd = func() *EtcdHistory { return history }
+	}
+	w.runDisaster()
+	r.Err, r.Hash, r.Steps, r.Virtual = w.Err(), w.hash, w.steps, w.now
+	return r
 }
 
 func (w *World) result() Result {
@@ -69,11 +79,10 @@ func (w *World) recoveryTimeout() Time {
 	return 4*init + 4*Time(w.o.MaxNotification)*Millisecond + 4*Time(w.o.SessionTimeout)*Millisecond + 10*Second
 }
 
-// checkRecovery repairs all faults. All servers must then serve clients again and reach the same
-// state. If checkStable is true, it also checks that nothing fails for a while.
-func (w *World) checkRecovery(checkStable bool) {
+// repairFaults ends all faults, and starts the servers that are down.
+func (w *World) repairFaults() {
 	w.tracef("all faults are repaired")
-	w.crashNewRolesUntil = 0
+	w.crashNewRolesUntil, w.failRecoveriesUntil, w.repaired = 0, 0, true
 	w.HealAll()
 	for _, h := range w.hosts {
 		h.Resume()
@@ -82,6 +91,12 @@ func (w *World) checkRecovery(checkStable bool) {
 		clear(h.oldAddressUntil)
 		w.after(Time(w.intn(int(Second))), h.start)
 	}
+}
+
+// checkRecovery repairs all faults. All servers must then serve clients again and reach the same
+// state. If checkStable is true, it also checks that nothing fails for a while.
+func (w *World) checkRecovery(checkStable bool) {
+	w.repairFaults()
 	goal := make([]int, len(w.clients))
 	for i, c := range w.clients {
 		// observers have the highest index
@@ -116,6 +131,7 @@ func (w *World) checkRecovery(checkStable bool) {
 		w.recordFailure("not all clients are served after %v: %s", w.recoveryTimeout(), w.describe())
 		return
 	}
+	w.prepareDisaster()
 	if checkStable {
 		w.checkWithoutFaults()
 	}

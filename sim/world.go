@@ -69,17 +69,21 @@ type World struct {
 	stuck         []*endpoint
 	config        *quorum.Config
 
-	paths              []string // by key
-	check              checker
-	etcd               etcdChecker
-	users              []*etcdUser
-	failure            string
-	recovery           Time // how long the recovery took at the end
-	hash               uint64
-	steps              int
-	trace              func(format string, args ...any) // nil: no trace
-	hooks              hooks
-	crashNewRolesUntil Time // until when servers crash after a change of role
+	paths               []string // by key
+	check               checker
+	etcd                etcdChecker
+	users               []*etcdUser
+	failure             string
+	recovery            Time // how long the recovery took at the end
+	hash                uint64
+	steps               int
+	trace               func(format string, args ...any) // nil: no trace
+	hooks               hooks
+	crashNewRolesUntil  Time      // until when servers crash after a change of role
+	failRecoveriesUntil Time      // until when the power fails during recoveries
+	repaired            bool      // there are no more faults
+	disaster            *disaster // nil if there is none
+	dismissed           bool      // the clients have left
 	// The server that the oracle has allowed to continue alone, until another server has the same
 	// history.
 	oracleGrantedTo proto.ServerID

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 )
@@ -334,8 +333,8 @@ func (c *Crashing) RemoveAll(name string) error {
 }
 
 func isWithin(dir, root string) bool {
-	rest, ok := strings.CutPrefix(dir, filepath.Clean(root))
-	return ok && (rest == "" || rest[0] == filepath.Separator)
+	rest, err := filepath.Rel(root, dir)
+	return err == nil && filepath.IsLocal(rest)
 }
 
 // CopyTo copies a directory with everything in it to the same path of another file system. The

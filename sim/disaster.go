@@ -1,0 +1,180 @@
+package sim
+
+import (
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica"
+)
+
+// disaster is a repair that loses committed transactions. It comes after all other checks of a run,
+// when the clients have left, because they would rightly complain.
+//
+// The operator has copied all disks at one moment. The checkers forget exactly the commits after
+// what these copies guarantee. Everything else must survive, and in the end all servers must have
+// the same znodes and keys: those of the transactions that are committed then.
+type disaster struct {
+	kind   Kind
+	d      random
+	copies []diskCopy // by the index of the server
+	kept   proto.Zxid // the last transaction that was committed when they were made
+	epoch  proto.Epoch
+}
+
+// prepareDisaster copies the disks, while all servers serve.
+func (w *World) prepareDisaster() {
+	x := w.disaster
+	if x == nil || w.o.Reconfigure > 0 || w.o.Oracle {
+		return
+	}
+	x.kept, x.epoch = w.check.lastCommitted(), w.check.epoch
+	for _, h := range w.hosts {
+		if h.corrupt != "" || !h.up || h.entered != x.epoch {
+			x.copies = nil
+			return
+		}
+		x.copies = append(x.copies, h.copyDisk())
+	}
+}
+
+// runDisaster runs the disaster of the plan, if it was prepared.
+func (w *World) runDisaster() {
+	x := w.disaster
+	if x == nil || x.copies == nil || w.failure != "" {
+		return
+	}
+	// Old copies would use a later epoch a second time. No server could notice that.
+	for _, h := range w.hosts {
+		if accepted, _ := h.m.Epochs(); accepted != x.epoch {
+			return
+		}
+	}
+	w.dismissClients()
+	for _, h := range w.hosts {
+		h.switchOff()
+		h.keptOff = true
+	}
+	w.restoreQuorum(x)
+	w.checkAfterDisaster(x)
+}
+
+// dismissClients ends all clients. What remains is a writer of etcd keys that checks nothing.
+func (w *World) dismissClients() {
+	for _, c := range w.clients {
+		c.stopped, c.tries = true, c.tries+1
+		if c.e != nil {
+			c.disconnect("leaves")
+		}
+	}
+	if c := w.readOnlyClient; c != nil && c.e != nil {
+		c.e.close(true)
+		c.e = nil
+	}
+	for _, x := range w.etcd.watchers {
+		x.leave()
+	}
+	w.dismissed, w.etcd.ops, w.etcd.watchers = true, nil, nil
+	if w.o.EtcdUsers > 0 {
+		w.writeKeys()
+	}
+}
+
+// writeKeys puts a key at a random server now and then, until the faults are repaired.
+func (w *World) writeKeys() {
+	w.repaired = false
+	var put func()
+	put = func() {
+		if w.repaired {
+			return
+		}
+		w.after(Time(w.intn(int(200*Millisecond))), put)
+		h := w.hosts[w.intn(len(w.hosts))]
+		record, err := mvcc.NewRecord(&pb.PutRequest{Key: []byte("later"), Value: w.etcd.value()}).Encode()
+		if err == nil && h.up && !h.paused {
+			h.input(func() { h.m.Call(&replica.Call{Kind: replica.Propose, Record: record}) })
+		}
+	}
+	put()
+}
+
+// restoreQuorum starts a quorum with its old copies. When that serves, the other servers return
+// with transactions that are now lost: in their logs and keys, or only in their keys.
+func (w *World) restoreQuorum(x *disaster) {
+	w.check.forgetCommitsAfter(x.kept)
+	w.check.count("quorums restored")
+	var ids quorum.Set
+	var restored, others []*Host
+	for _, i := range x.d.Perm(len(w.hosts)) {
+		h := w.hosts[i]
+		if h.observer || hasQuorum(w.config, ids) {
+			others = append(others, h)
+			continue
+		}
+		ids.Add(h.id)
+		restored = append(restored, h)
+		h.restoreDisk(x.copies[i])
+	}
+	if !w.startAndServe(restored) {
+		return
+	}
+	for _, h := range others {
+		if x.d.chance(2) {
+			keys := h.copyDisk()
+			h.restoreDisk(x.copies[h.index])
+			h.restoreKeys(keys)
+		}
+		h.keysChanged = true // its keys may be ahead of the log that the leader gives it
+		h.keptOff = false
+		w.after(Time(x.d.intn(int(Second))), h.start)
+	}
+}
+
+// startAndServe starts servers, and reports whether they all serve in time.
+func (w *World) startAndServe(hosts []*Host) bool {
+	for _, h := range hosts {
+		h.keptOff = false
+		h.start()
+	}
+	ok := w.Await(w.recoveryTimeout(), func() bool {
+		return !slices.ContainsFunc(hosts, func(h *Host) bool { return !h.up || !h.m.Serving() })
+	})
+	if !ok {
+		w.recordFailure("the repaired servers do not serve: %s", w.describe())
+	}
+	return ok
+}
+
+// checkAfterDisaster causes some more faults. Then all servers must agree.
+func (w *World) checkAfterDisaster(x *disaster) {
+	const length = 3 * Second
+	for _, k := range []Kind{PowerFailureInRecovery, PowerFailure, CrashProcess} {
+		if x.d.chance(2) {
+			f := &Fault{Kind: k, salt: x.d.Uint64()}
+			w.after(Time(x.d.intn(int(length/2))), func() { w.injectFault(f, false) })
+		}
+	}
+	w.RunUntil(w.now + length)
+	w.repairFaults()
+	w.RunUntil(w.now + Second)
+	if !w.Await(w.recoveryTimeout(), w.isIdle) {
+		w.recordFailure("servers do not agree after the repair: %s", w.describe())
+	}
+	if w.failure == "" && w.o.EtcdUsers > 0 {
+		w.checkEtcd(w.members())
+	}
+}
+
+// forgetCommitsAfter allows the loss of the committed transactions after z. Those that a new leader
+// still has are committed again.
+func (c *checker) forgetCommitsAfter(z proto.Zxid) {
+	c.w.tracef("the commits after %s may be lost", lazyZxid(z))
+	for c.lastCommitted() > z {
+		delete(c.isCommitted, c.lastCommitted())
+		c.committed = c.committed[:len(c.committed)-1]
+	}
+	clear(c.cxids)
+}

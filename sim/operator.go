@@ -1,0 +1,181 @@
+package sim
+
+import (
+	"path/filepath"
+
+	"zebu/proto"
+	"zebu/quorum"
+)
+
+// This file has an operator who changes the disk of one server at a time. None of that may lose a
+// committed transaction, so the checkers stay as strict as they are. disaster.go has the changes
+// that may.
+
+// diskCopy is a copy of a server's disk, as if its process had been killed at that moment.
+type diskCopy struct {
+	*Host // only its disk, its keys, and what the checkers know about them
+}
+
+// copyDisk copies the disk of a server, which may be running.
+func (h *Host) copyDisk() diskCopy {
+	c := &Host{w: h.w, id: h.id, logged: h.logged, entered: h.entered, epochs: h.epochs}
+	c.emptyDisk()
+	h.disk.CopyTo(c.disk, "/")
+	for dir, s := range h.keys.spaces {
+		c.keys.spaces[dir] = newKeyStorage(c, s.memory)
+	}
+	return diskCopy{c}
+}
+
+// restoreKeys replaces the directory etcd of a stopped server.
+func (h *Host) restoreKeys(from diskCopy) {
+	from.disk.CopyTo(h.disk, keysDir)
+	clear(h.keys.spaces)
+	for dir, s := range from.keys.spaces {
+		h.keys.spaces[dir] = newKeyStorage(h, s.memory)
+	}
+	h.keysChanged = true
+}
+
+// restoreDisk replaces the whole disk of a stopped server.
+func (h *Host) restoreDisk(from diskCopy) {
+	h.w.tracef("%d gets a copy of its disk at %s", h.id, lazyZxid(from.logged))
+	from.disk.CopyTo(h.disk, "/")
+	h.restoreKeys(from)
+	h.logged, h.entered, h.epochs, h.corrupt = from.logged, from.entered, from.epochs, ""
+	h.keysChanged = false
+}
+
+// switchOff stops a server so that the operator can work on its disk.
+func (h *Host) switchOff() {
+	h.Crash(true)
+	h.disk.Crash() // also ends a crash that is still to come
+	h.keys.crash()
+}
+
+// operate lets the operator do something to a server, if the ensemble can survive that.
+func (w *World) operate(k Kind, d random, h *Host, until Time) {
+	if !w.canLoseDisk(h) {
+		return
+	}
+	switch k {
+	case WipedDisk:
+		w.wipe(h, d.chance(2), until)
+	case OldKeys:
+		w.replaceKeys(h, d, until)
+	case OldDisk:
+		old := h.copyDisk()
+		w.after(until, func() { w.restoreWhenSafe(h, old) })
+	}
+}
+
+// wipe empties the data directory of a server that has ZooKeeper's default, db.autocreate=true.
+// With keepKeys it removes only the files, as "rm version-2/*" does.
+//
+// Empty servers alone can form an ensemble, which would lose everything. So the operator does not
+// make them a quorum.
+func (w *World) wipe(h *Host, keepKeys bool, until Time) {
+	empty := quorum.NewSet(h.id)
+	for _, o := range w.hosts {
+		if len(w.check.committed) == 0 || !w.check.isOnDisk(o, w.check.committed[0]) {
+			empty.Add(o.id)
+		}
+	}
+	if hasQuorum(w.config, empty) {
+		return
+	}
+	h.switchOff()
+	keys := h.copyDisk()
+	h.LoseDisk()
+	h.diskReplaced = false
+	if keepKeys {
+		h.restoreKeys(keys)
+	}
+	w.check.count("disks wiped")
+	w.after(until, h.start)
+}
+
+// replaceKeys copies the etcd keys of a server, mostly those of h. Later it puts them in the place
+// of the keys of h, or removes these. The log stays.
+func (w *World) replaceKeys(h *Host, d random, until Time) {
+	if w.o.EtcdUsers == 0 {
+		return
+	}
+	from := h
+	if d.chance(6) {
+		from = d.host(w)
+	}
+	old, remove, removeBegun := from.copyDisk(), d.chance(4), d.chance(2)
+	w.after(Time(d.intn(int(15*Second))), func() {
+		if w.repaired || !w.canLoseDisk(h) {
+			return
+		}
+		h.switchOff()
+		w.tracef("%d gets the keys of %d at %s (removed: %t)", h.id, from.id, lazyZxid(old.logged), remove)
+		h.restoreKeys(old)
+		if remove {
+			_ = h.keys.Remove(keysDir)
+			clear(h.keys.spaces)
+		}
+		// Without this file, the keys could be lost without a trace if the logs have been purged.
+		if remove && removeBegun && h.hasFirstLog() {
+			_ = h.disk.Remove(filepath.Join(dataDir, "etcdBegun"))
+		}
+		w.check.count("keys replaced")
+		w.after(until, h.start)
+	})
+}
+
+// hasFirstLog reports whether the files of a server go back to the empty state.
+func (h *Host) hasFirstLog() bool {
+	snapshots := h.files("snapshot.")
+	return len(snapshots) > 0 && filepath.Base(snapshots[0]) == "snapshot.0"
+}
+
+// restoreWhenSafe stops a server and gives it an old copy of its whole disk. The server cannot
+// notice that, and votes although it has forgotten acknowledgements and promises. That is safe only
+// if every other voter has all that it forgets. So the operator waits for that, and otherwise
+// starts the server as it was.
+func (w *World) restoreWhenSafe(h *Host, old diskCopy) {
+	if w.repaired || !w.canLoseDisk(h) {
+		return
+	}
+	h.switchOff()
+	generation := h.generation
+	w.after(2*Second, func() {
+		if h.generation == generation && w.canLoseDisk(h) && w.othersHaveAllOf(h) {
+			h.restoreDisk(old)
+			h.lost = true // the checkers know that it may have acknowledged more than it has
+			w.check.count("disks restored")
+		}
+		h.start()
+	})
+}
+
+// othersHaveAllOf reports whether all other voters have entered every epoch that h knows, and have
+// logged a committed transaction that comes after all of h.
+func (w *World) othersHaveAllOf(h *Host) bool {
+	last := w.check.lastCommitted()
+	for _, o := range w.hosts {
+		if o == h || o.observer {
+			continue
+		}
+		if o.entered < max(h.epochs.promised, h.epochs.proposedEpoch) || !w.check.isOnDisk(o, last) {
+			return false
+		}
+	}
+	return last > h.logged
+}
+
+// isOnDisk reports whether a server certainly has a transaction on its disk.
+func (c *checker) isOnDisk(h *Host, z proto.Zxid) bool {
+	return c.isPreviousKnown(h.logged) && c.contains(h.logged, z)
+}
+
+// failDuringRecovery may make the power of a server fail within the next changes of its disk. It is
+// called before each function of package history that changes files.
+func (h *Host) failDuringRecovery() {
+	if h.w.now < h.w.failRecoveriesUntil && h.w.chance(2) {
+		h.disk.CrashAfter(h.w.intn(40))
+	}
+}
