@@ -149,9 +149,11 @@ func InParts(r *pb.RangeRequest) bool {
 }
 
 // Part reads up to n more keys, for RangeStream. All parts together have the keys that Finish
-// returns. Only the last one has header, count and more. Part calls grow with the number of bytes
-// that each key adds. If grow returns false, the part ends before that key.
-func (r *Read) Part(n int, grow func(size int) bool) (part *pb.RangeResponse, last bool, err error) {
+// returns. Only the last one has header, count and more. Part calls grow, if it is given, with the
+// number of bytes that each key adds. If grow returns false, the part ends before that key.
+func (r *Read) Part(
+	n int, grow ...func(size int) bool,
+) (part *pb.RangeResponse, last bool, err error) {
 	if limit := r.request.Limit; limit > 0 && int64(len(r.versions)) > limit-r.returned {
 		r.versions, r.more = r.versions[:limit-r.returned], true
 	}
@@ -164,7 +166,7 @@ func (r *Read) Part(n int, grow func(size int) bool) (part *pb.RangeResponse, la
 		if r.request.KeysOnly {
 			kv.Value = nil
 		}
-		if !grow(kv.Size() + kvOverhead) {
+		if len(grow) > 0 && !grow[0](kv.Size() + kvOverhead) {
 			break
 		}
 		part.Kvs = append(part.Kvs, kv)
