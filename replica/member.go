@@ -97,6 +97,7 @@ type Member struct {
 	peers         peerInfo
 	empty         emptyState
 	origins       originState
+	absent        absentVoters
 	lastVoters    string // see [Voting]
 	transfer      leaderTransfer
 	revalidations revalidations
@@ -278,6 +279,7 @@ func (m *Member) HandleNotification(from proto.ServerID, n *proto.Notification) 
 	if !m.checkOrigin(from, n) {
 		return nil
 	}
+	m.recordVote(from, n)
 	m.abstainIfEmpty(from, n)
 	err := m.el.Recv(m.now(), from, n)
 	m.voteIfNew()
@@ -290,11 +292,15 @@ func (m *Member) HandleNotification(from proto.ServerID, n *proto.Notification) 
 // PeerUp reports that the mesh has a connection to a peer.
 func (m *Member) PeerUp(id proto.ServerID) {
 	m.origins.remove(id) // it may have been emptied
+	m.absent.set(id, false)
 	m.el.PeerUp(m.now(), id)
 }
 
 // PeerDown reports that a peer's election port refuses connections.
-func (m *Member) PeerDown(id proto.ServerID) { m.el.PeerDown(m.now(), id) }
+func (m *Member) PeerDown(id proto.ServerID) {
+	m.absent.set(id, true)
+	m.el.PeerDown(m.now(), id)
+}
 
 // LinkUp reports a link to the leader or from a learner. It replaces an older link of the same
 // server.

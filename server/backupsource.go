@@ -45,7 +45,8 @@ func (s *Server) backupToken(generation int64, z proto.Zxid) string {
 }
 
 // backupPosition returns the current position. If the server serves clients, everything up to it is
-// committed. In that case it calls capture, unless that is nil, before it releases the state lock.
+// committed. In that case, and for a survivor, it calls capture before it releases the state lock.
+// capture may be nil.
 func (s *Server) backupPosition(capture func()) (p backupPosition, err error) {
 	p.ExtendedTypes, p.Emulate353TTL = s.cfg.Tree.ExtendedTypes, s.cfg.Tree.Emulate353TTL
 	if !s.loop.do(func() error {
@@ -57,12 +58,14 @@ func (s *Server) backupPosition(capture func()) (p backupPosition, err error) {
 			accepted, _ := e.m.Epochs()
 			p.Epoch, p.Server, p.Config = max(p.Epoch, accepted), s.cfg.Quorum.ServerID, e.m.Config().String()
 			p.Serving, p.Leader = e.m.Serving(), e.m.State() == proto.Leading
+			p.WholeLog = e.m.HasWholeLog()
+			p.MajorityDown = p.WholeLog && e.m.MajorityIsDown()
 		}
 		if store := s.rep.Etcd(); store != nil {
 			p.Revision = store.Revision() + int64(s.rep.EtcdWaiting())
 			p.Serving = p.Serving && s.rep.EtcdWaiting() == 0 && store.Applied() <= p.Zxid
 		}
-		if p.Serving && capture != nil {
+		if (p.Serving || p.WholeLog) && capture != nil {
 			capture()
 		}
 		return nil
@@ -82,17 +85,13 @@ func (s *Server) runBackup(
 	if s.keysDiffer() {
 		return errKeysDiffer
 	}
-	access := &backupAccess{s: s, r: r}
-	if err := access.checkAddress(ctx); err != nil {
-		return err
-	}
-	if err := access.check(); err != nil {
+	if err := r.Authorize(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	done := make(chan error, 1)
-	go func() { done <- f(ctx, access.check) }()
+	go func() { done <- f(ctx, r.Authorize) }()
 	select {
 	case err := <-done:
 		return err
@@ -124,9 +123,12 @@ func (s *Server) SendSnapshot(ctx context.Context, r *backup.Request, w *backup.
 	return s.runBackup(ctx, r, func(ctx context.Context, authorize func() error) error {
 		var img *replica.Image
 		var keys *sharedKeySpace
-		p, err := s.backupPosition(func() { img, keys = s.rep.Image(), s.shareKeySpace() })
-		if err != nil || !p.Serving {
-			return cmp.Or(err, errNotInSync)
+		var logged []replica.EtcdTxn
+		p, err := s.backupPosition(func() {
+			img, keys, logged = s.rep.Image(), s.shareKeySpace(), s.rep.EtcdTail()
+		})
+		if err != nil {
+			return err
 		}
 		var view mvcc.View
 		if keys != nil {
@@ -134,6 +136,9 @@ func (s *Server) SendSnapshot(ctx context.Context, r *backup.Request, w *backup.
 				return errStopping
 			}
 			defer view.Close()
+		}
+		if asSurvivor := p.WholeLog && r.After.Zxid == p.Zxid; !p.Serving && !asSurvivor {
+			return errNotInSync
 		}
 		if err := authorize(); err != nil {
 			return err
@@ -147,6 +152,11 @@ func (s *Server) SendSnapshot(ctx context.Context, r *backup.Request, w *backup.
 		}
 		if view != nil {
 			if err := mvcc.WriteImage(w.Etcd(ctx), view); err != nil {
+				return err
+			}
+		}
+		for _, t := range logged {
+			if err := w.Logged(t); err != nil {
 				return err
 			}
 		}

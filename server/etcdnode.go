@@ -282,6 +282,24 @@ func (s *Server) Reconfigure(ctx context.Context, joining, leaving string) (stri
 	return "", grpcstatus.Errorf(codes.InvalidArgument, "zebu: reconfig: %v", c.Code)
 }
 
+var errSnapshotIncomplete = grpcstatus.Error(codes.FailedPrecondition, "etcdserver: this member has "+
+	"no leader, and a snapshot could lack writes of its log. Save it with 'zebu backup', or "+
+	"continue with 'zebu recover' or --force-new-cluster; see docs/recovery.md")
+
+// lacksLoggedWrites reports whether the key space may lack writes that this member has or had in
+// its log. The caller holds the state lock.
+func (s *Server) lacksLoggedWrites() bool {
+	role := s.role.Load()
+	switch {
+	case s.rep.EtcdWaiting() > 0:
+		return true
+	case role == nil, role.serving && role.state != proto.Looking:
+		return false
+	}
+	// Between two elections, the log may be ahead of the state. An empty member may have lost both.
+	return role.state != proto.Looking || s.rep.Applied() == 0
+}
+
 // Snapshot returns a view of the key space in its current state.
 func (s *Server) Snapshot(ctx context.Context) (mvcc.View, error) {
 	if s.keysDiffer() {
@@ -293,6 +311,10 @@ func (s *Server) Snapshot(ctx context.Context) (mvcc.View, error) {
 	if p == nil || s.etcd.closing {
 		s.state.Unlock()
 		return nil, mvcc.ErrNoLeader
+	}
+	if s.lacksLoggedWrites() {
+		s.state.Unlock()
+		return nil, errSnapshotIncomplete
 	}
 	s.etcd.commitThen(takeAll(p.store.ForceTake), func() {
 		v := p.backend.View()

@@ -25,6 +25,10 @@ With --follow, the command also saves every committed transaction until it gets 
 or SIGTERM. Then any moment can be restored. It continues the newest backup in DIR if
 a server still has the log.
 
+If the majority is down, the command warns and saves the server with the highest zxid,
+with all that its log has. If the other members do not answer at all, that needs
+--survivor.
+
 Exit codes: 0 success, 1 error, 2 invalid command line.`
 
 func newBackupCommand() *cobra.Command {
@@ -55,6 +59,7 @@ func newBackupCommand() *cobra.Command {
 	flags.DurationVar(&job.SnapshotEvery, "snapshot-every", 24*time.Hour,
 		"with --follow: begin a new backup after this time; 0 for never")
 	flags.IntVar(&job.Keep, "keep", 0, "after a new backup, remove all but the newest `N` (default: keep all)")
+	flags.BoolVar(&job.Survivor, "survivor", false, "if no server has a leader, save the newest one")
 	access.add(cmd)
 	return cmd
 }
@@ -68,6 +73,8 @@ func checkBackupArgs(cmd *cobra.Command, args []string, job *backup.Job) error {
 	switch {
 	case strings.Contains(dir, "://"), notAddress == nil && !strings.ContainsAny(dir, `/\`):
 		return fmt.Errorf("the last argument must be a directory, but %q looks like a server", dir)
+	case job.Survivor && job.Follow:
+		return errors.New("--survivor and --follow cannot be combined")
 	case job.Keep < 0:
 		return errors.New("--keep: expected 1 or more, or 0 for all")
 	case job.SnapshotEvery != 0 && job.SnapshotEvery < time.Second:

@@ -110,6 +110,9 @@ func printRecovery(out *backupOutput, cfg *conf.Config, r *survivor.Report, dryR
 	}
 	out.printf("\nWrites after zxid %v that only other members have are lost, even if they were\n"+
 		"acknowledged. This server cannot know whether there are any.\n", r.Zxid)
+	if r.KeysDiffer {
+		out.printf("Its etcd keys differ from those of another member, whose version is lost.\n")
+	}
 	out.printf("All sessions end, and their ephemeral nodes are deleted.\n")
 	out.printf("The epoch jumps by a margin of %d: the new ensemble starts in epoch %d.\n",
 		recovery.EpochMargin, r.NewZxid.Epoch())

@@ -42,7 +42,7 @@ there is none, the address is 127.0.0.1:2181.
             looking: elects or joins a leader, and serves no clients;
             down: does not answer
   EPOCH     epoch of the zxid; servers show a new epoch from its first write on
-  ZXID      last transaction applied
+  ZXID      last transaction applied; without a leader, the last one in the log
   LAG       number of transactions of the leader's epoch that the server has not applied yet. Under
             load it is not exact, because the servers do not answer at the same moment
   CONNS     client connections, including that of this command
@@ -66,7 +66,7 @@ Servers with certificates have another row:
 
 The values come from the four-letter words srvr, mntr (SESSIONS, the etcd API, TLS)
 and conf (ID). All servers answer srvr. If 4lw.commands.whitelist does not allow the
-others, their values are "-".
+others, their values are "-". A zebu server without a leader answers the word zxid.
 
 With --cacert or --cert, the command uses TLS, as it does with the property
 zookeeper.client.secure=true of ZooKeeper's client in CLIENT_JVMFLAGS, JVMFLAGS or

@@ -119,6 +119,7 @@ func (q *query) queryServer(ctx context.Context, addr string) serverStatus {
 		if errors.As(err, &why) {
 			s.Reason = why.Reason
 		}
+		s.queryLastZxid(ctx, q.dial)
 		return s
 	case err != nil:
 		s.Role, s.Reason = roleDown, failureReason(err, q.timeout)
@@ -153,6 +154,34 @@ func (q *query) queryServer(ctx context.Context, addr string) serverStatus {
 	})
 	more.Wait()
 	return s
+}
+
+// queryLastZxid asks a server that does not serve clients for its last zxid. Only zebu answers.
+func (s *serverStatus) queryLastZxid(ctx context.Context, dial client.DialFunc) {
+	text, err := fourletter.AskWith(ctx, dial, s.Address, "zxid")
+	var z proto.Zxid
+	if _, scanErr := fmt.Sscanf(text, "Zxid: 0x%x", (*int64)(&z)); err != nil || scanErr != nil {
+		return
+	}
+	s.zxid, s.Epoch, s.Zxid = z, new(int64(z.Epoch())), new(z.String())
+}
+
+// adviseRecovery names the best survivor if no server has a leader.
+func (e *ensembleStatus) adviseRecovery() {
+	best := &serverStatus{}
+	for i := range e.Servers {
+		s := &e.Servers[i]
+		if s.Role == status.Follower || s.Role == status.Observer {
+			return
+		}
+		if s.zxid > best.zxid {
+			best = s
+		}
+	}
+	if best.Role == roleLooking {
+		e.problem("%s has the highest zxid. If the majority is lost for good, continue with "+
+			"'zebu recover' there; see docs/recovery.md", best.Address)
+	}
 }
 
 // etcdFrom returns the values of the etcd API from an answer to mntr, or nil if there are none.
@@ -241,6 +270,7 @@ func (e *ensembleStatus) findProblems(single bool) {
 			"stepped down yet", len(leaders))
 	case len(standalone) == 0 && !single:
 		e.problem("none of these servers is the leader")
+		e.adviseRecovery()
 	}
 	if len(standalone) > 0 && len(e.Servers) > 1 {
 		e.problem("%s is standalone: it is not in an ensemble with the others", standalone[0].Address)

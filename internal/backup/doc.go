@@ -18,6 +18,10 @@
 // committed, so every later leader has it too. The receiver keeps transactions only when a position
 // has followed them. By then the server has found no gap between the history point and its state.
 //
+// The exception is a survivor: a server without a leader sends its whole history if a request for a
+// snapshot names its last zxid. The etcd transactions that its key space lacks follow the image,
+// and the receiver applies them.
+//
 // Ensembles have no ids, and different ones use the same zxids. So a history point also has a hash
 // of the transaction's header, which contains a session and a time. A server continues a backup
 // only if it has that transaction.

@@ -20,6 +20,7 @@ const (
 	kindZnodes   = 'z'
 	kindEtcd     = 'e'
 	kindTxn      = 't'
+	kindLogged   = 'l' // a zxid (8 bytes) and an etcd record
 	kindPosition = 'p' // JSON
 	kindError    = '!' // the text of an error that is not in errorKinds
 )

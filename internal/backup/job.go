@@ -27,6 +27,8 @@ type Job struct {
 	Client *Client
 	Path   string
 	Keep   int // number of backups to keep; 0 for all
+	// Survivor allows a server without a leader, even if it cannot tell that the majority is down.
+	Survivor bool
 
 	Follow        bool          // store transactions until the context ends
 	SnapshotEvery time.Duration // with Follow; 0 for never
@@ -62,7 +64,7 @@ func (j *Job) Run(ctx context.Context) (*Backup, error) {
 	if j.Follow {
 		err = j.follow(ctx)
 	} else {
-		err = j.step(ctx)
+		err = j.once(ctx)
 	}
 	return j.dir.newest(), err
 }

@@ -113,7 +113,7 @@ func (s *positions) serving(b *Backup) ([]serverPosition, error) {
 		return !a.Serving || b != nil && a.Zxid < b.Last.Zxid
 	})
 	if len(list) == 0 {
-		return nil, errors.Join(errors.New("no server is in sync with a leader"), s.failures)
+		return nil, errors.Join(errNoLeader, s.failures)
 	}
 	return list, nil
 }

@@ -3,10 +3,8 @@ package backup
 import (
 	"context"
 	"crypto/sha256"
-	"crypto/tls"
 	"encoding/hex"
 	"errors"
-	"net/netip"
 	"slices"
 	"time"
 
@@ -36,7 +34,8 @@ var (
 type Source interface {
 	// SendPosition sends the position of the server, even if it does not serve clients.
 	SendPosition(ctx context.Context, r *Request, w *Writer) error
-	// SendSnapshot sends the state of both APIs at one zxid.
+	// SendSnapshot sends the state of both APIs at one zxid. A server without a leader does that
+	// only if r.After has the zxid at which its log ends.
 	SendSnapshot(ctx context.Context, r *Request, w *Writer) error
 	// SendLog sends the committed transactions after r.After.
 	SendLog(ctx context.Context, r *Request, w *Writer) error
@@ -47,11 +46,8 @@ type Request struct {
 	After  HistoryPoint
 	Follow bool // send transactions until the context ends
 
-	// Authorize returns an error unless the client may take snapshots of the znodes now.
-	Authorize              func() error
-	EtcdUser, EtcdPassword string
-	TLS                    *tls.ConnectionState // nil with plain HTTP
-	Local                  netip.Addr           // the address at which the request has arrived
+	// Authorize returns an error unless the client may take snapshots of both APIs now.
+	Authorize func() error
 }
 
 // HistoryPoint identifies a point in the history of an ensemble.
@@ -96,6 +92,11 @@ type Position struct {
 	Serving bool           `json:"serving"`
 	Leader  bool           `json:"leader"`
 	Match   Match          `json:"match,omitempty"` // for the history point in the request
+
+	// WholeLog says that the server has no leader, and can send a state with all of its log.
+	// MajorityDown says that it knows that no leader can be elected now.
+	WholeLog     bool `json:"wholeLog,omitempty"`
+	MajorityDown bool `json:"majorityDown,omitempty"`
 
 	ExtendedTypes bool `json:"extendedTypes"`
 	Emulate353TTL bool `json:"emulate353TTL"`

@@ -15,6 +15,7 @@ import (
 
 	"zebu/internal/sleep"
 	"zebu/internal/vfs"
+	"zebu/replica"
 )
 
 // Progress is called with the current step, and with the bytes that it has handled and has to
@@ -32,9 +33,11 @@ func (c *Client) snapshot(ctx context.Context, servers []serverPosition, d *Dir,
 	for attempt := 1; ; attempt++ {
 		var failures error
 		for _, a := range servers {
-			err := c.do(ctx, call{server: a.url, route: "snapshot"}, func(r *frameReader) error {
-				return d.receive(r, progress)
-			})
+			q := call{server: a.url, route: "snapshot"}
+			if !a.Serving {
+				q.after.Zxid = a.Zxid
+			}
+			err := c.do(ctx, q, func(r *frameReader) error { return d.receive(r, progress) })
 			if err == nil || isFileError(err) || ctx.Err() != nil {
 				return err
 			}
@@ -65,7 +68,11 @@ func (d *Dir) receive(r *frameReader, progress Progress) error {
 	if previous := d.newest(); previous != nil {
 		b.Series, b.Number = previous.Series, previous.Number+1
 	}
-	if err := b.receiveParts(r, progress); err != nil {
+	logged, err := b.receiveParts(r, progress)
+	if err == nil && len(logged) > 0 {
+		err = b.applyLogged(logged)
+	}
+	if err != nil {
 		return err
 	}
 	b.Last, b.Log.CRC = b.First, b.Znodes.CRC
@@ -83,26 +90,32 @@ func (d *Dir) receive(r *frameReader, progress Progress) error {
 	return vfs.OS.SyncDir(d.Path)
 }
 
-func (b *Backup) receiveParts(r *frameReader, progress Progress) (err error) {
+// receiveParts writes the files of the snapshot. It returns the etcd transactions that they lack.
+func (b *Backup) receiveParts(r *frameReader, progress Progress) (logged []replica.EtcdTxn, err error) {
 	znodes, err := createPart(b.file(znodesName), &b.Znodes)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer func() { err = cmp.Or(err, znodes.close()) }()
 	etcd, err := createPart(b.file(etcdName), &b.Etcd)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer func() { err = cmp.Or(err, etcd.close()) }()
 	parts := map[byte]*part{kindZnodes: znodes, kindEtcd: etcd}
 	b.First, err = r.readUntilPosition(func(kind byte, data []byte) error {
+		if kind == kindLogged {
+			t, err := decodeLogged(data)
+			logged = append(logged, t)
+			return err
+		}
 		if parts[kind] == nil {
 			return unexpectedFrame(kind, data)
 		}
 		progress("Saving the snapshot", b.Size(), 0)
 		return parts[kind].write(data)
 	})
-	return err
+	return logged, err
 }
 
 // syncBytes is how much of a snapshot is written between two syncs. One large sync would delay the

@@ -119,6 +119,7 @@ func (j *job) newState(old *oldState) (*recovery.State, *Report, error) {
 		Znodes:     rep.Tree().NodeCount(),
 		Ephemerals: rep.Tree().EphemeralCount(),
 		Sessions:   rep.Sessions().Len(),
+		KeysDiffer: old.Disk.KeysDiffer,
 	}
 	for _, m := range q.Config.Members {
 		if m.ID != q.ServerID {

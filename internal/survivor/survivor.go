@@ -58,8 +58,10 @@ type Report struct {
 	Znodes, Ephemerals, Sessions int
 	Keys                         int64
 	Leases                       int
-	Removed                      []proto.ServerID // the other members
-	OldFiles                     []string         // directories that keep the old files
+	// KeysDiffer says that the etcd keys were found to differ from those of another member.
+	KeysDiffer bool
+	Removed    []proto.ServerID // the other members
+	OldFiles   []string         // directories that keep the old files
 }
 
 // job is one call of Recover.
