@@ -19,6 +19,7 @@ import (
 //
 //   - A majority of the voters that wrote the history report that it was not one of them. It cannot
 //     have acknowledged anything then.
+//   - It is one of two voters. The other one takes part, so no write can be missed.
 //   - No server reports who wrote the history, as with Apache ZooKeeper. Either the history is that
 //     of a standalone server, or all voters take part, so that no newer one is missed.
 
@@ -181,7 +182,7 @@ func (m *Member) mayVoteEmpty() bool {
 	var history, standalone, writersKnown, majority bool
 	for _, r := range m.empty.reports {
 		if r.writers.Has(m.o.ID) {
-			return false
+			return m.isPairWith(r)
 		}
 		history = history || r.history
 		standalone = standalone || r.standalone
@@ -192,6 +193,11 @@ func (m *Member) mayVoteEmpty() bool {
 		return majority
 	}
 	return standalone || (history && len(m.empty.reports) == m.committed.Voters().Len()-1)
+}
+
+// isPairWith reports whether this server and the sender of r are the only voters, now and before.
+func (m *Member) isPairWith(r peerReport) bool {
+	return r.writers.Len() == 2 && r.writers.Equal(m.committed.Voters())
 }
 
 // majorityReports reports whether most of the writers name exactly these writers.

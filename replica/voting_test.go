@@ -72,6 +72,7 @@ func TestEmptyMemberVotes(t *testing.T) {
 		"discarded history":    {3, Disk{AcceptedEpoch: 2}, []ownVote{{1, last, "1 2 3", 3}}, true},
 		"only epochs are left": {3, Disk{AcceptedEpoch: 3, CurrentEpoch: 3}, []ownVote{{1, last, "1 2 3", 3}}, false},
 		"missed the writes":    {3, Disk{AcceptedEpoch: 2, CurrentEpoch: 2}, []ownVote{{1, last, "1 2 3", 3}}, true},
+		"one of two":           {2, Disk{}, []ownVote{{1, last, "1 2", 2}}, true},
 		"from standalone":      {3, Disk{}, []ownVote{{1, 5, "1", 3}}, true},
 		"new after a restart":  {3, Disk{Voting: Voting{AwaitsHistory: true}}, []ownVote{{1, last, "1", 3}}, true},
 		"leader stays alone":   {3, Disk{}, []ownVote{{1, last, "1", 1}, {2, -1, "", 3}}, false},

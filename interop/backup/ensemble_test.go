@@ -208,7 +208,8 @@ func TestUncommittedIsNotSaved(t *testing.T) {
 		t.Fatal("a write succeeded without a quorum")
 	}
 	p.await("not in sync")
-	zebu(t, 1, "no server is in sync", "backup", leader.admin, t.TempDir())
+	zebu(t, 1, "no server is in sync.*use --survivor", "backup", leader.admin, t.TempDir())
+	zebu(t, 0, "never acknowledged.*Saved", "backup", leader.admin, t.TempDir(), "--survivor")
 	if !contains(leader.path("data/version-2/log.*"), "/uncommitted") {
 		t.Fatal("the leader has not logged the transaction")
 	}

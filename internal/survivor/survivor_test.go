@@ -1,0 +1,201 @@
+package survivor
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/server"
+	"zebu/storage"
+)
+
+const (
+	members = "server.1=127.0.0.1:1:2:observer\nserver.2=127.0.0.1:3:4\nserver.3=127.0.0.1:5:6\n"
+	oldZxid = 0x500000001
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// testMember is the directory of the stopped observer 1, whose log has one session.
+type testMember struct {
+	t   *testing.T
+	dir string
+}
+
+func newMember(t *testing.T, dynamic bool) testMember {
+	m := testMember{t, t.TempDir()}
+	text := fmt.Sprintf("# kept\ndataDir=%[1]s/data\nclientPort=2181\ninitLimit=5\nsyncLimit=5\n"+
+		"preAllocSize=1\n", m.dir)
+	if dynamic {
+		text += fmt.Sprintf("dataLogDir=%[1]s/log\nreconfigEnabled=true\n"+
+			"dynamicConfigFile=%[1]s/zoo.cfg.dynamic.100000000\n", m.dir)
+		m.write("zoo.cfg.dynamic.100000000", members)
+		m.write("zoo.cfg.dynamic.next", members+"version=500000002")
+	} else {
+		text += members
+	}
+	m.write("zoo.cfg", text)
+	must(t, os.Mkdir(filepath.Join(m.dir, "data"), 0o750))
+	m.write("data/myid", "1")
+	store, _, err := m.start()
+	must(t, err)
+	hdr := proto.TxnHeader{ClientID: 7, Zxid: oldZxid, Type: proto.OpCreateSession}
+	var batch storage.Batch
+	batch.Add(oldZxid, proto.AppendInt32(hdr.Append(nil), 1000))
+	must(t, errors.Join(store.Log().Append(&batch), store.SetAcceptedEpoch(6), store.Close()))
+	return m
+}
+
+func (m testMember) write(name, text string) {
+	must(m.t, os.WriteFile(filepath.Join(m.dir, name), []byte(text), 0o644))
+}
+
+func (m testMember) config() *conf.Config {
+	cfg, err := conf.Load(conf.Options{File: filepath.Join(m.dir, "zoo.cfg")})
+	must(m.t, err)
+	return cfg
+}
+
+// start reads the files as a server does.
+func (m testMember) start() (*storage.Store, *replica.Replica, error) {
+	cfg := m.config()
+	store, err := storage.Open(server.StorageOptions(cfg, zap.NewNop()))
+	if err != nil {
+		return nil, nil, err
+	}
+	h, err := server.NewHistory(cfg, store, zap.NewNop())
+	must(m.t, err)
+	r, err := h.Recover(replica.Clock{})
+	must(m.t, err)
+	return store, r.Replica, nil
+}
+
+// files returns the contents of the logs, snapshots and epoch files below the directories, by name.
+func (m testMember) files(dirs ...string) map[string]string {
+	files := map[string]string{}
+	for _, dir := range dirs {
+		must(m.t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+			if err != nil || filepath.Base(filepath.Dir(path)) != "version-2" || d.IsDir() {
+				return err
+			}
+			data, err := os.ReadFile(path)
+			files[d.Name()] = string(data)
+			return err
+		}))
+	}
+	delete(files, storage.LockName)
+	return files
+}
+
+// TestInterrupted ends a recovery after each step in turn, and runs it again.
+func TestInterrupted(t *testing.T) {
+	killed := errors.New("killed")
+	for _, dynamic := range []bool{false, true} {
+		for steps, done := 0, false; !done; steps++ {
+			m, left := newMember(t, dynamic), steps
+			old := m.files(m.dir)
+			_, err := Recover(t.Context(), m.config(), Options{afterStep: func() error {
+				if left--; left < 0 {
+					return killed
+				}
+				return nil
+			}})
+			if done = err == nil; !done && !errors.Is(err, killed) {
+				t.Fatal(err)
+			}
+			store, _, err := m.start()
+			if err == nil {
+				m.requireRecovered(store.Close(), old)
+			} else if !errors.Is(err, storage.ErrRecovering) {
+				t.Fatal(err)
+			}
+			r, again := Recover(t.Context(), m.config(), Options{})
+			m.requireRecovered(again, old)
+			if r.Unchanged != (err == nil) || r.Resumed == r.Unchanged {
+				t.Errorf("after %d steps, the second run reports %+v", steps, r)
+			}
+		}
+	}
+}
+
+func (m testMember) requireRecovered(err error, old map[string]string) {
+	t := m.t
+	t.Helper()
+	must(t, err)
+	store, rep, err := m.start()
+	must(t, err)
+	defer store.Close()
+	cfg, z := m.config(), rep.Applied()
+	if z.Epoch() != 1007 || rep.Tree().Origin() != z || rep.Sessions().Len() != 0 {
+		t.Errorf("zxid %v, origin %v, %d sessions", z, rep.Tree().Origin(), rep.Sessions().Len())
+	}
+	if !cfg.IsAlone() || !cfg.Distributed() || (cfg.Quorum.Reconfig && cfg.Quorum.Config.Version != z) {
+		t.Errorf("the configuration is %v", &cfg.Quorum.Config)
+	}
+	kept, err := filepath.Glob(filepath.Join(m.dir, "*/version-2/before-recovery.1007"))
+	must(t, err)
+	if got := m.files(kept...); !maps.Equal(got, old) {
+		t.Errorf("%v has %d of %d old files", kept, len(got), len(old))
+	}
+}
+
+// TestConfigEditedByHand follows the advice for a zoo.cfg that cannot be changed.
+func TestConfigEditedByHand(t *testing.T) {
+	m := newMember(t, false)
+	old, file := m.files(m.dir), filepath.Join(m.dir, "zoo.cfg")
+	must(t, os.MkdirAll(file+".tmp/blocks", 0o750))
+	_, err := Recover(t.Context(), m.config(), Options{})
+	if err == nil || !strings.Contains(err.Error(), readOnlyAdvice) {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile(file)
+	must(t, err)
+	m.write("zoo.cfg", strings.Replace(string(text), members, "server.1=127.0.0.1:1:2\nstandaloneEnabled=false", 1))
+	_, err = Recover(t.Context(), m.config(), Options{})
+	m.requireRecovered(err, old)
+}
+
+func TestDamagedSurvivorIsRefused(t *testing.T) {
+	m := newMember(t, false)
+	m.write("data/version-2/snapshot.0", "damaged")
+	old := m.files(m.dir)
+	_, err := Recover(t.Context(), m.config(), Options{})
+	if err == nil || !strings.Contains(err.Error(), "damaged") || strings.Contains(err.Error(), workName) {
+		t.Error(err)
+	}
+	if !maps.Equal(m.files(m.dir), old) {
+		t.Error("the files have changed")
+	}
+}
+
+func TestOthersAnswer(t *testing.T) {
+	m := newMember(t, false)
+	m.write("zoo.cfg", fmt.Sprintf("dataDir=%s/data\nclientPort=2181\ninitLimit=5\nsyncLimit=5\n%s", m.dir,
+		"server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\nserver.4=d:1:2\nserver.5=e:1:2\n"))
+	for want, answers := range map[string][]Answer{
+		"":                    {{ID: 2, Zxid: oldZxid}, {ID: 3, NoData: true}, {ID: 4, NoData: true}},
+		"a quorum is running": {{ID: 2, HasLeader: true}},
+		"is a quorum":         {{ID: 2}, {ID: 3}},
+		"the highest zxid":    {{ID: 2, Zxid: oldZxid + 1}},
+	} {
+		err := checkAnswers(&m.config().Quorum, oldZxid, answers)
+		if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%+v: %v", answers, err)
+		}
+	}
+}

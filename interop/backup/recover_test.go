@@ -1,0 +1,304 @@
+//go:build unix
+
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"zebu/internal/peertest"
+)
+
+// The tests in this file follow docs/recovery.md.
+
+// launchNodes starts servers that may not come to serve.
+func launchNodes(nodes ...*node) {
+	for _, n := range nodes {
+		n.ensemble.Launch(n.member.ID)
+		n.Server = n.member.Server
+	}
+}
+
+func clients(nodes ...*node) string {
+	var list []string
+	for _, n := range nodes {
+		list = append(list, n.client)
+	}
+	return strings.Join(list, ",")
+}
+
+// awaitStatus waits until the output of zebu status contains all texts.
+func awaitStatus(t *testing.T, servers string, texts ...string) {
+	t.Helper()
+	var seen string
+	peertest.Poll(t, timeout, fmt.Sprintf("status with %q", texts), func() bool {
+		out, _ := exec.Command(peertest.Zebu(t).Binary, "status", servers).CombinedOutput()
+		seen = string(out)
+		for _, text := range texts {
+			if !strings.Contains(seen, text) {
+				return false
+			}
+		}
+		return true
+	}, &seen)
+}
+
+func (n *node) recover(code int, pattern string, flags ...string) {
+	n.t.Helper()
+	zebu(n.t, code, pattern, append([]string{"recover", "--config", n.path("zoo.cfg")}, flags...)...)
+}
+
+// empty kills the server and moves its data away.
+func (n *node) empty() {
+	n.Kill()
+	must(n.t, os.Rename(n.path("data/version-2"), filepath.Join(n.t.TempDir(), "old")))
+}
+
+func (n *node) put(key string, options ...clientv3.OpOption) int64 {
+	resp, err := n.connectEtcd("", "").Put(timeoutContext(n.t), key, "value", options...)
+	must(n.t, err)
+	return resp.Header.Revision
+}
+
+// require checks which znodes and keys exist, after a read through the leader.
+func (n *node) require(want map[string]bool) {
+	n.t.Helper()
+	all := n.dump()
+	for name, exists := range want {
+		if _, found := all[name]; found != exists {
+			n.t.Errorf("server %d has %s: %v", n.member.ID, name, found)
+		}
+	}
+}
+
+// logs returns the names and sizes of the logs and snapshots.
+func (n *node) logs() string {
+	names, err := filepath.Glob(n.path("data/version-2/*.[0-9a-f]*"))
+	must(n.t, err)
+	epoch, err := os.ReadFile(n.path("data/version-2/acceptedEpoch"))
+	must(n.t, err)
+	return fmt.Sprint(names, string(epoch))
+}
+
+func killAll(nodes ...*node) {
+	for _, n := range nodes {
+		n.Kill()
+	}
+}
+
+// TestEmptyMemberWaits loses the disk of one member while another one lags. Only the third one has
+// the last write.
+func TestEmptyMemberWaits(t *testing.T) {
+	t.Parallel()
+	nodes := startEnsemble(t)
+	lagging, wiped, complete := nodes[0], nodes[1], nodes[2]
+	lagging.create("/first")
+	lagging.Kill()
+	complete.create("/acknowledged")
+	complete.Kill()
+	wiped.empty()
+	launchNodes(lagging, wiped)
+	awaitStatus(t, clients(nodes...), wiped.client+" is looking: it is empty, and does not vote")
+	peertest.Poll(t, timeout, "the file voters", func() bool {
+		return contains(wiped.path("data/version-2/voters"), "empty")
+	})
+	killAll(lagging, wiped)
+	launchNodes(wiped)
+	awaitStatus(t, wiped.client, "it is empty")
+	start(lagging, complete)
+	wiped.ensemble.AwaitServing(wiped.member.ID)
+	wiped.require(map[string]bool{"/acknowledged": true})
+}
+
+// TestFirstLeaderDies starts the third server only after the first leader has died.
+func TestFirstLeaderDies(t *testing.T) {
+	t.Parallel()
+	e := peertest.NewEmptyEnsemble(t, "tickTime=200", "initLimit=50", "syncLimit=20")
+	for range 3 {
+		e.Add("zebu")
+	}
+	e.Start(1, 2)
+	e.Kill(e.Leader())
+	e.Start(3)
+}
+
+// TestStandaloneBecomesEnsemble adds two empty servers to a standalone one.
+func TestStandaloneBecomesEnsemble(t *testing.T) {
+	t.Parallel()
+	first := startNode(t)
+	first.create("/kept")
+	first.Kill()
+	e := first.ensemble
+	e.Standalone = false
+	must(t, os.WriteFile(first.path("data/myid"), []byte("1"), 0o644))
+	for range 2 {
+		m := e.AddServer(peertest.Zebu(t))
+		m.EtcdPort, m.Lines = peertest.FreePort(t), []string{fmt.Sprint("admin.serverPort=", peertest.FreePort(t))}
+	}
+	e.Start(1, 2)
+	e.Start(3)
+	_, _, err := peertest.Connect(t, timeout, e.Member(3).Addr()).Get("/kept")
+	must(t, err)
+}
+
+// TestLostMajority goes from two lost disks to three equal members, with a static configuration.
+func TestLostMajority(t *testing.T) {
+	t.Parallel()
+	nodes := startEnsemble(t)
+	survivor, e := nodes[0], nodes[0].ensemble
+	survivor.create("/kept")
+	session := survivor.connect()
+	session.MustCreate("/ephemeral", "", 1)
+	lease, err := survivor.connectEtcd("", "").Grant(timeoutContext(t), 600)
+	must(t, err)
+	survivor.put("leased", clientv3.WithLease(lease.ID))
+	revision := survivor.put("kept")
+	survivor.recover(1, "stop the server first")
+	survivor.Kill()
+	e.AwaitLeader(timeout, nodes[1].member, nodes[2].member)
+	survivor.recover(1, "a quorum is running")
+	nodes[2].empty()
+	awaitStatus(t, nodes[1].client, "is looking")
+	survivor.recover(1, "is a quorum together with those that answer: 2")
+	nodes[1].empty()
+
+	launchNodes(survivor)
+	awaitStatus(t, survivor.client, "0x")
+	launchNodes(nodes[1:]...)
+	awaitStatus(t, clients(nodes...), nodes[1].client+" is looking: it is empty",
+		nodes[2].client+" is looking: it is empty", survivor.client+" has the highest zxid")
+	killAll(nodes...)
+	nodes[1].recover(1, "has no data")
+	before := survivor.logs()
+	survivor.recover(0, "are lost.*sessions end.*margin of 1000.*stay off.*Nothing was changed", "--dry-run")
+	if survivor.logs() != before {
+		t.Error("the dry run has changed the files")
+	}
+	survivor.recover(0, "Done: server 1 is the only member")
+	survivor.recover(0, "already the only member")
+
+	e.KeepConfig = true
+	start(survivor)
+	survivor.require(map[string]bool{"/kept": true, "etcd kept": true, "/ephemeral": false, "etcd leased": false})
+	peertest.Poll(t, timeout, "the end of the session", session.Expired)
+	_, err = survivor.connectEtcd("", "").Get(timeoutContext(t), "kept", clientv3.WithRev(revision))
+	if next := survivor.put("later"); next < revision+1e9 || !errors.Is(err, rpctypes.ErrCompacted) {
+		t.Errorf("revision %d follows %d, which gives %v", next, revision, err)
+	}
+
+	e.KeepConfig = false // all servers get all lines
+	killAll(survivor)
+	nodes[1].empty()
+	nodes[2].empty()
+	start(nodes...)
+	for _, n := range nodes {
+		n.require(map[string]bool{"/kept": true, "etcd later": true})
+	}
+}
+
+// TestOldMemberReturns recovers with a dynamic configuration. An old member then meets a later
+// leader, in a configuration that contains it.
+func TestOldMemberReturns(t *testing.T) {
+	t.Parallel()
+	nodes := startEnsemble(t, "reconfigEnabled=true")
+	survivor, added, old, e := nodes[0], nodes[1], nodes[2], nodes[0].ensemble
+	survivor.create("/kept")
+	survivor.Kill()
+	old.create("/lost")
+	killAll(added, old)
+	survivor.recover(0, "Done")
+	e.KeepConfig = true
+	start(survivor)
+	added.empty()
+	start(added)
+	for _, n := range nodes[1:] {
+		line := fmt.Sprintf("server.%d=%s", n.member.ID, n.member.ServerLine())
+		admin := survivor.connect()
+		must(t, admin.AddAuth("digest", []byte("super:test")))
+		must(t, errorOf(admin.IncrementalReconfig([]string{line}, nil, -1)))
+	}
+	killAll(survivor, added)
+	start(survivor, added) // their histories are equal, so the higher id leads
+
+	before := old.logs()
+	launchNodes(old)
+	awaitStatus(t, clients(nodes...), old.client+" is looking: it does not vote: it has data from before",
+		added.client+": it refuses servers that have data of another history")
+	if old.logs() != before {
+		t.Errorf("the files of the old member were %s, and are %s", before, old.logs())
+	}
+	old.empty()
+	start(old)
+	old.require(map[string]bool{"/kept": true, "/lost": false})
+	zebu(t, 0, `^SERVER[^:]*(:\d+ [^:]*)*$`, "status", clients(nodes...)) // no warning is left
+}
+
+// TestMistakenRecovery returns a recovered server to the old ensemble, which was only unreachable.
+func TestMistakenRecovery(t *testing.T) {
+	t.Parallel()
+	nodes := startEnsemble(t)
+	mistaken := nodes[0]
+	mistaken.create("/old")
+	killAll(nodes...)
+	mistaken.recover(0, "Done")
+	mistaken.ensemble.KeepConfig = true
+	start(mistaken)
+	mistaken.create("/new")
+
+	mistaken.Kill()
+	saved, err := filepath.Glob(mistaken.path("data/version-2/before-recovery.*/zoo.cfg"))
+	must(t, err)
+	must(t, os.Rename(saved[0], mistaken.path("zoo.cfg")))
+	mistaken.empty()
+	start(nodes[1:]...)
+	start(mistaken)
+	mistaken.require(map[string]bool{"/old": true, "/new": false})
+}
+
+// TestBackupOfSurvivor saves a member whose keys are only in its log, as after a power cut.
+func TestBackupOfSurvivor(t *testing.T) {
+	t.Parallel()
+	nodes, dir := startEnsemble(t), t.TempDir()
+	survivor, keys := nodes[0], nodes[0].path("data/version-2/etcd")
+	survivor.put("first")
+	nodes[2].Kill() // so the survivor logs each acknowledged write
+	survivor.ensemble.Stop(1)
+	synced := filepath.Join(t.TempDir(), "etcd")
+	must(t, os.CopyFS(synced, os.DirFS(keys)))
+	start(survivor)
+	survivor.create("/logged")
+	survivor.put("logged")
+	killAll(nodes...)
+	must(t, errors.Join(os.RemoveAll(keys), os.Rename(synced, keys)))
+	launchNodes(survivor)
+	awaitStatus(t, survivor.client, "highest zxid")
+
+	snapshot, err := survivor.connectEtcd("", "").Snapshot(timeoutContext(t))
+	if err == nil {
+		_, err = io.Copy(io.Discard, snapshot)
+	}
+	if err == nil || !strings.Contains(err.Error(), "could lack writes of its log") {
+		t.Errorf("etcd's snapshot: %v", err)
+	}
+	answer, err := io.ReadAll(survivor.request(http.MethodGet, "/commands/snapshot", nil).Body)
+	if err != nil || !strings.Contains(string(answer), "not currently serving") {
+		t.Errorf("the AdminServer's snapshot: %q, %v", answer, err)
+	}
+	zebu(t, 0, "may lack writes.*Saved", "backup", admins(nodes), dir)
+
+	for _, n := range nodes {
+		n.restore(dir, "--seen-epoch", "1000", "--seen-revision", "1000000000")
+	}
+	start(nodes...)
+	nodes[2].require(map[string]bool{"/logged": true, "etcd logged": true})
+}
