@@ -213,7 +213,9 @@ func (c *commands) run(r *request, name string) (reply, string) {
 		return reply{err: status.ErrNotServing}, name
 	}
 	r.visit = newVisit(r.Request, cmd.audit)
-	if cmd.mutates && !origin.Allowed(r.Request, nil) && !origin.IsSameOrigin(r.Request, c.Guard.Names) {
+	fromOtherPage := !origin.Allowed(r.Request, nil) &&
+		!origin.IsSameOrigin(r.Request, c.Guard.Names)
+	if cmd.mutates && fromOtherPage {
 		c.Guard.Record(r.visit, audit.Failure)
 		return reply{code: http.StatusForbidden,
 			err: "Requests from web pages (with an Origin header) may not change anything"}, name

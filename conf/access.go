@@ -22,7 +22,8 @@ const (
 
 var accessKeys = []keyDef{
 	{name: AnonymousKey, scope: zebuKey, value: func(c *Config) value {
-		return enumValue{&c.Admin.Anonymous, []string{AnonymousAuto, AnonymousAllow, AnonymousDeny}, nil}
+		values := []string{AnonymousAuto, AnonymousAllow, AnonymousDeny}
+		return enumValue{&c.Admin.Anonymous, values, nil}
 	}},
 	{name: HostNamesKey, scope: zebuKey, value: func(c *Config) value {
 		return listValue{&c.Admin.HostNames}
@@ -39,7 +40,7 @@ func (a *Auth) NeedsCredentials() bool {
 func (l *loader) checkHostNames() {
 	for _, name := range l.c.Admin.HostNames {
 		if name != "*" && strings.ContainsAny(name, ":/* ") {
-			l.reject(HostNamesKey, "expected * or host names without a port, with commas between them")
+			l.reject(HostNamesKey, "expected * or a list of host names without ports")
 			return
 		}
 	}
@@ -48,11 +49,9 @@ func (l *loader) checkHostNames() {
 // checkDiscoveryAccess warns if discovery shows to everybody what clients must authenticate for.
 func (l *loader) checkDiscoveryAccess() {
 	c := l.c
-	onlySecure := c.Client.SecureAddr.IsSet() && !c.Client.Addr.IsSet()
 	// A plain port on loopback, as for probes, does not serve the machines that discovery serves.
-	if c.Client.SecureAddr.IsSet() && c.Client.Addr.isLoopback() && !c.Discovery.address.isLoopback() {
-		onlySecure = true
-	}
+	onlyProbes := c.Client.Addr.isLoopback() && !c.Discovery.address.isLoopback()
+	onlySecure := c.Client.SecureAddr.IsSet() && (!c.Client.Addr.IsSet() || onlyProbes)
 	needsCertificate := onlySecure && c.SSL.ClientAuth == certs.Need
 	needsScheme := c.Auth.Enforce && !slices.Contains(c.Auth.EnforceSchemes, "ip")
 	if !needsCertificate && !needsScheme {

@@ -62,7 +62,8 @@ func (s *Server) startAudit(ctx context.Context, fullMethod string, request any)
 	if known, err := s.identify(ctx); err == nil && known.user != c.User {
 		c = c.WithUser(known.user)
 	}
-	return &auditedCall{s.Audit, audit.Event{User: c.User, IP: c.IP, Operation: audit.Operation("etcd" + method)}}
+	base := audit.Event{User: c.User, IP: c.IP, Operation: audit.Operation("etcd" + method)}
+	return &auditedCall{s.Audit, base}
 }
 
 func onlyReads(request any) bool {
@@ -75,7 +76,7 @@ func onlyReads(request any) bool {
 	return false
 }
 
-// wrap returns a handler that logs its result. That result counts even if the answer cannot be sent.
+// wrap returns a handler that logs its result. It counts even if the answer cannot be sent.
 func (c *auditedCall) wrap(handle grpc.UnaryHandler) grpc.UnaryHandler {
 	if c == nil {
 		return handle
@@ -123,7 +124,9 @@ func auditResult(err error) audit.Result {
 
 // txnWrites appends an event for each write of a transaction. Without a response, those are the
 // writes of both branches.
-func txnWrites(all []audit.Event, r *pb.TxnRequest, done *pb.TxnResponse, base audit.Event) []audit.Event {
+func txnWrites(
+	all []audit.Event, r *pb.TxnRequest, done *pb.TxnResponse, base audit.Event,
+) []audit.Event {
 	branches := [][]*pb.RequestOp{r.Success, r.Failure}
 	if done != nil && done.Succeeded {
 		branches = branches[:1]

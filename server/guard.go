@@ -16,8 +16,8 @@ import (
 	"zebu/proto"
 )
 
-// NewGuard returns the guard of the AdminServer. etcdPorts are the open ports of the etcd API. If it
-// is nil, the configuration determines them.
+// NewGuard returns the guard of the AdminServer. etcdPorts are the open ports of the etcd API. If
+// it is nil, the configuration determines them.
 func (s *Server) NewGuard(etcdPorts []guard.Port) *guard.Guard {
 	if c := &s.cfg.Etcd; etcdPorts == nil && c.Addr.IsSet() && c.Addr.Host != "" {
 		if addr, err := net.ResolveTCPAddr("tcp", c.Addr.String()); err == nil {
@@ -42,7 +42,8 @@ func (s *Server) NewGuard(etcdPorts []guard.Port) *guard.Guard {
 func (s *Server) inspectClientPorts(ctx context.Context, v *guard.Visit, f *guard.Facts) {
 	for _, p := range []*clientPort{s.plain, s.secure} {
 		if addr := p.addr(); addr != nil {
-			f.ClientPorts = append(f.ClientPorts, guard.ClientPort(s.cfg, guard.AddrOf(addr), p.tls))
+			port := guard.ClientPort(s.cfg, guard.AddrOf(addr), p.tls)
+			f.ClientPorts = append(f.ClientPorts, port)
 		}
 	}
 	f.OnlyEtcd = s.cfg.Etcd.Member && len(f.ClientPorts) == 0
@@ -73,13 +74,23 @@ func (s *Server) inspectIdentity(need guard.Need, v *guard.Visit, f *guard.Facts
 		atPort = append(atPort, s.auth.certIDs(subject)...)
 	}
 
-	s.state.RLock()
+	if need > guard.Profiles {
+		s.state.RLock()
+	} else if !s.lockForReport() {
+		// Profiles show why a server hangs. Its ACLs cannot be read then, but super needs none.
+		f.Standing = guard.NoPermission
+		if slices.Contains(ids, proto.ID{Scheme: "super"}) {
+			f.Standing = guard.NamedSecret
+		}
+		return
+	}
 	defer s.state.RUnlock()
 	f.Standing = s.standing(v.Scheme, ids)
 	if v.Scheme == "x509" && f.Standing == guard.Anonymous {
 		ids = nil // the subject counts only if a client port accepts it
 	}
-	enforced := func(id proto.ID) bool { return slices.Contains(s.cfg.Auth.EnforceSchemes, id.Scheme) }
+	schemes := s.cfg.Auth.EnforceSchemes
+	enforced := func(id proto.ID) bool { return slices.Contains(schemes, id.Scheme) }
 	f.LacksScheme = s.enforce && !slices.ContainsFunc(ids, enforced)
 	atPort = append(atPort, ids...)
 	v.IDs = ids
@@ -89,9 +100,10 @@ func (s *Server) inspectIdentity(need guard.Need, v *guard.Visit, f *guard.Facts
 	if f.Standing != guard.Anonymous || !f.FromOtherMachine() {
 		return
 	}
-	if need == guard.Restore {
+	switch need {
+	case guard.Restore:
 		f.ShutOut = !s.rep.Tree().MayChangeAll(atPort)
-	} else if need == guard.Snapshot || need == guard.Backup {
+	case guard.Snapshot, guard.Backup:
 		f.ShutOut = !s.rep.Tree().MayReadAll(atPort)
 	}
 }
@@ -119,7 +131,7 @@ func (s *Server) standing(scheme string, ids []proto.ID) guard.Standing {
 
 // inspectEtcd checks the visitor's certificate and user for the etcd API.
 func (s *Server) inspectEtcd(need guard.Need, v *guard.Visit, f *guard.Facts) (err error) {
-	if s.etcd == nil {
+	if s.etcd == nil || (need <= guard.Profiles && f.Standing != guard.Anonymous) {
 		return nil
 	}
 	f.EtcdCertificate = v.TLS != nil && s.etcdAccepts(v)

@@ -1,9 +1,10 @@
 package main
 
 import (
+	"net"
+
 	"go.uber.org/zap"
 
-	"zebu/admin"
 	"zebu/conf"
 	"zebu/internal/guard"
 	"zebu/server"
@@ -23,11 +24,11 @@ func (l launch) newGuard(s *server.Server, api *etcdAPI) *guard.Guard {
 
 // reportOpenAdmin warns if the AdminServer is open to other machines. It also lets mntr show that,
 // because a change of ACLs can open or close it later.
-func (l launch) reportOpenAdmin(report *status.Report, g *guard.Guard, s *admin.Server) {
-	addr := guard.AddrOf(s.Addr())
+func (l launch) reportOpenAdmin(report *status.Report, g *guard.Guard, at net.Addr) {
+	addr := guard.AddrOf(at)
 	report.AdminOpen = func() bool { return g.IsOpen(&l.cfg.Admin, addr) }
 	if report.AdminOpen() {
-		l.log.Warn(guard.OpenProblem+". "+guard.OpenRemedy, zap.Stringer("address", s.Addr()))
+		l.log.Warn(guard.OpenProblem+". "+guard.OpenRemedy, zap.Stringer("address", at))
 	}
 }
 

@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -15,10 +17,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
 	"zebu/internal/guard"
 	"zebu/internal/peertest"
+	"zebu/status"
+	"zebu/status/statustest"
 )
 
 func writeZooCfg(t *testing.T, lines string) string {
@@ -67,6 +72,24 @@ func TestConfigCheckWarnsAboutAccess(t *testing.T) {
 			if !strings.Contains(out, "Valid") || strings.Contains(out, text) != (text == want) {
 				t.Errorf("%s: want the warning %q:\n%s", lines, want, out)
 			}
+		}
+	}
+}
+
+// TestStartWarnsAboutAccess opens no port.
+func TestStartWarnsAboutAccess(t *testing.T) {
+	open := &guard.Guard{Policy: conf.AnonymousAllow}
+	open.Inspect = func(_ context.Context, _ guard.Need, _ *guard.Visit, f *guard.Facts) error {
+		f.Standing = guard.Anonymous
+		return nil
+	}
+	for ip, want := range map[string]int64{"0.0.0.0": 1, "127.0.0.1": 0} {
+		core, logged := observer.New(zap.WarnLevel)
+		l, report := launch{cfg: conf.Default(), log: zap.New(core)}, statustest.New().Report()
+		l.reportOpenAdmin(report, open, &net.TCPAddr{IP: net.ParseIP(ip), Port: 8080})
+		gauge := status.Gauge{Name: "zebu_admin_open", Value: want}
+		if int64(logged.Len()) != want || !slices.Contains(report.Gauges(), gauge) {
+			t.Errorf("%s: %v, %v", ip, logged.All(), report.Gauges())
 		}
 	}
 }

@@ -22,7 +22,9 @@ import (
 // openPorts opens the AdminServer and the Prometheus endpoint, if they are configured. If a port
 // cannot be opened, the server logs a warning and runs without it, because serving clients is more
 // important.
-func (l launch) openPorts(report *status.Report, g *guard.Guard, console http.Handler) []*admin.Server {
+func (l launch) openPorts(
+	report *status.Report, g *guard.Guard, console http.Handler,
+) []*admin.Server {
 	var open []*admin.Server
 	c := l.cfg
 	add := func(s *admin.Server, err error, setting string) {
@@ -44,7 +46,7 @@ func (l launch) openPorts(report *status.Report, g *guard.Guard, console http.Ha
 			err = l.useHTTPS(s, report, adminCerts(c), !c.Admin.ForceHTTPS)
 		}
 		if err == nil {
-			l.reportOpenAdmin(report, g, s)
+			l.reportOpenAdmin(report, g, s.Addr())
 		}
 		add(s, err, "admin.serverPort, or turn off the AdminServer with admin.enableServer=false")
 	}

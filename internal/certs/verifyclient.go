@@ -19,7 +19,9 @@ func (s *Source) VerifyClient(chain []*x509.Certificate) error {
 
 // AcceptsClient reports whether a handshake with a client at addr would ask for its certificate and
 // accept it.
-func (s *Source) AcceptsClient(ctx context.Context, chain []*x509.Certificate, addr netip.Addr) bool {
+func (s *Source) AcceptsClient(
+	ctx context.Context, chain []*x509.Certificate, addr netip.Addr,
+) bool {
 	if s.options.ClientAuth == None || s.VerifyClient(chain) != nil {
 		return false
 	}

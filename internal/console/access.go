@@ -76,8 +76,8 @@ func (c *console) authorizePublic(r *request) error {
 func (c *console) needOf(r *request, a access) (guard.Need, error) {
 	switch {
 	case !origin.Allowed(r.Request, nil) && !origin.IsSameOrigin(r.Request, c.Guard.Names):
-		return 0, fail(http.StatusForbidden, "To see stored data, open the console at an IP address "+
-			"or at localhost, or add its host name to "+conf.HostNamesKey+" in zoo.cfg.")
+		return 0, fail(http.StatusForbidden, "To see stored data, open the console at an IP "+
+			"address or at localhost, or add its host name to "+conf.HostNamesKey+" in zoo.cfg.")
 	case !c.Config.Admin.Snapshot:
 		return 0, fail(http.StatusForbidden,
 			"The console shows no stored data, because admin.snapshot.enabled is false.")
@@ -89,7 +89,8 @@ func (c *console) needOf(r *request, a access) (guard.Need, error) {
 	case a == readZnodes || a == writeZnodes:
 		return guard.Znodes, nil
 	case c.Etcd == nil:
-		return 0, fail(http.StatusNotFound, "This server has no etcd API. etcd.clientPort enables it.")
+		return 0, fail(http.StatusNotFound,
+			"This server has no etcd API. etcd.clientPort enables it.")
 	case a == signInEtcd:
 		return guard.KeysOfUser, nil
 	}

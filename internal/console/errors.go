@@ -77,12 +77,12 @@ func toFailure(err error) *failure {
 }
 
 func refusalFailure(r *guard.Refusal) *failure {
-	switch {
-	case r.Standing == guard.NoCredentials:
+	switch r.Standing {
+	case guard.NoCredentials:
 		return errSignIn
-	case r.Standing == guard.BadCredentials:
+	case guard.BadCredentials:
 		return fail(http.StatusUnauthorized, "The credentials are not valid.")
-	case r.Standing == guard.NoPermission:
+	case guard.NoPermission:
 		return &failure{http.StatusForbidden,
 			"The credentials are wrong, or do not have all permissions on the znode /.", "znode"}
 	}

@@ -87,8 +87,8 @@ func refuse(text string) *Refusal { return &Refusal{Anonymous, text} }
 
 // The remedies in refusals.
 const (
-	useIdentity = ". Use the password or certificate of super, or of an identity to which the ACL " +
-		"of / gives all permissions"
+	useIdentity = ". Use the password or certificate of super, or of an identity to which the " +
+		"ACL of / gives all permissions"
 	orAllow = ". " + conf.AnonymousKey + "=allow turns this check off"
 )
 
@@ -144,8 +144,8 @@ func (f *Facts) checkConsoleScheme(need Need) *Refusal {
 	if !isConsole || !f.LacksScheme || byCertificate || f.Policy == conf.AnonymousAllow {
 		return nil
 	}
-	return refuse("enforce.auth.schemes does not contain this scheme. Use one that it contains, or " +
-		"a client such as zebu cli" + orAllow + "; restrict the ACL of / first")
+	return refuse("enforce.auth.schemes does not contain this scheme. Use one that it " +
+		"contains, or a client such as zebu cli" + orAllow + "; restrict the ACL of / first")
 }
 
 // checkAnonymous refuses an anonymous visitor what a client port would refuse.
@@ -162,7 +162,8 @@ func (f *Facts) checkAnonymous(need Need) *Refusal {
 	problem := f.clientPortProblem()
 	isWhole := need == Snapshot || need == Restore || need == Backup
 	if problem == "" && isWhole && f.ShutOut && f.FromOtherMachine() {
-		problem = "the ACL of a znode does not allow this, and the request comes from another machine"
+		problem = "the ACL of a znode does not allow this, and the request comes from " +
+			"another machine"
 	}
 	if problem == "" {
 		return nil
@@ -221,14 +222,16 @@ func (f *Facts) checkEtcdPorts(need Need) *Refusal {
 	}
 	if len(ports) == 0 {
 		return refuse("the etcd API requires client certificates. Use HTTPS with " +
-			"admin.needClientAuth=true and a client certificate that the etcd API accepts" + orAllow)
+			"admin.needClientAuth=true and a client certificate that the etcd API accepts" +
+			orAllow)
 	}
 	return nil
 }
 
 // reachable returns a copy of ports without those that the visitor may be unable to connect to.
 func (f *Facts) reachable(ports []Port) []Port {
-	return slices.DeleteFunc(slices.Clone(ports), func(p Port) bool { return !reaches(f.Local, p.Addr) })
+	outOfReach := func(p Port) bool { return !reaches(f.Local, p.Addr) }
+	return slices.DeleteFunc(slices.Clone(ports), outOfReach)
 }
 
 // reaches reports whether a visitor who has used one address can connect to a port at another.

@@ -1,8 +1,8 @@
 // Package guard decides who may use the HTTP routes that give or change data or settings
 // (docs/security.md#the-adminserver). Each of them calls [Guard.Admit].
 //
-// The rule is that no route gives a visitor more than a client port would, unless the ACL of / names
-// the visitor. [Decide] has the rule, as a function of [Facts] that the server collects.
+// The rule is that no route gives a visitor more than a client port would, unless the ACL of /
+// names the visitor. [Decide] has the rule, as a function of [Facts] that the server collects.
 package guard
 
 import (
@@ -92,7 +92,7 @@ func (v *Visit) Caller() audit.Caller {
 	return c.WithUser(subject).WithUser(v.EtcdUser)
 }
 
-// Admit returns nil if the visitor may use a route now. Otherwise it writes a line to the audit log.
+// Admit returns nil if the visitor may use a route now. Otherwise it writes to the audit log.
 // The error is a [Refusal], unless the server cannot decide at the moment.
 func (g *Guard) Admit(ctx context.Context, need Need, v *Visit) error {
 	f := Facts{

@@ -8,10 +8,12 @@ import (
 	"zebu/conf"
 )
 
-// Names returns the host names of this server: those in its configuration, and those of the machine.
+// Names returns the host names of this server: those in zoo.cfg, and those of the machine.
 // It does not use DNS, whose answers the check of Host must not depend on.
 func Names(c *conf.Config) []string {
-	names := []string{c.Admin.Addr.Host, c.Client.Addr.Host, c.Client.SecureAddr.Host, c.Etcd.Addr.Host}
+	names := []string{
+		c.Admin.Addr.Host, c.Client.Addr.Host, c.Client.SecureAddr.Host, c.Etcd.Addr.Host,
+	}
 	if m := c.Quorum.Config.Member(c.Quorum.ServerID); m != nil {
 		for i := range m.Addrs {
 			names = append(names, m.Addrs[i].Host)
@@ -31,7 +33,8 @@ func machineNames(hostname, hosts string) []string {
 	}
 	for line := range strings.Lines(hosts) {
 		line, _, _ = strings.Cut(line, "#")
-		if fields := strings.Fields(line); len(fields) > 1 && slices.ContainsFunc(fields[1:], isOwn) {
+		fields := strings.Fields(line)
+		if len(fields) > 1 && slices.ContainsFunc(fields[1:], isOwn) {
 			names = append(names, fields[1:]...)
 		}
 	}

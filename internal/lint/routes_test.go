@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// routes says for each HTTP route who may use it. The keys are the package and the pattern, as it is
-// written in the call of Handle or HandleFunc.
+// routes says for each HTTP route who may use it. The keys are the package and the pattern, as it
+// is written in the call of Handle or HandleFunc.
 var routes = map[string]string{
 	`admin escapePath(o.CommandURL)`:          "the guard, with the need of each command",
 	`admin escapePath(o.CommandURL) + "/"`:    "the guard, with the need of each command",

@@ -50,8 +50,8 @@ func IsSameOrigin(r *http.Request, names []string) bool {
 	return page.Hostname() != "" && IsOwnHost(r.Host, names)
 }
 
-// IsOwnHost reports whether the value of a Host header is an IP address, localhost, or one of names,
-// in which "*" stands for all. It may also be empty, because browsers always send it.
+// IsOwnHost reports whether the value of a Host header is an IP address, localhost, or one of
+// names, in which "*" stands for all. It may also be empty, because browsers always send it.
 func IsOwnHost(header string, names []string) bool {
 	host := strings.TrimSuffix((&url.URL{Host: header}).Hostname(), ".")
 	if _, err := netip.ParseAddr(host); err == nil || header == "" {
