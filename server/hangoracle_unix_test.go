@@ -1,0 +1,38 @@
+//go:build unix
+
+package server
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+)
+
+// TestHangingOracle replaces the oracle's file by a pipe, whose reader waits for data.
+func TestHangingOracle(t *testing.T) {
+	t.Parallel()
+	oracle := filepath.Join(t.TempDir(), "oracle")
+	grant := func() {
+		err := os.WriteFile(oracle+".new", []byte("1"), 0o600)
+		if err := errors.Join(err, os.Rename(oracle+".new", oracle)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	grant()
+	s := startHanging(t, hangingConfigs(t, 2, "oraclePath="+oracle)[0]).Server
+	awaitServing(t, s)
+
+	err := syscall.Mkfifo(oracle+".new", 0o600)
+	pipe, openErr := os.OpenFile(oracle+".new", os.O_RDWR, 0)
+	if err := errors.Join(err, openErr, os.Rename(oracle+".new", oracle)); err != nil {
+		t.Fatal(err)
+	}
+	defer pipe.Close()
+	await(t, "the end of the role", func() bool { return !s.role.Load().serving })
+
+	grant()
+	pipe.Close()
+	awaitServing(t, s)
+}
