@@ -18,8 +18,8 @@ type Options struct {
 	// Define contains Java system properties in the form "name=value". If a name occurs more than
 	// once, the last value counts.
 	Define []string
-	// Env returns the value of an environment variable. SERVER_JVMFLAGS and JVMFLAGS are used. Env
-	// can be nil.
+	// Env returns the value of an environment variable. SERVER_JVMFLAGS and JVMFLAGS are used. If
+	// Env is nil, java.env and zookeeper-env.sh next to File are not read either.
 	Env func(name string) string
 }
 
@@ -72,6 +72,7 @@ func Inspect(o Options) (*Config, Errors) {
 		}
 		l.readText(o.File, text)
 	}
+	l.readEnvFiles(o)
 	l.apply()
 	l.applyNumberedKeys()
 	l.readDiscovery()
@@ -79,6 +80,7 @@ func Inspect(o Options) (*Config, Errors) {
 	l.setDerivedValues()
 	l.readEnsemble()
 	l.check()
+	l.checkJavaTLS()
 	sortWarnings(l.c.warnings)
 	return l.c, l.errs
 }
@@ -117,7 +119,7 @@ func (l *loader) warnAs(s Severity, src Source, key, message string) {
 // value of a name counts.
 func (l *loader) readProperties(o Options) {
 	if o.Env != nil {
-		for _, name := range []string{"SERVER_JVMFLAGS", "JVMFLAGS"} {
+		for _, name := range flagVariables {
 			for _, d := range definesIn(o.Env(name)) {
 				l.c.props[d.name] = Setting{d.value, Source{Kind: FromEnv, Name: name}}
 			}

@@ -36,6 +36,8 @@ ZOO_LOG_DIR=${ZOO_LOG_DIR:-$ZOOBINDIR/../logs}
 USER=${USER:-$(id -un 2>/dev/null || id -u)}
 export SERVER_JVMFLAGS=${SERVER_JVMFLAGS:-}
 export JVMFLAGS=${JVMFLAGS:-}
+# zebu need not look at the files above again.
+export ZEBU_SOURCED_DIR=$ZOOCFGDIR
 
 # find_zebu sets ZEBU to the path of zebu. It looks at $ZEBU, then next to this script, in ../bin,
 # and in PATH.

@@ -2,7 +2,9 @@ package server
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"strings"
@@ -217,4 +219,39 @@ func TestEventDuringFlush(t *testing.T) {
 		}
 	}
 	awaitEmptyOutboxes(t, s)
+}
+
+// TestConcurrentFlushes lets several goroutines flush one outbox into a socket that is often full,
+// while the outbox grows.
+func TestConcurrentFlushes(t *testing.T) {
+	const frames, size = 4000, 5000
+	s, _ := startPublisher(t)
+	client := newSubscriber(t, s, false)
+	c := connOf(t, s, client.raw)
+	var next int32 // guarded by c.mu
+	var flushing sync.WaitGroup
+	defer flushing.Wait()
+	defer c.abort()
+	for range 4 {
+		flushing.Go(func() {
+			for range frames / 4 {
+				c.mu.Lock()
+				frame := encode([][]byte{proto.AppendInt32(make([]byte, size), next)})
+				next++
+				c.out, c.pendingBytes = append(c.out, frame...), c.pendingBytes+len(frame)
+				for c.sending && c.pendingBytes > readHighWater && !c.dead {
+					c.drained.Wait()
+				}
+				c.mu.Unlock()
+				c.flushOrDefer()
+			}
+		})
+	}
+	for i := range int32(frames) {
+		want := encode([][]byte{proto.AppendInt32(make([]byte, size), i)})
+		got := make([]byte, len(want))
+		if _, err := io.ReadFull(client.nc, got); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("frame %d is wrong: %v", i, err)
+		}
+	}
 }

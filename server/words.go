@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/jaas"
 	"zebu/internal/metrics"
 	"zebu/status"
 )
@@ -48,7 +49,7 @@ func reportOptions(opt Options, met *metrics.Server) status.Options {
 			DataDir: versionDir(c.DataDir), DataLogDir: versionDir(c.DataLogDir), TickTime: int(c.TickTime),
 			MaxClientCnxns: c.Limits.MaxClientCnxns, MinSessionTimeout: int(c.Session.MinTimeout),
 			MaxSessionTimeout: int(c.Session.MaxTimeout), Backlog: c.Client.Backlog, Initial: c.Text, ServerID: reportedID(c),
-			Properties: c.Properties(),
+			Properties: jaas.PublicProperties(c),
 		},
 		Version: opt.Version, Metrics: met, Whitelist: c.FourLetterWords, ReadOnlyMode: c.ReadOnlyMode,
 	}

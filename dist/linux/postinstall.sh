@@ -11,4 +11,8 @@ if [ -d /run/systemd/system ]; then
 	if systemctl is-active --quiet zebu.service; then
 		echo "The old version of zebu is still running. Restart it with: systemctl restart zebu"
 	fi
+	find /tmp/systemd-private-*-zebu.service-* /var/tmp/systemd-private-*-zebu.service-* \
+		-type d -name version-2 2>/dev/null | while read -r dir; do
+		echo "Warning: systemd deletes $dir when zebu stops. Run \"zebu backup\" before that."
+	done
 fi

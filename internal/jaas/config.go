@@ -34,6 +34,18 @@ func pathOf(text string) string {
 
 // readFile reads the JAAS file of a configuration. It returns nil if there is none.
 func readFile(c *conf.Config) (File, error) {
+	file, err := readUnexpanded(c)
+	if err == nil {
+		err = expandFile(c, file)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return file, nil
+}
+
+// readUnexpanded is readFile without the expansion of properties.
+func readUnexpanded(c *conf.Config) (File, error) {
 	if c.Auth.JAASFile == "" {
 		return nil, nil
 	}
@@ -163,11 +175,7 @@ func Check(c *conf.Config) []error {
 		c.Warn(conf.Warning{Source: c.SourceOf(fileKey), Key: fileKey, Severity: conf.Serious,
 			Message: fmt.Sprintf("%s has no section %s: clients cannot authenticate with SASL", c.Auth.JAASFile, c.Auth.JAASSection)})
 	}
-	sections := []string{c.Auth.JAASSection}
-	if c.Quorum.SASL {
-		sections = append(sections, c.Quorum.SASLServerSection, c.Quorum.SASLLearnerSection)
-	}
-	for _, name := range sections {
+	for _, name := range usedSections(c) {
 		if m, ok := file[name].Krb5(); ok {
 			warnOfKrb5(c, name, m)
 		}

@@ -2,7 +2,8 @@
 // file has named sections. Each section is a list of login modules with a control flag and options.
 //
 // The grammar is that of Java's default implementation (javax.security.auth.login.Configuration),
-// with two differences: ${property} in a value is not replaced, and numbers need no quotes.
+// but numbers need no quotes. [Parse] leaves ${property} in values. The functions that take a
+// configuration replace it.
 package jaas
 
 import (

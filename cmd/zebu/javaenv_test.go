@@ -1,0 +1,39 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestJavaEnvThatNeedsAShell is refused unless ZooKeeper's scripts have run the file.
+func TestJavaEnvThatNeedsAShell(t *testing.T) {
+	file := writeZooCfg(t, "clientPort=2181 admin.enableServer=false")
+	dir := filepath.Dir(file)
+	const text = "if false; then SERVER_JVMFLAGS=-Dzookeeper.audit.enable=true; fi\n"
+	if err := os.WriteFile(filepath.Join(dir, "java.env"), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][]string{{"config", "check", file}, {"server", file}} {
+		if out, code := run(t, args...); code != exitInvalid || !strings.Contains(out, "java.env:1") {
+			t.Fatalf("%v: exit code %d\n%s", args, code, out)
+		}
+	}
+	if out, code := run(t, "config", "get", "--config", file, "dataDir"); code != 0 {
+		t.Errorf("config get: %s", out)
+	}
+
+	const variable = "ZEBU_SOURCED_DIR"
+	script := exec.Command("bash", "-c", ". ../../dist/zkEnv.sh; printenv "+variable)
+	script.Env = append(os.Environ(), "ZOOBINDIR=.", "ZOOCFGDIR="+dir)
+	value, err := script.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv(variable, strings.TrimSpace(string(value)))
+	if out, code := run(t, "config", "check", file); code != 0 || strings.Contains(out, "java.env") {
+		t.Errorf("after zkEnv.sh: exit code %d\n%s", code, out)
+	}
+}

@@ -1,0 +1,134 @@
+package conf
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const enforceFlags = "-Dzookeeper.enforce.auth.enabled=true -Dzookeeper.enforce.auth.schemes=digest"
+
+// envDir writes a zoo.cfg and other files, and returns options to load it.
+func envDir(t *testing.T, files, env map[string]string) Options {
+	dir := t.TempDir()
+	err := os.WriteFile(filepath.Join(dir, "zoo.cfg"), []byte("clientPort=2181\ndataDir="+dir), 0o600)
+	for name, text := range files {
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return Options{File: filepath.Join(dir, "zoo.cfg"), Env: func(name string) string { return env[name] }}
+}
+
+func loadValid(t *testing.T, o Options) *Config {
+	t.Helper()
+	c, err := Load(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func TestEnvFileIsObeyed(t *testing.T) {
+	for _, text := range []string{
+		`SERVER_JVMFLAGS="%"`,
+		"#!/bin/sh\r\nexport JVMFLAGS='-Xmx1g %' # it's a comment\r\n",
+		"A=\"%\"; export A\nSERVER_JVMFLAGS=\"${SERVER_JVMFLAGS:-} \\\n  $A\"\nexport SERVER_JVMFLAGS",
+		"export A=1 JVMFLAGS=-Xmx1g\nJVMFLAGS+=\" % -Da=$ZOOCFGDIR/b\"\n",
+	} {
+		for _, name := range []string{"java.env", "zookeeper-env.sh"} {
+			files := map[string]string{name: strings.Replace(text, "%", enforceFlags, 1)}
+			c := loadValid(t, envDir(t, files, nil))
+			src := c.SourceOf("enforce.auth.enabled")
+			if !c.Auth.Enforce || filepath.Base(src.File) != name || len(c.StartErrors()) > 0 {
+				t.Errorf("%q: %t from %v, %v", files[name], c.Auth.Enforce, src, c.StartErrors())
+			}
+		}
+	}
+}
+
+// TestEnvFileStopsTheStart also follows each way of the advice.
+func TestEnvFileStopsTheStart(t *testing.T) {
+	const assign = `SERVER_JVMFLAGS="` + enforceFlags + `"`
+	marker := filepath.Join(t.TempDir(), "has run")
+	for _, files := range []map[string]string{
+		{"java.env": "if true; then\n" + assign + "\nfi"},
+		{"java.env": "touch '" + marker + "'\n" + assign},
+		{"java.env": `JVMFLAGS="-Da=$(hostname) ` + enforceFlags + `"`},
+		{"java.env": `JVMFLAGS="-Dpassword=$UNKNOWN ` + enforceFlags + `"`},
+		{"java.env": `export JAVA_TOOL_OPTIONS="` + enforceFlags + `"`},
+		{"java.env": `. "$ZOOCFGDIR/more"`, "more": assign + "\n. ./java.env"},
+		{"environment": `JAVA_OPTS="` + enforceFlags + `"`},
+	} {
+		o := envDir(t, files, nil)
+		if got := fmt.Sprint(loadValid(t, o).StartErrors()); !strings.Contains(got, "enforce.auth.enabled: this security") {
+			t.Errorf("%q: %s", files, got)
+		}
+		withFlags := o
+		withFlags.Define = strings.Fields(strings.ReplaceAll(enforceFlags, "-D", ""))
+		removed := map[string]string{}
+		for name, text := range files {
+			removed[name] = strings.ReplaceAll(text, enforceFlags, "")
+		}
+		sourced := o
+		sourced.Env = func(name string) string { return map[string]string{sourcedVariable: filepath.Dir(o.File)}[name] }
+		for _, o := range []Options{
+			withFlags,
+			envDir(t, files, map[string]string{"SERVER_JVMFLAGS": enforceFlags}),
+			envDir(t, removed, nil),
+			sourced,
+		} {
+			if errs := loadValid(t, o).StartErrors(); len(errs) > 0 {
+				t.Errorf("%q after the advice: %v", files, errs)
+			}
+		}
+	}
+	if _, err := os.Stat(marker); err == nil {
+		t.Error("the file has been run")
+	}
+}
+
+func TestEnvFileWithoutRestrictions(t *testing.T) {
+	for text, warning := range map[string]string{
+		"# JVMFLAGS=" + enforceFlags + "\nJVMFLAGS=-Xmx1g":      "",
+		`CLIENT_JVMFLAGS="` + enforceFlags + `"`:                "",
+		"ulimit -n 9\nCLIENT_JVMFLAGS=\"" + enforceFlags + `"`:  "needs a shell",
+		"ulimit -n 9 # " + enforceFlags:                         "needs a shell",
+		"JVMFLAGS=-Dzookeeper.skipACL=yes":                      "no effect in this file",
+		"JVMFLAGS=-Dzookeeper.snapCount=5000":                   "SERVER_JVMFLAGS overrides it",
+		`SERVER_JVMFLAGS="$SERVER_JVMFLAGS -Djute.maxbuffer=9"`: "",
+	} {
+		env := map[string]string{"SERVER_JVMFLAGS": "-Dzookeeper.snapCount=700"}
+		c := loadValid(t, envDir(t, map[string]string{"java.env": text}, env))
+		if c.Auth.Enforce || c.Tree.SkipACL || c.Snapshot.Count != 700 || len(c.StartErrors()) > 0 {
+			t.Errorf("%q has an effect; %v", text, c.StartErrors())
+		}
+		got := fmt.Sprint(c.Warnings())
+		if !strings.Contains(got, warning) || (warning == "" && len(c.Warnings()) > 0) {
+			t.Errorf("%q: warnings %s, want %q", text, got, warning)
+		}
+	}
+}
+
+func TestJavaRestrictionsOfTLS(t *testing.T) {
+	o := envDir(t, map[string]string{
+		"zoo.cfg": "dataDir=/data\nsecureClientPort=2281\nssl.keyStore.location=/keys",
+	}, nil)
+	const only13 = protocolsProperty + "=TLSv1.3"
+	for defines, refused := range map[string]bool{
+		"":                            false,
+		revocationProperty + "=true":  true,
+		revocationProperty + "=false": false,
+		only13:                        true,
+		only13 + " zookeeper.ssl.enabledProtocols=TLSv1.3": false,
+	} {
+		o.Define = strings.Fields(defines)
+		if errs := loadValid(t, o).StartErrors(); (len(errs) > 0) != refused {
+			t.Errorf("%s: %v", defines, errs)
+		}
+	}
+}

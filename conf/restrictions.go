@@ -1,0 +1,66 @@
+package conf
+
+import (
+	"slices"
+	"strings"
+)
+
+// StartErrors returns the restrictions that zebu would not obey. A server must not start with them.
+// They do not concern commands that only read the configuration.
+func (c *Config) StartErrors() []error { return slices.Clone(c.startErrs) }
+
+func (l *loader) refuseStart(src Source, key, problem string) {
+	err := &Error{Source: src, Key: key, Problem: problem}
+	if !slices.ContainsFunc(l.c.startErrs, func(e error) bool { return e.Error() == err.Error() }) {
+		l.c.startErrs = append(l.c.startErrs, err)
+	}
+}
+
+// Property returns the value of a Java system property. Unlike [Config.Properties], it does not
+// hide secrets.
+func (c *Config) Property(name string) (value string, ok bool) {
+	set, ok := c.props[name]
+	return set.Value, ok
+}
+
+// restrictionPrefixes begin the names of the properties that decide who has access, or that record
+// it. "zookeeper." is left out.
+var restrictionPrefixes = []string{
+	"enforce.auth.", "sessionRequireClientSASLAuth", "allowSaslFailedClients", "authProvider.",
+	"DigestAuthenticationProvider.enabled", "ensembleAuthName", "sasl.serverconfig", "kerberos.",
+	"security.", "requireKerberosConfig", "java.security.auth.login.config", "ssl.", "fips-mode",
+	"admin.enableServer", "admin.serverAddress", "admin.snapshot.", "admin.restore.",
+	"admin.forceHttps", "admin.needClientAuth", "audit.enable", "enforceQuota",
+	"4lw.commands.whitelist", "zebu.", "etcd.", revocationProperty, protocolsProperty,
+}
+
+func isRestriction(property string) bool {
+	name := strings.TrimPrefix(property, "zookeeper.")
+	begins := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
+	return slices.ContainsFunc(restrictionPrefixes, begins)
+}
+
+// Properties with which Java restricts every use of TLS.
+const (
+	revocationProperty = "com.sun.net.ssl.checkRevocation"
+	protocolsProperty  = "jdk.tls.server.protocols"
+)
+
+// checkJavaTLS refuses Java's own restrictions of TLS.
+func (l *loader) checkJavaTLS() {
+	c := l.c
+	if !c.ClientTLS() && !c.QuorumTLS() {
+		return
+	}
+	if set := c.props[revocationProperty]; strings.EqualFold(set.Value, "true") {
+		l.refuseStart(set.Source, revocationProperty, "zebu does not check whether certificates "+
+			"were revoked: remove the property, and use short-lived certificates")
+	}
+	clientDefault := c.ClientTLS() && len(c.SSL.Protocols) == 0
+	quorumDefault := c.QuorumTLS() && len(c.QuorumSSL.Protocols) == 0
+	set, given := c.props[protocolsProperty]
+	if given && !strings.Contains(set.Value, "TLSv1.2") && (clientDefault || quorumDefault) {
+		l.refuseStart(set.Source, protocolsProperty, "has no effect: set ssl.enabledProtocols and "+
+			"ssl.quorum.enabledProtocols to the same value")
+	}
+}

@@ -1,0 +1,77 @@
+package gateway_test
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+
+	"zebu/gateway"
+	"zebu/gateway/gatewaytest"
+	"zebu/mvcc"
+)
+
+// stallingNode fails the test if its state is read during a stall, because that could hang.
+type stallingNode struct {
+	*gatewaytest.Node
+	t       *testing.T
+	stalled atomic.Bool
+}
+
+func (n *stallingNode) Stalled() bool    { return n.stalled.Load() }
+func (n *stallingNode) Responsive() bool { return !n.stalled.Load() }
+
+func (n *stallingNode) Read(f func(*mvcc.Store)) {
+	if n.Stalled() {
+		n.t.Error("the state of a stalled node is read")
+	}
+	n.Node.Read(f)
+}
+
+func TestHealthOfStalledNode(t *testing.T) {
+	node := &stallingNode{Node: must[*gatewaytest.Node](t)(gatewaytest.New(gatewaytest.Options{})), t: t}
+	defer node.Close()
+	o := gateway.Options{Node: node, Log: zap.NewNop(), ElectionTimeout: 10 * time.Millisecond}
+	g := must[*gateway.Server](t)(gateway.New(o))
+	defer g.Stop(context.Background())
+	l := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
+	go func() { _ = g.Serve(l) }()
+	ctx, conn := testContext(t), (&server{addr: l.Addr().String()}).dial(t)
+	health := healthpb.NewHealthClient(conn)
+	changes := must[healthpb.Health_WatchClient](t)(health.Watch(ctx, &healthpb.HealthCheckRequest{}))
+
+	for _, stalled := range []bool{false, true, false} {
+		node.stalled.Store(stalled)
+		serving, httpCode, code := healthpb.HealthCheckResponse_SERVING, http.StatusOK, codes.OK
+		if stalled {
+			serving = healthpb.HealthCheckResponse_NOT_SERVING
+			httpCode, code = http.StatusServiceUnavailable, codes.Unavailable
+		}
+		if got, err := changes.Recv(); got.GetStatus() != serving {
+			t.Errorf("stalled %t: Watch: %v, %v", stalled, got, err)
+		}
+		if got, err := health.Check(ctx, &healthpb.HealthCheckRequest{}); got.GetStatus() != serving {
+			t.Errorf("stalled %t: Check: %v, %v", stalled, got, err)
+		}
+		for _, path := range []string{
+			"/livez", "/readyz", "/readyz/data_corruption", "/health", "/health?serializable=true",
+		} {
+			resp := must[*http.Response](t)(http.Get("http://" + l.Addr().String() + path))
+			if text, _ := readAll(resp.Body); resp.StatusCode != httpCode {
+				t.Errorf("stalled %t: %s: %s %s", stalled, path, resp.Status, text)
+			}
+		}
+		_, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("k"), Serializable: true})
+		if status.Code(err) != code {
+			t.Errorf("stalled %t: serializable read: %v", stalled, err)
+		}
+	}
+}
