@@ -19,7 +19,7 @@ import (
 //
 //   - A majority of the voters that wrote the history report that it was not one of them. It cannot
 //     have acknowledged anything then.
-//   - It is one of two voters. The other one takes part, so no write can be missed.
+//   - It is one of two voters. The other one takes part, so no write that is left can be missed.
 //   - No server reports who wrote the history, as with Apache ZooKeeper. Either the history is that
 //     of a standalone server, or all voters take part, so that no newer one is missed.
 

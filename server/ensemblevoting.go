@@ -21,6 +21,8 @@ const (
 		"it may have lost acknowledged writes. Start the servers that have data. If they are no " +
 		"quorum, stop all servers and run 'zebu recover' on the one with the highest zxid; see " +
 		"docs/recovery.md"
+	autocreateHint = ". If it is a new member that a quorum needs, restart it without " +
+		"db.autocreate=false"
 	supersededReason = "it does not vote: it has data from before the recovery or import of " +
 		"server %d. To join that server, stop this one and empty it; see docs/recovery.md"
 )
@@ -61,14 +63,16 @@ func (v *votingState) report(s *Server) {
 			s.log.Warn(subject, zap.String("problem", text))
 		}
 	}
-	set(notVoting, v.whyNotVoting())
+	set(notVoting, v.whyNotVoting(s.cfg.Etcd.Member))
 	set(otherHistory, whyRefused(v.reported))
 }
 
-func (v *votingState) whyNotVoting() string {
+func (v *votingState) whyNotVoting(etcdFlags bool) string {
 	switch {
 	case v.reported.Superseded:
 		return fmt.Sprintf(supersededReason, v.reported.SupersededBy)
+	case v.noData && !etcdFlags:
+		return emptyReason + autocreateHint
 	case v.reported.Empty:
 		return emptyReason
 	}

@@ -45,8 +45,8 @@ func AskByElection(ctx context.Context, cfg *conf.Config) (answers []Answer, err
 	return answers, err
 }
 
-// AskByConnecting counts each member whose port accepts a connection as one that has data. It needs
-// none of the certificates that etcd's flags name.
+// AskByConnecting is for members of 'zebu etcd'. It counts each one whose peer URL accepts a
+// connection as one that has data. So it needs none of the certificates that etcd's flags name.
 func AskByConnecting(ctx context.Context, cfg *conf.Config) (answers []Answer, _ error) {
 	dialer := net.Dialer{Timeout: askTimeout}
 	var mu sync.Mutex
@@ -57,7 +57,8 @@ func AskByConnecting(ctx context.Context, cfg *conf.Config) (answers []Answer, _
 		}
 		asking.Go(func() {
 			for _, a := range m.Addrs {
-				c, err := dialer.DialContext(ctx, "tcp", proto.HostPort{Host: a.Host, Port: a.Election}.String())
+				peerURL := proto.HostPort{Host: a.Host, Port: a.Quorum}
+				c, err := dialer.DialContext(ctx, "tcp", peerURL.String())
 				if err != nil {
 					continue
 				}

@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"zebu/internal/peers"
 	"zebu/internal/peertest"
 )
 
@@ -174,9 +175,11 @@ func TestLostMajority(t *testing.T) {
 
 	launchNodes(survivor)
 	awaitStatus(t, survivor.client, "0x")
-	launchNodes(nodes[1:]...)
-	awaitStatus(t, clients(nodes...), nodes[1].client+" is looking: it is empty",
-		nodes[2].client+" is looking: it is empty", survivor.client+" has the highest zxid")
+	for _, n := range nodes[1:] {
+		launchNodes(n)
+		awaitStatus(t, clients(nodes...), n.client+" is looking: it is empty",
+			survivor.client+" has the highest zxid")
+	}
 	killAll(nodes...)
 	nodes[1].recover(1, "has no data")
 	before := survivor.logs()
@@ -200,7 +203,14 @@ func TestLostMajority(t *testing.T) {
 	killAll(survivor)
 	nodes[1].empty()
 	nodes[2].empty()
-	start(nodes...)
+	launchNodes(survivor)
+	nodes[1].member.Properties = []string{"zookeeper.db.autocreate=false"}
+	launchNodes(nodes[1])
+	awaitStatus(t, nodes[1].client, "restart it without db.autocreate=false")
+	nodes[1].Kill()
+	nodes[1].member.Properties = nil
+	start(nodes[1])
+	start(nodes[2])
 	for _, n := range nodes {
 		n.require(map[string]bool{"/kept": true, "etcd later": true})
 	}
@@ -263,6 +273,56 @@ func TestMistakenRecovery(t *testing.T) {
 	start(nodes[1:]...)
 	start(mistaken)
 	mistaken.require(map[string]bool{"/old": true, "/new": false})
+}
+
+// TestEmptyServersServe stops an ensemble that two empty servers have formed without the third one.
+func TestEmptyServersServe(t *testing.T) {
+	t.Parallel()
+	nodes := startEnsemble(t)
+	survivor := nodes[0]
+	survivor.create("/kept")
+	survivor.Kill()
+	nodes[1].empty()
+	nodes[2].empty()
+	start(nodes[1:]...)
+	survivor.recover(1, "If that ensemble has the wrong data, stop it first")
+	killAll(nodes...)
+	survivor.recover(0, "Done")
+	survivor.ensemble.KeepConfig = true
+	start(survivor)
+	survivor.require(map[string]bool{"/kept": true})
+}
+
+// TestRecoverEtcdDirectory recovers a member that was started with etcd's flags.
+func TestRecoverEtcdDirectory(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	program, err := peertest.Zebu(t).LinkAsEtcd(dir)
+	must(t, err)
+	members, err := peers.NewEtcdCluster(dir, "http", 3)
+	must(t, err)
+	run := func(m *peers.EtcdMember) {
+		must(t, m.Start(program))
+		p := m.Process
+		t.Cleanup(func() { p.End(os.Kill) })
+	}
+	for _, m := range members {
+		run(m)
+	}
+	survivor := members[0]
+	must(t, survivor.AwaitLog(timeoutContext(t), "ready to serve"))
+	n := &node{t: t, etcd: survivor.ClientURL}
+	n.put("kept")
+	survivor.End(os.Kill)
+	zebu(t, 1, "is a quorum", "recover", "--data-dir", survivor.DataDir)
+	members[1].End(os.Kill)
+	members[2].End(os.Kill)
+	zebu(t, 0, "keys 1,.*Done", "recover", "--data-dir", survivor.DataDir)
+	run(survivor)
+	resp, err := n.connectEtcd("", "").Get(timeoutContext(t), "kept")
+	if err != nil || resp.Count != 1 || resp.Header.Revision < 1e9 {
+		t.Errorf("%v, %v", resp, err)
+	}
 }
 
 // TestBackupOfSurvivor saves a member whose keys are only in its log, as after a power cut.
