@@ -10,9 +10,11 @@ import (
 	"zebu/conf"
 	"zebu/internal/certs"
 	"zebu/internal/history"
+	"zebu/internal/sleep"
 	"zebu/internal/sock"
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/storage"
 	"zebu/transport"
 )
@@ -74,35 +76,42 @@ func AskMembers(ctx context.Context, cfg *conf.Config, log *zap.Logger) (map[pro
 		Zxid:   -1,
 		Config: config.String(),
 	}
-	open := map[proto.ServerID]bool{}
+	var others quorum.Set
 	for _, p := range peers {
-		if p.ID != q.ServerID {
-			open[p.ID] = true
-			mesh.Send(p.ID, &question)
-		}
+		others.Add(p.ID)
 	}
-	return collectAnswers(ctx, mesh, open), nil
+	others.Remove(q.ServerID)
+	return collectAnswers(ctx, mesh, others, &question), nil
 }
 
-// collectAnswers waits until each of the open servers has answered or refuses connections.
+// collectAnswers returns the last notification of each server. The first one may be out of date,
+// because a mesh repeats its last message on a new connection. So collectAnswers asks again for a
+// while after each server has answered or refuses connections.
 func collectAnswers(
-	ctx context.Context, mesh *transport.Mesh, open map[proto.ServerID]bool,
+	ctx context.Context, mesh *transport.Mesh, servers quorum.Set, question *proto.Notification,
 ) map[proto.ServerID]proto.Notification {
-	answers := map[proto.ServerID]proto.Notification{}
-	for len(open) > 0 {
-		select {
-		case <-ctx.Done():
-			return answers
-		case <-mesh.Wake():
+	const interval, extraRounds = 200 * time.Millisecond, 5
+	answers, silent := map[proto.ServerID]proto.Notification{}, servers.Clone()
+	for rounds := 0; rounds < extraRounds && ctx.Err() == nil; {
+		for _, id := range servers.IDs() {
+			mesh.Send(id, question)
 		}
+		sleep.For(ctx, interval)
 		for _, ev := range mesh.Events() {
 			switch ev := ev.(type) {
 			case transport.Received:
 				answers[ev.From] = ev.Notification
-				delete(open, ev.From)
+				silent.Remove(ev.From)
 			case transport.PeerDown:
-				delete(open, ev.ID)
+				silent.Remove(ev.ID)
 			}
+		}
+		switch {
+		case silent.Len() > 0:
+		case len(answers) == 0:
+			return nil
+		default:
+			rounds++
 		}
 	}
 	return answers

@@ -183,7 +183,7 @@ const readOnlyAdvice = "make it writable, or leave only the line of this server 
 
 // checkConfigWritable fails before anything has changed if step 4 would fail.
 func (j *job) checkConfigWritable() error {
-	if j.cfg.IsAlone() && j.cfg.Quorum.DynamicFile == "" {
+	if j.cfg.IsAlone() && j.cfg.Quorum.Config.Version == 0 { // a static configuration stays as it is
 		return nil
 	}
 	f, err := os.CreateTemp(filepath.Dir(j.cfg.File), ".zebu-recover-*")
