@@ -56,6 +56,10 @@ func (s *clusterServer) MemberList(ctx context.Context, r *pb.MemberListRequest)
 
 // MemberAdd implements pb.ClusterServer.
 func (s *clusterServer) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.MemberAddResponse, error) {
+	return afterPendingChange(ctx, s, s.add, r)
+}
+
+func (s *clusterServer) add(ctx context.Context, r *pb.MemberAddRequest) (*pb.MemberAddResponse, error) {
 	if _, err := types.NewURLs(r.PeerURLs); err != nil {
 		return nil, rpctypes.ErrGRPCMemberBadURLs
 	}
@@ -94,6 +98,10 @@ func (s *clusterServer) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (
 
 // MemberRemove implements pb.ClusterServer.
 func (s *clusterServer) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb.MemberRemoveResponse, error) {
+	return afterPendingChange(ctx, s, s.remove, r)
+}
+
+func (s *clusterServer) remove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb.MemberRemoveResponse, error) {
 	if err := s.permit(ctx, r); err != nil {
 		return nil, err
 	}
@@ -113,6 +121,10 @@ func (s *clusterServer) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequ
 
 // MemberUpdate implements pb.ClusterServer.
 func (s *clusterServer) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequest) (*pb.MemberUpdateResponse, error) {
+	return afterPendingChange(ctx, s, s.update, r)
+}
+
+func (s *clusterServer) update(ctx context.Context, r *pb.MemberUpdateRequest) (*pb.MemberUpdateResponse, error) {
 	if _, err := types.NewURLs(r.PeerURLs); err != nil {
 		return nil, rpctypes.ErrGRPCMemberBadURLs
 	}
@@ -138,6 +150,10 @@ func (s *clusterServer) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequ
 
 // MemberPromote implements pb.ClusterServer: the observer becomes a voter.
 func (s *clusterServer) MemberPromote(ctx context.Context, r *pb.MemberPromoteRequest) (*pb.MemberPromoteResponse, error) {
+	return afterPendingChange(ctx, s, s.promote, r)
+}
+
+func (s *clusterServer) promote(ctx context.Context, r *pb.MemberPromoteRequest) (*pb.MemberPromoteResponse, error) {
 	if err := s.permit(ctx, r); err != nil {
 		return nil, err
 	}

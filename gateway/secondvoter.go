@@ -2,11 +2,14 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"zebu/internal/sleep"
 	"zebu/proto"
@@ -18,6 +21,24 @@ import (
 // of a single voter connect as followers.
 
 const promotePause = 100 * time.Millisecond
+
+// errPendingChange is the answer of [Node.Reconfigure] while another change is not committed.
+var errPendingChange = status.Error(codes.Unavailable, "zebu: another reconfiguration is in progress")
+
+// afterPendingChange repeats a change of members while another one is in its way. Clients cannot
+// avoid that, because the leader promotes the second member by itself.
+func afterPendingChange[Request, Response any](ctx context.Context, s *clusterServer,
+	change func(context.Context, Request) (Response, error), r Request,
+) (Response, error) {
+	waiting, cancel := context.WithTimeout(ctx, s.RequestTimeout)
+	defer cancel()
+	for {
+		response, err := change(ctx, r)
+		if !errors.Is(err, errPendingChange) || !sleep.For(waiting, promotePause) {
+			return response, err
+		}
+	}
+}
 
 // hasOneVoter reports whether the next voter is the second. It is false for servers with a zoo.cfg,
 // which can follow the leader before they are added.

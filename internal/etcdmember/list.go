@@ -1,6 +1,7 @@
 package etcdmember
 
 import (
+	"math"
 	"net/url"
 	"reflect"
 	"slices"
@@ -102,5 +103,5 @@ func (m *Member) NewID(c *quorum.Config) proto.ServerID {
 	for low < 255 && slices.ContainsFunc(c.Members, inUse) {
 		low++
 	}
-	return proto.ServerID(c.Version)<<8 | proto.ServerID(low)
+	return (proto.ServerID(c.Version)<<8 | proto.ServerID(low)) & math.MaxInt64
 }

@@ -36,6 +36,7 @@ var etcdLongSuite = []string{
 	"TestAuthRoleRevokeDuringOps", "TestAuthWriteKey", "TestAuthLeaseKeepAlive", "TestAuthLeaseGrantLeases", "TestAuthCompact", "TestAuthLeaseLeases",
 	"TestAuthMemberList", "TestAuthTestInvalidMgmt", "TestAuthLeaseRevoke", "TestAuthRoleGet", "TestAuthUserGet", "TestAuthRoleList",
 	"TestAuthJWTExpire", "TestAuthTestCacheReload", "TestAuthLeaseTimeToLive", "TestAuthAlarm", "TestAuthMemberRemove",
+	"TestAuthMemberAdd",
 	"TestKVDelete", "TestLeaseGrantAndList", "TestLeaseGrantTimeToLiveExpired", "TestMemberAdd", "TestMemberRemove",
 	"TestDefragmentWithNoAuth", "TestDefragmentWithInvalidAuth", "TestDefragmentWithRootAuth", "TestDefragmentWithUserAuth",
 	"TestHashKVWithNoAuth", "TestHashKVWithInvalidAuth", "TestHashKVWithRootAuth", "TestHashKVWithUserAuth",
@@ -46,12 +47,8 @@ var etcdLongSuite = []string{
 // etcdLongPart matches the parts of each test that run only if ETCD_SUITES is set.
 const etcdLongPart = "/(ClientTLS|ClientAutoTLS|PeerAutoTLS)"
 
-const secondVoter = "the second member must join as a learner"
-
 // etcdLeftOut has patterns of tests that are left out, with the reason.
 var etcdLeftOut = map[string]string{
-	"TestAuthMemberAdd": secondVoter,
-	"TestMemberAdd/NotLearner///(No|Client|ClientAuto)TLS":              secondVoter,
 	"TestMemberAdd//StrictReconfigCheck/NoWaitForQuorum":                "etcd refuses until its members have been connected for 5 s; ZooKeeper's reconfig checks only the current connections",
 	"TestMemberRemove/StrictReconfigCheck/NoWaitForQuorum":              "etcd refuses until its members have been connected for 5 s; ZooKeeper's reconfig checks only the current connections",
 	"Test(Downgrade|MoveLeader|Snapshot)With(No|Invalid|Root|User)Auth": "etcd skips it itself",

@@ -18,6 +18,7 @@ var e2eLongSuite = []string{
 	"TestEtcdHealthyWithTinySnapshotCatchupEntries", "TestVerifyHashKVAfterCompact", "TestHTTP.*Handler",
 	"TestNoErrorLogsDuringNormalOperations", "TestDeleteEventDrop_Issue18089",
 	"TestStartWatcherFromCompactedRevision", "TestWatchWithLowPermissionUser", "TestAuthority",
+	"TestAuthCluster", "TestIssue6361", "TestForceNewCluster.*",
 }
 
 const (
@@ -32,20 +33,18 @@ var e2eLeftOut = map[string]string{
 
 	"TestEtcdCorruptHash|.*Corruption.*|TestCtlV3DefragOffline|TestEtctlutlMigrate": etcdFiles,
 	"TestRestoreCompactionRevBump|TestBreakConsistentIndexNewerThanSnapshot":        etcdFiles,
+	"TestForceNewCluster_MemberCount":                                               etcdFiles,
 	"TestHTTPLivezReadyzHandler/corrupt":                                            etcdFiles,
 
 	"TestDefragNoSpace|TestFailoverOnDefrag|TestIssue20271|TestLeaseRevoke.*|TestSnapDB.*": etcdFailpoints,
 	"TestRecoverSnapshotBackend|TestReproduce17780|TestResumeCompactionOnTombstone":        etcdFailpoints,
 
-	".*Discovery.*|TestGrpc[pP]roxy.*|TestGateway|TestForceNewCluster.*|TestV2Deprecation.*": etcdFeature,
-	"Test(BootstrapDefrag|SnapshotCatchupEntries)Flag|.*WarningApplyDuration.*":              etcdFeature,
-	"TestEtcd(DeprecatedFlags|PeerLocalAddr)":                                                etcdFeature,
+	".*Discovery.*|TestGrpc[pP]roxy.*|TestGateway|TestV2Deprecation.*":          etcdFeature,
+	"Test(BootstrapDefrag|SnapshotCatchupEntries)Flag|.*WarningApplyDuration.*": etcdFeature,
+	"TestEtcd(DeprecatedFlags|PeerLocalAddr)":                                   etcdFeature,
 
-	"TestAuthCluster|TestIssue6361|TestRuntimeReconfigGrowClusterSize|TestCurlV3ClusterOperations": secondVoter,
-	"TestCtlV3Member(Add|ListSerializable|PromoteWithAuth.*)":                                      secondVoter,
-
-	"TestCtlV3(AuthMemberUpdate|MemberAddAsLearner|MemberUpdate|MemberUpdatePeerTLS)": peerScheme,
-	"TestEtcdUnixPeers|TestClusterVersion":                                            peerScheme,
+	"TestCtlV3(AuthMemberUpdate|MemberAdd|MemberAddAsLearner|MemberUpdate|MemberUpdatePeerTLS)": peerScheme,
+	"TestEtcdUnixPeers|TestClusterVersion":                                                      peerScheme,
 
 	"TestV3Metrics.*|TestNoMetricsMissing|TestConnectionMultiplexing":       "it needs more metrics, or expvar",
 	"TestEtcdPeerCNAuth|TestConnectionRejectMessage|.*MissingClientTLSInfo": "it expects lines of etcd's log",
