@@ -265,13 +265,13 @@ func (e *ensemble) run(ctx context.Context, tick <-chan time.Time) error {
 // diskIsBehind reports whether packets must wait, because they arrive faster than the disk writes.
 func (e *ensemble) diskIsBehind() bool { return e.l.full() || e.s.etcd.isBacklogFull() }
 
-// waitsForDisk reports whether the iterations of the loop do not count as progress, because of a
-// disk.
-func (e *ensemble) waitsForDisk() bool {
+// waitsForDisk reports whether an iteration does not count as progress, because of a disk. behind
+// says that the iteration could take no inputs.
+func (e *ensemble) waitsForDisk(behind bool) bool {
 	now := e.stats.now.Mono
 	writing := e.l.log.appending.elapsed(now)
 	if e.m.Serving() { // otherwise it may be installing a snapshot, which can take long
-		if e.diskIsBehind() {
+		if behind {
 			return true
 		}
 		writing = max(writing, e.l.log.calling.elapsed(now))
@@ -311,9 +311,12 @@ func (e *ensemble) handle(input func() error) error {
 			return err
 		}
 	}
+	// A busy loop is behind after every iteration, so only the time before counts.
+	behind := e.diskIsBehind()
 	if err := input(); err != nil {
 		return err
 	}
+	behind = behind && e.diskIsBehind()
 	for _, ev := range e.mesh.Events() {
 		e.meshEvent(ev)
 	}
@@ -326,7 +329,7 @@ func (e *ensemble) handle(input func() error) error {
 		return err
 	}
 	l.answerReady()
-	l.recordProgress(e.waitsForDisk())
+	l.recordProgress(e.waitsForDisk(behind))
 	l.finish()
 	return nil
 }

@@ -66,7 +66,8 @@ func (l *standalone) handle(done *logJob) error {
 		durable = done.batch
 	}
 	l.s.rep.LendBuffer(l.out[:0])
-	if !l.full() {
+	full := l.full()
+	if !full {
 		items := l.in.take()
 		l.withBatch(func() { l.plan(items, l.s.rep) })
 	}
@@ -82,7 +83,7 @@ func (l *standalone) handle(done *logJob) error {
 		}
 	}
 	l.answerReady()
-	l.recordProgress(l.full() || l.log.appending.elapsed(l.s.now()) > l.s.progress.limit)
+	l.recordProgress(full || l.log.appending.elapsed(l.s.now()) > l.s.progress.limit)
 	l.finish()
 	return nil
 }
