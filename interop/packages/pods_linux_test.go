@@ -39,6 +39,9 @@ type containerSpec struct {
 	} `yaml:"volumeMounts"`
 	Readiness probe `yaml:"readinessProbe"`
 	Liveness  probe `yaml:"livenessProbe"`
+	Lifecycle struct {
+		PreStop probe `yaml:"preStop"`
+	}
 }
 
 type probe struct{ Exec struct{ Command []string } }
@@ -199,6 +202,30 @@ func TestChartScales(t *testing.T) {
 	k.startPod(2)
 	k.awaitState(3)
 	k.pods[0].await("sh", "-c", "etcdctl get key | grep value")
+}
+
+// TestChartKeepsQuorum upgrades the release while a member is down.
+func TestChartKeepsQuorum(t *testing.T) {
+	k := newCluster(t, "etcd.enabled=false", 3)
+	preStop := func(i int) *process {
+		return start(t, k.pods[i].command(k.spec("StatefulSet/zebu").Lifecycle.PreStop.Exec.Command...))
+	}
+	k.start(k.job, "Job/zebu-shrink").wait()
+	preStop(0).wait()
+	k.stopPod(0)
+	k.awaitReady()
+
+	// The job holds the upgrade back. With --no-hooks, the last pod itself waits.
+	job, stopping := k.start(k.job, "Job/zebu-shrink"), preStop(2)
+	for _, p := range []*process{job, stopping} {
+		peertest.Poll(t, deadline, "message", func() bool {
+			return strings.Contains(read(t, p.log), "Waiting for")
+		})
+	}
+	preStop(0).wait() // the pod that is down can be deleted
+	k.startPod(0)
+	job.wait()
+	stopping.wait()
 }
 
 func TestChartWithTLS(t *testing.T) {

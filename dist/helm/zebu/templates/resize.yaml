@@ -22,10 +22,14 @@ spec:
       volumes: {{- include "zebu.volumes" (list $ (eq $when "pre")) | nindent 8 }}
       containers:
         - name: resize
+          # Before an upgrade, /chart has the scripts of the installed chart.
           command:
-            - sh
+            - bash
             - -c
-            - test ! -e /chart/resize.sh || exec bash /chart/resize.sh {{ $direction }} {{ $.Values.replicas }}
+            - {{ $.Files.Get "scripts/resize.sh" | quote }}
+            - resize.sh
+            - {{ $direction }}
+            - {{ quote $.Values.replicas }}
           {{- include "zebu.container" $ | nindent 10 }}
           resources:
             requests: {cpu: 10m, memory: 64Mi}

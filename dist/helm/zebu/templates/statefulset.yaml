@@ -6,9 +6,11 @@ metadata:
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ include "zebu.name" . }}-members
-  # No server is ready without a quorum, so all must start together. Updates are one at a time.
+  # No server is ready without a quorum, so all must start together. With this policy, an update
+  # can restart a pod while another is down. maxUnavailable prevents that where Kubernetes supports
+  # it. resize.sh and stop.sh prevent it elsewhere.
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate}
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 1}}
   minReadySeconds: 10
   selector:
     matchLabels: {{- include "zebu.selector" . | nindent 6 }}
@@ -20,6 +22,7 @@ spec:
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       {{- include "zebu.pod" . | nindent 6 }}
+      terminationGracePeriodSeconds: 3600 # how long stop.sh may wait
       affinity:
         {{- if .Values.affinity }}{{ toYaml .Values.affinity | nindent 8 }}{{ else }}
         podAntiAffinity:
@@ -36,6 +39,9 @@ spec:
           command: [bash, /chart/start.sh]
           {{- include "zebu.container" . | nindent 10 }}
             - {name: data, mountPath: /data}
+          lifecycle:
+            preStop:
+              exec: {command: [bash, /chart/stop.sh]}
           resources: {{ toJson .Values.resources }}
           ports:
             - {name: client, containerPort: {{ include "zebu.clientPort" . }}}
@@ -50,10 +56,14 @@ spec:
             exec: {command: [zebu, status, --timeout, 4s]}
             periodSeconds: 5
             timeoutSeconds: 5
-          # A server is alive if it answers at all. A restart does not help if there is no quorum.
+          # A server is alive unless it hangs. A restart does not help if there is no quorum.
           {{- range $probe, $failures := dict "startupProbe" 360 "livenessProbe" 12 }}
           {{ $probe }}:
-            exec: {command: [sh, -c, "printf srvr | nc -w 4 127.0.0.1 2181 | grep -q ."]}
+            exec:
+              command:
+                - sh
+                - -c
+                - case $(printf srvr | nc -w 4 127.0.0.1 2181) in "" | *"no progress"*) exit 1 ;; esac
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: {{ $failures }}
