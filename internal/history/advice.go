@@ -31,8 +31,8 @@ func (e *KeysError) Advice() string {
 	k := e.keys
 	ways := []string{"restore " + e.restore}
 	if e.rebuild {
-		ways = append(ways, fmt.Sprintf("move %s away and remove %s: the server then makes the "+
-			"keys again from its logs, or says what they lack", k.Root(), k.begunFile()))
+		ways = append(ways, fmt.Sprintf("move %s and %s away: the server then makes the keys "+
+			"again from its logs, or says what they lack", k.Root(), k.begunFile()))
 	}
 	if e.loss != "" {
 		ways = append(ways, fmt.Sprintf("accept that %s, and run: touch %s", e.loss, k.acceptFile()))
