@@ -288,14 +288,14 @@ func (h *Host) checkRecovered(r *history.Recovered) {
 		h.lost, h.logged, h.entered, h.corrupt = true, 0, 0, ""
 	}
 	// A damaged snapshot or log can look like the end of the history.
-	expected := h.keysChanged || h.lost || h.corrupt != ""
+	expected := h.keysChanged || h.corrupt != ""
 	if r.BadKeys != nil {
 		w.tracef("%d cannot use its keys: %s", h.id, r.BadKeys.Problem)
 		w.check.count("keys refused")
 		if !expected {
 			w.recordFailure("server %d refuses its own keys: %s", h.id, r.BadKeys.Problem)
 		}
-	} else if r.CaughtUp {
+	} else if r.OldKeys {
 		w.check.count("old keys caught up")
 		if !expected {
 			w.recordFailure("server %d has etcd keys that are older than its snapshot at %s",

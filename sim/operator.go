@@ -55,15 +55,13 @@ func (h *Host) switchOff() {
 
 // operate lets the operator do something to a server, if the ensemble can survive that.
 func (w *World) operate(k Kind, d random, h *Host, until Time) {
-	if !w.canLoseDisk(h) {
-		return
-	}
-	switch k {
-	case WipedDisk:
-		w.wipe(h, d.chance(2), until)
-	case OldKeys:
+	switch {
+	case k == OldKeys:
 		w.replaceKeys(h, d, until)
-	case OldDisk:
+	case !w.canLoseDisk(h):
+	case k == WipedDisk:
+		w.wipe(h, d.chance(2), until)
+	case k == OldDisk:
 		old := h.copyDisk()
 		w.after(until, func() { w.restoreWhenSafe(h, old) })
 	}
@@ -105,8 +103,11 @@ func (w *World) replaceKeys(h *Host, d random, until Time) {
 	if d.chance(6) {
 		from = d.host(w)
 	}
+	if from.keysChanged {
+		return
+	}
 	old, remove, removeBegun := from.copyDisk(), d.chance(4), d.chance(2)
-	w.after(Time(d.intn(int(15*Second))), func() {
+	w.after(Time(d.intn(int(5*Second))), func() {
 		if w.repaired || !w.canLoseDisk(h) {
 			return
 		}

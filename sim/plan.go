@@ -77,6 +77,8 @@ func (k Kind) String() string {
 func NewPlan(seed uint64) *Plan {
 	d := newRandom(seed, 0x6d6978)
 	p := &Plan{Seed: seed, Options: randomOptions(d)}
+	operator := newRandom(seed, 0x6f70)
+	withOperator := p.Options.chooseOperator(operator)
 	weights, total := randomWeights(d)
 	p.Long = d.chance(4) || p.Options.Oracle
 	p.Length = Time(d.oneOf(10, 20, 40)) * Second
@@ -89,17 +91,28 @@ func NewPlan(seed uint64) *Plan {
 			p.add(d, at, Reconfiguration)
 		}
 	}
-	p.addOperator(newRandom(seed, 0x6f70))
+	if withOperator {
+		p.addOperator(operator)
+	}
 	return p
 }
 
-// addOperator adds an operator to most plans with the etcd API, and to some of the others.
-func (p *Plan) addOperator(d random) {
-	if !d.chance(3) && (p.Options.EtcdUsers == 0 || d.chance(4)) {
-		return
+// chooseOperator reports whether a plan has an operator. Most plans with the etcd API have one, and
+// some of the others. It changes the options so that the ensemble can survive the operator.
+func (o *Options) chooseOperator(d random) bool {
+	if o.EtcdUsers > 0 && !d.chance(4) {
+		o.Voters, o.Oracle, o.Reconfigure = max(3, o.Voters), false, 0
+		o.SnapshotEvery = min(o.SnapshotEvery, 100)
+		return true
 	}
+	return o.Voters > 2 && o.Reconfigure == 0 && d.chance(2)
+}
+
+// addOperator adds the faults of an operator.
+func (p *Plan) addOperator(d random) {
+	kinds := []Kind{WipedDisk, OldKeys, OldKeys, OldKeys, OldDisk, PowerFailureInRecovery, PowerFailureInRecovery}
 	for at := 2 * Second; at < p.Length; at += Time(d.intn(int(2 * Second))) {
-		p.add(d, at, WipedDisk+Kind(d.intn(int(OldQuorum-WipedDisk))))
+		p.add(d, at, kinds[d.intn(len(kinds))])
 	}
 	p.add(d, p.Length, OldQuorum)
 }

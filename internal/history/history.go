@@ -72,10 +72,8 @@ func (h *History) Install(
 			return info, err
 		}
 	}
-	if !mutant.On(mutant.InstallNotAnnounced) {
-		if err := h.Store.BeginReplace(z); err != nil {
-			return info, err
-		}
+	if err := h.Store.BeginReplace(z); err != nil {
+		return info, err
 	}
 	if mutant.On(mutant.OldHistoryEndsFirst) {
 		if err := h.Store.EndReplace(z); err != nil {

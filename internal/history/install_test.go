@@ -34,7 +34,7 @@ func leadersSnapshot(t *testing.T) ([]byte, proto.Zxid) {
 func (s *server) install(data []byte, z proto.Zxid) error {
 	rep := replica.New(s.h.Replica)
 	l := rep.Loader()
-	received, err := s.h.Receive(bufio.NewReader(bytes.NewReader(data)), l, z, true)
+	received, err := s.h.Receive(bufio.NewReaderSize(bytes.NewReader(data), 64<<10), l, z, true)
 	if err != nil {
 		return err
 	}

@@ -144,9 +144,6 @@ func (k *Keys) Sync(p *KeySpace) error {
 // on, Recover uses it if it finds that snapshot.
 func (k *Keys) prepare(p *KeySpace, tail []replica.EtcdTxn, z proto.Zxid) error {
 	for _, t := range tail {
-		if mutant.On(mutant.InstallWithoutTail) {
-			break
-		}
 		if err := p.apply(t); err != nil {
 			return err
 		}

@@ -146,9 +146,6 @@ func (r *recovery) compare(p plan) (*KeysError, error) {
 	if c == nil || err != nil {
 		return gap, err
 	}
-	if mutant.On(mutant.ForeignKeysUsed) {
-		return gap, nil
-	}
 	ahead := c.Applied > last
 	var problem *KeysError
 	switch {
@@ -173,7 +170,6 @@ func (r *recovery) compare(p plan) (*KeysError, error) {
 }
 
 // findGap returns a problem if etcd transactions between the keys and the snapshot may be missing.
-// It sets CaughtUp if the logs contain any.
 func (r *recovery) findGap(p plan) (*KeysError, error) {
 	c, snapshot := p.from, r.Info.SnapshotZxid
 	if c == nil {
@@ -183,7 +179,7 @@ func (r *recovery) findGap(p plan) (*KeysError, error) {
 		return nil, nil
 	}
 	complete, found, err := r.scan(c.Applied, snapshot)
-	r.CaughtUp = found
+	r.OldKeys, r.logsHaveKeys = p.from != nil, found
 	if complete || err != nil || mutant.On(mutant.GapInKeysIgnored) {
 		return nil, err
 	}

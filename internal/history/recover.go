@@ -24,8 +24,7 @@ type Recovered struct {
 	Keys    *KeySpace    // nil if the etcd API is off, or if a member needs the leader's keys
 	Info    storage.Restored
 	Bytes   int64 // size of the transactions after the snapshot
-	// CaughtUp says that the keys ended before the snapshot.
-	CaughtUp bool
+	OldKeys bool  // the keys ended before the snapshot
 
 	// Why a member does not vote until it has received a leader's state:
 	Damage  string     // what is damaged in its logs or snapshots, or ""
@@ -45,6 +44,8 @@ type recovery struct {
 	current     *candidate // the key space in it, or nil
 	currentErr  error      // why current is nil
 	opened      []*candidate
+	// logsHaveKeys says that the logs have etcd transactions between the keys and the snapshot.
+	logsHaveKeys bool
 }
 
 // Recover reads the state up to the last transaction in the log, and completes what a crash has
@@ -319,7 +320,7 @@ func (r *recovery) catchUp(store *mvcc.Store, apply func(replica.EtcdTxn) error)
 	if from >= to {
 		return nil
 	}
-	if r.CaughtUp && !mutant.On(mutant.OldKeysNotReplayed) {
+	if r.logsHaveKeys && !mutant.On(mutant.OldKeysNotReplayed) {
 		r.h.log().Warn("the etcd keys are older than the snapshot: applying the logs",
 			zap.Stringer("keys", from), zap.Stringer("snapshot", to))
 		_, err := r.h.Store.Scan(from, to, func(hdr *proto.TxnHeader, body []byte) error {

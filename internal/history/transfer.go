@@ -55,6 +55,7 @@ func SendKeys(w io.Writer, keys mvcc.View, tail []replica.EtcdTxn) error {
 // Receive reads the data after a SNAP packet with the zxid z into l. If withKeys is set, it writes
 // the key space to a new directory and returns it. The caller must pass that to [History.Install]
 // or [Keys.Discard]. Receive does not change the history, so any goroutine may call it.
+// The buffer of r must have at least 64 KiB, or the parts would read beyond their ends.
 func (h *History) Receive(
 	r *bufio.Reader, l *replica.Loader, z proto.Zxid, withKeys bool,
 ) (*KeySpace, error) {

@@ -85,19 +85,16 @@ const (
 	// Recovery.
 	SnapshotBeforeKeys     // a snapshot is durable before the etcd keys up to its zxid
 	KeysNotSynced          // the etcd keys are not synced
-	InstallNotAnnounced    // a snapshot replaces the history without a record of that
 	OldHistoryEndsFirst    // the old history is removed before the leader's snapshot is written
 	KeysBeforeInstall      // the leader's keys are in use before its snapshot is written
 	ReceivedKeysNotSynced  // the leader's snapshot is written before its keys are synced
 	ReceivedKeysNotNamed   // a restart does not find the keys of the leader's snapshot
 	ReceivedKeysNotUsed    // CURRENT does not name the leader's keys
 	SnapshotWithoutTail    // a leader does not send the etcd transactions after its image
-	InstallWithoutTail     // the received keys lack the transactions after the snapshot
 	UncommittedKeysApplied // a member's start applies etcd transactions that may be truncated
 	DamageNotRecorded      // a member does not record that its history is damaged
 	OldKeysNotReplayed     // an old copy of the keys is not brought up to the snapshot
 	GapInKeysIgnored       // an old copy of the keys is used although the logs are purged
-	ForeignKeysUsed        // keys are used although their log is gone
 	KeysSurviveTruncation  // the log is truncated, but the keys keep later transactions
 	KeysAheadOfLeader      // a member serves keys that the leader's history does not contain
 
