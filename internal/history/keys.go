@@ -72,11 +72,11 @@ func (k *Keys) OpenCurrent() (*KeySpace, error) {
 	if err != nil {
 		return nil, err
 	}
-	return k.Open(dir)
+	return k.open(dir)
 }
 
-// Open opens a directory that exists.
-func (k *Keys) Open(dir string) (*KeySpace, error) {
+// open opens a directory that exists.
+func (k *Keys) open(dir string) (*KeySpace, error) {
 	id, err := k.readID(dir)
 	if err != nil {
 		return nil, err

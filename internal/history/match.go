@@ -37,7 +37,7 @@ func (r *recovery) open(name string) (*candidate, error) {
 		if err == nil {
 			c.Summary, err = k.Engine.Inspect(c.dir)
 		}
-	} else if c.space, err = k.Open(c.dir); err == nil {
+	} else if c.space, err = k.open(c.dir); err == nil {
 		c.id, c.Summary = c.space.id, Summary{c.space.Store.Applied(), c.space.Store.Empty()}
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, mvcc.ErrDamaged) {

@@ -65,7 +65,7 @@ func (h *History) Receive(
 	if err := readSignature(r); err != nil || !withKeys {
 		return nil, err
 	}
-	p, err := h.Keys.Receive(r, z)
+	p, err := h.Keys.receive(r, z)
 	if err != nil {
 		return nil, err
 	}
@@ -73,8 +73,8 @@ func (h *History) Receive(
 	return p, nil
 }
 
-// Receive writes what [SendKeys] has sent to a new directory.
-func (k *Keys) Receive(r *bufio.Reader, z proto.Zxid) (*KeySpace, error) {
+// receive writes what [SendKeys] has sent to a new directory.
+func (k *Keys) receive(r *bufio.Reader, z proto.Zxid) (*KeySpace, error) {
 	p, err := k.Create(z, func(s Storage) error {
 		_, err := s.Import(r)
 		return err
