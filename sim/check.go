@@ -53,6 +53,7 @@ type checker struct {
 	cxids       map[proto.SessionID]int32 // of the session's last committed request
 	seen        proto.Zxid                // the newest one that any client has seen
 	maxToken    proto.Zxid                // the greatest token used so far
+	oldSessions []proto.SessionID         // ended by a recovery; the first leader deletes their nodes
 	counts      map[string]int
 	model       model
 	history     [][]operation // by key
@@ -241,8 +242,8 @@ func (c *checker) readNodes(h *Host, s *state) {
 
 // checkEphemerals checks that every ephemeral node has a session.
 func (c *checker) checkEphemerals(h *Host) {
-	for owner := range h.rep.Tree().EphemeralOwners() {
-		if _, ok := h.rep.Sessions().Timeout(owner); !ok {
+	for _, owner := range c.orphans(h) {
+		if !slices.Contains(c.oldSessions, owner) {
 			c.w.recordFailure("server %d at %s: session %v has ended, but has ephemeral nodes",
 				h.id, lazyZxid(h.rep.Applied()), owner)
 		}

@@ -21,6 +21,7 @@ type disaster struct {
 	kind   Kind
 	d      random
 	copies []diskCopy // by the index of the server
+	later  []diskCopy // the same, a moment later
 	kept   proto.Zxid // the last transaction that was committed when they were made
 	epoch  proto.Epoch
 }
@@ -28,7 +29,7 @@ type disaster struct {
 // prepareDisaster copies the disks, while all servers serve.
 func (w *World) prepareDisaster() {
 	x := w.disaster
-	if x == nil || w.o.Reconfigure > 0 || w.o.Oracle {
+	if x == nil || w.o.Reconfigure > 0 || w.o.Voters < 3 {
 		return
 	}
 	x.kept, x.epoch = w.check.lastCommitted(), w.check.epoch
@@ -38,6 +39,10 @@ func (w *World) prepareDisaster() {
 			return
 		}
 		x.copies = append(x.copies, h.copyDisk())
+	}
+	w.RunUntil(w.now + Time(x.d.intn(int(Second))))
+	for _, h := range w.hosts {
+		x.later = append(x.later, h.copyDisk())
 	}
 }
 
@@ -58,7 +63,11 @@ func (w *World) runDisaster() {
 		h.switchOff()
 		h.keptOff = true
 	}
-	w.restoreQuorum(x)
+	if x.kind == Survivor {
+		w.recoverSurvivor(x)
+	} else {
+		w.restoreQuorum(x)
+	}
 	w.checkAfterDisaster(x)
 }
 
@@ -93,12 +102,21 @@ func (w *World) writeKeys() {
 		}
 		w.after(Time(w.intn(int(200*Millisecond))), put)
 		h := w.hosts[w.intn(len(w.hosts))]
-		record, err := mvcc.NewRecord(&pb.PutRequest{Key: []byte("later"), Value: w.etcd.value()}).Encode()
-		if err == nil && h.up && !h.paused {
-			h.input(func() { h.m.Call(&replica.Call{Kind: replica.Propose, Record: record}) })
+		if h.up && !h.paused {
+			h.put("later")
 		}
 	}
 	put()
+}
+
+// put proposes a new value for an etcd key, and ignores the result.
+func (h *Host) put(key string) {
+	record, err := mvcc.NewRecord(&pb.PutRequest{Key: []byte(key), Value: h.w.etcd.value()}).Encode()
+	if err != nil {
+		h.w.recordFailure("%v", err)
+		return
+	}
+	h.input(func() { h.m.Call(&replica.Call{Kind: replica.Propose, Record: record}) })
 }
 
 // restoreQuorum starts a quorum with its old copies. When that serves, the other servers return
@@ -122,7 +140,10 @@ func (w *World) restoreQuorum(x *disaster) {
 		return
 	}
 	for _, h := range others {
-		if x.d.chance(2) {
+		if !x.d.chance(4) { // it has not gone so far that only a snapshot helps
+			h.restoreDisk(x.later[h.index])
+		}
+		if x.d.chance(3) {
 			keys := h.copyDisk()
 			h.restoreDisk(x.copies[h.index])
 			h.restoreKeys(keys)

@@ -138,7 +138,6 @@ func (h *Host) runJob() error {
 		return err
 	case zab.InstallSnapshot:
 		h.snapshotImage = nil
-		h.failDuringRecovery()
 		_, err := h.history.Install(j.img, j.received, j.tail)
 		return err
 	case zab.Truncate:
@@ -168,7 +167,6 @@ func (h *Host) truncate(j *job) (err error) {
 		h.w.recordFailure("server %d must truncate to %s, but its keys contain %s",
 			h.id, lazyZxid(j.write.Zxid), lazyZxid(keys))
 	}
-	h.failDuringRecovery()
 	j.state, err = h.history.Truncate(j.write.Zxid, keys)
 	if errors.Is(err, storage.ErrCannotTruncate) {
 		j.cannotTruncate = true

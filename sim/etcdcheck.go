@@ -19,31 +19,47 @@ func (w *World) committedEtcd() (zxids []proto.Zxid) {
 	return zxids
 }
 
-// checkEtcd checks the key spaces of all members at the end of a run, after all leases have ended.
-// It applies the committed transactions, one after the other, to an empty key space. The members'
-// key spaces and all responses to users must match that.
-func (w *World) checkEtcd(members []*Host) {
-	memory := new(mvcc.Memory)
+// referenceEtcd applies the committed transactions up to last, one after the other, to the first key
+// space. It passes their results to seen, unless that is nil. After a failure it returns nil.
+func (w *World) referenceEtcd(last proto.Zxid, seen func(*mvcc.Result)) (*mvcc.Store, *mvcc.Memory) {
+	memory := w.etcd.first.Copy()
 	reference, err := mvcc.Open(memory, mvcc.Options{Quota: -1})
 	if err != nil {
 		w.recordFailure("%v", err)
-		return
+		return nil, nil
 	}
-	changes := map[int64][]*mvccpb.Event{}
-	answers := map[string]int64{} // revisions by value; every put has a different value
 	for _, z := range w.committedEtcd() {
+		if z > last {
+			break
+		}
 		res, err := reference.Apply(z, w.etcd.bodies[z])
 		if err != nil {
 			w.recordFailure("%s: %v", lazyZxid(z), err)
-			return
+			return nil, nil
 		}
+		if seen != nil {
+			seen(&res)
+		}
+		storeAll(memory, reference)
+	}
+	return reference, memory
+}
+
+// checkEtcd checks the key spaces of all members at the end of a run, after all leases have ended.
+// They and all responses to users must match the committed transactions.
+func (w *World) checkEtcd(members []*Host) {
+	changes := map[int64][]*mvccpb.Event{}
+	answers := map[string]int64{} // revisions by value; every put has a different value
+	reference, memory := w.referenceEtcd(w.check.lastCommitted(), func(res *mvcc.Result) {
 		for _, e := range res.Events {
 			changes[res.Revision] = append(changes[res.Revision], e)
 			if e.Type == mvccpb.PUT {
 				answers[string(e.Kv.Value)] = res.Revision
 			}
 		}
-		storeAll(memory, reference)
+	})
+	if reference == nil {
+		return
 	}
 	want, err := compactedHash(memory, reference)
 	if err != nil {

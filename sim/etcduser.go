@@ -238,6 +238,7 @@ type etcdChecker struct {
 	at     map[proto.Zxid]etcdState
 	logged map[proto.Zxid]int64 // time when a transaction was first in a log
 	bodies map[proto.Zxid][]byte
+	first  *mvcc.Memory // the key space with which the ensemble began
 
 	watchers []*etcdWatcher
 	streams  map[mvcc.StreamID]*etcdWatcher
@@ -253,6 +254,7 @@ func (c *etcdChecker) init(w *World) {
 	*c = etcdChecker{
 		w: w, acked: map[string]int64{}, at: map[proto.Zxid]etcdState{}, logged: map[proto.Zxid]int64{}, bodies: map[proto.Zxid][]byte{},
 		streams: map[mvcc.StreamID]*etcdWatcher{},
+		first:   new(mvcc.Memory),
 	}
 }
 

@@ -64,7 +64,7 @@ func (w *World) injectFault(f *Fault, long bool) {
 		w.operate(f.Kind, d, h, until)
 	case PowerFailureInRecovery:
 		w.failRecoveriesUntil = w.now + 2*Second + until
-	case OldQuorum:
+	case OldQuorum, Survivor:
 		w.disaster = &disaster{kind: f.Kind, d: d}
 	default:
 		w.injectNetworkFault(f.Kind, d, h, o, until)

@@ -128,7 +128,8 @@ func (h *Host) until(at proto.Millis) Time {
 const errDevice = syscall.EIO
 
 // inject makes an operation on the disk fail.
-func (h *Host) inject(op vfs.Op, _ string) *vfs.Fault {
+func (h *Host) inject(op vfs.Op, name string) *vfs.Fault {
+	h.failBetweenSteps(op, name)
 	h.disk.FailSyncs(false)
 	if h.full && (op == vfs.OpWrite || op == vfs.OpPreallocate || op == vfs.OpCreate) && h.w.chance(2) {
 		h.faulty = h.faulty || op != vfs.OpPreallocate // smaller writes may still succeed
@@ -177,7 +178,6 @@ func (h *Host) start() {
 		e.push(eof{}, 0)
 	}
 	h.halfOpen = nil
-	h.failDuringRecovery()
 	d, err := h.restore()
 	switch {
 	case errors.Is(err, vfs.ErrCrashed), err != nil && h.faulty:
@@ -235,17 +235,17 @@ func (h *Host) memberOptions() replica.MemberOptions {
 	}
 }
 
-// restore opens the disk and reads the state.
-func (h *Host) restore() (d replica.Disk, err error) {
+// open opens the files on the disk.
+func (h *Host) open(disk vfs.FS) (err error) {
 	opt := storage.DefaultOptions("/data")
-	opt.FS, opt.PreallocBytes, opt.LogSizeLimit, opt.MaxRecord = vfs.NewFaulty(h.disk, h.inject), 8<<10, h.w.o.LogSize, 1<<20
+	opt.FS, opt.PreallocBytes, opt.LogSizeLimit, opt.MaxRecord = disk, 8<<10, h.w.o.LogSize, 1<<20
 	opt.FsyncWarn, opt.AutoCreateDB = 0, !h.diskReplaced
 	opt.Compression = h.w.o.Compression
 	if h.w.o.OwnLogDir {
 		opt.LogDir = "/log"
 	}
 	if h.store, err = storage.Open(opt); err != nil {
-		return d, err
+		return err
 	}
 	h.history = &history.History{
 		Store:    h.store,
@@ -264,6 +264,14 @@ func (h *Host) restore() (d replica.Disk, err error) {
 			Engine:  h.keys,
 			Options: mvcc.Options{Quota: -1},
 		}
+	}
+	return nil
+}
+
+// restore opens the disk and reads the state.
+func (h *Host) restore() (d replica.Disk, err error) {
+	if err := h.open(vfs.NewFaulty(h.disk, h.inject)); err != nil {
+		return d, err
 	}
 	r, err := h.history.Recover(h.clock())
 	if err != nil {
@@ -669,7 +677,6 @@ func (h *Host) snapshot() {
 func (h *Host) finishSnapshot() {
 	img := h.snapshotImage
 	h.snapshotImage = nil
-	h.failDuringRecovery()
 	_, err := h.history.Snapshot(img)
 	if err == nil && h.w.chance(3) {
 		err = h.store.Purge(storage.MinRetain)

@@ -2,7 +2,9 @@ package sim
 
 import (
 	"path/filepath"
+	"strings"
 
+	"zebu/internal/vfs"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -173,10 +175,14 @@ func (c *checker) isOnDisk(h *Host, z proto.Zxid) bool {
 	return c.isPreviousKnown(h.logged) && c.contains(h.logged, z)
 }
 
-// failDuringRecovery may make the power of a server fail within the next changes of its disk. It is
-// called before each function of package history that changes files.
-func (h *Host) failDuringRecovery() {
-	if h.w.now < h.w.failRecoveriesUntil && h.w.chance(2) {
-		h.disk.CrashAfter(h.w.intn(40))
+// failBetweenSteps may make the power fail just before or after an operation that completes a step
+// of a recovery: a file gets its name, or loses it.
+func (h *Host) failBetweenSteps(op vfs.Op, name string) {
+	w := h.w
+	if w.now >= w.failRecoveriesUntil || (op != vfs.OpRename && op != vfs.OpRemove) {
+		return
+	}
+	if w.chance(20) || (strings.Contains(name, "snapshot.") && w.chance(4)) {
+		h.disk.CrashAfter(w.intn(5))
 	}
 }

@@ -59,6 +59,7 @@ const (
 	OldDisk                // an operator restores an old copy of a whole disk
 	PowerFailureInRecovery // for some time, during starts, snapshots and truncations
 	OldQuorum              // at the end of the run, an operator restores old copies on a quorum
+	Survivor               // at the end of the run, an operator recovers one server and empties the others
 	kinds
 )
 
@@ -69,7 +70,7 @@ func (k Kind) String() string {
 		"the power fails midway", "a wall clock jumps", "clients move", "a clock drifts", "a disk fails", "a disk is full",
 		"a bit flips", "an address changes", "a reconfiguration",
 		"a disk is wiped", "old keys are restored", "an old disk is restored",
-		"the power fails during recoveries", "a quorum is restored",
+		"the power fails during recoveries", "a quorum is restored", "a survivor is recovered",
 	}[k]
 }
 
@@ -114,7 +115,11 @@ func (p *Plan) addOperator(d random) {
 	for at := 2 * Second; at < p.Length; at += Time(d.intn(int(2 * Second))) {
 		p.add(d, at, kinds[d.intn(len(kinds))])
 	}
-	p.add(d, p.Length, OldQuorum)
+	if p.Options.Groups == 0 && d.chance(3) { // with weights, an empty server could be a quorum
+		p.add(d, p.Length, Survivor)
+	} else {
+		p.add(d, p.Length, OldQuorum)
+	}
 }
 
 func (p *Plan) add(d random, at Time, k Kind) {

@@ -80,6 +80,7 @@ func TestCheckBeforeStart(t *testing.T) {
 		{name: "log directory", cfg: "dataLogDir=DIR/zoo.cfg\n", want: "cannot be used: stat DIR/zoo.cfg/version-2: not a directory", code: exitDataDir},
 		{name: "logs without a snapshot", files: map[string]string{"data/version-2/log.1": "ZKLG\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x00"}, want: "contains transaction logs", code: exitDataDir},
 		{name: "epochs", files: map[string]string{"data/myid": "1", "data/version-2/acceptedEpoch": "1", "data/version-2/currentEpoch": "2"}, cfg: member, want: "acceptedEpoch is 1, but must be at least currentEpoch, 2", code: exitDataDir},
+		{name: "no acceptedEpoch", files: map[string]string{"data/myid": "1", "data/version-2/currentEpoch": "5"}, cfg: member, want: "acceptedEpoch is 0, but must be at least currentEpoch, 5", code: exitDataDir},
 		{name: "etcd keys lost", files: map[string]string{"data/version-2/etcdBegun": ""}, cfg: "etcd.clientPort=PORT\n", want: "the etcd key space is incomplete: open DIR/data/version-2/etcd/CURRENT: no such file", code: exitDataDir},
 		{name: "etcd keys damaged", files: map[string]string{"data/version-2/etcdBegun": "", "data/version-2/etcd/CURRENT": "0 0\n", "data/version-2/etcd/0/MANIFEST": "x"},
 			cfg: "etcd.clientPort=PORT\n", want: "the etcd key space is incomplete: ", code: exitDataDir},

@@ -172,9 +172,6 @@ func (r *recovery) newReplica() *replica.Replica {
 func (r *recovery) withoutHistory(reason string) error {
 	r.newReplica()
 	r.Damage, r.Info = reason, storage.Restored{Empty: true, LastZxid: -1}
-	if mutant.On(mutant.DamageNotRecorded) {
-		return nil
-	}
 	if err := r.h.Store.SetIncomplete(reason); err != nil {
 		if _, damaged := storage.CorruptionReason(err); damaged {
 			err = withEpochAdvice(err, r.h.Store)

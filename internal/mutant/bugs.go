@@ -92,7 +92,6 @@ const (
 	ReceivedKeysNotUsed    // CURRENT does not name the leader's keys
 	SnapshotWithoutTail    // a leader does not send the etcd transactions after its image
 	UncommittedKeysApplied // a member's start applies etcd transactions that may be truncated
-	DamageNotRecorded      // a member does not record that its history is damaged
 	OldKeysNotReplayed     // an old copy of the keys is not brought up to the snapshot
 	GapInKeysIgnored       // an old copy of the keys is used although the logs are purged
 	KeysSurviveTruncation  // the log is truncated, but the keys keep later transactions

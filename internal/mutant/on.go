@@ -114,7 +114,6 @@ var names = [Count]string{
 	ReceivedKeysNotUsed:        "ReceivedKeysNotUsed",
 	SnapshotWithoutTail:        "SnapshotWithoutTail",
 	UncommittedKeysApplied:     "UncommittedKeysApplied",
-	DamageNotRecorded:          "DamageNotRecorded",
 	OldKeysNotReplayed:         "OldKeysNotReplayed",
 	GapInKeysIgnored:           "GapInKeysIgnored",
 	KeysSurviveTruncation:      "KeysSurviveTruncation",

@@ -1,0 +1,285 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/zap/zaptest"
+
+	"zebu/conf"
+	"zebu/internal/freeport"
+	"zebu/internal/vfs"
+	"zebu/mvcc"
+)
+
+// keyMember is one of three members with the etcd API.
+type keyMember struct {
+	t    *testing.T
+	cfg  *conf.Config
+	s    *Server
+	stop func() error
+}
+
+// startKeyMembers starts an ensemble and puts the key "first" on all members.
+func startKeyMembers(t *testing.T, snapSync bool) (a, b, c *keyMember) {
+	t.Helper()
+	port, err := freeport.NextRange(12)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lines := "tickTime=100\ninitLimit=200\nsyncLimit=200\nadmin.enableServer=false\npreAllocSize=64\n"
+	for i := range 3 {
+		lines += fmt.Sprintf("server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", i+1, port+i, port+3+i, port+6+i)
+	}
+	var all [3]*keyMember
+	for i := range all {
+		dir := t.TempDir()
+		file := filepath.Join(dir, "zoo.cfg")
+		text := fmt.Appendf(nil, "%sdataDir=%s\netcd.clientPort=%d\n", lines, dir, port+9+i)
+		err := errors.Join(os.WriteFile(file, text, 0o600),
+			os.WriteFile(filepath.Join(dir, "myid"), fmt.Append(nil, i+1), 0o600))
+		if err != nil {
+			t.Fatal(err)
+		}
+		all[i] = &keyMember{t: t}
+		if all[i].cfg, err = conf.Load(conf.Options{File: file}); err != nil {
+			t.Fatal(err)
+		}
+		all[i].cfg.Quorum.ForceSnapshotSync = snapSync
+		all[i].start()
+	}
+	all[0].put("first")
+	requireSameKeys("first", all[:]...)
+	return all[0], all[1], all[2]
+}
+
+func (m *keyMember) start() {
+	m.t.Helper()
+	log := zaptest.NewLogger(m.t).Named(fmt.Sprint(m.cfg.Quorum.ServerID))
+	m.s, m.stop = startWith(m.t, Options{Config: m.cfg, Log: log})
+}
+
+func stopKeyMembers(members ...*keyMember) {
+	for _, m := range members {
+		if err := m.stop(); err != nil {
+			m.t.Fatal(err)
+		}
+	}
+}
+
+// put puts a key. It tries again while the ensemble cannot write.
+func (m *keyMember) put(key string) {
+	m.t.Helper()
+	await(m.t, "a put", func() bool {
+		ctx, cancel := context.WithTimeout(m.t.Context(), testTimeout)
+		defer cancel()
+		res, err := m.s.Propose(ctx, mvcc.NewRecord(&pb.PutRequest{Key: []byte(key)}))
+		return err == nil && res.Err == nil
+	})
+}
+
+// keys returns the names of the keys in memory.
+func (m *keyMember) keys() string {
+	m.s.state.RLock()
+	defer m.s.state.RUnlock()
+	store := m.s.rep.Etcd()
+	if store == nil {
+		return "no key space"
+	}
+	all, err := store.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
+	if err != nil {
+		return err.Error()
+	}
+	var names []string
+	for _, kv := range all.Kvs {
+		names = append(names, string(kv.Key))
+	}
+	return strings.Join(names, " ")
+}
+
+// requireSameKeys waits until the members serve these keys. The comparison of key spaces must not
+// have had to repair them.
+func requireSameKeys(want string, members ...*keyMember) {
+	for _, m := range members {
+		m.t.Helper()
+		await(m.t, fmt.Sprintf("the keys %q on member %d", want, m.cfg.Quorum.ServerID), func() bool {
+			return m.s.role.Load().serving && m.keys() == want
+		})
+		if kept, err := m.s.etcd.keys.Kept(); len(kept) > 0 || err != nil || len(m.s.problems.list()) > 0 {
+			m.t.Fatalf("%v, %v, %q", kept, err, m.s.problems.list())
+		}
+	}
+}
+
+// backUp copies a directory of a member. The result puts the copy back.
+func (m *keyMember) backUp(name string) (restore func()) {
+	m.t.Helper()
+	dir, copied := filepath.Join(m.cfg.DataDir, name), m.t.TempDir()
+	if err := copyTree(dir, copied); err != nil {
+		m.t.Fatal(err)
+	}
+	return func() {
+		if err := copyTree(copied, dir); err != nil {
+			m.t.Fatal(err)
+		}
+	}
+}
+
+// failAtRename runs the member until its n-th rename of a file fails, or until it serves. Nothing
+// in its logs and snapshots changes after that, as if it had been killed.
+func (m *keyMember) failAtRename(n int64) (failed bool) {
+	m.t.Helper()
+	var renames atomic.Int64
+	var armed atomic.Bool
+	s, err := New(Options{Config: m.cfg, Log: zaptest.NewLogger(m.t), FS: vfs.NewFaulty(vfs.OS,
+		func(op vfs.Op, name string) *vfs.Fault {
+			if op == vfs.OpRename && strings.Contains(name, "replacing.") {
+				armed.Store(true)
+			}
+			if op == vfs.OpRename && armed.Load() {
+				renames.Add(1)
+			}
+			if renames.Load() >= n {
+				return &vfs.Fault{Err: syscall.EIO}
+			}
+			return nil
+		})})
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(m.t.Context())
+	done := make(chan error, 1)
+	go func() { done <- s.Run(ctx) }()
+	await(m.t, "service or a failure", func() bool { return len(done) > 0 || s.role.Load().serving })
+	cancel()
+	<-done
+	return renames.Load() >= n
+}
+
+// TestSnapshotWithKeys sends a snapshot from a leader that has its last put only in its log, so
+// that it follows the image of the key space. The follower is ended at each step of the install.
+func TestSnapshotWithKeys(t *testing.T) {
+	t.Parallel()
+	leader, follower, other := startKeyMembers(t, true)
+	stopKeyMembers(leader, follower)
+	leader.start() // its keys are synced now, and do not change while they are copied
+	requireSameKeys("first", leader, other)
+	oldKeys, oldFollower := leader.backUp("version-2/etcd"), follower.backUp("version-2")
+	leader.put("second")
+	stopKeyMembers(other, leader)
+	oldKeys()
+	leader.start()
+	if leader.keys() != "first" {
+		t.Fatalf("the leader starts with %q", leader.keys())
+	}
+	follower.start()
+	requireSameKeys("first second", leader, follower)
+	other.start()
+	requireSameKeys("first second", other)
+	stopKeyMembers(follower)
+	installed := follower.keysAtStart()
+	for n, failed := int64(1), true; failed; n++ {
+		oldFollower()
+		failed = follower.failAtRename(n)
+		if got := follower.keysAtStart(); got != "first" && got != installed {
+			t.Fatalf("after rename %d the follower has %q", n, got)
+		}
+	}
+	if installed != "first second" || follower.keysAtStart() != installed {
+		t.Errorf("the follower has %q on its disk, and then %q", installed, follower.keysAtStart())
+	}
+}
+
+// keysAtStart returns the keys with which a stopped member would start and vote. They must have the
+// zxid of its tree.
+func (m *keyMember) keysAtStart() string {
+	m.t.Helper()
+	var err error
+	if m.s, err = New(Options{Config: m.cfg, Log: zaptest.NewLogger(m.t)}); err != nil {
+		m.t.Fatal(err)
+	}
+	rep := m.s.rep
+	if err := rep.ConfirmEtcd(rep.EtcdWaiting()); err != nil || m.s.ensemble.m.Lost() || !rep.EtcdFits() {
+		m.t.Fatalf("%v, %q", err, m.s.problems.list())
+	}
+	keys := m.keys()
+	if err := m.s.Close(); err != nil {
+		m.t.Fatal(err)
+	}
+	return keys
+}
+
+// TestKeysThatTheLeaderLacks restores old copies on a quorum. The third member has a later put in
+// its keys, and perhaps in its log. It must give that up.
+func TestKeysThatTheLeaderLacks(t *testing.T) {
+	t.Parallel()
+	for name, inLog := range map[string]bool{"truncation": true, "only in the keys": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			a, b, c := startKeyMembers(t, false)
+			stopKeyMembers(a, b, c)
+			oldA, oldB, oldC := a.backUp("version-2"), b.backUp("version-2"), c.backUp("version-2")
+			b.start()
+			c.start()
+			c.put("lost")
+			requireSameKeys("first lost", b, c)
+			stopKeyMembers(b, c)
+			epoch := b.s.role.Load().accepted
+			oldA()
+			oldB()
+			if keys := c.backUp("version-2/etcd"); !inLog {
+				oldC()
+				keys()
+			}
+			// A quorum with old copies would use the lost epoch again.
+			file := filepath.Join(versionDir(b.cfg.DataDir), "acceptedEpoch")
+			if err := os.WriteFile(file, fmt.Append(nil, int64(epoch)), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			a.start()
+			b.start()
+			a.put("new")
+			c.start()
+			requireSameKeys("first new", a, b, c)
+		})
+	}
+}
+
+// TestKeysWithoutTheirLog runs "rm version-2/*" on all members, and follows their advice.
+func TestKeysWithoutTheirLog(t *testing.T) {
+	t.Parallel()
+	a, b, c := startKeyMembers(t, false)
+	stopKeyMembers(a, b, c)
+	for _, m := range []*keyMember{a, b, c} {
+		dir := versionDir(m.cfg.DataDir)
+		names, err := vfs.OS.ReadDir(dir)
+		for _, name := range names {
+			_ = os.Remove(filepath.Join(dir, name)) // fails for the directory etcd
+		}
+		checked, checkErr := CheckData(m.cfg)
+		m.start()
+		problems := m.s.problems.list()
+		if err != nil || checkErr != nil || len(problems) != 1 || problems[0] != checked {
+			t.Fatalf("the member says %q, and the check %q: %v, %v", problems, checked, err, checkErr)
+		}
+		stopKeyMembers(m)
+		paths := regexp.MustCompile(`move (\S+) and (\S+) away`).FindStringSubmatch(checked)
+		if err := errors.Join(os.RemoveAll(paths[1]), os.RemoveAll(paths[2])); err != nil {
+			t.Fatal(err)
+		}
+	}
+	a.start()
+	b.start()
+	c.start()
+	a.put("new")
+	requireSameKeys("new", a, b, c)
+}

@@ -1,0 +1,186 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/internal/history"
+	"zebu/internal/recovery"
+	"zebu/internal/vfs"
+	"zebu/internal/voting"
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica"
+)
+
+// recoverSurvivor does what "zebu recover" does with a server that has fallen behind. The new
+// ensemble must have all that this server has logged, and may lack the rest. An old member must not
+// be able to join it. Then the operator empties the others, and the ensemble grows again.
+func (w *World) recoverSurvivor(x *disaster) {
+	h := w.hosts[x.d.intn(w.o.Voters)]
+	h.restoreDisk(x.copies[h.index])
+	if err := h.recoverDisk(); err != nil {
+		w.recordFailure("server %d cannot be recovered: %v", h.id, err)
+		return
+	}
+	w.check.count("survivors recovered")
+	alone := &quorum.Config{Members: []quorum.Member{*w.config.Member(h.id)}}
+	h.config, w.check.config = alone, alone
+	if !w.startAndServe([]*Host{h}) {
+		return
+	}
+	old := w.hosts[(h.index+1)%len(w.hosts)]
+	old.keptOff = false
+	old.start()
+	at := old.logged
+	if !w.RunUntil(w.now + 3*Second) {
+		return
+	}
+	if old.m.Serving() || old.logged != at {
+		w.recordFailure("server %d has joined the recovered ensemble with its old data", old.id)
+	}
+	if n := len(w.check.orphans(h)); n > 0 {
+		w.recordFailure("%d sessions of the old ensemble still have ephemeral nodes", n)
+	}
+	for _, o := range w.hosts {
+		o.switchOff()
+		o.keptOff = true
+		if o != h {
+			o.LoseDisk()
+			o.diskReplaced = false
+		}
+	}
+	// One after the other, because empty servers alone could form an ensemble.
+	h.config, w.check.config = w.config, w.config
+	for _, o := range slices.Concat(w.hosts[h.index:], w.hosts[:h.index]) {
+		o.keptOff = false
+		o.start()
+		w.RunUntil(w.now + 2*Second)
+	}
+	w.startAndServe(w.hosts)
+}
+
+// recoverDisk gives a stopped server a new disk with the first state of a new ensemble.
+func (h *Host) recoverDisk() error {
+	logged := h.w.check.lastTxnBefore(h.logged)
+	if err := h.open(vfs.ReadOnly(h.disk)); err != nil {
+		return err
+	}
+	old, err := h.history.Read()
+	if err != nil {
+		return err
+	}
+	last := h.w.check.lastTxnBefore(old.Replica.Applied())
+	if !h.w.check.historyContains(last, logged) {
+		return fmt.Errorf("it has logged %s, but is read up to %s", lazyZxid(logged), lazyZxid(last))
+	}
+	var keys recovery.Keys
+	if p := old.Keys; p != nil {
+		keys = recovery.Keys{Store: p.Store, Commit: p.Commit, View: p.Storage.View}
+	}
+	lastKey := max(last, old.Replica.EtcdApplied())
+	state, err := recovery.FromSurvivor(old.Replica, keys, old.Disk.AcceptedEpoch, "", false)
+	if err != nil {
+		return err
+	}
+	h.emptyDisk()
+	if err := h.writeFirstState(state); err != nil {
+		return err
+	}
+	r, err := h.history.Recover(h.clock())
+	if err != nil {
+		return err
+	}
+	h.rep = r.Replica
+	if r.Keys != nil {
+		h.w.etcd.beginAfterRecovery(r.Keys, lastKey)
+	}
+	h.w.check.beginAfterRecovery(h, last)
+	h.stop(false)
+	return nil
+}
+
+func (h *Host) writeFirstState(state *recovery.State) error {
+	if err := h.open(h.disk); err != nil {
+		return err
+	}
+	z, self := state.Zxid(), replica.Voting{LastVoters: replica.FormatIDs(h.id)}
+	_, err := h.store.WriteSnapshot(state)
+	err = errors.Join(err, h.store.SetAcceptedEpoch(z.Epoch()), h.store.SetCurrentEpoch(z.Epoch()),
+		voting.Save(h.store, self))
+	if err != nil || h.history.Keys == nil {
+		return err
+	}
+	p, err := h.history.Keys.Create(z, func(s history.Storage) error { return state.WriteEtcd(s.Commit) })
+	if err != nil {
+		return err
+	}
+	return h.history.Keys.Use(p)
+}
+
+// beginAfterRecovery checks the first state of a recovered server: it has the znodes of the
+// transaction last, and no sessions. The commits after last are lost.
+func (c *checker) beginAfterRecovery(h *Host, last proto.Zxid) {
+	z := h.rep.Applied()
+	s := &state{checksums: c.checksumsOf(h), parent: last}
+	c.readNodes(h, s)
+	switch before := c.states[last]; {
+	case z.Epoch() <= c.epoch:
+		c.w.recordFailure("the recovered ensemble begins at %s, in an old epoch", lazyZxid(z))
+	case h.rep.Sessions().Len() > 0:
+		c.w.recordFailure("the recovered ensemble has old sessions")
+	case !slices.Equal(s.nodes, before.nodes):
+		c.w.recordFailure("the recovered ensemble lacks the znodes of %s", lazyZxid(last))
+	}
+	c.forgetCommitsAfter(last)
+	c.states[z], c.epochStarts[z.Epoch()], c.epoch = s, epochStart{h, last}, z.Epoch()
+	c.committed, c.isCommitted[z] = append(c.committed, z), true
+	c.oldSessions = c.orphans(h)
+}
+
+// orphans returns the sessions that have ended but own ephemeral nodes.
+func (c *checker) orphans(h *Host) (ids []proto.SessionID) {
+	for owner := range h.rep.Tree().EphemeralOwners() {
+		if _, ok := h.rep.Sessions().Timeout(owner); !ok {
+			ids = append(ids, owner)
+		}
+	}
+	return ids
+}
+
+// beginAfterRecovery checks the first key space of a recovered server: it has the keys of the
+// transaction last, except those with leases, at a revision that no user has seen. Later checks
+// start from it.
+func (c *etcdChecker) beginAfterRecovery(p *history.KeySpace, last proto.Zxid) {
+	reference, _ := c.w.referenceEtcd(last, nil)
+	if reference == nil {
+		return
+	}
+	got, want := keysWithoutLease(p.Store), keysWithoutLease(reference)
+	if !slices.Equal(got, want) || p.Store.NumLeases() > 0 {
+		c.w.recordFailure("the recovered ensemble has the keys %q and %d leases, expected %q",
+			got, p.Store.NumLeases(), want)
+	}
+	if p.Store.Compacted() <= c.seen {
+		c.w.recordFailure("the recovered ensemble has revision %d, and users have seen %d",
+			p.Store.Compacted(), c.seen)
+	}
+	c.first = p.Storage.(*keyStorage).memory.Copy()
+}
+
+func keysWithoutLease(store *mvcc.Store) (list []string) {
+	all, err := store.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
+	if err != nil {
+		return []string{err.Error()}
+	}
+	for _, kv := range all.Kvs {
+		if kv.Lease == 0 {
+			list = append(list, kv.String())
+		}
+	}
+	return list
+}
