@@ -32,9 +32,11 @@ type etcd struct {
 	committer *committer
 	proposals *proposalLimit
 
-	mu      sync.Mutex // guards streams and lastID
+	mu      sync.Mutex // guards the fields below
 	streams map[mvcc.StreamID]*watchStream
 	lastID  mvcc.StreamID
+	// received are the open key spaces of leaders' snapshots that are not in use yet.
+	received []*keySpace
 
 	tasks sync.WaitGroup // the committer, and goroutines that close old key spaces
 	// catchUp and compact contain a token while there is something to do.
@@ -72,6 +74,7 @@ func newEtcd(s *Server, authority func(*mvcc.Store) (mvcc.Authority, error)) *et
 // replace makes p, which was received with a leader's snapshot, the key space in use. The caller
 // holds the state lock.
 func (e *etcd) replace(p *keySpace) {
+	e.forgetReceived(p)
 	old := e.space
 	e.space = p
 	if old != nil {
@@ -83,6 +86,7 @@ func (e *etcd) replace(p *keySpace) {
 
 // discard closes a key space and removes its directory, in a goroutine of its own.
 func (e *etcd) discard(p *keySpace) {
+	e.forgetReceived(p)
 	e.tasks.Go(func() {
 		if err := e.keys.Discard(p.KeySpace); err != nil {
 			e.s.log.Warn("cannot remove an old etcd key space", zap.String("dir", p.Dir),
@@ -149,8 +153,9 @@ func (e *etcd) close() error {
 	p := e.space
 	e.closing = true
 	e.s.state.Unlock()
+	unused := e.closeReceived()
 	if p == nil {
-		return nil
+		return unused
 	}
 	var err error
 	select {
@@ -160,7 +165,7 @@ func (e *etcd) close() error {
 			err = p.Commit()
 		}
 	}
-	return errors.Join(err, p.closeAtStop())
+	return errors.Join(err, unused, p.closeAtStop())
 }
 
 // signal puts a token into c, which has room for one, unless there is one already.

@@ -133,7 +133,32 @@ func (s *Server) receiveSnapshot(
 	r *bufio.Reader, loader *replica.Loader, z proto.Zxid, withEtcd bool,
 ) (*keySpace, error) {
 	p, err := s.history().Receive(r, loader, z, withEtcd)
-	return newKeySpace(p), err
+	if p == nil {
+		return nil, err
+	}
+	e, space := s.etcd, newKeySpace(p)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.received = append(e.received, space)
+	return space, nil
+}
+
+func (e *etcd) forgetReceived(p *keySpace) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.received = slices.DeleteFunc(e.received, func(o *keySpace) bool { return o == p })
+}
+
+// closeReceived closes the received key spaces at a stop. It keeps their directories, because one
+// may belong to a snapshot that is already on disk. The next start removes the others.
+func (e *etcd) closeReceived() (err error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, p := range e.received {
+		err = errors.Join(err, p.closeAtStop())
+	}
+	e.received = nil
+	return err
 }
 
 // replaceStaged sets e.staged to the key space in, and discards the previous one. The staged key
