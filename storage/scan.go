@@ -57,3 +57,20 @@ func (s *Store) LogsBeginAtZero() (bool, error) {
 	snaps, err := list(s.opt.FS, s.snapDir, snapshotPrefix)
 	return len(snaps) > 0 && snaps[0].zxid == 0, err
 }
+
+// BeforeRecentLogs returns the zxid before the newest logs that together have at least size bytes.
+// It returns 0 if all logs are smaller.
+func (s *Store) BeforeRecentLogs(size int64) (proto.Zxid, error) {
+	logs, err := list(s.opt.FS, s.logDir, logPrefix)
+	for _, l := range slices.Backward(logs) {
+		info, err := s.opt.FS.Stat(l.path)
+		if err != nil {
+			return 0, err
+		}
+		size -= info.Size()
+		if size <= 0 {
+			return l.zxid - 1, nil
+		}
+	}
+	return 0, err
+}

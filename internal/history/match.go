@@ -178,6 +178,11 @@ func (r *recovery) findGap(p plan) (*KeysError, error) {
 	if c.Applied >= snapshot {
 		return nil, nil
 	}
+	if p.from == nil {
+		if used, err := r.wasUsed(); !used || err != nil {
+			return nil, err
+		}
+	}
 	complete, found, err := r.scan(c.Applied, snapshot)
 	r.OldKeys, r.logsHaveKeys = p.from != nil, found
 	if complete || err != nil || mutant.On(mutant.GapInKeysIgnored) {
@@ -185,10 +190,8 @@ func (r *recovery) findGap(p plan) (*KeysError, error) {
 	}
 	k := r.h.Keys
 	switch {
-	case p.from == nil && (found || r.Replica.EtcdWaiting() > 0):
-		return k.absent(), nil
 	case p.from == nil:
-		return nil, nil
+		return k.absent(), nil
 	case found || c.Applied < p.begun.zxid:
 		return k.gap(c.dir, c.Applied, snapshot, "the writes in between are lost"), nil
 	case p.begun.name == "" && !c.Empty:
@@ -198,14 +201,30 @@ func (r *recovery) findGap(p plan) (*KeysError, error) {
 	return nil, nil
 }
 
+// recentLogBytes limits how much a server without keys reads to find out whether it has had some.
+// ZooKeeper's directories often have the logs of years.
+const recentLogBytes = 4 << 30
+
+// wasUsed reports whether the recent logs have an etcd transaction.
+func (r *recovery) wasUsed() (bool, error) {
+	if r.Replica.EtcdWaiting() > 0 {
+		return true, nil
+	}
+	after, err := r.h.Store.BeforeRecentLogs(recentLogBytes)
+	if err != nil {
+		return false, err
+	}
+	_, found, err := r.find(after, r.Info.SnapshotZxid)
+	return found, err
+}
+
 // findUnlogged returns a problem if keys without a known id cannot have come from this history: the
 // logs go back to the first transaction, and have none of the etcd API up to the end of the keys.
 func (r *recovery) findUnlogged(c *candidate) (*KeysError, error) {
 	if first, err := r.h.Store.LogsBeginAtZero(); !first || err != nil {
 		return nil, err
 	}
-	complete, found, err := r.scan(0, c.Applied)
-	if !complete || found || err != nil {
+	if complete, found, err := r.find(0, c.Applied); !complete || found || err != nil {
 		return nil, err
 	}
 	return r.h.Keys.foreign(fmt.Sprintf("the logs have none of the writes in %s",
@@ -220,4 +239,20 @@ func (r *recovery) scan(after, through proto.Zxid) (complete, found bool, err er
 		return nil
 	})
 	return complete, found, err
+}
+
+var errFound = errors.New("found")
+
+// find is like scan, but stops at the first etcd transaction.
+func (r *recovery) find(after, through proto.Zxid) (complete, found bool, err error) {
+	complete, err = r.h.Store.Scan(after, through, func(hdr *proto.TxnHeader, _ []byte) error {
+		if hdr.Type == proto.OpEtcd {
+			return errFound
+		}
+		return nil
+	})
+	if errors.Is(err, errFound) {
+		return false, true, nil
+	}
+	return complete, false, err
 }
