@@ -41,7 +41,9 @@ func NewHistory(cfg *conf.Config, store *storage.Store, log *zap.Logger) (*histo
 
 // AskMembers returns the notifications of the other members that answer before ctx ends. It uses
 // the election port of cfg, whose server must be stopped, and casts no vote.
-func AskMembers(ctx context.Context, cfg *conf.Config, log *zap.Logger) (map[proto.ServerID]proto.Notification, error) {
+func AskMembers(
+	ctx context.Context, cfg *conf.Config, log *zap.Logger,
+) (map[proto.ServerID]proto.Notification, error) {
 	q := &cfg.Quorum
 	security := &linkSecurity{}
 	security.members.Set(&q.Config, q.LastSeen)

@@ -19,8 +19,9 @@ import (
 	"zebu/replica"
 )
 
-const recoverHelp = `Make a stopped server the only member of a new ensemble, after the majority of its
-ensemble is lost for good. Choose the server with the highest zxid in 'zebu status'.
+const recoverHelp = `Make a stopped server the only member of a new ensemble. Use it
+after the majority is lost for good, on the server with the highest zxid in
+'zebu status'.
 
 The server keeps all that its log has, for both APIs. Writes that only the other
 members have are lost. The epoch jumps by 1000, and the etcd revision by 1000000000.

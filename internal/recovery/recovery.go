@@ -67,7 +67,9 @@ type State struct {
 
 // FromSurvivor returns the state with which a member continues alone. rep has replayed the member's
 // whole log, and is changed. epoch is the highest one that the member knows of.
-func FromSurvivor(rep *replica.Replica, keys Keys, epoch proto.Epoch, seed string, keepLeases bool) (*State, error) {
+func FromSurvivor(
+	rep *replica.Replica, keys Keys, epoch proto.Epoch, seed string, keepLeases bool,
+) (*State, error) {
 	o := Options{
 		Epoch:       max(epoch, rep.Applied().Epoch()),
 		EndSessions: true,

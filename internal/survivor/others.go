@@ -107,7 +107,8 @@ func checkAnswers(q *conf.Quorum, last proto.Zxid, answers []Answer) error {
 	for _, a := range answers {
 		if a.Zxid > last {
 			return fmt.Errorf("server %d knows of zxid %v, but this server ends at %v. Nothing was "+
-				"changed. Stop all servers, and recover the one with the highest zxid", a.ID, a.Zxid, last)
+				"changed. Stop all servers, and recover the one with the highest zxid",
+				a.ID, a.Zxid, last)
 		}
 	}
 	return nil
