@@ -108,7 +108,11 @@ func (b *backups) serve(r *http.Request, out *streamWriter, w *backup.Writer, se
 	if err != nil || userErr != nil {
 		return errBackupRequest
 	}
-	q.Authorize = func() error { return b.checkAccess(r, v) }
+	q.Authorize = func() error {
+		err := b.checkAccess(r, v)
+		q.OnlyAs = v.OnlyAs
+		return err
+	}
 	if v.Event.Target == "position" { // that has no data
 		return b.send(r.Context(), q, w, send)
 	}

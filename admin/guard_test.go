@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/backup"
 	"zebu/internal/certs/ca"
 	"zebu/internal/certs/certstest"
 	"zebu/internal/client"
@@ -113,6 +117,10 @@ var guardedRoutes = map[string]string{
 const allRoutes = "snapshot restore backup position level pprof list"
 
 func (g *guarded) ask(v visitor, route string, body []byte) *httptest.ResponseRecorder {
+	return g.send(v, route, bytes.NewReader(body))
+}
+
+func (g *guarded) send(v visitor, route string, body io.Reader) *httptest.ResponseRecorder {
 	or := func(text string) string {
 		if text == "" {
 			return "127.0.0.1"
@@ -122,7 +130,7 @@ func (g *guarded) ask(v visitor, route string, body []byte) *httptest.ResponseRe
 	method, path, _ := strings.Cut(route, " ")
 	local := &net.TCPAddr{IP: net.ParseIP(or(v.at))}
 	ctx := context.WithValue(g.t.Context(), http.LocalAddrContextKey, local)
-	r := httptest.NewRequestWithContext(ctx, method, path, bytes.NewReader(body))
+	r := httptest.NewRequestWithContext(ctx, method, path, body)
 	r.Host, r.RemoteAddr = or(v.host)+":8080", or(v.from)+":5000"
 	r.Header.Set("Authorization", "ip")
 	if v.auth != "" {
@@ -275,6 +283,49 @@ func TestZnodeShutsVisitorOut(t *testing.T) {
 	g.want(visitor{from: "192.0.2.10"}, whole, "the ACL of a znode")
 	g.setACL("/a", anyoneAll)
 	g.want(visitor{from: "192.0.2.10"}, "", "")
+}
+
+// The log has ACLs and data of the past.
+func TestLogShutsVisitorOut(t *testing.T) {
+	g := startGuarded(t, nil)
+	remote := visitor{from: otherHost}
+	position := g.ask(remote, guardedRoutes["position"], nil).Body.String()
+	at := regexp.MustCompile(`"zxid":"?(\w+)"?,.*"token":"(\w+)"`).FindStringSubmatch(position)
+	if at == nil {
+		t.Fatalf("position: %q", position)
+	}
+	route := fmt.Sprintf("GET %slog?zxid=%s&token=%s", backup.Path, at[1], at[2])
+	g.setACL("/open", anyoneAll)
+	if log := g.ask(remote, route, nil).Body.String(); !strings.Contains(log, "/open") {
+		t.Fatalf("the log of an open server: %q", log)
+	}
+	g.setACL("/secret", ownerAll)
+	g.setACL("/secret", anyoneAll)
+	for v, gets := range map[visitor]bool{remote: false, {}: true, {from: otherHost, auth: asOwner}: true} {
+		if log := g.ask(v, route, nil).Body.String(); strings.Contains(log, ownerAll.ID.ID) != gets {
+			t.Errorf("%+v: %q", v, log)
+		}
+	}
+}
+
+// readerFunc is an empty reader that calls a function.
+type readerFunc func()
+
+func (f readerFunc) Read([]byte) (int, error) {
+	f()
+	return 0, io.EOF
+}
+
+func TestRestoreThatLosesItsPermission(t *testing.T) {
+	g := startGuarded(t, nil)
+	var snapshot bytes.Buffer
+	_, err := g.server.WriteSnapshot(&snapshot)
+	check(t, err)
+	restrict := readerFunc(func() { g.setACL("/locked", ownerAll) })
+	body := io.MultiReader(io.LimitReader(&snapshot, 20), restrict, &snapshot)
+	if w := g.send(visitor{from: otherHost}, guardedRoutes["restore"], body); w.Code != http.StatusForbidden {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
 }
 
 func TestDenyAnonymous(t *testing.T) {

@@ -125,7 +125,14 @@ func restore(c *commands, r *request) reply {
 		return reply{code: http.StatusTooManyRequests, err: rateLimited}
 	}
 	start := time.Now()
-	zxid, err := c.Report.RestoreSnapshot(&deadlineReader{r: r.Body, rc: http.NewResponseController(r.w)})
+	body := &admittedReader{
+		r:     &deadlineReader{r: r.Body, rc: http.NewResponseController(r.w)},
+		admit: func() error { return c.Guard.Admit(r.Context(), guard.Restore, r.visit) },
+	}
+	zxid, err := c.Report.RestoreSnapshot(body)
+	if body.refusal != nil && err != nil {
+		return refusalReply(body.refusal)
+	}
 	if err != nil {
 		c.Report.Metrics.RestoreErrorCount.Inc()
 		c.Log.Warn("AdminServer: cannot restore a snapshot", zap.Error(err))
@@ -133,6 +140,28 @@ func restore(c *commands, r *request) reply {
 	}
 	c.Report.Metrics.RestoreTime.Observe(time.Since(start).Milliseconds())
 	return reply{data: object{{"last_zxid", int64(zxid)}}}
+}
+
+// admittedReader ends an upload when the visitor loses the permission. The visitor decides how long
+// the upload takes.
+type admittedReader struct {
+	r       io.Reader
+	admit   func() error
+	next    time.Time // of the next check
+	refusal error
+}
+
+// Read implements io.Reader.
+func (a *admittedReader) Read(b []byte) (int, error) {
+	n, err := a.r.Read(b)
+	if start := time.Now(); a.refusal == nil && start.After(a.next) {
+		a.refusal = a.admit()
+		a.next = time.Now().Add(time.Since(start)) // a tree with many ACLs is slow to check
+	}
+	if a.refusal != nil {
+		return 0, a.refusal
+	}
+	return n, err
 }
 
 // deadlineWriter extends the write deadline by answerTimeout before each write.

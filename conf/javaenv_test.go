@@ -132,3 +132,21 @@ func TestJavaRestrictionsOfTLS(t *testing.T) {
 		}
 	}
 }
+
+func TestMisspeltRestrictionStopsTheStart(t *testing.T) {
+	for line, stops := range map[string]bool{
+		"etcd.trustedCaFile=/a":     true,
+		"zebu.admin.anonymos=deny":  true,
+		"etcd.maxTxnOp=5":           false,
+		"zebu.admin.anonymous=deny": false,
+	} {
+		path := filepath.Join(t.TempDir(), "zoo.cfg")
+		if err := os.WriteFile(path, []byte("clientPort=2181\ndataDir=/d\n"+line), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c := loadValid(t, Options{File: path, Env: func(string) string { return "" }})
+		if errs := c.StartErrors(); (len(errs) > 0) != stops {
+			t.Errorf("%s: %v", line, errs)
+		}
+	}
+}

@@ -65,8 +65,13 @@ func (l *loader) warnProperty(name string, set Setting) {
 		return
 	case d == nil:
 		message := "unknown key"
-		if near := closestKey(short); near != "" {
+		near := closestKey(short)
+		if near != "" {
 			message = "unknown; did you mean " + near + "?"
+		}
+		if slices.Contains(ownRestrictions, near) {
+			l.refuseStart(src, short, message+" That key restricts access, so it is not ignored")
+			return
 		}
 		l.warn(src, short, message)
 	case d.alias == name:

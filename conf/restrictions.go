@@ -34,6 +34,13 @@ var restrictionPrefixes = []string{
 	"4lw.commands.whitelist", "zebu.", "etcd.", revocationProperty, protocolsProperty,
 }
 
+// ownRestrictions are zebu's own keys without which a server would be more open than intended. A
+// misspelt one stops the start. ZooKeeper's keys do not, because ZooKeeper ignores those too.
+var ownRestrictions = []string{
+	AnonymousKey, "etcd.certFile", "etcd.trustedCAFile", "etcd.clientCertAuth", "etcd.clientCrlFile",
+	"etcd.clientCertAllowedCN", "etcd.clientCertAllowedHostname",
+}
+
 func isRestriction(property string) bool {
 	name := strings.TrimPrefix(property, "zookeeper.")
 	begins := func(prefix string) bool { return strings.HasPrefix(name, prefix) }

@@ -88,6 +88,16 @@ func (c *auditedCall) wrap(handle grpc.UnaryHandler) grpc.UnaryHandler {
 	}
 }
 
+// maxRefusedWrites limits the lines of a refused transaction, which any client can send.
+const maxRefusedWrites = 8
+
+// isRefusal reports whether an error shows that a request has had no effect.
+func isRefusal(err error) bool {
+	code := status.Code(err)
+	return code == codes.PermissionDenied || code == codes.Unauthenticated ||
+		code == codes.InvalidArgument
+}
+
 // end logs the result of a call. A transaction has a line for each write that it has made, or for
 // each write in both branches if it has failed.
 func (c *auditedCall) end(request, response any, err error) {
@@ -98,7 +108,11 @@ func (c *auditedCall) end(request, response any, err error) {
 	e.Result = auditResult(err)
 	if txn, ok := request.(*pb.TxnRequest); ok {
 		done, _ := response.(*pb.TxnResponse)
-		for _, write := range txnWrites(nil, txn, done, e) {
+		writes := txnWrites(nil, txn, done, e)
+		if isRefusal(err) {
+			writes = writes[:min(len(writes), maxRefusedWrites)]
+		}
+		for _, write := range writes {
 			c.log.Log(write)
 		}
 		return

@@ -166,7 +166,7 @@ func (r *Read) Part(
 		if r.request.KeysOnly {
 			kv.Value = nil
 		}
-		if len(grow) > 0 && !grow[0](kv.Size() + kvOverhead) {
+		if len(grow) > 0 && !grow[0](kv.Size()+kvOverhead) {
 			break
 		}
 		part.Kvs = append(part.Kvs, kv)

@@ -197,7 +197,7 @@ func (s *Server) SendLog(ctx context.Context, r *backup.Request, w *backup.Write
 			if err := authorize(); err != nil {
 				return err
 			}
-			if err := s.sendTxns(ctx, cursor, &p, w); err != nil || !r.Follow {
+			if err := s.sendTxns(ctx, cursor, &p, r.OnlyAs, w); err != nil || !r.Follow {
 				return err
 			}
 			if !sleep.For(ctx, backupInterval) {
@@ -209,12 +209,23 @@ func (s *Server) SendLog(ctx context.Context, r *backup.Request, w *backup.Write
 
 var errHistoryReplaced = errors.New("the server has replaced its history")
 
-// sendTxns sends the transactions up to p, and then p.
-func (s *Server) sendTxns(ctx context.Context, c *storage.Cursor, p *backupPosition, w *backup.Writer) error {
+// errProtectedTxn makes a client continue with a new snapshot, if the present tree allows that.
+var errProtectedTxn = fmt.Errorf("%w: it has a znode that this client may not read", backup.ErrNoLog)
+
+// sendTxns sends the transactions up to p, and then p. If onlyAs is not nil, it stops before an ACL
+// that shuts these identities out: the node may be gone by now, but the log has its data.
+func (s *Server) sendTxns(
+	ctx context.Context, c *storage.Cursor, p *backupPosition, onlyAs []proto.ID, w *backup.Writer,
+) error {
 	if err := s.awaitLogged(ctx, p, p.Zxid); err != nil {
 		return err
 	}
-	err := c.Read(p.Zxid, w.Txn)
+	err := c.Read(p.Zxid, func(txn []byte) error {
+		if onlyAs != nil && !s.mayReadTxn(txn, onlyAs) {
+			return errProtectedTxn
+		}
+		return w.Txn(txn)
+	})
 	_, damaged := storage.CorruptionReason(err)
 	switch {
 	case s.store.Generation() != p.generation:
@@ -225,6 +236,12 @@ func (s *Server) sendTxns(ctx context.Context, c *storage.Cursor, p *backupPosit
 		return err
 	}
 	return w.Position(&p.Position)
+}
+
+func (s *Server) mayReadTxn(txn []byte, ids []proto.ID) bool {
+	s.state.RLock()
+	defer s.state.RUnlock()
+	return s.rep.Tree().MayReadTxn(txn, ids)
 }
 
 // awaitLogged waits until z is durable here. A member applies a transaction as soon as a quorum has

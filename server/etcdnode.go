@@ -158,11 +158,13 @@ func (s *Server) ReadPoint(ctx context.Context) error {
 
 // Read calls f with the keys. It returns false and does not call f if this server has no key space,
 // has closed it, or must not serve it.
-func (s *Server) Read(f func(*mvcc.Store)) bool {
+func (s *Server) Read(f func(*mvcc.Store)) bool { return !s.keysDiffer() && s.readKeys(f) }
+
+func (s *Server) readKeys(f func(*mvcc.Store)) bool {
 	s.state.RLock()
 	defer s.state.RUnlock()
 	store := s.rep.Etcd()
-	if store == nil || s.etcd.closing || s.keysDiffer() {
+	if store == nil || s.etcd.closing {
 		return false
 	}
 	f(store)

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"zebu/auth"
+	"zebu/conf"
 	"zebu/internal/certs"
 	"zebu/internal/guard"
 	"zebu/mvcc"
@@ -97,9 +98,11 @@ func (s *Server) inspectIdentity(need guard.Need, v *guard.Visit, f *guard.Facts
 	if ids == nil || f.LacksScheme {
 		v.IDs = atPort
 	}
-	if f.Standing != guard.Anonymous || !f.FromOtherMachine() {
+	v.OnlyAs = nil
+	if f.Standing != guard.Anonymous || !f.FromOtherMachine() || f.Policy == conf.AnonymousAllow {
 		return
 	}
+	v.OnlyAs = atPort
 	switch need {
 	case guard.Restore:
 		f.ShutOut = !s.rep.Tree().MayChangeAll(atPort)
@@ -142,7 +145,8 @@ func (s *Server) inspectEtcd(need guard.Need, v *guard.Visit, f *guard.Facts) (e
 	}
 	var state auth.State
 	var user *authpb.User
-	hasKeys := s.Read(func(store *mvcc.Store) {
+	// Keys that differ are not served, but their users still protect the server.
+	hasKeys := s.readKeys(func(store *mvcc.Store) {
 		if record, ok := store.Auth(auth.StateKey); ok {
 			state, err = auth.DecodeState(record)
 		}
@@ -153,6 +157,9 @@ func (s *Server) inspectEtcd(need guard.Need, v *guard.Visit, f *guard.Facts) (e
 	f.EtcdUsers = state.Enabled || !hasKeys || err != nil // what is not known counts as enabled
 	if need != guard.Backup || f.Standing < guard.Anonymous {
 		return nil
+	}
+	if s.keysDiffer() {
+		return errKeysDiffer
 	}
 	if !hasKeys {
 		return errNotInSync

@@ -29,13 +29,35 @@ func (t *Tree) PermitsAll(acl []proto.ACL, perms int32, ids []proto.ID) bool {
 // MayReadAll reports whether a client with ids could read all nodes and their ACLs. Without the
 // permission ADMIN it cannot read the password hashes in an ACL.
 func (t *Tree) MayReadAll(ids []proto.ID) bool {
-	return t.allACLs(nil, func(acl []proto.ACL) bool {
-		perms := proto.PermRead
-		if slices.ContainsFunc(acl, func(a proto.ACL) bool { return a.ID.Scheme == "digest" }) {
-			perms |= proto.PermAdmin
+	return t.allACLs(nil, func(acl []proto.ACL) bool { return t.mayRead(acl, ids) })
+}
+
+func (t *Tree) mayRead(acl []proto.ACL, ids []proto.ID) bool {
+	perms := proto.PermRead
+	if slices.ContainsFunc(acl, func(a proto.ACL) bool { return a.ID.Scheme == "digest" }) {
+		perms |= proto.PermAdmin
+	}
+	return t.PermitsAll(acl, perms, ids)
+}
+
+// MayReadTxn is [Tree.MayReadAll] for the ACLs that a logged transaction sets. It does not depend on
+// the nodes of the tree.
+func (t *Tree) MayReadTxn(txn []byte, ids []proto.ID) bool {
+	var h proto.TxnHeader
+	var x txnDecoder
+	d := proto.NewDecoder(txn)
+	h.Decode(&d)
+	readable := func() bool { return x.txn.acl == nil || t.mayRead(x.txn.acl, ids) }
+	if d.Err() != nil || x.decode(&h, h.Type, &d) != nil || !readable() {
+		return false
+	}
+	for _, sub := range x.multi.Txns {
+		d := proto.NewDecoder(sub.Data)
+		if x.decodeSub(&h, sub.Type, &d) != nil || !readable() {
+			return false
 		}
-		return t.PermitsAll(acl, perms, ids)
-	})
+	}
+	return true
 }
 
 // MayChangeAll reports whether a client with ids has all permissions on all nodes. It ignores

@@ -2,6 +2,7 @@ package main
 
 import (
 	"net"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -16,6 +17,9 @@ func (l launch) newGuard(s *server.Server, api *etcdAPI) *guard.Guard {
 	var ports []guard.Port
 	if api != nil {
 		for _, p := range api.clients {
+			if m := l.member; m != nil && !m.flags.JSON && slices.Contains(m.http, p) {
+				continue // it serves only probes and metrics
+			}
 			ports = append(ports, guard.EtcdPort(l.cfg, guard.AddrOf(p.listener.Addr()), p.secure))
 		}
 	}

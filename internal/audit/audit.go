@@ -5,6 +5,7 @@ package audit
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -180,16 +181,31 @@ func (e *Event) append(b *bytes.Buffer) {
 	if e.Session != 0 {
 		field("session", e.Session.String())
 	}
-	field("user", e.User)
+	user := e.User
+	if e.Session == 0 { // the names of a session are limited, and logged as in ZooKeeper
+		user = shorten(user)
+	}
+	field("user", user)
 	field("ip", e.IP)
 	field("operation", string(e.Operation))
 	field("znode", e.Path)
 	field("znode_type", e.NodeType)
 	field("acl", aclText(e.ACL))
-	field("key", e.Key)
-	field("range_end", e.RangeEnd)
-	field("target", e.Target)
+	field("key", shorten(e.Key))
+	field("range_end", shorten(e.RangeEnd))
+	field("target", shorten(e.Target))
 	field("result", string(e.Result))
+}
+
+// maxValue limits the length of a value that a caller without credentials can choose. Otherwise a
+// few refused requests could push all other lines out of the files.
+const maxValue = 512
+
+func shorten(value string) string {
+	if len(value) <= maxValue {
+		return value
+	}
+	return fmt.Sprintf("%s... (%d bytes)", value[:maxValue], len(value))
 }
 
 // permLetters has the permissions in ZooKeeper's order.

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"strings"
 	"testing"
 
 	"go.uber.org/zap"
@@ -80,5 +81,13 @@ func TestNilIsFree(t *testing.T) {
 	var l *Logger
 	if n := testing.AllocsPerRun(100, func() { l.Log(Event{User: "u", Operation: Create}) }); n != 0 || l.Enabled() {
 		t.Errorf("%v allocations", n)
+	}
+}
+
+func TestLongValuesAreCut(t *testing.T) {
+	long := strings.Repeat("\x01", 1<<20)
+	line := Event{User: long, Key: long, RangeEnd: long, Target: long}.String()
+	if len(line) > 16<<10 || strings.Count(line, "(1048576 bytes)") != 4 {
+		t.Errorf("%d bytes: %.100q", len(line), line)
 	}
 }

@@ -15,7 +15,7 @@ const (
 	OpenProblem = "other machines can read or change data through the AdminServer without " +
 		"credentials, even if a firewall protects the client ports"
 	OpenRemedy = "Set admin.serverAddress=127.0.0.1 or " + conf.AnonymousKey + "=deny, or " +
-		"restrict the ACL of /"
+		"restrict the ACL of / (which skipACL ignores)"
 )
 
 // These addresses from a range for documentation stand for real ones. Nothing connects to them.

@@ -43,6 +43,9 @@ type Visit struct {
 	EtcdHash []byte
 
 	IDs []proto.ID // the visitor's identities in ACLs; set by [Guard.Admit]
+	// OnlyAs is set by [Guard.Admit] if the visitor may have the whole tree only while no ACL shuts
+	// these identities out.
+	OnlyAs []proto.ID
 }
 
 // NewVisit returns the visit of a request.
