@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -27,15 +28,23 @@ var otherFlagVariables = []string{
 // riskyProperties turn a protection off, so they are not taken from a file that was only found.
 var riskyProperties = map[string]bool{"zookeeper.skipACL": true, "zookeeper.forceSync": true}
 
-const envFileAdvice = "pass it with -D or in SERVER_JVMFLAGS, or remove it from the file"
+const envFileAdvice = "pass it to zebu with -D or in its environment variable SERVER_JVMFLAGS, " +
+	"or remove it from the file"
 
 // envFile is a shell file next to zoo.cfg.
 type envFile struct{ path, text string }
 
-// source returns the last line that sets a property.
-func (f envFile) source(name string) Source {
-	at := max(0, strings.LastIndex(f.text, "-D"+name))
-	return Source{Kind: FromFile, File: f.path, Line: 1 + strings.Count(f.text[:at], "\n")}
+// sourceIn returns the last line of the files that sets a property. If none does, it returns the
+// beginning of the first file.
+func sourceIn(files []envFile, name string) (src Source, found bool) {
+	for _, f := range slices.Backward(files) {
+		at := strings.LastIndex(f.text, "-D"+name)
+		src = Source{Kind: FromFile, File: f.path, Line: 1 + strings.Count(f.text[:max(0, at)], "\n")}
+		if at >= 0 {
+			return src, true
+		}
+	}
+	return src, false
 }
 
 // readEnvFiles reads the shell files next to zoo.cfg. All other sources of properties take
@@ -45,9 +54,6 @@ func (l *loader) readEnvFiles(o Options) {
 		return
 	}
 	dir := filepath.Dir(o.File)
-	if isSameDir(dir, o.Env(sourcedVariable)) {
-		return
-	}
 	shell := shellText{vars: map[string]string{}, inherited: inheritedFrom(o.Env, dir)}
 	files := l.loadEnvFiles(dir, "zookeeper-env.sh", "java.env")
 	simple := true
@@ -55,17 +61,21 @@ func (l *loader) readEnvFiles(o Options) {
 		shell.rest = f.text
 		simple = simple && shell.assignAll()
 	}
-	if simple {
+	switch {
+	case isSameDir(dir, o.Env(sourcedVariable)):
+		l.checkOtherFlags(o.Env, files)
+	case simple:
 		l.useVariables(shell.vars, files)
-		files = nil
+		l.checkOtherFlags(func(name string) string { return shell.vars[name] }, files)
+	default:
+		for _, f := range files {
+			l.checkEnvFile(f, &shell, 0)
+			l.warnAs(Serious, Source{Kind: FromFile, File: f.path, Line: 1}, filepath.Base(f.path),
+				"has no effect, because it needs a shell: to use it, start with zkServer.sh")
+		}
 	}
-	// Debian's scripts run the file environment.
-	for _, f := range append(files, l.loadEnvFiles(dir, "environment")...) {
+	for _, f := range l.loadEnvFiles(dir, "environment") { // only Debian's scripts run it
 		l.checkEnvFile(f, &shell, 0)
-	}
-	for _, f := range files {
-		l.warnAs(Serious, Source{Kind: FromFile, File: f.path, Line: 1}, filepath.Base(f.path),
-			"has no effect, because it needs a shell: to use it, start the server with zkServer.sh")
 	}
 }
 
@@ -84,7 +94,8 @@ func inheritedFrom(env func(string) string, dir string) func(string) (string, bo
 			return abs, err == nil
 		}
 		value := env(name)
-		return value, value != "" || strings.HasSuffix(name, "JVMFLAGS") || strings.HasSuffix(name, "_OPTS")
+		forOptions := strings.HasSuffix(name, "JVMFLAGS") || strings.HasSuffix(name, "_OPTS")
+		return value, value != "" || forOptions
 	}
 }
 
@@ -95,7 +106,8 @@ func (l *loader) loadEnvFiles(dir string, names ...string) (files []envFile) {
 		if !filepath.IsAbs(name) {
 			path = filepath.Join(dir, name)
 		}
-		if info, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || (err == nil && !info.Mode().IsRegular()) {
+		info, err := os.Stat(path)
+		if errors.Is(err, fs.ErrNotExist) || (err == nil && !info.Mode().IsRegular()) {
 			continue
 		}
 		text, err := os.ReadFile(path)
@@ -111,18 +123,11 @@ func (l *loader) loadEnvFiles(dir string, names ...string) (files []envFile) {
 
 // useVariables sets the properties in the variables that the files have assigned.
 func (l *loader) useVariables(vars map[string]string, files []envFile) {
-	source := func(name string) (src Source) {
-		for i, f := range files {
-			if i == 0 || strings.Contains(f.text, "-D"+name) {
-				src = f.source(name)
-			}
-		}
-		return src
-	}
 	found := map[string]Setting{}
 	for _, variable := range flagVariables {
 		for _, d := range definesIn(vars[variable]) {
-			found[d.name] = Setting{d.value, source(d.name)}
+			src, _ := sourceIn(files, d.name)
+			found[d.name] = Setting{d.value, src}
 		}
 	}
 	for _, name := range sortedKeys(found) {
@@ -138,9 +143,15 @@ func (l *loader) useVariables(vars map[string]string, files []envFile) {
 			l.c.props[name] = set
 		}
 	}
+}
+
+// checkOtherFlags looks for security settings that the files have put into other variables.
+func (l *loader) checkOtherFlags(value func(string) string, files []envFile) {
 	for _, variable := range otherFlagVariables {
-		for _, d := range definesIn(vars[variable]) {
-			l.requireInEffect(d.name, source(d.name))
+		for _, d := range definesIn(value(variable)) {
+			if src, found := sourceIn(files, d.name); found {
+				l.requireInEffect(d.name, src)
+			}
 		}
 	}
 }
@@ -161,7 +172,8 @@ const maxIncludeDepth = 3
 func (l *loader) checkEnvFile(f envFile, shell *shellText, depth int) {
 	text := notForServer.ReplaceAllString(f.text, "")
 	for _, m := range shellDefine.FindAllStringSubmatch(text, -1) {
-		l.requireInEffect(m[1], f.source(m[1]))
+		src, _ := sourceIn([]envFile{f}, m[1])
+		l.requireInEffect(m[1], src)
 	}
 	for _, at := range shellInclude.FindAllStringIndex(text, -1) {
 		shell.rest = text[at[1]:]
@@ -176,7 +188,6 @@ func (l *loader) checkEnvFile(f envFile, shell *shellText, depth int) {
 // requireInEffect stops the start if a property is a security setting that nothing else sets.
 func (l *loader) requireInEffect(name string, src Source) {
 	if _, given := l.c.props[name]; !given && isRestriction(name) {
-		l.refuseStart(src, name, "this security setting is not in effect, because zebu does not "+
-			"run the file: "+envFileAdvice)
+		l.refuseStart(src, name, "this security setting is not in effect: "+envFileAdvice)
 	}
 }

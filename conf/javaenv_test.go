@@ -14,14 +14,15 @@ const enforceFlags = "-Dzookeeper.enforce.auth.enabled=true -Dzookeeper.enforce.
 // envDir writes a zoo.cfg and other files, and returns options to load it.
 func envDir(t *testing.T, files, env map[string]string) Options {
 	dir := t.TempDir()
-	err := os.WriteFile(filepath.Join(dir, "zoo.cfg"), []byte("clientPort=2181\ndataDir="+dir), 0o600)
+	file := filepath.Join(dir, "zoo.cfg")
+	err := os.WriteFile(file, []byte("clientPort=2181\ndataDir="+dir), 0o600)
 	for name, text := range files {
 		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Options{File: filepath.Join(dir, "zoo.cfg"), Env: func(name string) string { return env[name] }}
+	return Options{File: file, Env: func(name string) string { return env[name] }}
 }
 
 func loadValid(t *testing.T, o Options) *Config {
@@ -37,7 +38,7 @@ func TestEnvFileIsObeyed(t *testing.T) {
 	for _, text := range []string{
 		`SERVER_JVMFLAGS="%"`,
 		"#!/bin/sh\r\nexport JVMFLAGS='-Xmx1g %' # it's a comment\r\n",
-		"A=\"%\"; export A\nSERVER_JVMFLAGS=\"${SERVER_JVMFLAGS:-} \\\n  $A\"\nexport SERVER_JVMFLAGS",
+		"A=\"%\"; export A\nSERVER_JVMFLAGS=\"${SERVER_JVMFLAGS:-} \\\n  $A\"\nexport A",
 		"export A=1 JVMFLAGS=-Xmx1g\nJVMFLAGS+=\" % -Da=$ZOOCFGDIR/b\"\n",
 	} {
 		for _, name := range []string{"java.env", "zookeeper-env.sh"} {
@@ -65,7 +66,8 @@ func TestEnvFileStopsTheStart(t *testing.T) {
 		{"environment": `JAVA_OPTS="` + enforceFlags + `"`},
 	} {
 		o := envDir(t, files, nil)
-		if got := fmt.Sprint(loadValid(t, o).StartErrors()); !strings.Contains(got, "enforce.auth.enabled: this security") {
+		got := fmt.Sprint(loadValid(t, o).StartErrors())
+		if !strings.Contains(got, "enforce.auth.enabled: this security") {
 			t.Errorf("%q: %s", files, got)
 		}
 		withFlags := o
@@ -74,13 +76,10 @@ func TestEnvFileStopsTheStart(t *testing.T) {
 		for name, text := range files {
 			removed[name] = strings.ReplaceAll(text, enforceFlags, "")
 		}
-		sourced := o
-		sourced.Env = func(name string) string { return map[string]string{sourcedVariable: filepath.Dir(o.File)}[name] }
 		for _, o := range []Options{
 			withFlags,
 			envDir(t, files, map[string]string{"SERVER_JVMFLAGS": enforceFlags}),
 			envDir(t, removed, nil),
-			sourced,
 		} {
 			if errs := loadValid(t, o).StartErrors(); len(errs) > 0 {
 				t.Errorf("%q after the advice: %v", files, errs)
@@ -89,6 +88,21 @@ func TestEnvFileStopsTheStart(t *testing.T) {
 	}
 	if _, err := os.Stat(marker); err == nil {
 		t.Error("the file has been run")
+	}
+}
+
+func TestEnvFileThatHasBeenRun(t *testing.T) {
+	const text = `if true; then export _JAVA_OPTIONS="` + enforceFlags + `"; fi`
+	files := map[string]string{"java.env": text}
+	env := map[string]string{}
+	o := envDir(t, files, env)
+	env[sourcedVariable] = filepath.Dir(o.File)
+	if c := loadValid(t, o); len(c.StartErrors())+len(c.Warnings()) > 0 {
+		t.Error(c.StartErrors(), c.Warnings())
+	}
+	env["_JAVA_OPTIONS"] = enforceFlags
+	if len(loadValid(t, o).StartErrors()) == 0 {
+		t.Error("options that only Java reads are ignored")
 	}
 }
 

@@ -15,7 +15,8 @@ type shellText struct {
 
 var (
 	// shellFiller matches what may stand between two assignments.
-	shellFiller = regexp.MustCompile(`^(?:[ \t\n;]+|\\\n|#.*|export(?:[ \t]+\w+)*[ \t]*(?:\n|$)|export[ \t]+)*`)
+	shellFiller = regexp.MustCompile(
+		`^(?:[ \t\n;]+|\\\n|#.*|export(?:[ \t]+\w+)*[ \t]*(?:\n|$)|export[ \t]+)*`)
 	shellAssign = regexp.MustCompile(`^([A-Za-z_]\w*)(\+?)=`)
 	// shellVariable matches $NAME, ${NAME} and ${NAME:-}.
 	shellVariable = regexp.MustCompile(`^\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(?::?-)?\})`)

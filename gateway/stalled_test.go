@@ -37,7 +37,8 @@ func (n *stallingNode) Read(f func(*mvcc.Store)) {
 }
 
 func TestHealthOfStalledNode(t *testing.T) {
-	node := &stallingNode{Node: must[*gatewaytest.Node](t)(gatewaytest.New(gatewaytest.Options{})), t: t}
+	inner := must[*gatewaytest.Node](t)(gatewaytest.New(gatewaytest.Options{}))
+	node := &stallingNode{Node: inner, t: t}
 	defer node.Close()
 	o := gateway.Options{Node: node, Log: zap.NewNop(), ElectionTimeout: 10 * time.Millisecond}
 	g := must[*gateway.Server](t)(gateway.New(o))
@@ -45,8 +46,8 @@ func TestHealthOfStalledNode(t *testing.T) {
 	l := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
 	go func() { _ = g.Serve(l) }()
 	ctx, conn := testContext(t), (&server{addr: l.Addr().String()}).dial(t)
-	health := healthpb.NewHealthClient(conn)
-	changes := must[healthpb.Health_WatchClient](t)(health.Watch(ctx, &healthpb.HealthCheckRequest{}))
+	health, ask := healthpb.NewHealthClient(conn), &healthpb.HealthCheckRequest{}
+	changes := must[healthpb.Health_WatchClient](t)(health.Watch(ctx, ask))
 
 	for _, stalled := range []bool{false, true, false} {
 		node.stalled.Store(stalled)
@@ -58,7 +59,7 @@ func TestHealthOfStalledNode(t *testing.T) {
 		if got, err := changes.Recv(); got.GetStatus() != serving {
 			t.Errorf("stalled %t: Watch: %v, %v", stalled, got, err)
 		}
-		if got, err := health.Check(ctx, &healthpb.HealthCheckRequest{}); got.GetStatus() != serving {
+		if got, err := health.Check(ctx, ask); got.GetStatus() != serving {
 			t.Errorf("stalled %t: Check: %v, %v", stalled, got, err)
 		}
 		for _, path := range []string{
@@ -69,7 +70,8 @@ func TestHealthOfStalledNode(t *testing.T) {
 				t.Errorf("stalled %t: %s: %s %s", stalled, path, resp.Status, text)
 			}
 		}
-		_, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("k"), Serializable: true})
+		read := &pb.RangeRequest{Key: []byte("k"), Serializable: true}
+		_, err := pb.NewKVClient(conn).Range(ctx, read)
 		if status.Code(err) != code {
 			t.Errorf("stalled %t: serializable read: %v", stalled, err)
 		}

@@ -7,8 +7,8 @@ func (m *Member) NeedsOwnDisk() bool {
 }
 
 // ResignForDisk tells the member that it can take no more inputs, because its disk hangs. If it
-// leads, and its followers can continue without it, its role ends. It then stays out of the election
-// for a tick, so that it is not elected again.
+// leads, and its followers can continue without it, its role ends. It then stays out of the
+// election for a tick, so that it is not elected again.
 func (m *Member) ResignForDisk() {
 	if m.leader != nil && !m.NeedsOwnDisk() {
 		m.leader.ResignForDisk()

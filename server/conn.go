@@ -92,8 +92,8 @@ type conn struct {
 	// largeSizes has an element for each request in flight, oldest first: the size of a large
 	// request, otherwise 0. It is not used if large requests are not limited.
 	largeSizes []int64
-	// stallLimit is how long the loop may make no progress before the reader stops answering. It is 0
-	// until the client has a session. Then it does not change, and the reader needs no lock for it.
+	// stallLimit is how long the loop may make no progress before the reader stops answering. It is
+	// 0 until the client has a session. Then it does not change, so the reader needs no lock.
 	stallLimit proto.Millis
 	word       bool         // the client has sent a four-letter word
 	audits     []auditEntry // the writes in flight, oldest first, if there is an audit log

@@ -93,9 +93,9 @@ func startPublisher(t *testing.T) (*Server, *raw) {
 	return s, writer
 }
 
-// TestEventsRaceWithFlushes writes in bursts, so that the loop fills outboxes while other goroutines
-// still flush them. Most clients send nothing, and no write follows a burst until all have its
-// events. So nothing hides a flush that was lost.
+// TestEventsRaceWithFlushes writes in bursts, so that the loop fills outboxes while other
+// goroutines still flush them. Most clients send nothing, and no write follows a burst until all
+// have its events. So nothing hides a flush that was lost.
 func TestEventsRaceWithFlushes(t *testing.T) {
 	for name, c := range map[string]struct {
 		clients, bursts, writes, padding int
@@ -122,7 +122,8 @@ func TestEventsRaceWithFlushes(t *testing.T) {
 					})
 				}
 				for n := nodes - c.writes; n < nodes; n++ {
-					writer.must(2, proto.OpCreate, createReq(eventPath(n, c.padding), proto.Persistent))
+					path := eventPath(n, c.padding)
+					writer.must(2, proto.OpCreate, createReq(path, proto.Persistent))
 				}
 				reading.Wait()
 			}

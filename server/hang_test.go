@@ -214,7 +214,8 @@ func TestResumedMember(t *testing.T) {
 func TestReplacedLeaderRenewsNoLease(t *testing.T) {
 	t.Parallel()
 	leader, a, _ := startHangingEnsemble(t, "syncLimit=4")
-	if _, err := leader.Propose(t.Context(), mvcc.NewRecord(&pb.LeaseGrantRequest{ID: 7, TTL: 60})); err != nil {
+	grant := mvcc.NewRecord(&pb.LeaseGrantRequest{ID: 7, TTL: 60})
+	if _, err := leader.Propose(t.Context(), grant); err != nil {
 		t.Fatal(err)
 	}
 	epoch, _ := a.Term()
@@ -222,8 +223,8 @@ func TestReplacedLeaderRenewsNoLease(t *testing.T) {
 	leader.ensemble.fromLinks.mu.Lock()
 	resume := sync.OnceFunc(leader.ensemble.fromLinks.mu.Unlock)
 	defer resume()
-	call := &etcdCall{Call: replica.Call{Kind: replica.Renew, Lease: 7}, done: make(chan struct{}, 1)}
-	call.Handle = call
+	call := &etcdCall{done: make(chan struct{}, 1)}
+	call.Call = replica.Call{Kind: replica.Renew, Lease: 7, Handle: call}
 	leader.loop.in.push([]item{{kind: itemCall, call: call}})
 	await(t, "a new leader", func() bool {
 		now, id := a.Term()

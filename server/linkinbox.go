@@ -18,8 +18,8 @@ const (
 // linkInbox passes the events of quorum links to the loop.
 //
 // While the loop waits for input, the reader of a link may run one iteration in its place. That
-// saves a switch between threads for each packet. For a client with one write at a time, it saves
-// about a sixth of the ensemble's processor time.
+// saves a switch between threads for each packet. That matters for a client with one write at a
+// time.
 //
 // This is the only place where the loop's state passes to another goroutine. Whoever holds mu owns
 // that state. Readers never wait for mu. An iteration must never wait for the reader of a link,

@@ -87,8 +87,8 @@ func (l *loop) runLog() {
 	}
 }
 
-// append writes a batch to the log and makes it durable. The log writer calls it. So does the loop of
-// a standalone server, while the log writer is idle.
+// append writes a batch to the log and makes it durable. The log writer calls it. So does the loop
+// of a standalone server, while the log writer is idle.
 func (l *loop) append(job *logJob) error {
 	log, met := l.s.store.Log(), l.s.metrics
 	l.log.appending.start(l.s.now())

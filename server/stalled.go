@@ -13,8 +13,8 @@ import (
 // This file has what health checks need. Nothing in it waits for a loop that hangs.
 
 const (
-	// resumeTime is how long a health check waits for a loop that seems stalled. If the whole process
-	// was suspended, the check may only have been faster than the loop.
+	// resumeTime is how long a health check waits for a loop that seems stalled. If the whole
+	// process was suspended, the check may only have been faster than the loop.
 	resumeTime proto.Millis = 200
 	// healthPoll is the interval at which a health check looks again.
 	healthPoll = time.Millisecond

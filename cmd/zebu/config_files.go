@@ -27,8 +27,8 @@ func (f *configFlags) loadForServer(cmd *cobra.Command, args []string) (*conf.Co
 	return c, nil
 }
 
-// fileErrors checks the shell files next to zoo.cfg, the place of the data, the JAAS file, the audit
-// file, and the certificates and token keys of the etcd API.
+// fileErrors checks the shell files next to zoo.cfg, the place of the data, the JAAS file, the
+// audit file, and the certificates and token keys of the etcd API.
 func fileErrors(c *conf.Config) []error {
 	errs := slices.Concat(c.StartErrors(), privateTmpErrors(c), jaas.Check(c))
 	l := launch{cfg: c, log: zap.NewNop()}

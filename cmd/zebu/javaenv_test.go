@@ -17,7 +17,8 @@ func TestJavaEnvThatNeedsAShell(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{{"config", "check", file}, {"server", file}} {
-		if out, code := run(t, args...); code != exitInvalid || !strings.Contains(out, "java.env:1") {
+		out, code := run(t, args...)
+		if code != exitInvalid || !strings.Contains(out, "java.env:1") {
 			t.Fatalf("%v: exit code %d\n%s", args, code, out)
 		}
 	}

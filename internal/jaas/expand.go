@@ -84,11 +84,12 @@ func expandFile(c *conf.Config, file File) error {
 	lookup := func(name string) (string, bool) { return property(c, name) }
 	for _, section := range usedSections(c) {
 		for _, m := range file[section] {
+			src := conf.Source{Kind: conf.FromFile, File: pathOf(c.Auth.JAASFile), Line: m.Line}
 			for _, option := range slices.Sorted(maps.Keys(m.Options)) {
+				key := section + " " + option
 				value, err := expand(m.Options[option], lookup)
 				if err != nil {
-					src := conf.Source{Kind: conf.FromFile, File: pathOf(c.Auth.JAASFile), Line: m.Line}
-					return &conf.Error{Source: src, Key: section + " " + option, Problem: err.Error()}
+					return &conf.Error{Source: src, Key: key, Problem: err.Error()}
 				}
 				m.Options[option] = value
 			}

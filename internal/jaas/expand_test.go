@@ -50,7 +50,8 @@ func TestPasswordFromProperty(t *testing.T) {
 		}
 		return c
 	}
-	if _, err := ClientLoginOf(with()); err == nil || !strings.Contains(err.Error(), "pass -Dapp.pw=VALUE") {
+	_, err := ClientLoginOf(with())
+	if err == nil || !strings.Contains(err.Error(), "pass -Dapp.pw=VALUE") {
 		t.Errorf("without the property: %v", err)
 	}
 	c := with("app.pw=VALUE")

@@ -207,9 +207,8 @@ func TestChartScales(t *testing.T) {
 // TestChartKeepsQuorum upgrades the release while a member is down.
 func TestChartKeepsQuorum(t *testing.T) {
 	k := newCluster(t, "etcd.enabled=false", 3)
-	preStop := func(i int) *process {
-		return start(t, k.pods[i].command(k.spec("StatefulSet/zebu").Lifecycle.PreStop.Exec.Command...))
-	}
+	hook := k.spec("StatefulSet/zebu").Lifecycle.PreStop.Exec.Command
+	preStop := func(i int) *process { return start(t, k.pods[i].command(hook...)) }
 	k.start(k.job, "Job/zebu-shrink").wait()
 	preStop(0).wait()
 	k.stopPod(0)

@@ -63,7 +63,9 @@ spec:
               command:
                 - sh
                 - -c
-                - case $(printf srvr | nc -w 4 127.0.0.1 2181) in "" | *"no progress"*) exit 1 ;; esac
+                - >-
+                  case $(printf srvr | nc -w 4 127.0.0.1 2181) in
+                  "" | *"no progress"*) exit 1 ;; esac
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: {{ $failures }}
