@@ -9,7 +9,6 @@ import (
 
 	"zebu/internal/history"
 	"zebu/internal/recovery"
-	"zebu/internal/vfs"
 	"zebu/internal/voting"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -67,10 +66,10 @@ func (w *World) recoverSurvivor(x *disaster) {
 // recoverDisk gives a stopped server a new disk with the first state of a new ensemble.
 func (h *Host) recoverDisk() error {
 	logged := h.w.check.lastTxnBefore(h.logged)
-	if err := h.open(vfs.ReadOnly(h.disk)); err != nil {
+	if err := h.open(h.disk); err != nil {
 		return err
 	}
-	old, err := h.history.Read()
+	old, err := h.history.Recover(h.clock())
 	if err != nil {
 		return err
 	}

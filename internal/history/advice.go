@@ -32,7 +32,8 @@ func (e *KeysError) Advice() string {
 	ways := []string{"restore " + e.restore}
 	if e.rebuild {
 		ways = append(ways, fmt.Sprintf("move %s and %s away: the server then makes the keys "+
-			"again from its logs, or says what they lack", k.Root(), k.begunFile()))
+			"again from its logs (unless snapshot.0 and all logs after it exist, older writes are "+
+			"lost)", k.Root(), k.begunFile()))
 	}
 	if e.loss != "" {
 		ways = append(ways, fmt.Sprintf("accept that %s, and run: touch %s", e.loss, k.acceptFile()))

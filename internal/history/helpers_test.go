@@ -35,7 +35,19 @@ type server struct {
 // newServer returns a server whose dataDir has the characters of a pattern in its name.
 func newServer(t *testing.T, member bool) *server {
 	t.Helper()
-	return &server{T: t, dataDir: filepath.Join(t.TempDir(), "zk[1]"), member: member, fs: vfs.OS}
+	s := &server{T: t, member: member, fs: vfs.OS}
+	s.dataDir = filepath.Join(s.TempDir(), "zk[1]")
+	return s
+}
+
+// TempDir prefers a directory in memory, where syncs are fast.
+func (s *server) TempDir() string {
+	dir, err := os.MkdirTemp("/dev/shm", "history")
+	if err != nil {
+		return s.T.TempDir()
+	}
+	s.Cleanup(func() { s.must(os.RemoveAll(dir)) })
+	return dir
 }
 
 func (s *server) path(names ...string) string {

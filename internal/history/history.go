@@ -113,7 +113,7 @@ func (h *History) Truncate(z, keys proto.Zxid) (*replica.Replica, error) {
 	if err == nil {
 		err = state.DigestError()
 	}
-	if err == nil && state.Applied() != z {
+	if err == nil && state.Applied() != z && !mutant.On(mutant.TruncErrorIgnored) {
 		err = fmt.Errorf("truncate to %v: the history on disk ends at %v", z, state.Applied())
 	}
 	if err != nil {

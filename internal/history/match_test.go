@@ -5,7 +5,6 @@ import (
 	"os"
 	"testing"
 
-	"zebu/internal/vfs"
 	"zebu/storage"
 )
 
@@ -183,23 +182,4 @@ func TestTruncationKeepsLogAndKeysTogether(t *testing.T) {
 	}
 	s.stop()
 	s.requireKeys("a b")
-}
-
-func TestReadHasAllLoggedKeys(t *testing.T) {
-	s := newServer(t, true)
-	s.run("a")
-	restore := s.backUp("etcd")
-	s.run("b", "snapshot", "c")
-	restore(s)
-	h, err := s.open(vfs.ReadOnly(vfs.OS))
-	s.must(err)
-	r, err := h.Read()
-	s.must(err)
-	if got := keysOf(t, r.Keys.Store); got != "a b c" {
-		t.Errorf("keys %q", got)
-	}
-	s.must(errors.Join(r.Keys.Close(), h.Store.Close()))
-	if c, err := h.Keys.Engine.Inspect(r.Keys.Dir); err != nil || c.Applied != 1 {
-		t.Errorf("the keys on disk have changed: %+v, %v", c, err)
-	}
 }

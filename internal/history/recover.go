@@ -10,7 +10,6 @@ import (
 	"zebu/internal/mutant"
 	"zebu/internal/vfs"
 	"zebu/internal/voting"
-	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
@@ -31,14 +30,12 @@ type Recovered struct {
 	BadKeys *KeysError // why its keys cannot be used, or nil
 }
 
-// recovery is one call of Recover, Check or Read.
+// recovery is one call of Recover or Check.
 type recovery struct {
 	h *History
 	Recovered
 	now    replica.Clock
 	dryRun bool // key spaces are only inspected
-	// keepFiles says that damage is an error for a member too, because it cannot be recorded.
-	keepFiles bool
 
 	currentName string     // the directory that CURRENT names
 	current     *candidate // the key space in it, or nil
@@ -153,7 +150,7 @@ func (r *recovery) readLog() (err error) {
 	switch {
 	case err == nil, errors.Is(err, vfs.ErrCrashed):
 		return err
-	case damaged && r.h.Member && !r.keepFiles:
+	case damaged && r.h.Member:
 		return r.withoutHistory(reason)
 	}
 	return withLogAdvice(err)
@@ -290,7 +287,7 @@ func (r *recovery) align(space *KeySpace) error {
 			return err
 		}
 	}
-	if err := r.catchUp(space.Store, space.apply); err != nil {
+	if err := r.catchUp(space); err != nil {
 		return err
 	}
 	rep := r.Replica
@@ -310,10 +307,10 @@ func (r *recovery) align(space *KeySpace) error {
 	return nil
 }
 
-// catchUp brings store to the zxid of the snapshot. It passes the etcd transactions in the logs up
-// to there to apply.
-func (r *recovery) catchUp(store *mvcc.Store, apply func(replica.EtcdTxn) error) error {
-	from, to := store.Applied(), r.Info.SnapshotZxid
+// catchUp brings the keys to the zxid of the snapshot. It applies the etcd transactions that the
+// logs have up to there.
+func (r *recovery) catchUp(space *KeySpace) error {
+	from, to := space.Store.Applied(), r.Info.SnapshotZxid
 	if from >= to {
 		return nil
 	}
@@ -329,13 +326,13 @@ func (r *recovery) catchUp(store *mvcc.Store, apply func(replica.EtcdTxn) error)
 			if d.Err() != nil {
 				return fmt.Errorf("transaction %v: %w", hdr.Zxid, d.Err())
 			}
-			return apply(replica.EtcdTxn{Zxid: hdr.Zxid, Record: record})
+			return space.apply(replica.EtcdTxn{Zxid: hdr.Zxid, Record: record})
 		})
 		if err != nil {
 			return err
 		}
 	}
-	store.Advance(to)
+	space.Store.Advance(to)
 	return nil
 }
 
