@@ -48,12 +48,19 @@ func (g *gate) close(t *testing.T) (open func()) {
 // hangingServer is a server whose disk can hang.
 type hangingServer struct {
 	*Server
-	disk gate
+	disk  gate // for all operations
+	syncs gate
 }
 
 func startHanging(t *testing.T, cfg *conf.Config) *hangingServer {
 	h := &hangingServer{}
-	fsys := vfs.NewFaulty(vfs.OS, func(vfs.Op, string) *vfs.Fault { h.disk.pass(); return nil })
+	fsys := vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
+		h.disk.pass()
+		if op == vfs.OpSync {
+			h.syncs.pass()
+		}
+		return nil
+	})
 	h.Server, _ = startWith(t, Options{Config: cfg, Log: zaptest.NewLogger(t), FS: fsys})
 	return h
 }

@@ -84,13 +84,13 @@ func TestOnlyMemberWithHangingDisk(t *testing.T) {
 // TestBusyMemberMakesProgress fills the log batch again as soon as the disk has written one.
 func TestBusyMemberMakesProgress(t *testing.T) {
 	t.Parallel()
-	s := startHanging(t, hangingConfigs(t, 1, "tickTime=10000")[0])
+	s := startHanging(t, hangingConfigs(t, 1, "tickTime=10000", "forceSync=yes")[0])
 	awaitServing(t, s.Server)
 	r := newClient(t, s.Server)
 	await(t, "an idle log", s.loop.log.idle)
-	release := s.disk.close(t)
+	release := s.syncs.close(t)
 	r.send(request(1, proto.OpCreate, createReq("/n", proto.Persistent)))
-	await(t, "a write", func() bool { return s.disk.waiting.Load() > 0 })
+	await(t, "a sync", func() bool { return s.syncs.waiting.Load() > 0 })
 	const large = 20
 	for range large {
 		r.send(request(2, proto.OpSetData, setReq("/n", make([]byte, 1_000_000))))
@@ -99,14 +99,9 @@ func TestBusyMemberMakesProgress(t *testing.T) {
 		return s.inflight.Load() == 1+large && s.progress.late(s.now())
 	})
 	before := s.progress.last.Load()
-	await(t, "progress", func() bool {
-		if s.disk.waiting.Load() > 0 {
-			next := s.disk.close(t) // lets one more operation pass
-			release()
-			release = next
-		}
-		return s.exists("/n")
-	})
+	s.syncs.close(t) // for the next batch
+	release()
+	r.reply()
 	s.loop.do(func() error { return nil }) // waits for the end of the iteration
 	if s.progress.last.Load() == before {
 		t.Error("a batch has been written, but that is no progress")
