@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -102,8 +103,22 @@ func (s *Server) permit(ctx context.Context, r mvcc.Message) error {
 	if s.Authenticator == nil {
 		return nil
 	}
-	return s.read(ctx, r, func(*mvcc.Store) error { return nil })
+	err := s.read(ctx, r, func(*mvcc.Store) error { return nil })
+	// An operator needs the status and the members just when the keys differ.
+	if node, ok := s.Node.(usersReader); ok && errors.Is(err, mvcc.ErrKeysDiffer) {
+		c, idErr := s.identify(ctx)
+		if idErr != nil {
+			return idErr
+		}
+		node.ReadUsers(func(state *mvcc.Store) {
+			err = s.Authenticator.Permit(state, c.user, c.revision, r)
+		})
+	}
+	return err
 }
+
+// usersReader is a [Node] that can check permissions while it does not serve its keys.
+type usersReader interface{ ReadUsers(func(*mvcc.Store)) bool }
 
 // readPoint waits until this server has applied everything that was committed before the call.
 func (s *Server) readPoint(ctx context.Context) error {

@@ -58,6 +58,7 @@ type keyCheck struct {
 	state    KeyState
 	calls    []*Call // wait for the end of KeysUnchecked
 	leaveDue bool    // the learner must connect again, to ask for a snapshot
+	refused  bool    // see [Member.RefusesKeys]
 	leading  keyRounds
 }
 
@@ -103,6 +104,7 @@ func (m *Member) startKeyCheck() {
 	if m.r.kv.store == nil {
 		return
 	}
+	m.keys.refused = false
 	state := KeysUnchecked
 	switch {
 	case m.leader != nil:
@@ -215,40 +217,40 @@ func (m *Member) handleLeaderAsk(a proto.Ask) {
 // errWrongKeys ends the role of a learner that needs a snapshot.
 var errWrongKeys = errors.New("the etcd keys of this server differ from those of a quorum")
 
-// errUncheckedSnapshot ends the role of a learner whose keys may be the right ones.
-var errUncheckedSnapshot = errors.New("the members' etcd keys differ, and no quorum is known to " +
-	"share the leader's: its snapshot must not replace the keys of this server")
+// ErrUncheckedKeys is the reason why a learner refuses a snapshot.
+var ErrUncheckedKeys = errors.New("the members' etcd keys differ, and no quorum is known to share " +
+	"the leader's: this server does not take them")
 
-// recvFromLeader passes a packet to the learner, unless it must be refused.
-func (m *Member) recvFromLeader(p *proto.QuorumPacket) {
-	if err := m.guardKeys(p); err != nil {
-		m.DelayElection(m.o.Timing.Tick) // the leader would offer the same at once
-		m.learner.Leave(err)
-		return
+// requestRightKeys asks for a snapshot if the keys are wrong and those of the leader, which has
+// just sent LEADERINFO, are right.
+func (m *Member) requestRightKeys() {
+	if m.keys.state == KeysWrong && m.peers.extensions[m.leaderID]&proto.ExtKeysShared != 0 {
+		m.learner.RequestSnapshot()
 	}
-	m.learner.Recv(*p)
 }
 
-// guardKeys looks at a packet from the leader before the learner gets it. It asks for a snapshot if
-// the keys are wrong and the leader's are right. It returns an error if a snapshot is coming that
-// could replace right keys with wrong ones.
-func (m *Member) guardKeys(p *proto.QuorumPacket) error {
-	if p.Type != proto.PacketLeaderInfo && p.Type != proto.PacketSnap {
-		return nil
-	}
-	leader := m.peers.extensions[m.leaderID]
-	shared := leader&proto.ExtKeysShared != 0
+// checkReceivedKeys returns an error if the keys of a leader's snapshot may be the wrong ones. They
+// could replace right keys. Even an empty member refuses them, because its copy would then count
+// for a quorum.
+func (m *Member) checkReceivedKeys(received *mvcc.Store) error {
+	leader, own := m.peers.extensions[m.leaderID], m.r.kv.store
+	inDoubt := m.keys.state.Differs() || leader&proto.ExtKeysDiffer != 0
 	switch {
-	case p.Type == proto.PacketLeaderInfo && m.keys.state == KeysWrong && shared:
-		m.learner.RequestSnapshot()
-	case p.Type != proto.PacketSnap || shared:
-	case m.keys.state.Differs():
-		return errUncheckedSnapshot
-	case leader&proto.ExtKeysDiffer != 0 && m.r.kv.used && !m.lost:
-		return errUncheckedSnapshot
+	case !inDoubt || leader&proto.ExtKeysShared != 0:
+	case own != nil && received != nil && own.Digest() == received.Digest():
+		m.keys.state = KeysUnchecked // the files need not be kept
+	default:
+		m.keys.refused = true
+		m.DelayElection(m.o.Timing.Tick * proto.Millis(m.o.Timing.SyncLimit))
+		return ErrUncheckedKeys
 	}
+	m.keys.refused = false
 	return nil
 }
+
+// RefusesKeys reports whether this server has refused a snapshot with [ErrUncheckedKeys], and has
+// not joined a leader since.
+func (m *Member) RefusesKeys() bool { return m.keys.refused }
 
 // keyExtensions returns what a leader tells new learners about its keys.
 func (m *Member) keyExtensions(shared bool) proto.Extensions {

@@ -8,7 +8,7 @@ import (
 // keyTally is what follows from the learners' reports about their key spaces.
 type keyTally struct {
 	shared       bool       // a quorum has the leader's keys
-	others       quorum.Set // a quorum that shares other keys, or empty
+	others       quorum.Set // the learners with other keys that a quorum shares, or empty
 	voterDiffers bool       // from the leader
 	// incomplete means that reports are on their way: a voter in sync has not reported since the
 	// last doubt, or those that differ have not reported on the same zxid.
@@ -29,31 +29,32 @@ func (m *Member) tallyKeys(learners []proto.ServerID) (t keyTally) {
 	same := quorum.NewSet(m.o.ID)
 	reported := quorum.NewSet(m.o.ID)
 	groups := map[version]quorum.Set{}
+	now := version{m.r.Reached(), m.r.kv.store.Digest()}
+	var differsAt proto.Zxid
 	for _, id := range learners {
 		r := rounds.reports[id]
-		if r.zxid == 0 || !voters.Has(id) {
+		v := version{r.zxid, r.digest}
+		if r.differs {
+			groups[v] = groups[v].Union(quorum.NewSet(id))
+			if rule.HasQuorum(groups[v]) {
+				t.others = groups[v]
+			}
+		}
+		// An agreement is also out of date if the leader's keys have changed without a transaction.
+		outdated := !r.differs && v.zxid == now.zxid && v != now
+		if r.zxid == 0 || outdated || !voters.Has(id) {
 			continue
 		}
 		if r.zxid >= rounds.doubt {
 			reported.Add(id)
 		}
-		if r.differs {
-			t.voterDiffers = true
-			v := version{r.zxid, r.digest}
-			groups[v] = groups[v].Union(quorum.NewSet(id))
-			if rule.HasQuorum(groups[v]) {
-				t.others = groups[v]
-			}
-		} else if reported.Has(id) {
+		switch {
+		case r.differs:
+			t.incomplete = t.incomplete || (t.voterDiffers && r.zxid != differsAt)
+			t.voterDiffers, differsAt = true, r.zxid
+		case reported.Has(id):
 			same.Add(id)
 		}
-	}
-	var zxid proto.Zxid
-	for v := range groups {
-		if zxid != 0 && v.zxid != zxid {
-			t.incomplete = true
-		}
-		zxid = v.zxid
 	}
 	t.shared = rule.HasQuorum(same)
 	inSync := m.leader.InSync()

@@ -370,7 +370,10 @@ func (m *Member) Recv(from proto.ServerID, p proto.QuorumPacket) {
 	case m.leader != nil:
 		m.leader.Recv(from, p)
 	case m.learner != nil && from == m.leaderID:
-		m.recvFromLeader(&p)
+		if p.Type == proto.PacketLeaderInfo {
+			m.requestRightKeys()
+		}
+		m.learner.Recv(p)
 	case m.master != nil:
 		m.master.Recv(from, p)
 	}
@@ -407,6 +410,9 @@ func (m *Member) SnapshotLoaded(l *Loader, z proto.Zxid) error {
 	}
 	if store := m.r.kv.store; l.Etcd == nil && store != nil && !store.Empty() {
 		return errWithoutEtcd
+	}
+	if err := m.checkReceivedKeys(l.Etcd); err != nil {
+		return err
 	}
 	if err := l.Finish(z); err != nil {
 		return err

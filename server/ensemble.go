@@ -66,8 +66,9 @@ type ensemble struct {
 	// together with the snapshot.
 	staged *keySpace
 	// keyState is the member's state of the key space keyStateOf, as last published.
-	keyState   replica.KeyState
-	keyStateOf *keySpace
+	keyState    replica.KeyState
+	keyStateOf  *keySpace
+	refusesKeys bool
 	// closing counts the links that are being closed, and the goroutines that send to the channels
 	// above.
 	closing sync.WaitGroup

@@ -18,8 +18,9 @@ import (
 
 // Keys in [problems].
 const (
-	keysDiffer = "etcd keys differ"
-	keysKept   = "etcd keys kept"
+	keysDiffer  = "etcd keys differ"
+	keysKept    = "etcd keys kept"
+	keysRefused = "etcd keys refused"
 )
 
 var errKeysDiffer = errors.New(status.KeysDiffer + " between the members, so this server gives " +
@@ -28,6 +29,10 @@ var errKeysDiffer = errors.New(status.KeysDiffer + " between the members, so thi
 // publishKeyState acts on a change of the member's key state.
 func (e *ensemble) publishKeyState() {
 	k, state := e.s.etcd, e.m.KeyState()
+	if refuses := e.m.RefusesKeys(); refuses != e.refusesKeys {
+		e.refusesKeys = refuses
+		k.reportRefusal(refuses)
+	}
 	if k == nil || k.space == nil {
 		return
 	}
@@ -46,29 +51,47 @@ func (e *ensemble) publishKeyState() {
 	switch {
 	case differs:
 		k.endStreams(mvcc.ErrKeysDiffer)
-		problem := differProblem(state, space.store)
+		problem := k.differProblem(state, space.store)
 		e.s.problems.set(keysDiffer, problem)
 		e.s.log.Error("this server does not serve etcd keys", zap.String("problem", problem))
 	case differed:
 		e.s.problems.set(keysDiffer, "")
-		e.s.log.Info("a quorum shares the etcd keys of this server: it serves them again",
+		e.s.log.Info("the etcd keys of this server are no longer known to differ",
 			zap.Bool("replaced", replaced))
 		signal(k.findKept)
 	}
 }
 
 // differProblem describes a member that does not serve its keys.
-func differProblem(state replica.KeyState, store *mvcc.Store) string {
+func (e *etcd) differProblem(state replica.KeyState, store *mvcc.Store) string {
 	own := fmt.Sprintf("(it has revision %d, digest %016x)", store.Revision(), store.Digest())
 	if state == replica.KeysWrong {
 		return status.KeysDiffer + " between this server and a quorum " + own + ". It does not serve " +
 			"them, does not lead, and gets the quorum's keys. It keeps its own files."
 	}
 	return status.KeysDiffer + " between the members " + own + ", and no quorum of voters is " +
-		"known to share one state. It does not serve or replace them. Start the missing voters, " +
-		"and upgrade those that are too old to compare. If that is not enough, choose one " +
-		"member: stop all, and on each other one move version-2/etcd away and copy " +
-		"version-2/etcd and version-2/etcdBegun from the chosen one. See docs/recovery.md."
+		"known to share one state. It does not serve or replace them. " + e.chooseAdvice()
+}
+
+func (e *etcd) chooseAdvice() string {
+	return fmt.Sprintf("Start the missing voters that still have their data, and upgrade those "+
+		"that are too old to compare. If that is not enough, choose one member: stop all, and on "+
+		"each other one move %[1]s/etcd away and copy etcd and etcdBegun from the chosen one into "+
+		"%[1]s. See docs/recovery.md.", e.keys.Dir)
+}
+
+// reportRefusal reports whether this server refuses its leader's snapshot. e may be nil.
+func (e *etcd) reportRefusal(refuses bool) {
+	if e == nil {
+		return
+	}
+	problem := ""
+	if refuses {
+		problem = "it cannot join, because it needs a snapshot: " +
+			replica.ErrUncheckedKeys.Error() + ". " + e.chooseAdvice()
+		e.s.log.Error("this server refuses the leader's snapshot", zap.String("problem", problem))
+	}
+	e.s.problems.set(keysRefused, problem)
 }
 
 // reportKeptLoop reports key spaces that differed and were replaced, until the operator has removed

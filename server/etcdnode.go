@@ -158,9 +158,11 @@ func (s *Server) ReadPoint(ctx context.Context) error {
 
 // Read calls f with the keys. It returns false and does not call f if this server has no key space,
 // has closed it, or must not serve it.
-func (s *Server) Read(f func(*mvcc.Store)) bool { return !s.keysDiffer() && s.readKeys(f) }
+func (s *Server) Read(f func(*mvcc.Store)) bool { return !s.keysDiffer() && s.ReadUsers(f) }
 
-func (s *Server) readKeys(f func(*mvcc.Store)) bool {
+// ReadUsers is like Read, but also works while the keys differ from those of other members. Their
+// users and roles still protect the server. f must look at nothing else.
+func (s *Server) ReadUsers(f func(*mvcc.Store)) bool {
 	s.state.RLock()
 	defer s.state.RUnlock()
 	store := s.rep.Etcd()

@@ -145,8 +145,7 @@ func (s *Server) inspectEtcd(need guard.Need, v *guard.Visit, f *guard.Facts) (e
 	}
 	var state auth.State
 	var user *authpb.User
-	// Keys that differ are not served, but their users still protect the server.
-	hasKeys := s.readKeys(func(store *mvcc.Store) {
+	hasKeys := s.ReadUsers(func(store *mvcc.Store) {
 		if record, ok := store.Auth(auth.StateKey); ok {
 			state, err = auth.DecodeState(record)
 		}

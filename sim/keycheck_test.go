@@ -9,7 +9,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/mvcc"
-	"zebu/proto"
 	"zebu/replica"
 )
 
@@ -201,27 +200,43 @@ func TestThreeDifferentKeySpaces(t *testing.T) {
 	}
 }
 
-// An ordinary snapshot must not decide the question either.
+// An ordinary snapshot must not decide the question either, not even for an empty member.
 func TestSnapshotDoesNotSpreadDisputedKeys(t *testing.T) {
-	s := newKeyScript(t, 1, func(o *Options) { o.SnapSync = true })
-	leader := s.currentLeader()
-	follower, absent := s.others(leader)[0], s.others(leader)[1]
-	absent.Crash(false)
-	s.spoil(leader, "")
-	s.awaitKeys(replica.KeysDisputed, leader, follower)
-	offers := map[*Host]int{}
-	s.hooks.packet = func(h *Host, p *proto.QuorumPacket) {
-		if p.Type == proto.PacketSnap {
-			offers[h]++
+	for _, empty := range []bool{false, true} {
+		s := newKeyScript(t, 1, func(o *Options) { o.SnapSync = true })
+		leader := s.currentLeader()
+		follower, absent := s.others(leader)[0], s.others(leader)[1]
+		absent.Crash(false)
+		if empty {
+			absent.LoseDisk()
+		}
+		s.spoil(leader, "")
+		s.awaitKeys(replica.KeysDisputed, leader, follower)
+		absent.start()
+		s.await("a refusal", absent.m.RefusesKeys)
+		s.breakLink(follower)
+		s.await("a refusal", func() bool { return follower.m.RefusesKeys() || leader.m.RefusesKeys() })
+		if spoiled(follower) || spoiled(absent) || !spoiled(leader) {
+			t.Error("a key space was replaced")
 		}
 	}
+}
+
+// A voter that has the leader's keys may take its snapshot, and so decides the question.
+func TestSnapshotWithEqualKeys(t *testing.T) {
+	s := newKeyScript(t, 1, func(o *Options) { o.SnapSync = true })
+	s.users[0].idle = true
+	s.await("no more changes", func() bool { return s.users[0].op == nil && leasesEnded(s.hosts) })
+	s.RunUntil(s.now + Second)
+	leader := s.currentLeader()
+	wrong, absent := s.others(leader)[0], s.others(leader)[1]
+	absent.Crash(false)
+	s.RunUntil(s.now + 2*Second)
+	s.spoil(wrong, "")
+	s.awaitKeys(replica.KeysDisputed, leader, wrong)
 	absent.start()
-	s.await("snapshots", func() bool { return offers[absent] > 2 })
-	s.breakLink(follower)
-	s.await("more snapshots", func() bool { return offers[follower]+offers[leader] > 2 })
-	if spoiled(follower) || spoiled(absent) || !spoiled(leader) {
-		t.Error("a key space was replaced")
-	}
+	s.await("the repair", func() bool { return !spoiled(wrong) })
+	s.awaitKeys(replica.KeysEqual, s.hosts...)
 }
 
 // A follower's agreement from before the leader went wrong must not make a quorum.

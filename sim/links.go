@@ -224,7 +224,11 @@ func (l *link) load(s *snapshot) {
 		h.discardEtcd(h.staged)
 		h.staged = received
 		h.input(func() {
-			if err := h.m.SnapshotLoaded(loader, s.packet.Zxid); err != nil {
+			err := h.m.SnapshotLoaded(loader, s.packet.Zxid)
+			if errors.Is(err, replica.ErrUncheckedKeys) && w.keysMayDiffer {
+				l.e.close(true)
+				w.after(0, l.onClose)
+			} else if err != nil {
 				w.recordFailure("server %d: snapshot from %d: %v", h.id, l.id, err)
 			}
 		})

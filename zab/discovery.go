@@ -37,6 +37,7 @@ func (l *Leader) recvInfo(p *peer, in *proto.QuorumPacket) error {
 	extensions := proto.PacketExtensions(in)
 	p.durable = !p.observer || extensions&proto.ExtDurable != 0
 	p.supportsTransfer = extensions&proto.ExtTransfer != 0
+	p.comparesKeys = extensions&proto.ExtCompare != 0
 	p.phase = registered
 	switch l.phase {
 	case waitingForEpochs:

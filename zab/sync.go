@@ -1,6 +1,8 @@
 package zab
 
 import (
+	"errors"
+
 	"zebu/internal/mutant"
 	"zebu/proto"
 )
@@ -214,9 +216,16 @@ func (l *Leader) sendThroughNewLeader(p *peer, after proto.Zxid) {
 	l.send(p.id, proto.PacketNewLeader, l.epochStart(), []byte(l.lastSeen.String()))
 }
 
-// acquireSync reports whether the learner may synchronise now. Participants always may. An
-// observer's link is closed if too many learners are synchronising.
+var errKeysDiffer = errors.New("zab: the members' etcd keys differ, and a snapshot would " +
+	"replace those of a server that cannot compare them")
+
+// acquireSync reports whether the learner may synchronise now, and closes its link otherwise. An
+// observer may not if too many learners are synchronising.
 func (l *Leader) acquireSync(p *peer, plan syncPlan) bool {
+	if plan == snapshot && l.o.Extensions&proto.ExtKeysDiffer != 0 && !p.comparesKeys {
+		l.drop(p, errKeysDiffer)
+		return false
+	}
 	if !p.observer || l.peers.canSync(plan, l.o.MaxSnapSyncs, l.o.MaxDiffSyncs) {
 		return true
 	}

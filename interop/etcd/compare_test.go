@@ -228,10 +228,15 @@ func (e comparedEnsemble) requireNoKeysServed(id int) {
 		{"/v3/kv/put", `{"key":"aw=="}`},
 		{"/v3/watch", `{"create_request":{"key":"aw==","start_revision":1}}`},
 		{"/v3/maintenance/snapshot", `{}`},
+		{"/v3/lease/leases", `{}`},
+		{"/v3/lease/timetolive", `{"ID":1}`},
 	} {
 		if answer := post(request[0], request[1]); !strings.Contains(answer, "members differ") {
 			e.T.Errorf("member %d answers %v with %s", id, request, answer)
 		}
+	}
+	if status := post("/v3/maintenance/status", `{}`); !regexp.MustCompile(`"errors":.*members differ`).MatchString(status) {
+		e.T.Errorf("member %d has the status %s", id, status)
 	}
 	for path, want := range map[string]int{"/livez": 200, "/readyz": 503, "/health": 503} {
 		if code, body := e.get(id, path); code != want {
