@@ -51,8 +51,6 @@ type Options struct {
 	EndLeases   bool
 	// Seed distinguishes this ensemble from others that begin with the same data.
 	Seed string
-	// NewOrigin makes the ensemble refuse servers that have data of the old one.
-	NewOrigin bool
 }
 
 // State is the first state of a new ensemble. It is valid while its [Keys] are open.
@@ -75,7 +73,6 @@ func FromSurvivor(
 		EndSessions: true,
 		EndLeases:   !keepLeases,
 		Seed:        seed,
-		NewOrigin:   true,
 	}
 	if keys.Store != nil {
 		if err := ApplyLogged(rep, keys); err != nil {
@@ -128,9 +125,7 @@ func New(rep *replica.Replica, keys Keys, o Options) (*State, error) {
 	digest, _ := rep.Tree().Digest()
 	id := fmt.Appendln(nil, o.Seed, rep.Applied(), digest, s.Revision, o.EndSessions)
 	s.zxid = proto.MakeZxid(o.Epoch+1, 1+crc32.Checksum(id, crc32.MakeTable(crc32.Castagnoli))>>4)
-	if o.NewOrigin {
-		rep.Tree().SetOrigin(s.zxid)
-	}
+	rep.Tree().SetOrigin(s.zxid) // servers with data of the old ensemble are refused
 	s.Image = rep.Image()
 	return s, nil
 }

@@ -95,8 +95,14 @@ func TestRestoreInPlace(t *testing.T) {
 	nodes[0].restore(dir, strings.Fields(flags)...)
 	nodes[1].restore(dir, strings.Fields(flags)...)
 	start(nodes[:2]...)
-	// A member with another state in the same epoch must get the leader's.
+	// A member with another state in the same epoch is refused until it is emptied.
 	nodes[2].restore(dir, strings.Fields(flags)[2:]...)
+	nodes[2].ensemble.Launch(nodes[2].member.ID)
+	nodes[2].Server = nodes[2].member.Server
+	peertest.Poll(t, timeout, "the refusal", func() bool {
+		return strings.Contains(nodes[2].member.LogSinceStart(), "data of another history")
+	})
+	nodes[2].removeData()
 	start(nodes[2])
 	for _, n := range nodes {
 		peertest.RequireSameTree(t, "restored "+n.client, want, n.dump())
