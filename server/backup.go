@@ -108,13 +108,9 @@ func (l *standalone) restore(loader *replica.Loader, z proto.Zxid, tail storage.
 		return 0, fmt.Errorf("restore: %w", err)
 	}
 	if l.broken == nil {
-		l.broken = l.s.store.BeginReplace(at)
-	}
-	if l.broken == nil {
-		_, l.broken = l.s.writeSnapshot(rep.Image())
-	}
-	if l.broken == nil {
-		l.broken = l.s.store.EndReplace(at)
+		_, l.broken = l.s.reportSnapshot(func() (storage.SnapshotInfo, error) {
+			return l.s.history().Install(rep.Image(), nil, nil)
+		})
 	}
 	if l.broken != nil {
 		l.broken = fmt.Errorf("restore: %w", l.broken)

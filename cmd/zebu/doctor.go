@@ -150,6 +150,7 @@ func doctorInput(e *ensembleStatus) *doctor.State {
 // addConfigInput checks a zoo.cfg, which may be that of another machine.
 func addConfigInput(facts *doctor.State, o conf.Options) {
 	c, errs := conf.Inspect(o)
+	errs = append(errs, c.StartErrors()...)
 	facts.HasConfig, facts.ConfigAdminOpen = true, guard.MayBeOpen(c)
 	for _, failure := range slices.DeleteFunc(errs, isMissingMyID) {
 		facts.ConfigErrors = append(facts.ConfigErrors, failure.Error())
