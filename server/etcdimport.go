@@ -29,6 +29,7 @@ import (
 
 // The epoch of data from a cluster exceeds the term of its file by importEpochMargin. So the old
 // members are behind it even after more elections. That identifies those which report no origin.
+// A file that etcdutl has restored has lost its term, so this holds only for the first such import.
 const (
 	importEpochMargin = 0x1000
 	maxImportedTerm   = 1 << 30 // leaves half of the epochs to the new ensemble
@@ -42,7 +43,11 @@ const importPattern = ".from-etcd.*"
 // different files refuse each other. It is not 0, because a server with an empty directory must get
 // a snapshot from the leader: no log leads to that state.
 func importZxid(from etcdSource) (proto.Zxid, error) {
-	term, err := etcdfile.Term(from.file)
+	var term uint64
+	var err error
+	if from.file != "" {
+		term, err = etcdfile.Term(from.file)
+	}
 	epoch := proto.Epoch(1)
 	if term > 0 || from.member {
 		epoch = proto.Epoch(min(term, maxImportedTerm)) + importEpochMargin
@@ -84,6 +89,15 @@ func ImportRestoredMember(cfg *conf.Config, database string, clusterID uint64, l
 	return importMember(cfg, etcdSource{file: database, sum: sum, member: true}, log)
 }
 
+// FoundEtcdCluster creates the dataDir of cfg for the only member of a new cluster. The state is
+// empty, but has a random origin. So it never mixes with an earlier cluster of the same flags.
+func FoundEtcdCluster(cfg *conf.Config, log *zap.Logger) error {
+	var from etcdSource
+	_, _ = rand.Read(from.sum[:])
+	_, err := importMember(cfg, from, log)
+	return err
+}
+
 func importMember(cfg *conf.Config, from etcdSource, log *zap.Logger) (OfflineEtcd, error) {
 	if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
 		return OfflineEtcd{}, err
@@ -105,7 +119,7 @@ func importMember(cfg *conf.Config, from etcdSource, log *zap.Logger) (OfflineEt
 
 // etcdSource is a database of etcd, and the writes that follow it.
 type etcdSource struct {
-	file   string
+	file   string            // "" for an empty state
 	sum    [sha256.Size]byte // identifies the state
 	writes []mvcc.Record
 	member bool // the file is in the directory of a member
@@ -211,6 +225,9 @@ func writeImported(cfg *conf.Config, from etcdSource, log *zap.Logger) (made Off
 	keyOptions := mvcc.Options{Quota: cfg.Etcd.Quota, Authority: users.Authority}
 	keys := history.BadgerKeys(cfg.DataDir, keyOptions, log)
 	p, err := keys.Create(z, func(s history.Storage) error {
+		if from.file == "" {
+			return nil
+		}
 		_, err := etcdfile.Import(from.file, first, s.Commit)
 		return err
 	})
@@ -221,6 +238,7 @@ func writeImported(cfg *conf.Config, from etcdSource, log *zap.Logger) (made Off
 		return made, err
 	}
 	if err = from.replay(p.Store, first); err == nil {
+		p.Store.Advance(z)
 		err = keys.Use(p)
 	}
 	if err := errors.Join(err, p.Close()); err != nil {

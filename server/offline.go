@@ -51,7 +51,8 @@ type OfflineEtcd struct {
 	Keys, Leases int64
 	Users        int
 	AuthRevision uint64 // counts the changes of users and roles
-	Size         int64  // bytes of keys and values, including old revisions
+	AuthEnabled  bool
+	Size         int64 // bytes of keys and values, including old revisions
 }
 
 // OpenOffline opens the data directories in cfg and reads their state.
@@ -149,7 +150,7 @@ func (oe *OfflineEtcd) read(keys *history.Keys) error {
 	oe.Zxid, oe.Revision = store.Applied(), store.Revision()
 	if record, ok := store.Auth(auth.StateKey); ok {
 		state, _ := auth.DecodeState(record) // open has checked it
-		oe.AuthRevision = state.Revision
+		oe.AuthRevision, oe.AuthEnabled = state.Revision, state.Enabled
 	}
 	store.AuthFrom(auth.UserKey(""), func(key string, _ []byte) bool {
 		isUser := strings.HasPrefix(key, auth.UserKey(""))

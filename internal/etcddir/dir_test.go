@@ -100,6 +100,7 @@ func TestHasWritesAfter(t *testing.T) {
 	type entries = []raftpb.Entry
 	revoke := etcddirtest.Entry(pb.InternalRaftRequest{LeaseRevoke: &pb.LeaseRevokeRequest{ID: 5}})
 	addRole := etcddirtest.Entry(pb.InternalRaftRequest{AuthRoleAdd: &pb.AuthRoleAddRequest{Name: "r"}})
+	enable := etcddirtest.Entry(pb.InternalRaftRequest{AuthEnable: &pb.AuthEnableRequest{}})
 	a, b := etcddirtest.Change{Key: "a"}, etcddirtest.Change{Key: "b", Lease: 5} // revisions 2 and 3
 	deleteA, deleteB := etcddirtest.Change{Key: "a", Deleted: true}, etcddirtest.Change{Key: "b", Deleted: true}
 	for name, c := range map[string]struct {
@@ -116,6 +117,7 @@ func TestHasWritesAfter(t *testing.T) {
 		"the end of a lease":         {etcddirtest.Dir{Changes: changes{a, b, deleteB}}, false},
 		"the logged end of a lease":  {etcddirtest.Dir{Changes: changes{a, b}, Logged: entries{revoke}}, false},
 		"a role":                     {etcddirtest.Dir{Changes: changes{a, b}, AuthRevision: 2}, true},
+		"authentication":             {etcddirtest.Dir{Changes: changes{a, b}, Logged: entries{enable}}, true},
 		"a logged role":              {etcddirtest.Dir{Changes: changes{a, b}, Logged: entries{addRole}}, true},
 	} {
 		c.dir.PeerURLs = three

@@ -1,6 +1,7 @@
 package etcddir
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 
@@ -15,6 +16,13 @@ import (
 type Position struct {
 	Revision     int64
 	AuthRevision uint64 // counts the changes of users and roles
+	AuthEnabled  bool
+}
+
+// enablesAuth reports whether p has authentication enabled, although it is not before limit, which
+// has it disabled. Enabling it changes no revision.
+func (p Position) enablesAuth(limit Position) bool {
+	return p.AuthEnabled && !limit.AuthEnabled && p.AuthRevision >= limit.AuthRevision
 }
 
 // revisionSize is the size of a key in the bucket "key". That of a deletion has one more byte.
@@ -53,7 +61,13 @@ func number(tx *bbolt.Tx, bucket, key string) uint64 {
 func compactedRevision(tx *bbolt.Tx) int64 { return int64(number(tx, "meta", "scheduledCompactRev")) }
 
 func positionOf(tx *bbolt.Tx) Position {
-	p := Position{max(1, compactedRevision(tx)), max(1, number(tx, "auth", "authRevision"))}
+	p := Position{
+		Revision:     max(1, compactedRevision(tx)),
+		AuthRevision: max(1, number(tx, "auth", "authRevision")),
+	}
+	if b := tx.Bucket([]byte("auth")); b != nil {
+		p.AuthEnabled = bytes.Equal(b.Get([]byte("authEnabled")), []byte{1})
+	}
 	if last, _ := tx.Bucket([]byte("key")).Cursor().Last(); last != nil {
 		p.Revision = max(p.Revision, int64(binary.BigEndian.Uint64(last)))
 	}
@@ -64,8 +78,13 @@ func positionOf(tx *bbolt.Tx) Position {
 func passes(p Position, writes []mvcc.Record, limit Position) bool {
 	for _, w := range writes {
 		switch w.Request.(type) {
-		case *pb.CompactionRequest, *pb.LeaseGrantRequest, *pb.LeaseCheckpointRequest, *pb.AlarmRequest,
-			*pb.AuthEnableRequest: // these change no revision
+		case *pb.CompactionRequest, *pb.LeaseGrantRequest, *pb.LeaseCheckpointRequest, *pb.AlarmRequest:
+			// these change no revision
+		case *pb.AuthEnableRequest:
+			p.AuthEnabled = true
+		case *pb.AuthDisableRequest:
+			p.AuthEnabled = false
+			p.AuthRevision++
 		case *pb.LeaseRevokeRequest:
 			p.Revision++
 		case *pb.PutRequest, *pb.DeleteRangeRequest, *pb.TxnRequest:
@@ -77,7 +96,7 @@ func passes(p Position, writes []mvcc.Record, limit Position) bool {
 			p.AuthRevision++
 		}
 	}
-	return p.AuthRevision > limit.AuthRevision
+	return p.AuthRevision > limit.AuthRevision || p.enablesAuth(limit)
 }
 
 // hasChangesAfter reports whether the database has changes after a revision, other than deletions

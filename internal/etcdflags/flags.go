@@ -120,6 +120,9 @@ func (v *values) readClientURLs(f *Flags) {
 	}
 	f.ListenHTTP = v.urls("listen-client-http-urls")
 	f.JSON, f.HostWhitelist = v.isTrue("enable-grpc-gateway"), v.list("host-whitelist")
+	if v.has("host-whitelist") && len(f.HostWhitelist) == 0 {
+		f.HostWhitelist = []string{""} // etcd then allows no host
+	}
 	all := slices.Concat(f.ListenClient, f.ListenHTTP)
 	secure := slices.ContainsFunc(all, UsesTLS)
 	f.AutoTLS = v.isTrue("auto-tls") && !v.has("cert-file")

@@ -69,6 +69,13 @@ func TestFlagsAndVariables(t *testing.T) {
 	requireWarnings(t, f, "because --name is set", "ETCD_ROOT_PASSWORD", "always compare their keys")
 }
 
+func TestEmptyHostWhitelist(t *testing.T) {
+	f, _, err := load([]string{"--host-whitelist="})
+	if err != nil || len(f.HostWhitelist) != 1 || f.HostWhitelist[0] != "" {
+		t.Errorf("%+v, %v", f, err)
+	}
+}
+
 func TestConfigFile(t *testing.T) {
 	f, c, err := load([]string{"--name=flag"}, "ETCD_CONFIG_FILE="+file(t, `
 name: file

@@ -121,7 +121,8 @@ func (v *values) set(e entry, value string, source conf.Source) {
 	v.given[e.name] = conf.Setting{Value: value, Source: source}
 	switch e.kind {
 	case text:
-		if value == "" {
+		allowsNoHost := e.name == "host-whitelist" && source.Kind != conf.FromFile // as in etcd
+		if value == "" && !allowsNoHost {
 			delete(v.given, e.name)
 			return
 		}

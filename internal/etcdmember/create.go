@@ -21,6 +21,7 @@ import (
 	"zebu/internal/vfs"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/server"
 )
 
 // cluster describes the cluster of this member at its first start.
@@ -76,7 +77,14 @@ func (m *Member) initialCluster(ctx context.Context, hasData bool) (*cluster, er
 	}
 	m.state.Joined, err = m.join(ctx, c)
 	m.state.Founded = !m.state.Joined && len(members) == 1
-	return c, err
+	if err != nil || !m.state.Founded {
+		return c, err
+	}
+	cfg, err := conf.LoadEtcdMember(m.flags.Server)
+	if err != nil {
+		return nil, err
+	}
+	return c, server.FoundEtcdCluster(cfg, m.log)
 }
 
 // namedMembers returns the members of --initial-cluster.

@@ -93,7 +93,11 @@ func (m *Member) checkImportIsCurrent(old *etcddir.Dir, writes []mvcc.Record) er
 	if err := errors.Join(keys.Err, imported.Close()); err != nil {
 		return err
 	}
-	position := etcddir.Position{Revision: keys.Revision, AuthRevision: keys.AuthRevision}
+	position := etcddir.Position{
+		Revision:     keys.Revision,
+		AuthRevision: keys.AuthRevision,
+		AuthEnabled:  keys.AuthEnabled,
+	}
 	later, err := old.HasWritesAfter(position, writes)
 	if err != nil || !later {
 		return err

@@ -5,19 +5,25 @@ import (
 	"net"
 	"net/http"
 
+	"go.uber.org/zap"
+
 	"zebu/proto"
 	"zebu/quorum"
 )
 
 // reportCaller reads the first message of an election, and sends the address in it to callers if
 // there is room.
-func reportCaller(c net.Conn, callers chan<- quorum.PeerAddr) {
+func (p *Port) reportCaller(c net.Conn, callers chan<- quorum.PeerAddr) {
 	respond(c, http.StatusSwitchingProtocols, "")
 	hello, err := readHello(c)
 	if err != nil || len(hello.Addrs) == 0 {
 		return
 	}
 	a := hello.Addrs[0]
+	if err := p.tls.checkPeer(c, []string{a.Host}); err != nil {
+		p.warn("a caller is ignored", zap.Error(err))
+		return
+	}
 	select {
 	case callers <- quorum.PeerAddr{Host: a.Host, Quorum: shift(a.Port, -electionOffset), Election: a.Port}:
 	default:

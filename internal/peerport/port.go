@@ -120,7 +120,7 @@ func (p *Port) handle(ctx context.Context, raw net.Conn, state State) bool {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
-	c, err := p.tls.server(ctx, raw, hosts(state.Members))
+	c, err := p.tls.server(ctx, raw, state)
 	if err != nil {
 		return false
 	}
@@ -130,6 +130,11 @@ func (p *Port) handle(ctx context.Context, raw net.Conn, state State) bool {
 		return false
 	}
 	from := zap.Stringer("peer", raw.RemoteAddr())
+	isCaller := state.Callers != nil && r.URL.Path == electionPath
+	if !isCaller && p.tls.checkPeer(c, hosts(state.Members)) != nil {
+		respond(c, http.StatusForbidden, "the certificate fits no member")
+		return false
+	}
 	switch path := r.URL.Path; {
 	case path == clusterPath && state.Members == nil:
 		respond(c, http.StatusServiceUnavailable, "")
@@ -144,8 +149,8 @@ func (p *Port) handle(ctx context.Context, raw net.Conn, state State) bool {
 			"--initial-cluster and --initial-cluster-token"
 		p.warn(mismatch, from)
 		respond(c, http.StatusPreconditionFailed, mismatch)
-	case path == electionPath && state.Callers != nil:
-		reportCaller(c, state.Callers)
+	case isCaller:
+		p.reportCaller(c, state.Callers)
 	case state.Callers != nil:
 		respond(c, http.StatusServiceUnavailable, "")
 	case path == electionPath:

@@ -172,4 +172,18 @@ func TestCertificates(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
+	// A member that has lost its directory does not know the hosts of the others.
+	callers, unknown := make(chan quorum.PeerAddr, 1), newTLS(authority, "other.example", all)
+	_, addr := serve(t, local, State{Members: members, Callers: callers})
+	if _, err := AskCluster(t.Context(), unknown, addr); err == nil {
+		t.Error("an unknown host gets the members")
+	}
+	c := must(New(1, unknown, zap.NewNop()).Election.Dial(t.Context(), "tcp", electionAddress(addr)))
+	defer c.Close()
+	hello := proto.ElectionHello{ID: 2, Addrs: []proto.HostPort{{Host: "other.example", Port: 3}}}
+	c.Write(hello.Append(nil))
+	if got := <-callers; got.Host != "other.example" {
+		t.Errorf("the caller is %+v", got)
+	}
 }

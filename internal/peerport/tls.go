@@ -98,9 +98,10 @@ func (t *TLS) client(ctx context.Context, raw net.Conn, host string) (net.Conn, 
 	return tlsConn{c}, c.HandshakeContext(ctx)
 }
 
-// server performs the handshake of an accepted connection and logs a failure. hosts are those of
-// the members.
-func (t *TLS) server(ctx context.Context, raw net.Conn, hosts []string) (net.Conn, error) {
+// server performs the handshake of an accepted connection and logs a failure. The certificate must
+// fit the host of one of the members. While callers are reported, that is left to [TLS.checkPeer],
+// because their hosts are unknown.
+func (t *TLS) server(ctx context.Context, raw net.Conn, state State) (net.Conn, error) {
 	if t == nil {
 		return raw, nil
 	}
@@ -111,9 +112,9 @@ func (t *TLS) server(ctx context.Context, raw net.Conn, hosts []string) (net.Con
 		if err == nil {
 			c, err = t.options.Policy.Apply(c)
 		}
-		if err == nil && !t.options.SkipHostCheck {
+		if err == nil && !t.options.SkipHostCheck && state.Callers == nil {
 			etcdtls.AddCheck(c, func(chain []*x509.Certificate) error {
-				return checkHost(chain, raw.RemoteAddr(), hosts)
+				return checkHost(chain, raw.RemoteAddr(), hosts(state.Members))
 			})
 		}
 		return c, err
@@ -124,6 +125,15 @@ func (t *TLS) server(ctx context.Context, raw net.Conn, hosts []string) (net.Con
 		t.accept.HandshakeFailed(raw.RemoteAddr().String(), err)
 	}
 	return tlsConn{c}, err
+}
+
+// checkPeer is checkHost for a connection that [TLS.server] has accepted.
+func (t *TLS) checkPeer(c net.Conn, hosts []string) error {
+	secure, ok := c.(tlsConn)
+	if !ok || t.options.SkipHostCheck {
+		return nil
+	}
+	return checkHost(secure.ConnectionState().PeerCertificates, c.RemoteAddr(), hosts)
 }
 
 // checkHost requires that a certificate fits the address of its connection or the host of a member.

@@ -53,6 +53,41 @@ func TestFirstMemberLosesItsDirectory(t *testing.T) {
 	awaitMembers(t, c, all...)
 }
 
+// A cluster is founded again with the same flags, and grows. Then a member of the first one returns,
+// with a later epoch.
+func TestClusterIsFoundedAgain(t *testing.T) {
+	t.Parallel()
+	_, zebu := programs(t)
+	all := newMembers(t, "http", 3)
+	first := all[0]
+	first.InitialCluster = peers.InitialCluster(first)
+	c := connectTo(t, first.ClientURL, nil)
+	found := func(size int) {
+		startMembers(t, zebu, nil, first)
+		for i, m := range all[1:size] {
+			addMember(t, c, m)
+			startMembers(t, zebu, existing, m)
+			awaitMembers(t, c, all[:i+2]...)
+		}
+	}
+	found(3)
+	killMembers(all...)
+	startMembers(t, zebu, nil, all...)
+	putKey(t, c, "old")
+	killMembers(all...)
+
+	emptyMembers(t, all[:2]...)
+	found(2)
+	putKey(t, c, "a")
+	putKey(t, c, "b")
+	killMembers(all[:2]...)
+	noError(t, all[2].Start(zebu))
+	noError(t, first.Start(zebu))
+	noError(t, all[2].AwaitLog(t.Context(), otherHistory))
+	startMembers(t, zebu, nil, all[1])
+	requireKeys(t, c, 2)
+}
+
 func TestRemovedMemberGetsNothing(t *testing.T) {
 	t.Parallel()
 	_, zebu := programs(t)
