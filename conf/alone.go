@@ -18,6 +18,9 @@ func (c *Config) IsAlone() bool {
 // SaveAlone changes the files of c, so that this server starts as the only member of an ensemble. A
 // dynamic configuration gets the given version. If SaveAlone is interrupted, the files are valid,
 // and it can be called again.
+//
+// A zoo.cfg also gets db.autocreate=false. Otherwise the server would lead an empty ensemble if it
+// is emptied later, and the old members could adopt its configuration.
 func (c *Config) SaveAlone(version proto.Zxid) error {
 	q := &c.Quorum
 	own := q.Config.Member(q.ServerID)
@@ -26,16 +29,21 @@ func (c *Config) SaveAlone(version proto.Zxid) error {
 	}
 	self := *own
 	self.Observer = false
+	const noEmptyStart = "db.autocreate=false\n"
+	var err error
 	switch {
 	case q.DynamicFile == "" && c.IsAlone():
 		return nil
 	case q.DynamicFile == "":
 		key := "server." + strconv.FormatInt(int64(self.ID), 10)
-		return replaceEnsembleLines(c.File, key+"="+escapeValue(self.String())+"\n")
+		return replaceEnsembleLines(c.File, noEmptyStart+key+"="+escapeValue(self.String())+"\n")
+	case !c.Etcd.Member: // whose configuration is emptied with the data
+		err = replaceEnsembleLines(c.File, noEmptyStart)
 	case q.Standalone:
-		if err := replaceEnsembleLines(c.File, ""); err != nil {
-			return err
-		}
+		err = replaceEnsembleLines(c.File, "")
+	}
+	if err != nil {
+		return err
 	}
 	return c.DynamicFiles().Activate(&quorum.Config{Version: version, Members: []quorum.Member{self}})
 }
@@ -59,7 +67,7 @@ func replaceEnsembleLines(path, lines string) error {
 	if len(errs) > 0 {
 		return fmt.Errorf("%s:%d: %w", path, errs[0].line, errs[0].err)
 	}
-	kept := withoutKeys(text, props, []string{"standaloneEnabled", "peerType"})
+	kept := withoutKeys(text, props, []string{"standaloneEnabled", "peerType", "db.autocreate"})
 	edited := append(kept, "standaloneEnabled=false\n"+lines...)
 	return replaceFile(path, edited, info.Mode().Perm())
 }

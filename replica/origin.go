@@ -132,27 +132,39 @@ func (m *Member) describeHistory(messages []election.Message) []election.Message
 		return messages
 	}
 	history := m.senderHistory()
+	// The configuration of an emptied server may be that of another history. None must adopt it.
+	unversioned := ""
+	if m.r.applied == 0 && m.Lost() {
+		unversioned = m.unversionedConfig()
+	}
 	for i := range messages {
 		message := &messages[i]
 		if m.origins.has(message.To) || message.Notification.Version == 0 {
 			message.Notification = m.withoutVote()
 		}
 		message.Notification.History = history
+		if unversioned != "" {
+			message.Notification.Config = unversioned
+		}
 	}
 	return messages
 }
 
 // withoutVote returns a notification that no server counts, and whose configuration none adopts.
 func (m *Member) withoutVote() proto.Notification {
-	config := *m.committed
-	config.Version = 0
 	return proto.Notification{
 		State:   proto.Observing,
 		Leader:  proto.NoServer,
 		Zxid:    -1,
 		Version: proto.NotificationVersion,
-		Config:  config.String(),
+		Config:  m.unversionedConfig(),
 	}
+}
+
+func (m *Member) unversionedConfig() string {
+	config := *m.committed
+	config.Version = 0
+	return config.String()
 }
 
 // Exclusions says which servers take no part in the ensemble, for the operator.

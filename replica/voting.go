@@ -20,8 +20,10 @@ import (
 //   - A majority of the voters that wrote the history report that it was not one of them. It cannot
 //     have acknowledged anything then.
 //   - It is one of two voters. The other one takes part, so no write that is left can be missed.
-//   - No server reports who wrote the history, as with Apache ZooKeeper. Either the history is that
-//     of a standalone server, or all voters take part, so that no newer one is missed.
+//   - No server reports who wrote the history, as with Apache ZooKeeper, and it is that of a
+//     standalone server.
+//   - All voters take part, so that no newer history is missed, and none reports that this member
+//     was one of the writers.
 
 // Voting is what a member remembers across restarts, so that empty members vote only when that is
 // safe. The caller saves it whenever it changes, before any later write.
@@ -189,10 +191,13 @@ func (m *Member) mayVoteEmpty() bool {
 		writersKnown = writersKnown || r.writers.Len() > 0
 		majority = majority || m.empty.majorityReports(r.writers)
 	}
-	if writersKnown || m.r.opt.AllEtcd {
+	switch {
+	case majority || m.r.opt.AllEtcd:
 		return majority
+	case standalone && !writersKnown:
+		return true
 	}
-	return standalone || (history && len(m.empty.reports) == m.committed.Voters().Len()-1)
+	return history && len(m.empty.reports) == m.committed.Voters().Len()-1
 }
 
 // isPairWith reports whether this server and the sender of r are the only voters, now and before.

@@ -64,24 +64,25 @@ func TestEmptyMemberVotes(t *testing.T) {
 		heard []ownVote
 		votes bool
 	}{
-		"first start":          {3, Disk{}, []ownVote{{1, 0, "", 3}}, true},
-		"nothing was written":  {3, Disk{}, []ownVote{{1, 0x100000000, "", 3}}, true},
-		"wiped":                {3, Disk{}, []ownVote{{1, last, "1 2 3", 3}}, false},
-		"two are wiped":        {3, Disk{}, []ownVote{{1, last, "1 2 3", 3}, {2, -1, "", 3}}, false},
-		"after a restart":      {3, Disk{Voting: Voting{AwaitsHistory: true}}, []ownVote{{2, 0, "", 3}}, false},
-		"discarded history":    {3, Disk{AcceptedEpoch: 2}, []ownVote{{1, last, "1 2 3", 3}}, true},
-		"only epochs are left": {3, Disk{AcceptedEpoch: 3, CurrentEpoch: 3}, []ownVote{{1, last, "1 2 3", 3}}, false},
-		"missed the writes":    {3, Disk{AcceptedEpoch: 2, CurrentEpoch: 2}, []ownVote{{1, last, "1 2 3", 3}}, true},
-		"one of two":           {2, Disk{}, []ownVote{{1, last, "1 2", 2}}, true},
-		"from standalone":      {3, Disk{}, []ownVote{{1, 5, "1", 3}}, true},
-		"new after a restart":  {3, Disk{Voting: Voting{AwaitsHistory: true}}, []ownVote{{1, last, "1", 3}}, true},
-		"leader stays alone":   {3, Disk{}, []ownVote{{1, last, "1", 1}, {2, -1, "", 3}}, false},
-		"one of three says so": {7, Disk{}, []ownVote{{1, last, "1 2 3", 7}}, false},
-		"two of three say so":  {7, Disk{}, []ownVote{{1, last, "1 2 3", 7}, {2, last, "1 2 3", 7}}, true},
-		"one knows better":     {3, Disk{}, []ownVote{{1, 5, "1", 3}, {2, last, "1 2 3", 3}}, false},
-		"Apache standalone":    {3, Disk{}, []ownVote{{1, 5, "", 3}}, true},
-		"Apache may lag":       {3, Disk{}, []ownVote{{1, last, "", 3}}, false},
-		"Apache and all":       {3, Disk{}, []ownVote{{1, last, "", 3}, {2, -1, "", 3}}, true},
+		"first start":            {3, Disk{}, []ownVote{{1, 0, "", 3}}, true},
+		"nothing was written":    {3, Disk{}, []ownVote{{1, 0x100000000, "", 3}}, true},
+		"wiped":                  {3, Disk{}, []ownVote{{1, last, "1 2 3", 3}}, false},
+		"two are wiped":          {3, Disk{}, []ownVote{{1, last, "1 2 3", 3}, {2, -1, "", 3}}, false},
+		"after a restart":        {3, Disk{Voting: Voting{AwaitsHistory: true}}, []ownVote{{2, 0, "", 3}}, false},
+		"discarded history":      {3, Disk{AcceptedEpoch: 2}, []ownVote{{1, last, "1 2 3", 3}}, true},
+		"only epochs are left":   {3, Disk{AcceptedEpoch: 3, CurrentEpoch: 3}, []ownVote{{1, last, "1 2 3", 3}}, false},
+		"missed the writes":      {3, Disk{AcceptedEpoch: 2, CurrentEpoch: 2}, []ownVote{{1, last, "1 2 3", 3}}, true},
+		"one of two":             {2, Disk{}, []ownVote{{1, last, "1 2", 2}}, true},
+		"from standalone":        {3, Disk{}, []ownVote{{1, 5, "1", 3}}, true},
+		"new after a restart":    {3, Disk{Voting: Voting{AwaitsHistory: true}}, []ownVote{{1, last, "1", 3}}, true},
+		"leader stays alone":     {3, Disk{}, []ownVote{{1, last, "1", 1}, {2, -1, "", 3}}, false},
+		"one of three says so":   {7, Disk{}, []ownVote{{1, last, "1 2 3", 7}}, false},
+		"two of three say so":    {7, Disk{}, []ownVote{{1, last, "1 2 3", 7}, {2, last, "1 2 3", 7}}, true},
+		"old and new, all there": {4, Disk{}, []ownVote{{1, last, "1 2 3", 4}, {2, last, "", 4}, {3, last, "", 4}}, true},
+		"one knows better":       {3, Disk{}, []ownVote{{1, 5, "1", 3}, {2, last, "1 2 3", 3}}, false},
+		"Apache standalone":      {3, Disk{}, []ownVote{{1, 5, "", 3}}, true},
+		"Apache may lag":         {3, Disk{}, []ownVote{{1, last, "", 3}}, false},
+		"Apache and all":         {3, Disk{}, []ownVote{{1, last, "", 3}, {2, -1, "", 3}}, true},
 	} {
 		m := startLast(t, c.size, New(Options{}), c.disk)
 		for _, v := range c.heard {
@@ -93,5 +94,17 @@ func TestEmptyMemberVotes(t *testing.T) {
 		if !c.votes && !m.Voting().AwaitsHistory {
 			t.Errorf("%s: it would vote after a restart", name)
 		}
+	}
+}
+
+func TestEmptyMemberSpreadsNoConfiguration(t *testing.T) {
+	config := votersConfig(t, 3)
+	config.Version = 0x3ea00000000
+	disk := Disk{Lost: true, Log: zab.NewCommitLog(1)}
+	m := NewMember(MemberOptions{ID: 3, Committed: config, Reconfig: true}, New(Options{}), disk)
+	m.Start()
+	sent, err := quorum.ParseConfig(m.Ready().Notifications[0].Notification.Config)
+	if err != nil || sent.Version != 0 {
+		t.Errorf("it sends %v, %v", sent, err)
 	}
 }

@@ -87,6 +87,8 @@ type ensemble struct {
 	// snapshot is due.
 	txns   int64
 	logged int64
+	// markedLogged is false if the next write to the log may be the first; see markLogged.
+	markedLogged bool
 
 	oracle oracleReader
 	voting votingState
@@ -356,6 +358,7 @@ func (e *ensemble) handleLogJob(job *logJob) error {
 		return nil
 	}
 	e.m.Synced(job.batch.Last())
+	e.markLogged()
 	e.logged += int64(job.batch.Bytes())
 	e.stats.wrote(job.batch, e.role)
 	e.l.log.finishBatch(job.batch)

@@ -40,6 +40,14 @@ func (e *ensemble) writeOther(w *zab.Write) {
 	}
 }
 
+// markLogged records that this server has logs, after a write that may have been the first.
+func (e *ensemble) markLogged() {
+	if !e.markedLogged {
+		e.markedLogged = true
+		e.l.log.enqueueFunc(e.s.history().MarkLogged, func() error { return nil })
+	}
+}
+
 // install replaces the history on disk with the leader's snapshot.
 func (e *ensemble) install(img *replica.Image, staged *keySpace, tail []replica.EtcdTxn) error {
 	var received *history.KeySpace
@@ -64,6 +72,7 @@ func (e *ensemble) replaced(state *replica.Replica, staged *keySpace) error {
 	e.s.state.Lock()
 	defer e.s.state.Unlock()
 	e.m.Wrote(state)
+	e.markedLogged = false
 	if staged != nil {
 		e.s.etcd.replace(staged)
 	}
@@ -91,6 +100,7 @@ func (e *ensemble) truncate(z proto.Zxid) {
 	}, func() error {
 		if state == nil {
 			e.m.CannotTruncate()
+			e.markedLogged = false
 			q.enqueueFunc(func() error { q.skipBatches = false; return nil }, func() error { return nil })
 			return nil
 		}

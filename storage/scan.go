@@ -3,11 +3,15 @@ package storage
 import (
 	"slices"
 
+	"zebu/internal/vfs"
 	"zebu/proto"
 )
 
 // Dirs returns the directories of the snapshots and of the logs. They can be the same.
 func (s *Store) Dirs() (snapshots, logs string) { return s.snapDir, s.logDir }
+
+// FS returns the file system of the directories.
+func (s *Store) FS() vfs.FS { return s.opt.FS }
 
 // Scan calls f for the transactions in the range (after, through] that the logs still have. It
 // skips the rest of a damaged log. hdr and body are valid only during the call.

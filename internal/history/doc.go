@@ -33,5 +33,6 @@
 //	                       snapshot at this zxid
 //	etcdBegun              "<id> <zxid>": the same facts as CURRENT, but they remain if etcd/ is
 //	                       lost or replaced. Older versions leave the file empty
+//	logged                 a member has transaction logs, so their absence is damage
 //	acceptEtcdKeys         created by an operator: use the keys as they are, once
 package history

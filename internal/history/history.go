@@ -72,6 +72,9 @@ func (h *History) Install(
 			return info, err
 		}
 	}
+	if err := h.unmarkLogged(); err != nil {
+		return info, err
+	}
 	if err := h.Store.BeginReplace(z); err != nil {
 		return info, err
 	}
@@ -101,6 +104,9 @@ func (h *History) Truncate(z, keys proto.Zxid) (*replica.Replica, error) {
 	if keys > z && !mutant.On(mutant.KeysSurviveTruncation) {
 		return nil, fmt.Errorf("truncate to %v: the etcd keys contain %v: %w", z, keys,
 			storage.ErrCannotTruncate)
+	}
+	if err := h.unmarkLogged(); err != nil {
+		return nil, err
 	}
 	if err := h.Store.Truncate(z); err != nil {
 		return nil, err

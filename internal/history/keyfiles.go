@@ -183,8 +183,12 @@ func (k *Keys) read(path string) (string, error) {
 	return string(b), errors.Join(err, f.Close())
 }
 
-func (k *Keys) exists(path string) (bool, error) {
-	_, err := k.FS.Stat(path)
+func (k *Keys) exists(path string) (bool, error) { return exists(k.FS, path) }
+
+func (k *Keys) remove(path string) error { return remove(k.FS, path) }
+
+func exists(fsys vfs.FS, path string) (bool, error) {
+	_, err := fsys.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -192,12 +196,12 @@ func (k *Keys) exists(path string) (bool, error) {
 }
 
 // remove removes a file durably, if it exists.
-func (k *Keys) remove(path string) error {
-	if found, err := k.exists(path); !found || err != nil {
+func remove(fsys vfs.FS, path string) error {
+	if found, err := exists(fsys, path); !found || err != nil {
 		return err
 	}
-	if err := k.FS.Remove(path); err != nil {
+	if err := fsys.Remove(path); err != nil {
 		return err
 	}
-	return k.FS.SyncDir(filepath.Dir(path))
+	return fsys.SyncDir(filepath.Dir(path))
 }

@@ -85,7 +85,7 @@ func (r *recovery) run() error {
 	if r.h.Keys != nil {
 		r.openCurrent()
 	}
-	if err := r.readLog(); err != nil {
+	if err := r.readHistory(); err != nil {
 		return err
 	}
 	if err := r.readEpochs(); err != nil {
@@ -118,6 +118,27 @@ func (r *recovery) run() error {
 		return err
 	}
 	return nil
+}
+
+// readHistory is readLog, unless a member has lost all its logs.
+func (r *recovery) readHistory() error {
+	lost, err := r.h.lostLogs()
+	if err != nil {
+		return err
+	}
+	if lost && r.h.Member {
+		_, dir := r.h.Store.Dirs()
+		err = r.withoutHistory("there were transaction logs in " + dir + ", and there are none now")
+	} else {
+		err = r.readLog()
+	}
+	if err != nil || r.dryRun {
+		return err
+	}
+	if found, err := r.h.hasLogs(); found || err != nil {
+		return err
+	}
+	return r.h.unmarkLogged()
 }
 
 // readLog reads the snapshot and the logs into a new replica.

@@ -121,6 +121,27 @@ func TestEmptyMemberWaits(t *testing.T) {
 	wiped.require(map[string]bool{"/acknowledged": true})
 }
 
+// TestMemberLosesItsLogs is like TestEmptyMemberWaits, but only the disk of dataLogDir is lost.
+func TestMemberLosesItsLogs(t *testing.T) {
+	t.Parallel()
+	nodes := startEnsemble(t)
+	lagging, damaged, complete := nodes[0], nodes[1], nodes[2]
+	lagging.create("/first")
+	lagging.Kill()
+	damaged.create("/acknowledged")
+	killAll(damaged, complete)
+	logs, err := filepath.Glob(damaged.path("data/version-2/log.*"))
+	must(t, err)
+	for _, log := range logs {
+		must(t, os.Remove(log))
+	}
+	launchNodes(lagging, damaged)
+	awaitStatus(t, damaged.client, "there were transaction logs")
+	start(complete)
+	damaged.ensemble.AwaitServing(damaged.member.ID)
+	damaged.require(map[string]bool{"/acknowledged": true})
+}
+
 // TestFirstLeaderDies starts the third server only after the first leader has died.
 func TestFirstLeaderDies(t *testing.T) {
 	t.Parallel()
@@ -268,9 +289,14 @@ func TestMistakenRecovery(t *testing.T) {
 	mistaken.Kill()
 	saved, err := filepath.Glob(mistaken.path("data/version-2/before-recovery.*/zoo.cfg"))
 	must(t, err)
-	must(t, os.Rename(saved[0], mistaken.path("zoo.cfg")))
+	old, err := os.ReadFile(saved[0])
+	must(t, err)
 	mistaken.empty()
 	start(nodes[1:]...)
+	launchNodes(mistaken) // with the configuration of the recovery, it must not lead
+	awaitStatus(t, mistaken.client, "give this server their configuration")
+	mistaken.Kill()
+	must(t, os.WriteFile(mistaken.path("zoo.cfg"), old, 0o600))
 	start(mistaken)
 	mistaken.require(map[string]bool{"/old": true, "/new": false})
 }
