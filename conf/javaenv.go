@@ -135,6 +135,10 @@ func (l *loader) useVariables(vars map[string]string, files []envFile) {
 		other, given := l.c.props[name]
 		switch {
 		case given && other.Value == set.Value:
+		case given && other.Source.Kind == FromEnv && isRestriction(name):
+			// With ZooKeeper's scripts the file would win.
+			l.refuseStart(set.Source, name, "this security setting is not in effect, because "+
+				other.Source.String()+" overrides it: remove one of the two")
 		case given:
 			l.warn(set.Source, name, "has no effect: "+other.Source.String()+" overrides it")
 		case riskyProperties[name]:
@@ -161,7 +165,7 @@ var (
 	notForServer = regexp.MustCompile(
 		`(?m)(?:^|[ \t])#.*|CLIENT_JVMFLAGS\+?=(?:"(?:[^"\\]|\\(?s:.))*"|'[^']*'|[^\s;])*`)
 	shellDefine  = regexp.MustCompile(`-D([\w.-]+)`)
-	shellInclude = regexp.MustCompile(`(?m)(?:^|[;&|]|\bthen)[ \t]*(?:\.|source)[ \t]+`)
+	shellInclude = regexp.MustCompile(`(?m)(?:^|[;&|{(]|\b(?:then|do|else))[ \t]*(?:\.|source)[ \t]+`)
 )
 
 // maxIncludeDepth ends files that include each other.
@@ -177,12 +181,28 @@ func (l *loader) checkEnvFile(f envFile, shell *shellText, depth int) {
 	}
 	for _, at := range shellInclude.FindAllStringIndex(text, -1) {
 		shell.rest = text[at[1]:]
-		if name, ok := shell.word(); ok && depth < maxIncludeDepth {
-			for _, included := range l.loadEnvFiles(filepath.Dir(f.path), name) {
+		if depth >= maxIncludeDepth {
+			return
+		}
+		dir := filepath.Dir(f.path)
+		name, ok := shell.word()
+		names := []string{name}
+		if !ok { // only a shell knows the name
+			names = shellFilesIn(dir)
+		}
+		for _, included := range l.loadEnvFiles(dir, names...) {
+			if included.path != f.path {
 				l.checkEnvFile(included, shell, depth+1)
 			}
 		}
 	}
+}
+
+// shellFilesIn returns the names in a directory that a file for the environment could have.
+func shellFilesIn(dir string) []string {
+	envs, _ := fs.Glob(os.DirFS(dir), "*.env")
+	scripts, _ := fs.Glob(os.DirFS(dir), "*.sh")
+	return append(envs, scripts...)
 }
 
 // requireInEffect stops the start if a property is a security setting that nothing else sets.

@@ -63,6 +63,8 @@ func TestEnvFileStopsTheStart(t *testing.T) {
 		{"java.env": `JVMFLAGS="-Dpassword=$UNKNOWN ` + enforceFlags + `"`},
 		{"java.env": `export JAVA_TOOL_OPTIONS="` + enforceFlags + `"`},
 		{"java.env": `. "$ZOOCFGDIR/more"`, "more": assign + "\n. ./java.env"},
+		{"java.env": `. "$(dirname "$0")/sec.env"`, "sec.env": assign},
+		{"java.env": `for f in $ZOOCFGDIR/sec*.env; do . $f; done`, "sec.env": assign},
 		{"environment": `JAVA_OPTS="` + enforceFlags + `"`},
 	} {
 		o := envDir(t, files, nil)

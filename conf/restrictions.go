@@ -31,7 +31,7 @@ var restrictionPrefixes = []string{
 	"security.", "requireKerberosConfig", "java.security.auth.login.config", "ssl.", "fips-mode",
 	"admin.enableServer", "admin.serverAddress", "admin.snapshot.", "admin.restore.",
 	"admin.forceHttps", "admin.needClientAuth", "audit.enable", "enforceQuota",
-	"4lw.commands.whitelist", "zebu.", "etcd.", revocationProperty, protocolsProperty,
+	"zebu.", "etcd.", revocationProperty, protocolsProperty,
 }
 
 // ownRestrictions are zebu's own keys without which a server would be more open than intended. A
