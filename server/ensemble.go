@@ -272,13 +272,10 @@ func (e *ensemble) diskIsBehind() bool { return e.l.full() || e.s.etcd.isBacklog
 // says that the iteration could take no inputs.
 func (e *ensemble) waitsForDisk(behind bool) bool {
 	now := e.stats.now.Mono
-	writing := e.l.log.appending.elapsed(now)
-	if e.m.Serving() { // otherwise it may be installing a snapshot, which can take long
-		if behind {
-			return true
-		}
-		writing = max(writing, e.l.log.calling.elapsed(now))
+	if e.m.Serving() && e.diskIsBehind() {
+		return true
 	}
+	writing := max(e.l.log.appending.elapsed(now), e.l.log.calling.elapsed(now))
 	return writing > e.s.progress.limit && e.m.NeedsOwnDisk()
 }
 

@@ -54,6 +54,7 @@ func (e *ensemble) install(img *replica.Image, staged *keySpace, tail []replica.
 	if staged != nil {
 		received = staged.KeySpace
 	}
+	e.l.log.calling.stop() // this may take long on a healthy disk
 	// A snapshot of the previous state must not be finished later.
 	e.s.snapshotMu.Lock()
 	defer e.s.snapshotMu.Unlock()
@@ -88,6 +89,7 @@ func (e *ensemble) truncate(z proto.Zxid) {
 	var state *replica.Replica
 	q, keys := e.l.log, e.s.rep.EtcdApplied()
 	q.enqueueFunc(func() (err error) {
+		q.calling.stop() // this may take long on a healthy disk
 		e.s.snapshotMu.Lock()
 		defer e.s.snapshotMu.Unlock()
 		state, err = e.s.history().Truncate(z, keys)

@@ -64,7 +64,7 @@ func newEtcd(s *Server, authority func(*mvcc.Store) (mvcc.Authority, error)) *et
 	}
 	e.committer = &committer{
 		log: s.log, dir: e.root, queue: e.queue, stopped: s.stopped,
-		collect: e.collectChanges, stored: e.stored,
+		collect: e.collectChanges, stored: e.stored, now: s.now,
 		ended: make(chan struct{}), failed: make(chan error, 1),
 	}
 	e.proposals = &proposalLimit{commits: e.queue, proposed: semaphore.NewWeighted(maxProposedBytes)}

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"go.uber.org/zap"
+
+	"zebu/proto"
 )
 
 // committer writes the batches of the key space to Badger, in a goroutine of its own.
@@ -16,6 +18,9 @@ type committer struct {
 	stopped <-chan struct{} // closed when the server stops
 	collect func()          // pushes the changes that were made during a pause
 	stored  func(etcdJob)   // called after each batch
+	now     func() proto.Millis
+
+	writing stopwatch // the write or sync that is running
 
 	ended  chan struct{} // closed when run has returned
 	failed chan error    // contains the error that stops the server
@@ -49,14 +54,19 @@ func (c *committer) run() {
 			c.queue.written(j)
 		}
 		if j.then != nil {
+			c.writing.start(c.now())
 			j.then()
+			c.writing.stop()
 		}
 	}
 }
 
 // commit writes a batch and starts a pause.
 func (c *committer) commit(j etcdJob) error {
-	if err := j.space.backend.Commit(j.batch); err != nil {
+	c.writing.start(c.now())
+	err := j.space.backend.Commit(j.batch)
+	c.writing.stop()
+	if err != nil {
 		return err
 	}
 	c.checkRoom(j.space)

@@ -295,3 +295,31 @@ func TestDiskQueryReturnsPreviousValue(t *testing.T) {
 		t.Errorf("%d goroutines wait for the disk", n)
 	}
 }
+
+// The loop does not wait for Badger, so it makes progress.
+func TestHungKeySpaceIsUnhealthy(t *testing.T) {
+	t.Parallel()
+	s := startHanging(t, etcdConfig(t)).Server
+	var disk gate
+	release := disk.close(t)
+	for range queueLimit + 2 {
+		s.etcd.queue.push(etcdJob{then: disk.pass})
+	}
+	await(t, "the etcd API is unhealthy", func() bool { return !s.Responsive() })
+	if problems := fmt.Sprint(s.Server().Problems); !strings.Contains(problems, "its etcd keys") {
+		t.Errorf("the problems are %s", problems)
+	}
+	release()
+	awaitHealthy(t, s)
+}
+
+func TestHungEpochWriteIsUnhealthy(t *testing.T) {
+	t.Parallel()
+	configs := hangingConfigs(t, 3)
+	s := startHanging(t, configs[2])
+	release := s.syncs.close(t)
+	startHanging(t, configs[1])
+	checkUnhealthy(t, s.Server, "a write of an epoch")
+	release()
+	awaitHealthy(t, s.Server)
+}

@@ -39,13 +39,25 @@ func (s *Server) Stalled() bool {
 	return false
 }
 
-// Responsive reports whether the server is not stalled, and its state can be read.
+// Responsive reports whether the server is not stalled, its state can be read, and no disk holds up
+// all writes of its etcd clients.
 func (s *Server) Responsive() bool {
-	if !s.lockForReport() {
+	if s.etcdWritesHang() || !s.lockForReport() {
 		return false
 	}
 	s.state.RUnlock()
 	return !s.Stalled()
+}
+
+// etcdWritesHang reports whether the writes of etcd clients wait for something that the loop does
+// not wait for.
+func (s *Server) etcdWritesHang() bool {
+	if s.etcd == nil {
+		return false
+	}
+	limit := s.progress.limit
+	keysHang := s.etcd.committer.writing.elapsed(s.now()) > limit && !s.etcd.queue.isShort()
+	return keysHang || millis(s.audit.Blocked()) > limit
 }
 
 // lockForReport takes the state lock for reading. It gives up and returns false if the server is
@@ -68,6 +80,8 @@ func (s *Server) stallReason() string {
 	switch {
 	case s.loop.log.appending.elapsed(now) > s.progress.limit:
 		cause = "a write to its transaction log does not finish; check the disk of dataLogDir"
+	case s.loop.log.calling.elapsed(now) > s.progress.limit:
+		cause = "a write of an epoch or a configuration does not finish; check its disks"
 	case s.loop.audits.full():
 		cause = "its audit log cannot be written"
 	case s.etcd.isBacklogFull():
@@ -82,9 +96,19 @@ func (s *Server) hangProblems(stalled bool) []string {
 	if stalled {
 		return []string{s.stallReason()}
 	}
-	if took := s.loop.log.appending.elapsed(s.now()); took > s.progress.limit {
-		return []string{fmt.Sprintf("a write to its transaction log has not finished for %d s; "+
-			"check the disk of dataLogDir", took/1000)}
+	var problems []string
+	add := func(took proto.Millis, file, advice string) {
+		if took > s.progress.limit {
+			problems = append(problems, fmt.Sprintf("a write to %s has not finished for %d s; check %s",
+				file, took/1000, advice))
+		}
 	}
-	return nil
+	now := s.now()
+	add(s.loop.log.appending.elapsed(now), "its transaction log", "the disk of dataLogDir")
+	add(s.loop.log.calling.elapsed(now), "an epoch or configuration file", "its disks")
+	add(millis(s.audit.Blocked()), "its audit log", "the file or pipe")
+	if s.etcd != nil {
+		add(s.etcd.committer.writing.elapsed(now), "its etcd keys", "the disk of dataDir")
+	}
+	return problems
 }

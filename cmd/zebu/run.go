@@ -85,7 +85,29 @@ func (l launch) run(ctx context.Context) error {
 		}
 		return nil
 	})
-	return group.Wait()
+	return awaitStop(ctx, group.Wait, s.Stalled)
+}
+
+var errStopHangs = errors.New("cannot stop in order, because the server makes no progress: check " +
+	"its disks. No acknowledged write is lost")
+
+// awaitStop returns the result of wait. Once ctx has ended, it does not wait for a stalled server.
+func awaitStop(ctx context.Context, wait func() error, stalled func() bool) error {
+	done := make(chan error, 1)
+	go func() { done <- wait() }()
+	<-ctx.Done()
+	check := time.NewTicker(time.Second)
+	defer check.Stop()
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-check.C:
+			if stalled() {
+				return &exitError{exitTxnLog, errStopHangs}
+			}
+		}
+	}
 }
 
 // startExitCode returns the exit code for a server that could not start.

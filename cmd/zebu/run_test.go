@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -80,4 +81,13 @@ func takenPort(t *testing.T) int {
 	}
 	t.Cleanup(func() { l.Close() })
 	return l.Addr().(*net.TCPAddr).Port
+}
+
+func TestStopDoesNotWaitForStalledServer(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	hang := func() error { <-t.Context().Done(); return nil }
+	if err := awaitStop(ctx, hang, func() bool { return true }); !errors.Is(err, errStopHangs) {
+		t.Error(err)
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -92,6 +93,32 @@ type Logger struct {
 
 	file    *file       // nil if events go to log
 	failing atomic.Bool // the last write to the file has failed
+
+	mu       sync.Mutex
+	writers  int       // calls of Log that have not returned
+	progress time.Time // when the last of them returned, or the first one began
+}
+
+// Blocked returns how long calls of Log have been waiting without any of them returning.
+func (l *Logger) Blocked() time.Duration {
+	if l == nil {
+		return 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.writers == 0 {
+		return 0
+	}
+	return time.Since(l.progress)
+}
+
+func (l *Logger) addWriters(n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.writers == 0 || n < 0 {
+		l.progress = time.Now()
+	}
+	l.writers += n
 }
 
 // New returns a logger that writes to l. Like ZooKeeper, it logs failures at level error, and
@@ -112,6 +139,8 @@ func (l *Logger) Log(e Event) {
 	if l == nil {
 		return
 	}
+	l.addWriters(1)
+	defer l.addWriters(-1)
 	b := l.bufs.Get().(*bytes.Buffer)
 	b.Reset()
 	e.append(b)

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"io"
 	"strings"
 	"testing"
 
@@ -89,5 +90,24 @@ func TestLongValuesAreCut(t *testing.T) {
 	line := Event{User: long, Key: long, RangeEnd: long, Target: long}.String()
 	if len(line) > 16<<10 || strings.Count(line, "(1048576 bytes)") != 4 {
 		t.Errorf("%d bytes: %.100q", len(line), line)
+	}
+}
+
+func TestBlocked(t *testing.T) {
+	r, w := io.Pipe()
+	encoder := zapcore.NewConsoleEncoder(zap.NewDevelopmentEncoderConfig())
+	l := New(zap.New(zapcore.NewCore(encoder, zapcore.AddSync(w), zap.InfoLevel)))
+	done := make(chan struct{})
+	go func() {
+		l.Log(Event{Path: "/a"})
+		close(done)
+	}()
+	if _, err := r.Read(make([]byte, 1)); err != nil || l.Blocked() == 0 {
+		t.Errorf("it is not blocked: %v", err)
+	}
+	go io.Copy(io.Discard, r)
+	defer w.Close()
+	if <-done; l.Blocked() != 0 {
+		t.Error("it is still blocked")
 	}
 }

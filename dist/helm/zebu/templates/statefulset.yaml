@@ -69,6 +69,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: {{ $failures }}
+            terminationGracePeriodSeconds: 30
           {{- end }}
   volumeClaimTemplates:
     - metadata:
