@@ -65,7 +65,8 @@ func startGuarded(t *testing.T, adjust func(*conf.Config)) *guarded {
 	c := conf.Default()
 	c.DataDir = t.TempDir()
 	c.DataLogDir, c.Log.PreAlloc, c.Log.ForceSync = c.DataDir, 1<<16, false
-	c.Client.Addr, c.Etcd.Addr, c.Auth.SuperDigest = conf.Address("127.0.0.1", 0), conf.HostPort{}, superDigest
+	c.Client.Addr, c.Etcd.Addr, c.Auth.SuperDigest = conf.Address("127.0.0.1",
+		0), conf.HostPort{}, superDigest
 	if adjust != nil {
 		adjust(c)
 	}
@@ -175,7 +176,8 @@ func (g *guarded) want(v visitor, refused, text string) {
 func (g *guarded) setACL(path string, acl ...proto.ACL) {
 	g.t.Helper()
 	dial := func(context.Context, string, string) (net.Conn, error) {
-		return g.server.DialLocal(netip.MustParseAddrPort("127.0.0.1:1"), []proto.ID{{Scheme: "super"}})
+		return g.server.DialLocal(netip.MustParseAddrPort("127.0.0.1:1"),
+			[]proto.ID{{Scheme: "super"}})
 	}
 	c, err := client.New(client.Options{Servers: "127.0.0.1:1", Dial: dial})
 	check(g.t, err)
@@ -225,7 +227,8 @@ func TestClientPortWithCertificates(t *testing.T) {
 	}
 	g := startGuarded(t, tlsOnly)
 	g.want(visitor{}, allRoutes, conf.AnonymousKey)
-	g.want(visitor{auth: "x509", cert: certstest.Client(t, others, "app")}, allRoutes, "certificate")
+	g.want(visitor{auth: "x509", cert: certstest.Client(t, others, "app")}, allRoutes,
+		"certificate")
 	g.want(visitor{auth: "x509", cert: certstest.Client(t, clients, "app")}, "", "")
 
 	// These are the remedies that the refusal names.

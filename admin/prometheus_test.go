@@ -53,7 +53,8 @@ func TestPrometheusEtcd(t *testing.T) {
 		t.Errorf("no\n%s", want)
 	}
 	var b strings.Builder
-	if err := MetricsWriter(o)(&b); err != nil || strings.Contains(b.String(), "\netcd_") || !strings.Contains(b.String(), "znode_count 9\n") {
+	if err := MetricsWriter(o)(&b); err != nil || strings.Contains(b.String(), "\netcd_") ||
+		!strings.Contains(b.String(), "znode_count 9\n") {
 		t.Errorf("%v\n%s", err, b.String())
 	}
 }

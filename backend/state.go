@@ -62,5 +62,6 @@ func (s state) write(dir string) error {
 	}
 	b = binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 	path := filepath.Join(dir, stateName)
-	return vfs.Replace(vfs.OS, vfs.Replacement{Path: path, Temp: path + ".new", Write: vfs.Content(b)})
+	return vfs.Replace(vfs.OS,
+		vfs.Replacement{Path: path, Temp: path + ".new", Write: vfs.Content(b)})
 }

@@ -45,7 +45,10 @@ func (c *Config) SaveAlone(version proto.Zxid) error {
 	if err != nil {
 		return err
 	}
-	return c.DynamicFiles().Activate(&quorum.Config{Version: version, Members: []quorum.Member{self}})
+	return c.DynamicFiles().Activate(&quorum.Config{
+		Version: version,
+		Members: []quorum.Member{self},
+	})
 }
 
 // replaceEnsembleLines removes the lines of a zoo.cfg that describe the ensemble. It appends

@@ -143,7 +143,8 @@ func editStatic(text []byte, props []property, me *quorum.Member, dynamic string
 	if me != nil && me.SecureClient != (proto.HostPort{}) {
 		replaced = append(replaced, "secureClientPort", "secureClientPortAddress")
 	}
-	return append(withoutKeys(text, props, replaced), "dynamicConfigFile="+escapeValue(dynamic)+"\n"...)
+	return append(withoutKeys(text, props, replaced),
+		"dynamicConfigFile="+escapeValue(dynamic)+"\n"...)
 }
 
 // withoutKeys returns the text of zoo.cfg without the members and without the replaced keys. Lines

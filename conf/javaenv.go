@@ -39,7 +39,8 @@ type envFile struct{ path, text string }
 func sourceIn(files []envFile, name string) (src Source, found bool) {
 	for _, f := range slices.Backward(files) {
 		at := strings.LastIndex(f.text, "-D"+name)
-		src = Source{Kind: FromFile, File: f.path, Line: 1 + strings.Count(f.text[:max(0, at)], "\n")}
+		line := 1 + strings.Count(f.text[:max(0, at)], "\n")
+		src = Source{Kind: FromFile, File: f.path, Line: line}
 		if at >= 0 {
 			return src, true
 		}
@@ -165,7 +166,8 @@ var (
 	notForServer = regexp.MustCompile(
 		`(?m)(?:^|[ \t])#.*|CLIENT_JVMFLAGS\+?=(?:"(?:[^"\\]|\\(?s:.))*"|'[^']*'|[^\s;])*`)
 	shellDefine  = regexp.MustCompile(`-D([\w.-]+)`)
-	shellInclude = regexp.MustCompile(`(?m)(?:^|[;&|{(]|\b(?:then|do|else))[ \t]*(?:\.|source)[ \t]+`)
+	shellInclude = regexp.MustCompile(
+		`(?m)(?:^|[;&|{(]|\b(?:then|do|else))[ \t]*(?:\.|source)[ \t]+`)
 )
 
 // maxIncludeDepth ends files that include each other.

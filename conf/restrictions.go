@@ -37,7 +37,8 @@ var restrictionPrefixes = []string{
 // ownRestrictions are zebu's own keys without which a server would be more open than intended. A
 // misspelt one stops the start. ZooKeeper's keys do not, because ZooKeeper ignores those too.
 var ownRestrictions = []string{
-	AnonymousKey, "etcd.certFile", "etcd.trustedCAFile", "etcd.clientCertAuth", "etcd.clientCrlFile",
+	AnonymousKey, "etcd.certFile", "etcd.trustedCAFile", "etcd.clientCertAuth",
+	"etcd.clientCrlFile",
 	"etcd.clientCertAllowedCN", "etcd.clientCertAllowedHostname",
 }
 

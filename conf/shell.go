@@ -9,7 +9,8 @@ import (
 type shellText struct {
 	rest string
 	vars map[string]string // the assignments so far
-	// inherited returns a variable that the script has not assigned, and whether its value is known.
+	// inherited returns a variable that the script has not assigned, and whether its value is
+	// known.
 	inherited func(name string) (string, bool)
 }
 

@@ -40,7 +40,10 @@ func ContentSum(path string) (sum [sha256.Size]byte, err error) {
 		return err
 	}
 	err = view(path, func(tx *bbolt.Tx) (err error) {
-		for _, bucket := range [][]byte{bucketKey, bucketLease, bucketAlarm, bucketAuth, bucketAuthUsers, bucketAuthRoles} {
+		buckets := [][]byte{
+			bucketKey, bucketLease, bucketAlarm, bucketAuth, bucketAuthUsers, bucketAuthRoles,
+		}
+		for _, bucket := range buckets {
 			err = errors.Join(err, add(bucket, nil), forEach(tx, bucket, add))
 		}
 		if meta := tx.Bucket(bucketMeta); meta != nil {

@@ -59,7 +59,9 @@ func (s *clusterServer) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (
 	return afterPendingChange(ctx, s, s.add, r)
 }
 
-func (s *clusterServer) add(ctx context.Context, r *pb.MemberAddRequest) (*pb.MemberAddResponse, error) {
+func (s *clusterServer) add(
+	ctx context.Context, r *pb.MemberAddRequest,
+) (*pb.MemberAddResponse, error) {
 	if _, err := types.NewURLs(r.PeerURLs); err != nil {
 		return nil, rpctypes.ErrGRPCMemberBadURLs
 	}
@@ -78,7 +80,8 @@ func (s *clusterServer) add(ctx context.Context, r *pb.MemberAddRequest) (*pb.Me
 	if taken(config, &added) {
 		return nil, rpctypes.ErrGRPCPeerURLExist
 	}
-	if limit := s.Restrictions.MaxLearners; r.IsLearner && limit != nil && config.Observers().Len() >= *limit {
+	if limit := s.Restrictions.MaxLearners; r.IsLearner && limit != nil &&
+		config.Observers().Len() >= *limit {
 		return nil, rpctypes.ErrGRPCTooManyLearners
 	}
 	if !r.IsLearner && s.hasOneVoter() {
@@ -101,7 +104,9 @@ func (s *clusterServer) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequ
 	return afterPendingChange(ctx, s, s.remove, r)
 }
 
-func (s *clusterServer) remove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb.MemberRemoveResponse, error) {
+func (s *clusterServer) remove(
+	ctx context.Context, r *pb.MemberRemoveRequest,
+) (*pb.MemberRemoveResponse, error) {
 	if err := s.permit(ctx, r); err != nil {
 		return nil, err
 	}
@@ -124,7 +129,9 @@ func (s *clusterServer) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequ
 	return afterPendingChange(ctx, s, s.update, r)
 }
 
-func (s *clusterServer) update(ctx context.Context, r *pb.MemberUpdateRequest) (*pb.MemberUpdateResponse, error) {
+func (s *clusterServer) update(
+	ctx context.Context, r *pb.MemberUpdateRequest,
+) (*pb.MemberUpdateResponse, error) {
 	if _, err := types.NewURLs(r.PeerURLs); err != nil {
 		return nil, rpctypes.ErrGRPCMemberBadURLs
 	}
@@ -153,7 +160,9 @@ func (s *clusterServer) MemberPromote(ctx context.Context, r *pb.MemberPromoteRe
 	return afterPendingChange(ctx, s, s.promote, r)
 }
 
-func (s *clusterServer) promote(ctx context.Context, r *pb.MemberPromoteRequest) (*pb.MemberPromoteResponse, error) {
+func (s *clusterServer) promote(
+	ctx context.Context, r *pb.MemberPromoteRequest,
+) (*pb.MemberPromoteResponse, error) {
 	if err := s.permit(ctx, r); err != nil {
 		return nil, err
 	}

@@ -58,7 +58,12 @@ func (s *Server) serveJSON() error {
 		return err
 	}
 	handler := s.Restrictions.checkHost(s.checkOrigin(renameBeta(mux)))
-	s.web = &http.Server{Handler: handler, ConnContext: withConn, ReadHeaderTimeout: headerTimeout, ErrorLog: log}
+	s.web = &http.Server{
+		Handler:           handler,
+		ConnContext:       withConn,
+		ReadHeaderTimeout: headerTimeout,
+		ErrorLog:          log,
+	}
 	if s.tls != nil {
 		s.web.Handler = s.serveMixed(s.web.Handler)
 		s.web.HTTP2 = &http.HTTP2Config{MaxConcurrentStreams: int(min(s.MaxConcurrentStreams, math.MaxInt32))}

@@ -23,7 +23,8 @@ import (
 const promotePause = 100 * time.Millisecond
 
 // errPendingChange is the answer of [Node.Reconfigure] while another change is not committed.
-var errPendingChange = status.Error(codes.Unavailable, "zebu: another reconfiguration is in progress")
+var errPendingChange = status.Error(codes.Unavailable,
+	"zebu: another reconfiguration is in progress")
 
 // afterPendingChange repeats a change of members while another one is in its way. Clients cannot
 // avoid that, because the leader promotes the second member by itself.

@@ -202,7 +202,8 @@ func (s *Server) serveMixed(next http.Handler) http.Handler {
 			state := s.tls.clientState(*r.TLS)
 			r.TLS = &state
 		}
-		isGRPC := r.ProtoMajor == 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc")
+		isGRPC := r.ProtoMajor == 2 && strings.HasPrefix(r.Header.Get("Content-Type"),
+			"application/grpc")
 		switch {
 		case isGRPC && !s.Restrictions.separatesHTTP():
 			s.grpc.ServeHTTP(w, r)

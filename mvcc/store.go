@@ -232,8 +232,8 @@ func (s *Store) PrevKV(key []byte, rev int64) (*mvccpb.KeyValue, error) {
 	return s.fetch(view, v)
 }
 
-// set writes a record other than a change of a key. The caller has taken an earlier value out of the
-// digest.
+// set writes a record other than a change of a key. The caller has taken an earlier value out of
+// the digest.
 func (s *Store) set(key, value []byte) {
 	s.digest.add(key, value)
 	s.write(Op{Key: key, Value: value})

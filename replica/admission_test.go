@@ -38,7 +38,8 @@ func TestOnlyMembersLearn(t *testing.T) {
 			t.Fatalf("%v: expected that only the member joins", link)
 		}
 		m.activate(committedReconfig{config: parse(voter + "version=1"), leader: 1})
-		if _, linked := m.owners[2]; linked != readmitted || joins(2, proto.PacketFollowerInfo) != readmitted {
+		if _, linked := m.owners[2]; linked != readmitted ||
+			joins(2, proto.PacketFollowerInfo) != readmitted {
 			t.Errorf("%v: after the removal, linked is %v", link, linked)
 		}
 		m.Advance(Clock{Mono: readmissionTime})

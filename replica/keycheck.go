@@ -218,8 +218,8 @@ func (m *Member) handleLeaderAsk(a proto.Ask) {
 var errWrongKeys = errors.New("the etcd keys of this server differ from those of a quorum")
 
 // ErrUncheckedKeys is the reason why a learner refuses a snapshot.
-var ErrUncheckedKeys = errors.New("the members' etcd keys differ, and no quorum is known to share " +
-	"the leader's: this server does not take them")
+var ErrUncheckedKeys = errors.New("the members' etcd keys differ, and no quorum is known to " +
+	"share the leader's: this server does not take them")
 
 // requestRightKeys asks for a snapshot if the keys are wrong and those of the leader, which has
 // just sent LEADERINFO, are right.
@@ -289,7 +289,8 @@ func (m *Member) handleKeyReport(from proto.ServerID, a proto.Ask) {
 // reporters returns the learners that take part, in order. It forgets those that have left.
 func (m *Member) reporters() []proto.ServerID {
 	reports := m.keys.leading.reports
-	maps.DeleteFunc(reports, func(id proto.ServerID, r *keyReport) bool { return r.link != m.owners[id] })
+	maps.DeleteFunc(reports,
+		func(id proto.ServerID, r *keyReport) bool { return r.link != m.owners[id] })
 	return slices.Sorted(maps.Keys(reports))
 }
 

@@ -321,7 +321,8 @@ func (m *Member) LinkUp(id proto.ServerID) {
 func (m *Member) learnerOptions() zab.LearnerOptions {
 	o := zab.LearnerOptions{
 		ID: m.o.ID, Leader: m.leaderID, Observer: m.connectsAsObserver(), AcceptedEpoch: m.accepted,
-		CurrentEpoch: m.current, Last: m.r.applied, Log: m.log, Refetch: m.needsSnapshot || m.Lost(), Timing: m.o.Timing,
+		CurrentEpoch: m.current, Last: m.r.applied, Log: m.log,
+		Refetch: m.needsSnapshot || m.Lost(), Timing: m.o.Timing,
 		Extensions: m.localExtensions(), MaxBuffer: m.o.MaxBuffer,
 	}
 	if m.o.Reconfig {

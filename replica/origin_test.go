@@ -70,7 +70,8 @@ func TestStrangerGetsNoEpoch(t *testing.T) {
 	}
 }
 
-// TestSupersededMemberAbstains checks that old members elect no leader once the new ensemble serves.
+// TestSupersededMemberAbstains checks that old members elect no leader once the new ensemble
+// serves.
 func TestSupersededMemberAbstains(t *testing.T) {
 	for _, serving := range []bool{false, true} {
 		m := startWithHistory(t, 0, 0x200000005)
@@ -78,7 +79,8 @@ func TestSupersededMemberAbstains(t *testing.T) {
 		if err := m.HandleNotification(1, &n); err != nil {
 			t.Fatal(err)
 		}
-		if abstains := m.Vote().Zxid == -1; abstains != serving || m.Exclusions().Superseded != serving {
+		if abstains := m.Vote().Zxid == -1; abstains != serving ||
+			m.Exclusions().Superseded != serving {
 			t.Errorf("serving %v: the vote is %+v, with %+v", serving, m.Vote(), m.Exclusions())
 		}
 	}

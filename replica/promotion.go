@@ -18,7 +18,9 @@ func (m *Member) connectsAsObserver() bool {
 }
 
 // observersFollow reports whether observers connect as followers.
-func (m *Member) observersFollow() bool { return m.r.opt.AllEtcd && m.committed.Voters().Len() == 1 }
+func (m *Member) observersFollow() bool {
+	return m.r.opt.AllEtcd && m.committed.Voters().Len() == 1
+}
 
 // promoteIfWaiting makes a learner that is in sync a voter, if it was added as one.
 func (m *Member) promoteIfWaiting(id proto.ServerID) {

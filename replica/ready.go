@@ -124,7 +124,8 @@ func (m *Member) startRole(d *election.Decision) {
 		ID: m.o.ID, AcceptedEpoch: m.accepted, CurrentEpoch: m.current, Last: m.r.applied, Log: m.log,
 		Committed: m.committed, LastSeen: m.lastSeen, Reconfig: m.o.Reconfig, LogSync: m.o.LogSync, SnapSync: m.o.SnapSync,
 		Oracle: m.o.Oracle, Granted: m.oracle.granted, EpochWait: m.o.EpochWait, Timing: m.o.Timing,
-		MaxSnapSyncs: m.o.MaxSnapSyncs, MaxDiffSyncs: m.o.MaxDiffSyncs, LastCounter: m.o.LastCounter, MaxBuffer: m.o.MaxBuffer,
+		MaxSnapSyncs: m.o.MaxSnapSyncs, MaxDiffSyncs: m.o.MaxDiffSyncs,
+		LastCounter: m.o.LastCounter, MaxBuffer: m.o.MaxBuffer,
 		Extensions: m.localExtensions() | m.keyExtensions(false),
 	}, m.now())
 	m.nextReady.role = &Role{State: proto.Leading, Leader: m.o.ID}

@@ -51,7 +51,8 @@ func (v ownVote) sendTo(t *testing.T, m *Member) {
 // startLast starts the last of size voters.
 func startLast(t *testing.T, size int, r *Replica, disk Disk) *Member {
 	disk.Log = zab.NewCommitLog(1)
-	m := NewMember(MemberOptions{ID: proto.ServerID(size), Committed: votersConfig(t, size)}, r, disk)
+	m := NewMember(MemberOptions{ID: proto.ServerID(size), Committed: votersConfig(t, size)}, r,
+		disk)
 	m.Start()
 	return m
 }

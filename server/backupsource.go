@@ -210,7 +210,8 @@ func (s *Server) SendLog(ctx context.Context, r *backup.Request, w *backup.Write
 var errHistoryReplaced = errors.New("the server has replaced its history")
 
 // errProtectedTxn makes a client continue with a new snapshot, if the present tree allows that.
-var errProtectedTxn = fmt.Errorf("%w: it has a znode that this client may not read", backup.ErrNoLog)
+var errProtectedTxn = fmt.Errorf("%w: it has a znode that this client may not read",
+	backup.ErrNoLog)
 
 // sendTxns sends the transactions up to p, and then p. If onlyAs is not nil, it stops before an ACL
 // that shuts these identities out: the node may be gone by now, but the log has its data.

@@ -17,11 +17,11 @@ const (
 
 // Why a member does not vote.
 const (
-	emptyReason = "it is empty, and does not vote until it has received a leader's state, because " +
-		"it may have lost acknowledged writes. Start the servers that have data; all voters if the " +
-		"ensemble is growing. If they have a leader, give this server their configuration. If " +
-		"they are no quorum, stop all servers and run 'zebu recover' on the one with the highest " +
-		"zxid; see docs/recovery.md"
+	emptyReason = "it is empty, and does not vote until it has received a leader's state, " +
+		"because it may have lost acknowledged writes. Start the servers that have data; all " +
+		"voters if the ensemble is growing. If they have a leader, give this server their " +
+		"configuration. If they are no quorum, stop all servers and run 'zebu recover' on the " +
+		"one with the highest zxid; see docs/recovery.md"
 	autocreateHint = ". If it is a new member that a quorum needs, restart it without " +
 		"db.autocreate=false"
 	supersededReason = "it does not vote: it has data from before the recovery or import of " +
@@ -84,8 +84,8 @@ func whyRefused(x replica.Exclusions) string {
 	if x.Strangers == "" || x.Superseded {
 		return ""
 	}
-	return "it refuses servers that have data of another history, because one side was recovered, " +
-		"restored or imported without the other: " + x.Strangers + ". Stop and empty the servers " +
-		"whose data you do not want, and give them the configuration of the others; see " +
-		"docs/recovery.md"
+	return "it refuses servers that have data of another history, because one side was " +
+		"recovered, restored or imported without the other: " + x.Strangers + ". Stop and empty " +
+		"the servers whose data you do not want, and give them the configuration of the others; " +
+		"see docs/recovery.md"
 }

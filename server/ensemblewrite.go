@@ -34,7 +34,8 @@ func (e *ensemble) writeOther(w *zab.Write) {
 		img := e.m.Staged()
 		staged, tail := e.staged, e.m.StagedTail()
 		e.staged = nil
-		e.l.log.enqueueFunc(func() error { return e.install(img, staged, tail) }, func() error { return e.replaced(nil, staged) })
+		e.l.log.enqueueFunc(func() error { return e.install(img, staged, tail) },
+			func() error { return e.replaced(nil, staged) })
 	case zab.Truncate:
 		e.truncate(w.Zxid)
 	}
@@ -103,7 +104,8 @@ func (e *ensemble) truncate(z proto.Zxid) {
 		if state == nil {
 			e.m.CannotTruncate()
 			e.markedLogged = false
-			q.enqueueFunc(func() error { q.skipBatches = false; return nil }, func() error { return nil })
+			q.enqueueFunc(func() error { q.skipBatches = false; return nil },
+				func() error { return nil })
 			return nil
 		}
 		return e.replaced(state, nil)

@@ -66,8 +66,8 @@ func (e *ensemble) publishKeyState() {
 func (e *etcd) differProblem(state replica.KeyState, store *mvcc.Store) string {
 	own := fmt.Sprintf("(it has revision %d, digest %016x)", store.Revision(), store.Digest())
 	if state == replica.KeysWrong {
-		return status.KeysDiffer + " between this server and a quorum " + own + ". It does not serve " +
-			"them, does not lead, and gets the quorum's keys. It keeps its own files."
+		return status.KeysDiffer + " between this server and a quorum " + own + ". It does not " +
+			"serve them, does not lead, and gets the quorum's keys. It keeps its own files."
 	}
 	return status.KeysDiffer + " between the members " + own + ", and no quorum of voters is " +
 		"known to share one state. It does not serve or replace them. " + e.chooseAdvice()

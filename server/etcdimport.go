@@ -38,10 +38,10 @@ const (
 // importPattern matches the directories of imports that are not complete.
 const importPattern = ".from-etcd.*"
 
-// importZxid returns the zxid of the data that is imported from a file. It is also the origin of the
-// new history. Its counter consists of 28 bits of sum, so servers whose directories were made from
-// different files refuse each other. It is not 0, because a server with an empty directory must get
-// a snapshot from the leader: no log leads to that state.
+// importZxid returns the zxid of the data that is imported from a file. It is also the origin of
+// the new history. Its counter consists of 28 bits of sum, so servers whose directories were made
+// from different files refuse each other. It is not 0, because a server with an empty directory
+// must get a snapshot from the leader: no log leads to that state.
 func importZxid(from etcdSource) (proto.Zxid, error) {
 	var term uint64
 	var err error
@@ -80,7 +80,9 @@ func ImportEtcdMember(cfg *conf.Config, database string, writes []mvcc.Record, l
 
 // ImportRestoredMember is like [ImportEtcdMember] for one of several databases that etcdutl has
 // restored. Servers with the same snapshot and the same id of etcd's cluster form one ensemble.
-func ImportRestoredMember(cfg *conf.Config, database string, clusterID uint64, log *zap.Logger) (OfflineEtcd, error) {
+func ImportRestoredMember(
+	cfg *conf.Config, database string, clusterID uint64, log *zap.Logger,
+) (OfflineEtcd, error) {
 	content, err := etcdfile.ContentSum(database)
 	if err != nil {
 		return OfflineEtcd{}, err

@@ -286,8 +286,8 @@ func (s *Server) Reconfigure(ctx context.Context, joining, leaving string) (stri
 	return "", grpcstatus.Errorf(codes.InvalidArgument, "zebu: reconfig: %v", c.Code)
 }
 
-var errSnapshotIncomplete = grpcstatus.Error(codes.FailedPrecondition, "etcdserver: this member has "+
-	"no leader, and a snapshot could lack writes of its log. Save it with 'zebu backup', or "+
+var errSnapshotIncomplete = grpcstatus.Error(codes.FailedPrecondition, "etcdserver: this member "+
+	"has no leader, and a snapshot could lack writes of its log. Save it with 'zebu backup', or "+
 	"continue with 'zebu recover' or --force-new-cluster; see docs/recovery.md")
 
 // lacksLoggedWrites reports whether the key space may lack writes that this member has or had in

@@ -38,7 +38,8 @@ func startKeyMembers(t *testing.T, snapSync bool) (a, b, c *keyMember) {
 	}
 	lines := "tickTime=100\ninitLimit=200\nsyncLimit=200\nadmin.enableServer=false\npreAllocSize=64\n"
 	for i := range 3 {
-		lines += fmt.Sprintf("server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", i+1, port+i, port+3+i, port+6+i)
+		lines += fmt.Sprintf("server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", i+1, port+i, port+3+i,
+			port+6+i)
 	}
 	var all [3]*keyMember
 	for i := range all {
@@ -111,10 +112,12 @@ func (m *keyMember) keys() string {
 func requireSameKeys(want string, members ...*keyMember) {
 	for _, m := range members {
 		m.t.Helper()
-		await(m.t, fmt.Sprintf("the keys %q on member %d", want, m.cfg.Quorum.ServerID), func() bool {
-			return m.s.role.Load().serving && m.keys() == want
-		})
-		if kept, err := m.s.etcd.keys.Kept(); len(kept) > 0 || err != nil || len(m.s.problems.list()) > 0 {
+		await(m.t, fmt.Sprintf("the keys %q on member %d", want, m.cfg.Quorum.ServerID),
+			func() bool {
+				return m.s.role.Load().serving && m.keys() == want
+			})
+		if kept, err := m.s.etcd.keys.Kept(); len(kept) > 0 || err != nil ||
+			len(m.s.problems.list()) > 0 {
 			m.t.Fatalf("%v, %v, %q", kept, err, m.s.problems.list())
 		}
 	}
@@ -159,7 +162,8 @@ func (m *keyMember) failAtRename(n int64) (failed bool) {
 	ctx, cancel := context.WithCancel(m.t.Context())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
-	await(m.t, "service or a failure", func() bool { return len(done) > 0 || s.role.Load().serving })
+	await(m.t, "service or a failure",
+		func() bool { return len(done) > 0 || s.role.Load().serving })
 	cancel()
 	<-done
 	return renames.Load() >= n
@@ -208,7 +212,8 @@ func (m *keyMember) keysAtStart() string {
 		m.t.Fatal(err)
 	}
 	rep := m.s.rep
-	if err := rep.ConfirmEtcd(rep.EtcdWaiting()); err != nil || m.s.ensemble.m.Lost() || !rep.EtcdFits() {
+	if err := rep.ConfirmEtcd(rep.EtcdWaiting()); err != nil || m.s.ensemble.m.Lost() ||
+		!rep.EtcdFits() {
 		m.t.Fatalf("%v, %q", err, m.s.problems.list())
 	}
 	keys := m.keys()
@@ -269,7 +274,8 @@ func TestKeysWithoutTheirLog(t *testing.T) {
 		m.start()
 		problems := m.s.problems.list()
 		if err != nil || checkErr != nil || len(problems) != 1 || problems[0] != checked {
-			t.Fatalf("the member says %q, and the check %q: %v, %v", problems, checked, err, checkErr)
+			t.Fatalf("the member says %q, and the check %q: %v, %v", problems, checked, err,
+				checkErr)
 		}
 		stopKeyMembers(m)
 		paths := regexp.MustCompile(`move (\S+) and (\S+) away`).FindStringSubmatch(checked)

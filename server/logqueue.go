@@ -40,8 +40,8 @@ type logQueue struct {
 	inFlight int              // jobs that the loop has not finished with
 	closed   bool
 
-	// skipBatches makes the log writer skip batches; see ensemble.truncate. Only the log writer uses
-	// it.
+	// skipBatches makes the log writer skip batches; see ensemble.truncate. Only the log writer
+	// uses it.
 	skipBatches bool
 
 	appending, calling stopwatch // the job that is running

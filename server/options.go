@@ -67,11 +67,18 @@ func replicaOptions(cfg *conf.Config) replica.Options {
 		SyncLimit:         cfg.Quorum.SyncLimit,
 		Compact:           replica.Compaction{Period: millis(cfg.Etcd.Period), Keep: cfg.Etcd.Keep},
 		Znode: znode.Options{
-			ExtendedTypes: cfg.Tree.ExtendedTypes, Emulate353TTL: cfg.Tree.Emulate353TTL, NoDigest: !cfg.Tree.Digest,
-			SkipACL: cfg.Tree.SkipACL, Reconfig: cfg.Quorum.Reconfig, EnforceQuota: cfg.Tree.EnforceQuota, EmptyCloseSession: !cfg.Session.CloseTxn,
-			NoDigestACL: !cfg.Auth.Digest,
-			SASL:        slices.Contains(cfg.Auth.Schemes, "sasl"), LetAnySASLUser: cfg.Auth.LetAnySASLUser, X509SuperUser: cfg.Auth.X509SuperUser,
-			X509: slices.Contains(cfg.Auth.Schemes, "x509"),
+			ExtendedTypes:     cfg.Tree.ExtendedTypes,
+			Emulate353TTL:     cfg.Tree.Emulate353TTL,
+			NoDigest:          !cfg.Tree.Digest,
+			SkipACL:           cfg.Tree.SkipACL,
+			Reconfig:          cfg.Quorum.Reconfig,
+			EnforceQuota:      cfg.Tree.EnforceQuota,
+			EmptyCloseSession: !cfg.Session.CloseTxn,
+			NoDigestACL:       !cfg.Auth.Digest,
+			SASL:              slices.Contains(cfg.Auth.Schemes, "sasl"),
+			LetAnySASLUser:    cfg.Auth.LetAnySASLUser,
+			X509SuperUser:     cfg.Auth.X509SuperUser,
+			X509:              slices.Contains(cfg.Auth.Schemes, "x509"),
 		},
 	}
 }

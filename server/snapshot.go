@@ -48,11 +48,16 @@ func (s *Server) nextSnapTrigger() snapTrigger {
 
 // writeSnapshot writes a snapshot of the server's own state.
 func (s *Server) writeSnapshot(img *replica.Image) (storage.SnapshotInfo, error) {
-	return s.reportSnapshot(func() (storage.SnapshotInfo, error) { return s.history().Snapshot(img) })
+	return s.reportSnapshot(func() (storage.SnapshotInfo,
+		error) {
+		return s.history().Snapshot(img)
+	})
 }
 
 // reportSnapshot calls write, and records the result in the log and the metrics.
-func (s *Server) reportSnapshot(write func() (storage.SnapshotInfo, error)) (storage.SnapshotInfo, error) {
+func (s *Server) reportSnapshot(
+	write func() (storage.SnapshotInfo, error),
+) (storage.SnapshotInfo, error) {
 	start := time.Now()
 	info, err := write()
 	if err != nil {

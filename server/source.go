@@ -63,7 +63,8 @@ func (s *Server) describeState(st *status.Server) {
 	if st.Mode == status.Leader && st.Serving {
 		st.Zxid = s.rep.Reached()
 	}
-	st.NodeCount, st.EphemeralCount, st.DataSize = tree.NodeCount(), tree.EphemeralCount(), tree.DataSize()
+	st.NodeCount, st.EphemeralCount = tree.NodeCount(), tree.EphemeralCount()
+	st.DataSize = tree.DataSize()
 	st.GlobalSessions, st.LocalSessions = s.rep.Sessions().Len(), s.rep.LocalSessions()
 	s.watchMu.Lock()
 	defer s.watchMu.Unlock()

@@ -99,8 +99,9 @@ func (s *Server) hangProblems(stalled bool) []string {
 	var problems []string
 	add := func(took proto.Millis, file, advice string) {
 		if took > s.progress.limit {
-			problems = append(problems, fmt.Sprintf("a write to %s has not finished for %d s; check %s",
-				file, took/1000, advice))
+			problems = append(problems,
+				fmt.Sprintf("a write to %s has not finished for %d s; check %s",
+					file, took/1000, advice))
 		}
 	}
 	now := s.now()

@@ -53,7 +53,7 @@ type checker struct {
 	cxids       map[proto.SessionID]int32 // of the session's last committed request
 	seen        proto.Zxid                // the newest one that any client has seen
 	maxToken    proto.Zxid                // the greatest token used so far
-	oldSessions []proto.SessionID         // ended by a recovery; the first leader deletes their nodes
+	oldSessions []proto.SessionID         // ended by a recovery; their nodes are deleted later
 	counts      map[string]int
 	model       model
 	history     [][]operation // by key

@@ -111,7 +111,10 @@ func (w *World) writeKeys() {
 
 // put proposes a new value for an etcd key, and ignores the result.
 func (h *Host) put(key string) {
-	record, err := mvcc.NewRecord(&pb.PutRequest{Key: []byte(key), Value: h.w.etcd.value()}).Encode()
+	record, err := mvcc.NewRecord(&pb.PutRequest{
+		Key:   []byte(key),
+		Value: h.w.etcd.value(),
+	}).Encode()
 	if err != nil {
 		h.w.recordFailure("%v", err)
 		return

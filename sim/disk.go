@@ -163,7 +163,8 @@ func (h *Host) truncate(j *job) (err error) {
 	h.snapshotImage = nil
 	// Only the keys that came with a snapshot may have transactions that are not committed.
 	keys := h.rep.EtcdApplied()
-	if snapshot, _ := h.store.LastSnapshot(); keys > max(j.write.Zxid, snapshot.Zxid) && !h.keysChanged {
+	if snapshot, _ := h.store.LastSnapshot(); keys > max(j.write.Zxid, snapshot.Zxid) &&
+		!h.keysChanged {
 		h.w.recordFailure("server %d must truncate to %s, but its keys contain %s",
 			h.id, lazyZxid(j.write.Zxid), lazyZxid(keys))
 	}

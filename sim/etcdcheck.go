@@ -19,9 +19,11 @@ func (w *World) committedEtcd() (zxids []proto.Zxid) {
 	return zxids
 }
 
-// referenceEtcd applies the committed transactions up to last, one after the other, to the first key
-// space. It passes their results to seen, unless that is nil. After a failure it returns nil.
-func (w *World) referenceEtcd(last proto.Zxid, seen func(*mvcc.Result)) (*mvcc.Store, *mvcc.Memory) {
+// referenceEtcd applies the committed transactions up to last, one after the other, to the first
+// key space. It passes their results to seen, unless that is nil. After a failure it returns nil.
+func (w *World) referenceEtcd(
+	last proto.Zxid, seen func(*mvcc.Result),
+) (*mvcc.Store, *mvcc.Memory) {
 	memory := w.etcd.first.Copy()
 	reference, err := mvcc.Open(memory, mvcc.Options{Quota: -1})
 	if err != nil {

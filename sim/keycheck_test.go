@@ -92,7 +92,8 @@ func TestWrongKeysAreReplaced(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			for seed := range uint64(5) {
-				s := newKeyScript(t, seed, func(o *Options) { o.Voters, o.Observers = tt.voters, 1 })
+				s := newKeyScript(t, seed,
+					func(o *Options) { o.Voters, o.Observers = tt.voters, 1 })
 				wrong := tt.choose(s)
 				right := map[*Host]*mvcc.Store{}
 				for _, h := range s.hosts {
@@ -215,7 +216,8 @@ func TestSnapshotDoesNotSpreadDisputedKeys(t *testing.T) {
 		absent.start()
 		s.await("a refusal", absent.m.RefusesKeys)
 		s.breakLink(follower)
-		s.await("a refusal", func() bool { return follower.m.RefusesKeys() || leader.m.RefusesKeys() })
+		s.await("a refusal",
+			func() bool { return follower.m.RefusesKeys() || leader.m.RefusesKeys() })
 		if spoiled(follower) || spoiled(absent) || !spoiled(leader) {
 			t.Error("a key space was replaced")
 		}

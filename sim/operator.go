@@ -114,7 +114,8 @@ func (w *World) replaceKeys(h *Host, d random, until Time) {
 			return
 		}
 		h.switchOff()
-		w.tracef("%d gets the keys of %d at %s (removed: %t)", h.id, from.id, lazyZxid(old.logged), remove)
+		w.tracef("%d gets the keys of %d at %s (removed: %t)", h.id, from.id, lazyZxid(old.logged),
+			remove)
 		h.restoreKeys(old)
 		if remove {
 			_ = h.keys.Remove(keysDir)
@@ -163,7 +164,8 @@ func (w *World) othersHaveAllOf(h *Host) bool {
 		if o == h || o.observer {
 			continue
 		}
-		if o.entered < max(h.epochs.promised, h.epochs.proposedEpoch) || !w.check.isOnDisk(o, last) {
+		if o.entered < max(h.epochs.promised, h.epochs.proposedEpoch) ||
+			!w.check.isOnDisk(o, last) {
 			return false
 		}
 	}

@@ -95,7 +95,8 @@ func runPair(t *testing.T, seed uint64, first, second event) {
 	}
 	m := &mover{World: s.World}
 	m.put()
-	s.await("the first put", func() bool { return len(m.puts) > 0 && m.puts[0].Result.Revision > 0 })
+	s.await("the first put",
+		func() bool { return len(m.puts) > 0 && m.puts[0].Result.Revision > 0 })
 	for _, e := range []event{first, second} {
 		// The event meets puts of every server that the leader has proposed but not committed.
 		last := s.currentLeader().rep.Applied()

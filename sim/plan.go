@@ -59,7 +59,7 @@ const (
 	OldDisk                // an operator restores an old copy of a whole disk
 	PowerFailureInRecovery // for some time, during starts, snapshots and truncations
 	OldQuorum              // at the end of the run, an operator restores old copies on a quorum
-	Survivor               // at the end of the run, an operator recovers one server and empties the others
+	Survivor               // at the end, one server is recovered and the others are emptied
 	kinds
 )
 
@@ -111,7 +111,10 @@ func (o *Options) chooseOperator(d random) bool {
 
 // addOperator adds the faults of an operator.
 func (p *Plan) addOperator(d random) {
-	kinds := []Kind{WipedDisk, OldKeys, OldKeys, OldKeys, OldDisk, PowerFailureInRecovery, PowerFailureInRecovery}
+	kinds := []Kind{
+		WipedDisk, OldKeys, OldKeys, OldKeys, OldDisk,
+		PowerFailureInRecovery, PowerFailureInRecovery,
+	}
 	for at := 2 * Second; at < p.Length; at += Time(d.intn(int(2 * Second))) {
 		p.add(d, at, kinds[d.intn(len(kinds))])
 	}

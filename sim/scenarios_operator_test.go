@@ -25,7 +25,8 @@ func init() {
 // newPutScript starts an ensemble with the etcd API, whose users send no requests.
 func newPutScript(t testing.TB, seed uint64, snapSync bool) *script {
 	t.Helper()
-	s := newScript(t, seed, func(o *Options) { o.EtcdUsers, o.SessionTimeout, o.SnapSync = 1, 30_000, snapSync })
+	s := newScript(t, seed,
+		func(o *Options) { o.EtcdUsers, o.SessionTimeout, o.SnapSync = 1, 30_000, snapSync })
 	s.users[0].idle = true
 	s.put()
 	return s
@@ -70,7 +71,8 @@ func crashDuringKeyInstall(t testing.TB) {
 		h.start()
 		h.disk.CrashAfter(changes)
 		generation := h.generation
-		s.await("service or a crash", func() bool { return h.generation != generation || h.m.Serving() })
+		s.await("service or a crash",
+			func() bool { return h.generation != generation || h.m.Serving() })
 		crashed = h.generation != generation
 		s.finishKeys()
 		if s.check.counts["etcd transactions sent after an image"] == 0 && !crashed {

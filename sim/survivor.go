@@ -75,7 +75,8 @@ func (h *Host) recoverDisk() error {
 	}
 	last := h.w.check.lastTxnBefore(old.Replica.Applied())
 	if !h.w.check.historyContains(last, logged) {
-		return fmt.Errorf("it has logged %s, but is read up to %s", lazyZxid(logged), lazyZxid(last))
+		return fmt.Errorf("it has logged %s, but is read up to %s", lazyZxid(logged),
+			lazyZxid(last))
 	}
 	var keys recovery.Keys
 	if p := old.Keys; p != nil {
@@ -114,7 +115,8 @@ func (h *Host) writeFirstState(state *recovery.State) error {
 	if err != nil || h.history.Keys == nil {
 		return err
 	}
-	p, err := h.history.Keys.Create(z, func(s history.Storage) error { return state.WriteEtcd(s.Commit) })
+	p, err := h.history.Keys.Create(z,
+		func(s history.Storage) error { return state.WriteEtcd(s.Commit) })
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,8 @@ type Etcd struct {
 	Quota    int64          // limit for InUse, in bytes; 0 if there is none
 	Watches  int
 	Leases   int
-	// KeysDiffer means that the server does not serve its keys, because those of the members differ.
+	// KeysDiffer means that the server does not serve its keys, because those of the members
+	// differ.
 	KeysDiffer bool
 	// Numbers since the start. Only the leader renews leases.
 	LeasesGranted, LeasesRevoked, LeasesRenewed int64

@@ -133,7 +133,8 @@ func (s *Store) copyLog(name, source string, from, to int64) error {
 		}
 		records := io.NewSectionReader(src, from, to-from)
 		buf := make([]byte, min(readChunk, to-from))
-		if _, err := io.CopyBuffer(io.NewOffsetWriter(f, fileHeaderSize), records, buf); err != nil {
+		_, err := io.CopyBuffer(io.NewOffsetWriter(f, fileHeaderSize), records, buf)
+		if err != nil {
 			return err
 		}
 		return writeTrailer(f, fileHeaderSize+to-from)

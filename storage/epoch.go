@@ -109,5 +109,6 @@ func (s *Store) writeEpoch(name string, e proto.Epoch) error {
 }
 
 func (s *Store) replaceFile(path string, content []byte) error {
-	return vfs.ReplaceFile(s.withBugs(mutant.EpochNotSynced, mutant.EpochRenameNotSynced), path, content)
+	return vfs.ReplaceFile(s.withBugs(mutant.EpochNotSynced, mutant.EpochRenameNotSynced), path,
+		content)
 }

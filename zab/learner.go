@@ -134,8 +134,8 @@ func (l *Learner) Tick(now proto.Millis) {
 	}
 }
 
-// RequestSnapshot sets [LearnerOptions].Refetch. It has no effect once LEADERINFO has been passed to
-// Recv.
+// RequestSnapshot sets [LearnerOptions].Refetch. It has no effect once LEADERINFO has been passed
+// to Recv.
 func (l *Learner) RequestSnapshot() {
 	if l.phase == waitingForLeaderInfo {
 		l.o.Refetch = true

@@ -40,8 +40,8 @@ func (t *Tree) mayRead(acl []proto.ACL, ids []proto.ID) bool {
 	return t.PermitsAll(acl, perms, ids)
 }
 
-// MayReadTxn is [Tree.MayReadAll] for the ACLs that a logged transaction sets. It does not depend on
-// the nodes of the tree.
+// MayReadTxn is [Tree.MayReadAll] for the ACLs that a logged transaction sets. It does not depend
+// on the nodes of the tree.
 func (t *Tree) MayReadTxn(txn []byte, ids []proto.ID) bool {
 	var h proto.TxnHeader
 	var x txnDecoder
@@ -68,8 +68,8 @@ func (t *Tree) MayChangeAll(ids []proto.ID) bool {
 	})
 }
 
-// allACLs reports whether ok is true for the ACLs of all nodes except one, which may be nil. It takes
-// time for each distinct ACL, not for each node.
+// allACLs reports whether ok is true for the ACLs of all nodes except one, which may be nil. It
+// takes time for each distinct ACL, not for each node.
 func (t *Tree) allACLs(except *Node, ok func([]proto.ACL) bool) bool {
 	for i, e := range t.acls.entries {
 		nodes := e.refs

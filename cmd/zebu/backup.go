@@ -59,7 +59,8 @@ func newBackupCommand() *cobra.Command {
 	flags.DurationVar(&job.SnapshotEvery, "snapshot-every", 24*time.Hour,
 		"with --follow: begin a new backup after this time; 0 for never")
 	flags.IntVar(&job.Keep, "keep", 0, "after a new backup, remove all but the newest `N` (default: keep all)")
-	flags.BoolVar(&job.Survivor, "survivor", false, "if no server has a leader, save the newest one")
+	flags.BoolVar(&job.Survivor, "survivor", false,
+		"if no server has a leader, save the newest one")
 	access.add(cmd)
 	return cmd
 }

@@ -141,7 +141,8 @@ func TestAuditSeesEveryDoor(t *testing.T) {
 		return send(base+1, route, body, "Authorization", "digest ann:SECRET")
 	}
 	var seen string
-	peertest.Poll(t, time.Minute, "start", func() bool { return admin("GET /commands/ruok", "") != "" }, &seen)
+	peertest.Poll(t, time.Minute, "start",
+		func() bool { return admin("GET /commands/ruok", "") != "" }, &seen)
 
 	admin("POST /commands/log_level?level=error", "")
 	admin("POST /commands/restore", admin("GET /commands/snapshot", ""))

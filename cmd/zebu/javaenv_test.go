@@ -34,7 +34,8 @@ func TestJavaEnvThatNeedsAShell(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv(variable, strings.TrimSpace(string(value)))
-	if out, code := run(t, "config", "check", file); code != 0 || strings.Contains(out, "java.env") {
+	if out, code := run(t, "config", "check", file); code != 0 ||
+		strings.Contains(out, "java.env") {
 		t.Errorf("after zkEnv.sh: exit code %d\n%s", code, out)
 	}
 }

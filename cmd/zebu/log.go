@@ -37,7 +37,9 @@ func (f *logFlags) open() (*zap.Logger, zap.AtomicLevel, error) {
 }
 
 // newLog returns a logger that does not block if w does. Only audit lines wait for w.
-func newLog(encoder zapcore.Encoder, w io.Writer, level zap.AtomicLevel, o ...zap.Option) *zap.Logger {
+func newLog(
+	encoder zapcore.Encoder, w io.Writer, level zap.AtomicLevel, o ...zap.Option,
+) *zap.Logger {
 	out := spool.New(w)
 	log := zap.New(audit.Core{
 		Core:     zapcore.NewCore(encoder, logWriter{out}, level),

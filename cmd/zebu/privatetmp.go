@@ -14,8 +14,8 @@ func privateTmpErrors(c *conf.Config) (errs []error) {
 	if err != nil || c.DataDir == "" {
 		return nil // not Linux, or not a valid configuration
 	}
-	const problem = "is in the private /tmp of this service, which systemd deletes at every stop: " +
-		"set PrivateTmp=no, or use another directory"
+	const problem = "is in the private /tmp of this service, which systemd deletes at every " +
+		"stop: set PrivateTmp=no, or use another directory"
 	if isInPrivateTmp(resolveLinks(c.DataDir), string(mounts)) {
 		errs = append(errs, c.Fault("dataDir", problem))
 	}

@@ -49,8 +49,8 @@ func newRecoverCommand() *cobra.Command {
 			var cfg *conf.Config
 			switch hasConfig := config.file != "" || len(args) > 0; {
 			case hasConfig == (dataDir != ""):
-				return &exitError{exitInvalid, usageError{cmd, errors.New("expected either --config " +
-					"with the server's zoo.cfg, or --data-dir of 'zebu etcd'")}}
+				return &exitError{exitInvalid, usageError{cmd, errors.New("expected either " +
+					"--config with the server's zoo.cfg, or --data-dir of 'zebu etcd'")}}
 			case hasConfig:
 				o.Ask = survivor.AskByElection
 				cfg, err = config.load(cmd, args)
@@ -71,7 +71,8 @@ func newRecoverCommand() *cobra.Command {
 		},
 	}
 	config.add(cmd)
-	cmd.Flags().StringVar(&dataDir, "data-dir", "", "the --data-dir of a member that 'zebu etcd' runs")
+	cmd.Flags().StringVar(&dataDir, "data-dir", "",
+		"the --data-dir of a member that 'zebu etcd' runs")
 	cmd.Flags().BoolVarP(&o.DryRun, "dry-run", "n", false, "check and report, but change nothing")
 	return cmd
 }
@@ -81,8 +82,9 @@ func loadEtcdDir(dataDir string) (*conf.Config, error) {
 	dir := etcdmember.Dir(dataDir)
 	members := filepath.Join(dir, "members.cfg")
 	if _, err := os.Stat(members); err != nil {
-		return nil, &exitError{exitInvalid, fmt.Errorf("%s is not the --data-dir of 'zebu etcd': %w",
-			dataDir, err)}
+		return nil,
+			&exitError{exitInvalid, fmt.Errorf("%s is not the --data-dir of 'zebu etcd': %w",
+				dataDir, err)}
 	}
 	cfg, err := conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: dir, MembersFile: members})
 	if err != nil {
@@ -94,7 +96,8 @@ func loadEtcdDir(dataDir string) (*conf.Config, error) {
 func printRecovery(out *backupOutput, cfg *conf.Config, r *survivor.Report, dryRun bool) {
 	id := cfg.Quorum.ServerID
 	if r.Unchanged {
-		out.printf("Server %d is already the only member of its ensemble. Nothing was changed.\n", id)
+		out.printf("Server %d is already the only member of its ensemble. Nothing was changed.\n",
+			id)
 		return
 	}
 	if r.Resumed {

@@ -91,7 +91,9 @@ func (d *Dir) receive(r *frameReader, progress Progress) error {
 }
 
 // receiveParts writes the files of the snapshot. It returns the etcd transactions that they lack.
-func (b *Backup) receiveParts(r *frameReader, progress Progress) (logged []replica.EtcdTxn, err error) {
+func (b *Backup) receiveParts(
+	r *frameReader, progress Progress,
+) (logged []replica.EtcdTxn, err error) {
 	znodes, err := createPart(b.file(znodesName), &b.Znodes)
 	if err != nil {
 		return nil, err

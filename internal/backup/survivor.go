@@ -56,7 +56,8 @@ func (j *Job) once(ctx context.Context) error {
 
 // Logged writes an etcd transaction that the image of the key space does not contain.
 func (w *Writer) Logged(t replica.EtcdTxn) error {
-	return w.frame(kindLogged, append(binary.BigEndian.AppendUint64(nil, uint64(t.Zxid)), t.Record...))
+	return w.frame(kindLogged,
+		append(binary.BigEndian.AppendUint64(nil, uint64(t.Zxid)), t.Record...))
 }
 
 func decodeLogged(data []byte) (replica.EtcdTxn, error) {

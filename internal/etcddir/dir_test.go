@@ -122,7 +122,8 @@ func TestHasWritesAfter(t *testing.T) {
 	} {
 		c.dir.PeerURLs = three
 		d, writes := read(t, c.dir)
-		if got, err := d.HasWritesAfter(Position{Revision: 3}, writes); got != c.want || err != nil {
+		if got, err := d.HasWritesAfter(Position{Revision: 3}, writes); got != c.want ||
+			err != nil {
 			t.Errorf("%s: %v, %v", name, got, err)
 		}
 	}
@@ -140,7 +141,8 @@ func TestDamage(t *testing.T) {
 		{log, "crc mismatch", func(b []byte) []byte { return bytes.Replace(b, []byte("marker"), []byte("damage"), 1) }},
 	} {
 		dir := t.TempDir()
-		etcddirtest.Dir{PeerURLs: three, Logged: []raftpb.Entry{etcddirtest.Put("marker")}}.Write(t, dir)
+		etcddirtest.Dir{PeerURLs: three, Logged: []raftpb.Entry{etcddirtest.Put("marker")}}.Write(t,
+			dir)
 		path := filepath.Join(dir, c.file)
 		data, _ := os.ReadFile(path)
 		os.Remove(path)

@@ -58,7 +58,9 @@ func number(tx *bbolt.Tx, bucket, key string) uint64 {
 	return 0
 }
 
-func compactedRevision(tx *bbolt.Tx) int64 { return int64(number(tx, "meta", "scheduledCompactRev")) }
+func compactedRevision(tx *bbolt.Tx) int64 {
+	return int64(number(tx, "meta", "scheduledCompactRev"))
+}
 
 func positionOf(tx *bbolt.Tx) Position {
 	p := Position{
@@ -78,7 +80,8 @@ func positionOf(tx *bbolt.Tx) Position {
 func passes(p Position, writes []mvcc.Record, limit Position) bool {
 	for _, w := range writes {
 		switch w.Request.(type) {
-		case *pb.CompactionRequest, *pb.LeaseGrantRequest, *pb.LeaseCheckpointRequest, *pb.AlarmRequest:
+		case *pb.CompactionRequest, *pb.LeaseGrantRequest, *pb.LeaseCheckpointRequest,
+			*pb.AlarmRequest:
 			// these change no revision
 		case *pb.AuthEnableRequest:
 			p.AuthEnabled = true

@@ -66,7 +66,8 @@ func TestFlagsAndVariables(t *testing.T) {
 		int(c.TickTime)*c.Quorum.SyncLimit != 6000 || strings.Contains(fmt.Sprint(f.Warnings), "secret") {
 		t.Errorf("%+v\n%+v", f, c)
 	}
-	requireWarnings(t, f, "because --name is set", "ETCD_ROOT_PASSWORD", "always compare their keys")
+	requireWarnings(t, f, "because --name is set", "ETCD_ROOT_PASSWORD",
+		"always compare their keys")
 }
 
 func TestEmptyHostWhitelist(t *testing.T) {

@@ -33,7 +33,9 @@ const duplicateFile = "duplicate"
 var ErrDuplicate = errors.New("two clusters have the same id")
 
 // awaitCaller returns the address of a member of a cluster with the id of c, if one connects soon.
-func (m *Member) awaitCaller(ctx context.Context, c *cluster) (caller quorum.PeerAddr, called bool) {
+func (m *Member) awaitCaller(
+	ctx context.Context, c *cluster,
+) (caller quorum.PeerAddr, called bool) {
 	var serving sync.WaitGroup
 	defer serving.Wait()
 	ctx, cancel := context.WithTimeout(ctx, callerWait)
@@ -65,7 +67,9 @@ func (m *Member) ExpectsNoCallers(c *quorum.Config) bool {
 // WatchCallers handles the members that connect although none is expected. It returns
 // [ErrDuplicate] if their cluster can accept writes, or if this one has none. From then on [Open]
 // fails too. It returns nil when ctx ends.
-func (m *Member) WatchCallers(ctx context.Context, callers <-chan quorum.PeerAddr, hasWrites func() bool) error {
+func (m *Member) WatchCallers(
+	ctx context.Context, callers <-chan quorum.PeerAddr, hasWrites func() bool,
+) error {
 	warned := false
 	for {
 		var caller quorum.PeerAddr
@@ -85,7 +89,8 @@ func (m *Member) WatchCallers(ctx context.Context, callers <-chan quorum.PeerAdd
 			}
 			if !warned {
 				m.log.Warn("a member of an earlier cluster with the same id connects: stop it, or "+
-					"recover that cluster instead of this one", zap.String("peerURL", m.peerURL(caller)))
+					"recover that cluster instead of this one",
+					zap.String("peerURL", m.peerURL(caller)))
 			}
 			warned = true
 		}
@@ -95,12 +100,14 @@ func (m *Member) WatchCallers(ctx context.Context, callers <-chan quorum.PeerAdd
 
 func (m *Member) refuseDuplicate(caller quorum.PeerAddr) error {
 	other := m.peerURL(caller)
-	reason := fmt.Sprintf("this member has founded a cluster without data, but %[1]s belongs to an "+
-		"earlier one. To join that cluster, move %[2]s away and start with "+
-		"--initial-cluster-state=existing --initial-cluster=%[3]s,other=%[1]s; the writes in %[2]s "+
-		"are then lost. To keep this cluster, stop the members of the other one and delete %[4]s",
+	reason := fmt.Sprintf("this member has founded a cluster without data, but %[1]s belongs to "+
+		"an earlier one. To join that cluster, move %[2]s away and start with "+
+		"--initial-cluster-state=existing --initial-cluster=%[3]s,other=%[1]s; the writes in "+
+		"%[2]s are then lost. To keep this cluster, stop the members of the other one and "+
+		"delete %[4]s",
 		other, m.path(""), m.onlySelf(), m.path(duplicateFile))
-	return errors.Join(fmt.Errorf("%w: %s", ErrDuplicate, reason), m.write(duplicateFile, reason+"\n"))
+	return errors.Join(fmt.Errorf("%w: %s", ErrDuplicate, reason),
+		m.write(duplicateFile, reason+"\n"))
 }
 
 // checkDuplicate repeats the error of [Member.WatchCallers].

@@ -17,8 +17,8 @@ func (m *Member) applyForce(ctx context.Context) error {
 	force := m.flags.ForceNewCluster
 	if force == m.state.Forced {
 		if force && len(m.Config.Quorum.Config.Members) > 1 {
-			m.log.Warn("--force-new-cluster has no effect, because it acts only once on a data directory. " +
-				"Remove it. To remove the other members again, start once without it")
+			m.log.Warn("--force-new-cluster has no effect, because it acts only once on a data " +
+				"directory. Remove it. To remove the other members again, start once without it")
 		}
 		return nil
 	}
@@ -33,8 +33,8 @@ func (m *Member) applyForce(ctx context.Context) error {
 
 func (m *Member) removeOthers(ctx context.Context) error {
 	if m.othersServe(ctx) {
-		return fmt.Errorf("the other members still run the cluster: start without the flag, or stop "+
-			"them first if you want only the data in %s", m.path(""))
+		return fmt.Errorf("the other members still run the cluster: start without the flag, or "+
+			"stop them first if you want only the data in %s", m.path(""))
 	}
 	report, err := survivor.Recover(ctx, m.Config, survivor.Options{KeepLeases: true, Log: m.log})
 	if err != nil || report.Unchanged {

@@ -62,14 +62,16 @@ func (m *Member) findOthers(ctx context.Context, c *cluster) (others []quorum.Pe
 	if !called {
 		return nil
 	}
-	m.log.Warn("the cluster exists already and has more members, so this member joins it. To found "+
-		"a new one, empty the data directory and change --initial-cluster-token",
+	m.log.Warn("the cluster exists already and has more members, so this member joins it. To "+
+		"found a new one, empty the data directory and change --initial-cluster-token",
 		zap.String("peerURL", m.peerURL(caller)))
 	return []quorum.PeerAddr{caller}
 }
 
 // ask asks members for the descriptions of their clusters.
-func (m *Member) ask(ctx context.Context, members []quorum.PeerAddr) (answers map[quorum.PeerAddr]peerport.Cluster, failures error) {
+func (m *Member) ask(
+	ctx context.Context, members []quorum.PeerAddr,
+) (answers map[quorum.PeerAddr]peerport.Cluster, failures error) {
 	answers = map[quorum.PeerAddr]peerport.Cluster{}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

@@ -56,7 +56,8 @@ func newSite(t *testing.T) *site {
 	t.Parallel()
 	s, first := &site{T: t, dir: t.TempDir()}, must(freeport.NextRange(3))
 	for port := first; port < first+3; port++ {
-		s.ports, s.urls = append(s.ports, port), append(s.urls, fmt.Sprint("http://127.0.0.1:", port))
+		s.ports, s.urls = append(s.ports, port), append(s.urls,
+			fmt.Sprint("http://127.0.0.1:", port))
 	}
 	return s
 }
@@ -123,7 +124,8 @@ func keys(m *Member) server.OfflineEtcd {
 func TestOnlyTheFirstStartReadsTheInitialFlags(t *testing.T) {
 	s := newSite(t)
 	first, later := must(s.open(s.all())), must(s.open("--initial-cluster-token=other"))
-	if later.ClusterID() != first.ClusterID() || members(later) != 3 || !later.Config.Log.AutoCreateDB {
+	if later.ClusterID() != first.ClusterID() || members(later) != 3 ||
+		!later.Config.Log.AutoCreateDB {
 		t.Errorf("%+v", later.state)
 	}
 	os.WriteFile(later.path(stateFile), []byte("{"), 0o600)
@@ -233,8 +235,10 @@ func TestRestoredDirectories(t *testing.T) {
 	}
 	m := must(restore("a", s.urls))
 	first := keys(m).Zxid
-	if members(m) != 3 || keys(must(restore("a", s.urls))).Zxid != first || keys(must(restore("b", s.urls))).Zxid == first {
-		t.Errorf("%d members; expected three, and the same zxid only for the same content", members(m))
+	if members(m) != 3 || keys(must(restore("a", s.urls))).Zxid != first ||
+		keys(must(restore("b", s.urls))).Zxid == first {
+		t.Errorf("%d members; expected three, and the same zxid only for the same content",
+			members(m))
 	}
 	if m := must(restore("a", s.urls[:1], s.all(), "--initial-cluster-state=existing")); members(m) != 1 {
 		t.Errorf("%d members, but etcdutl has stored one", members(m))
@@ -250,7 +254,8 @@ func TestImportOlderThanEtcdsData(t *testing.T) {
 			old := etcddirtest.Dir{PeerURLs: s.urls[:1], Self: 1, Changes: []etcddirtest.Change{{Key: "a"}}}
 			old.Write(t, s.dir)
 			cfg := must(conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: Dir(s.dir)}))
-			must(server.ImportEtcdMember(cfg, filepath.Join(s.dir, "member/snap/db"), nil, zap.NewNop()))
+			must(server.ImportEtcdMember(cfg, filepath.Join(s.dir, "member/snap/db"), nil,
+				zap.NewNop()))
 			old.Logged = []raftpb.Entry{etcddirtest.Put("b")}
 			old.Write(t, s.dir)
 			_, err := s.open()
@@ -269,7 +274,8 @@ func TestListOfMembers(t *testing.T) {
 	m.Remember(map[proto.ServerID]string{2: m.EncodeAttributes(), 3: "name=earlier&url=http://c:1"})
 	m = must(s.open())
 	c := &m.Config.Quorum.Config
-	if d := m.Describe(c.Member(3)); d.Name != "earlier" || d.ClientURLs[0] != "http://c:1" || d.PeerURLs[0] != s.urls[2] {
+	if d := m.Describe(c.Member(3)); d.Name != "earlier" || d.ClientURLs[0] != "http://c:1" ||
+		d.PeerURLs[0] != s.urls[2] {
 		t.Errorf("%v", d)
 	}
 	if !m.FollowsSingleVoter(2) || m.FollowsSingleVoter(3) {
@@ -277,7 +283,8 @@ func TestListOfMembers(t *testing.T) {
 	}
 	added := quorum.Member{ID: m.NewID(s.config(1, 0x102, 4))}
 	added.DeferVote()
-	if err := m.SetPeerURLs(&added, []string{"http://d:1"}); err != nil || !added.AwaitsPromotion() || added.ID != 0x30000000403 {
+	if err := m.SetPeerURLs(&added, []string{"http://d:1"}); err != nil ||
+		!added.AwaitsPromotion() || added.ID != 0x30000000403 {
 		t.Errorf("%+v, %v", added, err)
 	}
 }

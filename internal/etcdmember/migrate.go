@@ -22,7 +22,9 @@ import (
 //
 // The flags do not show how many members etcd had: kubeadm's first member always names only itself.
 // If it continued alone, there would be two clusters.
-func (m *Member) migrate(ctx context.Context, old *etcddir.Dir, fromSnapshot bool) (*cluster, error) {
+func (m *Member) migrate(
+	ctx context.Context, old *etcddir.Dir, fromSnapshot bool,
+) (*cluster, error) {
 	writes, err := old.ReadLog()
 	if err != nil {
 		return nil, err
@@ -39,8 +41,8 @@ func (m *Member) migrate(ctx context.Context, old *etcddir.Dir, fromSnapshot boo
 		return c, m.checkImportIsCurrent(old, writes)
 	case !old.Restored && !m.flags.ForceNewCluster:
 		if caller, called := m.awaitCaller(ctx, c); called {
-			return nil, fmt.Errorf("the cluster has grown since etcd wrote %[1]s: %[2]s is another "+
-				"member. To join it, move %[1]s away", m.etcdPath(), m.peerURL(caller))
+			return nil, fmt.Errorf("the cluster has grown since etcd wrote %[1]s: %[2]s is "+
+				"another member. To join it, move %[1]s away", m.etcdPath(), m.peerURL(caller))
 		}
 	}
 	return c, m.importEtcd(old, writes, len(members) > 1)
@@ -59,16 +61,17 @@ func (m *Member) membersAfter(old *etcddir.Dir, fromSnapshot bool) (types.URLsMa
 	// As in etcd, the members that etcdutl has stored count, and not those of the flags.
 	case restored && len(old.Members) > 1:
 		if name := old.Members[old.Self].Name; name != f.Name {
-			return nil, fmt.Errorf("%s was restored for the member %q, but --name is %q", m.etcdPath(),
-				name, f.Name)
+			return nil,
+				fmt.Errorf("%s was restored for the member %q, but --name is %q", m.etcdPath(),
+					name, f.Name)
 		}
 		return types.NewURLsMap(initialClusterOf(old))
 	case restored && old.Members[old.Self].Name == f.Name:
 		return m.onlySelf(), nil
 	case fromSnapshot && named < len(old.Members):
-		return nil, fmt.Errorf("etcd had %d members, but --initial-cluster names %d. Start each member "+
-			"with --initial-cluster=%s. If you want fewer members, move %s away", len(old.Members), named,
-			initialClusterOf(old), m.etcdPath())
+		return nil, fmt.Errorf("etcd had %d members, but --initial-cluster names %d. Start each "+
+			"member with --initial-cluster=%s. If you want fewer members, move %s away",
+			len(old.Members), named, initialClusterOf(old), m.etcdPath())
 	case fromSnapshot:
 	case len(old.Members) > 1:
 		return nil, fmt.Errorf(multiMemberMessage, f.DataDir, m.path(""), initialClusterOf(old))
@@ -102,9 +105,9 @@ func (m *Member) checkImportIsCurrent(old *etcddir.Dir, writes []mvcc.Record) er
 	if err != nil || !later {
 		return err
 	}
-	return fmt.Errorf("%[2]s was imported at revision %[3]d, and etcd's data in %[1]s has later writes. "+
-		"To continue with etcd's data, move %[2]s away. To continue without these writes, move %[1]s "+
-		"away", m.etcdPath(), m.path(""), keys.Revision)
+	return fmt.Errorf("%[2]s was imported at revision %[3]d, and etcd's data in %[1]s has later "+
+		"writes. To continue with etcd's data, move %[2]s away. To continue without these writes, "+
+		"move %[1]s away", m.etcdPath(), m.path(""), keys.Revision)
 }
 
 // importEtcd creates zebu's data. shared says that other members import the same state.
@@ -113,7 +116,8 @@ func (m *Member) importEtcd(old *etcddir.Dir, writes []mvcc.Record, shared bool)
 	if err != nil {
 		return err
 	}
-	m.log.Info("importing etcd's data", zap.String("from", old.Database), zap.Int("logEntries", len(writes)))
+	m.log.Info("importing etcd's data", zap.String("from", old.Database),
+		zap.Int("logEntries", len(writes)))
 	var made server.OfflineEtcd
 	if shared {
 		made, err = server.ImportRestoredMember(cfg, old.Database, old.ClusterID, m.log)
@@ -124,7 +128,8 @@ func (m *Member) importEtcd(old *etcddir.Dir, writes []mvcc.Record, shared bool)
 		return err
 	}
 	m.log.Info("imported etcd's data; etcd's files will not get later writes",
-		zap.Int64("keys", made.Keys), zap.Int64("revision", made.Revision), zap.Int64("leases", made.Leases))
+		zap.Int64("keys", made.Keys), zap.Int64("revision", made.Revision),
+		zap.Int64("leases", made.Leases))
 	if !shared && len(old.Members) > 1 {
 		m.log.Warn(forcedMessage)
 	}

@@ -36,7 +36,8 @@ func (e *KeysError) Advice() string {
 			"lost)", k.Root(), k.begunFile()))
 	}
 	if e.loss != "" {
-		ways = append(ways, fmt.Sprintf("accept that %s, and run: touch %s", e.loss, k.acceptFile()))
+		ways = append(ways,
+			fmt.Sprintf("accept that %s, and run: touch %s", e.loss, k.acceptFile()))
 	}
 	return strings.Join(ways, "; or ")
 }

@@ -243,7 +243,8 @@ func TestAdviceForDamagedMember(t *testing.T) {
 	s, advice, restore := prepare()
 	restore(s)
 	s.requireRefusal("damaged: ")
-	s.must(os.Remove(s.find(advice, `undamaged copies of its logs and snapshots, remove (\S+),`)[0]))
+	s.must(os.Remove(s.find(advice,
+		`undamaged copies of its logs and snapshots, remove (\S+),`)[0]))
 	s.requireKeys("a b marker")
 
 	s, advice, _ = prepare()
@@ -321,7 +322,8 @@ func TestAdviceOfStorage(t *testing.T) {
 		},
 		"wrong name of a snapshot": func(s *server) {
 			s.must(os.Rename(s.path("snapshot.2"), s.path("snapshot.9")))
-			m := s.find(s.requireRefusal("the name is wrong"), `(\S+snapshot.9).* should be ([\w.]+)`)
+			m := s.find(s.requireRefusal("the name is wrong"),
+				`(\S+snapshot.9).* should be ([\w.]+)`)
 			s.must(os.Rename(m[0], s.path(m[1])))
 		},
 		"logs in dataDir": func(s *server) {
@@ -338,7 +340,8 @@ func TestAdviceOfStorage(t *testing.T) {
 				s.must(os.Rename(path, filepath.Join(logs, "version-2", filepath.Base(path))))
 			}
 			s.options = func(o *storage.Options) { o.LogDir, o.AutoCreateDir = empty, false }
-			s.must(os.Mkdir(s.find(s.requireRefusal("create it"), `^(\S+) does not exist`)[0], 0o700))
+			s.must(os.Mkdir(s.find(s.requireRefusal("create it"), `^(\S+) does not exist`)[0],
+				0o700))
 			s.requireRefusal("or correct dataLogDir")
 			s.options = func(o *storage.Options) { o.LogDir = logs }
 		},

@@ -19,7 +19,9 @@ func (k *Keys) SetDiffers(p *KeySpace, differs bool) error {
 	return k.remove(path)
 }
 
-func (k *Keys) differs(dir string) (bool, error) { return k.exists(filepath.Join(dir, differsName)) }
+func (k *Keys) differs(dir string) (bool, error) {
+	return k.exists(filepath.Join(dir, differsName))
+}
 
 // removeDir removes the directory of a key space that is not in use, unless it differed.
 func (k *Keys) removeDir(dir string) error {

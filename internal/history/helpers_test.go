@@ -306,7 +306,8 @@ func (s *server) backUp(patterns ...string) (restore func(to *server)) {
 	return func(to *server) {
 		to.Helper()
 		for _, name := range names {
-			to.must(errors.Join(os.RemoveAll(to.path(name)), copyAll(filepath.Join(dir, name), to.path(name))))
+			to.must(errors.Join(os.RemoveAll(to.path(name)),
+				copyAll(filepath.Join(dir, name), to.path(name))))
 		}
 	}
 }

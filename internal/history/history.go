@@ -25,8 +25,8 @@ type History struct {
 	Member    bool        // the server is a member of an ensemble
 	CommitLog int         // how many transactions a member keeps in memory for learners
 	Log       *zap.Logger // may be nil
-	// Replayed, if it is set, is called after each transaction that Recover has applied to r. before
-	// is the previous zxid of r.
+	// Replayed, if it is set, is called after each transaction that Recover has applied to r.
+	// before is the previous zxid of r.
 	Replayed func(r *replica.Replica, before proto.Zxid)
 }
 

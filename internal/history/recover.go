@@ -147,23 +147,24 @@ func (r *recovery) readLog() (err error) {
 	if r.current != nil {
 		rep.EtcdSeen(r.current.Applied)
 	}
-	r.Info, err = r.h.Store.Restore(rep.Loader(), func(hdr *proto.TxnHeader, txn, body []byte) error {
-		if r.h.Member {
-			err := r.Disk.Log.Append(zab.Txn{Zxid: hdr.Zxid, Data: slices.Clone(txn)})
-			if err != nil {
+	r.Info, err = r.h.Store.Restore(rep.Loader(),
+		func(hdr *proto.TxnHeader, txn, body []byte) error {
+			if r.h.Member {
+				err := r.Disk.Log.Append(zab.Txn{Zxid: hdr.Zxid, Data: slices.Clone(txn)})
+				if err != nil {
+					return err
+				}
+			}
+			r.Bytes += int64(len(txn))
+			before := rep.Applied()
+			if err := rep.Replay(hdr, body); err != nil {
 				return err
 			}
-		}
-		r.Bytes += int64(len(txn))
-		before := rep.Applied()
-		if err := rep.Replay(hdr, body); err != nil {
-			return err
-		}
-		if r.h.Replayed != nil {
-			r.h.Replayed(rep, before)
-		}
-		return nil
-	})
+			if r.h.Replayed != nil {
+				r.h.Replayed(rep, before)
+			}
+			return nil
+		})
 	if err == nil {
 		err = rep.DigestError()
 	}

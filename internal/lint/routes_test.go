@@ -37,7 +37,8 @@ func TestRoutesAreGuardedOrNot(t *testing.T) {
 	for _, path := range goFiles(t) {
 		dir, _ := filepath.Rel(root, filepath.Dir(path))
 		dir = filepath.ToSlash(dir)
-		if strings.HasSuffix(path, "_test.go") || dir == "lab/live" { // the lab has no server's data
+		if strings.HasSuffix(path, "_test.go") ||
+			dir == "lab/live" { // the lab has no server's data
 			continue
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
@@ -46,8 +47,8 @@ func TestRoutesAreGuardedOrNot(t *testing.T) {
 		}
 		ast.Inspect(file, func(n ast.Node) bool {
 			if pattern := routePattern(n); pattern != "" && routes[dir+" "+pattern] == "" {
-				t.Errorf("%s: the route %s is new. If it gives or changes data or settings, it must "+
-					"call guard.Admit. Then add it to the table in this test", path, pattern)
+				t.Errorf("%s: the route %s is new. If it gives or changes data or settings, it "+
+					"must call guard.Admit. Then add it to the table in this test", path, pattern)
 			}
 			// Imported packages add /debug/vars and /debug/pprof/cmdline to the default mux.
 			if s, ok := n.(*ast.SelectorExpr); ok && s.Sel.Name == "DefaultServeMux" {
@@ -64,7 +65,8 @@ func routePattern(n ast.Node) string {
 	if !ok || len(call.Args) != 2 {
 		return ""
 	}
-	if s, ok := call.Fun.(*ast.SelectorExpr); ok && (s.Sel.Name == "Handle" || s.Sel.Name == "HandleFunc") {
+	if s, ok := call.Fun.(*ast.SelectorExpr); ok &&
+		(s.Sel.Name == "Handle" || s.Sel.Name == "HandleFunc") {
 		return types.ExprString(call.Args[0])
 	}
 	return ""

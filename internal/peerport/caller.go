@@ -24,8 +24,9 @@ func (p *Port) reportCaller(c net.Conn, callers chan<- quorum.PeerAddr) {
 		p.warn("a caller is ignored", zap.Error(err))
 		return
 	}
+	from := quorum.PeerAddr{Host: a.Host, Quorum: shift(a.Port, -electionOffset), Election: a.Port}
 	select {
-	case callers <- quorum.PeerAddr{Host: a.Host, Quorum: shift(a.Port, -electionOffset), Election: a.Port}:
+	case callers <- from:
 	default:
 	}
 }

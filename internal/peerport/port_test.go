@@ -62,7 +62,8 @@ func requireError(t *testing.T, err error, want string) {
 func TestAddrs(t *testing.T) {
 	for _, port := range []string{"1", "2380", "64535", "64536", "65535"} {
 		a := addrOf("http://a:" + port)
-		if a.Election < 1 || a.Election > maxPort || shift(a.Election, -electionOffset) != a.Quorum {
+		if a.Election < 1 || a.Election > maxPort ||
+			shift(a.Election, -electionOffset) != a.Quorum {
 			t.Errorf("%+v", a)
 		}
 	}
@@ -115,7 +116,8 @@ func TestOtherClustersAreRefused(t *testing.T) {
 
 func TestAskCluster(t *testing.T) {
 	_, addr := serve(t, nil, State{Members: members, HasLeader: true})
-	if c := must(AskCluster(t.Context(), nil, addr)); c.ID != 1 || c.Config != members.String() || !*c.HasLeader {
+	if c := must(AskCluster(t.Context(), nil, addr)); c.ID != 1 || c.Config != members.String() ||
+		!*c.HasLeader {
 		t.Errorf("%+v", c)
 	}
 	_, addr = serve(t, nil, State{})
@@ -153,7 +155,8 @@ func TestCertificates(t *testing.T) {
 	}
 	all := etcdtls.Policy{}
 	local, listed := newTLS(authority, "127.0.0.1", all), newTLS(authority, "listed.example", all)
-	strict := newTLS(authority, "127.0.0.1", etcdtls.Policy{AllowedHosts: []string{"listed.example"}})
+	strict := newTLS(authority, "127.0.0.1",
+		etcdtls.Policy{AllowedHosts: []string{"listed.example"}})
 	for name, c := range map[string]struct {
 		from, to *TLS
 		want     bool
@@ -179,7 +182,8 @@ func TestCertificates(t *testing.T) {
 	if _, err := AskCluster(t.Context(), unknown, addr); err == nil {
 		t.Error("an unknown host gets the members")
 	}
-	c := must(New(1, unknown, zap.NewNop()).Election.Dial(t.Context(), "tcp", electionAddress(addr)))
+	c := must(New(1, unknown, zap.NewNop()).Election.Dial(t.Context(), "tcp",
+		electionAddress(addr)))
 	defer c.Close()
 	hello := proto.ElectionHello{ID: 2, Addrs: []proto.HostPort{{Host: "other.example", Port: 3}}}
 	c.Write(hello.Append(nil))

@@ -114,8 +114,9 @@ func New(rep *replica.Replica, keys Keys, o Options) (*State, error) {
 		if err := keys.finish(o.EndLeases); err != nil {
 			return nil, err
 		}
-		// A client that has seen revision n continues its watch at n+1, which must be compacted too.
-		// A key space that was never used stays empty, so that Apache ZooKeeper servers can join.
+		// A client that has seen revision n continues its watch at n+1, which must be compacted
+		// too. A key space that was never used stays empty, so that Apache ZooKeeper servers can
+		// join.
 		if last := max(o.Revision, keys.Store.Revision()); last > 1 {
 			s.Revision = last + 2
 		}

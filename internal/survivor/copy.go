@@ -27,7 +27,8 @@ func copyHistory(ctx context.Context, from, to string) error {
 	if err := os.MkdirAll(to, dirMode); err != nil {
 		return err
 	}
-	logs := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return logStart(name) < 0 })
+	logs := slices.DeleteFunc(slices.Clone(names),
+		func(name string) bool { return logStart(name) < 0 })
 	slices.SortFunc(logs, func(a, b string) int { return cmp.Compare(logStart(a), logStart(b)) })
 	oldLogs := logs[:max(0, len(logs)-2)] // a start may remove the last log and cut the one before
 	for _, name := range names {
@@ -73,7 +74,8 @@ func copyAll(ctx context.Context, from, to string) error {
 		return err
 	}
 	for _, e := range entries {
-		if err := copyAll(ctx, filepath.Join(from, e.Name()), filepath.Join(to, e.Name())); err != nil {
+		err := copyAll(ctx, filepath.Join(from, e.Name()), filepath.Join(to, e.Name()))
+		if err != nil {
 			return err
 		}
 	}

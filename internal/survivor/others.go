@@ -91,8 +91,9 @@ func checkAnswers(q *conf.Quorum, last proto.Zxid, answers []Answer) error {
 	var withData quorum.Set
 	for _, a := range answers {
 		if a.HasLeader {
-			return fmt.Errorf("server %d has a leader, so a quorum is running. Nothing was changed. "+
-				"Start this server instead. If that ensemble has the wrong data, stop it first", a.ID)
+			return fmt.Errorf("server %d has a leader, so a quorum is running. Nothing was "+
+				"changed. Start this server instead. If that ensemble has the wrong data, "+
+				"stop it first", a.ID)
 		}
 		if !a.NoData {
 			withData.Add(a.ID)
@@ -101,13 +102,14 @@ func checkAnswers(q *conf.Quorum, last proto.Zxid, answers []Answer) error {
 	others := replica.FormatIDs(withData.IDs()...)
 	withData.Add(q.ServerID)
 	if others != "" && q.Config.Verifier().HasQuorum(withData) {
-		return fmt.Errorf("this server is a quorum together with those that answer: %s. Nothing was "+
-			"changed. Start this server instead. If no leader is elected then, stop all servers", others)
+		return fmt.Errorf("this server is a quorum together with those that answer: %s. Nothing "+
+			"was changed. Start this server instead. If no leader is elected then, "+
+			"stop all servers", others)
 	}
 	for _, a := range answers {
 		if a.Zxid > last {
-			return fmt.Errorf("server %d knows of zxid %v, but this server ends at %v. Nothing was "+
-				"changed. Stop all servers, and recover the one with the highest zxid",
+			return fmt.Errorf("server %d knows of zxid %v, but this server ends at %v. Nothing "+
+				"was changed. Stop all servers, and recover the one with the highest zxid",
 				a.ID, a.Zxid, last)
 		}
 	}

@@ -157,7 +157,11 @@ func (r *Report) countKeys(rep *replica.Replica, keys recovery.Keys) error {
 	if err := recovery.ApplyLogged(rep, keys); err != nil {
 		return err
 	}
-	all, err := keys.Store.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, CountOnly: true})
+	all, err := keys.Store.Range(&pb.RangeRequest{
+		Key:       []byte{0},
+		RangeEnd:  []byte{0},
+		CountOnly: true,
+	})
 	r.Revision, r.Keys, r.Leases = keys.Store.Revision(), all.GetCount(), keys.Store.NumLeases()
 	return err
 }
@@ -189,7 +193,8 @@ func (j *job) writeNew(
 	if err != nil {
 		return err
 	}
-	for name, content := range map[string][]byte{filepath.Base(cfg.File): config, reportName: report} {
+	files := map[string][]byte{filepath.Base(cfg.File): config, reportName: report}
+	for name, content := range files {
 		err := vfs.Replace(vfs.OS, vfs.Replacement{
 			Path:  filepath.Join(dir, name),
 			Perm:  0o600, // zoo.cfg may contain passwords

@@ -53,7 +53,8 @@ type Report struct {
 
 	Zxid, NewZxid         proto.Zxid
 	Revision, NewRevision int64 // 0 without the etcd API
-	// LastWrite is the time of the last transaction in the log, in milliseconds; 0 if it is unknown.
+	// LastWrite is the time of the last transaction in the log, in milliseconds; 0 if it is
+	// unknown.
 	LastWrite                    proto.Millis
 	Znodes, Ephemerals, Sessions int
 	Keys                         int64
@@ -100,8 +101,8 @@ func (j *job) open() (err error) {
 	q := &j.cfg.Quorum
 	switch {
 	case !j.cfg.Distributed():
-		return errors.New("this is the configuration of a standalone server, which needs no quorum. " +
-			"For a member, use the zoo.cfg with the server lines")
+		return errors.New("this is the configuration of a standalone server, which needs no " +
+			"quorum. For a member, use the zoo.cfg with the server lines")
 	case q.Config.Member(q.ServerID) == nil:
 		return fmt.Errorf("the configuration has no line server.%d: add the line of this server",
 			q.ServerID)
@@ -178,12 +179,13 @@ func (j *job) makeWorkDir() (string, error) {
 }
 
 // readOnlyAdvice is for a configuration that cannot be changed.
-const readOnlyAdvice = "make it writable, or leave only the line of this server in zoo.cfg and add " +
-	"standaloneEnabled=false. Then run the command again"
+const readOnlyAdvice = "make it writable, or leave only the line of this server in zoo.cfg and " +
+	"add standaloneEnabled=false. Then run the command again"
 
 // checkConfigWritable fails before anything has changed if step 4 would fail.
 func (j *job) checkConfigWritable() error {
-	if j.cfg.IsAlone() && j.cfg.Quorum.Config.Version == 0 { // a static configuration stays as it is
+	// A static configuration stays as it is.
+	if j.cfg.IsAlone() && j.cfg.Quorum.Config.Version == 0 {
 		return nil
 	}
 	f, err := os.CreateTemp(filepath.Dir(j.cfg.File), ".zebu-recover-*")

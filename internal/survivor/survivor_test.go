@@ -144,7 +144,8 @@ func (m testMember) requireRecovered(err error, old map[string]string) {
 	if z.Epoch() != 1007 || rep.Tree().Origin() != z || rep.Sessions().Len() != 0 {
 		t.Errorf("zxid %v, origin %v, %d sessions", z, rep.Tree().Origin(), rep.Sessions().Len())
 	}
-	if !cfg.IsAlone() || !cfg.Distributed() || (cfg.Quorum.Reconfig && cfg.Quorum.Config.Version != z) {
+	if !cfg.IsAlone() || !cfg.Distributed() ||
+		(cfg.Quorum.Reconfig && cfg.Quorum.Config.Version != z) {
 		t.Errorf("the configuration is %v", &cfg.Quorum.Config)
 	}
 	kept, err := filepath.Glob(filepath.Join(m.dir, "*/version-2/before-recovery.1007"))
@@ -176,7 +177,8 @@ func TestDamagedSurvivorIsRefused(t *testing.T) {
 	m.write("data/version-2/snapshot.0", "damaged")
 	old := m.files(m.dir)
 	_, err := Recover(t.Context(), m.config(), Options{})
-	if err == nil || !strings.Contains(err.Error(), "damaged") || strings.Contains(err.Error(), workName) {
+	if err == nil || !strings.Contains(err.Error(), "damaged") ||
+		strings.Contains(err.Error(), workName) {
 		t.Error(err)
 	}
 	if !maps.Equal(m.files(m.dir), old) {
@@ -186,8 +188,9 @@ func TestDamagedSurvivorIsRefused(t *testing.T) {
 
 func TestOthersAnswer(t *testing.T) {
 	m := newMember(t, false)
-	m.write("zoo.cfg", fmt.Sprintf("dataDir=%s/data\nclientPort=2181\ninitLimit=5\nsyncLimit=5\n%s", m.dir,
-		"server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\nserver.4=d:1:2\nserver.5=e:1:2\n"))
+	m.write("zoo.cfg",
+		fmt.Sprintf("dataDir=%s/data\nclientPort=2181\ninitLimit=5\nsyncLimit=5\n%s", m.dir,
+			"server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\nserver.4=d:1:2\nserver.5=e:1:2\n"))
 	for want, answers := range map[string][]Answer{
 		"":                    {{ID: 2, Zxid: oldZxid}, {ID: 3, NoData: true}, {ID: 4, NoData: true}},
 		"a quorum is running": {{ID: 2, HasLeader: true}},

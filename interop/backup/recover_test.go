@@ -56,7 +56,8 @@ func awaitStatus(t *testing.T, servers string, texts ...string) {
 
 func (n *node) recover(code int, pattern string, flags ...string) {
 	n.t.Helper()
-	zebu(n.t, code, pattern, append([]string{"recover", "--config", n.path("zoo.cfg")}, flags...)...)
+	zebu(n.t, code, pattern,
+		append([]string{"recover", "--config", n.path("zoo.cfg")}, flags...)...)
 }
 
 // empty kills the server and moves its data away.
@@ -204,7 +205,8 @@ func TestLostMajority(t *testing.T) {
 	killAll(nodes...)
 	nodes[1].recover(1, "has no data")
 	before := survivor.logs()
-	survivor.recover(0, "are lost.*sessions end.*margin of 1000.*stay off.*Nothing was changed", "--dry-run")
+	survivor.recover(0, "are lost.*sessions end.*margin of 1000.*stay off.*Nothing was changed",
+		"--dry-run")
 	if survivor.logs() != before {
 		t.Error("the dry run has changed the files")
 	}
@@ -216,7 +218,8 @@ func TestLostMajority(t *testing.T) {
 	survivor.require(map[string]bool{"/kept": true, "etcd kept": true, "/ephemeral": false, "etcd leased": false})
 	peertest.Poll(t, timeout, "the end of the session", session.Expired)
 	_, err = survivor.connectEtcd("", "").Get(timeoutContext(t), "kept", clientv3.WithRev(revision))
-	if next := survivor.put("later"); next < revision+1e9 || !errors.Is(err, rpctypes.ErrCompacted) {
+	if next := survivor.put("later"); next < revision+1e9 ||
+		!errors.Is(err, rpctypes.ErrCompacted) {
 		t.Errorf("revision %d follows %d, which gives %v", next, revision, err)
 	}
 
@@ -263,7 +266,8 @@ func TestOldMemberReturns(t *testing.T) {
 
 	before := old.logs()
 	launchNodes(old)
-	awaitStatus(t, clients(nodes...), old.client+" is looking: it does not vote: it has data from before",
+	awaitStatus(t, clients(nodes...),
+		old.client+" is looking: it does not vote: it has data from before",
 		added.client+": it refuses servers that have data of another history")
 	if old.logs() != before {
 		t.Errorf("the files of the old member were %s, and are %s", before, old.logs())

@@ -86,7 +86,8 @@ func requireNoError(t *testing.T, err error) {
 	}
 }
 
-// requireValue waits until a server serves k. The first value that it serves must be the wanted one.
+// requireValue waits until a server serves k. The first value that it serves must be the wanted
+// one.
 func requireValue(t *testing.T, c *clientv3.Client, want string) {
 	t.Helper()
 	eventually(t, "a read", func(ctx context.Context) error {
@@ -180,7 +181,8 @@ func TestDifferentKeysWithoutQuorum(t *testing.T) {
 	e.Connect(peertest.RecoveryLimit)[0].MustCreate("/znodes-work", "", 0)
 	all := e.Member(1).Addr() + "," + e.Member(2).Addr() + "," + e.Member(3).Addr()
 	for _, command := range []string{"status", "doctor"} {
-		out, err := exec.CommandContext(t.Context(), peertest.Zebu(t).Binary, command, all).CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), peertest.Zebu(t).Binary, command,
+			all).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), "keys differ") {
 			t.Errorf("zebu %s: %v\n%s", command, err, out)
 		}
@@ -214,7 +216,8 @@ func (e comparedEnsemble) requireNoKeysServed(id int) {
 	e.T.Helper()
 	post := func(path, body string) string {
 		url := "http://" + e.Member(id).EtcdAddr() + path
-		req, err := http.NewRequestWithContext(e.T.Context(), http.MethodPost, url, strings.NewReader(body))
+		req, err := http.NewRequestWithContext(e.T.Context(), http.MethodPost, url,
+			strings.NewReader(body))
 		requireNoError(e.T, err)
 		resp, err := http.DefaultClient.Do(req)
 		requireNoError(e.T, err)

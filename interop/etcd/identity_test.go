@@ -53,8 +53,8 @@ func TestFirstMemberLosesItsDirectory(t *testing.T) {
 	awaitMembers(t, c, all...)
 }
 
-// A cluster is founded again with the same flags, and grows. Then a member of the first one returns,
-// with a later epoch.
+// A cluster is founded again with the same flags, and grows. Then a member of the first one
+// returns, with a later epoch.
 func TestClusterIsFoundedAgain(t *testing.T) {
 	t.Parallel()
 	_, zebu := programs(t)
@@ -106,7 +106,8 @@ func TestRemovedMemberGetsNothing(t *testing.T) {
 	const secret = "written after the removal"
 	putKey(t, c, secret)
 	noError(t, removed.Start(zebu))
-	if code := removed.Wait(); code != 0 || !strings.Contains(removed.Log(), "permanently removed") {
+	if code := removed.Wait(); code != 0 ||
+		!strings.Contains(removed.Log(), "permanently removed") {
 		t.Errorf("exit code %d", code)
 	}
 	noError(t, filepath.WalkDir(removed.DataDir, func(path string, _ fs.DirEntry, err error) error {

@@ -91,11 +91,13 @@ func TestRestrictions(t *testing.T) {
 			},
 		} {
 			m := newMembers(t, "http", 1)[0]
-			flags := slices.Concat(certificates, c.flags, []string{"--listen-client-urls=" + plain + "," + encrypted})
+			flags := slices.Concat(certificates, c.flags,
+				[]string{"--listen-client-urls=" + plain + "," + encrypted})
 			startMembers(t, program, flags, m)
 			for _, p := range c.probes {
 				if p.send(t) != p.succeeds {
-					t.Errorf("%s %v: expected %v for %s with the host %q", name, c.flags, p.succeeds, p.url, p.host)
+					t.Errorf("%s %v: expected %v for %s with the host %q", name, c.flags,
+						p.succeeds, p.url, p.host)
 				}
 			}
 			killMembers(m)

@@ -79,7 +79,8 @@ func TestSecondMemberWaitsAsALearner(t *testing.T) {
 	c := connectTo(t, first.ClientURL, nil)
 	added, err := c.MemberAddAsLearner(t.Context(), []string{learner.PeerURL})
 	noError(t, err)
-	if _, err := c.MemberAddAsLearner(t.Context(), []string{second.PeerURL}); err == nil || !strings.Contains(err.Error(), "too many learner") {
+	if _, err := c.MemberAddAsLearner(t.Context(), []string{second.PeerURL}); err == nil ||
+		!strings.Contains(err.Error(), "too many learner") {
 		t.Errorf("a learner beyond the limit: %v", err)
 	}
 	startMembers(t, zebu, existing, learner)
@@ -117,7 +118,8 @@ func TestEtcdutlRestoresThreeMembers(t *testing.T) {
 	putKey(t, c, "lost")
 	emptyMembers(t, all...)
 	for _, m := range all {
-		mustRun(t, peertest.Etcdutl(t), "snapshot", "restore", snapshot, "--data-dir="+m.DataDir, "--name="+m.Name,
+		mustRun(t, peertest.Etcdutl(t), "snapshot", "restore", snapshot, "--data-dir="+m.DataDir,
+			"--name="+m.Name,
 			"--initial-cluster="+m.InitialCluster, "--initial-advertise-peer-urls="+m.PeerURL)
 		m.InitialCluster = "" // etcd's guide starts the members without it
 	}

@@ -57,7 +57,8 @@ func (d Dir) Write(t testing.TB, dataDir string) {
 	t.Helper()
 	member := filepath.Join(dataDir, "member")
 	err := errors.Join(os.RemoveAll(member), os.MkdirAll(filepath.Join(member, "snap"), 0o700),
-		d.writeDatabase(filepath.Join(member, "snap", "db")), d.writeLog(filepath.Join(member, "wal")))
+		d.writeDatabase(filepath.Join(member, "snap", "db")),
+		d.writeLog(filepath.Join(member, "wal")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +83,11 @@ func (d Dir) writeDatabase(path string) error {
 		"lease":   {},
 	}
 	for i, url := range d.PeerURLs {
-		member := map[string]any{"id": i + 1, "name": fmt.Sprint("m", i+1), "peerURLs": []string{url}}
+		member := map[string]any{
+			"id":       i + 1,
+			"name":     fmt.Sprint("m", i+1),
+			"peerURLs": []string{url},
+		}
 		buckets["members"][fmt.Sprint(i+1)], _ = json.Marshal(member)
 	}
 	for _, id := range d.Leases {
@@ -112,7 +117,8 @@ func (d Dir) keys() map[string][]byte {
 	records := map[string][]byte{}
 	for i, c := range d.Changes {
 		revision := int64(i + 2)
-		at, kv := fmt.Sprintf("%s_%s", number(uint64(revision)), number(0)), mvccpb.KeyValue{Key: []byte(c.Key)}
+		at, kv := fmt.Sprintf("%s_%s", number(uint64(revision)),
+			number(0)), mvccpb.KeyValue{Key: []byte(c.Key)}
 		if c.Deleted {
 			at += "t"
 		} else {
@@ -136,7 +142,10 @@ func (d Dir) writeLog(dir string) error {
 			entries[i].Term = 2
 		}
 	}
-	state := raftpb.HardState{Term: entries[len(entries)-1].Term, Commit: uint64(len(entries) - d.Uncommitted)}
+	state := raftpb.HardState{
+		Term:   entries[len(entries)-1].Term,
+		Commit: uint64(len(entries) - d.Uncommitted),
+	}
 	err = log.Save(state, entries)
 	if d.Restored {
 		snapshot := walpb.Snapshot{Index: d.applied(), Term: 1, ConfState: &raftpb.ConfState{}}
