@@ -75,6 +75,7 @@ func TestOnlyMemberWithHangingDisk(t *testing.T) {
 	s := startHanging(t, hangingConfigs(t, 1)[0])
 	awaitServing(t, s.Server)
 	r := newClient(t, s.Server)
+	await(t, "an idle log", s.loop.log.idle) // a file is written after the first transaction
 	s.disk.close(t)
 	r.send(request(1, proto.OpCreate, createReq("/n", proto.Persistent)))
 	r.closed()
