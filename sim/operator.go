@@ -69,6 +69,10 @@ func (w *World) operate(k Kind, d random, h *Host, until Time) {
 	}
 }
 
+// isTooLateToOperate reports whether the faults have been repaired. A disaster after that leaves no
+// server to spare.
+func (w *World) isTooLateToOperate() bool { return w.repaired || w.dismissed }
+
 // wipe empties the data directory of a server that has ZooKeeper's default, db.autocreate=true.
 // With keepKeys it removes only the files, as "rm version-2/*" does.
 //
@@ -110,7 +114,7 @@ func (w *World) replaceKeys(h *Host, d random, until Time) {
 	}
 	old, remove, removeBegun := from.copyDisk(), d.chance(4), d.chance(2)
 	w.after(Time(d.intn(int(5*Second))), func() {
-		if w.repaired || !w.canLoseDisk(h) {
+		if w.isTooLateToOperate() || !w.canLoseDisk(h) {
 			return
 		}
 		h.switchOff()
@@ -121,9 +125,12 @@ func (w *World) replaceKeys(h *Host, d random, until Time) {
 			_ = h.keys.Remove(keysDir)
 			clear(h.keys.spaces)
 		}
-		// Without this file, the keys could be lost without a trace if the logs have been purged.
-		if remove && removeBegun && h.hasFirstLog() {
+		if remove && removeBegun {
 			_ = h.disk.Remove(filepath.Join(dataDir, "etcdBegun"))
+			// Without this one too, the keys could be lost without a trace if the logs are purged.
+			if h.hasFirstLog() {
+				_ = h.disk.Remove(filepath.Join(dataDir, "keysSynced"))
+			}
 		}
 		w.check.count("keys replaced")
 		w.after(until, h.start)
@@ -141,7 +148,7 @@ func (h *Host) hasFirstLog() bool {
 // if every other voter has all that it forgets. So the operator waits for that, and otherwise
 // starts the server as it was.
 func (w *World) restoreWhenSafe(h *Host, old diskCopy) {
-	if w.repaired || !w.canLoseDisk(h) {
+	if w.isTooLateToOperate() || !w.canLoseDisk(h) {
 		return
 	}
 	h.switchOff()
