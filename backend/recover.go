@@ -54,6 +54,10 @@ func prepare(dir string, log *zap.Logger) (state, error) {
 	if err := f.walk.repair(log); err != nil {
 		return s, err
 	}
+	// Badger refuses a damaged list of encryption keys. There are none, and it makes the file again.
+	if err := removeFiles(dir, badger.KeyRegistryFileName); err != nil {
+		return s, err
+	}
 	if f.whole < f.size {
 		log.Info("etcd storage: deleting an incomplete change of the list of tables",
 			zap.String("dir", dir))

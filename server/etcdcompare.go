@@ -76,7 +76,7 @@ func (e *etcd) differProblem(state replica.KeyState, store *mvcc.Store) string {
 func (e *etcd) chooseAdvice() string {
 	return fmt.Sprintf("Start the missing voters that still have their data, and upgrade those "+
 		"that are too old to compare. If that is not enough, choose one member: stop all, and on "+
-		"each other one move %[1]s/etcd away and copy etcd and etcdBegun from the chosen one into "+
+		"each other one move %[1]s/etcd away and copy etcd and keysSynced from the chosen one into "+
 		"%[1]s. See docs/recovery.md.", e.keys.Dir)
 }
 

@@ -38,6 +38,7 @@ func newHistory(cfg *conf.Config, store *storage.Store, log *zap.Logger) *histor
 		Store:     store,
 		Replica:   replicaOptions(cfg),
 		Member:    cfg.Distributed(),
+		Alone:     cfg.IsAlone(),
 		CommitLog: cfg.Quorum.CommitLogCount,
 		Log:       log,
 	}

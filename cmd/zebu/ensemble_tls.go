@@ -4,7 +4,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"zebu/internal/certs"
 	"zebu/internal/certs/ca"
 	"zebu/internal/client"
+	"zebu/internal/terminal"
 )
 
 // serverCerts and clientCerts return directories with the files tls.crt, tls.key and ca.crt.
@@ -99,15 +99,5 @@ func (l *layout) clientFlags() string {
 	}
 	t := l.clientTLS()
 	return fmt.Sprintf(" --cacert %s --cert %s --key %s",
-		shellPath(t.CACert), shellPath(t.Cert), shellPath(t.Key))
-}
-
-var plainPath = regexp.MustCompile(`^[\w/.-]+$`)
-
-// shellPath quotes a path for a shell, if that is necessary.
-func shellPath(path string) string {
-	if plainPath.MatchString(path) {
-		return path
-	}
-	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+		terminal.ShellWord(t.CACert), terminal.ShellWord(t.Cert), terminal.ShellWord(t.Key))
 }

@@ -15,6 +15,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/certs"
+	"zebu/internal/terminal"
 )
 
 func newServerCommand() *cobra.Command {
@@ -150,7 +151,7 @@ func secureClientHint(c *conf.Config) string {
 	hint := exampleTLSFlags(c.SSL.ClientAuth == certs.Need)
 	if c.Client.SecureAddr.Port != 0 && c.SourceOf("ssl.keyStore.location").Kind == conf.FromFile {
 		hint += "\nOr, if the server's certificate is also valid for clients: zebu cli --config " +
-			shellPath(absolute(c.File))
+			terminal.ShellWord(absolute(c.File))
 	}
 	return hint
 }

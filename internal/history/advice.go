@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"zebu/internal/terminal"
 	"zebu/proto"
 	"zebu/storage"
 )
@@ -32,12 +33,13 @@ func (e *KeysError) Advice() string {
 	ways := []string{"restore " + e.restore}
 	if e.rebuild {
 		ways = append(ways, fmt.Sprintf("move %s and %s away: the server then makes the keys "+
-			"again from its logs (unless snapshot.0 and all logs after it exist, older writes are "+
-			"lost)", k.Root(), k.begunFile()))
+			"again from its logs (if they do not go back to the first transaction, it asks you to "+
+			"accept the loss)", k.Root(), k.begunFile()))
 	}
 	if e.loss != "" {
 		ways = append(ways,
-			fmt.Sprintf("accept that %s, and run: touch %s", e.loss, k.acceptFile()))
+			fmt.Sprintf("accept that %s, and run: touch %s", e.loss,
+				terminal.ShellWord(k.acceptFile())))
 	}
 	return strings.Join(ways, "; or ")
 }
@@ -56,8 +58,8 @@ func (k *Keys) lost(cause error) *KeysError {
 
 func (k *Keys) absent() *KeysError {
 	return &KeysError{
-		Problem: incomplete + "there is none in " + k.Root() + ", and the logs have writes of " +
-			"the etcd API but do not go back to the first transaction",
+		Problem: incomplete + "there is none in " + k.Root() + ", although the etcd API was " +
+			"in use, and the logs do not go back to the first transaction",
 		keys:    k,
 		restore: "a copy of " + k.Root() + " that is not older than the oldest log",
 		loss:    "all writes of the etcd API that are not in the logs are lost",
@@ -132,7 +134,7 @@ func withLogAdvice(err error) error {
 	return fmt.Errorf("%w (the server does not start, because it would lose transactions. "+
 		"Restore a backup of the data directory. To delete this transaction and all later ones "+
 		"instead, save a copy of the directory, move later logs away, and run: truncate -s %d %s)",
-		err, corrupt.Offset, corrupt.File)
+		err, corrupt.Offset, terminal.ShellWord(corrupt.File))
 }
 
 // withEpochAdvice adds to an error about the epoch files how to repair a member.

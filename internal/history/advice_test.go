@@ -2,6 +2,7 @@ package history
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -42,12 +43,12 @@ func (s *server) followRebuild(message string) {
 
 func (s *server) followAccept(message string) {
 	s.Helper()
-	s.must(os.WriteFile(s.find(message, `run: touch (\S+)$`)[0], nil, 0o600))
+	s.must(os.WriteFile(s.find(message, `run: touch '(\S+)'$`)[0], nil, 0o600))
 }
 
 func (s *server) followTruncate(message string) {
 	s.Helper()
-	m := s.find(message, `move later logs away, and run: truncate -s (\d+) (\S+)\)`)
+	m := s.find(message, `move later logs away, and run: truncate -s (\d+) '(\S+)'\)`)
 	logs := s.files("log.*")
 	for len(logs) > 0 && logs[len(logs)-1] != m[1] {
 		s.moveAway(logs[len(logs)-1])
@@ -114,7 +115,7 @@ func TestAdviceForKeys(t *testing.T) {
 	withoutLog := func(s *server) (string, func(*server)) {
 		s.run("a", "b", "c")
 		restore := s.backUp("log.*", "snapshot.*")
-		s.remove("log.*", "snapshot.*", begunName)
+		s.remove("log.*", "snapshot.*", begunName, syncedName)
 		return s.requireRefusal("restore the missing logs and snapshots"), restore
 	}
 	foreign := func(s *server) (string, func(*server)) {
@@ -216,6 +217,32 @@ func TestAdviceForDamagedLog(t *testing.T) {
 			s.damage("log.*", "marker")
 			follow(s, s.requireRefusal("corrupt at offset"), backup)
 		})
+	}
+}
+
+// No leader can repair the only member of an ensemble.
+func TestAdviceForOnlyMember(t *testing.T) {
+	s := newServer(t, true)
+	s.alone = true
+	s.run("a", "marker", "c")
+	s.damage("log.*", "marker")
+	s.followTruncate(s.requireRefusal("corrupt at offset"))
+	s.followAccept(s.requireRefusal(aheadText))
+	s.requireKeys("a c marker")
+}
+
+func TestAdviceForLostLogs(t *testing.T) {
+	for _, alone := range []bool{false, true} {
+		s := newServer(t, true)
+		s.alone = alone
+		s.run("a", "snapshot")
+		s.must(s.recover())
+		s.must(errors.Join(s.h.Store.SetAcceptedEpoch(0), s.h.Store.SetCurrentEpoch(0)))
+		s.must(s.h.MarkLogged())
+		s.stop()
+		s.remove("log.*")
+		s.must(os.Remove(s.find(s.requireRefusal("there are none now"), `alone, remove (\S+)\)`)[0]))
+		s.requireKeys("a")
 	}
 }
 

@@ -9,12 +9,12 @@
 // other cases [History.Recover] needs evidence:
 //
 //   - The keys end before the snapshot. If the logs have everything in between, it is applied.
-//     Otherwise the file etcdBegun must show that no later keys were ever synced. That is the case
+//     Otherwise the file keysSynced must show that no later keys were ever synced. That is the case
 //     if the snapshot was written while the etcd API was off.
 //   - The keys end after the log. A member may have applied a transaction that only others had
 //     logged. It checks after each synchronisation that the leader's history contains it. A
 //     standalone server has lost transactions.
-//   - The keys have another id than etcdBegun, or end at a zxid that the log skips. They belong to
+//   - The keys have another id than keysSynced, or end at a zxid that the log skips. They belong to
 //     another history.
 //
 // Without such evidence a member does not vote until it has received a leader's state, and a
@@ -31,8 +31,9 @@
 //	etcd/CURRENT           "<directory> <zxid>": the key space in use, and where it was synced
 //	etcd/NEXT              "<directory> <zxid>": it replaces CURRENT if the history is the leader's
 //	                       snapshot at this zxid
-//	etcdBegun              "<id> <zxid>": the same facts as CURRENT, but they remain if etcd/ is
-//	                       lost or replaced. Older versions leave the file empty
+//	etcdBegun              empty: there has been a key space
+//	keysSynced             "<id> <zxid>": the same facts as CURRENT. Its name keeps it from being
+//	                       lost or replaced together with etcd*. Older versions do not write it
 //	logged                 a member has transaction logs, so their absence is damage
 //	acceptEtcdKeys         created by an operator: use the keys as they are, once
 package history

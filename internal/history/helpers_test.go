@@ -24,6 +24,7 @@ type server struct {
 	*testing.T
 	dataDir string
 	member  bool
+	alone   bool
 	etcdOff bool
 	fs      vfs.FS
 	options func(*storage.Options) // may be nil
@@ -75,6 +76,7 @@ func (s *server) open(fsys vfs.FS) (*History, error) {
 		Store:   store,
 		Replica: replica.Options{ServerID: 1, Tick: 100, Etcd: !s.etcdOff},
 		Member:  s.member,
+		Alone:   s.alone,
 	}
 	if !s.etcdOff {
 		h.Keys = BadgerKeys(s.dataDir, mvcc.Options{}, zap.NewNop())
@@ -334,8 +336,7 @@ func (s *server) purge() {
 // downgrade leaves the files as the first releases write them.
 func (s *server) downgrade() {
 	s.Helper()
-	s.remove("etcd/*/ID", "etcd/NEXT")
-	s.must(os.WriteFile(s.path(begunName), nil, 0o600))
+	s.remove("etcd/*/ID", "etcd/NEXT", syncedName)
 }
 
 // bothModes runs a test for a standalone server and for a member.

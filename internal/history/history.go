@@ -23,12 +23,16 @@ type History struct {
 
 	Replica   replica.Options
 	Member    bool        // the server is a member of an ensemble
+	Alone     bool        // and the only one, so it is repaired like a standalone server
 	CommitLog int         // how many transactions a member keeps in memory for learners
 	Log       *zap.Logger // may be nil
 	// Replayed, if it is set, is called after each transaction that Recover has applied to r.
 	// before is the previous zxid of r.
 	Replayed func(r *replica.Replica, before proto.Zxid)
 }
+
+// hasPeers reports whether another server can replace what this one has lost.
+func (h *History) hasPeers() bool { return h.Member && !h.Alone }
 
 // Snapshot writes a snapshot. It makes the keys durable first, so that a restart does not need
 // older logs.

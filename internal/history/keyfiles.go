@@ -19,6 +19,7 @@ const (
 	nextName    = "NEXT"
 	idName      = "ID"
 	begunName   = "etcdBegun"
+	syncedName  = "keysSynced"
 	acceptName  = "acceptEtcdKeys"
 )
 
@@ -28,6 +29,8 @@ func (k *Keys) Root() string { return filepath.Join(k.Dir, "etcd") }
 func (k *Keys) path(name string) string { return filepath.Join(k.Root(), name) }
 
 func (k *Keys) begunFile() string { return filepath.Join(k.Dir, begunName) }
+
+func (k *Keys) syncedFile() string { return filepath.Join(k.Dir, syncedName) }
 
 func (k *Keys) acceptFile() string { return filepath.Join(k.Dir, acceptName) }
 
@@ -84,9 +87,9 @@ func (k *Keys) CurrentDir() (string, error) {
 	return k.path(p.name), nil
 }
 
-// begun reads etcdBegun. The result has no name if the file is missing or says nothing.
-func (k *Keys) begun() (pointer, error) {
-	p, err := k.readPointer(k.begunFile())
+// synced reads keysSynced. The result has no name if the file is missing or says nothing.
+func (k *Keys) synced() (pointer, error) {
+	p, err := k.readPointer(k.syncedFile())
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errMalformed) {
 		return pointer{}, nil
 	}
@@ -99,7 +102,14 @@ func (k *Keys) record(p *KeySpace, z proto.Zxid) error {
 	if err := k.writePointer(k.path(currentName), p.pointer(z)); err != nil {
 		return err
 	}
-	return k.writePointer(k.begunFile(), pointer{p.id, z})
+	begun, err := k.exists(k.begunFile())
+	if !begun && err == nil {
+		err = vfs.ReplaceFile(k.FS, k.begunFile(), nil)
+	}
+	if err != nil {
+		return err
+	}
+	return k.writePointer(k.syncedFile(), pointer{p.id, z})
 }
 
 // readID returns the id of the key space in a directory, which must exist, or "" if it has none.
@@ -174,8 +184,10 @@ func (k *Keys) cleanUp(p *KeySpace) error {
 	return k.remove(k.acceptFile())
 }
 
-func (k *Keys) read(path string) (string, error) {
-	f, err := k.FS.Open(path)
+func (k *Keys) read(path string) (string, error) { return read(k.FS, path) }
+
+func read(fsys vfs.FS, path string) (string, error) {
+	f, err := fsys.Open(path)
 	if err != nil {
 		return "", err
 	}

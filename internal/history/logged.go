@@ -2,16 +2,19 @@ package history
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"zebu/internal/vfs"
+	"zebu/storage"
 )
 
 // loggedName is a file beside the snapshots of a member that has transaction logs. Without it, a
 // member that has lost the disk of its dataLogDir would look like one that lags, and would vote.
+// The file has the name of one of the logs.
 const loggedName = "logged"
 
 func (h *History) loggedFile() string {
@@ -26,20 +29,22 @@ func (h *History) MarkLogged() error {
 	if marked || err != nil {
 		return err
 	}
-	if found, err := h.hasLogs(); !found || err != nil {
+	logs, err := h.logs()
+	if len(logs) == 0 || err != nil {
 		return err
 	}
-	return vfs.ReplaceFile(h.Store.FS(), h.loggedFile(), nil)
+	return vfs.ReplaceFile(h.Store.FS(), h.loggedFile(), []byte(logs[len(logs)-1]))
 }
 
 // unmarkLogged must precede every step that can leave no log.
 func (h *History) unmarkLogged() error { return remove(h.Store.FS(), h.loggedFile()) }
 
-func (h *History) hasLogs() (bool, error) {
+// logs returns the names of the logs, the oldest first.
+func (h *History) logs() ([]string, error) {
 	_, dir := h.Store.Dirs()
 	names, err := h.Store.FS().ReadDir(dir)
-	isLog := func(name string) bool { return strings.HasPrefix(name, "log.") }
-	return slices.ContainsFunc(names, isLog), err
+	isOther := func(name string) bool { return !strings.HasPrefix(name, "log.") }
+	return storage.SortByZxid(slices.DeleteFunc(names, isOther)), err
 }
 
 // lostLogs reports whether a member had logs and has none now. It is false if the operator has
@@ -48,9 +53,28 @@ func (h *History) lostLogs() (bool, error) {
 	if marked, err := exists(h.Store.FS(), h.loggedFile()); !marked || err != nil {
 		return false, err
 	}
-	if found, err := h.hasLogs(); found || err != nil {
+	if logs, err := h.logs(); len(logs) > 0 || err != nil {
 		return false, err
 	}
-	_, err := h.Store.CurrentEpoch()
+	// An older version leaves the file when a leader's snapshot replaces the logs.
+	name, err := read(h.Store.FS(), h.loggedFile())
+	if err != nil {
+		return false, err
+	}
+	_, dir := h.Store.Dirs()
+	replaced, err := exists(h.Store.FS(), filepath.Join(dir, "replaced."+filepath.Base(name)))
+	if replaced || err != nil {
+		return false, err
+	}
+	_, err = h.Store.CurrentEpoch()
 	return !errors.Is(err, fs.ErrNotExist), nil
+}
+
+// lostLogsReason describes the loss. file is the name of the file that keeps the server from going
+// on.
+func (h *History) lostLogsReason(file string) string {
+	snapshots, logs := h.Store.Dirs()
+	return fmt.Sprintf("there were transaction logs in %s, and there are none now (restore them, "+
+		"or correct dataLogDir; to continue with the snapshot alone, remove %s)", logs,
+		filepath.Join(snapshots, file))
 }

@@ -23,7 +23,7 @@ type candidate struct {
 // plan says with which keys a server starts.
 type plan struct {
 	from     *candidate // nil for a new key space
-	begun    pointer    // the contents of etcdBegun
+	synced   pointer    // the contents of keysSynced
 	accepted *KeysError // the problem that the operator has accepted, or nil
 }
 
@@ -69,7 +69,7 @@ func (r *recovery) openCurrent() {
 // match returns the plan for the keys. The error is a [KeysError] if there are no usable ones.
 func (r *recovery) match() (p plan, err error) {
 	k := r.h.Keys
-	if p.begun, err = k.begun(); err != nil {
+	if p.synced, err = k.synced(); err != nil {
 		return p, err
 	}
 	if p.from, err = r.received(); p.from != nil || err != nil {
@@ -101,7 +101,7 @@ func (r *recovery) match() (p plan, err error) {
 
 // sameID reports whether the ids allow that the keys belong to the history.
 func (p plan) sameID() bool {
-	return p.from.id == "" || p.begun.name == "" || p.from.id == p.begun.name
+	return p.from.id == "" || p.synced.name == "" || p.from.id == p.synced.name
 }
 
 // received returns the key space of a leader's snapshot, if Install was interrupted after that
@@ -149,21 +149,21 @@ func (r *recovery) compare(p plan) (*KeysError, error) {
 	ahead := c.Applied > last
 	var problem *KeysError
 	switch {
-	case ahead && (!r.h.Member || r.Info.Empty):
+	case ahead && (!r.h.hasPeers() || r.Info.Empty):
 		problem = k.ahead(c.dir, c.Applied, last)
 	case !p.sameID():
 		problem = k.foreign(fmt.Sprintf("%s has the id %s, but %s names %s", c.dir, c.id,
-			k.begunFile(), p.begun.name))
+			k.syncedFile(), p.synced.name))
 	case !ahead && !r.Replica.EtcdFits():
 		problem = k.foreign(fmt.Sprintf("%s ends at %v, which is not in the log", c.dir, c.Applied))
 	case gap != nil:
 		problem = gap
-	case p.begun.name == "" && !c.Empty && !ahead:
+	case p.synced.name == "" && !c.Empty && !ahead:
 		if problem, err = r.findUnlogged(c); err != nil {
 			return nil, err
 		}
 	}
-	if problem != nil && ahead && r.h.Member {
+	if problem != nil && ahead && r.h.hasPeers() {
 		problem.loss = "" // a member cannot skip zxids on its own
 	}
 	return problem, nil
@@ -178,7 +178,7 @@ func (r *recovery) findGap(p plan) (*KeysError, error) {
 	if c.Applied >= snapshot {
 		return nil, nil
 	}
-	if p.from == nil {
+	if p.from == nil && p.synced.name == "" {
 		if used, err := r.wasUsed(); !used || err != nil {
 			return nil, err
 		}
@@ -192,9 +192,9 @@ func (r *recovery) findGap(p plan) (*KeysError, error) {
 	switch {
 	case p.from == nil:
 		return k.absent(), nil
-	case found || c.Applied < p.begun.zxid:
+	case found || c.Applied < p.synced.zxid:
 		return k.gap(c.dir, c.Applied, snapshot, "the writes in between are lost"), nil
-	case p.begun.name == "" && !c.Empty:
+	case p.synced.name == "" && !c.Empty:
 		return k.gap(c.dir, c.Applied, snapshot, "the writes in between are lost, unless the "+
 			"etcd API was off during that time"), nil
 	}

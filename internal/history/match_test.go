@@ -54,7 +54,7 @@ func TestKeysThatFit(t *testing.T) {
 		},
 		"empty keys without their log": func(s *server) {
 			s.run("epoch", "znode")
-			s.remove("log.*", "snapshot.*", begunName)
+			s.remove("log.*", "snapshot.*", begunName, syncedName)
 			s.requireKeys("")
 		},
 	} {
@@ -90,10 +90,23 @@ func TestKeysThatDoNotFit(t *testing.T) {
 		"old copy with its etcdBegun": func(s *server) {
 			s.run("a")
 			restore := s.backUp("etcd", begunName)
-			s.run("b", "snapshot", "c", "snapshot")
+			s.run("b", "snapshot", "znode", "snapshot", "znode")
 			s.purge()
 			restore(s)
 			s.requireRefusal(gapText)
+		},
+		"lost with its etcdBegun": func(s *server) {
+			s.run("a", "snapshot", "znode", "snapshot", "znode")
+			s.purge()
+			s.remove("etcd*")
+			s.requireRefusal("there is none")
+		},
+		"another server's, with its etcdBegun": func(s *server) {
+			other := newServer(s.T, s.member)
+			other.run("x")
+			s.run("a", "b")
+			other.backUp("etcd*")(s)
+			s.requireRefusal(foreignText)
 		},
 		"old copy, and the end of its epoch is purged": func(s *server) {
 			s.run("a")
@@ -122,7 +135,7 @@ func TestKeysThatDoNotFit(t *testing.T) {
 		},
 		"keys whose log was removed while the API was off": func(s *server) {
 			s.run("a")
-			s.remove("log.*", "snapshot.*", begunName)
+			s.remove("log.*", "snapshot.*", begunName, syncedName)
 			s.etcdOff = true
 			s.run("znode", "znode")
 			s.etcdOff = false

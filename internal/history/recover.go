@@ -126,16 +126,18 @@ func (r *recovery) readHistory() error {
 	if err != nil {
 		return err
 	}
-	if lost && r.h.Member {
-		_, dir := r.h.Store.Dirs()
-		err = r.withoutHistory("there were transaction logs in " + dir + ", and there are none now")
-	} else {
+	switch {
+	case lost && r.h.hasPeers():
+		err = r.withoutHistory(r.h.lostLogsReason("incomplete"))
+	case lost && r.h.Member:
+		err = errors.New(r.h.lostLogsReason(loggedName))
+	default:
 		err = r.readLog()
 	}
 	if err != nil || r.dryRun {
 		return err
 	}
-	if found, err := r.h.hasLogs(); found || err != nil {
+	if logs, err := r.h.logs(); len(logs) > 0 || err != nil {
 		return err
 	}
 	return r.h.unmarkLogged()
@@ -147,24 +149,24 @@ func (r *recovery) readLog() (err error) {
 	if r.current != nil {
 		rep.EtcdSeen(r.current.Applied)
 	}
-	r.Info, err = r.h.Store.Restore(rep.Loader(),
-		func(hdr *proto.TxnHeader, txn, body []byte) error {
-			if r.h.Member {
-				err := r.Disk.Log.Append(zab.Txn{Zxid: hdr.Zxid, Data: slices.Clone(txn)})
-				if err != nil {
-					return err
-				}
-			}
-			r.Bytes += int64(len(txn))
-			before := rep.Applied()
-			if err := rep.Replay(hdr, body); err != nil {
+	replay := func(hdr *proto.TxnHeader, txn, body []byte) error {
+		if r.h.Member {
+			err := r.Disk.Log.Append(zab.Txn{Zxid: hdr.Zxid, Data: slices.Clone(txn)})
+			if err != nil {
 				return err
 			}
-			if r.h.Replayed != nil {
-				r.h.Replayed(rep, before)
-			}
-			return nil
-		})
+		}
+		r.Bytes += int64(len(txn))
+		before := rep.Applied()
+		if err := rep.Replay(hdr, body); err != nil {
+			return err
+		}
+		if r.h.Replayed != nil {
+			r.h.Replayed(rep, before)
+		}
+		return nil
+	}
+	r.Info, err = r.h.Store.Restore(rep.Loader(), replay)
 	if err == nil {
 		err = rep.DigestError()
 	}
@@ -172,7 +174,7 @@ func (r *recovery) readLog() (err error) {
 	switch {
 	case err == nil, errors.Is(err, vfs.ErrCrashed):
 		return err
-	case damaged && r.h.Member:
+	case damaged && r.h.hasPeers():
 		return r.withoutHistory(reason)
 	}
 	return withLogAdvice(err)
@@ -229,9 +231,9 @@ func (r *recovery) recoverVoting() (err error) {
 func (r *recovery) recoverKeys() error {
 	p, err := r.match()
 	var bad *KeysError
-	if errors.As(err, &bad) && r.h.Member {
+	if errors.As(err, &bad) && r.h.hasPeers() {
 		r.BadKeys = bad
-		return r.closeUnused()
+		return errors.Join(r.closeUnused(), r.forgetAcceptance())
 	}
 	if err != nil {
 		return err
@@ -256,7 +258,7 @@ func (r *recovery) recoverKeys() error {
 	}
 	if r.Damage != "" && p.from != nil {
 		r.Replica.AttachEtcd(space.Store)
-		return nil // the files stay as they are, because the operator may restore the logs
+		return r.forgetAcceptance() // the rest stays, because the operator may restore the logs
 	}
 	if err := r.align(space); err != nil {
 		return err
@@ -265,6 +267,14 @@ func (r *recovery) recoverKeys() error {
 		return err
 	}
 	return r.h.Keys.cleanUp(space)
+}
+
+// forgetAcceptance removes an acceptEtcdKeys that has had no effect. It would excuse the next loss.
+func (r *recovery) forgetAcceptance() error {
+	if r.dryRun {
+		return nil
+	}
+	return r.h.Keys.remove(r.h.Keys.acceptFile())
 }
 
 // checkRoom returns an error if there is no room for a new key space.
@@ -284,6 +294,9 @@ func (r *recovery) checkRoom(p plan) error {
 func (r *recovery) openPlanned(p plan) (*KeySpace, error) {
 	k := r.h.Keys
 	if p.from == nil {
+		if err := k.remove(k.syncedFile()); err != nil { // it has the id of other keys
+			return nil, err
+		}
 		space, err := k.Create(0, nil)
 		if err == nil {
 			r.opened = append(r.opened, &candidate{space: space})
@@ -294,8 +307,8 @@ func (r *recovery) openPlanned(p plan) (*KeySpace, error) {
 	switch {
 	case p.accepted != nil: // older copies no longer belong to this history
 		return space, k.setID(space, k.Engine.NewID())
-	case space.id == "" && p.begun.name != "":
-		return space, k.setID(space, p.begun.name)
+	case space.id == "" && p.synced.name != "":
+		return space, k.setID(space, p.synced.name)
 	case space.id == "":
 		return space, k.setID(space, k.Engine.NewID())
 	}
@@ -304,7 +317,7 @@ func (r *recovery) openPlanned(p plan) (*KeySpace, error) {
 
 // align makes the key space and the replica agree, and attaches the one to the other.
 func (r *recovery) align(space *KeySpace) error {
-	if !r.h.Member && space.Store.Applied() > r.Replica.Applied() {
+	if !r.h.hasPeers() && space.Store.Applied() > r.Replica.Applied() {
 		if err := r.skipTo(space.Store.Applied()); err != nil {
 			return err
 		}

@@ -201,7 +201,7 @@ func TestDifferentKeysWithoutQuorum(t *testing.T) {
 	for _, id := range []int{1, 3} {
 		from := filepath.Join(e.Member(2).DataDir(), "version-2")
 		shell(t, e.Member(id).DataDir(), fmt.Sprintf(`mv version-2/etcd old-keys
-			cp -a %[1]s/etcd %[1]s/etcdBegun version-2`, from))
+			cp -a %[1]s/etcd %[1]s/keysSynced version-2`, from))
 	}
 	e.Start(1, 2, 3)
 	for id := 1; id <= 3; id++ {
