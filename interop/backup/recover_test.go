@@ -10,9 +10,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -323,7 +325,25 @@ func TestEmptyServersServe(t *testing.T) {
 	survivor.require(map[string]bool{"/kept": true})
 }
 
-// TestRecoverEtcdDirectory recovers a member that was started with etcd's flags.
+// TestGiveUpAllData empties all servers, including one that was already waiting for a leader.
+func TestGiveUpAllData(t *testing.T) {
+	t.Parallel()
+	nodes := startEnsemble(t)
+	nodes[0].create("/old")
+	nodes[1].empty()
+	nodes[2].empty()
+	launchNodes(nodes[1])
+	awaitStatus(t, nodes[1].client, "it is empty")
+	for _, n := range nodes[:2] {
+		n.empty()
+	}
+	start(nodes...)
+	nodes[0].create("/new")
+	nodes[1].require(map[string]bool{"/old": false, "/new": true})
+}
+
+// TestRecoverEtcdDirectory recovers a member that was started with etcd's flags, and adds the
+// others again.
 func TestRecoverEtcdDirectory(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -331,8 +351,8 @@ func TestRecoverEtcdDirectory(t *testing.T) {
 	must(t, err)
 	members, err := peers.NewEtcdCluster(dir, "http", 3)
 	must(t, err)
-	run := func(m *peers.EtcdMember) {
-		must(t, m.Start(program))
+	run := func(m *peers.EtcdMember, flags ...string) {
+		must(t, m.Start(program, flags...))
 		p := m.Process
 		t.Cleanup(func() { p.End(os.Kill) })
 	}
@@ -352,6 +372,23 @@ func TestRecoverEtcdDirectory(t *testing.T) {
 	resp, err := n.connectEtcd("", "").Get(timeoutContext(t), "kept")
 	if err != nil || resp.Count != 1 || resp.Header.Revision < 1e9 {
 		t.Errorf("%v, %v", resp, err)
+	}
+
+	for i, m := range members[1:] {
+		must(t, os.RemoveAll(m.DataDir))
+		must(t, errorOf(n.connectEtcd("", "").MemberAdd(timeoutContext(t), []string{m.PeerURL})))
+		m.InitialCluster = peers.InitialCluster(members[:i+2]...)
+		run(m, "--initial-cluster-state=existing")
+		must(t, m.AwaitLog(timeoutContext(t), peers.EtcdReady))
+	}
+	last := (&node{t: t, etcd: members[2].ClientURL}).connectEtcd("", "")
+	peertest.Poll(t, timeout, "three voters", func() bool {
+		list, err := last.MemberList(timeoutContext(t))
+		return err == nil && len(list.Members) == 3 &&
+			!slices.ContainsFunc(list.Members, (*pb.Member).GetIsLearner)
+	})
+	if resp, err := last.Get(timeoutContext(t), "kept"); err != nil || resp.Count != 1 {
+		t.Errorf("the third member: %v, %v", resp, err)
 	}
 }
 
