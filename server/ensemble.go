@@ -272,7 +272,7 @@ func (e *ensemble) diskIsBehind() bool { return e.l.full() || e.s.etcd.isBacklog
 // says that the iteration could take no inputs.
 func (e *ensemble) waitsForDisk(behind bool) bool {
 	now := e.stats.now.Mono
-	if e.m.Serving() && e.diskIsBehind() {
+	if e.m.Serving() && behind {
 		return true
 	}
 	writing := max(e.l.log.appending.elapsed(now), e.l.log.calling.elapsed(now))

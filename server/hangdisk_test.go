@@ -99,6 +99,12 @@ func TestBusyMemberMakesProgress(t *testing.T) {
 	await(t, "a late loop", func() bool {
 		return s.inflight.Load() == 1+large && s.progress.late(s.now())
 	})
+	s.loop.do(func() error {
+		if s.ensemble.waitsForDisk(false) {
+			t.Error("an iteration that only ends with a full batch is no progress")
+		}
+		return nil
+	})
 	before := s.progress.last.Load()
 	s.syncs.close(t) // for the next batch
 	release()
@@ -138,8 +144,11 @@ func TestHangingAuditLog(t *testing.T) {
 		r.must(1, proto.OpSetData, setReq("/", nil))
 	}
 	await(t, "the audit log hangs", func() bool { return out.disk.waiting.Load() > 0 })
+	stopped := make(chan error, 1)
+	go func() { stopped <- stop() }()
+	await(t, "a stop that hangs", func() bool { return s.ending.Load() && s.Hangs() })
 	release()
-	if err := stop(); err != nil {
+	if err := <-stopped; err != nil {
 		t.Fatal(err)
 	}
 	if n := out.lines.Load(); n != writes {

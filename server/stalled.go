@@ -39,6 +39,10 @@ func (s *Server) Stalled() bool {
 	return false
 }
 
+// Hangs reports whether the server is stalled, or a write does not finish. Unlike Stalled, it also
+// works while the server stops.
+func (s *Server) Hangs() bool { return len(s.hangProblems(s.Stalled())) > 0 }
+
 // Responsive reports whether the server is not stalled, its state can be read, and no disk holds up
 // all writes of its etcd clients.
 func (s *Server) Responsive() bool {

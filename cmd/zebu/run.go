@@ -85,14 +85,14 @@ func (l launch) run(ctx context.Context) error {
 		}
 		return nil
 	})
-	return awaitStop(ctx, group.Wait, s.Stalled)
+	return awaitStop(ctx, group.Wait, s.Hangs)
 }
 
 var errStopHangs = errors.New("cannot stop in order, because the server makes no progress: check " +
 	"its disks. No acknowledged write is lost")
 
-// awaitStop returns the result of wait. Once ctx has ended, it does not wait for a stalled server.
-func awaitStop(ctx context.Context, wait func() error, stalled func() bool) error {
+// awaitStop returns the result of wait. Once ctx has ended, it does not wait for a server that hangs.
+func awaitStop(ctx context.Context, wait func() error, hangs func() bool) error {
 	done := make(chan error, 1)
 	go func() { done <- wait() }()
 	<-ctx.Done()
@@ -103,7 +103,7 @@ func awaitStop(ctx context.Context, wait func() error, stalled func() bool) erro
 		case err := <-done:
 			return err
 		case <-check.C:
-			if stalled() {
+			if hangs() {
 				return &exitError{exitTxnLog, errStopHangs}
 			}
 		}
