@@ -136,10 +136,8 @@ func (l *loader) useVariables(vars map[string]string, files []envFile) {
 		other, given := l.c.props[name]
 		switch {
 		case given && other.Value == set.Value:
-		case given && other.Source.Kind == FromEnv && isRestriction(name):
-			// With ZooKeeper's scripts the file would win.
-			l.refuseStart(set.Source, name, "this security setting is not in effect, because "+
-				other.Source.String()+" overrides it: remove one of the two")
+		case given && contradictsRestriction(name, other, vars["JVMFLAGS"] != ""):
+			l.refuseOverridden(name, set.Source, other)
 		case given:
 			l.warn(set.Source, name, "has no effect: "+other.Source.String()+" overrides it")
 		case riskyProperties[name]:
@@ -148,6 +146,20 @@ func (l *loader) useVariables(vars map[string]string, files []envFile) {
 			l.c.props[name] = set
 		}
 	}
+}
+
+// contradictsRestriction reports whether other overrides a security setting of a file that would
+// win with ZooKeeper's scripts. There, a file replaces the variables that it assigns.
+func contradictsRestriction(name string, other Setting, assignsJVMFlags bool) bool {
+	if other.Source.Kind != FromEnv || !isRestriction(name) {
+		return false
+	}
+	return assignsJVMFlags || other.Source.Name != "JVMFLAGS"
+}
+
+func (l *loader) refuseOverridden(name string, src Source, other Setting) {
+	l.refuseStart(src, name, "this security setting is not in effect, because "+
+		other.Source.String()+" overrides it: remove one of the two")
 }
 
 // checkOtherFlags looks for security settings that the files have put into other variables.
@@ -165,8 +177,10 @@ var (
 	// notForServer matches comments and the options of clients.
 	notForServer = regexp.MustCompile(
 		`(?m)(?:^|[ \t])#.*|CLIENT_JVMFLAGS\+?=(?:"(?:[^"\\]|\\(?s:.))*"|'[^']*'|[^\s;])*`)
-	shellDefine  = regexp.MustCompile(`-D([\w.-]+)`)
-	shellInclude = regexp.MustCompile(
+	// shellDefine matches a property, and its value if that is a plain word.
+	shellDefine     = regexp.MustCompile(`-D([\w.-]+)(?:=(\w+)(?:[\s"';]|$))?`)
+	optionsVariable = regexp.MustCompile(`JVMFLAGS|_OPTS|_OPTIONS`)
+	shellInclude    = regexp.MustCompile(
 		`(?m)(?:^|[;&|{(]|\b(?:then|do|else))[ \t]*(?:\.|source)[ \t]+`)
 )
 
@@ -178,8 +192,14 @@ const maxIncludeDepth = 3
 func (l *loader) checkEnvFile(f envFile, shell *shellText, depth int) {
 	text := notForServer.ReplaceAllString(f.text, "")
 	for _, m := range shellDefine.FindAllStringSubmatch(text, -1) {
-		src, _ := sourceIn([]envFile{f}, m[1])
-		l.requireInEffect(m[1], src)
+		name, isPlain := m[1], m[2] != ""
+		src, _ := sourceIn([]envFile{f}, name)
+		l.requireInEffect(name, src)
+		other, given := l.c.props[name]
+		differs := given && isPlain && !strings.Contains(text, "-D"+name+"="+other.Value)
+		if differs && contradictsRestriction(name, other, false) {
+			l.refuseOverridden(name, src, other)
+		}
 	}
 	for _, at := range shellInclude.FindAllStringIndex(text, -1) {
 		shell.rest = text[at[1]:]
@@ -200,11 +220,22 @@ func (l *loader) checkEnvFile(f envFile, shell *shellText, depth int) {
 	}
 }
 
-// shellFilesIn returns the names in a directory that a file for the environment could have.
-func shellFilesIn(dir string) []string {
-	envs, _ := fs.Glob(os.DirFS(dir), "*.env")
-	scripts, _ := fs.Glob(os.DirFS(dir), "*.sh")
-	return append(envs, scripts...)
+// shellFilesIn returns the names of the files in a directory, or one level below, that could be
+// shell files with the Java options of a server.
+func shellFilesIn(dir string) (names []string) {
+	fsys := os.DirFS(dir)
+	for _, pattern := range []string{"*.env", "*.sh", "*.conf", "*/*.env", "*/*.sh"} {
+		found, _ := fs.Glob(fsys, pattern)
+		for _, name := range found {
+			if info, err := fs.Stat(fsys, name); err != nil || !info.Mode().IsRegular() {
+				continue
+			}
+			if text, err := fs.ReadFile(fsys, name); err == nil && optionsVariable.Match(text) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
 }
 
 // requireInEffect stops the start if a property is a security setting that nothing else sets.

@@ -17,7 +17,9 @@ func envDir(t *testing.T, files, env map[string]string) Options {
 	file := filepath.Join(dir, "zoo.cfg")
 	err := os.WriteFile(file, []byte("clientPort=2181\ndataDir="+dir), 0o600)
 	for name, text := range files {
-		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+		path := filepath.Join(dir, name)
+		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700),
+			os.WriteFile(path, []byte(text), 0o600))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -65,6 +67,8 @@ func TestEnvFileStopsTheStart(t *testing.T) {
 		{"java.env": `. "$ZOOCFGDIR/more"`, "more": assign + "\n. ./java.env"},
 		{"java.env": `. "$(dirname "$0")/sec.env"`, "sec.env": assign},
 		{"java.env": `for f in $ZOOCFGDIR/sec*.env; do . $f; done`, "sec.env": assign},
+		{"java.env": `. "$(dirname "$0")/security.conf"`, "security.conf": assign},
+		{"java.env": `for f in $ZOOCFGDIR/env.d/*.sh; do . $f; done`, "env.d/sec.sh": assign},
 		{"environment": `JAVA_OPTS="` + enforceFlags + `"`},
 	} {
 		o := envDir(t, files, nil)
@@ -130,6 +134,36 @@ func TestEnvFileWithoutRestrictions(t *testing.T) {
 	}
 }
 
+func TestScriptOfClientIsNotTakenForAnInclude(t *testing.T) {
+	o := envDir(t, map[string]string{
+		"java.env":   `. "$UNKNOWN/heap.sh"`,
+		"cli-tls.sh": "java -Dzookeeper.ssl.keyStore.location=/client ZooKeeperMain",
+	}, nil)
+	if errs := loadValid(t, o).StartErrors(); len(errs) > 0 {
+		t.Error(errs)
+	}
+}
+
+func TestEnvironmentOverridesRestriction(t *testing.T) {
+	const on, off = "-Dzookeeper.audit.enable=true", "-Dzookeeper.audit.enable=false"
+	for _, test := range []struct {
+		file, variable string
+		stops          bool
+	}{
+		{"SERVER_JVMFLAGS=" + on, "SERVER_JVMFLAGS", true},
+		{"JVMFLAGS=" + on, "JVMFLAGS", true},
+		{"SERVER_JVMFLAGS=" + on, "JVMFLAGS", false}, // as with ZooKeeper's scripts
+		{`if true; then SERVER_JVMFLAGS="` + on + `"; fi`, "SERVER_JVMFLAGS", true},
+		{`if true; then SERVER_JVMFLAGS="` + off + `"; fi`, "SERVER_JVMFLAGS", false},
+	} {
+		files := map[string]string{"java.env": test.file}
+		o := envDir(t, files, map[string]string{test.variable: off})
+		if errs := loadValid(t, o).StartErrors(); (len(errs) > 0) != test.stops {
+			t.Errorf("%+v: %v", test, errs)
+		}
+	}
+}
+
 func TestJavaRestrictionsOfTLS(t *testing.T) {
 	o := envDir(t, map[string]string{
 		"zoo.cfg": "dataDir=/data\nsecureClientPort=2281\nssl.keyStore.location=/keys",
@@ -153,6 +187,8 @@ func TestMisspeltRestrictionStopsTheStart(t *testing.T) {
 	for line, stops := range map[string]bool{
 		"etcd.trustedCaFile=/a":     true,
 		"zebu.admin.anonymos=deny":  true,
+		"admin.anonymous=deny":      true,
+		"etcd.caFile=/a":            true,
 		"etcd.maxTxnOp=5":           false,
 		"zebu.admin.anonymous=deny": false,
 	} {

@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -65,7 +66,7 @@ func (l *loader) warnProperty(name string, set Setting) {
 		return
 	case d == nil:
 		message := "unknown key"
-		near := closestKey(short)
+		near := cmp.Or(intendedRestriction(short), closestKey(short))
 		if near != "" {
 			message = "unknown; did you mean " + near + "?"
 		}

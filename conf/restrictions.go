@@ -42,6 +42,20 @@ var ownRestrictions = []string{
 	"etcd.clientCertAllowedCN", "etcd.clientCertAllowedHostname",
 }
 
+// intendedRestriction returns the one of ownRestrictions that an unknown key is a likely
+// abbreviation of, or "".
+func intendedRestriction(key string) string {
+	switch key = strings.ToLower(key); {
+	case strings.HasSuffix(key, ".anonymous"):
+		return AnonymousKey
+	case key == "etcd.cafile":
+		return "etcd.trustedCAFile"
+	case key == "etcd.clientauth":
+		return "etcd.clientCertAuth"
+	}
+	return ""
+}
+
 func isRestriction(property string) bool {
 	name := strings.TrimPrefix(property, "zookeeper.")
 	begins := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
