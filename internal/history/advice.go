@@ -111,9 +111,10 @@ func DamageAdvice(store *storage.Store) string {
 	dir, _ := store.Dirs()
 	return fmt.Sprintf("If the other servers cannot elect a leader without it, stop it, "+
 		"restore undamaged copies of its logs and snapshots, remove %[1]s/incomplete, and start "+
-		"it. If there are no copies, move log.*, snapshot.*, currentEpoch, incomplete, etcd and "+
-		"etcdBegun out of %[2]s, and start it. Then the writes that only damaged servers have are "+
-		"lost. Do that only until the ensemble has a quorum. Otherwise it may start empty.",
+		"it. If there are no copies, move log.*, snapshot.*, currentEpoch, incomplete, etcd, "+
+		"etcdBegun and keysSynced out of %[2]s, and start it without db.autocreate=false. Then "+
+		"the writes that only damaged servers have are lost. Do that only until the ensemble has "+
+		"a quorum. Otherwise it may start empty.",
 		dir, bothDirs(store))
 }
 

@@ -231,6 +231,41 @@ func TestAdviceForOnlyMember(t *testing.T) {
 	s.requireKeys("a c marker")
 }
 
+// The accepted keys are of a later epoch, and the first start ends before the member leads.
+func TestOnlyMemberAcceptsKeysOfLaterEpoch(t *testing.T) {
+	s := newServer(t, true)
+	s.alone = true
+	s.run("a")
+	restore := s.backUp("log.*", "snapshot.*")
+	s.run("epoch", "b", "epoch", "c")
+	s.remove("log.*", "snapshot.*")
+	restore(s)
+	for _, name := range []string{"acceptedEpoch", "currentEpoch"} {
+		s.must(os.WriteFile(s.path(name), []byte("1"), 0o600))
+	}
+	s.followAccept(s.requireRefusal(aheadText))
+	s.must(s.recover())
+	if last := s.r.Replica.Applied().Epoch(); s.r.Disk.AcceptedEpoch < last {
+		t.Errorf("it has accepted epoch %d, and ends in %d", s.r.Disk.AcceptedEpoch, last)
+	}
+	s.stop()
+	s.requireKeys("a b c")
+}
+
+// A start with damaged logs must not cover up that the keys are lost.
+func TestKeysStayLostAfterRepairOfLogs(t *testing.T) {
+	s := newServer(t, true)
+	s.run("a", "snapshot", "znode", "snapshot", "marker", "znode")
+	s.purge()
+	s.remove("etcd*")
+	restore := s.backUp("log.*")
+	s.damage("log.*", "marker")
+	s.requireRefusal("damaged: ")
+	restore(s)
+	s.remove("incomplete")
+	s.requireRefusal("there is none")
+}
+
 func TestAdviceForLostLogs(t *testing.T) {
 	for _, alone := range []bool{false, true} {
 		s := newServer(t, true)
@@ -241,7 +276,7 @@ func TestAdviceForLostLogs(t *testing.T) {
 		s.must(s.h.MarkLogged())
 		s.stop()
 		s.remove("log.*")
-		s.must(os.Remove(s.find(s.requireRefusal("there are none now"), `alone, remove (\S+)\)`)[0]))
+		s.must(os.Remove(s.find(s.requireRefusal("there are none now"), `then remove (\S+);`)[0]))
 		s.requireKeys("a")
 	}
 }

@@ -74,7 +74,7 @@ func (h *History) lostLogs() (bool, error) {
 // on.
 func (h *History) lostLogsReason(file string) string {
 	snapshots, logs := h.Store.Dirs()
-	return fmt.Sprintf("there were transaction logs in %s, and there are none now (restore them, "+
-		"or correct dataLogDir; to continue with the snapshot alone, remove %s)", logs,
-		filepath.Join(snapshots, file))
+	return fmt.Sprintf("there were transaction logs in %s, and there are none now (restore them "+
+		"or correct dataLogDir, and then remove %s; if you only remove that file, the server "+
+		"continues with the snapshot alone)", logs, filepath.Join(snapshots, file))
 }

@@ -80,6 +80,9 @@ func (r *recovery) match() (p plan, err error) {
 	}
 	p.from = r.current
 	if r.Damage != "" {
+		if p.from == nil && p.synced.name != "" {
+			return p, k.absent() // new keys would replace the record of the lost ones
+		}
 		return p, nil
 	}
 	if c := p.from; c != nil && c.Empty && r.Info.Empty && (c.Applied > 0 || !p.sameID()) {

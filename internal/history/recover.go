@@ -371,13 +371,21 @@ func (r *recovery) catchUp(space *KeySpace) error {
 	return nil
 }
 
-// skipTo makes the history of a standalone server continue after z. The keys would ignore
+// skipTo makes the history of a server without peers continue after z. The keys would ignore
 // transactions up to z.
 func (r *recovery) skipTo(z proto.Zxid) error {
+	if r.h.Member && r.Disk.AcceptedEpoch < z.Epoch() {
+		if err := r.h.Store.SetAcceptedEpoch(z.Epoch()); err != nil {
+			return err
+		}
+	}
 	if _, err := r.h.Store.WriteSnapshot(imageAt{r.Replica.Image(), z}); err != nil {
 		return err
 	}
-	return r.readLog()
+	if err := r.readLog(); err != nil {
+		return err
+	}
+	return r.readEpochs()
 }
 
 // imageAt is an image with another zxid.

@@ -180,7 +180,7 @@ func (j *job) makeWorkDir() (string, error) {
 
 // readOnlyAdvice is for a configuration that cannot be changed.
 const readOnlyAdvice = "make it writable, or leave only the line of this server in zoo.cfg and " +
-	"add standaloneEnabled=false. Then run the command again"
+	"add standaloneEnabled=false and db.autocreate=false. Then run the command again"
 
 // checkConfigWritable fails before anything has changed if step 4 would fail.
 func (j *job) checkConfigWritable() error {

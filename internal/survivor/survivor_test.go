@@ -166,7 +166,7 @@ func TestConfigEditedByHand(t *testing.T) {
 	}
 	text, err := os.ReadFile(file)
 	must(t, err)
-	const alone = "server.1=127.0.0.1:1:2\nstandaloneEnabled=false"
+	const alone = "server.1=127.0.0.1:1:2\nstandaloneEnabled=false\ndb.autocreate=false"
 	m.write("zoo.cfg", strings.Replace(string(text), members, alone, 1))
 	_, err = Recover(t.Context(), m.config(), Options{})
 	m.requireRecovered(err, old)
