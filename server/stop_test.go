@@ -40,9 +40,13 @@ func TestStopUnderLoad(t *testing.T) {
 	}
 	await(t, "all goroutines end", func() bool { return runtime.NumGoroutine() <= before+1 })
 	for _, stack := range strings.Split(stacks(), "\n\n") {
-		if strings.Contains(stack, "zebu/server.(*") && !strings.Contains(stack, "TestStopUnderLoad") {
-			t.Errorf("left behind: %s", stack)
+		if !strings.Contains(stack, "zebu/server.(*") || strings.Contains(stack, "StopUnderLoad") {
+			continue
 		}
+		// A goroutine may have delivered its result and not have ended yet.
+		id, _, _ := strings.Cut(stack, "[")
+		t.Logf("waiting for %s", stack)
+		await(t, "the end of "+id, func() bool { return !strings.Contains(stacks(), id) })
 	}
 
 	s, _ = startServer(t, cfg)
