@@ -136,6 +136,9 @@ func longSteps(ctx context.Context, l level) ([]step, error) {
 			}
 			next.level, next.testFlags = l.name, l.testFlags[p.path]
 			next.args = withoutCache(module, next.startsServers)
+			if p.path == "zebu/interop/suites" { // these mostly wait
+				next.args = append(next.args, "-parallel=4")
+			}
 			steps = append(steps, next)
 		}
 	}
