@@ -218,7 +218,7 @@ func (r *restoreRun) write(ctx context.Context, state *backup.State) error {
 	if r.endSessions {
 		flags += " --end-sessions"
 	}
-	restored, err := state.Restore(r.seen, r.endSessions)
+	restored, err := state.Restore(r.seen, r.endSessions, !r.cfg.Distributed())
 	if err != nil {
 		return err
 	}

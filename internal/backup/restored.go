@@ -8,7 +8,7 @@ type Restored = recovery.State
 // Restore returns the state with a zxid and a revision that no client has seen. With endSessions,
 // it has no sessions and leases. A member that was restored with other arguments gets another
 // origin, and so is refused like an old one. Only Close may be called on s afterwards.
-func (s *State) Restore(seen Seen, endSessions bool) (*Restored, error) {
+func (s *State) Restore(seen Seen, endSessions, standalone bool) (*Restored, error) {
 	keys := recovery.Keys{
 		Store:  s.keys.store,
 		Commit: s.keys.commit,
@@ -20,5 +20,6 @@ func (s *State) Restore(seen Seen, endSessions bool) (*Restored, error) {
 		EndSessions: endSessions,
 		EndLeases:   endSessions,
 		Seed:        s.Backup.Series,
+		Standalone:  standalone,
 	})
 }

@@ -51,6 +51,8 @@ type Options struct {
 	EndLeases   bool
 	// Seed distinguishes this ensemble from others that begin with the same data.
 	Seed string
+	// Standalone keeps the origin, which clients can see. Only members need one to refuse old ones.
+	Standalone bool
 }
 
 // State is the first state of a new ensemble. It is valid while its [Keys] are open.
@@ -126,7 +128,9 @@ func New(rep *replica.Replica, keys Keys, o Options) (*State, error) {
 	digest, _ := rep.Tree().Digest()
 	id := fmt.Appendln(nil, o.Seed, rep.Applied(), digest, s.Revision, o.EndSessions)
 	s.zxid = proto.MakeZxid(o.Epoch+1, 1+crc32.Checksum(id, crc32.MakeTable(crc32.Castagnoli))>>4)
-	rep.Tree().SetOrigin(s.zxid) // servers with data of the old ensemble are refused
+	if !o.Standalone {
+		rep.Tree().SetOrigin(s.zxid)
+	}
 	s.Image = rep.Image()
 	return s, nil
 }
