@@ -178,9 +178,11 @@ var (
 	notForServer = regexp.MustCompile(
 		`(?m)(?:^|[ \t])#.*|CLIENT_JVMFLAGS\+?=(?:"(?:[^"\\]|\\(?s:.))*"|'[^']*'|[^\s;])*`)
 	// shellDefine matches a property, and its value if that is a plain word.
-	shellDefine     = regexp.MustCompile(`-D([\w.-]+)(?:=(\w+)(?:[\s"';]|$))?`)
-	optionsVariable = regexp.MustCompile(`JVMFLAGS|_OPTS|_OPTIONS`)
-	shellInclude    = regexp.MustCompile(
+	shellDefine = regexp.MustCompile(`-D([\w.-]+)(?:=(\w+)(?:[\s"';]|$))?`)
+	// setsOptions matches a usual variable for Java options, or any other one that gets a -D.
+	setsOptions = regexp.MustCompile(
+		`(?m)JVMFLAGS|_OPTS|_OPTIONS|^[ \t]*(?:export[ \t]+)?\w+\+?=.*-D`)
+	shellInclude = regexp.MustCompile(
 		`(?m)(?:^|[;&|{(]|\b(?:then|do|else))[ \t]*(?:\.|source)[ \t]+`)
 )
 
@@ -221,7 +223,7 @@ func (l *loader) checkEnvFile(f envFile, shell *shellText, depth int) {
 }
 
 // shellFilesIn returns the names of the files in a directory, or one level below, that could be
-// shell files with the Java options of a server.
+// shell files with the Java options of a server. That includes those that cannot be read.
 func shellFilesIn(dir string) (names []string) {
 	fsys := os.DirFS(dir)
 	for _, pattern := range []string{"*.env", "*.sh", "*.conf", "*/*.env", "*/*.sh"} {
@@ -230,7 +232,7 @@ func shellFilesIn(dir string) (names []string) {
 			if info, err := fs.Stat(fsys, name); err != nil || !info.Mode().IsRegular() {
 				continue
 			}
-			if text, err := fs.ReadFile(fsys, name); err == nil && optionsVariable.Match(text) {
+			if text, err := fs.ReadFile(fsys, name); err != nil || setsOptions.Match(text) {
 				names = append(names, name)
 			}
 		}

@@ -69,6 +69,10 @@ func TestEnvFileStopsTheStart(t *testing.T) {
 		{"java.env": `for f in $ZOOCFGDIR/sec*.env; do . $f; done`, "sec.env": assign},
 		{"java.env": `. "$(dirname "$0")/security.conf"`, "security.conf": assign},
 		{"java.env": `for f in $ZOOCFGDIR/env.d/*.sh; do . $f; done`, "env.d/sec.sh": assign},
+		{
+			"java.env": `. "$(dirname "$0")/sec.sh"; JVMFLAGS=$SEC`,
+			"sec.sh":   `SEC="` + enforceFlags + `"`,
+		},
 		{"environment": `JAVA_OPTS="` + enforceFlags + `"`},
 	} {
 		o := envDir(t, files, nil)
