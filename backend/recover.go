@@ -54,7 +54,8 @@ func prepare(dir string, log *zap.Logger) (state, error) {
 	if err := f.walk.repair(log); err != nil {
 		return s, err
 	}
-	// Badger refuses a damaged list of encryption keys. There are none, and it makes the file again.
+	// Badger refuses a damaged list of encryption keys. zebu uses none, so Badger can make a new
+	// file.
 	if err := removeFiles(dir, badger.KeyRegistryFileName); err != nil {
 		return s, err
 	}

@@ -169,8 +169,8 @@ func TestParts(t *testing.T) {
 		got, last := &pb.RangeResponse{}, false
 		for !last {
 			var part *pb.RangeResponse
-			if part, last, err = read.Part(7); err != nil || len(part.Kvs) > 7 || !last &&
-				part.Header != nil {
+			part, last, err = read.Part(7)
+			if err != nil || len(part.Kvs) > 7 || (!last && part.Header != nil) {
 				t.Fatal(part, err)
 			}
 			part.Kvs = append(got.Kvs, part.Kvs...)

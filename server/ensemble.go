@@ -141,9 +141,7 @@ func newEnsemble(l *loop, disk replica.Disk) (*ensemble, error) {
 		timer: time.NewTimer(time.Hour), outbox: map[proto.ServerID][]proto.QuorumPacket{}, stats: newMemberStats(s.metrics, q.ServerID),
 	}
 	e.fromLinks = newLinkInbox(l.in.wake, e.handleInline)
-	if err := e.voting.load(s, &disk); err != nil {
-		return nil, err
-	}
+	e.voting.load(s, &disk)
 	e.m = replica.NewMember(replica.MemberOptions{
 		ID: q.ServerID, Committed: &q.Config, LastSeen: lastSeen, Reconfig: q.Reconfig, LogSync: q.SnapshotSizeFactor >= 0,
 		ReadOnly: s.cfg.ReadOnlyMode, SnapSync: q.ForceSnapshotSync, Oracle: q.OraclePath != "", Rules: rules(q),

@@ -36,9 +36,9 @@ type votingState struct {
 }
 
 // load takes over the state of the start. Damaged files have been reported by then.
-func (v *votingState) load(s *Server, disk *replica.Disk) error {
-	v.saved, v.noData = disk.Voting, disk.Lost && len(s.problems.list()) == 0
-	return nil
+func (v *votingState) load(s *Server, disk *replica.Disk) {
+	v.saved = disk.Voting
+	v.noData = disk.Lost && len(s.problems.list()) == 0
 }
 
 // update saves what the member must remember, and tells the operator who is excluded.

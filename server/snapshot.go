@@ -48,8 +48,7 @@ func (s *Server) nextSnapTrigger() snapTrigger {
 
 // writeSnapshot writes a snapshot of the server's own state.
 func (s *Server) writeSnapshot(img *replica.Image) (storage.SnapshotInfo, error) {
-	return s.reportSnapshot(func() (storage.SnapshotInfo,
-		error) {
+	return s.reportSnapshot(func() (storage.SnapshotInfo, error) {
 		return s.history().Snapshot(img)
 	})
 }

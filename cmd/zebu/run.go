@@ -91,7 +91,8 @@ func (l launch) run(ctx context.Context) error {
 var errStopHangs = errors.New("cannot stop in order, because the server makes no progress: check " +
 	"its disks. No acknowledged write is lost")
 
-// awaitStop returns the result of wait. Once ctx has ended, it does not wait for a server that hangs.
+// awaitStop returns the result of wait. Once ctx has ended, it does not wait for a server that
+// hangs.
 func awaitStop(ctx context.Context, wait func() error, hangs func() bool) error {
 	done := make(chan error, 1)
 	go func() { done <- wait() }()

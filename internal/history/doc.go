@@ -29,8 +29,8 @@
 //	etcd/<zxid>[.<n>]/DIFFERS
 //	                       it differed from another member's keys, and is kept when it is replaced
 //	etcd/CURRENT           "<directory> <zxid>": the key space in use, and where it was synced
-//	etcd/NEXT              "<directory> <zxid>": it replaces CURRENT if the history is the leader's
-//	                       snapshot at this zxid
+//	etcd/NEXT              "<directory> <zxid>": it replaces CURRENT if the history is the
+//	                       leader's snapshot at this zxid
 //	etcdBegun              empty: there has been a key space
 //	keysSynced             "<id> <zxid>": the same facts as CURRENT. Its name keeps it from being
 //	                       lost or replaced together with etcd*. Older versions do not write it

@@ -102,7 +102,7 @@ func (r *recovery) match() (p plan, err error) {
 	return p, nil
 }
 
-// sameID reports whether the ids allow that the keys belong to the history.
+// sameID reports whether the keys have the id in keysSynced, or one of the two ids is unknown.
 func (p plan) sameID() bool {
 	return p.from.id == "" || p.synced.name == "" || p.from.id == p.synced.name
 }

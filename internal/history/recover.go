@@ -269,7 +269,8 @@ func (r *recovery) recoverKeys() error {
 	return r.h.Keys.cleanUp(space)
 }
 
-// forgetAcceptance removes an acceptEtcdKeys that has had no effect. It would excuse the next loss.
+// forgetAcceptance removes an acceptEtcdKeys that has had no effect. Otherwise it would
+// accept a later loss.
 func (r *recovery) forgetAcceptance() error {
 	if r.dryRun {
 		return nil

@@ -51,7 +51,8 @@ type Options struct {
 	EndLeases   bool
 	// Seed distinguishes this ensemble from others that begin with the same data.
 	Seed string
-	// Standalone keeps the origin, which clients can see. Only members need one to refuse old ones.
+	// Standalone leaves the origin as it is. Only an ensemble needs a new one, to refuse its old
+	// members.
 	Standalone bool
 }
 

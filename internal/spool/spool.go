@@ -29,7 +29,7 @@ type Writer struct {
 	mu      sync.Mutex
 	next    *chunk // nil if no line waits
 	current *chunk // is being written; nil if there is no goroutine
-	behind  bool   // a call has lost its patience, and the other writer has not caught up since
+	behind  bool   // a call has timed out, and the other writer has not caught up since
 	dropped int
 }
 
