@@ -4,74 +4,96 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"path/filepath"
+	"go/types"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// onlyInConf are the fields of conf's structs that have their effect inside that package.
-var onlyInConf = []string{"Quorum.DynamicFile"}
+// readIndirectly are the fields that have an effect although no other package selects them.
+var readIndirectly = []string{
+	"Quorum.DynamicFile",    // conf reads the file
+	"DiscoveryPlace.Layout", // the struct is converted to a discovery.Place
 
-// TestConfigIsHonoured checks that every key that package conf accepts has an effect: some other
-// package must read each field.
+	// TLS.Options passes these on.
+	"TLS.CRL", "TLS.CipherSuites", "TLS.KeyStore", "TLS.OCSP", "TLS.Protocols",
+	"TLS.ServerTrustStore", "TLS.TrustStore",
+}
+
+// TestConfigIsHonoured checks that every key that package conf accepts has an effect: another
+// package of the binary must read each field.
 func TestConfigIsHonoured(t *testing.T) {
-	read := map[string]bool{}
-	for _, path := range goFiles(t) {
-		rel, err := filepath.Rel(root, path)
-		if err != nil {
-			t.Fatal(err)
+	program := loadProgram(t, "zebu/cmd/zebu")
+	read := map[types.Object]bool{}
+	for _, p := range program.packages {
+		if strings.HasPrefix(p.ImportPath, "zebu/") && slices.Contains(p.Deps, "zebu/conf") {
+			maps.Copy(read, fieldsRead(program.check(t, p)))
 		}
-		rel = filepath.ToSlash(rel)
-		if strings.HasSuffix(rel, "_test.go") || strings.HasPrefix(rel, "conf/") {
-			continue
-		}
-		ast.Inspect(parse(t, path), func(n ast.Node) bool {
-			if s, ok := n.(*ast.SelectorExpr); ok {
-				read[s.Sel.Name] = true
-			}
-			return true
-		})
 	}
-	for _, field := range configFields(t) {
-		_, name, _ := strings.Cut(field, ".")
-		if !read[name] && !slices.Contains(onlyInConf, field) {
-			t.Errorf("nothing reads conf.%s: honour the key, or say in conf's table why it has no effect", field)
+	conf, err := program.importer.Import("zebu/conf")
+	if err != nil {
+		t.Fatal(err)
+	}
+	fields := map[string]types.Object{}
+	addFields(fields, conf.Scope().Lookup("Config").Type())
+	if len(fields) < 90 {
+		t.Fatalf("only %d fields found", len(fields))
+	}
+	for field, object := range fields {
+		isListed := slices.Contains(readIndirectly, field)
+		if !read[object] && !isListed {
+			t.Errorf("nothing reads conf.%s: honour the key, or say in conf's table why it has "+
+				"no effect", field)
 		}
-		if read[name] && slices.Contains(onlyInConf, field) {
+		if read[object] && isListed {
 			t.Errorf("conf.%s is read now: take it off the list", field)
 		}
 	}
 }
 
-// configFields returns the exported fields of the structs in package conf that describe the
-// configuration.
-func configFields(t *testing.T) []string {
-	t.Helper()
-	var fields []string
-	list := func(n ast.Node) bool {
-		spec, ok := n.(*ast.TypeSpec)
-		if !ok || spec.Name.Name == "HostPort" {
-			return true
-		}
-		if s, ok := spec.Type.(*ast.StructType); ok {
-			for _, f := range s.Fields.List {
-				for _, name := range f.Names {
-					if name.IsExported() {
-						fields = append(fields, spec.Name.Name+"."+name.Name)
-					}
+// fieldsRead returns the fields that files select, other than to assign to them.
+func fieldsRead(files []*ast.File, info *types.Info) map[types.Object]bool {
+	read := map[types.Object]bool{}
+	assigned := map[ast.Expr]bool{}
+	for _, file := range files {
+		ast.Inspect(file, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.AssignStmt:
+				for _, left := range n.Lhs {
+					assigned[left] = true
+				}
+			case *ast.SelectorExpr:
+				if !assigned[n] {
+					read[info.Uses[n.Sel]] = true
 				}
 			}
+			return true
+		})
+	}
+	return read
+}
+
+// addFields adds the exported fields of a struct of package conf, and of those that it contains.
+func addFields(fields map[string]types.Object, typ types.Type) {
+	if container, ok := typ.(interface{ Elem() types.Type }); ok {
+		addFields(fields, container.Elem())
+		return
+	}
+	named, ok := typ.(*types.Named)
+	if !ok || named.Obj().Pkg().Path() != "zebu/conf" {
+		return
+	}
+	s, ok := named.Underlying().(*types.Struct)
+	if !ok {
+		return
+	}
+	for field := range s.Fields() {
+		if field.Exported() {
+			fields[named.Obj().Name()+"."+field.Name()] = field
+			addFields(fields, field.Type())
 		}
-		return true
 	}
-	for _, name := range []string{"config.go", "quorum.go"} {
-		ast.Inspect(parse(t, filepath.Join(root, "conf", name)), list)
-	}
-	if len(fields) < 90 {
-		t.Fatalf("only %d fields found", len(fields))
-	}
-	return fields
 }
 
 func parse(t *testing.T, path string) *ast.File {

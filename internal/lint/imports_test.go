@@ -40,8 +40,8 @@ var forbiddenInCores = []string{"net", "os", "time", "sync", "sync/atomic", "mat
 func TestCoresArePure(t *testing.T) {
 	for name, allowed := range cores {
 		files, err := filepath.Glob(filepath.Join(root, name, "*.go"))
-		if err != nil {
-			t.Fatal(err)
+		if err != nil || len(files) == 0 {
+			t.Fatalf("the core %s has no files: %v", name, err)
 		}
 		for _, path := range files {
 			if strings.HasSuffix(path, "_test.go") {

@@ -1,0 +1,76 @@
+package lint
+
+import (
+	"bytes"
+	"encoding/json"
+	"go/ast"
+	"go/importer"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+)
+
+// program is a main package with all that it imports, for rules that need types.
+type program struct {
+	packages []listedPackage
+	files    *token.FileSet
+	importer types.Importer
+}
+
+// listedPackage is a package as "go list" prints it.
+type listedPackage struct {
+	ImportPath string
+	Dir        string
+	Export     string // the file with the compiled package
+	GoFiles    []string
+	Deps       []string
+}
+
+func loadProgram(t *testing.T, main string) *program {
+	t.Helper()
+	list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-export",
+		"-json=ImportPath,Dir,Export,GoFiles,Deps", main)
+	list.Stderr = t.Output()
+	out, err := list.Output()
+	if err != nil {
+		t.Fatalf("go list: %v", err)
+	}
+	p := &program{files: token.NewFileSet()}
+	exports := map[string]string{}
+	for d := json.NewDecoder(bytes.NewReader(out)); d.More(); {
+		var listed listedPackage
+		if err := d.Decode(&listed); err != nil {
+			t.Fatal(err)
+		}
+		p.packages = append(p.packages, listed)
+		exports[listed.ImportPath] = listed.Export
+	}
+	p.importer = importer.ForCompiler(p.files, "gc", func(path string) (io.ReadCloser, error) {
+		return os.Open(exports[path])
+	})
+	return p
+}
+
+// check returns the files of a package, and what their names refer to.
+func (p *program) check(t *testing.T, listed listedPackage) ([]*ast.File, *types.Info) {
+	t.Helper()
+	var files []*ast.File
+	for _, name := range listed.GoFiles {
+		file, err := parser.ParseFile(p.files, filepath.Join(listed.Dir, name), nil, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files = append(files, file)
+	}
+	info := &types.Info{Uses: map[*ast.Ident]types.Object{}}
+	config := types.Config{Importer: p.importer}
+	if _, err := config.Check(listed.ImportPath, p.files, files, info); err != nil {
+		t.Fatal(err)
+	}
+	return files, info
+}
