@@ -31,18 +31,18 @@ test-packages: build
 # All tests in short mode, with the peers that are installed: Apache ZooKeeper, etcd and clients in
 # other languages. It lists what it skips; with CI=true a missing peer is a failure.
 test:
-	$(GO) run ./internal/gotest test
+	$(GO) run ./internal/dev/gotest test
 
 # The tests that "make test" skips, and the most important further cases of the others.
 test-all:
-	$(GO) run ./internal/gotest rest
+	$(GO) run ./internal/dev/gotest rest
 
 # The tests that "make test" skips or shortens, with all rounds, seeds and combinations of versions.
 test-long:
-	$(GO) run ./internal/gotest long
+	$(GO) run ./internal/dev/gotest long
 
 race:
-	$(GO) run ./internal/gotest race $(RACE)
+	$(GO) run ./internal/dev/gotest race $(RACE)
 
 lint:
 	@test -z "$$(gofmt -l .)" || { echo "gofmt needed:"; gofmt -l .; exit 1; }
@@ -72,7 +72,7 @@ sim: build
 
 # Puts back each known bug and checks that tests, scenarios or seeds find it: half an hour.
 mutants:
-	$(GO) test -tags mutants ./internal/mutant ./sim -run 'SeeTheirBugs|TestMutants' -timeout 0 -v
+	$(GO) test -tags mutants ./internal/dev/mutant ./sim -run 'SeeTheirBugs|TestMutants' -timeout 0 -v
 
 # All of etcd's own tests that zebu can run, docs/etcd.md: a quarter of an hour.
 etcd-suites:

@@ -1,7 +1,7 @@
 // Package admin implements the HTTP servers for operators: the commands of ZooKeeper's AdminServer
 // (docs/protocol/administration.md#adminserver) and the Prometheus endpoint
 // (docs/protocol/administration.md#metrics). Their data comes from packages status and
-// internal/metrics.
+// internal/sys/metrics.
 //
 // A client's address is always that of its socket. Headers such as X-Forwarded-For are ignored.
 package admin
@@ -18,8 +18,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/guard"
-	"zebu/internal/sock"
+	"zebu/internal/access/guard"
+	"zebu/internal/sys/sock"
 	"zebu/status"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/audit"
-	"zebu/internal/backup"
-	"zebu/internal/guard"
+	"zebu/internal/access/guard"
+	"zebu/internal/data/backup"
+	"zebu/internal/security/audit"
 	"zebu/proto"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/audit"
-	"zebu/internal/guard"
-	"zebu/internal/origin"
-	"zebu/internal/terminal"
+	"zebu/internal/access/guard"
+	"zebu/internal/security/audit"
+	"zebu/internal/security/origin"
+	"zebu/internal/sys/terminal"
 	"zebu/status"
 )
 

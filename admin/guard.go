@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/audit"
-	"zebu/internal/guard"
+	"zebu/internal/access/guard"
+	"zebu/internal/security/audit"
 	"zebu/proto"
 	"zebu/status"
 )

@@ -19,12 +19,12 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/backup"
-	"zebu/internal/certs/ca"
-	"zebu/internal/certs/certstest"
+	"zebu/internal/access/guard"
 	"zebu/internal/client"
-	"zebu/internal/console"
-	"zebu/internal/guard"
+	"zebu/internal/data/backup"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
+	"zebu/internal/tool/console"
 	"zebu/proto"
 	"zebu/server"
 )

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"zebu/internal/certs"
-	"zebu/internal/metrics"
+	"zebu/internal/security/certs"
+	"zebu/internal/sys/metrics"
 )
 
 // HTTPS are the settings of [Server.UseHTTPS].

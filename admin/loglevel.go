@@ -7,8 +7,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"zebu/internal/audit"
-	"zebu/internal/guard"
+	"zebu/internal/access/guard"
+	"zebu/internal/security/audit"
 )
 
 // logLevelCommands are commands that ZooKeeper does not have. GET returns the level of the server's

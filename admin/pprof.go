@@ -7,8 +7,8 @@ import (
 	"net/http/pprof"
 	"time"
 
-	"zebu/internal/audit"
-	"zebu/internal/guard"
+	"zebu/internal/access/guard"
+	"zebu/internal/security/audit"
 )
 
 const pprofPath = "/debug/pprof"

@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"go.uber.org/zap"
 
-	"zebu/internal/metrics"
+	"zebu/internal/sys/metrics"
 	"zebu/status"
 )
 

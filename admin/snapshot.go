@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/guard"
+	"zebu/internal/access/guard"
 )
 
 // rateLimited is the error of a command that a limiter rejects.

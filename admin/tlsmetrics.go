@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"zebu/internal/certs"
+	"zebu/internal/security/certs"
 )
 
 // collectTLS sends a gauge for each certificate, and counters of failures.

@@ -8,9 +8,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/certs"
-	"zebu/internal/certs/ca"
-	"zebu/internal/certs/certstest"
+	"zebu/internal/security/certs"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
 	"zebu/status/statustest"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 )

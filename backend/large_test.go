@@ -14,7 +14,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 )

@@ -20,7 +20,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 	"go.uber.org/zap"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 )
 

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 )
 
 // Badger writes to files that it has mapped into memory. If the disk has no room for a page of such

@@ -9,7 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 )
 

@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 )
 

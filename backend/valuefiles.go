@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 )
 

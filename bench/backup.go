@@ -16,9 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/backup"
-	"zebu/internal/freeport"
-	"zebu/internal/peers"
+	"zebu/internal/data/backup"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peers"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/freeport"
-	"zebu/internal/peers"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peers"
 )
 
 // ensembleSpec describes an ensemble by the kinds of its members. The last member becomes the first

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/peers"
+	"zebu/internal/dev/peers"
 )
 
 // etcdLimit is the time limit for a comparison with etcd.

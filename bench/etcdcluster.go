@@ -15,8 +15,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"zebu/internal/freeport"
-	"zebu/internal/peers"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peers"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/freeport"
-	"zebu/internal/peers"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peers"
 )
 
 // fillClients is the number of clients that fill the servers.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/kubeload"
-	"zebu/internal/peers"
+	"zebu/internal/dev/kubeload"
+	"zebu/internal/dev/peers"
 )
 
 // kubernetesBench measures zebu and etcd through a Kubernetes API server.

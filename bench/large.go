@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/peers"
-	"zebu/internal/sleep"
+	"zebu/internal/dev/peers"
+	"zebu/internal/sys/sleep"
 
 	"github.com/spf13/cobra"
 )

@@ -29,7 +29,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/peers"
+	"zebu/internal/dev/peers"
 )
 
 func main() {

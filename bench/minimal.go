@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"zebu/backend"
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 )
 

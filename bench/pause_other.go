@@ -5,7 +5,7 @@ package main
 import (
 	"errors"
 
-	"zebu/internal/peers"
+	"zebu/internal/dev/peers"
 )
 
 func setPaused(*peers.Server, bool) error { return errors.ErrUnsupported }

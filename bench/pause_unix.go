@@ -5,7 +5,7 @@ package main
 import (
 	"syscall"
 
-	"zebu/internal/peers"
+	"zebu/internal/dev/peers"
 )
 
 // setPaused stops or continues the process of a server.

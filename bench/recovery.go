@@ -16,8 +16,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/freeport"
-	"zebu/internal/peers"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peers"
 	"zebu/proto"
 )
 

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/freeport"
-	"zebu/internal/peers"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peers"
 )
 
 // settings are part of every server's configuration. They raise limits that would restrict the

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/peers"
+	"zebu/internal/dev/peers"
 )
 
 // startAdmin runs f as an admin server and returns its address.

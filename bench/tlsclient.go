@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"zebu/internal/certs/ca"
-	"zebu/internal/freeport"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/security/certs/ca"
 	"zebu/proto"
 )
 

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"zebu/internal/freeport"
-	"zebu/internal/peers"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peers"
 )
 
 // reconnectLimit is how long the clients have to resume their sessions.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"zebu/internal/certs"
+	"zebu/internal/security/certs"
 	"zebu/proto"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"zebu/internal/client"
-	"zebu/internal/terminal"
-	"zebu/internal/textfile"
+	"zebu/internal/sys/terminal"
+	"zebu/internal/sys/textfile"
 )
 
 // Options configure a shell.

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"zebu/internal/client"
-	"zebu/internal/freeport"
+	"zebu/internal/dev/freeport"
 	"zebu/server/servertest"
 )
 

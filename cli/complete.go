@@ -10,7 +10,7 @@ import (
 	"github.com/reeflective/readline"
 
 	"zebu/internal/client"
-	"zebu/internal/terminal"
+	"zebu/internal/sys/terminal"
 )
 
 // completionTimeout is the timeout for requests to the server during completion. Tests raise it.

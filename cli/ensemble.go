@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"zebu/internal/client"
-	"zebu/internal/textfile"
+	"zebu/internal/sys/textfile"
 )
 
 var ensembleCommands = []command{

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"zebu/internal/certs"
 	"zebu/internal/client"
+	"zebu/internal/security/certs"
 	"zebu/proto"
 )
 

@@ -13,7 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"zebu/internal/client"
-	"zebu/internal/textfile"
+	"zebu/internal/sys/textfile"
 	"zebu/proto"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/reeflective/readline"
 	"github.com/reeflective/readline/inputrc"
 
-	"zebu/internal/terminal"
+	"zebu/internal/sys/terminal"
 )
 
 // editor reads lines from the terminal.

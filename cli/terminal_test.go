@@ -16,7 +16,7 @@ import (
 	"github.com/creack/pty"
 
 	"zebu/internal/client"
-	"zebu/internal/freeport"
+	"zebu/internal/dev/freeport"
 	"zebu/server/servertest"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/certs"
+	"zebu/internal/security/certs"
 )
 
 // The keys that say who may use the AdminServer (docs/security.md#the-adminserver).

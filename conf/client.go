@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"zebu/internal/certs"
+	"zebu/internal/security/certs"
 )
 
 // LocalFile returns the path of the zoo.cfg that zkServer.sh uses on this machine.

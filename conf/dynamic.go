@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/quorum"
 )

@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/tlsutil"
 
-	"zebu/internal/etcdtls"
+	"zebu/internal/security/etcdtls"
 )
 
 // Etcd contains the settings of the etcd API. The limits have the same meaning as etcd's flags with

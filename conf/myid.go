@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"zebu/internal/textfile"
+	"zebu/internal/sys/textfile"
 	"zebu/proto"
 )
 

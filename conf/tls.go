@@ -3,7 +3,7 @@ package conf
 import (
 	"fmt"
 
-	"zebu/internal/certs"
+	"zebu/internal/security/certs"
 )
 
 // checkTLS prevents the server from using plain text where TLS is configured.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/certs"
+	"zebu/internal/security/certs"
 )
 
 // TLS contains the certificates and the TLS protocol of one kind of link.

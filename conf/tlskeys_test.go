@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/certs"
+	"zebu/internal/security/certs"
 )
 
 func TestTLSKeys(t *testing.T) {

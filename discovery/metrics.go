@@ -1,6 +1,6 @@
 package discovery
 
-import "zebu/internal/metrics"
+import "zebu/internal/sys/metrics"
 
 // AddMetrics adds the metrics of discovery to those of the server.
 func (s *Server) AddMetrics(r *metrics.Registry) {

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/net/netutil"
 
-	"zebu/internal/sock"
+	"zebu/internal/sys/sock"
 )
 
 const (

@@ -14,9 +14,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"zebu/internal/certs/certstest"
-	"zebu/internal/freeport"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/security/certs/certstest"
 )
 
 // queries returns the expressions of the dashboard and of the alert rules.

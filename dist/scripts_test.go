@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/certs/certstest"
-	"zebu/internal/freeport"
-	"zebu/internal/peers"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peers"
+	"zebu/internal/security/certs/certstest"
 )
 
 func TestMain(m *testing.M) {

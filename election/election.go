@@ -1,7 +1,7 @@
 package election
 
 import (
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/quorum"
 )

@@ -3,7 +3,7 @@ package election
 import (
 	"fmt"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/quorum"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/story"
+	"zebu/internal/dev/story"
 	"zebu/proto"
 	"zebu/quorum"
 )

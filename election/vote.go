@@ -3,7 +3,7 @@ package election
 import (
 	"slices"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 

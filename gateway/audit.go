@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"zebu/internal/audit"
+	"zebu/internal/security/audit"
 )
 
 // auditedMethods says for each gRPC method whether the audit log has its calls. The operation of

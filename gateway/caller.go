@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
-	"zebu/internal/audit"
+	"zebu/internal/security/audit"
 )
 
 // callerKey is the metadata key with the address and the user for whom the JSON gateway or the

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
-	"zebu/internal/audit"
+	"zebu/internal/security/audit"
 )
 
 // jsonCost is how much memory an answer uses while it is converted to JSON, as a multiple of its

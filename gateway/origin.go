@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"zebu/internal/origin"
+	"zebu/internal/security/origin"
 )
 
 // checkOrigin refuses requests from web pages whose origin [Options.CORS] does not allow.

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"zebu/internal/sleep"
+	"zebu/internal/sys/sleep"
 	"zebu/proto"
 	"zebu/quorum"
 )

@@ -25,9 +25,9 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 
-	"zebu/internal/audit"
-	"zebu/internal/certs"
-	"zebu/internal/etcdtls"
+	"zebu/internal/security/audit"
+	"zebu/internal/security/certs"
+	"zebu/internal/security/etcdtls"
 	"zebu/mvcc"
 	"zebu/proto"
 )

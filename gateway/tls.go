@@ -12,8 +12,8 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/credentials"
 
-	"zebu/internal/certs"
-	"zebu/internal/etcdtls"
+	"zebu/internal/security/certs"
+	"zebu/internal/security/etcdtls"
 	"zebu/mvcc"
 )
 

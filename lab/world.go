@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"zebu/internal/eventqueue"
+	"zebu/internal/sys/eventqueue"
 )
 
 // world is the simulation of a scenario with one protocol and one seed.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"zebu/internal/client"
-	"zebu/internal/freeport"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peertest"
 	"zebu/mirror"
 	"zebu/proto"
 	"zebu/server/servertest"

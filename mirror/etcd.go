@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"zebu/internal/sleep"
+	"zebu/internal/sys/sleep"
 )
 
 const (

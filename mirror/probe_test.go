@@ -11,7 +11,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
-	"zebu/internal/freeport"
+	"zebu/internal/dev/freeport"
 )
 
 // TestNewCertificate replaces a client's certificate while a copy runs. The next connection must

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"zebu/internal/client"
-	"zebu/internal/sleep"
+	"zebu/internal/sys/sleep"
 	"zebu/proto"
 )
 

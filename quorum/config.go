@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 

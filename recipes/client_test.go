@@ -11,8 +11,8 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
-	"zebu/internal/freeport"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peertest"
 )
 
 // TestCloseUnanswered closes a client while a request waits for a response that never arrives.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
-	"zebu/internal/peers"
+	"zebu/internal/dev/peers"
 )
 
 // server is used by all tests of the package. It is a zebu, or Apache ZooKeeper if

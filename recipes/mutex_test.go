@@ -9,7 +9,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 func TestMutexInOrder(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
-	"zebu/internal/certs/ca"
-	"zebu/internal/certs/certstest"
-	"zebu/internal/freeport"
-	"zebu/internal/peers"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peers"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
 )
 
 // tlsServer is a zebu whose certificate is for the name localhost, but not for its address.

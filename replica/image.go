@@ -3,7 +3,7 @@ package replica
 import (
 	"fmt"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/session"

@@ -1,7 +1,7 @@
 package replica
 
 import (
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/session"
 )

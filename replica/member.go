@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"zebu/election"
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"

@@ -3,7 +3,7 @@ package replica
 import (
 	"strings"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/watch"
 	"zebu/znode"

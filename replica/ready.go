@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"zebu/election"
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/session"

@@ -3,7 +3,7 @@ package replica
 import (
 	"slices"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/session"
 	"zebu/znode"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/session"
 	"zebu/znode"

@@ -4,7 +4,7 @@ import (
 	"os/user"
 	"strings"
 
-	"zebu/internal/audit"
+	"zebu/internal/security/audit"
 	"zebu/proto"
 	"zebu/replica"
 )

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"zebu/internal/audit"
+	"zebu/internal/security/audit"
 )
 
 // maxAuditEvents is the number of events that can wait for the audit log. Beyond that, the loop

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"zebu/conf"
-	"zebu/internal/sasl"
+	"zebu/internal/security/sasl"
 	"zebu/proto"
 )
 

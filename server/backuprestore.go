@@ -8,9 +8,9 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/backup"
-	"zebu/internal/history"
-	"zebu/internal/vfs"
+	"zebu/internal/data/backup"
+	"zebu/internal/data/history"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/storage"
 )

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"zebu/internal/backup"
-	"zebu/internal/sleep"
+	"zebu/internal/data/backup"
+	"zebu/internal/sys/sleep"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"

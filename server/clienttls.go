@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/certs"
+	"zebu/internal/security/certs"
 	"zebu/proto"
 )
 

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/quorum"
 )
 

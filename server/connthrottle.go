@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"zebu/conf"
-	"zebu/internal/metrics"
+	"zebu/internal/sys/metrics"
 	"zebu/proto"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"zebu/conf"
-	"zebu/internal/metrics"
+	"zebu/internal/sys/metrics"
 	"zebu/proto"
 )
 

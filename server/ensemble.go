@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/election"
-	"zebu/internal/sock"
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica"

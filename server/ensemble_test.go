@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"zebu/conf"
-	"zebu/internal/freeport"
+	"zebu/internal/dev/freeport"
 	"zebu/proto"
 )
 

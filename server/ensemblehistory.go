@@ -3,7 +3,7 @@ package server
 import (
 	"go.uber.org/zap"
 
-	"zebu/internal/history"
+	"zebu/internal/data/history"
 	"zebu/storage"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/sleep"
-	"zebu/internal/vfs"
+	"zebu/internal/sys/sleep"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/znode"
 )

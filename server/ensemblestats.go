@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"zebu/internal/metrics"
+	"zebu/internal/sys/metrics"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/status"

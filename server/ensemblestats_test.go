@@ -12,8 +12,8 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
-	"zebu/internal/freeport"
-	"zebu/internal/metrics"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/sys/metrics"
 	"zebu/proto"
 	"zebu/status"
 	"zebu/zab"

@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/voting"
+	"zebu/internal/data/voting"
 	"zebu/replica"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/history"
+	"zebu/internal/data/history"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"

@@ -10,8 +10,8 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/semaphore"
 
-	"zebu/internal/history"
-	"zebu/internal/sleep"
+	"zebu/internal/data/history"
+	"zebu/internal/sys/sleep"
 	"zebu/mvcc"
 )
 

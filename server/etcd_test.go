@@ -18,7 +18,7 @@ import (
 
 	"zebu/backend"
 	"zebu/conf"
-	"zebu/internal/history"
+	"zebu/internal/data/history"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"

@@ -3,7 +3,7 @@ package server
 import (
 	"errors"
 
-	"zebu/internal/history"
+	"zebu/internal/data/history"
 	"zebu/mvcc"
 )
 

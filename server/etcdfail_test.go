@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 )
 
 // TestEtcdSyncFails makes a sync of the etcd keys fail. The server must stop, because a later sync

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/backend"
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 )
 

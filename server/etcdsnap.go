@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"zebu/internal/history"
+	"zebu/internal/data/history"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"zebu/backend"
-	"zebu/internal/history"
+	"zebu/internal/data/history"
 	"zebu/mvcc"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"zebu/auth"
 	"zebu/conf"
-	"zebu/internal/certs"
-	"zebu/internal/guard"
+	"zebu/internal/access/guard"
+	"zebu/internal/security/certs"
 	"zebu/mvcc"
 	"zebu/proto"
 )

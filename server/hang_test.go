@@ -14,8 +14,8 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
-	"zebu/internal/freeport"
-	"zebu/internal/vfs"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"

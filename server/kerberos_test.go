@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"zebu/conf"
-	"zebu/internal/kerberos"
-	"zebu/internal/kerberos/kdctest"
+	"zebu/internal/security/kerberos"
+	"zebu/internal/security/kerberos/kdctest"
 	"zebu/proto"
 )
 

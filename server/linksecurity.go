@@ -7,8 +7,8 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/certs"
-	"zebu/internal/jaas"
+	"zebu/internal/access/jaas"
+	"zebu/internal/security/certs"
 	"zebu/proto"
 	"zebu/status"
 	"zebu/transport"

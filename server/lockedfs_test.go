@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"sync"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 )
 
 // lockedFS allows several goroutines to use a [vfs.Crashing].

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/audit"
+	"zebu/internal/security/audit"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"

@@ -13,8 +13,8 @@ import (
 
 	"zebu/auth"
 	"zebu/conf"
-	"zebu/internal/history"
-	"zebu/internal/vfs"
+	"zebu/internal/data/history"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"

@@ -6,8 +6,8 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/history"
-	"zebu/internal/vfs"
+	"zebu/internal/data/history"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"

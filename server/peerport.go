@@ -1,7 +1,7 @@
 package server
 
 import (
-	"zebu/internal/peerport"
+	"zebu/internal/etcd/peerport"
 	"zebu/transport"
 )
 

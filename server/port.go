@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/sock"
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 	"zebu/quorum"
 )

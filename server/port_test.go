@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
-	"zebu/internal/freeport"
+	"zebu/internal/dev/freeport"
 	"zebu/proto"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/replica"
 )

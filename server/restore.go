@@ -6,8 +6,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/history"
-	"zebu/internal/vfs"
+	"zebu/internal/data/history"
+	"zebu/internal/sys/vfs"
 	"zebu/replica"
 	"zebu/storage"
 	"zebu/znode"

@@ -8,10 +8,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/jaas"
-	"zebu/internal/kerberos"
-	"zebu/internal/loglimit"
-	"zebu/internal/sasl"
+	"zebu/internal/access/jaas"
+	"zebu/internal/security/kerberos"
+	"zebu/internal/security/sasl"
+	"zebu/internal/sys/loglimit"
 	"zebu/proto"
 	"zebu/replica"
 )

@@ -5,7 +5,7 @@ package server
 import (
 	"net"
 
-	"zebu/internal/sock"
+	"zebu/internal/sys/sock"
 )
 
 // setBacklog does nothing, because the backlog cannot be changed here.

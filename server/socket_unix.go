@@ -10,7 +10,7 @@ import (
 	"os"
 	"syscall"
 
-	"zebu/internal/sock"
+	"zebu/internal/sys/sock"
 )
 
 // setBacklog sets the length of the accept queue. It calls listen(2) again, which changes the

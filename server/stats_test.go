@@ -7,7 +7,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
-	"zebu/internal/metrics"
+	"zebu/internal/sys/metrics"
 	"zebu/proto"
 )
 

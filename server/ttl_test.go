@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
-	"zebu/internal/freeport"
+	"zebu/internal/dev/freeport"
 	"zebu/proto"
 )
 

@@ -7,8 +7,8 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/jaas"
-	"zebu/internal/metrics"
+	"zebu/internal/access/jaas"
+	"zebu/internal/sys/metrics"
 	"zebu/status"
 )
 

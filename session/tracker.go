@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 

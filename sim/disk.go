@@ -3,7 +3,7 @@ package sim
 import (
 	"errors"
 
-	"zebu/internal/history"
+	"zebu/internal/data/history"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica"

@@ -3,7 +3,7 @@ package sim
 import (
 	"bytes"
 
-	"zebu/internal/history"
+	"zebu/internal/data/history"
 	"zebu/mvcc"
 	"zebu/replica"
 )

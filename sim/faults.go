@@ -3,7 +3,7 @@ package sim
 import (
 	"fmt"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/quorum"
 )

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"syscall"
 
-	"zebu/internal/history"
-	"zebu/internal/vfs"
-	"zebu/internal/voting"
+	"zebu/internal/data/history"
+	"zebu/internal/data/voting"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"

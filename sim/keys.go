@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"zebu/internal/history"
-	"zebu/internal/vfs"
+	"zebu/internal/data/history"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 )

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"zebu/internal/history"
+	"zebu/internal/data/history"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/zab"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 )
 
 var (

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/quorum"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/mutant"
-	"zebu/internal/vfs"
+	"zebu/internal/dev/mutant"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/quorum"
 )

@@ -3,7 +3,7 @@ package sim
 import (
 	"testing"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/storage"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/storage"
 )

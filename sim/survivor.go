@@ -7,9 +7,9 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/history"
-	"zebu/internal/recovery"
-	"zebu/internal/voting"
+	"zebu/internal/data/history"
+	"zebu/internal/data/recovery"
+	"zebu/internal/data/voting"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"

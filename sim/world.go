@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 
-	"zebu/internal/eventqueue"
+	"zebu/internal/sys/eventqueue"
 	"zebu/proto"
 	"zebu/quorum"
 )

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"zebu/internal/terminal"
+	"zebu/internal/sys/terminal"
 )
 
 // Problems that the operator should know are in the last line of srvr, after ProblemsLine, and in

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/terminal"
+	"zebu/internal/sys/terminal"
 	"zebu/proto"
 )
 

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/terminal"
+	"zebu/internal/sys/terminal"
 	"zebu/proto"
 )
 

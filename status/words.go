@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"zebu/internal/certs"
-	"zebu/internal/metrics"
+	"zebu/internal/security/certs"
+	"zebu/internal/sys/metrics"
 )
 
 // notServing is the answer of a four-letter word or an AdminServer command while the server does

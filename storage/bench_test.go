@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 

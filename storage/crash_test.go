@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 

@@ -80,5 +80,5 @@
 // After a clean stop and after most crashes, there is nothing to copy. A log without a trailer is
 // copied completely, once.
 //
-// All disk access goes through internal/vfs.
+// All disk access goes through internal/sys/vfs.
 package storage

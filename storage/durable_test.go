@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 

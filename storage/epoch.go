@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"zebu/internal/mutant"
-	"zebu/internal/vfs"
+	"zebu/internal/dev/mutant"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 

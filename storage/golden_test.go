@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 

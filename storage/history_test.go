@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 

@@ -9,8 +9,8 @@ import (
 	"math"
 	"path/filepath"
 
-	"zebu/internal/mutant"
-	"zebu/internal/vfs"
+	"zebu/internal/dev/mutant"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 

@@ -1,8 +1,8 @@
 package storage
 
 import (
-	"zebu/internal/mutant"
-	"zebu/internal/vfs"
+	"zebu/internal/dev/mutant"
+	"zebu/internal/sys/vfs"
 )
 
 // withBugs returns the file system of the store. If a test has put one of the two bugs back, the

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 

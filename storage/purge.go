@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 

@@ -3,7 +3,7 @@ package storage
 import (
 	"slices"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 

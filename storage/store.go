@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 

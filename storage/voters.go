@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 )
 
 // votersName is a file in DataDir with one line. ZooKeeper ignores it.

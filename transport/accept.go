@@ -12,8 +12,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/loglimit"
-	"zebu/internal/sleep"
+	"zebu/internal/sys/loglimit"
+	"zebu/internal/sys/sleep"
 	"zebu/proto"
 )
 

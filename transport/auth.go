@@ -8,8 +8,8 @@ import (
 	"io"
 	"os"
 
-	"zebu/internal/kerberos"
-	"zebu/internal/sasl"
+	"zebu/internal/security/kerberos"
+	"zebu/internal/security/sasl"
 	"zebu/proto"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/sasl"
+	"zebu/internal/security/sasl"
 	"zebu/proto"
 )
 

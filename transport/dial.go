@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"zebu/internal/sleep"
+	"zebu/internal/sys/sleep"
 	"zebu/proto"
 )
 

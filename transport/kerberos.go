@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/kerberos"
+	"zebu/internal/security/kerberos"
 	"zebu/proto"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"zebu/internal/sock"
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/certs"
-	"zebu/internal/loglimit"
+	"zebu/internal/security/certs"
+	"zebu/internal/sys/loglimit"
 	"zebu/proto"
 )
 

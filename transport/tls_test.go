@@ -12,9 +12,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"zebu/internal/certs"
-	"zebu/internal/certs/ca"
-	"zebu/internal/certs/certstest"
+	"zebu/internal/security/certs"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
 	"zebu/proto"
 	"zebu/quorum"
 )

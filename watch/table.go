@@ -1,6 +1,6 @@
 package watch
 
-import "zebu/internal/mutant"
+import "zebu/internal/dev/mutant"
 
 // entry is a watched path. It is the head of a list of the path's watches in the order of their
 // registration.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"math"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/quorum"
 )

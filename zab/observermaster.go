@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/quorum"
 )

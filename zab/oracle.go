@@ -1,7 +1,7 @@
 package zab
 
 import (
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/quorum"
 )
 

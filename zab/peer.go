@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/story"
+	"zebu/internal/dev/story"
 	"zebu/proto"
 )
 

@@ -3,7 +3,7 @@ package zab
 import (
 	"errors"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 

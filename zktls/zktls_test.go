@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/certs/certstest"
+	"zebu/internal/security/certs/certstest"
 	"zebu/recipes"
 	"zebu/server/servertest"
 	"zebu/zktls"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 

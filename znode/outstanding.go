@@ -3,7 +3,7 @@ package znode
 import (
 	"unsafe"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unsafe"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 

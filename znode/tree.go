@@ -4,7 +4,7 @@ import (
 	"iter"
 	"strings"
 
-	"zebu/internal/mutant"
+	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 

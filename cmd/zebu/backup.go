@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/backup"
+	"zebu/internal/data/backup"
 )
 
 const backupHelp = `Save the znodes, sessions and etcd keys of a running ensemble at one zxid. Each run

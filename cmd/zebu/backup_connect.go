@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/backup"
 	"zebu/internal/client"
+	"zebu/internal/data/backup"
 )
 
 // backupAccessFlags say how backup and restore connect to AdminServers.

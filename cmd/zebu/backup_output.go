@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/terminal"
+	"zebu/internal/sys/terminal"
 )
 
 // backupOutput prints the results, warnings and progress of backup and restore. Only a terminal

@@ -14,7 +14,7 @@ import (
 	"zebu/cli"
 	"zebu/conf"
 	"zebu/internal/client"
-	"zebu/internal/terminal"
+	"zebu/internal/sys/terminal"
 )
 
 const cliHelp = `Run one command on a ZooKeeper or zebu server. Without a command, start a shell. On

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"zebu/cli"
-	"zebu/internal/certs/ca"
 	"zebu/internal/client"
+	"zebu/internal/security/certs/ca"
 )
 
 func TestCLIFlags(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
-	"zebu/internal/certs/certstest"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/security/certs/certstest"
 	"zebu/server/servertest"
 )
 

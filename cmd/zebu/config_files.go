@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/jaas"
+	"zebu/internal/access/jaas"
 )
 
 // loadForServer returns a configuration with which a server can start. It also checks the files

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"zebu/conf"
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/server"
 )
 

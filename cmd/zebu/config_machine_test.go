@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"zebu/conf"
-	"zebu/internal/freeport"
+	"zebu/internal/dev/freeport"
 )
 
 // serverDir is a directory for a server, which also contains its zoo.cfg.

@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/certs"
+	"zebu/internal/security/certs"
 )
 
 // requiredCerts returns the certificates without which a server does not start, except those of the

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/certs/ca"
-	"zebu/internal/certs/certstest"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
 )
 
 func TestCheckCertificates(t *testing.T) {

@@ -3,8 +3,8 @@ package main
 import (
 	"net/http"
 
-	"zebu/internal/console"
-	"zebu/internal/guard"
+	"zebu/internal/access/guard"
+	"zebu/internal/tool/console"
 	"zebu/server"
 )
 

@@ -17,7 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // TestConsoleShowsElection watches an ensemble of three in the console while its leader stops.

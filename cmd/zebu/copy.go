@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/terminal"
+	"zebu/internal/sys/terminal"
 	"zebu/mirror"
 	"zebu/proto"
 )

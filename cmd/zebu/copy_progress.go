@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"zebu/internal/terminal"
+	"zebu/internal/sys/terminal"
 	"zebu/mirror"
 )
 

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/etcdmember"
+	"zebu/internal/etcd/etcdmember"
 	"zebu/server"
 )
 

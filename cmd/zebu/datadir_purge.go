@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/storage"
 )
 

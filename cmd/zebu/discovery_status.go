@@ -6,7 +6,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"zebu/internal/fourletter"
+	"zebu/internal/client/fourletter"
 )
 
 // discoveryStatus is the status of discovery on a server.

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/conf"
-	"zebu/internal/doctor"
-	"zebu/internal/guard"
-	"zebu/internal/terminal"
+	"zebu/internal/access/guard"
+	"zebu/internal/sys/terminal"
+	"zebu/internal/tool/doctor"
 )
 
 const doctorHelp = `Examine an ensemble of zebu or Apache ZooKeeper servers, before a migration or after

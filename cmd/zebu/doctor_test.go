@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/doctor"
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/tool/doctor"
 )
 
 func TestDoctor(t *testing.T) {

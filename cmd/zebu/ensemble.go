@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 )
 
 type ensembleFlags struct {

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"zebu/conf"
-	"zebu/internal/freeport"
-	"zebu/internal/vfs"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 

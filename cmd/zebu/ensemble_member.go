@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"zebu/internal/client"
-	"zebu/internal/fourletter"
+	"zebu/internal/client/fourletter"
 	"zebu/status"
 )
 

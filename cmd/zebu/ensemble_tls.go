@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/certs"
-	"zebu/internal/certs/ca"
 	"zebu/internal/client"
-	"zebu/internal/terminal"
+	"zebu/internal/security/certs"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/sys/terminal"
 )
 
 // serverCerts and clientCerts return directories with the files tls.crt, tls.key and ca.crt.

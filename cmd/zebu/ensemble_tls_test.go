@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // TestEnsembleWithTLS runs real servers and the command that 'zebu ensemble --tls' prints.

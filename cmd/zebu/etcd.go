@@ -19,8 +19,8 @@ import (
 	"zebu/auth"
 	"zebu/etcdfile"
 	"zebu/gateway"
-	"zebu/internal/buserror"
-	"zebu/internal/sock"
+	"zebu/internal/sys/buserror"
+	"zebu/internal/sys/sock"
 	"zebu/mvcc"
 	"zebu/server"
 )

@@ -17,10 +17,10 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"zebu/conf"
-	"zebu/internal/etcdflags"
-	"zebu/internal/etcdmember"
-	"zebu/internal/etcdtls"
-	"zebu/internal/peerport"
+	"zebu/internal/etcd/etcdflags"
+	"zebu/internal/etcd/etcdmember"
+	"zebu/internal/etcd/peerport"
+	"zebu/internal/security/etcdtls"
 )
 
 func newEtcdCommand() *cobra.Command {

@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/guard"
+	"zebu/internal/access/guard"
 	"zebu/server"
 	"zebu/status"
 )

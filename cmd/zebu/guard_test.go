@@ -20,8 +20,8 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
-	"zebu/internal/guard"
-	"zebu/internal/peertest"
+	"zebu/internal/access/guard"
+	"zebu/internal/dev/peertest"
 	"zebu/status"
 	"zebu/status/statustest"
 )

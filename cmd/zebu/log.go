@@ -9,9 +9,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"zebu/internal/audit"
-	"zebu/internal/spool"
-	"zebu/internal/terminal"
+	"zebu/internal/security/audit"
+	"zebu/internal/sys/spool"
+	"zebu/internal/sys/terminal"
 )
 
 type logFlags struct{ format, level string }

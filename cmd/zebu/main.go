@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"os"
 
-	"zebu/internal/terminal"
+	"zebu/internal/sys/terminal"
 )
 
 // Exit codes of a server. They are those of ZooKeeper, so that scripts keep working

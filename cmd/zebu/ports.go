@@ -13,9 +13,9 @@ import (
 
 	"zebu/admin"
 	"zebu/conf"
-	"zebu/internal/certs"
-	"zebu/internal/guard"
-	"zebu/internal/sock"
+	"zebu/internal/access/guard"
+	"zebu/internal/security/certs"
+	"zebu/internal/sys/sock"
 	"zebu/status"
 )
 

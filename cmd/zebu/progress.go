@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"zebu/internal/terminal"
+	"zebu/internal/sys/terminal"
 )
 
 // progress shows the progress of a command on standard error: on a terminal in one line that

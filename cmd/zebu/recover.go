@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/conf"
-	"zebu/internal/backup"
-	"zebu/internal/etcdmember"
-	"zebu/internal/recovery"
-	"zebu/internal/survivor"
+	"zebu/internal/data/backup"
+	"zebu/internal/data/recovery"
+	"zebu/internal/data/survivor"
+	"zebu/internal/etcd/etcdmember"
 	"zebu/replica"
 )
 

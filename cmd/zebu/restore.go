@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/conf"
-	"zebu/internal/backup"
+	"zebu/internal/data/backup"
 	"zebu/proto"
 	"zebu/server"
 )

@@ -9,7 +9,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"zebu/internal/backup"
+	"zebu/internal/data/backup"
 )
 
 func listBackups(w io.Writer, dir *backup.Dir) error {

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
-	"zebu/internal/metrics"
+	"zebu/internal/sys/metrics"
 	"zebu/server"
 	"zebu/status"
 )

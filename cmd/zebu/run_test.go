@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
-	"zebu/internal/freeport"
+	"zebu/internal/dev/freeport"
 )
 
 // TestTakenHTTPPorts checks that a server serves clients even if its HTTP ports are in use.

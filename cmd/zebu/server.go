@@ -14,8 +14,8 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/certs"
-	"zebu/internal/terminal"
+	"zebu/internal/security/certs"
+	"zebu/internal/sys/terminal"
 )
 
 func newServerCommand() *cobra.Command {

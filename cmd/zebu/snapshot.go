@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/terminal"
-	"zebu/internal/vfs"
+	"zebu/internal/sys/terminal"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/storage"
 )

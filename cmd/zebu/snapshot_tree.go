@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/terminal"
+	"zebu/internal/sys/terminal"
 	"zebu/proto"
 	"zebu/storage"
 )

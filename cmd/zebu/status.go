@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/terminal"
+	"zebu/internal/sys/terminal"
 )
 
 // defaultPort is the default client port of ZooKeeper.

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"zebu/internal/client"
-	"zebu/internal/fourletter"
+	"zebu/internal/client/fourletter"
 	"zebu/proto"
 	"zebu/status"
 )

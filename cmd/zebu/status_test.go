@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/freeport"
+	"zebu/internal/dev/freeport"
 	"zebu/status"
 )
 

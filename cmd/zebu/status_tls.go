@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"zebu/internal/client"
-	"zebu/internal/fourletter"
+	"zebu/internal/client/fourletter"
 )
 
 // expiryWarningDays is how long before a certificate expires 'zebu status' prints a warning.

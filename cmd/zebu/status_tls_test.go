@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/certs/ca"
-	"zebu/internal/certs/certstest"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
 )
 
 func TestStatusShowsExpiry(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/certs/ca"
-	"zebu/internal/certs/certstest"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
 	"zebu/server/servertest"
 )
 

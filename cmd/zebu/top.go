@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/internal/client"
-	"zebu/internal/fourletter"
-	"zebu/internal/terminal"
-	"zebu/internal/top"
+	"zebu/internal/client/fourletter"
+	"zebu/internal/sys/terminal"
+	"zebu/internal/tool/top"
 )
 
 const minTopInterval = 100 * time.Millisecond

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"zebu/internal/top"
+	"zebu/internal/tool/top"
 )
 
 // topEtcdFlags say how 'zebu top' connects to the etcd API.

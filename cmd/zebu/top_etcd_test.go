@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // startForKeys starts a server, and returns a client of its etcd API.

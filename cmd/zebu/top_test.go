@@ -16,9 +16,9 @@ import (
 	"github.com/gdamore/tcell/v2"
 
 	"zebu/internal/client"
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
-	"zebu/internal/top"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/tool/top"
 	"zebu/proto"
 )
 

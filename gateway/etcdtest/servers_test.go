@@ -16,7 +16,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
-	"zebu/internal/freeport"
+	"zebu/internal/dev/freeport"
 )
 
 // testTimeout is the timeout of the tests. It is much longer than they normally take.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"zebu/internal/client"
-	"zebu/internal/freeport"
+	"zebu/internal/dev/freeport"
 	"zebu/proto"
 	"zebu/server/servertest"
 )

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"zebu/internal/sleep"
+	"zebu/internal/sys/sleep"
 	"zebu/proto"
 )
 

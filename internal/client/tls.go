@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/certs"
+	"zebu/internal/security/certs"
 )
 
 // DialFunc opens a connection to a server, as [net.Dialer.DialContext] does.

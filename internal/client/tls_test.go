@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/certs"
-	"zebu/internal/certs/ca"
-	"zebu/internal/certs/certstest"
 	"zebu/internal/client"
+	"zebu/internal/security/certs"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
 	"zebu/proto"
 	"zebu/server/servertest"
 )

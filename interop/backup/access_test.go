@@ -12,8 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/backup"
-	"zebu/internal/peertest"
+	"zebu/internal/data/backup"
+	"zebu/internal/dev/peertest"
 )
 
 func TestZnodePermissions(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"zebu/internal/certs/ca"
-	"zebu/internal/certs/certstest"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
 )
 
 // TestHTTPS uses an AdminServer that trusts two authorities, of which the etcd API trusts one.

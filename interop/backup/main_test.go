@@ -17,9 +17,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"zebu/internal/backup"
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/data/backup"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
 

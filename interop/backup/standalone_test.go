@@ -22,8 +22,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/backup"
-	"zebu/internal/peertest"
+	"zebu/internal/data/backup"
+	"zebu/internal/dev/peertest"
 )
 
 // lock takes a lock of each API. It returns a zxid at which both are held.

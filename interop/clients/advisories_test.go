@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/kerberos/kdctest"
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/security/kerberos/kdctest"
 	"zebu/proto"
 )
 

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 // cliCase is a session with an interactive client, which reads commands from its standard input.

@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	ours "zebu/internal/client"
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
 

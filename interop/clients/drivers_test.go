@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 var javaClasses = struct {

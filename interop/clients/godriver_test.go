@@ -16,7 +16,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
 

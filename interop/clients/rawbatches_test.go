@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
 

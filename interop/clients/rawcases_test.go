@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
 

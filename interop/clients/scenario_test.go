@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 // A scenario is a text file with one step in each line: `verb session arguments…`. # starts a

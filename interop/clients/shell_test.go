@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 // shells returns the commands that start Apache ZooKeeper's zkCli and dist/zkCli.sh.

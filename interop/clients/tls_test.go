@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/certs"
-	"zebu/internal/certs/ca"
-	"zebu/internal/certs/certstest"
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/security/certs"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
 )
 
 // TestTLSClients expects the same results from both servers, with each client library and with

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/certs/ca"
-	"zebu/internal/certs/certstest"
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
 )
 
 // metricsServer is a zebu with a secure port and metrics for Prometheus.

@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/certs/ca"
-	"zebu/internal/certs/certstest"
-	"zebu/internal/freeport"
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
 )
 
 // combinedFile has a certificate and its key, which ZooKeeper expects in one file.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
 

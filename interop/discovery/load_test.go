@@ -14,8 +14,8 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 // Sizes of TestLoad.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 	"zebu/recipes"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 // TestCorruptHistory damages the log of a zebu server that has an acknowledged write. One of the

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // TestNoSpaceForSnapshot starts a member whose disk is too small for the leader's snapshot. It must

@@ -17,8 +17,8 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"zebu/election"
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/transport"

@@ -12,10 +12,10 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
-	"zebu/internal/certs/ca"
-	"zebu/internal/certs/certstest"
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
 )
 
 // httpsServer is a server that has certificates for its client port and its HTTP ports.

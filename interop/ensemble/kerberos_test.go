@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/kerberos/kdctest"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/security/kerberos/kdctest"
 )
 
 const memberPrincipal = "quorum/localhost"

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // TestObserverMasters tests an observer that learns from a follower instead of the leader

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // TestOracle tests ensembles of two servers with an oracle (oraclePath). When one server is killed,

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 // startEtcd starts an etcd server with one member on free ports, and waits until it serves. It

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"testing"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 // TestJetcd runs etcd's Java client on an ensemble whose leader is killed. Keys, transactions and

@@ -16,9 +16,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"zebu/internal/history"
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/data/history"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 	"zebu/mvcc"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/freeport"
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 // limitedFactory starts servers with a limit on file descriptors.

@@ -15,9 +15,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/freeport"
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 // diskServer is a zebu server on a small disk. It records the acknowledged keys.

@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // These tests use etcd's Go client on ensembles.

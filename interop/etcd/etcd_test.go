@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // TestEtcdPrograms checks that the tests use the version of etcd with which zebu is compatible.

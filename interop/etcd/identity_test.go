@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 // These tests check that two clusters never mix, and that only members get data.

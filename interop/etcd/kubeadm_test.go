@@ -18,9 +18,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/certs/ca"
-	"zebu/internal/certs/certstest"
-	"zebu/internal/peers"
+	"zebu/internal/dev/peers"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
 )
 
 // kubeadmFlags are the flags of kubeadm's static pod, without names and addresses.

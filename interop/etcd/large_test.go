@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // TestLargeValues follows values that get files of their own through a kill of all members, a

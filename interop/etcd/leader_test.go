@@ -9,7 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // leaderWatch is a watch of a client that requires a leader. It records the events.

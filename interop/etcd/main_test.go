@@ -5,8 +5,8 @@ import (
 	"os"
 	"testing"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 func TestMain(m *testing.M) {

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 // fileSums lists the files below a directory with their checksums.

@@ -15,7 +15,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // sequentialWriter puts one key after the other through one member. It records the longest time

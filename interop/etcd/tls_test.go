@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"zebu/gateway/gatewaytest"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // tlsScript has the commands of clients with certificates. "@u" selects the certificate with the

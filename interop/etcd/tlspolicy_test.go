@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"zebu/internal/certs/ca"
-	"zebu/internal/certs/certstest"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
 )
 
 func revocationList(t *testing.T, authority, revoked *ca.Pair) []byte {

@@ -13,7 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // fault is a fault that a test creates in an ensemble with traffic. do also ends the fault.

@@ -16,7 +16,7 @@ import (
 	"go.etcd.io/etcd/tests/v3/robustness/model"
 	goproto "google.golang.org/protobuf/proto"
 
-	"zebu/internal/vfs"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/storage"
 )

@@ -25,8 +25,8 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/time/rate"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 // load is a kind of traffic from etcd's tests.

@@ -13,8 +13,8 @@ import (
 	"github.com/anishathalye/porcupine"
 	"github.com/go-zookeeper/zk"
 
-	"zebu/internal/fourletter"
-	"zebu/internal/peertest"
+	"zebu/internal/client/fourletter"
+	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
 

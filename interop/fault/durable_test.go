@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
 

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
 

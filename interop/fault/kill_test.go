@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // The load has several clients. They read and write registers, create nodes, and have an ephemeral

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 func TestMain(m *testing.M) { os.Exit(peertest.RunTests(m)) }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // TestFaultPartition creates network partitions in an ensemble of three under load, and heals them.

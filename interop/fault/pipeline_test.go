@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
 

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 // gitHost puts the source into a new repository. It returns a function that runs scripts for which

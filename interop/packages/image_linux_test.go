@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/certs/certstest"
+	"zebu/internal/security/certs/certstest"
 )
 
 func TestImageFormats(t *testing.T) {

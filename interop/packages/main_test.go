@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/freeport"
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"zebu/internal/certs/certstest"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/security/certs/certstest"
 )
 
 const podDomain = "zebu-members.test.svc.cluster.local"

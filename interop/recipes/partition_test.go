@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 	"zebu/recipes"
 )
 

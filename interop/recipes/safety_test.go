@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 	"zebu/recipes"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // The test suites in this file start their own ensembles of three servers. They run "java …

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peertest"
 )
 
 // These are etcd's own tests of etcdctl, from tests/common of etcd 3.6.16. They start zebu under

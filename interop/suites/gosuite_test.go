@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 // goSuite describes the tests of a package of another project.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/kubeload"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/kubeload"
+	"zebu/internal/dev/peertest"
 )
 
 // kubernetesStorage returns the program that Kubernetes' tests start as etcd.
@@ -29,7 +29,7 @@ func TestKubernetesStorage(t *testing.T) {
 	}
 	const module, pkg = "k8s.io/apiserver", "pkg/storage/etcd3"
 	server := kubernetesStorage(t)
-	program, dir := goSuite{"../../internal/peers/kubernetes", module, pkg, "", []sourceEdit{
+	program, dir := goSuite{"../../internal/dev/peers/kubernetes", module, pkg, "", []sourceEdit{
 		{pkg + "/testserver/test_server.go", `(?s).+`, readSource(t, "testdata/testserver.go.txt")},
 		{pkg + "/store_test.go", `"go.etcd.io/etcd/server/v3/embed"`, `embed "` + module + "/" + pkg + `/testserver"`},
 	}}.compile(t)

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/peers"
-	"zebu/internal/peertest"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 // TestGoClientSuite runs the integration tests of go-zookeeper/zk with zebu. They start servers

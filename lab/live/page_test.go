@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/browser"
+	"zebu/internal/dev/browser"
 )
 
 // page is the live page in a browser.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/browser"
+	"zebu/internal/dev/browser"
 	"zebu/lab"
 )
 

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/browser"
+	"zebu/internal/dev/browser"
 )
 
 // renderImage returns a scenario's diagram as a PNG file in base64. It shows the protocols that are

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"zebu/internal/metrics"
+	"zebu/internal/sys/metrics"
 	"zebu/proto"
 	"zebu/status"
 )

@@ -1,0 +1,135 @@
+// Package guard decides who may use the HTTP routes that give or change data or settings
+// (docs/security.md#the-adminserver). Each of them calls [Guard.Admit].
+//
+// The rule is that no route gives a visitor more than a client port would, unless the ACL of /
+// names the visitor. [Decide] has the rule, as a function of [Facts] that the server collects.
+package guard
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"net/netip"
+	"strings"
+
+	"zebu/internal/security/audit"
+	"zebu/internal/security/certs"
+	"zebu/proto"
+)
+
+// Guard admits or refuses requests. Its methods may be called concurrently.
+type Guard struct {
+	// Inspect adds what the server knows to the facts. It sets v.IDs.
+	Inspect func(ctx context.Context, need Need, v *Visit, f *Facts) error
+	Policy  string   // the value of zebu.admin.anonymous
+	Names   []string // the host names of this server
+	Audit   *audit.Logger
+}
+
+// Visit is a request and its credentials.
+type Visit struct {
+	// Event describes the request for the audit log. If it has no operation, nothing is logged.
+	Event audit.Event
+
+	Host          string
+	Remote, Local netip.Addr
+	TLS           *tls.ConnectionState // nil with plain HTTP
+	Scheme, Data  string               // the header Authorization
+	Malformed     bool                 // that header is not valid
+
+	EtcdUser, EtcdPassword string
+	// EtcdHash is the hash that EtcdPassword has matched. It is kept because bcrypt is slow.
+	EtcdHash []byte
+
+	IDs []proto.ID // the visitor's identities in ACLs; set by [Guard.Admit]
+	// OnlyAs is set by [Guard.Admit] if the visitor may have the whole tree only while no ACL shuts
+	// these identities out.
+	OnlyAs []proto.ID
+}
+
+// NewVisit returns the visit of a request.
+func NewVisit(r *http.Request, op audit.Operation) *Visit {
+	v := &Visit{
+		Event:  audit.Event{Operation: op},
+		Host:   r.Host,
+		Remote: parseAddr(r.RemoteAddr),
+		TLS:    r.TLS,
+	}
+	if local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok {
+		v.Local = AddrOf(local)
+	}
+	v.Scheme, v.Data, _ = strings.Cut(r.Header.Get("Authorization"), " ")
+	// The connection itself identifies the client, so these schemes need no data.
+	byConnection := v.Scheme == "ip" || v.Scheme == "x509"
+	v.Malformed = !v.Remote.IsValid() || (v.Scheme != "" && v.Data == "" && !byConnection)
+	return v
+}
+
+// AddrOf returns the IP address of a socket. It is not valid if the socket has none.
+func AddrOf(a net.Addr) netip.Addr { return parseAddr(a.String()) }
+
+func parseAddr(text string) netip.Addr {
+	a, _ := netip.ParseAddrPort(text)
+	return a.Addr().Unmap().WithZone("")
+}
+
+// Subject returns the subject of the visitor's certificate, which the handshake has verified.
+func (v *Visit) Subject() (subject string, ok bool) {
+	if v.TLS == nil || len(v.TLS.PeerCertificates) == 0 {
+		return "", false
+	}
+	subject, err := certs.SubjectName(v.TLS.PeerCertificates[0].RawSubject)
+	return subject, err == nil
+}
+
+// Caller returns the visitor's address and names for the audit log. The names are those that the
+// visitor claims, so that a refusal shows them too.
+func (v *Visit) Caller() audit.Caller {
+	c := audit.Caller{IP: v.Remote.String()}
+	// Without a colon, the data may be a password.
+	if user, _, ok := strings.Cut(v.Data, ":"); ok && v.Scheme == "digest" {
+		c = c.WithUser(user)
+	}
+	subject, _ := v.Subject()
+	return c.WithUser(subject).WithUser(v.EtcdUser)
+}
+
+// Admit returns nil if the visitor may use a route now. Otherwise it writes to the audit log.
+// The error is a [Refusal], unless the server cannot decide at the moment.
+func (g *Guard) Admit(ctx context.Context, need Need, v *Visit) error {
+	f := Facts{
+		Policy: g.Policy,
+		Names:  g.Names,
+		Host:   v.Host,
+		Remote: v.Remote,
+		Local:  v.Local,
+		HTTPS:  v.TLS != nil,
+	}
+	var err error
+	if need != Nothing {
+		err = g.Inspect(ctx, need, v, &f)
+	}
+	if err == nil {
+		if refusal := Decide(need, &f); refusal != nil {
+			err = refusal
+		}
+	}
+	if err != nil {
+		g.Record(v, audit.Failure)
+	}
+	if err != nil || f.Standing < Anonymous {
+		v.IDs = nil
+	}
+	return err
+}
+
+// Record writes the result of a visit to the audit log.
+func (g *Guard) Record(v *Visit, result audit.Result) {
+	if v.Event.Operation == "" || !g.Audit.Enabled() {
+		return
+	}
+	e, c := v.Event, v.Caller()
+	e.User, e.IP, e.Result = c.User, c.IP, result
+	g.Audit.Log(e)
+}

@@ -1,0 +1,215 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"zebu/internal/sys/sleep"
+)
+
+// stopTimeout is how long a job that is stopped waits for the last transactions.
+const stopTimeout = 15 * time.Second
+
+// gapInterval is the least time between two snapshots that are taken because the log cannot be
+// continued. A server with a damaged log would otherwise fill the directory.
+const gapInterval = time.Minute
+
+// gapAttempts is how often a job looks for the log while some servers do not serve. After an
+// election, the server that has it may be the last one to serve again.
+const gapAttempts = 20
+
+// Job writes backups to a directory. All its callbacks must be set.
+type Job struct {
+	Client *Client
+	Path   string
+	Keep   int // number of backups to keep; 0 for all
+	// Survivor allows a server without a leader, even if it cannot tell that the majority is down.
+	Survivor bool
+
+	Follow        bool          // store transactions until the context ends
+	SnapshotEvery time.Duration // with Follow; 0 for never
+
+	Progress  Progress
+	Saved     func(*Backup)                  // a snapshot is durable
+	LogSynced func(b *Backup, server string) // the log is durable up to b.Last
+	Warn      func(error)                    // the job continues after this error
+
+	dir     *Dir
+	current *Backup   // the backup whose log can be continued, or nil
+	lastGap time.Time // of the last snapshot after a gap
+	misses  int       // consecutive attempts in which no server had the log
+	started bool      // a server has sent a snapshot or continued the log
+	warning string    // the last warning, which is not repeated until the log continues
+}
+
+// Run takes a snapshot, or follows the log. It returns the newest backup.
+func (j *Job) Run(ctx context.Context) (*Backup, error) {
+	lock, err := lockDir(j.Path)
+	if err != nil {
+		return nil, err
+	}
+	defer lock.Close()
+	if j.dir, err = readDir(j.Path); err != nil {
+		return nil, err
+	}
+	for _, path := range j.dir.Incomplete {
+		if err := os.RemoveAll(path); err != nil {
+			return nil, err
+		}
+	}
+	if j.Follow {
+		err = j.follow(ctx)
+	} else {
+		err = j.once(ctx)
+	}
+	return j.dir.newest(), err
+}
+
+// follow repeats step. After the first success it tolerates all errors that can go away.
+func (j *Job) follow(ctx context.Context) error {
+	if b := j.dir.newest(); b != nil {
+		switch err := b.check(ctx, j.Progress); {
+		case err == nil:
+			j.current = b
+		case errors.Is(err, ErrCorrupt):
+			j.warn(fmt.Errorf("taking a new snapshot: %w", err))
+		default:
+			return err
+		}
+	}
+	for {
+		switch err := j.step(ctx); {
+		case err == nil:
+		case !j.started, isFatal(err):
+			return err
+		case ctx.Err() != nil:
+			return j.finish(ctx)
+		default:
+			j.warn(fmt.Errorf("trying again: %w", err))
+			sleep.For(ctx, retryPause) // the next step fails if ctx has ended
+		}
+	}
+}
+
+func isFatal(err error) bool {
+	return isFileError(err) || errors.Is(err, ErrDenied) || errors.Is(err, ErrOtherEnsemble)
+}
+
+func (j *Job) warn(err error) {
+	if err.Error() != j.warning {
+		j.warning = err.Error()
+		j.Warn(err)
+	}
+}
+
+// finish stores the transactions that were committed until the job was stopped.
+func (j *Job) finish(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+	defer cancel()
+	return j.catchUp(ctx, j.dir.newest())
+}
+
+// catchUp continues the log of b up to now. It returns only errors of the local files, and warns of
+// others.
+func (j *Job) catchUp(ctx context.Context, b *Backup) error {
+	servers, err := j.servers(ctx, b)
+	if err == nil {
+		err = j.copyLog(ctx, servers, b, false)
+	}
+	if err == nil || isFileError(err) {
+		return err
+	}
+	j.warn(fmt.Errorf("%s may lack transactions after zxid %v: %w", b.Path, b.Last.Zxid, err))
+	return nil
+}
+
+func (j *Job) servers(ctx context.Context, b *Backup) ([]serverPosition, error) {
+	s, err := j.Client.queryPositions(ctx, b)
+	if err != nil {
+		return nil, err
+	}
+	list, err := s.serving(b)
+	if err == nil && s.failures != nil && !j.started {
+		j.warn(fmt.Errorf("using the other servers: %w", s.failures))
+	}
+	return list, err
+}
+
+// step follows the log until a snapshot is necessary, and then takes that snapshot.
+func (j *Job) step(ctx context.Context) error {
+	servers, err := j.servers(ctx, j.dir.newest())
+	if err != nil {
+		return err
+	}
+	previous, gap := j.current, false
+	if previous != nil {
+		switch err := j.copyLog(ctx, servers, previous, true); {
+		case errors.Is(err, ErrNoLog) && j.acceptsGap(len(servers)):
+			j.warn(fmt.Errorf("taking a new snapshot; the states between zxid %v and that snapshot "+
+				"cannot be restored: %w", previous.Last.Zxid, err))
+			gap = true
+		case err != nil:
+			return err
+		}
+		if servers, err = j.servers(ctx, j.current); err != nil { // the list may be a day old
+			return err
+		}
+	}
+	if err := j.Client.snapshot(ctx, servers, j.dir, j.Progress); err != nil {
+		return err
+	}
+	j.current, j.started = j.dir.newest(), true
+	j.Saved(j.current)
+	if gap {
+		j.lastGap = time.Now()
+		return nil // a fault of the servers must not remove the older backups
+	}
+	if previous != nil { // leave no gap before the new snapshot
+		if err := j.catchUp(context.WithoutCancel(ctx), previous); err != nil {
+			return err
+		}
+	}
+	return j.dir.removeOld(j.Keep)
+}
+
+// acceptsGap reports whether to take a snapshot now, after this many servers lacked the log.
+func (j *Job) acceptsGap(asked int) bool {
+	if j.started && asked < len(j.Client.servers) {
+		if j.misses++; j.misses < gapAttempts {
+			return false
+		}
+	}
+	return time.Since(j.lastGap) >= gapInterval
+}
+
+// copyLog continues the log of b from the first server that can. With follow, it returns nil when a
+// snapshot is due. The error wraps ErrNoLog only if none of the servers has the log.
+func (j *Job) copyLog(ctx context.Context, servers []serverPosition, b *Backup, follow bool) error {
+	var noLog, failures error
+	for _, a := range servers {
+		continued := false
+		q := call{server: a.url, route: "log", after: b.Last.HistoryPoint, follow: follow}
+		err := j.Client.do(ctx, q, func(r *frameReader) error {
+			return b.receiveLog(r, func() bool {
+				continued, j.started, j.warning, j.misses = true, true, "", 0
+				if follow {
+					j.LogSynced(b, a.url)
+				}
+				return follow && (j.SnapshotEvery == 0 || b.Last.Time.Sub(b.First.Time) < j.SnapshotEvery)
+			})
+		})
+		switch {
+		case errors.Is(err, ErrNoLog):
+			noLog = errors.Join(noLog, err)
+		case err == nil, continued, isFatal(err):
+			return err
+		default:
+			failures = errors.Join(failures, err)
+		}
+	}
+	return cmp.Or(failures, noLog)
+}

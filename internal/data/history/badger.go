@@ -1,0 +1,43 @@
+package history
+
+import (
+	"crypto/rand"
+	"path/filepath"
+
+	"go.uber.org/zap"
+
+	"zebu/backend"
+	"zebu/internal/sys/vfs"
+	"zebu/mvcc"
+)
+
+// BadgerKeys returns the etcd keys in a data directory on this machine. Their storages are of the
+// type *[backend.Shared].
+func BadgerKeys(dataDir string, opt mvcc.Options, log *zap.Logger) *Keys {
+	return &Keys{
+		FS:      vfs.OS,
+		Dir:     filepath.Join(dataDir, "version-2"),
+		Engine:  badger{log.Named("etcd")},
+		Options: opt,
+	}
+}
+
+// badger is the [Engine] of a server.
+type badger struct{ log *zap.Logger }
+
+func (e badger) Open(dir string) (Storage, error) {
+	b, err := backend.Open(dir, e.log)
+	if err != nil {
+		return nil, err
+	}
+	return &backend.Shared{Backend: b}, nil
+}
+
+func (badger) Inspect(dir string) (Summary, error) {
+	c, err := backend.Inspect(dir)
+	return Summary{Applied: c.Applied, Empty: c.Empty}, err
+}
+
+func (badger) Remove(dir string) error { return backend.Remove(dir) }
+
+func (badger) NewID() string { return rand.Text() }

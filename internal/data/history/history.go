@@ -1,0 +1,140 @@
+package history
+
+import (
+	"errors"
+	"fmt"
+
+	"go.uber.org/zap"
+
+	"zebu/internal/dev/mutant"
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/storage"
+)
+
+// History is what a server has on disk. Only the goroutine that appends to the log may call its
+// methods, except Snapshot. Snapshot must not run at the same time as Install or Truncate.
+type History struct {
+	Store *storage.Store
+	Keys  *Keys // nil if the etcd API is off
+	// SyncKeys writes all changes of the key space in use and calls [Keys.Sync]. Only Snapshot and
+	// Install need it, and only if there are Keys.
+	SyncKeys func() error
+
+	Replica   replica.Options
+	Member    bool        // the server is a member of an ensemble
+	Alone     bool        // and the only one, so it is repaired like a standalone server
+	CommitLog int         // how many transactions a member keeps in memory for learners
+	Log       *zap.Logger // may be nil
+	// Replayed, if it is set, is called after each transaction that Recover has applied to r.
+	// before is the previous zxid of r.
+	Replayed func(r *replica.Replica, before proto.Zxid)
+}
+
+// hasPeers reports whether another server can replace what this one has lost.
+func (h *History) hasPeers() bool { return h.Member && !h.Alone }
+
+// Snapshot writes a snapshot. It makes the keys durable first, so that a restart does not need
+// older logs.
+func (h *History) Snapshot(img *replica.Image) (storage.SnapshotInfo, error) {
+	if mutant.On(mutant.SnapshotBeforeKeys) {
+		info, err := h.Store.WriteSnapshot(img)
+		return info, errors.Join(err, h.syncKeys())
+	}
+	if err := h.syncKeys(); err != nil {
+		return storage.SnapshotInfo{}, fmt.Errorf("sync the etcd key space: %w", err)
+	}
+	return h.Store.WriteSnapshot(img)
+}
+
+func (h *History) syncKeys() error {
+	if h.Keys == nil {
+		return nil
+	}
+	return h.SyncKeys()
+}
+
+// Install replaces the history with the snapshot img. received is the key space that came with it,
+// and tail has the etcd transactions of img that it lacks. If received is nil, the keys stay.
+//
+// After a crash at any step, Recover finds the old history with the old keys, or the new one with
+// the new keys.
+func (h *History) Install(
+	img *replica.Image, received *KeySpace, tail []replica.EtcdTxn,
+) (info storage.SnapshotInfo, err error) {
+	z := img.Zxid()
+	if received == nil {
+		err = h.syncKeys()
+	} else {
+		err = h.Keys.prepare(received, tail, z)
+	}
+	if err != nil {
+		return info, fmt.Errorf("write the etcd key space: %w", err)
+	}
+	if mutant.On(mutant.KeysBeforeInstall) && received != nil {
+		if err := h.Keys.Use(received); err != nil {
+			return info, err
+		}
+	}
+	if err := h.unmarkLogged(); err != nil {
+		return info, err
+	}
+	if err := h.Store.BeginReplace(z); err != nil {
+		return info, err
+	}
+	if mutant.On(mutant.OldHistoryEndsFirst) {
+		if err := h.Store.EndReplace(z); err != nil {
+			return info, err
+		}
+	}
+	if info, err = h.Store.WriteSnapshot(img); err != nil {
+		return info, fmt.Errorf("write the new snapshot: %w", err)
+	}
+	if err := h.Store.EndReplace(z); err != nil || received == nil {
+		return info, err
+	}
+	if mutant.On(mutant.ReceivedKeysNotUsed) {
+		return info, nil
+	}
+	return info, h.Keys.Use(received)
+}
+
+// Truncate removes all transactions after z, and returns the state at z. keys is the last zxid that
+// the key space in use contains; see [replica.Replica.EtcdApplied].
+//
+// If the error wraps [storage.ErrCannotTruncate], nothing has changed, and the server needs the
+// leader's snapshot. That is the case if the keys contain a later transaction.
+func (h *History) Truncate(z, keys proto.Zxid) (*replica.Replica, error) {
+	if keys > z && !mutant.On(mutant.KeysSurviveTruncation) {
+		return nil, fmt.Errorf("truncate to %v: the etcd keys contain %v: %w", z, keys,
+			storage.ErrCannotTruncate)
+	}
+	if err := h.unmarkLogged(); err != nil {
+		return nil, err
+	}
+	if err := h.Store.Truncate(z); err != nil {
+		return nil, err
+	}
+	state := replica.New(h.Replica)
+	state.EtcdSeen(z) // the replica in use has the etcd transactions that wait to be confirmed
+	_, err := h.Store.Restore(state.Loader(), func(hdr *proto.TxnHeader, _, body []byte) error {
+		return state.Replay(hdr, body)
+	})
+	if err == nil {
+		err = state.DigestError()
+	}
+	if err == nil && state.Applied() != z && !mutant.On(mutant.TruncErrorIgnored) {
+		err = fmt.Errorf("truncate to %v: the history on disk ends at %v", z, state.Applied())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return state, nil
+}
+
+func (h *History) log() *zap.Logger {
+	if h.Log == nil {
+		return zap.NewNop()
+	}
+	return h.Log
+}

@@ -1,0 +1,131 @@
+package history
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+
+	"zebu/internal/sys/vfs"
+	"zebu/proto"
+	"zebu/replica"
+)
+
+// leadersSnapshot returns the data after a SNAP packet, and its zxid. The key a is in the image of
+// the key space, and b in the transactions after it.
+func leadersSnapshot(t *testing.T) ([]byte, proto.Zxid) {
+	t.Helper()
+	s := newServer(t, true)
+	s.must(s.recover())
+	defer s.stop()
+	s.do("a", "znode")
+	s.log("b")
+	view, rep := s.r.Keys.Storage.View(), s.r.Replica
+	defer view.Close()
+	var b bytes.Buffer
+	s.must(errors.Join(SendTree(&b, rep.Image()), SendKeys(&b, view, rep.EtcdTail())))
+	return b.Bytes(), rep.Applied()
+}
+
+// install receives a snapshot and a transaction that puts the key c, and installs both.
+func (s *server) install(data []byte, z proto.Zxid) error {
+	rep := replica.New(s.h.Replica)
+	l := rep.Loader()
+	received, err := s.h.Receive(bufio.NewReaderSize(bytes.NewReader(data), 64<<10), l, z, true)
+	if err != nil {
+		return err
+	}
+	defer func() { s.must(received.Close()) }()
+	s.must(errors.Join(l.Finish(z), rep.Replay(transaction(s.T, z+1, "c"))))
+	_, err = s.h.Install(rep.Image(), received, rep.EtcdTail())
+	return err
+}
+
+// TestKillDuringInstall ends a member before each change of its files in turn. It must then start
+// with its old tree and its old keys, or with the leader's tree and the leader's keys.
+func TestKillDuringInstall(t *testing.T) {
+	data, z := leadersSnapshot(t)
+	for name, tt := range map[string]struct {
+		steps   []string
+		release bool // the files are those of a release
+	}{
+		"behind":            {steps: []string{"old"}},
+		"behind, a release": {steps: []string{"old"}, release: true},
+		"at the same zxid":  {steps: []string{"old", "znode", "znode", "znode"}},
+		"ahead":             {steps: []string{"old", "epoch", "snapshot", "znode"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newServer(t, true)
+			s.run(tt.steps...)
+			old := fmt.Sprint("old ", s.r.Replica.Sessions().Len())
+			restore := s.backUp("*")
+			outcomes := map[string]int{}
+			for changes, killed := 0, true; killed; changes++ {
+				s.remove("*")
+				restore(s)
+				if killed = s.installUntil(changes, data, z); tt.release {
+					s.downgrade()
+				}
+				s.must(s.recover())
+				if s.r.Disk.Lost {
+					t.Fatalf("after %d changes: %s", changes, verdict(s.r, nil))
+				}
+				outcomes[fmt.Sprint(s.keys(), " ", s.r.Replica.Sessions().Len())]++
+				s.stop()
+				if dirs := s.files("etcd/[0-9]*"); len(dirs) != 1 {
+					t.Errorf("after %d changes there are %v", changes, dirs)
+				}
+			}
+			if len(outcomes) != 2 || outcomes[old] == 0 || outcomes["a b c 1"] == 0 {
+				t.Errorf("keys and number of sessions: %v", outcomes)
+			}
+		})
+	}
+}
+
+// installUntil installs a snapshot, but stops after some changes of directories. It reports whether
+// there were more.
+func (s *server) installUntil(changes int, data []byte, z proto.Zxid) (killed bool) {
+	s.Helper()
+	started := false
+	s.fs = vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
+		if started && (op == vfs.OpRename || op == vfs.OpRemove) {
+			changes--
+		}
+		if changes < 0 {
+			return &vfs.Fault{Err: syscall.EIO}
+		}
+		return nil
+	})
+	s.must(s.recover())
+	started, s.fs = true, vfs.OS
+	err := s.install(data, z)
+	if killed = changes < 0; !killed {
+		s.must(err)
+	}
+	s.must(s.r.Keys.Close())
+	_ = s.h.Store.Close() // its file system may have failed
+	return killed
+}
+
+func TestIncompleteSnapshotLeavesNothing(t *testing.T) {
+	data, z := leadersSnapshot(t)
+	s := newServer(t, true)
+	s.run("old")
+	s.must(s.recover())
+	keys := bytes.Index(data, []byte(signature)) + len(signature)
+	for _, n := range []int{keys - 1, keys, (keys + len(data)) / 2, len(data) - 20, len(data) - 1} {
+		if err := s.install(data[:n], z); err == nil {
+			t.Fatalf("%d of %d bytes are accepted", n, len(data))
+		}
+	}
+	s.stop()
+	if dirs := s.files("etcd/[0-9]*"); len(dirs) != 1 || !strings.HasSuffix(dirs[0], "0") {
+		t.Errorf("there are %v", dirs)
+	}
+	s.requireKeys("old")
+}

@@ -1,0 +1,195 @@
+package history
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"zebu/internal/dev/mutant"
+	"zebu/internal/sys/vfs"
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/replica"
+)
+
+// Engine stores key spaces, each in a directory. A server uses Badger, the simulator its memory.
+// Errors about damage wrap [mvcc.ErrDamaged].
+type Engine interface {
+	// Open opens a directory, which may be empty.
+	Open(dir string) (Storage, error)
+	// Inspect says what Open would find, and changes nothing. The directory need not exist.
+	Inspect(dir string) (Summary, error)
+	// Remove removes a directory that is not open, with all its files.
+	Remove(dir string) error
+	// NewID returns a word that no other key space has as its id.
+	NewID() string
+}
+
+// Storage is an open directory of an [Engine]. Package backend describes the methods.
+type Storage interface {
+	mvcc.Storage
+	Commit(*mvcc.Batch) error
+	Import(io.Reader) (mvcc.Meta, error)
+	Sync() (proto.Zxid, error)
+	Close() error
+}
+
+// Summary is what recovery must know about a key space.
+type Summary struct {
+	Applied proto.Zxid
+	Empty   bool // see [mvcc.Store.Empty]
+}
+
+// Keys are the files of the etcd API in a data directory.
+type Keys struct {
+	FS      vfs.FS
+	Dir     string // version-2 of dataDir
+	Engine  Engine
+	Options mvcc.Options
+
+	naming sync.Mutex // held while a directory is made, because two snapshots may arrive at once
+}
+
+// KeySpace is an open key space.
+type KeySpace struct {
+	Dir     string
+	Storage Storage
+	Store   *mvcc.Store
+	id      string
+}
+
+// ErrNoKeys reports that a server has never had a key space.
+var ErrNoKeys = errors.New("there is no etcd key space")
+
+// ErrSyncFailed reports that a storage could not be synced. It accepts no more writes.
+var ErrSyncFailed = errors.New("sync failed")
+
+// OpenCurrent opens the key space in use, without comparing it with the logs. The error is
+// [ErrNoKeys] if there has never been one.
+func (k *Keys) OpenCurrent() (*KeySpace, error) {
+	dir, err := k.CurrentDir()
+	if err != nil {
+		return nil, err
+	}
+	return k.open(dir)
+}
+
+// open opens a directory that exists.
+func (k *Keys) open(dir string) (*KeySpace, error) {
+	id, err := k.readID(dir)
+	if err != nil {
+		return nil, err
+	}
+	return k.load(&KeySpace{Dir: dir, id: id}, nil)
+}
+
+func (k *Keys) load(p *KeySpace, fill func(Storage) error) (_ *KeySpace, err error) {
+	if p.Storage, err = k.Engine.Open(p.Dir); err != nil {
+		return nil, err
+	}
+	if fill != nil {
+		err = fill(p.Storage)
+	}
+	if err == nil {
+		p.Store, err = mvcc.Open(p.Storage, k.Options)
+	}
+	if err != nil {
+		return nil, errors.Join(err, p.Close())
+	}
+	return p, nil
+}
+
+// Create makes a key space in a new directory that is named after z. fill, which may be nil, writes
+// its first records. The key space has no effect before [Keys.Use].
+func (k *Keys) Create(z proto.Zxid, fill func(Storage) error) (*KeySpace, error) {
+	dir, err := k.makeDir(z)
+	if err != nil {
+		return nil, err
+	}
+	p := &KeySpace{Dir: dir}
+	if err = k.setID(p, k.Engine.NewID()); err == nil {
+		p, err = k.load(p, fill)
+	}
+	if err != nil {
+		return nil, errors.Join(err, k.Engine.Remove(dir))
+	}
+	return p, nil
+}
+
+// Use makes p durable, and the key space in use. The caller must be its only user.
+func (k *Keys) Use(p *KeySpace) error {
+	if err := p.commitAll(); err != nil {
+		return err
+	}
+	if err := k.Sync(p); err != nil {
+		return err
+	}
+	return k.remove(k.path(nextName))
+}
+
+// Sync makes the committed batches of the key space in use durable, and records their zxid.
+func (k *Keys) Sync(p *KeySpace) error {
+	if mutant.On(mutant.KeysNotSynced) {
+		return k.record(p, 0)
+	}
+	synced, err := p.Storage.Sync()
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrSyncFailed, err)
+	}
+	return k.record(p, synced)
+}
+
+// prepare brings a received key space to the zxid of its snapshot and makes it durable. From then
+// on, Recover uses it if it finds that snapshot.
+func (k *Keys) prepare(p *KeySpace, tail []replica.EtcdTxn, z proto.Zxid) error {
+	for _, t := range tail {
+		if err := p.apply(t); err != nil {
+			return err
+		}
+	}
+	p.Store.Advance(z)
+	if err := p.commitAll(); err != nil {
+		return err
+	}
+	if !mutant.On(mutant.ReceivedKeysNotSynced) {
+		if _, err := p.Storage.Sync(); err != nil {
+			return err
+		}
+	}
+	if mutant.On(mutant.ReceivedKeysNotNamed) {
+		return nil
+	}
+	return k.writePointer(k.path(nextName), p.pointer(z))
+}
+
+// Discard closes a key space that is not in use. It removes its directory, unless
+// [Keys.SetDiffers] has marked it.
+func (k *Keys) Discard(p *KeySpace) error { return errors.Join(p.Close(), k.removeDir(p.Dir)) }
+
+// Close closes the storage.
+func (p *KeySpace) Close() error { return p.Storage.Close() }
+
+// Commit writes the collected changes. The caller must be the only user of the key space.
+func (p *KeySpace) Commit() error { return p.commit(p.Store.Take) }
+
+// commitAll is like Commit, but also writes the zxid if nothing else has changed.
+func (p *KeySpace) commitAll() error { return p.commit(p.Store.ForceTake) }
+
+func (p *KeySpace) commit(take func() *mvcc.Batch) error {
+	for b := take(); b != nil; b = take() {
+		if err := p.Storage.Commit(b); err != nil {
+			return err
+		}
+		p.Store.Stored(b)
+	}
+	return nil
+}
+
+// apply applies a transaction and writes the changes.
+func (p *KeySpace) apply(t replica.EtcdTxn) error {
+	if _, err := p.Store.Apply(t.Zxid, t.Record); err != nil {
+		return err
+	}
+	return p.Commit()
+}

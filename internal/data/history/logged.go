@@ -1,0 +1,80 @@
+package history
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"zebu/internal/sys/vfs"
+	"zebu/storage"
+)
+
+// loggedName is a file beside the snapshots of a member that has transaction logs. Without it, a
+// member that has lost the disk of its dataLogDir would look like one that lags, and would vote.
+// The file has the name of one of the logs.
+const loggedName = "logged"
+
+func (h *History) loggedFile() string {
+	dir, _ := h.Store.Dirs()
+	return filepath.Join(dir, loggedName)
+}
+
+// MarkLogged records that there are logs, if there are any. A member calls it after its first write
+// to the log since Recover, Install or Truncate.
+func (h *History) MarkLogged() error {
+	marked, err := exists(h.Store.FS(), h.loggedFile())
+	if marked || err != nil {
+		return err
+	}
+	logs, err := h.logs()
+	if len(logs) == 0 || err != nil {
+		return err
+	}
+	return vfs.ReplaceFile(h.Store.FS(), h.loggedFile(), []byte(logs[len(logs)-1]))
+}
+
+// unmarkLogged must precede every step that can leave no log.
+func (h *History) unmarkLogged() error { return remove(h.Store.FS(), h.loggedFile()) }
+
+// logs returns the names of the logs, the oldest first.
+func (h *History) logs() ([]string, error) {
+	_, dir := h.Store.Dirs()
+	names, err := h.Store.FS().ReadDir(dir)
+	isOther := func(name string) bool { return !strings.HasPrefix(name, "log.") }
+	return storage.SortByZxid(slices.DeleteFunc(names, isOther)), err
+}
+
+// lostLogs reports whether a member had logs and has none now. It is false if the operator has
+// given up the history, by removing currentEpoch too.
+func (h *History) lostLogs() (bool, error) {
+	if marked, err := exists(h.Store.FS(), h.loggedFile()); !marked || err != nil {
+		return false, err
+	}
+	if logs, err := h.logs(); len(logs) > 0 || err != nil {
+		return false, err
+	}
+	// An older version leaves the file when a leader's snapshot replaces the logs.
+	name, err := read(h.Store.FS(), h.loggedFile())
+	if err != nil {
+		return false, err
+	}
+	_, dir := h.Store.Dirs()
+	replaced, err := exists(h.Store.FS(), filepath.Join(dir, "replaced."+filepath.Base(name)))
+	if replaced || err != nil {
+		return false, err
+	}
+	_, err = h.Store.CurrentEpoch()
+	return !errors.Is(err, fs.ErrNotExist), nil
+}
+
+// lostLogsReason describes the loss. file is the name of the file that keeps the server from going
+// on.
+func (h *History) lostLogsReason(file string) string {
+	snapshots, logs := h.Store.Dirs()
+	return fmt.Sprintf("there were transaction logs in %s, and there are none now (restore them "+
+		"or correct dataLogDir, and then remove %s; if you only remove that file, the server "+
+		"continues with the snapshot alone)", logs, filepath.Join(snapshots, file))
+}

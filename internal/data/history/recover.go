@@ -1,0 +1,412 @@
+package history
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"zebu/internal/data/voting"
+	"zebu/internal/dev/mutant"
+	"zebu/internal/sys/vfs"
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/storage"
+	"zebu/zab"
+)
+
+// Recovered is the state with which a server starts.
+type Recovered struct {
+	Replica *replica.Replica
+	Disk    replica.Disk // only for a member
+	Keys    *KeySpace    // nil if the etcd API is off, or if a member needs the leader's keys
+	Info    storage.Restored
+	Bytes   int64 // size of the transactions after the snapshot
+	OldKeys bool  // the keys ended before the snapshot
+
+	// Why a member does not vote until it has received a leader's state:
+	Damage  string     // what is damaged in its logs or snapshots, or ""
+	BadKeys *KeysError // why its keys cannot be used, or nil
+}
+
+// recovery is one call of Recover or Check.
+type recovery struct {
+	h *History
+	Recovered
+	now    replica.Clock
+	dryRun bool // key spaces are only inspected
+
+	currentName string     // the directory that CURRENT names
+	current     *candidate // the key space in it, or nil
+	currentErr  error      // why current is nil
+	opened      []*candidate
+	// logsHaveKeys says that the logs have etcd transactions between the keys and the snapshot.
+	logsHaveKeys bool
+}
+
+// Recover reads the state up to the last transaction in the log, and completes what a crash has
+// interrupted. The replica of a standalone server leads. The caller must close Recovered.Keys.
+func (h *History) Recover(now replica.Clock) (*Recovered, error) {
+	r := &recovery{h: h, now: now}
+	if err := r.run(); err != nil {
+		r.Keys = nil
+		return nil, errors.Join(err, r.closeUnused())
+	}
+	return &r.Recovered, nil
+}
+
+// Check returns what Recover would report, and changes nothing. The store must use a [vfs.ReadOnly]
+// file system. The result has no Keys, and its Replica must not be used.
+//
+// The files may need a repair before they can be read, for example after a crash during Install.
+// Then Check cannot judge them, and reports nothing.
+func (h *History) Check() (*Recovered, error) {
+	r := &recovery{h: h, dryRun: true}
+	if err := r.run(); err != nil && !errors.Is(err, vfs.ErrReadOnly) {
+		return nil, err
+	}
+	return &r.Recovered, nil
+}
+
+// CheckKeys is the part of [History.Check] that needs no logs: it returns an error if the current
+// key space is missing or damaged, or has no room.
+func (k *Keys) CheckKeys() error {
+	r := &recovery{h: &History{Keys: k}, dryRun: true}
+	r.openCurrent()
+	if errors.Is(r.currentErr, ErrNoKeys) {
+		_, err := k.Engine.Inspect(k.path("0"))
+		return err
+	}
+	return r.currentErr
+}
+
+func (r *recovery) run() error {
+	if r.h.Keys != nil {
+		r.openCurrent()
+	}
+	if err := r.readHistory(); err != nil {
+		return err
+	}
+	if err := r.readEpochs(); err != nil {
+		return err
+	}
+	if r.h.Keys != nil {
+		if err := r.recoverKeys(); err != nil {
+			return err
+		}
+	}
+	r.Disk.Lost = r.Damage != "" || r.BadKeys != nil || r.Info.LastZxid < 0
+	if r.dryRun {
+		return nil
+	}
+	if err := r.recoverVoting(); err != nil {
+		return err
+	}
+	rep := r.Replica
+	if !r.h.Member {
+		if err := rep.Lead(); err != nil {
+			return err
+		}
+	}
+	// At the next start, a log without a snapshot would be refused, because the rest of the
+	// directory might have been lost. But etcd transactions that wait are only in the log.
+	first := !r.Info.HasSnapshot && !r.Disk.Lost && rep.EtcdWaiting() == 0
+	// No transaction records that Lead has removed ephemeral nodes of unknown sessions.
+	if first || rep.Counts().Orphans > 0 {
+		_, err := r.h.Store.WriteSnapshot(rep.Image())
+		return err
+	}
+	return nil
+}
+
+// readHistory is readLog, unless a member has lost all its logs.
+func (r *recovery) readHistory() error {
+	lost, err := r.h.lostLogs()
+	if err != nil {
+		return err
+	}
+	switch {
+	case lost && r.h.hasPeers():
+		err = r.withoutHistory(r.h.lostLogsReason("incomplete"))
+	case lost && r.h.Member:
+		err = errors.New(r.h.lostLogsReason(loggedName))
+	default:
+		err = r.readLog()
+	}
+	if err != nil || r.dryRun {
+		return err
+	}
+	if logs, err := r.h.logs(); len(logs) > 0 || err != nil {
+		return err
+	}
+	return r.h.unmarkLogged()
+}
+
+// readLog reads the snapshot and the logs into a new replica.
+func (r *recovery) readLog() (err error) {
+	rep := r.newReplica()
+	if r.current != nil {
+		rep.EtcdSeen(r.current.Applied)
+	}
+	replay := func(hdr *proto.TxnHeader, txn, body []byte) error {
+		if r.h.Member {
+			err := r.Disk.Log.Append(zab.Txn{Zxid: hdr.Zxid, Data: slices.Clone(txn)})
+			if err != nil {
+				return err
+			}
+		}
+		r.Bytes += int64(len(txn))
+		before := rep.Applied()
+		if err := rep.Replay(hdr, body); err != nil {
+			return err
+		}
+		if r.h.Replayed != nil {
+			r.h.Replayed(rep, before)
+		}
+		return nil
+	}
+	r.Info, err = r.h.Store.Restore(rep.Loader(), replay)
+	if err == nil {
+		err = rep.DigestError()
+	}
+	reason, damaged := storage.CorruptionReason(err)
+	switch {
+	case err == nil, errors.Is(err, vfs.ErrCrashed):
+		return err
+	case damaged && r.h.hasPeers():
+		return r.withoutHistory(reason)
+	}
+	return withLogAdvice(err)
+}
+
+func (r *recovery) newReplica() *replica.Replica {
+	rep := replica.New(r.h.Replica)
+	rep.Advance(r.now)
+	r.Replica, r.Disk.Log, r.Bytes = rep, zab.NewCommitLog(r.h.CommitLog), 0
+	return rep
+}
+
+// withoutHistory starts a member whose logs or snapshots are damaged. It records on disk that the
+// history is incomplete, and starts with an empty replica. Package zab explains why no acknowledged
+// write is lost.
+func (r *recovery) withoutHistory(reason string) error {
+	r.newReplica()
+	r.Damage, r.Info = reason, storage.Restored{Empty: true, LastZxid: -1}
+	if err := r.h.Store.SetIncomplete(reason); err != nil {
+		if _, damaged := storage.CorruptionReason(err); damaged {
+			err = withEpochAdvice(err, r.h.Store)
+		}
+		return fmt.Errorf("%s: %w", reason, err)
+	}
+	return nil
+}
+
+func (r *recovery) readEpochs() (err error) {
+	d := &r.Disk
+	switch {
+	case !r.h.Member:
+	case r.Damage != "":
+		d.AcceptedEpoch, err = r.h.Store.AcceptedEpoch()
+	default:
+		last := r.Replica.Applied().Epoch()
+		d.AcceptedEpoch, d.CurrentEpoch, err = Epochs(r.h.Store, last)
+	}
+	return err
+}
+
+// recoverVoting reads who has written the history, or records that a standalone server does.
+func (r *recovery) recoverVoting() (err error) {
+	if !r.h.Member {
+		return voting.SetStandalone(r.h.Store)
+	}
+	r.Disk.Voting, err = voting.Load(r.h.Store, r.h.Replica.ServerID, r.Replica.Applied())
+	if err != nil || r.Disk.Voting.LastVoters == "" {
+		return err
+	}
+	return voting.Save(r.h.Store, r.Disk.Voting) // it may be derived from files that will change
+}
+
+// recoverKeys gives the replica the key space that belongs to its history.
+func (r *recovery) recoverKeys() error {
+	p, err := r.match()
+	var bad *KeysError
+	if errors.As(err, &bad) && r.h.hasPeers() {
+		r.BadKeys = bad
+		return errors.Join(r.closeUnused(), r.forgetAcceptance())
+	}
+	if err != nil {
+		return err
+	}
+	if r.dryRun {
+		return r.checkRoom(p)
+	}
+	if p.accepted != nil {
+		r.h.log().Warn("found the file "+acceptName+": using the etcd keys as they are",
+			zap.String("problem", p.accepted.Problem))
+	}
+	space, err := r.openPlanned(p)
+	if err != nil {
+		return err
+	}
+	r.Keys = space
+	if r.Disk.KeysDiffer, err = r.h.Keys.differs(space.Dir); err != nil {
+		return err
+	}
+	if err := r.closeUnused(); err != nil {
+		return err
+	}
+	if r.Damage != "" && p.from != nil {
+		r.Replica.AttachEtcd(space.Store)
+		return r.forgetAcceptance() // the rest stays, because the operator may restore the logs
+	}
+	if err := r.align(space); err != nil {
+		return err
+	}
+	if err := r.h.Keys.Use(space); err != nil {
+		return err
+	}
+	return r.h.Keys.cleanUp(space)
+}
+
+// forgetAcceptance removes an acceptEtcdKeys that has had no effect. Otherwise it would
+// accept a later loss.
+func (r *recovery) forgetAcceptance() error {
+	if r.dryRun {
+		return nil
+	}
+	return r.h.Keys.remove(r.h.Keys.acceptFile())
+}
+
+// checkRoom returns an error if there is no room for a new key space.
+func (r *recovery) checkRoom(p plan) error {
+	if p.from != nil {
+		return nil
+	}
+	k := r.h.Keys
+	dir, err := k.unusedDir(0)
+	if err == nil {
+		_, err = k.Engine.Inspect(dir)
+	}
+	return err
+}
+
+// openPlanned returns the key space of a plan, which has an id.
+func (r *recovery) openPlanned(p plan) (*KeySpace, error) {
+	k := r.h.Keys
+	if p.from == nil {
+		if err := k.remove(k.syncedFile()); err != nil { // it has the id of other keys
+			return nil, err
+		}
+		space, err := k.Create(0, nil)
+		if err == nil {
+			r.opened = append(r.opened, &candidate{space: space})
+		}
+		return space, err
+	}
+	space := p.from.space
+	switch {
+	case p.accepted != nil: // older copies no longer belong to this history
+		return space, k.setID(space, k.Engine.NewID())
+	case space.id == "" && p.synced.name != "":
+		return space, k.setID(space, p.synced.name)
+	case space.id == "":
+		return space, k.setID(space, k.Engine.NewID())
+	}
+	return space, nil
+}
+
+// align makes the key space and the replica agree, and attaches the one to the other.
+func (r *recovery) align(space *KeySpace) error {
+	if !r.h.hasPeers() && space.Store.Applied() > r.Replica.Applied() {
+		if err := r.skipTo(space.Store.Applied()); err != nil {
+			return err
+		}
+	}
+	if err := r.catchUp(space); err != nil {
+		return err
+	}
+	rep := r.Replica
+	rep.EtcdSeen(space.Store.Applied())
+	rep.AttachEtcd(space.Store)
+	// The whole history of a standalone server is committed.
+	const chunk = 1000
+	for more := !r.h.Member || mutant.On(mutant.UncommittedKeysApplied); more; {
+		if err := rep.ConfirmEtcd(chunk); err != nil {
+			return err
+		}
+		if err := space.Commit(); err != nil {
+			return err
+		}
+		more = rep.EtcdWaiting() > 0
+	}
+	return nil
+}
+
+// catchUp brings the keys to the zxid of the snapshot. It applies the etcd transactions that the
+// logs have up to there.
+func (r *recovery) catchUp(space *KeySpace) error {
+	from, to := space.Store.Applied(), r.Info.SnapshotZxid
+	if from >= to {
+		return nil
+	}
+	if r.logsHaveKeys && !mutant.On(mutant.OldKeysNotReplayed) {
+		r.h.log().Warn("the etcd keys are older than the snapshot: applying the logs",
+			zap.Stringer("keys", from), zap.Stringer("snapshot", to))
+		_, err := r.h.Store.Scan(from, to, func(hdr *proto.TxnHeader, body []byte) error {
+			if hdr.Type != proto.OpEtcd {
+				return nil
+			}
+			d := proto.NewDecoder(body)
+			record := slices.Clone(d.Buf())
+			if d.Err() != nil {
+				return fmt.Errorf("transaction %v: %w", hdr.Zxid, d.Err())
+			}
+			return space.apply(replica.EtcdTxn{Zxid: hdr.Zxid, Record: record})
+		})
+		if err != nil {
+			return err
+		}
+	}
+	space.Store.Advance(to)
+	return nil
+}
+
+// skipTo makes the history of a server without peers continue after z. The keys would ignore
+// transactions up to z.
+func (r *recovery) skipTo(z proto.Zxid) error {
+	if r.h.Member && r.Disk.AcceptedEpoch < z.Epoch() {
+		if err := r.h.Store.SetAcceptedEpoch(z.Epoch()); err != nil {
+			return err
+		}
+	}
+	if _, err := r.h.Store.WriteSnapshot(imageAt{r.Replica.Image(), z}); err != nil {
+		return err
+	}
+	if err := r.readLog(); err != nil {
+		return err
+	}
+	return r.readEpochs()
+}
+
+// imageAt is an image with another zxid.
+type imageAt struct {
+	*replica.Image
+	zxid proto.Zxid
+}
+
+func (m imageAt) Zxid() proto.Zxid { return m.zxid }
+
+// closeUnused closes all key spaces except the one in the result.
+func (r *recovery) closeUnused() (err error) {
+	r.opened = slices.DeleteFunc(r.opened, func(c *candidate) bool {
+		if c.space != nil && c.space == r.Keys {
+			return false
+		}
+		if c.space != nil {
+			err = errors.Join(err, c.space.Close())
+		}
+		return true
+	})
+	return err
+}

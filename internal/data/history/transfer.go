@@ -1,0 +1,131 @@
+package history
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+
+	"zebu/internal/dev/mutant"
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/storage"
+)
+
+// The data after a SNAP packet is ZooKeeper's snapshot and a signature. For a learner that shares
+// the etcd key space it continues with an image of the key space, which package mvcc defines. Then
+// come the transactions after the image, up to the zxid of the snapshot: their number, and for each
+// the zxid, the length of the record and the record. All numbers have 8 bytes.
+
+// signature ends ZooKeeper's part (docs/protocol/zab.md#synchronisation).
+const signature = "BenWasHere"
+
+// maxTailRecord is the largest size of a transaction after the image.
+const maxTailRecord = 1 << 30
+
+// SendTree writes ZooKeeper's part of the data after a SNAP packet.
+func SendTree(w io.Writer, img *replica.Image) error {
+	if err := storage.EncodeSnapshot(w, img); err != nil {
+		return err
+	}
+	_, err := w.Write(proto.AppendStr(nil, signature))
+	return err
+}
+
+// SendKeys writes the key space after [SendTree]. tail has the transactions that keys lacks.
+func SendKeys(w io.Writer, keys mvcc.View, tail []replica.EtcdTxn) error {
+	if err := mvcc.WriteImage(w, keys); err != nil {
+		return err
+	}
+	if mutant.On(mutant.SnapshotWithoutTail) {
+		tail = nil
+	}
+	b := binary.BigEndian.AppendUint64(nil, uint64(len(tail)))
+	for _, t := range tail {
+		b = binary.BigEndian.AppendUint64(b, uint64(t.Zxid))
+		b = binary.BigEndian.AppendUint64(b, uint64(len(t.Record)))
+		b = append(b, t.Record...)
+	}
+	_, err := w.Write(b)
+	return err
+}
+
+// Receive reads the data after a SNAP packet with the zxid z into l. If withKeys is set, it writes
+// the key space to a new directory and returns it. The caller must pass that to [History.Install]
+// or [Keys.Discard]. Receive does not change the history, so any goroutine may call it.
+// The buffer of r must have at least 64 KiB, or the parts would read beyond their ends.
+func (h *History) Receive(
+	r *bufio.Reader, l *replica.Loader, z proto.Zxid, withKeys bool,
+) (*KeySpace, error) {
+	if err := storage.DecodeSnapshot(r, l); err != nil {
+		return nil, err
+	}
+	if err := readSignature(r); err != nil || !withKeys {
+		return nil, err
+	}
+	p, err := h.Keys.receive(r, z)
+	if err != nil {
+		return nil, err
+	}
+	l.Etcd = p.Store
+	return p, nil
+}
+
+// receive writes what [SendKeys] has sent to a new directory.
+func (k *Keys) receive(r *bufio.Reader, z proto.Zxid) (*KeySpace, error) {
+	p, err := k.Create(z, func(s Storage) error {
+		_, err := s.Import(r)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("receive the etcd key space: %w", err)
+	}
+	if err := p.receiveTail(r); err != nil {
+		return nil, errors.Join(fmt.Errorf("receive the etcd key space: %w", err), k.Discard(p))
+	}
+	return p, nil
+}
+
+func readSignature(r io.Reader) error {
+	b := make([]byte, 4+len(signature))
+	if _, err := io.ReadFull(r, b); err != nil {
+		return fmt.Errorf("end of the snapshot: %w", err)
+	}
+	d := proto.NewDecoder(b)
+	if s := d.Str(); d.Err() != nil || s != signature {
+		return fmt.Errorf("end of the snapshot: %q, expected %q", b, signature)
+	}
+	return nil
+}
+
+// receiveTail applies the transactions after the image. They may not be committed yet. That is
+// safe: if the ensemble continues without them, [History.Truncate] refuses, and this server gets a
+// new snapshot.
+func (p *KeySpace) receiveTail(r io.Reader) error {
+	var head [16]byte
+	if _, err := io.ReadFull(r, head[:8]); err != nil {
+		return err
+	}
+	for n := binary.BigEndian.Uint64(head[:8]); n > 0; n-- {
+		if _, err := io.ReadFull(r, head[:]); err != nil {
+			return err
+		}
+		z, size := proto.Zxid(binary.BigEndian.Uint64(head[:8])), binary.BigEndian.Uint64(head[8:])
+		if size > maxTailRecord {
+			return fmt.Errorf("a record of %d bytes is too large", size)
+		}
+		record, err := io.ReadAll(io.LimitReader(r, int64(size)))
+		if err == nil && uint64(len(record)) < size {
+			err = io.ErrUnexpectedEOF
+		}
+		if err == nil {
+			err = p.apply(replica.EtcdTxn{Zxid: z, Record: record})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,196 @@
+// Package survivor makes a stopped member the only member of a new ensemble: zebu recover.
+// docs/recovery.md is the manual, and package recovery makes the new state.
+//
+// All work happens inside version-2, under the lock of the server:
+//
+//  1. The old files are copied to tmp.recovering. The copy is read as at a start, and the new files
+//     are written beside it. Nothing has changed so far.
+//  2. The directory with the new files is renamed to "recovering". From now on no server starts,
+//     and the next run continues here.
+//  3. The old files are moved aside, and the new ones take their place.
+//  4. The configuration is changed.
+//  5. "recovering", which now has the old files, is renamed to before-recovery.EPOCH.
+package survivor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/internal/data/voting"
+	"zebu/internal/sys/vfs"
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/server"
+	"zebu/storage"
+)
+
+// ErrNoData reports that the server has nothing to recover.
+var ErrNoData = errors.New("this server has no data: recover the one with the highest zxid")
+
+// Options are the arguments of [Recover].
+type Options struct {
+	DryRun     bool
+	KeepLeases bool
+	Log        *zap.Logger // may be nil
+	// Ask returns the other members that are running; see [AskByElection] and [AskByConnecting]. If
+	// it is nil, they are not asked.
+	Ask func(ctx context.Context, cfg *conf.Config) ([]Answer, error)
+
+	afterStep func() error // for tests: called after each change of the files
+}
+
+// Report says what a recovery does.
+type Report struct {
+	Unchanged bool `json:"-"` // the server was already alone; the other fields are not set
+	Resumed   bool `json:"-"` // an interrupted recovery was found
+
+	Zxid, NewZxid         proto.Zxid
+	Revision, NewRevision int64 // 0 without the etcd API
+	// LastWrite is the time of the last transaction in the log, in milliseconds; 0 if it is
+	// unknown.
+	LastWrite                    proto.Millis
+	Znodes, Ephemerals, Sessions int
+	Keys                         int64
+	Leases                       int
+	// KeysDiffer says that the etcd keys were found to differ from those of another member.
+	KeysDiffer bool
+	Removed    []proto.ServerID // the other members
+	OldFiles   []string         // directories that keep the old files
+}
+
+// job is one call of Recover.
+type job struct {
+	Options
+	cfg             *conf.Config
+	store           *storage.Store // only read
+	snapDir, logDir string
+}
+
+// Recover makes the stopped server of cfg the only member of a new ensemble. cfg must be loaded
+// again afterwards. A second call changes nothing, or completes the first one.
+func Recover(ctx context.Context, cfg *conf.Config, o Options) (_ *Report, err error) {
+	if o.Log == nil {
+		o.Log = zap.NewNop()
+	}
+	j := &job{Options: o, cfg: cfg}
+	if err := j.open(); err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, j.store.Close()) }()
+	report, err := readReport(j.recovering())
+	switch {
+	case err == nil:
+		report.Resumed = true
+	case errors.Is(err, fs.ErrNotExist):
+		report, err = j.begin(ctx)
+	}
+	if err != nil || report.Unchanged || o.DryRun {
+		return report, err
+	}
+	return report, j.finish(report)
+}
+
+func (j *job) open() (err error) {
+	q := &j.cfg.Quorum
+	switch {
+	case !j.cfg.Distributed():
+		return errors.New("this is the configuration of a standalone server, which needs no " +
+			"quorum. For a member, use the zoo.cfg with the server lines")
+	case q.Config.Member(q.ServerID) == nil:
+		return fmt.Errorf("the configuration has no line server.%d: add the line of this server",
+			q.ServerID)
+	}
+	_, err = os.Stat(filepath.Join(j.cfg.DataDir, "version-2"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return ErrNoData
+	}
+	opt := server.StorageOptions(j.cfg, j.Log)
+	opt.FS, opt.AutoCreateDir, opt.Recovering = vfs.ReadOnly(vfs.OS), false, true
+	j.store, err = storage.Open(opt)
+	if errors.Is(err, vfs.ErrLocked) {
+		return fmt.Errorf("%w: stop the server first", err)
+	}
+	if err != nil {
+		return err
+	}
+	j.snapDir, j.logDir = j.store.Dirs()
+	return nil
+}
+
+// isDone reports whether the server is alone, and has written its history alone.
+func (j *job) isDone() (bool, error) {
+	q := &j.cfg.Quorum
+	v, err := voting.Load(j.store, q.ServerID, 0)
+	reconfigured := v.LastVoters == "" && q.Config.Version > 0
+	return j.cfg.IsAlone() && (v.LastVoters == replica.FormatIDs(q.ServerID) || reconfigured), err
+}
+
+// begin does steps 1 and 2.
+func (j *job) begin(ctx context.Context) (_ *Report, err error) {
+	if done, err := j.isDone(); done || err != nil {
+		return &Report{Unchanged: true}, err
+	}
+	work, err := j.makeWorkDir()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
+	old, err := j.readCopy(ctx, filepath.Join(work, "copy"))
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, old.close()) }()
+	if err := j.checkOthers(ctx, old.Replica.Applied()); err != nil {
+		return nil, err
+	}
+	state, report, err := j.newState(old)
+	if err != nil || j.DryRun {
+		return report, err
+	}
+	if err := j.checkConfigWritable(); err != nil {
+		return nil, err
+	}
+	ready := filepath.Join(work, "ready")
+	if err := j.writeNew(ctx, ready, old.cfg, state, report); err != nil {
+		return nil, err
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	return report, j.rename(ready, j.recovering())
+}
+
+func (j *job) makeWorkDir() (string, error) {
+	if j.DryRun {
+		return os.MkdirTemp("", "zebu-recover-*")
+	}
+	work := filepath.Join(j.snapDir, workName)
+	if err := os.RemoveAll(work); err != nil {
+		return "", err
+	}
+	return work, os.Mkdir(work, dirMode)
+}
+
+// readOnlyAdvice is for a configuration that cannot be changed.
+const readOnlyAdvice = "make it writable, or leave only the line of this server in zoo.cfg and " +
+	"add standaloneEnabled=false and db.autocreate=false. Then run the command again"
+
+// checkConfigWritable fails before anything has changed if step 4 would fail.
+func (j *job) checkConfigWritable() error {
+	// A static configuration stays as it is.
+	if j.cfg.IsAlone() && j.cfg.Quorum.Config.Version == 0 {
+		return nil
+	}
+	f, err := os.CreateTemp(filepath.Dir(j.cfg.File), ".zebu-recover-*")
+	if err != nil {
+		return fmt.Errorf("cannot change %s: %w: %s", j.cfg.File, err, readOnlyAdvice)
+	}
+	return errors.Join(f.Close(), os.Remove(f.Name()))
+}

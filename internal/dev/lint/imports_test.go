@@ -1,0 +1,131 @@
+package lint
+
+import (
+	"go/parser"
+	"go/token"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// cores are the packages without I/O, clock, goroutines, locks or randomness, with the packages of
+// this module that each may import.
+var cores = map[string][]string{
+	"quorum":   {"zebu/proto"},
+	"election": {"zebu/proto", "zebu/quorum"},
+	"zab":      {"zebu/proto", "zebu/quorum"},
+	"znode":    {"zebu/proto", "zebu/quorum"},
+	"session":  {"zebu/proto"},
+	"watch":    {"zebu/proto"},
+	"mvcc":     {"zebu/proto"},
+	"replica":  {"zebu/proto", "zebu/quorum", "zebu/election", "zebu/zab", "zebu/znode", "zebu/session", "zebu/watch", "zebu/mvcc"},
+
+	"lab/internal/paxos": {},
+	"lab/internal/pbft":  {},
+}
+
+// libraries are the other modules that a core may import. They contain only data structures and
+// messages.
+var libraries = map[string][]string{
+	"mvcc":    {"github.com/tidwall/btree", "go.etcd.io/etcd/api/v3/", "google.golang.org/grpc/codes", "google.golang.org/grpc/status"},
+	"replica": {"go.etcd.io/etcd/api/v3/"},
+}
+
+// forbiddenInCores are the packages of the standard library that a core must not import.
+var forbiddenInCores = []string{"net", "os", "time", "sync", "sync/atomic", "math/rand", "math/rand/v2", "crypto/rand", "io/fs", "log", "log/slog", "context", "syscall"}
+
+// TestCoresArePure checks the imports of the cores, except in their tests.
+func TestCoresArePure(t *testing.T) {
+	for name, allowed := range cores {
+		files, err := filepath.Glob(filepath.Join(root, name, "*.go"))
+		if err != nil || len(files) == 0 {
+			t.Fatalf("the core %s has no files: %v", name, err)
+		}
+		for _, path := range files {
+			if strings.HasSuffix(path, "_test.go") {
+				continue
+			}
+			for _, imported := range importsOf(t, path) {
+				ours := strings.HasPrefix(imported, "zebu/")
+				switch {
+				case slices.Contains(forbiddenInCores, imported):
+					t.Errorf("%s imports %s: a pure core must not", path, imported)
+				case ours && !slices.Contains(allowed, imported) && imported != "zebu/internal/dev/mutant":
+					t.Errorf("%s imports %s: %s may import only %v of this module", path, imported, name, allowed)
+				case slices.ContainsFunc(libraries[name], func(l string) bool { return strings.HasPrefix(imported, l) }):
+				case !ours && strings.Contains(strings.Split(imported, "/")[0], "."):
+					t.Errorf("%s imports %s: a pure core may import only the standard library and the modules listed in libraries", path, imported)
+				}
+			}
+		}
+	}
+}
+
+// layers lists the packages and groups from the bottom up. No package may import one above it.
+// recipes is at the bottom, because it is for other programs and must not import anything from this
+// module.
+var layers = []string{
+	"recipes", "internal/sys", "proto", "quorum",
+	"election", "zab", "znode", "session", "watch", "mvcc", "replica",
+	"auth", "etcdfile", "backend", "storage",
+	"internal/security", "status", "internal/client", "transport", "conf", "zktls",
+	"internal/access", "internal/data", "internal/etcd", "sim",
+	"server", "gateway", "discovery", "admin",
+	"mirror", "cli", "lab", "internal/tool", "internal/daemon", "cmd", "zebutest",
+	"internal/dev", "bench", "interop", "dist",
+}
+
+// TestImportsPointDown checks that every package has a layer, and imports none of a higher one.
+// Tests, and the packages whose names end in "test" and that help them, may import anything.
+func TestImportsPointDown(t *testing.T) {
+	for _, path := range goFiles(t) {
+		rel, err := filepath.Rel(root, path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		dir := filepath.ToSlash(filepath.Dir(rel))
+		own := layerOf(dir)
+		if own < 0 {
+			t.Errorf("%s is in no layer: move it to a group, or add it to layers", dir)
+			continue
+		}
+		helpsTests := strings.HasSuffix(dir, "test") && dir != "zebutest"
+		if helpsTests || strings.HasSuffix(path, "_test.go") {
+			continue
+		}
+		for _, imported := range importsOf(t, path) {
+			local, ok := strings.CutPrefix(imported, "zebu/")
+			if ok && layerOf(local) > own {
+				t.Errorf("%s imports %s, which is in a higher layer", rel, imported)
+			}
+		}
+	}
+}
+
+// layerOf returns the index in layers of the package in dir, or -1.
+func layerOf(dir string) int {
+	return slices.IndexFunc(layers, func(layer string) bool {
+		return dir == layer || strings.HasPrefix(dir, layer+"/")
+	})
+}
+
+func importsOf(t *testing.T, path string) []string {
+	t.Helper()
+	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ImportsOnly)
+	if err != nil {
+		t.Errorf("%v", err)
+		return nil
+	}
+	var paths []string
+	for _, spec := range file.Imports {
+		p, err := strconv.Unquote(spec.Path.Value)
+		if err != nil {
+			t.Errorf("%s: %v", path, err)
+			continue
+		}
+		paths = append(paths, p)
+	}
+	return paths
+}

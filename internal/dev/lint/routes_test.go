@@ -1,0 +1,73 @@
+package lint
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// routes says for each HTTP route who may use it. The keys are the package and the pattern, as it
+// is written in the call of Handle or HandleFunc.
+var routes = map[string]string{
+	`admin escapePath(o.CommandURL)`:            "the guard, with the need of each command",
+	`admin escapePath(o.CommandURL) + "/"`:      "the guard, with the need of each command",
+	`admin "GET " + backup.Path + "position"`:   "the guard",
+	`admin "GET " + backup.Path + "snapshot"`:   "the guard",
+	`admin "GET " + backup.Path + "log"`:        "the guard",
+	`admin pprofPath + "/"`:                     "the guard",
+	`admin consolePath + "/"`:                   "see internal/tool/console",
+	`admin "GET /{$}"`:                          "everybody: a redirection",
+	`admin "GET /metrics"`:                      "everybody: metrics",
+	`internal/tool/console "GET /{file...}"`:    "everybody: static files",
+	`internal/tool/console "POST /api/" + name`: "the guard, with the access of each call",
+	`gateway "/v3/"`:                            "etcd's clients: this is their port",
+	`gateway "/version"`:                        "everybody: the version",
+	`gateway "/metrics"`:                        "everybody: metrics",
+	`gateway "/health"`:                         "everybody: a health check",
+	`gateway path`:                              "everybody: health checks",
+	`discovery "GET " + pattern`:                "everybody: znodes that world:anyone may read",
+}
+
+// TestRoutesAreGuardedOrNot fails for a new HTTP route of the server until routes has it.
+func TestRoutesAreGuardedOrNot(t *testing.T) {
+	for _, path := range goFiles(t) {
+		dir, _ := filepath.Rel(root, filepath.Dir(path))
+		dir = filepath.ToSlash(dir)
+		if strings.HasSuffix(path, "_test.go") ||
+			dir == "lab/live" { // the lab has no server's data
+			continue
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ast.Inspect(file, func(n ast.Node) bool {
+			if pattern := routePattern(n); pattern != "" && routes[dir+" "+pattern] == "" {
+				t.Errorf("%s: the route %s is new. If it gives or changes data or settings, it "+
+					"must call guard.Admit. Then add it to the table in this test", path, pattern)
+			}
+			// Imported packages add /debug/vars and /debug/pprof/cmdline to the default mux.
+			if s, ok := n.(*ast.SelectorExpr); ok && s.Sel.Name == "DefaultServeMux" {
+				t.Errorf("%s uses the default mux, which shows the command line", path)
+			}
+			return true
+		})
+	}
+}
+
+// routePattern returns the pattern if n is a call of Handle or HandleFunc, and otherwise "".
+func routePattern(n ast.Node) string {
+	call, ok := n.(*ast.CallExpr)
+	if !ok || len(call.Args) != 2 {
+		return ""
+	}
+	if s, ok := call.Fun.(*ast.SelectorExpr); ok &&
+		(s.Sel.Name == "Handle" || s.Sel.Name == "HandleFunc") {
+		return types.ExprString(call.Args[0])
+	}
+	return ""
+}

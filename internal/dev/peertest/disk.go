@@ -1,0 +1,84 @@
+package peertest
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"zebu/internal/dev/peers"
+)
+
+// SmallDisk is a file system in memory. Only servers from its [SmallDisk.Factory] can see it.
+type SmallDisk struct {
+	t      *testing.T
+	Dir    string // path of the disk for those servers
+	holder *exec.Cmd
+}
+
+// NewSmallDisk creates a file system. The size is written as for mount, such as "100m". The test is
+// skipped if the user may not mount file systems.
+func NewSmallDisk(t *testing.T, size string) *SmallDisk {
+	t.Helper()
+	d := &SmallDisk{t: t, Dir: t.TempDir()}
+	// The process prints a line when the file system is mounted. Then it only keeps the namespace
+	// alive.
+	d.holder = exec.Command("unshare", "-rm", "sh", "-c", `mount -t tmpfs -o "size=$0" none "$1" && echo && exec sleep 1000000`, size, d.Dir)
+	peers.KillWithParent(d.holder)
+	out, err := d.holder.StdoutPipe()
+	if err == nil {
+		err = d.holder.Start()
+	}
+	if err == nil {
+		t.Cleanup(func() {
+			_ = d.holder.Process.Kill() // it sleeps until then
+			_ = d.holder.Wait()
+		})
+		_, err = out.Read(make([]byte, 1))
+	}
+	if err != nil {
+		t.Skipf("file systems cannot be mounted here: unshare -rm: %v", err)
+	}
+	return d
+}
+
+// Path returns the path of a file on the disk for the test's process.
+func (d *SmallDisk) Path(name string) string {
+	return filepath.Join("/proc", strconv.Itoa(d.holder.Process.Pid), "root", d.Dir, name)
+}
+
+// Fill fills the disk. It returns a function that frees the space again.
+func (d *SmallDisk) Fill() (remove func()) {
+	d.t.Helper()
+	f, err := os.Create(d.Path("filler"))
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	defer f.Close()
+	for block := make([]byte, 1<<20); len(block) > 0; {
+		if _, err := f.Write(block); err != nil {
+			block = block[:len(block)/2]
+		}
+	}
+	return func() {
+		d.t.Helper()
+		if err := os.Remove(f.Name()); err != nil {
+			d.t.Fatal(err)
+		}
+	}
+}
+
+// Factory returns a factory whose servers can see the disk.
+func (d *SmallDisk) Factory(m peers.Factory) peers.Factory { return &diskFactory{m, d} }
+
+type diskFactory struct {
+	peers.Factory
+	disk *SmallDisk
+}
+
+// Command implements [peers.Factory].
+func (m *diskFactory) Command(cfg string, properties []string) *exec.Cmd {
+	args := []string{"-t", strconv.Itoa(m.disk.holder.Process.Pid), "-U", "-m", "--preserve-credentials"}
+	return exec.Command("nsenter", append(args, m.Factory.Command(cfg, properties).Args...)...)
+}

@@ -1,0 +1,66 @@
+package peertest
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+	"zebu/internal/dev/peers"
+)
+
+// RunSuite runs another project's test suite and returns what it printed. It kills the processes
+// that the suite leaves behind.
+func RunSuite(t *testing.T, cmd *exec.Cmd) (string, error) {
+	t.Helper()
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	out, err := cmd.CombinedOutput()
+	if cmd.Process != nil {
+		// This fails if all processes have ended, as they should.
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+	}
+	return string(out), err
+}
+
+// PythonWith returns a Python interpreter with the packages that NAME.txt lists. The first call
+// installs them in the cache. If that is not possible, the message contains what.
+func PythonWith(t *testing.T, what, name string) string {
+	t.Helper()
+	requirements := name + ".txt"
+	text, err := os.ReadFile(requirements)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cache, err := peers.CacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := filepath.Join(cache, name+"-"+fmt.Sprintf("%x", sha256.Sum256(text))[:12])
+	python := filepath.Join(dir, "bin", "python")
+	done := filepath.Join(dir, "complete")
+	if _, err := os.Stat(done); err == nil {
+		return python
+	}
+	if err := os.RemoveAll(dir); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][]string{
+		{"python3", "-m", "venv", dir},
+		{python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r", requirements},
+	} {
+		out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput()
+		if err != nil {
+			RequirePeer(t, &peers.Missing{What: what, Why: errors.Join(err, fmt.Errorf("%s: %s", strings.Join(args, " "), out)).Error()})
+		}
+	}
+	if err := os.WriteFile(done, []byte(time.Now().UTC().String()+"\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return python
+}

@@ -1,0 +1,234 @@
+package etcdflags
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"go.etcd.io/etcd/client/pkg/v3/types"
+
+	"zebu/conf"
+	"zebu/internal/etcd/peerport"
+)
+
+// Flags is a checked configuration in etcd's terms.
+type Flags struct {
+	PrintVersion bool
+
+	Name            string
+	DataDir, WALDir string
+
+	ListenClient, AdvertiseClient types.URLs
+	ListenPeer, AdvertisePeer     types.URLs
+
+	// If there are addresses in ListenHTTP, those in ListenClient serve only gRPC.
+	ListenHTTP    types.URLs
+	JSON          bool // --enable-grpc-gateway
+	HostWhitelist []string
+	MaxLearners   *int // nil if there is no limit
+
+	ForceNewCluster bool
+
+	// These fields count only at the first start.
+	InitialCluster types.URLsMap
+	Token          string
+	Existing       bool // --initial-cluster-state=existing
+	Discovery      bool // the members were to come from a discovery service
+
+	// AutoTLS is set if the client URLs need a self-signed certificate.
+	AutoTLS         bool
+	SelfSignedYears int
+	PeerTLS         *peerport.TLSOptions // nil if no peer URL uses TLS
+
+	MaxStreams                                            uint32
+	KeepaliveMinTime, KeepaliveInterval, KeepaliveTimeout time.Duration
+	TokenTTL                                              time.Duration
+	BcryptCost                                            int
+
+	LogLevel, LogFormat string
+	LogOutputs          []string
+
+	// Server has the flags that correspond to keys of zoo.cfg. Package conf checks their values.
+	Server   conf.EtcdMemberOptions
+	Warnings []conf.Warning
+}
+
+// Parse reads the arguments and the environment. For --help it returns [flag.ErrHelp].
+func Parse(args, environ []string) (*Flags, error) {
+	v, err := read(args, environ)
+	if err != nil {
+		return nil, err
+	}
+	f := &Flags{
+		PrintVersion: v.isTrue("version"), Name: v.text("name"),
+		DataDir: cmp.Or(v.text("data-dir"), v.text("name")+".etcd"), WALDir: v.text("wal-dir"),
+		SelfSignedYears:   int(v.numberInRange("self-signed-cert-validity", 1, 1000)),
+		MaxStreams:        v.number("max-concurrent-streams"),
+		KeepaliveMinTime:  v.duration("grpc-keepalive-min-time"),
+		KeepaliveInterval: v.duration("grpc-keepalive-interval"),
+		KeepaliveTimeout:  v.duration("grpc-keepalive-timeout"),
+		TokenTTL:          time.Duration(v.number("auth-token-ttl")) * time.Second,
+		BcryptCost:        int(v.numberInRange("bcrypt-cost", 4, 31)),
+		LogLevel:          v.text("log-level"), LogFormat: v.text("log-format"),
+		LogOutputs: v.list("log-outputs"),
+	}
+	if f.PrintVersion {
+		return f, nil
+	}
+	v.readClientURLs(f)
+	v.readCluster(f)
+	v.readPeerTLS(f)
+	v.readServerKeys(f)
+	f.Warnings = v.warnings
+	return f, errors.Join(v.errs...)
+}
+
+func (v *values) numberInRange(name string, least, most uint32) uint32 {
+	n := v.number(name)
+	if n < least || n > most {
+		v.reject(name, fmt.Sprintf("expected a number from %d to %d", least, most))
+		return least
+	}
+	return n
+}
+
+// UsesTLS reports whether the scheme of a URL requires TLS.
+func UsesTLS(u url.URL) bool { return u.Scheme == "https" || u.Scheme == "unixs" }
+
+// IsUnix reports whether a URL names a Unix socket.
+func IsUnix(u url.URL) bool { return u.Scheme == "unix" || u.Scheme == "unixs" }
+
+func (v *values) urls(name string) types.URLs {
+	if v.text(name) == "" {
+		return nil
+	}
+	urls, err := types.NewURLs(v.list(name))
+	if err != nil {
+		v.reject(name, err.Error())
+	}
+	return slices.Compact(urls)
+}
+
+func (v *values) readClientURLs(f *Flags) {
+	f.ListenClient = v.urls("listen-client-urls")
+	if f.AdvertiseClient = v.urls("advertise-client-urls"); f.AdvertiseClient == nil {
+		f.AdvertiseClient = f.ListenClient
+	}
+	f.ListenHTTP = v.urls("listen-client-http-urls")
+	f.JSON, f.HostWhitelist = v.isTrue("enable-grpc-gateway"), v.list("host-whitelist")
+	if v.has("host-whitelist") && len(f.HostWhitelist) == 0 {
+		f.HostWhitelist = []string{""} // etcd then allows no host
+	}
+	all := slices.Concat(f.ListenClient, f.ListenHTTP)
+	secure := slices.ContainsFunc(all, UsesTLS)
+	f.AutoTLS = v.isTrue("auto-tls") && !v.has("cert-file")
+	if secure && !f.AutoTLS && !v.has("cert-file") {
+		v.reject("listen-client-urls", "TLS needs --cert-file and --key-file, or --auto-tls")
+	}
+	for _, u := range all {
+		if !UsesTLS(u) && (v.has("cert-file") || f.AutoTLS) {
+			v.warn(v.given["listen-client-urls"].Source, "listen-client-urls",
+				u.String()+" accepts plain text and asks for no certificate")
+		}
+	}
+}
+
+func (v *values) readCluster(f *Flags) {
+	f.ListenPeer, f.AdvertisePeer = v.urls("listen-peer-urls"), v.urls("initial-advertise-peer-urls")
+	if slices.ContainsFunc(f.ListenPeer, IsUnix) {
+		v.reject("listen-peer-urls", "expected http or https: members connect with TCP")
+	}
+	if v.has("max-learners") {
+		limit := int(v.number("max-learners"))
+		f.MaxLearners = &limit
+	}
+	f.ForceNewCluster = v.isTrue("force-new-cluster")
+	f.Token = v.text("initial-cluster-token")
+	state := v.text("initial-cluster-state")
+	if f.Existing = state == "existing"; !f.Existing && state != "new" {
+		v.reject("initial-cluster-state", "expected new or existing")
+	}
+	if !v.has("initial-cluster") {
+		f.InitialCluster = types.URLsMap{f.Name: f.AdvertisePeer}
+		f.Discovery = v.has("discovery") || v.has("discovery-srv") || v.has("discovery-endpoints")
+		return
+	}
+	var err error
+	if f.InitialCluster, err = types.NewURLsMap(v.text("initial-cluster")); err != nil {
+		v.reject("initial-cluster", "expected NAME=URL,NAME=URL: "+err.Error())
+	}
+	if own, ok := f.InitialCluster[f.Name]; ok && !v.has("initial-advertise-peer-urls") {
+		f.AdvertisePeer = own
+	}
+}
+
+func (v *values) readPeerTLS(f *Flags) {
+	o := &peerport.TLSOptions{
+		CertFile: v.text("peer-cert-file"), KeyFile: v.text("peer-key-file"),
+		ClientCertFile: v.text("peer-client-cert-file"), ClientKeyFile: v.text("peer-client-key-file"),
+		TrustedCAFile: v.text("peer-trusted-ca-file"), ClientCertAuth: v.isTrue("peer-client-cert-auth"),
+		SkipHostCheck: v.isTrue("peer-skip-client-san-verification"),
+		SelfSigned:    v.isTrue("peer-auto-tls") && !v.has("peer-cert-file"),
+	}
+	o.Policy.CRLFile = v.text("peer-crl-file")
+	o.Policy.AllowedCNs = v.list("peer-cert-allowed-cn")
+	o.Policy.AllowedHosts = v.list("peer-cert-allowed-hostname")
+	secure := slices.ContainsFunc(f.ListenPeer, UsesTLS)
+	verifies := o.TrustedCAFile != "" || o.ClientCertAuth
+	switch {
+	case slices.ContainsFunc(f.ListenPeer, func(u url.URL) bool { return UsesTLS(u) != secure }):
+		v.reject("listen-peer-urls", "expected only http or only https")
+	case !secure && (o.CertFile != "" || o.SelfSigned || verifies):
+		v.warn(v.given["listen-peer-urls"].Source, "listen-peer-urls",
+			"members use plain text and no certificates, because the scheme is http")
+	case !secure:
+	case !o.SelfSigned && (o.CertFile == "" || o.KeyFile == ""):
+		v.reject("listen-peer-urls", "TLS needs --peer-cert-file and --peer-key-file, or --peer-auto-tls")
+	case o.SelfSigned && verifies:
+		v.reject("peer-auto-tls", "self-signed certificates cannot be verified: remove "+
+			"--peer-client-cert-auth and --peer-trusted-ca-file")
+	case o.Policy.HasAllowedNames() && !verifies:
+		v.reject("peer-trusted-ca-file", "expected a file, because only some names are allowed")
+	default:
+		f.PeerTLS = o
+	}
+}
+
+// syncTime is how long a member may take to receive the state of the leader, in milliseconds.
+const syncTime = 60_000
+
+func (v *values) readServerKeys(f *Flags) {
+	// A leader pings twice in a tick. A follower of etcd waits for up to two election timeouts.
+	heartbeat := v.numberInRange("heartbeat-interval", 1, 10_000)
+	election := v.numberInRange("election-timeout", 5*heartbeat, 50_000)
+	tick, syncLimit := int(2*heartbeat), int(election/heartbeat)
+	f.Server = conf.EtcdMemberOptions{
+		File: v.text("zookeeper-config"), Settings: map[string]conf.Setting{},
+		Defaults: map[string]string{
+			"tickTime": strconv.Itoa(tick), "syncLimit": strconv.Itoa(syncLimit),
+			"initLimit":                   strconv.Itoa(max(syncLimit, syncTime/tick)),
+			"connectToLearnerMasterLimit": strconv.Itoa(syncLimit),
+			"minSessionTimeout":           "4000", "maxSessionTimeout": "40000",
+			"admin.enableServer": "false", "autopurge.purgeInterval": "5m",
+		},
+	}
+	if v.number("snapshot-count") == 0 {
+		delete(v.given, "snapshot-count")
+	}
+	for _, d := range supported {
+		switch {
+		case d.key == "":
+		case v.has(d.name):
+			f.Server.Settings[d.key] = v.given[d.name]
+		case d.defaultValue != "":
+			f.Server.Defaults[d.key] = d.defaultValue
+		}
+	}
+	if v.isTrue("unsafe-no-fsync") {
+		f.Server.Settings["forceSync"] = conf.Setting{Value: "no", Source: v.given["unsafe-no-fsync"].Source}
+	}
+}

@@ -1,0 +1,167 @@
+package etcdflags
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"zebu/conf"
+)
+
+var update = flag.Bool("update", false, "write docs/etcd-flags.md")
+
+func load(args []string, environ ...string) (*Flags, *conf.Config, error) {
+	f, err := Parse(args, environ)
+	if err != nil {
+		return nil, nil, err
+	}
+	f.Server.DataDir = f.DataDir
+	c, err := conf.LoadEtcdMember(f.Server)
+	return f, c, err
+}
+
+func file(t *testing.T, content string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func requireWarnings(t *testing.T, f *Flags, want ...string) {
+	t.Helper()
+	for _, text := range want {
+		if len(f.Warnings) != len(want) || !strings.Contains(fmt.Sprint(f.Warnings), text) {
+			t.Fatalf("warnings %q, expected %q", f.Warnings, want)
+		}
+	}
+}
+
+func TestDefaults(t *testing.T) {
+	f, c, err := load(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if f.DataDir != "default.etcd" || f.InitialCluster.String() != "default=http://localhost:2380" || f.Warnings != nil {
+		t.Errorf("%+v", f)
+	}
+	if len(c.Ports()) > 0 || len(c.Warnings()) > 0 || !c.Log.ForceSync || c.Snapshot.PurgeInterval == 0 {
+		t.Errorf("ports %v, warnings %v, %+v, %+v", c.Ports(), c.Warnings(), c.Log, c.Snapshot)
+	}
+}
+
+func TestFlagsAndVariables(t *testing.T) {
+	f, c, err := load(strings.Fields("-name a --experimental-watch-progress-notify-interval=5s --pre-vote "+
+		"--experimental-initial-corrupt-check=true --unsafe-no-fsync --cert-file= --election-timeout 3000"),
+		"ETCD_NAME=b", "ETCD_SNAPSHOT_COUNT=77", "ETCD_ROOT_PASSWORD=secret", "ETCD_VERSION=3.6", "ETCD_CORS=")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if f.Name != "a" || c.Etcd.ProgressInterval != 5*time.Second || c.Snapshot.Count != 77 || c.Log.ForceSync ||
+		int(c.TickTime)*c.Quorum.SyncLimit != 6000 || strings.Contains(fmt.Sprint(f.Warnings), "secret") {
+		t.Errorf("%+v\n%+v", f, c)
+	}
+	requireWarnings(t, f, "because --name is set", "ETCD_ROOT_PASSWORD",
+		"always compare their keys")
+}
+
+func TestEmptyHostWhitelist(t *testing.T) {
+	f, _, err := load([]string{"--host-whitelist="})
+	if err != nil || len(f.HostWhitelist) != 1 || f.HostWhitelist[0] != "" {
+		t.Errorf("%+v, %v", f, err)
+	}
+}
+
+func TestConfigFile(t *testing.T) {
+	f, c, err := load([]string{"--name=flag"}, "ETCD_CONFIG_FILE="+file(t, `
+name: file
+wal-dir:
+watch-progress-notify-interval: 5000000000
+log-outputs: [stderr, stdout]
+listen-peer-urls: https://127.0.0.1:1
+client-transport-security:
+peer-transport-security: {cert-file: c, key-file: k, client-cert-auth: yes, allowed-cn: [a, b]}
+kind: x
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if f.Name != "file" || c.Etcd.ProgressInterval != 5*time.Second || len(f.LogOutputs) != 2 ||
+		!f.PeerTLS.ClientCertAuth || len(f.PeerTLS.Policy.AllowedCNs) != 2 {
+		t.Errorf("%+v", f)
+	}
+	requireWarnings(t, f, "no effect with --config-file", "file:9: kind")
+}
+
+func TestInvalidInput(t *testing.T) {
+	for arg, want := range map[string]string{
+		"--kind=a":                                    "not defined",
+		"gateway":                                     "not a valid flag",
+		"--client-cert-auth=maybe":                    "true or false",
+		"--snapshot-count=-1":                         "expected a number",
+		"--quota-backend-bytes=8GB":                   "--quota-backend-bytes",
+		"--heartbeat-interval=0":                      "from 1 to",
+		"--election-timeout=100":                      "from 500 to",
+		"--listen-client-urls=,":                      "no valid URLs",
+		"--listen-client-urls=https://127.0.0.1:1":    "--cert-file",
+		"--listen-peer-urls=https://127.0.0.1:1":      "--peer-cert-file",
+		"--initial-cluster=a":                         "NAME=URL",
+		"--initial-cluster-state=old":                 "new or existing",
+		"--cipher-suites=NONE":                        "NONE",
+		"--tls-min-version=TLS1.0":                    "TLS1.2",
+		"--client-cert-allowed-hostname=a":            "trustedCAFile",
+		"--config-file=" + file(t, "name: {a: b}"):    "name:",
+		"--config-file=" + file(t, "ETCD_NAME=a"):     "line 1",
+		"--zookeeper-config=" + file(t, "dataDir=/a"): "remove the key",
+	} {
+		if _, _, err := load([]string{arg}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, expected %q", arg, err, want)
+		}
+	}
+}
+
+const docsHead = `# etcd's flags
+
+<!-- Written by go test ./internal/etcd/etcdflags -update from the table of flags; do not edit. -->
+
+This page lists what [zebu etcd](etcd.md#starting-with-etcds-flags) does with each flag of etcd 3.6.
+Where etcd also accepts a flag with the prefix "experimental-", zebu does too.
+
+## Flags with an effect
+
+| flag and default | meaning | key in zoo.cfg |
+|---|---|---|
+`
+
+const docsMiddle = `
+## Flags without an effect
+
+zebu logs a warning with the reason, unless the flag has the value that is shown here.
+
+| flags | reason |
+|---|---|
+`
+
+func TestDocs(t *testing.T) {
+	const path = "../../../docs/etcd-flags.md"
+	want := docsHead
+	for _, d := range supported {
+		row := fmt.Sprintf("| `--%s` | %s | `%s` |\n", strings.TrimSuffix(d.name+"="+d.defaultValue, "="), d.help, d.key)
+		want += strings.Replace(row, "`` ", "", 1)
+	}
+	want += docsMiddle
+	for _, group := range ignored {
+		want += fmt.Sprintf("| `--%s` | %s |\n", strings.ReplaceAll(group.flags, " ", "`, `--"), group.reason)
+	}
+	if *update {
+		os.WriteFile(path, []byte(want), 0o644)
+	}
+	if got, err := os.ReadFile(path); string(got) != want {
+		t.Errorf("%s is out of date (%v): go test ./internal/etcd/etcdflags -update", path, err)
+	}
+}

@@ -1,0 +1,160 @@
+package etcdmember
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"go.etcd.io/etcd/client/pkg/v3/types"
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/internal/etcd/etcddir"
+	"zebu/internal/etcd/peerport"
+	"zebu/internal/sys/vfs"
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/server"
+)
+
+// cluster describes the cluster of this member at its first start.
+type cluster struct {
+	id     uint64
+	config *quorum.Config
+	self   proto.ServerID
+	names  map[quorum.PeerAddr]string // from --initial-cluster
+}
+
+// create prepares the directory at the first start. old is etcd's data, or nil.
+func (m *Member) create(ctx context.Context, old *etcddir.Dir) error {
+	if misplaced := filepath.Join(m.flags.DataDir, "version-2"); exists(misplaced) {
+		return fmt.Errorf("%s has data of a zebu server: move it into %s", misplaced, m.path(""))
+	}
+	hasData := exists(m.path("version-2"))
+	if logs, _ := fs.Glob(os.DirFS(m.path("")), "version-2/log.*"); logs != nil && exists(m.path(membersFile)) {
+		return fmt.Errorf("%s is missing: restore it, or replace this member", m.path(stateFile))
+	}
+	var c *cluster
+	var err error
+	switch {
+	case old != nil:
+		m.state.Etcd = old.Fingerprint
+		c, err = m.migrate(ctx, old, hasData)
+	case hasData && m.flags.ForceNewCluster:
+		c, err = m.newCluster(m.onlySelf())
+	default:
+		c, err = m.initialCluster(ctx, hasData)
+	}
+	if err != nil {
+		return err
+	}
+	m.state.Forced = m.flags.ForceNewCluster
+	return m.store(c)
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// initialCluster returns the cluster of --initial-cluster. A member without data joins that cluster
+// if it runs already.
+func (m *Member) initialCluster(ctx context.Context, hasData bool) (*cluster, error) {
+	members, err := m.namedMembers()
+	if err != nil {
+		return nil, err
+	}
+	c, err := m.newCluster(members)
+	if err != nil || hasData {
+		return c, err
+	}
+	m.state.Joined, err = m.join(ctx, c)
+	m.state.Founded = !m.state.Joined && len(members) == 1
+	if err != nil || !m.state.Founded {
+		return c, err
+	}
+	cfg, err := conf.LoadEtcdMember(m.flags.Server)
+	if err != nil {
+		return nil, err
+	}
+	return c, server.FoundEtcdCluster(cfg, m.log)
+}
+
+// namedMembers returns the members of --initial-cluster.
+func (m *Member) namedMembers() (types.URLsMap, error) {
+	f := m.flags
+	if f.Discovery {
+		return nil, errors.New("zebu does not discover members: list them in --initial-cluster")
+	}
+	if _, ok := f.InitialCluster[f.Name]; !ok {
+		return nil, fmt.Errorf("--initial-cluster has no member with the --name %q", f.Name)
+	}
+	if own := f.InitialCluster[f.Name]; own.String() != f.AdvertisePeer.String() {
+		m.log.Warn("--initial-advertise-peer-urls differs from --initial-cluster, which counts",
+			zap.Stringer("peerURLs", own))
+	}
+	return f.InitialCluster, nil
+}
+
+// onlySelf returns a list of members with only this one.
+func (m *Member) onlySelf() types.URLsMap {
+	f := m.flags
+	if own, ok := f.InitialCluster[f.Name]; ok {
+		return types.URLsMap{f.Name: own}
+	}
+	return types.URLsMap{f.Name: f.AdvertisePeer}
+}
+
+// newCluster numbers the members in the order of their names. The id of the cluster depends on the
+// result, so members with different numbers cannot connect.
+func (m *Member) newCluster(members types.URLsMap) (*cluster, error) {
+	f := m.flags
+	c := &cluster{config: &quorum.Config{}, names: map[quorum.PeerAddr]string{}}
+	for i, name := range slices.Sorted(maps.Keys(members)) {
+		addrs, err := peerport.Addrs(members[name], m.tls.Scheme())
+		if err != nil {
+			return nil, fmt.Errorf("--initial-cluster: %w", err)
+		}
+		for _, a := range addrs {
+			if _, taken := c.names[a]; taken {
+				return nil, fmt.Errorf("--initial-cluster has %s:%d twice", a.Host, a.Quorum)
+			}
+			c.names[a] = name
+		}
+		id := proto.ServerID(i + 1)
+		c.config.Members = append(c.config.Members, quorum.Member{ID: id, Addrs: addrs})
+		if name == f.Name {
+			c.self = id
+		}
+	}
+	sum := sha256.Sum256([]byte(f.Token + "\n" + members.String()))
+	c.id = binary.BigEndian.Uint64(sum[:])
+	return c, nil
+}
+
+// store writes the files that describe the cluster.
+func (m *Member) store(c *cluster) error {
+	if err := os.MkdirAll(m.path(""), 0o700); err != nil {
+		return err
+	}
+	m.state.ClusterID = c.id
+	for _, member := range c.config.Members {
+		m.state.Members[member.ID] = attributes{Name: c.names[member.Addrs[0]]}
+	}
+	err := errors.Join(vfs.OS.SyncDir(m.flags.DataDir), m.write("myid", fmt.Sprintf("%d\n", c.self)),
+		m.write(membersFile, "# zebu writes this file. Change the members with 'etcdctl member'.\n"))
+	if err != nil {
+		return err
+	}
+	if err := (conf.DynamicFiles{Static: m.path(membersFile), ID: c.self}).Activate(c.config); err != nil {
+		return err
+	}
+	return m.save()
+}

@@ -1,0 +1,149 @@
+// Package etcdmember manages the data directory of a server that is started with etcd's flags.
+//
+// zebu's files are in the subdirectory "zebu" of --data-dir:
+//
+//	version-2     snapshots, logs and keys, as in every data directory
+//	myid          the id of this member
+//	members.cfg*  the server lines; a reconfiguration replaces them
+//	cluster.json  the id of the cluster, and the names and client URLs of its members
+//	duplicate     if it exists, the reason why this cluster must not run beside another one
+//
+// The first start writes cluster.json last. From then on the flags --initial-* have no effect.
+package etcdmember
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/internal/etcd/etcddir"
+	"zebu/internal/etcd/etcdflags"
+	"zebu/internal/etcd/peerport"
+	"zebu/internal/sys/vfs"
+	"zebu/proto"
+)
+
+const (
+	stateFile   = "cluster.json"
+	membersFile = "members.cfg"
+)
+
+// ErrRemoved means that the cluster no longer has this member. The text is etcd's.
+var ErrRemoved = errors.New("the member has been permanently removed from the cluster")
+
+// Dir returns zebu's directory in the directory of --data-dir.
+func Dir(dataDir string) string { return filepath.Join(dataDir, "zebu") }
+
+// state is the content of cluster.json.
+type state struct {
+	ClusterID uint64 `json:"clusterID,string"`
+	// Joined means that the cluster existed before this directory. The member may have lost an
+	// earlier directory, so it must not vote before it has the state of a leader.
+	Joined bool `json:"joined,omitempty"`
+	// Founded means that this member has formed the cluster alone and without data.
+	Founded bool `json:"founded,omitempty"`
+	// Forced means that --force-new-cluster has had its effect, and was set at each start since.
+	Forced bool `json:"forced,omitempty"`
+	// Etcd is the fingerprint that etcd's data had at the first start.
+	Etcd    string                        `json:"etcd,omitempty"`
+	Members map[proto.ServerID]attributes `json:"members"`
+}
+
+// Member is a member whose data directory is ready.
+type Member struct {
+	Config *conf.Config
+
+	flags *etcdflags.Flags
+	tls   *peerport.TLS
+	log   *zap.Logger
+
+	mu    sync.Mutex // guards state.Members and the file
+	state state
+}
+
+// Open prepares the data directory if this is the first start, and reads it.
+func Open(ctx context.Context, f *etcdflags.Flags, t *peerport.TLS, log *zap.Logger) (*Member, error) {
+	m := &Member{flags: f, tls: t, log: log}
+	m.state.Members = map[proto.ServerID]attributes{}
+	if err := m.checkDuplicate(); err != nil {
+		return nil, err
+	}
+	old, err := etcddir.Open(f.DataDir, f.WALDir)
+	if err != nil {
+		return nil, err
+	}
+	defer old.Close()
+	if err = m.load(); errors.Is(err, fs.ErrNotExist) {
+		err = m.create(ctx, old)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if old != nil && old.Fingerprint != m.state.Etcd {
+		return nil, fmt.Errorf("etcd's data in %[1]s has changed since zebu created %[2]s, so each may "+
+			"have writes that the other lacks. To continue with zebu's data, move %[1]s away. To "+
+			"continue with etcd's data, move %[2]s away", m.etcdPath(), m.path(""))
+	}
+	if err := m.loadConfig(); err != nil {
+		return nil, err
+	}
+	if err := m.applyForce(ctx); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+func (m *Member) loadConfig() (err error) {
+	options := m.flags.Server
+	options.MembersFile = m.path(membersFile)
+	if m.Config, err = conf.LoadEtcdMember(options); err != nil {
+		return err
+	}
+	if q := &m.Config.Quorum; q.Config.Member(q.ServerID) == nil {
+		return fmt.Errorf("%w: to join again, delete %s and run 'etcdctl member add'",
+			ErrRemoved, m.flags.DataDir)
+	}
+	m.Config.Log.AutoCreateDB = !m.state.Joined
+	return nil
+}
+
+// ClusterID returns the id that all members of the cluster share.
+func (m *Member) ClusterID() uint64 { return m.state.ClusterID }
+
+func (m *Member) path(name string) string { return filepath.Join(Dir(m.flags.DataDir), name) }
+
+func (m *Member) load() error {
+	data, err := os.ReadFile(m.path(stateFile))
+	if err != nil {
+		return err
+	}
+	if json.Unmarshal(data, &m.state) != nil || m.state.ClusterID == 0 || m.state.Members == nil {
+		return fmt.Errorf("%s is damaged", m.path(stateFile))
+	}
+	return nil
+}
+
+func (m *Member) save() error {
+	data, err := json.MarshalIndent(m.state, "", "  ")
+	if err != nil {
+		return err
+	}
+	return m.write(stateFile, string(data)+"\n")
+}
+
+// write replaces a file atomically and durably.
+func (m *Member) write(name, content string) error {
+	return vfs.Replace(vfs.OS, vfs.Replacement{
+		Path:  m.path(name),
+		Perm:  0o600,
+		Write: vfs.Content([]byte(content)),
+	})
+}

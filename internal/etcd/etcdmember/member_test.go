@@ -1,0 +1,290 @@
+package etcdmember
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"go.etcd.io/etcd/server/v3/storage/wal"
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/etcd/etcddir/etcddirtest"
+	"zebu/internal/etcd/etcdflags"
+	"zebu/internal/etcd/peerport"
+	"zebu/internal/sys/sleep"
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/server"
+)
+
+func TestMain(m *testing.M) {
+	wal.SegmentSizeBytes = 64 << 10
+	os.Exit(m.Run())
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func requireError(t *testing.T, err error, want string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Fatalf("%v, expected %q", err, want)
+	}
+}
+
+// site has the ports of three members and the directory of m1.
+type site struct {
+	*testing.T
+	dir   string
+	ports []int
+	urls  []string
+}
+
+func newSite(t *testing.T) *site {
+	t.Parallel()
+	s, first := &site{T: t, dir: t.TempDir()}, must(freeport.NextRange(3))
+	for port := first; port < first+3; port++ {
+		s.ports, s.urls = append(s.ports, port), append(s.urls,
+			fmt.Sprint("http://127.0.0.1:", port))
+	}
+	return s
+}
+
+func (s *site) all() string {
+	return fmt.Sprintf("--initial-cluster=m1=%s,m2=%s,m3=%s", s.urls[0], s.urls[1], s.urls[2])
+}
+
+// open opens the directory of m1. By default its flags name no other member.
+func (s *site) open(flags ...string) (*Member, error) {
+	own := []string{
+		"--name=m1", "--data-dir=" + s.dir,
+		"--listen-peer-urls=" + s.urls[0], "--initial-advertise-peer-urls=" + s.urls[0],
+	}
+	f := must(etcdflags.Parse(append(own, flags...), nil))
+	f.Server.DataDir = Dir(f.DataDir)
+	return Open(s.Context(), f, nil, zap.NewNop())
+}
+
+func (s *site) remove(name string) {
+	if err := os.RemoveAll(filepath.Join(s.dir, name)); err != nil {
+		s.Fatal(err)
+	}
+}
+
+// config returns a configuration in which the members have these ids.
+func (s *site) config(ids ...proto.ServerID) *quorum.Config {
+	c := &quorum.Config{Version: 0x300000004}
+	for i, id := range ids {
+		addr := quorum.PeerAddr{Host: "127.0.0.1", Quorum: s.ports[i], Election: s.ports[i] + 1000}
+		if id != 0 {
+			c.Members = append(c.Members, quorum.Member{ID: id, Addrs: []quorum.PeerAddr{addr}})
+		}
+	}
+	return c
+}
+
+// runSecond runs the peer port of m2, which keeps connecting to m1.
+func (s *site) runSecond(cluster uint64, state peerport.State) {
+	port := peerport.New(cluster, nil, zap.NewNop())
+	l := must(net.Listen("tcp", fmt.Sprint("127.0.0.1:", s.ports[1])))
+	hello := proto.ElectionHello{ID: 2, Addrs: []proto.HostPort{{Host: "127.0.0.1", Port: s.ports[1] + 1000}}}
+	var tasks sync.WaitGroup
+	s.Cleanup(tasks.Wait)
+	tasks.Go(func() { port.Serve(s.Context(), l, func() peerport.State { return state }) })
+	tasks.Go(func() {
+		for sleep.For(s.Context(), peerport.RedialInterval/10) {
+			if c, err := port.Election.Dial(s.Context(), "tcp", fmt.Sprint("127.0.0.1:", s.ports[0]+1000)); err == nil {
+				c.Write(hello.Append(nil))
+				c.Close()
+			}
+		}
+	})
+}
+
+func members(m *Member) int { return len(m.Config.Quorum.Config.Members) }
+
+func keys(m *Member) server.OfflineEtcd {
+	o := must(server.OpenOffline(m.Config, zap.NewNop()))
+	defer o.Close()
+	return o.Etcd
+}
+
+func TestOnlyTheFirstStartReadsTheInitialFlags(t *testing.T) {
+	s := newSite(t)
+	first, later := must(s.open(s.all())), must(s.open("--initial-cluster-token=other"))
+	if later.ClusterID() != first.ClusterID() || members(later) != 3 ||
+		!later.Config.Log.AutoCreateDB {
+		t.Errorf("%+v", later.state)
+	}
+	os.WriteFile(later.path(stateFile), []byte("{"), 0o600)
+	_, err := s.open()
+	requireError(t, err, "is damaged")
+	s.remove("zebu")
+	if must(s.open(s.all(), "--initial-cluster-token=other")).ClusterID() == first.ClusterID() {
+		t.Error("the id does not depend on the token")
+	}
+}
+
+func TestJoin(t *testing.T) {
+	s := newSite(t)
+	const existing = "--initial-cluster-state=existing"
+	_, err := s.open(s.all(), existing)
+	requireError(t, err, "no other member")
+	s.runSecond(77, peerport.State{Members: s.config(9, 12)})
+	m := must(s.open(s.all(), existing))
+	if m.ClusterID() != 77 || m.Config.Quorum.ServerID != 9 || m.Config.Log.AutoCreateDB {
+		t.Errorf("%+v", m.state)
+	}
+	s.remove("zebu")
+	if m := must(s.open(s.all())); m.state.Joined {
+		t.Error("a new member has joined a cluster with another id")
+	}
+}
+
+func TestRemovedMember(t *testing.T) {
+	s := newSite(t)
+	m := must(s.open(s.all()))
+	if err := m.Config.DynamicFiles().Activate(s.config(0, 2, 3)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.open(s.all()); !errors.Is(err, ErrRemoved) {
+		t.Fatal(err)
+	}
+	s.runSecond(m.ClusterID(), peerport.State{Members: s.config(0, 2, 3)})
+	s.remove("zebu")
+	_, err := s.open(s.all())
+	requireError(t, err, "run 'etcdctl member add' first")
+}
+
+func TestFirstMemberWithoutItsDirectory(t *testing.T) {
+	s := newSite(t)
+	s.runSecond(must(s.open()).ClusterID(), peerport.State{Members: s.config(1, 2, 3)})
+	s.remove("zebu")
+	if m := must(s.open("--initial-cluster-token=other")); m.state.Joined {
+		t.Error("it has joined in spite of another token")
+	}
+	s.remove("zebu")
+	etcddirtest.Dir{PeerURLs: s.urls[:1], Self: 1}.Write(t, s.dir)
+	_, err := s.open()
+	requireError(t, err, "To join it, move "+filepath.Join(s.dir, "member")+" away")
+	s.remove("member")
+	if m := must(s.open()); members(m) != 3 || m.Config.Log.AutoCreateDB {
+		t.Errorf("%+v", m.state)
+	}
+}
+
+func TestDuplicateCluster(t *testing.T) {
+	for name, hasLeader := range map[string]bool{"both have writes": true, "this one has no writes": false} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			m, callers, grown := must(s.open()), make(chan quorum.PeerAddr, 1), s.config(1, 2)
+			if !m.ExpectsNoCallers(&m.Config.Quorum.Config) || m.ExpectsNoCallers(s.config(1)) {
+				t.Error("expected no callers before the first reconfiguration")
+			}
+			s.runSecond(m.ClusterID(), peerport.State{Members: grown, HasLeader: hasLeader})
+			callers <- grown.Members[1].Addrs[0]
+			stopped := m.WatchCallers(t.Context(), callers, func() bool { return hasLeader })
+			if _, err := s.open(); !errors.Is(err, ErrDuplicate) || err.Error() != stopped.Error() {
+				t.Fatalf("%v, and then %v", stopped, err)
+			}
+			requireError(t, stopped, "delete "+m.path(duplicateFile))
+			s.remove("zebu/" + duplicateFile)
+			must(s.open())
+		})
+	}
+}
+
+func TestDirectoryOfOneOfThree(t *testing.T) {
+	s := newSite(t)
+	old := etcddirtest.Dir{
+		PeerURLs: s.urls,
+		Self:     1,
+		Changes:  []etcddirtest.Change{{Key: "a"}},
+		Logged:   []raftpb.Entry{etcddirtest.Put("b")},
+	}
+	old.Write(t, s.dir)
+	_, err := s.open(s.all())
+	requireError(t, err, "start this one with --force-new-cluster")
+	if m := must(s.open(s.all(), "--force-new-cluster")); members(m) != 1 || keys(m).Keys != 2 {
+		t.Errorf("%d members, %+v", members(m), keys(m))
+	}
+	old.Changes = nil
+	old.Write(t, s.dir)
+	_, err = s.open()
+	requireError(t, err, "has changed since")
+}
+
+func TestRestoredDirectories(t *testing.T) {
+	s := newSite(t)
+	restore := func(key string, urls []string, flags ...string) (*Member, error) {
+		s.remove("zebu")
+		etcddirtest.Dir{PeerURLs: urls, Self: 1, Restored: true, Changes: []etcddirtest.Change{{Key: key}}}.Write(t, s.dir)
+		return s.open(flags...)
+	}
+	m := must(restore("a", s.urls))
+	first := keys(m).Zxid
+	if members(m) != 3 || keys(must(restore("a", s.urls))).Zxid != first ||
+		keys(must(restore("b", s.urls))).Zxid == first {
+		t.Errorf("%d members; expected three, and the same zxid only for the same content",
+			members(m))
+	}
+	if m := must(restore("a", s.urls[:1], s.all(), "--initial-cluster-state=existing")); members(m) != 1 {
+		t.Errorf("%d members, but etcdutl has stored one", members(m))
+	}
+	_, err := restore("a", s.urls, "--name=m2")
+	requireError(t, err, `was restored for the member "m1"`)
+}
+
+func TestImportOlderThanEtcdsData(t *testing.T) {
+	for away, want := range map[string]int64{"zebu": 2, "member": 1} {
+		t.Run("move "+away+" away", func(t *testing.T) {
+			s := newSite(t)
+			old := etcddirtest.Dir{PeerURLs: s.urls[:1], Self: 1, Changes: []etcddirtest.Change{{Key: "a"}}}
+			old.Write(t, s.dir)
+			cfg := must(conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: Dir(s.dir)}))
+			must(server.ImportEtcdMember(cfg, filepath.Join(s.dir, "member/snap/db"), nil,
+				zap.NewNop()))
+			old.Logged = []raftpb.Entry{etcddirtest.Put("b")}
+			old.Write(t, s.dir)
+			_, err := s.open()
+			requireError(t, err, "move "+filepath.Join(s.dir, away)+" away")
+			s.remove(away)
+			if got := keys(must(s.open())).Keys; got != want {
+				t.Errorf("%d keys", got)
+			}
+		})
+	}
+}
+
+func TestListOfMembers(t *testing.T) {
+	s := newSite(t)
+	m := must(s.open(s.all()))
+	m.Remember(map[proto.ServerID]string{2: m.EncodeAttributes(), 3: "name=earlier&url=http://c:1"})
+	m = must(s.open())
+	c := &m.Config.Quorum.Config
+	if d := m.Describe(c.Member(3)); d.Name != "earlier" || d.ClientURLs[0] != "http://c:1" ||
+		d.PeerURLs[0] != s.urls[2] {
+		t.Errorf("%v", d)
+	}
+	if !m.FollowsSingleVoter(2) || m.FollowsSingleVoter(3) {
+		t.Errorf("%+v", m.state)
+	}
+	added := quorum.Member{ID: m.NewID(s.config(1, 0x102, 4))}
+	added.DeferVote()
+	if err := m.SetPeerURLs(&added, []string{"http://d:1"}); err != nil ||
+		!added.AwaitsPromotion() || added.ID != 0x30000000403 {
+		t.Errorf("%+v, %v", added, err)
+	}
+}

@@ -1,0 +1,160 @@
+package etcdmember
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"go.etcd.io/etcd/client/pkg/v3/types"
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/internal/etcd/etcddir"
+	"zebu/mvcc"
+	"zebu/server"
+)
+
+// migrate returns the cluster of a directory with etcd's data. It imports that data, unless zebu's
+// directory has been created from a snapshot.
+//
+// The flags do not show how many members etcd had: kubeadm's first member always names only itself.
+// If it continued alone, there would be two clusters.
+func (m *Member) migrate(
+	ctx context.Context, old *etcddir.Dir, fromSnapshot bool,
+) (*cluster, error) {
+	writes, err := old.ReadLog()
+	if err != nil {
+		return nil, err
+	}
+	members, err := m.membersAfter(old, fromSnapshot)
+	if err != nil {
+		return nil, err
+	}
+	c, err := m.newCluster(members)
+	switch {
+	case err != nil:
+		return nil, err
+	case fromSnapshot:
+		return c, m.checkImportIsCurrent(old, writes)
+	case !old.Restored && !m.flags.ForceNewCluster:
+		if caller, called := m.awaitCaller(ctx, c); called {
+			return nil, fmt.Errorf("the cluster has grown since etcd wrote %[1]s: %[2]s is "+
+				"another member. To join it, move %[1]s away", m.etcdPath(), m.peerURL(caller))
+		}
+	}
+	return c, m.importEtcd(old, writes, len(members) > 1)
+}
+
+func (m *Member) etcdPath() string { return filepath.Join(m.flags.DataDir, "member") }
+
+// membersAfter returns the members of the cluster that continues etcd's.
+func (m *Member) membersAfter(old *etcddir.Dir, fromSnapshot bool) (types.URLsMap, error) {
+	f := m.flags
+	named := len(f.InitialCluster)
+	restored := old.Restored && !fromSnapshot
+	switch {
+	case f.ForceNewCluster:
+		return m.onlySelf(), nil
+	// As in etcd, the members that etcdutl has stored count, and not those of the flags.
+	case restored && len(old.Members) > 1:
+		if name := old.Members[old.Self].Name; name != f.Name {
+			return nil,
+				fmt.Errorf("%s was restored for the member %q, but --name is %q", m.etcdPath(),
+					name, f.Name)
+		}
+		return types.NewURLsMap(initialClusterOf(old))
+	case restored && old.Members[old.Self].Name == f.Name:
+		return m.onlySelf(), nil
+	case fromSnapshot && named < len(old.Members):
+		return nil, fmt.Errorf("etcd had %d members, but --initial-cluster names %d. Start each "+
+			"member with --initial-cluster=%s. If you want fewer members, move %s away",
+			len(old.Members), named, initialClusterOf(old), m.etcdPath())
+	case fromSnapshot:
+	case len(old.Members) > 1:
+		return nil, fmt.Errorf(multiMemberMessage, f.DataDir, m.path(""), initialClusterOf(old))
+	case named > 1:
+		return nil, fmt.Errorf(multiMemberMessage, f.DataDir, m.path(""), f.InitialCluster)
+	}
+	return m.namedMembers()
+}
+
+// checkImportIsCurrent returns an error if etcd has accepted writes after the snapshot from which
+// zebu's directory was created.
+func (m *Member) checkImportIsCurrent(old *etcddir.Dir, writes []mvcc.Record) error {
+	cfg, err := conf.LoadEtcdMember(m.flags.Server)
+	if err != nil {
+		return err
+	}
+	imported, err := server.OpenOffline(cfg, zap.NewNop())
+	if err != nil {
+		return err
+	}
+	keys := imported.Etcd
+	if err := errors.Join(keys.Err, imported.Close()); err != nil {
+		return err
+	}
+	position := etcddir.Position{
+		Revision:     keys.Revision,
+		AuthRevision: keys.AuthRevision,
+		AuthEnabled:  keys.AuthEnabled,
+	}
+	later, err := old.HasWritesAfter(position, writes)
+	if err != nil || !later {
+		return err
+	}
+	return fmt.Errorf("%[2]s was imported at revision %[3]d, and etcd's data in %[1]s has later "+
+		"writes. To continue with etcd's data, move %[2]s away. To continue without these writes, "+
+		"move %[1]s away", m.etcdPath(), m.path(""), keys.Revision)
+}
+
+// importEtcd creates zebu's data. shared says that other members import the same state.
+func (m *Member) importEtcd(old *etcddir.Dir, writes []mvcc.Record, shared bool) error {
+	cfg, err := conf.LoadEtcdMember(m.flags.Server)
+	if err != nil {
+		return err
+	}
+	m.log.Info("importing etcd's data", zap.String("from", old.Database),
+		zap.Int("logEntries", len(writes)))
+	var made server.OfflineEtcd
+	if shared {
+		made, err = server.ImportRestoredMember(cfg, old.Database, old.ClusterID, m.log)
+	} else {
+		made, err = server.ImportEtcdMember(cfg, old.Database, writes, m.log)
+	}
+	if err != nil {
+		return err
+	}
+	m.log.Info("imported etcd's data; etcd's files will not get later writes",
+		zap.Int64("keys", made.Keys), zap.Int64("revision", made.Revision),
+		zap.Int64("leases", made.Leases))
+	if !shared && len(old.Members) > 1 {
+		m.log.Warn(forcedMessage)
+	}
+	return nil
+}
+
+const multiMemberMessage = `%s has the data of one of several etcd members. Nothing was changed.
+zebu cannot join etcd's cluster, so all members must move together:
+  1. Stop all clients, and take one snapshot: etcdctl snapshot save etcd.db
+  2. Stop all etcd members.
+  3. For each member, with that same file: zebu datadir from-etcd etcd.db %s
+  4. Start each member with --initial-cluster=%s
+If the other members are lost for good, start this one with --force-new-cluster`
+
+const forcedMessage = "--force-new-cluster has removed the other members; writes that only they " +
+	"had are lost. Keep them off until their data directories are empty, and add them with " +
+	"'etcdctl member add'. Remove the flag before the next start"
+
+func initialClusterOf(old *etcddir.Dir) string {
+	var list []string
+	for _, member := range old.Members {
+		for _, u := range member.PeerURLs {
+			list = append(list, member.Name+"="+u)
+		}
+	}
+	slices.Sort(list)
+	return strings.Join(list, ",")
+}

@@ -1,0 +1,350 @@
+package certs
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"zebu/internal/sys/loglimit"
+)
+
+// Source has the current certificates of one link. Its methods can be called from several
+// goroutines.
+type Source struct {
+	options  Options
+	protocol protocol
+	log      *zap.Logger
+	failures loglimit.Limiter
+	expired  loglimit.Limiter // warnings about expired certificates of peers
+
+	mu          sync.Mutex // guards the fields below
+	keys        loadedStore[*tls.Certificate]
+	trust       loadedStore[*trust]
+	server      *tls.Config // made from keys and trust
+	lastWarning map[string]int
+	counters    Counters
+}
+
+// loadedStore is the content of a store, and the state for reloading it.
+type loadedStore[T any] struct {
+	value     T
+	seen      fileInfos // of the files, from before they were read
+	retry     time.Time // when to read the files again although they have not changed. Zero: never
+	lastError string    // why the files could not be read last time
+}
+
+// New reads the stores. If a store cannot be used, the error is an [Error].
+func New(o Options, log *zap.Logger) (*Source, error) {
+	if o.Lookup == nil {
+		o.Lookup = func(ctx context.Context, host string) ([]netip.Addr, error) {
+			return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+		}
+	}
+	if err := o.checkRevocation(); err != nil {
+		return nil, err
+	}
+	p, notes, err := o.protocol()
+	if err != nil {
+		return nil, err
+	}
+	s := &Source{options: o, protocol: p, log: log, lastWarning: map[string]int{}}
+	s.failures.Period, s.expired.Period = time.Minute, 24*time.Hour
+	s.keys.seen = o.KeyStore.statFiles(false)
+	keyNotes, err := s.loadKeys()
+	if err != nil {
+		return nil, err
+	}
+	s.trust.seen = o.TrustStore.statFiles(true)
+	trustNotes, err := s.loadTrust()
+	if err != nil {
+		return nil, err
+	}
+	for _, note := range slices.Concat(notes, keyNotes, trustNotes) {
+		s.warnf("%s", note)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.keys.scheduleReload(time.Now())
+	s.trust.scheduleReload(time.Now())
+	s.server = s.serverConfig()
+	s.logCertificates()
+	return s, nil
+}
+
+// Link returns the name of the link.
+func (s *Source) Link() string { return s.options.Link }
+
+func (o *Options) checkRevocation() error {
+	const text = "zebu does not check whether certificates were revoked: remove the key, and use " +
+		"short-lived certificates, or replace the authority"
+	switch {
+	case o.CRL:
+		return o.errorf("crl", text)
+	case o.OCSP:
+		return o.errorf("ocsp", text)
+	}
+	return nil
+}
+
+// loadKeys reads the key store. It returns notes for the log.
+func (s *Source) loadKeys() ([]string, error) {
+	pair, notes, err := s.options.readKeys()
+	if err == nil {
+		s.keys.value = pair
+	}
+	return notes, err
+}
+
+func (s *Source) loadTrust() ([]string, error) {
+	t, notes, err := s.options.readTrust()
+	if err == nil {
+		s.trust.value = t
+	}
+	return notes, err
+}
+
+// readKeys returns the certificate that the key store contains, or nil if there is no key store.
+func (o *Options) readKeys() (*tls.Certificate, []string, error) {
+	store := &o.KeyStore
+	if store.Location == "" {
+		return nil, nil, nil
+	}
+	c, certFile, keyFile, err := o.readStore("keyStore", store, false)
+	if err != nil {
+		return nil, nil, err
+	}
+	separate := keyFile != ""
+	if !separate {
+		keyFile = certFile
+	} else {
+		password, err := store.password()
+		if err != nil {
+			return nil, nil, &Error{o.key("keyStore.passwordPath"), err}
+		}
+		other, err := read(keyFile, password)
+		if err != nil {
+			return nil, nil, &Error{o.key("keyStore.keyLocation"), err}
+		}
+		c.keys = other.keys
+	}
+	pair, err := c.pair(certFile, keyFile)
+	if err != nil {
+		name := "keyStore.location"
+		if len(c.certs) > 0 && separate {
+			name = "keyStore.keyLocation"
+		}
+		return nil, nil, &Error{o.key(name), err}
+	}
+	return pair, nil, nil
+}
+
+// readStore reads the first file of a store and returns the name of the second.
+func (o *Options) readStore(
+	name string, store *Store, trust bool,
+) (c *contents, first, second string, err error) {
+	if err := store.checkType(); err != nil {
+		return nil, "", "", &Error{o.key(name + ".type"), err}
+	}
+	password, err := store.password()
+	if err != nil {
+		return nil, "", "", &Error{o.key(name + ".passwordPath"), err}
+	}
+	first, second = store.files(trust)
+	if c, err = read(first, password); err != nil {
+		return nil, "", "", &Error{o.key(name + ".location"), err}
+	}
+	return c, first, second, nil
+}
+
+// current reads files that have changed and returns the configuration for accepted connections, the
+// certificate and the trust store. If the files of a store cannot be used, the last good ones stay
+// in use. That happens, for example, when the certificate has been replaced but not yet its key.
+func (s *Source) current() (*tls.Config, *tls.Certificate, *trust) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	newKeys := reload(s, &s.keys, s.options.KeyStore.statFiles(false), now, s.loadKeys)
+	newTrust := reload(s, &s.trust, s.options.TrustStore.statFiles(true), now, s.loadTrust)
+	if newKeys || newTrust {
+		s.server = s.serverConfig()
+		s.logCertificates()
+	}
+	return s.server, s.keys.value, s.trust.value
+}
+
+// reload reads a store again if its files have changed. It reports whether it has done so.
+func reload[T any](
+	s *Source, p *loadedStore[T], files fileInfos, now time.Time, load func() ([]string, error),
+) bool {
+	if files.equal(p.seen) && (p.retry.IsZero() || now.Before(p.retry)) {
+		return false
+	}
+	changed := !files.equal(p.seen)
+	p.seen = files
+	notes, err := load()
+	if err != nil {
+		if changed || p.lastError != err.Error() {
+			s.counters.ReloadFailures++
+			s.warnf("cannot use the changed certificates, the previous ones stay in use: %v", err)
+		}
+		p.lastError, p.retry = err.Error(), now.Add(time.Second)
+		return false
+	}
+	for _, note := range notes {
+		s.warnf("%s", note)
+	}
+	p.lastError = ""
+	p.scheduleReload(now)
+	return true
+}
+
+// scheduleReload plans to read the files once more if they were written just before they were read.
+// A later change might then leave the same time and size.
+func (p *loadedStore[T]) scheduleReload(now time.Time) {
+	const granularity = 50 * time.Millisecond
+	p.retry = time.Time{}
+	for _, f := range p.seen {
+		if f != nil && now.Sub(f.ModTime()).Abs() < granularity {
+			p.retry = now.Add(granularity)
+		}
+	}
+}
+
+// fileInfos are the properties of files that change with their content. A file that cannot be
+// accessed has nil.
+type fileInfos []os.FileInfo
+
+// statFiles returns the current properties of the files of a store. It follows symbolic links.
+func (s *Store) statFiles(trust bool) fileInfos {
+	if s.Location == "" {
+		return nil
+	}
+	first, second := s.files(trust)
+	var list fileInfos
+	for _, name := range []string{first, second, s.PasswordPath} {
+		if name == "" {
+			continue
+		}
+		info, err := os.Stat(name)
+		if err != nil {
+			info = nil
+		}
+		list = append(list, info)
+	}
+	return list
+}
+
+func (s fileInfos) equal(t fileInfos) bool {
+	return slices.EqualFunc(s, t, func(a, b os.FileInfo) bool {
+		if a == nil || b == nil {
+			return a == nil && b == nil
+		}
+		return os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) && a.Size() == b.Size()
+	})
+}
+
+// ServerConfig returns a configuration that always uses the current files. To change other fields
+// for some connections, call its GetConfigForClient and change a clone of the result.
+func (s *Source) ServerConfig() *tls.Config {
+	return &tls.Config{
+		MinVersion: s.protocol.min, SessionTicketsDisabled: true, NextProtos: s.options.NextProtos,
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			c, _, _ := s.current()
+			if s.options.ClientNames {
+				c = c.Clone()
+				c.VerifyConnection = s.verifyWithAddr(hello)
+			}
+			return c, nil
+		},
+	}
+}
+
+// serverConfig returns the configuration for the current certificates.
+func (s *Source) serverConfig() *tls.Config {
+	c := &tls.Config{
+		MinVersion: s.protocol.min, MaxVersion: s.protocol.max, CipherSuites: s.protocol.suites,
+		NextProtos: s.options.NextProtos,
+		// An identity depends on the certificate, so a resumed session must not skip it.
+		SessionTicketsDisabled: true,
+	}
+	if s.keys.value != nil {
+		c.Certificates = []tls.Certificate{*s.keys.value}
+	}
+	trust := s.trust.value
+	// The certificate itself is checked in VerifyConnection.
+	switch s.options.ClientAuth {
+	case Need:
+		c.ClientAuth = tls.RequireAnyClientCert
+		if s.options.Strict { // then Go's own check comes first. It also sets VerifiedChains
+			c.ClientAuth = tls.RequireAndVerifyClientCert
+		}
+	case Want:
+		c.ClientAuth = tls.RequestClientCert
+	case None:
+		return c
+	}
+	if trust.pool != nil {
+		c.ClientCAs = trust.pool // Java's clients choose their certificate by this list
+	}
+	c.VerifyConnection = func(state tls.ConnectionState) error {
+		return s.verify(trust, state.PeerCertificates, x509.ExtKeyUsageClientAuth)
+	}
+	return c
+}
+
+// verifyWithAddr returns a function that checks a client's certificate and its names.
+func (s *Source) verifyWithAddr(hello *tls.ClientHelloInfo) func(tls.ConnectionState) error {
+	return func(state tls.ConnectionState) error {
+		_, _, trust := s.current()
+		err := s.verify(trust, state.PeerCertificates, x509.ExtKeyUsageClientAuth)
+		if err != nil || len(state.PeerCertificates) == 0 {
+			return err
+		}
+		addr, err := netip.ParseAddrPort(hello.Conn.RemoteAddr().String())
+		if err != nil {
+			return fmt.Errorf("address of the client: %w", err)
+		}
+		ctx, cancel := context.WithTimeout(hello.Context(), 5*time.Second)
+		defer cancel()
+		return s.checkAddr(ctx, state.PeerCertificates[0], addr.Addr())
+	}
+}
+
+// ClientConfig returns a configuration for connections to servers. It always uses the current
+// files. The server's certificate must fit one of the hosts, the first of which is also the name
+// that is sent in SNI. Without hosts, no names are checked; see [CheckNames].
+func (s *Source) ClientConfig(hosts ...string) *tls.Config {
+	c := &tls.Config{
+		MinVersion: s.protocol.min, MaxVersion: s.protocol.max, CipherSuites: s.protocol.suites,
+		NextProtos: s.options.NextProtos, SessionTicketsDisabled: true,
+		InsecureSkipVerify: true, // VerifyConnection checks the certificate
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			if _, pair, _ := s.current(); pair != nil {
+				return pair, nil
+			}
+			return &tls.Certificate{}, nil
+		},
+		VerifyConnection: func(state tls.ConnectionState) error {
+			_, _, trust := s.current()
+			err := s.verify(trust, state.PeerCertificates, x509.ExtKeyUsageServerAuth)
+			if err != nil || len(hosts) == 0 {
+				return err
+			}
+			return CheckNames(state.PeerCertificates[0], hosts)
+		},
+	}
+	if len(hosts) > 0 {
+		c.ServerName = strings.Trim(hosts[0], "[]")
+	}
+	return c
+}

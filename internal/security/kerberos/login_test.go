@@ -1,0 +1,48 @@
+package kerberos
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"zebu/internal/dev/freeport"
+)
+
+func TestLoginErrors(t *testing.T) {
+	dir := t.TempDir()
+	keytab, krb5conf := filepath.Join(dir, "zk.keytab"), filepath.Join(dir, "krb5.conf")
+	writeKeytab(t, keytab, zk1Key)
+	_, err := NewLogin(krb5conf, keytab, zk1)
+	checkError(t, err, "no such file")
+
+	port, err := freeport.Next()
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := fmt.Sprintf(`[libdefaults]
+udp_preference_limit = 1
+[realms]
+EXAMPLE.COM = {
+  kdc = 127.0.0.1:%d
+}
+`, port)
+	if err := os.WriteFile(krb5conf, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, err = NewLogin(krb5conf, keytab, zk2)
+	checkError(t, err, "has no key for zookeeper/zk2.example.com@EXAMPLE.COM")
+	l, err := NewLogin(krb5conf, keytab, zk1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	_, err = l.Ticket("zookeeper/zk2.example.com")
+	checkError(t, err, "kerberos: get a ticket for zookeeper/zk2.example.com as "+
+		"zookeeper/zk1.example.com@EXAMPLE.COM: check that the KDC in krb5.conf runs")
+	if err := os.Remove(keytab); err != nil {
+		t.Fatal(err)
+	}
+	_, err = l.Ticket("zookeeper/zk2.example.com")
+	checkError(t, err, "keytab of zookeeper/zk1.example.com@EXAMPLE.COM: stat")
+}

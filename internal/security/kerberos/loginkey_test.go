@@ -1,0 +1,24 @@
+package kerberos
+
+import (
+	"testing"
+
+	"zebu/internal/security/kerberos/kdctest"
+)
+
+// TestLoginUsesHighestVersion logs in with a keytab whose keys were written within the same second.
+func TestLoginUsesHighestVersion(t *testing.T) {
+	t.Parallel()
+	const name = "quorum/localhost"
+	kdc := kdctest.Start(t)
+	keytab := kdc.AddPrincipal(t, name)
+	kdc.ChangeKey(t, name, keytab)
+	l, err := NewLogin(kdc.Config, keytab, Principal{"quorum", "localhost", kdctest.Realm})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	if _, err := l.Ticket(name); err != nil {
+		t.Error(err)
+	}
+}

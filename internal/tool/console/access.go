@@ -1,0 +1,120 @@
+package console
+
+import (
+	"errors"
+	"net/http"
+	"net/netip"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/metadata"
+
+	"zebu/conf"
+	"zebu/internal/access/guard"
+	"zebu/internal/security/audit"
+	"zebu/internal/security/origin"
+)
+
+// access is what a call needs (docs/console.md#who-can-see-what).
+type access int
+
+const (
+	public access = iota // the answer has more details for a user who has signed in
+	readZnodes
+	writeZnodes
+	signInEtcd // the call itself checks a password
+	readKeys
+	writeKeys
+)
+
+func (a access) writes() bool { return a == writeZnodes || a == writeKeys }
+
+// tokenHeader contains the token of an etcd user.
+const tokenHeader = "Etcd-Token"
+
+// authorize checks a request and adds the user's credentials to it.
+func (c *console) authorize(r *request, a access) error {
+	if a == public {
+		return c.authorizePublic(r)
+	}
+	v := guard.NewVisit(r.Request, audit.Console)
+	v.Event.Target = r.URL.Path
+	r.ctx = audit.WithCaller(r.ctx, v.Caller())
+	need, err := c.needOf(r, a)
+	if err != nil {
+		c.Guard.Record(v, audit.Failure)
+		return err
+	}
+	if err := c.Guard.Admit(r.ctx, need, v); err != nil {
+		return err
+	}
+	if need != guard.KeysOfUser {
+		r.ids = v.IDs
+		return nil
+	}
+	// The etcd API checks the token.
+	if token := r.Header.Get(tokenHeader); token != "" {
+		r.ctx = metadata.AppendToOutgoingContext(r.ctx, rpctypes.TokenFieldNameGRPC, token)
+	} else if a != signInEtcd {
+		c.Guard.Record(v, audit.Failure)
+		return errEtcdSignIn
+	}
+	return nil
+}
+
+// authorizePublic checks a call that needs no credentials. It sets r.ids if there are valid ones.
+func (c *console) authorizePublic(r *request) error {
+	v := guard.NewVisit(r.Request, "")
+	if need, err := c.needOf(r, readZnodes); err == nil && c.Guard.Admit(r.ctx, need, v) == nil {
+		r.ids = v.IDs
+		return nil
+	}
+	return c.Guard.Admit(r.ctx, guard.Reports, v)
+}
+
+// needOf returns what a call needs from the guard, or an error if no user can make the call.
+func (c *console) needOf(r *request, a access) (guard.Need, error) {
+	switch {
+	case !origin.Allowed(r.Request, nil) && !origin.IsSameOrigin(r.Request, c.Guard.Names):
+		return 0, fail(http.StatusForbidden, "To see stored data, open the console at an IP "+
+			"address or at localhost, or add its host name to "+conf.HostNamesKey+" in zoo.cfg.")
+	case !c.Config.Admin.Snapshot:
+		return 0, fail(http.StatusForbidden,
+			"The console shows no stored data, because admin.snapshot.enabled is false.")
+	case a.writes() && !c.Config.Admin.Restore:
+		return 0, fail(http.StatusForbidden,
+			"The console changes nothing, because admin.restore.enabled is false.")
+	case !c.Server.Server().Serving:
+		return 0, errNotServing
+	case a == readZnodes || a == writeZnodes:
+		return guard.Znodes, nil
+	case c.Etcd == nil:
+		return 0, fail(http.StatusNotFound,
+			"This server has no etcd API. etcd.clientPort enables it.")
+	case a == signInEtcd:
+		return guard.KeysOfUser, nil
+	}
+	users, err := pb.NewAuthClient(c.Etcd).AuthStatus(r.ctx, &pb.AuthStatusRequest{})
+	switch {
+	case err == nil && !users.Enabled:
+		return guard.Keys, nil
+	case err != nil && !errors.Is(err, rpctypes.ErrGRPCUserEmpty):
+		return 0, err
+	}
+	return guard.KeysOfUser, nil
+}
+
+func (r *request) remote() netip.AddrPort {
+	a, _ := netip.ParseAddrPort(r.RemoteAddr)
+	return netip.AddrPortFrom(a.Addr().Unmap(), a.Port())
+}
+
+// check lets the page test credentials. The server keeps nothing about a user.
+func (*console) check(*request, *struct{}) (any, error) { return struct{}{}, nil }
+
+// signInToEtcd returns a token.
+func (c *console) signInToEtcd(r *request, in *struct{ User, Password string }) (any, error) {
+	resp, err := pb.NewAuthClient(c.Etcd).Authenticate(r.ctx,
+		&pb.AuthenticateRequest{Name: in.User, Password: in.Password})
+	return resp.GetToken(), err
+}

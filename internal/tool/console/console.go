@@ -1,0 +1,173 @@
+// Package console implements the web console on the AdminServer's port (docs/console.md).
+//
+// The page is in the directory web and needs no build step. It calls the server with POST requests
+// to api/NAME, with JSON in both directions. Even reads use POST, because browsers then always send
+// the header Origin. The calls are private to the page and may change with each release.
+//
+// The package works only while it answers a request. The page keeps the history for the graphs.
+// Lists and searches read an image of the tree, without a lock. Changes and watches use a client
+// session inside the process, so that ACLs, quotas and the audit log apply to them.
+package console
+
+import (
+	"cmp"
+	"context"
+	"embed"
+	"encoding/json"
+	"net/http"
+	"path"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+
+	"zebu/conf"
+	"zebu/internal/access/guard"
+	"zebu/internal/client"
+	"zebu/proto"
+	"zebu/server"
+)
+
+const (
+	pageSize    = 200 // entries of a list in one answer
+	maxCalls    = 4   // calls that run at the same time; others wait
+	maxStreams  = 8   // streams of changes; others are refused
+	callTimeout = 30 * time.Second
+	maxBody     = 64 << 10 // bytes of a request, without the data that it stores
+)
+
+// policy allows only the console's own files. It also makes browsers refuse to parse strings as
+// HTML, so stored data cannot become markup.
+const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
+	"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
+	"require-trusted-types-for 'script'"
+
+//go:embed web
+var web embed.FS
+
+// contentTypes replaces the system's table, which is wrong for scripts on some machines.
+var contentTypes = map[string]string{
+	".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml",
+}
+
+// Options are the settings of [New].
+type Options struct {
+	Server *server.Server
+	Config *conf.Config
+	Log    *zap.Logger
+	Guard  *guard.Guard
+	Dial   client.DialFunc  // connects to the client ports of the other members
+	Etcd   *grpc.ClientConn // nil if the server has no etcd API
+}
+
+type console struct {
+	Options
+	calls, streams chan struct{} // semaphores
+	peers          peerCache
+}
+
+// request is a call of the page.
+type request struct {
+	*http.Request
+	ctx context.Context // has the etcd token, if there is one
+	ids []proto.ID      // nil if the user has not signed in
+}
+
+// New returns the handler of the console. It serves the page at /.
+func New(o Options) http.Handler {
+	c := &console{
+		Options: o, calls: make(chan struct{}, maxCalls), streams: make(chan struct{}, maxStreams),
+	}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /{file...}", serveFile)
+	for name, h := range map[string]http.HandlerFunc{
+		"overview":      call(c, public, c.overview),
+		"sessions":      call(c, public, c.sessions),
+		"session":       call(c, public, c.session),
+		"znode/check":   call(c, readZnodes, c.check),
+		"znode/list":    call(c, readZnodes, c.listZnodes),
+		"znode/search":  call(c, readZnodes, c.searchZnodes),
+		"znode/get":     call(c, readZnodes, c.getZnode),
+		"znode/create":  call(c, writeZnodes, c.createZnode),
+		"znode/set":     call(c, writeZnodes, c.setZnode),
+		"znode/delete":  call(c, writeZnodes, c.deleteZnode),
+		"znode/changes": c.stream(readZnodes, c.watchZnodes),
+		"etcd/signin":   call(c, signInEtcd, c.signInToEtcd),
+		"etcd/check":    call(c, readKeys, c.check),
+		"etcd/list":     call(c, readKeys, c.listKeys),
+		"etcd/get":      call(c, readKeys, c.getKey),
+		"etcd/put":      call(c, writeKeys, c.putKey),
+		"etcd/delete":   call(c, writeKeys, c.deleteKey),
+		"etcd/changes":  c.stream(readKeys, c.watchKeys),
+	} {
+		mux.Handle("POST /api/"+name, h)
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		rc := http.NewResponseController(w)
+		_ = rc.SetReadDeadline(time.Now().Add(callTimeout))
+		_ = rc.SetWriteDeadline(time.Now().Add(2 * callTimeout))
+		w.Header().Set("Content-Security-Policy", policy)
+		w.Header().Set("X-Content-Type-Options", "nosniff")
+		w.Header().Set("Cache-Control", "no-store")
+		mux.ServeHTTP(w, r)
+	})
+}
+
+func serveFile(w http.ResponseWriter, r *http.Request) {
+	name := cmp.Or(r.PathValue("file"), "index.html")
+	content, err := web.ReadFile("web/" + name)
+	if err != nil {
+		http.NotFound(w, r)
+		return
+	}
+	w.Header().Set("Content-Type", contentTypes[path.Ext(name)]+"; charset=utf-8")
+	_, _ = w.Write(content)
+}
+
+// call returns the handler of a call with one answer.
+func call[In any](c *console, a access, run func(*request, *In) (any, error)) http.HandlerFunc {
+	answer := func(w http.ResponseWriter, r *request) (any, error) {
+		var in In
+		if err := c.accept(w, r, a, &in); err != nil {
+			return nil, err
+		}
+		select {
+		case c.calls <- struct{}{}:
+			defer func() { <-c.calls }()
+			return run(r, &in)
+		case <-r.ctx.Done():
+			return nil, r.ctx.Err()
+		}
+	}
+	return func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
+		defer cancel()
+		out, err := answer(w, &request{Request: r, ctx: ctx})
+		if err != nil {
+			writeError(w, err)
+			return
+		}
+		writeJSON(w, http.StatusOK, out)
+	}
+}
+
+// accept checks the credentials of a request and decodes its body into in.
+func (c *console) accept(w http.ResponseWriter, r *request, a access, in any) error {
+	if err := c.authorize(r, a); err != nil {
+		return err
+	}
+	limit := int64(maxBody)
+	if a.writes() { // base64 is a third longer than the data
+		limit += 2 * int64(max(c.Config.Limits.MaxBuffer, c.Config.Etcd.MaxRequest))
+	}
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, limit)).Decode(in); err != nil {
+		return fail(http.StatusBadRequest, "The request is not valid: "+err.Error())
+	}
+	return nil
+}
+
+func writeJSON(w http.ResponseWriter, code int, v any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(code)
+	_ = json.NewEncoder(w).Encode(v) // fails if the browser has disconnected
+}

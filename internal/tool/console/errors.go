@@ -1,0 +1,95 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/status"
+
+	"zebu/internal/access/guard"
+	"zebu/proto"
+)
+
+// failure is an error for the user.
+type failure struct {
+	code int
+	Text string `json:"error"`
+	// SignIn is "znode" or "etcd" if the page must ask for these credentials.
+	SignIn string `json:"signIn,omitempty"`
+}
+
+func (f *failure) Error() string { return f.Text }
+
+func fail(code int, text string) *failure { return &failure{code: code, Text: text} }
+
+var (
+	errSignIn     = &failure{http.StatusUnauthorized, "Sign in to see stored data.", "znode"}
+	errEtcdSignIn = &failure{http.StatusUnauthorized, "Sign in as an etcd user to see keys.",
+		"etcd"}
+	errChanged = fail(http.StatusConflict,
+		"Another client has changed it since it was loaded. Your change was not made.")
+	errNotServing = fail(http.StatusServiceUnavailable, "This server is not serving clients.")
+)
+
+// knownErrors contains the texts for errors that users cause in normal use.
+var knownErrors = []struct {
+	err error
+	*failure
+}{
+	{proto.ErrNoNode, fail(http.StatusNotFound, "The znode or its parent does not exist.")},
+	{proto.ErrNoAuth, fail(http.StatusForbidden, "The ACL does not allow you to do this.")},
+	{proto.ErrNodeExists, fail(http.StatusConflict, "The znode exists already.")},
+	{proto.ErrNotEmpty, fail(http.StatusConflict, "The znode has children. Delete them first.")},
+	{proto.ErrBadVersion, errChanged},
+	{rpctypes.ErrGRPCUserEmpty, errEtcdSignIn},
+	{rpctypes.ErrGRPCInvalidAuthToken, errEtcdSignIn},
+	{rpctypes.ErrGRPCAuthOldRevision, errEtcdSignIn},
+	{rpctypes.ErrGRPCAuthFailed, fail(http.StatusUnauthorized,
+		"The user or the password is wrong.")},
+	{rpctypes.ErrGRPCPermissionDenied, fail(http.StatusForbidden,
+		"Your etcd roles do not allow this. If they cover only some keys, enter their prefix.")},
+	{context.DeadlineExceeded, fail(http.StatusGatewayTimeout,
+		"The server did not finish in time.")},
+}
+
+func toFailure(err error) *failure {
+	if f, ok := errors.AsType[*failure](err); ok {
+		return f
+	}
+	if refusal, ok := errors.AsType[*guard.Refusal](err); ok {
+		return refusalFailure(refusal)
+	}
+	for _, e := range knownErrors {
+		if errors.Is(err, e.err) {
+			return e.failure
+		}
+	}
+	if s, ok := status.FromError(err); ok {
+		return fail(runtime.HTTPStatusFromCode(s.Code()), s.Message())
+	}
+	if _, ok := errors.AsType[proto.ErrCode](err); ok {
+		return fail(http.StatusBadRequest, err.Error())
+	}
+	return fail(http.StatusServiceUnavailable, err.Error())
+}
+
+func refusalFailure(r *guard.Refusal) *failure {
+	switch r.Standing {
+	case guard.NoCredentials:
+		return errSignIn
+	case guard.BadCredentials:
+		return fail(http.StatusUnauthorized, "The credentials are not valid.")
+	case guard.NoPermission:
+		return &failure{http.StatusForbidden,
+			"The credentials are wrong, or do not have all permissions on the znode /.", "znode"}
+	}
+	return fail(http.StatusForbidden, "Not authorized: "+r.Text+".")
+}
+
+func writeError(w http.ResponseWriter, err error) {
+	f := toFailure(err)
+	writeJSON(w, f.code, f)
+}

@@ -1,0 +1,74 @@
+package console
+
+import (
+	"zebu/internal/sys/metrics"
+	"zebu/internal/sys/vfs"
+	"zebu/proto"
+	"zebu/status"
+)
+
+// overview is the state of this server and its ensemble. Here and in all other answers, zxids and
+// ids are strings, because JavaScript's numbers have only 53 bits. Times are Unix milliseconds.
+type overview struct {
+	ReadOnly bool        `json:"readOnly"` // the console changes nothing
+	Epoch    proto.Epoch `json:"epoch"`
+	Counter  int64       `json:"counter"` // of the last zxid
+	Problems []string    `json:"problems,omitempty"`
+	Members  []member    `json:"members"`
+	// Metrics contains values of the command monitor.
+	Metrics  map[string]any `json:"metrics"`
+	DiskUsed int64          `json:"diskUsed"`
+
+	// Only users who have signed in get these fields.
+	DiskFree     *int64        `json:"diskFree,omitempty"`
+	Certificates []certificate `json:"certificates,omitempty"`
+}
+
+type certificate struct {
+	Link    string `json:"link"`
+	Subject string `json:"subject"`
+	Expires int64  `json:"expires"`
+}
+
+func (c *console) overview(r *request, _ *struct{}) (any, error) {
+	report := c.Server.Report()
+	members := c.members() // first, because it may wait for other servers
+	s, dirs := report.Server(), report.Dirs()
+	o := overview{
+		ReadOnly: !c.Config.Admin.Restore,
+		Epoch:    s.Zxid.Epoch(), Counter: int64(s.Zxid.Counter()), Problems: s.Problems,
+		Members: members, Metrics: metricValues(report), DiskUsed: dirs.DataSize,
+	}
+	if report.Config.DataLogDir != report.Config.DataDir {
+		o.DiskUsed += dirs.LogSize
+	}
+	if r.ids == nil {
+		return o, nil
+	}
+	free := min(vfs.FreeBytes(report.Config.DataDir), vfs.FreeBytes(report.Config.DataLogDir))
+	if free >= 0 {
+		o.DiskFree = &free
+	}
+	for _, source := range report.TLS.All() {
+		for _, cert := range source.Certificates() {
+			o.Certificates = append(o.Certificates,
+				certificate{source.Link(), cert.Subject, cert.NotAfter.UnixMilli()})
+		}
+	}
+	return o, nil
+}
+
+func metricValues(report *status.Report) map[string]any {
+	values := map[string]any{}
+	for _, g := range report.Gauges() {
+		values[g.Name] = g.Value
+	}
+	m := report.Metrics
+	for _, s := range []*metrics.Summary{
+		m.ReadLatency, m.UpdateLatency, m.ElectionTime,
+		m.PlanTime, m.LogTime, m.QuorumTime, m.ApplyTime, m.ReplyTime,
+	} {
+		values["cnt_"+s.Name()], values["sum_"+s.Name()] = s.Count(), s.Sum()
+	}
+	return values
+}

@@ -1,0 +1,26 @@
+package doctor
+
+import (
+	"testing"
+
+	"zebu/internal/client/fourletter"
+)
+
+func TestOpenAdminServer(t *testing.T) {
+	for _, tt := range []struct {
+		mntr         string
+		config, want bool
+	}{
+		{"zk_zebu_admin_open\t1\n", false, true},
+		{"zk_zebu_admin_open\t0\n", true, false}, // its ACL of / is restricted
+		{"", true, true},
+		{"", false, false},
+	} {
+		var all findings
+		server := &Server{metrics: fourletter.ParseMonitor(tt.mntr)}
+		all.checkAdminServers(&State{Servers: []*Server{server}, ConfigAdminOpen: tt.config})
+		if (len(all) == 1) != tt.want {
+			t.Errorf("%+v: %v", tt, all)
+		}
+	}
+}

@@ -1,0 +1,200 @@
+package doctor
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"zebu/internal/client/fourletter"
+	"zebu/status"
+)
+
+const maxClockDifference = time.Second
+
+var (
+	unhealthy = rule{Problem, "quorum",
+		"Check that you have named all servers of one ensemble. Start " +
+			"those that are down, and read the logs of those that are looking. Stop no other server."}
+	missingFollowers = rule{Problem, "quorum", "Start the missing followers, or repair their " +
+		"connections to the leader. Stop no other server."}
+	reportedProblem = rule{Warning, "server", "The server's log has the details."}
+	tooFewVoters    = rule{Note, "quorum", "Use three or five voters if clients must survive the " +
+		"failure of a server."}
+	evenVoters    = rule{Note, "quorum", "Add a voter, or make one an observer."}
+	mixedVersions = rule{Note, "versions", "This is normal during an upgrade or a migration. " +
+		"Complete it one server at a time, with the leader last."}
+	oldVersion = rule{Warning, "versions", "Upgrade to ZooKeeper 3.8 or 3.9 before you migrate. " +
+		"zebu is tested in ensembles with these versions."}
+	clockSkew = rule{Warning, "clocks",
+		"Synchronise the clocks with NTP. TTL nodes, the times of " +
+			"nodes, certificates and Kerberos depend on them."}
+	settingsMismatch = rule{Warning, "settings",
+		"Use the same value in every zoo.cfg, and restart " +
+			"the changed servers one at a time."}
+	membersMismatch = rule{Problem, "settings",
+		"Unless a reconfiguration is in progress, give all " +
+			"servers the same server lines. Different lists can lead to two leaders."}
+	configError   = rule{Problem, "migration", "zebu does not start with this zoo.cfg. Correct it."}
+	configWarning = rule{Note, "migration", "Check that you do not depend on these settings. " +
+		"docs/compatibility.md lists all differences between zebu and ZooKeeper."}
+	noConfig = rule{Note, "skipped",
+		"Add --config with a server's zoo.cfg, to see what zebu would " +
+			"do differently."}
+	notAllowed = rule{Note, "skipped",
+		"Add the words to 4lw.commands.whitelist. mntr shows disks " +
+			"and limits, conf settings, cons clocks and clients, and wchp watched paths."}
+	notRead = rule{Note, "skipped", "Some checks lack this information. For a slow server raise " +
+		"--timeout, and for a refused session check --auth and maxClientCnxns."}
+	notNamed     = rule{Note, "skipped", "Name all servers of the ensemble."}
+	treeTooLarge = rule{Note, "skipped", "Raise --max-nodes to examine all nodes."}
+	treeDenied   = rule{Note, "skipped", "Add --auth with an identity that may read them."}
+)
+
+func (all *findings) checkQuorum(state *State) {
+	for _, text := range state.Problems {
+		all.add(unhealthy, "%s", text)
+	}
+	for _, text := range state.Warnings {
+		all.add(reportedProblem, "%s", text)
+	}
+	for _, s := range state.Servers {
+		if s.Mode == status.Standalone {
+			all.add(tooFewVoters, "%s is a standalone server", s.Addr)
+		}
+		if s.Mode != status.Leader || s.members == nil {
+			continue
+		}
+		voters := s.members.Voters().Len()
+		if synced, ok := s.metrics.Int("synced_followers"); ok && int(synced) < voters-1 {
+			all.add(missingFollowers, "%s has %d of %d followers in sync", s.Addr, synced, voters-1)
+		}
+		switch {
+		case s.members.Hierarchical():
+		case voters < 3:
+			all.add(tooFewVoters, "the ensemble has fewer than three voters")
+		case voters%2 == 0:
+			all.add(evenVoters, "%d voters survive no more failures than %d", voters, voters-1)
+		}
+	}
+}
+
+// differences describes which servers have which value. It returns "" if all values are the same.
+// It ignores empty values.
+func differences(servers []*Server, value func(*Server) string) string {
+	addrs := map[string][]string{}
+	for _, s := range servers {
+		if v := value(s); v != "" {
+			addrs[v] = append(addrs[v], s.Addr)
+		}
+	}
+	if len(addrs) < 2 {
+		return ""
+	}
+	var parts []string
+	for _, v := range slices.Sorted(maps.Keys(addrs)) {
+		parts = append(parts, v+" on "+strings.Join(addrs[v], ", "))
+	}
+	return strings.Join(parts, "; ")
+}
+
+func (all *findings) checkVersions(servers []*Server) {
+	if text := differences(servers, func(s *Server) string { return s.Version }); text != "" {
+		all.add(mixedVersions, "%s", text)
+	}
+	for _, s := range servers {
+		var minor int
+		if _, err := fmt.Sscanf(s.Version, "3.%d", &minor); err == nil && minor < 8 {
+			all.add(oldVersion, "%s runs ZooKeeper %s", s.Addr, s.Version)
+		}
+	}
+}
+
+// checkClocks reports only differences that network delays cannot explain.
+func (all *findings) checkClocks(servers []*Server) {
+	for _, a := range servers {
+		for _, b := range servers {
+			if a.clock != nil && b.clock != nil && a.clock.min-b.clock.max > maxClockDifference {
+				all.add(clockSkew, "the clock of %s is at least %v ahead of that of %s",
+					a.Addr, (a.clock.min - b.clock.max).Truncate(100*time.Millisecond), b.Addr)
+			}
+		}
+	}
+}
+
+func (all *findings) checkSettings(servers []*Server) {
+	for _, key := range []string{
+		"tickTime", "initLimit", "syncLimit", "minSessionTimeout", "maxSessionTimeout",
+		"maxClientCnxns",
+	} {
+		if text := differences(servers, func(s *Server) string { return s.settings[key] }); text != "" {
+			all.add(settingsMismatch, "%s is %s", key, text)
+		}
+	}
+	// Addresses are not compared, because a server's own line often has the host 0.0.0.0.
+	if text := differences(servers, (*Server).voterIDs); text != "" {
+		all.add(membersMismatch, "the voters are %s", text)
+	}
+}
+
+func (s *Server) voterIDs() string {
+	if s.members == nil {
+		return ""
+	}
+	var ids []string
+	for _, m := range s.members.Members {
+		if !m.Observer {
+			ids = append(ids, fmt.Sprint(m.ID))
+		}
+	}
+	return strings.Join(ids, ",")
+}
+
+func (all *findings) checkMigration(state *State) {
+	for _, text := range state.ConfigErrors {
+		all.add(configError, "%s", text)
+	}
+	for _, text := range state.ConfigWarnings {
+		all.add(configWarning, "%s", text)
+	}
+	isApache := func(s *Server) bool { return !strings.HasPrefix(s.Version, "zebu") }
+	if !state.HasConfig && slices.ContainsFunc(state.Servers, isApache) {
+		all.add(noConfig, "zoo.cfg was not examined")
+	}
+}
+
+// checkCoverage reports what could not be examined.
+func (all *findings) checkCoverage(state *State) {
+	members := 0
+	for _, s := range state.Servers {
+		var refused []string
+		for _, what := range slices.Sorted(maps.Keys(s.failures)) {
+			if err := s.failures[what]; errors.Is(err, fourletter.ErrNotAllowed) {
+				refused = append(refused, what)
+			} else {
+				all.add(notRead, "%s: %s: %v", s.Addr, what, err)
+			}
+		}
+		if len(refused) > 0 {
+			all.add(notAllowed, "%s does not allow %s", s.Addr, strings.Join(refused, ", "))
+		}
+		if s.members != nil {
+			members = max(members, len(s.members.Members))
+		}
+	}
+	if members > state.Named {
+		all.add(notNamed, "you have named %d of %d servers", state.Named, members)
+	}
+	if state.treeErr != nil {
+		all.add(notRead, "read the tree: %v", state.treeErr)
+	}
+	if state.tree != nil && state.tree.incomplete {
+		all.add(treeTooLarge, "the tree is larger than the limit of %d", state.tree.nodes)
+	}
+	if state.tree != nil && state.tree.forbidden > 0 {
+		all.add(treeDenied, "ACLs deny reading %d of the nodes, and all below them",
+			state.tree.forbidden)
+	}
+}
