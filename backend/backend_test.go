@@ -16,6 +16,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/dev/level"
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -145,7 +146,7 @@ func compare(t *testing.T, s *mvcc.Store) {
 
 func TestReopen(t *testing.T) {
 	last := proto.Zxid(1000)
-	if testing.Short() {
+	if level.Short() {
 		last = 400
 	}
 	dir := memoryDir(t)
@@ -212,7 +213,7 @@ func childWithInput(t *testing.T, role, dir string) (*exec.Cmd, *bufio.Scanner, 
 // and nothing may be incomplete.
 func TestKill(t *testing.T) {
 	rounds, spread := 6, 400
-	if testing.Short() {
+	if level.Short() {
 		rounds, spread = 2, 50
 	}
 	dir := memoryDir(t)
@@ -320,7 +321,7 @@ func memFiles(t *testing.T, dir string) []string {
 // must be an earlier state.
 func TestLostTail(t *testing.T) {
 	rounds := 12
-	if testing.Short() {
+	if level.Short() {
 		rounds = 2
 	}
 	b, s := mustOpen(t, memoryDir(t), 4<<20)
@@ -475,7 +476,7 @@ func TestSync(t *testing.T) {
 // a part of such a batch.
 func TestLargeBatch(t *testing.T) {
 	keys := int64(30_000)
-	if testing.Short() {
+	if level.Short() {
 		keys = 8000
 	}
 	b, s := mustOpen(t, memoryDir(t), 4<<20)
@@ -573,7 +574,7 @@ func mustStore(t *testing.T, b *Backend) (*Backend, *mvcc.Store) {
 // TestCollect overwrites large values. Collect must free their space and lose nothing.
 func TestCollect(t *testing.T) {
 	versions := 60
-	if testing.Short() {
+	if level.Short() {
 		versions = 15
 	}
 	b, s := mustOpen(t, memoryDir(t), 8<<20)
@@ -625,7 +626,7 @@ func TestCollect(t *testing.T) {
 // TestRelease releases the memory of tables while they are read and written.
 func TestRelease(t *testing.T) {
 	last := proto.Zxid(2000)
-	if testing.Short() {
+	if level.Short() {
 		last = 1000
 	}
 	b, s := mustOpen(t, memoryDir(t), 1<<20)

@@ -5,13 +5,15 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/internal/dev/level"
 )
 
 // TestCollectAfterCompaction calls Collect directly after a compaction. The space of the old values
 // must be free then, whether or not Badger has already merged tables.
 func TestCollectAfterCompaction(t *testing.T) {
 	sizes := map[string]int{"small": 5, "large": 60}
-	if testing.Short() {
+	if level.Short() {
 		delete(sizes, "large")
 	}
 	for name, megabytes := range sizes {

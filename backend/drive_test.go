@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/dev/level"
 	"zebu/mvcc"
 )
 
@@ -190,7 +191,7 @@ func (s *server) activeWatches() int {
 // TestConcurrentUse runs writers, the committer, readers, hashes, watches and images concurrently.
 func TestConcurrentUse(t *testing.T) {
 	writes := 600
-	if testing.Short() {
+	if level.Short() {
 		writes = 100
 	}
 	b, store := mustOpen(t, memoryDir(t), 1<<20)

@@ -14,6 +14,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -299,7 +300,7 @@ func TestValuesInParts(t *testing.T) {
 // TestClear opens a directory in which the removal of all records was interrupted.
 func TestClear(t *testing.T) {
 	step := proto.Zxid(100)
-	if testing.Short() {
+	if level.Short() {
 		step = 10
 	}
 	dir := memoryDir(t)

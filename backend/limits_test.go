@@ -7,6 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/dev/level"
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -33,7 +34,7 @@ func commitAll(t *testing.T, b *Backend, s *mvcc.Store) {
 // TestManyVersionsOfAKey compacts more versions of one key than Badger can delete in one write.
 func TestManyVersionsOfAKey(t *testing.T) {
 	versions := 30_000
-	if testing.Short() {
+	if level.Short() {
 		versions = 15_000
 	}
 	b, err := Open(t.TempDir(), nil)
@@ -62,7 +63,7 @@ func TestManyVersionsOfAKey(t *testing.T) {
 // TestManyLeases writes more leases, at once and from an image, than Badger accepts in one write.
 func TestManyLeases(t *testing.T) {
 	n := 30_000
-	if testing.Short() {
+	if level.Short() {
 		n = 15_000
 	}
 	b, err := Open(t.TempDir(), nil)

@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -378,7 +379,7 @@ func TestPowerLoss(t *testing.T) {
 	}
 	const replays = 6
 	rounds, losses, again, minStates := 8, 24, 3, 24
-	if testing.Short() {
+	if level.Short() {
 		rounds, losses, again, minStates = 2, 4, 1, 2
 	}
 	g := rand.New(rand.NewPCG(8, 9))
@@ -429,7 +430,7 @@ func TestPowerLoss(t *testing.T) {
 func TestCorruption(t *testing.T) {
 	const end = 500
 	tries := 90
-	if testing.Short() {
+	if level.Short() {
 		tries = 8
 	}
 	dir := memoryDir(t)
@@ -498,7 +499,7 @@ func TestCorruption(t *testing.T) {
 	}
 	o.compare()
 	t.Log("rejected", rejected)
-	if testing.Short() {
+	if level.Short() {
 		return // too few tries to reach each type of file
 	}
 	if rejected[".sst"] == 0 || rejected[".mem"] == 0 || rejected[valueSuffix] == 0 || rejected[""] == 0 {

@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 )
@@ -65,7 +66,7 @@ func TestCommitWithoutRoom(t *testing.T) {
 // them again.
 func TestRoomForMerging(t *testing.T) {
 	values := 80
-	if testing.Short() {
+	if level.Short() {
 		values = 24
 	}
 	b, s := mustOpen(t, t.TempDir(), memTableSize)
@@ -118,7 +119,7 @@ func TestCloseWithoutRoom(t *testing.T) {
 // TestLogsAreAllocated fills many memtables, sometimes several with one batch.
 func TestLogsAreAllocated(t *testing.T) {
 	rounds := 60
-	if testing.Short() {
+	if level.Short() {
 		rounds = 21
 	}
 	if vfs.FreeBytes(t.TempDir()) < 0 {

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -162,7 +163,7 @@ func after(conditions ...func(vfs.Op, string) bool) func(vfs.Op, string) bool {
 // synced in the right order.
 func TestPowerCuts(t *testing.T) {
 	seeds := uint64(6)
-	if testing.Short() {
+	if level.Short() {
 		seeds = 1
 	}
 	for name, cut := range map[string]func() func(vfs.Op, string) bool{

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/proto"
 )
 
@@ -25,7 +26,7 @@ type watched struct {
 func TestWatchesMissNoChange(t *testing.T) {
 	const watchers, writers = 6, 2
 	enough := 15_000 // events for each watcher
-	if testing.Short() {
+	if level.Short() {
 		enough = 5000
 	}
 	cfg := testConfig(t)

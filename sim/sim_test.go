@@ -4,6 +4,8 @@ import (
 	"flag"
 	"runtime"
 	"testing"
+
+	"zebu/internal/dev/level"
 )
 
 var (
@@ -36,7 +38,7 @@ func TestSeeds(t *testing.T) {
 	seeds := *seedsFlag
 	if seeds == 0 {
 		seeds = 1000
-		if testing.Short() {
+		if level.Short() {
 			seeds = 100
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -120,7 +121,7 @@ func TestEveryCorruptByteIsDetected(t *testing.T) {
 			t.Fatalf("%s: the whole log is read up to %v: %v", name, last, err)
 		}
 		flips := []byte{1, 0x10, 0x80, 0xff}
-		if testing.Short() {
+		if level.Short() {
 			flips = []byte{1, 0x80}
 		}
 		for at := range end + 2*sectorSize {
@@ -144,7 +145,7 @@ func TestEveryCorruptByteIsDetected(t *testing.T) {
 // transactions before it were.
 func TestRecoveryAfterEveryPowerLoss(t *testing.T) {
 	step := 1
-	if testing.Short() {
+	if level.Short() {
 		step = 5
 	}
 	for name, last := range map[string][][]byte{

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"unsafe"
 
+	"zebu/internal/dev/level"
 	"zebu/proto"
 )
 
@@ -168,7 +169,7 @@ func heapInUse() uint64 {
 }
 
 func TestMemoryPerWatch(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("a million watches")
 	}
 	const limit = 100 << 20

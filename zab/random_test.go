@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/proto"
 )
 
@@ -29,7 +30,7 @@ func TestRandom(t *testing.T) {
 		return
 	}
 	runs := *seeds
-	if testing.Short() {
+	if level.Short() {
 		runs /= 10
 	}
 	for s := range runs {

@@ -16,6 +16,7 @@ import (
 	"github.com/gdamore/tcell/v2"
 
 	"zebu/internal/client"
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/tool/top"
@@ -98,7 +99,7 @@ func TestTopWithZebu(t *testing.T) {
 }
 
 func TestTopWithApache(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("starts Apache ZooKeeper")
 	}
 	useTop(t, peertest.StartServer(t, peertest.Apache39(t), peers.Config{Dir: t.TempDir()}).Addr)

@@ -18,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
@@ -160,7 +161,7 @@ func requireRestores(t *testing.T, dir string, n *node) {
 
 // TestMixedEnsemble has a leader that runs Apache ZooKeeper, and no etcd API.
 func TestMixedEnsemble(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: starts Apache ZooKeeper twice")
 	}
 	t.Parallel()
@@ -192,7 +193,7 @@ func TestMixedEnsemble(t *testing.T) {
 
 // TestUncommittedIsNotSaved follows a leader that logs a transaction which no follower gets.
 func TestUncommittedIsNotSaved(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: waits until a leader gives up")
 	}
 	t.Parallel()

@@ -23,6 +23,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/data/backup"
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
@@ -39,7 +40,7 @@ func lock(n *node, ttl time.Duration) (*peertest.Client, string) {
 }
 
 func TestRestoredLocksExpire(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: waits for a session and a lease")
 	}
 	t.Parallel()
@@ -83,7 +84,7 @@ func TestEndSessions(t *testing.T) {
 
 // TestLargeData has more than one batch of keys in both the snapshot and the log.
 func TestLargeData(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: writes many keys")
 	}
 	t.Parallel()

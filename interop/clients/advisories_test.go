@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/security/kerberos/kdctest"
@@ -155,7 +156,7 @@ func TestMalformedQuotas(t *testing.T) {
 func TestDeepTree(t *testing.T) {
 	t.Parallel()
 	depth := 6000
-	if testing.Short() {
+	if level.Short() {
 		depth = 1000
 	}
 	admin := nextPort(t)

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	ours "zebu/internal/client"
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/proto"
@@ -212,7 +213,7 @@ const copyNodes = 20_000
 // TestCopyRoundTrip copies a tree from Apache ZooKeeper to zebu and back to another path. One copy
 // is interrupted, and one loses its connection. Then the test changes the copy and repairs it.
 func TestCopyRoundTrip(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: copies 20,000 nodes several times")
 	}
 	t.Parallel()

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -260,7 +261,7 @@ func sameLines(t *testing.T, got [2]string) {
 // TestShellCommands runs single commands with both shells and compares the standard output and the
 // exit code.
 func TestShellCommands(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: starts a JVM for each command")
 	}
 	t.Parallel()
@@ -306,7 +307,7 @@ func TestShellCommands(t *testing.T) {
 
 // TestShellScripts sends a script to both shells. The exit code must be that of the last command.
 func TestShellScripts(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: starts a JVM for each command")
 	}
 	t.Parallel()

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/security/certs"
@@ -136,7 +137,7 @@ func checkWithOpenSSL(t *testing.T, s *tlsServer) {
 // ZooKeeper's guide, the certificate is self-signed and in the trust store. One port accepts TLS
 // and plain text.
 func TestJavaKeyStores(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: starts many Java programs")
 	}
 	t.Parallel()
@@ -188,7 +189,7 @@ func TestJavaKeyStores(t *testing.T) {
 // TestHostNames compares the rules for names in certificates with those of ZooKeeper without
 // fips-mode.
 func TestHostNames(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: compiles a Java program")
 	}
 	t.Parallel()

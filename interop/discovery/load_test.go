@@ -14,6 +14,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -30,7 +31,7 @@ const (
 // and one service flaps on both. One of them has discovery, with 1,000 calls that wait for changes.
 // Every call for the service that flaps must see its last change.
 func TestLoad(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: a measurement")
 	}
 	with := start(t)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -18,7 +19,7 @@ import (
 // must not elect a leader until the third one runs again.
 func TestCorruptHistory(t *testing.T) {
 	restarts, period := 2, 500*time.Millisecond
-	if !testing.Short() {
+	if !level.Short() {
 		period = 3 * time.Second // a Java server must start and vote in this time
 	}
 	if peertest.Long() {
@@ -74,7 +75,7 @@ func TestCorruptHistory(t *testing.T) {
 // one of them. The ensemble must get the history of the third server, although that has missed an
 // epoch.
 func TestDiscardCorruptHistory(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: it waits for an election that must not end")
 	}
 	t.Parallel()

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
@@ -21,7 +22,7 @@ func TestNoSpaceForSnapshot(t *testing.T) {
 		}
 	}
 	leader, period := "3.9", 10*time.Second // ZooKeeper does not send the size of the snapshot
-	if testing.Short() {
+	if level.Short() {
 		leader, period = "zebu", time.Second
 	}
 	e := peertest.NewEnsemble(t, "zebu", leader, "zebu")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
@@ -78,7 +79,7 @@ func TestObserverMasterIsMissing(t *testing.T) {
 // TestObserversCatchUp restarts an observer while clients write. The observer has missed many or
 // few transactions.
 func TestObserversCatchUp(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: takes half a minute")
 	}
 	t.Parallel()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
@@ -139,7 +140,7 @@ func startLightLoad(t *testing.T, addrs []string) *goLoad {
 func TestRollToTLS(t *testing.T) {
 	t.Parallel()
 	second := "3.9"
-	if testing.Short() {
+	if level.Short() {
 		second = "zebu"
 	}
 	e := peertest.NewEnsemble(t, "zebu", second, "zebu")

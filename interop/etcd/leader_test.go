@@ -9,6 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
@@ -97,7 +98,7 @@ func TestEtcdWatchesAcrossLeaders(t *testing.T) {
 	writers := startEtcdWriters(e, 2)
 	writers.awaitProgress(t, 50)
 	rounds := 8
-	if testing.Short() {
+	if level.Short() {
 		rounds = 1
 	}
 	for round := range rounds {

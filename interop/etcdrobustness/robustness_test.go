@@ -25,6 +25,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/time/rate"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -80,7 +81,7 @@ func (compactingTraffic) RunCompactLoop(ctx context.Context, c *client.Recording
 // runs all kinds of traffic with several random faults for that time. It writes diagrams of wrong
 // histories to the directory ROBUSTNESS_REPORT.
 func TestRobustness(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: starts ensembles")
 	}
 	z := build(t)

@@ -21,6 +21,8 @@ import (
 	"go.etcd.io/etcd/tests/v3/robustness/validate"
 	"go.uber.org/zap"
 	goproto "google.golang.org/protobuf/proto"
+
+	"zebu/internal/dev/level"
 )
 
 // history is the output of `zebu sim --etcd-history`; see sim.EtcdHistory.
@@ -45,7 +47,7 @@ type history struct {
 // TestSimulated checks the results of clients in simulated ensembles with many faults against
 // etcd's model. It uses the seeds from 1 to SIMULATED_SEEDS, or to 12.
 func TestSimulated(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: builds zebu")
 	}
 	binary := build(t).Binary
@@ -68,7 +70,7 @@ type checkCounts struct{ Operations, Unknown, Events, Undecided int }
 
 // TestSimulatedInvalidHistories checks that wrong histories are detected.
 func TestSimulatedInvalidHistories(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: builds zebu")
 	}
 	binary := build(t).Binary

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
@@ -45,7 +46,7 @@ func TestFaultPartition(t *testing.T) {
 // still send its vote to some of the others. Servers that cannot connect to it would then elect it
 // again and again until the links heal. ZooKeeper has the same problem.
 func TestFaultPartitionRandom(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode")
 	}
 	n := peertest.NewNamespaceNetwork(t, 5)

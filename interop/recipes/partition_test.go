@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/recipes"
 )
@@ -14,7 +15,7 @@ import (
 // section before another client enters. Every item of the queue must be delivered, but not again
 // after its acknowledgement.
 func TestRecipesPartition(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: waits for sessions to expire")
 	}
 	t.Parallel()

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/recipes"
 )
@@ -230,7 +231,7 @@ func (c *workerPool) restartServers(progress func()) {
 // TestMutualExclusion kills and disconnects workers in their critical sections, and also kills
 // servers. There must never be two workers inside.
 func TestMutualExclusion(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: waits for sessions to expire")
 	}
 	t.Parallel()
@@ -283,7 +284,7 @@ func TestMutualExclusion(t *testing.T) {
 // expired. When it continues, it does not check whether it still has the lock. The resource must
 // refuse its old token.
 func TestFencingStopsSuspended(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: waits for sessions to expire")
 	}
 	t.Parallel()
@@ -317,7 +318,7 @@ func TestFencingStopsSuspended(t *testing.T) {
 // TestDelivery kills servers, and workers that have taken an item from a queue. Every item must be
 // delivered, but not again after its acknowledgement.
 func TestDelivery(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: waits for sessions to expire")
 	}
 	t.Parallel()

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
@@ -43,7 +44,7 @@ func suiteEnv(t *testing.T, more ...string) []string {
 
 // TestGoClientEnsembleSuite runs the integration tests of go-zookeeper/zk that need an ensemble.
 func TestGoClientEnsembleSuite(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: takes half a minute, mostly of waiting")
 	}
 	t.Parallel()
@@ -121,7 +122,7 @@ var kazooLeftOut = map[string]string{
 // TestKazooEnsembleSuite runs kazoo's tests. It runs the parts in parallel, because they spend
 // most of the time waiting.
 func TestKazooEnsembleSuite(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: takes a minute, mostly of waiting")
 	}
 	python := peertest.PythonWith(t, "kazoo's own tests", "kazoo")

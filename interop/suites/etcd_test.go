@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
@@ -56,7 +57,7 @@ var etcdLeftOut = map[string]string{
 
 // TestEtcdSuite runs etcd's tests with zebu.
 func TestEtcdSuite(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: takes a minute, mostly of starting servers")
 	}
 	bin := t.TempDir()

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"zebu/internal/dev/kubeload"
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
@@ -24,7 +25,7 @@ func kubernetesStorage(t *testing.T) string {
 
 // TestKubernetesStorage runs the storage tests of k8s.io/apiserver, each with a server of its own.
 func TestKubernetesStorage(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: the first run compiles for minutes")
 	}
 	const module, pkg = "k8s.io/apiserver", "pkg/storage/etcd3"

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -15,7 +16,7 @@ import (
 // TestGoClientSuite runs the integration tests of go-zookeeper/zk with zebu. They start servers
 // with zkServer.sh.
 func TestGoClientSuite(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: takes a minute, mostly of waiting")
 	}
 	// This test is not parallel, because the suite has short timeouts, which fail on a busy
@@ -39,7 +40,7 @@ func TestGoClientSuite(t *testing.T) {
 
 // TestCuratorRecipes runs Apache Curator's recipes on both servers. Many Java programs use them.
 func TestCuratorRecipes(t *testing.T) {
-	if testing.Short() {
+	if level.Short() {
 		t.Skip("not in short mode: starts two Java programs")
 	}
 	jars, err := peers.CuratorJars(t.Context())

@@ -25,7 +25,7 @@ func TestShortModeIsVisible(t *testing.T) {
 					return true
 				}
 				x, ok := s.X.(*ast.Ident)
-				if ok && (x.Name == "testing" && s.Sel.Name == "Short" || x.Name == "peertest" && slices.Contains([]string{"Cases", "Rounds", "Long", "RequireLong"}, s.Sel.Name)) {
+				if ok && (x.Name == "level" && s.Sel.Name == "Short" || x.Name == "peertest" && slices.Contains([]string{"Cases", "Rounds", "Long", "RequireLong"}, s.Sel.Name)) {
 					t.Errorf("%s: %s asks for short mode: let the test function do so", path, fn.Name.Name)
 				}
 				return true

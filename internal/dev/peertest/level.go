@@ -3,13 +3,15 @@ package peertest
 import (
 	"os"
 	"testing"
+
+	"zebu/internal/dev/level"
 )
 
 // Tests have three levels. "make test" uses short mode. "make test-all" sets INTEROP_LEVEL=rest and
 // adds the most important other cases. "make test-long" and a plain "go test" run all cases.
 
 // Long reports whether tests run all their cases and rounds.
-func Long() bool { return !testing.Short() && os.Getenv("INTEROP_LEVEL") != "rest" }
+func Long() bool { return !level.Short() && os.Getenv("INTEROP_LEVEL") != "rest" }
 
 // RequireLong skips the test unless [Long] is true.
 func RequireLong(t *testing.T) {
@@ -23,7 +25,7 @@ func RequireLong(t *testing.T) {
 // test-all", and otherwise all.
 func Cases[T any](all []T, n int) []T {
 	switch {
-	case testing.Short():
+	case level.Short():
 		return all[:1]
 	case Long():
 		return all
@@ -34,7 +36,7 @@ func Cases[T any](all []T, n int) []T {
 // Rounds returns how often a test repeats a fault: once in short mode, otherwise n times. "make
 // test-all" does not run a test only for its further rounds.
 func Rounds(n int) int {
-	if testing.Short() {
+	if level.Short() {
 		return 1
 	}
 	return n

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 )
 
@@ -37,7 +38,7 @@ func inNamespace(t *testing.T) (here, done bool) {
 		return false, false
 	}
 	args := []string{"-rn", os.Args[0], "-test.run=^" + t.Name() + "$", "-test.v"}
-	if testing.Short() {
+	if level.Short() {
 		args = append(args, "-test.short")
 	}
 	cmd := exec.CommandContext(t.Context(), "unshare", args...)

@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"zebu/internal/dev/level"
 )
 
 type attr struct {
@@ -131,7 +133,7 @@ func TestParseName(t *testing.T) {
 func TestNamesAsJava(t *testing.T) {
 	java := find(t, "java")
 	count := 20000
-	if testing.Short() {
+	if level.Short() {
 		count = 2000
 	}
 	var input strings.Builder
