@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 	"zebu/cli"
 	"zebu/conf"
 	"zebu/internal/client"
+	"zebu/internal/sys/exit"
 	"zebu/internal/sys/terminal"
 )
 
@@ -92,7 +92,7 @@ func newCLICommand() *cobra.Command {
 }
 
 // errReported is returned when the error has already been printed.
-var errReported = errors.New("")
+var errReported = exit.ErrReported
 
 // parseCLIFlags parses the flags before the command; -server and --server are the same. It returns
 // help=true for -h and -help.

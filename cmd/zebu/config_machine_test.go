@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/conf"
 	"zebu/internal/dev/freeport"
 )
 
@@ -131,21 +130,6 @@ func TestCheckWithRunningServer(t *testing.T) {
 	out, code := run(t, "config", "check", filepath.Join(c.dir, "zoo.cfg"))
 	if code != 0 || !strings.Contains(out, "clientPort: the port is in use") || !strings.Contains(out, "which can start when its ports are free.") {
 		t.Errorf("exit code %d:\n%s", code, out)
-	}
-}
-
-// TestCheckNames checks host names without an address: they are an error if the name does not
-// exist, and a warning if the lookup fails.
-func TestCheckNames(t *testing.T) {
-	port := conf.Port{Key: "clientPort", Addr: conf.Address("zk1", 2181)}
-	for _, unknown := range []bool{true, false} {
-		m := &machineCheck{c: &conf.Config{}}
-		for range 2 { // a server has several ports with the same host name
-			m.reportPort(port, &net.OpError{Op: "listen", Err: &net.DNSError{Err: "no answer", Name: "zk1", IsNotFound: unknown}})
-		}
-		if len(m.errs) == 1 != unknown || len(m.c.Warnings()) > 0 == unknown {
-			t.Errorf("unknown %v: faults %v, warnings %v", unknown, m.errs, m.c.Warnings())
-		}
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"zebu/internal/tool/preflight"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -76,7 +78,7 @@ func TestConfigCheckBrokenJSON(t *testing.T) {
 	if code != exitInvalid {
 		t.Errorf("exit code %d", code)
 	}
-	var r report
+	var r preflight.Report
 	if err := json.NewDecoder(strings.NewReader(out)).Decode(&r); err != nil {
 		t.Fatal(err)
 	}

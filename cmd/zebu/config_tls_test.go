@@ -10,6 +10,7 @@ import (
 
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
+	"zebu/internal/tool/preflight"
 )
 
 func TestCheckCertificates(t *testing.T) {
@@ -110,7 +111,7 @@ etcd.trustedCAFile=DIR/ca.crt
 		file := writeText(t, "zoo.cfg", strings.ReplaceAll(config, "DIR", dir))
 		table, tableCode := run(t, "config", "check", "--given", file)
 		out, code := run(t, "config", "check", "--given", file, "-o", "json")
-		var r report
+		var r preflight.Report
 		err := json.Unmarshal([]byte(out), &r)
 		if err != nil || code != 0 || tableCode != 0 || len(r.Warnings) > 0 || len(r.Chains) != 4 {
 			t.Fatalf("exit codes %d and %d, %v:\n%s", tableCode, code, err, out)

@@ -16,6 +16,7 @@ import (
 	"zebu/internal/access/guard"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/tool/doctor"
+	"zebu/internal/tool/preflight"
 )
 
 const doctorHelp = `Examine an ensemble of zebu or Apache ZooKeeper servers, before a migration or after
@@ -152,7 +153,7 @@ func addConfigInput(facts *doctor.State, o conf.Options) {
 	c, errs := conf.Inspect(o)
 	errs = append(errs, c.StartErrors()...)
 	facts.HasConfig, facts.ConfigAdminOpen = true, guard.MayBeOpen(c)
-	for _, failure := range slices.DeleteFunc(errs, isMissingMyID) {
+	for _, failure := range slices.DeleteFunc(errs, preflight.IsMissingMyID) {
 		facts.ConfigErrors = append(facts.ConfigErrors, failure.Error())
 	}
 	for _, warning := range c.Warnings() {

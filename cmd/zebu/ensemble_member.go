@@ -35,8 +35,8 @@ type process struct {
 	pollInFlight bool
 }
 
-// exit reports the end of a process.
-type exit struct {
+// processExit reports the end of a process.
+type processExit struct {
 	process *process
 	state   *os.ProcessState
 }
@@ -47,8 +47,8 @@ type observedState struct {
 	detail string      // printed after the role
 }
 
-// start runs the server. When the server ends, it sends an exit to exits, which must have room.
-func (m *member) start(cmd *exec.Cmd, exits chan<- exit) error {
+// start runs the server. When the server ends, it reports that on exits, which must not block.
+func (m *member) start(cmd *exec.Cmd, exits chan<- processExit) error {
 	log, err := os.OpenFile(m.log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o640)
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func (m *member) start(cmd *exec.Cmd, exits chan<- exit) error {
 	go func() {
 		_ = cmd.Wait()  // ProcessState has the result
 		_ = log.Close() // the server writes through its own descriptor
-		exits <- exit{p, cmd.ProcessState}
+		exits <- processExit{p, cmd.ProcessState}
 	}()
 	return nil
 }

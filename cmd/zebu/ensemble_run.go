@@ -41,7 +41,7 @@ type ensemble struct {
 	stopTimeout time.Duration
 
 	members     []*member
-	exits       chan exit
+	exits       chan processExit
 	pollResults chan pollResult
 	polls       sync.WaitGroup
 }
@@ -55,7 +55,7 @@ type pollResult struct {
 func newEnsemble(l *layout, command func(config string) *exec.Cmd, out io.Writer) *ensemble {
 	e := &ensemble{
 		layout: l, command: command, out: out, stopTimeout: stopTimeout,
-		exits: make(chan exit, l.size()), pollResults: make(chan pollResult),
+		exits: make(chan processExit, l.size()), pollResults: make(chan pollResult),
 	}
 	for id := 1; id <= l.size(); id++ {
 		e.members = append(e.members, &member{id: id, address: l.address(id), config: l.config(id), log: l.log(id)})
@@ -157,7 +157,7 @@ func (e *ensemble) allFailed() bool {
 	return true
 }
 
-func (e *ensemble) handleExit(x exit) {
+func (e *ensemble) handleExit(x processExit) {
 	m := x.process.member
 	e.printEvent(m, "down: %s. Enter 'start %d' to start it again", m.recordExit(x.state), m.id)
 }
@@ -210,7 +210,7 @@ func (e *ensemble) runCommand(ctx context.Context, line string) bool {
 	words := strings.Fields(line)
 	switch {
 	case len(words) == 0:
-	case len(words) == 1 && (words[0] == "quit" || words[0] == "exit"):
+	case len(words) == 1 && (words[0] == "quit" || words[0] == "processExit"):
 		return true
 	case len(words) == 1 && words[0] == "status":
 		var b strings.Builder

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 
+	"zebu/internal/sys/exit"
 	"zebu/internal/sys/terminal"
 )
 
@@ -48,5 +49,5 @@ func exitCode(err error) int {
 	if errors.As(err, &e) {
 		return e.code
 	}
-	return exitUnexpected
+	return exit.Code(err)
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/conf"
+	"zebu/internal/tool/preflight"
+	"zebu/internal/tool/ui"
 )
 
 // configFlags are the flags that select a configuration.
@@ -38,18 +40,22 @@ func (f *configFlags) options(cmd *cobra.Command, args []string) (conf.Options, 
 	return o, nil
 }
 
-// load reads the configuration from the flags, the arguments and the environment. It returns all
-// errors as one error.
+// load reads the configuration from the flags, the arguments and the environment.
 func (f *configFlags) load(cmd *cobra.Command, args []string) (*conf.Config, error) {
 	o, err := f.options(cmd, args)
 	if err != nil {
 		return nil, err
 	}
-	c, err := conf.Load(o)
+	return preflight.Load(o)
+}
+
+// loadForServer is like load, but also checks the files that the configuration names.
+func (f *configFlags) loadForServer(cmd *cobra.Command, args []string) (*conf.Config, error) {
+	o, err := f.options(cmd, args)
 	if err != nil {
-		return nil, &exitError{exitInvalid, configError{err}}
+		return nil, err
 	}
-	return c, nil
+	return preflight.LoadForServer(o)
 }
 
 // inspect reads the configuration even if it has errors. It returns an error only if the file
@@ -74,3 +80,16 @@ func (e configError) Error() string {
 }
 
 func (e configError) Unwrap() error { return e.errs }
+
+// outputFlag is the flag -o. It selects JSON, or the command's format for people.
+type outputFlag struct{ value, plain string }
+
+// add adds the flag. plain is the name of the format for people, and note ends the flag's help.
+func (f *outputFlag) add(cmd *cobra.Command, plain, note string) {
+	f.plain = plain
+	cmd.Flags().StringVarP(&f.value, "output", "o", plain, "output format: "+plain+" or json"+note)
+}
+
+func (f *outputFlag) check() error { return ui.CheckFormat("--output", f.value, f.plain, "json") }
+
+func (f *outputFlag) json() bool { return f.value == "json" }

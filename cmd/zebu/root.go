@@ -1,6 +1,10 @@
 package main
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
+
+	"zebu/internal/sys/exit"
+)
 
 func newRootCommand() *cobra.Command {
 	root := &cobra.Command{
@@ -48,4 +52,9 @@ func maxArgs(n int) cobra.PositionalArgs {
 		}
 		return nil
 	}
+}
+
+// usage returns the error for a wrong command line.
+func usage(cmd *cobra.Command, err error) error {
+	return exit.With(exit.Invalid, usageError{cmd, err})
 }

@@ -1,4 +1,4 @@
-package main
+package preflight
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/sys/vfs"
+	"zebu/internal/tool/ui"
 	"zebu/server"
 )
 
@@ -99,7 +100,7 @@ func (m *machineCheck) checkDir(key, dir string) {
 
 // checkCanCreate returns why a directory cannot be created, or "".
 func checkCanCreate(path string) string {
-	for parent := filepath.Dir(absolute(path)); ; parent = filepath.Dir(parent) {
+	for parent := filepath.Dir(ui.AbsPath(path)); ; parent = filepath.Dir(parent) {
 		_, err := os.Stat(parent)
 		if errors.Is(err, fs.ErrNotExist) && parent != filepath.Dir(parent) {
 			continue

@@ -1,6 +1,6 @@
 //go:build !unix
 
-package main
+package preflight
 
 // writable returns nil, because this system offers no check without writing.
 func writable(string) error { return nil }

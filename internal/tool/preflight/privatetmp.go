@@ -1,4 +1,4 @@
-package main
+package preflight
 
 import (
 	"os"
@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"zebu/conf"
+	"zebu/internal/tool/ui"
 )
 
 // privateTmpErrors refuses data directories that systemd deletes when the service stops.
@@ -27,7 +28,7 @@ func privateTmpErrors(c *conf.Config) (errs []error) {
 
 // resolveLinks returns the absolute path of a directory that need not exist, without links.
 func resolveLinks(dir string) string {
-	dir = absolute(dir)
+	dir = ui.AbsPath(dir)
 	if resolved, err := filepath.EvalSymlinks(dir); err == nil {
 		return resolved
 	}

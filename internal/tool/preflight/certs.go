@@ -1,4 +1,4 @@
-package main
+package preflight
 
 import (
 	"errors"
@@ -43,13 +43,13 @@ func storeErrors(c *conf.Config) (errs []error) {
 // certReport is the result of checking the certificates of all ports.
 type certReport struct {
 	problems []certs.Problem
-	chains   []chainReport
+	chains   []Chain
 }
 
-// chainReport says whether the certificate chain of a port leads to its trust store.
-type chainReport struct {
+// Chain says whether the certificate chain of a port leads to its trust store.
+type Chain struct {
 	Link    string `json:"link"`
-	Key     string `json:"key"` // of the trust store
+	Key     string `json:"key"` // the key that names the trust store
 	Trusted bool   `json:"trusted"`
 	Message string `json:"message"`
 }
@@ -106,7 +106,7 @@ func (r *certReport) checkQuorum(links []certs.Options, now time.Time) {
 			const refused = "the other servers would refuse this one if they trust the same authorities: "
 			r.problems = append(r.problems, certs.Problem{Key: chain.Key, Text: refused + chain.Text})
 		}
-		r.chains = append(r.chains, chainReport{sender.Link, chain.Key, chain.Trusted, chain.Text})
+		r.chains = append(r.chains, Chain{sender.Link, chain.Key, chain.Trusted, chain.Text})
 	}
 }
 
@@ -124,7 +124,7 @@ func (r *certReport) checkChainForClients(o certs.Options) {
 	case !chain.Trusted:
 		r.warn(chain.Key, "clients may refuse this server: "+chain.Text)
 	}
-	r.chains = append(r.chains, chainReport{o.Link, chain.Key, chain.Trusted, chain.Text})
+	r.chains = append(r.chains, Chain{o.Link, chain.Key, chain.Trusted, chain.Text})
 }
 
 func (r *certReport) warn(key, text string) {
@@ -170,11 +170,11 @@ func certsForClients(c *conf.Config) (links []certs.Options) {
 	if c.ClientTLS() {
 		links = append(links, c.ClientCerts())
 	}
-	if adminUsesHTTPS(c) {
-		links = append(links, adminCerts(c))
+	if AdminUsesHTTPS(c) {
+		links = append(links, AdminCerts(c))
 	}
 	if c.Metrics.Prometheus && c.Metrics.SecureAddr.IsSet() {
-		links = append(links, metricsCerts(c))
+		links = append(links, MetricsCerts(c))
 	}
 	return links
 }
