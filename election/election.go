@@ -1,7 +1,6 @@
 package election
 
 import (
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -315,7 +314,7 @@ func (e *Election) setConfigs(committed, lastSeen *quorum.Config) {
 func (e *Election) checkQuorum(now proto.Millis) {
 	own := receivedVote{Vote: e.vote}
 	switch {
-	case !e.hasData() || !e.voters.Has(e.vote.Leader) || !e.hasQuorum(e.verifier, e.received, &own) && !mutant.On(mutant.ElectedByMinority):
+	case !e.hasData(), !e.voters.Has(e.vote.Leader), !e.hasQuorum(e.verifier, e.received, &own):
 		e.finalizeAt = 0
 	case e.awaitsSuccessor(&own):
 		e.finalizeAt = 0

@@ -3,7 +3,6 @@ package election
 import (
 	"fmt"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -138,7 +137,7 @@ func (e *Election) countLooking(now proto.Millis, b receivedVote) {
 	if !e.voters.Has(e.id) || !e.hasData() || b.Zxid == noZxid || b.Round < e.round {
 		return
 	}
-	if b.Round > e.round && !mutant.On(mutant.LaterRoundIgnored) {
+	if b.Round > e.round {
 		e.joinRound(now, b.Vote)
 	} else if e.prefers(now, b.Vote, e.vote) {
 		e.propose(now, b.Vote)
@@ -168,7 +167,8 @@ func (e *Election) prefers(now proto.Millis, a, b Vote) bool {
 	if e.verifier.Weight(b.Leader) == 0 {
 		b.Leader = proto.NoServer
 	}
-	return (e.verifier.Weight(a.Leader) != 0 || mutant.On(mutant.ZeroWeightElected)) && b.less(a) && (a.Leader != e.unreachable || now >= e.unreachableUntil)
+	reachable := a.Leader != e.unreachable || now >= e.unreachableUntil
+	return e.verifier.Weight(a.Leader) != 0 && b.less(a) && reachable
 }
 
 // countOutOfElection counts the vote of a server that follows or leads.

@@ -3,7 +3,6 @@ package election
 import (
 	"slices"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -20,9 +19,9 @@ type Vote struct {
 // less reports whether v is for a worse candidate than o.
 func (v Vote) less(o Vote) bool {
 	switch {
-	case v.Epoch != o.Epoch && !mutant.On(mutant.VoteIgnoresEpoch):
+	case v.Epoch != o.Epoch:
 		return v.Epoch < o.Epoch
-	case v.Zxid != o.Zxid && !mutant.On(mutant.VoteIgnoresZxid):
+	case v.Zxid != o.Zxid:
 		return v.Zxid < o.Zxid
 	default:
 		return v.Leader < o.Leader

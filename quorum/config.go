@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -108,7 +107,7 @@ func (c *Config) weight(id proto.ServerID) int64 {
 
 // Verifier returns the rule for quorums of c. c must have passed [Config.Check].
 func (c *Config) Verifier() Verifier {
-	if c.Hierarchical() && !mutant.On(mutant.GroupsIgnored) {
+	if c.Hierarchical() {
 		return hierarchical(c)
 	}
 	return NewMajority(c.Voters())

@@ -3,7 +3,6 @@ package quorum
 import (
 	"slices"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -109,7 +108,7 @@ func (h *Hierarchical) HasQuorum(acks Set) bool {
 	}
 	won := 0
 	for g, sum := range sums {
-		if sum > h.totals[g]/2 || mutant.On(mutant.EmptyGroupsWin) && h.totals[g] == 0 {
+		if sum > h.totals[g]/2 {
 			won++
 		}
 	}

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/session"
 	"zebu/watch"
@@ -74,7 +73,7 @@ type Output struct {
 // Busy reports whether the connection has unfinished writes, or reads that wait for them. If so, a
 // read must be submitted instead of run at once.
 func (c *Conn) Busy() bool {
-	return (c.submitted != c.completed || len(c.queue) > 0) && !mutant.On(mutant.ReadBeforeWrite)
+	return c.submitted != c.completed || len(c.queue) > 0
 }
 
 // Connect handles the first frame of a connection (docs/protocol/sessions.md#connecting): it
@@ -82,8 +81,9 @@ func (c *Conn) Busy() bool {
 // gets an answer of zeros, and its connection is closed.
 func (r *Replica) Connect(c *Conn, req *proto.ConnectRequest, at proto.Millis) {
 	c.hasReadOnly = req.HasReadOnly
-	if req.LastZxidSeen > max(r.applied, r.epochStart) && !mutant.On(mutant.StaleServerServes) || r.role == idle ||
-		r.role == readOnly && !req.ReadOnly && !mutant.On(mutant.ReadOnlyForAll) {
+	clientIsAhead := req.LastZxidSeen > max(r.applied, r.epochStart)
+	refusesReadOnly := r.role == readOnly && !req.ReadOnly
+	if r.role == idle || clientIsAhead || refusesReadOnly {
 		r.closeConn(c)
 		return
 	}
@@ -132,8 +132,7 @@ func (r *Replica) sessionKnown(id proto.SessionID) bool {
 // resume resumes a session if the client knows its password and the session is alive. A learner
 // asks its leader whether it is alive. The connection that had the session is closed.
 func (r *Replica) resume(c *Conn, req *proto.ConnectRequest, at proto.Millis) {
-	if !session.CheckPassword(req.SessionID, req.Passwd) && !mutant.On(mutant.PasswordIgnored) &&
-		!(mutant.On(mutant.PasswordIgnoredOnMove) && r.bySession[req.SessionID] == nil) {
+	if !session.CheckPassword(req.SessionID, req.Passwd) {
 		r.answerConnect(c, false, at)
 		return
 	}
@@ -149,7 +148,7 @@ func (r *Replica) resume(c *Conn, req *proto.ConnectRequest, at proto.Millis) {
 		return
 	}
 	if !r.resumeSession(c, at) {
-		if r.standalone || mutant.On(mutant.OldLeaderExpiresSessions) {
+		if r.standalone {
 			r.answerConnect(c, false, at)
 			return
 		}
@@ -160,7 +159,7 @@ func (r *Replica) resume(c *Conn, req *proto.ConnectRequest, at proto.Millis) {
 // resumeSession continues a session on a standalone server or a leader. It returns false if there
 // is no such session.
 func (r *Replica) resumeSession(c *Conn, at proto.Millis) bool {
-	if r.tracker.Check(c.Session, r.tracker.Owner(c.Session)) != proto.OK && !mutant.On(mutant.UnknownSessionResumes) {
+	if r.tracker.Check(c.Session, r.tracker.Owner(c.Session)) != proto.OK {
 		return false
 	}
 	r.replaceConn(c)
@@ -180,7 +179,7 @@ func (r *Replica) resumeOrReject(c *Conn, at proto.Millis) {
 
 // replaceConn makes c the connection of its session, and closes the one that had the session.
 func (r *Replica) replaceConn(c *Conn) {
-	if old := r.bySession[c.Session]; old != nil && old != c && !mutant.On(mutant.MovedSessionWrites) {
+	if old := r.bySession[c.Session]; old != nil && old != c {
 		r.closeConn(old)
 	}
 	r.attach(c)

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/zab"
 )
@@ -72,7 +71,7 @@ func (m *Member) Wrote(state *Replica) {
 		m.needsSnapshot, m.lost = false, false
 		// The leader's history has all committed transactions, so it must contain those in the
 		// keys. It does not if servers have lost their disks, or if the keys are foreign.
-		if !m.r.EtcdFits() && !mutant.On(mutant.KeysAheadOfLeader) {
+		if !m.r.EtcdFits() {
 			m.lost = true
 			m.resign()
 		}

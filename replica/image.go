@@ -3,7 +3,6 @@ package replica
 import (
 	"fmt"
 
-	"zebu/internal/dev/mutant"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/session"
@@ -19,9 +18,6 @@ type Image struct {
 
 // Image returns the current state.
 func (r *Replica) Image() *Image {
-	if mutant.On(mutant.SnapshotWithoutSessions) {
-		return &Image{View: r.tree.View()}
-	}
 	return &Image{View: r.tree.View(), sessions: r.table.Copy(nil)}
 }
 
@@ -106,11 +102,6 @@ func (r *Replica) Replay(hdr *proto.TxnHeader, body []byte) error {
 	strict := r.opt.StrictDigest
 	mismatches := r.counts.DigestMismatches
 	r.opt.StrictDigest = strict && hdr.Zxid > r.fuzzyUntil
-	if mutant.On(mutant.ReplayKeepsEphemerals) && hdr.Type == proto.OpCloseSession {
-		r.table.Remove(hdr.ClientID)
-		r.applied = hdr.Zxid
-		return nil
-	}
 	r.kv.replaying = true
 	err := r.applyToState(hdr, body)
 	r.kv.replaying = false

@@ -3,7 +3,6 @@ package replica
 import (
 	"fmt"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/session"
 )
@@ -54,7 +53,8 @@ func (r *Replica) forward(c *Conn, s proto.SessionID, req *Request, path string)
 func (r *Replica) matchForwarded(hdr *proto.TxnHeader) {
 	for i := range r.pending.len() {
 		p := r.pending.at(i)
-		if p.zxid == unknownZxid && (p.session == hdr.ClientID || mutant.On(mutant.AnswerOfAnother)) && p.xid == hdr.Cxid && canProduce(p.op, hdr.Type) {
+		sameRequest := p.session == hdr.ClientID && p.xid == hdr.Cxid
+		if p.zxid == unknownZxid && sameRequest && canProduce(p.op, hdr.Type) {
 			p.zxid = hdr.Zxid
 			r.dropOldest(i)
 			return
@@ -173,18 +173,12 @@ func (r *Replica) planForwarded(owner session.Owner, f *proto.ForwardedRequest, 
 		// a multi, and wait for an answer.
 		f.Op = proto.OpError
 	}
-	if mutant.On(mutant.LearnersClientsAreSuper) {
-		ids = []proto.ID{{Scheme: "super"}}
-	}
 	r.plan(nil, owner, f.Session, &Request{Xid: f.Cxid, Op: f.Op, Body: f.Body, IDs: ids})
 	return nil
 }
 
 // touchSessions handles a learner's list of active sessions.
 func (r *Replica) touchSessions(touches []proto.Touch) {
-	if mutant.On(mutant.TouchesIgnored) {
-		return
-	}
 	for _, t := range touches {
 		r.tracker.Touch(t.Session, r.now.Mono)
 	}
@@ -193,7 +187,7 @@ func (r *Replica) touchSessions(touches []proto.Touch) {
 // moveSession reports whether a session that a learner has asked about still exists. If so, it
 // makes the learner the session's owner.
 func (r *Replica) moveSession(owner session.Owner, t proto.Touch) bool {
-	if !r.tracker.SetOwner(t.Session, owner) && !mutant.On(mutant.UnknownSessionResumes) {
+	if !r.tracker.SetOwner(t.Session, owner) {
 		return false
 	}
 	r.tracker.Track(t.Session, t.Timeout, r.now.Mono)

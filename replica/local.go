@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/session"
 )
@@ -43,12 +42,13 @@ const serverIDShift = 56
 //   - Requests of a global session that has ended are refused. They may still arrive from a server
 //     that the client has left. ZooKeeper's leaders carry them out.
 func (r *Replica) checkSession(s proto.SessionID, owner session.Owner, req *Request) proto.ErrCode {
-	if r.opt.LocalSessions && (!makesEphemeral(req.Op, req.Body) || mutant.On(mutant.LocalMakesEphemeral)) {
+	if r.opt.LocalSessions && !makesEphemeral(req.Op, req.Body) {
 		if _, ok := r.locals.Timeout(s); ok {
 			return proto.OK
 		}
 		_, known := r.tracker.Timeout(s)
-		if !known && (!r.past.has(s) || mutant.On(mutant.LocalMakesEphemeral)) && proto.ServerID(uint64(s)>>serverIDShift) != r.opt.ServerID {
+		creator := proto.ServerID(uint64(s) >> serverIDShift)
+		if !known && !r.past.has(s) && creator != r.opt.ServerID {
 			return proto.OK
 		}
 	}

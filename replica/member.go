@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"zebu/election"
-	"zebu/internal/dev/mutant"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"
@@ -220,7 +219,7 @@ func (m *Member) scheduleElection() {
 // candidate.
 func (m *Member) elect() {
 	zxid, epoch := m.r.applied, m.current
-	if m.abstains() && !mutant.On(mutant.LostDiskVotes) {
+	if m.abstains() {
 		zxid, epoch = -1, 0
 	}
 	m.el.Start(m.now(), zxid, epoch)

@@ -3,7 +3,6 @@ package replica
 import (
 	"strings"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/watch"
 	"zebu/znode"
@@ -176,9 +175,8 @@ func (r *Replica) setWatches(c *Conn, req *Request, dst []byte) ([]byte, Effect)
 		switch {
 		case n == nil:
 			dst = appendEvent(dst, proto.EventNodeDeleted, p, -1)
-		case n.Mzxid() > sw.RelativeZxid && !mutant.On(mutant.MoveMissesChange):
+		case n.Mzxid() > sw.RelativeZxid:
 			dst = appendEvent(dst, proto.EventNodeDataChanged, p, -1)
-		case mutant.On(mutant.WatchLostOnMove):
 		default:
 			r.watches.AddData(p, c.ID, watch.Standard)
 		}
@@ -200,9 +198,6 @@ func (r *Replica) setWatches(c *Conn, req *Request, dst []byte) ([]byte, Effect)
 		default:
 			r.watches.AddChild(p, c.ID, watch.Standard)
 		}
-	}
-	if mutant.On(mutant.PersistentWatchNotReset) {
-		sw.PersistentWatches, sw.PersistentRecursiveWatches = nil, nil
 	}
 	for _, p := range sw.PersistentWatches {
 		r.watches.Add(p, c.ID, watch.Persistent)

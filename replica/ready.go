@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"zebu/election"
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/session"
@@ -146,7 +145,7 @@ func (m *Member) serve(designated proto.ServerID) {
 	// A later configuration may have been committed meanwhile. The same one may already be in
 	// force, from a notification. It must still be activated, because only that completes it on
 	// disk.
-	if m.o.Reconfig && c != nil && c != m.committed && (c.Version >= m.committed.Version || mutant.On(mutant.OlderConfigActivated)) {
+	if m.o.Reconfig && c != nil && c != m.committed && c.Version >= m.committed.Version {
 		m.activate(committedReconfig{config: c, leader: leader, zxid: c.Version})
 	}
 	m.recordVoters()
@@ -314,9 +313,9 @@ func (m *Member) Continue() {
 	if m.reconfig.mustResign {
 		m.resign()
 	}
-	if m.phase == ending && len(m.writes.others) == 0 &&
-		(m.writes.lastLogged == m.writes.durable || mutant.On(mutant.RoleEndsBeforeWrites)) &&
-		m.toDeliver.done == len(m.toDeliver.queue) {
+	written := len(m.writes.others) == 0 && m.writes.lastLogged == m.writes.durable
+	delivered := m.toDeliver.done == len(m.toDeliver.queue)
+	if m.phase == ending && written && delivered {
 		m.dropRole()
 	}
 }

@@ -3,7 +3,6 @@ package replica
 import (
 	"slices"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/session"
 )
@@ -53,7 +52,7 @@ func (m *Member) requestQuorumChecks() {
 // from the same learner, because ZooKeeper followers that serve observers expect answers in order.
 func (m *Member) revalidate(learner proto.ServerID, owner session.Owner, t proto.Touch) {
 	valid := m.r.moveSession(owner, t)
-	if valid && m.revalidations.byLearner[learner] == 0 || mutant.On(mutant.OldLeaderExpiresSessions) {
+	if valid && m.revalidations.byLearner[learner] == 0 {
 		m.sendRevalidation(learner, t.Session, valid)
 		return
 	}

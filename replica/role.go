@@ -3,7 +3,6 @@ package replica
 import (
 	"slices"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/session"
 	"zebu/znode"
@@ -79,7 +78,7 @@ func (r *Replica) stopServing() {
 	r.role, r.epochStart = idle, 0
 	r.stopEtcd()
 	for _, c := range r.conns {
-		if c != nil && !mutant.On(mutant.ClientsKeptAfterRole) {
+		if c != nil {
 			r.closeConn(c)
 		}
 	}

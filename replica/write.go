@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/session"
 	"zebu/znode"
@@ -25,11 +24,19 @@ func IsWrite(op proto.OpCode) bool {
 	return false
 }
 
+// needsLeader reports whether a server without a leader must refuse an operation of c.
+func needsLeader(c *Conn, op proto.OpCode) bool {
+	if c.local && op == proto.OpCloseSession {
+		return false
+	}
+	return IsWrite(op) || op == proto.OpSync
+}
+
 // Submit handles a request that must keep its place in its session's order: a write, a sync, or a
 // read after one of these. A write is planned into the lent log, and Apply returns the answer. A
 // read runs when the writes before it have been applied.
 func (r *Replica) Submit(c *Conn, req *Request) {
-	if r.role == readOnly && !mutant.On(mutant.ReadOnlyWrites) && (IsWrite(req.Op) || req.Op == proto.OpSync) && !(c.local && req.Op == proto.OpCloseSession) {
+	if r.role == readOnly && needsLeader(c, req.Op) {
 		req.Refuse = proto.ErrNotReadOnly
 	}
 	switch {
@@ -73,7 +80,7 @@ func (c *Conn) copyBody(body []byte) []byte {
 // nothing outstanding, or a read whose writes were applied before it arrived. AnswerReadyRequests
 // answers them.
 func (r *Replica) HasReadyRequests() bool {
-	return len(r.runnable) > 0 && !mutant.On(mutant.ReadyReadsIgnored) || r.pending.waitsFor(r.applied)
+	return len(r.runnable) > 0 || r.pending.waitsFor(r.applied)
 }
 
 // AnswerReadyRequests answers the requests that HasReadyRequests reports.
@@ -98,7 +105,7 @@ func (r *Replica) plan(c *Conn, owner session.Owner, s proto.SessionID, req *Req
 	r.proposed++
 	buf := r.planner.Plan(r.log.Begin(), zr, r.proposed, r.now.Wall)
 	r.log.End(buf, r.proposed)
-	if req.Op == proto.OpCloseSession && !mutant.On(mutant.ClosingSessionWrites) {
+	if req.Op == proto.OpCloseSession {
 		r.tracker.SetClosing(s)
 	}
 	r.kv.used = r.kv.used || req.Op == proto.OpEtcd
@@ -141,7 +148,7 @@ func (r *Replica) sync(c *Conn, req *Request) bool {
 // leader had committed by then has been applied. All syncs that arrive before the proposals of this
 // batch are sent share one such transaction.
 func (r *Replica) planBarrier() {
-	if !r.opt.QuorumSync || r.barrier != 0 || mutant.On(mutant.SyncWithoutQuorum) {
+	if !r.opt.QuorumSync || r.barrier != 0 {
 		return
 	}
 	r.plan(nil, 0, 0, &Request{Op: proto.OpError})
@@ -164,9 +171,6 @@ func (r *Replica) Tick() {
 		return
 	}
 	r.due = r.tracker.Due(r.now.Mono, r.due[:0])
-	if mutant.On(mutant.SessionsNeverExpire) {
-		r.due = nil
-	}
 	if n := r.opt.MaxExpired; n > 0 {
 		r.due = r.due[:min(n, len(r.due))]
 	}
@@ -205,9 +209,7 @@ func (r *Replica) Apply(txn []byte) error {
 	if err := r.applyToState(&hdr, d.Rest()); err != nil {
 		return err
 	}
-	if !mutant.On(mutant.EventAfterReply) {
-		r.sendEvents(hdr.Zxid)
-	}
+	r.sendEvents(hdr.Zxid)
 	switch r.role {
 	case leading:
 		r.planner.Applied(hdr.Zxid)
@@ -217,9 +219,6 @@ func (r *Replica) Apply(txn []byte) error {
 	r.answerUpTo(hdr.Zxid, &r.res)
 	r.answerCall(&hdr)
 	r.finishAppliedReads()
-	if mutant.On(mutant.EventAfterReply) {
-		r.sendEvents(hdr.Zxid)
-	}
 	if hdr.Type == proto.OpCloseSession {
 		if r.opt.Audit {
 			for _, ch := range r.res.Changes {
@@ -418,10 +417,8 @@ func (r *Replica) answerWrite(c *Conn, p *pendingWrite, res *znode.Result) {
 		code = proto.ErrSessionMoved
 	}
 	start := len(r.buf)
-	if p.op == proto.OpMulti && code == proto.ErrSessionMoved && mutant.On(mutant.MovedMultiAccepted) {
-		code = proto.OK
-	}
-	closing := c.open && (p.op == proto.OpCloseSession && code == proto.OK || code == proto.ErrSessionMoved)
+	sessionClosed := p.op == proto.OpCloseSession && code == proto.OK
+	closing := c.open && (sessionClosed || code == proto.ErrSessionMoved)
 	if code != proto.ErrSessionMoved {
 		r.buf = appendReplyHeader(r.buf, p.xid, r.applied, code)
 		if code == proto.OK {
@@ -497,7 +494,7 @@ func (r *Replica) sendEvents(z proto.Zxid) {
 			continue
 		}
 		start := len(r.buf)
-		public := r.tree.Permits(ch.ACL, proto.PermRead, nil) || mutant.On(mutant.EventsIgnoreACL)
+		public := r.tree.Permits(ch.ACL, proto.PermRead, nil)
 		for _, id := range r.watchers {
 			if c := r.conns[id]; public || r.tree.Permits(ch.ACL, proto.PermRead, c.IDs) {
 				if len(r.buf) == start { // all outputs share one event

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -167,7 +166,7 @@ func (t *Tracker) Check(id proto.SessionID, owner Owner) proto.ErrCode {
 	if s.owner == 0 {
 		s.owner = owner
 	}
-	if s.owner != owner && !mutant.On(mutant.MovedSessionWrites) {
+	if s.owner != owner {
 		return proto.ErrSessionMoved
 	}
 	return proto.OK

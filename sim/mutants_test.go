@@ -3,21 +3,17 @@
 package sim
 
 import (
-	"flag"
 	"fmt"
 	"runtime"
+	"runtime/debug"
 	"slices"
-	"strings"
 	"testing"
 
 	"zebu/internal/dev/mutant"
 )
 
-var (
-	mutantFlag = flag.String("sim.mutants", "", "comma-separated names of the bugs to test; empty for all")
-	boundFlag  = flag.Uint64("sim.bound", 60, "maximum number of seeds for each bug")
-	fromMutant = flag.Uint64("sim.mutantfrom", 1, "the first seed")
-)
+// seedsForEachBug is how many seeds TestMutants tries for a bug that no scenario lists.
+const seedsForEachBug = 60
 
 // recorder is a testing.TB that records failures.
 type recorder struct {
@@ -42,7 +38,7 @@ func (r *recorder) fail(why string) {
 	}
 }
 
-// fails returns the failure of a scenario, or "" if it passes.
+// fails returns the failure of a test, or "" if it passes. A bug may also cause a panic.
 func fails(run func(testing.TB)) string {
 	r := &recorder{}
 	done := make(chan struct{})
@@ -59,74 +55,74 @@ func fails(run func(testing.TB)) string {
 	return r.why
 }
 
-// TestScenariosSeeTheirBugs puts back the bugs of each scenario, one at a time. The scenario must
-// then fail.
-func TestScenariosSeeTheirBugs(t *testing.T) {
-	defer func() { mutant.Active = mutant.None }()
-	for _, d := range scenarios {
-		for _, b := range d.bugs {
-			mutant.Active = b
-			if why := fails(d.run); why == "" {
-				t.Errorf("%s does not see %v", d.id, b)
-			} else {
-				t.Logf("%s sees %v: %.120s", d.id, b, why)
-			}
-		}
-	}
-}
-
-// runSeed runs a seed. It returns a panic as an error, because a bug may cause one.
-func runSeed(seed uint64) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("panic: %v", p)
-		}
-	}()
-	return Run(seed, nil).Err
-}
-
-// TestMutants puts back each bug, and looks for a seed that fails. If there is none, it looks for a
-// scenario.
+// TestMutants puts back each bug, and fails if the simulation does not find it. It needs the patched
+// source, with which "make mutants" runs it.
 func TestMutants(t *testing.T) {
-	defer func() { mutant.Active = mutant.None }()
-	wanted := strings.Split(*mutantFlag, ",")
-	var bySeed, byScenario, unseen []string
-	for b := mutant.None + 1; b < mutant.Count; b++ {
-		if *mutantFlag != "" && !slices.Contains(wanted, b.String()) || mutant.InServers[b] != "" {
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // runs are short and keep little memory
+	if why := firstFailingSeed(); why != "" {
+		t.Fatalf("without a bug: %s", why)
+	}
+	for _, b := range mutant.Bugs {
+		if _, ok := mutant.ServerTests[b.Name]; ok {
 			continue
 		}
-		mutant.Active = b
-		if seed, err := firstSeed(); err != nil {
-			bySeed = append(bySeed, b.String())
-			t.Logf("%v: seed %d: %.150v", b, seed, err)
-		} else if id, why := firstScenario(); why != "" {
-			byScenario = append(byScenario, fmt.Sprintf("%v (%s)", b, id))
-			t.Logf("%v: %s: %.150s", b, id, why)
+		t.Run(b.Name, func(t *testing.T) {
+			mutant.Active = b.Name
+			defer func() { mutant.Active = "" }()
+			find(t, b)
+		})
+	}
+}
+
+// find looks for the active bug. Every scenario that lists it must fail. If there is none, a seed or
+// another scenario must fail.
+func find(t *testing.T, b mutant.Bug) {
+	listed := false
+	for _, s := range scenarios {
+		if !slices.Contains(s.bugs, b.Name) {
+			continue
+		}
+		listed = true
+		if why := fails(s.run); why != "" {
+			t.Logf("scenario %q: %.150s", s.id, why)
 		} else {
-			unseen = append(unseen, b.String())
-			t.Errorf("%v: not seen by %d seeds and the scenarios", b, *boundFlag)
+			t.Errorf("scenario %q does not notice that %s", s.id, b.Description)
 		}
 	}
-	t.Logf("%d by seeds\n%d by scenarios only: %s\n%d not at all: %s", len(bySeed),
-		len(byScenario), strings.Join(byScenario, ", "), len(unseen), strings.Join(unseen, ", "))
+	if listed {
+		return
+	}
+	why := firstFailingSeed()
+	if why == "" {
+		why = firstFailingScenario()
+	}
+	if why == "" {
+		t.Fatalf("no seed and no scenario notices that %s", b.Description)
+	}
+	t.Logf("%.150s", why)
 }
 
-// firstSeed returns the first seed that fails, and its error.
-func firstSeed() (seed uint64, err error) {
-	for seed = *fromMutant; seed < *fromMutant+*boundFlag; seed++ {
-		if err = runSeed(seed); err != nil {
-			break
+// firstFailingSeed describes the first seed that fails. It returns "" if all pass.
+func firstFailingSeed() string {
+	for seed := uint64(1); seed <= seedsForEachBug; seed++ {
+		why := fails(func(t testing.TB) {
+			if err := Run(seed, nil).Err; err != nil {
+				t.Error(err)
+			}
+		})
+		if why != "" {
+			return fmt.Sprintf("seed %d: %s", seed, why)
 		}
 	}
-	return seed, err
+	return ""
 }
 
-// firstScenario returns the first scenario that fails, and its failure.
-func firstScenario() (id, why string) {
-	for _, d := range scenarios {
-		if why = fails(d.run); why != "" {
-			return d.id, why
+// firstFailingScenario describes the first scenario that fails. It returns "" if all pass.
+func firstFailingScenario() string {
+	for _, s := range scenarios {
+		if why := fails(s.run); why != "" {
+			return fmt.Sprintf("scenario %q: %s", s.id, why)
 		}
 	}
-	return "", ""
+	return ""
 }

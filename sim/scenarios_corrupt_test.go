@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -14,11 +13,11 @@ import (
 
 func init() {
 	scenarios = append(scenarios, []scenario{
-		{"a server with a damaged log does not vote", corruptLogDoesNotVote, []mutant.Bug{mutant.LostDiskVotes}},
-		{"a damaged log is not forgotten", recoveryIsInterrupted, []mutant.Bug{mutant.CorruptionIgnoredAtRestart, mutant.LostDiskVotes}},
+		{"a server with a damaged log does not vote", corruptLogDoesNotVote, []string{"LostDiskVotes"}},
+		{"a damaged log is not forgotten", recoveryIsInterrupted, []string{"CorruptionIgnoredAtRestart", "LostDiskVotes"}},
 		{"two of five logs are damaged", minorityIsCorrupt, nil},
-		{"two of three logs are damaged", majorityIsCorrupt, []mutant.Bug{mutant.LostDiskVotes}},
-		{"a crash at every change: damaged log", crashAtEveryChange(corruptFollower), []mutant.Bug{mutant.SnapshotNotSynced}},
+		{"two of three logs are damaged", majorityIsCorrupt, []string{"LostDiskVotes"}},
+		{"a crash at every change: damaged log", crashAtEveryChange(corruptFollower), []string{"SnapshotNotSynced"}},
 		{"an error at every operation: damaged log", errorAtEveryOperation(corruptFollower), nil},
 		{"a damaged log, with the etcd API", corruptLogWithEtcd, nil},
 	}...)

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/dev/mutant"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/quorum"
@@ -214,13 +213,13 @@ func ids(hosts []*Host) (set quorum.Set) {
 
 func init() {
 	scenarios = append(scenarios, []scenario{
-		{"a read error at every read", readErrors, []mutant.Bug{mutant.ReadErrorEndsLog}},
-		{"a failed sync", failedSync, []mutant.Bug{mutant.SyncErrorIgnored}},
-		{"a wrong password after a restart", wrongPassword, []mutant.Bug{mutant.PasswordIgnored, mutant.PasswordIgnoredOnMove}},
-		{"a failed multi behind other changes", failedMultis, []mutant.Bug{mutant.RollbackTakesOthers, mutant.MultiKeepsHalf}},
-		{"groups and weights", weightsDecide, []mutant.Bug{mutant.GroupsIgnored, mutant.EmptyGroupsWin}},
-		{"a server without weight", zeroWeightNeverLeads, []mutant.Bug{mutant.ZeroWeightElected}},
-		{"a server without weight is not the successor", zeroWeightIsNotSuccessor, []mutant.Bug{mutant.ZeroWeightElected}},
-		{"unused epochs, announced again", unusedEpochs, []mutant.Bug{mutant.LeaderEpochReused, mutant.ZxidReused}},
+		{"a read error at every read", readErrors, []string{"ReadErrorEndsLog"}},
+		{"a failed sync", failedSync, []string{"SyncErrorIgnored"}},
+		{"a wrong password after a restart", wrongPassword, []string{"PasswordIgnored", "PasswordIgnoredOnMove"}},
+		{"a failed multi behind other changes", failedMultis, []string{"RollbackTakesOthers", "MultiKeepsHalf"}},
+		{"groups and weights", weightsDecide, []string{"GroupsIgnored", "EmptyGroupsWin"}},
+		{"a server without weight", zeroWeightNeverLeads, []string{"ZeroWeightElected"}},
+		{"a server without weight is not the successor", zeroWeightIsNotSuccessor, []string{"ZeroWeightElected"}},
+		{"unused epochs, announced again", unusedEpochs, []string{"LeaderEpochReused", "ZxidReused"}},
 	}...)
 }

@@ -3,7 +3,6 @@ package sim
 import (
 	"testing"
 
-	"zebu/internal/dev/mutant"
 	"zebu/storage"
 )
 
@@ -11,14 +10,14 @@ import (
 
 func init() {
 	scenarios = append(scenarios, []scenario{
-		{"a crash at every change: a snapshot with keys", crashDuringKeyInstall, []mutant.Bug{
-			mutant.ReceivedKeysNotSynced, mutant.ReceivedKeysNotNamed, mutant.SnapshotWithoutTail,
+		{"a crash at every change: a snapshot with keys", crashDuringKeyInstall, []string{
+			"ReceivedKeysNotSynced", "ReceivedKeysNotNamed", "SnapshotWithoutTail",
 		}},
-		{"a put is truncated after a restart", putIsTruncated, []mutant.Bug{mutant.UncommittedKeysApplied}},
-		{"old keys with all logs", oldKeys(false), []mutant.Bug{mutant.OldKeysNotReplayed}},
-		{"old keys without their logs", oldKeys(true), []mutant.Bug{mutant.GapInKeysIgnored}},
-		{"a quorum forgets puts", quorumForgetsPuts(false), []mutant.Bug{mutant.KeysSurviveTruncation}},
-		{"a quorum forgets puts, and so does a log", quorumForgetsPuts(true), []mutant.Bug{mutant.KeysAheadOfLeader}},
+		{"a put is truncated after a restart", putIsTruncated, []string{"UncommittedKeysApplied"}},
+		{"old keys with all logs", oldKeys(false), []string{"OldKeysNotReplayed"}},
+		{"old keys without their logs", oldKeys(true), []string{"GapInKeysIgnored"}},
+		{"a quorum forgets puts", quorumForgetsPuts(false), []string{"KeysSurviveTruncation"}},
+		{"a quorum forgets puts, and so does a log", quorumForgetsPuts(true), []string{"KeysAheadOfLeader"}},
 	}...)
 }
 

@@ -106,7 +106,7 @@ func forceElection(s *script) *Host {
 func crashAtEveryChange(prepare func(*script) *Host) func(testing.TB) {
 	return func(t testing.TB) {
 		rounds := 5
-		if mutant.On(mutant.SnapshotDirNotSynced) {
+		if mutant.Active == "SnapshotDirNotSynced" {
 			rounds = 20 // only a few crashes show the bug
 		}
 		for round := range rounds {
@@ -602,55 +602,60 @@ func observerIsAheadOfMaster(t testing.TB) {
 type scenario struct {
 	id   string // number of the issue, or a description
 	run  func(testing.TB)
-	bugs []mutant.Bug
+	bugs []string // names in [mutant.Bugs]
 }
 
 var scenarios = []scenario{
-	{"a crash at every change: diff (ZOOKEEPER-3911, 4643, 4646, 4785)", crashAtEveryChange(lagForDiff), []mutant.Bug{mutant.LogNotSynced, mutant.CommittedLeftOut}},
-	{"a crash at every change: snapshot (ZOOKEEPER-3642, 5094)", crashAtEveryChange(lagForSnap), []mutant.Bug{mutant.SnapshotNotSynced, mutant.SnapshotDirNotSynced}},
-	{"a crash at every change: snapshot in a new epoch (ZOOKEEPER-2872)", crashAtEveryChange(lagForSnapInNewEpoch), []mutant.Bug{mutant.SnapshotNotSynced, mutant.AckBeforeHistory}},
-	{"a crash at every change: snapshot to an empty disk", crashAtEveryChange(loseFollowerDisk), []mutant.Bug{mutant.SnapshotNotSynced}},
-	{"a crash at every change: truncation (ZOOKEEPER-1154, 1156, 1489)", crashAtEveryChange(leaveUncommittedTail), []mutant.Bug{mutant.TruncNotDone}},
-	{"a crash at every change: leader (ZOOKEEPER-2307)", crashAtEveryChange(forceElection), []mutant.Bug{mutant.EpochNotSynced, mutant.AcceptedEpochNotWritten}},
-	{"ZOOKEEPER-2832", uncommittedTailIsTruncated, []mutant.Bug{mutant.TruncIgnored, mutant.TruncNotDone}},
-	{"ZOOKEEPER-4837", truncationBelowTheSnapshot, []mutant.Bug{mutant.SnapshotAfterTruncation}},
+	{"a crash at every change: diff (ZOOKEEPER-3911, 4643, 4646, 4785)", crashAtEveryChange(lagForDiff), []string{"LogNotSynced", "CommittedLeftOut"}},
+	{"a crash at every change: snapshot (ZOOKEEPER-3642, 5094)", crashAtEveryChange(lagForSnap), []string{"SnapshotNotSynced", "SnapshotDirNotSynced"}},
+	{"a crash at every change: snapshot in a new epoch (ZOOKEEPER-2872)", crashAtEveryChange(lagForSnapInNewEpoch), []string{"SnapshotNotSynced", "AckBeforeHistory"}},
+	{"a crash at every change: snapshot to an empty disk", crashAtEveryChange(loseFollowerDisk), []string{"SnapshotNotSynced"}},
+	{"a crash at every change: truncation (ZOOKEEPER-1154, 1156, 1489)", crashAtEveryChange(leaveUncommittedTail), []string{"TruncNotDone"}},
+	{"a crash at every change: leader (ZOOKEEPER-2307)", crashAtEveryChange(forceElection), []string{"EpochNotSynced", "AcceptedEpochNotWritten"}},
+	{"ZOOKEEPER-2832", uncommittedTailIsTruncated, []string{"TruncIgnored", "TruncNotDone"}},
+	{"ZOOKEEPER-4837", truncationBelowTheSnapshot, []string{"SnapshotAfterTruncation"}},
 	{"the target of a truncation is gone", truncationTargetIsGone, nil},
 	{"ZOOKEEPER-3642", leaderLostAfterSnap, nil},
-	{"ZOOKEEPER-2872: power fails after a snapshot", powerFailsAfterSnap, []mutant.Bug{mutant.SnapshotNotInstalled}},
-	{"ZOOKEEPER-3911", powerFailsAfterAck, []mutant.Bug{mutant.AckBeforeHistory}},
-	{"etcd 20418", pausedLeaderServesNothingStale, []mutant.Bug{mutant.SyncWithoutQuorum}},
-	{"a leader with one of four followers", twoOfFiveReadNothing, []mutant.Bug{mutant.OneFollowerIsQuorum}},
-	{"a replaced leader", oldLeaderExpiresNoSession, []mutant.Bug{mutant.OldLeaderExpiresSessions}},
-	{"ZOOKEEPER-5094", linkLostDuringDiff, []mutant.Bug{mutant.MemoryAheadOfLog}},
-	{"ZOOKEEPER-3471", closedSessionCreatesNothing, []mutant.Bug{mutant.LocalMakesEphemeral}},
-	{"the oracle withdraws its grant", oracleGrantEnds, []mutant.Bug{mutant.OracleGrantKept}},
-	{"a server behind its client", clientIsAheadOfServer, []mutant.Bug{mutant.StaleServerServes}},
-	{"ClickHouse 116690", unknownSessionHasExpired, []mutant.Bug{mutant.UnknownSessionResumes}},
-	{"ZOOKEEPER-4537", oneClient, []mutant.Bug{mutant.LeaderSyncNotCounted}},
-	{"ZOOKEEPER-2355, 5010", ephemeralsEndWithTheirSession, []mutant.Bug{mutant.ReplayKeepsEphemerals, mutant.EphemeralsLeft, mutant.SessionsNeverExpire}},
-	{"a reconfiguration during a synchronisation", reconfigDuringSync, []mutant.Bug{mutant.OlderConfigActivated}},
+	{"ZOOKEEPER-2872: power fails after a snapshot", powerFailsAfterSnap, []string{"SnapshotNotInstalled"}},
+	{"ZOOKEEPER-3911", powerFailsAfterAck, []string{"AckBeforeHistory"}},
+	{"etcd 20418", pausedLeaderServesNothingStale, []string{"SyncWithoutQuorum"}},
+	{"a leader with one of four followers", twoOfFiveReadNothing, []string{"OneFollowerIsQuorum"}},
+	{"a replaced leader", oldLeaderExpiresNoSession, []string{"OldLeaderExpiresSessions"}},
+	{"ZOOKEEPER-5094", linkLostDuringDiff, []string{"MemoryAheadOfLog"}},
+	{"ZOOKEEPER-3471", closedSessionCreatesNothing, []string{"LocalMakesEphemeral"}},
+	{"the oracle withdraws its grant", oracleGrantEnds, []string{"OracleGrantKept"}},
+	{"a server behind its client", clientIsAheadOfServer, []string{"StaleServerServes"}},
+	{"ClickHouse 116690", unknownSessionHasExpired, []string{"UnknownSessionResumes"}},
+	{"ZOOKEEPER-4537", oneClient, []string{"LeaderSyncNotCounted"}},
+	{"ZOOKEEPER-2355, 5010", ephemeralsEndWithTheirSession, []string{"ReplayKeepsEphemerals", "EphemeralsLeft", "SessionsNeverExpire"}},
+	{"a reconfiguration during a synchronisation", reconfigDuringSync, []string{"OlderConfigActivated"}},
 	{"a follower that is an observer", demotedWhileAway, nil},
 	{"a leader that is to be an observer", demotedLeaderStepsDown, nil},
 	{"late commit of a new leader", lateCommitOfNewLeader, nil},
-	{"ZOOKEEPER-2325, 3056", emptyDiskDoesNotVote, []mutant.Bug{mutant.LostDiskVotes}},
-	{"ZOOKEEPER-2355: a lost sync", lostSyncIsDropped, []mutant.Bug{mutant.SyncOfClosedLink}},
-	{"unused epochs", unusedEpochs, []mutant.Bug{mutant.LaterEpochIgnored}},
-	{"an observer ahead of its master", observerIsAheadOfMaster, []mutant.Bug{mutant.MasterTruncatesObserver}},
-	{"ZOOKEEPER-417", movedSessionWritesNothing, []mutant.Bug{mutant.MovedSessionWrites}},
+	{"ZOOKEEPER-2325, 3056", emptyDiskDoesNotVote, []string{"LostDiskVotes"}},
+	{"ZOOKEEPER-2355: a lost sync", lostSyncIsDropped, []string{"SyncOfClosedLink"}},
+	{"unused epochs", unusedEpochs, []string{"LaterEpochIgnored"}},
+	{"an observer ahead of its master", observerIsAheadOfMaster, []string{"MasterTruncatesObserver"}},
+	{"ZOOKEEPER-417", movedSessionWritesNothing, []string{"MovedSessionWrites"}},
 	{"ZOOKEEPER-417: an observer", movedSessionOnObserver, nil},
-	{"a multi of a moved session", multiOfAMovedSession, []mutant.Bug{mutant.MovedMultiAccepted}},
-	{"an error at every operation: truncation (ZOOKEEPER-3701)", errorAtEveryOperation(leaveUncommittedTail), []mutant.Bug{mutant.TruncErrorIgnored}},
+	{"a multi of a moved session", multiOfAMovedSession, []string{"MovedMultiAccepted"}},
+	{"an error at every operation: truncation (ZOOKEEPER-3701)", errorAtEveryOperation(leaveUncommittedTail), []string{"TruncErrorIgnored"}},
 	{"an error at every operation: snapshot", errorAtEveryOperation(lagForSnap), nil},
-	{"ZOOKEEPER-3231", purgedLogsAreNotNeeded, []mutant.Bug{mutant.PurgeRemovesNeededLog}},
-	{"a damaged snapshot", newestSnapshotIsCorrupt, []mutant.Bug{mutant.CorruptSnapshotLoaded}},
-	{"ZOOKEEPER-3642: a damaged snapshot of the leader", replacedHistoryIsNotLoaded, []mutant.Bug{mutant.OldHistoryKept}},
-	{"many watches", manyWatches, []mutant.Bug{mutant.WatchTriggersTwice}},
+	{"ZOOKEEPER-3231", purgedLogsAreNotNeeded, []string{"PurgeRemovesNeededLog"}},
+	{"a damaged snapshot", newestSnapshotIsCorrupt, []string{"CorruptSnapshotLoaded"}},
+	{"ZOOKEEPER-3642: a damaged snapshot of the leader", replacedHistoryIsNotLoaded, []string{"OldHistoryKept"}},
+	{"many watches", manyWatches, []string{"WatchTriggersTwice"}},
 	{"a sync in an epoch without transactions", syncInAnEpochWithoutTransactions, nil},
 }
 
 // TestScenarios runs all scenarios.
 func TestScenarios(t *testing.T) {
 	for _, d := range scenarios {
+		for _, name := range d.bugs {
+			if !mutant.Known(name) {
+				t.Errorf("scenario %q lists the unknown bug %s", d.id, name)
+			}
+		}
 		t.Run(d.id, func(t *testing.T) { d.run(t) })
 	}
 }

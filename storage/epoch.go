@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"zebu/internal/dev/mutant"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -98,10 +97,6 @@ func parseEpoch(fsys vfs.FS, path string) (proto.Epoch, error) {
 // its vote, two leaders can be elected.
 func (s *Store) writeEpoch(name string, e proto.Epoch) error {
 	path := filepath.Join(s.snapDir, name)
-	if mutant.On(mutant.AcceptedEpochNotWritten) && name == acceptedEpochName ||
-		mutant.On(mutant.CurrentEpochNotWritten) && name == currentEpochName {
-		return nil
-	}
 	if err := s.replaceFile(path, []byte(strconv.FormatInt(int64(e), 10))); err != nil {
 		return fmt.Errorf("write %s %d: %w", name, e, err)
 	}
@@ -109,6 +104,5 @@ func (s *Store) writeEpoch(name string, e proto.Epoch) error {
 }
 
 func (s *Store) replaceFile(path string, content []byte) error {
-	return vfs.ReplaceFile(s.withBugs(mutant.EpochNotSynced, mutant.EpochRenameNotSynced), path,
-		content)
+	return vfs.ReplaceFile(s.opt.FS, path, content)
 }

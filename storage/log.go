@@ -11,7 +11,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/dev/mutant"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -94,10 +93,10 @@ func (l *Log) append(b *Batch) error {
 	if err := l.fill(int64(len(buf))); err != nil {
 		return fmt.Errorf("append %v to %s: %w", b.Last(), l.name, err)
 	}
-	if err := l.sync(); err != nil && !mutant.On(mutant.SyncErrorIgnored) {
+	if err := l.sync(); err != nil {
 		return fmt.Errorf("append %v to %s: %w", b.Last(), l.name, err)
 	}
-	if fresh && !l.opt.NoSync && !mutant.On(mutant.LogDirNotSynced) {
+	if fresh && !l.opt.NoSync {
 		if err := l.opt.FS.SyncDir(l.dir); err != nil {
 			return fmt.Errorf("append %v to %s: %w", b.Last(), l.name, err)
 		}
@@ -217,7 +216,7 @@ func (l *Log) fill(n int64) error {
 }
 
 func (l *Log) sync() error {
-	if l.opt.NoSync || mutant.On(mutant.LogNotSynced) {
+	if l.opt.NoSync {
 		return nil
 	}
 	start := time.Now()

@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"math"
 	"path/filepath"
 
-	"zebu/internal/dev/mutant"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -300,9 +298,6 @@ func eachRecord(fsys vfs.FS, name string, maxRecord int, f func(rec *bufferedRec
 	defer func() { _ = r.Close() }() // read only
 	for {
 		rec, err := r.Next()
-		if mutant.On(mutant.ReadErrorEndsLog) && errors.As(err, new(*fs.PathError)) {
-			r.tail.Offset, err = r.off, io.EOF
-		}
 		if err == io.EOF {
 			break
 		}

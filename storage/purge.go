@@ -6,7 +6,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -57,10 +56,6 @@ func (s *Store) purge(keep int) error {
 	}
 	// The last log that begins at or before the snapshot can continue after it.
 	logs = logs[:len(logs)-len(logsFrom(logs, needed))]
-	if mutant.On(mutant.PurgeRemovesNeededLog) {
-		needed++
-		logs, _ = list(s.opt.FS, s.logDir, logPrefix)
-	}
 	removed, err := s.removeOld(snaps[:oldest], needed)
 	if err != nil {
 		return err

@@ -11,7 +11,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -178,9 +177,6 @@ func (s *Store) replaceBy(z proto.Zxid) error {
 // renameReplaced renames files so that they are no longer part of the history.
 func (s *Store) renameReplaced(files []string) error {
 	for _, path := range files {
-		if mutant.On(mutant.OldHistoryKept) {
-			continue
-		}
 		dir, name := filepath.Split(path)
 		if err := s.opt.FS.Rename(path, filepath.Join(dir, replacedPrefix+name)); err != nil {
 			return err

@@ -8,7 +8,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -44,7 +43,7 @@ const initializeName = "initialize"
 // ZooKeeper's does.
 func (s *Store) Restore(b Builder, apply func(hdr *proto.TxnHeader, txn, body []byte) error) (Restored, error) {
 	var res Restored
-	if err := s.checkComplete(); err != nil && !mutant.On(mutant.CorruptionIgnoredAtRestart) {
+	if err := s.checkComplete(); err != nil {
 		return res, fmt.Errorf("restore: %w", err)
 	}
 	if err := s.finishReplace(); err != nil {

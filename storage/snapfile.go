@@ -9,7 +9,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/dev/mutant"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -31,16 +30,12 @@ const (
 // the newest. Only one snapshot is written at a time. Other goroutines can use the log and read
 // files meanwhile.
 func (s *Store) WriteSnapshot(img Image) (SnapshotInfo, error) {
-	if mutant.On(mutant.SnapshotNotInstalled) && img.Zxid().Counter() != 0 {
-		return SnapshotInfo{}, nil
-	}
 	s.snapMu.Lock()
 	defer s.snapMu.Unlock()
 	z := img.Zxid()
 	name := snapshotName(z, s.opt.Compression)
 	path := filepath.Join(s.snapDir, name)
-	fsys := s.withBugs(mutant.SnapshotNotSynced, mutant.SnapshotDirNotSynced)
-	err := vfs.Replace(fsys, vfs.Replacement{
+	err := vfs.Replace(s.opt.FS, vfs.Replacement{
 		Path:   path,
 		Temp:   filepath.Join(s.snapDir, tmpPrefix+name), // Open removes such files
 		NoSync: s.opt.NoSync,
@@ -158,7 +153,7 @@ func (s *Store) newestValid(z proto.Zxid) (snap dataFile, ok bool, invalid []inv
 			continue
 		}
 		err := VerifySnapshot(s.opt.FS, files[i].path)
-		if err == nil || mutant.On(mutant.CorruptSnapshotLoaded) {
+		if err == nil {
 			return files[i], true, invalid, nil
 		}
 		s.opt.Log.Warn("ignoring an invalid snapshot", zap.String("file", files[i].path),

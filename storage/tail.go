@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -51,7 +50,7 @@ func (r *LogReader) classify(raw []byte, problem string) error {
 	if err != nil {
 		return err
 	}
-	if damage != "" && !mutant.On(mutant.CorruptLogCut) {
+	if damage != "" {
 		return &CorruptError{r.name, r.off, damage}
 	}
 	r.tail.Torn = problem

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -43,11 +42,9 @@ func (s *Store) Truncate(z proto.Zxid) error {
 		err = fmt.Errorf("%s: %w", reason, ErrCannotTruncate)
 	}
 	if err == nil {
-		if err = s.log.finish(); err == nil {
+		err = s.log.finish()
+		if err == nil {
 			err = s.truncate(c)
-			if mutant.On(mutant.TruncErrorIgnored) {
-				err = nil
-			}
 		}
 		if err == nil {
 			err = s.log.reset(z)
@@ -69,7 +66,7 @@ func (s *Store) planTruncation(z proto.Zxid) (truncation, error) {
 		return c, err
 	}
 	for _, df := range snaps {
-		if df.zxid > z && !mutant.On(mutant.SnapshotAfterTruncation) {
+		if df.zxid > z {
 			c.snapshots = append(c.snapshots, df)
 		}
 	}
@@ -123,9 +120,6 @@ func (s *Store) planTruncation(z proto.Zxid) (truncation, error) {
 // truncate removes files, starting at the end of the history. Each step is durable before the next
 // one starts. Therefore a crash leaves a shorter history without a gap.
 func (s *Store) truncate(c truncation) error {
-	if mutant.On(mutant.TruncNotDone) {
-		return nil
-	}
 	for i := len(c.snapshots) - 1; i >= 0; i-- {
 		if err := s.opt.FS.Remove(c.snapshots[i].path); err != nil {
 			return err

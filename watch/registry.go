@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -93,9 +92,6 @@ func (r *Registry) Trigger(dst []ConnID, ev proto.EventType, path string) []Conn
 		r.data.shrink()
 	}
 	if child {
-		if mutant.On(mutant.RecursiveSeesParent) {
-			dst = r.triggerAncestors(dst, path)
-		}
 		dst = r.triggerAt(dst, &r.child, path, hash)
 		r.child.shrink()
 	}
@@ -132,9 +128,7 @@ func (r *Registry) triggerAt(dst []ConnID, t *table, path string, hash uint32) [
 		w := t.watches.at(i)
 		next := w.pathNext
 		dst = r.notify(dst, w.watcher.conn())
-		if !mutant.On(mutant.WatchTriggersTwice) {
-			t.clear(i, Standard)
-		}
+		t.clear(i, Standard)
 		i = next
 	}
 	return dst
@@ -206,9 +200,6 @@ func (r *Registry) Remove(c ConnID, path string, t proto.WatcherType) bool {
 
 // RemoveConn removes all watches of a connection. The cost depends only on their number.
 func (r *Registry) RemoveConn(c ConnID) {
-	if mutant.On(mutant.WatchesKeptAfterClose) {
-		return
-	}
 	r.data.removeConn(c)
 	r.child.removeConn(c)
 }

@@ -1,7 +1,5 @@
 package watch
 
-import "zebu/internal/dev/mutant"
-
 // entry is a watched path. It is the head of a list of the path's watches in the order of their
 // registration.
 type entry struct {
@@ -120,9 +118,6 @@ func (t *table) add(path string, hash uint32, c ConnID, mode Mode) {
 		i = t.newWatch(e, c, long)
 	}
 	w := t.watches.at(i)
-	if mutant.On(mutant.WatchModesExclude) {
-		w.watcher &^= watcher(w.watcher.mode()&^Recursive) << modeShift
-	}
 	if mode&^w.watcher.mode()&Recursive != 0 {
 		t.recursiveCount++
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -18,7 +17,7 @@ func (l *Leader) Propose(p Proposal) error {
 	switch {
 	case l.phase != broadcasting:
 		return fmt.Errorf("propose %v: %w", p.Zxid, ErrEnded)
-	case p.Zxid.Counter() > l.o.LastCounter && !mutant.On(mutant.ZxidOverflowIgnored):
+	case p.Zxid.Counter() > l.o.LastCounter:
 		l.end(ErrRollover)
 		return fmt.Errorf("propose %v: %w", p.Zxid, ErrRollover)
 	case p.Zxid.Epoch() != l.epoch || p.Zxid <= l.lastProposed || p.Zxid != l.lastProposed+1 && !isEpochStart(l.lastProposed):
@@ -89,15 +88,15 @@ func (l *Leader) commit() {
 	for l.phase == broadcasting && !l.commitsStopped && len(l.outstanding) > 0 {
 		head := &l.outstanding[0]
 		l.ackSet.Clear()
-		if l.logged >= head.Zxid || mutant.On(mutant.CommitBeforeLog) {
+		if l.logged >= head.Zxid {
 			l.ackSet.Add(l.o.ID)
 		}
 		for _, p := range l.peers {
-			if (p.synced || mutant.On(mutant.EarlyAckCounts)) && !p.observer && p.acked >= head.Zxid {
+			if p.synced && !p.observer && p.acked >= head.Zxid {
 				l.ackSet.Add(p.id)
 			}
 		}
-		if !l.hasQuorum(head.verifier, l.ackSet) && !(mutant.On(mutant.CommitWithMinority) && l.ackSet.Len() > 0) {
+		if !l.hasQuorum(head.verifier, l.ackSet) {
 			return
 		}
 		l.commitHead()
@@ -171,7 +170,7 @@ func (l *Leader) chooseLeader(c *quorum.Config, acks quorum.Set) proto.ServerID 
 	rule := c.Verifier()
 	for _, id := range acks.IDs() {
 		m := c.Member(id)
-		if id == l.o.ID || m == nil || m.Observer || rule.Weight(id) == 0 && !mutant.On(mutant.ZeroWeightElected) {
+		if id == l.o.ID || m == nil || m.Observer || rule.Weight(id) == 0 {
 			continue
 		}
 		acked := proto.Zxid(0)
@@ -199,7 +198,7 @@ func sameQuorumAddrs(a, b *quorum.Member) bool {
 func (l *Leader) Sync(id proto.ServerID) {
 	switch {
 	case l.phase != broadcasting:
-	case len(l.outstanding) == 0 && !l.hasHeldBack(), mutant.On(mutant.SyncTooEarly):
+	case len(l.outstanding) == 0 && !l.hasHeldBack():
 		l.answerSync(id)
 	default:
 		l.syncs = append(l.syncs, pendingSync{id, l.lastProposed})

@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -119,9 +118,6 @@ func (c *CommitLog) truncate(z proto.Zxid) {
 	n, found := slices.BinarySearchFunc(c.txns, z, byZxid)
 	if found {
 		n++
-	}
-	if mutant.On(mutant.CommitLogNotTruncated) {
-		return
 	}
 	c.bytes -= bytesOf(c.txns[n:])
 	clear(c.txns[n:])

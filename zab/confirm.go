@@ -1,7 +1,6 @@
 package zab
 
 import (
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -38,7 +37,7 @@ func (l *Leader) ConfirmedBy(id proto.ServerID) bool {
 	if l.phase != broadcasting || !found || !l.peers[at].upToDate || l.peers[at].observer {
 		return false
 	}
-	return l.hasQuorum(l.verifier, quorum.NewSet(l.o.ID, id)) || mutant.On(mutant.OneFollowerIsQuorum)
+	return l.hasQuorum(l.verifier, quorum.NewSet(l.o.ID, id))
 }
 
 func (l *Leader) quorumCheckRunning() bool { return l.quorumCheck.running > l.quorumCheck.confirmed }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -41,14 +40,14 @@ func (l *Leader) recvInfo(p *peer, in *proto.QuorumPacket) error {
 	p.phase = registered
 	switch l.phase {
 	case waitingForEpochs:
-		l.epoch = max(l.epoch, nextEpoch(in.Zxid.Epoch()))
+		l.epoch = max(l.epoch, in.Zxid.Epoch()+1)
 		if !p.observer {
 			l.reported.Add(p.id)
 			l.chooseEpoch()
 		}
 	case writingEpoch:
 	case broadcasting:
-		if e := in.Zxid.Epoch(); e > l.epoch && !mutant.On(mutant.LaterEpochIgnored, mutant.OldEpochAccepted) && l.committed.Member(p.id) != nil {
+		if e := in.Zxid.Epoch(); e > l.epoch && l.committed.Member(p.id) != nil {
 			l.end(fmt.Errorf("%w: %d, by server %d", ErrLaterEpoch, e, p.id))
 			return nil
 		}
@@ -57,14 +56,6 @@ func (l *Leader) recvInfo(p *peer, in *proto.QuorumPacket) error {
 		l.sendLeaderInfo(p)
 	}
 	return nil
-}
-
-// nextEpoch returns the epoch after e.
-func nextEpoch(e proto.Epoch) proto.Epoch {
-	if mutant.On(mutant.ZxidReused) {
-		return max(e, 1)
-	}
-	return e + 1
 }
 
 // chooseEpoch fixes the new epoch once a quorum has reported its accepted epochs.
@@ -126,11 +117,7 @@ func (l *Leader) recvAckEpoch(p *peer, in *proto.QuorumPacket) error {
 	p.last = in.Zxid
 	if l.phase == waitingForAckEpoch && current != -1 {
 		e := proto.Epoch(current)
-		if mutant.On(mutant.AheadFollowerElects) {
-			e = min(e, l.o.CurrentEpoch)
-			p.last = min(p.last, l.o.Last)
-		}
-		if e > l.o.CurrentEpoch || e == l.o.CurrentEpoch && p.last > l.o.Last {
+		if e > l.o.CurrentEpoch || (e == l.o.CurrentEpoch && p.last > l.o.Last) {
 			return fmt.Errorf("%w: epoch %d, zxid %v", ErrAhead, e, p.last)
 		}
 		if !p.observer && p.last != -1 {
@@ -148,7 +135,7 @@ func (l *Leader) recvAckEpoch(p *peer, in *proto.QuorumPacket) error {
 
 // startSync starts the synchronisation once a quorum has accepted the epoch.
 func (l *Leader) startSync() {
-	if !l.hasQuorum(l.committedVerifier, l.epochAcks) && !mutant.On(mutant.PromisesNeedNoQuorum) {
+	if !l.hasQuorum(l.committedVerifier, l.epochAcks) {
 		return
 	}
 	l.setPhase(syncing)

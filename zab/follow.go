@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -22,9 +21,6 @@ func (l *Learner) recvSyncMode(p *proto.QuorumPacket) error {
 		return errSnapshotExpected
 	}
 	l.syncMode = p.Type
-	if mutant.On(mutant.EpochBeforeHistory) {
-		l.write(Write{Kind: EnterEpoch, Epoch: l.epoch})
-	}
 	switch p.Type {
 	case proto.PacketDiff:
 		l.startHistory(l.o.Last)
@@ -33,9 +29,6 @@ func (l *Learner) recvSyncMode(p *proto.QuorumPacket) error {
 			return errTruncAhead
 		}
 		l.startHistory(p.Zxid)
-		if mutant.On(mutant.TruncIgnored) {
-			return nil
-		}
 		l.truncatePending = true
 		l.logged = p.Zxid
 		l.write(Write{Kind: Truncate, Zxid: p.Zxid})
@@ -82,7 +75,7 @@ func (l *Learner) recvLive(p *proto.QuorumPacket) error {
 	case proto.PacketInform, proto.PacketInformAndActivate:
 		return l.recvInform(p)
 	case proto.PacketUpToDate:
-		if l.serving && !mutant.On(mutant.ServesDuringRecovery) {
+		if l.serving {
 			return errUnexpected
 		}
 		l.serving = true
@@ -115,10 +108,6 @@ func (l *Learner) recvBroadcast(p *proto.QuorumPacket) error {
 		return err
 	}
 	l.log(t)
-	if mutant.On(mutant.AckBeforeSync) {
-		l.send(proto.PacketAck, t.Zxid, nil)
-		return nil
-	}
 	l.pendingAcks = append(l.pendingAcks, t.Zxid)
 	return nil
 }
@@ -205,10 +194,6 @@ func (l *Learner) handleCommitted(d Delivery) error {
 	if l.phase != receiving || l.syncMode == proto.PacketSnap {
 		return l.apply(d)
 	}
-	if mutant.On(mutant.MemoryAheadOfLog) {
-		l.notDurable = append(l.notDurable, d)
-		return l.apply(d)
-	}
 	l.log(d.Txn)
 	l.notDurable = append(l.notDurable, d)
 	return nil
@@ -217,9 +202,6 @@ func (l *Learner) handleCommitted(d Delivery) error {
 func (l *Learner) apply(d Delivery) error {
 	l.applied = d.Txn.Zxid
 	l.ready.Deliver = append(l.ready.Deliver, d)
-	if n := len(l.ready.Deliver); mutant.On(mutant.InformOutOfOrder) && l.o.Observer && n > 1 {
-		l.ready.Deliver[n-2], l.ready.Deliver[n-1] = l.ready.Deliver[n-1], l.ready.Deliver[n-2]
-	}
 	if l.phase == receiving && l.syncMode == proto.PacketSnap {
 		l.staged = append(l.staged, d.Txn)
 		return nil
@@ -236,15 +218,6 @@ func (l *Learner) recvNewLeader(p *proto.QuorumPacket) error {
 		l.write(Write{Kind: SaveConfig, Config: p.Data})
 	}
 	l.phase = writingHistory
-	if mutant.On(mutant.MemoryAheadOfLog) {
-		for i := range l.notDurable {
-			l.log(l.notDurable[i].Txn)
-		}
-		l.notDurable = nil
-	}
-	if mutant.On(mutant.AckBeforeHistory) {
-		l.send(proto.PacketAck, l.epochStart(), nil)
-	}
 	if l.syncMode == proto.PacketSnap {
 		l.snapshotPending = true
 		l.write(Write{Kind: InstallSnapshot, Zxid: l.applied})
@@ -252,7 +225,7 @@ func (l *Learner) recvNewLeader(p *proto.QuorumPacket) error {
 	// This server may have acknowledged the pending proposals before it lost them, and ZooKeeper's
 	// leader still counts that. So they must be durable again before EnterEpoch, which marks the
 	// history as complete.
-	l.logsBeforeAck = l.o.Refetch && !l.o.Observer || mutant.On(mutant.EarlyAckCounts)
+	l.logsBeforeAck = l.o.Refetch && !l.o.Observer
 	if l.logsBeforeAck {
 		l.logPending()
 	}
@@ -311,7 +284,7 @@ func (l *Learner) awaitsPending() bool {
 // (ZOOKEEPER-2845).
 func (l *Learner) replayLogged() {
 	logs := l.phase == live || l.logsBeforeAck && !l.snapshotPending
-	if !logs || l.o.Observer || mutant.On(mutant.VoteWithoutLogTail) {
+	if !logs || l.o.Observer {
 		return
 	}
 	n := 0
@@ -328,12 +301,6 @@ func (l *Learner) ackNewLeader() {
 	l.phase = live
 	l.lastReceived = l.now
 	l.send(proto.PacketAck, l.epochStart(), nil)
-	if mutant.On(mutant.ServesDuringRecovery) {
-		l.serving, l.ready.Serving = true, true
-	}
-	if mutant.On(mutant.CommitBeforeUpToDate) {
-		l.pending = nil
-	}
 	// Leaders of older releases may have proposed transactions to an observer. They send them again
 	// with INFORM.
 	if l.o.Observer {

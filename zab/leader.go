@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -129,11 +128,8 @@ func NewLeader(o LeaderOptions, now proto.Millis) *Leader {
 		lastEpoch = max(lastEpoch, o.Committed.Version.Epoch(), o.LastSeen.Version.Epoch())
 	}
 	l := &Leader{
-		o: o, log: o.Log, now: now, phaseSince: now, epoch: nextEpoch(lastEpoch),
+		o: o, log: o.Log, now: now, phaseSince: now, epoch: lastEpoch + 1,
 		committed: o.Committed, lastSeen: o.LastSeen, applied: o.Last, logged: o.Last,
-	}
-	if mutant.On(mutant.LeaderEpochReused) {
-		l.epoch = 1
 	}
 	l.reported.Add(o.ID)
 	l.setVerifiers()
@@ -147,7 +143,7 @@ func NewLeader(o LeaderOptions, now proto.Millis) *Leader {
 func (l *Leader) setVerifiers() {
 	l.committedVerifier = l.committed.Verifier()
 	l.verifier = l.committedVerifier
-	if l.lastSeen.Version > l.committed.Version && !mutant.On(mutant.OneQuorumDecides) {
+	if l.lastSeen.Version > l.committed.Version {
 		l.verifier = quorum.NewJoint(l.committedVerifier, l.lastSeen.Verifier())
 	}
 }
@@ -211,9 +207,7 @@ func (l *Leader) LinkDown(id proto.ServerID) {
 	if !l.peers.remove(id) {
 		return
 	}
-	if !mutant.On(mutant.SyncOfClosedLink) {
-		l.syncs = slices.DeleteFunc(l.syncs, func(s pendingSync) bool { return s.id == id })
-	}
+	l.syncs = slices.DeleteFunc(l.syncs, func(s pendingSync) bool { return s.id == id })
 	l.ready.dropMessagesFor(id)
 }
 
@@ -238,9 +232,6 @@ func (l *Leader) end(err error) {
 // (ZOOKEEPER-2845).
 func (l *Leader) replayLogged() {
 	n := 0
-	if mutant.On(mutant.VoteWithoutLogTail) {
-		return
-	}
 	for n < len(l.outstanding) && l.outstanding[n].Zxid <= l.logged && l.log.Append(l.outstanding[n].Txn) == nil {
 		l.ready.Deliver = append(l.ready.Deliver, Delivery{Kind: Replay, Txn: l.outstanding[n].Txn})
 		n++
@@ -318,9 +309,7 @@ func (l *Leader) Synced(z proto.Zxid) {
 		if l.phase == leaderEnded {
 			l.replayLogged()
 		}
-		if !mutant.On(mutant.LeaderSyncNotCounted) {
-			l.commit()
-		}
+		l.commit()
 		l.advanceTransfer()
 	}
 }
@@ -359,9 +348,6 @@ func (l *Leader) heartbeat() {
 			if p.synced && !p.observer && l.tick <= p.deadline {
 				alive.Add(p.id)
 			}
-		}
-		if mutant.On(mutant.LeadsWithoutQuorum) {
-			alive = l.verifier.Voters()
 		}
 		if !l.hasQuorum(l.verifier, alive) && !(l.oracleAnswer == noAnswer && l.AsksOracle()) {
 			l.end(fmt.Errorf("%w: active servers %v", ErrNoQuorum, alive))

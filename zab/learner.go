@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -216,9 +215,9 @@ func (l *Learner) recvEpoch(p *proto.QuorumPacket) error {
 	}
 	l.epoch = p.Zxid.Epoch()
 	switch {
-	case l.epoch < l.o.AcceptedEpoch && !mutant.On(mutant.OldEpochAccepted):
+	case l.epoch < l.o.AcceptedEpoch:
 		return fmt.Errorf("%w: %d", ErrOldEpoch, l.o.AcceptedEpoch)
-	case l.epoch == l.o.AcceptedEpoch && !mutant.On(mutant.PromiseCountsTwice, mutant.ZxidReused):
+	case l.epoch == l.o.AcceptedEpoch:
 		l.sendAckEpoch(-1)
 	default:
 		l.phase = writingAcceptedEpoch
@@ -234,7 +233,7 @@ func (l *Learner) sendAckEpoch(current proto.Epoch) {
 	l.phase = waitingForSyncMode
 	l.lastReceived = l.now
 	last := l.o.Last
-	if l.o.Refetch && !mutant.On(mutant.LostDiskVotes) {
+	if l.o.Refetch {
 		last, current = -1, -1
 	}
 	l.send(proto.PacketAckEpoch, last, proto.AppendInt32(nil, int32(current)))
@@ -286,7 +285,7 @@ func (l *Learner) Synced(z proto.Zxid) {
 // sendAcks acknowledges the proposals that are durable. It waits until NEWLEADER has been
 // acknowledged (ZOOKEEPER-4685).
 func (l *Learner) sendAcks() {
-	if l.phase != live && !mutant.On(mutant.EarlyAckCounts) {
+	if l.phase != live {
 		return
 	}
 	n := 0

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -237,7 +236,7 @@ func (m *ObserverMaster) recvAckEpoch(o *peer, p *proto.QuorumPacket) error {
 // them. Here the observer waits, because its transactions are committed, or will be if the epoch
 // lasts.
 func (m *ObserverMaster) isAhead(o *peer) bool {
-	return !mutant.On(mutant.MasterTruncatesObserver) && o.last > m.applied && o.last.Epoch() == m.o.Epoch
+	return o.last > m.applied && o.last.Epoch() == m.o.Epoch
 }
 
 func (m *ObserverMaster) localHistory() localHistory {
@@ -379,9 +378,6 @@ func (m *ObserverMaster) Synced() (forObserver bool) {
 	}
 	o := m.syncs[0]
 	m.syncs = m.syncs[1:]
-	if mutant.On(mutant.MasterMixesSyncs) {
-		return false
-	}
 	if o != nil && m.peers.get(o.id) == o {
 		m.send(o, proto.PacketSync, 0, nil)
 	}

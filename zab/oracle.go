@@ -1,7 +1,6 @@
 package zab
 
 import (
-	"zebu/internal/dev/mutant"
 	"zebu/quorum"
 )
 
@@ -63,6 +62,9 @@ func (l *Leader) hasNoFollower() bool {
 // hasQuorum reports whether acks are a quorum by the given rule, or the oracle allows this server
 // to continue without one.
 func (l *Leader) hasQuorum(rule quorum.Verifier, acks quorum.Set) bool {
-	return rule.HasQuorum(acks) ||
-		l.oracleAnswer == granted && acks.Has(l.o.ID) && (l.hasNoFollower() || mutant.On(mutant.OracleGrantKept)) && quorum.Oracle{Needed: true, Grants: true}.HasQuorum(rule, acks)
+	if rule.HasQuorum(acks) {
+		return true
+	}
+	mayLeadAlone := l.oracleAnswer == granted && acks.Has(l.o.ID) && l.hasNoFollower()
+	return mayLeadAlone && quorum.Oracle{Needed: true, Grants: true}.HasQuorum(rule, acks)
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -101,8 +100,5 @@ func (ps peers) canSync(plan syncPlan, maxSnaps, maxDiffs int) bool {
 func (r *Ready) dropMessagesFor(id proto.ServerID) {
 	r.Messages = slices.DeleteFunc(r.Messages, func(m Message) bool { return m.To == id })
 	r.Queries = slices.DeleteFunc(r.Queries, func(q LogQuery) bool { return q.ID == id })
-	if mutant.On(mutant.SyncOfClosedLink) {
-		return
-	}
 	r.Deliver = slices.DeleteFunc(r.Deliver, func(d Delivery) bool { return (d.Kind == View || d.Kind == Pass) && d.From == id })
 }

@@ -3,7 +3,6 @@ package zab
 import (
 	"errors"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -192,17 +191,11 @@ func (l *Leader) LogAnswer(q LogQuery, a LogAnswer) {
 // sendThroughNewLeader sends the transactions after a zxid, and then NEWLEADER. Everything later
 // follows NEWLEADER. This order is essential (ZOOKEEPER-3104).
 func (l *Leader) sendThroughNewLeader(p *peer, after proto.Zxid) {
-	if mutant.On(mutant.NewLeaderFirst) {
-		l.send(p.id, proto.PacketNewLeader, l.epochStart(), []byte(l.lastSeen.String()))
-	}
-	for i, t := range l.log.after(after) {
-		if i == 1 && mutant.On(mutant.CommittedLeftOut) {
-			continue
-		}
+	for _, t := range l.log.after(after) {
 		l.send(p.id, proto.PacketProposal, t.Zxid, t.Data)
 		l.send(p.id, proto.PacketCommit, t.Zxid, nil)
 	}
-	if !p.observer && !mutant.On(mutant.OutstandingLeftOut) {
+	if !p.observer {
 		for i := range l.outstanding {
 			l.send(p.id, proto.PacketProposal, l.outstanding[i].Zxid, l.outstanding[i].Data)
 		}
@@ -210,9 +203,6 @@ func (l *Leader) sendThroughNewLeader(p *peer, after proto.Zxid) {
 	p.phase = following
 	p.acked = l.applied
 	p.since = l.now
-	if mutant.On(mutant.NewLeaderFirst) {
-		return
-	}
 	l.send(p.id, proto.PacketNewLeader, l.epochStart(), []byte(l.lastSeen.String()))
 }
 
@@ -267,9 +257,7 @@ func (l *Leader) learnerSynced(p *peer) {
 		l.synced.Add(p.id)
 	}
 	if !p.observer {
-		if !mutant.On(mutant.OracleGrantKept) {
-			l.oracleAnswer = noAnswer
-		}
+		l.oracleAnswer = noAnswer
 	}
 	if l.phase == broadcasting {
 		p.deadline = l.tick + l.o.Timing.SyncLimit
@@ -283,7 +271,7 @@ func (l *Leader) learnerSynced(p *peer) {
 // establish starts the broadcast once quorums of both configurations, including this server, have
 // the history of the epoch. This commits that history.
 func (l *Leader) establish() {
-	if l.phase != syncing || !l.synced.Has(l.o.ID) || !l.hasQuorum(l.verifier, l.synced) && !mutant.On(mutant.EstablishWithoutQuorum) {
+	if l.phase != syncing || !l.synced.Has(l.o.ID) || !l.hasQuorum(l.verifier, l.synced) {
 		return
 	}
 	l.setPhase(broadcasting)

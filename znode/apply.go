@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -269,9 +268,6 @@ func (t *Tree) applyMulti(h *proto.TxnHeader, res *Result) error {
 // closeSession deletes the nodes that the transaction lists, and then all others that the session
 // owns. The transaction may have no list.
 func (t *Tree) closeSession(s proto.SessionID, z proto.Zxid, paths []string, res *Result) {
-	if mutant.On(mutant.EphemeralsLeft) {
-		return
-	}
 	for _, p := range paths {
 		_ = t.applyDelete(p, z, res) // during a replay, the node may already be deleted
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -76,7 +75,7 @@ func (l *Loader) AddNode(path string, data []byte, aclID int64, st *proto.StatPe
 	}
 	acl, ok := l.acls[aclID]
 	switch {
-	case aclID == -1, mutant.On(mutant.SnapshotLosesACLs):
+	case aclID == -1:
 		acl = aclOpen
 	case !ok:
 		acl = aclNoPermissions

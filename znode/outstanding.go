@@ -3,7 +3,6 @@ package znode
 import (
 	"unsafe"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -88,11 +87,6 @@ func (o *outstanding) readState(path string, s *state) bool {
 	if len(o.records) > 0 {
 		if r := o.records[path]; r != nil {
 			*s = r.state
-			if mutant.On(mutant.ACLOfTheTree) {
-				if n := o.t.Lookup(path); n != nil {
-					s.acl = o.t.ACL(n)
-				}
-			}
 			return r.exists
 		}
 	}
@@ -241,17 +235,13 @@ func (o *outstanding) endMulti() {
 
 // rollback reverts all changes since m.
 func (o *outstanding) rollback(m savepoint) {
-	if mutant.On(mutant.MultiKeepsHalf) {
-		o.endMulti()
-		return
-	}
 	for i := len(o.undos) - 1; i >= 0; i-- {
 		u := &o.undos[i]
 		if u.rec.session != 0 {
 			o.unlink(u.rec)
 		}
 		u.rec.state, u.rec.zxid = u.state, u.zxid
-		if u.isNew || mutant.On(mutant.RollbackTakesOthers) {
+		if u.isNew {
 			o.drop(u.rec)
 		} else if u.session != 0 {
 			o.link(u.rec, u.session)

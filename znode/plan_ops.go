@@ -5,7 +5,6 @@ import (
 	"strings"
 	"unsafe"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -94,7 +93,7 @@ func (p *Planner) planDeleteContainer(dst []byte, d *proto.Decoder) ([]byte, pro
 	if !p.o.readState(path, &node) {
 		return dst, op, proto.ErrNoNode
 	}
-	if node.children > 0 && !mutant.On(mutant.ContainerRemovedInUse) {
+	if node.children > 0 {
 		return dst, op, proto.ErrNotEmpty
 	}
 	if k := p.o.t.opts.kind(node.owner); k != ownerContainer && k != ownerTTL || !p.o.t.opts.due(&node.meta, p.now, p.MaxNeverUsed) {
@@ -248,9 +247,6 @@ func (p *Planner) planMulti(dst []byte, d *proto.Decoder) ([]byte, proto.OpCode,
 	}
 	dst = proto.AppendInt32(dst, n)
 	m := p.o.beginMulti()
-	if mutant.On(mutant.MultiIgnoresACL) {
-		p.req.IDs = []proto.ID{{Scheme: "super"}}
-	}
 	failed := false
 	for range n {
 		if failed {

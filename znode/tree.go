@@ -4,7 +4,6 @@ import (
 	"iter"
 	"strings"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 )
 
@@ -343,7 +342,7 @@ func (t *Tree) Reapable(now, maxNeverUsed proto.Millis, max int, dst []string) [
 			if len(dst) >= limit {
 				return dst
 			}
-			if n := t.node(idx); (n.numChildren == 0 || mutant.On(mutant.ContainerRemovedInUse)) && t.opts.due(&n.meta, now, maxNeverUsed) {
+			if n := t.node(idx); n.numChildren == 0 && t.opts.due(&n.meta, now, maxNeverUsed) {
 				dst = append(dst, t.pathOf(idx))
 			}
 		}
@@ -354,8 +353,8 @@ func (t *Tree) Reapable(now, maxNeverUsed proto.Millis, max int, dst []string) [
 // due reports whether an empty container or TTL node should be removed.
 func (o *Options) due(m *meta, now, maxNeverUsed proto.Millis) bool {
 	age := now - m.mtime
-	if o.kind(m.owner) == ownerTTL && !mutant.On(mutant.TTLNodeRemovedEarly) {
+	if o.kind(m.owner) == ownerTTL {
 		return ttl(m.owner) != 0 && age > ttl(m.owner)
 	}
-	return m.cversion > 0 || mutant.On(mutant.TTLNodeRemovedEarly) || maxNeverUsed != 0 && age > maxNeverUsed
+	return m.cversion > 0 || (maxNeverUsed != 0 && age > maxNeverUsed)
 }

@@ -1,12 +1,10 @@
 package history
 
 import (
-	"errors"
 	"fmt"
 
 	"go.uber.org/zap"
 
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
@@ -37,10 +35,6 @@ func (h *History) hasPeers() bool { return h.Member && !h.Alone }
 // Snapshot writes a snapshot. It makes the keys durable first, so that a restart does not need
 // older logs.
 func (h *History) Snapshot(img *replica.Image) (storage.SnapshotInfo, error) {
-	if mutant.On(mutant.SnapshotBeforeKeys) {
-		info, err := h.Store.WriteSnapshot(img)
-		return info, errors.Join(err, h.syncKeys())
-	}
 	if err := h.syncKeys(); err != nil {
 		return storage.SnapshotInfo{}, fmt.Errorf("sync the etcd key space: %w", err)
 	}
@@ -71,30 +65,17 @@ func (h *History) Install(
 	if err != nil {
 		return info, fmt.Errorf("write the etcd key space: %w", err)
 	}
-	if mutant.On(mutant.KeysBeforeInstall) && received != nil {
-		if err := h.Keys.Use(received); err != nil {
-			return info, err
-		}
-	}
 	if err := h.unmarkLogged(); err != nil {
 		return info, err
 	}
 	if err := h.Store.BeginReplace(z); err != nil {
 		return info, err
 	}
-	if mutant.On(mutant.OldHistoryEndsFirst) {
-		if err := h.Store.EndReplace(z); err != nil {
-			return info, err
-		}
-	}
 	if info, err = h.Store.WriteSnapshot(img); err != nil {
 		return info, fmt.Errorf("write the new snapshot: %w", err)
 	}
 	if err := h.Store.EndReplace(z); err != nil || received == nil {
 		return info, err
-	}
-	if mutant.On(mutant.ReceivedKeysNotUsed) {
-		return info, nil
 	}
 	return info, h.Keys.Use(received)
 }
@@ -105,7 +86,7 @@ func (h *History) Install(
 // If the error wraps [storage.ErrCannotTruncate], nothing has changed, and the server needs the
 // leader's snapshot. That is the case if the keys contain a later transaction.
 func (h *History) Truncate(z, keys proto.Zxid) (*replica.Replica, error) {
-	if keys > z && !mutant.On(mutant.KeysSurviveTruncation) {
+	if keys > z {
 		return nil, fmt.Errorf("truncate to %v: the etcd keys contain %v: %w", z, keys,
 			storage.ErrCannotTruncate)
 	}
@@ -123,7 +104,7 @@ func (h *History) Truncate(z, keys proto.Zxid) (*replica.Replica, error) {
 	if err == nil {
 		err = state.DigestError()
 	}
-	if err == nil && state.Applied() != z && !mutant.On(mutant.TruncErrorIgnored) {
+	if err == nil && state.Applied() != z {
 		err = fmt.Errorf("truncate to %v: the history on disk ends at %v", z, state.Applied())
 	}
 	if err != nil {

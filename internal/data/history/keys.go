@@ -6,7 +6,6 @@ import (
 	"io"
 	"sync"
 
-	"zebu/internal/dev/mutant"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -130,9 +129,6 @@ func (k *Keys) Use(p *KeySpace) error {
 
 // Sync makes the committed batches of the key space in use durable, and records their zxid.
 func (k *Keys) Sync(p *KeySpace) error {
-	if mutant.On(mutant.KeysNotSynced) {
-		return k.record(p, 0)
-	}
 	synced, err := p.Storage.Sync()
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrSyncFailed, err)
@@ -152,13 +148,8 @@ func (k *Keys) prepare(p *KeySpace, tail []replica.EtcdTxn, z proto.Zxid) error 
 	if err := p.commitAll(); err != nil {
 		return err
 	}
-	if !mutant.On(mutant.ReceivedKeysNotSynced) {
-		if _, err := p.Storage.Sync(); err != nil {
-			return err
-		}
-	}
-	if mutant.On(mutant.ReceivedKeysNotNamed) {
-		return nil
+	if _, err := p.Storage.Sync(); err != nil {
+		return err
 	}
 	return k.writePointer(k.path(nextName), p.pointer(z))
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 
-	"zebu/internal/dev/mutant"
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -188,7 +187,7 @@ func (r *recovery) findGap(p plan) (*KeysError, error) {
 	}
 	complete, found, err := r.scan(c.Applied, snapshot)
 	r.OldKeys, r.logsHaveKeys = p.from != nil, found
-	if complete || err != nil || mutant.On(mutant.GapInKeysIgnored) {
+	if complete || err != nil {
 		return nil, err
 	}
 	k := r.h.Keys

@@ -8,7 +8,6 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/internal/data/voting"
-	"zebu/internal/dev/mutant"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/replica"
@@ -329,18 +328,22 @@ func (r *recovery) align(space *KeySpace) error {
 	rep := r.Replica
 	rep.EtcdSeen(space.Store.Applied())
 	rep.AttachEtcd(space.Store)
+	if r.h.Member {
+		return nil
+	}
 	// The whole history of a standalone server is committed.
 	const chunk = 1000
-	for more := !r.h.Member || mutant.On(mutant.UncommittedKeysApplied); more; {
+	for {
 		if err := rep.ConfirmEtcd(chunk); err != nil {
 			return err
 		}
 		if err := space.Commit(); err != nil {
 			return err
 		}
-		more = rep.EtcdWaiting() > 0
+		if rep.EtcdWaiting() == 0 {
+			return nil
+		}
 	}
-	return nil
 }
 
 // catchUp brings the keys to the zxid of the snapshot. It applies the etcd transactions that the
@@ -350,7 +353,7 @@ func (r *recovery) catchUp(space *KeySpace) error {
 	if from >= to {
 		return nil
 	}
-	if r.logsHaveKeys && !mutant.On(mutant.OldKeysNotReplayed) {
+	if r.logsHaveKeys {
 		r.h.log().Warn("the etcd keys are older than the snapshot: applying the logs",
 			zap.Stringer("keys", from), zap.Stringer("snapshot", to))
 		_, err := r.h.Store.Scan(from, to, func(hdr *proto.TxnHeader, body []byte) error {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 
-	"zebu/internal/dev/mutant"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
@@ -38,9 +37,6 @@ func SendTree(w io.Writer, img *replica.Image) error {
 func SendKeys(w io.Writer, keys mvcc.View, tail []replica.EtcdTxn) error {
 	if err := mvcc.WriteImage(w, keys); err != nil {
 		return err
-	}
-	if mutant.On(mutant.SnapshotWithoutTail) {
-		tail = nil
 	}
 	b := binary.BigEndian.AppendUint64(nil, uint64(len(tail)))
 	for _, t := range tail {

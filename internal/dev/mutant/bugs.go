@@ -1,148 +1,319 @@
-// Package mutant defines bugs that can be added to the code, to check that tests find
-// them (see sim/README.md). The code calls [On] where a bug would be. Without the build tag
-// "mutants", On returns a constant, and the compiler removes the call.
 package mutant
 
-// Bug identifies a bug.
-type Bug uint8
-
-// The bugs. None means that no bug is active.
-const (
-	None Bug = iota
-
+// Bugs are the known bugs.
+var Bugs = []Bug{
 	// Acknowledgements and commits.
-	AckBeforeSync          // a follower acknowledges a proposal before it is on disk
-	AckBeforeHistory       // a follower acknowledges an unsynced history (ZOOKEEPER-3911, 4646)
-	CommitWithMinority     // a leader commits a transaction that only one server has logged
-	CommitBeforeLog        // a leader counts itself before it has logged a transaction
-	LeaderSyncNotCounted   // no commit if the leader's disk completes the quorum (ZOOKEEPER-4537)
-	EarlyAckCounts         // ACKs before NEWLEADER are sent and counted (ZOOKEEPER-4685)
-	EstablishWithoutQuorum // a leader's history is committed before a quorum has it
-	OneQuorumDecides       // only the old configuration decides during a reconfiguration
-	LeadsWithoutQuorum     // a leader that has lost contact with the quorum continues to lead
-	SyncTooEarly           // a sync is answered before earlier proposals are committed
-	OneFollowerIsQuorum    // one follower is enough to confirm that a leader still leads
-	SyncWithoutQuorum      // a sync does not check whether this server still leads
-	SyncOfClosedLink       // a sync of a closed link is answered over the next one (ZOOKEEPER-2355)
-	OracleGrantKept        // the oracle's permission remains valid after a follower has joined
-	ZxidOverflowIgnored    // zxids continue after the last one of their epoch (ZOOKEEPER-1277)
-	InformOutOfOrder       // an observer applies two transactions in the wrong order
-	CommitBeforeUpToDate   // a commit just before UPTODATE finds no proposal (ZOOKEEPER-4394)
+	bug("AckBeforeSync", "a follower acknowledges a proposal before it is on disk",
+		before("zab/follow.go", `l.pendingAcks = append(l.pendingAcks, t.Zxid) return`,
+			`l.send(proto.PacketAck, t.Zxid, nil); return nil`)),
+	bug("AckBeforeHistory", "a follower acknowledges an unsynced history (ZOOKEEPER-3911, 4646)",
+		after("zab/follow.go", `l.phase = writingHistory`,
+			`l.send(proto.PacketAck, l.epochStart(), nil)`)),
+	bug("CommitWithMinority", "a leader commits a transaction that only one server has logged",
+		instead("zab/broadcast.go", `l.hasQuorum(head.verifier, l.ackSet)`, `l.ackSet.Len() > 0`)),
+	bug("CommitBeforeLog", "a leader counts itself before it has logged a transaction",
+		always("zab/broadcast.go", `l.logged >= head.Zxid`)),
+	bug("LeaderSyncNotCounted",
+		"no commit if the leader's disk completes the quorum (ZOOKEEPER-4537)",
+		skip("zab/leader.go", `«l.commit()» l.advanceTransfer()`)),
+	bug("EarlyAckCounts", "ACKs before NEWLEADER are sent and counted (ZOOKEEPER-4685)",
+		always("zab/broadcast.go", `«p.synced» && !p.observer && p.acked`),
+		always("zab/follow.go", `l.logsBeforeAck = «l.o.Refetch && !l.o.Observer»`),
+		never("zab/learner.go", `l.phase != live`)),
+	bug("EstablishWithoutQuorum", "a leader's history is committed before a quorum has it",
+		always("zab/sync.go", `l.hasQuorum(l.verifier, l.synced)`)),
+	bug("OneQuorumDecides", "only the old configuration decides during a reconfiguration",
+		never("zab/leader.go", `l.lastSeen.Version > l.committed.Version`)),
+	bug("LeadsWithoutQuorum", "a leader that has lost contact with the quorum continues to lead",
+		instead("zab/leader.go", `l.hasQuorum(l.verifier, «alive»)`, `l.verifier.Voters()`)),
+	bug("SyncTooEarly", "a sync is answered before earlier proposals are committed",
+		always("zab/broadcast.go", `len(l.outstanding) == 0 && !l.hasHeldBack()`)),
+	bug("OneFollowerIsQuorum", "one follower is enough to confirm that a leader still leads",
+		always("zab/confirm.go", `l.hasQuorum(l.verifier, quorum.NewSet(l.o.ID, id))`)),
+	bug("SyncWithoutQuorum", "a sync does not check whether this server still leads",
+		after("replica/write.go", `planBarrier() {`, `return`)),
+	bug("SyncOfClosedLink",
+		"a sync of a closed link is answered over the next one (ZOOKEEPER-2355)",
+		never("zab/leader.go", `s.id == id`),
+		never("zab/peer.go", `d.From == id`)),
+	bug("OracleGrantKept", "the oracle's permission remains valid after a follower has joined",
+		always("zab/oracle.go", `acks.Has(l.o.ID) && «l.hasNoFollower()»`),
+		skip("zab/sync.go", `l.oracleAnswer = noAnswer`)),
+	bug("ZxidOverflowIgnored", "zxids continue after the last one of their epoch (ZOOKEEPER-1277)",
+		never("zab/broadcast.go", `p.Zxid.Counter() > l.o.LastCounter`)),
+	bug("InformOutOfOrder", "an observer applies two transactions in the wrong order",
+		after("zab/follow.go", `l.ready.Deliver = append(l.ready.Deliver, d)`,
+			`q := l.ready.Deliver; if n := len(q); l.o.Observer && n > 1 {
+				q[n-2], q[n-1] = q[n-1], q[n-2] }`)),
+	bug("CommitBeforeUpToDate", "a commit just before UPTODATE finds no proposal (ZOOKEEPER-4394)",
+		after("zab/follow.go", `ackNewLeader() {`, `l.pending = nil`)),
 
 	// Epochs and elections.
-	AcceptedEpochNotWritten    // acceptedEpoch is not written
-	CurrentEpochNotWritten     // currentEpoch is not written
-	EpochNotSynced             // the epoch files are renamed before they are synced
-	EpochRenameNotSynced       // the renaming of the epoch files is not synced (ZOOKEEPER-2307)
-	EpochBeforeHistory         // currentEpoch is written before the history (ZOOKEEPER-4643)
-	ZxidReused                 // a leader continues in the previous epoch and reuses its zxids
-	LeaderEpochReused          // a leader may propose an epoch that it has accepted before
-	OldEpochAccepted           // a follower accepts an older epoch, and its leader stays
-	PromiseCountsTwice         // an accepted epoch counts again if the leader asks again
-	PromisesNeedNoQuorum       // a leader needs no quorum that has accepted its epoch
-	AheadFollowerElects        // a follower with a newer history helps to elect a leader
-	LaterEpochIgnored          // a member that has accepted a later epoch cannot join
-	VoteIgnoresZxid            // votes are not compared by zxid
-	VoteIgnoresEpoch           // votes are not compared by epoch
-	ElectedByMinority          // an election needs no quorum
-	LaterRoundIgnored          // a server does not change to a later round
-	LostDiskVotes              // a server that has lost its disk votes (ZOOKEEPER-2325, 3056)
-	CorruptionIgnoredAtRestart // a server forgets at a restart that its history is damaged
-	VoteWithoutLogTail         // a server votes without the end of its own log (ZOOKEEPER-2845)
-	OlderConfigActivated       // an older configuration becomes active again
+	bug("AcceptedEpochNotWritten", "acceptedEpoch is not written",
+		before("storage/epoch.go", `if err := s.replaceFile(`,
+			`if name == acceptedEpochName { return nil }`)),
+	bug("CurrentEpochNotWritten", "currentEpoch is not written",
+		before("storage/epoch.go", `if err := s.replaceFile(`,
+			`if name == currentEpochName { return nil }`)),
+	bug("EpochNotSynced", "the epoch files are renamed before they are synced",
+		instead("storage/epoch.go", `vfs.ReplaceFile(«s.opt.FS»`, `mutant.NoFileSync(s.opt.FS)`)),
+	bug("EpochRenameNotSynced", "the renaming of the epoch files is not synced (ZOOKEEPER-2307)",
+		instead("storage/epoch.go", `vfs.ReplaceFile(«s.opt.FS»`, `mutant.NoDirSync(s.opt.FS)`)),
+	bug("EpochBeforeHistory", "currentEpoch is written before the history (ZOOKEEPER-4643)",
+		after("zab/follow.go", `l.syncMode = p.Type`,
+			`l.write(Write{Kind: EnterEpoch, Epoch: l.epoch})`)),
+	bug("ZxidReused", "a leader continues in the previous epoch and reuses its zxids",
+		instead("zab/leader.go", `lastEpoch + 1`, `max(lastEpoch, 1)`),
+		instead("zab/discovery.go", `in.Zxid.Epoch()+1`, `max(in.Zxid.Epoch(), 1)`),
+		never("zab/learner.go", `l.epoch == l.o.AcceptedEpoch`)),
+	bug("LeaderEpochReused", "a leader may propose an epoch that it has accepted before",
+		instead("zab/leader.go", `lastEpoch + 1`, `1`)),
+	bug("OldEpochAccepted", "a follower accepts an older epoch, and its leader stays",
+		never("zab/learner.go", `l.epoch < l.o.AcceptedEpoch`),
+		never("zab/discovery.go", `e > l.epoch`)),
+	bug("PromiseCountsTwice", "an accepted epoch counts again if the leader asks again",
+		never("zab/learner.go", `l.epoch == l.o.AcceptedEpoch`)),
+	bug("PromisesNeedNoQuorum", "a leader needs no quorum that has accepted its epoch",
+		always("zab/discovery.go", `l.hasQuorum(l.committedVerifier, l.epochAcks)`)),
+	bug("AheadFollowerElects", "a follower with a newer history helps to elect a leader",
+		after("zab/discovery.go", `e := proto.Epoch(current)`,
+			`e, p.last = min(e, l.o.CurrentEpoch), min(p.last, l.o.Last)`)),
+	bug("LaterEpochIgnored", "a member that has accepted a later epoch cannot join",
+		never("zab/discovery.go", `e > l.epoch`)),
+	bug("VoteIgnoresZxid", "votes are not compared by zxid",
+		never("election/vote.go", `v.Zxid != o.Zxid`)),
+	bug("VoteIgnoresEpoch", "votes are not compared by epoch",
+		never("election/vote.go", `v.Epoch != o.Epoch`)),
+	bug("ElectedByMinority", "an election needs no quorum",
+		always("election/election.go", `e.hasQuorum(e.verifier, e.received, &own)`)),
+	bug("LaterRoundIgnored", "a server does not change to a later round",
+		never("election/recv.go", `«b.Round > e.round» { e.joinRound(now, b.Vote) } else`)),
+	bug("LostDiskVotes", "a server that has lost its disk votes (ZOOKEEPER-2325, 3056)",
+		never("replica/member.go", `«m.abstains()» { zxid`),
+		never("zab/learner.go", `«l.o.Refetch» { last`)),
+	bug("CorruptionIgnoredAtRestart", "a server forgets at a restart that its history is damaged",
+		instead("storage/restore.go", `s.checkComplete()`, `nil`)),
+	bug("VoteWithoutLogTail", "a server votes without the end of its own log (ZOOKEEPER-2845)",
+		after("zab/follow.go", `replayLogged() {`, `return`),
+		after("zab/leader.go", `replayLogged() {`, `return`)),
+	bug("OlderConfigActivated", "an older configuration becomes active again",
+		always("replica/ready.go", `c.Version >= m.committed.Version`)),
 
 	// Groups and weights.
-	GroupsIgnored     // the majority decides, regardless of groups and weights
-	EmptyGroupsWin    // a group whose weights are all 0 counts as one that agrees
-	ZeroWeightElected // a server of weight 0 can become the leader
+	bug("GroupsIgnored", "the majority decides, regardless of groups and weights",
+		never("quorum/config.go", `«c.Hierarchical()» { return hierarchical(c)`)),
+	bug("EmptyGroupsWin", "a group whose weights are all 0 counts as one that agrees",
+		alsoIf("quorum/verifier.go", `sum > h.totals[g]/2`, `h.totals[g] == 0`)),
+	bug("ZeroWeightElected", "a server of weight 0 can become the leader",
+		always("election/recv.go", `e.verifier.Weight(a.Leader) != 0`),
+		never("zab/broadcast.go", `rule.Weight(id) == 0`)),
 
 	// Synchronisation.
-	TruncIgnored            // a follower ignores TRUNC
-	TruncNotDone            // a follower does not truncate the history on its disk
-	TruncErrorIgnored       // a follower ignores an error of the truncation (ZOOKEEPER-3701)
-	SnapshotAfterTruncation // a snapshot with truncated transactions remains (ZOOKEEPER-4837)
-	CommitLogNotTruncated   // the commit log in memory keeps the truncated transactions
-	MemoryAheadOfLog        // a received history is applied before it is on disk (ZOOKEEPER-5094)
-	CommittedLeftOut        // a synchronisation omits a committed transaction (ZOOKEEPER-4925)
-	OutstandingLeftOut      // a synchronisation omits the proposals that are not committed yet
-	NewLeaderFirst          // NEWLEADER is sent before the history (ZOOKEEPER-3104)
-	OldHistoryKept          // history replaced by a snapshot is not renamed (ZOOKEEPER-3642)
-	SnapshotNotInstalled    // a snapshot from the leader is not written to disk (ZOOKEEPER-2872)
-	RoleEndsBeforeWrites    // a role ends before its writes have finished (ZOOKEEPER-4712)
+	bug("TruncIgnored", "a follower ignores TRUNC",
+		before("zab/follow.go", `l.truncatePending = true`, `return nil`)),
+	bug("TruncNotDone", "a follower does not truncate the history on its disk",
+		after("storage/truncate.go", `truncate(c truncation) error {`, `return nil`)),
+	bug("TruncErrorIgnored", "a follower ignores an error of the truncation (ZOOKEEPER-3701)",
+		instead("storage/truncate.go", `s.truncate(c)`, `nil`),
+		never("internal/data/history/history.go", `state.Applied() != z`)),
+	bug("SnapshotAfterTruncation",
+		"a snapshot with truncated transactions remains (ZOOKEEPER-4837)",
+		skip("storage/truncate.go", `c.snapshots = append(c.snapshots, df)`)),
+	bug("CommitLogNotTruncated", "the commit log in memory keeps the truncated transactions",
+		after("zab/commitlog.go", `truncate(z proto.Zxid) {`, `return`)),
+	bug("MemoryAheadOfLog", "a received history is applied before it is on disk (ZOOKEEPER-5094)",
+		before("zab/follow.go", `l.log(d.Txn) l.notDurable =`,
+			`l.notDurable = append(l.notDurable, d); return l.apply(d)`),
+		after("zab/follow.go", `l.phase = writingHistory`,
+			`for _, d := range l.notDurable { l.log(d.Txn) }; l.notDurable = nil`)),
+	bug("CommittedLeftOut", "a synchronisation omits a committed transaction (ZOOKEEPER-4925)",
+		after("zab/sync.go", `range l.log.after(after) {`,
+			`if all := l.log.after(after); len(all) > 1 && t.Zxid == all[1].Zxid { continue }`)),
+	bug("OutstandingLeftOut", "a synchronisation omits the proposals that are not committed yet",
+		after("zab/sync.go", `range l.outstanding {`, `break`)),
+	bug("NewLeaderFirst", "NEWLEADER is sent before the history (ZOOKEEPER-3104)",
+		before("zab/sync.go", `for _, t := range l.log.after(after) {`,
+			`l.send(p.id, proto.PacketNewLeader, l.epochStart(), []byte(l.lastSeen.String()))`),
+		before("zab/sync.go", `l.send(p.id, proto.PacketNewLeader`, `return`)),
+	bug("OldHistoryKept", "history replaced by a snapshot is not renamed (ZOOKEEPER-3642)",
+		after("storage/replace.go", `renameReplaced(files []string) error {`, `files = nil`)),
+	bug("SnapshotNotInstalled",
+		"a snapshot from the leader is not written to disk (ZOOKEEPER-2872)",
+		after("storage/snapfile.go", `WriteSnapshot(img Image) (SnapshotInfo, error) {`,
+			`if img.Zxid().Counter() != 0 { return SnapshotInfo{}, nil }`)),
+	bug("RoleEndsBeforeWrites", "a role ends before its writes have finished (ZOOKEEPER-4712)",
+		always("replica/ready.go", `m.writes.lastLogged == m.writes.durable`)),
 
 	// The disk.
-	LogNotSynced            // the log is not synced
-	LogDirNotSynced         // the directory is not synced after a new log was created
-	SyncErrorIgnored        // the log continues after a failed sync (ZOOKEEPER-2247)
-	SnapshotNotSynced       // a snapshot is renamed before it is synced
-	SnapshotDirNotSynced    // the renaming of a snapshot is not synced
-	SnapshotWithoutSessions // a snapshot has no sessions (ZOOKEEPER-3144)
-	PurgeRemovesNeededLog   // a log is removed that a snapshot needs (ZOOKEEPER-3231)
-	CorruptLogCut           // a damaged log is treated as one that a crash has interrupted
-	CorruptSnapshotLoaded   // a damaged snapshot is loaded
-	ReadErrorEndsLog        // a read error is treated as the end of the log
+	bug("LogNotSynced", "the log is not synced",
+		after("storage/log.go", `sync() error {`, `return nil`)),
+	bug("LogDirNotSynced", "the directory is not synced after a new log was created",
+		never("storage/log.go", `fresh && !l.opt.NoSync`)),
+	bug("SyncErrorIgnored", "the log continues after a failed sync (ZOOKEEPER-2247)",
+		instead("storage/log.go", `«l.sync()»; err != nil { return fmt.Errorf("append`, `nil`)),
+	bug("SnapshotNotSynced", "a snapshot is renamed before it is synced",
+		instead("storage/snapfile.go", `vfs.Replace(«s.opt.FS»`, `mutant.NoFileSync(s.opt.FS)`)),
+	bug("SnapshotDirNotSynced", "the renaming of a snapshot is not synced",
+		instead("storage/snapfile.go", `vfs.Replace(«s.opt.FS»`, `mutant.NoDirSync(s.opt.FS)`)),
+	bug("SnapshotWithoutSessions", "a snapshot has no sessions (ZOOKEEPER-3144)",
+		instead("replica/image.go", `r.table.Copy(nil)`, `nil`)),
+	bug("PurgeRemovesNeededLog", "a log is removed that a snapshot needs (ZOOKEEPER-3231)",
+		after("storage/purge.go", `len(logsFrom(logs, needed))]`,
+			`needed++; logs, _ = list(s.opt.FS, s.logDir, logPrefix)`)),
+	bug("CorruptLogCut", "a damaged log is treated as one that a crash has interrupted",
+		never("storage/tail.go", `«damage != ""» { return &CorruptError`)),
+	bug("CorruptSnapshotLoaded", "a damaged snapshot is loaded",
+		instead("storage/snapfile.go", `VerifySnapshot(s.opt.FS, files[i].path)`, `nil`)),
+	bug("ReadErrorEndsLog", "a read error is treated as the end of the log",
+		after("storage/logreader.go", `rec, err := r.Next()`,
+			`if mutant.IsPathError(err) { r.tail.Offset, err = r.off, io.EOF }`)),
 
 	// Recovery.
-	SnapshotBeforeKeys     // a snapshot is durable before the etcd keys up to its zxid
-	KeysNotSynced          // the etcd keys are not synced
-	OldHistoryEndsFirst    // the old history is removed before the leader's snapshot is written
-	KeysBeforeInstall      // the leader's keys are in use before its snapshot is written
-	ReceivedKeysNotSynced  // the leader's snapshot is written before its keys are synced
-	ReceivedKeysNotNamed   // a restart does not find the keys of the leader's snapshot
-	ReceivedKeysNotUsed    // CURRENT does not name the leader's keys
-	SnapshotWithoutTail    // a leader does not send the etcd transactions after its image
-	UncommittedKeysApplied // a member's start applies etcd transactions that may be truncated
-	OldKeysNotReplayed     // an old copy of the keys is not brought up to the snapshot
-	GapInKeysIgnored       // an old copy of the keys is used although the logs are purged
-	KeysSurviveTruncation  // the log is truncated, but the keys keep later transactions
-	KeysAheadOfLeader      // a member serves keys that the leader's history does not contain
+	bug("SnapshotBeforeKeys", "a snapshot is durable before the etcd keys up to its zxid",
+		after("internal/data/history/history.go",
+			`Snapshot(img *replica.Image) (storage.SnapshotInfo, error) {`,
+			`info, err := h.Store.WriteSnapshot(img)
+				return info, mutant.Join(err, h.syncKeys())`)),
+	bug("KeysNotSynced", "the etcd keys are not synced",
+		before("internal/data/history/keys.go", `synced, err := p.Storage.Sync()`,
+			`return k.record(p, 0)`)),
+	bug("OldHistoryEndsFirst", "the old history is removed before the leader's snapshot is written",
+		before("internal/data/history/history.go", `if info, err = h.Store.WriteSnapshot(img)`,
+			`if err := h.Store.EndReplace(z); err != nil { return info, err }`)),
+	bug("KeysBeforeInstall", "the leader's keys are in use before its snapshot is written",
+		after("internal/data/history/history.go", `"write the etcd key space: %w", err) }`,
+			`if received != nil {
+				if err := h.Keys.Use(received); err != nil { return info, err } }`)),
+	bug("ReceivedKeysNotSynced", "the leader's snapshot is written before its keys are synced",
+		skip("internal/data/history/keys.go",
+			`if _, err := p.Storage.Sync(); err != nil { return err }`)),
+	bug("ReceivedKeysNotNamed", "a restart does not find the keys of the leader's snapshot",
+		before("internal/data/history/keys.go", `return k.writePointer(k.path(nextName)`,
+			`return nil`)),
+	bug("ReceivedKeysNotUsed", "CURRENT does not name the leader's keys",
+		before("internal/data/history/history.go", `return info, h.Keys.Use(received)`,
+			`return info, nil`)),
+	bug("SnapshotWithoutTail", "a leader does not send the etcd transactions after its image",
+		before("internal/data/history/transfer.go", `if err := mvcc.WriteImage(`, `tail = nil`)),
+	bug("UncommittedKeysApplied",
+		"a member's start applies etcd transactions that may be truncated",
+		never("internal/data/history/recover.go", `AttachEtcd(space.Store) if «r.h.Member»`)),
+	bug("OldKeysNotReplayed", "an old copy of the keys is not brought up to the snapshot",
+		never("internal/data/history/recover.go", `if «r.logsHaveKeys»`)),
+	bug("GapInKeysIgnored", "an old copy of the keys is used although the logs are purged",
+		always("internal/data/history/match.go", `complete || err != nil`)),
+	bug("KeysSurviveTruncation", "the log is truncated, but the keys keep later transactions",
+		never("internal/data/history/history.go", `keys > z`)),
+	bug("KeysAheadOfLeader", "a member serves keys that the leader's history does not contain",
+		always("replica/disk.go", `m.r.EtcdFits()`)),
 
 	// Sessions and requests.
-	ServesDuringRecovery     // clients are served before UPTODATE
-	StaleServerServes        // a client is served that has seen a later zxid than the server
-	ClientsKeptAfterRole     // clients stay connected when the role of the server ends
-	ReadBeforeWrite          // a read does not wait for earlier writes of its session
-	MovedSessionWrites       // a session can write over a connection that it has left
-	MovedMultiAccepted       // a multi of a moved session has the error only in its results
-	ClosingSessionWrites     // a session can write after it was closed (ZOOKEEPER-1208)
-	UnknownSessionResumes    // an unknown session is resumed
-	PasswordIgnored          // a session is resumed with any password
-	PasswordIgnoredOnMove    // the same, if the session is not connected to this server
-	OldLeaderExpiresSessions // a leader reports expired sessions although it may no longer lead
-	SessionsNeverExpire      // sessions never expire
-	TouchesIgnored           // active sessions expire if their clients are connected to followers
-	ReplayKeepsEphemerals    // a closeSession that is replayed from the log leaves ephemeral nodes
-	EphemeralsLeft           // every closeSession leaves ephemeral nodes
-	LocalMakesEphemeral      // another server's local session creates ephemerals (ZOOKEEPER-3471)
-	MultiKeepsHalf           // a failed multi leaves its planned changes
-	RollbackTakesOthers      // a failed multi also reverts earlier planned changes of its nodes
-	AnswerOfAnother          // a reply is sent to another session with the same cxid
-	ReadOnlyForAll           // a read-only server accepts clients that do not allow that
-	ReadOnlyWrites           // a read-only server accepts writes
-	MasterMixesSyncs         // an observer master does not know which server a sync answer is for
-	MasterTruncatesObserver  // an observer master truncates the newer history of an observer
-	ContainerRemovedInUse    // a container is removed although it has children
-	TTLNodeRemovedEarly      // a TTL node is removed before its TTL has passed
-	ReadyReadsIgnored        // reads that need not wait are not answered (ZOOKEEPER-4537)
+	bug("ServesDuringRecovery", "clients are served before UPTODATE",
+		after("zab/follow.go", `ackNewLeader() {`, `l.serving, l.ready.Serving = true, true`),
+		never("zab/follow.go", `case proto.PacketUpToDate: if «l.serving»`)),
+	bug("StaleServerServes", "a client is served that has seen a later zxid than the server",
+		never("replica/conn.go", `req.LastZxidSeen > max(r.applied, r.epochStart)`)),
+	bug("ClientsKeptAfterRole", "clients stay connected when the role of the server ends",
+		skip("replica/role.go", `r.closeConn(c)`)),
+	bug("ReadBeforeWrite", "a read does not wait for earlier writes of its session",
+		after("replica/conn.go", `Busy() bool {`, `return false`)),
+	bug("MovedSessionWrites", "a session can write over a connection that it has left",
+		skip("replica/conn.go", `r.closeConn(old)`),
+		never("session/tracker.go", `s.owner != owner`)),
+	bug("MovedMultiAccepted", "a multi of a moved session has the error only in its results",
+		before("replica/write.go", `sessionClosed :=`,
+			`if p.op == proto.OpMulti && code == proto.ErrSessionMoved { code = proto.OK }`)),
+	bug("ClosingSessionWrites", "a session can write after it was closed (ZOOKEEPER-1208)",
+		skip("replica/write.go", `r.tracker.SetClosing(s)`)),
+	bug("UnknownSessionResumes", "an unknown session is resumed",
+		never("replica/conn.go",
+			`r.tracker.Check(c.Session, r.tracker.Owner(c.Session)) != proto.OK`),
+		always("replica/learn.go", `r.tracker.SetOwner(t.Session, owner)`)),
+	bug("PasswordIgnored", "a session is resumed with any password",
+		always("replica/conn.go", `session.CheckPassword(req.SessionID, req.Passwd)`)),
+	bug("PasswordIgnoredOnMove",
+		"a session that is not connected to this server is resumed with any password",
+		alsoIf("replica/conn.go", `session.CheckPassword(req.SessionID, req.Passwd)`,
+			`r.bySession[req.SessionID] == nil`)),
+	bug("OldLeaderExpiresSessions",
+		"a leader reports expired sessions although it may no longer lead",
+		always("replica/conn.go", `if «r.standalone» { r.answerConnect`),
+		always("replica/revalidate.go", `valid && m.revalidations.byLearner[learner] == 0`)),
+	bug("SessionsNeverExpire", "sessions never expire",
+		instead("replica/write.go", `r.tracker.Due(r.now.Mono, r.due[:0])`, `nil`)),
+	bug("TouchesIgnored", "active sessions expire if their clients are connected to followers",
+		skip("replica/learn.go", `r.tracker.Touch(t.Session, r.now.Mono)`)),
+	bug("ReplayKeepsEphemerals",
+		"a closeSession that is replayed from the log leaves ephemeral nodes",
+		before("replica/image.go", `r.kv.replaying = true`,
+			`if hdr.Type == proto.OpCloseSession {
+				r.table.Remove(hdr.ClientID); r.applied = hdr.Zxid; return nil }`)),
+	bug("EphemeralsLeft", "every closeSession leaves ephemeral nodes",
+		before("znode/apply.go", `for _, p := range paths {`, `return`)),
+	bug("LocalMakesEphemeral", "another server's local session creates ephemerals (ZOOKEEPER-3471)",
+		never("replica/local.go", `r.opt.LocalSessions && !«makesEphemeral(req.Op, req.Body)»`),
+		never("replica/local.go", `r.past.has(s)`)),
+	bug("MultiKeepsHalf", "a failed multi leaves its planned changes",
+		after("znode/outstanding.go", `rollback(m savepoint) {`, `o.endMulti(); return`)),
+	bug("RollbackTakesOthers", "a failed multi also reverts earlier planned changes of its nodes",
+		always("znode/outstanding.go", `u.isNew`)),
+	bug("AnswerOfAnother", "a reply is sent to another session with the same cxid",
+		always("replica/learn.go", `p.session == hdr.ClientID`)),
+	bug("ReadOnlyForAll", "a read-only server accepts clients that do not allow that",
+		never("replica/conn.go", `r.role == readOnly && !req.ReadOnly`)),
+	bug("ReadOnlyWrites", "a read-only server accepts writes",
+		never("replica/write.go", `needsLeader(c, req.Op)`)),
+	bug("MasterMixesSyncs", "an observer master does not know which server a sync answer is for",
+		after("zab/observermaster.go", `m.syncs = m.syncs[1:]`, `return false`)),
+	bug("MasterTruncatesObserver", "an observer master truncates the newer history of an observer",
+		after("zab/observermaster.go", `isAhead(o *peer) bool {`, `return false`)),
+	bug("ContainerRemovedInUse", "a container is removed although it has children",
+		never("znode/plan_ops.go", `return dst, op, proto.ErrNoNode } if «node.children > 0»`),
+		always("znode/tree.go", `n.numChildren == 0`)),
+	bug("TTLNodeRemovedEarly", "a TTL node is removed before its TTL has passed",
+		before("znode/tree.go", `age := now - m.mtime`, `return true`)),
+	bug("ReadyReadsIgnored", "reads that need not wait are not answered (ZOOKEEPER-4537)",
+		never("replica/write.go", `len(r.runnable) > 0`)),
 
 	// Access control.
-	ACLOfTheTree            // requests are checked against the old ACL, not against the planned one
-	MultiIgnoresACL         // a multi ignores ACLs
-	LearnersClientsAreSuper // forwarded requests are not checked against the client's identities
-	SnapshotLosesACLs       // nodes from a snapshot are accessible to everyone
-	EventsIgnoreACL         // clients get events of nodes that they may not read (CVE-2024-23944)
+	bug("ACLOfTheTree", "requests are checked against the old ACL, not against the planned one",
+		after("znode/outstanding.go", `*s = r.state`,
+			`if n := o.t.Lookup(path); n != nil { s.acl = o.t.ACL(n) }`)),
+	bug("MultiIgnoresACL", "a multi ignores ACLs",
+		after("znode/plan_ops.go", `p.o.beginMulti()`,
+			`p.req.IDs = []proto.ID{{Scheme: "super"}}`)),
+	bug("LearnersClientsAreSuper",
+		"forwarded requests are not checked against the client's identities",
+		before("replica/learn.go", `r.plan(nil, owner, f.Session`,
+			`ids = []proto.ID{{Scheme: "super"}}`)),
+	bug("SnapshotLosesACLs", "nodes from a snapshot are accessible to everyone",
+		always("znode/loader.go", `aclID == -1`)),
+	bug("EventsIgnoreACL", "clients get events of nodes that they may not read (CVE-2024-23944)",
+		always("replica/write.go", `r.tree.Permits(ch.ACL, proto.PermRead, nil)`)),
 
 	// Watches.
-	WatchSetAfterRead       // a watch is set after its read has released the state lock
-	WatchLostOnMove         // a watch is not set again on another server
-	MoveMissesChange        // changes during the move trigger no event (ZOOKEEPER-1412)
-	EventAfterReply         // an event is sent after the data that it announces
-	WatchTriggersTwice      // a watch triggers more than once
-	WatchesKeptAfterClose   // the watches of a closed connection remain (ZOOKEEPER-1382)
-	WatchModesExclude       // a persistent watch replaces another one (ZOOKEEPER-4466)
-	RecursiveSeesParent     // a recursive watch gets events for changed children (ZOOKEEPER-4475)
-	PersistentWatchNotReset // a persistent watch is not set again on another server
-
-	// Count is the number of bugs, including None.
-	Count
-)
+	bug("WatchSetAfterRead", "a watch is set after its read has released the state lock",
+		after("server/read.go", `fx := c.read(req, d.now)`,
+			`if fx.Watch.Path != "" { d.release(); mutant.Yield() }`)),
+	bug("WatchLostOnMove", "a watch is not set again on another server",
+		skip("replica/readops.go", `default: «r.watches.AddData(p, c.ID, watch.Standard)»`)),
+	bug("MoveMissesChange", "changes during the move trigger no event (ZOOKEEPER-1412)",
+		never("replica/readops.go", `n.Mzxid() > sw.RelativeZxid`)),
+	bug("EventAfterReply", "an event is sent after the data that it announces",
+		skip("replica/write.go", `r.sendEvents(hdr.Zxid)`),
+		after("replica/write.go", `r.finishAppliedReads()`, `r.sendEvents(hdr.Zxid)`)),
+	bug("WatchTriggersTwice", "a watch triggers more than once",
+		skip("watch/registry.go", `t.clear(i, Standard)`)),
+	bug("WatchesKeptAfterClose", "the watches of a closed connection remain (ZOOKEEPER-1382)",
+		after("watch/registry.go", `RemoveConn(c ConnID) {`, `return`)),
+	bug("WatchModesExclude", "a persistent watch replaces another one (ZOOKEEPER-4466)",
+		before("watch/table.go", `if mode&^w.watcher.mode()&Recursive != 0`,
+			`w.watcher &^= watcher(w.watcher.mode()&^Recursive) << modeShift`)),
+	bug("RecursiveSeesParent",
+		"a recursive watch gets events for changed children (ZOOKEEPER-4475)",
+		before("watch/registry.go", `dst = r.triggerAt(dst, &r.child`,
+			`dst = r.triggerAncestors(dst, path)`)),
+	bug("PersistentWatchNotReset", "a persistent watch is not set again on another server",
+		before("replica/readops.go", `for _, p := range sw.PersistentWatches`,
+			`sw.PersistentWatches, sw.PersistentRecursiveWatches = nil, nil`)),
+}
