@@ -1,8 +1,8 @@
 package server
 
 import (
-	"crypto/md5"  //nolint:gosec // digestAlg may name it
-	"crypto/sha1" //nolint:gosec // the digest scheme's default hash
+	"crypto/md5"
+	"crypto/sha1"
 	"crypto/sha256"
 	"crypto/sha3"
 	"crypto/sha512"

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/election"
+	"zebu/internal/data/datadir"
 	"zebu/internal/sys/sock"
 	"zebu/proto"
 	"zebu/quorum"
@@ -46,7 +47,7 @@ type ensemble struct {
 	s        *Server
 	m        *replica.Member
 	security *linkSecurity
-	files    *configFiles
+	files    *datadir.ConfigFiles
 	mesh     *transport.Mesh
 	self     *quorum.Member // from the last configuration that contained this server
 
@@ -129,8 +130,8 @@ func newEnsemble(l *loop, disk replica.Disk) (*ensemble, error) {
 	if err != nil {
 		return nil, err
 	}
-	files := newConfigFiles(s.cfg, s.log)
-	lastSeen, err := files.lastSeen(q)
+	files := datadir.NewConfigFiles(s.cfg, s.log)
+	lastSeen, err := files.LastSeen(q)
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +184,7 @@ func (e *ensemble) start(ctx context.Context) error {
 
 // stop closes all links and ports and waits until that is done.
 func (e *ensemble) stop() {
-	defer e.security.close()
+	defer e.security.Close()
 	e.closeLinks(errStopping)
 	e.mesh.Close()
 	drained := make(chan struct{})

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 
+	"zebu/internal/data/datadir"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -116,10 +117,6 @@ func (s *Server) answerCalls() {
 	}
 }
 
-// minLeaseTTL is the shortest time to live of a lease, in seconds. It is that of etcd with default
-// settings.
-const minLeaseTTL = 2
-
 // Propose proposes a mutation to the leader and waits until this server has applied it.
 func (s *Server) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
 	if err := s.etcd.committer.requireRoom(r.Request); err != nil {
@@ -132,7 +129,7 @@ func (s *Server) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error
 	defer s.etcd.proposals.release(n)
 	if grant, ok := r.Request.(*pb.LeaseGrantRequest); ok {
 		complete := func(store *mvcc.Store) {
-			store.CompleteGrant(grant, minLeaseTTL, rand.Uint64()) //nolint:gosec // an id, no secret
+			store.CompleteGrant(grant, datadir.MinLeaseTTL, rand.Uint64()) //nolint:gosec // an id, no secret
 		}
 		// If there is no state yet, there will be one when the call has waited for a leader.
 		if !s.Read(complete) {
@@ -190,7 +187,7 @@ func (s *Server) Term() (proto.Epoch, proto.ServerID) {
 	p := s.role.Load()
 	switch {
 	case p == nil:
-		return 1, standaloneID
+		return 1, datadir.StandaloneID
 	case !p.serving || p.state == proto.Looking || s.progress.stalled(s.now()):
 		return p.current, proto.NoServer
 	}
@@ -203,7 +200,7 @@ func (s *Server) Status() status.Etcd {
 	if s.etcd != nil {
 		size = s.etcdSize.get(func() int64 { return vfs.DiskUsage(s.etcd.root) })
 	}
-	st := status.Etcd{ServerID: standaloneID, Quota: max(0, s.cfg.Etcd.Quota), Serving: !s.ending.Load()}
+	st := status.Etcd{ServerID: datadir.StandaloneID, Quota: max(0, s.cfg.Etcd.Quota), Serving: !s.ending.Load()}
 	if s.cfg.Etcd.Quota == 0 {
 		st.Quota = mvcc.DefaultQuota
 	}

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
+	"zebu/internal/data/datadir"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
@@ -246,7 +247,7 @@ func TestKeysThatTheLeaderLacks(t *testing.T) {
 				keys()
 			}
 			// A quorum with old copies would use the lost epoch again.
-			file := filepath.Join(versionDir(b.cfg.DataDir), "acceptedEpoch")
+			file := filepath.Join(datadir.VersionDir(b.cfg.DataDir), "acceptedEpoch")
 			if err := os.WriteFile(file, fmt.Append(nil, int64(epoch)), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -265,12 +266,12 @@ func TestKeysWithoutTheirLog(t *testing.T) {
 	a, b, c := startKeyMembers(t, false)
 	stopKeyMembers(a, b, c)
 	for _, m := range []*keyMember{a, b, c} {
-		dir := versionDir(m.cfg.DataDir)
+		dir := datadir.VersionDir(m.cfg.DataDir)
 		names, err := vfs.OS.ReadDir(dir)
 		for _, name := range names {
 			_ = os.Remove(filepath.Join(dir, name)) // fails for the directory etcd
 		}
-		checked, checkErr := CheckData(m.cfg)
+		checked, checkErr := datadir.Check(m.cfg)
 		m.start()
 		problems := m.s.problems.list()
 		if err != nil || checkErr != nil || len(problems) != 1 || problems[0] != checked {

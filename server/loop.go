@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/internal/data/datadir"
 	"zebu/internal/security/audit"
 	"zebu/proto"
 	"zebu/replica"
@@ -271,7 +272,7 @@ func (l *loop) tick(expire, reap func()) {
 		expire()
 		expired := rep.Counts().ExpiredSessions - before
 		l.s.metrics.StaleSessionsExpired.Add(expired)
-		l.ticks.moreExpired = expired >= maxExpired
+		l.ticks.moreExpired = expired >= datadir.MaxExpired
 	} else {
 		reap()
 	}

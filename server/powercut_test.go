@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/data/datadir"
 	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
@@ -42,7 +43,7 @@ func newMachine(t *testing.T, cfg *conf.Config, seed uint64) *machine {
 	t.Helper()
 	return &machine{
 		disk: &lockedFS{fs: vfs.NewCrashing(rand.New(rand.NewPCG(seed, 0)).IntN)},
-		dir:  versionDir(cfg.DataDir), copied: t.TempDir(),
+		dir:  datadir.VersionDir(cfg.DataDir), copied: t.TempDir(),
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
+	"zebu/internal/data/datadir"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
@@ -31,7 +32,7 @@ func TestOrphanRemovalIsDurable(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
-	store, err := storage.Open(storageOptions(cfg, zap.NewNop()))
+	store, err := storage.Open(datadir.StorageOptions(cfg, zap.NewNop()))
 	if err != nil {
 		t.Fatal(err)
 	}

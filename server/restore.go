@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/internal/data/datadir"
 	"zebu/internal/data/history"
 	"zebu/internal/sys/vfs"
 	"zebu/replica"
@@ -15,7 +16,7 @@ import (
 
 // history returns the files of this server.
 func (s *Server) history() *history.History {
-	h := newHistory(s.cfg, s.store, s.log)
+	h := datadir.History(s.cfg, s.store, s.log)
 	if s.etcd != nil {
 		h.Keys, h.SyncKeys = s.etcd.keys, s.etcd.sync
 	}
@@ -25,7 +26,7 @@ func (s *Server) history() *history.History {
 // restore opens the store and restores the state up to the last transaction in the log.
 func (s *Server) restore(fsys vfs.FS) (disk replica.Disk, err error) {
 	start := time.Now()
-	opt := storageOptions(s.cfg, s.log)
+	opt := datadir.StorageOptions(s.cfg, s.log)
 	opt.OnFsync = s.logSynced
 	if fsys != nil {
 		opt.FS = fsys

@@ -22,10 +22,6 @@ import (
 	"zebu/storage"
 )
 
-// standaloneID is the server id in the session ids of a standalone server
-// (docs/protocol/sessions.md#session-id-and-password).
-const standaloneID proto.ServerID = 1
-
 // Options are the arguments of [New].
 type Options struct {
 	Config  *conf.Config

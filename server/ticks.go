@@ -9,10 +9,6 @@ import (
 // minTick is the shortest time between two ticks.
 const minTick = 10 * time.Millisecond
 
-// maxExpired is the number of sessions that expire at one tick. Further ones follow after minTick,
-// so that they do not delay the requests of other clients.
-const maxExpired = 1000
-
 // ticks is the ticker of the loop. Its interval is short enough that sessions expire within their
 // bucket. It becomes shorter while containers or TTL nodes must be removed earlier than that.
 type ticks struct {
@@ -20,7 +16,7 @@ type ticks struct {
 	every       time.Duration // the interval of the ticker
 	expireEvery time.Duration
 	expiredAt   proto.Millis
-	moreExpired bool // the last tick has reached maxExpired
+	moreExpired bool // the last tick has reached datadir.MaxExpired
 }
 
 // tickInterval returns the longest time between two ticks.

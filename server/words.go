@@ -1,13 +1,13 @@
 package server
 
 import (
-	"path/filepath"
 	"time"
 
 	"go.uber.org/zap"
 
 	"zebu/conf"
 	"zebu/internal/access/jaas"
+	"zebu/internal/data/datadir"
 	"zebu/internal/sys/metrics"
 	"zebu/status"
 )
@@ -46,7 +46,7 @@ func reportOptions(opt Options, met *metrics.Server) status.Options {
 	return status.Options{
 		Config: status.Config{
 			ClientPort: portOf(c.Client.Addr), SecureClientPort: portOf(c.Client.SecureAddr),
-			DataDir: versionDir(c.DataDir), DataLogDir: versionDir(c.DataLogDir), TickTime: int(c.TickTime),
+			DataDir: datadir.VersionDir(c.DataDir), DataLogDir: datadir.VersionDir(c.DataLogDir), TickTime: int(c.TickTime),
 			MaxClientCnxns: c.Limits.MaxClientCnxns, MinSessionTimeout: int(c.Session.MinTimeout),
 			MaxSessionTimeout: int(c.Session.MaxTimeout), Backlog: c.Client.Backlog, Initial: c.Text, ServerID: reportedID(c),
 			Properties: jaas.PublicProperties(c),
@@ -68,13 +68,4 @@ func portOf(a conf.HostPort) int {
 		return -1
 	}
 	return a.Port
-}
-
-// versionDir returns the subdirectory of a data directory that contains the files
-// (docs/protocol/files.md).
-func versionDir(dir string) string {
-	if abs, err := filepath.Abs(dir); err == nil {
-		dir = abs
-	}
-	return filepath.Join(dir, "version-2")
 }

@@ -15,7 +15,6 @@ import (
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica"
-	"zebu/server"
 )
 
 // askTimeout is how long the other members may take to answer.
@@ -33,7 +32,7 @@ type Answer struct {
 func AskByElection(ctx context.Context, cfg *conf.Config) (answers []Answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	notifications, err := server.AskMembers(ctx, cfg, zap.NewNop())
+	notifications, err := askMembers(ctx, cfg, zap.NewNop())
 	for id, n := range notifications {
 		answers = append(answers, Answer{
 			ID:        id,

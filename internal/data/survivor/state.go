@@ -15,6 +15,7 @@ import (
 
 	"zebu/backend"
 	"zebu/conf"
+	"zebu/internal/data/datadir"
 	"zebu/internal/data/history"
 	"zebu/internal/data/recovery"
 	"zebu/internal/data/voting"
@@ -22,7 +23,6 @@ import (
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
-	"zebu/server"
 	"zebu/storage"
 )
 
@@ -68,10 +68,10 @@ func (j *job) readCopy(ctx context.Context, dir string) (*oldState, error) {
 
 func (s *oldState) read() (err error) {
 	log := zap.NewNop()
-	if s.store, err = storage.Open(server.StorageOptions(s.cfg, log)); err != nil {
+	if s.store, err = storage.Open(datadir.StorageOptions(s.cfg, log)); err != nil {
 		return err
 	}
-	h, err := server.NewHistory(s.cfg, s.store, log)
+	h, err := datadir.HistoryWithKeys(s.cfg, s.store, log)
 	if err != nil {
 		return err
 	}
@@ -173,10 +173,10 @@ func (j *job) writeNew(
 	cfg := *like
 	cfg.DataDir = filepath.Join(dir, newName)
 	cfg.DataLogDir = cfg.DataDir
-	if err := server.WriteRestored(ctx, &cfg, state); err != nil {
+	if err := datadir.WriteRestored(ctx, &cfg, state); err != nil {
 		return err
 	}
-	opt := server.StorageOptions(&cfg, j.Log)
+	opt := datadir.StorageOptions(&cfg, j.Log)
 	store, err := storage.Open(opt)
 	if err != nil {
 		return err

@@ -23,11 +23,11 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/data/datadir"
 	"zebu/internal/data/voting"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/replica"
-	"zebu/server"
 	"zebu/storage"
 )
 
@@ -111,7 +111,7 @@ func (j *job) open() (err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return ErrNoData
 	}
-	opt := server.StorageOptions(j.cfg, j.Log)
+	opt := datadir.StorageOptions(j.cfg, j.Log)
 	opt.FS, opt.AutoCreateDir, opt.Recovering = vfs.ReadOnly(vfs.OS), false, true
 	j.store, err = storage.Open(opt)
 	if errors.Is(err, vfs.ErrLocked) {

@@ -13,9 +13,9 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/data/datadir"
 	"zebu/proto"
 	"zebu/replica"
-	"zebu/server"
 	"zebu/storage"
 )
 
@@ -74,11 +74,11 @@ func (m testMember) config() *conf.Config {
 // start reads the files as a server does.
 func (m testMember) start() (*storage.Store, *replica.Replica, error) {
 	cfg := m.config()
-	store, err := storage.Open(server.StorageOptions(cfg, zap.NewNop()))
+	store, err := storage.Open(datadir.StorageOptions(cfg, zap.NewNop()))
 	if err != nil {
 		return nil, nil, err
 	}
-	h, err := server.NewHistory(cfg, store, zap.NewNop())
+	h, err := datadir.HistoryWithKeys(cfg, store, zap.NewNop())
 	must(m.t, err)
 	r, err := h.Recover(replica.Clock{})
 	must(m.t, err)

@@ -16,12 +16,12 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/data/datadir"
 	"zebu/internal/etcd/etcddir"
 	"zebu/internal/etcd/peerport"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/server"
 )
 
 // cluster describes the cluster of this member at its first start.
@@ -84,7 +84,7 @@ func (m *Member) initialCluster(ctx context.Context, hasData bool) (*cluster, er
 	if err != nil {
 		return nil, err
 	}
-	return c, server.FoundEtcdCluster(cfg, m.log)
+	return c, datadir.FoundEtcdCluster(cfg, m.log)
 }
 
 // namedMembers returns the members of --initial-cluster.

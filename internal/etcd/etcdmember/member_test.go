@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/data/datadir"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/etcd/etcddir/etcddirtest"
 	"zebu/internal/etcd/etcdflags"
@@ -22,7 +23,6 @@ import (
 	"zebu/internal/sys/sleep"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/server"
 )
 
 func TestMain(m *testing.M) {
@@ -115,8 +115,8 @@ func (s *site) runSecond(cluster uint64, state peerport.State) {
 
 func members(m *Member) int { return len(m.Config.Quorum.Config.Members) }
 
-func keys(m *Member) server.OfflineEtcd {
-	o := must(server.OpenOffline(m.Config, zap.NewNop()))
+func keys(m *Member) datadir.OfflineEtcd {
+	o := must(datadir.OpenOffline(m.Config, zap.NewNop()))
 	defer o.Close()
 	return o.Etcd
 }
@@ -254,7 +254,7 @@ func TestImportOlderThanEtcdsData(t *testing.T) {
 			old := etcddirtest.Dir{PeerURLs: s.urls[:1], Self: 1, Changes: []etcddirtest.Change{{Key: "a"}}}
 			old.Write(t, s.dir)
 			cfg := must(conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: Dir(s.dir)}))
-			must(server.ImportEtcdMember(cfg, filepath.Join(s.dir, "member/snap/db"), nil,
+			must(datadir.ImportEtcdMember(cfg, filepath.Join(s.dir, "member/snap/db"), nil,
 				zap.NewNop()))
 			old.Logged = []raftpb.Entry{etcddirtest.Put("b")}
 			old.Write(t, s.dir)

@@ -12,9 +12,9 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/data/datadir"
 	"zebu/internal/etcd/etcddir"
 	"zebu/mvcc"
-	"zebu/server"
 )
 
 // migrate returns the cluster of a directory with etcd's data. It imports that data, unless zebu's
@@ -88,7 +88,7 @@ func (m *Member) checkImportIsCurrent(old *etcddir.Dir, writes []mvcc.Record) er
 	if err != nil {
 		return err
 	}
-	imported, err := server.OpenOffline(cfg, zap.NewNop())
+	imported, err := datadir.OpenOffline(cfg, zap.NewNop())
 	if err != nil {
 		return err
 	}
@@ -118,11 +118,11 @@ func (m *Member) importEtcd(old *etcddir.Dir, writes []mvcc.Record, shared bool)
 	}
 	m.log.Info("importing etcd's data", zap.String("from", old.Database),
 		zap.Int("logEntries", len(writes)))
-	var made server.OfflineEtcd
+	var made datadir.OfflineEtcd
 	if shared {
-		made, err = server.ImportRestoredMember(cfg, old.Database, old.ClusterID, m.log)
+		made, err = datadir.ImportRestoredMember(cfg, old.Database, old.ClusterID, m.log)
 	} else {
-		made, err = server.ImportEtcdMember(cfg, old.Database, writes, m.log)
+		made, err = datadir.ImportEtcdMember(cfg, old.Database, writes, m.log)
 	}
 	if err != nil {
 		return err

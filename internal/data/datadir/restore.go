@@ -1,4 +1,4 @@
-package server
+package datadir
 
 import (
 	"context"
@@ -46,14 +46,14 @@ func WriteRestored(ctx context.Context, cfg *conf.Config, r *backup.Restored) (e
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if err := os.Rename(versionDir(tmp), versionDir(cfg.DataDir)); err != nil {
+	if err := os.Rename(VersionDir(tmp), VersionDir(cfg.DataDir)); err != nil {
 		return err
 	}
 	return vfs.OS.SyncDir(cfg.DataDir)
 }
 
 func writeRestoredTree(cfg *conf.Config, r *backup.Restored) error {
-	opt := storageOptions(cfg, zap.NewNop())
+	opt := StorageOptions(cfg, zap.NewNop())
 	opt.NoSync, opt.AutoCreateDir = false, true
 	store, err := storage.Open(opt)
 	if err != nil {

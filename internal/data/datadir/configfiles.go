@@ -1,4 +1,4 @@
-package server
+package datadir
 
 import (
 	"errors"
@@ -15,7 +15,7 @@ import (
 	"zebu/quorum"
 )
 
-// configFiles stores the configurations of the ensemble for the next start. Normally they are next
+// ConfigFiles stores the configurations of the ensemble for the next start. Normally they are next
 // to zoo.cfg. If that directory is read-only, as in a Kubernetes pod whose zoo.cfg comes from a
 // ConfigMap, the server logs a warning and continues, as ZooKeeper does.
 //
@@ -24,7 +24,7 @@ import (
 // configuration in the data directory if its quorums differ from those of zoo.cfg.
 //
 // Only the log writer calls SaveSeen and Activate.
-type configFiles struct {
+type ConfigFiles struct {
 	configured conf.DynamicFiles
 	first      *quorum.Config // the configuration in zoo.cfg
 	// the file in the data directory, if the one next to zoo.cfg cannot be written
@@ -33,15 +33,16 @@ type configFiles struct {
 	warningLogged bool
 }
 
-func newConfigFiles(cfg *conf.Config, log *zap.Logger) *configFiles {
-	return &configFiles{
+// NewConfigFiles returns the files of the member that cfg describes.
+func NewConfigFiles(cfg *conf.Config, log *zap.Logger) *ConfigFiles {
+	return &ConfigFiles{
 		configured: cfg.DynamicFiles(), first: &cfg.Quorum.Config, log: log,
-		spare: filepath.Join(versionDir(cfg.DataDir), "lastSeenConfig"),
+		spare: filepath.Join(VersionDir(cfg.DataDir), "lastSeenConfig"),
 	}
 }
 
 // SaveSeen writes the newest proposed configuration to disk. See [conf.DynamicFiles.SaveSeen].
-func (f *configFiles) SaveSeen(text []byte) error {
+func (f *ConfigFiles) SaveSeen(text []byte) error {
 	err := f.configured.SaveSeen(text)
 	if err == nil {
 		return f.removeSpare()
@@ -62,7 +63,7 @@ func (f *configFiles) SaveSeen(text []byte) error {
 
 // Activate makes c the configuration with which the server starts next time. See
 // [conf.DynamicFiles.Activate].
-func (f *configFiles) Activate(c *quorum.Config) error {
+func (f *ConfigFiles) Activate(c *quorum.Config) error {
 	err := f.configured.Activate(c)
 	if err == nil {
 		return f.removeSpare()
@@ -71,9 +72,9 @@ func (f *configFiles) Activate(c *quorum.Config) error {
 	return f.SaveSeen([]byte(c.String()))
 }
 
-// lastSeen returns the newest configuration that was proposed before this start. It returns nil if
+// LastSeen returns the newest configuration that was proposed before this start. It returns nil if
 // that is the committed one.
-func (f *configFiles) lastSeen(q *conf.Quorum) (*quorum.Config, error) {
+func (f *ConfigFiles) LastSeen(q *conf.Quorum) (*quorum.Config, error) {
 	text, err := os.ReadFile(f.spare)
 	if errors.Is(err, fs.ErrNotExist) || !q.Reconfig {
 		return q.LastSeen, nil
@@ -94,7 +95,7 @@ func (f *configFiles) lastSeen(q *conf.Quorum) (*quorum.Config, error) {
 	return kept, nil
 }
 
-func (f *configFiles) warn(err error) {
+func (f *ConfigFiles) warn(err error) {
 	if f.warningLogged {
 		return
 	}
@@ -103,7 +104,7 @@ func (f *configFiles) warn(err error) {
 		zap.Error(err))
 }
 
-func (f *configFiles) removeSpare() error {
+func (f *ConfigFiles) removeSpare() error {
 	if err := os.Remove(f.spare); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

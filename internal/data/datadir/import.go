@@ -1,4 +1,4 @@
-package server
+package datadir
 
 import (
 	"bytes"
@@ -131,7 +131,7 @@ type etcdSource struct {
 func (s etcdSource) replay(store *mvcc.Store, z proto.Zxid) error {
 	for i, write := range s.writes {
 		if grant, ok := write.Request.(*pb.LeaseGrantRequest); ok {
-			grant.TTL = max(grant.TTL, minLeaseTTL) // etcd does this after it has logged the request
+			grant.TTL = max(grant.TTL, MinLeaseTTL) // etcd does this after it has logged the request
 		}
 		record, err := write.Encode()
 		if err == nil {
@@ -171,22 +171,22 @@ func importSource(cfg *conf.Config, from etcdSource, dir string, log *zap.Logger
 	if err := writeID(cfg, dir); err != nil {
 		return made, err
 	}
-	if err := os.Rename(versionDir(tmp), versionDir(dir)); err != nil {
+	if err := os.Rename(VersionDir(tmp), VersionDir(dir)); err != nil {
 		return made, err
 	}
-	made.Dir = filepath.Join(versionDir(dir), "etcd")
+	made.Dir = filepath.Join(VersionDir(dir), "etcd")
 	return made, vfs.OS.SyncDir(dir)
 }
 
 // checkUnused returns an error if dir cannot become the data directory of cfg.
 func checkUnused(cfg *conf.Config, dir string) error {
-	if _, err := os.Lstat(versionDir(dir)); err == nil {
-		return fmt.Errorf("%s: %w; %s contains data of a server", versionDir(dir), fs.ErrExist, dir)
+	if _, err := os.Lstat(VersionDir(dir)); err == nil {
+		return fmt.Errorf("%s: %w; %s contains data of a server", VersionDir(dir), fs.ErrExist, dir)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if logs := filepath.Clean(cfg.DataLogDir); logs != filepath.Clean(cfg.DataDir) {
-		if old, err := fs.Glob(os.DirFS(versionDir(logs)), "log.*"); err != nil || len(old) > 0 {
+		if old, err := fs.Glob(os.DirFS(VersionDir(logs)), "log.*"); err != nil || len(old) > 0 {
 			return errors.Join(err, fmt.Errorf("dataLogDir %s contains logs of a server", logs))
 		}
 	}

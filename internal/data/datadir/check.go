@@ -1,4 +1,4 @@
-package server
+package datadir
 
 import (
 	"errors"
@@ -26,7 +26,7 @@ func EtcdDir(cfg *conf.Config) string {
 }
 
 // CheckEtcd returns an error if missing or damaged etcd keys would prevent the server from
-// starting. It changes nothing. The server must not be running. [CheckData] also compares the keys
+// starting. It changes nothing. The server must not be running. [Check] also compares the keys
 // with the logs.
 func CheckEtcd(cfg *conf.Config) error {
 	err := keysOf(cfg).CheckKeys()
@@ -36,18 +36,18 @@ func CheckEtcd(cfg *conf.Config) error {
 	return err
 }
 
-// CheckData reads the data directories as a starting server does, but changes nothing. It returns
+// Check reads the data directories as a starting server does, but changes nothing. It returns
 // the error with which the start would fail. If a member would start but not vote, problem says
 // why. If a server is running, the error wraps [vfs.ErrLocked].
-func CheckData(cfg *conf.Config) (problem string, err error) {
-	opt := storageOptions(cfg, zap.NewNop())
+func Check(cfg *conf.Config) (problem string, err error) {
+	opt := StorageOptions(cfg, zap.NewNop())
 	opt.FS = inspectFS{vfs.ReadOnly(vfs.OS)}
 	store, err := storage.Open(opt)
 	if err != nil {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	h := newHistory(cfg, store, nil)
+	h := History(cfg, store, nil)
 	if cfg.Etcd.Addr.IsSet() {
 		h.Keys = keysOf(cfg)
 	}
@@ -56,9 +56,9 @@ func CheckData(cfg *conf.Config) (problem string, err error) {
 	case err != nil:
 		return "", err
 	case r.Damage != "":
-		return damageProblem(r.Damage, store), nil
+		return DamageProblem(r.Damage, store), nil
 	case r.BadKeys != nil:
-		return keysProblem(r.BadKeys), nil
+		return KeysProblem(r.BadKeys), nil
 	}
 	return "", nil
 }
@@ -87,4 +87,25 @@ func (f inspectFS) Lock(name string) (io.Closer, error) {
 		return nil, err
 	}
 	return io.NopCloser(nil), lock.Close()
+}
+
+// UntilLeadersState says what a member with damaged files does.
+const UntilLeadersState = "it does not vote until it has received a leader's state"
+
+// DamageProblem describes a member whose logs or snapshots are damaged.
+func DamageProblem(reason string, store *storage.Store) string {
+	return "its history is damaged, and " + UntilLeadersState + ": " + reason + ". " +
+		history.DamageAdvice(store)
+}
+
+// KeysProblem describes a member whose etcd keys cannot be used.
+func KeysProblem(bad *history.KeysError) string {
+	return "its etcd keys cannot be used, and " + UntilLeadersState + ": " + bad.Problem + ". " +
+		KeysAdvice(bad)
+}
+
+// KeysAdvice says how to go on with etcd keys that cannot be used.
+func KeysAdvice(bad *history.KeysError) string {
+	return "If the other servers cannot elect a leader without it, stop it and " + bad.Advice() +
+		". See docs/recovery.md."
 }

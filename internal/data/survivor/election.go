@@ -1,4 +1,4 @@
-package server
+package survivor
 
 import (
 	"context"
@@ -6,60 +6,38 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/auth"
 	"zebu/conf"
-	"zebu/internal/data/history"
+	"zebu/internal/access/linksecurity"
 	"zebu/internal/security/certs"
 	"zebu/internal/sys/sleep"
 	"zebu/internal/sys/sock"
-	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/storage"
 	"zebu/transport"
 )
 
-// StorageOptions returns the options with which a server opens the directories of cfg.
-func StorageOptions(cfg *conf.Config, log *zap.Logger) storage.Options {
-	return storageOptions(cfg, log)
-}
-
-// NewHistory returns the history in store as the server of cfg reads it.
-func NewHistory(cfg *conf.Config, store *storage.Store, log *zap.Logger) (*history.History, error) {
-	h := newHistory(cfg, store, log)
-	if !cfg.Etcd.Addr.IsSet() {
-		return h, nil
-	}
-	users, err := auth.New(auth.Options{})
-	if err != nil {
-		return nil, err
-	}
-	opt := mvcc.Options{Quota: cfg.Etcd.Quota, Authority: users.Authority}
-	h.Keys = history.BadgerKeys(cfg.DataDir, opt, log)
-	return h, nil
-}
-
-// AskMembers returns the notifications of the other members that answer before ctx ends. It uses
+// askMembers returns the notifications of the other members that answer before ctx ends. It uses
 // the election port of cfg, whose server must be stopped, and casts no vote.
-func AskMembers(
+func askMembers(
 	ctx context.Context, cfg *conf.Config, log *zap.Logger,
 ) (map[proto.ServerID]proto.Notification, error) {
 	q := &cfg.Quorum
-	security := &linkSecurity{}
-	security.members.Set(&q.Config, q.LastSeen)
-	if err := security.loadTLS(cfg, log, &certs.Links{}); err != nil {
+	security, err := linksecurity.Load(cfg, log, &certs.Links{})
+	if err != nil {
 		return nil, err
 	}
-	if err := security.loadAuth(cfg, log); err != nil {
-		return nil, err
+	defer security.Close()
+	security.Members.Set(&q.Config, q.LastSeen)
+	var addrs []proto.HostPort
+	for _, a := range q.Config.Member(q.ServerID).Addrs {
+		addrs = append(addrs, proto.HostPort{Host: a.Host, Port: a.Election})
 	}
-	defer security.close()
 	peers := transport.ElectionPeers(&q.Config, q.LastSeen)
 	const timeout = 5 * time.Second
 	mesh, err := transport.StartMesh(ctx, transport.MeshOptions{
-		Net:              transport.Net{TLS: security.tls, Auth: security.auth, Log: log},
+		Net:              transport.Net{TLS: security.TLS, Auth: security.Auth, Log: log},
 		ID:               q.ServerID,
-		Addrs:            electionAddrs(q.Config.Member(q.ServerID)),
+		Addrs:            addrs,
 		MultiAddress:     q.MultiAddress,
 		ListenAllIPs:     q.ListenOnAllIPs,
 		BindTries:        1,

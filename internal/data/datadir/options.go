@@ -1,20 +1,24 @@
-package server
+package datadir
 
 import (
+	"path/filepath"
 	"slices"
 
 	"go.uber.org/zap"
 
+	"zebu/auth"
 	"zebu/conf"
 	"zebu/internal/data/history"
 	"zebu/internal/sys/vfs"
+	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
 	"zebu/znode"
 )
 
-func storageOptions(cfg *conf.Config, log *zap.Logger) storage.Options {
+// StorageOptions returns the options with which a server opens the directories of cfg.
+func StorageOptions(cfg *conf.Config, log *zap.Logger) storage.Options {
 	opt := storage.DefaultOptions(cfg.DataDir)
 	opt.LogDir = cfg.DataLogDir
 	opt.FS = vfs.OS
@@ -32,8 +36,8 @@ func storageOptions(cfg *conf.Config, log *zap.Logger) storage.Options {
 	return opt
 }
 
-// newHistory returns the history in store, without etcd keys.
-func newHistory(cfg *conf.Config, store *storage.Store, log *zap.Logger) *history.History {
+// History returns the history in store, without etcd keys.
+func History(cfg *conf.Config, store *storage.Store, log *zap.Logger) *history.History {
 	return &history.History{
 		Store:     store,
 		Replica:   replicaOptions(cfg),
@@ -45,12 +49,12 @@ func newHistory(cfg *conf.Config, store *storage.Store, log *zap.Logger) *histor
 }
 
 func replicaOptions(cfg *conf.Config) replica.Options {
-	id := standaloneID
+	id := StandaloneID
 	if cfg.Distributed() {
 		id = cfg.Quorum.ServerID
 	}
 	return replica.Options{
-		MaxExpired:        maxExpired,
+		MaxExpired:        MaxExpired,
 		Audit:             cfg.Audit,
 		ServerID:          id,
 		LocalSessions:     cfg.Distributed() && cfg.Quorum.LocalSessions,
@@ -66,7 +70,7 @@ func replicaOptions(cfg *conf.Config) replica.Options {
 		Etcd:              cfg.Etcd.Addr.IsSet(),
 		AllEtcd:           cfg.Etcd.Member,
 		SyncLimit:         cfg.Quorum.SyncLimit,
-		Compact:           replica.Compaction{Period: millis(cfg.Etcd.Period), Keep: cfg.Etcd.Keep},
+		Compact:           replica.Compaction{Period: proto.Millis(cfg.Etcd.Period.Milliseconds()), Keep: cfg.Etcd.Keep},
 		Znode: znode.Options{
 			ExtendedTypes:     cfg.Tree.ExtendedTypes,
 			Emulate353TTL:     cfg.Tree.Emulate353TTL,
@@ -83,3 +87,39 @@ func replicaOptions(cfg *conf.Config) replica.Options {
 		},
 	}
 }
+
+// VersionDir returns the subdirectory of a data directory that contains the files
+// (docs/protocol/files.md).
+func VersionDir(dir string) string {
+	if abs, err := filepath.Abs(dir); err == nil {
+		dir = abs
+	}
+	return filepath.Join(dir, "version-2")
+}
+
+// StandaloneID is the server id in the session ids of a standalone server
+// (docs/protocol/sessions.md#session-id-and-password).
+const StandaloneID proto.ServerID = 1
+
+// MaxExpired is the number of sessions that expire at one tick. Further ones follow shortly after
+// that, so that they do not delay the requests of other clients.
+const MaxExpired = 1000
+
+// HistoryWithKeys is [History] with the etcd keys, if cfg has the etcd API.
+func HistoryWithKeys(cfg *conf.Config, store *storage.Store, log *zap.Logger) (*history.History, error) {
+	h := History(cfg, store, log)
+	if !cfg.Etcd.Addr.IsSet() {
+		return h, nil
+	}
+	users, err := auth.New(auth.Options{})
+	if err != nil {
+		return nil, err
+	}
+	opt := mvcc.Options{Quota: cfg.Etcd.Quota, Authority: users.Authority}
+	h.Keys = history.BadgerKeys(cfg.DataDir, opt, log)
+	return h, nil
+}
+
+// MinLeaseTTL is the shortest time to live of a lease, in seconds. It is that of etcd with default
+// settings.
+const MinLeaseTTL = 2

@@ -1,0 +1,75 @@
+package datadir
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"go.uber.org/zap/zaptest"
+
+	"zebu/conf"
+	"zebu/proto"
+	"zebu/quorum"
+)
+
+// TestReconfigWithReadOnlyDirectory checks that a reconfiguration is not lost at the next
+// start.
+func TestReconfigWithReadOnlyDirectory(t *testing.T) {
+	parse := func(text string) *quorum.Config {
+		c, err := quorum.ParseConfig(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	const three = "server.1=a:1:2:participant\nserver.2=b:1:2:participant\nserver.3=c:1:2:participant\n"
+	const two = "server.1=a:1:2:participant\nserver.4=d:1:2:participant\n"
+	cfg := conf.Default()
+	cfg.DataDir = t.TempDir()
+	cfg.Quorum.Config = *parse(three + "version=0")
+	cfg.Quorum.Reconfig = true
+	start := func(file string) (*ConfigFiles, proto.Zxid) {
+		t.Helper()
+		cfg.File = file
+		f := NewConfigFiles(cfg, zaptest.NewLogger(t))
+		seen, err := f.LastSeen(&cfg.Quorum)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if seen == nil {
+			return f, 0
+		}
+		return f, seen.Version
+	}
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(os.MkdirAll(VersionDir(cfg.DataDir), 0o750))
+	unwritable := filepath.Join(t.TempDir(), "gone", "zoo.cfg")
+	f, seen := start(unwritable)
+	if seen != 0 {
+		t.Errorf("a new server has seen %v", seen)
+	}
+	must(f.SaveSeen([]byte(three + "version=100000000")))
+	must(f.Activate(parse(three + "version=100000000")))
+	if f, seen = start(unwritable); seen != 0 {
+		t.Errorf("%v is kept, though zoo.cfg has the same quorums", seen)
+	}
+	must(f.SaveSeen([]byte(two + "version=100000005")))
+	if f, seen = start(unwritable); seen != 0x100000005 {
+		t.Errorf("the next start has read %v", seen)
+	}
+	must(f.Activate(parse(three + "version=100000009")))
+	if _, seen = start(unwritable); seen != 0x100000009 {
+		t.Errorf("the second start after that has read %v", seen)
+	}
+	writable := filepath.Join(t.TempDir(), "zoo.cfg")
+	f, _ = start(writable)
+	must(f.SaveSeen([]byte(two + "version=10000000c")))
+	if _, seen = start(writable); seen != 0 { // package conf reads it from there
+		t.Errorf("%v is stored in both directories", seen)
+	}
+}
