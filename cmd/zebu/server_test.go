@@ -8,15 +8,14 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 	"testing"
+
+	"zebu/internal/sys/exit"
 )
 
 // TestServer starts a server with a zoo.cfg, connects to the printed address, and stops the server.
 func TestServer(t *testing.T) {
-	configureScheduler() // otherwise the result depends on whether another test has started a server
-	processors := runtime.GOMAXPROCS(0)
 	file := filepath.Join(t.TempDir(), "zoo.cfg")
 	text := "dataDir=" + t.TempDir() + "\nclientPort=0\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n"
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
@@ -57,9 +56,6 @@ func TestServer(t *testing.T) {
 	if _, err := io.ReadFull(c, answer); err != nil || answer[3] != 37 || answer[10] != 0x27 || answer[11] != 0x10 {
 		t.Errorf("connect response %x, %v", answer, err)
 	}
-	if n := runtime.GOMAXPROCS(0); n != processors {
-		t.Errorf("the server uses %d processors, want %d", n, processors)
-	}
 	cancel()
 	if err := <-done; err != nil {
 		t.Errorf("stopped with %v", err)
@@ -82,8 +78,8 @@ func TestServerThatCannotStart(t *testing.T) {
 		dir  string
 		code int
 	}{
-		"port taken":     {taken.Addr().(*net.TCPAddr).Port, t.TempDir(), exitPort},
-		"data directory": {0, notADir, exitDataDir},
+		"port taken":     {taken.Addr().(*net.TCPAddr).Port, t.TempDir(), exit.Port},
+		"data directory": {0, notADir, exit.DataDir},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "zoo.cfg")
@@ -110,7 +106,7 @@ func TestServerWithoutCertificate(t *testing.T) {
 	}
 	out, code := run(t, "server", file, "--log-level", "fatal")
 	want := file + ":6: etcd.certFile=/nowhere/cert.pem: expected a PEM file with the server's certificate: open /nowhere/cert.pem: "
-	if code != exitInvalid || !strings.Contains(out, want) {
+	if code != exit.Invalid || !strings.Contains(out, want) {
 		t.Errorf("exit code %d: %s, not %s", code, out, want)
 	}
 }

@@ -1,14 +1,14 @@
-package main
+package daemon
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"go.uber.org/zap"
@@ -17,6 +17,39 @@ import (
 	"zebu/conf"
 	"zebu/internal/dev/freeport"
 )
+
+// load writes zoo.cfg and myid into dir, and returns the configuration.
+func load(t *testing.T, dir, text string, id int) *conf.Config {
+	t.Helper()
+	for name, content := range map[string]string{"zoo.cfg": text, "myid": fmt.Sprint(id)} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cfg, err := conf.Load(conf.Options{File: filepath.Join(dir, "zoo.cfg")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cfg
+}
+
+// start runs a daemon until stop is called or the test ends.
+func start(t *testing.T, o Options) (stop func()) {
+	t.Helper()
+	d, err := Open(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := d.Run(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Cleanup(running.Wait)
+	return cancel
+}
 
 // TestTakenHTTPPorts checks that a server serves clients even if its HTTP ports are in use.
 func TestTakenHTTPPorts(t *testing.T) {
@@ -34,39 +67,16 @@ func TestTakenHTTPPorts(t *testing.T) {
 			text := fmt.Sprintf("dataDir=%s\nclientPort=0\nclientPortAddress=127.0.0.1\nadmin.serverAddress=127.0.0.1\nadmin.serverPort=%d\n"+
 				"metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n"+
 				"metricsProvider.httpHost=127.0.0.1\nmetricsProvider.httpPort=%d\n", dir, adminPort, metricsPort) + lines
-			file := filepath.Join(dir, "zoo.cfg")
-			for path, content := range map[string]string{file: text, filepath.Join(dir, "myid"): "1"} {
-				if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-					t.Fatal(err)
-				}
-			}
-			cfg, err := conf.Load(conf.Options{File: file})
-			if err != nil {
-				t.Fatal(err)
-			}
 			core, logs := observer.New(zap.WarnLevel)
-			ctx, cancel := context.WithCancel(t.Context())
-			output, writer := io.Pipe()
-			done := make(chan error, 1)
-			go func() {
-				err := launch{cfg: cfg, log: zap.New(core), level: zap.NewAtomicLevel(), out: writer}.run(ctx)
-				writer.Close()
-				done <- err
-			}()
-			words := make([]byte, 1000)
-			n, _ := output.Read(words)
-			if !strings.Contains(string(words[:n]), "Serving ZooKeeper clients") {
-				t.Fatalf("output %q, ended with %v", words[:n], <-done)
+			var out strings.Builder
+			start(t, Options{Config: load(t, dir, text, 1), Log: zap.New(core), Out: &out})
+			if !strings.Contains(out.String(), "Serving ZooKeeper clients") {
+				t.Fatalf("output %q", &out)
 			}
-			go io.Copy(io.Discard, output)
 			for _, setting := range []string{"admin.serverPort", "metricsProvider.httpPort"} {
 				if logs.Filter(func(e observer.LoggedEntry) bool { return strings.Contains(fmt.Sprint(e.ContextMap()), setting) }).Len() != 1 {
 					t.Errorf("no warning names %s: %v", setting, logs.All())
 				}
-			}
-			cancel()
-			if err := <-done; err != nil {
-				t.Errorf("ended with %v", err)
 			}
 		})
 	}

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -13,7 +13,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/coreos/go-systemd/v22/daemon"
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
@@ -21,8 +20,10 @@ import (
 	"zebu/internal/etcd/etcdflags"
 	"zebu/internal/etcd/etcdmember"
 	"zebu/internal/etcd/peerport"
+	"zebu/internal/sys/exit"
 	"zebu/internal/sys/sleep"
 	"zebu/internal/sys/sock"
+	"zebu/internal/tool/ui"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/server"
@@ -36,9 +37,12 @@ const (
 	promotionTime = 2 * gateway.DefaultRequestTimeout
 )
 
-// etcdMember has what 'zebu etcd' adds to a server.
-type etcdMember struct {
-	*etcdmember.Member
+// EtcdMember has what 'zebu etcd' adds to a server.
+type EtcdMember struct {
+	// OnReady, if it is set, is called once, when the member has begun to serve clients.
+	OnReady func()
+
+	data  *etcdmember.Member
 	flags *etcdflags.Flags
 	tls   *peerport.TLS
 	port  *peerport.Port
@@ -46,16 +50,13 @@ type etcdMember struct {
 	http  []etcdPort // the client ports of --listen-client-http-urls
 }
 
-// peerPort returns nil if m is nil.
-func (m *etcdMember) peerPort() *peerport.Port {
-	if m == nil {
-		return nil
-	}
-	return m.port
+// servesNoKeys reports whether a client port serves only probes and metrics.
+func (m *EtcdMember) servesNoKeys(p etcdPort) bool {
+	return !m.flags.JSON && slices.Contains(m.http, p)
 }
 
 // listen opens the peer URLs, and returns the open client URLs.
-func (m *etcdMember) listen() (clients []etcdPort, err error) {
+func (m *EtcdMember) listen() (clients []etcdPort, err error) {
 	if m.peers, err = listenURLs(m.flags.ListenPeer, "--listen-peer-urls"); err != nil {
 		return nil, err
 	}
@@ -100,9 +101,9 @@ func removeStaleSocket(path string) {
 }
 
 // configure applies the flags that have no key in zoo.cfg.
-func (m *etcdMember) configure(s *server.Server, o *gateway.Options) {
+func (m *EtcdMember) configure(s *server.Server, o *gateway.Options) {
 	f := m.flags
-	o.Membership, o.MaxConcurrentStreams = m.Member, f.MaxStreams
+	o.Membership, o.MaxConcurrentStreams = m.data, f.MaxStreams
 	o.KeepaliveMinTime, o.KeepaliveInterval = f.KeepaliveMinTime, f.KeepaliveInterval
 	o.KeepaliveTimeout = f.KeepaliveTimeout
 	o.Restrictions = gateway.Restrictions{
@@ -116,22 +117,19 @@ func (m *etcdMember) configure(s *server.Server, o *gateway.Options) {
 	}
 	o.ClientURLs = func(ctx context.Context) (map[proto.ServerID]string, error) {
 		announcements, err := s.EtcdURLs(ctx)
-		m.Remember(announcements)
+		m.data.Remember(announcements)
 		return announcements, err
 	}
-	s.SetEtcdURL(m.EncodeAttributes())
+	s.SetEtcdURL(m.data.EncodeAttributes())
 	m.tls.Register(&s.Report().TLS)
 }
 
 // run serves the peer URLs until ctx ends or this member must stop.
-func (m *etcdMember) run(ctx context.Context, s *server.Server, log *zap.Logger) error {
-	if m == nil {
-		return nil
-	}
+func (m *EtcdMember) run(ctx context.Context, s *server.Server, log *zap.Logger) error {
 	callers := make(chan quorum.PeerAddr, 1)
 	state := func() peerport.State {
 		state := peerport.State{Members: s.Members(), HasLeader: hasLeader(s)}
-		if m.ExpectsNoCallers(state.Members) {
+		if m.data.ExpectsNoCallers(state.Members) {
 			state.Callers = callers
 		}
 		return state
@@ -144,8 +142,8 @@ func (m *etcdMember) run(ctx context.Context, s *server.Server, log *zap.Logger)
 	tasks.Go(func() error { return m.awaitRemoval(ctx, s) })
 	tasks.Go(func() error {
 		hasWrites := func() bool { return !hasLeader(s) || s.Status().Revision > 1 }
-		if err := m.WatchCallers(ctx, callers, hasWrites); err != nil {
-			return &exitError{exitDataDir, err}
+		if err := m.data.WatchCallers(ctx, callers, hasWrites); err != nil {
+			return exit.With(exit.DataDir, err)
 		}
 		return nil
 	})
@@ -158,11 +156,11 @@ func hasLeader(s *server.Server) bool {
 }
 
 // awaitRemoval returns an error when this member has been removed, or nil when ctx ends.
-func (m *etcdMember) awaitRemoval(ctx context.Context, s *server.Server) error {
-	learner, lastListed := m.Config.Quorum.Observer, time.Now()
+func (m *EtcdMember) awaitRemoval(ctx context.Context, s *server.Server) error {
+	learner, lastListed := m.data.Config.Quorum.Observer, time.Now()
 	for sleep.For(ctx, removalCheckInterval) {
 		c := s.Members()
-		if self := c.Member(m.Config.Quorum.ServerID); self != nil {
+		if self := c.Member(m.data.Config.Quorum.ServerID); self != nil {
 			learner, lastListed = self.Observer, time.Now()
 			continue
 		}
@@ -176,11 +174,11 @@ func (m *etcdMember) awaitRemoval(ctx context.Context, s *server.Server) error {
 
 // followMembers keeps the names and client URLs of the members up to date. The first answer of a
 // leader shows that this member is ready.
-func (m *etcdMember) followMembers(ctx context.Context, s *server.Server, log *zap.Logger) {
+func (m *EtcdMember) followMembers(ctx context.Context, s *server.Server, log *zap.Logger) {
 	var ready sync.Once
 	for {
 		if announcements, err := s.EtcdURLs(ctx); err == nil {
-			m.Remember(announcements)
+			m.data.Remember(announcements)
 			ready.Do(func() { m.reportReady(log) })
 		}
 		if !sleep.For(ctx, publishInterval) {
@@ -189,13 +187,13 @@ func (m *etcdMember) followMembers(ctx context.Context, s *server.Server, log *z
 	}
 }
 
-// reportReady logs etcd's message, for which test harnesses wait, and notifies systemd.
-func (m *etcdMember) reportReady(log *zap.Logger) {
+// reportReady logs etcd's message, for which test harnesses wait, and calls OnReady.
+func (m *EtcdMember) reportReady(log *zap.Logger) {
 	log.Info("ready to serve client requests", zap.String("name", m.flags.Name),
-		zap.String("member", fmt.Sprintf("%x", int64(m.Config.Quorum.ServerID))),
+		zap.String("member", fmt.Sprintf("%x", int64(m.data.Config.Quorum.ServerID))),
 		zap.Stringer("clientURLs", m.flags.AdvertiseClient),
-		zap.String("dataDir", absolute(m.Config.DataDir)), zap.String("zebu", version))
-	if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
-		log.Warn("cannot notify systemd", zap.Error(err))
+		zap.String("dataDir", ui.AbsPath(m.data.Config.DataDir)), zap.String("zebu", Version))
+	if m.OnReady != nil {
+		m.OnReady()
 	}
 }

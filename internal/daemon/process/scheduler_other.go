@@ -1,6 +1,6 @@
 //go:build !linux
 
-package main
+package process
 
 // configureScheduler does nothing on this system.
 func configureScheduler() {}

@@ -1,23 +1,17 @@
-package main
+package daemon
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	"go.uber.org/zap"
 
-	"zebu/conf"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // TestConsoleShowsElection watches an ensemble of three in the console while its leader stops.
@@ -28,12 +22,13 @@ func TestConsoleShowsElection(t *testing.T) {
 		stops = append(stops, startWithConsole(t, base, i))
 	}
 	await := func(server int, want ...string) (roles []string) {
-		var seen string
-		peertest.Poll(t, 2*time.Minute, fmt.Sprint(want), func() bool {
+		wait.NoError(t, fmt.Sprint(want), func() error {
 			roles = consoleRoles(base + server)
-			seen = fmt.Sprint(roles)
-			return slices.Equal(slices.Sorted(slices.Values(roles)), want)
-		}, &seen)
+			if !slices.Equal(slices.Sorted(slices.Values(roles)), want) {
+				return fmt.Errorf("the roles are %q", roles)
+			}
+			return nil
+		})
 		return roles
 	}
 	leader := slices.Index(await(0, "follower 0", "follower 0", "leader 0"), "leader 0")
@@ -59,25 +54,7 @@ func startWithConsole(t *testing.T, base, i int) (stop func()) {
 	for n := range 3 {
 		text += fmt.Sprintf("server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", n+1, base+3+n, base+6+n, base+9+n)
 	}
-	for name, content := range map[string]string{"zoo.cfg": text, "myid": fmt.Sprint(i + 1)} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	cfg, err := conf.Load(conf.Options{File: filepath.Join(dir, "zoo.cfg")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	running.Go(func() {
-		l := launch{cfg: cfg, log: zap.NewNop(), level: zap.NewAtomicLevel(), out: io.Discard}
-		if err := l.run(ctx); err != nil {
-			t.Error(err)
-		}
-	})
-	t.Cleanup(running.Wait)
-	return cancel
+	return start(t, Options{Config: load(t, dir, text, i+1), Log: zap.NewNop()})
 }
 
 // consoleRoles returns the role and the lag of each member.
@@ -96,7 +73,11 @@ func consoleRoles(port int) (roles []string) {
 	}
 	json.NewDecoder(resp.Body).Decode(&overview)
 	for _, m := range overview.Members {
-		roles = append(roles, m.Role+" "+formatOptional(m.Lag))
+		lag := "-"
+		if m.Lag != nil {
+			lag = fmt.Sprint(*m.Lag)
+		}
+		roles = append(roles, m.Role+" "+lag)
 	}
 	return roles
 }

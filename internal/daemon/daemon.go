@@ -1,0 +1,162 @@
+// Package daemon wires a whole server together: package server, the etcd API, the AdminServer with
+// its console, the metrics ports and discovery.
+//
+// A [Daemon] changes nothing that belongs to the process, so one process can run several. Signals,
+// the settings of the Go runtime and standard error are in package process.
+package daemon
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
+
+	"zebu/admin"
+	"zebu/conf"
+	"zebu/discovery"
+	"zebu/internal/etcd/peerport"
+	"zebu/internal/sys/exit"
+	"zebu/internal/tool/preflight"
+	"zebu/server"
+)
+
+// Options are the arguments of [Open].
+type Options struct {
+	Config *conf.Config
+	Log    *zap.Logger
+	// Level is the level of Log, for the AdminServer's command log_level. It may be nil.
+	Level *zap.AtomicLevel
+	// Out gets the text that tells the user how to connect. If it is nil, Log gets the addresses.
+	Out io.Writer
+	// PeerPort, if it is set, replaces the election port and the quorum port.
+	PeerPort *peerport.Port
+
+	member *EtcdMember // see [EtcdMember.Options]
+}
+
+// Daemon is a server with all its ports.
+type Daemon struct {
+	cfg    *conf.Config
+	log    *zap.Logger
+	server *server.Server
+
+	// These parts are nil if they are not configured.
+	member    *EtcdMember
+	etcd      *etcdAPI
+	discovery *discovery.Server
+	httpPorts []*admin.Server
+}
+
+// Open restores the state and opens the ports. The caller must then call [Daemon.Run].
+//
+// The errors of Open and Run carry the code for [exit.Code].
+func Open(o Options) (*Daemon, error) {
+	d := &Daemon{cfg: o.Config, log: o.Log, member: o.member}
+	if err := preflight.CheckEtcdTLS(d.cfg); err != nil {
+		return nil, exit.With(exit.Invalid, err)
+	}
+	keeper, err := newAuthKeeper(d.cfg, d.member, d.log)
+	if err != nil {
+		return nil, exit.With(exit.Invalid, err)
+	}
+	d.server, err = server.New(server.Options{
+		Config:    d.cfg,
+		Log:       d.log,
+		Version:   reportedVersion(),
+		Authority: keeper.Authority,
+		PeerPort:  o.PeerPort,
+	})
+	if err != nil {
+		return nil, serverError(err, exit.DataDir)
+	}
+	if d.discovery, err = d.openDiscovery(); err != nil {
+		return nil, d.abandon(err)
+	}
+	if d.etcd, err = d.openEtcd(keeper); err != nil {
+		return nil, d.abandon(err)
+	}
+	d.openHTTPPorts(o.Level)
+	if o.Out == nil {
+		d.logAddresses()
+	} else {
+		d.printAddresses(o.Out)
+	}
+	return d, nil
+}
+
+// abandon closes what Open has opened before a port failed with err.
+func (d *Daemon) abandon(err error) error {
+	if d.discovery != nil {
+		d.discovery.Close()
+	}
+	return exit.With(exit.Port, errors.Join(err, d.server.Close()))
+}
+
+// serverError gives an error of package server its exit code, which is code unless a port failed.
+func serverError(err error, code int) error {
+	var port *server.PortError
+	if errors.As(err, &port) {
+		code = exit.Port
+	}
+	return exit.With(code, err)
+}
+
+// Server returns the part that has the state and serves ZooKeeper's clients.
+func (d *Daemon) Server() *server.Server { return d.server }
+
+// Run serves until ctx ends or the server fails. It returns when all parts have stopped, unless the
+// server hangs.
+func (d *Daemon) Run(ctx context.Context) error {
+	group, ctx := errgroup.WithContext(ctx)
+	if d.etcd != nil {
+		group.Go(func() error { return d.etcd.run(ctx, d.server.Stopped()) })
+	}
+	if d.member != nil {
+		group.Go(func() error { return d.member.run(ctx, d.server, d.log) })
+	}
+	if d.discovery != nil {
+		group.Go(func() error { d.runDiscovery(ctx); return nil })
+	}
+	for _, port := range d.httpPorts {
+		group.Go(func() error { d.runHTTPPort(ctx, port); return nil })
+	}
+	group.Go(func() error { d.server.Report().TLS.Run(ctx); return nil })
+	group.Go(func() error { return d.runServer(ctx) })
+	return awaitStop(ctx, group.Wait, d.server.Hangs)
+}
+
+func (d *Daemon) runServer(ctx context.Context) error {
+	if d.etcd != nil {
+		defer d.etcd.stop() // the API must not read a state that is closed
+	}
+	if err := d.server.Run(ctx); err != nil {
+		return serverError(err, exit.TxnLog)
+	}
+	return nil
+}
+
+var errStopHangs = errors.New("cannot stop in order, because the server makes no progress: check " +
+	"its disks. No acknowledged write is lost")
+
+// awaitStop returns the result of wait. Once ctx has ended, it does not wait for a server that
+// hangs.
+func awaitStop(ctx context.Context, wait func() error, hangs func() bool) error {
+	done := make(chan error, 1)
+	go func() { done <- wait() }()
+	<-ctx.Done()
+	check := time.NewTicker(time.Second)
+	defer check.Stop()
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-check.C:
+			if hangs() {
+				return exit.With(exit.TxnLog, errStopHangs)
+			}
+		}
+	}
+}

@@ -1,0 +1,88 @@
+package daemon
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/internal/etcd/etcdflags"
+	"zebu/internal/etcd/etcdmember"
+	"zebu/internal/etcd/peerport"
+	"zebu/internal/security/etcdtls"
+	"zebu/internal/sys/exit"
+	"zebu/internal/tool/preflight"
+)
+
+// OpenEtcdMember prepares the data directory of a server that has etcd's flags. It checks the flags
+// before it imports or creates any data. Its errors carry the code for [exit.Code].
+func OpenEtcdMember(ctx context.Context, f *etcdflags.Flags, log *zap.Logger) (*EtcdMember, error) {
+	f.Server.DataDir = etcdmember.Dir(f.DataDir)
+	if err := createSelfSigned(f); err != nil {
+		return nil, exit.With(exit.DataDir, err)
+	}
+	m := &EtcdMember{flags: f}
+	if err := m.checkFlags(log); err != nil {
+		return nil, preflight.Invalid(err)
+	}
+	var err error
+	if m.data, err = etcdmember.Open(ctx, f, m.tls, log); err != nil {
+		return nil, exit.With(exit.DataDir, err)
+	}
+	m.port = peerport.New(m.data.ClusterID(), m.tls, log)
+	for _, w := range f.Warnings {
+		m.data.Config.Warn(w)
+	}
+	return m, nil
+}
+
+// Options returns the options that run this member. [Daemon.Run] then returns
+// [etcdmember.ErrRemoved] when the member has been removed from its cluster.
+func (m *EtcdMember) Options(log *zap.Logger, level *zap.AtomicLevel) Options {
+	return Options{
+		Config:   m.data.Config,
+		Log:      log,
+		Level:    level,
+		PeerPort: m.port,
+		member:   m,
+	}
+}
+
+// checkFlags checks the values and files that the flags name, and loads the peer certificates.
+func (m *EtcdMember) checkFlags(log *zap.Logger) error {
+	f := m.flags
+	cfg, err := conf.LoadEtcdMember(f.Server)
+	if err != nil {
+		return err
+	}
+	if _, err := newAuthKeeper(cfg, m, log); err != nil {
+		return err
+	}
+	if err := preflight.CheckEtcdTLS(cfg); err != nil || f.PeerTLS == nil {
+		return err
+	}
+	f.PeerTLS.Policy.Protocol = cfg.Etcd.TLSPolicy.Protocol
+	m.tls, err = peerport.NewTLS(*f.PeerTLS, log)
+	return err
+}
+
+// createSelfSigned creates the certificates of --auto-tls and --peer-auto-tls, and adds them to f.
+func createSelfSigned(f *etcdflags.Flags) (err error) {
+	dir := filepath.Join(f.Server.DataDir, "fixtures")
+	if f.AutoTLS {
+		urls := slices.Concat(f.ListenClient, f.ListenHTTP, f.AdvertiseClient)
+		cert, key, err := etcdtls.SelfSigned(filepath.Join(dir, "client"), urls, f.SelfSignedYears)
+		if err != nil {
+			return err
+		}
+		f.Server.Settings["etcd.certFile"] = conf.Setting{Value: cert}
+		f.Server.Settings["etcd.keyFile"] = conf.Setting{Value: key}
+	}
+	if p := f.PeerTLS; p != nil && p.SelfSigned {
+		dir = filepath.Join(dir, "peer")
+		p.CertFile, p.KeyFile, err = etcdtls.SelfSigned(dir, f.AdvertisePeer, f.SelfSignedYears)
+	}
+	return err
+}

@@ -1,0 +1,116 @@
+// Package process runs one [daemon.Daemon] as the purpose of a process. It has what only one server
+// in a process may do: it handles signals, sets up the garbage collector and the scheduler, logs to
+// standard error, and notifies systemd.
+package process
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math"
+	"sync"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
+	systemd "github.com/coreos/go-systemd/v22/daemon"
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/internal/daemon"
+	"zebu/internal/etcd/etcdflags"
+	"zebu/internal/etcd/etcdmember"
+	"zebu/internal/sys/buserror"
+	"zebu/internal/sys/exit"
+	"zebu/internal/sys/interrupt"
+)
+
+// LogFlags are the values of --log-format and --log-level.
+type LogFlags struct{ Format, Level string }
+
+// RunServer is 'zebu server'. It tells the user on out how to connect, unless the log is JSON.
+func RunServer(ctx context.Context, cfg *conf.Config, logs LogFlags, out io.Writer) error {
+	log, level, err := openLog(logs)
+	if err != nil {
+		return err
+	}
+	o := daemon.Options{Config: cfg, Log: log, Level: level}
+	if logs.Format != "json" {
+		o.Out = out
+	}
+	return serve(ctx, o)
+}
+
+// RunEtcd is 'zebu etcd'.
+func RunEtcd(ctx context.Context, f *etcdflags.Flags) error {
+	log, level, err := openEtcdLog(f)
+	if err != nil {
+		return err
+	}
+	member, err := daemon.OpenEtcdMember(ctx, f, log)
+	if err != nil {
+		return err
+	}
+	member.OnReady = func() {
+		if _, err := systemd.SdNotify(false, systemd.SdNotifyReady); err != nil {
+			log.Warn("cannot notify systemd", zap.Error(err))
+		}
+	}
+	err = serve(ctx, member.Options(log, level))
+	if errors.Is(err, etcdmember.ErrRemoved) {
+		log.Warn(err.Error())
+		return nil // as in etcd
+	}
+	return err
+}
+
+// serve runs a server until ctx ends or the process receives a signal.
+func serve(ctx context.Context, o daemon.Options) error {
+	defer func() { _ = o.Log.Sync() }() // some lines may still be in memory
+	for _, c := range o.Config.Causes() {
+		o.Log.Warn("configuration: "+c.Message,
+			zap.String("key", c.Keys()), zap.String("source", c.Sources()))
+	}
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	ctx, stop := interrupt.Once(ctx, interrupt.Stop)
+	defer stop()
+	tasks.Go(func() { toggleDebug(ctx, *o.Level, o.Log) })
+
+	configureRuntime(o.Config, o.Log)
+	restored := relaxGC()
+	d, err := daemon.Open(o)
+	restored()
+	if err != nil {
+		return err
+	}
+	tasks.Go(func() { adjustGC(ctx) })
+	if err := d.Run(ctx); err != nil {
+		return err
+	}
+	o.Log.Info("stopped")
+	return nil
+}
+
+// configureRuntime makes the settings that last until the process ends.
+func configureRuntime(cfg *conf.Config, log *zap.Logger) {
+	if limit, err := limitMemory(memlimit.FromCgroup); err != nil {
+		log.Debug("cannot set a memory limit from the container's limit", zap.Error(err))
+	} else if limit != math.MaxInt64 {
+		log.Info("set Go's memory limit from the container's limit", zap.Int64("bytes", limit))
+	}
+	if err := handleBusErrors(cfg); err != nil {
+		log.Debug("cannot set the message for a full or faulty disk", zap.Error(err))
+	}
+	configureScheduler()
+}
+
+// handleBusErrors makes the process exit with a one-line message on SIGBUS. That signal means that
+// the disk cannot read or write a page of a mapped file. The storage of etcd keys reserves space
+// for such pages, but other programs may use it up.
+func handleBusErrors(cfg *conf.Config) error {
+	if !cfg.Etcd.Addr.IsSet() {
+		return nil
+	}
+	return buserror.Exit(exit.TxnLog, "zebu: cannot read or write the etcd keys in "+cfg.DataDir+
+		": the disk is full or faulty. Free some space or check the disk, then start the server "+
+		"again. No acknowledged write is lost: the transaction log has them all")
+}
