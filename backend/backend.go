@@ -97,8 +97,14 @@ func openWithValuesOn(fsys vfs.FS, dir string, log *zap.Logger, memTable int64) 
 		log = zap.NewNop()
 	}
 	b := &Backend{
-		dir: dir, log: log, free: vfs.FreeBytes, logID: -1, files: newValueFiles(fsys, dir),
-		merging: true, release: make(chan struct{}, 1), closing: make(chan struct{}),
+		dir:         dir,
+		log:         log,
+		free:        vfs.FreeBytes,
+		logID:       -1,
+		files:       newValueFiles(fsys, dir),
+		merging:     true,
+		release:     make(chan struct{}, 1),
+		closing:     make(chan struct{}),
 		flushErrors: make(chan error, 1),
 	}
 	if err := b.open(memTable); err != nil {

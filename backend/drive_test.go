@@ -196,8 +196,13 @@ func TestConcurrentUse(t *testing.T) {
 	}
 	b, store := mustOpen(t, memoryDir(t), 1<<20)
 	s := &server{
-		t: t, backend: b, store: store, hub: mvcc.NewHub(store.Revision()),
-		received: map[int64]int64{}, batches: make(chan *mvcc.Batch, 8), done: make(chan struct{}),
+		t:        t,
+		backend:  b,
+		store:    store,
+		hub:      mvcc.NewHub(store.Revision()),
+		received: map[int64]int64{},
+		batches:  make(chan *mvcc.Batch, 8),
+		done:     make(chan struct{}),
 	}
 	go s.commit()
 	var all sync.WaitGroup

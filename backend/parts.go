@@ -21,8 +21,11 @@ const (
 func decodePartsRecord(b []byte) large {
 	u := binary.BigEndian.Uint64
 	return large{
-		main: int64(u(b)), seq: u(b[8:]), no: binary.BigEndian.Uint32(b[16:]),
-		size: u(b[20:]), part: u(b[28:]),
+		main: int64(u(b)),
+		seq:  u(b[8:]),
+		no:   binary.BigEndian.Uint32(b[16:]),
+		size: u(b[20:]),
+		part: u(b[28:]),
 	}
 }
 

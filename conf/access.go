@@ -21,13 +21,21 @@ const (
 )
 
 var accessKeys = []keyDef{
-	{name: AnonymousKey, scope: zebuKey, value: func(c *Config) value {
-		values := []string{AnonymousAuto, AnonymousAllow, AnonymousDeny}
-		return enumValue{&c.Admin.Anonymous, values, nil}
-	}},
-	{name: HostNamesKey, scope: zebuKey, value: func(c *Config) value {
-		return listValue{&c.Admin.HostNames}
-	}},
+	{
+		name:  AnonymousKey,
+		scope: zebuKey,
+		value: func(c *Config) value {
+			values := []string{AnonymousAuto, AnonymousAllow, AnonymousDeny}
+			return enumValue{&c.Admin.Anonymous, values, nil}
+		},
+	},
+	{
+		name:  HostNamesKey,
+		scope: zebuKey,
+		value: func(c *Config) value {
+			return listValue{&c.Admin.HostNames}
+		},
+	},
 }
 
 // NeedsCredentials reports whether enforce.auth refuses clients that know no secret. The schemes ip

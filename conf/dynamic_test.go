@@ -343,10 +343,13 @@ func TestZooCfgStaysPrivate(t *testing.T) {
 
 func TestNonASCIINames(t *testing.T) {
 	s := newFiles(t, "before.cfg")
-	c := &quorum.Config{Version: 7, Members: []quorum.Member{
-		{ID: 2, Addrs: []quorum.PeerAddr{{Host: "zoé", Quorum: 1, Election: 2}}, Client: proto.HostPort{Host: "h", Port: 50993}},
-		{ID: 3, Addrs: []quorum.PeerAddr{{Host: "b", Quorum: 1, Election: 2}}},
-	}}
+	c := &quorum.Config{
+		Version: 7,
+		Members: []quorum.Member{
+			{ID: 2, Addrs: []quorum.PeerAddr{{Host: "zoé", Quorum: 1, Election: 2}}, Client: proto.HostPort{Host: "h", Port: 50993}},
+			{ID: 3, Addrs: []quorum.PeerAddr{{Host: "b", Quorum: 1, Election: 2}}},
+		},
+	}
 	s.do(s.d.Activate(c))
 	if got := s.load().Quorum.Config; got.String() != c.String() {
 		t.Errorf("%v", &got)

@@ -9,8 +9,10 @@ import (
 func TestEtcdValues(t *testing.T) {
 	const etcd = base + "etcd.clientPort=2379\n"
 	for text, want := range map[string]time.Duration{
-		"": 10 * time.Minute, "etcd.watchProgressNotifyInterval=5s": 5 * time.Second, "etcd.watchProgressNotifyInterval=1ms": 100 * time.Millisecond,
-		"etcd.watchProgressNotifyInterval=0": 10 * time.Minute,
+		"":                                     10 * time.Minute,
+		"etcd.watchProgressNotifyInterval=5s":  5 * time.Second,
+		"etcd.watchProgressNotifyInterval=1ms": 100 * time.Millisecond,
+		"etcd.watchProgressNotifyInterval=0":   10 * time.Minute,
 	} {
 		if got := mustLoad(t, etcd+text+"\n", Options{}).Etcd.ProgressInterval; got != want {
 			t.Errorf("%q: %v instead of %v", text, got, want)

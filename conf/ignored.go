@@ -23,28 +23,51 @@ const (
 
 // ignored contains the keys that have no effect, each with the reason.
 var ignored = []keyDef{
-	{name: "serverCnxnFactory", scope: asProperty, silent: true,
-		note: "has no effect: zebu has only one implementation of connections"},
-	{name: "jute.maxbuffer.extrasize", scope: asProperty,
-		note: "has no effect: zebu can always read the transactions that it has accepted"},
+	{
+		name:   "serverCnxnFactory",
+		scope:  asProperty,
+		silent: true,
+		note:   "has no effect: zebu has only one implementation of connections",
+	},
+	{
+		name:  "jute.maxbuffer.extrasize",
+		scope: asProperty,
+		note:  "has no effect: zebu can always read the transactions that it has accepted",
+	},
 	{name: "request_throttle_stall_time", scope: asProperty, note: noStalls},
 	{name: "request_throttle_drop_stale", scope: asProperty, note: noStalls},
 	{name: "request_stale_connection_check", scope: asProperty, note: noStalls},
-	{name: "request_stale_latency_check", scope: asProperty, note: "not supported: to refuse " +
-		"requests that have waited too long, use throttled_op_wait_time"},
+	{
+		name:  "request_stale_latency_check",
+		scope: asProperty,
+		note: "not supported: to refuse " +
+			"requests that have waited too long, use throttled_op_wait_time",
+	},
 	{name: "syncEnabled", note: alwaysKeeps, same: "true"},
 	{name: "observer.syncEnabled", scope: asProperty, note: alwaysKeeps, same: "true"},
 	{name: "multiAddress.reachabilityCheckEnabled", scope: inBoth, note: allAddresses, same: "true"},
 	{name: "multiAddress.reachabilityCheckTimeoutMs", scope: inBoth, note: allAddresses},
-	{name: "enableEagerACLCheck", scope: asProperty, note: "has no effect: only the leader " +
-		"checks the ACLs of writes; clients get the same answers", same: "false"},
+	{
+		name:  "enableEagerACLCheck",
+		scope: asProperty,
+		note: "has no effect: only the leader " +
+			"checks the ACLs of writes; clients get the same answers",
+		same: "false",
+	},
 	{name: "quorum.cnxn.threads.size", note: noPipeline},
-	{name: "maxBatchSize", scope: asProperty,
-		note: "has no effect: zebu limits the bytes of a batch, not the number of requests"},
+	{
+		name:  "maxBatchSize",
+		scope: asProperty,
+		note:  "has no effect: zebu limits the bytes of a batch, not the number of requests",
+	},
 	{name: "flushDelay", scope: asProperty, note: noTimers},
 	{name: "maxWriteQueuePollTime", scope: asProperty, note: noTimers},
-	{name: "IPAuthenticationProvider.usexforwardedfor", scope: asProperty, note: "not supported: " +
-		"zebu uses the address of the connection, because clients can forge the header"},
+	{
+		name:  "IPAuthenticationProvider.usexforwardedfor",
+		scope: asProperty,
+		note: "not supported: " +
+			"zebu uses the address of the connection, because clients can forge the header",
+	},
 	{name: "maxResponseCacheSize", scope: asProperty, note: noCache},
 	{name: "maxGetChildrenResponseCacheSize", scope: asProperty, note: noCache},
 	{name: "commitProcessor.numWorkerThreads", scope: asProperty, note: noPipeline},
@@ -59,8 +82,11 @@ var ignored = []keyDef{
 	{name: "intBufferStartingSizeBytes", scope: asProperty, note: noPipeline},
 	{name: "forward_learner_requests_to_commit_processor_disabled", scope: asProperty, note: noPipeline},
 	{name: "follower.skipLearnerRequestToNextProcessor", scope: asProperty, note: noPipeline},
-	{name: "netty.advancedFlowControl.enabled", scope: asProperty,
-		note: "has no effect: zebu never reads from a throttled connection"},
+	{
+		name:  "netty.advancedFlowControl.enabled",
+		scope: asProperty,
+		note:  "has no effect: zebu never reads from a throttled connection",
+	},
 	{name: "watchManagerName", scope: asProperty, note: noWatchPool},
 	{name: "watcherCleanThreadsNum", scope: asProperty, note: noWatchPool},
 	{name: "watcherCleanThreshold", scope: asProperty, note: noWatchPool},
@@ -74,10 +100,17 @@ var ignored = []keyDef{
 	{name: "learner.closeSocketAsync", scope: asProperty, alias: "learner.closeSocketAsync", note: alwaysAsync},
 	{name: "leader.closeSocketAsync", scope: asProperty, alias: "leader.closeSocketAsync", note: alwaysAsync},
 	{name: "learner.asyncSending", scope: asProperty, alias: "learner.asyncSending", note: alwaysAsync},
-	{name: "audit.impl.class", scope: asProperty, note: "not supported: zebu cannot load Java " +
-		"classes; it writes audit lines to its own log or to zebu.audit.file"},
-	{name: "admin.httpVersion", scope: asProperty,
-		note: "has no effect: the AdminServer supports HTTP/1.0 and HTTP/1.1"},
+	{
+		name:  "audit.impl.class",
+		scope: asProperty,
+		note: "not supported: zebu cannot load Java " +
+			"classes; it writes audit lines to its own log or to zebu.audit.file",
+	},
+	{
+		name:  "admin.httpVersion",
+		scope: asProperty,
+		note:  "has no effect: the AdminServer supports HTTP/1.0 and HTTP/1.1",
+	},
 	{name: "metricsProvider.", note: "has no effect: it belongs to ZooKeeper's metrics providers"},
 	{name: "jvm.pause.monitor", note: forJVM},
 	{name: "jvm.pause.", note: forJVM},
@@ -90,9 +123,14 @@ var ignored = []keyDef{
 	{name: "ssl.sslProvider", scope: asProperty, note: "has no effect: zebu always uses Go's TLS"},
 	{name: "ssl.x509.", scope: asProperty, note: "not supported: the identity of a client is the subject of its certificate, as in ZooKeeper's releases"},
 	{name: "ssl.", scope: asProperty, note: "not supported: no TLS setting of this name has an effect"},
-	{name: "kerberos.canonicalizeHostNames", scope: asProperty, same: "false", note: "not supported: " +
-		"zebu never looks up the names of addresses; write the hosts of the principals in the " +
-		"server lines"},
+	{
+		name:  "kerberos.canonicalizeHostNames",
+		scope: asProperty,
+		same:  "false",
+		note: "not supported: " +
+			"zebu never looks up the names of addresses; write the hosts of the principals in the " +
+			"server lines",
+	},
 	{name: "kerberos.minReLoginTimeMs", scope: asProperty, note: noTicket},
 	{name: "kinit", scope: asProperty, note: noTicket},
 	{name: "server.principal", scope: asProperty, silent: true, note: "is a client's property"},

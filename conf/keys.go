@@ -95,9 +95,13 @@ var storageKeys = []keyDef{
 	{name: "db.autocreate", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Log.AutoCreateDB} }},
 	{name: "snapCount", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Snapshot.Count, math.MinInt32) }},
 	{name: "snapSizeLimitInKb", scope: asProperty, value: func(c *Config) value { return multipleOf(&c.Snapshot.LogLimit, math.MinInt32, 1024) }},
-	{name: "snapshot.compression.method", scope: asProperty, value: func(c *Config) value {
-		return enumValue{&c.Snapshot.Compression, []string{"", "gz", "snappy"}, map[string]string{"none": ""}}
-	}},
+	{
+		name:  "snapshot.compression.method",
+		scope: asProperty,
+		value: func(c *Config) value {
+			return enumValue{&c.Snapshot.Compression, []string{"", "gz", "snappy"}, map[string]string{"none": ""}}
+		},
+	},
 	{name: "serializeLastProcessedZxid.enabled", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Snapshot.LastZxid} }},
 	{name: "snapshot.trust.empty", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Snapshot.TrustEmpty} }},
 	{name: "autopurge.snapRetainCount", value: func(c *Config) value { return intAtLeast(&c.Snapshot.Retain, math.MinInt32) }},
@@ -141,8 +145,14 @@ var digestAlgorithms = []string{
 
 // digestAliases are Java's other names for these algorithms.
 var digestAliases = map[string]string{
-	"sha": "SHA1", "sha-1": "SHA1", "sha224": "SHA-224", "sha256": "SHA-256", "sha384": "SHA-384", "sha512": "SHA-512",
-	"sha512/224": "SHA-512/224", "sha512/256": "SHA-512/256",
+	"sha":        "SHA1",
+	"sha-1":      "SHA1",
+	"sha224":     "SHA-224",
+	"sha256":     "SHA-256",
+	"sha384":     "SHA-384",
+	"sha512":     "SHA-512",
+	"sha512/224": "SHA-512/224",
+	"sha512/256": "SHA-512/256",
 }
 
 var reportKeys = []keyDef{
@@ -192,9 +202,12 @@ var quorumKeys = []keyDef{
 	{name: "connectToLearnerMasterLimit", value: func(c *Config) value { return intAtLeast(&c.Quorum.ConnectToLearnerMaster, math.MinInt32) }},
 	{name: "electionAlg", value: func(*Config) value { return onlyValue("3") }},
 	{name: "peerType", value: func(c *Config) value { return choiceValue{&c.Quorum.Observer, "participant", "observer"} }},
-	{name: "observerMasterPort", value: func(c *Config) value {
-		return intValue[int]{&c.Quorum.ObserverMasterPort, math.MinInt32, math.MaxUint16, 1}
-	}},
+	{
+		name: "observerMasterPort",
+		value: func(c *Config) value {
+			return intValue[int]{&c.Quorum.ObserverMasterPort, math.MinInt32, math.MaxUint16, 1}
+		},
+	},
 	{name: "quorumListenOnAllIPs", value: func(c *Config) value { return boolValue{&c.Quorum.ListenOnAllIPs} }},
 	{name: "standaloneEnabled", value: func(c *Config) value { return boolValue{&c.Quorum.Standalone} }},
 	{name: "reconfigEnabled", value: func(c *Config) value { return boolValue{&c.Quorum.Reconfig} }},

@@ -79,9 +79,17 @@ func (c *Config) QuorumCerts() []certs.Options {
 // Options returns the options for the certificates of a link.
 func (t *TLS) Options(link, keyPrefix string, role certs.Role) certs.Options {
 	o := certs.Options{
-		Link: link, KeyPrefix: keyPrefix, Role: role, KeyStore: t.KeyStore, TrustStore: t.TrustStore,
-		Protocols: t.Protocols, CipherSuites: t.CipherSuites, ClientAuth: t.ClientAuth,
-		CRL: t.CRL, OCSP: t.OCSP, Keys: map[string]string{},
+		Link:         link,
+		KeyPrefix:    keyPrefix,
+		Role:         role,
+		KeyStore:     t.KeyStore,
+		TrustStore:   t.TrustStore,
+		Protocols:    t.Protocols,
+		CipherSuites: t.CipherSuites,
+		ClientAuth:   t.ClientAuth,
+		CRL:          t.CRL,
+		OCSP:         t.OCSP,
+		Keys:         map[string]string{},
 	}
 	rename := func(side, store string) {
 		for _, key := range []string{"location", "keyLocation", "passwordPath", "type"} {

@@ -71,8 +71,16 @@ func TestZooKeeperTakes(t *testing.T) {
 // TestPurgeInterval checks a number of hours and the units of ZooKeeper 3.10.
 func TestPurgeInterval(t *testing.T) {
 	for text, want := range map[string]time.Duration{
-		"0": 0, "24": 24 * time.Hour, "-3": -3 * time.Hour, "30m": 30 * time.Minute, "90s": 90 * time.Second, "500ms": 500 * time.Millisecond,
-		"500MS": 500 * time.Millisecond, "2h": 2 * time.Hour, "1D": 24 * time.Hour, "7d": 168 * time.Hour,
+		"0":     0,
+		"24":    24 * time.Hour,
+		"-3":    -3 * time.Hour,
+		"30m":   30 * time.Minute,
+		"90s":   90 * time.Second,
+		"500ms": 500 * time.Millisecond,
+		"500MS": 500 * time.Millisecond,
+		"2h":    2 * time.Hour,
+		"1D":    24 * time.Hour,
+		"7d":    168 * time.Hour,
 	} {
 		if got := mustLoad(t, base+"autopurge.purgeInterval="+text+"\n", Options{}).Snapshot.PurgeInterval; got != want {
 			t.Errorf("%s is %v, want %v", text, got, want)

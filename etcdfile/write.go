@@ -68,8 +68,10 @@ func Create(path string, v mvcc.View, members []*pb.Member) error {
 // create writes a database to an empty file, calls use with its size, and closes the file.
 func create(f *os.File, v mvcc.View, members []*pb.Member, use func(size int64) error) error {
 	db, err := bbolt.Open(f.Name(), 0o600, &bbolt.Options{
-		NoSync: true, NoGrowSync: true, NoFreelistSync: true,
-		OpenFile: func(string, int, os.FileMode) (*os.File, error) { return f, nil },
+		NoSync:         true,
+		NoGrowSync:     true,
+		NoFreelistSync: true,
+		OpenFile:       func(string, int, os.FileMode) (*os.File, error) { return f, nil },
 	})
 	if err != nil {
 		_ = f.Close() // bbolt may have closed it already

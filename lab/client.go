@@ -31,7 +31,10 @@ func (w *world) makeClients() {
 				home = k%w.sc.Servers + 1
 			}
 			w.clients = append(w.clients, &client{
-				w: w, id: len(w.clients) + 1, group: g, home: home,
+				w:     w,
+				id:    len(w.clients) + 1,
+				group: g,
+				home:  home,
 			})
 		}
 	}
@@ -179,7 +182,11 @@ func (c *client) fail(cmd *Command) {
 	if c.group.Writers {
 		c.w.stats.writeFailed(c.w)
 		c.w.record(Event{
-			Kind: ClientFail, Server: cmd.Server, Index: -1, Client: c.id, Command: cmd.ID,
+			Kind:    ClientFail,
+			Server:  cmd.Server,
+			Index:   -1,
+			Client:  c.id,
+			Command: cmd.ID,
 		})
 	} else {
 		c.w.stats.readsFailed++
@@ -209,8 +216,13 @@ func (c *client) handleWriteReply(cmd *Command, position int) {
 	cmd.Done, cmd.OK, c.leader = w.now-w.startTime, true, cmd.Server
 	w.stats.writeAcked(w, w.now-cmd.sent)
 	w.record(Event{
-		Kind: ClientAck, Dur: w.now - cmd.sent, Server: cmd.Server, Epoch: h.epoch, Index: h.index,
-		Client: c.id, Command: cmd.ID,
+		Kind:    ClientAck,
+		Dur:     w.now - cmd.sent,
+		Server:  cmd.Server,
+		Epoch:   h.epoch,
+		Index:   h.index,
+		Client:  c.id,
+		Command: cmd.ID,
 	})
 	c.scheduleNext()
 }
@@ -243,8 +255,14 @@ func (c *client) handleReadReply(cmd *Command, server, entries int) {
 	}
 	cmd.Index, cmd.Epoch = index, epoch
 	w.record(Event{
-		Kind: kind, Dur: w.now - cmd.sent, Server: server, Epoch: epoch, Index: index, Name: cmd.Op,
-		Client: c.id, Command: cmd.ID,
+		Kind:    kind,
+		Dur:     w.now - cmd.sent,
+		Server:  server,
+		Epoch:   epoch,
+		Index:   index,
+		Name:    cmd.Op,
+		Client:  c.id,
+		Command: cmd.ID,
 	})
 	c.scheduleNext()
 }

@@ -36,8 +36,12 @@ func (t *commandTracker) init() { t.histories = map[int]*writeHistory{} }
 // newCommand creates the next command of a client.
 func (t *commandTracker) newCommand(c *client) *Command {
 	cmd := &Command{
-		ID: len(t.all) + 1, Client: c.id, Op: "write", Sent: c.w.now - c.w.startTime, Index: -1,
-		sent: c.w.now,
+		ID:     len(t.all) + 1,
+		Client: c.id,
+		Op:     "write",
+		Sent:   c.w.now - c.w.startTime,
+		Index:  -1,
+		sent:   c.w.now,
 	}
 	if c.group.Writers {
 		cmd.payload = make([]byte, c.w.sc.Size)

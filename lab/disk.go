@@ -60,8 +60,13 @@ func (d *disk) startBatch(s *Server) {
 		last := &d.batch[n-1]
 		s.w.stats.countFsync(s.w, took)
 		s.w.record(Event{
-			Kind: Fsync, Dur: took, Server: s.id, Epoch: s.epoch, Index: last.Index,
-			Name: last.Kind, Bytes: bytes,
+			Kind:   Fsync,
+			Dur:    took,
+			Server: s.id,
+			Epoch:  s.epoch,
+			Index:  last.Index,
+			Name:   last.Kind,
+			Bytes:  bytes,
 		})
 	}
 	s.after(took, func() { d.finishBatch(s) })

@@ -101,8 +101,10 @@ func verbs() []verb {
 			for _, id := range a.left {
 				w.servers[id-1].disk.delayFactor = a.factor
 				w.record(Event{
-					Kind: SlowDisk, Server: id, Index: -1,
-					Note: fmt.Sprintf("%g times as slow", a.factor),
+					Kind:   SlowDisk,
+					Server: id,
+					Index:  -1,
+					Note:   fmt.Sprintf("%g times as slow", a.factor),
 				})
 			}
 			return formatServers(a.left)
@@ -112,8 +114,13 @@ func verbs() []verb {
 			w.stats.countFault(w, nil)
 			for _, id := range a.left {
 				w.servers[id-1].setClockRate(a.factor)
-				w.record(Event{Kind: Clock, Server: id, Index: -1, Note: fmt.Sprintf("runs at %g "+
-					"times the normal speed", a.factor)})
+				w.record(Event{
+					Kind:   Clock,
+					Server: id,
+					Index:  -1,
+					Note: fmt.Sprintf("runs at %g "+
+						"times the normal speed", a.factor),
+				})
 			}
 			return formatServers(a.left)
 		}},
@@ -341,8 +348,11 @@ func slowLinks(w *world, a *args) string {
 	slow := func(x, y int) {
 		w.delayFactor[x-1][y-1] = a.factor
 		w.record(Event{
-			Kind: SlowLink, Server: x, Peer: y, Index: -1,
-			Note: fmt.Sprintf("%g times as slow", a.factor),
+			Kind:   SlowLink,
+			Server: x,
+			Peer:   y,
+			Index:  -1,
+			Note:   fmt.Sprintf("%g times as slow", a.factor),
 		})
 	}
 	w.forEachLink(a.left, a.right, func(x, y int) {

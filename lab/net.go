@@ -41,8 +41,15 @@ func (p *pipe) send(s *Server, m *Message) {
 		m.id = w.lastMessageID
 		w.stats.countMessage(w, m.Bytes)
 		w.record(Event{
-			Kind: Send, Server: p.from, Peer: p.to, Epoch: m.Epoch, Index: m.Index, Name: m.Name,
-			Msg: m.id, Bytes: m.Bytes, Note: m.Note,
+			Kind:   Send,
+			Server: p.from,
+			Peer:   p.to,
+			Epoch:  m.Epoch,
+			Index:  m.Index,
+			Name:   m.Name,
+			Msg:    m.id,
+			Bytes:  m.Bytes,
+			Note:   m.Note,
 		})
 		s.cpuFreeAt = max(w.now, s.cpuFreeAt) + sendCost
 	}
@@ -102,8 +109,15 @@ func (p *pipe) deliver(pk packet) {
 func (p *pipe) receive(s *Server, pk packet) {
 	m := pk.m
 	p.w.record(Event{
-		Kind: Recv, Server: p.to, Peer: p.from, Epoch: m.Epoch, Index: m.Index, Name: m.Name,
-		Msg: m.id, Bytes: m.Bytes, Note: m.Note,
+		Kind:   Recv,
+		Server: p.to,
+		Peer:   p.from,
+		Epoch:  m.Epoch,
+		Index:  m.Index,
+		Name:   m.Name,
+		Msg:    m.id,
+		Bytes:  m.Bytes,
+		Note:   m.Note,
 	})
 	p.notifySender(pk, true)
 	if p.link == nil {
@@ -119,8 +133,14 @@ func (p *pipe) recordLoss(pk packet) {
 		return
 	}
 	p.w.record(Event{
-		Kind: Lost, Server: p.to, Peer: p.from, Epoch: m.Epoch, Index: m.Index, Name: m.Name,
-		Msg: m.id, Bytes: m.Bytes,
+		Kind:   Lost,
+		Server: p.to,
+		Peer:   p.from,
+		Epoch:  m.Epoch,
+		Index:  m.Index,
+		Name:   m.Name,
+		Msg:    m.id,
+		Bytes:  m.Bytes,
 	})
 	p.notifySender(pk, false)
 }
@@ -253,8 +273,10 @@ func (s *Server) Dial(to int, until Micros, wanted func() bool) {
 		case !wanted():
 		case o.up && ok && n.Accepts() && !w.isCut(s.id, to) && !w.isCut(to, s.id):
 			l := &Link{
-				w: w, ends: [2]*Server{s, o}, generation: [2]int{s.generation, o.generation},
-				endOpen: [2]bool{true, true},
+				w:          w,
+				ends:       [2]*Server{s, o},
+				generation: [2]int{s.generation, o.generation},
+				endOpen:    [2]bool{true, true},
 			}
 			l.forward = &pipe{w: w, from: s.id, to: to, link: l}
 			l.back = &pipe{w: w, from: to, to: s.id, link: l}

@@ -30,8 +30,10 @@ func (paxosProtocol) Boot(s *Server) Node {
 	}
 	d := slotDiskOf[paxos.Record](s)
 	return &paxosNode{
-		slotNode: slotNode{s: s, log: &d.log}, disk: d, waiting: map[int]*Command{},
-		core: paxos.New(s.ID(), len(s.InitialVoters()), d.records),
+		slotNode: slotNode{s: s, log: &d.log},
+		disk:     d,
+		waiting:  map[int]*Command{},
+		core:     paxos.New(s.ID(), len(s.InitialVoters()), d.records),
 	}
 }
 
@@ -154,8 +156,10 @@ func (n *paxosNode) perform(v paxos.PValue) {
 // store writes a record and then sends messages.
 func (n *paxosNode) store(rec paxos.Record, then []paxos.Message) {
 	wr := Write{
-		Kind: "log", Index: -1, Bytes: n.size(len(rec.Accepted)),
-		Lazy: rec.Promised == 0 && len(rec.Accepted) == 0,
+		Kind:  "log",
+		Index: -1,
+		Bytes: n.size(len(rec.Accepted)),
+		Lazy:  rec.Promised == 0 && len(rec.Accepted) == 0,
 	}
 	if wr.Lazy && len(rec.Decided)+len(then) == 0 {
 		return
@@ -181,8 +185,11 @@ func (n *paxosNode) size(values int) int {
 func (n *paxosNode) send(messages []paxos.Message) {
 	for _, m := range messages {
 		msg := &Message{
-			Name: string(m.Type), Epoch: int64(m.Ballot), Index: -1, Bytes: n.size(len(m.Values)),
-			Body: m,
+			Name:  string(m.Type),
+			Epoch: int64(m.Ballot),
+			Index: -1,
+			Bytes: n.size(len(m.Values)),
+			Body:  m,
 		}
 		if m.Slot > 0 {
 			msg.Index = int64(m.Slot)

@@ -32,12 +32,16 @@ func (pbftProtocol) Boot(s *Server) Node {
 	}
 	d := slotDiskOf[pbft.Record](s)
 	cfg := pbft.Config{
-		ID: s.ID(), Replicas: sc.Servers, Timeout: int(sc.Timeout / sc.Heartbeat),
+		ID:       s.ID(),
+		Replicas: sc.Servers,
+		Timeout:  int(sc.Timeout / sc.Heartbeat),
 		Interval: checkpointInterval,
 	}
 	return &pbftNode{
-		slotNode: slotNode{s: s, log: &d.log}, disk: d, core: pbft.New(cfg, d.records),
-		views: make([]pbft.View, sc.Servers),
+		slotNode: slotNode{s: s, log: &d.log},
+		disk:     d,
+		core:     pbft.New(cfg, d.records),
+		views:    make([]pbft.View, sc.Servers),
 	}
 }
 
@@ -115,8 +119,13 @@ func (n *pbftNode) handleReady() {
 	n.reportRole()
 	for _, bad := range r.Rejected {
 		n.s.w.record(Event{
-			Kind: Reject, Server: n.s.ID(), Peer: bad.Message.Signer, Epoch: n.s.epoch, Index: -1,
-			Name: string(bad.Message.Type), Note: bad.Reason,
+			Kind:   Reject,
+			Server: n.s.ID(),
+			Peer:   bad.Message.Signer,
+			Epoch:  n.s.epoch,
+			Index:  -1,
+			Name:   string(bad.Message.Type),
+			Note:   bad.Reason,
 		})
 	}
 	if executed := n.core.Executed()[len(n.applied):]; len(executed) > 0 {
@@ -188,7 +197,11 @@ func (n *pbftNode) store(records []pbft.Record, then []pbft.Envelope) {
 
 func (n *pbftNode) send(to int, m *pbft.Message) {
 	msg := &Message{
-		Name: string(m.Type), Epoch: int64(m.View), Index: -1, Bytes: n.size(m), Body: m,
+		Name:  string(m.Type),
+		Epoch: int64(m.View),
+		Index: -1,
+		Bytes: n.size(m),
+		Body:  m,
 	}
 	if m.Seq > 0 {
 		msg.Index = int64(m.Seq)

@@ -51,10 +51,17 @@ func (p raftProtocol) Boot(s *Server) Node {
 	n.savedTerm, n.savedVote = hs.Term, hs.Vote
 	var err error
 	n.rn, err = raft.NewRawNode(&raft.Config{
-		ID: uint64(s.ID()), ElectionTick: n.electionTick, HeartbeatTick: 1, Storage: n.storage,
-		AsyncStorageWrites: true, MaxSizePerMsg: 1 << 20,
-		MaxInflightMsgs: 512, CheckQuorum: p.preVote, PreVote: p.preVote, Logger: discardLogger{},
-		StepDownOnRemoval: true,
+		ID:                 uint64(s.ID()),
+		ElectionTick:       n.electionTick,
+		HeartbeatTick:      1,
+		Storage:            n.storage,
+		AsyncStorageWrites: true,
+		MaxSizePerMsg:      1 << 20,
+		MaxInflightMsgs:    512,
+		CheckQuorum:        p.preVote,
+		PreVote:            p.preVote,
+		Logger:             discardLogger{},
+		StepDownOnRemoval:  true,
 	})
 	if err != nil {
 		panic(err) // the scenario has been validated
@@ -237,7 +244,9 @@ func (n *raftNode) reportRole() {
 }
 
 var raftRoles = [...]string{
-	raft.StateFollower: "follower", raft.StateCandidate: "candidate", raft.StateLeader: "leader",
+	raft.StateFollower:     "follower",
+	raft.StateCandidate:    "candidate",
+	raft.StateLeader:       "leader",
 	raft.StatePreCandidate: "pre-candidate",
 }
 
@@ -293,7 +302,11 @@ func (n *raftNode) send(m raftpb.Message) {
 		n.elapsed = 0
 	}
 	msg := &Message{
-		Name: m.Type.String(), Epoch: int64(m.Term), Index: -1, Bytes: m.Size(), Body: &m,
+		Name:  m.Type.String(),
+		Epoch: int64(m.Term),
+		Index: -1,
+		Bytes: m.Size(),
+		Body:  &m,
 	}
 	switch m.Type {
 	case raftpb.MsgApp:
@@ -350,7 +363,10 @@ func (n *raftNode) append(m raftpb.Message) {
 		n.savedTerm, n.savedVote = m.Term, m.Vote
 	}
 	wr := Write{
-		Kind: "vote", Index: -1, Bytes: 32, Lazy: same && len(m.Entries) == 0 && m.Snapshot == nil,
+		Kind:  "vote",
+		Index: -1,
+		Bytes: 32,
+		Lazy:  same && len(m.Entries) == 0 && m.Snapshot == nil,
 	}
 	for i := range m.Entries {
 		wr.Bytes += m.Entries[i].Size() + 16

@@ -189,14 +189,16 @@ func (n *raftNode) Change(voters []int) {
 	for _, id := range voters {
 		if !slices.Contains(n.voters, uint64(id)) {
 			cc.Changes = append(cc.Changes, raftpb.ConfChangeSingle{
-				Type: raftpb.ConfChangeAddNode, NodeID: uint64(id),
+				Type:   raftpb.ConfChangeAddNode,
+				NodeID: uint64(id),
 			})
 		}
 	}
 	for _, id := range n.voters {
 		if !slices.Contains(voters, int(id)) {
 			cc.Changes = append(cc.Changes, raftpb.ConfChangeSingle{
-				Type: raftpb.ConfChangeRemoveNode, NodeID: id,
+				Type:   raftpb.ConfChangeRemoveNode,
+				NodeID: id,
 			})
 		}
 	}
@@ -207,10 +209,16 @@ func (n *raftNode) Change(voters []int) {
 // State returns a description of the server.
 func (n *raftNode) State() State {
 	st := State{
-		Role: n.s.role, Leader: int(n.lead), Serving: n.serving, Epoch: int64(n.term),
-		Accepted: int64(n.term), Vote: int(n.vote), Round: int64(n.term),
-		Committed: int64(n.committed) - firstIndex, Applied: max(0, int(n.applied)-firstIndex),
-		Voters: ints(n.voters),
+		Role:      n.s.role,
+		Leader:    int(n.lead),
+		Serving:   n.serving,
+		Epoch:     int64(n.term),
+		Accepted:  int64(n.term),
+		Vote:      int(n.vote),
+		Round:     int64(n.term),
+		Committed: int64(n.committed) - firstIndex,
+		Applied:   max(0, int(n.applied)-firstIndex),
+		Voters:    ints(n.voters),
 	}
 	if t, err := n.storage.Term(n.committed); err == nil {
 		st.CommitIn = int64(t)
@@ -226,8 +234,11 @@ func (n *raftNode) State() State {
 	for i := range entries {
 		e := &entries[i]
 		st.Log = append(st.Log, LogEntry{
-			Epoch: int64(e.Term), Index: int64(e.Index) - firstIndex, Command: raftCommand(e),
-			Durable: true, Committed: e.Index <= n.committed,
+			Epoch:     int64(e.Term),
+			Index:     int64(e.Index) - firstIndex,
+			Command:   raftCommand(e),
+			Durable:   true,
+			Committed: e.Index <= n.committed,
 		})
 	}
 	return st

@@ -61,9 +61,18 @@ type Step struct {
 // newScenario returns a scenario with the default settings.
 func newScenario(name, text string) *Scenario {
 	return &Scenario{
-		Name: name, Title: name, Text: text, Servers: 5, Duration: 5 * Second,
-		Latency: 500 * Microsecond, Fsync: Millisecond,
-		Heartbeat: 100 * Millisecond, Timeout: Second, Retain: 500, Snapshot: 1000, Size: 128,
+		Name:      name,
+		Title:     name,
+		Text:      text,
+		Servers:   5,
+		Duration:  5 * Second,
+		Latency:   500 * Microsecond,
+		Fsync:     Millisecond,
+		Heartbeat: 100 * Millisecond,
+		Timeout:   Second,
+		Retain:    500,
+		Snapshot:  1000,
+		Size:      128,
 	}
 }
 

@@ -84,8 +84,12 @@ var allMeasures = []measure{
 func Aggregate(runs []Run) Series {
 	first := &runs[0]
 	s := Series{
-		Scenario: first.Scenario, Title: first.Title, Protocol: first.Protocol,
-		Servers: first.Servers, Seed: first.Seed, Seeds: len(runs),
+		Scenario: first.Scenario,
+		Title:    first.Title,
+		Protocol: first.Protocol,
+		Servers:  first.Servers,
+		Seed:     first.Seed,
+		Seeds:    len(runs),
 	}
 	for i := range runs {
 		if vs := runs[i].Violations; len(vs) > 0 {
@@ -108,8 +112,14 @@ func Aggregate(runs []Run) Series {
 		slices.Sort(vs)
 		n := len(vs)
 		s.Stats = append(s.Stats, Stat{
-			Name: m.name, Title: m.title, Unit: m.unit, N: n, Median: vs[rank(n, 50)],
-			P99: vs[rank(n, 99)], Min: vs[0], Max: vs[n-1],
+			Name:   m.name,
+			Title:  m.title,
+			Unit:   m.unit,
+			N:      n,
+			Median: vs[rank(n, 50)],
+			P99:    vs[rank(n, 99)],
+			Min:    vs[0],
+			Max:    vs[n-1],
 		})
 	}
 	return s

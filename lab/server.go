@@ -98,7 +98,13 @@ func (s *Server) RecordRole(role string, leader int, epoch int64, note string) {
 	}
 	s.role, s.leader, s.epoch, s.serving = role, leader, epoch, false
 	s.w.record(Event{
-		Kind: Role, Server: s.id, Peer: leader, Epoch: epoch, Index: -1, Name: role, Note: note,
+		Kind:   Role,
+		Server: s.id,
+		Peer:   leader,
+		Epoch:  epoch,
+		Index:  -1,
+		Name:   role,
+		Note:   note,
 	})
 	s.w.rolesChanged()
 }
@@ -109,7 +115,12 @@ func (s *Server) SetEpoch(epoch int64) { s.epoch = epoch }
 // Voted reports that the server has voted for a candidate.
 func (s *Server) Voted(candidate int, round int64, note string) {
 	s.w.record(Event{
-		Kind: Vote, Server: s.id, Peer: candidate, Epoch: round, Index: -1, Note: note,
+		Kind:   Vote,
+		Server: s.id,
+		Peer:   candidate,
+		Epoch:  round,
+		Index:  -1,
+		Note:   note,
 	})
 }
 
@@ -168,7 +179,13 @@ func (s *Server) RecordCommit(position, cmd int, epoch, index int64) {
 // RecordLearnerSync reports how this server, the leader, synchronises another one.
 func (s *Server) RecordLearnerSync(learner int, how string, epoch, index int64, note string) {
 	s.w.record(Event{
-		Kind: Sync, Server: s.id, Peer: learner, Epoch: epoch, Index: index, Name: how, Note: note,
+		Kind:   Sync,
+		Server: s.id,
+		Peer:   learner,
+		Epoch:  epoch,
+		Index:  index,
+		Name:   how,
+		Note:   note,
 	})
 	s.w.stats.countLearnerSync(s.w, learner, how)
 }
@@ -176,7 +193,11 @@ func (s *Server) RecordLearnerSync(learner int, how string, epoch, index int64, 
 // RecordVoters reports the configuration that this server uses.
 func (s *Server) RecordVoters(voters []int) {
 	s.w.record(Event{
-		Kind: Member, Server: s.id, Epoch: s.epoch, Index: -1, Note: fmt.Sprint("voters ", voters),
+		Kind:   Member,
+		Server: s.id,
+		Epoch:  s.epoch,
+		Index:  -1,
+		Note:   fmt.Sprint("voters ", voters),
 	})
 }
 

@@ -189,7 +189,10 @@ func (s *Session) SlowDisk(id int, factor float64) error {
 	s.mark("disk server %d x%g", id, factor)
 	server.disk.delayFactor = factor
 	s.w.record(Event{
-		Kind: SlowDisk, Server: id, Index: -1, Note: fmt.Sprintf("%g times as slow", factor),
+		Kind:   SlowDisk,
+		Server: id,
+		Index:  -1,
+		Note:   fmt.Sprintf("%g times as slow", factor),
 	})
 	return nil
 }
@@ -256,7 +259,11 @@ func (s *Session) ClientRead(server int, how Strategy) (int, error) {
 	}
 	w := s.w
 	c := &client{
-		w: w, id: len(w.clients) + 1, group: &Group{Read: how}, home: server, leader: server,
+		w:      w,
+		id:     len(w.clients) + 1,
+		group:  &Group{Read: how},
+		home:   server,
+		leader: server,
 	}
 	if c.finished() {
 		return 0, ErrSessionOver
@@ -285,10 +292,19 @@ func (s *Session) Events(since int) (events []Event, next int) {
 func (s *Session) Run() *Run {
 	w := s.w
 	return &Run{
-		Scenario: w.sc.Name, Title: w.sc.Title, About: w.sc.About, Protocol: w.protocol.Name(),
-		Seed: w.seed, Servers: w.sc.Servers,
-		Duration: s.Now(), Marks: w.marks, Events: w.rec.events, Measures: w.stats.measures(w),
-		Commands: w.writes.commands(w), Violations: w.violations,
-		ByzantineViolations: w.byzantineViolations, Focus: w.sc.Focus,
+		Scenario:            w.sc.Name,
+		Title:               w.sc.Title,
+		About:               w.sc.About,
+		Protocol:            w.protocol.Name(),
+		Seed:                w.seed,
+		Servers:             w.sc.Servers,
+		Duration:            s.Now(),
+		Marks:               w.marks,
+		Events:              w.rec.events,
+		Measures:            w.stats.measures(w),
+		Commands:            w.writes.commands(w),
+		Violations:          w.violations,
+		ByzantineViolations: w.byzantineViolations,
+		Focus:               w.sc.Focus,
 	}
 }

@@ -85,8 +85,15 @@ func (n *slotNode) apply(cmd int, epoch int64) {
 func (n *slotNode) State() State {
 	s := n.s
 	st := State{
-		Role: s.role, Leader: s.leader, Serving: s.serving, Epoch: s.epoch, Accepted: s.epoch,
-		Round: s.epoch, Committed: -1, Applied: len(n.applied), Voters: s.InitialVoters(),
+		Role:      s.role,
+		Leader:    s.leader,
+		Serving:   s.serving,
+		Epoch:     s.epoch,
+		Accepted:  s.epoch,
+		Round:     s.epoch,
+		Committed: -1,
+		Applied:   len(n.applied),
+		Voters:    s.InitialVoters(),
 	}
 	if k := len(n.applied); k > 0 {
 		st.Committed, st.CommitIn = int64(k), n.applied[k-1].Epoch

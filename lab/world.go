@@ -264,7 +264,12 @@ func (w *world) startScenario() {
 			continue
 		}
 		w.record(Event{
-			Kind: Role, Server: s.id, Peer: s.leader, Epoch: s.epoch, Index: -1, Name: s.role,
+			Kind:   Role,
+			Server: s.id,
+			Peer:   s.leader,
+			Epoch:  s.epoch,
+			Index:  -1,
+			Name:   s.role,
 		})
 		if s.serving {
 			w.record(Event{Kind: Serve, Server: s.id, Epoch: s.epoch, Index: -1, Name: "leads"})
@@ -288,12 +293,21 @@ func (w *world) finish() *Run {
 	w.ended = true
 	w.stats.stop(w)
 	r := &Run{
-		Scenario: w.sc.Name, Title: w.sc.Title, About: w.sc.About, Protocol: w.protocol.Name(),
-		Seed: w.seed, Servers: w.sc.Servers, Duration: w.sc.Duration,
-		SkipFrom: w.sc.SkipFrom, SkipUntil: w.sc.SkipUntil,
-		Marks: w.marks, Events: w.rec.events, Measures: w.stats.measures(w),
+		Scenario:            w.sc.Name,
+		Title:               w.sc.Title,
+		About:               w.sc.About,
+		Protocol:            w.protocol.Name(),
+		Seed:                w.seed,
+		Servers:             w.sc.Servers,
+		Duration:            w.sc.Duration,
+		SkipFrom:            w.sc.SkipFrom,
+		SkipUntil:           w.sc.SkipUntil,
+		Marks:               w.marks,
+		Events:              w.rec.events,
+		Measures:            w.stats.measures(w),
 		Violations:          w.violations,
-		ByzantineViolations: w.byzantineViolations, Focus: w.sc.Focus,
+		ByzantineViolations: w.byzantineViolations,
+		Focus:               w.sc.Focus,
 	}
 	if w.rec.on {
 		r.Commands = w.writes.commands(w)

@@ -33,13 +33,17 @@ func (zabProtocol) Boot(s *Server) Node {
 		s.Stored = &zabDisk{config: zabConfig(s.InitialVoters(), 0)}
 	}
 	n := &zabNode{
-		s: s, disk: s.Stored.(*zabDisk), learnerLinks: map[int]*Link{},
-		snapshots: map[int][]zab.Txn{},
+		s:            s,
+		disk:         s.Stored.(*zabDisk),
+		learnerLinks: map[int]*Link{},
+		snapshots:    map[int][]zab.Txn{},
 	}
 	n.restore()
 	n.config, n.lastSeenConfig = n.disk.config, nil
 	n.election = election.New(election.Options{
-		ID: n.id(), Committed: n.config, Reconfig: n.reconfig(),
+		ID:        n.id(),
+		Committed: n.config,
+		Reconfig:  n.reconfig(),
 	})
 	return n
 }
@@ -50,7 +54,8 @@ func zabConfig(voters []int, version proto.Zxid) *quorum.Config {
 	for _, id := range voters {
 		addr := quorum.PeerAddr{Host: fmt.Sprintf("h%d", id), Quorum: 2888, Election: 3888}
 		c.Members = append(c.Members, quorum.Member{
-			ID: proto.ServerID(id), Addrs: []quorum.PeerAddr{addr},
+			ID:    proto.ServerID(id),
+			Addrs: []quorum.PeerAddr{addr},
 		})
 	}
 	_ = c.Check() // cannot fail for these members
@@ -237,8 +242,11 @@ func (n *zabNode) handleElection() bool {
 func (n *zabNode) sendNotification(m *election.Message) {
 	nt := m.Notification
 	msg := &Message{
-		Name: "notification", Epoch: int64(nt.PeerEpoch), Index: -1,
-		Bytes: notificationBytes + len(nt.Config), Body: &nt,
+		Name:  "notification",
+		Epoch: int64(nt.PeerEpoch),
+		Index: -1,
+		Bytes: notificationBytes + len(nt.Config),
+		Body:  &nt,
 	}
 	if nt.Leader == proto.NoServer {
 		msg.Epoch = 0
@@ -271,9 +279,16 @@ func (n *zabNode) startRole(d *election.Decision) {
 	n.durable = n.disk.lastZxid()
 	if d.State == proto.Leading {
 		n.leader = zab.NewLeader(zab.LeaderOptions{
-			ID: n.id(), AcceptedEpoch: n.disk.accepted, CurrentEpoch: n.disk.current,
-			Last: n.disk.lastZxid(), Log: n.log, Committed: n.config,
-			LastSeen: n.lastSeenConfig, Reconfig: n.reconfig(), LogSync: true, Timing: n.timing(),
+			ID:            n.id(),
+			AcceptedEpoch: n.disk.accepted,
+			CurrentEpoch:  n.disk.current,
+			Last:          n.disk.lastZxid(),
+			Log:           n.log,
+			Committed:     n.config,
+			LastSeen:      n.lastSeenConfig,
+			Reconfig:      n.reconfig(),
+			LogSync:       true,
+			Timing:        n.timing(),
 		}, n.now())
 		n.s.RecordRole("leading", n.leaderID, int64(n.disk.current), "")
 		return
@@ -298,9 +313,14 @@ func (n *zabNode) Linked(l *Link) {
 	n.leaderLink = l
 	n.step(func() {
 		o := zab.LearnerOptions{
-			ID: n.id(), Leader: proto.ServerID(n.leaderID), AcceptedEpoch: n.disk.accepted,
-			CurrentEpoch: n.disk.current, Last: n.disk.lastZxid(), Log: n.log,
-			Refetch: n.needsSnapshot, Timing: n.timing(),
+			ID:            n.id(),
+			Leader:        proto.ServerID(n.leaderID),
+			AcceptedEpoch: n.disk.accepted,
+			CurrentEpoch:  n.disk.current,
+			Last:          n.disk.lastZxid(),
+			Log:           n.log,
+			Refetch:       n.needsSnapshot,
+			Timing:        n.timing(),
 		}
 		if n.reconfig() {
 			o.ConfigVersion = n.config.Version

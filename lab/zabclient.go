@@ -86,7 +86,9 @@ func (n *zabNode) Read(c *Command, how Strategy) {
 			return
 		}
 		n.learner.Send(proto.QuorumPacket{
-			Type: proto.PacketRequest, Zxid: -1, Data: append(noCommand[:], op),
+			Type: proto.PacketRequest,
+			Zxid: -1,
+			Data: append(noCommand[:], op),
 		})
 	})
 }
@@ -216,9 +218,15 @@ func (n *zabNode) activateConfig(a zabConfigCommit) {
 // State returns a description of the server.
 func (n *zabNode) State() State {
 	st := State{
-		Role: n.s.role, Leader: n.leaderID, Serving: n.serving && !n.ended, Epoch: n.epoch(),
-		Accepted: int64(n.disk.accepted), Round: int64(n.election.Round()),
-		Committed: -1, Applied: len(n.applied), Voters: voters(n.config),
+		Role:      n.s.role,
+		Leader:    n.leaderID,
+		Serving:   n.serving && !n.ended,
+		Epoch:     n.epoch(),
+		Accepted:  int64(n.disk.accepted),
+		Round:     int64(n.election.Round()),
+		Committed: -1,
+		Applied:   len(n.applied),
+		Voters:    voters(n.config),
 	}
 	if v := n.election.Vote(); v.Leader > 0 {
 		st.Vote = int(v.Leader)
@@ -240,12 +248,18 @@ func (n *zabNode) State() State {
 	st.Skipped = from
 	for i, t := range txns[from:] {
 		st.Log = append(st.Log, LogEntry{
-			Epoch: int64(t.Zxid.Epoch()), Index: int64(t.Zxid.Counter()),
-			Command: commandOf(t.Data), Durable: true, Committed: from+i < n.committed,
+			Epoch:     int64(t.Zxid.Epoch()),
+			Index:     int64(t.Zxid.Counter()),
+			Command:   commandOf(t.Data),
+			Durable:   true,
+			Committed: from+i < n.committed,
 		})
 	}
 	return st
 }
 
-var zabPhases = [...]string{zab.Discovery: "discovery", zab.Synchronization: "synchronization",
-	zab.Broadcast: "broadcast"}
+var zabPhases = [...]string{
+	zab.Discovery:       "discovery",
+	zab.Synchronization: "synchronization",
+	zab.Broadcast:       "broadcast",
+}

@@ -189,7 +189,9 @@ func (n *zabNode) append(t zab.Txn) {
 		}
 	}
 	n.s.Write(Write{
-		Kind: "log", Index: int64(t.Zxid.Counter()), Bytes: len(t.Data) + headerBytes,
+		Kind:  "log",
+		Index: int64(t.Zxid.Counter()),
+		Bytes: len(t.Data) + headerBytes,
 		Persist: func() {
 			if !n.truncateFailed {
 				n.disk.log = append(n.disk.log, t)
@@ -313,7 +315,9 @@ func (n *zabNode) send(m *zab.Message) {
 		for _, t := range n.disk.log {
 			if t.Zxid > m.LogAfter && t.Zxid <= m.LogThrough {
 				n.sendPacket(l, proto.QuorumPacket{
-					Type: proto.PacketProposal, Zxid: t.Zxid, Data: t.Data,
+					Type: proto.PacketProposal,
+					Zxid: t.Zxid,
+					Data: t.Data,
 				})
 				n.sendPacket(l, proto.QuorumPacket{Type: proto.PacketCommit, Zxid: t.Zxid})
 			}
@@ -330,7 +334,9 @@ func (n *zabNode) send(m *zab.Message) {
 
 func (n *zabNode) sendPacket(l *Link, p proto.QuorumPacket) {
 	m := &Message{
-		Name: p.Type.String(), Epoch: int64(p.Zxid.Epoch()), Index: int64(p.Zxid.Counter()),
+		Name:  p.Type.String(),
+		Epoch: int64(p.Zxid.Epoch()),
+		Index: int64(p.Zxid.Counter()),
 		Bytes: packetBytes + len(p.Data),
 		Body:  &zabPacket{QuorumPacket: p},
 	}

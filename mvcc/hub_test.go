@@ -44,8 +44,13 @@ type clientWatch struct {
 
 func newWatchModel(t *testing.T, seed uint64) *watchModel {
 	m := &watchModel{
-		t: t, g: rand.New(rand.NewPCG(seed, 1)), mem: &Memory{}, before: map[string]*mvccpb.KeyValue{},
-		watches: map[[2]int64]*clientWatch{}, blocked: map[StreamID]bool{}, seen: map[string]int{},
+		t:       t,
+		g:       rand.New(rand.NewPCG(seed, 1)),
+		mem:     &Memory{},
+		before:  map[string]*mvccpb.KeyValue{},
+		watches: map[[2]int64]*clientWatch{},
+		blocked: map[StreamID]bool{},
+		seen:    map[string]int{},
 	}
 	var err error
 	if m.store, err = Open(m.mem, Options{}); err != nil {

@@ -62,7 +62,10 @@ func compareRange(t *testing.T, s *Store, from, to int, rev int64) {
 		}
 	}
 	for r, want := range map[*pb.RangeRequest][]*mvccpb.KeyValue{
-		{}: all, {KeysOnly: true}: keysOnly, {CountOnly: true}: nil, {Limit: 20}: all[:min(20, len(all))],
+		{}:                all,
+		{KeysOnly: true}:  keysOnly,
+		{CountOnly: true}: nil,
+		{Limit: 20}:       all[:min(20, len(all))],
 		{Limit: 20, SortOrder: pb.RangeRequest_ASCEND}: all[:min(20, len(all))],
 	} {
 		r.Key, r.RangeEnd, r.Revision = numberedKey(from), numberedKey(to), rev

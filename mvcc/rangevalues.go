@@ -41,8 +41,11 @@ func (r *Read) keyValue(
 	}
 	k := &r.keys[i]
 	return &mvccpb.KeyValue{
-		Key: []byte(k.key), CreateRevision: k.created, ModRevision: v.main, Version: k.number,
-		Lease: int64(k.lease),
+		Key:            []byte(k.key),
+		CreateRevision: k.created,
+		ModRevision:    v.main,
+		Version:        k.number,
+		Lease:          int64(k.lease),
 	}, nil
 }
 

@@ -104,10 +104,15 @@ func TestCodes(t *testing.T) {
 		t.Error("operation codes")
 	}
 	for m, want := range map[CreateMode][4]bool{ // valid, ephemeral, sequential, TTL
-		Persistent: {true, false, false, false}, Ephemeral: {true, true, false, false},
-		PersistentSequential: {true, false, true, false}, EphemeralSequential: {true, true, true, false},
-		Container: {true, false, false, false}, PersistentTTL: {true, false, false, true},
-		SequentialTTL: {true, false, true, true}, 7: {}, -1: {},
+		Persistent:           {true, false, false, false},
+		Ephemeral:            {true, true, false, false},
+		PersistentSequential: {true, false, true, false},
+		EphemeralSequential:  {true, true, true, false},
+		Container:            {true, false, false, false},
+		PersistentTTL:        {true, false, false, true},
+		SequentialTTL:        {true, false, true, true},
+		7:                    {},
+		-1:                   {},
 	} {
 		if got := [4]bool{m.Valid(), m.Ephemeral(), m.Sequential(), m.TTL()}; got != want {
 			t.Errorf("mode %d: %v, want %v", m, got, want)

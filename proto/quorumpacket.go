@@ -179,11 +179,24 @@ func DecodeSuccessor(data []byte) (Successor, error) {
 const QuorumProtocolVersion int32 = 0x10000
 
 var packetNames = [lastPacketType + 1]string{
-	PacketRequest: "REQUEST", PacketProposal: "PROPOSAL", PacketAck: "ACK", PacketCommit: "COMMIT", PacketPing: "PING",
-	PacketRevalidate: "REVALIDATE", PacketSync: "SYNC", PacketInform: "INFORM",
-	PacketCommitAndActivate: "COMMITANDACTIVATE", PacketNewLeader: "NEWLEADER", PacketFollowerInfo: "FOLLOWERINFO",
-	PacketUpToDate: "UPTODATE", PacketDiff: "DIFF", PacketTrunc: "TRUNC", PacketSnap: "SNAP",
-	PacketObserverInfo: "OBSERVERINFO", PacketLeaderInfo: "LEADERINFO", PacketAckEpoch: "ACKEPOCH",
+	PacketRequest:           "REQUEST",
+	PacketProposal:          "PROPOSAL",
+	PacketAck:               "ACK",
+	PacketCommit:            "COMMIT",
+	PacketPing:              "PING",
+	PacketRevalidate:        "REVALIDATE",
+	PacketSync:              "SYNC",
+	PacketInform:            "INFORM",
+	PacketCommitAndActivate: "COMMITANDACTIVATE",
+	PacketNewLeader:         "NEWLEADER",
+	PacketFollowerInfo:      "FOLLOWERINFO",
+	PacketUpToDate:          "UPTODATE",
+	PacketDiff:              "DIFF",
+	PacketTrunc:             "TRUNC",
+	PacketSnap:              "SNAP",
+	PacketObserverInfo:      "OBSERVERINFO",
+	PacketLeaderInfo:        "LEADERINFO",
+	PacketAckEpoch:          "ACKEPOCH",
 	PacketInformAndActivate: "INFORMANDACTIVATE",
 }
 

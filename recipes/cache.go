@@ -80,8 +80,15 @@ const (
 // order. They must not close the cache.
 func newCache(c *Client, root string, depth int, onChange []func(Change)) *cache {
 	k := &cache{
-		c: c, root: path.Clean(root), depth: depth, onChange: onChange, ready: make(chan struct{}), ended: make(chan struct{}),
-		nodes: map[string]*cached{}, dirty: map[string]nodePart{}, wake: make(chan struct{}, 1),
+		c:        c,
+		root:     path.Clean(root),
+		depth:    depth,
+		onChange: onChange,
+		ready:    make(chan struct{}),
+		ended:    make(chan struct{}),
+		nodes:    map[string]*cached{},
+		dirty:    map[string]nodePart{},
+		wake:     make(chan struct{}, 1),
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	k.stop = stop

@@ -53,7 +53,8 @@ func TestWithoutServer(t *testing.T) {
 	defer silent.Close()
 	closed := fmt.Sprint("127.0.0.1:", must(freeport.Next())(t))
 	for addr, want := range map[string]string{
-		closed: "connection refused", silent.Addr().String(): "accepts connections but no session",
+		closed:                 "connection refused",
+		silent.Addr().String(): "accepts connections but no session",
 	} {
 		c := must(Connect([]string{addr}, Options{}))(t)
 		peertest.Poll(t, limit, "first attempt to connect", func() bool {

@@ -40,8 +40,12 @@ type Election struct {
 // NewElection returns the election at a path.
 func NewElection(c *Client, dir string, o ElectionOptions) *Election {
 	l := waitQueue{
-		c: c, dir: path.Clean(dir), layout: o.Layout, marker: curatorLatch,
-		markers: []string{curatorLatch, curatorLock, kazooLock}, data: []byte(o.ID),
+		c:       c,
+		dir:     path.Clean(dir),
+		layout:  o.Layout,
+		marker:  curatorLatch,
+		markers: []string{curatorLatch, curatorLock, kazooLock},
+		data:    []byte(o.ID),
 	}
 	if o.Layout == Kazoo {
 		l.marker = kazooLock

@@ -505,7 +505,11 @@ func ExampleRegistry() {
 	ctx := context.Background()
 	r := recipes.NewRegistry(c, "/example/services", recipes.CuratorServices)
 	reg, err := r.Register(ctx, recipes.Instance{
-		Service: "greeter", ID: "greeter-1", Address: "10.0.0.1", Port: 8080, Payload: json.RawMessage(`{"zone":"a"}`),
+		Service: "greeter",
+		ID:      "greeter-1",
+		Address: "10.0.0.1",
+		Port:    8080,
+		Payload: json.RawMessage(`{"zone":"a"}`),
 	}, recipes.Health{
 		Interval: time.Second,
 		Check:    func(context.Context) error { return nil }, // check the service here

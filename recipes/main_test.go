@@ -42,7 +42,9 @@ func run(m *testing.M) int {
 	}
 	if err == nil {
 		server, err = peers.Start(ctx, maker, peers.Config{
-			Dir: dir, Extra: []string{"tickTime=200"}, Properties: []string{"znode.container.checkIntervalMs=3600000"},
+			Dir:        dir,
+			Extra:      []string{"tickTime=200"},
+			Properties: []string{"znode.container.checkIntervalMs=3600000"},
 		})
 	}
 	if err != nil {

@@ -207,13 +207,16 @@ func TestUnregisterWithEndedContext(t *testing.T) {
 	defer cancel()
 	checking, unregistered := make(chan struct{}), make(chan struct{})
 	var checks atomic.Int64
-	h := Health{Interval: time.Millisecond, Check: func(context.Context) error {
-		if checks.Add(1) == 2 {
-			close(checking)
-			<-unregistered
-		}
-		return nil
-	}}
+	h := Health{
+		Interval: time.Millisecond,
+		Check: func(context.Context) error {
+			if checks.Add(1) == 2 {
+				close(checking)
+				<-unregistered
+			}
+			return nil
+		},
+	}
 	g := must(NewRegistry(c, dir, CuratorServices).Register(ctx, Instance{Service: "web"}, h))(t)
 	awaitChildCount(t, c, dir+"/web", 1)
 	receive(t, checking, "the second health check")

@@ -39,7 +39,12 @@ func (curatorServices) dir(base, service string) string { return path.Join(base,
 
 func (curatorServices) encode(i Instance) (string, []byte, error) {
 	c := curatorInstance{
-		Name: i.Service, ID: i.ID, Address: &i.Address, Payload: i.Payload, Registration: i.Registered.UnixMilli(), ServiceType: "DYNAMIC",
+		Name:         i.Service,
+		ID:           i.ID,
+		Address:      &i.Address,
+		Payload:      i.Payload,
+		Registration: i.Registered.UnixMilli(),
+		ServiceType:  "DYNAMIC",
 	}
 	if i.Port != 0 {
 		c.Port = &i.Port
@@ -99,7 +104,11 @@ func (dubboServices) encode(i Instance) (string, []byte, error) {
 		q.Set(k, v)
 	}
 	for k, v := range map[string]string{
-		"interface": i.Service, "side": "provider", "category": "providers", "timestamp": strconv.FormatInt(i.Registered.UnixMilli(), 10), "instance.id": i.ID,
+		"interface":   i.Service,
+		"side":        "provider",
+		"category":    "providers",
+		"timestamp":   strconv.FormatInt(i.Registered.UnixMilli(), 10),
+		"instance.id": i.ID,
 	} {
 		if q.Get(k) == "" {
 			q.Set(k, v)

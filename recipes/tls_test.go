@@ -30,11 +30,14 @@ func startTLSServer(t *testing.T) *tlsServer {
 	t.Helper()
 	s := &tlsServer{authority: certstest.Authority(t, "CA"), port: must(freeport.Next())(t)}
 	s.files = certstest.Dir(t, certstest.Server(t, s.authority, "localhost"), s.authority)
-	config := peers.Config{Dir: t.TempDir(), Extra: []string{
-		fmt.Sprint("secureClientPort=", s.port), "secureClientPortAddress=127.0.0.1",
-		"ssl.keyStore.location=" + s.files, "ssl.trustStore.location=" + s.files,
-		"maxSessionTimeout=60000",
-	}}
+	config := peers.Config{
+		Dir: t.TempDir(),
+		Extra: []string{
+			fmt.Sprint("secureClientPort=", s.port), "secureClientPortAddress=127.0.0.1",
+			"ssl.keyStore.location=" + s.files, "ssl.trustStore.location=" + s.files,
+			"maxSessionTimeout=60000",
+		},
+	}
 	zebu := must(peers.BuildZebu(t.Context(), false))(t)
 	s.Server = must(peers.Start(t.Context(), zebu, config))(t)
 	t.Cleanup(func() { s.Kill() })
@@ -48,8 +51,10 @@ func (s *tlsServer) connect(t *testing.T, host string, config *tls.Config) *Clie
 	config.RootCAs.AddCert(s.authority.Cert)
 	loopback := func(context.Context, string) ([]string, error) { return []string{"127.0.0.1"}, nil }
 	c := must(Connect([]string{fmt.Sprint(host, ":", s.port)}, Options{
-		TLS: config, ACL: zk.AuthACL(zk.PermAll), SessionTimeout: time.Minute,
-		HostProvider: &hosts{lookup: loopback},
+		TLS:            config,
+		ACL:            zk.AuthACL(zk.PermAll),
+		SessionTimeout: time.Minute,
+		HostProvider:   &hosts{lookup: loopback},
 	}))(t)
 	t.Cleanup(c.Close)
 	return c

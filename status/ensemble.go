@@ -105,7 +105,10 @@ const electionAlg = 3
 // PeerState returns the state and the stage, as mntr reports them.
 func (e *Ensemble) PeerState() string {
 	s := map[proto.PeerState]string{
-		proto.Looking: "looking", proto.Leading: "leading", proto.Following: "following", proto.Observing: "observing",
+		proto.Looking:   "looking",
+		proto.Leading:   "leading",
+		proto.Following: "following",
+		proto.Observing: "observing",
 	}[e.State]
 	if e.Stage != Election {
 		s += " - " + string(e.Stage)

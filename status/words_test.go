@@ -59,8 +59,16 @@ func TestWordsAsApache(t *testing.T) {
 		return strings.Join(lines, "")
 	}
 	for word, norm := range map[string]func(string) string{
-		"ruok": asIs, "isro": asIs, "srvr": asIs, "conf": asIs, "dirs": asIs, "hash": asIs, "gtmk": asIs, "crst": asIs,
-		"srst": asIs, "wchs": asIs,
+		"ruok": asIs,
+		"isro": asIs,
+		"srvr": asIs,
+		"conf": asIs,
+		"dirs": asIs,
+		"hash": asIs,
+		"gtmk": asIs,
+		"crst": asIs,
+		"srst": asIs,
+		"wchs": asIs,
 		"cons": func(s string) string { return wordConn.ReplaceAllString(s, "") },
 		"stat": func(s string) string { // captured after a reset
 			return decimal.ReplaceAllString(wordConn.ReplaceAllString(s, ""), "N")
@@ -101,8 +109,18 @@ func TestMntrOfEtcd(t *testing.T) {
 		t.Errorf("a server without the etcd API:\n%s", got)
 	}
 	f.KeySpace = &status.Etcd{
-		ServerID: 1, Leader: 1, Revision: 1234, Compact: -1, Size: 5000, InUse: 4000, Quota: 2 << 30, Watches: 7, Leases: 3,
-		LeasesGranted: 5, LeasesRevoked: 2, LeasesRenewed: 9,
+		ServerID:      1,
+		Leader:        1,
+		Revision:      1234,
+		Compact:       -1,
+		Size:          5000,
+		InUse:         4000,
+		Quota:         2 << 30,
+		Watches:       7,
+		Leases:        3,
+		LeasesGranted: 5,
+		LeasesRevoked: 2,
+		LeasesRenewed: 9,
 	}
 	got := run(t, f.Report(), "mntr")
 	for _, want := range []string{
@@ -161,8 +179,12 @@ func TestNotServing(t *testing.T) {
 	f := statustest.New()
 	f.Now.Serving = false
 	for word, want := range map[string]string{
-		"ruok": "imok", "isro": "null", "gtmk": "306",
-		"srvr": status.ErrNotServing + "\n", "mntr": status.ErrNotServing + "\n", "srst": status.ErrNotServing + "\n",
+		"ruok": "imok",
+		"isro": "null",
+		"gtmk": "306",
+		"srvr": status.ErrNotServing + "\n",
+		"mntr": status.ErrNotServing + "\n",
+		"srst": status.ErrNotServing + "\n",
 	} {
 		if got := run(t, f.Report(), word); got != want {
 			t.Errorf("%s: %q, want %q", word, got, want)

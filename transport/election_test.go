@@ -26,8 +26,13 @@ func startMember(t *testing.T, config *quorum.Config, id proto.ServerID, zxid pr
 	t.Helper()
 	at := config.Member(id).Addrs[0]
 	mesh, err := StartMesh(t.Context(), MeshOptions{
-		Net: Net{Log: errorLog(t)}, ID: id, Addrs: []proto.HostPort{{Host: at.Host, Port: at.Election}}, BindTries: 1,
-		HandshakeTimeout: testTimeout, ConnectTimeout: testTimeout, Peers: ElectionPeers(config),
+		Net:              Net{Log: errorLog(t)},
+		ID:               id,
+		Addrs:            []proto.HostPort{{Host: at.Host, Port: at.Election}},
+		BindTries:        1,
+		HandshakeTimeout: testTimeout,
+		ConnectTimeout:   testTimeout,
+		Peers:            ElectionPeers(config),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -93,7 +93,12 @@ func newLink(c *conn, learner bool, o LinkOptions, release func()) *Link {
 	o.QueuePackets = orDefault(o.QueuePackets, DefaultQueuePackets)
 	o.QueueBytes = orDefault(o.QueueBytes, DefaultQueueBytes)
 	l := &Link{
-		conn: c.Conn, o: o, resume: make(chan struct{}, 1), closed: make(chan struct{}), written: make(chan struct{}), release: release,
+		conn:      c.Conn,
+		o:         o,
+		resume:    make(chan struct{}, 1),
+		closed:    make(chan struct{}),
+		written:   make(chan struct{}),
+		release:   release,
 		deadlines: deadlines{conn: c.Conn, timeout: o.Timeout},
 		queue:     queue{maxPackets: o.QueuePackets, maxBytes: o.QueueBytes, wake: make(chan struct{}, 1), failed: make(chan struct{})},
 	}

@@ -25,8 +25,10 @@ func newLeader(t *testing.T, edit func(o *ListenOptions)) *testLeader {
 	t.Helper()
 	events := make(chan LinkEvent)
 	o := ListenOptions{
-		Net: Net{Log: errorLog(t)}, Addrs: []proto.HostPort{freePort(t)}, HandshakeTimeout: testTimeout,
-		Link: LinkOptions{Events: events, Timeout: testTimeout},
+		Net:              Net{Log: errorLog(t)},
+		Addrs:            []proto.HostPort{freePort(t)},
+		HandshakeTimeout: testTimeout,
+		Link:             LinkOptions{Events: events, Timeout: testTimeout},
 	}
 	if edit != nil {
 		edit(&o)

@@ -31,8 +31,13 @@ type testMesh struct {
 func newMesh(t *testing.T, id proto.ServerID, edit func(o *MeshOptions), peers ...Peer) *testMesh {
 	t.Helper()
 	o := MeshOptions{
-		Net: Net{Log: errorLog(t)}, ID: id, Addrs: []proto.HostPort{freePort(t)}, BindTries: 1,
-		HandshakeTimeout: testTimeout, ConnectTimeout: testTimeout, Peers: peers,
+		Net:              Net{Log: errorLog(t)},
+		ID:               id,
+		Addrs:            []proto.HostPort{freePort(t)},
+		BindTries:        1,
+		HandshakeTimeout: testTimeout,
+		ConnectTimeout:   testTimeout,
+		Peers:            peers,
 	}
 	if edit != nil {
 		edit(&o)

@@ -44,7 +44,9 @@ var samples = []proto.QuorumPacket{
 func TestFragmentedPackets(t *testing.T) {
 	b := encode(samples...)
 	for name, r := range map[string]io.Reader{
-		"whole": bytes.NewReader(b), "bytes": iotest.OneByteReader(bytes.NewReader(b)), "halves": iotest.HalfReader(bytes.NewReader(b)),
+		"whole":        bytes.NewReader(b),
+		"bytes":        iotest.OneByteReader(bytes.NewReader(b)),
+		"halves":       iotest.HalfReader(bytes.NewReader(b)),
 		"with the end": iotest.DataErrReader(bytes.NewReader(b)),
 	} {
 		got, err := readAllPackets(r, DefaultMaxPacket)

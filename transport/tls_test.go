@@ -40,7 +40,11 @@ func newTestTLS(t *testing.T, own, trusted *ca.Pair) testTLS {
 	core, logs := observer.New(zap.WarnLevel)
 	store := certs.Store{Location: certstest.Dir(t, own, trusted)}
 	source, err := certs.New(certs.Options{
-		Link: "quorum", KeyPrefix: "ssl.quorum.", Role: certs.Member, KeyStore: store, TrustStore: store,
+		Link:       "quorum",
+		KeyPrefix:  "ssl.quorum.",
+		Role:       certs.Member,
+		KeyStore:   store,
+		TrustStore: store,
 	}, zap.New(core))
 	if err != nil {
 		t.Fatal(err)
@@ -48,8 +52,14 @@ func newTestTLS(t *testing.T, own, trusted *ca.Pair) testTLS {
 	members := &Members{}
 	members.Set(configWithHosts("zk1", "zk2", "zk3", "0.0.0.0"), nil)
 	return testTLS{NewTLS(TLSOptions{
-		Accept: source, Dial: source, DetectionTimeout: testTimeout, Members: members,
-		CheckDialed: true, CheckAccepted: true, StrictNames: true, Log: zap.New(core),
+		Accept:           source,
+		Dial:             source,
+		DetectionTimeout: testTimeout,
+		Members:          members,
+		CheckDialed:      true,
+		CheckAccepted:    true,
+		StrictNames:      true,
+		Log:              zap.New(core),
 	}), logs}
 }
 
@@ -72,8 +82,11 @@ func follow(t *testing.T, l *testLeader, n Net, id int64) (*Link, error) {
 	t.Helper()
 	events := make(chan LinkEvent)
 	link, err := Dial(t.Context(), DialOptions{
-		Net: n, Server: 1, Addrs: []proto.HostPort{l.addr}, Timeout: testTimeout,
-		Link: LinkOptions{Events: events, Timeout: testTimeout},
+		Net:     n,
+		Server:  1,
+		Addrs:   []proto.HostPort{l.addr},
+		Timeout: testTimeout,
+		Link:    LinkOptions{Events: events, Timeout: testTimeout},
 	})
 	if err != nil {
 		return nil, err

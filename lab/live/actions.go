@@ -22,42 +22,76 @@ type action struct {
 }
 
 var actions = map[string]action{
-	"crash": {message: "crashed", fault: true,
-		do: func(s *lab.Session, ua userAction) error { return s.Crash(ua.Server, false) }},
-	"power": {message: "lost power", fault: true,
-		do: func(s *lab.Session, ua userAction) error { return s.Crash(ua.Server, true) }},
-	"isolate": {message: "is cut off from the other servers", fault: true,
-		do: func(s *lab.Session, ua userAction) error { return s.Isolate(ua.Server) }},
-	"disk": {message: "has a disk that is {factor} times as slow", fault: true,
-		do: func(s *lab.Session, ua userAction) error { return s.SlowDisk(ua.Server, ua.Factor) }},
-	"equivocate": {message: "will send different writes to different servers", fault: true,
-		do: makeByzantine},
+	"crash": {
+		message: "crashed",
+		fault:   true,
+		do:      func(s *lab.Session, ua userAction) error { return s.Crash(ua.Server, false) },
+	},
+	"power": {
+		message: "lost power",
+		fault:   true,
+		do:      func(s *lab.Session, ua userAction) error { return s.Crash(ua.Server, true) },
+	},
+	"isolate": {
+		message: "is cut off from the other servers",
+		fault:   true,
+		do:      func(s *lab.Session, ua userAction) error { return s.Isolate(ua.Server) },
+	},
+	"disk": {
+		message: "has a disk that is {factor} times as slow",
+		fault:   true,
+		do:      func(s *lab.Session, ua userAction) error { return s.SlowDisk(ua.Server, ua.Factor) },
+	},
+	"equivocate": {
+		message: "will send different writes to different servers",
+		fault:   true,
+		do:      makeByzantine,
+	},
 	"forge": {message: "will forge writes", fault: true, do: makeByzantine},
 	"mute":  {message: "sends nothing from now on", fault: true, do: makeByzantine},
-	"start": {message: "started",
-		do: func(s *lab.Session, ua userAction) error { return s.Restart(ua.Server) }},
-	"cut": {message: "cannot send to S{to}",
-		do: func(s *lab.Session, ua userAction) error { return s.Cut(ua.Server, ua.To) }},
-	"heal": {message: "can send to S{to} again",
-		do: func(s *lab.Session, ua userAction) error { return s.Heal(ua.Server, ua.To) }},
-	"write": {message: "was sent a write", do: func(s *lab.Session, ua userAction) error {
-		_, err := s.ClientWrite(ua.Server)
-		return err
-	}},
-	"read": {message: "was sent a read", do: func(s *lab.Session, ua userAction) error {
-		_, err := s.ClientRead(ua.Server, ua.How)
-		return err
-	}},
-	"whole": {message: "has no cut links now", global: true,
-		do: func(s *lab.Session, _ userAction) error { return s.Heal(0, 0) }},
-	"start-all": {message: "started {down}", global: true, do: func(s *lab.Session, _ userAction) error {
-		for _, st := range s.State() {
-			if err := s.Restart(st.ID); err != nil {
-				return err
+	"start": {
+		message: "started",
+		do:      func(s *lab.Session, ua userAction) error { return s.Restart(ua.Server) },
+	},
+	"cut": {
+		message: "cannot send to S{to}",
+		do:      func(s *lab.Session, ua userAction) error { return s.Cut(ua.Server, ua.To) },
+	},
+	"heal": {
+		message: "can send to S{to} again",
+		do:      func(s *lab.Session, ua userAction) error { return s.Heal(ua.Server, ua.To) },
+	},
+	"write": {
+		message: "was sent a write",
+		do: func(s *lab.Session, ua userAction) error {
+			_, err := s.ClientWrite(ua.Server)
+			return err
+		},
+	},
+	"read": {
+		message: "was sent a read",
+		do: func(s *lab.Session, ua userAction) error {
+			_, err := s.ClientRead(ua.Server, ua.How)
+			return err
+		},
+	},
+	"whole": {
+		message: "has no cut links now",
+		global:  true,
+		do:      func(s *lab.Session, _ userAction) error { return s.Heal(0, 0) },
+	},
+	"start-all": {
+		message: "started {down}",
+		global:  true,
+		do: func(s *lab.Session, _ userAction) error {
+			for _, st := range s.State() {
+				if err := s.Restart(st.ID); err != nil {
+					return err
+				}
 			}
-		}
-		return nil
-	}},
+			return nil
+		},
+	},
 }
 
 func makeByzantine(s *lab.Session, ua userAction) error {

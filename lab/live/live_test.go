@@ -156,8 +156,12 @@ func TestOldestSimulationIsDeleted(t *testing.T) {
 
 // TestNoLeader crashes the leader when only ZAB has a new one.
 func TestNoLeader(t *testing.T) {
-	sim, err := newSimulation(options{Servers: 5, Seed: 1, Protocols: []string{lab.ZAB, lab.Raft},
-		Actions: []userAction{{Do: "crash"}, {Do: "run", For: 100 * lab.Millisecond}, {Do: "crash"}}})
+	sim, err := newSimulation(options{
+		Servers:   5,
+		Seed:      1,
+		Protocols: []string{lab.ZAB, lab.Raft},
+		Actions:   []userAction{{Do: "crash"}, {Do: "run", For: 100 * lab.Millisecond}, {Do: "crash"}},
+	})
 	must(t, err)
 	want := fmt.Sprintf("ZAB's leader S%d crashed; Raft's leader S%d crashed.", sim.oldLeaders[0], sim.oldLeaders[1])
 	if sim.notes[0].Text != want || !strings.HasPrefix(sim.notes[1].Text, "There is no leader in Raft.") {
@@ -181,8 +185,9 @@ func TestEndIsReported(t *testing.T) {
 	s := serve(t)
 	write := userAction{Do: "write"}
 	o := options{
-		Scenario: "steady", Protocols: []string{lab.ZAB},
-		Actions: []userAction{{Do: "run", For: 2 * lab.Second}},
+		Scenario:  "steady",
+		Protocols: []string{lab.ZAB},
+		Actions:   []userAction{{Do: "run", For: 2 * lab.Second}},
 	}
 	var before, after, replayed update
 	post(t, s.URL+"/api/begin", o, &before)

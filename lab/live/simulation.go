@@ -198,8 +198,13 @@ func (sim *simulation) update(since []int) (update, error) {
 		u.Over = errors.Is(s.RunUntil(s.Now()), lab.ErrSessionOver) || u.Over
 		r := s.Run()
 		p := sessionUpdate{
-			Protocol: r.Protocol, Servers: sim.servers, Marks: report.Steps(r.Marks),
-			Commands: r.Commands, States: s.State(), Cuts: s.Cuts(), Problems: r.Violations,
+			Protocol: r.Protocol,
+			Servers:  sim.servers,
+			Marks:    report.Steps(r.Marks),
+			Commands: r.Commands,
+			States:   s.State(),
+			Cuts:     s.Cuts(),
+			Problems: r.Violations,
 		}
 		p.Events, p.Next = s.Events(since[i])
 		p.Phases = report.Phases(*r)

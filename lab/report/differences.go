@@ -39,37 +39,56 @@ var measuresToCompare = []struct {
 	measureWords
 }{
 	{"byzantineViolations", measureWords{
-		subject: "Violations of safety that Byzantine servers caused", verb: "had",
+		subject: "Violations of safety that Byzantine servers caused",
+		verb:    "had",
 	}},
-	{"timeToLeader", measureWords{subject: "From the fault or the start to a leader that can commit",
-		verb: "took"}},
-	{"unavailable", measureWords{subject: "The longest time without an acknowledged write while " +
-		"clients waited", verb: "took"}},
+	{"timeToLeader", measureWords{
+		subject: "From the fault or the start to a leader that can commit",
+		verb:    "took",
+	}},
+	{"unavailable", measureWords{
+		subject: "The longest time without an acknowledged write while " +
+			"clients waited",
+		verb: "took",
+	}},
 	{"elections", measureWords{subject: "Elections started", verb: "needed"}},
 	{"leaders", measureWords{subject: "Number of leaders", verb: "had"}},
 	{"cut", measureWords{subject: "Entries removed from logs", verb: "had"}},
-	{"staleReads", measureWords{subject: "Reads that missed a write that was acknowledged before",
-		verb: "had"}},
+	{"staleReads", measureWords{
+		subject: "Reads that missed a write that was acknowledged before",
+		verb:    "had",
+	}},
 	{"commitLatency.p50", measureWords{
-		subject: "From a leader's proposal to its commit", verb: "took",
+		subject: "From a leader's proposal to its commit",
+		verb:    "took",
 	}},
 	{"roundTrips", measureWords{
-		subject: "Commit latency without the disk, in round trips", verb: "took",
+		subject: "Commit latency without the disk, in round trips",
+		verb:    "took",
 	}},
-	{"ackLatency.p50", measureWords{subject: "From a client's write to its response, median",
-		verb: "took"}},
-	{"ackLatency.p99", measureWords{subject: "From a client's write to its response, 99th percentile",
-		verb: "took"}},
-	{"readLatency.p50", measureWords{subject: "From a client's read to its response, median",
-		verb: "took"}},
-	{"messagesPerCommit", measureWords{subject: "Messages between servers for each commit",
-		verb: "sent",
+	{"ackLatency.p50", measureWords{
+		subject: "From a client's write to its response, median",
+		verb:    "took",
+	}},
+	{"ackLatency.p99", measureWords{
+		subject: "From a client's write to its response, 99th percentile",
+		verb:    "took",
+	}},
+	{"readLatency.p50", measureWords{
+		subject: "From a client's read to its response, median",
+		verb:    "took",
+	}},
+	{"messagesPerCommit", measureWords{
+		subject: "Messages between servers for each commit",
+		verb:    "sent",
 		reasons: map[string]string{
 			lab.Raft: "Raft announces a commit with an append, which followers answer",
 			lab.PBFT: "in PBFT's prepare and commit phases, each server sends to all others",
-		}}},
+		},
+	}},
 	{"bytesPerCommit", measureWords{
-		subject: "Bytes between servers for each commit", verb: "sent",
+		subject: "Bytes between servers for each commit",
+		verb:    "sent",
 	}},
 	{"fsyncsPerCommit", measureWords{subject: "Syncs of disks for each commit", verb: "needed"}},
 	{"throughput", measureWords{subject: "Acknowledged writes per second", verb: "did"}},
@@ -212,9 +231,11 @@ func describeByzantine(runs []lab.Run) []Difference {
 		if i >= 0 {
 			text = "is not safe: " + r.Events[i].Note
 		}
-		ds = append(ds, Difference{Drawn: true,
+		ds = append(ds, Difference{
+			Drawn: true,
 			Text: fmt.Sprintf("With %s among %d servers, %s %s.",
-				formatCount(r.Measures.ByzantineServers, "Byzantine server", "Byzantine servers"), r.Servers, ProtocolName(r.Protocol), text)})
+				formatCount(r.Measures.ByzantineServers, "Byzantine server", "Byzantine servers"), r.Servers, ProtocolName(r.Protocol), text),
+		})
 	}
 	return ds
 }
@@ -300,9 +321,12 @@ func describeOutcomes(runs []lab.Run) []Difference {
 	if len(parts) == 0 {
 		return nil
 	}
-	return []Difference{{Drawn: true, Text: "In flight in the runs of the diagrams when the " +
-		"first server went down, or else when the first link was cut: " +
-		"" + strings.Join(parts, "; ") + "."}}
+	return []Difference{{
+		Drawn: true,
+		Text: "In flight in the runs of the diagrams when the " +
+			"first server went down, or else when the first link was cut: " +
+			"" + strings.Join(parts, "; ") + ".",
+	}}
 }
 
 // InFlight returns the writes that had been sent but not answered at the first fault, and whose
@@ -349,6 +373,9 @@ func describeSyncs(runs []lab.Run) []Difference {
 	if len(parts) == 0 {
 		return nil
 	}
-	return []Difference{{Drawn: true, Text: "How logs were synchronised in the runs of the " +
-		"diagrams: " + strings.Join(parts, "; ") + "."}}
+	return []Difference{{
+		Drawn: true,
+		Text: "How logs were synchronised in the runs of the " +
+			"diagrams: " + strings.Join(parts, "; ") + ".",
+	}}
 }

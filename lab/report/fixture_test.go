@@ -62,7 +62,13 @@ const unsafeHTML = `</script><b onmouseover="x">&'"` + "`${1}`"
 // leaderCrash returns the run for one protocol.
 func leaderCrash(protocol string) lab.Run {
 	m := &runBuilder{run: lab.Run{
-		Scenario: "leader-crash", Title: "The leader crashes", About: "A leader under load stops; " + unsafeHTML, Protocol: protocol, Seed: 7, Servers: 5, Duration: 900 * lab.Millisecond,
+		Scenario: "leader-crash",
+		Title:    "The leader crashes",
+		About:    "A leader under load stops; " + unsafeHTML,
+		Protocol: protocol,
+		Seed:     7,
+		Servers:  5,
+		Duration: 900 * lab.Millisecond,
 	}}
 	names := [3]string{"PROPOSAL", "ACK", "COMMIT"}
 	lead, follow, look := "leading", "following", "looking"
@@ -158,12 +164,20 @@ func (m *runBuilder) elect(at lab.Micros, look, lead, follow string) lab.Micros 
 func sample() (runs []lab.Run, series []lab.Series) {
 	for i, p := range []string{lab.ZAB, lab.Raft} {
 		runs = append(runs, leaderCrash(p))
-		series = append(series, lab.Series{Scenario: "leader-crash", Title: "The leader crashes", Protocol: p, Servers: 5, Seed: 1, Seeds: 100, Stats: []lab.Stat{
-			{Name: "timeToLeader", Title: "Time to a leader", Unit: "us", N: 100, Median: float64(240_000 - 80_000*i), P99: 390_000, Min: 90_000, Max: 410_000},
-			{Name: "messagesPerCommit", Title: "Messages per commit", Unit: "1", N: 100, Median: float64(12 - 3*i), P99: 13, Min: 8, Max: 14},
-			{Name: "fsyncsPerCommit", Title: "Fsyncs per commit", Unit: "1", N: 100, Median: 5, P99: 5.2, Min: 5, Max: 5.4},
-			{Name: "cut", Title: "Entries cut", Unit: "1", N: 100, Median: float64(i), P99: 2, Min: 0, Max: 3},
-		}})
+		series = append(series, lab.Series{
+			Scenario: "leader-crash",
+			Title:    "The leader crashes",
+			Protocol: p,
+			Servers:  5,
+			Seed:     1,
+			Seeds:    100,
+			Stats: []lab.Stat{
+				{Name: "timeToLeader", Title: "Time to a leader", Unit: "us", N: 100, Median: float64(240_000 - 80_000*i), P99: 390_000, Min: 90_000, Max: 410_000},
+				{Name: "messagesPerCommit", Title: "Messages per commit", Unit: "1", N: 100, Median: float64(12 - 3*i), P99: 13, Min: 8, Max: 14},
+				{Name: "fsyncsPerCommit", Title: "Fsyncs per commit", Unit: "1", N: 100, Median: 5, P99: 5.2, Min: 5, Max: 5.4},
+				{Name: "cut", Title: "Entries cut", Unit: "1", N: 100, Median: float64(i), P99: 2, Min: 0, Max: 3},
+			},
+		})
 	}
 	return runs, series
 }

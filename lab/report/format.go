@@ -10,8 +10,11 @@ import (
 // protocolNames has the names of protocols for the page. Other protocols have the same name as in
 // package lab.
 var protocolNames = map[string]string{
-	lab.ZAB: "ZAB", lab.Raft: "Raft", lab.RaftPreVote: "Raft with pre-vote", lab.Paxos: "Paxos",
-	lab.PBFT: "PBFT",
+	lab.ZAB:         "ZAB",
+	lab.Raft:        "Raft",
+	lab.RaftPreVote: "Raft with pre-vote",
+	lab.Paxos:       "Paxos",
+	lab.PBFT:        "PBFT",
 }
 
 // ProtocolName returns the name of a protocol for readers.

@@ -65,8 +65,9 @@ func pack(r lab.Run) packedRun {
 	phases := Phases(r)
 	r, gaps := reduce(r, phases, maxEvents)
 	p := columnWriter{
-		indexes: map[string]int64{}, columns: make([][]int64, columns),
-		last: map[lab.Kind]lab.Event{},
+		indexes: map[string]int64{},
+		columns: make([][]int64, columns),
+		last:    map[lab.Kind]lab.Event{},
 	}
 	p.stringIndex("")
 	for i := range p.columns {
@@ -76,10 +77,17 @@ func pack(r lab.Run) packedRun {
 		p.add(e)
 	}
 	return packedRun{
-		Protocol: r.Protocol, Seed: r.Seed, Servers: r.Servers, Duration: r.Duration,
-		Marks:  Steps(r.Marks),
-		Focus:  r.Focus,
-		Phases: phases, Gaps: gaps, Commands: r.Commands, Strings: p.strings, Columns: p.columns,
+		Protocol: r.Protocol,
+		Seed:     r.Seed,
+		Servers:  r.Servers,
+		Duration: r.Duration,
+		Marks:    Steps(r.Marks),
+		Focus:    r.Focus,
+		Phases:   phases,
+		Gaps:     gaps,
+		Commands: r.Commands,
+		Strings:  p.strings,
+		Columns:  p.columns,
 	}
 }
 
@@ -111,13 +119,18 @@ func (p *columnWriter) add(e lab.Event) {
 		}
 	}
 	row := [columns]int64{
-		colKind: p.stringIndex(string(e.Kind)), colAt: int64(e.At - p.at), colSend: of,
-		colDur:    int64(e.Dur - base.Dur),
-		colServer: int64(e.Server - base.Server), colPeer: int64(e.Peer - base.Peer),
-		colEpoch: e.Epoch - base.Epoch,
-		colIndex: e.Index - base.Index, colName: p.stringIndex(e.Name) - p.stringIndex(base.Name),
-		colMsg:   e.Msg - base.Msg,
-		colBytes: int64(e.Bytes - base.Bytes), colClient: int64(e.Client - base.Client),
+		colKind:    p.stringIndex(string(e.Kind)),
+		colAt:      int64(e.At - p.at),
+		colSend:    of,
+		colDur:     int64(e.Dur - base.Dur),
+		colServer:  int64(e.Server - base.Server),
+		colPeer:    int64(e.Peer - base.Peer),
+		colEpoch:   e.Epoch - base.Epoch,
+		colIndex:   e.Index - base.Index,
+		colName:    p.stringIndex(e.Name) - p.stringIndex(base.Name),
+		colMsg:     e.Msg - base.Msg,
+		colBytes:   int64(e.Bytes - base.Bytes),
+		colClient:  int64(e.Client - base.Client),
 		colCommand: int64(e.Command - base.Command),
 		colNote:    p.stringIndex(e.Note) - p.stringIndex(base.Note),
 	}

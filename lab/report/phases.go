@@ -37,8 +37,13 @@ const waiting = "waiting"
 func Phases(r lab.Run) []Phase {
 	var phases []Phase
 	p := roleTracker{
-		run: r, role: map[int]string{}, up: map[int]bool{}, elected: map[int]lab.Micros{},
-		firstSync: map[int]lab.Micros{}, lastFault: -1, electionStart: -1,
+		run:           r,
+		role:          map[int]string{},
+		up:            map[int]bool{},
+		elected:       map[int]lab.Micros{},
+		firstSync:     map[int]lab.Micros{},
+		lastFault:     -1,
+		electionStart: -1,
 	}
 	for _, e := range r.Events {
 		if e.Kind == lab.Serve && isLeader(p.role[e.Server]) {
@@ -152,8 +157,11 @@ func (t *roleTracker) phases(served lab.Event) []Phase {
 	add := func(kind, name, text string, from, to lab.Micros) {
 		if to > from {
 			phases = append(phases, Phase{
-				Kind: kind, Name: name, Text: text + " " + formatDuration(float64(to-from)) + ".",
-				From: from, To: to,
+				Kind: kind,
+				Name: name,
+				Text: text + " " + formatDuration(float64(to-from)) + ".",
+				From: from,
+				To:   to,
 			})
 		}
 	}

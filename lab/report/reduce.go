@@ -14,9 +14,16 @@ const maxEvents = 2900
 
 // routine has the kinds of events that may be left out when nothing else happens at the same time.
 var routine = map[lab.Kind]bool{
-	lab.Send: true, lab.Recv: true, lab.Lost: true, lab.Fsync: true, lab.Propose: true,
-	lab.Commit: true, lab.Apply: true,
-	lab.ClientSend: true, lab.ClientAck: true, lab.ClientRead: true,
+	lab.Send:       true,
+	lab.Recv:       true,
+	lab.Lost:       true,
+	lab.Fsync:      true,
+	lab.Propose:    true,
+	lab.Commit:     true,
+	lab.Apply:      true,
+	lab.ClientSend: true,
+	lab.ClientAck:  true,
+	lab.ClientRead: true,
 }
 
 // isRoutine reports whether an event may be left out. This includes repeated synchronisations of

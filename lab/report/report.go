@@ -133,8 +133,12 @@ var functions = template.FuncMap{
 		}
 	},
 	"fate": func(f lab.Fate) string {
-		return map[lab.Fate]string{lab.Committed: "kept", lab.CutOff: "cut",
-			lab.Never: "never logged", lab.Pending: "undecided"}[f]
+		return map[lab.Fate]string{
+			lab.Committed: "kept",
+			lab.CutOff:    "cut",
+			lab.Never:     "never logged",
+			lab.Pending:   "undecided",
+		}[f]
 	},
 	"answer": func(c lab.Command) string {
 		switch {
@@ -362,9 +366,13 @@ func newCell(name string, s lab.Series) cell {
 	for _, st := range s.Stats {
 		if st.Name == name && st.N > 0 {
 			return cell{
-				N: st.N, Median: formatValue(st.Median, st.Unit), P99: formatValue(st.P99, st.Unit),
-				Min: formatValue(st.Min, st.Unit), Max: formatValue(st.Max, st.Unit),
-				median: max(0, st.Median), tail: max(0, st.P99),
+				N:      st.N,
+				Median: formatValue(st.Median, st.Unit),
+				P99:    formatValue(st.P99, st.Unit),
+				Min:    formatValue(st.Min, st.Unit),
+				Max:    formatValue(st.Max, st.Unit),
+				median: max(0, st.Median),
+				tail:   max(0, st.P99),
 			}
 		}
 	}
@@ -434,7 +442,10 @@ func overview(all []scenario, series []lab.Series) (titles []string, rows []over
 				continue
 			}
 			r := overviewRow{
-				Name: s.Name, Title: s.Title, Protocol: one.Protocol, First: len(rows) == first,
+				Name:     s.Name,
+				Title:    s.Title,
+				Protocol: one.Protocol,
+				First:    len(rows) == first,
 			}
 			for _, name := range names {
 				r.Cells = append(r.Cells, newCell(name, one))

@@ -107,16 +107,19 @@ func TestDifferencesNeedTwo(t *testing.T) {
 
 // TestPhases has a leader that runs on, but is cut off from the other servers.
 func TestPhases(t *testing.T) {
-	r := lab.Run{Protocol: lab.Raft, Events: []lab.Event{
-		{At: 0, Kind: lab.Role, Server: 1, Name: "leader"},
-		{At: 0, Kind: lab.Serve, Server: 1, Name: "leads"},
-		{At: 1000, Kind: lab.Partition, Server: 1, Peer: 2},
-		{At: 5000, Kind: lab.Role, Server: 2, Name: "candidate"},
-		{At: 6000, Kind: lab.Role, Server: 2, Name: "follower"},
-		{At: 7000, Kind: lab.Role, Server: 3, Name: "candidate"},
-		{At: 7500, Kind: lab.Role, Server: 3, Name: "leader"},
-		{At: 9000, Kind: lab.Serve, Server: 3, Name: "leads"},
-	}}
+	r := lab.Run{
+		Protocol: lab.Raft,
+		Events: []lab.Event{
+			{At: 0, Kind: lab.Role, Server: 1, Name: "leader"},
+			{At: 0, Kind: lab.Serve, Server: 1, Name: "leads"},
+			{At: 1000, Kind: lab.Partition, Server: 1, Peer: 2},
+			{At: 5000, Kind: lab.Role, Server: 2, Name: "candidate"},
+			{At: 6000, Kind: lab.Role, Server: 2, Name: "follower"},
+			{At: 7000, Kind: lab.Role, Server: 3, Name: "candidate"},
+			{At: 7500, Kind: lab.Role, Server: 3, Name: "leader"},
+			{At: 9000, Kind: lab.Serve, Server: 3, Name: "leads"},
+		},
+	}
 	got := Phases(r)
 	want := []Window{{1000, 5000}, {5000, 7500}, {7500, 9000}}
 	if len(got) != len(want) {
@@ -132,15 +135,19 @@ func TestPhases(t *testing.T) {
 // TestPhasesBeginWithAQuorum starts servers one by one. Before the third one, no leader could be
 // elected, so that time does not count.
 func TestPhasesBeginWithAQuorum(t *testing.T) {
-	r := lab.Run{Protocol: lab.ZAB, Servers: 5, Events: []lab.Event{
-		{At: 0, Kind: lab.Restart, Server: 1},
-		{At: 0, Kind: lab.Role, Server: 1, Name: "looking"},
-		{At: 500, Kind: lab.Restart, Server: 2},
-		{At: 1000, Kind: lab.Restart, Server: 3},
-		{At: 3000, Kind: lab.Role, Server: 3, Name: "leading"},
-		{At: 4000, Kind: lab.Role, Server: 3, Name: "leading", Epoch: 1},
-		{At: 4000, Kind: lab.Serve, Server: 3, Name: "leads"},
-	}}
+	r := lab.Run{
+		Protocol: lab.ZAB,
+		Servers:  5,
+		Events: []lab.Event{
+			{At: 0, Kind: lab.Restart, Server: 1},
+			{At: 0, Kind: lab.Role, Server: 1, Name: "looking"},
+			{At: 500, Kind: lab.Restart, Server: 2},
+			{At: 1000, Kind: lab.Restart, Server: 3},
+			{At: 3000, Kind: lab.Role, Server: 3, Name: "leading"},
+			{At: 4000, Kind: lab.Role, Server: 3, Name: "leading", Epoch: 1},
+			{At: 4000, Kind: lab.Serve, Server: 3, Name: "leads"},
+		},
+	}
 	got := Phases(r)
 	if len(got) != 2 || got[0].Kind != elect || got[0].From != 1000 || got[0].To != 3000 || got[1].Kind != establish || got[1].To != 4000 {
 		t.Errorf("phases %+v", got)

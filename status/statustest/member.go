@@ -33,8 +33,15 @@ func NewMember(mode status.Mode) *Fake {
 	}
 	f := New()
 	e := &status.Ensemble{
-		State: proto.Following, Stage: status.Broadcast, Leader: 3, Master: 3, Config: config, InitLimit: 10, SyncLimit: 5,
-		Client: "0.0.0.0:29101", Me: config.Member(1),
+		State:     proto.Following,
+		Stage:     status.Broadcast,
+		Leader:    3,
+		Master:    3,
+		Config:    config,
+		InitLimit: 10,
+		SyncLimit: 5,
+		Client:    "0.0.0.0:29101",
+		Me:        config.Member(1),
 	}
 	session := SessionOnFollower
 	switch mode {
@@ -42,10 +49,18 @@ func NewMember(mode status.Mode) *Fake {
 		session = SessionOnLeader
 		e.State, e.Client, e.Me = proto.Leading, "0.0.0.0:29103", config.Member(3)
 		e.Leading = &status.Leading{
-			Since: time.Now(), Learners: 3, SyncedFollowers: 2, SyncedObservers: 1, Proposals: status.Sizes{Last: 73, Min: 48, Max: 113},
+			Since:           time.Now(),
+			Learners:        3,
+			SyncedFollowers: 2,
+			SyncedObservers: 1,
+			Proposals:       status.Sizes{Last: 73, Min: 48, Max: 113},
 		}
 		f.Links = []status.ObserverLink{{
-			Remote: "127.0.0.1:54008", ID: 4, Established: time.UnixMilli(1795242236861), QueuedBytes: -234, LastZxid: -1,
+			Remote:      "127.0.0.1:54008",
+			ID:          4,
+			Established: time.UnixMilli(1795242236861),
+			QueuedBytes: -234,
+			LastZxid:    -1,
 		}}
 	case status.Observer:
 		session = SessionOnObserver
@@ -55,9 +70,18 @@ func NewMember(mode status.Mode) *Fake {
 	f.Now.Mode, f.Now.ServerID = mode, e.Me.ID
 	f.Now.Zxid, f.Now.NodeCount = 0x10000008b, 138
 	f.Connections = []status.Conn{{
-		Remote: netip.MustParseAddrPort("127.0.0.1:46810"), Session: session, Timeout: 30000, Received: 6, Sent: 6, InterestOps: 1,
-		LastOp: proto.OpExists, Established: time.UnixMilli(1795242244238), LastCxid: 5, LastZxid: 0x10000008b,
-		LastResponse: time.UnixMilli(1795242244338), MaxLatency: 9,
+		Remote:       netip.MustParseAddrPort("127.0.0.1:46810"),
+		Session:      session,
+		Timeout:      30000,
+		Received:     6,
+		Sent:         6,
+		InterestOps:  1,
+		LastOp:       proto.OpExists,
+		Established:  time.UnixMilli(1795242244238),
+		LastCxid:     5,
+		LastZxid:     0x10000008b,
+		LastResponse: time.UnixMilli(1795242244338),
+		MaxLatency:   9,
 	}}
 	expiry := time.Time{}
 	if mode == status.Leader {
@@ -65,7 +89,9 @@ func NewMember(mode status.Mode) *Fake {
 	}
 	f.sessions, f.ephemerals = nil, map[proto.SessionID][]string{}
 	for id, path := range map[proto.SessionID]string{
-		SessionOnFollower: "/app/e-follower", SessionOnLeader: "/app/e-leader", SessionOnObserver: "/app/e-observer",
+		SessionOnFollower: "/app/e-follower",
+		SessionOnLeader:   "/app/e-leader",
+		SessionOnObserver: "/app/e-observer",
 	} {
 		f.sessions = append(f.sessions, status.Session{ID: id, Timeout: 30000, Expiry: expiry})
 		f.ephemerals[id] = []string{path}

@@ -52,8 +52,9 @@ type Member struct {
 // no data of etcd.
 func Open(dataDir, walDir string) (*Dir, error) {
 	d := &Dir{
-		Database: filepath.Join(dataDir, "member", "snap", "db"), Members: map[uint64]Member{},
-		wal: cmp.Or(walDir, filepath.Join(dataDir, "member", "wal")),
+		Database: filepath.Join(dataDir, "member", "snap", "db"),
+		Members:  map[uint64]Member{},
+		wal:      cmp.Or(walDir, filepath.Join(dataDir, "member", "wal")),
 	}
 	if _, err := os.Stat(d.Database); errors.Is(err, fs.ErrNotExist) {
 		if logs, _ := fs.Glob(os.DirFS(d.wal), "*.wal"); len(logs) > 0 {

@@ -15,8 +15,10 @@ import (
 
 // sections maps the sections of a configuration file to the prefix of their flags.
 var sections = map[string]string{
-	"client-transport-security": "", "peer-transport-security": "peer-",
-	"discovery-config": "discovery-", "socket-options": "socket-",
+	"client-transport-security": "",
+	"peer-transport-security":   "peer-",
+	"discovery-config":          "discovery-",
+	"socket-options":            "socket-",
 }
 
 // fileNames has the keys whose flags have other names.

@@ -64,8 +64,10 @@ func Parse(args, environ []string) (*Flags, error) {
 		return nil, err
 	}
 	f := &Flags{
-		PrintVersion: v.isTrue("version"), Name: v.text("name"),
-		DataDir: cmp.Or(v.text("data-dir"), v.text("name")+".etcd"), WALDir: v.text("wal-dir"),
+		PrintVersion:      v.isTrue("version"),
+		Name:              v.text("name"),
+		DataDir:           cmp.Or(v.text("data-dir"), v.text("name")+".etcd"),
+		WALDir:            v.text("wal-dir"),
 		SelfSignedYears:   int(v.numberInRange("self-signed-cert-validity", 1, 1000)),
 		MaxStreams:        v.number("max-concurrent-streams"),
 		KeepaliveMinTime:  v.duration("grpc-keepalive-min-time"),
@@ -73,8 +75,9 @@ func Parse(args, environ []string) (*Flags, error) {
 		KeepaliveTimeout:  v.duration("grpc-keepalive-timeout"),
 		TokenTTL:          time.Duration(v.number("auth-token-ttl")) * time.Second,
 		BcryptCost:        int(v.numberInRange("bcrypt-cost", 4, 31)),
-		LogLevel:          v.text("log-level"), LogFormat: v.text("log-format"),
-		LogOutputs: v.list("log-outputs"),
+		LogLevel:          v.text("log-level"),
+		LogFormat:         v.text("log-format"),
+		LogOutputs:        v.list("log-outputs"),
 	}
 	if f.PrintVersion {
 		return f, nil
@@ -168,11 +171,14 @@ func (v *values) readCluster(f *Flags) {
 
 func (v *values) readPeerTLS(f *Flags) {
 	o := &peerport.TLSOptions{
-		CertFile: v.text("peer-cert-file"), KeyFile: v.text("peer-key-file"),
-		ClientCertFile: v.text("peer-client-cert-file"), ClientKeyFile: v.text("peer-client-key-file"),
-		TrustedCAFile: v.text("peer-trusted-ca-file"), ClientCertAuth: v.isTrue("peer-client-cert-auth"),
-		SkipHostCheck: v.isTrue("peer-skip-client-san-verification"),
-		SelfSigned:    v.isTrue("peer-auto-tls") && !v.has("peer-cert-file"),
+		CertFile:       v.text("peer-cert-file"),
+		KeyFile:        v.text("peer-key-file"),
+		ClientCertFile: v.text("peer-client-cert-file"),
+		ClientKeyFile:  v.text("peer-client-key-file"),
+		TrustedCAFile:  v.text("peer-trusted-ca-file"),
+		ClientCertAuth: v.isTrue("peer-client-cert-auth"),
+		SkipHostCheck:  v.isTrue("peer-skip-client-san-verification"),
+		SelfSigned:     v.isTrue("peer-auto-tls") && !v.has("peer-cert-file"),
 	}
 	o.Policy.CRLFile = v.text("peer-crl-file")
 	o.Policy.AllowedCNs = v.list("peer-cert-allowed-cn")
@@ -207,13 +213,17 @@ func (v *values) readServerKeys(f *Flags) {
 	election := v.numberInRange("election-timeout", 5*heartbeat, 50_000)
 	tick, syncLimit := int(2*heartbeat), int(election/heartbeat)
 	f.Server = conf.EtcdMemberOptions{
-		File: v.text("zookeeper-config"), Settings: map[string]conf.Setting{},
+		File:     v.text("zookeeper-config"),
+		Settings: map[string]conf.Setting{},
 		Defaults: map[string]string{
-			"tickTime": strconv.Itoa(tick), "syncLimit": strconv.Itoa(syncLimit),
+			"tickTime":                    strconv.Itoa(tick),
+			"syncLimit":                   strconv.Itoa(syncLimit),
 			"initLimit":                   strconv.Itoa(max(syncLimit, syncTime/tick)),
 			"connectToLearnerMasterLimit": strconv.Itoa(syncLimit),
-			"minSessionTimeout":           "4000", "maxSessionTimeout": "40000",
-			"admin.enableServer": "false", "autopurge.purgeInterval": "5m",
+			"minSessionTimeout":           "4000",
+			"maxSessionTimeout":           "40000",
+			"admin.enableServer":          "false",
+			"autopurge.purgeInterval":     "5m",
 		},
 	}
 	if v.number("snapshot-count") == 0 {

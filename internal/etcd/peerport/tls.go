@@ -37,11 +37,17 @@ func NewTLS(o TLSOptions, log *zap.Logger) (t *TLS, err error) {
 	}
 	source := func(link, flags string, role certs.Role, cert, key string) (*certs.Source, error) {
 		c := certs.Options{
-			Link: link, Role: role, KeyStore: certs.Store{Location: cert, KeyLocation: key},
-			TrustStore: certs.Store{Location: o.TrustedCAFile}, SystemTrust: true, Strict: true,
+			Link:        link,
+			Role:        role,
+			KeyStore:    certs.Store{Location: cert, KeyLocation: key},
+			TrustStore:  certs.Store{Location: o.TrustedCAFile},
+			SystemTrust: true,
+			Strict:      true,
 			Keys: map[string]string{
-				"keyStore.location": flags + "cert-file", "keyStore.keyLocation": flags + "key-file",
-				"trustStore.location": "--peer-trusted-ca-file", "clientAuth": "--peer-client-cert-auth",
+				"keyStore.location":    flags + "cert-file",
+				"keyStore.keyLocation": flags + "key-file",
+				"trustStore.location":  "--peer-trusted-ca-file",
+				"clientAuth":           "--peer-client-cert-auth",
 			},
 		}
 		if !o.ClientCertAuth && o.TrustedCAFile == "" {

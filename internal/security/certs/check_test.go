@@ -22,8 +22,10 @@ func TestCheck(t *testing.T) {
 		return o
 	}
 	soon := certstest.Issue(t, root, ca.Request{
-		Name: "soon", Hosts: []string{"zk1"},
-		NotBefore: now.AddDate(-1, 0, 0), NotAfter: now.AddDate(0, 0, 10),
+		Name:      "soon",
+		Hosts:     []string{"zk1"},
+		NotBefore: now.AddDate(-1, 0, 0),
+		NotAfter:  now.AddDate(0, 0, 10),
 	})
 	open := certstest.Dir(t, member, root)
 	if err := os.Chmod(filepath.Join(open, ca.KeyFile), 0o644); err != nil {
@@ -100,7 +102,10 @@ func TestCheckExpiry(t *testing.T) {
 	} {
 		issue := func(issuer *ca.Pair, name string) *ca.Pair {
 			return certstest.Issue(t, issuer, ca.Request{
-				Name: name, Authority: name != "leaf", NotBefore: now, NotAfter: now.Add(left),
+				Name:      name,
+				Authority: name != "leaf",
+				NotBefore: now,
+				NotAfter:  now.Add(left),
 			})
 		}
 		root := issue(nil, "root")

@@ -13,10 +13,18 @@ import (
 
 // parseKeywords are the types of attributes that Java reads by name, besides those of RFC 2253.
 var parseKeywords = map[string]string{
-	"S": "2.5.4.8", "T": "2.5.4.12", "IP": "1.3.6.1.4.1.42.2.11.2.1",
-	"DNQUALIFIER": "2.5.4.46", "DNQ": "2.5.4.46",
-	"SURNAME": "2.5.4.4", "GIVENNAME": "2.5.4.42", "INITIALS": "2.5.4.43", "GENERATION": "2.5.4.44",
-	"EMAIL": oidEmail, "EMAILADDRESS": oidEmail, "SERIALNUMBER": "2.5.4.5",
+	"S":            "2.5.4.8",
+	"T":            "2.5.4.12",
+	"IP":           "1.3.6.1.4.1.42.2.11.2.1",
+	"DNQUALIFIER":  "2.5.4.46",
+	"DNQ":          "2.5.4.46",
+	"SURNAME":      "2.5.4.4",
+	"GIVENNAME":    "2.5.4.42",
+	"INITIALS":     "2.5.4.43",
+	"GENERATION":   "2.5.4.44",
+	"EMAIL":        oidEmail,
+	"EMAILADDRESS": oidEmail,
+	"SERIALNUMBER": "2.5.4.5",
 }
 
 const (

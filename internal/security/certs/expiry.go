@@ -31,9 +31,12 @@ func (s *Source) certificates() []Certificate {
 	var list []Certificate
 	add := func(cert *x509.Certificate, file string, authority bool) {
 		list = append(list, Certificate{
-			Subject: subject(cert), File: file, Authority: authority,
-			NotBefore: cert.NotBefore, NotAfter: cert.NotAfter,
-			Serial: fmt.Sprintf("%x", cert.SerialNumber),
+			Subject:   subject(cert),
+			File:      file,
+			Authority: authority,
+			NotBefore: cert.NotBefore,
+			NotAfter:  cert.NotAfter,
+			Serial:    fmt.Sprintf("%x", cert.SerialNumber),
 		})
 	}
 	if pair := s.keys.value; pair != nil {

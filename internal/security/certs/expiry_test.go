@@ -40,8 +40,11 @@ func TestExpiryWarnings(t *testing.T) {
 		s.Poll(now.AddDate(0, 0, day))
 	}
 	for snippet, want := range map[string]int{
-		"certificate CN=zk1": 6, "authority CN=root": 6,
-		"expires in 14 days": 2, "expires in 24 hours": 2, "expired on": 2,
+		"certificate CN=zk1":  6,
+		"authority CN=root":   6,
+		"expires in 14 days":  2,
+		"expires in 24 hours": 2,
+		"expired on":          2,
 	} {
 		if got := logs.FilterMessageSnippet(snippet).Len(); got != want {
 			t.Errorf("%d warnings with %q, want %d", got, snippet, want)

@@ -32,7 +32,10 @@ func TestFailures(t *testing.T) {
 	good, foreign := certstest.Client(t, root, "app7"), certstest.Client(t, other, "app7")
 	client := source(certstest.Dir(t, good, root))
 	anonymous, _ := newSource(t, Options{
-		Link: "cli", KeyPrefix: "ssl.", Role: Client, TrustStore: Store{Location: dir},
+		Link:       "cli",
+		KeyPrefix:  "ssl.",
+		Role:       Client,
+		TrustStore: Store{Location: dir},
 	})
 	versions := func(from, to uint16) *tls.Config {
 		c := client.ClientConfig("zk1")

@@ -15,8 +15,12 @@ type protocol struct {
 // versions are the names that Java gives the versions of TLS. Zero means that the version is known,
 // but too old to be safe.
 var versions = map[string]uint16{
-	"TLSV1.3": tls.VersionTLS13, "TLSV1.2": tls.VersionTLS12,
-	"TLSV1.1": 0, "TLSV1": 0, "SSLV3": 0, "SSLV2HELLO": 0,
+	"TLSV1.3":    tls.VersionTLS13,
+	"TLSV1.2":    tls.VersionTLS12,
+	"TLSV1.1":    0,
+	"TLSV1":      0,
+	"SSLV3":      0,
+	"SSLV2HELLO": 0,
 }
 
 // protocol translates the names of versions and cipher suites. It returns notes about names that

@@ -257,7 +257,9 @@ func (s fileInfos) equal(t fileInfos) bool {
 // for some connections, call its GetConfigForClient and change a clone of the result.
 func (s *Source) ServerConfig() *tls.Config {
 	return &tls.Config{
-		MinVersion: s.protocol.min, SessionTicketsDisabled: true, NextProtos: s.options.NextProtos,
+		MinVersion:             s.protocol.min,
+		SessionTicketsDisabled: true,
+		NextProtos:             s.options.NextProtos,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			c, _, _ := s.current()
 			if s.options.ClientNames {
@@ -272,8 +274,10 @@ func (s *Source) ServerConfig() *tls.Config {
 // serverConfig returns the configuration for the current certificates.
 func (s *Source) serverConfig() *tls.Config {
 	c := &tls.Config{
-		MinVersion: s.protocol.min, MaxVersion: s.protocol.max, CipherSuites: s.protocol.suites,
-		NextProtos: s.options.NextProtos,
+		MinVersion:   s.protocol.min,
+		MaxVersion:   s.protocol.max,
+		CipherSuites: s.protocol.suites,
+		NextProtos:   s.options.NextProtos,
 		// An identity depends on the certificate, so a resumed session must not skip it.
 		SessionTicketsDisabled: true,
 	}
@@ -325,9 +329,12 @@ func (s *Source) verifyWithAddr(hello *tls.ClientHelloInfo) func(tls.ConnectionS
 // that is sent in SNI. Without hosts, no names are checked; see [CheckNames].
 func (s *Source) ClientConfig(hosts ...string) *tls.Config {
 	c := &tls.Config{
-		MinVersion: s.protocol.min, MaxVersion: s.protocol.max, CipherSuites: s.protocol.suites,
-		NextProtos: s.options.NextProtos, SessionTicketsDisabled: true,
-		InsecureSkipVerify: true, // VerifyConnection checks the certificate
+		MinVersion:             s.protocol.min,
+		MaxVersion:             s.protocol.max,
+		CipherSuites:           s.protocol.suites,
+		NextProtos:             s.options.NextProtos,
+		SessionTicketsDisabled: true,
+		InsecureSkipVerify:     true, // VerifyConnection checks the certificate
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			if _, pair, _ := s.current(); pair != nil {
 				return pair, nil

@@ -215,7 +215,8 @@ func TestKeyForms(t *testing.T) {
 	}
 	file := write(t, "key.pem", append(encrypted(), ecPair.CertPEM()...))
 	for password, want := range map[string]string{
-		"": "it is encrypted, and no password is set", "wrong": "the password is wrong",
+		"":      "it is encrypted, and no password is set",
+		"wrong": "the password is wrong",
 	} {
 		o := Options{KeyStore: Store{Location: file, Password: password}}
 		if _, _, err := o.readKeys(); err == nil || !strings.Contains(err.Error(), want) {

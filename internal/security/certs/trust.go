@@ -117,8 +117,10 @@ func (t *trust) verify(
 		return nil, nil
 	}
 	options := x509.VerifyOptions{
-		Roots: t.pool, Intermediates: x509.NewCertPool(), CurrentTime: now,
-		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, // hasUsage checks it, as Java does
+		Roots:         t.pool,
+		Intermediates: x509.NewCertPool(),
+		CurrentTime:   now,
+		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, // hasUsage checks it, as Java does
 	}
 	for _, cert := range chain[1:] {
 		options.Intermediates.AddCert(cert)

@@ -102,7 +102,10 @@ func TestTrustMessages(t *testing.T) {
 func TestExpiredAuthority(t *testing.T) {
 	now := time.Now()
 	root := certstest.Issue(t, nil, ca.Request{
-		Name: "root", Authority: true, NotBefore: now.AddDate(-2, 0, 0), NotAfter: now.AddDate(-1, 0, 0),
+		Name:      "root",
+		Authority: true,
+		NotBefore: now.AddDate(-2, 0, 0),
+		NotAfter:  now.AddDate(-1, 0, 0),
 	})
 	dir := certstest.Dir(t, certstest.Member(t, root, "zk1"), root)
 	s, logs := newSource(t, dirOptions("quorum", dir))

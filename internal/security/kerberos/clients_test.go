@@ -88,7 +88,10 @@ func (s *saslServer) serve(c net.Conn) error {
 		return err
 	}
 	connected := proto.ConnectResponse{
-		Timeout: 60000, SessionID: 1, Passwd: make([]byte, 16), HasReadOnly: true,
+		Timeout:     60000,
+		SessionID:   1,
+		Passwd:      make([]byte, 16),
+		HasReadOnly: true,
 	}
 	if err := send(c, connected.Append(nil)); err != nil {
 		return err

@@ -92,12 +92,13 @@ func issue(
 	}
 	keySize := max(16, encryptionTypes[encryptionType(session)].keySize)
 	part := messages.EncTicketPart{
-		Flags:    types.NewKrbFlags(),
-		Key:      types.EncryptionKey{KeyType: session, KeyValue: make([]byte, keySize)},
-		CRealm:   client.Realm,
-		CName:    types.PrincipalName{NameType: 1, NameString: client.parts()},
-		AuthTime: now.Add(-time.Hour), StartTime: now.Add(-time.Hour),
-		EndTime: now.Add(9 * time.Hour),
+		Flags:     types.NewKrbFlags(),
+		Key:       types.EncryptionKey{KeyType: session, KeyValue: make([]byte, keySize)},
+		CRealm:    client.Realm,
+		CName:     types.PrincipalName{NameType: 1, NameString: client.parts()},
+		AuthTime:  now.Add(-time.Hour),
+		StartTime: now.Add(-time.Hour),
+		EndTime:   now.Add(9 * time.Hour),
 	}
 	part.Key.KeyValue[0] = 1
 	if change != nil {
@@ -124,10 +125,13 @@ func requestToken(
 	checksum := make([]byte, 24)
 	checksum[0], checksum[20] = 16, flags
 	a := types.Authenticator{
-		AVNO: 5, CRealm: ticket.client.Realm,
-		CName: types.PrincipalName{NameType: 1, NameString: ticket.client.parts()},
-		Cksum: types.Checksum{CksumType: 0x8003, Checksum: checksum},
-		CTime: now.Truncate(time.Second), Cusec: 123456, SeqNumber: 77,
+		AVNO:      5,
+		CRealm:    ticket.client.Realm,
+		CName:     types.PrincipalName{NameType: 1, NameString: ticket.client.parts()},
+		Cksum:     types.Checksum{CksumType: 0x8003, Checksum: checksum},
+		CTime:     now.Truncate(time.Second),
+		Cusec:     123456,
+		SeqNumber: 77,
 	}
 	if change != nil {
 		change(&a)

@@ -29,8 +29,9 @@ func newService(t *testing.T, name, keytab string) *kerberos.Service {
 		t.Fatal(err)
 	}
 	s, err := kerberos.NewService(kerberos.Config{
-		Keytab: keytab, Principal: parse(t, name),
-		Names: kerberos.Names{Rules: rules, DefaultRealm: kdctest.Realm},
+		Keytab:    keytab,
+		Principal: parse(t, name),
+		Names:     kerberos.Names{Rules: rules, DefaultRealm: kdctest.Realm},
 	})
 	if err != nil {
 		t.Fatal(err)

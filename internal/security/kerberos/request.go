@@ -181,7 +181,9 @@ const (
 // reply returns the token with the server's proof (AP-REP) that it has the key of its principal.
 func (r *request) reply(sequence uint32) ([]byte, error) {
 	part, err := asn1.Marshal(messages.EncAPRepPart{
-		CTime: r.time, Cusec: r.micros, SequenceNumber: int64(sequence),
+		CTime:          r.time,
+		Cusec:          r.micros,
+		SequenceNumber: int64(sequence),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("make an AP-REP: %w", err)
@@ -192,7 +194,9 @@ func (r *request) reply(sequence uint32) ([]byte, error) {
 		return nil, fmt.Errorf("make an AP-REP: %w", err)
 	}
 	message, err := asn1.Marshal(messages.APRep{
-		PVNO: protocolVersion, MsgType: messageReply, EncPart: encrypted,
+		PVNO:    protocolVersion,
+		MsgType: messageReply,
+		EncPart: encrypted,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("make an AP-REP: %w", err)

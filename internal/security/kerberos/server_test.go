@@ -113,8 +113,11 @@ func TestRequestRefused(t *testing.T) {
 	}{
 		{name: "unmodified"},
 		{name: "clock 4 minutes behind", auth: func(a *types.Authenticator) { a.CTime = a.CTime.Add(-4 * time.Minute) }},
-		{name: "clock behind", auth: func(a *types.Authenticator) { a.CTime = a.CTime.Add(-6 * time.Minute) },
-			want: "clock of alice@EXAMPLE.COM is 6m0s behind this server's, at most 5m0s are allowed: set both with NTP"},
+		{
+			name: "clock behind",
+			auth: func(a *types.Authenticator) { a.CTime = a.CTime.Add(-6 * time.Minute) },
+			want: "clock of alice@EXAMPLE.COM is 6m0s behind this server's, at most 5m0s are allowed: set both with NTP",
+		},
 		{name: "clock ahead", auth: func(a *types.Authenticator) { a.CTime = a.CTime.Add(6 * time.Minute) }, want: "6m0s ahead of"},
 		{name: "ended", ticket: func(p *messages.EncTicketPart) { p.EndTime = now.Add(-6 * time.Minute) }, want: "was valid until 2026-07-01T11:54:00Z"},
 		{name: "not yet valid", ticket: func(p *messages.EncTicketPart) { p.StartTime = now.Add(6 * time.Minute) }, want: "valid from 2026-07-01T12:06:00Z"},
@@ -126,14 +129,22 @@ func TestRequestRefused(t *testing.T) {
 		{name: "RC4 ticket", key: testKey{zk1Key.principal, 2, rc4, "secret"}, want: "encrypted with arcfour-hmac (RC4): give the principal AES keys"},
 		{name: "RC4 session", etype: rc4, want: "uses arcfour-hmac (RC4), which is not supported"},
 		{name: "another name", auth: func(a *types.Authenticator) { a.CName.NameString = []string{"super"} }, want: "not of alice@EXAMPLE.COM"},
-		{name: "another realm", client: Principal{Name: "alice", Realm: "FOREIGN"},
-			auth: func(a *types.Authenticator) { a.CRealm = "EXAMPLE.COM" }, want: "not of alice@FOREIGN"},
+		{
+			name:   "another realm",
+			client: Principal{Name: "alice", Realm: "FOREIGN"},
+			auth:   func(a *types.Authenticator) { a.CRealm = "EXAMPLE.COM" },
+			want:   "not of alice@FOREIGN",
+		},
 		{name: "realm in the name", client: Principal{Name: "root@EXAMPLE.COM", Realm: "FOREIGN"}, want: "not allowed"},
 		{name: "three parts", ticket: func(p *messages.EncTicketPart) { p.CName.NameString = []string{"a", "b", "c"} }, want: "3 parts"},
 		{name: "no GSSAPI flags", auth: func(a *types.Authenticator) { a.Cksum = types.Checksum{} }, want: "not for GSSAPI"},
-		{name: "RC4 subkey", auth: func(a *types.Authenticator) {
-			a.SubKey = types.EncryptionKey{KeyType: rc4, KeyValue: make([]byte, 16)}
-		}, want: "uses arcfour-hmac (RC4)"},
+		{
+			name: "RC4 subkey",
+			auth: func(a *types.Authenticator) {
+				a.SubKey = types.EncryptionKey{KeyType: rc4, KeyValue: make([]byte, 16)}
+			},
+			want: "uses arcfour-hmac (RC4)",
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := newTestService(t, nil, zk1Key, other, backup)
@@ -165,7 +176,9 @@ func TestAnyHost(t *testing.T) {
 	backup := testKey{"backup/zk1.example.com", 1, aes256SHA1, "backup"}
 	s := newTestService(t, func(c *Config) { c.AnyHost = true }, zk1Key, alias, backup)
 	for key, want := range map[testKey]string{
-		zk1Key: "", alias: "", backup: "but this server is",
+		zk1Key: "",
+		alias:  "",
+		backup: "but this server is",
 		{"zookeeper/zk9.example.com", 1, aes256SHA1, "x"}: "no aes256-cts-hmac-sha1-96 key for zookeeper/zk9",
 	} {
 		ticket := issue(t, key, alice, aes256SHA1, nil)

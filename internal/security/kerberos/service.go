@@ -39,8 +39,10 @@ func NewService(c Config) (*Service, error) {
 		return nil, err
 	}
 	return &Service{
-		service: service{principal: c.Principal, anyHost: c.AnyHost}, names: c.Names,
-		file: file, seen: newReplayCache(MaxRequests),
+		service: service{principal: c.Principal, anyHost: c.AnyHost},
+		names:   c.Names,
+		file:    file,
+		seen:    newReplayCache(MaxRequests),
 	}, nil
 }
 
@@ -79,6 +81,10 @@ func (s *Service) NewServer(now time.Time) *Server {
 		return s.seen.add(id, now)
 	}
 	return &Server{
-		service: s.service, names: s.names, keytab: s.file.keytab, isNew: isNew, now: now,
+		service: s.service,
+		names:   s.names,
+		keytab:  s.file.keytab,
+		isNew:   isNew,
+		now:     now,
 	}
 }

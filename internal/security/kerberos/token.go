@@ -78,7 +78,9 @@ func wrap(key types.EncryptionKey, usage uint32, sequence uint32, text []byte) (
 		return nil, fmt.Errorf("make a wrap token: %w", err)
 	}
 	w := gssapi.WrapToken{
-		EC: uint16(et.GetHMACBitLength() / 8), SndSeqNum: uint64(sequence), Payload: text,
+		EC:        uint16(et.GetHMACBitLength() / 8),
+		SndSeqNum: uint64(sequence),
+		Payload:   text,
 	}
 	if usage == usageServerWrap {
 		w.Flags = flagFromServer

@@ -16,9 +16,17 @@ type Client struct {
 // NewClient returns the client's side of a handshake. The cnonce must be random and consist of
 // printable characters without quotes. The client requests to act as itself.
 func NewClient(names Names, user, password, cnonce string) *Client {
-	return &Client{names: names, x: exchange{
-		user: user, password: password, authzid: user, hasAuthzid: user != "", cnonce: cnonce, uri: names.uri(),
-	}}
+	return &Client{
+		names: names,
+		x: exchange{
+			user:       user,
+			password:   password,
+			authzid:    user,
+			hasAuthzid: user != "",
+			cnonce:     cnonce,
+			uri:        names.uri(),
+		},
+	}
 }
 
 // Step processes a token from the server and returns the client's next token. The first call

@@ -9,7 +9,12 @@ import (
 // users returns the passwords of the server with which the exchanges below were recorded.
 func users(user string) (string, bool) {
 	p, ok := map[string]string{
-		"bob": "bobsecret", "zoë": "pässwörd", "odd": `quo"te, back\slash`, "super": "adminsecret", "empty": "", "日本": "語",
+		"bob":   "bobsecret",
+		"zoë":   "pässwörd",
+		"odd":   `quo"te, back\slash`,
+		"super": "adminsecret",
+		"empty": "",
+		"日本":    "語",
 	}[user]
 	return p, ok
 }

@@ -80,8 +80,13 @@ func (s *Server) verify(token []byte) ([]byte, error) {
 	}
 	authzid, hasAuthzid := f["authzid"]
 	x := exchange{
-		user: f["username"], realm: f["realm"], authzid: authzid, hasAuthzid: hasAuthzid,
-		nonce: s.nonce, cnonce: f["cnonce"], uri: f["digest-uri"],
+		user:       f["username"],
+		realm:      f["realm"],
+		authzid:    authzid,
+		hasAuthzid: hasAuthzid,
+		nonce:      s.nonce,
+		cnonce:     f["cnonce"],
+		uri:        f["digest-uri"],
 	}
 	if f["charset"] == "" {
 		x.user = fromLatin(x.user)

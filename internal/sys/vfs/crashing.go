@@ -288,7 +288,11 @@ func (i *crashInode) write(b []byte, off int64) {
 	end := off + int64(len(b))
 	i.resize(max(size, end))
 	i.changes = append(i.changes, fileChange{
-		off: off, before: i.keep(i.data[off:max(off, min(size, end))]), after: i.keep(b), size: size, resize: max(size, end),
+		off:    off,
+		before: i.keep(i.data[off:max(off, min(size, end))]),
+		after:  i.keep(b),
+		size:   size,
+		resize: max(size, end),
 	})
 	copy(i.data[off:], b)
 }

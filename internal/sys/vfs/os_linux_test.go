@@ -13,7 +13,10 @@ import (
 func TestSyncReportsWritebackError(t *testing.T) {
 	t.Cleanup(func() { syncFileRange = unix.SyncFileRange })
 	for reported, want := range map[error]error{
-		unix.EIO: unix.EIO, unix.ENOSPC: unix.ENOSPC, unix.ENOSYS: nil, unix.EPERM: nil,
+		unix.EIO:    unix.EIO,
+		unix.ENOSPC: unix.ENOSPC,
+		unix.ENOSYS: nil,
+		unix.EPERM:  nil,
 	} {
 		f, err := OS.Create(filepath.Join(t.TempDir(), "snapshot"))
 		if err != nil {

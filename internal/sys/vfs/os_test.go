@@ -48,8 +48,13 @@ func TestModes(t *testing.T) {
 
 func TestIsUnsupported(t *testing.T) {
 	for err, want := range map[syscall.Errno]bool{
-		syscall.EINVAL: true, syscall.ENOSYS: true, syscall.ENOLCK: true, syscall.EOPNOTSUPP: true,
-		syscall.EIO: false, syscall.ENOSPC: false, syscall.EACCES: false,
+		syscall.EINVAL:     true,
+		syscall.ENOSYS:     true,
+		syscall.ENOLCK:     true,
+		syscall.EOPNOTSUPP: true,
+		syscall.EIO:        false,
+		syscall.ENOSPC:     false,
+		syscall.EACCES:     false,
 	} {
 		if got := isUnsupported(&os.PathError{Op: "sync", Err: err}); got != want {
 			t.Errorf("%v: %t", err, got)

@@ -20,7 +20,10 @@ func TestReadOnly(t *testing.T) {
 	}
 	defer f.Close()
 	for what, err := range map[string]error{
-		"truncate": f.Truncate(1), "sync": f.Sync(), "remove": ro.Remove(name), "sync of the directory": ro.SyncDir(dir),
+		"truncate":              f.Truncate(1),
+		"sync":                  f.Sync(),
+		"remove":                ro.Remove(name),
+		"sync of the directory": ro.SyncDir(dir),
 	} {
 		if err != nil {
 			t.Errorf("%s: %v", what, err)
@@ -30,8 +33,12 @@ func TestReadOnly(t *testing.T) {
 	_, writtenAt := f.WriteAt([]byte("x"), 0)
 	_, created := ro.Create(name)
 	for what, err := range map[string]error{
-		"write": written, "write at": writtenAt, "preallocate": f.Preallocate(100), "create": created,
-		"rename": ro.Rename(name, name+"2"), "mkdir": ro.MkdirAll(filepath.Join(dir, "new")),
+		"write":       written,
+		"write at":    writtenAt,
+		"preallocate": f.Preallocate(100),
+		"create":      created,
+		"rename":      ro.Rename(name, name+"2"),
+		"mkdir":       ro.MkdirAll(filepath.Join(dir, "new")),
 	} {
 		if !errors.Is(err, ErrReadOnly) {
 			t.Errorf("%s: %v", what, err)

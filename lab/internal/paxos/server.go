@@ -18,7 +18,8 @@ type Server struct {
 // New starts server id of the given number of servers from the records on its disk.
 func New(id, servers int, disk []Record) *Server {
 	s := &Server{
-		id: id, servers: servers,
+		id:       id,
+		servers:  servers,
 		acceptor: acceptor{accepted: map[Slot]PValue{}},
 		replica:  replica{slotOut: 1, decisions: map[Slot]PValue{}},
 	}

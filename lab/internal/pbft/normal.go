@@ -66,7 +66,11 @@ func (r *Replica) assign() {
 		}
 		if !r.ordered[d] {
 			m := r.sign(Message{
-				Type: PrePrepare, View: r.view, Seq: n, Digest: d, ClientSigned: true,
+				Type:         PrePrepare,
+				View:         r.view,
+				Seq:          n,
+				Digest:       d,
+				ClientSigned: true,
 			})
 			r.store(Record{PrePrepare: m})
 			r.multicast(m)

@@ -53,9 +53,15 @@ type Replica struct {
 // New starts a replica from the records on its disk.
 func New(cfg Config, disk []Record) *Replica {
 	r := &Replica{
-		cfg: cfg, f: MaxFaulty(cfg.Replicas), quorum: Quorum(cfg.Replicas), view: 1,
-		log: map[Seq]*entry{}, ordered: map[Digest]bool{}, executedAt: map[Digest]Seq{},
-		checkpoints: map[Seq]votes{}, peers: make([]Progress, cfg.Replicas+1),
+		cfg:         cfg,
+		f:           MaxFaulty(cfg.Replicas),
+		quorum:      Quorum(cfg.Replicas),
+		view:        1,
+		log:         map[Seq]*entry{},
+		ordered:     map[Digest]bool{},
+		executedAt:  map[Digest]Seq{},
+		checkpoints: map[Seq]votes{},
+		peers:       make([]Progress, cfg.Replicas+1),
 	}
 	for _, rec := range disk {
 		r.apply(rec)
@@ -153,7 +159,9 @@ func (r *Replica) apply(rec Record) {
 			r.execute(d)
 		}
 		r.lastCheckpoint = r.sign(Message{
-			Type: Checkpoint, Seq: r.lastExecuted(), StateDigest: r.stateDigest,
+			Type:        Checkpoint,
+			Seq:         r.lastExecuted(),
+			StateDigest: r.stateDigest,
 		})
 	}
 }

@@ -173,7 +173,11 @@ func (s *server) login(user, password string) {
 	}
 	var err error
 	s.client, err = clientv3.New(clientv3.Config{
-		Endpoints: []string{s.etcd.Clients[0].Addr().String()}, DialTimeout: time.Minute, Username: user, Password: password, Logger: zap.NewNop(),
+		Endpoints:   []string{s.etcd.Clients[0].Addr().String()},
+		DialTimeout: time.Minute,
+		Username:    user,
+		Password:    password,
+		Logger:      zap.NewNop(),
 	})
 	if err != nil {
 		s.Fatal(err)
@@ -223,8 +227,14 @@ func restore(t *testing.T, path string, bump uint64) (dir string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "etcd")
 	err := snapshot.NewV3(zap.NewNop()).Restore(snapshot.RestoreConfig{
-		SnapshotPath: path, Name: name, OutputDataDir: dir, PeerURLs: []string{peerURL}, InitialCluster: name + "=" + peerURL,
-		InitialClusterToken: "etcd-cluster", RevisionBump: bump, MarkCompacted: bump > 0,
+		SnapshotPath:        path,
+		Name:                name,
+		OutputDataDir:       dir,
+		PeerURLs:            []string{peerURL},
+		InitialCluster:      name + "=" + peerURL,
+		InitialClusterToken: "etcd-cluster",
+		RevisionBump:        bump,
+		MarkCompacted:       bump > 0,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -83,9 +83,14 @@ func issue(parent *Pair, r Request) (*Pair, error) {
 
 func (r *Request) template(now time.Time) *x509.Certificate {
 	t := &x509.Certificate{
-		Subject: r.Subject, RawSubject: r.RawSubject, NotBefore: r.NotBefore, NotAfter: r.NotAfter,
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: r.Purposes,
-		BasicConstraintsValid: true, IsCA: r.Authority,
+		Subject:               r.Subject,
+		RawSubject:            r.RawSubject,
+		NotBefore:             r.NotBefore,
+		NotAfter:              r.NotAfter,
+		KeyUsage:              x509.KeyUsageDigitalSignature,
+		ExtKeyUsage:           r.Purposes,
+		BasicConstraintsValid: true,
+		IsCA:                  r.Authority,
 	}
 	if r.Name != "" && len(r.RawSubject) == 0 && t.Subject.CommonName == "" {
 		t.Subject.CommonName = r.Name

@@ -64,8 +64,10 @@ func Expired(tb testing.TB, authority *ca.Pair, name string, hosts ...string) *c
 	tb.Helper()
 	now := time.Now()
 	return Issue(tb, authority, ca.Request{
-		Name: name, Hosts: hosts,
-		NotBefore: now.AddDate(0, 0, -90), NotAfter: now.AddDate(0, 0, -1),
+		Name:      name,
+		Hosts:     hosts,
+		NotBefore: now.AddDate(0, 0, -90),
+		NotAfter:  now.AddDate(0, 0, -1),
 	})
 }
 

@@ -62,7 +62,9 @@ func ServerConfig(tb testing.TB, authority, server *ca.Pair) *tls.Config {
 	pool := x509.NewCertPool()
 	pool.AddCert(authority.Cert)
 	return &tls.Config{
-		Certificates: []tls.Certificate{server.TLS()}, MinVersion: tls.VersionTLS12,
-		ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: pool,
+		Certificates: []tls.Certificate{server.TLS()},
+		MinVersion:   tls.VersionTLS12,
+		ClientAuth:   tls.RequireAndVerifyClientCert,
+		ClientCAs:    pool,
 	}
 }
