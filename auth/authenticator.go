@@ -47,7 +47,8 @@ func (a *Authenticator) Identify(ctx context.Context) (user string, revision uin
 		values, ok = md[rpctypes.TokenFieldNameSwagger]
 	}
 	if !ok {
-		if user = certificateName(ctx, md); user == "" {
+		user = certificateName(ctx, md)
+		if user == "" {
 			return "", 0, nil
 		}
 		return user, state.Revision, nil
@@ -59,7 +60,8 @@ func (a *Authenticator) Identify(ctx context.Context) (user string, revision uin
 	if a.keeper.jwt == nil {
 		return a.simpleTokenUser(ctx, token)
 	}
-	if user, revision, ok = a.keeper.jwt.verify(ctx, token); !ok {
+	user, revision, ok = a.keeper.jwt.verify(ctx, token)
+	if !ok {
 		return "", 0, rpctypes.ErrGRPCInvalidAuthToken
 	}
 	return user, revision, nil
@@ -81,7 +83,9 @@ func certificateName(ctx context.Context, md metadata.MD) string {
 
 // simpleTokenUser returns the user of a simple token. If this server may not have applied the
 // token's record yet, it first waits until the server has caught up.
-func (a *Authenticator) simpleTokenUser(ctx context.Context, token string) (user string, revision uint64, err error) {
+func (a *Authenticator) simpleTokenUser(
+	ctx context.Context, token string,
+) (user string, revision uint64, err error) {
 	user, revision, ok := a.keeper.lookUp(token)
 	if ok {
 		return user, revision, nil
@@ -97,7 +101,8 @@ func (a *Authenticator) simpleTokenUser(ctx context.Context, token string) (user
 			return "", 0, err
 		}
 	}
-	if user, revision, ok = a.keeper.lookUp(token); !ok {
+	user, revision, ok = a.keeper.lookUp(token)
+	if !ok {
 		return "", 0, rpctypes.ErrGRPCInvalidAuthToken
 	}
 	return user, revision, nil
@@ -105,7 +110,9 @@ func (a *Authenticator) simpleTokenUser(ctx context.Context, token string) (user
 
 // Authenticate implements gateway.Authenticator. It proposes a record only for a simple token,
 // because a web token contains all that is needed to check it.
-func (a *Authenticator) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
+func (a *Authenticator) Authenticate(
+	ctx context.Context, r *pb.AuthenticateRequest,
+) (*pb.AuthenticateResponse, error) {
 	for {
 		if err := a.node.ReadPoint(ctx); err != nil {
 			return nil, err
@@ -125,7 +132,8 @@ func (a *Authenticator) Authenticate(ctx context.Context, r *pb.AuthenticateRequ
 		if err != nil {
 			return nil, toGRPCError(err)
 		}
-		result, err := a.node.Propose(ctx, mvcc.NewRecord(&pb.InternalAuthenticateRequest{Name: r.Name, SimpleToken: prefix}))
+		request := &pb.InternalAuthenticateRequest{Name: r.Name, SimpleToken: prefix}
+		result, err := a.node.Propose(ctx, mvcc.NewRecord(request))
 		if err == nil {
 			err = result.Err
 		}
@@ -198,7 +206,8 @@ func (a *Authenticator) Permit(s *mvcc.Store, user string, revision uint64, r mv
 	if authority == nil {
 		return nil
 	}
-	return toGRPCError(authority.checkRequest(&etcd.AuthInfo{Username: user, Revision: revision}, r))
+	caller := &etcd.AuthInfo{Username: user, Revision: revision}
+	return toGRPCError(authority.checkRequest(caller, r))
 }
 
 // Query implements gateway.Authenticator.
@@ -217,7 +226,10 @@ func (a *Authenticator) Query(s *mvcc.Store, request mvcc.Message) (mvcc.Message
 func (a *Authority) query(request mvcc.Message) (mvcc.Message, error) {
 	switch r := request.(type) {
 	case *pb.AuthStatusRequest:
-		return &pb.AuthStatusResponse{Enabled: a.etcd.IsAuthEnabled(), AuthRevision: a.etcd.Revision()}, nil
+		return &pb.AuthStatusResponse{
+			Enabled:      a.etcd.IsAuthEnabled(),
+			AuthRevision: a.etcd.Revision(),
+		}, nil
 	case *pb.AuthUserGetRequest:
 		return a.etcd.UserGet(r)
 	case *pb.AuthUserListRequest:

@@ -28,7 +28,11 @@ func (k *Keeper) Authority(s *mvcc.Store) (mvcc.Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &Authority{keeper: k, store: s, etcd: etcd.NewAuthStore(k.log, records{s}, k.provider, k.cost)}
+	a := &Authority{
+		keeper: k,
+		store:  s,
+		etcd:   etcd.NewAuthStore(k.log, records{s}, k.provider, k.cost),
+	}
 	k.tokens.invalidateAll()
 	a.publish()
 	return a, nil
@@ -63,7 +67,8 @@ func (a *Authority) Permit(r mvcc.Record) error {
 		if !r.IsInternal() { // otherwise the lease has expired, and there is no user
 			err = a.checkLeaseWrite(user, q.ID)
 		}
-	case *pb.CompactionRequest, *pb.LeaseGrantRequest, *pb.LeaseCheckpointRequest, *pb.AlarmRequest, *pb.InternalAuthenticateRequest:
+	case *pb.CompactionRequest, *pb.LeaseGrantRequest, *pb.LeaseCheckpointRequest, *pb.AlarmRequest,
+		*pb.InternalAuthenticateRequest:
 		// As in etcd, these are checked before they are proposed, or proposed by servers.
 	default:
 		err = a.etcd.IsAdminPermitted(user)
@@ -81,7 +86,9 @@ func (a *Authority) Apply(z proto.Zxid, request mvcc.Message) (mvcc.Message, err
 	return response, nil
 }
 
-func (a *Authority) apply(z proto.Zxid, request mvcc.Message, h *pb.ResponseHeader) (response mvcc.Message, err error) {
+func (a *Authority) apply(
+	z proto.Zxid, request mvcc.Message, h *pb.ResponseHeader,
+) (response mvcc.Message, err error) {
 	switch r := request.(type) {
 	case *pb.InternalAuthenticateRequest:
 		return a.applyAuthenticate(z, r, h)
@@ -113,7 +120,9 @@ func (a *Authority) apply(z proto.Zxid, request mvcc.Message, h *pb.ResponseHead
 	return response, err
 }
 
-func (a *Authority) applyUser(request mvcc.Message, h *pb.ResponseHeader) (response mvcc.Message, err error) {
+func (a *Authority) applyUser(
+	request mvcc.Message, h *pb.ResponseHeader,
+) (response mvcc.Message, err error) {
 	switch r := request.(type) {
 	case *pb.AuthUserAddRequest:
 		switch {
@@ -150,12 +159,14 @@ func (a *Authority) applyUser(request mvcc.Message, h *pb.ResponseHeader) (respo
 // applyAuthenticate assigns the token that the proposing server has created. That server has
 // checked the password. Afterwards it compares the revisions, in case users or roles have changed
 // in between.
-func (a *Authority) applyAuthenticate(z proto.Zxid, r *pb.InternalAuthenticateRequest, h *pb.ResponseHeader) (mvcc.Message, error) {
+func (a *Authority) applyAuthenticate(
+	z proto.Zxid, r *pb.InternalAuthenticateRequest, h *pb.ResponseHeader,
+) (mvcc.Message, error) {
 	if !a.etcd.IsAuthEnabled() {
 		return nil, etcd.ErrAuthNotEnabled
 	}
 	u := records{a.store}.GetUser(r.Name)
-	if u == nil || u.Options != nil && u.Options.NoPassword {
+	if u == nil || (u.Options != nil && u.Options.NoPassword) {
 		return nil, etcd.ErrAuthFailed
 	}
 	token := simpleToken(r.SimpleToken, z)

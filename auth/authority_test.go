@@ -233,7 +233,8 @@ func TestApplyResults(t *testing.T) {
 		if got := s.as(step.user, step.request); got != step.want {
 			t.Errorf("%d: %T: %q, want %q", i, step.request, got, step.want)
 		}
-		if moved := s.revision() != before; moved != step.moves || moved && s.revision() != before+1 {
+		moved := s.revision() != before
+		if moved != step.moves || (moved && s.revision() != before+1) {
 			t.Errorf("%d: %T: revision from %d to %d", i, step.request, before, s.revision())
 		}
 		if step.want != "" && s.store.Size() != size {

@@ -34,7 +34,7 @@ type Options struct {
 type Keeper struct {
 	log      *zap.Logger
 	cost     int
-	provider etcd.TokenProvider // of JSON web tokens; issues none if tokens are simple
+	provider etcd.TokenProvider // issues JSON web tokens, or none if tokens are simple
 	tokens   tokens
 	jwt      *webTokens // nil if tokens are simple
 

@@ -62,7 +62,8 @@ func (a *Authority) checkOp(user *etcd.AuthInfo, op *pb.RequestOp) error {
 				return err
 			}
 		}
-		return a.etcd.IsDeleteRangePermitted(user, o.RequestDeleteRange.Key, o.RequestDeleteRange.RangeEnd)
+		deletion := o.RequestDeleteRange
+		return a.etcd.IsDeleteRangePermitted(user, deletion.Key, deletion.RangeEnd)
 	case *pb.RequestOp_RequestTxn:
 		return a.checkTxn(user, o.RequestTxn)
 	}
@@ -72,16 +73,22 @@ func (a *Authority) checkOp(user *etcd.AuthInfo, op *pb.RequestOp) error {
 // checkLeaseWrite checks the permissions to change a lease. They include writing its keys, because
 // the keys are deleted when the lease expires. A lease that does not exist has no keys.
 func (a *Authority) checkLeaseWrite(user *etcd.AuthInfo, lease int64) error {
-	return a.checkLeaseKeys(user, lease, func(key []byte) error { return a.etcd.IsPutPermitted(user, key) })
+	return a.checkLeaseKeys(user, lease, func(key []byte) error {
+		return a.etcd.IsPutPermitted(user, key)
+	})
 }
 
 func (a *Authority) checkLeaseRead(user *etcd.AuthInfo, lease int64) error {
-	return a.checkLeaseKeys(user, lease, func(key []byte) error { return a.etcd.IsRangePermitted(user, key, nil) })
+	return a.checkLeaseKeys(user, lease, func(key []byte) error {
+		return a.etcd.IsRangePermitted(user, key, nil)
+	})
 }
 
 // checkLeaseKeys calls check for each key of a lease until it returns an error. An administrator
 // needs no checks.
-func (a *Authority) checkLeaseKeys(user *etcd.AuthInfo, lease int64, check func(key []byte) error) error {
+func (a *Authority) checkLeaseKeys(
+	user *etcd.AuthInfo, lease int64, check func(key []byte) error,
+) error {
 	if lease == 0 || a.etcd.IsAdminPermitted(user) == nil {
 		return nil
 	}

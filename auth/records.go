@@ -23,7 +23,7 @@ const MaxName = 32768
 // State is the record that says whether authentication is enabled, and at which revision.
 type State struct {
 	Enabled  bool
-	Revision uint64 // of users and roles: starts at 1 and increases with each change
+	Revision uint64 // starts at 1 and increases with each change of users and roles
 }
 
 const stateLen = 9
@@ -64,7 +64,8 @@ func Parse(key string, value []byte) (*authpb.User, *authpb.Role, error) {
 		return nil, nil, err
 	}
 	if len(key) < 2 || len(key) > 1+MaxName {
-		return nil, nil, fmt.Errorf("%w: record of authentication with a key of %d bytes", mvcc.ErrDamaged, len(key))
+		return nil, nil, fmt.Errorf("%w: record of authentication with a key of %d bytes",
+			mvcc.ErrDamaged, len(key))
 	}
 	switch key[:1] {
 	case userPrefix:
@@ -73,7 +74,8 @@ func Parse(key string, value []byte) (*authpb.User, *authpb.Role, error) {
 			return nil, nil, fmt.Errorf("%w: record of user %q: %w", mvcc.ErrDamaged, key[1:], err)
 		}
 		if string(u.Name) != key[1:] {
-			return nil, nil, fmt.Errorf("%w: record of user %q has the name %q", mvcc.ErrDamaged, key[1:], u.Name)
+			return nil, nil, fmt.Errorf("%w: record of user %q has the name %q",
+				mvcc.ErrDamaged, key[1:], u.Name)
 		}
 		return u, nil, nil
 	case rolePrefix:
@@ -82,7 +84,8 @@ func Parse(key string, value []byte) (*authpb.User, *authpb.Role, error) {
 			return nil, nil, fmt.Errorf("%w: record of role %q: %w", mvcc.ErrDamaged, key[1:], err)
 		}
 		if string(r.Name) != key[1:] {
-			return nil, nil, fmt.Errorf("%w: record of role %q has the name %q", mvcc.ErrDamaged, key[1:], r.Name)
+			return nil, nil, fmt.Errorf("%w: record of role %q has the name %q",
+				mvcc.ErrDamaged, key[1:], r.Name)
 		}
 		return nil, r, nil
 	}

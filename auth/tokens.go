@@ -45,7 +45,7 @@ func tokenZxid(token string) (proto.Zxid, bool) {
 // tokens are the valid simple tokens. They are the same on all servers of an ensemble, except for
 // the times of their last use.
 type tokens struct {
-	ttl time.Duration // since the last use
+	ttl time.Duration // counts from the last use of a token
 	now func() time.Time
 
 	mu    sync.Mutex

@@ -55,7 +55,9 @@ func (w *webTokens) sign(ctx context.Context, user string, revision uint64) (str
 }
 
 // verify checks a token and returns its user and revision.
-func (w *webTokens) verify(ctx context.Context, token string) (user string, revision uint64, ok bool) {
+func (w *webTokens) verify(
+	ctx context.Context, token string,
+) (user string, revision uint64, ok bool) {
 	ctx = metadata.NewIncomingContext(ctx, metadata.Pairs(rpctypes.TokenFieldNameGRPC, token))
 	info, err := w.reader.AuthInfoFromCtx(ctx)
 	if err != nil || info == nil {

@@ -21,7 +21,7 @@ import (
 
 const (
 	memTableSize = 8 << 20
-	// tableSize is the size of merged tables. The level below level 0 has room for only two of them.
+	// tableSize is the size of merged tables. The level below level 0 holds only two of them.
 	// Badger uses one goroutine for every three tables that it merges into. Several goroutines
 	// would take the processors and the disk away from the log.
 	tableSize = 8 << 20
@@ -57,7 +57,7 @@ type Backend struct {
 	large map[string]large // the large values, by key; only for Commit
 	files *valueFiles
 
-	tableTraffic atomic.Int64  // approximate bytes of tables read and written since the last release
+	tableTraffic atomic.Int64  // about how many bytes of tables were used since the last release
 	release      chan struct{} // requests a release
 	closing      chan struct{}
 	tasks        sync.WaitGroup
@@ -72,8 +72,8 @@ type Backend struct {
 
 	mu      sync.Mutex // guards the rest
 	seq     uint64     // number of the last batch
-	version uint64     // of Badger's last write
-	marks   []mark     // of the batches that are in the directory, oldest first
+	version uint64     // version of Badger's last write
+	marks   []mark     // one for each batch that is in the directory, oldest first
 	synced  uint64     // number of the last batch known to be on disk
 	applied proto.Zxid // zxid of the last batch that has a meta record
 	failure error      // why the files cannot be relied on any more
@@ -275,13 +275,16 @@ func (b *Backend) removePartialBatch(txn *badger.Txn, last mark, meta mvcc.Meta)
 	from, to := mvcc.PartialBatchKeys(meta)
 	it := txn.NewIterator(badger.IteratorOptions{PrefetchValues: false})
 	defer it.Close()
-	for it.Seek(mark{main: min(last.main, meta.Revision)}.key()[:9]); it.Valid() && w.err == nil; it.Next() {
+	start := mark{main: min(last.main, meta.Revision)}.key()[:9]
+	for it.Seek(start); it.Valid() && w.err == nil; it.Next() {
 		key := it.Item().Key()
 		if bytes.Compare(key, to) >= 0 {
 			break
 		}
 		seq, isPart := partSeq(key)
-		if isPart && seq > last.seq || !isInternalKey(key) && bytes.Compare(key, from) >= 0 {
+		isLaterPart := isPart && seq > last.seq
+		isLaterChange := !isInternalKey(key) && bytes.Compare(key, from) >= 0
+		if isLaterPart || isLaterChange {
 			w.add(mvcc.Op{Key: bytes.Clone(key), Delete: true}, 0, true)
 		}
 	}
@@ -331,7 +334,8 @@ func (b *Backend) Commit(batch *mvcc.Batch) error {
 	}
 	w.add(mvcc.Op{Key: this.key(), Value: value}, 0, false)
 	if err := w.commit(); err != nil {
-		return fmt.Errorf("commit batch %d up to %v to etcd storage: %w", seq, batch.Meta.Applied, err)
+		return fmt.Errorf("commit batch %d up to %v to etcd storage: %w",
+			seq, batch.Meta.Applied, err)
 	}
 	s.done(seq)
 	b.touch(w.total)

@@ -60,7 +60,7 @@ func TestCacheLimit(t *testing.T) {
 		}
 		for main := range fit * 3 / 2 {
 			cached := isCached(t, &c, changeID{main, 0}, size)
-			if cached && main < fit*4/10 || !cached && main > fit*6/10 {
+			if (cached && main < fit*4/10) || (!cached && main > fit*6/10) {
 				t.Fatalf("%d values fit, and for value %d cached is %v", fit, main, cached)
 			}
 		}
@@ -116,7 +116,8 @@ func TestRangesFillTheCache(t *testing.T) {
 		if err != nil || len(got.Kvs) != 5 {
 			t.Fatal(got, err)
 		}
-		if answers[i] = got.String(); answers[i] != answers[0] || len(shared.cache.places) < 4 {
+		answers[i] = got.String()
+		if answers[i] != answers[0] || len(shared.cache.places) < 4 {
 			t.Errorf("answer %d differs, or only %d values are cached", i, len(shared.cache.places))
 		}
 	}

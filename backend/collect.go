@@ -72,7 +72,9 @@ func (b *Backend) lastSeq() uint64 {
 
 // hasMerged reports whether there are tables below level 0.
 func (b *Backend) hasMerged() bool {
-	return slices.ContainsFunc(b.db.Levels(), func(l badger.LevelInfo) bool { return l.Level > 0 && l.NumTables > 0 })
+	return slices.ContainsFunc(b.db.Levels(), func(l badger.LevelInfo) bool {
+		return l.Level > 0 && l.NumTables > 0
+	})
 }
 
 // flush makes Badger write the current memtable as a table, by filling it. All filler has the same
@@ -93,7 +95,9 @@ func (b *Backend) flush() error {
 		return err
 	}
 	return b.await(func() bool {
-		return slices.ContainsFunc(b.db.Tables(), func(t badger.TableInfo) bool { return t.MaxVersion >= before })
+		return slices.ContainsFunc(b.db.Tables(), func(t badger.TableInfo) bool {
+			return t.MaxVersion >= before
+		})
 	})
 }
 

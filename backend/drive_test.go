@@ -108,7 +108,8 @@ func (s *server) read(g *rand.Rand) {
 		return
 	}
 	for _, kv := range got.Kvs {
-		if kv.ModRevision != got.Kvs[0].ModRevision || string(kv.Value) != string(got.Kvs[0].Value) || r.Revision != 0 && kv.ModRevision != r.Revision {
+		wrongRevision := r.Revision != 0 && kv.ModRevision != r.Revision
+		if kv.ModRevision != got.Kvs[0].ModRevision || string(kv.Value) != string(got.Kvs[0].Value) || wrongRevision {
 			s.t.Errorf("at %d: %v", r.Revision, got)
 		}
 	}
@@ -238,7 +239,7 @@ func TestConcurrentUse(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	for n := 0; n < writes || s.activeWatches() < 10 && !t.Failed(); n++ {
+	for n := 0; n < writes || (s.activeWatches() < 10 && !t.Failed()); n++ {
 		s.applyWrite(n + 1)
 	}
 	close(stop)

@@ -323,7 +323,8 @@ func TestClear(t *testing.T) {
 	requireValueFiles(t, b, 0)
 	empty := copyOpenDir(t, dir)
 	// Versions continue in the same process, and also after a kill and a new start.
-	if _, s = mustStore(t, b); s.Applied() != 0 {
+	_, s = mustStore(t, b)
+	if s.Applied() != 0 {
 		t.Fatalf("opened at %v", s.Applied())
 	}
 	if err := advance(s, 50, b.Commit); err != nil {

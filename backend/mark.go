@@ -49,7 +49,11 @@ func parseMarkValue(b []byte) (markValue, error) {
 	if len(b) < 16 {
 		return markValue{}, fmt.Errorf("%w: mark of %d bytes", mvcc.ErrDamaged, len(b))
 	}
-	return markValue{binary.BigEndian.Uint64(b), int64(binary.BigEndian.Uint64(b[8:])), bytes.Clone(b[16:])}, nil
+	return markValue{
+		synced: binary.BigEndian.Uint64(b),
+		before: int64(binary.BigEndian.Uint64(b[8:])),
+		meta:   bytes.Clone(b[16:]),
+	}, nil
 }
 
 // mark returns the mark of a batch, its value, and old marks that are no longer needed.
@@ -82,7 +86,8 @@ func lastMark(txn *badger.Txn) (last mark, value markValue, found bool, err erro
 		if key[0] != 'k' {
 			break
 		}
-		if last, found = parseMark(key); !found {
+		last, found = parseMark(key)
+		if !found {
 			continue // a change of an incomplete batch
 		}
 		err = it.Item().Value(func(b []byte) (err error) {

@@ -42,7 +42,8 @@ func prepare(dir string, log *zap.Logger) (state, error) {
 		return s, err
 	}
 	if s.clearPending {
-		if err := removeFiles(dir, "*.sst", "*.mem", "*.vlog", badger.ManifestFilename, "DISCARD"); err != nil {
+		err := removeFiles(dir, "*.sst", "*.mem", "*.vlog", badger.ManifestFilename, "DISCARD")
+		if err != nil {
 			return s, err
 		}
 		s, found = state{}, false
@@ -76,7 +77,8 @@ func prepare(dir string, log *zap.Logger) (state, error) {
 	if !found {
 		err = s.write(dir)
 		// The directory may be new, and so may be its parent.
-		err = errors.Join(err, vfs.OS.SyncDir(filepath.Join(dir, "..")), vfs.OS.SyncDir(filepath.Join(dir, "../..")))
+		parent, grandparent := filepath.Join(dir, ".."), filepath.Join(dir, "../..")
+		err = errors.Join(err, vfs.OS.SyncDir(parent), vfs.OS.SyncDir(grandparent))
 	}
 	return s, err
 }
@@ -84,7 +86,7 @@ func prepare(dir string, log *zap.Logger) (state, error) {
 // recovery is the state of a directory.
 type recovery struct {
 	fresh       bool  // there is nothing in it
-	whole, size int64 // of MANIFEST: the length of its valid part, and of the whole file
+	whole, size int64 // the length of the valid part of MANIFEST, and of the whole file
 	tables      map[uint64]bool
 	walk        logScanner
 }
@@ -129,8 +131,8 @@ func freeBytes(dir string) int64 {
 	if err != nil {
 		return -1
 	}
-	for parent := filepath.Dir(dir); vfs.FreeBytes(dir) < 0 && parent != dir; parent = filepath.Dir(dir) {
-		dir = parent
+	for vfs.FreeBytes(dir) < 0 && filepath.Dir(dir) != dir {
+		dir = filepath.Dir(dir)
 	}
 	return vfs.FreeBytes(dir)
 }
@@ -150,7 +152,9 @@ func list(dir string, patterns ...string) ([]string, error) {
 			all = append(all, filepath.Join(dir, entry.Name()))
 		}
 	}
-	slices.SortFunc(all, func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
+	slices.SortFunc(all, func(a, b string) int {
+		return cmp.Or(len(a)-len(b), strings.Compare(a, b))
+	})
 	return all, nil
 }
 
@@ -319,9 +323,11 @@ func (w *logScanner) log(path string) (end int64, ended bool, err error) {
 		return 0, false, err
 	}
 	var head [logHead]byte
-	if _, err := io.ReadFull(f, head[:]); errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+	_, err = io.ReadFull(f, head[:])
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return 0, false, nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return 0, false, err
 	}
 	if binary.BigEndian.Uint64(head[:]) != 0 { // the id of the encryption key
@@ -350,7 +356,8 @@ func (w *logScanner) log(path string) (end int64, ended bool, err error) {
 				return end, false, nil
 			}
 		case meta&txnEnd != 0:
-			if v, err := strconv.ParseUint(string(value), 10, 64); err != nil || v != open || !w.follows(v) {
+			v, err := strconv.ParseUint(string(value), 10, 64)
+			if err != nil || v != open || !w.follows(v) {
 				return end, false, nil
 			}
 			open, end = 0, r.at
@@ -382,7 +389,7 @@ var errTorn = errors.New("incomplete entry")
 // logReader reads the entries of a log.
 type logReader struct {
 	in   *bufio.Reader
-	at   int64 // of the next entry
+	at   int64 // offset of the next entry
 	size int64
 	sum  hash.Hash32
 	buf  []byte
@@ -417,10 +424,14 @@ func (r *logReader) next() (meta byte, key, value []byte, err error) {
 		fields[i] = v
 		n += size
 	}
-	if fields[0] > maxLogKey || fields[1] > uint64(r.size) || r.at+int64(n)+int64(fields[0]+fields[1])+4 > r.size {
+	keyLen, valueLen := fields[0], fields[1]
+	if keyLen > maxLogKey || valueLen > uint64(r.size) {
 		return 0, nil, nil, errTorn
 	}
-	all := n + int(fields[0]+fields[1]) + 4
+	if r.at+int64(n)+int64(keyLen+valueLen)+4 > r.size {
+		return 0, nil, nil, errTorn
+	}
+	all := n + int(keyLen+valueLen) + 4
 	r.buf = slices.Grow(r.buf[:0], all)[:all]
 	if _, err := io.ReadFull(r.in, r.buf); err != nil {
 		return 0, nil, nil, err

@@ -45,7 +45,9 @@ func (b *Backend) Release() error {
 		if err1 != nil || err2 != nil {
 			continue
 		}
-		if _, _, errno := unix.Syscall(unix.SYS_MADVISE, uintptr(start), uintptr(end-start), unix.MADV_DONTNEED); errno != 0 {
+		address, length := uintptr(start), uintptr(end-start)
+		_, _, errno := unix.Syscall(unix.SYS_MADVISE, address, length, unix.MADV_DONTNEED)
+		if errno != 0 {
 			return fmt.Errorf("release memory of etcd storage: %w", errno)
 		}
 	}

@@ -42,8 +42,11 @@ func readManifest(dir string) (tables map[uint64]bool, whole, size int64, err er
 			break
 		}
 		record := rest[8 : 8+n]
+		if crc32.Checksum(record, castagnoli) != binary.BigEndian.Uint32(rest[4:]) {
+			break
+		}
 		var set pb.ManifestChangeSet
-		if crc32.Checksum(record, castagnoli) != binary.BigEndian.Uint32(rest[4:]) || proto.Unmarshal(record, &set) != nil {
+		if err := proto.Unmarshal(record, &set); err != nil {
 			break
 		}
 		for _, c := range set.GetChanges() {
@@ -106,7 +109,8 @@ func cutSized(b []byte) (before, last []byte, ok bool) {
 // sumOf reports whether sum is the encoded checksum of b. It accepts only the encoding that Badger
 // writes. Badger can read others too, and damaged bytes could look like one of them.
 func sumOf(b, sum []byte) bool {
-	want, err := proto.Marshal(&pb.Checksum{Algo: pb.Checksum_CRC32C, Sum: uint64(crc32.Checksum(b, castagnoli))})
+	crc := crc32.Checksum(b, castagnoli)
+	want, err := proto.Marshal(&pb.Checksum{Algo: pb.Checksum_CRC32C, Sum: uint64(crc)})
 	return err == nil && bytes.Equal(want, sum)
 }
 
@@ -135,4 +139,6 @@ func checkTables(dir string, tables map[uint64]bool) (version uint64, err error)
 	return version, nil
 }
 
-func tablePath(dir string, id uint64) string { return filepath.Join(dir, fmt.Sprintf("%06d.sst", id)) }
+func tablePath(dir string, id uint64) string {
+	return filepath.Join(dir, fmt.Sprintf("%06d.sst", id))
+}

@@ -150,7 +150,8 @@ func (f *valueFiles) retain() (seq uint64) {
 func (f *valueFiles) release(seq uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.views[seq]--; f.views[seq] == 0 {
+	f.views[seq]--
+	if f.views[seq] == 0 {
 		delete(f.views, seq)
 	}
 }

@@ -81,11 +81,13 @@ func (v *view) Scan(from, to []byte, visit func(key, value []byte) error) error 
 		if isInternalKey(key) {
 			continue
 		}
-		if read += len(key) + int(item.ValueSize()); read > releaseEvery {
+		read += len(key) + int(item.ValueSize())
+		if read > releaseEvery {
 			v.backend.touch(read)
 			read = 0
 		}
-		if err := v.useValue(item, func(value []byte) error { return visit(key, value) }); err != nil {
+		err := v.useValue(item, func(value []byte) error { return visit(key, value) })
+		if err != nil {
 			return err
 		}
 	}

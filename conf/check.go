@@ -52,7 +52,8 @@ func (l *loader) setDerivedValues() {
 	atLeast(l, "connection_throttle_renew_session_weight", &t.ConnRenewWeight, t.ConnLocalWeight)
 	if c.Quorum.SnapshotSizeFactor > 1 {
 		c.Quorum.SnapshotSizeFactor = 0.33
-		l.warn(c.settings["snapshotSizeFactor"].Source, "snapshotSizeFactor", "is larger than 1: 0.33 is used, as in ZooKeeper")
+		l.warn(c.settings["snapshotSizeFactor"].Source, "snapshotSizeFactor",
+			"is larger than 1: 0.33 is used, as in ZooKeeper")
 	}
 }
 
@@ -61,16 +62,21 @@ func atLeast(l *loader, key string, p *int, least int) {
 	if *p >= least || l.bad[key] {
 		return
 	}
-	l.warn(l.c.settings[key].Source, key, fmt.Sprintf("%d is too small: %d is used, as in ZooKeeper", *p, least))
-	*p = least
+	l.replaceTooSmall(key, p, least)
 }
 
 // defaultIfNotPositive replaces a value that is not positive with ZooKeeper's default.
 func (l *loader) defaultIfNotPositive(key string, p *int, byDefault int) {
 	if *p <= 0 && !l.bad[key] {
-		l.warn(l.c.settings[key].Source, key, fmt.Sprintf("%d is too small: %d is used, as in ZooKeeper", *p, byDefault))
-		*p = byDefault
+		l.replaceTooSmall(key, p, byDefault)
 	}
+}
+
+// replaceTooSmall replaces the value of a key, with a warning.
+func (l *loader) replaceTooSmall(key string, p *int, used int) {
+	message := fmt.Sprintf("%d is too small: %d is used, as in ZooKeeper", *p, used)
+	l.warn(l.c.settings[key].Source, key, message)
+	*p = used
 }
 
 // check reports errors for settings that cannot work, and warnings for those with unexpected
@@ -106,11 +112,13 @@ func (l *loader) reject(key, problem string) {
 
 func (l *loader) checkPaths() {
 	if l.c.DataDir == "" && !l.bad["dataDir"] {
-		l.fail(Source{}, "dataDir", "", "is not set"+l.closestKeyHint("dataDir")+": expected the path of the directory for snapshots and logs")
+		l.fail(Source{}, "dataDir", "", "is not set"+l.closestKeyHint("dataDir")+
+			": expected the path of the directory for snapshots and logs")
 	}
 	for _, key := range []string{"dataDir", "dataLogDir"} {
 		set, given := l.c.settings[key]
-		if given && set.Value != "" && !strings.HasPrefix(set.Value, "/") && !strings.HasPrefix(set.Value, ".") {
+		anchored := strings.HasPrefix(set.Value, "/") || strings.HasPrefix(set.Value, ".")
+		if given && set.Value != "" && !anchored {
 			l.warn(set.Source, key, set.Value+" is relative to the directory in which the server "+
 				"starts; if that is intended, write ./"+set.Value)
 		}
@@ -147,13 +155,15 @@ func (l *loader) checkPorts() {
 // missing client port.
 func (l *loader) hasPortError() bool {
 	for key := range l.bad {
-		if key == "clientPort" || key == "secureClientPort" || key == "dynamicConfigFile" || isMembershipKey(key) {
+		isPort := key == "clientPort" || key == "secureClientPort"
+		if isPort || key == "dynamicConfigFile" || isMembershipKey(key) {
 			return true
 		}
 	}
 	q := &l.c.Quorum
+	hasClientAddr := func(m quorum.Member) bool { return m.Client != (proto.HostPort{}) }
 	return q.Config.Member(q.ServerID) == nil &&
-		slices.ContainsFunc(q.Config.Members, func(m quorum.Member) bool { return m.Client != (proto.HostPort{}) })
+		slices.ContainsFunc(q.Config.Members, hasClientAddr)
 }
 
 // closestKeyHint returns a hint to the line of zoo.cfg whose key is probably a misspelling of the
@@ -185,16 +195,18 @@ func (l *loader) checkSessions() {
 func (l *loader) checkAuth() {
 	a := &l.c.Auth
 	if a.Enforce && len(a.EnforceSchemes) == 0 && !l.bad["enforce.auth.enabled"] {
-		l.reject("enforce.auth.enabled", "is true, so enforce.auth.schemes must name at least one scheme")
+		l.reject("enforce.auth.enabled",
+			"is true, so enforce.auth.schemes must name at least one scheme")
 	}
 	for _, scheme := range a.EnforceSchemes {
-		builtin := scheme == "digest" && a.Digest || scheme == "ip"
+		builtin := (scheme == "digest" && a.Digest) || scheme == "ip"
 		if a.Enforce && !builtin && !a.HasScheme(scheme) {
 			key := "enforce.auth.schemes"
 			if a.requireSASL {
 				key = "sessionRequireClientSASLAuth"
 			}
-			l.reject(key, fmt.Sprintf("scheme %q is not available: no authProvider.<n> names its provider", scheme))
+			l.reject(key, fmt.Sprintf(
+				"scheme %q is not available: no authProvider.<n> names its provider", scheme))
 		}
 	}
 	if a.SuperDigest != "" && !strings.HasPrefix(a.SuperDigest, "super:") {
@@ -206,8 +218,8 @@ func (l *loader) checkAuth() {
 
 // fourLetterWords contains all valid values of the whitelist.
 var fourLetterWords = []string{
-	"conf", "cons", "crst", "dirs", "dump", "envi", "gtmk", "hash", "isro", "mntr", "ruok", "srst", "srvr", "stat",
-	"stmk", "wchc", "wchp", "wchs", "*",
+	"conf", "cons", "crst", "dirs", "dump", "envi", "gtmk", "hash", "isro", "mntr", "ruok", "srst",
+	"srvr", "stat", "stmk", "wchc", "wchp", "wchs", "*",
 }
 
 func (l *loader) checkWords() {
@@ -226,7 +238,8 @@ func (l *loader) checkQuorumAuth() {
 		l.reject("quorum.auth.serverRequireSasl", "is true, so quorum.auth.enableSasl must be true")
 	}
 	if !q.SASL && q.SASLLearnerRequired {
-		l.reject("quorum.auth.learnerRequireSasl", "is true, so quorum.auth.enableSasl must be true")
+		l.reject("quorum.auth.learnerRequireSasl",
+			"is true, so quorum.auth.enableSasl must be true")
 	}
 	if q.SASL && q.SASLServerRequired && !q.SASLLearnerRequired {
 		l.reject("quorum.auth.serverRequireSasl", "is true, so quorum.auth.learnerRequireSasl "+

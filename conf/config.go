@@ -272,7 +272,8 @@ type Metrics struct {
 	SecureAddr HostPort // metricsProvider.httpHost and metricsProvider.httpsPort
 	SSL        TLS      // metricsProvider.ssl.*
 
-	needCert, wantCert bool // metricsProvider.ssl.need.client.auth, metricsProvider.ssl.want.client.auth
+	needCert bool // metricsProvider.ssl.need.client.auth
+	wantCert bool // metricsProvider.ssl.want.client.auth
 }
 
 // HasScheme reports whether authProvider.* enables the scheme.

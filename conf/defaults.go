@@ -50,7 +50,11 @@ func javaDefaults() *Config {
 	}
 	c.Metrics = Metrics{Addr: Address("", 7000), ExportJVM: true, needCert: true, wantCert: true}
 	c.SSL = TLS{HostnameVerification: true, DetectionTimeout: defaultDetection}
-	c.QuorumSSL = TLS{HostnameVerification: true, ClientHostnameVerification: true, DetectionTimeout: defaultDetection}
+	c.QuorumSSL = TLS{
+		HostnameVerification:       true,
+		ClientHostnameVerification: true,
+		DetectionTimeout:           defaultDetection,
+	}
 	c.Quorum = Quorum{
 		ServerID:               -1,
 		CommitLogCount:         500,
@@ -74,7 +78,13 @@ func javaDefaults() *Config {
 		SASLLearnerSection:     "QuorumLearner",
 		SASLServicePrincipal:   "zkquorum/localhost",
 	}
-	c.Etcd = Etcd{mode: "periodic", AuthToken: "simple", MaxRequest: 3 << 19, MaxTxnOps: 128, ProgressInterval: defaultProgress}
+	c.Etcd = Etcd{
+		mode:             "periodic",
+		AuthToken:        "simple",
+		MaxRequest:       3 << 19,
+		MaxTxnOps:        128,
+		ProgressInterval: defaultProgress,
+	}
 	c.Discovery = Discovery{Datacenter: "dc1", address: HostPort{Host: "127.0.0.1"}}
 	c.props, c.settings = map[string]Setting{}, map[string]Setting{}
 	return c

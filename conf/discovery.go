@@ -47,7 +47,8 @@ var discoveryKeys = []keyDef{
 func (l *loader) readDiscovery() {
 	d := &l.c.Discovery
 	d.DNS.Host, d.HTTP.Host = d.address.Host, d.address.Host
-	enabled := d.DNS.IsSet() || d.HTTP.IsSet() || l.bad["discovery.dnsPort"] || l.bad["discovery.httpPort"]
+	hasBadPort := l.bad["discovery.dnsPort"] || l.bad["discovery.httpPort"]
+	enabled := d.DNS.IsSet() || d.HTTP.IsSet() || hasBadPort
 	hasPlace := false // there is a place, valid or not
 	for _, key := range sortedKeys(l.c.props) {
 		if !strings.HasPrefix(key, fromPrefix) {
@@ -60,14 +61,16 @@ func (l *loader) readDiscovery() {
 		case err != nil:
 			l.fail(set.Source, key, set.Value, err.Error())
 		case !enabled:
-			l.fail(set.Source, key, set.Value, "is set but neither discovery.dnsPort nor discovery.httpPort is")
+			l.fail(set.Source, key, set.Value,
+				"is set but neither discovery.dnsPort nor discovery.httpPort is")
 		case !slices.Contains(d.From, place):
 			d.From = append(d.From, place)
 		}
 	}
 	for _, key := range []string{"discovery.dnsPort", "discovery.httpPort"} {
 		if _, given := l.c.settings[key]; given && !hasPlace && !l.bad[key] {
-			l.reject(key, "is set but no key such as discovery.from.1=curator:/services says where services register")
+			l.reject(key, "is set but no key such as discovery.from.1=curator:/services says "+
+				"where services register")
 		}
 	}
 	for _, key := range []string{"discovery.address", "discovery.datacenter", "dns.ttl"} {
@@ -81,11 +84,14 @@ func (l *loader) readDiscovery() {
 func parsePlace(text string) (DiscoveryPlace, error) {
 	layout, path, _ := strings.Cut(text, ":")
 	if !slices.Contains(DiscoveryLayouts, layout) {
-		return DiscoveryPlace{}, errors.New("expected " + strings.Join(DiscoveryLayouts, ", ") + ", then a colon and a path")
+		layouts := strings.Join(DiscoveryLayouts, ", ")
+		return DiscoveryPlace{}, errors.New("expected " + layouts + ", then a colon and a path")
 	}
 	elements := strings.Split(path, "/")
-	if len(elements) < 2 || elements[0] != "" || slices.ContainsFunc(elements[1:], func(e string) bool { return e == "" || e == "." || e == ".." }) {
-		return DiscoveryPlace{}, errors.New("expected the path of a znode such as /services after the colon")
+	isInvalid := func(e string) bool { return e == "" || e == "." || e == ".." }
+	if len(elements) < 2 || elements[0] != "" || slices.ContainsFunc(elements[1:], isInvalid) {
+		return DiscoveryPlace{},
+			errors.New("expected the path of a znode such as /services after the colon")
 	}
 	return DiscoveryPlace{layout, path}, nil
 }
@@ -98,7 +104,8 @@ var dnsLabel = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?$
 func (v datacenterValue) set(text string) error {
 	reserved := []string{"service", "addr", "dc", "ns", "node", "query"}
 	if !dnsLabel.MatchString(text) || slices.Contains(reserved, strings.ToLower(text)) {
-		return expected("letters, digits and hyphens, and none of the words " + strings.Join(reserved, ", "))
+		words := strings.Join(reserved, ", ")
+		return expected("letters, digits and hyphens, and none of the words " + words)
 	}
 	*v.p = text
 	return nil

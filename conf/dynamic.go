@@ -114,7 +114,10 @@ func (d DynamicFiles) edit(c *quorum.Config, dynamic string) error {
 	if dynamic, err = canonical(dynamic); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(props, func(p property) bool { return strings.TrimSpace(p.key) == "dynamicConfigFile" }) {
+	namesDynamicFile := func(p property) bool {
+		return strings.TrimSpace(p.key) == "dynamicConfigFile"
+	}
+	if !slices.ContainsFunc(props, namesDynamicFile) {
 		if err := replaceFile(d.Static+backupSuffix, data, info.Mode().Perm()); err != nil {
 			return err
 		}
@@ -187,7 +190,8 @@ func (d DynamicFiles) removeNext(committed proto.Zxid) error {
 	}
 	props, _ := parseProperties(text)
 	for _, p := range props {
-		if v, err := strconv.ParseInt(p.value, 16, 64); p.key == "version" && err == nil && proto.Zxid(v) > committed {
+		v, err := strconv.ParseInt(p.value, 16, 64)
+		if p.key == "version" && err == nil && proto.Zxid(v) > committed {
 			return nil
 		}
 	}
@@ -217,7 +221,7 @@ func escapeValue(s string) string {
 	var b strings.Builder
 	for i, r := range s {
 		switch {
-		case r == '\\' || r == '#' || r == ' ' && i == 0:
+		case r == '\\', r == '#', r == ' ' && i == 0:
 			b.WriteByte('\\')
 			b.WriteRune(r)
 		case r < ' ' || r > '~':

@@ -108,7 +108,8 @@ func asMap(text string) map[string]string {
 func TestDynamicFilesAsApache(t *testing.T) {
 	s := newFiles(t, "before.cfg")
 	c := s.load()
-	if s.d = c.DynamicFiles(); s.d != (DynamicFiles{filepath.Join(s.dir, "zoo.cfg"), 2}) || c.Quorum.Config.Version != 0 {
+	s.d = c.DynamicFiles()
+	if s.d != (DynamicFiles{filepath.Join(s.dir, "zoo.cfg"), 2}) || c.Quorum.Config.Version != 0 {
 		t.Fatalf("%+v", s.d)
 	}
 	first := s.config("zoo.cfg.dynamic.100000000", "100000000")
@@ -127,7 +128,8 @@ func TestDynamicFilesAsApache(t *testing.T) {
 	if got := s.read("zoo.cfg.bak"); got != s.apache("before.cfg") {
 		t.Errorf("zoo.cfg.bak:\n%s", got)
 	}
-	if c = s.load(); c.Quorum.Config.String() != first.String() || c.Quorum.LastSeen != nil || c.Client.Addr.Port != 50993 {
+	c = s.load()
+	if c.Quorum.Config.String() != first.String() || c.Quorum.LastSeen != nil || c.Client.Addr.Port != 50993 {
 		t.Errorf("%+v", c.Quorum)
 	}
 
@@ -137,7 +139,8 @@ func TestDynamicFilesAsApache(t *testing.T) {
 	if got := s.read("zoo.cfg.dynamic.next"); got != s.apache("zoo.cfg.dynamic.next") {
 		t.Errorf("zoo.cfg.dynamic.next:\n%s", got)
 	}
-	if c = s.load(); c.Quorum.Config.Version != 0x100000000 || c.Quorum.LastSeen == nil || c.Quorum.LastSeen.String() != next.String() {
+	c = s.load()
+	if c.Quorum.Config.Version != 0x100000000 || c.Quorum.LastSeen == nil || c.Quorum.LastSeen.String() != next.String() {
 		t.Errorf("%+v", c.Quorum)
 	}
 
@@ -156,7 +159,8 @@ func TestDynamicFilesAsApache(t *testing.T) {
 	if got := s.read("zoo.cfg"); !maps.Equal(asMap(got), want) {
 		t.Errorf("zoo.cfg:\n%s", got)
 	}
-	if c = s.load(); c.Quorum.Config.String() != groups.String() || c.Client.Addr.String() != "0.0.0.0:50993" {
+	c = s.load()
+	if c.Quorum.Config.String() != groups.String() || c.Client.Addr.String() != "0.0.0.0:50993" {
 		t.Errorf("%+v, %v", c.Quorum, c.Client.Addr)
 	}
 }

@@ -18,7 +18,9 @@ import (
 // ZooKeeper, it checks only the start of the key. A misspelt key is therefore an error and not
 // treated as a property.
 func isMembershipKey(key string) bool {
-	return strings.HasPrefix(key, "server.") || strings.HasPrefix(key, "group") || strings.HasPrefix(key, "weight")
+	return strings.HasPrefix(key, "server.") ||
+		strings.HasPrefix(key, "group") ||
+		strings.HasPrefix(key, "weight")
 }
 
 // readEnsemble reads the members of the ensemble from zoo.cfg or from the dynamic file. It also
@@ -70,9 +72,11 @@ func (l *loader) readDynamic(path string) []fileEntry {
 			l.fail(e.set.Source, e.key, e.set.Value,
 				"is not allowed in a dynamic file: the file's name ends with the version")
 		case !isMembershipKey(e.key):
-			l.fail(e.set.Source, e.key, e.set.Value, "expected only server.N, group.N and weight.N in a dynamic file")
+			l.fail(e.set.Source, e.key, e.set.Value,
+				"expected only server.N, group.N and weight.N in a dynamic file")
 		default:
-			entries = slices.DeleteFunc(entries, func(old fileEntry) bool { return old.key == e.key })
+			sameKey := func(old fileEntry) bool { return old.key == e.key }
+			entries = slices.DeleteFunc(entries, sameKey)
 			entries = append(entries, e)
 		}
 	}
@@ -152,16 +156,28 @@ func (l *loader) applyServerLine() {
 
 // applyClientAddr sets a client address from this server's line. It reports an error if zoo.cfg
 // contains a different one.
-func (l *loader) applyClientAddr(key string, static *HostPort, me proto.ServerID, line proto.HostPort) {
+func (l *loader) applyClientAddr(
+	key string, static *HostPort, me proto.ServerID, line proto.HostPort,
+) {
 	if line == (proto.HostPort{}) {
 		return
 	}
-	if static.IsSet() && (static.Port != line.Port || !static.isWildcard() && !maybeSameHost(static.Host, line.Host)) {
-		l.reject(key, fmt.Sprintf("the client address %v differs from %v in the line of server %d", static, line, me))
+	if static.IsSet() && addrsDiffer(*static, line) {
+		l.reject(key, fmt.Sprintf("the client address %v differs from %v in the line of server %d",
+			static, line, me))
 		return
 	}
 	*static = Address(line.Host, line.Port)
-	l.c.settings[key] = Setting{strconv.Itoa(line.Port), l.c.settings[fmt.Sprintf("server.%d", me)].Source}
+	source := l.c.settings[fmt.Sprintf("server.%d", me)].Source
+	l.c.settings[key] = Setting{strconv.Itoa(line.Port), source}
+}
+
+// addrsDiffer reports whether the client address in zoo.cfg contradicts that in a server line.
+func addrsDiffer(static HostPort, line proto.HostPort) bool {
+	if static.Port != line.Port {
+		return true
+	}
+	return !static.isWildcard() && !maybeSameHost(static.Host, line.Host)
 }
 
 // maybeSameHost reports whether two hosts can be the same. ZooKeeper resolves host names for this.
@@ -186,7 +202,8 @@ func (l *loader) checkEnsemble() {
 	}
 	switch err := q.Config.Check(); {
 	case voters == 0 && !q.Standalone:
-		l.reject("standaloneEnabled", "is false, so at least one participant must be named in a server line")
+		l.reject("standaloneEnabled",
+			"is false, so at least one participant must be named in a server line")
 		return
 	case len(q.Config.Members) == 0:
 	case err != nil:
@@ -198,8 +215,9 @@ func (l *loader) checkEnsemble() {
 	if !l.c.Distributed() {
 		return
 	}
+	limits := map[string]int{"initLimit": q.InitLimit, "syncLimit": q.SyncLimit}
 	for _, key := range []string{"initLimit", "syncLimit"} {
-		if limit := map[string]int{"initLimit": q.InitLimit, "syncLimit": q.SyncLimit}[key]; limit == 0 && !l.bad[key] {
+		if limits[key] == 0 && !l.bad[key] {
 			l.reject(key, "expected a number of ticks, 1 or more")
 		}
 	}

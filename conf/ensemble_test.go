@@ -160,7 +160,8 @@ func TestMyLine(t *testing.T) {
 				}
 			}
 		}
-		if want, failure := strings.CutPrefix(c.want, "! "); !strings.Contains(got, want) || failure != (err != nil) || !failure && got != want {
+		want, failure := strings.CutPrefix(c.want, "! ")
+		if !strings.Contains(got, want) || failure != (err != nil) || (!failure && got != want) {
 			t.Errorf("%s, %q: %s, want %s", c.line, c.text, got, c.want)
 		}
 	}

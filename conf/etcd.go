@@ -122,7 +122,8 @@ func (l *loader) checkEtcd() {
 		e.ProgressInterval = defaultProgress
 	} else if e.ProgressInterval < least {
 		e.ProgressInterval = least
-		l.warn(l.c.settings[progress].Source, progress, "is less than 100ms: 100ms is used, as in etcd")
+		l.warn(l.c.settings[progress].Source, progress,
+			"is less than 100ms: 100ms is used, as in etcd")
 	}
 	const key = "etcd.autoCompactionRetention"
 	text := e.retention
@@ -167,8 +168,7 @@ func (v metricsURLsValue) set(text string) error {
 	*v.p = nil
 	for part := range strings.SplitSeq(text, ",") {
 		u, err := url.Parse(strings.TrimSpace(part))
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.Port() == "" || u.User != nil ||
-			strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" {
+		if err != nil || !isMetricsURL(u) {
 			return expected("URLs such as http://127.0.0.1:2381, with commas between them")
 		}
 		*v.p = append(*v.p, MetricsURL{u.Host, u.Scheme == "https"})
@@ -194,13 +194,30 @@ func isOrigin(text string) bool {
 		return true
 	}
 	u, err := url.Parse(text)
-	return err == nil && u.Scheme != "" && u.Host != "" && u.User == nil && strings.Trim(u.Path, "/") == "" && u.RawQuery == "" && u.Fragment == ""
+	return err == nil && u.Scheme != "" && u.Host != "" && hasOnlyAddress(u)
+}
+
+// isMetricsURL reports whether u consists of http or https, a host and a port.
+func isMetricsURL(u *url.URL) bool {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	return isHTTP && u.Hostname() != "" && u.Port() != "" && hasOnlyAddress(u)
+}
+
+// hasOnlyAddress reports whether u has no user, path, query or fragment.
+func hasOnlyAddress(u *url.URL) bool {
+	return u.User == nil && strings.Trim(u.Path, "/") == "" && u.RawQuery == "" && u.Fragment == ""
 }
 
 // checkEtcdTLS reports an error if TLS is configured but would not be used.
 func (l *loader) checkEtcdTLS() {
-	const port, cert, key, ca, auth = "etcd.clientPort", "etcd.certFile", "etcd.keyFile", "etcd.trustedCAFile", "etcd.clientCertAuth"
-	const metrics = "etcd.listenMetricsUrls"
+	const (
+		port    = "etcd.clientPort"
+		cert    = "etcd.certFile"
+		key     = "etcd.keyFile"
+		ca      = "etcd.trustedCAFile"
+		auth    = "etcd.clientCertAuth"
+		metrics = "etcd.listenMetricsUrls"
+	)
 	e := &l.c.Etcd
 	needs := func(given bool, key string, there bool, other string) {
 		if given && !there && !l.bad[key] && !l.bad[other] {
@@ -218,7 +235,8 @@ func (l *loader) checkEtcdTLS() {
 	needs(len(e.TLSPolicy.AllowedCNs) > 0, "etcd.clientCertAllowedCN", verifies, ca)
 	l.checkEtcdProtocol(&e.TLSPolicy.Protocol)
 	needs(len(e.MetricsURLs) > 0, metrics, e.Addr.IsSet(), port)
-	if slices.ContainsFunc(e.MetricsURLs, func(u MetricsURL) bool { return u.TLS }) && e.CertFile == "" && !l.bad[metrics] && !l.bad[cert] {
+	secureMetrics := slices.ContainsFunc(e.MetricsURLs, func(u MetricsURL) bool { return u.TLS })
+	if secureMetrics && e.CertFile == "" && !l.bad[metrics] && !l.bad[cert] {
 		l.reject(metrics, "has an https URL but "+cert+" is not set")
 	}
 }
@@ -232,6 +250,7 @@ func (l *loader) checkEtcdProtocol(p *etcdtls.Protocol) {
 	case p.MaxVersion == "TLS1.2":
 		l.reject("etcd.tlsMinVersion", "min version (TLS1.3) is greater than max version (TLS1.2)")
 	case len(p.CipherSuites) > 0:
-		l.reject("etcd.cipherSuites", "cipher suites cannot be configured when only TLS1.3 is enabled")
+		l.reject("etcd.cipherSuites",
+			"cipher suites cannot be configured when only TLS1.3 is enabled")
 	}
 }

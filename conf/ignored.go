@@ -40,8 +40,8 @@ var ignored = []keyDef{
 	{
 		name:  "request_stale_latency_check",
 		scope: asProperty,
-		note: "not supported: to refuse " +
-			"requests that have waited too long, use throttled_op_wait_time",
+		note: "not supported: to refuse requests that have waited too long, use " +
+			"throttled_op_wait_time",
 	},
 	{name: "syncEnabled", note: alwaysKeeps, same: "true"},
 	{name: "observer.syncEnabled", scope: asProperty, note: alwaysKeeps, same: "true"},
@@ -50,8 +50,8 @@ var ignored = []keyDef{
 	{
 		name:  "enableEagerACLCheck",
 		scope: asProperty,
-		note: "has no effect: only the leader " +
-			"checks the ACLs of writes; clients get the same answers",
+		note: "has no effect: only the leader checks the ACLs of writes; clients get the same " +
+			"answers",
 		same: "false",
 	},
 	{name: "quorum.cnxn.threads.size", note: noPipeline},
@@ -65,8 +65,8 @@ var ignored = []keyDef{
 	{
 		name:  "IPAuthenticationProvider.usexforwardedfor",
 		scope: asProperty,
-		note: "not supported: " +
-			"zebu uses the address of the connection, because clients can forge the header",
+		note: "not supported: zebu uses the address of the connection, because clients can forge " +
+			"the header",
 	},
 	{name: "maxResponseCacheSize", scope: asProperty, note: noCache},
 	{name: "maxGetChildrenResponseCacheSize", scope: asProperty, note: noCache},
@@ -103,8 +103,8 @@ var ignored = []keyDef{
 	{
 		name:  "audit.impl.class",
 		scope: asProperty,
-		note: "not supported: zebu cannot load Java " +
-			"classes; it writes audit lines to its own log or to zebu.audit.file",
+		note: "not supported: zebu cannot load Java classes; it writes audit lines to its own " +
+			"log or to zebu.audit.file",
 	},
 	{
 		name:  "admin.httpVersion",
@@ -127,9 +127,8 @@ var ignored = []keyDef{
 		name:  "kerberos.canonicalizeHostNames",
 		scope: asProperty,
 		same:  "false",
-		note: "not supported: " +
-			"zebu never looks up the names of addresses; write the hosts of the principals in the " +
-			"server lines",
+		note: "not supported: zebu never looks up the names of addresses; write the hosts of the " +
+			"principals in the server lines",
 	},
 	{name: "kerberos.minReLoginTimeMs", scope: asProperty, note: noTicket},
 	{name: "kinit", scope: asProperty, note: noTicket},

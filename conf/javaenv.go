@@ -60,7 +60,9 @@ func (l *loader) readEnvFiles(o Options) {
 	simple := true
 	for _, f := range files {
 		shell.rest = f.text
-		simple = simple && shell.assignAll()
+		if simple {
+			simple = shell.assignAll()
+		}
 	}
 	switch {
 	case isSameDir(dir, o.Env(sourcedVariable)):

@@ -57,8 +57,8 @@ func isSecret(name string) bool {
 	if strings.HasSuffix(n, "passwordpath") {
 		return false
 	}
-	return strings.Contains(n, "password") || strings.Contains(n, "passwd") || strings.Contains(n, "superdigest") ||
-		strings.Contains(n, "secret")
+	return strings.Contains(n, "password") || strings.Contains(n, "passwd") ||
+		strings.Contains(n, "superdigest") || strings.Contains(n, "secret")
 }
 
 // supported contains all keys that have an effect, in the order in which the effective
@@ -99,7 +99,8 @@ var storageKeys = []keyDef{
 		name:  "snapshot.compression.method",
 		scope: asProperty,
 		value: func(c *Config) value {
-			return enumValue{&c.Snapshot.Compression, []string{"", "gz", "snappy"}, map[string]string{"none": ""}}
+			methods, aliases := []string{"", "gz", "snappy"}, map[string]string{"none": ""}
+			return enumValue{&c.Snapshot.Compression, methods, aliases}
 		},
 	},
 	{name: "serializeLastProcessedZxid.enabled", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Snapshot.LastZxid} }},
@@ -140,7 +141,8 @@ var authKeys = []keyDef{
 // digestAlgorithms are the hash algorithms for the digest scheme, under their names in Java's
 // MessageDigest.
 var digestAlgorithms = []string{
-	"SHA1", "SHA-224", "SHA-256", "SHA-384", "SHA-512", "SHA-512/224", "SHA-512/256", "SHA3-224", "SHA3-256", "SHA3-384", "SHA3-512", "MD5",
+	"SHA1", "SHA-224", "SHA-256", "SHA-384", "SHA-512", "SHA-512/224", "SHA-512/256",
+	"SHA3-224", "SHA3-256", "SHA3-384", "SHA3-512", "MD5",
 }
 
 // digestAliases are Java's other names for these algorithms.

@@ -112,7 +112,8 @@ func (l *loader) fail(src Source, key, val, problem string) {
 func (l *loader) warn(src Source, key, message string) { l.warnAs(Minor, src, key, message) }
 
 func (l *loader) warnAs(s Severity, src Source, key, message string) {
-	l.c.warnings = append(l.c.warnings, Warning{Source: src, Key: key, Message: message, Severity: s})
+	w := Warning{Source: src, Key: key, Message: message, Severity: s}
+	l.c.warnings = append(l.c.warnings, w)
 }
 
 // readProperties reads the system properties in the order in which Java processes them. The last
@@ -186,7 +187,8 @@ func (l *loader) entries(path string, data []byte) []fileEntry {
 		if key == "" {
 			continue // an editor or a crash can leave such a line at the end
 		}
-		e := fileEntry{key, Setting{javaTrim(p.value), Source{Kind: FromFile, File: path, Line: p.line}}, string(text[p.from:p.to])}
+		src := Source{Kind: FromFile, File: path, Line: p.line}
+		e := fileEntry{key, Setting{javaTrim(p.value), src}, string(text[p.from:p.to])}
 		seen, name := visibleText(key)
 		if marked && p.from == 0 {
 			name = invisibleRuneName(byteOrderMark)
@@ -214,16 +216,17 @@ func (l *loader) storeEntry(e fileEntry) {
 		}
 	}
 	d := find(e.key)
-	if d != nil && d.scope == inFile || d != nil && d.scope == inBoth {
+	if d != nil && (d.scope == inFile || d.scope == inBoth) {
 		l.c.settings[e.key] = e.set
 		return
 	}
 	name := "zookeeper." + e.key
-	if d != nil && d.scope == zebuKey || hasZebuPrefix(e.key) {
+	if (d != nil && d.scope == zebuKey) || hasZebuPrefix(e.key) {
 		name = e.key
 	}
 	if old, ok := l.c.props[name]; ok && old.Value != e.set.Value {
-		l.warn(e.set.Source, e.key, "overrides -D"+name+" from "+old.Source.String()+", as it does in ZooKeeper")
+		l.warn(e.set.Source, e.key,
+			"overrides -D"+name+" from "+old.Source.String()+", as it does in ZooKeeper")
 	}
 	l.c.props[name] = e.set
 }

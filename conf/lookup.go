@@ -40,7 +40,10 @@ func find(name string) *keyDef {
 
 // isNumberedKey reports whether applyNumberedKeys or readDiscovery reads the key.
 func isNumberedKey(name string) bool {
-	return name == "superUser" || strings.HasPrefix(name, "superUser.") || strings.HasPrefix(name, "authProvider.") || strings.HasPrefix(name, fromPrefix)
+	return name == "superUser" ||
+		strings.HasPrefix(name, "superUser.") ||
+		strings.HasPrefix(name, "authProvider.") ||
+		strings.HasPrefix(name, fromPrefix)
 }
 
 // warnIgnored warns about all configured keys and properties that have no effect.
@@ -61,8 +64,9 @@ func (l *loader) warnProperty(name string, set Setting) {
 	src := set.Source
 	short, ofZooKeeper := strings.CutPrefix(name, "zookeeper.")
 	d := find(short)
+	hasKnownPrefix := ofZooKeeper || hasZebuPrefix(name)
 	switch {
-	case (ofZooKeeper || hasZebuPrefix(name)) && isNumberedKey(short), d == nil && !ofZooKeeper && !hasZebuPrefix(name):
+	case hasKnownPrefix && isNumberedKey(short), !hasKnownPrefix && d == nil:
 		return
 	case d == nil:
 		message := "unknown key"
@@ -79,7 +83,8 @@ func (l *loader) warnProperty(name string, set Setting) {
 	case d.scope == inFile && d.value != nil:
 		l.warn(src, name, "has no effect: ZooKeeper reads "+short+" from zoo.cfg only")
 	case d.scope == plainProperty && ofZooKeeper:
-		l.warn(src, short, "has no effect: ZooKeeper reads the property "+short+", which zoo.cfg cannot set; pass -D"+short+"=… or put it in SERVER_JVMFLAGS")
+		l.warn(src, short, "has no effect: ZooKeeper reads the property "+short+
+			", which zoo.cfg cannot set; pass -D"+short+"=… or put it in SERVER_JVMFLAGS")
 	case (d.scope == asProperty || d.scope == inBoth) && !ofZooKeeper:
 		if d.value != nil {
 			l.warn(src, name, "has no effect: the property's name is zookeeper."+name)
@@ -104,7 +109,9 @@ func (d *keyDef) warns(text string) bool {
 
 // hasZebuPrefix reports whether a name has one of zebu's own prefixes.
 func hasZebuPrefix(name string) bool {
-	return strings.HasPrefix(name, "zebu.") || strings.HasPrefix(name, "etcd.") || strings.HasPrefix(name, "discovery.")
+	return strings.HasPrefix(name, "zebu.") ||
+		strings.HasPrefix(name, "etcd.") ||
+		strings.HasPrefix(name, "discovery.")
 }
 
 // closestKey returns the known key that is most similar to name, or "" if none is similar.

@@ -21,7 +21,9 @@ func (l *loader) readMyID() {
 	}
 	path := filepath.Join(l.c.DataDir, "myid")
 	info, err := os.Stat(path)
-	if err == nil && !info.Mode().IsRegular() || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+	notRegular := err == nil && !info.Mode().IsRegular()
+	missing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+	if notRegular || missing {
 		return // ZooKeeper also ignores a directory with this name
 	}
 	var data []byte
@@ -44,10 +46,12 @@ func (l *loader) readMyID() {
 		l.fail(src, "myid", "", "the file is empty: expected this server's number")
 		return
 	case err != nil || id < 0:
-		l.fail(src, "myid", text, withCause("expected this server's number, alone on the first line", text))
+		l.fail(src, "myid", text,
+			withCause("expected this server's number, alone on the first line", text))
 		return
 	case l.c.Tree.ExtendedTypes && id > 254:
-		l.fail(src, "myid", text, "expected a number from 0 to 254, since extendedTypesEnabled is true")
+		l.fail(src, "myid", text,
+			"expected a number from 0 to 254, since extendedTypesEnabled is true")
 	}
 	l.c.Quorum.ServerID = proto.ServerID(id)
 	l.c.settings["myid"] = Setting{text, src}
@@ -59,7 +63,8 @@ func firstLine(all string) (text string, line int) {
 	lines := strings.FieldsFunc(all, func(r rune) bool { return r == '\n' || r == '\r' })
 	for _, s := range lines {
 		s, _ = visibleText(s)
-		if s = javaTrim(s); s != "" {
+		s = javaTrim(s)
+		if s != "" {
 			before, _, _ := strings.Cut(all, s)
 			return s, 1 + strings.Count(before, "\n")
 		}

@@ -25,11 +25,14 @@ func (c *Config) Ports() []Port {
 			if q.ListenOnAllIPs {
 				a.Host = ""
 			}
-			ports = append(ports, Port{key, Address(a.Host, a.Election)}, Port{key, Address(a.Host, a.Quorum)})
+			ports = append(ports,
+				Port{key, Address(a.Host, a.Election)},
+				Port{key, Address(a.Host, a.Quorum)})
 			// The leader opens the quorum port and a follower the observer master port, so the two
 			// can be the same.
 			if q.ObserverMasterPort > 0 && q.ObserverMasterPort != a.Quorum {
-				ports = append(ports, Port{"observerMasterPort", Address(a.Host, q.ObserverMasterPort)})
+				addr := Address(a.Host, q.ObserverMasterPort)
+				ports = append(ports, Port{"observerMasterPort", addr})
 			}
 		}
 	}
@@ -37,8 +40,10 @@ func (c *Config) Ports() []Port {
 		ports = append(ports, Port{"metricsProvider.httpPort", c.Metrics.Addr},
 			Port{"metricsProvider.httpsPort", c.Metrics.SecureAddr})
 	}
-	ports = append(ports, Port{"etcd.clientPort", c.Etcd.Addr})
-	ports = append(ports, Port{"discovery.dnsPort", c.Discovery.DNS}, Port{"discovery.httpPort", c.Discovery.HTTP})
+	ports = append(ports,
+		Port{"etcd.clientPort", c.Etcd.Addr},
+		Port{"discovery.dnsPort", c.Discovery.DNS},
+		Port{"discovery.httpPort", c.Discovery.HTTP})
 	if c.Admin.Enabled {
 		ports = append(ports, Port{"admin.serverPort", c.Admin.Addr})
 	}

@@ -78,8 +78,9 @@ func (r *lineReader) next() (logical []byte, line, from int, ok bool) {
 		}
 		natural, more := r.physicalLine()
 		buf = append(buf, natural...)
-		// A backslash at the end of the text is an empty key.
-		if !more && len(buf) > 0 || more && r.pos == len(r.text) {
+		complete := !more && len(buf) > 0
+		backslashAtEnd := more && r.pos == len(r.text) // alone, it is an empty key
+		if complete || backslashAtEnd {
 			return buf, line, from, true
 		}
 		continued = more

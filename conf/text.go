@@ -88,7 +88,8 @@ func asWritten(s string) string {
 func visibleText(s string) (text, name string) {
 	written := asWritten(s)
 	text = strings.Map(func(r rune) rune {
-		if r < utf8.RuneSelf || unicode.IsGraphic(r) && !unicode.IsSpace(r) {
+		isVisible := unicode.IsGraphic(r) && !unicode.IsSpace(r)
+		if r < utf8.RuneSelf || isVisible {
 			return r
 		}
 		if name == "" {
@@ -162,7 +163,8 @@ func literalWarning(value, raw string, isPath bool) string {
 	if _, name := visibleText(value); name != "" {
 		return name + " is part of the value"
 	}
-	if c := cause(value); c != "" && (isPath || !placeholder.MatchString(value)) && !strings.Contains(raw, `\#`) {
+	c := cause(value)
+	if c != "" && (isPath || !placeholder.MatchString(value)) && !strings.Contains(raw, `\#`) {
 		return c + taken
 	}
 	if !isPath {

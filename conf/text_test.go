@@ -50,7 +50,9 @@ func TestSavedFiles(t *testing.T) {
 				t.Errorf("tickTime %d, dataDir %q, port %d, words %q", c.TickTime, c.DataDir, c.Client.Addr.Port, c.FourLetterWords)
 			}
 			warnings := c.Warnings()
-			if tt.warning == "" && len(warnings) > 0 || tt.warning != "" && (len(warnings) != 1 || !strings.Contains(warnings[0].Message, tt.warning)) {
+			unexpected := tt.warning == "" && len(warnings) > 0
+			missing := tt.warning != "" && (len(warnings) != 1 || !strings.Contains(warnings[0].Message, tt.warning))
+			if unexpected || missing {
 				t.Errorf("warnings %v, want %q", warnings, tt.warning)
 			}
 		})
@@ -113,7 +115,9 @@ func TestLiteralText(t *testing.T) {
 			if c.DataDir != tt.dataDir {
 				t.Errorf("dataDir %q, want %q", c.DataDir, tt.dataDir)
 			}
-			if tt.warning == "" && len(got) > 0 || tt.warning != "" && (len(got) != 1 || !strings.Contains(got[0], tt.warning)) {
+			unexpected := tt.warning == "" && len(got) > 0
+			missing := tt.warning != "" && (len(got) != 1 || !strings.Contains(got[0], tt.warning))
+			if unexpected || missing {
 				t.Errorf("warnings %q, want %q", got, tt.warning)
 			}
 		})

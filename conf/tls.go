@@ -24,8 +24,8 @@ func (l *loader) checkSecureClients() {
 			"clients that use TLS cannot connect, because ssl.keyStore.location is not set")
 	}
 	if client.SecureAddr.IsSet() && l.c.SSL.KeyStore.Location == "" {
-		l.reject("secureClientPort", "ssl.keyStore.location is not set: expected the file with the "+
-			"server's certificate and its private key")
+		l.reject("secureClientPort", "ssl.keyStore.location is not set: expected the file with "+
+			"the server's certificate and its private key")
 	}
 	if l.c.ClientTLS() && !l.c.Auth.HasScheme("x509") {
 		l.c.Auth.Schemes = append(l.c.Auth.Schemes, "x509")
@@ -37,7 +37,8 @@ func (l *loader) checkX509SuperUser() {
 	const key = "X509AuthenticationProvider.superUser"
 	written := l.c.Auth.X509SuperUser
 	if name, err := certs.ParseName(written); err != nil {
-		l.warnKey(Serious, key, "matches no certificate: expected a name such as CN=admin,O=example")
+		l.warnKey(Serious, key,
+			"matches no certificate: expected a name such as CN=admin,O=example")
 	} else if name != written {
 		l.warnKey(Serious, key, "matches no certificate in this form: write "+name)
 	}
@@ -119,20 +120,23 @@ func (l *loader) checkSecureQuorum() {
 		missing = "ssl.quorum.trustStore.location is not set"
 	}
 	if missing != "" && c.SSLQuorum {
-		l.reject("sslQuorum", missing+": the servers need certificates, and must trust each other's")
+		l.reject("sslQuorum",
+			missing+": the servers need certificates, and must trust each other's")
 	} else if missing != "" {
 		c.PortUnification = false
-		l.warnKey(Serious, "portUnification", "servers that use TLS cannot connect, because "+missing)
+		l.warnKey(Serious, "portUnification",
+			"servers that use TLS cannot connect, because "+missing)
 	}
 	const supplier = "ssl.quorum.context.supplier.class"
 	if set, ok := c.props["zookeeper."+supplier]; ok && c.QuorumTLS() {
 		l.fail(set.Source, supplier, set.Value, "zebu cannot load Java classes: remove the key")
 	}
-	checksAll := t.HostnameVerification && t.ClientHostnameVerification && t.ClientAuth == certs.Need
+	checksNames := t.HostnameVerification && t.ClientHostnameVerification
+	checksAll := checksNames && t.ClientAuth == certs.Need
 	if c.StrictNames != nil && *c.StrictNames && !checksAll {
-		l.warnKey(Serious, "zebu.ssl.quorum.strictNames", "does not apply to all connections: that "+
-			"needs the defaults of ssl.quorum.hostnameVerification, clientHostnameVerification and "+
-			"clientAuth")
+		l.warnKey(Serious, "zebu.ssl.quorum.strictNames", "does not apply to all connections: "+
+			"that needs the defaults of ssl.quorum.hostnameVerification, "+
+			"clientHostnameVerification and clientAuth")
 	}
 }
 
@@ -147,7 +151,8 @@ func (l *loader) checkSecureAdmin() {
 		l.warnKey(Serious, "admin.forceHttps", "the AdminServer stays off"+missing)
 	case a.PortUnification && !hasKeys:
 		a.PortUnification = false
-		l.warnKey(Serious, "admin.portUnification", "the AdminServer accepts only plain HTTP"+missing)
+		l.warnKey(Serious, "admin.portUnification",
+			"the AdminServer accepts only plain HTTP"+missing)
 	case a.NeedClientAuth && !a.ForceHTTPS:
 		l.warnKey(Minor, "admin.needClientAuth",
 			"clients that use plain HTTP need no certificate: set admin.forceHttps=true")

@@ -82,9 +82,11 @@ func linkKeys(prefix string, of func(*Config) *TLS) []keyDef {
 
 // storeKeys returns the keys that all links with TLS have.
 func storeKeys(prefix string, s scope, of func(*Config) *TLS) []keyDef {
+	keyStore := func(c *Config) *certs.Store { return &of(c).KeyStore }
+	trustStore := func(c *Config) *certs.Store { return &of(c).TrustStore }
 	return join(
-		keysOfStore(prefix+"keyStore.", s, func(c *Config) *certs.Store { return &of(c).KeyStore }),
-		keysOfStore(prefix+"trustStore.", s, func(c *Config) *certs.Store { return &of(c).TrustStore }),
+		keysOfStore(prefix+"keyStore.", s, keyStore),
+		keysOfStore(prefix+"trustStore.", s, trustStore),
 		[]keyDef{
 			{name: prefix + "enabledProtocols", scope: s, value: func(c *Config) value { return listValue{&of(c).Protocols} }},
 			{name: prefix + "ciphersuites", scope: s, value: func(c *Config) value { return listValue{&of(c).CipherSuites} }},
@@ -100,7 +102,11 @@ func keysOfStore(prefix string, s scope, of func(*Config) *certs.Store) []keyDef
 		{name: prefix + "type", scope: s, value: func(c *Config) value { return enumValue{&of(c).Type, storeTypes, nil} }},
 	}
 	if strings.HasSuffix(prefix, "keyStore.") {
-		keys = append(keys, keyDef{name: prefix + "keyLocation", scope: s, value: func(c *Config) value { return textValue{&of(c).KeyLocation} }})
+		keys = append(keys, keyDef{
+			name:  prefix + "keyLocation",
+			scope: s,
+			value: func(c *Config) value { return textValue{&of(c).KeyLocation} },
+		})
 	}
 	return keys
 }

@@ -80,7 +80,13 @@ type intervalValue struct{ p *time.Duration }
 var intervalUnits = []struct {
 	suffix string
 	unit   time.Duration
-}{{"ms", time.Millisecond}, {"s", time.Second}, {"m", time.Minute}, {"h", time.Hour}, {"d", 24 * time.Hour}}
+}{
+	{"ms", time.Millisecond},
+	{"s", time.Second},
+	{"m", time.Minute},
+	{"h", time.Hour},
+	{"d", 24 * time.Hour},
+}
 
 func (v intervalValue) set(text string) error {
 	digits, unit := strings.ToLower(text), time.Hour
@@ -173,9 +179,9 @@ type yesNoValue struct {
 
 func (v yesNoValue) set(text string) error {
 	switch {
-	case text == "yes" || !v.comparesYes && meansYes(text):
+	case text == "yes", !v.comparesYes && meansYes(text):
 		*v.p = true
-	case text == "no" || v.comparesYes && meansNo(text):
+	case text == "no", v.comparesYes && meansNo(text):
 		*v.p = false
 	default:
 		return expected("yes or no")
@@ -262,7 +268,8 @@ type listValue struct{ p *[]string }
 func (v listValue) set(text string) error {
 	*v.p = nil
 	for w := range strings.SplitSeq(text, ",") {
-		if w = strings.TrimSpace(w); w != "" {
+		w = strings.TrimSpace(w)
+		if w != "" {
 			*v.p = append(*v.p, w)
 		}
 	}
@@ -366,7 +373,8 @@ func (v metricsClass) set(text string) error {
 	case defaultMetrics, nullMetrics:
 		*v.p = false
 	default:
-		return expected("one of " + quoteAll([]string{defaultMetrics, nullMetrics, prometheusMetrics}))
+		classes := []string{defaultMetrics, nullMetrics, prometheusMetrics}
+		return expected("one of " + quoteAll(classes))
 	}
 	return nil
 }

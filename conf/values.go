@@ -13,21 +13,24 @@ type Value struct {
 // ensemble, then all other configured keys and properties.
 func (c *Config) Values() []Value {
 	var out []Value
+	add := func(key, value string, src Source) {
+		out = append(out, Value{key, redactValue(key, value), src})
+	}
 	done := map[string]bool{}
 	for i := range supported {
 		d := &supported[i]
 		done[d.name], done[d.property()], done[d.alias] = true, true, true
-		out = append(out, Value{d.name, redactValue(d.name, d.value(c).String()), c.settings[d.name].Source})
+		add(d.name, d.value(c).String(), c.settings[d.name].Source)
 	}
 	for _, key := range sortedKeys(c.settings) {
 		if !done[key] {
 			done["zookeeper."+key] = true
-			out = append(out, Value{key, redactValue(key, c.settings[key].Value), c.settings[key].Source})
+			add(key, c.settings[key].Value, c.settings[key].Source)
 		}
 	}
 	for _, name := range sortedKeys(c.props) {
 		if !done[name] && (hasZebuPrefix(name) || strings.HasPrefix(name, "zookeeper.")) {
-			out = append(out, Value{name, redactValue(name, c.props[name].Value), c.props[name].Source})
+			add(name, c.props[name].Value, c.props[name].Source)
 		}
 	}
 	return out

@@ -44,8 +44,12 @@ func (c *Config) Warn(w Warning) {
 // sortWarnings sorts warnings by severity and then by source.
 func sortWarnings(all []Warning) {
 	slices.SortStableFunc(all, func(a, b Warning) int {
-		return cmp.Or(cmp.Compare(a.Severity, b.Severity), cmp.Compare(a.Source.Kind, b.Source.Kind),
-			strings.Compare(a.Source.File, b.Source.File), cmp.Compare(a.Source.Line, b.Source.Line))
+		return cmp.Or(
+			cmp.Compare(a.Severity, b.Severity),
+			cmp.Compare(a.Source.Kind, b.Source.Kind),
+			strings.Compare(a.Source.File, b.Source.File),
+			cmp.Compare(a.Source.Line, b.Source.Line),
+		)
 	})
 }
 

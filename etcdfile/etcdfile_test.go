@@ -359,7 +359,8 @@ func TestSlowClientsHoldNoView(t *testing.T) {
 	v := &watchedView{View: memory.View()}
 	sent := false
 	err := Send(v, t.TempDir(), nil, func(io.Reader, int64) error {
-		if sent = true; !v.closed {
+		sent = true
+		if !v.closed {
 			t.Error("the view is open while the file is sent")
 		}
 		return nil

@@ -35,21 +35,26 @@ const lockTimeout = time.Second
 // If there is a checksum at the end of the file, Import verifies it. Otherwise mvcc.Open must
 // detect missing records. Errors wrap [ErrFile], except errors of the disk and of commit, and the
 // error for a locked file.
-func Import(path string, applied proto.Zxid, commit func(*mvcc.Batch) error) (meta mvcc.Meta, err error) {
+func Import(
+	path string, applied proto.Zxid, commit func(*mvcc.Batch) error,
+) (meta mvcc.Meta, err error) {
 	size, _, err := verifyChecksum(path)
 	if err != nil {
 		return mvcc.Meta{}, fmt.Errorf("import %s: %w", path, err)
 	}
 	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: lockTimeout})
 	if errors.Is(err, bolterrors.ErrTimeout) {
-		return mvcc.Meta{}, fmt.Errorf("import %s: another process has locked the file: stop etcd, "+
-			"or import a file from etcdctl snapshot save", path)
+		return mvcc.Meta{}, fmt.Errorf("import %s: another process has locked the file: "+
+			"stop etcd, or import a file from etcdctl snapshot save", path)
 	}
 	if err != nil {
 		return mvcc.Meta{}, fmt.Errorf("import %s: %w: %w", path, ErrFile, err)
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
-	r := &reader{importer: mvcc.NewImporter(commit), meta: mvcc.Meta{Applied: applied, Revision: 1, Scheduled: -1, Finished: -1}}
+	r := &reader{
+		importer: mvcc.NewImporter(commit),
+		meta:     mvcc.Meta{Applied: applied, Revision: 1, Scheduled: -1, Finished: -1},
+	}
 	if err := db.View(func(tx *bbolt.Tx) error { return r.readUntrusted(tx, size) }); err != nil {
 		return mvcc.Meta{}, fmt.Errorf("import %s: %w", path, err)
 	}
@@ -128,7 +133,11 @@ func (r *reader) read(tx *bbolt.Tx) error {
 	if tx.Bucket(bucketKey) == nil || tx.Bucket(bucketMeta) == nil {
 		return fmt.Errorf("%w: it has no buckets %q and %q", ErrFile, bucketKey, bucketMeta)
 	}
-	for _, step := range []func(*bbolt.Tx) error{r.readAlarms, r.readChanges, r.readLeases, r.readState, r.readRoles, r.readUsers, r.readMeta} {
+	steps := []func(*bbolt.Tx) error{
+		r.readAlarms, r.readChanges, r.readLeases,
+		r.readState, r.readRoles, r.readUsers, r.readMeta,
+	}
+	for _, step := range steps {
 		if err := step(tx); err != nil {
 			return err
 		}
@@ -193,7 +202,8 @@ func (r *reader) readLeases(tx *bbolt.Tx) error {
 		if err := l.Unmarshal(value); err != nil || !bytes.Equal(key, encodeUint64(uint64(l.ID))) {
 			return fmt.Errorf("%w: lease %x is %x", ErrFile, key, value)
 		}
-		return r.importer.Lease(mvcc.Lease{ID: mvcc.LeaseID(l.ID), TTL: l.TTL, Remaining: l.RemainingTTL})
+		lease := mvcc.Lease{ID: mvcc.LeaseID(l.ID), TTL: l.TTL, Remaining: l.RemainingTTL}
+		return r.importer.Lease(lease)
 	})
 }
 
@@ -213,18 +223,25 @@ func (r *reader) readState(tx *bbolt.Tx) error {
 		}
 		return nil
 	})
-	if err != nil || !s.Enabled && s.Revision <= 1 {
+	if err != nil {
 		return err
+	}
+	if !s.Enabled && s.Revision <= 1 {
+		return nil
 	}
 	return r.importer.Auth(auth.StateKey, s.Encode())
 }
 
 func (r *reader) readRoles(tx *bbolt.Tx) error {
-	return forEach(tx, bucketAuthRoles, func(key, value []byte) error { return r.auth(auth.RoleKey(string(key)), value) })
+	return forEach(tx, bucketAuthRoles, func(key, value []byte) error {
+		return r.auth(auth.RoleKey(string(key)), value)
+	})
 }
 
 func (r *reader) readUsers(tx *bbolt.Tx) error {
-	return forEach(tx, bucketAuthUsers, func(key, value []byte) error { return r.auth(auth.UserKey(string(key)), value) })
+	return forEach(tx, bucketAuthUsers, func(key, value []byte) error {
+		return r.auth(auth.UserKey(string(key)), value)
+	})
 }
 
 func (r *reader) auth(key string, value []byte) error {

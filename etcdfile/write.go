@@ -25,7 +25,9 @@ const commitBytes = 8 << 20
 // closes the view, because sending may take long, and calls send with the file and its size. It
 // deletes the file when it returns. After an error the view may still be open. On Unix, no file
 // remains after a crash either.
-func Send(v mvcc.View, dir string, members []*pb.Member, send func(file io.Reader, size int64) error) (err error) {
+func Send(
+	v mvcc.View, dir string, members []*pb.Member, send func(file io.Reader, size int64) error,
+) (err error) {
 	f, err := os.CreateTemp(dir, "etcd-snapshot-*.tmp")
 	if err != nil {
 		return fmt.Errorf("write etcd database: %w", err)
@@ -102,8 +104,8 @@ func (w *writer) write(v mvcc.View, members []*pb.Member) (size int64, err error
 		return 0, err
 	}
 	for _, name := range [][]byte{
-		bucketKey, bucketLease, bucketAlarm, bucketAuth, bucketAuthUsers, bucketAuthRoles, bucketMeta, bucketMembers,
-		bucketMembersRemoved, bucketCluster,
+		bucketKey, bucketLease, bucketAlarm, bucketAuth, bucketAuthUsers, bucketAuthRoles,
+		bucketMeta, bucketMembers, bucketMembersRemoved, bucketCluster,
 	} {
 		if _, err := w.tx.CreateBucket(name); err != nil {
 			return 0, err
@@ -212,11 +214,18 @@ func (w *writer) finish(m mvcc.Meta, members []*pb.Member) error {
 	}
 	conf := confState{}
 	for _, m := range members {
-		value, err := json.Marshal(member{ID: m.ID, PeerURLs: m.PeerURLs, IsLearner: m.IsLearner, Name: m.Name, ClientURLs: m.ClientURLs})
+		value, err := json.Marshal(member{
+			ID:         m.ID,
+			PeerURLs:   m.PeerURLs,
+			IsLearner:  m.IsLearner,
+			Name:       m.Name,
+			ClientURLs: m.ClientURLs,
+		})
 		if err != nil {
 			return err
 		}
-		records = append(records, record{bucketMembers, []byte(strconv.FormatUint(m.ID, 16)), value})
+		key := []byte(strconv.FormatUint(m.ID, 16))
+		records = append(records, record{bucketMembers, key, value})
 		if m.IsLearner {
 			conf.Learners = append(conf.Learners, m.ID)
 		} else {

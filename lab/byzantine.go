@@ -92,7 +92,7 @@ func (w *world) getsOtherWrite(id int) bool {
 // corrupt returns the message that a Byzantine server sends in place of m.
 func (s *Server) corrupt(to int, m *Message) *Message {
 	p, ok := s.w.protocol.(faultInjector)
-	if !ok || s.byzantine == Equivocate && !s.w.getsOtherWrite(to) {
+	if !ok || (s.byzantine == Equivocate && !s.w.getsOtherWrite(to)) {
 		return m
 	}
 	changed := *m
@@ -125,7 +125,7 @@ func replaceCommand(data []byte, replace func(int) int) []byte {
 
 func (zabProtocol) corrupt(body any, replace func(int) int) any {
 	p, ok := body.(*zabPacket)
-	if !ok || p.Type != proto.PacketProposal && p.Type != proto.PacketRequest {
+	if !ok || (p.Type != proto.PacketProposal && p.Type != proto.PacketRequest) {
 		return body
 	}
 	changed := *p

@@ -106,7 +106,7 @@ func TestWarnings(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := strings.Join(Warnings(sc, c.protocol, 1), "\n")
-		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		if !strings.Contains(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}

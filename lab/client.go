@@ -45,7 +45,8 @@ func (c *client) start() {
 	switch {
 	case c.group.Count == 0:
 	case c.group.Every > 0:
-		c.nextSend = c.w.startTime + c.group.From + Micros(c.w.random.client.Int64N(int64(c.group.Every)))
+		offset := Micros(c.w.random.client.Int64N(int64(c.group.Every)))
+		c.nextSend = c.w.startTime + c.group.From + offset
 		c.w.at(c.nextSend, c.sendAtIntervals)
 	default:
 		c.w.at(c.w.startTime+c.group.From+Micros(c.w.random.client.Int64N(int64(2*Millisecond))),
@@ -66,7 +67,8 @@ func (c *client) sendAtIntervals() {
 // finished reports whether the client must stop sending commands.
 func (c *client) finished() bool {
 	t := c.w.now - c.w.startTime
-	return c.w.ended || t >= c.w.sc.Duration || c.group.Until > 0 && t >= c.group.Until
+	groupEnded := c.group.Until > 0 && t >= c.group.Until
+	return c.w.ended || t >= c.w.sc.Duration || groupEnded
 }
 
 // sendNext creates the next command and sends it.
@@ -90,9 +92,11 @@ func (c *client) attempt(cmd *Command) {
 	cmd.Tries++
 	attempt := cmd.Tries
 	to := c.home
-	if c.group.Writers && !c.group.Spread || !c.group.Writers && c.group.Read == ReadLeader ||
-		c.usesPBFT() {
-		if to = c.leader; to == 0 {
+	writesAtLeader := c.group.Writers && !c.group.Spread
+	readsAtLeader := !c.group.Writers && c.group.Read == ReadLeader
+	if writesAtLeader || readsAtLeader || c.usesPBFT() {
+		to = c.leader
+		if to == 0 {
 			to = c.nextServer(c.lastServer)
 		}
 	}
@@ -163,8 +167,9 @@ func (c *client) handleReject(cmd *Command, hint int) {
 func (c *client) retry(cmd *Command, hint int) {
 	w := c.w
 	repeatRead := (c.group.Read == ReadLeader || c.usesPBFT()) && cmd.Tries < 3
-	if !c.group.Writers && !repeatRead || c.group.Once && !cmd.alwaysRetry ||
-		w.now-cmd.sent >= writeTimeout {
+	mayRepeat := c.group.Writers || repeatRead
+	onlyOnce := c.group.Once && !cmd.alwaysRetry
+	if !mayRepeat || onlyOnce || w.now-cmd.sent >= writeTimeout {
 		c.fail(cmd)
 		return
 	}

@@ -64,33 +64,35 @@ func CostModel() string {
 			"speed.",
 		"Failure detection. All protocols use the scenario's heartbeat interval and timeout. " +
 			"For ZAB, tickTime is 2 heartbeats, so that a leader pings every heartbeat, and " +
-			"syncLimit is timeout / tickTime. For Raft, a tick is one heartbeat, and ElectionTick " +
-			"is timeout / heartbeat. When a process is killed, its kernel closes its connections. " +
-			"ZAB's servers react to that; Raft's do not, like those of etcd. After a power failure " +
-			"the connections stay open.",
+			"syncLimit is timeout / tickTime. For Raft, a tick is one heartbeat, and " +
+			"ElectionTick is timeout / heartbeat. When a process is killed, its kernel closes " +
+			"its connections. ZAB's servers react to that; Raft's do not, like those of etcd. " +
+			"After a power failure the connections stay open.",
 		fmt.Sprintf("Clients. A writer sends to the server that it expects to be the leader, and "+
 			"a reader sends to its own server. An attempt ends after %d ms, and a write "+
 			"fails after %d s. Clients can reach all servers, even if links between the "+
 			"servers are cut.",
 			attemptTimeout/Millisecond, writeTimeout/Second),
 		"Implementations. ZAB is zebu's election and broadcast, without batches. The election " +
-			"ends as soon as all voters that can be reached vote for the same candidate. If a voter " +
-			"does not answer, the election waits 200 ms for a better vote, as ZooKeeper always " +
-			"does. Raft is go.etcd.io/raft/v3 with asynchronous storage writes: like ZAB's leader, " +
-			"its leader sends entries while it writes them. The library's election timers accept no " +
-			"seed. So the simulation chooses the random timeouts, in the library's range: from the " +
-			"timeout to twice the timeout, in ticks. raft-prevote uses PreVote and CheckQuorum, as " +
-			"etcd does; raft uses neither. Leases are those of the library's ReadOnlyLeaseBased.",
+			"ends as soon as all voters that can be reached vote for the same candidate. If a " +
+			"voter does not answer, the election waits 200 ms for a better vote, as ZooKeeper " +
+			"always does. Raft is go.etcd.io/raft/v3 with asynchronous storage writes: like " +
+			"ZAB's leader, its leader sends entries while it writes them. The library's election " +
+			"timers accept no seed. So the simulation chooses the random timeouts, in the " +
+			"library's range: from the timeout to twice the timeout, in ticks. raft-prevote uses " +
+			"PreVote and CheckQuorum, as etcd does; raft uses neither. Leases are those of the " +
+			"library's ReadOnlyLeaseBased.",
 		fmt.Sprintf("Paxos. The leader sends heartbeats, and the timeouts are those of Raft. "+
 			"Promises and accepted values need a sync; decisions do not. A message has %d bytes, "+
 			"plus %d bytes and the command for each value. There are no snapshots.",
 			slotHeaderBytes, pvalueBytes),
 		fmt.Sprintf("PBFT. A backup starts a view change when a request has waited for the "+
-			"timeout. Unlike in the paper, a server syncs its disk before each of the three phases, "+
-			"and sends its status to all others once in each heartbeat interval. A digest has %d "+
-			"bytes and a signature %d; computing them takes no time. There is a checkpoint every %d "+
-			"requests. A client sends its second attempt to all servers, and waits for f + 1 equal "+
-			"replies. As in the other protocols, messages from and to clients are not counted.",
+			"timeout. Unlike in the paper, a server syncs its disk before each of the three "+
+			"phases, and sends its status to all others once in each heartbeat interval. A "+
+			"digest has %d bytes and a signature %d; computing them takes no time. There is a "+
+			"checkpoint every %d requests. A client sends its second attempt to all servers, and "+
+			"waits for f + 1 equal replies. As in the other protocols, messages from and to "+
+			"clients are not counted.",
 			digestBytes, signatureBytes, checkpointInterval),
 	}, "\n\n")
 }

@@ -5,7 +5,7 @@ import "fmt"
 // Write is a request to write to the disk. Requests are completed in order.
 type Write struct {
 	Kind  string // "log", "epoch", "vote", "snapshot", "truncate"
-	Index int64  // of the last entry, or -1
+	Index int64  // index of the last entry, or -1
 	Bytes int
 	// Lazy writes need no sync of their own. They are written with the next sync, or at once if the
 	// disk is idle.
@@ -45,7 +45,11 @@ func canShareSync(w *Write) bool { return w.Kind == "log" || w.Kind == "vote" }
 
 func (d *disk) startBatch(s *Server) {
 	n, bytes, sync := 0, 0, false
-	for n < len(d.waiting) && (n == 0 || canShareSync(&d.waiting[n]) && canShareSync(&d.waiting[0])) {
+	for n < len(d.waiting) {
+		sharesSync := canShareSync(&d.waiting[n]) && canShareSync(&d.waiting[0])
+		if n > 0 && !sharesSync {
+			break
+		}
 		bytes += d.waiting[n].Bytes
 		sync = sync || !d.waiting[n].Lazy
 		n++
@@ -116,7 +120,8 @@ func (d *disk) crash(s *Server, power bool) string {
 // fsyncTime returns a random time for a write of so many bytes and its sync.
 func (s *Server) fsyncTime(bytes int) Micros {
 	base := s.w.sc.Fsync
-	t := base*4/5 + Micros(s.w.random.disk.Int64N(int64(base*2/5)+1)) + Micros(bytes/diskBytesPerMicro)
+	jitter := Micros(s.w.random.disk.Int64N(int64(base*2/5) + 1))
+	t := base*4/5 + jitter + Micros(bytes/diskBytesPerMicro)
 	if s.disk.delayFactor > 0 {
 		t = Micros(float64(t) * s.disk.delayFactor)
 	}

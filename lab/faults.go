@@ -35,8 +35,9 @@ func (w *world) scheduleSteps() {
 func (w *world) runTriggers(e *Event) {
 	for i := 0; i < len(w.triggers); i++ {
 		t := w.triggers[i]
-		if e.Kind != t.on || e.Server != w.leaderID() || t.on == Propose && e.Command == 0 ||
-			t.on == Serve && e.Name != "leads" {
+		proposesNoCommand := t.on == Propose && e.Command == 0
+		servesAsLearner := t.on == Serve && e.Name != "leads"
+		if e.Kind != t.on || e.Server != w.leaderID() || proposesNoCommand || servesAsLearner {
 			continue
 		}
 		w.triggers = slices.Delete(w.triggers, i, i+1)
@@ -171,7 +172,8 @@ func (st *Step) check(sc *Scenario) error {
 		case slices.Contains(
 			[]string{"leader", "followers", "others", "all", "down", "spares", ">", "-"}, w):
 		case w == "server" || w == "follower":
-			if i++; i == len(st.Args) {
+			i++
+			if i == len(st.Args) {
 				return fmt.Errorf("expected a number after %s", w)
 			}
 			if n, err := strconv.Atoi(st.Args[i]); err != nil || n < 1 || n > sc.Servers+sc.Spares {

@@ -88,7 +88,8 @@ func (c *collector) countFault(w *world, hit []int) {
 		// The leader may still have a quorum, so check after the fault.
 		epoch := w.servers[l-1].epoch
 		w.after(0, func() {
-			if s := w.servers[l-1]; c.noLeaderSince < 0 && (!s.up || s.byzantine != "" || !w.hasQuorum(l)) {
+			s := w.servers[l-1]
+			if c.noLeaderSince < 0 && (!s.up || s.byzantine != "" || !w.hasQuorum(l)) {
 				c.noLeaderSince, c.lostEpoch = w.now, epoch
 			}
 		})
@@ -202,7 +203,8 @@ func (c *collector) writeAcked(w *world, took Micros) {
 // answer, unless no other write waits.
 func (c *collector) writeFailed(w *world) {
 	c.failCount++
-	if c.waiting--; c.waiting == 0 {
+	c.waiting--
+	if c.waiting == 0 {
 		c.longestWait = max(c.longestWait, w.now-c.waitingSince)
 	}
 }

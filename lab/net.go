@@ -14,7 +14,7 @@ type pipe struct {
 // packet is a message in transit. If m is nil, it is the end of a connection.
 type packet struct {
 	m          *Message
-	generation int // of the sender's process
+	generation int // identifies the sender's process
 }
 
 // Send sends a message to another server. Messages to the same server arrive in order, unless they
@@ -98,7 +98,7 @@ func (p *pipe) deliver(pk packet) {
 		return
 	}
 	p.w.at(start, func() {
-		if s.generation != generation || p.link != nil && !p.link.isOpen(s) {
+		if s.generation != generation || (p.link != nil && !p.link.isOpen(s)) {
 			p.recordLoss(pk)
 			return
 		}
@@ -324,7 +324,8 @@ func (w *world) isCut(from, to int) bool { return w.cuts[from-1][to-1] > 0 }
 
 // cut stops all messages from one server to another. Cuts are counted: each must be healed.
 func (w *world) cut(from, to int) {
-	if w.cuts[from-1][to-1]++; w.cuts[from-1][to-1] == 1 {
+	w.cuts[from-1][to-1]++
+	if w.cuts[from-1][to-1] == 1 {
 		w.cutAt[from-1][to-1] = w.now
 		w.record(Event{Kind: Partition, Server: from, Peer: to, Index: -1})
 		w.after(connTimeout, func() { w.expireConn(from, to) })
@@ -347,14 +348,15 @@ func (w *world) restoreLink(from, to int) {
 	if !w.isCut(from, to) {
 		return
 	}
-	if w.cuts[from-1][to-1]--; w.cuts[from-1][to-1] > 0 {
+	w.cuts[from-1][to-1]--
+	if w.cuts[from-1][to-1] > 0 {
 		return
 	}
 	w.record(Event{Kind: Heal, Server: from, Peer: to, Index: -1})
 	a, b := w.servers[from-1], w.servers[to-1]
 	w.pipes[from-1][to-1].release()
 	for _, l := range slices.Concat(a.links, b.links) {
-		if l.ends[0] == a && l.ends[1] == b || l.ends[0] == b && l.ends[1] == a {
+		if (l.ends[0] == a && l.ends[1] == b) || (l.ends[0] == b && l.ends[1] == a) {
 			l.out(a).release()
 		}
 	}

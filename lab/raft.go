@@ -151,7 +151,8 @@ func (n *raftNode) handleTick() {
 		// This is the only way to count ticks without the library's random timeout; see
 		// resetElectionTimeout.
 		n.rn.TickQuiesced() //nolint:staticcheck // deprecated, but has no replacement
-		if n.elapsed++; n.elapsed >= n.electionTimeout {
+		n.elapsed++
+		if n.elapsed >= n.electionTimeout {
 			n.elapsed = 0
 			_ = n.rn.Campaign() // does not fail for the local message MsgHup
 		}
@@ -225,7 +226,7 @@ func (n *raftNode) updateState() {
 			n.termStartIndex = 1
 		}
 	}
-	if st.Vote != n.vote && st.Vote != 0 || st.Vote != 0 && st.Term != n.term {
+	if st.Vote != 0 && (st.Vote != n.vote || st.Term != n.term) {
 		n.s.Voted(int(st.Vote), int64(st.Term), "")
 	}
 	n.state, n.term, n.vote, n.lead = st.RaftState, st.Term, st.Vote, st.Lead
@@ -358,7 +359,7 @@ func raftNote(m *raftpb.Message) string {
 func (n *raftNode) append(m raftpb.Message) {
 	// As with raft.MustSync, a new commit index alone needs no sync. Its response still waits for
 	// earlier writes.
-	same := m.Term == 0 && m.Vote == 0 || m.Term == n.savedTerm && m.Vote == n.savedVote
+	same := (m.Term == 0 && m.Vote == 0) || (m.Term == n.savedTerm && m.Vote == n.savedVote)
 	if !same {
 		n.savedTerm, n.savedVote = m.Term, m.Vote
 	}

@@ -54,7 +54,9 @@ func Sweep(sc *Scenario, protocolName string, first uint64, seeds int) (*Run, Se
 }
 
 // SweepWithProgress is like [Sweep] and calls done after each run. done may be called concurrently.
-func SweepWithProgress(sc *Scenario, protocolName string, first uint64, seeds int, done func()) (*Run, Series, error) {
+func SweepWithProgress(
+	sc *Scenario, protocolName string, first uint64, seeds int, done func(),
+) (*Run, Series, error) {
 	if _, err := protocol(protocolName); err != nil {
 		return nil, Series{}, err
 	}

@@ -138,7 +138,8 @@ func (sc *Scenario) validate() error {
 		return errors.New("expected a duration of up to 10 minutes")
 	case sc.Latency <= 0 || sc.Fsync <= 0 || sc.Heartbeat < 2*Millisecond ||
 		sc.Timeout < 2*sc.Heartbeat:
-		return errors.New("expected a latency, an fsync time, and a timeout of at least 2 heartbeats of at least 2 ms")
+		return errors.New("expected a latency, an fsync time, and a timeout of at least 2 " +
+			"heartbeats of at least 2 ms")
 	case sc.Retain < 500 || sc.Snapshot < 1:
 		// 500 is zab.DefaultCommitLogSize.
 		return errors.New("expected a positive snapshot, and retain to be at least 500, " +
@@ -177,7 +178,8 @@ func (sc *Scenario) parseLine(line string) (err error) {
 	case "about":
 		sc.About = strings.TrimSpace(sc.About + " " + rest)
 	case "focus":
-		if sc.Focus = rest; !slices.Contains(focuses, rest) {
+		sc.Focus = rest
+		if !slices.Contains(focuses, rest) {
 			err = fmt.Errorf("%q: expected one of %s", rest, strings.Join(focuses, ", "))
 		}
 	case "cold":

@@ -103,7 +103,7 @@ func FuzzParseScenario(f *testing.F) {
 			return
 		}
 		for _, g := range sc.Groups {
-			if g.Count > 4 || g.Every > 0 && g.Every < Millisecond {
+			if g.Count > 4 || (g.Every > 0 && g.Every < Millisecond) {
 				return
 			}
 		}

@@ -68,7 +68,8 @@ func countFaults(sc *Scenario, seed uint64) (faulty, byzantine int) {
 			return !w.servers[id-1].up || w.servers[id-1].byzantine != ""
 		})
 		// In a cold start, no protocol can work before a majority runs.
-		if n := w.largestConnected(correct); n > sc.Servers/2 || n > 0 && w.stats.faults > 0 {
+		n := w.largestConnected(correct)
+		if n > sc.Servers/2 || (n > 0 && w.stats.faults > 0) {
 			faulty = max(faulty, sc.Servers-n)
 		}
 	}

@@ -119,7 +119,9 @@ func (w *world) record(e Event) {
 	if len(w.triggers) > 0 {
 		w.runTriggers(&e)
 	}
-	if e.At = w.now - w.startTime; w.rec.on && (e.At < w.sc.SkipFrom || e.At >= w.sc.SkipUntil || !e.Kind.frequent()) {
+	e.At = w.now - w.startTime
+	inSkippedTime := e.At >= w.sc.SkipFrom && e.At < w.sc.SkipUntil
+	if w.rec.on && (!inSkippedTime || !e.Kind.frequent()) {
 		w.rec.events = append(w.rec.events, e)
 	}
 }
@@ -129,7 +131,8 @@ func (w *world) reportViolation(format string, args ...any) {
 	text, list := fmt.Sprintf(format, args...), &w.violations
 	if w.tooManyByzantine() {
 		list = &w.byzantineViolations
-		if w.stats.byzantineViolations++; len(*list) == 0 {
+		w.stats.byzantineViolations++
+		if len(*list) == 0 {
 			w.record(Event{Kind: Violation, Index: -1, Note: text})
 		}
 	}
@@ -220,7 +223,7 @@ func (w *world) allFollowLeader() bool {
 	}
 	for _, id := range w.initialVoters {
 		s := w.servers[id-1]
-		if !s.up || id != l && s.leader != l {
+		if !s.up || (id != l && s.leader != l) {
 			return false
 		}
 	}
@@ -247,7 +250,10 @@ func (w *world) start() {
 	w.runUntil(w.now + delayAfterElection + Micros(w.random.fault.Int64N(int64(2*w.sc.Heartbeat))))
 	// If the timeout is close to the network's latency, the leader may have been replaced
 	// meanwhile.
-	for w.now < startupTimeout && !w.allFollowLeader() && w.step() {
+	for w.now < startupTimeout && !w.allFollowLeader() {
+		if more := w.step(); !more {
+			break
+		}
 	}
 	if w.leaderID() == 0 {
 		w.reportViolation("no leader after %d us", w.now)

@@ -454,7 +454,8 @@ func (n *zabNode) endRole(err error) {
 // startNextRole drops a role that has ended, once its last write has finished. Then it starts an
 // election. If a new configuration names the leader, it starts the next role without one.
 func (n *zabNode) startNextRole() {
-	if !n.ended || n.pendingWrites > 0 || n.leader == nil && n.learner == nil {
+	hasRole := n.leader != nil || n.learner != nil
+	if !n.ended || n.pendingWrites > 0 || !hasRole {
 		return
 	}
 	n.leader, n.learner, n.receivedSnapshot, n.receivingSnapshot = nil, nil, nil, false

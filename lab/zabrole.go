@@ -230,7 +230,8 @@ func (n *zabNode) handleWritten(k zab.WriteKind) {
 // truncate removes the transactions after z from the log.
 func (n *zabNode) truncate(z proto.Zxid) {
 	at := slices.IndexFunc(n.disk.log, func(t zab.Txn) bool { return t.Zxid == z })
-	if at < 0 && z != n.disk.snapZxid || z < n.disk.snapZxid {
+	unknown := at < 0 && z != n.disk.snapZxid
+	if unknown || z < n.disk.snapZxid {
 		n.truncateFailed = true
 		return
 	}
@@ -285,11 +286,11 @@ func (n *zabNode) maybeSnapshot() {
 // queryLog answers a query of the leader about its log.
 func (d *zabDisk) queryLog(q zab.LogQuery) (a zab.LogAnswer) {
 	for _, t := range d.log {
+		afterGap := t.Zxid.Epoch() == a.Through.Epoch() && t.Zxid != a.Through+1
 		switch {
 		case t.Zxid <= q.Last:
 			a.Prev, a.Through = t.Zxid, t.Zxid
-		case a.Prev == 0 || t.Zxid > q.Max ||
-			t.Zxid.Epoch() == a.Through.Epoch() && t.Zxid != a.Through+1:
+		case a.Prev == 0 || t.Zxid > q.Max || afterGap:
 			return a
 		default:
 			if a.Next == 0 {

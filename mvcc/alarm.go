@@ -16,7 +16,9 @@ type alarm struct {
 	member uint64
 }
 
-func (a alarm) message() *pb.AlarmMember { return &pb.AlarmMember{MemberID: a.member, Alarm: a.kind} }
+func (a alarm) message() *pb.AlarmMember {
+	return &pb.AlarmMember{MemberID: a.member, Alarm: a.kind}
+}
 
 func alarmKey(a alarm) []byte {
 	b := binary.BigEndian.AppendUint32([]byte{prefixAlarm}, uint32(a.kind))
@@ -123,8 +125,9 @@ func (s *Store) checkAlarms(k Kind, cost int64) error {
 	if len(s.alarms) == 0 {
 		return nil
 	}
+	allowedIfCorrupt := k == KindLeaseCheckpoint || k == KindAlarm || k >= firstAuthKind
 	for a := range s.alarms {
-		if a.kind == pb.AlarmType_CORRUPT && k != KindLeaseCheckpoint && k != KindAlarm && k < firstAuthKind {
+		if a.kind == pb.AlarmType_CORRUPT && !allowedIfCorrupt {
 			return ErrCorrupt
 		}
 	}

@@ -15,7 +15,7 @@ type Result struct {
 	// revision.
 	Response Message
 	Err      error // one of this package's errors, or nil
-	Revision int64 // of the key space after the record
+	Revision int64 // the key space's revision after the record
 	// Events are the changes of Revision in order, or nil if there are none. They are for
 	// [Hub.Publish].
 	Events []*mvccpb.Event

@@ -9,7 +9,7 @@ const (
 	maxRoundWatches   = 512      // watches
 	maxRoundRevisions = 1000     // revisions
 	maxRoundWork      = 64 << 10 // revisions times watches, because nothing else is done meanwhile
-	maxRoundBytes     = 4 << 20  // of values
+	maxRoundBytes     = 4 << 20  // bytes of values
 )
 
 // CatchUp is one round of catching up: some lagging watches, and the revisions to read for them.
@@ -46,7 +46,12 @@ func (h *Hub) StartCatchUp(s *Store) ([]Delivery, *CatchUp, error) {
 		taken++
 		switch {
 		case w.next < s.meta.Scheduled:
-			out = append(out, Delivery{Stream: w.stream.id, Watch: w.id, Canceled: true, CompactRevision: s.meta.Scheduled})
+			out = append(out, Delivery{
+				Stream:          w.stream.id,
+				Watch:           w.id,
+				Canceled:        true,
+				CompactRevision: s.meta.Scheduled,
+			})
 			h.drop(w)
 		case w.next > h.revision:
 			w.sync()
@@ -65,7 +70,8 @@ func (h *Hub) StartCatchUp(s *Store) ([]Delivery, *CatchUp, error) {
 	}
 	clear(h.lagging[len(left):])
 	h.lagging = left
-	job.to = min(s.stored, job.from+min(maxRoundRevisions, int64(maxRoundWork/max(1, len(job.watchers))))-1)
+	revisions := min(maxRoundRevisions, int64(maxRoundWork/max(1, len(job.watchers))))
+	job.to = min(s.stored, job.from+revisions-1)
 	if job.from > job.to {
 		return out, nil, nil
 	}
@@ -133,7 +139,9 @@ func (h *Hub) rotate(c *CatchUp) {
 
 // replay returns the events up to a revision that a watch has missed. As in etcd, the header has
 // the current revision, not the last one that the watch has received.
-func (w *watcher) replay(history []Changes, to, current int64, prev *prevCache) ([]Delivery, error) {
+func (w *watcher) replay(
+	history []Changes, to, current int64, prev *prevCache,
+) ([]Delivery, error) {
 	var events []*mvccpb.Event
 	for _, c := range history {
 		if c.Revision < w.next || c.Revision > to {

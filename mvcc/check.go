@@ -30,7 +30,7 @@ func Check(request Message, maxOps int) error {
 		}
 		for _, ops := range [][]*pb.RequestOp{r.Success, r.Failure} {
 			// Most transactions need no further check.
-			if len(ops) == 0 || len(ops) == 1 && ops[0].GetRequestTxn() == nil {
+			if len(ops) == 0 || (len(ops) == 1 && ops[0].GetRequestTxn() == nil) {
 				continue
 			}
 			if _, err := checkOverlap(ops); err != nil {
@@ -49,7 +49,9 @@ func checkRange(r *pb.RangeRequest) error {
 	if len(r.GetKey()) == 0 {
 		return ErrEmptyKey
 	}
-	if pb.RangeRequest_SortOrder_name[int32(r.SortOrder)] == "" || pb.RangeRequest_SortTarget_name[int32(r.SortTarget)] == "" {
+	knownOrder := pb.RangeRequest_SortOrder_name[int32(r.SortOrder)] != ""
+	knownTarget := pb.RangeRequest_SortTarget_name[int32(r.SortTarget)] != ""
+	if !knownOrder || !knownTarget {
 		return ErrInvalidSort
 	}
 	return nil
@@ -128,7 +130,8 @@ func checkOverlap(ops []*pb.RequestOp) (*writeSet, error) {
 	f := &writeSet{puts: map[string]bool{}}
 	for _, op := range ops {
 		if o, ok := op.Request.(*pb.RequestOp_RequestDeleteRange); ok {
-			f.deletes = append(f.deletes, makeInterval(o.RequestDeleteRange.Key, o.RequestDeleteRange.RangeEnd))
+			deletion := o.RequestDeleteRange
+			f.deletes = append(f.deletes, makeInterval(deletion.Key, deletion.RangeEnd))
 		}
 	}
 	for _, op := range ops {
@@ -146,7 +149,8 @@ func checkOverlap(ops []*pb.RequestOp) (*writeSet, error) {
 		}
 		for _, branch := range []*writeSet{then, other} {
 			for key := range branch.puts {
-				if f.deleted(key) || f.puts[key] && (branch == then || !then.puts[key]) {
+				inBothBranches := branch != then && then.puts[key]
+				if f.deleted(key) || (f.puts[key] && !inBothBranches) {
 					return nil, ErrDuplicateKey
 				}
 			}

@@ -44,7 +44,8 @@ func (s *Store) CompactStep(n int) bool {
 		}
 		n--
 		var done bool
-		if drops, done = e.compact(s.meta.Scheduled, drops, s.drop); !done {
+		drops, done = e.compact(s.meta.Scheduled, drops, s.drop)
+		if !done {
 			next = key
 			return false
 		}

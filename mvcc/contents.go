@@ -42,7 +42,7 @@ func ReadContents(v View, c Contents) (Meta, error) {
 			case !ok:
 				return fmt.Errorf("%w: key %x of a change", ErrDamaged, key)
 			case r.Main > meta.Revision:
-				return nil // of a batch that is being committed in parts
+				return nil // its batch is being committed in parts
 			}
 			if err := gaps.add(r); err != nil {
 				return err
@@ -84,7 +84,8 @@ func NewImporter(commit func(*Batch) error) *Importer {
 // add adds a record and keeps it.
 func (f *Importer) add(op Op) error {
 	f.batch.Ops = append(f.batch.Ops, op)
-	if f.size += len(op.Key) + len(op.Value); f.size < imageBatch && len(f.batch.Ops) < maxAtomicOps {
+	f.size += len(op.Key) + len(op.Value)
+	if f.size < imageBatch && len(f.batch.Ops) < maxAtomicOps {
 		return nil
 	}
 	b := f.batch
@@ -103,7 +104,8 @@ func (f *Importer) Change(key, value []byte) error {
 
 // Lease implements [Contents].
 func (f *Importer) Lease(l Lease) error {
-	return f.add(Op{Key: leaseKey(l.ID), Value: (&lease{ttl: l.TTL, remaining: l.Remaining}).encode()})
+	stored := &lease{ttl: l.TTL, remaining: l.Remaining}
+	return f.add(Op{Key: leaseKey(l.ID), Value: stored.encode()})
 }
 
 // Alarm implements [Contents].
@@ -142,5 +144,8 @@ func parseAlarm(key []byte) (alarm, error) {
 	if len(key) != alarmRecordLen {
 		return alarm{}, fmt.Errorf("%w: alarm record of %d bytes", ErrDamaged, len(key))
 	}
-	return alarm{pb.AlarmType(binary.BigEndian.Uint32(key[1:])), binary.BigEndian.Uint64(key[5:])}, nil
+	return alarm{
+		kind:   pb.AlarmType(binary.BigEndian.Uint32(key[1:])),
+		member: binary.BigEndian.Uint64(key[5:]),
+	}, nil
 }

@@ -60,7 +60,8 @@ func TestContentsCorrupt(t *testing.T) {
 func TestFillerInBatches(t *testing.T) {
 	batches, failed := 0, fmt.Errorf("no space")
 	f := NewImporter(func(b *Batch) error {
-		if batches++; batches == 3 {
+		batches++
+		if batches == 3 {
 			return failed
 		}
 		return nil

@@ -29,7 +29,8 @@ func (x *index) segmentOf(key string) (first string, s *segment) {
 // added counts a new entry, whose key does not exist yet.
 func (x *index) added(key string) {
 	first, s := x.segmentOf(key)
-	if s.entries++; s.entries <= maxSegment {
+	s.entries++
+	if s.entries <= maxSegment {
 		return
 	}
 	lower := segment{since: s.since}
@@ -51,7 +52,8 @@ func (x *index) added(key string) {
 func (x *index) remove(key string) {
 	x.keys.Delete(key)
 	first, s := x.segmentOf(key)
-	if s.entries--; s.entries == 0 {
+	s.entries--
+	if s.entries == 0 {
 		x.segments.Delete(first)
 	}
 }

@@ -42,8 +42,8 @@ var (
 )
 
 // ErrMixedEnsemble is returned for a mutation while the ensemble has a server that cannot apply it.
-var ErrMixedEnsemble = status.Error(codes.Unavailable, "zebu: the etcd API is read-only while a server "+
-	"of the ensemble runs Apache ZooKeeper, has no etcd.clientPort, or is not connected")
+var ErrMixedEnsemble = status.Error(codes.Unavailable, "zebu: the etcd API is read-only while a "+
+	"server of the ensemble runs Apache ZooKeeper, has no etcd.clientPort, or is not connected")
 
 // ErrKeysDiffer is returned by a member whose key space differs from that of another member.
 var ErrKeysDiffer = status.Error(codes.Unavailable, "zebu: the keys of the members differ, so "+

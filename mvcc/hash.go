@@ -57,9 +57,13 @@ func (s *Store) StartHash(rev int64) (*Hashing, error) {
 		rev = s.meta.Revision
 	}
 	h := &Hashing{
-		result: Hash{CompactRevision: s.meta.Scheduled, HashRevision: rev, Revision: s.meta.Revision},
-		kept:   s.kept(rev),
-		view:   s.storage.View(),
+		result: Hash{
+			CompactRevision: s.meta.Scheduled,
+			HashRevision:    rev,
+			Revision:        s.meta.Revision,
+		},
+		kept: s.kept(rev),
+		view: s.storage.View(),
 	}
 	for r, kv := range s.pending {
 		h.pending = append(h.pending, pendingChange{r, kv})
@@ -103,7 +107,8 @@ func (h *Hashing) Finish() (Hash, error) {
 		sum = crc32.Update(sum, castagnoli, value)
 	}
 	var last Revision
-	err := h.view.Scan([]byte{prefixChange}, mainBound(h.result.HashRevision+1), func(key, value []byte) error {
+	end := mainBound(h.result.HashRevision + 1)
+	err := h.view.Scan([]byte{prefixChange}, end, func(key, value []byte) error {
 		r, _, ok := parseChangeKey(key)
 		if !ok {
 			return ErrDamaged
@@ -119,7 +124,8 @@ func (h *Hashing) Finish() (Hash, error) {
 	}
 	for _, p := range h.pending {
 		tombstone := p.kv.CreateRevision == 0
-		if p.r.Main < last.Main || p.r.Main == last.Main && p.r.Sub <= last.Sub || !h.includes(p.r) {
+		scanned := p.r.Main < last.Main || (p.r.Main == last.Main && p.r.Sub <= last.Sub)
+		if scanned || !h.includes(p.r) {
 			continue
 		}
 		kv := *p.kv

@@ -57,7 +57,7 @@ type Hub struct {
 	ranges      intervals
 	lagging     []*watcher // in the order in which they are served
 	recent      []Changes  // the last revisions, for watches that lag a little
-	recentSizes []int      // of the entries in recent, in bytes
+	recentSizes []int      // the size of each entry in recent, in bytes
 	recentBytes int        // sum of recentSizes
 	watches     int
 }
@@ -109,12 +109,16 @@ type watcherGroup struct {
 	keys    interval
 	synced  [numWatchOptions][]*watcher
 	watches int             // including lagging ones
-	events  []*mvccpb.Event // of the revision being published
+	events  []*mvccpb.Event // its events in the revision being published
 }
 
 // NewHub returns a Hub for a key space at the given revision.
 func NewHub(revision int64) *Hub {
-	return &Hub{revision: revision, streams: map[StreamID]*stream{}, single: map[string]*watcherGroup{}}
+	return &Hub{
+		revision: revision,
+		streams:  map[StreamID]*stream{},
+		single:   map[string]*watcherGroup{},
+	}
 }
 
 // Watches returns the number of watches.
@@ -142,7 +146,13 @@ func (h *Hub) Create(id StreamID, r *pb.WatchCreateRequest) Delivery {
 		key = []byte{0}
 	}
 	keys := makeInterval(key, r.RangeEnd)
-	refused := Delivery{Stream: id, Watch: NoWatch, Revision: h.revision, Created: true, Canceled: true}
+	refused := Delivery{
+		Stream:   id,
+		Watch:    NoWatch,
+		Revision: h.revision,
+		Created:  true,
+		Canceled: true,
+	}
 	switch _, taken := s.watches[r.WatchId]; {
 	case r.StartRevision < 0:
 		refused.Reason = rpctypes.ErrCompacted.Error()
@@ -154,7 +164,15 @@ func (h *Hub) Create(id StreamID, r *pb.WatchCreateRequest) Delivery {
 		refused.Reason = reasonDuplicate
 		return refused
 	}
-	w := &watcher{stream: s, id: r.WatchId, start: r.StartRevision, next: r.StartRevision, progress: r.ProgressNotify, fragment: r.Fragment, syncedIndex: -1}
+	w := &watcher{
+		stream:      s,
+		id:          r.WatchId,
+		start:       r.StartRevision,
+		next:        r.StartRevision,
+		progress:    r.ProgressNotify,
+		fragment:    r.Fragment,
+		syncedIndex: -1,
+	}
 	if w.id == 0 {
 		for s.watches[s.next] != nil {
 			s.next++
@@ -243,7 +261,8 @@ func (h *Hub) drop(w *watcher) {
 	w.removed = true
 	delete(w.stream.watches, w.id)
 	h.watches--
-	if w.group.watches--; w.group.watches > 0 {
+	w.group.watches--
+	if w.group.watches > 0 {
 		return
 	}
 	if w.group.keys.single {

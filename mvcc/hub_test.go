@@ -75,7 +75,8 @@ func (m *watchModel) apply(r Message) {
 	for _, e := range result.Events {
 		key := string(e.Kv.Key)
 		m.history = append(m.history, &mvccpb.Event{Type: e.Type, Kv: e.Kv, PrevKv: m.before[key]})
-		if m.before[key] = e.Kv; e.Type == mvccpb.DELETE {
+		m.before[key] = e.Kv
+		if e.Type == mvccpb.DELETE {
 			delete(m.before, key)
 		}
 	}
@@ -165,7 +166,8 @@ func (m *watchModel) expected(w *clientWatch, upto int64) (list []*mvccpb.Event)
 		if e.Type == mvccpb.DELETE {
 			filter = pb.WatchCreateRequest_NODELETE
 		}
-		if rev < w.from || rev > upto || !keys.contains(string(e.Kv.Key)) || len(w.request.Filters) > 0 && w.request.Filters[0] == filter {
+		filtered := len(w.request.Filters) > 0 && w.request.Filters[0] == filter
+		if rev < w.from || rev > upto || !keys.contains(string(e.Kv.Key)) || filtered {
 			continue
 		}
 		list = append(list, e)
@@ -265,7 +267,8 @@ func (m *watchModel) catchUp() {
 			m.t.Fatal(err)
 		}
 		m.deliver(out)
-		if m.job = job; job != nil {
+		m.job = job
+		if job != nil {
 			m.view = m.store.storage.View()
 		}
 	case m.view != nil:
@@ -531,7 +534,8 @@ func TestWatchLargeHistory(t *testing.T) {
 		}
 		for _, d := range out {
 			for _, e := range d.Events {
-				if got++; e.Kv.ModRevision != got {
+				got++
+				if e.Kv.ModRevision != got {
 					t.Fatalf("revision %d after %d", e.Kv.ModRevision, got-1)
 				}
 			}
@@ -569,7 +573,7 @@ func TestGapsAreDetected(t *testing.T) {
 			job := &CatchUp{from: 5, to: s.Revision()}
 			_, contents := ReadContents(view, nopContents{})
 			for what, err := range map[string]error{"history": job.Read(view), "image": WriteImage(io.Discard, view), "contents": contents} {
-				if whole != (err == nil) || err != nil && !errors.Is(err, ErrDamaged) {
+				if whole != (err == nil) || (err != nil && !errors.Is(err, ErrDamaged)) {
 					t.Errorf("%s without revision %d (%t): %v", what, rev, !whole, err)
 				}
 			}

@@ -41,7 +41,7 @@ func WriteImage(w io.Writer, view View) error {
 	for _, prefix := range []byte{prefixAlarm, prefixChange, prefixLease, prefixAuth, prefixMeta} {
 		err := view.Scan([]byte{prefix}, []byte{prefix + 1}, func(key, value []byte) error {
 			if r, _, ok := parseChangeKey(key); ok && r.Main > meta.Revision {
-				return nil // of a batch that is being committed in parts
+				return nil // its batch is being committed in parts
 			} else if ok {
 				if err := gaps.add(r); err != nil {
 					return err

@@ -32,7 +32,7 @@ type entry struct {
 	// leaseMissing says that the last change names a lease that does not exist. Data imported from
 	// etcd can have such keys.
 	leaseMissing bool
-	checksum     uint32 // of the last change, if the key exists; see [digest]
+	checksum     uint32 // covers the last change, if the key exists; see [digest]
 }
 
 func (e *entry) exists() bool { return len(e.live.versions) > 0 }
@@ -97,7 +97,9 @@ func (e *entry) end(v version) {
 //
 // The newest version at or before rev stays. A deletion exactly at rev stays too, so that a watch
 // that starts at rev sees it, as in etcd since 3.5.16.
-func (e *entry) compact(rev int64, limit int, drop func(v version, tombstone bool)) (left int, done bool) {
+func (e *entry) compact(
+	rev int64, limit int, drop func(v version, tombstone bool),
+) (left int, done bool) {
 	for len(e.past) > 0 && e.past[0].versions[len(e.past[0].versions)-1].main < rev {
 		g := &e.past[0]
 		n := min(limit, len(g.versions))
@@ -105,7 +107,8 @@ func (e *entry) compact(rev int64, limit int, drop func(v version, tombstone boo
 			drop(v, i == len(g.versions)-1)
 		}
 		limit -= n
-		if g.versions = g.versions[n:]; len(g.versions) > 0 {
+		g.versions = g.versions[n:]
+		if len(g.versions) > 0 {
 			return 0, false
 		}
 		e.past = e.past[1:]

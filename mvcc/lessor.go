@@ -54,7 +54,12 @@ func NewLessor(now proto.Millis, leases []Lease, extend proto.Millis) *Lessor {
 	perSecond := map[proto.Millis]int{}
 	later := map[proto.Millis]proto.Millis{} // where to continue if a second is full
 	for _, lease := range leases {
-		t := &timedLease{id: lease.ID, ttl: lease.TTL, remaining: lease.Remaining, heapIndex: [2]int{-1, -1}}
+		t := &timedLease{
+			id:        lease.ID,
+			ttl:       lease.TTL,
+			remaining: lease.Remaining,
+			heapIndex: [2]int{-1, -1},
+		}
 		l.leases[t.id] = t
 		expiresAt := now + extend + t.lifetime()
 		second := expiresAt / 1000
@@ -182,10 +187,14 @@ func (l *Lessor) Expired(now proto.Millis, limit int) (ids []LeaseID) {
 // Checkpoints returns up to limit leases whose remaining time must be written to the log now. The
 // caller proposes that at once, so that each later renewal comes after it.
 func (l *Lessor) Checkpoints(now proto.Millis, limit int) (list []*pb.LeaseCheckpoint) {
-	for len(list) < limit && len(l.checkpoints.list) > 0 && l.checkpoints.list[0].checkpointAt <= now {
+	for len(list) < limit && len(l.checkpoints.list) > 0 {
 		t := l.checkpoints.list[0]
+		if t.checkpointAt > now {
+			break
+		}
 		l.checkpoints.drop(t)
-		if left := int64((t.expiresAt - now + 999) / 1000); t.expiresAt > now && left < t.ttl && !t.clearProposed {
+		left := int64((t.expiresAt - now + 999) / 1000)
+		if t.expiresAt > now && left < t.ttl && !t.clearProposed {
 			t.remaining = left
 			list = append(list, &pb.LeaseCheckpoint{ID: int64(t.id), Remaining_TTL: left})
 		}

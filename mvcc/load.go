@@ -134,7 +134,8 @@ func (l *changeLoader) load(key, value []byte) error {
 	l.s.digest.addChange(e, r.Main, key, value, tombstone)
 	if tombstone {
 		if len(e.live.versions) == 0 && !compacted {
-			return fmt.Errorf("%w: change %d.%d deletes what does not exist", ErrDamaged, r.Main, r.Sub)
+			return fmt.Errorf("%w: change %d.%d deletes what does not exist",
+				ErrDamaged, r.Main, r.Sub)
 		}
 		l.s.index.end(name, e, v)
 		l.s.attach(name, e, 0)

@@ -4,16 +4,16 @@ import "encoding/binary"
 
 // Fields of etcd's messages that contain nested transactions.
 const (
-	fieldSuccess = 2 // of TxnRequest: a RequestOp
-	fieldFailure = 3
-	fieldTxn     = 4 // of RequestOp: a TxnRequest
+	fieldSuccess = 2 // TxnRequest.Success, a RequestOp
+	fieldFailure = 3 // TxnRequest.Failure, a RequestOp
+	fieldTxn     = 4 // RequestOp.RequestTxn, a TxnRequest
 )
 
 // Decodable reports whether an encoded TxnRequest is safe to decode: its transactions must not be
 // nested deeper than any server allows. Two megabytes can contain a quarter of a million levels. To
 // decode them takes half a gigabyte of stack, before [Check] can refuse the request.
 func Decodable(b []byte) bool {
-	ends := []int{len(b)} // of the enclosing messages: a TxnRequest, a RequestOp, a TxnRequest ...
+	ends := []int{len(b)} // where the enclosing messages end: TxnRequest, RequestOp, TxnRequest …
 	for at := 0; len(ends) > 0; {
 		end, inTxn := ends[len(ends)-1], len(ends)%2 == 1
 		if at == end {
@@ -27,7 +27,8 @@ func Decodable(b []byte) bool {
 		at += n
 		switch tag & 7 {
 		case 0: // a number
-			if _, n = binary.Uvarint(b[at:end]); n <= 0 {
+			_, n = binary.Uvarint(b[at:end])
+			if n <= 0 {
 				return false
 			}
 			at += n
@@ -40,7 +41,9 @@ func Decodable(b []byte) bool {
 			}
 			at += n
 			field := int32(tag >> 3) // as in etcd's decoder
-			if inTxn && (field == fieldSuccess || field == fieldFailure) || !inTxn && field == fieldTxn {
+			entersOp := inTxn && (field == fieldSuccess || field == fieldFailure)
+			entersTxn := !inTxn && field == fieldTxn
+			if entersOp || entersTxn {
 				ends = append(ends, at+int(size))
 				if len(ends) > 2*(maxNesting+1) {
 					return false

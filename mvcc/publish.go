@@ -13,7 +13,9 @@ const (
 
 // Publish delivers a new revision, from the Result of [Store.Apply], to the synced watches. It
 // fails only if the storage fails.
-func (h *Hub) Publish(revision int64, events []*mvccpb.Event, previous Previous) ([]Delivery, error) {
+func (h *Hub) Publish(
+	revision int64, events []*mvccpb.Event, previous Previous,
+) ([]Delivery, error) {
 	if len(events) == 0 {
 		return nil, nil
 	}
@@ -78,7 +80,14 @@ func (h *Hub) notify(out []Delivery, synced []*watcher, events []*mvccpb.Event) 
 
 func (w *watcher) delivery(revision int64, events []*mvccpb.Event, size int) Delivery {
 	w.sentSinceTick = true
-	return Delivery{Stream: w.stream.id, Watch: w.id, Revision: revision, Events: events, Bytes: size, Fragment: w.fragment}
+	return Delivery{
+		Stream:   w.stream.id,
+		Watch:    w.id,
+		Revision: revision,
+		Events:   events,
+		Bytes:    size,
+		Fragment: w.fragment,
+	}
 }
 
 // eventBytes is about the size of an event besides its keys and values.
@@ -100,7 +109,9 @@ func (h *Hub) keepRecent(c Changes) {
 	for _, e := range c.Events {
 		size += e.Size()
 	}
-	h.recent, h.recentSizes, h.recentBytes = append(h.recent, c), append(h.recentSizes, size), h.recentBytes+size
+	h.recent = append(h.recent, c)
+	h.recentSizes = append(h.recentSizes, size)
+	h.recentBytes += size
 	drop := 0
 	for h.recentBytes > maxRecentSize || len(h.recent)-drop > maxRecent {
 		h.recentBytes -= h.recentSizes[drop]

@@ -94,14 +94,16 @@ func (s *Store) selectRange(r *pb.RangeRequest, current int64) (*Read, error) {
 		}
 		return int64(len(read.versions)) < limit
 	})
-	if read.count = int64(len(read.versions)); read.count == limit {
+	read.count = int64(len(read.versions))
+	if read.count == limit {
 		read.count = s.index.count(keys, rev)
 	}
 	return read, nil
 }
 
 func filtered(r *pb.RangeRequest) bool {
-	return r.MinModRevision != 0 || r.MaxModRevision != 0 || r.MinCreateRevision != 0 || r.MaxCreateRevision != 0
+	return r.MinModRevision != 0 || r.MaxModRevision != 0 ||
+		r.MinCreateRevision != 0 || r.MaxCreateRevision != 0
 }
 
 // Finish reads the values and returns the answer.
@@ -181,7 +183,9 @@ func (r *Read) Part(
 	return part, true, nil
 }
 
-func (r *Read) answer(get func(version) (*mvccpb.KeyValue, error), grow func(int) error) (*pb.RangeResponse, error) {
+func (r *Read) answer(
+	get func(version) (*mvccpb.KeyValue, error), grow func(int) error,
+) (*pb.RangeResponse, error) {
 	kvs := make([]*mvccpb.KeyValue, 0, len(r.versions))
 	q := r.request
 	for i, v := range r.versions {
@@ -205,7 +209,11 @@ func (r *Read) answer(get func(version) (*mvccpb.KeyValue, error), grow func(int
 
 // response sorts the keys and applies the limit.
 func (r *Read) response(kvs []*mvccpb.KeyValue) *pb.RangeResponse {
-	resp := &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: r.revision}, Count: r.count, Kvs: kvs}
+	resp := &pb.RangeResponse{
+		Header: &pb.ResponseHeader{Revision: r.revision},
+		Count:  r.count,
+		Kvs:    kvs,
+	}
 	q := r.request
 	sortKVs(resp.Kvs, q.SortTarget, q.SortOrder)
 	if q.Limit > 0 && int64(len(resp.Kvs)) > q.Limit {
@@ -242,16 +250,28 @@ func (s kvSort) Swap(i, j int)      { s.kvs[i], s.kvs[j] = s.kvs[j], s.kvs[i] }
 func (s kvSort) Less(i, j int) bool { return s.less(s.kvs[i], s.kvs[j]) }
 
 var lessBy = map[pb.RangeRequest_SortTarget]func(a, b *mvccpb.KeyValue) bool{
-	pb.RangeRequest_KEY:     func(a, b *mvccpb.KeyValue) bool { return bytes.Compare(a.Key, b.Key) < 0 },
-	pb.RangeRequest_VERSION: func(a, b *mvccpb.KeyValue) bool { return a.Version < b.Version },
-	pb.RangeRequest_CREATE:  func(a, b *mvccpb.KeyValue) bool { return a.CreateRevision < b.CreateRevision },
-	pb.RangeRequest_MOD:     func(a, b *mvccpb.KeyValue) bool { return a.ModRevision < b.ModRevision },
-	pb.RangeRequest_VALUE:   func(a, b *mvccpb.KeyValue) bool { return bytes.Compare(a.Value, b.Value) < 0 },
+	pb.RangeRequest_KEY: func(a, b *mvccpb.KeyValue) bool {
+		return bytes.Compare(a.Key, b.Key) < 0
+	},
+	pb.RangeRequest_VERSION: func(a, b *mvccpb.KeyValue) bool {
+		return a.Version < b.Version
+	},
+	pb.RangeRequest_CREATE: func(a, b *mvccpb.KeyValue) bool {
+		return a.CreateRevision < b.CreateRevision
+	},
+	pb.RangeRequest_MOD: func(a, b *mvccpb.KeyValue) bool {
+		return a.ModRevision < b.ModRevision
+	},
+	pb.RangeRequest_VALUE: func(a, b *mvccpb.KeyValue) bool {
+		return bytes.Compare(a.Value, b.Value) < 0
+	},
 }
 
 // sortKVs sorts keys that are in key order. Without an order it sorts ascending by any target but
 // the key.
-func sortKVs(kvs []*mvccpb.KeyValue, target pb.RangeRequest_SortTarget, order pb.RangeRequest_SortOrder) {
+func sortKVs(
+	kvs []*mvccpb.KeyValue, target pb.RangeRequest_SortTarget, order pb.RangeRequest_SortOrder,
+) {
 	by := kvSort{kvs, lessBy[target]}
 	switch {
 	case order == pb.RangeRequest_DESCEND:

@@ -143,7 +143,8 @@ func (r *Read) visitChanges(wanted []wantedChange, visit changeVisitor) error {
 			n, err = 1, r.visitChange(wanted[i], visit)
 		}
 		if err != nil {
-			return fmt.Errorf("read the changes from %d.%d on: %w", wanted[i].main, wanted[i].sub, err)
+			return fmt.Errorf("read the changes from %d.%d on: %w",
+				wanted[i].main, wanted[i].sub, err)
 		}
 		i += n
 	}

@@ -126,7 +126,8 @@ func (r Record) IsInternal() bool { return r.AuthRevision == internalRevision &&
 // because a record that cannot be applied must never get into the log.
 func (r Record) Encode() ([]byte, error) {
 	if r.Kind == 0 || r.Kind != kindOf(r.Request) || len(r.User) > maxUser || r.Epoch < 0 {
-		return nil, fmt.Errorf("%w: kind %d of %T for user of %d bytes in epoch %d", ErrRecord, r.Kind, r.Request, len(r.User), r.Epoch)
+		return nil, fmt.Errorf("%w: kind %d of %T for user of %d bytes in epoch %d",
+			ErrRecord, r.Kind, r.Request, len(r.User), r.Epoch)
 	}
 	if err := checkRequest(r.Request); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRecord, err)

@@ -100,7 +100,7 @@ func FuzzApply(f *testing.F) {
 				}
 				continue
 			}
-			if result.Err == nil && result.Response == nil || s.Applied() != z {
+			if (result.Err == nil && result.Response == nil) || s.Applied() != z {
 				t.Fatalf("%+v at %v", result, s.Applied())
 			}
 		}

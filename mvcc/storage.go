@@ -51,7 +51,7 @@ type Batch struct {
 // Meta identifies a state.
 type Meta struct {
 	Applied   proto.Zxid // zxid of the last applied record
-	Revision  int64      // of the key space; 1 before the first change
+	Revision  int64      // the key space's revision; 1 before the first change
 	Scheduled int64      // revision of the last compaction; -1 if none
 	Finished  int64      // the last compaction whose superseded changes are all deleted; -1 if none
 }

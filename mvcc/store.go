@@ -71,11 +71,13 @@ func Open(storage Storage, o Options) (*Store, error) {
 	s.taken, s.stored = s.meta, s.meta.Revision
 	s.digest = newDigest(s.meta.Scheduled)
 	if err := s.load(view); err != nil {
-		return nil, fmt.Errorf("open etcd storage at zxid %v, revision %d: %w", s.meta.Applied, s.meta.Revision, err)
+		return nil, fmt.Errorf("open etcd storage at zxid %v, revision %d: %w",
+			s.meta.Applied, s.meta.Revision, err)
 	}
 	if o.Authority != nil {
 		if s.authority, err = o.Authority(s); err != nil {
-			return nil, fmt.Errorf("open etcd storage at zxid %v: users and roles: %w", s.meta.Applied, err)
+			return nil, fmt.Errorf("open etcd storage at zxid %v: users and roles: %w",
+				s.meta.Applied, err)
 		}
 	}
 	return s, nil
@@ -94,7 +96,8 @@ func (s *Store) Compacted() int64 { return s.meta.Scheduled }
 // Empty reports whether the state is empty: no key was ever changed, and there are no leases,
 // alarms, users or roles.
 func (s *Store) Empty() bool {
-	return s.meta.Revision == 1 && len(s.leases) == 0 && len(s.alarms) == 0 && s.auth.records.Len() == 0
+	neverChanged := s.meta.Revision == 1
+	return neverChanged && len(s.leases) == 0 && len(s.alarms) == 0 && s.auth.records.Len() == 0
 }
 
 // Size returns the size of all records in storage, in bytes. This includes superseded changes that

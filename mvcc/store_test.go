@@ -56,7 +56,7 @@ func (s *testStore) store() {
 func (s *testStore) do(m Message, want error) Message {
 	s.t.Helper()
 	result, err := s.Apply(s.Applied()+1, encode(s.t, m))
-	if err != nil || result.Err != want || want == nil && result.Response == nil {
+	if err != nil || result.Err != want || (want == nil && result.Response == nil) {
 		s.t.Fatalf("%T %v: %+v, %v; want %v", m, m, result, err, want)
 	}
 	return result.Response
@@ -258,7 +258,8 @@ func TestCompactLarge(t *testing.T) {
 			t.Fatalf("step %d: %s, and before %s", steps, after, before)
 		}
 		size := s.Size()
-		if s.open(); s.Size() != size || s.state() != before {
+		s.open()
+		if s.Size() != size || s.state() != before {
 			t.Fatalf("step %d: size %d, was %d; %s, was %s", steps, s.Size(), size, s.state(), before)
 		}
 	}
@@ -267,7 +268,8 @@ func TestCompactLarge(t *testing.T) {
 		t.Errorf("%d steps", steps)
 	}
 	size := s.Size()
-	if s.open(); s.Size() != size || s.Compacting() || s.state() != before {
+	s.open()
+	if s.Size() != size || s.Compacting() || s.state() != before {
 		t.Errorf("size %d, was %d", s.Size(), size)
 	}
 }
@@ -395,7 +397,8 @@ func TestCompleteGrant(t *testing.T) {
 		t.Error(r)
 	}
 	r = &pb.LeaseGrantRequest{ID: 1}
-	if s.CompleteGrant(r, 2, 9); r.ID != 1 {
+	s.CompleteGrant(r, 2, 9)
+	if r.ID != 1 {
 		t.Error(r)
 	}
 }
@@ -458,7 +461,8 @@ func TestQuota(t *testing.T) {
 	if got, err := s.Range(&pb.RangeRequest{Key: []byte("a")}); err != nil || got.Count != 1 {
 		t.Error(got, err)
 	}
-	if err := s.CheckQuota(&pb.LeaseGrantRequest{}); err != nil && s.Size() < 900 || err == nil && s.Size() > 936 {
+	err := s.CheckQuota(&pb.LeaseGrantRequest{})
+	if (err != nil && s.Size() < 900) || (err == nil && s.Size() > 936) {
 		t.Error(s.Size(), err)
 	}
 	if err := s.CheckQuota(&pb.DeleteRangeRequest{}); err != nil {

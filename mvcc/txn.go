@@ -65,7 +65,8 @@ func (s *Store) StartReadTxn(r *pb.TxnRequest) (*TxnRead, error) {
 	if err := s.checkPath(&d); err != nil {
 		return nil, err
 	}
-	t := &TxnRead{resp: &pb.TxnResponse{Header: &pb.ResponseHeader{Revision: s.meta.Revision}, Succeeded: d.succeeded}}
+	header := &pb.ResponseHeader{Revision: s.meta.Revision}
+	t := &TxnRead{resp: &pb.TxnResponse{Header: header, Succeeded: d.succeeded}}
 	for _, op := range d.branch() {
 		read, err := s.StartRange(op.GetRequestRange())
 		if err != nil {
@@ -98,7 +99,8 @@ func (t *TxnRead) Answer(grow func(size int) error) (*pb.TxnResponse, error) {
 		if err != nil {
 			return nil, err
 		}
-		t.resp.Responses = append(t.resp.Responses, &pb.ResponseOp{Response: &pb.ResponseOp_ResponseRange{ResponseRange: answer}})
+		response := &pb.ResponseOp_ResponseRange{ResponseRange: answer}
+		t.resp.Responses = append(t.resp.Responses, &pb.ResponseOp{Response: response})
 	}
 	return t.resp, nil
 }
@@ -234,7 +236,11 @@ func (s *Store) checkPath(d *decision) error {
 // run executes the chosen branch. The headers are like etcd's: that of a nested transaction is
 // empty.
 func (w *writer) run(d *decision) (*pb.TxnResponse, error) {
-	resp := &pb.TxnResponse{Header: &pb.ResponseHeader{}, Succeeded: d.succeeded, Responses: make([]*pb.ResponseOp, 0, len(d.branch()))}
+	resp := &pb.TxnResponse{
+		Header:    &pb.ResponseHeader{},
+		Succeeded: d.succeeded,
+		Responses: make([]*pb.ResponseOp, 0, len(d.branch())),
+	}
 	nested := d.nested
 	for _, op := range d.branch() {
 		r := &pb.ResponseOp{}
@@ -244,7 +250,8 @@ func (w *writer) run(d *decision) (*pb.TxnResponse, error) {
 			if err != nil {
 				return nil, err
 			}
-			answer, err := read.answer(func(v version) (*mvccpb.KeyValue, error) { return w.fetch(v), w.failure }, func(int) error { return nil })
+			get := func(v version) (*mvccpb.KeyValue, error) { return w.fetch(v), w.failure }
+			answer, err := read.answer(get, func(int) error { return nil })
 			if err != nil {
 				return nil, err
 			}
@@ -252,7 +259,8 @@ func (w *writer) run(d *decision) (*pb.TxnResponse, error) {
 		case *pb.RequestOp_RequestPut:
 			r.Response = &pb.ResponseOp_ResponsePut{ResponsePut: w.put(o.RequestPut)}
 		case *pb.RequestOp_RequestDeleteRange:
-			r.Response = &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: w.deleteRange(o.RequestDeleteRange)}
+			answer := w.deleteRange(o.RequestDeleteRange)
+			r.Response = &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: answer}
 		case *pb.RequestOp_RequestTxn:
 			inner, err := w.run(&nested[0])
 			if err != nil {

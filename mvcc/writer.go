@@ -11,7 +11,7 @@ type writer struct {
 	s       *Store
 	events  []*mvccpb.Event
 	view    View  // opened when something must be read
-	failure error // of the storage
+	failure error // set if the storage has failed
 }
 
 func (s *Store) writer() *writer { return &writer{s: s} }
@@ -125,7 +125,8 @@ func (w *writer) deleteRange(r *pb.DeleteRangeRequest) *pb.DeleteRangeResponse {
 	})
 	for _, v := range matches {
 		if r.PrevKv {
-			response.PrevKvs = append(response.PrevKvs, w.fetch(v.e.live.versions[len(v.e.live.versions)-1]))
+			last := v.e.live.versions[len(v.e.live.versions)-1]
+			response.PrevKvs = append(response.PrevKvs, w.fetch(last))
 		}
 		w.delete(v.key, v.e)
 	}

@@ -28,7 +28,7 @@ func FuzzDecode(f *testing.F) {
 		if n := vectorBytes(reflect.ValueOf(r).Elem()); n > 4*len(b) {
 			t.Errorf("%T: %d bytes of slices from %d bytes of input", r, n, len(b))
 		}
-		if d.Err() != again.Err() || d.Err() == nil && !reflect.DeepEqual(r, used) {
+		if d.Err() != again.Err() || (d.Err() == nil && !reflect.DeepEqual(r, used)) {
 			t.Errorf("%T: a used record decodes to %+v, %v, a fresh one to %+v, %v", r, used, again.Err(), r, d.Err())
 		}
 		if d.Err() != nil {
@@ -39,7 +39,8 @@ func FuzzDecode(f *testing.F) {
 			t.Errorf("%T: %d bytes from %d", r, len(encoded), len(b))
 		}
 		r2, d2 := newRecord(r), NewDecoder(encoded)
-		if r2.Decode(&d2); d2.Err() != nil || d2.Remaining() != 0 || !reflect.DeepEqual(r, r2) {
+		r2.Decode(&d2)
+		if d2.Err() != nil || d2.Remaining() != 0 || !reflect.DeepEqual(r, r2) {
 			t.Errorf("%T: %+v became %+v, %v", r, r, r2, d2.Err())
 		}
 	})

@@ -144,7 +144,8 @@ func TestGolden(t *testing.T) {
 		got, want := recordOf(t, class), recordOf(t, class)
 		(&filler{variant: variant}).record(reflect.ValueOf(want).Elem())
 		d := NewDecoder(raw)
-		if got.Decode(&d); d.Err() != nil || d.Remaining() != 0 {
+		got.Decode(&d)
+		if d.Err() != nil || d.Remaining() != 0 {
 			t.Errorf("%s %s: %v, %d bytes left", class, variant, d.Err(), d.Remaining())
 		}
 		if !reflect.DeepEqual(got, want) {
@@ -250,7 +251,8 @@ func TestConnectWithoutReadOnly(t *testing.T) {
 		b := r.Append(nil)
 		got := newRecord(r)
 		d := NewDecoder(b)
-		if got.Decode(&d); d.Err() != nil || !reflect.DeepEqual(got, r) {
+		got.Decode(&d)
+		if d.Err() != nil || !reflect.DeepEqual(got, r) {
 			t.Errorf("%+v, %v, want %+v", got, d.Err(), r)
 		}
 		if _, ok := r.(*ConnectResponse); ok && len(b) != 36 {

@@ -70,7 +70,7 @@ type Notification struct {
 	State     PeerState
 	Leader    ServerID // the server that the sender votes for or follows
 	Zxid      Zxid     // last zxid of Leader at the time of the election
-	Round     Round    // of the sender
+	Round     Round    // the sender's round
 	PeerEpoch Epoch    // currentEpoch of Leader
 	// Version is 2 if the message contains a configuration, 1 if it contains only the version, and
 	// 0 if it contains neither.
@@ -87,7 +87,7 @@ type Notification struct {
 type SenderHistory struct {
 	Exists  bool // false if the notification does not have these fields
 	Serving bool // the sender serves clients with this history
-	Origin  Zxid // of the state with which the history began; 0 if it began empty
+	Origin  Zxid // identifies the state with which the history began; 0 if it began empty
 	// Voters lists the voters of the last ensemble in which the sender has served: their ids,
 	// separated by spaces. It is "" if they are unknown.
 	Voters string
@@ -181,7 +181,8 @@ func (a HostPort) String() string { return net.JoinHostPort(a.Host, strconv.Itoa
 func ParseHostPort(s string) (HostPort, error) {
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {
-		return HostPort{}, fmt.Errorf("address %q: expected host:port, an IPv6 address in brackets", s)
+		return HostPort{},
+			fmt.Errorf("address %q: expected host:port, an IPv6 address in brackets", s)
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil {

@@ -202,7 +202,8 @@ var packetNames = [lastPacketType + 1]string{
 
 // Known reports whether t is a valid type.
 func (t PacketType) Known() bool {
-	return t > 0 && t <= lastPacketType || t == PacketAsk || t == PacketTransfer
+	isZooKeepers := t > 0 && t <= lastPacketType
+	return isZooKeepers || t == PacketAsk || t == PacketTransfer
 }
 
 // String returns the type's name in ZooKeeper's logs.

@@ -42,12 +42,15 @@ func (b *LeastConnections) Pick(from []Instance, _ string) (Instance, func()) {
 	if b.used == nil {
 		b.used = map[string]int{}
 	}
-	i := slices.MinFunc(from, func(x, y Instance) int { return cmp.Compare(b.used[x.ID], b.used[y.ID]) })
+	i := slices.MinFunc(from, func(x, y Instance) int {
+		return cmp.Compare(b.used[x.ID], b.used[y.ID])
+	})
 	b.used[i.ID]++
 	return i, sync.OnceFunc(func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if b.used[i.ID]--; b.used[i.ID] == 0 {
+		b.used[i.ID]--
+		if b.used[i.ID] == 0 {
 			delete(b.used, i.ID)
 		}
 	})
@@ -101,11 +104,14 @@ type point struct {
 func (b *ConsistentHash) Pick(from []Instance, key string) (Instance, func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !slices.EqualFunc(b.instances, from, func(x, y Instance) bool { return x.ID == y.ID && x.weight() == y.weight() }) {
+	same := func(x, y Instance) bool { return x.ID == y.ID && x.weight() == y.weight() }
+	if !slices.EqualFunc(b.instances, from, same) {
 		b.build(from)
 	}
 	h := hash(key)
-	n, _ := slices.BinarySearchFunc(b.ring, h, func(p point, h uint64) int { return cmp.Compare(p.hash, h) })
+	n, _ := slices.BinarySearchFunc(b.ring, h, func(p point, h uint64) int {
+		return cmp.Compare(p.hash, h)
+	})
 	return from[b.ring[n%len(b.ring)].index], func() {}
 }
 

@@ -170,9 +170,9 @@ func (b *DoubleBarrier) leave(ctx context.Context) (lost bool, err error) {
 			return lost, err
 		}
 		here := slices.Contains(inside, own)
-		lost = lost || !here && !gone
+		lost = lost || (!here && !gone)
 		gone = gone || !here
-		if len(inside) == 0 || len(inside) == 1 && here {
+		if len(inside) == 0 || (len(inside) == 1 && here) {
 			if err := b.c.remove(ctx, b.path); err != nil {
 				return lost, err
 			}

@@ -54,7 +54,7 @@ type cache struct {
 
 	mu    sync.Mutex
 	nodes map[string]*cached
-	err   error // of the last read that the server rejected
+	err   error // the error of the last read that the server rejected
 
 	dirtyMu sync.Mutex // go-zookeeper's goroutines lock it: hold it only briefly
 	dirty   map[string]nodePart

@@ -137,12 +137,25 @@ func Connect(servers []string, o Options) (*Client, error) {
 	if o.TLSForHost != nil {
 		o.Dial = withTLS(o.Dial, o.TLSForHost, o.HostProvider)
 	}
-	c := &Client{acl: o.ACL, done: make(chan struct{}), connClosed: make(chan struct{}), authenticated: make(chan struct{}), changed: make(chan struct{}), hooks: map[int]func(zk.Event){}, watches: map[watchKey]*watch{}, connErr: fmt.Errorf("%v: still connecting", servers)}
+	c := &Client{
+		acl:           o.ACL,
+		done:          make(chan struct{}),
+		connClosed:    make(chan struct{}),
+		authenticated: make(chan struct{}),
+		changed:       make(chan struct{}),
+		hooks:         map[int]func(zk.Event){},
+		watches:       map[watchKey]*watch{},
+		connErr:       fmt.Errorf("%v: still connecting", servers),
+	}
 	if c.acl == nil {
 		c.acl = zk.WorldACL(zk.PermAll)
 	}
-	conn, events, err := zk.Connect(servers, o.SessionTimeout, zk.WithDialer(c.dialer(o.Dial)), zk.WithEventCallback(c.handleEvent),
-		zk.WithHostProvider(o.HostProvider), zk.WithLogger(o.Logger), zk.WithLogInfo(false))
+	conn, events, err := zk.Connect(servers, o.SessionTimeout,
+		zk.WithDialer(c.dialer(o.Dial)),
+		zk.WithEventCallback(c.handleEvent),
+		zk.WithHostProvider(o.HostProvider),
+		zk.WithLogger(o.Logger),
+		zk.WithLogInfo(false))
 	if err != nil {
 		return nil, fmt.Errorf("connect to %v: %w", servers, err)
 	}
@@ -159,14 +172,22 @@ func Connect(servers []string, o Options) (*Client, error) {
 	// Close does not wait for this goroutine either.
 	go func() {
 		defer close(c.authenticated)
-		if o.Scheme == "" {
-			return
-		}
-		for err := conn.AddAuth(o.Scheme, o.Auth); transient(err) && !c.isClosed(); err = conn.AddAuth(o.Scheme, o.Auth) {
-			// If the server rejects the credentials, it also rejects the requests that follow.
+		if o.Scheme != "" {
+			c.authenticate(o.Scheme, o.Auth)
 		}
 	}()
 	return c, nil
+}
+
+// authenticate sends the credentials until the server has answered or the client is closed. If the
+// server rejects them, it also rejects the requests that follow.
+func (c *Client) authenticate(scheme string, auth []byte) {
+	for {
+		err := c.conn.AddAuth(scheme, auth)
+		if !transient(err) || c.isClosed() {
+			return
+		}
+	}
 }
 
 // Conn returns the connection, for operations that the recipes do not offer. Do not close it; close
@@ -246,7 +267,8 @@ func (c *Client) handleEvent(e zk.Event) {
 func (c *Client) onConnected() {
 	c.connErr = nil
 	c.stopDeadline()
-	if c.closed || c.current != nil && c.current.id == c.granted.id {
+	sameSession := c.current != nil && c.current.id == c.granted.id
+	if c.closed || sameSession {
 		return
 	}
 	c.loseSession()

@@ -60,7 +60,12 @@ func OpenConfig(ctx context.Context, c *Client, root string, o ConfigOptions) (*
 	if o.Settle == 0 {
 		o.Settle = 50 * time.Millisecond
 	}
-	k := &Config{o: o, root: path.Clean(root), changed: make(chan struct{}, 1), done: make(chan struct{})}
+	k := &Config{
+		o:       o,
+		root:    path.Clean(root),
+		changed: make(chan struct{}, 1),
+		done:    make(chan struct{}),
+	}
 	k.tree = NewTreeCache(c, k.root, func(Change) { k.wake() })
 	err := k.tree.Ready(ctx)
 	if err == nil {

@@ -68,7 +68,9 @@ func (e *Election) Campaign(ctx context.Context) (*Lease, error) {
 //
 // If lead does not return when its context ends, this client does not join again, but others can
 // still lead.
-func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, token int64) error) error {
+func (e *Election) Run(
+	ctx context.Context, lead func(ctx context.Context, token int64) error,
+) error {
 	for {
 		term, err := e.Campaign(ctx)
 		if err != nil {
@@ -173,7 +175,11 @@ func (e *Election) watchLeader(ctx context.Context) (Leader, <-chan struct{}, er
 		if err != nil {
 			return Leader{}, nil, err
 		}
-		if !slices.ContainsFunc(w.value, func(name string) bool { _, ok := e.waitQueue.parse(name); return ok }) {
+		isCandidate := func(name string) bool {
+			_, ok := e.waitQueue.parse(name)
+			return ok
+		}
+		if !slices.ContainsFunc(w.value, isCandidate) {
 			return Leader{}, w.triggered, nil
 		}
 	}

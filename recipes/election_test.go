@@ -48,7 +48,8 @@ func TestElectionRun(t *testing.T) {
 		}
 		awaitChildCount(t, client(t), dir, 2)
 		all, err := observer.Candidates(ctx)
-		if ok(t, err); len(all) != 2 || all[0].ID != "b" || all[1].ID != "a" {
+		ok(t, err)
+		if len(all) != 2 || all[0].ID != "b" || all[1].ID != "a" {
 			t.Errorf("candidates %+v", all)
 		}
 		ok(t, second.Release(ctx))

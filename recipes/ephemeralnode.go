@@ -28,7 +28,14 @@ type ephemeralNode struct {
 
 // keepNode starts to maintain a node. The node exists when ready is closed.
 func (c *Client) keepNode(p string, data []byte) *ephemeralNode {
-	k := &ephemeralNode{c: c, path: path.Clean(p), data: data, done: make(chan struct{}), ready: make(chan struct{}), updated: make(chan struct{}, 1)}
+	k := &ephemeralNode{
+		c:       c,
+		path:    path.Clean(p),
+		data:    data,
+		done:    make(chan struct{}),
+		ready:   make(chan struct{}),
+		updated: make(chan struct{}, 1),
+	}
 	ctx, stop := context.WithCancel(context.Background())
 	k.stop = stop
 	if !c.spawn(func() {
@@ -173,9 +180,12 @@ func (k *ephemeralNode) createOrUpdate(ctx context.Context) error {
 			if string(n.data) == string(data) {
 				return nil
 			}
-			if _, err := k.c.set(uncancelled, k.path, data, n.stat.Version); err == nil {
+			_, err := k.c.set(uncancelled, k.path, data, n.stat.Version)
+			if err == nil {
 				return nil
-			} else if !transient(err) && !errors.Is(err, zk.ErrNoNode) && !errors.Is(err, zk.ErrBadVersion) {
+			}
+			changed := errors.Is(err, zk.ErrNoNode) || errors.Is(err, zk.ErrBadVersion)
+			if !transient(err) && !changed {
 				return err
 			}
 		// An earlier session of this client has created the node.

@@ -115,7 +115,8 @@ func TestSemaphore(t *testing.T) {
 		ok(t, a.Release(ctx))
 		third := receive(t, got, "the third holder")
 		ids, err := sem("", 2).Holders(ctx)
-		if ok(t, err); len(ids) != 2 {
+		ok(t, err)
+		if len(ids) != 2 {
 			t.Errorf("holders %q", ids)
 		}
 		ok(t, b.Release(ctx))

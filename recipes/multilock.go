@@ -34,7 +34,9 @@ type MultiLease struct {
 
 // Lock waits until the caller holds all locks. If locking one fails, or one is lost while Lock
 // waits for another, the caller holds none.
-func (m *MultiLock) Lock(ctx context.Context) (*MultiLease, error) { return m.lock(ctx, Locker.Lock) }
+func (m *MultiLock) Lock(ctx context.Context) (*MultiLease, error) {
+	return m.lock(ctx, Locker.Lock)
+}
 
 // TryLock is like Lock, but returns [ErrNotAcquired], and holds nothing, instead of waiting for
 // another holder.
@@ -42,7 +44,9 @@ func (m *MultiLock) TryLock(ctx context.Context) (*MultiLease, error) {
 	return m.lock(ctx, Locker.TryLock)
 }
 
-func (m *MultiLock) lock(ctx context.Context, one func(Locker, context.Context) (*Lease, error)) (*MultiLease, error) {
+func (m *MultiLock) lock(
+	ctx context.Context, one func(Locker, context.Context) (*Lease, error),
+) (*MultiLease, error) {
 	all := &MultiLease{}
 	all.ctx, all.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	waiting, stop := context.WithCancelCause(ctx)

@@ -42,7 +42,14 @@ type Mutex struct {
 // NewMutex returns the lock at a path. The node is created when it is first needed, in Curator's
 // layout as a container.
 func NewMutex(c *Client, dir string, o LockOptions) *Mutex {
-	l := waitQueue{c: c, dir: path.Clean(dir), layout: o.Layout, marker: curatorLock, markers: []string{curatorLock, kazooLock}, data: []byte(o.ID)}
+	l := waitQueue{
+		c:       c,
+		dir:     path.Clean(dir),
+		layout:  o.Layout,
+		marker:  curatorLock,
+		markers: []string{curatorLock, kazooLock},
+		data:    []byte(o.ID),
+	}
 	if o.Layout == Kazoo {
 		l.marker = kazooLock
 	}
@@ -85,7 +92,8 @@ func (l *waitQueue) lock(ctx context.Context, try, reentrant bool, kind string) 
 
 // heldLease returns the valid lease of this kind to which ctx belongs, or nil.
 func (l *waitQueue) heldLease(ctx context.Context, kind string) *Lease {
-	if outer, ok := ctx.Value(leaseKey{l.c, kind + " " + l.dir}).(*Lease); ok && outer.ctx.Err() == nil {
+	outer, ok := ctx.Value(leaseKey{l.c, kind + " " + l.dir}).(*Lease)
+	if ok && outer.ctx.Err() == nil {
 		return outer
 	}
 	return nil

@@ -295,7 +295,7 @@ func TestLineParse(t *testing.T) {
 		"":                     -1,
 	} {
 		p, ok := l.parse(name)
-		if want == -1 && ok || want != -1 && (!ok || p.seq != want) {
+		if (want == -1 && ok) || (want != -1 && (!ok || p.seq != want)) {
 			t.Errorf("%q: %v %v, expected %d", name, p.seq, ok, want)
 		}
 	}

@@ -61,7 +61,7 @@ func TestCounterEachStep(t *testing.T) {
 			}
 		}
 		got := must(NewCounter(client(t), p, Curator).Value(ctx))(t)
-		if unknown == 0 && got != 2 || got < want || got > 2 {
+		if (unknown == 0 && got != 2) || got < want || got > 2 {
 			t.Errorf("counted to %d, %d unknown", got, unknown)
 		}
 	})

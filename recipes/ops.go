@@ -44,7 +44,9 @@ func call[T any](ctx context.Context, c *Client, f func(*zk.Conn) (T, error)) (T
 
 // callWithCleanup is like call, but passes a response to cleanup if it arrives after
 // callWithCleanup has returned.
-func callWithCleanup[T any](ctx context.Context, c *Client, f func(*zk.Conn) (T, error), cleanup func(T, error)) (T, error) {
+func callWithCleanup[T any](
+	ctx context.Context, c *Client, f func(*zk.Conn) (T, error), cleanup func(T, error),
+) (T, error) {
 	type result struct {
 		v   T
 		err error
@@ -116,7 +118,10 @@ func transient(err error) bool {
 		return false
 	}
 	var network net.Error
-	for _, t := range []error{zk.ErrConnectionClosed, zk.ErrNoServer, zk.ErrSessionExpired, zk.ErrSessionMoved, io.EOF, net.ErrClosed, io.ErrClosedPipe} {
+	for _, t := range []error{
+		zk.ErrConnectionClosed, zk.ErrNoServer, zk.ErrSessionExpired, zk.ErrSessionMoved,
+		io.EOF, net.ErrClosed, io.ErrClosedPipe,
+	} {
 		if errors.Is(err, t) {
 			return true
 		}
@@ -150,12 +155,16 @@ func (c *Client) sync(ctx context.Context, p string) error {
 
 // create sends one request to create a node. After a transient error, the node may exist.
 func (c *Client) create(ctx context.Context, p string, data []byte, flags int32) (string, error) {
-	return call(ctx, c, func(conn *zk.Conn) (string, error) { return conn.Create(p, data, flags, c.acl) })
+	return call(ctx, c, func(conn *zk.Conn) (string, error) {
+		return conn.Create(p, data, flags, c.acl)
+	})
 }
 
 // multi sends one transaction. After a transient error, it may have been executed.
 func (c *Client) multi(ctx context.Context, ops ...any) ([]zk.MultiResponse, error) {
-	return call(ctx, c, func(conn *zk.Conn) ([]zk.MultiResponse, error) { return conn.Multi(ops...) })
+	return call(ctx, c, func(conn *zk.Conn) ([]zk.MultiResponse, error) {
+		return conn.Multi(ops...)
+	})
 }
 
 // set sends one request to set a node's data. After a transient error, it may have been executed.
@@ -166,7 +175,9 @@ func (c *Client) set(ctx context.Context, p string, data []byte, version int32) 
 // remove deletes a node. It returns nil if the node does not exist. Nothing may create the node
 // again, because remove repeats its request after a lost connection.
 func (c *Client) remove(ctx context.Context, p string) error {
-	_, err := retry(ctx, c, func(conn *zk.Conn) (struct{}, error) { return struct{}{}, conn.Delete(p, -1) })
+	_, err := retry(ctx, c, func(conn *zk.Conn) (struct{}, error) {
+		return struct{}{}, conn.Delete(p, -1)
+	})
 	if errors.Is(err, zk.ErrNoNode) {
 		return nil
 	}
@@ -184,9 +195,12 @@ func (c *Client) removeAsync(p string) {
 // removeFailedAttempt deletes the node of an attempt that has failed with err. After a Try method
 // it waits for the deletion, so that the next attempt does not find the node.
 func (c *Client) removeFailedAttempt(ctx context.Context, p string, err error) {
-	if !errors.Is(err, ErrNotAcquired) || c.remove(ctx, p) != nil {
-		c.removeAsync(p)
+	if errors.Is(err, ErrNotAcquired) {
+		if err := c.remove(ctx, p); err == nil {
+			return
+		}
 	}
+	c.removeAsync(p)
 }
 
 // ensure creates a persistent node and its missing ancestors.
@@ -209,7 +223,9 @@ func (c *Client) ensureContainer(ctx context.Context, p string) error {
 	})
 }
 
-func (c *Client) ensureWith(ctx context.Context, p string, create func(*zk.Conn, string) (string, error)) error {
+func (c *Client) ensureWith(
+	ctx context.Context, p string, create func(*zk.Conn, string) (string, error),
+) error {
 	for {
 		_, err := retry(ctx, c, func(conn *zk.Conn) (string, error) { return create(conn, p) })
 		switch {

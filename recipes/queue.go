@@ -61,7 +61,7 @@ type queue struct {
 	c              *Client
 	layout         Layout
 	entries, locks string
-	prefix         string                      // of the items' names
+	prefix         string                      // begins the names of the items
 	ready          func(name string) time.Time // when an item is due; nil if at once
 	compare        func(a, b string) int       // order of delivery
 	consumers      *Mutex                      // held by the client that watches the queue
@@ -86,7 +86,14 @@ type sessionNode struct {
 
 func newQueue(c *Client, dir string, o QueueOptions) *queue {
 	dir = path.Clean(dir)
-	q := &queue{c: c, layout: o.Layout, entries: dir, locks: o.LockPath, prefix: "queue-", compare: strings.Compare}
+	q := &queue{
+		c:       c,
+		layout:  o.Layout,
+		entries: dir,
+		locks:   o.LockPath,
+		prefix:  "queue-",
+		compare: strings.Compare,
+	}
 	if q.locks == "" {
 		q.locks = dir + "-locks"
 	}
@@ -303,7 +310,9 @@ func (q *queue) listUnlocked(ctx context.Context, watch bool) ([]string, queueEv
 	for _, l := range locked {
 		taken[l] = true
 	}
-	names = slices.DeleteFunc(names, func(s string) bool { return taken[s] || !strings.HasPrefix(s, q.prefix) })
+	names = slices.DeleteFunc(names, func(s string) bool {
+		return taken[s] || !strings.HasPrefix(s, q.prefix)
+	})
 	slices.SortFunc(names, q.compare)
 	return names, n, nil
 }
@@ -355,7 +364,9 @@ func (q *queue) take(ctx context.Context, name string) (*Item, error) {
 }
 
 // readItem reads an item that this client has locked. It returns nil if the item is gone after all.
-func (q *queue) readItem(ctx context.Context, name string, t sessionNode, unlock func() error) (*Item, error) {
+func (q *queue) readItem(
+	ctx context.Context, name string, t sessionNode, unlock func() error,
+) (*Item, error) {
 	n, err := q.c.get(ctx, path.Join(q.entries, name))
 	if err == nil && t.session.ctx.Err() != nil {
 		err = zk.ErrNoNode // the lock may be lost
@@ -417,7 +428,8 @@ func (i *Item) Ack(ctx context.Context) error {
 			if err := i.q.c.sync(ctx, i.q.entries); err != nil {
 				return fmt.Errorf("acknowledge %s: %w", i.name, err)
 			}
-			if stat, err := i.q.c.exists(ctx, path.Join(i.q.entries, i.name)); err != nil || stat == nil {
+			stat, err := i.q.c.exists(ctx, path.Join(i.q.entries, i.name))
+			if err != nil || stat == nil {
 				i.cancel(ErrReleased)
 				return err
 			}
@@ -526,7 +538,8 @@ func (q *queue) currentSessionNode(ctx context.Context) (sessionNode, error) {
 		if stat == nil {
 			continue
 		}
-		if t.session = q.c.sessionByID(stat.EphemeralOwner); t.session == nil {
+		t.session = q.c.sessionByID(stat.EphemeralOwner)
+		if t.session == nil {
 			continue
 		}
 		q.mu.Lock()
@@ -575,7 +588,8 @@ func decodeItems(b []byte) ([][]byte, error) {
 			return nil, errItems
 		}
 		n := binary.BigEndian.Uint32(b[1:])
-		if b = b[5:]; uint64(n) > uint64(len(b)) {
+		b = b[5:]
+		if uint64(n) > uint64(len(b)) {
 			return nil, errItems
 		}
 		all = append(all, b[:n:n])

@@ -114,7 +114,12 @@ func (r *Registry) Register(ctx context.Context, i Instance, h Health) (*Registr
 	if err != nil {
 		return nil, fmt.Errorf("register %q: %w", i.Service, err)
 	}
-	g := &Registration{r: r, instance: i, path: path.Join(r.layout.dir(r.base, i.Service), name), done: make(chan struct{})}
+	g := &Registration{
+		r:        r,
+		instance: i,
+		path:     path.Join(r.layout.dir(r.base, i.Service), name),
+		done:     make(chan struct{}),
+	}
 	running, stop := context.WithCancel(context.Background())
 	g.stop = stop
 	if h.Check == nil || h.Check(ctx) == nil {
@@ -243,7 +248,9 @@ var ErrNoInstance = errors.New("recipes: no instance of the service")
 // Discover returns the list of a service's instances and keeps it up to date. It waits until the
 // list has been read once. One goroutine calls the functions with every new list. They must not
 // close the service.
-func (r *Registry) Discover(ctx context.Context, service string, onChange ...func([]Instance)) (*Service, error) {
+func (r *Registry) Discover(
+	ctx context.Context, service string, onChange ...func([]Instance),
+) (*Service, error) {
 	s := &Service{r: r, name: service, decodeErrors: map[string]error{}, listeners: onChange}
 	s.k = NewChildrenCache(r.c, r.layout.dir(r.base, service), s.applyChange)
 	if err := s.k.Ready(ctx); err != nil {
@@ -259,7 +266,9 @@ func (s *Service) applyChange(c Change) {
 	i, err := s.r.layout.decode(s.name, name, c.Node.Data)
 	s.mu.Lock()
 	list := slices.Clone(s.list) // callers may still use the old list
-	at, there := slices.BinarySearchFunc(list, name, func(i Instance, name string) int { return strings.Compare(i.node, name) })
+	at, there := slices.BinarySearchFunc(list, name, func(i Instance, name string) int {
+		return strings.Compare(i.node, name)
+	})
 	i.node = name
 	delete(s.decodeErrors, name)
 	switch {
@@ -301,7 +310,9 @@ func (s *Service) Unreadable() map[string]error {
 // Pick selects one of the enabled instances with a balancer. Call done when the instance is no
 // longer used; balancers that count connections need that. key is for balancers that hash.
 func (s *Service) Pick(b Balancer, key string) (i Instance, done func(), err error) {
-	from := slices.DeleteFunc(slices.Clone(s.Instances()), func(i Instance) bool { return i.Disabled })
+	from := slices.DeleteFunc(slices.Clone(s.Instances()), func(i Instance) bool {
+		return i.Disabled
+	})
 	if len(from) == 0 {
 		return Instance{}, func() {}, fmt.Errorf("%q: %w", s.name, ErrNoInstance)
 	}

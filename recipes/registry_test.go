@@ -63,7 +63,7 @@ func TestRegistryEachStep(t *testing.T) {
 		s := must(r.Discover(ctx, "s"))(t)
 		watcher := client(t)
 		awaitChildCount(t, watcher, base+"/s", 1)
-		if l := s.Instances(); len(l) > 1 || len(l) == 1 && l[0].Port != 7 {
+		if l := s.Instances(); len(l) > 1 || (len(l) == 1 && l[0].Port != 7) {
 			t.Errorf("%+v", l)
 		}
 		ok(t, g.Unregister(ctx))

@@ -36,7 +36,14 @@ type RWMutex struct {
 func NewRWMutex(c *Client, dir string, o LockOptions) *RWMutex {
 	markers := []string{curatorRead, curatorWrite, kazooRead, kazooLock}
 	m := &RWMutex{o: o}
-	m.write = waitQueue{c: c, dir: path.Clean(dir), layout: o.Layout, marker: curatorWrite, markers: markers, data: []byte(o.ID)}
+	m.write = waitQueue{
+		c:       c,
+		dir:     path.Clean(dir),
+		layout:  o.Layout,
+		marker:  curatorWrite,
+		markers: markers,
+		data:    []byte(o.ID),
+	}
 	m.read = m.write
 	m.read.marker = curatorRead
 	if o.Layout == Kazoo {

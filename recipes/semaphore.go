@@ -40,7 +40,8 @@ func NewSemaphore(c *Client, dir string, leases int, o LockOptions) *Semaphore {
 		s.leases.dir = s.dir
 	} else {
 		s.mutex = NewMutex(c, path.Join(s.dir, "locks"), o)
-		s.leases.dir, s.leases.marker, s.leases.markers = path.Join(s.dir, "leases"), "lease-", []string{"lease-"}
+		s.leases.dir = path.Join(s.dir, "leases")
+		s.leases.marker, s.leases.markers = "lease-", []string{"lease-"}
 	}
 	return s
 }
@@ -108,7 +109,9 @@ func (s *Semaphore) take(ctx context.Context, mutexLease *Lease, try bool) (cont
 }
 
 // awaitCapacity waits until there are at most limit leases.
-func (s *Semaphore) awaitCapacity(ctx context.Context, mutexLease *Lease, try bool, limit int) error {
+func (s *Semaphore) awaitCapacity(
+	ctx context.Context, mutexLease *Lease, try bool, limit int,
+) error {
 	for {
 		w, err := s.c.watchChildren(ctx, s.leases.dir)
 		if errors.Is(err, zk.ErrNoNode) {
@@ -160,10 +163,18 @@ func (s *Semaphore) checkLimit(ctx context.Context) error {
 // mutex. The name is only a GUID.
 func (s *Semaphore) createKazooLease(ctx context.Context, mutexLease *Lease) (contender, error) {
 	p := contender{dir: s.dir, name: strings.ReplaceAll(uuid(), "-", "")}
-	create := &zk.CreateRequest{Path: p.path(), Data: s.leases.data, Acl: s.c.acl, Flags: zk.FlagEphemeral}
+	request := &zk.CreateRequest{
+		Path:  p.path(),
+		Data:  s.leases.data,
+		Acl:   s.c.acl,
+		Flags: zk.FlagEphemeral,
+	}
+	create := func(conn *zk.Conn) ([]zk.MultiResponse, error) {
+		return conn.Multi(mutexLease.Check(), request)
+	}
+	discard := func([]zk.MultiResponse, error) { s.c.removeAsync(p.path()) }
 	for {
-		_, err := callWithCleanup(ctx, s.c, func(conn *zk.Conn) ([]zk.MultiResponse, error) { return conn.Multi(mutexLease.Check(), create) },
-			func([]zk.MultiResponse, error) { s.c.removeAsync(p.path()) })
+		_, err := callWithCleanup(ctx, s.c, create, discard)
 		switch {
 		case errors.Is(err, zk.ErrNoNode) || errors.Is(err, zk.ErrSessionExpired):
 			return contender{}, ErrLost

@@ -12,7 +12,9 @@ import (
 	"time"
 )
 
-func joinHostPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
+func joinHostPort(host string, port int) string {
+	return net.JoinHostPort(host, strconv.Itoa(port))
+}
 
 // CuratorServices is the layout of Apache Curator's service discovery: BASE/SERVICE/ID, with the
 // JSON of Curator's JsonInstanceSerializer.
@@ -64,7 +66,13 @@ func (curatorServices) decode(service, name string, data []byte) (Instance, erro
 	if err := json.Unmarshal(data, &c); err != nil {
 		return Instance{}, fmt.Errorf("instance %s: %w", name, err)
 	}
-	i := Instance{Service: service, ID: c.ID, Payload: c.Payload, Registered: time.UnixMilli(c.Registration), Disabled: c.Enabled != nil && !*c.Enabled}
+	i := Instance{
+		Service:    service,
+		ID:         c.ID,
+		Payload:    c.Payload,
+		Registered: time.UnixMilli(c.Registration),
+		Disabled:   c.Enabled != nil && !*c.Enabled,
+	}
 	if string(c.Payload) == "null" {
 		i.Payload = nil
 	}
@@ -92,7 +100,9 @@ var DubboServices RegistryLayout = dubboServices{}
 
 type dubboServices struct{}
 
-func (dubboServices) dir(base, service string) string { return path.Join(base, service, "providers") }
+func (dubboServices) dir(base, service string) string {
+	return path.Join(base, service, "providers")
+}
 
 func (dubboServices) encode(i Instance) (string, []byte, error) {
 	u := url.URL{Scheme: i.Protocol, Host: i.HostPort(), Path: "/" + i.Service}
@@ -150,7 +160,13 @@ func (dubboServices) decode(service, name string, _ []byte) (Instance, error) {
 	if u.Host == "" {
 		return Instance{}, fmt.Errorf("provider %s: %w", text, errors.New("no host"))
 	}
-	i := Instance{Service: service, ID: name, Address: u.Hostname(), Protocol: u.Scheme, Params: map[string]string{}}
+	i := Instance{
+		Service:  service,
+		ID:       name,
+		Address:  u.Hostname(),
+		Protocol: u.Scheme,
+		Params:   map[string]string{},
+	}
 	if p := u.Port(); p != "" {
 		if i.Port, err = strconv.Atoi(p); err != nil {
 			return Instance{}, fmt.Errorf("provider %s: %w", text, err)

@@ -53,7 +53,7 @@ type Snowflake struct {
 	lock     chan struct{} // has one element while a goroutine uses the fields below
 	lease    *Lease
 	worker   int64
-	version  int32 // of the node in until/
+	version  int32 // version of the node in until/
 	reserved int64 // the first millisecond that is not reserved
 	last     int64 // millisecond of the last id
 	count    int64 // number of ids in that millisecond
@@ -61,7 +61,14 @@ type Snowflake struct {
 
 // NewSnowflake returns a Snowflake that stores its workers below dir.
 func NewSnowflake(c *Client, dir string, o SnowflakeOptions) *Snowflake {
-	s := &Snowflake{c: c, dir: path.Clean(dir), epoch: o.Epoch, clock: o.Clock, lock: make(chan struct{}, 1), last: -1}
+	s := &Snowflake{
+		c:     c,
+		dir:   path.Clean(dir),
+		epoch: o.Epoch,
+		clock: o.Clock,
+		lock:  make(chan struct{}, 1),
+		last:  -1,
+	}
 	if s.epoch.IsZero() {
 		s.epoch = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 	}
@@ -206,13 +213,15 @@ func (s *Snowflake) tryLease(ctx context.Context, name string) (ok, late bool, e
 		return false, false, err
 	}
 	there, err := s.c.get(ctx, p.path())
-	if errors.Is(err, zk.ErrNoNode) || err == nil && string(there.data) != string(mine) {
+	takenByOther := err == nil && string(there.data) != string(mine)
+	if errors.Is(err, zk.ErrNoNode) || takenByOther {
 		return false, false, nil
 	}
 	if err != nil {
 		return false, false, err
 	}
-	if p.owner, p.czxid = s.c.sessionByID(there.stat.EphemeralOwner), there.stat.Czxid; p.owner == nil {
+	p.owner, p.czxid = s.c.sessionByID(there.stat.EphemeralOwner), there.stat.Czxid
+	if p.owner == nil {
 		return false, false, nil
 	}
 	s.lease = s.c.newLease(ctx, p, nil)
@@ -227,7 +236,8 @@ func (s *Snowflake) tryLease(ctx context.Context, name string) (ok, late bool, e
 // number, so reserve releases it.
 func (s *Snowflake) reserve(ctx context.Context, now int64) error {
 	until := now + reservationTime.Milliseconds()
-	stat, err := s.c.set(ctx, path.Join(s.dir, "until", path.Base(s.lease.Path())), strconv.AppendInt(nil, until, 10), s.version)
+	untilPath := path.Join(s.dir, "until", path.Base(s.lease.Path()))
+	stat, err := s.c.set(ctx, untilPath, strconv.AppendInt(nil, until, 10), s.version)
 	switch {
 	case err == nil:
 		s.version, s.reserved = stat.Version, until

@@ -31,8 +31,8 @@ type waitQueue struct {
 	c       *Client
 	dir     string
 	layout  Layout
-	marker  string   // of this client's nodes
-	markers []string // of all nodes in this queue; other nodes in the directory are ignored
+	marker  string   // marks this client's nodes
+	markers []string // mark all nodes in this queue; other nodes in the directory are ignored
 	data    []byte
 	// findPredecessor returns the node to wait for, given the nodes before this client's in order.
 	// If it is nil, that is the last of them.
@@ -72,7 +72,9 @@ func (l *waitQueue) parse(name string) (contender, bool) {
 }
 
 func (l *waitQueue) endsWithMarker(prefix string) bool {
-	return slices.ContainsFunc(l.markers, func(m string) bool { return strings.HasSuffix(prefix, m) })
+	return slices.ContainsFunc(l.markers, func(m string) bool {
+		return strings.HasSuffix(prefix, m)
+	})
 }
 
 // contenders returns the nodes of the queue in order.
@@ -149,7 +151,8 @@ func (l *waitQueue) enqueue(ctx context.Context) (contender, error) {
 		if stat == nil {
 			continue // expired or deleted meanwhile
 		}
-		if p.owner, p.czxid = l.c.sessionByID(stat.EphemeralOwner), stat.Czxid; p.owner == nil {
+		p.owner, p.czxid = l.c.sessionByID(stat.EphemeralOwner), stat.Czxid
+		if p.owner == nil {
 			l.c.removeAsync(p.path())
 			continue
 		}
@@ -178,7 +181,8 @@ func (l *waitQueue) createOnce(ctx context.Context, s *session, prefix string) (
 	}
 	for {
 		created, err := callWithCleanup(ctx, l.c, func(conn *zk.Conn) (string, error) {
-			return conn.Create(path.Join(l.dir, prefix+l.marker), l.data, zk.FlagEphemeralSequential, l.c.acl)
+			name := path.Join(l.dir, prefix+l.marker)
+			return conn.Create(name, l.data, zk.FlagEphemeralSequential, l.c.acl)
 		}, discard)
 		switch {
 		case err == nil:

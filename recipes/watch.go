@@ -53,7 +53,9 @@ func (c *Client) watchChildren(ctx context.Context, p string) (watched[[]string]
 // Reading without a new watch is safe: a server sends the event of a change before any response
 // that contains the change. So the existing watch either has fired already or will fire at the next
 // change.
-func readWithSharedWatch[T any](ctx context.Context, c *Client, key watchKey, read func(*zk.Conn) (T, error),
+func readWithSharedWatch[T any](
+	ctx context.Context, c *Client, key watchKey,
+	read func(*zk.Conn) (T, error),
 	readW func(*zk.Conn) (T, <-chan zk.Event, error),
 ) (watched[T], error) {
 	return retry(ctx, c, func(conn *zk.Conn) (watched[T], error) {
@@ -148,7 +150,9 @@ func readChildrenW(p string) func(*zk.Conn) ([]string, <-chan zk.Event, error) {
 
 // readWithNewWatch reads with a watch that is not shared. The caller receives the event through a
 // hook.
-func readWithNewWatch[T any](ctx context.Context, c *Client, readW func(*zk.Conn) (T, <-chan zk.Event, error)) (T, error) {
+func readWithNewWatch[T any](
+	ctx context.Context, c *Client, readW func(*zk.Conn) (T, <-chan zk.Event, error),
+) (T, error) {
 	return retry(ctx, c, func(conn *zk.Conn) (T, error) {
 		v, _, err := readW(conn)
 		return v, err

@@ -60,7 +60,10 @@ func (r *Report) envi(w *bufio.Writer) {
 // memory returns the values that correspond to Java's free, maximum and total memory, in bytes:
 // what the Go runtime holds apart from heap objects, its limit, and all that it holds.
 func memory() (free, maximum, total uint64) {
-	s := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}}
+	s := []metrics.Sample{
+		{Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+	}
 	metrics.Read(s)
 	total = s[0].Value.Uint64()
 	free = total - min(total, s[1].Value.Uint64())

@@ -16,10 +16,10 @@ type Etcd struct {
 	Proposed proto.Zxid     // last known transaction
 	Applied  proto.Zxid     // last applied transaction
 	Config   *quorum.Config // nil on a standalone server
-	Revision int64          // of the keys; 0 if there are none yet
-	Compact  int64          // of the last compaction; -1 if there was none
-	Size     int64          // of the storage on disk, in bytes
-	InUse    int64          // by records, in bytes
+	Revision int64          // current revision of the keys; 0 if there are none yet
+	Compact  int64          // revision of the last compaction; -1 if there was none
+	Size     int64          // bytes that the storage takes on disk
+	InUse    int64          // bytes that records use
 	Quota    int64          // limit for InUse, in bytes; 0 if there is none
 	Watches  int
 	Leases   int
@@ -49,18 +49,73 @@ func (e *Etcd) Gauges() []EtcdGauge {
 		return 0
 	}
 	return []EtcdGauge{
-		{"etcd_server_has_leader", "Whether or not a leader exists. 1 is existence, 0 is not.", flag(e.Leader != proto.NoServer), false},
-		{"etcd_server_is_leader", "Whether or not this member is a leader. 1 if is, 0 otherwise.", flag(e.Leader == e.ServerID), false},
-		{"etcd_server_is_learner", "Whether or not this member is a learner. 1 if is, 0 otherwise.", flag(e.Observer), false},
-		{"etcd_server_quota_backend_bytes", "Current backend storage quota size in bytes.", e.Quota, false},
-		{"etcd_mvcc_db_total_size_in_bytes", "Total size of the underlying database physically allocated in bytes.", e.Size, false},
-		{"etcd_mvcc_db_total_size_in_use_in_bytes", "Total size of the underlying database logically in use in bytes.", e.InUse, false},
-		{"etcd_debugging_mvcc_current_revision", "The current revision of store.", e.Revision, false},
-		{"etcd_debugging_mvcc_compact_revision", "The revision of the last compaction in store.", e.Compact, false},
-		{"etcd_debugging_mvcc_watcher_total", "Total number of watchers.", int64(e.Watches), false},
-		{"etcd_debugging_lease_total", "Deprecated: etcd has no such metric. Number of leases.", int64(e.Leases), false},
-		{"etcd_debugging_lease_granted_total", "The total number of granted leases.", e.LeasesGranted, true},
-		{"etcd_debugging_lease_revoked_total", "The total number of revoked leases.", e.LeasesRevoked, true},
-		{"etcd_debugging_lease_renewed_total", "The number of renewed leases seen by the leader.", e.LeasesRenewed, true},
+		{
+			Name:  "etcd_server_has_leader",
+			Help:  "Whether or not a leader exists. 1 is existence, 0 is not.",
+			Value: flag(e.Leader != proto.NoServer),
+		},
+		{
+			Name:  "etcd_server_is_leader",
+			Help:  "Whether or not this member is a leader. 1 if is, 0 otherwise.",
+			Value: flag(e.Leader == e.ServerID),
+		},
+		{
+			Name:  "etcd_server_is_learner",
+			Help:  "Whether or not this member is a learner. 1 if is, 0 otherwise.",
+			Value: flag(e.Observer),
+		},
+		{
+			Name:  "etcd_server_quota_backend_bytes",
+			Help:  "Current backend storage quota size in bytes.",
+			Value: e.Quota,
+		},
+		{
+			Name:  "etcd_mvcc_db_total_size_in_bytes",
+			Help:  "Total size of the underlying database physically allocated in bytes.",
+			Value: e.Size,
+		},
+		{
+			Name:  "etcd_mvcc_db_total_size_in_use_in_bytes",
+			Help:  "Total size of the underlying database logically in use in bytes.",
+			Value: e.InUse,
+		},
+		{
+			Name:  "etcd_debugging_mvcc_current_revision",
+			Help:  "The current revision of store.",
+			Value: e.Revision,
+		},
+		{
+			Name:  "etcd_debugging_mvcc_compact_revision",
+			Help:  "The revision of the last compaction in store.",
+			Value: e.Compact,
+		},
+		{
+			Name:  "etcd_debugging_mvcc_watcher_total",
+			Help:  "Total number of watchers.",
+			Value: int64(e.Watches),
+		},
+		{
+			Name:  "etcd_debugging_lease_total",
+			Help:  "Deprecated: etcd has no such metric. Number of leases.",
+			Value: int64(e.Leases),
+		},
+		{
+			Name:    "etcd_debugging_lease_granted_total",
+			Help:    "The total number of granted leases.",
+			Value:   e.LeasesGranted,
+			Counter: true,
+		},
+		{
+			Name:    "etcd_debugging_lease_revoked_total",
+			Help:    "The total number of revoked leases.",
+			Value:   e.LeasesRevoked,
+			Counter: true,
+		},
+		{
+			Name:    "etcd_debugging_lease_renewed_total",
+			Help:    "The number of renewed leases seen by the leader.",
+			Value:   e.LeasesRenewed,
+			Counter: true,
+		},
 	}
 }

@@ -51,7 +51,9 @@ type Source interface {
 	RestoreSnapshot(r io.Reader) (proto.Zxid, error)
 	// Allowed checks authentication data of a scheme. It reports whether the data is valid, and
 	// whether its identities have all permissions in perms on the root node.
-	Allowed(scheme string, auth []byte, remote netip.Addr, perms int32) (authenticated, allowed bool)
+	Allowed(
+		scheme string, auth []byte, remote netip.Addr, perms int32,
+	) (authenticated, allowed bool)
 }
 
 // Mode is a server's role, as srvr reports it.

@@ -76,7 +76,9 @@ func (r *Report) zxid(w *bufio.Writer) {
 	}
 }
 
-func (r *Report) gtmk(w *bufio.Writer) { _, _ = w.WriteString(strconv.FormatInt(r.TraceMask(), 10)) }
+func (r *Report) gtmk(w *bufio.Writer) {
+	_, _ = w.WriteString(strconv.FormatInt(r.TraceMask(), 10))
+}
 
 func (r *Report) isro(w *bufio.Writer) {
 	answer := "rw"
@@ -172,14 +174,17 @@ func (r *Report) cons(w *bufio.Writer) {
 }
 
 func writeConn(w *bufio.Writer, c *Conn, brief bool) {
-	_, _ = fmt.Fprintf(w, " %s[%x](queued=%d,recved=%d,sent=%d", javaAddress(c.Remote), c.InterestOps, c.Queued, c.Received, c.Sent)
+	_, _ = fmt.Fprintf(w, " %s[%x](queued=%d,recved=%d,sent=%d",
+		javaAddress(c.Remote), c.InterestOps, c.Queued, c.Received, c.Sent)
 	if !brief && c.Session != 0 {
-		_, _ = fmt.Fprintf(w, ",sid=%s,lop=%s,est=%d,to=%d", hexID(c.Session), OpName(c.LastOp), Millis(c.Established), c.Timeout)
+		_, _ = fmt.Fprintf(w, ",sid=%s,lop=%s,est=%d,to=%d",
+			hexID(c.Session), OpName(c.LastOp), Millis(c.Established), c.Timeout)
 		if c.LastCxid >= 0 {
 			_, _ = fmt.Fprintf(w, ",lcxid=0x%x", c.LastCxid)
 		}
 		_, _ = fmt.Fprintf(w, ",lzxid=0x%x,lresp=%d,llat=%d,minlat=%d,avglat=%d,maxlat=%d",
-			uint64(c.LastZxid), Millis(c.LastResponse), c.LastLatency, c.MinLatency, c.AvgLatency, c.MaxLatency)
+			uint64(c.LastZxid), Millis(c.LastResponse),
+			c.LastLatency, c.MinLatency, c.AvgLatency, c.MaxLatency)
 	}
 	line(w, ")")
 }
@@ -311,7 +316,8 @@ func (r *Report) dump(w *bufio.Writer) {
 			}
 			at = at.Add(time.Duration(c.Timeout) * time.Millisecond)
 		}
-		rows = append(rows, expiryRow{at, fmt.Sprintf("ip: %s sessionId: 0x%x", javaAddress(c.Remote), uint64(c.Session))})
+		text := fmt.Sprintf("ip: %s sessionId: 0x%x", javaAddress(c.Remote), uint64(c.Session))
+		rows = append(rows, expiryRow{at, text})
 	}
 	writeByExpiry(w, "Connections", rows)
 }

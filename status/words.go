@@ -37,7 +37,8 @@ type Version struct {
 // Clients and monitoring tools read the ZooKeeper version before the first hyphen. The date has the
 // American format of ZooKeeper before 3.8, because go-zookeeper/zk rejects the ISO format.
 func (v Version) String() string {
-	return fmt.Sprintf("%s-zebu.%s, built on %s", v.ZooKeeper, v.Zebu, v.Built.UTC().Format("01/02/2006 15:04 UTC"))
+	built := v.Built.UTC().Format("01/02/2006 15:04 UTC")
+	return fmt.Sprintf("%s-zebu.%s, built on %s", v.ZooKeeper, v.Zebu, built)
 }
 
 // Config contains the values that conf and the AdminServer's configuration command report.
@@ -86,7 +87,8 @@ func NewReport(src Source, o Options) *Report {
 	r := &Report{Source: src, Options: o, allowed: map[string]bool{"srvr": true, "zxid": true}}
 	r.traceMask.Store(defaultTraceMask)
 	for _, w := range o.Whitelist {
-		if w = strings.TrimSpace(w); w == "*" {
+		w = strings.TrimSpace(w)
+		if w == "*" {
 			for name := range words {
 				r.allowed[name] = true
 			}

@@ -51,7 +51,10 @@ type acceptor struct {
 // listen binds addrs or, if allIPs is set, their ports on all addresses of this host. It tries each
 // address the given number of times, or without limit if tries is 0. It succeeds if it could bind
 // at least one.
-func listen(ctx context.Context, n *Net, addrs []proto.HostPort, allIPs bool, tries int, delay time.Duration) ([]net.Listener, error) {
+func listen(
+	ctx context.Context, n *Net, addrs []proto.HostPort, allIPs bool,
+	tries int, delay time.Duration,
+) ([]net.Listener, error) {
 	if n.Listen != nil {
 		return []net.Listener{n.Listen()}, nil
 	}
@@ -81,14 +84,17 @@ func listen(ctx context.Context, n *Net, addrs []proto.HostPort, allIPs bool, tr
 	return bound, nil
 }
 
-func bind(ctx context.Context, n *Net, name string, tries int, delay time.Duration) (net.Listener, error) {
+func bind(
+	ctx context.Context, n *Net, name string, tries int, delay time.Duration,
+) (net.Listener, error) {
 	config := net.ListenConfig{KeepAlive: -1}
 	for try := 1; ; try++ {
 		l, err := config.Listen(ctx, "tcp", name)
 		if err == nil {
 			return l, nil
 		}
-		n.log().Error("cannot listen", zap.String("address", name), zap.Int("try", try), zap.Error(err))
+		n.log().Error("cannot listen",
+			zap.String("address", name), zap.Int("try", try), zap.Error(err))
 		if try == tries {
 			return nil, fmt.Errorf("listen on %s: %d attempts: %w", name, try, err)
 		}
@@ -131,7 +137,8 @@ func (a *acceptor) accept(l net.Listener) {
 		if err != nil {
 			// The process may be out of file descriptors. Try again, because other connections will
 			// be closed.
-			a.net.log().Error("cannot accept a connection", zap.Stringer("address", l.Addr()), zap.Error(err))
+			a.net.log().Error("cannot accept a connection",
+				zap.Stringer("address", l.Addr()), zap.Error(err))
 			if !sleep.For(a.ctx, acceptDelay) {
 				return
 			}
@@ -190,7 +197,8 @@ func (a *acceptor) release(source string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.total--
-	if a.sources[source]--; a.sources[source] == 0 {
+	a.sources[source]--
+	if a.sources[source] == 0 {
 		delete(a.sources, source)
 	}
 }

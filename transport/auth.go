@@ -145,7 +145,8 @@ func (a *Auth) verify(c *conn) error {
 		case !server.Done():
 			err = sendAuth(c, authInProgress, challenge)
 		case server.AuthorizationID() != server.User():
-			return fmt.Errorf("%w: user %q must not act as %q", ErrDenied, server.User(), server.AuthorizationID())
+			return fmt.Errorf("%w: user %q must not act as %q",
+				ErrDenied, server.User(), server.AuthorizationID())
 		default:
 			return sendAuth(c, authSuccess, challenge)
 		}

@@ -98,7 +98,7 @@ func mustEnd(t *testing.T, c net.Conn) {
 	t.Helper()
 	var b [1]byte
 	n, err := c.Read(b[:])
-	if e, ok := err.(net.Error); n != 0 || err == nil || ok && e.Timeout() {
+	if e, ok := err.(net.Error); n != 0 || err == nil || (ok && e.Timeout()) {
 		t.Fatalf("connection still open: %d, %v", n, err)
 	}
 }

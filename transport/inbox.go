@@ -48,7 +48,10 @@ func (b *inbox) put(e Event) {
 	switch e := e.(type) {
 	case Received:
 		if b.received == maxReceived {
-			at := slices.IndexFunc(b.events, func(o Event) bool { _, ok := o.(Received); return ok })
+			at := slices.IndexFunc(b.events, func(o Event) bool {
+				_, ok := o.(Received)
+				return ok
+			})
 			b.events = slices.Delete(b.events, at, at+1)
 		} else {
 			b.received++
@@ -65,7 +68,9 @@ func (b *inbox) put(e Event) {
 
 // removePeerState removes an older PeerUp or PeerDown of the peer.
 func (b *inbox) removePeerState(id proto.ServerID) {
-	b.events = slices.DeleteFunc(b.events, func(o Event) bool { return o == Event(PeerUp{id}) || o == Event(PeerDown{id}) })
+	b.events = slices.DeleteFunc(b.events, func(o Event) bool {
+		return o == Event(PeerUp{id}) || o == Event(PeerDown{id})
+	})
 }
 
 func (b *inbox) take() []Event {

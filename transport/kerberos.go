@@ -28,7 +28,8 @@ type Kerberos struct {
 func (k *Kerberos) dialed(c *conn, id proto.ServerID) error {
 	host := c.host
 	// The peer may have asked to be dialed at an address that is not in its server line.
-	if hosts, listed := k.Members.hosts(id); listed && len(hosts) > 0 && !slices.Contains(hosts, host) {
+	hosts, listed := k.Members.hosts(id)
+	if listed && len(hosts) > 0 && !slices.Contains(hosts, host) {
 		host = hosts[0]
 	}
 	service := kerberos.MemberService(k.PeerService, host)
@@ -72,7 +73,8 @@ func (k *Kerberos) verify(c *conn) error {
 		}
 		challenge, done, err := server.Step(token)
 		if done {
-			err = kerberos.CheckMember(server.Principal(), k.Principal, hostsOf(k.Members.peers()...))
+			hosts := hostsOf(k.Members.peers()...)
+			err = kerberos.CheckMember(server.Principal(), k.Principal, hosts)
 		}
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrDenied, err)

@@ -100,7 +100,12 @@ func newLink(c *conn, learner bool, o LinkOptions, release func()) *Link {
 		written:   make(chan struct{}),
 		release:   release,
 		deadlines: deadlines{conn: c.Conn, timeout: o.Timeout},
-		queue:     queue{maxPackets: o.QueuePackets, maxBytes: o.QueueBytes, wake: make(chan struct{}, 1), failed: make(chan struct{})},
+		queue: queue{
+			maxPackets: o.QueuePackets,
+			maxBytes:   o.QueueBytes,
+			wake:       make(chan struct{}, 1),
+			failed:     make(chan struct{}),
+		},
 	}
 	if w := sock.NewWriter(c.Conn); w != nil {
 		l.queue.direct = func(b []byte) int {

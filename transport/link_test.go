@@ -364,7 +364,8 @@ func TestDialTries(t *testing.T) {
 		return func(o *DialOptions) {
 			o.Delay = time.Millisecond
 			o.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-				if tries++; tries <= fail {
+				tries++
+				if tries <= fail {
 					return nil, errors.New("no route")
 				}
 				return (&net.Dialer{}).DialContext(ctx, network, address)

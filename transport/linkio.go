@@ -169,12 +169,17 @@ func (q *queue) put(packets []proto.QuorumPacket) error {
 	q.packets += len(packets)
 	q.bytes += len(s.bytes) - before
 	wasEmpty := q.packets == len(packets) // a single packet may be larger than the queue's limit
-	if q.packets > q.maxPackets || q.bytes > q.maxBytes && !wasEmpty {
+	tooManyBytes := q.bytes > q.maxBytes && !wasEmpty
+	if q.packets > q.maxPackets || tooManyBytes {
 		return ErrQueueFull
 	}
-	if q.direct == nil || q.busy || len(q.waiting) > 1 || len(s.bytes) > maxDirect || !q.writeNow(s) {
-		wake(q.wake)
+	writerIsIdle := !q.busy && len(q.waiting) <= 1
+	if q.direct != nil && writerIsIdle && len(s.bytes) <= maxDirect {
+		if done := q.writeNow(s); done {
+			return nil
+		}
 	}
+	wake(q.wake)
 	return nil
 }
 

@@ -19,7 +19,7 @@ const maxLinks = 1024
 // ListenOptions configure a leader's quorum port, or an observer master's port.
 type ListenOptions struct {
 	Net
-	Addrs        []proto.HostPort // of this server
+	Addrs        []proto.HostPort // this server's addresses
 	ListenAllIPs bool             // quorumListenOnAllIPs
 	// HandshakeTimeout limits the time until the first packet arrives, which is FOLLOWERINFO or
 	// OBSERVERINFO.
@@ -89,17 +89,19 @@ func (l *Listener) accepted(ctx context.Context, c *conn) {
 	if err == nil {
 		err = c.SetDeadline(time.Time{})
 	}
-	if !stop() && err == nil {
+	interrupted := !stop()
+	if interrupted && err == nil {
 		err = ErrClosed
 	}
-	if err == nil && !l.add(c) {
+	if err == nil {
+		if added := l.add(c); added {
+			return
+		}
 		err = errors.New("too many links")
 	}
-	if err == nil {
-		return
-	}
 	if !isLogged(err) {
-		l.o.Net.log().Warn("quorum port: connection refused", zap.Stringer("peer", c.RemoteAddr()), zap.Error(err))
+		l.o.Net.log().Warn("quorum port: connection refused",
+			zap.Stringer("peer", c.RemoteAddr()), zap.Error(err))
 	}
 	_ = c.Close()
 }

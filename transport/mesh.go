@@ -73,9 +73,9 @@ const (
 	// The delay between two connection attempts starts at minBackoff and doubles up to maxBackoff.
 	minBackoff = 10 * time.Millisecond
 	maxBackoff = 3 * time.Second
-	// quickBackoff comes before minBackoff when a stable connection has broken. The port of a killed
-	// process can accept one more connection while the system closes its files. The election waits
-	// for the refusal that follows.
+	// quickBackoff comes before minBackoff when a stable connection has broken. The port of a
+	// killed process can accept one more connection while the system closes its files. The election
+	// waits for the refusal that follows.
 	quickBackoff = 2 * time.Millisecond
 	// stableAfter is the age at which a connection counts as stable. If a connection breaks
 	// earlier, the next attempt is delayed. A younger connection is also not replaced when the peer
@@ -226,7 +226,7 @@ func (m *Mesh) add(id proto.ServerID, known bool) *peer {
 // the lock.
 func (m *Mesh) peerOf(id proto.ServerID) *peer {
 	p := m.peers[id]
-	if m.closed || p == nil && m.unknownPeers >= maxUnknownPeers {
+	if m.closed || (p == nil && m.unknownPeers >= maxUnknownPeers) {
 		return nil
 	}
 	if p == nil {
@@ -321,7 +321,9 @@ func (m *Mesh) handleDialRequest(h proto.ElectionHello, from string) bool {
 	}
 	if p != nil && (p.conn == nil || time.Since(p.conn.since) >= stableAfter) {
 		old, p.conn = p.conn, nil
-		p.helloAddrs = slices.DeleteFunc(h.Addrs, func(a proto.HostPort) bool { return isWildcard(a.Host) || a.Port == 0 })
+		p.helloAddrs = slices.DeleteFunc(h.Addrs, func(a proto.HostPort) bool {
+			return isWildcard(a.Host) || a.Port == 0
+		})
 		p.dialRequested = true
 		p.dialAt = time.Time{}
 		wake(p.wake)

@@ -62,7 +62,8 @@ func (m *testMesh) next(want func(Event) bool) Event {
 				return e
 			}
 		}
-		if m.pending = m.Events(); len(m.pending) > 0 {
+		m.pending = m.Events()
+		if len(m.pending) > 0 {
 			continue
 		}
 		select {
@@ -237,7 +238,8 @@ func requireSameID(t *testing.T, logs *observer.ObservedLogs, id proto.ServerID,
 	f := all[0].ContextMap()
 	got := []string{fmt.Sprint(f["server"]), fmt.Sprint(f["other server"])}
 	slices.Sort(got)
-	if slices.Sort(addrs); f["id"] != int64(id) || !slices.Equal(got, addrs) {
+	slices.Sort(addrs)
+	if f["id"] != int64(id) || !slices.Equal(got, addrs) {
 		t.Errorf("%v, want server %d at %v", f, id, addrs)
 	}
 }

@@ -68,7 +68,9 @@ var ErrRefused = errors.New("connection refused")
 
 // dialAny connects to all addresses of a server at once and returns the connection that is ready
 // first. timeout limits the whole attempt, and its end remains the deadline of the connection.
-func (n *Net) dialAny(ctx context.Context, id proto.ServerID, addrs []proto.HostPort, timeout time.Duration) (*conn, error) {
+func (n *Net) dialAny(
+	ctx context.Context, id proto.ServerID, addrs []proto.HostPort, timeout time.Duration,
+) (*conn, error) {
 	if len(addrs) == 0 {
 		return nil, errors.New("no address known")
 	}
@@ -114,7 +116,9 @@ func (n *Net) dialAny(ctx context.Context, id proto.ServerID, addrs []proto.Host
 	return nil, errors.Join(errs...)
 }
 
-func (n *Net) dial(ctx context.Context, id proto.ServerID, a proto.HostPort, deadline time.Time) (*conn, error) {
+func (n *Net) dial(
+	ctx context.Context, id proto.ServerID, a proto.HostPort, deadline time.Time,
+) (*conn, error) {
 	dial := n.DialContext
 	if dial == nil {
 		dial = (&net.Dialer{KeepAlive: -1}).DialContext
@@ -150,7 +154,9 @@ func (n *Net) accept(ctx context.Context, raw net.Conn, deadline time.Time) (*co
 }
 
 // prepare sets the options and the deadline of a new connection and wraps it.
-func (n *Net) prepare(ctx context.Context, c net.Conn, wrap func(net.Conn) (net.Conn, error), deadline time.Time) (net.Conn, error) {
+func (n *Net) prepare(
+	ctx context.Context, c net.Conn, wrap func(net.Conn) (net.Conn, error), deadline time.Time,
+) (net.Conn, error) {
 	if t, ok := c.(*net.TCPConn); ok {
 		// Errors show when the connection is used.
 		_ = t.SetKeepAlive(n.KeepAlive)
@@ -180,5 +186,5 @@ func (n *Net) prepare(ctx context.Context, c net.Conn, wrap func(net.Conn) (net.
 // dialed.
 func isWildcard(host string) bool {
 	ip := net.ParseIP(host)
-	return host == "" || ip != nil && ip.IsUnspecified()
+	return host == "" || (ip != nil && ip.IsUnspecified())
 }

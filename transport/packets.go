@@ -79,7 +79,8 @@ func (p *packetReader) next() ([]proto.QuorumPacket, error) {
 // the bytes received rather than with need, which may be wrong.
 func (p *packetReader) fill(need int) error {
 	if cap(p.chunk)-len(p.chunk) < minFree {
-		p.chunk = append(make([]byte, 0, max(readChunk, min(need, 4*len(p.chunk))+minFree)), p.chunk...)
+		size := max(readChunk, min(need, 4*len(p.chunk))+minFree)
+		p.chunk = append(make([]byte, 0, size), p.chunk...)
 	}
 	n, err := p.r.Read(p.chunk[len(p.chunk):cap(p.chunk)])
 	p.chunk = p.chunk[:len(p.chunk)+n]
@@ -121,7 +122,9 @@ func (s *streamReader) Read(b []byte) (int, error) {
 func (s *streamReader) resume() {
 	p := s.packets
 	buffered, _ := s.br.Peek(s.br.Buffered()) // returns all buffered bytes
-	p.chunk = append(append(make([]byte, 0, max(readChunk, len(buffered)+len(p.chunk))), buffered...), p.chunk...)
+	chunk := make([]byte, 0, max(readChunk, len(buffered)+len(p.chunk)))
+	chunk = append(chunk, buffered...)
+	p.chunk = append(chunk, p.chunk...)
 }
 
 // measurePacket returns the size of the packet at the start of b. If size is 0, need is the number

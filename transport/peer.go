@@ -129,7 +129,8 @@ func (p *peer) dropConn(c *conn, err error) {
 	if p.m.ctx.Err() != nil {
 		return
 	}
-	p.m.log.Info("election connection lost", zap.Int64("id", int64(p.id)), zap.Stringer("peer", c.RemoteAddr()), zap.Error(err))
+	p.m.log.Info("election connection lost",
+		zap.Int64("id", int64(p.id)), zap.Stringer("peer", c.RemoteAddr()), zap.Error(err))
 	p.dialAt = time.Now()
 	if time.Since(c.since) >= stableAfter {
 		p.backoff = quickBackoff
@@ -197,7 +198,8 @@ func (p *peer) dial() {
 	if p.backoff == quickBackoff && errors.Is(err, ErrRefused) {
 		p.backoff = minBackoff
 	}
-	first := p.backoff <= minBackoff || denied && !p.denied
+	newlyDenied := denied && !p.denied
+	first := p.backoff <= minBackoff || newlyDenied
 	p.denied = denied
 	p.dialing = nil
 	var old *conn

@@ -49,7 +49,10 @@ func electionAddr(c net.Conn, h *proto.ElectionHello) string {
 
 // checkID logs an error if two servers seem to share the peer's id. The caller holds the lock.
 func (p *peer) checkID(from string) {
-	if p.conn != nil && p.sameID.hello(from, p.conn.server, time.Now()) {
+	if p.conn == nil {
+		return
+	}
+	if warn := p.sameID.hello(from, p.conn.server, time.Now()); warn {
 		p.m.warnSameID(p.id, p.conn.server, from)
 	}
 }
@@ -65,6 +68,6 @@ func (m *Mesh) warnLocalID(server string) {
 }
 
 func (m *Mesh) warnSameID(id proto.ServerID, one, other string) {
-	m.log.Error("two servers have the same id: correct the file myid of one of them", zap.Int64("id", int64(id)),
-		zap.String("server", one), zap.String("other server", other))
+	m.log.Error("two servers have the same id: correct the file myid of one of them",
+		zap.Int64("id", int64(id)), zap.String("server", one), zap.String("other server", other))
 }

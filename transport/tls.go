@@ -106,7 +106,9 @@ func isEncrypted(c net.Conn) bool {
 }
 
 // dialed starts TLS, if it is configured, on a connection that this server has opened.
-func (t *TLS) dialed(ctx context.Context, raw net.Conn, id proto.ServerID, a proto.HostPort) (*conn, error) {
+func (t *TLS) dialed(
+	ctx context.Context, raw net.Conn, id proto.ServerID, a proto.HostPort,
+) (*conn, error) {
 	if t == nil || t.o.Dial == nil {
 		return newConn(raw), nil
 	}

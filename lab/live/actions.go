@@ -40,7 +40,9 @@ var actions = map[string]action{
 	"disk": {
 		message: "has a disk that is {factor} times as slow",
 		fault:   true,
-		do:      func(s *lab.Session, ua userAction) error { return s.SlowDisk(ua.Server, ua.Factor) },
+		do: func(s *lab.Session, ua userAction) error {
+			return s.SlowDisk(ua.Server, ua.Factor)
+		},
 	},
 	"equivocate": {
 		message: "will send different writes to different servers",
@@ -127,7 +129,8 @@ func (sim *simulation) applyAction(ua userAction) error {
 	for _, i := range chosen {
 		resolved := ua
 		var subject string
-		if resolved.Server, subject = sim.resolve(i, ua.Server); a.global {
+		resolved.Server, subject = sim.resolve(i, ua.Server)
+		if a.global {
 			subject = sim.names[i]
 		}
 		values := strings.NewReplacer("{to}", fmt.Sprint(ua.To), "{factor}", fmt.Sprint(ua.Factor),
@@ -180,7 +183,7 @@ func (sim *simulation) addNote(text string) {
 func leader(s *lab.Session) int {
 	found, epoch := 0, int64(-1)
 	for _, st := range s.State() {
-		leads := st.Role == "leading" || st.Role == "leader" || st.Role == "primary" && st.Serving
+		leads := st.Role == "leading" || st.Role == "leader" || (st.Role == "primary" && st.Serving)
 		if st.Up && leads && st.Epoch > epoch {
 			found, epoch = st.ID, st.Epoch
 		}

@@ -28,7 +28,8 @@ func (p page) expect(expression string, texts ...string) {
 	all := p.text(expression)
 	rest, found := all, false
 	for _, text := range texts {
-		if _, rest, found = strings.Cut(rest, text); !found {
+		_, rest, found = strings.Cut(rest, text)
+		if !found {
 			p.t.Fatalf("%q is missing in %s:\n%.3000s", text, expression, all)
 		}
 	}

@@ -24,7 +24,7 @@ type simulation struct {
 	mu         sync.Mutex
 	sessions   []*lab.Session
 	servers    int
-	names      []string   // of the protocols, for readers
+	names      []string   // the protocols' names, for readers
 	oldLeaders []int      // in each session, the last leader that a fault has hit
 	notes      []lab.Mark // sentences about actions that the page does not have yet
 	over       bool       // the last action found that a session has ended
@@ -101,7 +101,8 @@ const maxRunTime = 5 * lab.Second
 // do executes an action. The end of a session is not an error: the next update reports it.
 func (sim *simulation) do(ua userAction) error {
 	err := sim.dispatch(ua)
-	if sim.over = errors.Is(err, lab.ErrSessionOver); sim.over {
+	sim.over = errors.Is(err, lab.ErrSessionOver)
+	if sim.over {
 		return nil
 	}
 	return err

@@ -107,17 +107,18 @@ func Differences(runs []lab.Run, series []lab.Series) []Difference {
 	ds = append(ds, describeByzantine(runs)...)
 	ds = append(ds, describePhases(runs)...)
 	var alike []string
+	occurred := func(v value) bool { return v.stat.Max > 0 }
 	for _, w := range measuresToCompare {
 		values, title := valuesOf(series, w.name)
-		if len(values) < 2 || !slices.ContainsFunc(values, func(v value) bool { return v.stat.Max > 0 }) {
+		if len(values) < 2 || !slices.ContainsFunc(values, occurred) {
 			continue
 		}
 		if almostEqual(values) {
-			alike = append(alike,
-				strings.ToLower(title)+" ("+formatValue(values[0].stat.Median, values[0].stat.Unit)+")")
+			median := formatValue(values[0].stat.Median, values[0].stat.Unit)
+			alike = append(alike, strings.ToLower(title)+" ("+median+")")
 			continue
 		}
-		if reads, _ := valuesOf(series, "reads"); slices.ContainsFunc(reads, func(v value) bool { return v.stat.Max > 0 }) {
+		if reads, _ := valuesOf(series, "reads"); slices.ContainsFunc(reads, occurred) {
 			// Messages that confirm reads count as well, so the reason does not apply.
 			w.reasons = nil
 		}
@@ -234,7 +235,8 @@ func describeByzantine(runs []lab.Run) []Difference {
 		ds = append(ds, Difference{
 			Drawn: true,
 			Text: fmt.Sprintf("With %s among %d servers, %s %s.",
-				formatCount(r.Measures.ByzantineServers, "Byzantine server", "Byzantine servers"), r.Servers, ProtocolName(r.Protocol), text),
+				formatCount(r.Measures.ByzantineServers, "Byzantine server", "Byzantine servers"),
+				r.Servers, ProtocolName(r.Protocol), text),
 		})
 	}
 	return ds

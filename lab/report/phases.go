@@ -133,7 +133,8 @@ func (t *roleTracker) handleEvent(e lab.Event) {
 // phases returns the phases that have ended with the event served.
 func (t *roleTracker) phases(served lab.Event) []Phase {
 	elected, ok := t.elected[served.Server]
-	if !ok || t.leader == served.Server && t.leaderLostAt < 0 {
+	alreadyLeads := t.leader == served.Server && t.leaderLostAt < 0
+	if !ok || alreadyLeads {
 		return nil
 	}
 	began := t.leaderLostAt
@@ -205,8 +206,8 @@ var phaseWords = map[string]struct{ election, detect, wait, elect, short, establ
 		election: "phase 1",
 		detect:   "Until a server misses the leader's heartbeats:",
 		wait:     "Until the timeout of a server has run out:",
-		elect: "Phase 1: a majority promises to refuse lower ballots, and tells %s which values it " +
-			"has accepted:",
+		elect: "Phase 1: a majority promises to refuse lower ballots, and tells %s which values " +
+			"it has accepted:",
 	},
 	lab.PBFT: {
 		election: "view change",

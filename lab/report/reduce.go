@@ -32,7 +32,8 @@ func isRoutine(events []lab.Event, i int) bool {
 	e := events[i]
 	if e.Kind == lab.Sync {
 		for j := i - 1; j >= 0 && e.At-events[j].At < 20*lab.Millisecond; j-- {
-			if o := events[j]; o.Kind == lab.Sync && o.Server == e.Server && o.Peer == e.Peer && o.Name == e.Name {
+			o := events[j]
+			if o.Kind == lab.Sync && o.Server == e.Server && o.Peer == e.Peer && o.Name == e.Name {
 				return true
 			}
 		}
@@ -57,7 +58,7 @@ func reduce(r lab.Run, phases []Phase, limit int) (lab.Run, []Window) {
 		i, found := slices.BinarySearchFunc(kept, t, func(w Window, t lab.Micros) int {
 			return cmp.Compare(w.From, t)
 		})
-		return found || i > 0 && t <= kept[i-1].To
+		return found || (i > 0 && t <= kept[i-1].To)
 	}
 	r.Events = reduceEvents(r.Events, inside)
 	r.Commands = slices.DeleteFunc(slices.Clone(r.Commands), func(c lab.Command) bool {
@@ -85,14 +86,19 @@ func mergeWindows(ws []Window) []Window {
 func dropIncompleteMessages(r lab.Run) []lab.Event {
 	ends := map[int64]int{}
 	for _, e := range r.Events {
-		if e.Kind == lab.Send || e.Kind == lab.Recv || e.Kind == lab.Lost {
+		if isMessage(e) {
 			ends[e.Msg]++
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(r.Events), func(e lab.Event) bool {
-		return ends[e.Msg] == 1 && (e.Kind == lab.Send && e.At < r.SkipFrom || e.Kind == lab.Recv ||
-			e.Kind == lab.Lost)
+		sentBeforeSkip := e.Kind == lab.Send && e.At < r.SkipFrom
+		return ends[e.Msg] == 1 && (sentBeforeSkip || e.Kind == lab.Recv || e.Kind == lab.Lost)
 	})
+}
+
+// isMessage reports whether e is the sending, the arrival or the loss of a message.
+func isMessage(e lab.Event) bool {
+	return e.Kind == lab.Send || e.Kind == lab.Recv || e.Kind == lab.Lost
 }
 
 // windowsToKeep returns the parts of a run to keep. They include everything that is not routine,
@@ -160,8 +166,7 @@ func reduceEvents(events []lab.Event, inside func(lab.Micros) bool) []lab.Event 
 	keep := make([]bool, len(events))
 	for i, e := range events {
 		switch {
-		case !isRoutine(events, i) ||
-			messages[e.Msg] && (e.Kind == lab.Send || e.Kind == lab.Recv || e.Kind == lab.Lost):
+		case !isRoutine(events, i), isMessage(e) && messages[e.Msg]:
 			keep[i] = true
 		case inside(e.At):
 			keep[i] = true

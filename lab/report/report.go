@@ -196,7 +196,8 @@ type runSection struct {
 // hidden reports whether a run is not shown at first. This is the case for Raft with pre-vote if
 // its results are the same as those of plain Raft.
 func hidden(r lab.Run, runs []lab.Run, series []lab.Series) bool {
-	if r.Protocol != lab.RaftPreVote || !slices.ContainsFunc(runs, func(o lab.Run) bool { return o.Protocol == lab.Raft }) {
+	isRaft := func(o lab.Run) bool { return o.Protocol == lab.Raft }
+	if r.Protocol != lab.RaftPreVote || !slices.ContainsFunc(runs, isRaft) {
 		return false
 	}
 	for _, name := range []string{"elections", "leaders", "staleReads", "cut"} {
@@ -469,7 +470,8 @@ func paragraphs(text string) []paragraph {
 	for _, p := range strings.Split(strings.TrimSpace(text), "\n\n") {
 		p = strings.Join(strings.Fields(p), " ")
 		head := ""
-		if end := strings.IndexAny(p, ".:"); end > 0 && strings.Count(p[:end], " ") < 2 && strings.HasPrefix(p[end+1:], " ") {
+		end := strings.IndexAny(p, ".:")
+		if end > 0 && strings.Count(p[:end], " ") < 2 && strings.HasPrefix(p[end+1:], " ") {
 			head, p = p[:end], p[end+2:]
 		}
 		if p != "" {

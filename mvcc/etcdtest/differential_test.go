@@ -51,7 +51,7 @@ func runHistories(t *testing.T, opsPerSeed int, limit time.Duration, run func(*t
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {
-			for !t.Failed() && (*opsFlag == 0 && time.Since(start) < limit || int(done.Load())*opsPerSeed < *opsFlag) {
+			for !t.Failed() && ((*opsFlag == 0 && time.Since(start) < limit) || int(done.Load())*opsPerSeed < *opsFlag) {
 				seed := seeds.Add(1)
 				if !t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { run(t, seed) }) {
 					t.Errorf("go test . -run '%s$' -seed %d", t.Name(), seed)
@@ -148,7 +148,7 @@ func (p *pair) step() {
 	p.trace = append(p.trace, fmt.Sprintf("%T %v", r, r))
 	want, wantErr := p.etcd.do(p.t, r)
 	got, events, gotErr := p.do(r)
-	if wantErr != gotErr || wantErr == nil && fmt.Sprint(want) != fmt.Sprint(got) {
+	if wantErr != gotErr || (wantErr == nil && fmt.Sprint(want) != fmt.Sprint(got)) {
 		p.fail("etcd answers %v, %v\nzebu answers %v, %v", want, wantErr, got, gotErr)
 	}
 	compareEvents(p, p.etcd.takeEvents(), events)
@@ -250,7 +250,8 @@ func (p *pair) compareHash() {
 	want, current, wantErr := p.etcd.kv.(interface{ HashStorage() etcdmvcc.HashStorage }).HashStorage().HashByRev(rev)
 	got, gotErr := p.store.HashKV(rev)
 	wantErr = grpcError(p.t, wantErr)
-	if wantErr != gotErr || wantErr == nil && got != (ours.Hash{Hash: want.Hash, CompactRevision: want.CompactRevision, HashRevision: want.Revision, Revision: current}) {
+	wantHash := ours.Hash{Hash: want.Hash, CompactRevision: want.CompactRevision, HashRevision: want.Revision, Revision: current}
+	if wantErr != gotErr || (wantErr == nil && got != wantHash) {
 		p.fail("hash at %d: etcd %+v %d %v, zebu %+v %v", rev, want, current, wantErr, got, gotErr)
 	}
 }

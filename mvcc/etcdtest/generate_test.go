@@ -92,10 +92,12 @@ func (g *generator) get() *pb.RangeRequest {
 
 func (g *generator) put() *pb.PutRequest {
 	r := &pb.PutRequest{Key: g.key(), PrevKv: g.oneIn(3)}
-	if r.IgnoreValue = g.oneIn(8); !r.IgnoreValue {
+	r.IgnoreValue = g.oneIn(8)
+	if !r.IgnoreValue {
 		r.Value = g.value()
 	}
-	if r.IgnoreLease = g.oneIn(8); !r.IgnoreLease && g.oneIn(2) {
+	r.IgnoreLease = g.oneIn(8)
+	if !r.IgnoreLease && g.oneIn(2) {
 		r.Lease = g.lease()
 	}
 	return r

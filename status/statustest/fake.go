@@ -100,7 +100,10 @@ func New() *Fake {
 			{ID: SessionB, Timeout: 20000, Expiry: time.UnixMilli(2584000)},
 			{ID: SessionA, Timeout: 10000, Expiry: time.UnixMilli(2574000)},
 		},
-		ephemerals: map[proto.SessionID][]string{SessionA: {"/app/e1", "/app/e2"}, SessionB: {"/app/q-0000000002"}},
+		ephemerals: map[proto.SessionID][]string{
+			SessionA: {"/app/e1", "/app/e2"},
+			SessionB: {"/app/q-0000000002"},
+		},
 	}
 }
 
@@ -124,16 +127,23 @@ func (f *Fake) Report(whitelist ...string) *status.Report {
 		MinSessionTimeout: 4000,
 		MaxSessionTimeout: 40000,
 		Backlog:           -1,
-		Initial: "tickTime=2000\ndataDir=/var/lib/zookeeper\nclientPort=21991\nmaxClientCnxns=0\n4lw.commands.whitelist=*\n" +
+		Initial: "tickTime=2000\ndataDir=/var/lib/zookeeper\nclientPort=21991\n" +
+			"maxClientCnxns=0\n4lw.commands.whitelist=*\n" +
 			"admin.enableServer=true\nadmin.serverPort=21992\nadmin.serverAddress=127.0.0.1\n",
 		Properties: map[string]string{"zookeeper.snapCount": "100", "zookeeper.preAllocSize": "64"},
 	}
 	if f.Member != nil {
-		config.ClientPort, config.MaxClientCnxns, config.ServerID = 29100+int(f.Member.Me.ID), 60, int64(f.Member.Me.ID)
+		config.ClientPort = 29100 + int(f.Member.Me.ID)
+		config.MaxClientCnxns = 60
+		config.ServerID = int64(f.Member.Me.ID)
 	}
 	return status.NewReport(f, status.Options{
-		Config:    config,
-		Version:   status.Version{ZooKeeper: "3.9.5", Zebu: "0.1.0-dev", Built: time.Date(2026, 2, 11, 20, 18, 0, 0, time.UTC)},
+		Config: config,
+		Version: status.Version{
+			ZooKeeper: "3.9.5",
+			Zebu:      "0.1.0-dev",
+			Built:     time.Date(2026, 2, 11, 20, 18, 0, 0, time.UTC),
+		},
 		Metrics:   m,
 		Whitelist: whitelist,
 	})
@@ -182,7 +192,9 @@ func (f *Fake) WatchSummary() status.WatchSummary {
 }
 
 // Digests implements [status.Source].
-func (f *Fake) Digests() []status.Digest { return []status.Digest{{Zxid: 0x80, Digest: 11886514571}} }
+func (f *Fake) Digests() []status.Digest {
+	return []status.Digest{{Zxid: 0x80, Digest: 11886514571}}
+}
 
 // Dirs implements [status.Source].
 func (f *Fake) Dirs() status.Dirs { return status.Dirs{DataSize: 67109358, LogSize: 67109358} }
@@ -229,7 +241,9 @@ func (f *Fake) RestoreSnapshot(r io.Reader) (proto.Zxid, error) {
 
 // Allowed implements [status.Source]. "super:test" has all permissions, and other digests are valid
 // but have too few. With scheme ip, all addresses except loopback addresses have all permissions.
-func (f *Fake) Allowed(scheme string, auth []byte, remote netip.Addr, _ int32) (authenticated, allowed bool) {
+func (f *Fake) Allowed(
+	scheme string, auth []byte, remote netip.Addr, _ int32,
+) (authenticated, allowed bool) {
 	switch scheme {
 	case "ip":
 		return true, !remote.IsLoopback()

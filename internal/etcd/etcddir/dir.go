@@ -90,7 +90,9 @@ func recoverPanic(read func() error) (err error) {
 }
 
 func (d *Dir) read(tx *bbolt.Tx) error {
-	meta, members, keys := tx.Bucket([]byte("meta")), tx.Bucket([]byte("members")), tx.Bucket([]byte("key"))
+	meta := tx.Bucket([]byte("meta"))
+	members := tx.Bucket([]byte("members"))
+	keys := tx.Bucket([]byte("key"))
 	if meta == nil || members == nil || keys == nil {
 		return errors.New("it is not the database of an etcd member")
 	}

@@ -36,9 +36,10 @@ func (d *Dir) HasWritesAfter(p Position, logged []mvcc.Record) (later bool, err 
 	err = recoverPanic(func() error {
 		return d.db.View(func(tx *bbolt.Tx) (err error) {
 			stored := positionOf(tx)
-			if stored.AuthRevision > p.AuthRevision || compactedRevision(tx) > p.Revision {
-				later = true
-			} else if later = passes(stored, logged, p); !later {
+			later = stored.AuthRevision > p.AuthRevision ||
+				compactedRevision(tx) > p.Revision ||
+				passes(stored, logged, p)
+			if !later {
 				later, err = hasChangesAfter(tx, p.Revision)
 			}
 			return err

@@ -113,9 +113,10 @@ func appendWrite(records []mvcc.Record, data []byte) ([]mvcc.Record, error) {
 	}
 	for _, request := range []mvcc.Message{
 		r.Put, r.DeleteRange, r.Txn, r.Compaction, r.LeaseGrant, r.LeaseRevoke, r.LeaseCheckpoint,
-		r.Alarm, r.AuthEnable, r.AuthDisable, r.AuthUserAdd, r.AuthUserDelete, r.AuthUserChangePassword,
-		r.AuthUserGrantRole, r.AuthUserRevokeRole, r.AuthRoleAdd, r.AuthRoleDelete,
-		r.AuthRoleGrantPermission, r.AuthRoleRevokePermission,
+		r.Alarm, r.AuthEnable, r.AuthDisable,
+		r.AuthUserAdd, r.AuthUserDelete, r.AuthUserChangePassword,
+		r.AuthUserGrantRole, r.AuthUserRevokeRole,
+		r.AuthRoleAdd, r.AuthRoleDelete, r.AuthRoleGrantPermission, r.AuthRoleRevokePermission,
 	} {
 		if reflect.ValueOf(request).IsNil() {
 			continue

@@ -118,7 +118,8 @@ func (v *values) urls(name string) types.URLs {
 
 func (v *values) readClientURLs(f *Flags) {
 	f.ListenClient = v.urls("listen-client-urls")
-	if f.AdvertiseClient = v.urls("advertise-client-urls"); f.AdvertiseClient == nil {
+	f.AdvertiseClient = v.urls("advertise-client-urls")
+	if f.AdvertiseClient == nil {
 		f.AdvertiseClient = f.ListenClient
 	}
 	f.ListenHTTP = v.urls("listen-client-http-urls")
@@ -141,7 +142,8 @@ func (v *values) readClientURLs(f *Flags) {
 }
 
 func (v *values) readCluster(f *Flags) {
-	f.ListenPeer, f.AdvertisePeer = v.urls("listen-peer-urls"), v.urls("initial-advertise-peer-urls")
+	f.ListenPeer = v.urls("listen-peer-urls")
+	f.AdvertisePeer = v.urls("initial-advertise-peer-urls")
 	if slices.ContainsFunc(f.ListenPeer, IsUnix) {
 		v.reject("listen-peer-urls", "expected http or https: members connect with TCP")
 	}
@@ -152,7 +154,8 @@ func (v *values) readCluster(f *Flags) {
 	f.ForceNewCluster = v.isTrue("force-new-cluster")
 	f.Token = v.text("initial-cluster-token")
 	state := v.text("initial-cluster-state")
-	if f.Existing = state == "existing"; !f.Existing && state != "new" {
+	f.Existing = state == "existing"
+	if !f.Existing && state != "new" {
 		v.reject("initial-cluster-state", "expected new or existing")
 	}
 	if !v.has("initial-cluster") {
@@ -193,7 +196,8 @@ func (v *values) readPeerTLS(f *Flags) {
 			"members use plain text and no certificates, because the scheme is http")
 	case !secure:
 	case !o.SelfSigned && (o.CertFile == "" || o.KeyFile == ""):
-		v.reject("listen-peer-urls", "TLS needs --peer-cert-file and --peer-key-file, or --peer-auto-tls")
+		v.reject("listen-peer-urls",
+			"TLS needs --peer-cert-file and --peer-key-file, or --peer-auto-tls")
 	case o.SelfSigned && verifies:
 		v.reject("peer-auto-tls", "self-signed certificates cannot be verified: remove "+
 			"--peer-client-cert-auth and --peer-trusted-ca-file")
@@ -239,6 +243,7 @@ func (v *values) readServerKeys(f *Flags) {
 		}
 	}
 	if v.isTrue("unsafe-no-fsync") {
-		f.Server.Settings["forceSync"] = conf.Setting{Value: "no", Source: v.given["unsafe-no-fsync"].Source}
+		source := v.given["unsafe-no-fsync"].Source
+		f.Server.Settings["forceSync"] = conf.Setting{Value: "no", Source: source}
 	}
 }

@@ -107,7 +107,8 @@ func (v *values) readEnviron(environ []string) {
 		}
 		e, known := entries[strings.ReplaceAll(strings.ToLower(suffix), "_", "-")]
 		if other, given := v.given[e.name]; given {
-			v.warn(namedSource(variable), e.name, "has no effect, because "+other.Source.String()+" is set")
+			v.warn(namedSource(variable), e.name,
+				"has no effect, because "+other.Source.String()+" is set")
 		} else if known {
 			v.set(e, value, namedSource(variable))
 		} else {
@@ -189,7 +190,8 @@ func (v *values) duration(name string) time.Duration {
 
 func (v *values) list(name string) (list []string) {
 	for item := range strings.SplitSeq(v.text(name), ",") {
-		if item = strings.TrimSpace(item); item != "" {
+		item = strings.TrimSpace(item)
+		if item != "" {
 			list = append(list, item)
 		}
 	}
@@ -204,7 +206,8 @@ func sortedNames(settings map[string]conf.Setting) []string {
 func Help() string {
 	var b strings.Builder
 	for _, d := range supported {
-		fmt.Fprintf(&b, "  --%s\n        %s\n", strings.TrimSuffix(d.name+"="+d.defaultValue, "="), d.help)
+		flag := strings.TrimSuffix(d.name+"="+d.defaultValue, "=")
+		fmt.Fprintf(&b, "  --%s\n        %s\n", flag, d.help)
 	}
 	return b.String()
 }

@@ -99,11 +99,14 @@ type unsupported struct{ flags, reason string }
 
 var ignored = []unsupported{
 	{"wal-dir", "zebu imports etcd's log from there, but keeps its own log in --data-dir"},
-	{"max-snapshots max-wals", "zebu keeps three snapshots and their logs (autopurge.snapRetainCount)"},
 	{
-		"backend-batch-interval backend-batch-limit backend-bbolt-freelist-type memory-mlock=false " +
-			"bootstrap-defrag-threshold-megabytes compaction-batch-limit compaction-sleep-interval " +
-			"experimental-txn-mode-write-with-shared-buffer=true " +
+		"max-snapshots max-wals",
+		"zebu keeps three snapshots and their logs (autopurge.snapRetainCount)",
+	},
+	{
+		"backend-batch-interval backend-batch-limit backend-bbolt-freelist-type " +
+			"memory-mlock=false bootstrap-defrag-threshold-megabytes compaction-batch-limit " +
+			"compaction-sleep-interval experimental-txn-mode-write-with-shared-buffer=true " +
 			"experimental-stop-grpc-service-on-defrag=false",
 		"it tunes bbolt, and zebu stores keys in Badger",
 	},
@@ -112,13 +115,16 @@ var ignored = []unsupported{
 			"snapshot-catchup-entries",
 		"it tunes Raft, and zebu replicates with ZAB",
 	},
-	{"strict-reconfig-check=true", "zebu always refuses a change of members that would lose the quorum"},
+	{
+		"strict-reconfig-check=true",
+		"zebu always refuses a change of members that would lose the quorum",
+	},
 	{
 		"discovery discovery-srv discovery-srv-name discovery-endpoints discovery-token " +
 			"discovery-fallback discovery-proxy discovery-dial-timeout discovery-request-timeout " +
-			"discovery-keepalive-time discovery-keepalive-timeout discovery-insecure-transport=true " +
-			"discovery-insecure-skip-tls-verify=false discovery-cert discovery-key discovery-cacert " +
-			"discovery-user discovery-password",
+			"discovery-keepalive-time discovery-keepalive-timeout " +
+			"discovery-insecure-transport=true discovery-insecure-skip-tls-verify=false " +
+			"discovery-cert discovery-key discovery-cacert discovery-user discovery-password",
 		"zebu takes the first members only from --initial-cluster",
 	},
 	{
@@ -128,14 +134,19 @@ var ignored = []unsupported{
 	},
 	{
 		"feature-gates",
-		"zebu has no feature gates; it always has lease checkpoints, and members always compare their keys",
+		"zebu has no feature gates; it always has lease checkpoints, and members always compare " +
+			"their keys",
 	},
 	{
-		"experimental-enable-lease-checkpoint=true experimental-enable-lease-checkpoint-persist=true",
+		"experimental-enable-lease-checkpoint=true " +
+			"experimental-enable-lease-checkpoint-persist=true",
 		"zebu always stores checkpoints of long leases",
 	},
 	{"client-cert-file client-key-file", "zebu does not connect to its own client URLs"},
-	{"socket-reuse-port=false socket-reuse-address=true", "zebu sets SO_REUSEADDR, but not SO_REUSEPORT"},
+	{
+		"socket-reuse-port=false socket-reuse-address=true",
+		"zebu sets SO_REUSEADDR, but not SO_REUSEPORT",
+	},
 	{"logger=zap", "zebu always logs with zap"},
 	{"enable-log-rotation=false log-rotation-config-json", "zebu does not rotate its log"},
 	{
@@ -145,8 +156,9 @@ var ignored = []unsupported{
 	{"metrics=basic", "zebu has one set of metrics"},
 	{"enable-pprof=false", "the AdminServer serves profiles (zebu.pprof)"},
 	{
-		"enable-distributed-tracing=false distributed-tracing-address distributed-tracing-service-name " +
-			"distributed-tracing-instance-id distributed-tracing-sampling-rate",
+		"enable-distributed-tracing=false distributed-tracing-address " +
+			"distributed-tracing-service-name distributed-tracing-instance-id " +
+			"distributed-tracing-sampling-rate",
 		"zebu sends no traces",
 	},
 	{"downgrade-check-time", "zebu has no downgrades"},

@@ -36,7 +36,11 @@ func Addrs(urls []url.URL, scheme string) (addrs []quorum.PeerAddr, err error) {
 			return nil, fmt.Errorf("peer URL %s: expected %s, as in --listen-peer-urls", &u, scheme)
 		}
 		port, err := strconv.ParseUint(u.Port(), 10, 16)
-		a := quorum.PeerAddr{Host: u.Hostname(), Quorum: int(port), Election: shift(int(port), electionOffset)}
+		a := quorum.PeerAddr{
+			Host:     u.Hostname(),
+			Quorum:   int(port),
+			Election: shift(int(port), electionOffset),
+		}
 		if err == nil {
 			_, err = quorum.ParseMember(1, (&quorum.Member{Addrs: []quorum.PeerAddr{a}}).String())
 		}
@@ -121,7 +125,8 @@ func (r request) exchange(c net.Conn) ([]byte, error) {
 	case http.StatusServiceUnavailable:
 		return nil, syscall.ECONNREFUSED
 	case http.StatusNotFound:
-		return nil, errors.New("it is not a zebu server; etcd and zebu cannot be members of one cluster")
+		return nil, errors.New(
+			"it is not a zebu server; etcd and zebu cannot be members of one cluster")
 	}
 	return nil, fmt.Errorf("status %d: %.200q", response.StatusCode, body)
 }

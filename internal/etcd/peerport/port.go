@@ -78,7 +78,12 @@ type Port struct {
 
 // New returns a port. It accepts connections during [Port.Serve].
 func New(clusterID uint64, t *TLS, log *zap.Logger) *Port {
-	p := &Port{clusterID: clusterID, tls: t, log: log, warnings: loglimit.Limiter{Period: time.Minute}}
+	p := &Port{
+		clusterID: clusterID,
+		tls:       t,
+		log:       log,
+		warnings:  loglimit.Limiter{Period: time.Minute},
+	}
 	p.Election = &Protocol{port: p, path: electionPath}
 	p.Quorum = &Protocol{port: p, path: quorumPath}
 	return p

@@ -19,7 +19,7 @@ type TLSOptions struct {
 	ClientCertFile, ClientKeyFile string // if set, for connections that this member opens
 	TrustedCAFile                 string
 	ClientCertAuth                bool
-	SkipHostCheck                 bool // of members that connect
+	SkipHostCheck                 bool // the hosts of members that connect are not checked
 	SelfSigned                    bool // the certificates of other members are not verified
 	Policy                        etcdtls.Policy
 }
@@ -59,7 +59,8 @@ func NewTLS(o TLSOptions, log *zap.Logger) (t *TLS, err error) {
 	t.accept, err = source("quorum", "--peer-", certs.Member, o.CertFile, o.KeyFile)
 	t.dial = t.accept
 	if err == nil && o.ClientCertFile != "" {
-		t.dial, err = source("quorum client", "--peer-client-", certs.Client, o.ClientCertFile, o.ClientKeyFile)
+		t.dial, err = source("quorum client", "--peer-client-", certs.Client,
+			o.ClientCertFile, o.ClientKeyFile)
 	}
 	return t, err
 }

@@ -82,14 +82,14 @@ func NodeType(flags int32) string {
 }
 
 var nodeTypes = [...]string{
-	"persistent", "ephemeral", "persistent_sequential", "ephemeral_sequential", "container", "persistent_with_ttl",
-	"persistent_sequential_with_ttl",
+	"persistent", "ephemeral", "persistent_sequential", "ephemeral_sequential", "container",
+	"persistent_with_ttl", "persistent_sequential_with_ttl",
 }
 
 // Logger writes events. A nil Logger writes nothing. Its methods may be called concurrently.
 type Logger struct {
 	log  *zap.Logger
-	bufs sync.Pool // of *bytes.Buffer
+	bufs sync.Pool // holds *bytes.Buffer
 
 	file    *file       // nil if events go to log
 	failing atomic.Bool // the last write to the file has failed
@@ -155,8 +155,10 @@ func (l *Logger) Log(e Event) {
 		return
 	}
 	err := l.file.write(level.CapitalString(), text)
-	if failed := l.failing.Swap(err != nil); err != nil && !failed {
-		l.log.Error("cannot write the audit file; its lines go to this log meanwhile", zap.Error(err))
+	failedBefore := l.failing.Swap(err != nil)
+	if err != nil && !failedBefore {
+		l.log.Error("cannot write the audit file; its lines go to this log meanwhile",
+			zap.Error(err))
 	}
 	if err != nil {
 		l.log.Error(text)
@@ -241,7 +243,13 @@ func shorten(value string) string {
 var permLetters = [...]struct {
 	perm   int32
 	letter byte
-}{{proto.PermCreate, 'c'}, {proto.PermDelete, 'd'}, {proto.PermRead, 'r'}, {proto.PermWrite, 'w'}, {proto.PermAdmin, 'a'}}
+}{
+	{proto.PermCreate, 'c'},
+	{proto.PermDelete, 'd'},
+	{proto.PermRead, 'r'},
+	{proto.PermWrite, 'w'},
+	{proto.PermAdmin, 'a'},
+}
 
 // aclText returns scheme:id:permissions for each entry, without separators, as ZooKeeper does. It
 // replaces the hash in a digest id by an x, as getACL does, because the hash has no salt and so

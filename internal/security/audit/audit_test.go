@@ -107,7 +107,8 @@ func TestBlocked(t *testing.T) {
 	}
 	go io.Copy(io.Discard, r)
 	defer w.Close()
-	if <-done; l.Blocked() != 0 {
+	<-done
+	if l.Blocked() != 0 {
 		t.Error("it is still blocked")
 	}
 }

@@ -43,6 +43,7 @@ func CheckChain(sender, receiver Options) (ChainResult, bool) {
 		return r, true
 	}
 	r.Text = fmt.Sprintf("the certificate %s %s", subject(pair.Leaf), refused.Text)
-	r.OtherAuthority = errors.As(err, new(x509.UnknownAuthorityError)) && findInsecureSignature(chain) == nil
+	unknownAuthority := errors.As(err, new(x509.UnknownAuthorityError))
+	r.OtherAuthority = unknownAuthority && findInsecureSignature(chain) == nil
 	return r, true
 }

@@ -134,15 +134,18 @@ func (c *checker) checkDates(key string, cert *x509.Certificate, what string) {
 	entry := Certificate{NotBefore: cert.NotBefore, NotAfter: cert.NotAfter}
 	switch {
 	case c.now.Before(cert.NotBefore):
-		c.add(key, true, "%s %s is valid only from %s", what, subject(cert), formatTime(cert.NotBefore))
+		c.add(key, true, "%s %s is valid only from %s",
+			what, subject(cert), formatTime(cert.NotBefore))
 	case c.now.After(cert.NotAfter):
-		c.add(key, true, "%s %s expired on %s: renew it", what, subject(cert), formatTime(cert.NotAfter))
+		c.add(key, true, "%s %s expired on %s: renew it",
+			what, subject(cert), formatTime(cert.NotAfter))
 	case entry.WarningLevel(c.now) > 0:
 		c.add(key, true, "%s %s expires in %s, on %s: renew it",
 			what, subject(cert), formatDuration(left), formatTime(cert.NotAfter))
 	case left <= time.Duration(warnDays[0])*oneDay:
 		c.add(key, true, "%s %s expires in %s, on %s: it is short-lived, so check that it is "+
-			"renewed automatically", what, subject(cert), formatDuration(left), formatTime(cert.NotAfter))
+			"renewed automatically",
+			what, subject(cert), formatDuration(left), formatTime(cert.NotAfter))
 	}
 }
 

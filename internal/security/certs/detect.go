@@ -36,7 +36,8 @@ func Detect(c net.Conn, timeout time.Duration) (again net.Conn, isTLS bool, err 
 	for enough := false; !enough; {
 		n, err := c.Read(first[len(first):recordHeaderSize])
 		first = first[:len(first)+n]
-		if isTLS, enough = IsTLS(first); enough {
+		isTLS, enough = IsTLS(first)
+		if enough {
 			break
 		}
 		if errors.Is(err, os.ErrDeadlineExceeded) {

@@ -168,10 +168,12 @@ func TestNamesAsJava(t *testing.T) {
 	}
 	wrong := 0
 	for i, theirs := range lines {
-		if theirs == ours[i] || strings.HasPrefix(theirs, "error") && ours[i] == "error" {
+		bothFail := strings.HasPrefix(theirs, "error") && ours[i] == "error"
+		if theirs == ours[i] || bothFail {
 			continue
 		}
-		if wrong++; wrong < 20 {
+		wrong++
+		if wrong < 20 {
 			t.Errorf("%s: Java: %s, zebu: %s", texts[i], readable(theirs), readable(ours[i]))
 		}
 	}

@@ -196,8 +196,9 @@ func encodeText(oid, text string, octets bool) (asn1.RawValue, error) {
 	text = decodeText([]byte(text))
 	v := asn1.RawValue{Tag: asn1.TagPrintableString}
 	for _, r := range text {
-		letter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9'
-		octets = octets || !letter && !strings.ContainsRune(` '()+,-./:=?`, r)
+		alphanumeric := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') || ('0' <= r && r <= '9')
+		printable := alphanumeric || strings.ContainsRune(` '()+,-./:=?`, r)
+		octets = octets || !printable
 	}
 	if octets {
 		v.Tag = asn1.TagUTF8String

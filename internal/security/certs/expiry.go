@@ -111,7 +111,8 @@ func (s *Source) warnExpiry(now time.Time) {
 			s.warnf("%s %s in %s expires in %s, on %s: renew it",
 				what, c.Subject, c.File, formatDuration(left), formatTime(c.NotAfter))
 		} else {
-			s.warnf("%s %s in %s expired on %s: renew it", what, c.Subject, c.File, formatTime(c.NotAfter))
+			s.warnf("%s %s in %s expired on %s: renew it",
+				what, c.Subject, c.File, formatTime(c.NotAfter))
 		}
 	}
 	s.lastWarning = warned
@@ -134,8 +135,10 @@ func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MS
 func (s *Source) logCertificates() {
 	if pair := s.keys.value; pair != nil {
 		file, _ := s.options.KeyStore.files(false)
-		s.log.Info(s.options.Link+": certificate", zap.String("subject", subject(pair.Leaf)),
-			zap.String("names", namesOf(pair.Leaf)), zap.String("end", formatTime(pair.Leaf.NotAfter)),
+		s.log.Info(s.options.Link+": certificate",
+			zap.String("subject", subject(pair.Leaf)),
+			zap.String("names", namesOf(pair.Leaf)),
+			zap.String("end", formatTime(pair.Leaf.NotAfter)),
 			zap.String("file", file))
 	}
 	if t := s.trust.value; len(t.certs) > 0 {

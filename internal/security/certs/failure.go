@@ -27,7 +27,7 @@ type Reason string
 
 // Reasons for failed handshakes.
 const (
-	ReasonClosed        Reason = "closed"         // the peer closed the connection, as port checks do
+	ReasonClosed        Reason = "closed"         // the peer has closed, as port checks do
 	ReasonTimeout       Reason = "timeout"        // the peer did not answer in time
 	ReasonPlainText     Reason = "plain_text"     // the peer does not speak TLS
 	ReasonVersion       Reason = "version"        // no common version of TLS
@@ -37,7 +37,7 @@ const (
 	ReasonExpired       Reason = "expired"        // the certificate has expired or is not yet valid
 	ReasonPurpose       Reason = "purpose"        // the certificate is for something else
 	ReasonName          Reason = "name"           // the certificate is for another host
-	ReasonRefused       Reason = "refused"        // the peer refused our certificate or our protocol
+	ReasonRefused       Reason = "refused"        // the peer refused our certificate or protocol
 	ReasonOther         Reason = "other"
 )
 

@@ -221,7 +221,8 @@ func decryptKey(der []byte, password string) (crypto.Signer, error) {
 	if inner, err = asn1.Marshal(inner); err != nil {
 		return nil, err
 	}
-	text, err := encodePFX([]contentInfo{template[0], {Type: oidData, Content: explicit(inner)}}, password)
+	parts := []contentInfo{template[0], {Type: oidData, Content: explicit(inner)}}
+	text, err := encodePFX(parts, password)
 	if err != nil {
 		return nil, err
 	}

@@ -38,7 +38,7 @@ type Source struct {
 // loadedStore is the content of a store, and the state for reloading it.
 type loadedStore[T any] struct {
 	value     T
-	seen      fileInfos // of the files, from before they were read
+	seen      fileInfos // describes the files before they were read
 	retry     time.Time // when to read the files again although they have not changed. Zero: never
 	lastError string    // why the files could not be read last time
 }

@@ -62,7 +62,8 @@ func handshake(
 	}
 	defer c.Close()
 	secure := tls.Client(c, client)
-	if clientErr = secure.HandshakeContext(t.Context()); clientErr == nil {
+	clientErr = secure.HandshakeContext(t.Context())
+	if clientErr == nil {
 		seen = secure.ConnectionState().PeerCertificates[0]
 		_, clientErr = secure.Read(make([]byte, 1)) // returns the server's refusal with TLS 1.3
 	}

@@ -157,7 +157,8 @@ func decodePEM(text []byte, password string) (*contents, error) {
 	c := &contents{}
 	for {
 		var block *pem.Block
-		if block, text = pem.Decode(text); block == nil {
+		block, text = pem.Decode(text)
+		if block == nil {
 			break
 		}
 		switch {

@@ -147,7 +147,8 @@ func (t *trust) verify(
 		expired = root
 	}
 	if strict {
-		return nil, reject(leaf, ReasonExpired, "cannot be used: %s", describeValidity(leaf, expired, now))
+		validity := describeValidity(leaf, expired, now)
+		return nil, reject(leaf, ReasonExpired, "cannot be used: %s", validity)
 	}
 	return expired, nil
 }

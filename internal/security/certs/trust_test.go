@@ -65,7 +65,7 @@ func TestTrust(t *testing.T) {
 			if errors.As(err, &refused) {
 				reason = refused.Reason
 			}
-			if reason != want || !strict && (end != nil) != c.expired {
+			if reason != want || (!strict && (end != nil) != c.expired) {
 				t.Errorf("%s, strict: %t: %v, expired: %t; want %q, %t",
 					c.name, strict, err, end != nil, want, c.expired)
 			}

@@ -91,7 +91,9 @@ func (p *Policy) checkNames(chain []*x509.Certificate) error {
 
 // MatchesAny reports whether a certificate is valid for one of the hosts.
 func MatchesAny(cert *x509.Certificate, hosts []string) bool {
-	return slices.ContainsFunc(hosts, func(host string) bool { return cert.VerifyHostname(host) == nil })
+	return slices.ContainsFunc(hosts, func(host string) bool {
+		return cert.VerifyHostname(host) == nil
+	})
 }
 
 // CheckRevocation returns an error if a certificate is revoked or CRLFile cannot be read. Like

@@ -16,7 +16,8 @@ import (
 func SelfSigned(dir string, urls []url.URL, years int) (certFile, keyFile string, err error) {
 	certFile, keyFile = filepath.Join(dir, ca.CertFile), filepath.Join(dir, ca.KeyFile)
 	now := time.Now()
-	if old, err := tls.LoadX509KeyPair(certFile, keyFile); err == nil && now.Before(old.Leaf.NotAfter) {
+	old, err := tls.LoadX509KeyPair(certFile, keyFile)
+	if err == nil && now.Before(old.Leaf.NotAfter) {
 		return certFile, keyFile, nil
 	}
 	request := ca.Request{Name: "zebu", NotAfter: now.AddDate(years, 0, 0)}

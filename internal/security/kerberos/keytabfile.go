@@ -12,7 +12,7 @@ type keytabFile struct {
 	principal Principal
 	keytab    *Keytab
 	data      []byte
-	info      fs.FileInfo // from before the file was read
+	info      fs.FileInfo // describes the file before it was read
 }
 
 func openKeytab(path string, p Principal) (*keytabFile, error) {

@@ -14,7 +14,7 @@ import (
 
 // Principal is the name of a user (alice@REALM) or of a service (zookeeper/zk1.example.com@REALM).
 type Principal struct {
-	Name  string // of the user or of the service
+	Name  string // names the user or the service
 	Host  string // "" if the principal has no second part
 	Realm string
 }

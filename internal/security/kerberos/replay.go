@@ -26,8 +26,8 @@ const replayWindow = 2 * MaxSkew
 // the older one.
 type replayCache struct {
 	newer, previous map[requestID]struct{}
-	startTime       time.Time // of the newer generation
-	limit           int       // of each generation
+	startTime       time.Time // when the newer generation began
+	limit           int       // how many requests a generation can hold
 }
 
 func newReplayCache(limit int) *replayCache {

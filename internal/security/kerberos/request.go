@@ -25,7 +25,7 @@ type request struct {
 	client     Principal
 	sessionKey types.EncryptionKey
 	key        types.EncryptionKey // for wrap tokens
-	time       time.Time           // of the client's clock, without microseconds
+	time       time.Time           // what the client's clock showed, without microseconds
 	micros     int
 	sequence   uint32
 	mutual     bool // the client wants a proof that the server has the key

@@ -77,7 +77,8 @@ func parseRule(s string) (r rule, rest string, err error) {
 	}
 	if strings.HasPrefix(s, "(") {
 		var match string
-		if match, s, ok = strings.Cut(s[1:], ")"); !ok {
+		match, s, ok = strings.Cut(s[1:], ")")
+		if !ok {
 			return r, "", errors.New("there is no ) after the regular expression")
 		}
 		if _, err = compile(match); err != nil {
@@ -155,7 +156,8 @@ func template(java string, groups int) (string, error) {
 	for i := 0; i < len(java); i++ {
 		switch c := java[i]; c {
 		case '\\':
-			if i++; i == len(java) {
+			i++
+			if i == len(java) {
 				return "", errors.New(`nothing follows the last \`)
 			}
 			b.WriteString(strings.ReplaceAll(java[i:i+1], "$", "$$"))

@@ -69,7 +69,7 @@ func TestRules(t *testing.T) {
 			t.Fatal(err)
 		}
 		name, ok := rules.ShortName(p, "EXAMPLE.COM")
-		if ok != (tt.want != "") || ok && name != tt.want {
+		if ok != (tt.want != "") || (ok && name != tt.want) {
 			t.Errorf("%q maps %v to %q (%v), want %q", tt.rules, p, name, ok, tt.want)
 		}
 	}

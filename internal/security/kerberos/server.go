@@ -28,7 +28,7 @@ type Server struct {
 
 	step     step
 	request  *request
-	sequence uint32 // of the server's wrap token
+	sequence uint32 // the number in the server's wrap token
 	id       string
 }
 

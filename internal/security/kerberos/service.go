@@ -9,7 +9,7 @@ import (
 // Config configures a [Service].
 type Config struct {
 	Keytab    string    // path
-	Principal Principal // of this server
+	Principal Principal // names this server
 	// AnyHost accepts tickets for all hosts of the service that the keytab has keys for. It is for
 	// servers that clients reach by several names.
 	AnyHost bool

@@ -86,9 +86,10 @@ func (c *Client) respond(f map[string]string) ([]byte, error) {
 		b.WriteString("charset=utf-8,")
 		user = x.user
 	}
-	b.WriteString("username=" + quote(user) + ",realm=" + quote(x.realm) + ",nonce=" + quote(x.nonce) +
-		",nc=" + nonceCount + ",cnonce=" + quote(x.cnonce) + ",digest-uri=" + quote(x.uri) +
-		",maxbuf=65536,response=" + x.response(clientPrefix) + ",qop=auth")
+	b.WriteString("username=" + quote(user) + ",realm=" + quote(x.realm) +
+		",nonce=" + quote(x.nonce) + ",nc=" + nonceCount + ",cnonce=" + quote(x.cnonce) +
+		",digest-uri=" + quote(x.uri) + ",maxbuf=65536,response=" + x.response(clientPrefix) +
+		",qop=auth")
 	if x.hasAuthzid {
 		b.WriteString(",authzid=" + quote(x.authzid))
 	}

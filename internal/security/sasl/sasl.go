@@ -25,7 +25,11 @@ type Names struct {
 // ClientPort and QuorumLinks are the names that ZooKeeper uses.
 var (
 	ClientPort  = Names{Realm: "zk-sasl-md5", Service: "zookeeper", Server: "zk-sasl-md5"}
-	QuorumLinks = Names{Realm: "zk-quorum-sasl-md5", Service: "zookeeper-quorum", Server: "zk-quorum-sasl-md5"}
+	QuorumLinks = Names{
+		Realm:   "zk-quorum-sasl-md5",
+		Service: "zookeeper-quorum",
+		Server:  "zk-quorum-sasl-md5",
+	}
 )
 
 func (n Names) uri() string { return n.Service + "/" + n.Server }
@@ -52,7 +56,8 @@ type exchange struct {
 
 // response returns the client's response. With an empty prefix, it returns the server's rspauth.
 func (x *exchange) response(prefix string) string {
-	secret := md5.Sum(bytes.Join([][]byte{hashInput(x.user), hashInput(x.realm), hashInput(x.password)}, []byte{':'}))
+	login := [][]byte{hashInput(x.user), hashInput(x.realm), hashInput(x.password)}
+	secret := md5.Sum(bytes.Join(login, []byte{':'}))
 	a1 := append(secret[:], ":"+x.nonce+":"+x.cnonce...)
 	if x.hasAuthzid {
 		a1 = append(a1, ":"+x.authzid...)

@@ -41,7 +41,9 @@ func (s *Server) Step(token []byte) ([]byte, error) {
 	switch s.step {
 	case stepStart:
 		s.step = stepResponse
-		return []byte("realm=" + quote(s.names.Realm) + ",nonce=" + quote(s.nonce) + ",charset=utf-8,algorithm=md5-sess"), nil
+		challenge := "realm=" + quote(s.names.Realm) + ",nonce=" + quote(s.nonce) +
+			",charset=utf-8,algorithm=md5-sess"
+		return []byte(challenge), nil
 	case stepResponse:
 		reply, err := s.verify(token)
 		if err != nil {
@@ -97,7 +99,8 @@ func (s *Server) verify(token []byte) ([]byte, error) {
 	x.password = password
 	// Do the same work for an unknown user as for a known one, so that the time does not reveal
 	// which users exist.
-	match := subtle.ConstantTimeCompare([]byte(x.response(clientPrefix)), []byte(f["response"])) == 1
+	want := x.response(clientPrefix)
+	match := subtle.ConstantTimeCompare([]byte(want), []byte(f["response"])) == 1
 	if !known || !match {
 		return nil, ErrDenied
 	}

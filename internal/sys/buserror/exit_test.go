@@ -82,7 +82,7 @@ func TestSignalFromAnotherProcess(t *testing.T) {
 	if strings.Contains(out, "not this") || state.ExitCode() == 10 {
 		t.Errorf("%v, output %q", state, out)
 	}
-	if ws, ok := state.Sys().(syscall.WaitStatus); !ok || !ws.Signaled() && state.ExitCode() != 2 {
+	if ws, ok := state.Sys().(syscall.WaitStatus); !ok || (!ws.Signaled() && state.ExitCode() != 2) {
 		t.Errorf("%v, output %q", state, out)
 	}
 }

@@ -8,7 +8,12 @@ type Event[T ~int64] struct {
 	Do  func()
 }
 
-func (e *Event[T]) before(o *Event[T]) bool { return e.At < o.At || e.At == o.At && e.Seq < o.Seq }
+func (e *Event[T]) before(o *Event[T]) bool {
+	if e.At != o.At {
+		return e.At < o.At
+	}
+	return e.Seq < o.Seq
+}
 
 // Queue is a queue of events, sorted by time. Events of the same time keep the order in which they
 // were scheduled.

@@ -228,7 +228,8 @@ func (counts *bucketCounts) quantiles(q []float64, out []int64) (total uint64) {
 		rank := max(uint64(math.Ceil(share*float64(total))), 1)
 		var seen uint64
 		for b, n := range counts {
-			if seen += n; seen >= rank {
+			seen += n
+			if seen >= rank {
 				out[i] = middle(b)
 				break
 			}

@@ -16,7 +16,9 @@ type Receiver struct {
 // NewReceiver prepares a socket for [Receiver.Receive].
 func NewReceiver(raw syscall.RawConn) *Receiver {
 	// Without this option, Receive never reports an empty socket.
-	_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_TCP, unix.TCP_INQ, 1) })
+	_ = raw.Control(func(fd uintptr) {
+		_ = unix.SetsockoptInt(int(fd), unix.SOL_TCP, unix.TCP_INQ, 1)
+	})
 	return new(Receiver)
 }
 

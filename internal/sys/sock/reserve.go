@@ -62,7 +62,9 @@ func (l *limitedListener) logRejected(client net.Addr) {
 	}
 	l.log.Warn("refusing new connections: the process has nearly reached its limit of open files "+
 		"(see ulimit -n)",
-		zap.Int64("limit", l.limit), zap.Int64("forClients", l.most), zap.Stringer("client", client))
+		zap.Int64("limit", l.limit),
+		zap.Int64("forClients", l.most),
+		zap.Stringer("client", client))
 }
 
 // descriptor returns the file descriptor of a connection, or 0 if it has none. A new connection

@@ -10,7 +10,8 @@ import (
 // descriptorLimit returns the number of file descriptors that the process may have.
 func descriptorLimit() int64 {
 	var limit syscall.Rlimit
-	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil || uint64(limit.Cur) > math.MaxInt32 {
+	err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit)
+	if err != nil || uint64(limit.Cur) > math.MaxInt32 {
 		return math.MaxInt64
 	}
 	return int64(limit.Cur) //nolint:unconvert // unsigned on some systems

@@ -19,7 +19,8 @@ func TestWriter(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if sent += n; n == 0 {
+		sent += n
+		if n == 0 {
 			break
 		}
 	}

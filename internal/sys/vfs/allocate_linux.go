@@ -11,8 +11,11 @@ import (
 // It does not change the contents. If the file system does not support this, Allocate does nothing,
 // and the space is allocated when the data is written.
 func Allocate(f *os.File, n int64) error {
-	err := retry(func() error { return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, n) })
-	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EINVAL) {
+	err := retry(func() error {
+		return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, n)
+	})
+	unsupported := errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS)
+	if unsupported || errors.Is(err, unix.EINVAL) {
 		return nil
 	}
 	return os.NewSyscallError("fallocate", err)

@@ -74,7 +74,12 @@ const page = 4096
 
 // NewCrashing returns an empty file system. choice decides which changes are lost in a crash.
 func NewCrashing(choice func(n int) int) *Crashing {
-	return &Crashing{choice: choice, dirs: map[string]*crashDir{"/": {files: map[string]*crashInode{}}}, locks: map[string]bool{}, untilCrash: -1}
+	return &Crashing{
+		choice:     choice,
+		dirs:       map[string]*crashDir{"/": {files: map[string]*crashInode{}}},
+		locks:      map[string]bool{},
+		untilCrash: -1,
+	}
 }
 
 // CrashAfter simulates a crash after n more changes. After that, all functions fail until Crash or

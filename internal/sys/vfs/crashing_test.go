@@ -67,7 +67,7 @@ func TestCrashingLosesOnlyWhatIsNotSynced(t *testing.T) {
 			seen["all written"] = true
 		case len(a) == 800 && a[300] == 's' && a[799] == 'n':
 			seen["later sector only"] = true
-		case a[300] == 'n' && a[len(a)-1] != 'n' || len(a) < 800:
+		case a[300] == 'n' && a[len(a)-1] != 'n', len(a) < 800:
 			seen["torn"] = true
 		}
 		seen[names] = true

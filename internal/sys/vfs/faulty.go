@@ -71,7 +71,9 @@ func (f *Faulty) Create(name string) (File, error) { return f.file(OpCreate, nam
 func (f *Faulty) Open(name string) (File, error) { return f.file(OpOpen, name, f.base.Open) }
 
 // OpenWrite implements [FS].
-func (f *Faulty) OpenWrite(name string) (File, error) { return f.file(OpOpen, name, f.base.OpenWrite) }
+func (f *Faulty) OpenWrite(name string) (File, error) {
+	return f.file(OpOpen, name, f.base.OpenWrite)
+}
 
 // Rename implements [FS].
 func (f *Faulty) Rename(oldname, newname string) error {

@@ -44,7 +44,10 @@ func open(name string, flag int) (File, error) {
 	return &osFile{File: f}, nil
 }
 
-func (osFS) Create(name string) (File, error)      { return open(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC) }
+func (osFS) Create(name string) (File, error) {
+	return open(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
+}
+
 func (osFS) Open(name string) (File, error)        { return open(name, os.O_RDONLY) }
 func (osFS) OpenWrite(name string) (File, error)   { return open(name, os.O_RDWR) }
 func (osFS) Rename(oldname, newname string) error  { return os.Rename(oldname, newname) }
@@ -67,7 +70,9 @@ func (osFS) ReadDir(name string) ([]string, error) {
 // isUnsupported reports whether err means that the file system does not support the operation. That
 // is the case for some network and user-space file systems.
 func isUnsupported(err error) bool {
-	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.ENOLCK)
+	return errors.Is(err, errors.ErrUnsupported) ||
+		errors.Is(err, syscall.EINVAL) ||
+		errors.Is(err, syscall.ENOLCK)
 }
 
 func (osFS) SyncDir(name string) error {

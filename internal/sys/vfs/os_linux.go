@@ -14,7 +14,8 @@ func (f *osFile) Sync() error {
 	if f.writebackErr != nil {
 		return f.writebackErr
 	}
-	return os.NewSyscallError("fdatasync", retry(func() error { return unix.Fdatasync(int(f.Fd())) }))
+	err := retry(func() error { return unix.Fdatasync(int(f.Fd())) })
+	return os.NewSyscallError("fdatasync", err)
 }
 
 func (f *osFile) Preallocate(size int64) error {

@@ -107,7 +107,8 @@ func TestFaultyFailsSelectedOperation(t *testing.T) {
 		}
 		name := filepath.Join(dir, "x")
 		f, err := fsys.Create(name)
-		if note(OpCreate, err); err == nil {
+		note(OpCreate, err)
+		if err == nil {
 			n, err := f.Write([]byte("abcd"))
 			note(OpWrite, err)
 			if bad == OpWrite && n != 2 {
@@ -122,7 +123,8 @@ func TestFaultyFailsSelectedOperation(t *testing.T) {
 			note(OpTruncate, f.Truncate(4))
 			note(OpClose, f.Close())
 			g, err := fsys.Open(name)
-			if note(OpOpen, err); err == nil {
+			note(OpOpen, err)
+			if err == nil {
 				_, err = g.Read(make([]byte, 1))
 				note(OpRead, err)
 				note(OpClose, g.Close())
@@ -139,11 +141,12 @@ func TestFaultyFailsSelectedOperation(t *testing.T) {
 		note(OpMkdirAll, fsys.MkdirAll(filepath.Join(dir, "d")))
 		note(OpSyncDir, fsys.SyncDir(dir))
 		l, err := fsys.Lock(filepath.Join(dir, "lock"))
-		if note(OpLock, err); err == nil {
+		note(OpLock, err)
+		if err == nil {
 			_ = l.Close()
 		}
 		for op, err := range seen {
-			if (op == bad) != errors.Is(err, syscall.ENOSPC) || op != bad && err != nil {
+			if (op == bad) != errors.Is(err, syscall.ENOSPC) || (op != bad && err != nil) {
 				t.Errorf("with a faulty %s: %s returned %v", bad, op, err)
 			}
 		}

@@ -122,7 +122,8 @@ func (s *Server) retransmit() {
 		if c == nil {
 			continue
 		}
-		if c.ticks++; c.ticks%retransmitTicks == 0 {
+		c.ticks++
+		if c.ticks%retransmitTicks == 0 {
 			s.broadcast(c.p2a)
 		}
 	}

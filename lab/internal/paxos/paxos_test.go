@@ -54,7 +54,8 @@ func TestAgreement(t *testing.T) {
 				servers[id].Propose(Command(step))
 			case len(network) > 0:
 				i := random.IntN(len(network))
-				if id = network[i].To; n >= 30 {
+				id = network[i].To
+				if n >= 30 {
 					servers[id].Recv(network[i])
 				}
 				if n < 95 {

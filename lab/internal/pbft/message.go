@@ -39,15 +39,15 @@ type Message struct {
 	Replica int    // i
 
 	Signer       int  // the replica whose key has signed the message; valid if it is Replica
-	ClientSigned bool // of REQUEST and PRE-PREPARE: the request has a client's signature
+	ClientSigned bool // REQUEST and PRE-PREPARE: the request has a client's signature
 
-	StateDigest [sha256.Size]byte // of CHECKPOINT
-	C           []*Message        // of VIEW-CHANGE and STATE: the proof of checkpoint Seq
-	P           []*Certificate    // of VIEW-CHANGE
-	V           []*Message        // of NEW-VIEW: VIEW-CHANGE messages
-	O           []*Message        // of NEW-VIEW: PRE-PREPARE messages
-	Progress    Progress          // of STATUS
-	Executed    []Digest          // of STATE: all requests up to Seq
+	StateDigest [sha256.Size]byte // CHECKPOINT: the digest of the state
+	C           []*Message        // VIEW-CHANGE and STATE: the proof of checkpoint Seq
+	P           []*Certificate    // VIEW-CHANGE: the requests that have prepared
+	V           []*Message        // NEW-VIEW: the VIEW-CHANGE messages
+	O           []*Message        // NEW-VIEW: the PRE-PREPARE messages
+	Progress    Progress          // STATUS: how far the sender is
+	Executed    []Digest          // STATE: all requests up to Seq
 }
 
 // Certificate proves that a request has prepared. The paper calls it Pm.

@@ -9,7 +9,7 @@ const maxWaiting = 10000
 type entry struct {
 	prePrepare        *Message
 	prepares, commits votes
-	prepared          *Certificate // of the last view in which a request prepared
+	prepared          *Certificate // proves the last view in which a request prepared
 	committed         View         // the last view in which committed-local became true
 	created           int          // tick
 }

@@ -32,7 +32,7 @@ func viewChange(id int, p ...*Certificate) *Message {
 
 func TestQuorum(t *testing.T) {
 	for n := 1; n <= 15; n++ {
-		if f, q := MaxFaulty(n), Quorum(n); 2*q-n <= f || q > n-f || n == 3*f+1 && q != 2*f+1 {
+		if f, q := MaxFaulty(n), Quorum(n); 2*q-n <= f || q > n-f || (n == 3*f+1 && q != 2*f+1) {
 			t.Errorf("%d replicas: f is %d, a quorum %d", n, f, q)
 		}
 	}
@@ -137,7 +137,8 @@ func TestAgreement(t *testing.T) {
 				replicas[id].Tick()
 			default:
 				i := random.IntN(len(network))
-				if id = network[i].To; n >= 100 {
+				id = network[i].To
+				if n >= 100 {
 					replicas[id].Recv(network[i].Message)
 				}
 				if n < 970 {
@@ -146,7 +147,8 @@ func TestAgreement(t *testing.T) {
 			}
 			ready := replicas[id].Ready()
 			for _, e := range ready.Messages {
-				if network = append(network, e); e.To == 1 {
+				network = append(network, e)
+				if e.To == 1 {
 					network = append(network, Envelope{0, e.Message})
 				}
 			}

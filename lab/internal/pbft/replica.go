@@ -27,9 +27,9 @@ type Replica struct {
 
 	view        View
 	viewChange  *Message // this replica's own; set until it enters view
-	newView     *Message // with which it entered view; nil in the first view
+	newView     *Message // the message that began view; nil in the first view
 	viewChanges votes
-	deadline    int // of the timer; 0 if it is stopped
+	deadline    int // when the timer expires; 0 if it is stopped
 	attempts    int // view changes since a request was executed
 
 	log      map[Seq]*entry
@@ -42,7 +42,7 @@ type Replica struct {
 	stateDigest [sha256.Size]byte
 
 	low            Seq        // h, the last stable checkpoint
-	proof          []*Message // of this checkpoint
+	proof          []*Message // the messages that prove this checkpoint
 	checkpoints    map[Seq]votes
 	lastCheckpoint *Message // this replica's own
 

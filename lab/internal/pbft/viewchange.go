@@ -37,7 +37,9 @@ func (r *Replica) startViewChange(v View) {
 }
 
 // canEnter reports whether the replica can still enter view v.
-func (r *Replica) canEnter(v View) bool { return v > r.view || v == r.view && r.viewChange != nil }
+func (r *Replica) canEnter(v View) bool {
+	return v > r.view || (v == r.view && r.viewChange != nil)
+}
 
 func (r *Replica) onViewChange(m *Message) {
 	if !r.canEnter(m.View) {

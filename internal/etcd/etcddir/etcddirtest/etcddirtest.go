@@ -91,7 +91,8 @@ func (d Dir) writeDatabase(path string) error {
 		buckets["members"][fmt.Sprint(i+1)], _ = json.Marshal(member)
 	}
 	for _, id := range d.Leases {
-		buckets["lease"][string(number(uint64(id)))], _ = (&leasepb.Lease{ID: id, TTL: 60}).Marshal()
+		lease := &leasepb.Lease{ID: id, TTL: 60}
+		buckets["lease"][string(number(uint64(id)))], _ = lease.Marshal()
 	}
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true})
 	if err != nil {
