@@ -61,7 +61,13 @@ func (p *Protocol) Dial(ctx context.Context, _, address string) (net.Conn, error
 	if p.path == electionPath {
 		to.Port = shift(to.Port, -electionOffset)
 	}
-	r := request{to, p.path, p.port.cluster(), http.StatusSwitchingProtocols}
+	r := request{
+		to:         to,
+		path:       p.path,
+		cluster:    p.port.cluster(),
+		wantStatus: http.StatusSwitchingProtocols,
+		dial:       p.port.DialContext,
+	}
 	c, _, err := r.send(ctx, p.port.tls)
 	// Package transport logs only the first failure, which is often that the peer has not started.
 	if err != nil && ctx.Err() == nil && !errors.Is(err, syscall.ECONNREFUSED) {
@@ -72,7 +78,11 @@ func (p *Protocol) Dial(ctx context.Context, _, address string) (net.Conn, error
 
 // AskCluster asks a member for the description of its cluster.
 func AskCluster(ctx context.Context, t *TLS, a quorum.PeerAddr) (cluster Cluster, err error) {
-	r := request{proto.HostPort{Host: a.Host, Port: a.Quorum}, clusterPath, "", http.StatusOK}
+	r := request{
+		to:         proto.HostPort{Host: a.Host, Port: a.Quorum},
+		path:       clusterPath,
+		wantStatus: http.StatusOK,
+	}
 	c, body, err := r.send(ctx, t)
 	if err != nil {
 		return cluster, err
@@ -86,11 +96,16 @@ type request struct {
 	to            proto.HostPort
 	path, cluster string
 	wantStatus    int
+	dial          func(ctx context.Context, network, address string) (net.Conn, error) // may be nil
 }
 
 // send opens a connection and returns it with the body of the response.
 func (r request) send(ctx context.Context, t *TLS) (c net.Conn, body []byte, err error) {
-	raw, err := new(net.Dialer).DialContext(ctx, "tcp", r.to.String())
+	dial := r.dial
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
+	}
+	raw, err := dial(ctx, "tcp", r.to.String())
 	if err != nil {
 		return nil, nil, err
 	}

@@ -69,6 +69,8 @@ type State struct {
 // Port is the peer port of one member.
 type Port struct {
 	Election, Quorum *Protocol
+	// DialContext opens the connections to other members. If it is nil, a [net.Dialer] does.
+	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
 
 	clusterID uint64
 	tls       *TLS
