@@ -3,6 +3,7 @@ package certs
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"net"
 	"sync/atomic"
@@ -81,6 +82,21 @@ func (s *Source) handshakeError(err error) error {
 		text += ": the port may be for plain text"
 	}
 	return &HandshakeError{text}
+}
+
+// StandardConfig returns a configuration that verifies servers by the rules of crypto/tls, as
+// etcd's clients do. It is for libraries that set the name of each server themselves. It always
+// uses the current key store, but keeps the authorities that are trusted now.
+func (d *Dialer) StandardConfig() *tls.Config {
+	config := d.Source.ClientConfig()
+	config.InsecureSkipVerify, config.VerifyConnection = false, nil
+	if _, _, trust := d.Source.current(); trust.pool != nil {
+		config.RootCAs = x509.NewCertPool()
+		for _, cert := range trust.certs {
+			config.RootCAs.AddCert(cert)
+		}
+	}
+	return config
 }
 
 // dialedConn explains an alert that arrives after the handshake. With TLS 1.3 the server checks the
