@@ -1,4 +1,5 @@
-// Package auth implements etcd's users, roles and permissions.
+// Package auth serves the etcd API: it implements etcd's users, roles and permissions. This package
+// is a part of the zebu server, and is not meant for other modules.
 //
 // An [Authority] is the replicated part. It stores users and roles in an mvcc.Store and checks
 // permissions when a record of the log is applied. A [Keeper] holds the tokens of logged-in users,

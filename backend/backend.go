@@ -126,7 +126,7 @@ func (b *Backend) open(memTable int64) (err error) {
 	if b.guard, err = vfs.OS.Lock(filepath.Join(b.dir, guardName)); err != nil {
 		return err
 	}
-	if err := checkRoomToOpen(b.dir, b.free(b.dir)); err != nil {
+	if err := checkSpaceToOpen(b.dir, b.free(b.dir)); err != nil {
 		return errors.Join(err, b.guard.Close())
 	}
 	if b.state, err = prepare(b.abs, b.log); err != nil {
@@ -294,7 +294,7 @@ func (b *Backend) removePartialBatch(txn *badger.Txn, last mark, meta mvcc.Meta)
 }
 
 // Commit writes a batch. Views that are taken later contain it. After an error that wraps a
-// [RoomError], the same batch can be committed again. After any other error, the Backend must not
+// [SpaceError], the same batch can be committed again. After any other error, the Backend must not
 // be used any more.
 func (b *Backend) Commit(batch *mvcc.Batch) error {
 	b.writeMu.Lock()
@@ -302,7 +302,7 @@ func (b *Backend) Commit(batch *mvcc.Batch) error {
 	if err := b.failed(); err != nil {
 		return err
 	}
-	if err := b.CheckRoom(int64(batch.Bytes)); err != nil {
+	if err := b.CheckSpace(int64(batch.Bytes)); err != nil {
 		return err
 	}
 	if err := b.allocateLog(); err != nil {
@@ -321,7 +321,7 @@ func (b *Backend) Commit(batch *mvcc.Batch) error {
 	this, value, old := b.mark(seq, batch)
 	s := b.newBatchWriter(w)
 	if err := s.write(seq, batch.Ops); isDiskFull(err) {
-		return &RoomError{Dir: b.dir, Free: b.free(b.dir), Needed: minRoom + int64(batch.Bytes)}
+		return &SpaceError{Dir: b.dir, Free: b.free(b.dir), Needed: minSpace + int64(batch.Bytes)}
 	} else if err != nil {
 		b.fail(err)
 		return b.failed()
@@ -526,7 +526,7 @@ func (b *Backend) stop() error {
 	b.tasks.Wait()
 	err := b.failed()
 	if err == nil {
-		err = checkRoomToOpen(b.dir, b.free(b.dir)) // closing needs as much room as opening
+		err = checkSpaceToOpen(b.dir, b.free(b.dir)) // closing needs as much space as opening
 	}
 	if err != nil {
 		// To close, Badger would write its memtables as tables. Their logs have the same contents,

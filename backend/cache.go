@@ -95,14 +95,14 @@ func (c *valueCache) offer(id changeID, value []byte, alone bool) {
 	if _, found := c.places[id]; found {
 		return // another reader was faster
 	}
-	s := c.segmentWithRoom(len(value))
+	s := c.segmentWithSpace(len(value))
 	number := c.first + uint32(len(c.segments)-1)
 	c.places[id] = place{number, uint32(len(s.values)), uint32(len(value))}
 	s.values, s.ids = append(s.values, value...), append(s.ids, id)
 }
 
-// segmentWithRoom returns the last segment. It adds one if size more bytes do not fit.
-func (c *valueCache) segmentWithRoom(size int) *segment {
+// segmentWithSpace returns the last segment. It adds one if size more bytes do not fit.
+func (c *valueCache) segmentWithSpace(size int) *segment {
 	if n := len(c.segments); n > 0 {
 		if s := c.segments[n-1]; len(s.values)+size+entryBytes*len(s.ids) <= segmentBytes {
 			return s

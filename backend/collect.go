@@ -25,7 +25,7 @@ func (b *Backend) Collect() error {
 	defer b.mergeMu.Unlock()
 	b.setMerging(true)
 	var err error
-	if b.files.hasObsolete() { // first, because this makes room for the merge
+	if b.files.hasObsolete() { // first, because this makes space for the merge
 		_, err = b.Sync()
 		b.removeObsoleteFiles()
 	}
@@ -46,7 +46,7 @@ func (b *Backend) collect() error {
 		return nil // there are no records
 	}
 	opts := b.db.Opts()
-	if err := b.CheckRoom(opts.MemTableSize); err != nil {
+	if err := b.CheckSpace(opts.MemTableSize); err != nil {
 		return err
 	}
 	for range opts.NumLevelZeroTables {
@@ -109,7 +109,7 @@ var fillKey = append(mark{main: -1}.key(), "fill"...)
 func (b *Backend) fill(value []byte) (isNew bool, err error) {
 	b.writeMu.Lock()
 	defer b.writeMu.Unlock()
-	if err := errors.Join(b.failed(), b.CheckRoom(0)); err != nil {
+	if err := errors.Join(b.failed(), b.CheckSpace(0)); err != nil {
 		return false, err
 	}
 	if err := b.allocateLog(); err != nil {

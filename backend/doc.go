@@ -1,4 +1,5 @@
-// Package backend stores the records of the etcd key space (package mvcc) in Badger.
+// Package backend serves the etcd API: it stores the records of the key space (package mvcc) in
+// Badger. This package is a part of the zebu server, and is not meant for other modules.
 //
 // # What survives a crash
 //

@@ -49,7 +49,7 @@ func (s *server) applyWrite(n int) {
 	if err != nil {
 		s.t.Error(err)
 	}
-	s.deliver(out)
+	s.receive(out)
 	s.store.CompactStep(2)
 	b := s.store.Take()
 	s.mu.Unlock()
@@ -58,9 +58,9 @@ func (s *server) applyWrite(n int) {
 	}
 }
 
-// deliver checks that no watch misses a revision. All watches are on the three keys, which each
+// receive checks that no watch misses a revision. All watches are on the three keys, which each
 // write changes.
-func (s *server) deliver(out []mvcc.Delivery) {
+func (s *server) receive(out []mvcc.WatchResponse) {
 	for _, d := range out {
 		id := int64(d.Stream)<<32 + d.Watch
 		if d.Canceled {
@@ -161,7 +161,7 @@ func (s *server) watch(g *rand.Rand, stream mvcc.StreamID) {
 func (s *server) catchUp() {
 	s.mu.Lock()
 	out, job, err := s.hub.StartCatchUp(s.store)
-	s.deliver(out)
+	s.receive(out)
 	view := s.backend.View()
 	defer view.Close()
 	s.mu.Unlock()
@@ -179,7 +179,7 @@ func (s *server) catchUp() {
 	if out, err = s.hub.FinishCatchUp(job, s.store); err != nil {
 		s.t.Error(err)
 	}
-	s.deliver(out)
+	s.receive(out)
 }
 
 // activeWatches returns the number of watches that have received an event.

@@ -27,7 +27,7 @@ type Contents struct {
 func Inspect(dir string) (Contents, error) {
 	c, err := readContents(dir)
 	if err == nil {
-		err = checkRoomToOpen(dir, freeBytes(dir))
+		err = checkSpaceToOpen(dir, freeBytes(dir))
 	}
 	if err != nil {
 		return Contents{}, fmt.Errorf("etcd storage %s: %w", dir, err)
@@ -50,18 +50,18 @@ func readContents(dir string) (Contents, error) {
 	if err != nil {
 		return Contents{}, err
 	}
-	all := records{}
+	rs := records{}
 	for id := range f.tables {
-		if err := all.readTable(dir, id); err != nil {
+		if err := rs.readTable(dir, id); err != nil {
 			return Contents{}, err
 		}
 	}
 	for _, l := range f.walk.needed {
-		if err := all.readLog(l); err != nil {
+		if err := rs.readLog(l); err != nil {
 			return Contents{}, err
 		}
 	}
-	return all.contents(newValueFiles(vfs.OS, dir))
+	return rs.contents(newValueFiles(vfs.OS, dir))
 }
 
 // records has the newest version of each record that is not a change of an etcd key.
@@ -77,17 +77,17 @@ type record struct {
 const deletion = 1 << 0
 
 // add adds an entry of Badger, whose key ends with its version.
-func (all records) add(versioned []byte, meta byte, value []byte) {
+func (rs records) add(versioned []byte, meta byte, value []byte) {
 	key, version := y.ParseKey(versioned), versionOf(versioned)
 	isChange := mvcc.IsChange(key) && !isInternalKey(key)
-	if isChange || bytes.HasPrefix(key, []byte("!badger!")) || version < all[string(key)].version {
+	if isChange || bytes.HasPrefix(key, []byte("!badger!")) || version < rs[string(key)].version {
 		return
 	}
-	all[string(key)] = record{version, meta&deletion != 0, bytes.Clone(value)}
+	rs[string(key)] = record{version, meta&deletion != 0, bytes.Clone(value)}
 }
 
 // readTable reads a table whose checksums have been verified.
-func (all records) readTable(dir string, id uint64) error {
+func (rs records) readTable(dir string, id uint64) error {
 	data, err := os.ReadFile(tablePath(dir, id))
 	if err != nil {
 		return err
@@ -99,13 +99,13 @@ func (all records) readTable(dir string, id uint64) error {
 	it := t.NewIterator(table.NOCACHE)
 	for it.Rewind(); it.Valid(); it.Next() {
 		v := it.Value()
-		all.add(it.Key(), v.Meta, v.Value)
+		rs.add(it.Key(), v.Meta, v.Value)
 	}
 	return it.Close()
 }
 
 // readLog reads the complete writes in the log of a memtable.
-func (all records) readLog(l neededLog) error {
+func (rs records) readLog(l neededLog) error {
 	f, err := os.Open(l.path)
 	if err != nil {
 		return err
@@ -121,16 +121,16 @@ func (all records) readLog(l neededLog) error {
 			return fmt.Errorf("%s: %w", l.path, err)
 		}
 		if meta&txnEntry != 0 {
-			all.add(key, meta, value)
+			rs.add(key, meta, value)
 		}
 	}
 }
 
 // contents verifies the files of large values, and finds the state in the mark of the last batch.
-func (all records) contents(files *valueFiles) (Contents, error) {
+func (rs records) contents(files *valueFiles) (Contents, error) {
 	var last mark
 	onlyKeys := true // there are no leases, alarms, users or roles
-	for key, r := range all {
+	for key, r := range rs {
 		m, isMark := parseMark([]byte(key))
 		switch {
 		case r.deleted:
@@ -151,7 +151,7 @@ func (all records) contents(files *valueFiles) (Contents, error) {
 	if last.seq == 0 {
 		return Contents{Empty: true}, nil
 	}
-	value, err := parseMarkValue(all[string(last.key())].value)
+	value, err := parseMarkValue(rs[string(last.key())].value)
 	if err != nil || len(value.meta) == 0 { // Open deletes an incomplete import
 		return Contents{Empty: true}, err
 	}

@@ -133,79 +133,79 @@ func (b *Backend) newBatchWriter(w *txnWriter) *batchWriter {
 // write first writes what may exist before the rest of the batch: the files, and new changes. That
 // may take several writes of Badger. Then it adds the rest to the last write. If it returns an
 // error, Badger has got nothing.
-func (s *batchWriter) write(seq uint64, ops []mvcc.Op) error {
+func (bw *batchWriter) write(seq uint64, ops []mvcc.Op) error {
 	var values [][]byte
 	for _, op := range ops {
-		if s.isLarge(op) {
+		if bw.isLarge(op) {
 			values = append(values, op.Value)
 		}
 	}
-	files, err := s.b.files.write(seq, values)
+	files, err := bw.b.files.write(seq, values)
 	if err != nil {
 		return err
 	}
 	for _, op := range ops {
-		if s.isEarly(op) {
-			s.w.add(op, 0, true)
+		if bw.isEarly(op) {
+			bw.w.add(op, 0, true)
 		}
 	}
 	for _, op := range ops {
-		if bytes.Equal(op.Key, mvcc.MetaKey()) || s.isEarly(op) {
+		if bytes.Equal(op.Key, mvcc.MetaKey()) || bw.isEarly(op) {
 			continue
 		}
-		s.release(op.Key)
-		if !s.isLarge(op) {
-			s.w.add(op, 0, false)
+		bw.release(op.Key)
+		if !bw.isLarge(op) {
+			bw.w.add(op, 0, false)
 			continue
 		}
 		record := files[0].encode()
-		s.w.add(mvcc.Op{Key: op.Key, Value: record}, largeMeta, false)
-		s.w.add(mvcc.Op{Key: indexKey(op.Key), Value: record}, 0, false)
-		s.now[string(op.Key)], files = &files[0], files[1:]
+		bw.w.add(mvcc.Op{Key: op.Key, Value: record}, largeMeta, false)
+		bw.w.add(mvcc.Op{Key: indexKey(op.Key), Value: record}, 0, false)
+		bw.now[string(op.Key)], files = &files[0], files[1:]
 	}
 	return nil
 }
 
-func (s *batchWriter) isLarge(op mvcc.Op) bool { return !op.Delete && len(op.Value) > s.maxSmall }
+func (bw *batchWriter) isLarge(op mvcc.Op) bool { return !op.Delete && len(op.Value) > bw.maxSmall }
 
 // isEarly reports whether an operation is a new change. Such a change has no effect before the
 // revision of the state has reached it.
-func (s *batchWriter) isEarly(op mvcc.Op) bool {
-	if op.Delete || !mvcc.IsChange(op.Key) || s.isLarge(op) {
+func (bw *batchWriter) isEarly(op mvcc.Op) bool {
+	if op.Delete || !mvcc.IsChange(op.Key) || bw.isLarge(op) {
 		return false
 	}
-	_, was := s.b.large[string(op.Key)]
+	_, was := bw.b.large[string(op.Key)]
 	return !was
 }
 
 // release deletes the large value that a key has, if any.
-func (s *batchWriter) release(key []byte) {
-	old, changed := s.now[string(key)]
-	if l, ok := s.b.large[string(key)]; ok && !changed {
+func (bw *batchWriter) release(key []byte) {
+	old, changed := bw.now[string(key)]
+	if l, ok := bw.b.large[string(key)]; ok && !changed {
 		old = &l
 	}
 	switch {
 	case old == nil:
 		return
 	case old.inFile():
-		s.obsolete = append(s.obsolete, *old)
+		bw.obsolete = append(bw.obsolete, *old)
 	default:
 		for i := range old.parts() {
-			s.w.add(mvcc.Op{Key: old.partKey(i), Delete: true}, 0, false)
+			bw.w.add(mvcc.Op{Key: old.partKey(i), Delete: true}, 0, false)
 		}
 	}
-	s.w.add(mvcc.Op{Key: indexKey(key), Delete: true}, 0, false)
-	s.now[string(key)] = nil
+	bw.w.add(mvcc.Op{Key: indexKey(key), Delete: true}, 0, false)
+	bw.now[string(key)] = nil
 }
 
 // done updates the Backend after Badger has committed the batch.
-func (s *batchWriter) done(seq uint64) {
-	for key, l := range s.now {
+func (bw *batchWriter) done(seq uint64) {
+	for key, l := range bw.now {
 		if l == nil {
-			delete(s.b.large, key)
+			delete(bw.b.large, key)
 		} else {
-			s.b.large[key] = *l
+			bw.b.large[key] = *l
 		}
 	}
-	s.b.files.recordBatch(seq, s.obsolete)
+	bw.b.files.recordBatch(seq, bw.obsolete)
 }

@@ -213,7 +213,7 @@ func TestValueFileErrors(t *testing.T) {
 	_, s := mustStore(t, b)
 	batch := put(t, s, "k", largeValue(1))
 	failing, cause = vfs.OpWrite, syscall.ENOSPC
-	requireNoRoom(t, b.Commit(batch))
+	requireNoSpace(t, b.Commit(batch))
 	requireValueFiles(t, b, 0)
 	failing = ""
 	if err := b.Commit(batch); err != nil {

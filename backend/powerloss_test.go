@@ -83,35 +83,35 @@ func readFiles(t *testing.T, dir string) files {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := files{}
+	f := files{}
 	for _, e := range entries {
 		if e.Name() == "LOCK" || e.Name() == guardName {
 			continue
 		}
-		if all[e.Name()], err = os.ReadFile(filepath.Join(dir, e.Name())); err != nil {
+		if f[e.Name()], err = os.ReadFile(filepath.Join(dir, e.Name())); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return all
+	return f
 }
 
 // write creates a directory with these files. Pages of zeros use no space.
-func (all files) write(t *testing.T, dir string) {
+func (f files) write(t *testing.T, dir string) {
 	t.Helper()
-	for name, data := range all {
-		f, err := os.Create(filepath.Join(dir, name))
+	for name, data := range f {
+		file, err := os.Create(filepath.Join(dir, name))
 		if err != nil {
 			t.Fatal(err)
 		}
 		for at := 0; at < len(data); at += page {
 			part := data[at:min(at+page, len(data))]
 			if !isZero(part) {
-				if _, err := f.WriteAt(part, int64(at)); err != nil {
+				if _, err := file.WriteAt(part, int64(at)); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
-		if err := errors.Join(f.Truncate(int64(len(data))), f.Close()); err != nil {
+		if err := errors.Join(file.Truncate(int64(len(data))), file.Close()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -184,10 +184,10 @@ func afterPowerLoss(g *rand.Rand, t *testing.T, old, now files) files {
 
 func isValueFile(name string) bool { return strings.HasSuffix(name, valueSuffix) }
 
-func manifestOf(t *testing.T, all files) map[uint64]bool {
+func manifestOf(t *testing.T, f files) map[uint64]bool {
 	t.Helper()
 	dir := t.TempDir()
-	files{"MANIFEST": all["MANIFEST"]}.write(t, dir)
+	files{"MANIFEST": f["MANIFEST"]}.write(t, dir)
 	tables, _, _, err := readManifest(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -309,62 +309,62 @@ type recoveredStates struct {
 	n     int
 }
 
-func (o *recoveredStates) record(label string, s *mvcc.Store) {
-	o.t.Helper()
+func (rs *recoveredStates) record(label string, s *mvcc.Store) {
+	rs.t.Helper()
 	z := s.Applied()
-	if o.found[z] == nil {
-		o.found[z] = map[string]string{}
+	if rs.found[z] == nil {
+		rs.found[z] = map[string]string{}
 	}
-	o.found[z][describe(o.t, s)] = label
+	rs.found[z][describe(rs.t, s)] = label
 }
 
 // open opens what is left on disk. If replay is not 0, it replays the history up to that zxid.
-func (o *recoveredStates) open(label string, left files, synced, replay proto.Zxid) {
-	o.t.Helper()
-	o.n++
-	dir := memoryDir(o.t)
+func (rs *recoveredStates) open(label string, left files, synced, replay proto.Zxid) {
+	rs.t.Helper()
+	rs.n++
+	dir := memoryDir(rs.t)
 	defer os.RemoveAll(dir)
-	left.write(o.t, dir)
+	left.write(rs.t, dir)
 	b, err := open(dir, nil, smallMemTable)
 	if err != nil {
-		o.t.Fatalf("%s: %v", label, err)
+		rs.t.Fatalf("%s: %v", label, err)
 	}
-	_, s := mustStore(o.t, b)
+	_, s := mustStore(rs.t, b)
 	if s.Applied() < synced {
-		o.t.Fatalf("%s: opened at %v, synced at %v", label, s.Applied(), synced)
+		rs.t.Fatalf("%s: opened at %v, synced at %v", label, s.Applied(), synced)
 	}
-	o.record(label, s)
+	rs.record(label, s)
 	if s.Applied() < replay {
 		if err := advance(s, replay, b.Commit); err != nil {
-			o.t.Fatal(err)
+			rs.t.Fatal(err)
 		}
 		if err := b.Close(); err != nil {
-			o.t.Fatal(err)
+			rs.t.Fatal(err)
 		}
-		b, s = mustOpen(o.t, dir, smallMemTable)
-		o.record(label+" and replay", s)
+		b, s = mustOpen(rs.t, dir, smallMemTable)
+		rs.record(label+" and replay", s)
 	}
 	if err := b.Close(); err != nil {
-		o.t.Fatal(err)
+		rs.t.Fatal(err)
 	}
 }
 
 // compare compares all states with the same history in memory.
-func (o *recoveredStates) compare() {
-	o.t.Helper()
+func (rs *recoveredStates) compare() {
+	rs.t.Helper()
 	mem := &mvcc.Memory{}
 	model, err := mvcc.Open(mem, mvcc.Options{})
 	if err != nil {
-		o.t.Fatal(err)
+		rs.t.Fatal(err)
 	}
-	for _, z := range slices.Sorted(maps.Keys(o.found)) {
+	for _, z := range slices.Sorted(maps.Keys(rs.found)) {
 		if err := advance(model, z, func(b *mvcc.Batch) error { mem.Commit(b); return nil }); err != nil {
-			o.t.Fatal(err)
+			rs.t.Fatal(err)
 		}
-		want := describe(o.t, model)
-		for got, label := range o.found[z] {
+		want := describe(rs.t, model)
+		for got, label := range rs.found[z] {
 			if got != want {
-				o.t.Errorf("%s: %s, want %s", label, got, want)
+				rs.t.Errorf("%s: %s, want %s", label, got, want)
 			}
 		}
 	}
@@ -383,7 +383,7 @@ func TestPowerLoss(t *testing.T) {
 		rounds, losses, again, minStates = 2, 4, 1, 2
 	}
 	g := rand.New(rand.NewPCG(8, 9))
-	o := &recoveredStates{t: t, found: map[proto.Zxid]map[string]string{}}
+	rs := &recoveredStates{t: t, found: map[proto.Zxid]map[string]string{}}
 	p := startProcess(t, memoryDir(t))
 	defer func() { p.kill() }()
 	for round := range rounds {
@@ -403,7 +403,7 @@ func TestPowerLoss(t *testing.T) {
 			if seed%replays != 0 {
 				replay = 0
 			}
-			o.open(fmt.Sprintf("round %d, seed %d", round, seed), left, synced, replay)
+			rs.open(fmt.Sprintf("round %d, seed %d", round, seed), left, synced, replay)
 		}
 		if round%2 == 0 {
 			continue
@@ -414,13 +414,13 @@ func TestPowerLoss(t *testing.T) {
 		p = startProcess(t, dir)
 		for _, now := range p.changes(left) {
 			for range again {
-				o.open(fmt.Sprintf("round %d, again, %d", round, o.n), afterPowerLoss(g, t, left, now), synced, 0)
+				rs.open(fmt.Sprintf("round %d, again, %d", round, rs.n), afterPowerLoss(g, t, left, now), synced, 0)
 			}
 		}
 	}
-	o.compare()
-	t.Logf("%d losses, %d different states", o.n, len(o.found))
-	if len(o.found) < minStates {
+	rs.compare()
+	t.Logf("%d losses, %d different states", rs.n, len(rs.found))
+	if len(rs.found) < minStates {
 		t.Error("the power failures led to too few different states")
 	}
 }
@@ -453,7 +453,7 @@ func TestCorruption(t *testing.T) {
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
-	o := &recoveredStates{t: t, found: map[proto.Zxid]map[string]string{}}
+	rs := &recoveredStates{t: t, found: map[proto.Zxid]map[string]string{}}
 	g := rand.New(rand.NewPCG(5, 6))
 	rejected := map[string]int{}
 	for try := range tries {
@@ -491,13 +491,13 @@ func TestCorruption(t *testing.T) {
 		if s.Applied() != at {
 			t.Errorf("%s: opened at %v, want %v", label, s.Applied(), at)
 		}
-		o.record(label, s)
+		rs.record(label, s)
 		if err := b.Close(); err != nil {
 			t.Fatal(err)
 		}
 		os.RemoveAll(left)
 	}
-	o.compare()
+	rs.compare()
 	t.Log("rejected", rejected)
 	if level.Short() {
 		return // too few tries to reach each type of file

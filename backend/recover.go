@@ -212,21 +212,21 @@ type neededLog struct {
 	torn bool  // there is more after it
 }
 
-func (w *logScanner) all(dir string) error {
+func (s *logScanner) all(dir string) error {
 	paths, err := list(dir, "*.mem")
 	if err != nil {
 		return err
 	}
 	for _, path := range paths {
-		before := w.last
-		end, ended, err := w.log(path)
+		before := s.last
+		end, ended, err := s.log(path)
 		switch {
 		case err != nil:
 			return err
-		case w.last == before: // torn, after a gap, or its table exists
-			w.emptyFiles = append(w.emptyFiles, path)
+		case s.last == before: // torn, after a gap, or its table exists
+			s.emptyFiles = append(s.emptyFiles, path)
 		default:
-			w.needed = append(w.needed, neededLog{path, end, !ended})
+			s.needed = append(s.needed, neededLog{path, end, !ended})
 		}
 	}
 	// Badger creates files for large values, which stay empty here. It does not open them if they
@@ -241,7 +241,7 @@ func (w *logScanner) all(dir string) error {
 			return err
 		}
 		if empty {
-			w.emptyFiles = append(w.emptyFiles, path)
+			s.emptyFiles = append(s.emptyFiles, path)
 		}
 	}
 	return nil
@@ -272,11 +272,11 @@ func isEmpty(path string) (bool, error) {
 }
 
 // repair removes what is not valid, and makes the rest durable.
-func (w *logScanner) repair(log *zap.Logger) error {
-	for _, l := range w.needed {
+func (s *logScanner) repair(log *zap.Logger) error {
+	for _, l := range s.needed {
 		if l.torn {
 			log.Info("etcd storage: a log ends with an incomplete entry",
-				zap.String("file", l.path), zap.Int64("from", l.end), zap.Uint64("write", w.last))
+				zap.String("file", l.path), zap.Int64("from", l.end), zap.Uint64("write", s.last))
 		}
 		if err := rewrite(l.path, l.end); err != nil {
 			return err
@@ -284,9 +284,9 @@ func (w *logScanner) repair(log *zap.Logger) error {
 	}
 	// Start with the last one. If this is interrupted, the remaining files look no more complete
 	// than before.
-	for _, path := range slices.Backward(w.emptyFiles) {
+	for _, path := range slices.Backward(s.emptyFiles) {
 		log.Debug("etcd storage: deleting a log that is not needed", zap.String("file", path),
-			zap.Uint64("write", w.last))
+			zap.Uint64("write", s.last))
 		if err := os.Remove(path); err != nil {
 			return err
 		}
@@ -312,7 +312,7 @@ const (
 
 // log reads a log as Badger does, up to the first write that does not follow the ones before. It
 // returns the end of the last valid write, and whether Badger would find the same end.
-func (w *logScanner) log(path string) (end int64, ended bool, err error) {
+func (s *logScanner) log(path string) (end int64, ended bool, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return 0, false, err
@@ -357,7 +357,7 @@ func (w *logScanner) log(path string) (end int64, ended bool, err error) {
 			}
 		case meta&txnEnd != 0:
 			v, err := strconv.ParseUint(string(value), 10, 64)
-			if err != nil || v != open || !w.follows(v) {
+			if err != nil || v != open || !s.follows(v) {
 				return end, false, nil
 			}
 			open, end = 0, r.at
@@ -368,11 +368,11 @@ func (w *logScanner) log(path string) (end int64, ended bool, err error) {
 }
 
 // follows reports whether there is no gap before a write, and records the write.
-func (w *logScanner) follows(version uint64) bool {
-	if w.known && version > w.last+1 {
+func (s *logScanner) follows(version uint64) bool {
+	if s.known && version > s.last+1 {
 		return false
 	}
-	w.last, w.known = max(w.last, version), true
+	s.last, s.known = max(s.last, version), true
 	return true
 }
 

@@ -31,67 +31,67 @@ func newFiles(t *testing.T, zooCfg string) *files {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &files{t, dir, DynamicFiles{Static: filepath.Join(dir, "zoo.cfg"), ID: 2}}
+	f := &files{t, dir, DynamicFiles{Static: filepath.Join(dir, "zoo.cfg"), ID: 2}}
 	if err := os.Mkdir(filepath.Join(dir, "data"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	s.write("data/myid", "2\n")
-	s.write("zoo.cfg", s.apache(zooCfg))
-	return s
+	f.write("data/myid", "2\n")
+	f.write("zoo.cfg", f.apache(zooCfg))
+	return f
 }
 
-func (s *files) apache(name string) string {
-	s.Helper()
+func (f *files) apache(name string) string {
+	f.Helper()
 	text, err := os.ReadFile(filepath.Join(apacheDir, name))
 	if err != nil {
-		s.Fatal(err)
+		f.Fatal(err)
 	}
-	return strings.ReplaceAll(string(text), "@DIR@", s.dir)
+	return strings.ReplaceAll(string(text), "@DIR@", f.dir)
 }
 
-func (s *files) write(name, text string) {
-	s.Helper()
-	if err := os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o644); err != nil {
-		s.Fatal(err)
+func (f *files) write(name, text string) {
+	f.Helper()
+	if err := os.WriteFile(filepath.Join(f.dir, name), []byte(text), 0o644); err != nil {
+		f.Fatal(err)
 	}
 }
 
-func (s *files) read(name string) string {
-	s.Helper()
-	text, err := os.ReadFile(filepath.Join(s.dir, name))
+func (f *files) read(name string) string {
+	f.Helper()
+	text, err := os.ReadFile(filepath.Join(f.dir, name))
 	if err != nil {
-		s.Fatal(err)
+		f.Fatal(err)
 	}
 	return string(text)
 }
 
-func (s *files) exists(name string) bool {
-	_, err := os.Stat(filepath.Join(s.dir, name))
+func (f *files) exists(name string) bool {
+	_, err := os.Stat(filepath.Join(f.dir, name))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-func (s *files) load() *Config {
-	s.Helper()
-	c, err := Load(Options{File: s.d.Static})
+func (f *files) load() *Config {
+	f.Helper()
+	c, err := Load(Options{File: f.d.Static})
 	if err != nil {
-		s.Fatal(err)
+		f.Fatal(err)
 	}
 	return c
 }
 
-func (s *files) config(name, version string) *quorum.Config {
-	s.Helper()
-	c, err := quorum.ParseConfig(s.apache(name) + "\nversion=" + version)
+func (f *files) config(name, version string) *quorum.Config {
+	f.Helper()
+	c, err := quorum.ParseConfig(f.apache(name) + "\nversion=" + version)
 	if err != nil {
-		s.Fatal(err)
+		f.Fatal(err)
 	}
 	return c
 }
 
-func (s *files) do(err error) {
-	s.Helper()
+func (f *files) do(err error) {
+	f.Helper()
 	if err != nil {
-		s.Fatal(err)
+		f.Fatal(err)
 	}
 }
 

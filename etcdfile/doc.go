@@ -1,4 +1,5 @@
-// Package etcdfile writes and reads database files of etcd 3.6.
+// Package etcdfile writes and reads database files of etcd 3.6. This package is a part of the zebu
+// server, and is not meant for other modules.
 //
 // [Send] and [Create] write zebu's etcd key space as such a file. It is the file that `etcdctl
 // snapshot save` saves, and from which `etcdutl snapshot restore` creates a member. [Import] reads

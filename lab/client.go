@@ -124,14 +124,14 @@ func (c *client) send(s *Server, cmd *Command) {
 	w.after(w.clientLatency(), func() {
 		switch {
 		case s.up:
-			c.deliver(s, cmd)
+			c.arrive(s, cmd)
 		case !s.hostDown:
 			w.after(w.clientLatency(), func() { c.handleReject(cmd, 0) })
 		}
 	})
 }
 
-func (c *client) deliver(s *Server, cmd *Command) {
+func (c *client) arrive(s *Server, cmd *Command) {
 	s.runOnCPU(recvCost, func() {
 		if c.group.Writers {
 			s.node.Write(cmd)

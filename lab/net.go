@@ -4,11 +4,11 @@ import "slices"
 
 // pipe carries messages from one server to another, in order.
 type pipe struct {
-	w            *world
-	from, to     int
-	link         *Link // nil for messages of [Server.Send]
-	lastDelivery Micros
-	held         []packet // messages that wait at the sender because the link is cut
+	w           *world
+	from, to    int
+	link        *Link // nil for messages of [Server.Send]
+	lastArrival Micros
+	held        []packet // messages that wait at the sender because the link is cut
 }
 
 // packet is a message in transit. If m is nil, it is the end of a connection.
@@ -72,13 +72,13 @@ func (p *pipe) transmit(s *Server, pk packet) {
 		bytes = pk.m.Bytes + frameBytes
 	}
 	s.wireFreeAt = max(w.now, s.wireFreeAt) + Micros(bytes/wireBytesPerMicro)
-	at := max(p.lastDelivery, s.wireFreeAt+w.latency(p.from, p.to))
-	p.lastDelivery = at
-	w.at(at, func() { p.deliver(pk) })
+	at := max(p.lastArrival, s.wireFreeAt+w.latency(p.from, p.to))
+	p.lastArrival = at
+	w.at(at, func() { p.arrive(pk) })
 }
 
-// deliver passes a message to the receiver when its processor is free.
-func (p *pipe) deliver(pk packet) {
+// arrive passes a message to the receiver when its processor is free.
+func (p *pipe) arrive(pk packet) {
 	s := p.w.servers[p.to-1]
 	switch {
 	case pk.m == nil:

@@ -17,7 +17,7 @@ func (c *client) multicast(cmd *Command) {
 		s := c.w.servers[id-1]
 		c.w.after(c.w.clientLatency(), func() {
 			if s.up {
-				c.deliver(s, cmd)
+				c.arrive(s, cmd)
 			}
 		})
 	}

@@ -354,7 +354,7 @@ func raftNote(m *raftpb.Message) string {
 	return ""
 }
 
-// append writes the contents of a MsgStorageAppend to the disk. Then it delivers the responses that
+// append writes the contents of a MsgStorageAppend to the disk. Then it sends the responses that
 // the message contains.
 func (n *raftNode) append(m raftpb.Message) {
 	// As with raft.MustSync, a new commit index alone needs no sync. Its response still waits for

@@ -25,12 +25,12 @@ type CatchUp struct {
 //   - If a watch needs revisions that are compacted, it ends.
 //   - If it lags only a little, it gets its events from memory and is synced.
 //   - For the others, [CatchUp.Read] reads the history, which needs neither Hub nor Store. Then
-//     [Hub.FinishCatchUp] delivers it.
+//     [Hub.FinishCatchUp] passes it.
 //
 // The CatchUp is nil if there is nothing to read. The remaining watches then belong to blocked
 // streams, or wait for revisions that are not stored yet.
-func (h *Hub) StartCatchUp(s *Store) ([]Delivery, *CatchUp, error) {
-	var out []Delivery
+func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
+	var out []WatchResponse
 	job := &CatchUp{from: s.stored + 1, compacted: s.meta.Scheduled}
 	prev := prevCache{previous: s}
 	left := h.lagging[:0]
@@ -46,7 +46,7 @@ func (h *Hub) StartCatchUp(s *Store) ([]Delivery, *CatchUp, error) {
 		taken++
 		switch {
 		case w.next < s.meta.Scheduled:
-			out = append(out, Delivery{
+			out = append(out, WatchResponse{
 				Stream:          w.stream.id,
 				Watch:           w.id,
 				Canceled:        true,
@@ -93,11 +93,11 @@ func (c *CatchUp) Read(view View) (err error) {
 	return gaps.end(c.to)
 }
 
-// FinishCatchUp delivers the history to the watches of a round. They are synced if nothing has been
+// FinishCatchUp passes the history to the watches of a round. They are synced if nothing has been
 // published since the start of the round. Otherwise they take part in a later round, after the
 // others.
-func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]Delivery, error) {
-	var out []Delivery
+func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]WatchResponse, error) {
+	var out []WatchResponse
 	prev := prevCache{previous: s}
 	for _, w := range c.watchers {
 		// If there was a compaction since, the history may have gaps.
@@ -141,7 +141,7 @@ func (h *Hub) rotate(c *CatchUp) {
 // the current revision, not the last one that the watch has received.
 func (w *watcher) replay(
 	history []Changes, to, current int64, prev *prevCache,
-) ([]Delivery, error) {
+) ([]WatchResponse, error) {
 	var events []*mvccpb.Event
 	for _, c := range history {
 		if c.Revision < w.next || c.Revision > to {
@@ -158,5 +158,5 @@ func (w *watcher) replay(
 	if err != nil || len(events) == 0 {
 		return nil, err
 	}
-	return []Delivery{w.delivery(current, events, bytesOf(events))}, nil
+	return []WatchResponse{w.response(current, events, bytesOf(events))}, nil
 }

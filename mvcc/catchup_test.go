@@ -35,7 +35,7 @@ func TestWatchFromCompactionWithoutChange(t *testing.T) {
 		}
 		out, err := h.FinishCatchUp(round, s.Store)
 		if err != nil || len(out) != later || h.Lagging() != 0 {
-			t.Errorf("%d later changes: delivered %v, %d watches lag: %v", later, out, h.Lagging(), err)
+			t.Errorf("%d later changes: sent %v, %d watches lag: %v", later, out, h.Lagging(), err)
 		}
 	}
 }

@@ -112,8 +112,8 @@ type writeSet struct {
 	deletes []interval
 }
 
-func (f *writeSet) deleted(key string) bool {
-	for _, d := range f.deletes {
+func (ws *writeSet) deleted(key string) bool {
+	for _, d := range ws.deletes {
 		// As in etcd, a deletion without an end does not count. It may be combined with puts, and
 		// all take effect in order.
 		if !d.open && d.contains(key) {
@@ -127,11 +127,11 @@ func (f *writeSet) deleted(key string) bool {
 // etcd's rules: only one branch of a nested transaction is executed, and a later nested transaction
 // may delete what an earlier one puts.
 func checkOverlap(ops []*pb.RequestOp) (*writeSet, error) {
-	f := &writeSet{puts: map[string]bool{}}
+	ws := &writeSet{puts: map[string]bool{}}
 	for _, op := range ops {
 		if o, ok := op.Request.(*pb.RequestOp_RequestDeleteRange); ok {
 			deletion := o.RequestDeleteRange
-			f.deletes = append(f.deletes, makeInterval(deletion.Key, deletion.RangeEnd))
+			ws.deletes = append(ws.deletes, makeInterval(deletion.Key, deletion.RangeEnd))
 		}
 	}
 	for _, op := range ops {
@@ -150,26 +150,26 @@ func checkOverlap(ops []*pb.RequestOp) (*writeSet, error) {
 		for _, branch := range []*writeSet{then, other} {
 			for key := range branch.puts {
 				inBothBranches := branch != then && then.puts[key]
-				if f.deleted(key) || (f.puts[key] && !inBothBranches) {
+				if ws.deleted(key) || (ws.puts[key] && !inBothBranches) {
 					return nil, ErrDuplicateKey
 				}
 			}
 		}
 		for _, branch := range []*writeSet{then, other} {
 			for key := range branch.puts {
-				f.puts[key] = true
+				ws.puts[key] = true
 			}
-			f.deletes = append(f.deletes, branch.deletes...)
+			ws.deletes = append(ws.deletes, branch.deletes...)
 		}
 	}
 	for _, op := range ops {
 		if o, ok := op.Request.(*pb.RequestOp_RequestPut); ok {
 			key := string(o.RequestPut.Key)
-			if f.puts[key] || f.deleted(key) {
+			if ws.puts[key] || ws.deleted(key) {
 				return nil, ErrDuplicateKey
 			}
-			f.puts[key] = true
+			ws.puts[key] = true
 		}
 	}
-	return f, nil
+	return ws, nil
 }

@@ -82,50 +82,50 @@ func NewImporter(commit func(*Batch) error) *Importer {
 }
 
 // add adds a record and keeps it.
-func (f *Importer) add(op Op) error {
-	f.batch.Ops = append(f.batch.Ops, op)
-	f.size += len(op.Key) + len(op.Value)
-	if f.size < imageBatch && len(f.batch.Ops) < maxAtomicOps {
+func (im *Importer) add(op Op) error {
+	im.batch.Ops = append(im.batch.Ops, op)
+	im.size += len(op.Key) + len(op.Value)
+	if im.size < imageBatch && len(im.batch.Ops) < maxAtomicOps {
 		return nil
 	}
-	b := f.batch
-	f.batch, f.size = &Batch{}, 0
-	return f.commit(b)
+	b := im.batch
+	im.batch, im.size = &Batch{}, 0
+	return im.commit(b)
 }
 
 // Change implements [Contents]. Errors wrap ErrDamaged if key is not a key of etcd's changes.
-func (f *Importer) Change(key, value []byte) error {
+func (im *Importer) Change(key, value []byte) error {
 	stored := append([]byte{prefixChange}, key...)
 	if _, _, ok := parseChangeKey(stored); !ok {
 		return fmt.Errorf("%w: key %x of a change", ErrDamaged, key)
 	}
-	return f.add(Op{Key: stored, Value: append([]byte{}, value...)})
+	return im.add(Op{Key: stored, Value: append([]byte{}, value...)})
 }
 
 // Lease implements [Contents].
-func (f *Importer) Lease(l Lease) error {
+func (im *Importer) Lease(l Lease) error {
 	stored := &lease{ttl: l.TTL, remaining: l.Remaining}
-	return f.add(Op{Key: leaseKey(l.ID), Value: stored.encode()})
+	return im.add(Op{Key: leaseKey(l.ID), Value: stored.encode()})
 }
 
 // Alarm implements [Contents].
-func (f *Importer) Alarm(a *pb.AlarmMember) error {
-	return f.add(Op{Key: alarmKey(alarm{a.Alarm, a.MemberID}), Value: []byte{}})
+func (im *Importer) Alarm(a *pb.AlarmMember) error {
+	return im.add(Op{Key: alarmKey(alarm{a.Alarm, a.MemberID}), Value: []byte{}})
 }
 
 // Auth implements [Contents].
-func (f *Importer) Auth(key string, value []byte) error {
-	return f.add(Op{Key: authKey(key), Value: append([]byte{}, value...)})
+func (im *Importer) Auth(key string, value []byte) error {
+	return im.add(Op{Key: authKey(key), Value: append([]byte{}, value...)})
 }
 
 // Finish commits the last batch, with the meta record.
-func (f *Importer) Finish(m Meta) error {
+func (im *Importer) Finish(m Meta) error {
 	if _, err := decodeMeta(m.encode()); err != nil {
 		return err
 	}
-	f.batch.Meta = m
-	f.batch.Ops = append(f.batch.Ops, Op{Key: metaKey, Value: m.encode()})
-	return f.commit(f.batch)
+	im.batch.Meta = m
+	im.batch.Ops = append(im.batch.Ops, Op{Key: metaKey, Value: m.encode()})
+	return im.commit(im.batch)
 }
 
 func parseLease(key, value []byte) (Lease, error) {

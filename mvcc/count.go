@@ -77,29 +77,29 @@ func (x *index) end(key string, e *entry, v version) {
 }
 
 // count returns how many keys of an interval exist at a revision that is not compacted.
-func (x *index) count(r interval, rev int64) (n int64) {
-	if r.single {
-		return x.countEach(r, rev)
+func (x *index) count(iv interval, rev int64) (n int64) {
+	if iv.single {
+		return x.countEach(iv, rev)
 	}
 	var current *segment // the segment that starts at r.key, if there is one
-	x.segments.Ascend(r.key, func(first string, next *segment) bool {
-		if !r.contains(first) {
+	x.segments.Ascend(iv.key, func(first string, next *segment) bool {
+		if !iv.contains(first) {
 			return false
 		}
 		if current != nil && current.since <= rev {
 			n += current.live
 		} else {
-			n += x.countEach(interval{key: r.key, end: first}, rev)
+			n += x.countEach(interval{key: iv.key, end: first}, rev)
 		}
-		r.key, current = first, next
+		iv.key, current = first, next
 		return true
 	})
-	return n + x.countEach(r, rev)
+	return n + x.countEach(iv, rev)
 }
 
 // countEach is like count, but looks at each entry.
-func (x *index) countEach(r interval, rev int64) (n int64) {
-	x.visit(r, func(_ string, e *entry) bool {
+func (x *index) countEach(iv interval, rev int64) (n int64) {
+	x.visit(iv, func(_ string, e *entry) bool {
 		if e.generationAt(rev) != nil {
 			n++
 		}

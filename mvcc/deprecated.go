@@ -51,3 +51,8 @@ type Filler = Importer
 //
 // Deprecated: use [NewImporter].
 func NewFiller(commit func(*Batch) error) *Importer { return NewImporter(commit) }
+
+// Delivery is the former name of [WatchResponse].
+//
+// Deprecated: use [WatchResponse].
+type Delivery = WatchResponse

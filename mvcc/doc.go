@@ -1,9 +1,10 @@
-// Package mvcc implements the etcd key space as a state machine without I/O. [Store] has the
-// revisions, transactions, leases, alarms and compaction. [Hub] has the watches. [Lessor] is the
-// leader's clock for leases. The package starts no goroutine, uses no lock, and reads neither a
-// clock nor random numbers. It returns what must be stored as a [Batch], and reads stored values
-// from a [Storage]. [Memory] is a storage for tests and simulation; package backend has one that
-// uses Badger.
+// Package mvcc serves the etcd API: it implements the key space as a state machine without I/O.
+// [Store] has the revisions, transactions, leases, alarms and compaction. [Hub] has the watches.
+// [Lessor] is the leader's clock for leases. The package starts no goroutine, uses no lock, and
+// reads neither a clock nor random numbers. It returns what must be stored as a [Batch], and reads
+// stored values from a [Storage]. [Memory] is a storage for tests and simulation; package backend
+// has one that uses Badger. This package is a part of the zebu server, and is not meant for other
+// modules.
 //
 // Requests and responses are etcd's own messages (go.etcd.io/etcd/api/v3). Errors are the values of
 // its rpctypes, because clients compare their texts. A gateway passes both on and only fills in the
@@ -27,7 +28,7 @@
 // linearizable read must first wait until the local state has reached the read point that a quorum
 // has confirmed. [ReadOnly] transactions are reads too.
 //
-// Watches. The server sends the deliveries to the streams in the order in which the Hub returns
+// Watches. The server sends the responses to the streams in the order in which the Hub returns
 // them. If a stream accepts no more, the server blocks it with [Hub.Block], and the other streams
 // continue. While watches lag, the server calls [Hub.StartCatchUp] with the lock held,
 // [CatchUp.Read] on a view without it, and [Hub.FinishCatchUp] with the lock held. While

@@ -23,9 +23,9 @@ const (
 	reasonEmpty     = "mvcc: watcher range is empty"
 )
 
-// Delivery is a message to a stream. The deliveries to a stream must be sent in the order in which
-// the Hub's methods return them.
-type Delivery struct {
+// WatchResponse is a message to a stream. The responses to a stream must be sent in the order in
+// which the Hub's methods return them.
+type WatchResponse struct {
 	Stream          StreamID
 	Watch           int64
 	Revision        int64 // for the header; 0 if a compaction has ended the watch, as in etcd
@@ -33,7 +33,7 @@ type Delivery struct {
 	Canceled        bool
 	CompactRevision int64
 	Reason          string
-	// Events contains whole revisions. Deliveries that share this slice follow one another in the
+	// Events contains whole revisions. Responses that share this slice follow one another in the
 	// result of a call, so it needs to be encoded only once.
 	Events   []*mvccpb.Event
 	Bytes    int  // approximate size of Events
@@ -46,8 +46,8 @@ type Previous interface {
 	PrevKV(key []byte, rev int64) (*mvccpb.KeyValue, error)
 }
 
-// Hub delivers changes to watches. A watch is either synced or lagging. A synced watch has received
-// all revisions up to the current one, and [Hub.Publish] delivers the next one. A lagging watch
+// Hub passes changes to watches. A watch is either synced or lagging. A synced watch has received
+// all revisions up to the current one, and [Hub.Publish] passes the next one. A lagging watch
 // catches up with the history ([Hub.StartCatchUp]). Each watch gets every revision once, in order
 // and whole. Like the Store, a Hub has no lock.
 type Hub struct {
@@ -78,8 +78,8 @@ type watcher struct {
 	options       watchOptions
 	syncedIndex   int   // index in group.synced[options], -1 if it lags
 	start         int64 // first revision that the client has requested, 0 if none
-	next          int64 // first revision to deliver, if it lags or starts in the future
-	sentSinceTick bool  // has had a delivery since the last progress tick
+	next          int64 // first revision to send, if it lags or starts in the future
+	sentSinceTick bool  // has had a response since the last progress tick
 	progress      bool
 	fragment      bool
 	removed       bool
@@ -97,11 +97,11 @@ const (
 )
 
 // wants reports whether watches with these options get an event.
-func (c watchOptions) wants(e *mvccpb.Event) bool {
+func (o watchOptions) wants(e *mvccpb.Event) bool {
 	if e.Type == mvccpb.DELETE {
-		return c&noDelete == 0
+		return o&noDelete == 0
 	}
-	return c&noPut == 0
+	return o&noPut == 0
 }
 
 // watcherGroup contains all watches of the same keys.
@@ -134,8 +134,8 @@ func (h *Hub) Lagging() (n int) {
 	return n
 }
 
-// Create starts a watch. The stream need not exist yet. The delivery is the answer to the client.
-func (h *Hub) Create(id StreamID, r *pb.WatchCreateRequest) Delivery {
+// Create starts a watch. The stream need not exist yet. It returns the response for the client.
+func (h *Hub) Create(id StreamID, r *pb.WatchCreateRequest) WatchResponse {
 	s := h.streams[id]
 	if s == nil {
 		s = &stream{id: id, watches: map[int64]*watcher{}}
@@ -146,7 +146,7 @@ func (h *Hub) Create(id StreamID, r *pb.WatchCreateRequest) Delivery {
 		key = []byte{0}
 	}
 	keys := makeInterval(key, r.RangeEnd)
-	refused := Delivery{
+	refused := WatchResponse{
 		Stream:   id,
 		Watch:    NoWatch,
 		Revision: h.revision,
@@ -199,7 +199,7 @@ func (h *Hub) Create(id StreamID, r *pb.WatchCreateRequest) Delivery {
 	} else {
 		h.lagging = append(h.lagging, w)
 	}
-	return Delivery{Stream: id, Watch: w.id, Revision: h.revision, Created: true}
+	return WatchResponse{Stream: id, Watch: w.id, Revision: h.revision, Created: true}
 }
 
 // addToGroup adds a watch to the group for the given keys, and creates the group if necessary.
@@ -244,13 +244,13 @@ func (h *Hub) markUnsynced(w *watcher, next int64) {
 }
 
 // Cancel ends a watch at its client's request. For an unknown watch there is no answer.
-func (h *Hub) Cancel(id StreamID, watch int64) []Delivery {
+func (h *Hub) Cancel(id StreamID, watch int64) []WatchResponse {
 	s := h.streams[id]
 	if s == nil || s.watches[watch] == nil {
 		return nil
 	}
 	h.drop(s.watches[watch])
-	return []Delivery{{Stream: id, Watch: watch, Revision: h.revision, Canceled: true}}
+	return []WatchResponse{{Stream: id, Watch: watch, Revision: h.revision, Canceled: true}}
 }
 
 // drop removes a watch. It may remain in h.lagging until the next round.
@@ -272,7 +272,7 @@ func (h *Hub) drop(w *watcher) {
 	}
 }
 
-// CloseStream ends all watches of a stream, without deliveries.
+// CloseStream ends all watches of a stream, without responses.
 func (h *Hub) CloseStream(id StreamID) {
 	s := h.streams[id]
 	if s == nil {
@@ -300,7 +300,7 @@ func (h *Hub) Block(id StreamID) {
 	}
 }
 
-// Unblock reports that a stream accepts deliveries again.
+// Unblock reports that a stream accepts responses again.
 func (h *Hub) Unblock(id StreamID) {
 	if s := h.streams[id]; s != nil {
 		s.blocked = false
@@ -325,7 +325,7 @@ func (h *Hub) Reset(revision int64) {
 // Progress answers a client's question about the progress of its stream. If all its watches have
 // started and are synced, they have received everything up to the current revision. Otherwise, or
 // if there are no watches, there is no answer.
-func (h *Hub) Progress(id StreamID) []Delivery {
+func (h *Hub) Progress(id StreamID) []WatchResponse {
 	s := h.streams[id]
 	if s == nil || len(s.watches) == 0 {
 		return nil
@@ -335,7 +335,7 @@ func (h *Hub) Progress(id StreamID) []Delivery {
 			return nil
 		}
 	}
-	return []Delivery{{Stream: id, Watch: NoWatch, Revision: h.revision}}
+	return []WatchResponse{{Stream: id, Watch: NoWatch, Revision: h.revision}}
 }
 
 // upToDate reports whether a watch has started and has received everything up to the current
@@ -343,13 +343,13 @@ func (h *Hub) Progress(id StreamID) []Delivery {
 func (h *Hub) upToDate(w *watcher) bool { return w.syncedIndex >= 0 && w.start <= h.revision }
 
 // ProgressTick must be called once per interval. It returns a progress message for each watch that
-// has requested them and has had no delivery since the last call.
-func (h *Hub) ProgressTick() (out []Delivery) {
+// has requested them and has had no response since the last call.
+func (h *Hub) ProgressTick() (out []WatchResponse) {
 	for _, id := range slices.Sorted(maps.Keys(h.streams)) {
 		s := h.streams[id]
 		for _, w := range s.inOrder() {
 			if w.progress && !w.sentSinceTick && !s.blocked && h.upToDate(w) {
-				out = append(out, Delivery{Stream: id, Watch: w.id, Revision: h.revision})
+				out = append(out, WatchResponse{Stream: id, Watch: w.id, Revision: h.revision})
 			}
 			w.sentSinceTick = false
 		}

@@ -84,7 +84,7 @@ func (m *watchModel) apply(r Message) {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	m.deliver(out)
+	m.receive(out)
 }
 
 func (m *watchModel) write() {
@@ -175,7 +175,7 @@ func (m *watchModel) expected(w *clientWatch, upto int64) (list []*mvccpb.Event)
 	return list
 }
 
-func (m *watchModel) deliver(out []Delivery) {
+func (m *watchModel) receive(out []WatchResponse) {
 	m.t.Helper()
 	for _, d := range out {
 		if m.blocked[d.Stream] && len(d.Events) > 0 {
@@ -204,12 +204,12 @@ func (m *watchModel) deliver(out []Delivery) {
 			m.seen["progress"]++
 			m.checkProgress(w, d.Revision)
 		default:
-			m.checkDelivery(w, d)
+			m.checkResponse(w, d)
 		}
 	}
 }
 
-func (m *watchModel) checkDelivery(w *clientWatch, d Delivery) {
+func (m *watchModel) checkResponse(w *clientWatch, d WatchResponse) {
 	m.t.Helper()
 	if n := len(w.got); n > 0 && w.got[n-1].Kv.ModRevision >= d.Events[0].Kv.ModRevision {
 		m.t.Fatalf("revision %d again, or torn: %+v", w.got[n-1].Kv.ModRevision, d)
@@ -266,7 +266,7 @@ func (m *watchModel) catchUp() {
 		if err != nil {
 			m.t.Fatal(err)
 		}
-		m.deliver(out)
+		m.receive(out)
 		m.job = job
 		if job != nil {
 			m.view = m.store.storage.View()
@@ -282,7 +282,7 @@ func (m *watchModel) catchUp() {
 			m.t.Fatal(err)
 		}
 		m.seen["round from history"]++
-		m.deliver(out)
+		m.receive(out)
 		m.job = nil
 	}
 }
@@ -324,9 +324,9 @@ func (m *watchModel) step() {
 			}
 		}
 	case n < 80:
-		m.deliver(m.hub.Progress(stream))
+		m.receive(m.hub.Progress(stream))
 	case n < 82:
-		m.deliver(m.hub.ProgressTick())
+		m.receive(m.hub.ProgressTick())
 	case n < 83:
 		m.hub.Reset(m.store.Revision())
 	default:

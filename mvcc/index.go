@@ -162,23 +162,23 @@ func makeInterval(key, end []byte) interval {
 	return interval{key: string(key), end: string(end)}
 }
 
-func (r interval) contains(key string) bool {
-	if r.single {
-		return key == r.key
+func (iv interval) contains(key string) bool {
+	if iv.single {
+		return key == iv.key
 	}
-	return key >= r.key && (r.open || key < r.end)
+	return key >= iv.key && (iv.open || key < iv.end)
 }
 
 // visit calls f with the keys of an interval in order, until f returns false.
-func (x *index) visit(r interval, f func(key string, e *entry) bool) {
-	if r.single {
-		if e, ok := x.keys.Get(r.key); ok {
-			f(r.key, e)
+func (x *index) visit(iv interval, f func(key string, e *entry) bool) {
+	if iv.single {
+		if e, ok := x.keys.Get(iv.key); ok {
+			f(iv.key, e)
 		}
 		return
 	}
-	x.keys.Ascend(r.key, func(key string, e *entry) bool {
-		return (r.open || key < r.end) && f(key, e)
+	x.keys.Ascend(iv.key, func(key string, e *entry) bool {
+		return (iv.open || key < iv.end) && f(key, e)
 	})
 }
 

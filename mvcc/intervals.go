@@ -39,10 +39,10 @@ func (b bound) compare(o bound) int {
 	return cmp.Compare(b.key, o.key)
 }
 
-func (r interval) bound() bound { return bound{r.end, r.open} }
+func (iv interval) bound() bound { return bound{iv.end, iv.open} }
 
-func (r interval) compare(o interval) int {
-	return cmp.Or(cmp.Compare(r.key, o.key), r.bound().compare(o.bound()))
+func (iv interval) compare(o interval) int {
+	return cmp.Or(cmp.Compare(iv.key, o.key), iv.bound().compare(o.bound()))
 }
 
 func (n *intervalNode) update() {
@@ -55,9 +55,9 @@ func (n *intervalNode) update() {
 }
 
 // find returns the group for exactly these keys, or nil if there is none.
-func (t *intervals) find(r interval) *watcherGroup {
-	for n := t.root; n != nil; {
-		switch c := r.compare(n.group.keys); {
+func (ivs *intervals) find(iv interval) *watcherGroup {
+	for n := ivs.root; n != nil; {
+		switch c := iv.compare(n.group.keys); {
 		case c == 0:
 			return n.group
 		case c < 0:
@@ -70,12 +70,12 @@ func (t *intervals) find(r interval) *watcherGroup {
 }
 
 // insert adds a group. There must be none for the same keys yet.
-func (t *intervals) insert(group *watcherGroup) {
+func (ivs *intervals) insert(group *watcherGroup) {
 	h := fnv.New32a()
 	for _, s := range []string{group.keys.key, "\x00", group.keys.end} {
 		h.Write([]byte(s)) // cannot fail
 	}
-	t.root = t.root.insert(&intervalNode{group: group, priority: h.Sum32()})
+	ivs.root = ivs.root.insert(&intervalNode{group: group, priority: h.Sum32()})
 }
 
 func (n *intervalNode) insert(x *intervalNode) *intervalNode {
@@ -112,19 +112,19 @@ func (n *intervalNode) split(at interval) (before, after *intervalNode) {
 }
 
 // remove removes the group for exactly these keys.
-func (t *intervals) remove(r interval) { t.root = t.root.remove(r) }
+func (ivs *intervals) remove(iv interval) { ivs.root = ivs.root.remove(iv) }
 
-func (n *intervalNode) remove(r interval) *intervalNode {
+func (n *intervalNode) remove(iv interval) *intervalNode {
 	if n == nil {
 		return nil
 	}
-	switch c := r.compare(n.group.keys); {
+	switch c := iv.compare(n.group.keys); {
 	case c == 0:
 		return merge(n.left, n.right)
 	case c < 0:
-		n.left = n.left.remove(r)
+		n.left = n.left.remove(iv)
 	default:
-		n.right = n.right.remove(r)
+		n.right = n.right.remove(iv)
 	}
 	n.update()
 	return n
@@ -147,7 +147,7 @@ func merge(a, b *intervalNode) *intervalNode {
 }
 
 // stab calls f with each group whose range contains key, in the order of their starts.
-func (t *intervals) stab(key string, f func(*watcherGroup)) { t.root.stab(key, f) }
+func (ivs *intervals) stab(key string, f func(*watcherGroup)) { ivs.root.stab(key, f) }
 
 func (n *intervalNode) stab(key string, f func(*watcherGroup)) {
 	if n == nil || !n.last.includes(key) {

@@ -11,11 +11,11 @@ const (
 	maxRecentSize = 4 << 20
 )
 
-// Publish delivers a new revision, from the Result of [Store.Apply], to the synced watches. It
+// Publish passes a new revision, from the Result of [Store.Apply], to the synced watches. It
 // fails only if the storage fails.
 func (h *Hub) Publish(
 	revision int64, events []*mvccpb.Event, previous Previous,
-) ([]Delivery, error) {
+) ([]WatchResponse, error) {
 	if len(events) == 0 {
 		return nil, nil
 	}
@@ -23,7 +23,7 @@ func (h *Hub) Publish(
 	h.keepRecent(Changes{Revision: revision, Events: events})
 	touched := h.match(events)
 	prev := prevCache{previous: previous}
-	var out []Delivery
+	var out []WatchResponse
 	for _, group := range touched {
 		list := group.events
 		group.events = nil
@@ -61,9 +61,11 @@ func (h *Hub) match(events []*mvccpb.Event) (touched []*watcherGroup) {
 	return touched
 }
 
-// notify delivers events of the current revision to synced watches. Watches of a blocked stream
+// notify passes events of the current revision to synced watches. Watches of a blocked stream
 // start to lag.
-func (h *Hub) notify(out []Delivery, synced []*watcher, events []*mvccpb.Event) []Delivery {
+func (h *Hub) notify(
+	out []WatchResponse, synced []*watcher, events []*mvccpb.Event,
+) []WatchResponse {
 	size := bytesOf(events)
 	for i := len(synced) - 1; i >= 0; i-- { // backwards: markUnsynced removes from the list
 		w := synced[i]
@@ -72,15 +74,15 @@ func (h *Hub) notify(out []Delivery, synced []*watcher, events []*mvccpb.Event) 
 		case w.stream.blocked:
 			h.markUnsynced(w, h.revision)
 		default:
-			out = append(out, w.delivery(h.revision, events, size))
+			out = append(out, w.response(h.revision, events, size))
 		}
 	}
 	return out
 }
 
-func (w *watcher) delivery(revision int64, events []*mvccpb.Event, size int) Delivery {
+func (w *watcher) response(revision int64, events []*mvccpb.Event, size int) WatchResponse {
 	w.sentSinceTick = true
-	return Delivery{
+	return WatchResponse{
 		Stream:   w.stream.id,
 		Watch:    w.id,
 		Revision: revision,
@@ -129,16 +131,16 @@ type prevCache struct {
 
 // selectEvents returns the events for watches with the options c, with previous values if c
 // requests them.
-func (p *prevCache) selectEvents(c watchOptions, events []*mvccpb.Event) ([]*mvccpb.Event, error) {
-	if c == 0 {
+func (p *prevCache) selectEvents(o watchOptions, events []*mvccpb.Event) ([]*mvccpb.Event, error) {
+	if o == 0 {
 		return events, nil
 	}
 	var selected []*mvccpb.Event
 	for _, e := range events {
-		if !c.wants(e) {
+		if !o.wants(e) {
 			continue
 		}
-		if c&withPrev != 0 {
+		if o&withPrev != 0 {
 			var err error
 			if e, err = p.addPrevKV(e); err != nil {
 				return nil, err

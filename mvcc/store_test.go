@@ -479,19 +479,19 @@ type fakeAuthority struct {
 	s *Store
 }
 
-func (j *fakeAuthority) Permit(r Record) error {
+func (a *fakeAuthority) Permit(r Record) error {
 	if r.User != "root" {
 		return ErrEmptyKey // any error will do
 	}
 	return nil
 }
 
-func (j *fakeAuthority) Apply(_ proto.Zxid, request Message) (Message, error) {
+func (a *fakeAuthority) Apply(_ proto.Zxid, request Message) (Message, error) {
 	if r, ok := request.(*pb.AuthUserAddRequest); ok {
-		j.s.SetAuth("user/"+r.Name, []byte(r.HashedPassword))
+		a.s.SetAuth("user/"+r.Name, []byte(r.HashedPassword))
 		return &pb.AuthUserAddResponse{}, nil
 	}
-	j.s.RemoveAuth("user/" + request.(*pb.AuthUserDeleteRequest).Name)
+	a.s.RemoveAuth("user/" + request.(*pb.AuthUserDeleteRequest).Name)
 	return &pb.AuthUserDeleteResponse{}, nil
 }
 

@@ -175,7 +175,7 @@ type HostPort struct {
 }
 
 // String returns host:port. An IPv6 address is in brackets.
-func (a HostPort) String() string { return net.JoinHostPort(a.Host, strconv.Itoa(a.Port)) }
+func (hp HostPort) String() string { return net.JoinHostPort(hp.Host, strconv.Itoa(hp.Port)) }
 
 // ParseHostPort parses the format of [HostPort.String].
 func ParseHostPort(s string) (HostPort, error) {

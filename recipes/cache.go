@@ -43,7 +43,7 @@ type Change struct {
 // While no server can be reached, the copy stays unchanged. After the loss of a session, the cache
 // reads every node again.
 type cache struct {
-	c         *Client
+	client    *Client
 	root      string
 	depth     int // levels of nodes below the root that are cached; -1 for all
 	onChange  []func(Change)
@@ -78,9 +78,9 @@ const (
 
 // newCache starts a cache. One goroutine calls the functions in onChange with every change, in
 // order. They must not close the cache.
-func newCache(c *Client, root string, depth int, onChange []func(Change)) *cache {
-	k := &cache{
-		c:        c,
+func newCache(client *Client, root string, depth int, onChange []func(Change)) *cache {
+	c := &cache{
+		client:   client,
 		root:     path.Clean(root),
 		depth:    depth,
 		onChange: onChange,
@@ -91,37 +91,37 @@ func newCache(c *Client, root string, depth int, onChange []func(Change)) *cache
 		wake:     make(chan struct{}, 1),
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	k.stop = stop
-	unhook := c.addHook(k.handleEvent)
-	k.markDirty(k.root, data|nodeChildren)
-	if !c.spawn(func() {
-		defer close(k.ended)
+	c.stop = stop
+	unhook := client.addHook(c.handleEvent)
+	c.markDirty(c.root, data|nodeChildren)
+	if !client.spawn(func() {
+		defer close(c.ended)
 		defer unhook()
-		k.run(ctx)
+		c.run(ctx)
 	}) {
 		unhook()
-		close(k.ended)
+		close(c.ended)
 	}
-	return k
+	return c
 }
 
 // handleEvent marks what a watch has reported as changed.
-func (k *cache) handleEvent(e zk.Event) {
-	if e.Path != k.root && !strings.HasPrefix(e.Path, k.childPrefix(k.root)) {
+func (c *cache) handleEvent(e zk.Event) {
+	if e.Path != c.root && !strings.HasPrefix(e.Path, c.childPrefix(c.root)) {
 		return
 	}
 	switch e.Type {
 	case zk.EventNodeDataChanged:
-		k.markDirty(e.Path, data)
+		c.markDirty(e.Path, data)
 	case zk.EventNodeChildrenChanged:
-		k.markDirty(e.Path, nodeChildren)
+		c.markDirty(e.Path, nodeChildren)
 	case zk.EventNodeCreated, zk.EventNodeDeleted, zk.EventNotWatching:
-		k.markDirty(e.Path, data|nodeChildren)
+		c.markDirty(e.Path, data|nodeChildren)
 	}
 }
 
 // childPrefix returns the prefix of the paths below p.
-func (k *cache) childPrefix(p string) string {
+func (c *cache) childPrefix(p string) string {
 	if p == "/" {
 		return p
 	}
@@ -129,134 +129,134 @@ func (k *cache) childPrefix(p string) string {
 }
 
 // level returns how many levels below the root p is.
-func (k *cache) level(p string) int {
-	if p == k.root {
+func (c *cache) level(p string) int {
+	if p == c.root {
 		return 0
 	}
-	return strings.Count(p[len(k.childPrefix(k.root)):], "/") + 1
+	return strings.Count(p[len(c.childPrefix(c.root)):], "/") + 1
 }
 
-func (k *cache) markDirty(p string, a nodePart) {
-	k.dirtyMu.Lock()
-	defer k.dirtyMu.Unlock()
-	if k.dirty[p] == 0 {
-		k.order = append(k.order, p)
+func (c *cache) markDirty(p string, a nodePart) {
+	c.dirtyMu.Lock()
+	defer c.dirtyMu.Unlock()
+	if c.dirty[p] == 0 {
+		c.order = append(c.order, p)
 	}
-	k.dirty[p] |= a
+	c.dirty[p] |= a
 	select {
-	case k.wake <- struct{}{}:
+	case c.wake <- struct{}{}:
 	default:
 	}
 }
 
-func (k *cache) next() (string, nodePart) {
-	k.dirtyMu.Lock()
-	defer k.dirtyMu.Unlock()
-	if len(k.order) == 0 {
+func (c *cache) next() (string, nodePart) {
+	c.dirtyMu.Lock()
+	defer c.dirtyMu.Unlock()
+	if len(c.order) == 0 {
 		return "", 0
 	}
-	p := k.order[0]
-	k.order = k.order[1:]
-	a := k.dirty[p]
-	delete(k.dirty, p)
+	p := c.order[0]
+	c.order = c.order[1:]
+	a := c.dirty[p]
+	delete(c.dirty, p)
 	return p, a
 }
 
-func (k *cache) run(ctx context.Context) {
+func (c *cache) run(ctx context.Context) {
 	for {
-		for p, a := k.next(); a != 0; p, a = k.next() {
-			if err := k.refresh(ctx, p, a); err != nil {
+		for p, a := c.next(); a != 0; p, a = c.next() {
+			if err := c.refresh(ctx, p, a); err != nil {
 				if ctx.Err() != nil || errors.Is(err, ErrClosed) {
 					return
 				}
-				k.mu.Lock()
-				k.err = err
-				k.mu.Unlock()
+				c.mu.Lock()
+				c.err = err
+				c.mu.Unlock()
 			}
 		}
-		k.readyOnce.Do(func() { close(k.ready) })
+		c.readyOnce.Do(func() { close(c.ready) })
 		select {
-		case <-k.wake:
+		case <-c.wake:
 		case <-ctx.Done():
 			return
-		case <-k.c.done:
+		case <-c.client.done:
 			return
 		}
 	}
 }
 
 // refresh reads the changed parts of a node and sets their watches again.
-func (k *cache) refresh(ctx context.Context, p string, a nodePart) error {
-	if p != k.root && !k.has(path.Dir(p), path.Base(p)) {
-		k.remove(p)
+func (c *cache) refresh(ctx context.Context, p string, a nodePart) error {
+	if p != c.root && !c.has(path.Dir(p), path.Base(p)) {
+		c.remove(p)
 		return nil // no longer in the cache
 	}
 	if a&data != 0 {
-		n, err := readWithNewWatch(ctx, k.c, readNodeW(p))
+		n, err := readWithNewWatch(ctx, c.client, readNodeW(p))
 		if errors.Is(err, zk.ErrNoNode) {
-			k.remove(p)
-			if p != k.root {
+			c.remove(p)
+			if p != c.root {
 				return nil // the watch of its parent reports when it exists again
 			}
-			stat, err := readWithNewWatch(ctx, k.c, readStatW(p))
+			stat, err := readWithNewWatch(ctx, c.client, readStatW(p))
 			if err == nil && stat != nil {
-				k.markDirty(p, data|nodeChildren)
+				c.markDirty(p, data|nodeChildren)
 			}
 			return err
 		}
 		if err != nil {
 			return err
 		}
-		k.put(Node{p, n.data, *n.stat})
+		c.put(Node{p, n.data, *n.stat})
 	}
-	if a&nodeChildren == 0 || k.level(p) == k.depth {
+	if a&nodeChildren == 0 || c.level(p) == c.depth {
 		return nil
 	}
-	names, err := readWithNewWatch(ctx, k.c, readChildrenW(p))
+	names, err := readWithNewWatch(ctx, c.client, readChildrenW(p))
 	if errors.Is(err, zk.ErrNoNode) {
-		k.markDirty(p, data|nodeChildren)
+		c.markDirty(p, data|nodeChildren)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	k.updateChildren(p, names)
+	c.updateChildren(p, names)
 	return nil
 }
 
-func (k *cache) has(parent, name string) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	n := k.nodes[parent]
+func (c *cache) has(parent, name string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n := c.nodes[parent]
 	return n != nil && n.children[name]
 }
 
 // put stores the state of a node.
-func (k *cache) put(n Node) {
-	k.mu.Lock()
-	old := k.nodes[n.Path]
+func (c *cache) put(n Node) {
+	c.mu.Lock()
+	old := c.nodes[n.Path]
 	kind := Added
 	switch {
 	case old == nil:
-		k.nodes[n.Path] = &cached{node: n, children: map[string]bool{}}
+		c.nodes[n.Path] = &cached{node: n, children: map[string]bool{}}
 	case old.node.Stat.Czxid == n.Stat.Czxid && old.node.Stat.Mzxid == n.Stat.Mzxid:
 		old.node.Stat = n.Stat
-		k.mu.Unlock()
+		c.mu.Unlock()
 		return
 	default:
 		kind = Updated
 		old.node = n
 	}
-	k.mu.Unlock()
-	k.notify(Change{kind, n})
+	c.mu.Unlock()
+	c.notify(Change{kind, n})
 }
 
 // updateChildren compares the children of a node with the cached ones.
-func (k *cache) updateChildren(p string, names []string) {
-	k.mu.Lock()
-	n := k.nodes[p]
+func (c *cache) updateChildren(p string, names []string) {
+	c.mu.Lock()
+	n := c.nodes[p]
 	if n == nil {
-		k.mu.Unlock()
+		c.mu.Unlock()
 		return
 	}
 	now := map[string]bool{}
@@ -273,75 +273,75 @@ func (k *cache) updateChildren(p string, names []string) {
 		}
 	}
 	n.children = now
-	k.mu.Unlock()
+	c.mu.Unlock()
 	for _, name := range slices.Sorted(slices.Values(gone)) {
-		k.remove(path.Join(p, name))
+		c.remove(path.Join(p, name))
 	}
 	for _, name := range slices.Sorted(slices.Values(added)) {
-		k.markDirty(path.Join(p, name), data|nodeChildren)
+		c.markDirty(path.Join(p, name), data|nodeChildren)
 	}
 }
 
 // remove removes a node and everything below it, children before parents.
-func (k *cache) remove(p string) {
-	k.mu.Lock()
-	n := k.nodes[p]
+func (c *cache) remove(p string) {
+	c.mu.Lock()
+	n := c.nodes[p]
 	// Remove the name even if the node was never read, so that a new node with it is noticed.
-	if parent := k.nodes[path.Dir(p)]; parent != nil && p != k.root {
+	if parent := c.nodes[path.Dir(p)]; parent != nil && p != c.root {
 		delete(parent.children, path.Base(p))
 	}
-	k.mu.Unlock()
+	c.mu.Unlock()
 	if n == nil {
 		return
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.children)) {
-		k.remove(path.Join(p, name))
+		c.remove(path.Join(p, name))
 	}
-	k.mu.Lock()
-	delete(k.nodes, p)
-	k.mu.Unlock()
-	k.notify(Change{Removed, n.node})
+	c.mu.Lock()
+	delete(c.nodes, p)
+	c.mu.Unlock()
+	c.notify(Change{Removed, n.node})
 }
 
-func (k *cache) notify(c Change) {
-	for _, f := range k.onChange {
-		f(c)
+func (c *cache) notify(change Change) {
+	for _, f := range c.onChange {
+		f(change)
 	}
 }
 
 // Ready waits until everything has been read once. It returns an error if the server has rejected a
 // read.
-func (k *cache) Ready(ctx context.Context) error {
-	if err := k.c.await(ctx, k.ready); err != nil {
+func (c *cache) Ready(ctx context.Context) error {
+	if err := c.client.await(ctx, c.ready); err != nil {
 		return err
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.err
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.err
 }
 
 // Close stops the updates and waits until no function is being called. The cached nodes can still
 // be read.
-func (k *cache) Close() {
-	k.stop()
-	<-k.ended
+func (c *cache) Close() {
+	c.stop()
+	<-c.ended
 }
 
-func (k *cache) get(p string) (Node, bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if n := k.nodes[p]; n != nil {
+func (c *cache) get(p string) (Node, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if n := c.nodes[p]; n != nil {
 		return n.node, true
 	}
 	return Node{}, false
 }
 
 // all returns the cached nodes, sorted by path.
-func (k *cache) all() []Node {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	nodes := make([]Node, 0, len(k.nodes))
-	for _, n := range k.nodes {
+func (c *cache) all() []Node {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	nodes := make([]Node, 0, len(c.nodes))
+	for _, n := range c.nodes {
 		nodes = append(nodes, n.node)
 	}
 	slices.SortFunc(nodes, func(a, b Node) int { return strings.Compare(a.Path, b.Path) })

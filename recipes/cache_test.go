@@ -205,11 +205,11 @@ type recordingConn struct {
 	sent chan []byte
 }
 
-func (s recordingConn) Write(b []byte) (int, error) {
+func (c recordingConn) Write(b []byte) (int, error) {
 	if len(b) >= 20 && binary.BigEndian.Uint32(b[8:]) == opSetWatches {
-		s.sent <- bytes.Clone(b)
+		c.sent <- bytes.Clone(b)
 	}
-	return s.Conn.Write(b)
+	return c.Conn.Write(b)
 }
 
 // TestChildRecreatedBeforeFirstRead deletes a child that the cache has listed but not read. It

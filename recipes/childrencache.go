@@ -22,13 +22,13 @@ func NewChildrenCache(c *Client, dir string, onChange ...func(Change)) *Children
 }
 
 // Children returns the children, sorted by name.
-func (k *ChildrenCache) Children() []Node {
-	nodes := k.all()
-	if len(nodes) > 0 && nodes[0].Path == k.root {
+func (c *ChildrenCache) Children() []Node {
+	nodes := c.all()
+	if len(nodes) > 0 && nodes[0].Path == c.root {
 		nodes = nodes[1:]
 	}
 	return nodes
 }
 
 // Child returns the child with the given name.
-func (k *ChildrenCache) Child(name string) (Node, bool) { return k.get(path.Join(k.root, name)) }
+func (c *ChildrenCache) Child(name string) (Node, bool) { return c.get(path.Join(c.root, name)) }

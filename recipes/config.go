@@ -60,58 +60,58 @@ func OpenConfig(ctx context.Context, c *Client, root string, o ConfigOptions) (*
 	if o.Settle == 0 {
 		o.Settle = 50 * time.Millisecond
 	}
-	k := &Config{
+	config := &Config{
 		o:       o,
 		root:    path.Clean(root),
 		changed: make(chan struct{}, 1),
 		done:    make(chan struct{}),
 	}
-	k.tree = NewTreeCache(c, k.root, func(Change) { k.wake() })
-	err := k.tree.Ready(ctx)
+	config.tree = NewTreeCache(c, config.root, func(Change) { config.wake() })
+	err := config.tree.Ready(ctx)
 	if err == nil {
-		err = k.apply()
+		err = config.apply()
 	}
 	if err != nil {
-		if fileErr := k.load(); fileErr != nil {
-			k.tree.Close()
+		if fileErr := config.load(); fileErr != nil {
+			config.tree.Close()
 			return nil, fmt.Errorf("settings %s: %w", root, errors.Join(err, fileErr))
 		}
-		k.fail(fmt.Errorf("settings %s are read from %s: %w", root, o.File, err))
+		config.fail(fmt.Errorf("settings %s are read from %s: %w", root, o.File, err))
 	}
 	running, stop := context.WithCancel(context.Background())
-	k.stop = stop
+	config.stop = stop
 	if !c.spawn(func() {
-		defer close(k.done)
-		k.run(running, c)
+		defer close(config.done)
+		config.run(running, c)
 	}) {
-		close(k.done)
+		close(config.done)
 	}
-	return k, nil
+	return config, nil
 }
 
-func (k *Config) wake() {
+func (c *Config) wake() {
 	select {
-	case k.changed <- struct{}{}:
+	case c.changed <- struct{}{}:
 	default:
 	}
 }
 
-func (k *Config) fail(err error) {
-	if k.o.OnError != nil {
-		k.o.OnError(err)
+func (c *Config) fail(err error) {
+	if c.o.OnError != nil {
+		c.o.OnError(err)
 	}
 }
 
 // run applies changes until ctx or the client ends.
-func (k *Config) run(ctx context.Context, c *Client) {
-	if k.tree.Ready(ctx) == nil {
-		k.wake() // for changes since the first read
+func (c *Config) run(ctx context.Context, client *Client) {
+	if c.tree.Ready(ctx) == nil {
+		c.wake() // for changes since the first read
 	}
 	for {
-		if c.await(ctx, k.changed) != nil {
+		if client.await(ctx, c.changed) != nil {
 			return
 		}
-		timer := time.NewTimer(k.o.Settle)
+		timer := time.NewTimer(c.o.Settle)
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
@@ -119,41 +119,41 @@ func (k *Config) run(ctx context.Context, c *Client) {
 			return
 		}
 		select { // apply handles the changes that arrived meanwhile
-		case <-k.changed:
+		case <-c.changed:
 		default:
 		}
-		if err := k.apply(); err != nil {
-			k.fail(fmt.Errorf("settings %s: %w", k.root, err))
+		if err := c.apply(); err != nil {
+			c.fail(fmt.Errorf("settings %s: %w", c.root, err))
 		}
 	}
 }
 
 // apply makes the current tree the settings in effect, if they are valid.
-func (k *Config) apply() error {
+func (c *Config) apply() error {
 	next, parents := map[string]string{}, map[string]bool{}
-	nodes := k.tree.Nodes()
+	nodes := c.tree.Nodes()
 	for _, n := range nodes {
 		parents[path.Dir(n.Path)] = true
 	}
 	for _, n := range nodes {
-		if n.Path != k.root && (len(n.Data) > 0 || !parents[n.Path]) {
-			next[strings.TrimPrefix(n.Path[len(k.root):], "/")] = string(n.Data)
+		if n.Path != c.root && (len(n.Data) > 0 || !parents[n.Path]) {
+			next[strings.TrimPrefix(n.Path[len(c.root):], "/")] = string(n.Data)
 		}
 	}
-	last := k.current.Load()
+	last := c.current.Load()
 	if last != nil && maps.Equal(*last, next) {
 		return nil
 	}
-	if k.o.Check != nil {
-		if err := k.o.Check(maps.Clone(next)); err != nil {
+	if c.o.Check != nil {
+		if err := c.o.Check(maps.Clone(next)); err != nil {
 			return fmt.Errorf("rejected: %w", err)
 		}
 	}
-	k.current.Store(&next)
-	if err := k.save(next); err != nil {
-		k.fail(err)
+	c.current.Store(&next)
+	if err := c.save(next); err != nil {
+		c.fail(err)
 	}
-	if last != nil && k.o.OnChange != nil {
+	if last != nil && c.o.OnChange != nil {
 		changed := map[string]bool{}
 		for _, m := range []map[string]string{*last, next} {
 			for key := range m {
@@ -164,43 +164,43 @@ func (k *Config) apply() error {
 				}
 			}
 		}
-		k.o.OnChange(slices.Sorted(maps.Keys(changed)))
+		c.o.OnChange(slices.Sorted(maps.Keys(changed)))
 	}
 	return nil
 }
 
 // load reads the settings from the file.
-func (k *Config) load() error {
-	if k.o.File == "" {
+func (c *Config) load() error {
+	if c.o.File == "" {
 		return errors.New("no file with earlier settings")
 	}
-	b, err := os.ReadFile(k.o.File)
+	b, err := os.ReadFile(c.o.File)
 	if err != nil {
 		return err
 	}
 	var settings map[string]string
 	if err := json.Unmarshal(b, &settings); err != nil {
-		return fmt.Errorf("%s: %w", k.o.File, err)
+		return fmt.Errorf("%s: %w", c.o.File, err)
 	}
-	if k.o.Check != nil {
-		if err := k.o.Check(maps.Clone(settings)); err != nil {
-			return fmt.Errorf("%s: rejected: %w", k.o.File, err)
+	if c.o.Check != nil {
+		if err := c.o.Check(maps.Clone(settings)); err != nil {
+			return fmt.Errorf("%s: rejected: %w", c.o.File, err)
 		}
 	}
-	k.current.Store(&settings)
+	c.current.Store(&settings)
 	return nil
 }
 
 // save replaces the file atomically: after a crash, it has either the old or the new settings.
-func (k *Config) save(settings map[string]string) error {
-	if k.o.File == "" {
+func (c *Config) save(settings map[string]string) error {
+	if c.o.File == "" {
 		return nil
 	}
 	b, err := json.MarshalIndent(settings, "", "  ")
 	if err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(k.o.File), filepath.Base(k.o.File)+".*")
+	f, err := os.CreateTemp(filepath.Dir(c.o.File), filepath.Base(c.o.File)+".*")
 	if err != nil {
 		return err
 	}
@@ -213,26 +213,26 @@ func (k *Config) save(settings map[string]string) error {
 		err = closeErr
 	}
 	if err == nil {
-		err = os.Rename(f.Name(), k.o.File)
+		err = os.Rename(f.Name(), c.o.File)
 	}
 	return err
 }
 
 // Close stops the updates. The settings can still be read.
-func (k *Config) Close() {
-	k.once.Do(func() {
-		k.stop()
-		<-k.done
-		k.tree.Close()
+func (c *Config) Close() {
+	c.once.Do(func() {
+		c.stop()
+		<-c.done
+		c.tree.Close()
 	})
 }
 
 // All returns all settings. Do not modify the map.
-func (k *Config) All() map[string]string { return *k.current.Load() }
+func (c *Config) All() map[string]string { return *c.current.Load() }
 
 // Lookup returns the setting for key, if there is one.
-func (k *Config) Lookup(key string) (string, bool) {
-	v, ok := k.All()[key]
+func (c *Config) Lookup(key string) (string, bool) {
+	v, ok := c.All()[key]
 	return v, ok
 }
 
@@ -244,8 +244,8 @@ type Value interface {
 // Setting returns a setting as a value of type T. If the setting does not exist or has no such
 // value, it returns otherwise. Reject such values in Check. Durations have the format of
 // time.ParseDuration.
-func Setting[T Value](k *Config, key string, otherwise T) T {
-	text, ok := k.Lookup(key)
+func Setting[T Value](c *Config, key string, otherwise T) T {
+	text, ok := c.Lookup(key)
 	if !ok {
 		return otherwise
 	}
@@ -284,8 +284,8 @@ func ParseSetting[T Value](text string) (T, error) {
 }
 
 // JSON decodes a setting into v. It returns an error if the setting does not exist.
-func (k *Config) JSON(key string, v any) error {
-	text, ok := k.Lookup(key)
+func (c *Config) JSON(key string, v any) error {
+	text, ok := c.Lookup(key)
 	if !ok {
 		return fmt.Errorf("setting %s does not exist", key)
 	}

@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// DelayQueue delivers each item at the time given with it, or later, and items that are due earlier
-// first. The time is compared with the clock of the client that takes the item. It is compatible
-// with Curator's DistributedDelayQueue with a lockPath; kazoo has no such queue. The guarantees are
-// those of [Queue].
+// DelayQueue hands out each item at the time given with it, or later, and items that are due
+// earlier first. The time is compared with the clock of the client that takes the item. It is
+// compatible with Curator's DistributedDelayQueue with a lockPath; kazoo has no such queue. The
+// guarantees are those of [Queue].
 type DelayQueue struct{ *queue }
 
 // NewDelayQueue returns the queue at a path, in Curator's layout. lockPath is that of

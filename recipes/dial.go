@@ -28,14 +28,14 @@ func (c *Client) dialer(dial zk.Dialer) zk.Dialer {
 		}
 		c.connErr = fmt.Errorf("%s accepts connections but no session: it may have no quorum, or "+
 			"require TLS", address)
-		return &trackedConn{Conn: conn, c: c, first: true, lastZxid: c.lastZxid}, nil
+		return &trackedConn{Conn: conn, client: c, first: true, lastZxid: c.lastZxid}, nil
 	}
 }
 
 // trackedConn is a connection that decodes the frames from a server.
 type trackedConn struct {
 	net.Conn
-	c        *Client
+	client   *Client
 	lastZxid int64    // last zxid seen before this connection
 	first    bool     // the next frame is the response to the connect request
 	head     [20]byte // length and first bytes of the current frame
@@ -43,13 +43,13 @@ type trackedConn struct {
 }
 
 // Read implements [net.Conn].
-func (l *trackedConn) Read(b []byte) (int, error) {
-	n, err := l.Conn.Read(b)
-	l.scan(b[:n])
+func (c *trackedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.scan(b[:n])
 	if err != nil && isAlert(err) {
-		l.c.mu.Lock()
-		defer l.c.mu.Unlock()
-		l.c.connErr = fmt.Errorf("TLS with %s: %w", l.RemoteAddr(), err)
+		c.client.mu.Lock()
+		defer c.client.mu.Unlock()
+		c.client.connErr = fmt.Errorf("TLS with %s: %w", c.RemoteAddr(), err)
 	}
 	return n, err
 }
@@ -60,51 +60,51 @@ const opSetWatches = 101
 
 // Write implements [net.Conn]. It corrects the zxid in requests that set watches again. It relies
 // on go-zookeeper writing one request at a time: length, xid, operation, body.
-func (l *trackedConn) Write(b []byte) (int, error) {
+func (c *trackedConn) Write(b []byte) (int, error) {
 	if len(b) >= 20 && binary.BigEndian.Uint32(b[8:]) == opSetWatches {
 		b = bytes.Clone(b)
-		binary.BigEndian.PutUint64(b[12:], uint64(l.lastZxid))
+		binary.BigEndian.PutUint64(b[12:], uint64(c.lastZxid))
 	}
-	return l.Conn.Write(b)
+	return c.Conn.Write(b)
 }
 
 // scan processes the next bytes of the stream.
-func (l *trackedConn) scan(b []byte) {
+func (c *trackedConn) scan(b []byte) {
 	for len(b) > 0 {
 		want := 4
-		if l.got >= 4 {
-			want += int(binary.BigEndian.Uint32(l.head[:]))
+		if c.got >= 4 {
+			want += int(binary.BigEndian.Uint32(c.head[:]))
 		}
-		n := min(want-l.got, len(b))
-		if l.got < len(l.head) {
-			copy(l.head[l.got:], b[:n])
+		n := min(want-c.got, len(b))
+		if c.got < len(c.head) {
+			copy(c.head[c.got:], b[:n])
 		}
-		l.got += n
+		c.got += n
 		b = b[n:]
-		if l.got >= 4 && l.got == 4+int(binary.BigEndian.Uint32(l.head[:])) {
-			l.handleFrame()
-			l.got = 0
+		if c.got >= 4 && c.got == 4+int(binary.BigEndian.Uint32(c.head[:])) {
+			c.handleFrame()
+			c.got = 0
 		}
 	}
 }
 
 // handleFrame processes a complete frame. Events do not count as responses, because a server sends
 // them even if it has received nothing from this client.
-func (l *trackedConn) handleFrame() {
-	c := l.c
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch xid := int32(binary.BigEndian.Uint32(l.head[4:])); {
-	case l.first: // connect response: protocol version, timeout, session id, password
-		c.granted = grant{
-			id:      int64(binary.BigEndian.Uint64(l.head[12:])),
-			timeout: time.Duration(int32(binary.BigEndian.Uint32(l.head[8:]))) * time.Millisecond,
+func (c *trackedConn) handleFrame() {
+	client := c.client
+	client.mu.Lock()
+	defer client.mu.Unlock()
+	switch xid := int32(binary.BigEndian.Uint32(c.head[4:])); {
+	case c.first: // connect response: protocol version, timeout, session id, password
+		client.granted = grant{
+			id:      int64(binary.BigEndian.Uint64(c.head[12:])),
+			timeout: time.Duration(int32(binary.BigEndian.Uint32(c.head[8:]))) * time.Millisecond,
 		}
-		l.first = false
+		c.first = false
 	case xid == -1: // event
 		return
 	case xid >= 0: // response: xid, zxid
-		c.lastZxid = max(c.lastZxid, int64(binary.BigEndian.Uint64(l.head[8:])))
+		client.lastZxid = max(client.lastZxid, int64(binary.BigEndian.Uint64(c.head[8:])))
 	}
-	c.lastResponse = time.Now()
+	client.lastResponse = time.Now()
 }

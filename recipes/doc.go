@@ -1,7 +1,7 @@
 // Package recipes offers what programs commonly build on ZooKeeper: locks, elections, queues,
 // barriers, counters, ids, groups, service discovery, configuration and caches. It works with zebu
 // and Apache ZooKeeper, through github.com/go-zookeeper/zk, and needs only features of ZooKeeper
-// 3.5.
+// 3.5. Other modules may use this package.
 //
 // # Sessions
 //

@@ -39,7 +39,7 @@ type Election struct {
 
 // NewElection returns the election at a path.
 func NewElection(c *Client, dir string, o ElectionOptions) *Election {
-	l := waitQueue{
+	q := waitQueue{
 		c:       c,
 		dir:     path.Clean(dir),
 		layout:  o.Layout,
@@ -48,9 +48,9 @@ func NewElection(c *Client, dir string, o ElectionOptions) *Election {
 		data:    []byte(o.ID),
 	}
 	if o.Layout == Kazoo {
-		l.marker = kazooLock
+		q.marker = kazooLock
 	}
-	return &Election{waitQueue: l, id: o.ID}
+	return &Election{waitQueue: q, id: o.ID}
 }
 
 // Campaign joins the election and waits until the caller leads. To resign, release the lease.

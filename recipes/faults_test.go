@@ -102,41 +102,41 @@ type faulty struct {
 }
 
 // Write receives one request at a time, because go-zookeeper writes them so.
-func (c *faulty) Write(b []byte) (int, error) {
+func (f *faulty) Write(b []byte) (int, error) {
 	op := int32(-1)
 	if len(b) >= 12 {
 		op = int32(binary.BigEndian.Uint32(b[8:]))
 	}
-	if !c.connected || op <= 0 || op == 11 || op >= 100 || !c.f.due() {
-		return c.Conn.Write(b)
+	if !f.connected || op <= 0 || op == 11 || op >= 100 || !f.f.due() {
+		return f.Conn.Write(b)
 	}
-	switch c.f.what {
+	switch f.f.what {
 	case expiredBefore:
 		// It fails only if the server has stopped after the tests.
-		_ = closeSession(c.f.id, c.f.password)
+		_ = closeSession(f.f.id, f.f.password)
 		fallthrough
 	case requestLost:
-		c.Conn.Close()
+		f.Conn.Close()
 		return 0, net.ErrClosed
 	}
-	c.mu.Lock()
-	c.lose = true
-	c.mu.Unlock()
-	n, err := c.Conn.Write(b)
+	f.mu.Lock()
+	f.lose = true
+	f.mu.Unlock()
+	n, err := f.Conn.Write(b)
 	return n, err
 }
 
 // Read drops the response to the request with the fault. These tests send one request at a time, so
 // the next data are that response, or an event before it.
-func (c *faulty) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	if !c.connected && err == nil {
-		c.readConnectResponse(b[:n])
+func (f *faulty) Read(b []byte) (int, error) {
+	n, err := f.Conn.Read(b)
+	if !f.connected && err == nil {
+		f.readConnectResponse(b[:n])
 		return n, nil
 	}
-	c.mu.Lock()
-	lose := c.lose
-	c.mu.Unlock()
+	f.mu.Lock()
+	lose := f.lose
+	f.mu.Unlock()
 	if !lose || err != nil {
 		return n, err
 	}
@@ -144,7 +144,7 @@ func (c *faulty) Read(b []byte) (int, error) {
 	for {
 		for len(frame) < 4 || len(frame) < 4+int(binary.BigEndian.Uint32(frame)) {
 			more := make([]byte, 4096)
-			n, err := c.Conn.Read(more)
+			n, err := f.Conn.Read(more)
 			if err != nil {
 				return 0, err
 			}
@@ -155,25 +155,25 @@ func (c *faulty) Read(b []byte) (int, error) {
 		}
 		frame = frame[4+int(binary.BigEndian.Uint32(frame)):]
 	}
-	if c.f.what == expiredAfter {
+	if f.f.what == expiredAfter {
 		// It fails only if the server has stopped after the tests.
-		_ = closeSession(c.f.id, c.f.password)
+		_ = closeSession(f.f.id, f.f.password)
 	}
-	c.Conn.Close()
+	f.Conn.Close()
 	return 0, io.EOF
 }
 
 // readConnectResponse reads the session id and the password from the connect response.
-func (c *faulty) readConnectResponse(b []byte) {
-	c.connectResponse = append(c.connectResponse, b...)
-	if len(c.connectResponse) < 40 {
+func (f *faulty) readConnectResponse(b []byte) {
+	f.connectResponse = append(f.connectResponse, b...)
+	if len(f.connectResponse) < 40 {
 		return
 	}
-	c.connected = true
-	c.f.mu.Lock()
-	defer c.f.mu.Unlock()
-	if id := int64(binary.BigEndian.Uint64(c.connectResponse[12:])); id != 0 {
-		c.f.id, c.f.password = id, append([]byte(nil), c.connectResponse[24:40]...)
+	f.connected = true
+	f.f.mu.Lock()
+	defer f.f.mu.Unlock()
+	if id := int64(binary.BigEndian.Uint64(f.connectResponse[12:])); id != 0 {
+		f.f.id, f.f.password = id, append([]byte(nil), f.connectResponse[24:40]...)
 	}
 }
 
@@ -262,27 +262,27 @@ type partition struct {
 
 func newPartition() *partition { return &partition{} }
 
-func (g *partition) start() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.closed = make(chan struct{})
+func (p *partition) start() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.closed = make(chan struct{})
 }
 
-func (g *partition) heal() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	close(g.closed)
-	g.closed = nil
+func (p *partition) heal() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	close(p.closed)
+	p.closed = nil
 }
 
-func (g *partition) dial(network, address string, timeout time.Duration) (net.Conn, error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.closed != nil {
+func (p *partition) dial(network, address string, timeout time.Duration) (net.Conn, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed != nil {
 		return nil, io.ErrNoProgress
 	}
 	c, err := net.DialTimeout(network, address, timeout)
-	return &partitionConn{Conn: c, g: g}, err
+	return &partitionConn{Conn: c, g: p}, err
 }
 
 type partitionConn struct {

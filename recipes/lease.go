@@ -41,12 +41,12 @@ type leaseKey struct {
 // The lease's context has the values of ctx, but does not end with it. If key is nil, the lease
 // cannot be found in a context.
 func (c *Client) newLease(ctx context.Context, p contender, key *leaseKey) *Lease {
-	h := &leaseNode{c: c, path: p.path(), token: p.czxid, key: key, count: 1}
-	h.ctx, h.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	l := &Lease{node: h}
-	l.ctx, l.cancel = context.WithCancelCause(l.withLease(h.ctx))
-	if !c.spawn(func() { h.monitor(p.owner) }) {
-		h.cancel(ErrLost)
+	n := &leaseNode{c: c, path: p.path(), token: p.czxid, key: key, count: 1}
+	n.ctx, n.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	l := &Lease{node: n}
+	l.ctx, l.cancel = context.WithCancelCause(l.withLease(n.ctx))
+	if !c.spawn(func() { n.monitor(p.owner) }) {
+		n.cancel(ErrLost)
 	}
 	return l
 }
@@ -74,14 +74,14 @@ func (l *Lease) reenter(ctx context.Context) (*Lease, bool) {
 	return inner, true
 }
 
-// monitor cancels h.ctx when the node or its session is gone.
-func (h *leaseNode) monitor(s *session) {
-	ctx, cancel := context.WithCancelCause(h.ctx)
+// monitor cancels n.ctx when the node or its session is gone.
+func (n *leaseNode) monitor(s *session) {
+	ctx, cancel := context.WithCancelCause(n.ctx)
 	defer cancel(nil)
 	stop := context.AfterFunc(s.ctx, func() { cancel(ErrLost) })
 	defer stop()
 	for {
-		w, err := h.c.watchNode(ctx, h.path)
+		w, err := n.c.watchNode(ctx, n.path)
 		if err != nil {
 			break // no node, no session, or released
 		}
@@ -92,10 +92,10 @@ func (h *leaseNode) monitor(s *session) {
 		}
 		break
 	}
-	if h.ctx.Err() == nil {
-		h.cancel(ErrLost)
+	if n.ctx.Err() == nil {
+		n.cancel(ErrLost)
 		// If the session continues after all, other clients must not wait for this node.
-		h.c.removeAsync(h.path)
+		n.c.removeAsync(n.path)
 	}
 }
 

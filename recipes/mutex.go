@@ -42,7 +42,7 @@ type Mutex struct {
 // NewMutex returns the lock at a path. The node is created when it is first needed, in Curator's
 // layout as a container.
 func NewMutex(c *Client, dir string, o LockOptions) *Mutex {
-	l := waitQueue{
+	q := waitQueue{
 		c:       c,
 		dir:     path.Clean(dir),
 		layout:  o.Layout,
@@ -51,9 +51,9 @@ func NewMutex(c *Client, dir string, o LockOptions) *Mutex {
 		data:    []byte(o.ID),
 	}
 	if o.Layout == Kazoo {
-		l.marker = kazooLock
+		q.marker = kazooLock
 	}
-	return &Mutex{waitQueue: l, o: o}
+	return &Mutex{waitQueue: q, o: o}
 }
 
 // Lock waits until the caller holds the lock. It returns the context's error, [ErrDeadlock],
@@ -70,29 +70,29 @@ func (m *Mutex) lock(ctx context.Context, try bool) (*Lease, error) {
 
 // lock acquires the lock. If ctx belongs to a lease of the same kind, it returns another lease on
 // the same node, or ErrDeadlock if the lock is not reentrant.
-func (l *waitQueue) lock(ctx context.Context, try, reentrant bool, kind string) (*Lease, error) {
-	key := leaseKey{l.c, kind + " " + l.dir}
-	if outer := l.heldLease(ctx, kind); outer != nil {
+func (q *waitQueue) lock(ctx context.Context, try, reentrant bool, kind string) (*Lease, error) {
+	key := leaseKey{q.c, kind + " " + q.dir}
+	if outer := q.heldLease(ctx, kind); outer != nil {
 		if !reentrant {
-			return nil, fmt.Errorf("lock %s: %w", l.dir, ErrDeadlock)
+			return nil, fmt.Errorf("lock %s: %w", q.dir, ErrDeadlock)
 		}
 		if inner, ok := outer.reenter(ctx); ok {
 			return inner, nil
 		}
 	}
-	p, err := l.acquire(ctx, try)
+	p, err := q.acquire(ctx, try)
 	if errors.Is(err, ErrNotAcquired) {
 		return nil, err
 	}
 	if err != nil {
-		return nil, fmt.Errorf("lock %s: %w", l.dir, err)
+		return nil, fmt.Errorf("lock %s: %w", q.dir, err)
 	}
-	return l.c.newLease(ctx, p, &key), nil
+	return q.c.newLease(ctx, p, &key), nil
 }
 
 // heldLease returns the valid lease of this kind to which ctx belongs, or nil.
-func (l *waitQueue) heldLease(ctx context.Context, kind string) *Lease {
-	outer, ok := ctx.Value(leaseKey{l.c, kind + " " + l.dir}).(*Lease)
+func (q *waitQueue) heldLease(ctx context.Context, kind string) *Lease {
+	outer, ok := ctx.Value(leaseKey{q.c, kind + " " + q.dir}).(*Lease)
 	if ok && outer.ctx.Err() == nil {
 		return outer
 	}

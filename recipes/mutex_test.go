@@ -280,7 +280,7 @@ func TestMutexWaiterSurvivesItsSession(t *testing.T) {
 }
 
 func TestLineParse(t *testing.T) {
-	l := waitQueue{markers: []string{curatorLock, kazooLock}}
+	q := waitQueue{markers: []string{curatorLock, kazooLock}}
 	for name, want := range map[string]int32{
 		"_c_a5a3d3c6-9c53-4f8f-8a3e-0d7b52f2a3c1-lock-0000000007": 7,
 		"_c_0123456789abcdef0123456789abcdef-lock-2147483647":     2147483647,
@@ -294,7 +294,7 @@ func TestLineParse(t *testing.T) {
 		"x-lock-00000000a1":    -1,
 		"":                     -1,
 	} {
-		p, ok := l.parse(name)
+		p, ok := q.parse(name)
 		if (want == -1 && ok) || (want != -1 && (!ok || p.seq != want)) {
 			t.Errorf("%q: %v %v, expected %d", name, p.seq, ok, want)
 		}

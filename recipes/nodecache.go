@@ -14,4 +14,4 @@ func NewNodeCache(c *Client, path string, onChange ...func(Change)) *NodeCache {
 }
 
 // Node returns the node, if the cache has it.
-func (k *NodeCache) Node() (Node, bool) { return k.get(k.root) }
+func (c *NodeCache) Node() (Node, bool) { return c.get(c.root) }

@@ -8,7 +8,7 @@ import (
 // kazooPriority is kazoo's default priority.
 const kazooPriority = 100
 
-// PriorityQueue delivers items with smaller priorities first, and items with the same priority in
+// PriorityQueue hands out items with smaller priorities first, and items with the same priority in
 // the order in which they were added. It is compatible with Curator's DistributedPriorityQueue with
 // a lockPath, and with kazoo's LockingQueue. The guarantees are those of [Queue]. The order is not
 // guaranteed for items that are added while others are being taken.

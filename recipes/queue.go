@@ -23,17 +23,17 @@ type QueueOptions struct {
 	LockPath string
 }
 
-// Queue delivers items in the order in which they were added, each to one client at a time, and at
+// Queue hands out items in the order in which they were added, each to one client at a time, and at
 // least once. It is compatible with Curator's DistributedQueue with a lockPath, and with kazoo's
 // LockingQueue. Kazoo's Queue can use the entries node of the same queue. It acknowledges an item
 // before the work is done, as does Curator's queue without a lockPath.
 //
-// An item for which Put has returned nil is delivered until a client acknowledges it. It is
-// delivered again if the client returns it, if the client's session expires, or if an
+// An item for which Put has returned nil is handed out until a client acknowledges it. It is
+// handed out again if the client returns it, if the client's session expires, or if an
 // acknowledgement is lost with the session. So the work on an item must be repeatable. While a
 // client has an item, no other client has it, within the limits that [Mutex] describes.
 // [Item.Context] ends when the item may have been given to others. The order holds only for the
-// first delivery of each item.
+// first time that each item is handed out.
 //
 // Clients that find no item wait for a mutex, and only its holder watches the queue.
 type Queue struct{ *queue }
@@ -63,9 +63,9 @@ type queue struct {
 	entries, locks string
 	prefix         string                      // begins the names of the items
 	ready          func(name string) time.Time // when an item is due; nil if at once
-	compare        func(a, b string) int       // order of delivery
+	compare        func(a, b string) int       // sorts the items, the next one first
 	consumers      *Mutex                      // held by the client that watches the queue
-	fifo           bool                        // new items are delivered last
+	fifo           bool                        // new items are handed out last
 
 	mu          sync.Mutex
 	sessionNode sessionNode
@@ -151,7 +151,7 @@ type Item struct {
 	cancel      context.CancelCauseFunc
 }
 
-// Name returns the name of the item's node. It is unique, and the same when the item is delivered
+// Name returns the name of the item's node. It is unique, and the same when the item is handed out
 // again.
 func (i *Item) Name() string { return i.name }
 
@@ -201,16 +201,16 @@ type queueEvents struct {
 	at             time.Time // zero: never
 }
 
-func (n queueEvents) wait(ctx, lease context.Context, c *Client) (lost bool, err error) {
+func (e queueEvents) wait(ctx, lease context.Context, c *Client) (lost bool, err error) {
 	var due <-chan time.Time
-	if !n.at.IsZero() {
-		timer := time.NewTimer(time.Until(n.at))
+	if !e.at.IsZero() {
+		timer := time.NewTimer(time.Until(e.at))
 		defer timer.Stop()
 		due = timer.C
 	}
 	select {
-	case <-n.entries:
-	case <-n.locks:
+	case <-e.entries:
+	case <-e.locks:
 	case <-due:
 	case <-lease.Done():
 		return true, nil
@@ -408,7 +408,7 @@ func (q *queue) readItem(
 func (i *Item) Context() context.Context { return i.ctx }
 
 // Ack removes the item from the queue, because the work on it is done. It returns [ErrLost] if the
-// item was returned or the session was lost before; the item is then delivered again. After any
+// item was returned or the session was lost before; the item is then handed out again. After any
 // other error, the item may or may not have been removed.
 func (i *Item) Ack(ctx context.Context) error {
 	tried := false
@@ -467,7 +467,7 @@ func (i *Item) release() error {
 	return i.unlock()
 }
 
-// Return gives the item back, so that it is delivered again. If the context ends first, that
+// Return gives the item back, so that it is handed out again. If the context ends first, that
 // happens in the background.
 func (i *Item) Return(ctx context.Context) error {
 	i.cancel(ErrReleased)

@@ -59,15 +59,15 @@ func TestQueue(t *testing.T) {
 		}()
 		awaitChildCount(t, client(t), other.consumers.Path(), 1) // the other client waits
 		f.expire(t)
-		redelivered := receive(t, got, "delivery after the session of the taker is lost")
+		again := receive(t, got, "the item after the session of the taker is lost")
 		receive(t, first.Context().Done(), "the first taker to learn of it")
 		if err := first.Ack(ctx); !errors.Is(err, ErrLost) {
 			t.Errorf("the first taker acknowledges: %v", err)
 		}
-		if redelivered.Data[0] != 0 {
-			t.Errorf("redelivered %d", redelivered.Data)
+		if again.Data[0] != 0 {
+			t.Errorf("taken again: %d", again.Data)
 		}
-		ok(t, redelivered.Ack(ctx))
+		ok(t, again.Ack(ctx))
 		awaitNoChildren(t, client(t), q.entries)
 	})
 }
@@ -112,7 +112,7 @@ func TestQueueNoHerd(t *testing.T) {
 }
 
 // TestQueueEachStep adds, takes and acknowledges items with each fault at each request. All items
-// must be delivered, and none again after its acknowledgement.
+// must be taken, and none again after its acknowledgement.
 func TestQueueEachStep(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []Layout{Curator, Kazoo} {
@@ -143,7 +143,7 @@ func TestQueueEachStep(t *testing.T) {
 				ok(t, left.Ack(ctx))
 			}
 			if !seen["a"] || !seen["b"] {
-				t.Errorf("delivered %v", seen)
+				t.Errorf("taken %v", seen)
 			}
 		})
 	}

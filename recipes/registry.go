@@ -114,50 +114,50 @@ func (r *Registry) Register(ctx context.Context, i Instance, h Health) (*Registr
 	if err != nil {
 		return nil, fmt.Errorf("register %q: %w", i.Service, err)
 	}
-	g := &Registration{
+	reg := &Registration{
 		r:        r,
 		instance: i,
 		path:     path.Join(r.layout.dir(r.base, i.Service), name),
 		done:     make(chan struct{}),
 	}
 	running, stop := context.WithCancel(context.Background())
-	g.stop = stop
+	reg.stop = stop
 	if h.Check == nil || h.Check(ctx) == nil {
-		if err := g.register(ctx, data); err != nil {
+		if err := reg.register(ctx, data); err != nil {
 			stop()
 			return nil, fmt.Errorf("register %q: %w", i.Service, err)
 		}
 	}
 	if h.Check == nil {
-		close(g.done)
-		return g, nil
+		close(reg.done)
+		return reg, nil
 	}
 	if h.Interval <= 0 {
 		h.Interval = 10 * time.Second
 	}
 	if !r.c.spawn(func() {
-		defer close(g.done)
-		g.runHealthChecks(running, h, data)
+		defer close(reg.done)
+		reg.runHealthChecks(running, h, data)
 	}) {
 		stop()
 		return nil, ErrClosed
 	}
-	return g, nil
+	return reg, nil
 }
 
-func (g *Registration) register(ctx context.Context, data []byte) error {
-	p := g.r.c.keepNode(g.path, data)
+func (reg *Registration) register(ctx context.Context, data []byte) error {
+	p := reg.r.c.keepNode(reg.path, data)
 	if err := p.awaitCreated(ctx); err != nil {
 		return err
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.p = p
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	reg.p = p
 	return nil
 }
 
 // runHealthChecks runs the health checks, and adds the instance to the list or removes it.
-func (g *Registration) runHealthChecks(ctx context.Context, h Health, data []byte) {
+func (reg *Registration) runHealthChecks(ctx context.Context, h Health, data []byte) {
 	tick := time.NewTicker(h.Interval)
 	defer tick.Stop()
 	for {
@@ -165,57 +165,57 @@ func (g *Registration) runHealthChecks(ctx context.Context, h Health, data []byt
 		case <-tick.C:
 		case <-ctx.Done():
 			return
-		case <-g.r.c.done:
+		case <-reg.r.c.done:
 			return
 		}
 		limited, cancel := context.WithTimeout(ctx, h.Interval)
 		healthy := h.Check(limited) == nil
 		cancel()
-		g.mu.Lock()
-		p := g.p
-		g.mu.Unlock()
+		reg.mu.Lock()
+		p := reg.p
+		reg.mu.Unlock()
 		switch {
 		case ctx.Err() != nil:
 			return
 		case healthy && p == nil:
-			_ = g.register(ctx, data) // if it fails, the next check tries again
+			_ = reg.register(ctx, data) // if it fails, the next check tries again
 		case !healthy && p != nil:
-			g.mu.Lock()
-			g.p = nil
-			g.mu.Unlock()
+			reg.mu.Lock()
+			reg.p = nil
+			reg.mu.Unlock()
 			_ = p.close(ctx) // continues in the background
 		}
 	}
 }
 
 // Instance returns the registered instance, with its ID.
-func (g *Registration) Instance() Instance { return g.instance }
+func (reg *Registration) Instance() Instance { return reg.instance }
 
 // Unregister removes the instance from the list. If the context ends first, that happens in the
 // background.
-func (g *Registration) Unregister(ctx context.Context) error {
-	g.stop()
+func (reg *Registration) Unregister(ctx context.Context) error {
+	reg.stop()
 	result := make(chan error, 1)
-	if !g.r.c.spawn(func() { result <- g.removeNode(context.WithoutCancel(ctx)) }) {
+	if !reg.r.c.spawn(func() { result <- reg.removeNode(context.WithoutCancel(ctx)) }) {
 		return ErrClosed
 	}
 	select {
 	case err := <-result:
 		return err
 	case <-ctx.Done():
-		return g.r.c.contextError(ctx)
+		return reg.r.c.contextError(ctx)
 	}
 }
 
 // removeNode waits for the end of the health checks, and then deletes the instance's node.
-func (g *Registration) removeNode(ctx context.Context) error {
-	if err := g.r.c.await(ctx, g.done); err != nil {
+func (reg *Registration) removeNode(ctx context.Context) error {
+	if err := reg.r.c.await(ctx, reg.done); err != nil {
 		return err
 	}
-	g.mu.Lock()
-	p := g.p
-	g.p = nil
-	g.mu.Unlock()
+	reg.mu.Lock()
+	p := reg.p
+	reg.p = nil
+	reg.mu.Unlock()
 	if p == nil {
 		return nil
 	}

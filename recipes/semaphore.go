@@ -78,8 +78,8 @@ func (s *Semaphore) acquire(ctx context.Context, try bool) (*Lease, error) {
 
 // take creates a lease while the caller holds the mutex. In Curator's layout it creates the
 // node first, and the lease is valid when there are few enough nodes. In kazoo's layout it waits
-// until there is room, and then creates the node. If the mutex is lost meanwhile, take deletes the
-// node, because another client may be counting.
+// until a lease is free, and then creates the node. If the mutex is lost meanwhile, take deletes
+// the node, because another client may be counting.
 func (s *Semaphore) take(ctx context.Context, mutexLease *Lease, try bool) (contender, error) {
 	if s.o.Layout == Kazoo {
 		if err := s.checkLimit(ctx); err != nil {
@@ -162,9 +162,9 @@ func (s *Semaphore) checkLimit(ctx context.Context) error {
 // createKazooLease creates the node of a lease in kazoo's layout, if the caller still holds the
 // mutex. The name is only a GUID.
 func (s *Semaphore) createKazooLease(ctx context.Context, mutexLease *Lease) (contender, error) {
-	p := contender{dir: s.dir, name: strings.ReplaceAll(uuid(), "-", "")}
+	c := contender{dir: s.dir, name: strings.ReplaceAll(uuid(), "-", "")}
 	request := &zk.CreateRequest{
-		Path:  p.path(),
+		Path:  c.path(),
 		Data:  s.leases.data,
 		Acl:   s.c.acl,
 		Flags: zk.FlagEphemeral,
@@ -172,7 +172,7 @@ func (s *Semaphore) createKazooLease(ctx context.Context, mutexLease *Lease) (co
 	create := func(conn *zk.Conn) ([]zk.MultiResponse, error) {
 		return conn.Multi(mutexLease.Check(), request)
 	}
-	discard := func([]zk.MultiResponse, error) { s.c.removeAsync(p.path()) }
+	discard := func([]zk.MultiResponse, error) { s.c.removeAsync(c.path()) }
 	for {
 		_, err := callWithCleanup(ctx, s.c, create, discard)
 		switch {
@@ -183,14 +183,14 @@ func (s *Semaphore) createKazooLease(ctx context.Context, mutexLease *Lease) (co
 		case err != nil && !errors.Is(err, zk.ErrNodeExists):
 			return contender{}, err
 		}
-		stat, err := s.c.exists(ctx, p.path())
+		stat, err := s.c.exists(ctx, c.path())
 		if err == nil && stat != nil {
-			p.owner, p.czxid = s.c.sessionByID(stat.EphemeralOwner), stat.Czxid
+			c.owner, c.czxid = s.c.sessionByID(stat.EphemeralOwner), stat.Czxid
 		}
-		if p.owner != nil {
-			return p, nil
+		if c.owner != nil {
+			return c, nil
 		}
-		s.c.removeAsync(p.path())
+		s.c.removeAsync(c.path())
 		if err == nil {
 			err = ErrLost
 		}

@@ -177,7 +177,7 @@ func (s *Snowflake) leaseWorker(ctx context.Context) error {
 // tryLease leases one number if it is free. late means that the reserved time of the number is not
 // over.
 func (s *Snowflake) tryLease(ctx context.Context, name string) (ok, late bool, err error) {
-	p := contender{dir: path.Join(s.dir, "workers"), name: name}
+	c := contender{dir: path.Join(s.dir, "workers"), name: name}
 	until := path.Join(s.dir, "until", name)
 	n, err := s.c.get(ctx, until)
 	if errors.Is(err, zk.ErrNoNode) {
@@ -198,21 +198,21 @@ func (s *Snowflake) tryLease(ctx context.Context, name string) (ok, late bool, e
 	}
 	mine := []byte(uuid())
 	_, err = callWithCleanup(ctx, s.c, func(conn *zk.Conn) (string, error) {
-		return conn.Create(p.path(), mine, zk.FlagEphemeral, s.c.acl)
+		return conn.Create(c.path(), mine, zk.FlagEphemeral, s.c.acl)
 	}, func(_ string, err error) {
 		if err == nil {
-			s.c.removeAsync(p.path())
+			s.c.removeAsync(c.path())
 		}
 	})
 	if transient(err) {
-		if err := s.c.sync(ctx, p.path()); err != nil {
+		if err := s.c.sync(ctx, c.path()); err != nil {
 			return false, false, err
 		}
 	}
 	if err != nil && !transient(err) && !errors.Is(err, zk.ErrNodeExists) {
 		return false, false, err
 	}
-	there, err := s.c.get(ctx, p.path())
+	there, err := s.c.get(ctx, c.path())
 	takenByOther := err == nil && string(there.data) != string(mine)
 	if errors.Is(err, zk.ErrNoNode) || takenByOther {
 		return false, false, nil
@@ -220,11 +220,11 @@ func (s *Snowflake) tryLease(ctx context.Context, name string) (ok, late bool, e
 	if err != nil {
 		return false, false, err
 	}
-	p.owner, p.czxid = s.c.sessionByID(there.stat.EphemeralOwner), there.stat.Czxid
-	if p.owner == nil {
+	c.owner, c.czxid = s.c.sessionByID(there.stat.EphemeralOwner), there.stat.Czxid
+	if c.owner == nil {
 		return false, false, nil
 	}
-	s.lease = s.c.newLease(ctx, p, nil)
+	s.lease = s.c.newLease(ctx, c, nil)
 	s.version, s.reserved = n.stat.Version, 0
 	if err := s.reserve(ctx, now); err != nil {
 		return false, false, err

@@ -17,7 +17,7 @@ func NewTreeCache(c *Client, root string, onChange ...func(Change)) *TreeCache {
 }
 
 // Node returns the node at an absolute path.
-func (k *TreeCache) Node(p string) (Node, bool) { return k.get(path.Clean(p)) }
+func (c *TreeCache) Node(p string) (Node, bool) { return c.get(path.Clean(p)) }
 
 // Nodes returns all nodes, sorted by path.
-func (k *TreeCache) Nodes() []Node { return k.all() }
+func (c *TreeCache) Nodes() []Node { return c.all() }

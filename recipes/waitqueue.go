@@ -48,44 +48,44 @@ type contender struct {
 	owner     *session // set only for this client's own nodes
 }
 
-func (p contender) path() string { return path.Join(p.dir, p.name) }
+func (c contender) path() string { return path.Join(c.dir, c.name) }
 
 // parse parses a name that ends in one of the markers and a sequence number.
-func (l *waitQueue) parse(name string) (contender, bool) {
+func (q *waitQueue) parse(name string) (contender, bool) {
 	if len(name) < 10 {
 		return contender{}, false
 	}
 	digits := len(name) - 10
-	if prefix, ok := strings.CutSuffix(name[:digits], "-"); ok && l.endsWithMarker(prefix) {
+	if prefix, ok := strings.CutSuffix(name[:digits], "-"); ok && q.endsWithMarker(prefix) {
 		digits-- // the minus sign of a sequence number that has overflowed
 	}
 	seq, err := strconv.ParseInt(name[digits:], 10, 32)
 	if err != nil {
 		return contender{}, false
 	}
-	for _, m := range l.markers {
+	for _, m := range q.markers {
 		if strings.HasSuffix(name[:digits], m) {
-			return contender{dir: l.dir, name: name, marker: m, seq: int32(seq)}, true
+			return contender{dir: q.dir, name: name, marker: m, seq: int32(seq)}, true
 		}
 	}
 	return contender{}, false
 }
 
-func (l *waitQueue) endsWithMarker(prefix string) bool {
-	return slices.ContainsFunc(l.markers, func(m string) bool {
+func (q *waitQueue) endsWithMarker(prefix string) bool {
+	return slices.ContainsFunc(q.markers, func(m string) bool {
 		return strings.HasSuffix(prefix, m)
 	})
 }
 
 // contenders returns the nodes of the queue in order.
-func (l *waitQueue) contenders(ctx context.Context) ([]contender, error) {
-	names, err := l.c.children(ctx, l.dir)
+func (q *waitQueue) contenders(ctx context.Context) ([]contender, error) {
+	names, err := q.c.children(ctx, q.dir)
 	if err != nil && !errors.Is(err, zk.ErrNoNode) {
 		return nil, err
 	}
 	var contenders []contender
 	for _, n := range names {
-		if p, ok := l.parse(n); ok {
+		if p, ok := q.parse(n); ok {
 			contenders = append(contenders, p)
 		}
 	}
@@ -98,17 +98,17 @@ func (l *waitQueue) contenders(ctx context.Context) ([]contender, error) {
 
 // acquire adds a node to the queue and waits for its turn. If try is set, it returns ErrNotAcquired
 // instead of waiting.
-func (l *waitQueue) acquire(ctx context.Context, try bool) (contender, error) {
+func (q *waitQueue) acquire(ctx context.Context, try bool) (contender, error) {
 	for {
-		p, err := l.enqueue(ctx)
+		p, err := q.enqueue(ctx)
 		if err != nil {
 			return contender{}, err
 		}
-		err = l.wait(ctx, p, try)
+		err = q.wait(ctx, p, try)
 		if err == nil {
 			return p, nil
 		}
-		l.c.removeFailedAttempt(ctx, p.path(), err)
+		q.c.removeFailedAttempt(ctx, p.path(), err)
 		if !errors.Is(err, ErrLost) {
 			return contender{}, err
 		}
@@ -116,8 +116,8 @@ func (l *waitQueue) acquire(ctx context.Context, try bool) (contender, error) {
 }
 
 // namePrefix returns the beginning of a new name, up to the marker.
-func (l *waitQueue) namePrefix() string {
-	if l.layout == Kazoo {
+func (q *waitQueue) namePrefix() string {
+	if q.layout == Kazoo {
 		return strings.ReplaceAll(uuid(), "-", "")
 	}
 	return "_c_" + uuid() + "-"
@@ -125,35 +125,35 @@ func (l *waitQueue) namePrefix() string {
 
 // enqueue creates a node at the end of the queue. It creates exactly one, even if the connection is
 // lost.
-func (l *waitQueue) enqueue(ctx context.Context) (contender, error) {
+func (q *waitQueue) enqueue(ctx context.Context) (contender, error) {
 	for {
-		s, err := l.c.session(ctx)
+		s, err := q.c.session(ctx)
 		if err != nil {
 			return contender{}, err
 		}
-		prefix := l.namePrefix()
-		name, err := l.createOnce(ctx, s, prefix)
+		prefix := q.namePrefix()
+		name, err := q.createOnce(ctx, s, prefix)
 		if err != nil {
 			if errors.Is(err, ErrLost) && ctx.Err() == nil {
 				continue
 			}
 			return contender{}, err
 		}
-		p, ok := l.parse(name)
+		p, ok := q.parse(name)
 		if !ok {
-			return contender{}, fmt.Errorf("%s: the server returned the name %q", l.dir, name)
+			return contender{}, fmt.Errorf("%s: the server returned the name %q", q.dir, name)
 		}
-		stat, err := l.c.exists(ctx, p.path())
+		stat, err := q.c.exists(ctx, p.path())
 		if err != nil {
-			l.c.removeAsync(p.path())
+			q.c.removeAsync(p.path())
 			return contender{}, err
 		}
 		if stat == nil {
 			continue // expired or deleted meanwhile
 		}
-		p.owner, p.czxid = l.c.sessionByID(stat.EphemeralOwner), stat.Czxid
+		p.owner, p.czxid = q.c.sessionByID(stat.EphemeralOwner), stat.Czxid
 		if p.owner == nil {
-			l.c.removeAsync(p.path())
+			q.c.removeAsync(p.path())
 			continue
 		}
 		return p, nil
@@ -162,33 +162,33 @@ func (l *waitQueue) enqueue(ctx context.Context) (contender, error) {
 
 // ensureDir creates the directory. In Curator's layout it is a container. In kazoo's it is
 // persistent, because kazoo checks only once that the directory exists.
-func (l *waitQueue) ensureDir(ctx context.Context) error {
-	if l.layout == Kazoo {
-		return l.c.ensure(ctx, l.dir)
+func (q *waitQueue) ensureDir(ctx context.Context) error {
+	if q.layout == Kazoo {
+		return q.c.ensure(ctx, q.dir)
 	}
-	return l.c.ensureContainer(ctx, l.dir)
+	return q.c.ensureContainer(ctx, q.dir)
 }
 
 // createOnce creates exactly one node and returns its name. It returns ErrLost if the session has
 // ended and there is no node.
-func (l *waitQueue) createOnce(ctx context.Context, s *session, prefix string) (string, error) {
+func (q *waitQueue) createOnce(ctx context.Context, s *session, prefix string) (string, error) {
 	discard := func(created string, err error) {
 		if err == nil {
-			l.c.removeAsync(created)
+			q.c.removeAsync(created)
 		} else if transient(err) {
-			_, _ = l.findLostNode(context.Background(), prefix, true) // ends with the client
+			_, _ = q.findLostNode(context.Background(), prefix, true) // ends with the client
 		}
 	}
 	for {
-		created, err := callWithCleanup(ctx, l.c, func(conn *zk.Conn) (string, error) {
-			name := path.Join(l.dir, prefix+l.marker)
-			return conn.Create(name, l.data, zk.FlagEphemeralSequential, l.c.acl)
+		created, err := callWithCleanup(ctx, q.c, func(conn *zk.Conn) (string, error) {
+			name := path.Join(q.dir, prefix+q.marker)
+			return conn.Create(name, q.data, zk.FlagEphemeralSequential, q.c.acl)
 		}, discard)
 		switch {
 		case err == nil:
 			return path.Base(created), nil
 		case errors.Is(err, zk.ErrNoNode):
-			if err := l.ensureDir(ctx); err != nil {
+			if err := q.ensureDir(ctx); err != nil {
 				return "", err
 			}
 			continue
@@ -196,9 +196,9 @@ func (l *waitQueue) createOnce(ctx context.Context, s *session, prefix string) (
 			return "", err
 		}
 		// Look for the node even if s has ended, because the ZooKeeper session may still exist.
-		name, err := l.findLostNode(ctx, prefix, false)
+		name, err := q.findLostNode(ctx, prefix, false)
 		if err != nil {
-			l.c.spawn(func() { _, _ = l.findLostNode(context.Background(), prefix, true) })
+			q.c.spawn(func() { _, _ = q.findLostNode(context.Background(), prefix, true) })
 		}
 		if err != nil || name != "" {
 			return name, err
@@ -215,11 +215,11 @@ func (l *waitQueue) createOnce(ctx context.Context, s *session, prefix string) (
 // The result is final. The server that answers sync has applied all requests that were accepted
 // before. Requests from the old connection that were not accepted by then never will be, because
 // the session has moved to the new connection.
-func (l *waitQueue) findLostNode(ctx context.Context, prefix string, discard bool) (string, error) {
-	if err := l.c.sync(ctx, l.dir); err != nil {
+func (q *waitQueue) findLostNode(ctx context.Context, prefix string, discard bool) (string, error) {
+	if err := q.c.sync(ctx, q.dir); err != nil {
 		return "", err
 	}
-	contenders, err := l.contenders(ctx)
+	contenders, err := q.contenders(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -230,31 +230,31 @@ func (l *waitQueue) findLostNode(ctx context.Context, prefix string, discard boo
 		case found == "" && !discard:
 			found = p.name
 		default:
-			l.c.removeAsync(p.path())
+			q.c.removeAsync(p.path())
 		}
 	}
 	return found, nil
 }
 
 // wait waits for the node's turn. It returns ErrLost if the node or its session is gone first.
-func (l *waitQueue) wait(ctx context.Context, p contender, try bool) error {
+func (q *waitQueue) wait(ctx context.Context, c contender, try bool) error {
 	for {
-		contenders, err := l.contenders(ctx)
+		contenders, err := q.contenders(ctx)
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(contenders, func(o contender) bool { return o.name == p.name })
-		if i < 0 || p.owner.ctx.Err() != nil {
+		i := slices.IndexFunc(contenders, func(o contender) bool { return o.name == c.name })
+		if i < 0 || c.owner.ctx.Err() != nil {
 			return ErrLost
 		}
-		before, blocked := l.predecessor(contenders[:i])
+		before, blocked := q.predecessor(contenders[:i])
 		switch {
 		case !blocked:
 			return nil
 		case try:
 			return ErrNotAcquired
 		}
-		w, err := l.c.watchNode(ctx, before.path())
+		w, err := q.c.watchNode(ctx, before.path())
 		if errors.Is(err, zk.ErrNoNode) {
 			continue
 		}
@@ -263,17 +263,17 @@ func (l *waitQueue) wait(ctx context.Context, p contender, try bool) error {
 		}
 		select {
 		case <-w.triggered:
-		case <-p.owner.ctx.Done():
+		case <-c.owner.ctx.Done():
 			return ErrLost
 		case <-ctx.Done():
-			return l.c.contextError(ctx)
+			return q.c.contextError(ctx)
 		}
 	}
 }
 
-func (l *waitQueue) predecessor(contenders []contender) (contender, bool) {
-	if l.findPredecessor != nil {
-		return l.findPredecessor(contenders)
+func (q *waitQueue) predecessor(contenders []contender) (contender, bool) {
+	if q.findPredecessor != nil {
+		return q.findPredecessor(contenders)
 	}
 	if len(contenders) == 0 {
 		return contender{}, false

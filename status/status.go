@@ -1,7 +1,7 @@
 // Package status contains the state that a running server reports to operators: the values for the
 // four-letter words, the AdminServer commands and the metrics. It also writes the texts of the
 // four-letter words. It does not depend on the implementation of a server, which must implement
-// [Source].
+// [Source]. This package is a part of the zebu server, and is not meant for other modules.
 package status
 
 import (

@@ -43,41 +43,41 @@ type inbox struct {
 	received int
 }
 
-func (b *inbox) put(e Event) {
-	b.mu.Lock()
+func (in *inbox) put(e Event) {
+	in.mu.Lock()
 	switch e := e.(type) {
 	case Received:
-		if b.received == maxReceived {
-			at := slices.IndexFunc(b.events, func(o Event) bool {
+		if in.received == maxReceived {
+			at := slices.IndexFunc(in.events, func(o Event) bool {
 				_, ok := o.(Received)
 				return ok
 			})
-			b.events = slices.Delete(b.events, at, at+1)
+			in.events = slices.Delete(in.events, at, at+1)
 		} else {
-			b.received++
+			in.received++
 		}
 	case PeerUp:
-		b.removePeerState(e.ID)
+		in.removePeerState(e.ID)
 	case PeerDown:
-		b.removePeerState(e.ID)
+		in.removePeerState(e.ID)
 	}
-	b.events = append(b.events, e)
-	b.mu.Unlock()
-	wake(b.wake)
+	in.events = append(in.events, e)
+	in.mu.Unlock()
+	wake(in.wake)
 }
 
 // removePeerState removes an older PeerUp or PeerDown of the peer.
-func (b *inbox) removePeerState(id proto.ServerID) {
-	b.events = slices.DeleteFunc(b.events, func(o Event) bool {
+func (in *inbox) removePeerState(id proto.ServerID) {
+	in.events = slices.DeleteFunc(in.events, func(o Event) bool {
 		return o == Event(PeerUp{id}) || o == Event(PeerDown{id})
 	})
 }
 
-func (b *inbox) take() []Event {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	events := b.events
-	b.events, b.received = nil, 0
+func (in *inbox) take() []Event {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	events := in.events
+	in.events, in.received = nil, 0
 	return events
 }
 

@@ -58,7 +58,7 @@ type LinkEvent struct {
 	Packets []proto.QuorumPacket
 	// Snapshot is set if the last of Packets is a SNAP. It reads the snapshot that follows. The
 	// owner, or another goroutine, reads the snapshot to its end and then calls [Link.Resume]. No
-	// packets are delivered before that. If the link ends, Snapshot returns an error.
+	// packets are reported before that. If the link ends, Snapshot returns an error.
 	Snapshot *bufio.Reader
 	// Sent reports that everything given to [Link.Stream] has been written. The peer's answer can
 	// arrive before this event.
@@ -68,7 +68,7 @@ type LinkEvent struct {
 	Err error
 }
 
-// Link is a connection between a leader and a learner. It delivers packets in order and without
+// Link is a connection between a leader and a learner. It carries packets in order and without
 // gaps until it ends. It never reconnects.
 type Link struct {
 	conn    net.Conn

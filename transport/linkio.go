@@ -26,50 +26,50 @@ type deadlines struct {
 }
 
 // beforeRead and beforeWrite start the timeout anew. They fail after expire.
-func (c *deadlines) beforeRead() error  { return c.set(c.conn.SetReadDeadline) }
-func (c *deadlines) beforeWrite() error { return c.set(c.conn.SetWriteDeadline) }
+func (d *deadlines) beforeRead() error  { return d.set(d.conn.SetReadDeadline) }
+func (d *deadlines) beforeWrite() error { return d.set(d.conn.SetWriteDeadline) }
 
-func (c *deadlines) set(deadline func(time.Time) error) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (d *deadlines) set(deadline func(time.Time) error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	switch {
-	case c.expired:
+	case d.expired:
 		return ErrClosed
-	case c.timeout == 0:
+	case d.timeout == 0:
 		return deadline(time.Time{})
 	}
-	return deadline(time.Now().Add(c.timeout))
+	return deadline(time.Now().Add(d.timeout))
 }
 
 // setTimeout also affects a read that is in progress.
-func (c *deadlines) setTimeout(d time.Duration) {
-	c.mu.Lock()
-	c.timeout = d
-	c.mu.Unlock()
-	_ = c.beforeRead() // a broken connection is reported by the next read or write
+func (d *deadlines) setTimeout(timeout time.Duration) {
+	d.mu.Lock()
+	d.timeout = timeout
+	d.mu.Unlock()
+	_ = d.beforeRead() // a broken connection is reported by the next read or write
 }
 
 // expire interrupts all reads and writes, and makes later ones fail.
-func (c *deadlines) expire() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.expired = true
+func (d *deadlines) expire() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.expired = true
 	// a broken connection is reported by the next read or write
-	_ = c.conn.SetDeadline(time.Unix(1, 0))
+	_ = d.conn.SetDeadline(time.Unix(1, 0))
 }
 
 // recordStreamProgress records that a stream starts, or that the peer has accepted a part of it.
-func (c *deadlines) recordStreamProgress() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.stream = time.Now()
+func (d *deadlines) recordStreamProgress() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.stream = time.Now()
 }
 
 // peerReceiving reports whether the peer has accepted a part of a stream within the timeout.
-func (c *deadlines) peerReceiving() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return !c.expired && time.Since(c.stream) < c.timeout
+func (d *deadlines) peerReceiving() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !d.expired && time.Since(d.stream) < d.timeout
 }
 
 // linkReader reads from a link's connection. A peer that receives a snapshot, or a long part of the

@@ -328,13 +328,13 @@ func TestNewestMessageOnly(t *testing.T) {
 
 func TestInboxDropsOldest(t *testing.T) {
 	t.Parallel()
-	b := inbox{wake: make(chan struct{}, 1)}
+	in := inbox{wake: make(chan struct{}, 1)}
 	for i := range 3 * maxReceived {
-		b.put(PeerDown{7})
-		b.put(Received{From: 2, Notification: vote(proto.Zxid(i))})
-		b.put(PeerUp{7})
+		in.put(PeerDown{7})
+		in.put(Received{From: 2, Notification: vote(proto.Zxid(i))})
+		in.put(PeerUp{7})
 	}
-	events := b.take()
+	events := in.take()
 	if len(events) != maxReceived+1 || events[len(events)-1] != Event(PeerUp{7}) {
 		t.Fatalf("%d events, the last %+v", len(events), events[len(events)-1])
 	}
@@ -343,7 +343,7 @@ func TestInboxDropsOldest(t *testing.T) {
 			t.Fatalf("event %d is %v", i, got)
 		}
 	}
-	if b.take() != nil {
+	if in.take() != nil {
 		t.Error("not empty")
 	}
 }

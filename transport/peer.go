@@ -146,7 +146,7 @@ func (p *peer) delayDial() {
 	p.backoff = min(max(2*p.backoff, minBackoff), cmp.Or(p.m.opts.MaxBackoff, maxBackoff))
 }
 
-// read receives notifications until the connection breaks or delivers something else.
+// read receives notifications until the connection breaks or carries something else.
 func (p *peer) read(c *conn) error {
 	var body []byte
 	for {

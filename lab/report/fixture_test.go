@@ -13,47 +13,47 @@ type runBuilder struct {
 	msg int64
 }
 
-func (m *runBuilder) add(e lab.Event) { m.run.Events = append(m.run.Events, e) }
+func (b *runBuilder) add(e lab.Event) { b.run.Events = append(b.run.Events, e) }
 
 // send adds a message and its arrival after delay. It returns the time of the arrival.
-func (m *runBuilder) send(at lab.Micros, from, to int, name string, epoch, index int64, delay lab.Micros) lab.Micros {
-	m.msg++
-	m.add(lab.Event{At: at, Kind: lab.Send, Server: from, Peer: to, Name: name, Epoch: epoch, Index: index, Msg: m.msg, Bytes: 80})
-	m.add(lab.Event{At: at + delay, Kind: lab.Recv, Server: to, Peer: from, Name: name, Epoch: epoch, Index: index, Msg: m.msg, Bytes: 80})
+func (b *runBuilder) send(at lab.Micros, from, to int, name string, epoch, index int64, delay lab.Micros) lab.Micros {
+	b.msg++
+	b.add(lab.Event{At: at, Kind: lab.Send, Server: from, Peer: to, Name: name, Epoch: epoch, Index: index, Msg: b.msg, Bytes: 80})
+	b.add(lab.Event{At: at + delay, Kind: lab.Recv, Server: to, Peer: from, Name: name, Epoch: epoch, Index: index, Msg: b.msg, Bytes: 80})
 	return at + delay
 }
 
-func (m *runBuilder) role(at lab.Micros, server int, name string, epoch int64, leader int) {
-	m.add(lab.Event{At: at, Kind: lab.Role, Server: server, Name: name, Epoch: epoch, Index: -1, Peer: leader})
+func (b *runBuilder) role(at lab.Micros, server int, name string, epoch int64, leader int) {
+	b.add(lab.Event{At: at, Kind: lab.Role, Server: server, Name: name, Epoch: epoch, Index: -1, Peer: leader})
 }
 
-func (m *runBuilder) serve(at lab.Micros, server int, epoch int64) {
-	m.add(lab.Event{At: at, Kind: lab.Serve, Server: server, Epoch: epoch, Index: -1})
+func (b *runBuilder) serve(at lab.Micros, server int, epoch int64) {
+	b.add(lab.Event{At: at, Kind: lab.Serve, Server: server, Epoch: epoch, Index: -1})
 }
 
 // write adds the events of a replicated write and returns the time of the commit. names are the
 // protocol's names of the messages.
-func (m *runBuilder) write(at lab.Micros, leader int, to []int, names [3]string, epoch, index int64, client int) lab.Micros {
-	id := len(m.run.Commands) + 1
-	m.add(lab.Event{At: at - 400, Kind: lab.ClientSend, Server: leader, Client: client, Command: id, Epoch: epoch, Index: -1})
-	m.add(lab.Event{At: at, Kind: lab.Propose, Server: leader, Epoch: epoch, Index: index, Command: id})
-	m.add(lab.Event{At: at, Kind: lab.Fsync, Server: leader, Epoch: epoch, Index: index, Name: "log", Dur: 900})
+func (b *runBuilder) write(at lab.Micros, leader int, to []int, names [3]string, epoch, index int64, client int) lab.Micros {
+	id := len(b.run.Commands) + 1
+	b.add(lab.Event{At: at - 400, Kind: lab.ClientSend, Server: leader, Client: client, Command: id, Epoch: epoch, Index: -1})
+	b.add(lab.Event{At: at, Kind: lab.Propose, Server: leader, Epoch: epoch, Index: index, Command: id})
+	b.add(lab.Event{At: at, Kind: lab.Fsync, Server: leader, Epoch: epoch, Index: index, Name: "log", Dur: 900})
 	var acks []lab.Micros
 	for i, s := range to {
-		arrived := m.send(at, leader, s, names[0], epoch, index, 500+lab.Micros(60*i))
-		m.add(lab.Event{At: arrived, Kind: lab.Fsync, Server: s, Epoch: epoch, Index: index, Name: "log", Dur: 800})
-		acks = append(acks, m.send(arrived+800, s, leader, names[1], epoch, index, 520))
+		arrived := b.send(at, leader, s, names[0], epoch, index, 500+lab.Micros(60*i))
+		b.add(lab.Event{At: arrived, Kind: lab.Fsync, Server: s, Epoch: epoch, Index: index, Name: "log", Dur: 800})
+		acks = append(acks, b.send(arrived+800, s, leader, names[1], epoch, index, 520))
 	}
 	slices.Sort(acks)
 	committed := acks[1]
-	m.add(lab.Event{At: committed, Kind: lab.Commit, Server: leader, Epoch: epoch, Index: index, Command: id})
-	m.add(lab.Event{At: committed, Kind: lab.Apply, Server: leader, Epoch: epoch, Index: index, Command: id})
-	m.add(lab.Event{At: committed + 300, Kind: lab.ClientAck, Server: leader, Client: client, Command: id, Dur: committed + 700 - at, Epoch: epoch, Index: index})
+	b.add(lab.Event{At: committed, Kind: lab.Commit, Server: leader, Epoch: epoch, Index: index, Command: id})
+	b.add(lab.Event{At: committed, Kind: lab.Apply, Server: leader, Epoch: epoch, Index: index, Command: id})
+	b.add(lab.Event{At: committed + 300, Kind: lab.ClientAck, Server: leader, Client: client, Command: id, Dur: committed + 700 - at, Epoch: epoch, Index: index})
 	for _, s := range to {
-		received := m.send(committed, leader, s, names[2], epoch, index, 510)
-		m.add(lab.Event{At: received, Kind: lab.Commit, Server: s, Epoch: epoch, Index: index, Command: id})
+		received := b.send(committed, leader, s, names[2], epoch, index, 510)
+		b.add(lab.Event{At: received, Kind: lab.Commit, Server: s, Epoch: epoch, Index: index, Command: id})
 	}
-	m.run.Commands = append(m.run.Commands, lab.Command{ID: id, Client: client, Op: "write", Sent: at - 400, Done: committed + 300, OK: true, Server: leader, Tries: 1, Fate: lab.Committed, Epoch: epoch, Index: index})
+	b.run.Commands = append(b.run.Commands, lab.Command{ID: id, Client: client, Op: "write", Sent: at - 400, Done: committed + 300, OK: true, Server: leader, Tries: 1, Fate: lab.Committed, Epoch: epoch, Index: index})
 	return committed
 }
 
@@ -124,38 +124,38 @@ func leaderCrash(protocol string) lab.Run {
 }
 
 // elect adds an election that S4 wins. It returns the time of its end.
-func (m *runBuilder) elect(at lab.Micros, look, lead, follow string) lab.Micros {
+func (b *runBuilder) elect(at lab.Micros, look, lead, follow string) lab.Micros {
 	raft := look == "candidate"
 	if raft {
-		m.role(at, 4, look, 2, 0)
+		b.role(at, 4, look, 2, 0)
 		for _, s := range []int{1, 2, 3, 5} {
 			if s == 5 {
-				m.msg++
-				m.add(lab.Event{At: at, Kind: lab.Send, Server: 4, Peer: 5, Name: "MsgVote", Epoch: 2, Index: 12, Msg: m.msg})
-				m.add(lab.Event{At: at + 500, Kind: lab.Lost, Server: 5, Peer: 4, Name: "MsgVote", Epoch: 2, Index: 12, Msg: m.msg})
+				b.msg++
+				b.add(lab.Event{At: at, Kind: lab.Send, Server: 4, Peer: 5, Name: "MsgVote", Epoch: 2, Index: 12, Msg: b.msg})
+				b.add(lab.Event{At: at + 500, Kind: lab.Lost, Server: 5, Peer: 4, Name: "MsgVote", Epoch: 2, Index: 12, Msg: b.msg})
 				continue
 			}
-			got := m.send(at, 4, s, "MsgVote", 2, 12, 480)
-			m.add(lab.Event{At: got, Kind: lab.Vote, Server: s, Peer: 4, Epoch: 2, Index: -1})
-			m.role(got, s, follow, 2, 0)
-			m.send(got+700, s, 4, "MsgVoteResp", 2, -1, 510)
+			got := b.send(at, 4, s, "MsgVote", 2, 12, 480)
+			b.add(lab.Event{At: got, Kind: lab.Vote, Server: s, Peer: 4, Epoch: 2, Index: -1})
+			b.role(got, s, follow, 2, 0)
+			b.send(got+700, s, 4, "MsgVoteResp", 2, -1, 510)
 		}
-		m.role(at+1700, 4, lead, 2, 4)
+		b.role(at+1700, 4, lead, 2, 4)
 		return at + 1700
 	}
 	for s := 1; s <= 4; s++ {
-		m.role(at+lab.Micros(s*100), s, look, 1, 0)
+		b.role(at+lab.Micros(s*100), s, look, 1, 0)
 		for o := 1; o <= 4; o++ {
 			if o != s {
-				m.send(at+lab.Micros(s*100), s, o, "notification", 2, 12, 500)
+				b.send(at+lab.Micros(s*100), s, o, "notification", 2, 12, 500)
 			}
 		}
-		m.add(lab.Event{At: at + 900 + lab.Micros(s), Kind: lab.Vote, Server: s, Peer: 4, Epoch: 2, Index: -1})
+		b.add(lab.Event{At: at + 900 + lab.Micros(s), Kind: lab.Vote, Server: s, Peer: 4, Epoch: 2, Index: -1})
 	}
 	decided := at + 200*lab.Millisecond
-	m.role(decided, 4, lead, 2, 4)
+	b.role(decided, 4, lead, 2, 4)
 	for s := 1; s <= 3; s++ {
-		m.role(decided+lab.Micros(s), s, follow, 2, 4)
+		b.role(decided+lab.Micros(s), s, follow, 2, 4)
 	}
 	return decided
 }

@@ -64,17 +64,17 @@ type columnWriter struct {
 func pack(r lab.Run) packedRun {
 	phases := Phases(r)
 	r, gaps := reduce(r, phases, maxEvents)
-	p := columnWriter{
+	w := columnWriter{
 		indexes: map[string]int64{},
 		columns: make([][]int64, columns),
 		last:    map[lab.Kind]lab.Event{},
 	}
-	p.stringIndex("")
-	for i := range p.columns {
-		p.columns[i] = make([]int64, 0, len(r.Events))
+	w.stringIndex("")
+	for i := range w.columns {
+		w.columns[i] = make([]int64, 0, len(r.Events))
 	}
 	for _, e := range r.Events {
-		p.add(e)
+		w.add(e)
 	}
 	return packedRun{
 		Protocol: r.Protocol,
@@ -86,61 +86,61 @@ func pack(r lab.Run) packedRun {
 		Phases:   phases,
 		Gaps:     gaps,
 		Commands: r.Commands,
-		Strings:  p.strings,
-		Columns:  p.columns,
+		Strings:  w.strings,
+		Columns:  w.columns,
 	}
 }
 
 // stringIndex returns the index of s in the table of strings. It adds s if it is new.
-func (p *columnWriter) stringIndex(s string) int64 {
-	n, ok := p.indexes[s]
+func (w *columnWriter) stringIndex(s string) int64 {
+	n, ok := w.indexes[s]
 	if !ok {
-		n = int64(len(p.strings))
-		p.strings = append(p.strings, s)
-		p.indexes[s] = n
+		n = int64(len(w.strings))
+		w.strings = append(w.strings, s)
+		w.indexes[s] = n
 	}
 	return n
 }
 
-func (p *columnWriter) add(e lab.Event) {
-	base, of := p.last[e.Kind], int64(0)
+func (w *columnWriter) add(e lab.Event) {
+	base, of := w.last[e.Kind], int64(0)
 	if e.Kind == lab.Send {
 		base.Msg++ // messages are numbered in the order in which they are sent
 	}
 	if e.Kind == lab.Recv || e.Kind == lab.Lost {
-		for back := 1; back <= len(p.inFlight); back++ {
-			i := len(p.inFlight) - back
-			if s := p.inFlight[i]; s.Msg == e.Msg {
+		for back := 1; back <= len(w.inFlight); back++ {
+			i := len(w.inFlight) - back
+			if s := w.inFlight[i]; s.Msg == e.Msg {
 				base, of = s, int64(back)
 				base.Server, base.Peer = s.Peer, s.Server
-				p.inFlight = append(p.inFlight[:i], p.inFlight[i+1:]...)
+				w.inFlight = append(w.inFlight[:i], w.inFlight[i+1:]...)
 				break
 			}
 		}
 	}
 	row := [columns]int64{
-		colKind:    p.stringIndex(string(e.Kind)),
-		colAt:      int64(e.At - p.at),
+		colKind:    w.stringIndex(string(e.Kind)),
+		colAt:      int64(e.At - w.at),
 		colSend:    of,
 		colDur:     int64(e.Dur - base.Dur),
 		colServer:  int64(e.Server - base.Server),
 		colPeer:    int64(e.Peer - base.Peer),
 		colEpoch:   e.Epoch - base.Epoch,
 		colIndex:   e.Index - base.Index,
-		colName:    p.stringIndex(e.Name) - p.stringIndex(base.Name),
+		colName:    w.stringIndex(e.Name) - w.stringIndex(base.Name),
 		colMsg:     e.Msg - base.Msg,
 		colBytes:   int64(e.Bytes - base.Bytes),
 		colClient:  int64(e.Client - base.Client),
 		colCommand: int64(e.Command - base.Command),
-		colNote:    p.stringIndex(e.Note) - p.stringIndex(base.Note),
+		colNote:    w.stringIndex(e.Note) - w.stringIndex(base.Note),
 	}
 	for i, v := range row {
-		p.columns[i] = append(p.columns[i], v)
+		w.columns[i] = append(w.columns[i], v)
 	}
-	p.at = e.At
-	p.last[e.Kind] = e
+	w.at = e.At
+	w.last[e.Kind] = e
 	if e.Kind == lab.Send {
-		p.inFlight = append(p.inFlight, e)
+		w.inFlight = append(w.inFlight, e)
 	}
 }
 

@@ -1,4 +1,5 @@
-// Package statustest provides a [status.Source] for tests.
+// Package statustest provides a [status.Source] for tests. This package is a part of zebu's tests,
+// and is not meant for other modules.
 package statustest
 
 import (

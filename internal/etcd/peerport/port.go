@@ -161,9 +161,9 @@ func (p *Port) handle(ctx context.Context, raw net.Conn, state State) bool {
 	case state.Callers != nil:
 		respond(c, http.StatusServiceUnavailable, "")
 	case path == electionPath:
-		return p.Election.deliver(ctx, c)
+		return p.Election.handOver(ctx, c)
 	default:
-		return p.Quorum.deliver(ctx, c)
+		return p.Quorum.handOver(ctx, c)
 	}
 	return false
 }
@@ -207,8 +207,8 @@ func (p *Protocol) Listen() net.Listener {
 	return l
 }
 
-// deliver passes a connection to the listener, if one is open.
-func (p *Protocol) deliver(ctx context.Context, c net.Conn) bool {
+// handOver passes a connection to the listener, if one is open.
+func (p *Protocol) handOver(ctx context.Context, c net.Conn) bool {
 	p.mu.Lock()
 	l := p.listener
 	p.mu.Unlock()

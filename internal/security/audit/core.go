@@ -24,6 +24,6 @@ type allLevels struct{ zapcore.Core }
 func (allLevels) Enabled(zapcore.Level) bool { return true }
 
 // Check implements [zapcore.Core].
-func (c allLevels) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
-	return checked.AddCore(e, c)
+func (a allLevels) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
+	return checked.AddCore(e, a)
 }

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 )
 
-// fileLogger returns a logger whose files have room for two lines of logDeletes.
+// fileLogger returns a logger whose files have space for two lines of logDeletes.
 func fileLogger(t *testing.T, path string) (*Logger, *observer.ObservedLogs) {
 	t.Helper()
 	core, logs := observer.New(zap.InfoLevel)

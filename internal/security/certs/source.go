@@ -184,38 +184,38 @@ func (s *Source) current() (*tls.Config, *tls.Certificate, *trust) {
 
 // reload reads a store again if its files have changed. It reports whether it has done so.
 func reload[T any](
-	s *Source, p *loadedStore[T], files fileInfos, now time.Time, load func() ([]string, error),
+	s *Source, l *loadedStore[T], files fileInfos, now time.Time, load func() ([]string, error),
 ) bool {
-	if files.equal(p.seen) && (p.retry.IsZero() || now.Before(p.retry)) {
+	if files.equal(l.seen) && (l.retry.IsZero() || now.Before(l.retry)) {
 		return false
 	}
-	changed := !files.equal(p.seen)
-	p.seen = files
+	changed := !files.equal(l.seen)
+	l.seen = files
 	notes, err := load()
 	if err != nil {
-		if changed || p.lastError != err.Error() {
+		if changed || l.lastError != err.Error() {
 			s.counters.ReloadFailures++
 			s.warnf("cannot use the changed certificates, the previous ones stay in use: %v", err)
 		}
-		p.lastError, p.retry = err.Error(), now.Add(time.Second)
+		l.lastError, l.retry = err.Error(), now.Add(time.Second)
 		return false
 	}
 	for _, note := range notes {
 		s.warnf("%s", note)
 	}
-	p.lastError = ""
-	p.scheduleReload(now)
+	l.lastError = ""
+	l.scheduleReload(now)
 	return true
 }
 
 // scheduleReload plans to read the files once more if they were written just before they were read.
 // A later change might then leave the same time and size.
-func (p *loadedStore[T]) scheduleReload(now time.Time) {
+func (l *loadedStore[T]) scheduleReload(now time.Time) {
 	const granularity = 50 * time.Millisecond
-	p.retry = time.Time{}
-	for _, f := range p.seen {
+	l.retry = time.Time{}
+	for _, f := range l.seen {
 		if f != nil && now.Sub(f.ModTime()).Abs() < granularity {
-			p.retry = now.Add(granularity)
+			l.retry = now.Add(granularity)
 		}
 	}
 }
@@ -244,8 +244,8 @@ func (s *Store) statFiles(trust bool) fileInfos {
 	return list
 }
 
-func (s fileInfos) equal(t fileInfos) bool {
-	return slices.EqualFunc(s, t, func(a, b os.FileInfo) bool {
+func (f fileInfos) equal(t fileInfos) bool {
+	return slices.EqualFunc(f, t, func(a, b os.FileInfo) bool {
 		if a == nil || b == nil {
 			return a == nil && b == nil
 		}

@@ -23,50 +23,50 @@ type Queue[T ~int64] struct {
 }
 
 // Add schedules a call of do.
-func (a *Queue[T]) Add(at T, do func()) {
-	a.scheduled++
-	a.heap = append(a.heap, Event[T]{at, a.scheduled, do})
-	q := a.heap
-	for i := len(q) - 1; i > 0; {
+func (q *Queue[T]) Add(at T, do func()) {
+	q.scheduled++
+	q.heap = append(q.heap, Event[T]{at, q.scheduled, do})
+	heap := q.heap
+	for i := len(heap) - 1; i > 0; {
 		up := (i - 1) / 2
-		if !q[i].before(&q[up]) {
+		if !heap[i].before(&heap[up]) {
 			return
 		}
-		q[i], q[up] = q[up], q[i]
+		heap[i], heap[up] = heap[up], heap[i]
 		i = up
 	}
 }
 
 // Next returns the time of the next event, and false if there is none.
-func (a *Queue[T]) Next() (at T, ok bool) {
-	if len(a.heap) == 0 {
+func (q *Queue[T]) Next() (at T, ok bool) {
+	if len(q.heap) == 0 {
 		return 0, false
 	}
-	return a.heap[0].At, true
+	return q.heap[0].At, true
 }
 
 // Due reports whether the next event is at the given time or earlier.
-func (a *Queue[T]) Due(at T) bool { return len(a.heap) > 0 && a.heap[0].At <= at }
+func (q *Queue[T]) Due(at T) bool { return len(q.heap) > 0 && q.heap[0].At <= at }
 
 // Pop removes the next event and returns it. The queue must not be empty.
-func (a *Queue[T]) Pop() Event[T] {
-	q := a.heap
-	first := q[0]
-	n := len(q) - 1
-	q[0], q[n] = q[n], Event[T]{}
-	q = q[:n]
-	a.heap = q
+func (q *Queue[T]) Pop() Event[T] {
+	heap := q.heap
+	first := heap[0]
+	n := len(heap) - 1
+	heap[0], heap[n] = heap[n], Event[T]{}
+	heap = heap[:n]
+	q.heap = heap
 	for i := 0; ; {
 		least := i
 		for down := 2*i + 1; down <= 2*i+2 && down < n; down++ {
-			if q[down].before(&q[least]) {
+			if heap[down].before(&heap[least]) {
 				least = down
 			}
 		}
 		if least == i {
 			return first
 		}
-		q[i], q[least] = q[least], q[i]
+		heap[i], heap[least] = heap[least], heap[i]
 		i = least
 	}
 }

@@ -23,8 +23,8 @@ type metricMap[M any] struct {
 
 // get returns the metric for key. It calls create if there is none. key may be a part of a buffer
 // that changes later.
-func (k *metricMap[M]) get(key string, create func(key string) *M) *M {
-	if all := k.all.Load(); all != nil {
+func (mm *metricMap[M]) get(key string, create func(key string) *M) *M {
+	if all := mm.all.Load(); all != nil {
 		if m := (*all)[key]; m != nil {
 			return m
 		}
@@ -32,10 +32,10 @@ func (k *metricMap[M]) get(key string, create func(key string) *M) *M {
 			return m
 		}
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	mm.mu.Lock()
+	defer mm.mu.Unlock()
 	var old map[string]*M
-	if all := k.all.Load(); all != nil {
+	if all := mm.all.Load(); all != nil {
 		old = *all
 	}
 	if len(old) >= MaxKeys && key != OtherKey {
@@ -49,13 +49,13 @@ func (k *metricMap[M]) get(key string, create func(key string) *M) *M {
 	maps.Copy(grown, old)
 	m := create(key)
 	grown[key] = m
-	k.all.Store(&grown)
+	mm.all.Store(&grown)
 	return m
 }
 
 // each calls yield for all keys in sorted order.
-func (k *metricMap[M]) each(yield func(key string, m *M)) {
-	all := k.all.Load()
+func (mm *metricMap[M]) each(yield func(key string, m *M)) {
+	all := mm.all.Load()
 	if all == nil {
 		return
 	}

@@ -10,7 +10,7 @@ import (
 // Receiver reads from a TCP socket and finds out in the same system call whether the socket is
 // empty afterwards.
 type Receiver struct {
-	control [unix.SizeofCmsghdr + 8]byte // has room for the number of bytes that are left
+	control [unix.SizeofCmsghdr + 8]byte // holds the number of bytes that are left
 }
 
 // NewReceiver prepares a socket for [Receiver.Receive].

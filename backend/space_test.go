@@ -21,32 +21,32 @@ func put(t *testing.T, s *mvcc.Store, key string, value []byte) *mvcc.Batch {
 	return s.Take()
 }
 
-func requireNoRoom(t *testing.T, err error) {
+func requireNoSpace(t *testing.T, err error) {
 	t.Helper()
-	var noRoom *RoomError
-	if !errors.As(err, &noRoom) || !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("%v, want a RoomError", err)
+	var noSpace *SpaceError
+	if !errors.As(err, &noSpace) || !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("%v, want a SpaceError", err)
 	}
 }
 
-// TestCommitWithoutRoom commits with hardly any free space, which would kill the process if Badger
-// tried to write. When there is room again, the same batch can be committed.
-func TestCommitWithoutRoom(t *testing.T) {
+// TestCommitWithoutSpace commits with hardly any free space, which would kill the process if Badger
+// tried to write. When there is space again, the same batch can be committed.
+func TestCommitWithoutSpace(t *testing.T) {
 	dir := t.TempDir()
 	b, s := mustOpen(t, dir, memTableSize)
-	left := int64(minRoom + 1000)
+	left := int64(minSpace + 1000)
 	b.free = func(string) int64 { return left }
 	do(t, s, &pb.PutRequest{Key: []byte("k")})
 	commitAll(t, b, s)
 
-	left = minRoom - 1
+	left = minSpace - 1
 	batch := put(t, s, "k", nil)
 	err := b.Commit(batch)
-	requireNoRoom(t, err)
+	requireNoSpace(t, err)
 	if err != nil && !strings.Contains(err.Error(), dir) {
 		t.Errorf("%q does not name the directory", err)
 	}
-	left = minRoom + 1000
+	left = minSpace + 1000
 	if err := b.Commit(batch); err != nil {
 		t.Error(err)
 	}
@@ -62,9 +62,9 @@ func TestCommitWithoutRoom(t *testing.T) {
 	}
 }
 
-// TestRoomForMerging creates tables that Badger may merge. For that there must be room for all of
+// TestSpaceForMerging creates tables that Badger may merge. For that there must be space for all of
 // them again.
-func TestRoomForMerging(t *testing.T) {
+func TestSpaceForMerging(t *testing.T) {
 	values := 80
 	if level.Short() {
 		values = 24
@@ -78,15 +78,15 @@ func TestRoomForMerging(t *testing.T) {
 	if err := b.flush(); err != nil {
 		t.Fatal(err)
 	}
-	b.free = func(string) int64 { return minRoom + 8<<20 }
-	requireNoRoom(t, b.CheckRoom(0))
-	b.free = func(string) int64 { return maxRoom }
-	if err := b.CheckRoom(0); err != nil {
+	b.free = func(string) int64 { return minSpace + 8<<20 }
+	requireNoSpace(t, b.CheckSpace(0))
+	b.free = func(string) int64 { return maxSpace }
+	if err := b.CheckSpace(0); err != nil {
 		t.Error(err)
 	}
-	requireNoRoom(t, b.CheckRoom(SpareRoom))
-	b.free = func(string) int64 { return AmpleRoom }
-	if err := b.CheckRoom(SpareRoom); err != nil {
+	requireNoSpace(t, b.CheckSpace(SpareSpace))
+	b.free = func(string) int64 { return AmpleSpace }
+	if err := b.CheckSpace(SpareSpace); err != nil {
 		t.Error(err)
 	}
 	if err := b.Close(); err != nil {
@@ -94,13 +94,13 @@ func TestRoomForMerging(t *testing.T) {
 	}
 }
 
-// TestCloseWithoutRoom checks that Close then leaves the directory as a crash would.
-func TestCloseWithoutRoom(t *testing.T) {
+// TestCloseWithoutSpace checks that Close then leaves the directory as a crash would.
+func TestCloseWithoutSpace(t *testing.T) {
 	dir := t.TempDir()
 	b, s := mustOpen(t, dir, memTableSize)
 	do(t, s, &pb.PutRequest{Key: []byte("k")})
 	commitAll(t, b, s)
-	b.free = func(string) int64 { return minRoom - 1 }
+	b.free = func(string) int64 { return minSpace - 1 }
 	if err := b.Close(); err != nil {
 		t.Error(err)
 	}

@@ -10,54 +10,54 @@ import (
 	"zebu/internal/sys/vfs"
 )
 
-// Badger writes to files that it has mapped into memory. If the disk has no room for a page of such
-// a file, the system kills the process with SIGBUS. So there must be enough room before Badger
-// writes. It needs the most when it merges tables, because it writes the new ones before it deletes
-// the old ones. With 60 MB of keys that were changed and compacted at random, that was up to 53
-// MiB.
+// Badger writes to files that it has mapped into memory. If the disk has no space for a page of
+// such a file, the system kills the process with SIGBUS. So there must be enough space before
+// Badger writes. It needs the most when it merges tables, because it writes the new ones before it
+// deletes the old ones. With 60 MB of keys that were changed and compacted at random, that was up
+// to 53 MiB.
 const (
-	minRoom = 24 << 20 // for a memtable's log, the table that it becomes, and a reserve
-	maxRoom = 64 << 20 // including room for merging
+	minSpace = 24 << 20 // for a memtable's log, the table that it becomes, and a reserve
+	maxSpace = 64 << 20 // including space for merging
 
-	// SpareRoom is how much room there should be besides what a batch needs. A server with less
+	// SpareSpace is how much space there should be besides what a batch needs. A server with less
 	// refuses requests that add to the key space.
-	SpareRoom = 32 << 20
-	// AmpleRoom is always enough for the next batch and SpareRoom.
-	AmpleRoom = maxRoom + SpareRoom
+	SpareSpace = 32 << 20
+	// AmpleSpace is always enough for the next batch and SpareSpace.
+	AmpleSpace = maxSpace + SpareSpace
 )
 
-// RoomError means that the disk has too little room. Nothing has been written.
-type RoomError struct {
+// SpaceError means that the disk has too little space. Nothing has been written.
+type SpaceError struct {
 	Dir          string
 	Free, Needed int64 // bytes
 }
 
-func (e *RoomError) Error() string {
+func (e *SpaceError) Error() string {
 	const mib = 1 << 20
 	return fmt.Sprintf("%s: %v: %.1f MiB are free, %.1f MiB are needed", e.Dir, syscall.ENOSPC,
 		float64(e.Free)/mib, float64(e.Needed)/mib)
 }
 
 // Unwrap returns [syscall.ENOSPC].
-func (e *RoomError) Unwrap() error { return syscall.ENOSPC }
+func (e *SpaceError) Unwrap() error { return syscall.ENOSPC }
 
 func isDiskFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// CheckRoom returns a [RoomError] if the disk has too little room for the next batch and the given
-// number of further bytes.
-func (b *Backend) CheckRoom(besides int64) error {
+// CheckSpace returns a [SpaceError] if the disk has too little space for the next batch and the
+// given number of further bytes.
+func (b *Backend) CheckSpace(besides int64) error {
 	free := b.free(b.dir)
-	if free < 0 || free >= maxRoom+besides {
+	if free < 0 || free >= maxSpace+besides {
 		return nil
 	}
 	// Merging needs at most the size of all tables.
-	needed := min(maxRoom, minRoom+b.tableBytes()) + besides
+	needed := min(maxSpace, minSpace+b.tableBytes()) + besides
 	if free >= needed {
 		return nil
 	}
-	return &RoomError{Dir: b.dir, Free: free, Needed: needed}
+	return &SpaceError{Dir: b.dir, Free: free, Needed: needed}
 }
 
 func (b *Backend) tableBytes() (sum int64) {
@@ -67,10 +67,10 @@ func (b *Backend) tableBytes() (sum int64) {
 	return sum
 }
 
-// checkRoomToOpen returns a [RoomError] if too few bytes are free to open a directory.
-func checkRoomToOpen(dir string, free int64) error {
-	if free >= 0 && free < minRoom {
-		return &RoomError{Dir: dir, Free: free, Needed: minRoom}
+// checkSpaceToOpen returns a [SpaceError] if too few bytes are free to open a directory.
+func checkSpaceToOpen(dir string, free int64) error {
+	if free >= 0 && free < minSpace {
+		return &SpaceError{Dir: dir, Free: free, Needed: minSpace}
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (b *Backend) allocate(path string) error {
 	size := b.db.Opts().MemTableSize
 	err = vfs.Allocate(f, size+size/4)
 	if isDiskFull(err) {
-		err = &RoomError{Dir: b.dir, Free: b.free(b.dir), Needed: minRoom}
+		err = &SpaceError{Dir: b.dir, Free: b.free(b.dir), Needed: minSpace}
 	}
 	return errors.Join(err, f.Close())
 }
