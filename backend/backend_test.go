@@ -108,11 +108,7 @@ func mustOpen(t *testing.T, dir string, memTable int64) (*Backend, *mvcc.Store) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := mvcc.Open(b, mvcc.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return b, s
+	return mustStore(t, b)
 }
 
 // compare compares a key space with the same history in memory.

@@ -37,15 +37,8 @@ func TestManyVersionsOfAKey(t *testing.T) {
 	if level.Short() {
 		versions = 15_000
 	}
-	b, err := Open(t.TempDir(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b, s := mustOpen(t, t.TempDir(), memTableSize)
 	defer b.Close()
-	s, err := mvcc.Open(b, mvcc.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
 	for i := range versions {
 		do(t, s, &pb.PutRequest{Key: []byte("k"), Value: []byte("v")})
 		if i%4000 == 0 {
@@ -66,15 +59,8 @@ func TestManyLeases(t *testing.T) {
 	if level.Short() {
 		n = 15_000
 	}
-	b, err := Open(t.TempDir(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b, s := mustOpen(t, t.TempDir(), memTableSize)
 	defer b.Close()
-	s, err := mvcc.Open(b, mvcc.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
 	for i := range int64(n) {
 		do(t, s, &pb.LeaseGrantRequest{ID: i + 1, TTL: 1000})
 	}

@@ -108,17 +108,9 @@ func (p *pipe) arrive(pk packet) {
 
 func (p *pipe) receive(s *Server, pk packet) {
 	m := pk.m
-	p.w.record(Event{
-		Kind:   Recv,
-		Server: p.to,
-		Peer:   p.from,
-		Epoch:  m.Epoch,
-		Index:  m.Index,
-		Name:   m.Name,
-		Msg:    m.id,
-		Bytes:  m.Bytes,
-		Note:   m.Note,
-	})
+	e := p.event(Recv, m)
+	e.Note = m.Note
+	p.w.record(e)
 	p.notifySender(pk, true)
 	if p.link == nil {
 		s.node.Recv(p.from, m)
@@ -128,12 +120,17 @@ func (p *pipe) receive(s *Server, pk packet) {
 }
 
 func (p *pipe) recordLoss(pk packet) {
-	m := pk.m
-	if m == nil {
+	if pk.m == nil {
 		return
 	}
-	p.w.record(Event{
-		Kind:   Lost,
+	p.w.record(p.event(Lost, pk.m))
+	p.notifySender(pk, false)
+}
+
+// event describes what has happened to a message at the receiver's end.
+func (p *pipe) event(kind Kind, m *Message) Event {
+	return Event{
+		Kind:   kind,
 		Server: p.to,
 		Peer:   p.from,
 		Epoch:  m.Epoch,
@@ -141,8 +138,7 @@ func (p *pipe) recordLoss(pk packet) {
 		Name:   m.Name,
 		Msg:    m.id,
 		Bytes:  m.Bytes,
-	})
-	p.notifySender(pk, false)
+	}
 }
 
 // notifySender tells the sender's process whether a message has arrived.

@@ -290,21 +290,7 @@ func (s *Session) Events(since int) (events []Event, next int) {
 
 // Run returns the session so far as a run.
 func (s *Session) Run() *Run {
-	w := s.w
-	return &Run{
-		Scenario:            w.sc.Name,
-		Title:               w.sc.Title,
-		About:               w.sc.About,
-		Protocol:            w.protocol.Name(),
-		Seed:                w.seed,
-		Servers:             w.sc.Servers,
-		Duration:            s.Now(),
-		Marks:               w.marks,
-		Events:              w.rec.events,
-		Measures:            w.stats.measures(w),
-		Commands:            w.writes.commands(w),
-		Violations:          w.violations,
-		ByzantineViolations: w.byzantineViolations,
-		Focus:               w.sc.Focus,
-	}
+	r := s.w.result(s.Now())
+	r.Commands = s.w.writes.commands(s.w)
+	return r
 }

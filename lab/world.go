@@ -298,16 +298,24 @@ const (
 func (w *world) finish() *Run {
 	w.ended = true
 	w.stats.stop(w)
-	r := &Run{
+	r := w.result(w.sc.Duration)
+	r.SkipFrom, r.SkipUntil = w.sc.SkipFrom, w.sc.SkipUntil
+	if w.rec.on {
+		r.Commands = w.writes.commands(w)
+	}
+	return r
+}
+
+// result returns what has happened so far, without the commands.
+func (w *world) result(duration Micros) *Run {
+	return &Run{
 		Scenario:            w.sc.Name,
 		Title:               w.sc.Title,
 		About:               w.sc.About,
 		Protocol:            w.protocol.Name(),
 		Seed:                w.seed,
 		Servers:             w.sc.Servers,
-		Duration:            w.sc.Duration,
-		SkipFrom:            w.sc.SkipFrom,
-		SkipUntil:           w.sc.SkipUntil,
+		Duration:            duration,
 		Marks:               w.marks,
 		Events:              w.rec.events,
 		Measures:            w.stats.measures(w),
@@ -315,10 +323,6 @@ func (w *world) finish() *Run {
 		ByzantineViolations: w.byzantineViolations,
 		Focus:               w.sc.Focus,
 	}
-	if w.rec.on {
-		r.Commands = w.writes.commands(w)
-	}
-	return r
 }
 
 // hasQuorum reports whether a server and the servers that it can reach are a quorum.

@@ -39,18 +39,8 @@ func Dial(ctx context.Context, o DialOptions) (*Link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to the leader: %w", err)
 	}
-	stop := closeOnCancel(ctx, c)
-	if err = c.SetDeadline(time.Now().Add(o.Timeout)); err == nil {
-		err = o.Auth.dialed(c, o.Server)
-	}
-	if err == nil {
-		err = c.SetDeadline(time.Time{})
-	}
-	if !stop() && err == nil {
-		err = context.Cause(ctx)
-	}
+	err = handshake(ctx, c, o.Timeout, func() error { return o.Auth.dialed(c, o.Server) })
 	if err != nil {
-		_ = c.Close()
 		return nil, fmt.Errorf("leader %v: %w", c.RemoteAddr(), err)
 	}
 	return newLink(c, true, o.Link, nil), nil

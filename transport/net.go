@@ -63,6 +63,29 @@ func closeOnCancel(ctx context.Context, c net.Conn) (stop func() bool) {
 	return context.AfterFunc(ctx, func() { _ = c.Close() })
 }
 
+// handshake runs exchange on a connection that this server has opened. The exchange must end within
+// the timeout, and before ctx does. If it fails, handshake closes the connection.
+func handshake(
+	ctx context.Context, c net.Conn, timeout time.Duration, exchange func() error,
+) error {
+	stop := closeOnCancel(ctx, c)
+	err := c.SetDeadline(time.Now().Add(timeout))
+	if err == nil {
+		err = exchange()
+	}
+	if err == nil {
+		err = c.SetDeadline(time.Time{})
+	}
+	interrupted := !stop()
+	if interrupted && err == nil {
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		_ = c.Close()
+	}
+	return err
+}
+
 // ErrRefused means that the peer's hosts answered, but no server was listening.
 var ErrRefused = errors.New("connection refused")
 

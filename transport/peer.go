@@ -237,25 +237,17 @@ func (p *peer) connect(ctx context.Context, addrs []proto.HostPort) (*conn, erro
 		return nil, err
 	}
 	c.server = c.RemoteAddr().String()
-	stop := closeOnCancel(ctx, c)
 	hello := proto.ElectionHello{ID: o.ID, Addrs: o.Addrs, MultiAddress: o.MultiAddress}
 	if !o.MultiAddress {
 		hello.Addrs = o.Addrs[:1]
 	}
-	if err = c.SetDeadline(time.Now().Add(o.HandshakeTimeout)); err == nil {
-		_, err = c.Write(hello.Append(nil))
-	}
-	if err == nil {
-		err = o.Auth.dialed(c, p.id)
-	}
-	if err == nil {
-		err = c.SetDeadline(time.Time{})
-	}
-	if !stop() && err == nil {
-		err = context.Cause(ctx)
-	}
+	err = handshake(ctx, c, o.HandshakeTimeout, func() error {
+		if _, err := c.Write(hello.Append(nil)); err != nil {
+			return err
+		}
+		return o.Auth.dialed(c, p.id)
+	})
 	if err != nil {
-		_ = c.Close()
 		return nil, err
 	}
 	return c, nil

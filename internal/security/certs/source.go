@@ -271,9 +271,9 @@ func (s *Source) ServerConfig() *tls.Config {
 	}
 }
 
-// serverConfig returns the configuration for the current certificates.
-func (s *Source) serverConfig() *tls.Config {
-	c := &tls.Config{
+// baseConfig returns the settings that servers and clients have in common.
+func (s *Source) baseConfig() *tls.Config {
+	return &tls.Config{
 		MinVersion:   s.protocol.min,
 		MaxVersion:   s.protocol.max,
 		CipherSuites: s.protocol.suites,
@@ -281,6 +281,11 @@ func (s *Source) serverConfig() *tls.Config {
 		// An identity depends on the certificate, so a resumed session must not skip it.
 		SessionTicketsDisabled: true,
 	}
+}
+
+// serverConfig returns the configuration for the current certificates.
+func (s *Source) serverConfig() *tls.Config {
+	c := s.baseConfig()
 	if s.keys.value != nil {
 		c.Certificates = []tls.Certificate{*s.keys.value}
 	}
@@ -328,27 +333,21 @@ func (s *Source) verifyWithAddr(hello *tls.ClientHelloInfo) func(tls.ConnectionS
 // files. The server's certificate must fit one of the hosts, the first of which is also the name
 // that is sent in SNI. Without hosts, no names are checked; see [CheckNames].
 func (s *Source) ClientConfig(hosts ...string) *tls.Config {
-	c := &tls.Config{
-		MinVersion:             s.protocol.min,
-		MaxVersion:             s.protocol.max,
-		CipherSuites:           s.protocol.suites,
-		NextProtos:             s.options.NextProtos,
-		SessionTicketsDisabled: true,
-		InsecureSkipVerify:     true, // VerifyConnection checks the certificate
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			if _, pair, _ := s.current(); pair != nil {
-				return pair, nil
-			}
-			return &tls.Certificate{}, nil
-		},
-		VerifyConnection: func(state tls.ConnectionState) error {
-			_, _, trust := s.current()
-			err := s.verify(trust, state.PeerCertificates, x509.ExtKeyUsageServerAuth)
-			if err != nil || len(hosts) == 0 {
-				return err
-			}
-			return CheckNames(state.PeerCertificates[0], hosts)
-		},
+	c := s.baseConfig()
+	c.InsecureSkipVerify = true // VerifyConnection checks the certificate
+	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		if _, pair, _ := s.current(); pair != nil {
+			return pair, nil
+		}
+		return &tls.Certificate{}, nil
+	}
+	c.VerifyConnection = func(state tls.ConnectionState) error {
+		_, _, trust := s.current()
+		err := s.verify(trust, state.PeerCertificates, x509.ExtKeyUsageServerAuth)
+		if err != nil || len(hosts) == 0 {
+			return err
+		}
+		return CheckNames(state.PeerCertificates[0], hosts)
 	}
 	if len(hosts) > 0 {
 		c.ServerName = strings.Trim(hosts[0], "[]")
