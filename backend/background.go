@@ -100,7 +100,15 @@ func (b *Backend) setMerging(on bool) {
 }
 
 // Badger stops and starts its merge goroutines in Flatten and DropAll, but does not export the two
-// methods. If a new version of Badger lacks them, the program does not link.
+// methods. Without them, an idle server would need more processor time than etcd: about 85 ms in 10
+// seconds instead of 25 ms, where etcd needs 50 ms.
+//
+// Badger's API has no substitute. The interval of 50 ms is a constant, and one goroutine alone is
+// refused. With none at all, only Flatten merges, and it rewrites all levels into one. A
+// StreamWriter stops the goroutines too, but it blocks writes and can drop the records.
+//
+// If a new version of Badger lacks the methods, the program does not link. If they no longer stop
+// and start the goroutines, TestMergingStopsWhileIdle fails.
 
 //go:linkname stopCompactions github.com/dgraph-io/badger/v4.(*DB).stopCompactions
 func stopCompactions(*badger.DB)
