@@ -17,6 +17,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -641,9 +642,7 @@ func TestRelease(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	if b.await(func() bool { return len(b.tables()) > 0 }) != nil {
-		t.Error("there are no tables to release")
-	}
+	wait.Until(t, "tables to release", func() bool { return len(b.tables()) > 0 })
 	if err := b.Release(); err != nil {
 		t.Fatal(err)
 	}

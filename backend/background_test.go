@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"runtime/pprof"
 	"testing"
+
+	"zebu/internal/dev/wait"
 )
 
 func mergeGoroutinesRun() bool {
@@ -16,17 +18,11 @@ func mergeGoroutinesRun() bool {
 func TestMergingStopsWhileIdle(t *testing.T) {
 	b, s := mustOpen(t, memoryDir(t), smallMemTable)
 	defer mustClose(t, b)
-	if b.await(mergeGoroutinesRun) != nil {
-		t.Fatal("the test cannot see the goroutines")
-	}
-	if b.await(func() bool { return !mergeGoroutinesRun() }) != nil {
-		t.Fatal("the goroutines do not stop")
-	}
+	wait.Until(t, "the merge goroutines to be visible", mergeGoroutinesRun)
+	wait.Until(t, "the merge goroutines to stop", func() bool { return !mergeGoroutinesRun() })
 	if err := advance(s, 2000, b.Commit); err != nil {
 		t.Fatal(err)
 	}
-	if b.await(b.hasMerged) != nil {
-		t.Fatal("no tables are merged")
-	}
+	wait.Until(t, "a merge of tables", b.hasMerged)
 	compare(t, s)
 }

@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/wait"
 )
 
 // TestCollectAfterCompaction calls Collect directly after a compaction. The space of the old values
@@ -39,9 +40,7 @@ func TestCollectAfterCompaction(t *testing.T) {
 				t.Errorf("%d bytes are left in tables of 1 MB that is in use", sum)
 			}
 			// Badger removes the logs of memtables in the background.
-			if b.await(func() bool { return b.Size() <= 20_000_000 }) != nil {
-				t.Errorf("the files take %d bytes", b.Size())
-			}
+			wait.Until(t, "the files to shrink", func() bool { return b.Size() <= 20_000_000 })
 			if err := b.Close(); err != nil {
 				t.Fatal(err)
 			}

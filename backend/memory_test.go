@@ -8,8 +8,8 @@ import (
 	"runtime/debug"
 	"strings"
 	"testing"
-	"time"
 
+	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 )
 
@@ -100,18 +100,18 @@ func TestReleaseMemory(t *testing.T) {
 	b, s = mustOpen(t, dir, 1<<20)
 	defer b.Close()
 	before := residentTables(t, b)
-	deadline := time.Now().Add(20 * time.Second)
-	for { // repeat while Badger still merges tables after the start, because that reads them
+	if before < 1000 {
+		t.Fatalf("only %d KiB of tables are resident", before)
+	}
+	// Badger may still merge tables after the start, and that reads them.
+	wait.NoError(t, "the release of the tables", func() error {
 		if err := b.Release(); err != nil {
 			t.Fatal(err)
 		}
-		after := residentTables(t, b)
-		if before >= 1000 && after <= before/10 {
-			break
+		if after := residentTables(t, b); after > before/10 {
+			return fmt.Errorf("%d KiB of tables before, %d after", before, after)
 		}
-		if before < 1000 || time.Now().After(deadline) {
-			t.Fatalf("%d KiB of tables before, %d after", before, after)
-		}
-	}
+		return nil
+	})
 	compare(t, s)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"zebu/election"
+	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -161,7 +162,7 @@ func TestElectionOfTwo(t *testing.T) {
 	t.Parallel()
 	config := ensemble(t, "participant", "participant")
 	one := startMember(t, config, 1, 0x100000001)
-	eventually(t, "it has tried to connect", func() bool {
+	wait.Until(t, "an attempt to connect", func() bool {
 		one.mesh.mu.Lock()
 		defer one.mesh.mu.Unlock()
 		return one.mesh.peers[2].down

@@ -126,15 +126,3 @@ func readFrame(t *testing.T, c net.Conn) proto.Notification {
 	}
 	return n
 }
-
-// eventually waits for a condition that no event reports.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	again := time.NewTicker(time.Millisecond)
-	defer again.Stop()
-	for deadline := time.Now().Add(testTimeout); !ok(); <-again.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: timed out", what)
-		}
-	}
-}

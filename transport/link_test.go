@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/wait"
 	"zebu/proto"
 )
 
@@ -109,7 +110,7 @@ func TestLinkKeepsOrder(t *testing.T) {
 	if got := awaitPackets(t, l.events, 1); got[0].Zxid != n {
 		t.Errorf("%+v", got)
 	}
-	eventually(t, "the queues are empty", func() bool {
+	wait.Until(t, "empty queues", func() bool {
 		packets, bytes := leader.Queued()
 		return packets == 0 && bytes == 0
 	})
@@ -338,7 +339,7 @@ func TestHandshakeCap(t *testing.T) {
 	}
 	mustEnd(t, dialRaw(t, l.addr))
 	idle[0].Close()
-	eventually(t, "a handshake has ended", func() bool {
+	wait.Until(t, "the end of a handshake", func() bool {
 		l.acceptor.mu.Lock()
 		defer l.acceptor.mu.Unlock()
 		return l.acceptor.total < maxHandshakesPerSource

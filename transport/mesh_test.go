@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -253,7 +254,7 @@ func TestTwoServersWithOneID(t *testing.T) {
 		third := newMesh(t, 2, func(o *MeshOptions) { o.Log = zap.New(core) })
 		a := newMesh(t, id, nil, at(2, third.addr))
 		b := newMesh(t, id, nil, at(2, third.addr))
-		eventually(t, "an error is logged", func() bool { return logs.Len() > 0 })
+		wait.Until(t, "an error in the log", func() bool { return logs.Len() > 0 })
 		a.Close()
 		b.Close()
 		requireSameID(t, logs, id, a.addr.String(), b.addr.String())
@@ -380,7 +381,7 @@ func TestInvalidInputOnElectionPort(t *testing.T) {
 		c := dialRaw(t, m.addr)
 		mustWrite(t, c, b)
 		mustEnd(t, c)
-		eventually(t, name, func() bool { return logs.Len() > before })
+		wait.Until(t, name, func() bool { return logs.Len() > before })
 	}
 	v := vote(8)
 	mustWrite(t, good, frame(v))
@@ -443,7 +444,7 @@ func TestSetPeers(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	c.Close()
-	eventually(t, "the state of the removed peer is deleted", func() bool {
+	wait.Until(t, "the deletion of the removed peer", func() bool {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		return len(m.peers) == 0
@@ -503,7 +504,7 @@ func TestBindRetries(t *testing.T) {
 		ended <- err
 	}
 	go start()
-	eventually(t, "binding is retried", func() bool { return logs.Len() >= 5 })
+	wait.Until(t, "more attempts to bind", func() bool { return logs.Len() >= 5 })
 	cancel()
 	if err := <-ended; err == nil {
 		t.Error("bound twice")

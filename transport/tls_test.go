@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"zebu/internal/dev/wait"
 	"zebu/internal/security/certs"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
@@ -68,7 +69,7 @@ func (s testTLS) net() Net { return Net{TLS: s.TLS, Log: s.o.Log} }
 // awaitFailures waits for n failed handshakes. The log must have one line about them.
 func (s testTLS) awaitFailures(t *testing.T, reason certs.Reason, n uint64, text string) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("%d failures for the reason %s", n, reason), func() bool {
+	wait.Until(t, fmt.Sprintf("%d failures for the reason %s", n, reason), func() bool {
 		return s.o.Accept.Counters().HandshakeFailures[reason] >= n && s.log.Len() > 0
 	})
 	if all := s.log.All(); len(all) != 1 || !strings.Contains(all[0].Message, text) {
@@ -217,7 +218,7 @@ func TestTLSOnPlainPort(t *testing.T) {
 	m := newMesh(t, 1, func(o *MeshOptions) { o.Log = zap.New(core) })
 	peer := newTestTLS(t, certstest.Member(t, root, "zk2"), root)
 	newMesh(t, 2, func(o *MeshOptions) { o.Net = peer.net() }, at(1, m.addr))
-	eventually(t, "a warning", func() bool { return log.Len() > 0 })
+	wait.Until(t, "a warning", func() bool { return log.Len() > 0 })
 	if text := fmt.Sprint(log.All()[0].ContextMap()); !strings.Contains(text, "set portUnification=true") {
 		t.Error(text)
 	}

@@ -9,11 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"zebu/internal/dev/wait"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
@@ -158,14 +158,10 @@ func TestReloadInPlace(t *testing.T) {
 		if err := next.Write(dir, root); err != nil {
 			t.Fatal(err)
 		}
-		for deadline := time.Now().Add(time.Minute); ; {
-			if c, _, _ := s.current(); c.Certificates[0].Leaf.Equal(next.Cert) {
-				break
-			}
-			if time.Now().After(deadline) {
-				t.Fatal("the source does not use the new certificate")
-			}
-		}
+		wait.Until(t, "the source to use the new certificate", func() bool {
+			c, _, _ := s.current()
+			return c.Certificates[0].Leaf.Equal(next.Cert)
+		})
 	}
 }
 
