@@ -55,7 +55,23 @@ func javaDefaults() *Config {
 		ClientHostnameVerification: true,
 		DetectionTimeout:           defaultDetection,
 	}
-	c.Quorum = Quorum{
+	c.Quorum = quorumDefaults()
+	c.Etcd = Etcd{
+		mode:             "periodic",
+		AuthToken:        "simple",
+		MaxRequest:       3 << 19,
+		MaxTxnOps:        128,
+		ProgressInterval: defaultProgress,
+	}
+	c.Discovery = Discovery{Datacenter: "dc1", address: HostPort{Host: "127.0.0.1"}}
+	c.props, c.settings = map[string]Setting{}, map[string]Setting{}
+	return c
+}
+
+// quorumDefaults returns ZooKeeper's defaults for the members of an ensemble.
+func quorumDefaults() Quorum {
+	const ms = time.Millisecond
+	return Quorum{
 		ServerID:               -1,
 		CommitLogCount:         500,
 		SnapshotSizeFactor:     0.33,
@@ -78,14 +94,4 @@ func javaDefaults() *Config {
 		SASLLearnerSection:     "QuorumLearner",
 		SASLServicePrincipal:   "zkquorum/localhost",
 	}
-	c.Etcd = Etcd{
-		mode:             "periodic",
-		AuthToken:        "simple",
-		MaxRequest:       3 << 19,
-		MaxTxnOps:        128,
-		ProgressInterval: defaultProgress,
-	}
-	c.Discovery = Discovery{Datacenter: "dc1", address: HostPort{Host: "127.0.0.1"}}
-	c.props, c.settings = map[string]Setting{}, map[string]Setting{}
-	return c
 }

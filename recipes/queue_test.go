@@ -59,15 +59,15 @@ func TestQueue(t *testing.T) {
 		}()
 		awaitChildCount(t, client(t), other.consumers.Path(), 1) // the other client waits
 		f.expire(t)
-		again := receive(t, got, "the item after the session of the taker is lost")
+		retaken := receive(t, got, "the item after the session of the taker is lost")
 		receive(t, first.Context().Done(), "the first taker to learn of it")
 		if err := first.Ack(ctx); !errors.Is(err, ErrLost) {
 			t.Errorf("the first taker acknowledges: %v", err)
 		}
-		if again.Data[0] != 0 {
-			t.Errorf("taken again: %d", again.Data)
+		if retaken.Data[0] != 0 {
+			t.Errorf("taken again: %d", retaken.Data)
 		}
-		ok(t, again.Ack(ctx))
+		ok(t, retaken.Ack(ctx))
 		awaitNoChildren(t, client(t), q.entries)
 	})
 }

@@ -48,7 +48,7 @@ func (e *Etcd) Gauges() []EtcdGauge {
 		}
 		return 0
 	}
-	return []EtcdGauge{
+	gauges := []EtcdGauge{
 		{
 			Name:  "etcd_server_has_leader",
 			Help:  "Whether or not a leader exists. 1 is existence, 0 is not.",
@@ -94,6 +94,12 @@ func (e *Etcd) Gauges() []EtcdGauge {
 			Help:  "Total number of watchers.",
 			Value: int64(e.Watches),
 		},
+	}
+	return append(gauges, e.leaseGauges()...)
+}
+
+func (e *Etcd) leaseGauges() []EtcdGauge {
+	return []EtcdGauge{
 		{
 			Name:  "etcd_debugging_lease_total",
 			Help:  "Deprecated: etcd has no such metric. Number of leases.",

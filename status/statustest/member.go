@@ -83,6 +83,13 @@ func NewMember(mode status.Mode) *Fake {
 		LastResponse: time.UnixMilli(1795242244338),
 		MaxLatency:   9,
 	}}
+	f.setEnsembleSessions(mode)
+	return f
+}
+
+// setEnsembleSessions replaces the sessions by those of the ensemble's clients. Only a leader knows
+// when they expire.
+func (f *Fake) setEnsembleSessions(mode status.Mode) {
 	expiry := time.Time{}
 	if mode == status.Leader {
 		expiry = time.UnixMilli(1795242277000)
@@ -96,5 +103,4 @@ func NewMember(mode status.Mode) *Fake {
 		f.sessions = append(f.sessions, status.Session{ID: id, Timeout: 30000, Expiry: expiry})
 		f.ephemerals[id] = []string{path}
 	}
-	return f
 }
