@@ -5,14 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os/signal"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"zebu/internal/data/backup"
+	"zebu/internal/sys/interrupt"
+	"zebu/internal/tool/backups"
 )
 
 const backupHelp = `Save the znodes, sessions and etcd keys of a running ensemble at one zxid. Each run
@@ -32,7 +32,7 @@ with all that its log has. If the other members do not answer at all, that needs
 Exit codes: 0 success, 1 error, 2 invalid command line.`
 
 func newBackupCommand() *cobra.Command {
-	var access backupAccessFlags
+	var access backups.Access
 	var job backup.Job
 	cmd := &cobra.Command{
 		Use:   "backup SERVER... DIR",
@@ -44,13 +44,13 @@ func newBackupCommand() *cobra.Command {
 			err := checkBackupArgs(cmd, args, &job)
 			if err == nil {
 				job.Path = args[len(args)-1]
-				job.Client, err = access.client(args[:len(args)-1])
+				job.Client, err = access.Client(args[:len(args)-1])
 			}
 			if err != nil {
-				return &exitError{exitInvalid, usageError{cmd, err}}
+				return usage(cmd, err)
 			}
-			return runUntilInterrupt(cmd, func(ctx context.Context, out *backupOutput) error {
-				return runBackup(ctx, &job, out)
+			return runUntilInterrupt(cmd, func(ctx context.Context, out *backups.Output) error {
+				return backups.Save(ctx, &job, out)
 			})
 		},
 	}
@@ -61,7 +61,7 @@ func newBackupCommand() *cobra.Command {
 	flags.IntVar(&job.Keep, "keep", 0, "after a new backup, remove all but the newest `N` (default: keep all)")
 	flags.BoolVar(&job.Survivor, "survivor", false,
 		"if no server has a leader, save the newest one")
-	access.add(cmd)
+	addAccessFlags(cmd, &access)
 	return cmd
 }
 
@@ -88,12 +88,11 @@ func checkBackupArgs(cmd *cobra.Command, args []string, job *backup.Job) error {
 
 // runUntilInterrupt calls run with a context that SIGINT and SIGTERM end. A second signal ends the
 // process.
-func runUntilInterrupt(cmd *cobra.Command, run func(context.Context, *backupOutput) error) error {
-	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
+func runUntilInterrupt(cmd *cobra.Command, run func(context.Context, *backups.Output) error) error {
+	ctx, stop := interrupt.Once(cmd.Context(), interrupt.Stop)
 	defer stop()
-	context.AfterFunc(ctx, stop)
-	out := newBackupOutput(cmd)
-	defer out.line.clear()
+	out := backups.NewOutput(cmd.OutOrStdout(), cmd.ErrOrStderr())
+	defer out.Close()
 	err := run(ctx, out)
 	if ctx.Err() != nil && (errors.Is(err, context.Cause(ctx)) || errors.Is(err, ctx.Err())) {
 		return fmt.Errorf("the %s was interrupted", cmd.Name())
@@ -101,29 +100,17 @@ func runUntilInterrupt(cmd *cobra.Command, run func(context.Context, *backupOutp
 	return err
 }
 
-func runBackup(ctx context.Context, job *backup.Job, out *backupOutput) error {
-	following := ""
-	job.Progress = out.progress
-	job.Warn = func(err error) {
-		following = ""
-		out.warnf("%v", err)
-	}
-	job.Saved = func(b *backup.Backup) {
-		out.printf("Saved the state at zxid %v in %s (%s).\n", b.First.Zxid, b.Path, bytesText(b.Size()))
-	}
-	job.LogSynced = func(b *backup.Backup, server string) {
-		if server != following {
-			following = server
-			out.printf("Following the log of %s at zxid %v.\n", server, b.Last.Zxid)
-		}
-		out.line.show(func() string {
-			return fmt.Sprintf("Saved %d transactions up to zxid %v (%s)", b.Txns, b.Last.Zxid,
-				bytesText(b.Log.Size))
-		})
-	}
-	b, err := job.Run(ctx)
-	if err == nil && job.Follow {
-		out.printf("The backup ends at zxid %v, %s.\n", b.Last.Zxid, backup.FormatTime(b.Last.Time))
-	}
-	return err
+// addAccessFlags adds the flags that say how backup and restore connect to AdminServers.
+func addAccessFlags(cmd *cobra.Command, a *backups.Access) {
+	flags := cmd.Flags()
+	flags.StringVar(&a.Auth, "auth", "",
+		"`IDENTITY` with all permissions on /: digest:USER:PASSWORD, ip, x509 or @FILE\n"+
+			"(default: x509 with --cert, otherwise ip)")
+	flags.StringVar(&a.EtcdUser, "etcd-user", "",
+		"`USER:PASSWORD` or @FILE of an etcd user with the role root")
+	flags.StringVar(&a.TLS.CACert, "cacert", "",
+		"use HTTPS, and trust the CA certificates in `FILE` (default: the system's)")
+	flags.StringVar(&a.TLS.Cert, "cert", "", "use HTTPS with the client certificate in `FILE`")
+	flags.StringVar(&a.TLS.Key, "key", "",
+		"`FILE` with the private key of the client certificate, if --cert does not contain it")
 }

@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"zebu/internal/sys/exit"
 )
 
 func TestBackupAndRestoreUsage(t *testing.T) {
@@ -25,7 +27,7 @@ func TestBackupAndRestoreUsage(t *testing.T) {
 		"restore dir -n --time 2026-03-01T14:30:00": "with its zone",
 	} {
 		_, err := runCommand(t, strings.Fields(args)...)
-		if exitCode(err) != exitInvalid || !strings.Contains(err.Error(), want) ||
+		if exit.Code(err) != exit.Invalid || !strings.Contains(err.Error(), want) ||
 			strings.Contains(err.Error(), "secret") {
 			t.Errorf("zebu %s: %v; want %q", args, err, want)
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,8 +14,11 @@ import (
 	"zebu/cli"
 	"zebu/conf"
 	"zebu/internal/client"
+	"zebu/internal/daemon"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/terminal"
+	"zebu/internal/tool/connect"
+	"zebu/internal/tool/ui"
 )
 
 const cliHelp = `Run one command on a ZooKeeper or zebu server. Without a command, start a shell. On
@@ -67,32 +71,35 @@ func newCLICommand() *cobra.Command {
   echo 'create /a hello' | zebu cli`,
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o := cli.Options{TLS: client.TLSSettings{Properties: conf.ClientProperties(os.Getenv)}, In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr(), Version: zooKeeperVersion + " (zebu " + version + revision() + ")"}
+			o := cli.Options{
+				TLS:     client.TLSSettings{Properties: conf.ClientProperties(os.Getenv)},
+				In:      cmd.InOrStdin(),
+				Out:     cmd.OutOrStdout(),
+				Err:     cmd.ErrOrStderr(),
+				Version: daemon.ZooKeeperVersion + " (zebu " + daemon.Version + revision() + ")",
+			}
 			var server configFlags
 			help, err := parseCLIFlags(&o, &server, args)
 			if err != nil {
-				return &exitError{exitInvalid, usageError{cmd, err}}
+				return usage(cmd, err)
 			}
 			if help {
 				return cmd.Help()
 			}
 			if server.file == "" {
-				defaultShellTLS(cmd, &o)
-			} else if err := useServerConfig(cmd, &o, &server); err != nil {
+				defaultShellTLS(&o)
+			} else if err := useServerConfig(&o, &server); err != nil {
 				return err
 			}
 			o.Terminal = terminal.Is(o.In) && terminal.Is(o.Out) && os.Getenv("TERM") != "dumb"
 			o.History = historyFile()
 			if code := cli.Run(cmd.Context(), o); code != 0 {
-				return &exitError{code, errReported}
+				return exit.With(code, exit.ErrReported)
 			}
 			return nil
 		},
 	}
 }
-
-// errReported is returned when the error has already been printed.
-var errReported = exit.ErrReported
 
 // parseCLIFlags parses the flags before the command; -server and --server are the same. It returns
 // help=true for -h and -help.
@@ -151,10 +158,8 @@ func setCLIFlag(o *cli.Options, name, value string) error {
 		}
 		o.Timeout = d
 	case "o", "output":
-		if value != "json" && value != "text" {
-			return fmt.Errorf("-%s %s: expected text or json", name, value)
-		}
 		o.JSON = value == "json"
+		return ui.CheckFormat("-"+name, value, "text", "json")
 	case "client-configuration":
 		return o.Configure(value)
 	case "cacert":
@@ -182,4 +187,39 @@ func historyFile() string {
 		dir = filepath.Join(home, ".local", "state")
 	}
 	return filepath.Join(dir, "zebu", "cli_history")
+}
+
+// defaultShellTLS lets a shell without TLS settings use the certificates of this machine's server.
+func defaultShellTLS(o *cli.Options) {
+	if o.Compat || o.TLS.IsSet() {
+		return
+	}
+	local := connect.LocalSecureServer()
+	if local == nil {
+		return
+	}
+	o.Dial = connect.AsServer(local)
+	if o.Server == "" && !local.Client.Addr.IsSet() {
+		o.Server = connect.LocalAddress(local, true)
+	}
+}
+
+// useServerConfig gives a shell the address and the certificates of a server, unless other flags
+// or properties have set them.
+func useServerConfig(o *cli.Options, server *configFlags) error {
+	c, err := server.inspect()
+	if err != nil {
+		return err
+	}
+	if o.Dial, err = o.TLS.Dialer(); err != nil {
+		return exit.With(exit.Invalid, err)
+	}
+	if !o.TLS.IsSet() && c.Client.SecureAddr.IsSet() {
+		o.Dial = connect.AsServer(c)
+	}
+	o.Server = cmp.Or(o.Server, connect.LocalAddress(c, o.Dial != nil))
+	if o.Server == "" {
+		return exit.With(exit.Invalid, connect.NoClientPort(c))
+	}
+	return nil
 }

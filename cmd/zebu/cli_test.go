@@ -11,6 +11,7 @@ import (
 	"zebu/cli"
 	"zebu/internal/client"
 	"zebu/internal/security/certs/ca"
+	"zebu/internal/sys/exit"
 )
 
 func TestCLIFlags(t *testing.T) {
@@ -66,7 +67,7 @@ func TestCLI(t *testing.T) {
 	if out, code := run(t, "cli", "--help"); code != 0 || !strings.Contains(out, "Exit codes:") {
 		t.Errorf("%d %s", code, out)
 	}
-	if out, code := run(t, "cli", "-nonsense"); code != exitInvalid {
+	if out, code := run(t, "cli", "-nonsense"); code != exit.Invalid {
 		t.Errorf("%d %s", code, out)
 	}
 	t.Setenv("ZEBU_HISTORY", "")

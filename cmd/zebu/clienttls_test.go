@@ -5,11 +5,13 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"zebu/internal/dev/peertest"
 	"zebu/internal/security/certs/certstest"
+	"zebu/internal/sys/exit"
+	"zebu/internal/tool/copytree"
+	"zebu/internal/tool/tooltest"
 	"zebu/server/servertest"
 )
 
@@ -37,7 +39,7 @@ func TestTLSWithoutFlags(t *testing.T) {
 	expect("cli get /a", 0, "data")
 	expect("copy zks://"+addr+"/a "+plain+"/b", 0, "1 created")
 	expect("cli -server "+plain+" get /b", 0, "data")
-	expect("copy zks://"+plain+"/b zks://"+addr+"/c", exitUnreachable, "plain text")
+	expect("copy zks://"+plain+"/b zks://"+addr+"/c", copytree.ExitUnreachable, "plain text")
 
 	t.Setenv("ZOOCFGDIR", t.TempDir())
 	const secure = "-Dzookeeper.client.secure=true -Dzookeeper.ssl.keyStore.location="
@@ -45,41 +47,30 @@ func TestTLSWithoutFlags(t *testing.T) {
 	expect("copy "+plain+"/b zks://"+addr+"/c", 0, "1 created")
 	expect("cli -server "+addr+" get /c", 0, "data")
 	t.Setenv("CLIENT_JVMFLAGS", secure+"/none")
-	expect("copy "+plain+"/b zks://"+addr+"/d", exitInvalid, "zookeeper.ssl.keyStore.location")
+	expect("copy "+plain+"/b zks://"+addr+"/d", exit.Invalid, "zookeeper.ssl.keyStore.location")
 }
 
 // TestServerWithOnlyTLS runs the commands that the server prints.
 func TestServerWithOnlyTLS(t *testing.T) {
 	authority := certstest.Authority(t, "CA")
 	files := certstest.Dir(t, certstest.Member(t, authority, "127.0.0.2"), authority)
-	c := serverDir{t, t.TempDir()}
-	c.write("zoo.cfg", fmt.Sprintf("dataDir=%s\npreAllocSize=1024\nadmin.enableServer=false\n"+
+	output := startServer(t, 1, fmt.Sprintf("admin.enableServer=false\n"+
 		"secureClientPortAddress=127.0.0.2\nsecureClientPort=%d\n"+
-		"ssl.keyStore.location=%s\nssl.trustStore.location=%[3]s\n",
-		c.dir, peertest.FreePorts(t, 1), files))
-	root, output := newRootCommand(), newTranscript()
-	root.SetArgs([]string{"server", filepath.Join(c.dir, "zoo.cfg"), "--log-level", "error"})
-	root.SetOut(output)
-	var running sync.WaitGroup
-	running.Go(func() {
-		if err := root.ExecuteContext(t.Context()); err != nil {
-			t.Error(err)
-		}
-	})
-	t.Cleanup(running.Wait)
+		"ssl.keyStore.location=%s\nssl.trustStore.location=%[2]s\n",
+		peertest.FreePorts(t, 1), files))
 
 	joe := certstest.Dir(t, certstest.Client(t, authority, "joe"), authority)
 	fill := strings.NewReplacer(
 		"CA_FILE", joe+"/ca.crt", "CERT_FILE", joe+"/tls.crt", "KEY_FILE", joe+"/tls.key")
 	for _, want := range []string{"CN=joe", "CN=member"} {
-		command := fill.Replace(output.await(t, `: zebu (cli .*)\n`)[1]) + " whoami"
+		command := fill.Replace(output.Await(t, `: zebu (cli .*)\n`)[1]) + " whoami"
 		if out, code := run(t, strings.Fields(command)...); code != 0 || !strings.Contains(out, want) {
 			t.Errorf("%s: exit code %d, want %s: %s", command, code, want, out)
 		}
 	}
-	missing := filepath.Join(c.dir, "missing.cfg")
-	out, code := run(t, "cli", "--config", missing, "--server", unusedAddr(t), "whoami")
-	if code != exitInvalid || !strings.Contains(out, missing) {
+	missing := filepath.Join(t.TempDir(), "missing.cfg")
+	out, code := run(t, "cli", "--config", missing, "--server", tooltest.UnusedAddr(t), "whoami")
+	if code != exit.Invalid || !strings.Contains(out, missing) {
 		t.Errorf("missing file: exit code %d: %s", code, out)
 	}
 }

@@ -111,7 +111,7 @@ Exit codes: 0 success, 2 the file cannot be read or a setting is unknown.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, keys []string) error {
-			cfg, err := config.inspect(cmd)
+			cfg, err := config.inspect()
 			if err != nil {
 				return err
 			}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"zebu/internal/dev/freeport"
+	"zebu/internal/sys/exit"
 )
 
 // serverDir is a directory for a server, which also contains its zoo.cfg.
@@ -67,23 +68,23 @@ func TestCheckBeforeStart(t *testing.T) {
 		code  int // exit code of the start
 	}{
 		{name: "JAAS file", files: map[string]string{"jaas.conf": "Server { a.B mandatory; };"}, flag: "-Djava.security.auth.login.config=DIR/jaas.conf",
-			want: `jaas.conf:1: "mandatory" is no flag`, code: exitInvalid},
-		{name: "no JAAS file", flag: "-Djava.security.auth.login.config=DIR/jaas.conf", want: "cannot be read: no such file", code: exitInvalid},
-		{name: "certificate", cfg: "etcd.clientPort=PORT\netcd.certFile=DIR/c\netcd.keyFile=DIR/k\n", want: "etcd.certFile=DIR/c: expected a PEM file", code: exitInvalid},
-		{name: "tokens", cfg: "etcd.clientPort=PORT\netcd.authToken=paper\n", want: "etcd.authToken=paper: ", code: exitInvalid},
-		{name: "no myid", cfg: member + "tickTime=x\n", want: "myid: missing", code: exitInvalid},
-		{name: "dynamic file", files: map[string]string{"data/myid": "1", "dynamic": "server.1=a:b:c\n"}, cfg: "dynamicConfigFile=DIR/dynamic\n", want: "dynamic:1: server.1=a:b:c: quorum port", code: exitInvalid},
-		{name: "one port twice", cfg: "etcd.clientPort=CLIENT\n", want: "is also used by clientPort", code: exitInvalid},
-		{name: "file for a directory", files: map[string]string{"data": ""}, want: "cannot be used: stat DIR/data/version-2: not a directory", code: exitDataDir},
-		{name: "no directory", cfg: "datadir.autocreate=false\n", want: "DIR/data/version-2 does not exist, and datadir.autocreate is false", code: exitDataDir},
-		{name: "log directory", cfg: "dataLogDir=DIR/zoo.cfg\n", want: "cannot be used: stat DIR/zoo.cfg/version-2: not a directory", code: exitDataDir},
-		{name: "logs without a snapshot", files: map[string]string{"data/version-2/log.1": "ZKLG\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x00"}, want: "contains transaction logs", code: exitDataDir},
-		{name: "epochs", files: map[string]string{"data/myid": "1", "data/version-2/acceptedEpoch": "1", "data/version-2/currentEpoch": "2"}, cfg: member, want: "acceptedEpoch is 1, but must be at least currentEpoch, 2", code: exitDataDir},
-		{name: "no acceptedEpoch", files: map[string]string{"data/myid": "1", "data/version-2/currentEpoch": "5"}, cfg: member, want: "acceptedEpoch is 0, but must be at least currentEpoch, 5", code: exitDataDir},
-		{name: "etcd keys lost", files: map[string]string{"data/version-2/etcdBegun": ""}, cfg: "etcd.clientPort=PORT\n", want: "the etcd key space is incomplete: open DIR/data/version-2/etcd/CURRENT: no such file", code: exitDataDir},
+			want: `jaas.conf:1: "mandatory" is no flag`, code: exit.Invalid},
+		{name: "no JAAS file", flag: "-Djava.security.auth.login.config=DIR/jaas.conf", want: "cannot be read: no such file", code: exit.Invalid},
+		{name: "certificate", cfg: "etcd.clientPort=PORT\netcd.certFile=DIR/c\netcd.keyFile=DIR/k\n", want: "etcd.certFile=DIR/c: expected a PEM file", code: exit.Invalid},
+		{name: "tokens", cfg: "etcd.clientPort=PORT\netcd.authToken=paper\n", want: "etcd.authToken=paper: ", code: exit.Invalid},
+		{name: "no myid", cfg: member + "tickTime=x\n", want: "myid: missing", code: exit.Invalid},
+		{name: "dynamic file", files: map[string]string{"data/myid": "1", "dynamic": "server.1=a:b:c\n"}, cfg: "dynamicConfigFile=DIR/dynamic\n", want: "dynamic:1: server.1=a:b:c: quorum port", code: exit.Invalid},
+		{name: "one port twice", cfg: "etcd.clientPort=CLIENT\n", want: "is also used by clientPort", code: exit.Invalid},
+		{name: "file for a directory", files: map[string]string{"data": ""}, want: "cannot be used: stat DIR/data/version-2: not a directory", code: exit.DataDir},
+		{name: "no directory", cfg: "datadir.autocreate=false\n", want: "DIR/data/version-2 does not exist, and datadir.autocreate is false", code: exit.DataDir},
+		{name: "log directory", cfg: "dataLogDir=DIR/zoo.cfg\n", want: "cannot be used: stat DIR/zoo.cfg/version-2: not a directory", code: exit.DataDir},
+		{name: "logs without a snapshot", files: map[string]string{"data/version-2/log.1": "ZKLG\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x00"}, want: "contains transaction logs", code: exit.DataDir},
+		{name: "epochs", files: map[string]string{"data/myid": "1", "data/version-2/acceptedEpoch": "1", "data/version-2/currentEpoch": "2"}, cfg: member, want: "acceptedEpoch is 1, but must be at least currentEpoch, 2", code: exit.DataDir},
+		{name: "no acceptedEpoch", files: map[string]string{"data/myid": "1", "data/version-2/currentEpoch": "5"}, cfg: member, want: "acceptedEpoch is 0, but must be at least currentEpoch, 5", code: exit.DataDir},
+		{name: "etcd keys lost", files: map[string]string{"data/version-2/etcdBegun": ""}, cfg: "etcd.clientPort=PORT\n", want: "the etcd key space is incomplete: open DIR/data/version-2/etcd/CURRENT: no such file", code: exit.DataDir},
 		{name: "etcd keys damaged", files: map[string]string{"data/version-2/etcdBegun": "", "data/version-2/etcd/CURRENT": "0 0\n", "data/version-2/etcd/0/MANIFEST": "x"},
-			cfg: "etcd.clientPort=PORT\n", want: "the etcd key space is incomplete: ", code: exitDataDir},
-		{name: "address", cfg: "clientPortAddress=192.0.2.1\n", want: "clientPort=CLIENT: 192.0.2.1:CLIENT cannot be opened: cannot assign requested address", code: exitPort},
+			cfg: "etcd.clientPort=PORT\n", want: "the etcd key space is incomplete: ", code: exit.DataDir},
+		{name: "address", cfg: "clientPortAddress=192.0.2.1\n", want: "clientPort=CLIENT: 192.0.2.1:CLIENT cannot be opened: cannot assign requested address", code: exit.Port},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			c := serverDir{t, t.TempDir()}
@@ -103,7 +104,7 @@ func TestCheckBeforeStart(t *testing.T) {
 			}
 			before := c.tree()
 			out, code := run(t, append([]string{"config", "check"}, args...)...)
-			if code != exitInvalid || !strings.Contains(out, fill(tt.want)) {
+			if code != exit.Invalid || !strings.Contains(out, fill(tt.want)) {
 				t.Errorf("check: exit code %d, want %s:\n%s", code, fill(tt.want), out)
 			}
 			if after := c.tree(); !maps.Equal(before, after) {
@@ -166,7 +167,7 @@ func TestCheckReportsCauseOnce(t *testing.T) {
 	c.write("data/myid", "1")
 	c.write("zoo.cfg", "dataDir="+c.dir+"/data\nclientPort=1\ninitLimit=5\nsyncLimit=5\nsslQuorum=true\nserver.1=127.0.0.1:1:2\nserver.2=127.0.0.2:1:2\n")
 	out, code := run(t, "config", "check", filepath.Join(c.dir, "zoo.cfg"))
-	if n := strings.Count(out, "sslQuorum"); code != exitInvalid || n != 1 {
+	if n := strings.Count(out, "sslQuorum"); code != exit.Invalid || n != 1 {
 		t.Errorf("exit code %d, and sslQuorum is named %d times:\n%s", code, n, out)
 	}
 }

@@ -1,55 +1,19 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
-	"flag"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"zebu/conf"
+	"zebu/discovery"
+	"zebu/internal/access/guard"
+	"zebu/internal/sys/exit"
 	"zebu/internal/tool/preflight"
+	"zebu/internal/tool/tooltest"
 )
-
-var update = flag.Bool("update", false, "rewrite the golden files")
-
-// run runs zebu with the given arguments and returns its output and exit code.
-func run(t *testing.T, args ...string) (string, int) {
-	t.Helper()
-	t.Setenv("SERVER_JVMFLAGS", "")
-	t.Setenv("JVMFLAGS", "-Xmx512m -Dzookeeper.extendedTypesEnabled=true")
-	var out bytes.Buffer
-	root := newRootCommand()
-	root.SetArgs(args)
-	root.SetOut(&out)
-	root.SetErr(&out)
-	err := root.Execute()
-	if err != nil {
-		out.WriteString("zebu: " + err.Error() + "\n")
-		return out.String(), exitCode(err)
-	}
-	return out.String(), 0
-}
-
-// golden compares output with a file in testdata.
-func golden(t *testing.T, name, got string) {
-	t.Helper()
-	path := filepath.Join("testdata", name)
-	if *update {
-		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	want, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got != string(want) {
-		t.Errorf("output differs from %s (-update writes it):\n%s", path, got)
-	}
-}
 
 func TestConfigCheck(t *testing.T) {
 	for _, c := range []struct {
@@ -60,7 +24,7 @@ func TestConfigCheck(t *testing.T) {
 		{"check.golden", []string{"testdata/zoo.cfg", "-Dzookeeper.snapCount=1", "-Djute.maxbuffer=0x200000"}, 0},
 		{"check-given.golden", []string{"--given", "--config", "testdata/zoo.cfg"}, 0},
 		{"check-json.golden", []string{"testdata/zoo.cfg", "--given", "-o", "json"}, 0},
-		{"check-broken.golden", []string{"testdata/broken.cfg"}, exitInvalid},
+		{"check-broken.golden", []string{"testdata/broken.cfg"}, exit.Invalid},
 		{"check-default.golden", []string{"--given"}, 0},
 	} {
 		t.Run(c.golden, func(t *testing.T) {
@@ -68,14 +32,14 @@ func TestConfigCheck(t *testing.T) {
 			if code != c.code {
 				t.Errorf("exit code %d, want %d", code, c.code)
 			}
-			golden(t, c.golden, out)
+			tooltest.Golden(t, c.golden, out)
 		})
 	}
 }
 
 func TestConfigCheckBrokenJSON(t *testing.T) {
 	out, code := run(t, "config", "check", "--other-machine", "testdata/broken.cfg", "-o", "json")
-	if code != exitInvalid {
+	if code != exit.Invalid {
 		t.Errorf("exit code %d", code)
 	}
 	var r preflight.Report
@@ -93,14 +57,14 @@ func TestInvocations(t *testing.T) {
 		code int
 		want string
 	}{
-		{"server --nonsense", exitInvalid, "unknown flag: --nonsense\nSee 'zebu server --help'."},
-		{"server 1 2 3 4 5", exitInvalid, "at most 4"},
-		{"server --config a b", exitInvalid, "--config a cannot be combined with arguments: b"},
-		{"server /nowhere/zoo.cfg", exitInvalid, "no such file"},
-		{"server port /data", exitInvalid, "argument 1: clientPort=port: expected a port number"},
-		{"server --log-level loud", exitInvalid, "--log-level loud: expected debug, info, warn or error"},
-		{"server --log-format xml", exitInvalid, "--log-format xml: expected console or json"},
-		{"config check -o xml", exitInvalid, "--output xml: expected table or json"},
+		{"server --nonsense", exit.Invalid, "unknown flag: --nonsense\nSee 'zebu server --help'."},
+		{"server 1 2 3 4 5", exit.Invalid, "at most 4"},
+		{"server --config a b", exit.Invalid, "--config a cannot be combined with arguments: b"},
+		{"server /nowhere/zoo.cfg", exit.Invalid, "no such file"},
+		{"server port /data", exit.Invalid, "argument 1: clientPort=port: expected a port number"},
+		{"server --log-level loud", exit.Invalid, "--log-level loud: expected debug, info, warn or error"},
+		{"server --log-format xml", exit.Invalid, "--log-format xml: expected console or json"},
+		{"config check -o xml", exit.Invalid, "--output xml: expected table or json"},
 		{"config default", 0, "clientPort=2181\n"},
 		{"version", 0, "ZooKeeper version told to clients: 3.9.5\n"},
 		{"--version", 0, "ZooKeeper version told to clients: 3.9.5\n"},
@@ -112,5 +76,64 @@ func TestInvocations(t *testing.T) {
 				t.Errorf("exit code %d, want %d and %q:\n%s", code, c.code, c.want, out)
 			}
 		})
+	}
+}
+
+func writeZooCfg(t *testing.T, lines string) string {
+	t.Helper()
+	dir := t.TempDir()
+	path := filepath.Join(dir, "zoo.cfg")
+	text := "dataDir=" + dir + "\n" + strings.Join(strings.Fields(lines), "\n") + "\n"
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// TestConfigCheckWarnsAboutAccess opens no port.
+func TestConfigCheckWarnsAboutAccess(t *testing.T) {
+	const (
+		plain     = "clientPort=2181 "
+		loopback  = plain + "clientPortAddress=127.0.0.1 "
+		secure    = "secureClientPort=2281 ssl.keyStore.location=/a ssl.trustStore.location=/a "
+		sasl      = plain + "sessionRequireClientSASLAuth=true authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider "
+		discovery = "discovery.httpPort=8500 discovery.from.1=curator:/services admin.enableServer=false "
+		open      = guard.OpenProblem
+		shows     = "discovery shows"
+	)
+	for lines, want := range map[string]string{
+		plain:                                   open,
+		plain + "admin.serverAddress=127.0.0.1": "",
+		plain + "zebu.admin.anonymous=deny":     "",
+		plain + "admin.enableServer=false":      "",
+		plain + "admin.snapshot.enabled=false":  open,
+		plain + "admin.snapshot.enabled=false admin.restore.enabled=false": "",
+		plain + "clientPortAddress=192.0.2.1":                              open,
+		loopback:                                                           "",
+		loopback + "etcd.clientPort=2379 etcd.clientPortAddress=0.0.0.0":   open,
+		secure:                                "",
+		secure + "ssl.clientAuth=want":        open,
+		secure + "zebu.admin.anonymous=allow": open,
+		sasl:                                  "",
+		plain + discovery:                     "",
+		secure + discovery:                    shows,
+		sasl + discovery:                      shows,
+		secure + loopback + discovery + "discovery.address=0.0.0.0": shows,
+	} {
+		out, _ := run(t, "config", "check", "--other-machine", "--given", writeZooCfg(t, lines))
+		for _, text := range []string{open, shows} {
+			if !strings.Contains(out, "Valid") || strings.Contains(out, text) != (text == want) {
+				t.Errorf("%s: want the warning %q:\n%s", lines, want, out)
+			}
+		}
+	}
+}
+
+// Package discovery must know all layouts that the configuration accepts.
+func TestDiscoveryLayouts(t *testing.T) {
+	for _, layout := range conf.DiscoveryLayouts {
+		if !discovery.IsLayout(layout) {
+			t.Errorf("%s is unknown", layout)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
+	"zebu/internal/sys/exit"
 	"zebu/internal/tool/preflight"
 )
 
@@ -38,31 +39,31 @@ func TestCheckCertificates(t *testing.T) {
 	}{
 		{"directory", good, "", 0, ""},
 		{"two files", good + "/tls.crt", "ssl.quorum.keyStore.keyLocation=" + good + "/tls.key", 0, ""},
-		{"other key", good + "/tls.crt", "ssl.quorum.keyStore.keyLocation=" + expiring + "/tls.key", exitInvalid, "does not belong to"},
-		{"missing", good + "/none", "", exitInvalid, "no such file"},
-		{"other authority", dir(certstest.Member(t, certstest.Authority(t, "x"), loopback)), "", exitInvalid, "would refuse this one"},
+		{"other key", good + "/tls.crt", "ssl.quorum.keyStore.keyLocation=" + expiring + "/tls.key", exit.Invalid, "does not belong to"},
+		{"missing", good + "/none", "", exit.Invalid, "no such file"},
+		{"other authority", dir(certstest.Member(t, certstest.Authority(t, "x"), loopback)), "", exit.Invalid, "would refuse this one"},
 		{"other host", dir(certstest.Member(t, root, "zk9")), "", 0, "is for zk9; expected 127.0.0.1"},
 		{"expires soon", expiring, "", 0, "expires in 20 days"},
 		{"one purpose", onlyServer, "", 0, "lacks clientAuth"},
 		{"two stores", onlyServer, "ssl.quorum.client.keyStore.location=" + good, 0, ""},
 		{"two authorities", good, outgoing + incoming, 0, ""},
-		{"untrusted as client", good, outgoing, exitInvalid, "would refuse this one"},
-		{"untrusted as server", foreign, incoming, exitInvalid, "would refuse this one"},
+		{"untrusted as client", good, outgoing, exit.Invalid, "would refuse this one"},
+		{"untrusted as server", foreign, incoming, exit.Invalid, "would refuse this one"},
 		{"client is not verified", good, outgoing + "\nssl.quorum.clientAuth=none", 0, "no effect with"},
 		{"quorum chain", good, "", 0, "quorum: the chain of the certificate CN=member"},
 		{"short-lived", shortLived, "", 0, "CN=day expires in 24 hours"},
-		{"error and expiry", good, "ssl.quorum.trustStore.location=" + shortAuthority, exitInvalid, "CN=day expires"},
+		{"error and expiry", good, "ssl.quorum.trustStore.location=" + shortAuthority, exit.Invalid, "CN=day expires"},
 		{"client port without trust store", good, clients, 0, ""},
 		{"store of commands", good, clients + "\nssl.client.keyStore.location=" + shortLived, 0, "CN=day expires"},
-		{"no second store", good, "ssl.quorum.client.keyStore.location=/none", exitInvalid, "ssl.quorum.client.keyStore.location=/none"},
-		{"protocol", good, "ssl.quorum.enabledProtocols=TLSv9", exitInvalid, "ssl.quorum.enabledProtocols"},
-		{"CRL", good, "ssl.quorum.crl=true", exitInvalid, "ssl.quorum.crl=true: zebu does not check"},
-		{"OCSP", good, "ssl.quorum.ocsp=true", exitInvalid, "ssl.quorum.ocsp=true: zebu does not check"},
-		{"Java class", good, "ssl.quorum.context.supplier.class=a.B", exitInvalid, "cannot load Java classes"},
+		{"no second store", good, "ssl.quorum.client.keyStore.location=/none", exit.Invalid, "ssl.quorum.client.keyStore.location=/none"},
+		{"protocol", good, "ssl.quorum.enabledProtocols=TLSv9", exit.Invalid, "ssl.quorum.enabledProtocols"},
+		{"CRL", good, "ssl.quorum.crl=true", exit.Invalid, "ssl.quorum.crl=true: zebu does not check"},
+		{"OCSP", good, "ssl.quorum.ocsp=true", exit.Invalid, "ssl.quorum.ocsp=true: zebu does not check"},
+		{"Java class", good, "ssl.quorum.context.supplier.class=a.B", exit.Invalid, "cannot load Java classes"},
 		{"plain text", good, "portUnification=true", 0, "accepts servers without TLS"},
-		{"client port", good, "client.portUnification=true\nssl.keyStore.location=" + good, exitInvalid, "ssl.trustStore.location: not set"},
+		{"client port", good, "client.portUnification=true\nssl.keyStore.location=" + good, exit.Invalid, "ssl.trustStore.location: not set"},
 		{"etcd", good, "etcd.clientPort=0\netcd.certFile=" + expiring + "/tls.crt\netcd.keyFile=" + expiring + "/tls.key", 0, "etcd.certFile: the certificate CN=m expires"},
-		{"audit file", good, "audit.enable=true\nzebu.audit.file=" + good, exitInvalid, "not a regular file"},
+		{"audit file", good, "audit.enable=true\nzebu.audit.file=" + good, exit.Invalid, "not a regular file"},
 	} {
 		c := serverDir{t, t.TempDir()}
 		c.write("myid", "1")

@@ -1,20 +1,15 @@
 package main
 
 import (
-	"crypto/x509"
-	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
-	"zebu/mirror"
+	"zebu/internal/sys/exit"
+	"zebu/internal/tool/copytree"
 	"zebu/mvcc"
 )
 
@@ -70,74 +65,23 @@ func TestCopyTLS(t *testing.T) {
 		{"etcds://$ONE/ONE etcds://$TWO/x --src-cacert $ONECA --verify" + two, 0, "equal: 0 differences"},
 		{"etcds://$TWO/TWO etcd://$PLAIN/x --src-cacert $TWOCA --src-cert $TWOCERT --src-key $TWOKEY", 0, "1 created"},
 		{"etcd://$PLAIN/PLAIN etcds://127.0.0.1:1,$ONE/x --dst-cacert $ONECA", 0, "1 created"},
-		{"etcds://$ONE/ONE etcd://$PLAIN/x", exitUnreachable, "--src-cacert FILE"},
-		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cacert $TWOCA", exitUnreachable, "signed by unknown authority (set the CA certificates to trust with --src-cacert FILE"},
-		{"etcd://$PLAIN/PLAIN etcds://$TWO/x", exitUnreachable, "--dst-cacert FILE"},
-		{"etcd://$PLAIN/PLAIN etcds://$TWO/x --dst-cacert $TWOCA", exitUnreachable, "--dst-cert FILE"},
-		{"etcd://$PLAIN/PLAIN etcds://$TWO/x --dst-cacert $TWOCA --dst-cert $ONECERT --dst-key $ONEKEY", exitUnreachable, "--dst-cert FILE"},
-		{"etcd://$ONE/ONE etcd://$PLAIN/x", exitUnreachable, "write etcds://"},
-		{"etcds://$PLAIN/PLAIN etcd://$PLAIN/x", exitUnreachable, "write etcd://"},
-		{"etcd://$PLAIN/PLAIN etcd://$PLAIN/x --dst-cacert $ONECA", exitInvalid, "--dst-cacert, --dst-cert and --dst-key need a zks:// or etcds://"},
-		{"etcds://$ONE/ONE 127.0.0.1:1 --dst-key $ONEKEY", exitInvalid, "need a zks:// or etcds://"},
-		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cacert /none/such", exitInvalid, "no such file"},
-		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cacert $ONEKEY", exitInvalid, "no certificate found"},
-		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cert $ONECERT", exitInvalid, "needs its private key"},
-		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cert $ONECERT --src-key $TWOKEY", exitInvalid, "does not match"},
+		{"etcds://$ONE/ONE etcd://$PLAIN/x", copytree.ExitUnreachable, "--src-cacert FILE"},
+		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cacert $TWOCA", copytree.ExitUnreachable, "signed by unknown authority (set the CA certificates to trust with --src-cacert FILE"},
+		{"etcd://$PLAIN/PLAIN etcds://$TWO/x", copytree.ExitUnreachable, "--dst-cacert FILE"},
+		{"etcd://$PLAIN/PLAIN etcds://$TWO/x --dst-cacert $TWOCA", copytree.ExitUnreachable, "--dst-cert FILE"},
+		{"etcd://$PLAIN/PLAIN etcds://$TWO/x --dst-cacert $TWOCA --dst-cert $ONECERT --dst-key $ONEKEY", copytree.ExitUnreachable, "--dst-cert FILE"},
+		{"etcd://$ONE/ONE etcd://$PLAIN/x", copytree.ExitUnreachable, "write etcds://"},
+		{"etcds://$PLAIN/PLAIN etcd://$PLAIN/x", copytree.ExitUnreachable, "write etcd://"},
+		{"etcd://$PLAIN/PLAIN etcd://$PLAIN/x --dst-cacert $ONECA", exit.Invalid, "--dst-cacert, --dst-cert and --dst-key need a zks:// or etcds://"},
+		{"etcds://$ONE/ONE 127.0.0.1:1 --dst-key $ONEKEY", exit.Invalid, "need a zks:// or etcds://"},
+		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cacert /none/such", exit.Invalid, "no such file"},
+		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cacert $ONEKEY", exit.Invalid, "no certificate found"},
+		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cert $ONECERT", exit.Invalid, "needs its private key"},
+		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cert $ONECERT --src-key $TWOKEY", exit.Invalid, "does not match"},
 	} {
 		out, code := run(t, append([]string{"copy", "-q"}, strings.Fields(with(c.args))...)...)
 		if code != c.code || !strings.Contains(out, c.out) {
 			t.Errorf("copy %s: code %d, want %d\n%s", c.args, code, c.code, out)
-		}
-	}
-}
-
-// TestCopyIdentity checks how --src-auth is parsed.
-func TestCopyIdentity(t *testing.T) {
-	secret := filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(secret, []byte("joe:a:b\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range []struct {
-		end, auth string
-		// The user and password for etcd, the credentials for ZooKeeper, or a part of the error.
-		want string
-	}{
-		{"etcd://h", "", ":[]"},
-		{"etcd://h", "joe:secret", "joe:secret[]"},
-		{"etcds://h", "@" + secret, "joe:a:b[]"},
-		{"etcd://joe:secret@h", "", "joe:secret[]"},
-		{"etcd://joe:secret@h", "joe:secret", "accepts only one user"},
-		{"etcd://h", "joe:secret ann:secret", "accepts only one user"},
-		{"etcd://h", "joe", "USER:PASSWORD"},
-		{"etcd://h", "joe:", "USER:PASSWORD"},
-		{"etcd://h", ":secret", "USER:PASSWORD"},
-		{"etcd://h", "@/none/such", "no such file"},
-		{"h", "@" + secret + " ip:1", ":[{joe a:b} {ip 1}]"},
-	} {
-		l, err := mirror.ParseLocation(c.end)
-		if err != nil {
-			t.Fatal(err)
-		}
-		auths, err := parseCredentials("src", &l, strings.Fields(c.auth), mirror.TLS{})
-		got := fmt.Sprint(l.User, ":", l.Password, auths)
-		if err != nil {
-			got = err.Error()
-		}
-		if !strings.Contains(got, c.want) {
-			t.Errorf("%s %s: %s, want %s", c.end, c.auth, got, c.want)
-		}
-	}
-}
-
-func TestEndHint(t *testing.T) {
-	for want, err := range map[string]*mirror.EndError{
-		"":                            {Err: errors.New("x")},
-		"--dst-auth":                  {Destination: true, Err: rpctypes.ErrUserEmpty},
-		"--src-auth":                  {Err: fmt.Errorf("x: %w", rpctypes.ErrAuthFailed)},
-		"in the server's certificate": {Err: x509.HostnameError{Certificate: &x509.Certificate{}, Host: "h"}},
-	} {
-		if got := endHint(err); !strings.Contains(got, want) || (want == "") != (got == "") {
-			t.Errorf("%v: %s", err, got)
 		}
 	}
 }

@@ -3,16 +3,14 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"zebu/internal/client"
-	"zebu/mirror"
-	"zebu/proto"
+	"zebu/internal/sys/exit"
+	"zebu/internal/tool/copytree"
 	"zebu/server/servertest"
 )
 
@@ -47,25 +45,25 @@ func TestCopyCommand(t *testing.T) {
 		code int
 		out  string // part of the standard output or of the error
 	}{
-		{"", exitInvalid, "accepts 2 arg"},
-		{src + "/a", exitInvalid, "accepts 2 arg"},
-		{"ftp://x/ " + dst, exitInvalid, "source: "},
-		{src + " zk://", exitInvalid, "destination: "},
-		{src + "/a " + src + "/a/b", exitInvalid, "overlap"},
-		{src + "/a " + dst + "/a --acl=none", exitInvalid, "--acl=none"},
-		{src + "/a " + dst + "/a -o yaml", exitInvalid, "expected text or json"},
-		{src + "/a " + dst + "/a --verify --follow", exitInvalid, "cannot be combined"},
-		{src + "/a " + dst + "/a --verify -n", exitInvalid, "cannot be combined"},
-		{src + "/a " + dst + "/a --rescan 5s", exitInvalid, "--rescan needs"},
-		{src + "/a " + dst + "/a --concurrency 0", exitInvalid, "--concurrency 0"},
-		{src + "/a " + dst + "/a --patience -1s", exitInvalid, "negative"},
-		{src + "/a " + dst + "/a --src-auth joe", exitInvalid, "SCHEME:CREDENTIALS"},
-		{src + "/a " + dst + "/a --src-auth @/none/such", exitInvalid, "no such file"},
-		{src + "/a " + dst + "/a --exclude a[", exitInvalid, "pattern"},
-		{src + "/none " + dst + "/a", exitNoNode, "does not exist"},
-		{src + "/a 127.0.0.1:1/a", exitUnreachable, "destination: zk://127.0.0.1:1/a: no connection"},
+		{"", exit.Invalid, "accepts 2 arg"},
+		{src + "/a", exit.Invalid, "accepts 2 arg"},
+		{"ftp://x/ " + dst, exit.Invalid, "source: "},
+		{src + " zk://", exit.Invalid, "destination: "},
+		{src + "/a " + src + "/a/b", exit.Invalid, "overlap"},
+		{src + "/a " + dst + "/a --acl=none", exit.Invalid, "--acl=none"},
+		{src + "/a " + dst + "/a -o yaml", exit.Invalid, "expected text or json"},
+		{src + "/a " + dst + "/a --verify --follow", exit.Invalid, "cannot be combined"},
+		{src + "/a " + dst + "/a --verify -n", exit.Invalid, "cannot be combined"},
+		{src + "/a " + dst + "/a --rescan 5s", exit.Invalid, "--rescan needs"},
+		{src + "/a " + dst + "/a --concurrency 0", exit.Invalid, "--concurrency 0"},
+		{src + "/a " + dst + "/a --patience -1s", exit.Invalid, "negative"},
+		{src + "/a " + dst + "/a --src-auth joe", exit.Invalid, "SCHEME:CREDENTIALS"},
+		{src + "/a " + dst + "/a --src-auth @/none/such", exit.Invalid, "no such file"},
+		{src + "/a " + dst + "/a --exclude a[", exit.Invalid, "pattern"},
+		{src + "/none " + dst + "/a", copytree.ExitNoNode, "does not exist"},
+		{src + "/a 127.0.0.1:1/a", copytree.ExitUnreachable, "destination: zk://127.0.0.1:1/a: no connection"},
 		{src + "/a " + dst + "/a -n", 0, "create   /b\n"},
-		{src + "/a " + dst + "/a --verify", exitUnexpected, "missing  /b\n"},
+		{src + "/a " + dst + "/a --verify", exit.Unexpected, "missing  /b\n"},
 		{src + "/a " + dst + "/a --dst-auth @" + secret, 0, ""},
 		{src + "/a " + dst + "/a --verify", 0, ""},
 		{src + "/a " + dst + "/a --verify -o json", 0, `"result":"equal"`},
@@ -76,46 +74,8 @@ func TestCopyCommand(t *testing.T) {
 		}
 	}
 	out, code := run(t, "copy", src+"/a", dst+"/x/y", "-o", "json")
-	var s copySummary
+	var s copytree.Summary
 	if err := json.Unmarshal([]byte(out[strings.IndexByte(out, '{'):]), &s); err != nil || code != 0 || s.Created != 2 || s.Result != "done" || s.Mode != "copy" {
 		t.Errorf("%d %v %s", code, err, out)
-	}
-}
-
-func TestCopyError(t *testing.T) {
-	cancelled, cancel := context.WithCancel(t.Context())
-	cancel()
-	for _, c := range []struct {
-		ctx  context.Context
-		err  error
-		code int
-	}{
-		{t.Context(), errors.New("x"), exitUnexpected},
-		{t.Context(), &client.ConnectionError{Err: errors.New("x")}, exitUnreachable},
-		{t.Context(), context.DeadlineExceeded, exitUnreachable},
-		{t.Context(), mirror.ErrNoSource, exitNoNode},
-		{t.Context(), proto.ErrNoAuth, exitUnexpected},
-		{cancelled, mirror.ErrNoSource, exitInterrupted},
-	} {
-		if got := exitCode(copyError(c.ctx, c.err)); got != c.code {
-			t.Errorf("%v: %d, want %d", c.err, got, c.code)
-		}
-	}
-}
-
-func TestCopyProgress(t *testing.T) {
-	p := &copyProgress{mode: "copy"}
-	for _, c := range []struct {
-		now, before mirror.Progress
-		want        string
-	}{
-		{mirror.Progress{Visited: 500, Total: 2000, Bytes: 3 << 20}, mirror.Progress{Visited: 400}, "copy: 500 of 2000 nodes, 3072 KiB, 50 nodes/s, ETA 30s"},
-		{mirror.Progress{Visited: 500, Total: -1, Bytes: 30 << 20, Failed: 2}, mirror.Progress{}, "copy: 500 nodes, 30 MiB, 250 nodes/s, 2 failed"},
-		{mirror.Progress{Visited: 500, Total: 499, Bytes: 7}, mirror.Progress{Visited: 500}, "copy: 500 of 500 nodes, 7 B, 0 nodes/s"},
-		{mirror.Progress{Following: true, Changes: 7, Pending: 3, LagMillis: 1250, Created: 1}, mirror.Progress{}, "following: 7 changes, 3 pending, lag 1.2s, 1 created, 0 updated, 0 deleted, 0 failed"},
-	} {
-		if got := p.text(c.now, c.before, 2*time.Second); got != c.want {
-			t.Errorf("%s\nwant %s", got, c.want)
-		}
 	}
 }

@@ -1,19 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"strings"
 
 	"github.com/spf13/cobra"
-	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/server"
+	"zebu/internal/tool/connect"
+	"zebu/internal/tool/dump"
+	"zebu/storage"
 )
 
 func newDatadirCommand() *cobra.Command {
@@ -52,7 +49,7 @@ configuration.`,
   zebu datadir for-zookeeper ./for-zookeeper --data ./zebu-data`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 || args[0] == "" {
-				return &exitError{exitInvalid, usageError{cmd, errors.New("expected DIR")}}
+				return usage(cmd, errors.New("expected DIR"))
 			}
 			return nil
 		},
@@ -61,7 +58,7 @@ configuration.`,
 			if err != nil {
 				return err
 			}
-			return forZooKeeper(cmd.OutOrStdout(), cfg, args[0])
+			return dump.ForZooKeeper(cmd.OutOrStdout(), cfg, args[0])
 		},
 	}
 	config.add(cmd)
@@ -78,65 +75,95 @@ func offlineConfig(cmd *cobra.Command, flags *configFlags, data string) (*conf.C
 		return flags.load(cmd, nil)
 	}
 	if flags.file != "" {
-		return nil, &exitError{exitInvalid, usageError{cmd, fmt.Errorf("--config %s and --data "+
-			"%s cannot be combined", flags.file, data)}}
+		return nil, usage(cmd, fmt.Errorf("--config %s and --data "+
+			"%s cannot be combined", flags.file, data))
 	}
-	return flags.load(cmd, []string{defaultPort, data})
+	return flags.load(cmd, []string{connect.DefaultPort, data})
 }
 
-func forZooKeeper(w io.Writer, cfg *conf.Config, dir string) (err error) {
-	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s already exists; choose a new directory", dir)
+func newFromEtcdCommand() *cobra.Command {
+	var config configFlags
+	cmd := &cobra.Command{
+		Use:   "from-etcd SNAPSHOT DIR",
+		Short: "Create a data directory from an etcd snapshot",
+		Long: `Create a data directory with the etcd keys of SNAPSHOT, a file that 'etcdctl
+snapshot save' has written for an etcd or zebu server. DIR gets all keys with their
+revisions since the last compaction, leases, users and roles. It gets no members and
+no znodes. The checksum at the end of the file must be correct.
+
+DIR may exist if no server has used it, so it can be the dataDir of zoo.cfg. Without
+--config the directory is for a server that is started without a file.
+
+For an ensemble, run the command for each server with its own zoo.cfg and the same
+SNAPSHOT. It writes myid if that file does not exist. Create all directories before
+you start the first server. Otherwise a majority of servers with empty directories
+could elect a leader without the keys. Apache ZooKeeper servers cannot join this
+ensemble.
+
+For 'zebu etcd', DIR is the subdirectory zebu of --data-dir, and --config is not needed.
+
+Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
+		Example: `  etcdctl snapshot save etcd.db
+  zebu datadir from-etcd etcd.db /var/lib/zookeeper --config /etc/zookeeper/zoo.cfg
+  zebu datadir from-etcd etcd.db ./zebu-data`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) != 2 || args[0] == "" || args[1] == "" {
+				return usage(cmd, errors.New("expected SNAPSHOT DIR"))
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cfg, err := config.load(cmd, nil)
+			if err != nil {
+				return err
+			}
+			return dump.FromEtcd(cmd.OutOrStdout(), cfg, args[0], args[1])
+		},
 	}
-	o, err := server.OpenOffline(cfg, zap.NewNop())
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, o.Close()) }()
-	if _, err := io.WriteString(w, describeDropped(o)); err != nil {
-		return err
-	}
-	if err := o.WriteForZooKeeper(dir); err != nil {
-		return err
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "\nCreated %s with the state at zxid %v: %d znodes and %d sessions.\n",
-		dir, o.Zxid(), o.Znodes(), o.Sessions())
-	fmt.Fprintf(&b, "In zoo.cfg set dataDir=%s", absolute(dir))
-	if filepath.Clean(cfg.DataLogDir) != filepath.Clean(cfg.DataDir) {
-		fmt.Fprintf(&b, ", and remove dataLogDir=%s or set it to an empty directory",
-			cfg.DataLogDir)
-	}
-	b.WriteString(". The user that ZooKeeper runs as must own the directory.\n")
-	_, err = io.WriteString(w, b.String())
-	return err
+	config.add(cmd)
+	cmd.Flags().Lookup("config").Usage = "zoo.cfg of the server that will use the directory"
+	return cmd
 }
 
-// describeDropped describes the data that the new directory will not contain.
-func describeDropped(o *server.Offline) string {
-	e := &o.Etcd
-	if e.Dir == "" && e.Txns == 0 {
-		return "There is no etcd data. ZooKeeper can also open the original directory.\n"
+func newPurgeCommand() *cobra.Command {
+	var config configFlags
+	keep := storage.MinRetain
+	cmd := &cobra.Command{
+		Use:   "purge [LOGDIR [DIR]]",
+		Short: "Remove old snapshots and transaction logs",
+		Long: `Keep the newest valid snapshots and the transaction logs that they need, and remove
+all older ones. ZooKeeper's PurgeTxnLog and zkCleanup.sh do the same. The server may
+be running. With autopurge.purgeInterval a server does this itself.
+
+The directories come from the configuration or the arguments: LOGDIR is the
+dataLogDir and DIR the dataDir, both without version-2. A single argument stands for
+both. If there are fewer valid snapshots than -n, nothing is removed.
+
+Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
+		Example: `  zebu datadir purge --config /etc/zookeeper/zoo.cfg -n 5
+  zebu datadir purge /var/lib/zookeeper`,
+		Args: maxArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if keep < storage.MinRetain {
+				return usage(cmd, fmt.Errorf("-n %d: expected at "+
+					"least %d", keep, storage.MinRetain))
+			}
+			var opt storage.Options
+			if len(args) > 0 {
+				opt = storage.DefaultOptions(args[len(args)-1])
+				opt.LogDir = args[0]
+			} else {
+				cfg, err := config.inspect()
+				if err != nil {
+					return err
+				}
+				opt = storage.DefaultOptions(cfg.DataDir)
+				opt.LogDir = cmp.Or(cfg.DataLogDir, cfg.DataDir)
+			}
+			return dump.Purge(cmd.OutOrStdout(), opt, keep)
+		},
 	}
-	var b strings.Builder
-	b.WriteString("Not copied, because ZooKeeper does not support it:\n")
-	switch {
-	case e.Dir == "":
-	case e.Err != nil:
-		fmt.Fprintf(&b, "  the etcd keys in %s, which cannot be read: %v\n", e.Dir, e.Err)
-	default:
-		fmt.Fprintf(&b,
-			"  the etcd keys in %s: %d keys at revision %d, %d leases and %d users at zxid %v; "+
-				"%s with the history\n",
-			e.Dir, e.Keys, e.Revision, e.Leases, e.Users, e.Zxid, bytesText(e.Size))
-	}
-	fmt.Fprintf(&b, "  %d etcd transactions in the logs", e.Txns)
-	if e.Txns > 0 {
-		fmt.Fprintf(&b, ", the last one %v", e.Last)
-	}
-	if e.Dir != "" && e.Err == nil && e.Later > 0 {
-		fmt.Fprintf(&b, "; the keys do not include %d of them", e.Later)
-	}
-	b.WriteString("\n")
-	return b.String()
+	config.add(cmd)
+	cmd.Flags().IntVarP(&keep, "count", "n", keep, "number of snapshots to keep")
+	return cmd
 }

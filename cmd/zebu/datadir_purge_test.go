@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"zebu/internal/sys/exit"
 )
 
 // dirToPurge creates a data directory with five snapshots and their logs.
@@ -42,10 +44,10 @@ func TestPurge(t *testing.T) {
 	if err != nil || out != "Nothing to remove.\n" {
 		t.Errorf("%v\n%s", err, out)
 	}
-	if _, err := runCommand(t, "datadir", "purge", dir, "-n", "2"); exitCode(err) != exitInvalid || !strings.Contains(err.Error(), "at least 3") {
+	if _, err := runCommand(t, "datadir", "purge", dir, "-n", "2"); exit.Code(err) != exit.Invalid || !strings.Contains(err.Error(), "at least 3") {
 		t.Error(err)
 	}
-	if _, err := runCommand(t, "datadir", "purge", t.TempDir()); exitCode(err) != 1 {
+	if _, err := runCommand(t, "datadir", "purge", t.TempDir()); exit.Code(err) != 1 {
 		t.Error(err)
 	}
 }
@@ -60,7 +62,7 @@ func TestConfigGet(t *testing.T) {
 		t.Errorf("%q, want %q: %v", out, want, err)
 	}
 	for _, args := range [][]string{{"-c", cfg, "nokey"}, {"-c", dir + "/none", "dataDir"}, {"-c", cfg}} {
-		if _, err := runCommand(t, append([]string{"config", "get"}, args...)...); exitCode(err) != exitInvalid {
+		if _, err := runCommand(t, append([]string{"config", "get"}, args...)...); exit.Code(err) != exit.Invalid {
 			t.Errorf("%q: %v", args, err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/tool/doctor"
+	"zebu/internal/tool/tooltest"
 )
 
 func TestDoctor(t *testing.T) {
@@ -30,7 +31,7 @@ func TestDoctor(t *testing.T) {
 		{nil, 0, "does not allow conf, cons, mntr\n  Add the words"},
 		{nil, 0, "Problems: 0. Warnings: 0. Notes: 2. Nodes examined: 4."},
 		{[]string{"--max-nodes=0"}, 0, "Nodes examined: 0."},
-		{[]string{unusedAddr(t)}, 1, "is down: connection refused"},
+		{[]string{tooltest.UnusedAddr(t)}, 1, "is down: connection refused"},
 		{[]string{"--config", config}, 1, "WARNING: access"},
 		{[]string{"--config", config, "-Dzebu.admin.anonymous=deny"}, 0, "snapcount"},
 		{[]string{"--config", config, "-Djute.maxbuffer=big"}, 1, "PROBLEM: migration"},
@@ -45,15 +46,8 @@ func TestDoctor(t *testing.T) {
 		}
 	}
 	out, _ := run(t, "doctor", "--timeout=1m", s.Addr, "-o", "json")
-	var report doctorReport
+	var report doctor.Report
 	if err := json.Unmarshal([]byte(out), &report); err != nil || len(report.Findings) != 2 {
 		t.Errorf("%v:\n%s", err, out)
-	}
-}
-
-func TestDoctorEscapesNames(t *testing.T) {
-	report := doctorReport{Findings: []doctor.Finding{{Details: []string{"/a\x1b[2J\nb"}}}}
-	if text := report.text(); !strings.Contains(text, `/a\u001b[2J\nb`) {
-		t.Errorf("%q", text)
 	}
 }

@@ -3,388 +3,305 @@
 package main
 
 import (
-	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"zebu/conf"
+	"github.com/go-zookeeper/zk"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
+	"zebu/internal/sys/exit"
+	"zebu/internal/sys/vfs"
+	"zebu/internal/tool/tooltest"
 )
 
-// fakeServerVariable makes this test program run as a fake server.
-const fakeServerVariable = "ZEBU_TEST_FAKE_SERVER"
-
-// fakeCommand returns the command for a fake server, which replaces 'zebu server --config FILE'.
-func fakeCommand(config string) *exec.Cmd {
-	cmd := exec.Command(os.Args[0], "-test.run=^TestFakeServer$")
-	cmd.Env = append(os.Environ(), fakeServerVariable+"="+config)
-	return cmd
+// ensembleProcess is a running 'zebu ensemble'.
+type ensembleProcess struct {
+	*tooltest.Transcript
+	cmd        *exec.Cmd
+	commands   io.Writer
+	dir        string
+	base, size int
 }
 
-// TestFakeServer is the fake server, not a test. It is controlled by files. DIR/leader contains the
-// id of the leader; without it, there is no quorum. With DIR/N/broken, server N ends with an error.
-// With DIR/N/no-sigterm, it ignores SIGTERM.
-//
-// It answers srvr like ZooKeeper. A connection that sends "hold" stays open until the server ends.
-func TestFakeServer(t *testing.T) {
-	config := os.Getenv(fakeServerVariable)
-	if config == "" {
-		return // this process runs the tests
+// startEnsemble starts 'zebu ensemble' with size servers, of which three vote.
+func startEnsemble(t *testing.T, size int, flags ...string) *ensembleProcess {
+	t.Helper()
+	p := &ensembleProcess{
+		Transcript: tooltest.NewTranscript(),
+		dir:        t.TempDir(),
+		base:       peertest.FreePorts(t, 4*size),
+		size:       size,
 	}
-	home := filepath.Dir(config)
-	if _, err := os.Stat(filepath.Join(home, "broken")); err == nil {
-		fmt.Fprintln(os.Stderr, "zebu: broken on purpose")
-		os.Exit(exitInvalid)
+	args := []string{"ensemble", "--dir", p.dir, "--base-port", strconv.Itoa(p.base)}
+	args = append(args, "--observers", strconv.Itoa(size-3))
+	p.cmd = exec.Command(os.Args[0], append(args, flags...)...)
+	p.cmd.Env = append(os.Environ(), programVariable+"=1")
+	p.cmd.Stdout, p.cmd.Stderr = p.Transcript, p.Transcript
+	var err error
+	if p.commands, err = p.cmd.StdinPipe(); err != nil {
+		t.Fatal(err)
 	}
-	if _, err := os.Stat(filepath.Join(home, "no-sigterm")); err == nil {
-		signal.Ignore(syscall.SIGTERM)
+	if err := p.cmd.Start(); err != nil {
+		t.Fatal(err)
 	}
-	c, err := conf.Load(conf.Options{File: config})
+	t.Cleanup(func() { _ = p.interrupt() }) // the test may have stopped it
+	return p
+}
+
+// interrupt has the effect of Ctrl-C. It waits for the end of the process.
+func (p *ensembleProcess) interrupt() error {
+	return errors.Join(p.cmd.Process.Signal(syscall.SIGINT), p.cmd.Wait())
+}
+
+func (p *ensembleProcess) command(line string) { fmt.Fprintln(p.commands, line) }
+
+func (p *ensembleProcess) address(id int) string {
+	return net.JoinHostPort(loopback, strconv.Itoa(p.base+id-1))
+}
+
+func (p *ensembleProcess) etcdAddress(id int) string { return p.address(3*p.size + id) }
+
+// awaitStatus repeats the command status until its table matches all patterns.
+func (p *ensembleProcess) awaitStatus(t *testing.T, patterns []string) {
+	t.Helper()
+	wait.NoError(t, "the status", func() error {
+		p.command("status")
+		p.command("help") // marks the end of the table
+		table := p.Await(t, `(?s)SERVER +ID .*?Commands: `)[0]
+		for _, pattern := range patterns {
+			if !regexp.MustCompile(pattern).MatchString(table) {
+				return fmt.Errorf("no %s in\n%s", pattern, table)
+			}
+		}
+		return nil
+	})
+}
+
+// TestEnsemble runs 'zebu ensemble' with real servers. It checks that they elect a leader, that
+// writes survive the loss of the leader, and that Ctrl-C stops all processes.
+func TestEnsemble(t *testing.T) {
+	r := startEnsemble(t, 4)
+	leader := r.Await(t, `server ([123])  leader`)[1]
+	r.Position = 0
+	r.Await(t, `server 4  observer\n`)
+	r.Position = 0
+	r.Await(t, `server [123]  follower\n(?s:.*)server [123]  follower\n`)
+	c := openSession(t, []string{r.address(1), r.address(2), r.address(3), r.address(4)})
+	createWithRetry(t, c, "/before")
+	for id := 1; id <= 4; id++ { // every server applies a transaction of this epoch
+		one := openSession(t, []string{r.address(id)})
+		if _, err := one.Sync("/"); err != nil {
+			t.Fatalf("sync with server %d: %v", id, err)
+		}
+		one.Close()
+	}
+	var rows []string
+	for id := 1; id <= 4; id++ {
+		role := "follower"
+		switch {
+		case strconv.Itoa(id) == leader:
+			role = "leader"
+		case id == 4:
+			role = "observer"
+		}
+		rows = append(rows, `(?m)^`+regexp.QuoteMeta(r.address(id))+` +[0-9-]+ +`+role+` +1 +0x1[0-9a-f]{8} `)
+	}
+	r.awaitStatus(t, rows)
+
+	r.awaitEndpoints(t, 2)
+	r.command("kill leader")
+	r.Await(t, "server "+leader+"  down: killed. ")
+	if next := r.Await(t, `server ([123])  leader of epoch`)[1]; next == leader {
+		t.Errorf("server %s leads again", next)
+	}
+	createWithRetry(t, c, "/after")
+	r.command("start " + leader)
+	r.Await(t, "server "+leader+"  follower\n")
+	id, err := strconv.Atoi(leader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := net.Listen("tcp", c.Client.Addr.String())
-	if err != nil {
-		t.Fatal(err)
+	late := openSession(t, []string{r.address(id)})
+	for _, path := range []string{"/before", "/after"} {
+		if _, err := late.Sync(path); err != nil {
+			t.Errorf("sync: %v", err)
+		}
+		if data, _, err := late.Get(path); err != nil || string(data) != path {
+			t.Errorf("%s on the server that was killed: %q, %v", path, data, err)
+		}
 	}
-	for held := []net.Conn{}; ; {
-		conn, err := l.Accept()
+	late.Close()
+	c.Close()
+	r.awaitEndpoints(t, id)
+
+	if err := r.interrupt(); err != nil {
+		t.Errorf("ended with %v:\n%s", err, r.Text())
+	}
+	pids := regexp.MustCompile(`(?m)^[1-4] +127.0.0.1:[0-9]+ +([0-9]+) |started, pid ([0-9]+)$`).FindAllStringSubmatch(r.Text(), -1)
+	if len(pids) != 5 {
+		t.Errorf("%d pids printed, expected 5:\n%s", len(pids), r.Text())
+	}
+	for _, p := range pids {
+		pid, err := strconv.Atoi(p[1] + p[2])
 		if err != nil {
 			t.Fatal(err)
 		}
-		word := make([]byte, 4)
-		_, _ = io.ReadFull(conn, word)
-		switch string(word) {
-		case "hold":
-			held = append(held, conn)
-			continue
-		case "srvr":
-			_, _ = io.WriteString(conn, fakeAnswer(filepath.Join(filepath.Dir(home), "leader"), filepath.Base(home)))
-		}
-		conn.Close()
-	}
-}
-
-func fakeAnswer(leaderFile, id string) string {
-	leader, err := os.ReadFile(leaderFile)
-	switch {
-	case err != nil:
-		return apacheNotServing
-	case string(leader) == id:
-		return srvrText(zebuVersion, "leader", "0x200000001")
-	}
-	return srvrText(zebuVersion, "follower", "0x200000001")
-}
-
-// testEnsemble is an ensemble under test.
-type testEnsemble struct {
-	*transcript
-	layout   *layout
-	commands io.WriteCloser
-	stop     context.CancelFunc // has the effect of Ctrl-C
-	done     chan error
-}
-
-// startEnsemble runs an ensemble until it is stopped or the test ends.
-func startEnsemble(t *testing.T, l *layout, adjust func(*ensemble)) *testEnsemble {
-	t.Helper()
-	if err := l.write(); err != nil {
-		t.Fatal(err)
-	}
-	in, commands := io.Pipe()
-	ctx, cancel := context.WithCancel(t.Context())
-	r := &testEnsemble{newTranscript(), l, commands, cancel, make(chan error, 1)}
-	e := newEnsemble(l, fakeCommand, r.transcript)
-	if adjust != nil {
-		adjust(e)
-	}
-	finished := make(chan struct{})
-	go func() {
-		defer close(finished)
-		r.done <- e.run(ctx, readLines(ctx, in))
-	}()
-	t.Cleanup(func() {
-		cancel()
-		<-finished
-		commands.Close()
-	})
-	return r
-}
-
-func (r *testEnsemble) command(line string) { fmt.Fprintln(r.commands, line) }
-
-// printStatus repeats the command status until all servers answer within its short timeout. The
-// next call of await reads that table.
-func (r *testEnsemble) printStatus(t *testing.T) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; {
-		start := r.read
-		r.command("status")
-		r.command("help") // marks the end of the table
-		table := r.await(t, `(?s)SERVER +ID .*?Commands: `)[0]
-		if !strings.Contains(table, "no answer within") || time.Now().After(deadline) {
-			r.read = start
-			return
+		if err := syscall.Kill(pid, 0); !errors.Is(err, syscall.ESRCH) {
+			t.Errorf("process %d: %v, expected none", pid, err)
 		}
 	}
+	if t.Failed() {
+		t.Log(r.Text())
+	}
 }
 
-// setLeader makes a server the leader; with 0 there is no quorum.
-func (r *testEnsemble) setLeader(t *testing.T, id int) {
+// awaitEndpoints makes an etcd client that knows only server id find the others. Each server has
+// its own port. A new server still has to send its address to the leader.
+func (p *ensembleProcess) awaitEndpoints(t *testing.T, id int) {
 	t.Helper()
-	file := filepath.Join(r.layout.dir, "leader")
-	if id == 0 {
-		if err := os.Remove(file); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	if err := os.WriteFile(file+".new", []byte(strconv.Itoa(id)), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(file+".new", file); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// awaitAll waits until the output contains these messages about servers, in any order.
-func (r *testEnsemble) awaitAll(t *testing.T, what map[int]string) {
-	t.Helper()
-	start := r.read
-	end := start
-	for id, role := range what {
-		r.read = start
-		r.await(t, fmt.Sprintf(`server %d  %s\n`, id, role))
-		end = max(end, r.read)
-	}
-	r.read = end
-}
-
-// checkPortsClosed checks that the servers' client ports are closed.
-func (r *testEnsemble) checkPortsClosed(t *testing.T) {
-	t.Helper()
-	for _, a := range r.layout.addresses() {
-		if c, err := net.Dial("tcp", a); err == nil {
-			c.Close()
-			t.Errorf("a server is left at %s", a)
-		}
-	}
-}
-
-// TestEnsembleCommands kills, stops and starts servers, with commands and with signals. Then it
-// ends the ensemble as Ctrl-C does.
-func TestEnsembleCommands(t *testing.T) {
-	r := startEnsemble(t, newLayout(t, 3, 1), nil)
-	r.await(t, `(?s)An ensemble of 3 servers and an observer \(of which 1 may be lost\), data in .*zebu cli --server `+regexp.QuoteMeta(r.layout.connectString())+"\n")
-	pid := r.await(t, `(?m)^3 +127.0.0.1:[0-9]+ +([0-9]+) +3/zebu.log$`)[1]
-	r.await(t, `Commands: `)
-	r.awaitAll(t, map[int]string{1: "looking for a leader", 2: "looking for a leader", 3: "looking for a leader", 4: "looking for a leader"})
-	r.setLeader(t, 3)
-	r.awaitAll(t, map[int]string{1: "follower", 2: "follower", 3: "leader of epoch 2", 4: "follower"})
-	r.printStatus(t)
-	r.await(t, regexp.QuoteMeta(r.layout.address(3))+` +- +leader +2 +0x200000001 +0 +2 `)
-
-	n, err := strconv.Atoi(pid)
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{p.etcdAddress(id)}, Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := syscall.Kill(n, syscall.SIGKILL); err != nil {
-		t.Fatal(err)
+	defer c.Close()
+	var want []string
+	for id := 1; id <= p.size; id++ {
+		want = append(want, "http://"+p.etcdAddress(id))
 	}
-	r.await(t, `server 3  down: signal: killed. Enter 'start 3' to start it again\n`)
-	r.setLeader(t, 0)
-	r.awaitAll(t, map[int]string{1: "looking for a leader", 2: "looking for a leader", 4: "looking for a leader"})
-	r.command("kill leader")
-	r.await(t, "there is no leader\n")
-	r.setLeader(t, 2)
-	r.awaitAll(t, map[int]string{1: "follower", 2: "leader of epoch 2", 4: "follower"})
-	r.command("stop 3")
-	r.await(t, "server 3 is down\n")
-	r.command("start 3")
-	r.await(t, `server 3  started, pid [0-9]+\n`)
-	r.await(t, `server 3  follower\n`)
-	r.command("kill leader")
-	r.await(t, `server 2  down: killed. Enter 'start 2' `)
-	r.command("stop 4")
-	r.await(t, `server 4  down: stopped. Enter 'start 4' `)
-
-	r.command("start 1")
-	r.await(t, `server 1 is already running, pid [0-9]+\n`)
-	r.command("start 5")
-	r.await(t, `no server 5: expected 1 to 4, or leader\n`)
-	r.command("")
-	r.command("restart 1")
-	r.await(t, `unknown command "restart 1". Commands: `)
-	r.command("help")
-	r.await(t, "\nCommands: ")
-	r.commands.Close() // the ensemble continues, because servers are running
-	r.stop()
-	r.await(t, "Stopping all servers. Press Ctrl-C again to kill them.\nAll servers have stopped. Their data is in ")
-	if err := <-r.done; err != nil {
-		t.Errorf("ended with %v", err)
-	}
-	r.checkPortsClosed(t)
-}
-
-// TestEnsembleQuits checks the command quit.
-func TestEnsembleQuits(t *testing.T) {
-	r := startEnsemble(t, newLayout(t, 1, 0), nil)
-	r.setLeader(t, 1)
-	r.await(t, `One server, data in `)
-	r.await(t, `server 1  leader of epoch 2\n`)
-	r.command("quit")
-	if err := <-r.done; err != nil {
-		t.Errorf("ended with %v", err)
-	}
-	r.checkPortsClosed(t)
-}
-
-// TestEnsembleSuspended checks that a suspended server is reported and can be stopped.
-func TestEnsembleSuspended(t *testing.T) {
-	r := startEnsemble(t, newLayout(t, 2, 0), nil)
-	pid := r.await(t, `(?m)^1 +127.0.0.1:[0-9]+ +([0-9]+) +1/zebu.log$`)[1]
-	n, err := strconv.Atoi(pid)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.await(t, `server 1  looking`)
-	if err := syscall.Kill(n, syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
-	r.await(t, `server 1  does not answer: no answer within 1s\n`)
-	r.stop()
-	r.await(t, "All servers have stopped")
-	if err := <-r.done; err != nil || strings.Contains(r.text, "still running; killing it") {
-		t.Errorf("ended with %v:\n%s", err, r.text)
-	}
-	r.checkPortsClosed(t)
-}
-
-// TestEnsembleKillsAfterTimeout checks that a server that does not stop is killed.
-func TestEnsembleKillsAfterTimeout(t *testing.T) {
-	l := newLayout(t, 2, 0)
-	if err := l.write(); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(l.serverDir(2), "no-sigterm"), nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
-	r := startEnsemble(t, l, func(e *ensemble) { e.stopTimeout = 200 * time.Millisecond })
-	r.awaitAll(t, map[int]string{1: "looking for a leader", 2: "looking for a leader"})
-	r.stop()
-	r.await(t, `server 2  still running; killing it\n`)
-	if err := <-r.done; err != nil {
-		t.Errorf("ended with %v", err)
-	}
-	r.checkPortsClosed(t)
-}
-
-// TestEnsembleFails checks that the ensemble ends when all servers have failed, or when all
-// have ended and no command can start one.
-func TestEnsembleFails(t *testing.T) {
-	l := newLayout(t, 2, 0)
-	if err := l.write(); err != nil {
-		t.Fatal(err)
-	}
-	for id := 1; id <= 2; id++ {
-		if err := os.WriteFile(filepath.Join(l.serverDir(id), "broken"), nil, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	r := startEnsemble(t, l, nil)
-	if err := <-r.done; err != errAllEnded {
-		t.Errorf("ended with %v", err)
-	}
-	r.await(t, `server [12]  down: exit status 2; last line of .*/[12]/zebu.log: zebu: broken on purpose. Enter 'start [12]' `)
-
-	r = startEnsemble(t, newLayout(t, 1, 0), nil)
-	r.await(t, `server 1  looking`)
-	r.command("kill 1")
-	r.await(t, `server 1  down: killed`)
-	r.commands.Close()
-	if err := <-r.done; err != errAllEnded {
-		t.Errorf("with closed input: ended with %v", err)
-	}
-
-	r = startEnsemble(t, newLayout(t, 1, 0), func(e *ensemble) {
-		e.command = func(string) *exec.Cmd { return exec.Command(filepath.Join(t.TempDir(), "missing")) }
-	})
-	if err := <-r.done; err == nil || !strings.Contains(err.Error(), "start server 1: ") {
-		t.Errorf("without a binary: ended with %v", err)
-	}
-}
-
-// TestParentProcess is not a test. It runs an ensemble in its own process for the next test.
-func TestParentProcess(t *testing.T) {
-	dir := os.Getenv(fakeServerVariable + "_PARENT")
-	if dir == "" {
-		return // this process runs the tests
-	}
-	before, err := previousLayout(dir)
-	if err != nil || before == nil {
-		t.Fatal(before, err)
-	}
-	_ = newEnsemble(before, fakeCommand, os.Stdout).run(t.Context(), make(chan string))
-}
-
-// TestEnsembleEndsWithParent kills the parent process. All servers must end.
-func TestEnsembleEndsWithParent(t *testing.T) {
-	if _, err := os.Stat("/proc/self"); err != nil {
-		t.Skip("only Linux ends children with their parent")
-	}
-	l := newLayout(t, 3, 0)
-	if err := l.write(); err != nil {
-		t.Fatal(err)
-	}
-	parent := exec.Command(os.Args[0], "-test.run=^TestParentProcess$")
-	parent.Env = append(os.Environ(), fakeServerVariable+"_PARENT="+l.dir)
-	out, err := parent.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := parent.Start(); err != nil {
-		t.Fatal(err)
-	}
-	serving := 0
-	for s := bufio.NewScanner(out); serving < 3 && s.Scan(); {
-		if strings.Contains(s.Text(), "looking for a leader") {
-			serving++
-		}
-	}
-	var conns []net.Conn
-	for _, a := range l.addresses() {
-		c, err := net.Dial("tcp", a)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
+	defer cancel()
+	wait.NoError(t, fmt.Sprint("the endpoints at server ", id), func() error {
+		list, err := c.MemberList(ctx)
 		if err != nil {
-			t.Error(err)
-			continue
+			return err
 		}
-		defer c.Close()
-		if _, err := io.WriteString(c, "hold"); err != nil {
-			t.Error(err)
+		var got []string
+		for _, m := range list.Members {
+			got = append(got, m.ClientURLs...)
 		}
-		conns = append(conns, c)
-	}
-	if err := parent.Process.Kill(); err != nil {
+		if err := c.Sync(ctx); err != nil {
+			return err
+		}
+		if !slices.Equal(got, want) || len(c.Endpoints()) != 3 { // the client leaves out learners
+			return fmt.Errorf("the members have %q, and the client uses %q", got, c.Endpoints())
+		}
+		return nil
+	})
+}
+
+// openSession opens a session and waits until it is connected.
+func openSession(t *testing.T, servers []string) *zk.Conn {
+	t.Helper()
+	c, events, err := zk.Connect(servers, 20*time.Second, zk.WithLogger(nopLogger{}))
+	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range conns {
-		if err := c.SetReadDeadline(time.Now().Add(30 * time.Second)); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := c.Read(make([]byte, 1)); err == nil || os.IsTimeout(err) {
-			t.Errorf("%v outlives its parent: %v", c.RemoteAddr(), err)
+	t.Cleanup(c.Close)
+	limit := time.After(30 * time.Second)
+	for {
+		select {
+		case e := <-events:
+			if e.State == zk.StateHasSession {
+				return c
+			}
+		case <-limit:
+			t.Fatalf("no session with %v", servers)
 		}
 	}
-	_ = parent.Wait() // it was killed
+}
+
+type nopLogger struct{}
+
+func (nopLogger) Printf(string, ...any) {}
+
+// createWithRetry creates a node whose data is its own path. It tries again if the connection is
+// lost.
+func createWithRetry(t *testing.T, c *zk.Conn, path string) {
+	t.Helper()
+	wait.NoError(t, "the creation of "+path, func() error {
+		_, err := c.Create(path, []byte(path), 0, zk.WorldACL(zk.PermAll))
+		if errors.Is(err, zk.ErrNodeExists) {
+			return nil
+		}
+		return err
+	})
+}
+
+// TestEnsembleWithTLS runs real servers and the command that 'zebu ensemble --tls' prints.
+func TestEnsembleWithTLS(t *testing.T) {
+	r := startEnsemble(t, 3, "--tls")
+	printed := strings.Fields(r.Await(t, `Connect with: zebu (.*)\n`)[1])
+	wait.NoError(t, "three servers with TLS between them", func() error {
+		out, code := runStatus(t, printed[2:]...)
+		if code != 0 || strings.Count(strings.Join(strings.Fields(out), " "), " true none") != 3 {
+			return errors.New(out)
+		}
+		return nil
+	})
+	if out, code := run(t, append(printed, "whoami")...); code != 0 || !strings.Contains(out, "CN=client") {
+		t.Errorf("%q: exit code %d: %s", printed, code, out)
+	}
+	if out, code := run(t, "status", r.address(1)+","+r.address(2)+","+r.address(3)); code == 0 {
+		t.Errorf("the servers answer in plain text:\n%s", out)
+	}
+	if out, code := run(t, "config", "check", "--given", filepath.Join(r.dir, "1", "zoo.cfg")); code != 0 || strings.Contains(out, "Warnings") {
+		t.Errorf("exit code %d:\n%s", code, out)
+	}
+}
+
+func TestEnsembleUsage(t *testing.T) {
+	for _, args := range [][]string{
+		{"--servers", "0"}, {"--servers", "-1"}, {"--servers", "34"}, {"--servers", "3", "--observers", "31"}, {"--observers", "-1"},
+		{"--base-port", "-1"}, {"--base-port", "65528"}, {"--servers", "many"}, {"3"},
+	} {
+		args = append([]string{"ensemble", "--dir", filepath.Join(t.TempDir(), "d")}, args...)
+		out, code := run(t, args...)
+		if _, err := os.Stat(args[2]); code != exit.Invalid || err == nil {
+			t.Errorf("%q: exit code %d, directory made: %v\n%s", args, code, err == nil, out)
+		}
+	}
+}
+
+func TestEnsembleThatCannotStart(t *testing.T) {
+	dir, first := t.TempDir(), peertest.FreePorts(t, 12)
+	base := strconv.Itoa(first)
+	lock, err := vfs.OS.Lock(filepath.Join(dir, "ensemble.lock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if out, code := run(t, "ensemble", "--dir", dir, "--base-port", base); code != exit.DataDir || !strings.Contains(out, "another 'zebu ensemble'") {
+		t.Errorf("the directory in use: exit code %d: %s", code, out)
+	}
+	lock.Close()
+	file := filepath.Join(dir, "file")
+	if err := os.WriteFile(file, nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if out, code := run(t, "ensemble", "--dir", file, "--base-port", base); code != exit.DataDir {
+		t.Errorf("no directory: exit code %d: %s", code, out)
+	}
+	taken, err := net.Listen("tcp", net.JoinHostPort(loopback, strconv.Itoa(first+8)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	if out, code := run(t, "ensemble", "--dir", dir, "--base-port", base); code != exit.Port || !strings.Contains(out, "address already in use") {
+		t.Errorf("port taken: exit code %d: %s", code, out)
+	}
 }

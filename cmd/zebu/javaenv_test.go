@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"zebu/internal/sys/exit"
 )
 
 // TestJavaEnvThatNeedsAShell is refused unless ZooKeeper's scripts have run the file.
@@ -18,7 +20,7 @@ func TestJavaEnvThatNeedsAShell(t *testing.T) {
 	}
 	for _, args := range [][]string{{"config", "check", file}, {"server", file}} {
 		out, code := run(t, args...)
-		if code != exitInvalid || !strings.Contains(out, "java.env:1") {
+		if code != exit.Invalid || !strings.Contains(out, "java.env:1") {
 			t.Fatalf("%v: exit code %d\n%s", args, code, out)
 		}
 	}

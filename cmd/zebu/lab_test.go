@@ -8,19 +8,14 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/internal/sys/exit"
+	"zebu/internal/tool/labrun"
 	"zebu/lab"
 )
 
-// runLab runs 'zebu lab' with the given arguments and returns its output.
 func runLab(t *testing.T, args ...string) (string, error) {
 	t.Helper()
-	var out bytes.Buffer
-	root := newRootCommand()
-	root.SetOut(&out)
-	root.SetErr(&out)
-	root.SetArgs(append([]string{"lab"}, args...))
-	err := root.Execute()
-	return out.String(), err
+	return runCommand(t, append([]string{"lab"}, args...)...)
 }
 
 func TestLabRun(t *testing.T) {
@@ -65,7 +60,7 @@ func TestLabFiles(t *testing.T) {
 	if texts[0] != texts[1] {
 		t.Error("two runs write different files")
 	}
-	var result labResult
+	var result labrun.Result
 	if err := json.Unmarshal([]byte(texts[0][1]), &result); err != nil {
 		t.Fatal(err)
 	}
@@ -115,8 +110,8 @@ func TestLabErrors(t *testing.T) {
 		{"list all", "at most 0"},
 	} {
 		out, err := runLab(t, strings.Fields(tc.args)...)
-		if exitCode(err) != exitInvalid || !strings.Contains(err.Error(), tc.want) {
-			t.Errorf("lab %s: %v (%d)\n%s", tc.args, err, exitCode(err), out)
+		if exit.Code(err) != exit.Invalid || !strings.Contains(err.Error(), tc.want) {
+			t.Errorf("lab %s: %v (%d)\n%s", tc.args, err, exit.Code(err), out)
 		}
 	}
 }

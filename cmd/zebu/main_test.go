@@ -1,8 +1,15 @@
 package main
 
 import (
+	"bytes"
+	"fmt"
 	"os"
+	"path/filepath"
+	"sync"
 	"testing"
+
+	"zebu/internal/sys/exit"
+	"zebu/internal/tool/tooltest"
 )
 
 // programVariable makes this test program run as zebu, for tests that need zebu as a process. Its
@@ -20,3 +27,49 @@ func TestMain(m *testing.M) {
 	os.Unsetenv("CLIENT_JVMFLAGS")
 	os.Exit(m.Run())
 }
+
+// run runs zebu with the given arguments and returns its output and exit code.
+func run(t *testing.T, args ...string) (string, int) {
+	t.Helper()
+	t.Setenv("SERVER_JVMFLAGS", "")
+	t.Setenv("JVMFLAGS", "-Xmx512m -Dzookeeper.extendedTypesEnabled=true")
+	out, err := runCommand(t, args...)
+	if err != nil {
+		return out + "zebu: " + err.Error() + "\n", exit.Code(err)
+	}
+	return out, 0
+}
+
+// runCommand runs zebu with the given arguments and returns its output and its error.
+func runCommand(t *testing.T, args ...string) (string, error) {
+	t.Helper()
+	var out bytes.Buffer
+	root := newRootCommand()
+	root.SetArgs(args)
+	root.SetOut(&out)
+	root.SetErr(&out)
+	err := root.Execute()
+	return out.String(), err
+}
+
+// startServer runs 'zebu server' in this process until the test ends. Its zoo.cfg has the given
+// lines, and myid is id. It returns the server's output.
+func startServer(t *testing.T, id int, lines string) *tooltest.Transcript {
+	t.Helper()
+	c := serverDir{t, t.TempDir()}
+	c.write("myid", fmt.Sprint(id))
+	c.write("zoo.cfg", "dataDir="+c.dir+"\npreAllocSize=1024\n"+lines)
+	root, output := newRootCommand(), tooltest.NewTranscript()
+	root.SetArgs([]string{"server", filepath.Join(c.dir, "zoo.cfg"), "--log-level", "error"})
+	root.SetOut(output)
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := root.ExecuteContext(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Cleanup(running.Wait)
+	return output
+}
+
+const loopback = "127.0.0.1"

@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"zebu/conf"
+	"zebu/internal/tool/connect"
 	"zebu/internal/tool/preflight"
+	"zebu/internal/tool/statusreport"
 	"zebu/internal/tool/ui"
 )
 
@@ -24,14 +27,19 @@ func (f *configFlags) add(cmd *cobra.Command) {
 		"Java system property of ZooKeeper, such as -Dzookeeper.snapCount=10000; repeatable")
 }
 
-// options returns the sources of the configuration. Two or more arguments are those of
+// sources returns the sources of the configuration: the flags and the environment.
+func (f *configFlags) sources() conf.Options {
+	return conf.Options{File: f.file, Define: f.define, Env: os.Getenv}
+}
+
+// options is like sources for a command with arguments. Two or more arguments are those of
 // ZooKeeperServerMain: port, data directory, tickTime, maxClientCnxns.
 func (f *configFlags) options(cmd *cobra.Command, args []string) (conf.Options, error) {
-	o := conf.Options{File: f.file, Define: f.define, Env: os.Getenv}
+	o := f.sources()
 	switch {
 	case len(args) > 0 && f.file != "":
-		return o, &exitError{exitInvalid, usageError{cmd, fmt.Errorf("--config %s cannot be "+
-			"combined with arguments: %s", f.file, strings.Join(args, " "))}}
+		return o, usage(cmd, fmt.Errorf("--config %s cannot be "+
+			"combined with arguments: %s", f.file, strings.Join(args, " ")))
 	case len(args) == 1:
 		o.File = args[0]
 	case len(args) > 1:
@@ -60,26 +68,7 @@ func (f *configFlags) loadForServer(cmd *cobra.Command, args []string) (*conf.Co
 
 // inspect reads the configuration even if it has errors. It returns an error only if the file
 // cannot be read.
-func (f *configFlags) inspect(cmd *cobra.Command) (*conf.Config, error) {
-	o, err := f.options(cmd, nil)
-	if err != nil {
-		return nil, err
-	}
-	c, errs := conf.Inspect(o)
-	if c.DataDir == "" && len(errs) > 0 {
-		return nil, &exitError{exitInvalid, configError{errs}}
-	}
-	return c, nil
-}
-
-// configError lists the errors of a configuration, one on each line.
-type configError struct{ errs error }
-
-func (e configError) Error() string {
-	return "invalid configuration\n  " + strings.ReplaceAll(e.errs.Error(), "\n", "\n  ")
-}
-
-func (e configError) Unwrap() error { return e.errs }
+func (f *configFlags) inspect() (*conf.Config, error) { return preflight.Inspect(f.sources()) }
 
 // outputFlag is the flag -o. It selects JSON, or the command's format for people.
 type outputFlag struct{ value, plain string }
@@ -93,3 +82,28 @@ func (f *outputFlag) add(cmd *cobra.Command, plain, note string) {
 func (f *outputFlag) check() error { return ui.CheckFormat("--output", f.value, f.plain, "json") }
 
 func (f *outputFlag) json() bool { return f.value == "json" }
+
+// connectFlags say how to connect to the client ports of servers.
+type connectFlags struct {
+	options connect.Options
+	server  configFlags // selects the server on this machine
+}
+
+func (f *connectFlags) add(cmd *cobra.Command) {
+	flags, tls := cmd.Flags(), &f.options.TLS
+	flags.StringVar(&tls.CACert, "cacert", "",
+		"use TLS, and trust the CA certificates in `FILE` (default: the system's)")
+	flags.StringVar(&tls.Cert, "cert", "", "use TLS with the client certificate in `FILE`")
+	flags.StringVar(&tls.Key, "key", "",
+		"`FILE` with the private key of the client certificate, if --cert does not contain it")
+	flags.StringVar(&f.options.Properties, "client-configuration", "",
+		"`FILE` with properties of ZooKeeper's client for TLS")
+	f.server.add(cmd)
+}
+
+// query returns a query of the servers that the arguments name.
+func (f *connectFlags) query(args []string, timeout time.Duration) (*statusreport.Query, error) {
+	f.options.Local = f.server.sources()
+	servers, err := f.options.Servers(args)
+	return &statusreport.Query{Servers: servers, Timeout: timeout}, err
+}

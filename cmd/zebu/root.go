@@ -1,8 +1,12 @@
 package main
 
 import (
+	"errors"
+	"fmt"
+
 	"github.com/spf13/cobra"
 
+	"zebu/internal/daemon"
 	"zebu/internal/sys/exit"
 )
 
@@ -16,19 +20,17 @@ API.`,
 		Example: `  zebu server                          # serves 127.0.0.1:2181, with data in ./zebu-data
   zebu server /etc/zookeeper/zoo.cfg   # replaces a ZooKeeper server
   zebu config check zoo.cfg            # checks a zoo.cfg and prints its settings`,
-		Version:       version,
+		Version:       daemon.Version,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
 	root.SetVersionTemplate(versionText())
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return &exitError{exitInvalid, usageError{cmd, err}}
-	})
-	root.AddCommand(newServerCommand(), newEtcdCommand(), newEnsembleCommand(), newConfigCommand(), newTxnlogCommand(), newSnapshotCommand(), newDatadirCommand(), newStatusCommand(), newVersionCommand())
-	root.AddCommand(newCLICommand(), newTopCommand())
-	root.AddCommand(newCopyCommand(), newSimCommand(), newDoctorCommand())
-	root.AddCommand(newBackupCommand(), newRestoreCommand(), newRecoverCommand())
-	root.AddCommand(newLabCommand())
+	root.SetFlagErrorFunc(usage)
+	root.AddCommand(newServerCommand(), newEtcdCommand(), newEnsembleCommand(), newConfigCommand())
+	root.AddCommand(newCLICommand(), newStatusCommand(), newTopCommand(), newDoctorCommand())
+	root.AddCommand(newTxnlogCommand(), newSnapshotCommand(), newDatadirCommand())
+	root.AddCommand(newCopyCommand(), newBackupCommand(), newRestoreCommand(), newRecoverCommand())
+	root.AddCommand(newSimCommand(), newLabCommand(), newVersionCommand())
 	return root
 }
 
@@ -48,7 +50,7 @@ func (e usageError) Unwrap() error { return e.err }
 func maxArgs(n int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := cobra.MaximumNArgs(n)(cmd, args); err != nil {
-			return &exitError{exitInvalid, usageError{cmd, err}}
+			return usage(cmd, err)
 		}
 		return nil
 	}
@@ -57,4 +59,20 @@ func maxArgs(n int) cobra.PositionalArgs {
 // usage returns the error for a wrong command line.
 func usage(cmd *cobra.Command, err error) error {
 	return exit.With(exit.Invalid, usageError{cmd, err})
+}
+
+// oneFile is cobra.ExactArgs(1) with exit code 2.
+func oneFile(cmd *cobra.Command, args []string) error {
+	if len(args) != 1 {
+		return usage(cmd, fmt.Errorf("expected one file, got %d", len(args)))
+	}
+	return nil
+}
+
+// atLeastOneFile is cobra.MinimumNArgs(1) with exit code 2.
+func atLeastOneFile(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return usage(cmd, errors.New("expected at least one file"))
+	}
+	return nil
 }

@@ -1,21 +1,16 @@
 package main
 
 import (
-	"bytes"
 	"regexp"
 	"strings"
 	"testing"
+
+	"zebu/internal/sys/exit"
 )
 
 func runSim(t *testing.T, args ...string) (string, error) {
 	t.Helper()
-	var out bytes.Buffer
-	root := newRootCommand()
-	root.SetArgs(append([]string{"sim"}, args...))
-	root.SetOut(&out)
-	root.SetErr(&out)
-	err := root.Execute()
-	return out.String(), err
+	return runCommand(t, append([]string{"sim"}, args...)...)
 }
 
 // TestSimSeed checks that a seed gives the same run every time, that --noise and --faults change
@@ -43,34 +38,10 @@ func TestSimSeed(t *testing.T) {
 	}
 }
 
-// TestProgress checks the progress on standard error: a new line every ten seconds, or on a
-// terminal one line that changes.
-func TestProgress(t *testing.T) {
-	var log bytes.Buffer
-	p := newProgress(&log)
-	text := func() string { return "1 of 2" }
-	p.show(text) // too early
-	p.last = p.last.Add(-logInterval)
-	p.show(text)
-	p.clear()
-	if log.String() != "1 of 2\n" {
-		t.Errorf("in a log: %q", log.String())
-	}
-	log.Reset()
-	p.every = terminalInterval
-	p.last = p.last.Add(-terminalInterval)
-	p.show(text)
-	p.clear()
-	p.clear()
-	if log.String() != "\r\x1b[K1 of 2\r\x1b[K" {
-		t.Errorf("on a terminal: %q", log.String())
-	}
-}
-
 // TestSimInvalid checks the exit code for wrong command lines.
 func TestSimInvalid(t *testing.T) {
 	for _, args := range [][]string{{}, {"--seeds", "3"}, {"--seeds", "3..1"}, {"--seeds", "0..0"}, {"--seed", "1", "--faults", "a"}, {"--seed", "1", "--voters", "0"}, {"x"}} {
-		if out, err := runSim(t, args...); exitCode(err) != exitInvalid {
+		if out, err := runSim(t, args...); exit.Code(err) != exit.Invalid {
 			t.Errorf("%v: %v, %s", args, err, out)
 		}
 	}

@@ -1,31 +1,17 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"io"
-	"net"
-	"os/signal"
-	"slices"
-	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/sys/terminal"
+	"zebu/internal/tool/statusreport"
 )
-
-// defaultPort is the default client port of ZooKeeper.
-const defaultPort = "2181"
-
-// errUnhealthy ends 'zebu status' with exit code 1. The report contains the reason.
-var errUnhealthy = errors.New("the ensemble is not healthy")
 
 type statusFlags struct {
 	connectFlags
-	output  string
+	output  outputFlag
 	timeout time.Duration
 	watch   time.Duration // 0: only once
 }
@@ -90,19 +76,18 @@ func newStatusCommand() *cobra.Command {
   zebu status --config /etc/zookeeper/zoo.cfg
   zebu status 127.0.0.1:2181 127.0.0.1:2182 127.0.0.1:2183 -o json | jq -r .leader`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			q, err := f.query(cmd, args)
+			q, err := f.query(args, f.timeout)
 			if err == nil {
 				err = f.check()
 			}
 			if err != nil {
-				return &exitError{exitInvalid, usageError{cmd, err}}
+				return usage(cmd, err)
 			}
-			q.timeout = f.timeout
-			return f.run(cmd.Context(), cmd.OutOrStdout(), q)
+			p := statusreport.Printer{Out: cmd.OutOrStdout(), JSON: f.output.json(), Every: f.watch}
+			return p.Run(cmd.Context(), q)
 		},
 	}
-	cmd.Flags().StringVarP(&f.output, "output", "o", "table",
-		"output format: table or json (with --watch: one object per line)")
+	f.output.add(cmd, "table", " (with --watch: one object per line)")
 	cmd.Flags().DurationVar(&f.timeout, "timeout", 2*time.Second, "timeout for each server")
 	cmd.Flags().DurationVarP(&f.watch, "watch", "w", 0,
 		"repeat until Ctrl-C, every 2s or --watch=INTERVAL")
@@ -112,110 +97,14 @@ func newStatusCommand() *cobra.Command {
 }
 
 func (f *statusFlags) check() error {
+	if err := f.output.check(); err != nil {
+		return err
+	}
 	switch {
-	case f.output != "table" && f.output != "json":
-		return fmt.Errorf("--output %s: expected table or json", f.output)
 	case f.timeout <= 0:
 		return fmt.Errorf("--timeout %v: expected a time above 0", f.timeout)
 	case f.watch < 0:
 		return fmt.Errorf("--watch=%v: expected a time above 0", f.watch)
 	}
 	return nil
-}
-
-// run prints the report once, or repeatedly until a signal arrives or ctx ends.
-func (f *statusFlags) run(ctx context.Context, out io.Writer, q *query) error {
-	if ctx == nil {
-		ctx = context.Background()
-	}
-	if f.watch == 0 {
-		e := q.run(ctx)
-		return errors.Join(f.print(out, e), e.err())
-	}
-	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
-	defer stop()
-	again := time.NewTicker(f.watch)
-	defer again.Stop()
-	var last error
-	for {
-		e := q.run(ctx)
-		if ctx.Err() != nil {
-			return last // the signal may have caused the new errors
-		}
-		if err := f.print(out, e); err != nil {
-			return err
-		}
-		last = e.err()
-		select {
-		case <-ctx.Done():
-			return last
-		case <-again.C:
-		}
-	}
-}
-
-// print writes a report. With --watch on a terminal, it overwrites the previous one.
-func (f *statusFlags) print(out io.Writer, e *ensembleStatus) error {
-	if f.output == "json" {
-		return e.writeJSON(out, f.watch == 0)
-	}
-	var b strings.Builder
-	if f.watch > 0 {
-		fmt.Fprintf(&b, "%s  every %v; Ctrl-C stops\n\n", time.Now().Format("15:04:05"), f.watch)
-	}
-	e.writeTable(&b)
-	text := b.String()
-	if terminal.Is(out) {
-		text = string(terminal.Printable([]byte(text)))
-	}
-	switch {
-	case f.watch == 0:
-	case terminal.Is(out):
-		// This moves the cursor to the top, clears each line to its end, and then clears the rest
-		// of the screen. Clearing the whole screen first would make it flicker.
-		text = "\x1b[H" + strings.ReplaceAll(text, "\n", "\x1b[K\n") + "\x1b[J"
-	default:
-		text += "\n"
-	}
-	_, err := io.WriteString(out, text)
-	return err
-}
-
-// parseAddresses returns the addresses of the servers in the arguments, in order and without
-// duplicates.
-func parseAddresses(args []string) ([]string, error) {
-	if len(args) == 0 {
-		return []string{net.JoinHostPort("127.0.0.1", defaultPort)}, nil
-	}
-	var addrs []string
-	for _, arg := range args {
-		servers, _, _ := strings.Cut(arg, "/") // remove a chroot
-		for server := range strings.SplitSeq(servers, ",") {
-			addr, err := parseAddress(strings.TrimSpace(server))
-			if err != nil {
-				return nil, fmt.Errorf("%q: %w", arg, err)
-			}
-			if !slices.Contains(addrs, addr) {
-				addrs = append(addrs, addr)
-			}
-		}
-	}
-	return addrs, nil
-}
-
-// parseAddress adds the default port if there is none. It accepts HOST, HOST:PORT, [IPV6] and
-// [IPV6]:PORT.
-func parseAddress(server string) (string, error) {
-	host, port, err := net.SplitHostPort(server)
-	if err != nil {
-		bare := strings.TrimSuffix(strings.TrimPrefix(server, "["), "]")
-		if strings.Contains(bare, ":") && net.ParseIP(bare) == nil {
-			return "", errors.New("expected HOST:PORT, with an IPv6 address in brackets")
-		}
-		host, port = bare, defaultPort
-	}
-	if n, err := net.LookupPort("tcp", port); err != nil || n < 1 || host == "" {
-		return "", errors.New("expected HOST:PORT")
-	}
-	return net.JoinHostPort(host, port), nil
 }

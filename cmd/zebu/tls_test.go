@@ -10,6 +10,9 @@ import (
 
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
+	"zebu/internal/sys/exit"
+	"zebu/internal/tool/copytree"
+	"zebu/internal/tool/tooltest"
 	"zebu/server/servertest"
 )
 
@@ -39,10 +42,10 @@ func TestStatusTLS(t *testing.T) {
 		t.Errorf("flags: exit code %d: %s", code, out)
 	}
 	out, code = runStatus(t, addr, "--cacert", cacert)
-	if code != exitUnexpected || !strings.Contains(out, "set --cert") {
+	if code != exit.Unexpected || !strings.Contains(out, "set --cert") {
 		t.Errorf("no certificate: exit code %d: %s", code, out)
 	}
-	if out, code = runStatus(t, addr, "--key", cacert); code != exitInvalid {
+	if out, code = runStatus(t, addr, "--key", cacert); code != exit.Invalid {
 		t.Errorf("a key alone: exit code %d: %s", code, out)
 	}
 	t.Setenv("CLIENT_JVMFLAGS", "-Dzookeeper.client.secure=true "+
@@ -89,7 +92,7 @@ func TestStatusOfThisMachine(t *testing.T) {
 
 // TestStatusOfFollower checks that a follower that is queried alone, as by a probe, is healthy.
 func TestStatusOfFollower(t *testing.T) {
-	addr := fakeServer(t, limited(srvrText(zebuVersion, "follower", "0x5")))
+	addr := tooltest.FakeServer(t, tooltest.Limited(tooltest.Srvr(tooltest.ZebuVersion, "follower", "0x5")))
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		t.Fatal(err)
@@ -102,7 +105,7 @@ func TestStatusOfFollower(t *testing.T) {
 	if out, code := runStatus(t, "--config", file); code != 0 {
 		t.Errorf("exit code %d: %s", code, out)
 	}
-	if out, code := runStatus(t, addr); code != exitUnexpected {
+	if out, code := runStatus(t, addr); code != exit.Unexpected {
 		t.Errorf("with an address: exit code %d: %s", code, out)
 	}
 }
@@ -124,9 +127,9 @@ func TestCopyZooKeeperTLS(t *testing.T) {
 	}{
 		{both + dstFiles, 0, "1 created"},
 		{both + dstFiles + " --verify", 0, "equal"},
-		{both + srcFiles, exitUnreachable, "refuses our certificate"},
-		{both + "/none", exitInvalid, "--dst-cert: open /none"},
-		{"", exitUnreachable, "set --src-cacert"},
+		{both + srcFiles, copytree.ExitUnreachable, "refuses our certificate"},
+		{both + "/none", exit.Invalid, "--dst-cert: open /none"},
+		{"", copytree.ExitUnreachable, "set --src-cacert"},
 	} {
 		args := append([]string{"copy", "zks://" + src + "/a", "zks://" + dst + "/b"},
 			strings.Fields(c.args)...)
@@ -134,7 +137,7 @@ func TestCopyZooKeeperTLS(t *testing.T) {
 			t.Errorf("copy %s: exit code %d, want %d: %s", c.args, code, c.code, out)
 		}
 	}
-	if out, code := run(t, "copy", "-q", src+"/a", dst+"/b"); code != exitUnreachable || !strings.Contains(out, "require TLS") {
+	if out, code := run(t, "copy", "-q", src+"/a", dst+"/b"); code != copytree.ExitUnreachable || !strings.Contains(out, "require TLS") {
 		t.Errorf("zk://: exit code %d: %s", code, out)
 	}
 }

@@ -1,20 +1,13 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"os/signal"
-	"slices"
 	"strings"
-	"syscall"
 	"time"
 
-	"github.com/gdamore/tcell/v2"
 	"github.com/spf13/cobra"
 
-	"zebu/internal/client"
-	"zebu/internal/client/fourletter"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/tool/top"
 )
@@ -42,8 +35,7 @@ type topFlags struct {
 	connectFlags
 	interval, timeout time.Duration
 	auth              string
-	etcdFlags         topEtcdFlags
-	etcd              *top.Etcd // from etcdFlags
+	etcd              top.EtcdFlags
 }
 
 func newTopCommand() *cobra.Command {
@@ -56,18 +48,18 @@ func newTopCommand() *cobra.Command {
   zebu top zk1:2281 --cacert ca.pem --interval 5s
   zebu top zk1 --etcd-endpoint zk1:2379 --etcd-user @user.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			q, err := f.query(cmd, args)
+			var etcd *top.Etcd
+			q, err := f.query(args, f.timeout)
 			if err == nil {
-				f.etcd, err = f.etcdFlags.resolve(f.timeout)
+				etcd, err = f.etcd.Resolve(f.timeout)
 			}
 			if err == nil {
 				err = f.check(cmd)
 			}
 			if err != nil {
-				return &exitError{exitInvalid, usageError{cmd, err}}
+				return usage(cmd, err)
 			}
-			q.timeout = f.timeout
-			return f.run(cmd.Context(), q)
+			return top.RunOnTerminal(cmd.Context(), top.NewOptions(q, f.interval, f.auth, etcd))
 		},
 	}
 	cmd.Flags().DurationVar(&f.interval, "interval", time.Second, "time between two queries")
@@ -75,7 +67,7 @@ func newTopCommand() *cobra.Command {
 	cmd.Flags().StringVar(&f.auth, "auth", "",
 		"`SCHEME:CREDENTIALS` for znodes, such as digest:user:password")
 	f.add(cmd)
-	f.etcdFlags.add(cmd)
+	f.addEtcd(cmd)
 	return cmd
 }
 
@@ -93,67 +85,13 @@ func (f *topFlags) check(cmd *cobra.Command) error {
 	return nil
 }
 
-func (f *topFlags) run(ctx context.Context, q *query) error {
-	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
-	defer stop()
-	screen, err := tcell.NewScreen()
-	if err == nil {
-		err = screen.Init()
-	}
-	if err != nil {
-		return fmt.Errorf("open the terminal that TERM names: %w", err)
-	}
-	defer screen.Fini()
-	top.Run(ctx, screen, f.options(q))
-	return nil
-}
-
-func (f *topFlags) options(q *query) top.Options {
-	return top.Options{
-		Interval: f.interval,
-		Etcd:     f.etcd,
-		Query:    func(ctx context.Context) top.Sample { return topSample(ctx, q) },
-		Connect:  func(ctx context.Context) (*client.Client, error) { return f.connect(ctx, q) },
-		Ask: func(ctx context.Context, addr, word string) (string, error) {
-			ctx, cancel := context.WithTimeout(ctx, q.timeout)
-			defer cancel()
-			text, err := fourletter.AskWith(ctx, q.dial, addr, word)
-			switch {
-			case errors.Is(err, fourletter.ErrNoAnswer) && text != "": // an empty list is an empty line
-			case errors.Is(err, fourletter.ErrNotAllowed):
-				return "", fmt.Errorf("%s on %s: %w", word, addr, err)
-			case err != nil:
-				return "", fmt.Errorf("%s on %s: %s", word, addr, failureReason(err, q.timeout))
-			}
-			return text, nil
-		},
-	}
-}
-
-func (f *topFlags) connect(ctx context.Context, q *query) (*client.Client, error) {
-	c, err := client.New(client.Options{
-		Servers: strings.Join(q.addrs, ","), Dial: q.dial, ReconnectTimeout: q.timeout,
-	})
-	if err != nil || f.auth == "" {
-		return c, err
-	}
-	scheme, credentials, _ := strings.Cut(f.auth, ":")
-	if err := c.AddAuth(ctx, scheme, []byte(credentials)); err != nil {
-		return nil, errors.Join(fmt.Errorf("--auth: %w", err), c.Close(ctx))
-	}
-	return c, nil
-}
-
-func topSample(ctx context.Context, q *query) top.Sample {
-	sample := top.Sample{Time: time.Now()}
-	e := q.run(ctx)
-	sample.Problems = slices.Concat(e.Problems, e.Warnings)
-	for i := range e.Servers {
-		s := &e.Servers[i]
-		sample.Servers = append(sample.Servers, top.Server{
-			Address: s.Address, Role: s.Role, Lag: formatOptional(s.Lag), Version: shortVersion(s.Version),
-			Summary: s.srvr, Monitor: s.mntr, Config: s.conf,
-		})
-	}
-	return sample
+func (f *topFlags) addEtcd(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&f.etcd.Endpoint, "etcd-endpoint", "", "`[https://]HOST:PORT` of the etcd API")
+	flags.StringVar(&f.etcd.User, "etcd-user", "", "`USER:PASSWORD` or @FILE of an etcd user")
+	flags.StringVar(&f.etcd.CACert, "etcd-cacert", "",
+		"`FILE` with the CA certificates of the etcd API (default: the system's)")
+	flags.StringVar(&f.etcd.Cert, "etcd-cert", "", "`FILE` with a client certificate for the etcd API")
+	flags.StringVar(&f.etcd.Key, "etcd-key", "",
+		"`FILE` with the private key, if --etcd-cert does not contain it")
 }

@@ -3,43 +3,23 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
-	"os"
-	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"zebu/conf"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/tool/tooltest"
+	"zebu/internal/tool/top"
 )
 
 // startForKeys starts a server, and returns a client of its etcd API.
 func startForKeys(t *testing.T) *clientv3.Client {
-	base, dir := peertest.FreePorts(t, 2), t.TempDir()
-	file := filepath.Join(dir, "zoo.cfg")
-	text := fmt.Appendf(nil, "dataDir=%s\npreAllocSize=1024\nadmin.enableServer=false\n"+
-		"clientPortAddress=127.0.0.1\nclientPort=%d\n"+
-		"etcd.clientPortAddress=127.0.0.1\netcd.clientPort=%d\n", dir, base, base+1)
-	if err := os.WriteFile(file, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	cfg, err := conf.Load(conf.Options{File: file})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var running sync.WaitGroup
-	running.Go(func() {
-		l := launch{cfg: cfg, log: zap.NewNop(), level: zap.NewAtomicLevel(), out: io.Discard}
-		if err := l.run(t.Context()); err != nil {
-			t.Error(err)
-		}
-	})
-	t.Cleanup(running.Wait)
+	base := peertest.FreePorts(t, 2)
+	startServer(t, 1, fmt.Sprintf("admin.enableServer=false\nclientPortAddress=127.0.0.1\nclientPort=%d\n"+
+		"etcd.clientPortAddress=127.0.0.1\netcd.clientPort=%d\n", base, base+1)).Await(t, "etcdctl")
 	c, err := clientv3.New(clientv3.Config{
 		Endpoints: []string{fmt.Sprint("127.0.0.1:", base+1)}, Logger: zap.NewNop(),
 	})
@@ -51,11 +31,11 @@ func startForKeys(t *testing.T) *clientv3.Client {
 }
 
 func startTopForKeys(t *testing.T, endpoint, user string) recordedScreen {
-	etcd, err := (&topEtcdFlags{endpoint: endpoint, user: user}).resolve(time.Minute)
+	etcd, err := (&top.EtcdFlags{Endpoint: endpoint, User: user}).Resolve(time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return startTopWith(t, etcd, fakeServer(t, notServing))
+	return startTopWith(t, etcd, tooltest.FakeServer(t, tooltest.NotServing))
 }
 
 func TestTopKeys(t *testing.T) {
@@ -109,15 +89,15 @@ func TestTopKeys(t *testing.T) {
 
 func TestTopEtcdFlags(t *testing.T) {
 	const addr = "127.0.0.1:0"
-	for f, want := range map[topEtcdFlags]string{
-		{user: "a:b"}:                                     "--etcd-endpoint",
-		{endpoint: addr + "," + addr}:                     "expected one",
-		{endpoint: addr, user: "a"}:                       "USER:PASSWORD",
-		{endpoint: addr, cacert: "a"}:                     "need an https://",
-		{endpoint: "https://" + addr, key: "a"}:           "needs --etcd-cert",
-		{endpoint: "https://" + addr, cacert: "none.pem"}: "none.pem",
+	for f, want := range map[top.EtcdFlags]string{
+		{User: "a:b"}:                                     "--etcd-endpoint",
+		{Endpoint: addr + "," + addr}:                     "expected one",
+		{Endpoint: addr, User: "a"}:                       "USER:PASSWORD",
+		{Endpoint: addr, CACert: "a"}:                     "need an https://",
+		{Endpoint: "https://" + addr, Key: "a"}:           "needs --etcd-cert",
+		{Endpoint: "https://" + addr, CACert: "none.pem"}: "none.pem",
 	} {
-		if _, err := f.resolve(time.Second); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := f.Resolve(time.Second); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v", f, err)
 		}
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -19,6 +20,9 @@ import (
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/tool/connect"
+	"zebu/internal/tool/statusreport"
+	"zebu/internal/tool/tooltest"
 	"zebu/internal/tool/top"
 	"zebu/proto"
 )
@@ -26,7 +30,7 @@ import (
 // recordedScreen writes the text of each frame to a transcript.
 type recordedScreen struct {
 	tcell.SimulationScreen
-	*transcript
+	*tooltest.Transcript
 }
 
 func (s recordedScreen) Show() {
@@ -51,7 +55,7 @@ func (s recordedScreen) sendKeys(t *testing.T, keys, pattern string) {
 		}
 		s.InjectKey(e.Key(), e.Rune(), 0)
 	}
-	s.await(t, pattern)
+	s.Await(t, pattern)
 }
 
 func startTop(t *testing.T, addrs ...string) recordedScreen {
@@ -59,22 +63,23 @@ func startTop(t *testing.T, addrs ...string) recordedScreen {
 }
 
 func startTopWith(t *testing.T, etcd *top.Etcd, addrs ...string) recordedScreen {
-	s := recordedScreen{tcell.NewSimulationScreen(""), newTranscript()}
+	s := recordedScreen{tcell.NewSimulationScreen(""), tooltest.NewTranscript()}
 	if err := s.Init(); err != nil {
 		t.Fatal(err)
 	}
-	f := topFlags{interval: 200 * time.Millisecond, auth: "digest:user:password", etcd: etcd}
-	q := &query{addrs: addrs, dial: dialPlain, timeout: 20 * time.Second}
+	servers := connect.Servers{Addrs: addrs, Dial: connect.Plain}
+	q := &statusreport.Query{Servers: servers, Timeout: 20 * time.Second}
+	o := top.NewOptions(q, 200*time.Millisecond, "digest:user:password", etcd)
 	var running sync.WaitGroup
-	running.Go(func() { top.Run(t.Context(), s, f.options(q)) })
+	running.Go(func() { top.Run(t.Context(), s, o) })
 	t.Cleanup(running.Wait)
 	return s
 }
 
 func TestTopWithDefaultWhitelist(t *testing.T) {
-	s := startTop(t, fakeServer(t, limited(srvrText(apacheVersion, "follower", "0x100000002"))),
-		fakeServer(t, full(srvrText(zebuVersion, "leader", "0x100000009"))), fakeServer(t, notServing))
-	s.await(t, `(?s)follower +0x100000002 +7 .*leader .*is looking.*add mntr`)
+	s := startTop(t, tooltest.FakeServer(t, tooltest.Limited(tooltest.Srvr(tooltest.ApacheVersion, "follower", "0x100000002"))),
+		tooltest.FakeServer(t, tooltest.Full(tooltest.Srvr(tooltest.ZebuVersion, "leader", "0x100000009"))), tooltest.FakeServer(t, tooltest.NotServing))
+	s.Await(t, `(?s)follower +0x100000002 +7 .*leader .*is looking.*add mntr`)
 	s.sendKeys(t, "2", "cons on .*whitelist")
 	s.sendKeys(t, "5", "Press r")
 	s.sendKeys(t, "r", "add wchp or wchc")
@@ -82,18 +87,22 @@ func TestTopWithDefaultWhitelist(t *testing.T) {
 }
 
 func TestTopWatchesWithOnlyWchc(t *testing.T) {
-	w := limited(srvrText(apacheVersion, "leader", "0x1"))
+	w := tooltest.Limited(tooltest.Srvr(tooltest.ApacheVersion, "leader", "0x1"))
 	w["wchc"] = "0x1\n\t/a\n\t/b\n0x2\n\t/b\n\n"
-	s := startTop(t, fakeServer(t, w))
-	s.await(t, "leader")
+	s := startTop(t, tooltest.FakeServer(t, w))
+	s.Await(t, "leader")
 	s.sendKeys(t, "5r", `> 2 +/b\s+1 +/a\s+SESSIONS: 2\s+0x1\s+0x2`)
 	s.sendKeys(t, "g/0x2\n", `> 1 +0x2\s+PATHS: 1\s+/b`)
 }
 
 func TestTopWithZebu(t *testing.T) {
 	base := peertest.FreePorts(t, 12)
+	lines := "initLimit=10\nsyncLimit=5\n4lw.commands.whitelist=*\nadmin.enableServer=false\n"
+	for n := range 3 {
+		lines += fmt.Sprintf("server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", n+1, base+3+n, base+6+n, base+9+n)
+	}
 	for i := range 2 {
-		startWithConsole(t, base, i)
+		startServer(t, i+1, lines)
 	}
 	useTop(t, proto.HostPort{Host: "127.0.0.1", Port: base + 9}.String())
 }
@@ -125,10 +134,10 @@ func useTop(t *testing.T, addr string) {
 		}
 	}
 	s := startTop(t, addr)
-	s.await(t, `requests +\d`)
+	s.Await(t, `requests +\d`)
 	create("/a", "")
 	create("/queue", "\x1b[2J")
-	s.await(t, `write latency +\d`)
+	s.Await(t, `write latency +\d`)
 	s.sendKeys(t, "2", `(?s)> `+c.SessionID().String()+` +127.0.0.1:.*znodes: 2.*/queue`)
 	s.sendKeys(t, "3", "CHILDREN: 3")
 	secret := client.Create{Path: "/secret", Data: []byte("[2J"), ACL: client.OpenACL()}
@@ -151,11 +160,11 @@ func useTop(t *testing.T, addr string) {
 	s.sendKeys(t, "r", `> 1 +/a\s+SESSIONS: 1\s+`+c.SessionID().String())
 	s.sendKeys(t, "4", "Watching")
 	create("/new", "")
-	s.await(t, "created +/new")
+	s.Await(t, "created +/new")
 }
 
 func TestTopOnTerminal(t *testing.T) {
-	addr := fakeServer(t, full(srvrText(zebuVersion, "leader", "0x1")))
+	addr := tooltest.FakeServer(t, tooltest.Full(tooltest.Srvr(tooltest.ZebuVersion, "leader", "0x1")))
 	color := regexp.MustCompile(`\x1b\[([349][0-7]m|[34]8[;:])`)
 	for _, noColor := range []string{"", "1"} {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "top", addr)
@@ -168,9 +177,9 @@ func TestTopOnTerminal(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		out := newTranscript()
+		out := tooltest.NewTranscript()
 		go io.Copy(out, f)
-		if text := out.await(t, "(?s).*leader")[0]; color.MatchString(text) != (noColor == "") {
+		if text := out.Await(t, "(?s).*leader")[0]; color.MatchString(text) != (noColor == "") {
 			t.Errorf("NO_COLOR=%s: %q", noColor, text)
 		}
 		io.WriteString(f, "q")
@@ -185,7 +194,7 @@ func TestTopUsage(t *testing.T) {
 		"--interval=1s": "not a terminal", "--interval=0": "at least", "--auth=x": "SCHEME:",
 	} {
 		root := newRootCommand()
-		root.SetArgs([]string{"top", unusedAddr(t), flag})
+		root.SetArgs([]string{"top", tooltest.UnusedAddr(t), flag})
 		root.SetOut(io.Discard)
 		if err := root.Execute(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", flag, err)

@@ -7,13 +7,8 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
-)
 
-// version is the version of this program and of its packages. ZooKeeper clients see
-// zooKeeperVersion (docs/protocol/administration.md#four-letter-words).
-const (
-	version          = "0.1.0"
-	zooKeeperVersion = "3.9.5"
+	"zebu/internal/daemon"
 )
 
 func newVersionCommand() *cobra.Command {
@@ -31,7 +26,7 @@ func newVersionCommand() *cobra.Command {
 // versionText returns the output of 'zebu version' and 'zebu --version'.
 func versionText() string {
 	return fmt.Sprintf("zebu %s%s (%s, %s/%s)\nZooKeeper version told to clients: %s\n",
-		version, revision(), runtime.Version(), runtime.GOOS, runtime.GOARCH, zooKeeperVersion)
+		daemon.Version, revision(), runtime.Version(), runtime.GOOS, runtime.GOARCH, daemon.ZooKeeperVersion)
 }
 
 // revision returns the commit from which the program was built, or "" if it is unknown.

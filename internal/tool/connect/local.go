@@ -4,12 +4,17 @@ package connect
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"io/fs"
 	"net"
+	"os"
 	"strconv"
 	"sync"
 
 	"zebu/conf"
 	"zebu/internal/client"
+	"zebu/internal/tool/preflight"
 )
 
 // Plain connects without TLS.
@@ -46,4 +51,47 @@ func Address(host string, addr net.Addr) string {
 		return addr.String()
 	}
 	return net.JoinHostPort(host, port)
+}
+
+// LocalAddress returns the address for clients on this machine, or "" if there is none.
+func LocalAddress(c *conf.Config, secure bool) string {
+	addr, other := c.Client.Addr, c.Client.SecureAddr
+	if secure {
+		addr, other = other, addr
+	}
+	if !addr.IsSet() {
+		addr = other
+	}
+	if !addr.IsSet() {
+		return ""
+	}
+	return Address(addr.Host, &net.TCPAddr{Port: addr.Port})
+}
+
+// NoClientPort returns the error for a server for which [LocalAddress] finds no address.
+func NoClientPort(c *conf.Config) error {
+	return fmt.Errorf("%s has neither clientPort nor secureClientPort", c.File)
+}
+
+// LocalSecureServer returns the configuration of this machine's server if it has a secure client
+// port, and nil otherwise. A file that cannot be read is no error: the user may want another
+// server.
+func LocalSecureServer() *conf.Config {
+	local, _ := localServer(conf.Options{Env: os.Getenv})
+	if local == nil || !local.Client.SecureAddr.IsSet() {
+		return nil
+	}
+	return local
+}
+
+// localServer returns the configuration of this machine's server, or nil if there is none. If o
+// names no file, it reads the one that zkServer.sh uses.
+func localServer(o conf.Options) (*conf.Config, error) {
+	if o.File == "" {
+		o.File = conf.LocalFile(os.Getenv)
+		if _, err := os.Stat(o.File); errors.Is(err, fs.ErrNotExist) {
+			return nil, nil
+		}
+	}
+	return preflight.Inspect(o)
 }

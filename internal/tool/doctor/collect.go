@@ -11,6 +11,7 @@ import (
 
 	"zebu/internal/client"
 	"zebu/internal/client/fourletter"
+	"zebu/internal/tool/connect"
 	"zebu/quorum"
 	"zebu/status"
 )
@@ -22,13 +23,10 @@ const maxListedWatches = 10_000
 type Collector struct {
 	Dial     client.DialFunc
 	Timeout  time.Duration // for each request
-	Auth     []Auth
+	Auth     []connect.Auth
 	MaxNodes int             // 0 skips the tree
 	Progress func(nodes int) // called while the tree is read
 }
-
-// Auth is an identity for reading the tree.
-type Auth struct{ Scheme, Credentials string }
 
 // Collect fills in the unexported fields of state. It connects only to state.Servers. [Check]
 // reports what could not be read.

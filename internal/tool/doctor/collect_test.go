@@ -8,6 +8,7 @@ import (
 
 	"zebu/internal/client"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/tool/connect"
 	"zebu/proto"
 )
 
@@ -21,7 +22,7 @@ func TestCollect(t *testing.T) {
 	e.Digests.Poll() // the test can end before the first periodic poll
 	owner := Collector{
 		Dial: new(net.Dialer).DialContext, Timeout: time.Minute, MaxNodes: 100, Progress: func(int) {},
-		Auth: []Auth{{"digest", "owner:secret"}},
+		Auth: []connect.Auth{{Scheme: "digest", Credentials: "owner:secret"}},
 	}
 	session, err := owner.connect(t.Context(), e.Member(1).Addr())
 	if err != nil {
@@ -40,7 +41,7 @@ func TestCollect(t *testing.T) {
 		}
 	}
 	anonymous, limited, wrong := owner, owner, owner
-	anonymous.Auth, limited.MaxNodes, wrong.Auth = nil, 3, []Auth{{"none", "x"}}
+	anonymous.Auth, limited.MaxNodes, wrong.Auth = nil, 3, []connect.Auth{{Scheme: "none", Credentials: "x"}}
 	for id := 1; id <= 2; id++ {
 		collect := func(c Collector) *State {
 			state := &State{Named: 1, Servers: []*Server{{Addr: e.Member(id).Addr()}}}

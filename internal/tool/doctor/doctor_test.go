@@ -141,3 +141,10 @@ func TestOrderAndLimit(t *testing.T) {
 		t.Errorf("%+v", all)
 	}
 }
+
+func TestReportEscapesNames(t *testing.T) {
+	report := Report{Findings: []Finding{{Details: []string{"/a\x1b[2J\nb"}}}}
+	if text := report.text(); !strings.Contains(text, `/a\u001b[2J\nb`) {
+		t.Errorf("%q", text)
+	}
+}

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"zebu/conf"
+	"zebu/internal/data/datadir"
 	"zebu/internal/sys/vfs"
 	"zebu/internal/tool/ui"
-	"zebu/server"
 )
 
 // machineCheck looks for reasons why a server could not start on this machine now. It changes
@@ -147,7 +147,7 @@ func withEntries(dir string) ([]string, error) {
 
 // checkData reads the data directory as a starting server would.
 func (m *machineCheck) checkData() {
-	problem, err := server.CheckData(m.c)
+	problem, err := datadir.Check(m.c)
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
 		m.running = true
@@ -160,7 +160,7 @@ func (m *machineCheck) checkData() {
 
 // checkEtcdDir checks that the files with the keys of the etcd API can be written.
 func (m *machineCheck) checkEtcdDir() {
-	dir := server.EtcdDir(m.c)
+	dir := datadir.EtcdDir(m.c)
 	if dir == "" {
 		return
 	}

@@ -1,0 +1,38 @@
+package connect
+
+import (
+	"errors"
+	"os"
+	"strings"
+)
+
+// Secret returns its argument, or the content of the file if the argument is @file. Credentials in
+// a file are not visible to other users of the machine, unlike arguments.
+func Secret(arg string) (string, error) {
+	file, ok := strings.CutPrefix(arg, "@")
+	if !ok {
+		return arg, nil
+	}
+	text, err := os.ReadFile(file)
+	return strings.TrimSpace(string(text)), err
+}
+
+// Auth is an identity for a ZooKeeper session.
+type Auth struct{ Scheme, Credentials string }
+
+// ParseAuths parses arguments of the form scheme:credentials or @file.
+func ParseAuths(args []string) ([]Auth, error) {
+	var auths []Auth
+	for _, arg := range args {
+		text, err := Secret(arg)
+		if err != nil {
+			return nil, err
+		}
+		scheme, credentials, ok := strings.Cut(text, ":")
+		if !ok || scheme == "" {
+			return nil, errors.New("expected SCHEME:CREDENTIALS, such as digest:user:password")
+		}
+		auths = append(auths, Auth{scheme, credentials})
+	}
+	return auths, nil
+}

@@ -1,0 +1,118 @@
+package copytree
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"zebu/conf"
+	"zebu/internal/client"
+	"zebu/internal/tool/connect"
+	"zebu/mirror"
+	"zebu/proto"
+)
+
+// ParseCredentials parses the credentials for the source or the destination. For etcd, it stores
+// them in the location.
+func ParseCredentials(side string, l *mirror.Location, auths []string, t mirror.TLS) ([]mirror.Auth, error) {
+	switch {
+	case l.TLS != nil:
+		t.Flags = "--" + side + "-"
+		l.TLS = &t
+	case t != mirror.TLS{}:
+		return nil, fmt.Errorf("--%s-cacert, --%s-cert and --%s-key need a zks:// or etcds:// "+
+			"address, not %v", side, side, side, l)
+	}
+	if !l.Etcd {
+		return sessionAuths(auths)
+	}
+	for _, a := range auths {
+		text, err := connect.Secret(a)
+		if err != nil {
+			return nil, err
+		}
+		if l.User != "" {
+			return nil, fmt.Errorf("--%s-auth: etcd accepts only one user", side)
+		}
+		var ok bool
+		if l.User, l.Password, ok = strings.Cut(text, ":"); !ok || l.User == "" || l.Password == "" {
+			return nil, fmt.Errorf("--%s-auth: expected USER:PASSWORD for etcd", side)
+		}
+	}
+	return nil, nil
+}
+
+func sessionAuths(args []string) ([]mirror.Auth, error) {
+	parsed, err := connect.ParseAuths(args)
+	var auths []mirror.Auth
+	for _, a := range parsed {
+		auths = append(auths, mirror.Auth(a))
+	}
+	return auths, err
+}
+
+// copyHint returns a hint for a node that could not be copied.
+func copyHint(err error) string {
+	switch {
+	case errors.Is(err, proto.ErrNoAuth), errors.Is(err, rpctypes.ErrPermissionDenied):
+		return " (set the user with --src-auth or --dst-auth)"
+	case errors.Is(err, proto.ErrInvalidACL):
+		return " (the destination does not support the scheme; use --acl=open or --acl=skip)"
+	}
+	return ""
+}
+
+// endHint returns a hint for a source or destination that could not be opened.
+func endHint(err *mirror.EndError) string {
+	side := "src"
+	if err.Destination {
+		side = "dst"
+	}
+	var authority x509.UnknownAuthorityError
+	var name x509.HostnameError
+	switch {
+	case errors.As(err, &authority):
+		return fmt.Sprintf(" (set the CA certificates to trust with --%s-cacert FILE)", side)
+	case errors.As(err, &name):
+		return " (use the host name in the server's certificate)"
+	case errors.Is(err, mirror.ErrRefused):
+		return fmt.Sprintf(" (set a client certificate that the server accepts with --%s-cert "+
+			"FILE and --%s-key FILE)", side, side)
+	case errors.Is(err, rpctypes.ErrUserEmpty), errors.Is(err, rpctypes.ErrAuthFailed), errors.Is(err, rpctypes.ErrPermissionDenied):
+		return fmt.Sprintf(" (set the user with --%s-auth USER:PASSWORD or @FILE)", side)
+	}
+	return ""
+}
+
+// DefaultTLS finds certificates for each zks:// address that has no flags for them. They come
+// from the properties of ZooKeeper's client, or else from this machine's server.
+func DefaultTLS(ends ...*mirror.Location) (err error) {
+	settings := client.TLSSettings{Properties: conf.ClientProperties(os.Getenv)}
+	for _, l := range ends {
+		if l.Etcd || l.TLS == nil || l.TLS.CACert+l.TLS.Cert+l.TLS.Key != "" {
+			continue
+		}
+		if settings.IsSet() {
+			if l.Dial, err = settings.Dialer(); err != nil {
+				return err
+			}
+			continue
+		}
+		local := connect.LocalSecureServer()
+		if local != nil && allHavePort(l.Servers, local.Client.SecureAddr.Port) {
+			l.Dial = connect.AsServer(local) // it would use plain text for other ports
+		}
+	}
+	return nil
+}
+
+func allHavePort(addrs []string, port int) bool {
+	suffix := ":" + strconv.Itoa(port)
+	return !slices.ContainsFunc(addrs, func(a string) bool { return !strings.HasSuffix(a, suffix) })
+}

@@ -1,0 +1,124 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"zebu/conf"
+	"zebu/internal/access/guard"
+	"zebu/internal/sys/terminal"
+	"zebu/internal/tool/connect"
+	"zebu/internal/tool/preflight"
+	"zebu/internal/tool/statusreport"
+	"zebu/internal/tool/ui"
+)
+
+// Report is the result of 'zebu doctor'. Scripts read it as JSON.
+type Report struct {
+	Servers  []statusreport.Server `json:"servers"`
+	Nodes    int                   `json:"examinedNodes"`
+	Findings []Finding             `json:"findings"`
+}
+
+// Examine queries the servers, reads their state and checks it. If config names a file, it also
+// checks that zoo.cfg.
+func (c *Collector) Examine(ctx context.Context, servers connect.Servers, config conf.Options) *Report {
+	servers.Single = len(servers.Addrs) == 1
+	ensemble := (&statusreport.Query{Servers: servers, Timeout: c.Timeout}).Run(ctx)
+	state := newState(ensemble)
+	if config.File != "" {
+		state.addConfig(config)
+	}
+	c.Dial = servers.Dial
+	c.Collect(ctx, state)
+	return &Report{ensemble.Servers, state.Nodes(), Check(state)}
+}
+
+func newState(e *statusreport.Report) *State {
+	state := &State{Named: len(e.Servers), Problems: e.Problems, Warnings: e.Warnings}
+	for _, s := range e.Servers {
+		if s.Role == statusreport.Down || s.Role == statusreport.Looking {
+			continue
+		}
+		server := &Server{
+			Addr: s.Address, Version: statusreport.ShortVersion(s.Version), Mode: s.Role, Zxid: s.LastZxid,
+			Outstanding: *s.Outstanding,
+		}
+		if s.Lag != nil {
+			server.Lag = *s.Lag
+		}
+		state.Servers = append(state.Servers, server)
+	}
+	return state
+}
+
+// addConfig checks a zoo.cfg, which may be that of another machine.
+func (s *State) addConfig(o conf.Options) {
+	c, errs := conf.Inspect(o)
+	errs = append(errs, c.StartErrors()...)
+	s.HasConfig, s.ConfigAdminOpen = true, guard.MayBeOpen(c)
+	for _, failure := range slices.DeleteFunc(errs, preflight.IsMissingMyID) {
+		s.ConfigErrors = append(s.ConfigErrors, failure.Error())
+	}
+	for _, warning := range c.Warnings() {
+		s.ConfigWarnings = append(s.ConfigWarnings, warning.String())
+	}
+}
+
+// Err returns an error if there is a problem or a warning.
+func (r *Report) Err() error {
+	if len(r.Findings) > 0 && r.Findings[0].Severity != Note {
+		return errors.New("the ensemble needs attention")
+	}
+	return nil
+}
+
+// WriteJSON prints the report for scripts.
+func (r *Report) WriteJSON(w io.Writer) error {
+	e := ui.IndentedJSON(w)
+	e.SetEscapeHTML(true)
+	return e.Encode(r)
+}
+
+// WriteText prints the servers and the findings.
+func (r *Report) WriteText(w io.Writer) error {
+	_, err := io.WriteString(terminal.Writer(w), r.text())
+	return err
+}
+
+func (r *Report) text() string {
+	var b strings.Builder
+	b.WriteString((&statusreport.Report{Servers: r.Servers}).Text())
+	counts := map[Severity]int{}
+	for _, f := range r.Findings {
+		counts[f.Severity]++
+		fmt.Fprintf(&b, "\n%s: %s\n", strings.ToUpper(string(f.Severity)), f.Check)
+		for _, detail := range f.Details {
+			fmt.Fprintf(&b, "  - %s\n", terminal.Line(detail))
+		}
+		if f.Omitted > 0 {
+			fmt.Fprintf(&b, "  - and %d more\n", f.Omitted)
+		}
+		writeHint(&b, f.Hint)
+	}
+	fmt.Fprintf(&b, "\nProblems: %d. Warnings: %d. Notes: %d. Nodes examined: %d.\n",
+		counts[Problem], counts[Warning], counts[Note], r.Nodes)
+	return b.String()
+}
+
+// writeHint writes an indented paragraph of at most 80 columns.
+func writeHint(b *strings.Builder, advice string) {
+	line := " "
+	for word := range strings.FieldsSeq(advice) {
+		if len(line)+1+len(word) > 80 {
+			fmt.Fprintln(b, line)
+			line = " "
+		}
+		line += " " + word
+	}
+	fmt.Fprintln(b, line)
+}

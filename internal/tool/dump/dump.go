@@ -1,0 +1,55 @@
+// Package dump works on the files of a server, without the server. It prints, checks and compares
+// snapshots and transaction logs, and it cleans up and converts data directories.
+package dump
+
+import (
+	"fmt"
+	"unicode"
+
+	"zebu/proto"
+)
+
+// Format says how the content of a file is printed.
+type Format struct {
+	JSON bool // one object on each line
+	Data bool // include the data of nodes and the values of keys
+}
+
+// timeLayout is the layout of times in text.
+const timeLayout = "2006-01-02T15:04:05.000Z"
+
+// printable quotes a string if it contains spaces, quotes or characters that cannot be printed.
+func printable(s string) string {
+	for _, r := range s {
+		if r == ' ' || r == '"' || r == unicode.ReplacementChar || !unicode.IsPrint(r) {
+			return fmt.Sprintf("%q", s)
+		}
+	}
+	return s
+}
+
+var permLetters = []struct {
+	perm   int32
+	letter byte
+}{
+	{proto.PermCreate, 'c'},
+	{proto.PermDelete, 'd'},
+	{proto.PermRead, 'r'},
+	{proto.PermWrite, 'w'},
+	{proto.PermAdmin, 'a'},
+}
+
+// aclStrings formats an ACL as ZooKeeper's shell does: scheme:id:cdrwa.
+func aclStrings(acl []proto.ACL) []string {
+	var out []string
+	for _, a := range acl {
+		var perms []byte
+		for _, p := range permLetters {
+			if a.Perms&p.perm != 0 {
+				perms = append(perms, p.letter)
+			}
+		}
+		out = append(out, fmt.Sprintf("%s:%s:%s", a.ID.Scheme, a.ID.ID, perms))
+	}
+	return out
+}

@@ -1,0 +1,156 @@
+// Package statusreport asks the servers of an ensemble for their state, and finds its problems. It
+// uses only four-letter words, so it works with zebu and with Apache ZooKeeper. 'zebu status'
+// prints its reports; 'zebu top', 'zebu doctor' and 'zebu ensemble' build on them.
+package statusreport
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"zebu/internal/client/fourletter"
+	"zebu/proto"
+	"zebu/status"
+)
+
+// Roles of a server that does not serve clients, in addition to the modes that servers report.
+const (
+	Looking status.Mode = "looking" // running, but not part of a quorum
+	Down    status.Mode = "down"    // no valid answer
+)
+
+// Report is the result of 'zebu status'. Scripts read it as JSON, so its names must not
+// change.
+type Report struct {
+	Healthy  bool     `json:"healthy"`
+	Leader   string   `json:"leader"`   // address of the only leader; "" if there is none
+	Problems []string `json:"problems"` // why it is not healthy
+	Warnings []string `json:"warnings,omitempty"`
+	Servers  []Server `json:"servers"`
+}
+
+// Server is the status of one server. Values that the server has not reported are nil.
+type Server struct {
+	Address     string      `json:"address"`
+	Role        status.Mode `json:"role"`
+	Reason      string      `json:"reason,omitempty"` // why it does not serve clients
+	ID          *int64      `json:"id"`
+	Epoch       *int64      `json:"epoch"`
+	Zxid        *string     `json:"zxid"`
+	Lag         *int64      `json:"lag"` // transactions behind the leader
+	Connections *int64      `json:"connections"`
+	Sessions    *int64      `json:"sessions"`
+	Outstanding *int64      `json:"outstanding"` // requests without a response
+	Latency     *latency    `json:"latency"`
+	Nodes       *int64      `json:"nodes"`
+	Version     string      `json:"version,omitempty"` // as the server reports it
+	Etcd        *etcdStatus `json:"etcd,omitempty"`    // absent if the server has no etcd API
+
+	Discovery *discoveryStatus `json:"discovery,omitempty"` // absent if discovery is disabled
+	TLS       *tlsStatus       `json:"tls,omitempty"`       // absent if no certificate is known
+
+	LastZxid proto.Zxid `json:"-"` // Zxid as a number
+	warning  string     // problem that the server reports about itself, or ""
+
+	// The answers to the four-letter words srvr, mntr and conf, or nil.
+	Summary *fourletter.Summary `json:"-"`
+	Monitor fourletter.Values   `json:"-"`
+	Config  fourletter.Values   `json:"-"`
+}
+
+// latency is the latency of requests, in milliseconds.
+type latency struct {
+	Min int64   `json:"min"`
+	Avg float64 `json:"avg"`
+	Max int64   `json:"max"`
+}
+
+// findProblems finds the leader, the lag of the other servers, and all problems. If only one server
+// of an ensemble was queried, it need not be the leader.
+func (r *Report) findProblems(single bool) {
+	var leaders, standalone []*Server
+	for i := range r.Servers {
+		s := &r.Servers[i]
+		switch s.Role {
+		case status.Leader:
+			leaders = append(leaders, s)
+		case status.Standalone:
+			standalone = append(standalone, s)
+		case status.ReadOnly:
+			r.problem("%s is read-only: it has no quorum", s.Address)
+		case Looking, Down:
+			r.problem("%s is %s: %s", s.Address, s.Role, s.Reason)
+		}
+		if strings.Contains(s.warning, status.KeysDiffer) {
+			r.problem("%s: %s", s.Address, s.warning)
+			s.warning = ""
+		}
+	}
+	switch {
+	case len(leaders) == 1:
+		r.Leader = leaders[0].Address
+		for i := range r.Servers {
+			r.Servers[i].measureLag(leaders[0])
+		}
+	case len(leaders) > 1:
+		r.problem("%d leaders: the servers are in different ensembles, or an old leader has not "+
+			"stepped down yet", len(leaders))
+	case len(standalone) == 0 && !single:
+		r.problem("none of these servers is the leader")
+		r.adviseRecovery()
+	}
+	if len(standalone) > 0 && len(r.Servers) > 1 {
+		r.problem("%s is standalone: it is not in an ensemble with the others", standalone[0].Address)
+	}
+	r.Healthy = len(r.Problems) == 0
+	for i := range r.Servers {
+		s := &r.Servers[i]
+		for _, warning := range []string{s.warning, s.TLS.warning()} {
+			if warning != "" {
+				r.Warnings = append(r.Warnings, s.Address+": "+warning)
+			}
+		}
+	}
+}
+
+// adviseRecovery names the best survivor if no server has a leader.
+func (r *Report) adviseRecovery() {
+	best := &Server{}
+	for i := range r.Servers {
+		s := &r.Servers[i]
+		if s.Role == status.Follower || s.Role == status.Observer {
+			return
+		}
+		if s.LastZxid > best.LastZxid {
+			best = s
+		}
+	}
+	if best.Role == Looking {
+		r.problem("%s has the highest zxid. If the majority is lost for good, continue with "+
+			"'zebu recover' there; see docs/recovery.md", best.Address)
+	}
+}
+
+func (r *Report) problem(format string, args ...any) {
+	r.Problems = append(r.Problems, fmt.Sprintf(format, args...))
+}
+
+// measureLag sets the lag of s if it serves with this leader.
+func (s *Server) measureLag(leader *Server) {
+	if s.Role != status.Leader && s.Role != status.Follower && s.Role != status.Observer {
+		return
+	}
+	if lag, ok := fourletter.Lag(s.LastZxid, leader.LastZxid); ok {
+		s.Lag = &lag
+	}
+}
+
+// errUnhealthy ends 'zebu status' with exit code 1. The report contains the reason.
+var errUnhealthy = errors.New("the ensemble is not healthy")
+
+func (r *Report) err() error {
+	if r.Healthy {
+		return nil
+	}
+	return errUnhealthy
+}
