@@ -1,19 +1,25 @@
-# make build, test, race, lint, fuzz, bench need only Go. Other targets list what they need.
+# CONTRIBUTING.md describes the targets. Most of them need only Go.
 
 GO ?= go
 GOLANGCI ?= $(shell command -v golangci-lint 2>/dev/null || echo $(shell $(GO) env GOPATH)/bin/golangci-lint)
 FUZZTIME ?= 10s
 
+# All targets compile with the settings of a release, so that they share Go's build cache.
+export CGO_ENABLED := 0
+export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
+
 # Packages whose goroutines share state.
-RACE = ./backend/... ./gateway/... ./auth/... ./server/... ./storage/... ./transport/... ./admin/... ./discovery/... ./cli/... ./mirror/... ./cmd/... ./internal/...
+RACE = admin auth backend cli cmd discovery gateway internal mirror server storage transport \
+	zebutest
 
 # Modules of their own, because their tests need more libraries than zebu.
 MODULES = dist/release mvcc/etcdtest mirror/etcdtest gateway/etcdtest interop/discovery interop/etcdrobustness
 
-.PHONY: build test test-all test-long race lint fuzz sim mutants etcd-suites kubernetes etcd-robustness bench generate clean
+.PHONY: build test test-rest test-all test-long race lint fuzz sim mutants
+.PHONY: etcd-suites kubernetes etcd-robustness bench generate clean
 
 build:
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags='-s -w' -o bin/zebu ./cmd/zebu
+	$(GO) build -ldflags='-s -w' -o bin/zebu ./cmd/zebu
 
 .PHONY: packages test-packages
 
@@ -21,28 +27,40 @@ build:
 # The default is everything. For less: make packages PLATFORMS=linux/amd64 FORMATS='deb image'
 OUT ?= bin/packages
 packages:
-	CGO_ENABLED=0 $(GO) run -C dist/release -trimpath . -out '$(abspath $(OUT))' -platforms '$(PLATFORMS)' -formats '$(FORMATS)'
+	$(GO) run -C dist/release . -out '$(abspath $(OUT))' -platforms '$(PLATFORMS)' -formats '$(FORMATS)'
 
 # Installs the packages on this machine and removes them, and runs the image and the chart. It needs
 # root on Debian, and the programs that .ci/run installs.
 test-packages: build
 	TEST_PACKAGES=1 ZEBU_BINARY='$(CURDIR)/bin/zebu' $(GO) test ./interop/packages -count=1 -v -timeout 30m
 
-# All tests in short mode, with the peers that are installed: Apache ZooKeeper, etcd and clients in
-# other languages. It lists what it skips; with CI=true a missing peer is a failure.
-test:
-	$(GO) run ./internal/dev/gotest test
+# gotestsum ends its output with the tests that were skipped, have failed or hang.
+GOTESTSUM = $(GO) tool -modfile=internal/dev/runtests/go.mod gotestsum \
+	--format=pkgname --format-hide-empty-pkg --jsonfile=bin/$@.json \
+	--post-run-command='sed -n -f internal/dev/runtests/timeouts.sed bin/$@.json'
+RUN_TESTS = GO='$(GO)' ZEBU_BINARY='$(CURDIR)/bin/zebu' \
+	$(GOTESTSUM) --raw-command -- internal/dev/runtests/run.sh
 
-# The tests that "make test" skips, and the most important further cases of the others.
-test-all:
-	$(GO) run ./internal/dev/gotest rest
+# The short level: the same tests as "go test ./...".
+test: build
+	$(RUN_TESTS) short
 
-# The tests that "make test" skips or shortens, with all rounds, seeds and combinations of versions.
-test-long:
-	$(GO) run ./internal/dev/gotest long
+# What "make test-all" adds to "make test".
+test-rest: build
+	$(RUN_TESTS) rest $(MODULES)
 
+# All tests, with their most important cases.
+test-all: build
+	$(RUN_TESTS) 'short rest' $(MODULES)
+
+# All tests, with all rounds, seeds and combinations of versions.
+test-long: build
+	$(RUN_TESTS) long $(MODULES)
+
+# The tests of internal/dev/lint have no goroutines, and would compile zebu once more.
 race:
-	$(GO) run ./internal/dev/gotest race $(RACE)
+	CGO_ENABLED=1 $(GOTESTSUM) -- -race -vet=off -count=1 -timeout=25m \
+		$$($(GO) list -e $(RACE:%=zebu/%/...) | grep -vx zebu/internal/dev/lint)
 
 lint:
 	@test -z "$$(gofmt -l .)" || { echo "gofmt needed:"; gofmt -l .; exit 1; }
@@ -51,7 +69,8 @@ lint:
 	@set -e; for module in $(MODULES); do \
 		echo "$(GOLANGCI) run, in $$module"; (cd $$module && GOFLAGS="$$GOFLAGS -mod=mod" $(GOLANGCI) run); \
 	done
-	@if command -v shellcheck >/dev/null; then shellcheck -x -P dist dist/*.sh dist/*/*.sh dist/helm/zebu/scripts/*.sh dist/java; \
+	@if command -v shellcheck >/dev/null; then shellcheck -x -P dist dist/*.sh dist/*/*.sh dist/helm/zebu/scripts/*.sh dist/java \
+		internal/dev/runtests/run.sh; \
 	elif [ -n "$$CI" ]; then echo "shellcheck is missing"; exit 1; \
 	else echo "*** LEFT OUT: shellcheck is not installed"; fi
 
@@ -70,24 +89,24 @@ SEEDS ?=
 sim: build
 	bin/zebu sim $(if $(SEEDS),--seeds $(SEEDS),--minutes $(MINUTES)) --shrink
 
-# Puts back each known bug and checks that tests, scenarios or seeds find it: half an hour.
+# Puts back each known bug and checks that the tests find it: a few minutes. BUGS selects some.
 mutants:
-	$(GO) test -tags mutants ./internal/dev/mutant ./sim -run 'SeeTheirBugs|TestMutants' -timeout 0 -v
+	$(GO) run ./internal/dev/mutant/find $(BUGS)
 
 # All of etcd's own tests that zebu can run, docs/etcd.md: a quarter of an hour.
 etcd-suites:
-	ETCD_SUITES=all $(GO) test ./interop/suites -run '^TestEtcdSuite$$' -count=1 -v -timeout 30m
+	ZEBU_TESTS=long ETCD_SUITES=all $(GO) test ./interop/suites -run '^TestEtcdSuite$$' -count=1 -v -timeout 30m
 
 # Kubernetes' storage tests, and an API server whose leader is killed. The first run compiles for
 # minutes. KUBERNETES_SUITES=etcd runs them with etcd.
 KUBERNETES_SUITES ?= zebu
 kubernetes:
-	CGO_ENABLED=0 KUBERNETES_SUITES=$(KUBERNETES_SUITES) $(GO) test ./interop/suites -run '^TestKubernetes' -count=1 -v -timeout 30m
+	ZEBU_TESTS=long KUBERNETES_SUITES=$(KUBERNETES_SUITES) $(GO) test ./interop/suites -run '^TestKubernetes' -count=1 -v -timeout 30m
 
 # etcd's traffic and model on ensembles whose servers are killed, stopped and disconnected, and lose
 # their disks. It runs for MINUTES.
 etcd-robustness:
-	cd interop/etcdrobustness && ROBUSTNESS_MINUTES=$(MINUTES) $(GO) test -run TestRobustness -count=1 -v -timeout 0 .
+	cd interop/etcdrobustness && ZEBU_TESTS=long ROBUSTNESS_MINUTES=$(MINUTES) $(GO) test -run TestRobustness -count=1 -v -timeout 0 .
 
 bench: build
 	$(GO) run ./bench compare --out bench/RESULTS.md

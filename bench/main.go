@@ -37,6 +37,8 @@ func main() {
 	// threads of the Go scheduler would take CPU time from a server on the same cores.
 	runtime.GOMAXPROCS(1)
 	debug.SetGCPercent(400)
+	// The servers are built like their releases. Setenv fails only for invalid names.
+	_ = os.Setenv("CGO_ENABLED", "0")
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	cmd := &cobra.Command{Use: "bench", Short: "Measure ZooKeeper servers", SilenceUsage: true, SilenceErrors: true}
 	cmd.AddCommand(loadCommand(), compareCommand(), ensembleCommand(), recoveryCommand(), etcdCommand(), echoCommand())

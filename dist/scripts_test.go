@@ -14,6 +14,7 @@ import (
 
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 	"zebu/internal/security/certs/certstest"
 )
 
@@ -56,9 +57,7 @@ type installation struct {
 
 func install(t *testing.T, cfg string) *installation {
 	t.Helper()
-	if _, err := exec.LookPath("bash"); err != nil {
-		t.Skip("LEFT OUT: bash is not installed")
-	}
+	peertest.Program(t, "bash", "bash")
 	zebu, err := peers.BuildZebu(t.Context(), false)
 	if err != nil {
 		t.Fatal(err)

@@ -406,7 +406,7 @@ func TestCopySmallBuffer(t *testing.T) {
 func TestCopyFollow(t *testing.T) {
 	t.Parallel()
 	factories := peertest.BothFactories(t)
-	for i := range factories {
+	for _, i := range level.Cases([]int{0, 1}, 1) {
 		t.Run("from "+factories[i].Name(), func(t *testing.T) {
 			t.Parallel()
 			config := func() peers.Config {

@@ -13,31 +13,11 @@ import (
 	"zebu/internal/dev/peertest"
 )
 
-var javaClasses = struct {
-	sync.Once
-	dir string
-	err error
-}{}
-
 func javaDriver() *driverKind {
 	return &driverKind{
 		name: "java",
 		start: func(t *testing.T) peertest.Driver {
-			apache := peertest.Apache39(t)
-			javaClasses.Do(func() {
-				javaClasses.dir, javaClasses.err = os.MkdirTemp("", "interop-java-")
-				if javaClasses.err == nil {
-					peertest.AtExit(func() { _ = os.RemoveAll(javaClasses.dir) })
-					out, err := exec.Command("javac", "-nowarn", "-d", javaClasses.dir, "-cp", apache.ClassPath(), "Driver.java").CombinedOutput()
-					if err != nil {
-						javaClasses.err = fmt.Errorf("javac: %w\n%s", err, out)
-					}
-				}
-			})
-			if javaClasses.err != nil {
-				t.Fatal(javaClasses.err)
-			}
-			cp := javaClasses.dir + string(os.PathListSeparator) + apache.ClassPath()
+			cp := peertest.CompileJava(t, "Driver.java", peertest.Apache39(t).ClassPath())
 			return peertest.StartProcess(t, exec.Command("java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
 				"-Dzebu.peers.level=WARN", "-cp", cp, "Driver"))
 		},
@@ -48,10 +28,7 @@ func pythonDriver() *driverKind {
 	return &driverKind{
 		name: "python",
 		start: func(t *testing.T) peertest.Driver {
-			if err := exec.Command(peertest.DebianPython, "-c", "import kazoo").Run(); err != nil {
-				peertest.RequirePeer(t, &peers.Missing{What: "kazoo", Why: peertest.DebianPython + " cannot import it (Debian package python3-kazoo)"})
-			}
-			return peertest.StartProcess(t, exec.Command(peertest.DebianPython, "driver.py"))
+			return peertest.StartProcess(t, peertest.Kazoo(t, "driver.py"))
 		},
 		unsupported: map[string]string{
 			"addwatch":       "kazoo 2.8 has no addWatch",
@@ -84,6 +61,7 @@ func cDriver() *driverKind {
 			if _, err := os.Stat("/usr/include/zookeeper/zookeeper.h"); err != nil {
 				peertest.RequirePeer(t, &peers.Missing{What: "the C client", Why: "no zookeeper.h (Debian package libzookeeper-mt-dev)"})
 			}
+			peertest.Program(t, "gcc", "gcc")
 			cBinary.Do(func() {
 				var dir string
 				if dir, cBinary.err = os.MkdirTemp("", "interop-c-"); cBinary.err != nil {

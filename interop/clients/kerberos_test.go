@@ -124,7 +124,7 @@ func TestKerberosClients(t *testing.T) {
 		t.Skip("not in short mode: starts several Java programs")
 	}
 	t.Parallel()
-	onBoth(t, func(t *testing.T, m peers.Factory) {
+	onEach(t, bothServers(t), func(t *testing.T, m peers.Factory) {
 		r := startRealm(t)
 		const fullName = clientPrincipal + "@" + kdctest.Realm
 		servers := map[string]*peers.Server{

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -260,7 +261,7 @@ func scenarioConfig(dir string) peers.Config {
 }
 
 // TestScenarios runs every scenario with every driver on both servers and compares the results line
-// by line. "make test" and "make test-all" each run a scenario with one driver; see driverOrder.
+// by line. The short level runs a scenario with one driver, and the next with two; see driverOrder.
 func TestScenarios(t *testing.T) {
 	factories := peertest.BothFactories(t)
 	files, err := filepath.Glob("scenarios/*.txt")
@@ -278,7 +279,7 @@ func TestScenarios(t *testing.T) {
 			})
 			for f, file := range files {
 				name := strings.TrimSuffix(filepath.Base(file), ".txt")
-				if !slices.Contains(peertest.Cases(driverOrder(f, len(all)), 1), d) {
+				if !slices.Contains(level.Cases(driverOrder(f, len(all)), 1), d) {
 					continue
 				}
 				if kind.skipReason([]string{"scenario", name}) != "" {

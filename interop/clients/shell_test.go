@@ -219,7 +219,7 @@ const hiddenEvent = "path:/p "
 // same, so that users' scripts work with both.
 func TestShells(t *testing.T) {
 	t.Parallel()
-	for i, m := range peertest.BothFactories(t) {
+	for i, m := range level.Cases(bothServers(t), 1) {
 		t.Run(m.Name(), func(t *testing.T) {
 			var rest, watched [2]string
 			for j, name := range []string{"zkCli", "zkCli.sh"} {

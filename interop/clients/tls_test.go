@@ -27,7 +27,7 @@ func TestTLSClients(t *testing.T) {
 		Name: "Ended CA", Authority: true,
 		NotBefore: time.Now().AddDate(-1, 0, 0), NotAfter: time.Now().AddDate(0, 0, -1),
 	})
-	onBoth(t, func(t *testing.T, m peers.Factory) {
+	onEach(t, level.Cases(bothServers(t), 1), func(t *testing.T, m peers.Factory) {
 		s := startTLSServer(t, m, []*ca.Pair{pinned, expiredCA})
 		for _, kind := range []*driverKind{javaDriver(), pythonDriver(), secureCDriver(), goDriver()} {
 			t.Run(kind.name, func(t *testing.T) {
@@ -163,7 +163,7 @@ func TestJavaKeyStores(t *testing.T) {
 	}
 	d := steps{t, javaDriver().start(t)}
 	d.expect("property zookeeper.clientCnxnSocket org.apache.zookeeper.ClientCnxnSocketNetty", "ok")
-	onBoth(t, func(t *testing.T, m peers.Factory) {
+	onEach(t, bothServers(t), func(t *testing.T, m peers.Factory) {
 		d.t = t
 		for _, lines := range [][]string{stores("key.p12", "trust.jks"), stores("key.jks", "trust.p12")} {
 			for _, line := range lines {

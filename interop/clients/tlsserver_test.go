@@ -118,10 +118,17 @@ func ruok(c net.Conn) bool {
 	return string(answer) == "imok"
 }
 
-// onBoth runs a test with Apache ZooKeeper and with zebu.
-func onBoth(t *testing.T, test func(*testing.T, peers.Factory)) {
+// bothServers returns zebu and Apache ZooKeeper.
+func bothServers(t *testing.T) []peers.Factory {
 	t.Helper()
-	for _, m := range peertest.BothFactories(t) {
+	factories := peertest.BothFactories(t)
+	return []peers.Factory{factories[1], factories[0]}
+}
+
+// onEach runs a test with each of the servers.
+func onEach(t *testing.T, servers []peers.Factory, test func(*testing.T, peers.Factory)) {
+	t.Helper()
+	for _, m := range servers {
 		t.Run(m.Name(), func(t *testing.T) { test(t, m) })
 	}
 }

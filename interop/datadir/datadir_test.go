@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -80,7 +81,7 @@ func TestBackToZooKeeper(t *testing.T) {
 		{"3.9", "", "killed", peertest.Apache39},
 		{"3.8", "gz", "torn", peertest.Apache38},
 	}
-	for _, c := range peertest.Cases(releases, 1) {
+	for _, c := range level.Cases(releases, 1) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			port := peertest.FreePort(t)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/proto"
@@ -45,7 +46,7 @@ func TestDataDirectory(t *testing.T) {
 		{"snappy", "torn-zeros", false},
 		{"", "killed", true},
 	}
-	for _, c := range peertest.Cases(trips, 3) {
+	for _, c := range level.Cases(trips, 3) {
 		from := peers.Factory(factories[0])
 		if c.old {
 			from = peertest.Apache38(t)

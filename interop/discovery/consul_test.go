@@ -85,11 +85,8 @@ func TestCurator(t *testing.T) {
 	jars, err := peers.CuratorJars(t.Context())
 	peertest.RequirePeer(t, err)
 	z := start(t)
-	classes := t.TempDir()
-	if out, err := exec.Command("javac", "-nowarn", "-d", classes, "-cp", peers.ClassPath(jars), "../recipes/RecipesDriver.java").CombinedOutput(); err != nil {
-		t.Fatalf("javac: %v\n%s", err, out)
-	}
-	cmd := exec.CommandContext(t.Context(), "java", "-Xmx128m", "-XX:+UseSerialGC", "-cp", classes+":"+peers.ClassPath(jars), "RecipesDriver", z.Addr)
+	classPath := peertest.CompileJava(t, "../recipes/RecipesDriver.java", peers.ClassPath(jars))
+	cmd := exec.CommandContext(t.Context(), "java", "-Xmx128m", "-XX:+UseSerialGC", "-cp", classPath, "RecipesDriver", z.Addr)
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)

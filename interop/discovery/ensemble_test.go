@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/recipes"
 )
@@ -18,16 +17,12 @@ import (
 func TestObserver(t *testing.T) {
 	t.Parallel()
 	apache := peertest.Apache39(t)
-	b, err := binary()
-	if err != nil {
-		t.Fatal(err)
-	}
 	z := &zebu{}
 	e := peertest.NewEmptyEnsemble(t, "initLimit=20", "syncLimit=10")
 	e.OmitClientAddrs = true
 	e.AddServer(apache)
 	e.AddServer(apache)
-	observer := e.AddServer(&peers.Zebu{Binary: b})
+	observer := e.AddServer(peertest.Zebu(t))
 	observer.Observer, observer.Lines = true, append(z.settings(t), "peerType=observer")
 	e.Start(1, 2)
 	client, err := recipes.Connect([]string{e.Member(1).Addr()}, recipes.Options{})

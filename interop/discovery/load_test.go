@@ -36,11 +36,7 @@ func TestLoad(t *testing.T) {
 	}
 	with := start(t)
 	plain := &zebu{}
-	b, err := binary()
-	if err != nil {
-		t.Fatal(err)
-	}
-	plain.Server = peertest.StartServer(t, &peers.Zebu{Binary: b}, peers.Config{Dir: t.TempDir()})
+	plain.Server = peertest.StartServer(t, peertest.Zebu(t), peers.Config{Dir: t.TempDir()})
 	var conns []*zk.Conn
 	for _, z := range []*zebu{plain, with} {
 		c := connect(t, z.Addr)

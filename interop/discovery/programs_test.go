@@ -17,7 +17,7 @@ import (
 )
 
 func TestDig(t *testing.T) {
-	dig := find(t, "dig", "bind9-dnsutils")
+	dig := peertest.Program(t, "dig", "bind9-dnsutils")
 	z := start(t)
 	r := z.registry(t, "/services", recipes.CuratorServices)
 	for i := range 100 {
@@ -65,7 +65,7 @@ func backend(t *testing.T, name string) recipes.Instance {
 
 func TestHAProxy(t *testing.T) {
 	t.Parallel()
-	haproxy := find(t, "haproxy", "haproxy")
+	haproxy := peertest.Program(t, "haproxy", "haproxy")
 	z := start(t)
 	r := z.registry(t, "/services", recipes.CuratorServices)
 	a := register(t, r, backend(t, "a"))
@@ -127,7 +127,7 @@ backend web
 
 func TestPrometheus(t *testing.T) {
 	t.Parallel()
-	prometheus := find(t, "prometheus", "prometheus")
+	prometheus := peertest.Program(t, "prometheus", "prometheus")
 	z := start(t)
 	r := z.registry(t, "/services", recipes.CuratorServices)
 	register(t, r, backend(t, "a"))

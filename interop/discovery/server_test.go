@@ -1,14 +1,11 @@
 package discovery
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -22,29 +19,7 @@ import (
 // limit is the longest wait for another program.
 const limit = time.Minute
 
-// binary returns a zebu that has been built with the versions in its own go.mod.
-var binary = sync.OnceValues(func() (string, error) {
-	if b := os.Getenv("ZEBU_BINARY"); b != "" {
-		return b, nil
-	}
-	dir, err := os.MkdirTemp("", "zebu")
-	if err != nil {
-		return "", err
-	}
-	b := filepath.Join(dir, "zebu")
-	if out, err := exec.Command("go", "build", "-C", "../..", "-o", b, "./cmd/zebu").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("%w\n%s", err, out)
-	}
-	return b, nil
-})
-
-func TestMain(m *testing.M) {
-	code := peertest.RunTests(m)
-	if b, err := binary(); err == nil && os.Getenv("ZEBU_BINARY") == "" {
-		os.RemoveAll(filepath.Dir(b))
-	}
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { os.Exit(peertest.RunTests(m)) }
 
 // zebu is a running server with discovery.
 type zebu struct {
@@ -64,13 +39,9 @@ func (z *zebu) settings(t *testing.T) []string {
 
 func start(t *testing.T) *zebu {
 	t.Helper()
-	b, err := binary()
-	if err != nil {
-		t.Fatal(err)
-	}
 	z := &zebu{}
 	config := peers.Config{Dir: t.TempDir(), Extra: z.settings(t)}
-	z.Server = peertest.StartServer(t, &peers.Zebu{Binary: b}, config)
+	z.Server = peertest.StartServer(t, peertest.Zebu(t), config)
 	return z
 }
 
@@ -112,20 +83,6 @@ func eventually(t *testing.T, check func() error) {
 		last = fmt.Sprint(err)
 		return err == nil
 	}, &last)
-}
-
-// find returns the path of a program, or skips the test. With CI=true a missing program is a
-// failure.
-func find(t *testing.T, program, debianPackage string) string {
-	t.Helper()
-	path, err := exec.LookPath(program)
-	if errors.Is(err, exec.ErrNotFound) && os.Getenv("CI") == "" {
-		t.Skipf("%s is not installed (Debian package %s)", program, debianPackage)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return path
 }
 
 // run starts a program that runs until the end of the test.

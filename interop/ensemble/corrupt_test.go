@@ -22,10 +22,10 @@ func TestCorruptHistory(t *testing.T) {
 	if !level.Short() {
 		period = 3 * time.Second // a Java server must start and vote in this time
 	}
-	if peertest.Long() {
+	if level.Long() {
 		restarts = 3
 	}
-	for _, others := range peertest.Cases([]string{"zebu", "3.9", "3.8"}, 1) {
+	for _, others := range level.Cases([]string{"zebu", "3.9", "3.8"}, 1) {
 		t.Run("with "+others, func(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, others, "zebu", others)

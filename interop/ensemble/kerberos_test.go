@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/security/kerberos/kdctest"
 )
@@ -35,9 +36,11 @@ func enableKerberos(e *peertest.Ensemble, kdc *kdctest.KDC) string {
 // TestMixedKerberos tests Kerberos inside TLS between zebu and Apache ZooKeeper. The third member
 // leads.
 func TestMixedKerberos(t *testing.T) {
+	if level.Short() {
+		t.Skip("not in short mode: starts Apache ZooKeeper with Kerberos and TLS")
+	}
 	t.Parallel()
-	cases := []string{"zebu zebu 3.9", "3.9 zebu zebu"}
-	for _, kinds := range peertest.Cases(cases, 1) {
+	for _, kinds := range []string{"zebu zebu 3.9", "3.9 zebu zebu"} {
 		t.Run(kinds, func(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, strings.Fields(kinds)...)

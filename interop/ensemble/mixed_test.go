@@ -9,6 +9,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
@@ -26,7 +27,7 @@ func TestMixedEnsembles(t *testing.T) {
 		{"zebu", "zebu", "3.8"},
 		{"zebu", "3.9", "3.8"},
 	}
-	for _, kinds := range peertest.Cases(combinations, 1) {
+	for _, kinds := range level.Cases(combinations, 1) {
 		t.Run(strings.Join(kinds, "_"), func(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, kinds...)

@@ -19,12 +19,12 @@ import (
 func TestObserverMasters(t *testing.T) {
 	t.Parallel()
 	combinations := [][]string{
+		{"zebu", "zebu", "zebu", "zebu+o"},
 		{"zebu", "zebu", "3.9", "zebu+o"},
 		{"zebu", "zebu", "3.9", "3.9+o"},
-		{"zebu", "zebu", "zebu", "zebu+o"},
 		{"3.9", "3.9", "zebu", "zebu+o"},
 	}
-	for _, kinds := range peertest.Cases(combinations, 1) {
+	for _, kinds := range level.Cases(combinations, 2) {
 		t.Run(strings.Join(kinds, "_"), func(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, kinds...)

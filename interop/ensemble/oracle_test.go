@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
@@ -14,7 +15,8 @@ import (
 // not, so that server must follow when it returns.
 func TestOracle(t *testing.T) {
 	t.Parallel()
-	for _, kinds := range [][]string{{"zebu", "zebu"}, {"zebu", "3.9"}, {"3.9", "zebu"}} {
+	pairs := [][]string{{"zebu", "zebu"}, {"zebu", "3.9"}, {"3.9", "zebu"}}
+	for _, kinds := range level.Cases(pairs, 2) {
 		t.Run(kinds[0]+"_"+kinds[1], func(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, kinds...)

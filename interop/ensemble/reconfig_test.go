@@ -11,6 +11,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/proto"
 	"zebu/quorum"
@@ -26,13 +27,13 @@ func TestMixedReconfiguration(t *testing.T) {
 		kinds  []string // the last one leads
 		joiner string
 	}{
+		{[]string{"zebu", "zebu", "zebu"}, "zebu"},
 		{[]string{"3.9", "zebu", "zebu"}, "3.9"},
 		{[]string{"zebu", "3.9", "3.9"}, "zebu"},
 		{[]string{"zebu", "3.8", "zebu"}, "zebu"},
 		{[]string{"3.8", "zebu", "3.8"}, "3.9"},
-		{[]string{"zebu", "zebu", "zebu"}, "zebu"},
 	}
-	for _, c := range peertest.Cases(ensembles, 1) {
+	for _, c := range level.Cases(ensembles, 2) {
 		t.Run(strings.Join(c.kinds, "_")+"_and_"+c.joiner, func(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, c.kinds...)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os/exec"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,7 +14,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
-	"zebu/internal/dev/peers"
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
@@ -29,7 +28,9 @@ func TestRollingReplacement(t *testing.T) {
 
 // TestRollingReplacementByKill does the same, but kills the servers.
 func TestRollingReplacementByKill(t *testing.T) {
-	peertest.RequireLong(t)
+	if !level.Long() {
+		t.Skip("make test-long runs it")
+	}
 	t.Parallel()
 	roll(t, []string{"3.8", "3.9", "3.8"}, (*peertest.Ensemble).Kill)
 }
@@ -241,10 +242,7 @@ type pythonLoad struct {
 
 func startPythonLoad(t *testing.T, addrs []string) *pythonLoad {
 	t.Helper()
-	if err := exec.Command(peertest.DebianPython, "-c", "import kazoo").Run(); err != nil {
-		peertest.RequirePeer(t, &peers.Missing{What: "kazoo", Why: peertest.DebianPython + " cannot import it (Debian package python3-kazoo)"})
-	}
-	cmd := exec.Command(peertest.DebianPython, "load.py", strings.Join(addrs, ","), "30000")
+	cmd := peertest.Kazoo(t, "load.py", strings.Join(addrs, ","), "30000")
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.StdoutPipe()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
@@ -25,7 +26,7 @@ func TestObservers(t *testing.T) {
 		{"3.9", "3.8", "zebu+o"},
 		{"zebu", "zebu", "3.8+o"},
 	}
-	for _, kinds := range peertest.Cases(combinations, 1) {
+	for _, kinds := range level.Cases(combinations, 1) {
 		t.Run(strings.Join(kinds, "_"), func(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, kinds...)
@@ -67,7 +68,7 @@ func TestSynchronisation(t *testing.T) {
 	directions := []struct{ learner, leader string }{
 		{"zebu", "3.9"}, {"3.9", "zebu"}, {"zebu", "3.8"}, {"3.8", "zebu"}, {"zebu", "zebu"},
 	}
-	for _, c := range peertest.Cases(directions, 1) {
+	for _, c := range level.Cases(directions, 1) {
 		name := c.learner + "_learns_from_" + c.leader
 		t.Run(name+"/trunc", func(t *testing.T) {
 			t.Parallel()

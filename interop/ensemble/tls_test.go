@@ -85,13 +85,16 @@ func awaitRejected(e *peertest.Ensemble, why string) {
 // TestMixedTLS tests the election port, the quorum port and the observer master port between zebu
 // and Apache ZooKeeper, in both directions. The third member leads.
 func TestMixedTLS(t *testing.T) {
+	if level.Short() {
+		t.Skip("not in short mode: starts several Java servers with TLS")
+	}
 	t.Parallel()
 	cases := []struct{ kinds, protocol string }{
 		{"zebu zebu 3.9 3.9+o", "TLSv1.3"},
 		{"3.9 3.9 zebu zebu+o", "TLSv1.3"},
 		{"zebu 3.9 zebu zebu+o", "TLSv1.2"},
 	}
-	for _, tt := range peertest.Cases(cases, 2) {
+	for _, tt := range cases {
 		t.Run(tt.kinds, func(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, strings.Fields(tt.kinds)...)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -145,6 +146,9 @@ get --from-key a --keys-only
 
 // TestEtcdctlAuth runs the same commands on etcd and on zebu, and compares the output.
 func TestEtcdctlAuth(t *testing.T) {
+	if level.Short() {
+		t.Skip("not in short mode: starts etcdctl for each of many commands")
+	}
 	t.Parallel()
 	ours, theirs := peertest.Etcdctl(t, startZebuEtcd(t)), peertest.Etcdctl(t, startEtcd(t, filepath.Join(t.TempDir(), "etcd")))
 	done := 0

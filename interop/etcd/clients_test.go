@@ -3,7 +3,6 @@ package etcd
 import (
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -25,13 +24,10 @@ func TestJetcd(t *testing.T) {
 	t.Parallel()
 	jars, err := peers.JetcdJars(t.Context())
 	peertest.RequirePeer(t, err)
-	classes := t.TempDir()
-	if out, err := exec.Command("javac", "-nowarn", "-d", classes, "-cp", peers.ClassPath(jars), "Jetcd.java").CombinedOutput(); err != nil {
-		t.Fatalf("javac: %v\n%s", err, out)
-	}
+	classPath := peertest.CompileJava(t, "Jetcd.java", peers.ClassPath(jars))
 	program := func(endpoints ...string) peertest.Driver {
 		cmd := exec.Command("java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp",
-			classes+string(os.PathListSeparator)+peers.ClassPath(jars), "Jetcd")
+			classPath, "Jetcd")
 		cmd.Args = append(cmd.Args, endpoints...)
 		return peertest.StartProcess(t, cmd)
 	}

@@ -2,28 +2,12 @@ package etcdrobustness
 
 import (
 	"math/rand/v2"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
-
-// build compiles zebu with the versions in its own go.mod.
-func build(t *testing.T) *peers.Zebu {
-	t.Helper()
-	if binary := os.Getenv("ZEBU_BINARY"); binary != "" {
-		return &peers.Zebu{Binary: binary}
-	}
-	binary := filepath.Join(t.TempDir(), "zebu")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", "../..", "-o", binary, "./cmd/zebu").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return &peers.Zebu{Binary: binary}
-}
 
 // voters is the number of voters in an ensemble.
 const voters = 3

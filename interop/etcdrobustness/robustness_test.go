@@ -84,7 +84,7 @@ func TestRobustness(t *testing.T) {
 	if level.Short() {
 		t.Skip("not in short mode: starts ensembles")
 	}
-	z := build(t)
+	z := peertest.Zebu(t)
 	minutes, _ := strconv.Atoi(os.Getenv("ROBUSTNESS_MINUTES"))
 	if minutes == 0 {
 		t.Run("etcd, kill the leader", func(t *testing.T) { runWithFaults(t, z, loads[0], faults[:1], 0) })

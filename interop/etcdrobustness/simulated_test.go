@@ -23,6 +23,7 @@ import (
 	goproto "google.golang.org/protobuf/proto"
 
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/peertest"
 )
 
 // history is the output of `zebu sim --etcd-history`; see sim.EtcdHistory.
@@ -48,9 +49,9 @@ type history struct {
 // etcd's model. It uses the seeds from 1 to SIMULATED_SEEDS, or to 12.
 func TestSimulated(t *testing.T) {
 	if level.Short() {
-		t.Skip("not in short mode: builds zebu")
+		t.Skip("not in short mode: runs the simulator")
 	}
-	binary := build(t).Binary
+	binary := peertest.Zebu(t).Binary
 	seeds, _ := strconv.Atoi(os.Getenv("SIMULATED_SEEDS"))
 	if seeds == 0 {
 		seeds = 12
@@ -71,9 +72,9 @@ type checkCounts struct{ Operations, Unknown, Events, Undecided int }
 // TestSimulatedInvalidHistories checks that wrong histories are detected.
 func TestSimulatedInvalidHistories(t *testing.T) {
 	if level.Short() {
-		t.Skip("not in short mode: builds zebu")
+		t.Skip("not in short mode: runs the simulator")
 	}
-	binary := build(t).Binary
+	binary := peertest.Zebu(t).Binary
 	for name, corrupt := range map[string]func(h *history){
 		"a write that is lost":    func(h *history) { h.Committed = h.Committed[:len(h.Committed)/2] },
 		"writes in another order": func(h *history) { slices.Reverse(h.Committed[len(h.Committed)/4 : len(h.Committed)/2]) },

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/proto"
@@ -33,7 +34,7 @@ type durableClient struct {
 // writes before them do. Sessions and their ephemeral nodes must survive.
 func TestKill(t *testing.T) {
 	rounds := 15
-	if peertest.Long() {
+	if level.Long() {
 		rounds = 200
 	}
 	if s := os.Getenv("INTEROP_ROUNDS"); s != "" {

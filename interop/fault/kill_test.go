@@ -5,6 +5,7 @@ import (
 	"syscall"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
@@ -14,7 +15,7 @@ func TestFaultKill(t *testing.T) {
 	t.Parallel()
 	c := peertest.NewFaultCluster(t, 3, nil)
 	l := startFaultLoad(t, c.Addrs())
-	for range peertest.Rounds(2) {
+	for range level.Rounds(2) {
 		for _, role := range []string{"leader", "follower", "all"} {
 			l.awaitProgress(200)
 			leader := c.Leader()
@@ -45,7 +46,7 @@ func TestFaultKillTwoOfFive(t *testing.T) {
 	t.Parallel()
 	c := peertest.NewFaultCluster(t, 5, nil)
 	l := startFaultLoad(t, c.Addrs())
-	for i := range peertest.Rounds(3) {
+	for i := range level.Rounds(3) {
 		l.awaitProgress(200)
 		leader := c.Leader()
 		targets := []*peertest.Member{leader, c.Others(leader)[i%4]}
@@ -67,7 +68,7 @@ func TestFaultPause(t *testing.T) {
 	t.Parallel()
 	c := peertest.NewFaultCluster(t, 3, nil)
 	l := startFaultLoad(t, c.Addrs())
-	for range peertest.Rounds(3) {
+	for range level.Rounds(3) {
 		l.awaitProgress(200)
 		old := c.Leader()
 		w, err := peertest.ConnectRaw(old.Addr(), sessionTimeout)

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
@@ -28,7 +29,7 @@ func TestFaultPipelines(t *testing.T) {
 		}
 		clients = append(clients, client)
 	}
-	for round := range peertest.Rounds(8) {
+	for round := range level.Rounds(8) {
 		leader := c.Leader()
 		killed := make(chan struct{})
 		var g errgroup.Group

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 )
 
 // engine runs containers of the image in Linux namespaces. Their network has no connection to this
@@ -30,7 +33,7 @@ func newEngine(t *testing.T, hosts ...string) *engine {
 	require(t, "root", "umoci", "nsenter", "ip")
 	probe := exec.Command("unshare", "-mnupf", "--mount-proc", "ip", "link", "add", "hub", "type", "bridge")
 	if out, err := probe.CombinedOutput(); err != nil {
-		t.Skipf("namespaces are not available: %s", out)
+		peertest.RequirePeer(t, &peers.Missing{What: "a namespace", Why: string(out)})
 	}
 	dir := t.TempDir()
 	run(t, "tar", "-xf", built(t, "*_image_*.tar"), "-C", dir)

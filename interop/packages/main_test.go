@@ -32,10 +32,11 @@ func require(t *testing.T, programs ...string) {
 		t.Skip("make test-packages runs the tests of packages")
 	}
 	for _, name := range programs {
-		_, err := exec.LookPath(name)
-		if name == "root" && os.Geteuid() != 0 {
-			t.Skip("the test must run as root")
-		} else if name != "root" && err != nil {
+		if name == "root" {
+			if os.Geteuid() != 0 {
+				peertest.RequirePeer(t, &peers.Missing{What: name, Why: "the test must run as root"})
+			}
+		} else if _, err := exec.LookPath(name); err != nil {
 			peertest.RequirePeer(t, &peers.Missing{What: name, Why: "it is not in PATH"})
 		}
 	}

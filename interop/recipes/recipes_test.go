@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"strings"
 	"sync"
@@ -111,22 +110,16 @@ func (p *peer) ask(want, format string, args ...any) {
 
 func kazooPeer(t *testing.T, addr string) *peer {
 	t.Helper()
-	if err := exec.Command(peertest.DebianPython, "-c", "import kazoo").Run(); err != nil {
-		peertest.RequirePeer(t, &peers.Missing{What: "kazoo", Why: peertest.DebianPython + " cannot import it (Debian package python3-kazoo)"})
-	}
-	return startPeer(t, exec.Command(peertest.DebianPython, "recipes.py", addr))
+	return startPeer(t, peertest.Kazoo(t, "recipes.py", addr))
 }
 
 func curatorPeer(t *testing.T, addr string) *peer {
 	t.Helper()
 	jars, err := peers.CuratorJars(t.Context())
 	peertest.RequirePeer(t, err)
-	classes := t.TempDir()
-	if out, err := exec.Command("javac", "-nowarn", "-d", classes, "-cp", peers.ClassPath(jars), "RecipesDriver.java").CombinedOutput(); err != nil {
-		t.Fatalf("javac: %v\n%s", err, out)
-	}
+	classPath := peertest.CompileJava(t, "RecipesDriver.java", peers.ClassPath(jars))
 	return startPeer(t, exec.Command("java", "-Xmx128m", "-XX:+UseSerialGC", "-Dzebu.peers.level=ERROR",
-		"-cp", classes+string(os.PathListSeparator)+peers.ClassPath(jars), "RecipesDriver", addr))
+		"-cp", classPath, "RecipesDriver", addr))
 }
 
 func recipesClient(t *testing.T, addrs ...string) *recipes.Client {

@@ -137,8 +137,8 @@ func TestKazooEnsembleSuite(t *testing.T) {
 	}
 	for _, part := range kazooParts {
 		t.Run(part.name, func(t *testing.T) {
-			if part.long {
-				peertest.RequireLong(t)
+			if part.long && !level.Long() {
+				t.Skip("make test-long runs it")
 			}
 			t.Parallel()
 			args := []string{"-m", "pytest", "-q", "-p", "no:cacheprovider", "--timeout=120", "-k", strings.Join(selected, " and "), "--pyargs"}

@@ -46,7 +46,7 @@ func (s goSuite) compile(t *testing.T) (program, dir string) {
 	modfile := filepath.Join(tmp, "go.mod")
 	writeSource(t, modfile, fmt.Sprintf("%s\nreplace %s => %q\n", mod, s.module, s.editedCopy(t, source)))
 	writeSource(t, filepath.Join(tmp, "go.sum"), readSource(t, filepath.Join(s.versions, "go.sum")))
-	s.goCommand(t, "test", "-c", "-vet=off", "-tags="+s.tags, "-trimpath", "-ldflags=-s -w", "-modfile="+modfile,
+	s.goCommand(t, "test", "-c", "-vet=off", "-tags="+s.tags, "-ldflags=-s -w", "-modfile="+modfile,
 		"-o", built, s.module+"/"+s.pkg)
 	if err := os.Rename(built, program); err != nil {
 		t.Fatal(err)
@@ -76,7 +76,6 @@ func (s goSuite) goCommand(t *testing.T, args ...string) string {
 	cmd := exec.CommandContext(t.Context(), "go", args...)
 	var stderr strings.Builder
 	cmd.Dir, cmd.Stderr = s.versions, &stderr
-	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0") // shares the build cache with peers.Etcd
 	out, err := cmd.Output()
 	if err != nil {
 		peertest.RequirePeer(t, &peers.Missing{What: "the tests of " + s.module, Why: fmt.Sprintf("%v\n%s", err, &stderr)})

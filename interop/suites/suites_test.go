@@ -45,16 +45,13 @@ func TestCuratorRecipes(t *testing.T) {
 	}
 	jars, err := peers.CuratorJars(t.Context())
 	peertest.RequirePeer(t, err)
-	classes := t.TempDir()
-	if out, err := exec.Command("javac", "-nowarn", "-d", classes, "-cp", peers.ClassPath(jars), "Recipes.java").CombinedOutput(); err != nil {
-		t.Fatalf("javac: %v\n%s", err, out)
-	}
+	classPath := peertest.CompileJava(t, "Recipes.java", peers.ClassPath(jars))
 	t.Parallel()
 	var printed [2]string
 	for i, m := range peertest.BothFactories(t) {
 		s := peertest.StartServer(t, m, peers.Config{Dir: t.TempDir(), Properties: peertest.Properties})
 		cmd := exec.CommandContext(t.Context(), "java", "-Xmx128m", "-XX:+UseSerialGC", "-Dzebu.peers.level=ERROR",
-			"-cp", classes+string(os.PathListSeparator)+peers.ClassPath(jars), "Recipes", s.Addr)
+			"-cp", classPath, "Recipes", s.Addr)
 		var log strings.Builder
 		cmd.Stderr = &log
 		out, err := cmd.Output()

@@ -89,9 +89,9 @@ func (c *Cluster) start(ctx context.Context, members ...*peers.EtcdMember) error
 
 // buildAPIServer returns the path of the program. The first build takes several minutes.
 func buildAPIServer(ctx context.Context) (string, error) {
-	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f={{.Dir}}", "zebu").Output()
+	root, err := peers.SourceDir(ctx)
 	if err != nil {
-		return "", fmt.Errorf("find zebu's module: %w", err)
+		return "", err
 	}
 	cache, err := peers.CacheDir()
 	if err != nil {
@@ -99,7 +99,7 @@ func buildAPIServer(ctx context.Context) (string, error) {
 	}
 	program := filepath.Join(cache, "apiextensions-apiserver")
 	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-o", program, "k8s.io/apiextensions-apiserver")
-	cmd.Dir = filepath.Join(strings.TrimSpace(string(root)), "internal", "dev", "peers", "kubernetes")
+	cmd.Dir = filepath.Join(root, "internal", "dev", "peers", "kubernetes")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build the API server: %w\n%s", err, out)

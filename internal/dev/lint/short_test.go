@@ -2,34 +2,42 @@ package lint
 
 import (
 	"go/ast"
-	"slices"
+	"path/filepath"
 	"strings"
 	"testing"
 )
 
-// TestShortModeIsVisible checks that only test functions check for short mode. "make test-all"
-// looks there for the tests that "make test" skips or shortens.
-func TestShortModeIsVisible(t *testing.T) {
+// TestLevelIsVisible checks that only test functions ask for the level of the tests. "make
+// test-rest" looks there for the tests that "make test" skips or shortens.
+func TestLevelIsVisible(t *testing.T) {
 	for _, path := range goFiles(t) {
-		if strings.Contains(path, "internal/dev/peertest") || strings.Contains(path, "internal/dev/lint") {
+		if strings.Contains(filepath.ToSlash(path), "internal/dev/level/") {
 			continue
 		}
 		for _, d := range parse(t, path).Decls {
-			fn, ok := d.(*ast.FuncDecl)
-			if !ok || strings.HasPrefix(fn.Name.Name, "Test") {
-				continue
-			}
-			ast.Inspect(fn, func(n ast.Node) bool {
-				s, ok := n.(*ast.SelectorExpr)
-				if !ok {
-					return true
-				}
-				x, ok := s.X.(*ast.Ident)
-				if ok && (x.Name == "level" && s.Sel.Name == "Short" || x.Name == "peertest" && slices.Contains([]string{"Cases", "Rounds", "Long", "RequireLong"}, s.Sel.Name)) {
-					t.Errorf("%s: %s asks for short mode: let the test function do so", path, fn.Name.Name)
+			fn, isFunc := d.(*ast.FuncDecl)
+			isTest := isFunc && fn.Recv == nil && strings.HasPrefix(fn.Name.Name, "Test")
+			ast.Inspect(d, func(n ast.Node) bool {
+				switch name := qualifiedName(n); name {
+				case "testing.Short":
+					t.Errorf("%s calls testing.Short: call level.Short", path)
+				case "level.Short", "level.Long", "level.Cases", "level.Rounds":
+					if !isTest {
+						t.Errorf("%s uses %s outside a test function", path, name)
+					}
 				}
 				return true
 			})
 		}
 	}
+}
+
+// qualifiedName returns the text of a node such as "level.Short", and "" for other nodes.
+func qualifiedName(n ast.Node) string {
+	if s, ok := n.(*ast.SelectorExpr); ok {
+		if x, ok := s.X.(*ast.Ident); ok {
+			return x.Name + "." + s.Sel.Name
+		}
+	}
+	return ""
 }

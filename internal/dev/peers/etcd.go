@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"strings"
 	"sync"
 )
 
@@ -30,6 +29,8 @@ var etcdBuilt = struct {
 // Etcd returns the path of a program of etcd 3.6: "etcd", "etcdctl" or "etcdutl". The first call
 // builds it, which takes about a minute, and keeps it in the cache. The name in the cache depends
 // on the versions of etcd's modules. Several processes may call Etcd at the same time.
+//
+// The build is fastest if that module has the same versions of gRPC and others as zebu.
 func Etcd(ctx context.Context, program string) (string, error) {
 	pkg, ok := etcdPackages[program]
 	if !ok {
@@ -49,11 +50,11 @@ func Etcd(ctx context.Context, program string) (string, error) {
 }
 
 func buildEtcd(ctx context.Context, program, pkg string) (string, error) {
-	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "zebu").Output()
+	root, err := SourceDir(ctx)
 	if err != nil {
-		return "", fmt.Errorf("find zebu's module: %w", err)
+		return "", err
 	}
-	module := filepath.Join(strings.TrimSpace(string(root)), "internal", "dev", "peers", "etcd")
+	module := filepath.Join(root, "internal", "dev", "peers", "etcd")
 	versions, err := os.ReadFile(filepath.Join(module, "go.mod"))
 	if err != nil {
 		return "", fmt.Errorf("find the versions of etcd's modules: %w", err)
@@ -80,8 +81,7 @@ func buildEtcd(ctx context.Context, program, pkg string) (string, error) {
 	}
 	defer os.RemoveAll(tmp)
 	built := filepath.Join(tmp, filepath.Base(out))
-	cmd := exec.CommandContext(ctx, "go", "build", "-C", module, "-trimpath", "-ldflags=-s -w", "-o", built, pkg)
-	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0") // shares the build cache with "make packages"
+	cmd := exec.CommandContext(ctx, "go", "build", "-C", module, "-ldflags=-s -w", "-o", built, pkg)
 	if text, err := cmd.CombinedOutput(); err != nil {
 		return "", &Missing{What: "etcd's " + program, Why: fmt.Sprintf("%v\n%s", err, text)}
 	}

@@ -5,13 +5,9 @@ package peers
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"runtime"
 	"slices"
-	"sync"
 )
 
 // Factory creates the commands that run one kind of server.
@@ -89,59 +85,6 @@ func (j *Java) Command(cfg string, properties []string) *exec.Cmd {
 // Zebu is a built zebu binary.
 type Zebu struct {
 	Binary string
-}
-
-var buildOnce = struct {
-	sync.Once
-	path string
-	err  error
-}{}
-
-// BuildZebu compiles cmd/zebu once per process. The first call decides about the race detector. If
-// $ZEBU_BINARY is set, BuildZebu returns that binary instead, for example a release.
-func BuildZebu(ctx context.Context, race bool) (*Zebu, error) {
-	if binary := os.Getenv("ZEBU_BINARY"); binary != "" {
-		return &Zebu{Binary: binary}, nil
-	}
-	b := &buildOnce
-	b.Do(func() { b.path, b.err = build(ctx, race) })
-	if b.err != nil {
-		return nil, b.err
-	}
-	return &Zebu{Binary: b.path}, nil
-}
-
-func build(ctx context.Context, race bool) (string, error) {
-	cache, err := CacheDir()
-	if err != nil {
-		return "", err
-	}
-	// Each test process has its own file, because packages are tested at the same time.
-	dir := filepath.Join(cache, "bin")
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return "", fmt.Errorf("make %s: %w", dir, err)
-	}
-	out := filepath.Join(dir, fmt.Sprintf("zebu-%d", os.Getpid()))
-	if runtime.GOOS == "windows" {
-		out += ".exe"
-	}
-	flag, cgo := "-trimpath", "CGO_ENABLED=0" // as "make build" does
-	if race {
-		flag, cgo = "-race", "CGO_ENABLED=1"
-	}
-	cmd := exec.CommandContext(ctx, "go", "build", "-o", out, flag, "zebu/cmd/zebu")
-	cmd.Env = append(cmd.Environ(), cgo)
-	if text, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build cmd/zebu: %w\n%s", err, text)
-	}
-	return out, nil
-}
-
-// RemoveBuild deletes the binary that [BuildZebu] has built. TestMain calls it at the end.
-func RemoveBuild() {
-	if buildOnce.path != "" {
-		_ = os.Remove(buildOnce.path) // a file left in the cache does no harm
-	}
 }
 
 // Name implements [Factory].

@@ -38,7 +38,8 @@ func NewSmallDisk(t *testing.T, size string) *SmallDisk {
 		_, err = out.Read(make([]byte, 1))
 	}
 	if err != nil {
-		t.Skipf("file systems cannot be mounted here: unshare -rm: %v", err)
+		why := "unshare -rm cannot mount one: " + err.Error()
+		RequirePeer(t, &peers.Missing{What: "a small file system", Why: why})
 	}
 	return d
 }

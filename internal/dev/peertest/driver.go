@@ -91,6 +91,3 @@ func (p *driverProcess) Close() {
 	}
 	_ = p.cmd.Wait() // the exit status does not matter, only the results do
 }
-
-// DebianPython is the Python interpreter for Debian's package python3-kazoo.
-const DebianPython = "/usr/bin/python3"

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 )
 
@@ -38,9 +37,6 @@ func inNamespace(t *testing.T) (here, done bool) {
 		return false, false
 	}
 	args := []string{"-rn", os.Args[0], "-test.run=^" + t.Name() + "$", "-test.v"}
-	if level.Short() {
-		args = append(args, "-test.short")
-	}
 	cmd := exec.CommandContext(t.Context(), "unshare", args...)
 	cmd.Env = append(os.Environ(), inNamespaceVariable+"=1", "ZEBU_BINARY="+Zebu(t).Binary)
 	peers.KillWithParent(cmd)
@@ -61,7 +57,8 @@ func NewNamespaceNetwork(t *testing.T, n int) *NamespaceNetwork {
 		return nil
 	}
 	if !here {
-		t.Skip("network namespaces are not available: unshare -rn")
+		why := "unshare -rn cannot create one, or ip is not in PATH"
+		RequirePeer(t, &peers.Missing{What: "a network namespace", Why: why})
 	}
 	l := &NamespaceNetwork{t: t}
 	t.Cleanup(func() {

@@ -4,7 +4,6 @@ package peertest
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"os"
 	"path/filepath"
@@ -41,20 +40,6 @@ func RunTests(m *testing.M) int {
 		f()
 	}
 	return code
-}
-
-// RequirePeer fails the test if err is not nil. If err reports a missing peer, it skips the test
-// instead, unless CI is set.
-func RequirePeer(t *testing.T, err error) {
-	t.Helper()
-	if err == nil {
-		return
-	}
-	var missing *peers.Missing
-	if !errors.As(err, &missing) || os.Getenv("CI") != "" {
-		t.Fatal(err)
-	}
-	t.Skip(err)
 }
 
 // Apache39 returns ZooKeeper 3.9.
