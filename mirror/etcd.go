@@ -46,10 +46,11 @@ type etcdStore struct {
 func openEtcd(ctx context.Context, l Location, reconnectTimeout time.Duration) (*etcdStore, error) {
 	config := clientv3.Config{Endpoints: l.Servers, Username: l.User, Password: l.Password, DialTimeout: requestTimeout, Logger: zap.NewNop()}
 	if l.TLS != nil {
-		var err error
-		if config.TLS, err = l.TLS.config(); err != nil {
+		dialer, err := l.TLS.load()
+		if err != nil {
 			return nil, &OptionError{fmt.Errorf("%v: %w", l, err)}
 		}
+		config.TLS = dialer.StandardConfig()
 	}
 	reached, probeErr := probe(ctx, l.Servers, config.TLS)
 	if reached && probeErr != nil {

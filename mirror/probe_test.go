@@ -35,10 +35,11 @@ func TestNewCertificate(t *testing.T) {
 	if clientTLS.Cert, clientTLS.Key, err = authority.Issue("client", "client"); err != nil {
 		t.Fatal(err)
 	}
-	c, err := clientTLS.config()
+	dialer, err := clientTLS.load()
 	if err != nil {
 		t.Fatal(err)
 	}
+	c := dialer.StandardConfig()
 	if reached, err := probe(t.Context(), []string{addr}, c); !reached || err != nil {
 		t.Errorf("reached %v, %v", reached, err)
 	}

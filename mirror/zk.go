@@ -51,11 +51,13 @@ type zkStore struct {
 // openZK connects to a ZooKeeper cluster and adds the identities.
 func openZK(ctx context.Context, l Location, auths []Auth, reconnectTimeout time.Duration) (*zkStore, error) {
 	z := &zkStore{servers: strings.Join(l.Servers, ","), root: l.Root, reconnectTimeout: reconnectTimeout, auths: auths, batch: batchBytes}
-	if z.dial = l.Dial; z.dial == nil && l.TLS != nil {
-		var err error
-		if z.dial, err = l.TLS.dialer(); err != nil {
+	z.dial = l.Dial
+	if z.dial == nil && l.TLS != nil {
+		dialer, err := l.TLS.load()
+		if err != nil {
 			return nil, &OptionError{fmt.Errorf("%v: %w", l, err)}
 		}
+		z.dial = dialer.DialContext
 	}
 	c, err := z.connect(ctx)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"zebu/internal/security/certs/certstest"
+	"zebu/internal/tool/tooltest"
 	"zebu/recipes"
 	"zebu/server/servertest"
 	"zebu/zktls"
@@ -108,4 +109,18 @@ func TestFromServerConfig(t *testing.T) {
 	other := certstest.Proxy(t, plain, config)
 	checkError(t, handshake(other, forHost("zk2")), "")
 	checkError(t, handshake(other, forHost("zk3")), "expected zk3")
+}
+
+func TestAllFormats(t *testing.T) {
+	authority := certstest.Authority(t, "CA")
+	config := certstest.ServerConfig(t, authority, certstest.Server(t, authority, "127.0.0.1"))
+	addr := certstest.Proxy(t, servertest.Start(t), config)
+	for format, stores := range tooltest.AllStores(t, certstest.Client(t, authority, "joe"), authority) {
+		t.Run(format, func(t *testing.T) {
+			t.Setenv("CLIENT_JVMFLAGS", stores.Properties())
+			forHost, err := zktls.FromEnv()
+			checkError(t, err, "")
+			checkError(t, lock(t, addr, recipes.Options{TLSForHost: forHost}), "")
+		})
+	}
 }

@@ -74,3 +74,64 @@ func TestServerWithOnlyTLS(t *testing.T) {
 		t.Errorf("missing file: exit code %d: %s", code, out)
 	}
 }
+
+// TestAllCommandsReadAllStores runs every command that connects to a server with stores of each
+// format. All ports of the server require a client certificate.
+func TestAllCommandsReadAllStores(t *testing.T) {
+	authority := certstest.Authority(t, "CA")
+	base := peertest.FreePorts(t, 3)
+	ports := strings.NewReplacer("ZK", fmt.Sprint(base), "ADMIN", fmt.Sprint(base+1), "ETCD", fmt.Sprint(base+2),
+		"CERTS", certstest.Dir(t, certstest.Member(t, authority, loopback), authority))
+	startServer(t, 1, ports.Replace(`secureClientPortAddress=127.0.0.1
+secureClientPort=ZK
+ssl.keyStore.location=CERTS
+ssl.trustStore.location=CERTS
+admin.serverAddress=127.0.0.1
+admin.serverPort=ADMIN
+admin.forceHttps=true
+admin.needClientAuth=true
+admin.rateLimiterIntervalInMS=0
+ssl.quorum.keyStore.location=CERTS
+ssl.quorum.trustStore.location=CERTS
+etcd.clientPortAddress=127.0.0.1
+etcd.clientPort=ETCD
+etcd.certFile=CERTS/tls.crt
+etcd.keyFile=CERTS/tls.key
+etcd.trustedCAFile=CERTS/ca.crt
+`)).Await(t, "etcdctl")
+
+	for format, stores := range tooltest.AllStores(t, certstest.Client(t, authority, "joe"), authority) {
+		t.Run(format, func(t *testing.T) {
+			flags := func(prefix string) string {
+				return prefix + "cacert " + stores.Trust + " " + prefix + "cert " + stores.Key
+			}
+			fill := strings.NewReplacer("$TLS", flags("--"), "$SRC", flags("--src-"), "$DST", flags("--dst-"),
+				"$KEYS", flags("--etcd-"), "$NODE", "/"+format, "$DIR", t.TempDir())
+			args := func(line string) []string { return strings.Fields(fill.Replace(ports.Replace(line))) }
+			expect := func(line, want string) {
+				t.Helper()
+				if out, code := run(t, args(line)...); code != 0 || !strings.Contains(out, want) {
+					t.Errorf("%s: exit code %d, want %q:\n%s", line, code, want, out)
+				}
+			}
+
+			t.Setenv("CLIENT_JVMFLAGS", stores.Properties())
+			expect("cli -server 127.0.0.1:ZK whoami", "CN=joe")
+			expect("status 127.0.0.1:ZK --timeout 1m", "standalone")
+
+			t.Setenv("CLIENT_JVMFLAGS", stores.Passwords)
+			expect("cli -server 127.0.0.1:ZK $TLS create $NODE data", format)
+			expect("status 127.0.0.1:ZK $TLS --timeout 1m", "standalone")
+			expect("doctor 127.0.0.1:ZK $TLS --timeout 1m", "Problems: 0")
+			expect("copy zks://127.0.0.1:ZK$NODE etcds://127.0.0.1:ETCD$NODE $SRC $DST", "1 created")
+			expect("backup 127.0.0.1:ADMIN $DIR $TLS", "Saved the state")
+			expect("restore $DIR --dry-run --old 127.0.0.1:ADMIN $TLS", "has the same data")
+
+			screen := startTopOnTerminal(t, args("127.0.0.1:ZK $TLS --timeout 1m --etcd-endpoint https://127.0.0.1:ETCD $KEYS")...)
+			screen.Await(t, "standalone")
+			screen.press("6")
+			screen.Await(t, format) // the key that the copy has made
+			screen.quit(t)
+		})
+	}
+}

@@ -75,9 +75,9 @@ func TestCopyTLS(t *testing.T) {
 		{"etcd://$PLAIN/PLAIN etcd://$PLAIN/x --dst-cacert $ONECA", exit.Invalid, "--dst-cacert, --dst-cert and --dst-key need a zks:// or etcds://"},
 		{"etcds://$ONE/ONE 127.0.0.1:1 --dst-key $ONEKEY", exit.Invalid, "need a zks:// or etcds://"},
 		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cacert /none/such", exit.Invalid, "no such file"},
-		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cacert $ONEKEY", exit.Invalid, "no certificate found"},
-		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cert $ONECERT", exit.Invalid, "needs its private key"},
-		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cert $ONECERT --src-key $TWOKEY", exit.Invalid, "does not match"},
+		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cacert $ONEKEY", exit.Invalid, "--src-cacert: there is no trusted certificate"},
+		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cert $ONECERT", exit.Invalid, "--src-cert: there is no private key"},
+		{"etcds://$ONE/ONE etcd://$PLAIN/x --src-cert $ONECERT --src-key $TWOKEY", exit.Invalid, "does not belong to"},
 	} {
 		out, code := run(t, append([]string{"copy", "-q"}, strings.Fields(with(c.args))...)...)
 		if code != c.code || !strings.Contains(out, c.out) {

@@ -7,15 +7,13 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/dev/peers"
-	"zebu/internal/dev/peertest"
 	"zebu/internal/tool/doctor"
 	"zebu/internal/tool/tooltest"
 )
 
 func TestDoctor(t *testing.T) {
-	s := peertest.StartServer(t, peertest.Zebu(t),
-		peers.Config{Dir: t.TempDir(), Extra: []string{"4lw.commands.whitelist=srvr"}})
+	const lines = "clientPortAddress=127.0.0.1\nclientPort=0\nadmin.enableServer=false\n4lw.commands.whitelist=srvr\n"
+	addr := startServer(t, 1, lines).Await(t, `--server (\S+)\n`)[1]
 	// The file is from another machine, so its myid is missing here.
 	config := filepath.Join(t.TempDir(), "zoo.cfg")
 	text := "dataDir=/none\nclientPort=2181\ninitLimit=5\nsyncLimit=2\nsnapcount=5\n" +
@@ -40,12 +38,12 @@ func TestDoctor(t *testing.T) {
 		{[]string{"--max-nodes=-1"}, 2, "expected 0 or more"},
 		{[]string{"-o", "xml"}, 2, "expected text or json"},
 	} {
-		out, code := run(t, append([]string{"doctor", "--timeout=1m", s.Addr}, c.args...)...)
+		out, code := run(t, append([]string{"doctor", "--timeout=1m", addr}, c.args...)...)
 		if code != c.code || !strings.Contains(out, c.want) {
 			t.Errorf("%v: exit code %d, want %d and %q:\n%s", c.args, code, c.code, c.want, out)
 		}
 	}
-	out, _ := run(t, "doctor", "--timeout=1m", s.Addr, "-o", "json")
+	out, _ := run(t, "doctor", "--timeout=1m", addr, "-o", "json")
 	var report doctor.Report
 	if err := json.Unmarshal([]byte(out), &report); err != nil || len(report.Findings) != 2 {
 		t.Errorf("%v:\n%s", err, out)

@@ -163,29 +163,49 @@ func useTop(t *testing.T, addr string) {
 	s.Await(t, "created +/new")
 }
 
+// topProcess is 'zebu top' on a pseudo-terminal.
+type topProcess struct {
+	*tooltest.Transcript
+	cmd      *exec.Cmd
+	keyboard io.Writer
+}
+
+func startTopOnTerminal(t *testing.T, args ...string) *topProcess {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), os.Args[0], append([]string{"top"}, args...)...)
+	cmd.Env = append(os.Environ(), programVariable+"=1", "TERM=xterm-256color", "LC_ALL=C.UTF-8")
+	f, err := pty.StartWithSize(cmd, &pty.Winsize{Rows: 24, Cols: 80})
+	if errors.Is(err, pty.ErrUnsupported) {
+		t.Skip("LEFT OUT: this system has no pseudo-terminals")
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { f.Close() })
+	p := &topProcess{tooltest.NewTranscript(), cmd, f}
+	go io.Copy(p.Transcript, f)
+	return p
+}
+
+func (p *topProcess) press(key string) { io.WriteString(p.keyboard, key) }
+
+func (p *topProcess) quit(t *testing.T) {
+	t.Helper()
+	p.press("q")
+	if err := p.cmd.Wait(); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestTopOnTerminal(t *testing.T) {
 	addr := tooltest.FakeServer(t, tooltest.Full(tooltest.Srvr(tooltest.ZebuVersion, "leader", "0x1")))
 	color := regexp.MustCompile(`\x1b\[([349][0-7]m|[34]8[;:])`)
 	for _, noColor := range []string{"", "1"} {
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "top", addr)
-		cmd.Env = append(os.Environ(), programVariable+"=1", "TERM=xterm-256color", "LC_ALL=C.UTF-8",
-			"NO_COLOR="+noColor)
-		f, err := pty.StartWithSize(cmd, &pty.Winsize{Rows: 24, Cols: 80})
-		if errors.Is(err, pty.ErrUnsupported) {
-			t.Skip("LEFT OUT: this system has no pseudo-terminals")
-		} else if err != nil {
-			t.Fatal(err)
-		}
-		defer f.Close()
-		out := tooltest.NewTranscript()
-		go io.Copy(out, f)
-		if text := out.Await(t, "(?s).*leader")[0]; color.MatchString(text) != (noColor == "") {
+		t.Setenv("NO_COLOR", noColor)
+		p := startTopOnTerminal(t, addr)
+		if text := p.Await(t, "(?s).*leader")[0]; color.MatchString(text) != (noColor == "") {
 			t.Errorf("NO_COLOR=%s: %q", noColor, text)
 		}
-		io.WriteString(f, "q")
-		if err := cmd.Wait(); err != nil {
-			t.Error(err)
-		}
+		p.quit(t)
 	}
 }
 

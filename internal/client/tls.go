@@ -1,9 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"net"
 	"strings"
 
@@ -11,6 +11,9 @@ import (
 
 	"zebu/internal/security/certs"
 )
+
+// sslPrefix begins the names of the properties for TLS of ZooKeeper's client.
+const sslPrefix = "zookeeper.ssl."
 
 // DialFunc opens a connection to a server, as [net.Dialer.DialContext] does.
 type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -36,11 +39,10 @@ func (s *TLSSettings) Dialer() (DialFunc, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.CACert+s.Cert+s.Key != "" {
-		if t == nil {
-			t = &TLS{}
-		}
-		if err := t.SetFiles("--", s.CACert, s.Cert, s.Key); err != nil {
+	files := TLSFiles{CACert: s.CACert, Cert: s.Cert, Key: s.Key, Flags: "--"}
+	if files.IsSet() {
+		t = cmp.Or(t, &TLS{})
+		if err := t.setFiles(files, s.Properties); err != nil {
 			return nil, err
 		}
 	}
@@ -48,6 +50,25 @@ func (s *TLSSettings) Dialer() (DialFunc, error) {
 		return nil, nil
 	}
 	return t.Dialer()
+}
+
+// TLSFiles are the files of the flags --cacert, --cert and --key. Each may be empty.
+type TLSFiles struct {
+	CACert, Cert, Key string
+	Flags             string // precedes the names of the flags in messages, such as "--" or "--src-"
+}
+
+// IsSet reports whether there is a file.
+func (f TLSFiles) IsSet() bool { return f.CACert+f.Cert+f.Key != "" }
+
+// Load calls [TLS.Load] for the files. Of the properties of ZooKeeper's client, it uses only the
+// passwords.
+func (f TLSFiles) Load(properties map[string]string) (*certs.Dialer, error) {
+	var t TLS
+	if err := t.setFiles(f, properties); err != nil {
+		return nil, err
+	}
+	return t.Load()
 }
 
 // TLS says how to connect to servers with TLS.
@@ -64,7 +85,8 @@ func TLSFromServer(o certs.Options, checkNames bool) *TLS {
 	return &TLS{Options: o, AnyName: !checkNames, TrustSelf: true}
 }
 
-// Load reads the files. The result reads them again when they have changed.
+// Load reads the files, in PEM, PKCS#12 or JKS format. The result reads them again when they have
+// changed. Every command, and package zktls, gets its certificates from this function.
 func (t *TLS) Load() (*certs.Dialer, error) {
 	o := t.Options
 	o.Link, o.Role, o.SystemTrust = "client", certs.Client, true
@@ -84,61 +106,71 @@ func (t *TLS) Dialer() (DialFunc, error) {
 	return d.DialContext, nil
 }
 
-// SetFiles replaces the stores with the files of the flags --cacert, --cert and --key. Empty names
-// change nothing. flag is what precedes the names of the flags, such as "--" or "--src-".
-func (t *TLS) SetFiles(flag, cacert, cert, key string) error {
-	if key != "" && cert == "" {
-		return fmt.Errorf("%skey needs %scert", flag, flag)
+// setFiles replaces the stores for which there is a file.
+func (t *TLS) setFiles(f TLSFiles, properties map[string]string) error {
+	if f.Key != "" && f.Cert == "" {
+		return fmt.Errorf("%skey needs %scert", f.Flags, f.Flags)
 	}
-	t.Keys = maps.Clone(t.Keys)
-	if t.Keys == nil {
-		t.Keys = map[string]string{}
+	t.KeyPrefix, t.Keys = sslPrefix, map[string]string{}
+	if f.CACert != "" {
+		t.TrustStore = storeAt(f.CACert, storeOf(properties, "trustStore"))
 	}
-	if cacert != "" {
-		t.TrustStore = certs.Store{Location: cacert}
+	if f.CACert != "" || t.TrustStore.Location == "" {
+		t.Keys["trustStore.location"] = f.Flags + "cacert"
 	}
-	if cacert != "" || t.TrustStore.Location == "" {
-		t.Keys["trustStore.location"] = flag + "cacert"
+	if f.Cert != "" {
+		t.KeyStore = storeAt(f.Cert, storeOf(properties, "keyStore"))
+		t.KeyStore.KeyLocation = f.Key
+		t.Keys["keyStore.keyLocation"] = f.Flags + "key"
 	}
-	if cert != "" {
-		t.KeyStore = certs.Store{Location: cert, KeyLocation: key}
-		t.Keys["keyStore.keyLocation"] = flag + "key"
-	}
-	if cert != "" || t.KeyStore.Location == "" {
-		t.Keys["keyStore.location"] = flag + "cert"
+	if f.Cert != "" || t.KeyStore.Location == "" {
+		t.Keys["keyStore.location"] = f.Flags + "cert"
 	}
 	return nil
+}
+
+// storeAt returns the store in the file of a flag. It gets the password of the configured store,
+// unless that is another file.
+func storeAt(file string, configured certs.Store) certs.Store {
+	store := certs.Store{Location: file}
+	if configured.Location == "" || configured.Location == file {
+		store.Password, store.PasswordPath = configured.Password, configured.PasswordPath
+	}
+	return store
+}
+
+// storeOf returns the keyStore or the trustStore in the properties.
+func storeOf(properties map[string]string, name string) certs.Store {
+	name = sslPrefix + name
+	return certs.Store{
+		Location:     properties[name+".location"],
+		Password:     properties[name+".password"],
+		PasswordPath: properties[name+".passwordPath"],
+		Type:         properties[name+".type"],
+	}
 }
 
 // TLSFromProperties returns the TLS settings in the properties of ZooKeeper's Java client, or nil
 // if they do not enable TLS.
 func TLSFromProperties(properties map[string]string) (*TLS, error) {
-	const prefix = "zookeeper.ssl."
 	is := func(name string) bool { return strings.EqualFold(properties[name], "true") }
 	if !is("zookeeper.client.secure") {
 		return nil, nil
 	}
-	if class := properties[prefix+"context.supplier.class"]; class != "" {
+	if class := properties[sslPrefix+"context.supplier.class"]; class != "" {
 		return nil, fmt.Errorf("%scontext.supplier.class=%s: zebu cannot load Java classes",
-			prefix, class)
+			sslPrefix, class)
 	}
-	store := func(name string) certs.Store {
-		name = prefix + name
-		return certs.Store{
-			Location: properties[name+".location"], Password: properties[name+".password"],
-			PasswordPath: properties[name+".passwordPath"], Type: properties[name+".type"],
-		}
-	}
-	protocols := splitList(properties[prefix+"enabledProtocols"])
+	protocols := splitList(properties[sslPrefix+"enabledProtocols"])
 	if protocols == nil {
-		protocols = splitList(properties[prefix+"protocol"])
+		protocols = splitList(properties[sslPrefix+"protocol"])
 	}
-	names, given := properties[prefix+"hostnameVerification"]
+	names, given := properties[sslPrefix+"hostnameVerification"]
 	return &TLS{
 		Options: certs.Options{
-			KeyPrefix: prefix, KeyStore: store("keyStore"), TrustStore: store("trustStore"),
-			Protocols: protocols, CipherSuites: splitList(properties[prefix+"ciphersuites"]),
-			CRL: is(prefix + "crl"), OCSP: is(prefix + "ocsp"),
+			KeyPrefix: sslPrefix, KeyStore: storeOf(properties, "keyStore"), TrustStore: storeOf(properties, "trustStore"),
+			Protocols: protocols, CipherSuites: splitList(properties[sslPrefix+"ciphersuites"]),
+			CRL: is(sslPrefix + "crl"), OCSP: is(sslPrefix + "ocsp"),
 		},
 		AnyName: given && !strings.EqualFold(names, "true"),
 	}, nil

@@ -4,14 +4,17 @@ import (
 	"crypto/tls"
 	"errors"
 	"maps"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"zebu/conf"
 	"zebu/internal/client"
 	"zebu/internal/security/certs"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
+	"zebu/internal/tool/tooltest"
 	"zebu/proto"
 	"zebu/server/servertest"
 )
@@ -138,5 +141,21 @@ func TestTLSSettings(t *testing.T) {
 	plain := client.TLSSettings{Properties: map[string]string{"zookeeper.ssl.keyStore.location": "/none"}}
 	if dial, err := plain.Dialer(); dial != nil || err != nil {
 		t.Errorf("TLS without zookeeper.client.secure: %v", err)
+	}
+}
+
+// TestPasswordOfFlag checks that the file of a flag gets the password in the properties, unless
+// that belongs to another file.
+func TestPasswordOfFlag(t *testing.T) {
+	authority := certstest.Authority(t, "CA")
+	file := tooltest.AllStores(t, certstest.Client(t, authority, "joe"), authority)["JKS"]
+	t.Setenv("CLIENT_JVMFLAGS", file.Passwords)
+	properties := conf.ClientProperties(os.Getenv)
+	for location, opens := range map[string]bool{"": true, file.Key: true, "other.jks": false} {
+		properties["zookeeper.ssl.keyStore.location"] = location
+		_, err := client.TLSFiles{Cert: file.Key, Flags: "--"}.Load(properties)
+		if (err == nil) != opens {
+			t.Errorf("keyStore.location=%s: %v", location, err)
+		}
 	}
 }

@@ -3,8 +3,10 @@ package backups
 import (
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
+	"zebu/conf"
 	"zebu/internal/client"
 	"zebu/internal/data/backup"
 	"zebu/internal/tool/connect"
@@ -13,7 +15,7 @@ import (
 // Access has the flags that say how to connect to AdminServers.
 type Access struct {
 	Auth, EtcdUser string
-	TLS            client.TLSSettings
+	TLS            client.TLSFiles
 }
 
 // Client returns a client of the AdminServers. Each element of servers can be a comma-separated
@@ -29,8 +31,13 @@ func (a *Access) Client(servers []string) (_ *backup.Client, err error) {
 	if a.EtcdUser != "" && !strings.Contains(o.EtcdUser, ":") {
 		return nil, errors.New("--etcd-user: expected USER:PASSWORD")
 	}
-	if o.DialTLS, err = a.TLS.Dialer(); err != nil {
-		return nil, err
+	if files := a.TLS; files.IsSet() {
+		files.Flags = "--"
+		dialer, err := files.Load(conf.ClientProperties(os.Getenv))
+		if err != nil {
+			return nil, err
+		}
+		o.DialTLS = dialer.DialContext
 	}
 	return backup.NewClient(o)
 }

@@ -95,7 +95,7 @@ func endHint(err *mirror.EndError) string {
 func DefaultTLS(ends ...*mirror.Location) (err error) {
 	settings := client.TLSSettings{Properties: conf.ClientProperties(os.Getenv)}
 	for _, l := range ends {
-		if l.Etcd || l.TLS == nil || l.TLS.CACert+l.TLS.Cert+l.TLS.Key != "" {
+		if l.Etcd || l.TLS == nil || client.TLSFiles(*l.TLS).IsSet() {
 			continue
 		}
 		if settings.IsSet() {

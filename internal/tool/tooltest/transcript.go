@@ -1,5 +1,5 @@
-// Package tooltest helps the tests of commands: it collects their output, and has a fake server
-// that answers four-letter words.
+// Package tooltest helps the tests of commands: it collects their output and compares it with
+// golden files, writes key stores, and has a fake server that answers four-letter words.
 package tooltest
 
 import (

@@ -1,18 +1,19 @@
 package top
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"strconv"
 	"strings"
 	"time"
 
-	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"zebu/conf"
+	"zebu/internal/client"
 	"zebu/internal/tool/connect"
 )
 
@@ -43,19 +44,16 @@ func (f *EtcdFlags) Resolve(timeout time.Duration) (*Etcd, error) {
 }
 
 func (f *EtcdFlags) transport(secure bool) (credentials.TransportCredentials, error) {
+	files := client.TLSFiles{CACert: f.CACert, Cert: f.Cert, Key: f.Key, Flags: "--etcd-"}
 	switch {
-	case !secure && f.CACert+f.Cert+f.Key != "":
+	case !secure && files.IsSet():
 		return nil, errors.New("--etcd-cacert, --etcd-cert and --etcd-key need an https:// endpoint")
 	case !secure:
 		return insecure.NewCredentials(), nil
-	case f.Key != "" && f.Cert == "":
-		return nil, errors.New("--etcd-key needs --etcd-cert")
 	}
-	config, err := transport.TLSInfo{
-		TrustedCAFile: f.CACert, CertFile: f.Cert, KeyFile: cmp.Or(f.Key, f.Cert),
-	}.ClientConfig()
+	dialer, err := files.Load(conf.ClientProperties(os.Getenv))
 	if err != nil {
-		return nil, fmt.Errorf("read the certificates for the etcd API: %w", err)
+		return nil, err
 	}
-	return credentials.NewTLS(config), nil
+	return credentials.NewTLS(dialer.StandardConfig()), nil
 }
