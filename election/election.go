@@ -210,8 +210,13 @@ func (e *Election) broadcast(now proto.Millis) {
 
 func (e *Election) send(to proto.ServerID, v Vote) {
 	e.ready.Messages = append(e.ready.Messages, Message{to, proto.Notification{
-		State: e.state, Leader: v.Leader, Zxid: v.Zxid, Round: v.Round, PeerEpoch: v.Epoch,
-		Version: proto.NotificationVersion, Config: e.configText,
+		State:     e.state,
+		Leader:    v.Leader,
+		Zxid:      v.Zxid,
+		Round:     v.Round,
+		PeerEpoch: v.Epoch,
+		Version:   proto.NotificationVersion,
+		Config:    e.configText,
 	}})
 }
 

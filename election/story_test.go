@@ -274,12 +274,18 @@ func (s *scriptRunner) pair(text string) (from, to proto.ServerID) {
 func (s *scriptRunner) inject(a *arguments) {
 	from, to := s.pair(a.words[0])
 	states := map[string]proto.PeerState{
-		"LOOKING": proto.Looking, "FOLLOWING": proto.Following, "LEADING": proto.Leading, "OBSERVING": proto.Observing,
+		"LOOKING":   proto.Looking,
+		"FOLLOWING": proto.Following,
+		"LEADING":   proto.Leading,
+		"OBSERVING": proto.Observing,
 	}
 	n := proto.Notification{
-		State: states[a.words[1]], Leader: a.ids[0], Zxid: proto.Zxid(a.number("zxid", 16)),
-		Round: proto.Round(a.number("round", 10)), PeerEpoch: proto.Epoch(a.number("epoch", 10)),
-		Config: s.options.Committed.String(),
+		State:     states[a.words[1]],
+		Leader:    a.ids[0],
+		Zxid:      proto.Zxid(a.number("zxid", 16)),
+		Round:     proto.Round(a.number("round", 10)),
+		PeerEpoch: proto.Epoch(a.number("epoch", 10)),
+		Config:    s.options.Committed.String(),
 	}
 	if c := a.config(); c != nil {
 		n.Config = c.String()

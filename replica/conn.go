@@ -239,7 +239,14 @@ func (r *Replica) answerConnect(c *Conn, ok bool, at proto.Millis) {
 	r.buf = resp.Append(beginFrame(r.buf))
 	endFrame(r.buf, start)
 	out := Output{
-		Conn: c, Start: start, End: len(r.buf), Close: !ok, Reply: true, Op: proto.OpCreateSession, At: at, Zxid: r.applied,
+		Conn:  c,
+		Start: start,
+		End:   len(r.buf),
+		Close: !ok,
+		Reply: true,
+		Op:    proto.OpCreateSession,
+		At:    at,
+		Zxid:  r.applied,
 	}
 	if !ok {
 		out.Err = proto.ErrSessionExpired

@@ -118,11 +118,16 @@ func (s *script) whole(dst []byte, op proto.OpCode, depth int) []byte {
 		return s.multi(dst, op, depth)
 	case proto.OpSetWatches:
 		return (&proto.SetWatches{
-			RelativeZxid: proto.Zxid(s.byte()), DataWatches: []string{s.path()}, ExistWatches: []string{s.path()}, ChildWatches: []string{s.path()},
+			RelativeZxid: proto.Zxid(s.byte()),
+			DataWatches:  []string{s.path()},
+			ExistWatches: []string{s.path()},
+			ChildWatches: []string{s.path()},
 		}).Append(dst)
 	case proto.OpSetWatches2:
 		return (&proto.SetWatches2{
-			RelativeZxid: proto.Zxid(s.byte()), DataWatches: []string{s.path()}, PersistentWatches: []string{s.path()},
+			RelativeZxid:               proto.Zxid(s.byte()),
+			DataWatches:                []string{s.path()},
+			PersistentWatches:          []string{s.path()},
 			PersistentRecursiveWatches: []string{s.path()},
 		}).Append(dst)
 	case proto.OpAddWatch:
@@ -340,11 +345,21 @@ func FuzzReplicaSubmit(f *testing.F) {
 			return
 		}
 		opt := Options{
-			ServerID: 1, Tick: 500, MinSessionTimeout: 1000, MaxSessionTimeout: 8000, ReapInterval: 1000, ReapPerCheck: 10,
-			MaxNeverUsed: 3000, StrictDigest: true, Audit: true,
+			ServerID:          1,
+			Tick:              500,
+			MinSessionTimeout: 1000,
+			MaxSessionTimeout: 8000,
+			ReapInterval:      1000,
+			ReapPerCheck:      10,
+			MaxNeverUsed:      3000,
+			StrictDigest:      true,
+			Audit:             true,
 			Znode: znode.Options{
-				ExtendedTypes: mode&1 != 0, EnforceQuota: mode&2 != 0, EmptyCloseSession: mode&4 != 0, SkipACL: mode&8 != 0,
-				Emulate353TTL: mode&17 == 17,
+				ExtendedTypes:     mode&1 != 0,
+				EnforceQuota:      mode&2 != 0,
+				EmptyCloseSession: mode&4 != 0,
+				SkipACL:           mode&8 != 0,
+				Emulate353TTL:     mode&17 == 17,
 			},
 		}
 		z := &fuzzDriver{t: t, s: script{in}, opt: opt, r: New(opt), now: 1}

@@ -165,16 +165,28 @@ type Ready struct {
 // [Member.Start].
 func NewMember(o MemberOptions, r *Replica, d Disk) *Member {
 	return &Member{
-		o: o, r: r, log: d.Log, accepted: d.AcceptedEpoch, current: d.CurrentEpoch, lost: d.Lost,
-		committed: o.Committed, lastSeen: o.LastSeen, owners: map[proto.ServerID]session.Owner{},
-		peers: newPeerInfo(), revalidations: revalidations{byLearner: map[proto.ServerID]int{}},
-		lastVoters: d.Voting.LastVoters,
-		empty:      newEmptyState(d.Voting),
-		origins:    originState{strangers: map[proto.ServerID]stranger{}},
-		keys:       newKeyCheck(d.KeysDiffer),
+		o:             o,
+		r:             r,
+		log:           d.Log,
+		accepted:      d.AcceptedEpoch,
+		current:       d.CurrentEpoch,
+		lost:          d.Lost,
+		committed:     o.Committed,
+		lastSeen:      o.LastSeen,
+		owners:        map[proto.ServerID]session.Owner{},
+		peers:         newPeerInfo(),
+		revalidations: revalidations{byLearner: map[proto.ServerID]int{}},
+		lastVoters:    d.Voting.LastVoters,
+		empty:         newEmptyState(d.Voting),
+		origins:       originState{strangers: map[proto.ServerID]stranger{}},
+		keys:          newKeyCheck(d.KeysDiffer),
 		el: election.New(election.Options{
-			ID: o.ID, Committed: o.Committed, LastSeen: o.LastSeen, Reconfig: o.Reconfig,
-			MinNotification: o.MinNotification, MaxNotification: o.MaxNotification,
+			ID:              o.ID,
+			Committed:       o.Committed,
+			LastSeen:        o.LastSeen,
+			Reconfig:        o.Reconfig,
+			MinNotification: o.MinNotification,
+			MaxNotification: o.MaxNotification,
 		}),
 	}
 }
@@ -319,10 +331,17 @@ func (m *Member) LinkUp(id proto.ServerID) {
 
 func (m *Member) learnerOptions() zab.LearnerOptions {
 	o := zab.LearnerOptions{
-		ID: m.o.ID, Leader: m.leaderID, Observer: m.connectsAsObserver(), AcceptedEpoch: m.accepted,
-		CurrentEpoch: m.current, Last: m.r.applied, Log: m.log,
-		Refetch: m.needsSnapshot || m.Lost(), Timing: m.o.Timing,
-		Extensions: m.localExtensions(), MaxBuffer: m.o.MaxBuffer,
+		ID:            m.o.ID,
+		Leader:        m.leaderID,
+		Observer:      m.connectsAsObserver(),
+		AcceptedEpoch: m.accepted,
+		CurrentEpoch:  m.current,
+		Last:          m.r.applied,
+		Log:           m.log,
+		Refetch:       m.needsSnapshot || m.Lost(),
+		Timing:        m.o.Timing,
+		Extensions:    m.localExtensions(),
+		MaxBuffer:     m.o.MaxBuffer,
 	}
 	if m.o.Reconfig {
 		o.ConfigVersion = m.committed.Version

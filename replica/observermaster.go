@@ -14,9 +14,18 @@ func (m *Member) serveObservers() {
 		return
 	}
 	m.master = zab.NewObserverMaster(zab.ObserverMasterOptions{
-		ID: m.o.ID, Leader: m.leaderID, Epoch: m.learner.Epoch(), Applied: m.r.applied, Config: m.committed, Log: m.log,
-		Cache: m.o.ObserverCache, LogSync: m.o.LogSync, SnapSync: m.o.SnapSync, Timing: m.o.Timing,
-		MaxSnapSyncs: m.o.MaxSnapSyncs, MaxDiffSyncs: m.o.MaxDiffSyncs,
+		ID:           m.o.ID,
+		Leader:       m.leaderID,
+		Epoch:        m.learner.Epoch(),
+		Applied:      m.r.applied,
+		Config:       m.committed,
+		Log:          m.log,
+		Cache:        m.o.ObserverCache,
+		LogSync:      m.o.LogSync,
+		SnapSync:     m.o.SnapSync,
+		Timing:       m.o.Timing,
+		MaxSnapSyncs: m.o.MaxSnapSyncs,
+		MaxDiffSyncs: m.o.MaxDiffSyncs,
 	}, m.now())
 }
 

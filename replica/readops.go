@@ -160,7 +160,10 @@ func (r *Replica) setWatches(c *Conn, req *Request, dst []byte) ([]byte, Effect)
 		var old proto.SetWatches
 		old.Decode(&d)
 		sw = proto.SetWatches2{
-			RelativeZxid: old.RelativeZxid, DataWatches: old.DataWatches, ExistWatches: old.ExistWatches, ChildWatches: old.ChildWatches,
+			RelativeZxid: old.RelativeZxid,
+			DataWatches:  old.DataWatches,
+			ExistWatches: old.ExistWatches,
+			ChildWatches: old.ChildWatches,
 		}
 	} else {
 		sw.Decode(&d)

@@ -120,12 +120,25 @@ func (m *Member) startRole(d *election.Decision) {
 	}
 	m.phase = inRole
 	m.leader = zab.NewLeader(zab.LeaderOptions{
-		ID: m.o.ID, AcceptedEpoch: m.accepted, CurrentEpoch: m.current, Last: m.r.applied, Log: m.log,
-		Committed: m.committed, LastSeen: m.lastSeen, Reconfig: m.o.Reconfig, LogSync: m.o.LogSync, SnapSync: m.o.SnapSync,
-		Oracle: m.o.Oracle, Granted: m.oracle.granted, EpochWait: m.o.EpochWait, Timing: m.o.Timing,
-		MaxSnapSyncs: m.o.MaxSnapSyncs, MaxDiffSyncs: m.o.MaxDiffSyncs,
-		LastCounter: m.o.LastCounter, MaxBuffer: m.o.MaxBuffer,
-		Extensions: m.localExtensions() | m.keyExtensions(false),
+		ID:            m.o.ID,
+		AcceptedEpoch: m.accepted,
+		CurrentEpoch:  m.current,
+		Last:          m.r.applied,
+		Log:           m.log,
+		Committed:     m.committed,
+		LastSeen:      m.lastSeen,
+		Reconfig:      m.o.Reconfig,
+		LogSync:       m.o.LogSync,
+		SnapSync:      m.o.SnapSync,
+		Oracle:        m.o.Oracle,
+		Granted:       m.oracle.granted,
+		EpochWait:     m.o.EpochWait,
+		Timing:        m.o.Timing,
+		MaxSnapSyncs:  m.o.MaxSnapSyncs,
+		MaxDiffSyncs:  m.o.MaxDiffSyncs,
+		LastCounter:   m.o.LastCounter,
+		MaxBuffer:     m.o.MaxBuffer,
+		Extensions:    m.localExtensions() | m.keyExtensions(false),
 	}, m.now())
 	m.nextReady.role = &Role{State: proto.Leading, Leader: m.o.ID}
 }
@@ -231,7 +244,9 @@ func (m *Member) deliver(d *zab.Delivery) error {
 			// [Member.recordProposedConfig].
 			if c, err := quorum.ParseConfig(string(reconfigTxn(d.Txn.Data))); err == nil {
 				m.reconfig.toActivate = &committedReconfig{
-					config: c, leader: d.Leader, zxid: d.Txn.Zxid,
+					config: c,
+					leader: d.Leader,
+					zxid:   d.Txn.Zxid,
 				}
 			}
 		}

@@ -11,11 +11,21 @@ import (
 // reapFixture returns a leader with empty containers that are due for removal.
 func reapFixture(t *testing.T, containers int, interval proto.Millis, perMinute int) *fixture {
 	t.Helper()
-	f := &fixture{t: t, r: New(Options{
-		ServerID: 1, Tick: 1000, MinSessionTimeout: 2000, MaxSessionTimeout: 20000, StrictDigest: true,
-		ReapInterval: interval, ReapPerCheck: 1000, ReapPerMinute: perMinute, MaxNeverUsed: 1,
-		Znode: znode.Options{ExtendedTypes: true},
-	})}
+	f := &fixture{
+		t: t,
+		r: New(Options{
+			ServerID:          1,
+			Tick:              1000,
+			MinSessionTimeout: 2000,
+			MaxSessionTimeout: 20000,
+			StrictDigest:      true,
+			ReapInterval:      interval,
+			ReapPerCheck:      1000,
+			ReapPerMinute:     perMinute,
+			MaxNeverUsed:      1,
+			Znode:             znode.Options{ExtendedTypes: true},
+		}),
+	}
 	f.advance(1)
 	if err := f.r.Lead(); err != nil {
 		t.Fatal(err)

@@ -34,8 +34,11 @@ func (m *Member) updatePlanner() {
 	}
 	committed, lastSeen := m.leader.Configs()
 	m.r.planner.SetEnsemble(znode.Ensemble{
-		Config: lastSeen, Pending: lastSeen.Version > committed.Version, Synced: m.leader.InSync(),
-		Standalone: m.o.Rules.Standalone, MultiAddress: m.o.Rules.MultiAddress,
+		Config:       lastSeen,
+		Pending:      lastSeen.Version > committed.Version,
+		Synced:       m.leader.InSync(),
+		Standalone:   m.o.Rules.Standalone,
+		MultiAddress: m.o.Rules.MultiAddress,
 	})
 }
 

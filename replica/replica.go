@@ -171,7 +171,10 @@ type Counts struct {
 // [Member].
 func New(opt Options) *Replica {
 	return &Replica{
-		opt: opt, bySession: map[proto.SessionID]*Conn{}, watches: watch.New(), tree: znode.New(opt.Znode),
+		opt:       opt,
+		bySession: map[proto.SessionID]*Conn{},
+		watches:   watch.New(),
+		tree:      znode.New(opt.Znode),
 	}
 }
 

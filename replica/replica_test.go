@@ -25,9 +25,18 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	f := &fixture{t: t, r: New(Options{
-		ServerID: 1, Tick: 1000, MinSessionTimeout: 2000, MaxSessionTimeout: 20000, ReapInterval: 60000, ReapPerCheck: 100, StrictDigest: true,
-	})}
+	f := &fixture{
+		t: t,
+		r: New(Options{
+			ServerID:          1,
+			Tick:              1000,
+			MinSessionTimeout: 2000,
+			MaxSessionTimeout: 20000,
+			ReapInterval:      60000,
+			ReapPerCheck:      100,
+			StrictDigest:      true,
+		}),
+	}
 	f.advance(1)
 	if err := f.r.Lead(); err != nil {
 		t.Fatal(err)
@@ -342,7 +351,10 @@ func TestSetWatchesSendsWhatWasMissed(t *testing.T) {
 	f.submit(c, 3, proto.OpCreate, create("/old/kid", 0))
 	f.commit()
 	body := &proto.SetWatches{
-		RelativeZxid: 2, DataWatches: []string{"/old", "/new", "/gone"}, ExistWatches: []string{"/new", "/later"}, ChildWatches: []string{"/old", "/new"},
+		RelativeZxid: 2,
+		DataWatches:  []string{"/old", "/new", "/gone"},
+		ExistWatches: []string{"/new", "/later"},
+		ChildWatches: []string{"/old", "/new"},
 	}
 	buf, fx := f.r.Read(c, &Request{Xid: proto.XidSetWatches, Op: proto.OpSetWatches, Body: body.Append(nil)}, nil)
 	if fx.Err != proto.OK {

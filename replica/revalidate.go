@@ -58,7 +58,10 @@ func (m *Member) revalidate(learner proto.ServerID, owner session.Owner, t proto
 	}
 	m.revalidations.byLearner[learner]++
 	m.revalidations.learners = append(m.revalidations.learners, pendingRevalidation{
-		ticket: m.leader.Confirm(), learner: learner, owner: owner, touch: t,
+		ticket:  m.leader.Confirm(),
+		learner: learner,
+		owner:   owner,
+		touch:   t,
 	})
 }
 
@@ -102,7 +105,9 @@ func (m *Member) answerLearners() {
 func (m *Member) sendRevalidation(to proto.ServerID, s proto.SessionID, valid bool) {
 	v := proto.Revalidation{Session: s, Valid: valid}
 	m.leader.Send(to, proto.QuorumPacket{
-		Type: proto.PacketRevalidate, Zxid: -1, Data: v.Append(nil),
+		Type: proto.PacketRevalidate,
+		Zxid: -1,
+		Data: v.Append(nil),
 	})
 }
 

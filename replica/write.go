@@ -393,8 +393,16 @@ func (r *Replica) runRead(c *Conn, req *Request) {
 		r.Register(c, effect.Watch)
 	}
 	r.emit(Output{
-		Conn: c, Start: start, End: len(r.buf), Close: effect.Close, Reply: true,
-		Xid: req.Xid, Op: req.Op, Err: effect.Err, At: req.At, Zxid: r.applied,
+		Conn:  c,
+		Start: start,
+		End:   len(r.buf),
+		Close: effect.Close,
+		Reply: true,
+		Xid:   req.Xid,
+		Op:    req.Op,
+		Err:   effect.Err,
+		At:    req.At,
+		Zxid:  r.applied,
 	})
 	if effect.Close {
 		if c.local && req.Op == proto.OpCloseSession {
@@ -427,8 +435,17 @@ func (r *Replica) answerWrite(c *Conn, p *pendingWrite, res *znode.Result) {
 		endFrame(r.buf, start)
 	}
 	r.emit(Output{
-		Conn: c, Start: start, End: len(r.buf), Close: closing, Reply: true, Lost: !c.open,
-		Xid: p.xid, Op: p.op, Err: code, At: p.at, Zxid: r.applied,
+		Conn:  c,
+		Start: start,
+		End:   len(r.buf),
+		Close: closing,
+		Reply: true,
+		Lost:  !c.open,
+		Xid:   p.xid,
+		Op:    p.op,
+		Err:   code,
+		At:    p.at,
+		Zxid:  r.applied,
 	})
 	if closing {
 		r.Disconnect(c)

@@ -104,8 +104,17 @@ func (n node) withoutSilentFields() node {
 func (c *checker) init(w *World) {
 	n := w.o.paths()
 	*c = checker{
-		w: w, txns: map[proto.Zxid]*txn{}, states: map[proto.Zxid]*state{0: {nodes: make([]node, n)}}, epochStarts: map[proto.Epoch]epochStart{},
-		isCommitted: map[proto.Zxid]bool{0: true}, changes: make([][]proto.Zxid, n+1), writtenBy: map[string]proto.Zxid{}, cxids: map[proto.SessionID]int32{}, history: make([][]operation, w.o.Keys), fullSince: make([]Time, w.o.Keys), counts: map[string]int{},
+		w:           w,
+		txns:        map[proto.Zxid]*txn{},
+		states:      map[proto.Zxid]*state{0: {nodes: make([]node, n)}},
+		epochStarts: map[proto.Epoch]epochStart{},
+		isCommitted: map[proto.Zxid]bool{0: true},
+		changes:     make([][]proto.Zxid, n+1),
+		writtenBy:   map[string]proto.Zxid{},
+		cxids:       map[proto.SessionID]int32{},
+		history:     make([][]operation, w.o.Keys),
+		fullSince:   make([]Time, w.o.Keys),
+		counts:      map[string]int{},
 	}
 }
 

@@ -172,8 +172,16 @@ type request struct {
 func newClient(w *World, index int) *client {
 	n := w.o.paths()
 	return &client{
-		w: w, index: index, node: w.o.Voters + w.o.Observers + index, watches: make([]oneTimeWatch, n+1), versions: make([]int32, n), lastServer: -1, preferredServer: -1,
-		persistentWatches: make([]persistentWatch, n+1), recursiveWatch: make([]persistentWatch, n), user: w.o.userOf(index),
+		w:                 w,
+		index:             index,
+		node:              w.o.Voters + w.o.Observers + index,
+		watches:           make([]oneTimeWatch, n+1),
+		versions:          make([]int32, n),
+		lastServer:        -1,
+		preferredServer:   -1,
+		persistentWatches: make([]persistentWatch, n+1),
+		recursiveWatch:    make([]persistentWatch, n),
+		user:              w.o.userOf(index),
 	}
 }
 
@@ -219,7 +227,11 @@ func (c *client) connect() {
 		}
 		h.accept(there)
 		here.send(&proto.ConnectRequest{
-			LastZxidSeen: c.last, Timeout: w.o.SessionTimeout, SessionID: c.session, Passwd: c.password(), HasReadOnly: true,
+			LastZxidSeen: c.last,
+			Timeout:      w.o.SessionTimeout,
+			SessionID:    c.session,
+			Passwd:       c.password(),
+			HasReadOnly:  true,
 		})
 		c.checkTimeout(here)
 		// Sometimes a client leaves before its session is established at this server. The

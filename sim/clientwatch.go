@@ -57,7 +57,10 @@ func (c *client) resetWatches() {
 		c.setWatches(proto.OpSetWatches2, sw.Append(nil))
 	case len(sw.DataWatches)+len(sw.ExistWatches)+len(sw.ChildWatches) > 0:
 		old := proto.SetWatches{
-			RelativeZxid: sw.RelativeZxid, DataWatches: sw.DataWatches, ExistWatches: sw.ExistWatches, ChildWatches: sw.ChildWatches,
+			RelativeZxid: sw.RelativeZxid,
+			DataWatches:  sw.DataWatches,
+			ExistWatches: sw.ExistWatches,
+			ChildWatches: sw.ChildWatches,
 		}
 		c.setWatches(proto.OpSetWatches, old.Append(nil))
 	}

@@ -32,7 +32,11 @@ func (a *action) body(w *World, b []byte) []byte {
 	switch a.op {
 	case proto.OpCreateTTL:
 		r := proto.CreateTTLRequest{
-			Path: path, Data: []byte(a.value), ACL: a.acl.entries(), Flags: a.mode, TTL: int64(timeToLive),
+			Path:  path,
+			Data:  []byte(a.value),
+			ACL:   a.acl.entries(),
+			Flags: a.mode,
+			TTL:   int64(timeToLive),
 		}
 		return r.Append(b)
 	case proto.OpCreate2, proto.OpCreateContainer:

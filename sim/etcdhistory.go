@@ -57,7 +57,11 @@ func (w *World) etcdHistory() *EtcdHistory {
 		}
 		if r.IsInternal() {
 			h.Operations = append(h.Operations, EtcdOperation{
-				Client: client, Record: body, Call: w.etcd.logged[z], Return: w.etcd.at[z].time, Persisted: true,
+				Client:    client,
+				Record:    body,
+				Call:      w.etcd.logged[z],
+				Return:    w.etcd.at[z].time,
+				Persisted: true,
 			})
 			client++
 		}

@@ -138,7 +138,10 @@ func (u *etcdUser) txn(key []byte) *pb.TxnRequest {
 	w, c := u.w, &u.w.etcd
 	q := &pb.TxnRequest{
 		Compare: []*pb.Compare{{
-			Key: key, Target: pb.Compare_MOD, Result: pb.Compare_EQUAL, TargetUnion: &pb.Compare_ModRevision{ModRevision: c.acked[string(key)]},
+			Key:         key,
+			Target:      pb.Compare_MOD,
+			Result:      pb.Compare_EQUAL,
+			TargetUnion: &pb.Compare_ModRevision{ModRevision: c.acked[string(key)]},
 		}},
 		Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key}}}},
 	}
@@ -252,7 +255,11 @@ type etcdState struct {
 
 func (c *etcdChecker) init(w *World) {
 	*c = etcdChecker{
-		w: w, acked: map[string]int64{}, at: map[proto.Zxid]etcdState{}, logged: map[proto.Zxid]int64{}, bodies: map[proto.Zxid][]byte{},
+		w:       w,
+		acked:   map[string]int64{},
+		at:      map[proto.Zxid]etcdState{},
+		logged:  map[proto.Zxid]int64{},
+		bodies:  map[proto.Zxid][]byte{},
 		streams: map[mvcc.StreamID]*etcdWatcher{},
 		first:   new(mvcc.Memory),
 	}

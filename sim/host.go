@@ -210,10 +210,18 @@ func (h *Host) start() {
 
 func (h *Host) replicaOptions() replica.Options {
 	return replica.Options{
-		ServerID: h.id, QuorumSync: h.w.o.QuorumSync, Tick: h.w.o.Tick, MinSessionTimeout: 100, MaxSessionTimeout: 60000,
-		ReapInterval: 300, ReapPerCheck: 100, StrictDigest: true,
-		Znode: znode.Options{Reconfig: h.w.o.Reconfigure > 0, ExtendedTypes: h.w.o.Reaping},
-		Etcd:  h.w.o.EtcdUsers > 0, LocalSessions: h.w.o.LocalSessions, UpgradeLocal: h.w.o.LocalSessions,
+		ServerID:          h.id,
+		QuorumSync:        h.w.o.QuorumSync,
+		Tick:              h.w.o.Tick,
+		MinSessionTimeout: 100,
+		MaxSessionTimeout: 60000,
+		ReapInterval:      300,
+		ReapPerCheck:      100,
+		StrictDigest:      true,
+		Znode:             znode.Options{Reconfig: h.w.o.Reconfigure > 0, ExtendedTypes: h.w.o.Reaping},
+		Etcd:              h.w.o.EtcdUsers > 0,
+		LocalSessions:     h.w.o.LocalSessions,
+		UpgradeLocal:      h.w.o.LocalSessions,
 	}
 }
 
@@ -228,10 +236,21 @@ func (h *Host) memberOptions() replica.MemberOptions {
 		syncs = 1
 	}
 	return replica.MemberOptions{
-		ReadOnly: o.ReadOnly, Oracle: o.Oracle, ObserverCache: cache, LastCounter: o.LastCounter, SnapSync: o.SnapSync, EpochWait: o.EpochWait,
-		MaxSnapSyncs: syncs, MaxDiffSyncs: syncs,
-		ID: h.id, Committed: h.config, LastSeen: h.lastSeenConfig, Reconfig: o.Reconfigure > 0, LogSync: o.LogSync, MaxNotification: o.MaxNotification,
-		Timing: zab.Timing{Tick: o.Tick, InitLimit: o.InitLimit, SyncLimit: o.SyncLimit},
+		ReadOnly:        o.ReadOnly,
+		Oracle:          o.Oracle,
+		ObserverCache:   cache,
+		LastCounter:     o.LastCounter,
+		SnapSync:        o.SnapSync,
+		EpochWait:       o.EpochWait,
+		MaxSnapSyncs:    syncs,
+		MaxDiffSyncs:    syncs,
+		ID:              h.id,
+		Committed:       h.config,
+		LastSeen:        h.lastSeenConfig,
+		Reconfig:        o.Reconfigure > 0,
+		LogSync:         o.LogSync,
+		MaxNotification: o.MaxNotification,
+		Timing:          zab.Timing{Tick: o.Tick, InitLimit: o.InitLimit, SyncLimit: o.SyncLimit},
 	}
 }
 

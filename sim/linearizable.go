@@ -37,7 +37,14 @@ func (c *checker) record(cl *client, r *request, n *node, err proto.ErrCode) {
 		n = nil // it may have been applied before the last recorded requests
 	}
 	o := operation{
-		client: cl.index, op: r.op, key: r.key, value: r.value, expected: r.version, call: r.call, ret: c.w.now, err: err,
+		client:   cl.index,
+		op:       r.op,
+		key:      r.key,
+		value:    r.value,
+		expected: r.version,
+		call:     r.call,
+		ret:      c.w.now,
+		err:      err,
 	}
 	switch r.op {
 	case proto.OpGetData:

@@ -48,9 +48,24 @@ type Options struct {
 // DefaultOptions returns the options of a small ensemble without special features.
 func DefaultOptions() Options {
 	return Options{
-		Voters: 3, Clients: 3, Keys: 4, Pipeline: 3, Think: 20 * Millisecond, QuorumSync: true, LogSync: true, Tick: 200,
-		InitLimit: 10, SyncLimit: 5, MaxNotification: 2000, SessionTimeout: 2000, Latency: Millisecond, Fsync: 2 * Millisecond,
-		Turn: Millisecond, Redial: 50 * Millisecond, SnapshotEvery: 200, LogSize: 32 << 10,
+		Voters:          3,
+		Clients:         3,
+		Keys:            4,
+		Pipeline:        3,
+		Think:           20 * Millisecond,
+		QuorumSync:      true,
+		LogSync:         true,
+		Tick:            200,
+		InitLimit:       10,
+		SyncLimit:       5,
+		MaxNotification: 2000,
+		SessionTimeout:  2000,
+		Latency:         Millisecond,
+		Fsync:           2 * Millisecond,
+		Turn:            Millisecond,
+		Redial:          50 * Millisecond,
+		SnapshotEvery:   200,
+		LogSize:         32 << 10,
 	}
 }
 
@@ -115,8 +130,10 @@ func NewWorld(seed uint64, o Options) *World {
 	for i := range o.Voters + o.Observers {
 		addr := quorum.PeerAddr{Host: fmt.Sprintf("h%d", i+1), Quorum: 2888, Election: 3888}
 		w.config.Members = append(w.config.Members, quorum.Member{
-			ID: proto.ServerID(i + 1), Addrs: []quorum.PeerAddr{addr}, Observer: i >= o.Voters,
-			Client: proto.HostPort{Host: fmt.Sprintf("10.0.0.%d", i+1), Port: 2181},
+			ID:       proto.ServerID(i + 1),
+			Addrs:    []quorum.PeerAddr{addr},
+			Observer: i >= o.Voters,
+			Client:   proto.HostPort{Host: fmt.Sprintf("10.0.0.%d", i+1), Port: 2181},
 		})
 	}
 	if o.Groups != 0 {

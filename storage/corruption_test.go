@@ -115,7 +115,9 @@ func TestEveryCorruptByteIsDetected(t *testing.T) {
 	last := states[len(states)-1]
 	end := bytes.LastIndexByte(last.after, proto.TxnEOR) + 1
 	for name, log := range map[string][]byte{
-		"zebu": last.after, "zebu, after a power cut": last.synced, "ZooKeeper": withoutTrailers(t, last.after),
+		"zebu":                    last.after,
+		"zebu, after a power cut": last.synced,
+		"ZooKeeper":               withoutTrailers(t, last.after),
 	} {
 		if last, err := lastRead(t, log); last != 7 || err != nil {
 			t.Fatalf("%s: the whole log is read up to %v: %v", name, last, err)
@@ -149,8 +151,11 @@ func TestRecoveryAfterEveryPowerLoss(t *testing.T) {
 		step = 5
 	}
 	for name, last := range map[string][][]byte{
-		"text": {text}, "zeros": {zeroData}, "small": {text[:9], zeroData[:3], text[:200]}, "several": {text[:300], zeroData, text[:5]},
-		"one": {nil},
+		"text":    {text},
+		"zeros":   {zeroData},
+		"small":   {text[:9], zeroData[:3], text[:200]},
+		"several": {text[:300], zeroData, text[:5]},
+		"one":     {nil},
 	} {
 		for shift := 0; shift < sectorSize; shift += step {
 			states := writeLog(t, [][]byte{text[:50]}, [][]byte{text[:shift], zeroData[:600]}, last)

@@ -34,8 +34,21 @@ func fullImage() *memImage {
 		memNode{path: "/empty", data: []byte{}, aclID: -1},
 		memNode{path: "/big", data: bytes.Repeat([]byte("0123456789abcdef"), 200_000), aclID: 1},
 		memNode{path: "/" + strings.Repeat("long", 300_000), data: []byte("x"), aclID: 1},
-		memNode{path: "/stat", aclID: 1, stat: proto.StatPersisted{
-			Czxid: 1, Mzxid: 2, Ctime: 3, Mtime: 4, Version: 5, Cversion: 6, Aversion: 7, EphemeralOwner: -8, Pzxid: 9}},
+		memNode{
+			path:  "/stat",
+			aclID: 1,
+			stat: proto.StatPersisted{
+				Czxid:          1,
+				Mzxid:          2,
+				Ctime:          3,
+				Mtime:          4,
+				Version:        5,
+				Cversion:       6,
+				Aversion:       7,
+				EphemeralOwner: -8,
+				Pzxid:          9,
+			},
+		},
 	)
 	return m
 }

@@ -54,8 +54,15 @@ type Options struct {
 // DefaultOptions returns ZooKeeper's defaults (docs/configuration.md) for a data directory.
 func DefaultOptions(dataDir string) Options {
 	return Options{
-		DataDir: dataDir, FS: vfs.OS, PreallocBytes: 64 << 20, MaxRecord: 256 << 20, FsyncWarn: time.Second,
-		WriteDigest: true, WriteLastZxid: true, AutoCreateDir: true, AutoCreateDB: true,
+		DataDir:       dataDir,
+		FS:            vfs.OS,
+		PreallocBytes: 64 << 20,
+		MaxRecord:     256 << 20,
+		FsyncWarn:     time.Second,
+		WriteDigest:   true,
+		WriteLastZxid: true,
+		AutoCreateDir: true,
+		AutoCreateDB:  true,
 	}
 }
 

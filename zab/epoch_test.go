@@ -15,8 +15,13 @@ import (
 func sendEpochs(t *testing.T, epochs ...proto.Epoch) (written []proto.Epoch, acks []int32, end error) {
 	t.Helper()
 	l := NewLearner(LearnerOptions{
-		ID: 1, Leader: 2, AcceptedEpoch: 5, CurrentEpoch: 4, Last: proto.MakeZxid(4, 7), Log: NewCommitLog(0),
-		Timing: Timing{Tick: 1000, InitLimit: 10, SyncLimit: 5},
+		ID:            1,
+		Leader:        2,
+		AcceptedEpoch: 5,
+		CurrentEpoch:  4,
+		Last:          proto.MakeZxid(4, 7),
+		Log:           NewCommitLog(0),
+		Timing:        Timing{Tick: 1000, InitLimit: 10, SyncLimit: 5},
 	}, 1)
 	for _, e := range epochs {
 		l.Recv(proto.QuorumPacket{Type: proto.PacketLeaderInfo, Zxid: proto.MakeZxid(e, 0), Data: proto.AppendInt32(nil, proto.QuorumProtocolVersion)})

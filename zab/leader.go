@@ -128,8 +128,15 @@ func NewLeader(o LeaderOptions, now proto.Millis) *Leader {
 		lastEpoch = max(lastEpoch, o.Committed.Version.Epoch(), o.LastSeen.Version.Epoch())
 	}
 	l := &Leader{
-		o: o, log: o.Log, now: now, phaseSince: now, epoch: lastEpoch + 1,
-		committed: o.Committed, lastSeen: o.LastSeen, applied: o.Last, logged: o.Last,
+		o:          o,
+		log:        o.Log,
+		now:        now,
+		phaseSince: now,
+		epoch:      lastEpoch + 1,
+		committed:  o.Committed,
+		lastSeen:   o.LastSeen,
+		applied:    o.Last,
+		logged:     o.Last,
 	}
 	l.reported.Add(o.ID)
 	l.setVerifiers()
@@ -183,8 +190,11 @@ func (l *Leader) Ready() Ready {
 		r.Wake = l.wake()
 	}
 	l.ready = Ready{
-		Writes: l.ready.Writes[:0], Deliver: l.ready.Deliver[:0], Messages: l.ready.Messages[:0],
-		Drop: l.ready.Drop[:0], Queries: l.ready.Queries[:0],
+		Writes:   l.ready.Writes[:0],
+		Deliver:  l.ready.Deliver[:0],
+		Messages: l.ready.Messages[:0],
+		Drop:     l.ready.Drop[:0],
+		Queries:  l.ready.Queries[:0],
 	}
 	return r
 }

@@ -71,7 +71,9 @@ type Learner struct {
 func NewLearner(o LearnerOptions, now proto.Millis) *Learner {
 	l := &Learner{o: o, now: now, lastReceived: now, logged: o.Last, applied: o.Last}
 	info := proto.LearnerInfo{
-		ServerID: o.ID, ProtocolVersion: proto.QuorumProtocolVersion, ConfigVersion: int64(o.ConfigVersion),
+		ServerID:        o.ID,
+		ProtocolVersion: proto.QuorumProtocolVersion,
+		ConfigVersion:   int64(o.ConfigVersion),
 	}
 	t := proto.PacketFollowerInfo
 	if o.Observer {

@@ -75,8 +75,13 @@ func NewObserverMaster(o ObserverMasterOptions, now proto.Millis) *ObserverMaste
 		o.MaxDiffSyncs = DefaultMaxDiffSyncs
 	}
 	return &ObserverMaster{
-		o: o, now: now, cache: newCache(o.Cache, o.Log, o.Applied), applied: max(o.Applied, proto.MakeZxid(o.Epoch, 0)),
-		isActive: map[proto.SessionID]struct{}{}, owners: map[proto.SessionID]proto.ServerID{}, nextPing: now + o.Timing.pingInterval(),
+		o:        o,
+		now:      now,
+		cache:    newCache(o.Cache, o.Log, o.Applied),
+		applied:  max(o.Applied, proto.MakeZxid(o.Epoch, 0)),
+		isActive: map[proto.SessionID]struct{}{},
+		owners:   map[proto.SessionID]proto.ServerID{},
+		nextPing: now + o.Timing.pingInterval(),
 	}
 }
 
@@ -110,7 +115,10 @@ func (m *ObserverMaster) Ready() Ready {
 		r.Wake = m.nextPing
 	}
 	m.ready = Ready{
-		Deliver: m.ready.Deliver[:0], Messages: m.ready.Messages[:0], Drop: m.ready.Drop[:0], Queries: m.ready.Queries[:0],
+		Deliver:  m.ready.Deliver[:0],
+		Messages: m.ready.Messages[:0],
+		Drop:     m.ready.Drop[:0],
+		Queries:  m.ready.Queries[:0],
 	}
 	return r
 }

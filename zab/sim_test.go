@@ -113,8 +113,11 @@ type world struct {
 
 func newWorld(voters, observers []proto.ServerID) *world {
 	w := &world{
-		timing: Timing{Tick: 2000, InitLimit: 10, SyncLimit: 5}, size: 3,
-		trace: func(string, ...any) {}, established: map[proto.Epoch]proto.ServerID{}, fake: map[proto.ServerID]bool{},
+		timing:      Timing{Tick: 2000, InitLimit: 10, SyncLimit: 5},
+		size:        3,
+		trace:       func(string, ...any) {},
+		established: map[proto.Epoch]proto.ServerID{},
+		fake:        map[proto.ServerID]bool{},
 	}
 	w.config = testConfig(voters, observers, 0)
 	for i, id := range slices.Concat(voters, observers) {
@@ -209,8 +212,16 @@ func (w *world) close(l *link) {
 func (w *world) lead(h *host) {
 	h.from, h.views = map[proto.ServerID]*link{}, map[proto.ServerID][]Txn{}
 	h.leader = NewLeader(LeaderOptions{
-		ID: h.id, AcceptedEpoch: h.disk.accepted, CurrentEpoch: h.disk.current, Last: h.disk.last(), Log: h.log,
-		Committed: w.config, Reconfig: w.reconfig, LogSync: true, Timing: w.timing, Oracle: w.oracle,
+		ID:            h.id,
+		AcceptedEpoch: h.disk.accepted,
+		CurrentEpoch:  h.disk.current,
+		Last:          h.disk.last(),
+		Log:           h.log,
+		Committed:     w.config,
+		Reconfig:      w.reconfig,
+		LogSync:       true,
+		Timing:        w.timing,
+		Oracle:        w.oracle,
 	}, w.now)
 	w.flush(h)
 }
@@ -221,8 +232,16 @@ func (w *world) follow(h, leader *host) {
 	w.links = append(w.links, l)
 	h.leaderLink = l
 	h.learner = NewLearner(LearnerOptions{
-		ID: h.id, Leader: leader.id, Observer: h.observer, AcceptedEpoch: h.disk.accepted, CurrentEpoch: h.disk.current,
-		Last: h.disk.last(), Log: h.log, Refetch: h.refetch || h.disk.incomplete, Timing: w.timing, Extensions: proto.ExtTransfer,
+		ID:            h.id,
+		Leader:        leader.id,
+		Observer:      h.observer,
+		AcceptedEpoch: h.disk.accepted,
+		CurrentEpoch:  h.disk.current,
+		Last:          h.disk.last(),
+		Log:           h.log,
+		Refetch:       h.refetch || h.disk.incomplete,
+		Timing:        w.timing,
+		Extensions:    proto.ExtTransfer,
 	}, w.now)
 	h.refetch = false
 	w.flush(h)
@@ -252,8 +271,15 @@ func (h *host) learnerMaster() learnerMaster {
 func (w *world) serveObservers(h *host) {
 	h.from, h.views = map[proto.ServerID]*link{}, map[proto.ServerID][]Txn{}
 	h.master = NewObserverMaster(ObserverMasterOptions{
-		ID: h.id, Leader: h.leaderLink.leader.id, Epoch: h.learner.Epoch(), Applied: last(h.memory), Config: w.config, Log: h.log,
-		Cache: w.size * 40, LogSync: true, Timing: w.timing,
+		ID:      h.id,
+		Leader:  h.leaderLink.leader.id,
+		Epoch:   h.learner.Epoch(),
+		Applied: last(h.memory),
+		Config:  w.config,
+		Log:     h.log,
+		Cache:   w.size * 40,
+		LogSync: true,
+		Timing:  w.timing,
 	}, w.now)
 }
 
@@ -449,7 +475,9 @@ func (w *world) enqueue(h *host, m Message) {
 			if t.Zxid > m.LogAfter && t.Zxid <= m.LogThrough {
 				commit := proto.QuorumPacket{Type: proto.PacketCommit, Zxid: t.Zxid}
 				l.toLearner = append(l.toLearner, envelope{QuorumPacket: proto.QuorumPacket{
-					Type: proto.PacketProposal, Zxid: t.Zxid, Data: t.Data,
+					Type: proto.PacketProposal,
+					Zxid: t.Zxid,
+					Data: t.Data,
 				}}, envelope{QuorumPacket: commit})
 			}
 		}

@@ -82,7 +82,13 @@ func TestSyncLimits(t *testing.T) {
 	h.disk.log = []Txn{{Zxid: proto.MakeZxid(1, 1)}}
 	w.startHost(h)
 	l := NewLeader(LeaderOptions{
-		ID: 3, Last: last(h.memory), Log: h.log, Committed: w.config, Timing: w.timing, MaxSnapSyncs: 1, MaxDiffSyncs: 1,
+		ID:           3,
+		Last:         last(h.memory),
+		Log:          h.log,
+		Committed:    w.config,
+		Timing:       w.timing,
+		MaxSnapSyncs: 1,
+		MaxDiffSyncs: 1,
 	}, 0)
 	join := func(id proto.ServerID, observer bool, z proto.Zxid) {
 		info := proto.LearnerInfo{ServerID: id, ProtocolVersion: proto.QuorumProtocolVersion}
@@ -228,7 +234,14 @@ func TestLogAnswer(t *testing.T) {
 		}
 		w.startHost(h)
 		l := NewLeader(LeaderOptions{
-			ID: 1, AcceptedEpoch: 1, CurrentEpoch: 1, Last: z(10), Log: h.log, Committed: w.config, LogSync: true, Timing: w.timing,
+			ID:            1,
+			AcceptedEpoch: 1,
+			CurrentEpoch:  1,
+			Last:          z(10),
+			Log:           h.log,
+			Committed:     w.config,
+			LogSync:       true,
+			Timing:        w.timing,
 		}, 0)
 		info := proto.LearnerInfo{ServerID: 2, ProtocolVersion: proto.QuorumProtocolVersion}
 		l.LinkUp(2)
@@ -343,12 +356,19 @@ func TestVoterReturnsToElection(t *testing.T) {
 // because no other server could take over.
 func TestOnlyVoterMoves(t *testing.T) {
 	config := func(version proto.Zxid, host string) *quorum.Config {
-		return &quorum.Config{Version: version, Members: []quorum.Member{
-			{ID: 1, Addrs: []quorum.PeerAddr{{Host: host, Quorum: 2, Election: 3}}},
-		}}
+		return &quorum.Config{
+			Version: version,
+			Members: []quorum.Member{
+				{ID: 1, Addrs: []quorum.PeerAddr{{Host: host, Quorum: 2, Election: 3}}},
+			},
+		}
 	}
 	l := NewLeader(LeaderOptions{
-		ID: 1, Log: NewCommitLog(0), Committed: config(1, "a"), Reconfig: true, Timing: Timing{Tick: 100, InitLimit: 5, SyncLimit: 5},
+		ID:        1,
+		Log:       NewCommitLog(0),
+		Committed: config(1, "a"),
+		Reconfig:  true,
+		Timing:    Timing{Tick: 100, InitLimit: 5, SyncLimit: 5},
 	}, 0)
 	l.Wrote(AcceptEpoch)
 	l.Wrote(EnterEpoch)

@@ -24,9 +24,14 @@ func TestCloseOfASessionWithTooManyPathsToList(t *testing.T) {
 	}
 	name := strings.Repeat("n", 200)
 	create := func(i int) *Request {
-		body := proto.CreateRequest{Path: fmt.Sprintf("/%s-%d", name, i), Flags: proto.Ephemeral, ACL: []proto.ACL{{
-			Perms: proto.PermAll, ID: proto.ID{Scheme: "world", ID: "anyone"},
-		}}}
+		body := proto.CreateRequest{
+			Path:  fmt.Sprintf("/%s-%d", name, i),
+			Flags: proto.Ephemeral,
+			ACL: []proto.ACL{{
+				Perms: proto.PermAll,
+				ID:    proto.ID{Scheme: "world", ID: "anyone"},
+			}},
+		}
 		return &Request{Session: 7, Op: proto.OpCreate, Body: body.Append(nil)}
 	}
 	for i := range 6000 {

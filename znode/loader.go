@@ -82,8 +82,15 @@ func (l *Loader) AddNode(path string, data []byte, aclID int64, st *proto.StatPe
 	}
 	l.t.acls.entries[acl].refs++
 	m := meta{
-		czxid: st.Czxid, mzxid: st.Mzxid, pzxid: st.Pzxid, ctime: st.Ctime, mtime: st.Mtime, owner: st.EphemeralOwner,
-		version: st.Version, cversion: st.Cversion, aversion: st.Aversion,
+		czxid:    st.Czxid,
+		mzxid:    st.Mzxid,
+		pzxid:    st.Pzxid,
+		ctime:    st.Ctime,
+		mtime:    st.Mtime,
+		owner:    st.EphemeralOwner,
+		version:  st.Version,
+		cversion: st.Cversion,
+		aversion: st.Aversion,
 	}
 	if idx := l.t.insertWithoutIndex(parent, name, path, data, acl, &m); idx != root {
 		l.unindexed = append(l.unindexed, lookup{node: idx, hash: l.t.hashOf(idx)})

@@ -114,7 +114,14 @@ func (n *Node) NumChildren() int { return int(n.numChildren) }
 
 func (n *Node) persisted(st *proto.StatPersisted) {
 	*st = proto.StatPersisted{
-		Czxid: n.czxid, Mzxid: n.mzxid, Ctime: n.ctime, Mtime: n.mtime, Version: n.version, Cversion: n.cversion,
-		Aversion: n.aversion, EphemeralOwner: n.owner, Pzxid: n.pzxid,
+		Czxid:          n.czxid,
+		Mzxid:          n.mzxid,
+		Ctime:          n.ctime,
+		Mtime:          n.mtime,
+		Version:        n.version,
+		Cversion:       n.cversion,
+		Aversion:       n.aversion,
+		EphemeralOwner: n.owner,
+		Pzxid:          n.pzxid,
 	}
 }

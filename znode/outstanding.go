@@ -95,8 +95,12 @@ func (o *outstanding) readState(path string, s *state) bool {
 		return false
 	}
 	*s = state{
-		meta: n.meta, acl: o.t.ACL(n), children: int32(n.numChildren), size: int32(n.dataLen()), digest: n.digest,
-		exists: true,
+		meta:     n.meta,
+		acl:      o.t.ACL(n),
+		children: int32(n.numChildren),
+		size:     int32(n.dataLen()),
+		digest:   n.digest,
+		exists:   true,
 	}
 	return true
 }

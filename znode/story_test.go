@@ -227,8 +227,13 @@ func (s *storyRunner) request(c []string) (proto.OpCode, []byte) {
 func (s *storyRunner) plan(session int, c []string) string {
 	op, body := s.request(c)
 	s.zxid++
-	r := Request{Session: proto.SessionID(session), Cxid: int32(s.zxid), Op: op, Body: body,
-		IDs: append([]proto.ID{{Scheme: "ip", ID: fmt.Sprint("10.0.0.", session)}}, s.ids[session]...)}
+	r := Request{
+		Session: proto.SessionID(session),
+		Cxid:    int32(s.zxid),
+		Op:      op,
+		Body:    body,
+		IDs:     append([]proto.ID{{Scheme: "ip", ID: fmt.Sprint("10.0.0.", session)}}, s.ids[session]...),
+	}
 	txn := s.planner.Plan(nil, &r, s.zxid, proto.Millis(s.zxid))
 	s.planned = append(s.planned, txn)
 	d := proto.NewDecoder(txn)

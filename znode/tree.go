@@ -53,8 +53,14 @@ type Tree struct {
 
 // newEmpty returns a tree without any node, even the root.
 func newEmpty(opts Options) *Tree {
-	t := &Tree{opts: opts, top: root, index: newIndex(), acls: newACLTable(), owned: newOwned(),
-		quotas: map[string]struct{}{}}
+	t := &Tree{
+		opts:   opts,
+		top:    root,
+		index:  newIndex(),
+		acls:   newACLTable(),
+		owned:  newOwned(),
+		quotas: map[string]struct{}{},
+	}
 	t.dataSize = 1 // ZooKeeper also counts the root under its second path, "/"
 	return t
 }
@@ -255,11 +261,18 @@ func (t *Tree) Lookup(path string) *Node {
 // Stat sets st to n's metadata as clients see it.
 func (t *Tree) Stat(n *Node, st *proto.Stat) {
 	*st = proto.Stat{
-		Czxid: n.czxid, Mzxid: n.mzxid, Ctime: n.ctime, Mtime: n.mtime, Version: n.version, Aversion: n.aversion,
+		Czxid:    n.czxid,
+		Mzxid:    n.mzxid,
+		Ctime:    n.ctime,
+		Mtime:    n.mtime,
+		Version:  n.version,
+		Aversion: n.aversion,
 		// Clients see a cversion that counts creations and deletions. The number of deletions is
 		// the number of creations minus the number of children.
-		Cversion:   2*n.cversion - int32(n.numChildren),
-		DataLength: int32(n.dataLen()), NumChildren: int32(n.numChildren), Pzxid: n.pzxid,
+		Cversion:    2*n.cversion - int32(n.numChildren),
+		DataLength:  int32(n.dataLen()),
+		NumChildren: int32(n.numChildren),
+		Pzxid:       n.pzxid,
 	}
 	if t.opts.kind(n.owner) == ownerSession {
 		st.EphemeralOwner = n.owner
