@@ -42,7 +42,8 @@ func (as *answers) due(now proto.Millis, to proto.ServerID, asked receivedVote) 
 
 // answer sends v to one server, in answer to its notification n.
 func (e *Election) answer(now proto.Millis, to proto.ServerID, n *proto.Notification, v Vote) {
-	asked := receivedVote{Vote: Vote{n.Leader, n.Zxid, n.Round, n.PeerEpoch}, from: to, state: n.State}
+	vote := Vote{n.Leader, n.Zxid, n.Round, n.PeerEpoch}
+	asked := receivedVote{Vote: vote, from: to, state: n.State}
 	if e.answers.due(now, to, asked) {
 		e.send(to, v)
 	}

@@ -46,7 +46,7 @@ type Election struct {
 	configText          string          // committed as text
 	committedVerifier   quorum.Verifier // quorums of committed
 	verifier            quorum.Verifier // quorums of committed and, if it is newer, of lastSeen
-	voters              quorum.Set      // of both configurations
+	voters              quorum.Set      // the voters of both configurations
 	oracle              quorum.Oracle
 
 	started     bool
@@ -107,7 +107,12 @@ type Ready struct {
 // New returns the state of a server that has not started yet. It sends nothing and ignores
 // notifications until the first [Election.Start].
 func New(o Options) *Election {
-	e := &Election{id: o.ID, reconfig: o.Reconfig, minInterval: o.MinNotification, maxInterval: o.MaxNotification}
+	e := &Election{
+		id:          o.ID,
+		reconfig:    o.Reconfig,
+		minInterval: o.MinNotification,
+		maxInterval: o.MaxNotification,
+	}
 	if e.minInterval <= 0 {
 		e.minInterval = DefaultMinNotification
 	}
@@ -249,7 +254,14 @@ func (e *Election) PeerUp(now proto.Millis, id proto.ServerID) {
 // PeerDown reports that a peer refuses connections: its host answers, but no server is listening.
 // It is not called for a peer that does not answer at all.
 func (e *Election) PeerDown(now proto.Millis, id proto.ServerID) {
-	if e.voters.Has(id) && e.down.Add(id) && e.started && e.state == proto.Looking && !e.checkSuccessor(now) {
+	if !e.voters.Has(id) {
+		return
+	}
+	isNew := e.down.Add(id)
+	if !isNew || !e.started || e.state != proto.Looking {
+		return
+	}
+	if restarted := e.checkSuccessor(now); !restarted {
 		e.checkQuorum(now)
 	}
 }
@@ -348,7 +360,8 @@ func (e *Election) hasQuorum(rule quorum.Verifier, bs receivedVotes, b *received
 // start.
 func (e *Election) allMatch(b *receivedVote) bool {
 	for _, id := range e.voters.IDs() {
-		if e.verifier.Weight(id) == 0 || e.hadElection && e.down.Has(id) {
+		hasFailed := e.hadElection && e.down.Has(id)
+		if e.verifier.Weight(id) == 0 || hasFailed {
 			continue
 		}
 		if o := e.received.get(id); o == nil || !b.matches(o) {

@@ -122,7 +122,7 @@ func (c *faultInjector) fault() {
 // transferLeadership transfers leadership from l to successor. Some servers do not learn of it.
 func (c *faultInjector) transferLeadership(l, successor *host) {
 	for _, h := range c.hosts {
-		if l.e == nil || l.e.State() != proto.Leading || h != l && !c.follows(h, l) {
+		if l.e == nil || l.e.State() != proto.Leading || (h != l && !c.follows(h, l)) {
 			continue
 		}
 		if c.r.IntN(4) != 0 {

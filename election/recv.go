@@ -33,10 +33,11 @@ func (e *Election) Recv(now proto.Millis, from proto.ServerID, n *proto.Notifica
 		if n.State == proto.Looking && n.Round < e.round && e.voters.Has(e.id) {
 			e.answer(now, from, n, e.vote)
 		}
+		noCandidate := n.State == proto.Looking && n.Leader == proto.NoServer
 		switch {
 		case e.voters.Has(n.Leader):
 			e.count(now, receivedVote{Vote: v, from: from, state: n.State, version: n.Version})
-		case n.State == proto.Looking && n.Leader == proto.NoServer && n.Round > e.round && e.voters.Has(e.id) && e.hasData():
+		case noCandidate && n.Round > e.round && e.voters.Has(e.id) && e.hasData():
 			// The other server is a voter without a candidate. It ignores votes of earlier rounds,
 			// so it would never vote if this server stayed in its own round.
 			e.joinRound(now, v)
@@ -79,7 +80,8 @@ func (e *Election) countEarly(now proto.Millis) {
 // pending elsewhere. Then there may be no quorum without it. Servers that do not count it as a
 // voter ignore its answer.
 func (e *Election) supportsCandidate(n *proto.Notification) bool {
-	return e.state == proto.Looking && n.State == proto.Looking && n.Leader != proto.NoServer && e.hasData() && !e.voters.Has(e.id)
+	hasCandidate := n.State == proto.Looking && n.Leader != proto.NoServer
+	return hasCandidate && e.state == proto.Looking && e.hasData() && !e.voters.Has(e.id)
 }
 
 // answerNonVoter answers an observer or a server that is no member. Such a server needs the result
@@ -194,7 +196,8 @@ func (e *Election) countOutOfElection(now proto.Millis, b receivedVote) {
 		}
 	}
 	changed := e.outOfElection.put(b)
-	if e.hasQuorum(e.committedVerifier, e.outOfElection, &b) && e.checkLeader(e.outOfElection, b.Vote) {
+	hasQuorum := e.hasQuorum(e.committedVerifier, e.outOfElection, &b)
+	if hasQuorum && e.checkLeader(e.outOfElection, b.Vote) {
 		e.round = b.Round
 		e.decide(b.Vote)
 		return

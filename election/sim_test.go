@@ -136,7 +136,7 @@ func (n *network) flush(h *host) {
 func (n *network) push(p packet) {
 	link := [2]proto.ServerID{p.from.id, p.to.id}
 	n.sent++
-	if n.cut[link] || p.to.e == nil && !p.to.fake || n.lost(p.from, p.to) {
+	if n.cut[link] || (p.to.e == nil && !p.to.fake) || n.lost(p.from, p.to) {
 		return
 	}
 	p.seq = n.sent
@@ -150,7 +150,7 @@ func (n *network) push(p packet) {
 func (n *network) step(end proto.Millis) bool {
 	next := -1
 	for i := range n.queue {
-		if p := &n.queue[i]; next < 0 || p.at < n.queue[next].at || p.at == n.queue[next].at && p.seq < n.queue[next].seq {
+		if p := &n.queue[i]; next < 0 || p.at < n.queue[next].at || (p.at == n.queue[next].at && p.seq < n.queue[next].seq) {
 			next = i
 		}
 	}

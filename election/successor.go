@@ -26,10 +26,12 @@ func (e *Election) prefersSuccessor(now proto.Millis) bool {
 		return false
 	}
 	v := &e.successor.vote
-	if v.Leader == e.id || !e.voters.Has(v.Leader) || e.verifier.Weight(v.Leader) == 0 || !e.hasData() {
+	mayLead := e.voters.Has(v.Leader) && e.verifier.Weight(v.Leader) != 0
+	if v.Leader == e.id || !mayLead || !e.hasData() {
 		return false
 	}
-	if e.down.Has(v.Leader) || v.Leader == e.unreachable && now < e.unreachableUntil {
+	unreachable := v.Leader == e.unreachable && now < e.unreachableUntil
+	if e.down.Has(v.Leader) || unreachable {
 		return false
 	}
 	// Both votes name the same server, so less compares only the histories.
@@ -51,7 +53,7 @@ func (e *Election) awaitsSuccessor(b *receivedVote) bool {
 // server was waiting for the successor's vote, it restarts the election.
 func (e *Election) checkSuccessor(now proto.Millis) (restarted bool) {
 	s := &e.successor
-	if s.deadline == 0 || now < s.deadline && !e.down.Has(s.vote.Leader) {
+	if s.deadline == 0 || (now < s.deadline && !e.down.Has(s.vote.Leader)) {
 		return false
 	}
 	waiting := e.awaitsSuccessor(&receivedVote{Vote: e.vote})

@@ -32,8 +32,8 @@ func (v Vote) less(o Vote) bool {
 type receivedVote struct {
 	Vote
 	from    proto.ServerID
-	state   proto.PeerState // of the sender
-	version int32           // of the notification; see matches
+	state   proto.PeerState // the sender's state
+	version int32           // the notification's version; see matches
 }
 
 // matches reports whether b and o count as votes for the same leader (ZOOKEEPER-1732,

@@ -148,10 +148,13 @@ func (c *Config) checkGroups() error {
 			}
 			m := c.Member(id)
 			if m == nil {
-				return malformed{fmt.Errorf("group %d names server %d, which has no server line", g.ID, id)}
+				return malformed{fmt.Errorf("group %d names server %d, which has no server line",
+					g.ID, id)}
 			}
-			if m.Observer && !slices.ContainsFunc(c.Weights, func(w Weight) bool { return w.ID == id }) {
-				return malformed{fmt.Errorf("group %d names server %d, an observer without a weight", g.ID, id)}
+			hasWeight := slices.ContainsFunc(c.Weights, func(w Weight) bool { return w.ID == id })
+			if m.Observer && !hasWeight {
+				return malformed{fmt.Errorf("group %d names server %d, an observer without a "+
+					"weight", g.ID, id)}
 			}
 		}
 	}
@@ -210,7 +213,9 @@ func (c *Config) writeWeights(b *strings.Builder) {
 // String returns the value of the member's server.N line.
 func (m *Member) String() string {
 	addrs := slices.Clone(m.Addrs)
-	slices.SortStableFunc(addrs, func(a, b PeerAddr) int { return strings.Compare(hostText(a.Host), hostText(b.Host)) })
+	slices.SortStableFunc(addrs, func(a, b PeerAddr) int {
+		return strings.Compare(hostText(a.Host), hostText(b.Host))
+	})
 	var b strings.Builder
 	for i, a := range addrs {
 		if i > 0 {

@@ -132,7 +132,8 @@ func (c *Config) parseGroup(id int64, value string) error {
 func (c *Config) parseWeight(id proto.ServerID, value string) error {
 	v, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || v < 0 || v > maxWeight {
-		return malformed{fmt.Errorf("%q: expected a whole number from 0 to %d", value, int64(maxWeight))}
+		return malformed{fmt.Errorf("%q: expected a whole number from 0 to %d",
+			value, int64(maxWeight))}
 	}
 	for i := range c.Weights {
 		if c.Weights[i].ID == id {
@@ -145,7 +146,8 @@ func (c *Config) parseWeight(id proto.ServerID, value string) error {
 }
 
 // memberForm is the format of a server line, for messages.
-const memberForm = "host:quorumPort:electionPort[:participant|observer][;[clientHost:]clientPort[;[host:]secureClientPort]], " +
+const memberForm = "host:quorumPort:electionPort[:participant|observer]" +
+	"[;[clientHost:]clientPort[;[host:]secureClientPort]], " +
 	"an IPv6 address in brackets, several addresses separated by |"
 
 var errMember = errors.New("expected " + memberForm)
@@ -197,7 +199,7 @@ func parseClient(what, text string) (proto.HostPort, error) {
 		return proto.HostPort{}, nil
 	}
 	parts, err := hostParts(text)
-	if err != nil || len(parts) > 2 || len(parts) == 2 && !isHost(parts[0]) {
+	if err != nil || len(parts) > 2 || (len(parts) == 2 && !isHost(parts[0])) {
 		return proto.HostPort{}, errMember
 	}
 	addr := proto.HostPort{Host: "0.0.0.0"}
@@ -228,9 +230,8 @@ func parsePeer(parts []string) (PeerAddr, error) {
 // isHost reports whether s can be a host name or an address. It rejects characters that have a
 // meaning in the configuration or are not visible.
 func isHost(s string) bool {
-	return s != "" && !strings.ContainsAny(s, `[]|;,=\`) && !strings.ContainsFunc(s, func(r rune) bool {
-		return !unicode.IsPrint(r) || unicode.IsSpace(r)
-	})
+	invisible := func(r rune) bool { return !unicode.IsPrint(r) || unicode.IsSpace(r) }
+	return s != "" && !strings.ContainsAny(s, `[]|;,=\`) && !strings.ContainsFunc(s, invisible)
 }
 
 // hostParts splits s at colons. An IPv6 address in brackets is one part. Like Java, it ignores

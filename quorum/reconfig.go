@@ -55,7 +55,7 @@ func (c *Config) Next(r *proto.ReconfigRequest, rules Rules) (*Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	if n := next.Voters().Len(); n < 1 || n < 2 && rules.Standalone {
+	if n := next.Voters().Len(); n < 1 || (n < 2 && rules.Standalone) {
 		return nil, fmt.Errorf("reconfiguration: %d participants are too few", n)
 	}
 	if err := next.Check(); err != nil {
@@ -82,7 +82,9 @@ func replacement(list string, rules Rules) (*Config, error) {
 		}
 	}
 	voters, observers := next.Voters().Len(), next.Observers().Len()
-	if voters == 0 && (observers > 0 || !rules.Standalone) || voters == 1 && observers > 0 && rules.Standalone {
+	needsVoter := voters == 0 && (observers > 0 || !rules.Standalone)
+	standaloneWithObservers := voters == 1 && observers > 0 && rules.Standalone
+	if needsVoter || standaloneWithObservers {
 		return nil, malformed{fmt.Errorf("reconfiguration: %d participants and %d observers are "+
 			"not an ensemble", voters, observers)}
 	}
@@ -173,13 +175,16 @@ func (c *Config) join(m Member) error {
 func (m *Member) endpoints() []proto.HostPort {
 	all := []proto.HostPort{m.Client, m.SecureClient}
 	for _, a := range m.Addrs {
-		all = append(all, proto.HostPort{Host: a.Host, Port: a.Quorum}, proto.HostPort{Host: a.Host, Port: a.Election})
+		all = append(all,
+			proto.HostPort{Host: a.Host, Port: a.Quorum},
+			proto.HostPort{Host: a.Host, Port: a.Election})
 	}
 	var own []proto.HostPort
 	for _, e := range all {
 		e.Host = strings.ToLower(e.Host)
 		if a, err := netip.ParseAddr(e.Host); err == nil {
-			if a = a.Unmap(); a.IsLoopback() || a.IsUnspecified() {
+			a = a.Unmap()
+			if a.IsLoopback() || a.IsUnspecified() {
 				continue
 			}
 			e.Host = a.String()
@@ -203,7 +208,8 @@ func parseID(s string) (proto.ServerID, error) {
 func splitList(s, sep string) []string {
 	var list []string
 	for part := range strings.SplitSeq(s, sep) {
-		if part = strings.TrimSpace(part); part != "" {
+		part = strings.TrimSpace(part)
+		if part != "" {
 			list = append(list, part)
 		}
 	}

@@ -47,7 +47,7 @@ func (m *Majority) HasQuorum(acks Set) bool {
 // groups. Groups with a total weight of 0 do not count.
 type Hierarchical struct {
 	voters  Set
-	weights []weight // of all servers in groups, in ascending order of ids
+	weights []weight // has all servers in groups, in ascending order of ids
 	totals  []int64  // total weight of each group
 	counted int      // number of groups whose total is not 0
 }
@@ -79,7 +79,9 @@ func hierarchical(c *Config) *Hierarchical {
 func (h *Hierarchical) Voters() Set { return h.voters }
 
 func (h *Hierarchical) find(id proto.ServerID) (weight, bool) {
-	at, found := slices.BinarySearchFunc(h.weights, id, func(w weight, id proto.ServerID) int { return int(w.id - id) })
+	at, found := slices.BinarySearchFunc(h.weights, id, func(w weight, id proto.ServerID) int {
+		return int(w.id - id)
+	})
 	if !found {
 		return weight{}, false
 	}
@@ -173,5 +175,5 @@ func (o Oracle) Applies(v Verifier) bool { return o.Needed && v.Voters().Len() <
 
 // HasQuorum reports whether acks contains a quorum of v or the oracle replaces it.
 func (o Oracle) HasQuorum(v Verifier, acks Set) bool {
-	return v.HasQuorum(acks) || o.Applies(v) && o.Grants
+	return v.HasQuorum(acks) || (o.Applies(v) && o.Grants)
 }

@@ -96,7 +96,8 @@ func BenchmarkGetData(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		var fx Effect
-		if out, fx = r.Read(c, &get, out[:0]); fx.Err != proto.OK {
+		out, fx = r.Read(c, &get, out[:0])
+		if fx.Err != proto.OK {
 			b.Fatal(fx.Err)
 		}
 	}

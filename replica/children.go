@@ -20,7 +20,8 @@ type ChildrenReply struct {
 func (r *Replica) ReadChildren(c *Conn, req *Request) *ChildrenReply {
 	var body proto.PathWatchRequest
 	d := proto.NewDecoder(req.Body)
-	if body.Decode(&d); d.Err() != nil || !c.open || req.Refuse != proto.OK {
+	body.Decode(&d)
+	if d.Err() != nil || !c.open || req.Refuse != proto.OK {
 		return nil
 	}
 	n := r.tree.Lookup(body.Path)

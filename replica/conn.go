@@ -21,7 +21,7 @@ type Conn struct {
 	// changed in place.
 	IDs []proto.ID
 
-	hasReadOnly  bool // the handshake contained the byte readOnly, so the answer must contain it too
+	hasReadOnly  bool // the handshake had the byte readOnly, so the answer must have it too
 	open         bool // has a slot
 	disconnected bool // has been disconnected
 	local        bool // only this server knows its session
@@ -152,7 +152,8 @@ func (r *Replica) resume(c *Conn, req *proto.ConnectRequest, at proto.Millis) {
 			r.answerConnect(c, false, at)
 			return
 		}
-		r.newRevalidations = append(r.newRevalidations, pendingRevalidation{conn: c, receivedAt: at})
+		p := pendingRevalidation{conn: c, receivedAt: at}
+		r.newRevalidations = append(r.newRevalidations, p)
 	}
 }
 
@@ -230,7 +231,11 @@ func (r *Replica) Touch(c *Conn, at proto.Millis) {
 
 // answerConnect writes the ConnectResponse. A refused client's connection is closed after it.
 func (r *Replica) answerConnect(c *Conn, ok bool, at proto.Millis) {
-	resp := proto.ConnectResponse{HasReadOnly: c.hasReadOnly, ReadOnly: r.role == readOnly, Passwd: make([]byte, 16)}
+	resp := proto.ConnectResponse{
+		HasReadOnly: c.hasReadOnly,
+		ReadOnly:    r.role == readOnly,
+		Passwd:      make([]byte, 16),
+	}
 	if ok {
 		pw := session.Password(c.Session)
 		resp.Timeout, resp.SessionID, resp.Passwd = c.Timeout, c.Session, pw[:]

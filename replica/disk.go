@@ -32,7 +32,8 @@ func (m *Member) trackWrites(writes []zab.Write) (issued []zab.Write, stateFirst
 			issued = append(issued, w)
 			continue
 		case zab.SaveConfig:
-			if m.reconfig.fromLeader = m.recordProposedConfig(w.Config); m.reconfig.fromLeader == nil {
+			m.reconfig.fromLeader = m.recordProposedConfig(w.Config)
+			if m.reconfig.fromLeader == nil {
 				continue
 			}
 		case zab.Truncate, zab.InstallSnapshot:

@@ -33,13 +33,14 @@ type keySpace struct {
 	replaying bool
 	used      bool // there has been an etcd transaction, or the store is not empty
 
-	lessor  *mvcc.Lessor      // on the leader
+	lessor  *mvcc.Lessor      // only the leader has one
 	compact *mvcc.AutoCompact // nil if automatic compaction is off
 	// leasesPaused means that the leader's keys may be wrong, so it proposes nothing on its own.
 	leasesPaused bool
 
-	url               string          // where clients reach this server's etcd API, "" if unknown
-	session           proto.SessionID // identifies this server in transactions; 0 while it does not serve
+	url string // where clients reach this server's etcd API, "" if unknown
+	// session identifies this server in transactions. It is 0 while the server does not serve.
+	session           proto.SessionID
 	cxid              int32
 	transferComplete  bool    // leadership was transferred, so open calls were not proposed
 	waitingForTxn     []*Call // wait for their transaction, in the order of their cxids
@@ -48,11 +49,11 @@ type keySpace struct {
 	readPointAsk      int64                    // the pending question for a read point, or 0
 	readers           []*Call                  // wait for the next question for a read point
 	waitingForZxid    []*Call                  // wait until a zxid is applied
-	pendingKeepAlives map[mvcc.LeaseID][]*Call // keepalives that wait for a transaction on their lease
+	pendingKeepAlives map[mvcc.LeaseID][]*Call // wait for a transaction on their lease
 	done              []*Call
 	remoteResults     []*Call // finished calls of other servers
 	leases            LeaseCounts
-	result            mvcc.Result // of the transaction just applied
+	result            mvcc.Result // the result of the transaction just applied
 	deliveries        []mvcc.Delivery
 }
 
@@ -130,7 +131,8 @@ func (r *Replica) ConfirmEtcd(n int) error {
 		}
 		w.Record = nil
 	}
-	if k.waiting = k.waiting[n:]; len(k.waiting) == 0 {
+	k.waiting = k.waiting[n:]
+	if len(k.waiting) == 0 {
 		k.waiting = nil
 		k.store.Advance(r.applied)
 	}

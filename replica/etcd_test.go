@@ -152,7 +152,7 @@ func TestAnswersInAnyOrder(t *testing.T) {
 		f.r.handleAnswer(a)
 		want := []int{1, 1, 0, 1, 1, 0}[n]
 		calls := f.r.TakeCalls()
-		if len(calls) != want || want > 0 && calls[0].Value != int64(calls[0].Lease)+10 {
+		if len(calls) != want || (want > 0 && calls[0].Value != int64(calls[0].Lease)+10) {
 			t.Errorf("answer %d: %d calls", n, len(calls))
 		}
 	}

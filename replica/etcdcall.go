@@ -32,26 +32,26 @@ const (
 // [Replica.Call] on a standalone server. When it is answered, [Replica.TakeCalls] returns it.
 type Call struct {
 	Kind   CallKind
-	Record []byte       // of Propose: a record of package mvcc
-	Lease  mvcc.LeaseID // of Renew and Remaining
+	Record []byte       // Propose proposes this record of package mvcc
+	Lease  mvcc.LeaseID // Renew and Remaining use it
 	// Joining and Leaving are for Reconfigure, as in a reconfig request.
 	Joining, Leaving string
-	To               proto.ServerID // of TransferLeadership
+	To               proto.ServerID // TransferLeadership makes this server the leader
 	Handle           any            // belongs to the caller
 
-	Result mvcc.Result // of Propose
+	Result mvcc.Result // Propose sets it
 	// Value is the lease's TTL in seconds for Renew, or 0 if there is no such lease. For Remaining,
 	// it is the remaining time in seconds, or -1 if there is no such lease.
 	Value  int64
-	Config string // of Reconfigure: the new configuration
+	Config string // Reconfigure sets it to the new configuration
 	// URLs is for ClientURLs. It has a line for each known URL: the server's id, a space and the
 	// URL.
 	URLs string
 	Err  error         // there is no answer, or the mutation was not proposed
-	Code proto.ErrCode // of Reconfigure
+	Code proto.ErrCode // Reconfigure sets it
 
 	cxid int32
-	zxid proto.Zxid // of ReadPoint: the call is answered when this zxid is applied
+	zxid proto.Zxid // a ReadPoint is answered when this zxid is applied
 }
 
 // ask is a question to the leader.
@@ -86,13 +86,18 @@ func (r *Replica) TakeCalls() []*Call {
 // Call handles a call. Like Submit, it plans transactions but does not change the state.
 func (r *Replica) Call(c *Call) {
 	k := &r.kv
+	hasLeader := r.role == leading || r.role == forwarding
 	switch {
-	case k.store == nil || r.role != leading && r.role != forwarding:
+	case k.store == nil || !hasLeader:
 		k.finish(c, mvcc.ErrNoLeader)
 	case c.Kind == Propose:
 		r.propose(c, proto.OpEtcd, c.Record)
 	case c.Kind == Reconfigure:
-		req := proto.ReconfigRequest{JoiningServers: []byte(c.Joining), LeavingServers: []byte(c.Leaving), CurConfigID: -1}
+		req := proto.ReconfigRequest{
+			JoiningServers: []byte(c.Joining),
+			LeavingServers: []byte(c.Leaving),
+			CurConfigID:    -1,
+		}
 		r.propose(c, proto.OpReconfig, req.Append(nil))
 	case r.role == forwarding && c.Kind == ReadPoint:
 		k.readers = append(k.readers, c)
@@ -124,7 +129,12 @@ func (r *Replica) propose(c *Call, op proto.OpCode, body []byte) {
 		return
 	}
 	f := proto.ForwardedRequest{Session: k.session, Cxid: c.cxid, Op: op, Body: body}
-	p := proto.QuorumPacket{Type: proto.PacketRequest, Zxid: -1, Data: f.Append(nil), AuthInfo: gatewayIDs}
+	p := proto.QuorumPacket{
+		Type:     proto.PacketRequest,
+		Zxid:     -1,
+		Data:     f.Append(nil),
+		AuthInfo: gatewayIDs,
+	}
 	r.leaderRequests.packets = append(r.leaderRequests.packets, p)
 }
 
@@ -159,7 +169,8 @@ func (r *Replica) answerCall(hdr *proto.TxnHeader) {
 func (r *Replica) keepAlive(c *Call) {
 	if r.renewLease(c) == mvcc.HasCheckpoint {
 		r.kv.pendingKeepAlives[c.Lease] = append(r.kv.pendingKeepAlives[c.Lease], c)
-		r.proposeEtcd(&pb.LeaseCheckpointRequest{Checkpoints: []*pb.LeaseCheckpoint{{ID: int64(c.Lease)}}})
+		checkpoints := []*pb.LeaseCheckpoint{{ID: int64(c.Lease)}}
+		r.proposeEtcd(&pb.LeaseCheckpointRequest{Checkpoints: checkpoints})
 	}
 }
 
@@ -209,7 +220,9 @@ func (r *Replica) handleAnswer(a proto.Ask) {
 	if a.ID == k.readPointAsk {
 		k.readPointAsk = 0
 	}
-	i, found := slices.BinarySearchFunc(k.asks, a.ID, func(q ask, id int64) int { return cmp.Compare(q.id, id) })
+	i, found := slices.BinarySearchFunc(k.asks, a.ID, func(q ask, id int64) int {
+		return cmp.Compare(q.id, id)
+	})
 	if !found {
 		return
 	}
@@ -230,7 +243,8 @@ func (r *Replica) handleAnswer(a proto.Ask) {
 
 // finishAt answers a call when transaction z has been applied.
 func (r *Replica) finishAt(c *Call, z proto.Zxid) {
-	if c.zxid = z; z <= r.applied {
+	c.zxid = z
+	if z <= r.applied {
 		r.kv.finish(c, nil)
 		return
 	}

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"slices"
 
 	"zebu/proto"
 	"zebu/zab"
@@ -12,7 +13,7 @@ import (
 type peerInfo struct {
 	extensions map[proto.ServerID]proto.Extensions
 	maxBuffers map[proto.ServerID]int32  // jute.maxbuffer
-	urls       map[proto.ServerID]string // of the etcd API
+	urls       map[proto.ServerID]string // where each server offers the etcd API
 	observers  map[proto.ServerID]bool   // whether the last link was that of an observer
 }
 
@@ -63,7 +64,7 @@ func (m *Member) allServeEtcd() bool {
 		return true
 	}
 	committed, lastSeen := m.leader.Configs()
-	for _, s := range append(committed.Members[:len(committed.Members):len(committed.Members)], lastSeen.Members...) {
+	for _, s := range append(slices.Clip(committed.Members), lastSeen.Members...) {
 		if _, linked := m.owners[s.ID]; s.ID != m.o.ID && !linked {
 			return false
 		}

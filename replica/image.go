@@ -75,7 +75,8 @@ func (l *Loader) Finish(z proto.Zxid) error {
 		return err
 	}
 	var digestErr error
-	if got, on := tree.Digest(); on && l.at == z && l.version == proto.DigestVersion && got != l.digest {
+	got, on := tree.Digest()
+	if on && l.at == z && l.version == proto.DigestVersion && got != l.digest {
 		digestErr = fmt.Errorf("snapshot at %v: the tree has digest %#x instead of %#x", z, got,
 			l.digest)
 		if l.r.opt.StrictDigest || l.Whole {
@@ -124,7 +125,8 @@ func (r *Replica) DigestError() error { return r.digestError }
 func (r *Replica) replay(txn []byte) error {
 	d := proto.NewDecoder(txn)
 	var hdr proto.TxnHeader
-	if hdr.Decode(&d); d.Err() != nil {
+	hdr.Decode(&d)
+	if d.Err() != nil {
 		return fmt.Errorf("transaction after %v: header: %w", r.applied, d.Err())
 	}
 	return r.Replay(&hdr, d.Rest())

@@ -64,7 +64,7 @@ type keyCheck struct {
 
 // keyRounds is the leader's part in the comparison. It lives as long as the role.
 type keyRounds struct {
-	reports   map[proto.ServerID]*keyReport // of the learners that have asked for the digest
+	reports   map[proto.ServerID]*keyReport // has the learners that have asked for the digest
 	digestDue bool
 	decideDue bool
 	nextRound proto.Millis
@@ -80,7 +80,7 @@ type keyReport struct {
 	link    session.Owner
 	zxid    proto.Zxid // 0 before the first report
 	digest  uint64
-	differs bool     // from the leader's digest at zxid
+	differs bool     // the learner's digest at zxid is not the leader's
 	told    KeyState // the state that the learner has from this leader
 }
 

@@ -9,7 +9,7 @@ import (
 type keyTally struct {
 	shared       bool       // a quorum has the leader's keys
 	others       quorum.Set // the learners with other keys that a quorum shares, or empty
-	voterDiffers bool       // from the leader
+	voterDiffers bool       // a voter's digest is not the leader's
 	// incomplete means that reports are on their way: a voter in sync has not reported since the
 	// last doubt, or those that differ have not reported on the same zxid.
 	incomplete bool

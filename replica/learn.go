@@ -25,7 +25,9 @@ func (u *leaderRequests) clear() {
 	clear(u.packets)
 	clear(u.revalidations)
 	clear(u.activeConns)
-	u.packets, u.revalidations, u.activeConns = u.packets[:0], u.revalidations[:0], u.activeConns[:0]
+	u.packets = u.packets[:0]
+	u.revalidations = u.revalidations[:0]
+	u.activeConns = u.activeConns[:0]
 }
 
 // unknownZxid stands for the zxid of a forwarded request until its transaction arrives. Only the
@@ -36,12 +38,25 @@ const unknownZxid proto.Zxid = 1<<63 - 1
 // in order, so they are answered in order. c is nil if no client waits for the answer.
 func (r *Replica) forward(c *Conn, s proto.SessionID, req *Request, path string) {
 	f := proto.ForwardedRequest{Session: s, Cxid: req.Xid, Op: req.Op, Body: req.Body}
-	p := proto.QuorumPacket{Type: proto.PacketRequest, Zxid: -1, Data: f.Append(nil), AuthInfo: req.IDs}
+	p := proto.QuorumPacket{
+		Type:     proto.PacketRequest,
+		Zxid:     -1,
+		Data:     f.Append(nil),
+		AuthInfo: req.IDs,
+	}
 	r.leaderRequests.packets = append(r.leaderRequests.packets, p)
 	if c != nil {
 		c.submitted++
 	}
-	r.pending.push(pendingWrite{zxid: unknownZxid, session: s, conn: c, xid: req.Xid, op: req.Op, at: req.At, path: path})
+	r.pending.push(pendingWrite{
+		zxid:    unknownZxid,
+		session: s,
+		conn:    c,
+		xid:     req.Xid,
+		op:      req.Op,
+		at:      req.At,
+		path:    path,
+	})
 }
 
 // matchForwarded checks whether a committed transaction comes from a request that this learner has
@@ -85,7 +100,8 @@ func canProduce(op, txn proto.OpCode) bool {
 	case proto.OpSync:
 		return false
 	case proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL:
-		return txn == proto.OpCreate || txn == proto.OpCreate2 || txn == proto.OpCreateContainer || txn == proto.OpCreateTTL || txn == proto.OpError
+		return txn == proto.OpCreate || txn == proto.OpCreate2 || txn == proto.OpCreateContainer ||
+			txn == proto.OpCreateTTL || txn == proto.OpError
 	case proto.OpReconfig:
 		return txn == proto.OpReconfig || txn == proto.OpSetData || txn == proto.OpError
 	}
@@ -110,7 +126,8 @@ func (r *Replica) answerSync() {
 // revalidate asks the leader whether the session of c still exists.
 func (r *Replica) revalidate(c *Conn, at proto.Millis) {
 	data := proto.AppendTouches(nil, proto.Touch{Session: c.Session, Timeout: c.Timeout})
-	r.leaderRequests.packets = append(r.leaderRequests.packets, proto.QuorumPacket{Type: proto.PacketRevalidate, Zxid: -1, Data: data})
+	p := proto.QuorumPacket{Type: proto.PacketRevalidate, Zxid: -1, Data: data}
+	r.leaderRequests.packets = append(r.leaderRequests.packets, p)
 	r.leaderRequests.revalidations = append(r.leaderRequests.revalidations, revalidation{c, at})
 }
 
@@ -158,7 +175,9 @@ func (r *Replica) touches() []byte {
 }
 
 // planForwarded plans a request that a learner has forwarded. owner stands for the learner's link.
-func (r *Replica) planForwarded(owner session.Owner, f *proto.ForwardedRequest, ids []proto.ID) error {
+func (r *Replica) planForwarded(
+	owner session.Owner, f *proto.ForwardedRequest, ids []proto.ID,
+) error {
 	switch {
 	case f.Op == proto.OpCreateSession:
 		d := proto.NewDecoder(f.Body)

@@ -38,7 +38,7 @@ func (f *fixture) pass(leader *fixture, except ...int32) {
 		}
 		skip := forwarded.Op == proto.OpSync
 		for _, cxid := range except {
-			skip = skip || forwarded.Cxid == cxid && cxid != 0
+			skip = skip || (forwarded.Cxid == cxid && cxid != 0)
 		}
 		if skip {
 			continue

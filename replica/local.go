@@ -142,7 +142,8 @@ func createsEphemeral(op proto.OpCode, d *proto.Decoder) bool {
 func multiMakesEphemeral(d *proto.Decoder) bool {
 	for {
 		var h proto.MultiHeader
-		if h.Decode(d); d.Err() != nil || h.Done {
+		h.Decode(d)
+		if d.Err() != nil || h.Done {
 			return false
 		}
 		switch h.Op {
@@ -152,7 +153,8 @@ func multiMakesEphemeral(d *proto.Decoder) bool {
 			}
 		case proto.OpCreateTTL:
 			var c proto.CreateTTLRequest
-			if c.Decode(d); d.Err() == nil && c.Flags.Ephemeral() {
+			c.Decode(d)
+			if d.Err() == nil && c.Flags.Ephemeral() {
 				return true // in a multi, this is a create
 			}
 		case proto.OpCreateContainer:

@@ -18,7 +18,7 @@ type MemberOptions struct {
 	ID        proto.ServerID
 	Committed *quorum.Config // the committed configuration
 	LastSeen  *quorum.Config // the last proposed one; nil if it is the committed one
-	Rules     quorum.Rules   // for reconfigurations
+	Rules     quorum.Rules   // the rules for reconfigurations
 	Reconfig  bool           // reconfigEnabled
 	LogSync   bool           // learners may be synchronised from the log on disk
 	SnapSync  bool           // learners get only snapshots (forceSnapshotSync)
@@ -81,7 +81,7 @@ type Member struct {
 	phase    phase
 	leader   *zab.Leader
 	learner  *zab.Learner
-	master   *zab.ObserverMaster // of a follower that serves observers
+	master   *zab.ObserverMaster // nil unless this follower serves observers
 	leaderID proto.ServerID
 	serving  bool
 	readOnly bool     // serves reads without a leader
@@ -125,7 +125,7 @@ type electionTimer struct {
 type Role struct {
 	State  proto.PeerState
 	Leader proto.ServerID
-	Err    error // of Looking: why the previous role has ended
+	Err    error // why the previous role has ended, if State is Looking
 }
 
 // View is the snapshot that follows a SNAP packet to a learner.
@@ -503,7 +503,8 @@ func (m *Member) End(buf []byte, z proto.Zxid) {
 		m.arena = m.arena[:len(m.arena)+len(buf)]
 	}
 	p := zab.Proposal{Txn: zab.Txn{Zxid: z, Data: buf}, Config: m.r.planner.ProposedConfig()}
-	if err := m.leader.Propose(p); err != nil && !errors.Is(err, zab.ErrEnded) && !errors.Is(err, zab.ErrRollover) {
+	err := m.leader.Propose(p)
+	if err != nil && !errors.Is(err, zab.ErrEnded) && !errors.Is(err, zab.ErrRollover) {
 		// The planner and the leader disagree about this epoch.
 		panic(fmt.Sprintf("proposal: %v", err))
 	}

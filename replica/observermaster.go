@@ -69,7 +69,8 @@ func (m *Member) addObserverMasterOutput(z *zab.Ready) {
 		z.Deliver = slices.Concat(o.Deliver, z.Deliver)
 	}
 	z.Messages = append(z.Messages, o.Messages...)
-	z.Drop, z.Queries, z.Wake = slices.Clone(o.Drop), slices.Clone(o.Queries), minDeadline(z.Wake, o.Wake)
+	z.Drop, z.Queries = slices.Clone(o.Drop), slices.Clone(o.Queries)
+	z.Wake = minDeadline(z.Wake, o.Wake)
 }
 
 // forwardToObserver reports whether an answer of the leader was for an observer. If so, it has been

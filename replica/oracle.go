@@ -20,8 +20,8 @@ func (m *Member) AsksOracle() bool {
 	case !m.o.Oracle:
 	case m.leader != nil:
 		wanted = m.leader.AsksOracle()
-	default:
-		wanted = m.el.State() == proto.Looking && m.committed.Voters().Union(m.newestConfig().Voters()).Len() <= 2
+	case m.el.State() == proto.Looking:
+		wanted = m.committed.Voters().Union(m.newestConfig().Voters()).Len() <= 2
 	}
 	if !wanted {
 		m.oracle.askAt = 0

@@ -5,12 +5,12 @@ import "zebu/proto"
 // pendingWrite is a write or a sync that is answered when a zxid has been applied.
 type pendingWrite struct {
 	zxid    proto.Zxid
-	session proto.SessionID // of a forwarded request
+	session proto.SessionID // only a forwarded request has one
 	conn    *Conn           // nil if no client waits for the answer
 	xid     int32
 	op      proto.OpCode
 	at      proto.Millis
-	path    string // of a sync; returned in the answer
+	path    string // the answer to a sync repeats it
 }
 
 // pendingQueue is a queue in the order of zxids. It is a ring buffer that grows.

@@ -8,7 +8,7 @@ import (
 // Watch is a one-shot watch that a read sets.
 type Watch struct {
 	Path  string // points into the request; "" if there is no watch
-	Child bool   // in the child table instead of the data table
+	Child bool   // the watch is in the child table, not in the data table
 }
 
 // Effect is what a read causes besides its reply.
@@ -22,7 +22,8 @@ type Effect struct {
 // [Replica.Read] needs exclusive access to the state.
 func Exclusive(op proto.OpCode) bool {
 	switch op {
-	case proto.OpSetWatches, proto.OpSetWatches2, proto.OpAddWatch, proto.OpRemoveWatches, proto.OpCheckWatches:
+	case proto.OpSetWatches, proto.OpSetWatches2, proto.OpAddWatch, proto.OpRemoveWatches,
+		proto.OpCheckWatches:
 		return true
 	}
 	return false
@@ -74,7 +75,7 @@ func (r *Replica) Read(c *Conn, req *Request, dst []byte) ([]byte, Effect) {
 	if req.Op == proto.OpSetWatches || req.Op == proto.OpSetWatches2 {
 		return r.setWatches(c, req, dst)
 	}
-	if req.Op == proto.OpCloseSession { // of a local session
+	if req.Op == proto.OpCloseSession { // the session is local
 		dst = appendReplyHeader(dst, req.Xid, r.applied, proto.OK)
 		endFrame(dst, start)
 		return dst, Effect{Close: true}
@@ -102,7 +103,9 @@ func (r *Replica) Read(c *Conn, req *Request, dst []byte) ([]byte, Effect) {
 // fail is an Effect with an error.
 func fail(code proto.ErrCode) Effect { return Effect{Err: code} }
 
-func (r *Replica) readBody(c *Conn, op proto.OpCode, d *proto.Decoder, dst []byte) ([]byte, Effect) {
+func (r *Replica) readBody(
+	c *Conn, op proto.OpCode, d *proto.Decoder, dst []byte,
+) ([]byte, Effect) {
 	switch op {
 	case proto.OpGetData, proto.OpExists, proto.OpGetChildren, proto.OpGetChildren2:
 		return r.readNode(c, op, d, dst)
@@ -125,14 +128,18 @@ func (r *Replica) readBody(c *Conn, op proto.OpCode, d *proto.Decoder, dst []byt
 }
 
 // readNode handles the reads of one node that can set a watch (docs/protocol/client.md#reads).
-func (r *Replica) readNode(c *Conn, op proto.OpCode, d *proto.Decoder, dst []byte) ([]byte, Effect) {
+func (r *Replica) readNode(
+	c *Conn, op proto.OpCode, d *proto.Decoder, dst []byte,
+) ([]byte, Effect) {
 	var req proto.PathWatchRequest
-	if req.Decode(d); d.Err() != nil {
+	req.Decode(d)
+	if d.Err() != nil {
 		return dst, fail(proto.ErrMarshalling)
 	}
 	var effect Effect
 	if req.Watch {
-		effect.Watch = Watch{Path: req.Path, Child: op == proto.OpGetChildren || op == proto.OpGetChildren2}
+		child := op == proto.OpGetChildren || op == proto.OpGetChildren2
+		effect.Watch = Watch{Path: req.Path, Child: child}
 	}
 	n := r.tree.Lookup(req.Path)
 	if n == nil {

@@ -11,7 +11,8 @@ import (
 // getACL requires READ or ADMIN. Without ADMIN, the digests are masked (CVE-2019-0201).
 func (r *Replica) getACL(c *Conn, d *proto.Decoder, dst []byte) ([]byte, Effect) {
 	var req proto.PathRequest
-	if req.Decode(d); d.Err() != nil {
+	req.Decode(d)
+	if d.Err() != nil {
 		return dst, fail(proto.ErrMarshalling)
 	}
 	n := r.tree.Lookup(req.Path)
@@ -32,7 +33,8 @@ func (r *Replica) getACL(c *Conn, d *proto.Decoder, dst []byte) ([]byte, Effect)
 
 func (r *Replica) getAllChildrenNumber(c *Conn, d *proto.Decoder, dst []byte) ([]byte, Effect) {
 	var req proto.PathRequest
-	if req.Decode(d); d.Err() != nil {
+	req.Decode(d)
+	if d.Err() != nil {
 		return dst, fail(proto.ErrMarshalling)
 	}
 	n := r.tree.Lookup(req.Path)
@@ -47,7 +49,8 @@ func (r *Replica) getAllChildrenNumber(c *Conn, d *proto.Decoder, dst []byte) ([
 
 func (r *Replica) getEphemerals(c *Conn, d *proto.Decoder, dst []byte) ([]byte, Effect) {
 	var req proto.PathRequest
-	if req.Decode(d); d.Err() != nil {
+	req.Decode(d)
+	if d.Err() != nil {
 		return dst, fail(proto.ErrMarshalling)
 	}
 	resp := proto.StringsResponse{Strings: []string{}}
@@ -63,7 +66,8 @@ func (r *Replica) getEphemerals(c *Conn, d *proto.Decoder, dst []byte) ([]byte, 
 func whoAmI(c *Conn, dst []byte) []byte {
 	resp := proto.WhoAmIResponse{ClientInfo: make([]proto.ClientInfo, 0, len(c.IDs))}
 	for _, id := range c.IDs {
-		resp.ClientInfo = append(resp.ClientInfo, proto.ClientInfo{AuthScheme: id.Scheme, User: UserName(id)})
+		info := proto.ClientInfo{AuthScheme: id.Scheme, User: UserName(id)}
+		resp.ClientInfo = append(resp.ClientInfo, info)
 	}
 	return resp.Append(dst)
 }
@@ -88,7 +92,8 @@ func (r *Replica) multiRead(c *Conn, d *proto.Decoder, dst []byte) ([]byte, Effe
 	start := len(dst)
 	for {
 		var h proto.MultiHeader
-		if h.Decode(d); d.Err() != nil || len(dst)-start > maxMultiRead {
+		h.Decode(d)
+		if d.Err() != nil || len(dst)-start > maxMultiRead {
 			return dst, fail(proto.ErrMarshalling)
 		}
 		if h.Done {
@@ -115,7 +120,8 @@ func (r *Replica) multiRead(c *Conn, d *proto.Decoder, dst []byte) ([]byte, Effe
 
 func (r *Replica) addWatch(c *Conn, d *proto.Decoder, dst []byte) ([]byte, Effect) {
 	var req proto.AddWatchRequest
-	if req.Decode(d); d.Err() != nil {
+	req.Decode(d)
+	if d.Err() != nil {
 		return dst, fail(proto.ErrMarshalling)
 	}
 	switch req.Mode {
@@ -131,7 +137,8 @@ func (r *Replica) addWatch(c *Conn, d *proto.Decoder, dst []byte) ([]byte, Effec
 
 func (r *Replica) matchWatches(c *Conn, op proto.OpCode, d *proto.Decoder) Effect {
 	var req proto.PathWatcherType
-	if req.Decode(d); d.Err() != nil {
+	req.Decode(d)
+	if d.Err() != nil {
 		return fail(proto.ErrMarshalling)
 	}
 	if req.Type < proto.WatcherChildren || req.Type > proto.WatcherPersistentRecursive {

@@ -22,10 +22,10 @@ type pendingReady struct {
 
 // pendingDeliver is the work for [Member.Deliver].
 type pendingDeliver struct {
-	queue        []zab.Delivery // of the last Ready
+	queue        []zab.Delivery // the deliveries of the last Ready
 	done         int            // number of entries of queue that have been handled
-	startService bool           // before the deliveries
-	stopService  bool           // after the deliveries
+	startService bool           // service starts before the deliveries
+	stopService  bool           // service stops after the deliveries
 }
 
 // pendingContinue is the work that Deliver leaves for [Member.Continue].
@@ -71,7 +71,8 @@ func (m *Member) Ready() (out Ready) {
 		m.revalidations.confirmed = z.Confirmed
 		m.answerReaders(z.Confirmed)
 	}
-	out.Messages, out.Drop, out.Queries = z.Messages, append(z.Drop, m.nextReady.drops...), z.Queries
+	out.Messages, out.Queries = z.Messages, z.Queries
+	out.Drop = append(z.Drop, m.nextReady.drops...)
 	m.nextReady.drops = m.nextReady.drops[:0]
 	out.Writes, out.DeliverFirst = m.trackWrites(z.Writes)
 	m.empty.checkWrites(out.Writes)
@@ -86,8 +87,9 @@ func (m *Member) Ready() (out Ready) {
 		m.endRole(z.Ended)
 	}
 	m.finishTransfer()
-	out.Deliver = len(m.toDeliver.queue) > 0 || m.toDeliver.startService || m.toDeliver.stopService ||
-		len(m.r.kv.remoteResults) > 0 || m.countConfirmed(m.revalidations.clients) > 0
+	out.Deliver = len(m.toDeliver.queue) > 0 || m.toDeliver.startService ||
+		m.toDeliver.stopService || len(m.r.kv.remoteResults) > 0 ||
+		m.countConfirmed(m.revalidations.clients) > 0
 	out.Role, m.nextReady.role = m.nextReady.role, nil
 	out.Config, m.nextReady.config = m.nextReady.config, nil
 	return out
@@ -103,8 +105,9 @@ func minDeadline(a, b proto.Millis) proto.Millis {
 
 // Empty reports whether there is nothing to do but wait.
 func (r *Ready) Empty() bool {
-	return len(r.Notifications) == 0 && r.Role == nil && len(r.Writes) == 0 && len(r.Messages) == 0 && len(r.Drop) == 0 &&
-		len(r.Queries) == 0 && r.Config == nil && !r.Deliver
+	return len(r.Notifications) == 0 && r.Role == nil && len(r.Writes) == 0 &&
+		len(r.Messages) == 0 && len(r.Drop) == 0 && len(r.Queries) == 0 &&
+		r.Config == nil && !r.Deliver
 }
 
 // startRole starts the role that an election has decided on.

@@ -7,7 +7,7 @@ type reaper struct {
 	checkAt  proto.Millis
 	due      []string   // paths that the last check has found and that are not removed yet
 	removeAt int64      // time of the next removal, in microseconds
-	last     proto.Zxid // of the last removal
+	last     proto.Zxid // the zxid of the last removal
 }
 
 // removeDue looks for empty containers and expired TTL nodes once every ReapInterval. It removes

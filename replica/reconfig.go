@@ -49,7 +49,10 @@ const typeOffset, headerSize = 28, 32
 // reconfigTxn returns the text of the configuration that a transaction proposes, or nil if it
 // proposes none.
 func reconfigTxn(txn []byte) []byte {
-	if len(txn) < headerSize || proto.OpCode(int32(binary.BigEndian.Uint32(txn[typeOffset:]))) != proto.OpReconfig {
+	if len(txn) < headerSize {
+		return nil
+	}
+	if proto.OpCode(int32(binary.BigEndian.Uint32(txn[typeOffset:]))) != proto.OpReconfig {
 		return nil
 	}
 	text, ok := znode.ConfigOf(proto.OpReconfig, txn[headerSize:])

@@ -64,7 +64,7 @@ type Options struct {
 	// [Replica.AttachEtcd].
 	Etcd      bool
 	AllEtcd   bool       // every server of the ensemble is known to have a key space
-	SyncLimit int        // of an ensemble, in ticks
+	SyncLimit int        // the ensemble's syncLimit, in ticks
 	Compact   Compaction // automatic compaction of the etcd key space
 	// Audit records ephemeral nodes that are deleted with their session (TakeEnded), and writes
 	// whose connection is closed.
@@ -95,8 +95,8 @@ type Replica struct {
 	table   session.Table
 	tracker *session.Tracker
 	ids     *session.IDs
-	locals  *session.Tracker // of local sessions; nil if there are none
-	past    pastSessions     // of a leader, if there are local sessions
+	locals  *session.Tracker // tracks local sessions; nil if there are none
+	past    pastSessions     // a leader keeps them if there are local sessions
 	watches *watch.Registry
 	now     Clock
 
@@ -104,13 +104,14 @@ type Replica struct {
 	log            Log
 	proposed       proto.Zxid     // last zxid planned
 	applied        proto.Zxid     // last zxid applied
-	epochStart     proto.Zxid     // beginning of the epoch; all transactions of earlier epochs are applied
-	leaderRequests leaderRequests // of a learner
+	epochStart     proto.Zxid     // all transactions of earlier epochs are applied
+	leaderRequests leaderRequests // only a learner has any
 	standalone     bool           // a standalone server: no other server can lead
 	// transferInProgress means that the leader transfers leadership. Planned transactions may never
 	// be proposed.
 	transferInProgress bool
-	newRevalidations   []pendingRevalidation // clients that wait until this server is confirmed as the leader
+	// newRevalidations are clients that wait until this server is confirmed as the leader.
+	newRevalidations []pendingRevalidation
 	// barrier is the transaction that syncs wait for. It was planned since the last
 	// [Replica.EndBatch]; 0 means that there is none.
 	barrier proto.Zxid
@@ -147,7 +148,7 @@ type Replica struct {
 type TriggeredWatch struct {
 	Type    proto.EventType // 0 if only the access control list has changed
 	Path    string          // may point into the transaction
-	Size    int             // of the data that was written, in bytes
+	Size    int             // the bytes of data that were written
 	Watches int
 }
 

@@ -305,7 +305,7 @@ func TestMultiReadIsBounded(t *testing.T) {
 		}
 		body = (&proto.MultiHeader{Op: -1, Done: true, Err: -1}).Append(body)
 		buf, fx := f.r.Read(c, &Request{Op: proto.OpMultiRead, Body: body}, nil)
-		if fx.Err != want || want != proto.OK && len(buf) != 20 {
+		if fx.Err != want || (want != proto.OK && len(buf) != 20) {
 			t.Errorf("%d times a megabyte: %v, %d bytes", n, fx.Err, len(buf))
 		}
 	}

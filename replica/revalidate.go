@@ -14,7 +14,7 @@ import (
 // wrong if the leader was suspended, another server was elected, and the client opened its session
 // there.
 type pendingRevalidation struct {
-	ticket uint64 // from Leader.Confirm
+	ticket uint64 // the result of Leader.Confirm
 
 	// For a client of the leader:
 	conn       *Conn
@@ -28,8 +28,8 @@ type pendingRevalidation struct {
 
 // revalidations are a leader's pending revalidations, in the order of their tickets.
 type revalidations struct {
-	clients   []pendingRevalidation  // of the leader's clients
-	learners  []pendingRevalidation  // of the learners' clients
+	clients   []pendingRevalidation  // the leader's own clients wait here
+	learners  []pendingRevalidation  // the learners' clients wait here
 	byLearner map[proto.ServerID]int // number of entries in learners
 	confirmed uint64                 // the last ticket that a quorum has confirmed
 }

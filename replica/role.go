@@ -120,8 +120,9 @@ func (r *Replica) orphans() []proto.SessionID {
 // replaceState takes over the state of another replica, which must not be used after that. There
 // must be no connections.
 func (r *Replica) replaceState(o *Replica) {
-	r.tree, r.table, r.applied, r.fuzzyUntil, r.digests = o.tree, o.table, o.applied, o.fuzzyUntil, o.digests
-	r.digestError = o.digestError
+	r.tree, r.table = o.tree, o.table
+	r.applied, r.fuzzyUntil = o.applied, o.fuzzyUntil
+	r.digests, r.digestError = o.digests, o.digestError
 	r.kv.replaceWith(&o.kv, o.applied)
 	r.startAutoCompact()
 	r.counts.DigestMismatches += o.counts.DigestMismatches

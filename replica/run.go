@@ -49,7 +49,8 @@ func (m *Member) Run(io MemberIO) (wake proto.Millis, err error) {
 			if err := m.continueRole(); err != nil {
 				return 0, err
 			}
-			if ready = m.Ready(); ready.Empty() {
+			ready = m.Ready()
+			if ready.Empty() {
 				return ready.Wake, nil
 			}
 		}

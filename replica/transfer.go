@@ -40,7 +40,7 @@ func (m *Member) transferLeadership(c *Call) {
 func (m *Member) finishTransfer() {
 	c := m.transfer.call
 	switch {
-	case c == nil || m.phase == inRole && m.leader.Transferring():
+	case c == nil, m.phase == inRole && m.leader.Transferring():
 		return
 	case m.phase == inRole:
 		m.r.kv.finish(c, ErrTransferAborted)
@@ -56,6 +56,7 @@ func (m *Member) finishTransfer() {
 // the last zxid of the successor's history. Everything that the leader has proposed is committed,
 // and this server has received the commits.
 func (m *Member) setSuccessor(successor proto.Successor, last proto.Zxid) {
-	m.el.SetSuccessor(election.Vote{Leader: successor.ID, Zxid: last, Epoch: successor.Epoch}, m.now()+successorTimeout)
+	vote := election.Vote{Leader: successor.ID, Zxid: last, Epoch: successor.Epoch}
+	m.el.SetSuccessor(vote, m.now()+successorTimeout)
 	m.r.kv.transferComplete = true
 }

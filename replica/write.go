@@ -17,8 +17,9 @@ const queueChunk = 4 << 10
 // IsWrite reports whether an operation becomes a transaction.
 func IsWrite(op proto.OpCode) bool {
 	switch op {
-	case proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL, proto.OpDelete, proto.OpSetData,
-		proto.OpSetACL, proto.OpMulti, proto.OpReconfig, proto.OpCloseSession:
+	case proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL,
+		proto.OpDelete, proto.OpSetData, proto.OpSetACL, proto.OpMulti, proto.OpReconfig,
+		proto.OpCloseSession:
 		return true
 	}
 	return false
@@ -123,7 +124,8 @@ func (r *Replica) sync(c *Conn, req *Request) bool {
 	}
 	d := proto.NewDecoder(req.Body)
 	var body proto.PathRequest
-	if body.Decode(&d); d.Err() != nil {
+	body.Decode(&d)
+	if d.Err() != nil {
 		req.Refuse = proto.ErrMarshalling
 		return false
 	}
@@ -139,7 +141,14 @@ func (r *Replica) sync(c *Conn, req *Request) bool {
 		after = r.applied
 	}
 	c.submitted++
-	r.pending.push(pendingWrite{zxid: after, conn: c, xid: req.Xid, op: proto.OpSync, at: req.At, path: path})
+	r.pending.push(pendingWrite{
+		zxid: after,
+		conn: c,
+		xid:  req.Xid,
+		op:   proto.OpSync,
+		at:   req.At,
+		path: path,
+	})
 	return true
 }
 
@@ -244,7 +253,8 @@ func (r *Replica) applyToState(hdr *proto.TxnHeader, body []byte) error {
 	case proto.OpCreateSession:
 		d := proto.NewDecoder(body)
 		var txn proto.CreateSessionTxn
-		if txn.Decode(&d); d.Err() != nil {
+		txn.Decode(&d)
+		if d.Err() != nil {
 			return fmt.Errorf("apply %v: createSession: %w", hdr.Zxid, d.Err())
 		}
 		r.table.Add(hdr.ClientID, txn.Timeout)
@@ -352,7 +362,8 @@ func (r *Replica) answerUpTo(z proto.Zxid, res *znode.Result) {
 			continue
 		}
 		// First answer the reads that arrived before this write and waited for nothing.
-		if r.runQueue(c); !c.open {
+		r.runQueue(c)
+		if !c.open {
 			continue
 		}
 		c.completed++
@@ -377,7 +388,8 @@ func (r *Replica) runQueue(c *Conn) {
 	}
 	rest := copy(c.queue, c.queue[n:])
 	clear(c.queue[rest:])
-	if c.queue = c.queue[:rest]; rest == 0 {
+	c.queue = c.queue[:rest]
+	if rest == 0 {
 		c.queueBuf = c.queueBuf[:0]
 		if cap(c.queueBuf) > queueChunk {
 			c.queueBuf = nil
@@ -415,13 +427,14 @@ func (r *Replica) runRead(c *Conn, req *Request) {
 // answerWrite appends the reply to a write or sync. If the connection is closed, the reply is only
 // for the audit log.
 func (r *Replica) answerWrite(c *Conn, p *pendingWrite, res *znode.Result) {
+	hasMoved := func(op znode.OpResult) bool { return op.Err == proto.ErrSessionMoved }
 	code := proto.OK
 	switch {
 	case p.op != proto.OpSync && p.op != proto.OpMulti:
 		code = res.Err
 	case p.op == proto.OpMulti && res.Type == proto.OpError:
 		code = res.Err
-	case p.op == proto.OpMulti && slices.ContainsFunc(res.Ops, func(op znode.OpResult) bool { return op.Err == proto.ErrSessionMoved }):
+	case p.op == proto.OpMulti && slices.ContainsFunc(res.Ops, hasMoved):
 		code = proto.ErrSessionMoved
 	}
 	start := len(r.buf)
@@ -506,7 +519,8 @@ func (r *Replica) sendEvents(z proto.Zxid) {
 	for i := range r.res.Changes {
 		ch := &r.res.Changes[i]
 		r.watchers = r.watches.Trigger(r.watchers[:0], ch.Type, ch.Path)
-		r.triggered = append(r.triggered, TriggeredWatch{ch.Type, ch.Path, ch.Size, len(r.watchers)})
+		triggered := TriggeredWatch{ch.Type, ch.Path, ch.Size, len(r.watchers)}
+		r.triggered = append(r.triggered, triggered)
 		if len(r.watchers) == 0 {
 			continue
 		}

@@ -66,7 +66,8 @@ func NewIDs(server proto.ServerID, wallClock proto.Millis, extendedTypes bool) (
 		return nil, fmt.Errorf("server id %d, want 0 or more: %w", server, errServerID)
 	}
 	if extendedTypes && server > maxExtendedServerID {
-		return nil, fmt.Errorf("server id %d, want 0 to %d: %w", server, maxExtendedServerID, errServerID)
+		return nil, fmt.Errorf("server id %d, want 0 to %d: %w",
+			server, maxExtendedServerID, errServerID)
 	}
 	seed := uint64(wallClock) << 24 >> 8
 	return &IDs{next: proto.SessionID(uint64(server)<<56 | seed)}, nil

@@ -74,7 +74,13 @@ func (t *Tracker) Track(id proto.SessionID, timeout int32, now proto.Millis) boo
 		return false
 	}
 	i = t.newSlot()
-	t.slots[i] = slot{id: id, timeout: timeout, prev: i, next: i, deadline: t.deadline(timeout, now)}
+	t.slots[i] = slot{
+		id:       id,
+		timeout:  timeout,
+		prev:     i,
+		next:     i,
+		deadline: t.deadline(timeout, now),
+	}
 	t.index[id] = i
 	t.addToRing(i)
 	return true
@@ -241,7 +247,8 @@ func (t *Tracker) addToRing(i uint32) {
 	var h uint32 = expiredRing
 	if d := t.slots[i].deadline; d > t.passed {
 		var ok bool
-		if h, ok = t.buckets[d]; !ok {
+		h, ok = t.buckets[d]
+		if !ok {
 			h = t.newSlot()
 			t.slots[h] = slot{head: true, deadline: d, prev: h, next: h}
 			t.buckets[d] = h

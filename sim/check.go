@@ -50,7 +50,7 @@ type checker struct {
 	isCommitted map[proto.Zxid]bool // whether a zxid is in committed
 	changes     [][]proto.Zxid      // committed changes by key, and those of the root's children
 	writtenBy   map[string]proto.Zxid
-	cxids       map[proto.SessionID]int32 // of the session's last committed request
+	cxids       map[proto.SessionID]int32 // has each session's last committed request
 	seen        proto.Zxid                // the newest one that any client has seen
 	maxToken    proto.Zxid                // the greatest token used so far
 	oldSessions []proto.SessionID         // ended by a recovery; their nodes are deleted later
@@ -151,7 +151,8 @@ func (c *checker) checkLogged(h *Host, t zab.Txn) {
 	x := &txn{hash: hash}
 	x.hdr.Decode(&d)
 	if last := c.w.o.LastCounter; last != 0 && t.Zxid.Counter() > last {
-		c.w.recordFailure("server %d: %s comes after the last zxid of its epoch", h.id, lazyZxid(t.Zxid))
+		c.w.recordFailure("server %d: %s comes after the last zxid of its epoch",
+			h.id, lazyZxid(t.Zxid))
 	}
 	if x.hdr.Zxid != t.Zxid {
 		c.w.recordFailure("server %d: transaction %s has zxid %s in its header",
@@ -192,7 +193,8 @@ func (c *checker) checkState(h *Host) {
 		c.w.recordFailure("server %d is at %s, which no server has reached", h.id, lazyZxid(z))
 	case s.digest != known.digest || s.sessions != known.sessions:
 		c.w.recordFailure("server %d: state at %s differs from that of other servers: digest %t, "+
-			"sessions %t", h.id, lazyZxid(z), s.digest != known.digest, s.sessions != known.sessions)
+			"sessions %t",
+			h.id, lazyZxid(z), s.digest != known.digest, s.sessions != known.sessions)
 	}
 }
 
@@ -210,7 +212,8 @@ func (c *checker) checkApplied(h *Host, before proto.Zxid) {
 	if known == nil {
 		s := &state{checksums: now, parent: p}
 		if c.w.trace != nil {
-			c.w.tracef("%s is %v of %v, request %d", lazyZxid(z), x.hdr.Type, x.hdr.ClientID, x.hdr.Cxid)
+			c.w.tracef("%s is %v of %v, request %d",
+				lazyZxid(z), x.hdr.Type, x.hdr.ClientID, x.hdr.Cxid)
 		}
 		if before := c.states[p]; before != nil && before.digest == s.digest {
 			s.nodes, s.dirs = before.nodes, before.dirs
@@ -227,7 +230,8 @@ func (c *checker) checkApplied(h *Host, before proto.Zxid) {
 			h.id, lazyZxid(z), lazyZxid(p), lazyZxid(known.parent))
 	}
 	if now != known.checksums {
-		c.w.recordFailure("server %d: state after %s differs from that of other servers", h.id, lazyZxid(z))
+		c.w.recordFailure("server %d: state after %s differs from that of other servers",
+			h.id, lazyZxid(z))
 	}
 }
 
@@ -242,7 +246,16 @@ func (c *checker) readNodes(h *Host, s *state) {
 		}
 		var st proto.Stat
 		tree.Stat(n, &st)
-		s.nodes[k] = node{true, st.Czxid, st.Mzxid, st.Version, st.EphemeralOwner, string(n.Data()), aclOf(tree.ACL(n)), st.Aversion}
+		s.nodes[k] = node{
+			exists:   true,
+			czxid:    st.Czxid,
+			mzxid:    st.Mzxid,
+			version:  st.Version,
+			owner:    st.EphemeralOwner,
+			value:    string(n.Data()),
+			acl:      aclOf(tree.ACL(n)),
+			aversion: st.Aversion,
+		}
 		if i := c.w.o.directoryOf(k); i >= 0 { // the numbers in a Stat give the number of creations
 			s.dirs[i] = directory{st.NumChildren, (st.Cversion + st.NumChildren) / 2, st.Mtime}
 		}
@@ -263,14 +276,16 @@ func (c *checker) checkEphemerals(h *Host) {
 func (c *checker) checkTransition(z proto.Zxid, s *state) {
 	x, before := c.txns[z], c.states[s.parent]
 	if before == nil {
-		c.w.recordFailure("%s follows %s, which no server has reached", lazyZxid(z), lazyZxid(s.parent))
+		c.w.recordFailure("%s follows %s, which no server has reached",
+			lazyZxid(z), lazyZxid(s.parent))
 		return
 	}
 	for k := range s.nodes {
 		old, now := &before.nodes[k], &s.nodes[k]
 		if now.exists && now.mzxid == z {
 			if other, ok := c.writtenBy[now.value]; ok && other != z {
-				c.w.recordFailure("%q was written by %s and again by %s", now.value, lazyZxid(other), lazyZxid(z))
+				c.w.recordFailure("%q was written by %s and again by %s",
+					now.value, lazyZxid(other), lazyZxid(z))
 			}
 			c.writtenBy[now.value] = z
 		}
@@ -305,8 +320,8 @@ func (c *checker) checkAutomaticRemoval(z proto.Zxid, before *state, key int) {
 	}
 	c.count("reaped")
 	if !due || d.children > 0 {
-		c.w.recordFailure("%s removes %s, which has %d children and was changed at %d; the time is %d",
-			lazyZxid(z), c.w.path(key), d.children, d.mtime, c.txns[z].hdr.Time)
+		c.w.recordFailure("%s removes %s, which has %d children and was changed at %d; "+
+			"the time is %d", lazyZxid(z), c.w.path(key), d.children, d.mtime, c.txns[z].hdr.Time)
 	}
 }
 
@@ -343,8 +358,9 @@ func (c *checker) checkNewLeader(h *Host, e proto.Epoch) {
 		at = c.states[at].parent
 	}
 	if before := c.epochStarts[c.epoch]; c.epoch != 0 && at != before.after {
-		c.w.recordFailure("server %d leads epoch %d at %s, which comes after %s, but the previous epoch "+
-			"%d began after %s", h.id, e, lazyZxid(z), lazyZxid(at), c.epoch, lazyZxid(before.after))
+		c.w.recordFailure("server %d leads epoch %d at %s, which comes after %s, but the "+
+			"previous epoch %d began after %s",
+			h.id, e, lazyZxid(z), lazyZxid(at), c.epoch, lazyZxid(before.after))
 	}
 	c.epochStarts[e], c.epoch = epochStart{h, z}, e
 	c.count("epochs")
@@ -358,7 +374,8 @@ func (c *checker) checkNewLeader(h *Host, e proto.Epoch) {
 	}
 	c.checkDurable(z, e)
 	if lastCommitted := c.lastCommitted(); !c.historyContains(z, lastCommitted) {
-		c.w.recordFailure("server %d leads epoch %d at %s without %s, which was committed", h.id, e, lazyZxid(z), lazyZxid(lastCommitted))
+		c.w.recordFailure("server %d leads epoch %d at %s without %s, which was committed",
+			h.id, e, lazyZxid(z), lazyZxid(lastCommitted))
 	}
 }
 
@@ -373,8 +390,8 @@ func (c *checker) checkStaleLeader(h *Host, e proto.Epoch, z proto.Zxid) {
 		}
 	}
 	if !c.historyContains(c.epochStarts[next].after, z) {
-		c.w.recordFailure("server %d leads epoch %d at %s, but epoch %d has begun after %s without it",
-			h.id, e, lazyZxid(z), next, lazyZxid(c.epochStarts[next].after))
+		c.w.recordFailure("server %d leads epoch %d at %s, but epoch %d has begun after %s "+
+			"without it", h.id, e, lazyZxid(z), next, lazyZxid(c.epochStarts[next].after))
 	}
 	c.epochStarts[e] = epochStart{h, z}
 	c.count("late epochs")
@@ -430,10 +447,13 @@ func (c *checker) recordCommits(h *Host, z proto.Zxid) {
 		before := c.states[s.parent]
 		rootChildrenChanged := false
 		for k := range s.nodes {
-			if s.nodes[k] != before.nodes[k] && s.nodes[k].withoutSilentFields() != before.nodes[k].withoutSilentFields() {
+			now, was := &s.nodes[k], &before.nodes[k]
+			if *now != *was && now.withoutSilentFields() != was.withoutSilentFields() {
 				c.changes[k] = append(c.changes[k], z)
 				// A multi may delete a node and create it again.
-				rootChildrenChanged = rootChildrenChanged || s.nodes[k].czxid != before.nodes[k].czxid && c.w.atRoot(k)
+				if now.czxid != was.czxid && c.w.atRoot(k) {
+					rootChildrenChanged = true
+				}
 			}
 		}
 		if root := c.w.root(); rootChildrenChanged {
@@ -453,7 +473,8 @@ func (c *checker) checkSessionOrder(z proto.Zxid) {
 		delete(c.cxids, hdr.ClientID)
 	}
 	// A failed multi has the type multi too.
-	if hdr.Cxid <= 0 || hdr.Type == proto.OpError || hdr.Type == proto.OpCloseSession || hdr.Type == proto.OpMulti && !changed {
+	failed := hdr.Type == proto.OpError || (hdr.Type == proto.OpMulti && !changed)
+	if hdr.Cxid <= 0 || hdr.Type == proto.OpCloseSession || failed {
 		return
 	}
 	// A server takes the ids of its sessions and of its etcd transactions from its wall clock when
@@ -474,7 +495,7 @@ func (c *checker) checkDurable(z proto.Zxid, e proto.Epoch) {
 	have.Clear()
 	for _, o := range c.w.hosts {
 		// a server without its disk may have acknowledged z before
-		if o.lost || o.entered >= e && c.contains(o.logged, z) {
+		if o.lost || (o.entered >= e && c.contains(o.logged, z)) {
 			have.Add(o.id)
 		}
 	}
@@ -482,8 +503,8 @@ func (c *checker) checkDurable(z proto.Zxid, e proto.Epoch) {
 		return
 	}
 	if !hasQuorum(c.config, *have) {
-		c.w.recordFailure("%s is committed in epoch %d, but only on the disks of %v; the voters are %v",
-			lazyZxid(z), e, *have, c.config.Voters())
+		c.w.recordFailure("%s is committed in epoch %d, but only on the disks of %v; "+
+			"the voters are %v", lazyZxid(z), e, *have, c.config.Voters())
 	}
 }
 
@@ -512,28 +533,32 @@ func (c *checker) isPreviousKnown(z proto.Zxid) bool {
 // observer only has transactions that were committed before.
 func (c *checker) checkTruncation(h *Host, z proto.Zxid) {
 	if lost := c.missingTxn(h, z); lost != 0 && h.observer && c.w.o.Reconfigure == 0 {
-		c.w.recordFailure("observer %d has %s and must truncate to %s: that loses %s, which was committed",
-			h.id, lazyZxid(h.logged), lazyZxid(z), lazyZxid(lost))
+		c.w.recordFailure("observer %d has %s and must truncate to %s: that loses %s, "+
+			"which was committed", h.id, lazyZxid(h.logged), lazyZxid(z), lazyZxid(lost))
 	}
 }
 
 // contains reports whether the history that ends with end contains z.
 func (c *checker) contains(end, z proto.Zxid) bool {
-	for end = c.lastTxnBefore(end); end.Epoch() > z.Epoch(); end = c.lastTxnBefore(proto.MakeZxid(end.Epoch(), 0)) {
+	end = c.lastTxnBefore(end)
+	for end.Epoch() > z.Epoch() {
 		if _, ok := c.epochStarts[end.Epoch()]; !ok {
 			return false
 		}
+		end = c.lastTxnBefore(proto.MakeZxid(end.Epoch(), 0))
 	}
 	return end.Epoch() == z.Epoch() && end >= z
 }
 
 // checkLooking compares the memory and the disk of a server that is looking for a leader.
 func (c *checker) checkLooking(h *Host) {
-	if !h.up || h.m.State() != proto.Looking || h.writing || len(h.writes) > 0 || c.w.failure != "" {
+	writes := h.writing || len(h.writes) > 0
+	if !h.up || h.m.State() != proto.Looking || writes || c.w.failure != "" {
 		return
 	}
 	if disk := h.store.Log().Last(); disk != h.rep.Applied() && disk >= 0 {
-		c.w.recordFailure("server %d votes with %s in memory and %s on disk", h.id, lazyZxid(h.rep.Applied()), lazyZxid(disk))
+		c.w.recordFailure("server %d votes with %s in memory and %s on disk",
+			h.id, lazyZxid(h.rep.Applied()), lazyZxid(disk))
 	}
 }
 
@@ -590,13 +615,15 @@ func (c *checker) checkReply(cl *client, r *request, hdr *proto.ReplyHeader, d *
 		c.recordCommits(c.w.hosts[cl.e.peer.node], z)
 	}
 	if !c.isCommitted[z] {
-		c.w.recordFailure("client %d: reply at %s, which was not committed", cl.index, lazyZxid(hdr.Zxid))
+		c.w.recordFailure("client %d: reply at %s, which was not committed",
+			cl.index, lazyZxid(hdr.Zxid))
 		return
 	}
 	if r.watch {
 		c.removeForbiddenWatch(cl, r.key, hdr.Zxid) // the request sets the watch again
 	}
-	if r.watch && (hdr.Err == proto.OK || r.op == proto.OpExists && hdr.Err == proto.ErrNoNode) && !cl.watches[r.key].set {
+	setsWatch := hdr.Err == proto.OK || (r.op == proto.OpExists && hdr.Err == proto.ErrNoNode)
+	if r.watch && setsWatch && !cl.watches[r.key].set {
 		cl.watches[r.key] = oneTimeWatch{true, hdr.Err == proto.OK, hdr.Zxid}
 	}
 	c.recordSeen(cl, hdr.Zxid)
@@ -631,7 +658,9 @@ func (c *checker) checkReply(cl *client, r *request, hdr *proto.ReplyHeader, d *
 	c.record(cl, r, n, hdr.Err)
 }
 
-func (c *checker) checkRead(cl *client, r *request, hdr *proto.ReplyHeader, d *proto.Decoder, n *node) {
+func (c *checker) checkRead(
+	cl *client, r *request, hdr *proto.ReplyHeader, d *proto.Decoder, n *node,
+) {
 	if r.afterSync && c.w.o.QuorumSync && hdr.Zxid < r.minZxid {
 		c.w.recordFailure("client %d: a read after a sync has zxid %s, but must have at least %s",
 			cl.index, lazyZxid(hdr.Zxid), lazyZxid(r.minZxid))
@@ -661,14 +690,18 @@ func (c *checker) checkRead(cl *client, r *request, hdr *proto.ReplyHeader, d *p
 	}
 	var st proto.Stat
 	st.Decode(d)
-	if value != n.value || st.Mzxid != n.mzxid || st.Version != n.version || st.EphemeralOwner != n.owner {
+	sameStat := st.Mzxid == n.mzxid && st.Version == n.version && st.EphemeralOwner == n.owner
+	if value != n.value || !sameStat {
 		c.w.recordFailure("client %d: %s at %s is %q of %s, but the client read %q of %s",
-			cl.index, c.w.path(r.key), lazyZxid(hdr.Zxid), n.value, lazyZxid(n.mzxid), value, lazyZxid(st.Mzxid))
+			cl.index, c.w.path(r.key), lazyZxid(hdr.Zxid),
+			n.value, lazyZxid(n.mzxid), value, lazyZxid(st.Mzxid))
 	}
 }
 
 // checkReadACL compares the reply to getACL with the state at its zxid.
-func (c *checker) checkReadACL(cl *client, hdr *proto.ReplyHeader, d *proto.Decoder, key int, n *node) {
+func (c *checker) checkReadACL(
+	cl *client, hdr *proto.ReplyHeader, d *proto.Decoder, key int, n *node,
+) {
 	want := proto.OK
 	switch {
 	case !n.exists:
@@ -688,20 +721,24 @@ func (c *checker) checkReadACL(cl *client, hdr *proto.ReplyHeader, d *proto.Deco
 		entries = masked(entries)
 	}
 	var r proto.GetACLResponse
-	if r.Decode(d); !slices.Equal(r.ACL, entries) || r.Stat.Aversion != n.aversion {
+	r.Decode(d)
+	if !slices.Equal(r.ACL, entries) || r.Stat.Aversion != n.aversion {
 		c.w.recordFailure("client %d (user %d): the ACL of %s at %s is %v, expected %v",
 			cl.index, cl.user, c.w.path(key), lazyZxid(hdr.Zxid), r.ACL, entries)
 	}
 }
 
 // checkWriteReply compares the reply to a write with its transaction and the state after it.
-func (c *checker) checkWriteReply(cl *client, r *request, hdr *proto.ReplyHeader, d *proto.Decoder, n *node) {
+func (c *checker) checkWriteReply(
+	cl *client, r *request, hdr *proto.ReplyHeader, d *proto.Decoder, n *node,
+) {
 	if r.op == proto.OpCloseSession && c.w.o.LocalSessions {
 		return // it may be a local session, which has no transaction
 	}
 	z := hdr.Zxid
 	x := c.txns[z]
-	if x == nil || x.hdr.ClientID != cl.session || x.hdr.Cxid != r.xid && r.op != proto.OpCloseSession {
+	if x == nil || x.hdr.ClientID != cl.session ||
+		(x.hdr.Cxid != r.xid && r.op != proto.OpCloseSession) {
 		c.w.recordFailure("client %d: the response to %v has zxid %s, which is not its transaction",
 			cl.index, r.op, lazyZxid(z))
 		return

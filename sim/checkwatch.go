@@ -123,7 +123,8 @@ func (c *checker) checkEvent(cl *client, hdr *proto.ReplyHeader, ev *proto.Watch
 		c.count("events")
 	}
 	for _, f := range cl.persistentWatchesOf(k) {
-		if f.registered && k == c.w.root() && hdr.Zxid == f.since && c.txns[hdr.Zxid].hdr.Type == proto.OpCloseSession {
+		if f.registered && k == c.w.root() && hdr.Zxid == f.since &&
+			c.txns[hdr.Zxid].hdr.Type == proto.OpCloseSession {
 			matched = true // the event is for another node of the same session
 			continue
 		}
@@ -141,14 +142,18 @@ func (c *checker) checkEvent(cl *client, hdr *proto.ReplyHeader, ev *proto.Watch
 
 // matchesNextChange compares an event with the next change that a watch must report. It always
 // returns true.
-func (c *checker) matchesNextChange(cl *client, hdr *proto.ReplyHeader, ev *proto.WatcherEvent, k int, since proto.Zxid) bool {
+func (c *checker) matchesNextChange(
+	cl *client, hdr *proto.ReplyHeader, ev *proto.WatcherEvent, k int, since proto.Zxid,
+) bool {
 	n := c.nextChange(k, since)
 	switch {
 	case n == 0:
-		c.w.recordFailure("client %d: event %d on %s, which has not changed since %s", cl.index, ev.Type, ev.Path, lazyZxid(since))
+		c.w.recordFailure("client %d: event %d on %s, which has not changed since %s",
+			cl.index, ev.Type, ev.Path, lazyZxid(since))
 		return true
 	case hdr.Zxid != n:
-		c.w.recordFailure("client %d: event of %s on %s, which changed at %s", cl.index, lazyZxid(hdr.Zxid), ev.Path, lazyZxid(n))
+		c.w.recordFailure("client %d: event of %s on %s, which changed at %s",
+			cl.index, lazyZxid(hdr.Zxid), ev.Path, lazyZxid(n))
 		return true
 	}
 	if want := c.eventTypeOf(n, k); ev.Type != want {
@@ -178,7 +183,8 @@ func (c *checker) recordWatchesReset(cl *client, hdr *proto.ReplyHeader) {
 		c.w.recordFailure("client %d: setWatches: %v", cl.index, hdr.Err)
 	}
 	for k := range cl.watches {
-		if s := &cl.watches[k]; s.set && !s.exists && !c.states[c.lastTxnBefore(hdr.Zxid)].nodes[k].exists {
+		s := &cl.watches[k]
+		if s.set && !s.exists && !c.states[c.lastTxnBefore(hdr.Zxid)].nodes[k].exists {
 			s.since = hdr.Zxid
 		}
 	}
@@ -213,7 +219,8 @@ func (c *checker) checkChildren(cl *client, hdr *proto.ReplyHeader, d *proto.Dec
 	r.Decode(d)
 	for k, n := range c.states[c.lastTxnBefore(hdr.Zxid)].nodes {
 		if c.w.atRoot(k) && n.exists != slices.Contains(r.Children, c.w.path(k)[1:]) {
-			c.w.recordFailure("client %d: children at %s are %v, and %s exists is %t", cl.index, lazyZxid(hdr.Zxid), r.Children, c.w.path(k), n.exists)
+			c.w.recordFailure("client %d: children at %s are %v, and %s exists is %t",
+				cl.index, lazyZxid(hdr.Zxid), r.Children, c.w.path(k), n.exists)
 		}
 	}
 }
@@ -222,7 +229,8 @@ func (c *checker) checkChildren(cl *client, hdr *proto.ReplyHeader, d *proto.Dec
 // client.
 func (c *checker) checkWatchRemoval(cl *client, r *request, hdr *proto.ReplyHeader) {
 	root := c.w.root()
-	s, f, all := &cl.watches[r.key], &cl.persistentWatches[r.key], r.key == root && cl.recursiveWatch[0].registered
+	s, f := &cl.watches[r.key], &cl.persistentWatches[r.key]
+	all := r.key == root && cl.recursiveWatch[0].registered
 	one, every := false, r.kind == proto.WatcherAny
 	switch r.kind {
 	case proto.WatcherChildren:
@@ -242,8 +250,8 @@ func (c *checker) checkWatchRemoval(cl *client, r *request, hdr *proto.ReplyHead
 	}
 	c.count("watches looked for")
 	if hdr.Err != want {
-		c.w.recordFailure("client %d: %v of kind %d on %s: %v, but it has: one-shot %t, persistent %t, "+
-			"recursive %t",
+		c.w.recordFailure("client %d: %v of kind %d on %s: %v, but it has: one-shot %t, "+
+			"persistent %t, recursive %t",
 			cl.index, r.op, r.kind, c.w.watched(r.key), hdr.Err, s.set, f.registered, all)
 	}
 	if !one || r.op == proto.OpCheckWatches {
@@ -273,7 +281,8 @@ func (c *checker) recordLocked(cl *client, r *request, n *node) {
 		return
 	}
 	if n.owner != cl.session || n.czxid <= cl.token {
-		c.w.recordFailure("client %d: has the lock as %s of session %v, after %s", cl.index, lazyZxid(n.czxid), n.owner, lazyZxid(cl.token))
+		c.w.recordFailure("client %d: has the lock as %s of session %v, after %s",
+			cl.index, lazyZxid(n.czxid), n.owner, lazyZxid(cl.token))
 	}
 	cl.hasLock, cl.token = true, n.czxid
 	c.count("locks")
@@ -296,7 +305,8 @@ func (c *checker) useLock(cl *client) {
 		return
 	}
 	c.count("fenced")
-	if n := c.states[c.lastCommitted()].nodes[c.w.o.key(lockNode)]; n.exists && n.czxid == cl.token {
+	n := c.states[c.lastCommitted()].nodes[c.w.o.key(lockNode)]
+	if n.exists && n.czxid == cl.token {
 		c.w.recordFailure("client %d holds the lock as %s, but another client has used it as %s",
 			cl.index, lazyZxid(cl.token), lazyZxid(c.maxToken))
 	}

@@ -79,7 +79,8 @@ func (c *clientConn) receive(m any) {
 	}
 	d := proto.NewDecoder(m.([]byte))
 	var hdr proto.RequestHeader
-	if hdr.Decode(&d); d.Err() != nil {
+	hdr.Decode(&d)
+	if d.Err() != nil {
 		h.w.recordFailure("request: %v", d.Err())
 		return
 	}
@@ -122,7 +123,7 @@ type client struct {
 	session            proto.SessionID
 	passwd             []byte
 	last               proto.Zxid // the newest zxid that the session has seen
-	lastWrite          proto.Zxid // of the session's last write
+	lastWrite          proto.Zxid // the session's last write
 	lastReply          Time
 	xid                int32
 	pending            []request
@@ -132,7 +133,7 @@ type client struct {
 	hasLock            bool              // the client has the lock
 	// The client has asked to end the session. The server may know that before it is logged.
 	closing           bool
-	token             proto.Zxid // of the lock
+	token             proto.Zxid // the czxid of the lock's node
 	versions          []int32    // the last version seen, by key
 	sequentialNodes   []string   // the session's sequential nodes
 	user              user
@@ -163,7 +164,7 @@ type request struct {
 	kind      proto.WatcherType
 	acl       acl
 	mode      proto.CreateMode
-	steps     []action   // of a multi
+	steps     []action   // the operations of a multi
 	afterSync bool       // the read must return at least the state at minZxid
 	minZxid   proto.Zxid // the newest zxid that any client had seen when the request was sent
 	call      Time
@@ -370,7 +371,8 @@ func (c *client) handleConnectResponse(frame []byte) {
 		w.recordFailure("client %d got a read-only session without requesting one", c.index)
 	}
 	if c.session != 0 && r.SessionID != c.session {
-		w.recordFailure("client %d requested session %v and got %v", c.index, c.session, r.SessionID)
+		w.recordFailure("client %d requested session %v and got %v",
+			c.index, c.session, r.SessionID)
 	}
 	w.tracef("client %d: session %v at server %d", c.index, r.SessionID, c.e.peer.node+1)
 	c.session, c.passwd, c.ready = r.SessionID, append([]byte(nil), r.Passwd...), true
@@ -557,7 +559,8 @@ func (c *client) handleMessage(frame []byte) {
 	d := proto.NewDecoder(frame)
 	var hdr proto.ReplyHeader
 	hdr.Decode(&d)
-	c.w.addToHash(uint64(c.node), uint64(uint32(hdr.Xid)), uint64(hdr.Zxid), uint64(uint32(hdr.Err)))
+	c.w.addToHash(uint64(c.node), uint64(uint32(hdr.Xid)),
+		uint64(hdr.Zxid), uint64(uint32(hdr.Err)))
 	switch hdr.Xid {
 	case proto.XidPing:
 		return

@@ -96,7 +96,8 @@ func (c *client) useWatches() {
 	w := c.w
 	if w.chance(2) {
 		body := proto.PathWatchRequest{Path: "/", Watch: w.chance(2)}
-		c.send(request{op: proto.OpGetChildren2, key: w.root(), watch: body.Watch}, body.Append(nil))
+		r := request{op: proto.OpGetChildren2, key: w.root(), watch: body.Watch}
+		c.send(r, body.Append(nil))
 		return
 	}
 	key := w.intn(len(w.paths) + 1)

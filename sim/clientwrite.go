@@ -17,7 +17,7 @@ type action struct {
 // sequential reports whether the action creates or deletes a sequential node. These nodes have no
 // key.
 func (a *action) sequential() bool {
-	return a.mode.Sequential() || a.op == proto.OpDelete && a.value != ""
+	return a.mode.Sequential() || (a.op == proto.OpDelete && a.value != "")
 }
 
 // sequence is the prefix of the names of sequential nodes.
@@ -40,7 +40,12 @@ func (a *action) body(w *World, b []byte) []byte {
 		}
 		return r.Append(b)
 	case proto.OpCreate2, proto.OpCreateContainer:
-		r := proto.CreateRequest{Path: path, Data: []byte(a.value), ACL: a.acl.entries(), Flags: a.mode}
+		r := proto.CreateRequest{
+			Path:  path,
+			Data:  []byte(a.value),
+			ACL:   a.acl.entries(),
+			Flags: a.mode,
+		}
 		return r.Append(b)
 	case proto.OpSetData:
 		r := proto.SetDataRequest{Path: path, Data: []byte(a.value), Version: a.version}
@@ -64,7 +69,14 @@ func (c *client) sendAction(a action) {
 
 // action returns the action of a request other than a multi.
 func (r *request) action() action {
-	return action{op: r.op, key: r.key, value: r.value, version: r.version, acl: r.acl, mode: r.mode}
+	return action{
+		op:      r.op,
+		key:     r.key,
+		value:   r.value,
+		version: r.version,
+		acl:     r.acl,
+		mode:    r.mode,
+	}
 }
 
 func (c *client) set(key int, version int32) {
@@ -93,7 +105,8 @@ func (c *client) remove(key int) { c.sendAction(action{op: proto.OpDelete, key: 
 // only half of the time.
 func (c *client) chooseACL(key int) acl {
 	o := &c.w.o
-	if !o.ACLs || c.idle || key >= o.Keys && key != o.key(multiParent) || c.w.chance(2) {
+	alwaysOpen := key >= o.Keys && key != o.key(multiParent)
+	if !o.ACLs || c.idle || alwaysOpen || c.w.chance(2) {
 		return openToAll
 	}
 	return acl(c.w.intn(int(numACLs) + 1))
@@ -109,7 +122,12 @@ func (c *client) useACL(key int) {
 		c.send(request{op: proto.OpGetACL, key: key}, body.Append(nil))
 		return
 	}
-	c.sendAction(action{op: proto.OpSetACL, key: key, version: -1, acl: acl(c.w.intn(int(numACLs) + 1))})
+	c.sendAction(action{
+		op:      proto.OpSetACL,
+		key:     key,
+		version: -1,
+		acl:     acl(c.w.intn(int(numACLs) + 1)),
+	})
 }
 
 // changeContainerOrTTLNode changes one of the nodes that servers remove themselves.
@@ -168,12 +186,14 @@ func (c *client) changeChildren() {
 		return
 	}
 	if w.chance(2) {
-		steps = append(steps, create(o.key(multiParent), c.newValue(), proto.EphemeralSequential, openToAll))
+		step := create(o.key(multiParent), c.newValue(), proto.EphemeralSequential, openToAll)
+		steps = append(steps, step)
 	}
 	key := o.key(multiParent)
 	if w.chance(2) {
 		key = w.intn(o.Keys)
-		steps = append(steps, action{op: proto.OpSetData, key: key, value: c.newValue(), version: -1})
+		step := action{op: proto.OpSetData, key: key, value: c.newValue(), version: -1}
+		steps = append(steps, step)
 	}
 	if w.chance(2) { // a version that the node does not have
 		steps = append(steps, action{op: proto.OpCheck, key: o.key(multiParent), version: 1000})
@@ -185,7 +205,7 @@ func (c *client) changeChildren() {
 func (c *client) randomChildAction() action {
 	w, o := c.w, &c.w.o
 	switch n := len(c.sequentialNodes); {
-	case n > 2 || n > 0 && w.chance(4):
+	case n > 2, n > 0 && w.chance(4):
 		path := c.sequentialNodes[0]
 		c.sequentialNodes = c.sequentialNodes[1:]
 		return action{op: proto.OpDelete, key: o.key(multiParent), value: path, version: -1}
@@ -198,5 +218,6 @@ func (c *client) randomChildAction() action {
 	case w.chance(6):
 		return action{op: proto.OpDelete, key: o.key(multiParent), version: -1}
 	}
-	return create(o.key(multiParent), c.newValue(), proto.Persistent, c.chooseACL(o.key(multiParent)))
+	key := o.key(multiParent)
+	return create(key, c.newValue(), proto.Persistent, c.chooseACL(key))
 }

@@ -96,7 +96,8 @@ func (h *Host) wrote(j *job) {
 		h.entered = j.write.Epoch
 	}
 	if j.write.Kind == zab.Truncate || j.write.Kind == zab.InstallSnapshot {
-		h.w.check.count([]string{zab.Truncate: "truncations", zab.InstallSnapshot: "snapshots installed"}[j.write.Kind])
+		names := []string{zab.Truncate: "truncations", zab.InstallSnapshot: "snapshots installed"}
+		h.w.check.count(names[j.write.Kind])
 	}
 	if j.cannotTruncate {
 		h.w.check.count("impossible truncations")
@@ -148,7 +149,8 @@ func (h *Host) runJob() error {
 
 // configure saves a configuration that is now in force.
 func (h *Host) configure(c *quorum.Config) {
-	h.w.tracef("%d has configuration %s: %v, observers %v", h.id, lazyZxid(c.Version), c.Voters(), c.Observers())
+	h.w.tracef("%d has configuration %s: %v, observers %v",
+		h.id, lazyZxid(c.Version), c.Voters(), c.Observers())
 	if c.Version < h.config.Version {
 		h.w.recordFailure("server %d: configuration %s replaces %s",
 			h.id, lazyZxid(c.Version), lazyZxid(h.config.Version))

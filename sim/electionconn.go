@@ -15,7 +15,7 @@ type hello struct{}
 
 // dial tries to connect until it succeeds.
 func (p *electionConn) dial() {
-	if p.busy || p.end[0] != nil && p.end[1] != nil {
+	if p.busy || (p.end[0] != nil && p.end[1] != nil) {
 		return
 	}
 	p.busy = true

@@ -20,12 +20,12 @@ type epochRecord struct {
 // Observer masters are not checked: they only forward the epoch of their leader.
 func (c *checker) checkProposedEpoch(h *Host, e proto.Epoch) {
 	r := &h.epochs
-	if h.role != proto.Leading || r.proposedEpoch == e && r.roleChanges == h.roleChanges {
+	if h.role != proto.Leading || (r.proposedEpoch == e && r.roleChanges == h.roleChanges) {
 		return
 	}
 	if e <= r.proposedEpoch || e <= r.promised {
-		c.w.recordFailure("server %d announces epoch %d as a new leader; it has announced %d and promised %d",
-			h.id, e, r.proposedEpoch, r.promised)
+		c.w.recordFailure("server %d announces epoch %d as a new leader; it has announced %d "+
+			"and promised %d", h.id, e, r.proposedEpoch, r.promised)
 	}
 	r.proposedEpoch, r.roleChanges = e, h.roleChanges
 	c.count("epochs announced")
@@ -75,8 +75,8 @@ func (c *checker) checkNewLeaderPacket(h *Host, e proto.Epoch) {
 // below an epoch that the server has promised or announced.
 func (c *checker) checkAcceptedEpoch(h *Host, accepted proto.Epoch) {
 	if e := max(h.epochs.promised, h.epochs.proposedEpoch); accepted < e {
-		c.w.recordFailure("server %d starts with accepted epoch %d, but has promised or announced epoch %d",
-			h.id, accepted, e)
+		c.w.recordFailure("server %d starts with accepted epoch %d, but has promised or "+
+			"announced epoch %d", h.id, accepted, e)
 	}
 }
 

@@ -76,12 +76,14 @@ func (w *World) checkEtcd(members []*Host) {
 		}
 		hash, err := compactedHash(h.etcd.Storage.(*keyStorage).memory, store)
 		if err != nil || hash != want {
-			w.recordFailure("server %d: etcd hash %+v (%v), but the committed transactions give %+v",
-				h.id, hash, err, want)
+			w.recordFailure("server %d: etcd hash %+v (%v), but the committed transactions "+
+				"give %+v", h.id, hash, err, want)
 		}
 	}
 	for _, op := range w.etcd.ops {
-		if put, ok := op.request.(*pb.PutRequest); ok && op.ended != 0 && op.refused == nil && answers[string(put.Value)] != op.revision {
+		put, ok := op.request.(*pb.PutRequest)
+		acknowledged := op.ended != 0 && op.refused == nil
+		if ok && acknowledged && answers[string(put.Value)] != op.revision {
 			w.recordFailure("%s was acknowledged at revision %d, but was put at %d",
 				put.Value, op.revision, answers[string(put.Value)])
 		}

@@ -18,15 +18,15 @@ type EtcdHistory struct {
 // EtcdOperation is one request.
 type EtcdOperation struct {
 	Client   int
-	Record   []byte // for a change
-	Range    []byte // for a read: a RangeRequest
+	Record   []byte // the record of a change
+	Range    []byte // the RangeRequest of a read
 	Response []byte
 	Call     int64
 	Return   int64  // 0 if the outcome is unknown
 	Refused  string // why the request changed nothing
 	// The request was committed, but the client got no response.
 	Persisted bool
-	Revision  int64 // of the response
+	Revision  int64 // the revision in the response
 }
 
 // EtcdWatch is a watch at one server.
@@ -75,7 +75,12 @@ func (w *World) etcdHistory() *EtcdHistory {
 }
 
 func (op *etcdOp) export(w *World) EtcdOperation {
-	o := EtcdOperation{Client: op.user.id, Call: op.started, Return: op.ended, Revision: op.revision}
+	o := EtcdOperation{
+		Client:   op.user.id,
+		Call:     op.started,
+		Return:   op.ended,
+		Revision: op.revision,
+	}
 	if r, ok := op.request.(*pb.RangeRequest); ok {
 		o.Range = w.marshal(r)
 	} else {
@@ -91,9 +96,16 @@ func (op *etcdOp) export(w *World) EtcdOperation {
 }
 
 func (watch *etcdWatch) export(w *World, client int) EtcdWatch {
-	e := EtcdWatch{Client: client, Key: watch.key, End: watch.rangeEnd, Revision: watch.revision, PrevKV: watch.prev}
+	e := EtcdWatch{
+		Client:   client,
+		Key:      watch.key,
+		End:      watch.rangeEnd,
+		Revision: watch.revision,
+		PrevKV:   watch.prev,
+	}
 	for _, t := range watch.received {
-		e.Responses = append(e.Responses, w.marshal(&pb.WatchResponse{Header: &pb.ResponseHeader{Revision: t.revision}, Events: t.events}))
+		r := &pb.WatchResponse{Header: &pb.ResponseHeader{Revision: t.revision}, Events: t.events}
+		e.Responses = append(e.Responses, w.marshal(r))
 	}
 	return e
 }

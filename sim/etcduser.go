@@ -22,7 +22,7 @@ type etcdOp struct {
 
 	started, ended int64 // times in the history; ended is 0 if the outcome is unknown
 	response       mvcc.Message
-	revision       int64 // of the response
+	revision       int64 // the revision in the response
 	dropped        bool  // the request was never proposed
 	refused        error // why the request changed nothing
 }
@@ -136,6 +136,7 @@ func (u *etcdUser) read(key []byte) *pb.RangeRequest {
 // otherwise. Kubernetes uses such transactions.
 func (u *etcdUser) txn(key []byte) *pb.TxnRequest {
 	w, c := u.w, &u.w.etcd
+	get := &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key}}
 	q := &pb.TxnRequest{
 		Compare: []*pb.Compare{{
 			Key:         key,
@@ -143,15 +144,23 @@ func (u *etcdUser) txn(key []byte) *pb.TxnRequest {
 			Result:      pb.Compare_EQUAL,
 			TargetUnion: &pb.Compare_ModRevision{ModRevision: c.acked[string(key)]},
 		}},
-		Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key}}}},
+		Failure: []*pb.RequestOp{{Request: get}},
 	}
 	if w.chance(4) {
-		q.Success = []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: key}}}}
+		remove := &pb.RequestOp_RequestDeleteRange{
+			RequestDeleteRange: &pb.DeleteRangeRequest{Key: key},
+		}
+		q.Success = []*pb.RequestOp{{Request: remove}}
 		return q
 	}
-	q.Success = []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: c.value()}}}}
-	if other := []byte(fmt.Sprintf("k%d", w.intn(w.o.Keys))); w.chance(2) && string(other) != string(key) {
-		q.Success = append(q.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: other, Value: c.value()}}})
+	put := func(key []byte) *pb.RequestOp {
+		request := &pb.PutRequest{Key: key, Value: c.value()}
+		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: request}}
+	}
+	q.Success = []*pb.RequestOp{put(key)}
+	other := fmt.Appendf(nil, "k%d", w.intn(w.o.Keys))
+	if w.chance(2) && string(other) != string(key) {
+		q.Success = append(q.Success, put(other))
 	}
 	return q
 }
@@ -233,7 +242,7 @@ func (c *etcdChecker) checkAnswer(h *Host, op *etcdOp) {
 type etcdChecker struct {
 	w      *World
 	lastID int
-	clock  int64            // of the history; every event has its own time
+	clock  int64            // gives every event of the history its own time
 	seen   int64            // the newest revision that any user has seen
 	acked  map[string]int64 // by key, a revision that a user has seen recently
 	lease  int64            // the last one
@@ -293,8 +302,9 @@ func (c *etcdChecker) checkState(h *Host) {
 	switch {
 	case !ok:
 		known = etcdState{store.Revision(), size, c.tick()}
-	case known.revision != store.Revision() || known.size != size && min(known.size, size) >= 0:
-		h.w.recordFailure("server %d: etcd at %s: revision %d with %d bytes, on other servers %d with %d",
+	case known.revision != store.Revision(), known.size != size && min(known.size, size) >= 0:
+		h.w.recordFailure("server %d: etcd at %s: revision %d with %d bytes, "+
+			"on other servers %d with %d",
 			h.id, lazyZxid(z), store.Revision(), size, known.revision, known.size)
 	}
 	known.size = max(known.size, size)

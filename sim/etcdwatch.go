@@ -41,7 +41,12 @@ type etcdNotification struct {
 
 func newEtcdWatcher(w *World, id int) *etcdWatcher {
 	x := &etcdWatcher{w: w, id: id}
-	x.request = pb.WatchCreateRequest{Key: []byte("k"), RangeEnd: []byte("l"), PrevKv: w.chance(2), ProgressNotify: true}
+	x.request = pb.WatchCreateRequest{
+		Key:            []byte("k"),
+		RangeEnd:       []byte("l"),
+		PrevKv:         w.chance(2),
+		ProgressNotify: true,
+	}
 	if w.chance(3) {
 		x.request.Key, x.request.RangeEnd = []byte("k0"), nil
 	}
@@ -99,7 +104,12 @@ func (x *etcdWatcher) open() {
 	w.etcd.streams[x.stream] = x
 	r := x.request
 	r.StartRevision = x.next
-	x.watches = append(x.watches, &etcdWatch{key: string(r.Key), rangeEnd: string(r.RangeEnd), revision: r.StartRevision, prev: r.PrevKv})
+	x.watches = append(x.watches, &etcdWatch{
+		key:      string(r.Key),
+		rangeEnd: string(r.RangeEnd),
+		revision: r.StartRevision,
+		prev:     r.PrevKv,
+	})
 	w.etcd.received(h, h.rep.EtcdHub().Create(x.stream, &r))
 }
 
@@ -175,7 +185,9 @@ func (w *World) checkWatch(x *etcdWatcher, watch *etcdWatch, changes map[int64][
 	expect := func(to int64) (list []*mvccpb.Event) {
 		for ; next <= to; next++ {
 			for _, e := range changes[next] {
-				if key := string(e.Kv.Key); key == watch.key || watch.rangeEnd != "" && key >= watch.key && key < watch.rangeEnd {
+				key := string(e.Kv.Key)
+				inRange := watch.rangeEnd != "" && key >= watch.key && key < watch.rangeEnd
+				if key == watch.key || inRange {
 					list = append(list, e)
 				}
 			}
@@ -197,8 +209,8 @@ func (w *World) checkWatch(x *etcdWatcher, watch *etcdWatch, changes map[int64][
 		from := next
 		want := expect(to)
 		if !slices.EqualFunc(t.events, want, sameEvent) {
-			w.recordFailure("etcd watcher %d from revision %d on: got %v up to revision %d, expected %v",
-				x.id, from, t.events, to, want)
+			w.recordFailure("etcd watcher %d from revision %d on: got %v up to revision %d, "+
+				"expected %v", x.id, from, t.events, to, want)
 			return
 		}
 	}
@@ -206,6 +218,7 @@ func (w *World) checkWatch(x *etcdWatcher, watch *etcdWatch, changes map[int64][
 
 // sameEvent compares two events without the previous value, which may have been compacted.
 func sameEvent(a, b *mvccpb.Event) bool {
-	return a.Type == b.Type && a.Kv.ModRevision == b.Kv.ModRevision && string(a.Kv.Key) == string(b.Kv.Key) &&
-		string(a.Kv.Value) == string(b.Kv.Value) && a.Kv.CreateRevision == b.Kv.CreateRevision && a.Kv.Version == b.Kv.Version
+	return a.Type == b.Type && a.Kv.ModRevision == b.Kv.ModRevision &&
+		string(a.Kv.Key) == string(b.Kv.Key) && string(a.Kv.Value) == string(b.Kv.Value) &&
+		a.Kv.CreateRevision == b.Kv.CreateRevision && a.Kv.Version == b.Kv.Version
 }

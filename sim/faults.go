@@ -49,7 +49,10 @@ func (w *World) injectFault(f *Fault, long bool) {
 		h.opsUntilFault, h.faultOp = 1+d.intn(100), ""
 		// Choose a rare operation, which would otherwise hardly ever fail.
 		if d.chance(2) {
-			h.opsUntilFault, h.faultOp = 1, []vfs.Op{vfs.OpTruncate, vfs.OpRemove, vfs.OpRename, vfs.OpSyncDir, vfs.OpSync, vfs.OpCreate}[d.intn(6)]
+			ops := []vfs.Op{
+				vfs.OpTruncate, vfs.OpRemove, vfs.OpRename, vfs.OpSyncDir, vfs.OpSync, vfs.OpCreate,
+			}
+			h.opsUntilFault, h.faultOp = 1, ops[d.intn(len(ops))]
 		}
 	case FullDisk:
 		h.full = true
@@ -137,7 +140,7 @@ func (w *World) pauseOrSuspend(h *Host, process bool, until Time) {
 // crashNewRole crashes a server that has just changed its role, if the fault CrashAfterRoleChange
 // is active.
 func (w *World) crashNewRole(h *Host) {
-	if w.now >= w.crashNewRolesUntil || h.role != proto.Leading && !w.chance(4) {
+	if w.now >= w.crashNewRolesUntil || (h.role != proto.Leading && !w.chance(4)) {
 		return
 	}
 	generation := h.generation
@@ -226,7 +229,7 @@ func (w *World) moveClients(d random, h *Host) {
 		})
 	}
 	for _, c := range w.clients {
-		if c.e == nil || w.chance(2) && (!slow || c.e.peer.node != h.node) {
+		if c.e == nil || (w.chance(2) && (!slow || c.e.peer.node != h.node)) {
 			continue
 		}
 		for c.ready && !c.idle && len(c.pending) < w.o.Pipeline && slow {
@@ -278,7 +281,8 @@ func (c *client) reconfig(d random) {
 		if d.chance(4) {
 			name = "other" // another name for the same machine
 		}
-		r.JoiningServers = fmt.Appendf(nil, "server.%d=%s%d:2888:3888:%s;10.0.0.%d:2181", h.id, name, h.id, part, h.id)
+		r.JoiningServers = fmt.Appendf(nil, "server.%d=%s%d:2888:3888:%s;10.0.0.%d:2181",
+			h.id, name, h.id, part, h.id)
 	}
 	w.tracef("client %d requests +%s -%s", c.index, r.JoiningServers, r.LeavingServers)
 	c.send(request{op: proto.OpReconfig}, r.Append(nil))

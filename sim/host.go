@@ -28,7 +28,7 @@ type Host struct {
 	w        *World
 	id       proto.ServerID
 	index    int // among the servers
-	node     int // in the network
+	node     int // its number in the network
 	observer bool
 
 	disk *vfs.Crashing
@@ -73,8 +73,8 @@ type Host struct {
 	voting  replica.Voting // as on the disk
 
 	role         proto.PeerState
-	roleChanges  int   // number of role changes
-	leaderLink   *link // to the leader
+	roleChanges  int // number of role changes
+	leaderLink   *link
 	links        []*link
 	newLinks     []*link // links whose other side has not sent its id yet
 	clients      []*clientConn
@@ -88,7 +88,7 @@ type Host struct {
 	views         []hostView
 	rollLog       bool
 	snapshotImage *replica.Image
-	lastSnapshot  proto.Zxid // of the last snapshot that was started
+	lastSnapshot  proto.Zxid // the last snapshot that was started
 	runScheduled  bool
 	scheduledRun  func()       // calls runMember unless the process has ended
 	wakeAt        proto.Millis // when the member needs the next tick, or 0
@@ -96,10 +96,20 @@ type Host struct {
 }
 
 func newHost(w *World, index int) *Host {
-	h := &Host{w: w, clockRate: 1000, config: w.config, id: proto.ServerID(index + 1), index: index, node: index, observer: index >= w.o.Voters}
+	h := &Host{
+		w:         w,
+		clockRate: 1000,
+		config:    w.config,
+		id:        proto.ServerID(index + 1),
+		index:     index,
+		node:      index,
+		observer:  index >= w.o.Voters,
+	}
 	h.emptyDisk()
 	n := w.o.Voters + w.o.Observers
-	h.links, h.pendingVotes, h.oldAddressUntil = make([]*link, n), make([]*proto.Notification, n), make([]Time, n)
+	h.links = make([]*link, n)
+	h.pendingVotes = make([]*proto.Notification, n)
+	h.oldAddressUntil = make([]Time, n)
 	return h
 }
 
@@ -131,7 +141,8 @@ const errDevice = syscall.EIO
 func (h *Host) inject(op vfs.Op, name string) *vfs.Fault {
 	h.failBetweenSteps(op, name)
 	h.disk.FailSyncs(false)
-	if h.full && (op == vfs.OpWrite || op == vfs.OpPreallocate || op == vfs.OpCreate) && h.w.chance(2) {
+	needsSpace := op == vfs.OpWrite || op == vfs.OpPreallocate || op == vfs.OpCreate
+	if h.full && needsSpace && h.w.chance(2) {
 		h.faulty = h.faulty || op != vfs.OpPreallocate // smaller writes may still succeed
 		h.w.check.count("disk full")
 		return &vfs.Fault{Err: syscall.ENOSPC, Short: h.w.intn(1000)}
@@ -153,7 +164,10 @@ func (h *Host) inject(op vfs.Op, name string) *vfs.Fault {
 }
 
 func (h *Host) clock() replica.Clock {
-	return replica.Clock{Mono: h.mono(), Wall: wallBase + proto.Millis(h.w.now/Millisecond) + h.wallOffset}
+	return replica.Clock{
+		Mono: h.mono(),
+		Wall: wallBase + proto.Millis(h.w.now/Millisecond) + h.wallOffset,
+	}
 }
 
 // start starts the process.
@@ -199,12 +213,14 @@ func (h *Host) start() {
 		h.up = false
 		return
 	}
-	w.tracef("%d starts at %s, epochs %d and %d", h.id, lazyZxid(h.rep.Applied()), d.AcceptedEpoch, d.CurrentEpoch)
+	w.tracef("%d starts at %s, epochs %d and %d",
+		h.id, lazyZxid(h.rep.Applied()), d.AcceptedEpoch, d.CurrentEpoch)
 	w.addToHash(uint64(h.id), uint64(h.rep.Applied()))
 	w.check.checkAcceptedEpoch(h, d.AcceptedEpoch)
 	w.check.checkState(h)
 	h.m = replica.NewMember(h.memberOptions(), h.rep, d)
-	h.lastSnapshot, h.logged, h.entered, h.role = h.rep.Applied(), h.rep.Applied(), d.CurrentEpoch, proto.Looking
+	h.lastSnapshot, h.logged = h.rep.Applied(), h.rep.Applied()
+	h.entered, h.role = d.CurrentEpoch, proto.Looking
 	h.input(h.m.Start)
 }
 
@@ -218,10 +234,13 @@ func (h *Host) replicaOptions() replica.Options {
 		ReapInterval:      300,
 		ReapPerCheck:      100,
 		StrictDigest:      true,
-		Znode:             znode.Options{Reconfig: h.w.o.Reconfigure > 0, ExtendedTypes: h.w.o.Reaping},
-		Etcd:              h.w.o.EtcdUsers > 0,
-		LocalSessions:     h.w.o.LocalSessions,
-		UpgradeLocal:      h.w.o.LocalSessions,
+		Znode: znode.Options{
+			Reconfig:      h.w.o.Reconfigure > 0,
+			ExtendedTypes: h.w.o.Reaping,
+		},
+		Etcd:          h.w.o.EtcdUsers > 0,
+		LocalSessions: h.w.o.LocalSessions,
+		UpgradeLocal:  h.w.o.LocalSessions,
 	}
 }
 
@@ -355,7 +374,10 @@ func (h *Host) stop(power bool) {
 	} else {
 		h.disk.Kill()
 	}
-	h.onResume, h.writes, h.writing, h.runScheduled, h.wakeAt, h.alarm, h.rollLog, h.snapshotImage = nil, nil, false, false, 0, 0, false, nil
+	h.onResume, h.runScheduled = nil, false
+	h.writes, h.writing = nil, false
+	h.wakeAt, h.alarm = 0, 0
+	h.rollLog, h.snapshotImage = false, nil
 	h.closeLinks(power)
 	h.closeElectionConns(power)
 	for _, c := range h.clients {
@@ -637,7 +659,8 @@ func (h *Host) deliver() {
 
 // wake schedules the member's next tick.
 func (h *Host) wake(at proto.Millis) {
-	if h.wakeAt = at; at != 0 && (h.alarm == 0 || at < h.alarm) {
+	h.wakeAt = at
+	if at != 0 && (h.alarm == 0 || at < h.alarm) {
 		h.setAlarm()
 	}
 }
@@ -681,7 +704,8 @@ func (h *Host) flush() {
 // snapshot starts a snapshot if it is time for one.
 func (h *Host) snapshot() {
 	z := h.rep.Applied()
-	if !h.m.Serving() || h.snapshotImage != nil || z.Epoch() == h.lastSnapshot.Epoch() && int(z-h.lastSnapshot) < h.w.o.SnapshotEvery || z == h.lastSnapshot {
+	tooSoon := z.Epoch() == h.lastSnapshot.Epoch() && int(z-h.lastSnapshot) < h.w.o.SnapshotEvery
+	if !h.m.Serving() || h.snapshotImage != nil || tooSoon || z == h.lastSnapshot {
 		return
 	}
 	img := h.rep.Image()

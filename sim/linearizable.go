@@ -18,7 +18,7 @@ type operation struct {
 	expected  int32  // expected version, or -1
 	call, ret Time
 	err       proto.ErrCode // ErrConnectionLoss: the outcome is unknown
-	node      node          // from the reply
+	node      node          // what the reply says
 }
 
 // record records a request for the linearizability check, if the check applies to it. n is the node
@@ -89,7 +89,8 @@ func step(n node, o *operation) (bool, node) {
 	case proto.OpSetData:
 		next.value, next.version = o.value, n.version+1
 	case proto.OpGetData:
-		return n.exists == (o.err == proto.OK) && (!n.exists || n.value == o.node.value && n.version == o.node.version), n
+		sameData := n.value == o.node.value && n.version == o.node.version
+		return n.exists == (o.err == proto.OK) && (!n.exists || sameData), n
 	}
 	switch o.err {
 	case proto.OK:
@@ -123,7 +124,12 @@ func (c *checker) checkLinearizable() {
 		for i := range history {
 			o := &history[i]
 			ret := int64(o.ret)
-			ops = append(ops, porcupine.Operation{ClientId: o.client, Input: o, Call: int64(o.call), Return: ret})
+			ops = append(ops, porcupine.Operation{
+				ClientId: o.client,
+				Input:    o,
+				Call:     int64(o.call),
+				Return:   ret,
+			})
 		}
 		switch porcupine.CheckOperationsTimeout(model, ops, 100*time.Millisecond) {
 		case porcupine.Illegal:

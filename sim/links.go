@@ -17,7 +17,7 @@ import (
 type link struct {
 	h       *Host
 	e       *endpoint
-	id      proto.ServerID // of the other side, or 0 if it is not known yet
+	id      proto.ServerID // the other side, or 0 if it is not known yet
 	loading bool           // a snapshot is being read
 	held    []any          // messages that arrived after the snapshot
 }
@@ -297,7 +297,8 @@ func (h *Host) sendLog(l *link, m *zab.Message) {
 		last = z
 		return nil
 	})
-	h.w.tracef("%d sends %d its log after %s, through %s", h.id, l.id, lazyZxid(m.LogAfter), lazyZxid(m.LogThrough))
+	h.w.tracef("%d sends %d its log after %s, through %s",
+		h.id, l.id, lazyZxid(m.LogAfter), lazyZxid(m.LogThrough))
 	h.w.check.count("log sync")
 	if err == nil && last != m.LogThrough {
 		err = fmt.Errorf("the log ends at %v, expected %v", last, m.LogThrough)

@@ -77,11 +77,13 @@ func (m *mover) verify(t *testing.T) (done, refused, unknown int) {
 			case err != nil:
 				t.Fatal(err)
 			case call.Err == nil && call.Result.Revision > 0:
-				if done++; len(resp.Kvs) != 1 || resp.Kvs[0].ModRevision != call.Result.Revision {
+				done++
+				if len(resp.Kvs) != 1 || resp.Kvs[0].ModRevision != call.Result.Revision {
 					t.Fatalf("server %d: m%d was put at revision %d, and is %v", h.id, i, call.Result.Revision, resp.Kvs)
 				}
 			case errors.Is(call.Err, mvcc.ErrNoLeader):
-				if refused++; len(resp.Kvs) != 0 {
+				refused++
+				if len(resp.Kvs) != 0 {
 					t.Fatalf("server %d: m%d was not proposed, and is %v", h.id, i, resp.Kvs)
 				}
 			default:

@@ -13,7 +13,7 @@ type Plan struct {
 	Seed    uint64
 	Noise   uint64 // selects other random values for what is not in the plan, such as latencies
 	Options Options
-	Length  Time // of the first phase, in which the faults happen
+	Length  Time // how long the first phase lasts, in which the faults happen
 	Long    bool // faults last for seconds
 	Faults  []Fault
 }
@@ -21,7 +21,7 @@ type Plan struct {
 // Fault is one fault. Its salt and the state of the ensemble at that time determine the server and
 // the details.
 type Fault struct {
-	Index int // in the original plan
+	Index int // its index in the original plan
 	At    Time
 	Kind  Kind
 	salt  uint64
@@ -35,12 +35,12 @@ type Kind uint8
 // The kinds of faults.
 const (
 	CrashProcess Kind = iota
-	PowerFailure      // of one machine
+	PowerFailure      // one machine loses power
 	CrashAll
 	CrashLeader
 	CrashAfterRoleChange // for some time, servers crash after they have changed their role
 	PauseProcess         // or suspend the machine
-	Isolation            // of one server, perhaps in one direction
+	Isolation            // one server is cut off, perhaps in one direction
 	Cut                  // between two servers, perhaps in one direction
 	SlowLink
 	BrokenConnection
@@ -51,10 +51,10 @@ const (
 	ClockDrift
 	DiskError
 	FullDisk
-	BitFlip       // in a snapshot or log
-	AddressChange // of a server; the others learn it later
+	BitFlip       // a bit flips in a snapshot or log
+	AddressChange // a server gets another address; the others learn it later
 	Reconfiguration
-	WipedDisk              // by an operator; the server does not know that it had data
+	WipedDisk              // an operator wipes it; the server does not know that it had data
 	OldKeys                // an operator restores an old copy of the etcd keys, or removes them
 	OldDisk                // an operator restores an old copy of a whole disk
 	PowerFailureInRecovery // for some time, during starts, snapshots and truncations
@@ -65,9 +65,11 @@ const (
 
 func (k Kind) String() string {
 	return [...]string{
-		"a process crashes", "the power of a machine fails", "everything crashes", "the leader crashes", "servers crash in a new role", "a process pauses",
-		"a server is isolated", "two servers are cut off from each other", "a link is slow", "a connection breaks", "a disk is lost",
-		"the power fails midway", "a wall clock jumps", "clients move", "a clock drifts", "a disk fails", "a disk is full",
+		"a process crashes", "the power of a machine fails", "everything crashes",
+		"the leader crashes", "servers crash in a new role", "a process pauses",
+		"a server is isolated", "two servers are cut off from each other", "a link is slow",
+		"a connection breaks", "a disk is lost", "the power fails midway", "a wall clock jumps",
+		"clients move", "a clock drifts", "a disk fails", "a disk is full",
 		"a bit flips", "an address changes", "a reconfiguration",
 		"a disk is wiped", "old keys are restored", "an old disk is restored",
 		"the power fails during recoveries", "a quorum is restored", "a survivor is recovered",
@@ -87,7 +89,7 @@ func NewPlan(seed uint64) *Plan {
 	for at := 2 * Second; at < p.Length && total > 0; at += every/2 + Time(d.intn(int(every)+1)) {
 		p.add(d, at, pick(weights, d.intn(total)))
 	}
-	if every = p.Options.Reconfigure; every > 0 {
+	if every := p.Options.Reconfigure; every > 0 {
 		for at := 2 * Second; at < p.Length; at += every/2 + Time(d.intn(int(every)+1)) {
 			p.add(d, at, Reconfiguration)
 		}
@@ -156,10 +158,11 @@ func randomOptions(d random) Options {
 	o.LogSize = int64(d.oneOf(2, 16, 256)) << 10
 	o.LocalSessions = d.chance(6)
 	o.ObserverMasters, o.ReadOnly, o.Reaping = !d.chance(3), d.chance(3), d.chance(2)
-	o.LocalSessions = o.LocalSessions || o.ReadOnly && d.chance(2)
+	o.LocalSessions = o.LocalSessions || (o.ReadOnly && d.chance(2))
 	o.Locking, o.Following = d.chance(2), d.chance(2)
 	o.OwnLogDir = d.chance(3)
-	o.SnapSync, o.OneSync, o.EpochWait = d.chance(12), d.chance(6), proto.Millis(d.oneOf(0, 0, 0, 100))
+	o.SnapSync, o.OneSync = d.chance(12), d.chance(6)
+	o.EpochWait = proto.Millis(d.oneOf(0, 0, 0, 100))
 	o.Oracle = o.Voters == 2 && !d.chance(4)
 	if o.Oracle {
 		o.Observers = 0
@@ -197,7 +200,8 @@ func randomWeights(d random) (weights [Reconfiguration]int, total int) {
 // pick returns the kind of fault for a number below the sum of the weights.
 func pick(weights [Reconfiguration]int, at int) Kind {
 	for k, n := range weights {
-		if at -= n; at < 0 {
+		at -= n
+		if at < 0 {
 			return Kind(k)
 		}
 	}

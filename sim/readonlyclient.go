@@ -9,7 +9,7 @@ type readOnlyClient struct {
 	node  int
 	e     *endpoint
 	ready bool
-	last  proto.Zxid // of this connection
+	last  proto.Zxid // the last zxid seen on this connection
 	xid   int32
 }
 
@@ -39,7 +39,12 @@ func (l *readOnlyClient) connect() {
 		}
 	}
 	h.accept(there)
-	here.send(&proto.ConnectRequest{Timeout: w.o.SessionTimeout, Passwd: []byte{}, HasReadOnly: true, ReadOnly: true})
+	here.send(&proto.ConnectRequest{
+		Timeout:     w.o.SessionTimeout,
+		Passwd:      []byte{},
+		HasReadOnly: true,
+		ReadOnly:    true,
+	})
 }
 
 // receive handles data from a server.
@@ -105,7 +110,8 @@ func (l *readOnlyClient) checkReply(frame []byte) {
 	}
 	s := w.check.states[w.check.lastTxnBefore(hdr.Zxid)]
 	if s == nil || hdr.Zxid < l.last {
-		w.recordFailure("read without a leader at %s, after %s", lazyZxid(hdr.Zxid), lazyZxid(l.last))
+		w.recordFailure("read without a leader at %s, after %s",
+			lazyZxid(hdr.Zxid), lazyZxid(l.last))
 		return
 	}
 	l.last = hdr.Zxid
@@ -114,7 +120,8 @@ func (l *readOnlyClient) checkReply(frame []byte) {
 	if hdr.Err == proto.OK {
 		st.Decode(&d)
 	}
-	if (hdr.Err == proto.OK) != n.exists || hdr.Err == proto.OK && (st.Mzxid != n.mzxid || st.EphemeralOwner != n.owner) {
+	found := hdr.Err == proto.OK
+	if found != n.exists || (found && (st.Mzxid != n.mzxid || st.EphemeralOwner != n.owner)) {
 		w.recordFailure("read without a leader of %s at %s: %v, of %s, but it is %+v",
 			w.path(key), lazyZxid(hdr.Zxid), hdr.Err, lazyZxid(st.Mzxid), *n)
 	}

@@ -29,7 +29,9 @@ func (r *Result) String() string {
 }
 
 // Run runs the plan of a seed. If trace is not nil, it is called for every line of the trace.
-func Run(seed uint64, trace func(format string, args ...any)) Result { return NewPlan(seed).Run(trace) }
+func Run(seed uint64, trace func(format string, args ...any)) Result {
+	return NewPlan(seed).Run(trace)
+}
 
 // Run runs the plan.
 func (p *Plan) Run(trace func(format string, args ...any)) Result {
@@ -62,7 +64,16 @@ func (p *Plan) Run(trace func(format string, args ...any)) Result {
 }
 
 func (w *World) result() Result {
-	r := Result{Err: w.Err(), Hash: w.hash, Steps: w.steps, Virtual: w.now, Commits: len(w.check.committed), Counts: w.check.counts, Recovery: w.recovery, Unsearched: w.check.unchecked}
+	r := Result{
+		Err:        w.Err(),
+		Hash:       w.hash,
+		Steps:      w.steps,
+		Virtual:    w.now,
+		Commits:    len(w.check.committed),
+		Counts:     w.check.counts,
+		Recovery:   w.recovery,
+		Unsearched: w.check.unchecked,
+	}
 	for _, c := range w.clients {
 		r.Replies += c.done
 	}
@@ -76,7 +87,8 @@ func (w *World) result() Result {
 // been repaired.
 func (w *World) recoveryTimeout() Time {
 	init := Time(w.o.Tick) * Time(w.o.InitLimit+w.o.SyncLimit) * Millisecond
-	return 4*init + 4*Time(w.o.MaxNotification)*Millisecond + 4*Time(w.o.SessionTimeout)*Millisecond + 10*Second
+	return 4*init + 4*Time(w.o.MaxNotification)*Millisecond +
+		4*Time(w.o.SessionTimeout)*Millisecond + 10*Second
 }
 
 // repairFaults ends all faults, and starts the servers that are down.
@@ -100,7 +112,8 @@ func (w *World) checkRecovery(checkStable bool) {
 	goal := make([]int, len(w.clients))
 	for i, c := range w.clients {
 		// observers have the highest index
-		goal[i], c.onlySafeRequests, c.preferredServer = c.done+20, true, len(w.hosts)-1-i%len(w.hosts)
+		goal[i] = c.done + 20
+		c.onlySafeRequests, c.preferredServer = true, len(w.hosts)-1-i%len(w.hosts)
 	}
 	asked := make([]int, len(w.users))
 	for i, u := range w.users {
@@ -128,7 +141,8 @@ func (w *World) checkRecovery(checkStable bool) {
 	ok := w.Await(w.recoveryTimeout(), served)
 	w.recovery = w.now - healed
 	if !ok {
-		w.recordFailure("not all clients are served after %v: %s", w.recoveryTimeout(), w.describe())
+		w.recordFailure("not all clients are served after %v: %s",
+			w.recoveryTimeout(), w.describe())
 		return
 	}
 	w.prepareDisaster()
@@ -141,8 +155,12 @@ func (w *World) checkRecovery(checkStable bool) {
 	for _, u := range w.users {
 		u.idle = true
 	}
-	if len(w.users) > 0 && !w.Await(w.recoveryTimeout()+2*longLease*Second, func() bool { return leasesEnded(w.members()) }) && w.failure == "" {
-		w.recordFailure("leases have not ended after %v", w.recoveryTimeout())
+	if len(w.users) > 0 {
+		limit := w.recoveryTimeout() + 2*longLease*Second
+		ended := w.Await(limit, func() bool { return leasesEnded(w.members()) })
+		if !ended && w.failure == "" {
+			w.recordFailure("leases have not ended after %v", w.recoveryTimeout())
+		}
 	}
 	w.Await(w.recoveryTimeout(), func() bool { return w.isIdle() })
 	if w.failure == "" && !w.isIdle() {
@@ -160,7 +178,8 @@ func (w *World) checkRecovery(checkStable bool) {
 // slow that timeouts are normal.
 func (w *World) checkWithoutFaults() {
 	timeout := Time(w.o.SessionTimeout) * Millisecond
-	if w.failure != "" || 20*(w.o.Latency+w.o.Fsync) > min(timeout/3, Time(w.o.Tick)*Time(w.o.SyncLimit)*Millisecond) {
+	syncTimeout := Time(w.o.Tick) * Time(w.o.SyncLimit) * Millisecond
+	if w.failure != "" || 20*(w.o.Latency+w.o.Fsync) > min(timeout/3, syncTimeout) {
 		return
 	}
 	for _, c := range w.clients {
@@ -169,7 +188,8 @@ func (w *World) checkWithoutFaults() {
 		}
 	}
 	w.RunUntil(w.now + timeout + Second) // wait for the late effects of faults
-	epochs, expired, losses, locks := len(w.check.epochStarts), w.expired(), w.lostConnections(), w.check.counts["locks"]
+	epochs, expired := len(w.check.epochStarts), w.expired()
+	losses, locks := w.lostConnections(), w.check.counts["locks"]
 	w.RunUntil(w.now + 2*timeout + 2*Second)
 	if w.failure == "" && w.o.LastCounter == 0 && len(w.check.epochStarts) != epochs {
 		w.recordFailure("a leader was lost without a fault: %s", w.describe())
@@ -193,7 +213,8 @@ func (w *World) lockState() string {
 	key := w.o.key(lockNode)
 	s := fmt.Sprintf("it is %+v;", w.check.states[w.check.lastCommitted()].nodes[key])
 	for _, c := range w.clients {
-		s += fmt.Sprintf(" client %d, session %v: holds %t %s, waits %+v;", c.index, c.session, c.hasLock, lazyZxid(c.token), c.watches[key])
+		s += fmt.Sprintf(" client %d, session %v: holds %t %s, waits %+v;",
+			c.index, c.session, c.hasLock, lazyZxid(c.token), c.watches[key])
 	}
 	return s
 }
@@ -229,13 +250,17 @@ func (w *World) unfinishedWork() string {
 			continue
 		}
 		for id := range h.rep.Sessions().All {
-			if !slices.ContainsFunc(w.clients, func(c *client) bool { return c.session == id }) && w.readOnlyClient == nil {
+			hasClient := slices.ContainsFunc(w.clients, func(c *client) bool {
+				return c.session == id
+			})
+			if !hasClient && w.readOnlyClient == nil {
 				return fmt.Sprintf("server %d: session %v does not end", h.id, id)
 			}
 		}
 		if n := h.rep.Tree().Lookup(w.path(w.o.key(container))); n != nil {
 			var st proto.Stat
-			if h.rep.Tree().Stat(n, &st); st.NumChildren == 0 && st.Cversion > 0 {
+			h.rep.Tree().Stat(n, &st)
+			if st.NumChildren == 0 && st.Cversion > 0 {
 				return fmt.Sprintf("server %d: an empty container is not deleted", h.id)
 			}
 		}
@@ -266,7 +291,8 @@ func (w *World) isIdle() bool {
 		}
 	}
 	for _, h := range w.members() {
-		if !h.up || !h.m.Serving() || w.check.lastTxnBefore(h.rep.Applied()) != w.check.lastCommitted() {
+		if !h.up || !h.m.Serving() ||
+			w.check.lastTxnBefore(h.rep.Applied()) != w.check.lastCommitted() {
 			return false
 		}
 	}
@@ -281,7 +307,8 @@ func (w *World) describe() string {
 			continue
 		}
 		a, c := h.m.Epochs()
-		s += fmt.Sprintf(" %d %v of %d at %s, epochs %d %d, serving %t;", h.id, h.m.State(), h.m.Leader(), lazyZxid(h.rep.Applied()), a, c, h.m.Serving())
+		s += fmt.Sprintf(" %d %v of %d at %s, epochs %d %d, serving %t;",
+			h.id, h.m.State(), h.m.Leader(), lazyZxid(h.rep.Applied()), a, c, h.m.Serving())
 	}
 	for _, c := range w.clients {
 		s += fmt.Sprintf(" client %d: %d responses, %d requests in flight, session %v %t;",

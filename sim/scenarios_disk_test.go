@@ -10,7 +10,8 @@ func errorAtEveryOperation(prepare func(*script) *Host) func(testing.TB) {
 	return func(t testing.TB) {
 		n := 1
 		for errorAt(t, prepare, n) {
-			if n++; t.Failed() {
+			n++
+			if t.Failed() {
 				t.Fatalf("after %d operations", n)
 			}
 		}

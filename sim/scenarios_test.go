@@ -112,7 +112,8 @@ func crashAtEveryChange(prepare func(*script) *Host) func(testing.TB) {
 		for round := range rounds {
 			points := 0
 			for crashed := true; crashed; points++ {
-				if crashed = crashAt(t, prepare, points, round); t.Failed() {
+				crashed = crashAt(t, prepare, points, round)
+				if t.Failed() {
 					t.Fatalf("after %d changes, round %d", points, round)
 				}
 			}
@@ -248,7 +249,8 @@ func powerFailsAfterSnap(t testing.TB) {
 	h.start()
 	s.await("service", s.allServing)
 	h.Crash(true)
-	if h.start(); !h.up || h.rep.Applied() < received {
+	h.start()
+	if !h.up || h.rep.Applied() < received {
 		t.Fatalf("the follower has not restored its state at %v", received)
 	}
 	s.finish()

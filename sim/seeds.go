@@ -51,7 +51,8 @@ func (t *Totals) add(seed uint64, r *Result) {
 func (t *Totals) String() string {
 	text := fmt.Sprintf("%d seeds, %.1f virtual hours, %d events, %d transactions, %d replies in "+
 		"%v (%.0f virtual seconds per second)",
-		t.Seeds, float64(t.Virtual)/float64(3600*Second), t.Steps, t.Commits, t.Replies, t.Elapsed.Round(time.Second),
+		t.Seeds, float64(t.Virtual)/float64(3600*Second), t.Steps, t.Commits, t.Replies,
+		t.Elapsed.Round(time.Second),
 		float64(t.Virtual)/float64(Second)/max(t.Elapsed.Seconds(), 0.001))
 	if t.Slowest == 0 { // all runs so far have failed
 		return text
@@ -68,7 +69,9 @@ func (h *SeedRunner) Run() *Totals {
 	take := func() (seed uint64, ok bool) {
 		mu.Lock()
 		defer mu.Unlock()
-		if t.Err != nil || h.To != 0 && next > h.To || !h.Until.IsZero() && time.Now().After(h.Until) {
+		pastLast := h.To != 0 && next > h.To
+		timeIsUp := !h.Until.IsZero() && time.Now().After(h.Until)
+		if t.Err != nil || pastLast || timeIsUp {
 			return 0, false
 		}
 		next++

@@ -106,7 +106,8 @@ func (s *reducer) attempt(p *Plan) bool {
 			return false
 		}
 		s.runs--
-		if p.Noise = i; i == 0 {
+		p.Noise = i
+		if i == 0 {
 			p.Noise = first
 		} else if i == first {
 			p.Noise = 0
@@ -155,13 +156,20 @@ type Size struct {
 func (p *Plan) Sizes() []Size {
 	o := &p.Options
 	return []Size{
-		{"voters", &o.Voters}, {"observers", &o.Observers}, {"clients", &o.Clients}, {"keys", &o.Keys}, {"pipeline", &o.Pipeline}, {"etcd-users", &o.EtcdUsers},
+		{"voters", &o.Voters},
+		{"observers", &o.Observers},
+		{"clients", &o.Clients},
+		{"keys", &o.Keys},
+		{"pipeline", &o.Pipeline},
+		{"etcd-users", &o.EtcdUsers},
 	}
 }
 
 // Keep removes all faults except those with the given indices.
 func (p *Plan) Keep(indices []int) {
-	p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool { return !slices.Contains(indices, f.Index) })
+	p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool {
+		return !slices.Contains(indices, f.Index)
+	})
 }
 
 // Tail keeps the last lines of a trace.

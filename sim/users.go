@@ -64,7 +64,10 @@ var (
 		openToAll: openACL,
 		aliceOnly: {{Perms: proto.PermAll, ID: digestOf[alice]}},
 		bobOnly:   {{Perms: proto.PermAll, ID: digestOf[bob]}},
-		readOnly:  {{Perms: proto.PermRead, ID: world}, {Perms: proto.PermAll, ID: digestOf[alice]}},
+		readOnly: {
+			{Perms: proto.PermRead, ID: world},
+			{Perms: proto.PermAll, ID: digestOf[alice]},
+		},
 		noChildren: {
 			{Perms: proto.PermRead | proto.PermWrite | proto.PermAdmin, ID: world},
 			{Perms: permAllButAdmin, ID: digestOf[bob]},
@@ -118,7 +121,7 @@ func (a acl) permits(u user, perm int32) bool {
 		if e.Perms&perm == 0 {
 			continue
 		}
-		if e.ID == world || e.ID.Scheme == "ip" || e.ID == digestOf[u] && u != anonymous {
+		if e.ID == world || e.ID.Scheme == "ip" || (e.ID == digestOf[u] && u != anonymous) {
 			return true
 		}
 	}

@@ -41,7 +41,7 @@ type Options struct {
 	OneSync                    bool   // only one non-voting learner is synchronised at a time
 	EpochWait                  proto.Millis
 	LogSize                    int64  // size in bytes at which a new log is started
-	Compression                string // of snapshots; the names are those of package storage
+	Compression                string // snapshots use it; package storage has the names
 	OwnLogDir                  bool   // logs and snapshots have different directories
 }
 
@@ -116,7 +116,12 @@ type hooks struct {
 
 // NewWorld makes an ensemble. Its servers and clients are not started yet.
 func NewWorld(seed uint64, o Options) *World {
-	w := &World{o: o, seed: seed, rng: rand.New(rand.NewPCG(seed, 0x7a656275)), hash: 14695981039346656037}
+	w := &World{
+		o:    o,
+		seed: seed,
+		rng:  rand.New(rand.NewPCG(seed, 0x7a656275)),
+		hash: 14695981039346656037,
+	}
 	for k := range o.paths() {
 		w.paths = append(w.paths, o.path(k))
 	}
@@ -149,7 +154,8 @@ func NewWorld(seed uint64, o Options) *World {
 	w.electionConns = make([]*electionConn, len(w.hosts)*len(w.hosts))
 	for i, a := range w.hosts {
 		for _, b := range w.hosts[i+1:] {
-			w.electionConns[a.index*len(w.hosts)+b.index] = &electionConn{w: w, host: [2]*Host{a, b}}
+			conn := &electionConn{w: w, host: [2]*Host{a, b}}
+			w.electionConns[a.index*len(w.hosts)+b.index] = conn
 		}
 	}
 	for i := range o.Clients {

@@ -115,7 +115,8 @@ type xerialReader struct {
 
 func newXerialReader(r io.Reader) (*xerialReader, error) {
 	var head [16]byte
-	if _, err := io.ReadFull(r, head[:]); err != nil || !bytes.Equal(head[:xerialMagic], xerialHeader[:xerialMagic]) {
+	_, err := io.ReadFull(r, head[:])
+	if err != nil || !bytes.Equal(head[:xerialMagic], xerialHeader[:xerialMagic]) {
 		return nil, errors.New("snappy: missing stream header")
 	}
 	return &xerialReader{r: r}, nil

@@ -85,7 +85,8 @@ func lastRead(t *testing.T, log []byte) (last proto.Zxid, err error) {
 		t.Fatal(err)
 	}
 	err = eachRecord(fsys, "/log.1", 1<<20, func(rec *bufferedRecord) error {
-		if last++; rec.Header.Zxid != last {
+		last++
+		if rec.Header.Zxid != last {
 			return fmt.Errorf("%v is not %v", rec.Header.Zxid, last)
 		}
 		return nil
@@ -132,9 +133,11 @@ func TestEveryCorruptByteIsDetected(t *testing.T) {
 				last, err := lastRead(t, log)
 				log[at] ^= flip
 				// Changes of the dbid and of the bytes after the records have no effect.
-				harmless := at >= 8 && at < fileHeaderSize || at >= end
+				harmless := (at >= 8 && at < fileHeaderSize) || at >= end
 				var corrupt *CorruptError
-				if harmless && (err != nil || last != 7) || !harmless && (!errors.As(err, &corrupt) || corrupt.Offset > int64(at)) {
+				complete := err == nil && last == 7
+				reported := errors.As(err, &corrupt) && corrupt.Offset <= int64(at)
+				if (harmless && !complete) || (!harmless && !reported) {
 					t.Fatalf("%s: with byte %d of %d as %#x the log ends with %v: %v", name, at, end, log[at]^flip, last, err)
 				}
 			}
@@ -174,7 +177,7 @@ func TestRecoveryAfterEveryPowerLoss(t *testing.T) {
 							copy(log[at:at+sectorSize], before[at:])
 						}
 					}
-					if z, err := lastRead(t, log); err != nil || z < 3 || lost == 0 && int(z) != 3+len(last) {
+					if z, err := lastRead(t, log); err != nil || z < 3 || (lost == 0 && int(z) != 3+len(last)) {
 						t.Fatalf("%s, shifted by %d: without %b of %d sectors the log ends with %v: %v", name, shift, lost, len(changed), z, err)
 					}
 				}

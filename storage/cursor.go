@@ -20,7 +20,7 @@ type Cursor struct {
 	s      *Store
 	last   proto.Zxid
 	file   string // the log that contains last
-	offset int64  // of the record after last
+	offset int64  // where the record after last begins
 }
 
 // CursorAfter returns a cursor for the transactions after z, which must be part of the history.

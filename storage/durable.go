@@ -17,7 +17,9 @@ import (
 const largestPage = 64 << 10
 
 // eachRecord calls f for the records of logs[i].
-func (s *Store) eachRecord(logs []dataFile, i int, f func(rec *bufferedRecord) error, tail *Tail) error {
+func (s *Store) eachRecord(
+	logs []dataFile, i int, f func(rec *bufferedRecord) error, tail *Tail,
+) error {
 	next := noNextLog
 	if i+1 < len(logs) {
 		next = logs[i+1].zxid
@@ -32,7 +34,10 @@ const noNextLog = proto.Zxid(math.MaxInt64)
 // The records from next on are ignored, for two reasons: makeDurable copies records to a new log
 // before it removes them, and ZooKeeper does not remove incomplete records after a crash. If it
 // stops at next, it does not set tail.
-func eachRecordBefore(fsys vfs.FS, name string, maxRecord int, next proto.Zxid, f func(rec *bufferedRecord) error, tail *Tail) error {
+func eachRecordBefore(
+	fsys vfs.FS, name string, maxRecord int, next proto.Zxid,
+	f func(rec *bufferedRecord) error, tail *Tail,
+) error {
 	return eachRecord(fsys, name, maxRecord, func(rec *bufferedRecord) error {
 		if rec.Header.Zxid >= next {
 			return errStop
@@ -54,7 +59,8 @@ func eachRecordBefore(fsys vfs.FS, name string, maxRecord int, next proto.Zxid, 
 func (s *Store) makeDurable(log dataFile, tail Tail) error {
 	if tail.Torn != "" {
 		s.opt.Log.Warn("removing an incomplete write from the end of a transaction log",
-			zap.String("file", log.path), zap.Int64("offset", tail.Offset), zap.String("reason", tail.Torn))
+			zap.String("file", log.path), zap.Int64("offset", tail.Offset),
+			zap.String("reason", tail.Torn))
 	}
 	end := tail.Offset
 	var err error

@@ -101,7 +101,8 @@ func TestReadErrorIsNotTheEnd(t *testing.T) {
 			failed = false
 			opt.FS = vfs.NewFaulty(disk, func(op vfs.Op, file string) *vfs.Fault {
 				if op == vfs.OpRead && file == name {
-					if reads++; reads == nth {
+					reads++
+					if reads == nth {
 						failed = true
 						return &vfs.Fault{Err: syscall.EIO}
 					}
@@ -109,7 +110,7 @@ func TestReadErrorIsNotTheEnd(t *testing.T) {
 				return nil
 			})
 			s, _, _, info, err := tryRestore(t, opt)
-			if failed && !errors.Is(err, syscall.EIO) || !failed && err != nil {
+			if (failed && !errors.Is(err, syscall.EIO)) || (!failed && err != nil) {
 				t.Errorf("read %d fails: %t: restored up to %v: %v", nth, failed, info.LastZxid, err)
 			}
 			if err := s.Close(); err != nil && !errors.Is(err, ErrClosed) {

@@ -69,7 +69,7 @@ func TestGoldenSnapshotRoundTrip(t *testing.T) {
 				t.Fatalf("%s: %v", name, err)
 			}
 			img.zxid, img.digest = tail.DigestZxid, &tail.Digest
-			if !tail.HasDigest || tail.HasLastZxid != (dir == goldenDirs[0]) || tail.HasLastZxid && tail.LastZxid != img.zxid {
+			if !tail.HasDigest || tail.HasLastZxid != (dir == goldenDirs[0]) || (tail.HasLastZxid && tail.LastZxid != img.zxid) {
 				t.Errorf("%s: tail %+v", name, tail)
 			}
 			var got bytes.Buffer

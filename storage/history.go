@@ -97,7 +97,9 @@ func (s *Store) logsFrom(z, limit proto.Zxid) ([]dataFile, error) {
 }
 
 // eachLogged calls f for the transactions in logs, up to limit.
-func (s *Store) eachLogged(logs []dataFile, limit proto.Zxid, f func(z proto.Zxid, txn []byte) error) error {
+func (s *Store) eachLogged(
+	logs []dataFile, limit proto.Zxid, f func(z proto.Zxid, txn []byte) error,
+) error {
 	for i := range logs {
 		err := s.eachRecord(logs, i, func(rec *bufferedRecord) error {
 			if rec.Header.Zxid > limit {

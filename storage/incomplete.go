@@ -49,7 +49,7 @@ func (e *IncompleteError) Error() string {
 type snapshotError struct {
 	problem string
 	cause   error  // why the snapshot is not valid
-	hint    string // for a standalone server
+	hint    string // advice for a standalone server
 }
 
 func (e *snapshotError) Error() string { return e.problem + ": " + e.hint }

@@ -59,7 +59,8 @@ func (l *Log) Append(b *Batch) error {
 	if l.err != nil || b.Len() == 0 {
 		return l.err
 	}
-	if l.err = l.append(b); l.err != nil {
+	l.err = l.append(b)
+	if l.err != nil {
 		return l.err
 	}
 	if l.opt.LogSizeLimit > 0 && l.pos > l.opt.LogSizeLimit {
@@ -189,7 +190,8 @@ func (l *Log) extend(n int64) error {
 	}
 	err := l.f.Preallocate(size)
 	switch {
-	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT), errors.Is(err, errors.ErrUnsupported):
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT),
+		errors.Is(err, errors.ErrUnsupported):
 		return nil
 	case err != nil:
 		return fmt.Errorf("extend %s to %d bytes: %w", l.name, size, err)

@@ -198,7 +198,8 @@ func TestAppendFailures(t *testing.T) {
 		count, failing := 0, false
 		opt.FS = vfs.NewFaulty(vfs.OS, func(op vfs.Op, name string) *vfs.Fault {
 			if failing && op == c.op {
-				if count++; count == c.nth {
+				count++
+				if count == c.nth {
 					return &c.fault
 				}
 			}
@@ -345,7 +346,7 @@ func TestFsyncIsReported(t *testing.T) {
 	opt = options(t.TempDir())
 	opt.NoSync = true
 	opt.FS = vfs.NewFaulty(vfs.OS, func(op vfs.Op, name string) *vfs.Fault {
-		if op == vfs.OpSync || op == vfs.OpSyncDir && strings.HasSuffix(name, versionDir) {
+		if op == vfs.OpSync || (op == vfs.OpSyncDir && strings.HasSuffix(name, versionDir)) {
 			t.Errorf("%s of %s", op, name)
 		}
 		return nil

@@ -35,7 +35,7 @@ func (e *CorruptError) Error() string {
 
 // Record is a transaction in a log. Txn and Body are valid until the next call of the reader.
 type Record struct {
-	Offset int64 // of the record's frame in the file
+	Offset int64 // where the record's frame begins in the file
 	Header proto.TxnHeader
 	Txn    []byte // header, body and usually a digest
 	Body   []byte // Txn after the header
@@ -240,7 +240,7 @@ func (r *LogReader) skip(n int) {
 type LogReport struct {
 	Txns        int
 	First, Last proto.Zxid // 0 if there is no transaction
-	Size        int64      // of the file in bytes
+	Size        int64      // the file's size in bytes
 	Tail        Tail
 }
 
@@ -260,7 +260,8 @@ func VerifyLogBefore(fsys vfs.FS, name, nextName string, maxRecord int) (LogRepo
 	}
 	next := noNextLog
 	log, _ := parseName(name, logPrefix)
-	if df, ok := parseName(nextName, logPrefix); ok && filepath.Dir(name) == filepath.Dir(nextName) && df.zxid > log.zxid {
+	df, ok := parseName(nextName, logPrefix)
+	if ok && filepath.Dir(name) == filepath.Dir(nextName) && df.zxid > log.zxid {
 		next = df.zxid
 	}
 	end := int64(0)
@@ -269,7 +270,8 @@ func VerifyLogBefore(fsys vfs.FS, name, nextName string, maxRecord int) (LogRepo
 		if rep.Txns > 0 && !Follows(rep.Last, z) {
 			return gapError(name, rec.Offset, rep.Last, z)
 		}
-		if rep.Txns++; rep.Txns == 1 {
+		rep.Txns++
+		if rep.Txns == 1 {
 			rep.First = z
 		}
 		rep.Last, end = z, rec.Offset+int64(frameSize+len(rec.Txn)+eorSize)
@@ -290,7 +292,9 @@ var errStop = errors.New("stop")
 
 // eachRecord calls f for every record of a log. At the end of the log it sets tail, unless tail is
 // nil.
-func eachRecord(fsys vfs.FS, name string, maxRecord int, f func(rec *bufferedRecord) error, tail *Tail) error {
+func eachRecord(
+	fsys vfs.FS, name string, maxRecord int, f func(rec *bufferedRecord) error, tail *Tail,
+) error {
 	r, err := OpenLog(fsys, name, maxRecord)
 	if err != nil {
 		return err

@@ -25,7 +25,7 @@ const (
 type dataFile struct {
 	path        string
 	zxid        proto.Zxid
-	compression string // of a snapshot: "", "gz" or "snappy"
+	compression string // a snapshot has "", "gz" or "snappy"
 }
 
 // logName returns the file name of the log that begins with z.

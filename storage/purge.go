@@ -39,7 +39,8 @@ func (s *Store) purge(keep int) error {
 	}
 	oldest := len(snaps) // index of the oldest snapshot to keep
 	for kept := 0; kept < keep; {
-		if oldest--; oldest < 0 {
+		oldest--
+		if oldest < 0 {
 			return nil
 		}
 		if err := VerifySnapshot(s.opt.FS, snaps[oldest].path); err != nil {
@@ -64,7 +65,8 @@ func (s *Store) purge(keep int) error {
 	if err != nil {
 		return err
 	}
-	if removed += n; removed > 0 {
+	removed += n
+	if removed > 0 {
 		s.opt.Log.Info("purged", zap.Int("files", removed), zap.Stringer("oldestSnapshot", needed))
 	}
 	return errors.Join(s.syncDir(s.snapDir), s.syncDir(s.logDir))

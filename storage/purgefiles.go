@@ -13,7 +13,11 @@ func PurgeFiles(opt Options, keep int) error {
 	if opt.Log == nil {
 		opt.Log = zap.NewNop()
 	}
-	s := &Store{opt: opt, snapDir: filepath.Join(opt.DataDir, versionDir), logDir: filepath.Join(opt.LogDir, versionDir)}
+	s := &Store{
+		opt:     opt,
+		snapDir: filepath.Join(opt.DataDir, versionDir),
+		logDir:  filepath.Join(opt.LogDir, versionDir),
+	}
 	for _, dir := range []string{s.snapDir, s.logDir} {
 		if _, err := opt.FS.Stat(dir); err != nil {
 			return fmt.Errorf("purge: %w", err)

@@ -26,7 +26,8 @@ func newReadAhead(b Builder) *readAhead {
 
 // before must be called before each record is replayed.
 func (a *readAhead) before(rec *bufferedRecord) {
-	if a.left--; a.left > 0 || a.to == nil {
+	a.left--
+	if a.left > 0 || a.to == nil {
 		return
 	}
 	a.txns = append(a.txns[:0], rec.Txn)

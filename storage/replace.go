@@ -53,7 +53,8 @@ func (s *Store) BeginReplace(z proto.Zxid) error {
 	for _, f := range files {
 		names.WriteString(filepath.Base(f) + "\n")
 	}
-	marker := replaceMarkerPrefix + strings.TrimPrefix(snapshotName(z, CompressNone), snapshotPrefix)
+	suffix := strings.TrimPrefix(snapshotName(z, CompressNone), snapshotPrefix)
+	marker := replaceMarkerPrefix + suffix
 	if err := s.replaceFile(filepath.Join(s.snapDir, marker), []byte(names.String())); err != nil {
 		return fmt.Errorf("replace the history: %w", err)
 	}
@@ -108,7 +109,9 @@ func (s *Store) finishReplace() error {
 			return err
 		}
 		old := strings.Split(string(names), "\n")
-		files = slices.DeleteFunc(files, func(path string) bool { return !slices.Contains(old, filepath.Base(path)) })
+		files = slices.DeleteFunc(files, func(path string) bool {
+			return !slices.Contains(old, filepath.Base(path))
+		})
 		if err := s.renameReplaced(files); err != nil {
 			return err
 		}

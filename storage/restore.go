@@ -18,8 +18,8 @@ type Restored struct {
 	// "initialize" does not exist. In that case the server must not vote.
 	Empty        bool
 	HasSnapshot  bool
-	SnapshotZxid proto.Zxid // of the loaded snapshot; 0 if there is none
-	LastZxid     proto.Zxid // of the last replayed transaction, or SnapshotZxid if there is none
+	SnapshotZxid proto.Zxid // 0 if no snapshot was loaded
+	LastZxid     proto.Zxid // the last replayed transaction, or SnapshotZxid if there is none
 	Txns         int        // number of replayed transactions
 	// FuzzyUntil is the zxid up to which the digests in transactions must not be compared. The
 	// snapshot may already contain effects of transactions up to it. It is equal to SnapshotZxid if
@@ -41,7 +41,9 @@ const initializeName = "initialize"
 // When Restore returns, the restored state is durable and incomplete writes of a crash have been
 // removed. So the server can serve this state. The log continues after LastZxid in a new file, as
 // ZooKeeper's does.
-func (s *Store) Restore(b Builder, apply func(hdr *proto.TxnHeader, txn, body []byte) error) (Restored, error) {
+func (s *Store) Restore(
+	b Builder, apply func(hdr *proto.TxnHeader, txn, body []byte) error,
+) (Restored, error) {
 	var res Restored
 	if err := s.checkComplete(); err != nil {
 		return res, fmt.Errorf("restore: %w", err)
@@ -94,7 +96,9 @@ func (s *Store) Restore(b Builder, apply func(hdr *proto.TxnHeader, txn, body []
 
 // withoutSnapshot handles a directory without a valid snapshot. It decides whether the server is
 // new or has lost its snapshots.
-func (s *Store) withoutSnapshot(res *Restored, logs []dataFile, invalid []invalidSnapshot, trusted bool) error {
+func (s *Store) withoutSnapshot(
+	res *Restored, logs []dataFile, invalid []invalidSnapshot, trusted bool,
+) error {
 	lost := len(logs) > 0
 	for _, f := range invalid {
 		lost = lost || f.zxid > 0 // an empty snapshot.0 remains if the first start has crashed
@@ -195,7 +199,8 @@ func (s *Store) replay(
 			// After a crash, ZooKeeper continues in a new file and leaves the incomplete record.
 			// The zxid of the next record shows whether that was the case here.
 			s.opt.Log.Info("a transaction log that is not the last ends with an incomplete record",
-				zap.String("file", df.path), zap.Int64("offset", tail.Offset), zap.String("reason", tail.Torn))
+				zap.String("file", df.path), zap.Int64("offset", tail.Offset),
+				zap.String("reason", tail.Torn))
 		}
 	}
 	if len(logs) == 0 {

@@ -278,7 +278,7 @@ func TestTruncate(t *testing.T) {
 			writeHistory(t, opt, c.snaps, c.logs, c.last)
 			s, _, _, before := restore(t, opt)
 			err := s.Truncate(c.to)
-			if errors.Is(err, ErrCannotTruncate) != c.missing || err != nil && !c.missing {
+			if errors.Is(err, ErrCannotTruncate) != c.missing || (err != nil && !c.missing) {
 				t.Fatal(err)
 			}
 			check := func(prefix string, want z) {
@@ -326,7 +326,8 @@ func TestTruncateFailures(t *testing.T) {
 		opt.FS = vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
 			changes := op == vfs.OpRemove || op == vfs.OpTruncate || op == vfs.OpSync || op == vfs.OpSyncDir
 			if failing && changes {
-				if count++; count >= nth { // all later operations fail too
+				count++
+				if count >= nth { // all later operations fail too
 					return &vfs.Fault{Err: syscall.ENOSPC}
 				}
 			}

@@ -52,7 +52,8 @@ func (s *Store) compressTo(w io.Writer, img Image) error {
 	if err != nil {
 		return err
 	}
-	if err := WriteSnapshotStream(c, img, SnapshotTails{Digest: s.opt.WriteDigest, LastZxid: s.opt.WriteLastZxid}); err != nil {
+	tails := SnapshotTails{Digest: s.opt.WriteDigest, LastZxid: s.opt.WriteLastZxid}
+	if err := WriteSnapshotStream(c, img, tails); err != nil {
 		return err
 	}
 	return c.Close()
@@ -99,7 +100,8 @@ func (p *throttledWriter) throttle() {
 func OpenSnapshot(fsys vfs.FS, name string) (io.ReadCloser, error) {
 	df, ok := parseName(name, snapshotPrefix)
 	if !ok {
-		return nil, fmt.Errorf("%s: the name of a snapshot is snapshot.<zxid in hexadecimal>, with .gz or .snappy if compressed", name)
+		return nil, fmt.Errorf("%s: the name of a snapshot is snapshot.<zxid in hexadecimal>, "+
+			"with .gz or .snappy if compressed", name)
 	}
 	f, err := fsys.Open(name)
 	if err != nil {
@@ -142,7 +144,9 @@ type invalidSnapshot struct {
 // newestValid returns the newest valid snapshot at or before z. ok is false if there is none among
 // the newest hundred, which is also ZooKeeper's limit. invalid contains the newer snapshots that
 // are not valid.
-func (s *Store) newestValid(z proto.Zxid) (snap dataFile, ok bool, invalid []invalidSnapshot, err error) {
+func (s *Store) newestValid(
+	z proto.Zxid,
+) (snap dataFile, ok bool, invalid []invalidSnapshot, err error) {
 	files, err := list(s.opt.FS, s.snapDir, snapshotPrefix)
 	if err != nil {
 		return dataFile{}, false, nil, err

@@ -31,18 +31,19 @@ func CheckSnapshotName(fsys vfs.FS, name string, tail SnapshotTail, newest proto
 		return nil
 	}
 	logs, err := list(fsys, filepath.Dir(name), logPrefix)
-	if err != nil || len(logs) == 0 && !tail.HasLastZxid {
+	if err != nil || (len(logs) == 0 && !tail.HasLastZxid) {
 		return err // the logs may be in another directory
 	}
 	reached := false
+	stopAtNewest := func(rec *bufferedRecord) error {
+		reached = rec.Header.Zxid >= newest
+		if reached {
+			return errStop
+		}
+		return nil
+	}
 	for _, log := range logsFrom(logs, newest) {
-		err = errors.Join(err, eachRecord(fsys, log.path, math.MaxInt32, func(rec *bufferedRecord) error {
-			reached = rec.Header.Zxid >= newest
-			if reached {
-				return errStop
-			}
-			return nil
-		}, nil))
+		err = errors.Join(err, eachRecord(fsys, log.path, math.MaxInt32, stopAtNewest, nil))
 	}
 	if err != nil || reached {
 		return err

@@ -44,12 +44,12 @@ func TestSnapshotUnderWrongName(t *testing.T) {
 		path := dataPath(opt, c.name)
 		writeFile(t, path, b)
 		err := CheckSnapshotName(vfs.OS, path, SnapshotTail{HasLastZxid: true, LastZxid: 8}, 8)
-		if c.ok != (err == nil) || err != nil && !strings.Contains(err.Error(), "snapshot.8") {
+		if c.ok != (err == nil) || (err != nil && !strings.Contains(err.Error(), "snapshot.8")) {
 			t.Errorf("%s with %v transactions: %v", c.name, c.logs, err)
 		}
 		s, _, _, res, err := tryRestore(t, opt)
 		var corrupt *CorruptError
-		if c.last == 0 && !errors.As(err, &corrupt) || c.last != 0 && (err != nil || res.LastZxid != c.last) {
+		if (c.last == 0 && !errors.As(err, &corrupt)) || (c.last != 0 && (err != nil || res.LastZxid != c.last)) {
 			t.Errorf("%s with %v transactions: restored %+v: %v", c.name, c.logs, res, err)
 		}
 		if c.last == 0 {

@@ -363,7 +363,7 @@ func (s *snapReader) readChecksum() error {
 	}
 	d := proto.NewDecoder(raw)
 	got, mark := d.Int64(), d.Str()
-	if mark != endOfNodes || s.check && got != int64(want) {
+	if mark != endOfNodes || (s.check && got != int64(want)) {
 		return errChecksum
 	}
 	s.done()

@@ -199,7 +199,8 @@ func VerifySnapshotStream(r io.Reader) error {
 		}
 		total += n
 		n += held
-		if held = min(n, checksumSize); n > held {
+		held = min(n, checksumSize)
+		if n > held {
 			sum = sum.add(buf[:n-held])
 			copy(buf, buf[n-held:n])
 		}
@@ -213,7 +214,8 @@ func VerifySnapshotStream(r io.Reader) error {
 	if total < fileHeaderSize+checksumSize {
 		return io.ErrUnexpectedEOF
 	}
-	if string(buf[8:checksumSize]) != "\x00\x00\x00\x01/" || binary.BigEndian.Uint64(buf) != uint64(sum) {
+	hasEndMark := string(buf[8:checksumSize]) == "\x00\x00\x00\x01/"
+	if !hasEndMark || binary.BigEndian.Uint64(buf) != uint64(sum) {
 		return errChecksum
 	}
 	return nil

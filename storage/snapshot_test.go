@@ -126,7 +126,8 @@ func TestSnapshotTails(t *testing.T) {
 		}
 		sameImage(t, &got, want)
 		if tail.HasDigest != tails.Digest || tail.HasLastZxid != tails.LastZxid ||
-			tails.Digest && (tail.Digest != *want.digest || tail.DigestZxid != want.zxid) || tails.LastZxid && tail.LastZxid != want.zxid {
+			(tails.Digest && (tail.Digest != *want.digest || tail.DigestZxid != want.zxid)) ||
+			(tails.LastZxid && tail.LastZxid != want.zxid) {
 			t.Errorf("%+v: %+v", tails, tail)
 		}
 		if err := VerifySnapshotStream(&buf); err != nil {
@@ -233,7 +234,8 @@ func TestFailedSnapshotLeavesTheOneBefore(t *testing.T) {
 		failing, count := false, 0
 		opt.FS = vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
 			if failing && op == c.op {
-				if count++; count == c.nth {
+				count++
+				if count == c.nth {
 					return &vfs.Fault{Err: syscall.ENOSPC, Short: 100}
 				}
 			}

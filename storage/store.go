@@ -40,7 +40,7 @@ type Options struct {
 	// OnFsync is called after every sync of the log, in the goroutine that appends.
 	OnFsync func(time.Duration)
 
-	Compression string // of new snapshots: CompressNone, CompressGzip, CompressSnappy
+	Compression string // new snapshots use CompressNone, CompressGzip or CompressSnappy
 	WriteDigest bool   // add the tree's digest to snapshots (digest.enabled)
 	// WriteLastZxid adds the zxid to snapshots, as 3.9 does (serializeLastProcessedZxid.enabled).
 	WriteLastZxid bool
@@ -221,7 +221,8 @@ func (s *Store) removeTemporary() error {
 			return fmt.Errorf("data directory: %w", err)
 		}
 		for _, n := range names {
-			if strings.HasPrefix(n, tmpPrefix+snapshotPrefix) || strings.HasPrefix(n, tmpPrefix+logPrefix) {
+			if strings.HasPrefix(n, tmpPrefix+snapshotPrefix) ||
+				strings.HasPrefix(n, tmpPrefix+logPrefix) {
 				if err := s.opt.FS.Remove(filepath.Join(dir, n)); err != nil {
 					return fmt.Errorf("remove a temporary file: %w", err)
 				}

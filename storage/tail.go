@@ -65,7 +65,8 @@ func (r *LogReader) nextTrailer() (t trailer, found, nonZero bool, err error) {
 			return true
 		}
 		nonZero = true
-		for i := (sectorSize - at%sectorSize) % sectorSize; i < int64(len(b)) && !found; i += sectorSize {
+		firstSector := (sectorSize - at%sectorSize) % sectorSize
+		for i := firstSector; i < int64(len(b)) && !found; i += sectorSize {
 			t, found = parseTrailer(b[i:], at+i)
 		}
 		return !found
@@ -77,7 +78,8 @@ func (r *LogReader) nextTrailer() (t trailer, found, nonZero bool, err error) {
 // the record was never written completely. t is the trailer of its batch or of a later one.
 func (r *LogReader) corruptionBefore(t trailer, problem string) (string, error) {
 	if t.synced > r.off {
-		return fmt.Sprintf("%s, but everything before offset %d was durable", problem, t.synced), nil
+		return fmt.Sprintf("%s, but everything before offset %d was durable",
+			problem, t.synced), nil
 	}
 	empty, err := r.emptySectors(t.synced, t.end)
 	if err != nil || empty > t.empty {
@@ -113,7 +115,7 @@ func (r *LogReader) corruptionWithoutTrailer(raw []byte, problem string) (string
 	}
 	if raw != nil {
 		eor := raw[len(raw)-1]
-		if eor == proto.TxnEOR || eor != 0 && isChecksumValid(raw) {
+		if eor == proto.TxnEOR || (eor != 0 && isChecksumValid(raw)) {
 			return problem, nil
 		}
 	}

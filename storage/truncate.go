@@ -13,8 +13,8 @@ var ErrCannotTruncate = errors.New("the history on disk cannot be truncated ther
 
 // truncation describes what a truncation changes.
 type truncation struct {
-	snapshots []dataFile // to remove
-	logs      []dataFile // to remove
+	snapshots []dataFile // the snapshots to remove
+	logs      []dataFile // the logs to remove
 	file      *dataFile  // the log to shorten
 	at        int64      // its new length
 }
@@ -112,7 +112,8 @@ func (s *Store) planTruncation(z proto.Zxid) (truncation, error) {
 	// A leader that has not proposed anything yet is at <epoch, 0>. That is the end of the previous
 	// epoch.
 	if last != z && (z.Counter() != 0 || last > z) {
-		return c, fmt.Errorf("the last transaction at or before it is %v: %w", last, ErrCannotTruncate)
+		return c, fmt.Errorf("the last transaction at or before it is %v: %w",
+			last, ErrCannotTruncate)
 	}
 	return c, nil
 }

@@ -58,7 +58,8 @@ func (a *arena) chunkWithSpace(size int) uint32 {
 		}
 	}
 	buf := a.spare
-	if a.spare = nil; buf == nil {
+	a.spare = nil
+	if buf == nil {
 		buf = make([]byte, 0, arenaChunk)
 	}
 	full := a.current

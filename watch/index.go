@@ -50,7 +50,8 @@ func (x *index) skip(i, hash uint32) uint32 {
 
 // insert adds item i, which must not be in the index.
 func (x *index) insert(i, hash uint32) {
-	if x.count++; x.count > x.buckets {
+	x.count++
+	if x.count > x.buckets {
 		x.grow()
 	}
 	x.members.allocate(i)

@@ -47,7 +47,8 @@ func modelClear(t map[string][]modelWatch, path string, match func(ConnID) bool,
 			left = append(left, w)
 		}
 	}
-	if t[path] = left; left == nil {
+	t[path] = left
+	if left == nil {
 		delete(t, path)
 	}
 	return found

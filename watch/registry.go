@@ -78,7 +78,8 @@ func (r *Registry) Add(path string, c ConnID, mode Mode) {
 // must call Trigger again.
 func (r *Registry) Trigger(dst []ConnID, ev proto.EventType, path string) []ConnID {
 	data := ev != proto.EventNodeChildrenChanged && r.data.watchCount > 0
-	child := (ev == proto.EventNodeChildrenChanged || ev == proto.EventNodeDeleted) && r.child.watchCount > 0
+	child := (ev == proto.EventNodeChildrenChanged || ev == proto.EventNodeDeleted) &&
+		r.child.watchCount > 0
 	if !data && !child {
 		return dst
 	}
@@ -100,7 +101,8 @@ func (r *Registry) Trigger(dst []ConnID, ev proto.EventType, path string) []Conn
 
 // nextEvent starts a new call of Trigger, in which no connection has been notified yet.
 func (r *Registry) nextEvent() {
-	if r.eventNumber++; r.eventNumber == 0 {
+	r.eventNumber++
+	if r.eventNumber == 0 {
 		clear(r.lastEvent)
 		r.eventNumber = 1
 	}

@@ -14,13 +14,14 @@ import (
 // (zookeeper.testingonly.initialZxid). After an error, nothing has been proposed. When the epoch
 // has no zxids left, the role ends, because the next epoch has new ones (ZOOKEEPER-1277).
 func (l *Leader) Propose(p Proposal) error {
+	hasGap := p.Zxid != l.lastProposed+1 && !isEpochStart(l.lastProposed)
 	switch {
 	case l.phase != broadcasting:
 		return fmt.Errorf("propose %v: %w", p.Zxid, ErrEnded)
 	case p.Zxid.Counter() > l.o.LastCounter:
 		l.end(ErrRollover)
 		return fmt.Errorf("propose %v: %w", p.Zxid, ErrRollover)
-	case p.Zxid.Epoch() != l.epoch || p.Zxid <= l.lastProposed || p.Zxid != l.lastProposed+1 && !isEpochStart(l.lastProposed):
+	case p.Zxid.Epoch() != l.epoch || p.Zxid <= l.lastProposed || hasGap:
 		return fmt.Errorf("zab: propose %v after %v", p.Zxid, l.lastProposed)
 	case p.Config != nil && l.lastSeen.Version > l.committed.Version:
 		return fmt.Errorf("propose %v: %w", p.Zxid, ErrReconfigPending)
@@ -38,7 +39,11 @@ func (l *Leader) broadcast(p Proposal) {
 		l.lastSeen = p.Config
 		l.setVerifiers()
 	}
-	l.outstanding = append(l.outstanding, proposal{Txn: p.Txn, verifier: l.verifier, config: p.Config})
+	l.outstanding = append(l.outstanding, proposal{
+		Txn:      p.Txn,
+		verifier: l.verifier,
+		config:   p.Config,
+	})
 	l.write(Write{Kind: AppendTxn, Txn: p.Txn})
 	for _, peer := range l.peers {
 		if peer.phase != following || peer.observer {
@@ -142,7 +147,8 @@ func (l *Leader) sendCommit(id proto.ServerID, observer bool, d *Delivery) {
 	case observer:
 		l.ready.Messages = append(l.ready.Messages, Message{To: id, Packet: inform(d)})
 	case d.Activate:
-		l.send(id, proto.PacketCommitAndActivate, d.Txn.Zxid, proto.AppendActivation(nil, d.Leader, nil))
+		activation := proto.AppendActivation(nil, d.Leader, nil)
+		l.send(id, proto.PacketCommitAndActivate, d.Txn.Zxid, activation)
 	default:
 		l.send(id, proto.PacketCommit, d.Txn.Zxid, nil)
 	}
@@ -163,7 +169,8 @@ func inform(d *Delivery) proto.QuorumPacket {
 // (docs/protocol/reconfiguration.md#commit). If it is another server, this leader commits nothing
 // more. Its learners leave it, and its role ends because it lacks a quorum.
 func (l *Leader) chooseLeader(c *quorum.Config, acks quorum.Set) proto.ServerID {
-	if m := c.Member(l.o.ID); m != nil && !m.Observer && sameQuorumAddrs(m, l.committed.Member(l.o.ID)) {
+	self := c.Member(l.o.ID)
+	if self != nil && !self.Observer && sameQuorumAddrs(self, l.committed.Member(l.o.ID)) {
 		return l.o.ID
 	}
 	best, most := l.o.ID, proto.Zxid(-1)

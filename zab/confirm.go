@@ -40,7 +40,9 @@ func (l *Leader) ConfirmedBy(id proto.ServerID) bool {
 	return l.hasQuorum(l.verifier, quorum.NewSet(l.o.ID, id))
 }
 
-func (l *Leader) quorumCheckRunning() bool { return l.quorumCheck.running > l.quorumCheck.confirmed }
+func (l *Leader) quorumCheckRunning() bool {
+	return l.quorumCheck.running > l.quorumCheck.confirmed
+}
 
 func (l *Leader) startRound() {
 	l.quorumCheck.running = l.quorumCheck.issued

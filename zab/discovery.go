@@ -96,7 +96,9 @@ func (l *Leader) broadcastEpoch() {
 func (l *Leader) sendLeaderInfo(p *peer) {
 	p.phase = epochSent
 	p.since = l.now
-	l.send(p.id, proto.PacketLeaderInfo, l.epochStart(), appendExtensions(proto.AppendInt32(nil, proto.QuorumProtocolVersion), l.o.Extensions, l.o.MaxBuffer))
+	data := proto.AppendInt32(nil, proto.QuorumProtocolVersion)
+	data = appendExtensions(data, l.o.Extensions, l.o.MaxBuffer)
+	l.send(p.id, proto.PacketLeaderInfo, l.epochStart(), data)
 }
 
 // epochStart returns the zxid at which the epoch begins. It is the zxid of NEWLEADER.

@@ -82,13 +82,15 @@ func (l *Learner) recvLive(p *proto.QuorumPacket) error {
 		l.ready.Serving = true
 		l.send(proto.PacketAck, l.epochStart(), nil)
 		return nil
-	case proto.PacketPing, proto.PacketRevalidate, proto.PacketSync, proto.PacketAsk, proto.PacketTransfer:
+	case proto.PacketPing, proto.PacketRevalidate, proto.PacketSync, proto.PacketAsk,
+		proto.PacketTransfer:
 		// ZooKeeper's learner does not answer these packets before UPTODATE either. So leaders can
 		// count the answers to their pings.
 		if !l.serving {
 			return nil
 		}
-		l.ready.Deliver = append(l.ready.Deliver, Delivery{Kind: Pass, From: l.o.Leader, Packet: *p})
+		pass := Delivery{Kind: Pass, From: l.o.Leader, Packet: *p}
+		l.ready.Deliver = append(l.ready.Deliver, pass)
 		return nil
 	}
 	return errUnexpected
@@ -117,7 +119,9 @@ func (l *Learner) epochStart() proto.Zxid { return proto.MakeZxid(l.epoch, 0) }
 // inSnapshot reports whether the snapshot already contains transaction z. A leader may send
 // transactions again that it has applied between its decision to send a snapshot and the snapshot
 // itself.
-func (l *Learner) inSnapshot(z proto.Zxid) bool { return l.syncMode == proto.PacketSnap && z <= l.base }
+func (l *Learner) inSnapshot(z proto.Zxid) bool {
+	return l.syncMode == proto.PacketSnap && z <= l.base
+}
 
 // queue appends a proposal to the pending ones.
 func (l *Learner) queue(t Txn) error {
@@ -268,7 +272,8 @@ func (l *Learner) continueSync() {
 		l.replayLogged()
 		return
 	}
-	if l.phase == writingHistory && !l.snapshotPending && len(l.notDurable) == 0 && !l.awaitsPending() {
+	durable := !l.snapshotPending && len(l.notDurable) == 0 && !l.awaitsPending()
+	if l.phase == writingHistory && durable {
 		l.phase = writingCurrentEpoch
 		l.write(Write{Kind: EnterEpoch, Epoch: l.epoch})
 	}
@@ -276,19 +281,23 @@ func (l *Learner) continueSync() {
 
 // awaitsPending reports whether pending proposals that are logged early are not durable yet.
 func (l *Learner) awaitsPending() bool {
-	return l.logsBeforeAck && len(l.pendingAcks) > 0 && l.pendingAcks[len(l.pendingAcks)-1] > l.logged
+	n := len(l.pendingAcks)
+	return l.logsBeforeAck && n > 0 && l.pendingAcks[n-1] > l.logged
 }
 
 // replayLogged runs when the role has ended. It applies the transactions that are durable but not
 // known to be committed, because the next election takes place with everything in the log
 // (ZOOKEEPER-2845).
 func (l *Learner) replayLogged() {
-	logs := l.phase == live || l.logsBeforeAck && !l.snapshotPending
+	logs := l.phase == live || (l.logsBeforeAck && !l.snapshotPending)
 	if !logs || l.o.Observer {
 		return
 	}
 	n := 0
-	for n < len(l.pending) && l.pending[n].Zxid <= l.logged && l.apply(Delivery{Kind: Replay, Txn: l.pending[n]}) == nil {
+	for n < len(l.pending) && l.pending[n].Zxid <= l.logged {
+		if err := l.apply(Delivery{Kind: Replay, Txn: l.pending[n]}); err != nil {
+			break
+		}
 		n++
 	}
 	l.pending = l.pending[n:]

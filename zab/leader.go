@@ -22,7 +22,7 @@ type LeaderOptions struct {
 	ID            proto.ServerID
 	AcceptedEpoch proto.Epoch // as on disk
 	CurrentEpoch  proto.Epoch
-	Last          proto.Zxid     // of the last transaction on disk; all must have been applied
+	Last          proto.Zxid     // the last transaction on disk; all must have been applied
 	Log           *CommitLog     // ends with Last, or is empty
 	Committed     *quorum.Config // the committed configuration
 	LastSeen      *quorum.Config // the last proposed one; nil if it is the committed one
@@ -69,8 +69,8 @@ type Leader struct {
 	log               *CommitLog
 	committed         *quorum.Config
 	lastSeen          *quorum.Config
-	committedVerifier quorum.Verifier // of the committed configuration
-	verifier          quorum.Verifier // of both configurations, until lastSeen is committed
+	committedVerifier quorum.Verifier
+	verifier          quorum.Verifier // needs both configurations until lastSeen is committed
 
 	reported  quorum.Set // servers whose accepted epoch is known
 	epochAcks quorum.Set // servers that have accepted the new epoch
@@ -98,7 +98,7 @@ type Leader struct {
 type proposal struct {
 	Txn
 	verifier quorum.Verifier // quorums that can commit it
-	config   *quorum.Config  // of a reconfiguration, else nil
+	config   *quorum.Config  // nil unless this is a reconfiguration
 }
 
 // pendingSync is a sync request that waits until a zxid is committed.
@@ -208,7 +208,8 @@ func (l *Leader) LinkUp(id proto.ServerID) {
 	}
 	l.LinkDown(id)
 	l.ready.Drop = slices.DeleteFunc(l.ready.Drop, func(d Drop) bool { return d.ID == id })
-	l.peers.add(&peer{id: id, since: l.now, deadline: l.tick + l.o.Timing.InitLimit + l.o.Timing.SyncLimit})
+	deadline := l.tick + l.o.Timing.InitLimit + l.o.Timing.SyncLimit
+	l.peers.add(&peer{id: id, since: l.now, deadline: deadline})
 }
 
 // LinkDown reports that a learner's link is closed. Packets to it that have not been sent are
@@ -242,7 +243,10 @@ func (l *Leader) end(err error) {
 // (ZOOKEEPER-2845).
 func (l *Leader) replayLogged() {
 	n := 0
-	for n < len(l.outstanding) && l.outstanding[n].Zxid <= l.logged && l.log.Append(l.outstanding[n].Txn) == nil {
+	for n < len(l.outstanding) && l.outstanding[n].Zxid <= l.logged {
+		if err := l.log.Append(l.outstanding[n].Txn); err != nil {
+			break
+		}
 		l.ready.Deliver = append(l.ready.Deliver, Delivery{Kind: Replay, Txn: l.outstanding[n].Txn})
 		n++
 	}
@@ -250,7 +254,8 @@ func (l *Leader) replayLogged() {
 }
 
 func (l *Leader) send(id proto.ServerID, t proto.PacketType, z proto.Zxid, data []byte) {
-	l.ready.Messages = append(l.ready.Messages, Message{To: id, Packet: proto.QuorumPacket{Type: t, Zxid: z, Data: data}})
+	packet := proto.QuorumPacket{Type: t, Zxid: z, Data: data}
+	l.ready.Messages = append(l.ready.Messages, Message{To: id, Packet: packet})
 }
 
 // Recv handles a packet from a learner. The leader keeps the packet's Data. After a protocol error,
@@ -351,7 +356,8 @@ func (l *Leader) Tick(now proto.Millis) {
 // heard from meanwhile do not count for the quorum. Observers that a pending configuration will
 // make voters do not count either: only servers that can acknowledge proposals do.
 func (l *Leader) heartbeat() {
-	if l.halfTick = !l.halfTick; !l.halfTick {
+	l.halfTick = !l.halfTick
+	if !l.halfTick {
 		l.tick++
 		alive := quorum.NewSet(l.o.ID)
 		for _, p := range l.peers {
@@ -392,14 +398,18 @@ func (l *Leader) dropSilent() {
 // isPeerWaiting reports whether the learner has nothing to send at the moment, because it waits for
 // this server or for a snapshot.
 func (l *Leader) isPeerWaiting(p *peer) bool {
-	return p.phase == registered || p.phase == epochAcked || p.phase == waitingForLog || p.sendingSnapshot ||
-		p.synced && l.phase != broadcasting
+	switch p.phase {
+	case registered, epochAcked, waitingForLog:
+		return true
+	}
+	return p.sendingSnapshot || (p.synced && l.phase != broadcasting)
 }
 
 // Looking reports that a voter is in an election. If this leader still waits for accepted epochs,
 // that voter may have changed its vote.
 func (l *Leader) Looking(id proto.ServerID) {
-	if l.phase == waitingForEpochs && l.o.EpochWait > 0 && l.now > l.phaseSince+l.o.EpochWait && l.verifier.Voters().Has(id) {
+	waitedTooLong := l.o.EpochWait > 0 && l.now > l.phaseSince+l.o.EpochWait
+	if l.phase == waitingForEpochs && waitedTooLong && l.verifier.Voters().Has(id) {
 		l.end(fmt.Errorf("%w: server %d", ErrVoterLooking, id))
 	}
 }

@@ -14,8 +14,8 @@ type LearnerOptions struct {
 	Observer      bool
 	AcceptedEpoch proto.Epoch // as on disk
 	CurrentEpoch  proto.Epoch
-	Last          proto.Zxid // of the last transaction on disk; all must have been applied
-	ConfigVersion proto.Zxid // of the committed configuration
+	Last          proto.Zxid // the last transaction on disk; all must have been applied
+	ConfigVersion proto.Zxid // the version of the committed configuration
 	Log           *CommitLog // ends with Last, or is empty
 	// Refetch requests a snapshot, whatever Last is. It is set if the history is incomplete, or if
 	// the previous role ended with [ErrNoHistory]. See the documentation of the package.
@@ -48,8 +48,8 @@ type Learner struct {
 
 	syncMode proto.PacketType // DIFF, TRUNC or SNAP
 	base     proto.Zxid       // last zxid of the history after DIFF, TRUNC or SNAP
-	last     proto.Zxid       // of the last proposal received
-	applied  proto.Zxid       // of the last transaction delivered
+	last     proto.Zxid       // the last proposal received
+	applied  proto.Zxid       // the last transaction delivered
 
 	truncatePending bool // a Truncate is not durable yet
 	snapshotPending bool // an InstallSnapshot is not durable yet
@@ -79,7 +79,8 @@ func NewLearner(o LearnerOptions, now proto.Millis) *Learner {
 	if o.Observer {
 		t = proto.PacketObserverInfo
 	}
-	l.send(t, proto.MakeZxid(o.AcceptedEpoch, 0), appendExtensions(info.Append(nil), o.Extensions, o.MaxBuffer))
+	data := appendExtensions(info.Append(nil), o.Extensions, o.MaxBuffer)
+	l.send(t, proto.MakeZxid(o.AcceptedEpoch, 0), data)
 	return l
 }
 
@@ -104,7 +105,11 @@ func (l *Learner) Ready() Ready {
 	if !l.ended && !l.busy() {
 		r.Wake = l.lastReceived + l.leaderTimeout()
 	}
-	l.ready = Ready{Writes: l.ready.Writes[:0], Deliver: l.ready.Deliver[:0], Messages: l.ready.Messages[:0]}
+	l.ready = Ready{
+		Writes:   l.ready.Writes[:0],
+		Deliver:  l.ready.Deliver[:0],
+		Messages: l.ready.Messages[:0],
+	}
 	return r
 }
 

@@ -18,7 +18,7 @@ type ObserverMasterOptions struct {
 	ID      proto.ServerID
 	Leader  proto.ServerID
 	Epoch   proto.Epoch    // the leader's
-	Applied proto.Zxid     // of the last transaction applied
+	Applied proto.Zxid     // the last transaction applied
 	Config  *quorum.Config // the committed configuration
 	Log     *CommitLog     // the server's own; it may be ahead of Applied
 	// Cache is how many bytes of transactions are kept for new observers. The first ones come from
@@ -223,7 +223,8 @@ func (m *ObserverMaster) recvInfo(o *peer, p *proto.QuorumPacket) error {
 		return fmt.Errorf("%w: its configuration is %x", ErrAhead, info.ConfigVersion)
 	}
 	o.phase = epochSent
-	m.send(o, proto.PacketLeaderInfo, m.epochStart(), proto.AppendInt32(nil, proto.QuorumProtocolVersion))
+	version := proto.AppendInt32(nil, proto.QuorumProtocolVersion)
+	m.send(o, proto.PacketLeaderInfo, m.epochStart(), version)
 	return nil
 }
 
@@ -399,7 +400,9 @@ func (m *ObserverMaster) Revalidated(p proto.QuorumPacket) (forObserver bool) {
 	if err != nil {
 		return false
 	}
-	at := slices.IndexFunc(m.revalidations, func(r forwardedRevalidation) bool { return r.touch.Session == v.Session })
+	at := slices.IndexFunc(m.revalidations, func(r forwardedRevalidation) bool {
+		return r.touch.Session == v.Session
+	})
 	if at < 0 {
 		return false
 	}
@@ -448,7 +451,8 @@ func (m *ObserverMaster) Tick(now proto.Millis) {
 		if p.synced {
 			limit = m.o.Timing.syncTimeout()
 		}
-		waits := p.phase == epochAcked || p.phase == waitingForLog || p.sendingSnapshot && !p.synced
+		getsSnapshot := p.sendingSnapshot && !p.synced
+		waits := p.phase == epochAcked || p.phase == waitingForLog || getsSnapshot
 		if m.now >= p.since+limit && !waits {
 			m.drop(p, ErrSilence)
 		}

@@ -18,7 +18,10 @@ const (
 // and no follower is synchronised. The caller must then ask the oracle again and again, each time
 // before it calls [Leader.Tick].
 func (l *Leader) AsksOracle() bool {
-	return l.o.Oracle && l.phase != leaderEnded && quorum.Oracle{Needed: l.hasNoFollower()}.Applies(l.verifier)
+	if !l.o.Oracle || l.phase == leaderEnded {
+		return false
+	}
+	return quorum.Oracle{Needed: l.hasNoFollower()}.Applies(l.verifier)
 }
 
 // SetOracleAnswer passes in the oracle's answer. If the oracle grants, this server alone is a

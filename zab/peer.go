@@ -50,7 +50,9 @@ type peer struct {
 type peers []*peer
 
 func (ps peers) find(id proto.ServerID) (at int, found bool) {
-	return slices.BinarySearchFunc(ps, id, func(p *peer, id proto.ServerID) int { return cmp.Compare(p.id, id) })
+	return slices.BinarySearchFunc(ps, id, func(p *peer, id proto.ServerID) int {
+		return cmp.Compare(p.id, id)
+	})
 }
 
 func (ps peers) get(id proto.ServerID) *peer {
@@ -100,5 +102,7 @@ func (ps peers) canSync(plan syncPlan, maxSnaps, maxDiffs int) bool {
 func (r *Ready) dropMessagesFor(id proto.ServerID) {
 	r.Messages = slices.DeleteFunc(r.Messages, func(m Message) bool { return m.To == id })
 	r.Queries = slices.DeleteFunc(r.Queries, func(q LogQuery) bool { return q.ID == id })
-	r.Deliver = slices.DeleteFunc(r.Deliver, func(d Delivery) bool { return (d.Kind == View || d.Kind == Pass) && d.From == id })
+	r.Deliver = slices.DeleteFunc(r.Deliver, func(d Delivery) bool {
+		return (d.Kind == View || d.Kind == Pass) && d.From == id
+	})
 }

@@ -181,7 +181,8 @@ func (c *faultInjector) proposeAtRandom() {
 	for _, h := range c.hosts {
 		if h.leader != nil && h.serving {
 			c.proposed++
-			if c.handle(h); !h.serving {
+			c.handle(h)
+			if !h.serving {
 				continue
 			}
 			c.trace("--- %d proposes %d", h.id, c.proposed)
@@ -204,7 +205,7 @@ func (c *faultInjector) join(h *host) {
 	var leaders []*host
 	best := h
 	for _, o := range c.hosts {
-		if o.leader != nil && !o.ended || h.observer && o.master != nil {
+		if (o.leader != nil && !o.ended) || (h.observer && o.master != nil) {
 			leaders = append(leaders, o)
 		}
 		if o.looking() && !o.observer && (best.observer || hasHigherVote(o, best)) {

@@ -50,10 +50,10 @@ const (
 // Write is something that the caller must make durable.
 type Write struct {
 	Kind   WriteKind
-	Epoch  proto.Epoch // of AcceptEpoch and EnterEpoch
-	Zxid   proto.Zxid  // of Truncate and InstallSnapshot
-	Txn    Txn         // of AppendTxn
-	Config []byte      // of SaveConfig, as text
+	Epoch  proto.Epoch // AcceptEpoch and EnterEpoch use it
+	Zxid   proto.Zxid  // Truncate and InstallSnapshot use it
+	Txn    Txn         // AppendTxn uses it
+	Config []byte      // SaveConfig writes this text
 }
 
 // Message is a packet to send to a server. It follows all earlier messages to that server on the
@@ -89,7 +89,7 @@ const (
 // Delivery is something for the state machine. The caller must handle deliveries in order.
 type Delivery struct {
 	Kind   DeliveryKind
-	From   proto.ServerID // of Pass and View
+	From   proto.ServerID // Pass and TakeImage use it
 	Packet proto.QuorumPacket
 	Txn    Txn
 	// Activate says that Txn is a reconfiguration that takes effect now. Leader is the leader of

@@ -373,7 +373,7 @@ func (w *world) handle(h *host) {
 
 // removeEndedRole removes a role that has ended, when its writes are complete.
 func (w *world) removeEndedRole(h *host) {
-	if !h.ended || len(h.writes) > 0 && !w.bugs.lateWrites {
+	if !h.ended || (len(h.writes) > 0 && !w.bugs.lateWrites) {
 		return
 	}
 	h.leader, h.learner, h.master, h.leaderLink, h.ended, h.staged = nil, nil, nil, nil, false, nil

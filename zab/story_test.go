@@ -136,7 +136,7 @@ func (s *scriptRunner) pair(text string) (from, to *host) {
 func (s *scriptRunner) link(text string) (l *link, down bool) {
 	a, b := s.pair(text)
 	for _, l := range s.links {
-		if l.leader == a && l.learner == b || l.leader == b && l.learner == a {
+		if (l.leader == a && l.learner == b) || (l.leader == b && l.learner == a) {
 			return l, l.leader == a
 		}
 	}
@@ -287,7 +287,7 @@ func (s *scriptRunner) deliverAll(a *arguments) {
 		n = int(s.number(a.words[1]))
 	}
 	for ; n > 0 && slices.Contains(s.links, l); n-- {
-		if down && len(l.toLearner) == 0 || !down && len(l.toLeader) == 0 {
+		if (down && len(l.toLearner) == 0) || (!down && len(l.toLeader) == 0) {
 			return
 		}
 		s.deliverOne(l, down)

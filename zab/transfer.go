@@ -60,7 +60,11 @@ func (l *Leader) TransferLeadership(to proto.ServerID) error {
 	case m == nil || m.Observer || p == nil || p.observer || !p.upToDate:
 		return ErrBadSuccessor
 	}
-	l.transfer = &transfer{successor: to, lastZxid: l.lastProposed, deadline: l.now + catchUpTimeout}
+	l.transfer = &transfer{
+		successor: to,
+		lastZxid:  l.lastProposed,
+		deadline:  l.now + catchUpTimeout,
+	}
 	l.advanceTransfer()
 	return nil
 }
@@ -89,7 +93,8 @@ func (l *Leader) advanceTransfer() {
 			l.abortTransfer()
 			return
 		}
-		if len(l.outstanding) > 0 || !isEpochStart(t.lastZxid) && (l.logged < t.lastZxid || p.acked < t.lastZxid) {
+		bothLogged := isEpochStart(t.lastZxid) || min(l.logged, p.acked) >= t.lastZxid
+		if len(l.outstanding) > 0 || !bothLogged {
 			if l.now >= t.deadline {
 				l.abortTransfer()
 			}

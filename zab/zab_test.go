@@ -380,7 +380,7 @@ func TestOnlyVoterMoves(t *testing.T) {
 		}
 		l.Synced(z + proto.Zxid(i))
 		r := l.Ready()
-		if len(r.Deliver) != 1 || c != nil && r.Deliver[0].Leader != 1 {
+		if len(r.Deliver) != 1 || (c != nil && r.Deliver[0].Leader != 1) {
 			t.Errorf("transaction %d: %+v is delivered", i, r.Deliver)
 		}
 	}

@@ -44,10 +44,11 @@ func (t *Tree) matches(id *proto.ID, ids []proto.ID) bool {
 		case "ip":
 			ok = matchIP(client, id.ID)
 		case "sasl":
-			ok = t.opts.SASL && (client == id.ID || client == "super" ||
-				t.opts.LetAnySASLUser != "" && id.ID == t.opts.LetAnySASLUser)
+			anyUser := t.opts.LetAnySASLUser != "" && id.ID == t.opts.LetAnySASLUser
+			ok = t.opts.SASL && (client == id.ID || client == "super" || anyUser)
 		case "x509":
-			ok = t.opts.X509 && (client == id.ID || t.opts.X509SuperUser != "" && client == t.opts.X509SuperUser)
+			isSuper := t.opts.X509SuperUser != "" && client == t.opts.X509SuperUser
+			ok = t.opts.X509 && (client == id.ID || isSuper)
 		}
 		if ok {
 			return true
@@ -103,7 +104,15 @@ func (t *Tree) FixupACL(dst, acl []proto.ACL, ids []proto.ID) ([]proto.ACL, prot
 // authenticated reports whether scheme proves the identity of a client. An ACL of scheme "auth"
 // stands for these identities.
 func (t *Tree) authenticated(scheme string) bool {
-	return scheme == "digest" && !t.opts.NoDigestACL || scheme == "sasl" && t.opts.SASL || scheme == "x509" && t.opts.X509
+	switch scheme {
+	case "digest":
+		return !t.opts.NoDigestACL
+	case "sasl":
+		return t.opts.SASL
+	case "x509":
+		return t.opts.X509
+	}
+	return false
 }
 
 // validID reports whether id is valid in an ACL.
@@ -131,7 +140,10 @@ func validDigest(id string) bool {
 // validKerberos reports whether id is a plain name or a Kerberos principal: service[/host]@realm.
 func validKerberos(id string) bool {
 	client, realm, ok := strings.Cut(id, "@")
-	return !ok || !strings.ContainsAny(realm, "/@") && strings.Count(client, "/") <= 1
+	if !ok {
+		return true
+	}
+	return !strings.ContainsAny(realm, "/@") && strings.Count(client, "/") <= 1
 }
 
 // MaskACL appends acl to dst and masks the secrets of digest ids. getACL returns this list to

@@ -80,7 +80,8 @@ func (a *aclTable) acquire(l []proto.ACL) uint32 {
 // release drops a reference to a list, and removes the list after the last one.
 func (a *aclTable) release(id uint32) {
 	e := &a.entries[id]
-	if e.refs--; e.refs > 0 {
+	e.refs--
+	if e.refs > 0 {
 		return
 	}
 	a.lookup(e.list)
@@ -102,7 +103,8 @@ func cloneACL(l []proto.ACL) []proto.ACL {
 	s := string(b)
 	for i := range l {
 		k := len(l[i].ID.Scheme)
-		c[i] = proto.ACL{Perms: l[i].Perms, ID: proto.ID{Scheme: s[:k], ID: s[k : k+len(l[i].ID.ID)]}}
+		id := proto.ID{Scheme: s[:k], ID: s[k : k+len(l[i].ID.ID)]}
+		c[i] = proto.ACL{Perms: l[i].Perms, ID: id}
 		s = s[k+len(l[i].ID.ID):]
 	}
 	return c

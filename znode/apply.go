@@ -11,8 +11,9 @@ import (
 type Change struct {
 	Type proto.EventType
 	Path string
-	ACL  []proto.ACL // watchers need READ on it (docs/protocol/watches.md#triggers); it never changes
-	Size int         // length of the written data
+	// Watchers need READ on ACL (docs/protocol/watches.md#triggers). The list never changes.
+	ACL  []proto.ACL
+	Size int // length of the written data
 }
 
 // OpResult is the result of one operation of a multi. Type is the type of its transaction, or
@@ -21,26 +22,26 @@ type OpResult struct {
 	Type proto.OpCode
 	Err  proto.ErrCode
 	Path string
-	Stat proto.Stat // for create and setData
+	Stat proto.Stat // create and setData set it
 }
 
 // Result is the result of an applied transaction. The caller can pass the same Result to
 // [Tree.Apply] again. Paths alias the transaction's bytes, except those of ephemeral nodes that a
 // closeSession transaction does not list.
 type Result struct {
-	Type proto.OpCode // of the transaction
+	Type proto.OpCode // the transaction's type
 	// For a multi, Err is the error of the failed operation, but the header of the reply contains 0
 	// (docs/protocol/client.md#multi).
 	Err    proto.ErrCode
 	Path   string
-	Stat   proto.Stat // for create, setData, reconfig and setACL
-	Config []byte     // for reconfig, the text of the configuration; aliases the transaction
+	Stat   proto.Stat // create, setData, reconfig and setACL set it
+	Config []byte     // the configuration of a reconfig, as text; aliases the transaction
 	// Record is a transaction of the etcd API, which does not change the tree. It aliases the
 	// transaction's bytes.
 	Record  []byte
-	Timeout int32      // for createSession, in milliseconds
+	Timeout int32      // createSession sets it, in milliseconds
 	Changes []Change   // in the order in which watches fire
-	Ops     []OpResult // for multi
+	Ops     []OpResult // multi sets it
 
 	// HasDigest reports whether the transaction contains a digest. Digest is then the digest that
 	// the leader's tree has after the transaction.
@@ -209,7 +210,8 @@ func (t *Tree) applySetData(h *proto.TxnHeader, x *txn, st *proto.Stat, res *Res
 	t.updateDigest(n)
 	t.Stat(n, st)
 	t.quotaChanged(x.path, 0, delta)
-	res.Changes = append(res.Changes, Change{proto.EventNodeDataChanged, x.path, t.ACL(n), len(x.data)})
+	change := Change{proto.EventNodeDataChanged, x.path, t.ACL(n), len(x.data)}
+	res.Changes = append(res.Changes, change)
 	return proto.OK
 }
 

@@ -119,7 +119,8 @@ func BenchmarkPlan(b *testing.B) {
 			for b.Loop() {
 				z++
 				r.Body = bodies[int(z)%len(bodies)]
-				if buf = p.Plan(buf[:0], &r, z, proto.Millis(z)); buf[31] != byte(op) {
+				buf = p.Plan(buf[:0], &r, z, proto.Millis(z))
+				if buf[31] != byte(op) {
 					b.Fatal("an error")
 				}
 				p.Applied(z - 1000)

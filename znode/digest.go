@@ -14,7 +14,7 @@ type digester struct {
 }
 
 const (
-	metaLen    = 60 // of the metadata in a digest
+	metaLen    = 60 // the bytes of metadata in a digest
 	minFastCRC = 64
 )
 

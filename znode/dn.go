@@ -6,8 +6,8 @@ import (
 )
 
 // dnKeywords are the names of attribute types that are valid in a distinguished name.
-var dnKeywords = strings.Fields("CN C L S ST O OU T IP STREET DC DNQUALIFIER DNQ SURNAME GIVENNAME INITIALS " +
-	"GENERATION EMAIL EMAILADDRESS UID SERIALNUMBER")
+var dnKeywords = strings.Fields("CN C L S ST O OU T IP STREET DC DNQUALIFIER DNQ SURNAME " +
+	"GIVENNAME INITIALS GENERATION EMAIL EMAILADDRESS UID SERIALNUMBER")
 
 // validDN reports whether Java's X500Principal accepts id as a distinguished name (RFC 2253 or
 // 1779). The empty name is valid. Hexadecimal values are not checked.
@@ -21,7 +21,8 @@ func validDN(id string) bool {
 		if n < 0 {
 			return false
 		}
-		if more = n < len(rest); more {
+		more = n < len(rest)
+		if more {
 			id = rest[n+1:]
 		}
 	}
@@ -63,7 +64,7 @@ func dnValue(s string) int {
 		case quoted && !closed:
 		case strings.IndexByte(",;+", c) >= 0:
 			return i
-		case closed && c != ' ' || c == '<' || c == '>':
+		case closed && c != ' ', c == '<', c == '>':
 			return -1
 		}
 	}

@@ -62,7 +62,8 @@ func parseGroups(s string, b []byte) (n int, ok bool) {
 // parseIPRange parses an address with an optional "/bits".
 func parseIPRange(s string) (a ipAddr, bits int, ok bool) {
 	addr, suffix, has := strings.Cut(s, "/")
-	if a, ok = parseIP(addr); !ok {
+	a, ok = parseIP(addr)
+	if !ok {
 		return a, 0, false
 	}
 	bits = a.n * 8

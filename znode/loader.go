@@ -63,7 +63,8 @@ func (l *Loader) AddNode(path string, data []byte, aclID int64, st *proto.StatPe
 			if err := l.indexNodes(); err != nil {
 				return err
 			}
-			if l.parent = l.t.resolve(parentPath); l.parent == 0 {
+			l.parent = l.t.resolve(parentPath)
+			if l.parent == 0 {
 				return fmt.Errorf("load node %q: %w", path, errNoParent)
 			}
 			l.parentPath = strings.Clone(parentPath)

@@ -126,7 +126,13 @@ func (o *outstanding) put(path string, s *state) *record {
 		r = o.newRecord(path)
 	}
 	if o.multi {
-		o.undos = append(o.undos, undo{rec: r, isNew: isNew, state: r.state, zxid: r.zxid, session: r.session})
+		o.undos = append(o.undos, undo{
+			rec:     r,
+			isNew:   isNew,
+			state:   r.state,
+			zxid:    r.zxid,
+			session: r.session,
+		})
 	}
 	r.state = *s
 	if r.zxid != o.zxid {
@@ -180,7 +186,8 @@ func (o *outstanding) drop(r *record) {
 
 func (o *outstanding) link(r *record, session proto.SessionID) {
 	r.session = session
-	if r.next = o.created[session]; r.next != nil {
+	r.next = o.created[session]
+	if r.next != nil {
 		r.next.prev = r
 	}
 	o.created[session] = r
@@ -210,7 +217,8 @@ func (o *outstanding) applied(z proto.Zxid) {
 		o.changes[o.head] = recordChange{}
 		o.head++
 	}
-	if o.head == len(o.changes) || o.head >= 1024 && o.head > len(o.changes)/2 {
+	mostlyDone := o.head >= 1024 && o.head > len(o.changes)/2
+	if o.head == len(o.changes) || mostlyDone {
 		n := copy(o.changes, o.changes[o.head:])
 		clear(o.changes[n:])
 		o.changes, o.head = o.changes[:n], 0
@@ -262,7 +270,7 @@ func (o *outstanding) ephemerals(session proto.SessionID, yield func(path string
 		path := o.t.pathOf(idx)
 		// Records in the session's list are yielded below. A node that an outstanding transaction
 		// deletes or replaces is skipped.
-		if r := o.records[path]; r == nil || r.session == 0 && r.exists && r.owner == session {
+		if r := o.records[path]; r == nil || (r.session == 0 && r.exists && r.owner == session) {
 			yield(path)
 		}
 	}

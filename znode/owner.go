@@ -16,12 +16,13 @@ const (
 // session, whereas Apache ZooKeeper throws an exception. A server with a valid id does not create
 // such owners.
 func (o *Options) kind(owner proto.SessionID) ownerKind {
+	hasTTLPrefix := owner&^proto.SessionID(proto.MaxTTL) == proto.TTLOwnerPrefix
 	switch {
 	case owner == 0:
 		return ownerNone
 	case owner == proto.ContainerOwner:
 		return ownerContainer
-	case o.ExtendedTypes && owner < 0 && (o.Emulate353TTL || owner&^proto.SessionID(proto.MaxTTL) == proto.TTLOwnerPrefix):
+	case o.ExtendedTypes && owner < 0 && (o.Emulate353TTL || hasTTLPrefix):
 		return ownerTTL
 	}
 	return ownerSession

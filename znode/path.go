@@ -34,7 +34,7 @@ func ValidatePath(path string) bool {
 		case c >= utf8.RuneSelf:
 			r, n := utf8.DecodeRuneInString(path[i:])
 			// DecodeRuneInString returns U+FFFD for invalid UTF-8, which the last range contains.
-			if r <= 0x9f || r >= 0xd800 && r <= 0xf8ff || r >= 0xfff0 {
+			if r <= 0x9f || (r >= 0xd800 && r <= 0xf8ff) || r >= 0xfff0 {
 				return false
 			}
 			i += n
@@ -76,7 +76,8 @@ func isReserved(path string) bool {
 // isSystemPath reports whether the node at path is left out of the digest: all nodes below
 // /zookeeper are.
 func isSystemPath(path string) bool {
-	return len(path) > len(systemPath) && path[:len(systemPath)] == systemPath && path[len(systemPath)] == '/'
+	const n = len(systemPath)
+	return len(path) > n && path[:n] == systemPath && path[n] == '/'
 }
 
 // pathLen returns the length of a path in UTF-16 units, which ZooKeeper adds to the data size. A

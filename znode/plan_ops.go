@@ -83,7 +83,9 @@ func (p *Planner) recordDelete(path, parentPath string, node, parent *state) {
 // planDeleteContainer plans the removal of a container or TTL node that [Tree.Reapable] has
 // returned. The node may have changed since. If it is no longer due, or is now of another kind,
 // planDeleteContainer returns ErrBadVersion, whereas Apache ZooKeeper deletes it.
-func (p *Planner) planDeleteContainer(dst []byte, d *proto.Decoder) ([]byte, proto.OpCode, proto.ErrCode) {
+func (p *Planner) planDeleteContainer(
+	dst []byte, d *proto.Decoder,
+) ([]byte, proto.OpCode, proto.ErrCode) {
 	const op = proto.OpDeleteContainer
 	path := d.Str()
 	if err := firstError(decodeError(d), checkDelete(path)); err != proto.OK {
@@ -96,7 +98,9 @@ func (p *Planner) planDeleteContainer(dst []byte, d *proto.Decoder) ([]byte, pro
 	if node.children > 0 {
 		return dst, op, proto.ErrNotEmpty
 	}
-	if k := p.o.t.opts.kind(node.owner); k != ownerContainer && k != ownerTTL || !p.o.t.opts.due(&node.meta, p.now, p.MaxNeverUsed) {
+	kind := p.o.t.opts.kind(node.owner)
+	reapable := kind == ownerContainer || kind == ownerTTL
+	if !reapable || !p.o.t.opts.due(&node.meta, p.now, p.MaxNeverUsed) {
 		return dst, op, proto.ErrBadVersion
 	}
 	parentPath, _ := split(path)
@@ -279,7 +283,9 @@ func appendSubError(dst []byte, err proto.ErrCode) []byte {
 
 // planMultiOp is planSub, except that a createTTL without TTL flags becomes a create, as in
 // ZooKeeper's multi.
-func (p *Planner) planMultiOp(dst []byte, op proto.OpCode, d *proto.Decoder) ([]byte, proto.OpCode, proto.ErrCode) {
+func (p *Planner) planMultiOp(
+	dst []byte, op proto.OpCode, d *proto.Decoder,
+) ([]byte, proto.OpCode, proto.ErrCode) {
 	if op != proto.OpCreateTTL {
 		return p.planSub(dst, op, d)
 	}
@@ -295,7 +301,8 @@ func (p *Planner) planMultiOp(dst []byte, op proto.OpCode, d *proto.Decoder) ([]
 func (p *Planner) scanMulti(d proto.Decoder) int32 {
 	for n := int32(0); ; n++ {
 		var h proto.MultiHeader
-		if h.Decode(&d); h.Done && d.Err() == nil {
+		h.Decode(&d)
+		if h.Done && d.Err() == nil {
 			return n
 		}
 		switch h.Op {

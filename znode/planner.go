@@ -47,7 +47,11 @@ type Planner struct {
 
 // NewPlanner returns a planner for t without outstanding transactions.
 func NewPlanner(t *Tree) *Planner {
-	return &Planner{o: outstanding{t: t, records: map[string]*record{}, created: map[proto.SessionID]*record{}}}
+	return &Planner{o: outstanding{
+		t:       t,
+		records: map[string]*record{},
+		created: map[proto.SessionID]*record{},
+	}}
 }
 
 // Applied reports that the tree has applied all transactions up to z.
@@ -88,7 +92,9 @@ func (p *Planner) Plan(dst []byte, r *Request, z proto.Zxid, now proto.Millis) [
 
 // plan appends the transaction body for a request of type op and returns the transaction's type. If
 // it returns an error, it has recorded nothing, and the caller must discard the appended bytes.
-func (p *Planner) plan(dst []byte, op proto.OpCode, d *proto.Decoder) ([]byte, proto.OpCode, proto.ErrCode) {
+func (p *Planner) plan(
+	dst []byte, op proto.OpCode, d *proto.Decoder,
+) ([]byte, proto.OpCode, proto.ErrCode) {
 	switch op {
 	case proto.OpCreateSession:
 		timeout := d.Int32()
@@ -113,7 +119,9 @@ func (p *Planner) plan(dst []byte, op proto.OpCode, d *proto.Decoder) ([]byte, p
 }
 
 // planSub is plan for the types that are valid in a multi.
-func (p *Planner) planSub(dst []byte, op proto.OpCode, d *proto.Decoder) ([]byte, proto.OpCode, proto.ErrCode) {
+func (p *Planner) planSub(
+	dst []byte, op proto.OpCode, d *proto.Decoder,
+) ([]byte, proto.OpCode, proto.ErrCode) {
 	switch op {
 	case proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL:
 		if err := p.decodeCreate(op, d); err != proto.OK {
@@ -229,7 +237,9 @@ func (p *Planner) planCreate(dst []byte, op proto.OpCode) ([]byte, proto.OpCode,
 	return dst, op, proto.OK
 }
 
-func (p *Planner) recordCreate(op proto.OpCode, path, parentPath string, parent *state, acl []proto.ACL, cversion int32) {
+func (p *Planner) recordCreate(
+	op proto.OpCode, path, parentPath string, parent *state, acl []proto.ACL, cversion int32,
+) {
 	c := &p.create
 	var owner, session proto.SessionID
 	switch {
@@ -254,16 +264,31 @@ func (p *Planner) recordCreate(op proto.OpCode, path, parentPath string, parent 
 	p.o.create(path, &node, session)
 }
 
-func appendCreate(dst []byte, op proto.OpCode, path string, c *proto.CreateTTLRequest, acl []proto.ACL, cversion int32) []byte {
+func appendCreate(
+	dst []byte, op proto.OpCode, path string, c *proto.CreateTTLRequest,
+	acl []proto.ACL, cversion int32,
+) []byte {
 	switch op {
 	case proto.OpCreateContainer:
 		t := proto.CreateContainerTxn{Path: path, Data: c.Data, ACL: acl, ParentCVersion: cversion}
 		return t.Append(dst)
 	case proto.OpCreateTTL:
-		t := proto.CreateTTLTxn{Path: path, Data: c.Data, ACL: acl, ParentCVersion: cversion, TTL: c.TTL}
+		t := proto.CreateTTLTxn{
+			Path:           path,
+			Data:           c.Data,
+			ACL:            acl,
+			ParentCVersion: cversion,
+			TTL:            c.TTL,
+		}
 		return t.Append(dst)
 	}
-	t := proto.CreateTxn{Path: path, Data: c.Data, ACL: acl, Ephemeral: c.Flags.Ephemeral(), ParentCVersion: cversion}
+	t := proto.CreateTxn{
+		Path:           path,
+		Data:           c.Data,
+		ACL:            acl,
+		Ephemeral:      c.Flags.Ephemeral(),
+		ParentCVersion: cversion,
+	}
 	return t.Append(dst)
 }
 

@@ -63,7 +63,7 @@ func (t *Tree) PrefetchTxns(n int, txn func(i int) []byte) {
 // lookup is a path that Prefetch has followed up to a node.
 type lookup struct {
 	node uint32 // 0 if there is none
-	hash uint64 // of the next child
+	hash uint64 // the next child's hash
 	rest string // the path below that child
 }
 

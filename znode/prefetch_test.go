@@ -12,7 +12,8 @@ func TestPrefetchReachesNodes(t *testing.T) {
 	for _, path := range append(paths, "/missing") {
 		parent, name := split(path)
 		lookups := []lookup{{hash: tree.index.hash(tree.resolve(parent), name)}}
-		if tree.prefetchChildren(lookups); lookups[0].node != tree.resolve(path) {
+		tree.prefetchChildren(lookups)
+		if lookups[0].node != tree.resolve(path) {
 			t.Fatalf("%s: node %d instead of %d", path, lookups[0].node, tree.resolve(path))
 		}
 	}

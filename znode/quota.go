@@ -54,7 +54,9 @@ func parseUsage(text []byte) usage {
 		case "byteHardLimit":
 			u.bytesHard = v
 		}
-		u.other = slices.DeleteFunc(u.other, func(o string) bool { return strings.HasPrefix(o, key+"=") })
+		u.other = slices.DeleteFunc(u.other, func(o string) bool {
+			return strings.HasPrefix(o, key+"=")
+		})
 		if key != "" {
 			u.other = append(u.other, key+"="+strconv.FormatInt(v, 10))
 		}
@@ -207,13 +209,15 @@ func (t *Tree) checkHardLimits(path string, count, size int) proto.ErrCode {
 	if !ok {
 		return proto.OK
 	}
-	limits, stats := t.Lookup(quotaPath+prefix+"/"+limitsName), t.Lookup(quotaPath+prefix+"/"+statsName)
+	limits := t.Lookup(quotaPath + prefix + "/" + limitsName)
+	stats := t.Lookup(quotaPath + prefix + "/" + statsName)
 	if limits == nil || stats == nil {
 		return proto.OK
 	}
 	l, s := parseUsage(limits.Data()), parseUsage(stats.Data())
-	if count != 0 && l.countHard > -1 && s.count+int64(count) > l.countHard ||
-		size != 0 && l.bytesHard > -1 && s.bytes+int64(size) > l.bytesHard {
+	tooMany := count != 0 && l.countHard > -1 && s.count+int64(count) > l.countHard
+	tooLarge := size != 0 && l.bytesHard > -1 && s.bytes+int64(size) > l.bytesHard
+	if tooMany || tooLarge {
 		return proto.ErrQuotaExceeded
 	}
 	return proto.OK

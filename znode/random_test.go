@@ -95,7 +95,8 @@ func (g *randomRequests) next() Request {
 		}
 		r.Body = (&proto.MultiHeader{Op: -1, Done: true, Err: -1}).Append(r.Body)
 	default:
-		if r.Op, r.Body = g.sub(); r.Op == proto.OpCheck {
+		r.Op, r.Body = g.sub()
+		if r.Op == proto.OpCheck {
 			r.Op, r.Body = proto.OpCreateSession, []byte{0, 0, 0, 1}
 		}
 	}

@@ -77,7 +77,8 @@ func (e *Ensemble) next(r *proto.ReconfigRequest) (*quorum.Config, proto.ErrCode
 	case r.CurConfigID != -1 && proto.Zxid(r.CurConfigID) != e.Config.Version:
 		return nil, proto.ErrBadVersion
 	}
-	next, err := e.Config.Next(r, quorum.Rules{Standalone: e.Standalone, MultiAddress: e.MultiAddress})
+	rules := quorum.Rules{Standalone: e.Standalone, MultiAddress: e.MultiAddress}
+	next, err := e.Config.Next(r, rules)
 	switch {
 	case errors.Is(err, quorum.ErrMalformed):
 		return nil, proto.ErrMarshalling

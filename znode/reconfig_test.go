@@ -139,7 +139,7 @@ func TestConfigOf(t *testing.T) {
 		body []byte
 		want bool
 	}{{proto.OpReconfig, set, true}, {proto.OpReconfig, set[:len(set)-5], false}, {proto.OpReconfig, nil, false}, {proto.OpSetData, set, false}} {
-		if text, ok := ConfigOf(c.op, c.body); ok != c.want || ok && string(text) != "x" {
+		if text, ok := ConfigOf(c.op, c.body); ok != c.want || (ok && string(text) != "x") {
 			t.Errorf("%v %q: %q, %v", c.op, c.body, text, ok)
 		}
 	}

@@ -292,7 +292,8 @@ func (s *storyRunner) log(c []string) string {
 	switch c[0] {
 	case "create", "create2":
 		r := proto.CreateTxn{Path: path, Data: bytesOf(a["data"]), ACL: s.acl(a["acl"]), Ephemeral: h.ClientID != 0, ParentCVersion: v}
-		if h.Type = proto.OpCreate; c[0] == "create2" {
+		h.Type = proto.OpCreate
+		if c[0] == "create2" {
 			h.Type = proto.OpCreate2
 		}
 		body = r.Append(nil)

@@ -30,12 +30,15 @@ func (c *chunk) node(idx uint32) *Node {
 type Tree struct {
 	opts Options
 
-	chunks         []*chunk
-	gens           []uint32 // for each chunk, the value of gen when it was created or copied
-	gen            uint32   // number of views taken; a view may share any chunk with an older generation
-	sharedWithList bool     // a ChildList shares the chunks, and gen must grow before the next change
-	top            uint32   // lowest node number that was never used
-	free           uint32   // first of the free nodes
+	chunks []*chunk
+	gens   []uint32 // for each chunk, the value of gen when it was created or copied
+	// gen counts the images taken. An image may share any chunk with an older generation.
+	gen uint32
+	// sharedWithList says that a ChildList shares the chunks, so gen must grow before the next
+	// change.
+	sharedWithList bool
+	top            uint32 // lowest node number that was never used
+	free           uint32 // first of the free nodes
 
 	index  *index
 	acls   aclTable
@@ -132,7 +135,8 @@ func (t *Tree) insertWithoutIndex(
 	}
 	if parent != 0 {
 		p := t.writable(parent)
-		if n.next = p.firstChild; n.next != 0 {
+		n.next = p.firstChild
+		if n.next != 0 {
 			t.writable(n.next).prev = idx
 		}
 		p.firstChild = idx
@@ -226,7 +230,8 @@ func (t *Tree) resolve(path string) uint32 {
 		if i < 0 {
 			return t.find(idx, path)
 		}
-		if idx = t.find(idx, path[:i]); idx == 0 {
+		idx = t.find(idx, path[:i])
+		if idx == 0 {
 			return 0
 		}
 		path = path[i+1:]

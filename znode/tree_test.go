@@ -202,7 +202,8 @@ func TestLoadDuplicate(t *testing.T) {
 			for i := range between {
 				paths = append(paths, fmt.Sprint("/", i))
 			}
-			if paths = append(paths, "/same"); child {
+			paths = append(paths, "/same")
+			if child {
 				paths = append(paths, "/same/child")
 			}
 			l := NewLoader(Options{})

@@ -67,8 +67,8 @@ func (x *txnDecoder) decodeSub(h *proto.TxnHeader, op proto.OpCode, d *proto.Dec
 	switch op {
 	case proto.OpCreate, proto.OpCreate2:
 		return x.decodeCreate(h, op, d, false)
-	case proto.OpCreateContainer, proto.OpCreateTTL, proto.OpDelete, proto.OpDeleteContainer, proto.OpSetData,
-		proto.OpCheck, proto.OpError:
+	case proto.OpCreateContainer, proto.OpCreateTTL, proto.OpDelete, proto.OpDeleteContainer,
+		proto.OpSetData, proto.OpCheck, proto.OpError:
 		return x.decodeBody(h, op, d)
 	}
 	return errTxnType
@@ -81,12 +81,14 @@ func (x *txnDecoder) decodeBody(h *proto.TxnHeader, op proto.OpCode, d *proto.De
 	case proto.OpCreateContainer:
 		r := &x.container
 		r.Decode(d)
-		t.path, t.data, t.acl, t.version, t.owner = r.Path, r.Data, r.ACL, r.ParentCVersion, proto.ContainerOwner
+		t.path, t.data, t.acl, t.version = r.Path, r.Data, r.ACL, r.ParentCVersion
+		t.owner = proto.ContainerOwner
 		return checkCreate(t.path, d)
 	case proto.OpCreateTTL:
 		r := &x.ttl
 		r.Decode(d)
-		t.path, t.data, t.acl, t.version, t.owner = r.Path, r.Data, r.ACL, r.ParentCVersion, ttlOwner(r.TTL)
+		t.path, t.data, t.acl, t.version = r.Path, r.Data, r.ACL, r.ParentCVersion
+		t.owner = ttlOwner(r.TTL)
 		return checkCreate(t.path, d)
 	case proto.OpDelete, proto.OpDeleteContainer:
 		t.path = d.Str()
@@ -106,7 +108,9 @@ func (x *txnDecoder) decodeBody(h *proto.TxnHeader, op proto.OpCode, d *proto.De
 
 // decodeCreate decodes a create or create2 transaction. If v0 is set, it also accepts the old
 // format without parentCVersion (docs/protocol/files.md#transactions).
-func (x *txnDecoder) decodeCreate(h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder, v0 bool) error {
+func (x *txnDecoder) decodeCreate(
+	h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder, v0 bool,
+) error {
 	start := *d
 	r := &x.create
 	r.Decode(d)
@@ -146,11 +150,12 @@ func checkCreate(path string, d *proto.Decoder) error {
 func (x *txnDecoder) decodeClose(d *proto.Decoder) {
 	x.txn = txn{op: proto.OpCloseSession}
 	start := *d
-	if n := d.Remaining(); n == 0 || n == digestLen && d.Int32() == proto.DigestVersion {
-		*d = start
+	n := d.Remaining()
+	onlyDigest := n == digestLen && d.Int32() == proto.DigestVersion
+	*d = start
+	if n == 0 || onlyDigest {
 		return
 	}
-	*d = start
 	x.close.Decode(d)
 	if d.Err() != nil {
 		*d = proto.NewDecoder(nil)

@@ -23,7 +23,12 @@ type View struct {
 // each distinct access control list. The next change of a node copies its chunk, once for each
 // view. The caller must exclude other calls that change the tree, but readers may continue.
 func (t *Tree) View() *View {
-	v := &View{chunks: slices.Clone(t.chunks), acls: make([][]proto.ACL, len(t.acls.entries)), count: t.count, zxid: t.last}
+	v := &View{
+		chunks: slices.Clone(t.chunks),
+		acls:   make([][]proto.ACL, len(t.acls.entries)),
+		count:  t.count,
+		zxid:   t.last,
+	}
 	v.digest, v.hasDigest = t.Digest()
 	for i := range t.acls.entries {
 		if e := &t.acls.entries[i]; e.refs > 0 && (uint32(i) != aclNoPermissions || e.refs > 1) {
@@ -67,7 +72,9 @@ func (v *View) node(idx uint32) *Node { return v.chunks[idx/chunkLen].node(idx) 
 
 // Nodes yields each node after its parent. The root's path is "". path, data and st are valid only
 // until yield returns.
-func (v *View) Nodes(yield func(path string, data []byte, aclID int64, st *proto.StatPersisted) bool) {
+func (v *View) Nodes(
+	yield func(path string, data []byte, aclID int64, st *proto.StatPersisted) bool,
+) {
 	var st proto.StatPersisted
 	var path []byte
 	ahead, passed := uint32(root), 0 // the nodes before ahead have been prefetched
@@ -85,7 +92,8 @@ func (v *View) Nodes(yield func(path string, data []byte, aclID int64, st *proto
 			return
 		}
 		var leftBytes int
-		if idx, leftBytes = v.after(n); idx == 0 {
+		idx, leftBytes = v.after(n)
+		if idx == 0 {
 			return
 		}
 		path = append(append(path[:len(path)-leftBytes], '/'), v.node(idx).Name()...)
@@ -98,7 +106,8 @@ func (v *View) after(n *Node) (next uint32, leftBytes int) {
 	next = n.firstChild
 	for next == 0 && n.parent != 0 {
 		leftBytes += 1 + len(n.Name())
-		if next = n.next; next == 0 {
+		next = n.next
+		if next == 0 {
 			n = v.node(n.parent)
 		}
 	}

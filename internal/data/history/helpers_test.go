@@ -119,7 +119,8 @@ func (s *server) start() string {
 	if exists {
 		before := s.listing()
 		h, err := s.open(vfs.ReadOnly(vfs.OS))
-		if checked = verdict(&Recovered{}, err); err == nil {
+		checked = verdict(&Recovered{}, err)
+		if err == nil {
 			checked = verdict(h.Check())
 			s.must(h.Store.Close())
 		}
@@ -263,7 +264,8 @@ func (s *server) requireRefusal(want string) string {
 	s.Helper()
 	var got string
 	for range 2 {
-		if got = s.start(); got == "" {
+		got = s.start()
+		if got == "" {
 			s.stop()
 		}
 		if !strings.Contains(got, want) {

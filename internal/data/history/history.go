@@ -21,7 +21,7 @@ type History struct {
 
 	Replica   replica.Options
 	Member    bool        // the server is a member of an ensemble
-	Alone     bool        // and the only one, so it is repaired like a standalone server
+	Alone     bool        // it is the only member, so it is repaired like a standalone server
 	CommitLog int         // how many transactions a member keeps in memory for learners
 	Log       *zap.Logger // may be nil
 	// Replayed, if it is set, is called after each transaction that Recover has applied to r.

@@ -67,7 +67,8 @@ func TestKillDuringInstall(t *testing.T) {
 			for changes, killed := 0, true; killed; changes++ {
 				s.remove("*")
 				restore(s)
-				if killed = s.installUntil(changes, data, z); tt.release {
+				killed = s.installUntil(changes, data, z)
+				if tt.release {
 					s.downgrade()
 				}
 				s.must(s.recover())
@@ -104,7 +105,8 @@ func (s *server) installUntil(changes int, data []byte, z proto.Zxid) (killed bo
 	s.must(s.recover())
 	started, s.fs = true, vfs.OS
 	err := s.install(data, z)
-	if killed = changes < 0; !killed {
+	killed = changes < 0
+	if !killed {
 		s.must(err)
 	}
 	s.must(s.r.Keys.Close())

@@ -38,7 +38,7 @@ const configPath = "/zookeeper/config"
 type Keys struct {
 	Store  *mvcc.Store
 	Commit func() error     // writes the batches that Store has collected
-	View   func() mvcc.View // of what Commit has written
+	View   func() mvcc.View // shows what Commit has written
 }
 
 // Options say how the new ensemble begins.
@@ -59,7 +59,7 @@ type Options struct {
 // State is the first state of a new ensemble. It is valid while its [Keys] are open.
 type State struct {
 	storage.Image
-	Revision int64 // of the etcd key space; 1 if it is unused
+	Revision int64 // the etcd revision; 1 if the key space is unused
 
 	zxid       proto.Zxid
 	noSessions bool
