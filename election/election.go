@@ -342,29 +342,29 @@ func (e *Election) checkQuorum(now proto.Millis) {
 	}
 }
 
-// hasQuorum reports whether the servers whose votes match b are a quorum by the given rule.
-func (e *Election) hasQuorum(rule quorum.Verifier, bs receivedVotes, b *receivedVote) bool {
+// hasQuorum reports whether the servers whose votes match v are a quorum by the given rule.
+func (e *Election) hasQuorum(rule quorum.Verifier, vs receivedVotes, v *receivedVote) bool {
 	e.matching.Clear()
-	for i := range bs {
-		if b.matches(&bs[i]) {
-			e.matching.Add(bs[i].from)
+	for i := range vs {
+		if v.matches(&vs[i]) {
+			e.matching.Add(vs[i].from)
 		}
 	}
 	return e.oracle.HasQuorum(rule, e.matching)
 }
 
-// allMatch reports whether all voters have cast vote b, so that no better candidate can appear in
+// allMatch reports whether all voters have cast vote v, so that no better candidate can appear in
 // this round. It does not wait for servers with weight 0, which may never cast it. After this
 // server's first election it also ignores peers that refuse connections. By then all servers have
 // had connections, so such a peer has just failed. Before the first election, it may be about to
 // start.
-func (e *Election) allMatch(b *receivedVote) bool {
+func (e *Election) allMatch(v *receivedVote) bool {
 	for _, id := range e.voters.IDs() {
 		hasFailed := e.hadElection && e.down.Has(id)
 		if e.verifier.Weight(id) == 0 || hasFailed {
 			continue
 		}
-		if o := e.received.get(id); o == nil || !b.matches(o) {
+		if o := e.received.get(id); o == nil || !v.matches(o) {
 			return false
 		}
 	}

@@ -28,127 +28,127 @@ const (
 )
 
 // follows reports whether f follows l and both are connected.
-func (c *faultInjector) follows(f, l *host) bool {
+func (fi *faultInjector) follows(f, l *host) bool {
 	return f.e != nil && l.e != nil && f.e.State() != proto.Looking && l.e.State() == proto.Leading && f.e.Vote().Leader == l.id &&
-		!c.cut[[2]proto.ServerID{f.id, l.id}] && !c.cut[[2]proto.ServerID{l.id, f.id}]
+		!fi.cut[[2]proto.ServerID{f.id, l.id}] && !fi.cut[[2]proto.ServerID{l.id, f.id}]
 }
 
 // tickAll does what the roles of all servers do in 100 ms.
-func (c *faultInjector) tickAll() {
-	for _, h := range c.hosts {
+func (fi *faultInjector) tickAll() {
+	for _, h := range fi.hosts {
 		if h.e == nil || h.e.State() == proto.Looking {
-			delete(c.failingSince, h.id)
-			delete(c.leads, h.id)
+			delete(fi.failingSince, h.id)
+			delete(fi.leads, h.id)
 			continue
 		}
 		works := false
 		if h.e.State() == proto.Leading {
-			works = c.lead(h)
+			works = fi.lead(h)
 		} else {
-			works = c.follows(h, c.host(h.e.Vote().Leader))
+			works = fi.follows(h, fi.host(h.e.Vote().Leader))
 		}
 		if works {
-			delete(c.failingSince, h.id)
-		} else if since, ok := c.failingSince[h.id]; !ok {
-			c.failingSince[h.id] = c.now
-		} else if c.now-since >= timeLimit {
-			delete(c.failingSince, h.id)
-			delete(c.leads, h.id)
-			c.startElection(h)
+			delete(fi.failingSince, h.id)
+		} else if since, ok := fi.failingSince[h.id]; !ok {
+			fi.failingSince[h.id] = fi.now
+		} else if fi.now-since >= timeLimit {
+			delete(fi.failingSince, h.id)
+			delete(fi.leads, h.id)
+			fi.startElection(h)
 		}
 	}
 }
 
 // lead lets a leader work. It reports whether a quorum follows the leader.
-func (c *faultInjector) lead(l *host) bool {
+func (fi *faultInjector) lead(l *host) bool {
 	var acks quorum.Set
-	for _, f := range c.hosts {
-		if f == l || c.follows(f, l) {
+	for _, f := range fi.hosts {
+		if f == l || fi.follows(f, l) {
 			acks.Add(f.id)
 		}
 	}
-	if !c.rule.HasQuorum(acks) {
-		delete(c.leads, l.id)
+	if !fi.rule.HasQuorum(acks) {
+		delete(fi.leads, l.id)
 		return false
 	}
-	if c.leads[l.id] == 0 {
-		c.last++
-		c.leads[l.id] = c.last
-		l.epoch, l.zxid = c.last, proto.MakeZxid(c.last, 0)
+	if fi.leads[l.id] == 0 {
+		fi.last++
+		fi.leads[l.id] = fi.last
+		l.epoch, l.zxid = fi.last, proto.MakeZxid(fi.last, 0)
 	}
-	l.zxid += proto.Zxid(c.r.IntN(2))
+	l.zxid += proto.Zxid(fi.r.IntN(2))
 	for _, id := range acks.IDs() {
-		f := c.host(id)
-		f.zxid, f.epoch = l.zxid, c.leads[l.id]
+		f := fi.host(id)
+		f.zxid, f.epoch = l.zxid, fi.leads[l.id]
 		f.e.Synced(f.epoch)
 	}
 	return true
 }
 
 // fault causes or ends a random fault.
-func (c *faultInjector) fault() {
-	h := c.hosts[c.r.IntN(len(c.hosts))]
-	o := c.hosts[c.r.IntN(len(c.hosts))]
-	switch c.r.IntN(11) {
+func (fi *faultInjector) fault() {
+	h := fi.hosts[fi.r.IntN(len(fi.hosts))]
+	o := fi.hosts[fi.r.IntN(len(fi.hosts))]
+	switch fi.r.IntN(11) {
 	case 0, 1:
-		c.kill(h, c.r.IntN(2) == 0)
+		fi.kill(h, fi.r.IntN(2) == 0)
 	case 2, 3:
 		if h.e == nil {
-			c.startHost(h, Options{Committed: c.config})
+			fi.startHost(h, Options{Committed: fi.config})
 		}
 	case 4:
-		c.cut[[2]proto.ServerID{h.id, o.id}] = h != o
+		fi.cut[[2]proto.ServerID{h.id, o.id}] = h != o
 	case 5:
 		var groups [2][]proto.ServerID
-		for _, x := range c.hosts {
-			i := c.r.IntN(2)
+		for _, x := range fi.hosts {
+			i := fi.r.IntN(2)
 			groups[i] = append(groups[i], x.id)
 		}
-		c.partition(groups[:]...)
+		fi.partition(groups[:]...)
 	case 6, 7:
-		c.restoreLinks()
+		fi.restoreLinks()
 	case 8:
 		if h.e != nil && h.e.State() != proto.Looking {
-			c.startElection(h)
+			fi.startElection(h)
 		}
 	case 9:
-		rate := c.r.IntN(3) * 15
-		c.lost = func(*host, *host) bool { return c.r.IntN(100) < rate }
+		rate := fi.r.IntN(3) * 15
+		fi.lost = func(*host, *host) bool { return fi.r.IntN(100) < rate }
 	case 10:
-		c.transferLeadership(h, o)
+		fi.transferLeadership(h, o)
 	}
 }
 
 // transferLeadership transfers leadership from l to successor. Some servers do not learn of it.
-func (c *faultInjector) transferLeadership(l, successor *host) {
-	for _, h := range c.hosts {
-		if l.e == nil || l.e.State() != proto.Leading || (h != l && !c.follows(h, l)) {
+func (fi *faultInjector) transferLeadership(l, successor *host) {
+	for _, h := range fi.hosts {
+		if l.e == nil || l.e.State() != proto.Leading || (h != l && !fi.follows(h, l)) {
 			continue
 		}
-		if c.r.IntN(4) != 0 {
-			h.e.SetSuccessor(Vote{Leader: successor.id, Zxid: successor.zxid, Epoch: successor.epoch}, c.now+proto.Millis(c.r.IntN(1000)))
+		if fi.r.IntN(4) != 0 {
+			h.e.SetSuccessor(Vote{Leader: successor.id, Zxid: successor.zxid, Epoch: successor.epoch}, fi.now+proto.Millis(fi.r.IntN(1000)))
 		}
 		if h != l {
-			c.startElection(h)
+			fi.startElection(h)
 		}
 	}
 	if l.e != nil && l.e.State() == proto.Leading {
-		c.startElection(l)
+		fi.startElection(l)
 	}
 }
 
-func (c *faultInjector) pass(d proto.Millis) {
-	for end := c.now + d; c.now < end; {
-		for stop := c.now + tickInterval; c.step(stop); {
+func (fi *faultInjector) pass(d proto.Millis) {
+	for end := fi.now + d; fi.now < end; {
+		for stop := fi.now + tickInterval; fi.step(stop); {
 		}
-		c.tickAll()
+		fi.tickAll()
 	}
 }
 
 // hasCommonLeader reports whether all servers follow the same leader.
-func (c *faultInjector) hasCommonLeader() bool {
+func (fi *faultInjector) hasCommonLeader() bool {
 	var leader *host
-	for _, h := range c.hosts {
+	for _, h := range fi.hosts {
 		if h.e != nil && h.e.State() == proto.Leading {
 			if leader != nil {
 				return false
@@ -159,8 +159,8 @@ func (c *faultInjector) hasCommonLeader() bool {
 	if leader == nil {
 		return false
 	}
-	for _, h := range c.hosts {
-		if h.e != nil && h != leader && !c.follows(h, leader) {
+	for _, h := range fi.hosts {
+		if h.e != nil && h != leader && !fi.follows(h, leader) {
 			return false
 		}
 	}
@@ -169,31 +169,31 @@ func (c *faultInjector) hasCommonLeader() bool {
 
 // repair ends all faults. Some servers may stay down permanently, as long as the others are a
 // quorum.
-func (c *faultInjector) repair() {
-	c.lost = func(*host, *host) bool { return false }
-	c.restoreLinks()
+func (fi *faultInjector) repair() {
+	fi.lost = func(*host, *host) bool { return false }
+	fi.restoreLinks()
 	var up quorum.Set
-	for _, h := range c.hosts {
+	for _, h := range fi.hosts {
 		up.Add(h.id)
 	}
-	for _, i := range c.r.Perm(len(c.hosts)) {
-		h := c.hosts[i]
+	for _, i := range fi.r.Perm(len(fi.hosts)) {
+		h := fi.hosts[i]
 		up.Remove(h.id)
-		if c.r.IntN(3) == 0 && c.rule.HasQuorum(up) && c.hasWeight(up) {
-			c.kill(h, c.r.IntN(2) == 0)
+		if fi.r.IntN(3) == 0 && fi.rule.HasQuorum(up) && fi.hasWeight(up) {
+			fi.kill(h, fi.r.IntN(2) == 0)
 			continue
 		}
 		up.Add(h.id)
 		if h.e == nil {
-			c.startHost(h, Options{Committed: c.config})
+			fi.startHost(h, Options{Committed: fi.config})
 		}
 	}
 }
 
 // hasWeight reports whether any of the servers has a weight.
-func (c *faultInjector) hasWeight(up quorum.Set) bool {
+func (fi *faultInjector) hasWeight(up quorum.Set) bool {
 	for _, id := range up.IDs() {
-		if c.rule.Voters().Has(id) && c.rule.Weight(id) > 0 {
+		if fi.rule.Voters().Has(id) && fi.rule.Weight(id) > 0 {
 			return true
 		}
 	}

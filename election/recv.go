@@ -50,8 +50,8 @@ func (e *Election) Recv(now proto.Millis, from proto.ServerID, n *proto.Notifica
 // keepEarly keeps the vote of a server that has noticed the loss of the leader, and started the
 // next election, before this server. That server does not repeat its vote before its next round of
 // notifications, and the election would have to wait for it.
-func (e *Election) keepEarly(now proto.Millis, b receivedVote) {
-	if b.Round <= e.round || !e.voters.Has(b.Leader) {
+func (e *Election) keepEarly(now proto.Millis, v receivedVote) {
+	if v.Round <= e.round || !e.voters.Has(v.Leader) {
 		return
 	}
 	if now-e.earlyAt >= e.minInterval {
@@ -60,7 +60,7 @@ func (e *Election) keepEarly(now proto.Millis, b receivedVote) {
 	if len(e.earlyVotes) == 0 {
 		e.earlyAt = now
 	}
-	e.earlyVotes.put(b)
+	e.earlyVotes.put(v)
 }
 
 // countEarly counts the kept votes at the start of an election. It ignores old ones: they have been
@@ -68,9 +68,9 @@ func (e *Election) keepEarly(now proto.Millis, b receivedVote) {
 func (e *Election) countEarly(now proto.Millis) {
 	early := e.earlyVotes
 	e.earlyVotes = nil
-	for _, b := range early {
+	for _, v := range early {
 		if now-e.earlyAt < e.minInterval && e.state == proto.Looking {
-			e.count(now, b)
+			e.count(now, v)
 		}
 	}
 }
@@ -123,28 +123,28 @@ func (e *Election) updateConfig(now proto.Millis, n *proto.Notification) (bool, 
 }
 
 // count counts a vote that a voter has cast for a voter.
-func (e *Election) count(now proto.Millis, b receivedVote) {
-	switch b.state {
+func (e *Election) count(now proto.Millis, v receivedVote) {
+	switch v.state {
 	case proto.Looking:
-		b.version = 0
-		e.countLooking(now, b)
+		v.version = 0
+		e.countLooking(now, v)
 	case proto.Following, proto.Leading:
-		e.countOutOfElection(now, b)
+		e.countOutOfElection(now, v)
 	}
 }
 
 // countLooking counts the vote of a server that is in an election too. A server that does not vote
 // ignores it, because it would not be notified if the vote changed.
-func (e *Election) countLooking(now proto.Millis, b receivedVote) {
-	if !e.voters.Has(e.id) || !e.hasData() || b.Zxid == noZxid || b.Round < e.round {
+func (e *Election) countLooking(now proto.Millis, v receivedVote) {
+	if !e.voters.Has(e.id) || !e.hasData() || v.Zxid == noZxid || v.Round < e.round {
 		return
 	}
-	if b.Round > e.round {
-		e.joinRound(now, b.Vote)
-	} else if e.prefers(now, b.Vote, e.vote) {
-		e.propose(now, b.Vote)
+	if v.Round > e.round {
+		e.joinRound(now, v.Vote)
+	} else if e.prefers(now, v.Vote, e.vote) {
+		e.propose(now, v.Vote)
 	}
-	e.received.put(b)
+	e.received.put(v)
 	e.checkQuorum(now)
 }
 
@@ -183,29 +183,29 @@ func (e *Election) prefers(now proto.Millis, a, b Vote) bool {
 // The second check uses the committed configuration only. A configuration that is pending here may
 // have been abandoned by the others, and this server's own vote might be missing for a quorum of
 // it. If the others have committed it, their notifications contain it.
-func (e *Election) countOutOfElection(now proto.Millis, b receivedVote) {
-	if b.Round == e.round {
+func (e *Election) countOutOfElection(now proto.Millis, v receivedVote) {
+	if v.Round == e.round {
 		// These votes are stored without their version, as in ZooKeeper. So matches compares only
-		// their leader with that of b, not the epoch, unless b has no version either.
-		kept := b
+		// their leader with that of v, not the epoch, unless v has no version either.
+		kept := v
 		kept.version = 0
 		e.received.put(kept)
-		if e.hasQuorum(e.verifier, e.received, &b) && e.checkLeader(e.received, b.Vote) {
-			e.decide(b.Vote)
+		if e.hasQuorum(e.verifier, e.received, &v) && e.checkLeader(e.received, v.Vote) {
+			e.decide(v.Vote)
 			return
 		}
 	}
-	changed := e.outOfElection.put(b)
-	hasQuorum := e.hasQuorum(e.committedVerifier, e.outOfElection, &b)
-	if hasQuorum && e.checkLeader(e.outOfElection, b.Vote) {
-		e.round = b.Round
-		e.decide(b.Vote)
+	changed := e.outOfElection.put(v)
+	hasQuorum := e.hasQuorum(e.committedVerifier, e.outOfElection, &v)
+	if hasQuorum && e.checkLeader(e.outOfElection, v.Vote) {
+		e.round = v.Round
+		e.decide(v.Vote)
 		return
 	}
 	// In an ensemble of two, the oracle can allow one server to lead alone. The other server then
 	// joins it.
-	if b.state == proto.Leading && e.oracle.Applies(e.verifier) {
-		e.decide(b.Vote)
+	if v.state == proto.Leading && e.oracle.Applies(e.verifier) {
+		e.decide(v.Vote)
 		return
 	}
 	if changed {
@@ -219,10 +219,10 @@ func (e *Election) countOutOfElection(now proto.Millis, b receivedVote) {
 // checkLeader reports whether the leader of v has itself reported that it leads. If v is for this
 // server, it suffices that the others follow it in this round. They may also still follow it from
 // before a restart in which it found its history incomplete. Then it must not lead.
-func (e *Election) checkLeader(bs receivedVotes, v Vote) bool {
+func (e *Election) checkLeader(vs receivedVotes, v Vote) bool {
 	if v.Leader == e.id {
 		return v.Round == e.round && e.hasData()
 	}
-	b := bs.get(v.Leader)
-	return b != nil && b.state == proto.Leading
+	leader := vs.get(v.Leader)
+	return leader != nil && leader.state == proto.Leading
 }

@@ -39,14 +39,14 @@ func (e *Election) prefersSuccessor(now proto.Millis) bool {
 	return !v.less(own)
 }
 
-// awaitsSuccessor reports whether b is for the successor and the successor has not cast the same
+// awaitsSuccessor reports whether v is for the successor and the successor has not cast the same
 // vote yet.
-func (e *Election) awaitsSuccessor(b *receivedVote) bool {
-	if e.successor.deadline == 0 || b.Leader != e.successor.vote.Leader || b.Leader == e.id {
+func (e *Election) awaitsSuccessor(v *receivedVote) bool {
+	if e.successor.deadline == 0 || v.Leader != e.successor.vote.Leader || v.Leader == e.id {
 		return false
 	}
-	received := e.received.get(b.Leader)
-	return received == nil || !b.matches(received)
+	received := e.received.get(v.Leader)
+	return received == nil || !v.matches(received)
 }
 
 // checkSuccessor forgets the successor after the deadline, or if it refuses connections. If this

@@ -36,32 +36,32 @@ type receivedVote struct {
 	version int32           // the notification's version; see matches
 }
 
-// matches reports whether b and o count as votes for the same leader (ZOOKEEPER-1732,
+// matches reports whether v and o count as votes for the same leader (ZOOKEEPER-1732,
 // ZOOKEEPER-1805). If one of them comes from a server in an election, they must be equal.
 //
 // Servers that follow or lead may have voted in different rounds and with the zxids of different
 // times. So only the leader and its epoch must be equal. If exactly one of the notifications has
 // version 0, only the leader must be equal, because releases that send no version do not update the
 // epoch.
-func (b *receivedVote) matches(o *receivedVote) bool {
-	if b.state == proto.Looking || o.state == proto.Looking {
-		return b.Vote == o.Vote
+func (v *receivedVote) matches(o *receivedVote) bool {
+	if v.state == proto.Looking || o.state == proto.Looking {
+		return v.Vote == o.Vote
 	}
-	if (b.version > 0) != (o.version > 0) {
-		return b.Leader == o.Leader
+	if (v.version > 0) != (o.version > 0) {
+		return v.Leader == o.Leader
 	}
-	return b.Leader == o.Leader && b.Epoch == o.Epoch
+	return v.Leader == o.Leader && v.Epoch == o.Epoch
 }
 
 // receivedVotes contains the latest receivedVote of each server, ordered by server id.
 type receivedVotes []receivedVote
 
-func (bs *receivedVotes) find(from proto.ServerID) (int, bool) {
-	return slices.BinarySearchFunc(*bs, from, func(b receivedVote, id proto.ServerID) int {
+func (vs *receivedVotes) find(from proto.ServerID) (int, bool) {
+	return slices.BinarySearchFunc(*vs, from, func(v receivedVote, id proto.ServerID) int {
 		switch {
-		case b.from < id:
+		case v.from < id:
 			return -1
-		case b.from > id:
+		case v.from > id:
 			return 1
 		}
 		return 0
@@ -69,23 +69,23 @@ func (bs *receivedVotes) find(from proto.ServerID) (int, bool) {
 }
 
 // put stores a server's vote. It reports whether anything has changed.
-func (bs *receivedVotes) put(b receivedVote) bool {
-	at, found := bs.find(b.from)
+func (vs *receivedVotes) put(v receivedVote) bool {
+	at, found := vs.find(v.from)
 	if !found {
-		*bs = slices.Insert(*bs, at, b)
+		*vs = slices.Insert(*vs, at, v)
 		return true
 	}
-	changed := (*bs)[at] != b
-	(*bs)[at] = b
+	changed := (*vs)[at] != v
+	(*vs)[at] = v
 	return changed
 }
 
 // get returns the vote of a server, or nil if there is none.
-func (bs *receivedVotes) get(from proto.ServerID) *receivedVote {
-	if at, found := bs.find(from); found {
-		return &(*bs)[at]
+func (vs *receivedVotes) get(from proto.ServerID) *receivedVote {
+	if at, found := vs.find(from); found {
+		return &(*vs)[at]
 	}
 	return nil
 }
 
-func (bs *receivedVotes) clear() { *bs = (*bs)[:0] }
+func (vs *receivedVotes) clear() { *vs = (*vs)[:0] }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/zab"
 )
@@ -61,3 +62,18 @@ func (r *Replica) EndTurn() { r.EndBatch() }
 //
 // Deprecated: use [Member.LearnerCounts].
 func (m *Member) Census() zab.LearnerCounts { return m.LearnerCounts() }
+
+// View is the former name of [Snapshot].
+//
+// Deprecated: use [Snapshot].
+type View = Snapshot
+
+// TakeViews is the former name of [Member.TakeSnapshots].
+//
+// Deprecated: use [Member.TakeSnapshots].
+func (m *Member) TakeViews() []Snapshot { return m.TakeSnapshots() }
+
+// TakeEtcdDeliveries is the former name of [Replica.TakeEtcdWatchResponses].
+//
+// Deprecated: use [Replica.TakeEtcdWatchResponses].
+func (r *Replica) TakeEtcdDeliveries() []mvcc.Delivery { return r.TakeEtcdWatchResponses() }

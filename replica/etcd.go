@@ -54,7 +54,7 @@ type keySpace struct {
 	remoteResults     []*Call // finished calls of other servers
 	leases            LeaseCounts
 	result            mvcc.Result // the result of the transaction just applied
-	deliveries        []mvcc.Delivery
+	watchResponses    []mvcc.Delivery
 }
 
 // AttachEtcd gives the replica its key space. The key space must contain at least what is in the
@@ -158,7 +158,7 @@ func (k *keySpace) apply(zxid proto.Zxid, record []byte) (mvcc.Result, error) {
 
 func (r *Replica) publish(res *mvcc.Result) error {
 	out, err := r.kv.hub.Publish(res.Revision, res.Events, r.kv.store)
-	r.kv.deliveries = append(r.kv.deliveries, out...)
+	r.kv.watchResponses = append(r.kv.watchResponses, out...)
 	return err
 }
 
@@ -371,9 +371,9 @@ func (k *keySpace) replaceWith(o *keySpace, applied proto.Zxid) {
 	k.hub.Reset(o.store.Revision())
 }
 
-// TakeEtcdDeliveries returns the messages to watch streams since the last call, in order.
-func (r *Replica) TakeEtcdDeliveries() []mvcc.Delivery {
-	d := r.kv.deliveries
-	r.kv.deliveries = nil
+// TakeEtcdWatchResponses returns the messages to watch streams since the last call, in order.
+func (r *Replica) TakeEtcdWatchResponses() []mvcc.Delivery {
+	d := r.kv.watchResponses
+	r.kv.watchResponses = nil
 	return d
 }

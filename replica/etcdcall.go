@@ -395,14 +395,14 @@ func (m *Member) answerAsks() {
 	k.remoteResults = nil
 }
 
-// view returns the current state for a learner.
-func (m *Member) view(to proto.ServerID) View {
-	v := View{To: to, Image: m.r.Image()}
+// snapshotFor returns the current state for a learner.
+func (m *Member) snapshotFor(to proto.ServerID) Snapshot {
+	s := Snapshot{To: to, Image: m.r.Image()}
 	if store := m.r.kv.store; store != nil && m.SharesEtcd(to) {
-		v.Etcd, v.Tail = true, m.r.EtcdTail()
+		s.Etcd, s.Tail = true, m.r.EtcdTail()
 		for b := store.ForceTake(); b != nil; b = store.ForceTake() {
-			v.Marks = append(v.Marks, b)
+			s.Marks = append(s.Marks, b)
 		}
 	}
-	return v
+	return s
 }

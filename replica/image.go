@@ -12,21 +12,21 @@ import (
 // Image is the whole replicated state at exactly one zxid, for a snapshot. It is immutable, so
 // another goroutine may use it while the replica continues.
 type Image struct {
-	*znode.View
-	sessions []session.Entry
+	*znode.View //nolint:staticcheck // other modules may use the field by this name
+	sessions    []session.Entry
 }
 
 // Image returns the current state.
 func (r *Replica) Image() *Image {
-	return &Image{View: r.tree.View(), sessions: r.table.Copy(nil)}
+	return &Image{View: r.tree.Image(), sessions: r.table.Copy(nil)}
 }
 
 // NumSessions returns the number of committed sessions.
-func (m *Image) NumSessions() int { return len(m.sessions) }
+func (img *Image) NumSessions() int { return len(img.sessions) }
 
 // Sessions yields every committed session with its timeout in milliseconds.
-func (m *Image) Sessions(yield func(proto.SessionID, int32) bool) {
-	for _, e := range m.sessions {
+func (img *Image) Sessions(yield func(proto.SessionID, int32) bool) {
+	for _, e := range img.sessions {
 		if !yield(e.ID, e.Timeout) {
 			return
 		}

@@ -21,13 +21,13 @@ type revalidation struct {
 	at   proto.Millis
 }
 
-func (u *leaderRequests) clear() {
-	clear(u.packets)
-	clear(u.revalidations)
-	clear(u.activeConns)
-	u.packets = u.packets[:0]
-	u.revalidations = u.revalidations[:0]
-	u.activeConns = u.activeConns[:0]
+func (l *leaderRequests) clear() {
+	clear(l.packets)
+	clear(l.revalidations)
+	clear(l.activeConns)
+	l.packets = l.packets[:0]
+	l.revalidations = l.revalidations[:0]
+	l.activeConns = l.activeConns[:0]
 }
 
 // unknownZxid stands for the zxid of a forwarded request until its transaction arrives. Only the

@@ -69,15 +69,25 @@ const (
 type Member struct {
 	o   MemberOptions
 	r   *Replica
-	el  *election.Election
 	log *zab.CommitLog
 
-	accepted, current   proto.Epoch // as on disk
+	// What this server has on disk, besides the replica's state.
+	accepted, current   proto.Epoch
 	committed, lastSeen *quorum.Config
+	lastVoters          string // see [Voting]
 	// needsSnapshot means that the next history must be a leader's snapshot. lost means the same,
 	// and that this server must not vote until then.
 	lost, needsSnapshot bool
 
+	// Elections, and who may take part in them.
+	el            *election.Election
+	electionTimer electionTimer
+	empty         emptyState
+	origins       originState
+	absent        absentVoters
+	oracle        oracleState
+
+	// The role. At most one of leader and learner is set.
 	phase    phase
 	leader   *zab.Leader
 	learner  *zab.Learner
@@ -86,30 +96,29 @@ type Member struct {
 	serving  bool
 	readOnly bool     // serves reads without a leader
 	incoming *Replica // loaded from the leader's snapshot, and not installed yet
-	arena    []byte   // memory for planned transactions
 
+	// The other servers.
+	peers     peerInfo
 	owners    map[proto.ServerID]session.Owner // numbers of the learners' links
 	lastOwner session.Owner
 
-	electionTimer electionTimer
+	// Exchanges with them that take several steps.
 	reconfig      reconfigState
-	peers         peerInfo
-	empty         emptyState
-	origins       originState
-	absent        absentVoters
-	lastVoters    string // see [Voting]
 	transfer      leaderTransfer
 	revalidations revalidations
-	oracle        oracleState
 	keys          keyCheck
 	readers       []pendingReadPoint // wait for a read point, by ticket
 
+	// Work that passes between the steps of [Member.Run] and the caller.
 	writes     pendingWrites
 	nextReady  pendingReady
 	toDeliver  pendingDeliver
 	toContinue pendingContinue
-	views      []View        // for [Member.TakeViews]
-	touches    []proto.Touch // buffer for decoding
+	snapshots  []Snapshot // wait for [Member.TakeSnapshots]
+
+	// Memory that is reused.
+	arena   []byte        // holds planned transactions
+	touches []proto.Touch // holds the sessions of the last packet
 }
 
 // electionTimer has the times of a member's current or next election.
@@ -128,8 +137,8 @@ type Role struct {
 	Err    error // why the previous role has ended, if State is Looking
 }
 
-// View is the snapshot that follows a SNAP packet to a learner.
-type View struct {
+// Snapshot is the state that follows a SNAP packet to a learner.
+type Snapshot struct {
 	To    proto.ServerID
 	Image *Image
 	// Etcd says that the learner gets the etcd key space too. This is the content of the storage
@@ -155,7 +164,7 @@ type Ready struct {
 	// caller reports observers' links like those of a leader's learners.
 	Observers bool
 	// DeliverFirst says that Deliver must run before the writes and messages, because they need its
-	// results: the views for SNAP messages, or the state to install.
+	// results: the images for SNAP messages, or the state to install.
 	DeliverFirst bool
 	// Wake is the latest time for the next call of Advance; 0 means that no call is needed.
 	Wake proto.Millis

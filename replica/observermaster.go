@@ -56,7 +56,7 @@ func (r *Replica) closeMovedSession(p *proto.QuorumPacket) {
 	}
 }
 
-// addObserverMasterOutput adds the output of the observer master to that of the learner. Its views
+// addObserverMasterOutput adds the output of the observer master to that of the learner. Its images
 // come first, because they must show the state before anything more is applied. The slices are
 // copied, because the deliveries are then passed to the observer master, which may overwrite its
 // output.

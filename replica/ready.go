@@ -34,11 +34,35 @@ type pendingContinue struct {
 	orphanSessions []proto.SessionID // own ephemeral nodes but do not exist
 }
 
-// Ready returns what has become due since the last call.
+// Ready returns what has become due since the last call. [Member.Run] calls it and carries out the
+// result. It has five steps:
+//
+//  1. It closes the batch of planned transactions, so a later sync needs a later commit. A leader
+//     gets what has waited for it: answers to learners, and requests to confirm that it leads.
+//  2. It takes the output of the election: notifications, a newer configuration that another server
+//     has reported, and the decision. A decision starts a role.
+//  3. It takes the output of the role. A learner first forwards its clients' requests.
+//  4. It sorts that output. Messages go to the caller. So do writes, which it records in order to
+//     know when they are complete. Deliveries stay here for [Member.Deliver].
+//  5. It notes that service begins, or that the role has ended.
+//
+// These invariants hold:
+//
+//   - Ready applies no transaction, and makes no reply for a ZooKeeper client. Deliver does that.
+//     So the caller needs no exclusive access to the state here.
+//   - A message that promises that something is on disk is returned only after [Member.Synced] or
+//     [Member.Wrote] has reported it. So the caller may start writes and send messages at once.
+//   - Each call replaces the deliveries of the previous one. Deliver must have handled them all.
+//   - A role that has ended stays until its writes are durable and its deliveries are handled. Only
+//     then does [Member.Continue] start an election or the next role. So a vote describes what a
+//     restart would read from the disk.
 func (m *Member) Ready() (out Ready) {
+	// Step 1: the batch.
 	m.r.EndBatch()
 	m.answerAsks()
 	m.requestQuorumChecks()
+
+	// Step 2: the election.
 	e := m.el.Ready()
 	out.Notifications, out.Wake = m.describeHistory(e.Messages), e.Wake
 	if e.Config != nil {
@@ -51,6 +75,8 @@ func (m *Member) Ready() (out Ready) {
 	if e.Decision != nil {
 		m.startRole(e.Decision)
 	}
+
+	// Step 3: the role.
 	var z zab.Ready
 	switch {
 	case m.leader != nil:
@@ -66,6 +92,8 @@ func (m *Member) Ready() (out Ready) {
 		out.Wake = minDeadline(out.Wake, m.electionTimer.start+m.readOnlyDelay())
 	}
 	out.Wake = minDeadline(out.Wake, m.electionTimer.delayEnd)
+
+	// Step 4: deliveries, messages and writes.
 	m.toDeliver.queue, m.toDeliver.done = z.Deliver, 0
 	if z.Confirmed != 0 {
 		m.revalidations.confirmed = z.Confirmed
@@ -77,8 +105,10 @@ func (m *Member) Ready() (out Ready) {
 	out.Writes, out.DeliverFirst = m.trackWrites(z.Writes)
 	m.empty.checkWrites(out.Writes)
 	for i := range z.Deliver {
-		out.DeliverFirst = out.DeliverFirst || z.Deliver[i].Kind == zab.View
+		out.DeliverFirst = out.DeliverFirst || z.Deliver[i].Kind == zab.TakeImage
 	}
+
+	// Step 5: the beginning of service, and the end of the role.
 	if z.Serving {
 		m.serve(z.Leader)
 		out.Observers = m.master != nil
@@ -260,8 +290,8 @@ func (m *Member) deliver(d *zab.Delivery) error {
 		return m.master.Committed(d)
 	case zab.Replay:
 		return m.r.replay(d.Txn.Data)
-	case zab.View:
-		m.views = append(m.views, m.view(d.From))
+	case zab.TakeImage:
+		m.snapshots = append(m.snapshots, m.snapshotFor(d.From))
 	case zab.Pass:
 		switch {
 		case m.leader != nil || d.Packet.Type == proto.PacketPing:
@@ -287,11 +317,11 @@ func (m *Member) deliver(d *zab.Delivery) error {
 	return nil
 }
 
-// TakeViews returns the snapshots that the last Deliver has taken for SNAP messages.
-func (m *Member) TakeViews() []View {
-	v := m.views
-	m.views = nil
-	return v
+// TakeSnapshots returns the snapshots that the last Deliver has taken for SNAP messages.
+func (m *Member) TakeSnapshots() []Snapshot {
+	taken := m.snapshots
+	m.snapshots = nil
+	return taken
 }
 
 // Continue handles the results of the deliveries. The caller calls it when Deliver has nothing more

@@ -2,11 +2,14 @@
 // into the state machine of one server. It does no I/O, reads no clock and starts no goroutine. A
 // server calls it from one loop and, under a lock, from the goroutines that read from clients. The
 // simulator calls it from its event loop.
+// This package is a part of the zebu server, and is not meant for other modules.
 //
 // Writes go through [Replica.Submit] and [Replica.Connect]. They plan a transaction and append it
 // to the log batch that the caller lends. When that batch is durable and committed, the caller
 // passes the same bytes to [Replica.Apply]. Reads go through [Replica.Read]. What is to be sent to
 // clients is returned as bytes in a buffer that the caller lends, with a list of [Output].
+//
+// A [Member] adds elections and ZAB to a replica. Its example runs an ensemble of three.
 //
 // Locking is up to the caller. There are three groups of methods:
 //
@@ -89,59 +92,70 @@ type Clock struct {
 
 // Replica is the replicated state of one server, with its sessions, watches and unfinished writes.
 type Replica struct {
-	opt     Options
+	opt    Options
+	now    Clock
+	counts Counts
+
+	// The replicated state. It is the same on all servers that have applied the same zxid.
+	applied proto.Zxid // last zxid applied
 	tree    *znode.Tree
-	planner *znode.Planner
 	table   session.Table
-	tracker *session.Tracker
-	ids     *session.IDs
-	locals  *session.Tracker // tracks local sessions; nil if there are none
-	past    pastSessions     // a leader keeps them if there are local sessions
-	watches *watch.Registry
-	now     Clock
+	kv      keySpace // also has this server's calls of the etcd API
 
-	role           role
-	log            Log
-	proposed       proto.Zxid     // last zxid planned
-	applied        proto.Zxid     // last zxid applied
-	epochStart     proto.Zxid     // all transactions of earlier epochs are applied
-	leaderRequests leaderRequests // only a learner has any
-	standalone     bool           // a standalone server: no other server can lead
-	// transferInProgress means that the leader transfers leadership. Planned transactions may never
-	// be proposed.
-	transferInProgress bool
-	// newRevalidations are clients that wait until this server is confirmed as the leader.
-	newRevalidations []pendingRevalidation
-	// barrier is the transaction that syncs wait for. It was planned since the last
-	// [Replica.EndBatch]; 0 means that there is none.
-	barrier proto.Zxid
-
+	// Checks of the tree's digest.
+	digests digestRing
 	// digestError is set if the snapshot's digest was wrong. It is cleared when a transaction's
 	// digest is right.
 	digestError error
 	fuzzyUntil  proto.Zxid // while replaying: the snapshot may contain effects up to here
 
-	conns     []*Conn // by slot; nil = free
-	free      []watch.ConnID
-	bySession map[proto.SessionID]*Conn
-	pending   pendingQueue
-	runnable  []*Conn // have queued reads that can run
+	// The role.
+	role       role
+	epochStart proto.Zxid // all transactions of earlier epochs are applied
+	standalone bool       // a standalone server: no other server can lead
+	// transferInProgress means that the leader transfers leadership. Planned transactions may never
+	// be proposed.
+	transferInProgress bool
 
-	request           znode.Request // reused, to avoid an allocation for each request
-	res               znode.Result
-	watchers          []watch.ConnID
-	due               []proto.SessionID
+	// Writes that are not applied yet.
+	planner        *znode.Planner
+	log            Log
+	proposed       proto.Zxid // last zxid planned
+	pending        pendingQueue
+	leaderRequests leaderRequests // only a learner has any
+	// barrier is the transaction that syncs wait for. It was planned since the last
+	// [Replica.EndBatch]; 0 means that there is none.
+	barrier proto.Zxid
+
+	// The beginning and end of sessions, and the removal of containers and TTL nodes.
+	ids               *session.IDs
+	tracker           *session.Tracker
+	locals            *session.Tracker // tracks local sessions; nil if there are none
+	past              pastSessions     // a leader keeps them if there are local sessions
 	reap              reaper
 	lastTick          proto.Millis // last call of Tick
 	expiryPausedUntil proto.Millis // nothing expires before this time
-	digests           digestRing
-	counts            Counts
-	kv                keySpace
 
+	// This server's clients.
+	conns     []*Conn // by slot; nil = free
+	free      []watch.ConnID
+	bySession map[proto.SessionID]*Conn
+	watches   *watch.Registry
+	runnable  []*Conn // have queued reads that can run
+	// newRevalidations are clients that wait until this server is confirmed as the leader.
+	newRevalidations []pendingRevalidation
+
+	// Outputs that the caller takes.
 	buf       []byte
 	out       []Output
 	ended     []Ended
 	triggered []TriggeredWatch
+
+	// Memory that is reused, to avoid allocations for each request.
+	request  znode.Request
+	res      znode.Result
+	watchers []watch.ConnID
+	due      []proto.SessionID
 }
 
 // TriggeredWatch is a change, with the number of watches that it has triggered.

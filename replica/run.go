@@ -39,9 +39,26 @@ var errOutputOutsideDeliver = errors.New("replica: replies were made outside of 
 // Run carries out each [Ready] until the member has nothing more to do. wake is the latest time for
 // the next call of [Member.Advance], or 0 if no call is needed.
 //
-// The order matters. The views for SNAP messages, and the state that a write installs, come from
-// Deliver, so it must run before those messages and writes. In all other cases writes and messages
-// go first: the disk and the other servers are the slow part.
+// Each round has these steps:
+//
+//  1. [Member.Ready] says what is due.
+//  2. io starts the writes, sends the notifications and messages, closes links and queries the log.
+//     This comes first, because the disk and the other servers are the slow part.
+//  3. io puts a new configuration and a new role into force.
+//  4. io calls [Member.Deliver], which applies committed transactions, and sends the replies.
+//  5. [Member.Continue] handles what the deliveries have led to, for example by planning a request
+//     that a learner has forwarded. The next round returns the results.
+//
+// Step 4 comes before step 2 if a message or write needs the state after the deliveries: to send a
+// snapshot, to install one, or to truncate the history.
+//
+// These invariants hold:
+//
+//   - A Ready is carried out completely before the next one is taken.
+//   - Replies and events for ZooKeeper clients are made only in step 4. Run fails if step 5 makes
+//     one, because it would not be sent.
+//   - Unless it fails, Run returns only when a Ready directly after Continue is empty. The member
+//     then waits for an input or for the time wake.
 func (m *Member) Run(io MemberIO) (wake proto.Millis, err error) {
 	for {
 		ready := m.Ready()

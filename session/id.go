@@ -75,12 +75,12 @@ func NewIDs(server proto.ServerID, wallClock proto.Millis, extendedTypes bool) (
 
 // Next returns a new id. It never returns 0, with which clients request a new session, or the owner
 // that marks containers. If a session with the id exists, the caller must call Next again.
-func (g *IDs) Next() proto.SessionID {
-	for g.next == 0 || g.next == proto.ContainerOwner {
-		g.next++
+func (ids *IDs) Next() proto.SessionID {
+	for ids.next == 0 || ids.next == proto.ContainerOwner {
+		ids.next++
 	}
-	id := g.next
-	g.next++
+	id := ids.next
+	ids.next++
 	return id
 }
 

@@ -19,7 +19,7 @@ import (
 // the same znodes and keys: those of the transactions that are committed then.
 type disaster struct {
 	kind   Kind
-	d      random
+	random random
 	copies []diskCopy // by the index of the server
 	later  []diskCopy // the same, a moment later
 	kept   proto.Zxid // the last transaction that was committed when they were made
@@ -40,7 +40,7 @@ func (w *World) prepareDisaster() {
 		}
 		x.copies = append(x.copies, h.copyDisk())
 	}
-	w.RunUntil(w.now + Time(x.d.intn(int(Second))))
+	w.RunUntil(w.now + Time(x.random.intn(int(Second))))
 	for _, h := range w.hosts {
 		x.later = append(x.later, h.copyDisk())
 	}
@@ -129,7 +129,7 @@ func (w *World) restoreQuorum(x *disaster) {
 	w.check.count("quorums restored")
 	var ids quorum.Set
 	var restored, others []*Host
-	for _, i := range x.d.Perm(len(w.hosts)) {
+	for _, i := range x.random.Perm(len(w.hosts)) {
 		h := w.hosts[i]
 		if h.observer || hasQuorum(w.config, ids) {
 			others = append(others, h)
@@ -143,17 +143,17 @@ func (w *World) restoreQuorum(x *disaster) {
 		return
 	}
 	for _, h := range others {
-		if !x.d.chance(4) { // it has not gone so far that only a snapshot helps
+		if !x.random.chance(4) { // it has not gone so far that only a snapshot helps
 			h.restoreDisk(x.later[h.index])
 		}
-		if x.d.chance(3) {
+		if x.random.chance(3) {
 			keys := h.copyDisk()
 			h.restoreDisk(x.copies[h.index])
 			h.restoreKeys(keys)
 		}
 		h.keysChanged = true // its keys may be ahead of the log that the leader gives it
 		h.keptOff = false
-		w.after(Time(x.d.intn(int(Second))), h.start)
+		w.after(Time(x.random.intn(int(Second))), h.start)
 	}
 }
 
@@ -176,9 +176,9 @@ func (w *World) startAndServe(hosts []*Host) bool {
 func (w *World) checkAfterDisaster(x *disaster) {
 	const length = 3 * Second
 	for _, k := range []Kind{PowerFailureInRecovery, PowerFailure, CrashProcess} {
-		if x.d.chance(2) {
-			f := &Fault{Kind: k, salt: x.d.Uint64()}
-			w.after(Time(x.d.intn(int(length/2))), func() { w.injectFault(f, false) })
+		if x.random.chance(2) {
+			f := &Fault{Kind: k, salt: x.random.Uint64()}
+			w.after(Time(x.random.intn(int(length/2))), func() { w.injectFault(f, false) })
 		}
 	}
 	w.RunUntil(w.now + length)

@@ -2,6 +2,7 @@
 // server runs the production code: replica.Member (election, ZAB, tree, sessions, watches) and
 // storage, on a file system that can crash. All random choices depend on one seed, so the same seed
 // gives the same run, event for event.
+// This package is a part of zebu's tests and of "zebu sim", and is not meant for other modules.
 //
 // A [World] has a heap of events, and the objects that the events change: servers, connections and
 // clients. Servers can crash ([Host.Crash]) or pause ([Host.Pause]). Connections keep the order

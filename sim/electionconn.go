@@ -14,47 +14,47 @@ type electionConn struct {
 type hello struct{}
 
 // dial tries to connect until it succeeds.
-func (p *electionConn) dial() {
-	if p.busy || (p.end[0] != nil && p.end[1] != nil) {
+func (c *electionConn) dial() {
+	if c.busy || (c.end[0] != nil && c.end[1] != nil) {
 		return
 	}
-	p.busy = true
-	p.w.after(p.w.o.Redial/2+Time(p.w.intn(int(p.w.o.Redial))), func() {
-		p.busy = false
-		p.attempt()
-		p.dial()
+	c.busy = true
+	c.w.after(c.w.o.Redial/2+Time(c.w.intn(int(c.w.o.Redial))), func() {
+		c.busy = false
+		c.attempt()
+		c.dial()
 	})
 }
 
-func (p *electionConn) attempt() {
-	w := p.w
-	a, b := p.host[0], p.host[1]
+func (c *electionConn) attempt() {
+	w := c.w
+	a, b := c.host[0], c.host[1]
 	// the server with the larger id opens the connection
 	if w.cut[a.node][b.node] || w.cut[b.node][a.node] || !w.canConnect(b, a) {
 		return
 	}
 	if !a.up || !b.up {
-		for i, h := range p.host {
-			if o := p.host[1-i]; h.up && !o.up && !o.off {
+		for i, h := range c.host {
+			if o := c.host[1-i]; h.up && !o.up && !o.off {
 				h.input(func() { h.m.PeerDown(o.id) })
 			}
 		}
 		return
 	}
-	for _, e := range p.end {
+	for _, e := range c.end {
 		if e != nil {
 			e.close(true)
 		}
 	}
-	p.end[0], p.end[1] = w.connect(a.node, b.node)
-	for i := range p.end {
-		p.join(i)
+	c.end[0], c.end[1] = w.connect(a.node, b.node)
+	for i := range c.end {
+		c.join(i)
 	}
 }
 
 // join sets up one side of a new connection.
-func (p *electionConn) join(i int) {
-	h, o, e := p.host[i], p.host[1-i], p.end[i]
+func (c *electionConn) join(i int) {
+	h, o, e := c.host[i], c.host[1-i], c.end[i]
 	generation := h.generation
 	e.recv = func(m any) {
 		if h.generation != generation {
@@ -63,7 +63,7 @@ func (p *electionConn) join(i int) {
 		h.input(func() {
 			if n, ok := m.(*proto.Notification); ok {
 				if err := h.m.HandleNotification(o.id, n); err != nil {
-					p.w.recordFailure("server %d: notification from %d: %v", h.id, o.id, err)
+					c.w.recordFailure("server %d: notification from %d: %v", h.id, o.id, err)
 				}
 				return
 			}
@@ -71,9 +71,9 @@ func (p *electionConn) join(i int) {
 		})
 	}
 	e.closed = func() {
-		if p.end[i] == e {
-			p.end[i] = nil
-			p.dial()
+		if c.end[i] == e {
+			c.end[i] = nil
+			c.dial()
 		}
 	}
 	e.send(hello{})

@@ -19,8 +19,8 @@ func (h *Host) commitEtcd(b *mvcc.Batch) {
 // storeEtcd commits the latest changes to storage, but not every time. First it makes the images of
 // the key space that learners need with their snapshots.
 func (h *Host) storeEtcd() {
-	for _, v := range h.m.TakeViews() {
-		view := hostView{View: v}
+	for _, v := range h.m.TakeSnapshots() {
+		snapshot := hostSnapshot{Snapshot: v}
 		if v.Etcd {
 			for _, b := range v.Marks {
 				h.commitEtcd(b)
@@ -28,11 +28,11 @@ func (h *Host) storeEtcd() {
 			if len(v.Tail) > 0 {
 				h.w.check.count("etcd transactions sent after an image")
 			}
-			if err := history.SendKeys(&view.keys, h.etcd.Storage.View(), v.Tail); err != nil {
+			if err := history.SendKeys(&snapshot.keys, h.etcd.Storage.View(), v.Tail); err != nil {
 				h.w.recordFailure("server %d: %v", h.id, err)
 			}
 		}
-		h.views = append(h.views, view)
+		h.snapshots = append(h.snapshots, snapshot)
 	}
 	store := h.rep.Etcd()
 	if store == nil {
@@ -49,9 +49,9 @@ func (h *Host) storeEtcd() {
 	}
 }
 
-// hostView is the state that is sent with a SNAP packet.
-type hostView struct {
-	replica.View
+// hostSnapshot is the state that is sent with a SNAP packet.
+type hostSnapshot struct {
+	replica.Snapshot
 	keys bytes.Buffer
 }
 

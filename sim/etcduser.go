@@ -167,7 +167,7 @@ func (u *etcdUser) txn(key []byte) *pb.TxnRequest {
 
 // answerEtcd passes responses and watch events to the users.
 func (h *Host) answerEtcd() {
-	for _, d := range h.rep.TakeEtcdDeliveries() {
+	for _, d := range h.rep.TakeEtcdWatchResponses() {
 		h.w.etcd.received(h, d)
 	}
 	for _, c := range h.rep.TakeCalls() {

@@ -57,69 +57,69 @@ func newEtcdWatcher(w *World, id int) *etcdWatcher {
 }
 
 // step moves the watch to another server, requests progress, or stops reading for a while.
-func (x *etcdWatcher) step() {
-	w := x.w
+func (ew *etcdWatcher) step() {
+	w := ew.w
 	if w.failure != "" || w.dismissed {
 		return
 	}
-	w.after(Time(w.intn(int(2*Second))), x.step)
-	if x.rep == nil || !x.host.up || x.host.rep != x.rep || w.chance(10) {
-		x.leave()
-		x.open()
+	w.after(Time(w.intn(int(2*Second))), ew.step)
+	if ew.rep == nil || !ew.host.up || ew.host.rep != ew.rep || w.chance(10) {
+		ew.leave()
+		ew.open()
 		return
 	}
-	hub := x.rep.EtcdHub()
+	hub := ew.rep.EtcdHub()
 	switch w.intn(4) {
 	case 0:
-		w.etcd.checkDeliveries(x.host, hub.Progress(x.stream))
+		w.etcd.checkWatchResponses(ew.host, hub.Progress(ew.stream))
 	case 1:
-		hub.Block(x.stream)
-		x.blocked = true
+		hub.Block(ew.stream)
+		ew.blocked = true
 	case 2:
-		w.etcd.checkDeliveries(x.host, hub.ProgressTick())
+		w.etcd.checkWatchResponses(ew.host, hub.ProgressTick())
 	}
-	if x.blocked && w.chance(2) {
-		hub.Unblock(x.stream)
-		x.blocked = false
+	if ew.blocked && w.chance(2) {
+		hub.Unblock(ew.stream)
+		ew.blocked = false
 	}
 }
 
 // leave closes the watch if its server is still running.
-func (x *etcdWatcher) leave() {
-	if x.rep != nil && x.host.up && x.host.rep == x.rep {
-		x.rep.EtcdHub().CloseStream(x.stream)
+func (ew *etcdWatcher) leave() {
+	if ew.rep != nil && ew.host.up && ew.host.rep == ew.rep {
+		ew.rep.EtcdHub().CloseStream(ew.stream)
 	}
-	delete(x.w.etcd.streams, x.stream)
-	x.rep, x.blocked = nil, false
+	delete(ew.w.etcd.streams, ew.stream)
+	ew.rep, ew.blocked = nil, false
 }
 
 // open opens a watch at a random server.
-func (x *etcdWatcher) open() {
-	w := x.w
+func (ew *etcdWatcher) open() {
+	w := ew.w
 	h := w.hosts[w.intn(len(w.hosts))]
 	if !h.up || h.rep == nil || h.rep.EtcdHub() == nil || h.m == nil || !h.m.Serving() {
 		return
 	}
-	x.host, x.rep, x.stream = h, h.rep, mvcc.StreamID(w.etcd.next())
-	w.etcd.streams[x.stream] = x
-	r := x.request
-	r.StartRevision = x.next
-	x.watches = append(x.watches, &etcdWatch{
+	ew.host, ew.rep, ew.stream = h, h.rep, mvcc.StreamID(w.etcd.next())
+	w.etcd.streams[ew.stream] = ew
+	r := ew.request
+	r.StartRevision = ew.next
+	ew.watches = append(ew.watches, &etcdWatch{
 		key:      string(r.Key),
 		rangeEnd: string(r.RangeEnd),
 		revision: r.StartRevision,
 		prev:     r.PrevKv,
 	})
-	w.etcd.received(h, h.rep.EtcdHub().Create(x.stream, &r))
+	w.etcd.received(h, h.rep.EtcdHub().Create(ew.stream, &r))
 }
 
-func (c *etcdChecker) checkDeliveries(h *Host, list []mvcc.Delivery) {
+func (c *etcdChecker) checkWatchResponses(h *Host, list []mvcc.Delivery) {
 	for _, d := range list {
 		c.received(h, d)
 	}
 }
 
-// received handles a delivery for a watch.
+// received handles a response for a watch.
 func (c *etcdChecker) received(h *Host, d mvcc.Delivery) {
 	x := c.streams[d.Stream]
 	switch {
@@ -141,8 +141,8 @@ func (c *etcdChecker) received(h *Host, d mvcc.Delivery) {
 	}
 }
 
-func (x *etcdWatcher) receive(t etcdNotification) {
-	now := x.watches[len(x.watches)-1]
+func (ew *etcdWatcher) receive(t etcdNotification) {
+	now := ew.watches[len(ew.watches)-1]
 	now.received = append(now.received, t)
 }
 
@@ -155,7 +155,7 @@ func (h *Host) catchUp() {
 		h.w.recordFailure("server %d: catch up: %v", h.id, err)
 		return
 	}
-	h.w.etcd.checkDeliveries(h, out)
+	h.w.etcd.checkWatchResponses(h, out)
 	if round == nil {
 		return
 	}
@@ -174,13 +174,13 @@ func (h *Host) catchUp() {
 			h.w.recordFailure("server %d: catch up: %v", h.id, err)
 			return
 		}
-		h.w.etcd.checkDeliveries(h, out)
+		h.w.etcd.checkWatchResponses(h, out)
 	})
 }
 
 // checkWatch compares the events of a watch with the committed changes. The watch must have
 // reported every change exactly once, in order, and no revision partially.
-func (w *World) checkWatch(x *etcdWatcher, watch *etcdWatch, changes map[int64][]*mvccpb.Event) {
+func (w *World) checkWatch(ew *etcdWatcher, watch *etcdWatch, changes map[int64][]*mvccpb.Event) {
 	next := watch.revision // 0: the revision of the first response
 	expect := func(to int64) (list []*mvccpb.Event) {
 		for ; next <= to; next++ {
@@ -210,7 +210,7 @@ func (w *World) checkWatch(x *etcdWatcher, watch *etcdWatch, changes map[int64][
 		want := expect(to)
 		if !slices.EqualFunc(t.events, want, sameEvent) {
 			w.recordFailure("etcd watcher %d from revision %d on: got %v up to revision %d, "+
-				"expected %v", x.id, from, t.events, to, want)
+				"expected %v", ew.id, from, t.events, to, want)
 			return
 		}
 	}

@@ -10,14 +10,14 @@ import (
 
 // injectFault causes a fault. If long is true, it lasts longer.
 func (w *World) injectFault(f *Fault, long bool) {
-	d := newRandom(f.salt, w.seed)
-	h, o := d.host(w), d.host(w)
-	if d.chance(3) {
-		h = w.leader(d)
+	r := newRandom(f.salt, w.seed)
+	h, o := r.host(w), r.host(w)
+	if r.chance(3) {
+		h = w.leader(r)
 	}
-	until := Time(d.intn(int(Second)))
-	if long || d.chance(8) {
-		until = Time(d.intn(int(10 * Second)))
+	until := Time(r.intn(int(Second)))
+	if long || r.chance(8) {
+		until = Time(r.intn(int(10 * Second)))
 	}
 	switch f.Kind {
 	case CrashProcess:
@@ -25,76 +25,76 @@ func (w *World) injectFault(f *Fault, long bool) {
 	case PowerFailure:
 		w.crashForAWhile(h, true, until)
 	case CrashAll:
-		power := d.chance(2)
+		power := r.chance(2)
 		for _, h := range w.hosts {
-			w.crashForAWhile(h, power, until/2+Time(d.intn(int(until))))
+			w.crashForAWhile(h, power, until/2+Time(r.intn(int(until))))
 		}
 	case CrashLeader:
-		w.crashForAWhile(w.leader(d), d.chance(2), until)
+		w.crashForAWhile(w.leader(r), r.chance(2), until)
 	case CrashAfterRoleChange:
 		w.crashNewRolesUntil = w.now + 2*until
 	case PauseProcess:
-		w.pauseOrSuspend(h, d.chance(2), until)
+		w.pauseOrSuspend(h, r.chance(2), until)
 	case LostDisk:
 		w.loseDisk(h, until)
 	case PowerFailureMidway:
-		h.disk.CrashAfter(d.intn(30))
+		h.disk.CrashAfter(r.intn(30))
 	case ClockJump:
-		h.wallOffset += proto.Millis(d.intn(20000) - 10000)
+		h.wallOffset += proto.Millis(r.intn(20000) - 10000)
 	case ClientStorm:
-		w.moveClients(d, h)
+		w.moveClients(r, h)
 	case ClockDrift:
-		h.nextClockRate = Time(950 + d.intn(101))
+		h.nextClockRate = Time(950 + r.intn(101))
 	case DiskError:
-		h.opsUntilFault, h.faultOp = 1+d.intn(100), ""
+		h.opsUntilFault, h.faultOp = 1+r.intn(100), ""
 		// Choose a rare operation, which would otherwise hardly ever fail.
-		if d.chance(2) {
+		if r.chance(2) {
 			ops := []vfs.Op{
 				vfs.OpTruncate, vfs.OpRemove, vfs.OpRename, vfs.OpSyncDir, vfs.OpSync, vfs.OpCreate,
 			}
-			h.opsUntilFault, h.faultOp = 1, ops[d.intn(len(ops))]
+			h.opsUntilFault, h.faultOp = 1, ops[r.intn(len(ops))]
 		}
 	case FullDisk:
 		h.full = true
 		w.after(until, func() { h.full = false })
 	case BitFlip:
-		w.injectBitFlip(d, h, until)
+		w.injectBitFlip(r, h, until)
 	case AddressChange:
-		h.changeAddress(d)
+		h.changeAddress(r)
 	case Reconfiguration:
-		w.reconfigure(d)
+		w.reconfigure(r)
 	case WipedDisk, OldKeys, OldDisk:
-		w.operate(f.Kind, d, h, until)
+		w.operate(f.Kind, r, h, until)
 	case PowerFailureInRecovery:
 		w.failRecoveriesUntil = w.now + 2*Second + until
 	case OldQuorum, Survivor:
-		w.disaster = &disaster{kind: f.Kind, d: d}
+		w.disaster = &disaster{kind: f.Kind, random: r}
 	default:
-		w.injectNetworkFault(f.Kind, d, h, o, until)
+		w.injectNetworkFault(f.Kind, r, h, o, until)
 	}
 }
 
 // injectNetworkFault causes a fault of the network.
-func (w *World) injectNetworkFault(k Kind, d random, h, o *Host, until Time) {
+func (w *World) injectNetworkFault(k Kind, r random, h, o *Host, until Time) {
 	switch k {
 	case Isolation:
-		both := d.intn(4)
+		both := r.intn(4)
 		w.Isolate(h, both != 1, both != 2)
 		w.after(until, w.HealAll)
 	case Cut:
 		w.Cut(h.node, o.node)
-		if d.chance(2) {
+		if r.chance(2) {
 			w.Cut(o.node, h.node)
 		}
 		w.after(until, func() { w.Heal(h.node, o.node); w.Heal(o.node, h.node) })
 	case SlowLink:
-		if d.chance(2) {
-			w.slow[h.node][o.node] = Time(1 + d.intn(100))
+		if r.chance(2) {
+			w.slow[h.node][o.node] = Time(1 + r.intn(100))
 			w.after(until, func() { w.slow[h.node][o.node] = 0 })
 			return
 		}
 		for _, from := range w.hosts { // all messages to one server
-			w.slow[from.node][h.node] = Time(1 + d.intn(100))
+			w.slow[from.node][h.node] = Time(1 + r.intn(100))
 		}
 		w.after(until, func() {
 			for _, from := range w.hosts {
@@ -102,18 +102,18 @@ func (w *World) injectNetworkFault(k Kind, d random, h, o *Host, until Time) {
 			}
 		})
 	case BrokenConnection:
-		w.breakConnection(d, h, o)
+		w.breakConnection(r, h, o)
 	}
 }
 
 // leader returns a server in the role of leader, or a random one.
-func (w *World) leader(d random) *Host {
+func (w *World) leader(r random) *Host {
 	for _, h := range w.hosts {
-		if h.up && h.role == proto.Leading && !d.chance(4) {
+		if h.up && h.role == proto.Leading && !r.chance(4) {
 			return h
 		}
 	}
-	return d.host(w)
+	return r.host(w)
 }
 
 // crashForAWhile crashes a server and restarts it later.
@@ -152,10 +152,10 @@ func (w *World) crashNewRole(h *Host) {
 }
 
 // breakConnection breaks a connection.
-func (w *World) breakConnection(d random, h, o *Host) {
+func (w *World) breakConnection(r random, h, o *Host) {
 	switch {
 	case !h.up || h.paused:
-	case h.leaderLink != nil && d.chance(2):
+	case h.leaderLink != nil && r.chance(2):
 		l := h.leaderLink
 		l.e.close(true)
 		l.onClose()
@@ -184,14 +184,14 @@ func (w *World) loseDisk(h *Host, until Time) {
 
 // injectBitFlip damages a file of a server. Sometimes the server crashes first. Otherwise it may
 // not notice the damage before its next start.
-func (w *World) injectBitFlip(d random, h *Host, until Time) {
+func (w *World) injectBitFlip(r random, h *Host, until Time) {
 	if !w.canLoseDisk(h) {
 		return
 	}
-	if d.chance(2) {
-		w.crashForAWhile(h, d.chance(2), until)
+	if r.chance(2) {
+		w.crashForAWhile(h, r.chance(2), until)
 	}
-	h.corruptFile(d)
+	h.corruptFile(r)
 }
 
 // canLoseDisk reports whether the ensemble can survive the loss of a server's disk now. All other
@@ -213,15 +213,15 @@ func (w *World) canLoseDisk(h *Host) bool {
 // makes observers leave their masters. Requests to the slow server may then reach the leader after
 // their clients have moved to another server. The leader may also know fewer transactions than an
 // observer that connects to it.
-func (w *World) moveClients(d random, h *Host) {
-	slow := d.chance(2)
+func (w *World) moveClients(r random, h *Host) {
+	slow := r.chance(2)
 	if slow {
-		length := Time(d.intn(int(Second)))
+		length := Time(r.intn(int(Second)))
 		for _, o := range w.hosts {
-			w.slow[h.node][o.node] = Time(5 + d.intn(100))
-			w.slow[o.node][h.node] = Time(5 + d.intn(100))
+			w.slow[h.node][o.node] = Time(5 + r.intn(100))
+			w.slow[o.node][h.node] = Time(5 + r.intn(100))
 		}
-		w.after(Time(d.intn(int(length+1))), w.moveObservers)
+		w.after(Time(r.intn(int(length+1))), w.moveObservers)
 		w.after(length, func() {
 			for _, o := range w.hosts {
 				w.slow[h.node][o.node], w.slow[o.node][h.node] = 0, 0
@@ -251,34 +251,34 @@ func (w *World) moveObservers() {
 }
 
 // reconfigure makes a client with permission request a new configuration.
-func (w *World) reconfigure(d random) {
-	c := w.clients[d.intn(len(w.clients))]
+func (w *World) reconfigure(r random) {
+	c := w.clients[r.intn(len(w.clients))]
 	if c.user != super {
 		c = w.clients[0]
 	}
 	if c.ready && len(c.pending) < w.o.Pipeline {
-		c.reconfig(d)
+		c.reconfig(r)
 	}
 }
 
 // reconfig requests that a server leaves, joins or changes its role.
-func (c *client) reconfig(d random) {
+func (c *client) reconfig(rnd random) {
 	w := c.w
 	if w.o.Groups != 0 {
-		c.changeGroups(d)
+		c.changeGroups(rnd)
 		return
 	}
-	h := d.host(w)
+	h := rnd.host(w)
 	r := proto.ReconfigRequest{CurConfigID: -1, JoiningServers: []byte{}, LeavingServers: []byte{}}
-	if d.chance(3) {
+	if rnd.chance(3) {
 		r.LeavingServers = fmt.Append(nil, h.id)
 	} else {
 		part := "participant"
-		if d.chance(3) {
+		if rnd.chance(3) {
 			part = "observer"
 		}
 		name := "h"
-		if d.chance(4) {
+		if rnd.chance(4) {
 			name = "other" // another name for the same machine
 		}
 		r.JoiningServers = fmt.Appendf(nil, "server.%d=%s%d:2888:3888:%s;10.0.0.%d:2181",

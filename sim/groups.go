@@ -8,17 +8,17 @@ import (
 )
 
 // setGroups divides the voters of a configuration into groups and gives them weights from 0 to 3.
-func setGroups(d random, c *quorum.Config) {
+func setGroups(r random, c *quorum.Config) {
 	c.Groups, c.Weights = nil, nil
-	groups := make([]quorum.Group, 1+d.intn(3))
+	groups := make([]quorum.Group, 1+r.intn(3))
 	total := int64(0)
 	for _, m := range c.Members {
 		if m.Observer {
 			continue
 		}
-		g := &groups[d.intn(len(groups))]
+		g := &groups[r.intn(len(groups))]
 		g.Servers = append(g.Servers, m.ID)
-		weight := int64(d.oneOf(0, 1, 1, 1, 2, 3))
+		weight := int64(r.oneOf(0, 1, 1, 1, 2, 3))
 		total += weight
 		c.Weights = append(c.Weights, quorum.Weight{ID: m.ID, Value: weight})
 	}
@@ -88,16 +88,16 @@ func canLead(c *quorum.Config, id proto.ServerID) bool {
 // changeGroups requests a configuration with the same servers but other groups and weights, or
 // without groups. One server may change between voter and observer. A configuration with groups can
 // only be replaced as a whole.
-func (c *client) changeGroups(d random) {
+func (c *client) changeGroups(rnd random) {
 	next := *c.w.check.config
 	next.Members = slices.Clone(next.Members)
-	m := &next.Members[d.intn(len(next.Members))]
-	if d.chance(2) && (m.Observer || next.Voters().Len() > 1) {
+	m := &next.Members[rnd.intn(len(next.Members))]
+	if rnd.chance(2) && (m.Observer || next.Voters().Len() > 1) {
 		m.Observer = !m.Observer
 	}
 	next.Groups, next.Weights = nil, nil
-	if !d.chance(4) {
-		setGroups(d, &next)
+	if !rnd.chance(4) {
+		setGroups(rnd, &next)
 	}
 	c.w.tracef("client %d requests\n%v", c.index, &next)
 	r := proto.ReconfigRequest{CurConfigID: -1, NewMembers: []byte(next.String())}

@@ -85,7 +85,7 @@ type Host struct {
 	writes        []zab.Write
 	writing       bool
 	current       job
-	views         []hostView
+	snapshots     []hostSnapshot
 	rollLog       bool
 	snapshotImage *replica.Image
 	lastSnapshot  proto.Zxid // the last snapshot that was started
@@ -386,7 +386,7 @@ func (h *Host) stop(power bool) {
 	h.clients = nil
 	clear(h.pendingVotes)
 	h.role = proto.Looking
-	h.views = nil
+	h.snapshots = nil
 	h.m, h.rep, h.store, h.history, h.etcd, h.staged = nil, nil, nil, nil, nil, nil
 	h.w.addToHash(uint64(h.id), uint64(h.generation))
 }
@@ -425,13 +425,13 @@ func (h *Host) replaceDisk(err error) {
 }
 
 // corruptFile flips a bit in a snapshot or log of a server.
-func (h *Host) corruptFile(d random) {
+func (h *Host) corruptFile(r random) {
 	files := append(h.files("snapshot."), h.files("log.")...)
 	if len(files) == 0 {
 		return
 	}
-	name := files[d.intn(len(files))]
-	h.flipBit(name, d.intn(h.disk.Length(name)))
+	name := files[r.intn(len(files))]
+	h.flipBit(name, r.intn(h.disk.Length(name)))
 }
 
 // flipBit flips a bit in a file.
@@ -456,13 +456,13 @@ func (h *Host) files(prefix string) (files []string) {
 
 // changeAddress changes the address of a server. The other servers learn the new address at
 // different times, and are not notified that their connections have ended.
-func (h *Host) changeAddress(d random) {
+func (h *Host) changeAddress(r random) {
 	if !h.up || h.paused {
 		return
 	}
 	h.w.tracef("%d has another address", h.id)
 	for i := range h.oldAddressUntil {
-		h.oldAddressUntil[i] = h.w.now + Time(d.intn(int(3*Second)))
+		h.oldAddressUntil[i] = h.w.now + Time(r.intn(int(3*Second)))
 	}
 	for _, l := range append([]*link{h.leaderLink}, h.links...) {
 		if l != nil {

@@ -263,22 +263,22 @@ func (h *Host) sendMessage(m *zab.Message) {
 		l.e.send(&p)
 		return
 	}
-	// Take the newest view. Older ones may belong to a link that no longer exists.
-	at := len(h.views) - 1
-	for at >= 0 && h.views[at].To != m.To {
+	// Take the newest snapshot. Older ones may belong to a link that no longer exists.
+	at := len(h.snapshots) - 1
+	for at >= 0 && h.snapshots[at].To != m.To {
 		at--
 	}
 	if at < 0 {
-		h.w.recordFailure("server %d: no view for SNAP to %d", h.id, m.To)
+		h.w.recordFailure("server %d: no snapshot for SNAP to %d", h.id, m.To)
 		return
 	}
 	var body bytes.Buffer
-	if err := history.SendTree(&body, h.views[at].Image); err != nil {
+	if err := history.SendTree(&body, h.snapshots[at].Image); err != nil {
 		h.w.recordFailure("server %d: snapshot for %d: %v", h.id, m.To, err)
 		return
 	}
-	body.Write(h.views[at].keys.Bytes())
-	h.views = slices.DeleteFunc(h.views, func(v hostView) bool { return v.To == m.To })
+	body.Write(h.snapshots[at].keys.Bytes())
+	h.snapshots = slices.DeleteFunc(h.snapshots, func(v hostSnapshot) bool { return v.To == m.To })
 	took := Time(h.w.intn(int(200 * Millisecond)))
 	l.e.push(&snapshot{p, body.Bytes()}, took)
 	h.later(took, func() {

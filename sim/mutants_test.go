@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"testing"
 
 	"zebu/internal/dev/mutant"
@@ -34,7 +35,7 @@ func (r *recorder) Fatalf(f string, a ...any) { r.Errorf(f, a...); runtime.Goexi
 
 func (r *recorder) fail(why string) {
 	if r.why == "" {
-		r.why = why
+		r.why, _, _ = strings.Cut(why, "\n")
 	}
 }
 

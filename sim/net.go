@@ -11,7 +11,7 @@ type endpoint struct {
 	out   []sent // messages to the peer, in order
 	stuck bool   // the first message waits until a cut is healed
 
-	deliverFunc func() // the method value of deliver
+	arriveFunc func() // the method value of arrive
 
 	recv   func(m any) // handles an incoming message
 	closed func()      // called once when the other end has closed, unless this one closed first
@@ -32,7 +32,7 @@ func (w *World) connect(a, b int) (*endpoint, *endpoint) {
 	ea := &endpoint{w: w, node: a, open: true}
 	eb := &endpoint{w: w, node: b, open: true, peer: ea}
 	ea.peer = eb
-	ea.deliverFunc, eb.deliverFunc = ea.deliver, eb.deliver
+	ea.arriveFunc, eb.arriveFunc = ea.arrive, eb.arrive
 	return ea, eb
 }
 
@@ -55,10 +55,10 @@ func (e *endpoint) push(m any, extra Time) {
 	}
 }
 
-func (e *endpoint) schedule() { e.w.at(e.out[0].at, e.deliverFunc) }
+func (e *endpoint) schedule() { e.w.at(e.out[0].at, e.arriveFunc) }
 
-// deliver delivers the first message.
-func (e *endpoint) deliver() {
+// arrive passes the first message to the other end.
+func (e *endpoint) arrive() {
 	if len(e.out) == 0 || e.out[0].at > e.w.now {
 		return // the message has been lost
 	}

@@ -56,13 +56,13 @@ func (h *Host) switchOff() {
 }
 
 // operate lets the operator do something to a server, if the ensemble can survive that.
-func (w *World) operate(k Kind, d random, h *Host, until Time) {
+func (w *World) operate(k Kind, r random, h *Host, until Time) {
 	switch {
 	case k == OldKeys:
-		w.replaceKeys(h, d, until)
+		w.replaceKeys(h, r, until)
 	case !w.canLoseDisk(h):
 	case k == WipedDisk:
-		w.wipe(h, d.chance(2), until)
+		w.wipe(h, r.chance(2), until)
 	case k == OldDisk:
 		old := h.copyDisk()
 		w.after(until, func() { w.restoreWhenSafe(h, old) })
@@ -101,19 +101,19 @@ func (w *World) wipe(h *Host, keepKeys bool, until Time) {
 
 // replaceKeys copies the etcd keys of a server, mostly those of h. Later it puts them in the place
 // of the keys of h, or removes these. The log stays.
-func (w *World) replaceKeys(h *Host, d random, until Time) {
+func (w *World) replaceKeys(h *Host, r random, until Time) {
 	if w.o.EtcdUsers == 0 {
 		return
 	}
 	from := h
-	if d.chance(6) {
-		from = d.host(w)
+	if r.chance(6) {
+		from = r.host(w)
 	}
 	if from.keysChanged {
 		return
 	}
-	old, remove, removeBegun := from.copyDisk(), d.chance(4), d.chance(2)
-	w.after(Time(d.intn(int(5*Second))), func() {
+	old, remove, removeBegun := from.copyDisk(), r.chance(4), r.chance(2)
+	w.after(Time(r.intn(int(5*Second))), func() {
 		if w.isTooLateToOperate() || !w.canLoseDisk(h) {
 			return
 		}

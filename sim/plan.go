@@ -78,20 +78,20 @@ func (k Kind) String() string {
 
 // NewPlan makes a random plan.
 func NewPlan(seed uint64) *Plan {
-	d := newRandom(seed, 0x6d6978)
-	p := &Plan{Seed: seed, Options: randomOptions(d)}
+	r := newRandom(seed, 0x6d6978)
+	p := &Plan{Seed: seed, Options: randomOptions(r)}
 	operator := newRandom(seed, 0x6f70)
 	withOperator := p.Options.chooseOperator(operator)
-	weights, total := randomWeights(d)
-	p.Long = d.chance(4) || p.Options.Oracle
-	p.Length = Time(d.oneOf(10, 20, 40)) * Second
-	every := Time(d.oneOf(200, 500, 1000, 3000)) * Millisecond
-	for at := 2 * Second; at < p.Length && total > 0; at += every/2 + Time(d.intn(int(every)+1)) {
-		p.add(d, at, pick(weights, d.intn(total)))
+	weights, total := randomWeights(r)
+	p.Long = r.chance(4) || p.Options.Oracle
+	p.Length = Time(r.oneOf(10, 20, 40)) * Second
+	every := Time(r.oneOf(200, 500, 1000, 3000)) * Millisecond
+	for at := 2 * Second; at < p.Length && total > 0; at += every/2 + Time(r.intn(int(every)+1)) {
+		p.add(r, at, pick(weights, r.intn(total)))
 	}
 	if every := p.Options.Reconfigure; every > 0 {
-		for at := 2 * Second; at < p.Length; at += every/2 + Time(d.intn(int(every)+1)) {
-			p.add(d, at, Reconfiguration)
+		for at := 2 * Second; at < p.Length; at += every/2 + Time(r.intn(int(every)+1)) {
+			p.add(r, at, Reconfiguration)
 		}
 	}
 	if withOperator {
@@ -102,93 +102,93 @@ func NewPlan(seed uint64) *Plan {
 
 // chooseOperator reports whether a plan has an operator. Most plans with the etcd API have one, and
 // some of the others. It changes the options so that the ensemble can survive the operator.
-func (o *Options) chooseOperator(d random) bool {
-	if o.EtcdUsers > 0 && !d.chance(4) {
+func (o *Options) chooseOperator(r random) bool {
+	if o.EtcdUsers > 0 && !r.chance(4) {
 		o.Voters, o.Oracle, o.Reconfigure = max(3, o.Voters), false, 0
 		o.SnapshotEvery = min(o.SnapshotEvery, 100)
 		return true
 	}
-	return o.Voters > 2 && o.Reconfigure == 0 && d.chance(2)
+	return o.Voters > 2 && o.Reconfigure == 0 && r.chance(2)
 }
 
 // addOperator adds the faults of an operator.
-func (p *Plan) addOperator(d random) {
+func (p *Plan) addOperator(r random) {
 	kinds := []Kind{
 		WipedDisk, OldKeys, OldKeys, OldKeys, OldDisk,
 		PowerFailureInRecovery, PowerFailureInRecovery,
 	}
-	for at := 2 * Second; at < p.Length; at += Time(d.intn(int(2 * Second))) {
-		p.add(d, at, kinds[d.intn(len(kinds))])
+	for at := 2 * Second; at < p.Length; at += Time(r.intn(int(2 * Second))) {
+		p.add(r, at, kinds[r.intn(len(kinds))])
 	}
-	if p.Options.Groups == 0 && d.chance(3) { // with weights, an empty server could be a quorum
-		p.add(d, p.Length, Survivor)
+	if p.Options.Groups == 0 && r.chance(3) { // with weights, an empty server could be a quorum
+		p.add(r, p.Length, Survivor)
 	} else {
-		p.add(d, p.Length, OldQuorum)
+		p.add(r, p.Length, OldQuorum)
 	}
 }
 
-func (p *Plan) add(d random, at Time, k Kind) {
-	p.Faults = append(p.Faults, Fault{Index: len(p.Faults), At: at, Kind: k, salt: d.Uint64()})
+func (p *Plan) add(r random, at Time, k Kind) {
+	p.Faults = append(p.Faults, Fault{Index: len(p.Faults), At: at, Kind: k, salt: r.Uint64()})
 }
 
-func randomOptions(d random) Options {
+func randomOptions(r random) Options {
 	o := DefaultOptions()
-	o.Voters = d.oneOf(1, 2, 2, 3, 3, 3, 3, 4, 5, 5, 5)
-	o.Observers = d.oneOf(0, 0, 0, 1, 2)
-	o.Clients = d.oneOf(2, 3, 5, 8)
-	o.Keys = d.oneOf(1, 2, 4, 6)
-	o.Pipeline = d.oneOf(1, 2, 5, 20)
-	o.Think = Time(d.oneOf(2, 5, 20, 50, 100)) * Millisecond
-	o.QuorumSync = !d.chance(4)
-	o.LogSync = !d.chance(4)
-	o.Tick = proto.Millis(d.oneOf(100, 200, 500))
-	o.InitLimit = d.oneOf(5, 10)
-	o.SyncLimit = d.oneOf(2, 5)
-	o.SessionTimeout = int32(d.oneOf(2, 4, 10)) * int32(o.Tick)
-	o.Latency = Time(d.oneOf(100, 500, 1000, 5000, 20000))
-	o.Fsync = Time(d.oneOf(100, 1000, 10000, 40000))
-	o.Turn = Time(d.oneOf(0, 100, 1000, 5000))
+	o.Voters = r.oneOf(1, 2, 2, 3, 3, 3, 3, 4, 5, 5, 5)
+	o.Observers = r.oneOf(0, 0, 0, 1, 2)
+	o.Clients = r.oneOf(2, 3, 5, 8)
+	o.Keys = r.oneOf(1, 2, 4, 6)
+	o.Pipeline = r.oneOf(1, 2, 5, 20)
+	o.Think = Time(r.oneOf(2, 5, 20, 50, 100)) * Millisecond
+	o.QuorumSync = !r.chance(4)
+	o.LogSync = !r.chance(4)
+	o.Tick = proto.Millis(r.oneOf(100, 200, 500))
+	o.InitLimit = r.oneOf(5, 10)
+	o.SyncLimit = r.oneOf(2, 5)
+	o.SessionTimeout = int32(r.oneOf(2, 4, 10)) * int32(o.Tick)
+	o.Latency = Time(r.oneOf(100, 500, 1000, 5000, 20000))
+	o.Fsync = Time(r.oneOf(100, 1000, 10000, 40000))
+	o.Turn = Time(r.oneOf(0, 100, 1000, 5000))
 	// Shorter sessions would expire before they are established.
 	o.SessionTimeout = max(o.SessionTimeout, int32(15*(o.Latency+o.Fsync)/Millisecond))
 	// With a lower limit, learners could not write the missing transactions in time.
 	o.InitLimit = max(o.InitLimit, int(30*(o.Latency+o.Fsync)/Millisecond/Time(o.Tick)))
 	// With a lower limit, learners could not reply in time.
 	o.SyncLimit = max(o.SyncLimit, int(20*(o.Latency+o.Fsync)/Millisecond/Time(o.Tick)))
-	o.SnapshotEvery = d.oneOf(20, 100, 1000)
-	o.LogSize = int64(d.oneOf(2, 16, 256)) << 10
-	o.LocalSessions = d.chance(6)
-	o.ObserverMasters, o.ReadOnly, o.Reaping = !d.chance(3), d.chance(3), d.chance(2)
-	o.LocalSessions = o.LocalSessions || (o.ReadOnly && d.chance(2))
-	o.Locking, o.Following = d.chance(2), d.chance(2)
-	o.OwnLogDir = d.chance(3)
-	o.SnapSync, o.OneSync = d.chance(12), d.chance(6)
-	o.EpochWait = proto.Millis(d.oneOf(0, 0, 0, 100))
-	o.Oracle = o.Voters == 2 && !d.chance(4)
+	o.SnapshotEvery = r.oneOf(20, 100, 1000)
+	o.LogSize = int64(r.oneOf(2, 16, 256)) << 10
+	o.LocalSessions = r.chance(6)
+	o.ObserverMasters, o.ReadOnly, o.Reaping = !r.chance(3), r.chance(3), r.chance(2)
+	o.LocalSessions = o.LocalSessions || (o.ReadOnly && r.chance(2))
+	o.Locking, o.Following = r.chance(2), r.chance(2)
+	o.OwnLogDir = r.chance(3)
+	o.SnapSync, o.OneSync = r.chance(12), r.chance(6)
+	o.EpochWait = proto.Millis(r.oneOf(0, 0, 0, 100))
+	o.Oracle = o.Voters == 2 && !r.chance(4)
 	if o.Oracle {
 		o.Observers = 0
 	}
-	if !o.Oracle && d.chance(3) {
-		o.Reconfigure = Time(d.oneOf(500, 2000, 5000)) * Millisecond
+	if !o.Oracle && r.chance(3) {
+		o.Reconfigure = Time(r.oneOf(500, 2000, 5000)) * Millisecond
 	}
-	if d.chance(3) {
-		o.EtcdUsers = d.oneOf(1, 3, 6)
-	} else if d.chance(4) {
-		o.LastCounter = uint32(d.oneOf(300, 1000))
+	if r.chance(3) {
+		o.EtcdUsers = r.oneOf(1, 3, 6)
+	} else if r.chance(4) {
+		o.LastCounter = uint32(r.oneOf(300, 1000))
 	}
-	o.ACLs = d.chance(2)
-	if o.Voters > 2 && d.chance(4) {
-		o.Groups = 1 + d.Uint64()>>1
+	o.ACLs = r.chance(2)
+	if o.Voters > 2 && r.chance(4) {
+		o.Groups = 1 + r.Uint64()>>1
 	}
 	return o
 }
 
 // randomWeights chooses how often each kind of fault happens. About half of them never happen.
-func randomWeights(d random) (weights [Reconfiguration]int, total int) {
+func randomWeights(r random) (weights [Reconfiguration]int, total int) {
 	for k := range weights {
-		if d.chance(2) {
+		if r.chance(2) {
 			continue
 		}
-		weights[k] = 1 + d.intn(4)
+		weights[k] = 1 + r.intn(4)
 		if Kind(k) == CrashAll || Kind(k) == CrashAfterRoleChange {
 			weights[k] = 1
 		}
@@ -213,16 +213,16 @@ type random struct{ *rand.Rand }
 
 func newRandom(seed, stream uint64) random { return random{rand.New(rand.NewPCG(seed, stream))} }
 
-func (d random) intn(n int) int {
+func (r random) intn(n int) int {
 	if n <= 0 {
 		return 0
 	}
-	return d.IntN(n)
+	return r.IntN(n)
 }
 
 // chance returns true with probability 1/n.
-func (d random) chance(n int) bool { return d.intn(n) == 0 }
+func (r random) chance(n int) bool { return r.intn(n) == 0 }
 
-func (d random) oneOf(choices ...int) int { return choices[d.intn(len(choices))] }
+func (r random) oneOf(choices ...int) int { return choices[r.intn(len(choices))] }
 
-func (d random) host(w *World) *Host { return w.hosts[d.intn(len(w.hosts))] }
+func (r random) host(w *World) *Host { return w.hosts[r.intn(len(w.hosts))] }

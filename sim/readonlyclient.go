@@ -13,29 +13,29 @@ type readOnlyClient struct {
 	xid   int32
 }
 
-func (l *readOnlyClient) scheduleConnect() { l.w.after(Time(l.w.intn(int(Second))), l.connect) }
+func (c *readOnlyClient) scheduleConnect() { c.w.after(Time(c.w.intn(int(Second))), c.connect) }
 
-func (l *readOnlyClient) connect() {
-	w := l.w
-	defer l.scheduleConnect()
-	if l.e != nil {
-		l.e.close(true)
-		l.e = nil
+func (c *readOnlyClient) connect() {
+	w := c.w
+	defer c.scheduleConnect()
+	if c.e != nil {
+		c.e.close(true)
+		c.e = nil
 	}
 	h := w.hosts[w.intn(len(w.hosts))]
-	if !h.up || w.dismissed || w.cut[l.node][h.node] || w.cut[h.node][l.node] {
+	if !h.up || w.dismissed || w.cut[c.node][h.node] || w.cut[h.node][c.node] {
 		return
 	}
-	here, there := w.connect(l.node, h.node)
-	l.e, l.ready, l.last, l.xid = here, false, 0, 0
+	here, there := w.connect(c.node, h.node)
+	c.e, c.ready, c.last, c.xid = here, false, 0, 0
 	here.recv = func(m any) {
-		if l.e == here {
-			l.receive(m.([]byte))
+		if c.e == here {
+			c.receive(m.([]byte))
 		}
 	}
 	here.closed = func() {
-		if l.e == here {
-			l.e = nil
+		if c.e == here {
+			c.e = nil
 		}
 	}
 	h.accept(there)
@@ -48,16 +48,16 @@ func (l *readOnlyClient) connect() {
 }
 
 // receive handles data from a server.
-func (l *readOnlyClient) receive(b []byte) {
-	for len(b) > 0 && l.e != nil {
+func (c *readOnlyClient) receive(b []byte) {
+	for len(b) > 0 && c.e != nil {
 		d := proto.NewDecoder(b)
 		n := d.Int32()
 		frame := b[4 : 4+n]
 		b = b[4+n:]
-		if l.ready {
-			l.checkReply(frame)
+		if c.ready {
+			c.checkReply(frame)
 		} else {
-			l.handleConnectResponse(frame)
+			c.handleConnectResponse(frame)
 		}
 	}
 }
@@ -66,41 +66,41 @@ func (l *readOnlyClient) receive(b []byte) {
 // reply header instead of a ConnectResponse.
 const replyHeaderSize = 16
 
-func (l *readOnlyClient) handleConnectResponse(frame []byte) {
+func (c *readOnlyClient) handleConnectResponse(frame []byte) {
 	if len(frame) == replyHeaderSize {
-		l.w.check.count("read-only refused")
+		c.w.check.count("read-only refused")
 		return
 	}
 	d := proto.NewDecoder(frame)
 	var r proto.ConnectResponse
 	r.Decode(&d)
 	if !r.ReadOnly { // the server has a leader
-		l.send(proto.OpCloseSession, nil)
+		c.send(proto.OpCloseSession, nil)
 		return
 	}
-	l.w.check.count("read-only sessions")
-	l.ready = true
-	for k := range l.w.paths {
-		body := proto.PathWatchRequest{Path: l.w.path(k)}
-		l.send(proto.OpExists, body.Append(nil))
+	c.w.check.count("read-only sessions")
+	c.ready = true
+	for k := range c.w.paths {
+		body := proto.PathWatchRequest{Path: c.w.path(k)}
+		c.send(proto.OpExists, body.Append(nil))
 	}
-	body := proto.SetDataRequest{Path: l.w.path(0), Data: []byte("no"), Version: -1}
-	l.send(proto.OpSetData, body.Append(nil))
+	body := proto.SetDataRequest{Path: c.w.path(0), Data: []byte("no"), Version: -1}
+	c.send(proto.OpSetData, body.Append(nil))
 }
 
-func (l *readOnlyClient) send(op proto.OpCode, body []byte) {
-	l.xid++
-	hdr := proto.RequestHeader{Xid: l.xid, Op: op}
-	l.e.send(append(hdr.Append(nil), body...))
+func (c *readOnlyClient) send(op proto.OpCode, body []byte) {
+	c.xid++
+	hdr := proto.RequestHeader{Xid: c.xid, Op: op}
+	c.e.send(append(hdr.Append(nil), body...))
 }
 
 // checkReply compares the result of a read with the state at its zxid. That state need not be
 // committed.
-func (l *readOnlyClient) checkReply(frame []byte) {
+func (c *readOnlyClient) checkReply(frame []byte) {
 	d := proto.NewDecoder(frame)
 	var hdr proto.ReplyHeader
 	hdr.Decode(&d)
-	w := l.w
+	w := c.w
 	key := int(hdr.Xid) - 1
 	if key == len(w.paths) {
 		if hdr.Err != proto.ErrNotReadOnly {
@@ -109,12 +109,12 @@ func (l *readOnlyClient) checkReply(frame []byte) {
 		return
 	}
 	s := w.check.states[w.check.lastTxnBefore(hdr.Zxid)]
-	if s == nil || hdr.Zxid < l.last {
+	if s == nil || hdr.Zxid < c.last {
 		w.recordFailure("read without a leader at %s, after %s",
-			lazyZxid(hdr.Zxid), lazyZxid(l.last))
+			lazyZxid(hdr.Zxid), lazyZxid(c.last))
 		return
 	}
-	l.last = hdr.Zxid
+	c.last = hdr.Zxid
 	n := &s.nodes[key]
 	var st proto.Stat
 	if hdr.Err == proto.OK {

@@ -13,7 +13,7 @@ import (
 
 func init() {
 	scenarios = append(scenarios, []scenario{
-		{"a server with a damaged log does not vote", corruptLogDoesNotVote, []string{"LostDiskVotes"}},
+		{"a server with a damaged log does not vote", corruptLogDoesNotVote, []string{"LostDiskVotes", "CorruptLogCut"}},
 		{"a damaged log is not forgotten", recoveryIsInterrupted, []string{"CorruptionIgnoredAtRestart", "LostDiskVotes"}},
 		{"two of five logs are damaged", minorityIsCorrupt, nil},
 		{"two of three logs are damaged", majorityIsCorrupt, []string{"LostDiskVotes"}},

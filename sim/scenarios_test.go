@@ -636,7 +636,7 @@ var scenarios = []scenario{
 	{"late commit of a new leader", lateCommitOfNewLeader, nil},
 	{"ZOOKEEPER-2325, 3056", emptyDiskDoesNotVote, []string{"LostDiskVotes"}},
 	{"ZOOKEEPER-2355: a lost sync", lostSyncIsDropped, []string{"SyncOfClosedLink"}},
-	{"unused epochs", unusedEpochs, []string{"LaterEpochIgnored"}},
+	{"unused epochs", unusedEpochs, []string{"LaterEpochIgnored", "OldEpochAccepted"}},
 	{"an observer ahead of its master", observerIsAheadOfMaster, []string{"MasterTruncatesObserver"}},
 	{"ZOOKEEPER-417", movedSessionWritesNothing, []string{"MovedSessionWrites"}},
 	{"ZOOKEEPER-417: an observer", movedSessionOnObserver, nil},

@@ -61,16 +61,16 @@ func (t *Totals) String() string {
 }
 
 // Run runs the simulations.
-func (h *SeedRunner) Run() *Totals {
+func (s *SeedRunner) Run() *Totals {
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // runs are short and keep little memory
 	t := &Totals{Counts: map[string]int{}}
-	start, next := time.Now(), h.From
+	start, next := time.Now(), s.From
 	var mu sync.Mutex
 	take := func() (seed uint64, ok bool) {
 		mu.Lock()
 		defer mu.Unlock()
-		pastLast := h.To != 0 && next > h.To
-		timeIsUp := !h.Until.IsZero() && time.Now().After(h.Until)
+		pastLast := s.To != 0 && next > s.To
+		timeIsUp := !s.Until.IsZero() && time.Now().After(s.Until)
 		if t.Err != nil || pastLast || timeIsUp {
 			return 0, false
 		}
@@ -78,7 +78,7 @@ func (h *SeedRunner) Run() *Totals {
 		return next - 1, true
 	}
 	var all sync.WaitGroup
-	for range max(1, h.Workers) {
+	for range max(1, s.Workers) {
 		all.Go(func() {
 			for {
 				seed, ok := take()
@@ -89,8 +89,8 @@ func (h *SeedRunner) Run() *Totals {
 				mu.Lock()
 				t.add(seed, &r)
 				t.Elapsed = time.Since(start)
-				if h.Progress != nil {
-					h.Progress(t)
+				if s.Progress != nil {
+					s.Progress(t)
 				}
 				mu.Unlock()
 			}

@@ -77,15 +77,15 @@ func errorKind(err error) string {
 }
 
 // without tries to remove n faults at a time.
-func (s *reducer) without(n int) {
+func (red *reducer) without(n int) {
 	// from the end, because faults after the failure are not needed
-	for at := max(0, len(s.best.Faults)-n); ; at -= n {
+	for at := max(0, len(red.best.Faults)-n); ; at -= n {
 		at = max(0, at)
-		less := *s.best
+		less := *red.best
 		end := min(at+n, len(less.Faults))
 		less.Faults = slices.Concat(less.Faults[:at], less.Faults[end:])
 		if at < end {
-			s.attempt(&less)
+			red.attempt(&less)
 		}
 		if at == 0 {
 			return
@@ -93,29 +93,29 @@ func (s *reducer) without(n int) {
 	}
 }
 
-func (s *reducer) try(smaller func(*Options) bool) bool {
-	less := *s.best
-	return smaller(&less.Options) && s.attempt(&less)
+func (red *reducer) try(smaller func(*Options) bool) bool {
+	less := *red.best
+	return smaller(&less.Options) && red.attempt(&less)
 }
 
 // attempt runs a plan, and keeps it if it fails in the same way.
-func (s *reducer) attempt(p *Plan) bool {
+func (red *reducer) attempt(p *Plan) bool {
 	first := p.Noise
 	for i := range uint64(attempts) {
-		if s.runs <= 0 {
+		if red.runs <= 0 {
 			return false
 		}
-		s.runs--
+		red.runs--
 		p.Noise = i
 		if i == 0 {
 			p.Noise = first
 		} else if i == first {
 			p.Noise = 0
 		}
-		if r := p.Run(nil); r.Err != nil && errorKind(r.Err) == s.why {
-			s.best = p
-			if s.progress != nil {
-				s.progress(p, r.Err)
+		if r := p.Run(nil); r.Err != nil && errorKind(r.Err) == red.why {
+			red.best = p
+			if red.progress != nil {
+				red.progress(p, r.Err)
 			}
 			return true
 		}

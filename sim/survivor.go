@@ -20,7 +20,7 @@ import (
 // ensemble must have all that this server has logged, and may lack the rest. An old member must not
 // be able to join it. Then the operator empties the others, and the ensemble grows again.
 func (w *World) recoverSurvivor(x *disaster) {
-	h := w.hosts[x.d.intn(w.o.Voters)]
+	h := w.hosts[x.random.intn(w.o.Voters)]
 	h.restoreDisk(x.copies[h.index])
 	if err := h.recoverDisk(); err != nil {
 		w.recordFailure("server %d cannot be recovered: %v", h.id, err)

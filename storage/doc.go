@@ -1,6 +1,7 @@
 // Package storage stores the state of a server on disk, in ZooKeeper's formats: the transaction
 // log, snapshots and the epoch files. docs/protocol/files.md describes the formats. Apache
 // ZooKeeper 3.8 and 3.9 can use a directory that zebu has written, and vice versa.
+// This package is a part of the zebu server, and is not meant for other modules.
 //
 // # Files
 //

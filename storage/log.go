@@ -178,8 +178,8 @@ func (l *Log) requireEmpty(name string) error {
 }
 
 // extend preallocates more space if the next n bytes would end within padMargin of the end of the
-// file. It ignores the error if the disk or the quota has too little room for that, because there
-// may still be room for the batch. It also ignores that a file system cannot preallocate.
+// file. It ignores the error if the disk or the quota has too little space for that, because there
+// may still be space for the batch. It also ignores that a file system cannot preallocate.
 func (l *Log) extend(n int64) error {
 	size := l.allocated
 	for l.opt.PreallocBytes > 0 && l.pos+n+padMargin >= size {

@@ -241,7 +241,7 @@ func TestAppendFailures(t *testing.T) {
 	}
 }
 
-func TestNoRoomToPreallocateIsNoFailure(t *testing.T) {
+func TestNoSpaceToPreallocateIsNoFailure(t *testing.T) {
 	for _, answer := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EOPNOTSUPP, syscall.ENOSYS} {
 		opt := options("/data")
 		opt.FS = vfs.NewFaulty(memDisk(), func(op vfs.Op, _ string) *vfs.Fault {

@@ -68,17 +68,17 @@ type throttledWriter struct {
 	synced  int64 // writeback is complete up to this offset
 }
 
-func (p *throttledWriter) Write(b []byte) (int, error) {
+func (w *throttledWriter) Write(b []byte) (int, error) {
 	total := 0
 	for len(b) > 0 {
-		n, err := p.f.Write(b[:min(len(b), yieldChunk)])
+		n, err := w.f.Write(b[:min(len(b), yieldChunk)])
 		total += n
-		p.written += int64(n)
+		w.written += int64(n)
 		if err != nil {
 			return total, err
 		}
 		b = b[n:]
-		p.throttle()
+		w.throttle()
 		runtime.Gosched()
 	}
 	return total, nil
@@ -86,13 +86,13 @@ func (p *throttledWriter) Write(b []byte) (int, error) {
 
 // throttle ensures that at most two chunks are being written to disk. A sync of the log waits for
 // no more than that.
-func (p *throttledWriter) throttle() {
-	if p.written-p.started < writebackChunk {
+func (w *throttledWriter) throttle() {
+	if w.written-w.started < writebackChunk {
 		return
 	}
-	p.f.StartWriteback(p.started, p.written-p.started)
-	p.f.AwaitWriteback(p.synced, p.started-p.synced)
-	p.synced, p.started = p.started, p.written
+	w.f.StartWriteback(w.started, w.written-w.started)
+	w.f.AwaitWriteback(w.synced, w.started-w.synced)
+	w.synced, w.started = w.started, w.written
 }
 
 // OpenSnapshot opens a snapshot file and decompresses it. The extension of the file determines the

@@ -11,7 +11,7 @@ import (
 	"zebu/proto"
 )
 
-// Image is a consistent view of the tree and the sessions at one zxid. It is the content of a
+// Image is the state of the tree and the sessions at one zxid. It is the content of a
 // snapshot.
 type Image interface {
 	Zxid() proto.Zxid
@@ -37,7 +37,7 @@ const (
 	minACLSize      = 4 + 4 + 4     // permissions and two empty strings
 )
 
-// chunk is a buffer for reading or writing a snapshot. It has room for writeChunk bytes and one
+// chunk is a buffer for reading or writing a snapshot. It has space for writeChunk bytes and one
 // more node.
 type chunk [writeChunk + 64<<10]byte
 

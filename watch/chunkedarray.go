@@ -14,21 +14,21 @@ type chunkedArray[T any] struct {
 
 // at returns the element at an index for which [chunkedArray.extend] or [chunkedArray.allocate] has
 // allocated a chunk.
-func (s *chunkedArray[T]) at(i uint32) *T { return &s.chunks[i>>chunkBits][i&(chunkSize-1)] }
+func (a *chunkedArray[T]) at(i uint32) *T { return &a.chunks[i>>chunkBits][i&(chunkSize-1)] }
 
 // extend returns the next unused index.
-func (s *chunkedArray[T]) extend() uint32 {
-	s.used++
-	s.allocate(s.used)
-	return s.used
+func (a *chunkedArray[T]) extend() uint32 {
+	a.used++
+	a.allocate(a.used)
+	return a.used
 }
 
 // allocate allocates the chunk of index i if it does not exist yet.
-func (s *chunkedArray[T]) allocate(i uint32) {
-	for int(i>>chunkBits) >= len(s.chunks) {
-		s.chunks = append(s.chunks, nil)
+func (a *chunkedArray[T]) allocate(i uint32) {
+	for int(i>>chunkBits) >= len(a.chunks) {
+		a.chunks = append(a.chunks, nil)
 	}
-	if s.chunks[i>>chunkBits] == nil {
-		s.chunks[i>>chunkBits] = new([chunkSize]T)
+	if a.chunks[i>>chunkBits] == nil {
+		a.chunks[i>>chunkBits] = new([chunkSize]T)
 	}
 }

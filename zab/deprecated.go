@@ -56,3 +56,8 @@ func (l *Leader) Census() LearnerCounts { return l.LearnerCounts() }
 //
 // Deprecated: use [ObserverMaster.LearnerCounts].
 func (m *ObserverMaster) Census() LearnerCounts { return m.LearnerCounts() }
+
+// View is the former name of [TakeImage].
+//
+// Deprecated: use [TakeImage].
+const View = TakeImage

@@ -100,11 +100,11 @@ func (m *ObserverMaster) LearnerCounts() LearnerCounts {
 }
 
 // Ready returns what is due and clears it: messages to observers and to the leader, links to close,
-// queries and views. A view must show the state before the transactions that the [Learner] delivers
-// at the same time. The result is valid until the next input.
+// queries and images. An image must show the state before the transactions that the [Learner]
+// delivers at the same time. The result is valid until the next input.
 func (m *ObserverMaster) Ready() Ready {
 	// Observers that wait for a transaction are synchronised only here, not as soon as this server
-	// has it. The server may be about to apply more, and a view would contain that too.
+	// has it. The server may be about to apply more, and an image would contain that too.
 	for _, p := range slices.Clone(m.peers) {
 		if p.phase == epochAcked && !m.isAhead(p) {
 			syncLearner(m, p)

@@ -103,6 +103,6 @@ func (r *Ready) dropMessagesFor(id proto.ServerID) {
 	r.Messages = slices.DeleteFunc(r.Messages, func(m Message) bool { return m.To == id })
 	r.Queries = slices.DeleteFunc(r.Queries, func(q LogQuery) bool { return q.ID == id })
 	r.Deliver = slices.DeleteFunc(r.Deliver, func(d Delivery) bool {
-		return (d.Kind == View || d.Kind == Pass) && d.From == id
+		return (d.Kind == TakeImage || d.Kind == Pass) && d.From == id
 	})
 }

@@ -103,91 +103,91 @@ func randomRun(seed uint64, b bugs, trace *strings.Builder) string {
 	return c.failure
 }
 
-func (c *faultInjector) any() *host { return c.hosts[c.IntN(len(c.hosts))] }
+func (f *faultInjector) any() *host { return f.hosts[f.IntN(len(f.hosts))] }
 
 // step does one random thing.
-func (c *faultInjector) step() {
-	h := c.any()
-	c.handle(h)
-	h = c.any()
-	switch n := c.IntN(100); {
+func (f *faultInjector) step() {
+	h := f.any()
+	f.handle(h)
+	h = f.any()
+	switch n := f.IntN(100); {
 	case n < 50:
-		if len(c.links) > 0 {
-			l := c.links[c.IntN(len(c.links))]
-			down := c.IntN(2) == 0
-			for range 1 + c.IntN(4) {
-				if slices.Contains(c.links, l) {
-					c.deliverOne(l, down)
+		if len(f.links) > 0 {
+			l := f.links[f.IntN(len(f.links))]
+			down := f.IntN(2) == 0
+			for range 1 + f.IntN(4) {
+				if slices.Contains(f.links, l) {
+					f.deliverOne(l, down)
 				}
 			}
 		}
 	case n < 72:
-		c.persist(h, 1+c.IntN(3))
+		f.persist(h, 1+f.IntN(3))
 	case n < 84:
-		c.proposeAtRandom()
+		f.proposeAtRandom()
 	case n < 94:
-		c.join(h)
+		f.join(h)
 	case n < 95:
-		c.trace("--- time")
-		c.advanceTime(c.timing.Tick / 2 * proto.Millis(1+c.IntN(4)))
+		f.trace("--- time")
+		f.advanceTime(f.timing.Tick / 2 * proto.Millis(1+f.IntN(4)))
 	case n < 96:
 		if h.learner != nil && h.serving && !h.observer && h.master == nil {
-			c.trace("--- %d serves observers", h.id)
-			c.serveObservers(h)
+			f.trace("--- %d serves observers", h.id)
+			f.serveObservers(h)
 		}
 	case n < 97:
-		if len(c.links) > 0 {
-			l := c.links[c.IntN(len(c.links))]
-			c.trace("--- cut %d>%d", l.leader.id, l.learner.id)
-			c.close(l)
+		if len(f.links) > 0 {
+			l := f.links[f.IntN(len(f.links))]
+			f.trace("--- cut %d>%d", l.leader.id, l.learner.id)
+			f.close(l)
 		}
-	case n < 98 && c.IntN(3) == 0:
+	case n < 98 && f.IntN(3) == 0:
 		if h.leader != nil && h.serving {
-			to := c.any()
-			c.trace("--- %d transfers leadership to %d: %v", h.id, to.id, h.leader.TransferLeadership(to.id))
+			to := f.any()
+			f.trace("--- %d transfers leadership to %d: %v", h.id, to.id, h.leader.TransferLeadership(to.id))
 		}
 	case n < 99:
 		if h.up {
-			c.trace("--- crash %d", h.id)
-			c.crash(h)
-			if c.corrupts && c.mayCorrupt(h) {
-				c.corrupt(h)
+			f.trace("--- crash %d", h.id)
+			f.crash(h)
+			if f.corrupts && f.mayCorrupt(h) {
+				f.corrupt(h)
 			}
 		} else {
-			c.start(h)
+			f.start(h)
 		}
 	default:
-		c.snapshot(h)
+		f.snapshot(h)
 	}
 }
 
 // mayCorrupt reports whether the other servers are still a quorum without h.
-func (c *faultInjector) mayCorrupt(h *host) bool {
-	whole := c.config.Voters()
-	for _, o := range c.hosts {
+func (f *faultInjector) mayCorrupt(h *host) bool {
+	whole := f.config.Voters()
+	for _, o := range f.hosts {
 		if o == h || o.disk.incomplete {
 			whole.Remove(o.id)
 		}
 	}
-	return c.config.Verifier().HasQuorum(whole)
+	return f.config.Verifier().HasQuorum(whole)
 }
 
-func (c *faultInjector) start(h *host) {
-	c.startHost(h)
-	c.trace("--- start %d: accepted %d, current %d, %s", h.id, h.disk.accepted, h.disk.current, hist(h.memory))
+func (f *faultInjector) start(h *host) {
+	f.startHost(h)
+	f.trace("--- start %d: accepted %d, current %d, %s", h.id, h.disk.accepted, h.disk.current, hist(h.memory))
 }
 
-func (c *faultInjector) proposeAtRandom() {
-	for _, h := range c.hosts {
+func (f *faultInjector) proposeAtRandom() {
+	for _, h := range f.hosts {
 		if h.leader != nil && h.serving {
-			c.proposed++
-			c.handle(h)
+			f.proposed++
+			f.handle(h)
 			if !h.serving {
 				continue
 			}
-			c.trace("--- %d proposes %d", h.id, c.proposed)
-			if err := c.propose(h, fmt.Sprint(c.proposed)); err != nil {
-				c.fail("%v", err)
+			f.trace("--- %d proposes %d", h.id, f.proposed)
+			if err := f.propose(h, fmt.Sprint(f.proposed)); err != nil {
+				f.fail("%v", err)
 			}
 		}
 	}
@@ -195,16 +195,16 @@ func (c *faultInjector) proposeAtRandom() {
 
 // join lets a server that is looking follow a leader, or lead. It often chooses the best server, as
 // elections do, and sometimes any.
-func (c *faultInjector) join(h *host) {
+func (f *faultInjector) join(h *host) {
 	if !h.up {
-		c.start(h)
+		f.start(h)
 	}
 	if !h.looking() {
 		return
 	}
 	var leaders []*host
 	best := h
-	for _, o := range c.hosts {
+	for _, o := range f.hosts {
 		if (o.leader != nil && !o.ended) || (h.observer && o.master != nil) {
 			leaders = append(leaders, o)
 		}
@@ -213,13 +213,13 @@ func (c *faultInjector) join(h *host) {
 		}
 	}
 	switch {
-	case len(leaders) > 0 && c.IntN(20) > 0:
-		leader := leaders[c.IntN(len(leaders))]
-		c.trace("--- %d follows %d", h.id, leader.id)
-		c.follow(h, leader)
-	case !h.observer && !h.disk.incomplete && (best == h || c.IntN(4) == 0):
-		c.trace("--- %d leads", h.id)
-		c.lead(h)
+	case len(leaders) > 0 && f.IntN(20) > 0:
+		leader := leaders[f.IntN(len(leaders))]
+		f.trace("--- %d follows %d", h.id, leader.id)
+		f.follow(h, leader)
+	case !h.observer && !h.disk.incomplete && (best == h || f.IntN(4) == 0):
+		f.trace("--- %d leads", h.id)
+		f.lead(h)
 	}
 }
 
@@ -237,40 +237,40 @@ func hasHigherVote(a, b *host) bool {
 }
 
 // converge ends all faults. All servers must then serve the same state.
-func (c *faultInjector) converge() {
-	c.trace("--- heal")
-	c.lazy = nil
-	for _, h := range c.hosts {
-		c.handle(h)
+func (f *faultInjector) converge() {
+	f.trace("--- heal")
+	f.lazy = nil
+	for _, h := range f.hosts {
+		f.handle(h)
 	}
-	for _, h := range c.hosts {
+	for _, h := range f.hosts {
 		if !h.up {
-			c.start(h)
+			f.start(h)
 		}
 	}
-	for round := 0; round < 200 && c.failure == ""; round++ {
-		c.runUntilIdle()
-		if c.equal() {
+	for round := 0; round < 200 && f.failure == ""; round++ {
+		f.runUntilIdle()
+		if f.equal() {
 			return
 		}
-		c.elect()
+		f.elect()
 		if round%20 == 19 {
-			c.advanceTime(c.timing.Tick / 2)
+			f.advanceTime(f.timing.Tick / 2)
 		}
 	}
-	if c.failure == "" {
+	if f.failure == "" {
 		var b strings.Builder
-		for _, h := range c.hosts {
+		for _, h := range f.hosts {
 			fmt.Fprintf(&b, "\nserver %d: leader %t, learner %t, serving %t, %s", h.id, h.leader != nil, h.learner != nil, h.serving, hist(h.memory))
 		}
-		c.fail("no agreement after healing:%s", b.String())
+		f.fail("no agreement after healing:%s", b.String())
 	}
 }
 
 // elect ends all epochs that make no progress, and lets all servers follow the best one.
-func (c *faultInjector) elect() {
+func (f *faultInjector) elect() {
 	var leader, best *host
-	for _, h := range c.hosts {
+	for _, h := range f.hosts {
 		if h.leader != nil && h.serving {
 			leader = h
 		}
@@ -280,49 +280,49 @@ func (c *faultInjector) elect() {
 	}
 	// As in ZooKeeper, a server that has accepted a later epoch than the leader's can join only in
 	// the next epoch.
-	stuck := leader != nil && slices.ContainsFunc(c.hosts, func(h *host) bool { return h.disk.accepted > leader.leader.Epoch() })
+	stuck := leader != nil && slices.ContainsFunc(f.hosts, func(h *host) bool { return h.disk.accepted > leader.leader.Epoch() })
 	if leader == nil || stuck {
-		for _, h := range c.hosts {
-			c.crash(h)
-			c.start(h)
+		for _, h := range f.hosts {
+			f.crash(h)
+			f.start(h)
 		}
-		c.lead(best)
+		f.lead(best)
 		leader = best
 	}
-	for _, h := range c.hosts {
+	for _, h := range f.hosts {
 		if h != leader && h.leader != nil && !h.serving {
-			c.crash(h)
-			c.start(h)
+			f.crash(h)
+			f.start(h)
 		}
 		if h != leader && h.looking() {
-			c.follow(h, leader)
+			f.follow(h, leader)
 		}
 	}
 }
 
 // runUntilIdle carries packets and performs writes until none are left.
-func (c *faultInjector) runUntilIdle() {
-	for moved := true; moved && c.failure == ""; {
+func (f *faultInjector) runUntilIdle() {
+	for moved := true; moved && f.failure == ""; {
 		moved = false
-		for _, h := range c.hosts {
+		for _, h := range f.hosts {
 			if len(h.writes) > 0 {
-				c.persist(h, len(h.writes))
+				f.persist(h, len(h.writes))
 				moved = true
 			}
 		}
-		for _, l := range slices.Clone(c.links) {
-			for slices.Contains(c.links, l) && len(l.toLeader)+len(l.toLearner) > 0 {
-				c.deliverOne(l, len(l.toLearner) > 0)
+		for _, l := range slices.Clone(f.links) {
+			for slices.Contains(f.links, l) && len(l.toLeader)+len(l.toLearner) > 0 {
+				f.deliverOne(l, len(l.toLearner) > 0)
 				moved = true
 			}
 		}
 	}
 }
 
-func (c *faultInjector) equal() bool {
-	for _, h := range c.hosts {
-		if !h.serving || !slices.EqualFunc(h.memory, c.committed, sameTxn) ||
-			!slices.EqualFunc(h.disk.history(), c.committed, sameTxn) {
+func (f *faultInjector) equal() bool {
+	for _, h := range f.hosts {
+		if !h.serving || !slices.EqualFunc(h.memory, f.committed, sameTxn) ||
+			!slices.EqualFunc(h.disk.history(), f.committed, sameTxn) {
 			return false
 		}
 	}

@@ -81,9 +81,9 @@ const (
 	// SYNC, which answers the oldest pending sync. From a learner: PING, REQUEST, REVALIDATE and
 	// ASK. On a leader also SYNC from itself.
 	Pass
-	// View requests a view of the state as it is at this point. The caller sends it as the snapshot
-	// that follows the SNAP message to From in the same Ready.
-	View
+	// TakeImage requests an image of the state as it is at this point. The caller sends it as the
+	// snapshot that follows the SNAP message to From in the same Ready.
+	TakeImage
 )
 
 // Delivery is something for the state machine. The caller must handle deliveries in order.

@@ -56,7 +56,7 @@ type host struct {
 	serving    bool
 	writes     []Write
 	staged     []Txn                    // loaded beside the state in memory
-	views      map[proto.ServerID][]Txn // snapshots to send
+	images     map[proto.ServerID][]Txn // snapshots to send
 	leaderLink *link                    // of a learner
 	from       map[proto.ServerID]*link // of a leader or an observer master
 }
@@ -210,7 +210,7 @@ func (w *world) close(l *link) {
 
 // lead makes a server that is looking the leader.
 func (w *world) lead(h *host) {
-	h.from, h.views = map[proto.ServerID]*link{}, map[proto.ServerID][]Txn{}
+	h.from, h.images = map[proto.ServerID]*link{}, map[proto.ServerID][]Txn{}
 	h.leader = NewLeader(LeaderOptions{
 		ID:            h.id,
 		AcceptedEpoch: h.disk.accepted,
@@ -269,7 +269,7 @@ func (h *host) learnerMaster() learnerMaster {
 
 // serveObservers makes a follower serve observers.
 func (w *world) serveObservers(h *host) {
-	h.from, h.views = map[proto.ServerID]*link{}, map[proto.ServerID][]Txn{}
+	h.from, h.images = map[proto.ServerID]*link{}, map[proto.ServerID][]Txn{}
 	h.master = NewObserverMaster(ObserverMasterOptions{
 		ID:      h.id,
 		Leader:  h.leaderLink.leader.id,
@@ -406,8 +406,8 @@ func queryLog(d *disk, q LogQuery) LogAnswer {
 
 func (w *world) deliver(h *host, d Delivery) {
 	switch d.Kind {
-	case View:
-		h.views[d.From] = slices.Clone(h.memory)
+	case TakeImage:
+		h.images[d.From] = slices.Clone(h.memory)
 	case Pass:
 		w.trace("%d takes %v from %d", h.id, d.Packet.Type, d.From)
 		if h.master != nil && w.routeToObserver(h, d.Packet) {
@@ -485,7 +485,7 @@ func (w *world) enqueue(h *host, m Message) {
 	}
 	p := envelope{QuorumPacket: m.Packet}
 	if m.Packet.Type == proto.PacketSnap {
-		p.state = append(make([]Txn, 0, 1), h.views[m.To]...)
+		p.state = append(make([]Txn, 0, 1), h.images[m.To]...)
 		h.learnerMaster().SnapshotSent(m.To)
 	}
 	l.toLearner = append(l.toLearner, p)

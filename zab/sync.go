@@ -59,11 +59,11 @@ func (l *Leader) localHistory() localHistory {
 
 // bounds returns the first and the last zxid of the committed log. If the log is empty, both are
 // the last applied zxid.
-func (o *localHistory) bounds() (oldest, newest proto.Zxid) {
-	if o.log.Len() == 0 {
-		return o.applied, o.applied
+func (h *localHistory) bounds() (oldest, newest proto.Zxid) {
+	if h.log.Len() == 0 {
+		return h.applied, h.applied
 	}
-	return o.log.Min(), o.log.Max()
+	return h.log.Min(), h.log.Max()
 }
 
 // plan decides how to synchronise a learner whose last zxid is last
@@ -78,37 +78,37 @@ func (o *localHistory) bounds() (oldest, newest proto.Zxid) {
 // When the learner has executed the plan, it has the history up to after. If queryMax is not 0,
 // there is no plan yet: the log on disk must be searched for last and the transactions that follow
 // it, up to queryMax.
-func (o *localHistory) plan(last proto.Zxid) (plan syncPlan, after, queryMax proto.Zxid) {
-	oldest, newest := o.bounds()
+func (h *localHistory) plan(last proto.Zxid) (plan syncPlan, after, queryMax proto.Zxid) {
+	oldest, newest := h.bounds()
 	switch {
-	case o.snap:
+	case h.snap:
 		return snapshot, 0, 0
-	case last == o.applied:
+	case last == h.applied:
 		return syncPlan{proto.PacketDiff, last}, last, 0
 	case last > newest && !isEpochStart(last) && isEpochStart(newest):
 		return snapshot, 0, 0
 	case last > newest && !isEpochStart(last):
 		return syncPlan{proto.PacketTrunc, newest}, newest, 0
 	case oldest <= last && last <= newest:
-		return o.planFromCommitLog(last, newest), last, 0
-	case last < oldest && o.disk:
+		return h.planFromCommitLog(last, newest), last, 0
+	case last < oldest && h.disk:
 		return syncPlan{}, 0, oldest
 	}
 	return snapshot, 0, 0
 }
 
 // planFromDisk decides with the answer from the log on disk.
-func (o *localHistory) planFromDisk(last proto.Zxid, a LogAnswer) syncPlan {
-	oldest, newest := o.bounds()
+func (h *localHistory) planFromDisk(last proto.Zxid, a LogAnswer) syncPlan {
+	oldest, newest := h.bounds()
 	if a.Prev != 0 && a.Next != 0 && a.Through >= oldest {
 		return choosePlan(last, a.Prev, a.Next, newest)
 	}
 	return snapshot
 }
 
-func (o *localHistory) planFromCommitLog(last, newest proto.Zxid) syncPlan {
-	later := o.log.after(last)
-	txns := o.log.all()
+func (h *localHistory) planFromCommitLog(last, newest proto.Zxid) syncPlan {
+	later := h.log.after(last)
+	txns := h.log.all()
 	var prev, next proto.Zxid
 	if n := len(txns) - len(later); n > 0 {
 		prev = txns[n-1].Zxid
@@ -153,7 +153,7 @@ func sendHistory(s historySource, p *peer, plan syncPlan, after proto.Zxid) {
 		p.snap, p.sendingSnapshot = true, true
 		applied := s.localHistory().applied
 		plan.zxid, after = applied, applied
-		out.Deliver = append(out.Deliver, Delivery{Kind: View, From: p.id})
+		out.Deliver = append(out.Deliver, Delivery{Kind: TakeImage, From: p.id})
 	}
 	out.Messages = append(out.Messages, plan.message(p))
 	s.sendThroughNewLeader(p, after)

@@ -284,7 +284,7 @@ func TestLinkReplaced(t *testing.T) {
 	l.epochAcks.Add(2)
 	l.startSync()
 	join(proto.MakeZxid(7, 0)) // synchronised by a snapshot
-	if r := l.Ready(); len(r.Deliver) != 1 || r.Deliver[0].Kind != View {
+	if r := l.Ready(); len(r.Deliver) != 1 || r.Deliver[0].Kind != TakeImage {
 		t.Fatalf("%+v", r)
 	}
 	join(proto.MakeZxid(7, 0))

@@ -6,9 +6,14 @@ import (
 	"zebu/proto"
 )
 
-// Names reports whether an entry of acl gives a permission to one of ids, or whether ids has super.
-// Unlike [Tree.Permits], it ignores world:anyone and skipACL.
+// Names calls [Tree.PermitsExplicitly].
 func (t *Tree) Names(acl []proto.ACL, perm int32, ids []proto.ID) bool {
+	return t.PermitsExplicitly(acl, perm, ids)
+}
+
+// PermitsExplicitly reports whether an entry of acl gives a permission to one of ids, or whether
+// ids has super. Unlike [Tree.Permits], it ignores world:anyone and skipACL.
+func (t *Tree) PermitsExplicitly(acl []proto.ACL, perm int32, ids []proto.ID) bool {
 	isSuper := func(id proto.ID) bool { return id.Scheme == "super" }
 	return slices.ContainsFunc(ids, isSuper) || slices.ContainsFunc(acl, func(a proto.ACL) bool {
 		return a.Perms&perm != 0 && a.ID != worldAnyone && t.matches(&a.ID, ids)

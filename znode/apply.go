@@ -104,34 +104,34 @@ func (t *Tree) Apply(h *proto.TxnHeader, body []byte, res *Result) error {
 }
 
 // applyOne applies any transaction except multi and closeSession.
-func (t *Tree) applyOne(h *proto.TxnHeader, x *txn, st *proto.Stat, res *Result) proto.ErrCode {
-	switch x.op {
+func (t *Tree) applyOne(h *proto.TxnHeader, tx *txn, st *proto.Stat, res *Result) proto.ErrCode {
+	switch tx.op {
 	case proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL:
-		return t.applyCreate(h, x, st, res)
+		return t.applyCreate(h, tx, st, res)
 	case proto.OpDelete, proto.OpDeleteContainer:
-		return t.applyDelete(x.path, h.Zxid, res)
+		return t.applyDelete(tx.path, h.Zxid, res)
 	case proto.OpSetData, proto.OpReconfig:
-		return t.applySetData(h, x, st, res)
+		return t.applySetData(h, tx, st, res)
 	case proto.OpSetACL:
-		return t.applySetACL(x, st)
+		return t.applySetACL(tx, st)
 	case proto.OpError:
-		return x.err
+		return tx.err
 	}
 	// A createSession changes the session table, an etcd transaction the key space, and a check
 	// nothing.
 	return proto.OK
 }
 
-func (t *Tree) applyCreate(h *proto.TxnHeader, x *txn, st *proto.Stat, res *Result) proto.ErrCode {
-	parentPath, name := split(x.path)
+func (t *Tree) applyCreate(h *proto.TxnHeader, tx *txn, st *proto.Stat, res *Result) proto.ErrCode {
+	parentPath, name := split(tx.path)
 	parent := t.resolve(parentPath)
 	if parent == 0 {
 		return proto.ErrNoNode
 	}
 	p := t.writable(parent)
-	p.childCreated(x.version, h.Zxid)
+	p.childCreated(tx.version, h.Zxid)
 	t.updateDigest(p)
-	acl := t.acls.acquire(x.acl)
+	acl := t.acls.acquire(tx.acl)
 	if old := t.find(parent, name); old != 0 {
 		// A fuzzy snapshot already contains the node. The snapshot may lack its access control
 		// list, so set the list again.
@@ -141,12 +141,12 @@ func (t *Tree) applyCreate(h *proto.TxnHeader, x *txn, st *proto.Stat, res *Resu
 		return proto.ErrNodeExists
 	}
 	var m meta
-	m.created(h.Zxid, h.Time, x.owner)
-	n := t.node(t.insert(parent, name, x.path, x.data, acl, &m))
-	t.quotaCreated(parentPath, name, x.path, len(x.data))
+	m.created(h.Zxid, h.Time, tx.owner)
+	n := t.node(t.insert(parent, name, tx.path, tx.data, acl, &m))
+	t.quotaCreated(parentPath, name, tx.path, len(tx.data))
 	t.Stat(n, st)
 	res.Changes = append(res.Changes,
-		Change{proto.EventNodeCreated, x.path, t.ACL(n), len(x.data)},
+		Change{proto.EventNodeCreated, tx.path, t.ACL(n), len(tx.data)},
 		Change{proto.EventNodeChildrenChanged, watchPath(parentPath), t.ACL(t.node(parent)), 0})
 	return proto.OK
 }
@@ -198,32 +198,34 @@ func (t *Tree) removeBelow(top uint32, path string) {
 	}
 }
 
-func (t *Tree) applySetData(h *proto.TxnHeader, x *txn, st *proto.Stat, res *Result) proto.ErrCode {
-	idx := t.resolve(x.path)
+func (t *Tree) applySetData(
+	h *proto.TxnHeader, tx *txn, st *proto.Stat, res *Result,
+) proto.ErrCode {
+	idx := t.resolve(tx.path)
 	if idx == 0 {
 		return proto.ErrNoNode
 	}
 	n := t.writable(idx)
-	delta := len(x.data) - n.dataLen()
-	n.dataSet(h.Zxid, h.Time, x.version)
-	t.setPayload(n, x.path, x.data)
+	delta := len(tx.data) - n.dataLen()
+	n.dataSet(h.Zxid, h.Time, tx.version)
+	t.setPayload(n, tx.path, tx.data)
 	t.updateDigest(n)
 	t.Stat(n, st)
-	t.quotaChanged(x.path, 0, delta)
-	change := Change{proto.EventNodeDataChanged, x.path, t.ACL(n), len(x.data)}
+	t.quotaChanged(tx.path, 0, delta)
+	change := Change{proto.EventNodeDataChanged, tx.path, t.ACL(n), len(tx.data)}
 	res.Changes = append(res.Changes, change)
 	return proto.OK
 }
 
-func (t *Tree) applySetACL(x *txn, st *proto.Stat) proto.ErrCode {
-	idx := t.resolve(x.path)
+func (t *Tree) applySetACL(tx *txn, st *proto.Stat) proto.ErrCode {
+	idx := t.resolve(tx.path)
 	if idx == 0 {
 		return proto.ErrNoNode
 	}
 	n := t.writable(idx)
-	acl := t.acls.acquire(x.acl)
+	acl := t.acls.acquire(tx.acl)
 	t.acls.release(n.acl)
-	n.acl, n.aversion = acl, x.version
+	n.acl, n.aversion = acl, tx.version
 	t.updateDigest(n)
 	t.Stat(n, st)
 	return proto.OK

@@ -130,7 +130,7 @@ func BenchmarkPlan(b *testing.B) {
 }
 
 // BenchmarkMillion loads a million nodes of 100 bytes. It reports the size of the heap and the time
-// to take a view.
+// to take an image.
 func BenchmarkMillion(b *testing.B) {
 	for b.Loop() {
 		var before, after runtime.MemStats
@@ -165,8 +165,8 @@ func BenchmarkMillion(b *testing.B) {
 		runtime.ReadMemStats(&after)
 		b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/1e6, "heap-MB")
 		start = time.Now()
-		v := t.View()
-		b.ReportMetric(float64(time.Since(start).Microseconds()), "view-us")
+		v := t.Image()
+		b.ReportMetric(float64(time.Since(start).Microseconds()), "image-us")
 		start = time.Now()
 		n := 0
 		v.Nodes(func(string, []byte, int64, *proto.StatPersisted) bool { n++; return true })
@@ -175,20 +175,20 @@ func BenchmarkMillion(b *testing.B) {
 	}
 }
 
-// BenchmarkSetDataWithView changes nodes in different parts of a tree of 100,000 nodes after a
-// view was taken. Most changes are the first one of their chunk, which must then be copied.
-func BenchmarkSetDataWithView(b *testing.B) {
+// BenchmarkSetDataWithImage changes nodes in different parts of a tree of 100,000 nodes after a
+// image was taken. Most changes are the first one of their chunk, which must then be copied.
+func BenchmarkSetDataWithImage(b *testing.B) {
 	t, paths := benchTree(b, 100_000)
 	hdr := header(proto.OpSetData, t.LastZxid())
 	data := make([]byte, 100)
 	var res Result
-	var view *View
+	var image *Image
 	var body []byte
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := range b.N {
 		if i%300 == 0 {
-			view = t.View()
+			image = t.Image()
 		}
 		hdr.Zxid++
 		txn := proto.SetDataTxn{Path: paths[i*331%len(paths)], Data: data, Version: int32(i)}
@@ -197,8 +197,8 @@ func BenchmarkSetDataWithView(b *testing.B) {
 			b.Fatal(err, res.Err)
 		}
 	}
-	if view.NumNodes() == 0 {
-		b.Fatal("empty view")
+	if image.NumNodes() == 0 {
+		b.Fatal("empty image")
 	}
 }
 
@@ -212,18 +212,18 @@ func BenchmarkChildList(b *testing.B) {
 	}
 }
 
-// BenchmarkViewNodes copies the data of a million nodes that were set in random order, as a
+// BenchmarkImageNodes copies the data of a million nodes that were set in random order, as a
 // snapshot does.
-func BenchmarkViewNodes(b *testing.B) {
+func BenchmarkImageNodes(b *testing.B) {
 	t, paths := benchTree(b, 1_000_000)
 	data := make([]byte, 100)
 	for i := range paths {
 		path := paths[i*7919%len(paths)]
 		t.setPayload(t.Lookup(path), path, data)
 	}
-	view := t.View()
+	image := t.Image()
 	for b.Loop() {
-		view.Nodes(func(_ string, d []byte, _ int64, _ *proto.StatPersisted) bool {
+		image.Nodes(func(_ string, d []byte, _ int64, _ *proto.StatPersisted) bool {
 			copy(data, d)
 			return true
 		})

@@ -20,8 +20,8 @@ type ChildList struct {
 	count  int
 }
 
-// ChildList returns the current children of n. It shares chunks with the tree, like a [View]. The
-// caller must exclude changes of the tree and other calls of ChildList, but not [Tree.View].
+// ChildList returns the current children of n. It shares chunks with the tree, like an [Image]. The
+// caller must exclude changes of the tree and other calls of ChildList, but not [Tree.Image].
 func (t *Tree) ChildList(n *Node) ChildList {
 	t.sharedWithList = true
 	return ChildList{slices.Clone(t.chunks), n.firstChild, int(n.numChildren)}

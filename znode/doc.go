@@ -1,5 +1,6 @@
 // Package znode implements the replicated state machine of a ZooKeeper server: the tree of znodes
 // and the transactions that change it.
+// This package is a part of the zebu server, and is not meant for other modules.
 //
 // [Planner] turns a client's request into a transaction, as ZooKeeper's PrepRequestProcessor does.
 // It checks the request against the tree and against all transactions that are planned but not
@@ -8,7 +9,7 @@
 //
 // The package does no I/O, reads no clock, starts no goroutines, takes no locks and uses no random
 // numbers. Any number of goroutines may read a Tree while none changes it; the caller must use a
-// lock for that. A [View] is immutable and needs no lock.
+// lock for that. An [Image] is immutable and needs no lock.
 //
 // Decoded paths and data alias the transaction's buffer. The tree copies what it keeps.
 package znode

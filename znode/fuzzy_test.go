@@ -13,7 +13,7 @@ func fuzzySnapshot(t *testing.T, tr *Tree, step func()) *Tree {
 	t.Helper()
 	l := NewLoader(tr.opts)
 	z := tr.LastZxid()
-	tr.View().ACLs(func(id int64, acl []proto.ACL) bool { return l.AddACL(id, acl) == nil })
+	tr.Image().ACLs(func(id int64, acl []proto.ACL) bool { return l.AddACL(id, acl) == nil })
 	var write func(path string)
 	write = func(path string) {
 		step()
@@ -73,7 +73,7 @@ func TestFuzzySnapshot(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := sameDump(dump(tr.View()), dump(loaded.View())); err != nil {
+		if err := sameDump(dump(tr.Image()), dump(loaded.Image())); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		check(t, loaded)

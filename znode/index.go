@@ -27,13 +27,13 @@ type shard struct {
 
 func newIndex() *index { return &index{seed: maphash.MakeSeed()} }
 
-func (x *index) hash(parent uint32, name string) uint64 {
-	h := maphash.String(x.seed, name) ^ uint64(parent)*0x9e3779b97f4a7c15
+func (ix *index) hash(parent uint32, name string) uint64 {
+	h := maphash.String(ix.seed, name) ^ uint64(parent)*0x9e3779b97f4a7c15
 	h ^= h >> 32
 	return h * 0xd6e8feb86659fd93
 }
 
-func (x *index) shard(h uint64) *shard { return &x.shards[h>>(64-shardBits)] }
+func (ix *index) shard(h uint64) *shard { return &ix.shards[h>>(64-shardBits)] }
 
 // slotOf returns the slot value of node idx with hash h. It uses the low bits of h, and the shard
 // number uses the high bits.

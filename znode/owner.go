@@ -61,43 +61,43 @@ func newOwned() owned {
 	return owned{sessions: map[proto.SessionID][]uint32{}, pos: map[uint32]uint32{}}
 }
 
-func (w *owned) add(kind ownerKind, owner proto.SessionID, idx uint32) {
+func (o *owned) add(kind ownerKind, owner proto.SessionID, idx uint32) {
 	switch kind {
 	case ownerSession:
-		l := w.sessions[owner]
-		w.pos[idx] = uint32(len(l))
-		w.sessions[owner] = append(l, idx)
-		w.ephemerals++
+		l := o.sessions[owner]
+		o.pos[idx] = uint32(len(l))
+		o.sessions[owner] = append(l, idx)
+		o.ephemerals++
 	case ownerContainer:
-		w.pos[idx] = uint32(len(w.containers))
-		w.containers = append(w.containers, idx)
+		o.pos[idx] = uint32(len(o.containers))
+		o.containers = append(o.containers, idx)
 	case ownerTTL:
-		w.pos[idx] = uint32(len(w.ttls))
-		w.ttls = append(w.ttls, idx)
+		o.pos[idx] = uint32(len(o.ttls))
+		o.ttls = append(o.ttls, idx)
 	}
 }
 
-func (w *owned) remove(kind ownerKind, owner proto.SessionID, idx uint32) {
+func (o *owned) remove(kind ownerKind, owner proto.SessionID, idx uint32) {
 	switch kind {
 	case ownerSession:
-		if l := w.removeFrom(w.sessions[owner], idx); len(l) == 0 {
-			delete(w.sessions, owner)
+		if l := o.removeFrom(o.sessions[owner], idx); len(l) == 0 {
+			delete(o.sessions, owner)
 		} else {
-			w.sessions[owner] = l
+			o.sessions[owner] = l
 		}
-		w.ephemerals--
+		o.ephemerals--
 	case ownerContainer:
-		w.containers = w.removeFrom(w.containers, idx)
+		o.containers = o.removeFrom(o.containers, idx)
 	case ownerTTL:
-		w.ttls = w.removeFrom(w.ttls, idx)
+		o.ttls = o.removeFrom(o.ttls, idx)
 	}
 }
 
 // removeFrom removes idx from l. It moves the last element to its place.
-func (w *owned) removeFrom(l []uint32, idx uint32) []uint32 {
-	p, last := w.pos[idx], l[len(l)-1]
+func (o *owned) removeFrom(l []uint32, idx uint32) []uint32 {
+	p, last := o.pos[idx], l[len(l)-1]
 	l[p] = last
-	w.pos[last] = p
-	delete(w.pos, idx)
+	o.pos[last] = p
+	delete(o.pos, idx)
 	return l[:len(l)-1]
 }

@@ -93,10 +93,10 @@ func (t *Tree) prefetchChildren(lookups []lookup) (sum uint32) {
 // prefetchSlots reads the slot at which each lookup starts. Its result has no meaning either.
 //
 //go:noinline
-func (x *index) prefetchSlots(lookups []lookup) (sum uint32) {
+func (ix *index) prefetchSlots(lookups []lookup) (sum uint32) {
 	for i := range lookups {
 		h := lookups[i].hash
-		if slots := x.shard(h).slots; len(slots) > 0 {
+		if slots := ix.shard(h).slots; len(slots) > 0 {
 			sum += uint32(slots[startPosition(slotOf(h, 0), uint32(len(slots)-1))])
 		}
 	}
@@ -108,12 +108,12 @@ func (x *index) prefetchSlots(lookups []lookup) (sum uint32) {
 // would wait for each.
 //
 //go:noinline
-func (v *View) prefetchPayloads(idx uint32) (next uint32, sum byte) {
+func (img *Image) prefetchPayloads(idx uint32) (next uint32, sum byte) {
 	var payloads [PrefetchSize]string
 	for i := 0; i < len(payloads) && idx != 0; i++ {
-		n := v.node(idx)
+		n := img.node(idx)
 		payloads[i] = n.payload
-		idx, _ = v.after(n)
+		idx, _ = img.after(n)
 	}
 	for _, p := range payloads {
 		if p != "" {
@@ -124,8 +124,8 @@ func (v *View) prefetchPayloads(idx uint32) (next uint32, sum byte) {
 }
 
 // firstWithHash returns the first node whose slot matches a hash, or 0.
-func (x *index) firstWithHash(h uint64) uint32 {
-	slots := x.shard(h).slots
+func (ix *index) firstWithHash(h uint64) uint32 {
+	slots := ix.shard(h).slots
 	if len(slots) == 0 {
 		return 0
 	}

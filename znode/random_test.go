@@ -25,77 +25,77 @@ func newRandomRequests(seed uint64) *randomRequests {
 	return &randomRequests{Rand: rand.New(rand.NewPCG(seed, 1)), closed: map[proto.SessionID]bool{}}
 }
 
-func pick[T any](g *randomRequests, of ...T) T { return of[g.IntN(len(of))] }
+func pick[T any](rr *randomRequests, of ...T) T { return of[rr.IntN(len(of))] }
 
-func (g *randomRequests) path() string {
+func (rr *randomRequests) path() string {
 	p := ""
-	for range 1 + g.IntN(3) {
-		p += "/" + pick(g, "a", "b", "c")
+	for range 1 + rr.IntN(3) {
+		p += "/" + pick(rr, "a", "b", "c")
 	}
-	return pick(g, p, p, p, p, p, p, p, "/", p+"/", "/zookeeper/"+p[1:], "/zookeeper", "/zookeeper/quota"+p, "", "x")
+	return pick(rr, p, p, p, p, p, p, p, "/", p+"/", "/zookeeper/"+p[1:], "/zookeeper", "/zookeeper/quota"+p, "", "x")
 }
 
-func (g *randomRequests) data() []byte {
-	return pick(g, nil, []byte{}, []byte("x"), []byte("some data"))
+func (rr *randomRequests) data() []byte {
+	return pick(rr, nil, []byte{}, []byte("x"), []byte("some data"))
 }
 
-func (g *randomRequests) version() int32 { return pick(g, -1, -1, -1, int32(0), 1, 2) }
+func (rr *randomRequests) version() int32 { return pick(rr, -1, -1, -1, int32(0), 1, 2) }
 
-func (g *randomRequests) acl() []proto.ACL {
+func (rr *randomRequests) acl() []proto.ACL {
 	world := proto.ID{Scheme: "world", ID: "anyone"}
-	return pick(g, openACL, openACL, openACL, openACL, []proto.ACL{{Perms: pick[int32](g, 1, 5, 15, 27, 31), ID: world}},
+	return pick(rr, openACL, openACL, openACL, openACL, []proto.ACL{{Perms: pick[int32](rr, 1, 5, 15, 27, 31), ID: world}},
 		[]proto.ACL{{Perms: 31, ID: proto.ID{Scheme: "auth"}}}, []proto.ACL{{Perms: 31, ID: proto.ID{Scheme: "digest", ID: "u:x"}}, {Perms: 1, ID: world}},
 		nil)
 }
 
 // sub returns an operation that is valid in a multi.
-func (g *randomRequests) sub() (proto.OpCode, []byte) {
-	switch g.IntN(9) {
+func (rr *randomRequests) sub() (proto.OpCode, []byte) {
+	switch rr.IntN(9) {
 	case 0, 1, 2:
-		r := proto.CreateRequest{Path: g.path(), Data: g.data(), ACL: g.acl(), Flags: pick[proto.CreateMode](g, 0, 0, 0, 1, 1, 2, 3, 4)}
-		return pick(g, proto.OpCreate, proto.OpCreate2), r.Append(nil)
+		r := proto.CreateRequest{Path: rr.path(), Data: rr.data(), ACL: rr.acl(), Flags: pick[proto.CreateMode](rr, 0, 0, 0, 1, 1, 2, 3, 4)}
+		return pick(rr, proto.OpCreate, proto.OpCreate2), r.Append(nil)
 	case 3:
-		if g.IntN(2) == 0 {
-			r := proto.CreateRequest{Path: g.path(), Data: g.data(), ACL: g.acl(), Flags: proto.Container}
+		if rr.IntN(2) == 0 {
+			r := proto.CreateRequest{Path: rr.path(), Data: rr.data(), ACL: rr.acl(), Flags: proto.Container}
 			return proto.OpCreateContainer, r.Append(nil)
 		}
-		r := proto.CreateTTLRequest{Path: g.path(), Data: g.data(), ACL: g.acl(), Flags: pick[proto.CreateMode](g, 5, 6), TTL: 1 + g.Int64N(5)}
+		r := proto.CreateTTLRequest{Path: rr.path(), Data: rr.data(), ACL: rr.acl(), Flags: pick[proto.CreateMode](rr, 5, 6), TTL: 1 + rr.Int64N(5)}
 		return proto.OpCreateTTL, r.Append(nil)
 	case 4, 5:
-		r := proto.PathVersion{Path: g.path(), Version: g.version()}
+		r := proto.PathVersion{Path: rr.path(), Version: rr.version()}
 		return proto.OpDelete, r.Append(nil)
 	case 6:
-		r := proto.PathVersion{Path: g.path(), Version: g.version()}
+		r := proto.PathVersion{Path: rr.path(), Version: rr.version()}
 		return proto.OpCheck, r.Append(nil)
 	}
-	r := proto.SetDataRequest{Path: g.path(), Data: g.data(), Version: g.version()}
+	r := proto.SetDataRequest{Path: rr.path(), Data: rr.data(), Version: rr.version()}
 	return proto.OpSetData, r.Append(nil)
 }
 
-func (g *randomRequests) next() Request {
-	g.cxid++
-	r := Request{Session: proto.SessionID(1 + g.IntN(3)), Cxid: g.cxid}
+func (rr *randomRequests) next() Request {
+	rr.cxid++
+	r := Request{Session: proto.SessionID(1 + rr.IntN(3)), Cxid: rr.cxid}
 	r.IDs = []proto.ID{{Scheme: "ip", ID: "127.0.0.1"}}
 	if r.Session == 1 {
 		r.IDs = append(r.IDs, proto.ID{Scheme: "digest", ID: "u:x"})
 	}
-	switch n := g.IntN(40); {
+	switch n := rr.IntN(40); {
 	case n < 1:
 		r.Op = proto.OpCloseSession
 	case n < 2:
-		r.Op, r.Body = proto.OpDeleteContainer, (&proto.PathRequest{Path: g.path()}).Append(nil)
+		r.Op, r.Body = proto.OpDeleteContainer, (&proto.PathRequest{Path: rr.path()}).Append(nil)
 	case n < 4:
-		a := proto.SetACLRequest{Path: g.path(), ACL: g.acl(), Version: g.version()}
+		a := proto.SetACLRequest{Path: rr.path(), ACL: rr.acl(), Version: rr.version()}
 		r.Op, r.Body = proto.OpSetACL, a.Append(nil)
 	case n < 8:
 		r.Op = proto.OpMulti
-		for range g.IntN(5) {
-			op, body := g.sub()
+		for range rr.IntN(5) {
+			op, body := rr.sub()
 			r.Body = append((&proto.MultiHeader{Op: op, Err: -1}).Append(r.Body), body...)
 		}
 		r.Body = (&proto.MultiHeader{Op: -1, Done: true, Err: -1}).Append(r.Body)
 	default:
-		r.Op, r.Body = g.sub()
+		r.Op, r.Body = rr.sub()
 		if r.Op == proto.OpCheck {
 			r.Op, r.Body = proto.OpCreateSession, []byte{0, 0, 0, 1}
 		}
@@ -110,14 +110,14 @@ type nodeState struct {
 	acl  []proto.ACL
 }
 
-func dump(v *View) map[string]nodeState {
+func dump(img *Image) map[string]nodeState {
 	acls := map[int64][]proto.ACL{-1: openACL}
-	v.ACLs(func(id int64, acl []proto.ACL) bool {
+	img.ACLs(func(id int64, acl []proto.ACL) bool {
 		acls[id] = acl
 		return true
 	})
 	all := map[string]nodeState{}
-	v.Nodes(func(path string, data []byte, aclID int64, st *proto.StatPersisted) bool {
+	img.Nodes(func(path string, data []byte, aclID int64, st *proto.StatPersisted) bool {
 		all[strings.Clone(path)] = nodeState{*st, bytes.Clone(data), acls[aclID]}
 		return true
 	})
@@ -144,7 +144,7 @@ func sameDump(a, b map[string]nodeState) error {
 // check compares all counters and lists of the tree with newly computed ones.
 func check(t *testing.T, tr *Tree) {
 	t.Helper()
-	all := dump(tr.View())
+	all := dump(tr.Image())
 	var digest uint64
 	size, eph, special, children := int64(1), 0, 0, map[string]int{}
 	refs := map[uint32]int{}
@@ -229,7 +229,7 @@ func apply(t *testing.T, tr *Tree, txn []byte, res *Result) {
 }
 
 // TestPlanAhead compares two planners. One has many outstanding transactions, and the other none.
-// Both must plan the same transactions with correct digests. A tree that is loaded from a view in
+// Both must plan the same transactions with correct digests. A tree that is loaded from an image in
 // between must behave like the original.
 func TestPlanAhead(t *testing.T) {
 	for seed := range uint64(60) {
@@ -266,9 +266,9 @@ func TestPlanAhead(t *testing.T) {
 			}
 			if z%200 == 0 && len(waiting) == 0 {
 				check(t, fast)
-				before := dump(fast.View())
+				before := dump(fast.Image())
 				fast = reload(t, fast, opts)
-				if err := sameDump(before, dump(fast.View())); err != nil {
+				if err := sameDump(before, dump(fast.Image())); err != nil {
 					t.Fatal(err)
 				}
 				pf = NewPlanner(fast)
@@ -279,7 +279,7 @@ func TestPlanAhead(t *testing.T) {
 		}
 		check(t, fast)
 		check(t, slow)
-		if err := sameDump(dump(slow.View()), dump(fast.View())); err != nil {
+		if err := sameDump(dump(slow.Image()), dump(fast.Image())); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		if len(pf.o.records) != 0 || len(pf.o.created) != 0 || len(pf.o.changes) != 0 {
@@ -291,7 +291,7 @@ func TestPlanAhead(t *testing.T) {
 // reload writes a tree to a snapshot and loads it again.
 func reload(t *testing.T, tr *Tree, opts Options) *Tree {
 	t.Helper()
-	v := tr.View()
+	v := tr.Image()
 	l := NewLoader(opts)
 	v.ACLs(func(id int64, acl []proto.ACL) bool { return l.AddACL(id, acl) == nil })
 	v.Nodes(func(path string, data []byte, aclID int64, st *proto.StatPersisted) bool {
@@ -310,14 +310,14 @@ func reload(t *testing.T, tr *Tree, opts Options) *Tree {
 	return loaded
 }
 
-// A view must not change when the tree does.
-func TestViewIsImmutable(t *testing.T) {
+// An image must not change when the tree does.
+func TestImageIsImmutable(t *testing.T) {
 	tr := New(Options{ExtendedTypes: true})
 	p := NewPlanner(tr)
 	g := newRandomRequests(99)
 	var res Result
 	type image struct {
-		v    *View
+		v    *Image
 		dump map[string]nodeState
 	}
 	var images []image
@@ -326,7 +326,7 @@ func TestViewIsImmutable(t *testing.T) {
 		apply(t, tr, p.Plan(nil, &r, z, proto.Millis(z)), &res)
 		p.Applied(z)
 		if g.IntN(100) == 0 {
-			v := tr.View()
+			v := tr.Image()
 			images = append(images, image{v, dump(v)})
 		}
 	}
@@ -340,8 +340,8 @@ func TestViewIsImmutable(t *testing.T) {
 	}
 }
 
-// The test reads a view without locks while the tree changes. It is meant for the race detector.
-func TestViewDuringWrites(t *testing.T) {
+// The test reads an image without locks while the tree changes. It is meant for the race detector.
+func TestImageDuringWrites(t *testing.T) {
 	tr := New(Options{ExtendedTypes: true})
 	p := NewPlanner(tr)
 	g := newRandomRequests(5)
@@ -352,7 +352,7 @@ func TestViewDuringWrites(t *testing.T) {
 		apply(t, tr, p.Plan(nil, &r, z, proto.Millis(z)), &res)
 		p.Applied(z)
 		if z%100 == 0 && z <= 2000 {
-			v := tr.View()
+			v := tr.Image()
 			want := dump(v)
 			running++
 			go func() { done <- sameDump(want, dump(v)) }()
@@ -368,7 +368,7 @@ func TestViewDuringWrites(t *testing.T) {
 	}
 }
 
-// With NoDigest, transactions and views have no digest.
+// With NoDigest, transactions and images have no digest.
 func TestNoDigest(t *testing.T) {
 	tr := New(Options{NoDigest: true})
 	p := NewPlanner(tr)

@@ -262,20 +262,20 @@ func (s *storyRunner) show(h *proto.TxnHeader, d *proto.Decoder) string {
 	return "multi " + strings.Join(l, "; ")
 }
 
-func (x *txn) show() string {
-	switch x.op {
+func (tx *txn) show() string {
+	switch tx.op {
 	case proto.OpError:
-		return "error " + x.err.String()
+		return "error " + tx.err.String()
 	case proto.OpCloseSession:
-		return fmt.Sprintf("closeSession %v", x.paths)
+		return fmt.Sprintf("closeSession %v", tx.paths)
 	case proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL:
-		return fmt.Sprintf("%v %s parentCVersion %d", x.op, x.path, x.version)
+		return fmt.Sprintf("%v %s parentCVersion %d", tx.op, tx.path, tx.version)
 	case proto.OpDelete, proto.OpDeleteContainer:
-		return fmt.Sprintf("%v %s", x.op, x.path)
+		return fmt.Sprintf("%v %s", tx.op, tx.path)
 	case proto.OpSetACL:
-		return fmt.Sprintf("%v %s %s version %d", x.op, x.path, showACL(x.acl), x.version)
+		return fmt.Sprintf("%v %s %s version %d", tx.op, tx.path, showACL(tx.acl), tx.version)
 	}
-	return fmt.Sprintf("%v %s version %d", x.op, x.path, x.version)
+	return fmt.Sprintf("%v %s version %d", tx.op, tx.path, tx.version)
 }
 
 // log applies a transaction that was not planned.

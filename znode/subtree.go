@@ -9,7 +9,7 @@ import (
 // Subtree is an immutable image of a node and its descendants, as a client with some identities
 // may see them. Another goroutine can use it while the tree changes.
 type Subtree struct {
-	view    *View
+	image   *Image
 	top     uint32
 	path    string // "" for the root
 	ids     []proto.ID
@@ -17,21 +17,21 @@ type Subtree struct {
 }
 
 // Subtree returns the image at path, or nil if there is no such node. It costs as much as
-// [Tree.View] and needs the same locking.
+// [Tree.Image] and needs the same locking.
 func (t *Tree) Subtree(path string, ids []proto.ID) *Subtree {
 	top := t.resolve(path)
 	if top == 0 {
 		return nil
 	}
-	return &Subtree{t.View(), top, t.pathOf(top), ids, &Tree{opts: t.opts}}
+	return &Subtree{t.Image(), top, t.pathOf(top), ids, &Tree{opts: t.opts}}
 }
 
 // Top returns the node at which the image begins.
-func (s *Subtree) Top() *Node { return s.view.node(s.top) }
+func (s *Subtree) Top() *Node { return s.image.node(s.top) }
 
 // Readable reports whether the client may read the data and the children of n.
 func (s *Subtree) Readable(n *Node) bool {
-	return s.options.Permits(s.view.acls[n.acl], proto.PermRead, s.ids)
+	return s.options.Permits(s.image.acls[n.acl], proto.PermRead, s.ids)
 }
 
 // Stat returns n's metadata as clients see it.
@@ -50,8 +50,8 @@ func (s *Subtree) firstChild(n *Node) uint32 {
 
 // Children yields the children of the top node in no particular order, if it is readable.
 func (s *Subtree) Children(yield func(*Node) bool) {
-	for idx := s.firstChild(s.Top()); idx != 0 && yield(s.view.node(idx)); {
-		idx = s.view.node(idx).next
+	for idx := s.firstChild(s.Top()); idx != 0 && yield(s.image.node(idx)); {
+		idx = s.image.node(idx).next
 	}
 }
 
@@ -60,12 +60,12 @@ func (s *Subtree) Children(yield func(*Node) bool) {
 func (s *Subtree) Descendants(yield func(path string, n *Node) bool) {
 	path, top := []byte(s.path), s.Top()
 	for idx := s.firstChild(top); idx != 0; {
-		n := s.view.node(idx)
+		n := s.image.node(idx)
 		path = append(append(path, '/'), n.Name()...)
 		if !yield(unsafe.String(unsafe.SliceData(path), len(path)), n) {
 			return
 		}
-		for idx = s.firstChild(n); idx == 0 && n != top; n = s.view.node(n.parent) {
+		for idx = s.firstChild(n); idx == 0 && n != top; n = s.image.node(n.parent) {
 			path, idx = path[:len(path)-len(n.Name())-1], n.next
 		}
 	}

@@ -9,12 +9,12 @@ import (
 
 const (
 	// chunkLen nodes fill an allocation of 8 KiB. A chunk of 64 nodes would need as much memory.
-	// Copying a chunk takes 2 µs, and creating a view of a million nodes 25 µs.
+	// Copying a chunk takes 2 µs, and creating an image of a million nodes 25 µs.
 	chunkLen = 73
 	root     = 1 // node number of the root; 0 means none
 )
 
-// chunk is the unit that a [View] shares with the tree.
+// chunk is the unit that an [Image] shares with the tree.
 type chunk [chunkLen]Node
 
 // node returns the node with the number idx. Without the comparison, the compiler would check for
@@ -98,7 +98,7 @@ func (t *Tree) addReserved() {
 
 func (t *Tree) node(idx uint32) *Node { return t.chunks[idx/chunkLen].node(idx) }
 
-// writable returns a node for writing. It first copies the node's chunk if a view may share it.
+// writable returns a node for writing. It first copies the node's chunk if an image may share it.
 func (t *Tree) writable(idx uint32) *Node {
 	if t.sharedWithList {
 		t.gen, t.sharedWithList = t.gen+1, false

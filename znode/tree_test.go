@@ -277,7 +277,7 @@ func TestACLTable(t *testing.T) {
 			c := proto.CreateTxn{Path: fmt.Sprintf("/%d", i), ACL: list(i % 10), ParentCVersion: -1}
 			run(proto.OpCreate, c.Append(nil))
 		}
-		v := tr.View()
+		v := tr.Image()
 		if n := v.NumACLs(); n != 11 { // 10 lists and that of the configuration node
 			t.Errorf("round %d: %d lists, want 11", round, n)
 		}
@@ -290,9 +290,9 @@ func TestACLTable(t *testing.T) {
 			run(proto.OpDelete, (&proto.DeleteTxn{Path: fmt.Sprintf("/%d", i)}).Append(nil))
 		}
 		if n := v.NumACLs(); n != 11 {
-			t.Errorf("round %d: the view's lists went from 11 to %d", round, n)
+			t.Errorf("round %d: the image's lists went from 11 to %d", round, n)
 		}
-		if n := tr.View().NumACLs(); n != 1 {
+		if n := tr.Image().NumACLs(); n != 1 {
 			t.Errorf("round %d: %d lists are left", round, n)
 		}
 	}
@@ -305,8 +305,8 @@ func TestChunkFillsItsAllocation(t *testing.T) {
 	if unsafe.Sizeof(uintptr(0)) < 8 {
 		t.Skip("chunkLen is chosen for 64-bit processors")
 	}
-	const room = 8<<10 - 8 // Go's allocator adds a header
-	if want := room / unsafe.Sizeof(Node{}); chunkLen != want {
+	const space = 8<<10 - 8 // Go's allocator adds a header
+	if want := space / unsafe.Sizeof(Node{}); chunkLen != want {
 		t.Errorf("chunkLen is %d, but there is room for %d nodes", chunkLen, want)
 	}
 }

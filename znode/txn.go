@@ -36,56 +36,56 @@ type txnDecoder struct {
 	close     proto.CloseSessionTxn
 }
 
-// decode decodes a transaction's body into x.txn, or into x.multi for a multi.
-func (x *txnDecoder) decode(h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder) error {
+// decode decodes a transaction's body into td.txn, or into td.multi for a multi.
+func (td *txnDecoder) decode(h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder) error {
 	switch op {
 	case proto.OpMulti:
-		x.multi.Decode(d)
+		td.multi.Decode(d)
 		return d.Err()
 	case proto.OpCreateSession:
-		x.txn = txn{op: op, timeout: d.Int32()}
+		td.txn = txn{op: op, timeout: d.Int32()}
 		return d.Err()
 	case proto.OpCloseSession:
-		x.decodeClose(d)
+		td.decodeClose(d)
 		return nil
 	case proto.OpCreate:
-		return x.decodeCreate(h, op, d, true)
+		return td.decodeCreate(h, op, d, true)
 	case proto.OpReconfig, proto.OpSetACL:
-		return x.decodeBody(h, op, d)
+		return td.decodeBody(h, op, d)
 	case proto.OpEtcd:
-		x.txn = txn{op: op, data: d.Buf()}
+		td.txn = txn{op: op, data: d.Buf()}
 		return d.Err()
 	}
-	return x.decodeSub(h, op, d)
+	return td.decodeSub(h, op, d)
 }
 
 // decodeSub decodes the types that can be part of a multi.
 //
 // A check outside a multi changes nothing. Clients could write one to the logs of ZooKeeper before
 // 3.8.5 and 3.9.3, and these servers could not restart.
-func (x *txnDecoder) decodeSub(h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder) error {
+func (td *txnDecoder) decodeSub(h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder) error {
 	switch op {
 	case proto.OpCreate, proto.OpCreate2:
-		return x.decodeCreate(h, op, d, false)
+		return td.decodeCreate(h, op, d, false)
 	case proto.OpCreateContainer, proto.OpCreateTTL, proto.OpDelete, proto.OpDeleteContainer,
 		proto.OpSetData, proto.OpCheck, proto.OpError:
-		return x.decodeBody(h, op, d)
+		return td.decodeBody(h, op, d)
 	}
 	return errTxnType
 }
 
-func (x *txnDecoder) decodeBody(h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder) error {
-	t := &x.txn
+func (td *txnDecoder) decodeBody(h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder) error {
+	t := &td.txn
 	*t = txn{op: op}
 	switch op {
 	case proto.OpCreateContainer:
-		r := &x.container
+		r := &td.container
 		r.Decode(d)
 		t.path, t.data, t.acl, t.version = r.Path, r.Data, r.ACL, r.ParentCVersion
 		t.owner = proto.ContainerOwner
 		return checkCreate(t.path, d)
 	case proto.OpCreateTTL:
-		r := &x.ttl
+		r := &td.ttl
 		r.Decode(d)
 		t.path, t.data, t.acl, t.version = r.Path, r.Data, r.ACL, r.ParentCVersion
 		t.owner = ttlOwner(r.TTL)
@@ -95,7 +95,7 @@ func (x *txnDecoder) decodeBody(h *proto.TxnHeader, op proto.OpCode, d *proto.De
 	case proto.OpSetData, proto.OpReconfig:
 		t.path, t.data, t.version = d.Str(), d.Buf(), d.Int32()
 	case proto.OpSetACL:
-		r := &x.setACL
+		r := &td.setACL
 		r.Decode(d)
 		t.path, t.acl, t.version = r.Path, r.ACL, r.Version
 	case proto.OpCheck:
@@ -108,11 +108,11 @@ func (x *txnDecoder) decodeBody(h *proto.TxnHeader, op proto.OpCode, d *proto.De
 
 // decodeCreate decodes a create or create2 transaction. If v0 is set, it also accepts the old
 // format without parentCVersion (docs/protocol/files.md#transactions).
-func (x *txnDecoder) decodeCreate(
+func (td *txnDecoder) decodeCreate(
 	h *proto.TxnHeader, op proto.OpCode, d *proto.Decoder, v0 bool,
 ) error {
 	start := *d
-	r := &x.create
+	r := &td.create
 	r.Decode(d)
 	if v0 && errors.Is(d.Err(), proto.ErrShort) {
 		*d = start
@@ -126,9 +126,9 @@ func (x *txnDecoder) decodeCreate(
 		}
 		r.Ephemeral, r.ParentCVersion = d.Bool(), -1
 	}
-	x.txn = txn{op: op, path: r.Path, data: r.Data, acl: r.ACL, version: r.ParentCVersion}
+	td.txn = txn{op: op, path: r.Path, data: r.Data, acl: r.ACL, version: r.ParentCVersion}
 	if r.Ephemeral {
-		x.txn.owner = h.ClientID
+		td.txn.owner = h.ClientID
 	}
 	return checkCreate(r.Path, d)
 }
@@ -147,8 +147,8 @@ func checkCreate(path string, d *proto.Decoder) error {
 // decodeClose decodes a closeSession transaction. Some transactions have no list of paths: those of
 // older releases, and those of servers with closeSessionTxn.enabled=false. The latter can contain a
 // digest, which must not be decoded as a list.
-func (x *txnDecoder) decodeClose(d *proto.Decoder) {
-	x.txn = txn{op: proto.OpCloseSession}
+func (td *txnDecoder) decodeClose(d *proto.Decoder) {
+	td.txn = txn{op: proto.OpCloseSession}
 	start := *d
 	n := d.Remaining()
 	onlyDigest := n == digestLen && d.Int32() == proto.DigestVersion
@@ -156,10 +156,10 @@ func (x *txnDecoder) decodeClose(d *proto.Decoder) {
 	if n == 0 || onlyDigest {
 		return
 	}
-	x.close.Decode(d)
+	td.close.Decode(d)
 	if d.Err() != nil {
 		*d = proto.NewDecoder(nil)
 		return
 	}
-	x.txn.paths = x.close.Paths
+	td.txn.paths = td.close.Paths
 }

@@ -25,12 +25,12 @@ func BadgerKeys(dataDir string, opt mvcc.Options, log *zap.Logger) *Keys {
 // badger is the [Engine] of a server.
 type badger struct{ log *zap.Logger }
 
-func (e badger) Open(dir string) (Storage, error) {
-	b, err := backend.Open(dir, e.log)
+func (b badger) Open(dir string) (Storage, error) {
+	db, err := backend.Open(dir, b.log)
 	if err != nil {
 		return nil, err
 	}
-	return &backend.Shared{Backend: b}, nil
+	return &backend.Shared{Backend: db}, nil
 }
 
 func (badger) Inspect(dir string) (Summary, error) {

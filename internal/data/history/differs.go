@@ -10,9 +10,9 @@ import (
 // writes that no other server has, so its directory is kept when it is replaced.
 const differsName = "DIFFERS"
 
-// SetDiffers records whether p is known to differ; see [replica.KeyState.Differs].
-func (k *Keys) SetDiffers(p *KeySpace, differs bool) error {
-	path := filepath.Join(p.Dir, differsName)
+// SetDiffers records whether s is known to differ; see [replica.KeyState.Differs].
+func (k *Keys) SetDiffers(s *KeySpace, differs bool) error {
+	path := filepath.Join(s.Dir, differsName)
 	if differs {
 		return vfs.ReplaceFile(k.FS, path, nil)
 	}
@@ -31,8 +31,11 @@ func (k *Keys) removeDir(dir string) error {
 	return k.Engine.Remove(dir)
 }
 
-// Kept returns the directories of the key spaces that differed and have been replaced.
-func (k *Keys) Kept() (kept []string, err error) {
+// Kept calls [Keys.ReplacedDirs].
+func (k *Keys) Kept() ([]string, error) { return k.ReplacedDirs() }
+
+// ReplacedDirs returns the directories of the key spaces that differed and have been replaced.
+func (k *Keys) ReplacedDirs() (kept []string, err error) {
 	current, err := k.current()
 	if err != nil {
 		return nil, err

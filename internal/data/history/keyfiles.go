@@ -40,7 +40,7 @@ type pointer struct {
 	zxid proto.Zxid
 }
 
-func (p *KeySpace) pointer(z proto.Zxid) pointer { return pointer{filepath.Base(p.Dir), z} }
+func (s *KeySpace) pointer(z proto.Zxid) pointer { return pointer{filepath.Base(s.Dir), z} }
 
 var errMalformed = errors.New("expected the name of a directory and a zxid")
 
@@ -96,10 +96,10 @@ func (k *Keys) synced() (pointer, error) {
 	return p, err
 }
 
-// record records that p is in use and has been synced at z. CURRENT comes first: etcdBegun without
+// record records that s is in use and has been synced at z. CURRENT comes first: etcdBegun without
 // it means that the keys are lost.
-func (k *Keys) record(p *KeySpace, z proto.Zxid) error {
-	if err := k.writePointer(k.path(currentName), p.pointer(z)); err != nil {
+func (k *Keys) record(s *KeySpace, z proto.Zxid) error {
+	if err := k.writePointer(k.path(currentName), s.pointer(z)); err != nil {
 		return err
 	}
 	begun, err := k.exists(k.begunFile())
@@ -109,7 +109,7 @@ func (k *Keys) record(p *KeySpace, z proto.Zxid) error {
 	if err != nil {
 		return err
 	}
-	return k.writePointer(k.syncedFile(), pointer{p.id, z})
+	return k.writePointer(k.syncedFile(), pointer{s.id, z})
 }
 
 // readID returns the id of the key space in a directory, which must exist, or "" if it has none.
@@ -121,9 +121,9 @@ func (k *Keys) readID(dir string) (string, error) {
 	return strings.TrimSpace(text), err
 }
 
-func (k *Keys) setID(p *KeySpace, id string) error {
-	p.id = id
-	return vfs.ReplaceFile(k.FS, filepath.Join(p.Dir, idName), []byte(id+"\n"))
+func (k *Keys) setID(s *KeySpace, id string) error {
+	s.id = id
+	return vfs.ReplaceFile(k.FS, filepath.Join(s.Dir, idName), []byte(id+"\n"))
 }
 
 // unusedDir returns a path for a key space that begins at z.
@@ -167,14 +167,14 @@ func (k *Keys) dirs() (dirs []string, err error) {
 	return dirs, err
 }
 
-// cleanUp removes what a server that starts with p no longer needs.
-func (k *Keys) cleanUp(p *KeySpace) error {
+// cleanUp removes what a server that starts with s no longer needs.
+func (k *Keys) cleanUp(s *KeySpace) error {
 	names, err := k.dirs()
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		if name == filepath.Base(p.Dir) {
+		if name == filepath.Base(s.Dir) {
 			continue
 		}
 		if err := k.removeDir(k.path(name)); err != nil {

@@ -83,20 +83,20 @@ func (k *Keys) open(dir string) (*KeySpace, error) {
 	return k.load(&KeySpace{Dir: dir, id: id}, nil)
 }
 
-func (k *Keys) load(p *KeySpace, fill func(Storage) error) (_ *KeySpace, err error) {
-	if p.Storage, err = k.Engine.Open(p.Dir); err != nil {
+func (k *Keys) load(s *KeySpace, fill func(Storage) error) (_ *KeySpace, err error) {
+	if s.Storage, err = k.Engine.Open(s.Dir); err != nil {
 		return nil, err
 	}
 	if fill != nil {
-		err = fill(p.Storage)
+		err = fill(s.Storage)
 	}
 	if err == nil {
-		p.Store, err = mvcc.Open(p.Storage, k.Options)
+		s.Store, err = mvcc.Open(s.Storage, k.Options)
 	}
 	if err != nil {
-		return nil, errors.Join(err, p.Close())
+		return nil, errors.Join(err, s.Close())
 	}
-	return p, nil
+	return s, nil
 }
 
 // Create makes a key space in a new directory that is named after z. fill, which may be nil, writes
@@ -106,81 +106,81 @@ func (k *Keys) Create(z proto.Zxid, fill func(Storage) error) (*KeySpace, error)
 	if err != nil {
 		return nil, err
 	}
-	p := &KeySpace{Dir: dir}
-	if err = k.setID(p, k.Engine.NewID()); err == nil {
-		p, err = k.load(p, fill)
+	s := &KeySpace{Dir: dir}
+	if err = k.setID(s, k.Engine.NewID()); err == nil {
+		s, err = k.load(s, fill)
 	}
 	if err != nil {
 		return nil, errors.Join(err, k.Engine.Remove(dir))
 	}
-	return p, nil
+	return s, nil
 }
 
-// Use makes p durable, and the key space in use. The caller must be its only user.
-func (k *Keys) Use(p *KeySpace) error {
-	if err := p.commitAll(); err != nil {
+// Use makes s durable, and the key space in use. The caller must be its only user.
+func (k *Keys) Use(s *KeySpace) error {
+	if err := s.commitAll(); err != nil {
 		return err
 	}
-	if err := k.Sync(p); err != nil {
+	if err := k.Sync(s); err != nil {
 		return err
 	}
 	return k.remove(k.path(nextName))
 }
 
 // Sync makes the committed batches of the key space in use durable, and records their zxid.
-func (k *Keys) Sync(p *KeySpace) error {
-	synced, err := p.Storage.Sync()
+func (k *Keys) Sync(s *KeySpace) error {
+	synced, err := s.Storage.Sync()
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrSyncFailed, err)
 	}
-	return k.record(p, synced)
+	return k.record(s, synced)
 }
 
 // prepare brings a received key space to the zxid of its snapshot and makes it durable. From then
 // on, Recover uses it if it finds that snapshot.
-func (k *Keys) prepare(p *KeySpace, tail []replica.EtcdTxn, z proto.Zxid) error {
+func (k *Keys) prepare(s *KeySpace, tail []replica.EtcdTxn, z proto.Zxid) error {
 	for _, t := range tail {
-		if err := p.apply(t); err != nil {
+		if err := s.apply(t); err != nil {
 			return err
 		}
 	}
-	p.Store.Advance(z)
-	if err := p.commitAll(); err != nil {
+	s.Store.Advance(z)
+	if err := s.commitAll(); err != nil {
 		return err
 	}
-	if _, err := p.Storage.Sync(); err != nil {
+	if _, err := s.Storage.Sync(); err != nil {
 		return err
 	}
-	return k.writePointer(k.path(nextName), p.pointer(z))
+	return k.writePointer(k.path(nextName), s.pointer(z))
 }
 
 // Discard closes a key space that is not in use. It removes its directory, unless
 // [Keys.SetDiffers] has marked it.
-func (k *Keys) Discard(p *KeySpace) error { return errors.Join(p.Close(), k.removeDir(p.Dir)) }
+func (k *Keys) Discard(s *KeySpace) error { return errors.Join(s.Close(), k.removeDir(s.Dir)) }
 
 // Close closes the storage.
-func (p *KeySpace) Close() error { return p.Storage.Close() }
+func (s *KeySpace) Close() error { return s.Storage.Close() }
 
 // Commit writes the collected changes. The caller must be the only user of the key space.
-func (p *KeySpace) Commit() error { return p.commit(p.Store.Take) }
+func (s *KeySpace) Commit() error { return s.commit(s.Store.Take) }
 
 // commitAll is like Commit, but also writes the zxid if nothing else has changed.
-func (p *KeySpace) commitAll() error { return p.commit(p.Store.ForceTake) }
+func (s *KeySpace) commitAll() error { return s.commit(s.Store.ForceTake) }
 
-func (p *KeySpace) commit(take func() *mvcc.Batch) error {
+func (s *KeySpace) commit(take func() *mvcc.Batch) error {
 	for b := take(); b != nil; b = take() {
-		if err := p.Storage.Commit(b); err != nil {
+		if err := s.Storage.Commit(b); err != nil {
 			return err
 		}
-		p.Store.Stored(b)
+		s.Store.Stored(b)
 	}
 	return nil
 }
 
 // apply applies a transaction and writes the changes.
-func (p *KeySpace) apply(t replica.EtcdTxn) error {
-	if _, err := p.Store.Apply(t.Zxid, t.Record); err != nil {
+func (s *KeySpace) apply(t replica.EtcdTxn) error {
+	if _, err := s.Store.Apply(t.Zxid, t.Record); err != nil {
 		return err
 	}
-	return p.Commit()
+	return s.Commit()
 }

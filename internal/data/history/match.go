@@ -27,7 +27,7 @@ type plan struct {
 }
 
 // open opens a key space that exists. The error is a [KeysError] if it is missing or damaged.
-func (r *recovery) open(name string) (*candidate, error) {
+func (r *recoverer) open(name string) (*candidate, error) {
 	k := r.h.Keys
 	c := &candidate{dir: k.path(name)}
 	var err error
@@ -51,7 +51,7 @@ func (r *recovery) open(name string) (*candidate, error) {
 
 // openCurrent opens the key space that CURRENT names. It comes before the log is read, so that
 // transactions which the keys contain need no memory.
-func (r *recovery) openCurrent() {
+func (r *recoverer) openCurrent() {
 	k := r.h.Keys
 	current, err := k.current()
 	var c *candidate
@@ -66,7 +66,7 @@ func (r *recovery) openCurrent() {
 }
 
 // match returns the plan for the keys. The error is a [KeysError] if there are no usable ones.
-func (r *recovery) match() (p plan, err error) {
+func (r *recoverer) match() (p plan, err error) {
 	k := r.h.Keys
 	if p.synced, err = k.synced(); err != nil {
 		return p, err
@@ -108,7 +108,7 @@ func (p plan) sameID() bool {
 
 // received returns the key space of a leader's snapshot, if Install was interrupted after that
 // snapshot had replaced the history. Otherwise it returns nil.
-func (r *recovery) received() (*candidate, error) {
+func (r *recoverer) received() (*candidate, error) {
 	k, z := r.h.Keys, r.Info.SnapshotZxid
 	if !r.Info.HasSnapshot {
 		return nil, nil
@@ -142,7 +142,7 @@ func (r *recovery) received() (*candidate, error) {
 }
 
 // compare compares the keys of a plan with the history. It returns nil if they belong together.
-func (r *recovery) compare(p plan) (*KeysError, error) {
+func (r *recoverer) compare(p plan) (*KeysError, error) {
 	k, c, last := r.h.Keys, p.from, r.Replica.Applied()
 	gap, err := r.findGap(p)
 	if c == nil || err != nil {
@@ -172,7 +172,7 @@ func (r *recovery) compare(p plan) (*KeysError, error) {
 }
 
 // findGap returns a problem if etcd transactions between the keys and the snapshot may be missing.
-func (r *recovery) findGap(p plan) (*KeysError, error) {
+func (r *recoverer) findGap(p plan) (*KeysError, error) {
 	c, snapshot := p.from, r.Info.SnapshotZxid
 	if c == nil {
 		c = &candidate{Summary: Summary{Empty: true}}
@@ -208,7 +208,7 @@ func (r *recovery) findGap(p plan) (*KeysError, error) {
 const recentLogBytes = 4 << 30
 
 // wasUsed reports whether the recent logs have an etcd transaction.
-func (r *recovery) wasUsed() (bool, error) {
+func (r *recoverer) wasUsed() (bool, error) {
 	if r.Replica.EtcdWaiting() > 0 {
 		return true, nil
 	}
@@ -222,7 +222,7 @@ func (r *recovery) wasUsed() (bool, error) {
 
 // findUnlogged returns a problem if keys without a known id cannot have come from this history: the
 // logs go back to the first transaction, and have none of the etcd API up to the end of the keys.
-func (r *recovery) findUnlogged(c *candidate) (*KeysError, error) {
+func (r *recoverer) findUnlogged(c *candidate) (*KeysError, error) {
 	if first, err := r.h.Store.LogsBeginAtZero(); !first || err != nil {
 		return nil, err
 	}
@@ -235,7 +235,7 @@ func (r *recovery) findUnlogged(c *candidate) (*KeysError, error) {
 
 // scan reports whether the logs have all transactions in (after, through], and whether they have
 // one of the etcd API there.
-func (r *recovery) scan(after, through proto.Zxid) (complete, found bool, err error) {
+func (r *recoverer) scan(after, through proto.Zxid) (complete, found bool, err error) {
 	complete, err = r.h.Store.Scan(after, through, func(hdr *proto.TxnHeader, _ []byte) error {
 		found = found || hdr.Type == proto.OpEtcd
 		return nil
@@ -246,7 +246,7 @@ func (r *recovery) scan(after, through proto.Zxid) (complete, found bool, err er
 var errFound = errors.New("found")
 
 // find is like scan, but stops at the first etcd transaction.
-func (r *recovery) find(after, through proto.Zxid) (complete, found bool, err error) {
+func (r *recoverer) find(after, through proto.Zxid) (complete, found bool, err error) {
 	complete, err = r.h.Store.Scan(after, through, func(hdr *proto.TxnHeader, _ []byte) error {
 		if hdr.Type == proto.OpEtcd {
 			return errFound

@@ -29,8 +29,8 @@ type Recovered struct {
 	BadKeys *KeysError // why its keys cannot be used, or nil
 }
 
-// recovery is one call of Recover or Check.
-type recovery struct {
+// recoverer has the state of one call of Recover or Check.
+type recoverer struct {
 	h *History
 	Recovered
 	now    replica.Clock
@@ -45,9 +45,35 @@ type recovery struct {
 }
 
 // Recover reads the state up to the last transaction in the log, and completes what a crash has
-// interrupted. The replica of a standalone server leads. The caller must close Recovered.Keys.
+// interrupted. The caller must close Recovered.Keys. These are the steps:
+//
+//  1. It opens the key space that CURRENT names. This comes first, so that step 2 need not keep the
+//     etcd transactions that the keys already contain.
+//  2. It loads the newest valid snapshot and replays the later transactions; see
+//     [storage.Store.Restore]. If the files are damaged or the logs are gone, a member with peers
+//     records on disk that its history is incomplete, and continues with an empty replica.
+//  3. A member reads its epochs.
+//  4. It chooses the key space that belongs to the history, as the package comment describes. It
+//     brings these keys up to the snapshot, and on a standalone server up to the end of the log.
+//     Then it syncs them, makes CURRENT name them, and removes key spaces that are not needed.
+//  5. A member reads which voters have written its history. A standalone server records that it
+//     writes the history, and its replica begins to lead.
+//  6. It writes a snapshot if there is none yet, or if step 5 has removed ephemeral nodes of
+//     unknown sessions.
+//
+// Steps 1 and 4 are skipped if the etcd API is off. These invariants hold:
+//
+//   - The replica's state is durable. A crash at any step loses nothing, and the next call begins
+//     again with step 1.
+//   - A member's accepted epoch is at least its current epoch, and that is at least the epoch of
+//     its last transaction.
+//   - A member's keys get no transaction that follows the snapshot. A leader may still truncate
+//     those, and keys cannot be rolled back. They wait in the replica until service begins.
+//   - A loss that is detected is never hidden. A member with peers has Disk.Lost set, and does not
+//     vote until it has a leader's state. For any other server Recover fails, unless the operator
+//     has accepted the loss.
 func (h *History) Recover(now replica.Clock) (*Recovered, error) {
-	r := &recovery{h: h, now: now}
+	r := &recoverer{h: h, now: now}
 	if err := r.run(); err != nil {
 		r.Keys = nil
 		return nil, errors.Join(err, r.closeUnused())
@@ -61,7 +87,7 @@ func (h *History) Recover(now replica.Clock) (*Recovered, error) {
 // The files may need a repair before they can be read, for example after a crash during Install.
 // Then Check cannot judge them, and reports nothing.
 func (h *History) Check() (*Recovered, error) {
-	r := &recovery{h: h, dryRun: true}
+	r := &recoverer{h: h, dryRun: true}
 	if err := r.run(); err != nil && !errors.Is(err, vfs.ErrReadOnly) {
 		return nil, err
 	}
@@ -69,9 +95,9 @@ func (h *History) Check() (*Recovered, error) {
 }
 
 // CheckKeys is the part of [History.Check] that needs no logs: it returns an error if the current
-// key space is missing or damaged, or has no room.
+// key space is missing or damaged, or has no space.
 func (k *Keys) CheckKeys() error {
-	r := &recovery{h: &History{Keys: k}, dryRun: true}
+	r := &recoverer{h: &History{Keys: k}, dryRun: true}
 	r.openCurrent()
 	if errors.Is(r.currentErr, ErrNoKeys) {
 		_, err := k.Engine.Inspect(k.path("0"))
@@ -80,7 +106,8 @@ func (k *Keys) CheckKeys() error {
 	return r.currentErr
 }
 
-func (r *recovery) run() error {
+// run carries out the steps of [History.Recover]. A dry run ends when step 4 has chosen the keys.
+func (r *recoverer) run() error {
 	if r.h.Keys != nil {
 		r.openCurrent()
 	}
@@ -120,7 +147,7 @@ func (r *recovery) run() error {
 }
 
 // readHistory is readLog, unless a member has lost all its logs.
-func (r *recovery) readHistory() error {
+func (r *recoverer) readHistory() error {
 	lost, err := r.h.lostLogs()
 	if err != nil {
 		return err
@@ -143,7 +170,7 @@ func (r *recovery) readHistory() error {
 }
 
 // readLog reads the snapshot and the logs into a new replica.
-func (r *recovery) readLog() (err error) {
+func (r *recoverer) readLog() (err error) {
 	rep := r.newReplica()
 	if r.current != nil {
 		rep.EtcdSeen(r.current.Applied)
@@ -179,7 +206,7 @@ func (r *recovery) readLog() (err error) {
 	return withLogAdvice(err)
 }
 
-func (r *recovery) newReplica() *replica.Replica {
+func (r *recoverer) newReplica() *replica.Replica {
 	rep := replica.New(r.h.Replica)
 	rep.Advance(r.now)
 	r.Replica, r.Disk.Log, r.Bytes = rep, zab.NewCommitLog(r.h.CommitLog), 0
@@ -189,7 +216,7 @@ func (r *recovery) newReplica() *replica.Replica {
 // withoutHistory starts a member whose logs or snapshots are damaged. It records on disk that the
 // history is incomplete, and starts with an empty replica. Package zab explains why no acknowledged
 // write is lost.
-func (r *recovery) withoutHistory(reason string) error {
+func (r *recoverer) withoutHistory(reason string) error {
 	r.newReplica()
 	r.Damage, r.Info = reason, storage.Restored{Empty: true, LastZxid: -1}
 	if err := r.h.Store.SetIncomplete(reason); err != nil {
@@ -201,7 +228,7 @@ func (r *recovery) withoutHistory(reason string) error {
 	return nil
 }
 
-func (r *recovery) readEpochs() (err error) {
+func (r *recoverer) readEpochs() (err error) {
 	d := &r.Disk
 	switch {
 	case !r.h.Member:
@@ -215,7 +242,7 @@ func (r *recovery) readEpochs() (err error) {
 }
 
 // recoverVoting reads who has written the history, or records that a standalone server does.
-func (r *recovery) recoverVoting() (err error) {
+func (r *recoverer) recoverVoting() (err error) {
 	if !r.h.Member {
 		return voting.SetStandalone(r.h.Store)
 	}
@@ -227,7 +254,7 @@ func (r *recovery) recoverVoting() (err error) {
 }
 
 // recoverKeys gives the replica the key space that belongs to its history.
-func (r *recovery) recoverKeys() error {
+func (r *recoverer) recoverKeys() error {
 	p, err := r.match()
 	var bad *KeysError
 	if errors.As(err, &bad) && r.h.hasPeers() {
@@ -238,7 +265,7 @@ func (r *recovery) recoverKeys() error {
 		return err
 	}
 	if r.dryRun {
-		return r.checkRoom(p)
+		return r.checkSpace(p)
 	}
 	if p.accepted != nil {
 		r.h.log().Warn("found the file "+acceptName+": using the etcd keys as they are",
@@ -270,15 +297,15 @@ func (r *recovery) recoverKeys() error {
 
 // forgetAcceptance removes an acceptEtcdKeys that has had no effect. Otherwise it would
 // accept a later loss.
-func (r *recovery) forgetAcceptance() error {
+func (r *recoverer) forgetAcceptance() error {
 	if r.dryRun {
 		return nil
 	}
 	return r.h.Keys.remove(r.h.Keys.acceptFile())
 }
 
-// checkRoom returns an error if there is no room for a new key space.
-func (r *recovery) checkRoom(p plan) error {
+// checkSpace returns an error if there is no space for a new key space.
+func (r *recoverer) checkSpace(p plan) error {
 	if p.from != nil {
 		return nil
 	}
@@ -291,7 +318,7 @@ func (r *recovery) checkRoom(p plan) error {
 }
 
 // openPlanned returns the key space of a plan, which has an id.
-func (r *recovery) openPlanned(p plan) (*KeySpace, error) {
+func (r *recoverer) openPlanned(p plan) (*KeySpace, error) {
 	k := r.h.Keys
 	if p.from == nil {
 		if err := k.remove(k.syncedFile()); err != nil { // it has the id of other keys
@@ -316,7 +343,7 @@ func (r *recovery) openPlanned(p plan) (*KeySpace, error) {
 }
 
 // align makes the key space and the replica agree, and attaches the one to the other.
-func (r *recovery) align(space *KeySpace) error {
+func (r *recoverer) align(space *KeySpace) error {
 	if !r.h.hasPeers() && space.Store.Applied() > r.Replica.Applied() {
 		if err := r.skipTo(space.Store.Applied()); err != nil {
 			return err
@@ -348,7 +375,7 @@ func (r *recovery) align(space *KeySpace) error {
 
 // catchUp brings the keys to the zxid of the snapshot. It applies the etcd transactions that the
 // logs have up to there.
-func (r *recovery) catchUp(space *KeySpace) error {
+func (r *recoverer) catchUp(space *KeySpace) error {
 	from, to := space.Store.Applied(), r.Info.SnapshotZxid
 	if from >= to {
 		return nil
@@ -377,7 +404,7 @@ func (r *recovery) catchUp(space *KeySpace) error {
 
 // skipTo makes the history of a server without peers continue after z. The keys would ignore
 // transactions up to z.
-func (r *recovery) skipTo(z proto.Zxid) error {
+func (r *recoverer) skipTo(z proto.Zxid) error {
 	if r.h.Member && r.Disk.AcceptedEpoch < z.Epoch() {
 		if err := r.h.Store.SetAcceptedEpoch(z.Epoch()); err != nil {
 			return err
@@ -398,10 +425,10 @@ type imageAt struct {
 	zxid proto.Zxid
 }
 
-func (m imageAt) Zxid() proto.Zxid { return m.zxid }
+func (i imageAt) Zxid() proto.Zxid { return i.zxid }
 
 // closeUnused closes all key spaces except the one in the result.
-func (r *recovery) closeUnused() (err error) {
+func (r *recoverer) closeUnused() (err error) {
 	r.opened = slices.DeleteFunc(r.opened, func(c *candidate) bool {
 		if c.space != nil && c.space == r.Keys {
 			return false

@@ -61,27 +61,27 @@ func (h *History) Receive(
 	if err := readSignature(r); err != nil || !withKeys {
 		return nil, err
 	}
-	p, err := h.Keys.receive(r, z)
+	space, err := h.Keys.receive(r, z)
 	if err != nil {
 		return nil, err
 	}
-	l.Etcd = p.Store
-	return p, nil
+	l.Etcd = space.Store
+	return space, nil
 }
 
 // receive writes what [SendKeys] has sent to a new directory.
 func (k *Keys) receive(r *bufio.Reader, z proto.Zxid) (*KeySpace, error) {
-	p, err := k.Create(z, func(s Storage) error {
+	space, err := k.Create(z, func(s Storage) error {
 		_, err := s.Import(r)
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("receive the etcd key space: %w", err)
 	}
-	if err := p.receiveTail(r); err != nil {
-		return nil, errors.Join(fmt.Errorf("receive the etcd key space: %w", err), k.Discard(p))
+	if err := space.receiveTail(r); err != nil {
+		return nil, errors.Join(fmt.Errorf("receive the etcd key space: %w", err), k.Discard(space))
 	}
-	return p, nil
+	return space, nil
 }
 
 func readSignature(r io.Reader) error {
@@ -99,7 +99,7 @@ func readSignature(r io.Reader) error {
 // receiveTail applies the transactions after the image. They may not be committed yet. That is
 // safe: if the ensemble continues without them, [History.Truncate] refuses, and this server gets a
 // new snapshot.
-func (p *KeySpace) receiveTail(r io.Reader) error {
+func (s *KeySpace) receiveTail(r io.Reader) error {
 	var head [16]byte
 	if _, err := io.ReadFull(r, head[:8]); err != nil {
 		return err
@@ -117,7 +117,7 @@ func (p *KeySpace) receiveTail(r io.Reader) error {
 			err = io.ErrUnexpectedEOF
 		}
 		if err == nil {
-			err = p.apply(replica.EtcdTxn{Zxid: z, Record: record})
+			err = s.apply(replica.EtcdTxn{Zxid: z, Record: record})
 		}
 		if err != nil {
 			return err
