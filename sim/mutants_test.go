@@ -5,7 +5,6 @@ package sim
 import (
 	"fmt"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -59,7 +58,6 @@ func fails(run func(testing.TB)) string {
 // TestMutants puts back each bug, and fails if the simulation does not find it. It needs the patched
 // source, with which "make mutants" runs it.
 func TestMutants(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(800)) // runs are short and keep little memory
 	if why := firstFailingSeed(); why != "" {
 		t.Fatalf("without a bug: %s", why)
 	}
@@ -70,6 +68,9 @@ func TestMutants(t *testing.T) {
 		t.Run(b.Name, func(t *testing.T) {
 			mutant.Active = b.Name
 			defer func() { mutant.Active = "" }()
+			if b.Name == "SnapshotDirNotSynced" {
+				setCrashRounds(t, 20) // only a few crashes show this bug
+			}
 			find(t, b)
 		})
 	}

@@ -151,7 +151,7 @@ func quorumForgetsPuts(onlyInKeys bool) func(testing.TB) {
 		s.startAndServe(s.hosts[:2])
 		h.keysChanged = true
 		h.start()
-		s.checkAfterDisaster(&disaster{d: newRandom(1, 1)})
+		s.checkAfterDisaster(&disaster{random: newRandom(1, 1)})
 		if s.Err() != nil {
 			t.Fatal(s.Err())
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/storage"
@@ -100,16 +101,22 @@ func forceElection(s *script) *Host {
 	return s.hosts[2]
 }
 
+// crashRounds is the number of rounds of crashAtEveryChange. Five have all its variants.
+var crashRounds = 5
+
+// setCrashRounds changes crashRounds until the test ends.
+func setCrashRounds(t *testing.T, n int) {
+	before := crashRounds
+	crashRounds = n
+	t.Cleanup(func() { crashRounds = before })
+}
+
 // crashAtEveryChange switches a server off at each change of its disk in turn, from its start until
 // it serves (ZOOKEEPER-3911, 4646, 4643, 4785, 5094, 3642, 1154, 2307). In further rounds the
 // leader crashes at the same moment, or logs have their own directory and snapshots are compressed.
 func crashAtEveryChange(prepare func(*script) *Host) func(testing.TB) {
 	return func(t testing.TB) {
-		rounds := 5
-		if mutant.Active == "SnapshotDirNotSynced" {
-			rounds = 20 // only a few crashes show the bug
-		}
-		for round := range rounds {
+		for round := range crashRounds {
 			points := 0
 			for crashed := true; crashed; points++ {
 				crashed = crashAt(t, prepare, points, round)
@@ -652,6 +659,9 @@ var scenarios = []scenario{
 
 // TestScenarios runs all scenarios.
 func TestScenarios(t *testing.T) {
+	if level.Short() {
+		setCrashRounds(t, 2)
+	}
 	for _, d := range scenarios {
 		for _, name := range d.bugs {
 			if !mutant.Known(name) {

@@ -3,6 +3,7 @@ package sim
 import (
 	"flag"
 	"runtime"
+	"runtime/debug"
 	"testing"
 
 	"zebu/internal/dev/level"
@@ -14,6 +15,11 @@ var (
 	fromFlag  = flag.Uint64("sim.from", 1, "the first seed")
 	lastFlag  = flag.Int("sim.last", 400, "number of trace lines to show after a failure; 0 for all")
 )
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(800) // runs are short and keep little memory
+	m.Run()
+}
 
 // describeFailure runs a seed again and prints the events before the failure.
 func describeFailure(t *testing.T, seed uint64) {
