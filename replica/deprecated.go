@@ -76,4 +76,4 @@ func (m *Member) TakeViews() []Snapshot { return m.TakeSnapshots() }
 // TakeEtcdDeliveries is the former name of [Replica.TakeEtcdWatchResponses].
 //
 // Deprecated: use [Replica.TakeEtcdWatchResponses].
-func (r *Replica) TakeEtcdDeliveries() []mvcc.Delivery { return r.TakeEtcdWatchResponses() }
+func (r *Replica) TakeEtcdDeliveries() []mvcc.WatchResponse { return r.TakeEtcdWatchResponses() }

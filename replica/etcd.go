@@ -54,7 +54,7 @@ type keySpace struct {
 	remoteResults     []*Call // finished calls of other servers
 	leases            LeaseCounts
 	result            mvcc.Result // the result of the transaction just applied
-	watchResponses    []mvcc.Delivery
+	watchResponses    []mvcc.WatchResponse
 }
 
 // AttachEtcd gives the replica its key space. The key space must contain at least what is in the
@@ -372,7 +372,7 @@ func (k *keySpace) replaceWith(o *keySpace, applied proto.Zxid) {
 }
 
 // TakeEtcdWatchResponses returns the messages to watch streams since the last call, in order.
-func (r *Replica) TakeEtcdWatchResponses() []mvcc.Delivery {
+func (r *Replica) TakeEtcdWatchResponses() []mvcc.WatchResponse {
 	d := r.kv.watchResponses
 	r.kv.watchResponses = nil
 	return d

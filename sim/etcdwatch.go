@@ -113,14 +113,14 @@ func (ew *etcdWatcher) open() {
 	w.etcd.received(h, h.rep.EtcdHub().Create(ew.stream, &r))
 }
 
-func (c *etcdChecker) checkWatchResponses(h *Host, list []mvcc.Delivery) {
+func (c *etcdChecker) checkWatchResponses(h *Host, list []mvcc.WatchResponse) {
 	for _, d := range list {
 		c.received(h, d)
 	}
 }
 
 // received handles a response for a watch.
-func (c *etcdChecker) received(h *Host, d mvcc.Delivery) {
+func (c *etcdChecker) received(h *Host, d mvcc.WatchResponse) {
 	x := c.streams[d.Stream]
 	switch {
 	case x == nil || x.host != h || d.Created:
