@@ -8,7 +8,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -19,6 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/internal/access/guard"
+	"zebu/internal/sys/httpserver"
 	"zebu/internal/sys/sock"
 	"zebu/status"
 )
@@ -100,13 +100,11 @@ func Handler(o Options) http.Handler {
 // escapePath escapes a path for a link or for a ServeMux, which gives braces and spaces a meaning.
 func escapePath(path string) string { return (&url.URL{Path: path}).EscapedPath() }
 
-func listen(name, addr string, log *zap.Logger, idle time.Duration, h http.Handler) (*Server, error) {
+func listen(
+	name, addr string, log *zap.Logger, idle time.Duration, h http.Handler,
+) (*Server, error) {
 	if log == nil {
 		log = zap.NewNop()
-	}
-	errorLog, err := zap.NewStdLogAt(log, zap.WarnLevel)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	lc := net.ListenConfig{}
 	ln, err := lc.Listen(context.Background(), "tcp", addr)
@@ -116,13 +114,17 @@ func listen(name, addr string, log *zap.Logger, idle time.Duration, h http.Handl
 	if idle <= 0 {
 		idle = 30 * time.Second
 	}
-	return &Server{log: log, name: name, listener: sock.ReserveDescriptors(ln, log), http: &http.Server{
-		Handler:           h,
-		ReadHeaderTimeout: headerTimeout,
-		IdleTimeout:       idle,
-		MaxHeaderBytes:    maxHeader,
-		ErrorLog:          errorLog,
-	}}, nil
+	limits := httpserver.Limits{
+		HeaderTimeout:  headerTimeout,
+		IdleTimeout:    idle,
+		MaxHeaderBytes: maxHeader,
+	}
+	return &Server{
+		log:      log,
+		name:     name,
+		listener: sock.ReserveDescriptors(ln, log),
+		http:     httpserver.New(h, log, limits),
+	}, nil
 }
 
 // Addr returns the address on which the server listens.
@@ -132,19 +134,7 @@ func (s *Server) Addr() net.Addr { return s.listener.Addr() }
 // returns an error only if serving has failed.
 func (s *Server) Run(ctx context.Context) error {
 	s.log.Info(s.name+" started", zap.Stringer("address", s.Addr()))
-	failed := make(chan error, 1)
-	go func() { failed <- s.http.Serve(s.listener) }()
-	select {
-	case err := <-failed:
-		return fmt.Errorf("%s: %w", s.name, err)
-	case <-ctx.Done():
-	}
-	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
-	defer cancel()
-	if err := s.http.Shutdown(stopCtx); err != nil {
-		_ = s.http.Close()
-	}
-	if err := <-failed; !errors.Is(err, http.ErrServerClosed) {
+	if err := httpserver.Run(ctx, s.http, s.listener, stopTimeout); err != nil {
 		return fmt.Errorf("%s: %w", s.name, err)
 	}
 	return nil

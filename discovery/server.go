@@ -3,10 +3,8 @@ package discovery
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"net/netip"
 	"sync"
 	"time"
@@ -15,6 +13,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/net/netutil"
 
+	"zebu/internal/sys/httpserver"
 	"zebu/internal/sys/sock"
 )
 
@@ -165,31 +164,13 @@ func (s *Server) Run(ctx context.Context) error {
 }
 
 func (s *Server) serveHTTP(ctx context.Context) error {
-	errorLog, err := zap.NewStdLogAt(cmp.Or(s.o.Log, zap.NewNop()), zap.WarnLevel)
-	if err != nil {
-		return fmt.Errorf("discovery over HTTP: %w", err)
-	}
-	server := &http.Server{
-		Handler: s.http.mux(), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute,
-		MaxHeaderBytes: 64 << 10, ErrorLog: errorLog,
-	}
-	var stopped sync.WaitGroup
-	defer stopped.Wait()
-	ended := make(chan struct{})
-	defer close(ended)
-	stopped.Go(func() {
-		select {
-		case <-ctx.Done():
-		case <-ended:
-		}
-		close(s.stopping)
-		grace, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
-		defer cancel()
-		if server.Shutdown(grace) != nil {
-			_ = server.Close()
-		}
+	server := httpserver.New(s.http.mux(), cmp.Or(s.o.Log, zap.NewNop()), httpserver.Limits{
+		HeaderTimeout:  10 * time.Second,
+		IdleTimeout:    5 * time.Minute,
+		MaxHeaderBytes: 64 << 10,
 	})
-	if err := server.Serve(s.httpListener); !errors.Is(err, http.ErrServerClosed) {
+	server.RegisterOnShutdown(func() { close(s.stopping) }) // ends the requests that wait
+	if err := httpserver.Run(ctx, server, s.httpListener, shutdownTimeout); err != nil {
 		return fmt.Errorf("discovery over HTTP: %w", err)
 	}
 	return nil

@@ -17,10 +17,11 @@ import (
 	"go.etcd.io/etcd/api/v3/version"
 	electiongw "go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb/gw"
 	lockgw "go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb/gw"
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/encoding/protojson"
+
+	"zebu/internal/sys/httpserver"
 )
 
 // headerTimeout is how long a client may take to send a request's header, as in etcd.
@@ -53,17 +54,10 @@ func (s *Server) serveJSON() error {
 		}
 	}
 	mux := http.NewServeMux()
-	log, err := zap.NewStdLogAt(s.Log, zap.WarnLevel)
-	if err != nil {
-		return err
-	}
 	handler := s.Restrictions.checkHost(s.checkOrigin(renameBeta(mux)))
-	s.web = &http.Server{
-		Handler:           handler,
-		ConnContext:       withConn,
-		ReadHeaderTimeout: headerTimeout,
-		ErrorLog:          log,
-	}
+	limits := httpserver.Limits{HeaderTimeout: headerTimeout}
+	s.web = httpserver.New(handler, s.Log, limits)
+	s.web.ConnContext = withConn
 	if s.tls != nil {
 		s.web.Handler = s.serveMixed(s.web.Handler)
 		s.web.HTTP2 = &http.HTTP2Config{MaxConcurrentStreams: int(min(s.MaxConcurrentStreams, math.MaxInt32))}
@@ -75,7 +69,7 @@ func (s *Server) serveJSON() error {
 	s.serveReports(mux)
 	reports := http.NewServeMux()
 	s.serveReports(reports)
-	s.reports = &http.Server{Handler: s.checkOrigin(reports), ReadHeaderTimeout: headerTimeout, ErrorLog: log}
+	s.reports = httpserver.New(s.checkOrigin(reports), s.Log, limits)
 	return nil
 }
 

@@ -28,6 +28,7 @@ import (
 	"zebu/internal/security/audit"
 	"zebu/internal/security/certs"
 	"zebu/internal/security/etcdtls"
+	"zebu/internal/sys/httpserver"
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -261,12 +262,8 @@ func (s *Server) end(ctx context.Context) {
 	s.unread.stop()
 	s.streams.end(errStopped, false)
 	_ = s.local.Close()
-	if err := s.web.Shutdown(ctx); err != nil {
-		_ = s.web.Close() // a request took too long
-	}
-	if err := s.reports.Shutdown(ctx); err != nil {
-		_ = s.reports.Close()
-	}
+	httpserver.Stop(ctx, s.web)
+	httpserver.Stop(ctx, s.reports)
 	_ = s.conn.Close()
 	graceful := make(chan struct{})
 	go func() {

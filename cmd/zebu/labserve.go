@@ -2,17 +2,15 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
-	"net/http"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"zebu/internal/sys/httpserver"
+	"zebu/internal/sys/interrupt"
 	"zebu/lab/live"
 )
 
@@ -42,7 +40,7 @@ only on the loopback interface.`,
 
 // serveLab serves until the context ends or a signal arrives.
 func serveLab(ctx context.Context, listen string, out io.Writer) error {
-	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
+	ctx, stop := interrupt.Context(ctx, interrupt.Stop)
 	defer stop()
 	handler, err := live.Handler()
 	if err != nil {
@@ -52,18 +50,12 @@ func serveLab(ctx context.Context, listen string, out io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("serve the page: %w", err)
 	}
-	server := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10}
-	done := make(chan error, 1)
-	go func() { done <- server.Serve(l) }()
+	server := httpserver.New(handler, nil, httpserver.Limits{
+		HeaderTimeout:  10 * time.Second,
+		RequestTimeout: 30 * time.Second,
+		IdleTimeout:    2 * time.Minute,
+		MaxHeaderBytes: 16 << 10,
+	})
 	fmt.Fprintf(out, "Open http://%s/ in a browser. Press Ctrl-C to stop.\n", l.Addr())
-	select {
-	case err = <-done:
-	case <-ctx.Done():
-		// Open pages have nothing to lose.
-		err = errors.Join(server.Close(), <-done)
-	}
-	if errors.Is(err, http.ErrServerClosed) {
-		return nil
-	}
-	return err
+	return httpserver.Run(ctx, server, l, 0) // open pages have nothing to lose
 }

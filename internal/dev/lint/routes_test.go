@@ -32,7 +32,8 @@ var routes = map[string]string{
 	`discovery "GET " + pattern`:                "everybody: znodes that world:anyone may read",
 }
 
-// TestRoutesAreGuardedOrNot fails for a new HTTP route of the server until routes has it.
+// TestRoutesAreGuardedOrNot fails for a new HTTP route of the server until routes has it. It
+// also fails for an HTTP server that bypasses package httpserver.
 func TestRoutesAreGuardedOrNot(t *testing.T) {
 	for _, path := range goFiles(t) {
 		dir, _ := filepath.Rel(root, filepath.Dir(path))
@@ -53,6 +54,12 @@ func TestRoutesAreGuardedOrNot(t *testing.T) {
 			// Imported packages add /debug/vars and /debug/pprof/cmdline to the default mux.
 			if s, ok := n.(*ast.SelectorExpr); ok && s.Sel.Name == "DefaultServeMux" {
 				t.Errorf("%s uses the default mux, which shows the command line", path)
+			}
+			literal, isLiteral := n.(*ast.CompositeLit)
+			isServer := isLiteral && literal.Type != nil &&
+				types.ExprString(literal.Type) == "http.Server"
+			if isServer && dir != "internal/sys/httpserver" {
+				t.Errorf("%s makes an http.Server itself: use package httpserver", path)
 			}
 			return true
 		})
