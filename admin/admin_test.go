@@ -64,23 +64,35 @@ var apacheCases = []struct {
 	{golden: "connection_stat_reset", path: "/crst"},
 	{golden: "connections", path: "/cons"},
 	{golden: "dirs", path: "/dirs"},
-	{golden: "dump", path: "/dump", norm: func(s string) string {
-		// Apache also prints empty buckets
-		return regexp.MustCompile(`(?m)^.*: \[ \],\n`).ReplaceAllString(s, "")
-	}},
-	{golden: "environment", path: "/envi", norm: func(s string) string {
-		return strings.Replace(envValue.ReplaceAllString(s, " :"), zebuLine, "", 1)
-	}},
+	{
+		golden: "dump",
+		path:   "/dump",
+		norm: func(s string) string {
+			// Apache also prints empty buckets
+			return regexp.MustCompile(`(?m)^.*: \[ \],\n`).ReplaceAllString(s, "")
+		},
+	},
+	{
+		golden: "environment",
+		path:   "/envi",
+		norm: func(s string) string {
+			return strings.Replace(envValue.ReplaceAllString(s, " :"), zebuLine, "", 1)
+		},
+	},
 	{golden: "get_trace_mask", path: "/gtmk"},
 	{golden: "hash", path: "/hash"},
 	{golden: "initial_configuration", path: "/icfg"},
 	{golden: "is_read_only", path: "/isro"},
 	{golden: "last_snapshot", path: "/lsnp"},
 	{golden: "leader", path: "/lead"},
-	{golden: "monitor", path: "/mntr", norm: func(s string) string {
-		s = zebuOnly.ReplaceAllString(s, "")
-		return sorted(regexp.MustCompile(`: \d+\.\d+`).ReplaceAllString(regexp.MustCompile(`(?m): -?\d+,?$`).ReplaceAllString(s, ": INTEGER"), ": FLOAT"))
-	}},
+	{
+		golden: "monitor",
+		path:   "/mntr",
+		norm: func(s string) string {
+			s = zebuOnly.ReplaceAllString(s, "")
+			return sorted(regexp.MustCompile(`: \d+\.\d+`).ReplaceAllString(regexp.MustCompile(`(?m): -?\d+,?$`).ReplaceAllString(s, ": INTEGER"), ": FLOAT"))
+		},
+	},
 	{golden: "nosuch", path: "/nosuch"},
 	{golden: "observer_connection_stat_reset", path: "/orst"},
 	{golden: "observers", path: "/obsr"},
@@ -365,7 +377,9 @@ func TestRunServesAndStops(t *testing.T) {
 func TestHandlerPanicIsLogged(t *testing.T) {
 	core, logs := observer.New(zap.InfoLevel)
 	s, err := New(Options{
-		Report: statustest.New().Report(), Log: zap.New(core), Addr: "127.0.0.1:0",
+		Report:  statustest.New().Report(),
+		Log:     zap.New(core),
+		Addr:    "127.0.0.1:0",
 		Console: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("a bug") }),
 	})
 	if err != nil {
@@ -412,8 +426,12 @@ func TestTextIsEscaped(t *testing.T) {
 // TestCommandURLIsLiteral uses paths that have a meaning for ServeMux, or that other handlers have.
 func TestCommandURLIsLiteral(t *testing.T) {
 	for path, escaped := range map[string]string{
-		"/a{": "/a%7B", "/{a}": "/%7Ba%7D", "/a b": "/a%20b", `/a/"%`: "/a/%22%25",
-		"/debug/pprof": "/debug/pprof", "/debug/pprof/trace": "/debug/pprof/trace",
+		"/a{":                "/a%7B",
+		"/{a}":               "/%7Ba%7D",
+		"/a b":               "/a%20b",
+		`/a/"%`:              "/a/%22%25",
+		"/debug/pprof":       "/debug/pprof",
+		"/debug/pprof/trace": "/debug/pprof/trace",
 	} {
 		h := Handler(Options{Report: statustest.New().Report(), CommandURL: path, Pprof: true})
 		if code, _, body := ask(t, h, http.MethodGet, escaped+"/ruok", "", ""); code != 200 {

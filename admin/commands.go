@@ -111,9 +111,13 @@ func newCommands(o Options) *commands {
 		interval = 5 * time.Minute
 	}
 	c := &commands{
-		Options: o, table: slices.Clone(table), byName: map[string][]*command{}, slots: make(chan struct{}, maxConcurrent),
+		Options: o,
+		table:   slices.Clone(table),
+		byName:  map[string][]*command{},
+		slots:   make(chan struct{}, maxConcurrent),
 		// ZooKeeper treats the interval for snapshots as microseconds.
-		snapshotLimiter: &limiter{interval: interval / 1000}, restoreLimiter: &limiter{interval: interval},
+		snapshotLimiter: &limiter{interval: interval / 1000},
+		restoreLimiter:  &limiter{interval: interval},
 	}
 	if o.Level != nil {
 		c.table = append(c.table, logLevelCommands...)
@@ -217,8 +221,10 @@ func (c *commands) run(r *request, name string) (reply, string) {
 		!origin.IsSameOrigin(r.Request, c.Guard.Names)
 	if cmd.mutates && fromOtherPage {
 		c.Guard.Record(r.visit, audit.Failure)
-		return reply{code: http.StatusForbidden,
-			err: "Requests from web pages (with an Origin header) may not change anything"}, name
+		return reply{
+			code: http.StatusForbidden,
+			err:  "Requests from web pages (with an Origin header) may not change anything",
+		}, name
 	}
 	if err := c.Guard.Admit(r.Context(), cmd.need, r.visit); err != nil {
 		return refusalReply(err), name

@@ -31,8 +31,13 @@ func TestMembersAsApache(t *testing.T) {
 		return strings.Join(lines, "\n")
 	}
 	for command, norm := range map[string]func(string) string{
-		"configuration": nil, "is_read_only": nil, "leader": nil, "observers": nil, "observer_connection_stat_reset": nil,
-		"voting_view": nil, "zabstate": nil,
+		"configuration":                  nil,
+		"is_read_only":                   nil,
+		"leader":                         nil,
+		"observers":                      nil,
+		"observer_connection_stat_reset": nil,
+		"voting_view":                    nil,
+		"zabstate":                       nil,
 		"dump": func(s string) string { // the keys are times, and Apache does not sort
 			return expiryTime.ReplaceAllString(emptyList.ReplaceAllString(s, ""), `"TIME" : [ $1, $2, $3 ]`)
 		},
@@ -92,7 +97,9 @@ func TestReadOnlyMember(t *testing.T) {
 	f.Now.Mode = status.ReadOnly
 	h := Handler(Options{Report: f.Report()})
 	for command, want := range map[string]string{
-		"leader": `"error" : "server is not initialized"`, "voting_view": `"current_config" : { }`, "zabstate": `"zabstate" : ""`,
+		"leader":      `"error" : "server is not initialized"`,
+		"voting_view": `"current_config" : { }`,
+		"zabstate":    `"zabstate" : ""`,
 	} {
 		if got := get(t, h, "/commands/"+command); !strings.Contains(got, want) {
 			t.Errorf("%s: %s", command, got)

@@ -80,15 +80,21 @@ func startGuarded(t *testing.T, adjust func(*conf.Config)) *guarded {
 		check(t, <-done)
 	})
 	g, level := s.NewGuard(nil), zap.NewAtomicLevel()
-	return &guarded{t: t, cfg: c, server: s, guard: g, handler: Handler(Options{
-		Report:       s.Report(),
-		Level:        &level,
-		Pprof:        true,
-		RateInterval: -1,
-		TempDir:      t.TempDir(),
-		Guard:        g,
-		Console:      console.New(console.Options{Server: s, Config: c, Log: zap.NewNop(), Guard: g}),
-	})}
+	return &guarded{
+		t:      t,
+		cfg:    c,
+		server: s,
+		guard:  g,
+		handler: Handler(Options{
+			Report:       s.Report(),
+			Level:        &level,
+			Pprof:        true,
+			RateInterval: -1,
+			TempDir:      t.TempDir(),
+			Guard:        g,
+			Console:      console.New(console.Options{Server: s, Config: c, Log: zap.NewNop(), Guard: g}),
+		}),
+	}
 }
 
 func check(t *testing.T, err error) {

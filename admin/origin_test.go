@@ -32,9 +32,15 @@ func TestWebPagesChangeNothing(t *testing.T) {
 		return w.Code
 	}
 	change := map[string]string{
-		"connection_stat_reset": http.MethodGet, "crst": http.MethodGet, "stat_reset": http.MethodGet, "srst": http.MethodGet,
-		"observer_connection_stat_reset": http.MethodGet, "set_trace_mask?traceMask=1": http.MethodGet, "snapshot": http.MethodGet,
-		"restore": http.MethodPost, "log_level?level=debug": http.MethodPost,
+		"connection_stat_reset":          http.MethodGet,
+		"crst":                           http.MethodGet,
+		"stat_reset":                     http.MethodGet,
+		"srst":                           http.MethodGet,
+		"observer_connection_stat_reset": http.MethodGet,
+		"set_trace_mask?traceMask=1":     http.MethodGet,
+		"snapshot":                       http.MethodGet,
+		"restore":                        http.MethodPost,
+		"log_level?level=debug":          http.MethodPost,
 	}
 	for path, method := range change {
 		for _, tt := range []struct {

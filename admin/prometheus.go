@@ -63,7 +63,9 @@ func MetricsWriter(o MetricsOptions) func(io.Writer) error {
 func MetricsHandler(o MetricsOptions) http.Handler {
 	reg := o.registry(&collector{report: o.Report})
 	scrape := promhttp.HandlerFor(reg, promhttp.HandlerOpts{
-		ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: maxConcurrent, Timeout: answerTimeout,
+		ErrorHandling:       promhttp.ContinueOnError,
+		MaxRequestsInFlight: maxConcurrent,
+		Timeout:             answerTimeout,
 	})
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
@@ -210,6 +212,8 @@ func (jvmCollector) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstSummary(desc, r.collections, r.pauses.sum, nil, values...)
 	desc, values = describeMetric("jvm_pause_time_ms", nil)
 	ch <- prometheus.MustNewConstSummary(desc, r.pauses.count, r.pauses.sum*1e3, map[float64]float64{
-		0.5: r.pauses.quantile(0.5) * 1e3, 0.9: r.pauses.quantile(0.9) * 1e3, 0.99: r.pauses.quantile(0.99) * 1e3,
+		0.5:  r.pauses.quantile(0.5) * 1e3,
+		0.9:  r.pauses.quantile(0.9) * 1e3,
+		0.99: r.pauses.quantile(0.99) * 1e3,
 	}, values...)
 }

@@ -83,7 +83,8 @@ func (c *commands) saveSnapshot() (reply, error) {
 // snapshotHeader returns the header fields for a snapshot. size is in bytes.
 func snapshotHeader(zxid, size int64) map[string]string {
 	return map[string]string{
-		"last_zxid": "0x" + strconv.FormatUint(uint64(zxid), 16), "snapshot_size": strconv.FormatInt(size, 10),
+		"last_zxid":     "0x" + strconv.FormatUint(uint64(zxid), 16),
+		"snapshot_size": strconv.FormatInt(size, 10),
 	}
 }
 

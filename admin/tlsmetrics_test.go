@@ -21,7 +21,9 @@ func TestTLSMetrics(t *testing.T) {
 	pair := certstest.Member(t, root, "zk1")
 	dir := certstest.Dir(t, pair, root, certstest.Authority(t, "root"))
 	source, err := certs.New(certs.Options{
-		Link: "quorum", KeyStore: certs.Store{Location: dir}, TrustStore: certs.Store{Location: dir},
+		Link:       "quorum",
+		KeyStore:   certs.Store{Location: dir},
+		TrustStore: certs.Store{Location: dir},
 	}, zap.NewNop())
 	if err != nil {
 		t.Fatal(err)

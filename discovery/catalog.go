@@ -29,8 +29,10 @@ type Service struct {
 
 func newService(name string, places int, instances []*Instance) *Service {
 	return &Service{
-		Name: name, Instances: instances, registered: make([]bool, places),
-		tags: sync.OnceValue(func() []string { return allTags(instances) }),
+		Name:       name,
+		Instances:  instances,
+		registered: make([]bool, places),
+		tags:       sync.OnceValue(func() []string { return allTags(instances) }),
 		enabled: sync.OnceValue(func() []*Instance {
 			if !slices.ContainsFunc(instances, func(i *Instance) bool { return i.Disabled }) {
 				return instances
@@ -96,9 +98,14 @@ func newCatalog(source Source, places []Place, log *zap.Logger) (*Catalog, *upda
 		}
 	}
 	c := &Catalog{
-		source: source, log: log, syncTimeout: defaultSyncTimeout,
-		services: map[string]*Service{}, byLowerName: map[string][]string{}, parents: map[string]int{},
-		updated: make(chan struct{}), notifiers: map[string]*notifier{},
+		source:      source,
+		log:         log,
+		syncTimeout: defaultSyncTimeout,
+		services:    map[string]*Service{},
+		byLowerName: map[string][]string{},
+		parents:     map[string]int{},
+		updated:     make(chan struct{}),
+		notifiers:   map[string]*notifier{},
 	}
 	u := newUpdater(c, places)
 	u.reload()

@@ -75,8 +75,15 @@ const (
 // registration returns the only check of an instance. Nothing connects to the instance.
 func (i *Instance) registration(name string) check {
 	c := check{
-		Node: i.Address, CheckID: "registration:" + i.ID, Name: "registration", Status: passing, ServiceID: i.ID, ServiceName: name, ServiceTags: tagsOf(i),
-		Type: "registration", Output: "The registration exists. The instance itself was not checked.",
+		Node:        i.Address,
+		CheckID:     "registration:" + i.ID,
+		Name:        "registration",
+		Status:      passing,
+		ServiceID:   i.ID,
+		ServiceName: name,
+		ServiceTags: tagsOf(i),
+		Type:        "registration",
+		Output:      "The registration exists. The instance itself was not checked.",
 	}
 	if i.Disabled {
 		c.Status, c.Output = critical, "The instance is disabled in its registration."
@@ -89,8 +96,17 @@ func tagsOf(i *Instance) []string { return append([]string{}, i.Tags...) }
 
 func (h *handler) catalogEntry(name string, i *Instance) catalogEntry {
 	return catalogEntry{
-		Node: i.Address, Address: i.Address, Datacenter: h.o.Datacenter, NodeMeta: map[string]string{}, ServiceID: i.ID, ServiceName: name,
-		ServiceAddress: i.Address, ServicePort: i.Port, ServiceTags: tagsOf(i), ServiceMeta: i.Meta, ServiceWeights: weights{i.Weight, 1},
+		Node:           i.Address,
+		Address:        i.Address,
+		Datacenter:     h.o.Datacenter,
+		NodeMeta:       map[string]string{},
+		ServiceID:      i.ID,
+		ServiceName:    name,
+		ServiceAddress: i.Address,
+		ServicePort:    i.Port,
+		ServiceTags:    tagsOf(i),
+		ServiceMeta:    i.Meta,
+		ServiceWeights: weights{i.Weight, 1},
 	}
 }
 

@@ -123,8 +123,14 @@ func (z *zone) addZoneRecords(m *dns.Msg, q dns.Question) {
 // soa returns the record that says how long a missing name may be cached.
 func (z *zone) soa() dns.RR {
 	return &dns.SOA{
-		Hdr: z.header(domain+".", dns.TypeSOA), Ns: "ns." + domain + ".", Mbox: "hostmaster." + domain + ".",
-		Serial: 1, Refresh: 3600, Retry: 600, Expire: 86400, Minttl: z.ttl(),
+		Hdr:     z.header(domain+".", dns.TypeSOA),
+		Ns:      "ns." + domain + ".",
+		Mbox:    "hostmaster." + domain + ".",
+		Serial:  1,
+		Refresh: 3600,
+		Retry:   600,
+		Expire:  86400,
+		Minttl:  z.ttl(),
 	}
 }
 

@@ -224,7 +224,10 @@ func (s *clusterServer) headerWithoutRevision() *pb.ResponseHeader {
 func (s *clusterServer) members(config *quorum.Config) []*pb.Member {
 	if config == nil {
 		return []*pb.Member{{
-			ID: s.member, Name: name(serverID(s.member)), PeerURLs: []string{standalonePeerURL}, ClientURLs: s.clientURLs(nil),
+			ID:         s.member,
+			Name:       name(serverID(s.member)),
+			PeerURLs:   []string{standalonePeerURL},
+			ClientURLs: s.clientURLs(nil),
 		}}
 	}
 	list := make([]*pb.Member, 0, len(config.Members))

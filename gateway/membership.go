@@ -26,8 +26,11 @@ func (serverLines) ClusterID() uint64 { return ClusterID }
 
 func (l serverLines) Describe(m *quorum.Member) *pb.Member {
 	return &pb.Member{
-		ID: MemberID(m.ID), Name: name(m.ID), IsLearner: m.Observer,
-		PeerURLs: peerURLs(m), ClientURLs: l.cluster.clientURLs(m),
+		ID:         MemberID(m.ID),
+		Name:       name(m.ID),
+		IsLearner:  m.Observer,
+		PeerURLs:   peerURLs(m),
+		ClientURLs: l.cluster.clientURLs(m),
 	}
 }
 

@@ -44,8 +44,14 @@ func TestServeMetrics(t *testing.T) {
 		})
 		addr := l.Addr().String()
 		for path, want := range map[string]string{
-			"/metrics": "etcd_server_has_leader 1\n", "/health": `{"health":"true","reason":""}`, "/livez": "ok\n", "/readyz": "ok\n", "/readyz/data_corruption": "ok\n",
-			"/version": "404", "/v3/kv/range": "404", "/": "404",
+			"/metrics":                "etcd_server_has_leader 1\n",
+			"/health":                 `{"health":"true","reason":""}`,
+			"/livez":                  "ok\n",
+			"/readyz":                 "ok\n",
+			"/readyz/data_corruption": "ok\n",
+			"/version":                "404",
+			"/v3/kv/range":            "404",
+			"/":                       "404",
 		} {
 			resp := must[*http.Response](t)(client.Get(scheme + "://" + addr + path))
 			if text := resp.Status + "\n" + must[string](t)(readAll(resp.Body)); !strings.Contains(text, want) {

@@ -46,7 +46,12 @@ func fromPage(t *testing.T, c *http.Client, method, url, origin, body string) (s
 // origin, one origin or all.
 func TestOrigins(t *testing.T) {
 	requests := map[string]string{
-		"/v3/kv/put": http.MethodPost, "/v3beta/kv/range": http.MethodPost, "/v3/watch": http.MethodOptions, "/health": http.MethodGet, "/metrics": http.MethodGet, "/version": http.MethodGet,
+		"/v3/kv/put":       http.MethodPost,
+		"/v3beta/kv/range": http.MethodPost,
+		"/v3/watch":        http.MethodOptions,
+		"/health":          http.MethodGet,
+		"/metrics":         http.MethodGet,
+		"/version":         http.MethodGet,
 	}
 	for _, tt := range []struct {
 		cors   []string

@@ -167,13 +167,17 @@ func describeRangeStream(file *descriptorpb.FileDescriptorProto) {
 			continue
 		}
 		service.Method = append(service.Method, &descriptorpb.MethodDescriptorProto{
-			Name: proto.String(rangeStreamName), ServerStreaming: proto.Bool(true),
-			InputType: proto.String(".etcdserverpb.RangeRequest"), OutputType: proto.String(".etcdserverpb." + response),
+			Name:            proto.String(rangeStreamName),
+			ServerStreaming: proto.Bool(true),
+			InputType:       proto.String(".etcdserverpb.RangeRequest"),
+			OutputType:      proto.String(".etcdserverpb." + response),
 		})
 		file.MessageType = append(file.MessageType, &descriptorpb.DescriptorProto{
 			Name: proto.String(response),
 			Field: []*descriptorpb.FieldDescriptorProto{{
-				Name: proto.String("range_response"), JsonName: proto.String("rangeResponse"), Number: proto.Int32(1),
+				Name:     proto.String("range_response"),
+				JsonName: proto.String("rangeResponse"),
+				Number:   proto.Int32(1),
 				Label:    descriptorpb.FieldDescriptorProto_LABEL_OPTIONAL.Enum(),
 				Type:     descriptorpb.FieldDescriptorProto_TYPE_MESSAGE.Enum(),
 				TypeName: proto.String(".etcdserverpb.RangeResponse"),

@@ -61,14 +61,20 @@ var fileErrors = map[string]TLSError{
 // source reads the files. Like etcd, it refuses certificates and authorities that have expired.
 func (o *TLSOptions) source(log *zap.Logger) (*certs.Source, error) {
 	c := certs.Options{
-		Link: "etcd API", KeyPrefix: "etcd.",
+		Link:      "etcd API",
+		KeyPrefix: "etcd.",
 		Keys: map[string]string{
-			"keyStore.location": "etcd.certFile", "keyStore.keyLocation": "etcd.keyFile",
-			"trustStore.location": "etcd.trustedCAFile", "clientAuth": "etcd.clientCertAuth",
+			"keyStore.location":    "etcd.certFile",
+			"keyStore.keyLocation": "etcd.keyFile",
+			"trustStore.location":  "etcd.trustedCAFile",
+			"clientAuth":           "etcd.clientCertAuth",
 		},
-		KeyStore:   certs.Store{Location: o.CertFile, KeyLocation: o.KeyFile},
-		TrustStore: certs.Store{Location: o.TrustedCAFile}, SystemTrust: true, Strict: true,
-		NextProtos: []string{protocolHTTP2, "http/1.1"}, ClientAuth: certs.None,
+		KeyStore:    certs.Store{Location: o.CertFile, KeyLocation: o.KeyFile},
+		TrustStore:  certs.Store{Location: o.TrustedCAFile},
+		SystemTrust: true,
+		Strict:      true,
+		NextProtos:  []string{protocolHTTP2, "http/1.1"},
+		ClientAuth:  certs.None,
 	}
 	if o.ClientCertAuth || o.TrustedCAFile != "" {
 		c.ClientAuth = certs.Need

@@ -130,7 +130,11 @@ func (ws *watchStream) reject(why error) error {
 func (ws *watchStream) sendRejections() error {
 	for len(ws.rejections) > 0 && ws.rejections[0].after == ws.handled && !ws.over {
 		r := &pb.WatchResponse{
-			Header: ws.header(), WatchId: mvcc.NoWatch, Created: true, Canceled: true, CancelReason: ws.rejections[0].reason,
+			Header:       ws.header(),
+			WatchId:      mvcc.NoWatch,
+			Created:      true,
+			Canceled:     true,
+			CancelReason: ws.rejections[0].reason,
 		}
 		ws.rejections = ws.rejections[1:]
 		ws.handled++

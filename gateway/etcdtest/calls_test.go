@@ -139,10 +139,13 @@ func txns() []any {
 		&txn{}, &txn{Success: list{{}}}, &txn{Compare: []*pb.Compare{{}}}, &txn{Success: list{putOp(&put{})}},
 		&txn{Compare: []*pb.Compare{value("a", "2")}, Success: list{putOp(&put{Key: b("t"), Value: b("yes")})}, Failure: list{getOp(&get{Key: b("a")})}},
 		&txn{Compare: []*pb.Compare{value("a", "9")}, Success: list{putOp(&put{Key: b("t"), Value: b("yes")})}, Failure: list{getOp(&get{Key: b("a")})}},
-		&txn{Compare: []*pb.Compare{missing}, Success: list{
-			getOp(&get{Key: b("n")}), putOp(&put{Key: b("n"), Value: b("1")}), getOp(&get{Key: b("n")}), delOp(&del{Key: b("m")}),
-			txnOp(&txn{Compare: []*pb.Compare{value("n", "1")}, Success: list{putOp(&put{Key: b("n1")})}, Failure: list{putOp(&put{Key: b("n2"), PrevKv: true})}}),
-		}},
+		&txn{
+			Compare: []*pb.Compare{missing},
+			Success: list{
+				getOp(&get{Key: b("n")}), putOp(&put{Key: b("n"), Value: b("1")}), getOp(&get{Key: b("n")}), delOp(&del{Key: b("m")}),
+				txnOp(&txn{Compare: []*pb.Compare{value("n", "1")}, Success: list{putOp(&put{Key: b("n1")})}, Failure: list{putOp(&put{Key: b("n2"), PrevKv: true})}}),
+			},
+		},
 		&txn{Success: list{putOp(&put{Key: b("t")}), putOp(&put{Key: b("t")})}},
 		&txn{Success: list{putOp(&put{Key: b("t")}), delOp(&del{Key: b("s"), RangeEnd: b("u")})}},
 		&txn{Success: list{delOp(&del{Key: b("t")}), delOp(&del{Key: b("s"), RangeEnd: b("u"), PrevKv: true})}},

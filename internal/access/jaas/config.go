@@ -172,8 +172,12 @@ func Check(c *conf.Config) []error {
 	}
 	_, offered := file[c.Auth.JAASSection]
 	if file != nil && !offered && (c.Auth.HasScheme("sasl") || !c.Quorum.SASL) {
-		c.Warn(conf.Warning{Source: c.SourceOf(fileKey), Key: fileKey, Severity: conf.Serious,
-			Message: fmt.Sprintf("%s has no section %s: clients cannot authenticate with SASL", c.Auth.JAASFile, c.Auth.JAASSection)})
+		c.Warn(conf.Warning{
+			Source:   c.SourceOf(fileKey),
+			Key:      fileKey,
+			Severity: conf.Serious,
+			Message:  fmt.Sprintf("%s has no section %s: clients cannot authenticate with SASL", c.Auth.JAASFile, c.Auth.JAASSection),
+		})
 	}
 	for _, name := range usedSections(c) {
 		if m, ok := file[name].Krb5(); ok {
@@ -192,8 +196,12 @@ func warnOfQuotes(c *conf.Config, file File) {
 			for _, option := range slices.Sorted(maps.Keys(m.Options)) {
 				if strings.ContainsAny(m.Options[option], "“”„‘’") {
 					src := conf.Source{Kind: conf.FromFile, File: pathOf(c.Auth.JAASFile), Line: m.Line}
-					c.Warn(conf.Warning{Source: src, Key: section + " " + option, Severity: conf.Serious,
-						Message: `has typographic quotes, which are a part of the value: write straight ones, "`})
+					c.Warn(conf.Warning{
+						Source:   src,
+						Key:      section + " " + option,
+						Severity: conf.Serious,
+						Message:  `has typographic quotes, which are a part of the value: write straight ones, "`,
+					})
 				}
 			}
 		}

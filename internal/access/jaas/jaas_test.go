@@ -52,10 +52,19 @@ func TestDigestServer(t *testing.T) {
 }
 
 func TestKerberos(t *testing.T) {
-	want := Section{{Class: "com.sun.security.auth.module.Krb5LoginModule", Flag: "required", Line: 2, Options: map[string]string{
-		"useKeyTab": "true", "keyTab": "/path/to/keytab", "storeKey": "true", "useTicketCache": "false", "debug": "false",
-		"principal": "zkquorum/fully.qualified.domain.name@EXAMPLE.COM",
-	}}}
+	want := Section{{
+		Class: "com.sun.security.auth.module.Krb5LoginModule",
+		Flag:  "required",
+		Line:  2,
+		Options: map[string]string{
+			"useKeyTab":      "true",
+			"keyTab":         "/path/to/keytab",
+			"storeKey":       "true",
+			"useTicketCache": "false",
+			"debug":          "false",
+			"principal":      "zkquorum/fully.qualified.domain.name@EXAMPLE.COM",
+		},
+	}}
 	f := parseFile(t, "kerberos.conf")
 	if !reflect.DeepEqual(f["QuorumServer"], want) {
 		t.Errorf("QuorumServer is %+v", f["QuorumServer"])
@@ -106,10 +115,14 @@ func TestSavedFiles(t *testing.T) {
 		utf16 = append(utf16, c, 0)
 	}
 	for name, saved := range map[string]string{
-		"plain": text, "byte order mark": "\ufeff" + text, "UTF-16": string(utf16),
-		"CRLF": strings.ReplaceAll(text, "\n", "\r\n"), "CR": strings.ReplaceAll(text, "\n", "\r"),
-		"no-break spaces": strings.ReplaceAll(text, "  ", "\u00a0 "), "no-break space behind a word": strings.ReplaceAll(text, "required", "required\u00a0"),
-		"zero width space": strings.ReplaceAll(text, "Server", "Server\u200b"),
+		"plain":                        text,
+		"byte order mark":              "\ufeff" + text,
+		"UTF-16":                       string(utf16),
+		"CRLF":                         strings.ReplaceAll(text, "\n", "\r\n"),
+		"CR":                           strings.ReplaceAll(text, "\n", "\r"),
+		"no-break spaces":              strings.ReplaceAll(text, "  ", "\u00a0 "),
+		"no-break space behind a word": strings.ReplaceAll(text, "required", "required\u00a0"),
+		"zero width space":             strings.ReplaceAll(text, "Server", "Server\u200b"),
 	} {
 		f, err := Parse("f", []byte(saved))
 		if err != nil || !maps.Equal(f["Server"].Users(), map[string]string{"bob": "pass word"}) {

@@ -59,10 +59,14 @@ func clientKerberos(c *conf.Config, m Module) (*kerberos.Service, kerberos.Optio
 		return nil, o, c.Fault("security.auth_to_local", err.Error())
 	}
 	service, err := kerberos.NewService(kerberos.Config{
-		Keytab: o.Keytab, Principal: o.Principal, AnyHost: c.Kerberos.AnyHost,
+		Keytab:    o.Keytab,
+		Principal: o.Principal,
+		AnyHost:   c.Kerberos.AnyHost,
 		Names: kerberos.Names{
-			Rules: rules, DefaultRealm: realm,
-			RemoveHost: c.Auth.RemoveHost, RemoveRealm: c.Auth.RemoveRealm,
+			Rules:        rules,
+			DefaultRealm: realm,
+			RemoveHost:   c.Auth.RemoveHost,
+			RemoveRealm:  c.Auth.RemoveRealm,
 		},
 	})
 	if err != nil {

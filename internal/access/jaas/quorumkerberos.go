@@ -40,7 +40,9 @@ func quorumKerberos(c *conf.Config, file File) (*QuorumLogin, error) {
 	}
 	k := &QuorumKerberos{Principal: server.Principal, learner: learner.Principal}
 	k.Service, err = kerberos.NewService(kerberos.Config{
-		Keytab: server.Keytab, Principal: server.Principal, AnyHost: c.Kerberos.AnyHost,
+		Keytab:    server.Keytab,
+		Principal: server.Principal,
+		AnyHost:   c.Kerberos.AnyHost,
 	})
 	if err != nil {
 		return nil, moduleError(c, serverName, serverModule, err)

@@ -33,10 +33,13 @@ func (s *Security) loadTLS(cfg *conf.Config, log *zap.Logger, all *certs.Links) 
 	}
 	ssl := &cfg.QuorumSSL
 	o := transport.TLSOptions{
-		AcceptPlain: cfg.PortUnification, DetectionTimeout: ssl.DetectionTimeout,
-		CheckDialed:   ssl.HostnameVerification,
-		CheckAccepted: ssl.HostnameVerification && ssl.ClientHostnameVerification,
-		StrictNames:   strictNames(cfg), Members: &s.Members, Log: log,
+		AcceptPlain:      cfg.PortUnification,
+		DetectionTimeout: ssl.DetectionTimeout,
+		CheckDialed:      ssl.HostnameVerification,
+		CheckAccepted:    ssl.HostnameVerification && ssl.ClientHostnameVerification,
+		StrictNames:      strictNames(cfg),
+		Members:          &s.Members,
+		Log:              log,
 	}
 	for _, options := range cfg.QuorumCerts() {
 		source, err := certs.New(options, log)
@@ -75,13 +78,20 @@ func (s *Security) loadAuth(cfg *conf.Config, log *zap.Logger) error {
 	}
 	q := &cfg.Quorum
 	s.Auth = &transport.Auth{
-		DialerRequired: q.SASLLearnerRequired, User: login.User, Password: login.Password,
-		AccepterRequired: q.SASLServerRequired, Users: login.Users,
+		DialerRequired:   q.SASLLearnerRequired,
+		User:             login.User,
+		Password:         login.Password,
+		AccepterRequired: q.SASLServerRequired,
+		Users:            login.Users,
 	}
 	if krb := login.Kerberos; krb != nil {
 		s.Auth.Kerberos = &transport.Kerberos{
-			Login: krb.Login, PeerService: q.SASLServicePrincipal,
-			Service: krb.Service, Principal: krb.Principal, Members: &s.Members, Log: log,
+			Login:       krb.Login,
+			PeerService: q.SASLServicePrincipal,
+			Service:     krb.Service,
+			Principal:   krb.Principal,
+			Members:     &s.Members,
+			Log:         log,
 		}
 		log.Info("servers authenticate with Kerberos", zap.Stringer("principal", krb.Principal),
 			zap.Strings("keytab", krb.Service.Principals()))

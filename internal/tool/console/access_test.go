@@ -125,7 +125,8 @@ func (f *fixture) enableUsers() {
 		f.must(a.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: name, Role: name}))
 	}
 	f.must(a.RoleGrantPermission(ctx, &pb.AuthRoleGrantPermissionRequest{
-		Name: "reader", Perm: &authpb.Permission{Key: []byte("app/"), RangeEnd: []byte("app0")},
+		Name: "reader",
+		Perm: &authpb.Permission{Key: []byte("app/"), RangeEnd: []byte("app0")},
 	}))
 	f.must(a.AuthEnable(ctx, &pb.AuthEnableRequest{}))
 }

@@ -31,8 +31,9 @@ const (
 )
 
 var eventKinds = map[proto.EventType]string{
-	proto.EventNodeCreated: created, proto.EventNodeDataChanged: changed,
-	proto.EventNodeDeleted: deleted,
+	proto.EventNodeCreated:     created,
+	proto.EventNodeDataChanged: changed,
+	proto.EventNodeDeleted:     deleted,
 }
 
 // watchZnodes reports the znodes that were written last, and then the events of a recursive watch.
@@ -111,7 +112,10 @@ func (c *console) watchKeys(r *request, prefix []byte, q *changeQueue) error {
 	start := max(1, now.Header.Revision-pageSize+1, c.Server.Etcd().Compact+1)
 	if err := watch.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
 		CreateRequest: &pb.WatchCreateRequest{
-			Key: key, RangeEnd: end, StartRevision: start, Fragment: true,
+			Key:           key,
+			RangeEnd:      end,
+			StartRevision: start,
+			Fragment:      true,
 		},
 	}}); err != nil {
 		return err

@@ -47,7 +47,10 @@ var web embed.FS
 
 // contentTypes replaces the system's table, which is wrong for scripts on some machines.
 var contentTypes = map[string]string{
-	".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml",
+	".html": "text/html",
+	".css":  "text/css",
+	".js":   "text/javascript",
+	".svg":  "image/svg+xml",
 }
 
 // Options are the settings of [New].
@@ -76,7 +79,9 @@ type request struct {
 // New returns the handler of the console. It serves the page at /.
 func New(o Options) http.Handler {
 	c := &console{
-		Options: o, calls: make(chan struct{}, maxCalls), streams: make(chan struct{}, maxStreams),
+		Options: o,
+		calls:   make(chan struct{}, maxCalls),
+		streams: make(chan struct{}, maxStreams),
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{file...}", serveFile)

@@ -63,8 +63,11 @@ func start(t *testing.T, adjust ...func(*Options)) *fixture {
 	f.must(err)
 	node := etcdNode{f.Server}
 	api, err := gateway.New(gateway.Options{
-		Node: node, Log: f.Log, Authenticator: keeper.Authenticator(node), RequestTimeout: time.Minute,
-		Audit: f.Server.AuditLog(),
+		Node:           node,
+		Log:            f.Log,
+		Authenticator:  keeper.Authenticator(node),
+		RequestTimeout: time.Minute,
+		Audit:          f.Server.AuditLog(),
 	})
 	f.must(err)
 	f.Etcd, f.Guard = api.LocalConn(), f.Server.NewGuard(nil)

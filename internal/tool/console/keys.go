@@ -72,7 +72,10 @@ func (c *console) getKey(r *request, in *struct{ Key []byte }) (any, error) {
 	}
 	kv := resp.Kvs[0]
 	d := keyDetails{
-		Data: kv.Value, Version: kv.Version, Created: kv.CreateRevision, Revision: kv.ModRevision,
+		Data:     kv.Value,
+		Version:  kv.Version,
+		Created:  kv.CreateRevision,
+		Revision: kv.ModRevision,
 	}
 	if kv.Lease != 0 {
 		lease, _ := pb.NewLeaseClient(c.Etcd).LeaseTimeToLive(r.ctx,
@@ -103,7 +106,8 @@ func (c *console) deleteKey(r *request, in *keyEdit) (any, error) {
 // editKey runs op if the key has not changed since the user loaded it.
 func (c *console) editKey(r *request, name string, in *keyEdit, op *pb.RequestOp) (any, error) {
 	unchanged := &pb.Compare{
-		Key: in.Key, Target: pb.Compare_MOD,
+		Key:         in.Key,
+		Target:      pb.Compare_MOD,
 		TargetUnion: &pb.Compare_ModRevision{ModRevision: in.Revision},
 	}
 	resp, err := pb.NewKVClient(c.Etcd).Txn(r.ctx,

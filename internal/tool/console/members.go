@@ -74,8 +74,13 @@ func (c *console) members() []member {
 		case m.ID == e.Me.ID:
 			all[i] = c.self(proto.HostPort{Host: m.Addrs[0].Host, Port: own.Port}.String())
 		case addr == "":
-			all[i] = member{ID: fmt.Sprint(m.ID), Address: m.Addrs[0].Host, Role: unknown,
-				NotAsked: true, Note: "Its server line has no client address that this server can use."}
+			all[i] = member{
+				ID:       fmt.Sprint(m.ID),
+				Address:  m.Addrs[0].Host,
+				Role:     unknown,
+				NotAsked: true,
+				Note:     "Its server line has no client address that this server can use.",
+			}
 			if m.ID == e.Leader {
 				all[i].Role = status.Leader
 			}
@@ -92,8 +97,12 @@ func (c *console) members() []member {
 func (c *console) self(addr string) member {
 	s := c.Server.Server()
 	m := member{
-		ID: fmt.Sprint(s.ServerID), Self: true, Address: addr, Role: looking,
-		Version: c.Server.Report().Version.String(), Connections: int64(s.Connections),
+		ID:          fmt.Sprint(s.ServerID),
+		Self:        true,
+		Address:     addr,
+		Role:        looking,
+		Version:     c.Server.Report().Version.String(),
+		Connections: int64(s.Connections),
 	}
 	if s.Serving {
 		m.Role, m.Zxid, m.zxid = s.Mode, s.Zxid.String(), s.Zxid

@@ -36,8 +36,12 @@ func (c *console) overview(r *request, _ *struct{}) (any, error) {
 	s, dirs := report.Server(), report.Dirs()
 	o := overview{
 		ReadOnly: !c.Config.Admin.Restore,
-		Epoch:    s.Zxid.Epoch(), Counter: int64(s.Zxid.Counter()), Problems: s.Problems,
-		Members: members, Metrics: metricValues(report), DiskUsed: dirs.DataSize,
+		Epoch:    s.Zxid.Epoch(),
+		Counter:  int64(s.Zxid.Counter()),
+		Problems: s.Problems,
+		Members:  members,
+		Metrics:  metricValues(report),
+		DiskUsed: dirs.DataSize,
 	}
 	if report.Config.DataLogDir != report.Config.DataDir {
 		o.DiskUsed += dirs.LogSize

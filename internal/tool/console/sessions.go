@@ -51,10 +51,12 @@ func (c *console) sessions(r *request, in *struct{ Text string }) (any, error) {
 	for _, conn := range c.Server.Conns() {
 		if conn.Session != 0 {
 			all[conn.Session] = sessionEntry{
-				Ephemerals: all[conn.Session].Ephemerals, Client: conn.Remote.String(),
-				Secure:  conn.Secure,
-				Timeout: conn.Timeout, Age: time.Since(conn.Established).Milliseconds(),
-				Requests: conn.Received,
+				Ephemerals: all[conn.Session].Ephemerals,
+				Client:     conn.Remote.String(),
+				Secure:     conn.Secure,
+				Timeout:    conn.Timeout,
+				Age:        time.Since(conn.Established).Milliseconds(),
+				Requests:   conn.Received,
 			}
 		}
 	}

@@ -117,9 +117,14 @@ func describeZnode(rep *replica.Replica, path string, ids []proto.ID) (*znodeDet
 	var st proto.Stat
 	tree.Stat(n, &st)
 	d := &znodeDetails{
-		Data: n.Data(), Version: st.Version, Children: st.NumChildren,
-		Czxid: st.Czxid.String(), Mzxid: st.Mzxid.String(), Ctime: st.Ctime, Mtime: st.Mtime,
-		Watches: describeWatches(rep, rep.Watches().OnPath(path, pageSize+1)),
+		Data:     n.Data(),
+		Version:  st.Version,
+		Children: st.NumChildren,
+		Czxid:    st.Czxid.String(),
+		Mzxid:    st.Mzxid.String(),
+		Ctime:    st.Ctime,
+		Mtime:    st.Mtime,
+		Watches:  describeWatches(rep, rep.Watches().OnPath(path, pageSize+1)),
 	}
 	if st.EphemeralOwner != 0 {
 		d.Owner = st.EphemeralOwner.String()
