@@ -19,9 +19,15 @@ func ruok(*commands, *request) reply { return reply{} }
 func configuration(c *commands, _ *request) reply {
 	f := c.Report.Config
 	return reply{data: object{
-		{"client_port", f.ClientPort}, {"data_dir", f.DataDir}, {"data_log_dir", f.DataLogDir}, {"tick_time", f.TickTime},
-		{"max_client_cnxns", f.MaxClientCnxns}, {"min_session_timeout", f.MinSessionTimeout},
-		{"max_session_timeout", f.MaxSessionTimeout}, {"server_id", f.ServerID}, {"client_port_listen_backlog", f.Backlog},
+		{"client_port", f.ClientPort},
+		{"data_dir", f.DataDir},
+		{"data_log_dir", f.DataLogDir},
+		{"tick_time", f.TickTime},
+		{"max_client_cnxns", f.MaxClientCnxns},
+		{"min_session_timeout", f.MinSessionTimeout},
+		{"max_session_timeout", f.MaxSessionTimeout},
+		{"server_id", f.ServerID},
+		{"client_port_listen_backlog", f.Backlog},
 	}}
 }
 
@@ -45,18 +51,27 @@ func connectionFields(conns []status.Conn, brief bool) object {
 	var plain, secure list
 	for i := range conns {
 		conn := &conns[i]
+		remote := netip.AddrPortFrom(conn.Remote.Addr().Unmap(), conn.Remote.Port())
 		o := object{
-			{"remote_socket_address", netip.AddrPortFrom(conn.Remote.Addr().Unmap(), conn.Remote.Port()).String()},
-			{"interest_ops", conn.InterestOps}, {"outstanding_requests", conn.Queued},
-			{"packets_received", conn.Received}, {"packets_sent", conn.Sent},
+			{"remote_socket_address", remote.String()},
+			{"interest_ops", conn.InterestOps},
+			{"outstanding_requests", conn.Queued},
+			{"packets_received", conn.Received},
+			{"packets_sent", conn.Sent},
 		}
 		if !brief {
 			o = append(o, object{
-				{"session_id", int64(conn.Session)}, {"last_operation", status.OpName(conn.LastOp)},
-				{"established", status.Millis(conn.Established)}, {"session_timeout", conn.Timeout},
-				{"last_cxid", conn.LastCxid}, {"last_zxid", int64(conn.LastZxid)},
-				{"last_response_time", status.Millis(conn.LastResponse)}, {"last_latency", conn.LastLatency},
-				{"min_latency", conn.MinLatency}, {"avg_latency", conn.AvgLatency}, {"max_latency", conn.MaxLatency},
+				{"session_id", int64(conn.Session)},
+				{"last_operation", status.OpName(conn.LastOp)},
+				{"established", status.Millis(conn.Established)},
+				{"session_timeout", conn.Timeout},
+				{"last_cxid", conn.LastCxid},
+				{"last_zxid", int64(conn.LastZxid)},
+				{"last_response_time", status.Millis(conn.LastResponse)},
+				{"last_latency", conn.LastLatency},
+				{"min_latency", conn.MinLatency},
+				{"avg_latency", conn.AvgLatency},
+				{"max_latency", conn.MaxLatency},
 			}...)
 		}
 		if conn.Secure {
@@ -92,7 +107,8 @@ func dump(c *commands, _ *request) reply {
 		byExpiry = append(byExpiry, field{strconv.FormatInt(at, 10), ids})
 	}
 	return reply{data: object{
-		{"expiry_time_to_session_ids", byExpiry}, {"session_id_to_ephemeral_paths", bySession(c.Report.Ephemerals())},
+		{"expiry_time_to_session_ids", byExpiry},
+		{"session_id_to_ephemeral_paths", bySession(c.Report.Ephemerals())},
 	}}
 }
 
@@ -120,7 +136,11 @@ func environment(c *commands, _ *request) reply {
 func hash(c *commands, _ *request) reply {
 	digests := list{}
 	for _, d := range c.Report.Digests() {
-		digests = append(digests, object{{"zxid", int64(d.Zxid)}, {"digest", int64(d.Digest)}, {"digest_version", 2}})
+		digests = append(digests, object{
+			{"zxid", int64(d.Zxid)},
+			{"digest", int64(d.Digest)},
+			{"digest_version", 2},
+		})
 	}
 	return reply{data: object{{"digests", digests}}}
 }
@@ -151,25 +171,41 @@ func monitor(c *commands, _ *request) reply {
 func serverStats(c *commands, _ *request) reply {
 	s, d := c.Report.Server(), c.Report.Dirs()
 	responses := object{
-		{"last_buffer_size", s.ResponseLast}, {"min_buffer_size", s.ResponseMin}, {"max_buffer_size", s.ResponseMax},
+		{"last_buffer_size", s.ResponseLast},
+		{"min_buffer_size", s.ResponseMin},
+		{"max_buffer_size", s.ResponseMax},
 	}
 	data := object{
-		{"version", c.Report.Version.String()}, {"read_only", s.Mode == status.ReadOnly},
+		{"version", c.Report.Version.String()},
+		{"read_only", s.Mode == status.ReadOnly},
 		{"server_stats", object{
-			{"packets_sent", s.Sent}, {"packets_received", s.Received}, {"fsync_threshold_exceed_count", s.FsyncSlow},
-			{"client_response_stats", responses}, {"provider_null", false}, {"data_dir_size", d.DataSize},
-			{"log_dir_size", d.LogSize}, {"last_processed_zxid", int64(s.Zxid)}, {"outstanding_requests", s.Outstanding},
-			{"server_state", string(s.Mode)}, {"avg_latency", s.LatencyAvg}, {"max_latency", s.LatencyMax},
-			{"min_latency", s.LatencyMin}, {"num_alive_client_connections", s.Connections},
-			{"uptime", s.Uptime().Milliseconds()}, {"auth_failed_count", s.AuthFailed},
-			{"non_mtlsremote_conn_count", s.NonMTLSRemote}, {"non_mtlslocal_conn_count", s.NonMTLSLocal},
+			{"packets_sent", s.Sent},
+			{"packets_received", s.Received},
+			{"fsync_threshold_exceed_count", s.FsyncSlow},
+			{"client_response_stats", responses},
+			{"provider_null", false},
+			{"data_dir_size", d.DataSize},
+			{"log_dir_size", d.LogSize},
+			{"last_processed_zxid", int64(s.Zxid)},
+			{"outstanding_requests", s.Outstanding},
+			{"server_state", string(s.Mode)},
+			{"avg_latency", s.LatencyAvg},
+			{"max_latency", s.LatencyMax},
+			{"min_latency", s.LatencyMin},
+			{"num_alive_client_connections", s.Connections},
+			{"uptime", s.Uptime().Milliseconds()},
+			{"auth_failed_count", s.AuthFailed},
+			{"non_mtlsremote_conn_count", s.NonMTLSRemote},
+			{"non_mtlslocal_conn_count", s.NonMTLSLocal},
 		}},
 		{"client_response", responses},
 	}
 	if e := c.Report.Ensemble(); e != nil && e.Leading != nil {
 		p := e.Leading.Proposals
 		data = append(data, field{"proposal_stats", object{
-			{"last_buffer_size", p.Last}, {"min_buffer_size", p.Min}, {"max_buffer_size", p.Max},
+			{"last_buffer_size", p.Last},
+			{"min_buffer_size", p.Min},
+			{"max_buffer_size", p.Max},
 		}})
 	}
 	return reply{data: append(data, field{"node_count", s.NodeCount})}
@@ -209,11 +245,16 @@ func setTraceMask(c *commands, r *request) reply {
 
 func watchSummary(c *commands, _ *request) reply {
 	s := c.Report.WatchSummary()
-	return reply{data: object{{"num_connections", s.Connections}, {"num_paths", s.Paths}, {"num_total_watches", s.Watches}}}
+	return reply{data: object{
+		{"num_connections", s.Connections},
+		{"num_paths", s.Paths},
+		{"num_total_watches", s.Watches},
+	}}
 }
 
 func watches(c *commands, _ *request) reply {
-	return reply{data: object{{"session_id_to_watched_paths", bySession(c.Report.WatchesBySession())}}}
+	paths := bySession(c.Report.WatchesBySession())
+	return reply{data: object{{"session_id_to_watched_paths", paths}}}
 }
 
 func watchesByPath(c *commands, _ *request) reply {
@@ -226,7 +267,9 @@ func watchesByPath(c *commands, _ *request) reply {
 		all = append(all, watch{path, id})
 		return true
 	})
-	slices.SortFunc(all, func(a, b watch) int { return cmp.Or(cmp.Compare(a.path, b.path), cmp.Compare(a.id, b.id)) })
+	slices.SortFunc(all, func(a, b watch) int {
+		return cmp.Or(cmp.Compare(a.path, b.path), cmp.Compare(a.id, b.id))
+	})
 	paths := object{}
 	for i, w := range all {
 		if i == 0 || w.path != all[i-1].path {

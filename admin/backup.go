@@ -58,7 +58,8 @@ func (b *backups) handler(send sendFunc) http.HandlerFunc {
 		w.Header().Set("Content-Type", backup.ContentType)
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
-		out := &streamWriter{deadlineWriter: deadlineWriter{w: w, rc: http.NewResponseController(w)}}
+		rc := http.NewResponseController(w)
+		out := &streamWriter{deadlineWriter: deadlineWriter{w: w, rc: rc}}
 		if r.ContentLength != 0 { // package http reads the body before it answers
 			_ = out.rc.SetReadDeadline(time.Now().Add(answerTimeout))
 		}
@@ -164,7 +165,11 @@ func parseBackupRequest(r *http.Request) (*backup.Request, error) {
 		return nil, err
 	}
 	return &backup.Request{
-		After:  backup.HistoryPoint{Zxid: proto.Zxid(zxid), Txn: query.Get("txn"), Token: query.Get("token")},
+		After: backup.HistoryPoint{
+			Zxid:  proto.Zxid(zxid),
+			Txn:   query.Get("txn"),
+			Token: query.Get("token"),
+		},
 		Follow: query.Get("follow") == "true",
 	}, nil
 }

@@ -53,19 +53,39 @@ const open = guard.Nothing
 // table contains all commands in the order of their primary names.
 var table = []*command{
 	{names: []string{"configuration", "conf", "config"}, need: open, run: configuration},
-	{names: []string{"connection_stat_reset", "crst"}, mutates: true, need: open, run: connectionStatReset},
+	{
+		names:   []string{"connection_stat_reset", "crst"},
+		mutates: true,
+		need:    open,
+		run:     connectionStatReset,
+	},
 	{names: []string{"connections", "cons"}, need: open, run: connections},
 	{names: []string{"dirs"}, need: open, run: dirs},
 	{names: []string{"dump"}, need: open, run: dump},
-	{names: []string{"environment", "env", "envi"}, noServingCheck: true, need: open, run: environment},
-	{names: []string{"get_trace_mask", "gtmk"}, noServingCheck: true, need: open, run: getTraceMask},
+	{
+		names:          []string{"environment", "env", "envi"},
+		noServingCheck: true,
+		need:           open,
+		run:            environment,
+	},
+	{
+		names:          []string{"get_trace_mask", "gtmk"},
+		noServingCheck: true,
+		need:           open,
+		run:            getTraceMask,
+	},
 	{names: []string{"hash"}, need: open, run: hash},
 	{names: []string{"initial_configuration", "icfg"}, need: open, run: initialConfiguration},
 	{names: []string{"is_read_only", "isro"}, need: open, run: isReadOnly},
 	{names: []string{"last_snapshot", "lsnp"}, need: open, run: lastSnapshot},
 	{names: []string{"leader", "lead"}, need: open, run: leader},
 	{names: []string{"monitor", "mntr"}, noServingCheck: true, need: open, run: monitor},
-	{names: []string{"observer_connection_stat_reset", "orst"}, mutates: true, need: open, run: observerStatReset},
+	{
+		names:   []string{"observer_connection_stat_reset", "orst"},
+		mutates: true,
+		need:    open,
+		run:     observerStatReset,
+	},
 	{names: []string{"observers", "obsr"}, need: open, run: observers},
 	{
 		names:   []string{"restore", "rest"},
@@ -77,7 +97,13 @@ var table = []*command{
 	},
 	{names: []string{"ruok"}, need: open, run: ruok},
 	{names: []string{"server_stats", "srvr"}, need: open, run: serverStats},
-	{names: []string{"set_trace_mask", "stmk"}, noServingCheck: true, mutates: true, need: open, run: setTraceMask},
+	{
+		names:          []string{"set_trace_mask", "stmk"},
+		noServingCheck: true,
+		mutates:        true,
+		need:           open,
+		run:            setTraceMask,
+	},
 	{
 		names:   []string{"snapshot", "snap"},
 		need:    guard.Snapshot,
@@ -87,7 +113,12 @@ var table = []*command{
 	},
 	{names: []string{"stat_reset", "srst"}, mutates: true, need: open, run: statReset},
 	{names: []string{"stats", "stat"}, need: open, run: stats},
-	{names: []string{"system_properties", "sysp"}, noServingCheck: true, need: open, run: systemProperties},
+	{
+		names:          []string{"system_properties", "sysp"},
+		noServingCheck: true,
+		need:           open,
+		run:            systemProperties,
+	},
 	{names: []string{"voting_view"}, need: open, run: votingView},
 	{names: []string{"watch_summary", "wchs"}, need: open, run: watchSummary},
 	{names: []string{"watches", "wchc"}, need: open, run: watches},
@@ -121,7 +152,9 @@ func newCommands(o Options) *commands {
 	}
 	if o.Level != nil {
 		c.table = append(c.table, logLevelCommands...)
-		slices.SortStableFunc(c.table, func(a, b *command) int { return strings.Compare(a.names[0], b.names[0]) })
+		slices.SortStableFunc(c.table, func(a, b *command) int {
+			return strings.Compare(a.names[0], b.names[0])
+		})
 	}
 	for _, cmd := range c.table {
 		for _, name := range cmd.names {
@@ -186,7 +219,8 @@ func (c *commands) answer(w http.ResponseWriter, r *http.Request, name string) {
 	if out.body != nil {
 		h.Set("Content-Type", "application/octet-stream")
 		w.WriteHeader(out.code)
-		if _, err := io.Copy(&deadlineWriter{w: w, rc: http.NewResponseController(w)}, out.body); err != nil {
+		to := &deadlineWriter{w: w, rc: http.NewResponseController(w)}
+		if _, err := io.Copy(to, out.body); err != nil {
 			c.Log.Warn("AdminServer: cannot send a snapshot", zap.Error(err))
 		}
 		return

@@ -29,21 +29,32 @@ func leader(c *commands, _ *request) reply {
 	if e.Leader == proto.NoServer {
 		id = -1
 	}
-	return reply{data: object{{"is_leader", e.Leading != nil}, {"leader_id", id}, {"leader_ip", address}}}
+	return reply{data: object{
+		{"is_leader", e.Leading != nil},
+		{"leader_id", id},
+		{"leader_ip", address},
+	}}
 }
 
 func observers(c *commands, _ *request) reply {
 	all := list{}
 	synced := 0
 	if e := c.Report.Ensemble(); e != nil && (e.Leading != nil || e.ServesObservers) {
-		if synced = e.SyncedObservers; e.Leading != nil {
+		synced = e.SyncedObservers
+		if e.Leading != nil {
 			synced = e.Leading.SyncedObservers
 		}
 		for _, o := range c.Report.Observers() {
 			all = append(all, object{
-				{"remote_socket_address", "/" + o.Remote}, {"sid", int64(o.ID)}, {"established", status.Millis(o.Established)},
-				{"queued_packets", o.Queued}, {"queued_packets_size", o.QueuedBytes}, {"packets_received", o.Received},
-				{"packets_sent", o.Sent}, {"requests", o.Requests}, {"last_zxid", int64(o.LastZxid)},
+				{"remote_socket_address", "/" + o.Remote},
+				{"sid", int64(o.ID)},
+				{"established", status.Millis(o.Established)},
+				{"queued_packets", o.Queued},
+				{"queued_packets_size", o.QueuedBytes},
+				{"packets_received", o.Received},
+				{"packets_sent", o.Sent},
+				{"requests", o.Requests},
+				{"last_zxid", int64(o.LastZxid)},
 			})
 		}
 	}
@@ -71,8 +82,10 @@ func votingView(c *commands, _ *request) reply {
 				client = e.Client // from zoo.cfg
 			}
 			view = append(view, field{strconv.FormatInt(int64(m.ID), 10), object{
-				{"server_addresses", hostPorts(m, quorumPort)}, {"election_addresses", hostPorts(m, electionPort)},
-				{"client_address", client}, {"learner_type", "participant"},
+				{"server_addresses", hostPorts(m, quorumPort)},
+				{"election_addresses", hostPorts(m, electionPort)},
+				{"client_address", client},
+				{"learner_type", "participant"},
 			}})
 		}
 	}
@@ -86,10 +99,16 @@ func zabState(c *commands, _ *request) reply {
 		return reply{data: object{{"voting", false}, {"zabstate", ""}}}
 	}
 	return reply{data: object{
-		{"myid", int64(e.Me.ID)}, {"is_leader", e.Leading != nil}, {"quorum_address", addressFields(e.Me, quorumPort)},
-		{"election_address", addressFields(e.Me, electionPort)}, {"client_address", e.Client}, {"voting", e.Voting()},
-		{"last_zxid", "0x" + strconv.FormatUint(uint64(s.Zxid), 16)}, {"zab_epoch", int64(s.Zxid.Epoch())},
-		{"zab_counter", int64(s.Zxid.Counter())}, {"zabstate", string(e.Stage)},
+		{"myid", int64(e.Me.ID)},
+		{"is_leader", e.Leading != nil},
+		{"quorum_address", addressFields(e.Me, quorumPort)},
+		{"election_address", addressFields(e.Me, electionPort)},
+		{"client_address", e.Client},
+		{"voting", e.Voting()},
+		{"last_zxid", "0x" + strconv.FormatUint(uint64(s.Zxid), 16)},
+		{"zab_epoch", int64(s.Zxid.Epoch())},
+		{"zab_counter", int64(s.Zxid.Counter())},
+		{"zabstate", string(e.Stage)},
 	}}
 }
 
@@ -118,8 +137,15 @@ func addressFields(m *quorum.Member, port func(*quorum.PeerAddr) int) object {
 		hosts = append(hosts, m.Addrs[i].Host)
 	}
 	return object{
-		{"empty", false}, {"all_addresses", all}, {"wildcard_addresses", wildcards}, {"all_ports", ports},
-		{"all_host_strings", hosts}, {"reachable_address", all[0]}, {"all_reachable_addresses", all},
-		{"all_reachable_addresses_or_all", all}, {"reachable_or_one", all[0]}, {"one", all[0]},
+		{"empty", false},
+		{"all_addresses", all},
+		{"wildcard_addresses", wildcards},
+		{"all_ports", ports},
+		{"all_host_strings", hosts},
+		{"reachable_address", all[0]},
+		{"all_reachable_addresses", all},
+		{"all_reachable_addresses_or_all", all},
+		{"reachable_or_one", all[0]},
+		{"one", all[0]},
 	}
 }

@@ -40,7 +40,10 @@ func setLogLevel(c *commands, r *request) reply {
 	name := r.URL.Query().Get("level")
 	level, err := zapcore.ParseLevel(name)
 	if err != nil || name == "" || level > zapcore.ErrorLevel {
-		return reply{code: http.StatusBadRequest, err: fmt.Sprintf("level %q: expected debug, info, warn or error", name)}
+		return reply{
+			code: http.StatusBadRequest,
+			err:  fmt.Sprintf("level %q: expected debug, info, warn or error", name),
+		}
 	}
 	c.Level.SetLevel(level)
 	r.visit.Event.Target = level.String()

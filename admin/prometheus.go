@@ -37,8 +37,8 @@ func (o MetricsOptions) registry(c *collector) *prometheus.Registry {
 	reg := prometheus.NewRegistry()
 	reg.MustRegister(c)
 	if o.ExportJVM {
-		reg.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector(),
-			jvmCollector{})
+		reg.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+			collectors.NewGoCollector(), jvmCollector{})
 	}
 	return reg
 }
@@ -113,9 +113,13 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 				send(ch, prometheus.CounterValue, name, float64(k.Count()), "key", key)
 			})
 		case *metrics.GaugeSet:
-			m.Each(func(key string, v int64) { send(ch, prometheus.GaugeValue, name, float64(v), "key", key) })
+			m.Each(func(key string, v int64) {
+				send(ch, prometheus.GaugeValue, name, float64(v), "key", key)
+			})
 		case *metrics.SummarySet:
-			m.Each(func(key string, k *metrics.Summary) { sendSummary(ch, now, name, k, "key", key) })
+			m.Each(func(key string, k *metrics.Summary) {
+				sendSummary(ch, now, name, k, "key", key)
+			})
 		}
 	}
 }
@@ -158,14 +162,18 @@ func describeMetric(name string, pairs []string) (desc *prometheus.Desc, values 
 	return prometheus.NewDesc(name, name, labels, nil), values
 }
 
-func send(ch chan<- prometheus.Metric, kind prometheus.ValueType, name string, v float64, pairs ...string) {
+func send(
+	ch chan<- prometheus.Metric, kind prometheus.ValueType, name string, v float64, pairs ...string,
+) {
 	desc, values := describeMetric(name, pairs)
 	ch <- prometheus.MustNewConstMetric(desc, kind, v, values...)
 }
 
 // sendSummary sends the quantiles of the last ten minutes, as ZooKeeper's provider does. They are
 // NaN if there were no observations.
-func sendSummary(ch chan<- prometheus.Metric, now time.Time, name string, m *metrics.Summary, pairs ...string) {
+func sendSummary(
+	ch chan<- prometheus.Metric, now time.Time, name string, m *metrics.Summary, pairs ...string,
+) {
 	desc, values := describeMetric(name, pairs)
 	shares := []float64{0.5}
 	if m.Advanced() {
@@ -179,7 +187,8 @@ func sendSummary(ch chan<- prometheus.Metric, now time.Time, name string, m *met
 			quantiles[q] = float64(recent[i])
 		}
 	}
-	ch <- prometheus.MustNewConstSummary(desc, uint64(max(0, m.Count())), float64(m.Sum()), quantiles, values...)
+	count := uint64(max(0, m.Count()))
+	ch <- prometheus.MustNewConstSummary(desc, count, float64(m.Sum()), quantiles, values...)
 }
 
 // jvmCollector sends metrics of the Go runtime under the names of Java's exporter, which dashboards
@@ -197,23 +206,29 @@ func (jvmCollector) Collect(ch chan<- prometheus.Metric) {
 		used, committed uint64
 		limit           float64
 	}{{"heap", r.heapUsed, r.heapCommitted, r.limit}, {"nonheap", r.otherUsed, r.otherUsed, -1}} {
-		send(ch, prometheus.GaugeValue, "jvm_memory_bytes_used", float64(area.used), "area", area.name)
-		send(ch, prometheus.GaugeValue, "jvm_memory_bytes_committed", float64(area.committed), "area", area.name)
+		send(ch, prometheus.GaugeValue, "jvm_memory_bytes_used", float64(area.used),
+			"area", area.name)
+		send(ch, prometheus.GaugeValue, "jvm_memory_bytes_committed", float64(area.committed),
+			"area", area.name)
 		send(ch, prometheus.GaugeValue, "jvm_memory_bytes_max", area.limit, "area", area.name)
 		send(ch, prometheus.GaugeValue, "jvm_memory_bytes_init", 0, "area", area.name)
 	}
-	send(ch, prometheus.GaugeValue, "jvm_memory_pool_bytes_used", float64(r.heapUsed), "pool", "Go heap")
+	send(ch, prometheus.GaugeValue, "jvm_memory_pool_bytes_used", float64(r.heapUsed),
+		"pool", "Go heap")
 	send(ch, prometheus.GaugeValue, "jvm_threads_current", float64(r.goroutines))
 	send(ch, prometheus.GaugeValue, "jvm_threads_daemon", 0)
 	send(ch, prometheus.GaugeValue, "jvm_threads_peak", float64(r.goroutines))
-	send(ch, prometheus.GaugeValue, "jvm_info", 1, "runtime", "Go", "vendor", "Go", "version", runtime.Version())
+	send(ch, prometheus.GaugeValue, "jvm_info", 1,
+		"runtime", "Go", "vendor", "Go", "version", runtime.Version())
 
 	desc, values := describeMetric("jvm_gc_collection_seconds", []string{"gc", "Go"})
 	ch <- prometheus.MustNewConstSummary(desc, r.collections, r.pauses.sum, nil, values...)
 	desc, values = describeMetric("jvm_pause_time_ms", nil)
-	ch <- prometheus.MustNewConstSummary(desc, r.pauses.count, r.pauses.sum*1e3, map[float64]float64{
+	quantiles := map[float64]float64{
 		0.5:  r.pauses.quantile(0.5) * 1e3,
 		0.9:  r.pauses.quantile(0.9) * 1e3,
 		0.99: r.pauses.quantile(0.99) * 1e3,
-	}, values...)
+	}
+	sum := r.pauses.sum * 1e3
+	ch <- prometheus.MustNewConstSummary(desc, r.pauses.count, sum, quantiles, values...)
 }

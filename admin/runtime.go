@@ -70,7 +70,8 @@ func (p pauses) middle(i int) float64 {
 func (p pauses) quantile(q float64) float64 {
 	rank, seen := uint64(math.Ceil(q*float64(p.count))), uint64(0)
 	for i, n := range p.hist.Counts {
-		if seen += n; n > 0 && seen >= rank {
+		seen += n
+		if n > 0 && seen >= rank {
 			return p.middle(i)
 		}
 	}

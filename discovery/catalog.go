@@ -37,7 +37,8 @@ func newService(name string, places int, instances []*Instance) *Service {
 			if !slices.ContainsFunc(instances, func(i *Instance) bool { return i.Disabled }) {
 				return instances
 			}
-			return slices.DeleteFunc(slices.Clone(instances), func(i *Instance) bool { return i.Disabled })
+			isDisabled := func(i *Instance) bool { return i.Disabled }
+			return slices.DeleteFunc(slices.Clone(instances), isDisabled)
 		}),
 	}
 }
@@ -150,10 +151,14 @@ func (c *Catalog) replace(s *Service) {
 		return
 	}
 	lower := strings.ToLower(s.Name)
-	for _, rest, dotted := strings.Cut(lower, "."); dotted; _, rest, dotted = strings.Cut(rest, ".") {
+	_, rest, dotted := strings.Cut(lower, ".")
+	for ; dotted; _, rest, dotted = strings.Cut(rest, ".") {
 		if exists {
 			c.parents[rest]++
-		} else if c.parents[rest]--; c.parents[rest] == 0 {
+			continue
+		}
+		c.parents[rest]--
+		if c.parents[rest] == 0 {
 			delete(c.parents, rest)
 		}
 	}
@@ -161,8 +166,10 @@ func (c *Catalog) replace(s *Service) {
 		c.byLowerName[lower] = append(c.byLowerName[lower], s.Name)
 		return
 	}
-	left := slices.DeleteFunc(c.byLowerName[lower], func(name string) bool { return name == s.Name })
-	if c.byLowerName[lower] = left; len(left) == 0 {
+	isOwn := func(name string) bool { return name == s.Name }
+	left := slices.DeleteFunc(c.byLowerName[lower], isOwn)
+	c.byLowerName[lower] = left
+	if len(left) == 0 {
 		delete(c.byLowerName, lower)
 	}
 }
@@ -205,7 +212,8 @@ func (s subscription) next() <-chan struct{} {
 func (s subscription) close() {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
-	if s.notifier.waiting--; s.notifier.waiting == 0 {
+	s.notifier.waiting--
+	if s.notifier.waiting == 0 {
 		delete(s.c.notifiers, s.name)
 	}
 }

@@ -180,7 +180,8 @@ func TestSameNameInTwoPlaces(t *testing.T) {
 	}
 	f.remove("/services/web/a")
 	u.update()
-	if s, _ = c.service("web"); len(s.Instances) != 2 || !s.Instances[0].Disabled {
+	s, _ = c.service("web")
+	if len(s.Instances) != 2 || !s.Instances[0].Disabled {
 		t.Errorf("%+v", slices.Collect(deref(s.Instances)))
 	}
 }

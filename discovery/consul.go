@@ -112,9 +112,22 @@ func (h *handler) catalogEntry(name string, i *Instance) catalogEntry {
 
 func (h *handler) healthEntry(name string, i *Instance) healthEntry {
 	return healthEntry{
-		Node:    node{Node: i.Address, Address: i.Address, Datacenter: h.o.Datacenter, Meta: map[string]string{}},
-		Service: service{ID: i.ID, Service: name, Tags: tagsOf(i), Address: i.Address, Port: i.Port, Meta: i.Meta, Weights: weights{i.Weight, 1}},
-		Checks:  []check{i.registration(name)},
+		Node: node{
+			Node:       i.Address,
+			Address:    i.Address,
+			Datacenter: h.o.Datacenter,
+			Meta:       map[string]string{},
+		},
+		Service: service{
+			ID:      i.ID,
+			Service: name,
+			Tags:    tagsOf(i),
+			Address: i.Address,
+			Port:    i.Port,
+			Meta:    i.Meta,
+			Weights: weights{i.Weight, 1},
+		},
+		Checks: []check{i.registration(name)},
 	}
 }
 
@@ -151,16 +164,21 @@ func (h *handler) datacenters(w http.ResponseWriter, r *http.Request) {
 func (h *handler) catalogServices(w http.ResponseWriter, r *http.Request) {
 	h.poll(w, r, anyService, func(q *query) answer {
 		names, index := h.c.list()
-		return answer{index, names.bodyCache.get(q.key("names"), func() []byte { return q.encode(names.tags) })}
+		encode := func() []byte { return q.encode(names.tags) }
+		return answer{index, names.bodyCache.get(q.key("names"), encode)}
 	})
 }
 
 func (h *handler) catalogService(w http.ResponseWriter, r *http.Request) {
-	h.pollService(w, r, "catalog", func(s *Service, q *query) any { return describe(s, q, h.catalogEntry) })
+	h.pollService(w, r, "catalog", func(s *Service, q *query) any {
+		return describe(s, q, h.catalogEntry)
+	})
 }
 
 func (h *handler) healthService(w http.ResponseWriter, r *http.Request) {
-	h.pollService(w, r, "health", func(s *Service, q *query) any { return describe(s, q, h.healthEntry) })
+	h.pollService(w, r, "health", func(s *Service, q *query) any {
+		return describe(s, q, h.healthEntry)
+	})
 }
 
 func (h *handler) healthChecks(w http.ResponseWriter, r *http.Request) {
@@ -196,11 +214,14 @@ func (h *handler) healthState(w http.ResponseWriter, r *http.Request) {
 }
 
 // pollService answers with what describe returns for the service in the path.
-func (h *handler) pollService(w http.ResponseWriter, r *http.Request, kind string, describe func(*Service, *query) any) {
+func (h *handler) pollService(
+	w http.ResponseWriter, r *http.Request, kind string, describe func(*Service, *query) any,
+) {
 	name := r.PathValue("name")
 	h.poll(w, r, name, func(q *query) answer {
 		s, index := h.c.service(name)
-		return answer{index, s.bodyCache.get(q.key(kind), func() []byte { return q.encode(describe(s, q)) })}
+		encode := func() []byte { return q.encode(describe(s, q)) }
+		return answer{index, s.bodyCache.get(q.key(kind), encode)}
 	})
 }
 

@@ -61,7 +61,8 @@ func (z *zone) answer(r *dns.Msg, size int) *dns.Msg {
 	switch {
 	case r.Opcode != dns.OpcodeQuery:
 		m.Rcode = dns.RcodeNotImplemented
-	case q.Qclass != dns.ClassINET, q.Qtype == dns.TypeAXFR, q.Qtype == dns.TypeIXFR, !dns.IsSubDomain(domain+".", name):
+	case q.Qclass != dns.ClassINET, q.Qtype == dns.TypeAXFR, q.Qtype == dns.TypeIXFR,
+		!dns.IsSubDomain(domain+".", name):
 		m.Authoritative, m.Rcode = false, dns.RcodeRefused
 	case q.Qtype == dns.TypeANY:
 		// RFC 8482: a minimal answer, because a full one would allow amplification attacks.
@@ -150,7 +151,7 @@ func (z *zone) address(name string, a netip.Addr) dns.RR {
 
 // addAddress adds the address if it is of the type that the question is about.
 func (z *zone) addAddress(m *dns.Msg, q dns.Question, a netip.Addr) {
-	if a.Is4() && q.Qtype == dns.TypeA || a.Is6() && q.Qtype == dns.TypeAAAA {
+	if (a.Is4() && q.Qtype == dns.TypeA) || (a.Is6() && q.Qtype == dns.TypeAAAA) {
 		m.Answer = append(m.Answer, z.address(q.Name, a))
 	}
 }
@@ -166,7 +167,8 @@ func (z *zone) addHosts(m *dns.Msg, q dns.Question, instances []*Instance, limit
 			if i.ip == last || i.ip == first {
 				continue
 			}
-			if last = i.ip; !first.IsValid() {
+			last = i.ip
+			if !first.IsValid() {
 				first = i.ip
 			}
 			z.addAddress(m, q, i.ip)
@@ -177,8 +179,10 @@ func (z *zone) addHosts(m *dns.Msg, q dns.Question, instances []*Instance, limit
 			break
 		}
 	}
-	if !first.IsValid() && name != "" && (q.Qtype == dns.TypeA || q.Qtype == dns.TypeAAAA || q.Qtype == dns.TypeCNAME) {
-		m.Answer = []dns.RR{&dns.CNAME{Hdr: z.header(q.Name, dns.TypeCNAME), Target: dns.Fqdn(name)}}
+	wantsAddress := q.Qtype == dns.TypeA || q.Qtype == dns.TypeAAAA || q.Qtype == dns.TypeCNAME
+	if !first.IsValid() && name != "" && wantsAddress {
+		alias := &dns.CNAME{Hdr: z.header(q.Name, dns.TypeCNAME), Target: dns.Fqdn(name)}
+		m.Answer = []dns.RR{alias}
 	}
 	shuffle(m.Answer)
 }
@@ -187,18 +191,25 @@ func (z *zone) addHosts(m *dns.Msg, q dns.Question, instances []*Instance, limit
 func (z *zone) addSRV(m *dns.Msg, q dns.Question, instances []*Instance, limit int) {
 	added := map[netip.Addr]struct{}{}
 	for i := range roundRobin(instances) {
-		if i.Port == 0 || !i.ip.IsValid() && !isHostName(i.Address) {
+		if i.Port == 0 || (!i.ip.IsValid() && !isHostName(i.Address)) {
 			continue
 		}
 		target := dns.Fqdn(i.Address)
 		if i.ip.IsValid() {
-			target = addressLabel(i.ip) + ".addr." + strings.ToLower(z.o.Datacenter) + "." + domain + "."
+			datacenter := strings.ToLower(z.o.Datacenter)
+			target = addressLabel(i.ip) + ".addr." + datacenter + "." + domain + "."
 			if _, done := added[i.ip]; !done {
 				added[i.ip] = struct{}{}
 				m.Extra = append(m.Extra, z.address(target, i.ip))
 			}
 		}
-		m.Answer = append(m.Answer, &dns.SRV{Hdr: z.header(q.Name, dns.TypeSRV), Priority: 1, Weight: uint16(i.Weight), Port: uint16(i.Port), Target: target})
+		m.Answer = append(m.Answer, &dns.SRV{
+			Hdr:      z.header(q.Name, dns.TypeSRV),
+			Priority: 1,
+			Weight:   uint16(i.Weight),
+			Port:     uint16(i.Port),
+			Target:   target,
+		})
 		if len(m.Answer) > limit {
 			break
 		}
@@ -235,7 +246,9 @@ func truncate(m *dns.Msg, size int) {
 // isHostName reports whether a name can be the target of a record.
 func isHostName(name string) bool {
 	for _, c := range []byte(name) {
-		if (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '-' && c != '_' && c != '.' {
+		isLetter := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
+		isDigit := c >= '0' && c <= '9'
+		if !isLetter && !isDigit && c != '-' && c != '_' && c != '.' {
 			return false
 		}
 	}

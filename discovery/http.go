@@ -81,7 +81,9 @@ func (h *handler) writeStatic(w http.ResponseWriter, r *http.Request, v any) {
 // poll answers a request that can be a blocking query. If the client knows the index of the current
 // answer, poll first waits for another one. read returns the current answer, and name is the
 // service that it depends on.
-func (h *handler) poll(w http.ResponseWriter, r *http.Request, name string, read func(*query) answer) {
+func (h *handler) poll(
+	w http.ResponseWriter, r *http.Request, name string, read func(*query) answer,
+) {
 	q, err := parseQuery(r, h.o.Datacenter)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -89,7 +91,8 @@ func (h *handler) poll(w http.ResponseWriter, r *http.Request, name string, read
 	}
 	if q.consistent {
 		if err := h.c.source.ReadPoint(r.Context()); err != nil {
-			http.Error(w, "cannot confirm the state with a quorum: "+err.Error(), http.StatusInternalServerError)
+			problem := "cannot confirm the state with a quorum: " + err.Error()
+			http.Error(w, problem, http.StatusInternalServerError)
 			return
 		}
 	}
@@ -101,7 +104,8 @@ func (h *handler) poll(w http.ResponseWriter, r *http.Request, name string, read
 	defer h.polls.Add(-1)
 	if h.polls.Add(1) > maxPolls {
 		if h.limitLogged.CompareAndSwap(false, true) {
-			h.c.log.Warn("too many calls wait for changes of services: more are refused", zap.Int("limit", maxPolls))
+			h.c.log.Warn("too many calls wait for changes of services: more are refused",
+				zap.Int("limit", maxPolls))
 		}
 		w.Header().Set("Retry-After", "10")
 		http.Error(w, "too many calls wait for changes", http.StatusTooManyRequests)
@@ -115,7 +119,9 @@ func (h *handler) poll(w http.ResponseWriter, r *http.Request, name string, read
 
 // await returns the first answer that differs from the one that the client knows, or the current
 // one when the time is over. It returns false if the client has gone.
-func (h *handler) await(ctx context.Context, q *query, name string, read func() answer) (a answer, ok bool) {
+func (h *handler) await(
+	ctx context.Context, q *query, name string, read func() answer,
+) (a answer, ok bool) {
 	changes := h.c.subscribe(name)
 	defer changes.close()
 	timer := time.NewTimer(q.withJitter())

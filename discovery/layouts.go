@@ -88,7 +88,12 @@ func decodeCurator(name string, data []byte) (Instance, error) {
 	if err := json.Unmarshal(data, &c); err != nil {
 		return Instance{}, err
 	}
-	i := Instance{ID: cmp.Or(c.ID, name), Address: c.Address, Disabled: c.Enabled != nil && !*c.Enabled, Meta: map[string]string{}}
+	i := Instance{
+		ID:       cmp.Or(c.ID, name),
+		Address:  c.Address,
+		Disabled: c.Enabled != nil && !*c.Enabled,
+		Meta:     map[string]string{},
+	}
 	var payload struct {
 		Weight   float64        `json:"weight"`
 		Metadata map[string]any `json:"metadata"`
@@ -177,9 +182,11 @@ func serversetRole(place string, elems []string) role {
 func nerveRole(place string, elems []string) role {
 	const directory = "services"
 	r := serversetRole(place, elems)
-	if n := len(elems); n > 1 && elems[n-1] == directory {
+	n := len(elems)
+	parent, isDirectory := strings.CutSuffix(place, "/"+directory)
+	if n > 1 && elems[n-1] == directory {
 		r.service = strings.Join(elems[:n-1], ".")
-	} else if parent, found := strings.CutSuffix(place, "/"+directory); n == 0 && found && parent != "" {
+	} else if n == 0 && isDirectory && parent != "" {
 		r.service = parent[strings.LastIndexByte(parent, '/')+1:]
 	}
 	return r
@@ -198,7 +205,12 @@ func decodeServerset(name string, data []byte) (Instance, error) {
 	if err := json.Unmarshal(data, &m); err != nil {
 		return Instance{}, err
 	}
-	i := Instance{ID: name, Address: m.Endpoint.Host, Port: m.Endpoint.Port, Meta: map[string]string{}}
+	i := Instance{
+		ID:      name,
+		Address: m.Endpoint.Host,
+		Port:    m.Endpoint.Port,
+		Meta:    map[string]string{},
+	}
 	i.Disabled = m.Status != "" && !strings.EqualFold(m.Status, "ALIVE")
 	if m.Shard != nil {
 		i.Meta["shard"] = strconv.Itoa(*m.Shard)
@@ -219,7 +231,13 @@ func decodeNerve(name string, data []byte) (Instance, error) {
 	if err := json.Unmarshal(data, &n); err != nil {
 		return Instance{}, err
 	}
-	i := Instance{ID: name, Address: n.Host, Port: n.Port, Weight: n.Weight, Meta: map[string]string{}}
+	i := Instance{
+		ID:      name,
+		Address: n.Host,
+		Port:    n.Port,
+		Weight:  n.Weight,
+		Meta:    map[string]string{},
+	}
 	for k, v := range n.Labels {
 		i.Meta[k] = formatValue(v)
 	}
@@ -282,9 +300,15 @@ func (i *Instance) hasTags(tags []string) bool {
 }
 
 // sameEndpoint reports whether two instances have the same address and port.
-func (i *Instance) sameEndpoint(o *Instance) bool { return i.Port == o.Port && i.Address == o.Address }
+func (i *Instance) sameEndpoint(o *Instance) bool {
+	return i.Port == o.Port && i.Address == o.Address
+}
 
 // compare orders instances by address, port and id.
 func (i *Instance) compare(o *Instance) int {
-	return cmp.Or(strings.Compare(i.Address, o.Address), cmp.Compare(i.Port, o.Port), strings.Compare(i.ID, o.ID))
+	return cmp.Or(
+		strings.Compare(i.Address, o.Address),
+		cmp.Compare(i.Port, o.Port),
+		strings.Compare(i.ID, o.ID),
+	)
 }

@@ -35,7 +35,8 @@ func parseName(labels []string, datacenter string) (nameKind, []string) {
 		return serverName, nil
 	}
 	if labels[n-1] == "dc" {
-		if n--; n > 0 && labels[n-1] != datacenter {
+		n--
+		if n > 0 && labels[n-1] != datacenter {
 			return unknownName, nil
 		}
 	}
@@ -50,7 +51,8 @@ func parseName(labels []string, datacenter string) (nameKind, []string) {
 	case "service":
 		kind = serviceName
 	case "addr":
-		if kind = addressName; n > 2 {
+		kind = addressName
+		if n > 2 {
 			kind = unknownName
 		}
 	}
@@ -93,7 +95,8 @@ func (c *Catalog) lookup(labels []string) (found []*Instance, kind nameKind) {
 	for i := range labels {
 		name := strings.Join(labels[i:], ".")
 		if len(c.servicesIgnoreCase(name)) > 0 {
-			if found, kind = c.withTag(name, strings.Join(labels[:i], ".")); kind != unknownName {
+			found, kind = c.withTag(name, strings.Join(labels[:i], "."))
+			if kind != unknownName {
 				return found, kind
 			}
 			break
@@ -110,17 +113,20 @@ func (c *Catalog) lookup(labels []string) (found []*Instance, kind nameKind) {
 func (c *Catalog) withTag(name, tag string) (found []*Instance, kind nameKind) {
 	services := c.servicesIgnoreCase(name)
 	if len(services) == 1 && tag == "" {
-		if found = services[0].enabled(); len(found) > 0 {
+		found = services[0].enabled()
+		if len(found) > 0 {
 			kind = serviceName
 		}
 		return found, kind
 	}
+	isTag := func(t string) bool { return strings.EqualFold(t, tag) }
+	endsWithTag := func(t string) bool { return strings.HasSuffix(strings.ToLower(t), "."+tag) }
 	for _, s := range services {
 		for _, i := range s.enabled() {
 			switch {
-			case tag == "" || slices.ContainsFunc(i.Tags, func(t string) bool { return strings.EqualFold(t, tag) }):
+			case tag == "" || slices.ContainsFunc(i.Tags, isTag):
 				found, kind = append(found, i), serviceName
-			case kind == unknownName && slices.ContainsFunc(i.Tags, func(t string) bool { return strings.HasSuffix(strings.ToLower(t), "."+tag) }):
+			case kind == unknownName && slices.ContainsFunc(i.Tags, endsWithTag):
 				kind = emptyName
 			}
 		}

@@ -155,7 +155,9 @@ func (e *entry) instances() []*Instance {
 		for _, added := range e.added {
 			i, _ := slices.BinarySearchFunc(e.list, added, (*Instance).compare)
 			e.list = slices.Insert(e.list, i, added)
-			e.hasDuplicates = e.hasDuplicates || i > 0 && added.sameEndpoint(e.list[i-1]) || i+1 < len(e.list) && added.sameEndpoint(e.list[i+1])
+			likePrevious := i > 0 && added.sameEndpoint(e.list[i-1])
+			likeNext := i+1 < len(e.list) && added.sameEndpoint(e.list[i+1])
+			e.hasDuplicates = e.hasDuplicates || likePrevious || likeNext
 		}
 	} else {
 		list := slices.DeleteFunc(slices.Concat(e.list, e.added), func(i *Instance) bool {
@@ -175,7 +177,8 @@ func (e *entry) instances() []*Instance {
 // isInstance reports whether a znode describes an instance. Where the layout also allows a
 // directory, an instance must have data and no children.
 func (r *nodeState) isInstance(role role) bool {
-	return role.instance && (!role.directory() || !r.isParent && len(r.data) > 0)
+	isLeafWithData := !r.isParent && len(r.data) > 0
+	return role.instance && (!role.directory() || isLeafWithData)
 }
 
 // decode returns the instance that a znode describes, or nil.

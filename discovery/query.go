@@ -48,7 +48,12 @@ func parseQuery(r *http.Request, datacenter string) (*query, error) {
 	if dc := v.Get("dc"); dc != "" && !strings.EqualFold(dc, datacenter) {
 		return nil, fmt.Errorf("there is no datacenter %q: this one is %q", dc, datacenter)
 	}
-	q := &query{wait: defaultWait, pretty: isSet(v, "pretty"), consistent: isSet(v, "consistent"), passing: isSet(v, "passing")}
+	q := &query{
+		wait:       defaultWait,
+		pretty:     isSet(v, "pretty"),
+		consistent: isSet(v, "consistent"),
+		passing:    isSet(v, "passing"),
+	}
 	if q.consistent && isSet(v, "stale") {
 		return nil, errors.New("consistent and stale exclude each other")
 	}

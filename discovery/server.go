@@ -74,14 +74,16 @@ func Open(o Options) (*Server, error) {
 	if o.HTTP != "" {
 		ln, err := net.Listen("tcp", o.HTTP)
 		if err != nil {
-			return nil, fmt.Errorf("discovery's HTTP port: %w", sock.ListenError(err, "discovery.httpPort"))
+			err = sock.ListenError(err, "discovery.httpPort")
+			return nil, fmt.Errorf("discovery's HTTP port: %w", err)
 		}
 		s.httpListener = sock.ReserveDescriptors(ln, o.Log)
 	}
 	if o.DNS != "" {
 		if err := s.openDNS(); err != nil {
 			s.Close()
-			return nil, fmt.Errorf("discovery's DNS port: %w", sock.ListenError(err, "discovery.dnsPort"))
+			err = sock.ListenError(err, "discovery.dnsPort")
+			return nil, fmt.Errorf("discovery's DNS port: %w", err)
 		}
 	}
 	return s, nil
@@ -155,7 +157,11 @@ func (s *Server) Run(ctx context.Context) error {
 			return serveDNS(ctx, &dns.Server{Listener: s.tcpListener, Handler: s.zone})
 		})
 		start(func(ctx context.Context) error {
-			return serveDNS(ctx, &dns.Server{PacketConn: s.udpConn, Handler: s.zone, UDPSize: dns.DefaultMsgSize})
+			return serveDNS(ctx, &dns.Server{
+				PacketConn: s.udpConn,
+				Handler:    s.zone,
+				UDPSize:    dns.DefaultMsgSize,
+			})
 		})
 	}
 	group.Wait()

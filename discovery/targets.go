@@ -24,7 +24,11 @@ func newTarget(name string, i *Instance) target {
 	if i.Port != 0 {
 		address = net.JoinHostPort(address, strconv.Itoa(i.Port))
 	}
-	labels := map[string]string{"__meta_zebu_service": name, "__meta_zebu_service_id": i.ID, "__meta_zebu_tags": ""}
+	labels := map[string]string{
+		"__meta_zebu_service":    name,
+		"__meta_zebu_service_id": i.ID,
+		"__meta_zebu_tags":       "",
+	}
 	if len(i.Tags) > 0 {
 		labels["__meta_zebu_tags"] = "," + strings.Join(i.Tags, ",") + ","
 	}
@@ -39,7 +43,8 @@ func newTarget(name string, i *Instance) target {
 func (h *handler) prometheusTargets(w http.ResponseWriter, r *http.Request) {
 	h.c.sync(r.Context())
 	all, index := h.c.all()
-	names := slices.DeleteFunc(r.URL.Query()["service"], func(name string) bool { return name == "" })
+	isEmpty := func(name string) bool { return name == "" }
+	names := slices.DeleteFunc(r.URL.Query()["service"], isEmpty)
 	var services []*Service
 	if len(names) == 0 {
 		services = all

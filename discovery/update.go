@@ -44,7 +44,12 @@ type serviceDir struct {
 }
 
 func newUpdater(c *Catalog, places []Place) *updater {
-	u := &updater{c: c, serviceDirs: map[string][]serviceDir{}, changed: map[string]struct{}{}, logged: map[string]struct{}{}}
+	u := &updater{
+		c:           c,
+		serviceDirs: map[string][]serviceDir{},
+		changed:     map[string]struct{}{},
+		logged:      map[string]struct{}{},
+	}
 	for n, p := range places {
 		u.places = append(u.places, &place{Place: p, layout: layouts[p.Layout], number: n})
 	}
@@ -121,7 +126,8 @@ func (u *updater) apply(r *nodeState) {
 	p := r.place
 	var parent *entry
 	if n := len(r.elems); n > 0 {
-		if parent = p.find(r.elems[:n-1]); parent == nil {
+		parent = p.find(r.elems[:n-1])
+		if parent == nil {
 			return
 		}
 	}
@@ -195,7 +201,8 @@ func (u *updater) advanceIndex(dir *entry, z proto.Zxid) {
 	if z <= dir.index {
 		return
 	}
-	if dir.index, u.latest = z, max(u.latest, z); dir.service != "" {
+	dir.index, u.latest = z, max(u.latest, z)
+	if dir.service != "" {
 		u.changed[dir.service] = struct{}{}
 	}
 }
@@ -204,7 +211,8 @@ func (u *updater) setInvalid(e *entry, invalid bool) {
 	if e.invalid == invalid {
 		return
 	}
-	if e.invalid = invalid; invalid {
+	e.invalid = invalid
+	if invalid {
 		u.invalid++
 	} else {
 		u.invalid--
@@ -218,7 +226,8 @@ func (u *updater) logInvalid(r *nodeState, err error) {
 		return
 	}
 	u.logged[path] = struct{}{}
-	u.c.log.Warn("a registration cannot be read, and is not shown", zap.String("path", path), zap.String("layout", r.place.Layout), zap.Error(err))
+	u.c.log.Warn("a registration cannot be read, and is not shown",
+		zap.String("path", path), zap.String("layout", r.place.Layout), zap.Error(err))
 }
 
 // remove removes an entry and everything below it.
@@ -253,8 +262,10 @@ func (u *updater) unregister(e *entry) {
 		return
 	}
 	e.registered = false
-	left := slices.DeleteFunc(u.serviceDirs[e.service], func(m serviceDir) bool { return m.dir == e })
-	if u.serviceDirs[e.service] = left; len(left) == 0 {
+	isOwn := func(m serviceDir) bool { return m.dir == e }
+	left := slices.DeleteFunc(u.serviceDirs[e.service], isOwn)
+	u.serviceDirs[e.service] = left
+	if len(left) == 0 {
 		delete(u.serviceDirs, e.service)
 	}
 	u.changed[e.service] = struct{}{}

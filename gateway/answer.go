@@ -52,7 +52,9 @@ func (s *Server) newReservation(ctx context.Context) *reservation {
 }
 
 // newForSameConn returns an empty reservation for the same client.
-func (r *reservation) newForSameConn() *reservation { return &reservation{conn: r.conn, json: r.json} }
+func (r *reservation) newForSameConn() *reservation {
+	return &reservation{conn: r.conn, json: r.json}
+}
 
 // isJSON reports whether the answer is converted to JSON. Each message then needs its own
 // reservation.
@@ -72,7 +74,8 @@ func (r *reservation) take(ctx context.Context, size int64) error {
 	if r == nil {
 		return nil
 	}
-	if size = min(size, r.conn.unread.limit); size <= r.held {
+	size = min(size, r.conn.unread.limit)
+	if size <= r.held {
 		return nil
 	}
 	if err := r.conn.take(ctx, size-r.held); err != nil {
@@ -99,7 +102,9 @@ var errNoRoom = errors.New("not enough memory for the answer")
 // The total size is known only at the end. If grow cannot reserve enough memory, makeAnswer drops
 // the partial answer, waits until it can reserve twice that size, and starts again. Requests that
 // waited with partial answers could block each other for ever.
-func makeAnswer[T any](ctx context.Context, s *Server, read func(grow func(int) error) (T, error)) (answer T, err error) {
+func makeAnswer[T any](
+	ctx context.Context, s *Server, read func(grow func(int) error) (T, error),
+) (answer T, err error) {
 	r, _ := ctx.Value(reservationKey{}).(*reservation)
 	if r == nil {
 		return read(func(int) error { return nil })
@@ -122,7 +127,8 @@ func makeAnswer[T any](ctx context.Context, s *Server, read func(grow func(int) 
 		}
 		size := int64(answerOverhead)
 		made, err := read(func(n int) error {
-			if size += r.cost(n); !r.grow(size) {
+			size += r.cost(n)
+			if !r.grow(size) {
 				return errNoRoom
 			}
 			return nil
@@ -226,7 +232,8 @@ func (r *reservation) attach(buffers mem.BufferSlice) mem.BufferSlice {
 		}
 		for at := 0; at < b.Len(); at += progressBytes {
 			sign := markerBytes[:0]
-			list = append(list, b.Slice(at, min(at+progressBytes, b.Len())), mem.NewBuffer(&sign, progress{r}))
+			part := b.Slice(at, min(at+progressBytes, b.Len()))
+			list = append(list, part, mem.NewBuffer(&sign, progress{r}))
 		}
 		b.Free() // the pieces keep the memory
 	}

@@ -40,7 +40,8 @@ func (c *calls) addMethods(services map[string]grpc.ServiceInfo) {
 			case m.IsClientStream:
 				kind = "client_stream"
 			}
-			labels := fmt.Sprintf("grpc_method=%q,grpc_service=%q,grpc_type=%q", m.Name, service, kind)
+			labels := fmt.Sprintf("grpc_method=%q,grpc_service=%q,grpc_type=%q",
+				m.Name, service, kind)
 			c.methods["/"+service+"/"+m.Name] = &call{labels: labels}
 		}
 	}
@@ -69,18 +70,21 @@ func (m *call) ended(err error) {
 func (c *calls) write(w io.Writer) error {
 	var b strings.Builder
 	names := slices.Sorted(maps.Keys(c.methods))
-	b.WriteString("# HELP grpc_server_started_total Total number of RPCs started on the server.\n# TYPE grpc_server_started_total counter\n")
+	b.WriteString("# HELP grpc_server_started_total Total number of RPCs started on the server.\n" +
+		"# TYPE grpc_server_started_total counter\n")
 	for _, name := range names {
 		m := c.methods[name]
 		fmt.Fprintf(&b, "grpc_server_started_total{%s} %d\n", m.labels, m.started.Load())
 	}
-	b.WriteString("# HELP grpc_server_handled_total Total number of RPCs completed on the server, regardless of success or failure.\n" +
+	b.WriteString("# HELP grpc_server_handled_total Total number of RPCs completed on the " +
+		"server, regardless of success or failure.\n" +
 		"# TYPE grpc_server_handled_total counter\n")
 	for _, name := range names {
 		m := c.methods[name]
 		for code := range m.handled {
 			if n := m.handled[code].Load(); n > 0 || code == int(codes.OK) {
-				fmt.Fprintf(&b, "grpc_server_handled_total{grpc_code=%q,%s} %d\n", codes.Code(code), m.labels, n)
+				fmt.Fprintf(&b, "grpc_server_handled_total{grpc_code=%q,%s} %d\n",
+					codes.Code(code), m.labels, n)
 			}
 		}
 	}

@@ -41,7 +41,9 @@ const (
 const standalonePeerURL = "http://localhost:2380"
 
 // MemberList implements pb.ClusterServer.
-func (s *clusterServer) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.MemberListResponse, error) {
+func (s *clusterServer) MemberList(
+	ctx context.Context, r *pb.MemberListRequest,
+) (*pb.MemberListResponse, error) {
 	if r.Linearizable {
 		if err := s.readPoint(ctx); err != nil {
 			return nil, err
@@ -51,11 +53,16 @@ func (s *clusterServer) MemberList(ctx context.Context, r *pb.MemberListRequest)
 	if err := s.permit(ctx, r); err != nil {
 		return nil, err
 	}
-	return &pb.MemberListResponse{Header: s.headerWithoutRevision(), Members: s.members(s.Node.Status().Config)}, nil
+	return &pb.MemberListResponse{
+		Header:  s.headerWithoutRevision(),
+		Members: s.members(s.Node.Status().Config),
+	}, nil
 }
 
 // MemberAdd implements pb.ClusterServer.
-func (s *clusterServer) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.MemberAddResponse, error) {
+func (s *clusterServer) MemberAdd(
+	ctx context.Context, r *pb.MemberAddRequest,
+) (*pb.MemberAddResponse, error) {
 	return afterPendingChange(ctx, s, s.add, r)
 }
 
@@ -100,7 +107,9 @@ func (s *clusterServer) add(
 }
 
 // MemberRemove implements pb.ClusterServer.
-func (s *clusterServer) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb.MemberRemoveResponse, error) {
+func (s *clusterServer) MemberRemove(
+	ctx context.Context, r *pb.MemberRemoveRequest,
+) (*pb.MemberRemoveResponse, error) {
 	return afterPendingChange(ctx, s, s.remove, r)
 }
 
@@ -125,7 +134,9 @@ func (s *clusterServer) remove(
 }
 
 // MemberUpdate implements pb.ClusterServer.
-func (s *clusterServer) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequest) (*pb.MemberUpdateResponse, error) {
+func (s *clusterServer) MemberUpdate(
+	ctx context.Context, r *pb.MemberUpdateRequest,
+) (*pb.MemberUpdateResponse, error) {
 	return afterPendingChange(ctx, s, s.update, r)
 }
 
@@ -156,7 +167,9 @@ func (s *clusterServer) update(
 }
 
 // MemberPromote implements pb.ClusterServer: the observer becomes a voter.
-func (s *clusterServer) MemberPromote(ctx context.Context, r *pb.MemberPromoteRequest) (*pb.MemberPromoteResponse, error) {
+func (s *clusterServer) MemberPromote(
+	ctx context.Context, r *pb.MemberPromoteRequest,
+) (*pb.MemberPromoteResponse, error) {
 	return afterPendingChange(ctx, s, s.promote, r)
 }
 
@@ -198,7 +211,9 @@ func (s *clusterServer) find(id uint64) (quorum.Member, error) {
 	return quorum.Member{}, rpctypes.ErrGRPCMemberNotFound
 }
 
-func (s *clusterServer) reconfigure(ctx context.Context, joining, leaving string) ([]*pb.Member, error) {
+func (s *clusterServer) reconfigure(
+	ctx context.Context, joining, leaving string,
+) ([]*pb.Member, error) {
 	bounded, cancel := context.WithTimeout(ctx, s.RequestTimeout)
 	defer cancel()
 	text, err := s.Node.Reconfigure(bounded, joining, leaving)
@@ -267,7 +282,9 @@ func (s *clusterServer) clientURLs(m *quorum.Member) []string {
 		if err != nil {
 			continue // not TCP
 		}
-		if ip := net.ParseIP(host); !self || ip != nil && ip.IsUnspecified() && m != nil {
+		ip := net.ParseIP(host)
+		isWildcard := ip != nil && ip.IsUnspecified()
+		if !self || (isWildcard && m != nil) {
 			host = m.Addrs[0].Host
 		}
 		list = append(list, p.scheme()+"://"+net.JoinHostPort(host, port))
@@ -306,7 +323,11 @@ func setPeerURLs(m *quorum.Member, urls []string) error {
 		if err != nil || u.Hostname() == "" {
 			return rpctypes.ErrGRPCMemberBadURLs
 		}
-		a := quorum.PeerAddr{Host: u.Hostname(), Quorum: int(port), Election: int(port) + electionPortOffset}
+		a := quorum.PeerAddr{
+			Host:     u.Hostname(),
+			Quorum:   int(port),
+			Election: int(port) + electionPortOffset,
+		}
 		if e := u.Query().Get("election"); e != "" {
 			if a.Election, err = strconv.Atoi(e); err != nil {
 				return rpctypes.ErrGRPCMemberBadURLs
@@ -336,7 +357,10 @@ func taken(config *quorum.Config, m *quorum.Member) bool {
 	}
 	for _, other := range config.Members {
 		for _, a := range other.Addrs {
-			if other.ID != m.ID && slices.ContainsFunc(m.Addrs, func(b quorum.PeerAddr) bool { return a.Host == b.Host && a.Quorum == b.Quorum }) {
+			isSame := func(b quorum.PeerAddr) bool {
+				return a.Host == b.Host && a.Quorum == b.Quorum
+			}
+			if other.ID != m.ID && slices.ContainsFunc(m.Addrs, isSame) {
 				return true
 			}
 		}

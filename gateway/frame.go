@@ -74,7 +74,8 @@ func (e *encodings) encode(events []*mvccpb.Event) ([]byte, error) {
 	first := &events[0]
 	address := uintptr(unsafe.Pointer(first))
 	slot := &e.slots[(address>>3^address>>9)%encodedSlots]
-	if known := slot.Load(); known != nil && &known.events[0] == first && len(known.events) == len(events) {
+	known := slot.Load()
+	if known != nil && &known.events[0] == first && len(known.events) == len(events) {
 		return known.bytes, nil
 	}
 	b, err := encodeEvents(events)

@@ -25,7 +25,8 @@ type check struct {
 // observer counts as ready, because it serves all requests.
 func (s *Server) serveHealth(mux *http.ServeMux) {
 	mux.HandleFunc("/health", s.health)
-	local := check{"serializable_read", func(ctx context.Context) error { return s.tryRead(ctx, true) }}
+	read := func(ctx context.Context) error { return s.tryRead(ctx, true) }
+	local := check{"serializable_read", read}
 	s.serveChecks(mux, "/livez", []check{{local.name, s.checkAlive}})
 	s.serveChecks(mux, "/readyz", []check{
 		{"data_corruption", s.checkCorruption},
@@ -156,7 +157,8 @@ func (s *Server) answerChecks(w http.ResponseWriter, r *http.Request, path strin
 		}
 	}
 	if failed {
-		s.Log.Warn("etcd health check failed", zap.String("path", path), zap.String("reason", report.String()))
+		s.Log.Warn("etcd health check failed",
+			zap.String("path", path), zap.String("reason", report.String()))
 		http.Error(w, report.String(), http.StatusServiceUnavailable)
 		return
 	}

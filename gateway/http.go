@@ -31,10 +31,13 @@ const headerTimeout = 5 * time.Minute
 // this server inside the process, and the version, metrics and health checks.
 func (s *Server) serveJSON() error {
 	conn, err := grpc.NewClient("passthrough:///inside",
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return s.link.dial(ctx) }),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			return s.link.dial(ctx)
+		}),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithUnaryInterceptor(nameUnary), grpc.WithStreamInterceptor(nameStream),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32), grpc.MaxCallSendMsgSize(math.MaxInt32)),
+		grpc.WithDefaultCallOptions(
+			grpc.MaxCallRecvMsgSize(math.MaxInt32), grpc.MaxCallSendMsgSize(math.MaxInt32)),
 	)
 	if err != nil {
 		return err
@@ -44,10 +47,17 @@ func (s *Server) serveJSON() error {
 		MarshalOptions:   protojson.MarshalOptions{UseProtoNames: true},
 		UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true},
 	}
-	gateway := runtime.NewServeMux(runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.HTTPBodyMarshaler{Marshaler: marshaler}))
+	bodies := &runtime.HTTPBodyMarshaler{Marshaler: marshaler}
+	gateway := runtime.NewServeMux(runtime.WithMarshalerOption(runtime.MIMEWildcard, bodies))
 	for _, register := range []func(context.Context, *runtime.ServeMux, *grpc.ClientConn) error{
-		gw.RegisterKVHandler, gw.RegisterWatchHandler, gw.RegisterLeaseHandler, gw.RegisterClusterHandler,
-		gw.RegisterMaintenanceHandler, gw.RegisterAuthHandler, lockgw.RegisterLockHandler, electiongw.RegisterElectionHandler,
+		gw.RegisterKVHandler,
+		gw.RegisterWatchHandler,
+		gw.RegisterLeaseHandler,
+		gw.RegisterClusterHandler,
+		gw.RegisterMaintenanceHandler,
+		gw.RegisterAuthHandler,
+		lockgw.RegisterLockHandler,
+		electiongw.RegisterElectionHandler,
 	} {
 		if err := register(context.Background(), gateway, conn); err != nil {
 			return err
@@ -60,7 +70,8 @@ func (s *Server) serveJSON() error {
 	s.web.ConnContext = withConn
 	if s.tls != nil {
 		s.web.Handler = s.serveMixed(s.web.Handler)
-		s.web.HTTP2 = &http.HTTP2Config{MaxConcurrentStreams: int(min(s.MaxConcurrentStreams, math.MaxInt32))}
+		streams := int(min(s.MaxConcurrentStreams, math.MaxInt32))
+		s.web.HTTP2 = &http.HTTP2Config{MaxConcurrentStreams: streams}
 	}
 	if !s.Restrictions.NoJSON {
 		mux.Handle("/v3/", s.sockets(s.limitBody(s.jsonCalls.handler(gateway))))
@@ -135,7 +146,11 @@ func (s *Server) serveVersion(w http.ResponseWriter, r *http.Request) {
 	if onlyGet(w, r) {
 		return
 	}
-	b, err := json.Marshal(version.Versions{Server: version.Version, Cluster: clusterVersion, Storage: StorageVersion})
+	b, err := json.Marshal(version.Versions{
+		Server:  version.Version,
+		Cluster: clusterVersion,
+		Storage: StorageVersion,
+	})
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
@@ -163,7 +178,9 @@ func (s *Server) writeState(w io.Writer) error {
 		if m.Counter {
 			kind = "counter"
 		}
-		if _, err := fmt.Fprintf(w, "# HELP %s %s\n# TYPE %s %s\n%s %d\n", m.Name, m.Help, m.Name, kind, m.Name, m.Value); err != nil {
+		_, err := fmt.Fprintf(w, "# HELP %s %s\n# TYPE %s %s\n%s %d\n",
+			m.Name, m.Help, m.Name, kind, m.Name, m.Value)
+		if err != nil {
 			return err
 		}
 	}

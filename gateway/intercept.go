@@ -18,7 +18,8 @@ func (s *Server) checkMetadata(ctx context.Context) (needsLeader bool, err error
 	if err := s.checkCallOrigin(ctx); err != nil {
 		return false, err
 	}
-	if v := metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataClientAPIVersionKey); len(v) > 0 && !utf8.ValidString(v[0]) {
+	versions := metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataClientAPIVersionKey)
+	if len(versions) > 0 && !utf8.ValidString(versions[0]) {
 		return false, rpctypes.ErrGRPCInvalidClientAPIVersion
 	}
 	v := metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey)
@@ -34,7 +35,9 @@ func (s *Server) checkCall(ctx context.Context) error {
 	return err
 }
 
-func (s *Server) unary(ctx context.Context, r any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (resp any, err error) {
+func (s *Server) unary(
+	ctx context.Context, r any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler,
+) (resp any, err error) {
 	call := s.calls.start(info.FullMethod)
 	audited := s.startAudit(ctx, info.FullMethod, r)
 	if err = s.checkCall(ctx); err == nil {
@@ -47,7 +50,9 @@ func (s *Server) unary(ctx context.Context, r any, info *grpc.UnaryServerInfo, h
 }
 
 // answer handles a call and reserves memory for its answer.
-func (s *Server) answer(ctx context.Context, r any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+func (s *Server) answer(
+	ctx context.Context, r any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler,
+) (any, error) {
 	room := s.newReservation(ctx)
 	if room == nil {
 		return handle(ctx, r)
@@ -64,7 +69,9 @@ func (s *Server) answer(ctx context.Context, r any, info *grpc.UnaryServerInfo, 
 	return s.sendUnary(ctx, room, resp)
 }
 
-func (s *Server) stream(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+func (s *Server) stream(
+	server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler,
+) error {
 	call := s.calls.start(info.FullMethod)
 	audited := s.startAudit(stream.Context(), info.FullMethod, nil)
 	err := s.handleStream(server, stream, handle)
@@ -74,14 +81,22 @@ func (s *Server) stream(server any, stream grpc.ServerStream, info *grpc.StreamS
 }
 
 // handleStream handles a stream in such a way that the server can end it.
-func (s *Server) handleStream(server any, stream grpc.ServerStream, handle grpc.StreamHandler) error {
+func (s *Server) handleStream(
+	server any, stream grpc.ServerStream, handle grpc.StreamHandler,
+) error {
 	needsLeader, err := s.checkMetadata(stream.Context())
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
-	open := &openStream{ServerStream: stream, ctx: ctx, cancel: cancel, needsLeader: needsLeader, room: s.newReservation(ctx)}
+	open := &openStream{
+		ServerStream: stream,
+		ctx:          ctx,
+		cancel:       cancel,
+		needsLeader:  needsLeader,
+		room:         s.newReservation(ctx),
+	}
 	sendPlain(ctx) // see maxCompressed
 	if err := s.streams.add(open); err != nil {
 		return err

@@ -84,7 +84,8 @@ func (j *jsonCalls) handler(next http.Handler) http.Handler {
 			j.mu.Unlock()
 			call.end()
 		}()
-		next.ServeHTTP(&jsonWriter{w, call}, r.WithContext(context.WithValue(r.Context(), jsonKey{}, call)))
+		ctx := context.WithValue(r.Context(), jsonKey{}, call)
+		next.ServeHTTP(&jsonWriter{w, call}, r.WithContext(ctx))
 	})
 }
 
@@ -132,7 +133,8 @@ func (w *jsonWriter) Write(b []byte) (written int, err error) {
 	for {
 		n, err := w.ResponseWriter.Write(b[:min(len(b), progressBytes)])
 		written += n
-		if b = b[n:]; err != nil || len(b) == 0 {
+		b = b[n:]
+		if err != nil || len(b) == 0 {
 			return written, err
 		}
 		w.call.conn.progress()
@@ -166,10 +168,16 @@ func jsonMetadata(ctx context.Context) context.Context {
 	return metadata.NewOutgoingContext(ctx, md)
 }
 
-func nameUnary(ctx context.Context, method string, r, resp any, conn *grpc.ClientConn, call grpc.UnaryInvoker, o ...grpc.CallOption) error {
+func nameUnary(
+	ctx context.Context, method string, r, resp any, conn *grpc.ClientConn, call grpc.UnaryInvoker,
+	o ...grpc.CallOption,
+) error {
 	return call(withCaller(jsonMetadata(ctx)), method, r, resp, conn, o...)
 }
 
-func nameStream(ctx context.Context, d *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer, o ...grpc.CallOption) (grpc.ClientStream, error) {
+func nameStream(
+	ctx context.Context, d *grpc.StreamDesc, conn *grpc.ClientConn, method string,
+	open grpc.Streamer, o ...grpc.CallOption,
+) (grpc.ClientStream, error) {
 	return open(withCaller(jsonMetadata(ctx)), d, conn, method, o...)
 }

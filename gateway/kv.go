@@ -63,7 +63,9 @@ func (s *kvServer) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, 
 }
 
 // DeleteRange implements pb.KVServer.
-func (s *kvServer) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
+func (s *kvServer) DeleteRange(
+	ctx context.Context, r *pb.DeleteRangeRequest,
+) (*pb.DeleteRangeResponse, error) {
 	if err := mvcc.Check(r, s.MaxTxnOps); err != nil {
 		return nil, err
 	}
@@ -123,7 +125,9 @@ func (s *kvServer) readTxn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnRespon
 const compactionPoll = 10 * time.Millisecond
 
 // Compact implements pb.KVServer.
-func (s *kvServer) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.CompactionResponse, error) {
+func (s *kvServer) Compact(
+	ctx context.Context, r *pb.CompactionRequest,
+) (*pb.CompactionResponse, error) {
 	if err := s.permit(ctx, r); err != nil {
 		return nil, err
 	}

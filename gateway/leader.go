@@ -23,7 +23,8 @@ const maxWithoutLeader = 3
 // "no leader", because that makes clientv3 end a watch for good. After any other Unavailable error
 // clientv3 continues at the next server. An etcd server does not answer at all before it has joined
 // its cluster, which has the same effect.
-var errNotJoined = status.Error(codes.Unavailable, "etcdserver: server has not joined the cluster yet")
+var errNotJoined = status.Error(codes.Unavailable,
+	"etcdserver: server has not joined the cluster yet")
 
 // hasLeader reports whether this server knows a leader now.
 func (s *Server) hasLeader() bool {
@@ -90,7 +91,10 @@ func (s *Server) watchLeader(ctx context.Context) {
 		}
 		if s.hasLeader() {
 			without = 0
-		} else if without++; without >= maxWithoutLeader {
+			continue
+		}
+		without++
+		if without >= maxWithoutLeader {
 			s.streams.end(s.noLeaderError(), true)
 		}
 	}

@@ -14,7 +14,9 @@ import (
 type leaseServer struct{ *Server }
 
 // LeaseGrant implements pb.LeaseServer.
-func (s *leaseServer) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
+func (s *leaseServer) LeaseGrant(
+	ctx context.Context, r *pb.LeaseGrantRequest,
+) (*pb.LeaseGrantResponse, error) {
 	if err := s.checkQuota(ctx, r); err != nil {
 		return nil, err
 	}
@@ -31,7 +33,9 @@ func (s *leaseServer) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (
 }
 
 // LeaseRevoke implements pb.LeaseServer.
-func (s *leaseServer) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
+func (s *leaseServer) LeaseRevoke(
+	ctx context.Context, r *pb.LeaseRevokeRequest,
+) (*pb.LeaseRevokeResponse, error) {
 	if err := s.permit(ctx, r); err != nil {
 		return nil, err
 	}
@@ -85,7 +89,9 @@ func (s *leaseServer) keepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 }
 
 // LeaseTimeToLive implements pb.LeaseServer. For a lease that does not exist it returns TTL -1.
-func (s *leaseServer) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
+func (s *leaseServer) LeaseTimeToLive(
+	ctx context.Context, r *pb.LeaseTimeToLiveRequest,
+) (*pb.LeaseTimeToLiveResponse, error) {
 	if err := s.permit(ctx, r); err != nil {
 		return nil, err
 	}
@@ -120,7 +126,9 @@ func (s *leaseServer) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLive
 }
 
 // LeaseLeases implements pb.LeaseServer.
-func (s *leaseServer) LeaseLeases(ctx context.Context, r *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
+func (s *leaseServer) LeaseLeases(
+	ctx context.Context, r *pb.LeaseLeasesRequest,
+) (*pb.LeaseLeasesResponse, error) {
 	resp := &pb.LeaseLeasesResponse{Header: s.header()}
 	err := s.read(ctx, r, func(state *mvcc.Store) error {
 		for _, lease := range state.Leases() {

@@ -17,7 +17,8 @@ import (
 func (s *Server) localClient() *clientv3.Client {
 	c := clientv3.NewCtxClient(context.Background(), clientv3.WithZapLogger(s.Log))
 	c.KV = clientv3.NewKVFromKVClient(adapter.KvServerToKvClient(&kvServer{s}), c)
-	c.Lease = clientv3.NewLeaseFromLeaseClient(adapter.LeaseServerToLeaseClient(&leaseServer{s}), c, time.Second)
+	leases := adapter.LeaseServerToLeaseClient(&leaseServer{s})
+	c.Lease = clientv3.NewLeaseFromLeaseClient(leases, c, time.Second)
 	startKeepAlive(c.Lease)
 	watches := adapter.WatchServerToWatchClient(&watchServer{Server: s})
 	c.Watcher = callersWatcher{clientv3.NewWatchFromWatchClient(watches, c)}
@@ -39,7 +40,9 @@ func startKeepAlive(l clientv3.Lease) {
 type callersWatcher struct{ clientv3.Watcher }
 
 // Watch implements clientv3.Watcher.
-func (w callersWatcher) Watch(ctx context.Context, key string, o ...clientv3.OpOption) clientv3.WatchChan {
+func (w callersWatcher) Watch(
+	ctx context.Context, key string, o ...clientv3.OpOption,
+) clientv3.WatchChan {
 	var credentials []string
 	for _, field := range []string{rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger} {
 		for _, token := range metadata.ValueFromIncomingContext(ctx, field) {

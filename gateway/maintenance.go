@@ -33,7 +33,9 @@ func newMaintenanceServer(s *Server) *maintenanceServer {
 }
 
 // Alarm implements pb.MaintenanceServer.
-func (s *maintenanceServer) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
+func (s *maintenanceServer) Alarm(
+	ctx context.Context, r *pb.AlarmRequest,
+) (*pb.AlarmResponse, error) {
 	if err := s.permit(ctx, r); err != nil {
 		return nil, err
 	}
@@ -55,7 +57,9 @@ func (s *maintenanceServer) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.
 }
 
 // Status implements pb.MaintenanceServer. The indexes in the response are zxids.
-func (s *maintenanceServer) Status(ctx context.Context, r *pb.StatusRequest) (*pb.StatusResponse, error) {
+func (s *maintenanceServer) Status(
+	ctx context.Context, r *pb.StatusRequest,
+) (*pb.StatusResponse, error) {
 	if err := s.permit(ctx, r); err != nil {
 		return nil, err
 	}
@@ -90,7 +94,9 @@ func (s *maintenanceServer) Status(ctx context.Context, r *pb.StatusRequest) (*p
 }
 
 // Defragment implements pb.MaintenanceServer. Unlike etcd's it does not block other requests.
-func (s *maintenanceServer) Defragment(ctx context.Context, r *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
+func (s *maintenanceServer) Defragment(
+	ctx context.Context, r *pb.DefragmentRequest,
+) (*pb.DefragmentResponse, error) {
 	if err := s.permit(ctx, r); err != nil {
 		return nil, err
 	}
@@ -113,7 +119,9 @@ func (s *maintenanceServer) Hash(ctx context.Context, r *pb.HashRequest) (*pb.Ha
 }
 
 // HashKV implements pb.MaintenanceServer.
-func (s *maintenanceServer) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashKVResponse, error) {
+func (s *maintenanceServer) HashKV(
+	ctx context.Context, r *pb.HashKVRequest,
+) (*pb.HashKVResponse, error) {
 	h, err := s.hash(ctx, r, r.Revision)
 	if err != nil {
 		return nil, err
@@ -128,7 +136,9 @@ func (s *maintenanceServer) HashKV(ctx context.Context, r *pb.HashKVRequest) (*p
 	return resp, nil
 }
 
-func (s *maintenanceServer) hash(ctx context.Context, r mvcc.Message, revision int64) (mvcc.Hash, error) {
+func (s *maintenanceServer) hash(
+	ctx context.Context, r mvcc.Message, revision int64,
+) (mvcc.Hash, error) {
 	var hashing *mvcc.Hashing
 	err := s.read(ctx, r, func(state *mvcc.Store) (err error) {
 		hashing, err = state.StartHash(revision)
@@ -145,7 +155,9 @@ func (s *maintenanceServer) hash(ctx context.Context, r mvcc.Message, revision i
 }
 
 // MoveLeader implements pb.MaintenanceServer.
-func (s *maintenanceServer) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequest) (*pb.MoveLeaderResponse, error) {
+func (s *maintenanceServer) MoveLeader(
+	ctx context.Context, r *pb.MoveLeaderRequest,
+) (*pb.MoveLeaderResponse, error) {
 	if err := s.permit(ctx, r); err != nil {
 		return nil, err
 	}
@@ -170,7 +182,9 @@ func (s *maintenanceServer) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequ
 
 // Downgrade implements pb.MaintenanceServer. It refuses every version, because there is no older
 // one.
-func (s *maintenanceServer) Downgrade(ctx context.Context, r *pb.DowngradeRequest) (*pb.DowngradeResponse, error) {
+func (s *maintenanceServer) Downgrade(
+	ctx context.Context, r *pb.DowngradeRequest,
+) (*pb.DowngradeResponse, error) {
 	if err := s.permit(ctx, r); err != nil {
 		return nil, err
 	}
@@ -188,7 +202,9 @@ func (s *maintenanceServer) Downgrade(ctx context.Context, r *pb.DowngradeReques
 const snapshotChunk = 32 << 10
 
 // Snapshot implements pb.MaintenanceServer. It sends the file in chunks, then its SHA-256.
-func (s *maintenanceServer) Snapshot(r *pb.SnapshotRequest, stream pb.Maintenance_SnapshotServer) error {
+func (s *maintenanceServer) Snapshot(
+	r *pb.SnapshotRequest, stream pb.Maintenance_SnapshotServer,
+) error {
 	ctx := stream.Context()
 	if err := s.permit(ctx, r); err != nil {
 		return err
@@ -207,7 +223,8 @@ func (s *maintenanceServer) Snapshot(r *pb.SnapshotRequest, stream pb.Maintenanc
 		return err
 	}
 	defer view.Close()
-	if err := s.SnapshotFile(view, func(file io.Reader, size int64) error { return sendSnapshot(stream, file, size) }); err != nil {
+	send := func(file io.Reader, size int64) error { return sendSnapshot(stream, file, size) }
+	if err := s.SnapshotFile(view, send); err != nil {
 		return s.failed(err)
 	}
 	return nil
@@ -224,7 +241,12 @@ func sendSnapshot(stream pb.Maintenance_SnapshotServer, file io.Reader, size int
 		}
 		sum.Write(chunk)
 		size -= int64(len(chunk))
-		if err := stream.Send(&pb.SnapshotResponse{RemainingBytes: uint64(size), Blob: chunk, Version: StorageVersion}); err != nil {
+		response := &pb.SnapshotResponse{
+			RemainingBytes: uint64(size),
+			Blob:           chunk,
+			Version:        StorageVersion,
+		}
+		if err := stream.Send(response); err != nil {
 			return err
 		}
 	}

@@ -34,7 +34,9 @@ func (l serverLines) Describe(m *quorum.Member) *pb.Member {
 	}
 }
 
-func (serverLines) SetPeerURLs(m *quorum.Member, urls []string) error { return setPeerURLs(m, urls) }
+func (serverLines) SetPeerURLs(m *quorum.Member, urls []string) error {
+	return setPeerURLs(m, urls)
+}
 
 // NewID returns the next free id. The myid file of the new server must contain it.
 func (l serverLines) NewID(c *quorum.Config) proto.ServerID {

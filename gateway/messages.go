@@ -23,7 +23,8 @@ type messages struct {
 func (m *messages) Read(b []byte) (int, error) {
 	n, err := m.ReadCloser.Read(b)
 	for _, c := range b[:n] {
-		if m.size++; m.size > m.limit {
+		m.size++
+		if m.size > m.limit {
 			return 0, errTooLong
 		}
 		m.step(c)
@@ -42,7 +43,8 @@ func (m *messages) step(c byte) {
 	case c == '{' || c == '[':
 		m.depth++
 	case c == '}' || c == ']':
-		if m.depth--; m.depth <= 0 {
+		m.depth--
+		if m.depth <= 0 {
 			m.depth, m.size = 0, 0
 		}
 	}

@@ -52,7 +52,10 @@ func (s *Server) checkOrigin(next http.Handler) http.Handler {
 // proxy passes on the Origin header of the page.
 func (s *Server) checkCallOrigin(ctx context.Context) error {
 	from := metadata.ValueFromIncomingContext(ctx, "origin")
-	if len(from) == 0 || origin.Allowed(&http.Request{Header: http.Header{"Origin": from}}, s.CORS) {
+	if len(from) == 0 {
+		return nil
+	}
+	if origin.Allowed(&http.Request{Header: http.Header{"Origin": from}}, s.CORS) {
 		return nil
 	}
 	return status.Error(codes.PermissionDenied, originRefused(from[0]))

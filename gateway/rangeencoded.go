@@ -45,5 +45,9 @@ func (e *encodedRange) buffers() (mem.BufferSlice, error) {
 		return nil, err
 	}
 	n := (&pb.RangeResponse{Header: e.rest.Header}).Size()
-	return mem.BufferSlice{mem.SliceBuffer(rest[:n]), mem.SliceBuffer(e.kvs), mem.SliceBuffer(rest[n:])}, nil
+	return mem.BufferSlice{
+		mem.SliceBuffer(rest[:n]),
+		mem.SliceBuffer(e.kvs),
+		mem.SliceBuffer(rest[n:]),
+	}, nil
 }

@@ -44,14 +44,20 @@ const rangeStreamName = "RangeStream"
 
 // kvMethod returns the description of a method, like the code that is generated for etcd 3.6. That
 // code does not export its handlers.
-func kvMethod[Q, A any](name string, method func(*kvServer, context.Context, *Q) (*A, error)) grpc.MethodDesc {
+func kvMethod[Q, A any](
+	name string, method func(*kvServer, context.Context, *Q) (*A, error),
+) grpc.MethodDesc {
 	full := "/etcdserverpb.KV/" + name
-	handle := func(server any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
+	handle := func(
+		server any, ctx context.Context, decode func(any) error,
+		intercept grpc.UnaryServerInterceptor,
+	) (any, error) {
 		r := new(Q)
 		if err := decode(r); err != nil {
 			return nil, err
 		}
-		return intercept(ctx, r, &grpc.UnaryServerInfo{Server: server, FullMethod: full}, func(ctx context.Context, r any) (any, error) {
+		info := &grpc.UnaryServerInfo{Server: server, FullMethod: full}
+		return intercept(ctx, r, info, func(ctx context.Context, r any) (any, error) {
 			return method(server.(*kvServer), ctx, r.(*Q))
 		})
 	}
@@ -105,7 +111,9 @@ func (s *kvServer) rangeStream(r *pb.RangeRequest, stream grpc.ServerStream) err
 
 // readPart reads up to n keys, but only as many as there is room for. It waits until there is room
 // for at least one.
-func (s *kvServer) readPart(ctx context.Context, read *mvcc.Read, n int) (part *pb.RangeResponse, r *reservation, last bool, err error) {
+func (s *kvServer) readPart(
+	ctx context.Context, read *mvcc.Read, n int,
+) (part *pb.RangeResponse, r *reservation, last bool, err error) {
 	r = s.newReservation(ctx)
 	for needed := int64(answerOverhead); ; {
 		if err := r.take(ctx, needed); err != nil {

@@ -28,7 +28,8 @@ const gogoFile = "gogoproto/gogo.proto"
 // could not resolve them. So the service renames the files.
 func reflect(s *grpc.Server) {
 	files := &descriptions{make: sync.OnceValue(describe)}
-	reflectionpb.RegisterServerReflectionServer(s, reflection.NewServerV1(reflection.ServerOptions{Services: s, DescriptorResolver: files}))
+	options := reflection.ServerOptions{Services: s, DescriptorResolver: files}
+	reflectionpb.RegisterServerReflectionServer(s, reflection.NewServerV1(options))
 }
 
 // descriptions holds the file descriptors. They are made for the first request.
@@ -42,7 +43,9 @@ func (d *descriptions) FindFileByPath(name string) (protoreflect.FileDescriptor,
 }
 
 // FindDescriptorByName implements protodesc.Resolver.
-func (d *descriptions) FindDescriptorByName(name protoreflect.FullName) (protoreflect.Descriptor, error) {
+func (d *descriptions) FindDescriptorByName(
+	name protoreflect.FullName,
+) (protoreflect.Descriptor, error) {
 	return d.make().FindDescriptorByName(name)
 }
 

@@ -175,7 +175,11 @@ func (s *Server) checkQuota(ctx context.Context, request mvcc.Message) error {
 	if err == nil || raised {
 		return err
 	}
-	alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE, MemberID: s.member}
+	alarm := &pb.AlarmRequest{
+		Action:   pb.AlarmRequest_ACTIVATE,
+		Alarm:    pb.AlarmType_NOSPACE,
+		MemberID: s.member,
+	}
 	if _, failed := s.put(ctx, mvcc.NewRecord(alarm)); failed != nil {
 		s.Log.Warn("cannot raise the etcd alarm NOSPACE", zap.Error(failed))
 	}

@@ -10,7 +10,8 @@ func TestReservationAboveLimit(t *testing.T) {
 	}
 	part := r.split(3000)
 	r.done()
-	if part.done(); u.used != 0 {
+	part.done()
+	if u.used != 0 {
 		t.Errorf("%d bytes are in use after the release", u.used)
 	}
 }

@@ -36,10 +36,11 @@ const (
 func (r *Restrictions) separatesHTTP() bool { return len(r.HTTPOnly) > 0 }
 
 func (r *Restrictions) protocolsAt(addr net.Addr) protocols {
+	isAddr := func(a net.Addr) bool { return a.String() == addr.String() }
 	switch {
 	case !r.separatesHTTP():
 		return grpcAndHTTP
-	case slices.ContainsFunc(r.HTTPOnly, func(a net.Addr) bool { return a.String() == addr.String() }):
+	case slices.ContainsFunc(r.HTTPOnly, isAddr):
 		return httpOnly
 	}
 	return grpcOnly

@@ -119,7 +119,9 @@ func callMethod(t *testing.T, conn *grpc.ClientConn, method, name, body string) 
 	for err == nil {
 		err = stream.RecvMsg(&b)
 	}
-	if code := status.Code(err); err != io.EOF && (code == codes.DeadlineExceeded || code == codes.Unavailable && fmt.Sprint(err) == "EOF") {
+	code := status.Code(err)
+	isClosed := code == codes.Unavailable && fmt.Sprint(err) == "EOF"
+	if err != io.EOF && (code == codes.DeadlineExceeded || isClosed) {
 		t.Errorf("%s %s: %v", method, name, err)
 	}
 }

@@ -154,7 +154,12 @@ type Server struct {
 // be used, the error is a [TLSError].
 func New(o Options) (*Server, error) {
 	o.complete()
-	s := &Server{Options: o, member: MemberID(o.Node.Status().ServerID), link: newPipeListener(), unread: newResponseLimit(o.MaxUnread, o.Log)}
+	s := &Server{
+		Options: o,
+		member:  MemberID(o.Node.Status().ServerID),
+		link:    newPipeListener(),
+		unread:  newResponseLimit(o.MaxUnread, o.Log),
+	}
 	if s.Membership == nil {
 		s.Membership = serverLines{&clusterServer{s}}
 	}
@@ -171,7 +176,10 @@ func New(o Options) (*Server, error) {
 		// Fixed window sizes avoid the pings with which gRPC measures the connection.
 		grpc.StaticStreamWindowSize(1 << 20),
 		grpc.StaticConnWindowSize(4 << 20),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: o.KeepaliveInterval, Timeout: o.KeepaliveTimeout}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{
+			Time:    o.KeepaliveInterval,
+			Timeout: o.KeepaliveTimeout,
+		}),
 	}
 	if o.TLS != nil {
 		var err error

@@ -22,7 +22,11 @@ type snapshotSlots struct {
 }
 
 func newSnapshotSlots(log *zap.Logger) *snapshotSlots {
-	return &snapshotSlots{taken: make(chan struct{}, maxSnapshots), log: log, conns: map[*clientConn]int{}}
+	return &snapshotSlots{
+		taken: make(chan struct{}, maxSnapshots),
+		log:   log,
+		conns: map[*clientConn]int{},
+	}
 }
 
 // take waits for a slot. While it waits, it closes connections that have a slot but do not read.
@@ -47,7 +51,8 @@ func (s *snapshotSlots) take(ctx context.Context, r *reservation) (free func(), 
 func (s *snapshotSlots) count(c *clientConn, more int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.conns[c] += more; s.conns[c] == 0 {
+	s.conns[c] += more
+	if s.conns[c] == 0 {
 		delete(s.conns, c)
 	}
 }

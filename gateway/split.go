@@ -31,7 +31,14 @@ type protocolMux struct {
 }
 
 func newProtocolMux(l net.Listener, t *tlsServer, u *responseLimit) *protocolMux {
-	s := &protocolMux{Listener: l, tls: t, unread: u, http1: newPipeListener(), http2: newPipeListener(), unknown: map[net.Conn]struct{}{}}
+	s := &protocolMux{
+		Listener: l,
+		tls:      t,
+		unread:   u,
+		http1:    newPipeListener(),
+		http2:    newPipeListener(),
+		unknown:  map[net.Conn]struct{}{},
+	}
 	s.http1.addr, s.http2.addr = l.Addr(), l.Addr()
 	return s
 }
@@ -146,7 +153,8 @@ func (c *bufferedConn) Read(b []byte) (int, error) {
 		return c.Conn.Read(b)
 	}
 	n := copy(b, c.head)
-	if c.head = c.head[n:]; len(c.head) == 0 {
+	c.head = c.head[n:]
+	if len(c.head) == 0 {
 		c.head = nil
 	}
 	return n, nil

@@ -53,9 +53,18 @@ func (o *TLSOptions) Check() error {
 
 // fileErrors describe what a key of the configuration must name.
 var fileErrors = map[string]TLSError{
-	"etcd.certFile":      {File: "certFile", Want: "a PEM file with the server's certificate"},
-	"etcd.keyFile":       {File: "keyFile", Want: "a PEM file with the private key of that certificate"},
-	"etcd.trustedCAFile": {File: "trustedCAFile", Want: "a PEM file with certificates of authorities"},
+	"etcd.certFile": {
+		File: "certFile",
+		Want: "a PEM file with the server's certificate",
+	},
+	"etcd.keyFile": {
+		File: "keyFile",
+		Want: "a PEM file with the private key of that certificate",
+	},
+	"etcd.trustedCAFile": {
+		File: "trustedCAFile",
+		Want: "a PEM file with certificates of authorities",
+	},
 }
 
 // source reads the files. Like etcd, it refuses certificates and authorities that have expired.
@@ -131,7 +140,8 @@ func (s *tlsServer) handshake(c net.Conn) (secure *tls.Conn, onlyGRPC bool, err 
 	if err := secure.Handshake(); err != nil {
 		return nil, false, err
 	}
-	return secure, !hello.usesHTTP1 && secure.ConnectionState().NegotiatedProtocol == protocolHTTP2, nil
+	onlyGRPC = !hello.usesHTTP1 && secure.ConnectionState().NegotiatedProtocol == protocolHTTP2
+	return secure, onlyGRPC, nil
 }
 
 // metricsConfig returns a configuration for HTTP/1 with the same certificate.
@@ -195,7 +205,8 @@ func (c *tlsCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.A
 		return conn, nil, nil // from inside the process
 	}
 	level := credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}
-	return secure, credentials.TLSInfo{State: c.clientState(secure.ConnectionState()), CommonAuthInfo: level}, nil
+	state := c.clientState(secure.ConnectionState())
+	return secure, credentials.TLSInfo{State: state, CommonAuthInfo: level}, nil
 }
 
 // Clone implements credentials.TransportCredentials.
@@ -214,7 +225,8 @@ func (s *Server) serveMixed(next http.Handler) http.Handler {
 		case isGRPC && !s.Restrictions.separatesHTTP():
 			s.grpc.ServeHTTP(w, r)
 		case s.hasIgnoredCommonName(r):
-			http.Error(w, "CommonName of client sending a request against gateway will be ignored and not used as expected", http.StatusBadRequest)
+			http.Error(w, "CommonName of client sending a request against gateway will be "+
+				"ignored and not used as expected", http.StatusBadRequest)
 		default:
 			next.ServeHTTP(w, r)
 		}
@@ -225,7 +237,10 @@ func (s *Server) serveMixed(next http.Handler) http.Handler {
 // user. As in etcd, such a certificate does not identify the user of a JSON request, so the request
 // is refused while authentication is enabled.
 func (s *Server) hasIgnoredCommonName(r *http.Request) bool {
-	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || r.TLS.VerifiedChains[0][0].Subject.CommonName == "" || s.Authenticator == nil {
+	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || s.Authenticator == nil {
+		return false
+	}
+	if r.TLS.VerifiedChains[0][0].Subject.CommonName == "" {
 		return false
 	}
 	on := false
@@ -236,5 +251,6 @@ func (s *Server) hasIgnoredCommonName(r *http.Request) bool {
 		}
 		return err
 	})
-	return on && (strings.HasPrefix(r.URL.Path, "/v3/") || strings.HasPrefix(r.URL.Path, "/v3beta/"))
+	path := r.URL.Path
+	return on && (strings.HasPrefix(path, "/v3/") || strings.HasPrefix(path, "/v3beta/"))
 }

@@ -144,7 +144,8 @@ func (c *clientConn) take(ctx context.Context, size int64) error {
 		return err
 	}
 	w := &waiter{size: size, since: time.Now(), ready: make(chan error, 1)}
-	if c.waiting = append(c.waiting, w); len(c.waiting) == 1 {
+	c.waiting = append(c.waiting, w)
+	if len(c.waiting) == 1 {
 		u.waiting = append(u.waiting, c)
 	}
 	u.wakeWaiting()

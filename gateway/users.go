@@ -14,7 +14,9 @@ import (
 type authServer struct{ *Server }
 
 // change proposes a request that changes users or roles.
-func change[T mvcc.Message](ctx context.Context, s *authServer, r mvcc.Message) (resp T, err error) {
+func change[T mvcc.Message](
+	ctx context.Context, s *authServer, r mvcc.Message,
+) (resp T, err error) {
 	if s.Authenticator == nil {
 		return resp, rpctypes.ErrGRPCAuthNotEnabled
 	}
@@ -70,7 +72,9 @@ func (s *Server) withHeader(h *pb.ResponseHeader) *pb.ResponseHeader {
 }
 
 // Authenticate implements pb.AuthServer.
-func (s *authServer) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
+func (s *authServer) Authenticate(
+	ctx context.Context, r *pb.AuthenticateRequest,
+) (*pb.AuthenticateResponse, error) {
 	if s.Authenticator == nil {
 		return nil, rpctypes.ErrGRPCAuthNotEnabled
 	}
@@ -85,7 +89,9 @@ func (s *authServer) Authenticate(ctx context.Context, r *pb.AuthenticateRequest
 }
 
 // AuthEnable implements pb.AuthServer.
-func (s *authServer) AuthEnable(ctx context.Context, r *pb.AuthEnableRequest) (*pb.AuthEnableResponse, error) {
+func (s *authServer) AuthEnable(
+	ctx context.Context, r *pb.AuthEnableRequest,
+) (*pb.AuthEnableResponse, error) {
 	resp, err := change[*pb.AuthEnableResponse](ctx, s, r)
 	if err != nil {
 		return nil, err
@@ -95,7 +101,9 @@ func (s *authServer) AuthEnable(ctx context.Context, r *pb.AuthEnableRequest) (*
 }
 
 // AuthDisable implements pb.AuthServer.
-func (s *authServer) AuthDisable(ctx context.Context, r *pb.AuthDisableRequest) (*pb.AuthDisableResponse, error) {
+func (s *authServer) AuthDisable(
+	ctx context.Context, r *pb.AuthDisableRequest,
+) (*pb.AuthDisableResponse, error) {
 	resp, err := change[*pb.AuthDisableResponse](ctx, s, r)
 	if err != nil {
 		return nil, err
@@ -105,7 +113,9 @@ func (s *authServer) AuthDisable(ctx context.Context, r *pb.AuthDisableRequest) 
 }
 
 // UserAdd implements pb.AuthServer.
-func (s *authServer) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.AuthUserAddResponse, error) {
+func (s *authServer) UserAdd(
+	ctx context.Context, r *pb.AuthUserAddRequest,
+) (*pb.AuthUserAddResponse, error) {
 	resp, err := change[*pb.AuthUserAddResponse](ctx, s, r)
 	if err != nil {
 		return nil, err
@@ -115,7 +125,9 @@ func (s *authServer) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb
 }
 
 // UserDelete implements pb.AuthServer.
-func (s *authServer) UserDelete(ctx context.Context, r *pb.AuthUserDeleteRequest) (*pb.AuthUserDeleteResponse, error) {
+func (s *authServer) UserDelete(
+	ctx context.Context, r *pb.AuthUserDeleteRequest,
+) (*pb.AuthUserDeleteResponse, error) {
 	resp, err := change[*pb.AuthUserDeleteResponse](ctx, s, r)
 	if err != nil {
 		return nil, err
@@ -125,7 +137,9 @@ func (s *authServer) UserDelete(ctx context.Context, r *pb.AuthUserDeleteRequest
 }
 
 // UserChangePassword implements pb.AuthServer.
-func (s *authServer) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePasswordRequest) (*pb.AuthUserChangePasswordResponse, error) {
+func (s *authServer) UserChangePassword(
+	ctx context.Context, r *pb.AuthUserChangePasswordRequest,
+) (*pb.AuthUserChangePasswordResponse, error) {
 	resp, err := change[*pb.AuthUserChangePasswordResponse](ctx, s, r)
 	if err != nil {
 		return nil, err
@@ -135,7 +149,9 @@ func (s *authServer) UserChangePassword(ctx context.Context, r *pb.AuthUserChang
 }
 
 // UserGrantRole implements pb.AuthServer.
-func (s *authServer) UserGrantRole(ctx context.Context, r *pb.AuthUserGrantRoleRequest) (*pb.AuthUserGrantRoleResponse, error) {
+func (s *authServer) UserGrantRole(
+	ctx context.Context, r *pb.AuthUserGrantRoleRequest,
+) (*pb.AuthUserGrantRoleResponse, error) {
 	resp, err := change[*pb.AuthUserGrantRoleResponse](ctx, s, r)
 	if err != nil {
 		return nil, err
@@ -145,7 +161,9 @@ func (s *authServer) UserGrantRole(ctx context.Context, r *pb.AuthUserGrantRoleR
 }
 
 // UserRevokeRole implements pb.AuthServer.
-func (s *authServer) UserRevokeRole(ctx context.Context, r *pb.AuthUserRevokeRoleRequest) (*pb.AuthUserRevokeRoleResponse, error) {
+func (s *authServer) UserRevokeRole(
+	ctx context.Context, r *pb.AuthUserRevokeRoleRequest,
+) (*pb.AuthUserRevokeRoleResponse, error) {
 	resp, err := change[*pb.AuthUserRevokeRoleResponse](ctx, s, r)
 	if err != nil {
 		return nil, err
@@ -155,7 +173,9 @@ func (s *authServer) UserRevokeRole(ctx context.Context, r *pb.AuthUserRevokeRol
 }
 
 // RoleAdd implements pb.AuthServer.
-func (s *authServer) RoleAdd(ctx context.Context, r *pb.AuthRoleAddRequest) (*pb.AuthRoleAddResponse, error) {
+func (s *authServer) RoleAdd(
+	ctx context.Context, r *pb.AuthRoleAddRequest,
+) (*pb.AuthRoleAddResponse, error) {
 	resp, err := change[*pb.AuthRoleAddResponse](ctx, s, r)
 	if err != nil {
 		return nil, err
@@ -165,7 +185,9 @@ func (s *authServer) RoleAdd(ctx context.Context, r *pb.AuthRoleAddRequest) (*pb
 }
 
 // RoleDelete implements pb.AuthServer.
-func (s *authServer) RoleDelete(ctx context.Context, r *pb.AuthRoleDeleteRequest) (*pb.AuthRoleDeleteResponse, error) {
+func (s *authServer) RoleDelete(
+	ctx context.Context, r *pb.AuthRoleDeleteRequest,
+) (*pb.AuthRoleDeleteResponse, error) {
 	resp, err := change[*pb.AuthRoleDeleteResponse](ctx, s, r)
 	if err != nil {
 		return nil, err
@@ -175,7 +197,9 @@ func (s *authServer) RoleDelete(ctx context.Context, r *pb.AuthRoleDeleteRequest
 }
 
 // RoleGrantPermission implements pb.AuthServer.
-func (s *authServer) RoleGrantPermission(ctx context.Context, r *pb.AuthRoleGrantPermissionRequest) (*pb.AuthRoleGrantPermissionResponse, error) {
+func (s *authServer) RoleGrantPermission(
+	ctx context.Context, r *pb.AuthRoleGrantPermissionRequest,
+) (*pb.AuthRoleGrantPermissionResponse, error) {
 	resp, err := change[*pb.AuthRoleGrantPermissionResponse](ctx, s, r)
 	if err != nil {
 		return nil, err
@@ -185,7 +209,9 @@ func (s *authServer) RoleGrantPermission(ctx context.Context, r *pb.AuthRoleGran
 }
 
 // RoleRevokePermission implements pb.AuthServer.
-func (s *authServer) RoleRevokePermission(ctx context.Context, r *pb.AuthRoleRevokePermissionRequest) (*pb.AuthRoleRevokePermissionResponse, error) {
+func (s *authServer) RoleRevokePermission(
+	ctx context.Context, r *pb.AuthRoleRevokePermissionRequest,
+) (*pb.AuthRoleRevokePermissionResponse, error) {
 	resp, err := change[*pb.AuthRoleRevokePermissionResponse](ctx, s, r)
 	if err != nil {
 		return nil, err
@@ -195,7 +221,9 @@ func (s *authServer) RoleRevokePermission(ctx context.Context, r *pb.AuthRoleRev
 }
 
 // AuthStatus implements pb.AuthServer.
-func (s *authServer) AuthStatus(ctx context.Context, r *pb.AuthStatusRequest) (*pb.AuthStatusResponse, error) {
+func (s *authServer) AuthStatus(
+	ctx context.Context, r *pb.AuthStatusRequest,
+) (*pb.AuthStatusResponse, error) {
 	resp, err := query[*pb.AuthStatusResponse](ctx, s, r)
 	if err != nil {
 		return nil, err
@@ -205,7 +233,9 @@ func (s *authServer) AuthStatus(ctx context.Context, r *pb.AuthStatusRequest) (*
 }
 
 // UserGet implements pb.AuthServer.
-func (s *authServer) UserGet(ctx context.Context, r *pb.AuthUserGetRequest) (*pb.AuthUserGetResponse, error) {
+func (s *authServer) UserGet(
+	ctx context.Context, r *pb.AuthUserGetRequest,
+) (*pb.AuthUserGetResponse, error) {
 	resp, err := query[*pb.AuthUserGetResponse](ctx, s, r)
 	if err != nil {
 		return nil, err
@@ -215,7 +245,9 @@ func (s *authServer) UserGet(ctx context.Context, r *pb.AuthUserGetRequest) (*pb
 }
 
 // UserList implements pb.AuthServer.
-func (s *authServer) UserList(ctx context.Context, r *pb.AuthUserListRequest) (*pb.AuthUserListResponse, error) {
+func (s *authServer) UserList(
+	ctx context.Context, r *pb.AuthUserListRequest,
+) (*pb.AuthUserListResponse, error) {
 	resp, err := query[*pb.AuthUserListResponse](ctx, s, r)
 	if err != nil {
 		return nil, err
@@ -225,7 +257,9 @@ func (s *authServer) UserList(ctx context.Context, r *pb.AuthUserListRequest) (*
 }
 
 // RoleGet implements pb.AuthServer.
-func (s *authServer) RoleGet(ctx context.Context, r *pb.AuthRoleGetRequest) (*pb.AuthRoleGetResponse, error) {
+func (s *authServer) RoleGet(
+	ctx context.Context, r *pb.AuthRoleGetRequest,
+) (*pb.AuthRoleGetResponse, error) {
 	resp, err := query[*pb.AuthRoleGetResponse](ctx, s, r)
 	if err != nil {
 		return nil, err
@@ -235,7 +269,9 @@ func (s *authServer) RoleGet(ctx context.Context, r *pb.AuthRoleGetRequest) (*pb
 }
 
 // RoleList implements pb.AuthServer.
-func (s *authServer) RoleList(ctx context.Context, r *pb.AuthRoleListRequest) (*pb.AuthRoleListResponse, error) {
+func (s *authServer) RoleList(
+	ctx context.Context, r *pb.AuthRoleListRequest,
+) (*pb.AuthRoleListResponse, error) {
 	resp, err := query[*pb.AuthRoleListResponse](ctx, s, r)
 	if err != nil {
 		return nil, err

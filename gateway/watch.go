@@ -115,7 +115,8 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) error {
 // errors.
 func (ws *watchStream) reject(why error) error {
 	switch why {
-	case rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCAuthOldRevision, rpctypes.ErrGRPCUserEmpty:
+	case rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrGRPCInvalidAuthToken,
+		rpctypes.ErrGRPCAuthOldRevision, rpctypes.ErrGRPCUserEmpty:
 	default:
 		return why
 	}
@@ -248,7 +249,9 @@ func (ws *watchStream) sendEvents(head *pb.WatchResponse, d *mvcc.Delivery, r *r
 
 // sendFragments sends events in several messages. Each is smaller than limit bytes, unless a single
 // event is larger.
-func (ws *watchStream) sendFragments(head *pb.WatchResponse, events []*mvccpb.Event, limit int, r *reservation) error {
+func (ws *watchStream) sendFragments(
+	head *pb.WatchResponse, events []*mvccpb.Event, limit int, r *reservation,
+) error {
 	for len(events) > 0 {
 		part := *head
 		part.Fragment = true

@@ -38,7 +38,8 @@ func TestWatchManyStreams(t *testing.T) {
 			next := int64(2)
 			for r := range watching {
 				for _, e := range r.Events {
-					if e.Kv.ModRevision != next || string(e.Kv.Value) != fmt.Sprint(next-2) || e.PrevKv != nil && e.PrevKv.ModRevision >= next {
+					wrongPrevious := e.PrevKv != nil && e.PrevKv.ModRevision >= next
+					if e.Kv.ModRevision != next || string(e.Kv.Value) != fmt.Sprint(next-2) || wrongPrevious {
 						t.Errorf("%v instead of revision %d", e, next)
 						return
 					}
@@ -310,7 +311,8 @@ func TestWatchErrorsInOrder(t *testing.T) {
 			} else {
 				id++
 			}
-			if r.Header = nil; r.String() != want.String() {
+			r.Header = nil
+			if r.String() != want.String() {
 				t.Fatalf("%s: %v instead of %v", key, r, &want)
 			}
 		}

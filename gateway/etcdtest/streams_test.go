@@ -201,7 +201,8 @@ func (w *watching) sync(t *testing.T, send func(*pb.WatchRequest)) {
 	for {
 		select {
 		case r := <-w.responses:
-			if w.note(r); answersProgress(r) {
+			w.note(r)
+			if answersProgress(r) {
 				return
 			}
 		case err := <-w.failed:

@@ -29,7 +29,8 @@ type Authority struct {
 func NewAuthority(dir, name string) (*Authority, error) {
 	a := &Authority{File: filepath.Join(dir, name+".pem"), dir: dir}
 	certificate := a.template(name)
-	certificate.IsCA, certificate.BasicConstraintsValid, certificate.KeyUsage = true, true, x509.KeyUsageCertSign
+	certificate.IsCA, certificate.BasicConstraintsValid = true, true
+	certificate.KeyUsage = x509.KeyUsageCertSign
 	a.cert = certificate
 	key, der, err := a.sign(certificate, nil)
 	if err != nil {
@@ -74,7 +75,9 @@ func (a *Authority) template(commonName string) *x509.Certificate {
 }
 
 // sign makes a key and a certificate for it. If with is nil, the certificate is self-signed.
-func (a *Authority) sign(c *x509.Certificate, with *ecdsa.PrivateKey) (*ecdsa.PrivateKey, []byte, error) {
+func (a *Authority) sign(
+	c *x509.Certificate, with *ecdsa.PrivateKey,
+) (*ecdsa.PrivateKey, []byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, nil, err

@@ -278,7 +278,8 @@ func (n *Node) tick() time.Duration {
 		}
 	}
 	if list := n.lessor.Checkpoints(n.now(), expiredAtOnce); len(list) > 0 {
-		if _, err := n.apply(mvcc.NewRecord(&pb.LeaseCheckpointRequest{Checkpoints: list})); err != nil {
+		record := mvcc.NewRecord(&pb.LeaseCheckpointRequest{Checkpoints: list})
+		if _, err := n.apply(record); err != nil {
 			return time.Hour
 		}
 	}
@@ -319,7 +320,8 @@ func (n *Node) Renew(ctx context.Context, id mvcc.LeaseID) (int64, error) {
 			ttl, outcome = n.lessor.Renew(n.now(), id)
 		}
 		if err == nil && outcome == mvcc.HasCheckpoint {
-			_, err = n.apply(mvcc.NewRecord(&pb.LeaseCheckpointRequest{Checkpoints: []*pb.LeaseCheckpoint{{ID: int64(id)}}}))
+			list := []*pb.LeaseCheckpoint{{ID: int64(id)}}
+			_, err = n.apply(mvcc.NewRecord(&pb.LeaseCheckpointRequest{Checkpoints: list}))
 		}
 		changed := n.changed
 		n.mu.Unlock()

@@ -13,7 +13,9 @@ import (
 
 // Serve runs a gateway with its own node on a free port of 127.0.0.1 until the test ends. It sets
 // Node and Log in the options.
-func Serve(t testing.TB, nodes Options, o gateway.Options) (g *gateway.Server, n *Node, addr string) {
+func Serve(
+	t testing.TB, nodes Options, o gateway.Options,
+) (g *gateway.Server, n *Node, addr string) {
 	t.Helper()
 	n, err := New(nodes)
 	if err != nil {

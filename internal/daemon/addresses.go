@@ -55,7 +55,7 @@ func (d *Daemon) printClientAddresses(w io.Writer) {
 			d.etcd.addr(), d.etcdEndpoint()+etcdTLSFlags(c))
 	}
 	if c.File == "" {
-		fmt.Fprintf(w, "Press Ctrl-C to stop. 'zebu server --help' explains how to use a zoo.cfg.\n")
+		fmt.Fprintln(w, "Press Ctrl-C to stop. 'zebu server --help' explains how to use a zoo.cfg.")
 	}
 }
 

@@ -57,7 +57,8 @@ func readUnexpanded(c *conf.Config) (File, error) {
 	file, err := Parse(path, text)
 	var syntaxErr *Error
 	if errors.As(err, &syntaxErr) {
-		return nil, &conf.Error{Source: conf.Source{Kind: conf.FromFile, File: path, Line: syntaxErr.Line}, Problem: syntaxErr.Text}
+		source := conf.Source{Kind: conf.FromFile, File: path, Line: syntaxErr.Line}
+		return nil, &conf.Error{Source: source, Problem: syntaxErr.Text}
 	}
 	return file, err
 }
@@ -119,7 +120,8 @@ func passwords(c *conf.Config, name string, section Section) (map[string]string,
 	users := section.Users()
 	_, digest := section.Digest()
 	if len(users) == 0 && !digest {
-		return nil, c.Fault(fileKey, fmt.Sprintf("section %s: expected a DigestLoginModule with user_NAME=\"password\" lines", name))
+		return nil, c.Fault(fileKey, fmt.Sprintf(
+			"section %s: expected a DigestLoginModule with user_NAME=\"password\" lines", name))
 	}
 	return users, nil
 }
@@ -149,7 +151,9 @@ func QuorumLoginOf(c *conf.Config) (*QuorumLogin, error) {
 	}
 	user, password, ok := file[q.SASLLearnerSection].Login()
 	if !ok {
-		return nil, c.Fault(fileKey, fmt.Sprintf("section %s: expected a DigestLoginModule with username and password", q.SASLLearnerSection))
+		return nil, c.Fault(fileKey, fmt.Sprintf(
+			"section %s: expected a DigestLoginModule with username and password",
+			q.SASLLearnerSection))
 	}
 	return &QuorumLogin{User: user, Password: password, Users: users}, nil
 }
@@ -176,7 +180,8 @@ func Check(c *conf.Config) []error {
 			Source:   c.SourceOf(fileKey),
 			Key:      fileKey,
 			Severity: conf.Serious,
-			Message:  fmt.Sprintf("%s has no section %s: clients cannot authenticate with SASL", c.Auth.JAASFile, c.Auth.JAASSection),
+			Message: fmt.Sprintf("%s has no section %s: clients cannot authenticate with SASL",
+				c.Auth.JAASFile, c.Auth.JAASSection),
 		})
 	}
 	for _, name := range usedSections(c) {
@@ -195,12 +200,17 @@ func warnOfQuotes(c *conf.Config, file File) {
 		for _, m := range file[section] {
 			for _, option := range slices.Sorted(maps.Keys(m.Options)) {
 				if strings.ContainsAny(m.Options[option], "“”„‘’") {
-					src := conf.Source{Kind: conf.FromFile, File: pathOf(c.Auth.JAASFile), Line: m.Line}
+					src := conf.Source{
+						Kind: conf.FromFile,
+						File: pathOf(c.Auth.JAASFile),
+						Line: m.Line,
+					}
 					c.Warn(conf.Warning{
 						Source:   src,
 						Key:      section + " " + option,
 						Severity: conf.Serious,
-						Message:  `has typographic quotes, which are a part of the value: write straight ones, "`,
+						Message: "has typographic quotes, which are a part of the value: " +
+							`write straight ones, "`,
 					})
 				}
 			}

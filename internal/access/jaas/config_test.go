@@ -70,7 +70,7 @@ func TestPasswords(t *testing.T) {
 				if err != nil || len(errs) > 0 || !maps.Equal(users, tt.users) || (users == nil) != (tt.users == nil) {
 					t.Errorf("%s: users %q, %v, faults %v", form, users, err, errs)
 				}
-				if warned != (len(c.Warnings()) == 1) || warned && !strings.Contains(c.Warnings()[0].String(), want) {
+				if warned != (len(c.Warnings()) == 1) || (warned && !strings.Contains(c.Warnings()[0].String(), want)) {
 					t.Errorf("%s: warnings %v, want %s", form, c.Warnings(), want)
 				}
 			}

@@ -83,7 +83,8 @@ func (s Section) Krb5() (Module, bool) {
 // Login returns the user name and password in a client's section.
 func (s Section) Login() (user, password string, ok bool) {
 	for _, m := range s {
-		if user, ok = m.Options["username"]; ok {
+		user, ok = m.Options["username"]
+		if ok {
 			return user, m.Options["password"], true
 		}
 	}

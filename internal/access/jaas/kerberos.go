@@ -80,10 +80,16 @@ func warnOfKrb5(c *conf.Config, section string, m Module) {
 	o, _ := kerberos.ReadOptions(m.Options, "") // errors are found elsewhere
 	src := conf.Source{Kind: conf.FromFile, File: pathOf(c.Auth.JAASFile), Line: m.Line}
 	warn := func(severity conf.Severity, key, message string) {
-		c.Warn(conf.Warning{Source: src, Key: section + " " + key, Severity: severity, Message: message})
+		c.Warn(conf.Warning{
+			Source:   src,
+			Key:      section + " " + key,
+			Severity: severity,
+			Message:  message,
+		})
 	}
 	if len(o.Unknown) > 0 {
-		warn(conf.Minor, strings.Join(o.Unknown, ", "), "unknown to Krb5LoginModule: it has no effect")
+		warn(conf.Minor, strings.Join(o.Unknown, ", "),
+			"unknown to Krb5LoginModule: it has no effect")
 	}
 	if o.Keytab == "" {
 		return // Krb5Options reports that as an error

@@ -105,7 +105,7 @@ func TestKerberosLogin(t *testing.T) {
 			if !slices.Equal(users, tt.users) || (login.Users == nil) != (tt.users == nil) {
 				t.Errorf("users %q, want %q", users, tt.users)
 			}
-			if warned != (len(c.Warnings()) == 1) || warned && !strings.Contains(c.Warnings()[0].String(), want) {
+			if warned != (len(c.Warnings()) == 1) || (warned && !strings.Contains(c.Warnings()[0].String(), want)) {
 				t.Errorf("warnings %v, want %s", c.Warnings(), want)
 			}
 		})

@@ -156,7 +156,9 @@ func (p *parser) next() {
 
 // isWord reports whether c may occur in a word without quotes.
 func isWord(c byte) bool {
-	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.IndexByte("._-$*", c) >= 0 || c >= 0x80
+	isLetter := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
+	isDigit := c >= '0' && c <= '9'
+	return isLetter || isDigit || strings.IndexByte("._-$*", c) >= 0 || c >= 0x80
 }
 
 // unicodeSpaceLen returns the length of the next character if it is a no-break space or an
@@ -220,7 +222,8 @@ func (p *parser) quoted() {
 			p.fail(p.line, "the string is not closed")
 			return
 		case '\\':
-			if p.off++; p.off < len(p.text) {
+			p.off++
+			if p.off < len(p.text) {
 				b.WriteByte(p.escape())
 			}
 		default:
@@ -248,7 +251,8 @@ func (p *parser) escape() byte {
 		digits = 3
 	}
 	v := c - '0'
-	for ; digits > 1 && p.off+1 < len(p.text) && p.text[p.off+1] >= '0' && p.text[p.off+1] <= '7'; digits-- {
+	isOctal := func(c byte) bool { return c >= '0' && c <= '7' }
+	for ; digits > 1 && p.off+1 < len(p.text) && isOctal(p.text[p.off+1]); digits-- {
 		p.off++
 		v = v<<3 | (p.text[p.off] - '0')
 	}

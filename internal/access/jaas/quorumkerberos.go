@@ -47,7 +47,8 @@ func quorumKerberos(c *conf.Config, file File) (*QuorumLogin, error) {
 	if err != nil {
 		return nil, moduleError(c, serverName, serverModule, err)
 	}
-	if k.Login, err = kerberos.NewLogin(c.Kerberos.File, learner.Keytab, learner.Principal); err != nil {
+	k.Login, err = kerberos.NewLogin(c.Kerberos.File, learner.Keytab, learner.Principal)
+	if err != nil {
 		return nil, moduleError(c, learnerName, learnerModule, err)
 	}
 	return &QuorumLogin{Kerberos: k}, nil
@@ -60,7 +61,12 @@ func (k *QuorumKerberos) warn(c *conf.Config) {
 		return // the others know this server by a host that is not in this configuration
 	}
 	warn := func(key, message string) {
-		c.Warn(conf.Warning{Source: c.SourceOf(key), Key: key, Severity: conf.Serious, Message: message})
+		c.Warn(conf.Warning{
+			Source:   c.SourceOf(key),
+			Key:      key,
+			Severity: conf.Serious,
+			Message:  message,
+		})
 	}
 	var hosts []string
 	for _, m := range c.Quorum.Config.Members {

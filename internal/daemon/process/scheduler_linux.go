@@ -30,5 +30,6 @@ func configureScheduler() {
 	}
 	runtime.GOMAXPROCS(schedulerSlots)
 	// This fails in a binary with cgo, which then is only slower.
-	_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0)
+	slack := uintptr(timerSlack)
+	_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_TIMERSLACK, slack, 0)
 }

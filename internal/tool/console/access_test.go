@@ -87,7 +87,8 @@ func TestConnectionProperties(t *testing.T) {
 		r.Header.Set("Authorization", "x509")
 		r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{RawSubject: subject}}}
 		w := httptest.NewRecorder()
-		if New(f.Options).ServeHTTP(w, r); !strings.Contains(w.Body.String(), tt.want) {
+		New(f.Options).ServeHTTP(w, r)
+		if !strings.Contains(w.Body.String(), tt.want) {
 			t.Errorf("%v: got %s", tt, w.Body)
 		}
 	}

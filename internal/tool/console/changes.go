@@ -57,7 +57,7 @@ func (c *console) watchZnodes(r *request, prefix []byte, q *changeQueue) error {
 			case <-r.ctx.Done():
 				return r.ctx.Err()
 			case e, open := <-s.Events():
-				if !open || e.Path == "" && e.State != client.Connected {
+				if !open || (e.Path == "" && e.State != client.Connected) {
 					return errNotServing
 				}
 				if kind := eventKinds[e.Type]; kind != "" && e.Zxid > last {
@@ -87,7 +87,8 @@ func lastWritten(sub *znode.Subtree, top string) (changes []change, last proto.Z
 	sub.Descendants(add)
 	for _, w := range slices.Backward(newest.page().Items) {
 		kind := changed
-		if last = w.Mzxid(); last == w.Czxid() {
+		last = w.Mzxid()
+		if last == w.Czxid() {
 			kind = created
 		}
 		changes = append(changes, change{kind, w.path, last.String(),

@@ -30,7 +30,8 @@ type keyList struct {
 // listKeys returns the keys with Prefix that contain Text and sort after After.
 func (c *console) listKeys(r *request, in *struct{ Prefix, Text, After []byte }) (any, error) {
 	req := &pb.RangeRequest{KeysOnly: true, Serializable: true, Limit: pageSize}
-	if req.Key, req.RangeEnd = prefixRange(in.Prefix); bytes.Compare(in.After, req.Key) >= 0 {
+	req.Key, req.RangeEnd = prefixRange(in.Prefix)
+	if bytes.Compare(in.After, req.Key) >= 0 {
 		req.Key = slices.Concat(in.After, []byte{0})
 	}
 	if len(in.Text) > 0 {
@@ -46,7 +47,8 @@ func (c *console) listKeys(r *request, in *struct{ Prefix, Text, After []byte })
 			out.More = true
 			break
 		}
-		if out.Last = kv.Key; bytes.Contains(kv.Key, in.Text) {
+		out.Last = kv.Key
+		if bytes.Contains(kv.Key, in.Text) {
 			out.Items = append(out.Items, kv.Key)
 		}
 	}

@@ -24,7 +24,8 @@ func (s *pageBuilder[T]) add(v T) {
 	if s.truncated && s.compare(v, s.items[pageSize]) >= 0 {
 		return
 	}
-	if s.items = append(s.items, v); len(s.items) == 2*pageSize {
+	s.items = append(s.items, v)
+	if len(s.items) == 2*pageSize {
 		slices.SortFunc(s.items, s.compare)
 		s.items, s.truncated = s.items[:pageSize+1], true
 	}

@@ -64,7 +64,8 @@ func (c *console) sessions(r *request, in *struct{ Text string }) (any, error) {
 		return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(a.ID, b.ID))
 	}}
 	for id, e := range all {
-		if e.ID = id.String(); strings.Contains(e.ID, in.Text) || strings.Contains(e.Client, in.Text) {
+		e.ID = id.String()
+		if strings.Contains(e.ID, in.Text) || strings.Contains(e.Client, in.Text) {
 			first.add(e)
 		}
 	}
@@ -91,9 +92,11 @@ func (c *console) session(r *request, in *struct{ ID string }) (any, error) {
 		id, tree := proto.SessionID(number), rep.Tree()
 		paths, _ := tree.SomeEphemerals(id, pageSize+1)
 		watches := slices.DeleteFunc(rep.SessionWatches(id, pageSize+1), func(w watch.Watch) bool {
+			if !w.Child || r.ids == nil {
+				return w.Child
+			}
 			n := tree.Lookup(w.Path)
-			return w.Child && (r.ids == nil ||
-				n != nil && !tree.Permits(tree.ACL(n), proto.PermRead, r.ids))
+			return n != nil && !tree.Permits(tree.ACL(n), proto.PermRead, r.ids)
 		})
 		d = sessionDetails{firstPage(paths), describeWatches(rep, watches)}
 	})

@@ -70,8 +70,10 @@ func (c *console) searchZnodes(r *request, in *struct{ Text, After string }) (an
 		if err := r.ctx.Err(); err != nil {
 			return nil, err
 		}
-		if path > in.After &&
-			(strings.Contains(path, in.Text) || sub.Readable(n) && bytes.Contains(n.Data(), text)) {
+		if path <= in.After {
+			continue
+		}
+		if strings.Contains(path, in.Text) || (sub.Readable(n) && bytes.Contains(n.Data(), text)) {
 			first.add(entryOf(sub, strings.Clone(path), n))
 		}
 	}
