@@ -1,7 +1,8 @@
 // Package admin implements the HTTP servers for operators: the commands of ZooKeeper's AdminServer
 // (docs/protocol/administration.md#adminserver) and the Prometheus endpoint
 // (docs/protocol/administration.md#metrics). Their data comes from packages status and
-// internal/sys/metrics.
+// internal/sys/metrics. This package is a part of the zebu server, and is not meant for other
+// modules.
 //
 // A client's address is always that of its socket. Headers such as X-Forwarded-For are ignored.
 package admin
@@ -24,9 +25,9 @@ import (
 )
 
 const (
-	headerTimeout = 10 * time.Second // to receive the header of a request
-	answerTimeout = 30 * time.Second // to send an answer; extended with each part of a snapshot
-	stopTimeout   = 5 * time.Second  // to finish current answers when the server stops
+	headerTimeout = 10 * time.Second // time to receive the header of a request
+	answerTimeout = 30 * time.Second // time to send an answer, or one part of a snapshot
+	stopTimeout   = 5 * time.Second  // time to finish current answers when the server stops
 	maxHeader     = 32 << 10         // size of a request's header in bytes
 	maxConcurrent = 8                // commands that can run at the same time; others wait
 )
@@ -35,7 +36,7 @@ const (
 type Options struct {
 	Report *status.Report
 	Log    *zap.Logger      // optional
-	Level  *zap.AtomicLevel // for the log_level command, which does not exist if nil
+	Level  *zap.AtomicLevel // without it, the command log_level does not exist
 
 	Addr        string        // admin.serverAddress and admin.serverPort, for net.Listen
 	CommandURL  string        // admin.commandURL; "/commands" if empty

@@ -146,7 +146,7 @@ func (b *backups) checkAccess(r *http.Request, v *guard.Visit) error {
 	err := b.Guard.Admit(r.Context(), guard.Backup, v)
 	refusal, refused := errors.AsType[*guard.Refusal](err)
 	switch {
-	case refused && refusal.Standing < guard.Anonymous:
+	case refused && refusal.AuthLevel < guard.Anonymous:
 		return fmt.Errorf("%w: a backup needs an identity with all permissions on / (--auth)",
 			backup.ErrDenied)
 	case refused:

@@ -27,16 +27,16 @@ func defaultGuard(o Options) *guard.Guard {
 		return g
 	}
 	inspect := func(_ context.Context, need guard.Need, v *guard.Visit, f *guard.Facts) error {
-		f.Standing = standingAt(o.Report, v)
+		f.AuthLevel = authLevelAt(o.Report, v)
 		if need == guard.Reports || need == guard.Profiles {
-			f.Standing = guard.NamedSecret
+			f.AuthLevel = guard.NamedSecret
 		}
 		return nil
 	}
 	return &guard.Guard{Inspect: inspect, Names: o.Names}
 }
 
-func standingAt(report *status.Report, v *guard.Visit) guard.Standing {
+func authLevelAt(report *status.Report, v *guard.Visit) guard.AuthLevel {
 	var known, allowed bool
 	subject, hasSubject := v.Subject()
 	source, hasSubjects := report.Source.(status.SubjectAuthorizer)
@@ -71,11 +71,11 @@ func refusalReply(err error) reply {
 	switch {
 	case !ok:
 		out.code, out.err = http.StatusServiceUnavailable, err.Error()
-	case refusal.Standing == guard.NoCredentials:
+	case refusal.AuthLevel == guard.NoCredentials:
 		out.code, out.err = http.StatusUnauthorized, "Auth info is missing for the command"
-	case refusal.Standing == guard.BadCredentials:
+	case refusal.AuthLevel == guard.BadCredentials:
 		out.code, out.err = http.StatusUnauthorized, "Not authenticated"
-	case refusal.Standing == guard.NoPermission:
+	case refusal.AuthLevel == guard.NoPermission:
 		out.err = "Not authorized"
 	default:
 		out.err = "Not authorized: " + refusal.Text

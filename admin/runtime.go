@@ -9,7 +9,7 @@ import (
 // goRuntime contains metrics of the Go runtime.
 type goRuntime struct {
 	heapUsed, heapCommitted, otherUsed uint64  // bytes
-	limit                              float64 // of memory, in bytes; -1 if there is none
+	limit                              float64 // the memory limit in bytes, or -1
 	goroutines                         uint64
 	collections                        uint64
 	pauses                             pauses // stop-the-world pauses for garbage collection

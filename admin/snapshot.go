@@ -148,7 +148,7 @@ func restore(c *commands, r *request) reply {
 type admittedReader struct {
 	r       io.Reader
 	admit   func() error
-	next    time.Time // of the next check
+	next    time.Time // the time of the next check
 	refusal error
 }
 
@@ -172,9 +172,9 @@ type deadlineWriter struct {
 }
 
 // Write implements io.Writer.
-func (p *deadlineWriter) Write(b []byte) (int, error) {
-	_ = p.rc.SetWriteDeadline(time.Now().Add(answerTimeout))
-	return p.w.Write(b)
+func (d *deadlineWriter) Write(b []byte) (int, error) {
+	_ = d.rc.SetWriteDeadline(time.Now().Add(answerTimeout))
+	return d.w.Write(b)
 }
 
 // deadlineReader extends the read deadline by answerTimeout before each read.
@@ -184,7 +184,7 @@ type deadlineReader struct {
 }
 
 // Read implements io.Reader.
-func (p *deadlineReader) Read(b []byte) (int, error) {
-	_ = p.rc.SetReadDeadline(time.Now().Add(answerTimeout))
-	return p.r.Read(b)
+func (d *deadlineReader) Read(b []byte) (int, error) {
+	_ = d.rc.SetReadDeadline(time.Now().Add(answerTimeout))
+	return d.r.Read(b)
 }

@@ -17,10 +17,10 @@ type timedTree struct {
 	longest time.Duration
 }
 
-func (s *timedTree) Read(read func(*znode.Tree, map[string]struct{}, bool)) {
+func (tt *timedTree) Read(read func(*znode.Tree, map[string]struct{}, bool)) {
 	start := time.Now()
-	s.testTree.Read(read)
-	s.longest = max(s.longest, time.Since(start))
+	tt.testTree.Read(read)
+	tt.longest = max(tt.longest, time.Since(start))
 }
 
 // BenchmarkUpdate changes one of 10,000 instances of a service. It also reports for how long the

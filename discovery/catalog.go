@@ -21,7 +21,7 @@ type Service struct {
 	Instances []*Instance
 
 	index      proto.Zxid
-	registered []bool // by place: the service has a directory there
+	registered []bool // says for each place whether the service has a directory there
 	tags       func() []string
 	enabled    func() []*Instance
 	bodyCache  bodyCache
@@ -52,14 +52,14 @@ type Catalog struct {
 	mu          sync.RWMutex
 	services    map[string]*Service
 	byLowerName map[string][]string // names by their lower-case form, for DNS
-	parents     map[string]int      // by suffix: number of services named *.suffix
+	parents     map[string]int      // counts for each suffix the services named *.suffix
 	names       *nameList           // nil until it is requested after a change
-	absentIndex []proto.Zxid        // by place: index of services that are not registered there
+	absentIndex []proto.Zxid        // each place's index for services that are not there
 	latest      proto.Zxid          // index of the list of services
 	seen        uint64              // number of changes of the source that the catalog contains
 	invalid     int
 	updated     chan struct{}        // closed at the next update
-	notifiers   map[string]*notifier // by service, while a request waits for a change
+	notifiers   map[string]*notifier // has the services for whose changes a request waits
 }
 
 // notifier wakes the requests that wait for a change of a service.

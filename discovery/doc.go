@@ -1,5 +1,6 @@
 // Package discovery answers queries about the services that have registered in ZooKeeper's tree,
-// over DNS and over HTTP with the read-only part of Consul's API.
+// over DNS and over HTTP with the read-only part of Consul's API. This package is a part of the
+// zebu server, and is not meant for other modules.
 //
 // There is no state except a cache. [Place] says where services register and in which layout. The
 // [Catalog] reads these parts of the tree, and then only what changes. It holds the server's state

@@ -38,15 +38,15 @@ func newTestHandler(t *testing.T, f *testTree) *testHandler {
 	return s
 }
 
-func (s *testHandler) do(method, path string) *httptest.ResponseRecorder {
+func (h *testHandler) do(method, path string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
-	s.h.mux().ServeHTTP(w, httptest.NewRequest(method, path, nil))
+	h.h.mux().ServeHTTP(w, httptest.NewRequest(method, path, nil))
 	return w
 }
 
 // get returns the status, the index and the body of an answer.
-func (s *testHandler) get(path string) (code int, index int, body string) {
-	w := s.do(http.MethodGet, path)
+func (h *testHandler) get(path string) (code int, index int, body string) {
+	w := h.do(http.MethodGet, path)
 	index, _ = strconv.Atoi(w.Header().Get("X-Consul-Index"))
 	return w.Code, index, strings.TrimSpace(w.Body.String())
 }
@@ -133,11 +133,11 @@ type reply struct {
 }
 
 // poll asks in the background. It returns when the server waits for a change.
-func (s *testHandler) poll(path string) <-chan reply {
-	s.t.Helper()
+func (h *testHandler) poll(path string) <-chan reply {
+	h.t.Helper()
 	answered := make(chan reply, 1)
 	go func() {
-		_, index, body := s.get(path)
+		_, index, body := h.get(path)
 		answered <- reply{index, body}
 	}()
 	synctest.Wait()

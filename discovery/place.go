@@ -33,7 +33,7 @@ type entry struct {
 	index         proto.Zxid  // zxid of the last change of the instances
 	list          []*Instance // sorted
 	hasDuplicates bool        // an address and port may be in the list twice
-	added         []*Instance // since the list was made
+	added         []*Instance // the instances that are newer than list
 	removed       map[*Instance]struct{}
 }
 
@@ -176,17 +176,17 @@ func (e *entry) instances() []*Instance {
 
 // isInstance reports whether a znode describes an instance. Where the layout also allows a
 // directory, an instance must have data and no children.
-func (r *nodeState) isInstance(role role) bool {
-	isLeafWithData := !r.isParent && len(r.data) > 0
+func (n *nodeState) isInstance(role role) bool {
+	isLeafWithData := !n.isParent && len(n.data) > 0
 	return role.instance && (!role.directory() || isLeafWithData)
 }
 
 // decode returns the instance that a znode describes, or nil.
-func (r *nodeState) decode(role role) (*Instance, error) {
-	if !r.isInstance(role) {
+func (n *nodeState) decode(role role) (*Instance, error) {
+	if !n.isInstance(role) {
 		return nil, nil
 	}
-	i, err := r.place.layout.decode(r.elems[len(r.elems)-1], r.data)
+	i, err := n.place.layout.decode(n.elems[len(n.elems)-1], n.data)
 	if err != nil {
 		return nil, err
 	}

@@ -37,105 +37,105 @@ func newTestTree(t testing.TB) *testTree {
 	return &testTree{t: t, tree: znode.New(znode.Options{}), changed: map[string]struct{}{}, leader: "127.0.0.1:2888", wake: make(chan struct{}, 1)}
 }
 
-func (f *testTree) apply(op proto.OpCode, body []byte) {
-	f.t.Helper()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.zxid++
+func (tt *testTree) apply(op proto.OpCode, body []byte) {
+	tt.t.Helper()
+	tt.mu.Lock()
+	defer tt.mu.Unlock()
+	tt.zxid++
 	var res znode.Result
-	if err := f.tree.Apply(&proto.TxnHeader{Zxid: f.zxid, Type: op, Time: 1}, body, &res); err != nil {
-		f.t.Fatal(err)
+	if err := tt.tree.Apply(&proto.TxnHeader{Zxid: tt.zxid, Type: op, Time: 1}, body, &res); err != nil {
+		tt.t.Fatal(err)
 	}
 	if res.Err != proto.OK {
-		f.t.Fatalf("%v: %v", op, res.Err)
+		tt.t.Fatalf("%v: %v", op, res.Err)
 	}
 	for _, c := range res.Changes {
-		f.changed[strings.Clone(c.Path)] = struct{}{}
+		tt.changed[strings.Clone(c.Path)] = struct{}{}
 	}
 	if op == proto.OpSetACL {
-		f.changed[res.Path] = struct{}{}
+		tt.changed[res.Path] = struct{}{}
 	}
-	f.changes.Add(1)
+	tt.changes.Add(1)
 	select {
-	case f.wake <- struct{}{}:
+	case tt.wake <- struct{}{}:
 	default:
 	}
 }
 
 // create creates a znode and its missing parents.
-func (f *testTree) create(path, data string) {
-	f.t.Helper()
-	if i := strings.LastIndexByte(path, '/'); i > 0 && !f.exists(path[:i]) {
-		f.create(path[:i], "")
+func (tt *testTree) create(path, data string) {
+	tt.t.Helper()
+	if i := strings.LastIndexByte(path, '/'); i > 0 && !tt.exists(path[:i]) {
+		tt.create(path[:i], "")
 	}
-	f.apply(proto.OpCreate, (&proto.CreateTxn{Path: path, Data: []byte(data), ACL: openACL}).Append(nil))
+	tt.apply(proto.OpCreate, (&proto.CreateTxn{Path: path, Data: []byte(data), ACL: openACL}).Append(nil))
 }
 
-func (f *testTree) set(path, data string) {
-	f.t.Helper()
-	f.apply(proto.OpSetData, (&proto.SetDataTxn{Path: path, Data: []byte(data), Version: 1}).Append(nil))
+func (tt *testTree) set(path, data string) {
+	tt.t.Helper()
+	tt.apply(proto.OpSetData, (&proto.SetDataTxn{Path: path, Data: []byte(data), Version: 1}).Append(nil))
 }
 
-func (f *testTree) remove(path string) {
-	f.t.Helper()
-	f.apply(proto.OpDelete, (&proto.DeleteTxn{Path: path}).Append(nil))
+func (tt *testTree) remove(path string) {
+	tt.t.Helper()
+	tt.apply(proto.OpDelete, (&proto.DeleteTxn{Path: path}).Append(nil))
 }
 
-func (f *testTree) setACL(path string, acl []proto.ACL) {
-	f.t.Helper()
-	f.apply(proto.OpSetACL, (&proto.SetACLTxn{Path: path, ACL: acl, Version: 1}).Append(nil))
+func (tt *testTree) setACL(path string, acl []proto.ACL) {
+	tt.t.Helper()
+	tt.apply(proto.OpSetACL, (&proto.SetACLTxn{Path: path, ACL: acl, Version: 1}).Append(nil))
 }
 
-func (f *testTree) exists(path string) bool {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	return f.tree.Lookup(path) != nil
+func (tt *testTree) exists(path string) bool {
+	tt.mu.RLock()
+	defer tt.mu.RUnlock()
+	return tt.tree.Lookup(path) != nil
 }
 
-func (f *testTree) Read(read func(*znode.Tree, map[string]struct{}, bool)) {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	changed, all := f.changed, f.all
-	f.changed, f.all = map[string]struct{}{}, false
-	read(f.tree, changed, all)
+func (tt *testTree) Read(read func(*znode.Tree, map[string]struct{}, bool)) {
+	tt.mu.RLock()
+	defer tt.mu.RUnlock()
+	changed, all := tt.changed, tt.all
+	tt.changed, tt.all = map[string]struct{}{}, false
+	read(tt.tree, changed, all)
 }
 
-func (f *testTree) Changed() <-chan struct{} { return f.wake }
+func (tt *testTree) Changed() <-chan struct{} { return tt.wake }
 
-func (f *testTree) Changes() uint64 { return f.changes.Load() }
+func (tt *testTree) Changes() uint64 { return tt.changes.Load() }
 
-func (f *testTree) Applied() proto.Zxid {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	return f.zxid
+func (tt *testTree) Applied() proto.Zxid {
+	tt.mu.RLock()
+	defer tt.mu.RUnlock()
+	return tt.zxid
 }
 
-func (f *testTree) Leader() (string, time.Duration) {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	if f.leader == "" {
+func (tt *testTree) Leader() (string, time.Duration) {
+	tt.mu.RLock()
+	defer tt.mu.RUnlock()
+	if tt.leader == "" {
 		return "", 1500 * time.Millisecond
 	}
-	return f.leader, 0
+	return tt.leader, 0
 }
 
-func (f *testTree) ReadPoint(context.Context) error { return nil }
+func (tt *testTree) ReadPoint(context.Context) error { return nil }
 
 // unchangedTree hides the changes of a testTree from its watcher, so that a test can read it a
 // second time.
 type unchangedTree struct{ *testTree }
 
-func (s unchangedTree) Read(read func(*znode.Tree, map[string]struct{}, bool)) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	read(s.tree, nil, false)
+func (u unchangedTree) Read(read func(*znode.Tree, map[string]struct{}, bool)) {
+	u.mu.RLock()
+	defer u.mu.RUnlock()
+	read(u.tree, nil, false)
 }
 
-func (f *testTree) catalog(places ...Place) (*Catalog, *updater) {
-	f.t.Helper()
-	c, u, err := newCatalog(f, places, zap.NewNop())
+func (tt *testTree) catalog(places ...Place) (*Catalog, *updater) {
+	tt.t.Helper()
+	c, u, err := newCatalog(tt, places, zap.NewNop())
 	if err != nil {
-		f.t.Fatal(err)
+		tt.t.Fatal(err)
 	}
 	return c, u
 }

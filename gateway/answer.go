@@ -93,8 +93,8 @@ func (r *reservation) shrink(size int64) {
 	}
 }
 
-// errNoRoom stops the reading of an answer that needs more memory than is free.
-var errNoRoom = errors.New("not enough memory for the answer")
+// errNoMemory stops the reading of an answer that needs more memory than is free.
+var errNoMemory = errors.New("not enough memory for the answer")
 
 // makeAnswer calls read to make an answer. For each part that read adds, it calls grow with the
 // part's size in bytes.
@@ -129,11 +129,11 @@ func makeAnswer[T any](
 		made, err := read(func(n int) error {
 			size += r.cost(n)
 			if !r.grow(size) {
-				return errNoRoom
+				return errNoMemory
 			}
 			return nil
 		})
-		if err != errNoRoom {
+		if err != errNoMemory {
 			return made, err
 		}
 		if size > s.unread.limit {
@@ -195,18 +195,18 @@ func sizeOf(m any) int {
 
 // answer is a message with its reservation.
 type answer struct {
-	message any
-	room    *reservation
+	message  any
+	reserved *reservation
 }
 
 // buffers implements selfEncoding.
 func (a *answer) buffers() (mem.BufferSlice, error) {
 	b, err := codec{}.Marshal(a.message)
 	if err != nil {
-		a.room.done()
+		a.reserved.done()
 		return nil, err
 	}
-	return a.room.attach(b), nil
+	return a.reserved.attach(b), nil
 }
 
 // markerBytes is the memory of all empty buffers that attach adds. For a buffer with less capacity,

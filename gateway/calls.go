@@ -16,7 +16,7 @@ import (
 // calls counts gRPC calls by method and status code. The metrics have the names that etcd's
 // dashboards use.
 type calls struct {
-	methods map[string]*call // by full name; not changed after the server has started
+	methods map[string]*call // the keys are full names; it is constant after the start
 }
 
 // call holds the counters of one method.
@@ -54,7 +54,7 @@ func (c *calls) start(method string) *call {
 	return m
 }
 
-func (m *call) ended(err error) {
+func (c *call) ended(err error) {
 	code := codes.OK
 	if err != nil {
 		s, ok := status.FromError(err)
@@ -63,7 +63,7 @@ func (m *call) ended(err error) {
 		}
 		code = min(s.Code(), codes.Unauthenticated)
 	}
-	m.handled[code].Add(1)
+	c.handled[code].Add(1)
 }
 
 // write writes the counters in the text format of Prometheus.

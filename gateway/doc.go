@@ -1,5 +1,5 @@
 // Package gateway serves the etcd v3 API, gRPC and JSON on one port, for a server of the ensemble
-// ([Node]).
+// ([Node]). This package is a part of the zebu server, and is not meant for other modules.
 //
 // It has the same services, limits, error codes and error texts as etcd 3.6,
 // and RangeStream from etcd 3.7. Package etcdtest compares it with etcd itself.

@@ -53,20 +53,20 @@ func (s *Server) unary(
 func (s *Server) answer(
 	ctx context.Context, r any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler,
 ) (any, error) {
-	room := s.newReservation(ctx)
-	if room == nil {
+	reserved := s.newReservation(ctx)
+	if reserved == nil {
 		return handle(ctx, r)
 	}
 	// Only the KV service uses makeAnswer. Other answers are small or already in memory.
 	if _, ok := info.Server.(*kvServer); ok {
-		ctx = context.WithValue(ctx, reservationKey{}, room)
+		ctx = context.WithValue(ctx, reservationKey{}, reserved)
 	}
 	resp, err := handle(ctx, r)
 	if err != nil {
-		room.done()
+		reserved.done()
 		return nil, err
 	}
-	return s.sendUnary(ctx, room, resp)
+	return s.sendUnary(ctx, reserved, resp)
 }
 
 func (s *Server) stream(
@@ -95,7 +95,7 @@ func (s *Server) handleStream(
 		ctx:          ctx,
 		cancel:       cancel,
 		needsLeader:  needsLeader,
-		room:         s.newReservation(ctx),
+		reserved:     s.newReservation(ctx),
 	}
 	sendPlain(ctx) // see maxCompressed
 	if err := s.streams.add(open); err != nil {
@@ -120,16 +120,16 @@ type openStream struct {
 	ctx         context.Context
 	cancel      context.CancelCauseFunc
 	needsLeader bool
-	room        *reservation // always empty; the template for each message's reservation
+	reserved    *reservation // always empty; the template for each message's reservation
 }
 
 // SendMsg implements grpc.ServerStream. It waits until it can reserve memory for the message,
 // unless the message has a reservation already.
 func (o *openStream) SendMsg(m any) error {
-	if _, ok := m.(*answer); ok || o.room == nil {
+	if _, ok := m.(*answer); ok || o.reserved == nil {
 		return o.ServerStream.SendMsg(m)
 	}
-	r := o.room.newForSameConn()
+	r := o.reserved.newForSameConn()
 	if err := r.take(o.ctx, r.cost(sizeOf(m))+answerOverhead); err != nil {
 		return err
 	}

@@ -44,9 +44,9 @@ type jsonCall struct {
 	conn *clientConn
 	id   string
 
-	mu    sync.Mutex
-	rooms []*reservation
-	ended bool
+	mu       sync.Mutex
+	reserved []*reservation
+	ended    bool
 }
 
 // find returns the JSON request for which a call is made.
@@ -97,7 +97,7 @@ func (c *jsonCall) add(r *reservation) {
 		r.done()
 		return
 	}
-	c.rooms = append(c.rooms, r)
+	c.reserved = append(c.reserved, r)
 }
 
 // written releases the reservation of the oldest answer.
@@ -105,9 +105,9 @@ func (c *jsonCall) written() {
 	c.conn.progress()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.rooms) > 0 {
-		c.rooms[0].done()
-		c.rooms = c.rooms[1:]
+	if len(c.reserved) > 0 {
+		c.reserved[0].done()
+		c.reserved = c.reserved[1:]
 	}
 }
 
@@ -115,10 +115,10 @@ func (c *jsonCall) end() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ended = true
-	for _, r := range c.rooms {
+	for _, r := range c.reserved {
 		r.done()
 	}
-	c.rooms = nil
+	c.reserved = nil
 }
 
 // jsonWriter writes the answers of a jsonCall.

@@ -13,6 +13,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/wait"
 	"zebu/proto"
 )
 
@@ -27,7 +28,7 @@ func startWithoutLeader(t *testing.T, o gateway.Options) (s *server, waiting fun
 	return s, func() {
 		t.Helper()
 		// A call that waits for a leader requests a read point.
-		gateway.Await(t, "a call waits for a leader", func() bool { return s.node.ReadPoints() > 0 })
+		wait.Until(t, "a call waits for a leader", func() bool { return s.node.ReadPoints() > 0 })
 	}
 }
 
@@ -106,7 +107,7 @@ func TestEndCallWaitingForLeader(t *testing.T) {
 			if want == codes.Canceled {
 				cancel()
 				// Otherwise the client might see the end of the server first.
-				gateway.Await(t, "the call returns", func() bool { return len(failed) > 0 })
+				wait.Until(t, "the call returns", func() bool { return len(failed) > 0 })
 			}
 			// Stop waits for all calls.
 			ending, done := context.WithTimeout(t.Context(), testTimeout/2)

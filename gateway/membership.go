@@ -24,13 +24,13 @@ type serverLines struct{ cluster *clusterServer }
 
 func (serverLines) ClusterID() uint64 { return ClusterID }
 
-func (l serverLines) Describe(m *quorum.Member) *pb.Member {
+func (s serverLines) Describe(m *quorum.Member) *pb.Member {
 	return &pb.Member{
 		ID:         MemberID(m.ID),
 		Name:       name(m.ID),
 		IsLearner:  m.Observer,
 		PeerURLs:   peerURLs(m),
-		ClientURLs: l.cluster.clientURLs(m),
+		ClientURLs: s.cluster.clientURLs(m),
 	}
 }
 
@@ -39,8 +39,8 @@ func (serverLines) SetPeerURLs(m *quorum.Member, urls []string) error {
 }
 
 // NewID returns the next free id. The myid file of the new server must contain it.
-func (l serverLines) NewID(c *quorum.Config) proto.ServerID {
-	last := serverID(l.cluster.member)
+func (s serverLines) NewID(c *quorum.Config) proto.ServerID {
+	last := serverID(s.cluster.member)
 	if c != nil {
 		for _, m := range c.Members {
 			last = max(last, m.ID)

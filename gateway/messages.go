@@ -14,7 +14,7 @@ type messages struct {
 	io.ReadCloser
 	limit  int64
 	size   int64 // bytes of the current value, and of what precedes it
-	depth  int   // of nested brackets
+	depth  int   // the number of open brackets
 	quoted bool
 	escape bool
 }

@@ -68,17 +68,17 @@ type Node interface {
 // Watches is a stream of watches. One goroutine may call Next while another calls the other
 // methods.
 type Watches interface {
-	// Create creates a watch. The response arrives as a delivery.
+	// Create creates a watch. Next returns the response.
 	Create(r *pb.WatchCreateRequest)
-	// Cancel cancels a watch. If the watch exists, the response arrives as a delivery.
+	// Cancel cancels a watch. If the watch exists, Next returns the response.
 	Cancel(watch int64)
-	// Progress requests a progress notification. It arrives as a delivery when all watches of the
+	// Progress requests a progress notification. Next returns it when all watches of the
 	// stream are synced.
 	Progress()
-	// Next waits for deliveries and returns all that are ready, in order. The slice is valid until
+	// Next waits for responses and returns all that are ready, in order. The slice is valid until
 	// the next call. The error is that of the context, or the reason why the server ended the
 	// stream: it stops, or its state was replaced.
-	Next(ctx context.Context) ([]mvcc.Delivery, error)
+	Next(ctx context.Context) ([]mvcc.WatchResponse, error)
 	// Close ends the stream.
 	Close()
 }

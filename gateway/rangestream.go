@@ -93,15 +93,15 @@ func (s *kvServer) rangeStream(r *pb.RangeRequest, stream grpc.ServerStream) err
 	}
 	defer read.Close()
 	for n := firstPart; ctx.Err() == nil; {
-		part, room, last, err := s.readPart(ctx, read, n)
+		part, reserved, last, err := s.readPart(ctx, read, n)
 		if err != nil {
-			room.done()
+			reserved.done()
 			return s.failed(err)
 		}
 		if last {
 			s.fill(part.Header)
 		}
-		if err := stream.SendMsg(&answer{&rangePart{part}, room}); err != nil || last {
+		if err := stream.SendMsg(&answer{&rangePart{part}, reserved}); err != nil || last {
 			return err
 		}
 		n = nextPart(n, part.Size(), s.MaxRequestBytes)
@@ -109,7 +109,7 @@ func (s *kvServer) rangeStream(r *pb.RangeRequest, stream grpc.ServerStream) err
 	return ctx.Err()
 }
 
-// readPart reads up to n keys, but only as many as there is room for. It waits until there is room
+// readPart reads up to n keys, but only as many as fit into the free memory. It waits for memory
 // for at least one.
 func (s *kvServer) readPart(
 	ctx context.Context, read *mvcc.Read, n int,

@@ -135,9 +135,9 @@ type Server struct {
 	joined  atomic.Bool // whether there has been a leader since the start
 
 	link      *pipeListener    // accepts connections inside the process for grpc
-	conn      *grpc.ClientConn // for JSON
+	conn      *grpc.ClientConn // the JSON gateway uses it
 	jsonCalls jsonCalls
-	local     *clientv3.Client // for locks and elections
+	local     *clientv3.Client // locks and elections use it
 	stopping  context.Context  // ends when the server stops
 	stop      context.CancelFunc
 	done      sync.WaitGroup

@@ -32,6 +32,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 	zebu "zebu/proto"
 	"zebu/quorum"
@@ -102,13 +103,14 @@ func TestLocksOfUsers(t *testing.T) {
 			waiting <- err
 		}()
 	}
-	for s.node.Status().Watches < 2 {
+	wait.Until(t, "both callers wait", func() bool {
 		select {
 		case err := <-waiting:
 			t.Fatalf("does not wait: %v", err)
-		case <-time.After(5 * time.Millisecond):
+		default:
 		}
-	}
+		return s.node.Status().Watches >= 2
+	})
 	for i, key := range held {
 		ctx := metadata.AppendToOutgoingContext(ctx, "token", string("uv"[i]))
 		must[*v3lockpb.UnlockResponse](t)(locks.Unlock(ctx, &v3lockpb.UnlockRequest{Key: key}))

@@ -23,6 +23,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 )
 
@@ -157,7 +158,7 @@ func TestUnreadAnswers(t *testing.T) {
 			ctx := testContext(t)
 			returned := func(what string) {
 				t.Helper()
-				gateway.Await(t, what+": no bytes are unread", func() bool { return s.Unread() == 0 })
+				wait.Until(t, what+": no bytes are unread", func() bool { return s.Unread() == 0 })
 			}
 			watch := c.Watch(ctx, "k", clientv3.WithPrefix(), clientv3.WithFragment())
 			must[*clientv3.PutResponse](t)(c.Put(ctx, "k", strings.Repeat("v", 1<<20)))

@@ -44,12 +44,12 @@ func newProtocolMux(l net.Listener, t *tlsServer, u *responseLimit) *protocolMux
 }
 
 // accept accepts connections until the listener fails. It returns the listener's error.
-func (s *protocolMux) accept() error {
-	defer s.done.Wait()
-	defer s.close()
+func (m *protocolMux) accept() error {
+	defer m.done.Wait()
+	defer m.close()
 	pause := time.Millisecond
 	for {
-		conn, err := s.Accept()
+		conn, err := m.Accept()
 		if err != nil {
 			var passing interface{ Temporary() bool } // for example, too many open files
 			if errors.As(err, &passing) && passing.Temporary() {
@@ -60,86 +60,86 @@ func (s *protocolMux) accept() error {
 			return err
 		}
 		pause = time.Millisecond
-		c := s.unread.open(conn)
-		s.mu.Lock()
-		if s.closed {
-			s.mu.Unlock()
+		c := m.unread.open(conn)
+		m.mu.Lock()
+		if m.closed {
+			m.mu.Unlock()
 			_ = c.Close()
 			continue
 		}
-		s.unknown[c] = struct{}{}
-		s.mu.Unlock()
-		s.done.Go(func() { s.dispatch(c) })
+		m.unknown[c] = struct{}{}
+		m.mu.Unlock()
+		m.done.Go(func() { m.dispatch(c) })
 	}
 }
 
 // dispatch finds out which protocol a connection uses and passes it to the right listener.
-func (s *protocolMux) dispatch(c net.Conn) {
+func (m *protocolMux) dispatch(c net.Conn) {
 	_ = c.SetDeadline(time.Now().Add(prefaceTimeout))
-	ask := s.readPreface
-	if s.tls != nil {
-		ask = s.secure
+	ask := m.readPreface
+	if m.tls != nil {
+		ask = m.secure
 	}
 	to, known, err := ask(c)
 	_ = c.SetDeadline(time.Time{})
-	s.mu.Lock()
-	delete(s.unknown, c)
-	s.mu.Unlock()
+	m.mu.Lock()
+	delete(m.unknown, c)
+	m.mu.Unlock()
 	if err != nil {
-		if s.tls != nil {
-			s.tls.source.HandshakeFailed(c.RemoteAddr().String(), err)
+		if m.tls != nil {
+			m.tls.source.HandshakeFailed(c.RemoteAddr().String(), err)
 		}
 		_ = c.Close()
 		return
 	}
-	switch s.protocols {
+	switch m.protocols {
 	case grpcOnly:
-		to = s.http2
+		to = m.http2
 	case httpOnly:
-		to = s.http1
+		to = m.http1
 	}
-	to.deliver(known)
+	to.offer(known)
 }
 
 // secure does the TLS handshake, in which the client names its protocols.
-func (s *protocolMux) secure(c net.Conn) (*pipeListener, net.Conn, error) {
-	known, onlyGRPC, err := s.tls.handshake(c)
+func (m *protocolMux) secure(c net.Conn) (*pipeListener, net.Conn, error) {
+	known, onlyGRPC, err := m.tls.handshake(c)
 	if onlyGRPC {
-		return s.http2, known, err
+		return m.http2, known, err
 	}
-	return s.http1, known, err
+	return m.http1, known, err
 }
 
 // readPreface reads the first bytes to find out the protocol.
-func (s *protocolMux) readPreface(c net.Conn) (*pipeListener, net.Conn, error) {
+func (m *protocolMux) readPreface(c net.Conn) (*pipeListener, net.Conn, error) {
 	head := make([]byte, len(preface))
 	n := 0
 	var err error
 	for n < len(head) && string(head[:n]) == preface[:n] && err == nil {
-		var m int
-		m, err = c.Read(head[n:])
-		n += m
+		var more int
+		more, err = c.Read(head[n:])
+		n += more
 	}
 	known := &bufferedConn{Conn: c, head: head[:n]}
 	if string(head[:n]) == preface {
-		return s.http2, known, err
+		return m.http2, known, err
 	}
-	return s.http1, known, err
+	return m.http1, known, err
 }
 
-func (s *protocolMux) close() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed {
+func (m *protocolMux) close() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.closed {
 		return
 	}
-	s.closed = true
-	_ = s.Listener.Close()
-	for c := range s.unknown {
+	m.closed = true
+	_ = m.Listener.Close()
+	for c := range m.unknown {
 		_ = c.Close()
 	}
-	_ = s.http1.Close()
-	_ = s.http2.Close()
+	_ = m.http1.Close()
+	_ = m.http2.Close()
 }
 
 // bufferedConn is a connection whose first bytes have been read already. It returns them again.
@@ -172,8 +172,8 @@ func newPipeListener() *pipeListener {
 	return &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{}), addr: pipeAddr{}}
 }
 
-// deliver passes a connection to Accept. If the listener is closed, it closes the connection.
-func (l *pipeListener) deliver(c net.Conn) {
+// offer passes a connection to Accept. If the listener is closed, it closes the connection.
+func (l *pipeListener) offer(c net.Conn) {
 	select {
 	case l.conns <- c:
 	case <-l.closed:
@@ -219,8 +219,8 @@ func (pipeAddr) Network() string { return "pipe" }
 func (pipeAddr) String() string  { return "inside" }
 
 // scheme returns the scheme of the listener's URL.
-func (s *protocolMux) scheme() string {
-	if s.tls != nil {
+func (m *protocolMux) scheme() string {
+	if m.tls != nil {
 		return "https"
 	}
 	return "http"

@@ -43,29 +43,29 @@ func newTestCA(t testing.TB) *testCA {
 	return &testCA{must[*gatewaytest.Authority](t)(gatewaytest.NewAuthority(t.TempDir(), "ca")), t}
 }
 
-func (v *testCA) issue(name, commonName string) (cert, key string) {
-	v.t.Helper()
-	cert, key, err := v.Issue(name, commonName)
+func (ca *testCA) issue(name, commonName string) (cert, key string) {
+	ca.t.Helper()
+	cert, key, err := ca.Issue(name, commonName)
 	if err != nil {
-		v.t.Fatal(err)
+		ca.t.Fatal(err)
 	}
 	return cert, key
 }
 
 // server returns the TLS options for a server.
-func (v *testCA) server() *gateway.TLSOptions {
-	cert, key := v.issue("server", "server")
+func (ca *testCA) server() *gateway.TLSOptions {
+	cert, key := ca.issue("server", "server")
 	return &gateway.TLSOptions{CertFile: cert, KeyFile: key}
 }
 
 // client returns the configuration of a client that trusts the authority. The client has a
 // certificate if commonName is not empty. It offers the given protocols, if any.
-func (v *testCA) client(commonName string, protocols ...string) *tls.Config {
-	v.t.Helper()
+func (ca *testCA) client(commonName string, protocols ...string) *tls.Config {
+	ca.t.Helper()
 	c := &tls.Config{RootCAs: x509.NewCertPool(), NextProtos: protocols}
-	c.RootCAs.AppendCertsFromPEM(must[[]byte](v.t)(os.ReadFile(v.File)))
+	c.RootCAs.AppendCertsFromPEM(must[[]byte](ca.t)(os.ReadFile(ca.File)))
 	if commonName != "" {
-		c.Certificates = []tls.Certificate{must[tls.Certificate](v.t)(tls.LoadX509KeyPair(v.issue("client", commonName)))}
+		c.Certificates = []tls.Certificate{must[tls.Certificate](ca.t)(tls.LoadX509KeyPair(ca.issue("client", commonName)))}
 	}
 	return c
 }

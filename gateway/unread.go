@@ -53,7 +53,7 @@ type clientConn struct {
 	unread  *responseLimit
 	held    int64
 	moved   time.Time // when the client last read something, or had nothing to read
-	waiting []*waiter // in order
+	waiting []*waiter // the oldest comes first
 	closed  bool
 }
 
@@ -72,11 +72,11 @@ func newResponseLimit(limit int64, log *zap.Logger) *responseLimit {
 }
 
 // open registers a new connection.
-func (u *responseLimit) open(conn net.Conn) *clientConn {
-	c := &clientConn{Conn: conn, unread: u}
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.conns[c] = struct{}{}
+func (l *responseLimit) open(conn net.Conn) *clientConn {
+	c := &clientConn{Conn: conn, unread: l}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.conns[c] = struct{}{}
 	return c
 }
 
@@ -107,7 +107,7 @@ type clientAddr struct {
 func (c *clientConn) RemoteAddr() net.Addr { return clientAddr{c.Conn.RemoteAddr(), c} }
 
 // checkQuota reports whether the connection can reserve size more bytes now.
-func (c *clientConn) hasRoom(size int64) bool {
+func (c *clientConn) fits(size int64) bool {
 	return c.held+size <= c.unread.limit-c.unread.used
 }
 
@@ -123,7 +123,7 @@ func (c *clientConn) add(size int64) {
 func (c *clientConn) tryTake(size int64) bool {
 	c.unread.mu.Lock()
 	defer c.unread.mu.Unlock()
-	if c.closed || len(c.waiting) > 0 || !c.hasRoom(size) {
+	if c.closed || len(c.waiting) > 0 || !c.fits(size) {
 		return false
 	}
 	c.add(size)
@@ -186,17 +186,17 @@ func (c *clientConn) limitError() error {
 }
 
 // stop ends all waiting requests when the server stops.
-func (u *responseLimit) stop() {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.stopped = true
-	for _, c := range u.waiting {
+func (l *responseLimit) stop() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stopped = true
+	for _, c := range l.waiting {
 		for _, w := range c.waiting {
 			w.ready <- errStopped
 		}
 		c.waiting = nil
 	}
-	u.waiting = nil
+	l.waiting = nil
 }
 
 // release frees size bytes and passes them to waiting requests.
@@ -220,10 +220,10 @@ func (c *clientConn) progress() {
 }
 
 // wakeWaiting gives memory to waiting requests. Those of the same connection get it in order.
-func (u *responseLimit) wakeWaiting() {
-	left := u.waiting[:0]
-	for _, c := range u.waiting {
-		for len(c.waiting) > 0 && (c.closed || c.hasRoom(c.waiting[0].size)) {
+func (l *responseLimit) wakeWaiting() {
+	left := l.waiting[:0]
+	for _, c := range l.waiting {
+		for len(c.waiting) > 0 && (c.closed || c.fits(c.waiting[0].size)) {
 			if c.closed {
 				c.waiting[0].ready <- errClosed
 			} else {
@@ -236,13 +236,13 @@ func (u *responseLimit) wakeWaiting() {
 			left = append(left, c)
 		}
 	}
-	clear(u.waiting[len(left):])
-	u.waiting = left
+	clear(l.waiting[len(left):])
+	l.waiting = left
 }
 
 // closeSlowClients closes connections that read nothing while requests wait for memory. It returns
 // when ctx ends.
-func (u *responseLimit) closeSlowClients(ctx context.Context) {
+func (l *responseLimit) closeSlowClients(ctx context.Context) {
 	ticker := time.NewTicker(stallInterval)
 	defer ticker.Stop()
 	for {
@@ -250,8 +250,8 @@ func (u *responseLimit) closeSlowClients(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case now := <-ticker.C:
-			if c, held := u.slowestClient(now); c != nil {
-				u.log.Warn("connection closed: the etcd client does not read its answers, and "+
+			if c, held := l.slowestClient(now); c != nil {
+				l.log.Warn("connection closed: the etcd client does not read its answers, and "+
 					"other clients need the memory",
 					zap.Stringer("client", c.RemoteAddr()), zap.Int64("bytes", held))
 				_ = c.Close()
@@ -261,14 +261,14 @@ func (u *responseLimit) closeSlowClients(ctx context.Context) {
 }
 
 // slowestClient returns the connection to close, or nil, and the bytes that it holds.
-func (u *responseLimit) slowestClient(now time.Time) (worst *clientConn, held int64) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if len(u.waiting) == 0 {
+func (l *responseLimit) slowestClient(now time.Time) (worst *clientConn, held int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.waiting) == 0 {
 		return nil, 0
 	}
 	total := int64(0)
-	for c := range u.conns {
+	for c := range l.conns {
 		if c.isStalled(now) {
 			total += c.held
 			if worst == nil || c.held > worst.held {
@@ -276,13 +276,13 @@ func (u *responseLimit) slowestClient(now time.Time) (worst *clientConn, held in
 			}
 		}
 	}
-	for _, c := range u.waiting {
+	for _, c := range l.waiting {
 		w := c.waiting[0]
 		switch {
 		case now.Sub(w.since) < minWait:
 		case c.isStalled(now):
 			return c, c.held
-		case worst != nil && c.held+w.size <= u.limit-u.used+total: // closing it frees enough
+		case worst != nil && c.held+w.size <= l.limit-l.used+total: // closing it frees enough
 			return worst, worst.held
 		}
 	}
@@ -294,8 +294,8 @@ func (c *clientConn) isStalled(now time.Time) bool {
 }
 
 // tooLarge returns the error for an answer that is larger than the limit.
-func (u *responseLimit) tooLarge() error {
+func (l *responseLimit) tooLarge() error {
 	text := fmt.Sprintf("etcdserver: the answer is larger than %d MiB: request it in parts, with "+
-		"a limit", u.limit>>20)
+		"a limit", l.limit>>20)
 	return status.Error(codes.ResourceExhausted, text)
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"zebu/internal/dev/wait"
 )
 
 // clients opens n connections whose answers share limit bytes.
@@ -22,7 +24,7 @@ func clients(t *testing.T, limit int64, n int) (*responseLimit, []*clientConn) {
 	return u, list
 }
 
-// startWaiting starts a request and returns when it waits for room.
+// startWaiting starts a request and returns when it waits for memory.
 func startWaiting(t *testing.T, c *clientConn, size int64) (done chan error) {
 	t.Helper()
 	u := c.unread
@@ -34,17 +36,18 @@ func startWaiting(t *testing.T, c *clientConn, size int64) (done chan error) {
 	before := count()
 	done = make(chan error, 1)
 	go func() { done <- c.take(t.Context(), size) }()
-	for count() == before {
+	wait.Until(t, "the request waits", func() bool {
 		select {
 		case err := <-done:
-			t.Fatalf("%d bytes have room: %v", size, err)
-		case <-time.After(time.Millisecond):
+			t.Fatalf("%d bytes fit: %v", size, err)
+		default:
 		}
-	}
+		return count() != before
+	})
 	return done
 }
 
-// TestUnreadShares checks that a connection can take only as much room as it leaves free for all
+// TestUnreadShares checks that a connection can take only as much memory as it leaves free for all
 // others.
 func TestUnreadShares(t *testing.T) {
 	_, c := clients(t, 1000, 11)
@@ -57,7 +60,7 @@ func TestUnreadShares(t *testing.T) {
 		}
 	}
 	if !c[3].tryTake(100) || c[4].tryTake(100) {
-		t.Error("the room that is left is 125 bytes")
+		t.Error("the memory that is left is 125 bytes")
 	}
 	c[0].release(500)
 	if !c[4].tryTake(500) {
@@ -73,7 +76,7 @@ func TestUnreadShares(t *testing.T) {
 func TestUnreadWaits(t *testing.T) {
 	u, c := clients(t, 1000, 2)
 	if !c[0].tryTake(600) {
-		t.Fatal("no room")
+		t.Fatal("no memory")
 	}
 	large, small, other := startWaiting(t, c[0], 250), startWaiting(t, c[0], 1), startWaiting(t, c[1], 450)
 	c[0].release(200)
@@ -129,7 +132,7 @@ func TestUnreadStalled(t *testing.T) {
 	}
 	c[1].moved = later
 	if found, _ := u.slowestClient(later); found != nil {
-		t.Error("a connection is closed that has not enough room for the request")
+		t.Error("a connection is closed that has not enough memory for the request")
 	}
 	c[0].Close()
 	if err := <-done; err != nil {

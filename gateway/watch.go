@@ -16,10 +16,10 @@ import (
 // watchServer is etcd's Watch service.
 type watchServer struct {
 	*Server
-	acceptsFrames bool // for gRPC streams, which accept frames
+	acceptsFrames bool // only gRPC streams do
 }
 
-// watchStream is a client's stream with its watches. One goroutine sends deliveries, and another
+// watchStream is a client's stream with its watches. One goroutine sends responses, and another
 // receives the client's requests.
 type watchStream struct {
 	*watchServer
@@ -146,23 +146,23 @@ func (ws *watchStream) sendRejections() error {
 	return nil
 }
 
-// send sends deliveries until an error occurs, and returns the error.
+// send sends responses until an error occurs, and returns the error.
 func (ws *watchStream) send(ctx context.Context) error {
 	for {
 		list, err := ws.watches.Next(ctx)
 		if err != nil {
 			return err
 		}
-		if err := ws.deliverAll(ctx, list); err != nil {
+		if err := ws.sendAll(ctx, list); err != nil {
 			return err
 		}
 	}
 }
 
-// deliverAll reserves the memory for all deliveries before it sends the first one. If it reserved
-// memory for each delivery separately, streams that have sent only some of theirs could block each
+// sendAll reserves the memory for all responses before it sends the first one. If it reserved
+// memory for each response separately, streams that have sent only some of theirs could block each
 // other.
-func (ws *watchStream) deliverAll(ctx context.Context, list []mvcc.Delivery) error {
+func (ws *watchStream) sendAll(ctx context.Context, list []mvcc.WatchResponse) error {
 	var all *reservation
 	if ws.acceptsFrames {
 		all = ws.newReservation(ctx)
@@ -178,26 +178,26 @@ func (ws *watchStream) deliverAll(ctx context.Context, list []mvcc.Delivery) err
 	size = 0
 	for i := range list {
 		size += all.costOf(&list[i])
-		var part *reservation // covers this delivery and earlier ones that got no reservation
+		var part *reservation // covers this response and earlier ones that got no reservation
 		if i == len(list)-1 || size >= progressBytes || all.isJSON() {
 			part, size = all.split(size), 0
 		}
-		if err := ws.deliver(&list[i], part); err != nil {
+		if err := ws.sendResponse(&list[i], part); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// costOf returns how many bytes to reserve for a delivery.
-func (r *reservation) costOf(d *mvcc.Delivery) int64 {
+// costOf returns how many bytes to reserve for a response.
+func (r *reservation) costOf(d *mvcc.WatchResponse) int64 {
 	if r == nil {
 		return 0
 	}
 	return r.cost(d.Bytes) + answerOverhead
 }
 
-func (ws *watchStream) deliver(d *mvcc.Delivery, r *reservation) error {
+func (ws *watchStream) sendResponse(d *mvcc.WatchResponse, r *reservation) error {
 	head := &pb.WatchResponse{
 		Header:          &pb.ResponseHeader{},
 		WatchId:         d.Watch,
@@ -228,7 +228,9 @@ func (ws *watchStream) post(m any, r *reservation) error {
 	return ws.stream.SendMsg(&answer{m, r})
 }
 
-func (ws *watchStream) sendEvents(head *pb.WatchResponse, d *mvcc.Delivery, r *reservation) error {
+func (ws *watchStream) sendEvents(
+	head *pb.WatchResponse, d *mvcc.WatchResponse, r *reservation,
+) error {
 	events := d.Events
 	if len(events) == 0 {
 		return ws.post(head, r)

@@ -17,6 +17,7 @@ import (
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/wait"
 )
 
 // testTimeout is the timeout of the tests. It is much longer than they normally take.
@@ -53,20 +54,13 @@ func startEtcd(t *testing.T) string {
 // only after it has started to serve.
 func awaitVersion(t *testing.T, s *etcdserver.EtcdServer) {
 	t.Helper()
-	late := time.After(testTimeout)
-	again := time.NewTicker(time.Millisecond)
-	defer again.Stop()
-	for {
+	wait.NoError(t, "etcd's versions", func() error {
 		cluster, storage := s.ClusterVersion(), s.StorageVersion()
-		if cluster != nil && storage != nil && storage.Equal(*cluster) {
-			return
+		if cluster == nil || storage == nil || !storage.Equal(*cluster) {
+			return fmt.Errorf("etcd's cluster has version %v, its storage %v", cluster, storage)
 		}
-		select {
-		case <-again.C:
-		case <-late:
-			t.Fatalf("etcd's cluster has version %v, its storage %v", cluster, storage)
-		}
-	}
+		return nil
+	})
 }
 
 func freePort(t *testing.T) string {

@@ -1,5 +1,6 @@
 // Package gatewaytest provides a server for tests of gateways. It is a complete [gateway.Node], but
-// it has no ensemble and keeps everything in memory.
+// it has no ensemble and keeps everything in memory. This package helps zebu's own tests, and is
+// not meant for other modules.
 package gatewaytest
 
 import (
@@ -30,7 +31,7 @@ const (
 	compactAtOnce    = 1000
 )
 
-// maxQueue is the number of deliveries in a stream's queue at which the stream is blocked.
+// maxQueue is the number of responses in a stream's queue at which the stream is blocked.
 const maxQueue = 1000
 
 // Options configures a [Node]. Zero values mean etcd's defaults.
@@ -38,7 +39,7 @@ type Options struct {
 	ID       proto.ServerID // default 1
 	Config   *quorum.Config // the configuration to report; nil: none
 	Mvcc     mvcc.Options
-	Progress time.Duration // between progress notifications
+	Progress time.Duration // the time between progress notifications
 	// Leaderless makes the node start without a leader. SetLeader sets one.
 	Leaderless bool
 }
@@ -203,7 +204,7 @@ func (n *Node) apply(r mvcc.Record) (mvcc.Result, error) {
 
 func (n *Node) publish(result mvcc.Result) error {
 	list, err := n.hub.Publish(result.Revision, result.Events, n.store)
-	n.deliver(list)
+	n.enqueue(list)
 	return err
 }
 
@@ -255,7 +256,7 @@ func (n *Node) keepTime(ctx context.Context) {
 			return
 		case <-progress.C:
 			n.mu.Lock()
-			n.deliver(n.hub.ProgressTick())
+			n.enqueue(n.hub.ProgressTick())
 			n.mu.Unlock()
 		case <-n.wake:
 			timer.Reset(n.tick())

@@ -13,8 +13,8 @@ import (
 type watches struct {
 	node    *Node
 	id      mvcc.StreamID
-	queue   []mvcc.Delivery
-	taken   []mvcc.Delivery // the result of the last call of Next
+	queue   []mvcc.WatchResponse
+	taken   []mvcc.WatchResponse // the result of the last call of Next
 	blocked bool
 	ended   error
 	ready   chan struct{} // wakes Next
@@ -30,9 +30,9 @@ func (n *Node) OpenWatches() gateway.Watches {
 	return w
 }
 
-// deliver adds deliveries to the queues of their streams. It blocks a stream whose queue is full.
+// enqueue adds responses to the queues of their streams. It blocks a stream whose queue is full.
 // The caller holds mu.
-func (n *Node) deliver(list []mvcc.Delivery) {
+func (n *Node) enqueue(list []mvcc.WatchResponse) {
 	for _, d := range list {
 		w := n.streams[d.Stream]
 		if w == nil {
@@ -52,7 +52,7 @@ func (n *Node) deliver(list []mvcc.Delivery) {
 func (n *Node) catchUp() error {
 	for n.hub.Lagging() > 0 {
 		list, job, err := n.hub.StartCatchUp(n.store)
-		n.deliver(list)
+		n.enqueue(list)
 		if err != nil || job == nil {
 			return err
 		}
@@ -63,7 +63,7 @@ func (n *Node) catchUp() error {
 			return err
 		}
 		list, err = n.hub.FinishCatchUp(job, n.store)
-		n.deliver(list)
+		n.enqueue(list)
 		if err != nil {
 			return err
 		}
@@ -83,12 +83,12 @@ func (w *watches) end(why error) {
 	w.notify()
 }
 
-// do calls f with the lock held, delivers the result, and lets watches catch up.
-func (w *watches) do(f func(*mvcc.Hub) []mvcc.Delivery) {
+// do calls f with the lock held, queues the result, and lets watches catch up.
+func (w *watches) do(f func(*mvcc.Hub) []mvcc.WatchResponse) {
 	n := w.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.deliver(f(n.hub))
+	n.enqueue(f(n.hub))
 	if err := n.catchUp(); err != nil {
 		n.failure = err
 	}
@@ -96,21 +96,21 @@ func (w *watches) do(f func(*mvcc.Hub) []mvcc.Delivery) {
 
 // Create implements gateway.Watches.
 func (w *watches) Create(r *pb.WatchCreateRequest) {
-	w.do(func(h *mvcc.Hub) []mvcc.Delivery { return []mvcc.Delivery{h.Create(w.id, r)} })
+	w.do(func(h *mvcc.Hub) []mvcc.WatchResponse { return []mvcc.WatchResponse{h.Create(w.id, r)} })
 }
 
 // Cancel implements gateway.Watches.
 func (w *watches) Cancel(watch int64) {
-	w.do(func(h *mvcc.Hub) []mvcc.Delivery { return h.Cancel(w.id, watch) })
+	w.do(func(h *mvcc.Hub) []mvcc.WatchResponse { return h.Cancel(w.id, watch) })
 }
 
 // Progress implements gateway.Watches.
 func (w *watches) Progress() {
-	w.do(func(h *mvcc.Hub) []mvcc.Delivery { return h.Progress(w.id) })
+	w.do(func(h *mvcc.Hub) []mvcc.WatchResponse { return h.Progress(w.id) })
 }
 
 // Next implements gateway.Watches.
-func (w *watches) Next(ctx context.Context) ([]mvcc.Delivery, error) {
+func (w *watches) Next(ctx context.Context) ([]mvcc.WatchResponse, error) {
 	for {
 		if list, err := w.take(); len(list) > 0 || err != nil {
 			return list, err
@@ -123,7 +123,7 @@ func (w *watches) Next(ctx context.Context) ([]mvcc.Delivery, error) {
 	}
 }
 
-func (w *watches) take() ([]mvcc.Delivery, error) {
+func (w *watches) take() ([]mvcc.WatchResponse, error) {
 	n := w.node
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 func TestStartWarnsAboutAccess(t *testing.T) {
 	open := &guard.Guard{Policy: conf.AnonymousAllow}
 	open.Inspect = func(_ context.Context, _ guard.Need, _ *guard.Visit, f *guard.Facts) error {
-		f.Standing = guard.Anonymous
+		f.AuthLevel = guard.Anonymous
 		return nil
 	}
 	for ip, want := range map[string]int64{"0.0.0.0": 1, "127.0.0.1": 0} {

@@ -15,7 +15,7 @@ type Need int
 // The needs of routes.
 const (
 	Nothing    Need = iota + 1 // ZooKeeper's commands without authentication, and static files
-	Reports                    // zebu's own views of what these commands show
+	Reports                    // zebu's own reports of what these commands show
 	Profiles                   // pprof
 	Settings                   // changes of the log level
 	Znodes                     // single znodes, whose ACLs apply
@@ -26,18 +26,21 @@ const (
 	Backup                     // all znodes and all etcd keys
 )
 
-// Standing is what the ACL of / says about a visitor's credentials.
-type Standing int
+// AuthLevel is what the ACL of / says about a visitor's credentials.
+type AuthLevel int
 
-// The standings, from the worst to the best.
+// The levels, from the worst to the best.
 const (
-	NoCredentials  Standing = iota
-	BadCredentials          // the scheme is unknown, or the data is not valid
-	NoPermission            // a permission is missing
-	Anonymous               // only world:anyone or skipACL gives all permissions
-	NamedAddress            // the ACL names the visitor's address
-	NamedSecret             // the ACL names the visitor's password or certificate, or that is super
+	NoCredentials  AuthLevel = iota
+	BadCredentials           // the scheme is unknown, or the data is not valid
+	NoPermission             // a permission is missing
+	Anonymous                // only world:anyone or skipACL gives all permissions
+	NamedAddress             // the ACL names the visitor's address
+	NamedSecret              // the ACL names the password or certificate, or that is super
 )
+
+// Standing is the former name of [AuthLevel].
+type Standing = AuthLevel
 
 // Port is a port for clients of one of the APIs.
 type Port struct {
@@ -51,10 +54,11 @@ type Facts struct {
 	Policy string   // the value of zebu.admin.anonymous
 	Names  []string // the host names of this server
 
-	Host          string // of the request
+	Host          string // the request's header Host
 	Remote, Local netip.Addr
 	HTTPS         bool
-	Standing      Standing
+	AuthLevel     AuthLevel
+	Standing      AuthLevel // the former name of AuthLevel
 
 	ClientPorts []Port
 	// ClientCertificate is true if the client ports accept the visitor's certificate.
@@ -75,9 +79,9 @@ type Facts struct {
 
 // Refusal is the reason why a request is refused.
 type Refusal struct {
-	// Standing is the visitor's if that is the reason, and otherwise [Anonymous].
-	Standing Standing
-	Text     string
+	// AuthLevel is the visitor's if that is the reason, and otherwise [Anonymous].
+	AuthLevel AuthLevel
+	Text      string
 }
 
 // Error implements error.
@@ -103,8 +107,8 @@ func Decide(need Need, f *Facts) *Refusal {
 		return f.checkEtcdPorts(need)
 	case need == Reports, need == Profiles && f.Policy == conf.AnonymousAllow:
 		return f.checkHost()
-	case f.Standing < Anonymous:
-		return &Refusal{f.Standing, "this needs an identity with all permissions on /"}
+	case f.AuthLevel < Anonymous:
+		return &Refusal{f.AuthLevel, "this needs an identity with all permissions on /"}
 	}
 	if r := f.checkHost(); r != nil {
 		return r
@@ -130,7 +134,7 @@ func Decide(need Need, f *Facts) *Refusal {
 // checkHost refuses a web page whose name has been pointed at this machine (DNS rebinding). Such a
 // page can send any header except Host, so a password counts only if the server knows it.
 func (f *Facts) checkHost() *Refusal {
-	if f.Standing == NamedSecret || f.EtcdRoot || origin.IsOwnHost(f.Host, f.Names) {
+	if f.AuthLevel == NamedSecret || f.EtcdRoot || origin.IsOwnHost(f.Host, f.Names) {
 		return nil
 	}
 	return refuse("the request is for " + f.Host + ", which is not a name of this server. Use an " +
@@ -150,7 +154,7 @@ func (f *Facts) checkConsoleScheme(need Need) *Refusal {
 
 // checkAnonymous refuses an anonymous visitor what a client port would refuse.
 func (f *Facts) checkAnonymous(need Need) *Refusal {
-	if f.Standing != Anonymous || f.Policy == conf.AnonymousAllow {
+	if f.AuthLevel != Anonymous || f.Policy == conf.AnonymousAllow {
 		return nil
 	}
 	if f.Policy == conf.AnonymousDeny {
@@ -206,7 +210,7 @@ func (f *Facts) checkEtcdPorts(need Need) *Refusal {
 		return nil
 	}
 	ports := f.reachable(f.EtcdPorts)
-	if f.Local.IsLoopback() && (f.Standing > Anonymous || need == KeysOfUser) {
+	if f.Local.IsLoopback() && (f.AuthLevel > Anonymous || need == KeysOfUser) {
 		ports = slices.Clone(f.EtcdPorts)
 	}
 	if len(ports) == 0 {

@@ -17,7 +17,7 @@ const fileKey = "java.security.auth.login.config"
 
 // QuorumLogin has the credentials with which the servers of an ensemble authenticate each other.
 type QuorumLogin struct {
-	User, Password string            // of this server, for connections to others
+	User, Password string            // this server logs in to others with them
 	Users          map[string]string // passwords of the servers that connect to it, by name
 	Kerberos       *QuorumKerberos   // replaces the passwords, unless it is nil
 }

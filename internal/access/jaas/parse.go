@@ -12,7 +12,7 @@ import (
 // Error is a syntax error in a file.
 type Error struct {
 	File string
-	Line int // from 1
+	Line int // the first line is 1
 	Text string
 }
 

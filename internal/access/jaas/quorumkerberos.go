@@ -10,11 +10,11 @@ import (
 
 // QuorumKerberos has the keys with which a server authenticates itself and the other servers.
 type QuorumKerberos struct {
-	Service   *kerberos.Service  // from the section QuorumServer
-	Principal kerberos.Principal // of Service
+	Service   *kerberos.Service  // it comes from the section QuorumServer
+	Principal kerberos.Principal // the principal of Service
 	// Login is from the section QuorumLearner. It must be closed if it has got a ticket.
 	Login   *kerberos.Login
-	learner kerberos.Principal // of Login
+	learner kerberos.Principal // the principal of Login
 }
 
 // quorumKerberos reads the keytabs for connections between servers. It does not connect to the KDC.

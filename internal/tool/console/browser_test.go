@@ -16,50 +16,50 @@ type tab struct {
 	page *browser.Page
 }
 
-func (b tab) await(condition string) {
-	b.t.Helper()
-	if err := b.page.Await(condition, 90); err != nil {
+func (tb tab) await(condition string) {
+	tb.t.Helper()
+	if err := tb.page.Await(condition, 90); err != nil {
 		var text string
-		b.page.Eval("document.body.innerText", &text)
-		b.t.Fatalf("%v\n%s\n%q", err, text, b.page.Problems())
+		tb.page.Eval("document.body.innerText", &text)
+		tb.t.Fatalf("%v\n%s\n%q", err, text, tb.page.Problems())
 	}
 }
 
-func (b tab) awaitText(selector, text string) {
-	b.t.Helper()
-	b.await(fmt.Sprintf("document.querySelector(%q)?.innerText.includes(%q)", selector, text))
+func (tb tab) awaitText(selector, text string) {
+	tb.t.Helper()
+	tb.await(fmt.Sprintf("document.querySelector(%q)?.innerText.includes(%q)", selector, text))
 }
 
-func (b tab) navigate(fragment string) {
-	b.must(b.page.Eval(fmt.Sprintf("location.hash = %q", fragment), nil))
+func (tb tab) navigate(fragment string) {
+	tb.must(tb.page.Eval(fmt.Sprintf("location.hash = %q", fragment), nil))
 }
 
 // press moves the focus to the last button or link with a text, and presses Enter.
-func (b tab) press(text string) {
-	b.t.Helper()
-	b.await(fmt.Sprintf(`(e => (e?.focus(), e === document.activeElement))(
+func (tb tab) press(text string) {
+	tb.t.Helper()
+	tb.await(fmt.Sprintf(`(e => (e?.focus(), e === document.activeElement))(
 		[...document.querySelectorAll("button, a")].findLast(e => e.textContent === %q))`, text))
-	b.must(b.page.Key("Enter"))
+	tb.must(tb.page.Key("Enter"))
 }
 
-func (b tab) awaitDialogs(n int) {
-	b.t.Helper()
-	b.await(fmt.Sprint(`document.querySelectorAll("dialog").length === `, n))
+func (tb tab) awaitDialogs(n int) {
+	tb.t.Helper()
+	tb.await(fmt.Sprint(`document.querySelectorAll("dialog").length === `, n))
 }
 
-func (b tab) signIn(user, password string) {
-	b.t.Helper()
-	b.awaitText("main", "Sign in")
-	b.press("Sign in")
-	b.awaitText("dialog", "plain HTTP")
-	b.must(b.page.Type(user), b.page.Key("Tab"), b.page.Type(password), b.page.Key("Enter"))
-	b.awaitDialogs(0)
+func (tb tab) signIn(user, password string) {
+	tb.t.Helper()
+	tb.awaitText("main", "Sign in")
+	tb.press("Sign in")
+	tb.awaitText("dialog", "plain HTTP")
+	tb.must(tb.page.Type(user), tb.page.Key("Tab"), tb.page.Type(password), tb.page.Key("Enter"))
+	tb.awaitDialogs(0)
 }
 
 // checkLayout checks that the page fits on a phone, and that stored data has not become markup.
-func (b tab) checkLayout() {
-	b.t.Helper()
-	b.await(`document.documentElement.scrollWidth <= 390 && !document.querySelector("main img")`)
+func (tb tab) checkLayout() {
+	tb.t.Helper()
+	tb.await(`document.documentElement.scrollWidth <= 390 && !document.querySelector("main img")`)
 }
 
 // TestBrowser uses the console with the keyboard, on a screen as narrow as a phone's.
@@ -102,74 +102,74 @@ func TestBrowser(t *testing.T) {
 	b.await(`!document.getElementById("offline").hidden`)
 }
 
-func (b tab) browseZnodes() {
-	b.press("Znodes")
-	b.signIn("owner", "sécret€")
-	b.press("app")
-	b.awaitText("pre", `"id": 9007199254740993,`+"\n"+`  "s": "a, \"b\": [c]"`)
-	b.must(b.page.Key("ArrowRight"))
-	b.awaitText(".list", markup)
-	b.must(b.page.Key("ArrowDown"), b.page.Key("Enter"))
-	b.awaitText("pre", markup+`\u202e`)
-	b.checkLayout()
-	b.press("Hex")
-	b.awaitText("pre", "3c 69 6d 67")
-	b.checkLayout()
-	b.must(b.page.Key("/"), b.page.Type("onerror"), b.page.Key("Enter"))
-	b.awaitText(".list", "/app/"+markup)
+func (tb tab) browseZnodes() {
+	tb.press("Znodes")
+	tb.signIn("owner", "sécret€")
+	tb.press("app")
+	tb.awaitText("pre", `"id": 9007199254740993,`+"\n"+`  "s": "a, \"b\": [c]"`)
+	tb.must(tb.page.Key("ArrowRight"))
+	tb.awaitText(".list", markup)
+	tb.must(tb.page.Key("ArrowDown"), tb.page.Key("Enter"))
+	tb.awaitText("pre", markup+`\u202e`)
+	tb.checkLayout()
+	tb.press("Hex")
+	tb.awaitText("pre", "3c 69 6d 67")
+	tb.checkLayout()
+	tb.must(tb.page.Key("/"), tb.page.Type("onerror"), tb.page.Key("Enter"))
+	tb.awaitText(".list", "/app/"+markup)
 }
 
-func (b tab) editZnodes() {
-	b.navigate("znodes//lines")
-	b.awaitText("#details h2", "/lines")
-	b.press("Edit")
-	b.awaitText("dialog", "Data in hex")
-	b.must(b.page.Eval(`document.querySelector("textarea").value += "62"`, nil))
-	b.press("Save…")
-	b.press("Cancel")
-	b.awaitDialogs(1)
-	b.wantData("/lines", "a\r\n")
-	b.press("Save…")
-	b.press("Save")
-	b.awaitDialogs(0)
-	b.wantData("/lines", "a\r\nb")
-	b.awaitText("#details", "Data, 4 B")
+func (tb tab) editZnodes() {
+	tb.navigate("znodes//lines")
+	tb.awaitText("#details h2", "/lines")
+	tb.press("Edit")
+	tb.awaitText("dialog", "Data in hex")
+	tb.must(tb.page.Eval(`document.querySelector("textarea").value += "62"`, nil))
+	tb.press("Save…")
+	tb.press("Cancel")
+	tb.awaitDialogs(1)
+	tb.wantData("/lines", "a\r\n")
+	tb.press("Save…")
+	tb.press("Save")
+	tb.awaitDialogs(0)
+	tb.wantData("/lines", "a\r\nb")
+	tb.awaitText("#details", "Data, 4 B")
 
-	b.press("Add child")
-	b.must(b.page.Type("50% #?"), b.page.Key("Tab"), b.page.Type("é"))
-	b.press("Create…")
-	b.press("Create")
-	b.awaitText("#details h2", "/lines/50% #?")
-	b.wantData("/lines/50% #?", "é")
-	b.must(b.zk.Set(b.t.Context(), "/lines/50% #?", []byte("newer"), -1))
-	b.press("Delete")
-	b.press("Delete")
-	b.awaitText("dialog", "Another client")
-	b.press("Cancel")
-	b.awaitDialogs(0)
-	b.press("Reload")
-	b.awaitText("pre", "newer")
-	b.press("Delete")
-	b.press("Delete")
-	b.awaitText("#details", "Data, 4 B")
-	b.want(asOwner, "znode/list", object{"path": "/lines"}, 200, "[]")
+	tb.press("Add child")
+	tb.must(tb.page.Type("50% #?"), tb.page.Key("Tab"), tb.page.Type("é"))
+	tb.press("Create…")
+	tb.press("Create")
+	tb.awaitText("#details h2", "/lines/50% #?")
+	tb.wantData("/lines/50% #?", "é")
+	tb.must(tb.zk.Set(tb.t.Context(), "/lines/50% #?", []byte("newer"), -1))
+	tb.press("Delete")
+	tb.press("Delete")
+	tb.awaitText("dialog", "Another client")
+	tb.press("Cancel")
+	tb.awaitDialogs(0)
+	tb.press("Reload")
+	tb.awaitText("pre", "newer")
+	tb.press("Delete")
+	tb.press("Delete")
+	tb.awaitText("#details", "Data, 4 B")
+	tb.want(asOwner, "znode/list", object{"path": "/lines"}, 200, "[]")
 }
 
-func (b tab) useKeys() {
-	b.enableUsers()
-	b.press("etcd")
-	b.signIn("root", "pw")
-	b.press(`\xff` + markup)
-	b.awaitText("pre", "ff 00")
-	b.checkLayout()
-	b.press("Delete")
-	b.press("Delete")
-	b.awaitText(".list", "Nothing found")
-	b.press("New key")
-	b.must(b.page.Type("greeting"), b.page.Key("Tab"), b.page.Type("hello"))
-	b.press("Create…")
-	b.press("Create")
-	b.awaitText("pre", "hello")
-	b.navigate("changes/etcd")
-	b.awaitText("table", "deleted")
+func (tb tab) useKeys() {
+	tb.enableUsers()
+	tb.press("etcd")
+	tb.signIn("root", "pw")
+	tb.press(`\xff` + markup)
+	tb.awaitText("pre", "ff 00")
+	tb.checkLayout()
+	tb.press("Delete")
+	tb.press("Delete")
+	tb.awaitText(".list", "Nothing found")
+	tb.press("New key")
+	tb.must(tb.page.Type("greeting"), tb.page.Key("Tab"), tb.page.Type("hello"))
+	tb.press("Create…")
+	tb.press("Create")
+	tb.awaitText("pre", "hello")
+	tb.navigate("changes/etcd")
+	tb.awaitText("table", "deleted")
 }

@@ -7,12 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/client"
-	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -162,7 +161,7 @@ func TestChanges(t *testing.T) {
 	for _, body := range open {
 		body.Close()
 	}
-	peertest.Poll(t, 2*time.Minute, "the console's sessions and watches end", func() bool {
+	wait.Until(t, "the console's sessions and watches end", func() bool {
 		s := f.Server.Server()
 		return s.GlobalSessions == 1 && s.WatchCount == 0 && f.Server.Etcd().Watches == 0
 	})

@@ -77,7 +77,7 @@ func toFailure(err error) *failure {
 }
 
 func refusalFailure(r *guard.Refusal) *failure {
-	switch r.Standing {
+	switch r.AuthLevel {
 	case guard.NoCredentials:
 		return errSignIn
 	case guard.BadCredentials:

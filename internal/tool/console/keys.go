@@ -89,7 +89,7 @@ func (c *console) getKey(r *request, in *struct{ Key []byte }) (any, error) {
 
 type keyEdit struct {
 	Key, Data []byte
-	Revision  int64 `json:",string"` // when the user loaded the key; 0 for a new key
+	Revision  int64 `json:",string"` // the revision that the user has loaded; 0 for a new key
 }
 
 // putKey creates a key, or changes its value and keeps its lease.

@@ -12,7 +12,7 @@ import (
 type overview struct {
 	ReadOnly bool        `json:"readOnly"` // the console changes nothing
 	Epoch    proto.Epoch `json:"epoch"`
-	Counter  int64       `json:"counter"` // of the last zxid
+	Counter  int64       `json:"counter"` // the last zxid's counter
 	Problems []string    `json:"problems,omitempty"`
 	Members  []member    `json:"members"`
 	// Metrics contains values of the command monitor.

@@ -20,18 +20,18 @@ type pageBuilder[T any] struct {
 	truncated bool // items[pageSize] and all greater values are not on the page
 }
 
-func (s *pageBuilder[T]) add(v T) {
-	if s.truncated && s.compare(v, s.items[pageSize]) >= 0 {
+func (b *pageBuilder[T]) add(v T) {
+	if b.truncated && b.compare(v, b.items[pageSize]) >= 0 {
 		return
 	}
-	s.items = append(s.items, v)
-	if len(s.items) == 2*pageSize {
-		slices.SortFunc(s.items, s.compare)
-		s.items, s.truncated = s.items[:pageSize+1], true
+	b.items = append(b.items, v)
+	if len(b.items) == 2*pageSize {
+		slices.SortFunc(b.items, b.compare)
+		b.items, b.truncated = b.items[:pageSize+1], true
 	}
 }
 
-func (s *pageBuilder[T]) page() page[T] {
-	slices.SortFunc(s.items, s.compare)
-	return firstPage(s.items)
+func (b *pageBuilder[T]) page() page[T] {
+	slices.SortFunc(b.items, b.compare)
+	return firstPage(b.items)
 }

@@ -23,7 +23,7 @@ type sessionEntry struct {
 	Client     string `json:"client,omitempty"`
 	Secure     bool   `json:"secure,omitempty"`
 	Timeout    int32  `json:"timeout,omitempty"`
-	Age        int64  `json:"age"` // of the connection, in milliseconds
+	Age        int64  `json:"age"` // the connection's age in milliseconds
 	Requests   int64  `json:"requests"`
 }
 

@@ -27,7 +27,7 @@ const (
 type znodeEdit struct {
 	Path  string
 	Data  []byte
-	Mzxid string // when the user loaded the znode
+	Mzxid string // the mzxid that the user has loaded
 }
 
 // withSession calls f with a new client session that has the user's identities.
@@ -105,12 +105,12 @@ func (c *console) deleteZnode(r *request, in *znodeEdit) (any, error) {
 
 // version returns the version of the znode if it has not changed since the user loaded it. It
 // compares zxids, because a znode that was deleted and created again can have the same version.
-func (in *znodeEdit) version(ctx context.Context, s *client.Client) (int32, error) {
-	if err := s.Sync(ctx, in.Path); err != nil {
+func (e *znodeEdit) version(ctx context.Context, s *client.Client) (int32, error) {
+	if err := s.Sync(ctx, e.Path); err != nil {
 		return 0, err
 	}
-	st, err := s.Exists(ctx, in.Path, false)
-	if err == nil && st.Mzxid.String() != in.Mzxid {
+	st, err := s.Exists(ctx, e.Path, false)
+	if err == nil && st.Mzxid.String() != e.Mzxid {
 		return 0, errChanged
 	}
 	return st.Version, err
