@@ -13,7 +13,7 @@ import (
 	etcdversion "go.etcd.io/etcd/api/v3/version"
 
 	"zebu/internal/daemon"
-	serverprocess "zebu/internal/daemon/process"
+	"zebu/internal/daemon/process"
 	"zebu/internal/etcd/etcdflags"
 )
 
@@ -52,7 +52,7 @@ These flags have an effect. For etcd's other flags, a warning says why they have
 					runtime.GOOS, runtime.GOARCH)
 				return err
 			}
-			return serverprocess.RunEtcd(cmd.Context(), f)
+			return process.RunEtcd(cmd.Context(), f)
 		},
 	}
 }

@@ -3,12 +3,12 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	serverprocess "zebu/internal/daemon/process"
+	"zebu/internal/daemon/process"
 )
 
 func newServerCommand() *cobra.Command {
 	var config configFlags
-	var logs serverprocess.LogFlags
+	var logs process.LogFlags
 	cmd := &cobra.Command{
 		Use:   "server [FILE | PORT DATADIR [TICKTIME [MAXCLIENTCNXNS]]]",
 		Short: "Run a server",
@@ -43,7 +43,7 @@ Exit codes:
 			if err != nil {
 				return err
 			}
-			return serverprocess.RunServer(cmd.Context(), cfg, logs, cmd.OutOrStdout())
+			return process.RunServer(cmd.Context(), cfg, logs, cmd.OutOrStdout())
 		},
 	}
 	config.add(cmd)

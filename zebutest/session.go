@@ -1,0 +1,98 @@
+package zebutest
+
+import (
+	"encoding/binary"
+	"fmt"
+	"io"
+	"math"
+	"net"
+	"net/netip"
+	"time"
+
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/server"
+	"zebu/session"
+)
+
+// closeTimeout limits one attempt to close a session.
+const closeTimeout = 10 * time.Second
+
+// expire ends a session, and waits until all active servers have applied that.
+//
+// It takes the session over, as a client that reconnects does, and closes it. The real client
+// cannot tell that from an expiry. It may take the session back in between, so expire repeats this.
+func (g *group) expire(id int64) error {
+	if _, err := g.awaitLeader(); err != nil {
+		return err
+	}
+	existed := false
+	err := await(func() (done bool, err error) {
+		active, err := g.active()
+		if err != nil {
+			return true, err
+		}
+		for _, s := range active {
+			if !hasSession(s.inner, proto.SessionID(id)) {
+				continue
+			}
+			existed = true
+			if err := closeSession(s.inner, proto.SessionID(id)); err != nil {
+				return false, fmt.Errorf("close session %#x on %s: %w", uint64(id), s.name, err)
+			}
+			return false, fmt.Errorf("%s still has session %#x", s.name, uint64(id))
+		}
+		return true, nil
+	})
+	if err == nil && !existed {
+		return fmt.Errorf("there is no session %#x: it has ended, or was never opened", uint64(id))
+	}
+	return err
+}
+
+// hasSession reports whether s knows a global or a local session.
+func hasSession(s *server.Server, id proto.SessionID) (found bool) {
+	s.ReadState(func(r *replica.Replica) { _, found = r.Sessions().Timeout(id) })
+	if found {
+		return true
+	}
+	for _, known := range s.Sessions() {
+		if known.Local && known.ID == id {
+			return true
+		}
+	}
+	return false
+}
+
+// closeSession makes one attempt to close a session. The caller checks whether it has succeeded.
+func closeSession(s *server.Server, id proto.SessionID) error {
+	c, err := s.DialLocal(netip.MustParseAddrPort("127.0.0.1:0"), nil)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if err := c.SetDeadline(time.Now().Add(closeTimeout)); err != nil {
+		return err
+	}
+	password := session.Password(id)
+	connect := proto.ConnectRequest{Timeout: math.MaxInt32, SessionID: id, Passwd: password[:]}
+	if err := exchange(c, connect.Append(nil)); err != nil {
+		return err
+	}
+	request := proto.RequestHeader{Xid: 1, Op: proto.OpCloseSession}
+	return exchange(c, request.Append(nil))
+}
+
+// exchange sends a frame, and skips the next one that arrives.
+func exchange(c net.Conn, request []byte) error {
+	frame := binary.BigEndian.AppendUint32(nil, uint32(len(request)))
+	if _, err := c.Write(append(frame, request...)); err != nil {
+		return err
+	}
+	var size uint32
+	if err := binary.Read(c, binary.BigEndian, &size); err != nil {
+		return err
+	}
+	_, err := io.CopyN(io.Discard, c, int64(size))
+	return err
+}
