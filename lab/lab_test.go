@@ -6,6 +6,8 @@ import (
 	"errors"
 	"slices"
 	"testing"
+
+	"zebu/internal/dev/level"
 )
 
 // execute runs an embedded scenario.
@@ -42,6 +44,7 @@ func TestSameSeedSameRun(t *testing.T) {
 			t.Parallel()
 			for _, p := range Protocols() {
 				first, second := execute(t, sc.Name, p, 7, true), execute(t, sc.Name, p, 7, true)
+				checkRun(t, first)
 				events, same := first.Events, slices.Equal(first.Events, second.Events)
 				first.Events, second.Events = nil, nil // encoding them takes longer than the run
 				if !same || digest(t, first) != digest(t, second) {
@@ -68,6 +71,9 @@ func TestRecordingChangesNothing(t *testing.T) {
 // TestGuarantees checks in every run that there are no violations, and that acknowledged writes are
 // committed.
 func TestGuarantees(t *testing.T) {
+	if level.Short() {
+		t.Skip("TestSameSeedSameRun checks one run of each scenario")
+	}
 	for _, sc := range Scenarios() {
 		t.Run(sc.Name, func(t *testing.T) {
 			t.Parallel()

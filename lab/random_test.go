@@ -6,9 +6,22 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"zebu/internal/dev/level"
 )
 
-var randomSeeds = flag.Uint64("lab.seeds", 5, "how many random scenarios TestRandomFaults runs under each protocol")
+var seedsFlag = flag.Uint64("lab.seeds", 0, "how many random scenarios the tests run; 0 leaves it to the level")
+
+// randomSeeds returns how many random scenarios a test runs under each protocol.
+func randomSeeds(short bool) uint64 {
+	switch {
+	case *seedsFlag > 0:
+		return *seedsFlag
+	case short:
+		return 1
+	}
+	return 5
+}
 
 // randomScenario creates a scenario with many random faults, all of which end before the scenario
 // does.
@@ -53,7 +66,7 @@ func randomScenario(seed uint64) string {
 // TestRandomFaults checks that no protocol violates its guarantees under random faults. When the
 // faults have ended, all servers must serve and agree.
 func TestRandomFaults(t *testing.T) {
-	for seed := uint64(1); seed <= *randomSeeds; seed++ {
+	for seed := uint64(1); seed <= randomSeeds(level.Short()); seed++ {
 		sc, err := ParseScenario("random", randomScenario(seed))
 		if err != nil {
 			t.Fatal(err)

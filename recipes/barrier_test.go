@@ -3,11 +3,13 @@ package recipes
 import (
 	"errors"
 	"testing"
+
+	"zebu/internal/dev/level"
 )
 
 func TestBarrier(t *testing.T) {
 	t.Parallel()
-	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
+	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, p := testContext(t), uniquePath(t)
 		b := NewBarrier(c, p)
 		ok(t, b.Wait(ctx))
@@ -60,7 +62,7 @@ func TestDoubleBarrier(t *testing.T) {
 
 func TestDoubleBarrierEachStep(t *testing.T) {
 	t.Parallel()
-	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
+	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, dir := testContext(t), uniquePath(t)
 		b := NewDoubleBarrier(c, dir, 1)
 		if err := b.Enter(ctx); err != nil && !errors.Is(err, ErrLost) {

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+
+	"zebu/internal/dev/level"
 )
 
 // changes receives the changes that a cache reports.
@@ -132,7 +134,7 @@ func TestChildRecreated(t *testing.T) {
 // connection.
 func TestTreeCacheEachStep(t *testing.T) {
 	t.Parallel()
-	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
+	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, root := testContext(t), uniquePath(t)
 		writer := client(t)
 		ok(t, writer.ensure(ctx, root+"/a/b"))

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"zebu/internal/dev/level"
 )
 
 func TestConfig(t *testing.T) {
@@ -78,7 +80,7 @@ func TestConfig(t *testing.T) {
 
 func TestConfigEachStep(t *testing.T) {
 	t.Parallel()
-	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
+	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, root := testContext(t), uniquePath(t)
 		writer := client(t)
 		ok(t, writer.ensure(ctx, root+"/a"))

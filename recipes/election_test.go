@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"testing"
+
+	"zebu/internal/dev/level"
 )
 
 func TestElectionRun(t *testing.T) {
@@ -78,7 +80,7 @@ func TestElectionRunReturnsWhatLeadDoes(t *testing.T) {
 
 func TestElectionEachStep(t *testing.T) {
 	t.Parallel()
-	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
+	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, dir := testContext(t), uniquePath(t)
 		terms := 0
 		ok(t, NewElection(c, dir, ElectionOptions{ID: "x"}).Run(ctx, func(ctx context.Context, _ int64) error {

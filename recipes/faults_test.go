@@ -225,8 +225,8 @@ func tryCloseSession(id int64, password []byte) (gone bool, err error) {
 
 // eachStep runs a scenario once without faults, to count its requests. Then it runs the scenario
 // again for each request and each fault. The scenario gets a client with that fault. The scenario's
-// own checks must succeed every time.
-func eachStep(t *testing.T, scenario func(t *testing.T, c *Client, f *faults)) {
+// own checks must succeed every time. If short is set, each request gets only one of the faults.
+func eachStep(t *testing.T, short bool, scenario func(t *testing.T, c *Client, f *faults)) {
 	t.Helper()
 	noFaults := newFaults(-1, requestLost)
 	t.Run("noFaults", func(t *testing.T) { scenario(t, faultyClient(t, noFaults), noFaults) })
@@ -239,6 +239,9 @@ func eachStep(t *testing.T, scenario func(t *testing.T, c *Client, f *faults)) {
 	}
 	for what := requestLost; what <= expiredAfter; what++ {
 		for at := range n {
+			if short && fault(at)%(expiredAfter+1) != what {
+				continue
+			}
 			t.Run(fmt.Sprintf("%v-%d", what, at), func(t *testing.T) {
 				t.Parallel()
 				f := newFaults(at, what)

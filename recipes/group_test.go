@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"zebu/internal/dev/level"
 )
 
 func TestGroup(t *testing.T) {
@@ -56,7 +58,7 @@ func TestGroup(t *testing.T) {
 
 func TestGroupEachStep(t *testing.T) {
 	t.Parallel()
-	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
+	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, dir := testContext(t), uniquePath(t)
 		m := must(NewGroup(c, dir).Join(ctx, "x", []byte("y")))(t)
 		awaitChildCount(t, client(t), dir, 1)

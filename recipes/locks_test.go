@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"zebu/internal/dev/level"
 )
 
 func TestRWMutex(t *testing.T) {
@@ -81,7 +83,7 @@ func TestRWMutexReentrant(t *testing.T) {
 
 func TestRWMutexEachStep(t *testing.T) {
 	t.Parallel()
-	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
+	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, dir := testContext(t), uniquePath(t)
 		m := NewRWMutex(c, dir, LockOptions{})
 		for _, take := range []func(context.Context) (*Lease, error){m.RLock, m.Lock} {
@@ -135,7 +137,7 @@ func TestSemaphore(t *testing.T) {
 func TestSemaphoreEachStep(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []Layout{Curator, Kazoo} {
-		eachStep(t, func(t *testing.T, c *Client, _ *faults) {
+		eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 			ctx, dir := testContext(t), uniquePath(t)
 			o := LockOptions{Layout: layout}
 			l := must(NewSemaphore(c, dir, 1, o).Acquire(ctx))(t)
@@ -182,7 +184,7 @@ func TestMultiLock(t *testing.T) {
 
 func TestMultiLockEachStep(t *testing.T) {
 	t.Parallel()
-	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
+	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, dir := testContext(t), uniquePath(t)
 		lock := func(c *Client) *MultiLock {
 			return NewMultiLock(NewMutex(c, dir+"/b", LockOptions{}), NewMutex(c, dir+"/a", LockOptions{}))

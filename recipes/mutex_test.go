@@ -9,6 +9,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
@@ -182,7 +183,7 @@ func TestMutexOneWatch(t *testing.T) {
 func TestMutexEachStep(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []Layout{Curator, Kazoo} {
-		eachStep(t, func(t *testing.T, c *Client, _ *faults) {
+		eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 			ctx, dir := testContext(t), uniquePath(t)
 			l := must(NewMutex(c, dir, LockOptions{Layout: layout}).Lock(ctx))(t)
 			err := l.Release(ctx)
@@ -238,6 +239,9 @@ func TestMutexLostWithSession(t *testing.T) {
 // TestMutexLostWhenCutOff checks that a holder without a connection gives the lock up before its
 // session times out.
 func TestMutexLostWhenCutOff(t *testing.T) {
+	if level.Short() {
+		t.Skip("waits for most of a session timeout")
+	}
 	t.Parallel()
 	ctx, dir := testContext(t), uniquePath(t)
 	network := newPartition()

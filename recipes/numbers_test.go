@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"zebu/internal/dev/level"
 )
 
 func TestCounter(t *testing.T) {
@@ -47,7 +49,7 @@ func TestCounter(t *testing.T) {
 // unknown outcome.
 func TestCounterEachStep(t *testing.T) {
 	t.Parallel()
-	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
+	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, p := testContext(t), uniquePath(t)
 		n, unknown, want := NewCounter(c, p, Curator), int64(0), int64(0)
 		for range 2 {
@@ -69,7 +71,7 @@ func TestCounterEachStep(t *testing.T) {
 
 func TestSequenceEachStep(t *testing.T) {
 	t.Parallel()
-	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
+	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, dir := testContext(t), uniquePath(t)
 		s, last := NewSequence(c, dir), int64(-1)
 		for range 3 {
@@ -84,7 +86,7 @@ func TestSequenceEachStep(t *testing.T) {
 
 func TestSegmentIDsEachStep(t *testing.T) {
 	t.Parallel()
-	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
+	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, p := testContext(t), uniquePath(t)
 		a, b := NewSegmentIDs(c, p, 4), NewSegmentIDs(client(t), p, 4)
 		seen := map[int64]bool{}
@@ -195,7 +197,7 @@ func TestSnowflakeMany(t *testing.T) {
 
 func TestSnowflakeEachStep(t *testing.T) {
 	t.Parallel()
-	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
+	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, dir := testContext(t), uniquePath(t)
 		a, b := NewSnowflake(c, dir, SnowflakeOptions{}), NewSnowflake(client(t), dir, SnowflakeOptions{})
 		seen := map[int64]bool{}

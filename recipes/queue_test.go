@@ -12,6 +12,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
@@ -116,7 +117,7 @@ func TestQueueNoHerd(t *testing.T) {
 func TestQueueEachStep(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []Layout{Curator, Kazoo} {
-		eachStep(t, func(t *testing.T, c *Client, _ *faults) {
+		eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 			ctx, dir := testContext(t), uniquePath(t)
 			o := QueueOptions{Layout: layout}
 			q := NewQueue(c, dir, o)

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"zebu/internal/dev/level"
 )
 
 func TestRegistry(t *testing.T) {
@@ -56,7 +58,7 @@ func TestRegistry(t *testing.T) {
 
 func TestRegistryEachStep(t *testing.T) {
 	t.Parallel()
-	eachStep(t, func(t *testing.T, c *Client, _ *faults) {
+	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, base := testContext(t), uniquePath(t)
 		r := NewRegistry(c, base, CuratorServices)
 		g := must(r.Register(ctx, Instance{Service: "s", ID: "i", Port: 7}, Health{}))(t)

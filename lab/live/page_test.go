@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"zebu/internal/dev/browser"
+	"zebu/internal/dev/level"
 )
 
 // page is the live page in a browser.
@@ -48,6 +49,9 @@ const (
 )
 
 func TestPage(t *testing.T) {
+	if level.Short() {
+		t.Skip("runs many simulations in a browser")
+	}
 	b, url := browser.ForTest(t), serve(t).URL
 	open := func(t *testing.T, fragment string) page {
 		p, err := b.Open(url+"/"+fragment, 390, 800)
