@@ -37,7 +37,7 @@ func FuzzApply(f *testing.F) {
 			f.Add(b, b)
 		}
 	}
-	var image []byte // of a server with users, because hashing their passwords is slow
+	var image []byte // made once, because hashing the users' passwords is slow
 	f.Fuzz(func(t *testing.T, first, second []byte) {
 		if image == nil {
 			var b bytes.Buffer

@@ -12,7 +12,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // TestCloseUnanswered closes a client while a request waits for a response that never arrives.
@@ -57,7 +57,7 @@ func TestWithoutServer(t *testing.T) {
 		silent.Addr().String(): "accepts connections but no session",
 	} {
 		c := must(Connect([]string{addr}, Options{}))(t)
-		peertest.Poll(t, limit, "first attempt to connect", func() bool {
+		wait.Until(t, "the first attempt to connect", func() bool {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			return !strings.Contains(c.connErr.Error(), "still connecting")

@@ -65,14 +65,14 @@ func (g *Group) Members(ctx context.Context) (map[string][]byte, error) {
 // server rejects a request.
 func (g *Group) Watch(ctx context.Context, f func(members map[string][]byte)) error {
 	changed := make(chan struct{}, 1)
-	k := NewChildrenCache(g.c, g.dir, func(Change) {
+	members := NewChildrenCache(g.c, g.dir, func(Change) {
 		select {
 		case changed <- struct{}{}:
 		default:
 		}
 	})
-	defer k.Close()
-	if err := k.Ready(ctx); err != nil {
+	defer members.Close()
+	if err := members.Ready(ctx); err != nil {
 		return fmt.Errorf("members of %s: %w", g.dir, err)
 	}
 	for {
@@ -80,7 +80,7 @@ func (g *Group) Watch(ctx context.Context, f func(members map[string][]byte)) er
 		case <-changed:
 		default:
 		}
-		f(byName(k.Children()))
+		f(byName(members.Children()))
 		if err := g.c.await(ctx, changed); err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"zebu/internal/dev/level"
-	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 func TestMutexInOrder(t *testing.T) {
@@ -86,7 +86,7 @@ func TestMutexNoHerd(t *testing.T) {
 			got <- l
 		}()
 		awaitChildCount(t, watcher, dir, i+2)
-		peertest.Poll(t, limit, "watch of the waiter", func() bool {
+		wait.Until(t, "the watch of the waiter", func() bool {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			return len(c.watches) > 0

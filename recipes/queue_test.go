@@ -13,7 +13,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"zebu/internal/dev/level"
-	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 func eachLayout(t *testing.T, f func(t *testing.T, o QueueOptions)) {
@@ -248,7 +248,7 @@ func TestQueueFreesItems(t *testing.T) {
 	item := must(q.Take(ctx))(t)
 	ok(t, item.Ack(ctx))
 	pointer := weak.Make(item)
-	peertest.Poll(t, limit, "garbage collection of the item", func() bool {
+	wait.Until(t, "the garbage collection of the item", func() bool {
 		runtime.GC()
 		return pointer.Value() == nil
 	})

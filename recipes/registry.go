@@ -232,9 +232,9 @@ func (r *Registry) Services(ctx context.Context) ([]string, error) {
 // Service is a local copy of the list of a service's instances. It is kept up to date, and sorted
 // by the names of their nodes.
 type Service struct {
-	r    *Registry
-	name string
-	k    *ChildrenCache
+	r     *Registry
+	name  string
+	cache *ChildrenCache
 
 	mu           sync.Mutex
 	list         []Instance
@@ -252,9 +252,9 @@ func (r *Registry) Discover(
 	ctx context.Context, service string, onChange ...func([]Instance),
 ) (*Service, error) {
 	s := &Service{r: r, name: service, decodeErrors: map[string]error{}, listeners: onChange}
-	s.k = NewChildrenCache(r.c, r.layout.dir(r.base, service), s.applyChange)
-	if err := s.k.Ready(ctx); err != nil {
-		s.k.Close()
+	s.cache = NewChildrenCache(r.c, r.layout.dir(r.base, service), s.applyChange)
+	if err := s.cache.Ready(ctx); err != nil {
+		s.cache.Close()
 		return nil, fmt.Errorf("discover %q: %w", service, err)
 	}
 	return s, nil
@@ -321,4 +321,4 @@ func (s *Service) Pick(b Balancer, key string) (i Instance, done func(), err err
 }
 
 // Close stops the updates. The list can still be used.
-func (s *Service) Close() { s.k.Close() }
+func (s *Service) Close() { s.cache.Close() }

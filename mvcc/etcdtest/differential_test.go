@@ -76,7 +76,7 @@ type pair struct {
 	store       *ours.Store
 	zxid        proto.Zxid
 	uncommitted []*ours.Batch // taken, not committed
-	dir         string        // of badger
+	dir         string        // holds the files of Badger
 	compactions map[int64]bool
 	trace       []string
 }

@@ -13,7 +13,7 @@ func request(host string, origins ...string) *http.Request {
 func TestAllowed(t *testing.T) {
 	some := []string{"https://ui.example.com", "http://localhost:3000/"}
 	for _, tt := range []struct {
-		origins []string // of the request
+		origins []string // the Origin headers of the request
 		allowed []string
 		want    bool
 	}{
