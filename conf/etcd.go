@@ -142,7 +142,8 @@ func (l *loader) checkEtcd() {
 		e.Period = time.Duration(n) * time.Hour
 		return
 	}
-	if e.Period, err = time.ParseDuration(text); err != nil || e.Period < 0 {
+	e.Period, err = time.ParseDuration(text)
+	if err != nil || e.Period < 0 {
 		l.reject(key, "expected hours, or a time such as 90m")
 	}
 }

@@ -242,7 +242,8 @@ func (sc *Scenario) parseGroup(words []string) (err error) {
 	if len(words) < 3 {
 		return errors.New("expected a number of clients and their load")
 	}
-	if g.Count, err = strconv.Atoi(words[1]); err != nil || g.Count < 1 {
+	g.Count, err = strconv.Atoi(words[1])
+	if err != nil || g.Count < 1 {
 		return fmt.Errorf("%q: expected a number of clients", words[1])
 	}
 	words = words[2:]

@@ -300,7 +300,8 @@ func (q *queue) listUnlocked(ctx context.Context, watch bool) ([]string, queueEv
 	var n queueEvents
 	var err error
 	var names, locked []string
-	if names, n.entries, err = list(q.entries); err != nil || len(names) == 0 {
+	names, n.entries, err = list(q.entries)
+	if err != nil || len(names) == 0 {
 		return nil, n, err
 	}
 	if locked, n.locks, err = list(q.locks); err != nil {

@@ -29,7 +29,8 @@ func find(t *testing.T, program string) string {
 	if err == nil {
 		return path
 	}
-	if err = (&peers.Missing{What: program, Why: err.Error()}); os.Getenv("CI") != "" {
+	err = &peers.Missing{What: program, Why: err.Error()}
+	if os.Getenv("CI") != "" {
 		t.Fatal(err)
 	}
 	t.Skip(err)

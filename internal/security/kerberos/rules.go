@@ -68,7 +68,8 @@ func parseRule(s string) (r rule, rest string, err error) {
 		return r, "", errors.New("there is no ] after RULE:[")
 	}
 	number, format, ok := strings.Cut(head, ":")
-	if r.parts, err = strconv.Atoi(number); !ok || err != nil || r.parts < 1 || r.parts > maxPart {
+	r.parts, err = strconv.Atoi(number)
+	if !ok || err != nil || r.parts < 1 || r.parts > maxPart {
 		return r, "", fmt.Errorf("expected RULE:[n:format], where n is the number of parts "+
 			"before the realm, 1 or 2, not %q", "["+head+"]")
 	}

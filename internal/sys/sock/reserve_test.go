@@ -106,7 +106,8 @@ func TestReserveDescriptors(t *testing.T) {
 		t.Fatal(err)
 	}
 	said, err := io.ReadAll(lines)
-	if err = errors.Join(err, cmd.Wait()); err != nil || !strings.HasSuffix(string(said), "opened\n") {
+	err = errors.Join(err, cmd.Wait())
+	if err != nil || !strings.HasSuffix(string(said), "opened\n") {
 		t.Errorf("%v, and it says %s", err, said)
 	}
 	if n := strings.Count(string(said), "refusing new connections"); n != 1 {

@@ -69,7 +69,8 @@ func NewReader(r io.Reader) (*bufio.Reader, error) {
 		return bufio.NewReader(bytes.NewReader(text)), err
 	}
 	if bytes.HasPrefix(utf8Mark, head) {
-		if head, err = b.Peek(3); err == nil && bytes.Equal(head, utf8Mark) {
+		head, err = b.Peek(3)
+		if err == nil && bytes.Equal(head, utf8Mark) {
 			_, err = b.Discard(3)
 		}
 		if err != nil && !errors.Is(err, io.EOF) {
