@@ -22,8 +22,9 @@ type EtcdMemberOptions struct {
 
 // reservedKeys are the keys that [EtcdMemberOptions.File] must not have.
 var reservedKeys = []string{
-	"dataDir", "dataLogDir", "dynamicConfigFile", "standaloneEnabled", "reconfigEnabled", "peerType",
-	"observerMasterPort", "sslQuorum", "portUnification", "etcd.clientPort", "etcd.clientPortAddress",
+	"dataDir", "dataLogDir", "dynamicConfigFile", "standaloneEnabled", "reconfigEnabled",
+	"peerType", "observerMasterPort", "sslQuorum", "portUnification",
+	"etcd.clientPort", "etcd.clientPortAddress",
 }
 
 // LoadEtcdMember is like [Load] for a server that etcd's flags describe. Such a server needs no
@@ -89,7 +90,8 @@ func (l *loader) readMembersFile(path string) {
 		l.fail(Source{Kind: FromFile, File: path, Line: 1}, "", "", err.Error())
 	}
 	l.readNext(path + nextSuffix)
-	if l.readMyID(); q.ServerID < 0 {
+	l.readMyID()
+	if q.ServerID < 0 {
 		l.checkMyID()
 	}
 	if me := q.Config.Member(q.ServerID); me != nil {
