@@ -98,7 +98,7 @@ func (n *zabNode) checkAgreement() {
 
 func (n *zabNode) deliver(d *zab.Delivery) {
 	switch d.Kind {
-	case zab.View:
+	case zab.TakeImage:
 		n.snapshots[int(d.From)] = slices.Clip(n.applied)
 	case zab.Pass:
 		n.pendingPackets = append(n.pendingPackets, *d)
