@@ -227,7 +227,10 @@ func (e *Election) send(to proto.ServerID, v Vote) {
 
 // Tick passes in the time. It may be called earlier than [Ready].Wake.
 func (e *Election) Tick(now proto.Millis) {
-	if !e.started || e.state != proto.Looking || e.checkSuccessor(now) {
+	if !e.started || e.state != proto.Looking {
+		return
+	}
+	if restarted := e.checkSuccessor(now); restarted {
 		return
 	}
 	if e.finalizeAt != 0 {

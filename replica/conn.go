@@ -137,13 +137,16 @@ func (r *Replica) resume(c *Conn, req *proto.ConnectRequest, at proto.Millis) {
 		return
 	}
 	c.Session = req.SessionID
-	switch {
-	case r.opt.LocalSessions && r.resumeLocal(c, at):
-		return
-	case r.role == readOnly:
+	if r.opt.LocalSessions {
+		if resumed := r.resumeLocal(c, at); resumed {
+			return
+		}
+	}
+	switch r.role {
+	case readOnly:
 		r.closeConn(c) // only a leader knows whether the session is alive
 		return
-	case r.role == forwarding:
+	case forwarding:
 		r.revalidate(c, at)
 		return
 	}
@@ -173,7 +176,10 @@ func (r *Replica) resumeSession(c *Conn, at proto.Millis) bool {
 // resumeOrReject answers a client whose session was unknown, after a quorum has confirmed that this
 // server still leads.
 func (r *Replica) resumeOrReject(c *Conn, at proto.Millis) {
-	if !c.disconnected && !r.resumeSession(c, at) {
+	if c.disconnected {
+		return
+	}
+	if !r.resumeSession(c, at) {
 		r.answerConnect(c, false, at)
 	}
 }

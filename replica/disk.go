@@ -24,10 +24,12 @@ func (m *Member) trackWrites(writes []zab.Write) (issued []zab.Write, stateFirst
 		switch w.Kind {
 		case zab.AppendTxn:
 			m.writes.lastLogged = w.Txn.Zxid
-			if text := reconfigTxn(w.Txn.Data); text != nil && m.recordProposedConfig(text) != nil {
-				save := zab.Write{Kind: zab.SaveConfig, Config: text}
-				m.writes.others = append(m.writes.others, save)
-				issued = append(issued, save)
+			if text := reconfigTxn(w.Txn.Data); text != nil {
+				if proposed := m.recordProposedConfig(text); proposed != nil {
+					save := zab.Write{Kind: zab.SaveConfig, Config: text}
+					m.writes.others = append(m.writes.others, save)
+					issued = append(issued, save)
+				}
 			}
 			issued = append(issued, w)
 			continue

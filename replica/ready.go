@@ -301,20 +301,32 @@ func (m *Member) deliver(d *zab.Delivery) error {
 				m.setSuccessor(successor, d.Packet.Zxid)
 				m.toContinue.packets = append(m.toContinue.packets, *d)
 			}
-		case m.master != nil && m.forwardToObserver(d.Packet):
-		case d.Packet.Type == proto.PacketAsk:
-			if a, err := proto.DecodeAsk(d.Packet.Data); err == nil {
-				m.handleLeaderAsk(a)
-			}
-		case d.Packet.Type == proto.PacketSync:
-			m.r.answerSync()
-		case d.Packet.Type == proto.PacketRevalidate:
-			if v, err := proto.DecodeRevalidation(d.Packet.Data); err == nil {
-				m.r.handleRevalidation(v)
-			}
+		default:
+			m.handleLeaderAnswer(&d.Packet)
 		}
 	}
 	return nil
+}
+
+// handleLeaderAnswer handles ASK, SYNC and REVALIDATE on a learner.
+func (m *Member) handleLeaderAnswer(p *proto.QuorumPacket) {
+	if m.master != nil {
+		if forwarded := m.forwardToObserver(*p); forwarded {
+			return
+		}
+	}
+	switch p.Type {
+	case proto.PacketAsk:
+		if a, err := proto.DecodeAsk(p.Data); err == nil {
+			m.handleLeaderAsk(a)
+		}
+	case proto.PacketSync:
+		m.r.answerSync()
+	case proto.PacketRevalidate:
+		if v, err := proto.DecodeRevalidation(p.Data); err == nil {
+			m.r.handleRevalidation(v)
+		}
+	}
 }
 
 // TakeSnapshots returns the snapshots that the last Deliver has taken for SNAP messages.

@@ -40,16 +40,25 @@ func (r *Replica) Submit(c *Conn, req *Request) {
 	if r.role == readOnly && needsLeader(c, req.Op) {
 		req.Refuse = proto.ErrNotReadOnly
 	}
+	if !c.open {
+		return
+	}
+	if c.local {
+		if handled := r.submitLocal(c, req); handled {
+			return
+		}
+	}
 	switch {
-	case !c.open:
-	case c.local && r.submitLocal(c, req):
 	case IsWrite(req.Op) && req.Refuse == proto.OK:
 		if r.role == forwarding {
 			r.forward(c, c.Session, req, "")
 		} else {
 			r.plan(c, c.owner(), c.Session, req)
 		}
-	case req.Op == proto.OpSync && r.sync(c, req):
+	case req.Op == proto.OpSync:
+		if accepted := r.sync(c, req); !accepted {
+			r.enqueue(c, req) // the refusal keeps its place in the order
+		}
 	default:
 		r.enqueue(c, req)
 	}
