@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/internal/dev/level"
 	"zebu/proto"
 )
 
@@ -43,18 +44,22 @@ func content(c *Catalog, indexes bool) map[string]string {
 // equal to one that reads the tree again, and the index of a service must grow with each change.
 // The indexes can differ only after changes of access control lists.
 func TestCatalogFollowsTheTree(t *testing.T) {
+	steps := 1000
+	if level.Short() {
+		steps = 300
+	}
 	for _, acls := range []bool{false, true} {
-		checkRandomChanges(t, acls)
+		checkRandomChanges(t, acls, steps)
 	}
 }
 
-func checkRandomChanges(t *testing.T, acls bool) {
+func checkRandomChanges(t *testing.T, acls bool, steps int) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(1, 2))
 	f := newTestTree(t)
 	c, u := f.catalog(allPlaces...)
 	paths := instancePaths()
-	for step := range 1000 {
+	for step := range steps {
 		before, indexes := map[string]string{}, map[string]proto.Zxid{}
 		for _, s := range c.services {
 			before[s.Name] = fmt.Sprint(slices.Collect(deref(s.Instances)))

@@ -73,6 +73,7 @@ func TestQuota(t *testing.T) {
 }
 
 func TestLeases(t *testing.T) {
+	t.Parallel() // it mostly waits
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
 	c, ctx := s.client(t), testContext(t)
 	began := time.Now()

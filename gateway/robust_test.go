@@ -77,6 +77,7 @@ func TestDeepTransaction(t *testing.T) {
 // TestAnyMessage sends every body to every method: with a leader, without one, and without a state.
 // The server must always answer and must not crash.
 func TestAnyMessage(t *testing.T) {
+	t.Parallel()
 	s := start(t, gatewaytest.Options{}, gateway.Options{RequestTimeout: time.Second})
 	conn := s.dial(t)
 	for _, state := range []func(){

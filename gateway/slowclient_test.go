@@ -23,6 +23,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 )
@@ -101,7 +102,11 @@ func TestSlowClients(t *testing.T) {
 			}
 		})
 	}
-	for range 20 {
+	reads := 20
+	if level.Short() {
+		reads = 3
+	}
+	for range reads {
 		if r := must[*clientv3.GetResponse](t)(c.Get(testContext(t), "k", clientv3.WithPrefix(), clientv3.WithLimit(2))); len(r.Kvs) != 2 {
 			t.Fatalf("%d keys", len(r.Kvs))
 		}
@@ -118,6 +123,7 @@ func TestSlowClients(t *testing.T) {
 // TestSlowSnapshots has clients that use all snapshot slots and do not read. Another client must
 // still get its snapshot.
 func TestSlowSnapshots(t *testing.T) {
+	t.Parallel() // it mostly waits
 	const size = 1 << 20
 	snapshot := func(_ mvcc.View, send func(io.Reader, int64) error) error {
 		return send(strings.NewReader(strings.Repeat("s", size)), size)

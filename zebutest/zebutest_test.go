@@ -24,6 +24,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/internal/dev/wait"
+	"zebu/status"
 )
 
 var openACL = zk.WorldACL(zk.PermAll)
@@ -150,6 +151,18 @@ func TestFailover(t *testing.T) {
 	}
 }
 
+func TestReadOnlyMemberIsNoLeader(t *testing.T) {
+	t.Parallel()
+	e := StartEnsemble(t, 3, "-Dreadonlymode.enabled=true")
+	old := e.Leader()
+	old.CutOff()
+	wait.Until(t, "read-only mode", func() bool {
+		return old.running().Server().Mode == status.ReadOnly
+	})
+	old.Reconnect()
+	write(t, old.Server, "a")
+}
+
 func TestWholeEnsembleRestarts(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{1, 2, 5} {
@@ -190,6 +203,10 @@ func TestExpireSession(t *testing.T) {
 			expire(t, m.Server, e.Member(2).Server, func() {})
 		}
 		expire(t, e.Member(1).Server, e.Member(2).Server, e.Member(1).CutOff)
+	})
+	t.Run("clients must authenticate", func(t *testing.T) {
+		s := Start(t, "enforce.auth.enabled=true", "enforce.auth.schemes=digest")
+		s.ExpireSession(connect(t, s.ConnectString(), time.Minute).SessionID())
 	})
 	t.Run("local session", func(t *testing.T) {
 		e := StartEnsemble(t, 3, "localSessionsEnabled=true")

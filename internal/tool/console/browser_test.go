@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"zebu/internal/dev/browser"
+	"zebu/internal/dev/level"
 )
 
 const markup = `<img src=x onerror=alert(1)>`
@@ -83,13 +84,15 @@ func TestBrowser(t *testing.T) {
 	b.checkLayout()
 
 	b.browseZnodes()
-	b.editZnodes()
-	b.press("Changes")
-	b.awaitText("table", markup)
-	f.create("/later", "")
-	b.awaitText("table", "/later")
-	b.checkLayout()
-	b.useKeys()
+	if !level.Short() {
+		b.editZnodes()
+		b.press("Changes")
+		b.awaitText("table", markup)
+		f.create("/later", "")
+		b.awaitText("table", "/later")
+		b.checkLayout()
+		b.useKeys()
+	}
 
 	b.press("Sign out")
 	b.awaitText("main", "Sign in")
