@@ -13,16 +13,33 @@ import (
 )
 
 var aclCommands = []command{
-	{name: "getAcl", args: "path", help: "print the ACL of a node",
-		min: 1, run: getACL, flags: []flag{statFlag}},
-	{name: "setAcl", args: "path acl", help: "replace the ACL of a node", min: 2, run: setACL,
+	{
+		name:  "getAcl",
+		args:  "path",
+		help:  "print the ACL of a node",
+		min:   1,
+		run:   getACL,
+		flags: []flag{statFlag},
+	},
+	{
+		name: "setAcl",
+		args: "path acl",
+		help: "replace the ACL of a node",
+		min:  2,
+		run:  setACL,
 		flags: []flag{
 			statFlag,
 			{"v", "version", "only if the ACL has this version"},
 			{"R", "", "apply it to the whole subtree"},
-		}},
-	{name: "addauth", args: "scheme [credentials]", help: "add an identity to the session",
-		min: 1, run: addAuth},
+		},
+	},
+	{
+		name: "addauth",
+		args: "scheme [credentials]",
+		help: "add an identity to the session",
+		min:  1,
+		run:  addAuth,
+	},
 	{name: "whoami", help: "print the identities of the session", run: whoAmI},
 }
 
@@ -76,7 +93,8 @@ var x509Entry = regexp.MustCompile(`^x509:(".*?[^\\]"|.*?):[a-z]*(,|$)`)
 // cutEntry returns the first entry of an ACL, the others, and whether there are others. Unlike
 // other ids, that of an x509 entry may contain commas.
 func cutEntry(acl string) (entry, rest string, more bool) {
-	if entry = x509Entry.FindString(acl); entry == "" {
+	entry = x509Entry.FindString(acl)
+	if entry == "" {
 		return strings.Cut(acl, ",")
 	}
 	rest = acl[len(entry):]

@@ -4,11 +4,10 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
-	"os/signal"
 	"time"
 
 	"zebu/internal/client"
+	"zebu/internal/sys/interrupt"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/textfile"
 )
@@ -95,7 +94,8 @@ func (s *shell) runScript(ctx context.Context) int {
 	code := 0
 	for !s.quit && ctx.Err() == nil {
 		line, err := lines.ReadString('\n')
-		if line = trimEOL(line); line != "" {
+		line = trimEOL(line)
+		if line != "" {
 			code = s.runLine(ctx, line)
 		}
 		if err == io.EOF {
@@ -117,7 +117,7 @@ func trimEOL(line string) string {
 
 // runUntilInterrupt runs one command. Ctrl-C cancels it.
 func (s *shell) runUntilInterrupt(ctx context.Context, words []string) int {
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
+	ctx, stop := interrupt.Context(ctx, interrupt.CtrlC)
 	defer stop()
 	return s.run(ctx, words)
 }

@@ -180,7 +180,7 @@ func TestCommands(t *testing.T) {
 			if text := strings.TrimSuffix(got.out, "\n"); !regexp.MustCompile("^(?:" + c.out + ")$").MatchString(text) {
 				t.Errorf("printed\n%s\nwant\n%s", text, c.out)
 			}
-			if !strings.Contains(got.err, c.err) || c.code == 0 && strings.Contains(got.err, "KeeperError") {
+			if !strings.Contains(got.err, c.err) || (c.code == 0 && strings.Contains(got.err, "KeeperError")) {
 				t.Errorf("said\n%s\nwant\n%s", got.err, c.err)
 			}
 			if got.code != c.code {
@@ -281,7 +281,8 @@ func TestNoServer(t *testing.T) {
 	if got.code != ExitConnection {
 		t.Errorf("%+v", got)
 	}
-	if got = run(t, Options{Server: "h:x"}, "", "ls", "/"); got.code != ExitUsage {
+	got = run(t, Options{Server: "h:x"}, "", "ls", "/")
+	if got.code != ExitUsage {
 		t.Errorf("%+v", got)
 	}
 }

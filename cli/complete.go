@@ -47,7 +47,7 @@ func (s *shell) candidates(text string) (values, descriptions []string) {
 		words = words[:len(words)-1]
 	}
 	switch {
-	case len(words) == 0 || len(words) == 1 && words[0] == "help":
+	case len(words) == 0 || (len(words) == 1 && words[0] == "help"):
 		for _, n := range commandNames() {
 			if len(n) >= len(last) && strings.EqualFold(n[:len(last)], last) {
 				values, descriptions = append(values, n), append(descriptions, commands[n].help)
@@ -60,7 +60,8 @@ func (s *shell) candidates(text string) (values, descriptions []string) {
 				values, descriptions = append(values, "-"+f.name), append(descriptions, f.help)
 			}
 		}
-	case strings.HasPrefix(last, "/") || last == "" && strings.Contains(commands[words[0]].args, "path"):
+	case strings.HasPrefix(last, "/"),
+		last == "" && strings.Contains(commands[words[0]].args, "path"):
 		values = s.completePaths(last)
 		descriptions = make([]string, len(values))
 	}

@@ -89,7 +89,8 @@ func TestExportIsComplete(t *testing.T) {
 			id := string(randomData(r))
 			nodes[randomPath(r)] = content{data: randomData(r), acl: []proto.ACL{{Perms: r.Int32N(32), ID: proto.ID{Scheme: "x509", ID: id}}}}
 		}
-		if checkExported(t, nodes); t.Failed() {
+		checkExported(t, nodes)
+		if t.Failed() {
 			return
 		}
 	}
@@ -98,8 +99,10 @@ func TestExportIsComplete(t *testing.T) {
 		random[i] = byte(r.Uint32())
 	}
 	checkExported(t, map[string]content{
-		"/binary": {data: random}, "/line": {data: bytes.Repeat([]byte("a long line "), 1<<18/12)},
-		"/lines": {data: bytes.Repeat([]byte("\ta line\r\n"), 1<<18/9)}, "/short": {data: bytes.Repeat([]byte("a\n"), 1<<17)},
+		"/binary": {data: random},
+		"/line":   {data: bytes.Repeat([]byte("a long line "), 1<<18/12)},
+		"/lines":  {data: bytes.Repeat([]byte("\ta line\r\n"), 1<<18/9)},
+		"/short":  {data: bytes.Repeat([]byte("a\n"), 1<<17)},
 		"/quotes": {data: bytes.Repeat([]byte(`"\`), 1<<17)},
 	})
 }

@@ -11,13 +11,20 @@ import (
 )
 
 var ensembleCommands = []command{
-	{name: "config", help: "print the ensemble's configuration", run: config,
+	{
+		name: "config",
+		help: "print the ensemble's configuration",
+		run:  config,
 		flags: []flag{
 			statFlag,
 			watchFlag,
 			{"c", "", "print only the version and the client addresses"},
-		}},
-	{name: "reconfig", help: "change the ensemble's members", run: reconfig,
+		},
+	},
+	{
+		name: "reconfig",
+		help: "change the ensemble's members",
+		run:  reconfig,
 		flags: []flag{
 			statFlag,
 			{"v", "version", "only if the configuration has this version, in hexadecimal"},
@@ -25,7 +32,8 @@ var ensembleCommands = []command{
 			{"members", "id=host:port:port;port,…", "replace all members"},
 			{"add", "id=host:port:port;port,…", "add or change members"},
 			{"remove", "id,…", "remove members"},
-		}},
+		},
+	},
 }
 
 func config(ctx context.Context, k *call) error {
@@ -85,8 +93,10 @@ func reconfig(ctx context.Context, k *call) error {
 		return &usageError{"-file and -members cannot be used together"}
 	}
 	r := client.Reconfig{
-		Joining: strings.ToLower(k.flags["add"]), Leaving: strings.ToLower(k.flags["remove"]),
-		Members: strings.ToLower(k.flags["members"]), Version: -1,
+		Joining: strings.ToLower(k.flags["add"]),
+		Leaving: strings.ToLower(k.flags["remove"]),
+		Members: strings.ToLower(k.flags["members"]),
+		Version: -1,
 	}
 	if v, ok := k.flags["v"]; ok {
 		n, err := strconv.ParseInt(v, 16, 64)
@@ -103,7 +113,8 @@ func reconfig(ctx context.Context, k *call) error {
 		if err != nil {
 			return &usageError{err.Error()}
 		}
-		if r.Members = parseMembers(string(text)); r.Members == "" {
+		r.Members = parseMembers(string(text))
+		if r.Members == "" {
 			return &usageError{file + " has no line server.N=…"}
 		}
 	}

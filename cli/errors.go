@@ -107,13 +107,22 @@ func messageOf(err error, path string) string {
 
 // codeNames are the names that zkCli prints for error codes without a message of their own.
 var codeNames = map[proto.ErrCode]string{
-	proto.ErrSystemError: "SystemError", proto.ErrRuntimeInconsistency: "RuntimeInconsistency",
-	proto.ErrDataInconsistency: "DataInconsistency", proto.ErrMarshalling: "MarshallingError",
-	proto.ErrUnimplemented: "Unimplemented", proto.ErrOperationTimeout: "OperationTimeout", proto.ErrAPIError: "APIError",
-	proto.ErrSessionExpired: "Session expired", proto.ErrInvalidCallback: "Invalid callback", proto.ErrAuthFailed: "AuthFailed",
-	proto.ErrSessionMoved: "Session moved", proto.ErrEphemeralOnLocalSession: "Ephemeral node on local session",
-	proto.ErrNoWatcher: "No such watcher", proto.ErrReconfigDisabled: "Reconfig is disabled",
-	proto.ErrThrottledOp: "Op throttled due to high load", proto.ErrSessionClosedRequireSASL: "Session closed because client failed to authenticate",
+	proto.ErrSystemError:              "SystemError",
+	proto.ErrRuntimeInconsistency:     "RuntimeInconsistency",
+	proto.ErrDataInconsistency:        "DataInconsistency",
+	proto.ErrMarshalling:              "MarshallingError",
+	proto.ErrUnimplemented:            "Unimplemented",
+	proto.ErrOperationTimeout:         "OperationTimeout",
+	proto.ErrAPIError:                 "APIError",
+	proto.ErrSessionExpired:           "Session expired",
+	proto.ErrInvalidCallback:          "Invalid callback",
+	proto.ErrAuthFailed:               "AuthFailed",
+	proto.ErrSessionMoved:             "Session moved",
+	proto.ErrEphemeralOnLocalSession:  "Ephemeral node on local session",
+	proto.ErrNoWatcher:                "No such watcher",
+	proto.ErrReconfigDisabled:         "Reconfig is disabled",
+	proto.ErrThrottledOp:              "Op throttled due to high load",
+	proto.ErrSessionClosedRequireSASL: "Session closed because client failed to authenticate",
 }
 
 // failure describes an error. The text output has only Message and Hint.

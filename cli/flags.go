@@ -71,11 +71,11 @@ func parseFlags(c *command, words []string) (map[string]string, []string, error)
 
 // match returns the flag at the beginning of names, and the letters that follow it. It tries the
 // whole word first, then the first letter.
-func (c *command) match(names string) (f *flag, rest string) {
-	if f = c.lookupFlag(names); f != nil {
+func (c *command) match(names string) (_ *flag, rest string) {
+	if f := c.lookupFlag(names); f != nil {
 		return f, ""
 	}
-	if f = c.lookupFlag(names[:1]); f != nil {
+	if f := c.lookupFlag(names[:1]); f != nil {
 		return f, names[1:]
 	}
 	if names[0] == 'o' {

@@ -52,7 +52,8 @@ func newHistory(file string) *lineHistory {
 // file, because they contain credentials.
 func (h *lineHistory) Write(line string) (int, error) {
 	line = strings.TrimSpace(line)
-	if line == "" || strings.ContainsAny(line, "\r\n") || len(h.lines) > 0 && h.lines[len(h.lines)-1] == line {
+	repeated := len(h.lines) > 0 && h.lines[len(h.lines)-1] == line
+	if line == "" || strings.ContainsAny(line, "\r\n") || repeated {
 		return len(h.lines), nil
 	}
 	h.lines = append(h.lines, line)

@@ -97,7 +97,8 @@ func (im *importer) run(ctx context.Context, steps []difference) error {
 	for len(steps) > 0 {
 		n, size := 0, 0
 		for n < len(steps) && n < batchSteps {
-			if size += im.size(steps[n]); n > 0 && size > batchBytes {
+			size += im.size(steps[n])
+			if n > 0 && size > batchBytes {
 				break
 			}
 			n++
@@ -129,7 +130,8 @@ func (im *importer) runBatch(ctx context.Context, steps []difference) error {
 		if err == nil {
 			return im.setACLs(ctx, steps)
 		}
-		if maybeDone = isOutcomeUnknown(err); maybeDone {
+		maybeDone = isOutcomeUnknown(err)
+		if maybeDone {
 			im.unconfirmed = len(steps)
 			if ctx.Err() != nil {
 				return err
@@ -157,7 +159,10 @@ func (im *importer) runBatch(ctx context.Context, steps []difference) error {
 // isOutcomeUnknown reports whether err leaves open if the server has executed the request.
 func isOutcomeUnknown(err error) bool {
 	var lost *client.ConnectionError
-	return errors.As(err, &lost) && lost.Lost || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+	if errors.As(err, &lost) && lost.Lost {
+		return true
+	}
+	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // ops converts steps to the operations of a transaction. It leaves out changes of ACLs, because a

@@ -213,7 +213,8 @@ func TestHiddenHashes(t *testing.T) {
 	if got.code != 0 || !strings.Contains(got.err, "1 ACL has a password hash that the server does not show") {
 		t.Errorf("%+v", got)
 	}
-	if got = run(t, o, got.out, "import", "-", "/again"); got.code != 0 || !strings.Contains(got.err, "1 ACL has an x instead of a password hash") {
+	got = run(t, o, got.out, "import", "-", "/again")
+	if got.code != 0 || !strings.Contains(got.err, "1 ACL has an x instead of a password hash") {
 		t.Errorf("%+v", got)
 	}
 }

@@ -155,7 +155,8 @@ func (s *shell) runInteractive(ctx context.Context) int {
 			fmt.Fprintln(s.out)
 			break
 		}
-		if line = strings.TrimSpace(line); line == "" {
+		line = strings.TrimSpace(line)
+		if line == "" {
 			continue
 		}
 		words := split(line)

@@ -67,7 +67,7 @@ func withoutColors(parameters string) (sequences string) {
 			return sequences + "\x1b[7m"
 		case p == "49":
 			sequences += "\x1b[27m"
-		case len(p) < 2 || len(p) == 2 && p < "30":
+		case len(p) < 2, len(p) == 2 && p < "30":
 			sequences += "\x1b[" + p + "m"
 		}
 	}

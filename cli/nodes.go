@@ -17,34 +17,68 @@ import (
 )
 
 var nodeCommands = []command{
-	{name: "ls", args: "path", help: "list the children of a node", min: 1, run: ls,
-		flags: []flag{statFlag, watchFlag, {"R", "", "list the whole subtree"}}},
-	{name: "get", args: "path", help: "print the data of a node", min: 1, run: get,
+	{
+		name:  "ls",
+		args:  "path",
+		help:  "list the children of a node",
+		min:   1,
+		run:   ls,
+		flags: []flag{statFlag, watchFlag, {"R", "", "list the whole subtree"}},
+	},
+	{
+		name: "get",
+		args: "path",
+		help: "print the data of a node",
+		min:  1,
+		run:  get,
 		flags: []flag{
 			statFlag,
 			watchFlag,
 			{"b", "", "print the data in base64"},
 			{"x", "", "print the data as a hex dump"},
-		}},
-	{name: "set", args: "path data", help: "replace the data of a node", min: 1, run: set,
-		flags: []flag{statFlag, versionFlag, {"b", "", "the data is in base64"}, fileFlag}},
-	{name: "create", args: "path [data] [acl]", help: "create a node", min: 1, run: create,
+		},
+	},
+	{
+		name:  "set",
+		args:  "path data",
+		help:  "replace the data of a node",
+		min:   1,
+		run:   set,
+		flags: []flag{statFlag, versionFlag, {"b", "", "the data is in base64"}, fileFlag},
+	},
+	{
+		name: "create",
+		args: "path [data] [acl]",
+		help: "create a node",
+		min:  1,
+		run:  create,
 		flags: []flag{
 			{"s", "", "append a sequence number to the name"},
 			{"e", "", "ephemeral: deleted when the session ends"},
 			{"c", "", "container: deleted after its last child"},
 			{"t", "ttl", "deleted when it has no children and has not changed for this many milliseconds"},
 			fileFlag,
-		}},
+		},
+	},
 	{name: "delete", args: "path", help: "delete a node without children", min: 1, run: deleteNode, flags: []flag{versionFlag}},
-	{name: "deleteall", args: "path", help: "delete a node and all nodes below it",
-		min: 1, run: deleteAll,
+	{
+		name: "deleteall",
+		args: "path",
+		help: "delete a node and all nodes below it",
+		min:  1,
+		run:  deleteAll,
 		flags: []flag{
 			{"b", "batch", "number of nodes in one transaction (default 1000); 0 deletes them one by one"},
-		}},
+		},
+	},
 	{name: "stat", args: "path", help: "print the metadata of a node", min: 1, run: stat, flags: []flag{watchFlag}},
-	{name: "sync", args: "path", help: "wait until the server is in sync with the leader",
-		min: 1, run: syncPath},
+	{
+		name: "sync",
+		args: "path",
+		help: "wait until the server is in sync with the leader",
+		min:  1,
+		run:  syncPath,
+	},
 	{name: "getEphemerals", args: "[path]", help: "list this session's ephemeral nodes", run: getEphemerals},
 	{name: "getAllChildrenNumber", args: "path", help: "count the nodes below a node", min: 1, run: getAllChildrenNumber},
 }
@@ -189,7 +223,8 @@ func get(ctx context.Context, k *call) error {
 		return withPath(path, err)
 	}
 	v := nodeJSON{Path: path}
-	if v.setData(data); data == nil {
+	v.setData(data)
+	if data == nil {
 		data = []byte("null")
 	}
 	text := string(data)

@@ -15,10 +15,21 @@ import (
 
 var quotaCommands = []command{
 	{name: "setquota", args: "path", help: "limit the nodes or the bytes below a node", min: 1, run: setQuota, flags: quotaFlags("val")},
-	{name: "listquota", args: "path", help: "print the quota of a node and its usage",
-		min: 1, run: listQuota},
-	{name: "delquota", args: "path", help: "remove the quota of a node, or one of its limits",
-		min: 1, run: delQuota, flags: quotaFlags("")},
+	{
+		name: "listquota",
+		args: "path",
+		help: "print the quota of a node and its usage",
+		min:  1,
+		run:  listQuota,
+	},
+	{
+		name:  "delquota",
+		args:  "path",
+		help:  "remove the quota of a node, or one of its limits",
+		min:   1,
+		run:   delQuota,
+		flags: quotaFlags(""),
+	},
 }
 
 func quotaFlags(value string) []flag {
@@ -228,7 +239,8 @@ func (k *call) warnQuota(ctx context.Context, c *client.Client, quotaPath string
 	}
 	for _, w := range []struct{ what, key, hard string }{{"count", "count", "countHardLimit"}, {"bytes", "bytes", "byteHardLimit"}} {
 		n := used.get(w.key)
-		if soft, hard := limits.get(w.key), limits.get(w.hard); soft > -1 && soft < n || hard > -1 && hard < n {
+		exceeded := func(limit int64) bool { return limit > -1 && limit < n }
+		if exceeded(limits.get(w.key)) || exceeded(limits.get(w.hard)) {
 			if !k.json {
 				fmt.Fprintf(k.out, "[Warning]: the %s quota you create is less than the existing %s:%d\n", w.what, w.what, n)
 			}

@@ -75,8 +75,12 @@ func (s *shell) client() *client.Client {
 // open starts a session without changing the shell.
 func (s *shell) open(server string) (*client.Client, error) {
 	return client.New(client.Options{
-		Servers: server, Timeout: s.o.Timeout, ReconnectTimeout: s.o.Timeout, ReadOnly: s.o.ReadOnly, MaxFrame: s.o.MaxFrame,
-		Dial: s.o.Dial,
+		Servers:          server,
+		Timeout:          s.o.Timeout,
+		ReconnectTimeout: s.o.Timeout,
+		ReadOnly:         s.o.ReadOnly,
+		MaxFrame:         s.o.MaxFrame,
+		Dial:             s.o.Dial,
 	})
 }
 
@@ -148,7 +152,8 @@ func (s *shell) handleEvent(e client.Event) {
 		default:
 		}
 	}
-	if !s.hideEvents.Load() && (e.Path != "" || s.o.Compat && !s.ending.Load()) {
+	showStates := s.o.Compat && !s.ending.Load()
+	if !s.hideEvents.Load() && (e.Path != "" || showStates) {
 		fmt.Fprint(s.out, "\nWATCHER::\n\n"+eventText(e)+"\n")
 	} else if s.o.Terminal && e.Path == "" && !s.ending.Load() {
 		s.printState(e.State)

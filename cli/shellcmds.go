@@ -11,13 +11,31 @@ var shellCommands = []command{
 	{name: "close", help: "close the session", run: closeSession},
 	{name: "version", help: "print the version", run: version},
 	{name: "history", help: "print the last commands with their numbers", local: true, run: history},
-	{name: "redo", args: "number", help: "repeat a command from the history",
-		min: 1, local: true, noFlags: true, run: redo},
-	{name: "printwatches", args: "[on|off]", help: "turn watch events on or off",
-		local: true, run: printWatches},
+	{
+		name:    "redo",
+		args:    "number",
+		help:    "repeat a command from the history",
+		min:     1,
+		local:   true,
+		noFlags: true,
+		run:     redo,
+	},
+	{
+		name:  "printwatches",
+		args:  "[on|off]",
+		help:  "turn watch events on or off",
+		local: true,
+		run:   printWatches,
+	},
 	{name: "quit", help: "close the session and exit", local: true, run: quit},
-	{name: "help", args: "[command]", help: "list the commands, or the flags of one command",
-		local: true, extension: true, run: help},
+	{
+		name:      "help",
+		args:      "[command]",
+		help:      "list the commands, or the flags of one command",
+		local:     true,
+		extension: true,
+		run:       help,
+	},
 }
 
 func connect(_ context.Context, k *call) error {

@@ -26,7 +26,12 @@ func TestMain(m *testing.M) {
 	completionTimeout = 10 * time.Second
 	if server := os.Getenv("CLI_TEST_SERVER"); server != "" {
 		os.Exit(Run(context.Background(), Options{
-			Server: server, In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Terminal: true, History: os.Getenv("CLI_TEST_HISTORY"),
+			Server:   server,
+			In:       os.Stdin,
+			Out:      os.Stdout,
+			Err:      os.Stderr,
+			Terminal: true,
+			History:  os.Getenv("CLI_TEST_HISTORY"),
 		}))
 	}
 	os.Exit(m.Run())
@@ -227,8 +232,11 @@ func TestControlCharacters(t *testing.T) {
 	x := openTerminal(t, o.Server, "")
 	x.await("(CONNECTED) 0] ")
 	for command, want := range map[string]string{
-		"get /app": `\u001b[31mGröße` + "\ufffd" + `\u0007`, "get -o json /app": `"base64":`, "ls /app": `a\u202eb`,
-		"grep -F [31m /app": "/app: binary", "get /\u202e": `Node does not exist: /\u202e`,
+		"get /app":          `\u001b[31mGröße` + "\ufffd" + `\u0007`,
+		"get -o json /app":  `"base64":`,
+		"ls /app":           `a\u202eb`,
+		"grep -F [31m /app": "/app: binary",
+		"get /\u202e":       `Node does not exist: /\u202e`,
 	} {
 		x.send(command + "\r")
 		x.await(want)

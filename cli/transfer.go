@@ -19,25 +19,44 @@ import (
 )
 
 var transferCommands = []command{
-	{name: "export", args: "path [file]", help: "write a subtree as JSON or YAML", min: 1, extension: true, run: export,
+	{
+		name:      "export",
+		args:      "path [file]",
+		help:      "write a subtree as JSON or YAML",
+		min:       1,
+		extension: true,
+		run:       export,
 		flags: []flag{
 			{"format", "json|yaml", "file format (default: that of the file's name, or else JSON)"},
 			{"a", "", "include ACLs"},
 			{"e", "", "include ephemeral nodes"},
-		}},
-	{name: "import", args: "file [path]", help: "create and change nodes as in an export",
-		min: 1, extension: true, run: importTree,
+		},
+	},
+	{
+		name:      "import",
+		args:      "file [path]",
+		help:      "create and change nodes as in an export",
+		min:       1,
+		extension: true,
+		run:       importTree,
 		flags: []flag{
 			{"n", "", "only print the changes"},
 			{"d", "", "delete nodes that are not in the file"},
-		}},
-	{name: "diff", args: "path [path2]", help: "compare two subtrees, or a subtree with an export",
-		min: 1, extension: true, run: diff,
+		},
+	},
+	{
+		name:      "diff",
+		args:      "path [path2]",
+		help:      "compare two subtrees, or a subtree with an export",
+		min:       1,
+		extension: true,
+		run:       diff,
 		flags: []flag{
 			{"f", "file", "compare with an export"},
 			{"server", "host:port,…", "compare with a subtree on another server"},
 			{"a", "", "also compare ACLs"},
-		}},
+		},
+	},
 }
 
 // content is what export, import and diff read of a node.
@@ -73,7 +92,7 @@ func readSubtree(ctx context.Context, c *client.Client, root string, acl, epheme
 		}
 		level = level[:0:0]
 		for _, n := range found {
-			if n == nil || n.path != root && isSystemPath(c.Root(), n.path) {
+			if n == nil || (n.path != root && isSystemPath(c.Root(), n.path)) {
 				continue
 			}
 			if ephemeral := n.stat.EphemeralOwner != 0; !ephemeral || ephemerals {

@@ -14,29 +14,52 @@ import (
 )
 
 var treeCommands = []command{
-	{name: "tree", args: "[path]", help: "show the subtree", extension: true, run: tree,
-		flags: []flag{depthFlag, {"s", "", "print the size of the data"}}},
-	{name: "find", args: "[path]", help: "list the nodes of a subtree that meet all conditions",
-		extension: true, run: find,
+	{
+		name:      "tree",
+		args:      "[path]",
+		help:      "show the subtree",
+		extension: true,
+		run:       tree,
+		flags:     []flag{depthFlag, {"s", "", "print the size of the data"}},
+	},
+	{
+		name:      "find",
+		args:      "[path]",
+		help:      "list the nodes of a subtree that meet all conditions",
+		extension: true,
+		run:       find,
 		flags: []flag{
 			depthFlag,
 			{"name", "glob", "the name matches this pattern"},
 			{"type", "p|e", "only persistent or only ephemeral nodes"},
 			{"min", "bytes", "at least this much data"},
 			{"empty", "", "no data and no children"},
-		}},
-	{name: "grep", args: "pattern [path]", help: "search the data of a subtree for a regular expression", min: 1, extension: true, run: grep,
+		},
+	},
+	{
+		name:      "grep",
+		args:      "pattern [path]",
+		help:      "search the data of a subtree for a regular expression",
+		min:       1,
+		extension: true,
+		run:       grep,
 		flags: []flag{
 			{"i", "", "ignore case"},
 			{"F", "", "the pattern is plain text"},
 			{"l", "", "print only paths"},
 			depthFlag,
-		}},
-	{name: "du", args: "[path]", help: "print the number of bytes and nodes in subtrees",
-		extension: true, run: du,
+		},
+	},
+	{
+		name:      "du",
+		args:      "[path]",
+		help:      "print the number of bytes and nodes in subtrees",
+		extension: true,
+		run:       du,
 		flags: []flag{
 			{"d", "depth", "number of levels to print (default 1); 0 prints only the total"},
-		}},
+		},
+	},
 }
 
 var depthFlag = flag{"d", "depth", "maximum number of levels"}

@@ -12,11 +12,22 @@ import (
 )
 
 var watchCommands = []command{
-	{name: "addWatch", args: "path", help: "set a persistent watch", min: 1, run: addWatch,
+	{
+		name: "addWatch",
+		args: "path",
+		help: "set a persistent watch",
+		min:  1,
+		run:  addWatch,
 		flags: []flag{
 			{"m", "mode", "PERSISTENT, or PERSISTENT_RECURSIVE for the whole subtree (default)"},
-		}},
-	{name: "removewatches", args: "path", help: "remove this session's watches on a node", min: 1, run: removeWatches,
+		},
+	},
+	{
+		name: "removewatches",
+		args: "path",
+		help: "remove this session's watches on a node",
+		min:  1,
+		run:  removeWatches,
 		flags: []flag{
 			{"c", "", "child watches"},
 			{"d", "", "data watches"},
@@ -24,13 +35,20 @@ var watchCommands = []command{
 			{"r", "", "persistent recursive watches"},
 			{"a", "", "all watches (default)"},
 			{"l", "", "also forget them if no server can be reached"},
-		}},
-	{name: "watch", args: "path", help: "print the events at and below a node, until Ctrl-C",
-		min: 1, extension: true, run: watch,
+		},
+	},
+	{
+		name:      "watch",
+		args:      "path",
+		help:      "print the events at and below a node, until Ctrl-C",
+		min:       1,
+		extension: true,
+		run:       watch,
 		flags: []flag{
 			{"n", "count", "stop after this many events"},
 			{"d", "", "also print the data of changed nodes"},
-		}},
+		},
+	},
 }
 
 func addWatch(ctx context.Context, k *call) error {
@@ -139,7 +157,9 @@ func inSubtree(path, root string) bool {
 }
 
 var eventWords = map[proto.EventType]string{
-	proto.EventNodeCreated: "created", proto.EventNodeDeleted: "deleted", proto.EventNodeDataChanged: "changed",
+	proto.EventNodeCreated:         "created",
+	proto.EventNodeDeleted:         "deleted",
+	proto.EventNodeDataChanged:     "changed",
 	proto.EventNodeChildrenChanged: "children",
 }
 

@@ -11,7 +11,7 @@ import (
 
 	"zebu/internal/client"
 	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/mirror"
 	"zebu/proto"
 	"zebu/server/servertest"
@@ -253,19 +253,17 @@ func TestFollowDeletes(t *testing.T) {
 			go func() { done <- m.Follow(ctx, 0) }()
 			await := func(want ...string) {
 				t.Helper()
-				var got []string
-				for deadline := time.After(20 * time.Second); !slices.Equal(got, want); {
-					if got = tree(t, b, "/d"); slices.Equal(got, want) {
-						return
-					}
+				wait.NoError(t, "the copy", func() error {
 					select {
-					case <-time.After(10 * time.Millisecond):
 					case err := <-done:
-						t.Fatal(err)
-					case <-deadline:
-						t.Fatalf("%q, want %q", got, want)
+						t.Fatalf("Follow has ended: %v", err)
+					default:
 					}
-				}
+					if got := tree(t, b, "/d"); !slices.Equal(got, want) {
+						return fmt.Errorf("%q, want %q", got, want)
+					}
+					return nil
+				})
 			}
 			if all {
 				await("/d/a=1", "/d/a/b=2", "/d/c=3")
@@ -283,13 +281,13 @@ func TestFollowDeletes(t *testing.T) {
 				await("/d/a=again", "/d/a/deep=1", "/d/a/deep/er=2")
 			} else {
 				await("/d/a=again", "/d/a/deep=1", "/d/a/deep/er=2", "/d/c=3", "/d/c/late=10", "/d/c/own=9", "/d/x=8")
-				peertest.Poll(t, time.Minute, "attempt to delete /d/c", func() bool { return m.Progress().Kept > 0 })
+				wait.Until(t, "attempt to delete /d/c", func() bool { return m.Progress().Kept > 0 })
 			}
 			cancel()
 			if err := <-done; err != nil {
 				t.Error(err)
 			}
-			if p := m.Progress(); !p.Following || p.Failed > 0 || !all && p.Kept != 1 {
+			if p := m.Progress(); !p.Following || p.Failed > 0 || (!all && p.Kept != 1) {
 				t.Errorf("%+v", p)
 			}
 		})
@@ -304,9 +302,9 @@ func TestFollowDryRun(t *testing.T) {
 		defer cancel()
 		done := make(chan error, 1)
 		go func() { done <- m.Follow(ctx, 0) }()
-		peertest.Poll(t, time.Minute, "first pass", func() bool { return m.Progress().Following })
+		wait.Until(t, "first pass", func() bool { return m.Progress().Following })
 		createNodes(t, c, "/s/a=1")
-		peertest.Poll(t, time.Minute, "new node", func() bool { return m.Progress().Created > 0 })
+		wait.Until(t, "new node", func() bool { return m.Progress().Created > 0 })
 		cancel()
 		return <-done
 	}

@@ -102,7 +102,10 @@ func (e *etcdStore) do(ctx context.Context, f func(context.Context) error) error
 		}
 		switch {
 		case code == codes.Unavailable, code == codes.DeadlineExceeded, errors.Is(err, context.DeadlineExceeded):
-			if time.Now().After(deadline) || !sleep.For(ctx, 200*time.Millisecond) {
+			if time.Now().After(deadline) {
+				return err
+			}
+			if !sleep.For(ctx, 200*time.Millisecond) {
 				return err
 			}
 		case code == codes.Unknown, code == codes.Canceled, code == codes.Unauthenticated:
@@ -222,7 +225,8 @@ func (e *etcdStore) write(ctx context.Context, changes []change) ([]failure, err
 		size, n := 0, 0
 		for n < len(changes) && len(ops) < etcdOps {
 			ch := &changes[n]
-			if size += ch.size(); len(ops) > 0 && (size > batchBytes || seen[ch.path]) {
+			size += ch.size()
+			if len(ops) > 0 && (size > batchBytes || seen[ch.path]) {
 				break
 			}
 			seen[ch.path] = true

@@ -69,7 +69,8 @@ func (p pattern) match(names []string) (whole, descend bool) {
 		return true, true
 	}
 	if p[0] == "**" {
-		if whole, _ = p[1:].match(names); whole {
+		whole, _ = p[1:].match(names)
+		if whole {
 			return true, true
 		}
 		if len(names) == 0 {

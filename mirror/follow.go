@@ -101,7 +101,8 @@ func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
 		var visits []*visit
 		for _, path := range batch {
 			selected, _ := m.filter.selects(path)
-			if selected && (path == "/" || !m.src.reserved(path) && !m.dst.reserved(path)) {
+			reserved := path != "/" && (m.src.reserved(path) || m.dst.reserved(path))
+			if selected && !reserved {
 				visits = append(visits, &visit{path: path, selected: true, changed: true})
 			}
 		}
@@ -111,7 +112,8 @@ func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
 		var writes []change
 		for _, v := range visits {
 			m.count.changes.Add(1)
-			if v.err == nil && (v.src == nil || v.src.ephemeral && !m.o.Ephemerals) {
+			absent := v.src == nil || (v.src.ephemeral && !m.o.Ephemerals)
+			if v.err == nil && absent {
 				gone, err := m.planDeletion(ctx, v)
 				if err != nil {
 					return m.contextCause(ctx, err)
@@ -146,7 +148,7 @@ func (m *Mirror) planDeletion(ctx context.Context, v *visit) ([]change, error) {
 		return nil, nil
 	case m.o.Delete:
 		return m.planExtraSubtree(ctx, v.path)
-	case !copied || v.dst.ephemeral && !m.o.Destination.Etcd:
+	case !copied, v.dst.ephemeral && !m.o.Destination.Etcd:
 		return nil, nil
 	}
 	return []change{{kind: remove, path: v.path}}, nil

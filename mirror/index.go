@@ -97,7 +97,8 @@ func (x *index) lookup(path string) (key bool, children []string) {
 	defer x.mu.Unlock()
 	e := x.root
 	for _, name := range names(path) {
-		if e = e.children[name]; e == nil {
+		e = e.children[name]
+		if e == nil {
 			return false, nil
 		}
 	}

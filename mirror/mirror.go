@@ -196,10 +196,23 @@ func (m *Mirror) Close() {
 func (m *Mirror) Progress() Progress {
 	c := &m.count
 	p := Progress{
-		Total: c.total.Load(), Visited: c.visited.Load(), Created: c.created.Load(), Updated: c.updated.Load(), ACLs: c.acls.Load(),
-		Deleted: c.deleted.Load(), Bytes: c.bytes.Load(), Ephemerals: c.ephemerals.Load(), Unmappable: c.unmappable.Load(),
-		Sequential: c.sequential.Load(), Extra: c.extra.Load(), Kept: c.kept.Load(), Failed: c.failed.Load(),
-		Differences: c.differences.Load(), Passes: c.passes.Load(), Changes: c.changes.Load(), Following: c.following.Load(),
+		Total:       c.total.Load(),
+		Visited:     c.visited.Load(),
+		Created:     c.created.Load(),
+		Updated:     c.updated.Load(),
+		ACLs:        c.acls.Load(),
+		Deleted:     c.deleted.Load(),
+		Bytes:       c.bytes.Load(),
+		Ephemerals:  c.ephemerals.Load(),
+		Unmappable:  c.unmappable.Load(),
+		Sequential:  c.sequential.Load(),
+		Extra:       c.extra.Load(),
+		Kept:        c.kept.Load(),
+		Failed:      c.failed.Load(),
+		Differences: c.differences.Load(),
+		Passes:      c.passes.Load(),
+		Changes:     c.changes.Load(),
+		Following:   c.following.Load(),
 	}
 	pending, lag := m.queue.backlog()
 	p.Pending, p.LagMillis = pending, lag.Milliseconds()
@@ -396,7 +409,8 @@ func (m *Mirror) startBatch(ctx context.Context, visits []*visit) (*writer, erro
 		return w, nil
 	}
 	w.done.Go(func() {
-		if w.err = m.commit(ctx, changes); w.err == nil {
+		w.err = m.commit(ctx, changes)
+		if w.err == nil {
 			w.err = m.commit(ctx, removals)
 		}
 	})

@@ -42,7 +42,7 @@ func (m *Mirror) plan(v *visit) (changes []change, extra []string) {
 	}
 	own := m.known[v.path]
 	m.recordSourceNode(v)
-	if !v.selected || v.path == "/" && m.dst.reserved("/") {
+	if !v.selected || (v.path == "/" && m.dst.reserved("/")) {
 		return nil, extra
 	}
 	m.count.bytes.Add(int64(len(s.data)))
@@ -64,7 +64,8 @@ func (m *Mirror) plan(v *visit) (changes []change, extra []string) {
 		m.fail(v.path, errEphemeral)
 		return nil, nil
 	}
-	if !bytes.Equal(s.data, d.data) || !m.emptyIsNull && (s.data == nil) != (d.data == nil) {
+	nullDiffers := !m.emptyIsNull && (s.data == nil) != (d.data == nil)
+	if !bytes.Equal(s.data, d.data) || nullDiffers {
 		changes = append(changes, change{kind: setData, path: v.path, data: s.data})
 	}
 	if m.o.ACL != ACLSkip && !sameACL(acl, d.acl) {
@@ -139,7 +140,7 @@ func (m *Mirror) childVisits(v *visit) []*visit {
 	for _, name := range v.src.children {
 		path := client.Join(v.path, name)
 		selected, descend := m.filter.selects(path)
-		if !selected && !descend || m.src.reserved(path) || m.dst.reserved(path) {
+		if (!selected && !descend) || m.src.reserved(path) || m.dst.reserved(path) {
 			continue
 		}
 		list = append(list, &visit{path: path, selected: selected, missingAtDst: !exists[name]})
@@ -190,7 +191,8 @@ func (m *Mirror) planExtraSubtree(ctx context.Context, path string) ([]change, e
 				continue
 			}
 			selected, descend := m.filter.selects(v.path)
-			if selected && !v.dst.noKey && (!v.dst.ephemeral || m.o.Destination.Etcd && m.o.Ephemerals) {
+			includeLeased := m.o.Destination.Etcd && m.o.Ephemerals
+			if selected && !v.dst.noKey && (!v.dst.ephemeral || includeLeased) {
 				found = append(found, change{kind: remove, path: v.path})
 			}
 			if !selected && !descend {

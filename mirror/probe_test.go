@@ -98,7 +98,7 @@ func TestProbe(t *testing.T) {
 	} {
 		reached, err := probe(c.ctx, c.servers, nil)
 		var connectErr *ConnectError
-		if reached != c.reached || errors.As(err, &connectErr) != (c.want != "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if reached != c.reached || errors.As(err, &connectErr) != (c.want != "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%v: reached %v, %v; want %v, %s", c.servers, reached, err, c.reached, c.want)
 		}
 	}

@@ -112,7 +112,8 @@ func parseEtcd(l Location, s, rest string) (Location, error) {
 		hosts = hosts[i+1:]
 	}
 	for h := range strings.SplitSeq(hosts, ",") {
-		if h = strings.TrimSpace(h); h == "" {
+		h = strings.TrimSpace(h)
+		if h == "" {
 			continue
 		}
 		if !strings.Contains(strings.TrimLeft(h[strings.LastIndexByte(h, ']')+1:], " "), ":") {

@@ -28,7 +28,9 @@ func TestParseLocation(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: %+v, %v, want %+v", s, got, err, want)
 		}
-		if scheme, _, given := strings.Cut(s, "://"); given && !strings.HasPrefix(got.String(), scheme+"://") || strings.Contains(got.String(), "joe") {
+		scheme, _, given := strings.Cut(s, "://")
+		otherScheme := given && !strings.HasPrefix(got.String(), scheme+"://")
+		if otherScheme || strings.Contains(got.String(), "joe") {
 			t.Errorf("%s is shown as %v", s, got)
 		}
 	}
@@ -66,7 +68,7 @@ func TestRelative(t *testing.T) {
 		{"/", "/", "/"}, {"/", "/a", "/a"}, {"/a", "/a", "/"}, {"/a", "/a/b/c", "/b/c"}, {"/a", "/ab", ""}, {"/a", "/b", ""}, {"/a/b", "/a", ""},
 	} {
 		got, ok := relative(c.root, c.path)
-		if ok != (c.want != "") || ok && (got != c.want || join(c.root, got) != c.path) {
+		if ok != (c.want != "") || (ok && (got != c.want || join(c.root, got) != c.path)) {
 			t.Errorf("%s below %s: %q %v", c.path, c.root, got, ok)
 		}
 	}

@@ -71,7 +71,9 @@ func openZK(ctx context.Context, l Location, auths []Auth, reconnectTimeout time
 // connect opens a session and adds the identities.
 func (z *zkStore) connect(ctx context.Context) (*client.Client, error) {
 	c, err := client.New(client.Options{
-		Servers: z.servers, ReconnectTimeout: z.reconnectTimeout, Dial: z.dial,
+		Servers:          z.servers,
+		ReconnectTimeout: z.reconnectTimeout,
+		Dial:             z.dial,
 	})
 	if err != nil {
 		return nil, err
@@ -167,7 +169,10 @@ func (z *zkStore) renew(ctx context.Context, old *client.Client) error {
 			}
 			z.closeSession(c)
 		}
-		if !errors.Is(err, proto.ErrConnectionLoss) || time.Now().After(deadline) || !sleep.For(ctx, time.Second) {
+		if !errors.Is(err, proto.ErrConnectionLoss) || time.Now().After(deadline) {
+			return err
+		}
+		if !sleep.For(ctx, time.Second) {
 			return err
 		}
 	}
@@ -305,7 +310,8 @@ func (z *zkStore) write(ctx context.Context, changes []change) ([]failure, error
 				break
 			}
 			size += ch.size()
-			if n++; ch.kind == setACL {
+			n++
+			if ch.kind == setACL {
 				acls = append(acls, *ch)
 				continue
 			}
@@ -446,8 +452,10 @@ func (z *zkStore) renewLoop(ctx context.Context) {
 				return
 			}
 		}
-		if z.renew(ctx, c) != nil && !sleep.For(ctx, time.Second) {
-			return
+		if err := z.renew(ctx, c); err != nil {
+			if !sleep.For(ctx, time.Second) {
+				return
+			}
 		}
 	}
 }

@@ -18,7 +18,7 @@ import (
 
 func checkError(t *testing.T, err error, want string) {
 	t.Helper()
-	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+	if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 		t.Fatalf("error %v, want %q", err, want)
 	}
 }

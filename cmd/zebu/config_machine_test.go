@@ -67,8 +67,13 @@ func TestCheckBeforeStart(t *testing.T) {
 		want  string
 		code  int // exit code of the start
 	}{
-		{name: "JAAS file", files: map[string]string{"jaas.conf": "Server { a.B mandatory; };"}, flag: "-Djava.security.auth.login.config=DIR/jaas.conf",
-			want: `jaas.conf:1: "mandatory" is no flag`, code: exit.Invalid},
+		{
+			name:  "JAAS file",
+			files: map[string]string{"jaas.conf": "Server { a.B mandatory; };"},
+			flag:  "-Djava.security.auth.login.config=DIR/jaas.conf",
+			want:  `jaas.conf:1: "mandatory" is no flag`,
+			code:  exit.Invalid,
+		},
 		{name: "no JAAS file", flag: "-Djava.security.auth.login.config=DIR/jaas.conf", want: "cannot be read: no such file", code: exit.Invalid},
 		{name: "certificate", cfg: "etcd.clientPort=PORT\netcd.certFile=DIR/c\netcd.keyFile=DIR/k\n", want: "etcd.certFile=DIR/c: expected a PEM file", code: exit.Invalid},
 		{name: "tokens", cfg: "etcd.clientPort=PORT\netcd.authToken=paper\n", want: "etcd.authToken=paper: ", code: exit.Invalid},
@@ -82,8 +87,13 @@ func TestCheckBeforeStart(t *testing.T) {
 		{name: "epochs", files: map[string]string{"data/myid": "1", "data/version-2/acceptedEpoch": "1", "data/version-2/currentEpoch": "2"}, cfg: member, want: "acceptedEpoch is 1, but must be at least currentEpoch, 2", code: exit.DataDir},
 		{name: "no acceptedEpoch", files: map[string]string{"data/myid": "1", "data/version-2/currentEpoch": "5"}, cfg: member, want: "acceptedEpoch is 0, but must be at least currentEpoch, 5", code: exit.DataDir},
 		{name: "etcd keys lost", files: map[string]string{"data/version-2/etcdBegun": ""}, cfg: "etcd.clientPort=PORT\n", want: "the etcd key space is incomplete: open DIR/data/version-2/etcd/CURRENT: no such file", code: exit.DataDir},
-		{name: "etcd keys damaged", files: map[string]string{"data/version-2/etcdBegun": "", "data/version-2/etcd/CURRENT": "0 0\n", "data/version-2/etcd/0/MANIFEST": "x"},
-			cfg: "etcd.clientPort=PORT\n", want: "the etcd key space is incomplete: ", code: exit.DataDir},
+		{
+			name:  "etcd keys damaged",
+			files: map[string]string{"data/version-2/etcdBegun": "", "data/version-2/etcd/CURRENT": "0 0\n", "data/version-2/etcd/0/MANIFEST": "x"},
+			cfg:   "etcd.clientPort=PORT\n",
+			want:  "the etcd key space is incomplete: ",
+			code:  exit.DataDir,
+		},
 		{name: "address", cfg: "clientPortAddress=192.0.2.1\n", want: "clientPort=CLIENT: 192.0.2.1:CLIENT cannot be opened: cannot assign requested address", code: exit.Port},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -20,7 +20,10 @@ func TestCheckCertificates(t *testing.T) {
 	now := time.Now()
 	good := dir(certstest.Member(t, root, loopback))
 	expiring := dir(certstest.Issue(t, root, ca.Request{
-		Name: "m", Hosts: []string{loopback}, NotBefore: now.AddDate(-1, 0, 0), NotAfter: now.AddDate(0, 0, 20),
+		Name:      "m",
+		Hosts:     []string{loopback},
+		NotBefore: now.AddDate(-1, 0, 0),
+		NotAfter:  now.AddDate(0, 0, 20),
 	}))
 	onlyServer := dir(certstest.Server(t, root, loopback))
 	other := certstest.Authority(t, "other")

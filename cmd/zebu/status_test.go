@@ -73,7 +73,8 @@ func TestStatusWatch(t *testing.T) {
 		select {
 		case <-seen:
 		case err := <-done:
-			if ended = true; err != nil {
+			ended = true
+			if err != nil {
 				t.Errorf("ended with %v", err)
 			}
 		}
@@ -83,7 +84,9 @@ func TestStatusWatch(t *testing.T) {
 func TestStatusShowsExpiry(t *testing.T) {
 	root := certstest.Authority(t, "root")
 	own := certstest.Issue(t, root, ca.Request{
-		Name: "zk", Hosts: []string{loopback}, NotAfter: time.Now().Add(84 * time.Hour),
+		Name:     "zk",
+		Hosts:    []string{loopback},
+		NotAfter: time.Now().Add(84 * time.Hour),
 	})
 	files := certstest.Dir(t, certstest.Client(t, root, "joe"), root)
 	for mntr, want := range map[string]string{

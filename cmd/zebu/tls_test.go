@@ -45,12 +45,14 @@ func TestStatusTLS(t *testing.T) {
 	if code != exit.Unexpected || !strings.Contains(out, "set --cert") {
 		t.Errorf("no certificate: exit code %d: %s", code, out)
 	}
-	if out, code = runStatus(t, addr, "--key", cacert); code != exit.Invalid {
+	out, code = runStatus(t, addr, "--key", cacert)
+	if code != exit.Invalid {
 		t.Errorf("a key alone: exit code %d: %s", code, out)
 	}
 	t.Setenv("CLIENT_JVMFLAGS", "-Dzookeeper.client.secure=true "+
 		"-Dzookeeper.ssl.keyStore.location="+files+" -Dzookeeper.ssl.trustStore.location="+files)
-	if out, code = runStatus(t, addr); code != 0 || !strings.Contains(out, "standalone") {
+	out, code = runStatus(t, addr)
+	if code != 0 || !strings.Contains(out, "standalone") {
 		t.Errorf("properties: exit code %d: %s", code, out)
 	}
 }

@@ -21,7 +21,8 @@ func startForKeys(t *testing.T) *clientv3.Client {
 	startServer(t, 1, fmt.Sprintf("admin.enableServer=false\nclientPortAddress=127.0.0.1\nclientPort=%d\n"+
 		"etcd.clientPortAddress=127.0.0.1\netcd.clientPort=%d\n", base, base+1)).Await(t, "etcdctl")
 	c, err := clientv3.New(clientv3.Config{
-		Endpoints: []string{fmt.Sprint("127.0.0.1:", base+1)}, Logger: zap.NewNop(),
+		Endpoints: []string{fmt.Sprint("127.0.0.1:", base+1)},
+		Logger:    zap.NewNop(),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -38,7 +38,8 @@ func (s recordedScreen) Show() {
 	cells, width, _ := s.GetContents()
 	var text []byte
 	for i, c := range cells {
-		if text = append(text, c.Bytes...); (i+1)%width == 0 {
+		text = append(text, c.Bytes...)
+		if (i+1)%width == 0 {
 			text = append(text, '\n')
 		}
 	}
@@ -211,7 +212,9 @@ func TestTopOnTerminal(t *testing.T) {
 
 func TestTopUsage(t *testing.T) {
 	for flag, want := range map[string]string{
-		"--interval=1s": "not a terminal", "--interval=0": "at least", "--auth=x": "SCHEME:",
+		"--interval=1s": "not a terminal",
+		"--interval=0":  "at least",
+		"--auth=x":      "SCHEME:",
 	} {
 		root := newRootCommand()
 		root.SetArgs([]string{"top", tooltest.UnusedAddr(t), flag})

@@ -24,7 +24,8 @@ func ParseServers(s string) (servers []string, root string, err error) {
 		}
 	}
 	for _, h := range strings.Split(hosts, ",") {
-		if h = strings.TrimSpace(h); h == "" {
+		h = strings.TrimSpace(h)
+		if h == "" {
 			continue
 		}
 		addr, err := address(h)
@@ -87,7 +88,9 @@ func checkPath(p string) error {
 		}
 	}
 	for _, r := range p {
-		if r <= 0x1f || r >= 0x7f && r <= 0x9f || r >= 0xd800 && r <= 0xf8ff || r >= 0xfff0 {
+		control := r <= 0x1f || (r >= 0x7f && r <= 0x9f)
+		reserved := (r >= 0xd800 && r <= 0xf8ff) || r >= 0xfff0
+		if control || reserved {
 			return fmt.Errorf("path %q has the character %U, which is not allowed", p, r)
 		}
 	}

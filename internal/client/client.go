@@ -146,9 +146,16 @@ func New(o Options) (*Client, error) {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	s := &session{
-		o: o, servers: servers, root: root, stop: stop, timeout: o.Timeout,
-		requests: make(chan *request), events: make(chan Event, eventCapacity),
-		done: make(chan struct{}), changed: make(chan struct{}), passwd: make([]byte, 16),
+		o:        o,
+		servers:  servers,
+		root:     root,
+		stop:     stop,
+		timeout:  o.Timeout,
+		requests: make(chan *request),
+		events:   make(chan Event, eventCapacity),
+		done:     make(chan struct{}),
+		changed:  make(chan struct{}),
+		passwd:   make([]byte, 16),
 	}
 	go s.run(ctx)
 	return &Client{session: s, root: root}, nil
@@ -240,7 +247,7 @@ func finalError(s State) error {
 // ignores changes of a final state, and a lost connection after Close.
 func (s *session) setState(ctx context.Context, to State) {
 	s.mu.Lock()
-	if s.state == to || !s.state.Alive() || s.closing && to == Connecting {
+	if s.state == to || !s.state.Alive() || (s.closing && to == Connecting) {
 		s.mu.Unlock()
 		return
 	}

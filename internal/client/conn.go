@@ -175,8 +175,12 @@ func (c *conn) handshake(limit time.Duration) (readOnly bool, err error) {
 	s := c.s
 	s.mu.Lock()
 	req := proto.ConnectRequest{
-		LastZxidSeen: s.lastZxid, Timeout: int32(s.o.Timeout.Milliseconds()), SessionID: s.id, Passwd: s.passwd,
-		ReadOnly: s.o.ReadOnly, HasReadOnly: true,
+		LastZxidSeen: s.lastZxid,
+		Timeout:      int32(s.o.Timeout.Milliseconds()),
+		SessionID:    s.id,
+		Passwd:       s.passwd,
+		ReadOnly:     s.o.ReadOnly,
+		HasReadOnly:  true,
 	}
 	s.mu.Unlock()
 	if err := c.nc.SetDeadline(time.Now().Add(limit)); err != nil {
@@ -194,7 +198,8 @@ func (c *conn) handshake(limit time.Duration) (readOnly bool, err error) {
 	}
 	d := proto.NewDecoder(body)
 	var resp proto.ConnectResponse
-	if resp.Decode(&d); d.Err() != nil {
+	resp.Decode(&d)
+	if d.Err() != nil {
 		return false, fmt.Errorf("not a ZooKeeper server: %w", d.Err())
 	}
 	if resp.Timeout <= 0 {
@@ -244,13 +249,17 @@ func (c *conn) restoreRequests() []byte {
 	for i := range s.auths {
 		p := s.auths[i]
 		b = append(b, packet(proto.XidAuth, proto.OpAuth, p.Append(nil))...)
-		c.auths = append(c.auths, pendingRequest{r: &request{op: proto.OpAuth, done: make(chan reply, 1), onReply: func(s *session, e proto.ErrCode) {
-			if e != proto.OK { // this server refuses the identity: continue without it
-				s.auths = slices.DeleteFunc(s.auths, func(a proto.AuthPacket) bool {
-					return a.Scheme == p.Scheme && bytes.Equal(a.Auth, p.Auth)
-				})
-			}
-		}}})
+		c.auths = append(c.auths, pendingRequest{r: &request{
+			op:   proto.OpAuth,
+			done: make(chan reply, 1),
+			onReply: func(s *session, e proto.ErrCode) {
+				if e != proto.OK { // this server refuses the identity: continue without it
+					s.auths = slices.DeleteFunc(s.auths, func(a proto.AuthPacket) bool {
+						return a.Scheme == p.Scheme && bytes.Equal(a.Auth, p.Auth)
+					})
+				}
+			},
+		}})
 	}
 	return append(b, s.watches.setWatchesRequests(s.lastZxid)...)
 }
@@ -339,7 +348,8 @@ func (c *conn) read(ctx context.Context) error {
 		}
 		d := proto.NewDecoder(body)
 		var h proto.ReplyHeader
-		if h.Decode(&d); d.Err() != nil {
+		h.Decode(&d)
+		if d.Err() != nil {
 			return d.Err()
 		}
 		if err := c.dispatch(ctx, h, &d); err != nil {
@@ -355,7 +365,8 @@ func (c *conn) dispatch(ctx context.Context, h proto.ReplyHeader, d *proto.Decod
 		return nil
 	case proto.XidWatcherEvent:
 		var e proto.WatcherEvent
-		if e.Decode(d); d.Err() != nil {
+		e.Decode(d)
+		if d.Err() != nil {
 			return d.Err()
 		}
 		c.s.handleEvent(ctx, e, h.Zxid)
@@ -366,7 +377,7 @@ func (c *conn) dispatch(ctx context.Context, h proto.ReplyHeader, d *proto.Decod
 	if h.Xid == proto.XidAuth {
 		queue = &c.auths
 	}
-	if len(*queue) == 0 || h.Xid != proto.XidAuth && (*queue)[0].xid != h.Xid {
+	if len(*queue) == 0 || (h.Xid != proto.XidAuth && (*queue)[0].xid != h.Xid) {
 		c.mu.Unlock()
 		return errOutOfOrder
 	}

@@ -260,7 +260,8 @@ func FuzzDecodeReply(f *testing.F) {
 		case 3:
 			d := proto.NewDecoder(body)
 			var e proto.WatcherEvent
-			if e.Decode(&d); d.Err() == nil {
+			e.Decode(&d)
+			if d.Err() == nil {
 				var w watches
 				w.add(dataWatch, e.Path)
 				w.removeTriggered(e)

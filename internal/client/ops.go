@@ -37,7 +37,8 @@ func (s *session) do(ctx context.Context, r *request, in appender, out decoder) 
 		return err
 	}
 	d := proto.NewDecoder(body)
-	if out.Decode(&d); d.Err() != nil {
+	out.Decode(&d)
+	if d.Err() != nil {
 		return fmt.Errorf("reply to %v: %w", r.op, d.Err())
 	}
 	return nil
@@ -102,7 +103,8 @@ func multiError(reply []byte) error {
 	d := proto.NewDecoder(reply)
 	for {
 		var h proto.MultiHeader
-		if h.Decode(&d); d.Err() != nil {
+		h.Decode(&d)
+		if d.Err() != nil {
 			return fmt.Errorf("reply to multi: %w", d.Err())
 		}
 		if h.Done || h.Op != proto.OpError { // all results of a failed multi have OpError
@@ -237,11 +239,15 @@ func (c *Client) WhoAmI(ctx context.Context) ([]proto.ClientInfo, error) {
 // without the identity.
 func (c *Client) AddAuth(ctx context.Context, scheme string, auth []byte) error {
 	p := proto.AuthPacket{Scheme: scheme, Auth: auth}
-	r := &request{op: proto.OpAuth, idempotent: true, onReply: func(s *session, e proto.ErrCode) {
-		if e == proto.OK {
-			s.auths = append(s.auths, p)
-		}
-	}}
+	r := &request{
+		op:         proto.OpAuth,
+		idempotent: true,
+		onReply: func(s *session, e proto.ErrCode) {
+			if e == proto.OK {
+				s.auths = append(s.auths, p)
+			}
+		},
+	}
 	return c.do(ctx, r, &p, nil)
 }
 
@@ -267,11 +273,14 @@ func (c *Client) RemoveWatches(ctx context.Context, path string, t proto.Watcher
 	if !known {
 		return proto.ErrNoWatcher
 	}
-	r := &request{op: proto.OpRemoveWatches, onReply: func(s *session, e proto.ErrCode) {
-		if e == proto.OK {
-			s.removeWatches(t, p)
-		}
-	}}
+	r := &request{
+		op: proto.OpRemoveWatches,
+		onReply: func(s *session, e proto.ErrCode) {
+			if e == proto.OK {
+				s.removeWatches(t, p)
+			}
+		},
+	}
 	err := c.doOnPath(ctx, path, r, &proto.PathWatcherType{Path: p, Type: t}, nil)
 	var code proto.ErrCode
 	if local && err != nil && !errors.As(err, &code) {
@@ -312,7 +321,10 @@ func (c *Client) Reconfig(ctx context.Context, r Reconfig) ([]byte, proto.Stat, 
 		return []byte(s)
 	}
 	in := &proto.ReconfigRequest{
-		JoiningServers: null(r.Joining), LeavingServers: null(r.Leaving), NewMembers: null(r.Members), CurConfigID: r.Version,
+		JoiningServers: null(r.Joining),
+		LeavingServers: null(r.Leaving),
+		NewMembers:     null(r.Members),
+		CurConfigID:    r.Version,
 	}
 	var out proto.GetDataResponse
 	err := c.do(ctx, &request{op: proto.OpReconfig}, in, &out)

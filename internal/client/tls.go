@@ -168,9 +168,13 @@ func TLSFromProperties(properties map[string]string) (*TLS, error) {
 	names, given := properties[sslPrefix+"hostnameVerification"]
 	return &TLS{
 		Options: certs.Options{
-			KeyPrefix: sslPrefix, KeyStore: storeOf(properties, "keyStore"), TrustStore: storeOf(properties, "trustStore"),
-			Protocols: protocols, CipherSuites: splitList(properties[sslPrefix+"ciphersuites"]),
-			CRL: is(sslPrefix + "crl"), OCSP: is(sslPrefix + "ocsp"),
+			KeyPrefix:    sslPrefix,
+			KeyStore:     storeOf(properties, "keyStore"),
+			TrustStore:   storeOf(properties, "trustStore"),
+			Protocols:    protocols,
+			CipherSuites: splitList(properties[sslPrefix+"ciphersuites"]),
+			CRL:          is(sslPrefix + "crl"),
+			OCSP:         is(sslPrefix + "ocsp"),
 		},
 		AnyName: given && !strings.EqualFold(names, "true"),
 	}, nil

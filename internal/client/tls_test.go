@@ -60,8 +60,9 @@ func TestTLS(t *testing.T) {
 	numeric := strings.Replace(s.addr, "localhost", "127.0.0.1", 1)
 	cert, key := filepath.Join(s.client, ca.CertFile), filepath.Join(s.client, ca.KeyFile)
 	properties := map[string]string{
-		"zookeeper.client.secure": "True", "zookeeper.ssl.trustStore.location": s.client,
-		"zookeeper.ssl.keyStore.location": s.client,
+		"zookeeper.client.secure":           "True",
+		"zookeeper.ssl.trustStore.location": s.client,
+		"zookeeper.ssl.keyStore.location":   s.client,
 	}
 	anyName := maps.Clone(properties)
 	anyName["zookeeper.ssl.hostnameVerification"] = "false"

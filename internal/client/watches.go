@@ -113,8 +113,12 @@ func (w *watches) setWatchesRequests(last proto.Zxid) []byte {
 			out = append(out, packet(proto.XidSetWatches, proto.OpSetWatches, r.Append(nil))...)
 		} else {
 			r := proto.SetWatches2{
-				RelativeZxid: last, DataWatches: lists[0], ExistWatches: lists[1], ChildWatches: lists[2],
-				PersistentWatches: lists[3], PersistentRecursiveWatches: lists[4],
+				RelativeZxid:               last,
+				DataWatches:                lists[0],
+				ExistWatches:               lists[1],
+				ChildWatches:               lists[2],
+				PersistentWatches:          lists[3],
+				PersistentRecursiveWatches: lists[4],
 			}
 			out = append(out, packet(proto.XidSetWatches, proto.OpSetWatches2, r.Append(nil))...)
 		}
@@ -122,7 +126,8 @@ func (w *watches) setWatchesRequests(last proto.Zxid) []byte {
 	}
 	for k := range w.kinds {
 		for _, p := range slices.Sorted(maps.Keys(w.kinds[k])) {
-			if size += len(p) + 4; size > maxSetWatchesBytes {
+			size += len(p) + 4
+			if size > maxSetWatchesBytes {
 				flush()
 				size = len(p) + 4
 			}

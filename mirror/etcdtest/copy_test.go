@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/internal/client"
+	"zebu/internal/dev/wait"
 	"zebu/mirror"
 	"zebu/proto"
 	"zebu/server/servertest"
@@ -307,31 +308,15 @@ func TestFollow(t *testing.T) {
 				}
 			}
 		}
-		await(t, func() bool {
+		wait.NoError(t, "both copies", func() error {
 			// If a key is deleted but has keys below it, the node must remain, without data.
-			return sameKeys(want, nodes(t, z, "/b")) && sameKeys(want, keys(t, e, "/c"))
-		}, func() string {
-			return fmt.Sprintf("want %q\nzebu %q\netcd %q", want, nodes(t, z, "/b"), keys(t, e, "/c"))
+			inZebu, inEtcd := nodes(t, z, "/b"), keys(t, e, "/c")
+			if !maps.Equal(want, inZebu) || !maps.Equal(want, inEtcd) {
+				return fmt.Errorf("want %q\nzebu %q\netcd %q", want, inZebu, inEtcd)
+			}
+			return nil
 		})
 	}
 	cancel()
 	running.Wait()
-}
-
-func sameKeys(a, b map[string]string) bool { return maps.Equal(a, b) }
-
-// await waits until f returns true.
-func await(t *testing.T, f func() bool, seen func() string) {
-	t.Helper()
-	deadline := time.NewTimer(30 * time.Second)
-	defer deadline.Stop()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !f() {
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatal(seen())
-		}
-	}
 }

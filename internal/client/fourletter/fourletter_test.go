@@ -113,9 +113,17 @@ Proposal sizes last/min/max: 88/48/88
 
 func TestParseSummary(t *testing.T) {
 	want := Summary{
-		Version: "3.9.5-293c895a8d966a3ecb92872be4a1daf87d725da2, built on 2026-02-11 20:18 UTC",
-		Mode:    status.Leader, Zxid: proto.MakeZxid(1, 6), LatencyMin: 1, LatencyAvg: 5.1667, LatencyMax: 16,
-		Received: 12, Sent: 13, Connections: 2, Outstanding: 3, Nodes: 10,
+		Version:     "3.9.5-293c895a8d966a3ecb92872be4a1daf87d725da2, built on 2026-02-11 20:18 UTC",
+		Mode:        status.Leader,
+		Zxid:        proto.MakeZxid(1, 6),
+		LatencyMin:  1,
+		LatencyAvg:  5.1667,
+		LatencyMax:  16,
+		Received:    12,
+		Sent:        13,
+		Connections: 2,
+		Outstanding: 3,
+		Nodes:       10,
 	}
 	stat := strings.Replace(leaderSrvr, "Latency", "Clients:\n /127.0.0.1:46310[1](queued=0,recved=6,sent=6)\n\nLatency", 1)
 	for name, text := range map[string]string{"srvr": leaderSrvr, "stat": stat} {

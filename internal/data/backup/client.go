@@ -62,7 +62,7 @@ func NewClient(o ClientOptions) (*Client, error) {
 		}
 		u, err := url.Parse(strings.TrimSuffix(full, "/"))
 		if err != nil || u.Hostname() == "" || u.Path+u.RawQuery != "" ||
-			u.Scheme != "http" && u.Scheme != "https" {
+			(u.Scheme != "http" && u.Scheme != "https") {
 			return nil, fmt.Errorf("server %q: expected [https://]HOST[:PORT] of an AdminServer", server)
 		}
 		host := net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), defaultPort))
@@ -102,7 +102,9 @@ func (c *Client) do(ctx context.Context, q call, read func(*frameReader) error) 
 
 func (c *Client) open(ctx context.Context, q call) (io.ReadCloser, error) {
 	query := url.Values{
-		"zxid": {q.after.Zxid.String()}, "txn": {q.after.Txn}, "token": {q.after.Token},
+		"zxid":   {q.after.Zxid.String()},
+		"txn":    {q.after.Txn},
+		"token":  {q.after.Token},
 		"follow": {strconv.FormatBool(q.follow)},
 	}
 	target := q.server + Path + q.route + "?" + query.Encode()

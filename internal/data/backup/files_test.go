@@ -41,7 +41,10 @@ func logStream(t *testing.T, end proto.Zxid, txns ...proto.Zxid) []byte {
 	w := NewWriter(&b)
 	for _, z := range txns {
 		hdr := proto.TxnHeader{
-			ClientID: proto.SessionID(z), Zxid: z, Time: proto.Millis(z * 1000), Type: proto.OpCreateSession,
+			ClientID: proto.SessionID(z),
+			Zxid:     z,
+			Time:     proto.Millis(z * 1000),
+			Type:     proto.OpCreateSession,
 		}
 		must(t, w.Txn(proto.AppendInt32(hdr.Append(nil), 1000)))
 	}
@@ -115,8 +118,10 @@ func TestLogKeepsOnlyConfirmedTransactions(t *testing.T) {
 	}
 	long := logStream(t, 5000, many...)
 	for name, stream := range map[string][]byte{
-		"no position": long[:len(long)-1], "gap": logStream(t, 5, 3, 5),
-		"repetition": logStream(t, 3, 2, 3), "missing end": logStream(t, 4, 3),
+		"no position": long[:len(long)-1],
+		"gap":         logStream(t, 5, 3, 5),
+		"repetition":  logStream(t, 3, 2, 3),
+		"missing end": logStream(t, 4, 3),
 	} {
 		if appendLog(b, stream) == nil {
 			t.Errorf("%s: accepted", name)

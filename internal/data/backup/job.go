@@ -179,7 +179,8 @@ func (j *Job) step(ctx context.Context) error {
 // acceptsGap reports whether to take a snapshot now, after this many servers lacked the log.
 func (j *Job) acceptsGap(asked int) bool {
 	if j.started && asked < len(j.Client.servers) {
-		if j.misses++; j.misses < gapAttempts {
+		j.misses++
+		if j.misses < gapAttempts {
 			return false
 		}
 	}

@@ -71,7 +71,8 @@ func receiveGroup(r *frameReader, w *Writer, m Manifest) (Manifest, error) {
 // decodeTxn decodes a frame that must contain the transaction after prev.
 func decodeTxn(kind byte, txn []byte, prev proto.Zxid) (hdr proto.TxnHeader, body []byte, err error) {
 	d := proto.NewDecoder(txn)
-	if hdr.Decode(&d); kind != kindTxn || d.Err() != nil {
+	hdr.Decode(&d)
+	if kind != kindTxn || d.Err() != nil {
 		return hdr, nil, unexpectedFrame(kind, txn)
 	}
 	if !storage.Follows(prev, hdr.Zxid) {

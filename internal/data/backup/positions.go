@@ -110,7 +110,8 @@ func (s *positions) checkSameEnsemble(b *Backup) error {
 // serving returns the servers that serve clients and do not lag behind b, which may be nil.
 func (s *positions) serving(b *Backup) ([]serverPosition, error) {
 	list := slices.DeleteFunc(slices.Clone(s.answers), func(a serverPosition) bool {
-		return !a.Serving || b != nil && a.Zxid < b.Last.Zxid
+		lags := b != nil && a.Zxid < b.Last.Zxid
+		return !a.Serving || lags
 	})
 	if len(list) == 0 {
 		return nil, errors.Join(errNoLeader, s.failures)

@@ -35,7 +35,9 @@ func TestCheckSameEnsemble(t *testing.T) {
 func TestCurrentEpochNeedsQuorum(t *testing.T) {
 	first := member(1, 5, threeMembers, Same)
 	for second, want := range map[serverPosition]bool{
-		first: false, member(2, 0, threeMembers, Unknown): false, member(2, 4, threeMembers, Unknown): true,
+		first:                               false,
+		member(2, 0, threeMembers, Unknown): false,
+		member(2, 4, threeMembers, Unknown): true,
 	} {
 		if got := (&positions{answers: []serverPosition{first, second}}).hasLatestEpoch(); got != want {
 			t.Errorf("with server %d at %v: %v", second.Server, second.Zxid, got)

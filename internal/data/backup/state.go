@@ -36,10 +36,14 @@ func (d *Dir) Load(ctx context.Context, t Target, progress Progress) (*State, er
 	if err := b.checkSnapshot(ctx, progress); err != nil {
 		return nil, err
 	}
-	s := &State{Backup: b, Time: b.First.Time, rep: replica.New(replica.Options{
-		Etcd:  true,
-		Znode: znode.Options{ExtendedTypes: b.Last.ExtendedTypes, Emulate353TTL: b.Last.Emulate353TTL},
-	})}
+	s := &State{
+		Backup: b,
+		Time:   b.First.Time,
+		rep: replica.New(replica.Options{
+			Etcd:  true,
+			Znode: znode.Options{ExtendedTypes: b.Last.ExtendedTypes, Emulate353TTL: b.Last.Emulate353TTL},
+		}),
+	}
 	if s.keys, err = newKeySpace(); err != nil {
 		return nil, err
 	}
@@ -140,8 +144,12 @@ func (s *State) Counts() (Counts, error) {
 	tree, store := s.rep.Tree(), s.keys.store
 	all, err := store.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, CountOnly: true})
 	return Counts{
-		Znodes: tree.NodeCount(), Ephemerals: tree.EphemeralCount(), Sessions: s.rep.Sessions().Len(),
-		Leases: store.NumLeases(), Keys: all.GetCount(), Revision: store.Revision(),
+		Znodes:     tree.NodeCount(),
+		Ephemerals: tree.EphemeralCount(),
+		Sessions:   s.rep.Sessions().Len(),
+		Leases:     store.NumLeases(),
+		Keys:       all.GetCount(),
+		Revision:   store.Revision(),
 	}, err
 }
 

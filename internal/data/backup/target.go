@@ -17,7 +17,9 @@ func (t Target) endsAt(z proto.Zxid) bool { return t.Zxid != nil && *t.Zxid == z
 
 // excludes reports whether a transaction is after the target.
 func (t Target) excludes(hdr *proto.TxnHeader) bool {
-	return t.Zxid != nil && hdr.Zxid > *t.Zxid || t.Time != nil && int64(hdr.Time) > t.Time.UnixMilli()
+	afterZxid := t.Zxid != nil && hdr.Zxid > *t.Zxid
+	afterTime := t.Time != nil && int64(hdr.Time) > t.Time.UnixMilli()
+	return afterZxid || afterTime
 }
 
 // find returns the backup for a target. A log can continue beyond the next snapshot, so the newest

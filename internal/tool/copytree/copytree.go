@@ -118,8 +118,12 @@ type Summary struct {
 // finish prints the summary and returns the error with its exit code.
 func (j *Job) finish(ctx context.Context, done mirror.Progress, err error) error {
 	s := Summary{
-		Mode: j.mode(), Source: j.Options.Source.String(), Destination: j.Options.Destination.String(), Result: "done",
-		ElapsedMS: time.Since(j.start).Milliseconds(), Progress: done,
+		Mode:        j.mode(),
+		Source:      j.Options.Source.String(),
+		Destination: j.Options.Destination.String(),
+		Result:      "done",
+		ElapsedMS:   time.Since(j.start).Milliseconds(),
+		Progress:    done,
 	}
 	code := 0
 	switch {

@@ -41,7 +41,8 @@ func ParseCredentials(side string, l *mirror.Location, auths []string, t mirror.
 			return nil, fmt.Errorf("--%s-auth: etcd accepts only one user", side)
 		}
 		var ok bool
-		if l.User, l.Password, ok = strings.Cut(text, ":"); !ok || l.User == "" || l.Password == "" {
+		l.User, l.Password, ok = strings.Cut(text, ":")
+		if !ok || l.User == "" || l.Password == "" {
 			return nil, fmt.Errorf("--%s-auth: expected USER:PASSWORD for etcd", side)
 		}
 	}

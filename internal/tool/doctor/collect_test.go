@@ -21,8 +21,11 @@ func TestCollect(t *testing.T) {
 	e.AwaitServing(1, 2)
 	e.Digests.Poll() // the test can end before the first periodic poll
 	owner := Collector{
-		Dial: new(net.Dialer).DialContext, Timeout: time.Minute, MaxNodes: 100, Progress: func(int) {},
-		Auth: []connect.Auth{{Scheme: "digest", Credentials: "owner:secret"}},
+		Dial:     new(net.Dialer).DialContext,
+		Timeout:  time.Minute,
+		MaxNodes: 100,
+		Progress: func(int) {},
+		Auth:     []connect.Auth{{Scheme: "digest", Credentials: "owner:secret"}},
 	}
 	session, err := owner.connect(t.Context(), e.Member(1).Addr())
 	if err != nil {

@@ -37,7 +37,11 @@ func healthy(t *testing.T) *State {
 	state := &State{Named: 3, HasConfig: true, tree: &tree{}}
 	for i, mode := range []status.Mode{status.Leader, status.Follower, status.Follower} {
 		state.Servers = append(state.Servers, &Server{
-			Addr: "abc"[i : i+1], Version: "3.9.5", Mode: mode, members: voters(3), clock: &clockOffset{},
+			Addr:        "abc"[i : i+1],
+			Version:     "3.9.5",
+			Mode:        mode,
+			members:     voters(3),
+			clock:       &clockOffset{},
 			metrics:     fourletter.ParseMonitor(recorded(t, string(mode)+"/mntr")),
 			settings:    fourletter.ParseConfig(recorded(t, string(mode)+"/conf")),
 			connections: parseConnections(recorded(t, "cons")),

@@ -45,7 +45,10 @@ func newState(e *statusreport.Report) *State {
 			continue
 		}
 		server := &Server{
-			Addr: s.Address, Version: statusreport.ShortVersion(s.Version), Mode: s.Role, Zxid: s.LastZxid,
+			Addr:        s.Address,
+			Version:     statusreport.ShortVersion(s.Version),
+			Mode:        s.Role,
+			Zxid:        s.LastZxid,
 			Outstanding: *s.Outstanding,
 		}
 		if s.Lag != nil {

@@ -121,7 +121,8 @@ func (all *findings) checkLimits(s *Server) {
 		all.add(manyFiles, "%s has %d of %d files open", s.Addr, used, limit)
 	}
 	used = s.metric("etcd_mvcc_db_total_size_in_use_in_bytes")
-	if limit = s.metric("etcd_server_quota_backend_bytes"); nearLimit(used, limit) {
+	limit = s.metric("etcd_server_quota_backend_bytes")
+	if nearLimit(used, limit) {
 		all.add(etcdQuota, "the etcd keys of %s take %d%% of their quota", s.Addr, used*100/limit)
 	}
 	limit, _ = s.settings.Int("maxClientCnxns")

@@ -109,8 +109,16 @@ func (d *snapshotDumper) AddNode(path string, data []byte, aclID int64, st *prot
 		path = "/"
 	}
 	v := nodeEntry{
-		Path: path, ACLID: aclID, Czxid: st.Czxid.String(), Mzxid: st.Mzxid.String(), Pzxid: st.Pzxid.String(),
-		Ctime: st.Ctime, Mtime: st.Mtime, Version: st.Version, Cversion: st.Cversion, Aversion: st.Aversion,
+		Path:     path,
+		ACLID:    aclID,
+		Czxid:    st.Czxid.String(),
+		Mzxid:    st.Mzxid.String(),
+		Pzxid:    st.Pzxid.String(),
+		Ctime:    st.Ctime,
+		Mtime:    st.Mtime,
+		Version:  st.Version,
+		Cversion: st.Cversion,
+		Aversion: st.Aversion,
 	}
 	if data != nil {
 		n := len(data)

@@ -75,7 +75,8 @@ func SnapshotSummary(w io.Writer, file, path string, depth int) error {
 
 // writeSummary prints a node and its descendants, down to the given depth.
 func (n *sizedNode) writeSummary(b *strings.Builder, level, depth int) {
-	if len(n.children) == 0 || depth > 0 && level > depth {
+	tooDeep := depth > 0 && level > depth
+	if len(n.children) == 0 || tooDeep {
 		return
 	}
 	indent, path := strings.Repeat("--", level), n.path

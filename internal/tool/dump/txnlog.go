@@ -93,12 +93,17 @@ func decodeTxn(rec *storage.Record, data bool) *txnEntry {
 	h := &rec.Header
 	d := proto.NewDecoder(rec.Body)
 	v := &txnEntry{
-		Zxid: h.Zxid.String(), Time: time.UnixMilli(int64(h.Time)).UTC(), Session: h.ClientID.String(), Cxid: h.Cxid,
-		opEntry: decodeOp(h.Type, &d, data), Offset: rec.Offset,
+		Zxid:    h.Zxid.String(),
+		Time:    time.UnixMilli(int64(h.Time)).UTC(),
+		Session: h.ClientID.String(),
+		Cxid:    h.Cxid,
+		opEntry: decodeOp(h.Type, &d, data),
+		Offset:  rec.Offset,
 	}
 	if d.Err() == nil && d.Remaining() > 0 {
 		var digest proto.TxnDigest
-		if digest.Decode(&d); d.Err() == nil {
+		digest.Decode(&d)
+		if d.Err() == nil {
 			v.Digest = fmt.Sprintf("%#x", digest.TreeDigest)
 		}
 	}

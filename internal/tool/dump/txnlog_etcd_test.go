@@ -69,7 +69,8 @@ func TestTxnlogDumpEtcd(t *testing.T) {
 	name := etcdLog(t,
 		put("/a/b", "hello"), leased, put("bin\xff", ""), alices, &pb.DeleteRangeRequest{Key: []byte("a"), RangeEnd: []byte{0}},
 		&pb.TxnRequest{
-			Compare: []*pb.Compare{{Key: []byte("k")}}, Success: []*pb.RequestOp{putOp("k", "new")},
+			Compare: []*pb.Compare{{Key: []byte("k")}},
+			Success: []*pb.RequestOp{putOp("k", "new")},
 			Failure: []*pb.RequestOp{
 				{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("x")}}},
 				{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: []*pb.RequestOp{putOp("n", "")}}}},

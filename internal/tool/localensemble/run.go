@@ -55,8 +55,12 @@ type pollResult struct {
 
 func newEnsemble(l *layout, command func(config string) *exec.Cmd, out io.Writer) *ensemble {
 	e := &ensemble{
-		layout: l, command: command, out: out, stopTimeout: stopTimeout,
-		exits: make(chan processExit, l.size()), pollResults: make(chan pollResult),
+		layout:      l,
+		command:     command,
+		out:         out,
+		stopTimeout: stopTimeout,
+		exits:       make(chan processExit, l.size()),
+		pollResults: make(chan pollResult),
 	}
 	for id := 1; id <= l.size(); id++ {
 		e.members = append(e.members, &member{id: id, address: l.address(id), config: l.config(id), log: l.log(id)})
@@ -253,7 +257,7 @@ func (e *ensemble) runMemberCommand(verb, which string) error {
 // find returns the server with the given number, or the leader.
 func (e *ensemble) find(which string) (*member, error) {
 	for _, m := range e.members {
-		if which == strconv.Itoa(m.id) || which == "leader" && m.seen.role == status.Leader {
+		if which == strconv.Itoa(m.id) || (which == "leader" && m.seen.role == status.Leader) {
 			return m, nil
 		}
 	}

@@ -23,7 +23,8 @@ func (l *layout) clientCerts() string       { return filepath.Join(l.dir, "clien
 func (l *layout) hasCerts() bool {
 	usable := func(dir string, role certs.Role) bool {
 		o := certs.Options{
-			Role: role, KeyStore: certs.Store{Location: dir},
+			Role:       role,
+			KeyStore:   certs.Store{Location: dir},
 			TrustStore: certs.Store{Location: l.clientCerts()},
 		}
 		chain, _ := certs.CheckChain(o, o)
@@ -57,7 +58,8 @@ func (l *layout) writeCerts() error {
 		}
 	}
 	return issue(l.clientCerts(), ca.Request{
-		Name: "client", Purposes: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		Name:     "client",
+		Purposes: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	})
 }
 
@@ -81,7 +83,9 @@ etcd.trustedCAFile=DIR/ca.crt
 func (l *layout) clientTLS() *client.TLSSettings {
 	file := func(name string) string { return filepath.Join(l.clientCerts(), name) }
 	return &client.TLSSettings{
-		CACert: file(ca.TrustFile), Cert: file(ca.CertFile), Key: file(ca.KeyFile),
+		CACert: file(ca.TrustFile),
+		Cert:   file(ca.CertFile),
+		Key:    file(ca.KeyFile),
 	}
 }
 

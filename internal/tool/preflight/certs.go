@@ -151,7 +151,10 @@ func (r *certReport) apply(c *conf.Config) (errs []error) {
 		case slices.Contains(r.problems[:i], f): // several ports use the same store
 		case f.Warning:
 			c.Warn(conf.Warning{
-				Source: c.SourceOf(f.Key), Key: f.Key, Message: f.Text, Severity: conf.Serious,
+				Source:   c.SourceOf(f.Key),
+				Key:      f.Key,
+				Message:  f.Text,
+				Severity: conf.Serious,
 			})
 		default:
 			errs = append(errs, c.Fault(f.Key, f.Text))
@@ -183,7 +186,8 @@ func etcdCerts(c *conf.Config) certs.Options {
 	return certs.Options{
 		Link: "etcd API",
 		Keys: map[string]string{
-			"keyStore.location": "etcd.certFile", "trustStore.location": "etcd.trustedCAFile",
+			"keyStore.location":   "etcd.certFile",
+			"trustStore.location": "etcd.trustedCAFile",
 		},
 		KeyStore:   certs.Store{Location: c.Etcd.CertFile, KeyLocation: c.Etcd.KeyFile},
 		TrustStore: certs.Store{Location: c.Etcd.TrustedCAFile},

@@ -128,8 +128,12 @@ type cursor int
 // move moves the cursor in a list of n rows, and reports whether e is a key for that.
 func (c *cursor) move(e *tcell.EventKey, n int) bool {
 	step, ok := map[tcell.Key]int{
-		tcell.KeyUp: -1, tcell.KeyDown: 1, tcell.KeyPgUp: -10, tcell.KeyPgDn: 10,
-		tcell.KeyHome: -n, tcell.KeyEnd: n,
+		tcell.KeyUp:   -1,
+		tcell.KeyDown: 1,
+		tcell.KeyPgUp: -10,
+		tcell.KeyPgDn: 10,
+		tcell.KeyHome: -n,
+		tcell.KeyEnd:  n,
 	}[e.Key()]
 	*c = cursor(max(0, min(n-1, int(*c)+step)))
 	return ok

@@ -17,8 +17,9 @@ const (
 )
 
 var changeNames = map[proto.EventType]string{
-	proto.EventNodeCreated: "created", proto.EventNodeDataChanged: "changed",
-	proto.EventNodeDeleted: "deleted",
+	proto.EventNodeCreated:     "created",
+	proto.EventNodeDataChanged: "changed",
+	proto.EventNodeDeleted:     "deleted",
 }
 
 // changesView shows the events of a recursive watch, which exists only while the view is shown.
@@ -50,7 +51,8 @@ func (v *changesView) follow(t *tasks, s *client.Client) error {
 		case <-t.ctx.Done():
 			return nil
 		case e, open := <-s.Events():
-			if !open || e.Path == "" && e.State != client.Connected {
+			disconnected := e.Path == "" && e.State != client.Connected
+			if !open || disconnected {
 				return proto.ErrConnectionLoss
 			}
 			if name := changeNames[e.Type]; name != "" {

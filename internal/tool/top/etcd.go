@@ -78,9 +78,11 @@ func (e *Etcd) scanKeys(ctx context.Context, sc *scan, prefix, text, after strin
 	return e.withConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		for {
 			resp, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{
-				Key:      []byte(max(prefix, after+"\x00")),
-				RangeEnd: []byte(clientv3.GetPrefixRangeEnd(prefix)),
-				KeysOnly: true, Serializable: true, Limit: keysPerRequest,
+				Key:          []byte(max(prefix, after+"\x00")),
+				RangeEnd:     []byte(clientv3.GetPrefixRangeEnd(prefix)),
+				KeysOnly:     true,
+				Serializable: true,
+				Limit:        keysPerRequest,
 			})
 			if err != nil {
 				return err

@@ -36,7 +36,8 @@ func (f *EtcdFlags) Resolve(timeout time.Duration) (*Etcd, error) {
 		return nil, fmt.Errorf("--etcd-user: %w", err)
 	}
 	var ok bool
-	if e.User, e.Password, ok = strings.Cut(user, ":"); f.User != "" && (!ok || e.User == "") {
+	e.User, e.Password, ok = strings.Cut(user, ":")
+	if f.User != "" && (!ok || e.User == "") {
 		return nil, errors.New("--etcd-user: expected USER:PASSWORD")
 	}
 	e.Transport, err = f.transport(secure)

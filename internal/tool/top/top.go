@@ -102,10 +102,15 @@ type app struct {
 // Run draws on an initialised screen until the user quits or ctx ends.
 func Run(ctx context.Context, screen tcell.Screen, o Options) {
 	ensemble := new(ensembleView)
-	a := &app{Options: o, updates: make(chan func()), cancelView: func() {}, views: []view{
-		ensemble, &sessionsView{ensemble: ensemble}, &znodesView{path: "/"}, new(changesView),
-		&watchesView{ensemble: ensemble}, &keysView{etcd: o.Etcd},
-	}}
+	a := &app{
+		Options:    o,
+		updates:    make(chan func()),
+		cancelView: func() {},
+		views: []view{
+			ensemble, &sessionsView{ensemble: ensemble}, &znodesView{path: "/"}, new(changesView),
+			&watchesView{ensemble: ensemble}, &keysView{etcd: o.Etcd},
+		},
+	}
 	defer a.group.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -19,10 +19,13 @@ func restarted() *ensembleView {
 		zxid       proto.Zxid
 		count, sum int64
 	}{{1, 10, 10}, {9, 30, 70}, {1 << 32, 2, 2}, {1 << 32, 2, 2}} {
-		v.add(Sample{Time: time.Unix(int64(2*i), 0), Servers: []Server{{
-			Summary: &fourletter.Summary{Zxid: s.zxid, Received: s.count},
-			Monitor: fourletter.Values{"cnt_fsynctime": fmt.Sprint(s.count), "sum_fsynctime": fmt.Sprint(s.sum)},
-		}}})
+		v.add(Sample{
+			Time: time.Unix(int64(2*i), 0),
+			Servers: []Server{{
+				Summary: &fourletter.Summary{Zxid: s.zxid, Received: s.count},
+				Monitor: fourletter.Values{"cnt_fsynctime": fmt.Sprint(s.count), "sum_fsynctime": fmt.Sprint(s.sum)},
+			}},
+		})
 	}
 	return v
 }
@@ -30,7 +33,10 @@ func restarted() *ensembleView {
 func TestSeries(t *testing.T) {
 	v := restarted()
 	for name, want := range map[string]string{
-		"requests": "[10 NaN 0]", "all writes": "[4 NaN 0]", "fsync": "[3 NaN NaN]", "stage log": "[]",
+		"requests":   "[10 NaN 0]",
+		"all writes": "[4 NaN 0]",
+		"fsync":      "[3 NaN NaN]",
+		"stage log":  "[]",
 	} {
 		if got := fmt.Sprint(v.history[seriesKey{name: name}]); got != want {
 			t.Errorf("%s: %s, want %s", name, got, want)
@@ -48,8 +54,11 @@ func TestSmallScreens(t *testing.T) {
 	ensemble, names := restarted(), []string{"a", "b", "c"}
 	a := &app{views: []view{
 		ensemble,
-		&sessionsView{ensemble: ensemble, conns: parseCons(" /[::1]:1[1](sid=0x1)\n"),
-			ephemerals: parseEphemerals("0x1:\n\t/a\n")},
+		&sessionsView{
+			ensemble:   ensemble,
+			conns:      parseCons(" /[::1]:1[1](sid=0x1)\n"),
+			ephemerals: parseEphemerals("0x1:\n\t/a\n"),
+		},
 		&znodesView{node: &node{data: make([]byte, 500), children: names}, matches: names, selected: 2},
 		&changesView{rows: []row{{plain, names}}},
 		&watchesView{addr: "a", names: names, groups: map[string][]string{"a": names}},
@@ -68,7 +77,10 @@ func TestSmallScreens(t *testing.T) {
 
 func TestDataLines(t *testing.T) {
 	for data, want := range map[string]string{
-		"[1]": "[|  1|]", "日本語です": "日本語|です", "ab\x1bc": `ab\u00|1bc`, "a\n\nb": "a||b",
+		"[1]":     "[|  1|]",
+		"日本語です":   "日本語|です",
+		"ab\x1bc": `ab\u00|1bc`,
+		"a\n\nb":  "a||b",
 	} {
 		if got := strings.Join(dataLines([]byte(data), automatic, 6), "|"); got != want {
 			t.Errorf("%q: %s, want %s", data, got, want)
@@ -79,7 +91,8 @@ func TestDataLines(t *testing.T) {
 func TestManyWatchesAreNotListedAtOnce(t *testing.T) {
 	v := &watchesView{ensemble: restarted()}
 	v.ensemble.last.Servers[0].Monitor["watch_count"] = fmt.Sprint(maxListedWatches + 1)
-	if v.start(nil); v.loading {
+	v.start(nil)
+	if v.loading {
 		t.Error("the view asks the server")
 	}
 }

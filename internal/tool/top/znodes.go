@@ -40,10 +40,12 @@ type node struct {
 
 func loadNode(ctx context.Context, s *client.Client, path string) *node {
 	n := new(node)
-	if n.data, n.stat, n.err = s.Get(ctx, path, false); n.err != nil {
+	n.data, n.stat, n.err = s.Get(ctx, path, false)
+	if n.err != nil {
 		return n
 	}
-	if n.acl, _, n.err = s.ACL(ctx, path); n.err != nil {
+	n.acl, _, n.err = s.ACL(ctx, path)
+	if n.err != nil {
 		return n
 	}
 	n.children, _, n.err = s.Children(ctx, path, false)
