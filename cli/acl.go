@@ -145,9 +145,9 @@ func aclsOf(acl []proto.ACL) []aclJSON {
 	return out
 }
 
-func getACL(ctx context.Context, k *call) error {
-	path := k.args[0]
-	acl, s, err := k.c.ACL(ctx, path)
+func getACL(ctx context.Context, c *call) error {
+	path := c.args[0]
+	acl, s, err := c.zk.ACL(ctx, path)
 	if err != nil {
 		return withPath(path, err)
 	}
@@ -160,58 +160,58 @@ func getACL(ctx context.Context, k *call) error {
 		ACL  []aclJSON `json:"acl"`
 		Stat *statJSON `json:"stat,omitempty"`
 	}{Path: path, ACL: aclsOf(acl)}
-	if k.has("s") {
+	if c.has("s") {
 		v.Stat = statOf(s)
 		b.WriteString(statText(s))
 	}
-	return k.emit(v, b.String())
+	return c.emit(v, b.String())
 }
 
-func setACL(ctx context.Context, k *call) error {
-	path := k.args[0]
-	acl, err := parseACL(k.args[1])
+func setACL(ctx context.Context, c *call) error {
+	path := c.args[0]
+	acl, err := parseACL(c.args[1])
 	if err != nil {
 		return err
 	}
-	version, err := k.version()
+	version, err := c.version()
 	if err != nil {
 		return err
 	}
-	if k.has("R") {
-		return k.walk(ctx, path, walkOptions{}, func(n *node) error {
-			_, err := k.c.SetACL(ctx, n.path, acl, version)
+	if c.has("R") {
+		return c.walk(ctx, path, walkOptions{}, func(n *node) error {
+			_, err := c.zk.SetACL(ctx, n.path, acl, version)
 			if isNoNode(err) && n.path != path {
 				return nil
 			}
 			return withPath(n.path, err)
 		})
 	}
-	s, err := k.c.SetACL(ctx, path, acl, version)
+	s, err := c.zk.SetACL(ctx, path, acl, version)
 	if err != nil {
 		return withPath(path, err)
 	}
-	if k.json {
-		return k.emit(nodeJSON{Path: path, Stat: statOf(s)}, "")
+	if c.json {
+		return c.emit(nodeJSON{Path: path, Stat: statOf(s)}, "")
 	}
-	return k.emitWithStat(nodeJSON{Path: path}, "", s)
+	return c.emitWithStat(nodeJSON{Path: path}, "", s)
 }
 
-func addAuth(ctx context.Context, k *call) error {
+func addAuth(ctx context.Context, c *call) error {
 	var credentials []byte
-	if len(k.args) > 1 {
-		credentials = []byte(k.args[1])
+	if len(c.args) > 1 {
+		credentials = []byte(c.args[1])
 	}
-	if err := k.c.AddAuth(ctx, k.args[0], credentials); err != nil {
+	if err := c.zk.AddAuth(ctx, c.args[0], credentials); err != nil {
 		return withPath("", err)
 	}
-	if k.json {
-		return k.emit(map[string]string{"scheme": k.args[0]}, "")
+	if c.json {
+		return c.emit(map[string]string{"scheme": c.args[0]}, "")
 	}
 	return nil
 }
 
-func whoAmI(ctx context.Context, k *call) error {
-	infos, err := k.c.WhoAmI(ctx)
+func whoAmI(ctx context.Context, c *call) error {
+	infos, err := c.zk.WhoAmI(ctx)
 	if err != nil {
 		return withPath("", err)
 	}
@@ -221,9 +221,9 @@ func whoAmI(ctx context.Context, k *call) error {
 	}
 	list := make([]identity, len(infos))
 	text := "Auth scheme: User\n"
-	for i, c := range infos {
-		list[i] = identity{c.AuthScheme, c.User}
-		text += c.AuthScheme + ": " + c.User + "\n"
+	for i, info := range infos {
+		list[i] = identity{info.AuthScheme, info.User}
+		text += info.AuthScheme + ": " + info.User + "\n"
 	}
-	return k.emit(list, text)
+	return c.emit(list, text)
 }

@@ -92,32 +92,32 @@ func suggestCommand(name string) string {
 }
 
 // help prints the list of commands, or one command with its flags.
-func help(_ context.Context, k *call) error {
+func help(_ context.Context, c *call) error {
 	var b strings.Builder
-	if len(k.args) > 0 {
-		c := commands[k.args[0]]
-		if now, ok := oldNames[k.args[0]]; ok {
-			c = commands[now.words[0]]
+	if len(c.args) > 0 {
+		entry := commands[c.args[0]]
+		if now, ok := oldNames[c.args[0]]; ok {
+			entry = commands[now.words[0]]
 		}
-		if c == nil {
-			return &unknownCommand{k.args[0]}
+		if entry == nil {
+			return &unknownCommand{c.args[0]}
 		}
-		fmt.Fprintf(&b, "%s\n  %s\n", c.synopsis(), c.help)
-		for _, f := range append(slices.Clone(c.flags), outputFlag) {
+		fmt.Fprintf(&b, "%s\n  %s\n", entry.synopsis(), entry.help)
+		for _, f := range append(slices.Clone(entry.flags), outputFlag) {
 			fmt.Fprintf(&b, "  -%-14s %s\n", strings.TrimSpace(f.name+" "+f.value), f.help)
 		}
-		return k.emit(map[string]string{"command": c.name, "usage": c.synopsis(), "help": c.help}, b.String())
+		return c.emit(map[string]string{"command": entry.name, "usage": entry.synopsis(), "help": entry.help}, b.String())
 	}
 	for _, extension := range []bool{false, true} {
 		if extension {
 			b.WriteString("\nNot in zkCli:\n")
 		}
 		for _, n := range commandNames() {
-			if c := commands[n]; c.extension == extension {
-				fmt.Fprintf(&b, "  %-22s %s\n", n, c.help)
+			if entry := commands[n]; entry.extension == extension {
+				fmt.Fprintf(&b, "  %-22s %s\n", n, entry.help)
 			}
 		}
 	}
 	b.WriteString("\nUse help COMMAND to list the flags of a command.\n")
-	return k.emit(commandNames(), b.String())
+	return c.emit(commandNames(), b.String())
 }

@@ -8,4 +8,6 @@
 //
 // Each command is an entry in the table [commands] and a function that takes a [call]. Commands
 // print their results with [call.emit], which takes them both as text and as a value for JSON.
+//
+// This package is a part of the zebu program, and is not meant for other modules.
 package cli

@@ -36,14 +36,14 @@ var ensembleCommands = []command{
 	},
 }
 
-func config(ctx context.Context, k *call) error {
-	data, s, err := k.c.Config(ctx, k.has("w"))
+func config(ctx context.Context, c *call) error {
+	data, s, err := c.zk.Config(ctx, c.has("w"))
 	if err != nil {
 		return withPath("/zookeeper/config", err)
 	}
 	text := string(data)
 	switch {
-	case k.has("c"):
+	case c.has("c"):
 		text = clientConfig(text)
 	case data == nil:
 		text = "null"
@@ -53,11 +53,11 @@ func config(ctx context.Context, k *call) error {
 		Stat   *statJSON `json:"stat,omitempty"`
 	}{Config: text}
 	text += "\n"
-	if k.has("s") {
+	if c.has("s") {
 		v.Stat = statOf(s)
 		text += statText(s)
 	}
-	return k.emit(v, text)
+	return c.emit(v, text)
 }
 
 // clientConfig returns the version of a configuration and the client addresses of its servers.
@@ -82,30 +82,30 @@ func clientConfig(text string) string {
 	return version + " " + strings.Join(addrs, ",")
 }
 
-func reconfig(ctx context.Context, k *call) error {
-	whole, parts := k.has("file") || k.has("members"), k.has("add") || k.has("remove")
+func reconfig(ctx context.Context, c *call) error {
+	whole, parts := c.has("file") || c.has("members"), c.has("add") || c.has("remove")
 	switch {
 	case !whole && !parts:
-		return k.cmd.usageError()
+		return c.cmd.usageError()
 	case whole && parts:
 		return &usageError{"-file and -members name all members and cannot be used together with -add or -remove"}
-	case k.has("file") && k.has("members"):
+	case c.has("file") && c.has("members"):
 		return &usageError{"-file and -members cannot be used together"}
 	}
 	r := client.Reconfig{
-		Joining: strings.ToLower(k.flags["add"]),
-		Leaving: strings.ToLower(k.flags["remove"]),
-		Members: strings.ToLower(k.flags["members"]),
+		Joining: strings.ToLower(c.flags["add"]),
+		Leaving: strings.ToLower(c.flags["remove"]),
+		Members: strings.ToLower(c.flags["members"]),
 		Version: -1,
 	}
-	if v, ok := k.flags["v"]; ok {
+	if v, ok := c.flags["v"]; ok {
 		n, err := strconv.ParseInt(v, 16, 64)
 		if err != nil {
 			return &usageError{"-v must be followed by a long (configuration version)"}
 		}
 		r.Version = n
 	}
-	if file, ok := k.flags["file"]; ok {
+	if file, ok := c.flags["file"]; ok {
 		text, err := os.ReadFile(file)
 		if err == nil {
 			text, err = textfile.Decode(text)
@@ -118,7 +118,7 @@ func reconfig(ctx context.Context, k *call) error {
 			return &usageError{file + " has no line server.N=…"}
 		}
 	}
-	data, s, err := k.c.Reconfig(ctx, r)
+	data, s, err := c.zk.Reconfig(ctx, r)
 	if err != nil {
 		return withPath("", err)
 	}
@@ -127,11 +127,11 @@ func reconfig(ctx context.Context, k *call) error {
 		Config string    `json:"config"`
 		Stat   *statJSON `json:"stat,omitempty"`
 	}{Config: string(data)}
-	if k.has("s") {
+	if c.has("s") {
 		v.Stat = statOf(s)
 		text += statText(s)
 	}
-	return k.emit(v, text)
+	return c.emit(v, text)
 }
 
 // parseMembers returns the server, group and weight lines of a configuration file, joined by

@@ -61,9 +61,9 @@ func encode(doc exportFile, format string) ([]byte, error) {
 
 // tree returns the export as YAML nodes. [textNode] quotes the strings so that every YAML library
 // reads them back unchanged.
-func (doc exportFile) tree() *yaml.Node {
+func (f exportFile) tree() *yaml.Node {
 	nodes := &yaml.Node{Kind: yaml.SequenceNode}
-	for _, n := range doc.Nodes {
+	for _, n := range f.Nodes {
 		fields := []*yaml.Node{textNode("path"), textNode(n.Path)}
 		if n.Data != nil {
 			fields = append(fields, textNode("data"), textNode(*n.Data))
@@ -84,7 +84,7 @@ func (doc exportFile) tree() *yaml.Node {
 		}
 		nodes.Content = append(nodes.Content, mappingNode(fields...))
 	}
-	return mappingNode(textNode("root"), textNode(doc.Root), textNode("nodes"), nodes)
+	return mappingNode(textNode("root"), textNode(f.Root), textNode("nodes"), nodes)
 }
 
 func mappingNode(keysAndValues ...*yaml.Node) *yaml.Node {

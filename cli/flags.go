@@ -100,20 +100,20 @@ func unquote(s string) string {
 
 // number returns the value of a flag as an integer of the given size, or def if the flag is not
 // set.
-func (k *call) number(name string, def int64, bits int) (int64, error) {
-	v, ok := k.flags[name]
+func (c *call) number(name string, def int64, bits int) (int64, error) {
+	v, ok := c.flags[name]
 	if !ok {
 		return def, nil
 	}
 	n, err := strconv.ParseInt(v, 10, bits)
 	if err != nil {
-		return 0, &usageError{"-" + name + " " + v + ": expected a whole number\n" + k.cmd.synopsis()}
+		return 0, &usageError{"-" + name + " " + v + ": expected a whole number\n" + c.cmd.synopsis()}
 	}
 	return n, nil
 }
 
 // version returns the value of -v, or -1, which matches any version.
-func (k *call) version() (int32, error) {
-	n, err := k.number("v", -1, 32)
+func (c *call) version() (int32, error) {
+	n, err := c.number("v", -1, 32)
 	return int32(n), err
 }

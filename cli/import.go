@@ -31,20 +31,20 @@ type importer struct {
 	unconfirmed int
 }
 
-func importTree(ctx context.Context, k *call) error {
-	doc, to, err := k.readExportFile(k.args[0])
+func importTree(ctx context.Context, c *call) error {
+	doc, to, err := c.readExportFile(c.args[0])
 	if err != nil {
 		return err
 	}
 	if n := countMasked(to); n > 0 {
-		k.printInfo("%s an x instead of a password hash, which the server did not show to the export. "+
+		c.printInfo("%s an x instead of a password hash, which the server did not show to the export. "+
 			"These users have no access.", formatCount(n, "ACL has", "ACLs have"))
 	}
-	im := &importer{call: k, root: doc.Root, to: to, done: map[string]int{}}
-	if len(k.args) > 1 {
-		im.root = k.args[1]
+	im := &importer{call: c, root: doc.Root, to: to, done: map[string]int{}}
+	if len(c.args) > 1 {
+		im.root = c.args[1]
 	}
-	im.from, err = readSubtree(ctx, k.c, im.root, true, true)
+	im.from, err = readSubtree(ctx, c.zk, im.root, true, true)
 	if isNoNode(err) {
 		im.from, err = map[string]content{}, nil
 	}
@@ -53,17 +53,17 @@ func importTree(ctx context.Context, k *call) error {
 	}
 	steps := slices.DeleteFunc(differences(im.from, to), func(d difference) bool {
 		// Import keeps ephemeral nodes: the server deletes them when their sessions end.
-		return d.Change == "removed" && (!k.has("d") || im.from[d.Path].ephemeral)
+		return d.Change == "removed" && (!c.has("d") || im.from[d.Path].ephemeral)
 	})
 	if err := im.run(ctx, steps); err != nil {
 		im.reportStopped(len(steps))
 		return err
 	}
 	format := "%d created, %d changed, %d deleted, %d unchanged"
-	if k.has("n") {
+	if c.has("n") {
 		format = "%d to create, %d to change, %d to delete, %d unchanged"
 	}
-	k.printInfo(format, im.done["added"], im.done["changed"], im.done["removed"], len(to)-im.done["added"]-im.done["changed"])
+	c.printInfo(format, im.done["added"], im.done["changed"], im.done["removed"], len(to)-im.done["added"]-im.done["changed"])
 	return nil
 }
 
@@ -90,7 +90,7 @@ func (im *importer) run(ctx context.Context, steps []difference) error {
 		return nil
 	}
 	if len(im.from) == 0 {
-		if err := makeParents(ctx, im.c, im.root); err != nil {
+		if err := makeParents(ctx, im.zk, im.root); err != nil {
 			return err
 		}
 	}
@@ -126,7 +126,7 @@ func (im *importer) size(d difference) int {
 func (im *importer) runBatch(ctx context.Context, steps []difference) error {
 	maybeDone := false // the transaction may have been executed
 	if len(steps) > 1 {
-		err := im.c.Multi(ctx, im.ops(steps))
+		err := im.zk.Multi(ctx, im.ops(steps))
 		if err == nil {
 			return im.setACLs(ctx, steps)
 		}
@@ -200,7 +200,7 @@ func (im *importer) setACLs(ctx context.Context, steps []difference) error {
 		if have, want := im.from[d.Path], im.to[d.Path]; d.Change == "changed" && want.acl != nil && !sameACL(have.acl, want.acl) {
 			group.Go(func() error {
 				path := absolute(im.root, d.Path)
-				_, err := im.c.SetACL(ctx, path, want.acl, client.AnyVersion)
+				_, err := im.zk.SetACL(ctx, path, want.acl, client.AnyVersion)
 				errs[i] = withPath(path, err)
 				return nil
 			})
@@ -228,7 +228,7 @@ func (im *importer) runStep(ctx context.Context, d difference, maybeDone bool) e
 	path, have, want := absolute(im.root, d.Path), im.from[d.Path], im.to[d.Path]
 	switch d.Change {
 	case "removed":
-		err := im.c.Delete(ctx, path, client.AnyVersion)
+		err := im.zk.Delete(ctx, path, client.AnyVersion)
 		if maybeDone && isNoNode(err) {
 			return nil
 		}
@@ -238,26 +238,26 @@ func (im *importer) runStep(ctx context.Context, d difference, maybeDone bool) e
 		if n.ACL == nil {
 			n.ACL = client.OpenACL()
 		}
-		_, _, err := im.c.Create(ctx, n)
+		_, _, err := im.zk.Create(ctx, n)
 		if isNoNode(err) {
-			if err = makeParents(ctx, im.c, path); err == nil {
-				_, _, err = im.c.Create(ctx, n)
+			if err = makeParents(ctx, im.zk, path); err == nil {
+				_, _, err = im.zk.Create(ctx, n)
 			}
 		}
 		if maybeDone && errors.Is(err, proto.ErrNodeExists) {
-			if data, _, gerr := im.c.Get(ctx, path, false); gerr == nil && sameData(data, want.data) {
+			if data, _, gerr := im.zk.Get(ctx, path, false); gerr == nil && sameData(data, want.data) {
 				return nil // the transaction has created it
 			}
 		}
 		return err
 	}
 	if !sameData(have.data, want.data) {
-		if _, err := im.c.Set(ctx, path, want.data, client.AnyVersion); err != nil {
+		if _, err := im.zk.Set(ctx, path, want.data, client.AnyVersion); err != nil {
 			return err
 		}
 	}
 	if want.acl != nil && !sameACL(have.acl, want.acl) {
-		_, err := im.c.SetACL(ctx, path, want.acl, client.AnyVersion)
+		_, err := im.zk.SetACL(ctx, path, want.acl, client.AnyVersion)
 		return err
 	}
 	return nil

@@ -131,76 +131,76 @@ type nodeJSON struct {
 }
 
 // emitWithStat prints v or text. With -s it adds the metadata s.
-func (k *call) emitWithStat(v nodeJSON, text string, s proto.Stat) error {
-	if k.has("s") {
+func (c *call) emitWithStat(v nodeJSON, text string, s proto.Stat) error {
+	if c.has("s") {
 		v.Stat = statOf(s)
 		text += statText(s)
 	}
-	return k.emit(v, text)
+	return c.emit(v, text)
 }
 
 // legacyVersion returns the version from -v, or from argument i, where ZooKeeper 3.4 expected it.
 // In [Options.Compat] mode it ignores the argument, as zkCli has done since 3.5.
-func (k *call) legacyVersion(i int, usage string) (int32, error) {
-	if len(k.args) <= i || k.has("v") {
-		return k.version()
+func (c *call) legacyVersion(i int, usage string) (int32, error) {
+	if len(c.args) <= i || c.has("v") {
+		return c.version()
 	}
-	k.printInfo("'%s [version]' has been deprecated. Please use '%s' instead.", k.cmd.name+" "+k.cmd.args, usage)
-	if k.o.Compat {
+	c.printInfo("'%s [version]' has been deprecated. Please use '%s' instead.", c.cmd.name+" "+c.cmd.args, usage)
+	if c.o.Compat {
 		return client.AnyVersion, nil
 	}
-	version, err := strconv.ParseInt(k.args[i], 10, 32)
+	version, err := strconv.ParseInt(c.args[i], 10, 32)
 	if err != nil {
-		return 0, &usageError{k.args[i] + ": expected the version of the node. Put quotes around data with spaces.\n" + k.cmd.synopsis()}
+		return 0, &usageError{c.args[i] + ": expected the version of the node. Put quotes around data with spaces.\n" + c.cmd.synopsis()}
 	}
 	return int32(version), nil
 }
 
 // legacyWatch reports whether to set a watch: with -w, or in zkCli's old form "path watch".
-func (k *call) legacyWatch(usage string) bool {
-	if len(k.args) > 1 {
-		k.printInfo("'%s path [watch]' has been deprecated. Please use '%s' instead.", k.cmd.name, usage)
+func (c *call) legacyWatch(usage string) bool {
+	if len(c.args) > 1 {
+		c.printInfo("'%s path [watch]' has been deprecated. Please use '%s' instead.", c.cmd.name, usage)
 		return true
 	}
-	return k.has("w")
+	return c.has("w")
 }
 
-func ls(ctx context.Context, k *call) error {
-	path := k.args[0]
-	watch := k.legacyWatch("ls [-w] path")
-	if k.has("R") {
-		if _, _, err := k.c.Get(ctx, path, watch); err != nil {
+func ls(ctx context.Context, c *call) error {
+	path := c.args[0]
+	watch := c.legacyWatch("ls [-w] path")
+	if c.has("R") {
+		if _, _, err := c.zk.Get(ctx, path, watch); err != nil {
 			return withPath(path, err)
 		}
-		n, err := fetch(ctx, k.c, path, walkOptions{watch: watch})
+		n, err := fetch(ctx, c.zk, path, walkOptions{watch: watch})
 		if err != nil {
 			return withPath(path, err)
 		}
-		if err := k.emit(nodeJSON{Path: path}, path+"\n"); err != nil {
+		if err := c.emit(nodeJSON{Path: path}, path+"\n"); err != nil {
 			return err
 		}
-		return k.listBelow(ctx, n, walkOptions{watch: watch})
+		return c.listBelow(ctx, n, walkOptions{watch: watch})
 	}
-	children, s, err := k.c.Children(ctx, path, watch)
+	children, s, err := c.zk.Children(ctx, path, watch)
 	if err != nil {
 		return withPath(path, err)
 	}
 	if children == nil {
 		children = []string{}
 	}
-	return k.emitWithStat(nodeJSON{Path: path, Children: &children}, "["+strings.Join(children, ", ")+"]\n", s)
+	return c.emitWithStat(nodeJSON{Path: path, Children: &children}, "["+strings.Join(children, ", ")+"]\n", s)
 }
 
 // listBelow prints the children of a node, and then the descendants of each child. This is zkCli's
 // order.
-func (k *call) listBelow(ctx context.Context, n *node, o walkOptions) error {
+func (c *call) listBelow(ctx context.Context, n *node, o walkOptions) error {
 	for _, name := range n.children {
 		p := client.Join(n.path, name)
-		if err := k.emit(nodeJSON{Path: p}, p+"\n"); err != nil {
+		if err := c.emit(nodeJSON{Path: p}, p+"\n"); err != nil {
 			return err
 		}
 	}
-	return eachChild(ctx, k.c, n, o, func(below *node) error { return k.listBelow(ctx, below, o) })
+	return eachChild(ctx, c.zk, n, o, func(below *node) error { return c.listBelow(ctx, below, o) })
 }
 
 // setData sets Data if data is text, and otherwise Base64.
@@ -216,9 +216,9 @@ func (n *nodeJSON) setData(data []byte) {
 	n.Base64 = &b
 }
 
-func get(ctx context.Context, k *call) error {
-	path := k.args[0]
-	data, s, err := k.c.Get(ctx, path, k.legacyWatch("get [-s] [-w] path"))
+func get(ctx context.Context, c *call) error {
+	path := c.args[0]
+	data, s, err := c.zk.Get(ctx, path, c.legacyWatch("get [-s] [-w] path"))
 	if err != nil {
 		return withPath(path, err)
 	}
@@ -228,16 +228,16 @@ func get(ctx context.Context, k *call) error {
 		data = []byte("null")
 	}
 	text := string(data)
-	if k.o.Compat {
+	if c.o.Compat {
 		text = strings.ToValidUTF8(text, "\ufffd")
 	}
 	switch {
-	case k.has("x"):
+	case c.has("x"):
 		text = hexDump(data)
-	case k.has("b"):
+	case c.has("b"):
 		text = base64.StdEncoding.EncodeToString(data)
 	}
-	return k.emitWithStat(v, text+"\n", s)
+	return c.emitWithStat(v, text+"\n", s)
 }
 
 // hexDump returns a hex dump in zkCli's format: 16 bytes a line, with their offset and their ASCII
@@ -276,9 +276,9 @@ func latin1(row []byte) []byte {
 }
 
 // readFile reads a file, or the input if name is "-".
-func (k *call) readFile(name string) ([]byte, error) {
+func (c *call) readFile(name string) ([]byte, error) {
 	if name == "-" {
-		return io.ReadAll(k.o.In)
+		return io.ReadAll(c.o.In)
 	}
 	data, err := os.ReadFile(name)
 	if err != nil {
@@ -288,111 +288,111 @@ func (k *call) readFile(name string) ([]byte, error) {
 }
 
 // data returns the data for set and create: argument i, or the file from -f.
-func (k *call) data(i int) ([]byte, error) {
-	if name, ok := k.flags["f"]; ok {
-		return k.readFile(name)
+func (c *call) data(i int) ([]byte, error) {
+	if name, ok := c.flags["f"]; ok {
+		return c.readFile(name)
 	}
-	if i >= len(k.args) {
+	if i >= len(c.args) {
 		return nil, nil
 	}
-	if k.cmd.lookupFlag("b") != nil && k.has("b") {
-		data, err := base64.StdEncoding.DecodeString(k.args[i])
+	if c.cmd.lookupFlag("b") != nil && c.has("b") {
+		data, err := base64.StdEncoding.DecodeString(c.args[i])
 		if err != nil {
 			return nil, &usageError{"the data is not base64: " + err.Error()}
 		}
 		return data, nil
 	}
-	return []byte(k.args[i]), nil
+	return []byte(c.args[i]), nil
 }
 
-func set(ctx context.Context, k *call) error {
-	if len(k.args) < 2 && !k.has("f") {
-		return k.cmd.usageError()
+func set(ctx context.Context, c *call) error {
+	if len(c.args) < 2 && !c.has("f") {
+		return c.cmd.usageError()
 	}
-	path := k.args[0]
-	data, err := k.data(1)
+	path := c.args[0]
+	data, err := c.data(1)
 	if err != nil {
 		return err
 	}
 	after := 2
-	if k.has("f") {
+	if c.has("f") {
 		after = 1
 	}
-	version, err := k.legacyVersion(after, "set [-s] [-v version] path data")
+	version, err := c.legacyVersion(after, "set [-s] [-v version] path data")
 	if err != nil {
 		return err
 	}
-	s, err := k.c.Set(ctx, path, data, version)
+	s, err := c.zk.Set(ctx, path, data, version)
 	if err != nil {
 		return withPath(path, err)
 	}
-	if k.json {
-		return k.emit(nodeJSON{Path: path, Stat: statOf(s)}, "")
+	if c.json {
+		return c.emit(nodeJSON{Path: path, Stat: statOf(s)}, "")
 	}
-	return k.emitWithStat(nodeJSON{Path: path}, "", s)
+	return c.emitWithStat(nodeJSON{Path: path}, "", s)
 }
 
 // mode returns the create mode and the TTL that the flags select.
-func (k *call) mode() (proto.CreateMode, int64, error) {
-	e, s, c := k.has("e"), k.has("s"), k.has("c")
-	ttl, err := k.number("t", 0, 64)
+func (c *call) mode() (proto.CreateMode, int64, error) {
+	ephemeral, sequential, container := c.has("e"), c.has("s"), c.has("c")
+	ttl, err := c.number("t", 0, 64)
 	switch {
 	case err != nil:
 		return 0, 0, &usageError{"-t argument must be a long value"}
-	case c && (e || s):
+	case container && (ephemeral || sequential):
 		return 0, 0, &usageError{"-c cannot be combined with -s or -e. Containers cannot be ephemeral or sequential."}
-	case k.has("t") && e:
+	case c.has("t") && ephemeral:
 		return 0, 0, &usageError{"TTLs cannot be used with Ephemeral znodes"}
-	case k.has("t") && c:
+	case c.has("t") && container:
 		return 0, 0, &usageError{"TTLs cannot be used with Container znodes"}
-	case k.has("t") && (ttl <= 0 || ttl > proto.MaxTTL):
+	case c.has("t") && (ttl <= 0 || ttl > proto.MaxTTL):
 		return 0, 0, &usageError{"ttl must be positive and cannot be larger than: " + strconv.FormatInt(proto.MaxTTL, 10)}
-	case k.has("t") && s:
+	case c.has("t") && sequential:
 		return proto.SequentialTTL, ttl, nil
-	case k.has("t"):
+	case c.has("t"):
 		return proto.PersistentTTL, ttl, nil
-	case c:
+	case container:
 		return proto.Container, 0, nil
-	case e && s:
+	case ephemeral && sequential:
 		return proto.EphemeralSequential, 0, nil
-	case e:
+	case ephemeral:
 		return proto.Ephemeral, 0, nil
-	case s:
+	case sequential:
 		return proto.PersistentSequential, 0, nil
 	}
 	return proto.Persistent, 0, nil
 }
 
-func create(ctx context.Context, k *call) error {
-	path := k.args[0]
+func create(ctx context.Context, c *call) error {
+	path := c.args[0]
 	n := client.Create{Path: path, ACL: client.OpenACL()}
 	var err error
-	if n.Mode, n.TTL, err = k.mode(); err != nil {
+	if n.Mode, n.TTL, err = c.mode(); err != nil {
 		return err
 	}
 	acl := 2
-	if k.has("f") {
+	if c.has("f") {
 		acl = 1
 	}
-	if n.Data, err = k.data(1); err != nil {
+	if n.Data, err = c.data(1); err != nil {
 		return err
 	}
-	if len(k.args) > acl {
-		if n.ACL, err = parseACL(k.args[acl]); err != nil {
+	if len(c.args) > acl {
+		if n.ACL, err = parseACL(c.args[acl]); err != nil {
 			return err
 		}
 	}
-	made, _, err := k.c.Create(ctx, n)
+	made, _, err := c.zk.Create(ctx, n)
 	if err != nil {
 		if p := parent(path); err == proto.ErrNoNode {
 			return &missingParent{withPath(path, err), p}
 		}
 		return withPath(path, err)
 	}
-	if k.json {
-		return k.emit(nodeJSON{Path: made}, "")
+	if c.json {
+		return c.emit(nodeJSON{Path: made}, "")
 	}
-	k.printInfo("Created %s", made)
+	c.printInfo("Created %s", made)
 	return nil
 }
 
@@ -404,33 +404,33 @@ type missingParent struct {
 
 func (e *missingParent) Unwrap() error { return e.error }
 
-func deleteNode(ctx context.Context, k *call) error {
-	version, err := k.legacyVersion(1, "delete [-v version] path")
+func deleteNode(ctx context.Context, c *call) error {
+	version, err := c.legacyVersion(1, "delete [-v version] path")
 	if err != nil {
 		return err
 	}
-	return k.emitPath(k.args[0], k.c.Delete(ctx, k.args[0], version))
+	return c.emitPath(c.args[0], c.zk.Delete(ctx, c.args[0], version))
 }
 
 // emitPath ends a command that has no text output. In JSON it prints the path.
-func (k *call) emitPath(path string, err error) error {
+func (c *call) emitPath(path string, err error) error {
 	if err != nil {
 		return withPath(path, err)
 	}
-	if k.json {
-		return k.emit(nodeJSON{Path: path}, "")
+	if c.json {
+		return c.emit(nodeJSON{Path: path}, "")
 	}
 	return nil
 }
 
-func deleteAll(ctx context.Context, k *call) error {
-	path := k.args[0]
-	size, err := k.number("b", 1000, 32)
+func deleteAll(ctx context.Context, c *call) error {
+	path := c.args[0]
+	size, err := c.number("b", 1000, 32)
 	if err != nil {
 		return &usageError{"-b argument must be an int value"}
 	}
 	var tree []string
-	err = k.walk(ctx, path, walkOptions{}, func(n *node) error {
+	err = c.walk(ctx, path, walkOptions{}, func(n *node) error {
 		tree = append(tree, n.path)
 		return nil
 	})
@@ -440,62 +440,62 @@ func deleteAll(ctx context.Context, k *call) error {
 	slices.Reverse(tree) // children before parents
 	if size <= 0 {
 		for _, p := range tree {
-			if err := k.c.Delete(ctx, p, client.AnyVersion); err != nil {
+			if err := c.zk.Delete(ctx, p, client.AnyVersion); err != nil {
 				return withPath(p, err)
 			}
 		}
-		return k.emitPath(path, nil)
+		return c.emitPath(path, nil)
 	}
 	for len(tree) > 0 && err == nil {
 		batch := tree[:min(int(size), len(tree))]
 		tree = tree[len(batch):]
-		err = k.c.DeleteAll(ctx, batch)
+		err = c.zk.DeleteAll(ctx, batch)
 	}
 	if err != nil {
-		k.printInfo("Failed to delete some node(s) in the subtree!")
-		if k.o.Compat {
+		c.printInfo("Failed to delete some node(s) in the subtree!")
+		if c.o.Compat {
 			return nil // zkCli reports success too
 		}
 		return withPath(path, err)
 	}
-	return k.emitPath(path, nil)
+	return c.emitPath(path, nil)
 }
 
-func stat(ctx context.Context, k *call) error {
-	path := k.args[0]
-	s, err := k.c.Exists(ctx, path, k.legacyWatch("stat [-w] path"))
+func stat(ctx context.Context, c *call) error {
+	path := c.args[0]
+	s, err := c.zk.Exists(ctx, path, c.legacyWatch("stat [-w] path"))
 	if err != nil {
 		return withPath(path, err)
 	}
-	return k.emit(nodeJSON{Path: path, Stat: statOf(s)}, statText(s))
+	return c.emit(nodeJSON{Path: path, Stat: statOf(s)}, statText(s))
 }
 
-func syncPath(ctx context.Context, k *call) error {
-	if err := k.c.Sync(ctx, k.args[0]); err != nil {
-		return withPath(k.args[0], err)
+func syncPath(ctx context.Context, c *call) error {
+	if err := c.zk.Sync(ctx, c.args[0]); err != nil {
+		return withPath(c.args[0], err)
 	}
-	return k.emit(nodeJSON{Path: k.args[0]}, "Sync is OK\n")
+	return c.emit(nodeJSON{Path: c.args[0]}, "Sync is OK\n")
 }
 
-func getEphemerals(ctx context.Context, k *call) error {
+func getEphemerals(ctx context.Context, c *call) error {
 	prefix := ""
-	if len(k.args) > 0 {
-		prefix = k.args[0]
+	if len(c.args) > 0 {
+		prefix = c.args[0]
 	}
-	paths, err := k.c.Ephemerals(ctx, prefix)
+	paths, err := c.zk.Ephemerals(ctx, prefix)
 	if err != nil {
 		return withPath(prefix, err)
 	}
 	if paths == nil {
 		paths = []string{}
 	}
-	return k.emit(map[string]any{"paths": paths}, "["+strings.Join(paths, ", ")+"]\n")
+	return c.emit(map[string]any{"paths": paths}, "["+strings.Join(paths, ", ")+"]\n")
 }
 
-func getAllChildrenNumber(ctx context.Context, k *call) error {
-	n, err := k.c.Descendants(ctx, k.args[0])
+func getAllChildrenNumber(ctx context.Context, c *call) error {
+	n, err := c.zk.Descendants(ctx, c.args[0])
 	if err != nil {
-		return withPath(k.args[0], err)
+		return withPath(c.args[0], err)
 	}
-	return k.emit(map[string]any{"path": k.args[0], "count": n}, strconv.Itoa(n)+"\n")
+	return c.emit(map[string]any{"path": c.args[0], "count": n}, strconv.Itoa(n)+"\n")
 }

@@ -91,26 +91,26 @@ func (q quota) String() string {
 }
 
 // quotaPath returns the node that stores the quota of path, as an absolute path without chroot.
-func (k *call) quotaPath(path string) string {
+func (c *call) quotaPath(path string) string {
 	if path == "/" {
 		path = ""
 	}
-	return quotaRoot + k.c.Root() + path
+	return quotaRoot + c.zk.Root() + path
 }
 
-func setQuota(ctx context.Context, k *call) error {
-	path := k.args[0]
+func setQuota(ctx context.Context, c *call) error {
+	path := c.args[0]
 	if inSubtree(path, quotaRoot) {
 		return &usageError{"cannot set a quota under the path: " + quotaRoot}
 	}
 	want := quota{"count": -1, "bytes": -1, "countHardLimit": -1, "byteHardLimit": -1}
 	given := false
 	for name, key := range quotaKeys {
-		n, err := k.number(name, -1, 64)
+		n, err := c.number(name, -1, 64)
 		if err != nil {
 			return err
 		}
-		if !k.has(name) {
+		if !c.has(name) {
 			continue
 		}
 		given = true
@@ -123,21 +123,21 @@ func setQuota(ctx context.Context, k *call) error {
 		want[key] = n
 	}
 	if !given {
-		return k.cmd.usageError()
+		return c.cmd.usageError()
 	}
-	if _, err := k.c.Exists(ctx, path, false); err != nil {
+	if _, err := c.zk.Exists(ctx, path, false); err != nil {
 		if isNoNode(err) {
 			return withPath(path, &noSuchNode{path + " does not exist."})
 		}
 		return withPath(path, err)
 	}
-	c, quotaPath := k.c.Absolute(), k.quotaPath(path)
-	if err := k.checkNestedQuotas(ctx, c, path, quotaPath); err != nil {
+	zk, quotaPath := c.zk.Absolute(), c.quotaPath(path)
+	if err := c.checkNestedQuotas(ctx, zk, path, quotaPath); err != nil {
 		return err
 	}
-	have, err := readQuota(ctx, c, quotaPath+limitsNode)
+	have, err := readQuota(ctx, zk, quotaPath+limitsNode)
 	if isNoNode(err) {
-		return k.createQuota(ctx, c, path, quotaPath, want)
+		return c.createQuota(ctx, zk, path, quotaPath, want)
 	}
 	if err != nil {
 		return withPath(path, err)
@@ -147,11 +147,11 @@ func setQuota(ctx context.Context, k *call) error {
 			have[key] = n
 		}
 	}
-	if err := k.warnQuota(ctx, c, quotaPath, have); err != nil {
+	if err := c.warnQuota(ctx, zk, quotaPath, have); err != nil {
 		return withPath(path, err)
 	}
-	_, err = c.Set(ctx, quotaPath+limitsNode, []byte(have.String()), client.AnyVersion)
-	return k.emitPath(path, err)
+	_, err = zk.Set(ctx, quotaPath+limitsNode, []byte(have.String()), client.AnyVersion)
+	return c.emitPath(path, err)
 }
 
 // noSuchNode has the text that zkCli's quota commands print instead of the usual message for a
@@ -165,8 +165,8 @@ func (e *noSuchNode) Unwrap() error { return proto.ErrNoNode }
 
 // checkNestedQuotas returns an error if a node above or below path has a quota, because the server
 // would enforce only the deepest one.
-func (k *call) checkNestedQuotas(ctx context.Context, c *client.Client, path, quotaPath string) error {
-	err := walkFrom(ctx, c, quotaPath, walkOptions{}, func(n *node) error {
+func (c *call) checkNestedQuotas(ctx context.Context, zk *client.Client, path, quotaPath string) error {
+	err := walkFrom(ctx, zk, quotaPath, walkOptions{}, func(n *node) error {
 		if n.path != quotaPath && slices.Contains(n.children, limitsNode[1:]) {
 			return &usageError{fmt.Sprintf("%s has a child %s which has a quota", path, strings.TrimPrefix(n.path, quotaRoot))}
 		}
@@ -176,7 +176,7 @@ func (k *call) checkNestedQuotas(ctx context.Context, c *client.Client, path, qu
 		return err
 	}
 	for up := parent(quotaPath); inSubtree(up, quotaRoot) && up != quotaRoot; up = parent(up) {
-		_, err := c.Exists(ctx, up+limitsNode, false)
+		_, err := zk.Exists(ctx, up+limitsNode, false)
 		if err == nil {
 			return &usageError{fmt.Sprintf("%s has a parent %s which has a quota", path, strings.TrimPrefix(up, quotaRoot))}
 		}
@@ -188,20 +188,20 @@ func (k *call) checkNestedQuotas(ctx context.Context, c *client.Client, path, qu
 }
 
 // createQuota creates the nodes of a quota.
-func (k *call) createQuota(ctx context.Context, c *client.Client, path, quotaPath string, want quota) error {
-	if err := makeParents(ctx, c, quotaPath+limitsNode); err != nil {
+func (c *call) createQuota(ctx context.Context, zk *client.Client, path, quotaPath string, want quota) error {
+	if err := makeParents(ctx, zk, quotaPath+limitsNode); err != nil {
 		return err
 	}
 	for _, n := range []struct {
 		path string
 		q    quota
 	}{{quotaPath + limitsNode, want}, {quotaPath + statsNode, quota{"count": 0, "bytes": 0}}} {
-		_, _, err := c.Create(ctx, client.Create{Path: n.path, Data: []byte(n.q.String()), ACL: client.OpenACL()})
+		_, _, err := zk.Create(ctx, client.Create{Path: n.path, Data: []byte(n.q.String()), ACL: client.OpenACL()})
 		if err != nil && err != proto.ErrNodeExists {
 			return withPath(n.path, err)
 		}
 	}
-	return k.emitPath(path, k.warnQuota(ctx, c, quotaPath, want))
+	return c.emitPath(path, c.warnQuota(ctx, zk, quotaPath, want))
 }
 
 // makeParents creates the missing ancestors of path.
@@ -232,8 +232,8 @@ func readQuota(ctx context.Context, c *client.Client, path string) (quota, error
 }
 
 // warnQuota prints a warning if the current usage exceeds the limits.
-func (k *call) warnQuota(ctx context.Context, c *client.Client, quotaPath string, limits quota) error {
-	used, err := readQuota(ctx, c, quotaPath+statsNode)
+func (c *call) warnQuota(ctx context.Context, zk *client.Client, quotaPath string, limits quota) error {
+	used, err := readQuota(ctx, zk, quotaPath+statsNode)
 	if err != nil {
 		return err
 	}
@@ -241,25 +241,25 @@ func (k *call) warnQuota(ctx context.Context, c *client.Client, quotaPath string
 		n := used.get(w.key)
 		exceeded := func(limit int64) bool { return limit > -1 && limit < n }
 		if exceeded(limits.get(w.key)) || exceeded(limits.get(w.hard)) {
-			if !k.json {
-				fmt.Fprintf(k.out, "[Warning]: the %s quota you create is less than the existing %s:%d\n", w.what, w.what, n)
+			if !c.json {
+				fmt.Fprintf(c.out, "[Warning]: the %s quota you create is less than the existing %s:%d\n", w.what, w.what, n)
 			}
 		}
 	}
 	return nil
 }
 
-func listQuota(ctx context.Context, k *call) error {
-	path := k.args[0]
-	c, quotaPath := k.c.Absolute(), k.quotaPath(path)
-	k.printInfo("absolute path is %s", quotaPath+limitsNode)
-	limits, err := readQuota(ctx, c, quotaPath+limitsNode)
+func listQuota(ctx context.Context, c *call) error {
+	path := c.args[0]
+	zk, quotaPath := c.zk.Absolute(), c.quotaPath(path)
+	c.printInfo("absolute path is %s", quotaPath+limitsNode)
+	limits, err := readQuota(ctx, zk, quotaPath+limitsNode)
 	var used quota
 	if err == nil {
-		used, err = readQuota(ctx, c, quotaPath+statsNode)
+		used, err = readQuota(ctx, zk, quotaPath+statsNode)
 	}
 	if isNoNode(err) {
-		return k.noQuota(path, fmt.Sprintf("quota for %s does not exist.", path))
+		return c.noQuota(path, fmt.Sprintf("quota for %s does not exist.", path))
 	}
 	if err != nil {
 		return withPath(path, err)
@@ -269,54 +269,54 @@ func listQuota(ctx context.Context, k *call) error {
 		Limits quota  `json:"limits"`
 		Used   quota  `json:"used"`
 	}{path, limits, used}
-	return k.emit(v, fmt.Sprintf("Output quota for %s %s\nOutput stat for %s %s\n", path, limits, path, used))
+	return c.emit(v, fmt.Sprintf("Output quota for %s %s\nOutput stat for %s %s\n", path, limits, path, used))
 }
 
 // noQuota reports that there is no quota. In [Options.Compat] mode that is not an error, as in
 // zkCli.
-func (k *call) noQuota(path, text string) error {
-	if k.o.Compat {
-		k.printInfo("%s", text)
+func (c *call) noQuota(path, text string) error {
+	if c.o.Compat {
+		c.printInfo("%s", text)
 		return nil
 	}
 	return &nodeError{path, &noSuchNode{text}}
 }
 
-func delQuota(ctx context.Context, k *call) error {
-	path := k.args[0]
-	c, quotaPath := k.c.Absolute(), k.quotaPath(path)
-	have, err := readQuota(ctx, c, quotaPath+limitsNode)
+func delQuota(ctx context.Context, c *call) error {
+	path := c.args[0]
+	zk, quotaPath := c.zk.Absolute(), c.quotaPath(path)
+	have, err := readQuota(ctx, zk, quotaPath+limitsNode)
 	if isNoNode(err) {
-		if k.o.Compat {
-			return k.emit(nil, "Quota does not exist for "+path+"\n")
+		if c.o.Compat {
+			return c.emit(nil, "Quota does not exist for "+path+"\n")
 		}
-		return k.noQuota(path, "Quota does not exist for "+path)
+		return c.noQuota(path, "Quota does not exist for "+path)
 	}
 	if err != nil {
 		return withPath(path, err)
 	}
 	some := false
 	for name, key := range quotaKeys {
-		if k.has(name) {
+		if c.has(name) {
 			have[key], some = -1, true
 		}
 	}
 	if some {
-		_, err := c.Set(ctx, quotaPath+limitsNode, []byte(have.String()), client.AnyVersion)
-		return k.emitPath(path, err)
+		_, err := zk.Set(ctx, quotaPath+limitsNode, []byte(have.String()), client.AnyVersion)
+		return c.emitPath(path, err)
 	}
 	for _, n := range []string{quotaPath + limitsNode, quotaPath + statsNode} {
-		if err := c.Delete(ctx, n, client.AnyVersion); err != nil && !isNoNode(err) {
+		if err := zk.Delete(ctx, n, client.AnyVersion); err != nil && !isNoNode(err) {
 			return withPath(n, err)
 		}
 	}
 	// Delete the ancestors too, up to the first that has other children.
 	for up := quotaPath; up != quotaRoot && inSubtree(up, quotaRoot); up = parent(up) {
-		if err := c.Delete(ctx, up, client.AnyVersion); errors.Is(err, proto.ErrNotEmpty) {
+		if err := zk.Delete(ctx, up, client.AnyVersion); errors.Is(err, proto.ErrNotEmpty) {
 			break
 		} else if err != nil && !isNoNode(err) {
 			return withPath(up, err)
 		}
 	}
-	return k.emitPath(path, nil)
+	return c.emitPath(path, nil)
 }

@@ -116,7 +116,7 @@ func (s *shell) awaitEvents() {
 	if c == nil {
 		return
 	}
-	for want := c.Delivered(); ; {
+	for want := c.Queued(); ; {
 		s.mu.Lock()
 		printed, next := s.printedEvents, s.eventPrinted
 		s.mu.Unlock()
@@ -271,25 +271,25 @@ func (s *shell) execute(ctx context.Context, words []string) error {
 	if s.o.Terminal {
 		args = withoutSlash(cmd, args)
 	}
-	k := &call{shell: s, cmd: cmd, flags: flags, args: args, json: s.o.JSON}
+	c := &call{shell: s, cmd: cmd, flags: flags, args: args, json: s.o.JSON}
 	if v, ok := flags["o"]; ok && cmd.lookupFlag("o") == nil {
 		if v != "json" && v != "text" {
 			return &usageError{fmt.Sprintf("-o %s: expected json or text", v)}
 		}
-		k.json = v == "json"
+		c.json = v == "json"
 	}
 	if len(args) < cmd.min {
 		return cmd.usageError()
 	}
 	if !cmd.local {
-		if err := k.requireConnection(); err != nil {
+		if err := c.requireConnection(); err != nil {
 			if s.o.Compat && err == errNotConnected {
-				return k.emit(nil, "Not connected\n") // zkCli reports success
+				return c.emit(nil, "Not connected\n") // zkCli reports success
 			}
 			return err
 		}
 	}
-	return cmd.run(ctx, k)
+	return cmd.run(ctx, c)
 }
 
 // fail prints err and returns its exit code.
@@ -319,52 +319,52 @@ type call struct {
 	flags map[string]string
 	args  []string
 	json  bool
-	c     *client.Client
+	zk    *client.Client
 }
 
-func (k *call) has(flag string) bool {
-	_, ok := k.flags[flag]
+func (c *call) has(flag string) bool {
+	_, ok := c.flags[flag]
 	return ok
 }
 
 // requireConnection checks that there is a session for the command. If the session has expired, it
 // opens a new one, so that an interactive shell stays usable.
-func (k *call) requireConnection() error {
-	c := k.client()
-	if c == nil {
+func (c *call) requireConnection() error {
+	zk := c.client()
+	if zk == nil {
 		return errNotConnected
 	}
-	switch c.State() {
+	switch zk.State() {
 	case client.Closed:
 		return errNotConnected
 	case client.Expired:
-		fmt.Fprintln(k.o.Err,
+		fmt.Fprintln(c.o.Err,
 			"The session expired. Its ephemeral nodes and watches were removed. This is a new "+
 				"session.")
-		if err := k.connect(k.host); err != nil {
+		if err := c.connect(c.host); err != nil {
 			return err
 		}
-		c = k.client()
+		zk = c.client()
 	}
-	k.c = c
+	c.zk = zk
 	return nil
 }
 
 // emit prints a result: v in JSON mode, otherwise text.
-func (k *call) emit(v any, text string) error {
-	k.awaitEvents()
-	if !k.json {
-		_, err := io.WriteString(k.out, text)
+func (c *call) emit(v any, text string) error {
+	c.awaitEvents()
+	if !c.json {
+		_, err := io.WriteString(c.out, text)
 		return err
 	}
-	e := json.NewEncoder(k.out)
+	e := json.NewEncoder(c.out)
 	e.SetEscapeHTML(false)
 	return e.Encode(v)
 }
 
 // printInfo prints a message to standard error, as zkCli does. In JSON mode it prints nothing.
-func (k *call) printInfo(format string, args ...any) {
-	if !k.json {
-		fmt.Fprintf(k.o.Err, format+"\n", args...)
+func (c *call) printInfo(format string, args ...any) {
+	if !c.json {
+		fmt.Fprintf(c.o.Err, format+"\n", args...)
 	}
 }

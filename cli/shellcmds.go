@@ -38,77 +38,77 @@ var shellCommands = []command{
 	},
 }
 
-func connect(_ context.Context, k *call) error {
-	host := k.host
-	if len(k.args) > 0 {
-		host = k.args[0]
+func connect(_ context.Context, c *call) error {
+	host := c.host
+	if len(c.args) > 0 {
+		host = c.args[0]
 	}
-	if err := k.connect(host); err != nil {
+	if err := c.connect(host); err != nil {
 		return &usageError{err.Error()}
 	}
 	return nil
 }
 
-func closeSession(_ context.Context, k *call) error {
-	k.close()
+func closeSession(_ context.Context, c *call) error {
+	c.close()
 	return nil
 }
 
-func version(_ context.Context, k *call) error {
-	if len(k.args) > 0 {
-		return k.cmd.usageError()
+func version(_ context.Context, c *call) error {
+	if len(c.args) > 0 {
+		return c.cmd.usageError()
 	}
-	return k.emit(map[string]string{"version": k.o.Version}, "ZooKeeper CLI version: "+k.o.Version+"\n")
+	return c.emit(map[string]string{"version": c.o.Version}, "ZooKeeper CLI version: "+c.o.Version+"\n")
 }
 
 // commandNumber returns the number of the running command, which is the last one in the history.
 func (s *shell) commandNumber() int { return max(len(s.history)-1, 0) }
 
-func history(_ context.Context, k *call) error {
+func history(_ context.Context, c *call) error {
 	type item struct {
 		Number int    `json:"number"`
 		Line   string `json:"line"`
 	}
 	var items []item
 	text := ""
-	for i := max(k.commandNumber()-10, 0); i <= k.commandNumber() && i < len(k.history); i++ {
-		items = append(items, item{i, k.history[i]})
-		text += strconv.Itoa(i) + " - " + k.history[i] + "\n"
+	for i := max(c.commandNumber()-10, 0); i <= c.commandNumber() && i < len(c.history); i++ {
+		items = append(items, item{i, c.history[i]})
+		text += strconv.Itoa(i) + " - " + c.history[i] + "\n"
 	}
-	return k.emit(items, text)
+	return c.emit(items, text)
 }
 
-func redo(ctx context.Context, k *call) error {
-	n, err := strconv.Atoi(k.args[0])
+func redo(ctx context.Context, c *call) error {
+	n, err := strconv.Atoi(c.args[0])
 	if err != nil {
-		return &usageError{k.args[0] + " is not a number: " + k.cmd.synopsis()}
+		return &usageError{c.args[0] + " is not a number: " + c.cmd.synopsis()}
 	}
-	if n < 0 || n >= k.commandNumber() {
+	if n < 0 || n >= c.commandNumber() {
 		return &usageError{"Command index out of range"}
 	}
-	line := k.history[n]
+	line := c.history[n]
 	words := split(line)
 	if words[0] == "redo" {
 		return &usageError{"No redoing redos"}
 	}
-	k.history[len(k.history)-1] = line
-	return k.execute(ctx, words)
+	c.history[len(c.history)-1] = line
+	return c.execute(ctx, words)
 }
 
-func printWatches(_ context.Context, k *call) error {
-	if len(k.args) > 0 {
-		k.hideEvents.Store(k.args[0] != "on")
+func printWatches(_ context.Context, c *call) error {
+	if len(c.args) > 0 {
+		c.hideEvents.Store(c.args[0] != "on")
 		return nil
 	}
 	state := "on"
-	if k.hideEvents.Load() {
+	if c.hideEvents.Load() {
 		state = "off"
 	}
-	return k.emit(map[string]bool{"printwatches": state == "on"}, fmt.Sprintf("printwatches is %s\n", state))
+	return c.emit(map[string]bool{"printwatches": state == "on"}, fmt.Sprintf("printwatches is %s\n", state))
 }
 
-func quit(_ context.Context, k *call) error {
-	k.quit = true
-	k.close()
+func quit(_ context.Context, c *call) error {
+	c.quit = true
+	c.close()
 	return nil
 }

@@ -88,50 +88,50 @@ func openTerminal(t *testing.T, server, history string) *console {
 var control = regexp.MustCompile("\x1b\\[[0-9;?<>= ]*[a-zA-Z]|\x1b[=>]|\r")
 
 // await reads until the output contains text.
-func (x *console) await(text string) {
-	x.t.Helper()
+func (c *console) await(text string) {
+	c.t.Helper()
 	limit := time.After(20 * time.Second)
 	for {
-		plain := control.ReplaceAllString(x.seen, "")
+		plain := control.ReplaceAllString(c.seen, "")
 		if i := strings.Index(plain, text); i >= 0 {
-			x.seen = plain[i+len(text):]
+			c.seen = plain[i+len(text):]
 			return
 		}
 		select {
-		case more, ok := <-x.output:
+		case more, ok := <-c.output:
 			if !ok {
-				x.t.Fatalf("the shell ended before %q:\n%s", text, plain)
+				c.t.Fatalf("the shell ended before %q:\n%s", text, plain)
 			}
-			x.seen += more
+			c.seen += more
 		case <-limit:
-			x.t.Fatalf("no %q in\n%s", text, plain)
+			c.t.Fatalf("no %q in\n%s", text, plain)
 		}
 	}
 }
 
-func (x *console) send(keys string) {
-	x.t.Helper()
-	if _, err := io.WriteString(x.f, keys); err != nil {
-		x.t.Fatal(err)
+func (c *console) send(keys string) {
+	c.t.Helper()
+	if _, err := io.WriteString(c.f, keys); err != nil {
+		c.t.Fatal(err)
 	}
 }
 
 // waitExit waits for the end of the shell and returns its exit code.
-func (x *console) waitExit() int {
-	x.t.Helper()
+func (c *console) waitExit() int {
+	c.t.Helper()
 	drained := make(chan struct{})
 	go func() {
-		for range x.output {
+		for range c.output {
 		}
 		close(drained)
 	}()
 	select {
 	case <-drained:
 	case <-time.After(20 * time.Second):
-		x.t.Fatal("the shell does not end")
+		c.t.Fatal("the shell does not end")
 	}
-	x.cmd.Wait()
-	return x.cmd.ProcessState.ExitCode()
+	c.cmd.Wait()
+	return c.cmd.ProcessState.ExitCode()
 }
 
 // TestTerminal simulates a user who types into a shell. It checks the completion of commands and

@@ -160,10 +160,10 @@ func pathDepth(path string) int {
 	return strings.Count(path, "/")
 }
 
-func export(ctx context.Context, k *call) error {
-	format := k.flags["format"]
-	if format == "" && len(k.args) > 1 {
-		format = formatOf(k.args[1])
+func export(ctx context.Context, c *call) error {
+	format := c.flags["format"]
+	if format == "" && len(c.args) > 1 {
+		format = formatOf(c.args[1])
 	}
 	if format == "" {
 		format = "json"
@@ -171,8 +171,8 @@ func export(ctx context.Context, k *call) error {
 	if format != "json" && format != "yaml" {
 		return &usageError{"-format " + format + ": expected json or yaml"}
 	}
-	root := k.args[0]
-	nodes, err := readSubtree(ctx, k.c, root, k.has("a"), k.has("e"))
+	root := c.args[0]
+	nodes, err := readSubtree(ctx, c.zk, root, c.has("a"), c.has("e"))
 	if err != nil {
 		return err
 	}
@@ -180,10 +180,10 @@ func export(ctx context.Context, k *call) error {
 	paths := pathsByDepth(nodes)
 	slices.Sort(paths)
 	for _, p := range paths {
-		doc.Nodes = append(doc.Nodes, exportNode(p, nodes[p], k.has("a")))
+		doc.Nodes = append(doc.Nodes, exportNode(p, nodes[p], c.has("a")))
 	}
-	if n := countMasked(nodes); n > 0 && k.has("a") {
-		k.printInfo("%s a password hash that the server does not show to you. The export has an x "+
+	if n := countMasked(nodes); n > 0 && c.has("a") {
+		c.printInfo("%s a password hash that the server does not show to you. The export has an x "+
 			"instead. To export the hash, first use addauth to add an identity with admin "+
 			"permission.", formatCount(n, "ACL has", "ACLs have"))
 	}
@@ -191,17 +191,17 @@ func export(ctx context.Context, k *call) error {
 	if err != nil {
 		return err
 	}
-	if len(k.args) < 2 || k.args[1] == "-" {
-		_, err := k.out.Write(text)
+	if len(c.args) < 2 || c.args[1] == "-" {
+		_, err := c.out.Write(text)
 		return err
 	}
-	if err := os.WriteFile(k.args[1], text, 0o600); err != nil { // data may be secret
+	if err := os.WriteFile(c.args[1], text, 0o600); err != nil { // data may be secret
 		return err
 	}
-	if k.json {
-		return k.emit(map[string]any{"path": root, "file": k.args[1], "nodes": len(doc.Nodes)}, "")
+	if c.json {
+		return c.emit(map[string]any{"path": root, "file": c.args[1], "nodes": len(doc.Nodes)}, "")
 	}
-	k.printInfo("Wrote %d nodes to %s", len(doc.Nodes), k.args[1])
+	c.printInfo("Wrote %d nodes to %s", len(doc.Nodes), c.args[1])
 	return nil
 }
 
@@ -235,8 +235,8 @@ func formatOf(file string) string {
 }
 
 // readExportFile reads an export from a file, or from the input if file is "-".
-func (k *call) readExportFile(file string) (exportFile, map[string]content, error) {
-	text, err := k.readFile(file)
+func (c *call) readExportFile(file string) (exportFile, map[string]content, error) {
+	text, err := c.readFile(file)
 	if err != nil {
 		return exportFile{}, nil, err
 	}
@@ -289,28 +289,28 @@ func differences(from, to map[string]content) []difference {
 	return steps
 }
 
-func diff(ctx context.Context, k *call) error {
-	first := k.args[0]
+func diff(ctx context.Context, c *call) error {
+	first := c.args[0]
 	second := first
-	if len(k.args) > 1 {
-		second = k.args[1]
+	if len(c.args) > 1 {
+		second = c.args[1]
 	}
-	from, err := readSubtree(ctx, k.c, first, k.has("a") || k.has("f"), false)
+	from, err := readSubtree(ctx, c.zk, first, c.has("a") || c.has("f"), false)
 	if err != nil {
 		return err
 	}
 	var to map[string]content
 	switch {
-	case k.has("f") && (k.has("server") || len(k.args) > 1):
+	case c.has("f") && (c.has("server") || len(c.args) > 1):
 		return &usageError{"-f and a second path cannot be used together"}
-	case k.has("f"):
-		_, to, err = k.readExportFile(k.flags["f"])
-	case k.has("server"):
-		to, err = k.readRemoteSubtree(ctx, k.flags["server"], second)
-	case len(k.args) < 2:
+	case c.has("f"):
+		_, to, err = c.readExportFile(c.flags["f"])
+	case c.has("server"):
+		to, err = c.readRemoteSubtree(ctx, c.flags["server"], second)
+	case len(c.args) < 2:
 		return &usageError{"expected a second path, -f file or -server host:port"}
 	default:
-		to, err = readSubtree(ctx, k.c, second, k.has("a"), false)
+		to, err = readSubtree(ctx, c.zk, second, c.has("a"), false)
 	}
 	if err != nil {
 		return err
@@ -318,7 +318,7 @@ func diff(ctx context.Context, k *call) error {
 	steps := differences(from, to)
 	slices.SortFunc(steps, func(a, b difference) int { return cmp.Compare(a.Path, b.Path) })
 	for _, d := range steps {
-		if err := k.emit(d, d.text()); err != nil {
+		if err := c.emit(d, d.text()); err != nil {
 			return err
 		}
 	}
@@ -326,15 +326,15 @@ func diff(ctx context.Context, k *call) error {
 }
 
 // readRemoteSubtree reads a subtree from another server.
-func (k *call) readRemoteSubtree(ctx context.Context, server, path string) (map[string]content, error) {
-	c, err := k.open(server)
+func (c *call) readRemoteSubtree(ctx context.Context, server, path string) (map[string]content, error) {
+	zk, err := c.open(server)
 	if err != nil {
 		return nil, &usageError{err.Error()}
 	}
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
-		_ = c.Close(ctx) // if this fails, the session ends after its timeout
+		_ = zk.Close(ctx) // if this fails, the session ends after its timeout
 	}()
-	return readSubtree(ctx, c, path, k.has("a"), false)
+	return readSubtree(ctx, zk, path, c.has("a"), false)
 }

@@ -65,28 +65,28 @@ var treeCommands = []command{
 var depthFlag = flag{"d", "depth", "maximum number of levels"}
 
 // pathArg returns argument i, or "/" if there is none.
-func (k *call) pathArg(i int) string {
-	if i < len(k.args) {
-		return k.args[i]
+func (c *call) pathArg(i int) string {
+	if i < len(c.args) {
+		return c.args[i]
 	}
 	return "/"
 }
 
 // depth returns the value of -d, or 0 for all levels.
-func (k *call) depth() (int, error) {
-	n, err := k.number("d", 0, 32)
-	if err == nil && k.has("d") && n < 1 {
-		return 0, &usageError{"-d " + k.flags["d"] + ": expected at least 1"}
+func (c *call) depth() (int, error) {
+	n, err := c.number("d", 0, 32)
+	if err == nil && c.has("d") && n < 1 {
+		return 0, &usageError{"-d " + c.flags["d"] + ": expected at least 1"}
 	}
 	return int(n), err
 }
 
-func tree(ctx context.Context, k *call) error {
-	depth, err := k.depth()
+func tree(ctx context.Context, c *call) error {
+	depth, err := c.depth()
 	if err != nil {
 		return err
 	}
-	return k.walk(ctx, k.pathArg(0), walkOptions{depth: depth}, func(n *node) error {
+	return c.walk(ctx, c.pathArg(0), walkOptions{depth: depth}, func(n *node) error {
 		var b strings.Builder
 		for i, last := range n.last {
 			switch inner := i < len(n.last)-1; {
@@ -108,44 +108,44 @@ func tree(ctx context.Context, k *call) error {
 		if n.stat.EphemeralOwner != 0 {
 			b.WriteString(" (ephemeral)")
 		}
-		if k.has("s") {
+		if c.has("s") {
 			fmt.Fprintf(&b, " [%d]", n.stat.DataLength)
 		}
-		return k.emit(nodeJSON{Path: n.path, Stat: statOf(n.stat)}, b.String()+"\n")
+		return c.emit(nodeJSON{Path: n.path, Stat: statOf(n.stat)}, b.String()+"\n")
 	})
 }
 
-func find(ctx context.Context, k *call) error {
-	depth, err := k.depth()
+func find(ctx context.Context, c *call) error {
+	depth, err := c.depth()
 	if err != nil {
 		return err
 	}
-	least, err := k.number("min", 0, 32)
+	least, err := c.number("min", 0, 32)
 	if err != nil {
 		return err
 	}
-	glob, kind := k.flags["name"], k.flags["type"]
+	glob, kind := c.flags["name"], c.flags["type"]
 	if _, err := path.Match(glob, ""); err != nil {
 		return &usageError{"-name " + glob + ": not a pattern"}
 	}
-	if k.has("type") && kind != "p" && kind != "e" {
+	if c.has("type") && kind != "p" && kind != "e" {
 		return &usageError{"-type " + kind + ": expected p or e"}
 	}
 	found := false
-	err = k.walk(ctx, k.pathArg(0), walkOptions{depth: depth}, func(n *node) error {
+	err = c.walk(ctx, c.pathArg(0), walkOptions{depth: depth}, func(n *node) error {
 		named := true
-		if k.has("name") {
+		if c.has("name") {
 			named, _ = path.Match(glob, path.Base(n.path)) // the pattern is valid, see above
 		}
 		switch {
 		case !named,
 			kind != "" && (kind == "e") != (n.stat.EphemeralOwner != 0),
 			int64(n.stat.DataLength) < least,
-			k.has("empty") && (n.stat.DataLength > 0 || len(n.children) > 0):
+			c.has("empty") && (n.stat.DataLength > 0 || len(n.children) > 0):
 			return nil
 		}
 		found = true
-		return k.emit(nodeJSON{Path: n.path, Stat: statOf(n.stat)}, n.path+"\n")
+		return c.emit(nodeJSON{Path: n.path, Stat: statOf(n.stat)}, n.path+"\n")
 	})
 	return exitStatusOf(err, found)
 }
@@ -158,16 +158,16 @@ func exitStatusOf(err error, ok bool) error {
 	return err
 }
 
-func grep(ctx context.Context, k *call) error {
-	depth, err := k.depth()
+func grep(ctx context.Context, c *call) error {
+	depth, err := c.depth()
 	if err != nil {
 		return err
 	}
-	expr := k.args[0]
-	if k.has("F") {
+	expr := c.args[0]
+	if c.has("F") {
 		expr = regexp.QuoteMeta(expr)
 	}
-	if k.has("i") {
+	if c.has("i") {
 		expr = "(?i)" + expr
 	}
 	pattern, err := regexp.Compile(expr)
@@ -175,17 +175,17 @@ func grep(ctx context.Context, k *call) error {
 		return &usageError{err.Error()}
 	}
 	found := false
-	err = k.walk(ctx, k.pathArg(1), walkOptions{data: true, depth: depth}, func(n *node) error {
+	err = c.walk(ctx, c.pathArg(1), walkOptions{data: true, depth: depth}, func(n *node) error {
 		lines := bytes.Split(n.data, []byte("\n"))
 		if !pattern.Match(n.data) && !slices.ContainsFunc(lines, pattern.Match) {
 			return nil
 		}
 		found = true
-		if k.has("l") {
-			return k.emit(nodeJSON{Path: n.path}, n.path+"\n")
+		if c.has("l") {
+			return c.emit(nodeJSON{Path: n.path}, n.path+"\n")
 		}
 		if !isText(string(n.data)) {
-			return k.emit(nodeJSON{Path: n.path}, n.path+": binary data matches\n")
+			return c.emit(nodeJSON{Path: n.path}, n.path+": binary data matches\n")
 		}
 		for i, line := range lines {
 			if !pattern.Match(line) {
@@ -196,7 +196,7 @@ func grep(ctx context.Context, k *call) error {
 				Line int    `json:"line"`
 				Text string `json:"text"`
 			}{n.path, i + 1, string(line)}
-			if err := k.emit(v, fmt.Sprintf("%s:%d:%s\n", n.path, i+1, line)); err != nil {
+			if err := c.emit(v, fmt.Sprintf("%s:%d:%s\n", n.path, i+1, line)); err != nil {
 				return err
 			}
 		}
@@ -212,13 +212,13 @@ type usage struct {
 	Nodes int64  `json:"nodes"`
 }
 
-func du(ctx context.Context, k *call) error {
-	depth, err := k.number("d", 1, 32)
+func du(ctx context.Context, c *call) error {
+	depth, err := c.number("d", 1, 32)
 	if err != nil || depth < 0 {
-		return &usageError{"-d " + k.flags["d"] + ": expected a number of levels"}
+		return &usageError{"-d " + c.flags["d"] + ": expected a number of levels"}
 	}
 	var all, open []*usage // open has the subtrees that contain the current node
-	err = k.walk(ctx, k.pathArg(0), walkOptions{}, func(n *node) error {
+	err = c.walk(ctx, c.pathArg(0), walkOptions{}, func(n *node) error {
 		open = open[:min(len(open), n.depth)]
 		if int64(n.depth) <= depth {
 			u := &usage{Path: n.path}
@@ -233,13 +233,13 @@ func du(ctx context.Context, k *call) error {
 	if err != nil {
 		return err
 	}
-	if !k.json {
-		if err := k.emit(nil, fmt.Sprintf("%10s %8s  %s\n", "BYTES", "NODES", "PATH")); err != nil {
+	if !c.json {
+		if err := c.emit(nil, fmt.Sprintf("%10s %8s  %s\n", "BYTES", "NODES", "PATH")); err != nil {
 			return err
 		}
 	}
 	for _, u := range all {
-		if err := k.emit(u, fmt.Sprintf("%10s %8s  %s\n", strconv.FormatInt(u.Bytes, 10), strconv.FormatInt(u.Nodes, 10), u.Path)); err != nil {
+		if err := c.emit(u, fmt.Sprintf("%10s %8s  %s\n", strconv.FormatInt(u.Bytes, 10), strconv.FormatInt(u.Nodes, 10), u.Path)); err != nil {
 			return err
 		}
 	}

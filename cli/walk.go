@@ -14,7 +14,7 @@ import (
 type node struct {
 	path     string
 	depth    int    // 0 for the first node of the walk
-	last     []bool // for each level of the path: whether the node on it is the last child
+	last     []bool // says for each level of the path whether its node is the last child
 	data     []byte
 	stat     proto.Stat
 	children []string
@@ -35,8 +35,8 @@ const prefetch = 64
 
 // walk visits a node and everything below it: parents first, and children in order. It skips nodes
 // that are deleted meanwhile.
-func (k *call) walk(ctx context.Context, path string, o walkOptions, visit func(*node) error) error {
-	return walkFrom(ctx, k.c, path, o, visit)
+func (c *call) walk(ctx context.Context, path string, o walkOptions, visit func(*node) error) error {
+	return walkFrom(ctx, c.zk, path, o, visit)
 }
 
 func walkFrom(ctx context.Context, c *client.Client, path string, o walkOptions, visit func(*node) error) error {

@@ -51,31 +51,31 @@ var watchCommands = []command{
 	},
 }
 
-func addWatch(ctx context.Context, k *call) error {
-	path, mode := k.args[0], proto.AddWatchRecursive
-	switch m := strings.ToUpper(k.flags["m"]); {
-	case len(k.args) > 1:
-		return k.cmd.usageError()
-	case !k.has("m"), m == "PERSISTENT_RECURSIVE":
+func addWatch(ctx context.Context, c *call) error {
+	path, mode := c.args[0], proto.AddWatchRecursive
+	switch m := strings.ToUpper(c.flags["m"]); {
+	case len(c.args) > 1:
+		return c.cmd.usageError()
+	case !c.has("m"), m == "PERSISTENT_RECURSIVE":
 	case m == "PERSISTENT":
 		mode = proto.AddWatchPersistent
 	default:
-		return k.cmd.usageError()
+		return c.cmd.usageError()
 	}
-	return k.emitPath(path, k.c.AddWatch(ctx, path, mode))
+	return c.emitPath(path, c.zk.AddWatch(ctx, path, mode))
 }
 
-func removeWatches(ctx context.Context, k *call) error {
-	path, t := k.args[0], proto.WatcherAny
+func removeWatches(ctx context.Context, c *call) error {
+	path, t := c.args[0], proto.WatcherAny
 	for _, f := range []struct {
 		name string
 		t    proto.WatcherType
 	}{{"r", proto.WatcherPersistentRecursive}, {"p", proto.WatcherPersistent}, {"d", proto.WatcherData}, {"c", proto.WatcherChildren}} {
-		if k.has(f.name) {
+		if c.has(f.name) {
 			t = f.t
 		}
 	}
-	return k.emitPath(path, k.c.RemoveWatches(ctx, path, t, k.has("l")))
+	return c.emitPath(path, c.zk.RemoveWatches(ctx, path, t, c.has("l")))
 }
 
 // eventJSON is an event that the watch command prints.
@@ -89,22 +89,22 @@ type eventJSON struct {
 
 // watch sets a persistent recursive watch and prints its events until there were as many as -n
 // allows, or until Ctrl-C.
-func watch(ctx context.Context, k *call) error {
-	path := k.args[0]
-	limit, err := k.number("n", 0, 32)
+func watch(ctx context.Context, c *call) error {
+	path := c.args[0]
+	limit, err := c.number("n", 0, 32)
 	if err != nil {
 		return err
 	}
 	events := make(chan client.Event, 4096)
-	k.redirectEvents(path, events)
-	defer k.redirectEvents("", nil)
+	c.redirectEvents(path, events)
+	defer c.redirectEvents("", nil)
 	// Wait for the event that removeRecursiveWatch causes, so that it is not printed.
-	defer k.awaitEvents()
-	if err := k.c.AddWatch(ctx, path, proto.AddWatchRecursive); err != nil {
+	defer c.awaitEvents()
+	if err := c.zk.AddWatch(ctx, path, proto.AddWatchRecursive); err != nil {
 		return withPath(path, err)
 	}
-	defer removeRecursiveWatch(k.c, path)
-	k.printInfo("Watching %s and the nodes below it. Press Ctrl-C to stop.", path)
+	defer removeRecursiveWatch(c.zk, path)
+	c.printInfo("Watching %s and the nodes below it. Press Ctrl-C to stop.", path)
 	was := client.Connected
 	for seen := int64(0); limit <= 0 || seen < limit; {
 		select {
@@ -117,14 +117,14 @@ func watch(ctx context.Context, k *call) error {
 			switch {
 			case e.Path != "":
 				seen++
-				err = k.showEvent(ctx, e)
+				err = c.showEvent(ctx, e)
 			case !e.State.Alive():
 				return proto.ErrSessionExpired
 			case e.State != was:
 				was = e.State
-				k.printInfo("%s %v", time.Now().Format("15:04:05.000"), e.State)
+				c.printInfo("%s %v", time.Now().Format("15:04:05.000"), e.State)
 				if e.State != client.Connecting {
-					k.printInfo("The watch is set again. Events in the meantime were missed.")
+					c.printInfo("The watch is set again. Events in the meantime were missed.")
 				}
 			}
 			if err != nil {
@@ -165,7 +165,7 @@ var eventWords = map[proto.EventType]string{
 
 // showEvent prints an event with the current version and size of the node, which may have changed
 // again since the event.
-func (k *call) showEvent(ctx context.Context, e client.Event) error {
+func (c *call) showEvent(ctx context.Context, e client.Event) error {
 	now := time.Now()
 	v := eventJSON{Time: now.UTC().Format("2006-01-02T15:04:05.000Z07:00"), Event: eventWords[e.Type], Path: e.Path}
 	if e.Zxid >= 0 {
@@ -173,18 +173,18 @@ func (k *call) showEvent(ctx context.Context, e client.Event) error {
 	}
 	text := fmt.Sprintf("%s %-8s %s", now.Format("15:04:05.000"), v.Event, e.Path)
 	if e.Type != proto.EventNodeDeleted {
-		data, s, err := k.c.Get(ctx, e.Path, false)
+		data, s, err := c.zk.Get(ctx, e.Path, false)
 		switch {
 		case err == nil:
 			v.Node = &nodeJSON{Path: e.Path, Stat: statOf(s)}
 			v.Node.setData(data)
 			text += fmt.Sprintf("  version %d, %d bytes", s.Version, len(data))
-			if k.has("d") {
+			if c.has("d") {
 				text += ": " + strings.ToValidUTF8(string(data), "\ufffd")
 			}
 		case !errors.Is(err, proto.ErrNoNode) && !errors.Is(err, proto.ErrNoAuth):
 			return withPath(e.Path, err)
 		}
 	}
-	return k.emit(v, text+"\n")
+	return c.emit(v, text+"\n")
 }

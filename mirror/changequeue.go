@@ -22,60 +22,60 @@ func newChangeQueue() *changeQueue {
 	return &changeQueue{wake: make(chan struct{}, 1), dirty: map[string]time.Time{}}
 }
 
-func (f *changeQueue) add(path string) {
-	f.mu.Lock()
-	if _, known := f.dirty[path]; !known {
-		f.dirty[path] = time.Now()
+func (q *changeQueue) add(path string) {
+	q.mu.Lock()
+	if _, known := q.dirty[path]; !known {
+		q.dirty[path] = time.Now()
 	}
-	f.mu.Unlock()
-	f.signal()
+	q.mu.Unlock()
+	q.signal()
 }
 
 // resync requests a comparison of the whole tree, because events may have been missed.
-func (f *changeQueue) resync() {
-	f.mu.Lock()
-	f.all = true
-	f.mu.Unlock()
-	f.signal()
+func (q *changeQueue) resync() {
+	q.mu.Lock()
+	q.all = true
+	q.mu.Unlock()
+	q.signal()
 }
 
-func (f *changeQueue) signal() {
+func (q *changeQueue) signal() {
 	select {
-	case f.wake <- struct{}{}:
+	case q.wake <- struct{}{}:
 	default:
 	}
 }
 
 // take empties the queue. The changes that it returns count as pending until the next call of take
 // or markCopied.
-func (f *changeQueue) take() (paths []string, all bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.oldestTaken, f.taken = time.Time{}, len(f.dirty)
-	for p, t := range f.dirty {
+func (q *changeQueue) take() (paths []string, all bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.oldestTaken, q.taken = time.Time{}, len(q.dirty)
+	for p, t := range q.dirty {
 		paths = append(paths, p)
-		if f.oldestTaken.IsZero() || t.Before(f.oldestTaken) {
-			f.oldestTaken = t
+		if q.oldestTaken.IsZero() || t.Before(q.oldestTaken) {
+			q.oldestTaken = t
 		}
 	}
-	f.dirty = map[string]time.Time{}
-	all, f.all = f.all, false
+	q.dirty = map[string]time.Time{}
+	all, q.all = q.all, false
 	return paths, all
 }
 
 // markCopied records that all changes from take have been copied.
-func (f *changeQueue) markCopied() {
-	f.mu.Lock()
-	f.oldestTaken, f.taken = time.Time{}, 0
-	f.mu.Unlock()
+func (q *changeQueue) markCopied() {
+	q.mu.Lock()
+	q.oldestTaken, q.taken = time.Time{}, 0
+	q.mu.Unlock()
 }
 
 // backlog returns the number of pending changes and the age of the oldest.
-func (f *changeQueue) backlog() (pending int, lag time.Duration) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	oldest := f.oldestTaken
-	for _, t := range f.dirty {
+func (q *changeQueue) backlog() (pending int, lag time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	oldest := q.oldestTaken
+	for _, t := range q.dirty {
 		if oldest.IsZero() || t.Before(oldest) {
 			oldest = t
 		}
@@ -83,5 +83,5 @@ func (f *changeQueue) backlog() (pending int, lag time.Duration) {
 	if !oldest.IsZero() {
 		lag = time.Since(oldest)
 	}
-	return f.taken + len(f.dirty), lag
+	return q.taken + len(q.dirty), lag
 }

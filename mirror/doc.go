@@ -9,4 +9,6 @@
 // A copy is not a snapshot. Each node is copied as it was when it was read. The destination equals
 // the source once the source has not changed for the time of one pass, or once [Mirror.Follow] has
 // copied all pending changes.
+//
+// This package is a part of the zebu program, and is not meant for other modules.
 package mirror

@@ -158,7 +158,7 @@ type node struct {
 	data      []byte // nil for null
 	acl       []proto.ACL
 	children  []string
-	ephemeral bool // for etcd: the key has a lease
+	ephemeral bool // a key of etcd is ephemeral if it has a lease
 	noKey     bool // an etcd path without a key of its own, but with keys below it
 }
 
@@ -178,7 +178,7 @@ type change struct {
 	path    string
 	data    []byte
 	acl     []proto.ACL
-	keepACL bool // for create: do not change the ACL of a node that exists already
+	keepACL bool // create does not change the ACL of a node that exists already
 }
 
 func (c *change) size() int {

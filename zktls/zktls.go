@@ -4,6 +4,8 @@
 // Key stores and trust stores can be PEM, PKCS#12 or JKS files, or directories with tls.crt,
 // tls.key and ca.crt. After the files have changed, new connections use the new certificates.
 // Without a trust store, the authorities of the system are trusted.
+//
+// Other modules may use this package.
 package zktls
 
 import (

@@ -19,38 +19,38 @@ type serverDir struct {
 	dir string
 }
 
-func (c serverDir) write(name, text string) {
-	c.Helper()
-	path := filepath.Join(c.dir, name)
+func (d serverDir) write(name, text string) {
+	d.Helper()
+	path := filepath.Join(d.dir, name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		c.Fatal(err)
+		d.Fatal(err)
 	}
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		c.Fatal(err)
+		d.Fatal(err)
 	}
 }
 
 // tree returns all files below the directory with their sizes, times and modes.
-func (c serverDir) tree() map[string]string {
-	c.Helper()
+func (d serverDir) tree() map[string]string {
+	d.Helper()
 	files := map[string]string{}
-	err := filepath.Walk(c.dir, func(path string, info os.FileInfo, err error) error {
+	err := filepath.Walk(d.dir, func(path string, info os.FileInfo, err error) error {
 		if err == nil {
 			files[path] = fmt.Sprint(info.Size(), info.ModTime(), info.Mode())
 		}
 		return err
 	})
 	if err != nil {
-		c.Fatal(err)
+		d.Fatal(err)
 	}
 	return files
 }
 
-func (c serverDir) port() int {
-	c.Helper()
+func (d serverDir) port() int {
+	d.Helper()
 	port, err := freeport.Next()
 	if err != nil {
-		c.Fatal(err)
+		d.Fatal(err)
 	}
 	return port
 }

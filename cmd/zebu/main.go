@@ -1,5 +1,8 @@
 // Command zebu is a coordination server that replaces Apache ZooKeeper. It speaks ZooKeeper's
 // protocols, uses its data files and reads its configuration. It can also serve the etcd v3 API.
+//
+// This package has the flags and the help, with one file for each command. What the commands do is
+// in internal/daemon and internal/tool. It is a program, and is not meant for other modules.
 package main
 
 import (

@@ -46,8 +46,8 @@ func TestStatusUsage(t *testing.T) {
 // reportWriter receives each printed report.
 type reportWriter chan string
 
-func (l reportWriter) Write(p []byte) (int, error) {
-	l <- string(bytes.Clone(p))
+func (w reportWriter) Write(p []byte) (int, error) {
+	w <- string(bytes.Clone(p))
 	return len(p), nil
 }
 

@@ -24,8 +24,8 @@ type Options struct {
 	// every server has been tried.
 	ReconnectTimeout time.Duration
 	ReadOnly         bool // accept a server without a quorum
-	// MaxFrame is the largest frame to accept from a server, in bytes. The default of 64 MiB has
-	// room for a large listing, but stops a faulty server from filling the client's memory.
+	// MaxFrame is the largest frame to accept from a server, in bytes. The default of 64 MiB is
+	// enough for a large listing, but stops a faulty server from filling the client's memory.
 	MaxFrame int
 	// Dial opens connections. The default is plain TCP. [TLS.Dialer] returns one for TLS.
 	Dial DialFunc
@@ -94,13 +94,13 @@ func (e *ConnectionError) Is(target error) bool { return target == proto.ErrConn
 // read from the connection.
 const eventCapacity = 1 << 14
 
-// Client is a view of one session. Its methods may be called concurrently.
+// Client is one session with a chroot. Its methods may be called concurrently.
 type Client struct {
 	*session
 	root string // prepended to every path
 }
 
-// session is shared by all views of a client.
+// session is shared by a client and those that [Client.Absolute] returns.
 type session struct {
 	o        Options
 	servers  []string
@@ -116,11 +116,11 @@ type session struct {
 	passwd   []byte
 	timeout  time.Duration // granted by the server
 	lastZxid proto.Zxid    // highest zxid seen
-	addr     string        // of the server connected to
+	addr     string        // address of the current server
 	connErr  error         // why there is no connection
 	auths    []proto.AuthPacket
 	watches  watches
-	removed  []Event // to be delivered for watches that were just removed
+	removed  []Event // events to queue for watches that were just removed
 	closing  bool    // Close was called, so losing the connection is not reported
 	root     string  // stripped from events
 	sent     uint64  // number of events sent to the channel
@@ -161,7 +161,7 @@ func New(o Options) (*Client, error) {
 	return &Client{session: s, root: root}, nil
 }
 
-// Absolute returns a view of the same session without the chroot. It gives access to the nodes
+// Absolute returns a client of the same session without the chroot. It gives access to the nodes
 // below /zookeeper.
 func (c *Client) Absolute() *Client { return &Client{session: c.session} }
 
@@ -256,7 +256,7 @@ func (s *session) setState(ctx context.Context, to State) {
 	s.changed = make(chan struct{})
 	s.mu.Unlock()
 	if to.Alive() {
-		s.deliver(ctx, Event{State: to, Zxid: -1})
+		s.queueEvent(ctx, Event{State: to, Zxid: -1})
 		return
 	}
 	select {
@@ -272,16 +272,16 @@ func (s *session) countEvent() {
 	s.mu.Unlock()
 }
 
-// Delivered returns the number of events sent to [Client.Events] so far. When a call returns, this
+// Queued returns the number of events sent to [Client.Events] so far. When a call returns, this
 // includes all events that the server sent before the reply.
-func (s *session) Delivered() uint64 {
+func (s *session) Queued() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.sent
 }
 
-// deliver sends an event to the channel. It waits for a slow reader, until ctx ends.
-func (s *session) deliver(ctx context.Context, e Event) {
+// queueEvent sends an event to the channel. It waits for a slow reader, until ctx ends.
+func (s *session) queueEvent(ctx context.Context, e Event) {
 	select {
 	case s.events <- e:
 		s.countEvent()

@@ -287,9 +287,9 @@ func TestRemoveWatches(t *testing.T) {
 	wait(t, c, client.DataWatchRemoved, "/a")
 	wait(t, c, client.PersistentWatchRemoved, "/a")
 	must(c.Set(ctx, "/a", []byte("x"), -1))(t)
-	before := c.Delivered()
+	before := c.Queued()
 	must(c.Set(ctx, "/a", []byte("y"), -1))(t)
-	if c.Delivered() != before {
+	if c.Queued() != before {
 		t.Error("a removed watch fired")
 	}
 }

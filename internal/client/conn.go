@@ -32,7 +32,7 @@ var (
 const (
 	firstPause = 100 * time.Millisecond
 	maxPause   = time.Second
-	maxConnect = 10 * time.Second // for dialling, and again for the handshake
+	maxConnect = 10 * time.Second // limits dialling, and then the handshake
 )
 
 // run keeps the session connected until ctx ends or the session expires.
@@ -161,7 +161,7 @@ type conn struct {
 	closing chan struct{}
 
 	mu      sync.Mutex
-	pending []pendingRequest // in the order in which they were sent
+	pending []pendingRequest // oldest first
 	auths   []pendingRequest
 }
 
@@ -393,7 +393,7 @@ func (c *conn) dispatch(ctx context.Context, h proto.ReplyHeader, d *proto.Decod
 	}
 	c.s.mu.Unlock()
 	for _, e := range removed {
-		c.s.deliver(ctx, e)
+		c.s.queueEvent(ctx, e)
 	}
 	r.done <- reply{body: d.Rest(), zxid: h.Zxid, err: h.Err.Err()}
 	return nil
@@ -410,7 +410,7 @@ func (c *conn) fail(err error) {
 	c.pending, c.auths = nil, nil
 }
 
-// handleEvent delivers a watch event and forgets the one-shot watches that it has triggered.
+// handleEvent queues a watch event and forgets the one-shot watches that it has triggered.
 func (s *session) handleEvent(ctx context.Context, e proto.WatcherEvent, z proto.Zxid) {
 	s.mu.Lock()
 	s.watches.removeTriggered(e)
@@ -418,5 +418,5 @@ func (s *session) handleEvent(ctx context.Context, e proto.WatcherEvent, z proto
 	s.lastZxid = max(s.lastZxid, z)
 	root := s.root
 	s.mu.Unlock()
-	s.deliver(ctx, Event{Type: e.Type, State: state, Path: stripChroot(root, e.Path), Zxid: z})
+	s.queueEvent(ctx, Event{Type: e.Type, State: state, Path: stripChroot(root, e.Path), Zxid: z})
 }

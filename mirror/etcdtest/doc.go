@@ -2,4 +2,6 @@
 // separate module, so that zebu does not depend on etcd's server.
 //
 //	go test .
+//
+// This package is a part of zebu's tests, and is not meant for other modules.
 package etcdtest

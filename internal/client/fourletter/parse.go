@@ -16,7 +16,7 @@ type Summary struct {
 	Version     string // such as "3.9.5-<commit or zebu's version>, built on <date>"
 	Mode        status.Mode
 	Zxid        proto.Zxid // last applied transaction
-	LatencyMin  int64      // in milliseconds, as the next two
+	LatencyMin  int64      // latencies are in milliseconds
 	LatencyAvg  float64
 	LatencyMax  int64
 	Received    int64 // packets

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	defaultPort = "8080" // of the AdminServer
+	defaultPort = "8080" // the AdminServer's default
 	// readTimeout is how long a server may send nothing.
 	readTimeout = 30 * time.Second
 )

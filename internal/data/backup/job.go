@@ -31,7 +31,7 @@ type Job struct {
 	Survivor bool
 
 	Follow        bool          // store transactions until the context ends
-	SnapshotEvery time.Duration // with Follow; 0 for never
+	SnapshotEvery time.Duration // needs Follow; 0 means never
 
 	Progress  Progress
 	Saved     func(*Backup)                  // a snapshot is durable
@@ -40,7 +40,7 @@ type Job struct {
 
 	dir     *Dir
 	current *Backup   // the backup whose log can be continued, or nil
-	lastGap time.Time // of the last snapshot after a gap
+	lastGap time.Time // when a gap last led to a snapshot
 	misses  int       // consecutive attempts in which no server had the log
 	started bool      // a server has sent a snapshot or continued the log
 	warning string    // the last warning, which is not repeated until the log continues

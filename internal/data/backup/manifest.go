@@ -31,9 +31,9 @@ type Backup struct {
 // Manifest describes the files of a backup.
 type Manifest struct {
 	Series string   `json:"series"` // random, and the same for all backups in a directory
-	Number int      `json:"number"` // in the series, from 1
-	First  Position `json:"first"`  // of the snapshot
-	Last   Position `json:"last"`   // of the end of the log
+	Number int      `json:"number"` // the first backup of a series has 1
+	First  Position `json:"first"`  // where the snapshot was taken
+	Last   Position `json:"last"`   // where the log ends
 	Txns   int64    `json:"transactions"`
 
 	Znodes fileSum `json:"znodes"`

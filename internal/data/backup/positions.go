@@ -24,7 +24,7 @@ type serverPosition struct {
 // positions has the positions of the servers of an ensemble.
 type positions struct {
 	answers  []serverPosition // highest zxid first; with equal zxids, the leader is last
-	failures error            // of the servers that have not answered
+	failures error            // why the other servers have not answered
 }
 
 // queryPositions asks all servers for their positions. If b is not nil, it checks that b is their
@@ -87,16 +87,16 @@ func joinFailures(errs []error) error {
 
 // checkSameEnsemble returns an error if b may be the backup of another ensemble. If no log goes
 // back to the end of b, it can compare only the members and the zxids.
-func (s *positions) checkSameEnsemble(b *Backup) error {
+func (p *positions) checkSameEnsemble(b *Backup) error {
 	same := false
-	for _, a := range s.answers {
+	for _, a := range p.answers {
 		if a.Match == Different {
 			return fmt.Errorf("%s: %w: %s has another transaction at zxid %v", b.Path, ErrOtherEnsemble,
 				a.url, b.Last.Zxid)
 		}
 		same = same || a.Match == Same
 	}
-	switch newest := s.answers[0]; {
+	switch newest := p.answers[0]; {
 	case same:
 	case !newest.sharesMember(&b.Last):
 		return fmt.Errorf("%s: %w: %s has none of its members", b.Path, ErrOtherEnsemble, newest.url)
@@ -108,22 +108,22 @@ func (s *positions) checkSameEnsemble(b *Backup) error {
 }
 
 // serving returns the servers that serve clients and do not lag behind b, which may be nil.
-func (s *positions) serving(b *Backup) ([]serverPosition, error) {
-	list := slices.DeleteFunc(slices.Clone(s.answers), func(a serverPosition) bool {
+func (p *positions) serving(b *Backup) ([]serverPosition, error) {
+	list := slices.DeleteFunc(slices.Clone(p.answers), func(a serverPosition) bool {
 		lags := b != nil && a.Zxid < b.Last.Zxid
 		return !a.Serving || lags
 	})
 	if len(list) == 0 {
-		return nil, errors.Join(errNoLeader, s.failures)
+		return nil, errors.Join(errNoLeader, p.failures)
 	}
 	return list, nil
 }
 
 // hasLatestEpoch reports whether one of the servers must know the newest epoch: it serves
 // clients, or they are a quorum. Servers without data do not count.
-func (s *positions) hasLatestEpoch() bool {
+func (p *positions) hasLatestEpoch() bool {
 	var ids quorum.Set
-	for _, a := range s.answers {
+	for _, a := range p.answers {
 		if a.Serving {
 			return true
 		}
@@ -131,6 +131,6 @@ func (s *positions) hasLatestEpoch() bool {
 			ids.Add(a.Server)
 		}
 	}
-	c, err := quorum.ParseConfig(s.answers[0].Config)
+	c, err := quorum.ParseConfig(p.answers[0].Config)
 	return err == nil && c.Verifier().HasQuorum(ids)
 }

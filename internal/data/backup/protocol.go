@@ -83,17 +83,17 @@ const (
 // Position describes the state of a server at one moment.
 type Position struct {
 	HistoryPoint
-	Time  time.Time   `json:"time"`  // on the server's clock
+	Time  time.Time   `json:"time"`  // read from the server's clock
 	Epoch proto.Epoch `json:"epoch"` // the highest that the server has accepted
 	// Revision is 0 without the etcd API. If the server does not serve clients, it is an upper
 	// limit.
 	Revision int64 `json:"revision"`
 
 	Server  proto.ServerID `json:"server"`
-	Config  string         `json:"config,omitempty"` // of the ensemble; "" for a standalone server
+	Config  string         `json:"config,omitempty"` // a standalone server has none
 	Serving bool           `json:"serving"`
 	Leader  bool           `json:"leader"`
-	Match   Match          `json:"match,omitempty"` // for the history point in the request
+	Match   Match          `json:"match,omitempty"` // answers the request's history point
 
 	// WholeLog says that the server has no leader, and can send a state with all of its log.
 	// MajorityDown says that it knows that no leader can be elected now.

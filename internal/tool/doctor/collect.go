@@ -22,7 +22,7 @@ const maxListedWatches = 10_000
 // Collector reads the state of servers.
 type Collector struct {
 	Dial     client.DialFunc
-	Timeout  time.Duration // for each request
+	Timeout  time.Duration // limits each request
 	Auth     []connect.Auth
 	MaxNodes int             // 0 skips the tree
 	Progress func(nodes int) // called while the tree is read

@@ -41,10 +41,10 @@ type Server struct {
 
 	metrics, settings fourletter.Values
 	members           *quorum.Config
-	connections       map[string]int // by the client's IP address
-	watchers          map[string]int // by path
+	connections       map[string]int // the key is the client's IP address
+	watchers          map[string]int // the key is a path
 	clock             *clockOffset
-	failures          map[string]error // by four-letter word, "session" or "/zookeeper/config"
+	failures          map[string]error // the key is a word, "session" or "/zookeeper/config"
 }
 
 // clockOffset is the range in which the server's time minus this machine's time lies.

@@ -61,7 +61,7 @@ func (c *Collector) readTree(ctx context.Context, addr string) (*tree, error) {
 	}
 	defer c.close(ctx, session)
 	t := &tree{}
-	room := c.MaxNodes - 1
+	allowed := c.MaxNodes - 1
 	for queue := []string{"/"}; len(queue) > 0; {
 		batch := make([]node, min(len(queue), treeRequests))
 		var group errgroup.Group
@@ -75,9 +75,9 @@ func (c *Collector) readTree(ctx context.Context, addr string) (*tree, error) {
 		queue = queue[len(batch):]
 		for _, n := range batch {
 			t.add(n)
-			take := min(room, len(n.children))
+			take := min(allowed, len(n.children))
 			t.incomplete = t.incomplete || take < len(n.children)
-			room -= take
+			allowed -= take
 			for _, name := range n.children[:take] {
 				queue = append(queue, client.Join(n.path, name))
 			}

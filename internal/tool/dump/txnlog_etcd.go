@@ -23,7 +23,7 @@ type etcdRequest struct {
 	Lease    string `json:"lease,omitempty"`
 	TTL      int64  `json:"ttl,omitempty"` // seconds
 	Revision int64  `json:"revision,omitempty"`
-	Name     string `json:"name,omitempty"` // of a user or a role
+	Name     string `json:"name,omitempty"` // names a user or a role
 	Role     string `json:"role,omitempty"`
 	Compares int    `json:"compares,omitempty"`
 	User     string `json:"user,omitempty"`  // the user that sent the request

@@ -53,15 +53,15 @@ type checkedBuilder struct {
 
 // AddNode implements [storage.Builder]. It returns an error if the parent has not been added
 // before.
-func (c *checkedBuilder) AddNode(path string, _ []byte, _ int64, st *proto.StatPersisted) error {
-	c.newest = max(c.newest, st.Czxid, st.Mzxid, st.Pzxid)
+func (b *checkedBuilder) AddNode(path string, _ []byte, _ int64, st *proto.StatPersisted) error {
+	b.newest = max(b.newest, st.Czxid, st.Mzxid, st.Pzxid)
 	if path != "" {
 		i := strings.LastIndexByte(path, '/')
-		if i < 0 || !c.parents[path[:i]] {
+		if i < 0 || !b.parents[path[:i]] {
 			return fmt.Errorf("node %q has no parent", path)
 		}
 	}
-	c.parents[strings.Clone(path)] = true
+	b.parents[strings.Clone(path)] = true
 	return nil
 }
 

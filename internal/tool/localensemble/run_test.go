@@ -125,28 +125,28 @@ func startEnsemble(t *testing.T, l *layout, adjust func(*ensemble)) *testEnsembl
 	return r
 }
 
-func (r *testEnsemble) command(line string) { fmt.Fprintln(r.commands, line) }
+func (e *testEnsemble) command(line string) { fmt.Fprintln(e.commands, line) }
 
 // printStatus repeats the command status until all servers answer within its short timeout. The
 // next call of Await reads that table.
-func (r *testEnsemble) printStatus(t *testing.T) {
+func (e *testEnsemble) printStatus(t *testing.T) {
 	t.Helper()
 	wait.Until(t, "an answer of every server", func() bool {
-		start := r.Position
-		r.command("status")
-		r.command("help") // marks the end of the table
-		if strings.Contains(r.Await(t, `(?s)SERVER +ID .*?Commands: `)[0], "no answer within") {
+		start := e.Position
+		e.command("status")
+		e.command("help") // marks the end of the table
+		if strings.Contains(e.Await(t, `(?s)SERVER +ID .*?Commands: `)[0], "no answer within") {
 			return false
 		}
-		r.Position = start
+		e.Position = start
 		return true
 	})
 }
 
 // setLeader makes a server the leader; with 0 there is no quorum.
-func (r *testEnsemble) setLeader(t *testing.T, id int) {
+func (e *testEnsemble) setLeader(t *testing.T, id int) {
 	t.Helper()
-	file := filepath.Join(r.layout.dir, "leader")
+	file := filepath.Join(e.layout.dir, "leader")
 	if id == 0 {
 		if err := os.Remove(file); err != nil {
 			t.Fatal(err)
@@ -162,22 +162,22 @@ func (r *testEnsemble) setLeader(t *testing.T, id int) {
 }
 
 // awaitAll waits until the output contains these messages about servers, in any order.
-func (r *testEnsemble) awaitAll(t *testing.T, what map[int]string) {
+func (e *testEnsemble) awaitAll(t *testing.T, what map[int]string) {
 	t.Helper()
-	start := r.Position
+	start := e.Position
 	end := start
 	for id, role := range what {
-		r.Position = start
-		r.Await(t, fmt.Sprintf(`server %d  %s\n`, id, role))
-		end = max(end, r.Position)
+		e.Position = start
+		e.Await(t, fmt.Sprintf(`server %d  %s\n`, id, role))
+		end = max(end, e.Position)
 	}
-	r.Position = end
+	e.Position = end
 }
 
 // checkPortsClosed checks that the servers' client ports are closed.
-func (r *testEnsemble) checkPortsClosed(t *testing.T) {
+func (e *testEnsemble) checkPortsClosed(t *testing.T) {
 	t.Helper()
-	for _, a := range r.layout.addresses() {
+	for _, a := range e.layout.addresses() {
 		if c, err := net.Dial("tcp", a); err == nil {
 			c.Close()
 			t.Errorf("a server is left at %s", a)

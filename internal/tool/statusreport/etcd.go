@@ -14,7 +14,7 @@ type etcdStatus struct {
 	DBSize    int64 `json:"dbSize"`
 	InUse     int64 `json:"dbSizeInUse"`
 	Quota     int64 `json:"dbSizeQuota"` // 0: none
-	Watchers  int64 `json:"watchers"`    // of this server's clients
+	Watchers  int64 `json:"watchers"`    // counts only this server's clients
 	Leases    int64 `json:"leases"`
 }
 

@@ -21,7 +21,7 @@ import (
 // Query says which servers to ask, and how.
 type Query struct {
 	connect.Servers
-	Timeout time.Duration // for each server
+	Timeout time.Duration // limits the query of each server
 }
 
 // Run queries all servers concurrently.

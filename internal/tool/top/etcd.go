@@ -26,7 +26,7 @@ type Etcd struct {
 	Address        string // HOST:PORT
 	Transport      credentials.TransportCredentials
 	User, Password string
-	Timeout        time.Duration // of one request
+	Timeout        time.Duration // limits each request
 }
 
 // withConn calls f with a new connection. It does not use etcd's client, which retries until the

@@ -19,7 +19,7 @@ type sessionsView struct {
 	loading  bool
 
 	conns            []fourletter.Values
-	ephemerals       map[string][]string // by session id
+	ephemerals       map[string][]string // the key is a session id
 	consErr, dumpErr error
 	selected         cursor
 }

@@ -18,7 +18,7 @@ import (
 
 // Options are the settings of [Run].
 type Options struct {
-	Interval time.Duration // between two queries
+	Interval time.Duration // time between two queries
 	// Query returns the state of the servers. There is at least one, and their order never changes.
 	Query func(context.Context) Sample
 	// Ask sends a four-letter word to a server.

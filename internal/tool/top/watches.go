@@ -30,7 +30,7 @@ type watchesView struct {
 	bySession bool
 	filter    field
 	groups    map[string][]string
-	names     []string // of the groups, the largest first
+	names     []string // the largest group comes first
 	selected  cursor
 }
 

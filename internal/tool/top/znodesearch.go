@@ -22,43 +22,43 @@ type znodeSearch struct {
 	text    field
 }
 
-func (v *znodeSearch) begin(root string) {
-	*v = znodeSearch{tasks: v.tasks, visible: true, root: root}
-	v.text.begin()
+func (z *znodeSearch) begin(root string) {
+	*z = znodeSearch{tasks: z.tasks, visible: true, root: root}
+	z.text.begin()
 }
 
 // handleKey returns the path that the user has chosen, if any, and whether it has used e.
-func (v *znodeSearch) handleKey(e *tcell.EventKey) (chosen string, used bool) {
+func (z *znodeSearch) handleKey(e *tcell.EventKey) (chosen string, used bool) {
 	switch {
-	case v.text.inputActive:
-		if v.text.edit(e) && v.text.text != "" {
-			root, text := v.root, v.text.text
-			v.run(v.tasks, func(t *tasks, sc *scan) error {
+	case z.text.inputActive:
+		if z.text.edit(e) && z.text.text != "" {
+			root, text := z.root, z.text.text
+			z.run(z.tasks, func(t *tasks, sc *scan) error {
 				return t.withSession(func(s *client.Client) error {
 					return scanTree(t.ctx, s, sc, root, text)
 				})
 			})
 		}
-		v.visible = v.text.inputActive || v.text.text != ""
-	case v.selected.move(e, len(v.names)):
-	case isOpenKey(e) && len(v.names) > 0:
-		v.stop()
-		chosen, v.visible = v.names[v.selected], false
+		z.visible = z.text.inputActive || z.text.text != ""
+	case z.selected.move(e, len(z.names)):
+	case isOpenKey(e) && len(z.names) > 0:
+		z.stop()
+		chosen, z.visible = z.names[z.selected], false
 	case isCloseKey(e):
-		v.visible = v.stop()
+		z.visible = z.stop()
 	case e.Rune() == 's':
-		v.stop()
-		v.text.begin()
+		z.stop()
+		z.text.begin()
 	default:
 		return "", false
 	}
 	return chosen, true
 }
 
-func (v *znodeSearch) render(c *canvas) {
-	v.text.render(c, "Search in paths and data from "+v.root)
-	if !v.text.inputActive {
-		v.search.render(c, "PATH")
+func (z *znodeSearch) render(c *canvas) {
+	z.text.render(c, "Search in paths and data from "+z.root)
+	if !z.text.inputActive {
+		z.search.render(c, "PATH")
 	}
 }
 
