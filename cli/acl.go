@@ -47,7 +47,13 @@ var aclCommands = []command{
 var perms = []struct {
 	letter byte
 	bit    int32
-}{{'c', proto.PermCreate}, {'d', proto.PermDelete}, {'r', proto.PermRead}, {'w', proto.PermWrite}, {'a', proto.PermAdmin}}
+}{
+	{'c', proto.PermCreate},
+	{'d', proto.PermDelete},
+	{'r', proto.PermRead},
+	{'w', proto.PermWrite},
+	{'a', proto.PermAdmin},
+}
 
 func permLetters(bits int32) string {
 	var b []byte
@@ -78,7 +84,9 @@ func parseACL(text string) ([]proto.ACL, error) {
 		id := proto.ID{Scheme: entry[:first], ID: entry[first+1 : last]}
 		if id.Scheme == "x509" {
 			if id.ID, err = distinguishedName(id.ID); err != nil {
-				return nil, &usageError{entry + ": the id is not a distinguished name: " + err.Error()}
+				return nil, &usageError{
+					entry + ": the id is not a distinguished name: " + err.Error(),
+				}
 			}
 		}
 		acl = append(acl, proto.ACL{Perms: bits, ID: id})

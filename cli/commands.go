@@ -35,7 +35,11 @@ var commands map[string]*command
 
 func init() {
 	commands = map[string]*command{}
-	for _, list := range [][]command{nodeCommands, aclCommands, watchCommands, quotaCommands, ensembleCommands, shellCommands, treeCommands, transferCommands} {
+	lists := [][]command{
+		nodeCommands, aclCommands, watchCommands, quotaCommands,
+		ensembleCommands, shellCommands, treeCommands, transferCommands,
+	}
+	for _, list := range lists {
 		for i := range list {
 			commands[list[i].name] = &list[i]
 		}
@@ -48,7 +52,10 @@ var oldNames = map[string]struct {
 	hint  string
 }{
 	"ls2": {[]string{"ls", "-s"}, "'ls2' has been deprecated. Please use 'ls [-s] path' instead."},
-	"rmr": {[]string{"deleteall"}, "The command 'rmr' has been deprecated. Please use 'deleteall' instead."},
+	"rmr": {
+		[]string{"deleteall"},
+		"The command 'rmr' has been deprecated. Please use 'deleteall' instead.",
+	},
 }
 
 // commandNames returns the sorted names of all commands.
@@ -84,7 +91,8 @@ func suggestCommand(name string) string {
 	}
 	best, least := "", 3
 	for _, n := range commandNames() {
-		if d := levenshtein.ComputeDistance(strings.ToLower(n), strings.ToLower(name)); d < least && d < len(name) {
+		d := levenshtein.ComputeDistance(strings.ToLower(n), strings.ToLower(name))
+		if d < least && d < len(name) {
 			best, least = n, d
 		}
 	}
@@ -106,7 +114,8 @@ func help(_ context.Context, c *call) error {
 		for _, f := range append(slices.Clone(entry.flags), outputFlag) {
 			fmt.Fprintf(&b, "  -%-14s %s\n", strings.TrimSpace(f.name+" "+f.value), f.help)
 		}
-		return c.emit(map[string]string{"command": entry.name, "usage": entry.synopsis(), "help": entry.help}, b.String())
+		v := map[string]string{"command": entry.name, "usage": entry.synopsis(), "help": entry.help}
+		return c.emit(v, b.String())
 	}
 	for _, extension := range []bool{false, true} {
 		if extension {

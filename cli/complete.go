@@ -85,7 +85,8 @@ func (s *shell) completePaths(prefix string) []string {
 	}
 	var found []string
 	for _, name := range children {
-		if p := client.Join(dir, name); strings.HasPrefix(p, prefix) && string(terminal.Printable([]byte(p))) == p {
+		p := client.Join(dir, name)
+		if strings.HasPrefix(p, prefix) && string(terminal.Printable([]byte(p))) == p {
 			found = append(found, p)
 		}
 	}

@@ -88,7 +88,9 @@ func reconfig(ctx context.Context, c *call) error {
 	case !whole && !parts:
 		return c.cmd.usageError()
 	case whole && parts:
-		return &usageError{"-file and -members name all members and cannot be used together with -add or -remove"}
+		return &usageError{
+			"-file and -members name all members and cannot be used together with -add or -remove",
+		}
 	case c.has("file") && c.has("members"):
 		return &usageError{"-file and -members cannot be used together"}
 	}

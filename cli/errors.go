@@ -258,9 +258,11 @@ func exitCode(err error) int {
 	switch code {
 	case proto.ErrNoNode:
 		return ExitNoNode
-	case proto.ErrNodeExists, proto.ErrNotEmpty, proto.ErrBadVersion, proto.ErrNoChildrenForEphemerals, proto.ErrReconfigInProgress:
+	case proto.ErrNodeExists, proto.ErrNotEmpty, proto.ErrBadVersion,
+		proto.ErrNoChildrenForEphemerals, proto.ErrReconfigInProgress:
 		return ExitConflict
-	case proto.ErrNoAuth, proto.ErrAuthFailed, proto.ErrInvalidACL, proto.ErrQuotaExceeded, proto.ErrSessionClosedRequireSASL:
+	case proto.ErrNoAuth, proto.ErrAuthFailed, proto.ErrInvalidACL, proto.ErrQuotaExceeded,
+		proto.ErrSessionClosedRequireSASL:
 		return ExitPermission
 	case proto.ErrSessionExpired, proto.ErrSessionMoved, proto.ErrConnectionLoss:
 		return ExitConnection

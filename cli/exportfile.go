@@ -73,11 +73,17 @@ func (f exportFile) tree() *yaml.Node {
 		}
 		acl := &yaml.Node{Kind: yaml.SequenceNode}
 		for _, a := range n.ACL {
-			entry := []*yaml.Node{textNode("scheme"), textNode(a.Scheme), textNode("id"), textNode(a.ID)}
+			entry := []*yaml.Node{
+				textNode("scheme"),
+				textNode(a.Scheme),
+				textNode("id"),
+				textNode(a.ID),
+			}
 			if a.Base64 != "" {
 				entry = append(entry, textNode("base64"), textNode(a.Base64))
 			}
-			acl.Content = append(acl.Content, mappingNode(append(entry, textNode("perms"), textNode(a.Perms))...))
+			acl.Content = append(acl.Content,
+				mappingNode(append(entry, textNode("perms"), textNode(a.Perms))...))
 		}
 		if len(acl.Content) > 0 {
 			fields = append(fields, textNode("acl"), acl)
@@ -116,7 +122,8 @@ func isLine(s string) bool {
 // the ends of lines and empty lines at the end of the file.
 func isBlock(s string) bool {
 	lines := strings.Split(strings.TrimSuffix(s, "\n"), "\n")
-	if !strings.Contains(s, "\n") || lines[0] == "" || lines[0][0] == ' ' || lines[0][0] == '\t' || lines[len(lines)-1] == "" {
+	if !strings.Contains(s, "\n") || lines[0] == "" || lines[0][0] == ' ' || lines[0][0] == '\t' ||
+		lines[len(lines)-1] == "" {
 		return false
 	}
 	for _, line := range lines {

@@ -60,7 +60,9 @@ func parseFlags(c *command, words []string) (map[string]string, []string, error)
 				i++
 				value = words[i]
 			default:
-				return nil, nil, &usageError{"Missing argument for option: " + f.name + "\n" + c.synopsis()}
+				return nil, nil, &usageError{
+					"Missing argument for option: " + f.name + "\n" + c.synopsis(),
+				}
 			}
 			set[f.name] = unquote(value)
 			break
@@ -107,7 +109,9 @@ func (c *call) number(name string, def int64, bits int) (int64, error) {
 	}
 	n, err := strconv.ParseInt(v, 10, bits)
 	if err != nil {
-		return 0, &usageError{"-" + name + " " + v + ": expected a whole number\n" + c.cmd.synopsis()}
+		return 0, &usageError{
+			"-" + name + " " + v + ": expected a whole number\n" + c.cmd.synopsis(),
+		}
 	}
 	return n, nil
 }

@@ -37,8 +37,8 @@ func importTree(ctx context.Context, c *call) error {
 		return err
 	}
 	if n := countMasked(to); n > 0 {
-		c.printInfo("%s an x instead of a password hash, which the server did not show to the export. "+
-			"These users have no access.", formatCount(n, "ACL has", "ACLs have"))
+		c.printInfo("%s an x instead of a password hash, which the server did not show to the "+
+			"export. These users have no access.", formatCount(n, "ACL has", "ACLs have"))
 	}
 	im := &importer{call: c, root: doc.Root, to: to, done: map[string]int{}}
 	if len(c.args) > 1 {
@@ -63,7 +63,8 @@ func importTree(ctx context.Context, c *call) error {
 	if c.has("n") {
 		format = "%d to create, %d to change, %d to delete, %d unchanged"
 	}
-	c.printInfo(format, im.done["added"], im.done["changed"], im.done["removed"], len(to)-im.done["added"]-im.done["changed"])
+	c.printInfo(format, im.done["added"], im.done["changed"], im.done["removed"],
+		len(to)-im.done["added"]-im.done["changed"])
 	return nil
 }
 
@@ -171,7 +172,12 @@ func (im *importer) ops(steps []difference) []client.Op {
 	var ops []client.Op
 	for _, d := range steps {
 		have, want := im.from[d.Path], im.to[d.Path]
-		op := client.Op{Path: absolute(im.root, d.Path), Data: want.data, ACL: want.acl, Version: client.AnyVersion}
+		op := client.Op{
+			Path:    absolute(im.root, d.Path),
+			Data:    want.data,
+			ACL:     want.acl,
+			Version: client.AnyVersion,
+		}
 		switch {
 		case d.Change == "removed":
 			op.Op = proto.OpDelete
@@ -197,7 +203,8 @@ func (im *importer) setACLs(ctx context.Context, steps []difference) error {
 	var group errgroup.Group
 	group.SetLimit(readLimit)
 	for i, d := range steps {
-		if have, want := im.from[d.Path], im.to[d.Path]; d.Change == "changed" && want.acl != nil && !sameACL(have.acl, want.acl) {
+		have, want := im.from[d.Path], im.to[d.Path]
+		if d.Change == "changed" && want.acl != nil && !sameACL(have.acl, want.acl) {
 			group.Go(func() error {
 				path := absolute(im.root, d.Path)
 				_, err := im.zk.SetACL(ctx, path, want.acl, client.AnyVersion)
@@ -245,7 +252,8 @@ func (im *importer) runStep(ctx context.Context, d difference, maybeDone bool) e
 			}
 		}
 		if maybeDone && errors.Is(err, proto.ErrNodeExists) {
-			if data, _, gerr := im.zk.Get(ctx, path, false); gerr == nil && sameData(data, want.data) {
+			data, _, gerr := im.zk.Get(ctx, path, false)
+			if gerr == nil && sameData(data, want.data) {
 				return nil // the transaction has created it
 			}
 		}

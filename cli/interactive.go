@@ -35,7 +35,11 @@ const printKey = "\x1b[9917~"
 const maxQueuedTexts = 1024
 
 func newEditor(s *shell) *editor {
-	e := &editor{rl: readline.NewShell(inputrc.WithApp("zebu")), out: s.out, queued: make(chan string, maxQueuedTexts)}
+	e := &editor{
+		rl:     readline.NewShell(inputrc.WithApp("zebu")),
+		out:    s.out,
+		queued: make(chan string, maxQueuedTexts),
+	}
 	// The library can ask the terminal for the position of the cursor. Not every terminal answers,
 	// and the library would take input that was typed early for the answer.
 	_ = e.rl.Config.Set("cursor-position-probe", false)
@@ -43,7 +47,10 @@ func newEditor(s *shell) *editor {
 	e.rl.Prompt.Primary(s.prompt)
 	e.rl.Completer = s.complete
 	e.rl.History.Add("commands", newHistory(s.o.History))
-	e.rl.Keymap.Register(map[string]func(){"zebu-print": e.printQueued, "zebu-interrupt": e.interrupt})
+	e.rl.Keymap.Register(map[string]func(){
+		"zebu-print":     e.printQueued,
+		"zebu-interrupt": e.interrupt,
+	})
 	// The first Tab inserts the common prefix of all candidates and lists them. Further Tabs select
 	// one.
 	_ = e.rl.Config.Set("menu-complete-display-prefix", true)
@@ -179,7 +186,8 @@ func withoutSlash(cmd *command, args []string) []string {
 		return args
 	}
 	for i, name := range strings.Fields(cmd.args) {
-		if i < len(args) && len(args[i]) > 1 && strings.HasPrefix(strings.Trim(name, "[]"), "path") {
+		if i < len(args) && len(args[i]) > 1 &&
+			strings.HasPrefix(strings.Trim(name, "[]"), "path") {
 			args[i] = strings.TrimSuffix(args[i], "/")
 		}
 	}

@@ -56,11 +56,22 @@ var nodeCommands = []command{
 			{"s", "", "append a sequence number to the name"},
 			{"e", "", "ephemeral: deleted when the session ends"},
 			{"c", "", "container: deleted after its last child"},
-			{"t", "ttl", "deleted when it has no children and has not changed for this many milliseconds"},
+			{
+				"t",
+				"ttl",
+				"deleted when it has no children and has not changed for this many milliseconds",
+			},
 			fileFlag,
 		},
 	},
-	{name: "delete", args: "path", help: "delete a node without children", min: 1, run: deleteNode, flags: []flag{versionFlag}},
+	{
+		name:  "delete",
+		args:  "path",
+		help:  "delete a node without children",
+		min:   1,
+		run:   deleteNode,
+		flags: []flag{versionFlag},
+	},
 	{
 		name: "deleteall",
 		args: "path",
@@ -68,10 +79,21 @@ var nodeCommands = []command{
 		min:  1,
 		run:  deleteAll,
 		flags: []flag{
-			{"b", "batch", "number of nodes in one transaction (default 1000); 0 deletes them one by one"},
+			{
+				"b",
+				"batch",
+				"number of nodes in one transaction (default 1000); 0 deletes them one by one",
+			},
 		},
 	},
-	{name: "stat", args: "path", help: "print the metadata of a node", min: 1, run: stat, flags: []flag{watchFlag}},
+	{
+		name:  "stat",
+		args:  "path",
+		help:  "print the metadata of a node",
+		min:   1,
+		run:   stat,
+		flags: []flag{watchFlag},
+	},
 	{
 		name: "sync",
 		args: "path",
@@ -79,8 +101,19 @@ var nodeCommands = []command{
 		min:  1,
 		run:  syncPath,
 	},
-	{name: "getEphemerals", args: "[path]", help: "list this session's ephemeral nodes", run: getEphemerals},
-	{name: "getAllChildrenNumber", args: "path", help: "count the nodes below a node", min: 1, run: getAllChildrenNumber},
+	{
+		name: "getEphemerals",
+		args: "[path]",
+		help: "list this session's ephemeral nodes",
+		run:  getEphemerals,
+	},
+	{
+		name: "getAllChildrenNumber",
+		args: "path",
+		help: "count the nodes below a node",
+		min:  1,
+		run:  getAllChildrenNumber,
+	},
 }
 
 // javaDate is the format of java.util.Date.
@@ -90,10 +123,11 @@ func millis(m proto.Millis) time.Time { return time.UnixMilli(int64(m)) }
 
 // statText returns a node's metadata as zkCli prints it.
 func statText(s proto.Stat) string {
-	return fmt.Sprintf("cZxid = %v\nctime = %s\nmZxid = %v\nmtime = %s\npZxid = %v\ncversion = %d\ndataVersion = %d\naclVersion = %d\n"+
+	return fmt.Sprintf("cZxid = %v\nctime = %s\nmZxid = %v\nmtime = %s\npZxid = %v\n"+
+		"cversion = %d\ndataVersion = %d\naclVersion = %d\n"+
 		"ephemeralOwner = %v\ndataLength = %d\nnumChildren = %d\n",
-		s.Czxid, millis(s.Ctime).Format(javaDate), s.Mzxid, millis(s.Mtime).Format(javaDate), s.Pzxid, s.Cversion, s.Version,
-		s.Aversion, s.EphemeralOwner, s.DataLength, s.NumChildren)
+		s.Czxid, millis(s.Ctime).Format(javaDate), s.Mzxid, millis(s.Mtime).Format(javaDate),
+		s.Pzxid, s.Cversion, s.Version, s.Aversion, s.EphemeralOwner, s.DataLength, s.NumChildren)
 }
 
 // statJSON is a node's metadata as JSON. Zxids and session ids have the format of zkCli. Times are
@@ -113,10 +147,21 @@ type statJSON struct {
 }
 
 func statOf(s proto.Stat) *statJSON {
-	stamp := func(m proto.Millis) string { return millis(m).UTC().Format("2006-01-02T15:04:05.000Z07:00") }
+	stamp := func(m proto.Millis) string {
+		return millis(m).UTC().Format("2006-01-02T15:04:05.000Z07:00")
+	}
 	return &statJSON{
-		s.Czxid.String(), stamp(s.Ctime), s.Mzxid.String(), stamp(s.Mtime), s.Pzxid.String(), s.Cversion, s.Version, s.Aversion,
-		s.EphemeralOwner.String(), s.DataLength, s.NumChildren,
+		Czxid:          s.Czxid.String(),
+		Ctime:          stamp(s.Ctime),
+		Mzxid:          s.Mzxid.String(),
+		Mtime:          stamp(s.Mtime),
+		Pzxid:          s.Pzxid.String(),
+		Cversion:       s.Cversion,
+		Version:        s.Version,
+		Aversion:       s.Aversion,
+		EphemeralOwner: s.EphemeralOwner.String(),
+		DataLength:     s.DataLength,
+		NumChildren:    s.NumChildren,
 	}
 }
 
@@ -145,13 +190,15 @@ func (c *call) legacyVersion(i int, usage string) (int32, error) {
 	if len(c.args) <= i || c.has("v") {
 		return c.version()
 	}
-	c.printInfo("'%s [version]' has been deprecated. Please use '%s' instead.", c.cmd.name+" "+c.cmd.args, usage)
+	c.printInfo("'%s [version]' has been deprecated. Please use '%s' instead.",
+		c.cmd.name+" "+c.cmd.args, usage)
 	if c.o.Compat {
 		return client.AnyVersion, nil
 	}
 	version, err := strconv.ParseInt(c.args[i], 10, 32)
 	if err != nil {
-		return 0, &usageError{c.args[i] + ": expected the version of the node. Put quotes around data with spaces.\n" + c.cmd.synopsis()}
+		const problem = ": expected the version of the node. Put quotes around data with spaces.\n"
+		return 0, &usageError{c.args[i] + problem + c.cmd.synopsis()}
 	}
 	return int32(version), nil
 }
@@ -159,7 +206,8 @@ func (c *call) legacyVersion(i int, usage string) (int32, error) {
 // legacyWatch reports whether to set a watch: with -w, or in zkCli's old form "path watch".
 func (c *call) legacyWatch(usage string) bool {
 	if len(c.args) > 1 {
-		c.printInfo("'%s path [watch]' has been deprecated. Please use '%s' instead.", c.cmd.name, usage)
+		c.printInfo("'%s path [watch]' has been deprecated. Please use '%s' instead.",
+			c.cmd.name, usage)
 		return true
 	}
 	return c.has("w")
@@ -188,7 +236,8 @@ func ls(ctx context.Context, c *call) error {
 	if children == nil {
 		children = []string{}
 	}
-	return c.emitWithStat(nodeJSON{Path: path, Children: &children}, "["+strings.Join(children, ", ")+"]\n", s)
+	return c.emitWithStat(nodeJSON{Path: path, Children: &children},
+		"["+strings.Join(children, ", ")+"]\n", s)
 }
 
 // listBelow prints the children of a node, and then the descendants of each child. This is zkCli's
@@ -261,7 +310,8 @@ func hexDump(data []byte) string {
 			}
 			return r
 		}, latin1(row))
-		fmt.Fprintf(&b, "\n|%08x| %-48s|%-16s|", at, strings.TrimSpace(fmt.Sprintf("% x", row)), printable)
+		fmt.Fprintf(&b, "\n|%08x| %-48s|%-16s|",
+			at, strings.TrimSpace(fmt.Sprintf("% x", row)), printable)
 	}
 	return b.String() + "\n" + rule
 }
@@ -340,13 +390,16 @@ func (c *call) mode() (proto.CreateMode, int64, error) {
 	case err != nil:
 		return 0, 0, &usageError{"-t argument must be a long value"}
 	case container && (ephemeral || sequential):
-		return 0, 0, &usageError{"-c cannot be combined with -s or -e. Containers cannot be ephemeral or sequential."}
+		return 0, 0, &usageError{
+			"-c cannot be combined with -s or -e. Containers cannot be ephemeral or sequential.",
+		}
 	case c.has("t") && ephemeral:
 		return 0, 0, &usageError{"TTLs cannot be used with Ephemeral znodes"}
 	case c.has("t") && container:
 		return 0, 0, &usageError{"TTLs cannot be used with Container znodes"}
 	case c.has("t") && (ttl <= 0 || ttl > proto.MaxTTL):
-		return 0, 0, &usageError{"ttl must be positive and cannot be larger than: " + strconv.FormatInt(proto.MaxTTL, 10)}
+		limit := strconv.FormatInt(proto.MaxTTL, 10)
+		return 0, 0, &usageError{"ttl must be positive and cannot be larger than: " + limit}
 	case c.has("t") && sequential:
 		return proto.SequentialTTL, ttl, nil
 	case c.has("t"):

@@ -33,7 +33,8 @@ func (e *formatError) Error() string {
 	if e.json {
 		sample = sampleJSON
 	}
-	return e.text + "\nAn export looks like this: " + sample + "\nPaths are relative to root. 'export PATH FILE' writes such a file."
+	return e.text + "\nAn export looks like this: " + sample +
+		"\nPaths are relative to root. 'export PATH FILE' writes such a file."
 }
 
 func formatErrorf(n *yaml.Node, format string, args ...any) error {
@@ -130,7 +131,8 @@ func parseJSON(text []byte) (*yaml.Node, error) {
 		return nil, err
 	}
 	if at := halfSurrogate(text); at >= 0 {
-		return nil, lineError(lineAt(text, at), `%s is half of a surrogate pair: the other \u escape is missing`, text[at:at+6])
+		return nil, lineError(lineAt(text, at),
+			`%s is half of a surrogate pair: the other \u escape is missing`, text[at:at+6])
 	}
 	p := jsonParser{text: text, decoder: json.NewDecoder(bytes.NewReader(text)), line: 1}
 	p.decoder.UseNumber()
@@ -257,12 +259,15 @@ func checkRoot(tree *yaml.Node) error {
 
 // fieldsOf returns the values of an object by key. The object must have keys[:required], and may
 // have the other keys.
-func fieldsOf(n *yaml.Node, what string, keys []string, required int) (map[string]*yaml.Node, error) {
+func fieldsOf(
+	n *yaml.Node, what string, keys []string, required int,
+) (map[string]*yaml.Node, error) {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
 	}
 	if n.Kind != yaml.MappingNode {
-		return nil, formatErrorf(n, "%s is %s, but must be an object with %s", what, kindOf(n), listOf(keys))
+		return nil, formatErrorf(n, "%s is %s, but must be an object with %s",
+			what, kindOf(n), listOf(keys))
 	}
 	fields := map[string]*yaml.Node{}
 	merged := false
@@ -276,7 +281,8 @@ func fieldsOf(n *yaml.Node, what string, keys []string, required int) (map[strin
 			continue
 		}
 		if !slices.Contains(keys, key.Value) {
-			return nil, formatErrorf(key, "%s has %q, but can have only %s", what, key.Value, listOf(keys))
+			return nil, formatErrorf(key, "%s has %q, but can have only %s",
+				what, key.Value, listOf(keys))
 		}
 		fields[key.Value] = value
 	}

@@ -25,7 +25,8 @@ func (o *Options) Configure(file string) error {
 	}
 	for _, key := range []string{"zookeeper.sasl.clientconfig", "java.security.auth.login.config"} {
 		if _, given := properties[key]; given {
-			return fmt.Errorf("%s: %s: the shell does not support SASL; use addauth digest", file, key)
+			return fmt.Errorf("%s: %s: the shell does not support SASL; use addauth digest",
+				file, key)
 		}
 	}
 	if o.TLS.Properties == nil {

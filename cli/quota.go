@@ -14,7 +14,14 @@ import (
 )
 
 var quotaCommands = []command{
-	{name: "setquota", args: "path", help: "limit the nodes or the bytes below a node", min: 1, run: setQuota, flags: quotaFlags("val")},
+	{
+		name:  "setquota",
+		args:  "path",
+		help:  "limit the nodes or the bytes below a node",
+		min:   1,
+		run:   setQuota,
+		flags: quotaFlags("val"),
+	},
 	{
 		name: "listquota",
 		args: "path",
@@ -33,7 +40,12 @@ var quotaCommands = []command{
 }
 
 func quotaFlags(value string) []flag {
-	return []flag{{"n", value, "number of nodes, soft"}, {"b", value, "bytes, soft"}, {"N", value, "number of nodes, hard"}, {"B", value, "bytes, hard"}}
+	return []flag{
+		{"n", value, "number of nodes, soft"},
+		{"b", value, "bytes, soft"},
+		{"N", value, "number of nodes, hard"},
+		{"B", value, "bytes, hard"},
+	}
 }
 
 // Quotas are stored in these nodes (docs/protocol/client.md#quotas). The paths do not depend on the
@@ -45,7 +57,12 @@ const (
 )
 
 // quotaKeys maps the flags to the keys in the text of a quota.
-var quotaKeys = map[string]string{"n": "count", "b": "bytes", "N": "countHardLimit", "B": "byteHardLimit"}
+var quotaKeys = map[string]string{
+	"n": "count",
+	"b": "bytes",
+	"N": "countHardLimit",
+	"B": "byteHardLimit",
+}
 
 // quota is the parsed text of a limits or stats node. A limit of -1 means no limit.
 type quota map[string]int64
@@ -54,7 +71,8 @@ type quota map[string]int64
 // (docs/protocol/client.md#quotas). It skips values that are not numbers.
 func parseQuota(text string) quota {
 	q := quota{}
-	for _, pair := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' }) {
+	isSeparator := func(r rune) bool { return r == ',' || r == ';' }
+	for _, pair := range strings.FieldsFunc(text, isSeparator) {
 		key, value, _ := strings.Cut(pair, "=")
 		value = strings.TrimRight(value, "=")
 		n, err := strconv.ParseInt(value, 10, 64)
@@ -165,10 +183,13 @@ func (e *noSuchNode) Unwrap() error { return proto.ErrNoNode }
 
 // checkNestedQuotas returns an error if a node above or below path has a quota, because the server
 // would enforce only the deepest one.
-func (c *call) checkNestedQuotas(ctx context.Context, zk *client.Client, path, quotaPath string) error {
+func (c *call) checkNestedQuotas(
+	ctx context.Context, zk *client.Client, path, quotaPath string,
+) error {
 	err := walkFrom(ctx, zk, quotaPath, walkOptions{}, func(n *node) error {
 		if n.path != quotaPath && slices.Contains(n.children, limitsNode[1:]) {
-			return &usageError{fmt.Sprintf("%s has a child %s which has a quota", path, strings.TrimPrefix(n.path, quotaRoot))}
+			child := strings.TrimPrefix(n.path, quotaRoot)
+			return &usageError{fmt.Sprintf("%s has a child %s which has a quota", path, child)}
 		}
 		return nil
 	})
@@ -178,7 +199,8 @@ func (c *call) checkNestedQuotas(ctx context.Context, zk *client.Client, path, q
 	for up := parent(quotaPath); inSubtree(up, quotaRoot) && up != quotaRoot; up = parent(up) {
 		_, err := zk.Exists(ctx, up+limitsNode, false)
 		if err == nil {
-			return &usageError{fmt.Sprintf("%s has a parent %s which has a quota", path, strings.TrimPrefix(up, quotaRoot))}
+			parent := strings.TrimPrefix(up, quotaRoot)
+			return &usageError{fmt.Sprintf("%s has a parent %s which has a quota", path, parent)}
 		}
 		if !isNoNode(err) {
 			return withPath(up, err)
@@ -188,7 +210,9 @@ func (c *call) checkNestedQuotas(ctx context.Context, zk *client.Client, path, q
 }
 
 // createQuota creates the nodes of a quota.
-func (c *call) createQuota(ctx context.Context, zk *client.Client, path, quotaPath string, want quota) error {
+func (c *call) createQuota(
+	ctx context.Context, zk *client.Client, path, quotaPath string, want quota,
+) error {
 	if err := makeParents(ctx, zk, quotaPath+limitsNode); err != nil {
 		return err
 	}
@@ -196,7 +220,11 @@ func (c *call) createQuota(ctx context.Context, zk *client.Client, path, quotaPa
 		path string
 		q    quota
 	}{{quotaPath + limitsNode, want}, {quotaPath + statsNode, quota{"count": 0, "bytes": 0}}} {
-		_, _, err := zk.Create(ctx, client.Create{Path: n.path, Data: []byte(n.q.String()), ACL: client.OpenACL()})
+		_, _, err := zk.Create(ctx, client.Create{
+			Path: n.path,
+			Data: []byte(n.q.String()),
+			ACL:  client.OpenACL(),
+		})
 		if err != nil && err != proto.ErrNodeExists {
 			return withPath(n.path, err)
 		}
@@ -217,7 +245,8 @@ func makeParents(ctx context.Context, c *client.Client, path string) error {
 	if err := makeParents(ctx, c, up); err != nil {
 		return err
 	}
-	if _, _, err := c.Create(ctx, client.Create{Path: up, ACL: client.OpenACL()}); err != nil && err != proto.ErrNodeExists {
+	_, _, err = c.Create(ctx, client.Create{Path: up, ACL: client.OpenACL()})
+	if err != nil && err != proto.ErrNodeExists {
 		return withPath(up, err)
 	}
 	return nil
@@ -232,17 +261,21 @@ func readQuota(ctx context.Context, c *client.Client, path string) (quota, error
 }
 
 // warnQuota prints a warning if the current usage exceeds the limits.
-func (c *call) warnQuota(ctx context.Context, zk *client.Client, quotaPath string, limits quota) error {
+func (c *call) warnQuota(
+	ctx context.Context, zk *client.Client, quotaPath string, limits quota,
+) error {
 	used, err := readQuota(ctx, zk, quotaPath+statsNode)
 	if err != nil {
 		return err
 	}
-	for _, w := range []struct{ what, key, hard string }{{"count", "count", "countHardLimit"}, {"bytes", "bytes", "byteHardLimit"}} {
-		n := used.get(w.key)
+	kinds := []struct{ soft, hard string }{{"count", "countHardLimit"}, {"bytes", "byteHardLimit"}}
+	for _, kind := range kinds {
+		n := used.get(kind.soft)
 		exceeded := func(limit int64) bool { return limit > -1 && limit < n }
-		if exceeded(limits.get(w.key)) || exceeded(limits.get(w.hard)) {
+		if exceeded(limits.get(kind.soft)) || exceeded(limits.get(kind.hard)) {
 			if !c.json {
-				fmt.Fprintf(c.out, "[Warning]: the %s quota you create is less than the existing %s:%d\n", w.what, w.what, n)
+				const text = "[Warning]: the %s quota you create is less than the existing %s:%d\n"
+				fmt.Fprintf(c.out, text, kind.soft, kind.soft, n)
 			}
 		}
 	}
@@ -269,7 +302,8 @@ func listQuota(ctx context.Context, c *call) error {
 		Limits quota  `json:"limits"`
 		Used   quota  `json:"used"`
 	}{path, limits, used}
-	return c.emit(v, fmt.Sprintf("Output quota for %s %s\nOutput stat for %s %s\n", path, limits, path, used))
+	return c.emit(v,
+		fmt.Sprintf("Output quota for %s %s\nOutput stat for %s %s\n", path, limits, path, used))
 }
 
 // noQuota reports that there is no quota. In [Options.Compat] mode that is not an error, as in

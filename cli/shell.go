@@ -191,7 +191,8 @@ func eventText(e client.Event) string {
 	if e.Path != "" {
 		kind, path = eventName(e.Type), e.Path
 	}
-	return fmt.Sprintf("WatchedEvent state:%s type:%s path:%s zxid: %d", state, kind, path, int64(e.Zxid))
+	return fmt.Sprintf("WatchedEvent state:%s type:%s path:%s zxid: %d",
+		state, kind, path, int64(e.Zxid))
 }
 
 func eventName(t proto.EventType) string {

@@ -7,10 +7,21 @@ import (
 )
 
 var shellCommands = []command{
-	{name: "connect", args: "[host:port,…/chroot]", help: "open a new session", local: true, run: connect},
+	{
+		name:  "connect",
+		args:  "[host:port,…/chroot]",
+		help:  "open a new session",
+		local: true,
+		run:   connect,
+	},
 	{name: "close", help: "close the session", run: closeSession},
 	{name: "version", help: "print the version", run: version},
-	{name: "history", help: "print the last commands with their numbers", local: true, run: history},
+	{
+		name:  "history",
+		help:  "print the last commands with their numbers",
+		local: true,
+		run:   history,
+	},
 	{
 		name:    "redo",
 		args:    "number",
@@ -58,7 +69,8 @@ func version(_ context.Context, c *call) error {
 	if len(c.args) > 0 {
 		return c.cmd.usageError()
 	}
-	return c.emit(map[string]string{"version": c.o.Version}, "ZooKeeper CLI version: "+c.o.Version+"\n")
+	return c.emit(map[string]string{"version": c.o.Version},
+		"ZooKeeper CLI version: "+c.o.Version+"\n")
 }
 
 // commandNumber returns the number of the running command, which is the last one in the history.
@@ -104,7 +116,8 @@ func printWatches(_ context.Context, c *call) error {
 	if c.hideEvents.Load() {
 		state = "off"
 	}
-	return c.emit(map[string]bool{"printwatches": state == "on"}, fmt.Sprintf("printwatches is %s\n", state))
+	return c.emit(map[string]bool{"printwatches": state == "on"},
+		fmt.Sprintf("printwatches is %s\n", state))
 }
 
 func quit(_ context.Context, c *call) error {

@@ -72,7 +72,9 @@ const readLimit = 128
 // readSubtree reads a node and everything below it, and returns the nodes by relative path. It
 // leaves out ZooKeeper's own nodes. It also leaves out ephemeral nodes, which belong to their
 // sessions, unless ephemerals is set.
-func readSubtree(ctx context.Context, c *client.Client, root string, acl, ephemerals bool) (map[string]content, error) {
+func readSubtree(
+	ctx context.Context, c *client.Client, root string, acl, ephemerals bool,
+) (map[string]content, error) {
 	nodes := map[string]content{}
 	for level := []string{root}; len(level) > 0; {
 		found := make([]*node, len(level))
@@ -208,7 +210,7 @@ func export(ctx context.Context, c *call) error {
 // countMasked counts the nodes whose ACL has a password hash that the server has replaced with "x".
 func countMasked(nodes map[string]content) (n int) {
 	for _, c := range nodes {
-		if slices.ContainsFunc(c.acl, func(a proto.ACL) bool { return a.ID.Scheme == "digest" && strings.HasSuffix(a.ID.ID, ":x") }) {
+		if client.IsMasked(c.acl) {
 			n++
 		}
 	}
@@ -265,7 +267,8 @@ type difference struct {
 }
 
 func (d difference) text() string {
-	return map[string]string{"added": "+ ", "removed": "- ", "changed": "~ "}[d.Change] + d.Path + "\n"
+	signs := map[string]string{"added": "+ ", "removed": "- ", "changed": "~ "}
+	return signs[d.Change] + d.Path + "\n"
 }
 
 // differences returns the steps that turn one subtree into another. Nodes are added and changed
@@ -326,7 +329,9 @@ func diff(ctx context.Context, c *call) error {
 }
 
 // readRemoteSubtree reads a subtree from another server.
-func (c *call) readRemoteSubtree(ctx context.Context, server, path string) (map[string]content, error) {
+func (c *call) readRemoteSubtree(
+	ctx context.Context, server, path string,
+) (map[string]content, error) {
 	zk, err := c.open(server)
 	if err != nil {
 		return nil, &usageError{err.Error()}

@@ -7,7 +7,6 @@ import (
 	"path"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"zebu/proto"
@@ -239,7 +238,7 @@ func du(ctx context.Context, c *call) error {
 		}
 	}
 	for _, u := range all {
-		if err := c.emit(u, fmt.Sprintf("%10s %8s  %s\n", strconv.FormatInt(u.Bytes, 10), strconv.FormatInt(u.Nodes, 10), u.Path)); err != nil {
+		if err := c.emit(u, fmt.Sprintf("%10d %8d  %s\n", u.Bytes, u.Nodes, u.Path)); err != nil {
 			return err
 		}
 	}

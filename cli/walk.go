@@ -35,11 +35,15 @@ const prefetch = 64
 
 // walk visits a node and everything below it: parents first, and children in order. It skips nodes
 // that are deleted meanwhile.
-func (c *call) walk(ctx context.Context, path string, o walkOptions, visit func(*node) error) error {
+func (c *call) walk(
+	ctx context.Context, path string, o walkOptions, visit func(*node) error,
+) error {
 	return walkFrom(ctx, c.zk, path, o, visit)
 }
 
-func walkFrom(ctx context.Context, c *client.Client, path string, o walkOptions, visit func(*node) error) error {
+func walkFrom(
+	ctx context.Context, c *client.Client, path string, o walkOptions, visit func(*node) error,
+) error {
 	n, err := fetch(ctx, c, path, o)
 	if err != nil {
 		return withPath(path, err)
@@ -47,19 +51,25 @@ func walkFrom(ctx context.Context, c *client.Client, path string, o walkOptions,
 	return descend(ctx, c, n, o, visit)
 }
 
-func descend(ctx context.Context, c *client.Client, n *node, o walkOptions, visit func(*node) error) error {
+func descend(
+	ctx context.Context, c *client.Client, n *node, o walkOptions, visit func(*node) error,
+) error {
 	if err := visit(n); err != nil {
 		return err
 	}
 	if o.depth > 0 && n.depth >= o.depth {
 		return nil
 	}
-	return eachChild(ctx, c, n, o, func(child *node) error { return descend(ctx, c, child, o, visit) })
+	return eachChild(ctx, c, n, o, func(child *node) error {
+		return descend(ctx, c, child, o, visit)
+	})
 }
 
 // eachChild visits the children of a node in order. It reads several at a time and skips those that
 // are deleted meanwhile.
-func eachChild(ctx context.Context, c *client.Client, n *node, o walkOptions, visit func(*node) error) error {
+func eachChild(
+	ctx context.Context, c *client.Client, n *node, o walkOptions, visit func(*node) error,
+) error {
 	for from := 0; from < len(n.children); from += prefetch {
 		batch := n.children[from:min(from+prefetch, len(n.children))]
 		found := make([]*node, len(batch))

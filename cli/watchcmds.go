@@ -70,7 +70,12 @@ func removeWatches(ctx context.Context, c *call) error {
 	for _, f := range []struct {
 		name string
 		t    proto.WatcherType
-	}{{"r", proto.WatcherPersistentRecursive}, {"p", proto.WatcherPersistent}, {"d", proto.WatcherData}, {"c", proto.WatcherChildren}} {
+	}{
+		{"r", proto.WatcherPersistentRecursive},
+		{"p", proto.WatcherPersistent},
+		{"d", proto.WatcherData},
+		{"c", proto.WatcherChildren},
+	} {
 		if c.has(f.name) {
 			t = f.t
 		}
@@ -167,7 +172,11 @@ var eventWords = map[proto.EventType]string{
 // again since the event.
 func (c *call) showEvent(ctx context.Context, e client.Event) error {
 	now := time.Now()
-	v := eventJSON{Time: now.UTC().Format("2006-01-02T15:04:05.000Z07:00"), Event: eventWords[e.Type], Path: e.Path}
+	v := eventJSON{
+		Time:  now.UTC().Format("2006-01-02T15:04:05.000Z07:00"),
+		Event: eventWords[e.Type],
+		Path:  e.Path,
+	}
 	if e.Zxid >= 0 {
 		v.Zxid = e.Zxid.String()
 	}

@@ -44,7 +44,13 @@ type etcdStore struct {
 
 // openEtcd connects to an etcd cluster.
 func openEtcd(ctx context.Context, l Location, reconnectTimeout time.Duration) (*etcdStore, error) {
-	config := clientv3.Config{Endpoints: l.Servers, Username: l.User, Password: l.Password, DialTimeout: requestTimeout, Logger: zap.NewNop()}
+	config := clientv3.Config{
+		Endpoints:   l.Servers,
+		Username:    l.User,
+		Password:    l.Password,
+		DialTimeout: requestTimeout,
+		Logger:      zap.NewNop(),
+	}
 	if l.TLS != nil {
 		dialer, err := l.TLS.load()
 		if err != nil {
@@ -101,7 +107,8 @@ func (e *etcdStore) do(ctx context.Context, f func(context.Context) error) error
 			code = etcdErr.Code()
 		}
 		switch {
-		case code == codes.Unavailable, code == codes.DeadlineExceeded, errors.Is(err, context.DeadlineExceeded):
+		case code == codes.Unavailable, code == codes.DeadlineExceeded,
+			errors.Is(err, context.DeadlineExceeded):
 			if time.Now().After(deadline) {
 				return err
 			}
@@ -119,10 +126,13 @@ func (e *etcdStore) do(ctx context.Context, f func(context.Context) error) error
 // Unreachable reports whether err means that an etcd cluster could not be reached.
 func Unreachable(err error) bool {
 	var connectErr *ConnectError
-	return errors.As(err, &connectErr) || status.Code(err) == codes.Unavailable || errors.Is(err, context.DeadlineExceeded)
+	return errors.As(err, &connectErr) || status.Code(err) == codes.Unavailable ||
+		errors.Is(err, context.DeadlineExceeded)
 }
 
-func (e *etcdStore) get(ctx context.Context, key string, o ...clientv3.OpOption) (*clientv3.GetResponse, error) {
+func (e *etcdStore) get(
+	ctx context.Context, key string, o ...clientv3.OpOption,
+) (*clientv3.GetResponse, error) {
 	if key == "" {
 		key = "\x00"
 	}
@@ -169,7 +179,11 @@ func (e *etcdStore) list(ctx context.Context) (*index, int64, error) {
 	from := e.prefix + "/"
 	end := clientv3.GetPrefixRangeEnd(from)
 	for {
-		o := []clientv3.OpOption{clientv3.WithRange(end), clientv3.WithKeysOnly(), clientv3.WithLimit(pageSize)}
+		o := []clientv3.OpOption{
+			clientv3.WithRange(end),
+			clientv3.WithKeysOnly(),
+			clientv3.WithLimit(pageSize),
+		}
 		if rev > 0 {
 			o = append(o, clientv3.WithRev(rev))
 		}

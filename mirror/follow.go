@@ -133,7 +133,8 @@ func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
 		}
 	}
 	slices.SortFunc(removals, func(a, b change) int { return cmp.Compare(b.path, a.path) })
-	return m.contextCause(ctx, m.commit(ctx, slices.CompactFunc(removals, func(a, b change) bool { return a.path == b.path })))
+	removals = slices.CompactFunc(removals, func(a, b change) bool { return a.path == b.path })
+	return m.contextCause(ctx, m.commit(ctx, removals))
 }
 
 // planDeletion returns the removal of a node that no longer exists at the source.

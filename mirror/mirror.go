@@ -116,7 +116,12 @@ func Open(ctx context.Context, o Options) (*Mirror, error) {
 	if o.Concurrency <= 0 {
 		o.Concurrency = 128
 	}
-	m := &Mirror{o: o, queue: newChangeQueue(), present: map[string]struct{}{}, emptyIsNull: o.Source.Etcd || o.Destination.Etcd}
+	m := &Mirror{
+		o:           o,
+		queue:       newChangeQueue(),
+		present:     map[string]struct{}{},
+		emptyIsNull: o.Source.Etcd || o.Destination.Etcd,
+	}
 	if o.Source.overlaps(o.Destination) {
 		return nil, &OptionError{fmt.Errorf("%v and %v overlap: the copy would include itself",
 			o.Source, o.Destination)}
@@ -168,7 +173,9 @@ func (e *EndError) Unwrap() error { return e.Err }
 // ErrNoSource reports that the root of the source does not exist.
 var ErrNoSource = errors.New("the source does not exist")
 
-func open(ctx context.Context, l Location, auths []Auth, reconnectTimeout time.Duration) (store, error) {
+func open(
+	ctx context.Context, l Location, auths []Auth, reconnectTimeout time.Duration,
+) (store, error) {
 	if l.Etcd {
 		if len(auths) > 0 {
 			return nil, &OptionError{errors.New("etcd's user and password are in its Location")}
@@ -241,7 +248,8 @@ func (m *Mirror) fail(path string, err error) {
 	if m.o.Warn != nil {
 		m.o.Warn(path, err)
 	}
-	if m.known != nil && (errors.Is(err, proto.ErrConnectionLoss) || errors.Is(err, proto.ErrNoNode)) {
+	if m.known != nil &&
+		(errors.Is(err, proto.ErrConnectionLoss) || errors.Is(err, proto.ErrNoNode)) {
 		m.retry[path] = struct{}{}
 	}
 }
@@ -258,7 +266,9 @@ type visit struct {
 
 // forEach calls f for all visits, up to Options.Concurrency at a time. It stores errors that
 // concern a single node in the visit.
-func (m *Mirror) forEach(ctx context.Context, visits []*visit, f func(context.Context, *visit) error) error {
+func (m *Mirror) forEach(
+	ctx context.Context, visits []*visit, f func(context.Context, *visit) error,
+) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(m.o.Concurrency)
 	for _, v := range visits {
@@ -418,7 +428,12 @@ func (m *Mirror) startBatch(ctx context.Context, visits []*visit) (*writer, erro
 }
 
 // stepNames has the name of each kind of change, in a dry run and in a comparison.
-var stepNames = map[kind][2]string{create: {"create", "missing"}, setData: {"set", "data"}, setACL: {"acl", "acl"}, remove: {"delete", "extra"}}
+var stepNames = map[kind][2]string{
+	create:  {"create", "missing"},
+	setData: {"set", "data"},
+	setACL:  {"acl", "acl"},
+	remove:  {"delete", "extra"},
+}
 
 func (m *Mirror) report(lists ...[]change) {
 	for _, changes := range lists {
@@ -439,7 +454,12 @@ func (m *Mirror) report(lists ...[]change) {
 
 // countChange counts a change that has been made.
 func (m *Mirror) countChange(ch *change) {
-	n := map[kind]*atomic.Int64{create: &m.count.created, setData: &m.count.updated, setACL: &m.count.acls, remove: &m.count.deleted}
+	n := map[kind]*atomic.Int64{
+		create:  &m.count.created,
+		setData: &m.count.updated,
+		setACL:  &m.count.acls,
+		remove:  &m.count.deleted,
+	}
 	n[ch.kind].Add(1)
 }
 

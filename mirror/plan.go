@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"zebu/internal/client"
 	"zebu/proto"
@@ -49,7 +48,7 @@ func (m *Mirror) plan(v *visit) (changes []change, extra []string) {
 	if s.noKey && (m.o.Destination.Etcd || d != nil) {
 		return m.removeData(v, own || m.o.Delete || m.verify), extra
 	}
-	if isMasked(s.acl) {
+	if client.IsMasked(s.acl) {
 		m.fail(v.path, errMasked)
 		return nil, extra
 	}
@@ -58,7 +57,9 @@ func (m *Mirror) plan(v *visit) (changes []change, extra []string) {
 		acl = s.acl
 	}
 	if d == nil || d.noKey {
-		return []change{{kind: create, path: v.path, data: s.data, acl: acl, keepACL: m.o.ACL == ACLSkip}}, extra
+		keepACL := m.o.ACL == ACLSkip
+		ch := change{kind: create, path: v.path, data: s.data, acl: acl, keepACL: keepACL}
+		return []change{ch}, extra
 	}
 	if d.ephemeral && !m.o.Destination.Etcd {
 		m.fail(v.path, errEphemeral)
@@ -102,12 +103,6 @@ func (m *Mirror) recordSourceNode(v *visit) {
 	}
 }
 
-// isMasked reports whether an ACL contains a masked digest. Servers mask digests for clients
-// without the ADMIN permission.
-func isMasked(acl []proto.ACL) bool {
-	return slices.ContainsFunc(acl, func(a proto.ACL) bool { return a.ID.Scheme == "digest" && strings.HasSuffix(a.ID.ID, ":x") })
-}
-
 // isSequential reports whether a path ends with ten digits, like that of a sequential node.
 func isSequential(path string) bool {
 	digits := 0
@@ -120,9 +115,11 @@ func isSequential(path string) bool {
 // sameACL reports whether two ACLs have the same entries, in any order.
 func sameACL(a, b []proto.ACL) bool {
 	order := func(x, y proto.ACL) int {
-		return cmp.Or(cmp.Compare(x.ID.Scheme, y.ID.Scheme), cmp.Compare(x.ID.ID, y.ID.ID), cmp.Compare(x.Perms, y.Perms))
+		return cmp.Or(cmp.Compare(x.ID.Scheme, y.ID.Scheme), cmp.Compare(x.ID.ID, y.ID.ID),
+			cmp.Compare(x.Perms, y.Perms))
 	}
-	return slices.Equal(slices.SortedFunc(slices.Values(a), order), slices.SortedFunc(slices.Values(b), order))
+	return slices.Equal(slices.SortedFunc(slices.Values(a), order),
+		slices.SortedFunc(slices.Values(b), order))
 }
 
 // childVisits returns the children of a node that must be visited.
@@ -156,7 +153,9 @@ func (m *Mirror) extraChildren(v *visit) (paths []string) {
 	}
 	for _, name := range v.dst.children {
 		path := client.Join(v.path, name)
-		if selected, descend := m.filter.selects(path); !exists[name] && (selected || descend) && !m.dst.reserved(path) && !m.src.reserved(path) {
+		selected, descend := m.filter.selects(path)
+		reserved := m.dst.reserved(path) || m.src.reserved(path)
+		if !exists[name] && (selected || descend) && !reserved {
 			paths = append(paths, path)
 		}
 	}
@@ -211,7 +210,8 @@ func (m *Mirror) planExtraSubtree(ctx context.Context, path string) ([]change, e
 // withParents adds the creation of missing parents before the creation of a node. Parents can be
 // missing only if the filter has include patterns.
 func (m *Mirror) withParents(ctx context.Context, changes []change) ([]change, error) {
-	if len(m.o.Include) == 0 || m.verify || m.o.Destination.Etcd || len(changes) == 0 || changes[0].kind != create {
+	if len(m.o.Include) == 0 || m.verify || m.o.Destination.Etcd || len(changes) == 0 ||
+		changes[0].kind != create {
 		return changes, nil
 	}
 	above, err := m.createParents(ctx, changes[0].path)
@@ -241,14 +241,20 @@ func (m *Mirror) createParents(ctx context.Context, path string) ([]change, erro
 		if err != nil && !errors.As(err, &nodeErr) {
 			return nil, err
 		}
-		if s == nil || err != nil || isMasked(s.acl) {
+		if s == nil || err != nil || client.IsMasked(s.acl) {
 			break // the creation of the node itself will fail and report the problem
 		}
 		acl := openACL()
 		if m.o.ACL == ACLCopy {
 			acl = s.acl
 		}
-		missing = append(missing, change{kind: create, path: path, data: s.data, acl: acl, keepACL: true})
+		missing = append(missing, change{
+			kind:    create,
+			path:    path,
+			data:    s.data,
+			acl:     acl,
+			keepACL: true,
+		})
 	}
 	slices.Reverse(missing)
 	return missing, nil

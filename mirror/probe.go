@@ -26,7 +26,8 @@ var ErrRefused = errors.New("the server has refused the connection")
 
 // http2Preface is what an HTTP/2 client sends first: the connection preface and an empty SETTINGS
 // frame (RFC 9113, 3.4). The server's first frame is also SETTINGS.
-const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + "\x00\x00\x00" + "\x04" + "\x00" + "\x00\x00\x00\x00"
+const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" +
+	"\x00\x00\x00" + "\x04" + "\x00" + "\x00\x00\x00\x00"
 
 // The header of a frame begins with three bytes for the length and one for the type.
 const (

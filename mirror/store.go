@@ -146,7 +146,8 @@ func (l Location) String() string {
 // overlaps reports whether the two ends share a server and one root contains the other. A copy
 // between them would copy its own output.
 func (l Location) overlaps(other Location) bool {
-	if l.Etcd != other.Etcd || !slices.ContainsFunc(l.Servers, func(s string) bool { return slices.Contains(other.Servers, s) }) {
+	shared := func(s string) bool { return slices.Contains(other.Servers, s) }
+	if l.Etcd != other.Etcd || !slices.ContainsFunc(l.Servers, shared) {
 		return false
 	}
 	a, b := strings.TrimSuffix(l.Root, "/")+"/", strings.TrimSuffix(other.Root, "/")+"/"

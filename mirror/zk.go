@@ -49,8 +49,16 @@ type zkStore struct {
 }
 
 // openZK connects to a ZooKeeper cluster and adds the identities.
-func openZK(ctx context.Context, l Location, auths []Auth, reconnectTimeout time.Duration) (*zkStore, error) {
-	z := &zkStore{servers: strings.Join(l.Servers, ","), root: l.Root, reconnectTimeout: reconnectTimeout, auths: auths, batch: batchBytes}
+func openZK(
+	ctx context.Context, l Location, auths []Auth, reconnectTimeout time.Duration,
+) (*zkStore, error) {
+	z := &zkStore{
+		servers:          strings.Join(l.Servers, ","),
+		root:             l.Root,
+		reconnectTimeout: reconnectTimeout,
+		auths:            auths,
+		batch:            batchBytes,
+	}
 	z.dial = l.Dial
 	if z.dial == nil && l.TLS != nil {
 		dialer, err := l.TLS.load()
@@ -201,7 +209,9 @@ func (z *zkStore) do(ctx context.Context, f func(*client.Client) error) error {
 				return err
 			}
 			if try == maxAttempts {
-				return &nodeError{fmt.Errorf("%w (%d times; larger than jute.maxbuffer?)", err, maxAttempts)}
+				return &nodeError{
+					fmt.Errorf("%w (%d times; larger than jute.maxbuffer?)", err, maxAttempts),
+				}
 			}
 		case errors.As(err, &code), errors.As(err, &path):
 			return &nodeError{err}
@@ -346,7 +356,13 @@ func (z *zkStore) write(ctx context.Context, changes []change) ([]failure, error
 
 // op converts a change to an operation of a transaction.
 func (z *zkStore) op(ch *change) client.Op {
-	o := client.Op{Op: proto.OpCreate, Path: join(z.root, ch.path), Data: ch.data, ACL: ch.acl, Version: client.AnyVersion}
+	o := client.Op{
+		Op:      proto.OpCreate,
+		Path:    join(z.root, ch.path),
+		Data:    ch.data,
+		ACL:     ch.acl,
+		Version: client.AnyVersion,
+	}
 	switch ch.kind {
 	case setData:
 		o.Op = proto.OpSetData
@@ -433,7 +449,9 @@ func (z *zkStore) watch(ctx context.Context, f *changeQueue) error {
 	z.mu.Lock()
 	z.queue = f
 	z.mu.Unlock()
-	err := z.do(ctx, func(c *client.Client) error { return c.AddWatch(ctx, z.root, proto.AddWatchRecursive) })
+	err := z.do(ctx, func(c *client.Client) error {
+		return c.AddWatch(ctx, z.root, proto.AddWatchRecursive)
+	})
 	if err != nil {
 		return fmt.Errorf("set a persistent recursive watch, which needs ZooKeeper 3.6: %w", err)
 	}

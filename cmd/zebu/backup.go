@@ -58,7 +58,8 @@ func newBackupCommand() *cobra.Command {
 	flags.BoolVarP(&job.Follow, "follow", "f", false, "also save all later transactions")
 	flags.DurationVar(&job.SnapshotEvery, "snapshot-every", 24*time.Hour,
 		"with --follow: begin a new backup after this time; 0 for never")
-	flags.IntVar(&job.Keep, "keep", 0, "after a new backup, remove all but the newest `N` (default: keep all)")
+	flags.IntVar(&job.Keep, "keep", 0,
+		"after a new backup, remove all but the newest `N` (default: keep all)")
 	flags.BoolVar(&job.Survivor, "survivor", false,
 		"if no server has a leader, save the newest one")
 	addAccessFlags(cmd, &access)

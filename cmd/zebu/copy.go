@@ -170,7 +170,8 @@ const forever = 100 * 365 * 24 * time.Hour
 func tlsFlags(cmd *cobra.Command, side, end string, t *mirror.TLS) {
 	flags := cmd.Flags()
 	flags.StringVar(&t.CACert, side+"-cacert", "",
-		"for a zks:// or etcds:// "+end+": FILE with the CA certificates to trust (default: the system's)")
+		"for a zks:// or etcds:// "+end+": FILE with the CA certificates to trust "+
+			"(default: the system's)")
 	flags.StringVar(&t.Cert, side+"-cert", "", "FILE with the client certificate")
 	flags.StringVar(&t.Key, side+"-key", "", "FILE with the private key of the client certificate")
 }

@@ -62,7 +62,8 @@ func newEnsembleCommand() *cobra.Command {
 		"directory for configurations, data and logs")
 	cmd.Flags().IntVar(&o.BasePort, "base-port", 0,
 		"first port (default: 2181, or the next that is free)")
-	cmd.Flags().BoolVar(&o.Admin, "admin", false, "start AdminServers, for the console and for backups")
+	cmd.Flags().BoolVar(&o.Admin, "admin", false,
+		"start AdminServers, for the console and for backups")
 	cmd.Flags().BoolVar(&o.TLS, "tls", false,
 		"use TLS on all ports (default: as in the last run with this directory)")
 	return cmd

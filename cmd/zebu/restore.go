@@ -68,17 +68,22 @@ func newRestoreCommand() *cobra.Command {
 func (f *restoreFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.BoolVar(&f.job.List, "list", false, "list the times and zxids that can be restored")
-	flags.BoolVarP(&f.job.DryRun, "dry-run", "n", false, "check the backup and report, but create nothing")
+	flags.BoolVarP(&f.job.DryRun, "dry-run", "n", false,
+		"check the backup and report, but create nothing")
 	flags.StringVar(&f.zxid, "zxid", "", "restore the state after the transaction with this `ZXID`")
 	flags.StringVar(&f.time, "time", "",
 		"restore the state at this `TIME`: 2026-03-01T14:30:00Z, or 90m for that long ago")
 	flags.StringSliceVar(&f.old, "old", nil, "AdminServers of the old ensemble: `SERVER,...`")
-	flags.Int64Var((*int64)(&f.job.Seen.Epoch), "seen-epoch", 0, "clients have seen no epoch above `N`")
-	flags.Int64Var(&f.job.Seen.Revision, "seen-revision", 0, "clients have seen no etcd revision above `N`")
-	flags.BoolVar(&f.job.NewClients, "new-clients", false, "no client of the old ensemble will connect")
+	flags.Int64Var((*int64)(&f.job.Seen.Epoch), "seen-epoch", 0,
+		"clients have seen no epoch above `N`")
+	flags.Int64Var(&f.job.Seen.Revision, "seen-revision", 0,
+		"clients have seen no etcd revision above `N`")
+	flags.BoolVar(&f.job.NewClients, "new-clients", false,
+		"no client of the old ensemble will connect")
 	flags.BoolVar(&f.job.EndSessions, "end-sessions", false,
 		"end all sessions and leases, so that clients take their locks again")
-	flags.UintVar(&f.job.Limit, "limit", 10, "print up to `N` names for each kind of difference; 0 for all")
+	flags.UintVar(&f.job.Limit, "limit", 10,
+		"print up to `N` names for each kind of difference; 0 for all")
 	addAccessFlags(cmd, &f.access)
 	f.config.add(cmd)
 	flags.Lookup("config").Usage = "zoo.cfg of the new server"

@@ -91,7 +91,8 @@ func (f *topFlags) addEtcd(cmd *cobra.Command) {
 	flags.StringVar(&f.etcd.User, "etcd-user", "", "`USER:PASSWORD` or @FILE of an etcd user")
 	flags.StringVar(&f.etcd.CACert, "etcd-cacert", "",
 		"`FILE` with the CA certificates of the etcd API (default: the system's)")
-	flags.StringVar(&f.etcd.Cert, "etcd-cert", "", "`FILE` with a client certificate for the etcd API")
+	flags.StringVar(&f.etcd.Cert, "etcd-cert", "",
+		"`FILE` with a client certificate for the etcd API")
 	flags.StringVar(&f.etcd.Key, "etcd-key", "",
 		"`FILE` with the private key, if --etcd-cert does not contain it")
 }

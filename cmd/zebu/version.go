@@ -26,7 +26,8 @@ func newVersionCommand() *cobra.Command {
 // versionText returns the output of 'zebu version' and 'zebu --version'.
 func versionText() string {
 	return fmt.Sprintf("zebu %s%s (%s, %s/%s)\nZooKeeper version told to clients: %s\n",
-		daemon.Version, revision(), runtime.Version(), runtime.GOOS, runtime.GOARCH, daemon.ZooKeeperVersion)
+		daemon.Version, revision(), runtime.Version(), runtime.GOOS, runtime.GOARCH,
+		daemon.ZooKeeperVersion)
 }
 
 // revision returns the commit from which the program was built, or "" if it is unknown.

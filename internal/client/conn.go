@@ -20,8 +20,8 @@ import (
 // Reasons why a connection ended, besides network errors.
 var (
 	errRefused = errors.New("the server closed the connection without opening a session: it " +
-		"may be starting, electing a leader, limiting clients, or lagging behind, or the port may " +
-		"require TLS")
+		"may be starting, electing a leader, limiting clients, or lagging behind, or the port " +
+		"may require TLS")
 	errExpired      = errors.New("session expired")
 	errOutOfOrder   = errors.New("the server sent replies in the wrong order")
 	errServerClosed = errors.New("the server closed the connection")
@@ -128,7 +128,13 @@ func (s *session) connect(ctx context.Context, addr string, xid *int32) error {
 	defer nc.Close()
 	unhook := context.AfterFunc(ctx, func() { nc.Close() })
 	defer unhook()
-	c := &conn{s: s, nc: nc, in: bufio.NewReaderSize(nc, 64<<10), xid: xid, closing: make(chan struct{})}
+	c := &conn{
+		s:       s,
+		nc:      nc,
+		in:      bufio.NewReaderSize(nc, 64<<10),
+		xid:     xid,
+		closing: make(chan struct{}),
+	}
 	readOnly, err := c.handshake(limit)
 	if err != nil {
 		return err
@@ -206,7 +212,8 @@ func (c *conn) handshake(limit time.Duration) (readOnly bool, err error) {
 		return false, errExpired
 	}
 	s.mu.Lock()
-	s.id, s.passwd, s.timeout = resp.SessionID, resp.Passwd, time.Duration(resp.Timeout)*time.Millisecond
+	s.id, s.passwd = resp.SessionID, resp.Passwd
+	s.timeout = time.Duration(resp.Timeout) * time.Millisecond
 	s.mu.Unlock()
 	return resp.ReadOnly, c.nc.SetDeadline(time.Time{})
 }

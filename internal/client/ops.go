@@ -71,7 +71,13 @@ func (c *Client) Create(ctx context.Context, n Create) (string, proto.Stat, erro
 		r.op = proto.OpCreateContainer
 	case n.Mode.TTL():
 		r.op = proto.OpCreateTTL
-		in = &proto.CreateTTLRequest{Path: path, Data: n.Data, ACL: n.ACL, Flags: n.Mode, TTL: n.TTL}
+		in = &proto.CreateTTLRequest{
+			Path:  path,
+			Data:  n.Data,
+			ACL:   n.ACL,
+			Flags: n.Mode,
+			TTL:   n.TTL,
+		}
 	}
 	var out proto.Create2Response
 	if err := c.do(ctx, r, in, &out); err != nil {
@@ -85,7 +91,8 @@ func (c *Client) Delete(ctx context.Context, path string, version int32) error {
 	if err := CheckPath(path); err != nil {
 		return err
 	}
-	return c.do(ctx, &request{op: proto.OpDelete}, &proto.PathVersion{Path: c.serverPath(path), Version: version}, nil)
+	return c.do(ctx, &request{op: proto.OpDelete},
+		&proto.PathVersion{Path: c.serverPath(path), Version: version}, nil)
 }
 
 // DeleteAll deletes nodes in the given order, in one transaction.
@@ -145,10 +152,16 @@ func (c *Client) Get(ctx context.Context, path string, watch bool) ([]byte, prot
 }
 
 // Children returns the sorted names of a node's children, and the node's metadata.
-func (c *Client) Children(ctx context.Context, path string, watch bool) ([]string, proto.Stat, error) {
+func (c *Client) Children(
+	ctx context.Context, path string, watch bool,
+) ([]string, proto.Stat, error) {
 	var out proto.GetChildren2Response
 	p := c.serverPath(path)
-	r := &request{op: proto.OpGetChildren2, idempotent: true, onReply: onSuccess(watch, childWatch, p)}
+	r := &request{
+		op:         proto.OpGetChildren2,
+		idempotent: true,
+		onReply:    onSuccess(watch, childWatch, p),
+	}
 	err := c.doOnPath(ctx, path, r, &proto.PathWatchRequest{Path: p, Watch: watch}, &out)
 	slices.Sort(out.Children)
 	return out.Children, out.Stat, err
@@ -166,7 +179,9 @@ func onSuccess(watch bool, k watchKind, path string) func(*session, proto.ErrCod
 }
 
 // doOnPath checks the path and calls do.
-func (c *Client) doOnPath(ctx context.Context, path string, r *request, in appender, out decoder) error {
+func (c *Client) doOnPath(
+	ctx context.Context, path string, r *request, in appender, out decoder,
+) error {
 	if err := CheckPath(path); err != nil {
 		return err
 	}
@@ -174,7 +189,9 @@ func (c *Client) doOnPath(ctx context.Context, path string, r *request, in appen
 }
 
 // Set replaces a node's data, if the node has the given version.
-func (c *Client) Set(ctx context.Context, path string, data []byte, version int32) (proto.Stat, error) {
+func (c *Client) Set(
+	ctx context.Context, path string, data []byte, version int32,
+) (proto.Stat, error) {
 	var out proto.StatResponse
 	in := &proto.SetDataRequest{Path: c.serverPath(path), Data: data, Version: version}
 	err := c.doOnPath(ctx, path, &request{op: proto.OpSetData}, in, &out)
@@ -184,12 +201,15 @@ func (c *Client) Set(ctx context.Context, path string, data []byte, version int3
 // ACL returns a node's ACL and metadata.
 func (c *Client) ACL(ctx context.Context, path string) ([]proto.ACL, proto.Stat, error) {
 	var out proto.GetACLResponse
-	err := c.doOnPath(ctx, path, &request{op: proto.OpGetACL, idempotent: true}, &proto.PathRequest{Path: c.serverPath(path)}, &out)
+	err := c.doOnPath(ctx, path, &request{op: proto.OpGetACL, idempotent: true},
+		&proto.PathRequest{Path: c.serverPath(path)}, &out)
 	return out.ACL, out.Stat, err
 }
 
 // SetACL replaces a node's ACL, if the ACL has the given version.
-func (c *Client) SetACL(ctx context.Context, path string, acl []proto.ACL, version int32) (proto.Stat, error) {
+func (c *Client) SetACL(
+	ctx context.Context, path string, acl []proto.ACL, version int32,
+) (proto.Stat, error) {
 	var out proto.StatResponse
 	in := &proto.SetACLRequest{Path: c.serverPath(path), ACL: acl, Version: version}
 	err := c.doOnPath(ctx, path, &request{op: proto.OpSetACL}, in, &out)
@@ -198,7 +218,8 @@ func (c *Client) SetACL(ctx context.Context, path string, acl []proto.ACL, versi
 
 // Sync waits until the server has caught up with the leader.
 func (c *Client) Sync(ctx context.Context, path string) error {
-	return c.doOnPath(ctx, path, &request{op: proto.OpSync, idempotent: true}, &proto.PathRequest{Path: c.serverPath(path)}, nil)
+	return c.doOnPath(ctx, path, &request{op: proto.OpSync, idempotent: true},
+		&proto.PathRequest{Path: c.serverPath(path)}, nil)
 }
 
 // Ephemerals returns the session's own ephemeral nodes whose paths begin with prefix. "" selects
@@ -212,7 +233,8 @@ func (c *Client) Ephemerals(ctx context.Context, prefix string) ([]string, error
 		p = c.serverPath(prefix)
 	}
 	var out proto.StringsResponse
-	err := c.do(ctx, &request{op: proto.OpGetEphemerals, idempotent: true}, &proto.PathRequest{Path: p}, &out)
+	err := c.do(ctx, &request{op: proto.OpGetEphemerals, idempotent: true},
+		&proto.PathRequest{Path: p}, &out)
 	for i := range out.Strings {
 		out.Strings[i] = stripChroot(c.root, out.Strings[i])
 	}
@@ -223,7 +245,8 @@ func (c *Client) Ephemerals(ctx context.Context, prefix string) ([]string, error
 // Descendants returns the number of nodes below path.
 func (c *Client) Descendants(ctx context.Context, path string) (int, error) {
 	var out proto.IntResponse
-	err := c.doOnPath(ctx, path, &request{op: proto.OpGetAllChildrenNumber, idempotent: true}, &proto.PathRequest{Path: c.serverPath(path)}, &out)
+	err := c.doOnPath(ctx, path, &request{op: proto.OpGetAllChildrenNumber, idempotent: true},
+		&proto.PathRequest{Path: c.serverPath(path)}, &out)
 	return int(out.Value), err
 }
 
@@ -265,7 +288,9 @@ func (c *Client) AddWatch(ctx context.Context, path string, mode int32) error {
 
 // RemoveWatches removes the session's watches of a type from path. It returns proto.ErrNoWatcher if
 // there are none. With local set, it removes them from the client even if no server can be reached.
-func (c *Client) RemoveWatches(ctx context.Context, path string, t proto.WatcherType, local bool) error {
+func (c *Client) RemoveWatches(
+	ctx context.Context, path string, t proto.WatcherType, local bool,
+) error {
 	p := c.serverPath(path)
 	c.mu.Lock()
 	known := c.watches.has(t, p)
@@ -295,7 +320,12 @@ func (c *Client) RemoveWatches(ctx context.Context, path string, t proto.Watcher
 // removeWatches removes watches and prepares the events that report it. The caller holds s.mu.
 func (s *session) removeWatches(t proto.WatcherType, path string) {
 	for _, e := range s.watches.remove(t, path) {
-		s.removed = append(s.removed, Event{Type: e, State: s.state, Path: stripChroot(s.root, path), Zxid: -1})
+		s.removed = append(s.removed, Event{
+			Type:  e,
+			State: s.state,
+			Path:  stripChroot(s.root, path),
+			Zxid:  -1,
+		})
 	}
 }
 

@@ -55,7 +55,8 @@ func (s *TLSSettings) Dialer() (DialFunc, error) {
 // TLSFiles are the files of the flags --cacert, --cert and --key. Each may be empty.
 type TLSFiles struct {
 	CACert, Cert, Key string
-	Flags             string // precedes the names of the flags in messages, such as "--" or "--src-"
+	// Flags precedes the names of the flags in messages, such as "--" or "--src-".
+	Flags string
 }
 
 // IsSet reports whether there is a file.

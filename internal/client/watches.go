@@ -109,7 +109,12 @@ func (w *watches) setWatchesRequests(last proto.Zxid) []byte {
 			}
 		}
 		if len(lists[persistentWatch])+len(lists[recursiveWatch]) == 0 {
-			r := proto.SetWatches{RelativeZxid: last, DataWatches: lists[0], ExistWatches: lists[1], ChildWatches: lists[2]}
+			r := proto.SetWatches{
+				RelativeZxid: last,
+				DataWatches:  lists[0],
+				ExistWatches: lists[1],
+				ChildWatches: lists[2],
+			}
 			out = append(out, packet(proto.XidSetWatches, proto.OpSetWatches, r.Append(nil))...)
 		} else {
 			r := proto.SetWatches2{

@@ -63,7 +63,8 @@ func NewClient(o ClientOptions) (*Client, error) {
 		u, err := url.Parse(strings.TrimSuffix(full, "/"))
 		if err != nil || u.Hostname() == "" || u.Path+u.RawQuery != "" ||
 			(u.Scheme != "http" && u.Scheme != "https") {
-			return nil, fmt.Errorf("server %q: expected [https://]HOST[:PORT] of an AdminServer", server)
+			return nil, fmt.Errorf("server %q: expected [https://]HOST[:PORT] of an AdminServer",
+				server)
 		}
 		host := net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), defaultPort))
 		c.servers = append(c.servers, u.Scheme+"://"+host)

@@ -50,7 +50,8 @@ func Open(path string) (*Dir, error) {
 	case len(d.Backups) > 0:
 		return d, nil
 	case len(d.Incomplete) > 0:
-		return nil, fmt.Errorf("%s: the only backup was interrupted, or is still being written", path)
+		return nil, fmt.Errorf("%s: the only backup was interrupted, or is still being written",
+			path)
 	}
 	return nil, fmt.Errorf("%s contains no backup", path)
 }
@@ -81,11 +82,13 @@ func readDir(path string) (*Dir, error) {
 	if len(d.Backups) == 0 && other != "" {
 		return nil, fmt.Errorf("%s is not a directory of zebu backup: it contains %q", path, other)
 	}
-	slices.SortStableFunc(d.Backups, func(a, b *Backup) int { return cmp.Compare(a.Number, b.Number) })
+	slices.SortStableFunc(d.Backups, func(a, b *Backup) int {
+		return cmp.Compare(a.Number, b.Number)
+	})
 	for _, b := range d.Backups {
 		if first := d.Backups[0]; b.Series != first.Series {
-			return nil, fmt.Errorf("%s and %s were written to different directories, and may belong "+
-				"to different ensembles: move one of them away", first.Path, b.Path)
+			return nil, fmt.Errorf("%s and %s were written to different directories, and may "+
+				"belong to different ensembles: move one of them away", first.Path, b.Path)
 		}
 	}
 	return d, nil

@@ -159,7 +159,9 @@ func (r *frameReader) fill(n int64) error {
 }
 
 // readUntilPosition passes frames to f until it reads a position, which it returns.
-func (r *frameReader) readUntilPosition(f func(kind byte, data []byte) error) (p Position, err error) {
+func (r *frameReader) readUntilPosition(
+	f func(kind byte, data []byte) error,
+) (p Position, err error) {
 	for {
 		kind, data, err := r.next()
 		if err != nil {

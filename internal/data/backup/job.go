@@ -149,8 +149,8 @@ func (j *Job) step(ctx context.Context) error {
 	if previous != nil {
 		switch err := j.copyLog(ctx, servers, previous, true); {
 		case errors.Is(err, ErrNoLog) && j.acceptsGap(len(servers)):
-			j.warn(fmt.Errorf("taking a new snapshot; the states between zxid %v and that snapshot "+
-				"cannot be restored: %w", previous.Last.Zxid, err))
+			j.warn(fmt.Errorf("taking a new snapshot; the states between zxid %v and that "+
+				"snapshot cannot be restored: %w", previous.Last.Zxid, err))
 			gap = true
 		case err != nil:
 			return err
@@ -200,7 +200,8 @@ func (j *Job) copyLog(ctx context.Context, servers []serverPosition, b *Backup, 
 				if follow {
 					j.LogSynced(b, a.url)
 				}
-				return follow && (j.SnapshotEvery == 0 || b.Last.Time.Sub(b.First.Time) < j.SnapshotEvery)
+				return follow &&
+					(j.SnapshotEvery == 0 || b.Last.Time.Sub(b.First.Time) < j.SnapshotEvery)
 			})
 		})
 		switch {

@@ -69,7 +69,9 @@ func receiveGroup(r *frameReader, w *Writer, m Manifest) (Manifest, error) {
 }
 
 // decodeTxn decodes a frame that must contain the transaction after prev.
-func decodeTxn(kind byte, txn []byte, prev proto.Zxid) (hdr proto.TxnHeader, body []byte, err error) {
+func decodeTxn(
+	kind byte, txn []byte, prev proto.Zxid,
+) (hdr proto.TxnHeader, body []byte, err error) {
 	d := proto.NewDecoder(txn)
 	hdr.Decode(&d)
 	if kind != kindTxn || d.Err() != nil {

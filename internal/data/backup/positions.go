@@ -63,10 +63,13 @@ func (c *Client) queryPositions(ctx context.Context, b *Backup) (*positions, err
 		last := len(answers) - 1
 		answers[i], answers[last] = answers[last], answers[i]
 	}
-	slices.SortStableFunc(answers, func(a, b serverPosition) int { return cmp.Compare(b.Zxid, a.Zxid) })
+	slices.SortStableFunc(answers, func(a, b serverPosition) int {
+		return cmp.Compare(b.Zxid, a.Zxid)
+	})
 	for _, a := range answers[1:] {
 		if a.Config == "" || !a.sharesMember(&answers[0].Position) {
-			return nil, fmt.Errorf("%s and %s are not members of one ensemble", answers[0].url, a.url)
+			return nil, fmt.Errorf("%s and %s are not members of one ensemble",
+				answers[0].url, a.url)
 		}
 	}
 	if b == nil {
@@ -79,7 +82,8 @@ func (c *Client) queryPositions(ctx context.Context, b *Backup) (*positions, err
 // server that lags may not know the current permissions.
 func joinFailures(errs []error) error {
 	err := errors.Join(errs...)
-	if err != nil && slices.ContainsFunc(errs, func(e error) bool { return !errors.Is(e, ErrDenied) }) {
+	notDenied := func(e error) bool { return !errors.Is(e, ErrDenied) }
+	if err != nil && slices.ContainsFunc(errs, notDenied) {
 		return errors.New(err.Error())
 	}
 	return err
@@ -91,15 +95,16 @@ func (p *positions) checkSameEnsemble(b *Backup) error {
 	same := false
 	for _, a := range p.answers {
 		if a.Match == Different {
-			return fmt.Errorf("%s: %w: %s has another transaction at zxid %v", b.Path, ErrOtherEnsemble,
-				a.url, b.Last.Zxid)
+			return fmt.Errorf("%s: %w: %s has another transaction at zxid %v",
+				b.Path, ErrOtherEnsemble, a.url, b.Last.Zxid)
 		}
 		same = same || a.Match == Same
 	}
 	switch newest := p.answers[0]; {
 	case same:
 	case !newest.sharesMember(&b.Last):
-		return fmt.Errorf("%s: %w: %s has none of its members", b.Path, ErrOtherEnsemble, newest.url)
+		return fmt.Errorf("%s: %w: %s has none of its members",
+			b.Path, ErrOtherEnsemble, newest.url)
 	case newest.Zxid < b.Last.Zxid:
 		return fmt.Errorf("%s ends at zxid %v, but %s is at %v: that server lags, has lost its "+
 			"data or belongs to another ensemble", b.Path, b.Last.Zxid, newest.url, newest.Zxid)

@@ -31,11 +31,11 @@ func (s *Seen) include(p *Position) {
 func (s Seen) Check(d *Dir) error {
 	switch least := d.Seen(); {
 	case s.Epoch < least.Epoch || s.Epoch > recovery.MaxEpoch:
-		return fmt.Errorf("epoch %d: expected at least %d, which the backup has reached, and at "+
-			"most %d", s.Epoch, least.Epoch, recovery.MaxEpoch)
+		return fmt.Errorf("epoch %d: expected at least %d, which the backup has reached, "+
+			"and at most %d", s.Epoch, least.Epoch, recovery.MaxEpoch)
 	case s.Revision < least.Revision || s.Revision > recovery.MaxRevision:
-		return fmt.Errorf("revision %d: expected at least %d, which the backup has reached, and at "+
-			"most %d", s.Revision, least.Revision, int64(recovery.MaxRevision))
+		return fmt.Errorf("revision %d: expected at least %d, which the backup has reached, "+
+			"and at most %d", s.Revision, least.Revision, int64(recovery.MaxRevision))
 	}
 	return nil
 }

@@ -29,7 +29,9 @@ const busyAttempts = 20
 const retryPause = 500 * time.Millisecond
 
 // snapshot adds a backup to d, from the first of the servers that sends a snapshot.
-func (c *Client) snapshot(ctx context.Context, servers []serverPosition, d *Dir, progress Progress) error {
+func (c *Client) snapshot(
+	ctx context.Context, servers []serverPosition, d *Dir, progress Progress,
+) error {
 	for attempt := 1; ; attempt++ {
 		var failures error
 		for _, a := range servers {
@@ -160,7 +162,8 @@ func (b *Backup) checkSnapshot(ctx context.Context, progress Progress) error {
 			case err != nil || got == want:
 				return err
 			case got.Size != want.Size:
-				return b.readError(name, fmt.Errorf("it has %d bytes instead of %d", got.Size, want.Size))
+				return b.readError(name,
+					fmt.Errorf("it has %d bytes instead of %d", got.Size, want.Size))
 			}
 			return b.readError(name, errChecksum)
 		})

@@ -40,8 +40,11 @@ func (d *Dir) Load(ctx context.Context, t Target, progress Progress) (*State, er
 		Backup: b,
 		Time:   b.First.Time,
 		rep: replica.New(replica.Options{
-			Etcd:  true,
-			Znode: znode.Options{ExtendedTypes: b.Last.ExtendedTypes, Emulate353TTL: b.Last.Emulate353TTL},
+			Etcd: true,
+			Znode: znode.Options{
+				ExtendedTypes: b.Last.ExtendedTypes,
+				Emulate353TTL: b.Last.Emulate353TTL,
+			},
 		}),
 	}
 	if s.keys, err = newKeySpace(); err != nil {
@@ -71,12 +74,13 @@ func (s *State) load(ctx context.Context, t Target, progress Progress) error {
 		return err
 	}
 	if t.Zxid != nil && *t.Zxid != s.Zxid() {
-		return fmt.Errorf("no transaction has zxid %v; the last one before it is %v", *t.Zxid, s.Zxid())
+		return fmt.Errorf("no transaction has zxid %v; the last one before it is %v",
+			*t.Zxid, s.Zxid())
 	}
 	if s.Zxid() == b.Last.Zxid {
 		if got := s.keys.store.Revision(); b.Last.Revision > 0 && got != b.Last.Revision {
-			return b.readError(logName, fmt.Errorf("it leads to etcd revision %d instead of %d", got,
-				b.Last.Revision))
+			return b.readError(logName,
+				fmt.Errorf("it leads to etcd revision %d instead of %d", got, b.Last.Revision))
 		}
 		s.Time = b.Last.Time
 	}

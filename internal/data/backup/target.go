@@ -39,7 +39,8 @@ func (d *Dir) find(t Target) (found *Backup, err error) {
 	case t.Zxid != nil:
 		return nil, fmt.Errorf("no backup in %s contains zxid %v", d.Path, *t.Zxid)
 	}
-	return nil, fmt.Errorf("the backups in %s begin at %s", d.Path, FormatTime(d.Backups[0].First.Time))
+	return nil, fmt.Errorf("the backups in %s begin at %s",
+		d.Path, FormatTime(d.Backups[0].First.Time))
 }
 
 // FormatTime returns a time in UTC, with the precision of transactions.

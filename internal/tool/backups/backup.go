@@ -19,7 +19,8 @@ func Save(ctx context.Context, job *backup.Job, out *Output) error {
 		out.warnf("%v", err)
 	}
 	job.Saved = func(b *backup.Backup) {
-		out.printf("Saved the state at zxid %v in %s (%s).\n", b.First.Zxid, b.Path, ui.Bytes(b.Size()))
+		out.printf("Saved the state at zxid %v in %s (%s).\n",
+			b.First.Zxid, b.Path, ui.Bytes(b.Size()))
 	}
 	job.LogSynced = func(b *backup.Backup, server string) {
 		if server != following {

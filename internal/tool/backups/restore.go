@@ -115,8 +115,8 @@ func (r *Restore) write(ctx context.Context, state *backup.State) error {
 	}
 	r.out.printf(".\n")
 	if r.DryRun {
-		r.out.printf("Nothing was written. To restore this state, use these flags on every member:\n"+
-			"  %s\n", flags)
+		r.out.printf("Nothing was written. To restore this state, use these flags on every "+
+			"member:\n  %s\n", flags)
 		return nil
 	}
 	r.out.printf("Writing %s.\n", ui.AbsPath(r.Config.DataDir))
@@ -125,7 +125,8 @@ func (r *Restore) write(ctx context.Context, state *backup.State) error {
 	}
 	r.out.printf("Done. The user that zebu runs as must own the directory.\n")
 	if r.Config.Distributed() {
-		r.out.printf("Before you start any member, restore all of them with these flags:\n  %s\n", flags)
+		r.out.printf("Before you start any member, restore all of them with these flags:\n  %s\n",
+			flags)
 	}
 	return nil
 }

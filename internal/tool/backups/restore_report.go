@@ -28,7 +28,8 @@ func (r *Restore) reportState(s *backup.State) error {
 	if err != nil {
 		return err
 	}
-	r.out.printf("Backup:     %s\nState:      zxid %v, %s\nZooKeeper:  znodes %d, ephemeral %d, sessions %d\n",
+	r.out.printf("Backup:     %s\nState:      zxid %v, %s\n"+
+		"ZooKeeper:  znodes %d, ephemeral %d, sessions %d\n",
 		s.Backup.Path, s.Zxid(), backup.FormatTime(s.Time), n.Znodes, n.Ephemerals, n.Sessions)
 	if s.UsesEtcd() {
 		r.out.printf("etcd:       keys %d, leases %d, revision %d\n", n.Keys, n.Leases, n.Revision)
@@ -38,15 +39,16 @@ func (r *Restore) reportState(s *backup.State) error {
 			t.Sub(s.Time).Round(time.Millisecond))
 	}
 	if wrong := s.DigestMismatches(); wrong > 0 {
-		r.out.warnf("after %d transactions the digest of the znodes is not the leader's: the members "+
-			"of the old ensemble had different data", wrong)
+		r.out.warnf("after %d transactions the digest of the znodes is not the leader's: "+
+			"the members of the old ensemble had different data", wrong)
 	}
 	if s.Backup.Last.ExtendedTypes && !r.Config.Tree.ExtendedTypes && !r.DryRun {
-		r.out.warnf("the old ensemble had extendedTypesEnabled=true; without it TTL nodes do not expire")
+		r.out.warnf("the old ensemble had extendedTypesEnabled=true; without it TTL nodes " +
+			"do not expire")
 	}
 	if n.Ephemerals+n.Leases > 0 && !r.EndSessions && (r.Old != nil || r.HasSeenEpoch) {
-		r.out.warnf("clients that still run keep their sessions and leases, with the locks of this " +
-			"state: restart them, or use --end-sessions")
+		r.out.warnf("clients that still run keep their sessions and leases, with the locks of " +
+			"this state: restart them, or use --end-sessions")
 	}
 	return nil
 }
@@ -72,8 +74,8 @@ func (r *Restore) reportDifferences(ctx context.Context, s *backup.State) (err e
 	}
 	r.out.printf("\nDifferences from now (zxid %v):\n", now.Zxid())
 	for _, d := range list {
-		r.out.printf("  %s: %d added, %d changed, %d removed\n", d.Kind, len(d.Added), len(d.Changed),
-			len(d.Removed))
+		r.out.printf("  %s: %d added, %d changed, %d removed\n",
+			d.Kind, len(d.Added), len(d.Changed), len(d.Removed))
 		r.printNames("+", d.Added)
 		r.printNames("~", d.Changed)
 		r.printNames("-", d.Removed)

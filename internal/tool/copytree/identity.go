@@ -20,7 +20,9 @@ import (
 
 // ParseCredentials parses the credentials for the source or the destination. For etcd, it stores
 // them in the location.
-func ParseCredentials(side string, l *mirror.Location, auths []string, t mirror.TLS) ([]mirror.Auth, error) {
+func ParseCredentials(
+	side string, l *mirror.Location, auths []string, t mirror.TLS,
+) ([]mirror.Auth, error) {
 	switch {
 	case l.TLS != nil:
 		t.Flags = "--" + side + "-"
@@ -85,7 +87,8 @@ func endHint(err *mirror.EndError) string {
 	case errors.Is(err, mirror.ErrRefused):
 		return fmt.Sprintf(" (set a client certificate that the server accepts with --%s-cert "+
 			"FILE and --%s-key FILE)", side, side)
-	case errors.Is(err, rpctypes.ErrUserEmpty), errors.Is(err, rpctypes.ErrAuthFailed), errors.Is(err, rpctypes.ErrPermissionDenied):
+	case errors.Is(err, rpctypes.ErrUserEmpty), errors.Is(err, rpctypes.ErrAuthFailed),
+		errors.Is(err, rpctypes.ErrPermissionDenied):
 		return fmt.Sprintf(" (set the user with --%s-auth USER:PASSWORD or @FILE)", side)
 	}
 	return ""

@@ -39,8 +39,10 @@ func (j *Job) showProgress(ctx context.Context, current func() mirror.Progress) 
 // remaining time.
 func progressText(mode string, now, before mirror.Progress, d time.Duration) string {
 	if now.Following {
-		return fmt.Sprintf("following: %d changes, %d pending, lag %.1fs, %d created, %d updated, %d deleted, %d failed",
-			now.Changes, now.Pending, float64(now.LagMillis)/1000, now.Created, now.Updated, now.Deleted, now.Failed)
+		return fmt.Sprintf("following: %d changes, %d pending, lag %.1fs, "+
+			"%d created, %d updated, %d deleted, %d failed",
+			now.Changes, now.Pending, float64(now.LagMillis)/1000,
+			now.Created, now.Updated, now.Deleted, now.Failed)
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %d", mode, now.Visited)
@@ -50,7 +52,8 @@ func progressText(mode string, now, before mirror.Progress, d time.Duration) str
 	rate := float64(now.Visited-before.Visited) / max(d.Seconds(), 0.001)
 	fmt.Fprintf(&b, " nodes, %s, %.0f nodes/s", ui.Bytes(now.Bytes), rate)
 	if now.Total > now.Visited && rate >= 1 {
-		fmt.Fprintf(&b, ", ETA %v", (time.Duration(float64(now.Total-now.Visited)/rate) * time.Second).Round(time.Second))
+		left := time.Duration(float64(now.Total-now.Visited)/rate) * time.Second
+		fmt.Fprintf(&b, ", ETA %v", left)
 	}
 	if now.Failed > 0 {
 		fmt.Fprintf(&b, ", %d failed", now.Failed)

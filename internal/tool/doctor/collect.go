@@ -144,7 +144,8 @@ func parseConnections(answer string) map[string]int {
 
 // parseEstablished finds the start of a session's connection in an answer to cons.
 func parseEstablished(answer string, session uint64) (time.Time, bool) {
-	match := regexp.MustCompile(fmt.Sprintf(`sid=0x%x,.*\best=(\d+)`, session)).FindStringSubmatch(answer)
+	pattern := fmt.Sprintf(`sid=0x%x,.*\best=(\d+)`, session)
+	match := regexp.MustCompile(pattern).FindStringSubmatch(answer)
 	if match == nil {
 		return time.Time{}, false
 	}

@@ -16,8 +16,8 @@ const maxClockDifference = time.Second
 
 var (
 	unhealthy = rule{Problem, "quorum",
-		"Check that you have named all servers of one ensemble. Start " +
-			"those that are down, and read the logs of those that are looking. Stop no other server."}
+		"Check that you have named all servers of one ensemble. Start those that are down, " +
+			"and read the logs of those that are looking. Stop no other server."}
 	missingFollowers = rule{Problem, "quorum", "Start the missing followers, or repair their " +
 		"connections to the leader. Stop no other server."}
 	reportedProblem = rule{Warning, "server", "The server's log has the details."}
@@ -129,7 +129,8 @@ func (all *findings) checkSettings(servers []*Server) {
 		"tickTime", "initLimit", "syncLimit", "minSessionTimeout", "maxSessionTimeout",
 		"maxClientCnxns",
 	} {
-		if text := differences(servers, func(s *Server) string { return s.settings[key] }); text != "" {
+		text := differences(servers, func(s *Server) string { return s.settings[key] })
+		if text != "" {
 			all.add(settingsMismatch, "%s is %s", key, text)
 		}
 	}

@@ -26,7 +26,9 @@ type Report struct {
 
 // Examine queries the servers, reads their state and checks it. If config names a file, it also
 // checks that zoo.cfg.
-func (c *Collector) Examine(ctx context.Context, servers connect.Servers, config conf.Options) *Report {
+func (c *Collector) Examine(
+	ctx context.Context, servers connect.Servers, config conf.Options,
+) *Report {
 	servers.Single = len(servers.Addrs) == 1
 	ensemble := (&statusreport.Query{Servers: servers, Timeout: c.Timeout}).Run(ctx)
 	state := newState(ensemble)

@@ -24,8 +24,9 @@ const (
 )
 
 var (
-	lagging = rule{Warning, "lag", "Its clients read old data. Check the disk, the processor and the " +
-		"network of this server."}
+	lagging = rule{Warning, "lag",
+		"Its clients read old data. Check the disk, the processor and the " +
+			"network of this server."}
 	highLoad = rule{Warning, "load",
 		"Find the busiest clients with the word cons. If writes are " +
 			"slow, check the fsync times first."}
@@ -33,8 +34,8 @@ var (
 		"If you did not restart a server then, look for slow fsyncs, " +
 			"pauses and network errors in the logs of that time."}
 	expiredSessions = rule{Note, "sessions",
-		"Their ephemeral nodes and locks were deleted. Look for " +
-			"clients that crash, pause for longer than their timeout, or do not close their sessions."}
+		"Their ephemeral nodes and locks were deleted. Look for clients that crash, " +
+			"pause for longer than their timeout, or do not close their sessions."}
 	digestMismatch = rule{Problem, "data",
 		"Keep a copy of all data directories. Compare the servers " +
 			"with 'zebu cli diff'. A server with an empty data directory gets the leader's state."}

@@ -28,9 +28,10 @@ var (
 	unknownScheme = rule{Warning, "migration",
 		"zebu cannot load an authentication provider that is " +
 			"written in Java. Change these ACLs to digest, ip, sasl or x509 before you migrate."}
-	kafkaHint = "On the KRaft controllers, set zookeeper.max.in.flight.requests (default 10) to at " +
-		"least 3 + 2 for each partition of the largest topic that you will create. Otherwise the " +
-		"brokers can miss a topic that is created while the ensemble's leader fails. See docs/kafka.md."
+	kafkaHint = "On the KRaft controllers, set zookeeper.max.in.flight.requests (default 10) to " +
+		"at least 3 + 2 for each partition of the largest topic that you will create. Otherwise " +
+		"the brokers can miss a topic that is created while the ensemble's leader fails. " +
+		"See docs/kafka.md."
 	kafkaMigrating = rule{Warning, "kafka", kafkaHint}
 	kafkaFound     = rule{Note, "kafka", kafkaHint}
 )

@@ -89,7 +89,8 @@ func FromEtcd(w io.Writer, cfg *conf.Config, file, dir string) error {
 		dir, made.Keys, made.Revision, made.Leases, made.Users, made.Zxid, ui.Bytes(made.Size))
 	parent := filepath.Dir(ui.AbsPath(dir))
 	if hasEtcdMember(parent) && etcdmember.Dir(parent) == ui.AbsPath(dir) {
-		fmt.Fprintf(&b, "When all members have their directories, start 'zebu etcd' with --data-dir=%s\n", parent)
+		fmt.Fprintf(&b, "When all members have their directories, start 'zebu etcd' with "+
+			"--data-dir=%s\n", parent)
 	} else if ui.AbsPath(cfg.DataDir) != ui.AbsPath(dir) {
 		fmt.Fprintf(&b, "In zoo.cfg set dataDir=%s\n", ui.AbsPath(dir))
 	}

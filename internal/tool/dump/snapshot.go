@@ -89,7 +89,8 @@ func (d *snapshotDumper) AddSession(id proto.SessionID, timeout int32) error {
 	if d.json != nil {
 		return d.json.Encode(sessionEntry{id.String(), timeout})
 	}
-	_, err := fmt.Fprintf(d.w, "session %s timeout %v\n", id, time.Duration(timeout)*time.Millisecond)
+	_, err := fmt.Fprintf(d.w, "session %s timeout %v\n",
+		id, time.Duration(timeout)*time.Millisecond)
 	return err
 }
 
@@ -104,7 +105,9 @@ func (d *snapshotDumper) AddACL(id int64, acl []proto.ACL) error {
 }
 
 // AddNode implements [storage.Builder].
-func (d *snapshotDumper) AddNode(path string, data []byte, aclID int64, st *proto.StatPersisted) error {
+func (d *snapshotDumper) AddNode(
+	path string, data []byte, aclID int64, st *proto.StatPersisted,
+) error {
 	if path == "" {
 		path = "/"
 	}
@@ -147,7 +150,8 @@ func (n *nodeEntry) print(w io.Writer) error {
 	default:
 		fmt.Fprintf(&b, " %d bytes", *n.Size)
 	}
-	fmt.Fprintf(&b, " acl %d czxid %s mzxid %s pzxid %s mtime %s version %d cversion %d aversion %d",
+	fmt.Fprintf(&b,
+		" acl %d czxid %s mzxid %s pzxid %s mtime %s version %d cversion %d aversion %d",
 		n.ACLID, n.Czxid, n.Mzxid, n.Pzxid, time.UnixMilli(int64(n.Mtime)).UTC().Format(timeLayout),
 		n.Version, n.Cversion, n.Aversion)
 	if n.Owner != "" {
@@ -164,7 +168,8 @@ func ownerString(o proto.SessionID) string {
 	case o == proto.ContainerOwner:
 		return "container"
 	case o&proto.TTLOwnerPrefix == proto.TTLOwnerPrefix:
-		return fmt.Sprintf("ttl:%v", time.Duration(o&proto.SessionID(proto.MaxTTL))*time.Millisecond)
+		return fmt.Sprintf("ttl:%v",
+			time.Duration(o&proto.SessionID(proto.MaxTTL))*time.Millisecond)
 	}
 	return o.String()
 }
@@ -172,7 +177,8 @@ func ownerString(o proto.SessionID) string {
 func (d *snapshotDumper) tail(t storage.SnapshotTail) error {
 	var v tailEntry
 	if t.HasDigest {
-		v.DigestZxid, v.DigestVersion, v.Digest = t.DigestZxid.String(), t.DigestVersion, fmt.Sprintf("%#x", t.Digest)
+		v.DigestZxid, v.DigestVersion = t.DigestZxid.String(), t.DigestVersion
+		v.Digest = fmt.Sprintf("%#x", t.Digest)
 	}
 	if t.HasLastZxid {
 		v.LastZxid = t.LastZxid.String()
@@ -181,7 +187,9 @@ func (d *snapshotDumper) tail(t storage.SnapshotTail) error {
 		return d.json.Encode(v)
 	}
 	if t.HasDigest {
-		if _, err := fmt.Fprintf(d.w, "digest %s version %d at %s\n", v.Digest, v.DigestVersion, v.DigestZxid); err != nil {
+		_, err := fmt.Fprintf(d.w, "digest %s version %d at %s\n",
+			v.Digest, v.DigestVersion, v.DigestZxid)
+		if err != nil {
 			return err
 		}
 	}

@@ -83,8 +83,11 @@ func (n *sizedNode) writeSummary(b *strings.Builder, level, depth int) {
 	if path == "" {
 		path = "/"
 	}
-	fmt.Fprintf(b, "%s %s\n%s   children: %d\n%s   data: %d\n", indent, printable(path), indent, n.nodes-1, indent, n.bytes)
-	slices.SortFunc(n.children, func(x, y *sizedNode) int { return strings.Compare(x.path, y.path) })
+	fmt.Fprintf(b, "%s %s\n%s   children: %d\n%s   data: %d\n",
+		indent, printable(path), indent, n.nodes-1, indent, n.bytes)
+	slices.SortFunc(n.children, func(x, y *sizedNode) int {
+		return strings.Compare(x.path, y.path)
+	})
 	for _, child := range n.children {
 		child.writeSummary(b, level+1, depth)
 	}
@@ -122,9 +125,11 @@ func compareTrees(w io.Writer, left, right *sizedTree, bytes int64, nodes int) e
 				fmt.Fprintf(&b, "%s: other data\n", name)
 			}
 		case l == nil:
-			fmt.Fprintf(&b, "%s: only in the right one, nodes %d, bytes %d\n", name, more, moreBytes)
+			fmt.Fprintf(&b, "%s: only in the right one, nodes %d, bytes %d\n",
+				name, more, moreBytes)
 		case r == nil:
-			fmt.Fprintf(&b, "%s: only in the left one, nodes %d, bytes %d\n", name, -more, -moreBytes)
+			fmt.Fprintf(&b, "%s: only in the left one, nodes %d, bytes %d\n",
+				name, -more, -moreBytes)
 		default:
 			fmt.Fprintf(&b, "%s: nodes %+d, bytes %+d\n", name, more, moreBytes)
 		}

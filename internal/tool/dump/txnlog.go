@@ -84,7 +84,8 @@ func dumpLog(w io.Writer, name string, f Format) (err error) {
 		}
 	}
 	if t := r.Tail(); t.Torn != "" && !f.JSON {
-		_, err = fmt.Fprintf(w, "# %s ends at offset %d in a torn record: %s\n", name, t.Offset, t.Torn)
+		_, err = fmt.Fprintf(w, "# %s ends at offset %d in a torn record: %s\n",
+			name, t.Offset, t.Torn)
 	}
 	return err
 }
@@ -110,8 +111,8 @@ func decodeTxn(rec *storage.Record, data bool) *txnEntry {
 	return v
 }
 
-// decodeOp decodes a transaction or one operation of a multi. If it cannot decode something, it says
-// so in Note.
+// decodeOp decodes a transaction or one operation of a multi. If it cannot decode something, it
+// says so in Note.
 func decodeOp(op proto.OpCode, d *proto.Decoder, data bool) opEntry {
 	v := opEntry{Type: op.String()}
 	content := func(b []byte) {
@@ -207,7 +208,8 @@ func (o *opEntry) decodeMulti(d *proto.Decoder, data bool) {
 
 func (t *txnEntry) print(w io.Writer) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s %s session %s cxid %d %s", t.Zxid, t.Time.Format(timeLayout), t.Session, t.Cxid, t.text())
+	fmt.Fprintf(&b, "%s %s session %s cxid %d %s",
+		t.Zxid, t.Time.Format(timeLayout), t.Session, t.Cxid, t.text())
 	if t.Digest != "" {
 		fmt.Fprintf(&b, " digest %s", t.Digest)
 	}

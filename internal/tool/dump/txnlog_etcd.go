@@ -13,8 +13,8 @@ import (
 	"zebu/proto"
 )
 
-// etcdRequest is the request in a transaction of the etcd API. The size and the data of a value are in
-// the opEntry around it.
+// etcdRequest is the request in a transaction of the etcd API. The size and the data of a value are
+// in the opEntry around it.
 type etcdRequest struct {
 	Request  string `json:"request"` // etcd's name: put, deleteRange, txn, …
 	Branch   string `json:"branch,omitempty"`
@@ -32,8 +32,8 @@ type etcdRequest struct {
 	span string // key and range end, to print
 }
 
-// decodeEtcd decodes a transaction of the etcd API. The log does not show whether the request changed
-// anything, because that was decided when it was applied.
+// decodeEtcd decodes a transaction of the etcd API. The log does not show whether the request
+// changed anything, because that was decided when it was applied.
 func (o *opEntry) decodeEtcd(d *proto.Decoder, data bool) {
 	rec, err := mvcc.DecodeRecord(d.Buf())
 	if err != nil {
@@ -75,7 +75,8 @@ func (o *opEntry) setRequest(m mvcc.Message, data bool) {
 	case *pb.LeaseCheckpointRequest:
 		e.Request = "leaseCheckpoint"
 		for _, c := range q.Checkpoints {
-			o.Ops = append(o.Ops, opEntry{Type: "etcd", Etcd: &etcdRequest{Request: "checkpoint", Lease: leaseText(c.ID), TTL: c.Remaining_TTL}})
+			one := &etcdRequest{Request: "checkpoint", Lease: leaseText(c.ID), TTL: c.Remaining_TTL}
+			o.Ops = append(o.Ops, opEntry{Type: "etcd", Etcd: one})
 		}
 	case *pb.AlarmRequest:
 		e.Request = "alarm"

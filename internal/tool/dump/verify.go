@@ -83,7 +83,8 @@ func VerifyLogs(w io.Writer, names []string) error {
 		}
 		if last != 0 && rep.Txns > 0 && !storage.Follows(last, rep.First) {
 			bad++
-			if _, err := fmt.Fprintf(w, "%s: GAP: begins with %v, the file before ends with %v\n", name, rep.First, last); err != nil {
+			const gap = "%s: GAP: begins with %v, the file before ends with %v\n"
+			if _, err := fmt.Fprintf(w, gap, name, rep.First, last); err != nil {
 				return err
 			}
 		}
@@ -111,9 +112,12 @@ func reportLine(name string, rep storage.LogReport, corrupt *storage.CorruptErro
 	}
 	switch {
 	case corrupt != nil:
-		return fmt.Sprintf("%s: CORRUPT at offset %d: %s; before it %s", name, corrupt.Offset, corrupt.Reason, txns)
+		return fmt.Sprintf("%s: CORRUPT at offset %d: %s; before it %s",
+			name, corrupt.Offset, corrupt.Reason, txns)
 	case rep.Tail.Torn != "":
-		return fmt.Sprintf("%s: ok, %s; the end from offset %d on is torn: %s", name, txns, rep.Tail.Offset, rep.Tail.Torn)
+		return fmt.Sprintf("%s: ok, %s; the end from offset %d on is torn: %s",
+			name, txns, rep.Tail.Offset, rep.Tail.Torn)
 	}
-	return fmt.Sprintf("%s: ok, %s, %d bytes and %d preallocated", name, txns, rep.Tail.Offset, rep.Size-rep.Tail.Offset)
+	return fmt.Sprintf("%s: ok, %s, %d bytes and %d preallocated",
+		name, txns, rep.Tail.Offset, rep.Size-rep.Tail.Offset)
 }

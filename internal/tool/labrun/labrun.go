@@ -33,7 +33,8 @@ func (o *Options) Scenarios(args []string) (all []*lab.Scenario, err error) {
 	known := lab.Protocols()
 	for _, p := range o.Protocols {
 		if !slices.Contains(known, p) {
-			return nil, fmt.Errorf("--protocols %s: expected some of %s", p, strings.Join(known, ", "))
+			return nil, fmt.Errorf("--protocols %s: expected some of %s",
+				p, strings.Join(known, ", "))
 		}
 	}
 	if o.Seeds < 1 || o.Seeds > 100000 || len(o.Protocols) == 0 {
@@ -98,7 +99,9 @@ func (o *Options) Run(out, errs io.Writer, scenarios []*lab.Scenario) error {
 		for _, p := range o.Protocols {
 			run, s, err := lab.SweepWithProgress(sc, p, o.Seed, o.Seeds, func() {
 				n := finished.Add(1)
-				progress.Show(func() string { return fmt.Sprintf("%d of %d runs: %s, %s", n, all, sc.Name, p) })
+				progress.Show(func() string {
+					return fmt.Sprintf("%d of %d runs: %s, %s", n, all, sc.Name, p)
+				})
 			})
 			if err != nil {
 				return err

@@ -28,8 +28,8 @@ func printTable(out io.Writer, sc *lab.Scenario, series []lab.Series) error {
 	return err
 }
 
-// measureRows returns the measures of several protocols side by side. It leaves out those that are 0
-// for all protocols.
+// measureRows returns the measures of several protocols side by side. It leaves out those that are
+// 0 for all protocols.
 func measureRows(series []lab.Series) (rows [][]any) {
 	var names []string
 	cells := map[string][]any{}
@@ -50,7 +50,9 @@ func measureRows(series []lab.Series) (rows [][]any) {
 		}
 	}
 	order := lab.MeasureNames()
-	slices.SortStableFunc(names, func(a, b string) int { return slices.Index(order, a) - slices.Index(order, b) })
+	slices.SortStableFunc(names, func(a, b string) int {
+		return slices.Index(order, a) - slices.Index(order, b)
+	})
 	for _, name := range names {
 		if nonZero[name] {
 			rows = append(rows, cells[name])

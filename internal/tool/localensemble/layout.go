@@ -121,7 +121,12 @@ func previousLayout(dir string) (*layout, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the ensemble in %s: %w", dir, err)
 	}
-	l := &layout{dir: dir, voters: c.Quorum.Voters(), observers: c.Quorum.Config.Observers().Len(), base: c.Client.Addr.Port}
+	l := &layout{
+		dir:       dir,
+		voters:    c.Quorum.Voters(),
+		observers: c.Quorum.Config.Observers().Len(),
+		base:      c.Client.Addr.Port,
+	}
 	l.voters = max(1, l.voters)
 	if c.Client.SecureAddr.IsSet() {
 		l.tls, l.base = true, c.Client.SecureAddr.Port
@@ -135,7 +140,8 @@ func (l *layout) choosePorts(asked, before int) error {
 	if asked > 0 {
 		l.base = asked
 		if err := l.checkPortsFree(); err != nil {
-			return fmt.Errorf("ports %d to %d must be free: %w", l.base, l.base+l.portCount()-1, err)
+			return fmt.Errorf("ports %d to %d must be free: %w",
+				l.base, l.base+l.portCount()-1, err)
 		}
 		return nil
 	}
@@ -176,7 +182,8 @@ func (l *layout) write() error {
 		if err := os.MkdirAll(l.data(id), 0o750); err != nil {
 			return err
 		}
-		if err := os.WriteFile(filepath.Join(l.data(id), "myid"), fmt.Appendln(nil, id), 0o640); err != nil {
+		myid := filepath.Join(l.data(id), "myid")
+		if err := os.WriteFile(myid, fmt.Appendln(nil, id), 0o640); err != nil {
 			return err
 		}
 		if err := os.WriteFile(l.config(id), []byte(l.configText(id)), 0o640); err != nil {
@@ -209,7 +216,8 @@ admin.enableServer=%t
 autopurge.purgeInterval=1
 etcd.clientPort=%d
 etcd.clientPortAddress=%s
-`, id, portKey, l.base+id-1, portKey, loopback, propertyValue(l.data(id)), l.admin, l.etcdPort(id), loopback)
+`, id, portKey, l.base+id-1, portKey, loopback, propertyValue(l.data(id)), l.admin,
+		l.etcdPort(id), loopback)
 	if l.admin {
 		fmt.Fprintf(&b, "admin.serverAddress=%s\nadmin.serverPort=%d\nadmin.forceHttps=%t\n",
 			loopback, l.adminPort(id), l.tls)
@@ -242,7 +250,8 @@ etcd.clientPortAddress=%s
 			suffix += ";" + l.address(other)
 		}
 		quorumPort := l.base + l.size() + other - 1
-		fmt.Fprintf(&b, "server.%d=%s:%d:%d%s\n", other, loopback, quorumPort, quorumPort+l.size(), suffix)
+		fmt.Fprintf(&b, "server.%d=%s:%d:%d%s\n",
+			other, loopback, quorumPort, quorumPort+l.size(), suffix)
 	}
 	return b.String()
 }

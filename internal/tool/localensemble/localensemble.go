@@ -1,6 +1,6 @@
-// Package localensemble runs the servers of a test ensemble as child processes, for 'zebu ensemble'.
-// It writes their configurations and certificates, prints each change of a role, and kills, stops
-// and starts servers on command.
+// Package localensemble runs the servers of a test ensemble as child processes, for 'zebu
+// ensemble'. It writes their configurations and certificates, prints each change of a role, and
+// kills, stops and starts servers on command.
 package localensemble
 
 import (
@@ -41,7 +41,8 @@ func (o *Options) Check() error {
 	}
 	l := layout{voters: o.Servers, observers: o.Observers, admin: o.Admin}
 	if last := 65536 - l.portCount(); o.BasePort < 0 || o.BasePort > last {
-		return fmt.Errorf("--base-port %d: expected 1 to %d, for %d ports", o.BasePort, last, l.portCount())
+		return fmt.Errorf("--base-port %d: expected 1 to %d, for %d ports",
+			o.BasePort, last, l.portCount())
 	}
 	return nil
 }

@@ -114,7 +114,9 @@ func lastLine(name string) string {
 
 // pollServer asks a server for its role. last is the previous result. If it is the zero value, a
 // server that does not answer may still be starting.
-func pollServer(ctx context.Context, dial client.DialFunc, address string, last observedState) observedState {
+func pollServer(
+	ctx context.Context, dial client.DialFunc, address string, last observedState,
+) observedState {
 	s, err := statusreport.QuerySummary(ctx, dial, address)
 	switch {
 	case errors.Is(err, fourletter.ErrNotServing):
@@ -122,7 +124,10 @@ func pollServer(ctx context.Context, dial client.DialFunc, address string, last 
 	case err != nil && last.role == "":
 		return last
 	case err != nil:
-		return observedState{role: statusreport.Down, detail: ": " + statusreport.FailureReason(err, pollTimeout)}
+		return observedState{
+			role:   statusreport.Down,
+			detail: ": " + statusreport.FailureReason(err, pollTimeout),
+		}
 	case s.Mode == status.Leader:
 		return observedState{role: s.Mode, detail: fmt.Sprintf(" of epoch %d", s.Zxid.Epoch())}
 	}

@@ -63,7 +63,12 @@ func newEnsemble(l *layout, command func(config string) *exec.Cmd, out io.Writer
 		pollResults: make(chan pollResult),
 	}
 	for id := 1; id <= l.size(); id++ {
-		e.members = append(e.members, &member{id: id, address: l.address(id), config: l.config(id), log: l.log(id)})
+		e.members = append(e.members, &member{
+			id:      id,
+			address: l.address(id),
+			config:  l.config(id),
+			log:     l.log(id),
+		})
 	}
 	return e
 }
@@ -114,7 +119,8 @@ func (e *ensemble) run(ctx context.Context, lines <-chan string) error {
 // printHelp prints where the servers are and how to use them.
 func (e *ensemble) printHelp() {
 	l := e.layout
-	fmt.Fprintf(e.out, "%s, data in %s\nConnect with: zebu cli --server %s\n         or: etcdctl --endpoints %s\n\n",
+	fmt.Fprintf(e.out, "%s, data in %s\nConnect with: zebu cli --server %s\n"+
+		"         or: etcdctl --endpoints %s\n\n",
 		l.describe(), l.dir, l.connectString()+l.clientFlags(), l.endpoints()+l.clientFlags())
 	if l.admin {
 		fmt.Fprintf(e.out, "Consoles: %s\n\n", l.consoles())
@@ -137,7 +143,8 @@ const ensembleCommands = "Commands: status, kill N, stop N, start N, help, quit.
 
 // printEvent prints an event of a server.
 func (e *ensemble) printEvent(m *member, format string, args ...any) {
-	fmt.Fprintf(e.out, "%s  server %d  %s\n", time.Now().Format("15:04:05.0"), m.id, fmt.Sprintf(format, args...))
+	fmt.Fprintf(e.out, "%s  server %d  %s\n",
+		time.Now().Format("15:04:05.0"), m.id, fmt.Sprintf(format, args...))
 }
 
 func (e *ensemble) running() int {

@@ -78,7 +78,8 @@ func checkCerts(c *conf.Config, now time.Time) (r certReport) {
 		r.warn("clientPort", "accepts clients without TLS: remove it when all use secureClientPort")
 	}
 	if c.QuorumTLS() && c.PortUnification {
-		r.warn("portUnification", "accepts servers without TLS: remove it when all have sslQuorum=true")
+		r.warn("portUnification",
+			"accepts servers without TLS: remove it when all have sslQuorum=true")
 	}
 	return r
 }
@@ -103,8 +104,12 @@ func (r *certReport) checkQuorum(links []certs.Options, now time.Time) {
 		case receiver.Role == certs.Server && receiver.ClientAuth == certs.None:
 			chain.Text += ". That has no effect with ssl.quorum.clientAuth=none"
 		default:
-			const refused = "the other servers would refuse this one if they trust the same authorities: "
-			r.problems = append(r.problems, certs.Problem{Key: chain.Key, Text: refused + chain.Text})
+			const refused = "the other servers would refuse this one if they trust the same " +
+				"authorities: "
+			r.problems = append(r.problems, certs.Problem{
+				Key:  chain.Key,
+				Text: refused + chain.Text,
+			})
 		}
 		r.chains = append(r.chains, Chain{sender.Link, chain.Key, chain.Trusted, chain.Text})
 	}

@@ -53,13 +53,19 @@ func machineErrors(c *conf.Config) []error {
 
 func (m *machineCheck) fail(key, problem string) {
 	failure := m.c.Fault(key, problem)
-	if !slices.ContainsFunc(m.errs, func(err error) bool { return err.Error() == failure.Error() }) {
+	same := func(err error) bool { return err.Error() == failure.Error() }
+	if !slices.ContainsFunc(m.errs, same) {
 		m.errs = append(m.errs, failure)
 	}
 }
 
 func (m *machineCheck) warn(key, message string) {
-	m.c.Warn(conf.Warning{Source: m.c.SourceOf(key), Key: key, Message: message, Severity: conf.Serious})
+	m.c.Warn(conf.Warning{
+		Source:   m.c.SourceOf(key),
+		Key:      key,
+		Message:  message,
+		Severity: conf.Serious,
+	})
 }
 
 // checkDirs checks the directories of snapshots and logs, and the data in them.

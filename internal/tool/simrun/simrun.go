@@ -30,7 +30,8 @@ type Options struct {
 // Run runs one simulation.
 func (o *Options) Run(out io.Writer, p *sim.Plan) error {
 	r := p.Run(nil)
-	fmt.Fprintf(out, "seed %d: hash %016x, %d events, %d transactions, %d replies in %v of simulated time\n%s\n",
+	fmt.Fprintf(out,
+		"seed %d: hash %016x, %d events, %d transactions, %d replies in %v of simulated time\n%s\n",
 		p.Seed, r.Hash, r.Steps, r.Commits, r.Replies, r.Virtual, countsText(r.Counts))
 	if r.Err != nil {
 		return o.report(out, p)
@@ -54,8 +55,11 @@ func (o *Options) Run(out io.Writer, p *sim.Plan) error {
 
 // Search runs many seeds and shows the progress.
 func (o *Options) Search(out io.Writer, progress *ui.Progress, runner *sim.SeedRunner) error {
-	fmt.Fprintf(out, "seeds from %d on, %d at a time; %s\n", runner.From, runner.Workers, buildCommit())
-	runner.Progress = func(t *sim.Totals) { progress.Show(func() string { return searchProgress(runner, t) }) }
+	fmt.Fprintf(out, "seeds from %d on, %d at a time; %s\n",
+		runner.From, runner.Workers, buildCommit())
+	runner.Progress = func(t *sim.Totals) {
+		progress.Show(func() string { return searchProgress(runner, t) })
+	}
 	t := runner.Run()
 	progress.Clear()
 	fmt.Fprintf(out, "%v\n%s\n", t, countsText(t.Counts))
@@ -86,7 +90,8 @@ func (o *Options) report(out io.Writer, p *sim.Plan) error {
 	if o.Shrink {
 		fmt.Fprintf(out, "shrinking seed %d, which has %d faults\n", p.Seed, len(p.Faults))
 		p = p.Shrink(o.ShrinkRuns, func(p *sim.Plan, err error) {
-			fmt.Fprintf(out, "  %d faults, %d servers, %d clients: %v\n", len(p.Faults), p.Options.Voters+p.Options.Observers, p.Options.Clients, err)
+			fmt.Fprintf(out, "  %d faults, %d servers, %d clients: %v\n",
+				len(p.Faults), p.Options.Voters+p.Options.Observers, p.Options.Clients, err)
 		})
 	}
 	tail := sim.Tail{Size: o.LastSteps}

@@ -100,7 +100,8 @@ func (r *Report) findProblems(single bool) {
 		r.adviseRecovery()
 	}
 	if len(standalone) > 0 && len(r.Servers) > 1 {
-		r.problem("%s is standalone: it is not in an ensemble with the others", standalone[0].Address)
+		r.problem("%s is standalone: it is not in an ensemble with the others",
+			standalone[0].Address)
 	}
 	r.Healthy = len(r.Problems) == 0
 	for i := range r.Servers {

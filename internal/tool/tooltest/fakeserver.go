@@ -11,16 +11,32 @@ import (
 
 // These texts come from Apache ZooKeeper 3.9.5, except those that name zebu or etcd.
 const (
-	ApacheVersion    = "3.9.5-293c895a8d966a3ecb92872be4a1daf87d725da2, built on 2026-02-11 20:18 UTC"
+	ApacheVersion = "3.9.5-293c895a8d966a3ecb92872be4a1daf87d725da2, " +
+		"built on 2026-02-11 20:18 UTC"
 	ZebuVersion      = "3.9.5-zebu.0.1.0-dev, built on 11/21/2026 05:38 UTC"
 	ApacheNotServing = "This ZooKeeper instance is not currently serving requests\n"
-	apacheConf       = "clientPort=44939\nsecureClientPort=-1\ndataDir=/var/lib/zookeeper/version-2\nserverId=1\ninitLimit=20\n" +
-		"membership: \nserver.1=127.0.0.1:44695:52503:participant\nversion=0"
-	ApacheMntr = "zk_version\t" + ApacheVersion + "\nzk_server_state\tfollower\nzk_peer_state\tfollowing - broadcast\n" +
-		"zk_num_alive_connections\t2\nzk_avg_latency\t5.1667\nzk_global_sessions\t7\nzk_local_sessions\t1\nzk_max_latency\t16\n"
-	etcdMntr = "zk_etcd_server_quota_backend_bytes\t2147483648\nzk_etcd_mvcc_db_total_size_in_bytes\t25165824\n" +
-		"zk_etcd_mvcc_db_total_size_in_use_in_bytes\t70000\nzk_etcd_debugging_mvcc_current_revision\t1234\n" +
-		"zk_etcd_debugging_mvcc_compact_revision\t-1\nzk_etcd_debugging_mvcc_watcher_total\t5\nzk_etcd_debugging_lease_total\t2\n"
+	apacheConf       = "clientPort=44939\n" +
+		"secureClientPort=-1\n" +
+		"dataDir=/var/lib/zookeeper/version-2\n" +
+		"serverId=1\n" +
+		"initLimit=20\n" +
+		"membership: \nserver.1=127.0.0.1:44695:52503:participant\n" +
+		"version=0"
+	ApacheMntr = "zk_version\t" + ApacheVersion + "\n" +
+		"zk_server_state\tfollower\n" +
+		"zk_peer_state\tfollowing - broadcast\n" +
+		"zk_num_alive_connections\t2\n" +
+		"zk_avg_latency\t5.1667\n" +
+		"zk_global_sessions\t7\n" +
+		"zk_local_sessions\t1\n" +
+		"zk_max_latency\t16\n"
+	etcdMntr = "zk_etcd_server_quota_backend_bytes\t2147483648\n" +
+		"zk_etcd_mvcc_db_total_size_in_bytes\t25165824\n" +
+		"zk_etcd_mvcc_db_total_size_in_use_in_bytes\t70000\n" +
+		"zk_etcd_debugging_mvcc_current_revision\t1234\n" +
+		"zk_etcd_debugging_mvcc_compact_revision\t-1\n" +
+		"zk_etcd_debugging_mvcc_watcher_total\t5\n" +
+		"zk_etcd_debugging_lease_total\t2\n"
 )
 
 // Srvr returns an answer to srvr.
@@ -29,7 +45,8 @@ func Srvr(version, mode, zxid string) string {
 	if mode == "read-only" {
 		text += "READ-ONLY mode; serving only read-only clients\n"
 	}
-	text += "Latency min/avg/max: 1/5.1667/16\nReceived: 11\nSent: 12\nConnections: 2\nOutstanding: 0\nZxid: " + zxid +
+	text += "Latency min/avg/max: 1/5.1667/16\nReceived: 11\nSent: 12\n" +
+		"Connections: 2\nOutstanding: 0\nZxid: " + zxid +
 		"\nMode: " + mode + "\nNode count: 10\n"
 	if mode == "leader" {
 		text += "Proposal sizes last/min/max: 88/48/88\n"

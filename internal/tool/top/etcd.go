@@ -31,7 +31,9 @@ type Etcd struct {
 
 // withConn calls f with a new connection. It does not use etcd's client, which retries until the
 // timeout and then does not say why it could not connect.
-func (e *Etcd) withConn(ctx context.Context, f func(context.Context, *grpc.ClientConn) error) error {
+func (e *Etcd) withConn(
+	ctx context.Context, f func(context.Context, *grpc.ClientConn) error,
+) error {
 	conn, err := grpc.NewClient("passthrough:///"+e.Address, grpc.WithNoProxy(),
 		grpc.WithTransportCredentials(e.Transport), grpc.WithUnaryInterceptor(e.call))
 	if err != nil {
@@ -120,8 +122,9 @@ func (e *Etcd) get(ctx context.Context, key string) *value {
 		}
 		kv := resp.Kvs[0]
 		v.data = kv.Value
-		v.details = []string{fmt.Sprintf("%d bytes, version %d, created at revision %d, changed at %d",
-			len(kv.Value), kv.Version, kv.CreateRevision, kv.ModRevision)}
+		summary := fmt.Sprintf("%d bytes, version %d, created at revision %d, changed at %d",
+			len(kv.Value), kv.Version, kv.CreateRevision, kv.ModRevision)
+		v.details = []string{summary}
 		if kv.Lease != 0 {
 			text := fmt.Sprintf("lease %x", kv.Lease)
 			lease, err := pb.NewLeaseClient(conn).LeaseTimeToLive(ctx,

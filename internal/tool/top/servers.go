@@ -73,7 +73,8 @@ func (s *source) ask(ctx context.Context, addr, word string) (string, error) {
 	case errors.Is(err, fourletter.ErrNotAllowed):
 		return "", fmt.Errorf("%s on %s: %w", word, addr, err)
 	case err != nil:
-		return "", fmt.Errorf("%s on %s: %s", word, addr, statusreport.FailureReason(err, s.Timeout))
+		return "", fmt.Errorf("%s on %s: %s",
+			word, addr, statusreport.FailureReason(err, s.Timeout))
 	}
 	return text, nil
 }

@@ -39,7 +39,8 @@ type watch struct{ path, session string }
 func (v *watchesView) start(t *tasks) {
 	*v = watchesView{ensemble: v.ensemble, tasks: t}
 	if servers := v.ensemble.last.Servers; len(servers) > 0 {
-		if n, ok := servers[v.ensemble.selected].Monitor.Int("watch_count"); ok && n <= maxListedWatches {
+		n, ok := servers[v.ensemble.selected].Monitor.Int("watch_count")
+		if ok && n <= maxListedWatches {
 			v.load()
 		}
 	}
