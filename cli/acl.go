@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"zebu/internal/client"
 	"zebu/internal/security/certs"
 	"zebu/proto"
 )
@@ -41,28 +42,6 @@ var aclCommands = []command{
 		run:  addAuth,
 	},
 	{name: "whoami", help: "print the identities of the session", run: whoAmI},
-}
-
-// perms are the permissions and their letters, in zkCli's order.
-var perms = []struct {
-	letter byte
-	bit    int32
-}{
-	{'c', proto.PermCreate},
-	{'d', proto.PermDelete},
-	{'r', proto.PermRead},
-	{'w', proto.PermWrite},
-	{'a', proto.PermAdmin},
-}
-
-func permLetters(bits int32) string {
-	var b []byte
-	for _, p := range perms {
-		if bits&p.bit != 0 {
-			b = append(b, p.letter)
-		}
-	}
-	return string(b)
 }
 
 // parseACL parses a list of scheme:id:perms, separated by commas. The id may contain colons. Unlike
@@ -120,15 +99,13 @@ func distinguishedName(id string) (string, error) {
 }
 
 func parsePerms(letters string) (bits int32, err error) {
-next:
-	for _, c := range letters {
-		for _, p := range perms {
-			if rune(p.letter) == c {
-				bits |= p.bit
-				continue next
-			}
+	for _, letter := range letters {
+		bit := client.PermOf(letter)
+		if bit == 0 {
+			const text = "Unknown perm type: %c (expected letters of cdrwa)"
+			return 0, &usageError{fmt.Sprintf(text, letter)}
 		}
-		return 0, &usageError{fmt.Sprintf("Unknown perm type: %c (expected letters of cdrwa)", c)}
+		bits |= bit
 	}
 	return bits, nil
 }
@@ -144,7 +121,7 @@ type aclJSON struct {
 func aclsOf(acl []proto.ACL) []aclJSON {
 	out := make([]aclJSON, len(acl))
 	for i, a := range acl {
-		out[i] = aclJSON{Scheme: a.ID.Scheme, ID: a.ID.ID, Perms: permLetters(a.Perms)}
+		out[i] = aclJSON{Scheme: a.ID.Scheme, ID: a.ID.ID, Perms: client.PermLetters(a.Perms)}
 		if !utf8.ValidString(a.ID.ID) {
 			out[i].ID = strings.ToValidUTF8(a.ID.ID, "\ufffd")
 			out[i].Base64 = base64.StdEncoding.EncodeToString([]byte(a.ID.ID))
@@ -161,7 +138,7 @@ func getACL(ctx context.Context, c *call) error {
 	}
 	var b strings.Builder
 	for _, a := range acl {
-		fmt.Fprintf(&b, "'%s,'%s\n: %s\n", a.ID.Scheme, a.ID.ID, permLetters(a.Perms))
+		fmt.Fprintf(&b, "'%s,'%s\n: %s\n", a.ID.Scheme, a.ID.ID, client.PermLetters(a.Perms))
 	}
 	v := struct {
 		Path string    `json:"path"`

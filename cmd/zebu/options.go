@@ -10,6 +10,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/tool/connect"
+	"zebu/internal/tool/dump"
 	"zebu/internal/tool/preflight"
 	"zebu/internal/tool/statusreport"
 	"zebu/internal/tool/ui"
@@ -106,4 +107,20 @@ func (f *connectFlags) query(args []string, timeout time.Duration) (*statusrepor
 	f.options.Local = f.server.sources()
 	servers, err := f.options.Servers(args)
 	return &statusreport.Query{Servers: servers, Timeout: timeout}, err
+}
+
+// dumpFlags say how the content of a file is printed.
+type dumpFlags struct {
+	output outputFlag
+	data   bool
+}
+
+func (f *dumpFlags) add(cmd *cobra.Command) {
+	f.output.add(cmd, "text", " (one object per line)")
+	cmd.Flags().BoolVar(&f.data, "data", false,
+		"also print the data of nodes: quoted, or as base64 in JSON")
+}
+
+func (f *dumpFlags) format() (dump.Format, error) {
+	return dump.Format{JSON: f.output.json(), Data: f.data}, f.output.check()
 }

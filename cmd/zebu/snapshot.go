@@ -25,7 +25,7 @@ running.`,
 }
 
 func newSnapshotDumpCommand() *cobra.Command {
-	var data bool
+	var f dumpFlags
 	cmd := &cobra.Command{
 		Use:   "dump FILE",
 		Short: "Print the sessions, ACLs, nodes and digest of a snapshot",
@@ -34,15 +34,12 @@ func newSnapshotDumpCommand() *cobra.Command {
   zebu snapshot dump -o json snapshot.1c | jq -r 'select(.size > 100000) | .path'`,
 		Args: oneFile,
 	}
-	var output outputFlag
-	output.add(cmd, "text", " (one object per line)")
-	cmd.Flags().BoolVar(&data, "data", false,
-		"also print the data of nodes: quoted, or as base64 in JSON")
+	f.add(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := output.check(); err != nil {
+		format, err := f.format()
+		if err != nil {
 			return err
 		}
-		format := dump.Format{JSON: output.json(), Data: data}
 		return dump.Snapshot(terminal.Writer(cmd.OutOrStdout()), args[0], format)
 	}
 	return cmd

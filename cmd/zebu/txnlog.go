@@ -20,7 +20,7 @@ the server may be running.`,
 }
 
 func newTxnlogDumpCommand() *cobra.Command {
-	var data bool
+	var f dumpFlags
 	cmd := &cobra.Command{
 		Use:   "dump FILE...",
 		Short: "Print the transactions in log files",
@@ -37,15 +37,12 @@ server that received the request.`,
   zebu txnlog dump -o json log.* | jq 'select(.session == "0x100000000000001")'`,
 		Args: atLeastOneFile,
 	}
-	var output outputFlag
-	output.add(cmd, "text", " (one object per line)")
-	cmd.Flags().BoolVar(&data, "data", false,
-		"also print the data of nodes: quoted, or as base64 in JSON")
+	f.add(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := output.check(); err != nil {
+		format, err := f.format()
+		if err != nil {
 			return err
 		}
-		format := dump.Format{JSON: output.json(), Data: data}
 		return dump.Logs(terminal.Writer(cmd.OutOrStdout()), args, format)
 	}
 	return cmd

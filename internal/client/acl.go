@@ -14,3 +14,36 @@ func IsMasked(acl []proto.ACL) bool {
 		return a.ID.Scheme == "digest" && strings.HasSuffix(a.ID.ID, ":x")
 	})
 }
+
+// permissions has the letters of the permissions, in the order of ZooKeeper's shell.
+var permissions = []struct {
+	letter rune
+	bit    int32
+}{
+	{'c', proto.PermCreate},
+	{'d', proto.PermDelete},
+	{'r', proto.PermRead},
+	{'w', proto.PermWrite},
+	{'a', proto.PermAdmin},
+}
+
+// PermLetters formats permissions as ZooKeeper's shell does, such as "cdrwa".
+func PermLetters(bits int32) string {
+	var letters []rune
+	for _, p := range permissions {
+		if bits&p.bit != 0 {
+			letters = append(letters, p.letter)
+		}
+	}
+	return string(letters)
+}
+
+// PermOf returns the permission that a letter stands for, or 0.
+func PermOf(letter rune) int32 {
+	for _, p := range permissions {
+		if p.letter == letter {
+			return p.bit
+		}
+	}
+	return 0
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"unicode"
 
+	"zebu/internal/client"
 	"zebu/proto"
 )
 
@@ -28,28 +29,11 @@ func printable(s string) string {
 	return s
 }
 
-var permLetters = []struct {
-	perm   int32
-	letter byte
-}{
-	{proto.PermCreate, 'c'},
-	{proto.PermDelete, 'd'},
-	{proto.PermRead, 'r'},
-	{proto.PermWrite, 'w'},
-	{proto.PermAdmin, 'a'},
-}
-
 // aclStrings formats an ACL as ZooKeeper's shell does: scheme:id:cdrwa.
 func aclStrings(acl []proto.ACL) []string {
 	var out []string
 	for _, a := range acl {
-		var perms []byte
-		for _, p := range permLetters {
-			if a.Perms&p.perm != 0 {
-				perms = append(perms, p.letter)
-			}
-		}
-		out = append(out, fmt.Sprintf("%s:%s:%s", a.ID.Scheme, a.ID.ID, perms))
+		out = append(out, a.ID.Scheme+":"+a.ID.ID+":"+client.PermLetters(a.Perms))
 	}
 	return out
 }
