@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/internal/dev/peertest"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 	"zebu/internal/sys/exit"
@@ -141,5 +142,126 @@ func TestCopyZooKeeperTLS(t *testing.T) {
 	}
 	if out, code := run(t, "copy", "-q", src+"/a", dst+"/b"); code != copytree.ExitUnreachable || !strings.Contains(out, "require TLS") {
 		t.Errorf("zk://: exit code %d: %s", code, out)
+	}
+}
+
+// TestTLSWithoutFlags runs cli and copy with the server's zoo.cfg, and with the properties of
+// ZooKeeper's client.
+func TestTLSWithoutFlags(t *testing.T) {
+	addr, files := startTLSServer(t)
+	plain := servertest.Start(t)
+	expect := func(args string, wantCode int, want string) {
+		t.Helper()
+		out, code := run(t, strings.Fields(args)...)
+		if code != wantCode || !strings.Contains(out, want) {
+			t.Fatalf("%s: exit code %d, want %d and %q: %s", args, code, wantCode, want, out)
+		}
+	}
+	dir := t.TempDir()
+	host, port, _ := strings.Cut(addr, ":")
+	text := fmt.Sprintf("dataDir=%s\nsecureClientPortAddress=%s\nsecureClientPort=%s\n"+
+		"ssl.keyStore.location=%s\nssl.trustStore.location=%[4]s\n", dir, host, port, files)
+	if err := os.WriteFile(filepath.Join(dir, "zoo.cfg"), []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("ZOOCFGDIR", dir)
+	expect("cli -server "+addr+" create /a data", 0, "/a")
+	expect("cli get /a", 0, "data")
+	expect("copy zks://"+addr+"/a "+plain+"/b", 0, "1 created")
+	expect("cli -server "+plain+" get /b", 0, "data")
+	expect("copy zks://"+plain+"/b zks://"+addr+"/c", copytree.ExitUnreachable, "plain text")
+
+	t.Setenv("ZOOCFGDIR", t.TempDir())
+	const secure = "-Dzookeeper.client.secure=true -Dzookeeper.ssl.keyStore.location="
+	t.Setenv("CLIENT_JVMFLAGS", secure+files+" -Dzookeeper.ssl.trustStore.location="+files)
+	expect("copy "+plain+"/b zks://"+addr+"/c", 0, "1 created")
+	expect("cli -server "+addr+" get /c", 0, "data")
+	t.Setenv("CLIENT_JVMFLAGS", secure+"/none")
+	expect("copy "+plain+"/b zks://"+addr+"/d", exit.Invalid, "zookeeper.ssl.keyStore.location")
+}
+
+// TestServerWithOnlyTLS runs the commands that the server prints.
+func TestServerWithOnlyTLS(t *testing.T) {
+	authority := certstest.Authority(t, "CA")
+	files := certstest.Dir(t, certstest.Member(t, authority, "127.0.0.2"), authority)
+	output := startServer(t, 1, fmt.Sprintf("admin.enableServer=false\n"+
+		"secureClientPortAddress=127.0.0.2\nsecureClientPort=%d\n"+
+		"ssl.keyStore.location=%s\nssl.trustStore.location=%[2]s\n",
+		peertest.FreePorts(t, 1), files))
+
+	joe := certstest.Dir(t, certstest.Client(t, authority, "joe"), authority)
+	fill := strings.NewReplacer(
+		"CA_FILE", joe+"/ca.crt", "CERT_FILE", joe+"/tls.crt", "KEY_FILE", joe+"/tls.key")
+	for _, want := range []string{"CN=joe", "CN=member"} {
+		command := fill.Replace(output.Await(t, `: zebu (cli .*)\n`)[1]) + " whoami"
+		if out, code := run(t, strings.Fields(command)...); code != 0 || !strings.Contains(out, want) {
+			t.Errorf("%s: exit code %d, want %s: %s", command, code, want, out)
+		}
+	}
+	missing := filepath.Join(t.TempDir(), "missing.cfg")
+	out, code := run(t, "cli", "--config", missing, "--server", tooltest.UnusedAddr(t), "whoami")
+	if code != exit.Invalid || !strings.Contains(out, missing) {
+		t.Errorf("missing file: exit code %d: %s", code, out)
+	}
+}
+
+// TestAllCommandsReadAllStores runs every command that connects to a server with stores of each
+// format. All ports of the server require a client certificate.
+func TestAllCommandsReadAllStores(t *testing.T) {
+	authority := certstest.Authority(t, "CA")
+	base := peertest.FreePorts(t, 3)
+	ports := strings.NewReplacer("ZK", fmt.Sprint(base), "ADMIN", fmt.Sprint(base+1), "ETCD", fmt.Sprint(base+2),
+		"CERTS", certstest.Dir(t, certstest.Member(t, authority, loopback), authority))
+	startServer(t, 1, ports.Replace(`secureClientPortAddress=127.0.0.1
+secureClientPort=ZK
+ssl.keyStore.location=CERTS
+ssl.trustStore.location=CERTS
+admin.serverAddress=127.0.0.1
+admin.serverPort=ADMIN
+admin.forceHttps=true
+admin.needClientAuth=true
+admin.rateLimiterIntervalInMS=0
+ssl.quorum.keyStore.location=CERTS
+ssl.quorum.trustStore.location=CERTS
+etcd.clientPortAddress=127.0.0.1
+etcd.clientPort=ETCD
+etcd.certFile=CERTS/tls.crt
+etcd.keyFile=CERTS/tls.key
+etcd.trustedCAFile=CERTS/ca.crt
+`)).Await(t, "etcdctl")
+
+	for format, stores := range tooltest.AllStores(t, certstest.Client(t, authority, "joe"), authority) {
+		t.Run(format, func(t *testing.T) {
+			flags := func(prefix string) string {
+				return prefix + "cacert " + stores.Trust + " " + prefix + "cert " + stores.Key
+			}
+			fill := strings.NewReplacer("$TLS", flags("--"), "$SRC", flags("--src-"), "$DST", flags("--dst-"),
+				"$KEYS", flags("--etcd-"), "$NODE", "/"+format, "$DIR", t.TempDir())
+			args := func(line string) []string { return strings.Fields(fill.Replace(ports.Replace(line))) }
+			expect := func(line, want string) {
+				t.Helper()
+				if out, code := run(t, args(line)...); code != 0 || !strings.Contains(out, want) {
+					t.Errorf("%s: exit code %d, want %q:\n%s", line, code, want, out)
+				}
+			}
+
+			t.Setenv("CLIENT_JVMFLAGS", stores.Properties())
+			expect("cli -server 127.0.0.1:ZK whoami", "CN=joe")
+			expect("status 127.0.0.1:ZK --timeout 1m", "standalone")
+
+			t.Setenv("CLIENT_JVMFLAGS", stores.Passwords)
+			expect("cli -server 127.0.0.1:ZK $TLS create $NODE data", format)
+			expect("status 127.0.0.1:ZK $TLS --timeout 1m", "standalone")
+			expect("doctor 127.0.0.1:ZK $TLS --timeout 1m", "Problems: 0")
+			expect("copy zks://127.0.0.1:ZK$NODE etcds://127.0.0.1:ETCD$NODE $SRC $DST", "1 created")
+			expect("backup 127.0.0.1:ADMIN $DIR $TLS", "Saved the state")
+			expect("restore $DIR --dry-run --old 127.0.0.1:ADMIN $TLS", "has the same data")
+
+			screen := startTopOnTerminal(t, args("127.0.0.1:ZK $TLS --timeout 1m --etcd-endpoint https://127.0.0.1:ETCD $KEYS")...)
+			screen.Await(t, "standalone")
+			screen.press("6")
+			screen.Await(t, format) // the key that the copy has made
+			screen.quit(t)
+		})
 	}
 }

@@ -1,168 +1,18 @@
 package main
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/creack/pty"
-	"github.com/gdamore/tcell/v2"
 
-	"zebu/internal/client"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/peers"
-	"zebu/internal/dev/peertest"
-	"zebu/internal/tool/connect"
-	"zebu/internal/tool/statusreport"
 	"zebu/internal/tool/tooltest"
-	"zebu/internal/tool/top"
-	"zebu/proto"
 )
-
-// recordedScreen writes the text of each frame to a transcript.
-type recordedScreen struct {
-	tcell.SimulationScreen
-	*tooltest.Transcript
-}
-
-func (s recordedScreen) Show() {
-	s.SimulationScreen.Show()
-	cells, width, _ := s.GetContents()
-	var text []byte
-	for i, c := range cells {
-		text = append(text, c.Bytes...)
-		if (i+1)%width == 0 {
-			text = append(text, '\n')
-		}
-	}
-	s.Write(text)
-}
-
-// sendKeys sends keys, and waits for a frame that matches pattern.
-func (s recordedScreen) sendKeys(t *testing.T, keys, pattern string) {
-	t.Helper()
-	for _, r := range keys {
-		e := tcell.NewEventKey(tcell.KeyRune, r, 0)
-		if key, ok := map[rune]tcell.Key{'\n': tcell.KeyEnter, '\x1b': tcell.KeyEscape}[r]; ok {
-			e = tcell.NewEventKey(key, 0, 0)
-		}
-		s.InjectKey(e.Key(), e.Rune(), 0)
-	}
-	s.Await(t, pattern)
-}
-
-func startTop(t *testing.T, addrs ...string) recordedScreen {
-	return startTopWith(t, nil, addrs...)
-}
-
-func startTopWith(t *testing.T, etcd *top.Etcd, addrs ...string) recordedScreen {
-	s := recordedScreen{tcell.NewSimulationScreen(""), tooltest.NewTranscript()}
-	if err := s.Init(); err != nil {
-		t.Fatal(err)
-	}
-	servers := connect.Servers{Addrs: addrs, Dial: connect.Plain}
-	q := &statusreport.Query{Servers: servers, Timeout: 20 * time.Second}
-	o := top.NewOptions(q, 200*time.Millisecond, "digest:user:password", etcd)
-	var running sync.WaitGroup
-	running.Go(func() { top.Run(t.Context(), s, o) })
-	t.Cleanup(running.Wait)
-	return s
-}
-
-func TestTopWithDefaultWhitelist(t *testing.T) {
-	s := startTop(t, tooltest.FakeServer(t, tooltest.Limited(tooltest.Srvr(tooltest.ApacheVersion, "follower", "0x100000002"))),
-		tooltest.FakeServer(t, tooltest.Full(tooltest.Srvr(tooltest.ZebuVersion, "leader", "0x100000009"))), tooltest.FakeServer(t, tooltest.NotServing))
-	s.Await(t, `(?s)follower +0x100000002 +7 .*leader .*is looking.*add mntr`)
-	s.sendKeys(t, "2", "cons on .*whitelist")
-	s.sendKeys(t, "5", "Press r")
-	s.sendKeys(t, "r", "add wchp or wchc")
-	s.sendKeys(t, "6", "--etcd-endpoint")
-}
-
-func TestTopWatchesWithOnlyWchc(t *testing.T) {
-	w := tooltest.Limited(tooltest.Srvr(tooltest.ApacheVersion, "leader", "0x1"))
-	w["wchc"] = "0x1\n\t/a\n\t/b\n0x2\n\t/b\n\n"
-	s := startTop(t, tooltest.FakeServer(t, w))
-	s.Await(t, "leader")
-	s.sendKeys(t, "5r", `> 2 +/b\s+1 +/a\s+SESSIONS: 2\s+0x1\s+0x2`)
-	s.sendKeys(t, "g/0x2\n", `> 1 +0x2\s+PATHS: 1\s+/b`)
-}
-
-func TestTopWithZebu(t *testing.T) {
-	base := peertest.FreePorts(t, 12)
-	lines := "initLimit=10\nsyncLimit=5\n4lw.commands.whitelist=*\nadmin.enableServer=false\n"
-	for n := range 3 {
-		lines += fmt.Sprintf("server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", n+1, base+3+n, base+6+n, base+9+n)
-	}
-	for i := range 2 {
-		startServer(t, i+1, lines)
-	}
-	useTop(t, proto.HostPort{Host: "127.0.0.1", Port: base + 9}.String())
-}
-
-func TestTopWithApache(t *testing.T) {
-	if level.Short() {
-		t.Skip("starts Apache ZooKeeper")
-	}
-	useTop(t, peertest.StartServer(t, peertest.Apache39(t), peers.Config{Dir: t.TempDir()}).Addr)
-}
-
-// useTop visits all views.
-func useTop(t *testing.T, addr string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	c, err := client.New(client.Options{Servers: addr})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close(ctx)
-	if err := errors.Join(c.Connected(ctx), c.AddAuth(ctx, "digest", []byte("user:password"))); err != nil {
-		t.Fatal(err)
-	}
-	create := func(path, data string) {
-		own := []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "auth"}}}
-		node := client.Create{Path: path, Data: []byte(data), ACL: own, Mode: proto.Ephemeral}
-		if _, _, err := c.Create(ctx, node); err != nil {
-			t.Fatal(err)
-		}
-	}
-	s := startTop(t, addr)
-	s.Await(t, `requests +\d`)
-	create("/a", "")
-	create("/queue", "\x1b[2J")
-	s.Await(t, `write latency +\d`)
-	s.sendKeys(t, "2", `(?s)> `+c.SessionID().String()+` +127.0.0.1:.*znodes: 2.*/queue`)
-	s.sendKeys(t, "3", "CHILDREN: 3")
-	secret := client.Create{Path: "/secret", Data: []byte("[2J"), ACL: client.OpenACL()}
-	secret.ACL[0].Perms = proto.PermWrite
-	if _, _, err := c.Create(ctx, secret); err != nil {
-		t.Fatal(err)
-	}
-	s.sendKeys(t, "s[2J\n", `1 found, \d+ examined, 1 not readable: complete\s+PATH\s+> /queue`)
-	s.sendKeys(t, "squot\n", `complete\s+PATH\s+> /zookeeper/quota`)
-	s.sendKeys(t, "\n", "CHILDREN: 0")
-	s.sendKeys(t, "\x1b", "> /zookeeper/quota")
-	s.sendKeys(t, "s/\n", `complete\s+PATH\s+> / `)
-	s.sendKeys(t, "\n", "CHILDREN: 4")
-	s.sendKeys(t, "/q\n\n", `(?s)owned by session.*digest:user:.*\\u001b\[2J`)
-	s.sendKeys(t, "x", "1b 5b 32 4a")
-	s.sendKeys(t, "5", "Data watches on .*: 0")
-	if _, _, err := c.Get(ctx, "/a", true); err != nil {
-		t.Fatal(err)
-	}
-	s.sendKeys(t, "r", `> 1 +/a\s+SESSIONS: 1\s+`+c.SessionID().String())
-	s.sendKeys(t, "4", "Watching")
-	create("/new", "")
-	s.Await(t, "created +/new")
-}
 
 // topProcess is 'zebu top' on a pseudo-terminal.
 type topProcess struct {

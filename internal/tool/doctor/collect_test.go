@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"zebu/internal/client"
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/tool/connect"
 	"zebu/proto"
@@ -16,6 +17,9 @@ func TestMain(m *testing.M) { os.Exit(peertest.RunTests(m)) }
 
 // TestCollect reads the same facts from Apache ZooKeeper and from zebu.
 func TestCollect(t *testing.T) {
+	if level.Short() {
+		t.Skip("starts Apache ZooKeeper")
+	}
 	e := peertest.NewEnsemble(t, "3.9", "zebu")
 	e.Start(1, 2)
 	e.AwaitServing(1, 2)

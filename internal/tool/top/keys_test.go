@@ -1,4 +1,4 @@
-package main
+package top_test
 
 import (
 	"context"
@@ -10,20 +10,15 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"zebu/internal/dev/peertest"
 	"zebu/internal/tool/tooltest"
 	"zebu/internal/tool/top"
+	"zebu/zebutest"
 )
 
 // startForKeys starts a server, and returns a client of its etcd API.
 func startForKeys(t *testing.T) *clientv3.Client {
-	base := peertest.FreePorts(t, 2)
-	startServer(t, 1, fmt.Sprintf("admin.enableServer=false\nclientPortAddress=127.0.0.1\nclientPort=%d\n"+
-		"etcd.clientPortAddress=127.0.0.1\netcd.clientPort=%d\n", base, base+1)).Await(t, "etcdctl")
-	c, err := clientv3.New(clientv3.Config{
-		Endpoints: []string{fmt.Sprint("127.0.0.1:", base+1)},
-		Logger:    zap.NewNop(),
-	})
+	endpoints := zebutest.Start(t).EtcdEndpoints()
+	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +56,7 @@ func TestTopKeys(t *testing.T) {
 	ok(lease, err)
 	ok(c.Put(ctx, "/queue/\x1b[2J", `{"a":1}`, clientv3.WithLease(lease.ID)))
 
-	addr := c.Endpoints()[0]
+	addr := strings.TrimPrefix(c.Endpoints()[0], "http://")
 	s := startTopForKeys(t, addr, "not:needed")
 	s.sendKeys(t, "6", `(?s)1000 examined: stopped at the limit.*> /many/0000`)
 	s.sendKeys(t, "n", `limit\s+KEY\s+> /many/1000`)
