@@ -16,6 +16,7 @@ import (
 
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/internal/security/certs/certstest"
 )
 
@@ -92,7 +93,7 @@ func TestMonitoringUsesRealMetrics(t *testing.T) {
 		t.Errorf("checked %d selectors against\n%s", checked, metrics)
 	}
 	e.Kill(3 - leader)
-	peertest.Poll(t, time.Minute, "zebu_serving 0", func() bool {
+	wait.Until(t, "zebu_serving 0", func() bool {
 		return strings.Contains(scrape(t, ports[leader]), "\nzebu_serving 0\n")
 	})
 }

@@ -13,7 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/data/backup"
-	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 func TestZnodePermissions(t *testing.T) {
@@ -49,7 +49,7 @@ func TestLogRequests(t *testing.T) {
 		t.Helper()
 		path := fmt.Sprintf("%slog?follow=true&zxid=%v&token=%s", backup.Path, zxid, last.Token)
 		var got int
-		peertest.Poll(t, timeout, "end of earlier requests", func() bool {
+		wait.Until(t, "end of earlier requests", func() bool {
 			got = n.request("GET", path, nil, "Authorization", "ip").StatusCode
 			return got == want || got != http.StatusTooManyRequests
 		})

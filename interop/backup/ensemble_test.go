@@ -20,12 +20,13 @@ import (
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/proto"
 )
 
 // roles waits until all nodes serve.
 func roles(t *testing.T, nodes []*node) (leader *node, followers []*node) {
-	peertest.Poll(t, timeout, "leader with its followers", func() bool {
+	wait.Until(t, "leader with its followers", func() bool {
 		leader, followers = nil, nil
 		for _, n := range nodes {
 			switch n.member.Mode() {
@@ -89,7 +90,7 @@ func TestRestoreInPlace(t *testing.T) {
 		"restore", dir, "--zxid", good.String(), "--old", admins(nodes), "--dry-run")[1]
 	nodes[1].Kill()
 	nodes[2].Kill()
-	peertest.Poll(t, timeout, "loss of the quorum", func() bool {
+	wait.Until(t, "loss of the quorum", func() bool {
 		return nodes[0].member.Mode() == ""
 	})
 	zebu(t, 1, "no quorum", "restore", dir, "--old", admins(nodes), "--dry-run")
@@ -100,7 +101,7 @@ func TestRestoreInPlace(t *testing.T) {
 	nodes[2].restore(dir, strings.Fields(flags)[2:]...)
 	nodes[2].ensemble.Launch(nodes[2].member.ID)
 	nodes[2].Server = nodes[2].member.Server
-	peertest.Poll(t, timeout, "the refusal", func() bool {
+	wait.Until(t, "the refusal", func() bool {
 		return strings.Contains(nodes[2].member.LogSinceStart(), "data of another history")
 	})
 	nodes[2].removeData()
@@ -115,7 +116,7 @@ func TestRestoreInPlace(t *testing.T) {
 	if r, err := e.Put(ctx, "k", ""); err != nil || r.Header.Revision <= revision {
 		t.Errorf("put after revision %d: %v, %v", revision, r, err)
 	}
-	peertest.Poll(t, timeout, "old session", func() bool { return errorOf(c.Sync("/")) == nil })
+	wait.Until(t, "old session", func() bool { return errorOf(c.Sync("/")) == nil })
 	if stat, err := c.Set("/held", nil, -1); err != nil || c.Expired() || stat.Mzxid <= int64(seen) {
 		t.Errorf("set after zxid %v: %+v, %v; expired: %v", seen, stat, err, c.Expired())
 	}
@@ -205,7 +206,7 @@ func TestUncommittedIsNotSaved(t *testing.T) {
 	p := follow(t, leader.admin, dir)
 	for _, n := range followers {
 		must(t, syscall.Kill(n.PID(), syscall.SIGSTOP))
-		peertest.Poll(t, timeout, "stopped follower", func() bool {
+		wait.Until(t, "stopped follower", func() bool {
 			pid, _ := syscall.Wait4(n.PID(), nil, syscall.WUNTRACED|syscall.WNOHANG, nil)
 			return pid == n.PID()
 		})

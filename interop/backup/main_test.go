@@ -20,6 +20,7 @@ import (
 	"zebu/internal/data/backup"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/proto"
 )
 
@@ -175,7 +176,7 @@ func (p *process) output() string {
 
 func (p *process) await(text string) {
 	p.t.Helper()
-	peertest.Poll(p.t, timeout, text, func() bool { return strings.Contains(p.output(), text) })
+	wait.Until(p.t, text, func() bool { return strings.Contains(p.output(), text) })
 }
 
 // wait waits for the exit code. It returns the submatches of a pattern in the output.
@@ -222,7 +223,7 @@ func backups(t *testing.T, dir string) []*backup.Backup {
 
 func awaitSaved(t *testing.T, dir string, z proto.Zxid) {
 	t.Helper()
-	peertest.Poll(t, timeout, "backup of "+z.String(), func() bool {
+	wait.Until(t, "backup of "+z.String(), func() bool {
 		list := backups(t, dir)
 		return list[len(list)-1].Last.Zxid >= z
 	})

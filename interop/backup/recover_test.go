@@ -20,6 +20,7 @@ import (
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // The tests in this file follow docs/recovery.md.
@@ -43,17 +44,15 @@ func clients(nodes ...*node) string {
 // awaitStatus waits until the output of zebu status contains all texts.
 func awaitStatus(t *testing.T, servers string, texts ...string) {
 	t.Helper()
-	var seen string
-	peertest.Poll(t, timeout, fmt.Sprintf("status with %q", texts), func() bool {
+	wait.NoError(t, fmt.Sprintf("a status with %q", texts), func() error {
 		out, _ := exec.Command(peertest.Zebu(t).Binary, "status", servers).CombinedOutput()
-		seen = string(out)
 		for _, text := range texts {
-			if !strings.Contains(seen, text) {
-				return false
+			if !strings.Contains(string(out), text) {
+				return fmt.Errorf("it is:\n%s", out)
 			}
 		}
-		return true
-	}, &seen)
+		return nil
+	})
 }
 
 func (n *node) recover(code int, pattern string, flags ...string) {
@@ -113,7 +112,7 @@ func TestEmptyMemberWaits(t *testing.T) {
 	wiped.empty()
 	launchNodes(lagging, wiped)
 	awaitStatus(t, clients(nodes...), wiped.client+" is looking: it is empty, and does not vote")
-	peertest.Poll(t, timeout, "the file voters", func() bool {
+	wait.Until(t, "the file voters", func() bool {
 		return contains(wiped.path("data/version-2/voters"), "empty")
 	})
 	killAll(lagging, wiped)
@@ -218,7 +217,7 @@ func TestLostMajority(t *testing.T) {
 	e.KeepConfig = true
 	start(survivor)
 	survivor.require(map[string]bool{"/kept": true, "etcd kept": true, "/ephemeral": false, "etcd leased": false})
-	peertest.Poll(t, timeout, "the end of the session", session.Expired)
+	wait.Until(t, "the end of the session", session.Expired)
 	_, err = survivor.connectEtcd("", "").Get(timeoutContext(t), "kept", clientv3.WithRev(revision))
 	if next := survivor.put("later"); next < revision+1e9 ||
 		!errors.Is(err, rpctypes.ErrCompacted) {
@@ -382,7 +381,7 @@ func TestRecoverEtcdDirectory(t *testing.T) {
 		must(t, m.AwaitLog(timeoutContext(t), peers.EtcdReady))
 	}
 	last := (&node{t: t, etcd: members[2].ClientURL}).connectEtcd("", "")
-	peertest.Poll(t, timeout, "three voters", func() bool {
+	wait.Until(t, "three voters", func() bool {
 		list, err := last.MemberList(timeoutContext(t))
 		return err == nil && len(list.Members) == 3 &&
 			!slices.ContainsFunc(list.Members, (*pb.Member).GetIsLearner)

@@ -25,6 +25,7 @@ import (
 	"zebu/internal/data/backup"
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // lock takes a lock of each API. It returns a zxid at which both are held.
@@ -53,7 +54,7 @@ func TestRestoredLocksExpire(t *testing.T) {
 	n.restore(dir, "--zxid", held, "--new-clients")
 	start(n)
 	c, e, ctx := n.connect(), n.connectEtcd("", ""), timeoutContext(t)
-	peertest.Poll(t, timeout, "release of the locks", func() bool {
+	wait.Until(t, "release of the locks", func() bool {
 		exists, _, err := c.Exists("/lock")
 		must(t, err)
 		keys, err := e.Get(ctx, "lock")
@@ -75,7 +76,7 @@ func TestEndSessions(t *testing.T) {
 	if all := n.dump(); all["/lock"]+all["etcd lock"] != "" {
 		t.Errorf("a lock is held: %v", all)
 	}
-	peertest.Poll(t, timeout, "expiry", owner.Expired)
+	wait.Until(t, "expiry", owner.Expired)
 	r := <-n.connectEtcd("", "").Watch(timeoutContext(t), "lock", clientv3.WithRev(51))
 	if !errors.Is(r.Err(), rpctypes.ErrCompacted) {
 		t.Errorf("the watch of a client that has seen revision 50 got %+v", r)
@@ -175,7 +176,7 @@ func TestPeriodicSnapshotsLeaveNoGap(t *testing.T) {
 	n, dir := startNode(t), t.TempDir()
 	p := follow(t, n.admin, dir, "--snapshot-every", "1s", "--keep", "2")
 	c := n.connect()
-	peertest.Poll(t, timeout, "removal of the first backup", func() bool {
+	wait.Until(t, "removal of the first backup", func() bool {
 		c.MustCreate("/n", "", zk.FlagSequence)
 		first, _ := filepath.Glob(dir + "/000001-*")
 		return len(first) == 0

@@ -22,6 +22,7 @@ import (
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/proto"
 )
 
@@ -251,7 +252,7 @@ func TestCopyRoundTrip(t *testing.T) {
 	}
 
 	r := startCopy(t, src, p.Addr()+"/far/away/copy")
-	peertest.Poll(t, time.Minute, "copied nodes", reached("/far/away/copy", 2000))
+	wait.Until(t, "copied nodes", reached("/far/away/copy", 2000))
 	p.HoldResponses()
 	if err := r.cmd.Process.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
@@ -267,7 +268,7 @@ func TestCopyRoundTrip(t *testing.T) {
 	p.Set(servers[1].Addr, false)
 
 	r = startCopy(t, src, p.Addr()+"/far/away/copy")
-	peertest.Poll(t, time.Minute, "nodes of the second run", reached("/far/away/copy", (had+copyNodes)/2))
+	wait.Until(t, "nodes of the second run", reached("/far/away/copy", (had+copyNodes)/2))
 	p.Set(servers[1].Addr, true)
 	p.Set(servers[1].Addr, false)
 	code, _, s := r.wait(t)
@@ -431,32 +432,32 @@ func follow(t *testing.T, src, dst *peers.Server) {
 		t.Fatal(err)
 	}
 	r := startCopy(t, toSrc.Addr()+"/tree", toDst.Addr()+"/copy", "--follow")
-	var at string
-	equal := func() bool {
+	equal := func() error {
 		got := treeAt(t, b, "/copy")
 		delete(got, "/own")
-		bad := diffPaths(treeAt(t, a, "/tree"), got)
-		at = fmt.Sprintf("%q", bad)
-		return len(bad) == 0
+		if bad := diffPaths(treeAt(t, a, "/tree"), got); len(bad) > 0 {
+			return fmt.Errorf("these differ: %q", bad)
+		}
+		return nil
 	}
-	peertest.Poll(t, time.Minute, "first pass", equal, &at)
+	wait.NoError(t, "first pass", equal)
 
 	random := rand.New(rand.NewPCG(3, 4))
 	write(t, a, random, 300)
-	peertest.Poll(t, time.Minute, "copied changes", equal, &at)
+	wait.NoError(t, "copied changes", equal)
 	for _, p := range []*peertest.Proxy{toSrc, toDst} {
 		target := map[*peertest.Proxy]string{toSrc: src.Addr, toDst: dst.Addr}[p]
 		p.Set(target, true)
 		write(t, a, random, 300)
 		p.Set(target, false)
 		write(t, a, random, 100)
-		peertest.Poll(t, time.Minute, "catch-up after a lost connection", equal, &at)
+		wait.NoError(t, "catch-up after a lost connection", equal)
 	}
 	ids := regexp.MustCompile(`0x[0-9a-f]{12,}`)
 	for p, server := range map[*peertest.Proxy]*peers.Server{toSrc: src, toDst: dst} {
 		p.Set(server.Addr, true)
 		write(t, a, random, 300)
-		peertest.Poll(t, time.Minute, "expiry", func() bool {
+		wait.Until(t, "expiry", func() bool {
 			text, err := peers.FourLetterWord(server.Addr, "dump")
 			sessions := map[string]bool{}
 			for _, id := range ids.FindAllString(text, -1) {
@@ -466,9 +467,9 @@ func follow(t *testing.T, src, dst *peers.Server) {
 		})
 		p.Set(server.Addr, false)
 		write(t, a, random, 100)
-		peertest.Poll(t, time.Minute, "catch-up after a lost session", equal, &at)
+		wait.NoError(t, "catch-up after a lost session", equal)
 		write(t, a, random, 100)
-		peertest.Poll(t, time.Minute, "changes after a lost session", equal, &at)
+		wait.NoError(t, "changes after a lost session", equal)
 	}
 
 	select {

@@ -15,6 +15,7 @@ import (
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // A scenario is a text file with one step in each line: `verb session arguments…`. # starts a
@@ -236,7 +237,7 @@ func (p *scenarioRun) await(words []string) string {
 		want = "stat="
 	}
 	line := "exists " + words[0] + " " + words[2] + " 0"
-	peertest.Poll(p.t, 20*time.Second, strings.Join(words, " "), func() bool {
+	wait.Until(p.t, strings.Join(words, " "), func() bool {
 		out, err := p.driver.Do(line)
 		if err != nil {
 			p.t.Fatalf("%s: %v", line, err)

@@ -13,6 +13,7 @@ import (
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/internal/security/certs"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
@@ -108,7 +109,7 @@ func reconnectAfterRenewal(d steps, s *tlsServer, path string) {
 	d.expect("get A "+path+" 0", "data=01 ")
 	d.expect("close A", "ok")
 	// The close deletes the ephemeral node.
-	peertest.Poll(t, peertest.StepTimeout, "deletion of "+path, func() bool {
+	wait.Until(t, "deletion of "+path, func() bool {
 		out, _ := d.Do("exists root " + path + " 0")
 		return out == "err=-101"
 	})

@@ -12,6 +12,7 @@ import (
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
@@ -35,7 +36,7 @@ func startMetricsServer(t *testing.T, lines ...string) *metricsServer {
 func (s *metricsServer) awaitFailures(t *testing.T, reason string, n int) {
 	t.Helper()
 	want := fmt.Sprintf(`tls_handshake_failures{link="client port",reason=%q} %d`, reason, n)
-	peertest.Poll(t, peertest.StepTimeout, want, func() bool {
+	wait.Until(t, want, func() bool {
 		r, err := http.Get(s.metrics)
 		if err != nil {
 			return false
@@ -51,7 +52,7 @@ func (s *metricsServer) awaitFailures(t *testing.T, reason string, n int) {
 func (s *metricsServer) expectOneLine(t *testing.T, from, want string) {
 	t.Helper()
 	var parts []string
-	peertest.Poll(t, peertest.StepTimeout, "line about "+from, func() bool {
+	wait.Until(t, "line about "+from, func() bool {
 		parts = strings.Split(s.Log(), "client port: "+from+": ")
 		return len(parts) > 1 && strings.Contains(parts[1], "\n")
 	})
@@ -118,7 +119,7 @@ func (s *metricsServer) beginHandshakes(t *testing.T, n int) (conns []net.Conn) 
 func (s *metricsServer) awaitHandshakes(t *testing.T, n int) {
 	t.Helper()
 	want := fmt.Sprintf("zk_outstanding_tls_handshake\t%d\n", n)
-	peertest.Poll(t, peertest.StepTimeout, want, func() bool {
+	wait.Until(t, want, func() bool {
 		text, _ := peers.FourLetterWord(s.Addr, "mntr")
 		return strings.Contains(text, want)
 	})

@@ -15,6 +15,7 @@ import (
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
@@ -47,7 +48,7 @@ func startTLSServer(t *testing.T, m peers.Factory, trusted []*ca.Pair, lines ...
 	}, lines...)})
 	// ZooKeeper opens this port after the plain one, and may not answer while it starts.
 	probe := certstest.Member(t, s.authority, "127.0.0.1")
-	peertest.Poll(t, peertest.StepTimeout, "answer on the secure port", func() bool {
+	wait.Until(t, "answer on the secure port", func() bool {
 		c := s.dial(t, "127.0.0.1")
 		check(t, c.SetDeadline(time.Now().Add(5*time.Second)))
 		return ruok(tls.Client(c, s.config(probe)))
@@ -59,7 +60,7 @@ func startTLSServer(t *testing.T, m peers.Factory, trusted []*ca.Pair, lines ...
 func (s *tlsServer) dial(t *testing.T, from string) (c net.Conn) {
 	t.Helper()
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
-	peertest.Poll(t, peertest.StepTimeout, "connection to "+s.secure, func() bool {
+	wait.Until(t, "connection to "+s.secure, func() bool {
 		var err error
 		c, err = d.DialContext(t.Context(), "tcp", s.secure)
 		return err == nil

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // terminal is a program in a terminal of 100 by 30 characters. It uses tmux.
@@ -52,19 +54,21 @@ func (term *terminal) sendLine(text string) {
 	term.sendKeys("Enter")
 }
 
+// shows returns an error unless the screen has all the texts.
+func (term *terminal) shows(texts ...string) error {
+	screen := term.tmux("capture-pane", "-p")
+	for _, text := range texts {
+		if !strings.Contains(screen, text) {
+			return fmt.Errorf("the screen is:\n%s", screen)
+		}
+	}
+	return nil
+}
+
 // awaitText waits until the screen contains all given texts.
 func (term *terminal) awaitText(texts ...string) {
 	term.t.Helper()
-	screen := ""
-	peertest.Poll(term.t, peertest.StepTimeout, strings.Join(texts, ", "), func() bool {
-		screen = term.tmux("capture-pane", "-p")
-		for _, text := range texts {
-			if !strings.Contains(screen, text) {
-				return false
-			}
-		}
-		return true
-	}, &screen)
+	wait.NoError(term.t, strings.Join(texts, ", "), func() error { return term.shows(texts...) })
 }
 
 // TestTerminal uses zebu's shell in a terminal.
@@ -107,14 +111,12 @@ func TestTerminal(t *testing.T) {
 	term.awaitText("watch /fruit")
 	other := peertest.Connect(t, 10*time.Second, s.Addr)
 	// Repeat until the shell has set its watch.
-	var screen string
-	peertest.Poll(t, peertest.StepTimeout, "event in the shell", func() bool {
+	wait.NoError(t, "an event in the shell", func() error {
 		if _, err := other.Create("/fruit/plum", nil, 0, zk.WorldACL(zk.PermAll)); err != nil {
 			_ = other.Delete("/fruit/plum", -1)
 		}
-		screen = term.tmux("capture-pane", "-p")
-		return strings.Contains(screen, "/fruit/plum")
-	}, &screen)
+		return term.shows("/fruit/plum")
+	})
 	term.sendKeys("C-c")
 	term.sendLine("whoami")
 	term.awaitText("Auth scheme")

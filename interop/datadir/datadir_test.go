@@ -16,6 +16,7 @@ import (
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // These tests go back to Apache ZooKeeper after the etcd API was used.
@@ -36,16 +37,12 @@ func putEtcd(t *testing.T, port int, key, value string) {
 	t.Helper()
 	c := etcdClient(t, port)
 	defer c.Close()
-	var err error
-	seen := ""
-	peertest.Poll(t, 30*time.Second, "answer to a put", func() bool {
+	wait.NoError(t, "the answer to a put", func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		if _, err = c.Put(ctx, key, value); err != nil {
-			seen = err.Error()
-		}
-		return err == nil
-	}, &seen)
+		_, err := c.Put(ctx, key, value)
+		return err
+	})
 }
 
 // forZooKeeper converts the directory data next to a zoo.cfg for ZooKeeper, and replaces it. It
@@ -160,7 +157,7 @@ func TestEnsembleBackToZooKeeper(t *testing.T) {
 	putEtcd(t, e.Member(1).EtcdPort, "key", "1")
 	e.Kill(3) // for transactions in another epoch
 	putEtcd(t, e.Member(2).EtcdPort, "key", "2")
-	peertest.Poll(t, peertest.StepTimeout, "connection after the election", func() bool {
+	wait.Until(t, "connection after the election", func() bool {
 		_, err := c.Sync("/")
 		return err == nil
 	})

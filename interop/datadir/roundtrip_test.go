@@ -14,6 +14,7 @@ import (
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/proto"
 )
 
@@ -202,7 +203,7 @@ func (x *roundTrip) write() {
 	x.do(old, proto.OpCloseSession, nil)
 	x.want, err = peertest.DumpTree(x.admin)
 	x.ok(err)
-	peertest.Poll(x.t, 20*time.Second, "snapshot of "+dir, func() bool {
+	wait.Until(x.t, "snapshot of "+dir, func() bool {
 		return slices.ContainsFunc(x.files("snapshot.*"), func(name string) bool { return logZxid(name) > int64(before) })
 	})
 }

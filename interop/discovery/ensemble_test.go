@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/recipes"
 )
 
@@ -37,7 +38,7 @@ func TestObserver(t *testing.T) {
 	// expect waits until the observer knows n instances.
 	expect := func(n int, leader bool) {
 		t.Helper()
-		eventually(t, func() error {
+		wait.NoError(t, "the health of the service", func() error {
 			found, meta, err := c.Health().Service("web", "", true, nil)
 			if err == nil && (len(found) != n || meta.KnownLeader != leader) {
 				err = fmt.Errorf("%d instances instead of %d, %+v", len(found), n, meta)

@@ -17,6 +17,7 @@ import (
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // Sizes of TestLoad.
@@ -63,7 +64,7 @@ func TestLoad(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, func() error {
+	wait.NoError(t, "the first answers", func() error {
 		if n := answers.Load(); n < polls {
 			return fmt.Errorf("%d calls have been answered", n)
 		}
@@ -85,7 +86,7 @@ func TestLoad(t *testing.T) {
 	if _, err := conns[1].Set("/services/web0/0", registration(254), -1); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	wait.NoError(t, "the answers after a change", func() error {
 		if n := last.Load(); n != polls/services {
 			return fmt.Errorf("%d calls have seen the last change", n)
 		}

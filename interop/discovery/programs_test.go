@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/recipes"
 )
 
@@ -95,7 +96,7 @@ backend web
 	// answers waits until the proxy sends requests to exactly these servers.
 	answers := func(want ...string) {
 		t.Helper()
-		eventually(t, func() error {
+		wait.NoError(t, "HAProxy's servers", func() error {
 			var names []string
 			for range 2 * len(want) {
 				text, err := get(fmt.Sprintf("http://127.0.0.1:%d/", front))
@@ -146,7 +147,7 @@ scrape_configs:
 	// targets waits until Prometheus has scraped n instances.
 	targets := func(n int) {
 		t.Helper()
-		eventually(t, func() error {
+		wait.NoError(t, "Prometheus' targets", func() error {
 			text, err := get(fmt.Sprintf("http://127.0.0.1:%d/api/v1/targets?state=active", web))
 			if err != nil {
 				return err

@@ -74,17 +74,6 @@ func register(t *testing.T, r *recipes.Registry, i recipes.Instance) *recipes.Re
 	return g
 }
 
-// eventually waits until check returns no error.
-func eventually(t *testing.T, check func() error) {
-	t.Helper()
-	var last string
-	peertest.Poll(t, limit, "success", func() bool {
-		err := check()
-		last = fmt.Sprint(err)
-		return err == nil
-	}, &last)
-}
-
 // run starts a program that runs until the end of the test.
 func run(t *testing.T, program string, args ...string) {
 	t.Helper()

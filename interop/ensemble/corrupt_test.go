@@ -146,14 +146,12 @@ func corruptLog(t *testing.T, m *peertest.Member, text string) []byte {
 // one reports how to recover.
 func requireNotServing(t *testing.T, e *peertest.Ensemble, period time.Duration, ids ...int) {
 	t.Helper()
-	end := time.Now().Add(period)
-	peertest.Poll(t, period+time.Minute, "end of the period", func() bool {
+	repeatFor(t, period, func() {
 		for _, id := range ids {
 			if mode := e.Member(id).Mode(); mode != "" {
 				t.Fatalf("member %v is a %s", e.Member(id), mode)
 			}
 		}
-		return time.Now().After(end)
 	})
 	if text, err := peers.FourLetterWord(e.Member(2).Addr(), "srvr"); err != nil || !strings.Contains(text, "restore undamaged copies") {
 		t.Errorf("member 2 does not say how to recover: %q %v", text, err)

@@ -39,12 +39,10 @@ func TestNoSpaceForSnapshot(t *testing.T) {
 	m.Factory = disk.Factory(m.Factory)
 	e.Launch(3)
 	awaitLog(e, 3, "not enough disk space for the leader's snapshot")
-	end := time.Now().Add(period)
-	peertest.Poll(t, period+time.Minute, "end of the period", func() bool {
+	repeatFor(t, period, func() {
 		if n := strings.Count(m.LogSinceStart(), `"by": "SNAP"`); n != 1 {
 			t.Fatalf("%d snapshots were sent:\n%s", n, m.LogSinceStart())
 		}
-		return time.Now().After(end)
 	})
 	if err := os.Remove(disk.Path("filler")); err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 	"zebu/election"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/transport"
@@ -321,7 +322,7 @@ func TestZebuElectsApache(t *testing.T) {
 	}
 	v.check()
 	at := config.Member(3).Addrs[0]
-	peertest.Poll(t, peertest.StepTimeout, "quorum port of server 3", func() bool {
+	wait.Until(t, "quorum port of server 3", func() bool {
 		c, err := net.Dial("tcp", proto.HostPort{Host: at.Host, Port: at.Quorum}.String())
 		return err == nil && c.Close() == nil
 	})

@@ -14,6 +14,7 @@ import (
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
@@ -95,7 +96,7 @@ func TestOnlyHTTPS(t *testing.T) {
 		`tls_handshake_failures{link="AdminServer",reason="plain_text"} 1`,
 		`link="client port",serial=`, `link="metrics",serial=`,
 	} {
-		peertest.Poll(t, peertest.StepTimeout, "metric "+want, func() bool {
+		wait.Until(t, "metric "+want, func() bool {
 			return strings.Contains(s.get("https://"+s.metrics+"/metrics", "joe", http.StatusOK), want)
 		})
 	}

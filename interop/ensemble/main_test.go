@@ -3,8 +3,20 @@ package ensemble
 import (
 	"os"
 	"testing"
+	"time"
 
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 func TestMain(m *testing.M) { os.Exit(peertest.RunTests(m)) }
+
+// repeatFor calls check again and again during a period in which something must not happen.
+func repeatFor(t *testing.T, period time.Duration, check func()) {
+	t.Helper()
+	end := time.Now().Add(period)
+	wait.Until(t, "the end of the period", func() bool {
+		check()
+		return time.Now().After(end)
+	})
+}

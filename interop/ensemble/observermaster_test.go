@@ -11,6 +11,7 @@ import (
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // TestObserverMasters tests an observer that learns from a follower instead of the leader
@@ -51,8 +52,8 @@ func TestObserverMasters(t *testing.T) {
 			before := awaitObserverMaster(e, o)
 			e.Kill(before)
 			after := 0
-			peertest.Poll(t, peertest.StepTimeout, "other master", func() bool { after = master(e, o); return after != before && after != 0 })
-			peertest.Poll(t, peertest.StepTimeout, "client", func() bool { _, err := c.Sync("/"); return err == nil })
+			wait.Until(t, "other master", func() bool { after = master(e, o); return after != before && after != 0 })
+			wait.Until(t, "client", func() bool { _, err := c.Sync("/"); return err == nil })
 			c.MustCreate("/after", "", 0)
 			if _, st, err := c.Get("/stays"); err != nil || st.EphemeralOwner != session || c.SessionID() != session || c.Expired() {
 				t.Errorf("of session %x, now %x: %+v %v", session, c.SessionID(), st, err)
@@ -133,7 +134,7 @@ func checkSync(t *testing.T, all []*peertest.Client) {
 // id.
 func awaitObserverMaster(e *peertest.Ensemble, o *peertest.Member) (id int) {
 	e.T.Helper()
-	peertest.Poll(e.T, peertest.StepTimeout, "observer master", func() bool { id = master(e, o); return id != 0 })
+	wait.Until(e.T, "observer master", func() bool { id = master(e, o); return id != 0 })
 	return id
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // TestOracle tests ensembles of two servers with an oracle (oraclePath). When one server is killed,
@@ -33,9 +34,9 @@ func TestOracle(t *testing.T) {
 
 			// Kill the leader. The other server must not serve before the oracle permits it.
 			e.Kill(2)
-			peertest.Poll(t, peertest.StepTimeout, "end of service", func() bool { return e.Member(1).Mode() == "" })
+			wait.Until(t, "end of service", func() bool { return e.Member(1).Mode() == "" })
 			setOracle(1, "1")
-			peertest.Poll(t, peertest.StepTimeout, "leader without followers", func() bool { return e.Member(1).Mode() == "leader" })
+			wait.Until(t, "leader without followers", func() bool { return e.Member(1).Mode() == "leader" })
 			c := peertest.Connect(t, 10*time.Second, e.Member(1).Addr())
 			c.MustCreate("/alone", "", 0)
 

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/transport"
 )
@@ -104,7 +105,7 @@ func TestEnsembleAuth(t *testing.T) {
 	e.Stop(1)
 	write(strings.ReplaceAll(quorumJAAS, "sesame", "wrong"))
 	e.Launch(1)
-	peertest.Poll(t, peertest.StepTimeout, "refusal", func() bool { return strings.Contains(e.Member(1).LogSinceStart(), "quorum authentication failed") })
+	wait.Until(t, "refusal", func() bool { return strings.Contains(e.Member(1).LogSinceStart(), "quorum authentication failed") })
 	if mode := e.Member(1).Mode(); mode != "" {
 		t.Errorf("the member has the mode %s", mode)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -130,40 +131,38 @@ func replaceMembers(c *peertest.Client, members ...*peertest.Member) {
 // their files. It must contain exactly these members.
 func awaitSameConfig(e *peertest.Ensemble, ids ...int) {
 	e.T.Helper()
-	var problem string
-	peertest.Poll(e.T, peertest.StepTimeout, "common configuration", func() bool {
+	wait.NoError(e.T, "a common configuration", func() error {
 		want := ""
 		for _, id := range ids {
 			text, err := configInTree(e, id)
 			if err != nil {
-				problem = err.Error()
-				return false
+				return err
 			}
 			if want == "" {
 				want = text
 			}
 			file, err := configFile(e.Member(id))
 			if err != nil {
-				problem = err.Error()
-				return false
+				return err
 			}
 			if text != want || file != want {
-				problem = fmt.Sprintf("member %v has\n%s\nand in its file\n%s\nwant\n%s", e.Member(id), text, file, want)
-				return false
+				return fmt.Errorf("member %v has\n%s\nand in its file\n%s\nwant\n%s", e.Member(id), text, file, want)
 			}
 		}
 		c, err := quorum.ParseConfig(want)
 		if err != nil {
 			e.T.Fatal(err)
 		}
-		problem = "members are missing, or too many, in\n" + want
 		for _, id := range ids {
 			if m := c.Member(proto.ServerID(id)); m == nil || m.Observer != e.Member(id).Observer {
-				return false
+				return fmt.Errorf("member %d is missing or has another role in\n%s", id, want)
 			}
 		}
-		return len(c.Members) == len(ids)
-	}, &problem)
+		if len(c.Members) != len(ids) {
+			return fmt.Errorf("too many members in\n%s", want)
+		}
+		return nil
+	})
 	e.T.Logf("%s same configuration", time.Now().UTC().Format(peertest.LogTimeFormat))
 }
 

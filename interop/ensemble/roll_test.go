@@ -16,6 +16,7 @@ import (
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // TestRollingReplacement replaces the servers of an Apache ZooKeeper ensemble by zebu, one by one,
@@ -62,7 +63,7 @@ func roll(t *testing.T, kinds []string, end func(*peertest.Ensemble, int)) {
 	g.end()
 	p.stop()
 
-	peertest.Poll(t, time.Minute, "connection of the idle client", func() bool {
+	wait.Until(t, "connection of the idle client", func() bool {
 		_, err := idle.Sync("/")
 		return err == nil
 	})
@@ -99,7 +100,7 @@ func roll(t *testing.T, kinds []string, end func(*peertest.Ensemble, int)) {
 func awaitApplied(e *peertest.Ensemble) {
 	e.T.Helper()
 	for _, m := range e.Members {
-		peertest.Poll(e.T, time.Minute, fmt.Sprint("new session at member ", m), func() bool {
+		wait.Until(e.T, fmt.Sprint("new session at member ", m), func() bool {
 			return m.WithSession(func(*peertest.RawClient) error { return nil }) == nil
 		})
 	}
@@ -219,7 +220,7 @@ func (g *goLoad) count() int {
 func (g *goLoad) awaitProgress(n int) {
 	g.T.Helper()
 	n += g.count()
-	peertest.Poll(g.T, 60*time.Second, "progress of go-zookeeper", func() bool { return g.count() >= n })
+	wait.Until(g.T, "progress of go-zookeeper", func() bool { return g.count() >= n })
 }
 
 func (g *goLoad) end() {
@@ -301,7 +302,7 @@ func (p *pythonLoad) line(text string) {
 // await waits until the output of the process satisfies a condition.
 func (p *pythonLoad) await(what string, f func() bool) {
 	p.t.Helper()
-	peertest.Poll(p.t, 60*time.Second, what+" of kazoo", func() bool {
+	wait.Until(p.t, what+" of kazoo", func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		return f()

@@ -14,6 +14,7 @@ import (
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // TestObservers tests zebu as an observer of both releases of Apache ZooKeeper, and the reverse.
@@ -102,7 +103,7 @@ func writeOnLeaderOnly(t *testing.T, e *peertest.Ensemble, p *peertest.Proxy, pa
 	e.AwaitSameZxid()
 	p.HoldResponses()
 	go c.Create(path, nil, 0, peertest.WorldACL) //nolint:errcheck // it gets no answer
-	peertest.Poll(t, peertest.StepTimeout, "write on the leader's disk", func() bool { return hasLogged(e.Member(3), t, path) })
+	wait.Until(t, "write on the leader's disk", func() bool { return hasLogged(e.Member(3), t, path) })
 	e.Kill(3)
 	p.Set("", true)
 	if got := e.Leader(); got != 2 {
@@ -239,7 +240,7 @@ func catchUpFromLogs(t *testing.T, e *peertest.Ensemble) {
 	}
 	peertest.CreateNodes(t, []*peertest.Client{c}, "/before", 350)
 	e.AwaitSameZxid()
-	peertest.Poll(t, 30*time.Second, "the leader's large snapshot", func() bool { return hasSnapshot(e.Member(3), t, 1<<20) })
+	wait.Until(t, "the leader's large snapshot", func() bool { return hasSnapshot(e.Member(3), t, 1<<20) })
 	e.Kill(1)
 	peertest.CreateNodes(t, []*peertest.Client{c}, "/missed", 900)
 	e.Start(1)
@@ -285,7 +286,7 @@ func requireSyncMode(e *peertest.Ensemble, learner int, by string) {
 // awaitLog waits until a member has logged a text since its last start.
 func awaitLog(e *peertest.Ensemble, id int, text string) {
 	e.T.Helper()
-	peertest.Poll(e.T, peertest.StepTimeout, fmt.Sprintf("%q in the log of member %v", text, e.Member(id)), func() bool {
+	wait.Until(e.T, fmt.Sprintf("%q in the log of member %v", text, e.Member(id)), func() bool {
 		return strings.Contains(e.Member(id).LogSinceStart(), text)
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
@@ -67,7 +68,7 @@ var requireSASL = []string{
 
 func awaitLogLine(t *testing.T, m *peertest.Member, text string) {
 	t.Helper()
-	peertest.Poll(t, time.Minute, fmt.Sprintf("%q in the log of member %v", text, m), func() bool {
+	wait.Until(t, fmt.Sprintf("%q in the log of member %v", text, m), func() bool {
 		return strings.Contains(m.LogSinceStart(), text)
 	})
 }
@@ -169,7 +170,7 @@ func TestRollToTLS(t *testing.T) {
 			e.Start(m.ID)
 			awaitApplied(e)
 		}
-		peertest.Poll(t, peertest.StepTimeout, "count of plain text peers after "+step.lines, func() bool {
+		wait.Until(t, "count of plain text peers after "+step.lines, func() bool {
 			return peertest.WordField(addrs[2], "mntr", "zk_quorum_plain_text_peers") == step.plainPeers
 		})
 	}

@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -9,11 +10,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // startEtcd starts an etcd server with one member on free ports, and waits until it serves. It
@@ -73,12 +74,14 @@ func freeAddress(t *testing.T) string { return fmt.Sprint("127.0.0.1:", peertest
 // awaitEtcd waits until a server answers etcdctl.
 func awaitEtcd(t *testing.T, shell peertest.EtcdTool) {
 	t.Helper()
-	var stderr string
-	peertest.Poll(t, time.Minute, "answer to etcdctl", func() (ok bool) {
-		_, stderr, ok = shell.Run(t.Context(), "get", "awaited")
+	wait.NoError(t, "an answer to etcdctl", func() error {
+		_, stderr, ok := shell.Run(t.Context(), "get", "awaited")
 		// An authentication error is an answer, too.
-		return ok || strings.Contains(stderr, "user name is empty")
-	}, &stderr)
+		if ok || strings.Contains(stderr, "user name is empty") {
+			return nil
+		}
+		return errors.New(stderr)
+	})
 }
 
 // authScript has the commands of administrators and users, including some that must fail.

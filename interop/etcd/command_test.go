@@ -82,12 +82,12 @@ func connectTo(t *testing.T, url string, secure *tls.Config) *clientv3.Client {
 
 func putKey(t *testing.T, c *clientv3.Client, key string) {
 	t.Helper()
-	eventually(t, "put", func(ctx context.Context) error { _, err := c.Put(ctx, key, "v"); return err })
+	awaitSuccess(t, "put", func(ctx context.Context) error { _, err := c.Put(ctx, key, "v"); return err })
 }
 
 func requireKeys(t *testing.T, c *clientv3.Client, want int64) {
 	t.Helper()
-	eventually(t, "get", func(ctx context.Context) error {
+	awaitSuccess(t, "get", func(ctx context.Context) error {
 		r, err := c.Get(ctx, "", clientv3.WithFromKey(), clientv3.WithCountOnly())
 		if err == nil && r.Count != want {
 			t.Fatalf("%d keys, expected %d", r.Count, want)

@@ -19,6 +19,7 @@ import (
 	"zebu/internal/data/history"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 )
 
@@ -47,7 +48,7 @@ func (e comparedEnsemble) stop(ids ...int) {
 func (e comparedEnsemble) put(key, value string) {
 	e.T.Helper()
 	c := etcdClient(e.Ensemble)
-	eventually(e.T, "a put", func(ctx context.Context) error {
+	awaitSuccess(e.T, "a put", func(ctx context.Context) error {
 		_, err := c.Put(ctx, key, value)
 		return err
 	})
@@ -90,7 +91,7 @@ func requireNoError(t *testing.T, err error) {
 // one.
 func requireValue(t *testing.T, c *clientv3.Client, want string) {
 	t.Helper()
-	eventually(t, "a read", func(ctx context.Context) error {
+	awaitSuccess(t, "a read", func(ctx context.Context) error {
 		resp, err := c.Get(ctx, "k")
 		if err == nil && string(resp.Kvs[0].Value) != want {
 			t.Fatalf("%v serves %q", c.Endpoints(), resp.Kvs[0].Value)
@@ -102,12 +103,14 @@ func requireValue(t *testing.T, c *clientv3.Client, want string) {
 // awaitProblem waits until the problems of a member match a pattern, and returns the submatches.
 func (e comparedEnsemble) awaitProblem(id int, pattern string) (match []string) {
 	e.T.Helper()
-	var seen string
-	peertest.Poll(e.T, peertest.RecoveryLimit, "the problem "+pattern, func() bool {
-		seen = peertest.WordField(e.Member(id).Addr(), "srvr", "Problems: ")
-		match = regexp.MustCompile(pattern).FindStringSubmatch(seen)
-		return match != nil
-	}, &seen)
+	wait.Within(e.T, peertest.RecoveryLimit, "the problem "+pattern, func() error {
+		problems := peertest.WordField(e.Member(id).Addr(), "srvr", "Problems: ")
+		match = regexp.MustCompile(pattern).FindStringSubmatch(problems)
+		if match == nil {
+			return fmt.Errorf("the problems are %q", problems)
+		}
+		return nil
+	})
 	return match
 }
 
@@ -191,7 +194,7 @@ func TestDifferentKeysWithoutQuorum(t *testing.T) {
 	// A member still knows after a restart, before it has a leader.
 	e.stop(1, 2, 3)
 	e.Launch(3)
-	peertest.Poll(t, peertest.RecoveryLimit, "the start", func() bool {
+	peertest.AwaitRecovery(t, "the start", func() bool {
 		return strings.Contains(e.Member(3).LogSinceStart(), "does not serve etcd keys")
 	})
 	e.requireNoKeysServed(3)

@@ -21,6 +21,7 @@ import (
 	grpcstatus "google.golang.org/grpc/status"
 
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // These tests use etcd's Go client on ensembles.
@@ -51,17 +52,14 @@ func etcdClient(e *peertest.Ensemble, ids ...int) *clientv3.Client {
 	return c
 }
 
-// eventually is [peertest.Poll] for a request that must succeed. Each attempt has its own timeout.
-func eventually(t *testing.T, what string, f func(ctx context.Context) error) {
+// awaitSuccess repeats a request until it succeeds. Each attempt has its own timeout.
+func awaitSuccess(t *testing.T, what string, f func(ctx context.Context) error) {
 	t.Helper()
-	var last string
-	peertest.Poll(t, peertest.RecoveryLimit, "success of "+what, func() bool {
+	wait.Within(t, peertest.RecoveryLimit, "success of "+what, func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		err := f(ctx)
-		last = fmt.Sprint(err)
-		return err == nil
-	}, &last)
+		return f(ctx)
+	})
 }
 
 // awaitSameKeySpace waits until all running members have the same key space, and returns its
@@ -69,8 +67,7 @@ func eventually(t *testing.T, what string, f func(ctx context.Context) error) {
 func awaitSameKeySpace(e *peertest.Ensemble) (revision int64) {
 	e.T.Helper()
 	e.AwaitSameZxid()
-	hashes := ""
-	peertest.Poll(e.T, 30*time.Second, "equal key spaces", func() bool {
+	wait.NoError(e.T, "equal key spaces", func() error {
 		var seen []string
 		for _, id := range e.Running() {
 			c := etcdClient(e, id)
@@ -79,15 +76,16 @@ func awaitSameKeySpace(e *peertest.Ensemble) (revision int64) {
 			cancel()
 			c.Close()
 			if err != nil {
-				hashes = fmt.Sprintf("member %d: %v", id, err)
-				return false
+				return fmt.Errorf("member %d: %w", id, err)
 			}
 			seen = append(seen, fmt.Sprintf("%x at %d", h.Hash, h.HashRevision))
 			revision = h.HashRevision
 		}
-		hashes = strings.Join(seen, ", ")
-		return len(slices.Compact(seen)) == 1
-	}, &hashes)
+		if len(slices.Compact(slices.Clone(seen))) != 1 {
+			return fmt.Errorf("the hashes are %q", seen)
+		}
+		return nil
+	})
 	e.Digests.Poll()
 	return revision
 }
@@ -134,7 +132,7 @@ func startEtcdWriters(e *peertest.Ensemble, n int) *etcdWriters {
 func (w *etcdWriters) awaitProgress(t *testing.T, n int64) {
 	t.Helper()
 	until := w.count.Load() + n
-	peertest.Poll(t, time.Minute, "progress of writers", func() bool { return w.count.Load() >= until })
+	wait.Until(t, "progress of writers", func() bool { return w.count.Load() >= until })
 }
 
 func (w *etcdWriters) end() map[string]int64 {
@@ -185,7 +183,7 @@ func watchAll(t *testing.T, c *clientv3.Client) *etcdHistory {
 // events with the acknowledged puts.
 func (h *etcdHistory) requireComplete(t *testing.T, revision int64, acked map[string]int64) {
 	t.Helper()
-	peertest.Poll(t, 30*time.Second, "watch events", func() bool {
+	wait.Until(t, "watch events", func() bool {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		return h.last >= revision || h.wrong != ""
@@ -310,7 +308,7 @@ func TestEtcdConcurrency(t *testing.T) {
 	more := func(n int64) {
 		t.Helper()
 		until := holds.Load() + n
-		peertest.Poll(t, time.Minute, "progress", func() bool { return holds.Load() >= until })
+		wait.Until(t, "progress", func() bool { return holds.Load() >= until })
 	}
 	more(20)
 	for range 2 {
@@ -360,7 +358,7 @@ func TestEtcdMixed(t *testing.T) {
 	e.Start(2)
 	for _, id := range []int{1, 2, 3} {
 		c := etcdClient(e, id)
-		eventually(t, "put", func(ctx context.Context) error {
+		awaitSuccess(t, "put", func(ctx context.Context) error {
 			_, err := c.Put(ctx, fmt.Sprintf("k%d", id), "v")
 			return err
 		})
@@ -377,11 +375,11 @@ func TestEtcdMixed(t *testing.T) {
 	e.Launch(2)
 	e.Digests.Skip("2")
 	leader := e.Member(e.Leader())
-	peertest.Poll(t, 30*time.Second, "refusal of an Apache member", func() bool {
+	wait.Until(t, "refusal of an Apache member", func() bool {
 		return strings.Contains(leader.LogSinceStart(), "it cannot apply transactions of the etcd API")
 	})
 	c := etcdClient(e, 1)
-	eventually(t, "put", func(ctx context.Context) error {
+	awaitSuccess(t, "put", func(ctx context.Context) error {
 		_, err := c.Put(ctx, "k", "v")
 		return err
 	})
@@ -400,7 +398,7 @@ func TestEtcdMembers(t *testing.T) {
 	c := etcdClient(e, 1) // a follower
 	members := func(what string, want ...string) {
 		t.Helper()
-		eventually(t, what, func(ctx context.Context) error {
+		awaitSuccess(t, what, func(ctx context.Context) error {
 			list, err := c.MemberList(ctx)
 			if err != nil {
 				return err
@@ -426,7 +424,7 @@ func TestEtcdMembers(t *testing.T) {
 	}
 	e.AwaitServing(4)
 	members("a learner", "server.1 false", "server.2 false", "server.3 false", "server.4 true")
-	eventually(t, "put", func(ctx context.Context) error { _, err := c.Put(ctx, "k", "v"); return err })
+	awaitSuccess(t, "put", func(ctx context.Context) error { _, err := c.Put(ctx, "k", "v"); return err })
 	awaitSameKeySpace(e)
 
 	if _, err := c.MemberPromote(t.Context(), 4); err != nil {
@@ -441,6 +439,6 @@ func TestEtcdMembers(t *testing.T) {
 	members("one less", "server.1 false", "server.3 false", "server.4 false")
 	e.Digests.Poll() // while the removed server still answers
 	e.Stop(2)
-	eventually(t, "put", func(ctx context.Context) error { _, err := c.Put(ctx, "k", "w"); return err })
+	awaitSuccess(t, "put", func(ctx context.Context) error { _, err := c.Put(ctx, "k", "w"); return err })
 	awaitSameKeySpace(e)
 }

@@ -96,7 +96,7 @@ func TestRemovedMemberGetsNothing(t *testing.T) {
 	startMembers(t, zebu, nil, all...)
 	removed.End(syscall.SIGTERM)
 	c := connectTo(t, all[0].ClientURL, nil)
-	eventually(t, "removal", func(ctx context.Context) error {
+	awaitSuccess(t, "removal", func(ctx context.Context) error {
 		_, _ = c.MemberRemove(ctx, 3)
 		if list, err := c.MemberList(ctx); err != nil || len(list.Members) != 2 {
 			return fmt.Errorf("%v, %v", list, err)
@@ -174,7 +174,7 @@ func TestImportsWithZooCfgDoNotMix(t *testing.T) {
 	e.Digests.Skip("2") // it reports nothing while it is refused
 	restore(1, snapshots[0])
 	restore(2, snapshots[1])
-	peertest.Poll(t, peertest.RecoveryLimit, "refusal", func() bool {
+	peertest.AwaitRecovery(t, "refusal", func() bool {
 		return strings.Contains(e.Member(1).LogSinceStart(), otherHistory)
 	})
 	restore(3, snapshots[0])

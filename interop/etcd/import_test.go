@@ -9,13 +9,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // These tests create data directories from snapshots of etcd.
@@ -181,7 +181,7 @@ func TestFromEtcdEnsemble(t *testing.T) {
 	leader := e.Member(e.Leader())
 	e.Launch(3)
 	e.Digests.Skip("3")
-	peertest.Poll(t, 30*time.Second, "refusal of an Apache member", func() bool {
+	wait.Until(t, "refusal of an Apache member", func() bool {
 		return strings.Contains(leader.LogSinceStart(), "it cannot apply transactions of the etcd API")
 	})
 	e.Kill(3)
@@ -194,7 +194,7 @@ func TestFromEtcdEnsemble(t *testing.T) {
 		if log := e.Member(3).LogSinceStart(); !strings.Contains(log, `"by": "SNAP"`) {
 			t.Errorf("an empty server did not get a snapshot: %s", peertest.LogTail(log, 20))
 		}
-		eventually(t, "put", func(ctx context.Context) error { _, err := etcdClient(e, 3).Put(ctx, key, "v"); return err })
+		awaitSuccess(t, "put", func(ctx context.Context) error { _, err := etcdClient(e, 3).Put(ctx, key, "v"); return err })
 		awaitSameKeySpace(e)
 		resp, err := etcdClient(e, 3).Get(t.Context(), "k", clientv3.WithPrefix(), clientv3.WithSerializable())
 		if err != nil || len(resp.Kvs) != 5 || resp.Kvs[4].ModRevision != 6 {

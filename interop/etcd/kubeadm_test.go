@@ -77,7 +77,7 @@ func TestKubeadmImageChange(t *testing.T) {
 
 	startMembers(t, zebu, flags, m)
 	for _, path := range []string{"/livez", "/readyz", "/health?exclude=NOSPACE&serializable=true", "/metrics"} {
-		eventually(t, path, func(ctx context.Context) error { return httpGet(ctx, probes+path, nil) })
+		awaitSuccess(t, path, func(ctx context.Context) error { return httpGet(ctx, probes+path, nil) })
 	}
 	if httpGet(t.Context(), second+"/version", &tls.Config{RootCAs: secure.RootCAs}) == nil {
 		t.Error("a client without a certificate was served")
@@ -101,7 +101,7 @@ func TestKubeadmImageChange(t *testing.T) {
 // awaitMembers waits until the list of members has exactly these voters, and returns it.
 func awaitMembers(t *testing.T, c *clientv3.Client, want ...*peers.EtcdMember) (list []*pb.Member) {
 	t.Helper()
-	eventually(t, "member list", func(ctx context.Context) error {
+	awaitSuccess(t, "member list", func(ctx context.Context) error {
 		r, err := c.MemberList(ctx)
 		if err != nil {
 			return err
@@ -140,7 +140,7 @@ func TestKubeadmJoin(t *testing.T) {
 			t.Fatalf("promotion of a learner that has not started: %v", err)
 		}
 		startMembers(t, zebu, joining, m)
-		eventually(t, "promote", func(ctx context.Context) error {
+		awaitSuccess(t, "promote", func(ctx context.Context) error {
 			_, err := c.MemberPromote(ctx, added.Member.ID)
 			if errors.Is(err, rpctypes.ErrMemberNotLearner) {
 				return nil

@@ -21,7 +21,7 @@ func TestLargeValues(t *testing.T) {
 	e.Start(1, 2, 3)
 	c := etcdClient(e)
 	for i := range keys * versions {
-		eventually(t, "put", func(ctx context.Context) error {
+		awaitSuccess(t, "put", func(ctx context.Context) error {
 			_, err := c.Put(ctx, fmt.Sprint(i%keys), value(i%keys, i/keys))
 			return err
 		})
@@ -34,7 +34,7 @@ func TestLargeValues(t *testing.T) {
 		t.Fatal(err)
 	}
 	e.Start(1, 2, 3)
-	eventually(t, "compaction", func(ctx context.Context) error {
+	awaitSuccess(t, "compaction", func(ctx context.Context) error {
 		put, err := c.Put(ctx, "small", "")
 		if err == nil {
 			_, err = c.Compact(ctx, put.Header.Revision)
@@ -50,7 +50,7 @@ func TestLargeValues(t *testing.T) {
 				t.Fatalf("member %d does not have the last value of key %d: %v", m.ID, key, err)
 			}
 		}
-		eventually(t, "removal of the old values", func(ctx context.Context) error {
+		awaitSuccess(t, "removal of the old values", func(ctx context.Context) error {
 			_, err := c.Defragment(ctx, c.Endpoints()[0])
 			files, _ := filepath.Glob(filepath.Join(m.Dir, "data", "version-2", "etcd", "*", "*.value"))
 			if err == nil && len(files) != keys {

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // leaderWatch is a watch of a client that requires a leader. It records the events.
@@ -63,7 +63,7 @@ func (w *leaderWatch) record(resp clientv3.WatchResponse) {
 // events with the acknowledged puts.
 func (w *leaderWatch) requireComplete(t *testing.T, revision int64, acked map[string]int64) {
 	t.Helper()
-	peertest.Poll(t, 30*time.Second, "events of "+w.name, func() bool {
+	wait.Until(t, "events of "+w.name, func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		return w.last >= revision || w.err != ""

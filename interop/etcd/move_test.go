@@ -17,6 +17,7 @@ import (
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // sequentialWriter puts one key after the other through one member. It records the longest time
@@ -90,7 +91,7 @@ func TestEtcdMoveLeader(t *testing.T) {
 		endpoints = append(endpoints, fmt.Sprintf("127.0.0.1:%d", m.EtcdPort))
 	}
 	shell := peertest.Etcdctl(t, endpoints...)
-	eventually(t, "put", func(ctx context.Context) error { _, err := etcdClient(e).Put(ctx, "k", "v"); return err })
+	awaitSuccess(t, "put", func(ctx context.Context) error { _, err := etcdClient(e).Put(ctx, "k", "v"); return err })
 	history := watchAll(t, etcdClient(e, 2))
 	var writers []*sequentialWriter
 	for _, m := range e.Members {
@@ -100,7 +101,7 @@ func TestEtcdMoveLeader(t *testing.T) {
 	for i, to := range []int{1, 2, 1, 3, 2, 3} {
 		for _, w := range writers {
 			n := w.count()
-			peertest.Poll(t, 30*time.Second, "writes", func() bool { return w.count() >= n+20 })
+			wait.Until(t, "writes", func() bool { return w.count() >= n+20 })
 			w.takeLongestPause()
 		}
 		before := e.Leader()
@@ -113,7 +114,7 @@ func TestEtcdMoveLeader(t *testing.T) {
 			t.Fatalf("move %d: leader is %v (%v), expected %d", i, status, err, to)
 		}
 		n := writers[0].count()
-		peertest.Poll(t, 30*time.Second, "writes", func() bool { return writers[0].count() >= n+20 })
+		wait.Until(t, "writes", func() bool { return writers[0].count() >= n+20 })
 		for _, w := range writers {
 			pauses = append(pauses, w.takeLongestPause().Round(time.Millisecond))
 		}
@@ -157,7 +158,7 @@ func checkInvalidTransfers(t *testing.T, e *peertest.Ensemble, endpoints []strin
 	}
 	e.Kill(follower)
 	other := 6 - leader - follower
-	peertest.Poll(t, 30*time.Second, "error about the stopped follower", func() bool {
+	wait.Until(t, "error about the stopped follower", func() bool {
 		_, err := etcdClient(e, leader).MoveLeader(t.Context(), uint64(follower))
 		return err != nil && strings.Contains(err.Error(), fmt.Sprintf("server %d is not in sync with the leader", follower))
 	})
@@ -187,7 +188,7 @@ func TestEtcdMoveLeaderMixed(t *testing.T) {
 	client := peertest.Connect(t, 30*time.Second, e.Member(1).Addr())
 	write := func(path string) { // afterwards, all members have the same history
 		t.Helper()
-		peertest.Poll(t, 30*time.Second, path, func() bool {
+		wait.Until(t, path, func() bool {
 			_, err := client.Create(path, nil, 0, peertest.WorldACL)
 			// Created by an earlier attempt without an answer.
 			return err == nil || errors.Is(err, zk.ErrNodeExists)

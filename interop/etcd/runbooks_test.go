@@ -36,7 +36,7 @@ func emptyMembers(t *testing.T, members ...*peers.EtcdMember) {
 // addMember is a plain 'etcdctl member add'. It returns the id.
 func addMember(t *testing.T, c *clientv3.Client, m *peers.EtcdMember) (id uint64) {
 	t.Helper()
-	eventually(t, "member add", func(ctx context.Context) error {
+	awaitSuccess(t, "member add", func(ctx context.Context) error {
 		if added, err := c.MemberAdd(ctx, []string{m.PeerURL}); err == nil {
 			id = added.Member.ID
 			return nil
@@ -89,14 +89,14 @@ func TestSecondMemberWaitsAsALearner(t *testing.T) {
 	first.End(os.Kill)
 	startMembers(t, zebu, limit, first)
 	startMembers(t, zebu, existing, second)
-	eventually(t, "promotion", func(ctx context.Context) error {
+	awaitSuccess(t, "promotion", func(ctx context.Context) error {
 		list, err := c.MemberList(ctx)
 		if err == nil && (!list.Members[1].IsLearner || list.Members[2].IsLearner) {
 			err = fmt.Errorf("the members are %v", list.Members)
 		}
 		return err
 	})
-	eventually(t, "removal", func(ctx context.Context) error {
+	awaitSuccess(t, "removal", func(ctx context.Context) error {
 		_, _ = c.MemberRemove(ctx, added.Member.ID)
 		if _, err := idOf(ctx, c, learner); err == nil {
 			return fmt.Errorf("%s is a member", learner.Name)

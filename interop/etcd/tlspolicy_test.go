@@ -85,7 +85,7 @@ func TestRevocationWithoutRestart(t *testing.T) {
 	noError(t, os.WriteFile(crl, revocationList(t, authority, b), 0o600))
 	startMembers(t, zebu, flags, m)
 	putKey(t, connectTo(t, plain, nil), "a")
-	eventually(t, "plain text", func(ctx context.Context) error { return httpGet(ctx, plain+"/health", nil) })
+	awaitSuccess(t, "plain text", func(ctx context.Context) error { return httpGet(ctx, plain+"/health", nil) })
 	served := func(c *tls.Config) bool { return httpGet(t.Context(), m.ClientURL+"/version", c) == nil }
 	old := clientTLS(authority, a)
 	if old.MaxVersion = tls.VersionTLS12; served(old) || !served(clientTLS(authority, a)) {

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -28,6 +27,7 @@ import (
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // load is a kind of traffic from etcd's tests.
@@ -187,14 +187,12 @@ func writeLastKey(ctx context.Context, e *ensemble, set *client.ClientSet) {
 	if err != nil {
 		e.T.Fatal(err)
 	}
-	var last string
-	peertest.Poll(e.T, 2*time.Minute, "successful write", func() bool {
+	wait.Within(e.T, 2*time.Minute, "a successful write", func() error {
 		bounded, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		_, err := c.Put(bounded, "tombstone", "true")
-		last = fmt.Sprint(err)
-		return err == nil
-	}, &last)
+		return err
+	})
 }
 
 // awaitSameKeySpace waits until all servers have the same key space.
@@ -205,21 +203,21 @@ func awaitSameKeySpace(ctx context.Context, e *ensemble) {
 		e.T.Fatal(err)
 	}
 	defer c.Close()
-	var last string
-	peertest.Poll(e.T, 2*time.Minute, "equal key spaces", func() bool {
+	wait.Within(e.T, 2*time.Minute, "equal key spaces", func() error {
 		var seen []string
 		for _, endpoint := range e.endpoints() {
 			h, err := c.HashKV(ctx, endpoint, 0)
 			if err != nil {
-				last = fmt.Sprintf("%s: %v", endpoint, err)
-				return false
+				return fmt.Errorf("%s: %w", endpoint, err)
 			}
 			seen = append(seen,
 				fmt.Sprintf("%x at %d, compacted at %d", h.Hash, h.HashRevision, h.CompactRevision))
 		}
-		last = strings.Join(seen, "; ")
-		return len(slices.Compact(seen)) == 1
-	}, &last)
+		if len(slices.Compact(slices.Clone(seen))) != 1 {
+			return fmt.Errorf("the hashes are %q", seen)
+		}
+		return nil
+	})
 }
 
 // check compares the results of the clients with the logs and with etcd's model.

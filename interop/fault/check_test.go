@@ -15,6 +15,7 @@ import (
 
 	"zebu/internal/client/fourletter"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/proto"
 )
 
@@ -27,7 +28,7 @@ func (l *faultLoad) verify(c *peertest.FaultCluster) {
 	awaitCommitting(t, c)
 	l.verifyEphemerals(c)
 	trees := make([]map[string]faultNode, len(c.Members))
-	peertest.Poll(t, peertest.RecoveryLimit, "agreement of all members", func() bool {
+	peertest.AwaitRecovery(t, "agreement of all members", func() bool {
 		for i, m := range c.Members {
 			var err error
 			if trees[i], err = l.walk(m.Addr()); err != nil {
@@ -59,12 +60,9 @@ func (l *faultLoad) verify(c *peertest.FaultCluster) {
 func awaitCommitting(t *testing.T, c *peertest.FaultCluster) {
 	t.Helper()
 	for _, m := range c.Members {
-		what, last := fmt.Sprintf("session at member %d", m.ID), ""
-		peertest.Poll(t, peertest.RecoveryLimit, what, func() bool {
-			err := m.WithSession(func(*peertest.RawClient) error { return nil })
-			last = fmt.Sprint(err)
-			return err == nil
-		}, &last)
+		wait.Within(t, peertest.RecoveryLimit, fmt.Sprintf("a session at member %d", m.ID), func() error {
+			return m.WithSession(func(*peertest.RawClient) error { return nil })
+		})
 	}
 }
 
@@ -132,7 +130,7 @@ func (l *faultLoad) verifyEphemerals(c *peertest.FaultCluster) {
 	live := map[int64]bool{}
 	for _, client := range l.clients {
 		client.keepEphemeral()
-		peertest.Poll(t, peertest.RecoveryLimit, "session", func() bool {
+		peertest.AwaitRecovery(t, "session", func() bool {
 			client.keepEphemeral()
 			return client.owned != 0 && client.owned == client.conn.SessionID() && client.conn.State() == zk.StateHasSession
 		})
@@ -140,7 +138,7 @@ func (l *faultLoad) verifyEphemerals(c *peertest.FaultCluster) {
 	}
 	await := func(what string) {
 		for _, m := range c.Members {
-			peertest.Poll(t, peertest.RecoveryLimit, what, func() bool {
+			peertest.AwaitRecovery(t, what, func() bool {
 				tree, err := l.walk(m.Addr())
 				if err != nil {
 					t.Fatalf("member %d: %v", m.ID, err)

@@ -82,7 +82,7 @@ func TestFaultPause(t *testing.T) {
 		c.Signal(old, syscall.SIGCONT)
 		l.readStaleReplies(w, stale)
 		w.Close()
-		peertest.Poll(t, peertest.RecoveryLimit, "return of the old leader as a follower", func() bool { return old.Mode() == "follower" })
+		peertest.AwaitRecovery(t, "return of the old leader as a follower", func() bool { return old.Mode() == "follower" })
 		if peertest.WordField(next.Addr(), "srvr", "Mode: ") != "leader" {
 			t.Errorf("member %d lost the leadership when member %d returned", next.ID, old.ID)
 		}

@@ -155,7 +155,7 @@ func (l *faultLoad) stop() {
 func (l *faultLoad) awaitProgress(n int64) {
 	l.t.Helper()
 	writes, reads := l.acked.Load()+n, l.reads.Load()+n/4
-	peertest.Poll(l.t, peertest.RecoveryLimit, "progress", func() bool { return l.acked.Load() >= writes && l.reads.Load() >= reads })
+	peertest.AwaitRecovery(l.t, "progress", func() bool { return l.acked.Load() >= writes && l.reads.Load() >= reads })
 }
 
 func (l *faultLoad) reportViolation(format string, args ...any) {

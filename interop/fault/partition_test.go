@@ -27,7 +27,7 @@ func TestFaultPartition(t *testing.T) {
 		p.Cut(n, leader, others)
 		minority := p.Minority(leader, others)
 		for _, m := range minority {
-			peertest.Poll(t, peertest.RecoveryLimit, "end of service on the disconnected member", func() bool { return m.Mode() == "" })
+			peertest.AwaitRecovery(t, "end of service on the disconnected member", func() bool { return m.Mode() == "" })
 		}
 		next := c.Leader(c.Others(minority...)...)
 		if !p.LeaderLosesQuorum && next != leader {

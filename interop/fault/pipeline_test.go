@@ -10,6 +10,7 @@ import (
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/proto"
 )
 
@@ -38,7 +39,7 @@ func TestFaultPipelines(t *testing.T) {
 		}
 		// A slow machine may commit almost nothing before the kill, and then has no digests.
 		for _, m := range c.Members {
-			peertest.Poll(t, time.Minute, "a digest", func() bool {
+			wait.Until(t, "a digest", func() bool {
 				return peertest.WordField(m.Addr(), "hash", "") != ""
 			})
 		}

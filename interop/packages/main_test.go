@@ -16,6 +16,7 @@ import (
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 const (
@@ -98,13 +99,13 @@ func port(t *testing.T) string {
 // await repeats a command until it succeeds.
 func await(t *testing.T, command func() *exec.Cmd) {
 	t.Helper()
-	var last string
-	peertest.Poll(t, deadline, "success", func() bool {
+	wait.Within(t, deadline, "the success of a command", func() error {
 		cmd := command()
-		out, err := cmd.CombinedOutput()
-		last = fmt.Sprintf("%v: %v\n%s", cmd, err, out)
-		return err == nil
-	}, &last)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return fmt.Errorf("%v: %w\n%s", cmd, err, out)
+		}
+		return nil
+	})
 }
 
 // process is a command in the background. It ends with the test.

@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/internal/security/certs/certstest"
 )
 
@@ -188,7 +188,7 @@ func TestChartScales(t *testing.T) {
 	k.apply(0)
 	delete(k.pods[0].volumes, "/data")
 	k.startPod(0)
-	peertest.Poll(t, deadline, "message", func() bool {
+	wait.Until(t, "message", func() bool {
 		return strings.Contains(read(t, k.servers[0].log), "Waiting for a quorum")
 	})
 	// A member without a quorum is alive, but not ready.
@@ -217,7 +217,7 @@ func TestChartKeepsQuorum(t *testing.T) {
 	// The job holds the upgrade back. With --no-hooks, the last pod itself waits.
 	job, stopping := k.start(k.job, "Job/zebu-shrink"), preStop(2)
 	for _, p := range []*process{job, stopping} {
-		peertest.Poll(t, deadline, "message", func() bool {
+		wait.Until(t, "message", func() bool {
 			return strings.Contains(read(t, p.log), "Waiting for")
 		})
 	}

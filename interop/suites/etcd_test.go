@@ -14,6 +14,7 @@ import (
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // These are etcd's own tests of etcdctl, from tests/common of etcd 3.6.16. They start zebu under
@@ -81,12 +82,12 @@ func TestEtcdSuite(t *testing.T) {
 const lockAddress = "127.0.0.1:20099"
 
 func lockEtcdPorts(t *testing.T) {
-	peertest.Poll(t, 10*time.Minute, "free ports", func() bool {
+	wait.Within(t, 10*time.Minute, "free ports", func() error {
 		l, err := net.Listen("tcp", lockAddress)
 		if err == nil {
 			t.Cleanup(func() { l.Close() })
 		}
-		return err == nil
+		return err
 	})
 }
 

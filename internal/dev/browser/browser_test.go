@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // TestPage uses the mouse and the keyboard, and checks that the problems of a page are reported.
@@ -43,7 +43,7 @@ func TestPage(t *testing.T) {
 		if err := p.Eval(c.script, nil); err != nil {
 			t.Fatal(err)
 		}
-		peertest.Poll(t, defaultTimeout, "the problem "+c.want, func() bool {
+		wait.Until(t, "the problem "+c.want, func() bool {
 			return strings.Contains(strings.Join(p.Problems(), " "), c.want)
 		})
 	}

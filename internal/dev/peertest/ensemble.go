@@ -2,6 +2,7 @@ package peertest
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -15,6 +16,7 @@ import (
 
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peers"
+	"zebu/internal/dev/wait"
 	"zebu/proto"
 )
 
@@ -312,14 +314,14 @@ func (e *Ensemble) AwaitLeader(limit time.Duration, among ...*Member) (leader *M
 	if len(among) == 0 {
 		among = e.Members
 	}
-	Poll(e.T, limit, "leader", func() bool {
+	wait.Within(e.T, limit, "a leader", func() error {
 		for _, m := range among {
 			if m.Server != nil && m.Mode() == "leader" {
 				leader = m
-				return true
+				return nil
 			}
 		}
-		return false
+		return fmt.Errorf("none of %v leads", among)
 	})
 	return leader
 }
@@ -401,16 +403,24 @@ func (e *Ensemble) Running() (ids []int) {
 // AwaitSameZxid waits until all running members have applied the same last transaction.
 func (e *Ensemble) AwaitSameZxid() {
 	e.T.Helper()
-	last := ""
-	Poll(e.T, 30*time.Second, "common zxid", func() bool {
+	// If all zxids stay equal for this time, no transaction is in progress.
+	const quiet = 10 * time.Millisecond
+	var last string
+	var since time.Time
+	wait.NoError(e.T, "a common zxid", func() error {
+		asked := time.Now()
 		zxids := map[string]bool{}
 		for _, id := range e.Running() {
 			zxids[e.Member(id).zxid()] = true
 		}
-		before := last
-		last = strings.Join(slices.Sorted(maps.Keys(zxids)), " ")
-		// If all zxids are equal twice, no transaction is in progress.
-		return len(zxids) == 1 && !zxids[""] && last == before
+		seen := fmt.Sprintf("%q", slices.Sorted(maps.Keys(zxids)))
+		if seen != last {
+			last, since = seen, time.Now()
+		}
+		if len(zxids) != 1 || zxids[""] || asked.Sub(since) < quiet {
+			return errors.New("the members have " + seen)
+		}
+		return nil
 	})
 }
 
@@ -498,5 +508,6 @@ func (m *Member) pingUntil(stop <-chan struct{}) {
 // AwaitMode waits until a member has a mode, such as "follower".
 func (e *Ensemble) AwaitMode(id int, mode string) {
 	e.T.Helper()
-	Poll(e.T, 30*time.Second, fmt.Sprintf("member %v as a %s", e.Member(id), mode), func() bool { return e.Member(id).Mode() == mode })
+	what := fmt.Sprintf("member %v as a %s", e.Member(id), mode)
+	wait.Until(e.T, what, func() bool { return e.Member(id).Mode() == mode })
 }

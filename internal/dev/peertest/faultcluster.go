@@ -1,11 +1,14 @@
 package peertest
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"testing"
 	"time"
+
+	"zebu/internal/dev/wait"
 )
 
 // The ticks are short, so that servers detect failures soon. A leader without a quorum steps down
@@ -17,6 +20,17 @@ const (
 
 // RecoveryLimit limits the time until an ensemble serves again after a fault.
 const RecoveryLimit = 30 * time.Second
+
+// AwaitRecovery waits until cond is true, which must happen within [RecoveryLimit].
+func AwaitRecovery(t *testing.T, what string, cond func() bool) {
+	t.Helper()
+	wait.Within(t, RecoveryLimit, what, func() error {
+		if !cond() {
+			return errors.New("it did not happen")
+		}
+		return nil
+	})
+}
 
 // FaultCluster is an [Ensemble] of zebu servers that tests kill, suspend and disconnect. It must
 // recover within [RecoveryLimit].
@@ -91,7 +105,7 @@ func (c *FaultCluster) Others(not ...*Member) (others []*Member) {
 func (c *FaultCluster) AwaitServing(members ...*Member) {
 	c.t.Helper()
 	for _, m := range members {
-		Poll(c.t, RecoveryLimit, fmt.Sprintf("service from member %d", m.ID), func() bool {
+		AwaitRecovery(c.t, fmt.Sprintf("service from member %d", m.ID), func() bool {
 			mode := m.Mode()
 			return mode == "leader" || mode == "follower"
 		})
