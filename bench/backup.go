@@ -46,8 +46,9 @@ func backupCommand() *cobra.Command {
 	var b backupBench
 	var zebu, dir, out string
 	cmd := &cobra.Command{
-		Use: "backup", Short: "Measure a backup, its effect on clients, and a restore",
-		Args: cobra.NoArgs,
+		Use:   "backup",
+		Short: "Measure a backup, its effect on clients, and a restore",
+		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if b.nodes < 1 || b.duration < time.Second {
 				return errors.New("expected --nodes of 1 or more, and --duration of 1s or more")

@@ -37,12 +37,28 @@ type sizes struct {
 // The speed of a shared machine varies. With many short rounds, that affects all servers alike.
 var (
 	fullSize = sizes{
-		keys: 10_000, rounds: 8, phase: time.Second, warmUp: 4 * time.Second, creates: 100_000,
-		tree: 1_000_000, snapshots: 8 * time.Second, snapshotRounds: 5, sessions: 10_000, watches: 100,
+		keys:           10_000,
+		rounds:         8,
+		phase:          time.Second,
+		warmUp:         4 * time.Second,
+		creates:        100_000,
+		tree:           1_000_000,
+		snapshots:      8 * time.Second,
+		snapshotRounds: 5,
+		sessions:       10_000,
+		watches:        100,
 	}
 	quickSize = sizes{
-		keys: 1000, rounds: 1, phase: 300 * time.Millisecond, warmUp: 300 * time.Millisecond, creates: 5000,
-		tree: 20_000, snapshots: 4 * time.Second, snapshotRounds: 1, sessions: 200, watches: 20,
+		keys:           1000,
+		rounds:         1,
+		phase:          300 * time.Millisecond,
+		warmUp:         300 * time.Millisecond,
+		creates:        5000,
+		tree:           20_000,
+		snapshots:      4 * time.Second,
+		snapshotRounds: 1,
+		sessions:       200,
+		watches:        20,
 	}
 )
 
@@ -132,8 +148,10 @@ type compareFlags struct {
 func compareCommand() *cobra.Command {
 	var f compareFlags
 	cmd := &cobra.Command{
-		Use: "compare", Short: "Compare zebu with Apache ZooKeeper", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return f.execute(cmd) },
+		Use:   "compare",
+		Short: "Compare zebu with Apache ZooKeeper",
+		Args:  cobra.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return f.execute(cmd) },
 	}
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache"}, "servers to measure")
@@ -188,8 +206,11 @@ func (f *compareFlags) execute(cmd *cobra.Command) error {
 
 func (f *compareFlags) prepare(ctx context.Context) (*comparison, error) {
 	c := &comparison{
-		size: fullSize, seed: f.seed, profiles: f.profile,
-		loads: make(map[string]map[string]*Result), values: make(map[string]map[string]float64),
+		size:     fullSize,
+		seed:     f.seed,
+		profiles: f.profile,
+		loads:    make(map[string]map[string]*Result),
+		values:   make(map[string]map[string]float64),
 	}
 	if f.quick {
 		c.size = quickSize

@@ -118,7 +118,8 @@ func (s *echoServer) answer(out, req []byte, zxid int64) []byte {
 
 func echoCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "echo CONFIG", Short: "Answer every request at once, as the baseline of compare",
+		Use:    "echo CONFIG",
+		Short:  "Answer every request at once, as the baseline of compare",
 		Hidden: true,
 		Args:   cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {

@@ -53,8 +53,10 @@ type ensemble struct {
 func ensembleCommand() *cobra.Command {
 	var f compareFlags
 	cmd := &cobra.Command{
-		Use: "ensemble", Short: "Compare ensembles of three servers: zebu, Apache ZooKeeper and " +
-			"mixed", Args: cobra.NoArgs,
+		Use: "ensemble",
+		Short: "Compare ensembles of three servers: zebu, Apache ZooKeeper and " +
+			"mixed",
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.ensembles(cmd) },
 	}
 	fl := cmd.Flags()

@@ -47,12 +47,22 @@ func turnLength(profiles string) time.Duration {
 
 var (
 	etcdFull = etcdSizes{
-		rounds: 50, phase: shortTurn, warmUp: time.Second, watch: time.Second,
-		revisions: 1_000_000, idleRounds: 15, idlePhase: 700 * time.Millisecond,
+		rounds:     50,
+		phase:      shortTurn,
+		warmUp:     time.Second,
+		watch:      time.Second,
+		revisions:  1_000_000,
+		idleRounds: 15,
+		idlePhase:  700 * time.Millisecond,
 	}
 	etcdShort = etcdSizes{
-		rounds: 1, phase: 500 * time.Millisecond, warmUp: 200 * time.Millisecond, watch: time.Second,
-		revisions: 20_000, idleRounds: 3, idlePhase: 300 * time.Millisecond,
+		rounds:     1,
+		phase:      500 * time.Millisecond,
+		warmUp:     200 * time.Millisecond,
+		watch:      time.Second,
+		revisions:  20_000,
+		idleRounds: 3,
+		idlePhase:  300 * time.Millisecond,
 	}
 )
 
@@ -112,8 +122,10 @@ func etcdPartNames() []string {
 func etcdCommand() *cobra.Command {
 	var f etcdFlags
 	cmd := &cobra.Command{
-		Use: "etcd", Short: "Compare zebu's etcd API with etcd", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return f.execute(cmd) },
+		Use:   "etcd",
+		Short: "Compare zebu's etcd API with etcd",
+		Args:  cobra.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return f.execute(cmd) },
 	}
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.only, "only", nil,
@@ -171,8 +183,11 @@ func (f *etcdFlags) execute(cmd *cobra.Command) error {
 
 func (f *etcdFlags) prepare(ctx context.Context) (*etcdBench, error) {
 	b := &etcdBench{
-		size: etcdFull, only: f.only, profiles: f.profile,
-		loads: map[clusterSpec]map[string][]*Result{}, values: map[clusterSpec]map[string][]float64{},
+		size:     etcdFull,
+		only:     f.only,
+		profiles: f.profile,
+		loads:    map[clusterSpec]map[string][]*Result{},
+		values:   map[clusterSpec]map[string][]float64{},
 	}
 	if f.short {
 		b.size = etcdShort

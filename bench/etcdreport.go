@@ -54,7 +54,11 @@ func p50(r *Result) float64 { return millis(r.Latency.Quantile(.5)) }
 
 // rateTargets are the smallest ratios that meet the targets.
 var rateTargets = map[string]float64{
-	"put, 1 client": 1.2, "put, 100 clients": 1.5, "range, 1 client": 1.5, "range, 100 clients": 1.6, "txn with a put, 100 clients": 1.5,
+	"put, 1 client":               1.2,
+	"put, 100 clients":            1.5,
+	"range, 1 client":             1.5,
+	"range, 100 clients":          1.6,
+	"txn with a put, 100 clients": 1.5,
 }
 
 // etcdRows returns the rows for one size of ensemble.

@@ -29,8 +29,9 @@ func kubernetesCommand() *cobra.Command {
 	var b kubernetesBench
 	var dir, out string
 	cmd := &cobra.Command{
-		Use: "kubernetes", Short: "Measure zebu and etcd behind a Kubernetes API server",
-		Args: cobra.NoArgs,
+		Use:   "kubernetes",
+		Short: "Measure zebu and etcd behind a Kubernetes API server",
+		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if b.objects < 1 || b.rounds < 1 {
 				return errors.New("--objects and --rounds must be at least 1")

@@ -31,8 +31,10 @@ var largeScenarios = []struct {
 func largeCommand() *cobra.Command {
 	f := compareFlags{seed: 1}
 	cmd := &cobra.Command{
-		Use: "large", Short: "Measure large trees, lists and ranges, and load peaks", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return f.executeLarge(cmd) },
+		Use:   "large",
+		Short: "Measure large trees, lists and ranges, and load peaks",
+		Args:  cobra.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return f.executeLarge(cmd) },
 	}
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache"}, "ZooKeeper servers to measure")

@@ -67,7 +67,11 @@ func (t *tree) mixed(ctx context.Context, m Mix, r Run) (*Result, error) {
 	sources := make([]source, len(t.conns))
 	for i := range sources {
 		sources[i] = &mixed{
-			mix: m, keys: max(t.keys, 1), data: t.data(), tree: t.space, rng: rand.NewPCG(t.seed, uint64(i)),
+			mix:  m,
+			keys: max(t.keys, 1),
+			data: t.data(),
+			tree: t.space,
+			rng:  rand.NewPCG(t.seed, uint64(i)),
 		}
 	}
 	return t.run(ctx, r, sources)
@@ -103,8 +107,10 @@ type loadFlags struct {
 func loadCommand() *cobra.Command {
 	f := loadFlags{mix: only(opGet)}
 	cmd := &cobra.Command{
-		Use: "load", Short: "Run one load on running servers", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return f.execute(cmd.Context(), cmd.OutOrStdout()) },
+		Use:   "load",
+		Short: "Run one load on running servers",
+		Args:  cobra.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return f.execute(cmd.Context(), cmd.OutOrStdout()) },
 	}
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.servers, "servers", []string{"127.0.0.1:2181"},

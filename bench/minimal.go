@@ -138,7 +138,8 @@ func serveMinimal(ctx context.Context, addr, dir string) error {
 
 func minimalCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "minimal ADDRESS DIRECTORY", Short: "Log and store etcd puts, for comparison with zebu",
+		Use:    "minimal ADDRESS DIRECTORY",
+		Short:  "Log and store etcd puts, for comparison with zebu",
 		Hidden: true,
 		Args:   cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {

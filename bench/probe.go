@@ -17,8 +17,10 @@ import (
 
 func probeCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "probe HOST:PORT", Short: "Set a node every 2 ms until the input ends, and print p50 and p99",
-		Hidden: true, Args: cobra.ExactArgs(1),
+		Use:    "probe HOST:PORT",
+		Short:  "Set a node every 2 ms until the input ends, and print p50 and p99",
+		Hidden: true,
+		Args:   cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, addrs []string) error {
 			ctx, cancel := context.WithCancel(cmd.Context())
 			defer cancel()

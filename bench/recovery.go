@@ -52,8 +52,9 @@ func recoveryCommand() *cobra.Command {
 	var rounds int
 	var zebu, dir, out string
 	cmd := &cobra.Command{
-		Use: "recovery", Short: "Measure how long writes fail after the leader was killed",
-		Args: cobra.NoArgs,
+		Use:   "recovery",
+		Short: "Measure how long writes fail after the leader was killed",
+		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			kinds, err := serverKinds(cmd.Context(), []string{"zebu", "apache"}, zebu)
 			if err != nil {

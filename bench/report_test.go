@@ -40,10 +40,13 @@ func TestNumber(t *testing.T) {
 }
 
 func TestReportKeepsNotes(t *testing.T) {
-	c := &comparison{size: quickSize, loads: map[string]map[string]*Result{
-		"zebu":   {"get": {Ops: 1000, Elapsed: time.Second, ServerCPU: time.Millisecond}},
-		"apache": {"get": {Ops: 100, Elapsed: time.Second, ServerCPU: time.Millisecond}},
-	}}
+	c := &comparison{
+		size: quickSize,
+		loads: map[string]map[string]*Result{
+			"zebu":   {"get": {Ops: 1000, Elapsed: time.Second, ServerCPU: time.Millisecond}},
+			"apache": {"get": {Ops: 100, Elapsed: time.Second, ServerCPU: time.Millisecond}},
+		},
+	}
 	text := c.report()
 	if want := "| get, throughput (/s) | 1,000 | 100 | 10 | >= 4 x | yes |\n"; !strings.Contains(text, want) {
 		t.Errorf("no %q in\n%s", want, text)

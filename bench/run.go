@@ -182,7 +182,13 @@ func newWorker(c *conn, src source, r Run, begin time.Time, stop *atomic.Bool, b
 		depth = 1
 	}
 	return &worker{
-		c: c, src: src, accept: r.Accept, begin: begin, stop: stop, remaining: budget, sent: make([]time.Duration, depth),
+		c:         c,
+		src:       src,
+		accept:    r.Accept,
+		begin:     begin,
+		stop:      stop,
+		remaining: budget,
+		sent:      make([]time.Duration, depth),
 	}
 }
 

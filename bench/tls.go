@@ -23,8 +23,10 @@ var tlsPhases = []phase{
 func tlsCommand() *cobra.Command {
 	var f compareFlags
 	cmd := &cobra.Command{
-		Use: "tls", Short: "Compare zebu with Apache ZooKeeper over TLS", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return f.compareTLS(cmd) },
+		Use:   "tls",
+		Short: "Compare zebu with Apache ZooKeeper over TLS",
+		Args:  cobra.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return f.compareTLS(cmd) },
 	}
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache", "nosync"}, "servers to measure")

@@ -41,7 +41,9 @@ func newTLSSetup(dir string) (*tlsSetup, error) {
 		return nil, err
 	}
 	s := &tlsSetup{filepath.Join(dir, "key.pem"), filepath.Join(dir, "trust.pem"), &tls.Config{
-		MinVersion: tls.VersionTLS13, ServerName: "127.0.0.1", RootCAs: x509.NewCertPool(),
+		MinVersion:   tls.VersionTLS13,
+		ServerName:   "127.0.0.1",
+		RootCAs:      x509.NewCertPool(),
 		Certificates: []tls.Certificate{cert.TLS()},
 		// Both servers have this key exchange.
 		CurvePreferences: []tls.CurveID{tls.X25519},
@@ -75,8 +77,10 @@ func (s *tlsSetup) connect(ctx context.Context, c *conn, addr string) error {
 	stop := context.AfterFunc(ctx, func() { plain.Close() })
 	socket := &tlsSocket{Conn: plain, buffer: bufio.NewReader(plain)}
 	*c = conn{
-		nc: tlsConn{tls.Client(socket, s.client), socket}, in: make([]byte, firstBuffer),
-		session: c.session, passwd: c.passwd,
+		nc:      tlsConn{tls.Client(socket, s.client), socket},
+		in:      make([]byte, firstBuffer),
+		session: c.session,
+		passwd:  c.passwd,
 	}
 	err = c.handshake()
 	if !stop() {

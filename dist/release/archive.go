@@ -77,8 +77,13 @@ func (r *release) writeTar(w io.Writer, files []file) error {
 	t := tar.NewWriter(w)
 	for _, f := range withParents(files) {
 		h := &tar.Header{
-			Typeflag: tar.TypeReg, Name: f.name, Mode: f.mode, Size: int64(len(f.data)),
-			Uid: f.owner, Gid: f.owner, ModTime: r.time,
+			Typeflag: tar.TypeReg,
+			Name:     f.name,
+			Mode:     f.mode,
+			Size:     int64(len(f.data)),
+			Uid:      f.owner,
+			Gid:      f.owner,
+			ModTime:  r.time,
 		}
 		switch {
 		case f.dir:

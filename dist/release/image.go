@@ -37,7 +37,10 @@ func (r *release) imageConfig() v1.Config {
 		},
 		Volumes: map[string]struct{}{"/data": {}, "/datalog": {}, "/logs": {}},
 		ExposedPorts: map[string]struct{}{
-			"2181/tcp": {}, "2888/tcp": {}, "3888/tcp": {}, "8080/tcp": {},
+			"2181/tcp": {},
+			"2888/tcp": {},
+			"3888/tcp": {},
+			"8080/tcp": {},
 		},
 		Labels: map[string]string{
 			"org.opencontainers.image.title":       "zebu",
@@ -58,8 +61,11 @@ func (r *release) writeImage(p platform, zebu *program) error {
 	}
 	image := mutate.MediaType(empty.Image, types.OCIManifestSchema1)
 	image, err = mutate.ConfigFile(mutate.ConfigMediaType(image, types.OCIConfigJSON), &v1.ConfigFile{
-		OS: p.os, Architecture: p.arch, Created: v1.Time{Time: r.time},
-		Config: r.imageConfig(), RootFS: v1.RootFS{Type: "layers"},
+		OS:           p.os,
+		Architecture: p.arch,
+		Created:      v1.Time{Time: r.time},
+		Config:       r.imageConfig(),
+		RootFS:       v1.RootFS{Type: "layers"},
 	})
 	if err != nil {
 		return err

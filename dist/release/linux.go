@@ -23,9 +23,16 @@ func (r *release) writePackage(format string, p platform, zebu *program) error {
 		return err
 	}
 	info := &nfpm.Info{
-		Name: "zebu", Platform: p.os, Arch: p.arch, MTime: r.time,
-		Version: r.version, Release: r.time.Format("20060102150405"),
-		Section: "database", Priority: "optional", Maintainer: r.maintainer, License: "Apache-2.0",
+		Name:       "zebu",
+		Platform:   p.os,
+		Arch:       p.arch,
+		MTime:      r.time,
+		Version:    r.version,
+		Release:    r.time.Format("20060102150405"),
+		Section:    "database",
+		Priority:   "optional",
+		Maintainer: r.maintainer,
+		License:    "Apache-2.0",
 		Description: summary + "\nzebu works with the clients, zoo.cfg and data directory of " +
 			"ZooKeeper.\nIt also serves the etcd v3 API.",
 	}
@@ -34,8 +41,10 @@ func (r *release) writePackage(format string, p platform, zebu *program) error {
 	}
 	script := func(name string) string { return filepath.Join(r.source, "dist/linux", name+".sh") }
 	info.Scripts = nfpm.Scripts{
-		PreInstall: script("preinstall"), PostInstall: script("postinstall"),
-		PreRemove: script("preremove"), PostRemove: script("postremove"),
+		PreInstall:  script("preinstall"),
+		PostInstall: script("postinstall"),
+		PreRemove:   script("preremove"),
+		PostRemove:  script("postremove"),
 	}
 	if format == "deb" {
 		info.Deb.Predepends = []string{"passwd"}
@@ -95,12 +104,15 @@ func (r *release) serviceContents() files.Contents {
 	return files.Contents{
 		{Destination: "/etc/zebu", Type: files.TypeDir, FileInfo: owned("zebu", 0o755)},
 		{
-			Destination: "/etc/zebu/zoo.cfg", Source: filepath.Join(dir, "zoo.cfg"),
-			Type: files.TypeConfigNoReplace, FileInfo: owned("zebu", 0o640),
+			Destination: "/etc/zebu/zoo.cfg",
+			Source:      filepath.Join(dir, "zoo.cfg"),
+			Type:        files.TypeConfigNoReplace,
+			FileInfo:    owned("zebu", 0o640),
 		},
 		{
 			Destination: "/usr/lib/systemd/system/zebu.service",
-			Source:      filepath.Join(dir, "zebu.service"), FileInfo: owned("root", 0o644),
+			Source:      filepath.Join(dir, "zebu.service"),
+			FileInfo:    owned("root", 0o644),
 		},
 	}
 }

@@ -66,7 +66,12 @@ func startNodes(t *testing.T, size int, lines []string) (nodes []*node) {
 		m.EtcdPort = peertest.FreePort(t)
 		m.Lines = append([]string{fmt.Sprint("admin.serverPort=", admin)}, lines...)
 		nodes = append(nodes, &node{
-			t: t, ensemble: e, member: m, client: m.Addr(), admin: loopback(admin), etcd: m.EtcdAddr(),
+			t:        t,
+			ensemble: e,
+			member:   m,
+			client:   m.Addr(),
+			admin:    loopback(admin),
+			etcd:     m.EtcdAddr(),
 		})
 	}
 	start(nodes...)
@@ -113,7 +118,10 @@ func (n *node) connect() *peertest.Client { return peertest.Connect(n.t, timeout
 
 func (n *node) connectEtcd(user, password string) *clientv3.Client {
 	c, err := clientv3.New(clientv3.Config{
-		Endpoints: []string{n.etcd}, Username: user, Password: password, Logger: zap.NewNop(),
+		Endpoints:   []string{n.etcd},
+		Username:    user,
+		Password:    password,
+		Logger:      zap.NewNop(),
 		DialTimeout: timeout,
 	})
 	must(n.t, err)

@@ -132,9 +132,18 @@ func (g *goClients) Do(line string) (string, error) {
 }
 
 var goErrors = map[error]int{
-	zk.ErrAPIError: -100, zk.ErrNoNode: -101, zk.ErrNoAuth: -102, zk.ErrBadVersion: -103,
-	zk.ErrNoChildrenForEphemerals: -108, zk.ErrNodeExists: -110, zk.ErrNotEmpty: -111, zk.ErrSessionExpired: -112,
-	zk.ErrInvalidACL: -114, zk.ErrAuthFailed: -115, zk.ErrSessionMoved: -118, zk.ErrBadArguments: -8,
+	zk.ErrAPIError:                -100,
+	zk.ErrNoNode:                  -101,
+	zk.ErrNoAuth:                  -102,
+	zk.ErrBadVersion:              -103,
+	zk.ErrNoChildrenForEphemerals: -108,
+	zk.ErrNodeExists:              -110,
+	zk.ErrNotEmpty:                -111,
+	zk.ErrSessionExpired:          -112,
+	zk.ErrInvalidACL:              -114,
+	zk.ErrAuthFailed:              -115,
+	zk.ErrSessionMoved:            -118,
+	zk.ErrBadArguments:            -8,
 }
 
 func goError(err error) string {

@@ -55,7 +55,8 @@ func (r *realm) javaProperties() []string {
 func (r *realm) startServer(t *testing.T, m peers.Factory, lines ...string) *peers.Server {
 	t.Helper()
 	return peertest.StartServer(t, m, peers.Config{
-		Dir: t.TempDir(), Properties: r.javaProperties(),
+		Dir:        t.TempDir(),
+		Properties: r.javaProperties(),
 		Extra: append(lines, "maxSessionTimeout=60000",
 			"authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider"),
 	})
@@ -85,7 +86,8 @@ func (r *realm) startC(t *testing.T) steps {
 	t.Helper()
 	if found, _ := filepath.Glob("/usr/lib/*/sasl2/libgssapiv2.so"); len(found) == 0 {
 		peertest.RequirePeer(t, &peers.Missing{
-			What: "Cyrus SASL with Kerberos", Why: "Debian package libsasl2-modules-gssapi-mit",
+			What: "Cyrus SASL with Kerberos",
+			Why:  "Debian package libsasl2-modules-gssapi-mit",
 		})
 	}
 	return r.startWithMIT(t, secureCCommand(t))
@@ -133,7 +135,9 @@ func TestKerberosClients(t *testing.T) {
 				"kerberos.removeHostFromPrincipal=true", "kerberos.removeRealmFromPrincipal=true"),
 		}
 		for name, start := range map[string]func(*testing.T) steps{
-			"java": r.startJava, "python": r.startKazoo, "c": r.startC,
+			"java":   r.startJava,
+			"python": r.startKazoo,
+			"c":      r.startC,
 		} {
 			t.Run(name, func(t *testing.T) {
 				d := start(t)

@@ -223,8 +223,14 @@ func rawSetWatches(x *rawRun) {
 		w := x.session()
 		x.setWatches(w, fmt.Sprintf("setWatches %d", i), proto.OpSetWatches, &proto.SetWatches{RelativeZxid: z, DataWatches: all, ExistWatches: all, ChildWatches: all})
 		w2 := x.session()
-		x.setWatches(w2, fmt.Sprintf("setWatches2 %d", i), proto.OpSetWatches2, &proto.SetWatches2{RelativeZxid: z, DataWatches: all[:3], ExistWatches: all[3:], ChildWatches: all,
-			PersistentWatches: all, PersistentRecursiveWatches: []string{"/sw"}})
+		x.setWatches(w2, fmt.Sprintf("setWatches2 %d", i), proto.OpSetWatches2, &proto.SetWatches2{
+			RelativeZxid:               z,
+			DataWatches:                all[:3],
+			ExistWatches:               all[3:],
+			ChildWatches:               all,
+			PersistentWatches:          all,
+			PersistentRecursiveWatches: []string{"/sw"},
+		})
 		// Trigger the watches to find out which ones are set.
 		driver := x.session()
 		x.exchange(driver, "fire data", proto.OpSetData, &proto.SetDataRequest{Path: "/sw/quiet", Version: -1})

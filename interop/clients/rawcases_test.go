@@ -32,20 +32,41 @@ func rawCases() []rawCase {
 		{name: "reconfig-sasl-whoami", run: rawReconfigAndSASL},
 		{name: "versions", run: rawVersions},
 		{name: "create-container-by-op-1", run: rawContainerByCreate},
-		{name: "nulls", run: rawNulls,
-			knownDifference: "a null path or id is read as an empty one; Apache runs into a null pointer and answers MARSHALLINGERROR"},
-		{name: "odd-strings", run: rawEdgeCaseStrings,
-			knownDifference: "zebu echoes a path's bytes, Apache decodes and encodes them anew; a blank is a prefix like any other"},
-		{name: "negative-vector", run: rawNegativeVector,
-			knownDifference: "a vector length below -1 is MARSHALLINGERROR; Apache takes it for null and reads on"},
-		{name: "multi-read-of-writes", run: rawMultiReadOfWrites,
-			knownDifference: "an error has no body; Apache appends an empty multi to this one"},
-		{name: "sasl-null", run: rawSASLNull,
-			knownDifference: "a null token is answered like an empty one; Apache runs into a null pointer and closes the connection"},
-		{name: "create-session-op", run: rawInternalOp(proto.OpCreateSession, i32(5000)),
-			knownDifference: "Apache lets a client create sessions it does not own; zebu treats -10 as unknown"},
-		{name: "delete-container-op", run: rawInternalOp(proto.OpDeleteContainer, str("/reap")),
-			knownDifference: "Apache lets any client delete without a permission check; zebu treats 20 as unknown"},
+		{
+			name:            "nulls",
+			run:             rawNulls,
+			knownDifference: "a null path or id is read as an empty one; Apache runs into a null pointer and answers MARSHALLINGERROR",
+		},
+		{
+			name:            "odd-strings",
+			run:             rawEdgeCaseStrings,
+			knownDifference: "zebu echoes a path's bytes, Apache decodes and encodes them anew; a blank is a prefix like any other",
+		},
+		{
+			name:            "negative-vector",
+			run:             rawNegativeVector,
+			knownDifference: "a vector length below -1 is MARSHALLINGERROR; Apache takes it for null and reads on",
+		},
+		{
+			name:            "multi-read-of-writes",
+			run:             rawMultiReadOfWrites,
+			knownDifference: "an error has no body; Apache appends an empty multi to this one",
+		},
+		{
+			name:            "sasl-null",
+			run:             rawSASLNull,
+			knownDifference: "a null token is answered like an empty one; Apache runs into a null pointer and closes the connection",
+		},
+		{
+			name:            "create-session-op",
+			run:             rawInternalOp(proto.OpCreateSession, i32(5000)),
+			knownDifference: "Apache lets a client create sessions it does not own; zebu treats -10 as unknown",
+		},
+		{
+			name:            "delete-container-op",
+			run:             rawInternalOp(proto.OpDeleteContainer, str("/reap")),
+			knownDifference: "Apache lets any client delete without a permission check; zebu treats 20 as unknown",
+		},
 	}
 	return cases
 }
@@ -215,8 +236,14 @@ func bodies(dir string) []struct {
 		{proto.OpSetWatches, &proto.SetWatches{RelativeZxid: 1 << 40, DataWatches: []string{dir}, ExistWatches: []string{}, ChildWatches: []string{}}},
 		{proto.OpGetEphemerals, &proto.PathRequest{Path: "/"}},
 		{proto.OpGetAllChildrenNumber, &proto.PathRequest{Path: dir}},
-		{proto.OpSetWatches2, &proto.SetWatches2{RelativeZxid: 1 << 40, DataWatches: []string{dir}, ExistWatches: []string{}, ChildWatches: []string{},
-			PersistentWatches: []string{}, PersistentRecursiveWatches: []string{}}},
+		{proto.OpSetWatches2, &proto.SetWatches2{
+			RelativeZxid:               1 << 40,
+			DataWatches:                []string{dir},
+			ExistWatches:               []string{},
+			ChildWatches:               []string{},
+			PersistentWatches:          []string{},
+			PersistentRecursiveWatches: []string{},
+		}},
 		{proto.OpAddWatch, &proto.AddWatchRequest{Path: dir, Mode: 0}},
 		{proto.OpReconfig, &proto.ReconfigRequest{CurConfigID: -1}},
 	}

@@ -55,13 +55,19 @@ func (k *driverKind) skipReason(words []string) string {
 // argKinds has the kinds of a verb's arguments after the session: p for a path, d for data, a for
 // an ACL, m for a create mode. Other letters stand for arguments that are passed on unchanged.
 var argKinds = map[string]string{
-	"create": "pdamx", "create2": "pdamx", "set": "pdx", "setacl": "pax",
+	"create":  "pdamx",
+	"create2": "pdamx",
+	"set":     "pdx",
+	"setacl":  "pax",
 }
 
 var modeNumbers = map[string]string{"p": "0", "e": "1", "ps": "2", "es": "3", "c": "4", "ttl": "5", "ttls": "6"}
 
 var aclNames = map[string]string{
-	"open": "31:world:anyone", "readonly": "1:world:anyone", "creator": "31:auth:", "none": "-",
+	"open":     "31:world:anyone",
+	"readonly": "1:world:anyone",
+	"creator":  "31:auth:",
+	"none":     "-",
 }
 
 // encodeArg converts an argument of a scenario to the driver protocol.

@@ -25,8 +25,10 @@ func TestTLSClients(t *testing.T) {
 	t.Parallel()
 	pinned := certstest.Expired(t, nil, "pinned")
 	expiredCA := certstest.Issue(t, nil, ca.Request{
-		Name: "Ended CA", Authority: true,
-		NotBefore: time.Now().AddDate(-1, 0, 0), NotAfter: time.Now().AddDate(0, 0, -1),
+		Name:      "Ended CA",
+		Authority: true,
+		NotBefore: time.Now().AddDate(-1, 0, 0),
+		NotAfter:  time.Now().AddDate(0, 0, -1),
 	})
 	onEach(t, level.Cases(bothServers(t), 1), func(t *testing.T, m peers.Factory) {
 		s := startTLSServer(t, m, []*ca.Pair{pinned, expiredCA})
@@ -170,10 +172,13 @@ func TestJavaKeyStores(t *testing.T) {
 			for _, line := range lines {
 				d.expect("property zookeeper."+strings.Replace(line, "=", " ", 1), "ok")
 			}
-			s := peertest.StartServer(t, m, peers.Config{Dir: t.TempDir(), Extra: append(lines,
-				"serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
-				"authProvider.x509=org.apache.zookeeper.server.auth.X509AuthenticationProvider",
-				"client.portUnification=true", "maxSessionTimeout=60000")})
+			s := peertest.StartServer(t, m, peers.Config{
+				Dir: t.TempDir(),
+				Extra: append(lines,
+					"serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
+					"authProvider.x509=org.apache.zookeeper.server.auth.X509AuthenticationProvider",
+					"client.portUnification=true", "maxSessionTimeout=60000"),
+			})
 			d.expect("property zookeeper.client.secure true", "ok")
 			d.connect("A", s.Addr)
 			d.expect("whoami A", "ids=ip:127.0.0.1,x509:CN=app")

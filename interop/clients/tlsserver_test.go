@@ -38,14 +38,17 @@ func startTLSServer(t *testing.T, m peers.Factory, trusted []*ca.Pair, lines ...
 	s := &tlsServer{secure: fmt.Sprint("127.0.0.1:", port), authority: certstest.Authority(t, "CA")}
 	cert := certstest.Server(t, s.authority, "localhost", "127.0.0.1")
 	s.files = certDir(t, cert, append([]*ca.Pair{s.authority}, trusted...)...)
-	s.Server = peertest.StartServer(t, m, peers.Config{Dir: t.TempDir(), Extra: append([]string{
-		fmt.Sprint("secureClientPort=", port), "secureClientPortAddress=127.0.0.1",
-		"serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
-		"ssl.keyStore.location=" + filepath.Join(s.files, combinedFile),
-		"ssl.trustStore.location=" + filepath.Join(s.files, ca.TrustFile), "ssl.trustStore.type=PEM",
-		"ssl.enabledProtocols=TLSv1.2,TLSv1.3", "X509AuthenticationProvider.superUser=CN=root",
-		"maxSessionTimeout=60000",
-	}, lines...)})
+	s.Server = peertest.StartServer(t, m, peers.Config{
+		Dir: t.TempDir(),
+		Extra: append([]string{
+			fmt.Sprint("secureClientPort=", port), "secureClientPortAddress=127.0.0.1",
+			"serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
+			"ssl.keyStore.location=" + filepath.Join(s.files, combinedFile),
+			"ssl.trustStore.location=" + filepath.Join(s.files, ca.TrustFile), "ssl.trustStore.type=PEM",
+			"ssl.enabledProtocols=TLSv1.2,TLSv1.3", "X509AuthenticationProvider.superUser=CN=root",
+			"maxSessionTimeout=60000",
+		}, lines...),
+	})
 	// ZooKeeper opens this port after the plain one, and may not answer while it starts.
 	probe := certstest.Member(t, s.authority, "127.0.0.1")
 	wait.Until(t, "answer on the secure port", func() bool {

@@ -84,10 +84,15 @@ func TestBackToZooKeeper(t *testing.T) {
 			port := peertest.FreePort(t)
 			properties := []string{peertest.SuperDigest, "zookeeper.extendedTypesEnabled=true", "zookeeper.snapCount=30",
 				"zookeeper.snapshot.compression.method=" + c.compression}
-			x := &roundTrip{t: t, live: map[string]*peertest.RawClient{}, config: peers.Config{
-				Dir: t.TempDir(), Properties: properties,
-				Extra: []string{"maxSessionTimeout=120000", "snapCount=30", fmt.Sprintf("etcd.clientPort=%d", port)},
-			}}
+			x := &roundTrip{
+				t:    t,
+				live: map[string]*peertest.RawClient{},
+				config: peers.Config{
+					Dir:        t.TempDir(),
+					Properties: properties,
+					Extra:      []string{"maxSessionTimeout=120000", "snapCount=30", fmt.Sprintf("etcd.clientPort=%d", port)},
+				},
+			}
 			x.start(peertest.Zebu(t))
 			putEtcd(t, port, "first", "1")
 			x.fill()
@@ -129,10 +134,15 @@ func TestBackToZooKeeper(t *testing.T) {
 // API, as long as no client has used that API.
 func TestUnusedEtcdNeedsNoConversion(t *testing.T) {
 	t.Parallel()
-	x := &roundTrip{t: t, live: map[string]*peertest.RawClient{}, config: peers.Config{
-		Dir: t.TempDir(), Properties: []string{peertest.SuperDigest, "zookeeper.extendedTypesEnabled=true", "zookeeper.snapCount=30"},
-		Extra: []string{"maxSessionTimeout=120000", "snapCount=30", fmt.Sprintf("etcd.clientPort=%d", peertest.FreePort(t))},
-	}}
+	x := &roundTrip{
+		t:    t,
+		live: map[string]*peertest.RawClient{},
+		config: peers.Config{
+			Dir:        t.TempDir(),
+			Properties: []string{peertest.SuperDigest, "zookeeper.extendedTypesEnabled=true", "zookeeper.snapCount=30"},
+			Extra:      []string{"maxSessionTimeout=120000", "snapCount=30", fmt.Sprintf("etcd.clientPort=%d", peertest.FreePort(t))},
+		},
+	}
 	x.start(peertest.Zebu(t))
 	x.fill()
 	if names := x.files("etcd/CURRENT"); len(names) != 1 {

@@ -54,12 +54,16 @@ func TestDataDirectory(t *testing.T) {
 		}
 		t.Run(fmt.Sprintf("%s-%s-%s", from.Name(), c.compression, c.end), func(t *testing.T) {
 			t.Parallel()
-			x := &roundTrip{t: t, live: map[string]*peertest.RawClient{}, config: peers.Config{
-				Dir:   t.TempDir(),
-				Extra: []string{"maxSessionTimeout=120000", "snapCount=30", "preAllocSize=64"},
-				Properties: []string{peertest.SuperDigest, "zookeeper.extendedTypesEnabled=true", "zookeeper.snapCount=30", "zookeeper.preAllocSize=64",
-					"zookeeper.snapshot.compression.method=" + c.compression},
-			}}
+			x := &roundTrip{
+				t:    t,
+				live: map[string]*peertest.RawClient{},
+				config: peers.Config{
+					Dir:   t.TempDir(),
+					Extra: []string{"maxSessionTimeout=120000", "snapCount=30", "preAllocSize=64"},
+					Properties: []string{peertest.SuperDigest, "zookeeper.extendedTypesEnabled=true", "zookeeper.snapCount=30", "zookeeper.preAllocSize=64",
+						"zookeeper.snapshot.compression.method=" + c.compression},
+				},
+			}
 			x.start(from)
 			x.populate()
 			for _, m := range []peers.Factory{factories[1], from, factories[1], factories[1], from} {

@@ -72,9 +72,13 @@ func startVoter(t *testing.T, config *quorum.Config, id proto.ServerID, zxid pro
 	v := &voter{t: t, id: id, config: config, decisions: make(chan election.Decision, 10), ups: make(chan proto.ServerID, 100), done: make(chan struct{})}
 	addr := config.Member(id).Addrs[0]
 	o := transport.MeshOptions{
-		Net: transport.Net{WrapAccepted: v.record(true), WrapDialed: v.record(false), Log: zaptest.NewLogger(t)},
-		ID:  id, Addrs: []proto.HostPort{{Host: addr.Host, Port: addr.Election}}, BindTries: 1,
-		HandshakeTimeout: 10 * time.Second, ConnectTimeout: 5 * time.Second, Peers: transport.ElectionPeers(config),
+		Net:              transport.Net{WrapAccepted: v.record(true), WrapDialed: v.record(false), Log: zaptest.NewLogger(t)},
+		ID:               id,
+		Addrs:            []proto.HostPort{{Host: addr.Host, Port: addr.Election}},
+		BindTries:        1,
+		HandshakeTimeout: 10 * time.Second,
+		ConnectTimeout:   5 * time.Second,
+		Peers:            transport.ElectionPeers(config),
 	}
 	for _, f := range edit {
 		f(&o)

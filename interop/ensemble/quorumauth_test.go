@@ -34,15 +34,20 @@ func TestQuorumAuth(t *testing.T) {
 	t.Parallel()
 	apache := peertest.Apache39(t)
 	auth := &transport.Auth{
-		DialerRequired: true, User: "member", Password: "sesame",
-		AccepterRequired: true, Users: map[string]string{"member": "sesame"},
+		DialerRequired:   true,
+		User:             "member",
+		Password:         "sesame",
+		AccepterRequired: true,
+		Users:            map[string]string{"member": "sesame"},
 	}
 	config := loopbackConfig(t, "participant", "participant", "participant")
 	leader := config.Member(3).Addrs[0]
 	events := make(chan transport.LinkEvent)
 	l, err := transport.Listen(t.Context(), transport.ListenOptions{
-		Net: transport.Net{Auth: auth, Log: zaptest.NewLogger(t)}, Addrs: []proto.HostPort{{Host: leader.Host, Port: leader.Quorum}},
-		HandshakeTimeout: 20 * time.Second, Link: transport.LinkOptions{Events: events},
+		Net:              transport.Net{Auth: auth, Log: zaptest.NewLogger(t)},
+		Addrs:            []proto.HostPort{{Host: leader.Host, Port: leader.Quorum}},
+		HandshakeTimeout: 20 * time.Second,
+		Link:             transport.LinkOptions{Events: events},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -275,8 +275,11 @@ func isZebu(m *peertest.Member) bool { return m.Factory.Name() == "zebu" }
 // start.
 func requireSyncMode(e *peertest.Ensemble, learner int, by string) {
 	e.T.Helper()
-	l := map[string]string{"DIFF": "Getting a diff from the leader", "TRUNC": "Truncating log to get in sync with the leader",
-		"SNAP": "Getting a snapshot from leader"}[by]
+	l := map[string]string{
+		"DIFF":  "Getting a diff from the leader",
+		"TRUNC": "Truncating log to get in sync with the leader",
+		"SNAP":  "Getting a snapshot from leader",
+	}[by]
 	if isZebu(e.Member(learner)) {
 		l = `"by": "` + by + `"`
 	}

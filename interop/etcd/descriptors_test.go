@@ -53,9 +53,12 @@ func TestIdleConnections(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := peertest.StartServer(t, &limitedFactory{peertest.Zebu(t), 160}, peers.Config{Dir: t.TempDir(), Extra: []string{
-		fmt.Sprintf("etcd.clientPort=%d", port), "snapCount=10",
-	}})
+	s := peertest.StartServer(t, &limitedFactory{peertest.Zebu(t), 160}, peers.Config{
+		Dir: t.TempDir(),
+		Extra: []string{
+			fmt.Sprintf("etcd.clientPort=%d", port), "snapCount=10",
+		},
+	})
 	etcdAddr := fmt.Sprintf("127.0.0.1:%d", port)
 	zk := peertest.Connect(t, 10*time.Second, s.Addr)
 	etcd, err := clientv3.New(clientv3.Config{Endpoints: []string{etcdAddr}})

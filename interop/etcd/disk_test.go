@@ -36,9 +36,12 @@ func startOnSmallDisk(t *testing.T) *diskServer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.server = peertest.StartServer(t, d.disk.Factory(peertest.Zebu(t)), peers.Config{Dir: t.TempDir(), Extra: []string{
-		"dataDir=" + d.disk.Dir, "preAllocSize=1024", fmt.Sprintf("etcd.clientPort=%d", port),
-	}})
+	d.server = peertest.StartServer(t, d.disk.Factory(peertest.Zebu(t)), peers.Config{
+		Dir: t.TempDir(),
+		Extra: []string{
+			"dataDir=" + d.disk.Dir, "preAllocSize=1024", fmt.Sprintf("etcd.clientPort=%d", port),
+		},
+	})
 	d.etcd, err = clientv3.New(clientv3.Config{Endpoints: []string{fmt.Sprintf("127.0.0.1:%d", port)}})
 	if err != nil {
 		t.Fatal(err)

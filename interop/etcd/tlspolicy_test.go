@@ -20,7 +20,9 @@ func revocationList(t *testing.T, authority, revoked *ca.Pair) []byte {
 	issuer := *authority.Cert
 	issuer.KeyUsage |= x509.KeyUsageCRLSign
 	der, err := x509.CreateRevocationList(rand.Reader, &x509.RevocationList{
-		Number: big.NewInt(1), ThisUpdate: issuer.NotBefore, NextUpdate: issuer.NotAfter,
+		Number:     big.NewInt(1),
+		ThisUpdate: issuer.NotBefore,
+		NextUpdate: issuer.NotAfter,
 		RevokedCertificateEntries: []x509.RevocationListEntry{
 			{SerialNumber: revoked.Cert.SerialNumber, RevocationTime: issuer.NotBefore},
 		},

@@ -184,7 +184,9 @@ func txnRequest(q *pb.TxnRequest) (*model.EtcdRequest, error) {
 	// The model compares these requests with those of the clients, which use empty slices instead
 	// of nil.
 	txn := &model.TxnRequest{
-		Conditions: []model.EtcdCondition{}, OperationsOnSuccess: []model.EtcdOperation{}, OperationsOnFailure: []model.EtcdOperation{},
+		Conditions:          []model.EtcdCondition{},
+		OperationsOnSuccess: []model.EtcdOperation{},
+		OperationsOnFailure: []model.EtcdOperation{},
 	}
 	for _, c := range q.Compare {
 		if c.Result != pb.Compare_EQUAL {
@@ -216,9 +218,15 @@ func operations(list []model.EtcdOperation, ops []*pb.RequestOp) ([]model.EtcdOp
 		switch o := op.Request.(type) {
 		case *pb.RequestOp_RequestRange:
 			r := o.RequestRange
-			list = append(list, model.EtcdOperation{Type: model.RangeOperation, Range: model.RangeOptions{
-				Start: string(r.Key), End: string(r.RangeEnd), Limit: r.Limit, KeysOnly: r.KeysOnly,
-			}})
+			list = append(list, model.EtcdOperation{
+				Type: model.RangeOperation,
+				Range: model.RangeOptions{
+					Start:    string(r.Key),
+					End:      string(r.RangeEnd),
+					Limit:    r.Limit,
+					KeysOnly: r.KeysOnly,
+				},
+			})
 		case *pb.RequestOp_RequestPut:
 			list = append(list, putOperation(o.RequestPut))
 		case *pb.RequestOp_RequestDeleteRange:

@@ -187,14 +187,20 @@ func changed(request model.EtcdRequest, response model.MaybeEtcdResponse) bool {
 // contradictions.
 func TestOutcomes(t *testing.T) {
 	put := func(key, value string) model.EtcdRequest {
-		return model.EtcdRequest{Type: model.Txn, Txn: &model.TxnRequest{OperationsOnSuccess: []model.EtcdOperation{
-			{Type: model.PutOperation, Put: model.PutOptions{Key: key, Value: model.ToValueOrHash(value)}},
-		}}}
+		return model.EtcdRequest{
+			Type: model.Txn,
+			Txn: &model.TxnRequest{OperationsOnSuccess: []model.EtcdOperation{
+				{Type: model.PutOperation, Put: model.PutOptions{Key: key, Value: model.ToValueOrHash(value)}},
+			}},
+		}
 	}
 	del := func(key string) model.EtcdRequest {
-		return model.EtcdRequest{Type: model.Txn, Txn: &model.TxnRequest{OperationsOnSuccess: []model.EtcdOperation{
-			{Type: model.DeleteOperation, Delete: model.DeleteOptions{Key: key}},
-		}}}
+		return model.EtcdRequest{
+			Type: model.Txn,
+			Txn: &model.TxnRequest{OperationsOnSuccess: []model.EtcdOperation{
+				{Type: model.DeleteOperation, Delete: model.DeleteOptions{Key: key}},
+			}},
+		}
 	}
 	compact := model.EtcdRequest{Type: model.Compact, Compact: &model.CompactRequest{Revision: 2}}
 	read := model.EtcdRequest{Type: model.Range, Range: &model.RangeRequest{RangeOptions: model.RangeOptions{Start: "a"}}}
@@ -213,23 +219,54 @@ func TestOutcomes(t *testing.T) {
 		want    string // call, return and revision of the executed requests without an answer
 		problem string
 	}{
-		{name: "executed, and seen by a later request", want: "[[1 9 2]]",
-			ops: []porcupine.Operation{op(put("a", "1"), none, 1, 3), op(put("a", "2"), at(3, 0), 4, 9)}, log: []model.EtcdRequest{put("a", "1"), put("a", "2")}},
-		{name: "lost", want: "[]",
-			ops: []porcupine.Operation{op(put("a", "1"), none, 1, 3), op(put("a", "2"), at(2, 0), 4, 9)}, log: []model.EtcdRequest{put("a", "2")}},
-		{name: "one of two deletes, the other without effect", want: "[[5 8 3]]",
-			ops: []porcupine.Operation{op(put("a", "1"), at(2, 0), 1, 2), op(del("a"), none, 6, 7), op(del("a"), none, 5, 7), op(read, at(3, 0), 7, 8)},
-			log: []model.EtcdRequest{put("a", "1"), del("a"), del("a")}},
-		{name: "a compaction, seen by no client", want: "[[3 9223372036854775807 -1]]",
-			ops: []porcupine.Operation{op(put("a", "1"), at(2, 0), 1, 2), op(compact, none, 3, 4)}, log: []model.EtcdRequest{put("a", "1"), compact}},
-		{name: "an answer without a log entry", problem: "not in the logs",
-			ops: []porcupine.Operation{op(put("a", "1"), at(2, 0), 1, 3), op(put("a", "2"), at(3, 0), 4, 9)}, log: []model.EtcdRequest{put("a", "1")}},
-		{name: "an answer with another revision", problem: "not in the logs",
-			ops: []porcupine.Operation{op(put("a", "1"), at(3, 0), 1, 3)}, log: []model.EtcdRequest{put("a", "1")}},
-		{name: "done twice", problem: "no client has requested",
-			ops: []porcupine.Operation{op(put("a", "1"), none, 1, 3)}, log: []model.EtcdRequest{put("a", "1"), put("a", "1")}},
-		{name: "seen before it was requested", problem: "before it was requested",
-			ops: []porcupine.Operation{op(read, at(2, 0), 1, 2), op(put("a", "1"), none, 3, 4)}, log: []model.EtcdRequest{put("a", "1")}},
+		{
+			name: "executed, and seen by a later request",
+			want: "[[1 9 2]]",
+			ops:  []porcupine.Operation{op(put("a", "1"), none, 1, 3), op(put("a", "2"), at(3, 0), 4, 9)},
+			log:  []model.EtcdRequest{put("a", "1"), put("a", "2")},
+		},
+		{
+			name: "lost",
+			want: "[]",
+			ops:  []porcupine.Operation{op(put("a", "1"), none, 1, 3), op(put("a", "2"), at(2, 0), 4, 9)},
+			log:  []model.EtcdRequest{put("a", "2")},
+		},
+		{
+			name: "one of two deletes, the other without effect",
+			want: "[[5 8 3]]",
+			ops:  []porcupine.Operation{op(put("a", "1"), at(2, 0), 1, 2), op(del("a"), none, 6, 7), op(del("a"), none, 5, 7), op(read, at(3, 0), 7, 8)},
+			log:  []model.EtcdRequest{put("a", "1"), del("a"), del("a")},
+		},
+		{
+			name: "a compaction, seen by no client",
+			want: "[[3 9223372036854775807 -1]]",
+			ops:  []porcupine.Operation{op(put("a", "1"), at(2, 0), 1, 2), op(compact, none, 3, 4)},
+			log:  []model.EtcdRequest{put("a", "1"), compact},
+		},
+		{
+			name:    "an answer without a log entry",
+			problem: "not in the logs",
+			ops:     []porcupine.Operation{op(put("a", "1"), at(2, 0), 1, 3), op(put("a", "2"), at(3, 0), 4, 9)},
+			log:     []model.EtcdRequest{put("a", "1")},
+		},
+		{
+			name:    "an answer with another revision",
+			problem: "not in the logs",
+			ops:     []porcupine.Operation{op(put("a", "1"), at(3, 0), 1, 3)},
+			log:     []model.EtcdRequest{put("a", "1")},
+		},
+		{
+			name:    "done twice",
+			problem: "no client has requested",
+			ops:     []porcupine.Operation{op(put("a", "1"), none, 1, 3)},
+			log:     []model.EtcdRequest{put("a", "1"), put("a", "1")},
+		},
+		{
+			name:    "seen before it was requested",
+			problem: "before it was requested",
+			ops:     []porcupine.Operation{op(read, at(2, 0), 1, 2), op(put("a", "1"), none, 3, 4)},
+			log:     []model.EtcdRequest{put("a", "1")},
+		},
 	} {
 		reports, _, err := outcomes([]report.ClientReport{{KeyValue: c.ops}}, c.log)
 		if c.problem != "" {

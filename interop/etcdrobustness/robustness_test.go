@@ -124,7 +124,10 @@ func runWithFaults(t *testing.T, z *peers.Zebu, l load, picked []fault, observer
 	last, watched := make(chan int64, 1), make(chan error, 1)
 	go func() {
 		watched <- client.CollectClusterWatchEvents(ctx, client.CollectClusterWatchEventsParam{
-			Lg: zap.NewNop(), Endpoints: e.endpoints(), MaxRevisionChan: last, ClientSet: watches,
+			Lg:              zap.NewNop(),
+			Endpoints:       e.endpoints(),
+			MaxRevisionChan: last,
+			ClientSet:       watches,
 		})
 	}()
 	finish := startTraffic(ctx, e, l, requests)
@@ -159,18 +162,28 @@ func startTraffic(ctx context.Context, e *ensemble, l load, set *client.ClientSe
 	limiter := rate.NewLimiter(rate.Limit(l.profile.KeyValue.MaximalQPS), l.profile.KeyValue.BurstableQPS)
 	keys, storage := traffic.NewKeyStore(10, "key"), traffic.NewKubernetesStorage()
 	err := traffic.SimulateKeyValueTraffic(ctx, &wg, l.profile.KeyValue, e.endpoints(), set, l.traffic, traffic.RunTrafficLoopParam{
-		QPSLimiter: limiter, IDs: set.IdentityProvider(), LeaseIDStorage: identity.NewLeaseIDStorage(),
+		QPSLimiter:                         limiter,
+		IDs:                                set.IdentityProvider(),
+		LeaseIDStorage:                     identity.NewLeaseIDStorage(),
 		NonUniqueRequestConcurrencyLimiter: traffic.NewConcurrencyLimiter(l.profile.KeyValue.MaxNonUniqueRequestConcurrency),
-		KeyStore:                           keys, Storage: storage, Finish: done,
+		KeyStore:                           keys,
+		Storage:                            storage,
+		Finish:                             done,
 	})
 	if err == nil && l.profile.Watch != nil {
 		err = traffic.SimulateWatchTraffic(ctx, &wg, l.profile.Watch, e.endpoints(), set, l.traffic, traffic.RunWatchLoopParam{
-			Config: *l.profile.Watch, QPSLimiter: limiter, KeyStore: keys, Storage: storage, Finish: done, Logger: zap.NewNop(),
+			Config:     *l.profile.Watch,
+			QPSLimiter: limiter,
+			KeyStore:   keys,
+			Storage:    storage,
+			Finish:     done,
+			Logger:     zap.NewNop(),
 		})
 	}
 	if err == nil && l.profile.Compaction != nil {
 		err = traffic.SimulateCompactionTraffic(ctx, &wg, l.profile.Compaction, e.endpoints(), set, l.traffic, traffic.RunCompactLoopParam{
-			Period: l.profile.Compaction.Period, Finish: done,
+			Period: l.profile.Compaction.Period,
+			Finish: done,
 		})
 	}
 	if err != nil {

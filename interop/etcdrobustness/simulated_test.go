@@ -189,7 +189,8 @@ func (h *history) reports() ([]report.ClientReport, error) {
 	beginning := porcupine.Operation{
 		Input:  model.EtcdRequest{Type: model.Range, Range: &model.RangeRequest{RangeOptions: model.RangeOptions{Start: "k0"}}},
 		Output: model.MaybeEtcdResponse{EtcdResponse: model.EtcdResponse{Range: &model.RangeResponse{KVs: []model.KeyValue{}}, Revision: 1}},
-		Call:   1, Return: 2,
+		Call:   1,
+		Return: 2,
 	}
 	reports := []report.ClientReport{{KeyValue: []porcupine.Operation{beginning}}}
 	byClient := map[int]int{}
@@ -228,7 +229,11 @@ func (h *history) reports() ([]report.ClientReport, error) {
 	for i := range h.Watches {
 		w := &h.Watches[i]
 		op := model.WatchOperation{Request: model.WatchRequest{
-			Key: w.Key, Revision: w.Revision, WithPrefix: w.End != "", WithProgressNotify: true, WithPrevKV: w.PrevKV,
+			Key:                w.Key,
+			Revision:           w.Revision,
+			WithPrefix:         w.End != "",
+			WithProgressNotify: true,
+			WithPrevKV:         w.PrevKV,
 		}}
 		for _, b := range w.Responses {
 			var resp pb.WatchResponse
@@ -253,9 +258,13 @@ func (h *history) operation(i int) (*model.EtcdRequest, model.MaybeEtcdResponse,
 		if err := goproto.Unmarshal(o.Range, &q); err != nil {
 			return nil, none, err
 		}
-		in := &model.EtcdRequest{Type: model.Range, Range: &model.RangeRequest{
-			RangeOptions: model.RangeOptions{Start: string(q.Key), End: string(q.RangeEnd), Limit: q.Limit}, Revision: q.Revision,
-		}}
+		in := &model.EtcdRequest{
+			Type: model.Range,
+			Range: &model.RangeRequest{
+				RangeOptions: model.RangeOptions{Start: string(q.Key), End: string(q.RangeEnd), Limit: q.Limit},
+				Revision:     q.Revision,
+			},
+		}
 		if o.Return == 0 {
 			return in, model.MaybeEtcdResponse{Error: "unknown"}, nil
 		}
@@ -331,7 +340,8 @@ func watchResponse(resp *pb.WatchResponse) model.WatchResponse {
 	w := model.WatchResponse{Revision: resp.Header.Revision, IsProgressNotify: len(resp.Events) == 0}
 	for _, e := range resp.Events {
 		event := model.WatchEvent{PersistedEvent: model.PersistedEvent{
-			Event: model.Event{Type: model.PutOperation, Key: string(e.Kv.Key)}, Revision: e.Kv.ModRevision,
+			Event:    model.Event{Type: model.PutOperation, Key: string(e.Kv.Key)},
+			Revision: e.Kv.ModRevision,
 		}}
 		if e.Type == mvccpb.Event_DELETE {
 			event.Type = model.DeleteOperation

@@ -102,7 +102,12 @@ func startFaultLoad(t *testing.T, addrs []string) *faultLoad {
 			t.Fatal(err)
 		}
 		c := &faultClient{
-			load: l, id: i, conn: conn, rand: rand.New(rand.NewPCG(seed, uint64(i))), lost: map[int64]bool{}, bad: map[string]bool{},
+			load: l,
+			id:   i,
+			conn: conn,
+			rand: rand.New(rand.NewPCG(seed, uint64(i))),
+			lost: map[int64]bool{},
+			bad:  map[string]bool{},
 		}
 		l.clients = append(l.clients, c)
 		go func() {
@@ -206,7 +211,13 @@ func (c *faultClient) checkError(err error) bool {
 func (c *faultClient) write(key int) {
 	c.seq++
 	op := faultOp{
-		client: c.id, session: c.conn.SessionID(), key: key, write: true, value: fmt.Sprintf("%d-%d", c.id, c.seq), call: c.load.now(), ret: never,
+		client:  c.id,
+		session: c.conn.SessionID(),
+		key:     key,
+		write:   true,
+		value:   fmt.Sprintf("%d-%d", c.id, c.seq),
+		call:    c.load.now(),
+		ret:     never,
 	}
 	stat, err := c.conn.Set(registerPath(key), []byte(op.value), -1)
 	if err == nil {

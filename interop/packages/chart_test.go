@@ -32,7 +32,9 @@ func TestChartIsValid(t *testing.T) {
 func TestChartRejectsInvalidValues(t *testing.T) {
 	require(t, "helm")
 	for values, want := range map[string]string{
-		"replicas=0": "replicas", "replicas=10": "replicas", "tls.enabled=true": "enabled",
+		"replicas=0":          "replicas",
+		"replicas=10":         "replicas",
+		"tls.enabled=true":    "enabled",
 		"config.clientPort=1": "the chart sets clientPort itself",
 	} {
 		out, err := exec.Command("helm", "template", built(t, "*.tgz"), "--set", values).CombinedOutput()

@@ -76,8 +76,13 @@ type container struct {
 func (e *engine) newContainer(host string, env ...string) *container {
 	e.t.Helper()
 	c := &container{
-		e: e, host: host, root: e.t.TempDir() + "/root", network: e.newNetwork(), env: env,
-		user: fmt.Sprint(e.process.User.UID, ":", e.process.User.GID), volumes: map[string]string{},
+		e:       e,
+		host:    host,
+		root:    e.t.TempDir() + "/root",
+		network: e.newNetwork(),
+		env:     env,
+		user:    fmt.Sprint(e.process.User.UID, ":", e.process.User.GID),
+		volumes: map[string]string{},
 	}
 	run(e.t, "cp", "-al", e.root, c.root)
 	n := slices.Index(e.hosts, host) + 1
@@ -108,7 +113,8 @@ func (c *container) command(args ...string) *exec.Cmd {
 	enter := []string{"-n", "-t", c.network, "sh", "-ec", script, "sh"}
 	cmd := exec.Command("nsenter", slices.Concat(enter, c.e.process.Env, c.env, args)...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWUTS, Unshareflags: syscall.CLONE_NEWNS,
+		Cloneflags:   syscall.CLONE_NEWPID | syscall.CLONE_NEWUTS,
+		Unshareflags: syscall.CLONE_NEWNS,
 	}
 	return cmd
 }

@@ -66,8 +66,9 @@ func newCluster(t *testing.T, values string, replicas int) *cluster {
 	e, ca := newEngine(t, hosts...), certstest.Authority(t, "ca")
 	k := &cluster{t: t, values: values, job: e.newContainer("job"), servers: map[int]*process{}}
 	k.volumes = map[string]string{
-		"chart": t.TempDir(), "super": t.TempDir(),
-		"tls": certstest.Dir(t, certstest.Member(t, ca, "zebu", "*."+podDomain), ca),
+		"chart": t.TempDir(),
+		"super": t.TempDir(),
+		"tls":   certstest.Dir(t, certstest.Member(t, ca, "zebu", "*."+podDomain), ca),
 	}
 	for _, host := range hosts[1:] {
 		k.pods = append(k.pods, e.newContainer(host))

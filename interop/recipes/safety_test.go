@@ -52,8 +52,15 @@ func newResource(t *testing.T) *resource {
 		t.Fatal(err)
 	}
 	r := &resource{
-		t: t, ln: ln, entriesByPID: map[int]int{}, suspended: map[int]bool{}, fenced: map[int]int{}, deliveries: map[string]int{}, acked: map[string]bool{}, ackedNodes: map[string]bool{},
-		changed: make(chan struct{}),
+		t:            t,
+		ln:           ln,
+		entriesByPID: map[int]int{},
+		suspended:    map[int]bool{},
+		fenced:       map[int]int{},
+		deliveries:   map[string]int{},
+		acked:        map[string]bool{},
+		ackedNodes:   map[string]bool{},
+		changed:      make(chan struct{}),
 	}
 	t.Cleanup(func() { ln.Close() })
 	go func() {

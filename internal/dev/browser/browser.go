@@ -79,7 +79,8 @@ func find() (string, error) {
 		}
 	}
 	return "", &peers.Missing{
-		What: "Chromium", Why: "no chromium on PATH (Debian package chromium)",
+		What: "Chromium",
+		Why:  "no chromium on PATH (Debian package chromium)",
 	}
 }
 
@@ -107,8 +108,12 @@ func start(ctx context.Context, program, profile string) (*Browser, error) {
 		return nil, errors.Join(err, ourIn.Close(), ourOut.Close())
 	}
 	b := &Browser{
-		cmd: cmd, profile: profile, out: ourOut, done: make(chan struct{}),
-		waiting: map[int]chan reply{}, pages: map[string]*Page{},
+		cmd:     cmd,
+		profile: profile,
+		out:     ourOut,
+		done:    make(chan struct{}),
+		waiting: map[int]chan reply{},
+		pages:   map[string]*Page{},
 	}
 	go b.read(ourIn)
 	return b, nil

@@ -172,7 +172,9 @@ func (p *Page) Eval(expression string, result any) error {
 		}
 	}
 	err := p.call("Runtime.evaluate", map[string]any{
-		"expression": expression, "awaitPromise": true, "returnByValue": true,
+		"expression":    expression,
+		"awaitPromise":  true,
+		"returnByValue": true,
 	}, &answer)
 	if err != nil {
 		return err
@@ -211,7 +213,10 @@ func (p *Page) AwaitFrame() error {
 // Resize sets the size of the viewport in CSS pixels.
 func (p *Page) Resize(width, height int) error {
 	return p.call("Emulation.setDeviceMetricsOverride", map[string]any{
-		"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false,
+		"width":             width,
+		"height":            height,
+		"deviceScaleFactor": 1,
+		"mobile":            false,
 	}, nil)
 }
 
@@ -240,7 +245,9 @@ func (p *Page) Key(key string) error {
 		return err
 	}
 	return p.call("Input.dispatchKeyEvent", map[string]any{
-		"type": "keyUp", "key": key, "code": key,
+		"type": "keyUp",
+		"key":  key,
+		"code": key,
 	}, nil)
 }
 

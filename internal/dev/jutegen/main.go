@@ -55,9 +55,16 @@ func generate(in string) ([]byte, error) {
 
 // load parses the schema file. It reads the other files of the package for their integer types.
 func load(in string) (*schema, error) {
-	s := &schema{structs: map[string]*ast.StructType{}, numbers: map[string]string{
-		"int32": "int32", "int64": "int64", "uint64": "int64", "bool": "bool", "byte": "byte",
-	}}
+	s := &schema{
+		structs: map[string]*ast.StructType{},
+		numbers: map[string]string{
+			"int32":  "int32",
+			"int64":  "int64",
+			"uint64": "int64",
+			"bool":   "bool",
+			"byte":   "byte",
+		},
+	}
 	files, err := filepath.Glob(filepath.Join(filepath.Dir(in), "*.go"))
 	if err != nil {
 		return nil, err

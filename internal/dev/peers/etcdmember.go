@@ -109,8 +109,10 @@ func NewEtcdCluster(dir, scheme string, n int) ([]*EtcdMember, error) {
 		}
 		name, host := fmt.Sprint("m", i+1), scheme+"://127.0.0.1:"
 		members = append(members, &EtcdMember{
-			Name: name, DataDir: filepath.Join(dir, name),
-			ClientURL: fmt.Sprint(host, port), PeerURL: fmt.Sprint(host, port+1),
+			Name:      name,
+			DataDir:   filepath.Join(dir, name),
+			ClientURL: fmt.Sprint(host, port),
+			PeerURL:   fmt.Sprint(host, port+1),
 		})
 	}
 	for _, m := range members {

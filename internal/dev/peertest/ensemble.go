@@ -134,7 +134,10 @@ func NewEnsemble(t *testing.T, kinds ...string) *Ensemble {
 		"tickTime=200", "initLimit=50", "syncLimit=25", "minSessionTimeout=400", "maxSessionTimeout=60000")
 	e.Properties = slices.Clone(Properties)
 	e.Digests = &digestChecker{
-		seen: map[proto.Zxid]map[string]string{}, mismatch: map[string]string{}, reported: map[string]bool{}, atStart: map[string]string{},
+		seen:      map[proto.Zxid]map[string]string{},
+		mismatch:  map[string]string{},
+		reported:  map[string]bool{},
+		atStart:   map[string]string{},
 		replayEnd: map[string]proto.Zxid{},
 	}
 	for _, kind := range kinds {
@@ -166,9 +169,15 @@ func (e *Ensemble) AddServer(f peers.Factory) *Member {
 	id := len(e.Members) + 1
 	name := strconv.Itoa(id)
 	m := &Member{
-		ID: id, Factory: f, Dir: filepath.Join(e.dir, name),
-		Host: "127.0.0.1", ClientHost: "127.0.0.1", Proxies: map[int]ProxyPorts{},
-		QuorumPort: FreePort(e.T), ElectionPort: FreePort(e.T), ClientPort: FreePort(e.T),
+		ID:           id,
+		Factory:      f,
+		Dir:          filepath.Join(e.dir, name),
+		Host:         "127.0.0.1",
+		ClientHost:   "127.0.0.1",
+		Proxies:      map[int]ProxyPorts{},
+		QuorumPort:   FreePort(e.T),
+		ElectionPort: FreePort(e.T),
+		ClientPort:   FreePort(e.T),
 	}
 	e.Members = append(e.Members, m)
 	if e.Digests != nil {
@@ -234,7 +243,9 @@ func (e *Ensemble) Launch(ids ...int) {
 	for _, id := range ids {
 		m := e.Member(id)
 		c := peers.Config{
-			Dir: m.Dir, Host: m.ClientHost, Port: m.ClientPort,
+			Dir:        m.Dir,
+			Host:       m.ClientHost,
+			Port:       m.ClientPort,
 			Properties: slices.Concat(e.Properties, m.Properties),
 			Extra:      slices.Concat(e.Lines, m.Lines, e.serverLines(m)),
 		}

@@ -22,40 +22,49 @@ func firstOther(_ *Member, others []*Member) []*Member { return others[:1] }
 // Partitions are the partitions that tests create in an ensemble of three.
 var Partitions = []partition{
 	{
-		Name: "the leader alone", LeaderLosesQuorum: true, Minority: onlyLeader,
+		Name:              "the leader alone",
+		LeaderLosesQuorum: true,
+		Minority:          onlyLeader,
 		Cut: func(n *NamespaceNetwork, leader *Member, others []*Member) {
 			for _, o := range others {
 				cutBothWays(n, leader, o)
 			}
 		},
 	}, {
-		Name: "the leader sends nothing", LeaderLosesQuorum: true, Minority: onlyLeader,
+		Name:              "the leader sends nothing",
+		LeaderLosesQuorum: true,
+		Minority:          onlyLeader,
 		Cut: func(n *NamespaceNetwork, leader *Member, others []*Member) {
 			for _, o := range others {
 				n.Cut(leader.ID, o.ID)
 			}
 		},
 	}, {
-		Name: "the leader receives nothing", LeaderLosesQuorum: true, Minority: onlyLeader,
+		Name:              "the leader receives nothing",
+		LeaderLosesQuorum: true,
+		Minority:          onlyLeader,
 		Cut: func(n *NamespaceNetwork, leader *Member, others []*Member) {
 			for _, o := range others {
 				n.Cut(o.ID, leader.ID)
 			}
 		},
 	}, {
-		Name: "a follower alone", Minority: firstOther,
+		Name:     "a follower alone",
+		Minority: firstOther,
 		Cut: func(n *NamespaceNetwork, leader *Member, others []*Member) {
 			for _, o := range append(others[1:len(others):len(others)], leader) {
 				cutBothWays(n, others[0], o)
 			}
 		},
 	}, {
-		Name: "only the link between a follower and the leader is cut", Minority: firstOther,
+		Name:     "only the link between a follower and the leader is cut",
+		Minority: firstOther,
 		Cut: func(n *NamespaceNetwork, leader *Member, others []*Member) {
 			cutBothWays(n, leader, others[0])
 		},
 	}, {
-		Name: "a follower receives nothing", Minority: firstOther,
+		Name:     "a follower receives nothing",
+		Minority: firstOther,
 		Cut: func(n *NamespaceNetwork, leader *Member, others []*Member) {
 			for _, o := range append(others[1:len(others):len(others)], leader) {
 				n.Cut(o.ID, others[0].ID)

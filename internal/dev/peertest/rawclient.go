@@ -81,7 +81,11 @@ var errRefused = errors.New("session refused")
 // ResumeRaw opens a new connection for the session of old.
 func ResumeRaw(addr string, old *RawClient) (*RawClient, error) {
 	w, err := connectRawAs(addr, &proto.ConnectRequest{
-		LastZxidSeen: old.LastZxid, Timeout: old.ConnectResponse.Timeout, SessionID: old.ConnectResponse.SessionID, Passwd: old.ConnectResponse.Passwd, HasReadOnly: true,
+		LastZxidSeen: old.LastZxid,
+		Timeout:      old.ConnectResponse.Timeout,
+		SessionID:    old.ConnectResponse.SessionID,
+		Passwd:       old.ConnectResponse.Passwd,
+		HasReadOnly:  true,
 	})
 	if err == nil && w.ConnectResponse.Timeout == 0 {
 		w.Close()
