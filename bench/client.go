@@ -72,7 +72,8 @@ func (c *conn) handshake() error {
 	}
 	d := proto.NewDecoder(body)
 	var resp proto.ConnectResponse
-	if resp.Decode(&d); d.Err() != nil {
+	resp.Decode(&d)
+	if d.Err() != nil {
 		return d.Err()
 	}
 	if resp.Timeout <= 0 {

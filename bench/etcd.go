@@ -269,7 +269,8 @@ func (b *etcdBench) measureLoads(ctx context.Context, members int) error {
 	}
 	for round := range b.size.rounds {
 		for i := range etcdLoads {
-			if !b.wants(etcdLoads[i].part) || etcdLoads[i].run == nil && round%watchEvery != 0 {
+			due := etcdLoads[i].run != nil || round%watchEvery == 0
+			if !b.wants(etcdLoads[i].part) || !due {
 				continue
 			}
 			for _, t := range orderForRound(ensembles, round) {

@@ -68,7 +68,8 @@ func (h *Histogram) Quantile(q float64) time.Duration {
 	rank := uint64(math.Ceil(q * float64(h.n)))
 	var seen uint64
 	for i, c := range h.counts {
-		if seen += c; c > 0 && seen >= rank {
+		seen += c
+		if c > 0 && seen >= rank {
 			return time.Duration(min(bucketTop(i), h.max))
 		}
 	}

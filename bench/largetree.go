@@ -177,7 +177,8 @@ func (c *comparison) expireSessions(ctx context.Context, s *server) error {
 		defer p.close()
 		err = p.repeat(ctx, 1, proto.OpCreate, &proto.CreateRequest{Path: "/e", ACL: openACL, Flags: proto.EphemeralSequential})
 	}
-	if s.Kill(); err != nil {
+	s.Kill()
+	if err != nil {
 		return err
 	}
 	if s, err = s.kind.start(ctx, dir, short); err != nil {

@@ -106,7 +106,7 @@ func (r *row) checkTarget(zebu, apache float64) (target, met string) {
 	switch {
 	case math.IsNaN(value):
 		return target, ""
-	case r.bound == ratioAtLeast && value >= r.limit || r.bound != ratioAtLeast && value <= r.limit:
+	case r.bound == ratioAtLeast && value >= r.limit, r.bound != ratioAtLeast && value <= r.limit:
 		return target, "yes"
 	}
 	return target, "**no**"

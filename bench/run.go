@@ -146,7 +146,8 @@ func runAll(workers []*worker, halt func()) error {
 	errs := make([]error, len(workers))
 	for i, w := range workers {
 		wg.Go(func() {
-			if errs[i] = w.run(); errs[i] != nil {
+			errs[i] = w.run()
+			if errs[i] != nil {
 				halt()
 			}
 		})
@@ -221,7 +222,11 @@ func (w *worker) refill() {
 		return
 	}
 	for w.inFlight < len(w.sent) {
-		if w.remaining != nil && w.remaining.Add(-1) < 0 || !w.src.next(w.c) {
+		if w.remaining != nil && w.remaining.Add(-1) < 0 {
+			w.done = true
+			return
+		}
+		if !w.src.next(w.c) {
 			w.done = true
 			return
 		}

@@ -46,7 +46,7 @@ func TestRunCountsEveryRequestOfABoundedRun(t *testing.T) {
 		if err != nil || res.Errors != 0 {
 			t.Fatalf("%s: %d errors, %v", mix, res.Errors, err)
 		}
-		if res.Latency.Count() != uint64(res.Ops) || res.Ops != 2000 && mix != "delete" {
+		if res.Latency.Count() != uint64(res.Ops) || (res.Ops != 2000 && mix != "delete") {
 			t.Errorf("%s: %d operations, %d latencies", mix, res.Ops, res.Latency.Count())
 		}
 		// The created nodes without their directories.
@@ -251,7 +251,8 @@ func TestGeneratedRequestsDecode(t *testing.T) {
 	m.next(c)
 	d := proto.NewDecoder(c.out[12:])
 	var create proto.CreateRequest
-	if create.Decode(&d); d.Err() != nil || d.Remaining() != 0 {
+	create.Decode(&d)
+	if d.Err() != nil || d.Remaining() != 0 {
 		t.Fatalf("create: %v, %d bytes left", d.Err(), d.Remaining())
 	}
 	if create.Path != "/bench/d00000/n00000000" || string(create.Data) != "data" || !slices.Equal(create.ACL, openACL) || create.Flags != 0 {
@@ -265,7 +266,8 @@ func TestGeneratedRequestsDecode(t *testing.T) {
 	m.next(c)
 	d = proto.NewDecoder(c.out[12:])
 	var set proto.SetDataRequest
-	if set.Decode(&d); d.Err() != nil || d.Remaining() != 0 || len(set.Path) != nodePathLen || set.Version != -1 {
+	set.Decode(&d)
+	if d.Err() != nil || d.Remaining() != 0 || len(set.Path) != nodePathLen || set.Version != -1 {
 		t.Errorf("set: %+v, %v", set, d.Err())
 	}
 }

@@ -51,7 +51,7 @@ func write(n *node) (stop func()) {
 		func(i int) error { return errorOf(e.Put(ctx, fmt.Sprint("k", i%7), fmt.Sprint(i))) },
 	} {
 		g.Go(func() (err error) {
-			for i := 0; err == nil && (i < 50 || i < 2000 && !stopped.Load()); i++ {
+			for i := 0; err == nil && (i < 50 || (i < 2000 && !stopped.Load())); i++ {
 				err = op(i)
 			}
 			return err

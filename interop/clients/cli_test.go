@@ -161,7 +161,8 @@ func runCLI(t *testing.T, c cliCase, addr string) string {
 	if c.readyLine == nil {
 		cmd.Stdin = strings.NewReader(c.input)
 		out, err := cmd.CombinedOutput()
-		if text = string(out); ctx.Err() != nil {
+		text = string(out)
+		if ctx.Err() != nil {
 			t.Fatalf("%s did not end: %v\n%s", c.name, err, out)
 		}
 	} else {

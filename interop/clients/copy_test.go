@@ -142,7 +142,8 @@ func createTree(t *testing.T, c *ours.Client, root string, n int) {
 			o.Data = bytes.Repeat([]byte("large"), 180_000)
 			flush()
 		}
-		if ops = append(ops, o); len(ops) == 500 || i == n/2 {
+		ops = append(ops, o)
+		if len(ops) == 500 || i == n/2 {
 			flush()
 		}
 		if i%50 == 1 && i != n/2 {

@@ -64,7 +64,8 @@ func cDriver() *driverKind {
 			peertest.Program(t, "gcc", "gcc")
 			cBinary.Do(func() {
 				var dir string
-				if dir, cBinary.err = os.MkdirTemp("", "interop-c-"); cBinary.err != nil {
+				dir, cBinary.err = os.MkdirTemp("", "interop-c-")
+				if cBinary.err != nil {
 					return
 				}
 				peertest.AtExit(func() { _ = os.RemoveAll(dir) })

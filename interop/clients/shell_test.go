@@ -184,7 +184,7 @@ func runShell(t *testing.T, command []string, input string) (string, int) {
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	err := cmd.Run()
 	var exit *exec.ExitError
-	if ctx.Err() != nil || err != nil && !errors.As(err, &exit) {
+	if ctx.Err() != nil || (err != nil && !errors.As(err, &exit)) {
 		t.Fatalf("%v: %v\n%s", command, err, &errs)
 	}
 	text := out.String()

@@ -103,7 +103,7 @@ func TestBackToZooKeeper(t *testing.T) {
 			// log has it.
 			whole := strings.Contains(output, "2 keys at revision 3, 0 leases and 0 users") && !strings.Contains(output, "the keys do not include")
 			lacks := strings.Contains(output, "1 keys at revision 2,") && strings.Contains(output, "; the keys do not include 1 of them")
-			if !whole && !lacks || !strings.Contains(output, "2 etcd transactions in the logs") {
+			if (!whole && !lacks) || !strings.Contains(output, "2 etcd transactions in the logs") {
 				t.Errorf("output:\n%s", output)
 			}
 			apache := c.back(t)

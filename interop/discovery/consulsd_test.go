@@ -50,7 +50,8 @@ func TestConsulSD(t *testing.T) {
 					for _, target := range g.Targets {
 						list = append(list, string(target[model.AddressLabel]+target["__meta_consul_tags"]))
 					}
-					if targets[g.Source] = strings.Join(list, " "); len(list) == 0 {
+					targets[g.Source] = strings.Join(list, " ")
+					if len(list) == 0 {
 						delete(targets, g.Source)
 					}
 				}

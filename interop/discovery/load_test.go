@@ -57,7 +57,8 @@ func TestLoad(t *testing.T) {
 			url := fmt.Sprintf("http://127.0.0.1:%d/v1/health/service/web%d", with.http, i%services)
 			for index := "0"; ctx.Err() == nil; answers.Add(1) {
 				body, next := blockingQuery(ctx, client, url+"?index="+index)
-				if index = next; strings.Contains(body, "192.0.2.254") {
+				index = next
+				if strings.Contains(body, "192.0.2.254") {
 					last.Add(1)
 					return
 				}

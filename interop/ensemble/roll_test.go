@@ -128,7 +128,8 @@ func (w *written) check(t *testing.T, c *peertest.Client, parent, ephemeral stri
 	missing := 0
 	for _, path := range w.created {
 		if !there[path] {
-			if missing++; missing <= 5 {
+			missing++
+			if missing <= 5 {
 				t.Errorf("%s was acknowledged, and %s does not have it", path, c.Server())
 			}
 		}

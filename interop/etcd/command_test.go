@@ -44,7 +44,8 @@ func newMembers(t *testing.T, scheme string, n int) []*peers.EtcdMember {
 	noError(t, err)
 	t.Cleanup(func() {
 		for _, m := range members {
-			if m.End(os.Kill); t.Failed() && m.Process != nil {
+			m.End(os.Kill)
+			if t.Failed() && m.Process != nil {
 				t.Logf("%s:\n%s", m.Name, peertest.LogTail(m.Log(), 15))
 			}
 		}
@@ -142,7 +143,8 @@ func TestSystemdUnit(t *testing.T) {
 	}
 	noError(t, m.AwaitLog(t.Context(), "ETCD_MAX_WALS"))
 	peertest.Connect(t, 30*time.Second, fmt.Sprint("127.0.0.1:", zooKeeper)).MustCreate("/a", "", 0)
-	if m.End(syscall.SIGTERM); m.Wait() != 0 {
+	m.End(syscall.SIGTERM)
+	if m.Wait() != 0 {
 		t.Errorf("exit code %d", m.Wait())
 	}
 }

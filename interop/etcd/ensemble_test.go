@@ -342,7 +342,9 @@ func TestEtcdMixed(t *testing.T) {
 		c := etcdClient(e, id)
 		_, err := c.Put(t.Context(), "k", "v")
 		var status rpctypes.EtcdError
-		if grpcstatus.Code(err) != codes.Unavailable && (!errors.As(err, &status) || status.Code() != codes.Unavailable) || !strings.Contains(err.Error(), "Apache ZooKeeper") {
+		unavailable := grpcstatus.Code(err) == codes.Unavailable ||
+			(errors.As(err, &status) && status.Code() == codes.Unavailable)
+		if !unavailable || !strings.Contains(err.Error(), "Apache ZooKeeper") {
 			t.Errorf("member %d: %v", id, err)
 		}
 		if resp, err := c.Get(t.Context(), "k"); err != nil || resp.Header.Revision != 1 || len(resp.Kvs) != 0 {

@@ -125,7 +125,8 @@ func TestEtcdMoveLeader(t *testing.T) {
 		close(w.stop)
 		w.done.Wait()
 		for _, err := range w.errs {
-			if unknown = append(unknown, err); !errors.Is(err, rpctypes.ErrTimeoutDueToLeaderFail) || len(unknown) > 3 {
+			unknown = append(unknown, err)
+			if !errors.Is(err, rpctypes.ErrTimeoutDueToLeaderFail) || len(unknown) > 3 {
 				t.Errorf("a write failed: %v", err)
 			}
 		}

@@ -90,7 +90,8 @@ func TestRevocationWithoutRestart(t *testing.T) {
 	awaitSuccess(t, "plain text", func(ctx context.Context) error { return httpGet(ctx, plain+"/health", nil) })
 	served := func(c *tls.Config) bool { return httpGet(t.Context(), m.ClientURL+"/version", c) == nil }
 	old := clientTLS(authority, a)
-	if old.MaxVersion = tls.VersionTLS12; served(old) || !served(clientTLS(authority, a)) {
+	old.MaxVersion = tls.VersionTLS12
+	if served(old) || !served(clientTLS(authority, a)) {
 		t.Error("expected only TLS 1.3")
 	}
 	noError(t, os.WriteFile(crl, pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: revocationList(t, authority, a)}), 0o600))

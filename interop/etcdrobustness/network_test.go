@@ -45,7 +45,8 @@ func (n *network) heal() {
 // awaitConnected waits until data may pass from one server to another.
 func (n *network) awaitConnected(from, to int) {
 	n.mu.Lock()
-	healed, cut := n.healed, n.off == from && n.how != inbound || n.off == to && n.how != outbound
+	healed := n.healed
+	cut := (n.off == from && n.how != inbound) || (n.off == to && n.how != outbound)
 	n.mu.Unlock()
 	if cut {
 		<-healed

@@ -70,7 +70,8 @@ func outcomes(reports []report.ClientReport, requests []model.EtcdRequest) ([]re
 			}
 			op := *ops[0] // if several requests are equal, use any of them
 			ops = ops[1:]
-			if op.Return = e.seenAt; op.Return <= op.Call {
+			op.Return = e.seenAt
+			if op.Return <= op.Call {
 				problems = append(problems, fmt.Errorf("%s, revision %d, was seen before it was requested", name, e.revision))
 			}
 			op.Output = model.MaybeEtcdResponse{Persisted: true, PersistedRevision: e.answer}

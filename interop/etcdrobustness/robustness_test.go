@@ -309,7 +309,7 @@ func logWrongResponses(t *testing.T, reports []report.ClientReport, persisted []
 	}
 	for _, op := range ops {
 		request, response := op.Input.(model.EtcdRequest), op.Output.(model.MaybeEtcdResponse)
-		if response.Persisted || request.Type != model.Range && request.Type != model.Txn {
+		if response.Persisted || (request.Type != model.Range && request.Type != model.Txn) {
 			continue
 		}
 		before := response.Revision

@@ -156,7 +156,8 @@ func (c *durableClient) read() (*durableTree, error) {
 	}
 	var st proto.Stat
 	d = proto.NewDecoder(b)
-	if st.Decode(&d); st.EphemeralOwner != c.w.ConnectResponse.SessionID {
+	st.Decode(&d)
+	if st.EphemeralOwner != c.w.ConnectResponse.SessionID {
 		return nil, fmt.Errorf("the ephemeral belongs to %v, not to %v", st.EphemeralOwner, c.w.ConnectResponse.SessionID)
 	}
 	return got, nil

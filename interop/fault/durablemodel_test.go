@@ -128,7 +128,7 @@ func (m *durableTree) same(got *durableTree) bool {
 	}
 	for name, want := range m.nodes {
 		g, ok := got.nodes[name]
-		if !ok || g.data != want.data || g.version != want.version || want.mzxid != 0 && g.mzxid != want.mzxid {
+		if !ok || g.data != want.data || g.version != want.version || (want.mzxid != 0 && g.mzxid != want.mzxid) {
 			return false
 		}
 	}

@@ -109,7 +109,8 @@ func (k *cluster) start(c *container, name string) *process {
 	}
 	for _, m := range spec.Mounts {
 		if c.volumes[m.Path] == "" {
-			if c.volumes[m.Path] = k.volumes[m.Name]; m.Name == "data" {
+			c.volumes[m.Path] = k.volumes[m.Name]
+			if m.Name == "data" {
 				c.volumes[m.Path] = k.t.TempDir()
 			}
 			run(k.t, "chown", "-R", c.user, c.volumes[m.Path])

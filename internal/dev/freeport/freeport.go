@@ -59,7 +59,8 @@ func NextRange(n int) (int, error) {
 		if err := l.Close(); err != nil {
 			return 0, err
 		}
-		if free++; free == n {
+		free++
+		if free == n {
 			return pool.next - n, nil
 		}
 	}

@@ -128,7 +128,7 @@ func (c *Cluster) watch(ctx context.Context, version string) (string, error) {
 }
 
 // isLater compares decimal numbers.
-func isLater(a, b string) bool { return len(a) > len(b) || len(a) == len(b) && a > b }
+func isLater(a, b string) bool { return len(a) > len(b) || (len(a) == len(b) && a > b) }
 
 // List reads all objects in pages and returns their resource versions by name.
 func (c *Cluster) List(ctx context.Context) (map[string]string, error) {
@@ -142,7 +142,8 @@ func (c *Cluster) List(ctx context.Context) (map[string]string, error) {
 		for _, item := range page.Items {
 			versions[item.Metadata.Name] = item.Metadata.ResourceVersion
 		}
-		if next = page.Metadata.Continue; next == "" {
+		next = page.Metadata.Continue
+		if next == "" {
 			return versions, nil
 		}
 	}

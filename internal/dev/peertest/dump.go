@@ -60,7 +60,8 @@ func readNode(w *RawClient, xid int32) (text string, names []string, err error) 
 			return "", nil, reply.Err
 		}
 		d := proto.NewDecoder(reply.Body)
-		if decode(&d); d.Err() != nil {
+		decode(&d)
+		if d.Err() != nil {
 			return "", nil, d.Err()
 		}
 	}
@@ -82,7 +83,8 @@ func RequireSameTree(t *testing.T, what string, want, got map[string]string) {
 		if want[p] == got[p] {
 			continue
 		}
-		if n++; n <= 10 {
+		n++
+		if n <= 10 {
 			t.Errorf("%s: %s\n  was %s\n  is  %s", what, p, want[p], got[p])
 		}
 	}
