@@ -70,7 +70,8 @@ func backupCommand() *cobra.Command {
 	}
 	fl := cmd.Flags()
 	fl.IntVar(&b.nodes, "nodes", 1_000_000, "number of znodes")
-	fl.DurationVar(&b.duration, "duration", 10*time.Second, "time without a backup, and with --follow")
+	fl.DurationVar(&b.duration, "duration", 10*time.Second,
+		"time without a backup, and with --follow")
 	fl.StringVar(&zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
 	fl.StringVar(&dir, "dir", "",
 		"directory for the servers' data (default: the system's temporary directory)")
@@ -113,7 +114,8 @@ func (b *backupBench) start(ctx context.Context) (addrs []string, err error) {
 				return nil, err
 			}
 		}
-		lines = append(lines, fmt.Sprintf("server.%d=127.0.0.1:%d:%d", i+1, ports[i][0], ports[i][1]))
+		lines = append(lines,
+			fmt.Sprintf("server.%d=127.0.0.1:%d:%d", i+1, ports[i][0], ports[i][1]))
 	}
 	for i := range ports {
 		cfg := peers.Config{Dir: filepath.Join(b.dir, fmt.Sprint(i+1))}
@@ -122,7 +124,7 @@ func (b *backupBench) start(ctx context.Context) (addrs []string, err error) {
 		if err := os.MkdirAll(data, 0o755); err != nil {
 			return nil, err
 		}
-		if err := os.WriteFile(filepath.Join(data, "myid"), fmt.Appendln(nil, i+1), 0o644); err != nil {
+		if err := writeMyID(data, i+1); err != nil {
 			return nil, err
 		}
 		s, err := peers.Launch(b.zebu, cfg)
@@ -152,7 +154,8 @@ func (b *backupBench) fill(ctx context.Context) error {
 	sources := make([]source, len(t.conns))
 	for i := range sources {
 		sources[i] = &randomNodes{
-			createSource{keys: t.keys, data: t.data(), tree: t.space}, rand.NewChaCha8([32]byte{byte(i)}),
+			createSource{keys: t.keys, data: t.data(), tree: t.space},
+			rand.NewChaCha8([32]byte{byte(i)}),
 		}
 	}
 	res, err := t.run(ctx, Run{Depth: 64}, sources)
@@ -233,18 +236,23 @@ func (b *backupBench) restore(ctx context.Context) error {
 func (b *backupBench) report() string {
 	var w strings.Builder
 	slices.Sort(b.times)
-	fmt.Fprintf(&w, "# Backup and restore\n\nWritten by `go run ./bench backup --out bench/BACKUP.md` on %s.\n\n",
+	fmt.Fprintf(&w, "# Backup and restore\n\n"+
+		"Written by `go run ./bench backup --out bench/BACKUP.md` on %s.\n\n",
 		time.Now().Format("2 January 2006"))
-	fmt.Fprintf(&w, "Machine: %s; all servers, the clients and the backup on it.\n", describeMachine(b.dir))
-	fmt.Fprintf(&w, "An ensemble of three with %s znodes of %d random bytes.\nThe servers write no "+
+	fmt.Fprintf(&w, "Machine: %s; all servers, the clients and the backup on it.\n",
+		describeMachine(b.dir))
+	fmt.Fprintf(&w, "An ensemble of three with %s znodes of %d random bytes.\n"+
+		"The servers write no "+
 		"snapshots of their own meanwhile.\n\n| | |\n|---|---:|\n", formatCount(b.nodes), dataSize)
-	fmt.Fprintf(&w, "| `zebu backup`, median of %d | %s s |\n", backupRounds, number(b.times[backupRounds/2].Seconds()))
+	fmt.Fprintf(&w, "| `zebu backup`, median of %d | %s s |\n",
+		backupRounds, number(b.times[backupRounds/2].Seconds()))
 	fmt.Fprintf(&w, "| size of the snapshot | %s MiB |\n", number(float64(b.size)/(1<<20)))
 	fmt.Fprintf(&w, "| size of a write in the log | %d bytes |\n", b.logSize/max(1, b.txns))
 	fmt.Fprintf(&w, "| `zebu restore`, with %s transactions | %s s |\n\n", formatCount(int(b.txns)),
 		number(b.restoreTime.Seconds()))
 	fmt.Fprintf(&w, "Latency of %s sets per second over all members, in milliseconds:\n\n"+
-		"| | sets | median | p99 | most | ratio of p99 |\n|---|---:|---:|---:|---:|---:|\n", formatCount(backupRate))
+		"| | sets | median | p99 | most | ratio of p99 |\n|---|---:|---:|---:|---:|---:|\n",
+		formatCount(backupRate))
 	row := func(name string, r *Result) {
 		fmt.Fprintf(&w, "| %s | %s | %s | %s | %s | %s |\n", name, formatCount(int(r.Ops)),
 			number(millis(r.Latency.Quantile(.5))), number(p99(r)), number(millis(r.Latency.Max())),

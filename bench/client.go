@@ -54,7 +54,11 @@ func dial(addr string) (*conn, error) {
 
 // handshake opens a session, or resumes the one that c has.
 func (c *conn) handshake() error {
-	req := proto.ConnectRequest{Timeout: int32(sessionTimeout / time.Millisecond), Passwd: make([]byte, 16), HasReadOnly: true}
+	req := proto.ConnectRequest{
+		Timeout:     int32(sessionTimeout / time.Millisecond),
+		Passwd:      make([]byte, 16),
+		HasReadOnly: true,
+	}
 	if c.session != 0 {
 		req.SessionID, req.Passwd = c.session, c.passwd
 	}
@@ -176,7 +180,8 @@ func (c *conn) checkReply(frame []byte) (code proto.ErrCode, isReply bool, err e
 	}
 	c.lastReply = nextXid(c.lastReply)
 	if xid != c.lastReply {
-		return proto.OK, false, fmt.Errorf("reply to request %d while waiting for %d", xid, c.lastReply)
+		return proto.OK, false,
+			fmt.Errorf("reply to request %d while waiting for %d", xid, c.lastReply)
 	}
 	return proto.ErrCode(int32(binary.BigEndian.Uint32(frame[12:]))), true, nil
 }

@@ -110,7 +110,9 @@ func (c *comparison) set(m *serverKind, key string, value float64) {
 
 // each calls f for each server in turn, with a new directory. If f fails, it adds a note and
 // continues with the next server.
-func (c *comparison) each(ctx context.Context, what string, f func(m *serverKind, dir string) error) error {
+func (c *comparison) each(
+	ctx context.Context, what string, f func(m *serverKind, dir string) error,
+) error {
 	for _, m := range c.kinds {
 		dir, err := os.MkdirTemp(c.dir, m.name+"-")
 		if err != nil {
@@ -172,7 +174,8 @@ func compareCommand() *cobra.Command {
 func (f *compareFlags) execute(cmd *cobra.Command) error {
 	for _, name := range f.only {
 		if !slices.Contains(scenarioNames(), name) {
-			return fmt.Errorf("--only: unknown scenario %q, expected one of %s", name, strings.Join(scenarioNames(), " "))
+			return fmt.Errorf("--only: unknown scenario %q, expected one of %s",
+				name, strings.Join(scenarioNames(), " "))
 		}
 	}
 	c, err := f.prepare(cmd.Context())

@@ -57,7 +57,8 @@ func (s *echoServer) serveConn(nc net.Conn) {
 		rest := in[:held+n]
 		if !greeted && string(rest) == "srvr" {
 			// The client notices a failed write.
-			_, _ = nc.Write([]byte("Zookeeper version: none-echo\nMode: standalone\nNode count: 0\n"))
+			const answer = "Zookeeper version: none-echo\nMode: standalone\nNode count: 0\n"
+			_, _ = nc.Write([]byte(answer))
 			return
 		}
 		for len(rest) >= 4 {
@@ -86,7 +87,12 @@ func (s *echoServer) serveConn(nc net.Conn) {
 }
 
 func (s *echoServer) acceptSession(out []byte) []byte {
-	resp := proto.ConnectResponse{Timeout: 30000, SessionID: 1, Passwd: make([]byte, 16), HasReadOnly: true}
+	resp := proto.ConnectResponse{
+		Timeout:     30000,
+		SessionID:   1,
+		Passwd:      make([]byte, 16),
+		HasReadOnly: true,
+	}
 	mark := len(out)
 	out = resp.Append(proto.AppendInt32(out, 0))
 	proto.PutInt32(out[mark:], int32(len(out)-mark-4))
@@ -127,7 +133,8 @@ func echoCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			s, err := newEchoServer(net.JoinHostPort("127.0.0.1", configValue(string(text), "clientPort")), dataSize)
+			addr := net.JoinHostPort("127.0.0.1", configValue(string(text), "clientPort"))
+			s, err := newEchoServer(addr, dataSize)
 			if err != nil {
 				return err
 			}

@@ -146,10 +146,13 @@ func (c *comparison) startEnsemble(ctx context.Context, l ensembleSpec) (t *ense
 		if err := os.MkdirAll(filepath.Join(dir, "data"), 0o755); err != nil {
 			return nil, err
 		}
-		if err := os.WriteFile(filepath.Join(dir, "data", "myid"), fmt.Appendln(nil, i+1), 0o644); err != nil {
+		if err := writeMyID(filepath.Join(dir, "data"), i+1); err != nil {
 			return nil, err
 		}
-		s, err := peers.Launch(m.Factory, peers.Config{Dir: dir, Extra: slices.Concat(settings, lines)})
+		s, err := peers.Launch(m.Factory, peers.Config{
+			Dir:   dir,
+			Extra: slices.Concat(settings, lines),
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -182,7 +185,8 @@ func (t *ensemble) fill(ctx context.Context, c *comparison) error {
 	}
 	t.one.keys, t.one.space = t.many.keys, t.many.space
 	for _, mix := range []string{"get", "set"} {
-		if _, err := t.many.mixed(ctx, mustMix(mix), Run{Depth: depth, Duration: c.size.warmUp}); err != nil {
+		warmUp := Run{Depth: depth, Duration: c.size.warmUp}
+		if _, err := t.many.mixed(ctx, mustMix(mix), warmUp); err != nil {
 			return err
 		}
 	}
@@ -224,7 +228,8 @@ func (c *comparison) measureEnsemble(ctx context.Context, t *ensemble, p phase) 
 		c.loads[t.name][p.name] = new(Result)
 	}
 	c.loads[t.name][p.name].Merge(res)
-	fmt.Fprintf(c.progress, "%-7s %-20s %8.0f/s  CPU %6.2f us, generator %5.2f us  p99 %v\n", t.name, p.name, res.Rate(),
+	fmt.Fprintf(c.progress, "%-7s %-20s %8.0f/s  CPU %6.2f us, generator %5.2f us  p99 %v\n",
+		t.name, p.name, res.Rate(),
 		res.perOp(res.ServerCPU), res.perOp(res.ClientCPU), res.Latency.Quantile(.99))
 	return nil
 }
@@ -232,35 +237,48 @@ func (c *comparison) measureEnsemble(ctx context.Context, t *ensemble, p phase) 
 // ensembleRows are the rows of the table that compares ensembles.
 var ensembleRows = []row{
 	{"set, throughput", "/s", ratioAtLeast, 4, ofLoad("set", (*Result).Rate)},
-	{"set, CPU of the three servers per operation", "us", ratioAtMost, .25, ofLoad("set", serverCPU)},
+	{"set, CPU of the three servers per operation",
+		"us", ratioAtMost, .25, ofLoad("set", serverCPU)},
 	{"set, p99", "ms", ratioAtMost, 1. / 3, ofLoad("set", p99)},
 	{"get, throughput", "/s", ratioAtLeast, 3, ofLoad("get", (*Result).Rate)},
 	{"get, CPU of the three servers per operation", "us", none, 0, ofLoad("get", serverCPU)},
 	{"get, p99", "ms", none, 0, ofLoad("get", p99)},
 	{"90 % get, 10 % set, throughput", "/s", none, 0, ofLoad("90 % get, 10 % set", (*Result).Rate)},
-	{"one set at a time, throughput", "/s", ratioAtLeast, 1.3, ofLoad("one set at a time", (*Result).Rate)},
-	{"one set at a time, CPU of the three servers", "us", ratioAtMost, .7, ofLoad("one set at a time", serverCPU)},
+	{"one set at a time, throughput",
+		"/s", ratioAtLeast, 1.3, ofLoad("one set at a time", (*Result).Rate)},
+	{"one set at a time, CPU of the three servers",
+		"us", ratioAtMost, .7, ofLoad("one set at a time", serverCPU)},
 }
 
 // ensembleReport returns the comparison of ensembles as Markdown.
 func (c *comparison) ensembleReport() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Ensembles of three\n\nWritten by `make bench` (`go run ./bench ensemble`) on %s.\n\n", time.Now().UTC().Format("2 January 2006"))
-	fmt.Fprintf(&b, "Machine: %s; generator and all servers on the same cores and disk.\n", describeMachine(c.dir))
-	fmt.Fprintf(&b, "Servers: %s. \"mixed\" is two zebu servers, one of which leads, and one Apache ZooKeeper follower.\n", c.serverList())
-	fmt.Fprintf(&b, "Default configuration with fsync, except globalOutstandingLimit=100000 in all; Apache ZooKeeper's heap is -Xms256m -Xmx1g.\n")
-	fmt.Fprintf(&b, "%d bytes of data; %d connections spread over the members, with %d requests in flight each, on %s nodes, %d rounds in turns.\n",
+	fmt.Fprintf(&b, "# Ensembles of three\n\n"+
+		"Written by `make bench` (`go run ./bench ensemble`) on %s.\n\n",
+		time.Now().UTC().Format("2 January 2006"))
+	fmt.Fprintf(&b, "Machine: %s; generator and all servers on the same cores and disk.\n",
+		describeMachine(c.dir))
+	fmt.Fprintf(&b, "Servers: %s. \"mixed\" is two zebu servers, one of which leads, "+
+		"and one Apache ZooKeeper follower.\n", c.serverList())
+	fmt.Fprintf(&b, "Default configuration with fsync, except globalOutstandingLimit=100000 in "+
+		"all; Apache ZooKeeper's heap is -Xms256m -Xmx1g.\n")
+	fmt.Fprintf(&b, "%d bytes of data; %d connections spread over the members, "+
+		"with %d requests in flight each, on %s nodes, %d rounds in turns.\n",
 		dataSize, connections, depth, formatCount(c.size.keys), c.size.rounds)
-	b.WriteString("\n| | zebu | Apache | ratio | target | met | mixed |\n|---|---:|---:|---:|---:|---|---:|\n")
+	b.WriteString("\n| | zebu | Apache | ratio | target | met | mixed |\n" +
+		"|---|---:|---:|---:|---:|---|---:|\n")
 	for _, r := range ensembleRows {
 		zebu, apache, mixed := r.value(c, "zebu"), r.value(c, "apache"), r.value(c, "mixed")
 		if math.IsNaN(zebu) && math.IsNaN(apache) {
 			continue
 		}
 		target, met := r.checkTarget(zebu, apache)
-		fmt.Fprintf(&b, "| %s (%s) | %s | %s | %s | %s | %s | %s |\n", r.title, r.unit, number(zebu), number(apache), number(zebu/apache), target, met, number(mixed))
+		fmt.Fprintf(&b, "| %s (%s) | %s | %s | %s | %s | %s | %s |\n", r.title, r.unit,
+			number(zebu), number(apache), number(zebu/apache), target, met, number(mixed))
 	}
-	b.WriteString("\n| load | ensemble | operations/s | CPU of the three | generator CPU | p50 | p90 | p99 | p99.9 | max |\n|---|---|---:|---:|---:|---:|---:|---:|---:|---:|\n")
+	b.WriteString("\n| load | ensemble | operations/s | CPU of the three | generator CPU | " +
+		"p50 | p90 | p99 | p99.9 | max |\n" +
+		"|---|---|---:|---:|---:|---:|---:|---:|---:|---:|\n")
 	for _, p := range ensemblePhases {
 		for _, l := range ensembleSpecs {
 			if r := c.loads[l.name][p.name]; r != nil {

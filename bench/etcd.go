@@ -135,7 +135,8 @@ func etcdCommand() *cobra.Command {
 	fl.IntVar(&f.revisions, "revisions", 0,
 		"number of revisions to write before the memory is measured (default 1000000)")
 	fl.IntVar(&f.rounds, "rounds", 0, "number of rounds of each load (default 50)")
-	fl.DurationVar(&f.phase, "phase", 0, "duration of a load in one round (default 250ms, with --profile 1s)")
+	fl.DurationVar(&f.phase, "phase", 0,
+		"duration of a load in one round (default 250ms, with --profile 1s)")
 	fl.IntVar(&f.procs, "procs", 1, "number of processors for the clients")
 	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
 	fl.StringVar(&f.dir, "dir", "",
@@ -151,7 +152,8 @@ func etcdCommand() *cobra.Command {
 func (f *etcdFlags) execute(cmd *cobra.Command) error {
 	for _, name := range f.only {
 		if !slices.Contains(etcdPartNames(), name) {
-			return fmt.Errorf("--only: unknown part %q, expected one of %s", name, strings.Join(etcdPartNames(), " "))
+			return fmt.Errorf("--only: unknown part %q, expected one of %s",
+				name, strings.Join(etcdPartNames(), " "))
 		}
 	}
 	runtime.GOMAXPROCS(f.procs)
@@ -220,7 +222,9 @@ func (f *etcdFlags) prepare(ctx context.Context) (*etcdBench, error) {
 	return b, err
 }
 
-func (b *etcdBench) wants(part string) bool { return len(b.only) == 0 || slices.Contains(b.only, part) }
+func (b *etcdBench) wants(part string) bool {
+	return len(b.only) == 0 || slices.Contains(b.only, part)
+}
 
 // set stores and prints a measured value.
 func (b *etcdBench) set(id clusterSpec, key string, value float64) {
@@ -255,7 +259,8 @@ func (b *etcdBench) measureLoads(ctx context.Context, members int) error {
 		}
 	}()
 	for _, system := range etcdSystems {
-		t, err := b.startCluster(ctx, clusterSpec{system, members}, b.profiles != "" && system == "zebu")
+		profiled := b.profiles != "" && system == "zebu"
+		t, err := b.startCluster(ctx, clusterSpec{system, members}, profiled)
 		if err != nil {
 			return fmt.Errorf("%s: %w", system, err)
 		}
@@ -293,7 +298,8 @@ func (b *etcdBench) measureLoad(ctx context.Context, t *etcdCluster, l *etcdLoad
 	if d >= time.Second {
 		admin = t.servers[0].admin
 	}
-	file := filepath.Join(b.profiles, fmt.Sprintf("%s-%d.pprof", strings.NewReplacer(" ", "-", ",", "").Replace(l.name), t.id.members))
+	name := strings.NewReplacer(" ", "-", ",", "").Replace(l.name)
+	file := filepath.Join(b.profiles, fmt.Sprintf("%s-%d.pprof", name, t.id.members))
 	res, err := measure(t.pids(), func() (*Result, error) {
 		return withProfile(ctx, admin, d, file, func() (*Result, error) {
 			if l.run == nil {
@@ -309,7 +315,8 @@ func (b *etcdBench) measureLoad(ctx context.Context, t *etcdCluster, l *etcdLoad
 		b.loads[t.id] = map[string][]*Result{}
 	}
 	b.loads[t.id][l.name] = append(b.loads[t.id][l.name], res)
-	fmt.Fprintf(b.progress, "%-7v %-28s %8.0f/s  CPU %6.1f us, client %6.1f us  p50 %v p99 %v\n", t.id, l.name, res.Rate(),
-		res.perOp(res.ServerCPU), res.perOp(res.ClientCPU), res.Latency.Quantile(.5), res.Latency.Quantile(.99))
+	fmt.Fprintf(b.progress, "%-7v %-28s %8.0f/s  CPU %6.1f us, client %6.1f us  p50 %v p99 %v\n",
+		t.id, l.name, res.Rate(), res.perOp(res.ServerCPU), res.perOp(res.ClientCPU),
+		res.Latency.Quantile(.5), res.Latency.Quantile(.99))
 	return nil
 }

@@ -57,7 +57,9 @@ type etcdFactory struct {
 
 func (e *etcdFactory) Name() string { return "etcd" }
 
-func (e *etcdFactory) Command(string, []string) *exec.Cmd { return exec.Command(e.program, e.args...) }
+func (e *etcdFactory) Command(string, []string) *exec.Cmd {
+	return exec.Command(e.program, e.args...)
+}
 
 // memberPorts are the ports of one member on 127.0.0.1.
 type memberPorts struct{ client, peer, election, admin int }
@@ -77,7 +79,9 @@ func freeMemberPorts(n int) ([]memberPorts, error) {
 }
 
 // startCluster starts the servers and waits until they answer.
-func (b *etcdBench) startCluster(ctx context.Context, id clusterSpec, pprof bool) (t *etcdCluster, err error) {
+func (b *etcdBench) startCluster(
+	ctx context.Context, id clusterSpec, pprof bool,
+) (t *etcdCluster, err error) {
 	t = &etcdCluster{id: id, next: new(counter)}
 	defer func() {
 		if err != nil {
@@ -94,23 +98,25 @@ func (b *etcdBench) startCluster(ctx context.Context, id clusterSpec, pprof bool
 	for i := range ports {
 		s := &etcdServer{addr: fmt.Sprintf("127.0.0.1:%d", ports[i].client)}
 		cfg := peers.Config{Dir: filepath.Join(t.dir, fmt.Sprint(i+1))}
-		factory := b.zebu
+		data, factory := filepath.Join(cfg.Dir, "data"), b.zebu
 		if id.system == "zebu" {
-			if err := os.MkdirAll(filepath.Join(cfg.Dir, "data"), 0o755); err != nil {
+			if err := os.MkdirAll(data, 0o755); err != nil {
 				return t, err
 			}
 			cfg.Extra = zebuLines(ports, i)
 			if id.members > 1 {
-				if err := os.WriteFile(filepath.Join(cfg.Dir, "data", "myid"), fmt.Appendln(nil, i+1), 0o644); err != nil {
+				if err := writeMyID(data, i+1); err != nil {
 					return t, err
 				}
 			}
 			if pprof {
 				s.admin = fmt.Sprintf("127.0.0.1:%d", ports[i].admin)
-				cfg.Extra = append(cfg.Extra, "admin.enableServer=true", "admin.serverAddress=127.0.0.1", fmt.Sprintf("admin.serverPort=%d", ports[i].admin))
+				cfg.Extra = append(cfg.Extra, "admin.enableServer=true",
+					"admin.serverAddress=127.0.0.1",
+					fmt.Sprintf("admin.serverPort=%d", ports[i].admin))
 				cfg.Properties = []string{"zebu.pprof=true"}
 			}
-		} else if factory, err = b.etcdOrMinimalFactory(id.system, ports, i, filepath.Join(cfg.Dir, "data")); err != nil {
+		} else if factory, err = b.etcdOrMinimalFactory(id.system, ports, i, data); err != nil {
 			return t, err
 		}
 		if s.Server, err = peers.Launch(factory, cfg); err != nil {
@@ -122,17 +128,21 @@ func (b *etcdBench) startCluster(ctx context.Context, id clusterSpec, pprof bool
 }
 
 // etcdOrMinimalFactory returns the factory for member i of etcd, or for the [minimalServer].
-func (b *etcdBench) etcdOrMinimalFactory(system string, ports []memberPorts, i int, dir string) (peers.Factory, error) {
+func (b *etcdBench) etcdOrMinimalFactory(
+	system string, ports []memberPorts, i int, dir string,
+) (peers.Factory, error) {
 	if system == "etcd" {
 		return &etcdFactory{b.etcd, etcdArgs(ports, i, dir)}, nil
 	}
 	self, err := os.Executable()
-	return &etcdFactory{self, []string{"minimal", fmt.Sprintf("127.0.0.1:%d", ports[i].client), dir}}, err
+	addr := fmt.Sprintf("127.0.0.1:%d", ports[i].client)
+	return &etcdFactory{self, []string{"minimal", addr, dir}}, err
 }
 
 // zebuLines returns the lines that are added to member i's default configuration.
 func zebuLines(ports []memberPorts, i int) []string {
-	lines := append(slices.Clone(settings), fmt.Sprintf("etcd.clientPort=%d", ports[i].client), "etcd.clientPortAddress=127.0.0.1")
+	lines := append(slices.Clone(settings), fmt.Sprintf("etcd.clientPort=%d", ports[i].client),
+		"etcd.clientPortAddress=127.0.0.1")
 	if len(ports) > 1 {
 		for j, s := range ports {
 			lines = append(lines, fmt.Sprintf("server.%d=127.0.0.1:%d:%d", j+1, s.peer, s.election))
@@ -149,17 +159,23 @@ func etcdArgs(ports []memberPorts, i int, dir string) []string {
 	for j, s := range ports {
 		cluster = append(cluster, fmt.Sprintf("m%d=http://127.0.0.1:%d", j+1, s.peer))
 	}
-	client, peer := fmt.Sprintf("http://127.0.0.1:%d", ports[i].client), fmt.Sprintf("http://127.0.0.1:%d", ports[i].peer)
+	client := fmt.Sprintf("http://127.0.0.1:%d", ports[i].client)
+	peer := fmt.Sprintf("http://127.0.0.1:%d", ports[i].peer)
 	return []string{
 		fmt.Sprintf("--name=m%d", i+1), "--data-dir=" + dir, "--log-level=warn",
 		"--listen-client-urls=" + client, "--advertise-client-urls=" + client,
-		"--listen-peer-urls=" + peer, "--initial-advertise-peer-urls=" + peer, "--initial-cluster=" + strings.Join(cluster, ","),
+		"--listen-peer-urls=" + peer, "--initial-advertise-peer-urls=" + peer,
+		"--initial-cluster=" + strings.Join(cluster, ","),
 	}
 }
 
 // dialEtcd connects to one server.
 func dialEtcd(addr string) (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{Endpoints: []string{addr}, DialTimeout: etcdTimeout, Logger: zap.NewNop()})
+	return clientv3.New(clientv3.Config{
+		Endpoints:   []string{addr},
+		DialTimeout: etcdTimeout,
+		Logger:      zap.NewNop(),
+	})
 }
 
 // await waits until all servers answer a linearizable read.

@@ -64,7 +64,8 @@ func putOne(ctx context.Context, t *etcdCluster, c *clientv3.Client) error {
 }
 
 func txnOne(ctx context.Context, t *etcdCluster, c *clientv3.Client) error {
-	_, err := c.Txn(ctx).Then(clientv3.OpPut(sequentialKey(t.next.take()%keySpace), putValue)).Commit()
+	put := clientv3.OpPut(sequentialKey(t.next.take()%keySpace), putValue)
+	_, err := c.Txn(ctx).Then(put).Commit()
 	return err
 }
 
@@ -151,7 +152,9 @@ func (t *etcdCluster) runLoad(ctx context.Context, l *etcdLoad, d time.Duration)
 
 // runClients runs several clients at the same time and returns the sum of their results. A single
 // client uses the leader.
-func (t *etcdCluster) runClients(clients int, run func(*clientv3.Client, *Histogram) error) (*Result, error) {
+func (t *etcdCluster) runClients(
+	clients int, run func(*clientv3.Client, *Histogram) error,
+) (*Result, error) {
 	var wg sync.WaitGroup
 	hists, errs := make([]Histogram, clients), make([]error, clients)
 	begin := time.Now()
@@ -187,7 +190,8 @@ func (t *etcdCluster) watchLoad(ctx context.Context, d time.Duration) (*Result, 
 	key := fmt.Sprintf("watched-%d", t.watched)
 	var chans []clientv3.WatchChan
 	for i := range etcdWatchers {
-		ch := t.conns[i%len(t.conns)].Watch(clientv3.WithRequireLeader(ctx), key, clientv3.WithCreatedNotify())
+		conn := t.conns[i%len(t.conns)]
+		ch := conn.Watch(clientv3.WithRequireLeader(ctx), key, clientv3.WithCreatedNotify())
 		if r, ok := <-ch; !ok || r.Err() != nil {
 			return nil, fmt.Errorf("watch: %w", r.Err())
 		}
@@ -216,7 +220,9 @@ func (t *etcdCluster) watchLoad(ctx context.Context, d time.Duration) (*Result, 
 }
 
 // putAtRate puts the key len(sent) times, at fixed times. The value contains the number of the put.
-func (t *etcdCluster) putAtRate(ctx context.Context, key string, begin time.Time, sent []atomic.Int64) error {
+func (t *etcdCluster) putAtRate(
+	ctx context.Context, key string, begin time.Time, sent []atomic.Int64,
+) error {
 	var wg sync.WaitGroup
 	errs := make([]error, watchPuts)
 	for w := range watchPuts {

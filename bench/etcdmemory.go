@@ -42,7 +42,9 @@ func (b *etcdBench) fillCluster(ctx context.Context, id clusterSpec) error {
 	if err := t.connect(ctx); err != nil {
 		return err
 	}
-	res, err := measure(t.pids(), func() (*Result, error) { return t.fillKeys(ctx, int64(b.size.revisions), fillClients) })
+	res, err := measure(t.pids(), func() (*Result, error) {
+		return t.fillKeys(ctx, int64(b.size.revisions), fillClients)
+	})
 	if err != nil {
 		return err
 	}
@@ -124,7 +126,9 @@ func (b *etcdBench) measureIdle(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			opt.lines = []string{fmt.Sprintf("etcd.clientPort=%d", port), "etcd.clientPortAddress=127.0.0.1"}
+			opt.lines = []string{
+				fmt.Sprintf("etcd.clientPort=%d", port), "etcd.clientPortAddress=127.0.0.1",
+			}
 		}
 		dir, err := os.MkdirTemp(b.dir, "idle-")
 		if err != nil {
@@ -148,7 +152,8 @@ func (b *etcdBench) measureIdle(ctx context.Context) error {
 		if _, err := t.fill(ctx, 1000); err != nil {
 			return err
 		}
-		if _, err := t.mixed(ctx, mustMix("set"), Run{Depth: depth, Duration: b.size.warmUp}); err != nil {
+		warmUp := Run{Depth: depth, Duration: b.size.warmUp}
+		if _, err := t.mixed(ctx, mustMix("set"), warmUp); err != nil {
 			return err
 		}
 		trees, servers = append(trees, t), append(servers, s)
@@ -156,7 +161,8 @@ func (b *etcdBench) measureIdle(ctx context.Context) error {
 	for round := range b.size.idleRounds {
 		for _, i := range orderForRound([]int{0, 1}, round) {
 			res, err := servers[i].measure(func() (*Result, error) {
-				return trees[i].mixed(ctx, mustMix("set"), Run{Depth: depth, Duration: b.size.idlePhase})
+				run := Run{Depth: depth, Duration: b.size.idlePhase}
+				return trees[i].mixed(ctx, mustMix("set"), run)
 			})
 			if err == nil {
 				err = complete(ctx, res)

@@ -42,12 +42,16 @@ type etcdRow struct {
 	value func(b *etcdBench, id clusterSpec) float64
 }
 
-func roundsRow(title, unit string, bound bound, limit float64, load string, of func(*Result) float64) etcdRow {
-	return etcdRow{row{title: title, unit: unit, bound: bound, limit: limit}, func(b *etcdBench, id clusterSpec) float64 { return b.ofRounds(id, load, of) }}
+func roundsRow(
+	title, unit string, bound bound, limit float64, load string, of func(*Result) float64,
+) etcdRow {
+	value := func(b *etcdBench, id clusterSpec) float64 { return b.ofRounds(id, load, of) }
+	return etcdRow{row{title: title, unit: unit, bound: bound, limit: limit}, value}
 }
 
 func valueRow(title, unit string, bound bound, limit float64, key string) etcdRow {
-	return etcdRow{row{title: title, unit: unit, bound: bound, limit: limit}, func(b *etcdBench, id clusterSpec) float64 { return median(b.values[id][key]) }}
+	value := func(b *etcdBench, id clusterSpec) float64 { return median(b.values[id][key]) }
+	return etcdRow{row{title: title, unit: unit, bound: bound, limit: limit}, value}
 }
 
 func p50(r *Result) float64 { return millis(r.Latency.Quantile(.5)) }
@@ -81,7 +85,8 @@ func (b *etcdBench) etcdRows(members int) []etcdRow {
 	)
 	for i := range etcdLoads {
 		if name := etcdLoads[i].name; etcdLoads[i].run != nil {
-			rows = append(rows, roundsRow(name+": server CPU per operation", "us", none, 0, name, serverCPU))
+			rows = append(rows,
+				roundsRow(name+": server CPU per operation", "us", none, 0, name, serverCPU))
 		}
 	}
 	filled := fmt.Sprintf("%s revisions of %d bytes", formatCount(b.size.revisions), valueSize)
@@ -106,15 +111,24 @@ func (b *etcdBench) etcdRows(members int) []etcdRow {
 // report returns all results as Markdown.
 func (b *etcdBench) report(sizes []int) string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "# The etcd API: zebu and etcd\n\nWritten by `go run ./bench etcd --out bench/ETCD.md` on %s.\n\n", time.Now().UTC().Format("2 January 2006"))
-	fmt.Fprintf(&out, "Machine: %s; clients and all servers on the same cores and disk.\n", describeMachine(b.dir))
-	fmt.Fprintf(&out, "Servers: zebu and etcd 3.6.16 in their default configurations, with fsync; etcd with --log-level=warn.\n")
-	fmt.Fprintf(&out, "Clients: etcd's Go client, the same program with the same settings for both, on %d of the processors; each client with one request in flight;\n"+
-		"%d clients on %d connections, spread over the members; one client alone at the leader. Keys of %d bytes in sequence, values of %d bytes.\n"+
-		"Watches: %d on one key, %d puts a second; from the sending of the put to the event; for %v in one of %d rounds.\n"+
-		"Other loads take %v in each of %d rounds. The servers take turns. Figures are for all rounds together.\n"+
+	fmt.Fprintf(&out, "# The etcd API: zebu and etcd\n\n"+
+		"Written by `go run ./bench etcd --out bench/ETCD.md` on %s.\n\n",
+		time.Now().UTC().Format("2 January 2006"))
+	fmt.Fprintf(&out, "Machine: %s; clients and all servers on the same cores and disk.\n",
+		describeMachine(b.dir))
+	fmt.Fprintf(&out, "Servers: zebu and etcd 3.6.16 in their default configurations, "+
+		"with fsync; etcd with --log-level=warn.\n")
+	fmt.Fprintf(&out, "Clients: etcd's Go client, the same program with the same settings for "+
+		"both, on %d of the processors; each client with one request in flight;\n"+
+		"%d clients on %d connections, spread over the members; one client alone at the leader. "+
+		"Keys of %d bytes in sequence, values of %d bytes.\n"+
+		"Watches: %d on one key, %d puts a second; from the sending of the put to the event; "+
+		"for %v in one of %d rounds.\n"+
+		"Other loads take %v in each of %d rounds. The servers take turns. "+
+		"Figures are for all rounds together.\n"+
 		"Ratio is zebu over etcd. CPU is that of all servers.\n",
-		runtime.GOMAXPROCS(0), etcdClients, etcdConnections, keySize, valueSize, etcdWatchers, watchRate,
+		runtime.GOMAXPROCS(0), etcdClients, etcdConnections, keySize, valueSize, etcdWatchers,
+		watchRate,
 		b.size.watch, watchEvery, b.size.phase, b.size.rounds)
 	for _, members := range sizes {
 		b.reportSize(&out, members)
@@ -130,20 +144,24 @@ func (b *etcdBench) reportSize(out *strings.Builder, members int) {
 		title = fmt.Sprintf("Ensemble of %d", members)
 	}
 	zebu, etcd := clusterSpec{"zebu", members}, clusterSpec{"etcd", members}
-	fmt.Fprintf(out, "\n## %s\n\n| | zebu | etcd | ratio | target | met |\n|---|---:|---:|---:|---:|---|\n", title)
+	fmt.Fprintf(out, "\n## %s\n\n| | zebu | etcd | ratio | target | met |\n"+
+		"|---|---:|---:|---:|---:|---|\n", title)
 	for _, r := range b.etcdRows(members) {
 		v, w := r.value(b, zebu), r.value(b, etcd)
 		if math.IsNaN(v) && math.IsNaN(w) {
 			continue
 		}
 		target, met := r.checkTarget(v, w)
-		fmt.Fprintf(out, "| %s (%s) | %s | %s | %s | %s | %s |\n", r.title, r.unit, number(v), number(w), number(v/w), target, met)
+		fmt.Fprintf(out, "| %s (%s) | %s | %s | %s | %s | %s |\n",
+			r.title, r.unit, number(v), number(w), number(v/w), target, met)
 	}
 	if len(b.loads[zebu]) == 0 {
 		return
 	}
 	out.WriteString("\nCPU in microseconds per operation, latencies in milliseconds:\n\n" +
-		"| load | server | operations/s | server CPU | client CPU | p50 | p90 | p99 | p99.9 | max |\n|---|---|---:|---:|---:|---:|---:|---:|---:|---:|\n")
+		"| load | server | operations/s | server CPU | client CPU | " +
+		"p50 | p90 | p99 | p99.9 | max |\n" +
+		"|---|---|---:|---:|---:|---:|---:|---:|---:|---:|\n")
 	for i := range etcdLoads {
 		for _, system := range etcdSystems {
 			rounds := b.loads[clusterSpec{system, members}][etcdLoads[i].name]
@@ -175,14 +193,18 @@ func (b *etcdBench) reportIdle(out *strings.Builder) {
 		met = "yes"
 	}
 	fmt.Fprintf(out, "\n## ZooKeeper sets with and without an idle gateway\n\n"+
-		"One zebu server each, %d connections with %d sets of %d bytes in flight each, %d rounds of %v in turns; the ratio is the median of all rounds.\n\n"+
-		"| | gateway on, idle | gateway off | ratio | target | met |\n|---|---:|---:|---:|---:|---|\n", connections, depth, dataSize, len(ratios), b.size.idlePhase)
+		"One zebu server each, %d connections with %d sets of %d bytes in flight each, "+
+		"%d rounds of %v in turns; the ratio is the median of all rounds.\n\n"+
+		"| | gateway on, idle | gateway off | ratio | target | met |\n"+
+		"|---|---:|---:|---:|---:|---|\n", connections, depth, dataSize, len(ratios),
+		b.size.idlePhase)
 	line := func(title, key string, ratio float64, target, met string) {
 		on, off := median(b.values[idleOn][key]), median(b.values[idleOff][key])
 		if math.IsNaN(ratio) {
 			ratio = on / off
 		}
-		fmt.Fprintf(out, "| %s | %s | %s | %.3f | %s | %s |\n", title, number(on), number(off), ratio, target, met)
+		fmt.Fprintf(out, "| %s | %s | %s | %.3f | %s | %s |\n",
+			title, number(on), number(off), ratio, target, met)
 	}
 	line("set, throughput (/s)", "idle.rate", ratio, ">= 0.97 x", met)
 	line("set, server CPU per operation (us)", "idle.cpu", math.NaN(), "", "")

@@ -146,10 +146,12 @@ Then the leader is killed %d times under load. All acknowledged objects must rem
 
 func (b *kubernetesBench) report(zebu, etcd []kubernetesMetric) string {
 	var text strings.Builder
-	fmt.Fprintf(&text, kubernetesHead, time.Now().UTC().Format("2 January 2006"), describeMachine(b.dir),
+	fmt.Fprintf(&text, kubernetesHead, time.Now().UTC().Format("2 January 2006"),
+		describeMachine(b.dir),
 		kubeload.Writers, b.objects, kubeload.ObjectSize, kubeload.PageSize, b.rounds)
 	for i, f := range zebu {
-		fmt.Fprintf(&text, "| %s | %.1f | %.1f | %.2f |\n", f.name, f.value, etcd[i].value, f.value/etcd[i].value)
+		fmt.Fprintf(&text, "| %s | %.1f | %.1f | %.2f |\n",
+			f.name, f.value, etcd[i].value, f.value/etcd[i].value)
 	}
 	return text.String() + "\n" + notesMark + "\n"
 }

@@ -37,15 +37,18 @@ func largeCommand() *cobra.Command {
 		RunE:  func(cmd *cobra.Command, _ []string) error { return f.executeLarge(cmd) },
 	}
 	fl := cmd.Flags()
-	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache"}, "ZooKeeper servers to measure")
-	fl.StringSliceVar(&f.only, "only", []string{"sets", "lists", "fanout", "connect", "expiry", "etcd"},
+	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache"},
+		"ZooKeeper servers to measure")
+	fl.StringSliceVar(&f.only, "only",
+		[]string{"sets", "lists", "fanout", "connect", "expiry", "etcd"},
 		"scenarios to run; etcd.STEP selects one step of etcd, for example etcd.large")
 	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
 	fl.StringVar(&f.dir, "dir", "", "directory for the servers' data (default: a temporary one)")
 	fl.StringVar(&f.out, "out", "", "also write the results to this file")
 	fl.StringVar(&f.profile, "profile", "", "directory for CPU profiles of zebu")
 	fl.BoolVar(&f.control, "control", false,
-		"let the other client use a second, idle server; this shows the delays that the machine causes")
+		"let the other client use a second, idle server; "+
+			"this shows the delays that the machine causes")
 	return cmd
 }
 
@@ -63,7 +66,8 @@ func (f *compareFlags) executeLarge(cmd *cobra.Command) error {
 		}
 	}
 	if f.control {
-		if c.control, err = c.kinds[0].start(ctx, filepath.Join(c.dir, "control"), options{}); err != nil {
+		c.control, err = c.kinds[0].start(ctx, filepath.Join(c.dir, "control"), options{})
+		if err != nil {
 			return err
 		}
 		defer c.control.Kill()
@@ -99,12 +103,17 @@ func (f *compareFlags) executeLarge(cmd *cobra.Command) error {
 
 func (c *comparison) largeReport() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Large data and load peaks\n\nWritten by `go run ./bench large`.\n\nMachine: %s.\n",
+	fmt.Fprintf(&b, "# Large data and load peaks\n\nWritten by `go run ./bench large`.\n\n"+
+		"Machine: %s.\n",
 		describeMachine(c.dir))
-	fmt.Fprintf(&b, "Servers: %s with a heap of 6 GB, and etcd 3.6; all standalone, with fsync.\n", c.serverList())
-	b.WriteString("Times are medians. The other client writes every 2 ms; a stall counts for each write that\n" +
-		"was due meanwhile. For sets and for the etcd API, the servers take turns, and the waiting\n" +
-		"ones are paused. Ratio is zebu over the other server. The minimal server only receives puts with\n" +
+	fmt.Fprintf(&b, "Servers: %s with a heap of 6 GB, and etcd 3.6; all standalone, with fsync.\n",
+		c.serverList())
+	b.WriteString("Times are medians. The other client writes every 2 ms; " +
+		"a stall counts for each write that\n" +
+		"was due meanwhile. For sets and for the etcd API, the servers take turns, " +
+		"and the waiting\n" +
+		"ones are paused. Ratio is zebu over the other server. " +
+		"The minimal server only receives puts with\n" +
 		"gRPC, syncs them to a log and writes them to Badger (`bench/minimal.go`).\n")
 	c.reportRows(&b, "ZooKeeper API", "Apache", largeRows)
 	c.reportRows(&b, "etcd API", "etcd", largeEtcdRows)

@@ -16,7 +16,8 @@ import (
 const rangeKeys = 100_000
 
 var largeEtcdRows = []row{
-	{"puts of 100,000 keys of 1 kB in random order, 200 clients", "/s", ratioAtLeast, 1.5, ofValue(putsStep)},
+	{"puts of 100,000 keys of 1 kB in random order, 200 clients",
+		"/s", ratioAtLeast, 1.5, ofValue(putsStep)},
 	{"the same with a minimal server instead of zebu", "/s", none, 0, minimalPutRate},
 	{"range of all these keys", "ms", ratioAtMost, .8, ofValue("etcd.all")},
 	{"the same, keys only", "ms", ratioAtMost, .5, ofValue("etcd.keys")},
@@ -25,7 +26,8 @@ var largeEtcdRows = []row{
 	{"a page of 500 of them", "ms", ratioAtMost, .5, ofValue("etcd.page")},
 	{"range of 100 of them", "ms", ratioAtMost, .7, ofValue("etcd.hundred")},
 	{"50 puts of 1 MB", "ms", ratioAtMost, .8, ofValue("etcd.large")},
-	{"other client's p99 while 1,000,000 revisions are compacted", "ms", atMost, 20, ofValue("etcd.compact")},
+	{"other client's p99 while 1,000,000 revisions are compacted",
+		"ms", atMost, 20, ofValue("etcd.compact")},
 	{"CPU time of a new server in 10 idle seconds", "ms", ratioAtMost, 1, ofValue("etcd.idle")},
 }
 
@@ -102,7 +104,9 @@ func (c *comparison) largeEtcd(ctx context.Context, binary string, steps []named
 }
 
 // etcdStepInTurns measures one step. The last of the clusters is the minimal server.
-func (c *comparison) etcdStepInTurns(ctx context.Context, clusters []*etcdCluster, step namedEtcdStep) error {
+func (c *comparison) etcdStepInTurns(
+	ctx context.Context, clusters []*etcdCluster, step namedEtcdStep,
+) error {
 	rounds, summary := putRounds, overallRate
 	if step.key != putsStep {
 		rounds, summary, clusters = largeEtcdRounds, median, clusters[:len(clusters)-1]
@@ -133,7 +137,9 @@ func overallRate(rates []float64) float64 {
 	return float64(len(rates)) / sum
 }
 
-func (t *etcdCluster) runStep(ctx context.Context, step etcdStep, profile string) (value float64, err error) {
+func (t *etcdCluster) runStep(
+	ctx context.Context, step etcdStep, profile string,
+) (value float64, err error) {
 	s := t.servers[0]
 	err = runAndPause(s.Server, func() error {
 		_, err := withProfile(ctx, s.admin, time.Second, profile, func() (_ *Result, err error) {
@@ -146,7 +152,9 @@ func (t *etcdCluster) runStep(ctx context.Context, step etcdStep, profile string
 }
 
 func (t *etcdCluster) idleCPU(ctx context.Context) (float64, error) {
-	idle, err := measure(t.pids(), func() (*Result, error) { return new(Result), wait(ctx, 10*time.Second) })
+	idle, err := measure(t.pids(), func() (*Result, error) {
+		return new(Result), wait(ctx, 10*time.Second)
+	})
 	if err != nil {
 		return 0, err
 	}
@@ -158,7 +166,8 @@ func ranges(n, spread, keys int, options ...clientv3.OpOption) etcdStep {
 	return func(t *etcdCluster, ctx context.Context) (float64, error) {
 		return medianTime(n, func() error {
 			from := rand.IntN(spread)
-			resp, err := t.leader.Get(ctx, rangeKey(from), append(options, clientv3.WithRange(rangeKey(from+keys)))...)
+			end := clientv3.WithRange(rangeKey(from + keys))
+			resp, err := t.leader.Get(ctx, rangeKey(from), append(options, end)...)
 			if want := min(keys, rangeKeys-from); err == nil && resp.Count != int64(want) {
 				err = fmt.Errorf("%d keys, expected %d", resp.Count, want)
 			}

@@ -32,7 +32,8 @@ func (c *comparison) setsOnLargeTrees(ctx context.Context) error {
 		nodes, depth int
 		zebuLines    []string // if there are any, only zebu gets this load
 	}{
-		{"sets.5000000", 5_000_000, depth, nil}, // first, because other sessions could expire meanwhile
+		// This one is the first, because other sessions could expire meanwhile.
+		{"sets.5000000", 5_000_000, depth, nil},
 		{"sets.nosnapshots", 5_000_000, depth, noSnapshots},
 		{"sets.1000000", 1_000_000, depth, nil},
 		{"sets.10000", 10_000, depth, nil},
@@ -49,9 +50,14 @@ func (c *comparison) setsOnLargeTrees(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			s := &setLoadServer{loadServer: loadServer{server: started}, key: load.key, depth: load.depth}
+			s := &setLoadServer{
+				loadServer: loadServer{server: started},
+				key:        load.key,
+				depth:      load.depth,
+			}
 			defer s.close()
-			if err := runAndPause(s.Server, func() error { return s.fill(ctx, load.nodes) }); err != nil {
+			fill := func() error { return s.fill(ctx, load.nodes) }
+			if err := runAndPause(s.Server, fill); err != nil {
 				return err
 			}
 			servers = append(servers, s)
@@ -66,7 +72,8 @@ func (c *comparison) setsInTurns(ctx context.Context, servers []*setLoadServer) 
 		for _, s := range orderForRound(servers, round) {
 			profile := filepath.Join(c.profiles, fmt.Sprintf("%s-%d.pprof", s.key, round))
 			s.many.seed++ // other nodes in each round
-			if err := runAndPause(s.Server, func() error { return s.runRound(ctx, turn, profile) }); err != nil {
+			run := func() error { return s.runRound(ctx, turn, profile) }
+			if err := runAndPause(s.Server, run); err != nil {
 				return fmt.Errorf("%s, %s: %w", s.kind.name, s.key, err)
 			}
 		}

@@ -13,21 +13,26 @@ import (
 var largeRows = []row{
 	{"sets on 10,000 nodes, 16 x 16 in flight", "/s", none, 0, ofValue("sets.10000")},
 	{"sets on 1,000,000 nodes", "/s", ratioAtLeast, 4, ofValue("sets.1000000")},
-	{"their CPU time over that on 10,000 nodes", "", atMost, 1.3, ratioOf("sets.1000000.cpu", "sets.10000.cpu")},
+	{"their CPU time over that on 10,000 nodes",
+		"", atMost, 1.3, ratioOf("sets.1000000.cpu", "sets.10000.cpu")},
 	{"sets on 5,000,000 nodes", "/s", ratioAtLeast, 4, ofValue("sets.5000000")},
-	{"their CPU time over that on 10,000 nodes", "", atMost, 1.3, ratioOf("sets.5000000.cpu", "sets.10000.cpu")},
+	{"their CPU time over that on 10,000 nodes",
+		"", atMost, 1.3, ratioOf("sets.5000000.cpu", "sets.10000.cpu")},
 	{"the same without snapshots", "", none, 0, ratioOf("sets.nosnapshots.cpu", "sets.10000.cpu")},
 	{"16 clients, one set at a time each", "/s", ratioAtLeast, 1.5, ofValue("sets.single")},
 	{"their CPU time", "us", ratioAtMost, .7, ofValue("sets.single.cpu")},
 	{"list of 100,000 children", "ms", ratioAtMost, .5, ofValue("list.100000")},
-	{"other client's p50 meanwhile, over its usual one", "", atMost, 2, ratioOf("list.100000.p50", "list.idle.p50")},
+	{"other client's p50 meanwhile, over its usual one",
+		"", atMost, 2, ratioOf("list.100000.p50", "list.idle.p50")},
 	{"list of 1,000,000 children", "ms", ratioAtMost, .5, ofValue("list.1000000")},
-	{"other client's p50 meanwhile, over its usual one", "", atMost, 2, ratioOf("list.1000000.p50", "list.idle.p50")},
+	{"other client's p50 meanwhile, over its usual one",
+		"", atMost, 2, ratioOf("list.1000000.p50", "list.idle.p50")},
 	{"set with 5,000 watchers: last event", "ms", ratioAtMost, .5, ofValue("fanout.last")},
 	{"reply to the set, less the time without watchers", "ms", atMost, 1, ofValue("fanout.reply")},
 	{"other client's p99 meanwhile", "ms", none, 0, ofValue("fanout.p99")},
 	{"the same over its usual one", "", atMost, 2, ratioOf("fanout.p99", "fanout.idle.p99")},
-	{"other client's p99 while 5,000 clients connect and restore 50 watches each", "ms", atMost, 20, ofValue("connect.p99")},
+	{"other client's p99 while 5,000 clients connect and restore 50 watches each",
+		"ms", atMost, 20, ofValue("connect.p99")},
 	{"other client's p99 while 10,000 sessions expire", "ms", atMost, 20, ofValue("expiry.p99")},
 }
 
@@ -81,7 +86,11 @@ func (c *comparison) longLists(ctx context.Context, s *server) error {
 		return err
 	}
 	defer t.close()
-	create := &proto.CreateRequest{Path: root + "/n", ACL: openACL, Flags: proto.PersistentSequential}
+	create := &proto.CreateRequest{
+		Path:  root + "/n",
+		ACL:   openACL,
+		Flags: proto.PersistentSequential,
+	}
 	children := 0
 	for _, n := range []int{100_000, 1_000_000} {
 		if err := t.repeat(ctx, n-children, proto.OpCreate, create); err != nil {
@@ -119,7 +128,8 @@ func (c *comparison) fanOut(ctx context.Context, s *server) error {
 	var replies, lasts []float64
 	round := func() error {
 		for _, w := range watchers {
-			if err := w.do(proto.OpExists, &proto.PathWatchRequest{Path: root, Watch: true}); err != nil {
+			watch := &proto.PathWatchRequest{Path: root, Watch: true}
+			if err := w.do(proto.OpExists, watch); err != nil {
 				return err
 			}
 		}
@@ -136,7 +146,11 @@ func (c *comparison) fanOut(ctx context.Context, s *server) error {
 		lasts = append(lasts, millis(time.Since(begin)))
 		return nil
 	}
-	if err := c.probe(ctx, s, "fanout", func() error { _, err := medianTime(9, round); return err }); err != nil {
+	rounds := func() error {
+		_, err := medianTime(9, round)
+		return err
+	}
+	if err := c.probe(ctx, s, "fanout", rounds); err != nil {
 		return err
 	}
 	c.set(s.kind, "fanout.reply", median(replies)-usual)
@@ -175,7 +189,8 @@ func (c *comparison) expireSessions(ctx context.Context, s *server) error {
 	p, err := dialPool(ctx, []string{s.Addr}, 10_000)
 	if err == nil {
 		defer p.close()
-		err = p.repeat(ctx, 1, proto.OpCreate, &proto.CreateRequest{Path: "/e", ACL: openACL, Flags: proto.EphemeralSequential})
+		create := &proto.CreateRequest{Path: "/e", ACL: openACL, Flags: proto.EphemeralSequential}
+		err = p.repeat(ctx, 1, proto.OpCreate, create)
 	}
 	s.Kill()
 	if err != nil {
@@ -185,7 +200,8 @@ func (c *comparison) expireSessions(ctx context.Context, s *server) error {
 		return err
 	}
 	defer s.Kill()
-	if err := errors.Join(wait(ctx, 12*time.Second), s.requireCount("srvr", "Node count: ", 10_000)); err != nil {
+	err = errors.Join(wait(ctx, 12*time.Second), s.requireCount("srvr", "Node count: ", 10_000))
+	if err != nil {
 		return err
 	}
 	return c.probe(ctx, s, "expiry", func() error {

@@ -23,7 +23,9 @@ type tree struct {
 }
 
 // openTree opens the connections and creates the root node.
-func openTree(ctx context.Context, addrs []string, connections, dataSize int, seed uint64) (*tree, error) {
+func openTree(
+	ctx context.Context, addrs []string, connections, dataSize int, seed uint64,
+) (*tree, error) {
 	p, err := dialPool(ctx, addrs, connections)
 	if err != nil {
 		return nil, err
@@ -110,12 +112,15 @@ func loadCommand() *cobra.Command {
 		Use:   "load",
 		Short: "Run one load on running servers",
 		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return f.execute(cmd.Context(), cmd.OutOrStdout()) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return f.execute(cmd.Context(), cmd.OutOrStdout())
+		},
 	}
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.servers, "servers", []string{"127.0.0.1:2181"},
 		"client addresses; the connections are distributed over them")
-	fl.IntSliceVar(&f.pids, "pids", nil, "process ids of the servers, to report their CPU time and memory")
+	fl.IntSliceVar(&f.pids, "pids", nil,
+		"process ids of the servers, to report their CPU time and memory")
 	fl.IntVar(&f.connections, "connections", 16, "number of client connections")
 	fl.IntVar(&f.run.Depth, "depth", 16, "number of requests in flight on each connection")
 	fl.IntVar(&f.dataSize, "size", 100, "bytes of data in a node")
@@ -129,8 +134,10 @@ func loadCommand() *cobra.Command {
 	fl.DurationVar(&f.warmUp, "warm-up", 2*time.Second,
 		"duration of the load before the measurement")
 	fl.Uint64Var(&f.seed, "seed", 1, "random seed")
-	fl.StringVar(&f.profile, "profile", "", "directory for a CPU profile of the server; needs --admin")
-	fl.StringVar(&f.admin, "admin", "", "address of the server's admin port, with profiling enabled")
+	fl.StringVar(&f.profile, "profile", "",
+		"directory for a CPU profile of the server; needs --admin")
+	fl.StringVar(&f.admin, "admin", "",
+		"address of the server's admin port, with profiling enabled")
 	cmd.MarkFlagsRequiredTogether("profile", "admin")
 	return cmd
 }
@@ -166,7 +173,9 @@ func (f *loadFlags) execute(ctx context.Context, out io.Writer) error {
 
 // withProfile runs load. If admin is set, it also saves a CPU profile of the server, over the time
 // d.
-func withProfile(ctx context.Context, admin string, d time.Duration, file string, load func() (*Result, error)) (*Result, error) {
+func withProfile(
+	ctx context.Context, admin string, d time.Duration, file string, load func() (*Result, error),
+) (*Result, error) {
 	if admin == "" {
 		return load()
 	}
@@ -180,11 +189,13 @@ func withProfile(ctx context.Context, admin string, d time.Duration, file string
 }
 
 func (f *loadFlags) report(out io.Writer, r *Result) error {
-	fmt.Fprintf(out, "%v: %d requests in %v, %.0f/s", &f.mix, r.Ops, r.Elapsed.Round(time.Millisecond), r.Rate())
+	fmt.Fprintf(out, "%v: %d requests in %v, %.0f/s",
+		&f.mix, r.Ops, r.Elapsed.Round(time.Millisecond), r.Rate())
 	if r.Errors > 0 {
 		fmt.Fprintf(out, ", %d failed, the first one with: %v", r.Errors, r.FirstErr)
 	}
-	fmt.Fprintf(out, "\nlatency p50 %v p90 %v p99 %v p99.9 %v max %v\n", r.Latency.Quantile(.5), r.Latency.Quantile(.9),
+	fmt.Fprintf(out, "\nlatency p50 %v p90 %v p99 %v p99.9 %v max %v\n",
+		r.Latency.Quantile(.5), r.Latency.Quantile(.9),
 		r.Latency.Quantile(.99), r.Latency.Quantile(.999), r.Latency.Max())
 	fmt.Fprintf(out, "CPU per request: generator %.2f us", r.perOp(r.ClientCPU))
 	if len(f.pids) > 0 {
@@ -196,7 +207,8 @@ func (f *loadFlags) report(out io.Writer, r *Result) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "process %d: resident %d MB, at most %d MB\n", pid, m.rss/1e6, m.maxRSS/1e6)
+		fmt.Fprintf(out, "process %d: resident %d MB, at most %d MB\n",
+			pid, m.rss/1e6, m.maxRSS/1e6)
 	}
 	return nil
 }

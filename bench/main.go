@@ -40,9 +40,16 @@ func main() {
 	// The servers are built like their releases. Setenv fails only for invalid names.
 	_ = os.Setenv("CGO_ENABLED", "0")
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	cmd := &cobra.Command{Use: "bench", Short: "Measure ZooKeeper servers", SilenceUsage: true, SilenceErrors: true}
-	cmd.AddCommand(loadCommand(), compareCommand(), ensembleCommand(), recoveryCommand(), etcdCommand(), echoCommand())
-	cmd.AddCommand(largeCommand(), probeCommand(), kubernetesCommand(), tlsCommand(), backupCommand(), minimalCommand())
+	cmd := &cobra.Command{
+		Use:           "bench",
+		Short:         "Measure ZooKeeper servers",
+		SilenceUsage:  true,
+		SilenceErrors: true,
+	}
+	cmd.AddCommand(loadCommand(), compareCommand(), ensembleCommand(), recoveryCommand(),
+		etcdCommand(), echoCommand())
+	cmd.AddCommand(largeCommand(), probeCommand(), kubernetesCommand(), tlsCommand(),
+		backupCommand(), minimalCommand())
 	err := cmd.ExecuteContext(ctx)
 	peers.RemoveBuild()
 	cancel()

@@ -89,7 +89,7 @@ func (s *minimalServer) writeBadger(db *backend.Backend) error {
 		var batch mvcc.Batch
 		for len(batch.Ops) == 0 || len(s.toStore) > 0 {
 			revision++
-			key := binary.BigEndian.AppendUint64([]byte{'k'}, uint64(revision)) //nolint:gosec // positive
+			key := binary.BigEndian.AppendUint64([]byte{'k'}, uint64(revision))
 			batch.Ops = append(batch.Ops, mvcc.Op{Key: key, Value: <-s.toStore})
 		}
 		batch.Meta.Revision = revision

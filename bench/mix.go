@@ -47,7 +47,8 @@ func (m *Mix) Set(s string) error {
 		if weighted {
 			w, err := strconv.ParseUint(number, 10, 20)
 			if err != nil {
-				return fmt.Errorf("weight of %q: %q is not a number from 0 to %d", name, number, 1<<20-1)
+				return fmt.Errorf("weight of %q: %q is not a number from 0 to %d",
+					name, number, 1<<20-1)
 			}
 			weight = int(w)
 		}
@@ -71,7 +72,8 @@ func kindOf(name string) (opKind, error) {
 			return opKind(k), nil
 		}
 	}
-	return 0, fmt.Errorf("unknown operation %q, expected one of %s", name, strings.Join(opKindNames[:], " "))
+	return 0, fmt.Errorf("unknown operation %q, expected one of %s",
+		name, strings.Join(opKindNames[:], " "))
 }
 
 // String returns m in the format of Set.

@@ -49,7 +49,10 @@ func memoryOf(pid int) (memory, error) {
 	if err != nil {
 		return memory{}, err
 	}
-	return memory{rss: parseMemoryLine(string(status), "VmRSS:"), maxRSS: parseMemoryLine(string(status), "VmHWM:")}, nil
+	return memory{
+		rss:    parseMemoryLine(string(status), "VmRSS:"),
+		maxRSS: parseMemoryLine(string(status), "VmHWM:"),
+	}, nil
 }
 
 // parseMemoryLine returns the value of a line such as "VmRSS:  123 kB" in bytes, or 0 if there is
@@ -113,7 +116,8 @@ func describeDisk(dir string) string {
 		if len(f) < 3 || len(f[1]) < best {
 			continue
 		}
-		if rest, ok := strings.CutPrefix(dir, f[1]); ok && (rest == "" || rest[0] == '/' || f[1] == "/") {
+		rest, ok := strings.CutPrefix(dir, f[1])
+		if ok && (rest == "" || rest[0] == '/' || f[1] == "/") {
 			best, text = len(f[1]), f[2]
 			if strings.HasPrefix(f[0], "/dev/vd") {
 				text += " on virtio"

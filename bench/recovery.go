@@ -129,7 +129,7 @@ func (t *recoveryEnsemble) start(ctx context.Context, dir string) error {
 		if err := os.MkdirAll(data, 0o755); err != nil {
 			return err
 		}
-		if err := os.WriteFile(filepath.Join(data, "myid"), fmt.Appendln(nil, i+1), 0o644); err != nil {
+		if err := writeMyID(data, i+1); err != nil {
 			return err
 		}
 		s, err := peers.Launch(t.kind.Factory, cfg)
@@ -163,7 +163,8 @@ func (t *recoveryEnsemble) await(ctx context.Context) error {
 // leader returns the index of the leader.
 func (t *recoveryEnsemble) leader() (int, error) {
 	for i, s := range t.servers {
-		if text, err := peers.FourLetterWord(s.Addr, "srvr"); err == nil && strings.Contains(text, "Mode: leader\n") {
+		text, err := peers.FourLetterWord(s.Addr, "srvr")
+		if err == nil && strings.Contains(text, "Mode: leader\n") {
 			return i, nil
 		}
 	}
@@ -302,12 +303,17 @@ func (w *writers) load(c *conn, dialed time.Time) {
 // report returns the results as Markdown.
 func (r *recovery) report() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Recovery after the leader is killed\n\nWritten by `go run ./bench recovery --out bench/RECOVERY.md` on %s.\n\n", time.Now().UTC().Format("2 January 2006"))
+	fmt.Fprintf(&b, "# Recovery after the leader is killed\n\n"+
+		"Written by `go run ./bench recovery --out bench/RECOVERY.md` on %s.\n\n",
+		time.Now().UTC().Format("2 January 2006"))
 	fmt.Fprintf(&b, "Machine: %s; all servers and clients on it.\n", describeMachine(r.dir))
-	fmt.Fprintf(&b, "Ensembles of three, %s, all else the default; %d connections, each with %d sets in flight.\n",
+	fmt.Fprintf(&b, "Ensembles of three, %s, all else the default; %d connections, "+
+		"each with %d sets in flight.\n",
 		strings.Join(recoverySettings, ", "), recoveryMembers*recoveryWriters, recoveryDepth)
-	fmt.Fprintf(&b, "A client whose connection breaks opens a new session on another member. Each leader is killed with SIGKILL %d times.\n", len(r.ensembles[0].gaps))
-	b.WriteString("Time until the first write on a new connection is acknowledged, in milliseconds:\n\n")
+	fmt.Fprintf(&b, "A client whose connection breaks opens a new session on another member. "+
+		"Each leader is killed with SIGKILL %d times.\n", len(r.ensembles[0].gaps))
+	b.WriteString("Time until the first write on a new connection is acknowledged, " +
+		"in milliseconds:\n\n")
 	b.WriteString("| | median | least | most |\n|---|---:|---:|---:|\n")
 	var medians []float64
 	for _, t := range r.ensembles {
@@ -317,11 +323,14 @@ func (r *recovery) report() string {
 		if name == "apache" {
 			name = "Apache ZooKeeper " + t.kind.version
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", name, number(millis(gaps[len(gaps)/2])), number(millis(gaps[0])), number(millis(gaps[len(gaps)-1])))
+		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", name, number(millis(gaps[len(gaps)/2])),
+			number(millis(gaps[0])), number(millis(gaps[len(gaps)-1])))
 	}
 	met := map[bool]string{true: "met", false: "**not met**"}
 	ratio := medians[0] / medians[1]
-	fmt.Fprintf(&b, "\nRatio of the medians: %s; target <= 0.5: %s.\n", number(ratio), met[ratio <= .5])
-	fmt.Fprintf(&b, "Target for load peaks, <= 20 ms: %s.\n\n%s\n", met[medians[0] <= 20], notesMark)
+	fmt.Fprintf(&b, "\nRatio of the medians: %s; target <= 0.5: %s.\n",
+		number(ratio), met[ratio <= .5])
+	fmt.Fprintf(&b, "Target for load peaks, <= 20 ms: %s.\n\n%s\n",
+		met[medians[0] <= 20], notesMark)
 	return b.String()
 }

@@ -56,36 +56,49 @@ func (c *comparison) rows() []row {
 		{"create, server CPU per operation", "us", atMost, 7, ofLoad("create", serverCPU)},
 	}
 	for _, op := range []string{"get", "set", "create"} {
-		rows = append(rows, row{op + ", throughput", "/s", ratioAtLeast, 4, ofLoad(op, (*Result).Rate)})
+		rows = append(rows,
+			row{op + ", throughput", "/s", ratioAtLeast, 4, ofLoad(op, (*Result).Rate)})
 	}
 	for _, op := range []string{"get", "set", "create"} {
 		rows = append(rows, row{op + ", p99", "ms", ratioAtMost, .25, ofLoad(op, p99)})
 	}
 	tree := fmt.Sprintf("tree of %s nodes", formatCount(c.size.tree))
 	sessions := fmt.Sprintf("%s idle sessions", formatCount(c.size.sessions))
-	watches := fmt.Sprintf("%s watches on %s connections", formatCount(c.size.watches*c.size.sessions), formatCount(c.size.sessions))
+	watches := fmt.Sprintf("%s watches on %s connections",
+		formatCount(c.size.watches*c.size.sessions), formatCount(c.size.sessions))
 	return append(rows,
-		row{"one get at a time, throughput", "/s", ratioAtLeast, 1.5, ofLoad("one get at a time", (*Result).Rate)},
-		row{"one set at a time, throughput", "/s", ratioAtLeast, 1.5, ofLoad("one set at a time", (*Result).Rate)},
+		row{"one get at a time, throughput",
+			"/s", ratioAtLeast, 1.5, ofLoad("one get at a time", (*Result).Rate)},
+		row{"one set at a time, throughput",
+			"/s", ratioAtLeast, 1.5, ofLoad("one set at a time", (*Result).Rate)},
 		row{tree + ", resident after it was created", "MB", atMost, 300, ofValue("tree.memory")},
 		row{tree + ", resident after a restart", "MB", atMost, 300, ofValue("tree.restarted")},
 		row{tree + ", most resident while it was created", "MB", none, 0, ofValue("tree.peak")},
-		row{tree + ", start on files that zebu wrote", "s", ratioAtMost, .2, ofValue("tree.start.zebu")},
-		row{tree + ", start on files that Apache wrote", "s", ratioAtMost, .2, ofValue("tree.start.apache")},
+		row{tree + ", start on files that zebu wrote",
+			"s", ratioAtMost, .2, ofValue("tree.start.zebu")},
+		row{tree + ", start on files that Apache wrote",
+			"s", ratioAtMost, .2, ofValue("tree.start.apache")},
 		row{tree + ", creates", "/s", none, 0, ofValue("tree.fill.rate")},
-		row{"longest write in 8 s without a snapshot, median of 5", "ms", none, 0, ofValue("quiet.max")},
-		row{"longest write in 8 s with snapshots written meanwhile, median of 5", "ms", none, 0, ofValue("snapshot.max")},
+		row{"longest write in 8 s without a snapshot, median of 5",
+			"ms", none, 0, ofValue("quiet.max")},
+		row{"longest write in 8 s with snapshots written meanwhile, median of 5",
+			"ms", none, 0, ofValue("snapshot.max")},
 		row{"difference of the two", "ms", atMost, 5, ofValue("snapshot.extra")},
 		row{"p99.9 of writes without a snapshot", "ms", none, 0, ofValue("quiet.p999")},
-		row{"p99.9 of writes with snapshots written meanwhile", "ms", none, 0, ofValue("snapshot.p999")},
+		row{"p99.9 of writes with snapshots written meanwhile",
+			"ms", none, 0, ofValue("snapshot.p999")},
 		row{"snapshots written meanwhile", "", none, 0, ofValue("snapshot.count")},
 		row{"time to write a snapshot", "s", none, 0, ofValue("snapshot.time")},
 		row{sessions + ", resident", "MB", atMost, 150, ofValue("sessions.memory")},
 		row{sessions + ", opened", "/s", none, 0, ofValue("sessions.rate")},
-		row{watches + ", a node each: resident", "MB", atMost, 250, ofValue("watches.distinct.memory")},
-		row{watches + ", a node each: added by the watches", "MB", none, 0, ofValue("watches.distinct.added")},
-		row{watches + ", on the same nodes: resident", "MB", atMost, 250, ofValue("watches.shared.memory")},
-		row{watches + ", on the same nodes: added by the watches", "MB", none, 0, ofValue("watches.shared.added")},
+		row{watches + ", a node each: resident",
+			"MB", atMost, 250, ofValue("watches.distinct.memory")},
+		row{watches + ", a node each: added by the watches",
+			"MB", none, 0, ofValue("watches.distinct.added")},
+		row{watches + ", on the same nodes: resident",
+			"MB", atMost, 250, ofValue("watches.shared.memory")},
+		row{watches + ", on the same nodes: added by the watches",
+			"MB", none, 0, ofValue("watches.shared.added")},
 	)
 }
 
@@ -136,11 +149,19 @@ func formatCount(n int) string {
 // report returns all results as Markdown.
 func (c *comparison) report() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Measurements\n\nWritten by `make bench` (`go run ./bench compare`) on %s.\n\n", time.Now().UTC().Format("2 January 2006"))
-	fmt.Fprintf(&b, "Machine: %s; generator and servers on the same cores.\n", describeMachine(c.dir))
-	fmt.Fprintf(&b, "Servers: %s.\nOne standalone server each, default configuration with fsync, except globalOutstandingLimit=100000 in both;\n", c.serverList())
-	fmt.Fprintf(&b, "Apache ZooKeeper's heap is -Xms512m -Xmx2g. %d bytes of data; loads over %d connections with %d requests in flight each,\n", dataSize, connections, depth)
-	fmt.Fprintf(&b, "on %s nodes, %d rounds in turns. Ratio is zebu over Apache ZooKeeper.\n", formatCount(c.size.keys), c.size.rounds)
+	fmt.Fprintf(&b, "# Measurements\n\n"+
+		"Written by `make bench` (`go run ./bench compare`) on %s.\n\n",
+		time.Now().UTC().Format("2 January 2006"))
+	fmt.Fprintf(&b, "Machine: %s; generator and servers on the same cores.\n",
+		describeMachine(c.dir))
+	fmt.Fprintf(&b, "Servers: %s.\n"+
+		"One standalone server each, default configuration with fsync, "+
+		"except globalOutstandingLimit=100000 in both;\n", c.serverList())
+	fmt.Fprintf(&b, "Apache ZooKeeper's heap is -Xms512m -Xmx2g. %d bytes of data; "+
+		"loads over %d connections with %d requests in flight each,\n",
+		dataSize, connections, depth)
+	fmt.Fprintf(&b, "on %s nodes, %d rounds in turns. Ratio is zebu over Apache ZooKeeper.\n",
+		formatCount(c.size.keys), c.size.rounds)
 	c.reportRows(&b, "Targets", "Apache", c.rows())
 	c.reportLoads(&b)
 	if len(c.notes) > 0 {
@@ -168,7 +189,8 @@ func (c *comparison) serverList() string {
 
 // reportRows writes a table that compares zebu with a peer.
 func (c *comparison) reportRows(b *strings.Builder, heading, peer string, rows []row) {
-	fmt.Fprintf(b, "\n## %s\n\n| | zebu | %s | ratio | target | met |\n|---|---:|---:|---:|---:|---|\n", heading, peer)
+	fmt.Fprintf(b, "\n## %s\n\n| | zebu | %s | ratio | target | met |\n"+
+		"|---|---:|---:|---:|---:|---|\n", heading, peer)
 	for _, r := range rows {
 		zebu, other := r.value(c, "zebu"), r.value(c, strings.ToLower(peer))
 		if math.IsNaN(zebu) && math.IsNaN(other) {
@@ -179,7 +201,8 @@ func (c *comparison) reportRows(b *strings.Builder, heading, peer string, rows [
 		if r.unit != "" {
 			title += " (" + r.unit + ")"
 		}
-		fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %s |\n", title, number(zebu), number(other), number(zebu/other), target, met)
+		fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %s |\n",
+			title, number(zebu), number(other), number(zebu/other), target, met)
 	}
 }
 
@@ -187,9 +210,13 @@ func (c *comparison) reportLoads(b *strings.Builder) {
 	if len(c.loads) == 0 {
 		return
 	}
-	b.WriteString("\n## Loads\n\nCPU in microseconds per operation, latencies in milliseconds. \"echo\" answers every request at once and stores\n" +
+	b.WriteString("\n## Loads\n\n" +
+		"CPU in microseconds per operation, latencies in milliseconds. " +
+		"\"echo\" answers every request at once and stores\n" +
 		"nothing. Its values are the costs of the generator and the network.\n\n" +
-		"| load | server | operations/s | server CPU | generator CPU | p50 | p90 | p99 | p99.9 | max |\n|---|---|---:|---:|---:|---:|---:|---:|---:|---:|\n")
+		"| load | server | operations/s | server CPU | generator CPU | " +
+		"p50 | p90 | p99 | p99.9 | max |\n" +
+		"|---|---|---:|---:|---:|---:|---:|---:|---:|---:|\n")
 	for _, p := range phases {
 		for _, server := range []string{"zebu", "apache", "echo"} {
 			r := c.loads[server][p.name]
@@ -203,7 +230,8 @@ func (c *comparison) reportLoads(b *strings.Builder) {
 
 // reportLoad writes a row of a table of loads.
 func reportLoad(b *strings.Builder, load, server string, r *Result) {
-	fmt.Fprintf(b, "| %s | %s | %s | %.2f | %.2f |", load, server, number(r.Rate()), serverCPU(r), r.perOp(r.ClientCPU))
+	fmt.Fprintf(b, "| %s | %s | %s | %.2f | %.2f |",
+		load, server, number(r.Rate()), serverCPU(r), r.perOp(r.ClientCPU))
 	for _, q := range []float64{.5, .9, .99, .999, 1} {
 		fmt.Fprintf(b, " %s |", number(millis(r.Latency.Quantile(q))))
 	}

@@ -177,7 +177,9 @@ type worker struct {
 	firstErr proto.ErrCode
 }
 
-func newWorker(c *conn, src source, r Run, begin time.Time, stop *atomic.Bool, budget *atomic.Int64) *worker {
+func newWorker(
+	c *conn, src source, r Run, begin time.Time, stop *atomic.Bool, budget *atomic.Int64,
+) *worker {
 	depth := max(r.Depth, 1)
 	if r.Rate > 0 {
 		depth = 1

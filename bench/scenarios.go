@@ -80,7 +80,9 @@ func loadScenario(ctx context.Context, c *comparison) error {
 
 // startLoadServer starts a server, fills its tree and warms it up with the operations that will be
 // measured.
-func (c *comparison) startLoadServer(ctx context.Context, m *serverKind) (r *loadServer, err error) {
+func (c *comparison) startLoadServer(
+	ctx context.Context, m *serverKind,
+) (r *loadServer, err error) {
 	dir, err := os.MkdirTemp(c.dir, m.name+"-")
 	if err != nil {
 		return nil, err
@@ -106,7 +108,8 @@ func (c *comparison) startLoadServer(ctx context.Context, m *serverKind) (r *loa
 	}
 	r.one.keys, r.one.space = r.many.keys, r.many.space
 	for _, mix := range []string{"get", "set", "create=1,delete=1"} {
-		if _, err := r.many.mixed(ctx, mustMix(mix), Run{Depth: depth, Duration: c.size.warmUp}); err != nil {
+		warmUp := Run{Depth: depth, Duration: c.size.warmUp}
+		if _, err := r.many.mixed(ctx, mustMix(mix), warmUp); err != nil {
 			return nil, err
 		}
 	}
@@ -147,7 +150,9 @@ func (c *comparison) phase(ctx context.Context, r *loadServer, p phase, round in
 	name := strings.ReplaceAll(strings.ReplaceAll(p.name, " % ", "-"), " ", "-")
 	file := filepath.Join(c.profiles, fmt.Sprintf("%s-%d.pprof", name, round))
 	res, err := r.measure(func() (*Result, error) {
-		return withProfile(ctx, r.admin, c.size.phase, file, func() (*Result, error) { return t.mixed(ctx, mustMix(p.mix), run) })
+		return withProfile(ctx, r.admin, c.size.phase, file, func() (*Result, error) {
+			return t.mixed(ctx, mustMix(p.mix), run)
+		})
 	})
 	if err == nil {
 		err = complete(ctx, res)
@@ -164,7 +169,8 @@ func (c *comparison) phase(ctx context.Context, r *loadServer, p phase, round in
 		byPhase[p.name] = new(Result)
 	}
 	byPhase[p.name].Merge(res)
-	fmt.Fprintf(c.progress, "%-7s %-20s %8.0f/s  CPU %6.2f us, generator %5.2f us  p99 %v\n", r.kind.name, p.name, res.Rate(),
+	fmt.Fprintf(c.progress, "%-7s %-20s %8.0f/s  CPU %6.2f us, generator %5.2f us  p99 %v\n",
+		r.kind.name, p.name, res.Rate(),
 		res.perOp(res.ServerCPU), res.perOp(res.ClientCPU), res.Latency.Quantile(.99))
 	return nil
 }
@@ -292,7 +298,8 @@ func (c *comparison) snapshotTree(ctx context.Context, m *serverKind, dir string
 		}
 		all.count += taken.count
 		all.millis += taken.millis
-		for prefix, h := range map[string]*Histogram{"quiet.": &quiet.Latency, "snapshot.": &busy.Latency} {
+		latencies := map[string]*Histogram{"quiet.": &quiet.Latency, "snapshot.": &busy.Latency}
+		for prefix, h := range latencies {
 			measured[prefix+"p999"] = append(measured[prefix+"p999"], millis(h.Quantile(.999)))
 			measured[prefix+"max"] = append(measured[prefix+"max"], millis(h.Max()))
 		}
@@ -321,9 +328,13 @@ func (s *server) snapshots() (snapshots, error) {
 
 // writeAtRate starts a server on the tree in dir. It returns the latencies of writes, and the
 // snapshots that were written meanwhile.
-func (c *comparison) writeAtRate(ctx context.Context, m *serverKind, dir string, snapCount int) (*Result, snapshots, error) {
+func (c *comparison) writeAtRate(
+	ctx context.Context, m *serverKind, dir string, snapCount int,
+) (*Result, snapshots, error) {
 	// With a large tree, zebu needs the limit on the log too. Five writes log about one kilobyte.
-	limits := []string{fmt.Sprintf("snapCount=%d", snapCount), fmt.Sprintf("snapSizeLimitInKb=%d", snapCount/5)}
+	limits := []string{
+		fmt.Sprintf("snapCount=%d", snapCount), fmt.Sprintf("snapSizeLimitInKb=%d", snapCount/5),
+	}
 	s, err := m.start(ctx, dir, options{lines: limits})
 	if err != nil {
 		return nil, snapshots{}, err
@@ -335,7 +346,8 @@ func (c *comparison) writeAtRate(ctx context.Context, m *serverKind, dir string,
 	}
 	defer t.close()
 	t.keys = c.size.tree
-	if _, err := t.mixed(ctx, only(opSet), Run{Rate: snapshotRate, Duration: c.size.warmUp}); err != nil {
+	warmUp := Run{Rate: snapshotRate, Duration: c.size.warmUp}
+	if _, err := t.mixed(ctx, only(opSet), warmUp); err != nil {
 		return nil, snapshots{}, err
 	}
 	before, err := s.snapshots()
@@ -375,7 +387,9 @@ func sessionsScenario(ctx context.Context, c *comparison) error {
 
 // withSessions starts a server and opens many sessions. Then it calls f, with the server's memory
 // before the sessions.
-func (c *comparison) withSessions(ctx context.Context, m *serverKind, dir string, f func(s *server, p *pool, empty int64) error) error {
+func (c *comparison) withSessions(
+	ctx context.Context, m *serverKind, dir string, f func(s *server, p *pool, empty int64) error,
+) error {
 	s, err := m.start(ctx, dir, options{})
 	if err != nil {
 		return err

@@ -20,7 +20,9 @@ import (
 
 // settings are part of every server's configuration. They raise limits that would restrict the
 // benchmark. Everything else has its default, including fsync.
-var settings = []string{"tickTime=2000", "maxSessionTimeout=600000", "globalOutstandingLimit=100000"}
+var settings = []string{
+	"tickTime=2000", "maxSessionTimeout=600000", "globalOutstandingLimit=100000",
+}
 
 // serverKind is a kind of server to measure.
 type serverKind struct {
@@ -227,4 +229,9 @@ func saveProfile(ctx context.Context, admin string, d time.Duration, file string
 		return fmt.Errorf("profile: %w", err)
 	}
 	return os.WriteFile(file, body, 0o644)
+}
+
+// writeMyID writes the id of a member into its data directory.
+func writeMyID(dataDir string, id int) error {
+	return os.WriteFile(filepath.Join(dataDir, "myid"), fmt.Appendln(nil, id), 0o644)
 }

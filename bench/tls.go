@@ -29,7 +29,8 @@ func tlsCommand() *cobra.Command {
 		RunE:  func(cmd *cobra.Command, _ []string) error { return f.compareTLS(cmd) },
 	}
 	fl := cmd.Flags()
-	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache", "nosync"}, "servers to measure")
+	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache", "nosync"},
+		"servers to measure")
 	fl.StringSliceVar(&f.only, "only", []string{"load", "reconnects"}, "scenarios to run")
 	fl.BoolVar(&f.quick, "quick", false, "run everything briefly, to test the benchmark itself")
 	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
@@ -136,8 +137,10 @@ var tlsRows = []row{
 		func(c *comparison, server string) float64 {
 			return ofLoad("set", (*Result).Rate)(c, strings.Replace(server, "zebu", "nosync", 1))
 		}},
-	{"set with 64 in flight each, throughput", "/s", ratioAtLeast, 4, ofLoad("set 64", (*Result).Rate)},
-	{"set with 64 in flight each, CPU per operation", "us", ratioAtMost, .25, ofLoad("set 64", serverCPU)},
+	{"set with 64 in flight each, throughput",
+		"/s", ratioAtLeast, 4, ofLoad("set 64", (*Result).Rate)},
+	{"set with 64 in flight each, CPU per operation",
+		"us", ratioAtMost, .25, ofLoad("set 64", serverCPU)},
 	{"set with 64 in flight each, p99", "ms", none, 0, ofLoad("set 64", p99)},
 	{"handshakes with a new session", "/s", none, 0, ofValue("sessions per second")},
 	{"CPU of the three servers for each", "us", none, 0, ofValue("CPU per session")},
@@ -163,7 +166,8 @@ waits for up to a second after a failed attempt. The times include the clients' 
 // tlsReport returns the results as Markdown.
 func (c *comparison) tlsReport() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Clients with TLS\n\nWritten by `make bench` (`go run ./bench tls`) on %s.\n\n",
+	fmt.Fprintf(&b, "# Clients with TLS\n\n"+
+		"Written by `make bench` (`go run ./bench tls`) on %s.\n\n",
 		time.Now().UTC().Format("2 January 2006"))
 	fmt.Fprintf(&b, tlsHeader, describeMachine(c.dir), c.serverList(),
 		dataSize, connections, depth, formatCount(c.size.sessions))

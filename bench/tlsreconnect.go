@@ -20,7 +20,9 @@ const reconnectLimit = time.Minute
 
 // tlsReconnects opens many sessions on an ensemble, kills its leader, and measures the time until
 // all clients are served again.
-func (c *comparison) tlsReconnects(ctx context.Context, s *tlsSetup, m *serverKind, dir string) error {
+func (c *comparison) tlsReconnects(
+	ctx context.Context, s *tlsSetup, m *serverKind, dir string,
+) error {
 	e := &recoveryEnsemble{kind: m}
 	defer func() {
 		for _, member := range e.servers {
@@ -87,7 +89,9 @@ func (s *tlsSetup) resumeAll(ctx context.Context, clients *pool, addrs []string)
 }
 
 // startEnsemble starts the members of e, and returns the addresses of their secure ports.
-func (s *tlsSetup) startEnsemble(ctx context.Context, e *recoveryEnsemble, dir string) ([]string, error) {
+func (s *tlsSetup) startEnsemble(
+	ctx context.Context, e *recoveryEnsemble, dir string,
+) ([]string, error) {
 	common := slices.Concat(settings, recoverySettings)
 	for i := range recoveryMembers {
 		line := fmt.Sprintf("server.%d=127.0.0.1", i+1)

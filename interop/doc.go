@@ -13,6 +13,6 @@
 //   - discovery: Consul's client library, dig, HAProxy and Prometheus
 //   - etcdrobustness: etcd's robustness tests
 //
-// The packages start their servers with internal/dev/peertest. A test is skipped if a program that it
-// needs is missing. If CI is set, the test fails instead; .ci/run installs all programs.
+// The packages start their servers with internal/dev/peertest. A test is skipped if a program that
+// it needs is missing. If CI is set, the test fails instead; .ci/run installs all programs.
 package interop

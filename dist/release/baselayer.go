@@ -26,11 +26,12 @@ var baseFiles = regexp.MustCompile(`^usr/(bin/(bash|busybox|dash|nc\.openbsd)|li
 	`lib(64)?/([^/]+/)?[^/]+\.so[.\d]*|share/doc/[^/]+/copyright|share/common-licenses/.+)$`)
 
 // busyBoxCommands are the commands that BusyBox provides.
-var busyBoxCommands = strings.Fields(`[ awk base64 basename cat chgrp chmod chown cmp cp cut date df diff
-	dirname du echo env expr false find free grep gunzip gzip head hostname id kill less ln ls mkdir mktemp
-	mv netstat nslookup printf ps pwd readlink rm rmdir sed seq sha1sum sha256sum sleep sort
-	start-stop-daemon stat sync tail tar tee test timeout top touch tr true uname uniq vi wc wget which
-	whoami xargs xxd`)
+var busyBoxCommands = strings.Fields(`
+	[ awk base64 basename cat chgrp chmod chown cmp cp cut date df diff dirname du echo env expr
+	false find free grep gunzip gzip head hostname id kill less ln ls mkdir mktemp mv netstat
+	nslookup printf ps pwd readlink rm rmdir sed seq sha1sum sha256sum sleep sort
+	start-stop-daemon stat sync tail tar tee test timeout top touch tr true uname uniq vi wc
+	wget which whoami xargs xxd`)
 
 // nohup is for "zkServer.sh start". Debian's BusyBox lacks it.
 const nohup = "#!/bin/sh\ntrap '' HUP\nexec \"$@\"\n"
@@ -89,7 +90,8 @@ func downloadPackages(dir, arch string) ([]string, error) {
 	}
 	options := []string{
 		"-o", "APT::Architecture=" + arch, "-o", "APT::Architectures=" + arch,
-		"-o", "Dir::Cache=" + dir, "-o", "Dir::State::status=" + os.DevNull, "-o", "Acquire::Retries=3",
+		"-o", "Dir::Cache=" + dir, "-o", "Dir::State::status=" + os.DevNull,
+		"-o", "Acquire::Retries=3",
 	}
 	apt := func(command string, args ...string) error {
 		cmd := exec.Command("apt-get", slices.Concat(options, []string{command}, args)...)

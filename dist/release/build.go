@@ -30,7 +30,8 @@ type program struct {
 
 func (r *release) build(s goSource, p platform) (*program, error) {
 	path := filepath.Join(r.tmp, s.name+"-"+p.os+"-"+p.arch)
-	if _, err := r.runGo(s, p, "build", "-trimpath", "-ldflags=-s -w", "-o", path, s.pkg); err != nil {
+	args := []string{"build", "-trimpath", "-ldflags=-s -w", "-o", path, s.pkg}
+	if _, err := r.runGo(s, p, args...); err != nil {
 		return nil, err
 	}
 	binary, err := os.ReadFile(path)

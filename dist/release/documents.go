@@ -52,7 +52,8 @@ func (r *release) manPages(zebu string, command []string, short string) ([]file,
 		return nil, err
 	}
 	// The completions of "zebu help" are the subcommands with their descriptions.
-	list, err := output(exec.Command(zebu, slices.Concat([]string{"__complete"}, args, []string{""})...))
+	complete := slices.Concat([]string{"__complete"}, args, []string{""})
+	list, err := output(exec.Command(zebu, complete...))
 	if err != nil {
 		return nil, err
 	}
@@ -75,8 +76,10 @@ func (r *release) manPages(zebu string, command []string, short string) ([]file,
 	}
 	var page bytes.Buffer
 	z := gzip.NewWriter(&page)
-	_, err = fmt.Fprintf(z, ".TH %s 1 %s \"zebu %s\"\n.SH NAME\n%s \\- %s\n%s.SH SEE ALSO\n.BR %s (1)\n",
-		strings.ToUpper(name), r.time.Format("2006-01-02"), r.version, name, roffEscapes.Replace(short),
+	_, err = fmt.Fprintf(z, ".TH %s 1 %s \"zebu %s\"\n.SH NAME\n%s \\- %s\n%s.SH SEE ALSO\n"+
+		".BR %s (1)\n",
+		strings.ToUpper(name), r.time.Format("2006-01-02"), r.version, name,
+		roffEscapes.Replace(short),
 		manSections(help), strings.Join(related, " (1),\n.BR "))
 	err = errors.Join(err, z.Close())
 	return append(pages, regular("man/man1/"+name+".1.gz", page.Bytes())), err

@@ -20,8 +20,10 @@ type file struct {
 
 func regular(name string, data []byte) file    { return file{name: name, mode: 0o644, data: data} }
 func executable(name string, data []byte) file { return file{name: name, mode: 0o755, data: data} }
-func symlink(name, target string) file         { return file{name: name, mode: 0o777, link: target} }
-func directory(name string) file               { return file{name: name, mode: 0o755, dir: true} }
+func symlink(name, target string) file {
+	return file{name: name, mode: 0o777, link: target}
+}
+func directory(name string) file { return file{name: name, mode: 0o755, dir: true} }
 
 // readFiles reads the files and trees in dir that match the patterns. Scripts become executable.
 func readFiles(dir string, patterns ...string) ([]file, error) {
@@ -42,7 +44,8 @@ func readFiles(dir string, patterns ...string) ([]file, error) {
 	for _, pattern := range patterns {
 		names, err := fs.Glob(root, pattern)
 		if err != nil || len(names) == 0 {
-			return nil, &fs.PathError{Op: "read", Path: path.Join(dir, pattern), Err: fs.ErrNotExist}
+			missing := path.Join(dir, pattern)
+			return nil, &fs.PathError{Op: "read", Path: missing, Err: fs.ErrNotExist}
 		}
 		for _, name := range names {
 			if err := fs.WalkDir(root, name, read); err != nil {

@@ -60,7 +60,8 @@ func (r *release) writeImage(p platform, zebu *program) error {
 		return err
 	}
 	image := mutate.MediaType(empty.Image, types.OCIManifestSchema1)
-	image, err = mutate.ConfigFile(mutate.ConfigMediaType(image, types.OCIConfigJSON), &v1.ConfigFile{
+	image = mutate.ConfigMediaType(image, types.OCIConfigJSON)
+	image, err = mutate.ConfigFile(image, &v1.ConfigFile{
 		OS:           p.os,
 		Architecture: p.arch,
 		Created:      v1.Time{Time: r.time},
@@ -146,7 +147,9 @@ func (r *release) imageFiles(image v1.Image, p platform) ([]file, error) {
 	if err != nil {
 		return nil, err
 	}
-	blob := func(d v1.Descriptor) string { return "blobs/" + d.Digest.Algorithm + "/" + d.Digest.Hex }
+	blob := func(d v1.Descriptor) string {
+		return "blobs/" + d.Digest.Algorithm + "/" + d.Digest.Hex
+	}
 	docker := tarball.Descriptor{Config: blob(manifest.Config), RepoTags: []string{tag}}
 	for _, layer := range manifest.Layers {
 		docker.Layers = append(docker.Layers, blob(layer))

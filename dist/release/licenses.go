@@ -75,7 +75,8 @@ func (p goPackage) licenseFiles() (map[string]string, error) {
 				return nil, err
 			}
 			for _, e := range entries {
-				if !e.IsDir() && licenseName.MatchString(e.Name()) && filepath.Ext(e.Name()) != ".go" {
+				isLicense := licenseName.MatchString(e.Name()) && filepath.Ext(e.Name()) != ".go"
+				if isLicense && !e.IsDir() {
 					path := filepath.Join(dir, e.Name())
 					found[module+": "+filepath.ToSlash(path[len(p.Module.Dir)+1:])] = path
 				}

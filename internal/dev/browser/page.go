@@ -24,18 +24,21 @@ type Page struct {
 // Open opens a URL in a new tab, and returns when it has loaded. The size is in CSS pixels.
 func (b *Browser) Open(url string, width, height int) (*Page, error) {
 	var target struct{ TargetID string }
-	if err := b.call("", "Target.createTarget", map[string]any{"url": "about:blank"}, &target); err != nil {
+	blank := map[string]any{"url": "about:blank"}
+	if err := b.call("", "Target.createTarget", blank, &target); err != nil {
 		return nil, err
 	}
 	var attached struct{ SessionID string }
-	if err := b.call("", "Target.attachToTarget", map[string]any{"targetId": target.TargetID, "flatten": true}, &attached); err != nil {
+	attach := map[string]any{"targetId": target.TargetID, "flatten": true}
+	if err := b.call("", "Target.attachToTarget", attach, &attached); err != nil {
 		return nil, err
 	}
 	p := &Page{b: b, session: attached.SessionID, loads: map[string]chan struct{}{}}
 	b.mu.Lock()
 	b.pages[p.session] = p
 	b.mu.Unlock()
-	for _, domain := range []string{"Page.enable", "Runtime.enable", "Log.enable", "Network.enable"} {
+	domains := []string{"Page.enable", "Runtime.enable", "Log.enable", "Network.enable"}
+	for _, domain := range domains {
 		if err := p.call(domain, nil, nil); err != nil {
 			return nil, err
 		}
@@ -105,7 +108,8 @@ func (p *Page) handleEvent(m message) {
 			}
 		}
 		p.addProblem(m, &e, func() string {
-			return "exception: " + e.ExceptionDetails.Text + " " + e.ExceptionDetails.Exception.Description
+			details := e.ExceptionDetails
+			return "exception: " + details.Text + " " + details.Exception.Description
 		})
 	case "Runtime.consoleAPICalled":
 		var e struct {
@@ -133,7 +137,8 @@ func (p *Page) handleEvent(m message) {
 			Request struct{ URL string }
 		}
 		p.addProblem(m, &e, func() string {
-			for _, local := range []string{"file:", "data:", "blob:", "http://127.0.0.1:", "http://[::1]:"} {
+			prefixes := []string{"file:", "data:", "blob:", "http://127.0.0.1:", "http://[::1]:"}
+			for _, local := range prefixes {
 				if strings.HasPrefix(e.Request.URL, local) {
 					return ""
 				}
@@ -302,7 +307,8 @@ func (p *Page) Click(selector string) error {
 // Screenshot saves the viewport as a PNG file, or the whole page if full is set.
 func (p *Page) Screenshot(file string, full bool) error {
 	var shot struct{ Data string }
-	if err := p.call("Page.captureScreenshot", map[string]any{"format": "png", "captureBeyondViewport": full}, &shot); err != nil {
+	params := map[string]any{"format": "png", "captureBeyondViewport": full}
+	if err := p.call("Page.captureScreenshot", params, &shot); err != nil {
 		return err
 	}
 	return save(file, shot.Data)
@@ -311,7 +317,8 @@ func (p *Page) Screenshot(file string, full bool) error {
 // PDF prints the page to a file.
 func (p *Page) PDF(file string) error {
 	var pdf struct{ Data string }
-	if err := p.call("Page.printToPDF", map[string]any{"printBackground": false, "preferCSSPageSize": true}, &pdf); err != nil {
+	params := map[string]any{"printBackground": false, "preferCSSPageSize": true}
+	if err := p.call("Page.printToPDF", params, &pdf); err != nil {
 		return err
 	}
 	return save(file, pdf.Data)

@@ -83,7 +83,8 @@ func (c *Cluster) defineAndWatch(ctx context.Context) error {
 		return err
 	}
 	var list object
-	if err := retry(ctx, func() error { return c.call(ctx, c.url+objectsPath, "", &list) }); err != nil {
+	read := func() error { return c.call(ctx, c.url+objectsPath, "", &list) }
+	if err := retry(ctx, read); err != nil {
 		return err
 	}
 	c.watchers.Go(func() {
@@ -113,7 +114,8 @@ func (c *Cluster) watch(ctx context.Context, version string) (string, error) {
 			Type   string
 			Object object
 		}
-		if err := events.Decode(&event); err != nil || strings.Contains(event.Object.Message, "no leader") {
+		err := events.Decode(&event)
+		if err != nil || strings.Contains(event.Object.Message, "no leader") {
 			return version, err
 		}
 		meta := event.Object.Metadata
@@ -135,7 +137,8 @@ func (c *Cluster) List(ctx context.Context) (map[string]string, error) {
 	versions := map[string]string{}
 	for next := ""; ; {
 		var page object
-		address := fmt.Sprintf("%s%s?limit=%d&continue=%s", c.url, objectsPath, PageSize, url.QueryEscape(next))
+		address := fmt.Sprintf("%s%s?limit=%d&continue=%s",
+			c.url, objectsPath, PageSize, url.QueryEscape(next))
 		if err := c.call(ctx, address, "", &page); err != nil {
 			return nil, err
 		}

@@ -75,7 +75,8 @@ func (c *Cluster) startMembers(ctx context.Context, dir string) (err error) {
 
 func (c *Cluster) start(ctx context.Context, members ...*peers.EtcdMember) error {
 	for _, m := range members {
-		if err := m.Start(c.program, "--snapshot-count=10000", "--watch-progress-notify-interval=5s"); err != nil {
+		err := m.Start(c.program, "--snapshot-count=10000", "--watch-progress-notify-interval=5s")
+		if err != nil {
 			return err
 		}
 	}
@@ -98,7 +99,8 @@ func buildAPIServer(ctx context.Context) (string, error) {
 		return "", err
 	}
 	program := filepath.Join(cache, "apiextensions-apiserver")
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-o", program, "k8s.io/apiextensions-apiserver")
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-o", program,
+		"k8s.io/apiextensions-apiserver")
 	cmd.Dir = filepath.Join(root, "internal", "dev", "peers", "kubernetes")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -138,11 +140,13 @@ func (c *Cluster) startAPIServer(ctx context.Context, dir string) error {
 	c.apiServer, err = peers.StartProcess(filepath.Join(dir, "apiserver.log"), program,
 		"--etcd-servers="+strings.Join(endpoints, ","), "--watch-cache=false",
 		"--bind-address=127.0.0.1", fmt.Sprint("--secure-port=", port),
-		"--tls-cert-file="+filepath.Join(dir, ca.CertFile), "--tls-private-key-file="+filepath.Join(dir, ca.KeyFile),
+		"--tls-cert-file="+filepath.Join(dir, ca.CertFile),
+		"--tls-private-key-file="+filepath.Join(dir, ca.KeyFile),
 		"--client-ca-file="+filepath.Join(dir, ca.TrustFile), "--kubeconfig="+config,
 		"--authentication-kubeconfig="+config, "--authorization-kubeconfig="+config,
 		"--authentication-skip-lookup", "--enable-priority-and-fairness=false",
-		"--disable-admission-plugins=NamespaceLifecycle,MutatingAdmissionPolicy,MutatingAdmissionWebhook,"+
+		"--disable-admission-plugins=NamespaceLifecycle,"+
+			"MutatingAdmissionPolicy,MutatingAdmissionWebhook,"+
 			"ValidatingAdmissionPolicy,ValidatingAdmissionWebhook")
 	if err != nil {
 		return err
@@ -159,6 +163,10 @@ func (c *Cluster) createCertificate(dir string) error {
 	}
 	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair.TLS()}}
 	config.RootCAs.AddCert(pair.Cert)
-	c.client.Transport = &http.Transport{TLSClientConfig: config, MaxIdleConnsPerHost: Writers, DisableCompression: true}
+	c.client.Transport = &http.Transport{
+		TLSClientConfig:     config,
+		MaxIdleConnsPerHost: Writers,
+		DisableCompression:  true,
+	}
 	return pair.Write(dir, pair)
 }

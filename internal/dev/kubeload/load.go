@@ -32,7 +32,8 @@ func (c *Cluster) createOne(ctx context.Context) error {
 	const format = `{"apiVersion": "example.com/v1", "kind": "Item", "metadata": {"name": %q}, "data": %q}`
 	name, sent := fmt.Sprint("item-", c.lastName.Add(1)), time.Now()
 	var result object
-	err := c.call(ctx, c.url+objectsPath, fmt.Sprintf(format, name, strings.Repeat("x", ObjectSize)), &result)
+	body := fmt.Sprintf(format, name, strings.Repeat("x", ObjectSize))
+	err := c.call(ctx, c.url+objectsPath, body, &result)
 	if err == nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -119,7 +120,8 @@ func (c *Cluster) Verify(ctx context.Context) error {
 		defer c.mu.Unlock()
 		for name, o := range c.created {
 			if listed[name] != o.version {
-				return fmt.Errorf("%s was created at version %s, but the list has %q", name, o.version, listed[name])
+				return fmt.Errorf("%s was created at version %s, but the list has %q",
+					name, o.version, listed[name])
 			}
 		}
 		for name := range c.watched {
@@ -128,7 +130,8 @@ func (c *Cluster) Verify(ctx context.Context) error {
 			}
 		}
 		if len(c.watched) < len(listed) {
-			return errors.Join(fmt.Errorf("the watch has %d of %d objects", len(c.watched), len(listed)), c.watchErr)
+			err := fmt.Errorf("the watch has %d of %d objects", len(c.watched), len(listed))
+			return errors.Join(err, c.watchErr)
 		}
 		return c.watchErr
 	})

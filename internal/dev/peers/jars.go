@@ -85,14 +85,20 @@ func fetchJars(ctx context.Context, what, prefix string, pom []byte) (string, er
 	if err := os.MkdirAll(lib, 0o755); err != nil {
 		return "", fmt.Errorf("make the cache directory: %w", err)
 	}
-	for name, text := range map[string][]byte{filepath.Join(tmp, "pom.xml"): pom, filepath.Join(lib, "logback.xml"): logback} {
+	pomFile := filepath.Join(tmp, "pom.xml")
+	files := map[string][]byte{pomFile: pom, filepath.Join(lib, "logback.xml"): logback}
+	for name, text := range files {
 		if err := os.WriteFile(name, text, 0o644); err != nil {
 			return "", fmt.Errorf("prepare Maven: %w", err)
 		}
 	}
-	cmd := exec.CommandContext(ctx, mvn, "-B", "-q", "-f", filepath.Join(tmp, "pom.xml"), mavenGoal, "-DoutputDirectory="+lib)
+	cmd := exec.CommandContext(ctx, mvn, "-B", "-q", "-f", pomFile, mavenGoal,
+		"-DoutputDirectory="+lib)
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", &Missing{What: what + "'s jars", Why: fmt.Sprintf("Maven failed: %v\n%s", err, out)}
+		return "", &Missing{
+			What: what + "'s jars",
+			Why:  fmt.Sprintf("Maven failed: %v\n%s", err, out),
+		}
 	}
 	if err := os.Rename(lib, dir); err != nil {
 		if _, statErr := os.Stat(dir); statErr == nil {
@@ -120,7 +126,10 @@ func (m *Missing) Error() string { return m.What + " is missing: " + m.Why }
 func lookPath(program, peer, debianPackage string) (string, error) {
 	p, err := exec.LookPath(program)
 	if err != nil {
-		return "", &Missing{What: peer, Why: fmt.Sprintf("no %s on PATH (Debian package %s)", program, debianPackage)}
+		return "", &Missing{
+			What: peer,
+			Why:  fmt.Sprintf("no %s on PATH (Debian package %s)", program, debianPackage),
+		}
 	}
 	return p, nil
 }

@@ -42,12 +42,20 @@ func Apache39(ctx context.Context) (*Java, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Java{name: "apache-3.9.5", java: java, classPath: ClassPath(jars), Options: smallVM}, nil
+	return &Java{
+		name:      "apache-3.9.5",
+		java:      java,
+		classPath: ClassPath(jars),
+		Options:   smallVM,
+	}, nil
 }
 
 // debianJars are the jars that a 3.8 server needs, from Debian's packages zookeeper and
 // libslf4j-java.
-var debianJars = []string{"/usr/share/java/zookeeper.jar", "/usr/share/java/servlet-api.jar", "/usr/share/java/slf4j-simple.jar"}
+var debianJars = []string{
+	"/usr/share/java/zookeeper.jar", "/usr/share/java/servlet-api.jar",
+	"/usr/share/java/slf4j-simple.jar",
+}
 
 // Apache38 returns Apache ZooKeeper 3.8.0 from Debian 12.
 func Apache38() (*Java, error) {
@@ -56,13 +64,17 @@ func Apache38() (*Java, error) {
 		return nil, err
 	}
 	if _, err := os.Stat(debianJars[0]); err != nil {
-		return nil, &Missing{What: "Apache ZooKeeper 3.8", Why: "no " + debianJars[0] + " (Debian package zookeeper)"}
+		return nil, &Missing{
+			What: "Apache ZooKeeper 3.8",
+			Why:  "no " + debianJars[0] + " (Debian package zookeeper)",
+		}
 	}
 	cp := debianJars[0]
 	for _, j := range debianJars[1:] {
 		cp += string(os.PathListSeparator) + j
 	}
-	options := append(slices.Clone(smallVM), "-Dorg.slf4j.simpleLogger.showDateTime=true", "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS")
+	options := append(slices.Clone(smallVM), "-Dorg.slf4j.simpleLogger.showDateTime=true",
+		"-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS")
 	return &Java{name: "apache-3.8.0", java: java, classPath: cp, Options: options}, nil
 }
 
@@ -78,7 +90,8 @@ func (j *Java) Command(cfg string, properties []string) *exec.Cmd {
 	for _, p := range properties {
 		args = append(args, "-D"+p)
 	}
-	args = append(args, "-cp", j.classPath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", cfg)
+	const mainClass = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
+	args = append(args, "-cp", j.classPath, mainClass, cfg)
 	return exec.Command(j.java, args...)
 }
 

@@ -97,11 +97,18 @@ func Launch(m Factory, c Config) (*Server, error) {
 			return nil, err
 		}
 	}
-	log, err := os.OpenFile(filepath.Join(c.Dir, "server.log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	logFile := filepath.Join(c.Dir, "server.log")
+	log, err := os.OpenFile(logFile, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{Factory: m, Config: c, Addr: net.JoinHostPort(c.host(), fmt.Sprint(port)), log: log, done: make(chan struct{})}
+	s := &Server{
+		Factory: m,
+		Config:  c,
+		Addr:    net.JoinHostPort(c.host(), fmt.Sprint(port)),
+		log:     log,
+		done:    make(chan struct{}),
+	}
 	s.cmd = m.Command(cfg, c.Properties)
 	s.cmd.Stdout, s.cmd.Stderr = log, log
 	s.cmd.Dir = c.Dir
@@ -148,7 +155,8 @@ func (s *Server) AwaitServing(ctx context.Context) error {
 	poll := time.NewTicker(20 * time.Millisecond)
 	defer poll.Stop()
 	for {
-		if text, err := fourLetterWord(s.Addr, "srvr", time.Second); err == nil && strings.Contains(text, "Mode: ") {
+		text, err := fourLetterWord(s.Addr, "srvr", time.Second)
+		if err == nil && strings.Contains(text, "Mode: ") {
 			return nil
 		}
 		select {
@@ -202,7 +210,8 @@ func (s *Server) Stop() error {
 		return fmt.Errorf("%s had ended by itself: %v", s.Factory.Name(), s.err)
 	default:
 	}
-	if err := s.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
+	err := s.cmd.Process.Signal(syscall.SIGTERM)
+	if err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("stop %s: %w", s.Factory.Name(), err)
 	}
 	select {

@@ -85,7 +85,8 @@ func (c *Client) MustSync() {
 		c.T.Fatalf("sync: %v", err)
 	}
 	text, err := peers.FourLetterWord(c.Server(), "mntr")
-	if err == nil && Field(text, "zk_server_state") == "leader" && !strings.Contains(Field(text, "zk_version"), "zebu") {
+	isZebu := strings.Contains(Field(text, "zk_version"), "zebu")
+	if err == nil && Field(text, "zk_server_state") == "leader" && !isZebu {
 		c.RequireError("a delete of a missing node", c.Delete("/none", -1), zk.ErrNoNode)
 	}
 }
@@ -148,7 +149,8 @@ func CreateNodes(t *testing.T, clients []*Client, parent string, n int) {
 			writing.Go(func() {
 				for k := i*writers + writer; k < n; k += len(clients) * writers {
 					path := fmt.Sprintf("%s/%05d", parent, k)
-					if _, err := c.Create(path, []byte(strings.Repeat("x", k%50)), 0, WorldACL); err != nil {
+					data := []byte(strings.Repeat("x", k%50))
+					if _, err := c.Create(path, data, 0, WorldACL); err != nil {
 						t.Errorf("create %s through %s: %v", path, c.Server(), err)
 						return
 					}
@@ -171,6 +173,7 @@ func StatText(s *zk.Stat) string {
 	if s == nil {
 		return "none"
 	}
-	return fmt.Sprintf("%d/%d/%d/%d/%d/%d/%d/%x/%d/%d/%d", s.Czxid, s.Mzxid, s.Ctime, s.Mtime, s.Version, s.Cversion,
+	return fmt.Sprintf("%d/%d/%d/%d/%d/%d/%d/%x/%d/%d/%d",
+		s.Czxid, s.Mzxid, s.Ctime, s.Mtime, s.Version, s.Cversion,
 		s.Aversion, uint64(s.EphemeralOwner), s.DataLength, s.NumChildren, s.Pzxid)
 }

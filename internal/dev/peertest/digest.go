@@ -172,7 +172,8 @@ func (d *digestChecker) report(t *testing.T) {
 	}
 	for _, target := range d.targets {
 		if n := d.mismatch[target.name]; n != "" || !d.reported[target.name] {
-			t.Errorf("member %s: %q transactions had another digest than the leader's", target.name, n)
+			t.Errorf("member %s: %q transactions had another digest than the leader's",
+				target.name, n)
 		}
 	}
 }

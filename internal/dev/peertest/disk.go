@@ -24,7 +24,8 @@ func NewSmallDisk(t *testing.T, size string) *SmallDisk {
 	d := &SmallDisk{t: t, Dir: t.TempDir()}
 	// The process prints a line when the file system is mounted. Then it only keeps the namespace
 	// alive.
-	d.holder = exec.Command("unshare", "-rm", "sh", "-c", `mount -t tmpfs -o "size=$0" none "$1" && echo && exec sleep 1000000`, size, d.Dir)
+	const script = `mount -t tmpfs -o "size=$0" none "$1" && echo && exec sleep 1000000`
+	d.holder = exec.Command("unshare", "-rm", "sh", "-c", script, size, d.Dir)
 	peers.KillWithParent(d.holder)
 	out, err := d.holder.StdoutPipe()
 	if err == nil {
@@ -80,6 +81,7 @@ type diskFactory struct {
 
 // Command implements [peers.Factory].
 func (m *diskFactory) Command(cfg string, properties []string) *exec.Cmd {
-	args := []string{"-t", strconv.Itoa(m.disk.holder.Process.Pid), "-U", "-m", "--preserve-credentials"}
+	pid := strconv.Itoa(m.disk.holder.Process.Pid)
+	args := []string{"-t", pid, "-U", "-m", "--preserve-credentials"}
 	return exec.Command("nsenter", append(args, m.Factory.Command(cfg, properties).Args...)...)
 }

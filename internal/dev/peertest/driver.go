@@ -34,7 +34,11 @@ const StepTimeout = 40 * time.Second
 // StartProcess starts a driver in its own process and ends it with the test.
 func StartProcess(t *testing.T, cmd *exec.Cmd) Driver {
 	t.Helper()
-	p := &driverProcess{cmd: cmd, lines: make(chan string, 1), log: filepath.Join(t.TempDir(), "driver.log")}
+	p := &driverProcess{
+		cmd:   cmd,
+		lines: make(chan string, 1),
+		log:   filepath.Join(t.TempDir(), "driver.log"),
+	}
 	log, err := os.Create(p.log)
 	if err != nil {
 		t.Fatal(err)

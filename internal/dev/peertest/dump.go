@@ -22,7 +22,8 @@ func DumpTree(w *RawClient) (map[string]string, error) {
 		for _, path := range batch {
 			read := &proto.PathWatchRequest{Path: path}
 			frames = proto.AppendBuf(frames, EncodeRequest(w.Xid+1, proto.OpGetData, read))
-			frames = proto.AppendBuf(frames, EncodeRequest(w.Xid+2, proto.OpGetACL, &proto.PathRequest{Path: path}))
+			getACL := EncodeRequest(w.Xid+2, proto.OpGetACL, &proto.PathRequest{Path: path})
+			frames = proto.AppendBuf(frames, getACL)
 			frames = proto.AppendBuf(frames, EncodeRequest(w.Xid+3, proto.OpGetChildren, read))
 			w.Xid += 3
 		}
@@ -65,7 +66,8 @@ func readNode(w *RawClient, xid int32) (text string, names []string, err error) 
 			return "", nil, d.Err()
 		}
 	}
-	return fmt.Sprintf("%q null=%t %+v %v", data.Data, data.Data == nil, data.Stat, acl.ACL), children.Strings, nil
+	text = fmt.Sprintf("%q null=%t %+v %v", data.Data, data.Data == nil, data.Stat, acl.ACL)
+	return text, children.Strings, nil
 }
 
 // RequireSameTree compares two results of [DumpTree] and reports up to ten differences.

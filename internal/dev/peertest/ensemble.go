@@ -131,7 +131,8 @@ func NewEnsemble(t *testing.T, kinds ...string) *Ensemble {
 	ensembleSlots <- struct{}{}
 	t.Cleanup(func() { <-ensembleSlots })
 	e := NewEmptyEnsemble(t,
-		"tickTime=200", "initLimit=50", "syncLimit=25", "minSessionTimeout=400", "maxSessionTimeout=60000")
+		"tickTime=200", "initLimit=50", "syncLimit=25", "minSessionTimeout=400",
+		"maxSessionTimeout=60000")
 	e.Properties = slices.Clone(Properties)
 	e.Digests = &digestChecker{
 		seen:      map[proto.Zxid]map[string]string{},
@@ -397,7 +398,9 @@ func (e *Ensemble) end() {
 
 // LogTail returns the last n lines of a log, without the lines about four-letter words.
 func LogTail(log string, n int) string {
-	lines := slices.DeleteFunc(strings.Split(log, "\n"), func(l string) bool { return strings.Contains(l, "Processing ") })
+	lines := slices.DeleteFunc(strings.Split(log, "\n"), func(l string) bool {
+		return strings.Contains(l, "Processing ")
+	})
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }
 

@@ -26,7 +26,8 @@ const EtcdctlTimeout = 30 * time.Second
 func Etcdctl(t *testing.T, endpoints ...string) EtcdTool {
 	t.Helper()
 	return NewEtcdTool(t, "etcdctl", "ETCDCTL_ENDPOINTS="+strings.Join(endpoints, ","),
-		"ETCDCTL_COMMAND_TIMEOUT="+EtcdctlTimeout.String(), "ETCDCTL_DIAL_TIMEOUT="+EtcdctlTimeout.String())
+		"ETCDCTL_COMMAND_TIMEOUT="+EtcdctlTimeout.String(),
+		"ETCDCTL_DIAL_TIMEOUT="+EtcdctlTimeout.String())
 }
 
 // Etcdutl returns etcdutl 3.6.

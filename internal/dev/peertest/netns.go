@@ -33,7 +33,8 @@ func inNamespace(t *testing.T) (here, done bool) {
 	if os.Getenv(inNamespaceVariable) != "" {
 		return true, false
 	}
-	if runtime.GOOS != "linux" || exec.Command("unshare", "-rn", "ip", "link", "add", "probe", "type", "veth").Run() != nil {
+	probe := exec.Command("unshare", "-rn", "ip", "link", "add", "probe", "type", "veth")
+	if runtime.GOOS != "linux" || probe.Run() != nil {
 		return false, false
 	}
 	args := []string{"-rn", os.Args[0], "-test.run=^" + t.Name() + "$", "-test.v"}
@@ -101,7 +102,12 @@ func (l *NamespaceNetwork) join(id int) {
 	l.ip("link", "add", here, "type", "veth", "peer", "name", there, "netns", pid)
 	l.ip("address", "add", namespaceAddr(id, 1)+"/24", "dev", here)
 	l.ip("link", "set", here, "up")
-	for _, args := range []string{"address add " + namespaceAddr(id, 2) + "/24 dev " + there, "link set " + there + " up", "link set lo up", "route add default via " + namespaceAddr(id, 1)} {
+	for _, args := range []string{
+		"address add " + namespaceAddr(id, 2) + "/24 dev " + there,
+		"link set " + there + " up",
+		"link set lo up",
+		"route add default via " + namespaceAddr(id, 1),
+	} {
 		l.run(append([]string{"nsenter", "-t", pid, "-n", "ip"}, strings.Fields(args)...)...)
 	}
 }

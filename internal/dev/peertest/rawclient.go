@@ -46,7 +46,11 @@ func DialRaw(addr string) (*RawClient, error) {
 
 // ConnectRaw opens a new session.
 func ConnectRaw(addr string, timeout time.Duration) (*RawClient, error) {
-	return connectRawAs(addr, &proto.ConnectRequest{Timeout: int32(timeout.Milliseconds()), Passwd: make([]byte, 16), HasReadOnly: true})
+	return connectRawAs(addr, &proto.ConnectRequest{
+		Timeout:     int32(timeout.Milliseconds()),
+		Passwd:      make([]byte, 16),
+		HasReadOnly: true,
+	})
 }
 
 // connectRawAs opens a connection with the given connect request.
@@ -225,8 +229,11 @@ func (w *RawClient) Auth(scheme, data string) error {
 var OpenACL = []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
 
 // Create creates a node and returns its path.
-func (w *RawClient) Create(path, data string, mode proto.CreateMode, acl []proto.ACL) (string, error) {
-	op, body := proto.OpCreate, Record(&proto.CreateRequest{Path: path, Data: []byte(data), ACL: acl, Flags: mode})
+func (w *RawClient) Create(
+	path, data string, mode proto.CreateMode, acl []proto.ACL,
+) (string, error) {
+	create := &proto.CreateRequest{Path: path, Data: []byte(data), ACL: acl, Flags: mode}
+	op, body := proto.OpCreate, Record(create)
 	if mode == proto.Container {
 		op = proto.OpCreateContainer
 	}

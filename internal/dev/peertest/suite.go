@@ -2,7 +2,6 @@ package peertest
 
 import (
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
 	"zebu/internal/dev/peers"
 )
 
@@ -52,11 +52,15 @@ func PythonWith(t *testing.T, what, name string) string {
 	}
 	for _, args := range [][]string{
 		{"python3", "-m", "venv", dir},
-		{python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r", requirements},
+		{
+			python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check",
+			"-r", requirements,
+		},
 	} {
 		out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput()
 		if err != nil {
-			RequirePeer(t, &peers.Missing{What: what, Why: errors.Join(err, fmt.Errorf("%s: %s", strings.Join(args, " "), out)).Error()})
+			why := fmt.Sprintf("%v\n%s: %s", err, strings.Join(args, " "), out)
+			RequirePeer(t, &peers.Missing{What: what, Why: why})
 		}
 	}
 	if err := os.WriteFile(done, []byte(time.Now().UTC().String()+"\n"), 0o644); err != nil {
