@@ -29,7 +29,7 @@ const (
 // backupBench measures zebu backup and zebu restore with an ensemble of three.
 type backupBench struct {
 	nodes    int
-	duration time.Duration // of the loads without a snapshot
+	duration time.Duration // how long the loads without a snapshot run
 	dir      string
 	zebu     *peers.Zebu
 	ensemble recoveryEnsemble
@@ -37,7 +37,7 @@ type backupBench struct {
 	tree     *tree
 
 	idle, withBackup, following Result
-	times                       []time.Duration // of the snapshots
+	times                       []time.Duration // how long each snapshot took
 	size, logSize, txns         int64
 	restoreTime                 time.Duration
 }

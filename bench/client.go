@@ -29,9 +29,9 @@ const (
 type conn struct {
 	nc        net.Conn
 	session   proto.SessionID
-	passwd    []byte // of the session
-	xid       int32  // of the last request
-	lastReply int32  // xid of the last reply
+	passwd    []byte
+	xid       int32 // the id of the last request
+	lastReply int32 // xid of the last reply
 	out, in   []byte
 	r, w      int
 	events    int64 // watch events received

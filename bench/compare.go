@@ -88,8 +88,8 @@ func scenarioNames() []string {
 type comparison struct {
 	size     sizes
 	kinds    []*serverKind
-	dir      string // for the servers' data
-	profiles string // for CPU profiles of zebu; "" for none
+	dir      string // holds the servers' data
+	profiles string // the folder for CPU profiles of zebu; "" for none
 	seed     uint64
 	progress io.Writer
 	control  *server // if not nil, probes use it instead of the server under load

@@ -162,9 +162,9 @@ func (c *comparison) startEnsemble(ctx context.Context, l ensembleSpec) (t *ense
 }
 
 // fill waits until the ensemble serves, fills its tree and warms it up.
-func (t *ensemble) fill(ctx context.Context, c *comparison) error {
+func (e *ensemble) fill(ctx context.Context, c *comparison) error {
 	var addrs []string
-	for _, s := range t.servers {
+	for _, s := range e.servers {
 		if err := s.AwaitServing(ctx); err != nil {
 			return fmt.Errorf("%w; end of its log:\n%s", err, s.LogTail(20))
 		}
@@ -174,32 +174,32 @@ func (t *ensemble) fill(ctx context.Context, c *comparison) error {
 		addrs = append(addrs, s.Addr)
 	}
 	var err error
-	if t.many, err = openTree(ctx, addrs, connections, dataSize, c.seed); err != nil {
+	if e.many, err = openTree(ctx, addrs, connections, dataSize, c.seed); err != nil {
 		return err
 	}
-	if t.one, err = openTree(ctx, addrs[:1], 1, dataSize, c.seed); err != nil {
+	if e.one, err = openTree(ctx, addrs[:1], 1, dataSize, c.seed); err != nil {
 		return err
 	}
-	if _, err := t.many.fill(ctx, c.size.keys); err != nil {
+	if _, err := e.many.fill(ctx, c.size.keys); err != nil {
 		return err
 	}
-	t.one.keys, t.one.space = t.many.keys, t.many.space
+	e.one.keys, e.one.space = e.many.keys, e.many.space
 	for _, mix := range []string{"get", "set"} {
 		warmUp := Run{Depth: depth, Duration: c.size.warmUp}
-		if _, err := t.many.mixed(ctx, mustMix(mix), warmUp); err != nil {
+		if _, err := e.many.mixed(ctx, mustMix(mix), warmUp); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (t *ensemble) close() {
-	for _, tr := range []*tree{t.many, t.one} {
+func (e *ensemble) close() {
+	for _, tr := range []*tree{e.many, e.one} {
 		if tr != nil {
 			tr.close()
 		}
 	}
-	for _, s := range t.servers {
+	for _, s := range e.servers {
 		s.Kill()
 	}
 }

@@ -79,8 +79,8 @@ const (
 type etcdBench struct {
 	size     etcdSizes
 	only     []string // parts to run; all if empty
-	dir      string   // for the servers' data
-	profiles string   // for CPU profiles of zebu; "" for none
+	dir      string   // holds the servers' data
+	profiles string   // the folder for CPU profiles of zebu; "" for none
 	progress io.Writer
 	zebu     peers.Factory
 	etcd     string // path of the program
@@ -95,7 +95,7 @@ type clusterSpec struct {
 	members int
 }
 
-func (id clusterSpec) String() string { return fmt.Sprintf("%s/%d", id.system, id.members) }
+func (s clusterSpec) String() string { return fmt.Sprintf("%s/%d", s.system, s.members) }
 
 // etcdFlags are the flags of the command etcd.
 type etcdFlags struct {

@@ -33,8 +33,8 @@ const (
 // etcdServer is a running server with the etcd API.
 type etcdServer struct {
 	*peers.Server
-	addr  string // of the etcd API (host:port)
-	admin string // of the profiling endpoints; "" for none
+	addr  string // the host and port of the etcd API
+	admin string // the address of the profiling endpoints; "" for none
 }
 
 // etcdCluster is a running server or ensemble, with the clients' connections to it.
@@ -179,8 +179,8 @@ func dialEtcd(addr string) (*clientv3.Client, error) {
 }
 
 // await waits until all servers answer a linearizable read.
-func (t *etcdCluster) await(ctx context.Context) error {
-	for _, s := range t.servers {
+func (ec *etcdCluster) await(ctx context.Context) error {
+	for _, s := range ec.servers {
 		if err := s.await(ctx); err != nil {
 			return fmt.Errorf("%w; end of its log:\n%s", err, s.LogTail(20))
 		}
@@ -228,47 +228,47 @@ func (s *etcdServer) ask(ctx context.Context) error {
 }
 
 // connect opens the connections for the loads.
-func (t *etcdCluster) connect(ctx context.Context) error {
+func (ec *etcdCluster) connect(ctx context.Context) error {
 	for i := range etcdConnections {
-		c, err := dialEtcd(t.servers[i%len(t.servers)].addr)
+		c, err := dialEtcd(ec.servers[i%len(ec.servers)].addr)
 		if err != nil {
 			return err
 		}
-		t.conns = append(t.conns, c)
+		ec.conns = append(ec.conns, c)
 	}
-	for i, s := range t.servers {
-		status, err := t.conns[i].Status(ctx, s.addr)
+	for i, s := range ec.servers {
+		status, err := ec.conns[i].Status(ctx, s.addr)
 		if err != nil {
 			return err
 		}
 		if status.Leader == status.Header.MemberId {
-			t.leader = t.conns[i]
+			ec.leader = ec.conns[i]
 		}
 	}
-	if t.leader == nil {
+	if ec.leader == nil {
 		return errors.New("there is no leader")
 	}
 	return nil
 }
 
-func (t *etcdCluster) pids() []int {
+func (ec *etcdCluster) pids() []int {
 	var pids []int
-	for _, s := range t.servers {
+	for _, s := range ec.servers {
 		pids = append(pids, s.PID())
 	}
 	return pids
 }
 
-func (t *etcdCluster) disconnect() {
-	for _, c := range t.conns {
+func (ec *etcdCluster) disconnect() {
+	for _, c := range ec.conns {
 		c.Close()
 	}
-	t.conns = nil
+	ec.conns = nil
 }
 
-func (t *etcdCluster) close() {
-	t.disconnect()
-	for _, s := range t.servers {
+func (ec *etcdCluster) close() {
+	ec.disconnect()
+	for _, s := range ec.servers {
 		s.Kill()
 	}
 }

@@ -94,18 +94,18 @@ func keepAlive(ctx context.Context, t *etcdCluster, c *clientv3.Client) error {
 }
 
 // prepareLoads writes the keys for reads, creates a lease, and warms the servers up.
-func (t *etcdCluster) prepareLoads(ctx context.Context, warmUp time.Duration) error {
-	if _, err := t.fillKeys(ctx, readKeys, etcdClients); err != nil {
+func (ec *etcdCluster) prepareLoads(ctx context.Context, warmUp time.Duration) error {
+	if _, err := ec.fillKeys(ctx, readKeys, etcdClients); err != nil {
 		return err
 	}
-	grant, err := t.leader.Grant(ctx, 1000)
+	grant, err := ec.leader.Grant(ctx, 1000)
 	if err != nil {
 		return err
 	}
-	t.lease = grant.ID
+	ec.lease = grant.ID
 	for i := range etcdLoads {
 		if l := &etcdLoads[i]; l.clients > 1 {
-			if _, err := t.runLoad(ctx, l, warmUp/4); err != nil {
+			if _, err := ec.runLoad(ctx, l, warmUp/4); err != nil {
 				return fmt.Errorf("%s: %w", l.name, err)
 			}
 		}
@@ -114,13 +114,13 @@ func (t *etcdCluster) prepareLoads(ctx context.Context, warmUp time.Duration) er
 }
 
 // fillKeys puts n new keys.
-func (t *etcdCluster) fillKeys(ctx context.Context, n int64, clients int) (*Result, error) {
+func (ec *etcdCluster) fillKeys(ctx context.Context, n int64, clients int) (*Result, error) {
 	var left atomic.Int64
 	left.Store(n)
-	return t.runClients(clients, func(c *clientv3.Client, h *Histogram) error {
+	return ec.runClients(clients, func(c *clientv3.Client, h *Histogram) error {
 		for left.Add(-1) >= 0 {
 			begin := time.Now()
-			if _, err := c.Put(ctx, sequentialKey(t.next.take()), putValue); err != nil {
+			if _, err := c.Put(ctx, sequentialKey(ec.next.take()), putValue); err != nil {
 				return err
 			}
 			h.Record(time.Since(begin))
@@ -130,15 +130,15 @@ func (t *etcdCluster) fillKeys(ctx context.Context, n int64, clients int) (*Resu
 }
 
 // runLoad runs a load for the time d. It stops at the first error.
-func (t *etcdCluster) runLoad(ctx context.Context, l *etcdLoad, d time.Duration) (*Result, error) {
+func (ec *etcdCluster) runLoad(ctx context.Context, l *etcdLoad, d time.Duration) (*Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, d+etcdTimeout)
 	defer cancel()
 	var failed atomic.Bool
 	end := time.Now().Add(d)
-	return t.runClients(l.clients, func(c *clientv3.Client, h *Histogram) error {
+	return ec.runClients(l.clients, func(c *clientv3.Client, h *Histogram) error {
 		begin := time.Now()
 		for begin.Before(end) && !failed.Load() {
-			if err := l.run(ctx, t, c); err != nil {
+			if err := l.run(ctx, ec, c); err != nil {
 				failed.Store(true)
 				return err
 			}
@@ -152,16 +152,16 @@ func (t *etcdCluster) runLoad(ctx context.Context, l *etcdLoad, d time.Duration)
 
 // runClients runs several clients at the same time and returns the sum of their results. A single
 // client uses the leader.
-func (t *etcdCluster) runClients(
+func (ec *etcdCluster) runClients(
 	clients int, run func(*clientv3.Client, *Histogram) error,
 ) (*Result, error) {
 	var wg sync.WaitGroup
 	hists, errs := make([]Histogram, clients), make([]error, clients)
 	begin := time.Now()
 	for i := range clients {
-		c := t.leader
+		c := ec.leader
 		if clients > 1 {
-			c = t.conns[i%len(t.conns)]
+			c = ec.conns[i%len(ec.conns)]
 		}
 		wg.Go(func() { errs[i] = run(c, &hists[i]) })
 	}
@@ -183,14 +183,14 @@ const (
 
 // watchLoad puts one key at a fixed rate, while several clients watch it. It records the time from
 // sending each put until each client has received the event.
-func (t *etcdCluster) watchLoad(ctx context.Context, d time.Duration) (*Result, error) {
+func (ec *etcdCluster) watchLoad(ctx context.Context, d time.Duration) (*Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, d+etcdTimeout)
 	defer cancel()
-	t.watched++
-	key := fmt.Sprintf("watched-%d", t.watched)
+	ec.watched++
+	key := fmt.Sprintf("watched-%d", ec.watched)
 	var chans []clientv3.WatchChan
 	for i := range etcdWatchers {
-		conn := t.conns[i%len(t.conns)]
+		conn := ec.conns[i%len(ec.conns)]
 		ch := conn.Watch(clientv3.WithRequireLeader(ctx), key, clientv3.WithCreatedNotify())
 		if r, ok := <-ch; !ok || r.Err() != nil {
 			return nil, fmt.Errorf("watch: %w", r.Err())
@@ -200,7 +200,7 @@ func (t *etcdCluster) watchLoad(ctx context.Context, d time.Duration) (*Result, 
 	sent := make([]atomic.Int64, int(d.Seconds()*watchRate))
 	begin := time.Now()
 	puts := make(chan error, 1)
-	go func() { puts <- t.putAtRate(ctx, key, begin, sent) }()
+	go func() { puts <- ec.putAtRate(ctx, key, begin, sent) }()
 	var wg sync.WaitGroup
 	hists, errs := make([]Histogram, etcdWatchers), make([]error, etcdWatchers)
 	for i, ch := range chans {
@@ -220,7 +220,7 @@ func (t *etcdCluster) watchLoad(ctx context.Context, d time.Duration) (*Result, 
 }
 
 // putAtRate puts the key len(sent) times, at fixed times. The value contains the number of the put.
-func (t *etcdCluster) putAtRate(
+func (ec *etcdCluster) putAtRate(
 	ctx context.Context, key string, begin time.Time, sent []atomic.Int64,
 ) error {
 	var wg sync.WaitGroup
@@ -232,7 +232,7 @@ func (t *etcdCluster) putAtRate(
 				time.Sleep(time.Until(begin.Add(time.Duration(i) * time.Second / watchRate)))
 				binary.BigEndian.PutUint64(value, uint64(i)) //nolint:gosec // an index
 				sent[i].Store(int64(time.Since(begin)))
-				_, errs[w] = t.leader.Put(ctx, key, string(value))
+				_, errs[w] = ec.leader.Put(ctx, key, string(value))
 			}
 		})
 	}

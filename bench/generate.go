@@ -70,7 +70,7 @@ func (s *space) takeDir() int { return int(s.dirs.Add(1) - 1) }
 type ownership struct {
 	created []int // numbers of the nodes, the newest last
 	next    int   // number of the next node, if left > 0
-	left    int   // number of nodes that the current directory still has room for
+	left    int   // number of nodes that still fit into the current directory
 }
 
 // source generates requests. next appends a request to c.out. It returns false if there are no
@@ -184,17 +184,17 @@ type createSource struct {
 	key, stop int // remaining nodes of the current directory
 }
 
-func (f *createSource) next(c *conn) bool {
-	if f.key < f.stop {
-		createNode(c, f.key, f.data)
-		f.key++
+func (s *createSource) next(c *conn) bool {
+	if s.key < s.stop {
+		createNode(c, s.key, s.data)
+		s.key++
 		return true
 	}
-	dir := f.tree.takeDir()
-	if dir*perDir >= f.keys {
+	dir := s.tree.takeDir()
+	if dir*perDir >= s.keys {
 		return false
 	}
-	f.key, f.stop = dir*perDir, min((dir+1)*perDir, f.keys)
+	s.key, s.stop = dir*perDir, min((dir+1)*perDir, s.keys)
 	createDir(c, dir)
 	return true
 }

@@ -137,13 +137,13 @@ func overallRate(rates []float64) float64 {
 	return float64(len(rates)) / sum
 }
 
-func (t *etcdCluster) runStep(
+func (ec *etcdCluster) runStep(
 	ctx context.Context, step etcdStep, profile string,
 ) (value float64, err error) {
-	s := t.servers[0]
+	s := ec.servers[0]
 	err = runAndPause(s.Server, func() error {
 		_, err := withProfile(ctx, s.admin, time.Second, profile, func() (_ *Result, err error) {
-			value, err = step(t, ctx)
+			value, err = step(ec, ctx)
 			return new(Result), err
 		})
 		return err
@@ -151,8 +151,8 @@ func (t *etcdCluster) runStep(
 	return value, err
 }
 
-func (t *etcdCluster) idleCPU(ctx context.Context) (float64, error) {
-	idle, err := measure(t.pids(), func() (*Result, error) {
+func (ec *etcdCluster) idleCPU(ctx context.Context) (float64, error) {
+	idle, err := measure(ec.pids(), func() (*Result, error) {
 		return new(Result), wait(ctx, 10*time.Second)
 	})
 	if err != nil {
@@ -179,14 +179,14 @@ func ranges(n, spread, keys int, options ...clientv3.OpOption) etcdStep {
 func rangeKey(i int) string { return fmt.Sprintf("/registry/%08d", i) }
 
 // putInRandomOrder puts the next part of the keys for the ranges. It returns the puts per second.
-func (t *etcdCluster) putInRandomOrder(ctx context.Context) (float64, error) {
+func (ec *etcdCluster) putInRandomOrder(ctx context.Context) (float64, error) {
 	const part = rangeKeys / putRounds
 	var sent counter
 	order := rand.New(rand.NewPCG(1, 2)).Perm(rangeKeys)
 	value := strings.Repeat(putValue, 1024/valueSize)
-	res, err := t.runClients(200, func(c *clientv3.Client, _ *Histogram) error {
+	res, err := ec.runClients(200, func(c *clientv3.Client, _ *Histogram) error {
 		for sent.take() < part {
-			if _, err := c.Put(ctx, rangeKey(order[t.next.take()]), value); err != nil {
+			if _, err := c.Put(ctx, rangeKey(order[ec.next.take()]), value); err != nil {
 				return err
 			}
 		}
@@ -195,10 +195,10 @@ func (t *etcdCluster) putInRandomOrder(ctx context.Context) (float64, error) {
 	return part / res.Elapsed.Seconds(), err
 }
 
-func (t *etcdCluster) putLarge(ctx context.Context) (float64, error) {
+func (ec *etcdCluster) putLarge(ctx context.Context) (float64, error) {
 	value, begin := strings.Repeat(putValue, 1_000_000/valueSize), time.Now()
 	for i := range 50 {
-		if _, err := t.leader.Put(ctx, fmt.Sprint("/large/", i), value); err != nil {
+		if _, err := ec.leader.Put(ctx, fmt.Sprint("/large/", i), value); err != nil {
 			return 0, err
 		}
 	}
@@ -207,14 +207,14 @@ func (t *etcdCluster) putLarge(ctx context.Context) (float64, error) {
 
 // putDuringCompaction changes 100 keys 10,000 times. It returns the p99 of puts while these changes
 // are compacted, in milliseconds.
-func (t *etcdCluster) putDuringCompaction(ctx context.Context) (float64, error) {
+func (ec *etcdCluster) putDuringCompaction(ctx context.Context) (float64, error) {
 	var puts []clientv3.Op
 	for i := range 100 {
 		puts = append(puts, clientv3.OpPut(fmt.Sprint("/changing/", i), "value"))
 	}
 	var revision int64
 	for range 10_000 {
-		resp, err := t.leader.Txn(ctx).Then(puts...).Commit()
+		resp, err := ec.leader.Txn(ctx).Then(puts...).Commit()
 		if err != nil {
 			return 0, err
 		}
@@ -222,13 +222,13 @@ func (t *etcdCluster) putDuringCompaction(ctx context.Context) (float64, error) 
 	}
 	compacted := make(chan error, 1)
 	go func() {
-		_, err := t.conns[1].Compact(ctx, revision, clientv3.WithCompactPhysical())
+		_, err := ec.conns[1].Compact(ctx, revision, clientv3.WithCompactPhysical())
 		compacted <- err
 	}()
 	var h Histogram
 	for due := time.Now(); len(compacted) == 0; due = due.Add(2 * time.Millisecond) {
 		time.Sleep(time.Until(due))
-		if _, err := t.leader.Put(ctx, "/other", "value"); err != nil {
+		if _, err := ec.leader.Put(ctx, "/other", "value"); err != nil {
 			return 0, errors.Join(err, <-compacted)
 		}
 		h.Record(time.Since(due))

@@ -110,7 +110,7 @@ func (r *recovery) run(ctx context.Context, kinds []*serverKind, rounds int) err
 	return nil
 }
 
-func (t *recoveryEnsemble) start(ctx context.Context, dir string) error {
+func (e *recoveryEnsemble) start(ctx context.Context, dir string) error {
 	lines := slices.Clone(recoverySettings)
 	for i := range recoveryMembers {
 		quorum, err := freeport.Next()
@@ -132,17 +132,17 @@ func (t *recoveryEnsemble) start(ctx context.Context, dir string) error {
 		if err := writeMyID(data, i+1); err != nil {
 			return err
 		}
-		s, err := peers.Launch(t.kind.Factory, cfg)
+		s, err := peers.Launch(e.kind.Factory, cfg)
 		if err != nil {
 			return err
 		}
-		t.servers = append(t.servers, s)
+		e.servers = append(e.servers, s)
 	}
-	if err := t.await(ctx); err != nil {
+	if err := e.await(ctx); err != nil {
 		return err
 	}
-	t.kind.version = reportedVersion(t.servers[0].Addr)
-	c, err := dial(t.servers[0].Addr)
+	e.kind.version = reportedVersion(e.servers[0].Addr)
+	c, err := dial(e.servers[0].Addr)
 	if err != nil {
 		return err
 	}
@@ -151,8 +151,8 @@ func (t *recoveryEnsemble) start(ctx context.Context, dir string) error {
 }
 
 // await waits until all members serve.
-func (t *recoveryEnsemble) await(ctx context.Context) error {
-	for _, s := range t.servers {
+func (e *recoveryEnsemble) await(ctx context.Context) error {
+	for _, s := range e.servers {
 		if err := s.AwaitServing(ctx); err != nil {
 			return fmt.Errorf("%w; end of its log:\n%s", err, s.LogTail(20))
 		}
@@ -161,8 +161,8 @@ func (t *recoveryEnsemble) await(ctx context.Context) error {
 }
 
 // leader returns the index of the leader.
-func (t *recoveryEnsemble) leader() (int, error) {
-	for i, s := range t.servers {
+func (e *recoveryEnsemble) leader() (int, error) {
+	for i, s := range e.servers {
 		text, err := peers.FourLetterWord(s.Addr, "srvr")
 		if err == nil && strings.Contains(text, "Mode: leader\n") {
 			return i, nil
@@ -174,16 +174,16 @@ func (t *recoveryEnsemble) leader() (int, error) {
 // round kills the leader under load and starts it again. It returns the time from the kill to the
 // first acknowledged write on a connection that was opened after it. Acknowledgements on older
 // connections do not count, because the old leader may have committed those writes.
-func (t *recoveryEnsemble) round(ctx context.Context) (time.Duration, error) {
+func (e *recoveryEnsemble) round(ctx context.Context) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	leader, err := t.leader()
+	leader, err := e.leader()
 	if err != nil {
 		return 0, err
 	}
 	w := &writers{stop: make(chan struct{}), first: make(chan time.Time, 1)}
 	for i := range recoveryMembers * recoveryWriters {
-		w.running.Go(func() { w.write(t.servers, i) })
+		w.running.Go(func() { w.write(e.servers, i) })
 	}
 	defer func() {
 		close(w.stop)
@@ -195,7 +195,7 @@ func (t *recoveryEnsemble) round(ctx context.Context) (time.Duration, error) {
 		return 0, ctx.Err()
 	}
 	killed := w.begin()
-	t.servers[leader].Kill()
+	e.servers[leader].Kill()
 	var gap time.Duration
 	select {
 	case first := <-w.first:
@@ -203,7 +203,7 @@ func (t *recoveryEnsemble) round(ctx context.Context) (time.Duration, error) {
 	case <-ctx.Done():
 		return 0, errors.New("no write was acknowledged after the leader was killed")
 	}
-	old := t.servers[leader]
+	old := e.servers[leader]
 	cfg := old.Config
 	_, port, err := net.SplitHostPort(old.Addr)
 	if err != nil {
@@ -212,10 +212,10 @@ func (t *recoveryEnsemble) round(ctx context.Context) (time.Duration, error) {
 	if cfg.Port, err = strconv.Atoi(port); err != nil {
 		return 0, err
 	}
-	if t.servers[leader], err = peers.Launch(t.kind.Factory, cfg); err != nil {
+	if e.servers[leader], err = peers.Launch(e.kind.Factory, cfg); err != nil {
 		return 0, err
 	}
-	return gap, t.await(ctx)
+	return gap, e.await(ctx)
 }
 
 // writers send writes to the members that accept them.

@@ -117,13 +117,13 @@ func (c *comparison) startLoadServer(
 	return r, err
 }
 
-func (r *loadServer) close() {
-	for _, t := range []*tree{r.many, r.one} {
+func (s *loadServer) close() {
+	for _, t := range []*tree{s.many, s.one} {
 		if t != nil {
 			t.close()
 		}
 	}
-	r.Kill()
+	s.Kill()
 }
 
 // mustMix parses a mix and panics if it is not valid.

@@ -29,7 +29,7 @@ type serverKind struct {
 	name string
 	peers.Factory
 	lines   []string // added to its configuration
-	version string   // from srvr, after the first start
+	version string   // what srvr reports after the first start
 }
 
 // serverKinds returns the kinds of servers with the given names.
@@ -107,9 +107,9 @@ type options struct {
 }
 
 // start starts a server and waits until it serves. dir may contain data from an earlier start.
-func (c *serverKind) start(ctx context.Context, dir string, opt options) (*server, error) {
-	s := &server{kind: c}
-	cfg := peers.Config{Dir: dir, Extra: slices.Concat(settings, c.lines, opt.lines)}
+func (k *serverKind) start(ctx context.Context, dir string, opt options) (*server, error) {
+	s := &server{kind: k}
+	cfg := peers.Config{Dir: dir, Extra: slices.Concat(settings, k.lines, opt.lines)}
 	if opt.pprof {
 		port, err := freeport.Next()
 		if err != nil {
@@ -122,12 +122,12 @@ func (c *serverKind) start(ctx context.Context, dir string, opt options) (*serve
 	}
 	begin := time.Now()
 	var err error
-	if s.Server, err = peers.Start(ctx, c.Factory, cfg); err != nil {
+	if s.Server, err = peers.Start(ctx, k.Factory, cfg); err != nil {
 		return nil, err
 	}
 	s.startTime = time.Since(begin)
-	if c.version == "" {
-		c.version = reportedVersion(s.Addr)
+	if k.version == "" {
+		k.version = reportedVersion(s.Addr)
 	}
 	return s, nil
 }

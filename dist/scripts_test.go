@@ -87,7 +87,7 @@ func install(t *testing.T, cfg string) *installation {
 	return b
 }
 
-func (b *installation) write(t *testing.T, path, text string) {
+func (in *installation) write(t *testing.T, path, text string) {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(text), 0o755); err != nil {
 		t.Fatal(err)
@@ -95,11 +95,11 @@ func (b *installation) write(t *testing.T, path, text string) {
 }
 
 // run runs a script and returns its exit code and its output, including standard error.
-func (b *installation) run(t *testing.T, script string, args ...string) (string, int) {
+func (in *installation) run(t *testing.T, script string, args ...string) (string, int) {
 	t.Helper()
-	cmd := exec.Command(filepath.Join(b.bin, script), args...)
-	cmd.Env = b.env
-	cmd.Dir = b.dir
+	cmd := exec.Command(filepath.Join(in.bin, script), args...)
+	cmd.Env = in.env
+	cmd.Dir = in.dir
 	out, err := cmd.CombinedOutput()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {

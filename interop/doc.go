@@ -15,4 +15,6 @@
 //
 // The packages start their servers with internal/dev/peertest. A test is skipped if a program that
 // it needs is missing. If CI is set, the test fails instead; .ci/run installs all programs.
+//
+// This package only tests zebu, and is not meant for other modules.
 package interop

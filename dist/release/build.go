@@ -25,7 +25,7 @@ var (
 type program struct {
 	path     string
 	binary   []byte
-	licenses []byte // of the program and of all that it contains
+	licenses []byte // cover the program and all that it contains
 }
 
 func (r *release) build(s goSource, p platform) (*program, error) {

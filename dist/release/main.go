@@ -30,7 +30,7 @@ type release struct {
 	maintainer       string
 
 	version string
-	time    time.Time // of all files
+	time    time.Time // the modification time of all files
 	shared  []file    // documents, manual pages and completions, by their names below /usr/share
 	sums    []string  // lines of SHA256SUMS
 }

@@ -24,7 +24,7 @@ import (
 // same protocol as the other drivers.
 type goClients struct {
 	sessions map[string]*goSession
-	tls      *tls.Config // for later sessions; nil for plain text
+	tls      *tls.Config // later sessions use it; nil for plain text
 }
 
 type goSession struct {

@@ -41,55 +41,55 @@ type rawRun struct {
 	err       error
 }
 
-func (x *rawRun) logf(format string, args ...any) {
-	x.lines = append(x.lines, fmt.Sprintf(format, args...))
+func (run *rawRun) logf(format string, args ...any) {
+	run.lines = append(run.lines, fmt.Sprintf(format, args...))
 }
 
 // fail ends the case because of an error in the test itself.
-func (x *rawRun) fail(err error) {
-	if x.err == nil {
-		x.err = err
+func (run *rawRun) fail(err error) {
+	if run.err == nil {
+		run.err = err
 	}
 }
 
 // dial opens a connection without a handshake.
-func (x *rawRun) dial() *peertest.RawClient {
-	w, err := peertest.DialRaw(x.addr)
+func (run *rawRun) dial() *peertest.RawClient {
+	w, err := peertest.DialRaw(run.addr)
 	if err != nil {
-		x.fail(err)
+		run.fail(err)
 		return nil
 	}
-	x.conns = append(x.conns, w)
+	run.conns = append(run.conns, w)
 	return w
 }
 
 // session opens a connection with a new session.
-func (x *rawRun) session() *peertest.RawClient {
-	w, err := peertest.ConnectRaw(x.addr, 10*time.Second)
+func (run *rawRun) session() *peertest.RawClient {
+	w, err := peertest.ConnectRaw(run.addr, 10*time.Second)
 	if err != nil {
-		x.fail(err)
+		run.fail(err)
 		return nil
 	}
-	x.conns = append(x.conns, w)
+	run.conns = append(run.conns, w)
 	return w
 }
 
 // zxid formats a zxid relative to the start of the case. Zxids of earlier cases become "old".
-func (x *rawRun) zxid(z proto.Zxid) string {
+func (run *rawRun) zxid(z proto.Zxid) string {
 	switch {
 	case z <= 0:
 		return fmt.Sprint(int64(z))
-	case z < x.base:
+	case z < run.base:
 		return "old"
 	}
-	return fmt.Sprintf("z%+d", int64(z-x.base))
+	return fmt.Sprintf("z%+d", int64(z-run.base))
 }
 
-func (x *rawRun) millis(m proto.Millis) string {
+func (run *rawRun) millis(m proto.Millis) string {
 	switch at := time.UnixMilli(int64(m)); {
 	case m == 0:
 		return "0"
-	case at.Before(x.startTime.Add(-time.Second)):
+	case at.Before(run.startTime.Add(-time.Second)):
 		return "past"
 	case at.After(time.Now().Add(time.Second)):
 		return fmt.Sprintf("future(%d)", m)
@@ -97,8 +97,8 @@ func (x *rawRun) millis(m proto.Millis) string {
 	return "now"
 }
 
-func (x *rawRun) owner(s proto.SessionID) string {
-	for i, w := range x.conns {
+func (run *rawRun) owner(s proto.SessionID) string {
+	for i, w := range run.conns {
 		if s != 0 && w.ConnectResponse.SessionID == s {
 			return fmt.Sprintf("conn%d", i)
 		}
@@ -106,37 +106,37 @@ func (x *rawRun) owner(s proto.SessionID) string {
 	return fmt.Sprint(int64(s))
 }
 
-func (x *rawRun) stat(s proto.Stat) string {
-	return fmt.Sprintf("[cz=%s mz=%s ct=%s mt=%s v=%d cv=%d av=%d eo=%s dl=%d nc=%d pz=%s]", x.zxid(s.Czxid), x.zxid(s.Mzxid),
-		x.millis(s.Ctime), x.millis(s.Mtime), s.Version, s.Cversion, s.Aversion, x.owner(s.EphemeralOwner), s.DataLength,
-		s.NumChildren, x.zxid(s.Pzxid))
+func (run *rawRun) stat(s proto.Stat) string {
+	return fmt.Sprintf("[cz=%s mz=%s ct=%s mt=%s v=%d cv=%d av=%d eo=%s dl=%d nc=%d pz=%s]", run.zxid(s.Czxid), run.zxid(s.Mzxid),
+		run.millis(s.Ctime), run.millis(s.Mtime), s.Version, s.Cversion, s.Aversion, run.owner(s.EphemeralOwner), s.DataLength,
+		s.NumChildren, run.zxid(s.Pzxid))
 }
 
 // exchange sends one request with a normal xid. It records the reply and all events before it.
-func (x *rawRun) exchange(w *peertest.RawClient, what string, op proto.OpCode, body peertest.Record) {
-	if x.err != nil {
+func (run *rawRun) exchange(w *peertest.RawClient, what string, op proto.OpCode, body peertest.Record) {
+	if run.err != nil {
 		return
 	}
 	if _, err := w.Send(op, body); err != nil {
-		x.logf("%s => closed", what)
+		run.logf("%s => closed", what)
 		return
 	}
-	x.collect(w, what, op)
+	run.collect(w, what, op)
 }
 
 // collect records events and one reply.
-func (x *rawRun) collect(w *peertest.RawClient, what string, op proto.OpCode) {
+func (run *rawRun) collect(w *peertest.RawClient, what string, op proto.OpCode) {
 	for {
 		f, err := w.ReadReply()
 		if err != nil {
-			x.logf("%s => %s", what, describeReadError(err))
+			run.logf("%s => %s", what, describeReadError(err))
 			return
 		}
 		if f.Xid == proto.XidWatcherEvent {
-			x.logf("%s: %s", what, x.event(f))
+			run.logf("%s: %s", what, run.event(f))
 			continue
 		}
-		x.logf("%s => xid=%d zxid=%s err=%v %s", what, f.Xid-w.Xid, x.zxid(f.Zxid), f.Err, x.body(op, f))
+		run.logf("%s => xid=%d zxid=%s err=%v %s", what, f.Xid-w.Xid, run.zxid(f.Zxid), f.Err, run.body(op, f))
 		return
 	}
 }
@@ -150,46 +150,46 @@ func describeReadError(err error) string {
 	return "closed"
 }
 
-func (x *rawRun) event(f peertest.Reply) string {
+func (run *rawRun) event(f peertest.Reply) string {
 	var e proto.WatcherEvent
 	d := proto.NewDecoder(f.Body)
 	e.Decode(&d)
-	return fmt.Sprintf("event %d state %d %s zxid=%s err=%v left=%d", e.Type, e.State, e.Path, x.zxid(f.Zxid), f.Err, d.Remaining())
+	return fmt.Sprintf("event %d state %d %s zxid=%s err=%v left=%d", e.Type, e.State, e.Path, run.zxid(f.Zxid), f.Err, d.Remaining())
 }
 
 // body describes the body of a reply, including unexpected bytes at its end.
-func (x *rawRun) body(op proto.OpCode, f peertest.Reply) string {
+func (run *rawRun) body(op proto.OpCode, f peertest.Reply) string {
 	if f.Err != proto.OK || len(f.Body) == 0 {
 		return fmt.Sprintf("body=%x", f.Body)
 	}
 	d := proto.NewDecoder(f.Body)
-	s := x.record(op, &d)
+	s := run.record(op, &d)
 	if d.Err() != nil || d.Remaining() != 0 {
 		s += fmt.Sprintf(" (%v, left %d)", d.Err(), d.Remaining())
 	}
 	return s
 }
 
-func (x *rawRun) record(op proto.OpCode, d *proto.Decoder) string {
+func (run *rawRun) record(op proto.OpCode, d *proto.Decoder) string {
 	switch op {
 	case proto.OpCreate, proto.OpSync:
 		return d.Str()
 	case proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL:
 		var r proto.Create2Response
 		r.Decode(d)
-		return r.Path + " " + x.stat(r.Stat)
+		return r.Path + " " + run.stat(r.Stat)
 	case proto.OpExists, proto.OpSetData, proto.OpSetACL:
 		var s proto.Stat
 		s.Decode(d)
-		return x.stat(s)
+		return run.stat(s)
 	case proto.OpGetData:
 		var r proto.GetDataResponse
 		r.Decode(d)
-		return fmt.Sprintf("%q(%t) %s", r.Data, r.Data == nil, x.stat(r.Stat))
+		return fmt.Sprintf("%q(%t) %s", r.Data, r.Data == nil, run.stat(r.Stat))
 	case proto.OpGetACL:
 		var r proto.GetACLResponse
 		r.Decode(d)
-		return fmt.Sprintf("%v %s", r.ACL, x.stat(r.Stat))
+		return fmt.Sprintf("%v %s", r.ACL, run.stat(r.Stat))
 	case proto.OpGetChildren, proto.OpGetEphemerals:
 		var r proto.StringsResponse
 		r.Decode(d)
@@ -199,9 +199,9 @@ func (x *rawRun) record(op proto.OpCode, d *proto.Decoder) string {
 		var r proto.GetChildren2Response
 		r.Decode(d)
 		sort.Strings(r.Children)
-		return fmt.Sprintf("%q %s", r.Children, x.stat(r.Stat))
+		return fmt.Sprintf("%q %s", r.Children, run.stat(r.Stat))
 	case proto.OpMulti, proto.OpMultiRead:
-		return x.multi(d)
+		return run.multi(d)
 	case proto.OpWhoAmI:
 		var r proto.WhoAmIResponse
 		r.Decode(d)
@@ -215,7 +215,7 @@ func (x *rawRun) record(op proto.OpCode, d *proto.Decoder) string {
 	return fmt.Sprintf("body=%x", rest)
 }
 
-func (x *rawRun) multi(d *proto.Decoder) string {
+func (run *rawRun) multi(d *proto.Decoder) string {
 	var all []string
 	for d.Err() == nil {
 		var h proto.MultiHeader
@@ -228,7 +228,7 @@ func (x *rawRun) multi(d *proto.Decoder) string {
 			s += fmt.Sprintf(" %v", proto.ErrCode(d.Int32()))
 		case h.Op == proto.OpDelete || h.Op == proto.OpCheck:
 		default:
-			s += " " + x.record(h.Op, d)
+			s += " " + run.record(h.Op, d)
 		}
 		all = append(all, s+"}")
 	}
@@ -236,16 +236,16 @@ func (x *rawRun) multi(d *proto.Decoder) string {
 }
 
 // recordZxids records how many zxids the requests so far have used.
-func (x *rawRun) recordZxids(control *peertest.RawClient) {
-	if x.err != nil {
+func (run *rawRun) recordZxids(control *peertest.RawClient) {
+	if run.err != nil {
 		return
 	}
 	f, err := control.Call(proto.OpSync, &proto.PathRequest{Path: "/"})
 	if err != nil {
-		x.fail(err)
+		run.fail(err)
 		return
 	}
-	x.logf("the server is at %s", x.zxid(f.Zxid))
+	run.logf("the server is at %s", run.zxid(f.Zxid))
 }
 
 // runRaw runs a case and returns the recorded lines.

@@ -12,18 +12,18 @@ import (
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 // pipeline sends all requests with one write, then records the replies.
-func (x *rawRun) pipeline(w *peertest.RawClient, requests []rawRequest) {
+func (run *rawRun) pipeline(w *peertest.RawClient, requests []rawRequest) {
 	var batch []byte
 	for i, r := range requests {
 		batch = append(batch, frameOf(peertest.EncodeRequest(w.Xid+int32(i)+1, r.op, r.body))...)
 	}
 	if err := w.SendBytes(batch); err != nil {
-		x.fail(err)
+		run.fail(err)
 		return
 	}
 	for _, r := range requests {
 		w.Xid++
-		x.collect(w, r.op.String(), r.op)
+		run.collect(w, r.op.String(), r.op)
 	}
 }
 
@@ -246,12 +246,12 @@ func rawSetWatches(x *rawRun) {
 }
 
 // setWatches sends a request with the xid that clients use for setWatches.
-func (x *rawRun) setWatches(w *peertest.RawClient, what string, op proto.OpCode, body peertest.Record) {
+func (run *rawRun) setWatches(w *peertest.RawClient, what string, op proto.OpCode, body peertest.Record) {
 	if err := w.SendFrame(peertest.EncodeRequest(proto.XidSetWatches, op, body)); err != nil {
-		x.fail(err)
+		run.fail(err)
 		return
 	}
-	x.collect(w, what, op)
+	run.collect(w, what, op)
 }
 
 // rawWatchOrder records the order of events for a connection that has every kind of watch.

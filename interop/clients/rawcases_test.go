@@ -77,24 +77,24 @@ func connectRequest(ms int32) proto.ConnectRequest {
 
 // handshake sends a connect request as given and records the answer. If the answer is valid, it
 // stores it in the connection.
-func (x *rawRun) handshake(what string, frame []byte) *peertest.RawClient {
-	w := x.dial()
+func (run *rawRun) handshake(what string, frame []byte) *peertest.RawClient {
+	w := run.dial()
 	if w == nil {
 		return nil
 	}
 	if err := w.SendFrame(frame); err != nil {
-		x.logf("%s => closed", what)
+		run.logf("%s => closed", what)
 		return w
 	}
 	b, err := w.ReadFrame()
 	if err != nil {
-		x.logf("%s => %s", what, describeReadError(err))
+		run.logf("%s => %s", what, describeReadError(err))
 		return w
 	}
 	d := proto.NewDecoder(b)
 	w.ConnectResponse.Decode(&d)
 	r := &w.ConnectResponse
-	x.logf("%s => %d bytes protocol=%d timeout=%d session=%t passwd=%d zero=%t readOnly=%t,%t", what, len(b), r.ProtocolVersion,
+	run.logf("%s => %d bytes protocol=%d timeout=%d session=%t passwd=%d zero=%t readOnly=%t,%t", what, len(b), r.ProtocolVersion,
 		r.Timeout, r.SessionID != 0, len(r.Passwd), strings.Trim(string(r.Passwd), "\x00") == "", r.HasReadOnly, r.ReadOnly)
 	return w
 }

@@ -79,157 +79,157 @@ func TestDataDirectory(t *testing.T) {
 	}
 }
 
-func (x *roundTrip) files(pattern string) []string {
-	names, err := filepath.Glob(filepath.Join(x.config.Dir, "data", "version-2", pattern))
+func (rt *roundTrip) files(pattern string) []string {
+	names, err := filepath.Glob(filepath.Join(rt.config.Dir, "data", "version-2", pattern))
 	if err != nil {
-		x.t.Fatal(err)
+		rt.t.Fatal(err)
 	}
 	return names
 }
 
-func (x *roundTrip) start(m peers.Factory) {
-	x.t.Helper()
-	x.round++
-	x.server = peertest.StartServer(x.t, m, x.config)
+func (rt *roundTrip) start(m peers.Factory) {
+	rt.t.Helper()
+	rt.round++
+	rt.server = peertest.StartServer(rt.t, m, rt.config)
 }
 
-func (x *roundTrip) ok(err error) {
-	x.t.Helper()
+func (rt *roundTrip) ok(err error) {
+	rt.t.Helper()
 	if err != nil {
-		x.t.Fatalf("round %d, %s: %v", x.round, x.server.Factory.Name(), err)
+		rt.t.Fatalf("round %d, %s: %v", rt.round, rt.server.Factory.Name(), err)
 	}
 }
 
 // session opens a session that the following servers resume.
-func (x *roundTrip) session(name string) *peertest.RawClient {
-	x.t.Helper()
-	w, err := peertest.ConnectRaw(x.server.Addr, 100*time.Second)
-	x.ok(err)
-	x.live[name] = w
-	x.t.Cleanup(func() { w.Close() })
+func (rt *roundTrip) session(name string) *peertest.RawClient {
+	rt.t.Helper()
+	w, err := peertest.ConnectRaw(rt.server.Addr, 100*time.Second)
+	rt.ok(err)
+	rt.live[name] = w
+	rt.t.Cleanup(func() { w.Close() })
 	return w
 }
 
-func (x *roundTrip) create(w *peertest.RawClient, path, data string, mode proto.CreateMode, acl []proto.ACL) {
-	x.t.Helper()
+func (rt *roundTrip) create(w *peertest.RawClient, path, data string, mode proto.CreateMode, acl []proto.ACL) {
+	rt.t.Helper()
 	_, err := w.Create(path, data, mode, acl)
-	x.ok(err)
+	rt.ok(err)
 }
 
-func (x *roundTrip) do(w *peertest.RawClient, op proto.OpCode, body peertest.Record) {
-	x.t.Helper()
+func (rt *roundTrip) do(w *peertest.RawClient, op proto.OpCode, body peertest.Record) {
+	rt.t.Helper()
 	_, err := w.MustCall(op, body)
-	x.ok(err)
+	rt.ok(err)
 }
 
 // populate creates nodes of every kind and makes more changes with write.
-func (x *roundTrip) populate() {
-	x.t.Helper()
-	x.fill()
-	x.write()
+func (rt *roundTrip) populate() {
+	rt.t.Helper()
+	rt.fill()
+	rt.write()
 }
 
 // fill creates nodes of every kind.
-func (x *roundTrip) fill() {
-	x.t.Helper()
-	x.admin = x.session("admin")
-	x.ok(x.admin.Auth("digest", "super:test"))
-	a, b := x.session("a"), x.session("b")
-	x.ok(a.Auth("digest", "joe:secret"))
+func (rt *roundTrip) fill() {
+	rt.t.Helper()
+	rt.admin = rt.session("admin")
+	rt.ok(rt.admin.Auth("digest", "super:test"))
+	a, b := rt.session("a"), rt.session("b")
+	rt.ok(a.Auth("digest", "joe:secret"))
 	mine := []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "auth"}}}
 	mixed := []proto.ACL{{Perms: 1, ID: peertest.OpenACL[0].ID}, {Perms: 3, ID: proto.ID{Scheme: "ip", ID: "10.1.0.0/16"}},
 		{Perms: 31, ID: proto.ID{Scheme: "digest", ID: "u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ="}}}
-	x.create(a, "/plain", "data", 0, peertest.OpenACL)
-	x.create(a, "/empty", "", 0, peertest.OpenACL)
-	x.do(a, proto.OpCreate, &proto.CreateRequest{Path: "/null", ACL: peertest.OpenACL})
-	x.create(a, "/mine", "joe's", 0, mine)
-	x.create(a, "/mixed", "m", 0, mixed)
-	x.create(a, "/big", strings.Repeat("0123456789", 20000), 0, peertest.OpenACL)
-	x.create(a, "/ünïcode", "ü", 0, peertest.OpenACL)
-	x.create(a, "/seq", "", 0, peertest.OpenACL)
+	rt.create(a, "/plain", "data", 0, peertest.OpenACL)
+	rt.create(a, "/empty", "", 0, peertest.OpenACL)
+	rt.do(a, proto.OpCreate, &proto.CreateRequest{Path: "/null", ACL: peertest.OpenACL})
+	rt.create(a, "/mine", "joe's", 0, mine)
+	rt.create(a, "/mixed", "m", 0, mixed)
+	rt.create(a, "/big", strings.Repeat("0123456789", 20000), 0, peertest.OpenACL)
+	rt.create(a, "/ünïcode", "ü", 0, peertest.OpenACL)
+	rt.create(a, "/seq", "", 0, peertest.OpenACL)
 	for i := range 15 {
-		x.create(a, "/seq/n-", fmt.Sprint(i), proto.PersistentSequential, peertest.OpenACL)
+		rt.create(a, "/seq/n-", fmt.Sprint(i), proto.PersistentSequential, peertest.OpenACL)
 	}
-	x.do(a, proto.OpDelete, &proto.PathVersion{Path: "/seq/n-0000000003", Version: -1})
-	x.create(a, "/con", "c", proto.Container, peertest.OpenACL)
-	x.create(a, "/con/keep", "k", 0, peertest.OpenACL)
-	x.do(a, proto.OpCreateTTL, &proto.CreateTTLRequest{Path: "/ttl", Data: []byte("t"), ACL: peertest.OpenACL, Flags: proto.PersistentTTL, TTL: 100000000})
-	x.create(a, "/ea", "e", proto.Ephemeral, mine)
-	x.create(a, "/seq/e-", "e", proto.EphemeralSequential, peertest.OpenACL)
-	x.create(b, "/eb", "e", proto.Ephemeral, peertest.OpenACL)
+	rt.do(a, proto.OpDelete, &proto.PathVersion{Path: "/seq/n-0000000003", Version: -1})
+	rt.create(a, "/con", "c", proto.Container, peertest.OpenACL)
+	rt.create(a, "/con/keep", "k", 0, peertest.OpenACL)
+	rt.do(a, proto.OpCreateTTL, &proto.CreateTTLRequest{Path: "/ttl", Data: []byte("t"), ACL: peertest.OpenACL, Flags: proto.PersistentTTL, TTL: 100000000})
+	rt.create(a, "/ea", "e", proto.Ephemeral, mine)
+	rt.create(a, "/seq/e-", "e", proto.EphemeralSequential, peertest.OpenACL)
+	rt.create(b, "/eb", "e", proto.Ephemeral, peertest.OpenACL)
 	for i := range 5 {
-		x.do(a, proto.OpSetData, &proto.SetDataRequest{Path: "/plain", Data: fmt.Append(nil, "v", i), Version: int32(i)})
+		rt.do(a, proto.OpSetData, &proto.SetDataRequest{Path: "/plain", Data: fmt.Append(nil, "v", i), Version: int32(i)})
 	}
-	x.do(a, proto.OpSetACL, &proto.SetACLRequest{Path: "/empty", ACL: mixed, Version: 0})
-	x.create(a, "/zookeeper/quota/con", "", 0, peertest.OpenACL)
-	x.create(a, "/zookeeper/quota/con/zookeeper_limits", "count=100,bytes=10000", 0, peertest.OpenACL)
-	x.create(a, "/zookeeper/quota/con/zookeeper_stats", "count=0,bytes=0", 0, peertest.OpenACL)
-	gone, err := peertest.ConnectRaw(x.server.Addr, 100*time.Second)
-	x.ok(err)
-	x.create(gone, "/gone", "g", proto.Ephemeral, peertest.OpenACL)
-	x.do(gone, proto.OpCloseSession, nil)
-	x.want, err = peertest.DumpTree(x.admin)
-	x.ok(err)
+	rt.do(a, proto.OpSetACL, &proto.SetACLRequest{Path: "/empty", ACL: mixed, Version: 0})
+	rt.create(a, "/zookeeper/quota/con", "", 0, peertest.OpenACL)
+	rt.create(a, "/zookeeper/quota/con/zookeeper_limits", "count=100,bytes=10000", 0, peertest.OpenACL)
+	rt.create(a, "/zookeeper/quota/con/zookeeper_stats", "count=0,bytes=0", 0, peertest.OpenACL)
+	gone, err := peertest.ConnectRaw(rt.server.Addr, 100*time.Second)
+	rt.ok(err)
+	rt.create(gone, "/gone", "g", proto.Ephemeral, peertest.OpenACL)
+	rt.do(gone, proto.OpCloseSession, nil)
+	rt.want, err = peertest.DumpTree(rt.admin)
+	rt.ok(err)
 }
 
 // write makes changes of every kind, including failing ones. They are enough for a snapshot and a
 // new log.
-func (x *roundTrip) write() {
-	x.t.Helper()
-	a, dir := x.live["a"], fmt.Sprintf("/round%d", x.round)
-	x.create(a, dir, "r", 0, peertest.OpenACL)
+func (rt *roundTrip) write() {
+	rt.t.Helper()
+	a, dir := rt.live["a"], fmt.Sprintf("/round%d", rt.round)
+	rt.create(a, dir, "r", 0, peertest.OpenACL)
 	before := a.LastZxid
 	for i := range 40 {
-		x.create(a, dir+"/s-", fmt.Sprint(i), proto.PersistentSequential, peertest.OpenACL)
+		rt.create(a, dir+"/s-", fmt.Sprint(i), proto.PersistentSequential, peertest.OpenACL)
 		if i%5 == 0 {
 			f, err := a.Call(proto.OpDelete, &proto.PathVersion{Path: "/", Version: -1})
-			x.ok(err)
+			rt.ok(err)
 			if f.Err != proto.ErrBadArguments {
-				x.t.Fatalf("delete of the root: %v", f.Err)
+				rt.t.Fatalf("delete of the root: %v", f.Err)
 			}
 		}
 	}
-	x.do(a, proto.OpMulti, peertest.EncodeMulti(
+	rt.do(a, proto.OpMulti, peertest.EncodeMulti(
 		peertest.EncodeMultiOp(proto.OpCreate, &proto.CreateRequest{Path: dir + "/m", Data: []byte("m"), ACL: peertest.OpenACL}),
 		peertest.EncodeMultiOp(proto.OpSetData, &proto.SetDataRequest{Path: "/plain", Data: []byte(dir), Version: -1}),
 		peertest.EncodeMultiOp(proto.OpCheck, &proto.PathVersion{Path: "/plain", Version: -1}),
 		peertest.EncodeMultiOp(proto.OpDelete, &proto.PathVersion{Path: dir + "/s-0000000001", Version: -1})))
-	x.do(a, proto.OpMulti, peertest.EncodeMulti( // all operations fail, because one does
+	rt.do(a, proto.OpMulti, peertest.EncodeMulti( // all operations fail, because one does
 		peertest.EncodeMultiOp(proto.OpCreate, &proto.CreateRequest{Path: dir + "/never", ACL: peertest.OpenACL}),
 		peertest.EncodeMultiOp(proto.OpCheck, &proto.PathVersion{Path: "/none", Version: -1})))
-	x.do(a, proto.OpSetACL, &proto.SetACLRequest{Path: dir + "/m", ACL: []proto.ACL{{Perms: 31, ID: proto.ID{Scheme: "ip", ID: "127.0.0.1"}}}, Version: -1})
-	x.create(a, dir+"/e-", "e", proto.EphemeralSequential, peertest.OpenACL)
-	x.create(x.live["b"], dir+"/e-", "e", proto.EphemeralSequential, peertest.OpenACL)
-	x.create(a, "/con/"+dir[1:], "quota", 0, peertest.OpenACL)
-	old, err := peertest.ConnectRaw(x.server.Addr, 100*time.Second)
-	x.ok(err)
-	x.create(old, "/gone", "g", proto.Ephemeral, peertest.OpenACL)
-	x.do(old, proto.OpCloseSession, nil)
-	x.want, err = peertest.DumpTree(x.admin)
-	x.ok(err)
-	wait.Until(x.t, "snapshot of "+dir, func() bool {
-		return slices.ContainsFunc(x.files("snapshot.*"), func(name string) bool { return logZxid(name) > int64(before) })
+	rt.do(a, proto.OpSetACL, &proto.SetACLRequest{Path: dir + "/m", ACL: []proto.ACL{{Perms: 31, ID: proto.ID{Scheme: "ip", ID: "127.0.0.1"}}}, Version: -1})
+	rt.create(a, dir+"/e-", "e", proto.EphemeralSequential, peertest.OpenACL)
+	rt.create(rt.live["b"], dir+"/e-", "e", proto.EphemeralSequential, peertest.OpenACL)
+	rt.create(a, "/con/"+dir[1:], "quota", 0, peertest.OpenACL)
+	old, err := peertest.ConnectRaw(rt.server.Addr, 100*time.Second)
+	rt.ok(err)
+	rt.create(old, "/gone", "g", proto.Ephemeral, peertest.OpenACL)
+	rt.do(old, proto.OpCloseSession, nil)
+	rt.want, err = peertest.DumpTree(rt.admin)
+	rt.ok(err)
+	wait.Until(rt.t, "snapshot of "+dir, func() bool {
+		return slices.ContainsFunc(rt.files("snapshot.*"), func(name string) bool { return logZxid(name) > int64(before) })
 	})
 }
 
 // end stops the server: with SIGTERM, with SIGKILL, or with SIGKILL and a damaged last record. The
 // damaged record is a write that no check needs.
-func (x *roundTrip) end(how string) {
-	x.t.Helper()
+func (rt *roundTrip) end(how string) {
+	rt.t.Helper()
 	if how == "stopped" {
-		peertest.StopServer(x.t, x.server)
+		peertest.StopServer(rt.t, rt.server)
 		return
 	}
 	if strings.HasPrefix(how, "torn") {
-		x.create(x.admin, "/torn", strings.Repeat("lost", 100), 0, peertest.OpenACL)
+		rt.create(rt.admin, "/torn", strings.Repeat("lost", 100), 0, peertest.OpenACL)
 	}
-	x.server.Kill()
+	rt.server.Kill()
 	if strings.HasPrefix(how, "torn") {
-		x.ok(tearLastRecord(x.files("log.*"), how == "torn-zeros"))
+		rt.ok(tearLastRecord(rt.files("log.*"), how == "torn-zeros"))
 		// The last write may have started a snapshot. An interrupted write cannot do that.
-		for _, name := range x.files("snapshot.*") {
-			if logZxid(name) >= int64(x.admin.LastZxid) {
-				x.ok(os.Remove(name))
+		for _, name := range rt.files("snapshot.*") {
+			if logZxid(name) >= int64(rt.admin.LastZxid) {
+				rt.ok(os.Remove(name))
 			}
 		}
 	}
@@ -271,38 +271,38 @@ func logZxid(name string) int64 {
 }
 
 // check resumes all sessions on the new server and compares the tree.
-func (x *roundTrip) check() {
-	x.t.Helper()
-	for name, old := range x.live {
+func (rt *roundTrip) check() {
+	rt.t.Helper()
+	for name, old := range rt.live {
 		old.Close()
 		old.LastZxid = 0 // the damaged write may have had a greater zxid
-		w, err := peertest.ResumeRaw(x.server.Addr, old)
+		w, err := peertest.ResumeRaw(rt.server.Addr, old)
 		if err != nil {
-			x.t.Fatalf("round %d: session %s on %s: %v", x.round, name, x.server.Factory.Name(), err)
+			rt.t.Fatalf("round %d: session %s on %s: %v", rt.round, name, rt.server.Factory.Name(), err)
 		}
-		x.t.Cleanup(func() { w.Close() })
-		x.live[name] = w
+		rt.t.Cleanup(func() { w.Close() })
+		rt.live[name] = w
 	}
-	x.admin = x.live["admin"]
-	x.ok(x.admin.Auth("digest", "super:test"))
-	x.ok(x.live["a"].Auth("digest", "joe:secret"))
-	got, err := peertest.DumpTree(x.admin)
-	x.ok(err)
-	peertest.RequireSameTree(x.t, fmt.Sprintf("round %d on %s", x.round, x.server.Factory.Name()), x.want, got)
+	rt.admin = rt.live["admin"]
+	rt.ok(rt.admin.Auth("digest", "super:test"))
+	rt.ok(rt.live["a"].Auth("digest", "joe:secret"))
+	got, err := peertest.DumpTree(rt.admin)
+	rt.ok(err)
+	peertest.RequireSameTree(rt.t, fmt.Sprintf("round %d on %s", rt.round, rt.server.Factory.Name()), rt.want, got)
 	for _, name := range []string{"a", "b"} {
-		b, err := x.live[name].MustCall(proto.OpGetEphemerals, &proto.PathRequest{Path: "/"})
-		x.ok(err)
+		b, err := rt.live[name].MustCall(proto.OpGetEphemerals, &proto.PathRequest{Path: "/"})
+		rt.ok(err)
 		var r proto.StringsResponse
 		d := proto.NewDecoder(b)
 		r.Decode(&d)
 		if len(r.Strings) == 0 {
-			x.t.Errorf("round %d: session %s has lost its ephemerals", x.round, name)
+			rt.t.Errorf("round %d: session %s has lost its ephemerals", rt.round, name)
 		}
 	}
-	if text := x.server.Log(); strings.Contains(text, "Digests are not matching") || strings.Contains(text, "digest mismatch") {
-		x.t.Errorf("round %d: digest mismatch:\n%s", x.round, x.server.LogTail(40))
+	if text := rt.server.Log(); strings.Contains(text, "Digests are not matching") || strings.Contains(text, "digest mismatch") {
+		rt.t.Errorf("round %d: digest mismatch:\n%s", rt.round, rt.server.LogTail(40))
 	}
-	if text, err := peers.FourLetterWord(x.server.Addr, "mntr"); err != nil || !strings.Contains(text, "zk_digest_mismatches_count\t0\n") {
-		x.t.Errorf("round %d: %s reports digest mismatches, or none at all: %v", x.round, x.server.Factory.Name(), err)
+	if text, err := peers.FourLetterWord(rt.server.Addr, "mntr"); err != nil || !strings.Contains(text, "zk_digest_mismatches_count\t0\n") {
+		rt.t.Errorf("round %d: %s reports digest mismatches, or none at all: %v", rt.round, rt.server.Factory.Name(), err)
 	}
 }

@@ -23,9 +23,9 @@ type limitedFactory struct {
 	descriptors int
 }
 
-func (m *limitedFactory) Command(cfg string, properties []string) *exec.Cmd {
-	limit := fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, m.descriptors)
-	return exec.Command("sh", append([]string{"-c", limit}, m.Factory.Command(cfg, properties).Args...)...)
+func (f *limitedFactory) Command(cfg string, properties []string) *exec.Cmd {
+	limit := fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, f.descriptors)
+	return exec.Command("sh", append([]string{"-c", limit}, f.Factory.Command(cfg, properties).Args...)...)
 }
 
 // connectUntilRefused opens idle connections until the server closes one at once.

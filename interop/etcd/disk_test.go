@@ -139,8 +139,8 @@ func TestOtherProgramFillsDisk(t *testing.T) {
 // checkFactory checks the configuration instead of starting a server.
 type checkFactory struct{ *peers.Zebu }
 
-func (m checkFactory) Command(cfg string, _ []string) *exec.Cmd {
-	return exec.Command(m.Binary, "config", "check", cfg)
+func (f checkFactory) Command(cfg string, _ []string) *exec.Cmd {
+	return exec.Command(f.Binary, "config", "check", cfg)
 }
 
 // TestStartOnFullDisk checks that a server with the etcd API does not start without enough disk

@@ -14,4 +14,6 @@
 // acknowledged write must be there, and the logs must not contain anything that clients have not
 // sent. The logs also show the results of requests without an answer, so that the model need not
 // try all possibilities.
+//
+// This package only tests zebu, and is not meant for other modules.
 package etcdrobustness

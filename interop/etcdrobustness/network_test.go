@@ -119,8 +119,8 @@ type delayedConn struct {
 	awaitConnected func()
 }
 
-func (h delayedConn) Read(b []byte) (int, error) {
-	n, err := h.Conn.Read(b)
-	h.awaitConnected()
+func (c delayedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.awaitConnected()
 	return n, err
 }

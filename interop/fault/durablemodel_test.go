@@ -24,8 +24,8 @@ type durableTree struct {
 	creations int32 // number of children created so far, which is the next sequence number
 }
 
-func (m *durableTree) clone() *durableTree {
-	return &durableTree{nodes: maps.Clone(m.nodes), creations: m.creations}
+func (d *durableTree) clone() *durableTree {
+	return &durableTree{nodes: maps.Clone(d.nodes), creations: d.creations}
 }
 
 // durableOp is a write of the load.
@@ -49,36 +49,36 @@ const (
 )
 
 // nextOp returns a random write. Most of them succeed.
-func (m *durableTree) nextOp(r *rand.Rand, n int) durableOp {
+func (d *durableTree) nextOp(r *rand.Rand, n int) durableOp {
 	op := durableOp{kind: durableKind(r.IntN(int(durableKinds))), data: fmt.Sprintf("%d-%x", n, r.Uint64()), version: -1}
-	if len(m.nodes) > 40 {
+	if len(d.nodes) > 40 {
 		op.kind = opDelete
 	}
 	op.name, op.other = fmt.Sprintf("n%d", r.IntN(20)), fmt.Sprintf("n%d", r.IntN(20))
-	if len(m.nodes) > 0 && (op.kind == opSet || op.kind == opDelete || op.kind == opMultiWrite) {
-		names := slices.Sorted(maps.Keys(m.nodes))
+	if len(d.nodes) > 0 && (op.kind == opSet || op.kind == opDelete || op.kind == opMultiWrite) {
+		names := slices.Sorted(maps.Keys(d.nodes))
 		op.name = names[r.IntN(len(names))]
 	}
 	if op.kind == opSet && r.IntN(3) > 0 {
 		// The current version or the previous one.
-		op.version = m.nodes[op.name].version - int32(r.IntN(2))
+		op.version = d.nodes[op.name].version - int32(r.IntN(2))
 	}
 	return op
 }
 
 // apply applies a write to the model and returns the expected result.
-func (m *durableTree) apply(op durableOp, z proto.Zxid) proto.ErrCode {
-	old, there := m.nodes[op.name]
+func (d *durableTree) apply(op durableOp, z proto.Zxid) proto.ErrCode {
+	old, there := d.nodes[op.name]
 	switch op.kind {
 	case opCreate:
 		if there {
 			return proto.ErrNodeExists
 		}
-		m.creations++
-		m.nodes[op.name] = durableNode{data: op.data, mzxid: z}
+		d.creations++
+		d.nodes[op.name] = durableNode{data: op.data, mzxid: z}
 	case opSequential:
-		m.nodes[fmt.Sprintf("s%010d", m.creations)] = durableNode{data: op.data, mzxid: z}
-		m.creations++
+		d.nodes[fmt.Sprintf("s%010d", d.creations)] = durableNode{data: op.data, mzxid: z}
+		d.creations++
 	case opSet:
 		switch {
 		case !there:
@@ -86,19 +86,19 @@ func (m *durableTree) apply(op durableOp, z proto.Zxid) proto.ErrCode {
 		case op.version != -1 && op.version != old.version:
 			return proto.ErrBadVersion
 		}
-		m.nodes[op.name] = durableNode{data: op.data, version: old.version + 1, mzxid: z}
+		d.nodes[op.name] = durableNode{data: op.data, version: old.version + 1, mzxid: z}
 	case opDelete:
 		if !there {
 			return proto.ErrNoNode
 		}
-		delete(m.nodes, op.name)
+		delete(d.nodes, op.name)
 	case opMultiWrite:
-		if _, exists := m.nodes[op.other]; !there || exists {
+		if _, exists := d.nodes[op.other]; !there || exists {
 			return proto.OK // the reply header of a failed multi has no error
 		}
-		m.creations++
-		m.nodes[op.name] = durableNode{data: op.data, version: old.version + 1, mzxid: z}
-		m.nodes[op.other] = durableNode{data: op.data, mzxid: z}
+		d.creations++
+		d.nodes[op.name] = durableNode{data: op.data, version: old.version + 1, mzxid: z}
+		d.nodes[op.other] = durableNode{data: op.data, mzxid: z}
 	}
 	return proto.OK
 }
@@ -122,11 +122,11 @@ func (op durableOp) encode(dir string) (proto.OpCode, peertest.Record) {
 }
 
 // same reports whether the server's subtree is equal to the model. It compares only known zxids.
-func (m *durableTree) same(got *durableTree) bool {
-	if m.creations != got.creations || len(m.nodes) != len(got.nodes) {
+func (d *durableTree) same(got *durableTree) bool {
+	if d.creations != got.creations || len(d.nodes) != len(got.nodes) {
 		return false
 	}
-	for name, want := range m.nodes {
+	for name, want := range d.nodes {
 		g, ok := got.nodes[name]
 		if !ok || g.data != want.data || g.version != want.version || (want.mzxid != 0 && g.mzxid != want.mzxid) {
 			return false

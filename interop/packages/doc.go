@@ -2,4 +2,6 @@
 //
 // Only "make test-packages" runs these tests, because they need root on Debian and install the .deb
 // on this machine. They remove it and its user afterwards.
+//
+// This package only tests zebu, and is not meant for other modules.
 package packages

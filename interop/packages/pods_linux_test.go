@@ -82,94 +82,94 @@ func newCluster(t *testing.T, values string, replicas int) *cluster {
 	return k
 }
 
-func (k *cluster) render(replicas int, bootstrap bool) {
-	text := render(k.t, fmt.Sprintf("%s,replicas=%d,bootstrap=%t", k.values, replicas, bootstrap))
-	k.objects = map[string]object{}
+func (cl *cluster) render(replicas int, bootstrap bool) {
+	text := render(cl.t, fmt.Sprintf("%s,replicas=%d,bootstrap=%t", cl.values, replicas, bootstrap))
+	cl.objects = map[string]object{}
 	for decoder := yaml.NewDecoder(strings.NewReader(text)); ; {
 		var o object
 		err := decoder.Decode(&o)
 		if errors.Is(err, io.EOF) {
 			return
 		}
-		check(k.t, err)
-		k.objects[o.Kind+"/"+o.Metadata.Name] = o
+		check(cl.t, err)
+		cl.objects[o.Kind+"/"+o.Metadata.Name] = o
 	}
 }
 
-func (k *cluster) spec(name string) containerSpec {
-	return k.objects[name].Spec.Template.Spec.Containers[0]
+func (cl *cluster) spec(name string) containerSpec {
+	return cl.objects[name].Spec.Template.Spec.Containers[0]
 }
 
 // start runs the pod of an object in a container. A new volume is empty.
-func (k *cluster) start(c *container, name string) *process {
-	spec := k.spec(name)
+func (cl *cluster) start(c *container, name string) *process {
+	spec := cl.spec(name)
 	c.user, c.readOnly, c.env = "1000:1000", true, nil
 	for _, variable := range spec.Env {
 		c.env = append(c.env, variable.Name+"="+variable.Value)
 	}
 	for _, m := range spec.Mounts {
 		if c.volumes[m.Path] == "" {
-			c.volumes[m.Path] = k.volumes[m.Name]
+			c.volumes[m.Path] = cl.volumes[m.Name]
 			if m.Name == "data" {
-				c.volumes[m.Path] = k.t.TempDir()
+				c.volumes[m.Path] = cl.t.TempDir()
 			}
-			run(k.t, "chown", "-R", c.user, c.volumes[m.Path])
-			run(k.t, "mkdir", "-p", c.root+m.Path)
+			run(cl.t, "chown", "-R", c.user, c.volumes[m.Path])
+			run(cl.t, "mkdir", "-p", c.root+m.Path)
 		}
 	}
-	return start(k.t, c.command(spec.Command...))
+	return start(cl.t, c.command(spec.Command...))
 }
 
-func (k *cluster) startPod(i int) { k.servers[i] = k.start(k.pods[i], "StatefulSet/zebu") }
+func (cl *cluster) startPod(i int) { cl.servers[i] = cl.start(cl.pods[i], "StatefulSet/zebu") }
 
-func (k *cluster) stopPod(i int) {
-	k.servers[i].stop()
-	delete(k.servers, i)
+func (cl *cluster) stopPod(i int) {
+	cl.servers[i].stop()
+	delete(cl.servers, i)
 }
 
 // apply updates the ConfigMap, and starts or stops pods.
-func (k *cluster) apply(replicas int) {
-	for name, text := range k.objects["ConfigMap/zebu"].Data {
-		path := k.volumes["chart"] + "/" + name
-		write(k.t, path+".new", text)
-		run(k.t, "mv", path+".new", path) // a script may be reading the file
+func (cl *cluster) apply(replicas int) {
+	for name, text := range cl.objects["ConfigMap/zebu"].Data {
+		path := cl.volumes["chart"] + "/" + name
+		write(cl.t, path+".new", text)
+		run(cl.t, "mv", path+".new", path) // a script may be reading the file
 	}
-	for i := range k.pods {
-		if running := k.servers[i] != nil; running && i >= replicas {
-			k.stopPod(i)
+	for i := range cl.pods {
+		if running := cl.servers[i] != nil; running && i >= replicas {
+			cl.stopPod(i)
 		} else if !running && i < replicas {
-			k.startPod(i)
+			cl.startPod(i)
 		}
 	}
 }
 
-func (k *cluster) awaitReady() {
-	k.t.Helper()
-	for i := range k.servers {
-		k.pods[i].await(k.spec("StatefulSet/zebu").Readiness.Exec.Command...)
+func (cl *cluster) awaitReady() {
+	cl.t.Helper()
+	for i := range cl.servers {
+		cl.pods[i].await(cl.spec("StatefulSet/zebu").Readiness.Exec.Command...)
 	}
 }
 
 // scale does what "helm upgrade --wait" does.
-func (k *cluster) scale(replicas int) {
-	k.t.Helper()
-	before := k.objects["StatefulSet/zebu"]
-	k.render(replicas, false)
-	if !reflect.DeepEqual(before, k.objects["StatefulSet/zebu"]) {
-		k.t.Error("scaling changes the pod template, and so restarts all servers")
+func (cl *cluster) scale(replicas int) {
+	cl.t.Helper()
+	before := cl.objects["StatefulSet/zebu"]
+	cl.render(replicas, false)
+	if !reflect.DeepEqual(before, cl.objects["StatefulSet/zebu"]) {
+		cl.t.Error("scaling changes the pod template, and so restarts all servers")
 	}
-	k.start(k.job, "Job/zebu-shrink").wait()
-	k.apply(replicas)
-	k.awaitReady()
-	k.start(k.job, "Job/zebu-grow").wait()
-	k.awaitState(replicas)
+	cl.start(cl.job, "Job/zebu-shrink").wait()
+	cl.apply(replicas)
+	cl.awaitReady()
+	cl.start(cl.job, "Job/zebu-grow").wait()
+	cl.awaitState(replicas)
 }
 
 // awaitState waits until all servers have the node /kept and this number of members.
-func (k *cluster) awaitState(members int) {
-	k.t.Helper()
-	for i := range k.servers {
-		k.pods[i].await("sh", "-exc",
+func (cl *cluster) awaitState(members int) {
+	cl.t.Helper()
+	for i := range cl.servers {
+		cl.pods[i].await("sh", "-exc",
 			fmt.Sprint("zebu cli get /kept; test $(zebu cli config | grep -c :participant) = ", members))
 	}
 }

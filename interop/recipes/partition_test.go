@@ -12,7 +12,7 @@ import (
 
 // TestRecipesPartition creates network partitions between the servers of clients that share a
 // mutex, an election or a queue. A client whose server is disconnected must leave its critical
-// section before another client enters. Every item of the queue must be delivered, but not again
+// section before another client enters. Every item of the queue must be taken, but not again
 // after its acknowledgement.
 func TestRecipesPartition(t *testing.T) {
 	if level.Short() {

@@ -141,32 +141,32 @@ type peerTest struct {
 	o    recipes.LockOptions
 }
 
-func (m *peerTest) ok(err error) {
-	m.Helper()
+func (pt *peerTest) ok(err error) {
+	pt.Helper()
 	if err != nil {
-		m.Fatal(err)
+		pt.Fatal(err)
 	}
 }
 
 // awaitChildren waits until a node has at least n children.
-func (m *peerTest) awaitChildren(dir string, n int) {
-	m.Helper()
+func (pt *peerTest) awaitChildren(dir string, n int) {
+	pt.Helper()
 	for {
-		names, _, event, err := m.c.Conn().ChildrenW(dir)
+		names, _, event, err := pt.c.Conn().ChildrenW(dir)
 		if err == nil && len(names) >= n {
 			return
 		}
 		if errors.Is(err, zk.ErrNoNode) {
 			var there bool
-			if there, _, event, err = m.c.Conn().ExistsW(dir); there {
+			if there, _, event, err = pt.c.Conn().ExistsW(dir); there {
 				continue
 			}
 		}
-		m.ok(err)
+		pt.ok(err)
 		select {
 		case <-event:
-		case <-m.ctx.Done():
-			m.Fatalf("%s has %v, not %d children", dir, names, n)
+		case <-pt.ctx.Done():
+			pt.Fatalf("%s has %v, not %d children", dir, names, n)
 		}
 	}
 }
@@ -176,102 +176,102 @@ type acquire func(context.Context) (*recipes.Lease, error)
 // sharesLock checks a lock between the Go client and the peer: each holds it, waits for it and
 // tries to get it. try is nil if the lock has no such method. The waiting clients are children of
 // dir.
-func (m *peerTest) sharesLock(kind, path, dir string, lock, try acquire) {
-	m.Helper()
-	l, err := lock(m.ctx)
-	m.ok(err)
+func (pt *peerTest) sharesLock(kind, path, dir string, lock, try acquire) {
+	pt.Helper()
+	l, err := lock(pt.ctx)
+	pt.ok(err)
 	if try != nil {
-		m.peer.ask("no", "try %s %s", kind, path)
+		pt.peer.ask("no", "try %s %s", kind, path)
 	}
-	m.peer.send("hold %s x %s", kind, path)
-	m.awaitChildren(dir, 2)
-	m.ok(l.Release(m.ctx))
-	m.peer.expect("held x")
+	pt.peer.send("hold %s x %s", kind, path)
+	pt.awaitChildren(dir, 2)
+	pt.ok(l.Release(pt.ctx))
+	pt.peer.expect("held x")
 	if try != nil {
-		if _, err := try(m.ctx); !errors.Is(err, recipes.ErrNotAcquired) {
-			m.Errorf("%s: held by the peer and by us: %v", kind, err)
+		if _, err := try(pt.ctx); !errors.Is(err, recipes.ErrNotAcquired) {
+			pt.Errorf("%s: held by the peer and by us: %v", kind, err)
 		}
 	}
 	got := make(chan *recipes.Lease, 1)
 	go func() {
-		if l, err := lock(m.ctx); err == nil {
+		if l, err := lock(pt.ctx); err == nil {
 			got <- l
 		}
 	}()
-	m.awaitChildren(dir, 2)
+	pt.awaitChildren(dir, 2)
 	select {
 	case <-got:
-		m.Errorf("%s: held by the peer and by us", kind)
+		pt.Errorf("%s: held by the peer and by us", kind)
 	default:
 	}
-	m.peer.ask("dropped x", "drop x")
+	pt.peer.ask("dropped x", "drop x")
 	select {
 	case next := <-got:
 		if next.Token() <= l.Token() {
-			m.Errorf("%s: token %d after %d", kind, next.Token(), l.Token())
+			pt.Errorf("%s: token %d after %d", kind, next.Token(), l.Token())
 		}
-		m.ok(next.Release(m.ctx))
-	case <-m.ctx.Done():
-		m.Fatalf("%s: not acquired after the peer released it", kind)
+		pt.ok(next.Release(pt.ctx))
+	case <-pt.ctx.Done():
+		pt.Fatalf("%s: not acquired after the peer released it", kind)
 	}
 }
 
-func (m *peerTest) locks() {
-	m.Helper()
-	mutex := recipes.NewMutex(m.c, "/m/lock", m.o)
-	m.sharesLock("lock", "/m/lock", "/m/lock", mutex.Lock, mutex.TryLock)
-	rw := recipes.NewRWMutex(m.c, "/m/rw", m.o)
-	m.sharesLock("write", "/m/rw", "/m/rw", rw.Lock, rw.TryLock)
-	m.sharesLock("write", "/m/rw", "/m/rw", rw.RLock, rw.TryRLock)
-	m.sharesLock("read", "/m/rw", "/m/rw", rw.Lock, rw.TryLock)
-	reader, err := rw.RLock(m.ctx)
-	m.ok(err)
-	m.peer.ask("yes", "try read /m/rw")
-	m.ok(reader.Release(m.ctx))
-	o := recipes.ElectionOptions{Layout: m.o.Layout, ID: "go"}
-	election := recipes.NewElection(m.c, "/m/election", o)
-	m.sharesLock("election", "/m/election", "/m/election", election.Campaign, nil)
-	m.semaphore()
+func (pt *peerTest) locks() {
+	pt.Helper()
+	mutex := recipes.NewMutex(pt.c, "/m/lock", pt.o)
+	pt.sharesLock("lock", "/m/lock", "/m/lock", mutex.Lock, mutex.TryLock)
+	rw := recipes.NewRWMutex(pt.c, "/m/rw", pt.o)
+	pt.sharesLock("write", "/m/rw", "/m/rw", rw.Lock, rw.TryLock)
+	pt.sharesLock("write", "/m/rw", "/m/rw", rw.RLock, rw.TryRLock)
+	pt.sharesLock("read", "/m/rw", "/m/rw", rw.Lock, rw.TryLock)
+	reader, err := rw.RLock(pt.ctx)
+	pt.ok(err)
+	pt.peer.ask("yes", "try read /m/rw")
+	pt.ok(reader.Release(pt.ctx))
+	o := recipes.ElectionOptions{Layout: pt.o.Layout, ID: "go"}
+	election := recipes.NewElection(pt.c, "/m/election", o)
+	pt.sharesLock("election", "/m/election", "/m/election", election.Campaign, nil)
+	pt.semaphore()
 }
 
-func (m *peerTest) semaphore() {
-	m.Helper()
-	s := recipes.NewSemaphore(m.c, "/m/semaphore", 2, m.o)
-	a, err := s.Acquire(m.ctx)
-	m.ok(err)
-	m.peer.send("hold semaphore s /m/semaphore")
-	m.peer.expect("held s")
-	if _, err := s.TryAcquire(m.ctx); !errors.Is(err, recipes.ErrNotAcquired) {
-		m.Errorf("third acquisition of a semaphore with two leases: %v", err)
+func (pt *peerTest) semaphore() {
+	pt.Helper()
+	s := recipes.NewSemaphore(pt.c, "/m/semaphore", 2, pt.o)
+	a, err := s.Acquire(pt.ctx)
+	pt.ok(err)
+	pt.peer.send("hold semaphore s /m/semaphore")
+	pt.peer.expect("held s")
+	if _, err := s.TryAcquire(pt.ctx); !errors.Is(err, recipes.ErrNotAcquired) {
+		pt.Errorf("third acquisition of a semaphore with two leases: %v", err)
 	}
-	m.peer.ask("no", "try semaphore /m/semaphore")
-	m.ok(a.Release(m.ctx))
-	m.peer.ask("yes", "try semaphore /m/semaphore")
-	m.peer.ask("dropped s", "drop s")
+	pt.peer.ask("no", "try semaphore /m/semaphore")
+	pt.ok(a.Release(pt.ctx))
+	pt.peer.ask("yes", "try semaphore /m/semaphore")
+	pt.peer.ask("dropped s", "drop s")
 }
 
-func (m *peerTest) barriers() {
-	m.Helper()
-	b := recipes.NewBarrier(m.c, "/m/barrier")
-	m.ok(b.Set(m.ctx))
-	m.peer.send("hold barrier b /m/barrier")
-	m.ok(b.Remove(m.ctx))
-	m.peer.expect("held b")
-	m.peer.send("drop b")
-	m.peer.expect("dropped b")
-	m.peer.ask("set", "set-barrier /m/barrier")
+func (pt *peerTest) barriers() {
+	pt.Helper()
+	b := recipes.NewBarrier(pt.c, "/m/barrier")
+	pt.ok(b.Set(pt.ctx))
+	pt.peer.send("hold barrier b /m/barrier")
+	pt.ok(b.Remove(pt.ctx))
+	pt.peer.expect("held b")
+	pt.peer.send("drop b")
+	pt.peer.expect("dropped b")
+	pt.peer.ask("set", "set-barrier /m/barrier")
 	passed := make(chan error, 1)
-	go func() { passed <- b.Wait(m.ctx) }()
-	m.peer.ask("removed", "remove-barrier /m/barrier")
-	m.ok(<-passed)
+	go func() { passed <- b.Wait(pt.ctx) }()
+	pt.peer.ask("removed", "remove-barrier /m/barrier")
+	pt.ok(<-passed)
 
-	d := recipes.NewDoubleBarrier(m.c, "/m/double", 2)
-	m.peer.send("hold double d /m/double")
-	m.ok(d.Enter(m.ctx))
-	m.peer.expect("held d")
-	m.peer.send("drop d")
-	m.ok(d.Leave(m.ctx))
-	m.peer.expect("dropped d")
+	d := recipes.NewDoubleBarrier(pt.c, "/m/double", 2)
+	pt.peer.send("hold double d /m/double")
+	pt.ok(d.Enter(pt.ctx))
+	pt.peer.expect("held d")
+	pt.peer.send("drop d")
+	pt.ok(d.Leave(pt.ctx))
+	pt.peer.expect("dropped d")
 }
 
 // TestRecipesWithKazoo uses the recipes of zebu and kazoo on the same znodes, on both servers.
@@ -309,28 +309,28 @@ func TestRecipesWithKazoo(t *testing.T) {
 	}
 }
 
-func (m *peerTest) kazooQueue() {
-	q := recipes.NewPriorityQueue(m.c, "/m/queue", recipes.QueueOptions{Layout: recipes.Kazoo})
-	m.ok(q.Put(m.ctx, []byte("usual"), 100))
-	m.peer.ask("put", "put /m/queue urgent 3")
-	m.peer.ask("put", "simple-put /m/queue late 200")
-	m.peer.ask("urgent True", "take /m/queue")
-	item, err := q.Take(m.ctx)
-	m.ok(err)
+func (pt *peerTest) kazooQueue() {
+	q := recipes.NewPriorityQueue(pt.c, "/m/queue", recipes.QueueOptions{Layout: recipes.Kazoo})
+	pt.ok(q.Put(pt.ctx, []byte("usual"), 100))
+	pt.peer.ask("put", "put /m/queue urgent 3")
+	pt.peer.ask("put", "simple-put /m/queue late 200")
+	pt.peer.ask("urgent True", "take /m/queue")
+	item, err := q.Take(pt.ctx)
+	pt.ok(err)
 	if string(item.Data) != "usual" {
-		m.Errorf("took %s", item.Data)
+		pt.Errorf("took %s", item.Data)
 	}
-	last, err := q.Take(m.ctx)
-	m.ok(err)
+	last, err := q.Take(pt.ctx)
+	pt.ok(err)
 	if string(last.Data) != "late" {
-		m.Errorf("took %s", last.Data)
+		pt.Errorf("took %s", last.Data)
 	}
-	m.peer.ask("None", "taken /m/queue") // the queue has no free items
-	m.ok(item.Return(m.ctx))
-	m.peer.ask("usual True", "take /m/queue")
-	m.ok(last.Ack(m.ctx))
-	if n, err := q.Len(m.ctx); err != nil || n != 0 {
-		m.Errorf("%d items are left, %v", n, err)
+	pt.peer.ask("None", "taken /m/queue") // the queue has no free items
+	pt.ok(item.Return(pt.ctx))
+	pt.peer.ask("usual True", "take /m/queue")
+	pt.ok(last.Ack(pt.ctx))
+	if n, err := q.Len(pt.ctx); err != nil || n != 0 {
+		pt.Errorf("%d items are left, %v", n, err)
 	}
 }
 
@@ -362,69 +362,69 @@ func TestRecipesWithCurator(t *testing.T) {
 	}
 }
 
-func (m *peerTest) take(try func(context.Context) (*recipes.Item, error), want string) {
-	m.Helper()
-	item, err := try(m.ctx)
-	m.ok(err)
+func (pt *peerTest) take(try func(context.Context) (*recipes.Item, error), want string) {
+	pt.Helper()
+	item, err := try(pt.ctx)
+	pt.ok(err)
 	if string(item.Data) != want {
-		m.Errorf("took %s, expected %s", item.Data, want)
+		pt.Errorf("took %s, expected %s", item.Data, want)
 	}
-	m.ok(item.Ack(m.ctx))
+	pt.ok(item.Ack(pt.ctx))
 }
 
-func (m *peerTest) curatorQueues() {
-	m.Helper()
-	q := recipes.NewQueue(m.c, "/m/queue", recipes.QueueOptions{})
-	m.peer.ask("put", "put queue /m/queue java 0")
-	m.ok(q.Put(m.ctx, []byte("go")))
-	m.take(q.Take, "java")
-	held, err := q.Take(m.ctx)
-	m.ok(err)
-	m.ok(q.Put(m.ctx, []byte("other")))
-	m.ok(held.Return(m.ctx))
-	m.peer.ask("took go other", "take queue /m/queue")
+func (pt *peerTest) curatorQueues() {
+	pt.Helper()
+	q := recipes.NewQueue(pt.c, "/m/queue", recipes.QueueOptions{})
+	pt.peer.ask("put", "put queue /m/queue java 0")
+	pt.ok(q.Put(pt.ctx, []byte("go")))
+	pt.take(q.Take, "java")
+	held, err := q.Take(pt.ctx)
+	pt.ok(err)
+	pt.ok(q.Put(pt.ctx, []byte("other")))
+	pt.ok(held.Return(pt.ctx))
+	pt.peer.ask("took go other", "take queue /m/queue")
 
-	p := recipes.NewPriorityQueue(m.c, "/m/priority", recipes.QueueOptions{})
-	m.ok(p.Put(m.ctx, []byte("third"), 7))
-	m.peer.ask("put", "put priority /m/priority second 5")
-	m.peer.ask("put", "put priority /m/priority first -5")
-	m.take(p.Take, "first")
-	m.peer.ask("took second third", "take priority /m/priority")
+	p := recipes.NewPriorityQueue(pt.c, "/m/priority", recipes.QueueOptions{})
+	pt.ok(p.Put(pt.ctx, []byte("third"), 7))
+	pt.peer.ask("put", "put priority /m/priority second 5")
+	pt.peer.ask("put", "put priority /m/priority first -5")
+	pt.take(p.Take, "first")
+	pt.peer.ask("took second third", "take priority /m/priority")
 
-	d := recipes.NewDelayQueue(m.c, "/m/delay", "")
+	d := recipes.NewDelayQueue(pt.c, "/m/delay", "")
 	now := time.Now()
-	m.ok(d.Put(m.ctx, []byte("third"), now.Add(300*time.Millisecond)))
-	m.peer.ask("put", "put delay /m/delay first %d", now.UnixMilli())
-	m.peer.ask("put", "put delay /m/delay second %d", now.Add(100*time.Millisecond).UnixMilli())
-	m.take(d.Take, "first")
-	m.peer.ask("took second third", "take delay /m/delay")
+	pt.ok(d.Put(pt.ctx, []byte("third"), now.Add(300*time.Millisecond)))
+	pt.peer.ask("put", "put delay /m/delay first %d", now.UnixMilli())
+	pt.peer.ask("put", "put delay /m/delay second %d", now.Add(100*time.Millisecond).UnixMilli())
+	pt.take(d.Take, "first")
+	pt.peer.ask("took second third", "take delay /m/delay")
 }
 
-func (m *peerTest) curatorServices() {
-	m.Helper()
-	r := recipes.NewRegistry(m.c, "/m/services", recipes.CuratorServices)
-	ours, err := r.Register(m.ctx, recipes.Instance{Service: "s", ID: "go", Address: "10.0.0.1", Port: 1, Payload: json.RawMessage(`{"a":[1]}`)}, recipes.Health{})
-	m.ok(err)
-	m.peer.ask("registered", "register /m/services s java 10.0.0.2 2")
-	m.peer.ask("{go=10.0.0.1:1 {a=[1]} true, java=10.0.0.2:2 {weight=7} true}", "instances /m/services s")
-	s, err := r.Discover(m.ctx, "s")
-	m.ok(err)
+func (pt *peerTest) curatorServices() {
+	pt.Helper()
+	r := recipes.NewRegistry(pt.c, "/m/services", recipes.CuratorServices)
+	ours, err := r.Register(pt.ctx, recipes.Instance{Service: "s", ID: "go", Address: "10.0.0.1", Port: 1, Payload: json.RawMessage(`{"a":[1]}`)}, recipes.Health{})
+	pt.ok(err)
+	pt.peer.ask("registered", "register /m/services s java 10.0.0.2 2")
+	pt.peer.ask("{go=10.0.0.1:1 {a=[1]} true, java=10.0.0.2:2 {weight=7} true}", "instances /m/services s")
+	s, err := r.Discover(pt.ctx, "s")
+	pt.ok(err)
 	defer s.Close()
 	l := s.Instances()
 	if len(l) != 2 || l[0].ID != "go" || l[1].ID != "java" || l[1].HostPort() != "10.0.0.2:2" || l[1].Weight != 7 || l[1].Registered.IsZero() {
-		m.Errorf("%+v, %v", l, s.Unreadable())
+		pt.Errorf("%+v, %v", l, s.Unreadable())
 	}
-	m.ok(ours.Unregister(m.ctx))
-	m.peer.ask("{java=10.0.0.2:2 {weight=7} true}", "instances /m/services s")
+	pt.ok(ours.Unregister(pt.ctx))
+	pt.peer.ask("{java=10.0.0.2:2 {weight=7} true}", "instances /m/services s")
 
-	g := recipes.NewGroup(m.c, "/m/group")
-	_, err = g.Join(m.ctx, "go", []byte("1"))
-	m.ok(err)
-	m.peer.ask("joined", "join /m/group java 2")
-	m.peer.ask("[asks, go, java]", "members /m/group")
-	members, err := g.Members(m.ctx)
-	m.ok(err)
+	g := recipes.NewGroup(pt.c, "/m/group")
+	_, err = g.Join(pt.ctx, "go", []byte("1"))
+	pt.ok(err)
+	pt.peer.ask("joined", "join /m/group java 2")
+	pt.peer.ask("[asks, go, java]", "members /m/group")
+	members, err := g.Members(pt.ctx)
+	pt.ok(err)
 	if string(members["java"]) != "2" || string(members["go"]) != "1" {
-		m.Errorf("members %q", members)
+		pt.Errorf("members %q", members)
 	}
 }

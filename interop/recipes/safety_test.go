@@ -33,9 +33,9 @@ type resource struct {
 	suspended    map[int]bool
 	holdPID      int         // process id of the worker that must stay inside
 	fenced       map[int]int // number of refusals, by process id
-	// deliveries is indexed by the name of the node. An item that was put twice, because the first
+	// timesTaken is indexed by the name of the node. An item that was put twice, because the first
 	// result was unknown, counts as two items.
-	deliveries map[string]int
+	timesTaken map[string]int
 	acked      map[string]bool // acknowledged items, by their data
 	ackedNodes map[string]bool // acknowledged items, by the name of the node
 	// Called once, when a worker has taken an item and before it can acknowledge it.
@@ -57,7 +57,7 @@ func newResource(t *testing.T) *resource {
 		entriesByPID: map[int]int{},
 		suspended:    map[int]bool{},
 		fenced:       map[int]int{},
-		deliveries:   map[string]int{},
+		timesTaken:   map[string]int{},
 		acked:        map[string]bool{},
 		ackedNodes:   map[string]bool{},
 		changed:      make(chan struct{}),
@@ -103,13 +103,13 @@ func (r *resource) handle(pid *int, w []string) string {
 	case "pid":
 		*pid = int(token)
 	case "took":
-		r.deliveries[w[2]]++
+		r.timesTaken[w[2]]++
 		if r.onTake != nil {
 			r.onTake(*pid)
 			r.onTake = nil
 		}
 		if r.ackedNodes[w[2]] {
-			r.t.Errorf("%s, %s, is delivered after its acknowledgement", w[1], w[2])
+			r.t.Errorf("%s, %s, is taken after its acknowledgement", w[1], w[2])
 		}
 	case "acked":
 		r.acked[w[1]], r.ackedNodes[w[2]] = true, true
@@ -322,9 +322,9 @@ func TestFencingStopsSuspended(t *testing.T) {
 	}
 }
 
-// TestDelivery kills servers, and workers that have taken an item from a queue. Every item must be
-// delivered, but not again after its acknowledgement.
-func TestDelivery(t *testing.T) {
+// TestQueueLosesNothing kills servers, and workers that have taken an item from a queue. Every item must be
+// taken, but not again after its acknowledgement.
+func TestQueueLosesNothing(t *testing.T) {
 	if level.Short() {
 		t.Skip("not in short mode: waits for sessions to expire")
 	}
@@ -359,11 +359,11 @@ func TestDelivery(t *testing.T) {
 	c.r.mu.Lock()
 	defer c.r.mu.Unlock()
 	again := 0
-	for _, n := range c.r.deliveries {
+	for _, n := range c.r.timesTaken {
 		again += n - 1
 	}
 	if again < 2 {
-		t.Errorf("%d items were delivered again; two workers died with one", again)
+		t.Errorf("%d items were taken again; two workers died with one", again)
 	}
-	t.Logf("%d items, %d delivered again", put, again)
+	t.Logf("%d items, %d taken again", put, again)
 }

@@ -27,7 +27,7 @@ const definition = `{"metadata": {"name": "items.example.com"}, "spec": {
 type object struct {
 	Metadata struct{ Name, ResourceVersion, Continue string }
 	Items    []object
-	Message  string // of an error
+	Message  string // set if the answer is an error
 }
 
 // open sends a GET request, or a POST request if there is a body.

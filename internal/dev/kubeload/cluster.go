@@ -27,7 +27,7 @@ import (
 type Cluster struct {
 	Members []*peers.EtcdMember
 
-	program   string // of the members
+	program   string // what the members run
 	apiServer *peers.Process
 	url       string
 	client    http.Client

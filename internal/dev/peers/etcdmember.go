@@ -93,7 +93,7 @@ const EtcdReady = "ready to serve client requests"
 
 // EtcdMember is a server that is started with etcd's flags.
 type EtcdMember struct {
-	*Process           // of the last start
+	*Process           // the process that was started last
 	Name, DataDir      string
 	ClientURL, PeerURL string
 	InitialCluster     string

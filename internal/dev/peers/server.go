@@ -23,8 +23,8 @@ type Config struct {
 	Dir        string   // holds zoo.cfg, server.log and, unless Extra sets dataDir, data
 	Extra      []string // lines for zoo.cfg; they replace default lines with the same key
 	Properties []string // Java system properties, such as "zookeeper.extendedTypesEnabled=true"
-	Host       string   // for clients; "" for 127.0.0.1
-	Port       int      // for clients; 0 for any free port
+	Host       string   // the address for clients; "" for 127.0.0.1
+	Port       int      // the port for clients; 0 for any free port
 	KeepFile   bool     // keep the existing zoo.cfg; Port must be its client port
 }
 

@@ -80,8 +80,8 @@ type diskFactory struct {
 }
 
 // Command implements [peers.Factory].
-func (m *diskFactory) Command(cfg string, properties []string) *exec.Cmd {
-	pid := strconv.Itoa(m.disk.holder.Process.Pid)
+func (f *diskFactory) Command(cfg string, properties []string) *exec.Cmd {
+	pid := strconv.Itoa(f.disk.holder.Process.Pid)
 	args := []string{"-t", pid, "-U", "-m", "--preserve-credentials"}
-	return exec.Command("nsenter", append(args, m.Factory.Command(cfg, properties).Args...)...)
+	return exec.Command("nsenter", append(args, f.Factory.Command(cfg, properties).Args...)...)
 }

@@ -45,10 +45,10 @@ func NewEtcdTool(t *testing.T, name string, env ...string) EtcdTool {
 }
 
 // Run runs a command and returns its standard output and its standard error.
-func (s EtcdTool) Run(ctx context.Context, args ...string) (out, errText string, ok bool) {
+func (e EtcdTool) Run(ctx context.Context, args ...string) (out, errText string, ok bool) {
 	var stdout, stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, s.Path, args...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = s.Env, &stdout, &stderr
+	cmd := exec.CommandContext(ctx, e.Path, args...)
+	cmd.Env, cmd.Stdout, cmd.Stderr = e.Env, &stdout, &stderr
 	err := cmd.Run()
 	errText = stderr.String()
 	var exit *exec.ExitError

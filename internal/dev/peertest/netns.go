@@ -80,8 +80,8 @@ func NewNamespaceNetwork(t *testing.T, n int) *NamespaceNetwork {
 }
 
 // join creates the namespace of a member and connects it to the others.
-func (l *NamespaceNetwork) join(id int) {
-	l.t.Helper()
+func (n *NamespaceNetwork) join(id int) {
+	n.t.Helper()
 	// The process prints a line when it runs in the new namespace. Then it only keeps the namespace
 	// alive.
 	h := exec.Command("unshare", "-n", "sh", "-c", "echo; exec sleep 1000000")
@@ -94,41 +94,41 @@ func (l *NamespaceNetwork) join(id int) {
 		_, err = out.Read(make([]byte, 1))
 	}
 	if err != nil {
-		l.t.Fatal(err)
+		n.t.Fatal(err)
 	}
-	l.holders = append(l.holders, h)
+	n.holders = append(n.holders, h)
 	pid := strconv.Itoa(h.Process.Pid)
 	here, there := fmt.Sprintf("m%d", id), "eth0"
-	l.ip("link", "add", here, "type", "veth", "peer", "name", there, "netns", pid)
-	l.ip("address", "add", namespaceAddr(id, 1)+"/24", "dev", here)
-	l.ip("link", "set", here, "up")
+	n.ip("link", "add", here, "type", "veth", "peer", "name", there, "netns", pid)
+	n.ip("address", "add", namespaceAddr(id, 1)+"/24", "dev", here)
+	n.ip("link", "set", here, "up")
 	for _, args := range []string{
 		"address add " + namespaceAddr(id, 2) + "/24 dev " + there,
 		"link set " + there + " up",
 		"link set lo up",
 		"route add default via " + namespaceAddr(id, 1),
 	} {
-		l.run(append([]string{"nsenter", "-t", pid, "-n", "ip"}, strings.Fields(args)...)...)
+		n.run(append([]string{"nsenter", "-t", pid, "-n", "ip"}, strings.Fields(args)...)...)
 	}
 }
 
-func (l *NamespaceNetwork) ip(args ...string) {
-	l.t.Helper()
-	l.run(append([]string{"ip"}, args...)...)
+func (n *NamespaceNetwork) ip(args ...string) {
+	n.t.Helper()
+	n.run(append([]string{"ip"}, args...)...)
 }
 
-func (l *NamespaceNetwork) run(args ...string) {
-	l.t.Helper()
+func (n *NamespaceNetwork) run(args ...string) {
+	n.t.Helper()
 	if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
-		l.t.Fatal(errors.Join(fmt.Errorf("%s: %s", strings.Join(args, " "), out), err))
+		n.t.Fatal(errors.Join(fmt.Errorf("%s: %s", strings.Join(args, " "), out), err))
 	}
 }
 
 // attach makes a member run in its namespace.
-func (l *NamespaceNetwork) attach(m *Member) {
+func (n *NamespaceNetwork) attach(m *Member) {
 	m.Host = namespaceAddr(m.ID, 2)
 	m.ClientHost = m.Host
-	m.Factory = namespaceFactory{m.Factory, l.holders[m.ID-1].Process.Pid}
+	m.Factory = namespaceFactory{m.Factory, n.holders[m.ID-1].Process.Pid}
 }
 
 // namespaceFactory starts servers in the network namespace of the process pid.
@@ -144,18 +144,18 @@ func (f namespaceFactory) Command(cfg string, properties []string) *exec.Cmd {
 }
 
 // Cut drops all packets from one member to another. Neither of them gets an error.
-func (l *NamespaceNetwork) Cut(from, to int) {
-	l.t.Helper()
+func (n *NamespaceNetwork) Cut(from, to int) {
+	n.t.Helper()
 	rule := []string{"iif", fmt.Sprintf("m%d", from), "to", namespaceAddr(to, 2), "blackhole"}
-	l.ip(append([]string{"rule", "add"}, rule...)...)
-	l.cuts = append(l.cuts, rule)
+	n.ip(append([]string{"rule", "add"}, rule...)...)
+	n.cuts = append(n.cuts, rule)
 }
 
 // Restore ends all cuts.
-func (l *NamespaceNetwork) Restore() {
-	l.t.Helper()
-	for _, rule := range l.cuts {
-		l.ip(append([]string{"rule", "delete"}, rule...)...)
+func (n *NamespaceNetwork) Restore() {
+	n.t.Helper()
+	for _, rule := range n.cuts {
+		n.ip(append([]string{"rule", "delete"}, rule...)...)
 	}
-	l.cuts = nil
+	n.cuts = nil
 }

@@ -66,16 +66,16 @@ func connectRawAs(addr string, req *proto.ConnectRequest) (*RawClient, error) {
 	return w, nil
 }
 
-func (w *RawClient) handshake(req *proto.ConnectRequest) error {
-	if err := w.SendFrame(req.Append(nil)); err != nil {
+func (c *RawClient) handshake(req *proto.ConnectRequest) error {
+	if err := c.SendFrame(req.Append(nil)); err != nil {
 		return err
 	}
-	b, err := w.ReadFrame()
+	b, err := c.ReadFrame()
 	if err != nil {
 		return fmt.Errorf("read connect response: %w", err)
 	}
 	d := proto.NewDecoder(b)
-	w.ConnectResponse.Decode(&d)
+	c.ConnectResponse.Decode(&d)
 	return d.Err()
 }
 
@@ -102,26 +102,26 @@ func ResumeRaw(addr string, old *RawClient) (*RawClient, error) {
 }
 
 // SendBytes sends b without a length.
-func (w *RawClient) SendBytes(b []byte) error {
-	if err := w.SetWriteDeadline(time.Now().Add(rawTimeout)); err != nil {
+func (c *RawClient) SendBytes(b []byte) error {
+	if err := c.SetWriteDeadline(time.Now().Add(rawTimeout)); err != nil {
 		return err
 	}
-	_, err := w.Write(b)
+	_, err := c.Write(b)
 	return err
 }
 
 // SendFrame sends the length of b, then b.
-func (w *RawClient) SendFrame(b []byte) error {
-	return w.SendBytes(append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...))
+func (c *RawClient) SendFrame(b []byte) error {
+	return c.SendBytes(append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...))
 }
 
 // ReadFrame reads a length and the bytes that follow it.
-func (w *RawClient) ReadFrame() ([]byte, error) {
-	if err := w.SetReadDeadline(time.Now().Add(rawTimeout)); err != nil {
+func (c *RawClient) ReadFrame() ([]byte, error) {
+	if err := c.SetReadDeadline(time.Now().Add(rawTimeout)); err != nil {
 		return nil, err
 	}
 	var l [4]byte
-	if _, err := io.ReadFull(w.r, l[:]); err != nil {
+	if _, err := io.ReadFull(c.r, l[:]); err != nil {
 		return nil, err
 	}
 	n := int32(binary.BigEndian.Uint32(l[:]))
@@ -129,13 +129,13 @@ func (w *RawClient) ReadFrame() ([]byte, error) {
 		return nil, fmt.Errorf("frame of %d bytes", n)
 	}
 	b := make([]byte, n)
-	_, err := io.ReadFull(w.r, b)
+	_, err := io.ReadFull(c.r, b)
 	return b, err
 }
 
 // ReadReply returns the next reply or watch event.
-func (w *RawClient) ReadReply() (Reply, error) {
-	b, err := w.ReadFrame()
+func (c *RawClient) ReadReply() (Reply, error) {
+	b, err := c.ReadFrame()
 	if err != nil {
 		return Reply{}, err
 	}
@@ -144,7 +144,7 @@ func (w *RawClient) ReadReply() (Reply, error) {
 	f.ReplyHeader.Decode(&d)
 	f.Body = d.Rest()
 	if f.Xid != proto.XidWatcherEvent {
-		w.LastZxid = max(w.LastZxid, f.Zxid)
+		c.LastZxid = max(c.LastZxid, f.Zxid)
 	}
 	return f, d.Err()
 }
@@ -169,23 +169,23 @@ func EncodeRequest(xid int32, op proto.OpCode, body Record) []byte {
 }
 
 // Send sends a request with the next xid, and returns the xid.
-func (w *RawClient) Send(op proto.OpCode, body Record) (int32, error) {
-	w.Xid++
-	return w.Xid, w.SendFrame(EncodeRequest(w.Xid, op, body))
+func (c *RawClient) Send(op proto.OpCode, body Record) (int32, error) {
+	c.Xid++
+	return c.Xid, c.SendFrame(EncodeRequest(c.Xid, op, body))
 }
 
 // Call sends a request and returns the reply. It keeps watch events that arrive before the reply.
-func (w *RawClient) Call(op proto.OpCode, body Record) (Reply, error) {
-	xid, err := w.Send(op, body)
+func (c *RawClient) Call(op proto.OpCode, body Record) (Reply, error) {
+	xid, err := c.Send(op, body)
 	if err != nil {
 		return Reply{}, err
 	}
-	return w.await(xid)
+	return c.await(xid)
 }
 
-func (w *RawClient) await(xid int32) (Reply, error) {
+func (c *RawClient) await(xid int32) (Reply, error) {
 	for {
-		f, err := w.ReadReply()
+		f, err := c.ReadReply()
 		if err != nil {
 			return f, err
 		}
@@ -195,14 +195,14 @@ func (w *RawClient) await(xid int32) (Reply, error) {
 		if f.Xid != proto.XidWatcherEvent {
 			return f, fmt.Errorf("reply with xid %d, want %d", f.Xid, xid)
 		}
-		w.events = append(w.events, f)
+		c.events = append(c.events, f)
 	}
 }
 
 // MustCall is like [RawClient.Call] for requests that must succeed. It returns the body of the
 // reply.
-func (w *RawClient) MustCall(op proto.OpCode, body Record) ([]byte, error) {
-	f, err := w.Call(op, body)
+func (c *RawClient) MustCall(op proto.OpCode, body Record) ([]byte, error) {
+	f, err := c.Call(op, body)
 	if err == nil {
 		err = f.Err.Err()
 	}
@@ -213,12 +213,12 @@ func (w *RawClient) MustCall(op proto.OpCode, body Record) ([]byte, error) {
 }
 
 // Auth adds an identity to the connection.
-func (w *RawClient) Auth(scheme, data string) error {
+func (c *RawClient) Auth(scheme, data string) error {
 	p := proto.AuthPacket{Scheme: scheme, Auth: []byte(data)}
-	if err := w.SendFrame(EncodeRequest(proto.XidAuth, proto.OpAuth, &p)); err != nil {
+	if err := c.SendFrame(EncodeRequest(proto.XidAuth, proto.OpAuth, &p)); err != nil {
 		return err
 	}
-	f, err := w.await(proto.XidAuth)
+	f, err := c.await(proto.XidAuth)
 	if err != nil {
 		return err
 	}
@@ -229,7 +229,7 @@ func (w *RawClient) Auth(scheme, data string) error {
 var OpenACL = []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
 
 // Create creates a node and returns its path.
-func (w *RawClient) Create(
+func (c *RawClient) Create(
 	path, data string, mode proto.CreateMode, acl []proto.ACL,
 ) (string, error) {
 	create := &proto.CreateRequest{Path: path, Data: []byte(data), ACL: acl, Flags: mode}
@@ -237,7 +237,7 @@ func (w *RawClient) Create(
 	if mode == proto.Container {
 		op = proto.OpCreateContainer
 	}
-	b, err := w.MustCall(op, body)
+	b, err := c.MustCall(op, body)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
