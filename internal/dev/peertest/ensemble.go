@@ -149,7 +149,9 @@ func NewEnsemble(t *testing.T, kinds ...string) *Ensemble {
 	t.Cleanup(func() {
 		close(stop)
 		watching.Wait()
-		e.Digests.report(t)
+		if !t.Skipped() { // a peer may be missing, and no member has started
+			e.Digests.report(t)
+		}
 	})
 	watching.Go(func() { e.Digests.run(stop) })
 	return e
