@@ -5,36 +5,32 @@ import (
 	"testing"
 
 	"zebu/proto"
+	"zebu/server/internal/zktest"
 )
-
-// onlyFor returns an ACL for the digest identity of the connection that uses it.
-func onlyFor(perms int32) []proto.ACL {
-	return []proto.ACL{{Perms: perms, ID: proto.ID{Scheme: "auth"}}}
-}
 
 // TestNoEventsForUnreadableNodes checks that a client gets no events of nodes that it may
 // not read, including deleted ones (CVE-2024-23944).
 func TestNoEventsForUnreadableNodes(t *testing.T) {
-	s, _ := startServer(t, testConfig(t))
+	s, _ := startServer(t, zktest.Config(t))
 	owner, otherUser, sameUser := newClient(t, s), newClient(t, s), newClient(t, s)
-	owner.auth("digest", "u:p")
-	sameUser.auth("digest", "u:p")
-	owner.must(1, proto.OpCreate, createReq("/open", 0))
-	for _, r := range []*raw{otherUser, sameUser} {
-		r.must(1, proto.OpAddWatch, &proto.AddWatchRequest{Path: "/open", Mode: proto.AddWatchRecursive})
-		if code, _ := r.call(2, proto.OpExists, readReq("/open/secret", true)); code != proto.ErrNoNode {
+	owner.Auth("digest", "u:p")
+	sameUser.Auth("digest", "u:p")
+	owner.Must(1, proto.OpCreate, zktest.Create("/open", 0))
+	for _, r := range []*zktest.Client{otherUser, sameUser} {
+		r.Must(1, proto.OpAddWatch, &proto.AddWatchRequest{Path: "/open", Mode: proto.AddWatchRecursive})
+		if code, _ := r.Call(2, proto.OpExists, zktest.Read("/open/secret", true)); code != proto.ErrNoNode {
 			t.Fatal(code)
 		}
 	}
-	owner.must(2, proto.OpCreate, &proto.CreateRequest{Path: "/open/secret", ACL: onlyFor(proto.PermAll)})
-	owner.must(3, proto.OpSetData, setReq("/open/secret", nil))
-	owner.must(4, proto.OpCreate, &proto.CreateRequest{Path: "/open/secret/kid", ACL: onlyFor(proto.PermAll)})
-	owner.must(5, proto.OpDelete, &proto.PathVersion{Path: "/open/secret/kid", Version: -1})
-	owner.must(6, proto.OpDelete, &proto.PathVersion{Path: "/open/secret", Version: -1})
-	for r, want := range map[*raw]int{otherUser: 0, sameUser: 5} {
-		r.must(proto.XidPing, proto.OpPing, nil)
-		if len(r.events) != want {
-			t.Errorf("%d events, want %d: %v", len(r.events), want, r.events)
+	owner.Must(2, proto.OpCreate, &proto.CreateRequest{Path: "/open/secret", ACL: zktest.OnlyFor(proto.PermAll)})
+	owner.Must(3, proto.OpSetData, zktest.Set("/open/secret", nil))
+	owner.Must(4, proto.OpCreate, &proto.CreateRequest{Path: "/open/secret/kid", ACL: zktest.OnlyFor(proto.PermAll)})
+	owner.Must(5, proto.OpDelete, &proto.PathVersion{Path: "/open/secret/kid", Version: -1})
+	owner.Must(6, proto.OpDelete, &proto.PathVersion{Path: "/open/secret", Version: -1})
+	for r, want := range map[*zktest.Client]int{otherUser: 0, sameUser: 5} {
+		r.Must(proto.XidPing, proto.OpPing, nil)
+		if len(r.Events) != want {
+			t.Errorf("%d events, want %d: %v", len(r.Events), want, r.Events)
 		}
 	}
 }
@@ -42,17 +38,17 @@ func TestNoEventsForUnreadableNodes(t *testing.T) {
 // TestGetACLMasksDigests checks that getACL needs READ or ADMIN, and that only clients with ADMIN
 // see the digests (CVE-2019-0201).
 func TestGetACLMasksDigests(t *testing.T) {
-	s, _ := startServer(t, testConfig(t))
+	s, _ := startServer(t, zktest.Config(t))
 	owner, other := newClient(t, s), newClient(t, s)
-	owner.auth("digest", "u:p")
+	owner.Auth("digest", "u:p")
 	world := proto.ID{Scheme: "world", ID: "anyone"}
 	for path, perms := range map[string]int32{"/none": proto.PermWrite, "/read": proto.PermRead, "/admin": proto.PermAdmin} {
-		acl := append(onlyFor(proto.PermAll), proto.ACL{Perms: perms, ID: world})
-		owner.must(1, proto.OpCreate, &proto.CreateRequest{Path: path, ACL: acl})
+		acl := append(zktest.OnlyFor(proto.PermAll), proto.ACL{Perms: perms, ID: world})
+		owner.Must(1, proto.OpCreate, &proto.CreateRequest{Path: path, ACL: acl})
 	}
 	const digest = "u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ="
 	for path, want := range map[string]string{"/none": "", "/read": "u:x", "/admin": digest} {
-		code, body := other.call(1, proto.OpGetACL, &proto.PathRequest{Path: path})
+		code, body := other.Call(1, proto.OpGetACL, &proto.PathRequest{Path: path})
 		if want == "" {
 			if code != proto.ErrNoAuth || len(body) > 0 {
 				t.Errorf("%s: %v % x", path, code, body)
@@ -61,7 +57,8 @@ func TestGetACLMasksDigests(t *testing.T) {
 		}
 		d := proto.NewDecoder(body)
 		var resp proto.GetACLResponse
-		if resp.Decode(&d); d.Err() != nil || len(resp.ACL) != 2 || resp.ACL[0].ID.ID != want {
+		resp.Decode(&d)
+		if d.Err() != nil || len(resp.ACL) != 2 || resp.ACL[0].ID.ID != want {
 			t.Errorf("%s: %+v, want %s", path, resp.ACL, want)
 		}
 	}
@@ -70,15 +67,17 @@ func TestGetACLMasksDigests(t *testing.T) {
 // TestAllowedNeedsEveryPermission checks that an admin command with several permissions needs each
 // of them (CVE-2025-58457).
 func TestAllowedNeedsEveryPermission(t *testing.T) {
-	cfg := testConfig(t)
+	cfg := zktest.Config(t)
 	cfg.Auth.SuperDigest = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
 	s, _ := startServer(t, cfg)
 	owner := newClient(t, s)
-	owner.auth("digest", "super:test")
+	owner.Auth("digest", "super:test")
 	remote := netip.MustParseAddr("10.1.2.3")
 	for _, perms := range []int32{proto.PermAll, proto.PermAll &^ proto.PermAdmin, proto.PermRead, 0} {
-		owner.must(1, proto.OpSetACL, &proto.SetACLRequest{
-			Path: "/", Version: -1, ACL: []proto.ACL{{Perms: perms, ID: proto.ID{Scheme: "ip", ID: "10.0.0.0/8"}}},
+		owner.Must(1, proto.OpSetACL, &proto.SetACLRequest{
+			Path:    "/",
+			Version: -1,
+			ACL:     []proto.ACL{{Perms: perms, ID: proto.ID{Scheme: "ip", ID: "10.0.0.0/8"}}},
 		})
 		for _, tt := range []struct {
 			scheme, auth             string

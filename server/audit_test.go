@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"os"
+	"os/user"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -11,7 +12,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"zebu/internal/dev/wait"
 	"zebu/proto"
+	"zebu/server/internal/zktest"
 )
 
 // auditLines returns the lines of the audit log. It replaces the session ids, which are different
@@ -27,44 +30,52 @@ func auditLines(logs *observer.ObservedLogs, session proto.SessionID) []string {
 }
 
 func TestAuditLog(t *testing.T) {
-	cfg := testConfig(t)
+	cfg := zktest.Config(t)
 	cfg.Audit = true
 	core, logs := observer.New(zap.InfoLevel)
 	s, stop := startWith(t, Options{Config: cfg, Log: zap.New(core)})
-	r := dialRaw(t, s)
-	id := r.connect(10_000).SessionID
-	r.auth("digest", "u:p")
-	r.must(1, proto.OpCreate, createReq("/a", 0))
-	r.call(2, proto.OpCreate, createReq("/a", 0))
-	r.must(3, proto.OpCreate2, createReq("/a/s-", proto.EphemeralSequential))
-	r.must(4, proto.OpSetData, setReq("/a", nil))
-	r.must(5, proto.OpSetACL, &proto.SetACLRequest{Path: "/a", Version: -1, ACL: append([]proto.ACL{{
-		Perms: proto.PermRead | proto.PermWrite, ID: proto.ID{Scheme: "digest", ID: "u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ="},
-	}}, openACL...)})
-	r.must(6, proto.OpCreateTTL, &proto.CreateTTLRequest{Path: "/ttl", ACL: openACL, Flags: 5, TTL: 100_000})
-	r.must(7, proto.OpCreateContainer, createReq("/box", 4))
-	r.call(8, proto.OpDelete, &proto.PathVersion{Path: "/nope", Version: -1})
-	r.must(9, proto.OpDelete, &proto.PathVersion{Path: "/box", Version: -1})
+	r := zktest.Dial(t, s)
+	id := r.Connect(10_000).SessionID
+	r.Auth("digest", "u:p")
+	r.Must(1, proto.OpCreate, zktest.Create("/a", 0))
+	r.Call(2, proto.OpCreate, zktest.Create("/a", 0))
+	r.Must(3, proto.OpCreate2, zktest.Create("/a/s-", proto.EphemeralSequential))
+	r.Must(4, proto.OpSetData, zktest.Set("/a", nil))
+	r.Must(5, proto.OpSetACL, &proto.SetACLRequest{
+		Path:    "/a",
+		Version: -1,
+		ACL: append([]proto.ACL{{
+			Perms: proto.PermRead | proto.PermWrite,
+			ID:    proto.ID{Scheme: "digest", ID: "u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ="},
+		}}, zktest.OpenACL...),
+	})
+	r.Must(6, proto.OpCreateTTL, &proto.CreateTTLRequest{Path: "/ttl", ACL: zktest.OpenACL, Flags: 5, TTL: 100_000})
+	r.Must(7, proto.OpCreateContainer, zktest.Create("/box", 4))
+	r.Call(8, proto.OpDelete, &proto.PathVersion{Path: "/nope", Version: -1})
+	r.Must(9, proto.OpDelete, &proto.PathVersion{Path: "/box", Version: -1})
 	multi := func(last string) []byte {
 		b := (&proto.RequestHeader{Xid: 10, Op: proto.OpMulti}).Append(nil)
-		b = createReq("/m-", proto.PersistentSequential).Append((&proto.MultiHeader{Op: proto.OpCreate, Err: -1}).Append(b))
-		b = setReq("/a", nil).Append((&proto.MultiHeader{Op: proto.OpSetData, Err: -1}).Append(b))
+		b = zktest.Create("/m-", proto.PersistentSequential).Append((&proto.MultiHeader{Op: proto.OpCreate, Err: -1}).Append(b))
+		b = zktest.Set("/a", nil).Append((&proto.MultiHeader{Op: proto.OpSetData, Err: -1}).Append(b))
 		b = (&proto.PathVersion{Path: "/a", Version: -1}).Append((&proto.MultiHeader{Op: proto.OpCheck, Err: -1}).Append(b))
 		b = (&proto.PathVersion{Path: last, Version: -1}).Append((&proto.MultiHeader{Op: proto.OpDelete, Err: -1}).Append(b))
 		return (&proto.MultiHeader{Op: -1, Done: true, Err: -1}).Append(b)
 	}
-	r.send(multi("/ttl"))
-	r.reply()
-	r.send(multi("/nope"))
-	r.reply()
-	r.must(11, proto.OpCloseSession, nil)
-	r.closed()
+	r.Send(multi("/ttl"))
+	r.Reply()
+	r.Send(multi("/nope"))
+	r.Reply()
+	r.Must(11, proto.OpCloseSession, nil)
+	r.Closed()
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
 
 	const head = "session=S\tuser=127.0.0.1,u\tip=127.0.0.1\toperation="
-	me := auditUser()
+	me := "unknown"
+	if u, err := user.Current(); err == nil {
+		me = u.Username
+	}
 	want := []string{
 		"user=" + me + "\toperation=serverStart\tresult=success",
 		head + "create\tznode=/a\tznode_type=persistent\tresult=success",
@@ -101,26 +112,26 @@ func TestAuditLog(t *testing.T) {
 // TestAuditLogOfLostConnections checks that writes are logged even if the client closes the
 // connection before they are done.
 func TestAuditLogOfLostConnections(t *testing.T) {
-	cfg := testConfig(t)
+	cfg := zktest.Config(t)
 	cfg.Audit = true
 	core, logs := observer.New(zap.InfoLevel)
 	s, stop := startWith(t, Options{Config: cfg, Log: zap.New(core)})
-	r := dialRaw(t, s)
-	id := r.connect(10_000).SessionID
+	r := zktest.Dial(t, s)
+	id := r.Connect(10_000).SessionID
 	block, blocked := make(chan struct{}), make(chan struct{})
 	go s.loop.do(func() error { close(blocked); <-block; return nil })
 	<-blocked
-	r.send(request(1, proto.OpCreate, createReq("/s-", proto.PersistentSequential)), request(2, proto.OpGetData, readReq("/", false)),
-		request(3, proto.OpDelete, &proto.PathVersion{Path: "/nope", Version: -1}), request(4, proto.OpSetData, setReq("/", nil)))
-	await(t, "the requests are in the inbox", func() bool { return s.inflight.Load() == 4 })
-	r.nc.Close()
-	await(t, "the connection is gone", func() bool { return s.Server().Connections == 0 })
+	r.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/s-", proto.PersistentSequential)), zktest.Request(2, proto.OpGetData, zktest.Read("/", false)),
+		zktest.Request(3, proto.OpDelete, &proto.PathVersion{Path: "/nope", Version: -1}), zktest.Request(4, proto.OpSetData, zktest.Set("/", nil)))
+	wait.Until(t, "the requests are in the inbox", func() bool { return s.inFlight() == 4 })
+	r.Conn.Close()
+	wait.Until(t, "the connection is gone", func() bool { return s.Server().Connections == 0 })
 	close(block)
-	await(t, "the writes are done", func() bool { return s.Server().Zxid == 4 })
+	wait.Until(t, "the writes are done", func() bool { return s.Server().Zxid == 4 })
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
-	if n := s.metrics.StaleReplies.Count(); n != 3 {
+	if n := s.env.Metrics.StaleReplies.Count(); n != 3 {
 		t.Errorf("%d stale replies, want those of the 3 writes", n)
 	}
 	const head = "session=S\tuser=127.0.0.1\tip=127.0.0.1\toperation="
@@ -137,14 +148,14 @@ func TestAuditLogOfLostConnections(t *testing.T) {
 // TestAuditLogUnderLoad checks that no line is missing and that the lines of a connection are in
 // the order of its requests, with many requests in flight.
 func TestAuditLogUnderLoad(t *testing.T) {
-	cfg := testConfig(t)
+	cfg := zktest.Config(t)
 	cfg.Audit = true
 	cfg.Log.ForceSync = false
 	core, logs := observer.New(zap.InfoLevel)
 	s, stop := startWith(t, Options{Config: cfg, Log: zap.New(core)})
-	r := dialRaw(t, s)
-	id := r.connect(10_000).SessionID
-	flood(t, r, "n", 1000)
+	r := zktest.Dial(t, s)
+	id := r.Connect(10_000).SessionID
+	zktest.Flood(t, r, "n", 1000)
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -160,12 +171,12 @@ func TestAuditLogUnderLoad(t *testing.T) {
 }
 
 func TestAuditFile(t *testing.T) {
-	cfg := testConfig(t)
+	cfg := zktest.Config(t)
 	cfg.Audit, cfg.AuditFile.Path = true, filepath.Join(t.TempDir(), "audit.log")
 	s, stop := startWith(t, Options{Config: cfg, Log: zap.NewNop()})
-	r := dialRaw(t, s)
-	r.connect(10_000)
-	r.must(1, proto.OpCreate, createReq("/a", 0))
+	r := zktest.Dial(t, s)
+	r.Connect(10_000)
+	r.Must(1, proto.OpCreate, zktest.Create("/a", 0))
 	stop()
 	text, err := os.ReadFile(cfg.AuditFile.Path)
 	for _, want := range []string{"serverStart", "create\tznode=/a", "serverStop"} {

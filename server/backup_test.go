@@ -6,7 +6,9 @@ import (
 	"sync"
 	"testing"
 
+	"zebu/internal/dev/wait"
 	"zebu/proto"
+	"zebu/server/internal/zktest"
 )
 
 // snapshotOf returns a snapshot of the current state.
@@ -21,22 +23,22 @@ func snapshotOf(t *testing.T, s *Server) ([]byte, proto.Zxid) {
 }
 
 func TestRestoreSnapshot(t *testing.T) {
-	other, _ := startServer(t, testConfig(t)) // its zxid is much higher
+	other, _ := startServer(t, zktest.Config(t)) // its zxid is much higher
 	o := newClient(t, other)
 	for i := range int32(50) {
-		o.must(i, proto.OpCreate, createReq(fmt.Sprintf("/other%d", i), 0))
+		o.Must(i, proto.OpCreate, zktest.Create(fmt.Sprintf("/other%d", i), 0))
 	}
 	newer, newerZxid := snapshotOf(t, other)
 
-	cfg := testConfig(t)
+	cfg := zktest.Config(t)
 	s, stop := startServer(t, cfg)
-	r := dialRaw(t, s)
-	resp := r.connect(20_000)
-	r.must(1, proto.OpCreate, createReq("/old", 0))
-	r.must(2, proto.OpCreate, createReq("/e", proto.Ephemeral))
+	r := zktest.Dial(t, s)
+	resp := r.Connect(20_000)
+	r.Must(1, proto.OpCreate, zktest.Create("/old", 0))
+	r.Must(2, proto.OpCreate, zktest.Create("/e", proto.Ephemeral))
 	older, olderZxid := snapshotOf(t, s)
-	r.must(3, proto.OpCreate, createReq("/new", 0))
-	r.must(4, proto.OpExists, readReq("/new", true))
+	r.Must(3, proto.OpCreate, zktest.Create("/new", 0))
+	r.Must(4, proto.OpExists, zktest.Read("/new", true))
 
 	for name, bad := range map[string][]byte{
 		"empty":     nil,
@@ -49,22 +51,22 @@ func TestRestoreSnapshot(t *testing.T) {
 		}
 	}
 	// the state has not changed, and clients are still connected
-	r.must(5, proto.OpSetData, setReq("/new", nil))
+	r.Must(5, proto.OpSetData, zktest.Set("/new", nil))
 
 	at, err := s.RestoreSnapshot(bytes.NewReader(older))
 	if err != nil || at <= olderZxid {
 		t.Fatalf("restored at %v: %v", at, err)
 	}
-	for _, _, ok := r.next(); ok; _, _, ok = r.next() {
+	for _, _, ok := r.Next(); ok; _, _, ok = r.Next() {
 	}
-	r = dialRaw(t, s)
-	if got, ok := r.resume(resp.SessionID, resp.Passwd, at); !ok || got.SessionID != resp.SessionID {
+	r = zktest.Dial(t, s)
+	if got, ok := r.Resume(resp.SessionID, resp.Passwd, at); !ok || got.SessionID != resp.SessionID {
 		t.Fatalf("the session is in the snapshot: %+v, answered %t", got, ok)
 	}
-	if code, _ := r.call(1, proto.OpExists, readReq("/new", false)); code != proto.ErrNoNode {
+	if code, _ := r.Call(1, proto.OpExists, zktest.Read("/new", false)); code != proto.ErrNoNode {
 		t.Errorf("/new: %v", code)
 	}
-	r.must(2, proto.OpSetData, setReq("/e", nil))
+	r.Must(2, proto.OpSetData, zktest.Set("/e", nil))
 	if zxid := lastZxid(r); zxid <= at {
 		t.Errorf("zxid %v after a restore at %v", zxid, at)
 	}
@@ -73,13 +75,13 @@ func TestRestoreSnapshot(t *testing.T) {
 	if err != nil || at <= newerZxid || at.Epoch() != newerZxid.Epoch()+1 {
 		t.Fatalf("restored at %v: %v", at, err)
 	}
-	r.closed()
-	r = dialRaw(t, s)
-	if got, ok := r.resume(resp.SessionID, resp.Passwd, 0); !ok || got.SessionID != 0 {
+	r.Closed()
+	r = zktest.Dial(t, s)
+	if got, ok := r.Resume(resp.SessionID, resp.Passwd, 0); !ok || got.SessionID != 0 {
 		t.Fatalf("a session that is not in the snapshot was resumed: %+v", got)
 	}
 	r = newClient(t, s)
-	r.must(1, proto.OpCreate, createReq("/after", 0))
+	r.Must(1, proto.OpCreate, zktest.Create("/after", 0))
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +92,7 @@ func TestRestoreSnapshot(t *testing.T) {
 			t.Errorf("%s after a restart: %t", path, got)
 		}
 	}
-	if n := s.rep.Counts().DigestMismatches; n != 0 {
+	if n := s.loop.replica.Counts().DigestMismatches; n != 0 {
 		t.Errorf("%d digests do not agree", n)
 	}
 }
@@ -102,17 +104,17 @@ func flipBit(b []byte, at int) []byte {
 }
 
 // lastZxid returns the zxid in the reply to a ping.
-func lastZxid(r *raw) proto.Zxid {
-	r.t.Helper()
-	r.send(request(proto.XidPing, proto.OpPing, nil))
-	hdr, _ := r.reply()
+func lastZxid(r *zktest.Client) proto.Zxid {
+	r.T.Helper()
+	r.Send(zktest.Request(proto.XidPing, proto.OpPing, nil))
+	hdr, _ := r.Reply()
 	return hdr.Zxid
 }
 
 // TestRestoreDropsPendingRequests checks that pending requests are not executed
 // after a restore, even if their session is in the snapshot.
 func TestRestoreDropsPendingRequests(t *testing.T) {
-	s, _ := startServer(t, testConfig(t))
+	s, _ := startServer(t, zktest.Config(t))
 	for range 10 {
 		r := newClient(t, s)
 		snap, _ := snapshotOf(t, s)
@@ -122,20 +124,20 @@ func TestRestoreDropsPendingRequests(t *testing.T) {
 			_, err := s.RestoreSnapshot(bytes.NewReader(snap))
 			restored <- err
 		}()
-		await(t, "the restore waits for the state", func() bool {
-			free := s.state.TryRLock()
+		wait.Until(t, "the restore waits for the state", func() bool {
+			free := s.state.TryRLock() != nil
 			if free {
 				s.state.RUnlock()
 			}
 			return !free
 		})
-		r.send(request(1, proto.OpCreate, createReq("/x", 0)))
-		await(t, "the request is in the inbox", func() bool { return s.inflight.Load() == 1 })
+		r.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/x", 0)))
+		wait.Until(t, "the request is in the inbox", func() bool { return s.inFlight() == 1 })
 		s.state.RUnlock()
 		if err := <-restored; err != nil {
 			t.Fatal(err)
 		}
-		await(t, "the connection is gone", func() bool { return s.Server().Connections == 0 && s.inflight.Load() == 0 })
+		wait.Until(t, "the connection is gone", func() bool { return s.Server().Connections == 0 && s.inFlight() == 0 })
 		if s.exists("/x") {
 			t.Fatal("a request from before the restore was executed")
 		}
@@ -145,32 +147,32 @@ func TestRestoreDropsPendingRequests(t *testing.T) {
 // TestRestoreUnderLoad restores and writes snapshots while clients write. Afterwards, the state
 // on disk must be equal to that in memory.
 func TestRestoreUnderLoad(t *testing.T) {
-	cfg := testConfig(t)
+	cfg := zktest.Config(t)
 	cfg.Log.ForceSync = false
 	cfg.Snapshot.Count = 30
 	s, stop := startServer(t, cfg)
-	newClient(t, s).must(1, proto.OpCreate, createReq("/base", 0))
+	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/base", 0))
 	snap, _ := snapshotOf(t, s)
 	quit := make(chan struct{})
 	var all sync.WaitGroup
 	for id := range 3 {
 		all.Go(func() {
 			for n := 0; ; n++ {
-				r := dialRaw(t, s)
-				r.send((&proto.ConnectRequest{Timeout: 5000}).Append(nil))
-				r.recv()
+				r := zktest.Dial(t, s)
+				r.Send((&proto.ConnectRequest{Timeout: 5000}).Append(nil))
+				r.Recv()
 				for i := 0; ; i++ {
 					select {
 					case <-quit:
-						r.nc.Close()
+						r.Conn.Close()
 						return
 					default:
 					}
-					b := request(1, proto.OpCreate, createReq(fmt.Sprintf("/w%d-%d-%d", id, n, i), proto.CreateMode(i%2)))
-					if _, err := r.nc.Write(append(proto.AppendInt32(nil, int32(len(b))), b...)); err != nil {
+					b := zktest.Request(1, proto.OpCreate, zktest.Create(fmt.Sprintf("/w%d-%d-%d", id, n, i), proto.CreateMode(i%2)))
+					if _, err := r.Conn.Write(append(proto.AppendInt32(nil, int32(len(b))), b...)); err != nil {
 						break
 					}
-					if r.recv() == nil {
+					if r.Recv() == nil {
 						break
 					}
 				}
@@ -201,16 +203,16 @@ func TestRestoreUnderLoad(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
-	if n := s.rep.Counts().DigestMismatches; n != 0 {
+	if n := s.loop.replica.Counts().DigestMismatches; n != 0 {
 		t.Errorf("%d digests do not agree", n)
 	}
-	want, _ := s.rep.Tree().Digest()
-	again, err := New(Options{Config: cfg, Log: s.log})
+	want, _ := s.loop.replica.Tree().Digest()
+	again, err := New(Options{Config: cfg, Log: s.env.Log})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer again.Close()
-	if got, _ := again.rep.Tree().Digest(); got != want || again.rep.Counts().DigestMismatches != 0 {
+	if got, _ := again.loop.replica.Tree().Digest(); got != want || again.loop.replica.Counts().DigestMismatches != 0 {
 		t.Errorf("digest %#x after a restart, %#x before", got, want)
 	}
 }
@@ -218,15 +220,15 @@ func TestRestoreUnderLoad(t *testing.T) {
 // TestSnapshotStreamIsExact checks that a snapshot that is taken during writes contains exactly the
 // state at its zxid. Its digest must be equal to that in the log at this zxid.
 func TestSnapshotStreamIsExact(t *testing.T) {
-	cfg := testConfig(t)
+	cfg := zktest.Config(t)
 	cfg.Log.ForceSync = false
 	s, _ := startServer(t, cfg)
 	var writers sync.WaitGroup
 	for i := range 3 {
 		r := newClient(t, s)
-		writers.Go(func() { flood(t, r, fmt.Sprintf("w%d-", i), 600) })
+		writers.Go(func() { zktest.Flood(t, r, fmt.Sprintf("w%d-", i), 600) })
 	}
-	target, _ := startServer(t, testConfig(t))
+	target, _ := startServer(t, zktest.Config(t))
 	last := proto.Zxid(0)
 	for range 10 {
 		b, z := snapshotOf(t, s)

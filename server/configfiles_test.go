@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"zebu/proto"
+	"zebu/server/internal/zktest"
 )
 
 // TestMemberWithReadOnlyConfiguration runs a member that cannot write to the directory of its
@@ -13,9 +14,9 @@ func TestMemberWithReadOnlyConfiguration(t *testing.T) {
 	cfg := memberConfig(t)
 	cfg.Quorum.Reconfig = true
 	cfg.File = filepath.Join(t.TempDir(), "gone", "zoo.cfg")
-	log, logs := observed(t)
+	log, logs := zktest.Observed(t)
 	s, _ := startWith(t, Options{Config: cfg, Log: log})
-	newClient(t, s).must(1, proto.OpCreate, createReq("/a", 0))
+	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/a", 0))
 	if n := logs.FilterMessageSnippet("next to zoo.cfg").Len(); n != 1 {
 		t.Errorf("%d warnings, want 1: %v", n, logs.All())
 	}

@@ -17,8 +17,10 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
+	"zebu/internal/dev/wait"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/server/internal/zktest"
 )
 
 // startFaulty starts a server whose disk operations fail as fault determines. failed waits for the
@@ -54,7 +56,7 @@ func TestLogFailureStopsServerWithoutDataLoss(t *testing.T) {
 		"short, and garbage": {vfs.OpWrite, vfs.Fault{Err: syscall.EIO, Short: 500}, "check the disk of dataLogDir"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cfg := testConfig(t)
+			cfg := zktest.Config(t)
 			var broken atomic.Bool
 			s, failed := startFaulty(t, cfg, func(op vfs.Op, file string) *vfs.Fault {
 				if broken.Load() && op == tt.op && isLog(file) {
@@ -71,11 +73,11 @@ func TestLogFailureStopsServerWithoutDataLoss(t *testing.T) {
 			s, _ = startServer(t, cfg)
 			r := newClient(t, s)
 			for path := range acked {
-				if code, _ := r.call(1, proto.OpGetData, readReq(path, false)); code != proto.OK {
+				if code, _ := r.Call(1, proto.OpGetData, zktest.Read(path, false)); code != proto.OK {
 					t.Fatalf("%s was acknowledged: %v", path, code)
 				}
 			}
-			r.must(1, proto.OpCreate, createReq("/goes-on", 0))
+			r.Must(1, proto.OpCreate, zktest.Create("/goes-on", 0))
 		})
 	}
 }
@@ -86,21 +88,21 @@ func writeUntilFailure(t *testing.T, s *Server, failDisk func()) map[string]bool
 	t.Helper()
 	var mu sync.Mutex
 	acked := map[string]bool{}
-	var clients sync.WaitGroup
+	var writers sync.WaitGroup
 	for id := range 4 {
 		r := newClient(t, s)
-		clients.Go(func() {
+		writers.Go(func() {
 			for i := int32(0); ; i += 20 {
 				var b []byte
 				for j := i; j < i+20; j++ {
-					f := request(j, proto.OpCreate, createReq(fmt.Sprintf("/c%d-%d", id, j), 0))
+					f := zktest.Request(j, proto.OpCreate, zktest.Create(fmt.Sprintf("/c%d-%d", id, j), 0))
 					b = append(proto.AppendInt32(b, int32(len(f))), f...)
 				}
-				if _, err := r.nc.Write(b); err != nil {
+				if _, err := r.Conn.Write(b); err != nil {
 					return
 				}
 				for j := i; j < i+20; j++ {
-					hdr, _, ok := r.next()
+					hdr, _, ok := r.Next()
 					if !ok {
 						return
 					}
@@ -119,12 +121,13 @@ func writeUntilFailure(t *testing.T, s *Server, failDisk func()) map[string]bool
 			}
 		})
 	}
-	clients.Wait()
+	writers.Wait()
 	return acked
 }
 
 func TestFailedSnapshotKeepsPrevious(t *testing.T) {
-	cfg := testConfig(t)
+	t.Parallel()
+	cfg := zktest.Config(t)
 	cfg.Log.ForceSync = false
 	cfg.Snapshot.Count = 40
 	var full atomic.Bool
@@ -141,24 +144,24 @@ func TestFailedSnapshotKeepsPrevious(t *testing.T) {
 	full.Store(true)
 	i := int32(0)
 	create := func() {
-		r.must(i, proto.OpCreate, createReq(fmt.Sprintf("/n%d", i), 0))
+		r.Must(i, proto.OpCreate, zktest.Create(fmt.Sprintf("/n%d", i), 0))
 		i++
 	}
-	await(t, "two snapshots fail", func() bool { create(); return failures.Load() >= 2 })
+	wait.Until(t, "two snapshots fail", func() bool { create(); return failures.Load() >= 2 })
 	if got := s.LastSnapshot().Zxid; got != before {
 		t.Errorf("last snapshot %v, want the one before, %v", got, before)
 	}
-	if n := s.metrics.SnapshotErrorCount.Count(); n == 0 {
+	if n := s.env.Metrics.SnapshotErrorCount.Count(); n == 0 {
 		t.Error("no failure counted")
 	}
 	if _, err := s.TakeSnapshot(); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("TakeSnapshot on a full disk: %v", err)
 	}
 	full.Store(false)
-	await(t, "a snapshot is written", func() bool { create(); return s.LastSnapshot().Zxid > before })
+	wait.Until(t, "a snapshot is written", func() bool { create(); return s.LastSnapshot().Zxid > before })
 	full.Store(true)
-	await(t, "another fails", func() bool { create(); return failures.Load() >= 4 })
-	r.must(i, proto.OpCloseSession, nil)
+	wait.Until(t, "another fails", func() bool { create(); return failures.Load() >= 4 })
+	r.Must(i, proto.OpCloseSession, nil)
 	checkRestart(t, s, cfg, int(i))
 }
 
@@ -169,9 +172,9 @@ func checkRestart(t *testing.T, s *Server, cfg *conf.Config, count int) {
 	copied := *cfg
 	copied.DataDir = t.TempDir()
 	copied.DataLogDir = copied.DataDir
-	s.snapshotMu.Lock() // wait until the file of a failed snapshot has been removed
+	s.snapshots.mu.Lock() // wait until the file of a failed snapshot has been removed
 	copyDir(t, filepath.Join(cfg.DataDir, "version-2"), filepath.Join(copied.DataDir, "version-2"))
-	s.snapshotMu.Unlock()
+	s.snapshots.mu.Unlock()
 	again, err := New(Options{Config: &copied, Log: zaptest.NewLogger(t)})
 	if err != nil {
 		t.Fatal(err)
@@ -182,28 +185,32 @@ func checkRestart(t *testing.T, s *Server, cfg *conf.Config, count int) {
 			t.Fatalf("%s is missing", path)
 		}
 	}
-	if n := again.rep.Counts().DigestMismatches; n != 0 {
+	if n := again.loop.replica.Counts().DigestMismatches; n != 0 {
 		t.Errorf("%d digests do not agree", n)
 	}
 	s.state.RLock()
 	defer s.state.RUnlock()
-	want, _ := s.rep.Tree().Digest()
-	if got, _ := again.rep.Tree().Digest(); got != want {
+	want, _ := s.loop.replica.Tree().Digest()
+	if got, _ := again.loop.replica.Tree().Digest(); got != want {
 		t.Errorf("digest %#x after a restart, %#x before", got, want)
 	}
 }
 
 func TestFailedPurgeOnlyWarns(t *testing.T) {
-	cfg := testConfig(t)
+	cfg := zktest.Config(t)
 	cfg.Log.ForceSync = false
 	cfg.Snapshot.Retain, cfg.Snapshot.PurgeInterval = 3, time.Millisecond
 	core, logs := observer.New(zap.WarnLevel)
-	s, err := New(Options{Config: cfg, Log: zap.New(core), FS: vfs.NewFaulty(vfs.OS, func(op vfs.Op, file string) *vfs.Fault {
-		if op == vfs.OpRemove && strings.Contains(file, "snapshot") {
-			return &vfs.Fault{Err: syscall.EACCES}
-		}
-		return nil
-	})})
+	s, err := New(Options{
+		Config: cfg,
+		Log:    zap.New(core),
+		FS: vfs.NewFaulty(vfs.OS, func(op vfs.Op, file string) *vfs.Fault {
+			if op == vfs.OpRemove && strings.Contains(file, "snapshot") {
+				return &vfs.Fault{Err: syscall.EACCES}
+			}
+			return nil
+		}),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -212,13 +219,13 @@ func TestFailedPurgeOnlyWarns(t *testing.T) {
 	go func() { done <- s.Run(ctx) }()
 	r := newClient(t, s)
 	for i := range int32(6) {
-		r.must(i, proto.OpCreate, createReq(fmt.Sprintf("/n%d", i), 0))
+		r.Must(i, proto.OpCreate, zktest.Create(fmt.Sprintf("/n%d", i), 0))
 		if _, err := s.TakeSnapshot(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	await(t, "a warning", func() bool { return logs.FilterMessageSnippet("purge").Len() > 0 })
-	r.must(9, proto.OpCreate, createReq("/goes-on", 0))
+	wait.Until(t, "a warning", func() bool { return logs.FilterMessageSnippet("purge").Len() > 0 })
+	r.Must(9, proto.OpCreate, zktest.Create("/goes-on", 0))
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)

@@ -1,27 +1,25 @@
-// Package server runs a [replica.Replica]. It contains the client connections, the loop that plans
-// and applies writes, the log writer, snapshots, authentication and limits.
+// Package server runs a [replica.Replica]: it connects the cores to clients, disks and other
+// servers. It is a part of the zebu server, and is not meant for other modules. Tests can start a
+// server with package zebutest.
 //
-// Goroutines:
+// The package itself has the path of a write:
 //
-//   - Only the loop plans writes and applies them to the state.
-//   - The log writer appends to the transaction log, one batch at a time.
-//   - Each connection has a reader, which also serves its reads. It has a writer only while its
-//     socket is full.
-//   - A snapshot is written by a goroutine of its own.
+//   - loop.go has the steps that plan writes and apply them. Only the loop does that.
+//   - standalone.go and ensemble.go have the two orders of these steps.
+//   - logqueue.go and logwriter.go append to the transaction log, one batch at a time.
 //
-// Locks, in the order in which they are taken:
+// The files api_*.go have the exported methods of [Server]. Everything else is in parts under
+// server/internal. A part owns its state and its locks. It gets the other parts that it needs when
+// it is created, and never the Server:
 //
-//   - Server.snapshotMu guards the writing of snapshots. It is taken before any call into the loop;
-//     the loop itself only tries to take it.
-//   - The lock of the log queue guards the batch that is being planned.
-//   - Server.exclusiveMu lets only one reader at a time wait to lock Server.state for writing.
-//   - Server.state guards the state of the replica.
-//   - Server.connMu guards the list of connections.
-//   - The lock of a connection guards its outbox.
-//   - Server.watchMu guards the watches that readers register. Readers hold Server.state for
-//     reading as well.
-//   - Server.roomMu is for readers that wait until fewer requests are in flight.
+//	env       the configuration, the log, the metrics, the clock, and the signal to stop
+//	state     the replica and its locks
+//	inbox     the queue from clients to the loop
+//	health    whether the loop makes progress, and whether clients are served
+//	clients   the ports and connections of ZooKeeper clients
+//	links     the connections to other servers
+//	keyspace  the goroutines that write the etcd keys and serve their watches
+//	visitor   the facts for the guard of the AdminServer
 //
-// Only snapshotMu is held while files are written. Server.state may be held while an etcd
-// transaction reads an old value from disk.
+// ARCHITECTURE.md lists the goroutines, the order of the locks, and the limits of the queues.
 package server

@@ -10,7 +10,9 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/wait"
 	"zebu/proto"
+	"zebu/server/internal/zktest"
 )
 
 // startOnlyMember starts an ensemble of one server.
@@ -30,12 +32,12 @@ func startOnlyMember(t *testing.T, id int) *Server {
 		t.Fatal(err)
 	}
 	s, _ := startServer(t, cfg)
-	await(t, "a leader", func() bool { _, leader := s.Term(); return leader == proto.ServerID(id) })
+	wait.Until(t, "a leader", func() bool { _, leader := s.Term(); return leader == proto.ServerID(id) })
 	return s
 }
 
 func TestMemberWithLargeID(t *testing.T) {
-	newClient(t, startOnlyMember(t, 300)).must(1, proto.OpCreate, createReq("/e", proto.Ephemeral))
+	newClient(t, startOnlyMember(t, 300)).Must(1, proto.OpCreate, zktest.Create("/e", proto.Ephemeral))
 }
 
 func TestMemberRejectsRestore(t *testing.T) {

@@ -7,9 +7,10 @@ import (
 
 	"zebu/internal/data/voting"
 	"zebu/replica"
+	"zebu/server/internal/env"
 )
 
-// Keys in [problems].
+// Keys in [env.Problems].
 const (
 	notVoting    = "not voting"
 	otherHistory = "other history"
@@ -35,36 +36,34 @@ type votingState struct {
 	noData   bool // the server has started empty, with db.autocreate=false
 }
 
-// load takes over the state of the start. Damaged files have been reported by then.
-func (v *votingState) load(s *Server, disk *replica.Disk) {
-	v.saved = disk.Voting
-	v.noData = disk.Lost && len(s.problems.list()) == 0
+// newVotingState takes over the state of the start. Damaged files have been reported by then.
+func newVotingState(e *env.Env, disk *replica.Disk) votingState {
+	return votingState{saved: disk.Voting, noData: disk.Lost && len(e.Problems.List()) == 0}
 }
 
 // update saves what the member must remember, and tells the operator who is excluded.
 func (v *votingState) update(e *ensemble) {
-	if now := e.m.Voting(); now != v.saved {
+	if now := e.member.Voting(); now != v.saved {
 		v.saved = now
-		save := func() error { return voting.Save(e.s.store, now) }
-		e.l.log.enqueueFunc(save, func() error { return nil })
+		e.save(func() error { return voting.Save(e.history.Store, now) })
 	}
-	now := e.m.Exclusions()
-	v.noData = v.noData && e.m.Lost()
+	now := e.member.Exclusions()
+	v.noData = v.noData && e.member.Lost()
 	now.Empty = now.Empty || v.noData
 	if now != v.reported {
 		v.reported = now
-		v.report(e.s)
+		v.report(e.env)
 	}
 }
 
-func (v *votingState) report(s *Server) {
+func (v *votingState) report(e *env.Env) {
 	set := func(subject, text string) {
-		changed := s.problems.set(subject, text)
+		changed := e.Problems.Set(subject, text)
 		if changed && text != "" {
-			s.log.Warn(subject, zap.String("problem", text))
+			e.Log.Warn(subject, zap.String("problem", text))
 		}
 	}
-	set(notVoting, v.whyNotVoting(s.cfg.Etcd.Member))
+	set(notVoting, v.whyNotVoting(e.Config.Etcd.Member))
 	set(otherHistory, whyRefused(v.reported))
 }
 

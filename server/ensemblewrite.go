@@ -9,35 +9,54 @@ import (
 	"zebu/internal/data/history"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/internal/keyspace"
 	"zebu/storage"
 	"zebu/zab"
 )
 
 // writeOther makes the log writer store something other than a transaction.
 func (e *ensemble) writeOther(w *zab.Write) {
-	store, wrote := e.s.store, func() error { e.m.Wrote(nil); return nil }
+	store, epoch, config := e.history.Store, w.Epoch, w.Config
+	wrote := func() error {
+		e.member.Wrote(nil)
+		return nil
+	}
 	switch w.Kind {
 	case zab.AcceptEpoch:
-		epoch := w.Epoch
-		e.l.log.enqueueFunc(func() error { return store.SetAcceptedEpoch(epoch) }, wrote)
+		e.log.enqueueFunc(func() error { return store.SetAcceptedEpoch(epoch) }, wrote)
 	case zab.EnterEpoch:
-		epoch := w.Epoch
-		e.l.log.enqueueFunc(func() error { return store.SetCurrentEpoch(epoch) }, func() error {
-			e.m.Wrote(nil)
+		e.log.enqueueFunc(func() error { return store.SetCurrentEpoch(epoch) }, func() error {
+			e.member.Wrote(nil)
 			e.checkHistory()
 			return nil
 		})
 	case zab.SaveConfig:
-		text := w.Config
-		e.l.log.enqueueFunc(func() error { return e.files.SaveSeen(text) }, wrote)
+		e.log.enqueueFunc(func() error { return e.files.SaveSeen(config) }, wrote)
 	case zab.InstallSnapshot:
-		img := e.m.Staged()
-		staged, tail := e.staged, e.m.StagedTail()
-		e.staged = nil
-		e.l.log.enqueueFunc(func() error { return e.install(img, staged, tail) },
-			func() error { return e.replaced(nil, staged) })
+		img, keys, tail := e.member.Staged(), e.links.TakeStaged(), e.member.StagedTail()
+		e.log.enqueueFunc(func() error { return e.install(img, keys, tail) },
+			func() error { return e.replaced(nil, keys) })
 	case zab.Truncate:
 		e.truncate(w.Zxid)
+	}
+}
+
+// save makes the log writer call write, for something that the member does not wait for.
+func (e *ensemble) save(write func() error) {
+	e.log.enqueueFunc(write, func() error { return nil })
+}
+
+// checkHistory updates the reported problem after a synchronisation with a leader.
+func (e *ensemble) checkHistory() {
+	if !e.replica.EtcdFits() {
+		reportBadKeys(e.env, e.history.Keys.NotInLeadersHistory())
+		return
+	}
+	if e.member.Lost() {
+		return
+	}
+	if changed := e.env.Problems.Set(corruptHistory, ""); changed {
+		e.env.Log.Info("the history is complete again: this server votes")
 	}
 }
 
@@ -45,40 +64,39 @@ func (e *ensemble) writeOther(w *zab.Write) {
 func (e *ensemble) markLogged() {
 	if !e.markedLogged {
 		e.markedLogged = true
-		e.l.log.enqueueFunc(e.s.history().MarkLogged, func() error { return nil })
+		e.save(e.history.MarkLogged)
 	}
 }
 
 // install replaces the history on disk with the leader's snapshot.
-func (e *ensemble) install(img *replica.Image, staged *keySpace, tail []replica.EtcdTxn) error {
+func (e *ensemble) install(
+	img *replica.Image, staged *keyspace.KeySpace, tail []replica.EtcdTxn,
+) error {
 	var received *history.KeySpace
 	if staged != nil {
 		received = staged.KeySpace
 	}
-	e.l.log.calling.stop() // this may take long on a healthy disk
+	e.log.calling.Stop() // this may take long on a healthy disk
 	// A snapshot of the previous state must not be finished later.
-	e.s.snapshotMu.Lock()
-	defer e.s.snapshotMu.Unlock()
-	_, err := e.s.reportSnapshot(func() (storage.SnapshotInfo, error) {
-		return e.s.history().Install(img, received, tail)
-	})
-	if err != nil {
+	e.snapshots.mu.Lock()
+	defer e.snapshots.mu.Unlock()
+	if err := e.snapshots.install(img, received, tail); err != nil {
 		return fmt.Errorf("write the leader's snapshot: %w", err)
 	}
 	return nil
 }
 
-// replaced reports to the member that its new state is durable. After a truncation, state is what
+// replaced reports to the member that its new state is durable. After a truncation, reread is what
 // has been read back from the disk; otherwise it is nil.
-func (e *ensemble) replaced(state *replica.Replica, staged *keySpace) error {
-	e.s.state.Lock()
-	defer e.s.state.Unlock()
-	e.m.Wrote(state)
+func (e *ensemble) replaced(reread *replica.Replica, staged *keyspace.KeySpace) error {
+	e.state.Lock()
+	defer e.state.Unlock()
+	e.member.Wrote(reread)
 	e.markedLogged = false
 	if staged != nil {
-		e.s.etcd.replace(staged)
+		e.keys.Replace(staged)
 	}
-	e.txns = e.s.rep.Counts().Transactions
+	e.txns = e.replica.Counts().Transactions
 	return nil
 }
 
@@ -87,27 +105,26 @@ func (e *ensemble) replaced(state *replica.Replica, staged *keySpace) error {
 // If the disk has no state at z, the transactions that this role has already queued after the
 // truncation are not written either. They would not follow the last transaction on disk.
 func (e *ensemble) truncate(z proto.Zxid) {
-	var state *replica.Replica
-	q, keys := e.l.log, e.s.rep.EtcdApplied()
+	var reread *replica.Replica
+	q, keys := e.log, e.replica.EtcdApplied()
 	q.enqueueFunc(func() (err error) {
-		q.calling.stop() // this may take long on a healthy disk
-		e.s.snapshotMu.Lock()
-		defer e.s.snapshotMu.Unlock()
-		state, err = e.s.history().Truncate(z, keys)
+		q.calling.Stop() // this may take long on a healthy disk
+		e.snapshots.mu.Lock()
+		defer e.snapshots.mu.Unlock()
+		reread, err = e.history.Truncate(z, keys)
 		if errors.Is(err, storage.ErrCannotTruncate) {
-			e.s.log.Warn("this server needs the leader's snapshot", zap.Error(err))
+			e.env.Log.Warn("this server needs the leader's snapshot", zap.Error(err))
 			q.skipBatches = true
 			return nil
 		}
 		return err
 	}, func() error {
-		if state == nil {
-			e.m.CannotTruncate()
+		if reread == nil {
+			e.member.CannotTruncate()
 			e.markedLogged = false
-			q.enqueueFunc(func() error { q.skipBatches = false; return nil },
-				func() error { return nil })
+			e.save(func() error { q.skipBatches = false; return nil })
 			return nil
 		}
-		return e.replaced(state, nil)
+		return e.replaced(reread, nil)
 	})
 }

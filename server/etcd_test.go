@@ -19,20 +19,22 @@ import (
 	"zebu/backend"
 	"zebu/conf"
 	"zebu/internal/data/history"
+	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/server/internal/zktest"
 )
 
 func etcdConfig(t *testing.T) *conf.Config {
-	c := testConfig(t)
+	c := zktest.Config(t)
 	c.Etcd.Addr = conf.Address("127.0.0.1", 0)
 	return c
 }
 
 func (s *Server) mustPut(t *testing.T, key, value string) int64 {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), zktest.Timeout)
 	defer cancel()
 	res, err := s.Propose(ctx, mvcc.NewRecord(&pb.PutRequest{Key: []byte(key), Value: []byte(value)}))
 	if err = errors.Join(err, res.Err); err != nil {
@@ -69,7 +71,7 @@ func TestEtcdRestart(t *testing.T) {
 		c := newClient(t, s)
 		for i := range 15 { // the log contains znodes and keys alternately
 			s.mustPut(t, fmt.Sprintf("k%d", i), fmt.Sprint(round))
-			c.must(int32(i+1), proto.OpCreate, createReq(fmt.Sprintf("/%d-%d", round, i), 0))
+			c.Must(int32(i+1), proto.OpCreate, zktest.Create(fmt.Sprintf("/%d-%d", round, i), 0))
 		}
 		res, err := s.Propose(t.Context(), mvcc.NewRecord(&pb.LeaseGrantRequest{TTL: 1000}))
 		if err != nil || res.Err != nil {
@@ -85,6 +87,7 @@ func TestEtcdRestart(t *testing.T) {
 // TestEtcdLost removes the key space or replaces it with an older one. A standalone server must
 // then refuse to start.
 func TestEtcdLost(t *testing.T) {
+	t.Parallel()
 	for name, damage := range map[string]func(root string) error{
 		"gone":        func(root string) error { return os.RemoveAll(filepath.Join(root, "0")) },
 		"all gone":    os.RemoveAll,
@@ -99,7 +102,7 @@ func TestEtcdLost(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg := etcdConfig(t)
 			s, stop := startServer(t, cfg)
-			root := s.etcd.root
+			root := s.keys.Root()
 			if err := stop(); err != nil {
 				t.Fatal(err)
 			}
@@ -109,7 +112,7 @@ func TestEtcdLost(t *testing.T) {
 			}
 			s, stop = startServer(t, cfg)
 			s.mustPut(t, "k", "v")
-			if err := s.etcd.sync(); err != nil {
+			if err := s.keys.Sync(); err != nil {
 				t.Fatal(err)
 			}
 			if err := stop(); err != nil {
@@ -144,11 +147,11 @@ func TestEtcdWaitsInTheLog(t *testing.T) {
 	cfg := etcdConfig(t)
 	s, stop := startServer(t, cfg)
 	s.mustPut(t, "seen", "v")
-	if err := s.etcd.sync(); err != nil {
+	if err := s.keys.Sync(); err != nil {
 		t.Fatal(err)
 	}
 	older := filepath.Join(t.TempDir(), "older")
-	if err := os.CopyFS(older, os.DirFS(s.etcd.root)); err != nil {
+	if err := os.CopyFS(older, os.DirFS(s.keys.Root())); err != nil {
 		t.Fatal(err)
 	}
 	s.mustPut(t, "not seen", "v")
@@ -156,10 +159,10 @@ func TestEtcdWaitsInTheLog(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.RemoveAll(s.etcd.root); err != nil {
+	if err := os.RemoveAll(s.keys.Root()); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.CopyFS(s.etcd.root, os.DirFS(older)); err != nil { // as after a power failure
+	if err := os.CopyFS(s.keys.Root(), os.DirFS(older)); err != nil { // as after a power failure
 		t.Fatal(err)
 	}
 	snapshots := func() []string {
@@ -183,7 +186,7 @@ func TestEtcdWaitsInTheLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if waiting, list := s.rep.EtcdWaiting(), snapshots(); waiting != 2 || len(list) > 0 {
+	if waiting, list := s.loop.replica.EtcdWaiting(), snapshots(); waiting != 2 || len(list) > 0 {
 		t.Errorf("%d transactions wait, and there are %v", waiting, list)
 	}
 	if err := s.Close(); err != nil {
@@ -212,12 +215,13 @@ func TestEtcdStopWaitsForView(t *testing.T) {
 // TestEtcdStopWithoutDirectory stops a server whose key space has been moved away. Badger cannot
 // write its last table, and tries again forever. The server must stop nevertheless.
 func TestEtcdStopWithoutDirectory(t *testing.T) {
+	t.Parallel()
 	cfg := etcdConfig(t)
 	s, err := New(Options{Config: cfg, Log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := s.etcd.space.Dir
+	dir := EtcdDir(cfg)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(ctx) }()
@@ -235,7 +239,7 @@ func TestEtcdStopWithoutDirectory(t *testing.T) {
 	cancel()
 	select {
 	case err = <-ended:
-	case <-time.After(testTimeout):
+	case <-time.After(zktest.Timeout):
 		t.Fatal("the server does not stop")
 	}
 	if err == nil || !strings.Contains(err.Error(), syscall.ENOENT.Error()) {
@@ -246,7 +250,7 @@ func TestEtcdStopWithoutDirectory(t *testing.T) {
 	if err := os.Rename(dir+".moved", dir); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the end of the lock", func() bool {
+	wait.Until(t, "the end of the lock", func() bool {
 		b, err := backend.Open(dir, nil)
 		return err == nil && b.Close() == nil
 	})
@@ -274,8 +278,9 @@ func TestEtcdDataNeedsEtcdPort(t *testing.T) {
 // TestEtcdWatch watches a key from an old revision while it changes. The watch stream falls behind
 // and must catch up.
 func TestEtcdWatch(t *testing.T) {
+	t.Parallel()
 	s, _ := startServer(t, etcdConfig(t))
-	const n = 3 * maxDeliveries
+	const n = 3 * 1024 // three times as many as a stream keeps
 	for i := range n / 3 {
 		s.mustPut(t, "k", fmt.Sprint(i))
 	}
@@ -385,17 +390,15 @@ func TestEtcdWatchLargeValues(t *testing.T) {
 	for range n {
 		s.mustPut(t, "k", strings.Repeat("v", 1<<20))
 	}
-	w.mu.Lock()
-	if held := len(w.waiting); held > 2+maxDeliveryBytes>>20 {
-		t.Errorf("%d deliveries of a megabyte wait", held)
-	}
-	w.mu.Unlock()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	for next := int64(2); next < n+2; {
 		out, err := w.Next(ctx)
 		if err != nil {
 			t.Fatalf("after revision %d: %v", next-1, err)
+		}
+		if next == 2 && len(out) > 6 {
+			t.Errorf("%d responses of a megabyte have waited", len(out))
 		}
 		for _, d := range out {
 			for _, e := range d.Events {

@@ -16,11 +16,11 @@ func TestEtcdSyncFails(t *testing.T) {
 	s, failed := startFaulty(t, cfg, func(vfs.Op, string) *vfs.Fault { return nil })
 	s.mustPut(t, "k", "v")
 	want := s.etcdDump(t)
-	blockingDir := filepath.Join(s.etcd.root, "0", "STATE.new")
+	blockingDir := filepath.Join(s.keys.Root(), "0", "STATE.new")
 	if err := os.Mkdir(blockingDir, 0o750); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.etcd.sync(); err == nil {
+	if err := s.keys.Sync(); err == nil {
 		t.Error("the sync succeeds")
 	}
 	err := failed()

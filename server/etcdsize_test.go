@@ -7,6 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/dev/wait"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 )
@@ -14,6 +15,7 @@ import (
 // TestEtcdSize writes 40 MB and then compacts most of it. The reported size must always be that of
 // the files. Defragmentation directly after the compaction must free the space.
 func TestEtcdSize(t *testing.T) {
+	t.Parallel()
 	s, stop := startServer(t, etcdConfig(t))
 	value := make([]byte, 100_000)
 	for i := range 400 {
@@ -35,9 +37,9 @@ func TestEtcdSize(t *testing.T) {
 		t.Errorf("%d bytes are in use after defragmentation", n)
 	}
 	// Badger removes files in the background.
-	await(t, "the size is that of the files, and at most 20 MB", func() bool {
+	wait.Until(t, "the size is that of the files, and at most 20 MB", func() bool {
 		size := s.Status().Size
-		return size <= 20_000_000 && size == vfs.DiskUsage(s.etcd.root)
+		return size <= 20_000_000 && size == vfs.DiskUsage(s.keys.Root())
 	})
 	if err := stop(); err != nil {
 		t.Error(err)

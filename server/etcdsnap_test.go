@@ -18,8 +18,10 @@ import (
 	"zebu/conf"
 	"zebu/internal/data/datadir"
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/wait"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
+	"zebu/server/internal/zktest"
 )
 
 // keyMember is one of three members with the etcd API.
@@ -81,8 +83,8 @@ func stopKeyMembers(members ...*keyMember) {
 // put puts a key. It tries again while the ensemble cannot write.
 func (m *keyMember) put(key string) {
 	m.t.Helper()
-	await(m.t, "a put", func() bool {
-		ctx, cancel := context.WithTimeout(m.t.Context(), testTimeout)
+	wait.Until(m.t, "a put", func() bool {
+		ctx, cancel := context.WithTimeout(m.t.Context(), zktest.Timeout)
 		defer cancel()
 		res, err := m.s.Propose(ctx, mvcc.NewRecord(&pb.PutRequest{Key: []byte(key)}))
 		return err == nil && res.Err == nil
@@ -93,7 +95,7 @@ func (m *keyMember) put(key string) {
 func (m *keyMember) keys() string {
 	m.s.state.RLock()
 	defer m.s.state.RUnlock()
-	store := m.s.rep.Etcd()
+	store := m.s.loop.replica.Etcd()
 	if store == nil {
 		return "no key space"
 	}
@@ -113,13 +115,13 @@ func (m *keyMember) keys() string {
 func requireSameKeys(want string, members ...*keyMember) {
 	for _, m := range members {
 		m.t.Helper()
-		await(m.t, fmt.Sprintf("the keys %q on member %d", want, m.cfg.Quorum.ServerID),
+		wait.Until(m.t, fmt.Sprintf("the keys %q on member %d", want, m.cfg.Quorum.ServerID),
 			func() bool {
-				return m.s.role.Load().serving && m.keys() == want
+				return m.s.ensemble.role().serving && m.keys() == want
 			})
-		if kept, err := m.s.etcd.keys.Kept(); len(kept) > 0 || err != nil ||
-			len(m.s.problems.list()) > 0 {
-			m.t.Fatalf("%v, %v, %q", kept, err, m.s.problems.list())
+		if kept, err := m.s.snapshots.history.Keys.ReplacedDirs(); len(kept) > 0 || err != nil ||
+			len(m.s.env.Problems.List()) > 0 {
+			m.t.Fatalf("%v, %v, %q", kept, err, m.s.env.Problems.List())
 		}
 	}
 }
@@ -144,27 +146,31 @@ func (m *keyMember) failAtRename(n int64) (failed bool) {
 	m.t.Helper()
 	var renames atomic.Int64
 	var armed atomic.Bool
-	s, err := New(Options{Config: m.cfg, Log: zaptest.NewLogger(m.t), FS: vfs.NewFaulty(vfs.OS,
-		func(op vfs.Op, name string) *vfs.Fault {
-			if op == vfs.OpRename && strings.Contains(name, "replacing.") {
-				armed.Store(true)
-			}
-			if op == vfs.OpRename && armed.Load() {
-				renames.Add(1)
-			}
-			if renames.Load() >= n {
-				return &vfs.Fault{Err: syscall.EIO}
-			}
-			return nil
-		})})
+	s, err := New(Options{
+		Config: m.cfg,
+		Log:    zaptest.NewLogger(m.t),
+		FS: vfs.NewFaulty(vfs.OS,
+			func(op vfs.Op, name string) *vfs.Fault {
+				if op == vfs.OpRename && strings.Contains(name, "replacing.") {
+					armed.Store(true)
+				}
+				if op == vfs.OpRename && armed.Load() {
+					renames.Add(1)
+				}
+				if renames.Load() >= n {
+					return &vfs.Fault{Err: syscall.EIO}
+				}
+				return nil
+			}),
+	})
 	if err != nil {
 		m.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(m.t.Context())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
-	await(m.t, "service or a failure",
-		func() bool { return len(done) > 0 || s.role.Load().serving })
+	wait.Until(m.t, "service or a failure",
+		func() bool { return len(done) > 0 || s.ensemble.role().serving })
 	cancel()
 	<-done
 	return renames.Load() >= n
@@ -212,10 +218,10 @@ func (m *keyMember) keysAtStart() string {
 	if m.s, err = New(Options{Config: m.cfg, Log: zaptest.NewLogger(m.t)}); err != nil {
 		m.t.Fatal(err)
 	}
-	rep := m.s.rep
-	if err := rep.ConfirmEtcd(rep.EtcdWaiting()); err != nil || m.s.ensemble.m.Lost() ||
+	rep := m.s.loop.replica
+	if err := rep.ConfirmEtcd(rep.EtcdWaiting()); err != nil || m.s.ensemble.member.Lost() ||
 		!rep.EtcdFits() {
-		m.t.Fatalf("%v, %q", err, m.s.problems.list())
+		m.t.Fatalf("%v, %q", err, m.s.env.Problems.List())
 	}
 	keys := m.keys()
 	if err := m.s.Close(); err != nil {
@@ -239,7 +245,7 @@ func TestKeysThatTheLeaderLacks(t *testing.T) {
 			c.put("lost")
 			requireSameKeys("first lost", b, c)
 			stopKeyMembers(b, c)
-			epoch := b.s.role.Load().accepted
+			epoch := b.s.ensemble.role().accepted
 			oldA()
 			oldB()
 			if keys := c.backUp("version-2/etcd"); !inLog {
@@ -273,7 +279,7 @@ func TestKeysWithoutTheirLog(t *testing.T) {
 		}
 		checked, checkErr := datadir.Check(m.cfg)
 		m.start()
-		problems := m.s.problems.list()
+		problems := m.s.env.Problems.List()
 		if err != nil || checkErr != nil || len(problems) != 1 || problems[0] != checked {
 			t.Fatalf("the member says %q, and the check %q: %v, %v", problems, checked, err,
 				checkErr)

@@ -7,57 +7,37 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/wait"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/internal/inbox"
+	"zebu/server/internal/zktest"
 	"zebu/status"
 )
-
-// gate blocks its callers while it is closed.
-type gate struct {
-	closed  atomic.Pointer[chan struct{}]
-	waiting atomic.Int64
-}
-
-func (g *gate) pass() {
-	if c := g.closed.Load(); c != nil {
-		g.waiting.Add(1)
-		defer g.waiting.Add(-1)
-		<-*c
-	}
-}
-
-// close closes the gate until open is called or the test ends.
-func (g *gate) close(t *testing.T) (open func()) {
-	c := make(chan struct{})
-	g.closed.Store(&c)
-	open = sync.OnceFunc(func() { close(c) })
-	t.Cleanup(open)
-	return open
-}
 
 // hangingServer is a server whose disk can hang.
 type hangingServer struct {
 	*Server
-	disk  gate // for all operations
-	syncs gate
+	disk  zktest.Gate // for all operations
+	syncs zktest.Gate
 }
 
 func startHanging(t *testing.T, cfg *conf.Config) *hangingServer {
 	h := &hangingServer{}
 	fsys := vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
-		h.disk.pass()
+		h.disk.Pass()
 		if op == vfs.OpSync {
-			h.syncs.pass()
+			h.syncs.Pass()
 		}
 		return nil
 	})
@@ -97,7 +77,7 @@ func startHangingEnsemble(t *testing.T, lines ...string) (leader, a, b *hangingS
 	for _, cfg := range hangingConfigs(t, 3, lines...) {
 		all = append(all, startHanging(t, cfg))
 	}
-	await(t, "a leader with two followers", func() bool {
+	wait.Until(t, "a leader with two followers", func() bool {
 		leader, followers = nil, nil
 		for _, s := range all {
 			switch st := s.Server.Server(); {
@@ -115,24 +95,24 @@ func startHangingEnsemble(t *testing.T, lines ...string) (leader, a, b *hangingS
 
 // hangLoop stops the loop until resume is called or the test ends.
 func (s *Server) hangLoop(t *testing.T, withStateLock bool) (resume func()) {
-	var g gate
-	resume = g.close(t)
+	var g zktest.Gate
+	resume = g.Close(t)
 	go s.loop.do(func() error {
 		if withStateLock {
 			s.state.Lock()
 			defer s.state.Unlock()
 		}
-		g.pass()
+		g.Pass()
 		return nil
 	})
-	await(t, "the loop hangs", func() bool { return g.waiting.Load() == 1 })
+	wait.Until(t, "the loop hangs", func() bool { return g.Waiting.Load() == 1 })
 	return resume
 }
 
 // checkUnhealthy waits until ruok fails, and checks that all other health checks fail too.
 func checkUnhealthy(t *testing.T, s *Server, reason string) {
 	t.Helper()
-	await(t, "ruok fails", func() bool { return !strings.Contains(word(t, s, "ruok"), "imok") })
+	wait.Until(t, "ruok fails", func() bool { return !strings.Contains(word(t, s, "ruok"), "imok") })
 	for _, name := range []string{"srvr", "mntr", "stat", "ruok"} {
 		got := word(t, s, name)
 		if !strings.HasPrefix(got, status.ErrNotServing) || !strings.Contains(got, reason) {
@@ -151,35 +131,38 @@ func checkUnhealthy(t *testing.T, s *Server, reason string) {
 
 func awaitHealthy(t *testing.T, s *Server) {
 	t.Helper()
-	await(t, "the server is healthy", func() bool {
+	wait.Until(t, "the server is healthy", func() bool {
 		st := s.Server()
 		return st.Serving && len(st.Problems) == 0 && word(t, s, "ruok") == "imok"
 	})
 }
 
 // readUntilClosed reads a node again and again until the server ends the connection.
-func (r *raw) readUntilClosed(path string) {
-	await(r.t, "the end of the connection", func() bool {
-		_, err := r.nc.Write(encode([][]byte{request(1, proto.OpExists, readReq(path, false))}))
-		return err != nil || r.recv() == nil
+func readUntilClosed(r *zktest.Client, path string) {
+	wait.Until(r.T, "the end of the connection", func() bool {
+		_, err := r.Conn.Write(zktest.Encode([][]byte{zktest.Request(1, proto.OpExists, zktest.Read(path, false))}))
+		return err != nil || r.Recv() == nil
 	})
 }
 
 func TestHungFollowerClosesBeforeSessionExpires(t *testing.T) {
+	t.Parallel()
 	for _, withStateLock := range []bool{false, true} {
 		t.Run(fmt.Sprint("state lock ", withStateLock), func(t *testing.T) {
 			t.Parallel()
 			leader, follower, _ := startHangingEnsemble(t)
-			holder, idle := dialRaw(t, follower.Server), newClient(t, follower.Server)
-			holder.connect(4000)
-			holder.must(1, proto.OpCreate, createReq("/lock", proto.Ephemeral))
+			holder, idle := zktest.Dial(t, follower.Server), newClient(t, follower.Server)
+			holder.Connect(4000)
+			holder.Must(1, proto.OpCreate, zktest.Create("/lock", proto.Ephemeral))
 			watches := follower.OpenWatches()
+			var tree *TreeWatch
+			follower.loop.read(func(*replica.Replica) { tree = follower.WatchTree(nil) })
 			resume := follower.hangLoop(t, withStateLock)
-			holder.readUntilClosed("/lock")
+			readUntilClosed(holder, "/lock")
 			if !leader.exists("/lock") {
 				t.Error("the client has noticed only after it had lost its lock")
 			}
-			idle.closed()
+			idle.Closed()
 			checkUnhealthy(t, follower.Server, "no progress")
 			if _, err := watches.Next(t.Context()); !errors.Is(err, errStalled) {
 				t.Errorf("etcd watch: %v", err)
@@ -187,15 +170,15 @@ func TestHungFollowerClosesBeforeSessionExpires(t *testing.T) {
 			if _, err := follower.Renew(t.Context(), 1); !errors.Is(err, errStalled) {
 				t.Errorf("etcd keepalive: %v", err)
 			}
-			if address, _ := (&TreeWatch{s: follower.Server}).Leader(); address != "" {
+			if address, _ := tree.Leader(); address != "" {
 				t.Errorf("discovery knows the leader %s", address)
 			}
-			if _, ok := dialRaw(t, follower.Server).resume(0, make([]byte, 16), 0); ok {
+			if _, ok := zktest.Dial(t, follower.Server).Resume(0, make([]byte, 16), 0); ok {
 				t.Error("a new client is accepted")
 			}
 			resume()
 			awaitHealthy(t, follower.Server)
-			newClient(t, follower.Server).must(1, proto.OpCreate, createReq("/n", proto.Persistent))
+			newClient(t, follower.Server).Must(1, proto.OpCreate, zktest.Create("/n", proto.Persistent))
 		})
 	}
 }
@@ -208,12 +191,11 @@ func TestResumedMember(t *testing.T) {
 	awaitServing(t, s)
 	reader, idle := newClient(t, s), newClient(t, s)
 	resume := s.hangLoop(t, false)
-	s.progress.timer.Stop()
-	s.progress.last.Add(-longSession)
-	reader.send(request(proto.XidPing, proto.OpPing, nil))
-	reader.closed()
+	s.progress.Record(s.env.Now() - zktest.LongSession)
+	reader.Send(zktest.Request(proto.XidPing, proto.OpPing, nil))
+	reader.Closed()
 	resume()
-	idle.closed()
+	idle.Closed()
 }
 
 // TestReplacedLeaderRenewsNoLease lets a keepalive wait for a leader that hangs until the others
@@ -227,18 +209,21 @@ func TestReplacedLeaderRenewsNoLease(t *testing.T) {
 	}
 	epoch, _ := a.Term()
 	// The loop waits for its lock, so that the iteration begins afterwards.
-	leader.ensemble.fromLinks.mu.Lock()
-	resume := sync.OnceFunc(leader.ensemble.fromLinks.mu.Unlock)
+	if err := leader.ensemble.fromLinks.Acquire(); err != nil {
+		t.Fatal(err)
+	}
+	resume := sync.OnceFunc(leader.ensemble.fromLinks.Release)
 	defer resume()
 	call := &etcdCall{done: make(chan struct{}, 1)}
 	call.Call = replica.Call{Kind: replica.Renew, Lease: 7, Handle: call}
-	leader.loop.in.push([]item{{kind: itemCall, call: call}})
-	await(t, "a new leader", func() bool {
+	leader.loop.in.Push([]inbox.Item{{Kind: inbox.Call, Call: &call.Call}})
+	wait.Until(t, "a new leader", func() bool {
 		now, id := a.Term()
-		return now > epoch && id != proto.NoServer && leader.progress.gap(leader.now()) > 2500
+		return now > epoch && id != proto.NoServer && leader.progress.Gap(leader.env.Now()) > 2500
 	})
 	resume()
-	if <-call.done; call.Err == nil {
+	<-call.done
+	if call.Err == nil {
 		t.Errorf("the old leader has renewed the lease for %d s", call.Value)
 	}
 }
@@ -246,66 +231,37 @@ func TestReplacedLeaderRenewsNoLease(t *testing.T) {
 func TestHungStandaloneServerKeepsSessions(t *testing.T) {
 	t.Parallel()
 	s := startHanging(t, etcdConfig(t))
-	writer, reader := newClient(t, s.Server), dialRaw(t, s.Server)
-	reader.connect(longSession)
-	release := s.disk.close(t)
-	writer.send(request(1, proto.OpCreate, createReq("/n", proto.Persistent)))
+	writer, reader := newClient(t, s.Server), zktest.Dial(t, s.Server)
+	reader.Connect(zktest.LongSession)
+	release := s.disk.Close(t)
+	writer.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/n", proto.Persistent)))
 	checkUnhealthy(t, s.Server, "transaction log")
-	reader.send(request(proto.XidPing, proto.OpPing, nil))
-	await(t, "the reader waits", connOf(t, s.Server, reader).paused.Load)
+	reader.Send(zktest.Request(proto.XidPing, proto.OpPing, nil))
+	_ = reader.Conn.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
+	if _, err := reader.Conn.Read(make([]byte, 1)); !zktest.IsTimeout(err) {
+		t.Fatalf("the reader does not wait for the loop: %v", err)
+	}
 	release()
-	for _, r := range []*raw{writer, reader} {
-		if hdr, _ := r.reply(); hdr.Err != proto.OK {
+	for _, r := range []*zktest.Client{writer, reader} {
+		if hdr, _ := r.Reply(); hdr.Err != proto.OK {
 			t.Error(hdr.Err)
 		}
 	}
 	awaitHealthy(t, s.Server)
 }
 
-func TestSessionLimit(t *testing.T) {
-	p := newProgress(2000, 0)
-	defer p.timer.Stop()
-	for _, c := range []struct {
-		timeout, want proto.Millis
-		role          proto.PeerState
-	}{
-		{4000, 1000, proto.Following},
-		{4000, 2666, proto.Leading},
-		{40_000, 4000, proto.Observing},
-		{100, 750, proto.Following}, // an idle loop must not close connections
-	} {
-		if got := p.sessionLimit(c.timeout, c.role); got != c.want {
-			t.Errorf("%v with timeout %d: %d, want %d", c.role, c.timeout, got, c.want)
-		}
-	}
-}
-
-func TestDiskQueryReturnsPreviousValue(t *testing.T) {
-	t.Parallel()
-	var q diskQuery[int]
-	await(t, "the first value", func() bool { return q.get(func() int { return 1 }) == 1 })
-	var disk gate
-	disk.close(t)
-	for range 100 {
-		if got := q.get(func() int { disk.pass(); return 2 }); got != 1 {
-			t.Fatal(got)
-		}
-	}
-	if n := disk.waiting.Load(); n > 1 {
-		t.Errorf("%d goroutines wait for the disk", n)
-	}
-}
-
 // The loop does not wait for Badger, so it makes progress.
 func TestHungKeySpaceIsUnhealthy(t *testing.T) {
 	t.Parallel()
 	s := startHanging(t, etcdConfig(t)).Server
-	var disk gate
-	release := disk.close(t)
-	for range queueLimit + 2 {
-		s.etcd.queue.push(etcdJob{then: disk.pass})
+	var disk zktest.Gate
+	release := disk.Close(t)
+	s.state.Lock()
+	for range 10 { // more than clients may wait behind
+		s.keys.CommitThen(nil, disk.Pass)
 	}
-	await(t, "the etcd API is unhealthy", func() bool { return !s.Responsive() })
+	s.state.Unlock()
+	wait.Until(t, "the etcd API is unhealthy", func() bool { return !s.Responsive() })
 	if problems := fmt.Sprint(s.Server().Problems); !strings.Contains(problems, "its etcd keys") {
 		t.Errorf("the problems are %s", problems)
 	}
@@ -317,7 +273,7 @@ func TestHungEpochWriteIsUnhealthy(t *testing.T) {
 	t.Parallel()
 	configs := hangingConfigs(t, 3)
 	s := startHanging(t, configs[2])
-	release := s.syncs.close(t)
+	release := s.syncs.Close(t)
 	startHanging(t, configs[1])
 	checkUnhealthy(t, s.Server, "a write of an epoch")
 	release()

@@ -8,7 +8,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"zebu/internal/dev/wait"
 	"zebu/proto"
+	"zebu/server/internal/zktest"
 	"zebu/status"
 )
 
@@ -22,25 +24,25 @@ func TestLeaderWithHangingDisk(t *testing.T) {
 	t.Parallel()
 	leader, a, b := startHangingEnsemble(t)
 	r := newClient(t, a.Server)
-	r.must(1, proto.OpCreate, createReq("/n", proto.Ephemeral))
-	await(t, "an idle log", leader.loop.log.idle)
-	release := leader.disk.close(t)
-	await(t, "a problem", func() bool {
-		r.must(2, proto.OpSetData, setReq("/n", nil))
+	r.Must(1, proto.OpCreate, zktest.Create("/n", proto.Ephemeral))
+	wait.Until(t, "an idle log", leader.loop.log.idle)
+	release := leader.disk.Close(t)
+	wait.Until(t, "a problem", func() bool {
+		r.Must(2, proto.OpSetData, zktest.Set("/n", nil))
 		return leader.hasProblem("transaction log has not finished")
 	})
 	if st := leader.Server.Server(); !st.Serving || st.Mode != status.Leader {
 		t.Errorf("the leader has given up: %+v", st)
 	}
 	for connected := true; connected; {
-		r.send(request(3, proto.OpSetData, setReq("/n", make([]byte, 1_000_000))))
-		_, _, connected = r.next()
+		r.Send(zktest.Request(3, proto.OpSetData, zktest.Set("/n", make([]byte, 1_000_000))))
+		_, _, connected = r.Next()
 	}
-	await(t, "another leader", func() bool {
+	wait.Until(t, "another leader", func() bool {
 		_, id := a.Term()
-		return id != proto.NoServer && id != leader.cfg.Quorum.ServerID && b.Server.Server().Serving
+		return id != proto.NoServer && id != leader.env.Config.Quorum.ServerID && b.Server.Server().Serving
 	})
-	newClient(t, a.Server).must(1, proto.OpSetData, setReq("/n", nil))
+	newClient(t, a.Server).Must(1, proto.OpSetData, zktest.Set("/n", nil))
 	checkUnhealthy(t, leader.Server, "transaction log")
 	release()
 	awaitHealthy(t, leader.Server)
@@ -49,19 +51,19 @@ func TestLeaderWithHangingDisk(t *testing.T) {
 func TestFollowerWithHangingDisk(t *testing.T) {
 	t.Parallel()
 	leader, follower, _ := startHangingEnsemble(t)
-	holder, writer := dialRaw(t, follower.Server), newClient(t, leader.Server)
-	holder.connect(6000)
-	holder.must(1, proto.OpCreate, createReq("/lock", proto.Ephemeral))
-	await(t, "an idle log", follower.loop.log.idle)
-	release := follower.disk.close(t)
-	holder.must(2, proto.OpSetData, setReq("/lock", nil))
+	holder, writer := zktest.Dial(t, follower.Server), newClient(t, leader.Server)
+	holder.Connect(6000)
+	holder.Must(1, proto.OpCreate, zktest.Create("/lock", proto.Ephemeral))
+	wait.Until(t, "an idle log", follower.loop.log.idle)
+	release := follower.disk.Close(t)
+	holder.Must(2, proto.OpSetData, zktest.Set("/lock", nil))
 	// The follower stops reading its link, and so reports no sessions any more.
-	await(t, "a full log batch", func() bool {
-		holder.must(3, proto.OpExists, readReq("/lock", false))
-		writer.must(1, proto.OpSetData, setReq("/lock", make([]byte, 1_000_000)))
+	wait.Until(t, "a full log batch", func() bool {
+		holder.Must(3, proto.OpExists, zktest.Read("/lock", false))
+		writer.Must(1, proto.OpSetData, zktest.Set("/lock", make([]byte, 1_000_000)))
 		return follower.loop.log.full()
 	})
-	holder.readUntilClosed("/lock")
+	readUntilClosed(holder, "/lock")
 	if !leader.exists("/lock") {
 		t.Error("the client has noticed only after it had lost its lock")
 	}
@@ -75,10 +77,10 @@ func TestOnlyMemberWithHangingDisk(t *testing.T) {
 	s := startHanging(t, hangingConfigs(t, 1)[0])
 	awaitServing(t, s.Server)
 	r := newClient(t, s.Server)
-	await(t, "an idle log", s.loop.log.idle) // a file is written after the first transaction
-	s.disk.close(t)
-	r.send(request(1, proto.OpCreate, createReq("/n", proto.Persistent)))
-	r.closed()
+	wait.Until(t, "an idle log", s.loop.log.idle) // a file is written after the first transaction
+	s.disk.Close(t)
+	r.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/n", proto.Persistent)))
+	r.Closed()
 	checkUnhealthy(t, s.Server, "transaction log")
 }
 
@@ -88,16 +90,16 @@ func TestBusyMemberMakesProgress(t *testing.T) {
 	s := startHanging(t, hangingConfigs(t, 1, "tickTime=10000", "forceSync=yes")[0])
 	awaitServing(t, s.Server)
 	r := newClient(t, s.Server)
-	await(t, "an idle log", s.loop.log.idle)
-	release := s.syncs.close(t)
-	r.send(request(1, proto.OpCreate, createReq("/n", proto.Persistent)))
-	await(t, "a sync", func() bool { return s.syncs.waiting.Load() > 0 })
+	wait.Until(t, "an idle log", s.loop.log.idle)
+	release := s.syncs.Close(t)
+	r.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/n", proto.Persistent)))
+	wait.Until(t, "a sync", func() bool { return s.syncs.Waiting.Load() > 0 })
 	const large = 20
 	for range large {
-		r.send(request(2, proto.OpSetData, setReq("/n", make([]byte, 1_000_000))))
+		r.Send(zktest.Request(2, proto.OpSetData, zktest.Set("/n", make([]byte, 1_000_000))))
 	}
-	await(t, "a late loop", func() bool {
-		return s.inflight.Load() == 1+large && s.progress.late(s.now())
+	wait.Until(t, "a late loop", func() bool {
+		return s.inFlight() == 1+large && s.progress.Late(s.env.Now())
 	})
 	s.loop.do(func() error {
 		if s.ensemble.waitsForDisk(false) {
@@ -105,25 +107,26 @@ func TestBusyMemberMakesProgress(t *testing.T) {
 		}
 		return nil
 	})
-	before := s.progress.last.Load()
-	s.syncs.close(t) // for the next batch
+	now := s.env.Now()
+	before := s.progress.Gap(now)
+	s.syncs.Close(t) // for the next batch
 	release()
-	r.reply()
+	r.Reply()
 	s.loop.do(func() error { return nil }) // waits for the end of the iteration
-	if s.progress.last.Load() == before {
+	if s.progress.Gap(now) == before {
 		t.Error("a batch has been written, but that is no progress")
 	}
 }
 
 // auditOutput counts the audit lines for setData.
 type auditOutput struct {
-	disk  gate
+	disk  zktest.Gate
 	lines atomic.Int64
 }
 
 func (o *auditOutput) Write(line []byte) (int, error) {
 	if strings.Contains(string(line), "operation=setData") {
-		o.disk.pass()
+		o.disk.Pass()
 		o.lines.Add(1)
 	}
 	return len(line), nil
@@ -138,15 +141,15 @@ func TestHangingAuditLog(t *testing.T) {
 	s, stop := startWith(t, Options{Config: hangingConfigs(t, 1, "audit.enable=true")[0], Log: log})
 	awaitServing(t, s)
 	r := newClient(t, s)
-	release := out.disk.close(t)
+	release := out.disk.Close(t)
 	const writes = 20
 	for range writes {
-		r.must(1, proto.OpSetData, setReq("/", nil))
+		r.Must(1, proto.OpSetData, zktest.Set("/", nil))
 	}
-	await(t, "the audit log hangs", func() bool { return out.disk.waiting.Load() > 0 })
+	wait.Until(t, "the audit log hangs", func() bool { return out.disk.Waiting.Load() > 0 })
 	stopped := make(chan error, 1)
 	go func() { stopped <- stop() }()
-	await(t, "a stop that hangs", func() bool { return s.ending.Load() && s.Hangs() })
+	wait.Until(t, "a stop that hangs", func() bool { return s.env.Stopping() && s.Hangs() })
 	release()
 	if err := <-stopped; err != nil {
 		t.Fatal(err)

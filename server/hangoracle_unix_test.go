@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"zebu/internal/dev/wait"
 )
 
 // TestHangingOracle replaces the oracle's file by a pipe, whose reader waits for data.
@@ -30,7 +32,7 @@ func TestHangingOracle(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer pipe.Close()
-	await(t, "the end of the role", func() bool { return !s.role.Load().serving })
+	wait.Until(t, "the end of the role", func() bool { return !s.ensemble.role().serving })
 
 	grant()
 	pipe.Close()

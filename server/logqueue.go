@@ -3,15 +3,18 @@ package server
 import (
 	"slices"
 	"sync"
-	"sync/atomic"
 
-	"zebu/proto"
+	"zebu/server/internal/health"
 	"zebu/storage"
 )
 
 // numBatches is the number of log batches: one is being filled, one is being written, one waits to
 // be applied, and one is being applied.
 const numBatches = 4
+
+// maxBatchBytes limits the size of the batch that is planned while the log writer is busy. Above
+// it, requests stay in the inbox, and readers wait when that is full.
+const maxBatchBytes = 8 << 20
 
 // logJob is a batch to append to the log, or a function to run between two appends. The log writer
 // returns finished jobs to the loop.
@@ -44,22 +47,7 @@ type logQueue struct {
 	// uses it.
 	skipBatches bool
 
-	appending, calling stopwatch // the job that is running
-}
-
-// stopwatch measures how long a job has been running. Any goroutine may read it.
-type stopwatch struct{ startPlusOne atomic.Int64 }
-
-func (w *stopwatch) start(now proto.Millis) { w.startPlusOne.Store(int64(now) + 1) }
-
-func (w *stopwatch) stop() { w.startPlusOne.Store(0) }
-
-// elapsed returns 0 if no job is running.
-func (w *stopwatch) elapsed(now proto.Millis) proto.Millis {
-	if n := w.startPlusOne.Load(); n != 0 {
-		return now - proto.Millis(n-1)
-	}
-	return 0
+	appending, calling health.Stopwatch // the job that is running
 }
 
 func newLogQueue() *logQueue {

@@ -2,17 +2,18 @@ package server
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"syscall"
+	"sync/atomic"
 	"time"
 
-	"go.uber.org/zap"
-
 	"zebu/internal/data/datadir"
-	"zebu/internal/security/audit"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/internal/clients"
+	"zebu/server/internal/env"
+	"zebu/server/internal/health"
+	"zebu/server/internal/inbox"
+	"zebu/server/internal/keyspace"
+	"zebu/server/internal/state"
 	"zebu/storage"
 	"zebu/znode"
 )
@@ -21,105 +22,41 @@ import (
 // readers.
 const applyChunk = 256
 
-// maxBatchBytes limits the size of the batch that is planned while the log writer is busy. Above
-// it, requests stay in the inbox, and readers wait when that is full.
-const maxBatchBytes = 8 << 20
+// maxKeptOutput is the size up to which the loop reuses its buffer for replies and events.
+const maxKeptOutput = 4 << 20
 
 // loop is the only writer of the replica. It plans requests and adds them to log batches. It
-// applies durable batches and answers their requests. It is one goroutine, except as [linkInbox]
-// describes.
+// applies committed transactions and answers their requests. It is one goroutine, except as
+// [links.Inbox] describes.
 //
 // This type has the steps that all servers share. [standalone] and [ensemble] call them.
 type loop struct {
-	s   *Server
-	in  *inbox
-	log *logQueue
-	// fromLog returns finished jobs to the loop. It has room for all batches, so that the log
-	// writer need not wait for the loop.
-	fromLog chan logJob
-	audits  *auditQueue
-	calls   chan func() error
-	ended   chan struct{} // closed when run returns
+	env *env.Env
+	// The loop may read the replica and plan without a lock. It locks state to change what other
+	// goroutines can see.
+	replica *replica.Replica
+	state   *state.State
 
-	out         []byte
-	toFlush     flushLists
-	auditEvents []audit.Event // of the current iteration
+	in        *inbox.Inbox
+	log       *logQueue
+	writer    *logWriter
+	clients   *clients.Set
+	audit     *clients.AuditLog
+	keys      *keyspace.Service // nil if the etcd API is disabled
+	treeWatch *TreeWatch        // nil if discovery is disabled
+	snapshots *snapshotter
+	progress  *health.Progress
 
-	ticks *ticks
+	ticks         *ticks
+	out           []byte // the buffer for replies and events
+	rejectClients bool   // this server leads, and leaderServes is off
+	mismatches    int64  // the number of digest mismatches that have been reported
 
-	rejectClients bool // this server leads, and leaderServes is off
-
-	sinceSnap      int   // transactions since the last snapshot
-	bytesSinceSnap int64 // their size in the log
-	snapAt         snapTrigger
-}
-
-func newLoop(s *Server) *loop {
-	l := &loop{
-		s: s, in: newInbox(), log: newLogQueue(), fromLog: make(chan logJob, numBatches),
-		calls: make(chan func() error), ended: make(chan struct{}), audits: newAuditQueue(),
-	}
-	l.snapAt, l.bytesSinceSnap = s.nextSnapTrigger(), s.replayBytes
-	return l
-}
-
-// runLog is the log writer. It handles jobs until the queue is closed or a job fails.
-func (l *loop) runLog() {
-	defer close(l.fromLog)
-	for {
-		job, ok := l.log.next()
-		if !ok {
-			return
-		}
-		switch {
-		case job.run != nil:
-			l.log.calling.start(l.s.now())
-			job.err = job.run()
-			l.log.calling.stop()
-		case l.log.skipBatches:
-			job.skipped = true
-		default:
-			job.err = l.append(&job)
-		}
-		l.fromLog <- job
-		if job.err != nil {
-			return
-		}
-	}
-}
-
-// append writes a batch to the log and makes it durable. The log writer calls it. So does the loop
-// of a standalone server, while the log writer is idle.
-func (l *loop) append(job *logJob) error {
-	log, met := l.s.store.Log(), l.s.metrics
-	l.log.appending.start(l.s.now())
-	defer l.log.appending.stop()
-	if job.roll {
-		log.Roll()
-	}
-	start := time.Now()
-	met.BatchSize.Observe(int64(job.batch.Len()))
-	met.SyncProcessorQueueSize.Observe(int64(job.batch.Len()))
-	met.SyncProcessorQueued.Add(int64(job.batch.Len()))
-	if err := log.Append(job.batch); err != nil {
-		return logError(err)
-	}
-	took := time.Since(start)
-	met.SyncProcessTime.Observe(took.Milliseconds())
-	met.SyncProcessorFlushTime.Observe(took.Milliseconds())
-	met.LogTime.Observe(took.Microseconds())
-	return nil
-}
-
-// logError adds to an error of the log how to continue. No request in the failed batch has been
-// acknowledged.
-func logError(err error) error {
-	hint := "check the disk of dataLogDir"
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-		hint = "free some space in dataLogDir"
-	}
-	return fmt.Errorf("transaction log: %w (%s, then start the server again. No acknowledged "+
-		"write is lost)", err, hint)
+	// Other goroutines may use only do, in, and these fields.
+	calls    chan func() error
+	ended    chan struct{} // closed when run returns
+	proposed atomic.Int64  // a copy of the last proposed zxid
+	leases   atomic.Pointer[replica.LeaseCounts]
 }
 
 // run lets the standalone server or the member serve, until ctx ends or until an error prevents it
@@ -127,14 +64,14 @@ func logError(err error) error {
 func (l *loop) run(ctx context.Context, serve func(context.Context) error) error {
 	defer close(l.ended)
 	defer l.log.close()
-	defer l.in.close()
-	l.ticks = newTicks(l.s.cfg.TickTime)
+	defer l.in.Close()
+	l.ticks = newTicks(l.env.Config.TickTime)
 	defer l.ticks.Stop()
 	return serve(ctx)
 }
 
 // full reports whether the loop must take no more requests until a disk has caught up.
-func (l *loop) full() bool { return l.log.full() || l.audits.full() }
+func (l *loop) full() bool { return l.log.full() || l.audit.Full() }
 
 // requestHandler is the [replica.Replica] of a standalone server, or a [replica.Member].
 type requestHandler interface {
@@ -142,136 +79,162 @@ type requestHandler interface {
 	Call(*replica.Call)
 }
 
-// plan passes the items from the inbox to the handler.
-func (l *loop) plan(items []item, handler requestHandler) {
-	rep, met := l.s.rep, l.s.metrics
-	rep.Advance(l.s.clock())
+// plan passes the items from the inbox to the handler. For a write, the handler makes a transaction
+// or forwards the request to the leader.
+func (l *loop) plan(items []inbox.Item, handler requestHandler) {
+	met := l.env.Metrics
+	l.replica.Advance(l.env.Clock())
 	if len(items) == 0 {
 		return
 	}
 	start := time.Now()
-	defer func() {
-		took := time.Since(start)
-		met.PrepProcessTime.Observe(took.Milliseconds())
-		met.PlanTime.Observe(took.Microseconds())
-	}()
 	met.PrepProcessorQueued.Add(int64(len(items)))
 	met.PrepProcessorQueueSize.Observe(int64(len(items)))
 	for i := range items {
-		if next := items[i:]; i%znode.PrefetchSize == 0 {
-			rep.Tree().Prefetch(len(next), func(i int) (proto.OpCode, []byte) {
-				return next[i].req.Op, next[i].req.Body
-			})
+		if i%znode.PrefetchSize == 0 {
+			l.prefetch(items[i:])
 		}
 		it := &items[i]
-		switch it.kind {
-		case itemRequest:
-			if l.s.stale(&it.req) {
-				it.req.Refuse = proto.ErrThrottledOp
-				l.s.metrics.ThrottledOps.Inc()
+		switch it.Kind {
+		case inbox.Request:
+			if l.clients.IsStale(&it.Request) {
+				it.Request.Refuse = proto.ErrThrottledOp
+				met.ThrottledOps.Inc()
 			}
-			handler.Submit(&it.c.rc, &it.req)
-		case itemConnect:
+			handler.Submit(it.Conn, &it.Request)
+		case inbox.Connect:
 			l.connect(it)
-		case itemClosed:
-			l.s.state.Lock()
-			rep.Disconnect(&it.c.rc)
-			l.s.state.Unlock()
-			it.c.releaseInFlight()
-		case itemCall:
-			handler.Call(&it.call.Call)
+		case inbox.Closed:
+			l.state.Lock()
+			l.replica.Disconnect(it.Conn)
+			l.state.Unlock()
+			clients.Forget(it.Conn)
+		case inbox.Call:
+			handler.Call(it.Call)
 		}
 	}
+	took := time.Since(start)
+	met.PrepProcessTime.Observe(took.Milliseconds())
+	met.PlanTime.Observe(took.Microseconds())
+}
+
+// prefetch loads the nodes of the next items into the processor's cache.
+func (l *loop) prefetch(items []inbox.Item) {
+	l.replica.Tree().Prefetch(len(items), func(i int) (proto.OpCode, []byte) {
+		return items[i].Request.Op, items[i].Request.Body
+	})
 }
 
 // connect passes the ConnectRequest of a new connection to the replica. It closes the connection if
 // it cannot decode the request.
-func (l *loop) connect(it *item) {
+func (l *loop) connect(it *inbox.Item) {
 	var req proto.ConnectRequest
-	d := proto.NewDecoder(it.req.Body)
+	d := proto.NewDecoder(it.Request.Body)
 	req.Decode(&d)
 	if d.Err() != nil || l.rejectClients {
-		it.c.abort()
-		it.c.connected <- false
+		clients.Refuse(it.Conn)
 		return
 	}
-	l.s.metrics.ConnectionRequestCount.Inc()
+	l.env.Metrics.ConnectionRequestCount.Inc()
 	if req.SessionID != 0 {
-		l.s.metrics.ConnectionRevalidateCount.Inc()
+		l.env.Metrics.ConnectionRevalidateCount.Inc()
 	}
-	l.s.state.Lock()
-	l.s.rep.Connect(&it.c.rc, &req, it.req.At)
-	l.deliver()
-	l.s.state.Unlock()
+	l.state.Lock()
+	l.replica.Connect(it.Conn, &req, it.Request.At)
+	l.queueOutputs()
+	l.state.Unlock()
 }
 
 // answerReady answers requests that need no transaction.
 func (l *loop) answerReady() {
-	if !l.s.rep.HasReadyRequests() {
+	if !l.replica.HasReadyRequests() {
 		return
 	}
-	l.s.state.Lock()
-	l.s.rep.AnswerReadyRequests()
-	l.deliver()
-	l.s.state.Unlock()
+	l.state.Lock()
+	l.replica.AnswerReadyRequests()
+	l.queueOutputs()
+	l.state.Unlock()
 }
 
-// deliver adds the output of the replica to the outboxes of the connections. The caller holds the
-// state lock. That guarantees that a client receives the reply to a read before the events of the
-// watch that it sets, and an event before newer data.
-func (l *loop) deliver() {
-	outs, buf := l.s.rep.Outputs()
-	l.s.auditEnded()
-	l.s.countTriggered()
-	if e := l.s.etcd; e != nil && e.space != nil {
-		if out := l.s.rep.TakeEtcdDeliveries(); len(out) > 0 {
-			e.deliver(l.s.rep.EtcdHub(), out)
-		}
-		e.queueChanges()
-	}
+// queueOutputs passes on what the replica has produced: replies and events to the outboxes of the
+// clients, and changes to the etcd key space, discovery and the audit log. The caller holds the
+// state lock, so nobody can read a change before its events are queued.
+func (l *loop) queueOutputs() {
+	outs, buf := l.replica.Outputs()
+	l.audit.AddEndedEphemerals(l.replica)
+	changes := l.replica.TakeTriggeredWatches()
+	l.treeWatch.add(l.replica, changes)
+	l.clients.CountChanges(changes)
+	l.keys.QueueChanges(l.replica)
 	if len(outs) == 0 {
 		return
 	}
-	l.toFlush.addOutputs(outs, buf, l.s.now())
+	l.clients.QueueOutputs(outs, buf)
 	l.out = buf[:0]
-	if cap(l.out) > 4<<20 {
+	if cap(l.out) > maxKeptOutput {
 		l.out = nil
 	}
-	l.s.rep.LendBuffer(l.out)
+	l.replica.LendBuffer(l.out)
 }
 
-// finish writes the outboxes that deliver has filled to the sockets. If a socket is full, another
-// goroutine continues.
-func (l *loop) finish() {
-	if !l.toFlush.empty() {
-		start := time.Now()
-		l.toFlush.flush(&l.s.tasks)
-		l.s.metrics.ReplyTime.Observe(time.Since(start).Microseconds())
+// maybeSnapshot counts applied transactions and their size, and starts a snapshot if one is due.
+func (l *loop) maybeSnapshot(txns int, bytes int64) {
+	if img := l.snapshots.takeIfDue(l.replica, txns, bytes); img != nil {
+		l.log.rollLog()
+		l.snapshots.writeInBackground(img)
 	}
-	l.audits.push(l.auditEvents)
-	clear(l.auditEvents)
-	l.auditEvents = l.auditEvents[:0]
-	for _, ns := range l.s.rep.TakeOverQuota() {
-		l.s.metrics.QuotaExceededErrorPerNamespace.Add(ns, 1)
+}
+
+func (l *loop) reportDigestMismatches() {
+	l.mismatches = reportDigestMismatches(l.env, l.replica, l.mismatches)
+}
+
+// finish ends an iteration. It sends what queueOutputs has queued, and wakes the callers of the
+// etcd API. blocked says that the loop waits for a disk, which is no progress.
+func (l *loop) finish(blocked bool) {
+	if !blocked {
+		l.recordProgress()
 	}
-	l.s.proposed.Store(int64(l.s.rep.Proposed()))
-	l.s.answerCalls()
-	l.s.signalRoom()
+	l.clients.Flush()
+	for _, ns := range l.replica.TakeOverQuota() {
+		l.env.Metrics.QuotaExceededErrorPerNamespace.Add(ns, 1)
+	}
+	l.proposed.Store(int64(l.replica.Proposed()))
+	if counts := l.replica.LeaseCounts(); counts != *l.leases.Load() {
+		changed := counts // the copy is allocated only if something has changed
+		l.leases.Store(&changed)
+	}
+	for _, c := range l.replica.TakeCalls() {
+		if call, ok := c.Handle.(*etcdCall); ok {
+			call.done <- struct{}{}
+		}
+	}
+}
+
+func (l *loop) recordProgress() {
+	now := l.env.Now()
+	if l.progress.Gap(now) < env.Millis(minTick)/2 {
+		return
+	}
+	// The watchdog has not seen the gap if the whole process was suspended. The connections must be
+	// closed before their readers see the new time.
+	l.clients.CloseOverdue(now)
+	l.progress.Record(now)
 }
 
 // tick calls expire if sessions must be checked. Otherwise it calls reap, which only removes
 // containers and TTL nodes.
 func (l *loop) tick(expire, reap func()) {
-	rep := l.s.rep
-	rep.Advance(l.s.clock())
-	now := l.s.now()
+	rep := l.replica
+	rep.Advance(l.env.Clock())
+	now := l.env.Now()
 	// While the loop is late, signs of life may wait in its inputs. So nothing may expire.
-	if !l.s.progress.late(now) && l.ticks.expiryDue(now) {
-		l.touchSessions()
+	if !l.progress.Late(now) && l.ticks.expiryDue(now) {
+		clients.TouchSessions(rep)
 		before := rep.Counts().ExpiredSessions
 		expire()
 		expired := rep.Counts().ExpiredSessions - before
-		l.s.metrics.StaleSessionsExpired.Add(expired)
+		l.env.Metrics.StaleSessionsExpired.Add(expired)
 		l.ticks.moreExpired = expired >= datadir.MaxExpired
 	} else {
 		reap()
@@ -280,21 +243,10 @@ func (l *loop) tick(expire, reap func()) {
 	l.ticks.schedule(now, reapAt, reaps)
 }
 
-// touchSessions reports the activity of the clients to the session tracker.
-func (l *loop) touchSessions() {
-	for rc := range l.s.rep.Conns {
-		c := rc.Handle.(*conn)
-		if seen := c.lastActivity(); seen != c.lastTouch {
-			c.lastTouch = seen
-			l.s.rep.Touch(rc, proto.Millis(seen))
-		}
-	}
-}
-
 // drain waits until the batch that is being written is on disk.
 func (l *loop) drain() error {
 	l.log.close()
-	for job := range l.fromLog {
+	for job := range l.writer.finished {
 		if job.err != nil {
 			return job.err
 		}
@@ -306,9 +258,14 @@ func (l *loop) drain() error {
 // returns an error, the server stops.
 func (l *loop) do(f func() error) bool {
 	done, called := make(chan struct{}), false
+	call := func() error {
+		defer close(done)
+		called = true
+		return f()
+	}
 	select {
-	case l.calls <- func() error { defer close(done); called = true; return f() }:
-	case <-l.s.stopped:
+	case l.calls <- call:
+	case <-l.env.Stopped():
 		return false
 	}
 	// The loop does not call f if it finds that an earlier iteration has failed.
@@ -319,29 +276,17 @@ func (l *loop) do(f func() error) bool {
 	return called
 }
 
-// maybeSnapshot starts a snapshot if enough transactions have been written since the last one.
-func (l *loop) maybeSnapshot() {
-	if !l.snapAt.due(l.sinceSnap, l.bytesSinceSnap, treeBytes(l.s.rep.Tree())) {
-		return
-	}
-	if !l.s.snapshotMu.TryLock() {
-		return
-	}
-	img := l.s.rep.Image()
-	l.log.rollLog()
-	l.sinceSnap, l.bytesSinceSnap = 0, 0
-	l.snapAt = l.s.nextSnapTrigger()
-	l.s.tasks.Go(func() {
-		defer l.s.snapshotMu.Unlock()
-		lowerPriority()
-		if _, err := l.s.writeSnapshot(img); err != nil {
-			l.s.log.Error("cannot write a snapshot; keeping the previous one",
-				zap.Stringer("zxid", img.Zxid()), zap.Error(err))
-		}
+// read is do for a function that only looks at the replica and the member.
+func (l *loop) read(f func(*replica.Replica)) bool {
+	return l.do(func() error {
+		f(l.replica)
+		return nil
 	})
 }
 
 var (
 	_ replica.Log        = (*storage.Batch)(nil)
 	_ storage.Prefetcher = (*replica.Loader)(nil)
+	_ storage.Builder    = (*replica.Loader)(nil)
+	_ storage.Image      = (*replica.Image)(nil)
 )

@@ -10,47 +10,43 @@ import (
 // memberIO is the [replica.MemberIO] of a server.
 type memberIO struct{ e *ensemble }
 
-func (io memberIO) Deliver() error { return io.e.deliver() }
+func (m memberIO) Deliver() error { return m.e.deliver() }
 
-func (io memberIO) Write(writes []zab.Write) error {
-	io.e.write(writes)
+func (m memberIO) Write(writes []zab.Write) error {
+	m.e.write(writes)
 	return nil
 }
 
-func (io memberIO) SendNotifications(notifications []election.Message) error {
-	for i := range notifications {
-		n := &notifications[i]
-		io.e.mesh.Send(n.To, &n.Notification)
-	}
+func (m memberIO) SendNotifications(notifications []election.Message) error {
+	m.e.links.SendNotifications(notifications)
 	return nil
 }
 
-func (io memberIO) SendMessages(messages []zab.Message) error {
-	io.e.send(messages)
+func (m memberIO) SendMessages(messages []zab.Message) error {
+	m.e.links.Send(messages)
 	return nil
 }
 
-func (io memberIO) CloseLink(d zab.Drop) error {
-	io.e.drop(d.ID, d.Err)
+func (m memberIO) CloseLink(d zab.Drop) error {
+	m.e.links.Drop(d.ID, d.Err)
 	return nil
 }
 
-func (io memberIO) QueryLog(q zab.LogQuery) error {
-	io.e.queryLog(q)
+func (m memberIO) QueryLog(q zab.LogQuery) error {
+	m.e.links.QueryLog(q)
 	return nil
 }
 
-func (io memberIO) SetConfig(c *quorum.Config) error {
-	io.e.moveSecurePort(c)
-	return io.e.setConfig(c)
+func (m memberIO) SetConfig(c *quorum.Config) error {
+	return m.e.setConfig(c)
 }
 
-func (io memberIO) SetRole(r *replica.Role) error {
-	io.e.setRole(r)
+func (m memberIO) SetRole(r *replica.Role) error {
+	m.e.setRole(r)
 	return nil
 }
 
-func (io memberIO) ServeObservers() error {
-	io.e.listenForObservers()
+func (m memberIO) ServeObservers() error {
+	m.e.links.ListenForObservers()
 	return nil
 }

@@ -55,6 +55,3 @@ func ImportEtcdMember(
 ) (OfflineEtcd, error) {
 	return datadir.ImportEtcdMember(cfg, database, writes, log)
 }
-
-// CheckData is [datadir.Check].
-func CheckData(cfg *conf.Config) (problem string, err error) { return datadir.Check(cfg) }

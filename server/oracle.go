@@ -4,7 +4,6 @@ import (
 	"io"
 	"os"
 
-	"zebu/conf"
 	"zebu/proto"
 )
 
@@ -18,14 +17,14 @@ type oracleReader struct {
 // askOracle passes the oracle's answer to the member if it needs one. A read that takes longer than
 // a tick counts as a refusal.
 func (e *ensemble) askOracle() {
-	o, now := &e.oracle, e.stats.now.Mono
-	asks := e.m.AsksOracle()
-	overdue := now-o.started > e.s.cfg.TickTime
+	o, now := &e.oracle, e.now
+	asks := e.member.AsksOracle()
+	overdue := now-o.started > e.env.Config.TickTime
 	select {
 	case grants := <-o.answer:
 		o.answer = nil
 		if asks && !overdue {
-			e.m.SetOracleAnswer(grants)
+			e.member.SetOracleAnswer(grants)
 			return
 		}
 	default:
@@ -35,12 +34,12 @@ func (e *ensemble) askOracle() {
 	case o.answer == nil:
 		answer := make(chan bool, 1)
 		o.answer, o.started = answer, now
-		e.s.tasks.Go(func() {
-			answer <- oracleGrants(e.s.cfg.Quorum.OraclePath)
-			signal(e.l.in.wake)
+		e.env.Go(func() {
+			answer <- oracleGrants(e.env.Config.Quorum.OraclePath)
+			e.in.Wake()
 		})
 	case overdue:
-		e.m.SetOracleAnswer(false)
+		e.member.SetOracleAnswer(false)
 	}
 }
 
@@ -55,13 +54,4 @@ func oracleGrants(path string) bool {
 	var first [1]byte
 	_, err = io.ReadFull(f, first[:])
 	return err == nil && first[0] == '1'
-}
-
-// epochWait converts leader.maxTimeToWaitForEpoch for [replica.MemberOptions]. A negative setting
-// becomes 0, which means no limit. The setting 0 becomes 1 ms.
-func epochWait(q *conf.Quorum) proto.Millis {
-	if q.MaxTimeToWaitForEpoch < 0 {
-		return 0
-	}
-	return max(1, millis(q.MaxTimeToWaitForEpoch))
 }

@@ -22,6 +22,7 @@ import (
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/server/internal/zktest"
 )
 
 // machine simulates the disk of a server in a power failure. Logs and snapshots are in memory and
@@ -42,8 +43,9 @@ type machine struct {
 func newMachine(t *testing.T, cfg *conf.Config, seed uint64) *machine {
 	t.Helper()
 	return &machine{
-		disk: &lockedFS{fs: vfs.NewCrashing(rand.New(rand.NewPCG(seed, 0)).IntN)},
-		dir:  datadir.VersionDir(cfg.DataDir), copied: t.TempDir(),
+		disk:   &lockedFS{fs: vfs.NewCrashing(rand.New(rand.NewPCG(seed, 0)).IntN)},
+		dir:    datadir.VersionDir(cfg.DataDir),
+		copied: t.TempDir(),
 	}
 }
 
@@ -163,6 +165,7 @@ func after(conditions ...func(vfs.Op, string) bool) func(vfs.Op, string) bool {
 // restart, all acknowledged writes must be there. For that, logs, etcd keys and snapshots must be
 // synced in the right order.
 func TestPowerCuts(t *testing.T) {
+	t.Parallel()
 	seeds := uint64(6)
 	if level.Short() {
 		seeds = 1
@@ -225,16 +228,16 @@ func (m *machine) start(t *testing.T, cfg *conf.Config) (s *Server, failed func(
 
 // writeUntilPowerLoss writes a znode and an etcd key for each number from n on, until a write is
 // not acknowledged. It returns the number of that write.
-func (s *Server) writeUntilPowerLoss(t *testing.T, r *raw, n int) int {
+func (s *Server) writeUntilPowerLoss(t *testing.T, r *zktest.Client, n int) int {
 	t.Helper()
 	for end := n + 200; n < end; n++ {
-		r.send(request(1, proto.OpCreate, createReq(fmt.Sprintf("/%d", n), proto.Persistent)))
-		if hdr, _, ok := r.next(); !ok {
+		r.Send(zktest.Request(1, proto.OpCreate, zktest.Create(fmt.Sprintf("/%d", n), proto.Persistent)))
+		if hdr, _, ok := r.Next(); !ok {
 			return n
 		} else if hdr.Err != proto.OK && hdr.Err != proto.ErrNodeExists {
 			t.Fatalf("create /%d: %v", n, hdr.Err)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+		ctx, cancel := context.WithTimeout(t.Context(), zktest.Timeout)
 		res, err := s.Propose(ctx, mvcc.NewRecord(&pb.PutRequest{Key: fmt.Appendf(nil, "k%d", n)}))
 		cancel()
 		if errors.Join(err, res.Err) != nil {
@@ -251,7 +254,7 @@ func (s *Server) requireWrites(t *testing.T, n int) {
 	r := newClient(t, s)
 	for i := range n {
 		path := fmt.Sprintf("/%d", i)
-		if code, _ := r.call(1, proto.OpExists, readReq(path, false)); code != proto.OK {
+		if code, _ := r.Call(1, proto.OpExists, zktest.Read(path, false)); code != proto.OK {
 			t.Fatalf("%s was acknowledged, of %d: %v", path, n, code)
 		}
 	}

@@ -7,28 +7,29 @@ import (
 	"testing"
 
 	"zebu/proto"
+	"zebu/server/internal/zktest"
 )
 
 // TestLongListDuringChanges lists many children with a watch while another client changes them.
 // Each list must agree with its stat, and the event must follow the reply.
 func TestLongListDuringChanges(t *testing.T) {
-	cfg := testConfig(t)
+	cfg := zktest.Config(t)
 	cfg.Log.ForceSync = false
 	s, _ := startServer(t, cfg)
 	writer, reader := newClient(t, s), newClient(t, s)
-	writer.must(1, proto.OpCreate, createReq("/p", proto.Persistent))
-	create := request(1, proto.OpCreate, createReq("/p/n", proto.PersistentSequential))
+	writer.Must(1, proto.OpCreate, zktest.Create("/p", proto.Persistent))
+	create := zktest.Request(1, proto.OpCreate, zktest.Create("/p/n", proto.PersistentSequential))
 	for range 110 {
-		writer.send(slices.Repeat([][]byte{create}, 100)...)
+		writer.Send(slices.Repeat([][]byte{create}, 100)...)
 		for range 100 {
-			writer.reply()
+			writer.Reply()
 		}
 	}
 	var done atomic.Bool
 	var writing sync.WaitGroup
 	writing.Go(func() {
 		for i := 0; !done.Load(); i++ {
-			if err := writer.change([]watched{{path: "/p", op: proto.OpGetChildren2}}, 0, i); err != nil {
+			if err := change(writer, []watched{{path: "/p", op: proto.OpGetChildren2}}, 0, i); err != nil {
 				t.Error(err)
 				return
 			}
@@ -37,9 +38,9 @@ func TestLongListDuringChanges(t *testing.T) {
 	defer writing.Wait()
 	defer done.Store(true)
 	for range 100 {
-		reader.send(request(1, proto.OpExists, readReq("/", false)), request(2, proto.OpGetChildren2, readReq("/p", true)))
+		reader.Send(zktest.Request(1, proto.OpExists, zktest.Read("/", false)), zktest.Request(2, proto.OpGetChildren2, zktest.Read("/p", true)))
 		for _, xid := range []int32{1, 2, proto.XidWatcherEvent} {
-			hdr, body, ok := reader.next()
+			hdr, body, ok := reader.Next()
 			if !ok || hdr.Xid != xid || hdr.Err != proto.OK {
 				t.Fatalf("got %+v, want xid %d", hdr, xid)
 			}
@@ -48,14 +49,15 @@ func TestLongListDuringChanges(t *testing.T) {
 			}
 			var list proto.GetChildren2Response
 			d := proto.NewDecoder(body)
-			if list.Decode(&d); d.Err() != nil || len(list.Children) != int(list.Stat.NumChildren) || list.Stat.Pzxid > hdr.Zxid {
+			list.Decode(&d)
+			if d.Err() != nil || len(list.Children) != int(list.Stat.NumChildren) || list.Stat.Pzxid > hdr.Zxid {
 				t.Fatalf("%d children with %+v at %v: %v", len(list.Children), list.Stat, hdr.Zxid, d.Err())
 			}
 		}
 	}
 	writeOnly := []proto.ACL{{Perms: proto.PermAll &^ proto.PermRead, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
-	reader.must(3, proto.OpSetACL, &proto.SetACLRequest{Path: "/p", ACL: writeOnly, Version: -1})
-	if code, _ := reader.call(4, proto.OpGetChildren, readReq("/p", false)); code != proto.ErrNoAuth {
+	reader.Must(3, proto.OpSetACL, &proto.SetACLRequest{Path: "/p", ACL: writeOnly, Version: -1})
+	if code, _ := reader.Call(4, proto.OpGetChildren, zktest.Read("/p", false)); code != proto.ErrNoAuth {
 		t.Errorf("without the permission to read: %v", code)
 	}
 }

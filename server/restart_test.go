@@ -9,6 +9,7 @@ import (
 	"zebu/internal/data/datadir"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/internal/zktest"
 	"zebu/storage"
 )
 
@@ -22,9 +23,9 @@ func (sessionless) Sessions(func(proto.SessionID, int32) bool) {}
 // is no transaction for that. Therefore the new state must be written to disk before the log
 // continues. Otherwise later digests would be wrong.
 func TestOrphanRemovalIsDurable(t *testing.T) {
-	cfg := testConfig(t)
+	cfg := zktest.Config(t)
 	s, stop := startServer(t, cfg)
-	newClient(t, s).must(1, proto.OpCreate, createReq("/orphan", proto.Ephemeral))
+	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/orphan", proto.Ephemeral))
 	img, err := s.image()
 	if err != nil {
 		t.Fatal(err)
@@ -47,7 +48,7 @@ func TestOrphanRemovalIsDurable(t *testing.T) {
 	if s.exists("/orphan") {
 		t.Fatal("the orphan is there")
 	}
-	newClient(t, s).must(1, proto.OpCreate, createReq("/a", 0))
+	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/a", 0))
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +57,7 @@ func TestOrphanRemovalIsDurable(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer again.Close()
-	if again.exists("/orphan") || !again.exists("/a") || again.rep.Counts().DigestMismatches != 0 {
-		t.Errorf("/orphan %t, /a %t, %d digests do not agree", again.exists("/orphan"), again.exists("/a"), again.rep.Counts().DigestMismatches)
+	if again.exists("/orphan") || !again.exists("/a") || again.loop.replica.Counts().DigestMismatches != 0 {
+		t.Errorf("/orphan %t, /a %t, %d digests do not agree", again.exists("/orphan"), again.exists("/a"), again.loop.replica.Counts().DigestMismatches)
 	}
 }

@@ -2,14 +2,115 @@ package server
 
 import (
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
 
+	"zebu/conf"
+	"zebu/internal/data/history"
 	"zebu/replica"
+	"zebu/server/internal/env"
 	"zebu/storage"
 	"zebu/znode"
 )
+
+// snapshotter writes the snapshots of a server, and removes old ones.
+type snapshotter struct {
+	env     *env.Env
+	history *history.History
+
+	// mu is held while a snapshot is written or the history is replaced. It is taken before any
+	// call into the loop; the loop itself only tries to take it.
+	mu sync.Mutex
+
+	// Only the loop uses these.
+	txns    int   // the number of transactions since the last snapshot
+	bytes   int64 // their size in the log
+	trigger snapTrigger
+}
+
+// newSnapshotter returns the snapshotter of a server whose start has read logged bytes of the log.
+func newSnapshotter(e *env.Env, h *history.History, logged int64) *snapshotter {
+	return &snapshotter{env: e, history: h, bytes: logged, trigger: newSnapTrigger(e.Config)}
+}
+
+// takeIfDue counts applied transactions and their size. If a snapshot is due and none is being
+// written, it takes mu and returns an image of r, which the loop must pass to writeInBackground.
+func (s *snapshotter) takeIfDue(r *replica.Replica, txns int, bytes int64) *replica.Image {
+	s.txns += txns
+	s.bytes += bytes
+	if !s.trigger.due(s.txns, s.bytes, treeBytes(r.Tree())) {
+		return nil
+	}
+	if !s.mu.TryLock() {
+		return nil
+	}
+	s.txns, s.bytes, s.trigger = 0, 0, newSnapTrigger(s.env.Config)
+	return r.Image()
+}
+
+// writeInBackground writes the image of takeIfDue, and releases mu.
+func (s *snapshotter) writeInBackground(img *replica.Image) {
+	s.env.Go(func() {
+		defer s.mu.Unlock()
+		env.LowerPriority()
+		if _, err := s.write(img); err != nil {
+			s.env.Log.Error("cannot write a snapshot; keeping the previous one",
+				zap.Stringer("zxid", img.Zxid()), zap.Error(err))
+		}
+	})
+}
+
+// write writes a snapshot of the server's own state. The caller holds mu.
+func (s *snapshotter) write(img *replica.Image) (storage.SnapshotInfo, error) {
+	start := time.Now()
+	info, err := s.history.Snapshot(img)
+	s.report(start, info, err)
+	return info, err
+}
+
+// install replaces the history with img; see [history.History.Install]. The caller holds mu.
+func (s *snapshotter) install(
+	img *replica.Image, keys *history.KeySpace, tail []replica.EtcdTxn,
+) error {
+	start := time.Now()
+	info, err := s.history.Install(img, keys, tail)
+	s.report(start, info, err)
+	return err
+}
+
+// report records the result of writing a snapshot in the log and the metrics.
+func (s *snapshotter) report(start time.Time, info storage.SnapshotInfo, err error) {
+	if err != nil {
+		s.env.Metrics.SnapshotErrorCount.Inc()
+		return
+	}
+	took := time.Since(start)
+	s.env.Metrics.SnapshotTime.Observe(took.Milliseconds())
+	s.env.Log.Info("snapshot written", zap.Stringer("zxid", info.Zxid),
+		zap.String("file", info.Name), zap.Int64("bytes", info.Size), zap.Duration("took", took))
+}
+
+// purge removes old snapshots and logs at regular intervals (autopurge).
+func (s *snapshotter) purge() {
+	interval, keep := s.env.Config.Snapshot.PurgeInterval, s.env.Config.Snapshot.Retain
+	if interval <= 0 {
+		return
+	}
+	t := time.NewTicker(interval)
+	defer t.Stop()
+	for {
+		if err := s.history.Store.Purge(keep); err != nil {
+			s.env.Log.Warn("cannot purge old snapshots and logs", zap.Error(err))
+		}
+		select {
+		case <-t.C:
+		case <-s.env.Stopped():
+			return
+		}
+	}
+}
 
 // snapTrigger defines when the next snapshot is due (docs/operations.md#snapshots). Each value is
 // chosen at random between half of its limit and the limit. That prevents all servers of an
@@ -37,54 +138,14 @@ func (t snapTrigger) due(txns int, logged, size int64) bool {
 	return txns > t.txns && float64(logged) >= t.share*float64(size-smallTree)
 }
 
-func (s *Server) nextSnapTrigger() snapTrigger {
-	half := s.cfg.Snapshot.Count / 2
-	t := snapTrigger{txns: half + rand.IntN(half+1), share: 1 + rand.Float64()} //nolint:gosec // spreads load
-	if limit := s.cfg.Snapshot.LogLimit; limit > 0 {
+func newSnapTrigger(cfg *conf.Config) snapTrigger {
+	half := cfg.Snapshot.Count / 2
+	t := snapTrigger{
+		txns:  half + rand.IntN(half+1), //nolint:gosec // spreads load
+		share: 1 + rand.Float64(),       //nolint:gosec // spreads load
+	}
+	if limit := cfg.Snapshot.LogLimit; limit > 0 {
 		t.bytes = limit/2 + rand.Int64N(limit/2+1) //nolint:gosec // spreads load
 	}
 	return t
-}
-
-// writeSnapshot writes a snapshot of the server's own state.
-func (s *Server) writeSnapshot(img *replica.Image) (storage.SnapshotInfo, error) {
-	return s.reportSnapshot(func() (storage.SnapshotInfo, error) {
-		return s.history().Snapshot(img)
-	})
-}
-
-// reportSnapshot calls write, and records the result in the log and the metrics.
-func (s *Server) reportSnapshot(
-	write func() (storage.SnapshotInfo, error),
-) (storage.SnapshotInfo, error) {
-	start := time.Now()
-	info, err := write()
-	if err != nil {
-		s.metrics.SnapshotErrorCount.Inc()
-		return info, err
-	}
-	s.metrics.SnapshotTime.Observe(time.Since(start).Milliseconds())
-	s.log.Info("snapshot written", zap.Stringer("zxid", info.Zxid), zap.String("file", info.Name),
-		zap.Int64("bytes", info.Size), zap.Duration("took", time.Since(start)))
-	return info, nil
-}
-
-// purge removes old snapshots and logs at regular intervals (autopurge).
-func (s *Server) purge() {
-	interval, keep := s.cfg.Snapshot.PurgeInterval, s.cfg.Snapshot.Retain
-	if interval <= 0 {
-		return
-	}
-	t := time.NewTicker(interval)
-	defer t.Stop()
-	for {
-		if err := s.store.Purge(keep); err != nil {
-			s.log.Warn("cannot purge old snapshots and logs", zap.Error(err))
-		}
-		select {
-		case <-t.C:
-		case <-s.stopped:
-			return
-		}
-	}
 }

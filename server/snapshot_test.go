@@ -1,12 +1,16 @@
 package server
 
-import "testing"
+import (
+	"testing"
+
+	"zebu/conf"
+)
 
 func TestLargeTreeNeedsOneToTwoTimesItsSizeInLog(t *testing.T) {
 	const size = smallTree + 200<<20
-	s := &Server{cfg: testConfig(t)}
+	cfg := conf.Default()
 	for range 100 {
-		if trigger := s.nextSnapTrigger(); trigger.due(1e6, 199<<20, size) || !trigger.due(1e6, 400<<20, size) {
+		if trigger := newSnapTrigger(cfg); trigger.due(1e6, 199<<20, size) || !trigger.due(1e6, 400<<20, size) {
 			t.Fatalf("%+v", trigger)
 		}
 	}

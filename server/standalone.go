@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"zebu/storage"
@@ -16,6 +15,22 @@ const inlineTxns = 15
 
 // standalone is the loop of a server without an ensemble. The replica plans transactions directly
 // into the current log batch. A batch is committed as soon as it is durable.
+//
+// An iteration has these steps:
+//
+//  1. Wait for requests, a durable batch, a tick or a call.
+//  2. Plan: each write in the inbox becomes a transaction in the current batch. It is checked
+//     against the tree and against the transactions that are planned but not applied yet.
+//  3. Leave the batch to the log writer. If that is idle and the batch is small, write it here.
+//  4. Apply the durable batch under the state lock, and queue its replies and events.
+//  5. Answer the requests that need no transaction, record the progress, and flush the outboxes.
+//
+// The invariants are:
+//
+//   - Batches are written and applied in the order of their zxids.
+//   - Only a durable batch is applied. So no client sees a change, in a reply, an event or a read,
+//     that a crash could undo.
+//   - After an error of the log or of the replica the loop ends, and acknowledges nothing more.
 type standalone struct {
 	*loop
 	broken error // the error of a restore after which the server must stop
@@ -28,16 +43,16 @@ func (l *standalone) serve(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return l.drain()
-		case <-l.in.wake:
-		case job := <-l.fromLog:
+		case <-l.in.Woken():
+		case job := <-l.writer.finished:
 			done = &job
 		case f := <-l.calls:
 			if err := f(); err != nil {
 				return err
 			}
 		case <-l.ticks.C:
-			l.withBatch(func() { l.tick(l.s.rep.Tick, l.s.rep.Reap) })
-		case err := <-l.s.fatal:
+			l.withBatch(func() { l.tick(l.replica.Tick, l.replica.Reap) })
+		case err := <-l.keys.Failed():
 			return err
 		}
 		if err := l.handle(done); err != nil {
@@ -51,7 +66,7 @@ func (l *standalone) serve(ctx context.Context) error {
 func (l *standalone) withBatch(plan func()) {
 	l.log.mu.Lock()
 	defer l.log.mu.Unlock()
-	l.s.rep.LendLog(l.log.current)
+	l.replica.LendLog(l.log.current)
 	plan()
 }
 
@@ -65,14 +80,14 @@ func (l *standalone) handle(done *logJob) error {
 		}
 		durable = done.batch
 	}
-	l.s.rep.LendBuffer(l.out[:0])
+	l.replica.LendBuffer(l.out[:0])
 	full := l.full()
 	if !full {
-		items := l.in.take()
-		l.withBatch(func() { l.plan(items, l.s.rep) })
+		items := l.in.Take()
+		l.withBatch(func() { l.plan(items, l.replica) })
 	}
 	if job, ok := l.log.takeInline(inlineTxns); ok {
-		if err := l.append(&job); err != nil {
+		if err := l.writer.append(&job); err != nil {
 			return err
 		}
 		durable = job.batch
@@ -83,8 +98,7 @@ func (l *standalone) handle(done *logJob) error {
 		}
 	}
 	l.answerReady()
-	l.recordProgress(full || l.log.appending.elapsed(l.s.now()) > l.s.progress.limit)
-	l.finish()
+	l.finish(full || l.log.appending.Elapsed(l.env.Now()) > l.progress.Limit)
 	return nil
 }
 
@@ -92,47 +106,28 @@ func (l *standalone) handle(done *logJob) error {
 func (l *standalone) apply(b *storage.Batch) error {
 	var err error
 	start := time.Now()
-	l.s.state.Lock()
+	l.state.Lock()
 	for n := range b.Len() {
 		if n%znode.PrefetchSize == 0 {
-			l.s.rep.Tree().PrefetchTxns(b.Len()-n, func(i int) []byte { return b.Txn(n + i) })
+			l.replica.Tree().PrefetchTxns(b.Len()-n, func(i int) []byte { return b.Txn(n + i) })
 		}
 		if n > 0 && n%applyChunk == 0 {
-			l.deliver()
-			l.s.state.Unlock()
-			l.s.state.Lock()
+			l.queueOutputs()
+			l.state.Unlock()
+			l.state.Lock()
 		}
-		if err = l.s.rep.Apply(b.Txn(n)); err != nil {
+		if err = l.replica.Apply(b.Txn(n)); err != nil {
 			break
 		}
 	}
-	l.deliver()
-	l.s.state.Unlock()
-	l.s.metrics.ApplyTime.Observe(time.Since(start).Microseconds())
-	l.sinceSnap += b.Len()
-	l.bytesSinceSnap += int64(b.Bytes())
+	l.queueOutputs()
+	l.state.Unlock()
+	l.env.Metrics.ApplyTime.Observe(time.Since(start).Microseconds())
+	txns, bytes := b.Len(), int64(b.Bytes())
 	l.log.finishBatch(b)
 	if err == nil {
-		l.s.reportDigestMismatches()
-		l.maybeSnapshot()
+		l.reportDigestMismatches()
+		l.maybeSnapshot(txns, bytes)
 	}
 	return err
-}
-
-// finishPendingWrites waits until all planned transactions are durable and applied.
-func (l *standalone) finishPendingWrites() error {
-	for !l.log.idle() {
-		l.log.cond.Signal()
-		job, ok := <-l.fromLog
-		if !ok {
-			return errors.New("the log writer has stopped")
-		}
-		if job.err != nil {
-			return job.err
-		}
-		if err := l.apply(job.batch); err != nil {
-			return err
-		}
-	}
-	return nil
 }

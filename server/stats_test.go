@@ -7,14 +7,16 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
+	"zebu/internal/dev/wait"
 	"zebu/internal/sys/metrics"
 	"zebu/proto"
+	"zebu/server/internal/zktest"
 )
 
 // TestNamespaceMetrics checks that failed requests are not counted and the operations of a
 // transaction are, as in ZooKeeper.
 func TestNamespaceMetrics(t *testing.T) {
-	s, _ := startServer(t, testConfig(t))
+	s, _ := startServer(t, zktest.Config(t))
 	c := dial(t, s)
 	world := zk.WorldACL(zk.PermAll)
 	if _, err := c.Create("/app", []byte("12345"), 0, world); err != nil {
@@ -42,7 +44,7 @@ func TestNamespaceMetrics(t *testing.T) {
 		name string
 		of   *metrics.SummarySet
 		want map[string]uint64
-	}{{"write", s.metrics.WritePerNamespace, map[string]uint64{"app": 3}}, {"read", s.metrics.ReadPerNamespace, map[string]uint64{"app": 1}}} {
+	}{{"write", s.env.Metrics.WritePerNamespace, map[string]uint64{"app": 3}}, {"read", s.env.Metrics.ReadPerNamespace, map[string]uint64{"app": 1}}} {
 		got := map[string]uint64{}
 		set.of.Each(func(key string, m *metrics.Summary) { got[key] = uint64(m.Count()) })
 		if len(got) != len(set.want) || got["app"] != set.want["app"] {
@@ -50,7 +52,7 @@ func TestNamespaceMetrics(t *testing.T) {
 		}
 	}
 	app := int64(0)
-	s.metrics.WritePerNamespace.Each(func(_ string, m *metrics.Summary) { app = int64(m.Sum()) })
+	s.env.Metrics.WritePerNamespace.Each(func(_ string, m *metrics.Summary) { app = int64(m.Sum()) })
 	if want := int64(len("/app12345" + "/app/x" + "/app1")); app != want {
 		t.Errorf("%d bytes written under app, want %d", app, want)
 	}
@@ -58,19 +60,23 @@ func TestNamespaceMetrics(t *testing.T) {
 
 // TestQuotaErrorsAreCounted checks that requests that exceed a hard quota are counted by namespace.
 func TestQuotaErrorsAreCounted(t *testing.T) {
-	cfg := testConfig(t)
+	cfg := zktest.Config(t)
 	cfg.Tree.EnforceQuota = true
 	s, _ := startServer(t, cfg)
 	r := newClient(t, s)
 	for _, ns := range []string{"app", "other"} {
 		for _, path := range []string{"/" + ns, "/" + ns + "/x", "/zookeeper/quota/" + ns, "/zookeeper/quota/" + ns + "/x"} {
-			r.must(1, proto.OpCreate, createReq(path, 0))
+			r.Must(1, proto.OpCreate, zktest.Create(path, 0))
 		}
-		r.must(1, proto.OpCreate, &proto.CreateRequest{
-			Path: "/zookeeper/quota/" + ns + "/x/zookeeper_limits", Data: []byte("count=-1,bytes=-1=;byteHardLimit=100;countHardLimit=2"), ACL: openACL,
+		r.Must(1, proto.OpCreate, &proto.CreateRequest{
+			Path: "/zookeeper/quota/" + ns + "/x/zookeeper_limits",
+			Data: []byte("count=-1,bytes=-1=;byteHardLimit=100;countHardLimit=2"),
+			ACL:  zktest.OpenACL,
 		})
-		r.must(1, proto.OpCreate, &proto.CreateRequest{
-			Path: "/zookeeper/quota/" + ns + "/x/zookeeper_stats", Data: []byte("count=1,bytes=0"), ACL: openACL,
+		r.Must(1, proto.OpCreate, &proto.CreateRequest{
+			Path: "/zookeeper/quota/" + ns + "/x/zookeeper_stats",
+			Data: []byte("count=1,bytes=0"),
+			ACL:  zktest.OpenACL,
 		})
 	}
 	fails := func(code proto.ErrCode, _ []byte) {
@@ -79,40 +85,41 @@ func TestQuotaErrorsAreCounted(t *testing.T) {
 			t.Fatal(code)
 		}
 	}
-	fails(r.call(2, proto.OpSetData, setReq("/app/x", make([]byte, 101))))
-	r.must(3, proto.OpCreate, createReq("/app/x/1", 0))
-	fails(r.call(4, proto.OpCreate, createReq("/app/x/2", 0)))
-	fails(r.call(5, proto.OpSetData, setReq("/other/x", make([]byte, 101))))
+	fails(r.Call(2, proto.OpSetData, zktest.Set("/app/x", make([]byte, 101))))
+	r.Must(3, proto.OpCreate, zktest.Create("/app/x/1", 0))
+	fails(r.Call(4, proto.OpCreate, zktest.Create("/app/x/2", 0)))
+	fails(r.Call(5, proto.OpSetData, zktest.Set("/other/x", make([]byte, 101))))
 	multi := proto.MultiHeader{Op: proto.OpSetData, Err: -1}
-	body := setReq("/app/x", make([]byte, 150)).Append(multi.Append(nil))
-	r.must(6, proto.OpMulti, rawBody((&proto.MultiHeader{Op: -1, Done: true, Err: -1}).Append(body)))
+	body := zktest.Set("/app/x", make([]byte, 150)).Append(multi.Append(nil))
+	r.Must(6, proto.OpMulti, rawBody((&proto.MultiHeader{Op: -1, Done: true, Err: -1}).Append(body)))
 
 	want := map[string]int64{"app": 3, "other": 1}
-	await(t, "they are counted", func() bool {
+	wait.Until(t, "they are counted", func() bool {
 		got := map[string]int64{}
-		s.metrics.QuotaExceededErrorPerNamespace.Each(func(key string, m *metrics.Counter) { got[key] = m.Count() })
+		s.env.Metrics.QuotaExceededErrorPerNamespace.Each(func(key string, m *metrics.Counter) { got[key] = m.Count() })
 		return maps.Equal(got, want)
 	})
 }
 
 // TestExpiredSessionsAreCounted checks that sessions closed by clients are not counted.
 func TestExpiredSessionsAreCounted(t *testing.T) {
-	cfg := testConfig(t)
+	t.Parallel()
+	cfg := zktest.Config(t)
 	cfg.Log.ForceSync = false // a slow disk must not make a session expire
 	s, _ := startServer(t, cfg)
-	newClient(t, s).must(1, proto.OpCloseSession, nil)
-	dialRaw(t, s).connect(1000)
-	await(t, "the session is gone", func() bool { return s.sessionCount() == 0 })
-	await(t, "it is counted", func() bool { return s.metrics.StaleSessionsExpired.Count() == 1 })
+	newClient(t, s).Must(1, proto.OpCloseSession, nil)
+	zktest.Dial(t, s).Connect(1000)
+	wait.Until(t, "the session is gone", func() bool { return s.sessionCount() == 0 })
+	wait.Until(t, "it is counted", func() bool { return s.env.Metrics.StaleSessionsExpired.Count() == 1 })
 }
 
 // TestSlowSyncsAreCounted checks that syncs are counted that take longer than
 // fsync.warningthresholdms.
 func TestSlowSyncsAreCounted(t *testing.T) {
-	cfg := testConfig(t)
+	cfg := zktest.Config(t)
 	cfg.Log.FsyncWarn = time.Nanosecond
 	s, _ := startServer(t, cfg)
-	newClient(t, s).must(1, proto.OpCreate, createReq("/a", 0))
+	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/a", 0))
 	if n := s.Server().FsyncSlow; n == 0 {
 		t.Error("none is counted")
 	}

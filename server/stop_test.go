@@ -4,13 +4,16 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
 
 	"go.uber.org/zap"
 
+	"zebu/internal/dev/wait"
 	"zebu/proto"
+	"zebu/server/internal/zktest"
 )
 
 func copyDir(t *testing.T, from, to string) {
@@ -26,7 +29,7 @@ func copyDir(t *testing.T, from, to string) {
 // TestStopUnderLoad stops a server under load. No acknowledged write may be lost, and no goroutine
 // may remain.
 func TestStopUnderLoad(t *testing.T) {
-	cfg := testConfig(t)
+	cfg := zktest.Config(t)
 	cfg.Snapshot.Count = 100
 	before := runtime.NumGoroutine()
 	s, stop := startWith(t, Options{Config: cfg, Log: zap.NewNop()})
@@ -38,15 +41,16 @@ func TestStopUnderLoad(t *testing.T) {
 	if len(acked) < 500 {
 		t.Fatalf("only %d creates were acknowledged", len(acked))
 	}
-	await(t, "all goroutines end", func() bool { return runtime.NumGoroutine() <= before+1 })
+	wait.Until(t, "all goroutines end", func() bool { return runtime.NumGoroutine() <= before+1 })
+	inMethod := regexp.MustCompile(`zebu/server[a-z/]*\.\(\*`)
 	for _, stack := range strings.Split(stacks(), "\n\n") {
-		if !strings.Contains(stack, "zebu/server.(*") || strings.Contains(stack, "StopUnderLoad") {
+		if !inMethod.MatchString(stack) || strings.Contains(stack, "StopUnderLoad") {
 			continue
 		}
-		// A goroutine may have delivered its result and not have ended yet.
+		// A goroutine may have passed on its result and not have ended yet.
 		id, _, _ := strings.Cut(stack, "[")
 		t.Logf("waiting for %s", stack)
-		await(t, "the end of "+id, func() bool { return !strings.Contains(stacks(), id) })
+		wait.Until(t, "the end of "+id, func() bool { return !strings.Contains(stacks(), id) })
 	}
 
 	s, _ = startServer(t, cfg)
@@ -55,7 +59,7 @@ func TestStopUnderLoad(t *testing.T) {
 			t.Fatalf("%s was acknowledged and is missing", path)
 		}
 	}
-	if n := s.rep.Counts().DigestMismatches; n != 0 {
+	if n := s.loop.replica.Counts().DigestMismatches; n != 0 {
 		t.Errorf("%d digests do not agree", n)
 	}
 }
@@ -68,37 +72,37 @@ func stacks() string {
 // TestConnectionsDoNotLeak checks that closed connections leave no goroutines, watches or
 // requests in flight.
 func TestConnectionsDoNotLeak(t *testing.T) {
-	cfg := testConfig(t)
+	cfg := zktest.Config(t)
 	cfg.Limits.MaxClientCnxns = 0
 	s, _ := startServer(t, cfg)
 	a := newClient(t, s)
 	before := runtime.NumGoroutine()
 	for i := range int32(100) {
 		r := newClient(t, s)
-		r.must(1, proto.OpCreate, createReq(fmt.Sprintf("/e%d", i), proto.Ephemeral))
-		r.must(2, proto.OpGetChildren, readReq("/", true))
-		r.must(3, proto.OpAddWatch, &proto.AddWatchRequest{Path: "/", Mode: int32(i % 2)})
+		r.Must(1, proto.OpCreate, zktest.Create(fmt.Sprintf("/e%d", i), proto.Ephemeral))
+		r.Must(2, proto.OpGetChildren, zktest.Read("/", true))
+		r.Must(3, proto.OpAddWatch, &proto.AddWatchRequest{Path: "/", Mode: int32(i % 2)})
 		switch i % 3 {
 		case 0:
-			r.must(4, proto.OpCloseSession, nil)
-			r.closed()
+			r.Must(4, proto.OpCloseSession, nil)
+			r.Closed()
 		case 1:
-			r.nc.Close()
+			r.Conn.Close()
 		default:
-			r.send([]byte{1})
-			for _, _, ok := r.next(); ok; _, _, ok = r.next() {
+			r.Send([]byte{1})
+			for _, _, ok := r.Next(); ok; _, _, ok = r.Next() {
 			}
 		}
 	}
-	await(t, "all connections are removed", func() bool { return s.Server().Connections == 1 && runtime.NumGoroutine() <= before })
-	if w := s.WatchSummary(); w.Watches != 0 || s.inflight.Load() != 0 {
-		t.Errorf("%+v, %d in flight", w, s.inflight.Load())
+	wait.Until(t, "all connections are removed", func() bool { return s.Server().Connections == 1 && runtime.NumGoroutine() <= before })
+	if w := s.WatchSummary(); w.Watches != 0 || s.inFlight() != 0 {
+		t.Errorf("%+v, %d in flight", w, s.inFlight())
 	}
 	s.state.RLock()
-	st := s.rep.Watches().Stats()
+	st := s.loop.replica.Watches().Stats()
 	s.state.RUnlock()
 	if st.Data.Watches != 0 || st.Child.Watches != 0 {
 		t.Errorf("%+v", st)
 	}
-	a.must(2, proto.OpSetData, setReq("/", nil))
+	a.Must(2, proto.OpSetData, zktest.Set("/", nil))
 }

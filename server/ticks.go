@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"zebu/proto"
+	"zebu/server/internal/env"
 )
 
 // minTick is the shortest time between two ticks.
@@ -21,7 +22,7 @@ type ticks struct {
 
 // tickInterval returns the longest time between two ticks.
 func tickInterval(tickTime proto.Millis) time.Duration {
-	return min(max(duration(tickTime)/4, minTick), 500*time.Millisecond)
+	return min(max(env.Duration(tickTime)/4, minTick), 500*time.Millisecond)
 }
 
 func newTicks(tickTime proto.Millis) *ticks {

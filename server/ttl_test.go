@@ -8,14 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/zap"
-	"go.uber.org/zap/zapcore"
-	"go.uber.org/zap/zaptest"
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/wait"
 	"zebu/proto"
+	"zebu/server/internal/zktest"
 )
 
 // memberConfig returns the configuration of an ensemble with one server.
@@ -42,35 +41,26 @@ func memberConfig(t *testing.T) *conf.Config {
 	return cfg
 }
 
-// observed returns a logger that writes to the test's output. logs receives its warnings and
-// errors.
-func observed(t *testing.T) (*zap.Logger, *observer.ObservedLogs) {
-	kept, logs := observer.New(zap.WarnLevel)
-	return zaptest.NewLogger(t, zaptest.WrapOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core {
-		return zapcore.NewTee(c, kept)
-	}))), logs
-}
-
 // TestTTLNodesAreKeptWithoutExtendedTypes starts a server once without extendedTypesEnabled. The
 // TTL nodes must remain. ZooKeeper deletes them, because it takes their owner for a session that
 // has ended.
 func TestTTLNodesAreKeptWithoutExtendedTypes(t *testing.T) {
-	for name, config := range map[string]func(*testing.T) *conf.Config{"standalone": testConfig, "member": memberConfig} {
+	for name, config := range map[string]func(*testing.T) *conf.Config{"standalone": zktest.Config, "member": memberConfig} {
 		t.Run(name, func(t *testing.T) {
 			cfg := config(t)
-			start := func(extended bool) (*raw, *observer.ObservedLogs, func() error) {
+			start := func(extended bool) (*zktest.Client, *observer.ObservedLogs, func() error) {
 				cfg.Tree.ExtendedTypes = extended
-				log, logs := observed(t)
+				log, logs := zktest.Observed(t)
 				s, stop := startWith(t, Options{Config: cfg, Log: log})
 				return newClient(t, s), logs, stop
 			}
-			exists := func(r *raw, path string) bool {
-				code, _ := r.call(9, proto.OpExists, readReq(path, false))
+			exists := func(r *zktest.Client, path string) bool {
+				code, _ := r.Call(9, proto.OpExists, zktest.Read(path, false))
 				return code == proto.OK
 			}
 			r, _, stop := start(true)
 			for path, ttl := range map[string]int64{"/hour": 3_600_000, "/moment": 1} {
-				r.must(1, proto.OpCreateTTL, &proto.CreateTTLRequest{Path: path, ACL: openACL, Flags: proto.PersistentTTL, TTL: ttl})
+				r.Must(1, proto.OpCreateTTL, &proto.CreateTTLRequest{Path: path, ACL: zktest.OpenACL, Flags: proto.PersistentTTL, TTL: ttl})
 			}
 			if err := stop(); err != nil {
 				t.Fatal(err)
@@ -90,7 +80,7 @@ func TestTTLNodesAreKeptWithoutExtendedTypes(t *testing.T) {
 
 			cfg.Tree.ContainerCheck = 50 * time.Millisecond
 			r, logs, _ = start(true)
-			await(t, "the node whose time is over is removed", func() bool { return !exists(r, "/moment") })
+			wait.Until(t, "the node whose time is over is removed", func() bool { return !exists(r, "/moment") })
 			if !exists(r, "/hour") {
 				t.Error("the other one is removed too")
 			}
@@ -104,7 +94,7 @@ func TestTTLNodesAreKeptWithoutExtendedTypes(t *testing.T) {
 // TestShortCheckInterval checks that TTL nodes are removed soon after their time if checkIntervalMs
 // is short, even if tickTime is long.
 func TestShortCheckInterval(t *testing.T) {
-	for name, config := range map[string]func(*testing.T) *conf.Config{"standalone": testConfig, "member": memberConfig} {
+	for name, config := range map[string]func(*testing.T) *conf.Config{"standalone": zktest.Config, "member": memberConfig} {
 		t.Run(name, func(t *testing.T) {
 			cfg := config(t)
 			cfg.Tree.ExtendedTypes = true
@@ -112,13 +102,13 @@ func TestShortCheckInterval(t *testing.T) {
 			cfg.TickTime, cfg.Tree.ContainerCheck = 2000, 10*time.Millisecond
 			s, _ := startServer(t, cfg)
 			r := newClient(t, s)
-			create := &proto.CreateTTLRequest{Path: "/n", ACL: openACL, Flags: proto.PersistentTTL, TTL: 1}
+			create := &proto.CreateTTLRequest{Path: "/n", ACL: zktest.OpenACL, Flags: proto.PersistentTTL, TTL: 1}
 			// Sessions are checked every 500 ms. At that rate, four removals need at least 1.5 s.
-			await(t, "four successive nodes are removed within a second", func() bool {
+			wait.Until(t, "four successive nodes are removed within a second", func() bool {
 				start := time.Now()
 				for range 4 {
-					r.must(1, proto.OpCreateTTL, create)
-					await(t, "the node is removed", func() bool { return !s.exists("/n") })
+					r.Must(1, proto.OpCreateTTL, create)
+					wait.Until(t, "the node is removed", func() bool { return !s.exists("/n") })
 				}
 				return time.Since(start) < time.Second
 			})

@@ -10,6 +10,7 @@ import (
 
 	"zebu/internal/dev/level"
 	"zebu/proto"
+	"zebu/server/internal/zktest"
 )
 
 // watched is a node that a client reads and watches repeatedly.
@@ -29,7 +30,7 @@ func TestWatchesMissNoChange(t *testing.T) {
 	if level.Short() {
 		enough = 5000
 	}
-	cfg := testConfig(t)
+	cfg := zktest.Config(t)
 	cfg.Log.ForceSync = false // allows more changes in the same time
 	s, _ := startServer(t, cfg)
 	reads := []proto.OpCode{proto.OpGetData, proto.OpExists, proto.OpGetChildren2}
@@ -37,7 +38,7 @@ func TestWatchesMissNoChange(t *testing.T) {
 	c := newClient(t, s)
 	for i := range nodes {
 		nodes[i] = watched{path: fmt.Sprintf("/n%d", i), op: reads[i%len(reads)]}
-		c.must(int32(i+1), proto.OpCreate, createReq(nodes[i].path, proto.Persistent))
+		c.Must(int32(i+1), proto.OpCreate, zktest.Create(nodes[i].path, proto.Persistent))
 	}
 	var done atomic.Bool
 	var reading, writing sync.WaitGroup
@@ -45,7 +46,7 @@ func TestWatchesMissNoChange(t *testing.T) {
 		r := newClient(t, s)
 		writing.Go(func() {
 			for i := 0; !done.Load(); i++ {
-				if err := r.change(nodes, n, i); err != nil {
+				if err := change(r, nodes, n, i); err != nil {
 					t.Error(err)
 					return
 				}
@@ -57,7 +58,7 @@ func TestWatchesMissNoChange(t *testing.T) {
 		reading.Go(func() {
 			mine := slices.Clone(nodes)
 			for events := 0; events < enough && !t.Failed(); {
-				n, err := r.readAndWatch(mine)
+				n, err := readAndWatch(r, mine)
 				if err != nil {
 					t.Error(err)
 				}
@@ -72,25 +73,25 @@ func TestWatchesMissNoChange(t *testing.T) {
 
 // change changes all nodes and waits for the replies. To change the children of a node, it creates
 // or deletes a child that no other writer uses.
-func (r *raw) change(nodes []watched, writer, round int) error {
+func change(r *zktest.Client, nodes []watched, writer, round int) error {
 	var frames [][]byte
 	for i, n := range nodes {
 		child := fmt.Sprintf("%s/%d", n.path, writer)
 		switch {
 		case n.op != proto.OpGetChildren2:
-			frames = append(frames, request(int32(i+1), proto.OpSetData, setReq(n.path, []byte("new"))))
+			frames = append(frames, zktest.Request(int32(i+1), proto.OpSetData, zktest.Set(n.path, []byte("new"))))
 		case round%2 == 0:
-			frames = append(frames, request(int32(i+1), proto.OpCreate, createReq(child, proto.Persistent)))
+			frames = append(frames, zktest.Request(int32(i+1), proto.OpCreate, zktest.Create(child, proto.Persistent)))
 		default:
 			remove := &proto.PathVersion{Path: child, Version: -1}
-			frames = append(frames, request(int32(i+1), proto.OpDelete, remove))
+			frames = append(frames, zktest.Request(int32(i+1), proto.OpDelete, remove))
 		}
 	}
-	if _, err := r.nc.Write(encode(frames)); err != nil {
+	if _, err := r.Conn.Write(zktest.Encode(frames)); err != nil {
 		return err
 	}
 	for i := range nodes {
-		hdr, _, ok := r.next()
+		hdr, _, ok := r.Next()
 		if !ok || hdr.Err != proto.OK || hdr.Xid != int32(i+1) {
 			return fmt.Errorf("change of %s: reply to %d, %v, connected %t",
 				nodes[i].path, hdr.Xid, hdr.Err, ok)
@@ -100,16 +101,16 @@ func (r *raw) change(nodes []watched, writer, round int) error {
 }
 
 // readAndWatch reads all nodes once and sets watches. It returns the number of received events.
-func (r *raw) readAndWatch(nodes []watched) (events int, err error) {
+func readAndWatch(r *zktest.Client, nodes []watched) (events int, err error) {
 	var frames [][]byte
 	for i, n := range nodes {
-		frames = append(frames, request(int32(i+1), n.op, readReq(n.path, true)))
+		frames = append(frames, zktest.Request(int32(i+1), n.op, zktest.Read(n.path, true)))
 	}
-	if _, err := r.nc.Write(encode(frames)); err != nil {
+	if _, err := r.Conn.Write(zktest.Encode(frames)); err != nil {
 		return events, err
 	}
 	for i := 0; i < len(nodes); {
-		hdr, body, ok := r.next()
+		hdr, body, ok := r.Next()
 		d := proto.NewDecoder(body)
 		if !ok {
 			return events, errors.New("the connection ended")

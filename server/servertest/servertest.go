@@ -1,4 +1,5 @@
-// Package servertest runs servers in tests of other packages.
+// Package servertest runs servers in tests of other packages of zebu. It is not meant for other
+// modules, which have package zebutest.
 package servertest
 
 import (

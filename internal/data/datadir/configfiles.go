@@ -36,8 +36,10 @@ type ConfigFiles struct {
 // NewConfigFiles returns the files of the member that cfg describes.
 func NewConfigFiles(cfg *conf.Config, log *zap.Logger) *ConfigFiles {
 	return &ConfigFiles{
-		configured: cfg.DynamicFiles(), first: &cfg.Quorum.Config, log: log,
-		spare: filepath.Join(VersionDir(cfg.DataDir), "lastSeenConfig"),
+		configured: cfg.DynamicFiles(),
+		first:      &cfg.Quorum.Config,
+		log:        log,
+		spare:      filepath.Join(VersionDir(cfg.DataDir), "lastSeenConfig"),
 	}
 }
 
@@ -113,6 +115,9 @@ func (f *ConfigFiles) removeSpare() error {
 
 // sameQuorums reports whether a and b have the same quorums.
 func sameQuorums(a, b *quorum.Config) bool {
+	sameGroup := func(x, y quorum.Group) bool {
+		return x.ID == y.ID && slices.Equal(x.Servers, y.Servers)
+	}
 	return a.Voters().Equal(b.Voters()) && slices.Equal(a.Weights, b.Weights) &&
-		slices.EqualFunc(a.Groups, b.Groups, func(x, y quorum.Group) bool { return x.ID == y.ID && slices.Equal(x.Servers, y.Servers) })
+		slices.EqualFunc(a.Groups, b.Groups, sameGroup)
 }

@@ -55,21 +55,25 @@ func TestReconfigWithReadOnlyDirectory(t *testing.T) {
 	}
 	must(f.SaveSeen([]byte(three + "version=100000000")))
 	must(f.Activate(parse(three + "version=100000000")))
-	if f, seen = start(unwritable); seen != 0 {
+	f, seen = start(unwritable)
+	if seen != 0 {
 		t.Errorf("%v is kept, though zoo.cfg has the same quorums", seen)
 	}
 	must(f.SaveSeen([]byte(two + "version=100000005")))
-	if f, seen = start(unwritable); seen != 0x100000005 {
+	f, seen = start(unwritable)
+	if seen != 0x100000005 {
 		t.Errorf("the next start has read %v", seen)
 	}
 	must(f.Activate(parse(three + "version=100000009")))
-	if _, seen = start(unwritable); seen != 0x100000009 {
+	_, seen = start(unwritable)
+	if seen != 0x100000009 {
 		t.Errorf("the second start after that has read %v", seen)
 	}
 	writable := filepath.Join(t.TempDir(), "zoo.cfg")
 	f, _ = start(writable)
 	must(f.SaveSeen([]byte(two + "version=10000000c")))
-	if _, seen = start(writable); seen != 0 { // package conf reads it from there
+	_, seen = start(writable)
+	if seen != 0 { // package conf reads it from there
 		t.Errorf("%v is stored in both directories", seen)
 	}
 }

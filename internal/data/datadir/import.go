@@ -72,7 +72,9 @@ func ImportEtcd(cfg *conf.Config, file, dir string, log *zap.Logger) (made Offli
 
 // ImportEtcdMember is like [ImportEtcd] for the database of a stopped etcd member, and the writes
 // of its log that the database lacks. It creates the dataDir of cfg.
-func ImportEtcdMember(cfg *conf.Config, database string, writes []mvcc.Record, log *zap.Logger) (OfflineEtcd, error) {
+func ImportEtcdMember(
+	cfg *conf.Config, database string, writes []mvcc.Record, log *zap.Logger,
+) (OfflineEtcd, error) {
 	from := etcdSource{file: database, writes: writes, member: true}
 	_, _ = rand.Read(from.sum[:]) // no other server has this state
 	return importMember(cfg, from, log)
@@ -131,7 +133,8 @@ type etcdSource struct {
 func (s etcdSource) replay(store *mvcc.Store, z proto.Zxid) error {
 	for i, write := range s.writes {
 		if grant, ok := write.Request.(*pb.LeaseGrantRequest); ok {
-			grant.TTL = max(grant.TTL, MinLeaseTTL) // etcd does this after it has logged the request
+			// etcd does this after it has logged the request.
+			grant.TTL = max(grant.TTL, MinLeaseTTL)
 		}
 		record, err := write.Encode()
 		if err == nil {
@@ -144,7 +147,9 @@ func (s etcdSource) replay(store *mvcc.Store, z proto.Zxid) error {
 	return nil
 }
 
-func importSource(cfg *conf.Config, from etcdSource, dir string, log *zap.Logger) (made OfflineEtcd, err error) {
+func importSource(
+	cfg *conf.Config, from etcdSource, dir string, log *zap.Logger,
+) (made OfflineEtcd, err error) {
 	if err := checkUnused(cfg, dir); err != nil {
 		return made, err
 	}
@@ -204,7 +209,9 @@ func checkUnused(cfg *conf.Config, dir string) error {
 }
 
 // writeImported writes the imported state into an empty data directory.
-func writeImported(cfg *conf.Config, from etcdSource, log *zap.Logger) (made OfflineEtcd, err error) {
+func writeImported(
+	cfg *conf.Config, from etcdSource, log *zap.Logger,
+) (made OfflineEtcd, err error) {
 	first, err := importZxid(from)
 	if err != nil {
 		return made, err

@@ -116,7 +116,8 @@ func (o *Offline) countEtcd() error {
 	return o.store.Logged(-1, 1<<63-1, func(z proto.Zxid, txn []byte) error {
 		d := proto.NewDecoder(txn)
 		var hdr proto.TxnHeader
-		if hdr.Decode(&d); hdr.Type == proto.OpEtcd {
+		hdr.Decode(&d)
+		if hdr.Type == proto.OpEtcd {
 			o.Etcd.Txns++
 			if z > o.Etcd.Zxid {
 				o.Etcd.Later++
@@ -222,7 +223,8 @@ func (o *Offline) writeState(dir string) (err error) {
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	if o.epochs {
-		if err := errors.Join(store.SetAcceptedEpoch(o.accepted), store.SetCurrentEpoch(o.current)); err != nil {
+		err := errors.Join(store.SetAcceptedEpoch(o.accepted), store.SetCurrentEpoch(o.current))
+		if err != nil {
 			return err
 		}
 	}

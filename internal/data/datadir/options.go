@@ -70,7 +70,10 @@ func replicaOptions(cfg *conf.Config) replica.Options {
 		Etcd:              cfg.Etcd.Addr.IsSet(),
 		AllEtcd:           cfg.Etcd.Member,
 		SyncLimit:         cfg.Quorum.SyncLimit,
-		Compact:           replica.Compaction{Period: proto.Millis(cfg.Etcd.Period.Milliseconds()), Keep: cfg.Etcd.Keep},
+		Compact: replica.Compaction{
+			Period: proto.Millis(cfg.Etcd.Period.Milliseconds()),
+			Keep:   cfg.Etcd.Keep,
+		},
 		Znode: znode.Options{
 			ExtendedTypes:     cfg.Tree.ExtendedTypes,
 			Emulate353TTL:     cfg.Tree.Emulate353TTL,
@@ -106,7 +109,9 @@ const StandaloneID proto.ServerID = 1
 const MaxExpired = 1000
 
 // HistoryWithKeys is [History] with the etcd keys, if cfg has the etcd API.
-func HistoryWithKeys(cfg *conf.Config, store *storage.Store, log *zap.Logger) (*history.History, error) {
+func HistoryWithKeys(
+	cfg *conf.Config, store *storage.Store, log *zap.Logger,
+) (*history.History, error) {
 	h := History(cfg, store, log)
 	if !cfg.Etcd.Addr.IsSet() {
 		return h, nil

@@ -25,7 +25,7 @@ type Answer struct {
 	ID        proto.ServerID
 	HasLeader bool
 	NoData    bool       // it is empty or does not vote
-	Zxid      proto.Zxid // of the best candidate that it knows; 0 if that is unknown
+	Zxid      proto.Zxid // the zxid of the best candidate that it knows; 0 if that is unknown
 }
 
 // AskByElection asks the other members of a zoo.cfg for their votes.

@@ -29,7 +29,7 @@ import (
 // oldState is the state with which the survivor would start.
 type oldState struct {
 	*history.Recovered
-	cfg   *conf.Config // with the directories of the copy
+	cfg   *conf.Config // has the directories of the copy
 	store *storage.Store
 }
 

@@ -110,12 +110,14 @@ func TestInterrupted(t *testing.T) {
 			m, left := newMember(t, dynamic), steps
 			old := m.files(m.dir)
 			_, err := Recover(t.Context(), m.config(), Options{afterStep: func() error {
-				if left--; left < 0 {
+				left--
+				if left < 0 {
 					return killed
 				}
 				return nil
 			}})
-			if done = err == nil; !done && !errors.Is(err, killed) {
+			done = err == nil
+			if !done && !errors.Is(err, killed) {
 				t.Fatal(err)
 			}
 			store, _, err := m.start()

@@ -38,7 +38,8 @@ func (m *Member) create(ctx context.Context, old *etcddir.Dir) error {
 		return fmt.Errorf("%s has data of a zebu server: move it into %s", misplaced, m.path(""))
 	}
 	hasData := exists(m.path("version-2"))
-	if logs, _ := fs.Glob(os.DirFS(m.path("")), "version-2/log.*"); logs != nil && exists(m.path(membersFile)) {
+	logs, _ := fs.Glob(os.DirFS(m.path("")), "version-2/log.*")
+	if logs != nil && exists(m.path(membersFile)) {
 		return fmt.Errorf("%s is missing: restore it, or replace this member", m.path(stateFile))
 	}
 	var c *cluster
@@ -148,12 +149,15 @@ func (m *Member) store(c *cluster) error {
 	for _, member := range c.config.Members {
 		m.state.Members[member.ID] = attributes{Name: c.names[member.Addrs[0]]}
 	}
-	err := errors.Join(vfs.OS.SyncDir(m.flags.DataDir), m.write("myid", fmt.Sprintf("%d\n", c.self)),
-		m.write(membersFile, "# zebu writes this file. Change the members with 'etcdctl member'.\n"))
+	const head = "# zebu writes this file. Change the members with 'etcdctl member'.\n"
+	err := errors.Join(vfs.OS.SyncDir(m.flags.DataDir),
+		m.write("myid", fmt.Sprintf("%d\n", c.self)),
+		m.write(membersFile, head))
 	if err != nil {
 		return err
 	}
-	if err := (conf.DynamicFiles{Static: m.path(membersFile), ID: c.self}).Activate(c.config); err != nil {
+	files := conf.DynamicFiles{Static: m.path(membersFile), ID: c.self}
+	if err := files.Activate(c.config); err != nil {
 		return err
 	}
 	return m.save()

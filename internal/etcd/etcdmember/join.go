@@ -34,8 +34,8 @@ func (m *Member) join(ctx context.Context, c *cluster) (joined bool, err error) 
 		}
 	}
 	if !joined && m.flags.Existing {
-		return false, errors.Join(errors.New("--initial-cluster-state is existing, but no other member "+
-			"of --initial-cluster reports a running cluster"), failures)
+		return false, errors.Join(errors.New("--initial-cluster-state is existing, but no "+
+			"other member of --initial-cluster reports a running cluster"), failures)
 	}
 	for _, member := range c.config.Members {
 		if slices.Contains(own, member.Addrs[0]) {
@@ -43,7 +43,8 @@ func (m *Member) join(ctx context.Context, c *cluster) (joined bool, err error) 
 			return joined, ctx.Err()
 		}
 	}
-	return false, fmt.Errorf("the cluster has no member with the peer URL %s: run 'etcdctl member add' first",
+	return false, fmt.Errorf("the cluster has no member with the peer URL %s: "+
+		"run 'etcdctl member add' first",
 		m.flags.InitialCluster[m.flags.Name])
 }
 
@@ -82,7 +83,8 @@ func (m *Member) ask(
 			answer, err := peerport.AskCluster(ctx, m.tls, addr)
 			mu.Lock()
 			defer mu.Unlock()
-			if failures = errors.Join(failures, err); err == nil {
+			failures = errors.Join(failures, err)
+			if err == nil {
 				answers[addr] = answer
 			}
 		})

@@ -70,7 +70,12 @@ func (m *Member) Remember(announcements map[proto.ServerID]string) {
 // Describe implements gateway.Membership.
 func (m *Member) Describe(server *quorum.Member) *pb.Member {
 	a := m.attributesOf(server.ID)
-	d := &pb.Member{ID: uint64(server.ID), Name: a.Name, ClientURLs: a.ClientURLs, IsLearner: server.Observer}
+	d := &pb.Member{
+		ID:         uint64(server.ID),
+		Name:       a.Name,
+		ClientURLs: a.ClientURLs,
+		IsLearner:  server.Observer,
+	}
 	if server.Observer && len(a.ClientURLs) == 0 {
 		d.Name = "" // it is only known from --initial-cluster
 	}

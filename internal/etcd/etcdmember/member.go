@@ -70,7 +70,9 @@ type Member struct {
 }
 
 // Open prepares the data directory if this is the first start, and reads it.
-func Open(ctx context.Context, f *etcdflags.Flags, t *peerport.TLS, log *zap.Logger) (*Member, error) {
+func Open(
+	ctx context.Context, f *etcdflags.Flags, t *peerport.TLS, log *zap.Logger,
+) (*Member, error) {
 	m := &Member{flags: f, tls: t, log: log}
 	m.state.Members = map[proto.ServerID]attributes{}
 	if err := m.checkDuplicate(); err != nil {
@@ -88,8 +90,8 @@ func Open(ctx context.Context, f *etcdflags.Flags, t *peerport.TLS, log *zap.Log
 		return nil, err
 	}
 	if old != nil && old.Fingerprint != m.state.Etcd {
-		return nil, fmt.Errorf("etcd's data in %[1]s has changed since zebu created %[2]s, so each may "+
-			"have writes that the other lacks. To continue with zebu's data, move %[1]s away. To "+
+		return nil, fmt.Errorf("etcd's data in %[1]s has changed since zebu created %[2]s, so "+
+			"each may have writes that the other lacks. To continue with zebu's data, move %[1]s away. To "+
 			"continue with etcd's data, move %[2]s away", m.etcdPath(), m.path(""))
 	}
 	if err := m.loadConfig(); err != nil {

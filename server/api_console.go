@@ -1,0 +1,94 @@
+package server
+
+import (
+	"net"
+	"net/netip"
+
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/server/internal/clients"
+	"zebu/server/internal/env"
+	"zebu/server/internal/state"
+	"zebu/znode"
+)
+
+// consoleAPI has what the console needs in addition to [status.Source], and the checks of the
+// AdminServer's commands against the ACL of the root node.
+type consoleAPI struct {
+	state    *state.State
+	security *clients.Security
+	clients  *clients.Set
+	loop     *loop
+}
+
+// Authorize returns the identities that authentication data proves. subject is that of a verified
+// client certificate, or "". The error is ErrAuthFailed if the data is not valid,
+// ErrSessionClosedRequireSASL if enforce.auth requires another scheme, and ErrNoAuth if a
+// permission on the root node is missing.
+//
+// Deprecated: it does not compare the visitor with the client ports. Use [Server.NewGuard].
+func (a *consoleAPI) Authorize(
+	scheme string, auth []byte, remote netip.Addr, subject string,
+) ([]proto.ID, error) {
+	ids, valid := a.security.Authenticate(scheme, auth, remote)
+	if scheme == "x509" && subject != "" {
+		ids, valid = a.security.CertificateIDs(subject), true
+	}
+	if !valid {
+		return nil, proto.ErrAuthFailed
+	}
+	if a.security.LacksScheme(ids) {
+		return nil, proto.ErrSessionClosedRequireSASL
+	}
+	if !a.permitsOnRoot(ids, proto.PermAll) {
+		return nil, proto.ErrNoAuth
+	}
+	return ids, nil
+}
+
+// ReadState calls f while the tree, the sessions and the watches do not change. Writes wait
+// meanwhile, so f must be fast. It must not change the replica.
+func (a *consoleAPI) ReadState(f func(*replica.Replica)) {
+	a.state.WithWatches(f)
+}
+
+// Subtree returns an image of the znodes at and below path. Reading it does not delay writes.
+func (a *consoleAPI) Subtree(path string, ids []proto.ID) (*znode.Subtree, error) {
+	var sub *znode.Subtree
+	running := a.loop.read(func(r *replica.Replica) { sub = r.Tree().Subtree(path, ids) })
+	if !running {
+		return nil, env.ErrStopping
+	}
+	if sub == nil {
+		return nil, proto.ErrNoNode
+	}
+	return sub, nil
+}
+
+// DialLocal opens a client connection inside the process, which has exactly the identities ids.
+// Limits, statistics and the audit log treat it as a connection from remote.
+func (a *consoleAPI) DialLocal(remote netip.AddrPort, ids []proto.ID) (net.Conn, error) {
+	return a.clients.DialLocal(remote, ids)
+}
+
+// Allowed implements [status.Source].
+func (a *consoleAPI) Allowed(
+	scheme string, auth []byte, remote netip.Addr, perms int32,
+) (authenticated, allowed bool) {
+	ids, valid := a.security.Authenticate(scheme, auth, remote)
+	if !valid {
+		return false, false
+	}
+	return true, a.permitsOnRoot(ids, perms)
+}
+
+// SubjectAllowed implements [status.SubjectAuthorizer].
+func (a *consoleAPI) SubjectAllowed(subject string, perms int32) bool {
+	return a.permitsOnRoot(a.security.CertificateIDs(subject), perms)
+}
+
+func (a *consoleAPI) permitsOnRoot(ids []proto.ID, perms int32) bool {
+	tree := a.state.RLock().Tree()
+	defer a.state.RUnlock()
+	return tree.PermitsAll(tree.ACL(tree.Lookup("/")), perms, ids)
+}

@@ -1,0 +1,186 @@
+package server
+
+import (
+	"context"
+	"math/rand/v2"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
+	grpcstatus "google.golang.org/grpc/status"
+
+	"zebu/internal/data/datadir"
+	"zebu/internal/sys/vfs"
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/server/internal/env"
+	"zebu/server/internal/health"
+	"zebu/server/internal/keyspace"
+	"zebu/server/internal/state"
+	"zebu/status"
+)
+
+// etcdAPI implements gateway.Node.
+type etcdAPI struct {
+	env      *env.Env
+	state    *state.State
+	progress *health.Progress
+	service  *health.Service
+	keys     *keyspace.Service // nil if the etcd API is disabled
+	loop     *loop
+	ensemble *ensemble // nil on a standalone server
+
+	size health.DiskQuery[int64]
+}
+
+// Propose proposes a mutation to the leader and waits until this server has applied it.
+func (a *etcdAPI) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
+	size, err := a.keys.Admit(ctx, r.Request)
+	if err != nil {
+		return mvcc.Result{}, err
+	}
+	defer a.keys.Release(size)
+	if grant, ok := r.Request.(*pb.LeaseGrantRequest); ok {
+		complete := func(store *mvcc.Store) {
+			id := rand.Uint64() //nolint:gosec // no secret
+			store.CompleteGrant(grant, datadir.MinLeaseTTL, id)
+		}
+		// If there is no state yet, there will be one when the call has waited for a leader.
+		if !a.Read(complete) {
+			complete(&mvcc.Store{})
+		}
+	}
+	b, err := r.Encode()
+	if err != nil {
+		return mvcc.Result{}, err
+	}
+	c, err := a.call(ctx, replica.Call{Kind: replica.Propose, Record: b})
+	return c.Result, err
+}
+
+// Read calls f with the keys. It returns false and does not call f if this server has no key space,
+// has closed it, or must not serve it.
+func (a *etcdAPI) Read(f func(*mvcc.Store)) bool {
+	if a.keys.Differs() {
+		return false
+	}
+	return a.keys.Read(f)
+}
+
+// ReadUsers is like Read, but also works while the keys differ from those of other members. Their
+// users and roles still protect the server. f must look at nothing else.
+func (a *etcdAPI) ReadUsers(f func(*mvcc.Store)) bool { return a.keys.Read(f) }
+
+// OpenWatches opens a stream of watches.
+func (a *etcdAPI) OpenWatches() *keyspace.WatchStream { return a.keys.OpenWatches() }
+
+// Defragment returns unused disk space to the file system, including that of the last compaction.
+func (a *etcdAPI) Defragment(ctx context.Context) error { return a.keys.Defragment(ctx) }
+
+// ReadPoint returns when this server has applied everything that was committed before the call.
+func (a *etcdAPI) ReadPoint(ctx context.Context) error {
+	if a.ensemble == nil {
+		return nil // a standalone server acknowledges nothing before it has applied it
+	}
+	_, err := a.call(ctx, replica.Call{Kind: replica.ReadPoint})
+	return err
+}
+
+// Renew renews a lease. It returns the time to live in seconds.
+func (a *etcdAPI) Renew(ctx context.Context, id mvcc.LeaseID) (int64, error) {
+	c, err := a.call(ctx, replica.Call{Kind: replica.Renew, Lease: id})
+	return c.Value, err
+}
+
+// Remaining returns how many seconds a lease has left.
+func (a *etcdAPI) Remaining(ctx context.Context, id mvcc.LeaseID) (int64, error) {
+	c, err := a.call(ctx, replica.Call{Kind: replica.Remaining, Lease: id})
+	return c.Value, err
+}
+
+// Term returns the current epoch and its leader.
+func (a *etcdAPI) Term() (proto.Epoch, proto.ServerID) {
+	p := a.ensemble.role()
+	switch {
+	case p == nil:
+		return 1, datadir.StandaloneID
+	case !p.serving || p.state == proto.Looking || a.progress.Stalled(a.env.Now()):
+		return p.current, proto.NoServer
+	}
+	return p.current, p.leader
+}
+
+var errSnapshotIncomplete = grpcstatus.Error(codes.FailedPrecondition, "etcdserver: this member "+
+	"has no leader, and a snapshot could lack writes of its log. Save it with 'zebu backup', or "+
+	"continue with 'zebu recover' or --force-new-cluster; see docs/recovery.md")
+
+// Snapshot returns a view of the key space in its current state.
+func (a *etcdAPI) Snapshot(ctx context.Context) (mvcc.View, error) {
+	if a.keys.Differs() {
+		return nil, mvcc.ErrKeysDiffer
+	}
+	return a.keys.View(ctx, func(r *replica.Replica) error {
+		if lacksLoggedWrites(r, a.ensemble.role()) {
+			return errSnapshotIncomplete
+		}
+		return nil
+	})
+}
+
+// lacksLoggedWrites reports whether the key space may lack writes that this member has or had in
+// its log.
+func lacksLoggedWrites(r *replica.Replica, role *roleState) bool {
+	switch {
+	case r.EtcdWaiting() > 0:
+		return true
+	case role == nil, role.serving && role.state != proto.Looking:
+		return false
+	}
+	// Between two elections, the log may be ahead of the state. An empty member may have lost both.
+	return role.state != proto.Looking || r.Applied() == 0
+}
+
+// Status returns the role of this server and the size of its key space.
+func (a *etcdAPI) Status() status.Etcd {
+	var size int64
+	if a.keys != nil {
+		size = a.size.Get(func() int64 { return vfs.DiskUsage(a.keys.Root()) })
+	}
+	st := status.Etcd{
+		ServerID:   datadir.StandaloneID,
+		Quota:      max(0, a.env.Config.Etcd.Quota),
+		Serving:    !a.env.Stopping(),
+		KeysDiffer: a.keys.Differs(),
+	}
+	if a.env.Config.Etcd.Quota == 0 {
+		st.Quota = mvcc.DefaultQuota
+	}
+	st.Epoch, st.Leader = a.Term()
+	if p := a.ensemble.role(); p != nil {
+		st.ServerID, st.Config = a.env.Config.Quorum.ServerID, p.config
+		st.Serving = p.serving && st.Leader != proto.NoServer
+		st.Observer = p.mode == status.Observer
+	}
+	r := a.progress.LockForReport(a.state)
+	if r == nil {
+		st.Serving = false
+		return st
+	}
+	defer a.state.RUnlock()
+	st.Serving = st.Serving && !a.progress.ConfirmStall()
+	st.Applied = r.Applied()
+	st.Proposed = max(proto.Zxid(a.loop.proposed.Load()), st.Applied)
+	if !a.keys.IsOpen(r) {
+		return st
+	}
+	store, counts := r.Etcd(), a.loop.leases.Load()
+	st.InUse = store.Size()
+	st.Size = max(size, st.InUse, 1) // clients divide by it
+	st.Revision, st.Compact = store.Revision(), store.Compacted()
+	st.Leases = store.NumLeases()
+	st.LeasesGranted = counts.Granted
+	st.LeasesRevoked = counts.Revoked
+	st.LeasesRenewed = counts.Renewed
+	a.state.AddWatchLock(func(r *replica.Replica) { st.Watches = r.EtcdHub().Watches() })
+	return st
+}

@@ -1,0 +1,174 @@
+package server
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/server/internal/clients"
+	"zebu/server/internal/env"
+	"zebu/status"
+	"zebu/storage"
+)
+
+// snapshotAPI has the methods of [status.Source] that write and restore snapshots.
+type snapshotAPI struct {
+	env        *env.Env
+	snapshots  *snapshotter
+	loop       *loop
+	standalone *standalone // nil on a member
+	ensemble   *ensemble   // nil on a standalone server
+}
+
+// image returns the current state. A member that does not serve clients returns an error, because
+// it may still have to truncate this state (ZOOKEEPER-4837).
+func (a *snapshotAPI) image() (*replica.Image, error) {
+	var img *replica.Image
+	running := a.loop.read(func(r *replica.Replica) {
+		if a.ensemble == nil || a.ensemble.member.Serving() {
+			img = r.Image()
+		}
+	})
+	if !running {
+		return nil, env.ErrStopping
+	}
+	if img == nil {
+		return nil, errors.New(status.ErrNotServing) //nolint:staticcheck // ZooKeeper's sentence
+	}
+	return img, nil
+}
+
+// WriteSnapshot implements [status.Source]. The snapshot contains exactly the state at the returned
+// zxid. Clients are served while it is written.
+func (a *snapshotAPI) WriteSnapshot(w io.Writer) (proto.Zxid, error) {
+	img, err := a.image()
+	if err != nil {
+		return 0, err
+	}
+	tails := storage.SnapshotTails{Digest: a.env.Config.Tree.Digest, LastZxid: true}
+	return img.Zxid(), storage.WriteSnapshotStream(w, img, tails)
+}
+
+// TakeSnapshot implements [status.Source].
+func (a *snapshotAPI) TakeSnapshot() (status.Snapshot, error) {
+	a.snapshots.mu.Lock()
+	defer a.snapshots.mu.Unlock()
+	img, err := a.image()
+	if err != nil {
+		return status.Snapshot{}, err
+	}
+	info, err := a.snapshots.write(img)
+	return status.Snapshot{Zxid: info.Zxid, Size: info.Size, Time: info.ModTime}, err
+}
+
+// RestoreSnapshot implements [status.Source]. It reads and checks the whole snapshot before it
+// changes anything. Then it replaces the tree and the sessions, closes all connections, and writes
+// the new state to disk before it returns.
+//
+// The logs and snapshots of the previous state are renamed; see [storage.Store.EndReplace].
+//
+// The zxid of the server never decreases. If the snapshot is older than the state of the server,
+// the restored state gets the last zxid of the server. If it is newer, the restored state begins a
+// new epoch, after that of the snapshot.
+func (a *snapshotAPI) RestoreSnapshot(r io.Reader) (proto.Zxid, error) {
+	if a.ensemble != nil {
+		return 0, errors.New("restore: only a standalone server can do this; for an ensemble, " +
+			"use zebu backup and zebu restore")
+	}
+	loader := a.loop.replica.Loader() // reads only the options
+	loader.Whole = true
+	tail, err := storage.ReadSnapshotStream(bufio.NewReaderSize(r, 1<<20), loader)
+	if err != nil {
+		return 0, fmt.Errorf("restore: the snapshot is incomplete or damaged; nothing has "+
+			"changed: %w", err)
+	}
+	z := tail.LastZxid
+	if !tail.HasLastZxid {
+		z = tail.DigestZxid
+		if !tail.HasDigest {
+			return 0, errors.New("restore: the snapshot does not contain its zxid; write it with " +
+				"digest.enabled or serializeLastProcessedZxid.enabled")
+		}
+	}
+	// Wait for a snapshot that is being written. It has the previous state, so it must be complete
+	// before the new state is written.
+	a.snapshots.mu.Lock()
+	defer a.snapshots.mu.Unlock()
+	var at proto.Zxid
+	running := a.loop.do(func() error {
+		at, err = a.standalone.restore(loader, z, tail)
+		return a.standalone.broken
+	})
+	if !running {
+		return 0, env.ErrStopping
+	}
+	return at, err
+}
+
+// restore replaces the state of the server with the loaded one. If it sets broken, the server must
+// stop, because the state in memory differs from the state on disk.
+func (l *standalone) restore(
+	loader *replica.Loader, z proto.Zxid, tail storage.SnapshotTail,
+) (proto.Zxid, error) {
+	l.broken = l.finishPendingWrites()
+	if l.broken != nil {
+		return 0, l.broken
+	}
+	rep := l.replica
+	at := rep.Applied()
+	if z > at {
+		at = proto.MakeZxid(z.Epoch()+1, 0)
+	}
+	if tail.HasDigest && tail.DigestZxid == z {
+		loader.SetDigest(at, tail.DigestVersion, tail.Digest)
+	}
+	l.state.Lock()
+	err := loader.Finish(at)
+	if err == nil {
+		for _, rc := range slices.Collect(rep.Conns) {
+			clients.Abort(rc)
+			// The pending requests of the connection were made for the previous state.
+			rep.Disconnect(rc)
+		}
+		l.broken = rep.Lead()
+		l.treeWatch.add(rep, nil)
+	}
+	l.state.Unlock()
+	if err != nil {
+		return 0, fmt.Errorf("restore: %w", err)
+	}
+	if l.broken == nil {
+		l.broken = l.snapshots.install(rep.Image(), nil, nil)
+	}
+	if l.broken != nil {
+		l.broken = fmt.Errorf("restore: %w", l.broken)
+		return 0, l.broken
+	}
+	l.env.Log.Warn("state replaced by a snapshot", zap.Stringer("snapshot", z),
+		zap.Stringer("zxid", at))
+	return at, nil
+}
+
+// finishPendingWrites waits until all planned transactions are durable and applied.
+func (l *standalone) finishPendingWrites() error {
+	for !l.log.idle() {
+		l.log.wake()
+		job, ok := <-l.writer.finished
+		if !ok {
+			return errors.New("the log writer has stopped")
+		}
+		if job.err != nil {
+			return job.err
+		}
+		if err := l.apply(job.batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}

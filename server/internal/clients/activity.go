@@ -1,0 +1,92 @@
+package clients
+
+import (
+	"sync/atomic"
+
+	"zebu/proto"
+	"zebu/replica"
+)
+
+// activity records when a client last sent something. The loop keeps its session alive with that.
+type activity struct {
+	lastSeen atomic.Int64 // in milliseconds of the server's clock
+	// paused is true while the server itself delays the reading from the socket, so that it cannot
+	// notice packets of the client.
+	paused atomic.Bool
+	// reported is the last time that the session tracker has got. Only the loop uses it.
+	reported int64
+}
+
+// pauseReading keeps the session alive until resumeReading, while the reader waits for the server.
+func (c *conn) pauseReading() { c.activity.paused.Store(true) }
+
+func (c *conn) resumeReading() {
+	c.activity.lastSeen.Store(int64(c.env.Now()))
+	c.activity.paused.Store(false)
+}
+
+// lastActivity returns when the client last sent something. If the server itself has stopped
+// reading, it returns the current time: pings of the client may be waiting in the socket.
+func (c *conn) lastActivity() int64 {
+	if c.activity.paused.Load() {
+		return int64(c.env.Now())
+	}
+	return c.activity.lastSeen.Load()
+}
+
+// TouchSessions reports the activity of the clients to the session tracker of r. Only the loop
+// calls it.
+func TouchSessions(r *replica.Replica) {
+	for rc := range r.Conns {
+		c := connOf(rc)
+		if seen := c.lastActivity(); seen != c.activity.reported {
+			c.activity.reported = seen
+			r.Touch(rc, proto.Millis(seen))
+		}
+	}
+}
+
+// CloseOverdue closes the connections whose sessions another server may expire soon, because the
+// loop is late. A standalone server keeps them.
+func (s *Set) CloseOverdue(now proto.Millis) {
+	gap := s.progress.Gap(now)
+	if gap <= s.progress.LateLimit || !s.isMember {
+		return
+	}
+	s.each(func(c *conn) {
+		if c.stallLimit != 0 && gap > c.stallLimit && !c.dead {
+			c.closeLocked()
+		}
+	})
+}
+
+// setStallLimit sets the limit of a connection that has got its session. The loop calls it with
+// c.mu held.
+func (c *conn) setStallLimit() {
+	c.stallLimit = c.set.progress.Limit
+	if c.set.isMember {
+		c.stallLimit = c.set.progress.SessionLimit(proto.Millis(c.rc.Timeout), c.set.role)
+	}
+}
+
+// checkProgress must precede every answer of a reader. If the loop has made no progress for limit,
+// a member ends the connection, so that the client continues at another server. On a standalone
+// server the reader waits for the loop.
+func (c *conn) checkProgress(limit proto.Millis) error {
+	progress := c.set.progress
+	if progress.Gap(c.readAt) <= limit {
+		return nil
+	}
+	if c.set.isMember {
+		return errClose
+	}
+	c.pauseReading()
+	defer c.resumeReading()
+	a := c.set.admission
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.waitWhile(c, func() bool { return progress.Gap(c.readAt) > limit }) {
+		return errClose
+	}
+	return nil
+}

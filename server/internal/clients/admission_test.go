@@ -1,0 +1,38 @@
+package clients
+
+import (
+	"testing"
+
+	"zebu/conf"
+	"zebu/proto"
+	"zebu/server/internal/env"
+	"zebu/server/internal/inbox"
+)
+
+// TestOutstandingLimitIsShared checks the part of globalOutstandingLimit that each server gets.
+func TestOutstandingLimitIsShared(t *testing.T) {
+	for _, tt := range []struct {
+		limit, throttle int
+		state           proto.PeerState
+		voters          int
+		want, batch     int64
+	}{
+		{1000, 0, proto.Leading, 1, 1000, 1000},
+		{1000, 0, proto.Leading, 2, 1000, 1000},
+		{1000, 0, proto.Leading, 3, 500, 500},
+		{1000, 0, proto.Following, 5, 250, 250},
+		{1000, 0, proto.Observing, 5, 1000, 1000},
+		{1000, 0, proto.Looking, 5, 1000, 1000},
+		{2, 0, proto.Following, 7, 1, 1}, // 0 would mean no limit
+		{0, 0, proto.Following, 5, 0, inbox.MaxItems},
+		{-1, 0, proto.Following, 5, -1, inbox.MaxItems},
+		{1000, 10, proto.Following, 3, 500, 10},
+	} {
+		cfg := &conf.Config{Limits: conf.Limits{Outstanding: tt.limit}, Throttle: conf.Throttle{MaxRequests: tt.throttle}}
+		a := newAdmission(env.New(cfg, nil, nil))
+		a.limitRequests(tt.state, tt.voters)
+		if got, batch := a.outstanding.Load(), a.batchLimit.Load(); got != tt.want || batch != tt.batch {
+			t.Errorf("%+v: %d, %d at once", tt, got, batch)
+		}
+	}
+}

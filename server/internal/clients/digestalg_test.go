@@ -1,0 +1,29 @@
+package clients
+
+import (
+	"testing"
+
+	"zebu/conf"
+)
+
+// TestDigestAlgorithms compares the digests of "u:p" with those of Python's hashlib.
+func TestDigestAlgorithms(t *testing.T) {
+	for name, want := range map[string]string{
+		"SHA1":        "u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=",
+		"MD5":         "u:wj9ntl1lUHd6RGlGHs+1Hg==",
+		"SHA-224":     "u:buY2RDLG1qb161QWn3zO7zdHv1Jw5JzOzvoq8w==",
+		"SHA-256":     "u:/Y8xRBngpX5duYn15uUqIRaIaCviy5TEwSk419hCwuA=",
+		"SHA-384":     "u:joW9fAMExHHjPTquSoLHR7yNt+hmUQSWOdXLQ1YgEw4t89oJD5tqLNcOJbpOm3hr",
+		"SHA-512":     "u:JuOwXdmk4f1omXNJj7k4ILDOHOlc+8PMyEaxl9nrWl6OmV83jKYivSqJWsp5PsMTda6BtnipueoU1r5DtBd7CA==",
+		"SHA-512/224": "u:uQhd9bjKXP6GHJndVVZ2qIjzcJFAYrjzPmzxOg==",
+		"SHA-512/256": "u:GahcuEqKVDomB4u/ebwuUp9/SoZ9jjQVdblytNb5wPo=",
+		"SHA3-224":    "u:VetFxgqKhf3M+E8Pj5X4NLMXFF7lPCr+KjMt9g==",
+		"SHA3-256":    "u:3+U94Pf1dSrKR/q5qu/huTFf1Fha6TtpdtpSdhWvIS0=",
+		"SHA3-384":    "u:d4zgobLcJSLRER2rxMYl64bQqLziPCVxzKEWJoX+pEfq/zm0wPI8ZyXDgZrO/jZl",
+		"SHA3-512":    "u:CxK7PYZe5JmbxbczQTl9zOaNZXrjA0kC+0x9tzWMsGKrpYRMUAdSUKhye+ylfkRhhXm3ReL68pT1mUct81OUyQ==",
+	} {
+		if got := newAuthenticator(&conf.Auth{DigestAlg: name}).digestOf("u:p"); got != want {
+			t.Errorf("%s: %s, want %s", name, got, want)
+		}
+	}
+}

@@ -1,0 +1,13 @@
+// Package clients has the connections of ZooKeeper clients: the ports, TLS and authentication, the
+// limits, and the audit log.
+//
+// Each connection has one goroutine, its reader. It decodes requests (request.go). It answers reads
+// itself under the state lock (read.go), and passes all other requests to the loop's inbox.
+//
+// The loop passes replies and watch events to [Set.QueueOutputs], which adds them to the outboxes,
+// and later calls [Set.Flush]. The loop never waits for a client: if a socket is full, a goroutine
+// writes the rest (outbox.go).
+//
+// The locks are taken in this order: the state lock, Set.mu, outbox.mu, the watch lock of the
+// state, admission.mu.
+package clients

@@ -1,0 +1,162 @@
+package clients
+
+import (
+	"net"
+	"sync"
+	"sync/atomic"
+
+	"zebu/server/internal/env"
+)
+
+const (
+	// readHighWater is the number of unsent bytes above which the reader of a connection waits
+	// until the client has read enough of them.
+	readHighWater = 256 << 10
+	// eventHighWater is the number of unsent bytes above which a client is disconnected. The server
+	// sends watch events even if the client does not read them.
+	eventHighWater = 16 << 20
+)
+
+// outbox is the socket of a connection, and the frames that wait to be written to it. One goroutine
+// at a time writes, which is the one that has set sending. That is one of these:
+//
+//   - the reader of the connection, which may block ([outbox.flush]);
+//   - the loop, which writes only what the socket accepts at once ([outbox.flushOrDefer]);
+//   - a goroutine that continues when the socket was full ([outbox.resume]);
+//   - a goroutine of the [sender], for TLS and for events to many clients.
+type outbox struct {
+	env    *env.Env
+	sender *sender
+
+	raw   net.Conn    // the connection itself
+	nc    net.Conn    // raw, or TLS on it; written with mu held
+	below *belowTLS   // what TLS reads from; nil without TLS
+	sock  *socket     // nil if the connection is not plain TCP
+	gone  atomic.Bool // the socket is closed, at least for writing
+
+	mu sync.Mutex
+	// drained is signalled when data has been sent, when all requests in flight have been answered,
+	// and when the connection ends.
+	drained       sync.Cond
+	out           []byte // frames that have not been written to the socket
+	pendingBytes  int    // the length of out and of the data that is being written
+	sending       bool
+	hasListBuffer bool // the next buffer that is sent goes to listBuffers
+	flushQueued   bool // a flush with low priority is still to come; see flushLists
+	closing       bool // the connection is to be closed when out is empty
+	dead          bool // the connection has ended; gone is the same for readers without mu
+}
+
+func (o *outbox) init(s *sender, nc net.Conn) {
+	o.env, o.sender = s.env, s
+	o.raw, o.nc, o.sock = nc, nc, newSocket(nc)
+	o.drained.L = &o.mu
+}
+
+// ensureOut allocates the outbox. The caller holds o.mu.
+func (o *outbox) ensureOut() {
+	if o.out == nil {
+		o.out = getBuffer()
+	}
+}
+
+// hasMorePending reports whether more than n bytes wait to be sent.
+func (o *outbox) hasMorePending(n int) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.pendingBytes > n
+}
+
+// waitForOutbox waits while more than readHighWater bytes wait to be sent.
+func (o *outbox) waitForOutbox() {
+	if !o.hasMorePending(readHighWater) {
+		return
+	}
+	o.flush()
+	o.mu.Lock()
+	for o.pendingBytes > readHighWater && !o.dead {
+		o.drained.Wait()
+	}
+	o.mu.Unlock()
+}
+
+// flush writes the outbox to the socket, unless another goroutine is doing that. Then it closes the
+// connection if it is to end.
+func (o *outbox) flush() { o.write(false) }
+
+// flushOrDefer is the flush for the loop, which must not block. It writes what the socket accepts
+// at once. Another goroutine writes the rest.
+func (o *outbox) flushOrDefer() {
+	if o.sock == nil {
+		o.sender.flushInBackground(o)
+		return
+	}
+	o.write(true)
+}
+
+func (o *outbox) write(try bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.sending {
+		return
+	}
+	o.sending = true
+	for len(o.out) > 0 && !o.dead {
+		buf := o.out
+		o.out = nil
+		o.mu.Unlock()
+		left, err := o.send(buf, try)
+		o.env.Metrics.ResponseBytes.Add(int64(len(buf) - len(left)))
+		o.mu.Lock()
+		if o.dead {
+			break
+		}
+		o.pendingBytes -= len(buf) - len(left)
+		if err != nil {
+			o.closeLocked()
+			break
+		}
+		if len(left) > 0 {
+			// The socket is full. New output comes after the rest of this buffer.
+			o.out = append(append(make([]byte, 0, len(left)+len(o.out)), left...), o.out...)
+			o.env.Go(func() { o.resume() })
+			return // sending stays true until resume continues
+		}
+		if o.hasListBuffer {
+			empty := buf[:0]
+			listBuffers.Put(&empty)
+			o.hasListBuffer = false
+		} else {
+			putBuffer(buf)
+		}
+		o.drained.Broadcast()
+	}
+	o.finishFlush()
+}
+
+// resume continues a flush that stopped because the socket was full.
+func (o *outbox) resume() {
+	o.mu.Lock()
+	o.sending = false
+	o.mu.Unlock()
+	o.flush()
+}
+
+// finishFlush ends a flush. The caller holds o.mu.
+func (o *outbox) finishFlush() {
+	o.sending = false
+	if o.closing && !o.dead {
+		o.closeSending()
+	}
+}
+
+// send writes buf to the socket. If try is true, it writes only what the socket accepts at once,
+// and returns the rest.
+func (o *outbox) send(buf []byte, try bool) (left []byte, err error) {
+	if !try {
+		_, err = o.nc.Write(buf)
+		return nil, err
+	}
+	n, err := o.sock.Try(buf)
+	return buf[n:], err
+}

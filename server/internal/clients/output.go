@@ -1,0 +1,136 @@
+package clients
+
+import (
+	"time"
+
+	"zebu/proto"
+	"zebu/replica"
+)
+
+// QueueOutputs adds replies and watch events of the replica to the outboxes. buf contains their
+// frames. Only the loop calls it, and it calls Flush afterwards.
+//
+// The caller holds the state lock. So a client gets the reply to a read before the events of the
+// watch that it sets, and an event before it can read the newer data.
+func (s *Set) QueueOutputs(outs []replica.Output, buf []byte) {
+	now := s.env.Now()
+	var first map[*replica.Conn]bool
+	if len(outs) >= manyOutputs {
+		first = connsWithReply(outs)
+	}
+	add := func(isFirst bool) {
+		for i := range outs {
+			if o := &outs[i]; first[o.Conn] == isFirst {
+				connOf(o.Conn).addOutput(o, buf, now, &s.toFlush)
+			}
+		}
+	}
+	if len(first) > 0 {
+		add(true)
+		for rc := range first {
+			connOf(rc).flushOrDefer()
+		}
+	}
+	add(false)
+}
+
+// Flush ends an iteration of the loop. It writes the outboxes that QueueOutputs has filled to the
+// sockets, and lets readers continue that wait for room.
+func (s *Set) Flush() {
+	if !s.toFlush.empty() {
+		start := time.Now()
+		s.toFlush.flush(s.env)
+		s.env.Metrics.ReplyTime.Observe(time.Since(start).Microseconds())
+	}
+	s.security.Audit.flush()
+	s.admission.signalRoom()
+}
+
+// connsWithReply returns the connections that get a reply. It returns nil if there are too many
+// replies to send under the state lock.
+func connsWithReply(outs []replica.Output) map[*replica.Conn]bool {
+	conns, replies := map[*replica.Conn]bool{}, 0
+	for i := range outs {
+		if !outs[i].Reply {
+			continue
+		}
+		replies++
+		if replies > maxInlineConns {
+			return nil
+		}
+		conns[outs[i].Conn] = true
+	}
+	return conns
+}
+
+// addOutput adds an output of the replica to the outbox. It adds the connection to flush if
+// necessary. now is the server's clock. The caller holds the state lock.
+func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush *flushLists) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if o.Reply && (o.Lost || c.dead) {
+		c.env.Metrics.StaleReplies.Inc() // the client has disconnected
+	}
+	if o.Lost {
+		c.auditReply(o, buf[o.Start:o.End])
+		return
+	}
+	size := o.End - o.Start
+	if o.Reply {
+		c.recordReply(o, buf[o.Start:o.End], now)
+	}
+	if o.Close {
+		c.closeAfterFlush()
+		select {
+		case c.connected <- false: // the connection is refused without an answer
+		default:
+		}
+	}
+	if c.dead {
+		return
+	}
+	if !o.Reply && size > 0 {
+		c.env.Metrics.WatchBytes.Add(int64(size))
+		if c.pendingBytes+size > eventHighWater {
+			c.closeLocked()
+			return
+		}
+	}
+	answer := o.Reply && o.Op != proto.OpCreateSession
+	if size > 0 {
+		// Thousands of clients can get a few bytes each. Only the first ones get large buffers.
+		if answer && len(flush.high) < maxFreeBuffers/2 {
+			c.ensureOut()
+		}
+		c.out = append(c.out, buf[o.Start:o.End]...)
+		c.pendingBytes += size
+	}
+	flush.add(&c.outbox, answer)
+}
+
+// recordReply updates the counters and metrics for a reply. The caller holds c.mu.
+func (c *conn) recordReply(o *replica.Output, frame []byte, now proto.Millis) {
+	c.record(o.Op, o.Xid, o.Zxid, o.At, now, len(frame))
+	if o.Op == proto.OpCreateSession {
+		c.setStallLimit()
+		c.connected <- o.Err == proto.OK
+		return
+	}
+	c.set.admission.inflight.Add(-1)
+	if c.inflight.Add(-1) == 0 {
+		c.drained.Broadcast()
+	}
+	if len(c.largeSizes) > 0 {
+		c.set.admission.largeBytes.Add(-c.largeSizes[0])
+		c.largeSizes = c.largeSizes[1:]
+	}
+	if !replica.IsWrite(o.Op) {
+		c.queued.Add(-1)
+	} else {
+		c.env.Metrics.UpdateLatency.Observe(max(0, int64(now-o.At)))
+		if !c.set.isMember { // a member measures that in package links
+			c.env.Metrics.PropagationLatency.Observe(max(0, int64(now-o.At)))
+		}
+		c.auditReply(o, frame)
+	}
+}

@@ -1,0 +1,168 @@
+package clients
+
+import (
+	"encoding/binary"
+	"runtime"
+	"slices"
+
+	"zebu/proto"
+	"zebu/replica"
+)
+
+// maxDirectReads is the number of reads that a reader serves before it releases the state lock.
+const maxDirectReads = 64
+
+// directReads serves reads in the reader's goroutine. It holds the state lock and the lock of the
+// outbox for several reads in succession.
+type directReads struct {
+	c       *conn
+	replica *replica.Replica // nil unless the locks are held
+	n       int
+	now     proto.Millis // when the locks were taken
+}
+
+func (d *directReads) serve(req *replica.Request) error {
+	c := d.c
+	if replica.Exclusive(req.Op) {
+		d.release()
+		var fx replica.Effect
+		c.withWriteLock(req.Op, func(r *replica.Replica) { fx = c.read(r, req, c.env.Now()) })
+		c.waitForOutbox()
+		return closeAfter(fx)
+	}
+	if d.replica == nil {
+		d.replica = c.set.state.RLock()
+		c.mu.Lock()
+		d.n, d.now = 0, c.env.Now()
+	}
+	if isChildrenRead(req.Op) && d.replica.AnswerSize(req) >= longList {
+		d.release()
+		fx := c.readLongList(req)
+		c.waitForOutbox()
+		return closeAfter(fx)
+	}
+	fx := c.read(d.replica, req, d.now)
+	if fx.Watch.Path != "" {
+		c.set.state.RegisterWatch(&c.rc, fx.Watch)
+	}
+	d.n++
+	if d.n >= maxDirectReads || c.pendingBytes > busyReadBuffer {
+		d.release()
+		c.waitForOutbox()
+	}
+	return closeAfter(fx)
+}
+
+func closeAfter(fx replica.Effect) error {
+	if fx.Close {
+		return errClose
+	}
+	return nil
+}
+
+func (d *directReads) release() {
+	if d.replica == nil {
+		return
+	}
+	d.replica = nil
+	d.c.mu.Unlock()
+	d.c.set.state.RUnlock()
+}
+
+// read serves one read and puts the reply into the outbox. now is the server's clock. The caller
+// holds the state lock and c.mu.
+func (c *conn) read(r *replica.Replica, req *replica.Request, now proto.Millis) replica.Effect {
+	c.ensureOut()
+	n := len(c.out)
+	var fx replica.Effect
+	c.out, fx = r.Read(&c.rc, req, c.out)
+	size := len(c.out) - n
+	if size == 0 {
+		// The replica has already removed the connection.
+		return fx
+	}
+	c.recordRead(req, fx.Err, r.Applied(), now, size)
+	return fx
+}
+
+// recordRead counts a reply that has been added to the outbox. The caller holds c.mu.
+func (c *conn) recordRead(
+	req *replica.Request, code proto.ErrCode, z proto.Zxid, now proto.Millis, size int,
+) {
+	c.pendingBytes += size
+	c.received(1)
+	c.record(req.Op, req.Xid, z, req.At, now, size)
+	c.env.Metrics.ReadLatency.Observe(max(0, int64(now-req.At)))
+	if code == proto.OK {
+		c.countRead(req, size)
+	}
+}
+
+// withWriteLock calls f with the state lock held for writing, and with c.mu.
+func (c *conn) withWriteLock(op proto.OpCode, f func(*replica.Replica)) {
+	c.pauseReading()
+	defer c.resumeReading()
+	c.set.state.InTurn(op, func(r *replica.Replica) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		f(r)
+	})
+}
+
+// shrinkBeforeWaiting returns the large read buffer if the next request needs [conn.withWriteLock].
+// Thousands of readers can wait there after a reconnect.
+func (c *conn) shrinkBeforeWaiting() {
+	const opOffset = 8 // after the length and the xid
+	if len(c.in) < opOffset+4 {
+		return
+	}
+	if in := c.in; replica.Exclusive(proto.OpCode(int32(binary.BigEndian.Uint32(in[opOffset:])))) {
+		c.in = slices.Clone(in)
+		putBuffer(in)
+	}
+}
+
+// longList is the estimated size in bytes from which a list of children is encoded without the
+// state lock. That is 10,000 children.
+const longList = 400_000
+
+func isChildrenRead(op proto.OpCode) bool {
+	return op == proto.OpGetChildren || op == proto.OpGetChildren2
+}
+
+// readLongList serves a getChildren request without delaying writes. Events that arrive while it
+// encodes the reply must follow the reply. So it sets c.sending, which keeps other goroutines from
+// sending them. If one of these is sending already, the request is served like any other read.
+func (c *conn) readLongList(req *replica.Request) (fx replica.Effect) {
+	var reply *replica.ChildrenReply
+	var earlier []byte
+	c.withWriteLock(req.Op, func(r *replica.Replica) {
+		if !c.sending {
+			reply = r.ReadChildren(&c.rc, req)
+		}
+		if reply != nil {
+			c.sending = true
+			earlier, c.out = c.out, nil
+			return
+		}
+		fx = c.read(r, req, c.env.Now())
+		if fx.Watch.Path != "" {
+			r.Register(&c.rc, fx.Watch)
+		}
+	})
+	if reply == nil {
+		return fx
+	}
+	// This thread has probably just stopped polling the network. Go wakes another one to do that
+	// only when a goroutine yields. Otherwise no request would be noticed during the encoding.
+	runtime.Gosched()
+	out := reply.Append(append(*listBuffers.Get().(*[]byte), earlier...))
+	c.mu.Lock()
+	if !c.dead {
+		c.recordRead(req, proto.OK, reply.Zxid, c.env.Now(), len(out)-len(earlier))
+		c.out, c.hasListBuffer = append(out, c.out...), true
+	}
+	c.mu.Unlock()
+	c.resume()
+	return fx
+}

@@ -1,0 +1,67 @@
+package clients_test
+
+import (
+	"testing"
+
+	"go.uber.org/zap/zaptest"
+
+	"zebu/conf"
+	"zebu/internal/sys/metrics"
+	"zebu/replica"
+	"zebu/server"
+	"zebu/server/internal/clients"
+	"zebu/server/internal/zktest"
+)
+
+type wholeServer = server.Server
+
+// testServer is a standalone server.
+type testServer struct {
+	*wholeServer
+	metrics *metrics.Server
+}
+
+// startServer starts a server. stop stops it and returns the error of Run.
+func startServer(t *testing.T, c *conf.Config) (s *testServer, stop func() error) {
+	t.Helper()
+	return startWith(t, server.Options{Config: c, Log: zaptest.NewLogger(t)})
+}
+
+// startWith is startServer with other options.
+func startWith(t testing.TB, opt server.Options) (s *testServer, stop func() error) {
+	t.Helper()
+	opt.Metrics = metrics.New()
+	whole, err := server.New(opt)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &testServer{whole, opt.Metrics}, zktest.Run(t, whole.Run)
+}
+
+func (s *testServer) exists(path string) (found bool) {
+	s.ReadState(func(r *replica.Replica) { found = r.Tree().Lookup(path) != nil })
+	return found
+}
+
+func newClient(t testing.TB, s *testServer) *zktest.Client {
+	t.Helper()
+	r := zktest.Dial(t, s)
+	r.Connect(zktest.LongSession)
+	return r
+}
+
+// connOf returns the server's side of a connection that has a session.
+func connOf(t testing.TB, s *testServer, client *zktest.Client) (found *clients.Conn) {
+	t.Helper()
+	s.ReadState(func(r *replica.Replica) {
+		for rc := range r.Conns {
+			if c := clients.ConnOf(rc); c.Remote() == client.Conn.LocalAddr().String() {
+				found = c
+			}
+		}
+	})
+	if found == nil {
+		t.Fatal("the server does not know the connection")
+	}
+	return found
+}

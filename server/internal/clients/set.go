@@ -1,0 +1,223 @@
+package clients
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica"
+	"zebu/server/internal/env"
+	"zebu/server/internal/health"
+	"zebu/server/internal/inbox"
+	"zebu/server/internal/state"
+	"zebu/status"
+)
+
+// Options are the arguments of [New].
+type Options struct {
+	Env      *env.Env
+	State    *state.State
+	Inbox    *inbox.Inbox
+	Progress *health.Progress
+	Service  *health.Service
+	Security *Security
+	Report   *status.Report // answers four-letter words
+}
+
+// Set has the client ports and connections of a server.
+type Set struct {
+	env      *env.Env
+	state    *state.State
+	inbox    *inbox.Inbox
+	progress *health.Progress
+	service  *health.Service
+	security *Security
+	report   *status.Report
+	isMember bool // the server is a member of an ensemble
+
+	plain, secure *port
+	admission     *admission
+	sender        *sender
+	counts        counts
+
+	// Only the loop uses these.
+	role    proto.PeerState
+	toFlush flushLists
+
+	mu    sync.Mutex
+	conns map[*conn]struct{}
+	past  packetStats // the statistics of closed connections
+}
+
+// New returns a set whose ports are closed.
+func New(o Options) *Set {
+	s := &Set{
+		env:       o.Env,
+		state:     o.State,
+		inbox:     o.Inbox,
+		progress:  o.Progress,
+		service:   o.Service,
+		security:  o.Security,
+		report:    o.Report,
+		isMember:  o.Env.Config.Distributed(),
+		admission: newAdmission(o.Env),
+		conns:     map[*conn]struct{}{},
+		past:      newPacketStats(),
+	}
+	s.sender = newSender(o.Env, s.admission)
+	s.plain, s.secure = newPorts(o.Env, s.startConn)
+	return s
+}
+
+// OpenPorts opens the client ports of the configuration.
+func (s *Set) OpenPorts() error {
+	if err := s.plain.open(s.env.Config.Client.Addr); err != nil {
+		return err
+	}
+	if err := s.secure.open(s.env.Config.Client.SecureAddr); err != nil {
+		return errors.Join(err, s.plain.close())
+	}
+	return nil
+}
+
+// ClosePorts closes the client ports. Connections stay open.
+func (s *Set) ClosePorts() error { return errors.Join(s.plain.close(), s.secure.close()) }
+
+// Addrs returns the addresses of the ports for plain text and for TLS. Each is nil if its port has
+// never been open.
+func (s *Set) Addrs() (plain, secure net.Addr) { return s.plain.addr(), s.secure.addr() }
+
+// MovePorts follows a reconfiguration that has changed the line of this server. A port that the new
+// line lacks is closed, unless the line has no client port at all.
+func (s *Set) MovePorts(from, to *quorum.Member) {
+	var none proto.HostPort
+	if to.Client == none && to.SecureClient == none {
+		return
+	}
+	if to.SecureClient != from.SecureClient {
+		s.secure.moveTo(to.SecureClient)
+	}
+	if to.Client != from.Client {
+		s.plain.moveTo(to.Client)
+	}
+}
+
+// Start begins to accept clients.
+func (s *Set) Start() {
+	s.plain.run()
+	s.secure.run()
+}
+
+// Stop closes the ports and ends all connections. It must follow [env.Env.Stop].
+func (s *Set) Stop() {
+	_ = s.ClosePorts()
+	s.admission.signalRoom()
+	s.each((*conn).closeLocked)
+}
+
+// SetRole records the role of a member. Only the loop calls it.
+func (s *Set) SetRole(role proto.PeerState) { s.role = role }
+
+// LimitRequests sets the limits on requests in flight for a member with this role.
+func (s *Set) LimitRequests(role proto.PeerState, voters int) {
+	s.admission.limitRequests(role, voters)
+}
+
+// startConn starts to serve a connection, or closes it if there are too many.
+func (s *Set) startConn(p *port, nc net.Conn) {
+	if t, ok := nc.(*net.TCPConn); ok {
+		_ = t.SetKeepAlive(s.env.Config.Client.KeepAlive)
+	}
+	c := s.newConn(p, nc)
+	err := s.add(c)
+	if errors.Is(err, errTooMany) {
+		s.env.Metrics.ConnectionRejected.Inc()
+		s.env.Log.Warn("connection refused: maxClientCnxns or maxCnxns reached",
+			zap.Stringer("client", c.remote))
+	}
+	if err != nil {
+		nc.Close()
+	}
+}
+
+// DialLocal opens a connection inside the process, which has exactly the identities ids. Limits,
+// statistics and the audit log treat it as a connection from remote.
+func (s *Set) DialLocal(remote netip.AddrPort, ids []proto.ID) (net.Conn, error) {
+	clientEnd, serverEnd := net.Pipe()
+	c := s.newConn(s.plain, serverEnd)
+	c.remote, c.rc.IDs = remote, nil
+	c.addIDs(ids)
+	if s.env.Config.Admin.Anonymous == conf.AnonymousAllow {
+		c.identity.authenticated = true
+	}
+	if err := s.add(c); err != nil {
+		return nil, err
+	}
+	return clientEnd, nil
+}
+
+var errTooMany = errors.New("maxClientCnxns or maxCnxns is reached")
+
+// add starts the reader of a new connection.
+func (s *Set) add(c *conn) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.env.Stopping() {
+		return env.ErrStopping
+	}
+	if !s.admission.addresses.acquire(c.origin()) {
+		return errTooMany
+	}
+	s.conns[c] = struct{}{}
+	s.env.Go(c.serve)
+	return nil
+}
+
+// remove removes a connection after its reader has finished.
+func (s *Set) remove(c *conn) {
+	s.mu.Lock()
+	delete(s.conns, c)
+	c.mu.Lock()
+	s.past.add(&c.total)
+	if !c.word {
+		s.env.Metrics.ConnectionDropCount.Inc()
+	}
+	c.mu.Unlock()
+	s.mu.Unlock()
+	s.admission.addresses.release(c.origin())
+}
+
+// each calls f for each connection, with its lock held.
+func (s *Set) each(f func(*conn)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.eachLocked(f)
+}
+
+// eachLocked is each for a caller that holds s.mu.
+func (s *Set) eachLocked(f func(*conn)) {
+	for c := range s.conns {
+		c.mu.Lock()
+		f(c)
+		c.mu.Unlock()
+	}
+}
+
+// Abort ends a connection at once.
+func Abort(rc *replica.Conn) { connOf(rc).abort() }
+
+// Refuse ends a connection whose ConnectRequest the loop does not pass to the replica.
+func Refuse(rc *replica.Conn) {
+	c := connOf(rc)
+	c.abort()
+	c.connected <- false
+}
+
+// Forget stops counting the requests of a closed connection, because they will not be answered.
+func Forget(rc *replica.Conn) { connOf(rc).releaseInFlight() }

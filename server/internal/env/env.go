@@ -1,0 +1,99 @@
+// Package env has what all parts of a server share: the configuration, the log, the metrics, the
+// clock, the list of problems, and the signal to stop. It knows none of the parts.
+package env
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/internal/sys/metrics"
+	"zebu/proto"
+	"zebu/replica"
+)
+
+// Env is what all parts of a server share. Any goroutine may use it.
+type Env struct {
+	Config   *conf.Config
+	Log      *zap.Logger
+	Metrics  *metrics.Server
+	Start    time.Time // zero of the monotonic clock
+	Problems Problems
+
+	tasks    sync.WaitGroup
+	stopping atomic.Bool
+	stopped  chan struct{}
+}
+
+// ErrStopping is the result of what a server cannot do because it stops.
+var ErrStopping = errors.New("the server is stopping")
+
+// New starts the clock. If log is nil, nothing is logged. If met is nil, New creates the metrics.
+func New(cfg *conf.Config, log *zap.Logger, met *metrics.Server) *Env {
+	if log == nil {
+		log = zap.NewNop()
+	}
+	if met == nil {
+		met = metrics.New()
+	}
+	return &Env{
+		Config:  cfg,
+		Log:     log,
+		Metrics: met,
+		Start:   time.Now(),
+		stopped: make(chan struct{}),
+	}
+}
+
+// Now returns the monotonic clock of the server.
+func (e *Env) Now() proto.Millis { return Millis(time.Since(e.Start)) }
+
+// Clock returns the monotonic clock and the wall clock.
+func (e *Env) Clock() replica.Clock {
+	t := time.Now()
+	return replica.Clock{Mono: Millis(t.Sub(e.Start)), Wall: proto.Millis(t.UnixMilli())}
+}
+
+// Go calls f in a goroutine. f must return soon after Stop.
+func (e *Env) Go(f func()) { e.tasks.Go(f) }
+
+// Wait waits for the goroutines of Go.
+func (e *Env) Wait() { e.tasks.Wait() }
+
+// Stop tells all parts that the loop has ended. It must be called only once.
+func (e *Env) Stop() {
+	e.stopping.Store(true)
+	close(e.stopped)
+}
+
+// Stopping reports whether Stop has been called.
+func (e *Env) Stopping() bool { return e.stopping.Load() }
+
+// Stopped returns a channel that Stop closes.
+func (e *Env) Stopped() <-chan struct{} { return e.stopped }
+
+// Millis converts a duration for the cores.
+func Millis(d time.Duration) proto.Millis { return proto.Millis(d.Milliseconds()) }
+
+// Duration is the inverse of [Millis].
+func Duration(m proto.Millis) time.Duration { return time.Duration(m) * time.Millisecond }
+
+// Signal puts a token into c, which has room for one, unless there is one already.
+func Signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// PortError reports that the client port or the election port could not be opened.
+type PortError struct{ Err error }
+
+func (e *PortError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the error of the operating system.
+func (e *PortError) Unwrap() error { return e.Err }

@@ -1,0 +1,29 @@
+package health
+
+import (
+	"testing"
+	"time"
+
+	"zebu/conf"
+	"zebu/proto"
+	"zebu/server/internal/env"
+)
+
+func TestSessionLimit(t *testing.T) {
+	cfg := &conf.Config{TickTime: 2000}
+	p := NewProgress(env.New(cfg, nil, nil), 500*time.Millisecond)
+	defer p.timer.Stop()
+	for _, c := range []struct {
+		timeout, want proto.Millis
+		role          proto.PeerState
+	}{
+		{4000, 1000, proto.Following},
+		{4000, 2666, proto.Leading},
+		{40_000, 4000, proto.Observing},
+		{100, 750, proto.Following}, // an idle loop must not close connections
+	} {
+		if got := p.SessionLimit(c.timeout, c.role); got != c.want {
+			t.Errorf("%v with timeout %d: %d, want %d", c.role, c.timeout, got, c.want)
+		}
+	}
+}

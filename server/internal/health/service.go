@@ -1,0 +1,82 @@
+package health
+
+import (
+	"errors"
+	"sync"
+	"time"
+)
+
+// serviceWait is how long a new connection waits for a leader before it is closed. An election
+// usually takes some milliseconds, and sometimes 200 more. If all servers refused the clients
+// during that time, the clients would wait for up to a second before they try again.
+const serviceWait = 300 * time.Millisecond
+
+// Service makes new connections wait until the server serves clients.
+type Service struct {
+	mu   sync.Mutex
+	open chan struct{} // closed while the server serves clients
+
+	closed time.Time // when the server last stopped serving clients
+}
+
+// NewService returns a service that is open or closed.
+func NewService(open bool) *Service {
+	s := &Service{open: make(chan struct{}), closed: time.Now()}
+	if open {
+		close(s.open)
+	}
+	return s
+}
+
+// Started returns a channel that is closed while the server serves clients.
+func (s *Service) Started() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.open
+}
+
+// Set records whether the server serves clients.
+func (s *Service) Set(open bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	select {
+	case <-s.open:
+		if !open {
+			s.open, s.closed = make(chan struct{}), time.Now()
+		}
+	default:
+		if open {
+			close(s.open)
+		}
+	}
+}
+
+// Downtime returns the time since the server last stopped serving clients.
+func (s *Service) Downtime() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.closed)
+}
+
+// Await waits until the server serves clients, but at most for serviceWait, and only until the
+// server stops. It reports whether the server serves clients.
+func (s *Service) Await(stopped <-chan struct{}) bool {
+	open := s.Started()
+	select {
+	case <-open:
+		return true
+	default:
+	}
+	timer := time.NewTimer(serviceWait)
+	defer timer.Stop()
+	select {
+	case <-open:
+		return true
+	case <-timer.C:
+	case <-stopped:
+	}
+	return false
+}
+
+// ErrNotInSync is the result of what a member can do only while it serves clients.
+var ErrNotInSync = errors.New("the server is not in sync with a leader")

@@ -1,0 +1,83 @@
+package keyspace
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"zebu/server/internal/env"
+	"zebu/server/internal/health"
+)
+
+// committer writes the batches of the key space to Badger, in a goroutine of its own.
+type committer struct {
+	env     *env.Env
+	dir     string // contains the key spaces
+	queue   *commitQueue
+	collect func()          // pushes the changes that were made during a pause
+	stored  func(commitJob) // called after each batch
+
+	writing health.Stopwatch // the write or sync that is running
+
+	ended  chan struct{} // closed when run has returned
+	failed chan error    // contains the error that stops the server
+	// writeFailed is true if a change could not be written. No later change may be written then.
+	writeFailed atomic.Bool
+	// spaceWanted is how many bytes must be free before the server accepts requests again that add
+	// to the key space. It is 0 while there is enough space.
+	spaceWanted atomic.Int64
+}
+
+// run handles jobs until the queue is closed or a batch cannot be written.
+func (c *committer) run() {
+	defer close(c.ended)
+	for {
+		j, more := c.queue.next(c.collect)
+		if !more {
+			return
+		}
+		if j.batch != nil {
+			err := c.commit(j)
+			if err != nil {
+				err = c.retryWithSpace(j, err)
+			}
+			if errors.Is(err, env.ErrStopping) {
+				return
+			}
+			if err != nil {
+				c.fail(err)
+				return
+			}
+			c.queue.written(j)
+		}
+		if j.then != nil {
+			c.writing.Start(c.env.Now())
+			j.then()
+			c.writing.Stop()
+		}
+	}
+}
+
+// commit writes a batch and starts a pause.
+func (c *committer) commit(j commitJob) error {
+	c.writing.Start(c.env.Now())
+	err := j.space.backend.Commit(j.batch)
+	c.writing.Stop()
+	if err != nil {
+		return err
+	}
+	c.checkSpace(j.space)
+	c.stored(j)
+	c.queue.startPause()
+	return nil
+}
+
+// fail stops the server, because the key space cannot be written.
+func (c *committer) fail(err error) {
+	c.writeFailed.Store(true)
+	select {
+	case c.failed <- fmt.Errorf("etcd key space: %w (check the disk of dataDir, then start the "+
+		"server again. The transaction log contains all acknowledged writes)", err):
+	default:
+	}
+}

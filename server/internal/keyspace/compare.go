@@ -1,0 +1,129 @@
+package keyspace
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"zebu/mvcc"
+	"zebu/replica"
+	"zebu/server/internal/env"
+	"zebu/status"
+)
+
+// The member compares its etcd keys with the others (replica/keycheck.go). This file carries out
+// the result: it stops serving keys, records that on disk, and tells the operator.
+
+// Keys in [env.Problems].
+const (
+	keysDiffer  = "etcd keys differ"
+	keysKept    = "etcd keys kept"
+	keysRefused = "etcd keys refused"
+)
+
+// ErrNoBackup is the answer to a backup of keys that differ.
+var ErrNoBackup = errors.New(status.KeysDiffer + " between the members, so this server gives " +
+	"no backup: see 'zebu status'")
+
+// comparison is what the member last said about its keys. Only the loop uses it.
+type comparison struct {
+	state   replica.KeyState
+	of      *KeySpace
+	refuses bool // the member refuses its leader's snapshot
+}
+
+// Differs reports whether this server must not serve its keys. s may be nil.
+func (s *Service) Differs() bool { return s != nil && s.differs.Load() }
+
+// SetKeyState acts on the result of the member's comparison. Only the loop calls it. If it returns
+// a function, the log writer must call that before it installs a later snapshot. s may be nil.
+func (s *Service) SetKeyState(state replica.KeyState, refuses bool) (save func() error) {
+	if s == nil {
+		return nil
+	}
+	last, current := &s.compared, s.current
+	if refuses != last.refuses {
+		last.refuses = refuses
+		s.reportRefusal(refuses)
+	}
+	if current == nil || (state == last.state && current == last.of) {
+		return nil
+	}
+	replaced := last.of != nil && current != last.of
+	last.state, last.of = state, current
+	differs := state.Differs()
+	differed := s.differs.Swap(differs)
+	if differs != differed && !replaced {
+		save = func() error { return s.keys.SetDiffers(current.KeySpace, differs) }
+	}
+	switch {
+	case differs:
+		s.EndStreams(mvcc.ErrKeysDiffer)
+		problem := s.differProblem(state, current.store)
+		s.env.Problems.Set(keysDiffer, problem)
+		s.env.Log.Error("this server does not serve etcd keys", zap.String("problem", problem))
+	case differed:
+		s.env.Problems.Set(keysDiffer, "")
+		s.env.Log.Info("the etcd keys of this server are no longer known to differ",
+			zap.Bool("replaced", replaced))
+		env.Signal(s.findKept)
+	}
+	return save
+}
+
+// differProblem describes a member that does not serve its keys.
+func (s *Service) differProblem(state replica.KeyState, store *mvcc.Store) string {
+	own := fmt.Sprintf("(it has revision %d, digest %016x)", store.Revision(), store.Digest())
+	if state == replica.KeysWrong {
+		return status.KeysDiffer + " between this server and a quorum " + own + ". It does not " +
+			"serve them, does not lead, and gets the quorum's keys. It keeps its own files."
+	}
+	return status.KeysDiffer + " between the members " + own + ", and no quorum of voters is " +
+		"known to share one state. It does not serve or replace them. " + s.chooseAdvice()
+}
+
+func (s *Service) chooseAdvice() string {
+	return fmt.Sprintf("Start the missing voters that still have their data, and upgrade those "+
+		"that are too old to compare. If that is not enough, choose one member: stop all, and on "+
+		"each other one move %[1]s/etcd away and copy etcd and keysSynced from the chosen one "+
+		"into %[1]s. See docs/recovery.md.", s.keys.Dir)
+}
+
+// reportRefusal reports whether this server refuses its leader's snapshot.
+func (s *Service) reportRefusal(refuses bool) {
+	problem := ""
+	if refuses {
+		problem = "it cannot join, because it needs a snapshot: " +
+			replica.ErrUncheckedKeys.Error() + ". " + s.chooseAdvice()
+		s.env.Log.Error("this server refuses the leader's snapshot", zap.String("problem", problem))
+	}
+	s.env.Problems.Set(keysRefused, problem)
+}
+
+// reportKeptLoop reports key spaces that differed and were replaced, until the operator has removed
+// them. The repair itself is over too soon for anyone to notice it.
+func (s *Service) reportKeptLoop() {
+	for {
+		var again <-chan time.Time
+		problem := ""
+		// A member without usable keys reports that already.
+		if kept, _ := s.keys.ReplacedDirs(); len(kept) > 0 {
+			problem = "its etcd keys differed from those of a quorum, and were replaced. Clients " +
+				"may have read wrong values. The old keys are in " + strings.Join(kept, " and ") +
+				": examine them as docs/recovery.md says, then remove that directory."
+			again = time.After(time.Second)
+		}
+		if s.env.Problems.Set(keysKept, problem) && problem != "" {
+			s.env.Log.Warn("this server has kept old etcd keys", zap.String("problem", problem))
+		}
+		select {
+		case <-again:
+		case <-s.findKept:
+		case <-s.env.Stopped():
+			return
+		}
+	}
+}

@@ -1,0 +1,136 @@
+package keyspace
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.uber.org/zap/zaptest"
+
+	"zebu/conf"
+	"zebu/internal/data/datadir"
+	"zebu/internal/dev/wait"
+	"zebu/mvcc"
+	"zebu/server/internal/env"
+	"zebu/server/internal/state"
+	"zebu/server/internal/zktest"
+	"zebu/storage"
+)
+
+// startService starts the key space of a new server, without a loop.
+func startService(t *testing.T) *Service {
+	t.Helper()
+	cfg := zktest.Config(t)
+	cfg.Etcd.Addr = conf.Address("127.0.0.1", 0)
+	e := env.New(cfg, zaptest.NewLogger(t), nil)
+	store, err := storage.Open(datadir.StorageOptions(cfg, e.Log))
+	if err != nil {
+		t.Fatal(err)
+	}
+	h, err := datadir.HistoryWithKeys(cfg, store, e.Log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	recovered, err := h.Recover(e.Clock())
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := New(e, state.New(recovered.Replica), h.Keys, recovered)
+	s.Start()
+	t.Cleanup(func() {
+		e.Stop()
+		e.Wait()
+		if err := errors.Join(s.Close(), store.Close()); err != nil {
+			t.Error(err)
+		}
+	})
+	return s
+}
+
+// hold blocks the committer until release is called.
+func (s *Service) hold(t *testing.T) (release func()) {
+	t.Helper()
+	held, released := make(chan struct{}), make(chan struct{})
+	s.state.Lock()
+	s.CommitThen(nil, func() { close(held); <-released })
+	s.state.Unlock()
+	<-held
+	return sync.OnceFunc(func() { close(released) })
+}
+
+// TestCommitterBacklog applies changes faster than the committer can write them. A member must
+// then stop reading from the other servers, and clients must wait.
+func TestCommitterBacklog(t *testing.T) {
+	s := startService(t)
+	release := s.hold(t)
+	defer release()
+	value := strings.Repeat("v", 1<<20)
+	n := 0
+	for ; !s.IsBacklogFull(); n++ { // as the proposals of a leader would
+		r := s.state.Lock()
+		store := r.Etcd()
+		record, err := mvcc.NewRecord(&pb.PutRequest{Key: []byte("k"), Value: []byte(value)}).Encode()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := store.Apply(store.Applied()+1, record); err != nil {
+			t.Fatal(err)
+		}
+		s.QueueChanges(r)
+		s.state.Unlock()
+	}
+	if n > 2*maxBacklog>>20 {
+		t.Errorf("only after %d MiB", n)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	if _, err := s.Admit(ctx, &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, context.DeadlineExceeded) {
+		t.Error("a client's mutation:", err)
+	}
+	release()
+	<-s.queue.drained
+	if err := s.Sync(); err != nil || s.IsBacklogFull() || s.queue.backlog.Load() != 0 {
+		t.Errorf("%v; %d bytes are left", err, s.queue.backlog.Load())
+	}
+}
+
+// TestProposalLimits checks the limits for mutations that are proposed at the same time.
+func TestProposalLimits(t *testing.T) {
+	s := startService(t)
+	release := s.hold(t)
+	defer release()
+	if err := s.proposals.acquire(t.Context(), maxProposedBytes); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var waiting sync.WaitGroup
+	for range 8 {
+		waiting.Go(func() {
+			if err := s.proposals.acquire(ctx, maxProposedBytes); !errors.Is(err, context.Canceled) {
+				t.Error("in the queue:", err)
+			}
+		})
+	}
+	wait.Until(t, "waiting proposals", func() bool {
+		return s.proposals.queued.Load() == 8*maxProposedBytes
+	})
+	if err := s.proposals.acquire(ctx, maxQueued-8*maxProposedBytes+1); err != rpctypes.ErrGRPCRequestTooManyRequests {
+		t.Error("beyond the queue:", err)
+	}
+	cancel()
+	waiting.Wait()
+	s.proposals.release(maxProposedBytes)
+	if n := s.proposals.queued.Load(); n != 0 {
+		t.Errorf("%d bytes are still queued", n)
+	}
+	if err := s.proposals.acquire(t.Context(), 1); err != nil {
+		t.Error(err)
+	}
+	s.proposals.release(1)
+}

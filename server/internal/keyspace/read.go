@@ -1,0 +1,66 @@
+package keyspace
+
+import (
+	"context"
+
+	"zebu/mvcc"
+	"zebu/replica"
+)
+
+// Read calls f with the keys, even if they differ from those of other members. It returns false and
+// does not call f if there is no key space, or if it has been closed. s may be nil.
+func (s *Service) Read(f func(*mvcc.Store)) bool {
+	if s == nil {
+		return false
+	}
+	store := s.state.RLock().Etcd()
+	defer s.state.RUnlock()
+	if store == nil || s.closing {
+		return false
+	}
+	f(store)
+	return true
+}
+
+// IsOpen reports whether r has a key space that may be read. The caller holds the state lock. s may
+// be nil.
+func (s *Service) IsOpen(r *replica.Replica) bool {
+	return s != nil && r.Etcd() != nil && !s.closing
+}
+
+// View returns a view of the key space in its current state. It first calls check with the state
+// lock held, and returns its error.
+func (s *Service) View(ctx context.Context, check func(*replica.Replica) error) (mvcc.View, error) {
+	views := make(chan mvcc.View)
+	r := s.state.Lock()
+	p := s.current
+	if p == nil || s.closing {
+		s.state.Unlock()
+		return nil, mvcc.ErrNoLeader
+	}
+	if err := check(r); err != nil {
+		s.state.Unlock()
+		return nil, err
+	}
+	s.CommitThen(takeAll(p.store.ForceTake), func() {
+		v := p.backend.View()
+		select {
+		case views <- v:
+		case <-ctx.Done():
+			v.Close()
+		case <-s.env.Stopped():
+			v.Close()
+		}
+	})
+	s.state.Unlock()
+	select {
+	case v := <-views:
+		return v, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-s.committer.ended:
+		return nil, ErrStopped
+	case <-s.env.Stopped():
+		return nil, ErrStopped
+	}
+}

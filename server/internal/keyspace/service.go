@@ -1,0 +1,128 @@
+package keyspace
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc/codes"
+	grpcstatus "google.golang.org/grpc/status"
+
+	"zebu/internal/data/history"
+	"zebu/mvcc"
+	"zebu/server/internal/env"
+	"zebu/server/internal/state"
+)
+
+// Service manages the key space in use, and the goroutines that write it and serve its watches. It
+// is nil if the server has no etcd API. The methods that say so may be called then too.
+type Service struct {
+	env   *env.Env
+	state *state.State
+	keys  *history.Keys
+
+	// The state lock guards these fields. The loop reads them without it.
+	current *KeySpace // nil while a member waits for the leader's
+	closing bool      // current is being closed and must not be used any more
+
+	queue     *commitQueue
+	committer *committer
+	proposals *proposalLimit
+	compared  comparison
+
+	mu      sync.Mutex // guards the fields below
+	streams map[mvcc.StreamID]*WatchStream
+	lastID  mvcc.StreamID
+	// received are the open key spaces of leaders' snapshots that are not in use yet.
+	received []*KeySpace
+
+	tasks sync.WaitGroup // the committer, and goroutines that close old key spaces
+	// catchUp and compact contain a token while there is something to do.
+	catchUp chan struct{}
+	compact chan struct{}
+	// lagging is true while some watches wait for changes that have not been written yet.
+	lagging atomic.Bool
+	// differs is true while the keys must not be served; see [replica.KeyState.Differs].
+	differs  atomic.Bool
+	findKept chan struct{} // contains a token if a key space that differed may have been replaced
+}
+
+// ErrStopped makes etcd clients continue at another server.
+var ErrStopped = grpcstatus.Error(codes.Unavailable, "etcdserver: server stopped")
+
+// New returns the service for the key space that a start has recovered from keys.
+func New(e *env.Env, st *state.State, keys *history.Keys, r *history.Recovered) *Service {
+	s := &Service{
+		env:      e,
+		state:    st,
+		keys:     keys,
+		current:  newKeySpace(r.Keys),
+		streams:  map[mvcc.StreamID]*WatchStream{},
+		queue:    newCommitQueue(),
+		catchUp:  make(chan struct{}, 1),
+		compact:  make(chan struct{}, 1),
+		findKept: make(chan struct{}, 1),
+	}
+	s.differs.Store(r.Disk.KeysDiffer && e.Config.Distributed())
+	s.committer = &committer{
+		env:     e,
+		dir:     keys.Root(),
+		queue:   s.queue,
+		collect: s.collectChanges,
+		stored:  s.stored,
+		ended:   make(chan struct{}),
+		failed:  make(chan error, 1),
+	}
+	s.proposals = &proposalLimit{
+		commits:  s.queue,
+		proposed: semaphore.NewWeighted(maxProposedBytes),
+	}
+	return s
+}
+
+// Root returns the directory that contains the key spaces.
+func (s *Service) Root() string { return s.keys.Root() }
+
+// Failed returns a channel that receives the error with which the server must stop. s may be nil.
+func (s *Service) Failed() <-chan error {
+	if s == nil {
+		return nil
+	}
+	return s.committer.failed
+}
+
+// Start starts the goroutines.
+func (s *Service) Start() {
+	s.tasks.Go(s.committer.run)
+	s.env.Go(s.compactLoop)
+	s.env.Go(s.catchUpLoop)
+	s.env.Go(s.reportKeptLoop)
+}
+
+// Close writes the remaining changes and closes the key space. It waits for all readers. s may
+// be nil.
+func (s *Service) Close() error {
+	if s == nil {
+		return nil
+	}
+	s.queue.close()
+	s.tasks.Wait()
+	s.state.Lock()
+	p := s.current
+	s.closing = true
+	s.state.Unlock()
+	unused := s.closeReceived()
+	if p == nil {
+		return unused
+	}
+	var err error
+	select {
+	case err = <-s.committer.failed:
+	default:
+		if !s.committer.writeFailed.Load() {
+			err = p.Commit()
+		}
+	}
+	return errors.Join(err, unused, p.closeAtStop())
+}

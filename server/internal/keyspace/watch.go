@@ -1,0 +1,195 @@
+package keyspace
+
+import (
+	"context"
+	"sync"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
+	grpcstatus "google.golang.org/grpc/status"
+
+	"zebu/mvcc"
+	"zebu/replica"
+	"zebu/server/internal/env"
+)
+
+// Limits for the responses that wait in a stream, in number and in bytes. Above them the stream
+// accepts no more, and its watches catch up later.
+const (
+	maxResponses     = 1024
+	maxResponseBytes = 4 << 20
+)
+
+// maxKept is the capacity up to which a stream reuses its slice of responses.
+const maxKept = 64
+
+// WatchStream is a stream of watches of one client.
+type WatchStream struct {
+	service *Service
+	id      mvcc.StreamID
+
+	mu      sync.Mutex
+	waiting []mvcc.WatchResponse
+	bytes   int // the size of the waiting responses
+	given   []mvcc.WatchResponse
+	wake    chan struct{} // contains a token while responses wait
+	blocked bool          // the hub sends no more responses
+	failed  error         // the error with which the stream ends
+	// the client has asked for the progress; it is answered when the stream is synced
+	progressRequested bool
+}
+
+// OpenWatches opens a stream of watches.
+func (s *Service) OpenWatches() *WatchStream {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lastID++
+	w := &WatchStream{service: s, id: s.lastID, wake: make(chan struct{}, 1)}
+	s.streams[w.id] = w
+	return w
+}
+
+// withHub locks the watches, calls f, and queues its responses. If this server has no key space, it
+// returns false and does not call f.
+func (s *Service) withHub(f func(*mvcc.Hub, *mvcc.Store) []mvcc.WatchResponse) (called bool) {
+	s.state.WithWatches(func(r *replica.Replica) {
+		if h := r.EtcdHub(); h != nil {
+			s.queueResponses(h, f(h, r.Etcd()))
+			called = true
+		}
+	})
+	return called
+}
+
+// queueResponses adds responses to their streams. The caller may change the watches.
+func (s *Service) queueResponses(h *mvcc.Hub, out []mvcc.WatchResponse) {
+	for i := range out {
+		s.mu.Lock()
+		w := s.streams[out[i].Stream]
+		s.mu.Unlock()
+		if w == nil {
+			continue
+		}
+		w.mu.Lock()
+		w.waiting = append(w.waiting, out[i])
+		w.bytes += out[i].Bytes
+		if (len(w.waiting) >= maxResponses || w.bytes >= maxResponseBytes) && !w.blocked {
+			w.blocked = true
+			h.Block(w.id)
+		}
+		w.mu.Unlock()
+		env.Signal(w.wake)
+	}
+}
+
+// EndStreams ends all streams with an error. s may be nil.
+func (s *Service) EndStreams(err error) {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, w := range s.streams {
+		w.fail(err)
+	}
+}
+
+func (w *WatchStream) fail(err error) {
+	w.mu.Lock()
+	w.failed = err
+	w.mu.Unlock()
+	env.Signal(w.wake)
+}
+
+// errNoKeySpace ends a stream if the client creates a watch while the server has no key space.
+// Clients then continue at another server.
+var errNoKeySpace = grpcstatus.Error(codes.Unavailable,
+	"etcdserver: server waits for the key space from the leader")
+
+// Create starts a watch.
+func (w *WatchStream) Create(r *pb.WatchCreateRequest) {
+	if w.service.differs.Load() {
+		w.fail(mvcc.ErrKeysDiffer)
+		return
+	}
+	create := func(h *mvcc.Hub, _ *mvcc.Store) []mvcc.WatchResponse {
+		return []mvcc.WatchResponse{h.Create(w.id, r)}
+	}
+	if !w.service.withHub(create) {
+		w.fail(errNoKeySpace)
+		return
+	}
+	if r.StartRevision > 0 {
+		env.Signal(w.service.catchUp)
+	}
+}
+
+// Cancel ends a watch.
+func (w *WatchStream) Cancel(watch int64) {
+	w.service.withHub(func(h *mvcc.Hub, _ *mvcc.Store) []mvcc.WatchResponse {
+		return h.Cancel(w.id, watch)
+	})
+}
+
+// Progress requests a notification of how far the stream has progressed.
+func (w *WatchStream) Progress() {
+	w.service.withHub(func(h *mvcc.Hub, _ *mvcc.Store) []mvcc.WatchResponse {
+		out := h.Progress(w.id)
+		w.mu.Lock()
+		w.progressRequested = len(out) == 0
+		w.mu.Unlock()
+		return out
+	})
+}
+
+// Next waits for responses.
+func (w *WatchStream) Next(ctx context.Context) ([]mvcc.WatchResponse, error) {
+	for {
+		w.mu.Lock()
+		clear(w.given)
+		if cap(w.given) > maxKept {
+			w.given = nil
+		}
+		w.given, w.waiting, w.bytes = w.waiting, w.given[:0], 0
+		blocked, failed := w.blocked, w.failed
+		w.mu.Unlock()
+		if failed != nil {
+			return nil, failed
+		}
+		if blocked {
+			w.service.withHub(w.unblock)
+			env.Signal(w.service.catchUp)
+		}
+		if len(w.given) > 0 {
+			return w.given, nil
+		}
+		select {
+		case <-w.wake:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-w.service.env.Stopped():
+			return nil, ErrStopped
+		}
+	}
+}
+
+// unblock lets the hub send more responses. It runs with the watches locked, so that the stream
+// and the hub always agree whether the stream is blocked.
+func (w *WatchStream) unblock(h *mvcc.Hub, _ *mvcc.Store) []mvcc.WatchResponse {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.blocked = false
+	h.Unblock(w.id)
+	return nil
+}
+
+// Close ends the stream.
+func (w *WatchStream) Close() {
+	w.service.withHub(func(h *mvcc.Hub, _ *mvcc.Store) []mvcc.WatchResponse {
+		h.CloseStream(w.id)
+		return nil
+	})
+	w.service.mu.Lock()
+	defer w.service.mu.Unlock()
+	delete(w.service.streams, w.id)
+}

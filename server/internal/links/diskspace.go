@@ -1,0 +1,136 @@
+package links
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"syscall"
+	"time"
+
+	"go.uber.org/zap"
+
+	"zebu/internal/sys/sleep"
+	"zebu/internal/sys/vfs"
+	"zebu/proto"
+	"zebu/znode"
+)
+
+// A server needs free disk space for a leader's snapshot. If it has too little, it must not fetch
+// the snapshot again and again. Leaders that run zebu send the size in the SNAP packet, so that the
+// server can check it first.
+
+// noSpace is a key in [env.Problems].
+const noSpace = "space for the leader's snapshot"
+
+const (
+	// spaceRetry is how long a server waits for free space. Then it tries again anyway, because the
+	// snapshot may be smaller by then.
+	spaceRetry = time.Minute
+	// spacePoll is the interval at which the server checks the free space while it waits.
+	spacePoll = 250 * time.Millisecond
+	// spaceStep is how much more space must be free after an attempt that failed with a snapshot of
+	// unknown size.
+	spaceStep = 32 << 20
+)
+
+// snapshotSize is the least disk space that a leader's state needs.
+type snapshotSize struct {
+	tree int64 // the size of the uncompressed snapshot
+	etcd int64
+}
+
+// treeSize returns the size of a tree in an uncompressed snapshot. Each node takes 80 bytes in
+// addition to its path and data.
+func treeSize(t *znode.Tree) int64 { return t.DataSize() + 80*int64(t.NodeCount()) }
+
+// appendTo appends the size to the data of a SNAP packet. ZooKeeper's SNAP packets have no data.
+func (z snapshotSize) appendTo(data []byte) []byte {
+	return proto.AppendInt64(proto.AppendInt64(data, z.tree), z.etcd)
+}
+
+// snapshotSizeOf returns the size in a SNAP packet. It returns 0 if the leader has not sent a size.
+func snapshotSizeOf(p *proto.QuorumPacket) (z snapshotSize) {
+	d := proto.NewDecoder(p.Data)
+	tree, etcd := d.Int64(), d.Int64()
+	if d.Err() != nil || tree < 0 || etcd < 0 {
+		return snapshotSize{}
+	}
+	return snapshotSize{tree, etcd}
+}
+
+// stateSize returns the size of this server's state, as the learner would receive it.
+func (s *Set) stateSize(learner proto.ServerID) snapshotSize {
+	z := snapshotSize{tree: treeSize(s.replica.Tree())}
+	if store := s.replica.Etcd(); store != nil && s.member.SharesEtcd(learner) {
+		z.etcd = store.Size()
+	}
+	return z
+}
+
+// spaceError reports that there is too little disk space for a leader's state.
+type spaceError struct {
+	free, needed int64 // bytes
+	cause        error
+}
+
+func (e *spaceError) Error() string {
+	return fmt.Sprintf("%v: %d MiB are free, but at least %d MiB are needed", e.cause, e.free>>20,
+		e.needed>>20)
+}
+
+func (e *spaceError) Unwrap() error { return e.cause }
+
+// checkSpace returns a [spaceError] if the disk has too little space for a state of size z.
+func (s *Set) checkSpace(z snapshotSize) error {
+	needed := z.etcd
+	if s.env.Config.Snapshot.Compression == "" {
+		needed += z.tree
+	}
+	if free := vfs.FreeBytes(s.env.Config.DataDir); free >= 0 && free < needed {
+		return &spaceError{free, needed, syscall.ENOSPC}
+	}
+	return nil
+}
+
+// asSpaceError returns a [spaceError] if receiving a snapshot failed for lack of disk space.
+// Otherwise it returns err. free is the free space before the attempt.
+func asSpaceError(err error, free int64) error {
+	isFull := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+	if !isFull || errors.As(err, new(*spaceError)) {
+		return err
+	}
+	return &spaceError{free, free + spaceStep, err}
+}
+
+// failSnapshot ends the current role because the leader's snapshot could not be received. If the
+// disk had too little space, the server waits for more before it connects to a leader again.
+func (s *Set) failSnapshot(id proto.ServerID, err error) {
+	var lack *spaceError
+	if errors.As(err, &lack) {
+		s.space = spaceWait{needed: lack.needed, retry: time.Now().Add(spaceRetry)}
+		text := "not enough disk space for the leader's snapshot in " + s.env.Config.DataDir
+		s.env.Problems.Set(noSpace, fmt.Sprintf("%s: %v", text, err))
+		s.env.Log.Error(text+": waiting for more", zap.Error(err))
+	}
+	s.Drop(id, err)
+	s.member.LinkDown(id, err)
+}
+
+// spaceWait delays the next connection to a leader after a snapshot has not fitted on the disk.
+type spaceWait struct {
+	needed int64     // bytes; 0 if there was enough space
+	retry  time.Time // when to try again even if there is still too little
+}
+
+// await waits until enough disk space is free in dir, or until it is time to try again.
+func (w spaceWait) await(ctx context.Context, dir string) {
+	for ctx.Err() == nil && time.Now().Before(w.retry) && vfs.FreeBytes(dir) < w.needed {
+		sleep.For(ctx, spacePoll)
+	}
+}
+
+// ForgetSpaceProblem must be called when the member serves again.
+func (s *Set) ForgetSpaceProblem() {
+	s.space.needed = 0
+	s.env.Problems.Set(noSpace, "")
+}

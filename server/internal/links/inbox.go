@@ -1,0 +1,95 @@
+package links
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"zebu/transport"
+)
+
+const (
+	// linkEvents is the number of events from quorum links that can wait for the loop. Beyond that,
+	// the readers of the links wait.
+	linkEvents = 256
+	// inlinePackets is the largest number of packets that the reader of a link handles itself.
+	inlinePackets = 4
+)
+
+// Inbox passes the events of quorum links to the loop.
+//
+// While the loop waits for input, the reader of a link may run one iteration in its place. That
+// saves a switch between threads for each packet. That matters for a client with one write at a
+// time.
+//
+// This is the only place where the loop's state passes to another goroutine. Whoever holds mu owns
+// that state. Readers never wait for mu. An iteration must never wait for the reader of a link,
+// because it may be running in that goroutine.
+type Inbox struct {
+	events chan transport.LinkEvent
+	// pending counts the events that have arrived and have not been handled. It includes one that
+	// the loop has received while it waits for mu. No later event may be handled before these.
+	pending atomic.Int64
+	wake    func() // wakes the loop
+
+	mu sync.Mutex // the loop holds it, except between Release and Acquire
+	// inline runs an iteration for an event. It returns false to leave the event to the loop.
+	inline func(transport.LinkEvent) (bool, error)
+	err    error // the error of inline; no iteration may follow it
+}
+
+// NewInbox returns an inbox whose lock is held for the loop.
+func NewInbox(wake func(), inline func(transport.LinkEvent) (bool, error)) *Inbox {
+	in := &Inbox{events: make(chan transport.LinkEvent, linkEvents), wake: wake, inline: inline}
+	in.mu.Lock()
+	return in
+}
+
+// Events returns the channel of the events. The loop must pass each one that it receives to Drain.
+func (in *Inbox) Events() <-chan transport.LinkEvent { return in.events }
+
+// Release lets readers run iterations. The loop must not use its state until Acquire.
+func (in *Inbox) Release() { in.mu.Unlock() }
+
+// Acquire waits until no reader runs an iteration. It returns the error of one that has failed.
+func (in *Inbox) Acquire() error {
+	in.mu.Lock()
+	return in.err
+}
+
+// Drain calls handle for an event that the loop has received, and for those that wait behind it.
+func (in *Inbox) Drain(ev *transport.LinkEvent, handle func(*transport.LinkEvent)) {
+	handle(ev)
+	n := len(in.events)
+	for range n {
+		*ev = <-in.events
+		handle(ev)
+	}
+	in.pending.Add(-1 - int64(n))
+}
+
+// HandleEvent implements [transport.LinkHandler].
+func (in *Inbox) HandleEvent(ev transport.LinkEvent, closed <-chan struct{}) {
+	if in.pending.Add(1) > 1 || !in.tryInline(ev) {
+		select {
+		case in.events <- ev:
+			return
+		case <-closed:
+		}
+	}
+	in.pending.Add(-1)
+}
+
+func (in *Inbox) tryInline(ev transport.LinkEvent) (handled bool) {
+	if n := len(ev.Packets); n == 0 || n > inlinePackets || !in.mu.TryLock() {
+		return false
+	}
+	defer in.mu.Unlock()
+	if in.err != nil {
+		return false
+	}
+	handled, in.err = in.inline(ev)
+	if in.err != nil {
+		in.wake()
+	}
+	return handled
+}

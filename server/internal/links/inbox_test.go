@@ -1,0 +1,98 @@
+package links
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"testing"
+
+	"zebu/proto"
+	"zebu/transport"
+)
+
+func packetEvent(z proto.Zxid) transport.LinkEvent {
+	return transport.LinkEvent{Packets: []proto.QuorumPacket{{Zxid: z}}}
+}
+
+func TestInboxKeepsOrder(t *testing.T) {
+	var got []proto.Zxid
+	record := func(ev *transport.LinkEvent) { got = append(got, ev.Packets[0].Zxid) }
+	in := NewInbox(nil, func(ev transport.LinkEvent) (bool, error) {
+		record(&ev)
+		return true, nil
+	})
+	in.HandleEvent(packetEvent(1), nil) // the loop is busy
+	in.Release()
+	first := <-in.events
+	in.HandleEvent(packetEvent(2), nil) // the channel is empty and the lock is free
+	if err := in.Acquire(); err != nil {
+		t.Fatal(err)
+	}
+	in.Drain(&first, record)
+	in.Release()
+	in.HandleEvent(packetEvent(3), nil) // the loop is idle
+	if want := []proto.Zxid{1, 2, 3}; !slices.Equal(got, want) {
+		t.Errorf("handled %v, want %v", got, want)
+	}
+}
+
+func TestInboxStopsAfterError(t *testing.T) {
+	failure := errors.New("the log has failed")
+	calls, wakeUps := 0, 0
+	in := NewInbox(func() { wakeUps++ }, func(transport.LinkEvent) (bool, error) {
+		calls++
+		return true, failure
+	})
+	in.Release()
+	in.HandleEvent(packetEvent(1), nil)
+	in.HandleEvent(packetEvent(2), nil)
+	if err := in.Acquire(); !errors.Is(err, failure) || calls != 1 || wakeUps != 1 {
+		t.Errorf("%v after %d iterations and %d wake-ups", err, calls, wakeUps)
+	}
+}
+
+// TestInboxHasOneOwner changes state without a lock of its own, for the race detector.
+func TestInboxHasOneOwner(t *testing.T) {
+	const links, packets = 3, 5000
+	var next [links]proto.Zxid
+	left, done := links*packets, make(chan struct{})
+	record := func(ev *transport.LinkEvent) {
+		z := ev.Packets[0].Zxid
+		if z/links != next[z%links] {
+			t.Errorf("link %d: packet %d, want %d", z%links, z/links, next[z%links])
+		}
+		next[z%links] = z/links + 1
+		left--
+		if left == 0 {
+			close(done)
+		}
+	}
+	in := NewInbox(nil, func(ev transport.LinkEvent) (bool, error) {
+		if left%100 == 1 {
+			return false, nil
+		}
+		record(&ev)
+		return true, nil
+	})
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	for link := range proto.Zxid(links) {
+		readers.Go(func() {
+			for i := range proto.Zxid(packets) {
+				in.HandleEvent(packetEvent(i*links+link), nil)
+			}
+		})
+	}
+	for {
+		in.Release()
+		select {
+		case <-done:
+			return
+		case ev := <-in.events:
+			if err := in.Acquire(); err != nil {
+				t.Error(err)
+			}
+			in.Drain(&ev, record)
+		}
+	}
+}

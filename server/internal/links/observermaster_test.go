@@ -1,0 +1,33 @@
+package links
+
+import (
+	"slices"
+	"testing"
+
+	"zebu/proto"
+)
+
+// TestMasterSelector checks that an observer tries all voters except the leader in turn, and the
+// leader only after all others have failed.
+func TestMasterSelector(t *testing.T) {
+	var p masterSelector
+	voters := []proto.ServerID{1, 2, 3}
+	var got []proto.ServerID
+	for range 6 {
+		got = append(got, p.pick(voters, 2))
+	}
+	if got[2] != 2 || got[5] != 2 || !slices.Equal(slices.Sorted(slices.Values(got[:2])), []proto.ServerID{1, 3}) || got[0] != got[3] || got[1] != got[4] {
+		t.Errorf("after failed connections: %v", got)
+	}
+	got = nil
+	for range 6 {
+		got = append(got, p.pick(voters, 2))
+		p.reached()
+	}
+	if slices.Contains(got, 2) || got[0] == got[1] || got[1] == got[2] {
+		t.Errorf("after successful connections: %v", got)
+	}
+	if id := p.pick([]proto.ServerID{2}, 2); id != 2 || p.id != 2 {
+		t.Errorf("without other voters: %d", id)
+	}
+}

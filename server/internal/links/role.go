@@ -1,0 +1,183 @@
+package links
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.uber.org/zap"
+
+	"zebu/internal/sys/sleep"
+	"zebu/internal/sys/sock"
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica"
+	"zebu/server/internal/env"
+	"zebu/transport"
+	"zebu/zab"
+)
+
+// SetRole closes the links of the previous role and opens those of the new one.
+func (s *Set) SetRole(r *replica.Role) {
+	s.role = r.State
+	s.closeLinks(r.Err)
+	s.stats.SetRole(r.State)
+	switch r.State {
+	case proto.Looking:
+		if r.Err != nil {
+			s.env.Log.Warn("role ended", zap.Error(r.Err))
+		}
+		if errors.Is(r.Err, zab.ErrVoterLooking) {
+			s.env.Metrics.QuitLeadingDueToDisloyalVoter.Inc()
+		}
+	case proto.Leading:
+		s.listen()
+	default:
+		if r.State == proto.Observing {
+			delay := randomDelay(s.env.Config.Quorum.ObserverElectionDelay)
+			s.member.DelayElection(env.Millis(delay))
+		}
+		s.dial(r.Leader)
+	}
+}
+
+// listen opens the quorum port. If that fails, no server can follow this one. Then the role ends
+// for lack of a quorum, unless this server alone is a quorum.
+func (s *Set) listen() {
+	q := &s.env.Config.Quorum
+	s.ports.Wait() // the port may still be open from an earlier role
+	l, err := transport.Listen(context.Background(), transport.ListenOptions{
+		Net:              s.quorumNet(q.LeaderNoDelay),
+		Addrs:            quorumAddrs(s.self),
+		ListenAllIPs:     q.ListenOnAllIPs,
+		HandshakeTimeout: s.ticks(q.InitLimit),
+		Link:             s.linkOptions(),
+	})
+	if err != nil {
+		s.env.Log.Error("cannot lead without the quorum port",
+			zap.Error(sock.ListenError(err, s.serverLine())))
+		return
+	}
+	s.listener = l
+}
+
+// dial connects to the leader, or to the server from which an observer learns.
+func (s *Set) dial(leader proto.ServerID) {
+	q := &s.env.Config.Quorum
+	m := s.member.Config().Member(leader)
+	if m == nil && s.member.LastSeen() != nil {
+		m = s.member.LastSeen().Member(leader)
+	}
+	o := transport.DialOptions{
+		Net:     s.quorumNet(q.FollowerNoDelay),
+		Server:  leader,
+		Timeout: s.ticks(q.InitLimit),
+		Delay:   q.LeaderConnectDelay,
+		Link:    s.linkOptions(),
+	}
+	if q.ConnectToLearnerMaster > 0 {
+		o.Timeout = s.ticks(q.ConnectToLearnerMaster)
+	}
+	if m != nil {
+		o.Addrs = quorumAddrs(m)
+	}
+	wait := time.Duration(0)
+	if s.role == proto.Observing {
+		o.Addrs, wait = s.learnerTarget(leader, o.Addrs)
+		o.Server = s.masters.id
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	s.dialing = cancel
+	space := s.space
+	s.closing.Go(func() {
+		sleep.For(ctx, wait)
+		space.await(ctx, s.env.Config.DataDir)
+		link, err := transport.Dial(ctx, o)
+		s.results <- Result{
+			Handle: func() { s.handleDial(leader, link, err) },
+			release: func() {
+				if link != nil {
+					link.Close(env.ErrStopping) // s.close would race with closing.Wait
+				}
+			},
+		}
+	})
+}
+
+// handleDial handles the result of dial.
+func (s *Set) handleDial(leader proto.ServerID, link *transport.Link, err error) {
+	isLearner := s.role != proto.Looking && s.role != proto.Leading
+	switch {
+	case !isLearner || leader != s.member.Leader():
+		if link != nil {
+			s.close(link, errors.New("the role has changed"))
+		}
+	case errors.Is(err, transport.ErrRefused):
+		s.member.LinkDown(leader, err)
+	case err != nil:
+		s.member.Unreachable(leader, err)
+	default:
+		s.links[leader], s.peers[link] = link, leader
+		s.stats.recordLink(leader, false)
+		s.member.LinkUp(leader)
+	}
+}
+
+// closeLinks closes everything that the current role has opened.
+func (s *Set) closeLinks(reason error) {
+	if s.dialing != nil {
+		s.dialing()
+		s.dialing = nil
+	}
+	for _, link := range s.links {
+		s.close(link, reason)
+	}
+	clear(s.links)
+	clear(s.peers)
+	s.checkMaxBuffers()
+	s.closeTransfers()
+	s.discard(s.TakeStaged())
+	if l := s.listener; l != nil {
+		s.listener = nil
+		s.ports.Go(func() {
+			l.StopListening()
+			s.closing.Go(l.Close) // the next role waits for the port, but must not wait for links
+		})
+	}
+}
+
+func (s *Set) close(link *transport.Link, reason error) {
+	s.closing.Go(func() {
+		start := time.Now()
+		link.Close(reason)
+		s.env.Metrics.SocketClosingTime.Observe(time.Since(start).Milliseconds())
+	})
+}
+
+// Drop closes a link.
+func (s *Set) Drop(id proto.ServerID, reason error) {
+	link := s.links[id]
+	if link == nil {
+		return
+	}
+	s.env.Log.Warn("link closed", zap.Int64("server", int64(id)), zap.Error(reason))
+	delete(s.links, id)
+	delete(s.peers, link)
+	s.stats.removeLink(id)
+	s.close(link, reason)
+}
+
+func (s *Set) linkOptions() transport.LinkOptions {
+	return transport.LinkOptions{
+		Handler:   s.inbox,
+		Timeout:   s.ticks(s.env.Config.Quorum.InitLimit),
+		MaxPacket: max(transport.DefaultMaxPacket, 2*s.env.Config.Limits.MaxBuffer),
+	}
+}
+
+func quorumAddrs(m *quorum.Member) (addrs []proto.HostPort) {
+	for _, a := range m.Addrs {
+		addrs = append(addrs, proto.HostPort{Host: a.Host, Port: a.Quorum})
+	}
+	return addrs
+}

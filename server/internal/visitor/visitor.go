@@ -1,0 +1,224 @@
+// Package visitor collects the facts with which the guard decides about a visitor of the
+// AdminServer: the open ports, the ACLs and etcd's users.
+package visitor
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"slices"
+
+	"go.etcd.io/etcd/api/v3/authpb"
+	"golang.org/x/crypto/bcrypt"
+
+	"zebu/auth"
+	"zebu/conf"
+	"zebu/internal/access/guard"
+	"zebu/internal/security/certs"
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/server/internal/clients"
+	"zebu/server/internal/health"
+	"zebu/server/internal/keyspace"
+	"zebu/server/internal/state"
+	"zebu/znode"
+)
+
+// Inspector has the parts of a server in which the facts are.
+type Inspector struct {
+	Config       *conf.Config
+	State        *state.State
+	Progress     *health.Progress
+	Clients      *clients.Set
+	Security     *clients.Security
+	Keys         *keyspace.Service // nil without the etcd API
+	Certificates *certs.Links
+	EtcdPorts    []guard.Port
+}
+
+// NewGuard returns a guard that gets its facts from in. If in.EtcdPorts is nil, the configuration
+// determines them.
+func NewGuard(in Inspector) *guard.Guard {
+	c := &in.Config.Etcd
+	if in.EtcdPorts == nil && c.Addr.IsSet() && c.Addr.Host != "" {
+		if addr, err := net.ResolveTCPAddr("tcp", c.Addr.String()); err == nil {
+			port := guard.EtcdPort(in.Config, guard.AddrOf(addr), c.CertFile != "")
+			in.EtcdPorts = []guard.Port{port}
+		}
+	}
+	return &guard.Guard{
+		Inspect: in.inspect,
+		Policy:  in.Config.Admin.Anonymous,
+		Names:   guard.Names(in.Config),
+		Audit:   in.Security.Audit.Logger(),
+	}
+}
+
+func (in *Inspector) inspect(
+	ctx context.Context, need guard.Need, v *guard.Visit, f *guard.Facts,
+) error {
+	f.HasEtcd, f.EtcdPorts = in.Keys != nil, in.EtcdPorts
+	in.inspectClientPorts(ctx, v, f)
+	in.inspectIdentity(need, v, f)
+	return in.inspectEtcd(need, v, f)
+}
+
+// inspectClientPorts describes the ports that are open now. A reconfiguration can move them.
+func (in *Inspector) inspectClientPorts(ctx context.Context, v *guard.Visit, f *guard.Facts) {
+	add := func(addr net.Addr, secure bool) {
+		if addr != nil {
+			port := guard.ClientPort(in.Config, guard.AddrOf(addr), secure)
+			f.ClientPorts = append(f.ClientPorts, port)
+		}
+	}
+	plain, secure := in.Clients.Addrs()
+	add(plain, false)
+	add(secure, true)
+	f.OnlyEtcd = in.Config.Etcd.Member && len(f.ClientPorts) == 0
+	// The AdminServer has another trust store than the client ports.
+	source := in.Security.Certificates()
+	f.ClientCertificate = source != nil && v.TLS != nil &&
+		source.AcceptsClient(ctx, v.TLS.PeerCertificates, v.Remote)
+	f.CertificateIsScheme = slices.Contains(in.Config.Auth.EnforceSchemes, "x509")
+}
+
+// inspectIdentity compares the visitor's credentials with the ACLs.
+func (in *Inspector) inspectIdentity(need guard.Need, v *guard.Visit, f *guard.Facts) {
+	if v.Scheme == "" {
+		f.AuthLevel = guard.NoCredentials
+		return
+	}
+	subject, hasSubject := v.Subject()
+	ids, valid := in.Security.Authenticate(v.Scheme, []byte(v.Data), v.Remote)
+	if v.Scheme == "x509" && hasSubject {
+		ids, valid = in.Security.CertificateIDs(subject), true
+	}
+	if !valid || v.Malformed {
+		f.AuthLevel = guard.BadCredentials
+		return
+	}
+	// On a client port, the visitor would also have the identity of the address.
+	atPort, _ := in.Security.Authenticate("ip", nil, v.Remote)
+	if f.ClientCertificate {
+		atPort = append(atPort, in.Security.CertificateIDs(subject)...)
+	}
+
+	r := in.lock(need)
+	if r == nil {
+		// Profiles show why a server hangs. Its ACLs cannot be read then, but super needs none.
+		f.AuthLevel = guard.NoPermission
+		if slices.Contains(ids, proto.ID{Scheme: "super"}) {
+			f.AuthLevel = guard.NamedSecret
+		}
+		return
+	}
+	defer in.State.RUnlock()
+	f.AuthLevel = authLevel(r.Tree(), v.Scheme, ids)
+	if v.Scheme == "x509" && f.AuthLevel == guard.Anonymous {
+		ids = nil // the subject counts only if a client port accepts it
+	}
+	f.LacksScheme = in.Security.LacksScheme(ids)
+	atPort = append(atPort, ids...)
+	v.IDs = ids
+	if ids == nil || f.LacksScheme {
+		v.IDs = atPort
+	}
+	v.OnlyAs = nil
+	if f.AuthLevel != guard.Anonymous || !f.FromOtherMachine() || f.Policy == conf.AnonymousAllow {
+		return
+	}
+	v.OnlyAs = atPort
+	switch need {
+	case guard.Restore:
+		f.ShutOut = !r.Tree().MayChangeAll(atPort)
+	case guard.Snapshot, guard.Backup:
+		f.ShutOut = !r.Tree().MayReadAll(atPort)
+	}
+}
+
+// lock takes the state lock for reading. For what must also work on a server that hangs, it may
+// give up and return nil.
+func (in *Inspector) lock(need guard.Need) *replica.Replica {
+	if need > guard.Profiles {
+		return in.State.RLock()
+	}
+	return in.Progress.LockForReport(in.State)
+}
+
+// authLevel returns what the ACL of / says about identities.
+func authLevel(tree *znode.Tree, scheme string, ids []proto.ID) guard.AuthLevel {
+	acl := tree.ACL(tree.Lookup("/"))
+	if !tree.PermitsAll(acl, proto.PermAll, ids) {
+		return guard.NoPermission
+	}
+	// A name counts if it is sufficient, or if world:anyone is not.
+	named := true
+	for bit := int32(1); bit <= proto.PermAdmin; bit <<= 1 {
+		named = named && tree.PermitsExplicitly(acl, bit, ids)
+	}
+	switch {
+	case !named && tree.PermitsAll(acl, proto.PermAll, nil):
+		return guard.Anonymous
+	case scheme == "ip":
+		return guard.NamedAddress
+	}
+	return guard.NamedSecret
+}
+
+// inspectEtcd checks the visitor's certificate and user for the etcd API.
+func (in *Inspector) inspectEtcd(need guard.Need, v *guard.Visit, f *guard.Facts) (err error) {
+	if in.Keys == nil || (need <= guard.Profiles && f.AuthLevel != guard.Anonymous) {
+		return nil
+	}
+	f.EtcdCertificate = v.TLS != nil && in.etcdAccepts(v)
+	name := v.EtcdUser
+	byCertificate := name == "" && f.EtcdCertificate && in.Config.Etcd.ClientCertAuth
+	if byCertificate {
+		name = v.TLS.PeerCertificates[0].Subject.CommonName
+	}
+	var users auth.State
+	var user *authpb.User
+	hasKeys := in.Keys.Read(func(store *mvcc.Store) {
+		if record, ok := store.Auth(auth.StateKey); ok {
+			users, err = auth.DecodeState(record)
+		}
+		if record, ok := store.Auth(auth.UserKey(name)); ok && err == nil {
+			user, _, err = auth.Parse(auth.UserKey(name), record)
+		}
+	})
+	f.EtcdUsers = users.Enabled || !hasKeys || err != nil // what is not known counts as enabled
+	if need != guard.Backup || f.AuthLevel < guard.Anonymous {
+		return nil
+	}
+	if in.Keys.Differs() {
+		return keyspace.ErrNoBackup
+	}
+	if !hasKeys {
+		return health.ErrNotInSync
+	}
+	f.EtcdRoot = users.Enabled && user != nil && (byCertificate || passwordMatches(v, user)) &&
+		slices.Contains(user.Roles, "root")
+	return err
+}
+
+func (in *Inspector) etcdAccepts(v *guard.Visit) bool {
+	c, chain := &in.Config.Etcd, v.TLS.PeerCertificates
+	verifies := func(source *certs.Source) bool {
+		return source.Link() == "etcd API" && source.VerifyClient(chain) == nil
+	}
+	return (c.TrustedCAFile != "" || c.ClientCertAuth) &&
+		slices.ContainsFunc(in.Certificates.All(), verifies) && c.TLSPolicy.Accepts(chain)
+}
+
+func passwordMatches(v *guard.Visit, u *authpb.User) bool {
+	if len(u.Password) == 0 || (u.Options != nil && u.Options.NoPassword) {
+		return false
+	}
+	if !bytes.Equal(v.EtcdHash, u.Password) &&
+		bcrypt.CompareHashAndPassword(u.Password, []byte(v.EtcdPassword)) != nil {
+		return false
+	}
+	v.EtcdHash = u.Password
+	return true
+}

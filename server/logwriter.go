@@ -1,0 +1,96 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"zebu/server/internal/env"
+	"zebu/storage"
+)
+
+// logWriter is the goroutine that does the jobs of the [logQueue], in order.
+type logWriter struct {
+	env   *env.Env
+	store *storage.Store
+	queue *logQueue
+	// finished returns the jobs to the loop. It has room for all batches, so that the log writer
+	// need not wait for the loop.
+	finished chan logJob
+	// slowSyncs counts the syncs that took longer than fsync.warningthresholdms.
+	slowSyncs atomic.Int64
+}
+
+// newLogWriter returns a writer that has no store yet.
+func newLogWriter(e *env.Env) *logWriter {
+	return &logWriter{env: e, queue: newLogQueue(), finished: make(chan logJob, numBatches)}
+}
+
+// run handles jobs until the queue is closed or a job fails.
+func (w *logWriter) run() {
+	defer close(w.finished)
+	for {
+		job, ok := w.queue.next()
+		if !ok {
+			return
+		}
+		switch {
+		case job.run != nil:
+			w.queue.calling.Start(w.env.Now())
+			job.err = job.run()
+			w.queue.calling.Stop()
+		case w.queue.skipBatches:
+			job.skipped = true
+		default:
+			job.err = w.append(&job)
+		}
+		w.finished <- job
+		if job.err != nil {
+			return
+		}
+	}
+}
+
+// append writes a batch to the log and makes it durable. The log writer calls it. So does the loop
+// of a standalone server, while the log writer is idle.
+func (w *logWriter) append(job *logJob) error {
+	log, met := w.store.Log(), w.env.Metrics
+	w.queue.appending.Start(w.env.Now())
+	defer w.queue.appending.Stop()
+	if job.roll {
+		log.Roll()
+	}
+	start := time.Now()
+	met.BatchSize.Observe(int64(job.batch.Len()))
+	met.SyncProcessorQueueSize.Observe(int64(job.batch.Len()))
+	met.SyncProcessorQueued.Add(int64(job.batch.Len()))
+	if err := log.Append(job.batch); err != nil {
+		return logError(err)
+	}
+	took := time.Since(start)
+	met.SyncProcessTime.Observe(took.Milliseconds())
+	met.SyncProcessorFlushTime.Observe(took.Milliseconds())
+	met.LogTime.Observe(took.Microseconds())
+	return nil
+}
+
+// logError adds to an error of the log how to continue. No request in the failed batch has been
+// acknowledged.
+func logError(err error) error {
+	hint := "check the disk of dataLogDir"
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		hint = "free some space in dataLogDir"
+	}
+	return fmt.Errorf("transaction log: %w (%s, then start the server again. No acknowledged "+
+		"write is lost)", err, hint)
+}
+
+// recordSync records the duration of a sync of the transaction log.
+func (w *logWriter) recordSync(took time.Duration) {
+	w.env.Metrics.FsyncTime.Observe(took.Milliseconds())
+	if warn := w.env.Config.Log.FsyncWarn; warn > 0 && took > warn {
+		w.slowSyncs.Add(1)
+	}
+}

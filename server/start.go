@@ -1,0 +1,116 @@
+package server
+
+import (
+	"errors"
+	"time"
+
+	"go.uber.org/zap"
+
+	"zebu/internal/data/datadir"
+	"zebu/internal/data/history"
+	"zebu/mvcc"
+	"zebu/replica"
+	"zebu/server/internal/env"
+	"zebu/storage"
+	"zebu/znode"
+)
+
+// corruptHistory is a key in [env.Problems].
+const corruptHistory = "damaged history"
+
+// openHistory opens the store and restores the state up to the last transaction in the log. The
+// result has no SyncKeys yet.
+func openHistory(
+	e *env.Env, opt *Options, onFsync func(time.Duration),
+) (*history.History, *history.Recovered, error) {
+	start, cfg := time.Now(), e.Config
+	options := datadir.StorageOptions(cfg, e.Log)
+	options.OnFsync = onFsync
+	if opt.FS != nil {
+		options.FS = opt.FS
+	}
+	store, err := storage.Open(options)
+	if err != nil {
+		return nil, nil, err
+	}
+	h := datadir.History(cfg, store, e.Log)
+	if cfg.Etcd.Addr.IsSet() {
+		keyOptions := mvcc.Options{Quota: cfg.Etcd.Quota, Authority: opt.Authority}
+		h.Keys = history.BadgerKeys(cfg.DataDir, keyOptions, e.Log)
+	}
+	r, err := h.Recover(e.Clock())
+	if err != nil {
+		return nil, nil, errors.Join(err, store.Close())
+	}
+	if r.Damage != "" {
+		reportDamage(e, r.Damage, store)
+	} else if r.BadKeys != nil {
+		reportBadKeys(e, r.BadKeys)
+	}
+	reportRecovered(e, r, start)
+	return h, r, nil
+}
+
+func reportRecovered(e *env.Env, r *history.Recovered, start time.Time) {
+	rep := r.Replica
+	e.Metrics.DBInitTime.Observe(time.Since(start).Milliseconds())
+	if r.Info.Txns > 0 {
+		e.Metrics.StartupTxnsLoaded.Observe(int64(r.Info.Txns))
+	}
+	reportDigestMismatches(e, rep, 0)
+	warnAboutTTL(e, rep)
+	e.Log.Info("state restored",
+		zap.Stringer("zxid", rep.Applied()),
+		zap.Stringer("snapshot", r.Info.SnapshotZxid),
+		zap.Int("transactions", r.Info.Txns),
+		zap.Int("znodes", rep.Tree().NodeCount()),
+		zap.Int("sessions", rep.Sessions().Len()),
+		zap.Duration("took", time.Since(start)))
+}
+
+func reportDamage(e *env.Env, reason string, store *storage.Store) {
+	e.Problems.Set(corruptHistory, datadir.DamageProblem(reason, store))
+	e.Log.Error("the history of this server is damaged: "+datadir.UntilLeadersState,
+		zap.String("damage", reason), zap.String("hint", history.DamageAdvice(store)))
+}
+
+func reportBadKeys(e *env.Env, bad *history.KeysError) {
+	if e.Problems.Set(corruptHistory, datadir.KeysProblem(bad)) {
+		e.Log.Error("this server does not vote until it has received the leader's state",
+			zap.String("error", bad.Problem), zap.String("hint", datadir.KeysAdvice(bad)))
+	}
+}
+
+// reportDigestMismatches reports transactions whose digest differs from that of the tree, beyond
+// those that have been reported before. It returns the new total. zebu then continues, as ZooKeeper
+// does. A wrong digest shows that replicas or software versions differ, but not which one is right.
+func reportDigestMismatches(e *env.Env, r *replica.Replica, before int64) (total int64) {
+	total = r.Counts().DigestMismatches
+	if n := total - before; n != 0 {
+		e.Metrics.DigestMismatchesCount.Add(n)
+		e.Log.Error("the digest of the tree differs from that in transactions; "+
+			"see docs/operations.md",
+			zap.Int64("transactions", n), zap.Stringer("zxid", r.Applied()))
+	}
+	return total
+}
+
+// warnAboutTTL logs a warning if there are TTL nodes that this server does not recognise because of
+// its settings. The nodes do not expire until the settings are changed.
+func warnAboutTTL(e *env.Env, r *replica.Replica) {
+	nodes := 0
+	for owner, n := range r.Tree().EphemeralOwners() {
+		if _, exists := r.Sessions().Timeout(owner); !exists && znode.EncodesTTL(owner) {
+			nodes += n
+		}
+	}
+	if nodes == 0 {
+		return
+	}
+	setting := "extendedTypesEnabled"
+	if e.Config.Tree.ExtendedTypes {
+		setting = "emulate353TTLNodes" // these nodes were created by ZooKeeper 3.5.3
+	}
+	e.Log.Warn("TTL nodes do not expire: set "+setting+"=true on all servers",
+		zap.Int("nodes", nodes))
+}
