@@ -52,7 +52,7 @@ func TestCoresArePure(t *testing.T) {
 				switch {
 				case slices.Contains(forbiddenInCores, imported):
 					t.Errorf("%s imports %s: a pure core must not", path, imported)
-				case ours && !slices.Contains(allowed, imported) && imported != "zebu/internal/dev/mutant":
+				case ours && !slices.Contains(allowed, imported):
 					t.Errorf("%s imports %s: %s may import only %v of this module", path, imported, name, allowed)
 				case slices.ContainsFunc(libraries[name], func(l string) bool { return strings.HasPrefix(imported, l) }):
 				case !ours && strings.Contains(strings.Split(imported, "/")[0], "."):

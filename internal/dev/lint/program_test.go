@@ -44,7 +44,8 @@ func loadProgram(t *testing.T, main string) *program {
 	exports := map[string]string{}
 	for d := json.NewDecoder(bytes.NewReader(out)); d.More(); {
 		var listed listedPackage
-		if err := d.Decode(&listed); err != nil {
+		err := d.Decode(&listed)
+		if err != nil {
 			t.Fatal(err)
 		}
 		p.packages = append(p.packages, listed)
