@@ -39,9 +39,6 @@ const (
 	NamedSecret              // the ACL names the password or certificate, or that is super
 )
 
-// Standing is the former name of [AuthLevel].
-type Standing = AuthLevel
-
 // Port is a port for clients of one of the APIs.
 type Port struct {
 	Addr             netip.Addr // not valid for a Unix socket
@@ -58,7 +55,6 @@ type Facts struct {
 	Remote, Local netip.Addr
 	HTTPS         bool
 	AuthLevel     AuthLevel
-	Standing      AuthLevel // the former name of AuthLevel
 
 	ClientPorts []Port
 	// ClientCertificate is true if the client ports accept the visitor's certificate.

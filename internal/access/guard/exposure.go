@@ -31,7 +31,7 @@ func (g *Guard) IsOpen(c *conf.Admin, addr netip.Addr) bool {
 	for _, scheme := range []string{"ip", "digest"} {
 		v := &Visit{Remote: otherMachine, Scheme: scheme, Data: ":"}
 		f := Facts{Policy: g.Policy}
-		if g.inspect(context.Background(), Restore, v, &f) == nil && isOpen(c, addr, f) {
+		if g.Inspect(context.Background(), Restore, v, &f) == nil && isOpen(c, addr, f) {
 			return true
 		}
 	}

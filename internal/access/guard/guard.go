@@ -108,7 +108,7 @@ func (g *Guard) Admit(ctx context.Context, need Need, v *Visit) error {
 	}
 	var err error
 	if need != Nothing {
-		err = g.inspect(ctx, need, v, &f)
+		err = g.Inspect(ctx, need, v, &f)
 	}
 	if err == nil {
 		if refusal := Decide(need, &f); refusal != nil {
@@ -121,12 +121,6 @@ func (g *Guard) Admit(ctx context.Context, need Need, v *Visit) error {
 	if err != nil || f.AuthLevel < Anonymous {
 		v.IDs = nil
 	}
-	return err
-}
-
-func (g *Guard) inspect(ctx context.Context, need Need, v *Visit, f *Facts) error {
-	err := g.Inspect(ctx, need, v, f)
-	f.AuthLevel = max(f.AuthLevel, f.Standing)
 	return err
 }
 
