@@ -55,8 +55,8 @@ func fails(run func(testing.TB)) string {
 	return r.why
 }
 
-// TestMutants puts back each bug, and fails if the simulation does not find it. It needs the patched
-// source, with which "make mutants" runs it.
+// TestMutants puts back each bug, and fails if the simulation does not find it. It needs the
+// patched source, with which "make mutants" runs it.
 func TestMutants(t *testing.T) {
 	if why := firstFailingSeed(); why != "" {
 		t.Fatalf("without a bug: %s", why)
@@ -76,8 +76,8 @@ func TestMutants(t *testing.T) {
 	}
 }
 
-// find looks for the active bug. Every scenario that lists it must fail. If there is none, a seed or
-// another scenario must fail.
+// find looks for the active bug. Every scenario that lists it must fail. If there is none, a seed
+// or another scenario must fail.
 func find(t *testing.T, b mutant.Bug) {
 	listed := false
 	for _, s := range scenarios {

@@ -6,11 +6,6 @@ import (
 	"zebu/proto"
 )
 
-// Names calls [Tree.PermitsExplicitly].
-func (t *Tree) Names(acl []proto.ACL, perm int32, ids []proto.ID) bool {
-	return t.PermitsExplicitly(acl, perm, ids)
-}
-
 // PermitsExplicitly reports whether an entry of acl gives a permission to one of ids, or whether
 // ids has super. Unlike [Tree.Permits], it ignores world:anyone and skipACL.
 func (t *Tree) PermitsExplicitly(acl []proto.ACL, perm int32, ids []proto.ID) bool {

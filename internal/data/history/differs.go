@@ -31,9 +31,6 @@ func (k *Keys) removeDir(dir string) error {
 	return k.Engine.Remove(dir)
 }
 
-// Kept calls [Keys.ReplacedDirs].
-func (k *Keys) Kept() ([]string, error) { return k.ReplacedDirs() }
-
 // ReplacedDirs returns the directories of the key spaces that differed and have been replaced.
 func (k *Keys) ReplacedDirs() (kept []string, err error) {
 	current, err := k.current()

@@ -293,8 +293,8 @@ var Bugs = []Bug{
 
 	// Watches.
 	bug("WatchSetAfterRead", "a watch is set after its read has released the state lock",
-		after("server/read.go", `fx := c.read(req, d.now)`,
-			`if fx.Watch.Path != "" { d.release(); mutant.Yield() }`)),
+		before("server/internal/clients/read.go", `c.set.state.RegisterWatch(&c.rc, fx.Watch)`,
+			`d.release(); mutant.Yield()`)),
 	bug("WatchLostOnMove", "a watch is not set again on another server",
 		skip("replica/readops.go", `default: «r.watches.AddData(p, c.ID, watch.Standard)»`)),
 	bug("MoveMissesChange", "changes during the move trigger no event (ZOOKEEPER-1412)",

@@ -121,9 +121,6 @@ func (p *patcher) patch() (string, error) {
 		return cmp.Or(a.start-b.start, b.end-a.end) // outer sites first
 	})
 	source, err := p.apply(0, len(p.source))
-	if strings.Contains(p.source, importPath) {
-		return source, err
-	}
 	return packageClause.ReplaceAllString(source, "$0; import "+strconv.Quote(importPath)), err
 }
 
