@@ -91,8 +91,9 @@ func Open(
 	}
 	if old != nil && old.Fingerprint != m.state.Etcd {
 		return nil, fmt.Errorf("etcd's data in %[1]s has changed since zebu created %[2]s, so "+
-			"each may have writes that the other lacks. To continue with zebu's data, move %[1]s away. To "+
-			"continue with etcd's data, move %[2]s away", m.etcdPath(), m.path(""))
+			"each may have writes that the other lacks. To continue with zebu's data, "+
+			"move %[1]s away. To continue with etcd's data, move %[2]s away",
+			m.etcdPath(), m.path(""))
 	}
 	if err := m.loadConfig(); err != nil {
 		return nil, err
