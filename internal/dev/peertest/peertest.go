@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"zebu/internal/dev/peers"
 )
@@ -116,24 +115,4 @@ var Properties = []string{
 	SuperDigest,
 	"zookeeper.extendedTypesEnabled=true",
 	"znode.container.checkIntervalMs=500",
-}
-
-// Poll calls f every 10 ms until it returns true. It fails the test after limit, with the values of
-// seen in the message. Use it only for changes that cause no event.
-func Poll(t *testing.T, limit time.Duration, what string, f func() bool, seen ...*string) {
-	t.Helper()
-	deadline := time.NewTimer(limit)
-	defer deadline.Stop()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for !f() {
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			for _, s := range seen {
-				what += ": " + *s
-			}
-			t.Fatalf("no %s within %v", what, limit)
-		}
-	}
 }
