@@ -57,10 +57,10 @@ test-all: build
 test-long: build
 	$(RUN_TESTS) long $(MODULES)
 
-# The tests of internal/dev/lint have no goroutines, and would compile zebu once more.
+# The tests of lint and mutant have no goroutines, and would compile zebu once more.
 race:
 	CGO_ENABLED=1 $(GOTESTSUM) -- -race -vet=off -count=1 -timeout=25m \
-		$$($(GO) list -e $(RACE:%=zebu/%/...) | grep -vx zebu/internal/dev/lint)
+		$$($(GO) list -e $(RACE:%=zebu/%/...) | grep -vE '/dev/(lint|mutant)')
 
 lint:
 	@test -z "$$(gofmt -l .)" || { echo "gofmt needed:"; gofmt -l .; exit 1; }
