@@ -3,12 +3,15 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -135,7 +138,25 @@ func (n *node) create(path string) proto.Zxid {
 	defer c.Close()
 	_, stat, err := c.Exists(c.MustCreate(path, "", 0))
 	must(n.t, err)
+	n.awaitLogged(path)
 	return proto.Zxid(stat.Czxid)
+}
+
+// awaitLogged waits until a log of this server has the path. A member answers a write as soon as
+// any quorum has logged it, and tests go on to destroy the other members.
+func (n *node) awaitLogged(path string) {
+	wait.Until(n.t, path+" in the log", func() bool {
+		logs, _ := filepath.Glob(n.path("*/version-2/log.*"))
+		return slices.ContainsFunc(logs, func(name string) bool {
+			file, err := os.Open(name)
+			if err != nil {
+				return false
+			}
+			defer file.Close()
+			text, _ := io.ReadAll(io.LimitReader(file, 4<<20)) // the rest is preallocated
+			return bytes.Contains(text, []byte(path))
+		})
+	})
 }
 
 // dump returns all znodes and keys with their metadata.

@@ -220,15 +220,19 @@ func (rt *roundTrip) end(how string) {
 		peertest.StopServer(rt.t, rt.server)
 		return
 	}
+	before := time.Now().Add(-10 * time.Millisecond) // the times of files are coarse
 	if strings.HasPrefix(how, "torn") {
 		rt.create(rt.admin, "/torn", strings.Repeat("lost", 100), 0, peertest.OpenACL)
 	}
 	rt.server.Kill()
 	if strings.HasPrefix(how, "torn") {
 		rt.ok(tearLastRecord(rt.files("log.*"), how == "torn-zeros"))
-		// The last write may have started a snapshot. An interrupted write cannot do that.
+		// The last write may have started a snapshot, or have got into one that Apache was still
+		// writing. An interrupted write can do neither.
 		for _, name := range rt.files("snapshot.*") {
-			if logZxid(name) >= int64(rt.admin.LastZxid) {
+			info, err := os.Stat(name)
+			rt.ok(err)
+			if info.ModTime().After(before) {
 				rt.ok(os.Remove(name))
 			}
 		}
