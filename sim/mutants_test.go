@@ -61,6 +61,9 @@ func TestMutants(t *testing.T) {
 	if why := firstFailingSeed(); why != "" {
 		t.Fatalf("without a bug: %s", why)
 	}
+	if why := firstFailingScenario(); why != "" {
+		t.Fatalf("without a bug: %s", why)
+	}
 	for _, b := range mutant.Bugs {
 		if _, ok := mutant.ServerTests[b.Name]; ok {
 			continue

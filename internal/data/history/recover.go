@@ -55,11 +55,12 @@ type recoverer struct {
 //  3. A member reads its epochs.
 //  4. It chooses the key space that belongs to the history, as the package comment describes. It
 //     brings these keys up to the snapshot, and on a standalone server up to the end of the log.
-//     Then it syncs them, makes CURRENT name them, and removes key spaces that are not needed.
+//     Then it syncs them, makes CURRENT name them, and removes key spaces that are not needed. A
+//     member whose keys are unusable, or whose history is damaged, leaves its key spaces alone.
 //  5. A member reads which voters have written its history. A standalone server records that it
 //     writes the history, and its replica begins to lead.
 //  6. It writes a snapshot if there is none yet, or if step 5 has removed ephemeral nodes of
-//     unknown sessions.
+//     unknown sessions. A member writes none while its history is lost or etcd transactions wait.
 //
 // Steps 1 and 4 are skipped if the etcd API is off. These invariants hold:
 //
@@ -71,7 +72,7 @@ type recoverer struct {
 //     those, and keys cannot be rolled back. They wait in the replica until service begins.
 //   - A loss that is detected is never hidden. A member with peers has Disk.Lost set, and does not
 //     vote until it has a leader's state. For any other server Recover fails, unless the operator
-//     has accepted the loss.
+//     has accepted the loss. A standalone server does not detect that all its logs are gone.
 func (h *History) Recover(now replica.Clock) (*Recovered, error) {
 	r := &recoverer{h: h, now: now}
 	if err := r.run(); err != nil {
