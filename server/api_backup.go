@@ -26,12 +26,11 @@ import (
 
 // backupAPI implements [backup.Source].
 type backupAPI struct {
-	env      *env.Env
-	store    *storage.Store
-	state    *state.State
-	keys     *keyspace.Service
-	loop     *loop
-	ensemble *ensemble // nil on a standalone server
+	env   *env.Env
+	store *storage.Store
+	state *state.State
+	keys  *keyspace.Service
+	loop  *loopHandle
 }
 
 // backupInterval is the time between two groups of transactions for a backup. They are read from
@@ -60,14 +59,13 @@ func (a *backupAPI) backupToken(generation int64, z proto.Zxid) string {
 func (a *backupAPI) backupPosition(capture func(*replica.Replica)) (p backupPosition, err error) {
 	tree := &a.env.Config.Tree
 	p.ExtendedTypes, p.Emulate353TTL = tree.ExtendedTypes, tree.Emulate353TTL
-	running := a.loop.do(func() error {
+	running := a.loop.do(func(s loopState) {
 		r := a.state.Lock()
 		defer a.state.Unlock()
-		a.readPosition(r, &p)
+		a.readPosition(s, &p)
 		if (p.Serving || p.WholeLog) && capture != nil {
 			capture(r)
 		}
-		return nil
 	})
 	if !running {
 		return p, env.ErrStopping
@@ -77,11 +75,11 @@ func (a *backupAPI) backupPosition(capture func(*replica.Replica)) (p backupPosi
 }
 
 // readPosition runs in the loop, with the state lock held.
-func (a *backupAPI) readPosition(r *replica.Replica, p *backupPosition) {
+func (a *backupAPI) readPosition(s loopState, p *backupPosition) {
+	r := s.replica
 	p.Zxid, p.Time = r.Applied(), time.Now().UTC().Truncate(time.Millisecond)
 	p.Epoch, p.Serving, p.generation = p.Zxid.Epoch(), true, a.store.Generation()
-	if a.ensemble != nil {
-		m := a.ensemble.member
+	if m := s.member; m != nil {
 		accepted, _ := m.Epochs()
 		p.Epoch = max(p.Epoch, accepted)
 		p.Server, p.Config = a.env.Config.Quorum.ServerID, m.Config().String()

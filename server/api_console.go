@@ -18,7 +18,7 @@ type consoleAPI struct {
 	state    *state.State
 	security *clients.Security
 	clients  *clients.Set
-	loop     *loop
+	loop     *loopHandle
 }
 
 // Authorize returns the identities that authentication data proves. subject is that of a verified
@@ -55,7 +55,7 @@ func (a *consoleAPI) ReadState(f func(*replica.Replica)) {
 // Subtree returns an image of the znodes at and below path. Reading it does not delay writes.
 func (a *consoleAPI) Subtree(path string, ids []proto.ID) (*znode.Subtree, error) {
 	var sub *znode.Subtree
-	running := a.loop.read(func(r *replica.Replica) { sub = r.Tree().Subtree(path, ids) })
+	running := a.loop.do(func(s loopState) { sub = s.replica.Tree().Subtree(path, ids) })
 	if !running {
 		return nil, env.ErrStopping
 	}

@@ -26,8 +26,8 @@ type TreeWatch struct {
 	progress *health.Progress
 	service  *health.Service
 	clients  *clients.Set
-	ensemble *ensemble // nil on a standalone server
-	etcd     *etcdAPI  // gives the read points
+	loop     *loopHandle
+	etcd     *etcdAPI // gives the read points
 
 	paths []string
 	wake  chan struct{} // contains a token while there are changes to read
@@ -51,7 +51,7 @@ func (s *Server) WatchTree(paths []string) *TreeWatch {
 		progress: s.progress,
 		service:  s.service,
 		clients:  s.clients,
-		ensemble: s.ensemble,
+		loop:     s.loop.loopHandle,
 		etcd:     s.etcdAPI,
 		paths:    paths,
 		wake:     make(chan struct{}, 1),
@@ -139,7 +139,7 @@ func (w *TreeWatch) Leader() (address string, missing time.Duration) {
 	if now := w.env.Now(); w.progress.Stalled(now) {
 		return "", env.Duration(w.progress.Gap(now))
 	}
-	p := w.ensemble.role()
+	p := w.loop.role.Load()
 	if p == nil {
 		return clientAddr(w.clients).String(), 0
 	}

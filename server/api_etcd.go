@@ -27,8 +27,7 @@ type etcdAPI struct {
 	progress *health.Progress
 	service  *health.Service
 	keys     *keyspace.Service // nil if the etcd API is disabled
-	loop     *loop
-	ensemble *ensemble // nil on a standalone server
+	loop     *loopHandle
 
 	size health.DiskQuery[int64]
 }
@@ -79,7 +78,7 @@ func (a *etcdAPI) Defragment(ctx context.Context) error { return a.keys.Defragme
 
 // ReadPoint returns when this server has applied everything that was committed before the call.
 func (a *etcdAPI) ReadPoint(ctx context.Context) error {
-	if a.ensemble == nil {
+	if !a.loop.isMember() {
 		return nil // a standalone server acknowledges nothing before it has applied it
 	}
 	_, err := a.call(ctx, replica.Call{Kind: replica.ReadPoint})
@@ -100,7 +99,7 @@ func (a *etcdAPI) Remaining(ctx context.Context, id mvcc.LeaseID) (int64, error)
 
 // Term returns the current epoch and its leader.
 func (a *etcdAPI) Term() (proto.Epoch, proto.ServerID) {
-	p := a.ensemble.role()
+	p := a.loop.role.Load()
 	switch {
 	case p == nil:
 		return 1, datadir.StandaloneID
@@ -120,7 +119,7 @@ func (a *etcdAPI) Snapshot(ctx context.Context) (mvcc.View, error) {
 		return nil, mvcc.ErrKeysDiffer
 	}
 	return a.keys.View(ctx, func(r *replica.Replica) error {
-		if lacksLoggedWrites(r, a.ensemble.role()) {
+		if lacksLoggedWrites(r, a.loop.role.Load()) {
 			return errSnapshotIncomplete
 		}
 		return nil
@@ -156,7 +155,7 @@ func (a *etcdAPI) Status() status.Etcd {
 		st.Quota = mvcc.DefaultQuota
 	}
 	st.Epoch, st.Leader = a.Term()
-	if p := a.ensemble.role(); p != nil {
+	if p := a.loop.role.Load(); p != nil {
 		st.ServerID, st.Config = a.env.Config.Quorum.ServerID, p.config
 		st.Serving = p.serving && st.Leader != proto.NoServer
 		st.Observer = p.mode == status.Observer

@@ -19,24 +19,16 @@ import (
 
 // Members returns the committed configuration of the ensemble.
 func (a *etcdAPI) Members() *quorum.Config {
-	if p := a.ensemble.role(); p != nil && p.config != nil {
+	if p := a.loop.role.Load(); p != nil && p.config != nil {
 		return p.config
 	}
 	return &a.env.Config.Quorum.Config
 }
 
-// SetEtcdURL sets the client URL of the etcd API, which the other servers learn. It must be called
-// before [Server.Run].
-func (a *etcdAPI) SetEtcdURL(url string) {
-	if a.ensemble != nil {
-		a.ensemble.member.SetClientURL(url)
-	}
-}
-
 // EtcdURLs asks the leader for the client URLs of the etcd API. The result contains the servers
 // that have sent theirs to the leader.
 func (a *etcdAPI) EtcdURLs(ctx context.Context) (map[proto.ServerID]string, error) {
-	if a.ensemble == nil {
+	if !a.loop.isMember() {
 		return nil, nil
 	}
 	c, err := a.call(ctx, replica.Call{Kind: replica.ClientURLs})
@@ -46,7 +38,7 @@ func (a *etcdAPI) EtcdURLs(ctx context.Context) (map[proto.ServerID]string, erro
 // Reconfigure changes the members of the ensemble. The arguments have the format of ZooKeeper's
 // reconfig. It returns the new configuration.
 func (a *etcdAPI) Reconfigure(ctx context.Context, joining, leaving string) (string, error) {
-	if a.ensemble == nil {
+	if !a.loop.isMember() {
 		return "", grpcstatus.Error(codes.Unimplemented,
 			"zebu: a standalone server cannot be reconfigured")
 	}
@@ -76,7 +68,7 @@ func (a *etcdAPI) Reconfigure(ctx context.Context, joining, leaving string) (str
 // MoveLeader transfers leadership to another voter. This server must be the leader. MoveLeader
 // returns when this server follows the new leader.
 func (a *etcdAPI) MoveLeader(ctx context.Context, to proto.ServerID) error {
-	if a.ensemble == nil {
+	if !a.loop.isMember() {
 		return rpctypes.ErrGRPCBadLeaderTransferee
 	}
 	before, _ := a.Term()

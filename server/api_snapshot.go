@@ -13,26 +13,26 @@ import (
 	"zebu/replica"
 	"zebu/server/internal/clients"
 	"zebu/server/internal/env"
+	"zebu/server/internal/state"
 	"zebu/status"
 	"zebu/storage"
 )
 
 // snapshotAPI has the methods of [status.Source] that write and restore snapshots.
 type snapshotAPI struct {
-	env        *env.Env
-	snapshots  *snapshotter
-	loop       *loop
-	standalone *standalone // nil on a member
-	ensemble   *ensemble   // nil on a standalone server
+	env       *env.Env
+	state     *state.State
+	snapshots *snapshotter
+	loop      *loopHandle
 }
 
 // image returns the current state. A member that does not serve clients returns an error, because
 // it may still have to truncate this state (ZOOKEEPER-4837).
 func (a *snapshotAPI) image() (*replica.Image, error) {
 	var img *replica.Image
-	running := a.loop.read(func(r *replica.Replica) {
-		if a.ensemble == nil || a.ensemble.member.Serving() {
-			img = r.Image()
+	running := a.loop.do(func(s loopState) {
+		if s.member == nil || s.member.Serving() {
+			img = s.replica.Image()
 		}
 	})
 	if !running {
@@ -77,11 +77,12 @@ func (a *snapshotAPI) TakeSnapshot() (status.Snapshot, error) {
 // the restored state gets the last zxid of the server. If it is newer, the restored state begins a
 // new epoch, after that of the snapshot.
 func (a *snapshotAPI) RestoreSnapshot(r io.Reader) (proto.Zxid, error) {
-	if a.ensemble != nil {
+	if a.loop.isMember() {
 		return 0, errors.New("restore: only a standalone server can do this; for an ensemble, " +
 			"use zebu backup and zebu restore")
 	}
-	loader := a.loop.replica.Loader() // reads only the options
+	loader := a.state.RLock().Loader()
+	a.state.RUnlock()
 	loader.Whole = true
 	tail, err := storage.ReadSnapshotStream(bufio.NewReaderSize(r, 1<<20), loader)
 	if err != nil {
@@ -101,9 +102,9 @@ func (a *snapshotAPI) RestoreSnapshot(r io.Reader) (proto.Zxid, error) {
 	a.snapshots.mu.Lock()
 	defer a.snapshots.mu.Unlock()
 	var at proto.Zxid
-	running := a.loop.do(func() error {
-		at, err = a.standalone.restore(loader, z, tail)
-		return a.standalone.broken
+	running := a.loop.doOrStop(func(s loopState) error {
+		at, err = s.standalone.restore(loader, z, tail)
+		return s.standalone.broken
 	})
 	if !running {
 		return 0, env.ErrStopping

@@ -3,6 +3,7 @@ package server
 import (
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"zebu/proto"
 	"zebu/replica"
@@ -10,6 +11,7 @@ import (
 	"zebu/server/internal/env"
 	"zebu/server/internal/health"
 	"zebu/server/internal/keyspace"
+	"zebu/server/internal/links"
 	"zebu/server/internal/state"
 	"zebu/session"
 	"zebu/status"
@@ -18,16 +20,17 @@ import (
 
 // statusAPI has the methods of [status.Source] that describe the server.
 type statusAPI struct {
-	env      *env.Env
-	store    *storage.Store
-	state    *state.State
-	progress *health.Progress
-	clients  *clients.Set
-	keys     *keyspace.Service
-	loop     *loop
-	ensemble *ensemble // nil on a standalone server
-	watchdog *watchdog
-	etcd     *etcdAPI
+	env       *env.Env
+	store     *storage.Store
+	state     *state.State
+	progress  *health.Progress
+	clients   *clients.Set
+	keys      *keyspace.Service
+	loop      *loopHandle
+	links     *links.Report // nil on a standalone server
+	slowSyncs *atomic.Int64
+	watchdog  *watchdog
+	etcd      *etcdAPI
 
 	dirSizes health.DiskQuery[status.Dirs]
 }
@@ -39,9 +42,9 @@ func (a *statusAPI) Server() status.Server {
 		Mode:       status.Standalone,
 		StartTime:  a.env.Start,
 		KeysDiffer: a.keys.Differs(),
-		FsyncSlow:  a.loop.writer.slowSyncs.Load(),
+		FsyncSlow:  a.slowSyncs.Load(),
 	}
-	if p := a.ensemble.role(); p != nil {
+	if p := a.loop.role.Load(); p != nil {
 		st.Mode, st.ServerID = p.mode, a.env.Config.Quorum.ServerID
 		st.Serving = st.Serving && p.serving
 	}
@@ -121,7 +124,8 @@ func (a *statusAPI) Sessions() []status.Session {
 			}
 		}
 	}
-	a.loop.read(func(r *replica.Replica) {
+	a.loop.do(func(s loopState) {
+		r := s.replica
 		if locals := r.LocalTracker(); locals != nil {
 			add(locals, true)
 		}
@@ -188,8 +192,8 @@ func (a *statusAPI) Etcd() *status.Etcd {
 
 // ResetServer implements [status.Source].
 func (a *statusAPI) ResetServer() {
-	if a.ensemble != nil {
-		a.ensemble.links.Stats().ResetProposalSizes()
+	if a.links != nil {
+		a.links.ResetProposalSizes()
 	}
 	a.clients.ResetTotals()
 }

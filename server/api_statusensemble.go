@@ -5,13 +5,12 @@ import (
 
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/replica"
 	"zebu/status"
 )
 
 // Ensemble implements [status.Source].
 func (a *statusAPI) Ensemble() *status.Ensemble {
-	p := a.ensemble.role()
+	p := a.loop.role.Load()
 	if p == nil || p.self == nil {
 		return nil
 	}
@@ -29,7 +28,7 @@ func (a *statusAPI) Ensemble() *status.Ensemble {
 		Master:          p.master,
 		ServesObservers: p.servesObservers,
 		SyncedObservers: p.learners.SyncedObservers,
-		TLS:             a.ensemble.links.TLSStatus(),
+		TLS:             a.links.TLS(),
 	}
 	if p.serving && p.state == proto.Leading {
 		e.Leading = &status.Leading{
@@ -39,7 +38,7 @@ func (a *statusAPI) Ensemble() *status.Ensemble {
 			NonVotingFollowers: p.learners.NonVotingFollowers,
 			SyncedObservers:    p.learners.SyncedObservers,
 			PendingSyncs:       p.learners.PendingSyncs,
-			Proposals:          a.ensemble.links.Stats().ProposalSizes(),
+			Proposals:          a.links.ProposalSizes(),
 		}
 	}
 	return e
@@ -60,18 +59,15 @@ func (a *statusAPI) clientAddress(self *quorum.Member) string {
 
 // Observers implements [status.Source].
 func (a *statusAPI) Observers() (observers []status.ObserverLink) {
-	if a.ensemble != nil {
-		a.loop.read(func(*replica.Replica) { observers = a.ensemble.links.Observers() })
+	if a.loop.isMember() {
+		a.loop.do(func(s loopState) { observers = s.links.Observers() })
 	}
 	return observers
 }
 
 // ResetObservers implements [status.Source].
 func (a *statusAPI) ResetObservers() {
-	if a.ensemble != nil {
-		a.loop.do(func() error {
-			a.ensemble.links.ResetObservers()
-			return nil
-		})
+	if a.loop.isMember() {
+		a.loop.do(func(s loopState) { s.links.ResetObservers() })
 	}
 }

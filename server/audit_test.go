@@ -119,7 +119,7 @@ func TestAuditLogOfLostConnections(t *testing.T) {
 	r := zktest.Dial(t, s)
 	id := r.Connect(10_000).SessionID
 	block, blocked := make(chan struct{}), make(chan struct{})
-	go s.loop.do(func() error { close(blocked); <-block; return nil })
+	go s.loop.doOrStop(func(loopState) error { close(blocked); <-block; return nil })
 	<-blocked
 	r.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/s-", proto.PersistentSequential)), zktest.Request(2, proto.OpGetData, zktest.Read("/", false)),
 		zktest.Request(3, proto.OpDelete, &proto.PathVersion{Path: "/nope", Version: -1}), zktest.Request(4, proto.OpSetData, zktest.Set("/", nil)))

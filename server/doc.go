@@ -6,6 +6,7 @@
 //
 //   - loop.go has the steps that plan writes and apply them. Only the loop does that.
 //   - standalone.go and ensemble.go have the two orders of these steps.
+//   - loophandle.go is what other goroutines have of the loop.
 //   - logqueue.go and logwriter.go append to the transaction log, one batch at a time.
 //
 // The files api_*.go have the exported methods of [Server]. Everything else is in parts under

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"runtime"
-	"sync/atomic"
 	"time"
 
 	"zebu/internal/data/datadir"
@@ -32,8 +31,9 @@ import (
 //
 // The invariants are:
 //
-//   - The loop never waits for a disk or a socket, because it must keep time. If a disk falls
-//     behind, it takes no more packets or requests.
+//   - The loop writes no file, and waits for no client and no other server, because it must keep
+//     time. If a disk falls behind, it takes no more packets or requests. It does open ports for a
+//     new role or configuration, and an etcd transaction may read an old value from disk.
 //   - The log writer does all writes of the member in one queue, in the member's order. The member
 //     learns of a write only when it is durable, and only then acknowledges it.
 //   - A role ends only after its writes have been reported. So memory has what a restart would
@@ -62,8 +62,6 @@ type ensemble struct {
 
 	oracle oracleReader
 	voting votingState
-
-	published atomic.Pointer[roleState] // for other goroutines; see role
 }
 
 // serve takes part in the ensemble until ctx ends or an error occurs.
@@ -123,7 +121,10 @@ func (e *ensemble) iterate(ctx context.Context) (stopped bool, err error) {
 		input = func() error { e.fromLinks.Drain(&ev, e.links.Receive); return nil }
 	case result := <-e.links.Results():
 		input = func() error { result.Handle(); return nil }
-	case input = <-e.calls:
+	case f := <-e.calls:
+		input = func() error {
+			return f(loopState{replica: e.replica, member: e.member, links: e.links})
+		}
 	case <-e.ticks.C:
 		input = func() error { e.tick(e.expireSessions, e.member.Reap); return nil }
 	case <-e.timer.C:

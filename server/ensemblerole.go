@@ -31,15 +31,6 @@ type roleState struct {
 	servesObservers   bool           // this follower serves observers
 }
 
-// role returns the role that the loop has last published. Any goroutine may call it. On a
-// standalone server, e and the result are nil.
-func (e *ensemble) role() *roleState {
-	if e == nil {
-		return nil
-	}
-	return e.published.Load()
-}
-
 // setRole begins a role or an election.
 func (e *ensemble) setRole(r *replica.Role) {
 	e.acceptClients(false) // before clients are disconnected, because they reconnect at once
@@ -67,12 +58,12 @@ func (e *ensemble) publish() {
 		e.save(save)
 	}
 	e.acceptClients(p.serving)
-	old := e.published.Load()
+	old := e.role.Load()
 	if *old == p {
 		return
 	}
 	changed := p // the copy is allocated only if something has changed
-	e.published.Store(&changed)
+	e.role.Store(&changed)
 	if p.serving {
 		e.links.ForgetSpaceProblem()
 	}

@@ -66,7 +66,6 @@ func newEnsemble(l *loop, o ensembleOptions) (*ensemble, error) {
 		PeerPort: o.peerPort,
 		Inbox:    e.fromLinks,
 	})
-	e.published.Store(&roleState{leader: proto.NoServer})
 	return e, nil
 }
 

@@ -117,7 +117,7 @@ func requireSameKeys(want string, members ...*keyMember) {
 		m.t.Helper()
 		wait.Until(m.t, fmt.Sprintf("the keys %q on member %d", want, m.cfg.Quorum.ServerID),
 			func() bool {
-				return m.s.ensemble.role().serving && m.keys() == want
+				return m.s.loop.role.Load().serving && m.keys() == want
 			})
 		if kept, err := m.s.snapshots.history.Keys.ReplacedDirs(); len(kept) > 0 || err != nil ||
 			len(m.s.env.Problems.List()) > 0 {
@@ -170,7 +170,7 @@ func (m *keyMember) failAtRename(n int64) (failed bool) {
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
 	wait.Until(m.t, "service or a failure",
-		func() bool { return len(done) > 0 || s.ensemble.role().serving })
+		func() bool { return len(done) > 0 || s.loop.role.Load().serving })
 	cancel()
 	<-done
 	return renames.Load() >= n
@@ -245,7 +245,7 @@ func TestKeysThatTheLeaderLacks(t *testing.T) {
 			c.put("lost")
 			requireSameKeys("first lost", b, c)
 			stopKeyMembers(b, c)
-			epoch := b.s.ensemble.role().accepted
+			epoch := b.s.loop.role.Load().accepted
 			oldA()
 			oldB()
 			if keys := c.backUp("version-2/etcd"); !inLog {

@@ -97,7 +97,7 @@ func startHangingEnsemble(t *testing.T, lines ...string) (leader, a, b *hangingS
 func (s *Server) hangLoop(t *testing.T, withStateLock bool) (resume func()) {
 	var g zktest.Gate
 	resume = g.Close(t)
-	go s.loop.do(func() error {
+	go s.loop.doOrStop(func(loopState) error {
 		if withStateLock {
 			s.state.Lock()
 			defer s.state.Unlock()
@@ -156,7 +156,7 @@ func TestHungFollowerClosesBeforeSessionExpires(t *testing.T) {
 			holder.Must(1, proto.OpCreate, zktest.Create("/lock", proto.Ephemeral))
 			watches := follower.OpenWatches()
 			var tree *TreeWatch
-			follower.loop.read(func(*replica.Replica) { tree = follower.WatchTree(nil) })
+			follower.loop.do(func(loopState) { tree = follower.WatchTree(nil) })
 			resume := follower.hangLoop(t, withStateLock)
 			readUntilClosed(holder, "/lock")
 			if !leader.exists("/lock") {

@@ -101,7 +101,7 @@ func TestBusyMemberMakesProgress(t *testing.T) {
 	wait.Until(t, "a late loop", func() bool {
 		return s.inFlight() == 1+large && s.progress.Late(s.env.Now())
 	})
-	s.loop.do(func() error {
+	s.loop.doOrStop(func(loopState) error {
 		if s.ensemble.waitsForDisk(false) {
 			t.Error("an iteration that only ends with a full batch is no progress")
 		}
@@ -112,7 +112,7 @@ func TestBusyMemberMakesProgress(t *testing.T) {
 	s.syncs.Close(t) // for the next batch
 	release()
 	r.Reply()
-	s.loop.do(func() error { return nil }) // waits for the end of the iteration
+	s.loop.doOrStop(func(loopState) error { return nil }) // waits for the end of the iteration
 	if s.progress.Gap(now) == before {
 		t.Error("a batch has been written, but that is no progress")
 	}

@@ -32,7 +32,7 @@ func TestHangingOracle(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer pipe.Close()
-	wait.Until(t, "the end of the role", func() bool { return !s.ensemble.role().serving })
+	wait.Until(t, "the end of the role", func() bool { return !s.loop.role.Load().serving })
 
 	grant()
 	pipe.Close()

@@ -2,10 +2,8 @@ package server
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
-	"zebu/internal/data/datadir"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/clients"
@@ -31,13 +29,13 @@ const maxKeptOutput = 4 << 20
 //
 // This type has the steps that all servers share. [standalone] and [ensemble] call them.
 type loop struct {
+	*loopHandle
 	env *env.Env
 	// The loop may read the replica and plan without a lock. It locks state to change what other
 	// goroutines can see.
 	replica *replica.Replica
 	state   *state.State
 
-	in        *inbox.Inbox
 	log       *logQueue
 	writer    *logWriter
 	clients   *clients.Set
@@ -51,12 +49,6 @@ type loop struct {
 	out           []byte // the buffer for replies and events
 	rejectClients bool   // this server leads, and leaderServes is off
 	mismatches    int64  // the number of digest mismatches that have been reported
-
-	// Other goroutines may use only do, in, and these fields.
-	calls    chan func() error
-	ended    chan struct{} // closed when run returns
-	proposed atomic.Int64  // a copy of the last proposed zxid
-	leases   atomic.Pointer[replica.LeaseCounts]
 }
 
 // run lets the standalone server or the member serve, until ctx ends or until an error prevents it
@@ -235,7 +227,7 @@ func (l *loop) tick(expire, reap func()) {
 		expire()
 		expired := rep.Counts().ExpiredSessions - before
 		l.env.Metrics.StaleSessionsExpired.Add(expired)
-		l.ticks.moreExpired = expired >= datadir.MaxExpired
+		l.ticks.moreExpired = expired >= maxExpired
 	} else {
 		reap()
 	}
@@ -252,36 +244,6 @@ func (l *loop) drain() error {
 		}
 	}
 	return nil
-}
-
-// do calls f in the loop's goroutine and waits for it. It returns false if the loop has ended. If f
-// returns an error, the server stops.
-func (l *loop) do(f func() error) bool {
-	done, called := make(chan struct{}), false
-	call := func() error {
-		defer close(done)
-		called = true
-		return f()
-	}
-	select {
-	case l.calls <- call:
-	case <-l.env.Stopped():
-		return false
-	}
-	// The loop does not call f if it finds that an earlier iteration has failed.
-	select {
-	case <-done:
-	case <-l.ended:
-	}
-	return called
-}
-
-// read is do for a function that only looks at the replica and the member.
-func (l *loop) read(f func(*replica.Replica)) bool {
-	return l.do(func() error {
-		f(l.replica)
-		return nil
-	})
 }
 
 var (

@@ -20,7 +20,7 @@ func TestThrottledOpsKeepOrder(t *testing.T) {
 	s, _ := startServer(t, cfg)
 	r := newClient(t, s)
 	var block, blocked = make(chan struct{}), make(chan struct{})
-	go s.loop.do(func() error { close(blocked); <-block; return nil })
+	go s.loop.doOrStop(func(loopState) error { close(blocked); <-block; return nil })
 	<-blocked
 	r.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/a", 0)), zktest.Request(2, proto.OpGetData, zktest.Read("/", false)),
 		zktest.Request(proto.XidPing, proto.OpPing, nil), zktest.Request(3, proto.OpSync, &proto.PathRequest{Path: "/"}),

@@ -17,11 +17,9 @@ import (
 	"zebu/internal/sys/metrics"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
-	"zebu/replica"
 	"zebu/server/internal/clients"
 	"zebu/server/internal/env"
 	"zebu/server/internal/health"
-	"zebu/server/internal/inbox"
 	"zebu/server/internal/keyspace"
 	"zebu/server/internal/state"
 	"zebu/server/internal/visitor"
@@ -121,7 +119,7 @@ func New(opt Options) (*Server, error) {
 
 // makeParts creates the parts that every server has.
 func (s *Server) makeParts(files *history.History, r *history.Recovered, writer *logWriter) {
-	in := inbox.New()
+	handle := newLoopHandle(s.env)
 	s.state = state.New(r.Replica)
 	s.progress = health.NewProgress(s.env, tickInterval(s.env.Config.TickTime))
 	s.service = health.NewService(!s.env.Config.Distributed())
@@ -133,17 +131,17 @@ func (s *Server) makeParts(files *history.History, r *history.Recovered, writer 
 	s.clients = clients.New(clients.Options{
 		Env:      s.env,
 		State:    s.state,
-		Inbox:    in,
+		Inbox:    handle.in,
 		Progress: s.progress,
 		Service:  s.service,
 		Security: s.security,
 		Report:   s.report,
 	})
 	s.loop = &loop{
+		loopHandle: handle,
 		env:        s.env,
 		replica:    r.Replica,
 		state:      s.state,
-		in:         in,
 		log:        writer.queue,
 		writer:     writer,
 		clients:    s.clients,
@@ -151,11 +149,8 @@ func (s *Server) makeParts(files *history.History, r *history.Recovered, writer 
 		keys:       s.keys,
 		snapshots:  s.snapshots,
 		progress:   s.progress,
-		calls:      make(chan func() error),
-		ended:      make(chan struct{}),
 		mismatches: r.Replica.Counts().DigestMismatches,
 	}
-	s.loop.leases.Store(&replica.LeaseCounts{})
 	registerQuotas(s.env.Metrics, s.state)
 }
 
@@ -176,41 +171,49 @@ func (s *Server) makeAPIs() {
 		progress: s.progress,
 		service:  s.service,
 		keys:     s.keys,
-		loop:     s.loop,
-		ensemble: s.ensemble,
+		loop:     s.loop.loopHandle,
 	}
 	s.statusAPI = &statusAPI{
-		env:      s.env,
-		store:    s.store,
-		state:    s.state,
-		progress: s.progress,
-		clients:  s.clients,
-		keys:     s.keys,
-		loop:     s.loop,
-		ensemble: s.ensemble,
-		watchdog: s.watchdog,
-		etcd:     s.etcdAPI,
+		env:       s.env,
+		store:     s.store,
+		state:     s.state,
+		progress:  s.progress,
+		clients:   s.clients,
+		keys:      s.keys,
+		loop:      s.loop.loopHandle,
+		watchdog:  s.watchdog,
+		etcd:      s.etcdAPI,
+		slowSyncs: &s.loop.writer.slowSyncs,
+	}
+	if s.ensemble != nil {
+		s.statusAPI.links = s.ensemble.links.Report()
 	}
 	s.snapshotAPI = &snapshotAPI{
-		env:        s.env,
-		snapshots:  s.snapshots,
-		loop:       s.loop,
-		standalone: s.standalone,
-		ensemble:   s.ensemble,
+		env:       s.env,
+		state:     s.state,
+		snapshots: s.snapshots,
+		loop:      s.loop.loopHandle,
 	}
 	s.backupAPI = &backupAPI{
-		env:      s.env,
-		store:    s.store,
-		state:    s.state,
-		keys:     s.keys,
-		loop:     s.loop,
-		ensemble: s.ensemble,
+		env:   s.env,
+		store: s.store,
+		state: s.state,
+		keys:  s.keys,
+		loop:  s.loop.loopHandle,
 	}
 	s.consoleAPI = &consoleAPI{
 		state:    s.state,
 		security: s.security,
 		clients:  s.clients,
-		loop:     s.loop,
+		loop:     s.loop.loopHandle,
+	}
+}
+
+// SetEtcdURL sets the client URL of the etcd API, which the other servers learn. It must be called
+// before [Server.Run].
+func (s *Server) SetEtcdURL(url string) {
+	if s.ensemble != nil {
+		s.ensemble.member.SetClientURL(url)
 	}
 }
 

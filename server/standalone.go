@@ -47,7 +47,7 @@ func (l *standalone) serve(ctx context.Context) error {
 		case job := <-l.writer.finished:
 			done = &job
 		case f := <-l.calls:
-			if err := f(); err != nil {
+			if err := f(loopState{replica: l.replica, standalone: l}); err != nil {
 				return err
 			}
 		case <-l.ticks.C:

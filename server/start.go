@@ -34,6 +34,7 @@ func openHistory(
 		return nil, nil, err
 	}
 	h := datadir.History(cfg, store, e.Log)
+	h.Replica.MaxExpired = maxExpired
 	if cfg.Etcd.Addr.IsSet() {
 		keyOptions := mvcc.Options{Quota: cfg.Etcd.Quota, Authority: opt.Authority}
 		h.Keys = history.BadgerKeys(cfg.DataDir, keyOptions, e.Log)
@@ -75,7 +76,8 @@ func reportDamage(e *env.Env, reason string, store *storage.Store) {
 }
 
 func reportBadKeys(e *env.Env, bad *history.KeysError) {
-	if e.Problems.Set(corruptHistory, datadir.KeysProblem(bad)) {
+	changed := e.Problems.Set(corruptHistory, datadir.KeysProblem(bad))
+	if changed {
 		e.Log.Error("this server does not vote until it has received the leader's state",
 			zap.String("error", bad.Problem), zap.String("hint", datadir.KeysAdvice(bad)))
 	}

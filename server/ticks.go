@@ -17,7 +17,7 @@ type ticks struct {
 	every       time.Duration // the interval of the ticker
 	expireEvery time.Duration
 	expiredAt   proto.Millis
-	moreExpired bool // the last tick has reached datadir.MaxExpired
+	moreExpired bool // the last tick has reached maxExpired
 }
 
 // tickInterval returns the longest time between two ticks.
@@ -54,3 +54,7 @@ func (t *ticks) schedule(now, reapAt proto.Millis, reaps bool) {
 		t.Reset(next)
 	}
 }
+
+// maxExpired is the number of sessions that expire at one tick. Further ones follow shortly after
+// that, so that they do not delay the requests of other clients.
+const maxExpired = 1000

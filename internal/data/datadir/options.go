@@ -54,7 +54,6 @@ func replicaOptions(cfg *conf.Config) replica.Options {
 		id = cfg.Quorum.ServerID
 	}
 	return replica.Options{
-		MaxExpired:        MaxExpired,
 		Audit:             cfg.Audit,
 		ServerID:          id,
 		LocalSessions:     cfg.Distributed() && cfg.Quorum.LocalSessions,
@@ -103,10 +102,6 @@ func VersionDir(dir string) string {
 // StandaloneID is the server id in the session ids of a standalone server
 // (docs/protocol/sessions.md#session-id-and-password).
 const StandaloneID proto.ServerID = 1
-
-// MaxExpired is the number of sessions that expire at one tick. Further ones follow shortly after
-// that, so that they do not delay the requests of other clients.
-const MaxExpired = 1000
 
 // HistoryWithKeys is [History] with the etcd keys, if cfg has the etcd API.
 func HistoryWithKeys(

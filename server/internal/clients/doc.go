@@ -8,6 +8,6 @@
 // and later calls [Set.Flush]. The loop never waits for a client: if a socket is full, a goroutine
 // writes the rest (outbox.go).
 //
-// The locks are taken in this order: the state lock, Set.mu, outbox.mu, the watch lock of the
-// state, admission.mu.
+// The locks are taken in this order: the turn and the state lock of package state, Set.mu,
+// outbox.mu, the watch lock of package state, admission.mu.
 package clients

@@ -35,7 +35,7 @@ func (s *Set) QueueOutputs(outs []replica.Output, buf []byte) {
 }
 
 // Flush ends an iteration of the loop. It writes the outboxes that QueueOutputs has filled to the
-// sockets, and lets readers continue that wait for room.
+// sockets, passes on the audit events, and lets readers continue that wait for room.
 func (s *Set) Flush() {
 	if !s.toFlush.empty() {
 		start := time.Now()
@@ -117,7 +117,8 @@ func (c *conn) recordReply(o *replica.Output, frame []byte, now proto.Millis) {
 		return
 	}
 	c.set.admission.inflight.Add(-1)
-	if c.inflight.Add(-1) == 0 {
+	left := c.inflight.Add(-1)
+	if left == 0 {
 		c.drained.Broadcast()
 	}
 	if len(c.largeSizes) > 0 {

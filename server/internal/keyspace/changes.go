@@ -34,7 +34,7 @@ func (s *Service) queueBatches() {
 	}
 	if n, bytes := p.store.BatchSize(); s.queue.idle() || n > 4096 || bytes > batchBytes {
 		for b := p.store.Take(); b != nil; b = p.store.Take() {
-			s.queue.push(commitJob{space: p, batch: b})
+			s.queue.push(commitJob{keys: p, batch: b})
 		}
 	}
 }
@@ -44,7 +44,7 @@ func (s *Service) queueBatches() {
 // the current state. The caller holds the state lock.
 func (s *Service) CommitThen(batches []*mvcc.Batch, then func()) {
 	for _, b := range batches {
-		s.queue.push(commitJob{space: s.current, batch: b})
+		s.queue.push(commitJob{keys: s.current, batch: b})
 	}
 	s.queue.push(commitJob{then: then})
 }
@@ -92,7 +92,7 @@ func (s *Service) Sync() error {
 		return nil
 	}
 	for _, b := range takeAll(p.store.ForceTake) {
-		s.queue.push(commitJob{space: p, batch: b})
+		s.queue.push(commitJob{keys: p, batch: b})
 	}
 	s.queue.push(commitJob{
 		noSpace: func(err error) { done <- err },
@@ -127,7 +127,7 @@ func (s *Service) collectChanges() {
 // stored tells the key space and its watches that a batch can be read from Badger.
 func (s *Service) stored(j commitJob) {
 	s.state.Lock()
-	j.space.store.Stored(j.batch)
+	j.keys.store.Stored(j.batch)
 	s.state.Unlock()
 	if s.lagging.Load() {
 		env.Signal(s.catchUp)

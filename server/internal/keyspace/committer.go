@@ -61,12 +61,12 @@ func (c *committer) run() {
 // commit writes a batch and starts a pause.
 func (c *committer) commit(j commitJob) error {
 	c.writing.Start(c.env.Now())
-	err := j.space.backend.Commit(j.batch)
+	err := j.keys.backend.Commit(j.batch)
 	c.writing.Stop()
 	if err != nil {
 		return err
 	}
-	c.checkSpace(j.space)
+	c.checkSpace(j.keys)
 	c.stored(j)
 	c.queue.startPause()
 	return nil

@@ -116,7 +116,8 @@ func (s *Service) reportKeptLoop() {
 				": examine them as docs/recovery.md says, then remove that directory."
 			again = time.After(time.Second)
 		}
-		if s.env.Problems.Set(keysKept, problem) && problem != "" {
+		changed := s.env.Problems.Set(keysKept, problem)
+		if changed && problem != "" {
 			s.env.Log.Warn("this server has kept old etcd keys", zap.String("problem", problem))
 		}
 		select {

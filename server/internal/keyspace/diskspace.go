@@ -30,7 +30,8 @@ const (
 func (c *committer) checkSpace(p *KeySpace) {
 	var noSpace *backend.SpaceError
 	if err := p.backend.CheckSpace(backend.SpareSpace); errors.As(err, &noSpace) {
-		if c.spaceWanted.Swap(noSpace.Needed) == 0 {
+		before := c.spaceWanted.Swap(noSpace.Needed)
+		if before == 0 {
 			c.env.Log.Warn("the disk is nearly full: refusing requests that add etcd keys",
 				zap.Error(err))
 		}
@@ -41,7 +42,8 @@ func (c *committer) checkSpace(p *KeySpace) {
 
 // noteSpace records that the disk has space for more requests.
 func (c *committer) noteSpace() {
-	if c.spaceWanted.Swap(0) != 0 {
+	before := c.spaceWanted.Swap(0)
+	if before != 0 {
 		c.env.Log.Info("the disk has enough free space again: " +
 			"accepting requests that add etcd keys")
 	}
@@ -71,7 +73,7 @@ func (c *committer) retryWithSpace(j commitJob, err error) error {
 	}
 	c.env.Log.Error("the disk is full: changes to etcd keys wait in memory for free space",
 		zap.Error(err))
-	c.checkSpace(j.space)
+	c.checkSpace(j.keys)
 	tick := time.NewTicker(spaceInterval)
 	defer tick.Stop()
 	for errors.As(err, &noSpace) {

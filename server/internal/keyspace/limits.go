@@ -40,8 +40,9 @@ func (l *proposalLimit) acquire(ctx context.Context, n int64) error {
 	if l.commits.isShort() && l.proposed.TryAcquire(n) {
 		return nil
 	}
+	queued := l.queued.Add(n)
 	defer l.queued.Add(-n)
-	if l.queued.Add(n) > maxQueued {
+	if queued > maxQueued {
 		return rpctypes.ErrGRPCRequestTooManyRequests
 	}
 	bounded, cancel := context.WithTimeout(ctx, RequestTimeout)

@@ -13,7 +13,7 @@ import (
 // commitJob is a job for the committer: a batch to write, or a function to call after the earlier
 // batches have been written.
 type commitJob struct {
-	space *KeySpace
+	keys  *KeySpace
 	batch *mvcc.Batch
 	then  func()
 	// noSpace is called instead of the function then if the earlier batches must wait for free disk
@@ -77,7 +77,9 @@ func (q *commitQueue) push(j commitJob) {
 
 // written subtracts a finished job from the backlog.
 func (q *commitQueue) written(j commitJob) {
-	if n := j.bytes(); n > 0 && q.backlog.Add(-n) <= maxBacklog {
+	n := j.bytes()
+	left := q.backlog.Add(-n)
+	if n > 0 && left <= maxBacklog {
 		env.Signal(q.drained)
 	}
 }

@@ -4,6 +4,7 @@
 // each learner, which lives as long as their roles. [Set] opens and closes these, sends the
 // member's messages, and passes to the member what arrives.
 //
-// Only the loop may use a Set. Whatever can block, such as dialling or receiving a snapshot, runs
-// in a goroutine, which sends a [Result] to the loop.
+// Only the loop may use a Set; other goroutines get its [Report]. Whatever waits for another
+// server, such as dialling or receiving a snapshot, runs in a goroutine, which sends a [Result] to
+// the loop.
 package links

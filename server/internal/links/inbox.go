@@ -69,7 +69,11 @@ func (in *Inbox) Drain(ev *transport.LinkEvent, handle func(*transport.LinkEvent
 
 // HandleEvent implements [transport.LinkHandler].
 func (in *Inbox) HandleEvent(ev transport.LinkEvent, closed <-chan struct{}) {
-	if in.pending.Add(1) > 1 || !in.tryInline(ev) {
+	handled := false
+	if pending := in.pending.Add(1); pending == 1 {
+		handled = in.tryInline(ev)
+	}
+	if !handled {
 		select {
 		case in.events <- ev:
 			return

@@ -27,7 +27,8 @@ func (s *Set) checkMaxBuffers() {
 		text = fmt.Sprintf("jute.maxbuffer is %d on this server, but %s: set the same value on "+
 			"all servers", own, strings.Join(others, ", "))
 	}
-	if s.env.Problems.Set(maxBufferWarning, text) && text != "" {
+	changed := s.env.Problems.Set(maxBufferWarning, text)
+	if changed && text != "" {
 		s.env.Log.Warn(text)
 	}
 }

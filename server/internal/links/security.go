@@ -4,21 +4,8 @@ import (
 	"slices"
 
 	"zebu/internal/etcd/peerport"
-	"zebu/status"
 	"zebu/transport"
 )
-
-// TLSStatus returns nil without TLS. Any goroutine may call it.
-func (s *Set) TLSStatus() *status.QuorumTLS {
-	if s.security.TLS == nil {
-		return nil
-	}
-	return &status.QuorumTLS{
-		Dials:          s.env.Config.SSLQuorum,
-		PlainPeers:     *s.plainPeers.Load(),
-		NameMismatches: s.security.TLS.NameMismatches(),
-	}
-}
 
 // UpdateSecurity follows changes of the member's configuration and of the links.
 func (s *Set) UpdateSecurity() {
@@ -54,7 +41,7 @@ func (s *Set) updatePlainPeers() {
 	}
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
-	s.plainPeers.Store(&ids)
+	s.report.plainPeers.Store(&ids)
 }
 
 // electionNet returns the options for the connections of elections.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"zebu/internal/access/linksecurity"
@@ -40,14 +39,12 @@ type Set struct {
 	keys    *keyspace.Service
 	inbox   *Inbox
 	stats   *Stats
+	report  *Report
 
 	self     *quorum.Member // from the last configuration that contained this server
 	security *linksecurity.Security
 	peerPort *peerport.Port
 	mesh     *transport.Mesh
-	// plainPeers has the servers to which there is a connection in plain text. It is updated only
-	// with portUnification.
-	plainPeers atomic.Pointer[[]proto.ServerID]
 
 	role     proto.PeerState // there are no links while it is Looking
 	listener *transport.Listener
@@ -96,7 +93,12 @@ func New(o Options) *Set {
 		outbox:   map[proto.ServerID][]proto.QuorumPacket{},
 		results:  make(chan Result),
 	}
-	s.plainPeers.Store(new([]proto.ServerID))
+	s.report = &Report{
+		tls:       o.Security.TLS,
+		dialsTLS:  o.Env.Config.SSLQuorum,
+		proposals: &s.stats.proposals,
+	}
+	s.report.plainPeers.Store(new([]proto.ServerID))
 	return s
 }
 

@@ -407,9 +407,3 @@ func (st *Stats) Advance(now proto.Millis) { st.now = now }
 
 // LeaderSince returns when this server last became the leader.
 func (st *Stats) LeaderSince() time.Time { return st.leads }
-
-// ProposalSizes returns the sizes of this leader's proposals. Any goroutine may call it.
-func (st *Stats) ProposalSizes() status.Sizes { return st.proposals.load() }
-
-// ResetProposalSizes resets ProposalSizes. Any goroutine may call it.
-func (st *Stats) ResetProposalSizes() { st.proposals.reset() }

@@ -1,0 +1,78 @@
+package server
+
+import (
+	"sync/atomic"
+
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/server/internal/env"
+	"zebu/server/internal/inbox"
+	"zebu/server/internal/links"
+)
+
+// loopHandle is all that other goroutines have of the loop: two ways to reach it, and what it
+// publishes. They get the loop's own state only inside a call of do.
+type loopHandle struct {
+	in      *inbox.Inbox
+	calls   chan func(loopState) error
+	ended   chan struct{}   // closed when the loop has ended
+	stopped <-chan struct{} // closed when the server stops
+
+	role     atomic.Pointer[roleState] // nil on a standalone server
+	proposed atomic.Int64              // the last proposed zxid
+	leases   atomic.Pointer[replica.LeaseCounts]
+}
+
+// loopState is what a function may use while it runs in the loop.
+type loopState struct {
+	replica    *replica.Replica
+	standalone *standalone     // nil on a member
+	member     *replica.Member // nil on a standalone server
+	links      *links.Set      // nil on a standalone server
+}
+
+func newLoopHandle(e *env.Env) *loopHandle {
+	h := &loopHandle{
+		in:      inbox.New(),
+		calls:   make(chan func(loopState) error),
+		ended:   make(chan struct{}),
+		stopped: e.Stopped(),
+	}
+	h.leases.Store(&replica.LeaseCounts{})
+	if e.Config.Distributed() {
+		h.role.Store(&roleState{leader: proto.NoServer})
+	}
+	return h
+}
+
+// isMember reports whether the server is a member of an ensemble.
+func (h *loopHandle) isMember() bool { return h.role.Load() != nil }
+
+// do calls f in the loop and waits for it. It returns false if the loop has ended.
+func (h *loopHandle) do(f func(loopState)) bool {
+	return h.doOrStop(func(s loopState) error {
+		f(s)
+		return nil
+	})
+}
+
+// doOrStop is like do, but the server stops if f returns an error.
+func (h *loopHandle) doOrStop(f func(loopState) error) bool {
+	done, called := make(chan struct{}), false
+	call := func(s loopState) error {
+		defer close(done)
+		called = true
+		return f(s)
+	}
+	select {
+	case h.calls <- call:
+	case <-h.stopped:
+		return false
+	}
+	// The loop does not call f if it finds that an earlier iteration has failed.
+	select {
+	case <-done:
+	case <-h.ended:
+	}
+	return called
+}
