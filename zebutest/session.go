@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"time"
@@ -37,7 +38,11 @@ func (g *group) expire(id int64) error {
 				continue
 			}
 			existed = true
-			if err := closeSession(s.inner, proto.SessionID(id)); err != nil {
+			c, err := s.inner.DialLocal(unusedAddress(), nil)
+			if err != nil {
+				return true, fmt.Errorf("a free connection to %s is needed: %w", s.name, err)
+			}
+			if err := closeSession(c, proto.SessionID(id)); err != nil {
 				return false, fmt.Errorf("close session %#x on %s: %w", uint64(id), s.name, err)
 			}
 			return false, fmt.Errorf("%s still has session %#x", s.name, uint64(id))
@@ -64,12 +69,16 @@ func hasSession(s *server.Server, id proto.SessionID) (found bool) {
 	return false
 }
 
-// closeSession makes one attempt to close a session. The caller checks whether it has succeeded.
-func closeSession(s *server.Server, id proto.SessionID) error {
-	c, err := s.DialLocal(netip.MustParseAddrPort("127.0.0.1:0"), nil)
-	if err != nil {
-		return err
-	}
+// unusedAddress returns a loopback address that no client has, so that maxClientCnxns does not
+// refuse it.
+func unusedAddress() netip.AddrPort {
+	n := rand.Uint32()
+	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 255, byte(n >> 8), byte(n)}), 0)
+}
+
+// closeSession makes one attempt to close a session, and closes c. The caller checks whether it has
+// succeeded.
+func closeSession(c net.Conn, id proto.SessionID) error {
 	defer c.Close()
 	if err := c.SetDeadline(time.Now().Add(closeTimeout)); err != nil {
 		return err

@@ -197,6 +197,17 @@ func TestExpireSession(t *testing.T) {
 		s := Start(t)
 		expire(t, s, s, func() {})
 	})
+	t.Run("at the limit of connections", func(t *testing.T) {
+		s := Start(t, "maxClientCnxns=1")
+		s.ExpireSession(connect(t, s.ConnectString(), time.Minute).SessionID())
+		full := func(tb testing.TB) {
+			s := Start(tb, "maxCnxns=1")
+			s.ExpireSession(connect(t, s.ConnectString(), time.Minute).SessionID())
+		}
+		if got := record(t, full).failure; !strings.Contains(got, "a free connection") {
+			t.Errorf("the failure is %q", got)
+		}
+	})
 	t.Run("each member", func(t *testing.T) {
 		e := StartEnsemble(t, 3)
 		for _, m := range e.Members() {
