@@ -22,14 +22,13 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/signal"
 	"runtime"
 	"runtime/debug"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"zebu/internal/dev/peers"
+	"zebu/internal/sys/interrupt"
 )
 
 func main() {
@@ -39,7 +38,7 @@ func main() {
 	debug.SetGCPercent(400)
 	// The servers are built like their releases. Setenv fails only for invalid names.
 	_ = os.Setenv("CGO_ENABLED", "0")
-	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, cancel := interrupt.Context(context.Background(), interrupt.Stop)
 	cmd := &cobra.Command{
 		Use:           "bench",
 		Short:         "Measure ZooKeeper servers",

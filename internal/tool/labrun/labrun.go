@@ -1,5 +1,5 @@
 // Package labrun runs the scenarios of 'zebu lab run', and writes their results as tables, as JSON
-// and as a page.
+// and as a page. It also has the server of 'zebu lab serve'.
 package labrun
 
 import (

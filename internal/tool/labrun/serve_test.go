@@ -1,4 +1,4 @@
-package main
+package labrun
 
 import (
 	"bufio"
@@ -17,7 +17,7 @@ func TestLabServe(t *testing.T) {
 	r, w := io.Pipe()
 	done := make(chan error, 1)
 	go func() {
-		done <- serveLab(ctx, "127.0.0.1:0", w)
+		done <- Serve(ctx, "127.0.0.1:0", w)
 		w.Close()
 	}()
 	line, err := bufio.NewReader(r).ReadString('\n')
@@ -38,7 +38,7 @@ func TestLabServe(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
-	if err := serveLab(t.Context(), "nowhere.invalid:x", io.Discard); err == nil {
+	if err := Serve(t.Context(), "nowhere.invalid:x", io.Discard); err == nil {
 		t.Error("an invalid address was accepted")
 	}
 }
