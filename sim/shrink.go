@@ -106,11 +106,13 @@ func (red *reducer) attempt(p *Plan) bool {
 			return false
 		}
 		red.runs--
-		p.Noise = i
-		if i == 0 {
+		switch i {
+		case 0:
 			p.Noise = first
-		} else if i == first {
+		case first:
 			p.Noise = 0
+		default:
+			p.Noise = i
 		}
 		if r := p.Run(nil); r.Err != nil && errorKind(r.Err) == red.why {
 			red.best = p
