@@ -70,8 +70,11 @@ func (a *etcdAPI) Read(f func(*mvcc.Store)) bool {
 // users and roles still protect the server. f must look at nothing else.
 func (a *etcdAPI) ReadUsers(f func(*mvcc.Store)) bool { return a.keys.Read(f) }
 
+// watchStream is a stream of watches, with the methods of gateway.Watches.
+type watchStream struct{ *keyspace.WatchStream }
+
 // OpenWatches opens a stream of watches.
-func (a *etcdAPI) OpenWatches() *keyspace.WatchStream { return a.keys.OpenWatches() }
+func (a *etcdAPI) OpenWatches() *watchStream { return &watchStream{a.keys.OpenWatches()} }
 
 // Defragment returns unused disk space to the file system, including that of the last compaction.
 func (a *etcdAPI) Defragment(ctx context.Context) error { return a.keys.Defragment(ctx) }

@@ -87,7 +87,7 @@ func (e *ensemble) serve(ctx context.Context) error {
 // start opens the election port and starts the first election.
 func (e *ensemble) start(ctx context.Context) error {
 	if err := e.links.OpenElectionPort(ctx); err != nil {
-		return err
+		return asPortError(err)
 	}
 	e.replica.LendBuffer(e.out[:0])
 	e.advance()

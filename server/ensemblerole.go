@@ -46,7 +46,7 @@ func (e *ensemble) setConfig(c *quorum.Config) error {
 	if after := c.Member(before.ID); after != nil {
 		e.clients.MovePorts(before, after)
 	}
-	return e.links.SetConfig(c)
+	return asPortError(e.links.SetConfig(c))
 }
 
 // publish makes the state of the member known to the rest of the server.

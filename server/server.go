@@ -68,7 +68,20 @@ type Server struct {
 }
 
 // PortError reports that the client port or the election port could not be opened.
-type PortError = env.PortError
+type PortError struct{ Err error }
+
+func (e *PortError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the error of the operating system.
+func (e *PortError) Unwrap() error { return e.Err }
+
+// asPortError returns nil if err is nil.
+func asPortError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &PortError{err}
+}
 
 // New opens the data directory, restores the state and opens the client port. The server handles no
 // requests before Run.
@@ -107,7 +120,7 @@ func New(opt Options) (*Server, error) {
 		s.standalone = &standalone{loop: s.loop}
 	}
 	if err == nil {
-		err = s.clients.OpenPorts()
+		err = asPortError(s.clients.OpenPorts())
 	}
 	if err != nil {
 		security.Close()

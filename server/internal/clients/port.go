@@ -97,14 +97,14 @@ func (p *port) listen(ctx context.Context, addr conf.HostPort) (net.Listener, er
 	var lc net.ListenConfig
 	ln, err := lc.Listen(ctx, "tcp", addr.String())
 	if err != nil {
-		return nil, &env.PortError{Err: fmt.Errorf("%s: %w", p.name, sock.ListenError(err, p.key))}
+		return nil, fmt.Errorf("%s: %w", p.name, sock.ListenError(err, p.key))
 	}
 	if backlog := p.env.Config.Client.Backlog; backlog > 0 {
 		err = setBacklog(ln, backlog)
 	}
 	if err != nil {
 		ln.Close()
-		return nil, &env.PortError{Err: fmt.Errorf("%s: %w", p.name, err)}
+		return nil, fmt.Errorf("%s: %w", p.name, err)
 	}
 	return ln, nil
 }

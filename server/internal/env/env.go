@@ -89,11 +89,3 @@ func Signal(c chan<- struct{}) {
 	default:
 	}
 }
-
-// PortError reports that the client port or the election port could not be opened.
-type PortError struct{ Err error }
-
-func (e *PortError) Error() string { return e.Err.Error() }
-
-// Unwrap returns the error of the operating system.
-func (e *PortError) Unwrap() error { return e.Err }

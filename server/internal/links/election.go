@@ -10,7 +10,6 @@ import (
 	"zebu/internal/sys/sock"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/server/internal/env"
 	"zebu/transport"
 )
 
@@ -18,7 +17,7 @@ import (
 func (s *Set) OpenElectionPort(ctx context.Context) error {
 	mesh, err := transport.StartMesh(ctx, s.meshOptions())
 	if err != nil {
-		return &env.PortError{Err: sock.ListenError(err, s.serverLine())}
+		return sock.ListenError(err, s.serverLine())
 	}
 	s.mesh = mesh
 	return nil
@@ -80,7 +79,7 @@ func (s *Set) ReceiveNotifications() {
 }
 
 // SetConfig updates the peers of the election for a committed configuration. It opens another port
-// if the addresses of this server have changed.
+// if the addresses of this server have changed, and fails only if it cannot.
 func (s *Set) SetConfig(c *quorum.Config) error {
 	s.updateMembers()
 	old := s.self
