@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 )
 
 // Signals is a set of signals that stop something.
@@ -32,9 +33,17 @@ func Context(parent context.Context, s Signals) (ctx context.Context, stop conte
 	return signal.NotifyContext(parent, sets[s]...)
 }
 
-// Once is like Context, but catches only the first signal. A second one ends the process.
+// echoTime is how long further signals count as copies of the first one. timeout(1) sends its
+// signal to the process, and again to its group.
+const echoTime = 250 * time.Millisecond
+
+// Once is like Context, but catches only the first signal. A later one ends the process.
 func Once(parent context.Context, s Signals) (ctx context.Context, stop context.CancelFunc) {
-	ctx, stop = Context(parent, s)
-	context.AfterFunc(ctx, stop)
-	return ctx, stop
+	ctx, release := Context(parent, s)
+	context.AfterFunc(ctx, func() { time.AfterFunc(echoTime, release) })
+	return ctx, func() {
+		if ctx.Err() == nil {
+			release()
+		}
+	}
 }

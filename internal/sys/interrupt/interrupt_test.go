@@ -51,3 +51,17 @@ func TestOnceLetsALaterSignalEndTheProcess(t *testing.T) {
 		t.Errorf("the child printed %q and ended with %v", out, err)
 	}
 }
+
+// If this test fails, the second signal ends the process.
+func TestOnceIgnoresACopyOfTheSignal(t *testing.T) {
+	terminate := func() {
+		if err := syscall.Kill(os.Getpid(), syscall.SIGTERM); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx, stop := Once(t.Context(), Stop)
+	terminate()
+	<-ctx.Done()
+	stop()
+	terminate()
+}
