@@ -27,12 +27,13 @@ func (g *group) expire(id int64) error {
 	if _, err := g.awaitLeader(); err != nil {
 		return err
 	}
-	existed := false
+	existed, tried := false, false
 	err := await(func() (done bool, err error) {
 		active, err := g.active()
 		if err != nil {
 			return true, err
 		}
+		var refused error
 		for _, s := range active {
 			if !hasSession(s.inner, proto.SessionID(id)) {
 				continue
@@ -40,12 +41,17 @@ func (g *group) expire(id int64) error {
 			existed = true
 			c, err := s.inner.DialLocal(unusedAddress(), nil)
 			if err != nil {
-				return true, fmt.Errorf("a free connection to %s is needed: %w", s.name, err)
+				refused = fmt.Errorf("a free connection to %s is needed: %w", s.name, err)
+				continue
 			}
+			tried = true
 			if err := closeSession(c, proto.SessionID(id)); err != nil {
 				return false, fmt.Errorf("close session %#x on %s: %w", uint64(id), s.name, err)
 			}
 			return false, fmt.Errorf("%s still has session %#x", s.name, uint64(id))
+		}
+		if refused != nil {
+			return !tried, refused // after an attempt, the server may only be behind
 		}
 		return true, nil
 	})
