@@ -51,7 +51,7 @@ test-rest: build
 
 # All tests, with their most important cases.
 test-all: build
-	$(RUN_TESTS) 'short rest' $(MODULES)
+	$(RUN_TESTS) all $(MODULES)
 
 # All tests, with all rounds, seeds and combinations of versions.
 test-long: build

@@ -2,12 +2,11 @@
 # Runs tests and prints the events of "go test -json". The Makefile passes them to gotestsum, whose
 # version is in the go.mod beside this file.
 #
-#	run.sh LEVELS [MODULE...]
+#	run.sh LEVEL [MODULE...]
 #
-# It tests the main module at each of the LEVELS, which internal/dev/level describes. Then it tests
-# the other modules at the last level.
+# It tests the main module and the other modules at the LEVEL; see internal/dev/level.
 set -eu
-levels=$1
+export ZEBU_TESTS="$1"
 shift
 GO=${GO:-go}
 status=0
@@ -51,14 +50,12 @@ test_rest() {
 }
 
 packages=$("$GO" list -e ./...)
-for level in $levels; do
-  export ZEBU_TESTS="$level"
-  if [ "$level" = rest ]; then
-    test_rest
-  else
-    test_everything
-  fi
-done
+if [ "$ZEBU_TESTS" = rest ]; then
+  test_rest
+  ZEBU_TESTS=all # the other modules have had no short run
+else
+  test_everything
+fi
 for module in "$@"; do
   go_test "$module" -mod=mod ./...
 done
