@@ -39,7 +39,7 @@ func startMembers(t *testing.T) map[proto.ServerID]*Server {
 	for id := 1; id <= 4; id++ {
 		dir := t.TempDir()
 		text := fmt.Sprintf("tickTime=200\ninitLimit=50\nsyncLimit=50\ndataDir=%s\nclientPort=%d\nclientPortAddress=127.0.0.1\n"+
-			"maxSessionTimeout=40000\n4lw.commands.whitelist=*\nadmin.enableServer=false\n", dir, base+8+id) + lines
+			"maxSessionTimeout=120000\n4lw.commands.whitelist=*\nadmin.enableServer=false\n", dir, base+8+id) + lines
 		if id == 4 {
 			text += "peerType=observer\n"
 		}

@@ -49,7 +49,7 @@ func startHanging(t *testing.T, cfg *conf.Config) *hangingServer {
 // times out during a test.
 func hangingConfigs(t *testing.T, n int, lines ...string) (all []*conf.Config) {
 	port, err := freeport.NextRange(3 * n)
-	text := "tickTime=500\ninitLimit=200\nsyncLimit=200\nmaxSessionTimeout=60000\nforceSync=no\n" +
+	text := "tickTime=500\ninitLimit=200\nsyncLimit=200\nmaxSessionTimeout=120000\nforceSync=no\n" +
 		"preAllocSize=1024\nstandaloneEnabled=false\n4lw.commands.whitelist=*\n"
 	for i := range n {
 		p := port + 3*i

@@ -107,7 +107,9 @@ func TestHandshakeVersions(t *testing.T) {
 }
 
 func TestTimeoutsAreClamped(t *testing.T) {
-	s, _ := startServer(t, zktest.Config(t))
+	cfg := zktest.Config(t)
+	cfg.Session.MaxTimeout = 40_000
+	s, _ := startServer(t, cfg)
 	for ask, want := range map[int32]int32{-1: 400, 0: 400, 400: 400, 401: 401, 40_000: 40_000, 40_001: 40_000, 1<<31 - 1: 40_000} {
 		if got := zktest.Dial(t, s).Connect(ask).Timeout; got != want {
 			t.Errorf("asked for %d ms, got %d, want %d", ask, got, want)

@@ -26,7 +26,7 @@ func memberConfig(t *testing.T) *conf.Config {
 	}
 	dir := t.TempDir()
 	text := fmt.Sprintf("tickTime=200\ninitLimit=50\nsyncLimit=50\ndataDir=%s\nclientPort=%d\nclientPortAddress=127.0.0.1\n"+
-		"maxSessionTimeout=40000\n4lw.commands.whitelist=*\nadmin.enableServer=false\nstandaloneEnabled=false\nserver.1=127.0.0.1:%d:%d\n",
+		"maxSessionTimeout=120000\n4lw.commands.whitelist=*\nadmin.enableServer=false\nstandaloneEnabled=false\nserver.1=127.0.0.1:%d:%d\n",
 		dir, base, base+1, base+2)
 	file := filepath.Join(dir, "zoo.cfg")
 	for name, content := range map[string]string{file: text, filepath.Join(dir, "myid"): "1"} {

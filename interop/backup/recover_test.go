@@ -187,6 +187,7 @@ func TestLostMajority(t *testing.T) {
 	must(t, err)
 	survivor.put("leased", clientv3.WithLease(lease.ID))
 	revision := survivor.put("kept")
+	survivor.create("/logged") // waits until the log of the survivor has the puts too
 	survivor.recover(1, "stop the server first")
 	survivor.Kill()
 	e.AwaitLeader(timeout, nodes[1].member, nodes[2].member)

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -243,12 +244,16 @@ func (p *scenarioRun) await(words []string) string {
 		want = "stat="
 	}
 	line := "exists " + words[0] + " " + words[2] + " 0"
-	wait.Until(p.t, strings.Join(words, " "), func() bool {
+	// The limit is shorter than a session, so that an expiry cannot pass for a close.
+	wait.Within(p.t, 20*time.Second, strings.Join(words, " "), func() error {
 		out, err := p.driver.Do(line)
 		if err != nil {
 			p.t.Fatalf("%s: %v", line, err)
 		}
-		return strings.HasPrefix(out, want)
+		if !strings.HasPrefix(out, want) {
+			return errors.New(out)
+		}
+		return nil
 	})
 	return "ok"
 }

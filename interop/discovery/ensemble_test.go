@@ -67,12 +67,13 @@ func TestObserver(t *testing.T) {
 	expect(2, true)
 	e.Kill(2)
 	expect(2, false)
-	if dig, err := exec.LookPath("dig"); err == nil {
+	t.Run("dig", func(t *testing.T) {
+		dig := peertest.Program(t, "dig", "bind9-dnsutils")
 		out, err := exec.Command(dig, "@127.0.0.1", "-p", fmt.Sprint(z.dns), "+short", "web.service.consul").CombinedOutput()
 		if err != nil || strings.Count(string(out), "192.0.2.") != 2 {
 			t.Errorf("without a leader: %s, %v", out, err)
 		}
-	}
+	})
 	e.Launch(2)
 	expect(2, true)
 }

@@ -21,8 +21,8 @@ import (
 const Timeout = 30 * time.Second
 
 // LongSession is a session timeout in milliseconds. Raw clients send no pings, so their sessions
-// must be longer than a test.
-const LongSession = 40_000
+// must be longer than a test, and than its longest wait.
+const LongSession = 120_000
 
 // Config returns a configuration with a temporary directory and a free port.
 func Config(t *testing.T) *conf.Config {
@@ -33,7 +33,7 @@ func Config(t *testing.T) *conf.Config {
 	c.Client.Addr = conf.Address("127.0.0.1", 0)
 	c.Log.PreAlloc = 1 << 20
 	c.TickTime = 200
-	c.Session.MinTimeout, c.Session.MaxTimeout = 400, 40_000
+	c.Session.MinTimeout, c.Session.MaxTimeout = 400, LongSession
 	c.Tree.ExtendedTypes = true
 	c.FourLetterWords = []string{"*"}
 	return c
