@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"zebu/internal/security/certs"
+	"zebu/internal/sys/textfile"
 )
 
 // LocalFile returns the path of the zoo.cfg that zkServer.sh uses on this machine.
@@ -48,7 +49,7 @@ func ReadProperties(file string) (map[string]string, error) {
 	parsed, errs := parseProperties(text)
 	properties := map[string]string{}
 	for _, p := range parsed {
-		properties[javaTrim(p.key)] = asWritten(javaTrim(p.value))
+		properties[javaTrim(p.key)] = textfile.AsWritten(javaTrim(p.value))
 	}
 	for _, f := range errs {
 		source := Source{Kind: FromFile, File: file, Line: f.line}

@@ -66,27 +66,11 @@ func javaTrim(s string) string {
 	return strings.TrimFunc(s, func(r rune) bool { return r <= ' ' })
 }
 
-// asWritten returns the text that an editor shows for a value that was read as ISO-8859-1. If the
-// bytes are valid UTF-8, it decodes them as UTF-8.
-func asWritten(s string) string {
-	raw := make([]byte, 0, len(s))
-	for _, r := range s {
-		if r > 0xFF {
-			return s
-		}
-		raw = append(raw, byte(r))
-	}
-	if utf8.Valid(raw) {
-		return string(raw)
-	}
-	return s
-}
-
 // visibleText returns s without characters that are invisible in an editor, and with normal spaces
 // instead of other white space. name describes the first such character, or is empty if there is
 // none.
 func visibleText(s string) (text, name string) {
-	written := asWritten(s)
+	written := textfile.AsWritten(s)
 	text = strings.Map(func(r rune) rune {
 		isVisible := unicode.IsGraphic(r) && !unicode.IsSpace(r)
 		if r < utf8.RuneSelf || isVisible {
@@ -191,7 +175,7 @@ func literalWarning(value, raw string, isPath bool) string {
 // encodingWarning describes how ZooKeeper reads a path with characters that are not ASCII.
 func encodingWarning(value string) string {
 	note := fmt.Sprintf("is %q, because ZooKeeper reads the file as ISO-8859-1", value)
-	written := asWritten(value)
+	written := textfile.AsWritten(value)
 	if written == value {
 		return note
 	}

@@ -2,8 +2,9 @@ package connect
 
 import (
 	"errors"
-	"os"
 	"strings"
+
+	"zebu/internal/sys/textfile"
 )
 
 // Secret returns its argument, or the content of the file if the argument is @file. Credentials in
@@ -13,7 +14,7 @@ func Secret(arg string) (string, error) {
 	if !ok {
 		return arg, nil
 	}
-	text, err := os.ReadFile(file)
+	text, err := textfile.ReadFile(file)
 	return strings.TrimSpace(string(text)), err
 }
 
