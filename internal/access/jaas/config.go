@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -26,8 +27,19 @@ type QuorumLogin struct {
 // with an equals sign.
 func pathOf(text string) string {
 	path := strings.TrimPrefix(text, "=")
-	if rest, isURL := strings.CutPrefix(path, "file:"); isURL {
-		path = "/" + strings.TrimLeft(rest, "/")
+	const scheme = "file:"
+	if len(path) < len(scheme) || !strings.EqualFold(path[:len(scheme)], scheme) {
+		return path
+	}
+	path = path[len(scheme):]
+	if rest, isLocal := strings.CutPrefix(path, "//localhost/"); isLocal {
+		path = "/" + rest
+	}
+	if decoded, err := url.PathUnescape(path); err == nil {
+		path = decoded
+	}
+	if strings.HasPrefix(path, "/") {
+		return "/" + strings.TrimLeft(path, "/")
 	}
 	return path
 }
@@ -184,11 +196,7 @@ func Check(c *conf.Config) []error {
 				c.Auth.JAASFile, c.Auth.JAASSection),
 		})
 	}
-	for _, name := range usedSections(c) {
-		if m, ok := file[name].Krb5(); ok {
-			warnOfKrb5(c, name, m)
-		}
-	}
+	warnOfKrb5(c, file)
 	warnOfQuotes(c, file)
 	return errs
 }

@@ -49,7 +49,7 @@ func TestPasswords(t *testing.T) {
 		{"typographic quotes", "Server {\n " + digest + "user_bob=“b”; };", "", map[string]string{"bob": "“b”"}, "?jaas.conf:2: Server user_bob: has typographic quotes"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			for _, form := range []string{"FILE", "=FILE", "file:FILE", "file://FILE"} {
+			for _, form := range []string{"FILE", "=FILE", "file:FILE", "file://FILE", "file://localhostFILE"} {
 				c := load(t, tt.text, tt.cfg, form)
 				errs := Check(c)
 				want, warned := strings.CutPrefix(tt.want, "?")

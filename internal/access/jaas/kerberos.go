@@ -1,13 +1,18 @@
 package jaas
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"zebu/conf"
 	"zebu/internal/security/kerberos"
 )
+
+const profileKey = "java.security.krb5.conf"
 
 // moduleError returns an error in a login module.
 func moduleError(c *conf.Config, section string, m Module, err error) *conf.Error {
@@ -15,28 +20,34 @@ func moduleError(c *conf.Config, section string, m Module, err error) *conf.Erro
 	return &conf.Error{Source: src, Problem: fmt.Sprintf("section %s: %v", section, err)}
 }
 
-// DefaultRealm returns the Kerberos realm of principals without one. It is empty if none is
-// configured.
-func DefaultRealm(c *conf.Config) (string, error) {
+// readProfile returns the settings in the krb5.conf of a configuration, and in the properties that
+// take precedence. The file must exist only if it was named and no property replaces it.
+func readProfile(c *conf.Config) (*kerberos.Profile, error) {
 	k := &c.Kerberos
-	if k.Realm != "" {
-		return k.Realm, nil
+	p, err := kerberos.ReadProfile(k.File)
+	if err != nil {
+		problem := "cannot be read: " + errorWithoutPath(err)
+		if k.File != conf.DefaultKrb5File && k.Realm == "" && k.KDC == "" {
+			return nil, c.Fault(profileKey, problem)
+		}
+		p = &kerberos.Profile{}
+		if !errors.Is(err, fs.ErrNotExist) {
+			p.Warnings = []string{k.File + " " + problem}
+		}
 	}
-	text, err := os.ReadFile(k.File)
-	if err != nil && k.File != conf.DefaultKrb5File {
-		return "", c.Fault("java.security.krb5.conf", "cannot be read: "+errorWithoutPath(err))
+	p.Override(k.Realm, k.KDC)
+	if p.DefaultRealm == "" && k.NeedsRealm {
+		return nil, c.Fault("requireKerberosConfig", "is true, but "+k.File+" has no default_realm")
 	}
-	realm := kerberos.DefaultRealm(text)
-	if realm == "" && k.NeedsRealm {
-		return "", c.Fault("requireKerberosConfig", "is true, but "+k.File+" has no default_realm")
-	}
-	return realm, nil
+	return p, nil
 }
 
 // Krb5Options returns the keytab and the principal of a Krb5LoginModule. section is the name of the
 // module's section.
-func Krb5Options(c *conf.Config, section string, m Module, realm string) (kerberos.Options, error) {
-	o, err := kerberos.ReadOptions(m.Options, realm)
+func Krb5Options(
+	c *conf.Config, section string, m Module, profile *kerberos.Profile,
+) (kerberos.Options, error) {
+	o, err := kerberos.ReadOptions(m.Options, profile)
 	if err != nil {
 		return o, moduleError(c, section, m, err)
 	}
@@ -46,11 +57,11 @@ func Krb5Options(c *conf.Config, section string, m Module, realm string) (kerber
 // clientKerberos returns the service that clients authenticate to with Kerberos.
 func clientKerberos(c *conf.Config, m Module) (*kerberos.Service, kerberos.Options, error) {
 	section := c.Auth.JAASSection
-	realm, err := DefaultRealm(c)
+	profile, err := readProfile(c)
 	if err != nil {
 		return nil, kerberos.Options{}, err
 	}
-	o, err := Krb5Options(c, section, m, realm)
+	o, err := Krb5Options(c, section, m, profile)
 	if err != nil {
 		return nil, o, err
 	}
@@ -62,9 +73,10 @@ func clientKerberos(c *conf.Config, m Module) (*kerberos.Service, kerberos.Optio
 		Keytab:    o.Keytab,
 		Principal: o.Principal,
 		AnyHost:   c.Kerberos.AnyHost,
+		MaxSkew:   profile.MaxSkew,
 		Names: kerberos.Names{
 			Rules:        rules,
-			DefaultRealm: realm,
+			DefaultRealm: profile.DefaultRealm,
 			RemoveHost:   c.Auth.RemoveHost,
 			RemoveRealm:  c.Auth.RemoveRealm,
 		},
@@ -75,9 +87,34 @@ func clientKerberos(c *conf.Config, m Module) (*kerberos.Service, kerberos.Optio
 	return service, o, nil
 }
 
-// warnOfKrb5 warns of mistakes in the Krb5LoginModule of a section that do not prevent a start.
-func warnOfKrb5(c *conf.Config, section string, m Module) {
-	o, _ := kerberos.ReadOptions(m.Options, "") // errors are found elsewhere
+// warnOfKrb5 warns of mistakes in krb5.conf and in each Krb5LoginModule that do not prevent a start.
+func warnOfKrb5(c *conf.Config, file File) {
+	sections := slices.DeleteFunc(usedSections(c), func(name string) bool {
+		_, ok := file[name].Krb5()
+		return !ok
+	})
+	if len(sections) == 0 {
+		return
+	}
+	profile, err := readProfile(c)
+	if err != nil {
+		return // Check reports it
+	}
+	for _, text := range profile.Warnings {
+		warnOfKey(c, profileKey, text)
+	}
+	for _, name := range sections {
+		m, _ := file[name].Krb5()
+		warnOfModule(c, name, m, profile)
+	}
+}
+
+func warnOfKey(c *conf.Config, key, message string) {
+	c.Warn(conf.Warning{Source: c.SourceOf(key), Key: key, Severity: conf.Serious, Message: message})
+}
+
+func warnOfModule(c *conf.Config, section string, m Module, profile *kerberos.Profile) {
+	o, _ := kerberos.ReadOptions(m.Options, profile) // errors are found elsewhere
 	src := conf.Source{Kind: conf.FromFile, File: pathOf(c.Auth.JAASFile), Line: m.Line}
 	warn := func(severity conf.Severity, key, message string) {
 		c.Warn(conf.Warning{

@@ -66,6 +66,12 @@ func TestKerberosLogin(t *testing.T) {
 		{"default realm", krb5Module + `useKeyTab=true keyTab="` + private + `" principal="zookeeper/zk1";`, nil, "", nil},
 		{"realm as property", krb5Module + `useKeyTab=true keyTab="` + private + `" principal="zookeeper/zk1";`,
 			func(c *conf.Config) { c.Kerberos.File, c.Kerberos.Realm = "/nowhere", "A" }, "", nil},
+		{"default keytab", krb5Module + `useKeyTab=true principal="zookeeper/zk1@A";`,
+			func(c *conf.Config) {
+				c.Kerberos.File = krb5Conf(t, "[libdefaults]\ndefault_keytab_name = FILE:"+private)
+			}, "", nil},
+		{"missing include", withKey(private) + ";",
+			func(c *conf.Config) { c.Kerberos.File = krb5Conf(t, "includedir /nowhere") }, "?krb5.conf:1: not included", nil},
 		{"open keytab", withKey(open) + ";", nil, "?jaas.conf:2: Server keyTab: " + open + " is open to all users", nil},
 		{"unknown option", withKey(private) + " keytab=x;", nil, "?jaas.conf:2: Server keytab: unknown to Krb5LoginModule", nil},
 		{"no keytab", krb5Module + "useKeyTab=true;", nil, `jaas.conf:2: section Server: Krb5LoginModule: keyTab="FILE" is missing`, nil},
@@ -109,5 +115,19 @@ func TestKerberosLogin(t *testing.T) {
 				t.Errorf("warnings %v, want %s", c.Warnings(), want)
 			}
 		})
+	}
+}
+
+func TestQuorumNeedsKDC(t *testing.T) {
+	module := " {" + krb5Module + `useKeyTab=true keyTab="` + writeKeytab(t, 0o600) + `" principal="zookeeper/zk1@A"; };`
+	c := load(t, "QuorumServer"+module+"QuorumLearner"+module, "", "FILE")
+	c.Quorum.SASL, c.Quorum.SASLLearnerRequired = true, true
+	c.Kerberos.File = krb5Conf(t, "[libdefaults]\ndns_lookup_kdc = false")
+	if _, err := QuorumLoginOf(c); err == nil || !strings.Contains(err.Error(), "names no kdc for the realm A") {
+		t.Errorf("without a KDC: %v", err)
+	}
+	c.Kerberos.File, c.Kerberos.KDC = "/nowhere", "127.0.0.1"
+	if login, err := QuorumLoginOf(c); err != nil || login.Kerberos.noKDC != "" {
+		t.Errorf("with java.security.krb5.kdc: %v", err)
 	}
 }

@@ -1,7 +1,6 @@
 package jaas
 
 import (
-	"bytes"
 	"fmt"
 	"strings"
 	"unicode/utf8"
@@ -24,8 +23,7 @@ func Parse(name string, text []byte) (f File, err error) {
 	if text, err = textfile.Decode(text); err != nil {
 		return nil, &Error{name, 1, err.Error()}
 	}
-	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
-	text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+	text = []byte(strings.Join(textfile.Lines(text), "\n"))
 	p := &parser{name: name, text: text, line: 1}
 	f = make(File)
 	for p.next(); p.err == nil && p.kind != endOfFile; {
@@ -187,7 +185,7 @@ func (p *parser) skipSpace() {
 			p.off++
 		case p.unicodeSpaceLen() > 0:
 			p.off += p.unicodeSpaceLen()
-		case len(rest) > 1 && rest[0] == '/' && rest[1] == '/':
+		case p.atLineComment():
 			end := strings.IndexByte(string(rest), '\n')
 			if end < 0 {
 				end = len(rest)
@@ -206,6 +204,17 @@ func (p *parser) skipSpace() {
 			return
 		}
 	}
+}
+
+// atLineComment reports whether a comment begins that ends with the line. For Java, one slash is
+// enough. In a value without quotes it stays an error, because the value would be cut.
+func (p *parser) atLineComment() bool {
+	rest := p.text[p.off:]
+	if rest[0] != '/' || (len(rest) > 1 && rest[1] == '*') {
+		return false
+	}
+	inValue := p.token == "=" || (p.off > 0 && isWord(p.text[p.off-1]))
+	return !inValue || (len(rest) > 1 && rest[1] == '/')
 }
 
 // quoted parses a string in double quotes, with Java's escapes. The string must end on the same

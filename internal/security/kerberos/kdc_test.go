@@ -42,7 +42,11 @@ func newService(t *testing.T, name, keytab string) *kerberos.Service {
 // newLogin returns a login as a new principal.
 func newLogin(t *testing.T, kdc *kdctest.KDC, name string, types ...string) *kerberos.Login {
 	t.Helper()
-	l, err := kerberos.NewLogin(kdc.Config, kdc.AddPrincipal(t, name, types...), parse(t, name))
+	profile, err := kerberos.ReadProfile(kdc.Config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := kerberos.NewLogin(profile, kdc.AddPrincipal(t, name, types...), parse(t, name))
 	if err != nil {
 		t.Fatal(err)
 	}

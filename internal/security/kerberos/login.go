@@ -23,24 +23,14 @@ type Login struct {
 	stale  bool // the client must not be used again
 }
 
-// NewLogin returns a Login that finds the KDC in the file krb5conf. It reads the files, but does
-// not connect to the KDC yet.
-func NewLogin(krb5conf, keytab string, principal Principal) (*Login, error) {
-	conf, err := config.Load(krb5conf)
-	var unsupported config.UnsupportedDirective // the rest of the file is still valid
-	if err != nil && !errors.As(err, &unsupported) {
-		return nil, fmt.Errorf("%s: %w", krb5conf, err)
-	}
-	// Ask only for the encryption types that both sides of an exchange support.
-	types := []int32{18, 17, 20, 19}
-	conf.LibDefaults.DefaultTktEnctypeIDs = types
-	conf.LibDefaults.DefaultTGSEnctypeIDs = types
-	conf.LibDefaults.PermittedEnctypeIDs = types
+// NewLogin returns a Login that finds the KDC by the profile. It reads the keytab, but does not
+// connect to the KDC yet.
+func NewLogin(profile *Profile, keytab string, principal Principal) (*Login, error) {
 	file, err := openKeytab(keytab, principal)
 	if err != nil {
 		return nil, err
 	}
-	l := &Login{config: conf, principal: principal, file: file}
+	l := &Login{config: profile.clientConfig(principal.Realm), principal: principal, file: file}
 	l.client, err = l.newClient()
 	return l, err
 }

@@ -13,7 +13,7 @@ func TestLoginErrors(t *testing.T) {
 	dir := t.TempDir()
 	keytab, krb5conf := filepath.Join(dir, "zk.keytab"), filepath.Join(dir, "krb5.conf")
 	writeKeytab(t, keytab, zk1Key)
-	_, err := NewLogin(krb5conf, keytab, zk1)
+	_, err := ReadProfile(krb5conf)
 	checkError(t, err, "no such file")
 
 	port, err := freeport.Next()
@@ -30,9 +30,13 @@ EXAMPLE.COM = {
 	if err := os.WriteFile(krb5conf, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, err = NewLogin(krb5conf, keytab, zk2)
+	profile, err := ReadProfile(krb5conf)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = NewLogin(profile, keytab, zk2)
 	checkError(t, err, "has no key for zookeeper/zk2.example.com@EXAMPLE.COM")
-	l, err := NewLogin(krb5conf, keytab, zk1)
+	l, err := NewLogin(profile, keytab, zk1)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,11 @@ func TestLoginUsesHighestVersion(t *testing.T) {
 	kdc := kdctest.Start(t)
 	keytab := kdc.AddPrincipal(t, name)
 	kdc.ChangeKey(t, name, keytab)
-	l, err := NewLogin(kdc.Config, keytab, Principal{"quorum", "localhost", kdctest.Realm})
+	profile, err := ReadProfile(kdc.Config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := NewLogin(profile, keytab, Principal{"quorum", "localhost", kdctest.Realm})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,8 +1,7 @@
 package kerberos
 
 import (
-	"bufio"
-	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -24,10 +23,10 @@ var ignoredOptions = []string{
 	"storePass", "ticketCache", "tryFirstPass", "useFirstPass", "useTicketCache",
 }
 
-// ReadOptions reads the options of a Krb5LoginModule. defaultRealm is for a principal without a
-// realm.
-func ReadOptions(module map[string]string, defaultRealm string) (Options, error) {
-	var o Options
+// ReadOptions reads the options of a Krb5LoginModule. The profile has the defaults for the keytab
+// and for the realm of the principal.
+func ReadOptions(module map[string]string, profile *Profile) (Options, error) {
+	o := Options{Keytab: cmp.Or(keytabPath(module["keyTab"]), profile.Keytab)}
 	read := []string{"keyTab", "principal", "useKeyTab"}
 	for _, name := range slices.Sorted(maps.Keys(module)) {
 		if !slices.Contains(read, name) && !slices.Contains(ignoredOptions, name) {
@@ -38,33 +37,30 @@ func ReadOptions(module map[string]string, defaultRealm string) (Options, error)
 	case !strings.EqualFold(module["useKeyTab"], "true"):
 		return o, errors.New("Krb5LoginModule: useKeyTab=true is missing: passwords and ticket " +
 			"caches are not supported")
-	case module["keyTab"] == "":
+	case o.Keytab == "":
 		return o, errors.New(`Krb5LoginModule: keyTab="FILE" is missing`)
 	case module["principal"] == "":
 		return o, errors.New(`Krb5LoginModule: principal="NAME/HOST@REALM" is missing`)
 	}
-	o.Keytab = strings.TrimPrefix(module["keyTab"], "FILE:")
 	var err error
-	if o.Principal, err = ParsePrincipal(module["principal"], defaultRealm); err != nil {
+	o.Principal, err = ParsePrincipal(module["principal"], profile.DefaultRealm)
+	if err != nil {
 		return o, fmt.Errorf("Krb5LoginModule: %w", err)
 	}
 	return o, nil
 }
 
-// DefaultRealm returns the default_realm in the text of a krb5.conf, or "". It does not follow
-// include and includedir.
-func DefaultRealm(krb5conf []byte) string {
-	section, realm := "", ""
-	for lines := bufio.NewScanner(bytes.NewReader(krb5conf)); lines.Scan(); {
-		line := strings.TrimSpace(lines.Text())
-		if strings.HasPrefix(line, "[") {
-			section = line
-			continue
-		}
-		name, value, ok := strings.Cut(line, "=")
-		if ok && section == "[libdefaults]" && strings.TrimSpace(name) == "default_realm" {
-			realm = strings.Trim(strings.TrimSpace(value), `"`)
+// keytabPath removes the prefixes that Java accepts in the name of a keytab. That also turns a file
+// URL without a host into a path.
+func keytabPath(name string) string {
+	for _, prefix := range []string{"FILE:", "ANY:FILE:", "SRVTAB:", "WRFILE:"} {
+		if len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix) {
+			name = name[len(prefix):]
+			break
 		}
 	}
-	return realm
+	for strings.HasPrefix(name, "//") {
+		name = name[1:]
+	}
+	return name
 }

@@ -18,27 +18,26 @@ func newRequestID(authenticator []byte) requestID {
 // is enough for 400 new connections per second.
 const MaxRequests = 1 << 18
 
-// replayWindow is the time in which a request stays valid: its time may be MaxSkew in the future.
-const replayWindow = 2 * MaxSkew
-
-// replayCache remembers the requests of the last replayWindow, so that a recorded one cannot be
-// used again. It has two generations. When the newer one is replayWindow old or full, it replaces
-// the older one.
+// replayCache remembers the requests of the last window, so that a recorded one cannot be used
+// again. It has two generations. When the newer one is a window old or full, it replaces the older
+// one.
 type replayCache struct {
 	newer, previous map[requestID]struct{}
 	startTime       time.Time // when the newer generation began
 	limit           int       // how many requests a generation can hold
+	// window is the time in which a request stays valid. Its time may be in the future.
+	window time.Duration
 }
 
-func newReplayCache(limit int) *replayCache {
-	return &replayCache{newer: make(map[requestID]struct{}), limit: limit}
+func newReplayCache(limit int, maxSkew time.Duration) *replayCache {
+	return &replayCache{newer: make(map[requestID]struct{}), limit: limit, window: 2 * maxSkew}
 }
 
 // add adds a request. It returns false if the cache has it already.
 func (c *replayCache) add(id requestID, now time.Time) bool {
-	if age := now.Sub(c.startTime); age >= replayWindow || len(c.newer) >= c.limit {
+	if age := now.Sub(c.startTime); age >= c.window || len(c.newer) >= c.limit {
 		c.previous = c.newer
-		if age >= 2*replayWindow {
+		if age >= 2*c.window {
 			c.previous = nil
 		}
 		c.newer, c.startTime = make(map[requestID]struct{}), now

@@ -13,8 +13,9 @@ import (
 	"github.com/jcmturner/gokrb5/v8/types"
 )
 
-// MaxSkew is the largest difference between the clocks of a client and a server.
-const MaxSkew = 5 * time.Minute
+// DefaultSkew is the largest difference between the clocks of a client and a server, unless
+// krb5.conf sets another.
+const DefaultSkew = 5 * time.Minute
 
 // usageAuthenticator is the key usage of a request's authenticator (RFC 4120, 7.5.1).
 const usageAuthenticator = 11
@@ -35,6 +36,7 @@ type request struct {
 type service struct {
 	principal Principal
 	anyHost   bool // accept also the principals with other hosts that the keytab has
+	maxSkew   time.Duration
 }
 
 func (s service) accepts(p Principal) bool {
@@ -81,15 +83,15 @@ func parseRequest(token []byte, s service, keytab *Keytab, now time.Time) (*requ
 	if err := checkKey(ticket.Key); err != nil {
 		return nil, fmt.Errorf("the ticket of %v %w", client, err)
 	}
-	if err := checkTimes(client, &ticket, now); err != nil {
+	if err := s.checkTimes(client, &ticket, now); err != nil {
 		return nil, err
 	}
-	return r, r.readAuthenticator(in.EncryptedAuthenticator, now)
+	return r, r.readAuthenticator(in.EncryptedAuthenticator, now, s.maxSkew)
 }
 
 // checkTimes checks that a ticket is valid now. The addresses in a ticket are not checked, because
 // they are wrong behind a router that translates addresses.
-func checkTimes(client Principal, ticket *messages.EncTicketPart, now time.Time) error {
+func (s service) checkTimes(client Principal, ticket *messages.EncTicketPart, now time.Time) error {
 	const invalid = 7 // the flag of a postdated ticket that the KDC has not validated
 	begin := ticket.StartTime
 	if begin.IsZero() {
@@ -98,10 +100,10 @@ func checkTimes(client Principal, ticket *messages.EncTicketPart, now time.Time)
 	switch {
 	case ticket.Flags.At(invalid) != 0:
 		return fmt.Errorf("the ticket of %v has not been validated by the KDC", client)
-	case begin.Sub(now) > MaxSkew:
+	case begin.Sub(now) > s.maxSkew:
 		return fmt.Errorf("the ticket of %v is valid from %v, it is %v now: set the clocks of "+
 			"this server and of the KDC with NTP", client, formatTime(begin), formatTime(now))
-	case now.Sub(ticket.EndTime) > MaxSkew:
+	case now.Sub(ticket.EndTime) > s.maxSkew:
 		return fmt.Errorf("the ticket of %v was valid until %v, it is %v now: the client must "+
 			"log in again (kinit), or this server's clock is wrong",
 			client, formatTime(ticket.EndTime), formatTime(now))
@@ -112,7 +114,9 @@ func checkTimes(client Principal, ticket *messages.EncTicketPart, now time.Time)
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // readAuthenticator checks the part of the request that proves that the client has the session key.
-func (r *request) readAuthenticator(data types.EncryptedData, now time.Time) error {
+func (r *request) readAuthenticator(
+	data types.EncryptedData, now time.Time, maxSkew time.Duration,
+) error {
 	plain, err := decrypt(data, r.sessionKey, usageAuthenticator)
 	if err != nil {
 		return fmt.Errorf("the authenticator of %v %w: the client does not own the ticket",
@@ -128,13 +132,13 @@ func (r *request) readAuthenticator(data types.EncryptedData, now time.Time) err
 	}
 	r.time, r.micros, r.sequence = a.CTime, a.Cusec, uint32(a.SeqNumber)
 	skew := now.Sub(a.CTime.Add(time.Duration(a.Cusec) * time.Microsecond))
-	if skew.Abs() > MaxSkew {
+	if skew.Abs() > maxSkew {
 		behind := "behind"
 		if skew < 0 {
 			behind = "ahead of"
 		}
 		return fmt.Errorf("the clock of %v is %v %s this server's, at most %v are allowed: set "+
-			"both with NTP", r.client, skew.Abs().Round(time.Second), behind, MaxSkew)
+			"both with NTP", r.client, skew.Abs().Round(time.Second), behind, maxSkew)
 	}
 	r.key = r.sessionKey
 	if len(a.SubKey.KeyValue) > 0 {

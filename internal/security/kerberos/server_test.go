@@ -332,7 +332,7 @@ func TestReplay(t *testing.T) {
 
 func TestReplayCache(t *testing.T) {
 	id := func(n byte) requestID { return requestID{n} }
-	c := newReplayCache(3)
+	c := newReplayCache(3, DefaultSkew)
 	for i, tt := range []struct {
 		id    byte
 		after time.Duration

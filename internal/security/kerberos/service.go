@@ -1,6 +1,7 @@
 package kerberos
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 	"time"
@@ -14,6 +15,7 @@ type Config struct {
 	// servers that clients reach by several names.
 	AnyHost bool
 	Names   Names
+	MaxSkew time.Duration // between the clocks of a client and this server. Zero: DefaultSkew
 }
 
 // Service accepts the clients of one server. Its methods may be called at the same time.
@@ -38,11 +40,12 @@ func NewService(c Config) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
+	skew := cmp.Or(c.MaxSkew, DefaultSkew)
 	return &Service{
-		service: service{principal: c.Principal, anyHost: c.AnyHost},
+		service: service{principal: c.Principal, anyHost: c.AnyHost, maxSkew: skew},
 		names:   c.Names,
 		file:    file,
-		seen:    newReplayCache(MaxRequests),
+		seen:    newReplayCache(MaxRequests, skew),
 	}, nil
 }
 

@@ -41,7 +41,11 @@ func loginWithKerberos(r *zktest.Client, kdc *kdctest.KDC, user, keytab string) 
 	if err != nil {
 		r.T.Fatal(err)
 	}
-	login, err := kerberos.NewLogin(kdc.Config, keytab, principal)
+	profile, err := kerberos.ReadProfile(kdc.Config)
+	if err != nil {
+		r.T.Fatal(err)
+	}
+	login, err := kerberos.NewLogin(profile, keytab, principal)
 	if err != nil {
 		r.T.Fatal(err)
 	}
