@@ -175,7 +175,7 @@ func TestJavaRestrictionsOfTLS(t *testing.T) {
 	const only13 = protocolsProperty + "=TLSv1.3"
 	for defines, refused := range map[string]bool{
 		"":                            false,
-		revocationProperty + "=true":  true,
+		revocationProperty + "=true":  false,
 		revocationProperty + "=false": false,
 		only13:                        true,
 		only13 + " zookeeper.ssl.enabledProtocols=TLSv1.3": false,

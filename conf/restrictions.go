@@ -38,7 +38,7 @@ var restrictionPrefixes = []string{
 // misspelt one stops the start. ZooKeeper's keys do not, because ZooKeeper ignores those too.
 var ownRestrictions = []string{
 	AnonymousKey, "etcd.certFile", "etcd.trustedCAFile", "etcd.clientCertAuth",
-	"etcd.clientCrlFile",
+	"etcd.clientCrlFile", "zebu.ssl.crlFile", "zebu.ssl.quorum.crlFile",
 	"etcd.clientCertAllowedCN", "etcd.clientCertAllowedHostname",
 }
 
@@ -48,6 +48,10 @@ func intendedRestriction(key string) string {
 	switch key = strings.ToLower(key); {
 	case strings.HasSuffix(key, ".anonymous"):
 		return AnonymousKey
+	case key == "ssl.crlfile":
+		return "zebu.ssl.crlFile"
+	case key == "ssl.quorum.crlfile":
+		return "zebu.ssl.quorum.crlFile"
 	case key == "etcd.cafile":
 		return "etcd.trustedCAFile"
 	case key == "etcd.clientauth":
@@ -68,15 +72,11 @@ const (
 	protocolsProperty  = "jdk.tls.server.protocols"
 )
 
-// checkJavaTLS refuses Java's own restrictions of TLS.
+// checkJavaTLS refuses Java's own restriction of the versions of TLS.
 func (l *loader) checkJavaTLS() {
 	c := l.c
 	if !c.ClientTLS() && !c.QuorumTLS() {
 		return
-	}
-	if set := c.props[revocationProperty]; strings.EqualFold(set.Value, "true") {
-		l.refuseStart(set.Source, revocationProperty, "zebu does not check whether certificates "+
-			"were revoked: remove the property, and use short-lived certificates")
 	}
 	clientDefault := c.ClientTLS() && len(c.SSL.Protocols) == 0
 	quorumDefault := c.QuorumTLS() && len(c.QuorumSSL.Protocols) == 0

@@ -89,8 +89,9 @@ func (t *TLS) Options(link, keyPrefix string, role certs.Role) certs.Options {
 		CipherSuites: t.CipherSuites,
 		ClientAuth:   t.ClientAuth,
 		CRL:          t.CRL,
+		CRLFile:      t.CRLFile,
 		OCSP:         t.OCSP,
-		Keys:         map[string]string{},
+		Keys:         map[string]string{"crlFile": "zebu." + keyPrefix + "crlFile"},
 	}
 	rename := func(side, store string) {
 		for _, key := range []string{"location", "keyLocation", "passwordPath", "type"} {

@@ -24,6 +24,8 @@ type TLS struct {
 	// (clientHostnameVerification) compare the names in certificates of servers and of clients.
 	HostnameVerification, ClientHostnameVerification bool
 	CRL, OCSP                                        bool // crl, ocsp
+	// CRLFile (zebu.ssl.crlFile, zebu.ssl.quorum.crlFile) has revocation lists. It implies CRL.
+	CRLFile string
 	// DetectionTimeout (handshakeDetectionTimeoutMillis) is the maximum time that a port for TLS
 	// and plain text waits for the first bytes.
 	DetectionTimeout time.Duration
@@ -76,6 +78,7 @@ func linkKeys(prefix string, of func(*Config) *TLS) []keyDef {
 		{name: prefix + "hostnameVerification", scope: asProperty, value: func(c *Config) value { return propertyBool{&of(c).HostnameVerification} }},
 		{name: prefix + "clientHostnameVerification", scope: asProperty, value: func(c *Config) value { return propertyBool{&of(c).ClientHostnameVerification} }},
 		{name: prefix + "crl", scope: asProperty, value: func(c *Config) value { return propertyBool{&of(c).CRL} }},
+		{name: "zebu." + prefix + "crlFile", scope: zebuKey, value: func(c *Config) value { return pathValue{&of(c).CRLFile} }},
 		{name: prefix + "ocsp", scope: asProperty, value: func(c *Config) value { return propertyBool{&of(c).OCSP} }},
 	})
 }
@@ -161,6 +164,13 @@ func (l *loader) resolveTLS() {
 	for _, t := range []*TLS{&c.SSL, &c.QuorumSSL} {
 		if len(t.Protocols) == 0 && strings.HasPrefix(t.protocol, "TLSv") {
 			t.Protocols = []string{t.protocol}
+		}
+	}
+	if strings.EqualFold(c.props[revocationProperty].Value, "true") {
+		for key, t := range map[string]*TLS{"ssl.crl": &c.SSL, "ssl.quorum.crl": &c.QuorumSSL} {
+			if _, given := c.settings[key]; !given {
+				t.CRL = true
+			}
 		}
 	}
 	if c.QuorumSSL.DetectionTimeout < time.Millisecond {

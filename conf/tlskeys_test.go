@@ -58,3 +58,11 @@ metricsProvider.ssl.need.client.auth=false
 		t.Error("ssl.clientAuth=maybe was accepted")
 	}
 }
+
+func TestJavaRevocationProperty(t *testing.T) {
+	o := envDir(t, map[string]string{"zoo.cfg": "dataDir=/data\nclientPort=2181\nssl.quorum.crl=false"}, nil)
+	o.Define = []string{revocationProperty + "=true"}
+	if c := loadValid(t, o); !c.SSL.CRL || c.QuorumSSL.CRL {
+		t.Errorf("ssl.crl=%v, ssl.quorum.crl=%v", c.SSL.CRL, c.QuorumSSL.CRL)
+	}
+}

@@ -35,6 +35,8 @@ func TestCheckCertificates(t *testing.T) {
 	outgoing := "ssl.quorum.client.keyStore.location=" + foreign
 	incoming := "\nssl.quorum.server.trustStore.location=" + foreign
 	clients := "client.portUnification=true\nssl.clientAuth=none\nssl.keyStore.location=" + onlyServer
+	revoked := certstest.Member(t, root, loopback)
+	list := func(pairs ...*ca.Pair) string { return certstest.ListFile(t, root, pairs...) }
 	for _, tt := range []struct {
 		name, keyStore, more string
 		code                 int
@@ -60,8 +62,13 @@ func TestCheckCertificates(t *testing.T) {
 		{"store of commands", good, clients + "\nssl.client.keyStore.location=" + shortLived, 0, "CN=day expires"},
 		{"no second store", good, "ssl.quorum.client.keyStore.location=/none", exit.Invalid, "ssl.quorum.client.keyStore.location=/none"},
 		{"protocol", good, "ssl.quorum.enabledProtocols=TLSv9", exit.Invalid, "ssl.quorum.enabledProtocols"},
-		{"CRL", good, "ssl.quorum.crl=true", exit.Invalid, "ssl.quorum.crl=true: zebu does not check"},
-		{"OCSP", good, "ssl.quorum.ocsp=true", exit.Invalid, "ssl.quorum.ocsp=true: zebu does not check"},
+		{"CRL", good, "ssl.quorum.crl=true", exit.Invalid, "authorities: the certificate CN=member cannot be checked for revocation"},
+		{"CRL for clients", good, clients + "\nssl.crl=true\nssl.trustStore.location=" + good + "\nssl.clientAuth=need", 0, "clients are refused if they have the same problem"},
+		{"CRL file", good, "zebu.ssl.quorum.crlFile=" + list(), 0, ""},
+		{"revoked", dir(revoked), "zebu.ssl.quorum.crlFile=" + list(revoked), exit.Invalid, "authorities: the certificate CN=member is revoked in"},
+		{"no CRL file", good, "zebu.ssl.quorum.crlFile=" + good + "/none", exit.Invalid, "no such file"},
+		{"suites for another key", good, "ssl.quorum.ciphersuites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", exit.Invalid, "none of them works with the ECDSA key"},
+		{"OCSP", good, "ssl.quorum.ocsp=true", exit.Invalid, "ssl.quorum.ocsp=true: zebu does not ask"},
 		{"Java class", good, "ssl.quorum.context.supplier.class=a.B", exit.Invalid, "cannot load Java classes"},
 		{"plain text", good, "portUnification=true", 0, "accepts servers without TLS"},
 		{"client port", good, "client.portUnification=true\nssl.keyStore.location=" + good, exit.Invalid, "ssl.trustStore.location: not set"},

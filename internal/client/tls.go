@@ -130,10 +130,10 @@ func (t *TLS) setFiles(f TLSFiles, properties map[string]string) error {
 	return nil
 }
 
-// storeAt returns the store in the file of a flag. It gets the password of the configured store,
-// unless that is another file.
+// storeAt returns the store in the file of a flag. If it needs a password, it gets that of the
+// configured store, unless that is another file.
 func storeAt(file string, configured certs.Store) certs.Store {
-	store := certs.Store{Location: file}
+	store := certs.Store{Location: file, OptionalPassword: true}
 	if configured.Location == "" || configured.Location == file {
 		store.Password, store.PasswordPath = configured.Password, configured.PasswordPath
 	}

@@ -132,12 +132,19 @@ func TestTLSSettings(t *testing.T) {
 		{client.TLSSettings{Cert: "/none"}, "--cert: open /none"},
 		{client.TLSSettings{Properties: secure("keyStore.location", "/none")}, "zookeeper.ssl.keyStore.location: open /none"},
 		{client.TLSSettings{Properties: secure("enabledProtocols", "x")}, "zookeeper.ssl.enabledProtocols"},
-		{client.TLSSettings{Properties: secure("crl", "true")}, "zookeeper.ssl.crl"},
+		{client.TLSSettings{Properties: secure("ocsp", "true")}, "zookeeper.ssl.ocsp"},
 		{client.TLSSettings{Properties: secure("context.supplier.class", "X")}, "cannot load Java classes"},
 	} {
 		if _, err := c.settings.Dialer(); err == nil || !strings.Contains(err.Error(), c.err) {
 			t.Errorf("%v, want %s", err, c.err)
 		}
+	}
+	borrowed := client.TLSSettings{
+		Cert:       certstest.Combined(t, certstest.Authority(t, "me")),
+		Properties: map[string]string{"zookeeper.ssl.keyStore.passwordPath": "/none"},
+	}
+	if _, err := borrowed.Dialer(); err != nil {
+		t.Errorf("a file that needs no password: %v", err)
 	}
 	plain := client.TLSSettings{Properties: map[string]string{"zookeeper.ssl.keyStore.location": "/none"}}
 	if dial, err := plain.Dialer(); dial != nil || err != nil {

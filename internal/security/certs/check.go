@@ -1,11 +1,13 @@
 package certs
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 )
@@ -24,16 +26,16 @@ func Check(o Options, now time.Time) []Problem {
 	if err := o.checkRevocation(); err != nil {
 		c.addError(err)
 	}
-	_, notes, err := o.protocol()
+	p, notes, protocolErr := o.protocol()
 	for _, note := range notes {
 		key, text, _ := strings.Cut(note, ": ")
 		c.problems = append(c.problems, Problem{Key: key, Text: text, Warning: true})
 	}
-	c.addError(err)
+	c.addError(protocolErr)
 	if o.KeyStore.Location == "" && o.Role != Client {
 		c.add("keyStore.location", false, "not set, so no connection with TLS is possible")
 	}
-	pair, notes, err := o.readKeys()
+	pairs, notes, err := o.readKeys()
 	c.addResult("keyStore.location", notes, err)
 	t, notes, err := o.readTrust()
 	c.addResult("trustStore.location", notes, err)
@@ -48,10 +50,13 @@ func Check(o Options, now time.Time) []Problem {
 			file = second
 		}
 		c.checkPermissions("keyStore.location", file)
-		c.checkKeyStoreDates(pair)
+		c.checkKeyStoreDates(pairs)
 	}
-	if pair != nil {
-		c.checkCertificate(pair.Leaf)
+	if pairs != nil {
+		c.checkCertificates(pairs.usual(&o, cmp.Or(t, &trust{})))
+	}
+	if pairs != nil && protocolErr == nil && o.Role != Client {
+		c.checkSuites(p, pairs)
 	}
 	if t != nil && t.pool != nil {
 		c.checkAuthorities(t)
@@ -95,33 +100,57 @@ func (c *checker) checkPermissions(key, file string) {
 	}
 }
 
-// checkCertificate checks the names and purposes of the certificate that peers see.
-func (c *checker) checkCertificate(cert *x509.Certificate) {
-	if len(c.Hosts) > 0 && !MatchesHost(cert, c.Hosts) {
-		c.add("keyStore.location", true, "the certificate %s is for %s; expected %s",
-			subject(cert), namesOf(cert), strings.Join(escapeAll(c.Hosts), " or "))
+// checkCertificates checks the names and purposes of the certificates that peers see. One of them
+// can be nil.
+func (c *checker) checkCertificates(server, client *tls.Certificate) {
+	warn := func(pair *tls.Certificate, text string) {
+		c.add("keyStore.location", true, "the certificate %s %s", subject(pair.Leaf), text)
 	}
-	for _, p := range []struct {
-		purpose x509.ExtKeyUsage
-		other   Role
-	}{{x509.ExtKeyUsageServerAuth, Client}, {x509.ExtKeyUsageClientAuth, Server}} {
-		if c.Role != p.other && !hasUsage(cert, p.purpose) {
-			text := missingUsage(p.purpose)
-			c.add("keyStore.location", true, "the certificate %s %s", subject(cert), text)
+	for _, pair := range slices.Compact(keyPairs{server, client}) {
+		if pair != nil && len(c.Hosts) > 0 && !MatchesHost(pair.Leaf, c.Hosts) {
+			hosts := strings.Join(escapeAll(c.Hosts), " or ")
+			warn(pair, fmt.Sprintf("is for %s; expected %s", namesOf(pair.Leaf), hosts))
 		}
+	}
+	if server != nil && !hasUsage(server.Leaf, x509.ExtKeyUsageServerAuth) {
+		warn(server, missingUsage(x509.ExtKeyUsageServerAuth))
+	}
+	if client != nil && !hasUsage(client.Leaf, x509.ExtKeyUsageClientAuth) {
+		warn(client, missingUsage(x509.ExtKeyUsageClientAuth))
+	}
+	if client != nil && !allowsSignatures(client.Leaf) {
+		warn(client, noSignatures)
 	}
 }
 
-// checkKeyStoreDates checks all certificates in the key store. pair is nil if the private key
-// cannot be used.
-func (c *checker) checkKeyStoreDates(pair *tls.Certificate) {
+// checkSuites checks that a server has a key for one of its cipher suites. Those of TLS 1.3 work
+// with all keys.
+func (c *checker) checkSuites(p protocol, pairs keyPairs) {
+	if p.suites == nil || p.max == tls.VersionTLS13 {
+		return
+	}
+	for _, id := range p.suites {
+		needsRSA := !strings.Contains(tls.CipherSuiteName(id), "_ECDSA_")
+		for _, pair := range pairs {
+			if needsRSA == (pair.Leaf.PublicKeyAlgorithm == x509.RSA) {
+				return
+			}
+		}
+	}
+	c.add("ciphersuites", false, "none of them works with the %v key of the certificate %s",
+		pairs[0].Leaf.PublicKeyAlgorithm, subject(pairs[0].Leaf))
+}
+
+// checkKeyStoreDates checks all certificates in the key store. pairs is nil if no private key can
+// be used.
+func (c *checker) checkKeyStoreDates(pairs keyPairs) {
 	store, _, _, err := c.readStore("keyStore", &c.KeyStore, false)
 	if err != nil {
 		return // Check has reported it
 	}
 	for _, cert := range store.certs {
 		what := "the certificate"
-		if cert.IsCA && (pair == nil || !cert.Equal(pair.Leaf)) {
+		if cert.IsCA && !pairs.has(cert) {
 			what = "the authority"
 		}
 		c.checkDates("keyStore.location", cert, what)

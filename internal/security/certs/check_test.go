@@ -71,8 +71,8 @@ func TestCheck(t *testing.T) {
 		{"old protocol", Options{KeyPrefix: "ssl.", Role: Client, SystemTrust: true, Protocols: []string{"TLSv1.1", "TLSv1.2"}}, []string{
 			"warning: ssl.enabledProtocols: TLSv1.1 is not safe and stays off",
 		}},
-		{"revocation", Options{KeyPrefix: "ssl.", Role: Client, SystemTrust: true, CRL: true}, []string{
-			"error: ssl.crl: zebu does not check whether certificates were revoked: remove the key, and use short-lived certificates, or replace the authority",
+		{"revocation", Options{KeyPrefix: "ssl.", Role: Client, SystemTrust: true, OCSP: true}, []string{
+			"error: ssl.ocsp: zebu does not ask OCSP responders: remove the key, and set ssl.crl=true to use revocation lists",
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

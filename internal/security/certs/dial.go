@@ -61,7 +61,7 @@ func (d *Dialer) trustSelf(config *tls.Config) {
 	verify := config.VerifyConnection
 	config.VerifyConnection = func(state tls.ConnectionState) error {
 		_, own, _ := d.Source.current()
-		if own != nil && state.PeerCertificates[0].Equal(own.Leaf) {
+		if own.has(state.PeerCertificates[0]) {
 			return nil
 		}
 		return verify(state)

@@ -14,6 +14,6 @@
 //
 // [Links] contains the sources of all links of a server.
 //
-// The package starts no goroutine. Package ca makes certificates, and package certstest makes them
-// for tests.
+// The package starts no goroutine, but package revocation does for a download. Package ca makes
+// certificates, and package certstest makes them for tests.
 package certs

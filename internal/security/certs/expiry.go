@@ -3,6 +3,7 @@ package certs
 import (
 	"crypto/x509"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -39,10 +40,12 @@ func (s *Source) certificates() []Certificate {
 			Serial:    fmt.Sprintf("%x", cert.SerialNumber),
 		})
 	}
-	if pair := s.keys.value; pair != nil {
+	var shown []*x509.Certificate
+	for _, pair := range s.keys.value {
 		file, _ := s.options.KeyStore.files(false)
-		for _, der := range pair.Certificate {
-			if cert, err := x509.ParseCertificate(der); err == nil {
+		for _, cert := range parsedChain(pair) {
+			if !slices.ContainsFunc(shown, cert.Equal) { // keys can have the same authority
+				shown = append(shown, cert)
 				add(cert, file, false)
 			}
 		}
@@ -133,7 +136,7 @@ func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MS
 
 // logCertificates logs what the source uses after the files have been read.
 func (s *Source) logCertificates() {
-	if pair := s.keys.value; pair != nil {
+	for _, pair := range s.keys.value {
 		file, _ := s.options.KeyStore.files(false)
 		s.log.Info(s.options.Link+": certificate",
 			zap.String("subject", subject(pair.Leaf)),

@@ -35,6 +35,8 @@ const (
 	ReasonNoCertificate Reason = "no_certificate" // the peer showed no certificate
 	ReasonAuthority     Reason = "authority"      // the authority of the certificate is not trusted
 	ReasonExpired       Reason = "expired"        // the certificate has expired or is not yet valid
+	ReasonRevoked       Reason = "revoked"        // the certificate is revoked
+	ReasonNoList        Reason = "no_crl"         // there is no current revocation list for it
 	ReasonPurpose       Reason = "purpose"        // the certificate is for something else
 	ReasonName          Reason = "name"           // the certificate is for another host
 	ReasonRefused       Reason = "refused"        // the peer refused our certificate or protocol

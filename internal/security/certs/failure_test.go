@@ -1,7 +1,6 @@
 package certs
 
 import (
-	"bytes"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -165,14 +164,13 @@ func TestStoreErrors(t *testing.T) {
 	}{
 		{nil, "FILE: the file is empty"},
 		{[]byte("hello"), "FILE: expected a store in PEM, PKCS#12 or JKS format"},
-		{[]byte{0x30, 0x03, 0x02, 0x01}, "FILE: expected a store in PKCS#12 format"},
+		{[]byte{0x30, 0x82, 0x02, 0x01}, "FILE: expected a store in PKCS#12 format"},
 		{[]byte{0x30, 0x02, 0x30, 0x00}, "FILE is a BCFKS store, which only Bouncy Castle reads: convert it with keytool -importkeystore -srckeystore FILE"},
 		{[]byte{0xce, 0xce, 0xce, 0xce}, "FILE is a JCEKS store: convert it with keytool"},
 		{[]byte{0xfe, 0xed, 0xfe, 0xed}, "FILE: the password is wrong, or the file is damaged"},
 		{pair.CertPEM(), "there is no private key in FILE"},
 		{key, "there is no certificate in FILE"},
 		{append(pair.CertPEM(), otherKey...), "the private key in FILE does not belong to a certificate in it"},
-		{bytes.Join([][]byte{pair.CertPEM(), key, otherKey}, nil), "FILE has 2 private keys, expected one"},
 		{[]byte("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"), "FILE: certificate 1: x509: malformed certificate"},
 		{[]byte("-----BEGIN OPENSSH PRIVATE KEY-----\nAAAA\n-----END OPENSSH PRIVATE KEY-----\n"), "FILE: private key: its form is not supported: convert it with openssl pkcs8 -topk8"},
 	} {

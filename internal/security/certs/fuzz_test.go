@@ -50,7 +50,7 @@ func FuzzStores(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if pair, err := c.pair("a", "a"); err == nil && pair.Leaf == nil {
+		if pairs, _, err := c.pairs("a", "a"); err == nil && pairs[0].Leaf == nil {
 			t.Error("a pair without a certificate")
 		}
 	})

@@ -17,6 +17,9 @@ type Store struct {
 	KeyLocation  string
 	Password     string // opens the store and the key in it
 	PasswordPath string // a file that contains the password. It takes precedence over Password
+	// OptionalPassword says that the password may be meant for another store. It is then no error
+	// if this one opens without it.
+	OptionalPassword bool
 	// Type is checked, and otherwise has no effect: JKS, PEM, PKCS12 or empty. BCFKS is refused.
 	Type string
 }
@@ -87,9 +90,12 @@ type Options struct {
 	ClientNames bool
 	// Lookup returns the addresses of a host. The default asks the system's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	// CRL and OCSP are the values of the keys crl and ocsp. Revocation is not supported, so [New]
-	// returns an error if one is set.
-	CRL, OCSP bool
+	// CRL requires a current revocation list for each certificate of a peer that is not itself in
+	// the trust store. The lists come from CRLFile, or else from the addresses in the certificates.
+	// CRLFile implies CRL.
+	CRL     bool
+	CRLFile string
+	OCSP    bool // is not supported: [New] returns an error
 
 	// PlainPort says where clients can connect in plain text, such as "port 2181". It is for
 	// messages.

@@ -15,6 +15,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/internal/security/revocation"
 	"zebu/internal/sys/loglimit"
 )
 
@@ -26,9 +27,11 @@ type Source struct {
 	log      *zap.Logger
 	failures loglimit.Limiter
 	expired  loglimit.Limiter // warnings about expired certificates of peers
+	// revocation is nil if it is not checked. It outlives a trust store, to keep its lists.
+	revocation *revocation.Checker
 
 	mu          sync.Mutex // guards the fields below
-	keys        loadedStore[*tls.Certificate]
+	keys        loadedStore[keyPairs]
 	trust       loadedStore[*trust]
 	server      *tls.Config // made from keys and trust
 	lastWarning map[string]int
@@ -59,6 +62,10 @@ func New(o Options, log *zap.Logger) (*Source, error) {
 	}
 	s := &Source{options: o, protocol: p, log: log, lastWarning: map[string]int{}}
 	s.failures.Period, s.expired.Period = time.Minute, 24*time.Hour
+	s.revocation = o.newChecker()
+	if s.revocation != nil {
+		s.revocation.Warn = s.warnOfDownload
+	}
 	s.keys.seen = o.KeyStore.statFiles(false)
 	keyNotes, err := s.loadKeys()
 	if err != nil {
@@ -84,23 +91,11 @@ func New(o Options, log *zap.Logger) (*Source, error) {
 // Link returns the name of the link.
 func (s *Source) Link() string { return s.options.Link }
 
-func (o *Options) checkRevocation() error {
-	const text = "zebu does not check whether certificates were revoked: remove the key, and use " +
-		"short-lived certificates, or replace the authority"
-	switch {
-	case o.CRL:
-		return o.errorf("crl", text)
-	case o.OCSP:
-		return o.errorf("ocsp", text)
-	}
-	return nil
-}
-
 // loadKeys reads the key store. It returns notes for the log.
 func (s *Source) loadKeys() ([]string, error) {
-	pair, notes, err := s.options.readKeys()
+	pairs, notes, err := s.options.readKeys()
 	if err == nil {
-		s.keys.value = pair
+		s.keys.value = pairs
 	}
 	return notes, err
 }
@@ -108,13 +103,14 @@ func (s *Source) loadKeys() ([]string, error) {
 func (s *Source) loadTrust() ([]string, error) {
 	t, notes, err := s.options.readTrust()
 	if err == nil {
+		t.revocation = s.revocation
 		s.trust.value = t
 	}
 	return notes, err
 }
 
-// readKeys returns the certificate that the key store contains, or nil if there is no key store.
-func (o *Options) readKeys() (*tls.Certificate, []string, error) {
+// readKeys returns the keys that the key store contains, or nil if there is no key store.
+func (o *Options) readKeys() (keyPairs, []string, error) {
 	store := &o.KeyStore
 	if store.Location == "" {
 		return nil, nil, nil
@@ -127,17 +123,13 @@ func (o *Options) readKeys() (*tls.Certificate, []string, error) {
 	if !separate {
 		keyFile = certFile
 	} else {
-		password, err := store.password()
+		other, err := o.readFileOf("keyStore", store, keyFile, "keyLocation")
 		if err != nil {
-			return nil, nil, &Error{o.key("keyStore.passwordPath"), err}
-		}
-		other, err := read(keyFile, password)
-		if err != nil {
-			return nil, nil, &Error{o.key("keyStore.keyLocation"), err}
+			return nil, nil, err
 		}
 		c.keys = other.keys
 	}
-	pair, err := c.pair(certFile, keyFile)
+	pairs, notes, err := c.pairs(certFile, keyFile)
 	if err != nil {
 		name := "keyStore.location"
 		if len(c.certs) > 0 && separate {
@@ -145,7 +137,7 @@ func (o *Options) readKeys() (*tls.Certificate, []string, error) {
 		}
 		return nil, nil, &Error{o.key(name), err}
 	}
-	return pair, nil, nil
+	return pairs, notes, nil
 }
 
 // readStore reads the first file of a store and returns the name of the second.
@@ -155,21 +147,33 @@ func (o *Options) readStore(
 	if err := store.checkType(); err != nil {
 		return nil, "", "", &Error{o.key(name + ".type"), err}
 	}
-	password, err := store.password()
-	if err != nil {
-		return nil, "", "", &Error{o.key(name + ".passwordPath"), err}
-	}
 	first, second = store.files(trust)
-	if c, err = read(first, password); err != nil {
-		return nil, "", "", &Error{o.key(name + ".location"), err}
+	c, err = o.readFileOf(name, store, first, "location")
+	return c, first, second, err
+}
+
+// readFileOf reads one file of a store. key is the end of the configuration key that names it.
+func (o *Options) readFileOf(name string, store *Store, file, key string) (*contents, error) {
+	passwords, passwordErr := store.passwords()
+	if store.OptionalPassword {
+		passwords = append(passwords, "")
+	} else if passwordErr != nil {
+		return nil, &Error{o.key(name + ".passwordPath"), passwordErr}
 	}
-	return c, first, second, nil
+	c, err := read(file, passwords)
+	switch {
+	case passwordErr != nil && needsOtherPassword(c, err):
+		return nil, &Error{o.key(name + ".passwordPath"), passwordErr}
+	case err != nil:
+		return nil, &Error{o.key(name + "." + key), err}
+	}
+	return c, nil
 }
 
 // current reads files that have changed and returns the configuration for accepted connections, the
-// certificate and the trust store. If the files of a store cannot be used, the last good ones stay
+// keys and the trust store. If the files of a store cannot be used, the last good ones stay
 // in use. That happens, for example, when the certificate has been replaced but not yet its key.
-func (s *Source) current() (*tls.Config, *tls.Certificate, *trust) {
+func (s *Source) current() (*tls.Config, keyPairs, *trust) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
@@ -186,6 +190,9 @@ func (s *Source) current() (*tls.Config, *tls.Certificate, *trust) {
 func reload[T any](
 	s *Source, l *loadedStore[T], files fileInfos, now time.Time, load func() ([]string, error),
 ) bool {
+	if files == nil {
+		return false
+	}
 	if files.equal(l.seen) && (l.retry.IsZero() || now.Before(l.retry)) {
 		return false
 	}
@@ -224,7 +231,8 @@ func (l *loadedStore[T]) scheduleReload(now time.Time) {
 // accessed has nil.
 type fileInfos []os.FileInfo
 
-// statFiles returns the current properties of the files of a store. It follows symbolic links.
+// statFiles returns the current properties of the files of a store. It follows symbolic links. It
+// returns nil if the store must not be read again, because a file is a pipe or the like.
 func (s *Store) statFiles(trust bool) fileInfos {
 	if s.Location == "" {
 		return nil
@@ -238,6 +246,8 @@ func (s *Store) statFiles(trust bool) fileInfos {
 		info, err := os.Stat(name)
 		if err != nil {
 			info = nil
+		} else if !info.Mode().IsRegular() && !info.IsDir() {
+			return nil
 		}
 		list = append(list, info)
 	}
@@ -286,8 +296,12 @@ func (s *Source) baseConfig() *tls.Config {
 // serverConfig returns the configuration for the current certificates.
 func (s *Source) serverConfig() *tls.Config {
 	c := s.baseConfig()
-	if s.keys.value != nil {
-		c.Certificates = []tls.Certificate{*s.keys.value}
+	if pairs := s.keys.value; len(pairs) == 1 {
+		c.Certificates = []tls.Certificate{*pairs[0]}
+	} else if len(pairs) > 1 {
+		c.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+			return pairs.forServer(hello), nil
+		}
 	}
 	trust := s.trust.value
 	// The certificate itself is checked in VerifyConnection.
@@ -335,9 +349,9 @@ func (s *Source) verifyWithAddr(hello *tls.ClientHelloInfo) func(tls.ConnectionS
 func (s *Source) ClientConfig(hosts ...string) *tls.Config {
 	c := s.baseConfig()
 	c.InsecureSkipVerify = true // VerifyConnection checks the certificate
-	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		if _, pair, _ := s.current(); pair != nil {
-			return pair, nil
+	c.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		if _, pairs, _ := s.current(); pairs != nil {
+			return pairs.forClient(request), nil
 		}
 		return &tls.Certificate{}, nil
 	}

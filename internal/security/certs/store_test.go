@@ -19,6 +19,7 @@ import (
 	"zebu/internal/dev/peers"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
+	"zebu/internal/security/keystore"
 )
 
 // find returns the path of a program. Without it the test is skipped, except on CI. Package
@@ -77,11 +78,11 @@ func TestKeytoolStores(t *testing.T) {
 			keytool(t, store, "-importcert", "-alias", "other", "-file", file)
 			o := Options{KeyPrefix: "ssl.", KeyStore: Store{Location: store, Password: "changeit"}}
 			o.TrustStore = o.KeyStore
-			pair, _, err := o.readKeys()
+			pairs, _, err := o.readKeys()
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !pair.Leaf.Equal(leaf.Cert) || len(pair.Certificate) != 1 {
+			if pair := pairs[0]; !pair.Leaf.Equal(leaf.Cert) || len(pair.Certificate) != 1 {
 				t.Errorf("got %s and %d certificates", pair.Leaf.Subject, len(pair.Certificate))
 			}
 			trust, _, err := o.readTrust()
@@ -92,7 +93,7 @@ func TestKeytoolStores(t *testing.T) {
 				t.Errorf("trusted: %s, want only the certificate that was imported as trusted", got)
 			}
 			o.KeyStore.Password = "wrong"
-			want := "ssl.keyStore.location: " + store + ": " + errPassword.Error()
+			want := "ssl.keyStore.location: " + store + ": " + keystore.ErrPassword.Error()
 			if _, _, err := o.readKeys(); err == nil || err.Error() != want {
 				t.Errorf("with a wrong password: %v", err)
 			}
@@ -139,9 +140,9 @@ func TestSeveralKeys(t *testing.T) {
 		keytool(t, store, "-genkeypair", "-keyalg", "EC", "-alias", alias, "-dname", "CN="+alias)
 	}
 	o := Options{KeyPrefix: "ssl.", KeyStore: Store{Location: store, Password: "changeit"}}
-	want := "ssl.keyStore.location: " + store + " has 2 private keys, expected one: first, second"
-	if _, _, err := o.readKeys(); err == nil || err.Error() != want {
-		t.Errorf("got %v, want %s", err, want)
+	pairs, notes, err := o.readKeys()
+	if err != nil || notes != nil || len(pairs) != 2 || subject(pairs[0].Leaf) != "CN=first" {
+		t.Errorf("%d keys, notes %q: %v", len(pairs), notes, err)
 	}
 }
 
@@ -199,17 +200,18 @@ func TestKeyForms(t *testing.T) {
 		{"PKCS#1", rsaPair, block("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(rsaKey))},
 		{"SEC1", ecPair, block("EC PRIVATE KEY", sec1)},
 		{"encrypted with PBES2", ecPair, encrypted()},
+		{"encrypted with DES", ecPair, encrypted("-v1", "PBE-MD5-DES", "-provider", "legacy", "-provider", "default")},
 		{"encrypted with 3DES", ecPair, encrypted("-v1", "PBE-SHA1-3DES")},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			// The key comes first, as in the file tls-combined.pem of cert-manager.
 			file := write(t, "store.p12", append(c.key, c.pair.CertPEM()...))
 			o := Options{KeyStore: Store{Location: file, Password: "secret", Type: "pem"}}
-			pair, _, err := o.readKeys()
+			pairs, _, err := o.readKeys()
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !pair.Leaf.Equal(c.pair.Cert) {
+			if pair := pairs[0]; !pair.Leaf.Equal(c.pair.Cert) {
 				t.Errorf("got %s", pair.Leaf.Subject)
 			}
 		})

@@ -3,11 +3,15 @@ package certs
 import (
 	"bytes"
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	"zebu/internal/security/revocation"
 )
 
 // trust is the content of a trust store.
@@ -21,13 +25,16 @@ type trust struct {
 	originals map[string]*x509.Certificate
 	// missing says why no peer is trusted. It is empty if there is a trust store.
 	missing string
+	// revocation is nil if it is not checked. crlFileKey is for messages.
+	revocation *revocation.Checker
+	crlFileKey string
 }
 
 // readTrust reads the trust store.
 func (o *Options) readTrust() (*trust, []string, error) {
 	store := &o.TrustStore
 	if store.Location == "" {
-		t := &trust{file: "the authorities of this system"}
+		t := &trust{file: "the authorities of this system", crlFileKey: o.key("crlFile")}
 		if !o.SystemTrust {
 			t.missing = o.key("trustStore.location") + " is not set"
 		}
@@ -37,21 +44,25 @@ func (o *Options) readTrust() (*trust, []string, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	certs, note := c.trusted, c.note
-	if len(certs) == 0 {
+	certs, notes := slices.Concat(c.trusted, c.unmarked), c.skipNotes(file)
+	switch {
+	case len(c.unmarked) > 0:
+		notes = append(notes, fmt.Sprintf("%s: it has certificates without Java's mark for trusted "+
+			"ones, which ZooKeeper ignores: %s. zebu trusts them", file, subjects(c.unmarked)))
+	case len(certs) > 0:
+	case len(c.skipped) > 0:
+		return nil, nil, o.errorf("trustStore.location", "%s: %w", file, c.skipped[0])
+	case len(c.certs) > 0:
 		certs = c.certs
-		note = "none of its certificates is marked as trusted, so ZooKeeper trusts none: " +
-			subjects(certs)
-	}
-	if len(certs) == 0 {
+		notes = append(notes, fmt.Sprintf("%s: none of its certificates is marked as trusted, so "+
+			"ZooKeeper trusts none: %s. zebu trusts them", file, subjects(certs)))
+	default:
 		err := o.errorf("trustStore.location", "there is no trusted certificate in %s", file)
 		return nil, nil, err
 	}
-	var notes []string
-	if note != "" {
-		notes = append(notes, fmt.Sprintf("%s: %s. zebu trusts them", file, note))
-	}
-	return newTrust(file, certs), notes, nil
+	t := newTrust(file, certs)
+	t.crlFileKey = o.key("crlFile")
+	return t, notes, nil
 }
 
 func newTrust(file string, certs []*x509.Certificate) *trust {
@@ -100,9 +111,9 @@ func describeValidity(leaf, expired *x509.Certificate, now time.Time) string {
 }
 
 // verify applies Java's rules. A certificate that is itself in the trust store is accepted. Others
-// must lead to an authority in it and have the right purpose. The dates of authorities count only
-// if strict is set. If verify accepts a certificate that has expired or is not yet valid, it
-// returns that certificate.
+// must lead to an authority in it, have the right purpose, and not be revoked. The dates of
+// authorities count only if strict is set. If verify accepts a certificate that has expired or is
+// not yet valid, it returns that certificate.
 func (t *trust) verify(
 	chain []*x509.Certificate, purpose x509.ExtKeyUsage, strict bool, now time.Time,
 ) (expired *x509.Certificate, err error) {
@@ -136,8 +147,12 @@ func (t *trust) verify(
 	if !hasUsage(leaf, purpose) {
 		return nil, reject(leaf, ReasonPurpose, "%s", missingUsage(purpose))
 	}
-	if t.pool == nil {
-		return nil, nil
+	if purpose == x509.ExtKeyUsageClientAuth && !strict && !allowsSignatures(leaf) {
+		return nil, reject(leaf, ReasonPurpose, noSignatures) // etcd does not check this
+	}
+	paths, err = t.unrevoked(paths, now)
+	if err != nil || t.pool == nil {
+		return nil, err
 	}
 	for _, path := range paths {
 		root := t.originals[string(path[len(path)-1].Raw)]
@@ -161,9 +176,8 @@ func isCurrent(cert *x509.Certificate, now time.Time) bool {
 func (t *trust) verifyError(chain []*x509.Certificate, err error, now time.Time) error {
 	leaf := chain[0]
 	e := &PeerError{Cert: leaf, Reason: ReasonAuthority, Err: err}
-	if cert := findInsecureSignature(chain); cert != nil {
-		const text = "cannot be used: %s is signed with %s, which is not safe: make a new one"
-		e.Text = fmt.Sprintf(text, subject(cert), cert.SignatureAlgorithm)
+	if defect := t.findDefect(chain); defect != "" {
+		e.Text = "cannot be used: " + defect
 		return e
 	}
 	var unknown x509.UnknownAuthorityError
@@ -190,16 +204,55 @@ func (t *trust) verifyError(chain []*x509.Certificate, err error, now time.Time)
 	return e
 }
 
-// findInsecureSignature returns the first certificate that its issuer signed with SHA-1 or MD5, or
-// nil.
-func findInsecureSignature(chain []*x509.Certificate) *x509.Certificate {
-	unsafe := []x509.SignatureAlgorithm{x509.SHA1WithRSA, x509.ECDSAWithSHA1, x509.MD5WithRSA}
-	for _, cert := range chain {
-		if slices.Contains(unsafe, cert.SignatureAlgorithm) && !isSelfSigned(cert) {
-			return cert
+// findDefect describes the first signature on the way to the trust store that Go does not check, or
+// returns "". Go reports such a signature as one of an unknown authority.
+func (t *trust) findDefect(chain []*x509.Certificate) string {
+	all := slices.Concat(chain[:1], t.certs, chain[1:])
+	for n, i := range chainOf(0, all) {
+		cert := all[i]
+		if defect := keyDefect(cert); defect != "" {
+			return subject(cert) + " " + defect
+		}
+		isAuthority := n > 0 && i <= len(t.certs)
+		if isAuthority || isSelfSigned(cert) {
+			break
+		}
+		if defect := signatureDefect(cert); defect != "" {
+			return subject(cert) + " " + defect
 		}
 	}
-	return nil
+	return ""
+}
+
+// signatureDefect says why Go does not check the signature of a certificate, or returns "".
+func signatureDefect(cert *x509.Certificate) string {
+	const oidPSS = "1.2.840.113549.1.1.10"
+	switch cert.SignatureAlgorithm {
+	case x509.SHA1WithRSA, x509.ECDSAWithSHA1, x509.MD5WithRSA, x509.DSAWithSHA1, x509.DSAWithSHA256:
+		const text = "is signed with %s, which is not safe: make a new one"
+		return fmt.Sprintf(text, cert.SignatureAlgorithm)
+	case x509.UnknownSignatureAlgorithm:
+		var signed struct {
+			Content   asn1.RawValue
+			Algorithm pkix.AlgorithmIdentifier
+		}
+		_, _ = asn1.Unmarshal(cert.Raw, &signed) // Go has parsed it before
+		if signed.Algorithm.Algorithm.String() == oidPSS {
+			return "is signed with a form of RSA-PSS that Go cannot check: sign it with SHA-256, " +
+				"SHA-384 or SHA-512 and a salt as long as the hash (rsa_pss_saltlen:digest)"
+		}
+		return fmt.Sprintf("is signed with the algorithm %v, which Go cannot check: sign it with "+
+			"RSA or ECDSA and SHA-256", signed.Algorithm.Algorithm)
+	}
+	return ""
+}
+
+// keyDefect says why Go does not check signatures with the key of a certificate, or returns "".
+func keyDefect(cert *x509.Certificate) string {
+	if slices.Contains(keyOrder, cert.PublicKeyAlgorithm) {
+		return ""
+	}
+	return "has a kind of key that Go cannot use, such as DSA, Ed448 or one restricted to RSA-PSS"
 }
 
 // lastIssuer returns the last certificate on the way from the first one to its authority.
@@ -224,6 +277,15 @@ func hasUsage(cert *x509.Certificate, purpose x509.ExtKeyUsage) bool {
 	return len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) == 0 ||
 		slices.Contains(cert.ExtKeyUsage, purpose) ||
 		slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageAny)
+}
+
+const noSignatures = "is not for clients: its key usage lacks digitalSignature"
+
+// allowsSignatures reports whether the key usage of a certificate, if it has one, allows them.
+func allowsSignatures(cert *x509.Certificate) bool {
+	isKeyUsage := func(e pkix.Extension) bool { return e.Id.String() == "2.5.29.15" }
+	return cert.KeyUsage&x509.KeyUsageDigitalSignature != 0 ||
+		!slices.ContainsFunc(cert.Extensions, isKeyUsage)
 }
 
 // missingUsage says that a certificate does not have a purpose.

@@ -4,13 +4,13 @@ package etcdtls
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 
 	"go.etcd.io/etcd/client/pkg/v3/tlsutil"
+
+	"zebu/internal/security/revocation"
 )
 
 // Protocol restricts the versions and cipher suites of TLS.
@@ -102,38 +102,16 @@ func (p *Policy) CheckRevocation(chain []*x509.Certificate) error {
 	if p.CRLFile == "" {
 		return nil
 	}
-	revoked, err := readCRLs(p.CRLFile)
+	lists, err := revocation.ReadFile(p.CRLFile)
 	if err != nil {
 		return fmt.Errorf("read the revocation list %s: %w", p.CRLFile, err)
 	}
-	for _, entry := range revoked {
+	for _, list := range lists {
 		for _, cert := range chain {
-			if cert.SerialNumber.Cmp(entry.SerialNumber) == 0 {
+			if list.Has(cert) {
 				return fmt.Errorf("the certificate %q is revoked in %s", cert.Subject, p.CRLFile)
 			}
 		}
 	}
 	return nil
-}
-
-func readCRLs(path string) (revoked []x509.RevocationListEntry, err error) {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	var lists [][]byte
-	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
-		lists = append(lists, block.Bytes)
-	}
-	if lists == nil {
-		lists = [][]byte{data}
-	}
-	for _, der := range lists {
-		list, err := x509.ParseRevocationList(der)
-		if err != nil {
-			return nil, err
-		}
-		revoked = append(revoked, list.RevokedCertificateEntries...)
-	}
-	return revoked, nil
 }

@@ -100,6 +100,8 @@ func (r *certReport) checkQuorum(links []certs.Options, now time.Time) {
 		switch {
 		case !ok:
 			continue
+		case chain.NoList:
+			r.warn(chain.Key, "the other servers refuse this one while "+chain.Text)
 		case chain.Trusted:
 		case receiver.Role == certs.Server && receiver.ClientAuth == certs.None:
 			chain.Text += ". That has no effect with ssl.quorum.clientAuth=none"
@@ -126,6 +128,8 @@ func (r *certReport) checkChainForClients(o certs.Options) {
 		chain.Text += ". That is correct if clients have their own authority: they then need " +
 			"another trust store to verify this server. Otherwise a store is wrong, or the key " +
 			"store lacks an intermediate certificate"
+	case chain.NoList || chain.NoSource:
+		r.warn(chain.Key, "clients are refused if they have the same problem: "+chain.Text)
 	case !chain.Trusted:
 		r.warn(chain.Key, "clients may refuse this server: "+chain.Text)
 	}

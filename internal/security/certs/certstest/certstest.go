@@ -2,7 +2,9 @@
 package certstest
 
 import (
+	"crypto/rand"
 	"crypto/x509"
+	"math/big"
 	"os"
 	"path/filepath"
 	"testing"
@@ -92,6 +94,60 @@ func Combined(tb testing.TB, p *ca.Pair) string {
 	}
 	name := filepath.Join(tb.TempDir(), "combined.pem")
 	if err := os.WriteFile(name, append(p.CertPEM(), key...), 0o600); err != nil {
+		tb.Fatal(err)
+	}
+	return name
+}
+
+// Changed makes a certificate for clients and servers, after a function has changed its fields.
+func Changed(tb testing.TB, authority *ca.Pair, change func(*x509.Certificate)) *ca.Pair {
+	tb.Helper()
+	p := Member(tb, authority)
+	p.Cert.RawSubject = nil
+	change(p.Cert)
+	der, err := x509.CreateCertificate(rand.Reader, p.Cert, authority.Cert, p.Key.Public(),
+		authority.Key)
+	if err == nil {
+		p.Cert, err = x509.ParseCertificate(der)
+	}
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return p
+}
+
+// List makes a revocation list in DER. Its dates, unless template has them, are now and in a day.
+func List(
+	tb testing.TB, authority *ca.Pair, template x509.RevocationList, revoked ...*ca.Pair,
+) []byte {
+	tb.Helper()
+	template.Number = big.NewInt(1)
+	if template.ThisUpdate.IsZero() {
+		template.ThisUpdate = time.Now()
+	}
+	if template.NextUpdate.IsZero() {
+		template.NextUpdate = time.Now().AddDate(0, 0, 1)
+	}
+	for _, p := range revoked {
+		entry := x509.RevocationListEntry{
+			SerialNumber:   p.Cert.SerialNumber,
+			RevocationTime: template.ThisUpdate,
+		}
+		template.RevokedCertificateEntries = append(template.RevokedCertificateEntries, entry)
+	}
+	der, err := x509.CreateRevocationList(rand.Reader, &template, authority.Cert, authority.Key)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return der
+}
+
+// ListFile writes a current revocation list to a new file, and returns its name.
+func ListFile(tb testing.TB, authority *ca.Pair, revoked ...*ca.Pair) string {
+	tb.Helper()
+	name := filepath.Join(tb.TempDir(), "list.crl")
+	der := List(tb, authority, x509.RevocationList{}, revoked...)
+	if err := os.WriteFile(name, der, 0o600); err != nil {
 		tb.Fatal(err)
 	}
 	return name

@@ -1,0 +1,284 @@
+package certs
+
+import (
+	"bytes"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/asn1"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"software.sslmate.com/src/go-pkcs12"
+
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
+)
+
+func utf16LE(ascii string) string {
+	return "\xff\xfe" + strings.Join(strings.Split(ascii, ""), "\x00") + "\x00"
+}
+
+// checkKeyStore checks that a store has one key, that of want.
+func checkKeyStore(t *testing.T, store Store, want *ca.Pair) {
+	t.Helper()
+	o := Options{KeyStore: store}
+	pairs, notes, err := o.readKeys()
+	if err != nil || notes != nil || len(pairs) != 1 || !pairs[0].Leaf.Equal(want.Cert) {
+		t.Errorf("%+v: %d keys, notes %q: %v", store, len(pairs), notes, err)
+	}
+}
+
+func TestPEMForms(t *testing.T) {
+	a, b := string(certstest.Authority(t, "a").CertPEM()), string(certstest.Authority(t, "b").CertPEM())
+	other := string(certstest.Authority(t, "other").CertPEM())
+	for name, text := range map[string]string{
+		"mark":              "\ufeff" + a + b,
+		"marks":             "\ufeff" + a + "\ufeff" + b,
+		"UTF-16":            utf16LE(strings.ReplaceAll(a+b, "\n", "\r\n")),
+		"UTF-16 appended":   a + utf16LE(b),
+		"no newline":        strings.TrimSpace(a) + b,
+		"CR":                strings.ReplaceAll(a+b, "\n", "\r"),
+		"one line":          strings.ReplaceAll(a+b, "\n", " "),
+		"indented":          "  " + strings.ReplaceAll(a+b, "\n", "\n  "),
+		"text":              "0 s:CN = a\n" + a + "Bag Attributes\n  friendlyName: é\n" + b,
+		"other label":       strings.ReplaceAll(a, "CERTIFICATE", "TRUSTED CERTIFICATE") + b,
+		"one commented out": a + "#" + strings.ReplaceAll(other, "\n", "\n#") + "\n" + b,
+	} {
+		o := Options{TrustStore: Store{Location: write(t, "trust.pem", []byte(text))}}
+		trust, notes, err := o.readTrust()
+		if err != nil || notes != nil || subjects(trust.certs) != "CN=a; CN=b" {
+			t.Errorf("%s: notes %q: %v", name, notes, err)
+		}
+	}
+}
+
+func TestUnreadableAuthority(t *testing.T) {
+	good := certstest.Authority(t, "good")
+	bad := *certstest.Authority(t, "bad").Cert
+	p256 := []byte{0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7}
+	bad.Raw = bytes.Replace(bad.Raw, p256, append(p256[:7:7], 6), 1) // a curve that Go lacks
+	badPEM := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: bad.Raw})
+	p12, err := pkcs12.Modern.EncodeTrustStore([]*x509.Certificate{&bad, good.Cert}, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		store []byte
+		note  string
+	}{
+		{slices.Concat(badPEM, good.CertPEM()), "certificate 1 (CN=bad): x509: unsupported elliptic curve"},
+		{p12, "certificate 1 (CN=bad)"},
+		{slices.Concat(badPEM[:100], good.CertPEM()), "certificate 1: its END line is missing"},
+	} {
+		o := Options{TrustStore: Store{Location: write(t, "trust", c.store)}}
+		trust, notes, err := o.readTrust()
+		if err != nil || len(notes) != 1 || !strings.Contains(notes[0], c.note) || subjects(trust.certs) != "CN=good" {
+			t.Errorf("notes %q, want %s: %v", notes, c.note, err)
+		}
+	}
+	o := Options{TrustStore: Store{Location: write(t, "trust", badPEM)}}
+	if _, _, err := o.readTrust(); err == nil || !strings.Contains(err.Error(), "CN=bad") {
+		t.Errorf("no readable authority: %v", err)
+	}
+}
+
+// toBER gives all structures indefinite lengths, and cuts strings into pieces. It does the same
+// inside strings that contain a structure, down to a depth.
+func toBER(t *testing.T, der []byte, depth int) (ber []byte) {
+	for len(der) > 0 {
+		var v asn1.RawValue
+		var err error
+		if der, err = asn1.Unmarshal(der, &v); err != nil {
+			t.Fatal(err)
+		}
+		isString := v.FullBytes[0] == asn1.TagOctetString || v.FullBytes[0] == 0x80
+		content := v.Bytes
+		switch {
+		case v.IsCompound:
+			content = toBER(t, v.Bytes, depth)
+		case isString && len(v.Bytes) > 100:
+			if depth > 0 && v.Class == asn1.ClassUniversal {
+				v.Bytes = toBER(t, v.Bytes, depth-1)
+			}
+			content = nil
+			for piece := range slices.Chunk(v.Bytes, 100) {
+				content = slices.Concat(content, []byte{asn1.TagOctetString, byte(len(piece))}, piece)
+			}
+		default:
+			ber = append(ber, v.FullBytes...)
+			continue
+		}
+		ber = slices.Concat(ber, []byte{v.FullBytes[0] | 0x20, 0x80}, content, []byte{0, 0})
+	}
+	return ber
+}
+
+func TestBER(t *testing.T) {
+	pair := certstest.Member(t, certstest.Authority(t, "root"), "zk1")
+	der := encode(t, pkcs12.LegacyRC2, pair)
+	checkKeyStore(t, Store{Location: write(t, "s", toBER(t, der, 0)), Password: "changeit"}, pair)
+	checkKeyStore(t, Store{Location: write(t, "s", append(der, '\n')), Password: "changeit"}, pair)
+
+	// Without its checksum, the inside of the store can be changed too.
+	var outer struct{ Version, Safe asn1.RawValue }
+	_, err := asn1.Unmarshal(der, &outer)
+	if err == nil {
+		der, err = asn1.Marshal(outer)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	ber := toBER(t, der, 1)
+	checkKeyStore(t, Store{Location: write(t, "s", ber), Password: "changeit"}, pair)
+	if _, err := decode(ber, "wrong"); err == nil || !strings.Contains(err.Error(), "password is wrong") {
+		t.Errorf("wrong password: %v", err)
+	}
+	for size := range len(ber) {
+		if _, err := decode(ber[:size], "changeit"); err == nil {
+			t.Fatalf("the first %d bytes are a store", size)
+		}
+	}
+}
+
+func TestPKCS12Algorithms(t *testing.T) {
+	pair := certstest.Member(t, certstest.Authority(t, "root"), "zk1")
+	in := certstest.Combined(t, pair)
+	for options, password := range map[string]string{
+		"-macalg sha224":             "secret",
+		"-macalg sha384":             "pässwörd€😀",
+		"-macalg sha512-256":         "",
+		"-nomac":                     "secret",
+		"-legacy":                    "пароль",
+		"-legacy -nomaciter":         "",
+		"-keypbe NONE -certpbe NONE": "secret",
+		"-keypbe aes-128-cbc -certpbe des-ede3-cbc":                 "secret",
+		"-legacy -keypbe PBE-SHA1-2DES -certpbe PBE-SHA1-RC2-128":   "secret",
+		"-legacy -keypbe PBE-SHA1-RC4-128 -certpbe PBE-SHA1-RC4-40": "secret",
+		"-legacy -keypbe PBE-MD5-DES -certpbe PBE-SHA1-DES":         "secret",
+	} {
+		file := filepath.Join(t.TempDir(), strings.ReplaceAll(options, " ", ""))
+		args := []string{"pkcs12", "-export", "-in", in, "-out", file, "-passout", "pass:" + password}
+		run(t, "openssl", append(args, strings.Fields(options)...)...)
+		checkKeyStore(t, Store{Location: file, Password: password}, pair)
+	}
+	checkKeyStore(t, Store{Location: write(t, "pbmac1", encode(t, pkcs12.Modern2026, pair)), Password: "changeit"}, pair)
+}
+
+func TestPasswordForms(t *testing.T) {
+	const password = "pässwörd€"
+	pair := certstest.Member(t, certstest.Authority(t, "root"), "zk1")
+	store := filepath.Join(t.TempDir(), "store.jks")
+	t.Setenv("LC_ALL", "C.UTF-8")
+	run(t, "keytool", "-importkeystore", "-noprompt", "-srcalias", "1",
+		"-srckeystore", write(t, "p12", encode(t, pkcs12.Modern, pair)), "-srcstorepass", "changeit",
+		"-destkeystore", store, "-deststoretype", "JKS", "-deststorepass", password, "-destkeypass", password)
+	checkKeyStore(t, Store{Location: store, Password: password}, pair)
+	checkKeyStore(t, Store{Location: store, Password: "pÃ¤sswÃ¶rdâ\u0082¬"}, pair) // UTF-8 in zoo.cfg
+	for _, text := range []string{password + "\n", "\ufeff" + password + "\r\n", "\xff\xfep\x00\xe4\x00s\x00s\x00w\x00\xf6\x00r\x00d\x00\xac\x20\r\x00\n\x00"} {
+		checkKeyStore(t, Store{Location: store, PasswordPath: write(t, "password", []byte(text))}, pair)
+	}
+	p12, err := pkcs12.Modern.Encode(pair.Key, pair.Cert, nil, "x\r")
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkKeyStore(t, Store{Location: write(t, "p12", p12), PasswordPath: write(t, "password", []byte("x\r\n"))}, pair)
+}
+
+func TestKeyThatTLSCannotUse(t *testing.T) {
+	key, err := ecdsa.GenerateKey(elliptic.P224(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	o := Options{KeyStore: Store{Location: certstest.Combined(t, certstest.Issue(t, nil, ca.Request{Name: "x", Key: key}))}}
+	if _, _, err := o.readKeys(); err == nil || !strings.Contains(err.Error(), "cannot use the curve P-224") {
+		t.Error(err)
+	}
+}
+
+// TestSignaturesThatGoRefuses checks that the message has the true reason.
+func TestSignaturesThatGoRefuses(t *testing.T) {
+	dir := t.TempDir()
+	issue := func(name string, args ...string) []*x509.Certificate {
+		file := filepath.Join(dir, name)
+		run(t, "openssl", append([]string{"req", "-x509", "-subj", "/CN=" + name, "-key", dir + "/key", "-out", file}, args...)...)
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, err := decode(text, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c.certs
+	}
+	run(t, "openssl", "genrsa", "-out", dir+"/key", "1024")
+	trust := newTrust("trust.pem", issue("root", "-sha1"))
+	for options, want := range map[string]string{
+		"-sha256": "<nil>",
+		"-sha1":   "CN=leaf is signed with SHA1-RSA",
+		"-sha224": "CN=leaf is signed with the algorithm 1.2.840.113549.1.1.14",
+		"-sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:20":     "CN=leaf is signed with a form of RSA-PSS",
+		"-sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:digest": "<nil>",
+	} {
+		chain := issue("leaf", append(strings.Fields(options), "-CA", dir+"/root", "-CAkey", dir+"/key")...)
+		_, err := trust.verify(chain, x509.ExtKeyUsageClientAuth, false, time.Now())
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v, want %s", options, err, want)
+		}
+	}
+}
+
+func TestOptionalPassword(t *testing.T) {
+	pair := certstest.Member(t, certstest.Authority(t, "root"), "zk1")
+	open, err := pkcs12.Modern.Encode(pair.Key, pair.Cert, nil, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	locked := write(t, "locked", encode(t, pkcs12.Modern, pair))
+	for _, store := range []Store{
+		{Location: write(t, "open", open), Password: "changeit"},
+		{Location: locked, Password: "changeit"},
+		{Location: certstest.Dir(t, pair), PasswordPath: "/missing"},
+	} {
+		store.OptionalPassword = true
+		checkKeyStore(t, store, pair)
+	}
+	o := Options{KeyStore: Store{Location: locked, PasswordPath: "/missing", OptionalPassword: true}}
+	if _, _, err := o.readKeys(); err == nil || !strings.HasPrefix(err.Error(), "keyStore.passwordPath: open /missing") {
+		t.Error(err)
+	}
+}
+
+func TestKeyFileWithTwoKeys(t *testing.T) {
+	root := certstest.Authority(t, "root")
+	pair := certstest.Member(t, root, "zk1")
+	keys := withKeys(t, root, certstest.Member(t, root), pair).KeyStore.Location
+	o := Options{KeyStore: Store{Location: write(t, "crt", pair.CertPEM()), KeyLocation: keys}}
+	pairs, notes, err := o.readKeys()
+	if err != nil || len(pairs) != 1 || !pairs.has(pair.Cert) || len(notes) != 1 {
+		t.Errorf("%d keys, notes %q: %v", len(pairs), notes, err)
+	}
+}
+
+func TestPipeIsReadOnce(t *testing.T) {
+	pipe := filepath.Join(t.TempDir(), "pipe")
+	run(t, "mkfifo", pipe)
+	text, written := certstest.Authority(t, "root").CertPEM(), make(chan error)
+	go func() { written <- os.WriteFile(pipe, text, 0o600) }()
+	source, _ := newSource(t, Options{TrustStore: Store{Location: pipe}})
+	if err := errors.Join(<-written, os.Chtimes(pipe, time.Unix(1, 0), time.Unix(1, 0))); err != nil {
+		t.Fatal(err)
+	}
+	if got := source.Certificates(); len(got) != 1 {
+		t.Errorf("certificates: %v", got)
+	}
+}
