@@ -87,7 +87,7 @@ func clientKerberos(c *conf.Config, m Module) (*kerberos.Service, kerberos.Optio
 	return service, o, nil
 }
 
-// warnOfKrb5 warns of mistakes in krb5.conf and in each Krb5LoginModule that do not prevent a start.
+// warnOfKrb5 warns of mistakes in krb5.conf and in login modules that do not prevent a start.
 func warnOfKrb5(c *conf.Config, file File) {
 	sections := slices.DeleteFunc(usedSections(c), func(name string) bool {
 		_, ok := file[name].Krb5()
@@ -110,7 +110,12 @@ func warnOfKrb5(c *conf.Config, file File) {
 }
 
 func warnOfKey(c *conf.Config, key, message string) {
-	c.Warn(conf.Warning{Source: c.SourceOf(key), Key: key, Severity: conf.Serious, Message: message})
+	c.Warn(conf.Warning{
+		Source:   c.SourceOf(key),
+		Key:      key,
+		Severity: conf.Serious,
+		Message:  message,
+	})
 }
 
 func warnOfModule(c *conf.Config, section string, m Module, profile *kerberos.Profile) {

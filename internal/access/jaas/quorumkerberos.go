@@ -66,7 +66,7 @@ func quorumKerberos(c *conf.Config, file File) (*QuorumLogin, error) {
 // warn warns if servers with the same configuration could not authenticate with this one.
 func (k *QuorumKerberos) warn(c *conf.Config) {
 	if k.noKDC != "" {
-		warnOfKey(c, profileKey, k.noKDC+": the servers form a quorum only if DNS has its SRV records")
+		warnOfKey(c, profileKey, k.noKDC+": a quorum forms only if DNS has its SRV records")
 	}
 	own := c.Quorum.Hosts(c.Quorum.ServerID)
 	if len(own) == 0 {

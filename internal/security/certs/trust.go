@@ -47,8 +47,9 @@ func (o *Options) readTrust() (*trust, []string, error) {
 	certs, notes := slices.Concat(c.trusted, c.unmarked), c.skipNotes(file)
 	switch {
 	case len(c.unmarked) > 0:
-		notes = append(notes, fmt.Sprintf("%s: it has certificates without Java's mark for trusted "+
-			"ones, which ZooKeeper ignores: %s. zebu trusts them", file, subjects(c.unmarked)))
+		notes = append(notes, fmt.Sprintf("%s: it has certificates without Java's mark for "+
+			"trusted ones, which ZooKeeper ignores: %s. zebu trusts them",
+			file, subjects(c.unmarked)))
 	case len(certs) > 0:
 	case len(c.skipped) > 0:
 		return nil, nil, o.errorf("trustStore.location", "%s: %w", file, c.skipped[0])
@@ -228,7 +229,8 @@ func (t *trust) findDefect(chain []*x509.Certificate) string {
 func signatureDefect(cert *x509.Certificate) string {
 	const oidPSS = "1.2.840.113549.1.1.10"
 	switch cert.SignatureAlgorithm {
-	case x509.SHA1WithRSA, x509.ECDSAWithSHA1, x509.MD5WithRSA, x509.DSAWithSHA1, x509.DSAWithSHA256:
+	case x509.SHA1WithRSA, x509.ECDSAWithSHA1, x509.MD5WithRSA,
+		x509.DSAWithSHA1, x509.DSAWithSHA256:
 		const text = "is signed with %s, which is not safe: make a new one"
 		return fmt.Sprintf(text, cert.SignatureAlgorithm)
 	case x509.UnknownSignatureAlgorithm:

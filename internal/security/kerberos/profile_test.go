@@ -55,8 +55,13 @@ func TestProfileForms(t *testing.T) {
 		"include in a section": {"krb5.conf": "[libdefaults]\ninclude DIR/other\ndefault_realm = A", "other": realms},
 		"circle":               {"krb5.conf": "include DIR/other\n" + defaults, "other": "include DIR/krb5.conf\n" + realms},
 		"includedir": {
-			"krb5.conf": "includedir DIR/d/\n", "d/.a.conf": wrong, "d/a.conf~": wrong, "d/a.rpmsave": wrong,
-			"d/b.conf": defaults, "d/c_realm": realms, "d/z": wrong,
+			"krb5.conf":   "includedir DIR/d/\n",
+			"d/.a.conf":   wrong,
+			"d/a.conf~":   wrong,
+			"d/a.rpmsave": wrong,
+			"d/b.conf":    defaults,
+			"d/c_realm":   realms,
+			"d/z":         wrong,
 		},
 	} {
 		p := profileOf(t, files)

@@ -89,7 +89,8 @@ func newTwoKeyDES(key []byte) (cipher.Block, error) {
 }
 
 func unsupported(what string, oid asn1.ObjectIdentifier) error {
-	return fmt.Errorf("its %s (%v) is not supported: export it again with AES and SHA-256", what, oid)
+	const text = "its %s (%v) is not supported: export it again with AES and SHA-256"
+	return fmt.Errorf(text, what, oid)
 }
 
 // salting has the parameters of a derivation. Only PBKDF2 has the last two.
