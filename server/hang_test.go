@@ -113,10 +113,13 @@ func (s *Server) hangLoop(t *testing.T, withStateLock bool) (resume func()) {
 func checkUnhealthy(t *testing.T, s *Server, reason string) {
 	t.Helper()
 	wait.Until(t, "ruok fails", func() bool { return !strings.Contains(word(t, s, "ruok"), "imok") })
-	for _, name := range []string{"srvr", "mntr", "stat", "ruok"} {
-		got := word(t, s, name)
-		if !strings.HasPrefix(got, status.ErrNotServing) || !strings.Contains(got, reason) {
-			t.Errorf("%s: %q, want %q", name, got, reason)
+	got := word(t, s, "srvr")
+	if !strings.HasPrefix(got, status.ErrNotServing) || !strings.Contains(got, reason) {
+		t.Errorf("srvr: %q, want %q", got, reason)
+	}
+	for _, name := range []string{"mntr", "stat", "ruok"} {
+		if got := word(t, s, name); got != status.ErrNotServing+"\n" {
+			t.Errorf("%s: %q", name, got)
 		}
 	}
 	if got := word(t, s, "isro"); got != "null" {

@@ -54,17 +54,21 @@ func Millis(t time.Time) int64 {
 
 // ruok says imok even without a leader, as ZooKeeper does, but not if the server is stalled.
 func (r *Report) ruok(w *bufio.Writer) {
-	if s := r.Server(); s.Stalled {
-		writeNotServing(w, &s)
+	if r.Server().Stalled {
+		line(w, notServing)
 		return
 	}
 	_, _ = w.WriteString("imok")
 }
 
-// writeNotServing writes the answer of a server that does not serve clients, and the reasons.
-func writeNotServing(w *bufio.Writer, s *Server) {
+// writeNotServing writes the answer of a server that does not serve clients. Programs such as Solr
+// recognize it only if it is one line. So only srvr, which 'zebu status' shows, adds the reasons.
+func (r *Report) writeNotServing(w *bufio.Writer, word string) {
 	line(w, notServing)
-	for _, p := range s.Problems {
+	if word != "srvr" {
+		return
+	}
+	for _, p := range r.Server().Problems {
 		line(w, terminal.Line(p))
 	}
 }

@@ -175,8 +175,7 @@ func (r *Report) Run(out io.Writer, word string) error {
 		r.SetTraceMask(int64(binary.BigEndian.Uint64([]byte(word[4:12]))))
 		r.gtmk(w)
 	case !entry.always && !r.Server().Serving:
-		s := r.Server()
-		writeNotServing(w, &s)
+		r.writeNotServing(w, name)
 	default:
 		entry.write(r, w)
 	}
