@@ -143,6 +143,7 @@ func (l *loader) applyServerLine() {
 	q := &l.c.Quorum
 	me := q.Config.Member(q.ServerID)
 	if me == nil {
+		l.applyLoneServerLine()
 		return
 	}
 	if _, given := l.c.settings["peerType"]; given && q.Observer != me.Observer {
@@ -152,6 +153,19 @@ func (l *loader) applyServerLine() {
 	q.Observer = me.Observer
 	l.applyClientAddr("clientPort", &l.c.Client.Addr, me.ID, me.Client)
 	l.applyClientAddr("secureClientPort", &l.c.Client.SecureAddr, me.ID, me.SecureClient)
+}
+
+// applyLoneServerLine gives a standalone server the client addresses of the only server line if it
+// has no others. The line has another number than myid, or there is no myid.
+func (l *loader) applyLoneServerLine() {
+	members, client := l.c.Quorum.Config.Members, &l.c.Client
+	hasPort := client.Addr.IsSet() || client.SecureAddr.IsSet()
+	if len(members) != 1 || l.c.Distributed() || hasPort {
+		return
+	}
+	m := members[0]
+	l.applyClientAddr("clientPort", &client.Addr, m.ID, m.Client)
+	l.applyClientAddr("secureClientPort", &client.SecureAddr, m.ID, m.SecureClient)
 }
 
 // applyClientAddr sets a client address from this server's line. It reports an error if zoo.cfg

@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"os"
 	"strings"
 	"testing"
 )
@@ -55,5 +56,23 @@ func TestPortConflicts(t *testing.T) {
 				t.Errorf("AdminServer: %v", c.Admin.Enabled)
 			}
 		})
+	}
+}
+
+// TestLoneServerWithOtherID checks that a standalone server never runs without a client port.
+func TestLoneServerWithOtherID(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(dir+"/myid", []byte("2\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const line = "\nserver.1=localhost:2888:3888;127.0.0.1:2182\n"
+	for text, want := range map[string]string{
+		"dataDir=" + dir + line:                       "127.0.0.1:2182",
+		"dataDir=" + dir + "/without-myid" + line:     "127.0.0.1:2182",
+		"dataDir=" + dir + line + "clientPort=2183\n": ":2183",
+	} {
+		if got := mustLoad(t, text, Options{}).Client.Addr.String(); got != want {
+			t.Errorf("%q: the address is %q, want %q", text, got, want)
+		}
 	}
 }
