@@ -21,6 +21,7 @@ import (
 	"zebu/internal/sys/buserror"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/interrupt"
+	"zebu/status"
 )
 
 // LogFlags are the values of --log-format and --log-level.
@@ -36,7 +37,7 @@ func RunServer(ctx context.Context, cfg *conf.Config, logs LogFlags, out io.Writ
 	if logs.Format != "json" {
 		o.Out = out
 	}
-	return serve(ctx, o)
+	return serve(ctx, o, notifyWhenReady)
 }
 
 // RunEtcd is 'zebu etcd'.
@@ -49,12 +50,8 @@ func RunEtcd(ctx context.Context, f *etcdflags.Flags) error {
 	if err != nil {
 		return err
 	}
-	member.OnReady = func() {
-		if _, err := systemd.SdNotify(false, systemd.SdNotifyReady); err != nil {
-			log.Warn("cannot notify systemd", zap.Error(err))
-		}
-	}
-	err = serve(ctx, member.Options(log, level))
+	member.OnReady = func() { notify(log, systemd.SdNotifyReady) }
+	err = serve(ctx, member.Options(log, level), nil)
 	if errors.Is(err, etcdmember.ErrRemoved) {
 		log.Warn(err.Error())
 		return nil // as in etcd
@@ -62,8 +59,11 @@ func RunEtcd(ctx context.Context, f *etcdflags.Flags) error {
 	return err
 }
 
-// serve runs a server until ctx ends or the process receives a signal.
-func serve(ctx context.Context, o daemon.Options) error {
+// serve runs a server until ctx ends or the process receives a signal. If monitor is not nil, it
+// runs beside the server.
+func serve(
+	ctx context.Context, o daemon.Options, monitor func(context.Context, status.Source, *zap.Logger),
+) error {
 	defer func() { _ = o.Log.Sync() }() // some lines may still be in memory
 	for _, c := range o.Config.Causes() {
 		o.Log.Warn("configuration: "+c.Message,
@@ -83,6 +83,9 @@ func serve(ctx context.Context, o daemon.Options) error {
 		return err
 	}
 	tasks.Go(func() { adjustGC(ctx) })
+	if monitor != nil {
+		tasks.Go(func() { monitor(ctx, d.Server(), o.Log) })
+	}
 	if err := d.Run(ctx); err != nil {
 		return err
 	}

@@ -1,0 +1,58 @@
+package process
+
+import (
+	"context"
+	"os"
+	"time"
+
+	systemd "github.com/coreos/go-systemd/v22/daemon"
+	"go.uber.org/zap"
+
+	"zebu/internal/sys/sleep"
+	"zebu/proto"
+	"zebu/status"
+)
+
+const (
+	readyCheckInterval = 100 * time.Millisecond
+	// quorumPatience is how long the start of a member waits for a quorum. Without a limit,
+	// systemctl would block at the first member of a new ensemble, and so would a machine's boot.
+	quorumPatience = 30 * time.Second
+)
+
+// notify sends a message to systemd, if that has started the process.
+func notify(log *zap.Logger, message string) {
+	if _, err := systemd.SdNotify(false, message); err != nil {
+		log.Warn("cannot notify systemd", zap.Error(err))
+	}
+}
+
+// notifyWhenReady tells systemd when the start of a server is complete.
+func notifyWhenReady(ctx context.Context, s status.Source, log *zap.Logger) {
+	if os.Getenv("NOTIFY_SOCKET") != "" {
+		reportStart(ctx, s, func(message string) { notify(log, message) })
+	}
+}
+
+// reportStart sends READY=1 when the server serves clients, or when it has found no leader for
+// quorumPatience. A member that synchronises with a leader is not ready, however long that takes.
+func reportStart(ctx context.Context, s status.Source, send func(message string)) {
+	lookingSince, ready := time.Now(), false
+	for !s.Server().Serving {
+		if e := s.Ensemble(); e == nil || e.State != proto.Looking {
+			lookingSince = time.Now()
+		}
+		if !ready && time.Since(lookingSince) >= quorumPatience {
+			ready = true
+			send(systemd.SdNotifyReady + "\nSTATUS=waiting for a quorum")
+		}
+		if !sleep.For(ctx, readyCheckInterval) {
+			return
+		}
+	}
+	if ready {
+		send("STATUS=")
+		return
+	}
+	send(systemd.SdNotifyReady)
+}

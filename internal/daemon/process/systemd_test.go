@@ -1,0 +1,51 @@
+package process
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"zebu/proto"
+	"zebu/status"
+)
+
+// startingMember looks for a leader, synchronises with it, and then serves.
+type startingMember struct {
+	status.Source
+	found, serves time.Time
+}
+
+func (m startingMember) Server() status.Server {
+	return status.Server{Serving: !time.Now().Before(m.serves)}
+}
+
+func (m startingMember) Ensemble() *status.Ensemble {
+	if time.Now().Before(m.found) {
+		return &status.Ensemble{State: proto.Looking}
+	}
+	return &status.Ensemble{State: proto.Following}
+}
+
+func TestReportStart(t *testing.T) {
+	for _, tt := range []struct {
+		found, serves time.Duration
+		want          []string
+	}{
+		{0, 0, []string{"0s READY=1"}},
+		{time.Second, time.Minute, []string{"1m0s READY=1"}},
+		{time.Minute, time.Minute, []string{"30s READY=1\nSTATUS=waiting for a quorum", "1m0s STATUS="}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			var got []string
+			member := startingMember{found: start.Add(tt.found), serves: start.Add(tt.serves)}
+			reportStart(t.Context(), member, func(message string) {
+				got = append(got, time.Since(start).String()+" "+message)
+			})
+			if !slices.Equal(got, tt.want) {
+				t.Errorf("%q, want %q", got, tt.want)
+			}
+		})
+	}
+}
