@@ -8,7 +8,7 @@ import (
 	"zebu/internal/security/certs"
 )
 
-// collectTLS sends a gauge for each certificate, and counters of failures.
+// collectTLS sends gauges for each certificate, and counters of failures.
 func collectTLS(ch chan<- prometheus.Metric, now time.Time, links *certs.Links) {
 	type series struct{ link, file, subject, serial string }
 	sent := map[series]bool{}
@@ -20,9 +20,13 @@ func collectTLS(ch chan<- prometheus.Metric, now time.Time, links *certs.Links) 
 				continue
 			}
 			sent[s] = true
+			labels := []string{
+				"link", link, "file", c.File, "subject", c.Subject, "serial", c.Serial,
+			}
 			send(ch, prometheus.GaugeValue, "tls_certificate_expiry_seconds",
-				c.NotAfter.Sub(now).Seconds(),
-				"link", link, "file", c.File, "subject", c.Subject, "serial", c.Serial)
+				c.NotAfter.Sub(now).Seconds(), labels...)
+			send(ch, prometheus.GaugeValue, "tls_certificate_lifetime_seconds",
+				c.NotAfter.Sub(c.NotBefore).Seconds(), labels...)
 		}
 		counters := source.Counters()
 		send(ch, prometheus.CounterValue, "tls_reload_failures",

@@ -36,7 +36,8 @@ func TestTLSMetrics(t *testing.T) {
 	for text, want := range map[string]int{
 		gauge + ca.TrustFile + `",link="quorum",serial="`:                2,
 		gauge + ca.CertFile + `",link="quorum",serial="`:                 1,
-		`subject="CN=member"} 3.1`:                                       1,
+		`subject="CN=member"} 3.1`:                                       2,
+		"\ntls_certificate_lifetime_seconds{":                            3,
 		"tls_expires_in_days 36":                                         1,
 		`tls_handshake_failures{link="quorum",reason="closed"} 1` + "\n": 1,
 		`tls_reload_failures{link="quorum"} 0` + "\n":                    1,

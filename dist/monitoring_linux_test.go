@@ -52,8 +52,9 @@ func queries(t *testing.T) (all []string) {
 }
 
 var (
-	// notMetric matches the words of PromQL. "up" comes from Prometheus itself.
-	notMetric = regexp.MustCompile(`(\w+ by|and on) \([^)]*\)|\w+\(|\[[^]]*]|\bup\b`)
+	// notMetric matches the words of PromQL. "up" comes from Prometheus itself, and
+	// job:zebu:present from a rule.
+	notMetric = regexp.MustCompile(`(\w+ by|and on) \([^)]*\)|\w+\(|\[[^]]*]|\b(up|and|or)\b|job:zebu:present`)
 	selector  = regexp.MustCompile(`([a-z]\w+)(?:\{[^}]*?(quantile="[^"]*")?})?`)
 )
 

@@ -3,15 +3,23 @@
 groups:
   - name: zebu
     rules:
+      # The jobs that are ensembles of zebu. While a server of a job is down, the rule renews its
+      # own result, so the alerts last as long as the outage.
+      - record: job:zebu:present
+        expr: >-
+          group by (job) (last_over_time(zebu_build_info[1d]) and on (job) up)
+          or group by (job) (last_over_time(job:zebu:present[1d]) and on (job) up == 0)
       - alert: ZebuDown
-        expr: up == 0 and on (job) last_over_time(zebu_build_info[1d])
+        expr: up == 0 and on (job) job:zebu:present
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: Check its process, its machine and the network.
       - alert: ZebuNoQuorum
-        expr: max by (job) (zebu_serving) == 0
+        expr: >-
+          max by (job) (zebu_serving) == 0
+          or job:zebu:present and on (job) max by (job) (up) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -81,12 +89,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} will soon refuse connections"
           description: Raise the limit on open files, or find the client that leaks connections.
+      # A short-lived certificate is overdue only in the last sixth of its lifetime. For a server
+      # that does not report lifetimes, the longest remaining time that was seen stands in.
       - alert: ZebuCertificateExpires
-        expr: tls_expires_in_days < 14 and on (job, instance) zebu_build_info
-        for: 10m
+        expr: >-
+          min by (job, instance) (
+            tls_certificate_expiry_seconds < 14 * 86400
+            and tls_certificate_expiry_seconds <= (
+              tls_certificate_lifetime_seconds
+              or clamp_min(max_over_time(tls_certificate_expiry_seconds[90d]), 0)
+            ) / 6
+          ) and on (job, instance) zebu_build_info
+        for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "a certificate of {{ $labels.instance }} expires within 14 days"
+          summary: "a certificate of {{ $labels.instance }} expires soon"
           description: Replace its file. The server needs no restart.
       - alert: ZebuEtcdQuota
         expr: >-

@@ -9,7 +9,8 @@ import (
 
 func TestAlertRules(t *testing.T) {
 	require(t, "promtool")
-	run(t, "promtool", "test", "rules", "testdata/alerts_test.yml")
+	run(t, "promtool", "test", "rules", "testdata/alerts_test.yml",
+		"testdata/alerts_outage_test.yml")
 }
 
 // TestDashboardQueries lets Prometheus parse the queries as recording rules.

@@ -17,7 +17,8 @@ tests:
       - {series: 'outstanding_requests{job="good"}', values: 3+0x30}
       - {series: 'max_file_descriptor_count{job="good"}', values: 1000+0x30}
       - {series: 'open_file_descriptor_count{job="good"}', values: 100+0x30}
-      - {series: 'tls_expires_in_days{job="good"}', values: 60+0x30}
+      - {series: 'tls_certificate_expiry_seconds{job="good"}', values: 5184000+0x30}
+      - {series: 'tls_certificate_lifetime_seconds{job="good"}', values: 7776000+0x30}
       - {series: 'etcd_server_quota_backend_bytes{job="good"}', values: 0+0x30}
       - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="good"}', values: 90+0x30}
       - {series: 'zebu_build_info{job="bad"}', values: 1+0x30}
@@ -34,7 +35,8 @@ tests:
       - {series: 'outstanding_requests{job="bad"}', values: 900+0x30}
       - {series: 'max_file_descriptor_count{job="bad"}', values: 1000+0x30}
       - {series: 'open_file_descriptor_count{job="bad"}', values: 800+0x30}
-      - {series: 'tls_expires_in_days{job="bad"}', values: 3+0x30}
+      - {series: 'tls_certificate_expiry_seconds{job="bad"}', values: 259200+0x30}
+      - {series: 'tls_certificate_lifetime_seconds{job="bad"}', values: 7776000+0x30}
       - {series: 'etcd_server_quota_backend_bytes{job="bad"}', values: 100+0x30}
       - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="bad"}', values: 90+0x30}
       - {series: 'up{job="other"}', values: 0+0x30}
