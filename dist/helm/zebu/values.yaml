@@ -1,6 +1,16 @@
+# Values that a parent chart shares with its subcharts. The chart reads imageRegistry,
+# imagePullSecrets, and storageClass or defaultStorageClass.
+global: {}
+
+# Choose the names when you install. Another name is another ensemble, with empty volumes.
+nameOverride: "" # replaces "zebu" in RELEASE-zebu and in the labels
+fullnameOverride: "" # replaces RELEASE-zebu
+
 image:
+  registry: "" # replaces that of the repository; global.imageRegistry takes precedence
   repository: zebu
   tag: "" # the default is the chart's version
+  digest: "" # such as sha256:...
   pullPolicy: IfNotPresent
   pullSecrets: [] # names of secrets
 
@@ -26,6 +36,12 @@ jvmFlags: ""
 # A secret whose key "password" is the password of the user super. The default is a new secret.
 superSecret: ""
 
+# SASL: a secret with a JAAS file, and with the keytabs that it names. It is mounted at /jaas.
+jaas:
+  secretName: ""
+  file: jaas.conf # the key of the JAAS file
+  krb5File: "" # the key of a krb5.conf, for Kerberos
+
 etcd:
   enabled: false # the etcd API on port 2379
 
@@ -37,16 +53,31 @@ tls:
 
 storage:
   size: 8Gi
-  className: ""
+  className: "" # "-" means no class
 
 resources:
   requests: {cpu: 100m, memory: 256Mi}
 
 clusterDomain: cluster.local
+commonLabels: {} # for all objects
+podLabels: {}
 podAnnotations: {}
+priorityClassName: ""
 nodeSelector: {}
 tolerations: []
 affinity: {} # the default prefers a different node for each server
+topologySpreadConstraints: [] # the default labelSelector selects the servers
+
+serviceAccount:
+  create: false
+  name: "" # with create, the default is the name of the StatefulSet
+  annotations: {}
+  automount: false # mount its token; automountServiceAccountToken is the same
+
+# For the servers' containers, in the format of Kubernetes.
+extraEnv: [] # such as {name: GOMEMLIMIT, value: 1GiB}; extraEnvVars is the same
+extraVolumes: []
+extraVolumeMounts: []
 
 # OpenShift chooses the ids itself: set them to null there.
 podSecurityContext:

@@ -1,6 +1,11 @@
+{{- define "zebu.appName" -}}
+{{- .Values.nameOverride | default "zebu" | trunc 52 | trimSuffix "-" -}}
+{{- end }}
+
 {{- define "zebu.name" -}}
-{{- $name := ternary .Release.Name (printf "%s-zebu" .Release.Name) (contains "zebu" .Release.Name) -}}
-{{- $name | trunc 52 | trimSuffix "-" -}}
+{{- $app := include "zebu.appName" . -}}
+{{- $name := ternary .Release.Name (printf "%s-%s" .Release.Name $app) (contains $app .Release.Name) -}}
+{{- .Values.fullnameOverride | default $name | trunc 52 | trimSuffix "-" -}}
 {{- end }}
 
 {{- /* The domain of the pods' names. */}}
@@ -9,14 +14,73 @@
 {{- end }}
 
 {{- define "zebu.selector" -}}
-app.kubernetes.io/name: zebu
+app.kubernetes.io/name: {{ include "zebu.appName" . | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
-{{- define "zebu.labels" -}}
+{{- define "zebu.ownLabels" -}}
 {{ include "zebu.selector" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end }}
+
+{{- define "zebu.labels" -}}
+{{ include "zebu.ownLabels" . }}
+{{- include "zebu.userLabels" .Values.commonLabels }}
+{{- end }}
+
+{{- define "zebu.podLabels" -}}
+{{- include "zebu.userLabels" (mergeOverwrite (dict) (.Values.commonLabels | default dict) (.Values.podLabels | default dict)) }}
+{{- end }}
+
+{{- /* The argument is a map of labels. Selectors depend on those of the chart. */}}
+{{- define "zebu.userLabels" -}}
+{{- range $key, $_ := . }}
+{{- if regexMatch "^app\\.kubernetes\\.io/(name|instance|version|managed-by)$" $key }}
+{{- fail (printf "labels: the chart sets %s itself" $key) }}
+{{- end }}
+{{- end }}
+{{- include "zebu.strings" . }}
+{{- end }}
+
+{{- /* A value as text. toJson prints large numbers without an exponent. */}}
+{{- define "zebu.text" -}}
+{{ if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
+{{- end }}
+
+{{- /* A line for each entry of a map. Kubernetes takes only strings as values. */}}
+{{- define "zebu.strings" -}}
+{{- range $key, $value := . }}
+{{ quote $key }}: {{ include "zebu.text" $value | quote }}
+{{- end }}
+{{- end }}
+
+{{- /* A registry in the values replaces that of the repository. */}}
+{{- define "zebu.image" -}}
+{{- $image := .Values.image.repository }}
+{{- with (.Values.global).imageRegistry | default .Values.image.registry }}
+{{- $path := regexReplaceAll "^([^/]*[.:][^/]*|localhost)/" $image "" }}
+{{- $image = printf "%s/%s" (trimSuffix "/" .) $path }}
+{{- end }}
+{{- $image }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- with .Values.image.digest }}@{{ . }}{{ end }}
+{{- end }}
+
+{{- /* The class of an existing StatefulSet cannot change, so global values do not apply to it. */}}
+{{- define "zebu.storageClass" -}}
+{{- $class := (.Values.global).storageClass | default (.Values.global).defaultStorageClass }}
+{{- with (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "zebu.name" .)).spec }}
+{{- $existing := (first .volumeClaimTemplates).spec }}
+{{- $class = ternary (default "-" $existing.storageClassName) "" (hasKey $existing "storageClassName") }}
+{{- end }}
+{{- .Values.storage.className | default $class | default "" }}
+{{- end }}
+
+{{- /* The name of the pods' service account. It is empty for the namespace's default. */}}
+{{- define "zebu.serviceAccount" -}}
+{{- with .Values.serviceAccount }}
+{{- .name | default (ternary (include "zebu.name" $) "" (not (not .create))) }}
+{{- end }}
 {{- end }}
 
 {{- /* The name of the secret with the certificate. It is empty without TLS. */}}
@@ -32,12 +96,19 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 
 {{- /* Fields of the pods of servers and jobs. */}}
 {{- define "zebu.pod" -}}
-automountServiceAccountToken: false
+automountServiceAccountToken: {{ (.Values.serviceAccount).automount | default (.Values.serviceAccount).automountServiceAccountToken | default false }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
 enableServiceLinks: false
 securityContext: {{ toJson .Values.podSecurityContext }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
-{{- with .Values.image.pullSecrets }}
+{{- $secrets := list }}
+{{- range concat ((.Values.global).imagePullSecrets | default list) (.Values.image.pullSecrets | default list) }}
+{{- if kindIs "map" . }}{{ $secrets = append $secrets .name }}{{ else }}{{ $secrets = append $secrets . }}{{ end }}
+{{- end }}
+{{- with uniq $secrets }}
 imagePullSecrets:
   {{- range . }}
   - name: {{ quote . }}
@@ -62,25 +133,47 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
-{{- /* Fields of the containers of servers and jobs. More volume mounts may follow. */}}
+{{- /* Fields of the containers of servers and jobs. More variables may follow. */}}
 {{- define "zebu.container" -}}
-image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+image: {{ include "zebu.image" . | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 env:
-  - {name: NAME, value: {{ include "zebu.name" . }}}
+  - {name: NAME, value: {{ include "zebu.name" . | quote }}}
   - {name: DOMAIN, value: {{ include "zebu.domain" . }}}
   - {name: TLS_DIR, value: "{{ if include "zebu.tlsSecret" . }}/tls{{ end }}"}
-  - {name: SERVER_JVMFLAGS, value: {{ quote .Values.jvmFlags }}}
-volumeMounts:
-  - {name: chart, mountPath: /chart}
-  - {name: super, mountPath: /super}
-  {{- if include "zebu.tlsSecret" . }}
-  - {name: tls, mountPath: /tls}
-  {{- end }}
+  - {name: SERVER_JVMFLAGS, value: {{ include "zebu.jvmFlags" . | trim | quote }}}
+{{- end }}
+
+{{- define "zebu.mounts" -}}
+- {name: chart, mountPath: /chart}
+- {name: super, mountPath: /super}
+{{- if include "zebu.tlsSecret" . }}
+- {name: tls, mountPath: /tls}
+{{- end }}
+{{- end }}
+
+{{- define "zebu.jvmFlags" -}}
+{{- if (.Values.jaas).secretName }}
+{{- printf "-Djava.security.auth.login.config=/jaas/%s " (.Values.jaas.file | default "jaas.conf") }}
+{{- with .Values.jaas.krb5File }}-Djava.security.krb5.conf=/jaas/{{ . }} {{ end }}
+{{- end }}
+{{- .Values.jvmFlags }}
+{{- end }}
+
+{{- /* The pods do not run the image's entry point, so its variables would have no effect. */}}
+{{- define "zebu.extraEnv" -}}
+{{- range concat (.Values.extraEnv | default list) (.Values.extraEnvVars | default list) }}
+{{- if regexMatch "^((ZOO|ZOOKEEPER|ETCD|ALLOW)_.*|KAFKA_OPTS|NAME|DOMAIN|TLS_DIR|SERVER_JVMFLAGS)$" .name }}
+{{- fail (printf "extraEnv: %s cannot be set: use config, jvmFlags, jaas or tls" .name) }}
+{{- end }}
+{{- $variable := deepCopy . }}
+{{- if hasKey . "value" }}{{ $_ := set $variable "value" (include "zebu.text" .value) }}{{ end }}
+- {{ toJson $variable }}
+{{- end }}
 {{- end }}
 
 {{- /* zoo.cfg without the members. */}}
@@ -112,10 +205,16 @@ etcd.clientCertAuth=true
 {{- end }}
 {{- end }}
 {{- end }}
+{{- if (.Values.jaas).secretName }}
+authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider
+{{- end }}
 {{- $reserved := "^(server\\..*|dynamicConfigFile|dataDir|(c|secureC)lientPort.*|(reconfig|standalone)Enabled)$" }}
 {{- range $key, $value := .Values.config }}
 {{- if regexMatch $reserved $key }}{{ fail (printf "config: the chart sets %s itself" $key) }}{{ end }}
-{{- /* toJson prints large numbers without an exponent. */}}
-{{ $key }}={{ if kindIs "string" $value }}{{ $value }}{{ else }}{{ toJson $value }}{{ end }}
+{{- /* These keys take yes and no, which YAML has turned into true and false. */}}
+{{- if and (kindIs "bool" $value) (has $key (list "forceSync" "skipACL" "leaderServes")) }}
+{{- $value = ternary "yes" "no" $value }}
+{{- end }}
+{{ $key }}={{ include "zebu.text" $value }}
 {{- end }}
 {{- end }}

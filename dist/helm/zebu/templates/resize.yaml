@@ -13,11 +13,18 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: zebu-resize
+        app.kubernetes.io/name: {{ include "zebu.appName" $ }}-resize
         app.kubernetes.io/instance: {{ $.Release.Name | quote }}
+        {{- include "zebu.podLabels" $ | indent 8 }}
     spec:
       restartPolicy: Never
       {{- include "zebu.pod" $ | nindent 6 }}
+      {{- /* An account that the chart creates may not exist before the upgrade. */}}
+      {{- if or (eq $when "post") (not ($.Values.serviceAccount).create) }}
+      {{- with include "zebu.serviceAccount" $ }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
+      {{- end }}
       # Argo CD also runs these hooks at the first installation, before the volumes exist.
       volumes: {{- include "zebu.volumes" (list $ (eq $when "pre")) | nindent 8 }}
       containers:
@@ -31,6 +38,7 @@ spec:
             - {{ $direction }}
             - {{ quote $.Values.replicas }}
           {{- include "zebu.container" $ | nindent 10 }}
+          volumeMounts: {{- include "zebu.mounts" $ | nindent 12 }}
           resources:
             requests: {cpu: 10m, memory: 64Mi}
             limits: {memory: 256Mi}

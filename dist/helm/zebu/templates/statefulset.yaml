@@ -16,12 +16,24 @@ spec:
     matchLabels: {{- include "zebu.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "zebu.labels" . | nindent 8 }}
+      labels:
+        {{- include "zebu.ownLabels" . | nindent 8 }}
+        {{- include "zebu.podLabels" . | indent 8 }}
       annotations:
         checksum/config: {{ include "zebu.config" . | sha256sum | quote }}
-        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+        {{- include "zebu.strings" .Values.podAnnotations | indent 8 }}
     spec:
       {{- include "zebu.pod" . | nindent 6 }}
+      {{- with include "zebu.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- $ownPods := dict "matchLabels" (include "zebu.selector" $ | fromYaml) }}
+        {{- range . }}
+        - {{ set (deepCopy .) "labelSelector" (.labelSelector | default $ownPods) | toJson }}
+        {{- end }}
+      {{- end }}
       terminationGracePeriodSeconds: 3600 # how long stop.sh may wait
       affinity:
         {{- if .Values.affinity }}{{ toYaml .Values.affinity | nindent 8 }}{{ else }}
@@ -34,11 +46,21 @@ spec:
                   matchLabels: {{- include "zebu.selector" . | nindent 20 }}
         {{- end }}
       volumes: {{- include "zebu.volumes" (list . false) | nindent 8 }}
+        {{- with (.Values.jaas).secretName }}
+        - {name: jaas, secret: {secretName: {{ quote . }}}}
+        {{- end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
       containers:
         - name: zebu
           command: [bash, /chart/start.sh]
           {{- include "zebu.container" . | nindent 10 }}
+            {{- include "zebu.extraEnv" . | indent 12 }}
+          volumeMounts: {{- include "zebu.mounts" . | nindent 12 }}
             - {name: data, mountPath: /data}
+            {{- if (.Values.jaas).secretName }}
+            - {name: jaas, mountPath: /jaas}
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
           lifecycle:
             preStop:
               exec: {command: [bash, /chart/stop.sh]}
@@ -76,8 +98,8 @@ spec:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
-        storageClassName: {{ quote . }}
+        {{- with include "zebu.storageClass" . }}
+        storageClassName: {{ ternary "" . (eq . "-") | quote }}
         {{- end }}
         resources:
           requests: {storage: {{ quote .Values.storage.size }}}

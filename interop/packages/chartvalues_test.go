@@ -1,0 +1,75 @@
+package packages
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+// renderValues returns the manifests of the release "r" from the chart's source, or Helm's error.
+func renderValues(t *testing.T, values string) (string, error) {
+	t.Helper()
+	require(t, "helm")
+	file := t.TempDir() + "/values.yaml"
+	write(t, file, values)
+	out, err := exec.Command("helm", "template", "r", source+"/dist/helm/zebu", "-f", file).CombinedOutput()
+	return string(out), err
+}
+
+const usualValues = `
+global:
+  imageRegistry: mirror.example.com
+  imagePullSecrets: [a, {name: b}]
+  storageClass: fast
+  forTheParent: true
+image: {repository: "registry.example.com:5000/team/zebu", tag: v1, pullSecrets: [a]}
+nameOverride: keeper
+config: {forceSync: no, skipACL: yes, leaderServes: "no", audit.enable: yes, snapCount: 10000000}
+jaas: {secretName: sasl, krb5File: krb5.conf}
+jvmFlags: -Da=b
+commonLabels: {team: a, tier: b}
+podLabels: {tier: c, scraped: true}
+podAnnotations: {prometheus.io/port: 7000}
+priorityClassName: high
+serviceAccount: {create: true, annotations: {role: x}}
+topologySpreadConstraints: [{maxSkew: 1, topologyKey: zone, whenUnsatisfiable: DoNotSchedule}]
+extraEnv: [{name: GOMAXPROCS, value: 2}]
+extraEnvVars: [{name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]
+extraVolumes: [{name: more, emptyDir: {}}]
+extraVolumeMounts: [{name: more, mountPath: /more}]
+`
+
+func TestChartTakesUsualValues(t *testing.T) {
+	require(t, "kubernetes-validate")
+	text, err := renderValues(t, usualValues)
+	if err != nil {
+		t.Fatal(err, text)
+	}
+	contains(t, text,
+		`image: "mirror.example.com/team/zebu:v1"`, "- name: \"a\"\n        - name: \"b\"\n      s",
+		`storageClassName: "fast"`, "name: r-keeper-members", `app.kubernetes.io/name: "keeper"`,
+		"forceSync=no\n", "skipACL=yes\n", "leaderServes=no\n", "audit.enable=true\n",
+		"snapCount=10000000\n", "authProvider.sasl=", "{name: jaas, mountPath: /jaas}",
+		"login.config=/jaas/jaas.conf -Djava.security.krb5.conf=/jaas/krb5.conf -Da=b",
+		`"team": "a"`, `"tier": "c"`, `"scraped": "true"`, `"prometheus.io/port": "7000"`,
+		`priorityClassName: "high"`, `serviceAccountName: "r-keeper"`, "kind: ServiceAccount",
+		`{"labelSelector":{"matchLabels":{`, `{"name":"GOMAXPROCS","value":"2"}`, `"name":"POD"`,
+		"mountPath: /more")
+	file := t.TempDir() + "/all.yaml"
+	write(t, file, text)
+	contains(t, run(t, "kubernetes-validate", "--strict", file), "passed for resource statefulset/")
+
+	text, _ = renderValues(t, "fullnameOverride: zk")
+	contains(t, text, "serviceName: zk-members")
+}
+
+func TestChartRejectsValuesWithoutEffect(t *testing.T) {
+	for values, want := range map[string]string{
+		"extraEnv: [{name: ZOO_ENABLE_AUTH, value: yes}]": "ZOO_ENABLE_AUTH cannot be set",
+		"podLabels: {app.kubernetes.io/name: other}":      "the chart sets app.kubernetes.io/name",
+	} {
+		if out, err := renderValues(t, values); err == nil || !strings.Contains(out, want) {
+			t.Errorf("%s: %v\n%s", values, err, out)
+		}
+	}
+}
