@@ -31,6 +31,7 @@ API.`,
 	root.AddCommand(newTxnlogCommand(), newSnapshotCommand(), newDatadirCommand())
 	root.AddCommand(newCopyCommand(), newBackupCommand(), newRestoreCommand(), newRecoverCommand())
 	root.AddCommand(newSimCommand(), newLabCommand(), newVersionCommand())
+	root.AddCommand(newEntrypointCommand())
 	return root
 }
 

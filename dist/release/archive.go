@@ -82,7 +82,6 @@ func (r *release) writeTar(w io.Writer, files []file) error {
 			Mode:     f.mode,
 			Size:     int64(len(f.data)),
 			Uid:      f.owner,
-			Gid:      f.owner,
 			ModTime:  r.time,
 		}
 		switch {

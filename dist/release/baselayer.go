@@ -17,12 +17,17 @@ import (
 )
 
 // basePackages are the Debian packages in the image. ZooKeeper's scripts need bash. Health checks
-// need the options -z and -q of nc, which BusyBox lacks.
+// need the options -z and -q of nc, which BusyBox lacks, and curl. The packages after curl are its
+// libraries.
 var basePackages = strings.Fields(`base-files bash busybox ca-certificates dash libbsd0 libc6 libmd0
-	libtinfo6 netcat-openbsd`)
+	libtinfo6 netcat-openbsd
+	curl libbrotli1 libcom-err2 libcurl4 libffi8 libgmp10 libgnutls30 libgssapi-krb5-2 libhogweed6
+	libidn2-0 libk5crypto3 libkeyutils1 libkrb5-3 libkrb5support0 libldap-2.5-0 libnettle8
+	libnghttp2-14 libp11-kit0 libpsl5 librtmp1 libsasl2-2 libssh2-1 libssl3 libtasn1-6 libunistring2
+	libzstd1 zlib1g`)
 
 // baseFiles matches the files of these packages that the image keeps.
-var baseFiles = regexp.MustCompile(`^usr/(bin/(bash|busybox|dash|nc\.openbsd)|lib/os-release|` +
+var baseFiles = regexp.MustCompile(`^usr/(bin/(bash|busybox|curl|dash|nc\.openbsd)|lib/os-release|` +
 	`lib(64)?/([^/]+/)?[^/]+\.so[.\d]*|share/doc/[^/]+/copyright|share/common-licenses/.+)$`)
 
 // busyBoxCommands are the commands that BusyBox provides.

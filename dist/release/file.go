@@ -15,7 +15,7 @@ type file struct {
 	data  []byte
 	link  string // target of a symbolic link
 	dir   bool
-	owner int // user and group
+	owner int // the user; the group is root
 }
 
 func regular(name string, data []byte) file    { return file{name: name, mode: 0o644, data: data} }

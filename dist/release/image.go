@@ -19,7 +19,8 @@ import (
 // imageUser is the id of the user and the group zookeeper.
 const imageUser = 1000
 
-// imageConfig has the defaults of the official ZooKeeper image.
+// imageConfig has the defaults of the official ZooKeeper image. internal/tool/container has the
+// same values of the variables.
 //
 // It sets no user. The entry point needs root to change the owner of volumes, and then runs the
 // server as imageUser. kubeadm's pod for etcd needs root to read its keys and its data.
@@ -107,8 +108,9 @@ func (r *release) zebuLayer(p platform, zebu *program) ([]file, error) {
 			"root:x:0:0::/root:/bin/bash\nzookeeper:x:%d:%[1]d::/tmp:/bin/bash\n", imageUser)),
 		regular("etc/group", fmt.Appendf(nil, "root:x:0:\nzookeeper:x:%d:\n", imageUser)),
 	})
+	// Bitnami's user, and any user without a name, is in the group root.
 	for _, name := range []string{"conf", "data", "datalog", "logs"} {
-		files = append(files, file{name: name, dir: true, mode: 0o755, owner: imageUser})
+		files = append(files, file{name: name, dir: true, mode: 0o775, owner: imageUser})
 	}
 	return files, nil
 }

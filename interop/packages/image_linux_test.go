@@ -30,6 +30,7 @@ func TestImageDefaults(t *testing.T) {
 		"nc -z localhost 2181 && echo open":                "open",
 		"echo srvr | nc -w 60 localhost 2181":              "3.9.5-zebu." + version(t) + ",",
 		"wget -q -O - http://localhost:8080/commands/ruok": "ruok",
+		"curl -fsS http://localhost:8080/commands/ruok":    "ruok",
 		"zebu status": "standalone",
 	} {
 		contains(t, c.shell(healthCheck), want)
@@ -88,4 +89,37 @@ func TestImageInKubeadmPod(t *testing.T) {
 	contains(t, c.shell(etcdctl+"put key value"), "OK")
 	contains(t, c.shell(etcdctl+"snapshot save /var/lib/etcd/backup.db"), "Snapshot saved")
 	server.stop()
+}
+
+// TestImageWithOtherVolumes mounts the volumes of Bitnami's and Confluent's images.
+func TestImageWithOtherVolumes(t *testing.T) {
+	e := newEngine(t, "bitnami", "confluent")
+	bitnami := e.newContainer("bitnami", "ALLOW_ANONYMOUS_LOGIN=yes", "ZOO_PORT_NUMBER=2182")
+	bitnami.volumes["/bitnami/zookeeper"] = t.TempDir()
+	confluent := e.newContainer("confluent", "ZOOKEEPER_CLIENT_PORT=32181")
+	confluent.volumes["/var/lib/zookeeper/data"] = t.TempDir()
+	confluent.volumes["/var/lib/zookeeper/log"] = t.TempDir()
+	for c, want := range map[*container]struct{ logs, owner string }{
+		bitnami:   {"/bitnami/zookeeper/data", "1001"},
+		confluent: {"/var/lib/zookeeper/log", "1000"},
+	} {
+		c.start()
+		c.await("zkServer.sh", "status")
+		contains(t, c.shell("zkCli.sh create /a; stat -c %u "+want.logs+"/version-2/log.1"), want.owner)
+	}
+}
+
+// TestImageAsEtcdImages runs the default command with the variables and volumes of etcd's images.
+func TestImageAsEtcdImages(t *testing.T) {
+	e := newEngine(t, "bitnami", "official")
+	bitnami := e.newContainer("bitnami", "ETCD_ROOT_PASSWORD=secret")
+	bitnami.volumes["/bitnami/etcd"] = t.TempDir()
+	official := e.newContainer("official", "ETCD_NAME=a")
+	official.volumes["/var/lib/etcd"] = t.TempDir()
+	bitnami.start()
+	official.start()
+	official.await("etcdctl", "--endpoints=bitnami:2379", "--user=root:secret", "put", "a", "b")
+	bitnami.shell("test -d /bitnami/etcd/data/zebu; ! etcdctl get a")
+	official.await("etcdctl", "put", "a", "b")
+	official.shell("test -d /var/lib/etcd/a.etcd/zebu")
 }

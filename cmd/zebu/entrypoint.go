@@ -1,0 +1,28 @@
+package main
+
+import (
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"zebu/internal/sys/interrupt"
+	"zebu/internal/tool/container"
+)
+
+func newEntrypointCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:                "entrypoint COMMAND...",
+		Short:              "Prepare a container of the image, and run a command in it",
+		Hidden:             true, // only the image uses it
+		DisableFlagParsing: true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return usage(cmd,
+					errors.New("expected a command, such as: zkServer.sh start-foreground"))
+			}
+			ctx, stop := interrupt.Context(cmd.Context(), interrupt.Stop)
+			defer stop()
+			return container.Run(ctx, args, cmd.ErrOrStderr())
+		},
+	}
+}

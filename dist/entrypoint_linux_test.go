@@ -1,0 +1,108 @@
+package dist
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
+)
+
+// startEntrypoint runs the image's entry point with its default command, in a new directory.
+func startEntrypoint(t *testing.T, variables ...string) {
+	t.Helper()
+	peertest.Program(t, "bash", "bash")
+	zebu, err := peers.BuildZebu(t.Context(), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	args := []string{"-i", "PATH=" + os.Getenv("PATH"), "ZEBU=" + zebu.Binary, "ZOOCFGDIR=" + dir}
+	for _, variable := range variables {
+		args = append(args, strings.ReplaceAll(variable, "$", dir))
+	}
+	args = append(args, "sh", "image/docker-entrypoint.sh", "./zkServer.sh", "start-foreground")
+	p, err := peers.StartProcess(dir+"/out", "env", args...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		p.End(os.Interrupt)
+		if out, _ := os.ReadFile(dir + "/out"); t.Failed() {
+			t.Logf("%s", out)
+		}
+	})
+}
+
+// TestConfluentEnsemble forms an ensemble from Confluent's variables. Its members tell systemd when
+// they serve.
+func TestConfluentEnsemble(t *testing.T) {
+	port, err := freeport.NextRange(6)
+	if err != nil {
+		t.Fatal(err)
+	}
+	systemd, err := net.ListenPacket("unixgram", t.TempDir()+"/notify")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer systemd.Close()
+	for i := range 2 {
+		startEntrypoint(t, "ZOO_CONF_DIR=$", "ZOO_DATA_DIR=$/d", "ZOO_DATA_LOG_DIR=$/d", "ZOO_LOG_DIR=$",
+			"NOTIFY_SOCKET="+systemd.LocalAddr().String(), "ZOOKEEPER_ADMIN_ENABLE_SERVER=false",
+			fmt.Sprint("ZOOKEEPER_SERVER_ID=", i+1), fmt.Sprint("ZOOKEEPER_CLIENT_PORT=", port+i),
+			"ZOOKEEPER_CLIENT_PORT_ADDRESS=127.0.0.1",
+			fmt.Sprintf("ZOOKEEPER_SERVERS=127.0.0.1:%d:%d;127.0.0.1:%d:%d", port+2, port+3, port+4, port+5))
+	}
+	systemd.SetDeadline(time.Now().Add(time.Minute))
+	for range 2 {
+		message := make([]byte, 100)
+		if n, _, err := systemd.ReadFrom(message); string(message[:n]) != "READY=1" {
+			t.Fatalf("systemd got %q, %v", message[:n], err)
+		}
+	}
+	first := peertest.Connect(t, time.Minute, fmt.Sprint("127.0.0.1:", port))
+	first.MustCreate("/a", "", 0)
+	// This needs the parent, which the other member has created.
+	peertest.Connect(t, time.Minute, fmt.Sprint("127.0.0.1:", port+1)).MustCreate("/a/b", "", 0)
+}
+
+// TestBitnamiRootPassword checks that the first client of a new cluster already needs the password.
+func TestBitnamiRootPassword(t *testing.T) {
+	port, err := freeport.NextRange(4)
+	if err != nil {
+		t.Fatal(err)
+	}
+	url := func(i int) string { return fmt.Sprint("http://127.0.0.1:", port+i) }
+	for i, name := range []string{"a", "b"} {
+		startEntrypoint(t, "ETCD_ROOT_PASSWORD=secret", "ETCD_NAME="+name, "ETCD_DATA_DIR=$/d",
+			"ETCD_LISTEN_CLIENT_URLS="+url(i), "ETCD_ADVERTISE_CLIENT_URLS="+url(i),
+			"ETCD_LISTEN_PEER_URLS="+url(2+i), "ETCD_INITIAL_ADVERTISE_PEER_URLS="+url(2+i),
+			"ETCD_INITIAL_CLUSTER=a="+url(2)+",b="+url(3), "ETCD_BCRYPT_COST=4")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for i := range 2 {
+		c, err := clientv3.New(clientv3.Config{Endpoints: []string{url(i)}, Logger: zap.NewNop()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		if _, err := c.Get(ctx, "a"); !errors.Is(err, rpctypes.ErrUserEmpty) {
+			t.Errorf("without a password: %v", err)
+		}
+		if _, err := c.Authenticate(ctx, "root", "secret"); err != nil {
+			t.Error(err)
+		}
+	}
+}

@@ -1,0 +1,87 @@
+// Package container is the entry point of the image. It translates the variables and finds the
+// volumes of the images that zebu's replaces: the official ZooKeeper image, Confluent's and
+// Bitnami's, and the etcd images of the etcd project and of Bitnami
+// (docs/install.md#containers).
+//
+// No variable of these images is dropped silently. One that has no effect gets a warning. If it
+// asks for users, TLS or an ensemble, the container ends.
+package container
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"zebu/internal/sys/exit"
+)
+
+// container is what the entry point finds at its start.
+type container struct {
+	*variables
+	root string // the directory that stands for /, which only tests set
+}
+
+// Run prepares the container for a command, and replaces the process by that command. It writes
+// warnings to out.
+func Run(ctx context.Context, args []string, out io.Writer) error {
+	c := &container{variables: newVariables(os.Environ(), out)}
+	switch program := filepath.Base(args[0]); {
+	case program == "etcd":
+		return c.runEtcd(ctx, args)
+	case program == "zebu" && len(args) > 1 && args[1] == "etcd":
+		return c.runEtcd(ctx, append([]string{"etcd"}, args[2:]...))
+	case program == "zebu" && slices.Contains(args, "server"):
+		c.warnOfUnread("'zebu server' reads only its arguments. The default command reads it")
+	case program == "zebu", program == "etcdctl", program == "zkCli.sh":
+	case program == "zkServer.sh" && slices.Contains(args, "start-foreground") && c.wantsEtcd():
+		return c.runEtcd(ctx, []string{"etcd"})
+	default:
+		if err := c.prepareZooKeeper(os.Geteuid() == 0 && args[0] == "zkServer.sh"); err != nil {
+			return err
+		}
+	}
+	if ctx.Err() != nil {
+		return nil // the container has been asked to stop
+	}
+	return execute(args, c.environ())
+}
+
+// path returns the path of a file of the container.
+func (c *container) path(name string) string { return c.root + name }
+
+// err returns all problems that have been found as one error, or nil.
+func (c *container) err() error {
+	if len(c.problems) == 0 {
+		return nil
+	}
+	text := "the container cannot start (docs/install.md#containers)\n  " +
+		strings.Join(c.problems, "\n  ")
+	return exit.With(exit.Invalid, errors.New(text))
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// hasFiles reports whether a name in dir matches the pattern.
+func hasFiles(dir, pattern string) bool {
+	entries, _ := os.ReadDir(dir) // a missing directory has no files
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
+		matches, _ := filepath.Match(pattern, e.Name())
+		return matches
+	})
+}
+
+// writeFile replaces a file. A failed write leaves no incomplete file.
+func writeFile(path, text string) error {
+	if err := os.WriteFile(path+".tmp", []byte(text), 0o640); err != nil {
+		return fmt.Errorf("as user %d: %w", os.Geteuid(), err)
+	}
+	return os.Rename(path+".tmp", path)
+}

@@ -1,0 +1,9 @@
+//go:build !unix
+
+package container
+
+import "errors"
+
+func execute(_, _ []string) error { return errors.ErrUnsupported }
+func become(user) error           { return errors.ErrUnsupported }
+func giveTo(user, []string) error { return errors.ErrUnsupported }
