@@ -48,8 +48,13 @@ var (
 	digits   = regexp.MustCompile(`-?\d+(\.\d+)?`)
 	envValue = regexp.MustCompile(`(?m) : ".*",$`)
 	zebuLine = "  \"zebu.version\" :\n"
-	zebuOnly = regexp.MustCompile(`(?m)^  "\w*zebu_.*\n`)
+	zebuOnly = regexp.MustCompile(`(?m)^  "(\w*zebu|op_count|ttl_node)_.*\n`)
 )
+
+// withoutShed removes the command of ZooKeeper 3.10 from the index.
+func withoutShed(index string) string {
+	return regexp.MustCompile(`.*>shed_connections<.*\n<br/>\n`).ReplaceAllString(index, "")
+}
 
 // apacheCases are requests and the names of files in testdata with the answers of Apache ZooKeeper
 // 3.9.5.
@@ -57,8 +62,8 @@ var apacheCases = []struct {
 	golden, method, path, auth string
 	norm                       func(string) string
 }{
-	{golden: "index", path: ""},
-	{golden: "index", path: "/"},
+	{golden: "index", path: "", norm: withoutShed},
+	{golden: "index", path: "/", norm: withoutShed},
 	{golden: "configuration", path: "/configuration"},
 	{golden: "configuration", path: "/conf"},
 	{golden: "connection_stat_reset", path: "/crst"},

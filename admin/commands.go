@@ -105,6 +105,14 @@ var table = []*command{
 		run:            setTraceMask,
 	},
 	{
+		names:   []string{"shed_connections", "shed"},
+		method:  http.MethodPost,
+		need:    guard.Settings,
+		audit:   audit.Shed,
+		mutates: true,
+		run:     shedConnections,
+	},
+	{
 		names:   []string{"snapshot", "snap"},
 		need:    guard.Snapshot,
 		audit:   audit.Snapshot,

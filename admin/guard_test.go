@@ -117,6 +117,7 @@ var guardedRoutes = map[string]string{
 	"backup":   "GET /zebu/backup/snapshot",
 	"position": "GET /zebu/backup/position",
 	"level":    "PUT /commands/log_level?level=info",
+	"shed":     "POST /commands/shed",
 	"pprof":    "GET /debug/pprof/cmdline",
 	"list":     "POST /console/api/znode/list",
 }
@@ -156,6 +157,9 @@ func (g *guarded) want(v visitor, refused, text string) {
 	g.t.Helper()
 	for name, route := range guardedRoutes {
 		body := []byte(`{"Path":"/"}`)
+		if name == "shed" {
+			body, name = []byte(`{"percentage":0}`), "level" // both have the same rules
+		}
 		if name == "restore" {
 			var b bytes.Buffer
 			_, err := g.server.WriteSnapshot(&b)

@@ -150,6 +150,7 @@ type Replica struct {
 	out       []Output
 	ended     []Ended
 	triggered []TriggeredWatch
+	ttlCounts znode.TTLCounts
 
 	// Memory that is reused, to avoid allocations for each request.
 	request  znode.Request
@@ -262,3 +263,10 @@ func (r *Replica) Counts() Counts { return r.counts }
 
 // Outstanding returns the number of writes that are planned but not applied.
 func (r *Replica) Outstanding() int { return r.pending.len() }
+
+// TakeTTLCounts returns how many nodes with a TTL were created and deleted since the last call.
+func (r *Replica) TakeTTLCounts() znode.TTLCounts {
+	counts := r.ttlCounts
+	r.ttlCounts = znode.TTLCounts{}
+	return counts
+}

@@ -525,6 +525,8 @@ func appendOpResult(b []byte, op *znode.OpResult) []byte {
 // sendEvents sends the watch events of the transaction just applied (docs/protocol/watches.md), but
 // only to clients that may read the node (CVE-2024-23944).
 func (r *Replica) sendEvents(z proto.Zxid) {
+	r.ttlCounts.Created += r.res.TTL.Created
+	r.ttlCounts.Deleted += r.res.TTL.Deleted
 	for i := range r.res.Changes {
 		ch := &r.res.Changes[i]
 		r.watchers = r.watches.Trigger(r.watchers[:0], ch.Type, ch.Path)

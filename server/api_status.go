@@ -200,3 +200,6 @@ func (a *statusAPI) ResetServer() {
 
 // ResetConns implements [status.Source].
 func (a *statusAPI) ResetConns() { a.clients.ResetConns() }
+
+// ShedConnections implements [status.ConnectionShedder].
+func (a *statusAPI) ShedConnections(percentage int) int { return a.clients.Shed(percentage) }

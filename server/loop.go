@@ -157,6 +157,10 @@ func (l *loop) queueOutputs() {
 	changes := l.replica.TakeTriggeredWatches()
 	l.treeWatch.add(l.replica, changes)
 	l.clients.CountChanges(changes)
+	if ttl := l.replica.TakeTTLCounts(); ttl.Created+ttl.Deleted > 0 {
+		l.env.Metrics.TTLNodeCreatedCount.Add(ttl.Created)
+		l.env.Metrics.TTLNodeDeletedCount.Add(ttl.Deleted)
+	}
 	l.keys.QueueChanges(l.replica)
 	if len(outs) == 0 {
 		return

@@ -164,3 +164,10 @@ type SubjectAuthorizer interface {
 	// node.
 	SubjectAllowed(subject string, perm int32) bool
 }
+
+// ConnectionShedder is a [Source] that can close the connections of its clients.
+type ConnectionShedder interface {
+	// ShedConnections closes each connection with a probability in percent, and returns how many it
+	// has closed. The sessions stay.
+	ShedConnections(percentage int) int
+}

@@ -46,7 +46,7 @@ var (
 	ownConnLine = regexp.MustCompile(`(?m)^\tip: \S+ sessionId: 0x0\n`)
 	groupSize   = regexp.MustCompile(`(?m)^\d+ expire`)
 	decimal     = regexp.MustCompile(`\d+`)
-	zebuOnly    = regexp.MustCompile(`(?m)^zk_\w*zebu_.*\n`)
+	zebuOnly    = regexp.MustCompile(`(?m)^zk_(\w*zebu|op_count|ttl_node)_.*\n`)
 )
 
 // TestWordsAsApache compares the four-letter words with Apache's answers in the same state, except
@@ -204,6 +204,19 @@ func TestProblems(t *testing.T) {
 	f.Now.Serving = false
 	if got, want := run(t, f.Report(), "srvr"), status.ErrNotServing+"\nthe disk is full\nthe clock stands still\n"; got != want {
 		t.Errorf("srvr: %q, want %q", got, want)
+	}
+}
+
+// TestOnlySrvrGivesReasons checks the one line by which Solr recognizes a server that does not
+// serve.
+func TestOnlySrvrGivesReasons(t *testing.T) {
+	f := statustest.New()
+	f.Now.Serving, f.Now.Stalled, f.Now.Problems = false, true, []string{"the disk is full"}
+	const words = "conf cons crst dirs dump hash mntr ruok srst stat wchc wchp wchs"
+	for word := range strings.FieldsSeq(words) {
+		if got := run(t, f.Report(), word); got != status.ErrNotServing+"\n" {
+			t.Errorf("%s: %q", word, got)
+		}
 	}
 }
 

@@ -16,6 +16,9 @@ type Change struct {
 	Size int // length of the written data
 }
 
+// TTLCounts are the numbers of created and deleted nodes with a TTL.
+type TTLCounts struct{ Created, Deleted int64 }
+
 // OpResult is the result of one operation of a multi. Type is the type of its transaction, or
 // OpError if the operation failed or was not executed.
 type OpResult struct {
@@ -42,6 +45,7 @@ type Result struct {
 	Timeout int32      // createSession sets it, in milliseconds
 	Changes []Change   // in the order in which watches fire
 	Ops     []OpResult // multi sets it
+	TTL     TTLCounts
 
 	// HasDigest reports whether the transaction contains a digest. Digest is then the digest that
 	// the leader's tree has after the transaction.
@@ -145,6 +149,9 @@ func (t *Tree) applyCreate(h *proto.TxnHeader, tx *txn, st *proto.Stat, res *Res
 	n := t.node(t.insert(parent, name, tx.path, tx.data, acl, &m))
 	t.quotaCreated(parentPath, name, tx.path, len(tx.data))
 	t.Stat(n, st)
+	if t.opts.kind(tx.owner) == ownerTTL {
+		res.TTL.Created++
+	}
 	res.Changes = append(res.Changes,
 		Change{proto.EventNodeCreated, tx.path, t.ACL(n), len(tx.data)},
 		Change{proto.EventNodeChildrenChanged, watchPath(parentPath), t.ACL(t.node(parent)), 0})
@@ -174,6 +181,9 @@ func (t *Tree) applyDelete(path string, z proto.Zxid, res *Result) proto.ErrCode
 	}
 	n := t.node(idx)
 	acl, size := t.ACL(n), n.dataLen()
+	if t.opts.kind(n.owner) == ownerTTL {
+		res.TTL.Deleted++
+	}
 	t.remove(idx, path)
 	t.quotaDeleted(parentPath, name, path, size)
 	res.Changes = append(res.Changes,

@@ -28,10 +28,13 @@ func appendSequence(b []byte, n int32) []byte {
 }
 
 // nextVersion returns current + 1 if current is the expected version. If expected is -1, any
-// version matches.
+// version matches. So the result skips -1, which a client could not expect (ZOOKEEPER-4743).
 func nextVersion(current, expected int32) (int32, proto.ErrCode) {
 	if expected != -1 && expected != current {
 		return 0, proto.ErrBadVersion
+	}
+	if current == -2 {
+		return 0, proto.OK
 	}
 	return current + 1, proto.OK
 }

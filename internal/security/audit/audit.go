@@ -40,6 +40,7 @@ const (
 	Restore     Operation = "restore"
 	Backup      Operation = "backup"
 	SetLogLevel Operation = "setLogLevel"
+	Shed        Operation = "shedConnections"
 	Profile     Operation = "profile"
 	Console     Operation = "console" // only for a refused call; changes have their own lines
 )

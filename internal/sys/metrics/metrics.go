@@ -26,9 +26,10 @@ type Metric interface {
 
 // Counter is a number that only grows until it is reset.
 type Counter struct {
-	name string
-	v    atomic.Int64
-	_    [40]byte // keeps two busy counters in different cache lines
+	name  string
+	v     atomic.Int64
+	parts []*Counter // other counters that the value includes
+	_     [16]byte   // keeps two busy counters in different cache lines
 }
 
 // Inc adds one.
@@ -38,13 +39,19 @@ func (c *Counter) Inc() { c.v.Add(1) }
 func (c *Counter) Add(n int64) { c.v.Add(n) }
 
 // Count returns the current value.
-func (c *Counter) Count() int64 { return c.v.Load() }
+func (c *Counter) Count() int64 {
+	n := c.v.Load()
+	for _, part := range c.parts {
+		n += part.Count()
+	}
+	return n
+}
 
 // Name implements [Metric].
 func (c *Counter) Name() string { return c.name }
 
 // Values implements [Metric].
-func (c *Counter) Values(yield func(string, any)) { yield(c.name, c.v.Load()) }
+func (c *Counter) Values(yield func(string, any)) { yield(c.name, c.Count()) }
 
 // Reset implements [Metric].
 func (c *Counter) Reset() { c.v.Store(0) }
@@ -99,6 +106,13 @@ func (r *Registry) Add(m Metric) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.list = append(r.list, m)
+}
+
+// Counter adds a counter, whose value includes those of parts.
+func (r *Registry) Counter(name string, parts ...*Counter) *Counter {
+	c := &Counter{name: name, parts: parts}
+	r.Add(c)
+	return c
 }
 
 // Gauge adds a gauge with the value that compute returns. compute may be called concurrently and

@@ -136,6 +136,10 @@ type Server struct {
 	JVMPauseTime                                 *Summary    `metric:"jvm_pause_time_ms,advanced"`
 	QuotaExceededErrorPerNamespace               *CounterSet `metric:"quota_exceeded_error_per_namespace"`
 
+	// These are new in ZooKeeper 3.10.
+	TTLNodeDeletedCount *Counter `metric:"ttl_node_deleted_count"`
+	TTLNodeCreatedCount *Counter `metric:"ttl_node_created_count"`
+
 	// The time that a batch of writes spends in each stage, in microseconds. ZooKeeper does not
 	// have these metrics.
 

@@ -111,6 +111,7 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 // recordReply updates the counters and metrics for a reply. The caller holds c.mu.
 func (c *conn) recordReply(o *replica.Output, frame []byte, now proto.Millis) {
 	c.record(o.Op, o.Xid, o.Zxid, o.At, now, len(frame))
+	c.set.ops.count(o.Op, o.Err)
 	if o.Op == proto.OpCreateSession {
 		c.setStallLimit()
 		c.connected <- o.Err == proto.OK

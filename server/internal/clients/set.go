@@ -2,6 +2,7 @@ package clients
 
 import (
 	"errors"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"sync"
@@ -39,6 +40,7 @@ type Set struct {
 	service  *health.Service
 	security *Security
 	report   *status.Report
+	ops      *opCounters
 	isMember bool // the server is a member of an ensemble
 
 	plain, secure *port
@@ -67,6 +69,7 @@ func New(o Options) *Set {
 		report:    o.Report,
 		isMember:  o.Env.Config.Distributed(),
 		admission: newAdmission(o.Env),
+		ops:       newOpCounters(&o.Env.Metrics.Registry),
 		conns:     map[*conn]struct{}{},
 		past:      newPacketStats(),
 	}
@@ -207,6 +210,18 @@ func (s *Set) eachLocked(f func(*conn)) {
 		f(c)
 		c.mu.Unlock()
 	}
+}
+
+// Shed ends each connection with a probability in percent, and returns their number. The sessions
+// stay.
+func (s *Set) Shed(percentage int) (closed int) {
+	s.each(func(c *conn) {
+		if !c.word && !c.dead && rand.IntN(100) < percentage {
+			c.closeLocked()
+			closed++
+		}
+	})
+	return closed
 }
 
 // Abort ends a connection at once.

@@ -1,0 +1,50 @@
+package admin
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-zookeeper/zk"
+
+	"zebu/internal/dev/wait"
+)
+
+func TestShedConnections(t *testing.T) {
+	g := startGuarded(t, nil)
+	client, _, err := zk.Connect([]string{g.server.Addr().String()}, time.Minute, zk.WithLogInfo(false))
+	check(t, err)
+	defer client.Close()
+	_, err = client.Create("/mine", nil, zk.FlagEphemeral, zk.WorldACL(zk.PermAll))
+	check(t, err)
+	before := g.server.Conns()[0]
+	const bad, ok = http.StatusBadRequest, http.StatusOK
+	for _, tt := range []struct {
+		body string
+		code int
+		want string
+	}{
+		{``, bad, "body is required"},
+		{`percentage=5`, bad, "Invalid JSON"},
+		{`{"percentage":"many"}`, bad, "Invalid JSON"},
+		{`{}`, bad, "Missing required field"},
+		{`{"percentage":101}`, bad, "between 0 and 100"},
+		{`{"percentage":-1}`, bad, "between 0 and 100"},
+		{`{"percentage":"0"}`, ok, `"connections_shed" : 0,`},
+		{`{"percentage":100}`, ok, "\"connections_shed\" : 1,\n  \"percentage_requested\" : 100,"},
+	} {
+		w := g.ask(visitor{}, "POST /commands/shed_connections", []byte(tt.body))
+		if w.Code != tt.code || !strings.Contains(w.Body.String(), tt.want) {
+			t.Errorf("%s: %d %s", tt.body, w.Code, w.Body)
+		}
+	}
+	wait.Until(t, "the session has a new connection", func() bool {
+		now := g.server.Conns()
+		return len(now) == 1 && now[0].Remote != before.Remote && now[0].Session == before.Session
+	})
+	code, _, _ := ask(t, g.handler, http.MethodPost, "/commands/shed", "", `{"percentage":100}`)
+	if code != http.StatusUnauthorized {
+		t.Errorf("without credentials: %d", code)
+	}
+}
