@@ -23,8 +23,8 @@ func TestOperationCounters(t *testing.T) {
 			TTL:   3_600_000,
 		})
 	}
-	c.Must(4, proto.OpDelete, &proto.DeleteRequest{Path: "/ttl1", Version: -1})
-	c.Must(5, proto.OpDelete, &proto.DeleteRequest{Path: "/a", Version: -1})
+	c.Must(4, proto.OpDelete, &proto.PathVersion{Path: "/ttl1", Version: -1})
+	c.Must(5, proto.OpDelete, &proto.PathVersion{Path: "/a", Version: -1})
 	c.Call(6, proto.OpGetData, zktest.Read("/a", false)) // a failed read does
 	c.Must(7, proto.OpGetChildren, zktest.Read("/", false))
 	c.Must(8, proto.OpGetChildren2, zktest.Read("/", false))

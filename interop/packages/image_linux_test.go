@@ -99,13 +99,14 @@ func TestImageWithOtherVolumes(t *testing.T) {
 	confluent := e.newContainer("confluent", "ZOOKEEPER_CLIENT_PORT=32181")
 	confluent.volumes["/var/lib/zookeeper/data"] = t.TempDir()
 	confluent.volumes["/var/lib/zookeeper/log"] = t.TempDir()
-	for c, want := range map[*container]struct{ logs, owner string }{
-		bitnami:   {"/bitnami/zookeeper/data", "1001"},
-		confluent: {"/var/lib/zookeeper/log", "1000"},
+	for c, want := range map[*container]struct{ port, logs, owner string }{
+		bitnami:   {"2182", "/bitnami/zookeeper/data", "1001"},
+		confluent: {"32181", "/var/lib/zookeeper/log", "1000"},
 	} {
 		c.start()
 		c.await("zkServer.sh", "status")
-		contains(t, c.shell("zkCli.sh create /a; stat -c %u "+want.logs+"/version-2/log.1"), want.owner)
+		c.shell("zkCli.sh -server localhost:" + want.port + " create /a")
+		contains(t, c.shell("stat -c %u "+want.logs+"/version-2/log.1"), want.owner)
 	}
 }
 

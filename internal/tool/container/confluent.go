@@ -74,7 +74,8 @@ func (z *zooKeeper) readConfluent() {
 // readNumbered sets a key with a number for each item of a list, and returns the number of items.
 func (z *zooKeeper) readNumbered(name, keyPrefix string) (n int) {
 	for item := range strings.SplitSeq(z.get(name), ";") {
-		if item = strings.TrimSpace(item); item != "" {
+		item = strings.TrimSpace(item)
+		if item != "" {
 			n++
 			z.set(name, keyPrefix+strconv.Itoa(n), item)
 		}
