@@ -51,7 +51,7 @@ type conn struct {
 	net.Conn
 	br     *bufio.Reader
 	since  time.Time // when the mesh started to use it
-	server string    // election address of the other server
+	server string    // election address of the other server, if it has opened the connection
 	host   string    // that was dialed
 }
 

@@ -236,7 +236,6 @@ func (p *peer) connect(ctx context.Context, addrs []proto.HostPort) (*conn, erro
 	if err != nil {
 		return nil, err
 	}
-	c.server = c.RemoteAddr().String()
 	hello := proto.ElectionHello{ID: o.ID, Addrs: o.Addrs, MultiAddress: o.MultiAddress}
 	if !o.MultiAddress {
 		hello.Addrs = o.Addrs[:1]

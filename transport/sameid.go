@@ -10,36 +10,44 @@ import (
 	"zebu/proto"
 )
 
-// sameIDWindow is the period for detecting a duplicate id. An id counts as duplicate if, within
-// this period, two hellos come from an address other than that of the peer's connection. A server
-// that has only moved sends one such hello.
+// sameIDWindow is the period for detecting a duplicate id. An id counts as duplicate if, twice
+// within this period, a hello comes from another address than the one before while the peer is
+// connected. A server that has only moved sends one such hello.
 const sameIDWindow = time.Minute
 
 // sameID detects two servers with the same id. Each of them replaces the other's connection, so
 // neither can take part in elections for long.
+//
+// It compares hellos only with each other. The address that this server dials can differ from
+// theirs: behind a proxy, on a host with several addresses, or with the peer port of etcd's flags.
 type sameID struct {
+	last        string    // the address of the last hello
 	detectedAt  time.Time // when a hello last came from another address
 	lastWarning time.Time
 }
 
-// hello compares the address of a new hello with that of the peer's connection. It reports whether
-// to log a warning.
-func (s *sameID) hello(from, connected string, now time.Time) bool {
-	if from == connected {
-		return false
+// hello records the address of a hello. If a warning is due, it returns the other address.
+func (s *sameID) hello(from string, connected bool, now time.Time) (other string) {
+	other, s.last = s.last, from
+	if !connected || other == "" || other == from {
+		return ""
 	}
 	again := now.Sub(s.detectedAt) < sameIDWindow
 	s.detectedAt = now
 	if !again || now.Sub(s.lastWarning) < sameIDWindow {
-		return false
+		return ""
 	}
 	s.lastWarning = now
-	return true
+	return other
 }
 
 // electionAddr returns the election address of the server that has opened a connection. The host is
-// taken from the connection, the port from the hello; it is 0 if the hello has none.
+// taken from the connection, the port from the hello; it is 0 if the hello has none. A server with
+// several addresses connects from any of them, so its first one counts.
 func electionAddr(c net.Conn, h *proto.ElectionHello) string {
+	if len(h.Addrs) > 1 {
+		return h.Addrs[0].String()
+	}
 	port := 0
 	if len(h.Addrs) > 0 {
 		port = int(h.Addrs[0].Port)
@@ -49,11 +57,8 @@ func electionAddr(c net.Conn, h *proto.ElectionHello) string {
 
 // checkID logs an error if two servers seem to share the peer's id. The caller holds the lock.
 func (p *peer) checkID(from string) {
-	if p.conn == nil {
-		return
-	}
-	if warn := p.sameID.hello(from, p.conn.server, time.Now()); warn {
-		p.m.warnSameID(p.id, p.conn.server, from)
+	if other := p.sameID.hello(from, p.conn != nil, time.Now()); other != "" {
+		p.m.warnSameID(p.id, other, from)
 	}
 }
 

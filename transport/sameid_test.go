@@ -1,0 +1,36 @@
+package transport
+
+import (
+	"context"
+	"net"
+	"testing"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"zebu/proto"
+)
+
+// TestDialedAddressDiffersFromHello has one peer whose hellos name another port than the one at
+// which it is reached, as with etcd's flags.
+func TestDialedAddressDiffersFromHello(t *testing.T) {
+	t.Parallel()
+	core, logs := observer.New(zap.ErrorLevel)
+	peer, named := listenRaw(t), freePort(t)
+	m := newMesh(t, 2, func(o *MeshOptions) {
+		o.Log = zap.New(core)
+		o.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, network, peer.Addr().String())
+		}
+	}, at(1, named))
+	acceptRaw(t, peer)
+	m.up(1)
+	for range 3 {
+		c := dialRaw(t, m.addr)
+		mustWrite(t, c, (&proto.ElectionHello{ID: 1, Addrs: []proto.HostPort{named}}).Append(nil))
+		mustEnd(t, c)
+	}
+	if logs.Len() > 0 {
+		t.Error(logs.All())
+	}
+}
