@@ -116,6 +116,8 @@ func (a *Authority) checkRequest(user *etcd.AuthInfo, request mvcc.Message) erro
 		return a.etcd.IsRangePermitted(user, key, r.RangeEnd)
 	case *pb.TxnRequest:
 		return a.checkTxn(user, r)
+	case *pb.AuthStatusRequest: // as in etcd 3.7, so that clients can ask whether to log in
+		return nil
 	}
 	if user.Username == "" {
 		return etcd.ErrUserEmpty

@@ -59,6 +59,7 @@ type Authenticator interface {
 	//	LeaseGrantRequest, LeaseRevokeRequest,
 	//	StatusRequest, MemberListRequest,
 	//	AlarmRequest GET                        to be logged in
+	//	AuthStatusRequest                       none
 	//	AuthUserGetRequest                      to be that user or an administrator
 	//	AuthRoleGetRequest                      to have that role or to be an administrator
 	//	all others                              to be an administrator (to have the role root)
