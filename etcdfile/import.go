@@ -68,7 +68,9 @@ func CheckSum(path string) (sum [sha256.Size]byte, err error) {
 	switch {
 	case err != nil:
 	case stored == nil:
-		err = fmt.Errorf("%w with a checksum, as etcdctl snapshot save writes it", ErrFile)
+		err = fmt.Errorf("%w with a checksum, as etcdctl snapshot save writes it. If it is a copy "+
+			"of member/snap/db, run 'etcdutl snapshot restore --skip-hash-check', and start "+
+			"'zebu etcd' on the result", ErrFile)
 	default:
 		copy(sum[:], stored)
 	}

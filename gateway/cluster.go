@@ -13,6 +13,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/client/pkg/v3/types"
+	"google.golang.org/grpc/status"
 
 	"zebu/proto"
 	"zebu/quorum"
@@ -82,7 +83,7 @@ func (s *clusterServer) add(
 	config := s.Node.Status().Config
 	added := quorum.Member{ID: s.Membership.NewID(config), Observer: r.IsLearner}
 	if err := s.Membership.SetPeerURLs(&added, r.PeerURLs); err != nil {
-		return nil, rpctypes.ErrGRPCMemberBadURLs
+		return nil, badURLs(err)
 	}
 	if taken(config, &added) {
 		return nil, rpctypes.ErrGRPCPeerURLExist
@@ -154,7 +155,7 @@ func (s *clusterServer) update(
 		return nil, err
 	}
 	if err := s.Membership.SetPeerURLs(&m, r.PeerURLs); err != nil {
-		return nil, rpctypes.ErrGRPCMemberBadURLs
+		return nil, badURLs(err)
 	}
 	if taken(s.Node.Status().Config, &m) {
 		return nil, rpctypes.ErrGRPCPeerURLExist
@@ -199,6 +200,15 @@ func (s *clusterServer) promote(
 		return nil, err
 	}
 	return &pb.MemberPromoteResponse{Header: s.headerWithoutRevision(), Members: members}, nil
+}
+
+// badURLs returns the error of [Membership.SetPeerURLs] if it is meant for clients, and otherwise
+// etcd's.
+func badURLs(err error) error {
+	if _, ok := status.FromError(err); ok {
+		return err
+	}
+	return rpctypes.ErrGRPCMemberBadURLs
 }
 
 // find returns the member with an id of the etcd API.

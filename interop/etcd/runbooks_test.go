@@ -128,6 +128,52 @@ func TestEtcdutlRestoresThreeMembers(t *testing.T) {
 	requireKeys(t, connectTo(t, all[2].ClientURL, nil), 1)
 }
 
+// TestPeersChangeToHTTPS follows the steps in the refusal of 'member update'.
+func TestPeersChangeToHTTPS(t *testing.T) {
+	t.Parallel()
+	_, zebu := programs(t)
+	all := newMembers(t, "http", 3)
+	startMembers(t, zebu, nil, all...)
+	c := connectTo(t, all[0].ClientURL, nil)
+	putKey(t, c, "a")
+	id, err := idOf(t.Context(), c, all[2])
+	noError(t, err)
+	for _, m := range all {
+		m.PeerURL = strings.Replace(m.PeerURL, "http", "https", 1)
+	}
+	_, updateErr := c.MemberUpdate(t.Context(), id, []string{all[2].PeerURL})
+	_, addErr := c.MemberAdd(t.Context(), []string{"https://127.0.0.1:1"})
+	for _, err := range []error{updateErr, addErr} {
+		if err == nil || !strings.Contains(err.Error(), "restart all members together") {
+			t.Errorf("the answer is %v", err)
+		}
+	}
+	withTLS := []string{"--peer-auto-tls"}
+	killMembers(all[2])
+	noError(t, all[2].Start(zebu, withTLS...))
+	noError(t, all[0].AwaitLog(t.Context(), "restart all members together"))
+	killMembers(all...)
+	startMembers(t, zebu, withTLS, all...)
+	awaitMembers(t, c, all...)
+	requireKeys(t, connectTo(t, all[2].ClientURL, nil), 1)
+}
+
+func TestUpdatedLearnerStaysALearner(t *testing.T) {
+	t.Parallel()
+	_, zebu := programs(t)
+	all := newMembers(t, "http", 3)
+	all[0].InitialCluster = peers.InitialCluster(all[0])
+	startMembers(t, zebu, nil, all[0])
+	c := connectTo(t, all[0].ClientURL, nil)
+	added, err := c.MemberAddAsLearner(t.Context(), []string{all[1].PeerURL})
+	noError(t, err)
+	updated, err := c.MemberUpdate(t.Context(), added.Member.ID, []string{all[2].PeerURL})
+	noError(t, err)
+	if m := updated.Members[1]; !m.IsLearner || m.PeerURLs[0] != all[2].PeerURL {
+		t.Errorf("the member is %v", m)
+	}
+}
+
 func TestForceNewCluster(t *testing.T) {
 	t.Parallel()
 	_, zebu := programs(t)

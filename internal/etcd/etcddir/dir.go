@@ -20,6 +20,9 @@ import (
 // lockTimeout is how long Open waits for an etcd that is stopping.
 const lockTimeout = 3 * time.Second
 
+// ErrRunning means that etcd has locked the directory.
+var ErrRunning = errors.New("etcd is still running: stop it first")
+
 // Dir is an open data directory. etcd cannot start on it until it is closed.
 type Dir struct {
 	// Database is the path of member/snap/db.
@@ -58,7 +61,8 @@ func Open(dataDir, walDir string) (*Dir, error) {
 	}
 	if _, err := os.Stat(d.Database); errors.Is(err, fs.ErrNotExist) {
 		if logs, _ := fs.Glob(os.DirFS(d.wal), "*.wal"); len(logs) > 0 {
-			return nil, fmt.Errorf("%s has a log of etcd, but %s is missing", d.wal, d.Database)
+			return nil, fmt.Errorf("%[1]s has a log of etcd, but %[2]s is missing: put that "+
+				"file back, or move %[1]s away to start without etcd's data", d.wal, d.Database)
 		}
 		return nil, nil
 	}
@@ -70,7 +74,7 @@ func Open(dataDir, walDir string) (*Dir, error) {
 		return d.db.View(d.read)
 	})
 	if errors.Is(err, bolterrors.ErrTimeout) {
-		err = errors.New("etcd is still running: stop it first")
+		err = ErrRunning
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("read %s: %w", d.Database, err), d.Close())

@@ -43,39 +43,53 @@ func (d *Dir) ReadLog() (records []mvcc.Record, err error) {
 	return records, nil
 }
 
-func (d *Dir) unappliedEntries() (entries []raftpb.Entry, commit uint64, err error) {
+// raftLog is the part of etcd's log that follows a snapshot.
+type raftLog struct {
+	start    walpb.Snapshot
+	metadata []byte
+	state    raftpb.HardState
+	entries  []raftpb.Entry
+}
+
+// readLog reads the log from the last snapshot that the database contains.
+func (d *Dir) readLog() (log raftLog, err error) {
 	snapshots, err := wal.ValidSnapshotEntries(zap.NewNop(), d.wal)
 	if err != nil {
-		return nil, 0, err
+		return log, err
 	}
-	var start walpb.Snapshot
 	for _, s := range snapshots {
 		if s.Index <= d.applied {
-			start = s
+			log.start = s
 		}
 	}
-	log, err := wal.OpenForRead(zap.NewNop(), d.wal, start)
+	files, err := wal.OpenForRead(zap.NewNop(), d.wal, log.start)
 	if err != nil {
-		return nil, 0, err
+		return log, err
 	}
 	// ReadAll closes the files of a log that is open for reading.
-	metadata, state, entries, err := log.ReadAll()
+	log.metadata, log.state, log.entries, err = files.ReadAll()
+	return log, err
+}
+
+func (d *Dir) unappliedEntries() (entries []raftpb.Entry, commit uint64, err error) {
+	log, err := d.readLog()
 	if err != nil {
 		return nil, 0, err
 	}
 	var ids pb.Metadata
-	if err := ids.Unmarshal(metadata); err != nil {
+	if err := ids.Unmarshal(log.metadata); err != nil {
 		return nil, 0, err
 	}
 	d.Self, d.ClusterID = ids.NodeID, ids.ClusterID
+	start, entries, commit := log.start, log.entries, log.state.Commit
 	// etcdutl logs one entry for each member, in term 1, and a snapshot after them. Each leader
 	// would have added an entry in a later term.
 	d.Restored = start.Term == 1 && start.Index == uint64(len(d.Members)) && len(entries) == 0
-	last, needed := start.Index+uint64(len(entries)), max(d.applied, state.Commit)
+	last, needed := start.Index+uint64(len(entries)), max(d.applied, commit)
 	if last < needed {
 		return nil, 0, fmt.Errorf("it ends at entry %d, but entry %d was committed", last, needed)
 	}
-	return entries[d.applied-start.Index:], state.Commit, nil
+	return entries[d.applied-start.Index:], commit, nil
 }
 
 // changeMembers applies a change of members. If it is uncertain, the member counts as present.
@@ -102,7 +116,7 @@ func (d *Dir) changeMembers(e raftpb.Entry, committed bool) error {
 func appendWrite(records []mvcc.Record, data []byte) ([]mvcc.Record, error) {
 	var r pb.InternalRaftRequest
 	if err := r.Unmarshal(data); err != nil {
-		// Older versions publish the attributes of members with requests of the v2 API.
+		// A request of the v2 API changes nothing in the database; see [Dir.V2Keys].
 		return records, new(pb.Request).Unmarshal(data)
 	}
 	if len(r.XXX_unrecognized) > 0 {

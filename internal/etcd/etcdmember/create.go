@@ -18,6 +18,7 @@ import (
 	"zebu/conf"
 	"zebu/internal/data/datadir"
 	"zebu/internal/etcd/etcddir"
+	"zebu/internal/etcd/etcdflags"
 	"zebu/internal/etcd/peerport"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -119,7 +120,7 @@ func (m *Member) newCluster(members types.URLsMap) (*cluster, error) {
 	f := m.flags
 	c := &cluster{config: &quorum.Config{}, names: map[quorum.PeerAddr]string{}}
 	for i, name := range slices.Sorted(maps.Keys(members)) {
-		addrs, err := peerport.Addrs(members[name], m.tls.Scheme())
+		addrs, err := m.peerAddrs(members[name], len(members) == 1)
 		if err != nil {
 			return nil, fmt.Errorf("--initial-cluster: %w", err)
 		}
@@ -138,6 +139,21 @@ func (m *Member) newCluster(members types.URLsMap) (*cluster, error) {
 	sum := sha256.Sum256([]byte(f.Token + "\n" + members.String()))
 	c.id = binary.BigEndian.Uint64(sum[:])
 	return c, nil
+}
+
+// peerAddrs returns the addresses of a member at the first start. etcd starts with any peer URL if
+// it is alone, because nothing connects to it.
+func (m *Member) peerAddrs(urls types.URLs, alone bool) ([]quorum.PeerAddr, error) {
+	scheme := m.tls.Scheme()
+	urls = slices.Clone(urls)
+	for i := range urls {
+		if u := &urls[i]; alone && u.Scheme != scheme && !etcdflags.IsUnix(*u) {
+			m.log.Warn("the peer URL gets the scheme of --listen-peer-urls",
+				zap.String("peerURL", u.String()), zap.String("scheme", scheme))
+			u.Scheme = scheme
+		}
+	}
+	return peerport.Addrs(urls, scheme)
 }
 
 // store writes the files that describe the cluster.

@@ -1,14 +1,18 @@
 package etcdmember
 
 import (
+	"errors"
 	"math"
 	"net/url"
 	"reflect"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"zebu/internal/etcd/peerport"
 	"zebu/proto"
@@ -96,6 +100,10 @@ func (m *Member) SetPeerURLs(server *quorum.Member, urls []string) error {
 		server.SecureClient = proto.HostPort{Host: "127.0.0.1"}
 	}
 	server.Addrs, err = peerport.Addrs(parsed, m.tls.Scheme())
+	if errors.Is(err, peerport.ErrScheme) {
+		return status.Errorf(codes.InvalidArgument, "%s: %v",
+			rpctypes.ErrorDesc(rpctypes.ErrGRPCMemberBadURLs), err)
+	}
 	return err
 }
 

@@ -53,7 +53,9 @@ type state struct {
 	// Forced means that --force-new-cluster has had its effect, and was set at each start since.
 	Forced bool `json:"forced,omitempty"`
 	// Etcd is the fingerprint that etcd's data had at the first start.
-	Etcd    string                        `json:"etcd,omitempty"`
+	Etcd string `json:"etcd,omitempty"`
+	// V2 is nil until etcd's data has been searched for keys of the v2 API.
+	V2      *v2Summary                    `json:"v2Keys,omitempty"`
 	Members map[proto.ServerID]attributes `json:"members"`
 }
 
@@ -78,13 +80,19 @@ func Open(
 	if err := m.checkDuplicate(); err != nil {
 		return nil, err
 	}
-	old, err := etcddir.Open(f.DataDir, f.WALDir)
+	old, err := m.openEtcdData()
 	if err != nil {
 		return nil, err
 	}
 	defer old.Close()
-	if err = m.load(); errors.Is(err, fs.ErrNotExist) {
+	switch err = m.load(); {
+	case errors.Is(err, fs.ErrNotExist):
+		m.reportV2Keys(old)
 		err = m.create(ctx, old)
+	case err == nil && old != nil && old.Fingerprint == m.state.Etcd:
+		if searched := m.reportV2Keys(old); searched {
+			_ = m.save() // otherwise the next start searches again
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -101,7 +109,20 @@ func Open(
 	if err := m.applyForce(ctx); err != nil {
 		return nil, err
 	}
+	if old != nil {
+		m.warnOutOfDate(old)
+	}
 	return m, nil
+}
+
+// openEtcdData returns nil if there is no data of etcd.
+func (m *Member) openEtcdData() (*etcddir.Dir, error) {
+	old, err := etcddir.Open(m.flags.DataDir, m.flags.WALDir)
+	if err != nil && !errors.Is(err, etcddir.ErrRunning) && exists(m.path(stateFile)) {
+		err = fmt.Errorf("%w. To continue with zebu's data in %s, move %s away",
+			err, m.path(""), m.etcdPath())
+	}
+	return old, err
 }
 
 func (m *Member) loadConfig() (err error) {
@@ -111,8 +132,7 @@ func (m *Member) loadConfig() (err error) {
 		return err
 	}
 	if q := &m.Config.Quorum; q.Config.Member(q.ServerID) == nil {
-		return fmt.Errorf("%w: to join again, delete %s and run 'etcdctl member add'",
-			ErrRemoved, m.flags.DataDir)
+		return m.RemovedError()
 	}
 	m.Config.Log.AutoCreateDB = !m.state.Joined
 	return nil

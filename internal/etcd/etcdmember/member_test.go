@@ -50,11 +50,12 @@ type site struct {
 	dir   string
 	ports []int
 	urls  []string
+	log   *zap.Logger
 }
 
 func newSite(t *testing.T) *site {
 	t.Parallel()
-	s, first := &site{T: t, dir: t.TempDir()}, must(freeport.NextRange(3))
+	s, first := &site{T: t, dir: t.TempDir(), log: zap.NewNop()}, must(freeport.NextRange(3))
 	for port := first; port < first+3; port++ {
 		s.ports, s.urls = append(s.ports, port), append(s.urls,
 			fmt.Sprint("http://127.0.0.1:", port))
@@ -74,7 +75,7 @@ func (s *site) open(flags ...string) (*Member, error) {
 	}
 	f := must(etcdflags.Parse(append(own, flags...), nil))
 	f.Server.DataDir = Dir(f.DataDir)
-	return Open(s.Context(), f, nil, zap.NewNop())
+	return Open(s.Context(), f, nil, s.log)
 }
 
 func (s *site) remove(name string) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -47,8 +46,6 @@ func (m *Member) migrate(
 	}
 	return c, m.importEtcd(old, writes, len(members) > 1)
 }
-
-func (m *Member) etcdPath() string { return filepath.Join(m.flags.DataDir, "member") }
 
 // membersAfter returns the members of the cluster that continues etcd's.
 func (m *Member) membersAfter(old *etcddir.Dir, fromSnapshot bool) (types.URLsMap, error) {

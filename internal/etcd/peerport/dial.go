@@ -29,11 +29,19 @@ const (
 // shift adds n to a port, and wraps around so that the result is a port.
 func shift(port, n int) int { return (port-1+n+maxPort)%maxPort + 1 }
 
+// SchemeSteps says how a cluster changes the scheme of its peer URLs.
+const SchemeSteps = "To change between http and https, restart all members together with the new " +
+	"--listen-peer-urls and the --peer-* flags for certificates. 'member update' is not needed"
+
+// ErrScheme is the error for a peer URL whose scheme is not that of this member.
+var ErrScheme = errors.New("all members must use the same scheme. " + SchemeSteps)
+
 // Addrs returns the addresses of a server line for peer URLs, all of which must have the scheme.
 func Addrs(urls []url.URL, scheme string) (addrs []quorum.PeerAddr, err error) {
 	for _, u := range urls {
 		if u.Scheme != scheme {
-			return nil, fmt.Errorf("peer URL %s: expected %s, as in --listen-peer-urls", &u, scheme)
+			return nil, fmt.Errorf("peer URL %s: expected %s, as in --listen-peer-urls: %w",
+				&u, scheme, ErrScheme)
 		}
 		port, err := strconv.ParseUint(u.Port(), 10, 16)
 		a := quorum.PeerAddr{

@@ -46,6 +46,9 @@ const (
 	acceptDelay      = 100 * time.Millisecond
 )
 
+// tlsHandshake is the first byte of a connection with TLS.
+const tlsHandshake = 0x16
+
 // RedialInterval is the longest time between two attempts to connect to a member, as in etcd.
 const RedialInterval = 100 * time.Millisecond
 
@@ -132,11 +135,16 @@ func (p *Port) handle(ctx context.Context, raw net.Conn, state State) bool {
 		return false
 	}
 	// The other side waits for the response, so the buffer gets nothing but the request.
-	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(c, maxRequest)))
+	in := bufio.NewReader(io.LimitReader(c, maxRequest))
+	from := zap.Stringer("peer", raw.RemoteAddr())
+	if first, err := in.Peek(1); err == nil && first[0] == tlsHandshake {
+		p.warn("a member connects with https, but "+ErrScheme.Error(), from)
+		return false
+	}
+	r, err := http.ReadRequest(in)
 	if err != nil {
 		return false
 	}
-	from := zap.Stringer("peer", raw.RemoteAddr())
 	isCaller := state.Callers != nil && r.URL.Path == electionPath
 	if !isCaller && p.tls.checkPeer(c, hosts(state.Members)) != nil {
 		respond(c, http.StatusForbidden, "the certificate fits no member")

@@ -154,3 +154,9 @@ func (d Dir) writeLog(dir string) error {
 	}
 	return errors.Join(err, log.Close())
 }
+
+// V2 returns a log entry with a request of the v2 API.
+func V2(r pb.Request) raftpb.Entry {
+	data, _ := r.Marshal()
+	return raftpb.Entry{Data: data}
+}

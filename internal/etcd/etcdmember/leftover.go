@@ -1,0 +1,76 @@
+package etcdmember
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"go.uber.org/zap"
+
+	"zebu/internal/etcd/etcddir"
+)
+
+// etcd's files stay as they are, because they are the way back. This file tells the user what that
+// means.
+
+// v2Summary describes the keys of the v2 API in etcd's files.
+type v2Summary struct {
+	Count    int      `json:"count"`
+	Examples []string `json:"examples,omitempty"`
+}
+
+const maxV2Examples = 5
+
+// etcdPath names the directories with etcd's data, for messages.
+func (m *Member) etcdPath() string {
+	member := filepath.Join(m.flags.DataDir, "member")
+	wal := m.flags.WALDir
+	relative, err := filepath.Rel(member, wal)
+	isInside := err == nil && filepath.IsLocal(relative)
+	if wal == "" || isInside {
+		return member
+	}
+	return member + " and " + wal
+}
+
+// reportV2Keys warns about keys that no import takes. It reads etcd's log only if the state does
+// not have the result yet, and reports whether it has added the result. old may be nil.
+func (m *Member) reportV2Keys(old *etcddir.Dir) (searched bool) {
+	if old == nil {
+		return false
+	}
+	if m.state.V2 == nil {
+		keys, err := old.V2Keys()
+		if err != nil {
+			m.log.Warn("cannot check whether etcd's files have keys of the v2 API", zap.Error(err))
+			return false
+		}
+		m.state.V2 = &v2Summary{len(keys), keys[:min(len(keys), maxV2Examples)]}
+		searched = true
+	}
+	if v2 := m.state.V2; v2.Count > 0 {
+		m.log.Warn("keys of the v2 API are left behind in "+m.etcdPath()+": zebu has no v2 API. "+
+			"If a program needs them, start etcd 3.5 or older on a copy of these files, and "+
+			"move the program and its keys to the v3 API",
+			zap.Int("keys", v2.Count), zap.Strings("examples", v2.Examples))
+	}
+	return searched
+}
+
+// warnOutOfDate warns at each start while etcd's files exist.
+func (m *Member) warnOutOfDate(old *etcddir.Dir) {
+	m.log.Warn(fmt.Sprintf("etcd's files get no more writes: the data is in %s. A copy of %s is "+
+		"not a current backup, and etcd would start with the old state. Back up with 'etcdctl "+
+		"snapshot save'. When you no longer need the old state, move %s away",
+		m.path(""), old.Database, m.etcdPath()))
+}
+
+// RemovedError returns [ErrRemoved] with the steps to join again. etcd's steps remove only the
+// subdirectory "member".
+func (m *Member) RemovedError() error {
+	dirs := m.path("")
+	if m.state.Etcd != "" {
+		dirs += " and " + m.etcdPath()
+	}
+	return fmt.Errorf("%w: to join again, move %s away, run 'etcdctl member add' unless you have "+
+		"done so, and start with --initial-cluster-state=existing", ErrRemoved, dirs)
+}

@@ -1,0 +1,64 @@
+package etcdmember
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"zebu/internal/etcd/etcddir/etcddirtest"
+)
+
+func TestEachStartNamesWhatIsLeftBehind(t *testing.T) {
+	s := newSite(t)
+	core, logs := observer.New(zap.WarnLevel)
+	s.log = zap.New(core)
+	start := func(want int) *Member {
+		t.Helper()
+		logs.TakeAll()
+		m := must(s.open())
+		for _, text := range []string{"member/snap/db is not a current backup", "v2 API are left behind"} {
+			if logs.FilterMessageSnippet(text).Len() != want {
+				t.Fatalf("expected %d times %q in %v", want, text, logs.All())
+			}
+		}
+		return m
+	}
+	v2 := etcddirtest.V2(pb.Request{Method: "PUT", Path: "/1/service/leader"})
+	etcddirtest.Dir{PeerURLs: s.urls[:1], Self: 1, Logged: []raftpb.Entry{v2}}.Write(t, s.dir)
+	start(1)
+	m := start(1)
+	m.state.V2 = nil // as an earlier version has left it
+	if err := m.save(); err != nil {
+		t.Fatal(err)
+	}
+	start(1)
+	s.remove("member")
+	start(0)
+}
+
+func TestStepsNameTheDirectoryOfTheLog(t *testing.T) {
+	s := newSite(t)
+	member, log := filepath.Join(s.dir, "member"), filepath.Join(s.dir, "log")
+	etcddirtest.Dir{PeerURLs: s.urls[:1], Self: 1}.Write(t, s.dir)
+	if err := os.Rename(filepath.Join(member, "wal"), log); err != nil {
+		t.Fatal(err)
+	}
+	must(s.open("--wal-dir=" + log))
+	s.remove("member")
+	_, err := s.open("--wal-dir=" + log)
+	requireError(t, err, "move "+member+" and "+log+" away")
+	s.remove("log")
+	must(s.open("--wal-dir=" + log))
+}
+
+func TestSchemeOfPeerURLs(t *testing.T) {
+	s := newSite(t)
+	_, err := s.open(s.all() + ",m4=https://127.0.0.1:1")
+	requireError(t, err, "restart all members together")
+	must(s.open("--initial-cluster=m1=https://127.0.0.1:1"))
+}
