@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"io"
 	"math/rand/v2"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -53,9 +54,18 @@ func (a *etcdAPI) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, erro
 	if err != nil {
 		return mvcc.Result{}, err
 	}
+	a.env.Etcd.AddPending(1)
+	defer a.env.Etcd.AddPending(-1)
 	c, err := a.call(ctx, replica.Call{Kind: replica.Propose, Record: b})
+	if err != nil {
+		a.env.Etcd.ProposalsFailed.Inc()
+	}
 	return c.Result, err
 }
+
+// WriteEtcdMetrics writes etcd's metrics of disks, proposals and peers in the text format of
+// Prometheus.
+func (a *etcdAPI) WriteEtcdMetrics(w io.Writer) error { return a.env.Etcd.Write(w) }
 
 // Read calls f with the keys. It returns false and does not call f if this server has no key space,
 // has closed it, or must not serve it.
@@ -106,7 +116,7 @@ func (a *etcdAPI) Term() (proto.Epoch, proto.ServerID) {
 	switch {
 	case p == nil:
 		return 1, datadir.StandaloneID
-	case !p.serving || p.state == proto.Looking || a.progress.Stalled(a.env.Now()):
+	case !p.hasLeader() || a.progress.Stalled(a.env.Now()):
 		return p.current, proto.NoServer
 	}
 	return p.current, p.leader

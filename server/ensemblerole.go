@@ -31,6 +31,9 @@ type roleState struct {
 	servesObservers   bool           // this follower serves observers
 }
 
+// hasLeader reports whether this server leads or follows a leader.
+func (p *roleState) hasLeader() bool { return p.serving && p.state != proto.Looking }
+
 // setRole begins a role or an election.
 func (e *ensemble) setRole(r *replica.Role) {
 	e.acceptClients(false) // before clients are disconnected, because they reconnect at once
@@ -54,6 +57,7 @@ func (e *ensemble) publish() {
 	e.voting.update(e)
 	p := e.describe()
 	e.links.UpdateSecurity()
+	e.links.CountUnreachable()
 	if save := e.keys.SetKeyState(e.member.KeyState(), e.member.RefusesKeys()); save != nil {
 		e.save(save)
 	}
@@ -64,6 +68,9 @@ func (e *ensemble) publish() {
 	}
 	changed := p // the copy is allocated only if something has changed
 	e.role.Store(&changed)
+	if p.hasLeader() && (!old.hasLeader() || old.current != p.current) {
+		e.env.Etcd.LeaderChanges.Inc()
+	}
 	if p.serving {
 		e.links.ForgetSpaceProblem()
 	}

@@ -90,6 +90,7 @@ func logError(err error) error {
 // recordSync records the duration of a sync of the transaction log.
 func (w *logWriter) recordSync(took time.Duration) {
 	w.env.Metrics.FsyncTime.Observe(took.Milliseconds())
+	w.env.Etcd.LogSync.Observe(took.Seconds())
 	if warn := w.env.Config.Log.FsyncWarn; warn > 0 && took > warn {
 		w.slowSyncs.Add(1)
 	}

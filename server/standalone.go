@@ -38,6 +38,7 @@ type standalone struct {
 
 // serve handles inputs until ctx ends or an error occurs.
 func (l *standalone) serve(ctx context.Context) error {
+	l.env.Etcd.LeaderChanges.Inc() // like a single member of etcd
 	for {
 		var done *logJob
 		select {
@@ -126,6 +127,7 @@ func (l *standalone) apply(b *storage.Batch) error {
 	txns, bytes := b.Len(), int64(b.Bytes())
 	l.log.finishBatch(b)
 	if err == nil {
+		l.env.Etcd.AddApplied(int64(txns))
 		l.reportDigestMismatches()
 		l.maybeSnapshot(txns, bytes)
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"zebu/internal/sys/sock"
@@ -84,6 +85,29 @@ type Link struct {
 
 	deadlines deadlines
 	queue     queue
+	counters  atomic.Pointer[byteCounters]
+}
+
+// ByteCounter counts the bytes of a link. It is called from several goroutines.
+type ByteCounter interface{ Add(bytes float64) }
+
+type byteCounters struct{ sent, received ByteCounter }
+
+// CountBytes makes the link count all bytes from now on, including those of streams.
+func (l *Link) CountBytes(sent, received ByteCounter) {
+	l.counters.Store(&byteCounters{sent, received})
+}
+
+func (l *Link) countSent(n int) {
+	if c := l.counters.Load(); c != nil && n > 0 {
+		c.sent.Add(float64(n))
+	}
+}
+
+func (l *Link) countReceived(n int) {
+	if c := l.counters.Load(); c != nil && n > 0 {
+		c.received.Add(float64(n))
+	}
 }
 
 // newLink starts a link on a connection. learner says that this server is the learner, which
@@ -113,6 +137,7 @@ func newLink(c *conn, learner bool, o LinkOptions, release func()) *Link {
 				return 0
 			}
 			n, _ := w.Try(b) // the next ordinary write reports the error
+			l.countSent(n)
 			return n
 		}
 	}

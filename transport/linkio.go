@@ -84,6 +84,7 @@ func (r linkReader) Read(b []byte) (int, error) {
 			return 0, err
 		}
 		n, err := l.conn.Read(b)
+		l.countReceived(n)
 		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return n, err
 		}
@@ -107,6 +108,7 @@ func (w linkWriter) Write(b []byte) (int, error) {
 		}
 		n, err := w.l.conn.Write(b[at:min(at+maxWrite, len(b))])
 		at += n
+		w.l.countSent(n)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			err = ErrSilent
 		}

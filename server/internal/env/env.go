@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/etcd/etcdmetrics"
 	"zebu/internal/sys/metrics"
 	"zebu/proto"
 	"zebu/replica"
@@ -21,7 +22,8 @@ type Env struct {
 	Config   *conf.Config
 	Log      *zap.Logger
 	Metrics  *metrics.Server
-	Start    time.Time // zero of the monotonic clock
+	Etcd     *etcdmetrics.Server // the metrics that have etcd's names
+	Start    time.Time           // zero of the monotonic clock
 	Problems Problems
 
 	tasks    sync.WaitGroup
@@ -44,6 +46,7 @@ func New(cfg *conf.Config, log *zap.Logger, met *metrics.Server) *Env {
 		Config:  cfg,
 		Log:     log,
 		Metrics: met,
+		Etcd:    etcdmetrics.New(),
 		Start:   time.Now(),
 		stopped: make(chan struct{}),
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"zebu/server/internal/env"
 	"zebu/server/internal/health"
@@ -61,7 +62,9 @@ func (c *committer) run() {
 // commit writes a batch and starts a pause.
 func (c *committer) commit(j commitJob) error {
 	c.writing.Start(c.env.Now())
+	start := time.Now()
 	err := j.keys.backend.Commit(j.batch)
+	c.env.Etcd.BackendCommit.Observe(time.Since(start).Seconds())
 	c.writing.Stop()
 	if err != nil {
 		return err

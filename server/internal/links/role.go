@@ -119,6 +119,7 @@ func (s *Set) handleDial(leader proto.ServerID, link *transport.Link, err error)
 	default:
 		s.links[leader], s.peers[link] = link, leader
 		s.stats.recordLink(leader, false)
+		s.measure(leader, link)
 		s.member.LinkUp(leader)
 	}
 }

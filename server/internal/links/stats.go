@@ -57,6 +57,7 @@ type linkStats struct {
 	acked                    uint64 // cursor in timings
 	// whether it gets a snapshot, and whether synchronisation is in progress
 	snapshot, syncing bool
+	pings             pingTimer
 }
 
 // Stats updates the metrics of a member of an ensemble. They have ZooKeeper's names. They are
@@ -72,6 +73,7 @@ type Stats struct {
 	stage                           status.Stage
 	leads                           time.Time // when this server became the leader
 	links                           map[proto.ServerID]*linkStats
+	unreachableAt                   proto.Millis // when the members without a link were last counted
 
 	timings           batchTimings
 	logged, committed uint64 // cursors in timings
@@ -233,10 +235,14 @@ func (st *Stats) sent(
 		if z := packets[len(packets)-1].Zxid; z > 0 {
 			l.lastZxid = z
 		}
-		return
 	}
 	for i := range packets {
-		st.recordSync(l, packets[i].Type)
+		switch t := packets[i].Type; {
+		case !l.synced:
+			st.recordSync(l, t)
+		case t == proto.PacketPing:
+			l.pings.send()
+		}
 	}
 }
 
@@ -305,6 +311,8 @@ func (st *Stats) fromLearner(l *linkStats, packets []proto.QuorumPacket) {
 			requests++
 		case proto.PacketRevalidate:
 			revalidations++
+		case proto.PacketPing:
+			l.pings.answer()
 		}
 	}
 	st.metrics.RevalidateCount.Add(revalidations)

@@ -1,0 +1,130 @@
+// Package etcdmetrics has the metrics of disks, proposals and peers that etcd's alerts and
+// dashboards use, with etcd's names, labels and buckets.
+//
+// Recording takes a few atomic operations, and no lock.
+package etcdmetrics
+
+import (
+	"io"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/common/expfmt"
+
+	"zebu/proto"
+)
+
+// DurationBuckets are etcd's usual buckets, from 1 ms to 8 s.
+var DurationBuckets = prometheus.ExponentialBuckets(0.001, 2, 14)
+
+// Registry creates metrics and writes them.
+type Registry struct{ all *prometheus.Registry }
+
+// NewRegistry returns a registry without metrics.
+func NewRegistry() Registry { return Registry{prometheus.NewRegistry()} }
+
+// Counters adds a counter for each combination of values of the labels.
+func (r Registry) Counters(name, help string, labels ...string) *prometheus.CounterVec {
+	c := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
+	r.all.MustRegister(c)
+	return c
+}
+
+// Counter adds a counter without labels.
+func (r Registry) Counter(name, help string) prometheus.Counter {
+	return r.Counters(name, help).WithLabelValues()
+}
+
+// Histograms adds a histogram for each combination of values of the labels.
+func (r Registry) Histograms(
+	name, help string, buckets []float64, labels ...string,
+) *prometheus.HistogramVec {
+	o := prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}
+	h := prometheus.NewHistogramVec(o, labels)
+	r.all.MustRegister(h)
+	return h
+}
+
+// Write writes all metrics in the text format of Prometheus.
+func (r Registry) Write(w io.Writer) error {
+	families, err := r.all.Gather()
+	for _, f := range families {
+		if _, err := expfmt.MetricFamilyToText(w, f); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// Server has the metrics of one server. Times are in seconds.
+type Server struct {
+	Registry
+	LogSync, BackendCommit prometheus.Observer
+	LeaderChanges          prometheus.Counter
+	ProposalsFailed        prometheus.Counter
+
+	pending, applied         atomic.Int64
+	sent, received, failures *prometheus.CounterVec
+	roundTrip                *prometheus.HistogramVec
+}
+
+// New returns the metrics of a server.
+func New() *Server {
+	r := NewRegistry()
+	s := &Server{Registry: r}
+	s.LogSync = r.Histograms("etcd_disk_wal_fsync_duration_seconds",
+		"Time of a sync of the transaction log.", DurationBuckets).WithLabelValues()
+	s.BackendCommit = r.Histograms("etcd_disk_backend_commit_duration_seconds",
+		"Time to write a batch of changes to the key space.", DurationBuckets).WithLabelValues()
+	s.LeaderChanges = r.Counter("etcd_server_leader_changes_seen_total",
+		"Number of times that this server has begun to lead or to follow a leader.")
+	s.ProposalsFailed = r.Counter("etcd_server_proposals_failed_total",
+		"Writes of this server's clients that were not committed, or whose outcome is unknown.")
+	s.gauge("etcd_server_proposals_pending",
+		"Writes of this server's clients that wait to be applied.", &s.pending)
+	// A server applies a transaction in the same step in which it learns of the commit. etcd
+	// reports its index here, but a zxid jumps with each leader, which would spoil rates.
+	s.gauge("etcd_server_proposals_committed_total",
+		"Transactions that were committed while this server served.", &s.applied)
+	s.gauge("etcd_server_proposals_applied_total",
+		"Transactions that this server has applied while it served.", &s.applied)
+	s.sent = r.Counters("etcd_network_peer_sent_bytes_total",
+		"Bytes sent over the link between a leader and a learner.", "To")
+	s.received = r.Counters("etcd_network_peer_received_bytes_total",
+		"Bytes received over the link between a leader and a learner.", "From")
+	s.failures = r.Counters("etcd_network_peer_sent_failures_total",
+		"Number of times, at most one a second, that the leader had no link to a member.", "To")
+	s.roundTrip = r.Histograms("etcd_network_peer_round_trip_time_seconds",
+		"Time from a ping of the leader to its answer.",
+		prometheus.ExponentialBuckets(0.0001, 2, 16), "To")
+	return s
+}
+
+func (s *Server) gauge(name, help string, value *atomic.Int64) {
+	read := func() float64 { return float64(value.Load()) }
+	s.all.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read))
+}
+
+// AddPending changes the number of proposals in progress.
+func (s *Server) AddPending(n int64) { s.pending.Add(n) }
+
+// AddApplied counts transactions.
+func (s *Server) AddApplied(n int64) { s.applied.Add(n) }
+
+// Peer has the metrics of the link to another member.
+type Peer struct {
+	Sent, Received, Failures prometheus.Counter
+	RoundTrip                prometheus.Observer
+}
+
+// Peer returns the metrics of a member. They stay until the server ends.
+func (s *Server) Peer(id proto.ServerID) *Peer {
+	label := strconv.FormatUint(uint64(id), 16)
+	return &Peer{
+		Sent:      s.sent.WithLabelValues(label),
+		Received:  s.received.WithLabelValues(label),
+		Failures:  s.failures.WithLabelValues(label),
+		RoundTrip: s.roundTrip.WithLabelValues(label),
+	}
+}
