@@ -67,9 +67,9 @@ type Etcd struct {
 	mode, retention string
 }
 
-// maxEtcdRequest is the upper limit for etcd.maxRequestBytes. The queues between servers can hold
+// MaxEtcdRequest is the upper limit for etcd.maxRequestBytes. The queues between servers can hold
 // twice as much.
-const maxEtcdRequest = 64 << 20
+const MaxEtcdRequest = 64 << 20
 
 const defaultProgress = 10 * time.Minute
 
@@ -87,7 +87,7 @@ var etcdKeys = []keyDef{
 	{name: "etcd.quotaBytes", scope: zebuKey, value: func(c *Config) value { return multipleOf(&c.Etcd.Quota, -1, 1) }},
 	{name: "etcd.autoCompactionMode", scope: zebuKey, value: func(c *Config) value { return enumValue{&c.Etcd.mode, []string{"periodic", "revision"}, nil} }},
 	{name: "etcd.autoCompactionRetention", scope: zebuKey, value: func(c *Config) value { return textValue{&c.Etcd.retention} }},
-	{name: "etcd.maxRequestBytes", scope: zebuKey, value: func(c *Config) value { return intValue[int]{&c.Etcd.MaxRequest, 1, maxEtcdRequest, 1} }},
+	{name: "etcd.maxRequestBytes", scope: zebuKey, value: func(c *Config) value { return intValue[int]{&c.Etcd.MaxRequest, 1, MaxEtcdRequest, 1} }},
 	{name: "etcd.certFile", scope: zebuKey, value: func(c *Config) value { return pathValue{&c.Etcd.CertFile} }},
 	{name: "etcd.keyFile", scope: zebuKey, value: func(c *Config) value { return pathValue{&c.Etcd.KeyFile} }},
 	{name: "etcd.trustedCAFile", scope: zebuKey, value: func(c *Config) value { return pathValue{&c.Etcd.TrustedCAFile} }},
@@ -236,10 +236,13 @@ func (l *loader) checkEtcdTLS() {
 	needs(len(e.TLSPolicy.AllowedCNs) > 0, "etcd.clientCertAllowedCN", verifies, ca)
 	l.checkEtcdProtocol(&e.TLSPolicy.Protocol)
 	needs(len(e.MetricsURLs) > 0, metrics, e.Addr.IsSet(), port)
-	secureMetrics := slices.ContainsFunc(e.MetricsURLs, func(u MetricsURL) bool { return u.TLS })
-	if secureMetrics && e.CertFile == "" && !l.bad[metrics] && !l.bad[cert] {
+	if e.hasSecureMetrics() && e.CertFile == "" && !l.bad[metrics] && !l.bad[cert] {
 		l.reject(metrics, "has an https URL but "+cert+" is not set")
 	}
+}
+
+func (e *Etcd) hasSecureMetrics() bool {
+	return slices.ContainsFunc(e.MetricsURLs, func(u MetricsURL) bool { return u.TLS })
 }
 
 func (l *loader) checkEtcdProtocol(p *etcdtls.Protocol) {

@@ -13,6 +13,10 @@ type EtcdMemberOptions struct {
 	Settings map[string]Setting
 	File     string
 	Defaults map[string]string
+	// Flags has the flag that messages name in place of a key.
+	Flags map[string]string
+	// PlainClients means that no client URL uses TLS.
+	PlainClients bool
 
 	DataDir string
 	// MembersFile has the server lines, or names a dynamic file next to it. Without it, the
@@ -50,6 +54,7 @@ func LoadEtcdMember(o EtcdMemberOptions) (*Config, error) {
 	}
 	c.DataDir, c.Etcd.Addr, c.Etcd.Member = o.DataDir, Address("", 0), true
 	l.apply()
+	l.dropUnusedEtcdTLS(o.PlainClients)
 	l.applyNumberedKeys()
 	l.readDiscovery()
 	l.warnIgnored()
@@ -59,8 +64,9 @@ func LoadEtcdMember(o EtcdMemberOptions) (*Config, error) {
 		l.readMembersFile(o.MembersFile)
 	}
 	if len(l.errs) > 0 {
-		return nil, l.errs
+		return nil, o.NameFlags(l.errs)
 	}
+	o.nameFlagsIn(c.warnings)
 	sortWarnings(c.warnings)
 	return c, nil
 }

@@ -7,28 +7,47 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"zebu/mvcc"
 )
 
 // calls counts gRPC calls by method and status code. The metrics have the names that etcd's
 // dashboards use.
 type calls struct {
-	methods map[string]*call // the keys are full names; it is constant after the start
+	methods      map[string]*call // the keys are full names; it is constant after the start
+	metrics      *callMetrics
+	readOnlyTxns *requestTimes
 }
 
 // call holds the counters of one method.
 type call struct {
-	labels  string
-	started atomic.Int64
-	handled [codes.Unauthenticated + 1]atomic.Int64
+	labels   string
+	started  atomic.Int64
+	handled  [codes.Unauthenticated + 1]atomic.Int64
+	handling lazyHistogram
+	requests *requestTimes // may be nil
 }
+
+// runningCall is a call that has started.
+type runningCall struct {
+	*call
+	requests *requestTimes
+	since    time.Duration // after processStart
+}
+
+// processStart is a reference for times. time.Since reads one clock, but time.Now reads two.
+var processStart = time.Now()
 
 // addMethods registers the methods of all services.
 func (c *calls) addMethods(services map[string]grpc.ServiceInfo) {
 	c.methods = map[string]*call{}
+	c.readOnlyTxns = c.metrics.requestTimes("ReadonlyTxn")
 	for service, info := range services {
 		for _, m := range info.Methods {
 			kind := "unary"
@@ -42,19 +61,30 @@ func (c *calls) addMethods(services map[string]grpc.ServiceInfo) {
 			}
 			labels := fmt.Sprintf("grpc_method=%q,grpc_service=%q,grpc_type=%q",
 				m.Name, service, kind)
-			c.methods["/"+service+"/"+m.Name] = &call{labels: labels}
+			c.methods["/"+service+"/"+m.Name] = &call{
+				labels:   labels,
+				handling: lazy(c.metrics.handling, m.Name, service, kind),
+				requests: c.metrics.requestTimes(requestType(service, m.Name)),
+			}
 		}
 	}
 }
 
-// start counts the start of a call. The method must be registered.
-func (c *calls) start(method string) *call {
+// start counts the start of a call. The method must be registered. request is nil for a stream.
+func (c *calls) start(method string, request any) runningCall {
 	m := c.methods[method]
 	m.started.Add(1)
-	return m
+	running := runningCall{m, m.requests, time.Since(processStart)}
+	if txn, ok := request.(*pb.TxnRequest); ok && mvcc.ReadOnly(txn) {
+		running.requests = c.readOnlyTxns
+	}
+	return running
 }
 
-func (c *call) ended(err error) {
+func (c runningCall) ended(err error) {
+	seconds := (time.Since(processStart) - c.since).Seconds()
+	c.handling().Observe(seconds)
+	c.requests.observe(seconds, err)
 	code := codes.OK
 	if err != nil {
 		s, ok := status.FromError(err)
@@ -88,6 +118,8 @@ func (c *calls) write(w io.Writer) error {
 			}
 		}
 	}
-	_, err := io.WriteString(w, b.String())
-	return err
+	if _, err := io.WriteString(w, b.String()); err != nil {
+		return err
+	}
+	return c.metrics.Write(w)
 }

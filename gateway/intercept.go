@@ -38,7 +38,7 @@ func (s *Server) checkCall(ctx context.Context) error {
 func (s *Server) unary(
 	ctx context.Context, r any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler,
 ) (resp any, err error) {
-	call := s.calls.start(info.FullMethod)
+	call := s.calls.start(info.FullMethod, r)
 	audited := s.startAudit(ctx, info.FullMethod, r)
 	if err = s.checkCall(ctx); err == nil {
 		resp, err = s.answer(ctx, r, info, audited.wrap(handle))
@@ -72,7 +72,7 @@ func (s *Server) answer(
 func (s *Server) stream(
 	server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler,
 ) error {
-	call := s.calls.start(info.FullMethod)
+	call := s.calls.start(info.FullMethod, nil)
 	audited := s.startAudit(stream.Context(), info.FullMethod, nil)
 	err := s.handleStream(server, stream, handle)
 	audited.end(nil, nil, err)

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -26,7 +27,7 @@ func (s *Server) checkOrigin(next http.Handler) http.Handler {
 		h.Add("Vary", "Origin")
 		from := r.Header.Get("Origin")
 		if !origin.Allowed(r, s.CORS) {
-			http.Error(w, originRefused(from), http.StatusForbidden)
+			http.Error(w, s.originRefused(from), http.StatusForbidden)
 			return
 		}
 		// These are etcd's headers. By default etcd allows all origins, and some clients expect
@@ -58,10 +59,11 @@ func (s *Server) checkCallOrigin(ctx context.Context) error {
 	if origin.Allowed(&http.Request{Header: http.Header{"Origin": from}}, s.CORS) {
 		return nil
 	}
-	return status.Error(codes.PermissionDenied, originRefused(from[0]))
+	return status.Error(codes.PermissionDenied, s.originRefused(from[0]))
 }
 
-func originRefused(from string) string {
-	return fmt.Sprintf("requests from web pages of %q are not allowed (etcd.cors lists the "+
-		"allowed origins)", from)
+func (s *Server) originRefused(from string) string {
+	const key = "etcd.cors"
+	return fmt.Sprintf("requests from web pages of %q are not allowed (%s lists the "+
+		"allowed origins)", from, cmp.Or(s.SettingNames[key], key))
 }

@@ -72,6 +72,9 @@ type Options struct {
 	// nil, it does so for all members.
 	ClientURLs func(context.Context) (map[proto.ServerID]string, error)
 
+	// SettingNames has the names that the log uses in place of keys of zoo.cfg, such as flags.
+	SettingNames map[string]string
+
 	// CORS lists the origins, like https://example.com, whose web pages may send requests. "*"
 	// allows all origins. If the list is empty, every request with an Origin header is refused.
 	CORS []string
@@ -157,6 +160,7 @@ func New(o Options) (*Server, error) {
 	s := &Server{
 		Options: o,
 		member:  MemberID(o.Node.Status().ServerID),
+		calls:   calls{metrics: newCallMetrics()},
 		link:    newPipeListener(),
 		unread:  newResponseLimit(o.MaxUnread, o.Log),
 	}
@@ -165,7 +169,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	settings := []grpc.ServerOption{
-		grpc.ForceServerCodecV2(codec{}),
+		grpc.ForceServerCodecV2(countingCodec{metrics: s.calls.metrics}),
 		grpc.UnaryInterceptor(s.unary),
 		grpc.StreamInterceptor(s.stream),
 		grpc.MaxRecvMsgSize(o.MaxRequestBytes + requestOverhead),
@@ -183,7 +187,7 @@ func New(o Options) (*Server, error) {
 	}
 	if o.TLS != nil {
 		var err error
-		if s.tls, err = newTLSServer(*o.TLS, o.TLSPolicy, o.Log); err != nil {
+		if s.tls, err = newTLSServer(&o); err != nil {
 			return nil, err
 		}
 		settings = append(settings, grpc.Creds(&tlsCredentials{insecure.NewCredentials(), s.tls}))
@@ -226,13 +230,17 @@ func (s *Server) register() {
 // Serve accepts connections until the server is stopped, and then returns nil. If the listener
 // fails, it returns an error. It may be called for several listeners. It always closes the
 // listener, even if the server was stopped before the call.
-func (s *Server) Serve(l net.Listener) error { return s.serve(l, s.tls) }
+func (s *Server) Serve(l net.Listener) error { return s.serve(l, s.tls, false) }
 
 // ServePlain is like [Server.Serve], but accepts only plain text, even if the server has TLS.
-func (s *Server) ServePlain(l net.Listener) error { return s.serve(l, nil) }
+func (s *Server) ServePlain(l net.Listener) error { return s.serve(l, nil, false) }
 
-func (s *Server) serve(l net.Listener, secure *tlsServer) error {
+// ServeBoth is like [Server.Serve], but accepts plain text as well as TLS.
+func (s *Server) ServeBoth(l net.Listener) error { return s.serve(l, s.tls, true) }
+
+func (s *Server) serve(l net.Listener, secure *tlsServer, alsoPlain bool) error {
 	split := newProtocolMux(l, secure, s.unread)
+	split.alsoPlain = alsoPlain
 	split.protocols = s.Restrictions.protocolsAt(l.Addr())
 	s.mu.Lock()
 	if s.ended {

@@ -20,6 +20,7 @@ const prefaceTimeout = 10 * time.Second
 // only clients that do not offer HTTP/1. http1 gets all others, even if they prefer HTTP/2.
 type protocolMux struct {
 	net.Listener
+	alsoPlain    bool       // plain text is accepted besides TLS
 	tls          *tlsServer // nil: plain text
 	protocols    protocols
 	unread       *responseLimit
@@ -76,17 +77,18 @@ func (m *protocolMux) accept() error {
 // dispatch finds out which protocol a connection uses and passes it to the right listener.
 func (m *protocolMux) dispatch(c net.Conn) {
 	_ = c.SetDeadline(time.Now().Add(prefaceTimeout))
+	known, usesTLS := m.detectTLS(c)
 	ask := m.readPreface
-	if m.tls != nil {
+	if usesTLS {
 		ask = m.secure
 	}
-	to, known, err := ask(c)
+	to, known, err := ask(known)
 	_ = c.SetDeadline(time.Time{})
 	m.mu.Lock()
 	delete(m.unknown, c)
 	m.mu.Unlock()
 	if err != nil {
-		if m.tls != nil {
+		if usesTLS {
 			m.tls.source.HandshakeFailed(c.RemoteAddr().String(), err)
 		}
 		_ = c.Close()
@@ -99,6 +101,19 @@ func (m *protocolMux) dispatch(c net.Conn) {
 		to = m.http1
 	}
 	to.offer(known)
+}
+
+// tlsHandshake is the first byte of a connection with TLS.
+const tlsHandshake = 0x16
+
+// detectTLS reports whether a connection must use TLS. It returns the connection to read from.
+func (m *protocolMux) detectTLS(c net.Conn) (net.Conn, bool) {
+	if m.tls == nil || !m.alsoPlain {
+		return c, m.tls != nil
+	}
+	first := make([]byte, 1)
+	n, _ := c.Read(first) // the next read repeats an error
+	return &bufferedConn{Conn: c, head: first[:n]}, first[0] == tlsHandshake
 }
 
 // secure does the TLS handshake, in which the client names its protocols.

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"net"
@@ -47,7 +48,7 @@ func (e *TLSError) Unwrap() error { return e.Err }
 
 // Check returns a [TLSError] if the files cannot be used now.
 func (o *TLSOptions) Check() error {
-	_, err := o.source(zap.NewNop())
+	_, err := o.source(nil, zap.NewNop())
 	return err
 }
 
@@ -68,15 +69,18 @@ var fileErrors = map[string]TLSError{
 }
 
 // source reads the files. Like etcd, it refuses certificates and authorities that have expired.
-func (o *TLSOptions) source(log *zap.Logger) (*certs.Source, error) {
+// names is [Options.SettingNames].
+func (o *TLSOptions) source(names map[string]string, log *zap.Logger) (*certs.Source, error) {
+	name := func(key string) string { return cmp.Or(names[key], key) }
 	c := certs.Options{
 		Link:      "etcd API",
 		KeyPrefix: "etcd.",
 		Keys: map[string]string{
-			"keyStore.location":    "etcd.certFile",
-			"keyStore.keyLocation": "etcd.keyFile",
-			"trustStore.location":  "etcd.trustedCAFile",
-			"clientAuth":           "etcd.clientCertAuth",
+			"keyStore.location":    name("etcd.certFile"),
+			"keyStore.keyLocation": name("etcd.keyFile"),
+			"trustStore.location":  name("etcd.trustedCAFile"),
+			"clientAuth":           name("etcd.clientCertAuth"),
+			"ciphersuites":         name("etcd.cipherSuites"),
 		},
 		KeyStore:    certs.Store{Location: o.CertFile, KeyLocation: o.KeyFile},
 		TrustStore:  certs.Store{Location: o.TrustedCAFile},
@@ -89,11 +93,14 @@ func (o *TLSOptions) source(log *zap.Logger) (*certs.Source, error) {
 		c.ClientAuth = certs.Need
 	}
 	s, err := certs.New(c, log)
-	var key *certs.Error
-	if errors.As(err, &key) {
-		e := fileErrors[key.Key]
-		e.Err = key.Err
-		return nil, &e
+	var fault *certs.Error
+	if errors.As(err, &fault) {
+		for key, e := range fileErrors {
+			if name(key) == fault.Key {
+				e.Err = fault.Err
+				return nil, &e
+			}
+		}
 	}
 	return s, err
 }
@@ -108,8 +115,9 @@ type tlsServer struct {
 	config *tls.Config
 }
 
-func newTLSServer(o TLSOptions, policy etcdtls.Policy, log *zap.Logger) (*tlsServer, error) {
-	source, err := o.source(log)
+func newTLSServer(options *Options) (*tlsServer, error) {
+	o, policy := *options.TLS, options.TLSPolicy
+	source, err := o.source(options.SettingNames, options.Log)
 	if err != nil {
 		return nil, err
 	}

@@ -2,10 +2,12 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math"
 	"net"
+	"net/url"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -43,7 +45,9 @@ func (n *etcdNode) OpenWatches() gateway.Watches { return n.Server.OpenWatches()
 func (n *etcdNode) Read(f func(*mvcc.Store)) { n.Server.Read(f) }
 
 // Metrics implements [gateway.Node].
-func (n *etcdNode) Metrics(w io.Writer) error { return n.metrics(w) }
+func (n *etcdNode) Metrics(w io.Writer) error {
+	return errors.Join(n.metrics(w), n.WriteEtcdMetrics(w))
+}
 
 // etcdAPI has the open ports of the etcd API.
 type etcdAPI struct {
@@ -57,6 +61,7 @@ type etcdAPI struct {
 type etcdPort struct {
 	listener net.Listener
 	secure   bool
+	mixed    bool // it accepts both TLS and plain text, so it is not secure
 }
 
 func closeEtcdPorts(ports []etcdPort) {
@@ -73,7 +78,7 @@ func newAuthKeeper(c *conf.Config, m *EtcdMember, log *zap.Logger) (*auth.Keeper
 	}
 	k, err := auth.New(o)
 	if err != nil {
-		return nil, fmt.Errorf("etcd.authToken: %w", err)
+		return nil, fmt.Errorf("%s: %w", m.setting("etcd.authToken"), err)
 	}
 	return k, nil
 }
@@ -130,20 +135,31 @@ func (d *Daemon) listenEtcd() ([]etcdPort, error) {
 	if err != nil {
 		return nil, sock.ListenError(err, "etcd.clientPort")
 	}
-	return []etcdPort{{ln, d.cfg.Etcd.CertFile != ""}}, nil
+	return []etcdPort{{listener: ln, secure: d.cfg.Etcd.CertFile != ""}}, nil
 }
 
 // openEtcdMetrics opens the addresses of etcd.listenMetricsUrls. If one cannot be opened, the
 // server runs without it, as in openHTTPPorts.
 func (d *Daemon) openEtcdMetrics() (open []etcdPort) {
+	var urls []url.URL
 	for _, u := range d.cfg.Etcd.MetricsURLs {
-		ln, err := net.Listen("tcp", u.Addr)
+		scheme := "http"
+		if u.TLS {
+			scheme = "https"
+		}
+		urls = append(urls, url.URL{Scheme: scheme, Host: u.Addr})
+	}
+	if d.member != nil {
+		urls = append(urls, d.member.flags.MetricsSockets...)
+	}
+	for _, u := range urls {
+		p, err := listenURL(u, d.member.setting("etcd.listenMetricsUrls"))
 		if err != nil {
-			d.log.Warn("etcd metrics port failed; the server runs without it",
-				zap.Error(sock.ListenError(err, "etcd.listenMetricsUrls")))
+			d.log.Warn("etcd metrics port failed; the server runs without it", zap.Error(err))
 			continue
 		}
-		open = append(open, etcdPort{sock.ReserveDescriptors(ln, d.log), u.TLS})
+		p.listener = sock.ReserveDescriptors(p.listener, d.log)
+		open = append(open, p)
 	}
 	return open
 }
@@ -216,7 +232,9 @@ func (a *etcdAPI) run(ctx context.Context, serverStopped <-chan struct{}) error 
 	var clients errgroup.Group
 	for _, p := range a.clients {
 		serve := a.gateway.ServePlain
-		if p.secure {
+		if p.mixed {
+			serve = a.gateway.ServeBoth
+		} else if p.secure {
 			serve = a.gateway.Serve
 		}
 		clients.Go(func() error {

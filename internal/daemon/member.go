@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -50,6 +51,14 @@ type EtcdMember struct {
 	http  []etcdPort // the client ports of --listen-client-http-urls
 }
 
+// setting returns the name by which the user knows a key of zoo.cfg. m may be nil.
+func (m *EtcdMember) setting(key string) string {
+	if m == nil {
+		return key
+	}
+	return m.flags.Server.Flags[key]
+}
+
 // servesNoKeys reports whether a client port serves only probes and metrics.
 func (m *EtcdMember) servesNoKeys(p etcdPort) bool {
 	return !m.flags.JSON && slices.Contains(m.http, p)
@@ -71,21 +80,39 @@ func (m *EtcdMember) listen() (clients []etcdPort, err error) {
 	return slices.Concat(clients, m.http), nil
 }
 
+// listenURLs opens each address once. As in etcd, it can have a URL with TLS and one without.
 func listenURLs(urls []url.URL, flag string) (open []etcdPort, err error) {
+	opened := map[string]int{}
 	for _, u := range urls {
-		network, address := "tcp", u.Host
-		if etcdflags.IsUnix(u) {
-			network, address = "unix", u.Host+u.Path
-			removeStaleSocket(address)
+		address := strings.TrimSuffix(u.Scheme, "s") + " " + u.Host + u.Path
+		if i, ok := opened[address]; ok && u.Port() != "0" {
+			if p := &open[i]; p.secure != etcdflags.UsesTLS(u) {
+				p.secure, p.mixed = false, true
+			}
+			continue
 		}
-		ln, err := net.Listen(network, address)
+		p, err := listenURL(u, flag)
 		if err != nil {
 			closeEtcdPorts(open)
-			return nil, sock.ListenError(err, flag)
+			return nil, err
 		}
-		open = append(open, etcdPort{ln, etcdflags.UsesTLS(u)})
+		opened[address] = len(open)
+		open = append(open, p)
 	}
 	return open, nil
+}
+
+func listenURL(u url.URL, setting string) (etcdPort, error) {
+	network, address := "tcp", u.Host
+	if etcdflags.IsUnix(u) {
+		network, address = "unix", u.Host+u.Path
+		removeStaleSocket(address)
+	}
+	ln, err := net.Listen(network, address)
+	if err != nil {
+		return etcdPort{}, sock.ListenError(err, setting)
+	}
+	return etcdPort{listener: ln, secure: etcdflags.UsesTLS(u)}, nil
 }
 
 // removeStaleSocket removes a socket on which no process listens. A killed server leaves one.
@@ -105,7 +132,7 @@ func (m *EtcdMember) configure(s *server.Server, o *gateway.Options) {
 	f := m.flags
 	o.Membership, o.MaxConcurrentStreams = m.data, f.MaxStreams
 	o.KeepaliveMinTime, o.KeepaliveInterval = f.KeepaliveMinTime, f.KeepaliveInterval
-	o.KeepaliveTimeout = f.KeepaliveTimeout
+	o.KeepaliveTimeout, o.SettingNames = f.KeepaliveTimeout, f.Server.Flags
 	o.Restrictions = gateway.Restrictions{
 		NoJSON:             !f.JSON,
 		Hosts:              f.HostWhitelist,
@@ -166,7 +193,7 @@ func (m *EtcdMember) awaitRemoval(ctx context.Context, s *server.Server) error {
 		}
 		mayReturn := learner && c.Voters().Len() == 1 && hasLeader(s)
 		if !mayReturn || time.Since(lastListed) > promotionTime {
-			return etcdmember.ErrRemoved
+			return m.data.RemovedError()
 		}
 	}
 	return nil

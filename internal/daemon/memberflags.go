@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -61,7 +62,7 @@ func (m *EtcdMember) checkFlags(log *zap.Logger) error {
 		return err
 	}
 	if err := preflight.CheckEtcdTLS(cfg); err != nil || f.PeerTLS == nil {
-		return err
+		return f.Server.NameFlags(err)
 	}
 	f.PeerTLS.Policy.Protocol = cfg.Etcd.TLSPolicy.Protocol
 	m.tls, err = peerport.NewTLS(*f.PeerTLS, log)
@@ -79,10 +80,22 @@ func createSelfSigned(f *etcdflags.Flags) (err error) {
 		}
 		f.Server.Settings["etcd.certFile"] = conf.Setting{Value: cert}
 		f.Server.Settings["etcd.keyFile"] = conf.Setting{Value: key}
+		warnOldCertificate(f, cert)
 	}
 	if p := f.PeerTLS; p != nil && p.SelfSigned {
 		dir = filepath.Join(dir, "peer")
 		p.CertFile, p.KeyFile, err = etcdtls.SelfSigned(dir, f.AdvertisePeer, f.SelfSignedYears)
 	}
 	return err
+}
+
+// warnOldCertificate warns about the certificate that etcd has created, which clients may trust.
+func warnOldCertificate(f *etcdflags.Flags, inUse string) {
+	old := filepath.Join(f.DataDir, "fixtures", "client", "cert.pem")
+	if _, err := os.Stat(old); err == nil {
+		f.Warnings = append(f.Warnings, conf.Warning{
+			Key:     "auto-tls",
+			Message: "the certificate is " + inUse + ", not etcd's " + old,
+		})
+	}
 }

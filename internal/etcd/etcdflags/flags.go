@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
@@ -30,6 +31,9 @@ type Flags struct {
 	JSON          bool // --enable-grpc-gateway
 	HostWhitelist []string
 	MaxLearners   *int // nil if there is no limit
+
+	// MetricsSockets has the Unix sockets of --listen-metrics-urls. Server has the other URLs.
+	MetricsSockets types.URLs
 
 	ForceNewCluster bool
 
@@ -63,18 +67,19 @@ func Parse(args, environ []string) (*Flags, error) {
 	if err != nil {
 		return nil, err
 	}
+	v.replaceUnusable()
 	f := &Flags{
 		PrintVersion:      v.isTrue("version"),
 		Name:              v.text("name"),
 		DataDir:           cmp.Or(v.text("data-dir"), v.text("name")+".etcd"),
 		WALDir:            v.text("wal-dir"),
-		SelfSignedYears:   int(v.numberInRange("self-signed-cert-validity", 1, 1000)),
-		MaxStreams:        v.number("max-concurrent-streams"),
+		SelfSignedYears:   int(v.number("self-signed-cert-validity")),
+		MaxStreams:        uint32(v.number("max-concurrent-streams")),
 		KeepaliveMinTime:  v.duration("grpc-keepalive-min-time"),
 		KeepaliveInterval: v.duration("grpc-keepalive-interval"),
 		KeepaliveTimeout:  v.duration("grpc-keepalive-timeout"),
 		TokenTTL:          time.Duration(v.number("auth-token-ttl")) * time.Second,
-		BcryptCost:        int(v.numberInRange("bcrypt-cost", 4, 31)),
+		BcryptCost:        int(v.number("bcrypt-cost")),
 		LogLevel:          v.text("log-level"),
 		LogFormat:         v.text("log-format"),
 		LogOutputs:        v.list("log-outputs"),
@@ -82,6 +87,7 @@ func Parse(args, environ []string) (*Flags, error) {
 	if f.PrintVersion {
 		return f, nil
 	}
+	v.readMetricsSockets(f)
 	v.readClientURLs(f)
 	v.readCluster(f)
 	v.readPeerTLS(f)
@@ -90,7 +96,7 @@ func Parse(args, environ []string) (*Flags, error) {
 	return f, errors.Join(v.errs...)
 }
 
-func (v *values) numberInRange(name string, least, most uint32) uint32 {
+func (v *values) numberInRange(name string, least, most uint64) uint64 {
 	n := v.number(name)
 	if n < least || n > most {
 		v.reject(name, fmt.Sprintf("expected a number from %d to %d", least, most))
@@ -127,18 +133,20 @@ func (v *values) readClientURLs(f *Flags) {
 	if v.has("host-whitelist") && len(f.HostWhitelist) == 0 {
 		f.HostWhitelist = []string{""} // etcd then allows no host
 	}
-	all := slices.Concat(f.ListenClient, f.ListenHTTP)
-	secure := slices.ContainsFunc(all, UsesTLS)
-	f.AutoTLS = v.isTrue("auto-tls") && !v.has("cert-file")
-	if secure && !f.AutoTLS && !v.has("cert-file") {
-		v.reject("listen-client-urls", "TLS needs --cert-file and --key-file, or --auto-tls")
-	}
-	for _, u := range all {
-		if !UsesTLS(u) && (v.has("cert-file") || f.AutoTLS) {
-			v.warn(v.given["listen-client-urls"].Source, "listen-client-urls",
-				u.String()+" accepts plain text and asks for no certificate")
+	v.readClientTLS(f)
+}
+
+func (v *values) readMetricsSockets(f *Flags) {
+	const name = "listen-metrics-urls"
+	var others []string
+	for _, item := range v.list(name) {
+		if u, err := url.Parse(item); err == nil && IsUnix(*u) {
+			f.MetricsSockets = append(f.MetricsSockets, *u)
+		} else if !slices.Contains(others, item) {
+			others = append(others, item)
 		}
 	}
+	v.setValue(name, strings.Join(others, ","))
 }
 
 func (v *values) readCluster(f *Flags) {
@@ -172,42 +180,6 @@ func (v *values) readCluster(f *Flags) {
 	}
 }
 
-func (v *values) readPeerTLS(f *Flags) {
-	o := &peerport.TLSOptions{
-		CertFile:       v.text("peer-cert-file"),
-		KeyFile:        v.text("peer-key-file"),
-		ClientCertFile: v.text("peer-client-cert-file"),
-		ClientKeyFile:  v.text("peer-client-key-file"),
-		TrustedCAFile:  v.text("peer-trusted-ca-file"),
-		ClientCertAuth: v.isTrue("peer-client-cert-auth"),
-		SkipHostCheck:  v.isTrue("peer-skip-client-san-verification"),
-		SelfSigned:     v.isTrue("peer-auto-tls") && !v.has("peer-cert-file"),
-	}
-	o.Policy.CRLFile = v.text("peer-crl-file")
-	o.Policy.AllowedCNs = v.list("peer-cert-allowed-cn")
-	o.Policy.AllowedHosts = v.list("peer-cert-allowed-hostname")
-	secure := slices.ContainsFunc(f.ListenPeer, UsesTLS)
-	verifies := o.TrustedCAFile != "" || o.ClientCertAuth
-	switch {
-	case slices.ContainsFunc(f.ListenPeer, func(u url.URL) bool { return UsesTLS(u) != secure }):
-		v.reject("listen-peer-urls", "expected only http or only https")
-	case !secure && (o.CertFile != "" || o.SelfSigned || verifies):
-		v.warn(v.given["listen-peer-urls"].Source, "listen-peer-urls",
-			"members use plain text and no certificates, because the scheme is http")
-	case !secure:
-	case !o.SelfSigned && (o.CertFile == "" || o.KeyFile == ""):
-		v.reject("listen-peer-urls",
-			"TLS needs --peer-cert-file and --peer-key-file, or --peer-auto-tls")
-	case o.SelfSigned && verifies:
-		v.reject("peer-auto-tls", "self-signed certificates cannot be verified: remove "+
-			"--peer-client-cert-auth and --peer-trusted-ca-file")
-	case o.Policy.HasAllowedNames() && !verifies:
-		v.reject("peer-trusted-ca-file", "expected a file, because only some names are allowed")
-	default:
-		f.PeerTLS = o
-	}
-}
-
 // syncTime is how long a member may take to receive the state of the leader, in milliseconds.
 const syncTime = 60_000
 
@@ -217,8 +189,10 @@ func (v *values) readServerKeys(f *Flags) {
 	election := v.numberInRange("election-timeout", 5*heartbeat, 50_000)
 	tick, syncLimit := int(2*heartbeat), int(election/heartbeat)
 	f.Server = conf.EtcdMemberOptions{
-		File:     v.text("zookeeper-config"),
-		Settings: map[string]conf.Setting{},
+		File:         v.text("zookeeper-config"),
+		PlainClients: !f.clientsUseTLS(),
+		Flags:        map[string]string{"forceSync": "--unsafe-no-fsync"},
+		Settings:     map[string]conf.Setting{},
 		Defaults: map[string]string{
 			"tickTime":                    strconv.Itoa(tick),
 			"syncLimit":                   strconv.Itoa(syncLimit),
@@ -230,12 +204,12 @@ func (v *values) readServerKeys(f *Flags) {
 			"autopurge.purgeInterval":     "5m",
 		},
 	}
-	if v.number("snapshot-count") == 0 {
-		delete(v.given, "snapshot-count")
-	}
 	for _, d := range supported {
+		if d.key == "" {
+			continue
+		}
+		f.Server.Flags[d.key] = "--" + d.name
 		switch {
-		case d.key == "":
 		case v.has(d.name):
 			f.Server.Settings[d.key] = v.given[d.name]
 		case d.defaultValue != "":

@@ -114,7 +114,7 @@ func TestInvalidInput(t *testing.T) {
 		"--initial-cluster-state=old":                 "new or existing",
 		"--cipher-suites=NONE":                        "NONE",
 		"--tls-min-version=TLS1.0":                    "TLS1.2",
-		"--client-cert-allowed-hostname=a":            "trustedCAFile",
+		"--listen-metrics-urls=https://127.0.0.1:1":   "but --cert-file is not set",
 		"--config-file=" + file(t, "name: {a: b}"):    "name:",
 		"--config-file=" + file(t, "ETCD_NAME=a"):     "line 1",
 		"--zookeeper-config=" + file(t, "dataDir=/a"): "remove the key",

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math/big"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,6 +35,8 @@ var entries = func() map[string]entry {
 			e.name, e.defaultValue, _ = strings.Cut(word, "=")
 			if e.defaultValue == "true" || e.defaultValue == "false" {
 				e.kind = boolean
+			} else if group.flags == obsoleteFlags {
+				e.kind = obsolete
 			}
 			all[e.name] = e
 		}
@@ -80,7 +83,7 @@ func (v *values) readArgs(args []string) error {
 	flags.SetOutput(io.Discard)
 	for name, e := range entries {
 		define := flags.Func
-		if e.kind == boolean {
+		if e.kind == boolean || e.kind == obsolete {
 			define = flags.BoolFunc
 		}
 		define(name, "", func(value string) error {
@@ -121,7 +124,7 @@ func (v *values) readEnviron(environ []string) {
 func (v *values) set(e entry, value string, source conf.Source) {
 	v.given[e.name] = conf.Setting{Value: value, Source: source}
 	switch e.kind {
-	case text:
+	case text, retention:
 		allowsNoHost := e.name == "host-whitelist" && source.Kind != conf.FromFile // as in etcd
 		if value == "" && !allowsNoHost {
 			delete(v.given, e.name)
@@ -134,18 +137,40 @@ func (v *values) set(e entry, value string, source conf.Source) {
 		}
 		value = strconv.FormatBool(b)
 		v.given[e.name] = conf.Setting{Value: value, Source: source}
-	case number:
-		if _, err := strconv.ParseUint(value, 10, 32); err != nil {
-			v.reject(e.name, "expected a number from 0 to 4294967295")
-		}
+	case number, signed:
+		v.setNumber(e, value)
 	case duration:
-		if d, err := time.ParseDuration(value); err != nil || d < 0 {
+		if _, err := time.ParseDuration(value); err != nil {
 			v.reject(e.name, "expected a time such as 5s or 10m")
 		}
 	}
 	if e.reason != "" && value != e.defaultValue {
 		v.warn(source, e.name, "has no effect: "+e.reason)
 	}
+}
+
+// setNumber stores a number in decimal. Like etcd, it accepts Go's prefixes and underscores.
+func (v *values) setNumber(e entry, value string) {
+	n, ok := new(big.Int).SetString(value, 0)
+	if !ok {
+		n, ok = new(big.Int).SetString(value, 10) // such as 08
+	}
+	switch {
+	case value == "" && e.kind == signed:
+		v.setValue(e.name, "")
+	case e.kind == signed && (!ok || !n.IsInt64()):
+		v.reject(e.name, "expected a number without a unit")
+	case e.kind == number && (!ok || !n.IsUint64()):
+		v.reject(e.name, "expected a number without a unit, 0 or more")
+	default:
+		v.setValue(e.name, n.String())
+	}
+}
+
+// warnAs adds a warning about the value of a flag.
+func (v *values) warnAs(severity conf.Severity, name, message string) {
+	w := conf.Warning{Source: v.given[name].Source, Key: name, Message: message, Severity: severity}
+	v.warnings = append(v.warnings, w)
 }
 
 func (v *values) warn(source conf.Source, name, message string) {
@@ -178,14 +203,15 @@ func (v *values) text(name string) string {
 
 func (v *values) isTrue(name string) bool { return v.text(name) == "true" }
 
-func (v *values) number(name string) uint32 {
-	n, _ := strconv.ParseUint(v.text(name), 10, 32)
-	return uint32(n)
+func (v *values) number(name string) uint64 {
+	n, _ := strconv.ParseUint(v.text(name), 10, 64)
+	return n
 }
 
+// duration returns 0 for a negative time. Both select a default in etcd.
 func (v *values) duration(name string) time.Duration {
 	d, _ := time.ParseDuration(v.text(name))
-	return d
+	return max(0, d)
 }
 
 func (v *values) list(name string) (list []string) {

@@ -7,7 +7,10 @@ const (
 	text kind = iota
 	boolean
 	number // not negative
+	signed
 	duration
+	retention // a number or a time
+	obsolete  // takes any value, or none
 )
 
 // flagSpec describes a flag that has an effect.
@@ -43,12 +46,12 @@ var supported = []flagSpec{
 	{"election-timeout", number, "1000", "", "milliseconds; an election starts after twice this silence"},
 
 	{"snapshot-count", number, "10000", "snapCount", "transactions between snapshots"},
-	{"quota-backend-bytes", text, "", "etcd.quotaBytes", "limit for keys, values and history"},
+	{"quota-backend-bytes", signed, "", "etcd.quotaBytes", "limit for keys, values and history"},
 	{"auto-compaction-mode", text, "", "etcd.autoCompactionMode", "periodic or revision"},
-	{"auto-compaction-retention", text, "", "etcd.autoCompactionRetention", "history to keep"},
+	{"auto-compaction-retention", retention, "", "etcd.autoCompactionRetention", "history to keep"},
 	{"unsafe-no-fsync", boolean, "", "", "do not sync the log; a power failure then loses writes"},
 
-	{"max-request-bytes", number, "", "etcd.maxRequestBytes", "size of the largest request"},
+	{"max-request-bytes", number, "", "etcd.maxRequestBytes", "size of the largest request, up to 64 MiB"},
 	{"max-txn-ops", number, "", "etcd.maxTxnOps", "limit for operations in a transaction"},
 	{"max-concurrent-streams", number, "", "", "limit for streams on one connection"},
 	{"grpc-keepalive-min-time", duration, "5s", "", "shortest time between pings of a client"},
@@ -153,7 +156,7 @@ var ignored = []unsupported{
 		"warning-apply-duration warning-unary-request-duration",
 		"zebu logs slow syncs of its log instead (fsync.warningthresholdms)",
 	},
-	{"metrics=basic", "zebu has one set of metrics"},
+	{"metrics=basic", "zebu always has the histograms of --metrics=extensive"},
 	{"enable-pprof=false", "the AdminServer serves profiles (zebu.pprof)"},
 	{
 		"enable-distributed-tracing=false distributed-tracing-address " +
@@ -163,7 +166,13 @@ var ignored = []unsupported{
 	},
 	{"downgrade-check-time", "zebu has no downgrades"},
 	{"v2-deprecation enable-v2=false", "zebu has no v2 API"},
+	{obsoleteFlags, "etcd ignores it too"},
 }
+
+// obsoleteFlags lists the flags of early versions, which etcd accepts and ignores.
+const obsoleteFlags = "cluster-active-size cluster-remove-delay cluster-sync-interval config " +
+	"force max-result-buffer max-retry-attempts peer-heartbeat-interval peer-election-timeout " +
+	"retry-interval snapshot v vv test.coverprofile test.outputdir"
 
 // experimentalAliases lists the flags that are also accepted with the prefix "experimental-".
 var experimentalAliases = []string{
