@@ -46,7 +46,7 @@ var processStart = time.Now()
 
 // addMethods registers the methods of all services.
 func (c *calls) addMethods(services map[string]grpc.ServiceInfo) {
-	c.methods = map[string]*call{}
+	c.methods, c.metrics = map[string]*call{}, newCallMetrics()
 	c.readOnlyTxns = c.metrics.requestTimes("ReadonlyTxn")
 	for service, info := range services {
 		for _, m := range info.Methods {

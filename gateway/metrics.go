@@ -83,20 +83,20 @@ func requestType(service, method string) string {
 // countingCodec counts the bytes of messages.
 type countingCodec struct {
 	codec
-	metrics *callMetrics
+	calls *calls
 }
 
 // Marshal implements encoding.CodecV2.
 func (c countingCodec) Marshal(v any) (mem.BufferSlice, error) {
 	data, err := c.codec.Marshal(v)
 	if err == nil {
-		c.metrics.sent.Add(float64(data.Len()))
+		c.calls.metrics.sent.Add(float64(data.Len()))
 	}
 	return data, err
 }
 
 // Unmarshal implements encoding.CodecV2.
 func (c countingCodec) Unmarshal(data mem.BufferSlice, v any) error {
-	c.metrics.received.Add(float64(data.Len()))
+	c.calls.metrics.received.Add(float64(data.Len()))
 	return c.codec.Unmarshal(data, v)
 }

@@ -160,7 +160,6 @@ func New(o Options) (*Server, error) {
 	s := &Server{
 		Options: o,
 		member:  MemberID(o.Node.Status().ServerID),
-		calls:   calls{metrics: newCallMetrics()},
 		link:    newPipeListener(),
 		unread:  newResponseLimit(o.MaxUnread, o.Log),
 	}
@@ -169,7 +168,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	settings := []grpc.ServerOption{
-		grpc.ForceServerCodecV2(countingCodec{metrics: s.calls.metrics}),
+		grpc.ForceServerCodecV2(countingCodec{calls: &s.calls}),
 		grpc.UnaryInterceptor(s.unary),
 		grpc.StreamInterceptor(s.stream),
 		grpc.MaxRecvMsgSize(o.MaxRequestBytes + requestOverhead),

@@ -119,7 +119,6 @@ get foo
 --user u:pw user get root
 --user u:pw role get r
 --user u:pw role add mine
---user u:pw auth status
 --user u:pw compact 2
 --user u:pw alarm disarm
 --user u:pw alarm list

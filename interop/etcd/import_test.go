@@ -79,7 +79,7 @@ const importQueries = `--user=root:secret get --from-key a -w fields
 --user=root:secret lease list
 --user=root:secret role get r
 --user=root:secret user get u
-auth status`
+--user=root:secret auth status`
 
 // requireSameResults runs the queries on two servers and compares the output.
 func requireSameResults(t *testing.T, ours, theirs peertest.EtcdTool) {

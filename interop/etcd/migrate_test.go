@@ -79,6 +79,7 @@ func TestImportReplaysLog(t *testing.T) {
 	if _, err := os.Stat(interrupted); err == nil {
 		t.Error("the files of an interrupted import remain")
 	}
+	mustRun(t, peertest.Etcdctl(t, m.ClientURL), "auth", "status") // as in etcd 3.7, without a user
 	startMembers(t, etcd, flags, old)
 	requireSameResults(t, peertest.Etcdctl(t, m.ClientURL), ctl)
 }

@@ -37,7 +37,6 @@ auth enable
 @u get a
 @u user list
 @u user get u
-@u auth status
 @u member add x --peer-urls=http://127.0.0.1:1
 @u --user v:pw get foo
 @u --user v:wrong get foo
