@@ -15,7 +15,7 @@ RACE = admin auth backend cli cmd discovery gateway internal mirror server stora
 # Modules of their own, because their tests need more libraries than zebu.
 MODULES = dist/release mvcc/etcdtest mirror/etcdtest gateway/etcdtest interop/discovery interop/etcdrobustness
 
-.PHONY: build test test-rest test-all test-long race lint fuzz sim mutants
+.PHONY: build test test-rest test-all test-long race lint fuzz sim search mutants
 .PHONY: etcd-suites kubernetes etcd-robustness bench generate clean
 
 build:
@@ -57,10 +57,10 @@ test-all: build
 test-long: build
 	$(RUN_TESTS) long $(MODULES)
 
-# The tests of lint and mutant have no goroutines, and would compile zebu once more.
+# The tests of lint, mutant and search have no goroutines, and would take long.
 race:
 	CGO_ENABLED=1 $(GOTESTSUM) -- -race -vet=off -count=1 -timeout=25m \
-		$$($(GO) list -e $(RACE:%=zebu/%/...) | grep -vE '/dev/(lint|mutant)')
+		$$($(GO) list -e $(RACE:%=zebu/%/...) | grep -vE '/dev/(lint|mutant|search)')
 
 lint:
 	@test -z "$$(gofmt -l .)" || { echo "gofmt needed:"; gofmt -l .; exit 1; }
@@ -88,6 +88,12 @@ MINUTES ?= 10
 SEEDS ?=
 sim: build
 	bin/zebu sim $(if $(SEEDS),--seeds $(SEEDS),--minutes $(MINUTES)) --shrink
+
+# Tries every order of events on three members, within bounds. Then it checks that this finds the
+# known bugs of zab and election. It takes a few minutes; see sim/README.md.
+search:
+	ZEBU_TESTS=long $(GO) test ./internal/dev/search -run '^TestSearches$$' -count=1 -v -timeout 30m
+	$(GO) run ./internal/dev/mutant/find -search
 
 # Puts back each known bug and checks that the tests find it: a few minutes. BUGS selects some.
 mutants:

@@ -1,14 +1,16 @@
 // Find puts known bugs back, one at a time, and fails if the tests miss one. It runs in the root of
 // the module:
 //
-//	go run ./internal/dev/mutant/find [BUG...]
+//	go run ./internal/dev/mutant/find [-search] [BUG...]
 //
-// Without arguments it tries all bugs.
+// Without names it tries all bugs. With -search it runs only the exhaustive search, on the bugs
+// that this must find.
 package main
 
 import (
 	"bytes"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,13 +20,15 @@ import (
 )
 
 func main() {
-	if err := run(os.Args[1:]); err != nil {
+	onlySearch := flag.Bool("search", false, "run only the exhaustive search")
+	flag.Parse()
+	if err := run(flag.Args(), *onlySearch); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func run(names []string) error {
+func run(names []string, onlySearch bool) error {
 	if len(names) == 0 {
 		for _, b := range mutant.Bugs {
 			names = append(names, b.Name)
@@ -52,7 +56,11 @@ func run(names []string) error {
 		return err
 	}
 
-	err = findInSimulation(overlay, inSimulation)
+	err = runTestMutants(overlay, "zebu/internal/dev/search", names)
+	if onlySearch {
+		return err
+	}
+	err = errors.Join(err, runTestMutants(overlay, "zebu/sim", inSimulation))
 	for _, name := range inServers {
 		err = errors.Join(err, findInServer(overlay, name))
 	}
@@ -69,16 +77,16 @@ func goTest(overlay string, args ...string) *exec.Cmd {
 	return exec.Command("go", append(common, args...)...)
 }
 
-// findInSimulation runs TestMutants of package sim, which has a subtest for each bug.
-func findInSimulation(overlay string, names []string) error {
+// runTestMutants runs TestMutants of a package. It has a subtest for each bug that it must find.
+func runTestMutants(overlay, pkg string, names []string) error {
 	if len(names) == 0 {
 		return nil
 	}
 	tests := "^TestMutants$/^(" + strings.Join(names, "|") + ")$"
-	cmd := goTest(overlay, "-tags=mutants", "-timeout=0", "-v", "-run", tests, "zebu/sim")
+	cmd := goTest(overlay, "-tags=mutants", "-timeout=0", "-v", "-run", tests, pkg)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("the simulation has not found all bugs: %w", err)
+		return fmt.Errorf("%s has not found all bugs: %w", pkg, err)
 	}
 	return nil
 }

@@ -1,0 +1,264 @@
+package search
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/zab"
+)
+
+// members is the size of the ensemble.
+const members = 3
+
+// node is the index of a member. Its id is greater by 1.
+type node uint8
+
+func nodeOf(id proto.ServerID) node { return node(id - 1) }
+func (n node) id() proto.ServerID   { return proto.ServerID(n) + 1 }
+func (n node) String() string       { return fmt.Sprint(int(n) + 1) }
+
+// others returns the two other members.
+func (n node) others() [members - 1]node {
+	return [members][members - 1]node{{1, 2}, {0, 2}, {0, 1}}[n]
+}
+
+type inputKind uint8
+
+const (
+	start        inputKind = iota
+	crash                  // the disk keeps the writes that are finished
+	damage                 // a crash that destroys the history
+	finishWrite            // the oldest write becomes durable
+	clientWrite            // value is the number of the write
+	passTime               // value is the time in milliseconds
+	silence                // time passes without any other input until the role ends
+	assignLeader           // the others report that peer leads
+	linkUp
+	linkDown
+	peerUp
+	peerDown
+	recvPacket   // value is the index in network.packets
+	recvVote     // value is the index in network.votes
+	recvSnapshot // value is the index in network.snapshots
+)
+
+// input is something that happens to one server.
+type input struct {
+	kind  inputKind
+	peer  node
+	value int32
+}
+
+// process is a running member. All of it is in the fingerprint.
+type process struct {
+	node    node
+	disk    disk
+	writes  []zab.Write // not durable yet
+	now     proto.Millis
+	wake    proto.Millis
+	role    proto.PeerState
+	leader  proto.ServerID
+	hasVote bool // another server has voted for this one since its last role began
+	member  *replica.Member
+	replica *replica.Replica
+}
+
+// Each process has a clock of its own. It begins at startTime, and moves only at a timeout.
+const startTime proto.Millis = 1000
+
+var timing = zab.Timing{Tick: 2000, InitLimit: 2, SyncLimit: 1}
+
+// maxWakes is how many timers may fire before a role without any input must have ended.
+const maxWakes = 200
+
+var errLinkDown = errors.New("the link is down")
+
+// driver passes one input to a process, and collects the effects. It is the [replica.MemberIO].
+type driver struct {
+	*process
+	options   *replica.MemberOptions
+	network   *network
+	replaying bool // the effects are known already
+	effects   []effect
+	snapshots []replica.Snapshot // taken and not sent yet
+	sentTo    []proto.ServerID   // have been sent a snapshot, which is not reported yet
+}
+
+// handle passes in an input and carries out what follows.
+func (d *driver) handle(in input) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panics: %v", p)
+		}
+	}()
+	if err := d.pass(in); err != nil {
+		return err
+	}
+	return d.run()
+}
+
+func (d *driver) pass(in input) error {
+	m, peer := d.member, in.peer.id()
+	switch in.kind {
+	case start:
+		return d.start()
+	case finishWrite:
+		return d.finishWrite()
+	case clientWrite:
+		request := proto.ConnectRequest{Timeout: firstTimeout + in.value}
+		d.replica.Connect(&replica.Conn{}, &request, d.now)
+		d.answerClients()
+	case passTime:
+		d.advance(d.now + proto.Millis(in.value))
+	case silence:
+		return d.waitForEndOfRole()
+	case assignLeader:
+		return d.assignLeader(in.peer)
+	case linkUp:
+		m.LinkUp(peer)
+	case linkDown:
+		m.LinkDown(peer, errLinkDown)
+	case peerUp:
+		m.PeerUp(peer)
+	case peerDown:
+		m.PeerDown(peer)
+	case recvPacket:
+		m.Recv(peer, d.network.packets.values[in.value])
+	case recvVote:
+		return d.recvVote(peer, d.network.votes.values[in.value])
+	case recvSnapshot:
+		s, loader := &d.network.snapshots.values[in.value], m.NewLoader()
+		if err := s.decode(loader); err != nil {
+			return err
+		}
+		return m.SnapshotLoaded(loader, s.zxid)
+	}
+	return nil
+}
+
+// run is the end of an iteration of a server's loop.
+func (d *driver) run() (err error) {
+	d.member.Tick()
+	d.wake, err = d.member.Run(d)
+	d.disk.voting = d.member.Voting()
+	if err != nil || len(d.sentTo) == 0 {
+		return err
+	}
+	for _, id := range d.sentTo {
+		d.member.SnapshotSent(id)
+	}
+	d.sentTo = nil
+	return d.run()
+}
+
+func (d *driver) newReplica() *replica.Replica {
+	return replica.New(replica.Options{
+		ServerID:          d.node.id(),
+		Tick:              timing.Tick,
+		MaxSessionTimeout: firstTimeout + maxWrites,
+		StrictDigest:      true,
+	})
+}
+
+func (d *driver) start() error {
+	d.disk.starts++
+	d.replica = d.newReplica()
+	log, err := d.disk.restore(d.replica)
+	if err != nil {
+		return err
+	}
+	options := *d.options
+	options.ID = d.node.id()
+	d.member = replica.NewMember(options, d.replica, replica.Disk{
+		AcceptedEpoch: d.disk.accepted,
+		CurrentEpoch:  d.disk.current,
+		Log:           log,
+		Lost:          d.disk.damaged,
+		Voting:        d.disk.voting,
+	})
+	d.advance(startTime)
+	d.member.Start()
+	return nil
+}
+
+func (d *driver) advance(to proto.Millis) {
+	d.now = max(d.now, to)
+	d.member.Advance(replica.Clock{Mono: d.now, Wall: proto.Millis(d.disk.starts)})
+}
+
+func (d *driver) waitForEndOfRole() error {
+	for range maxWakes {
+		d.advance(d.wake)
+		if err := d.run(); err != nil || d.role == proto.Looking {
+			return err
+		}
+	}
+	return errors.New("keeps its role although it hears nothing")
+}
+
+func (d *driver) recvVote(from proto.ServerID, n proto.Notification) error {
+	d.hasVote = d.hasVote || n.Leader == d.node.id()
+	return d.member.HandleNotification(from, &n)
+}
+
+// assignLeader ends the election with notifications that the others have not sent.
+func (d *driver) assignLeader(leader node) error {
+	for _, from := range d.node.others() {
+		n := proto.Notification{
+			State:   proto.Following,
+			Leader:  leader.id(),
+			Round:   d.member.Vote().Round,
+			Version: proto.NotificationVersion,
+		}
+		if from == leader {
+			n.State = proto.Leading
+		}
+		if err := d.recvVote(from.id(), n); err != nil || d.member.State() != proto.Looking {
+			return err
+		}
+	}
+	if leader == d.node && d.member.Lost() {
+		return nil
+	}
+	return fmt.Errorf("ignores that the others report %v as the leader", leader)
+}
+
+func (d *driver) finishWrite() (err error) {
+	w := d.writes[0]
+	d.writes = slices.Delete(d.writes, 0, 1)
+	var state *replica.Replica
+	switch w.Kind {
+	case zab.AppendTxn:
+		d.member.Synced(w.Txn.Zxid)
+		return d.disk.append(w.Txn)
+	case zab.AcceptEpoch:
+		if w.Epoch <= d.disk.accepted {
+			return fmt.Errorf("accepts epoch %d after epoch %d", w.Epoch, d.disk.accepted)
+		}
+		d.disk.accepted = w.Epoch
+	case zab.EnterEpoch:
+		d.disk.current, d.disk.damaged, d.disk.lost = w.Epoch, false, 0
+	case zab.Truncate:
+		if !d.disk.truncate(w.Zxid) {
+			isTxn := func(w zab.Write) bool { return w.Kind == zab.AppendTxn }
+			d.writes = slices.DeleteFunc(d.writes, isTxn)
+			d.member.CannotTruncate()
+			return nil
+		}
+		state = d.newReplica()
+		_, err = d.disk.restore(state)
+	case zab.InstallSnapshot:
+		d.disk.log = nil
+		d.disk.snapshot, err = newSnapshot(d.member.Staged(), w.Zxid)
+	}
+	if err == nil {
+		d.member.Wrote(state)
+	}
+	return err
+}
+
+// applied returns the writes in memory.
+func (p *process) applied() writeSet { return writesOf(p.replica.Sessions().All) }

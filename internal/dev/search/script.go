@@ -1,0 +1,117 @@
+package search
+
+import (
+	"fmt"
+	"slices"
+
+	"zebu/proto"
+	"zebu/zab"
+)
+
+// Script leads to the first state of a search. It takes the same steps as the search, with the same
+// checks, but in one order. After a failure its methods do nothing.
+type Script struct {
+	world *world
+	state state
+	err   error
+}
+
+func (c Search) prepare() (*world, state, error) {
+	w, first, err := newWorld(c.Order, c.Options)
+	if err != nil {
+		return nil, first, err
+	}
+	w.trace = &trace{world: w}
+	s := &Script{world: w, state: first}
+	for n := range node(members) {
+		s.take(step{kind: stepStart, node: n})
+	}
+	if c.Prepare != nil {
+		c.Prepare(s)
+	}
+	if s.err != nil {
+		return nil, first, w.trace.failure(&s.state, fmt.Errorf("before the search: %w", s.err))
+	}
+	w.trace, s.state.used = nil, Bounds{}
+	return w, s.state, nil
+}
+
+func (s *Script) take(st step) {
+	if s.err == nil {
+		s.err = s.world.take(&s.state, st)
+	}
+}
+
+// next returns a step for a packet or a disk write of one of the servers. Earlier ones come first.
+func (s *Script) next(ids ...proto.ServerID) (st step, ok bool) {
+	steps := s.world.appendZabSteps(nil, &s.state)
+	for _, id := range ids {
+		at := slices.IndexFunc(steps, func(st step) bool { return st.node.id() == id })
+		if at >= 0 {
+			return steps[at], s.err == nil
+		}
+	}
+	return step{}, false
+}
+
+// run lets the given servers handle packets and disk writes until they have none left.
+func (s *Script) run(ids ...proto.ServerID) {
+	for st, ok := s.next(ids...); ok; st, ok = s.next(ids...) {
+		s.take(st)
+	}
+}
+
+// assign gives servers in an election their roles. The votes that they have sent are lost.
+func (s *Script) assign(leader proto.ServerID, followers []proto.ServerID) {
+	for _, id := range append([]proto.ServerID{leader}, followers...) {
+		s.take(step{stepAssign, nodeOf(id), nodeOf(leader)})
+	}
+	s.state.votes = [members][members]queueID{}
+}
+
+// Establish lets a leader begin a new epoch with followers. All must be in an election.
+func (s *Script) Establish(leader proto.ServerID, followers ...proto.ServerID) {
+	s.assign(leader, followers)
+	s.run(append(followers, leader)...)
+}
+
+// Interrupt lets a leader start on a new epoch with one follower. Both restart as soon as the
+// leader has finished a write of the given kind.
+func (s *Script) Interrupt(leader, follower proto.ServerID, after zab.WriteKind) {
+	s.assign(leader, []proto.ServerID{follower})
+	for st, ok := s.next(leader, follower); ok; st, ok = s.next(leader, follower) {
+		server := s.world.server(&s.state, st.node)
+		s.take(st)
+		if st.kind == stepDisk && st.node.id() == leader && server.nextWrite.Kind == after {
+			break
+		}
+	}
+	s.Restart(leader, follower)
+}
+
+// Write sends a client's write to a leader. Only the leader and the given followers handle it. For
+// the others it stays on its way.
+func (s *Script) Write(leader proto.ServerID, followers ...proto.ServerID) {
+	if s.err == nil && !s.world.server(&s.state, nodeOf(leader)).serving {
+		s.err = fmt.Errorf("server %d does not serve", leader)
+	}
+	s.take(step{kind: stepWrite, node: nodeOf(leader)})
+	s.run(append(followers, leader)...)
+}
+
+// Stop ends the processes of servers. With [AnyLeader], they start again at once.
+func (s *Script) Stop(ids ...proto.ServerID) {
+	for _, id := range ids {
+		s.take(step{kind: stepCrash, node: nodeOf(id)})
+	}
+}
+
+// Restart ends the processes of servers, and starts them again.
+func (s *Script) Restart(ids ...proto.ServerID) {
+	s.Stop(ids...)
+	for _, id := range ids {
+		if !s.world.server(&s.state, nodeOf(id)).up {
+			s.take(step{kind: stepStart, node: nodeOf(id)})
+		}
+	}
+}

@@ -1,0 +1,130 @@
+package search
+
+import (
+	"zebu/replica"
+	"zebu/zab"
+)
+
+// The first states. Writes are named a, b, c and so on.
+
+// serving: 3 leads the others, and all have a.
+func serving(s *Script) {
+	s.Establish(3, 1, 2)
+	s.Write(3, 1, 2)
+}
+
+// leaderDown: 3 has crashed while c is on its way to 1. b is committed, and 2 lacks it. 2 has
+// restarted, so its next round is older than that of 1.
+func leaderDown(s *Script) {
+	serving(s)
+	s.Write(3, 1)
+	s.Write(3)
+	s.Stop(3)
+	s.Restart(2)
+}
+
+// unequal: all have restarted. All have a, 1 and 3 have b, and only 1 has c.
+func unequal(s *Script) {
+	s.Establish(1, 2, 3)
+	s.Write(1, 2, 3)
+	s.Write(1, 3)
+	s.Write(1)
+	s.Restart(1, 2, 3)
+}
+
+// forked: 2 leads 1 in epoch 2 with a. 3 has restarted with b, which the others have never had.
+func forked(s *Script) {
+	serving(s)
+	s.Write(3)
+	s.Restart(1, 2, 3)
+	s.Establish(2, 1)
+}
+
+// halfBegun: all have restarted. Only 3 has b. Only 2 has entered epoch 2, which lacks b.
+func halfBegun(s *Script) {
+	serving(s)
+	s.Write(3)
+	s.Restart(1, 2, 3)
+	s.Interrupt(2, 1, zab.EnterEpoch)
+}
+
+// laterEpoch: 2 leads 1 in epoch 2. 3 has accepted epoch 3, which has never begun.
+func laterEpoch(s *Script) {
+	serving(s)
+	s.Restart(1, 2, 3)
+	s.Interrupt(3, 1, zab.AcceptEpoch)
+	s.Interrupt(3, 1, zab.AcceptEpoch)
+	s.Establish(2, 1)
+}
+
+// named is a search with a name, and the known bugs that it must find.
+type named struct {
+	Search
+	name  string
+	finds []string
+}
+
+func search(name string, order Order, prepare func(*Script), b Bounds, finds ...string) named {
+	return named{Search{Order: order, Bounds: b, Prepare: prepare}, name, finds}
+}
+
+// twoZxids gives each epoch only two zxids.
+func twoZxids(n named) named {
+	n.Options = replica.MemberOptions{LastCounter: 2}
+	return n
+}
+
+// small are the searches of all levels. sim/README.md has their numbers of states.
+var small = []named{
+	search("first-epoch", AnyLeader, nil, Bounds{Leaders: 1, Followers: 2},
+		"PromisesNeedNoQuorum"),
+	twoZxids(search("writes", AnyLeader, serving, Bounds{Writes: 1, Forwarded: 1},
+		"AckBeforeSync", "CommitWithMinority", "CommitBeforeLog", "ZxidOverflowIgnored",
+		"VoteWithoutLogTail", "RoleEndsBeforeWrites")),
+	search("break", AnyLeader, serving, Bounds{Followers: 1, Writes: 1, Breaks: 1},
+		"LeaderSyncNotCounted", "CommitBeforeUpToDate", "ZxidReused", "PromiseCountsTwice",
+		"TruncIgnored", "CommitLogNotTruncated", "OutstandingLeftOut"),
+	search("timeout", AnyLeader, serving, Bounds{Writes: 1, Timeouts: 1},
+		"LeadsWithoutQuorum"),
+	search("damage", AnyLeader, serving, Bounds{Followers: 1, Writes: 1, Damages: 1},
+		"EpochBeforeHistory", "LostDiskVotes", "EarlyAckCounts"),
+	search("synchronise", AnyLeader, unequal, Bounds{Leaders: 1, Followers: 2, Breaks: 1},
+		"AckBeforeHistory", "EstablishWithoutQuorum", "AheadFollowerElects", "CommittedLeftOut",
+		"NewLeaderFirst", "MemoryAheadOfLog"),
+	search("truncate", AnyLeader, forked, Bounds{Leaders: 1, Followers: 2, Breaks: 1},
+		"LeaderEpochReused", "OldEpochAccepted"),
+	search("half-begun", AnyLeader, halfBegun, Bounds{Leaders: 1, Followers: 2},
+		"ServesDuringRecovery"),
+	search("elect", VotesOnly, leaderDown, Bounds{Leaders: 1, Followers: 1},
+		"VoteIgnoresZxid", "LaterRoundIgnored"),
+	search("rejoin", VotesOnly, laterEpoch, Bounds{Followers: 1, Timeouts: 1},
+		"LaterEpochIgnored", "VoteIgnoresEpoch", "ElectedByMinority"),
+}
+
+// large are the searches of the level long.
+var large = []named{
+	search("three-writes", AnyLeader, serving, Bounds{Writes: 2, Forwarded: 1}),
+	search("crash", AnyLeader, serving, Bounds{Leaders: 1, Followers: 2, Writes: 2, Crashes: 1}),
+	search("two-crashes", AnyLeader, serving,
+		Bounds{Leaders: 2, Followers: 2, Writes: 1, Crashes: 2}),
+	search("crash-break", AnyLeader, serving,
+		Bounds{Leaders: 1, Followers: 2, Writes: 1, Breaks: 1, Crashes: 1}),
+	search("crash-damage", AnyLeader, serving,
+		Bounds{Leaders: 1, Followers: 2, Writes: 1, Crashes: 1, Damages: 1}),
+	search("timeouts", AnyLeader, serving,
+		Bounds{Leaders: 1, Followers: 2, Forwarded: 1, Timeouts: 2}),
+	search("two-leaders", AnyLeader, unequal,
+		Bounds{Leaders: 2, Followers: 3, Writes: 1, Crashes: 1}),
+	search("fork-crash", AnyLeader, forked,
+		Bounds{Leaders: 1, Followers: 2, Writes: 1, Breaks: 1, Crashes: 1}),
+	search("half-begun-crash", AnyLeader, halfBegun,
+		Bounds{Leaders: 2, Followers: 3, Crashes: 1}),
+	search("first-election", VotesOnly, nil, Bounds{Leaders: 1, Followers: 2, Timeouts: 1}),
+	search("failover", VotesOnly, serving,
+		Bounds{Leaders: 1, Followers: 2, Timeouts: 1, Crashes: 1}),
+	search("failover-damage", VotesOnly, serving,
+		Bounds{Leaders: 1, Followers: 2, Breaks: 1, Damages: 1}),
+	search("whole-restart", Everything, unequal, Bounds{Leaders: 1, Followers: 2}),
+	search("whole-failover", Everything, serving,
+		Bounds{Leaders: 1, Followers: 1, Writes: 1, Crashes: 1}),
+}
