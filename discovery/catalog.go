@@ -20,6 +20,9 @@ type Service struct {
 	// Instances are sorted, and have each address and port once.
 	Instances []*Instance
 
+	// all has an instance for each registration, sorted. One process can have several, such as one
+	// for each version of a Dubbo service.
+	all        []*Instance
 	index      proto.Zxid
 	registered []bool // says for each place whether the service has a directory there
 	tags       func() []string
@@ -27,20 +30,69 @@ type Service struct {
 	bodyCache  bodyCache
 }
 
-func newService(name string, places int, instances []*Instance) *Service {
-	return &Service{
+func newService(name string, places int, all []*Instance) *Service {
+	s := &Service{
 		Name:       name,
-		Instances:  instances,
+		all:        all,
 		registered: make([]bool, places),
-		tags:       sync.OnceValue(func() []string { return allTags(instances) }),
-		enabled: sync.OnceValue(func() []*Instance {
-			if !slices.ContainsFunc(instances, func(i *Instance) bool { return i.Disabled }) {
-				return instances
-			}
-			isDisabled := func(i *Instance) bool { return i.Disabled }
-			return slices.DeleteFunc(slices.Clone(instances), isDisabled)
-		}),
+		tags:       sync.OnceValue(func() []string { return allTags(all) }),
 	}
+	s.Instances = selectInstances(all, nil)
+	s.enabled = sync.OnceValue(func() []*Instance { return onlyEnabled(s.Instances) })
+	return s
+}
+
+// withTags returns the instances that have all tags in one registration.
+func (s *Service) withTags(tags []string) []*Instance {
+	if len(tags) == 0 {
+		return s.Instances
+	}
+	return selectInstances(s.all, tags)
+}
+
+// selectInstances returns those of the sorted registrations that have all tags, with each address
+// and port once.
+func selectInstances(all []*Instance, tags []string) []*Instance {
+	list := make([]*Instance, 0, len(all))
+	for _, i := range all {
+		if !i.hasTags(tags) {
+			continue
+		}
+		if i.onlyTag != "" && !containsFold(tags, i.onlyTag) {
+			reserved := *i
+			reserved.Disabled = true
+			i = &reserved
+		}
+		if n := len(list); n > 0 && i.sameEndpoint(list[n-1]) {
+			list[n-1] = merge(list[n-1], i)
+		} else {
+			list = append(list, i)
+		}
+	}
+	return list
+}
+
+// merge returns one instance for two with the same address and port. If only one is enabled, that
+// is the result. Otherwise it is the first, with the tags of both.
+func merge(a, b *Instance) *Instance {
+	switch {
+	case b.Disabled && !a.Disabled:
+		return a
+	case a.Disabled && !b.Disabled:
+		return b
+	}
+	both := *a
+	both.Tags = slices.Compact(slices.Sorted(slices.Values(slices.Concat(a.Tags, b.Tags))))
+	return &both
+}
+
+// onlyEnabled returns the enabled instances. The result can be the argument.
+func onlyEnabled(instances []*Instance) []*Instance {
+	isDisabled := func(i *Instance) bool { return i.Disabled }
+	if !slices.ContainsFunc(instances, isDisabled) {
+		return instances
+	}
+	return slices.DeleteFunc(slices.Clone(instances), isDisabled)
 }
 
 // Catalog has the services of a server's tree. Its methods can be called concurrently.
@@ -51,7 +103,7 @@ type Catalog struct {
 
 	mu          sync.RWMutex
 	services    map[string]*Service
-	byLowerName map[string][]string // names by their lower-case form, for DNS
+	byLowerName map[string][]string // names by their lower-case form
 	parents     map[string]int      // counts for each suffix the services named *.suffix
 	names       *nameList           // nil until it is requested after a change
 	absentIndex []proto.Zxid        // each place's index for services that are not there
@@ -59,7 +111,7 @@ type Catalog struct {
 	seen        uint64              // number of changes of the source that the catalog contains
 	invalid     int
 	updated     chan struct{}        // closed at the next update
-	notifiers   map[string]*notifier // has the services for whose changes a request waits
+	notifiers   map[string]*notifier // by the lower-case names for which requests wait
 }
 
 // notifier wakes the requests that wait for a change of a service.
@@ -176,7 +228,7 @@ func (c *Catalog) replace(s *Service) {
 
 // wake wakes the requests that wait for a change of a service. The caller holds c.mu.
 func (c *Catalog) wake(name string) {
-	if t := c.notifiers[name]; t != nil {
+	if t := c.notifiers[strings.ToLower(name)]; t != nil {
 		close(t.changed)
 		t.changed = make(chan struct{})
 	}
@@ -191,6 +243,7 @@ type subscription struct {
 
 // subscribe returns a subscription, which the caller must close. name can be anyService.
 func (c *Catalog) subscribe(name string) subscription {
+	name = strings.ToLower(name)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t := c.notifiers[name]
@@ -246,24 +299,49 @@ func (c *Catalog) sync(ctx context.Context) {
 }
 
 // service returns a service and its index. A service that does not exist has no instances, but it
-// has an index.
+// has an index. Case matters only if there are instances under exactly this name.
 //
 // The index is the zxid of the last change of the service's directory and its instances. In a place
 // where the service has no directory, it is that of the last change of the directories above.
 func (c *Catalog) service(name string) (*Service, proto.Zxid) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	s := c.services[name]
-	if s == nil {
-		s = newService(name, len(c.absentIndex), nil)
+	var spellings []*Service
+	var index proto.Zxid
+	for _, other := range c.byLowerName[strings.ToLower(name)] {
+		spellings = append(spellings, c.services[other])
+		index = max(index, c.services[other].index)
 	}
-	index := s.index
+	s := c.services[name]
+	if s == nil || len(s.all) == 0 {
+		s = union(name, len(c.absentIndex), spellings)
+	}
 	for n, z := range c.absentIndex {
 		if !s.registered[n] {
 			index = max(index, z)
 		}
 	}
 	return s, max(1, index)
+}
+
+// union returns the instances of services whose names differ only in case as one service.
+func union(name string, places int, services []*Service) *Service {
+	if len(services) == 1 {
+		return services[0]
+	}
+	slices.SortFunc(services, func(a, b *Service) int { return strings.Compare(a.Name, b.Name) })
+	var all []*Instance
+	for _, s := range services {
+		all = append(all, s.all...)
+	}
+	slices.SortStableFunc(all, (*Instance).compare)
+	result := newService(name, places, all)
+	for _, s := range services {
+		for n, registered := range s.registered {
+			result.registered[n] = result.registered[n] || registered
+		}
+	}
+	return result
 }
 
 // servicesIgnoreCase returns the services whose names are equal to name except for case.

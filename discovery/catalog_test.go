@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net/url"
 	"reflect"
 	"slices"
 	"strings"
@@ -100,6 +101,8 @@ func instancePaths() (paths []string) {
 			paths = append(paths, fmt.Sprintf("/services/web%d/i%d", n, i), fmt.Sprintf("/twitter/sets/prod/web%d/m%d", n, i), fmt.Sprintf("/nerve/web%d/services/m%d", n, i),
 				fmt.Sprintf("/dubbo/org.web%d/providers/dubbo%%3A%%2F%%2F192.0.2.%d%%3A20880", n, i), fmt.Sprintf("/dubbo/org.web%d/configurators/x%d", n, i))
 		}
+		paths = append(paths, fmt.Sprintf("/twitter/sets/prod/web%d/vector_1", n),
+			fmt.Sprintf("/dubbo/org.web%d/configurators/%s", n, url.QueryEscape("override://192.0.2.1:20880/x?weight=0")))
 	}
 	return paths
 }
@@ -110,6 +113,8 @@ func randomRegistration(rng *rand.Rand, path string) string {
 	switch {
 	case rng.IntN(10) == 0:
 		return "{"
+	case strings.Contains(path, "vector_"):
+		return `{"vector":[{"select":"member=m` + port + `","weight":0.5}]}`
 	case strings.HasPrefix(path, "/twitter"):
 		return `{"serviceEndpoint":{"host":"192.0.2.9","port":` + port + `},"status":"ALIVE"}`
 	case strings.HasPrefix(path, "/nerve"):
@@ -121,7 +126,9 @@ func randomRegistration(rng *rand.Rand, path string) string {
 func deref(all []*Instance) func(func(Instance) bool) {
 	return func(yield func(Instance) bool) {
 		for _, i := range all {
-			if !yield(*i) {
+			value := *i
+			value.source = nil // its address differs between catalogs
+			if !yield(value) {
 				return
 			}
 		}
@@ -248,17 +255,20 @@ func TestLayouts(t *testing.T) {
 		{"nerve", "i_1", `{"host":"192.0.2.1","port":3000,"name":"i","weight":3,"labels":{"az":"a"}}`,
 			Instance{ID: "i_1", Address: "192.0.2.1", Port: 3000, Weight: 3, Tags: []string{"az=a"}, Meta: map[string]string{"name": "i", "az": "a"}}},
 	} {
-		got, err := layouts[c.layout].decode(c.name, []byte(c.data))
-		c.want.ip = got.ip
-		if err != nil || !reflect.DeepEqual(got, c.want) {
-			t.Errorf("%s %s: %+v, %v\ninstead of %+v", c.layout, c.data, got, err, c.want)
+		got, err := layouts[c.layout].decode("web", c.name, []byte(c.data))
+		if err != nil {
+			t.Fatalf("%s %s: %v", c.layout, c.data, err)
+		}
+		c.want.ip, c.want.node, c.want.source = got.ip, got.node, got.source
+		if !reflect.DeepEqual(*got, c.want) {
+			t.Errorf("%s %s: %+v\ninstead of %+v", c.layout, c.data, got, c.want)
 		}
 	}
 	for _, bad := range [][3]string{
-		{"curator", "x", ""}, {"curator", "x", "[]"}, {"curator", "x", `{"port":80}`}, {"curator", "x", `{"address":"h","port":99999}`}, {"curator", "x", `{"address":"h","port":"80"}`},
+		{"curator", "x", ""}, {"curator", "x", "[]"}, {"curator", "x", `{"port":80}`}, {"curator", "x", `{"address":"h","port":99999}`}, {"curator", "x", `{"address":"h","port":"http"}`},
 		{"dubbo", "%zz", ""}, {"dubbo", "x", ""}, {"dubbo", "dubbo%3A%2F%2Fh%3Ax", ""}, {"serverset", "x", "{}"}, {"nerve", "x", "{}"}, {"nerve", "x", "1"},
 	} {
-		if got, err := layouts[bad[0]].decode(bad[1], []byte(bad[2])); err == nil {
+		if got, err := layouts[bad[0]].decode("web", bad[1], []byte(bad[2])); err == nil {
 			t.Errorf("%q: %+v", bad, got)
 		}
 	}
@@ -271,7 +281,7 @@ func TestNumbersInMetadataHaveNoExponent(t *testing.T) {
 		"curator": `{"address":"h","payload":{"metadata":` + values + `}}`,
 		"nerve":   `{"host":"h","labels":` + values + `}`,
 	} {
-		got, err := layouts[layout].decode("i", []byte(data))
+		got, err := layouts[layout].decode("web", "i", []byte(data))
 		if err != nil || !slices.Equal(got.Tags, want) {
 			t.Errorf("%s: tags %q, %v, want %q", layout, got.Tags, err, want)
 		}

@@ -134,8 +134,8 @@ func (h *handler) healthEntry(name string, i *Instance) healthEntry {
 // describe returns the answer for each instance that a query selects.
 func describe[T any](s *Service, q *query, one func(string, *Instance) T) []T {
 	list := []T{}
-	for _, i := range s.Instances {
-		if (!q.passing || !i.Disabled) && i.hasTags(q.tags) {
+	for _, i := range s.withTags(q.tags) {
+		if !q.passing || !i.Disabled {
 			list = append(list, one(s.Name, i))
 		}
 	}

@@ -119,17 +119,22 @@ func (c *Catalog) withTag(name, tag string) (found []*Instance, kind nameKind) {
 		}
 		return found, kind
 	}
-	isTag := func(t string) bool { return strings.EqualFold(t, tag) }
+	var tags []string
+	if tag != "" {
+		tags = []string{tag}
+	}
 	endsWithTag := func(t string) bool { return strings.HasSuffix(strings.ToLower(t), "."+tag) }
+	isBelow := func(i *Instance) bool {
+		return !i.Disabled && slices.ContainsFunc(i.Tags, endsWithTag)
+	}
 	for _, s := range services {
-		for _, i := range s.enabled() {
-			switch {
-			case tag == "" || slices.ContainsFunc(i.Tags, isTag):
-				found, kind = append(found, i), serviceName
-			case kind == unknownName && slices.ContainsFunc(i.Tags, endsWithTag):
-				kind = emptyName
-			}
+		found = append(found, onlyEnabled(s.withTags(tags))...)
+		if slices.ContainsFunc(s.all, isBelow) {
+			kind = emptyName
 		}
+	}
+	if len(found) > 0 {
+		kind = serviceName
 	}
 	slices.SortFunc(found, (*Instance).compare)
 	return found, kind

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"zebu/proto"
+	"zebu/recipes"
 	"zebu/znode"
 )
 
@@ -24,17 +25,18 @@ type entry struct {
 	role
 	children map[string]*entry
 	current  *Instance // nil if the znode is not an instance
-	invalid  bool      // it should be an instance, but cannot be read
+	invalid  bool      // it should be an instance or a rule, but cannot be read
+	// childRules has the children that are rules with an effect, by name.
+	childRules map[string]*recipes.Rule
 
 	// The fields below are for directories of instances.
 
 	registered bool // the directory is in updater.serviceDirs
 
-	index         proto.Zxid  // zxid of the last change of the instances
-	list          []*Instance // sorted
-	hasDuplicates bool        // an address and port may be in the list twice
-	added         []*Instance // the instances that are newer than list
-	removed       map[*Instance]struct{}
+	index   proto.Zxid  // zxid of the last change of the children
+	list    []*Instance // sorted
+	added   []*Instance // the instances that are newer than list
+	removed map[*Instance]struct{}
 }
 
 // nodeState is what has been read of a znode under the state lock. Its data belongs to the tree,
@@ -74,7 +76,7 @@ func (p *place) read(t *znode.Tree, elems []string) (r nodeState, ok bool) {
 		return r, false // it is read when its parent is known
 	}
 	role := p.layout.role(p.Path, elems)
-	if !role.instance && !role.directory() {
+	if !role.instance && !role.rule && !role.directory() {
 		return r, false
 	}
 	r = nodeState{place: p, elems: elems}
@@ -86,7 +88,7 @@ func (p *place) read(t *znode.Tree, elems []string) (r nodeState, ok bool) {
 		return r, true
 	}
 	r.found, r.mzxid, r.pzxid, r.isParent = true, n.Mzxid(), n.Pzxid(), n.NumChildren() > 0
-	if role.instance {
+	if role.instance || role.rule {
 		r.data = n.Data()
 	}
 	if known := p.find(elems); role.directory() && (known == nil || known.children == nil) {
@@ -155,9 +157,6 @@ func (e *entry) instances() []*Instance {
 		for _, added := range e.added {
 			i, _ := slices.BinarySearchFunc(e.list, added, (*Instance).compare)
 			e.list = slices.Insert(e.list, i, added)
-			likePrevious := i > 0 && added.sameEndpoint(e.list[i-1])
-			likeNext := i+1 < len(e.list) && added.sameEndpoint(e.list[i+1])
-			e.hasDuplicates = e.hasDuplicates || likePrevious || likeNext
 		}
 	} else {
 		list := slices.DeleteFunc(slices.Concat(e.list, e.added), func(i *Instance) bool {
@@ -165,30 +164,23 @@ func (e *entry) instances() []*Instance {
 			return gone
 		})
 		slices.SortFunc(list, (*Instance).compare)
-		e.list, e.hasDuplicates = list, false
-		for i := 1; i < len(list) && !e.hasDuplicates; i++ {
-			e.hasDuplicates = list[i].sameEndpoint(list[i-1])
-		}
+		e.list = list
 	}
 	e.added, e.removed = nil, nil
 	return e.list
 }
 
-// isInstance reports whether a znode describes an instance. Where the layout also allows a
-// directory, an instance must have data and no children.
-func (n *nodeState) isInstance(role role) bool {
-	isLeafWithData := !n.isParent && len(n.data) > 0
-	return role.instance && (!role.directory() || isLeafWithData)
+// isLeaf reports whether a znode describes an instance or a rule. Where the layout also allows a
+// directory, it must have data and no children.
+func (n *nodeState) isLeaf(role role) bool {
+	hasOnlyData := !n.isParent && len(n.data) > 0
+	return (role.instance || role.rule) && (!role.directory() || hasOnlyData)
 }
 
-// decode returns the instance that a znode describes, or nil.
-func (n *nodeState) decode(role role) (*Instance, error) {
-	if !n.isInstance(role) {
+// decode returns the instance that a znode in a directory describes, or nil.
+func (n *nodeState) decode(role role, dir *entry) (*Instance, error) {
+	if !n.isLeaf(role) {
 		return nil, nil
 	}
-	i, err := n.place.layout.decode(n.elems[len(n.elems)-1], n.data)
-	if err != nil {
-		return nil, err
-	}
-	return &i, nil
+	return n.place.layout.decode(dir.service, n.elems[len(n.elems)-1], n.data)
 }

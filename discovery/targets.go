@@ -52,7 +52,9 @@ func (h *handler) prometheusTargets(w http.ResponseWriter, r *http.Request) {
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		s, _ := h.c.service(name)
-		services = append(services, s)
+		if !slices.Contains(services, s) {
+			services = append(services, s)
+		}
 	}
 	q := &query{passing: true}
 	targets := []target{}

@@ -136,7 +136,10 @@ func (u *updater) apply(r *nodeState) {
 		if parent == nil {
 			p.absentIndex, u.latest = max(p.absentIndex, r.pzxid), max(u.latest, r.pzxid)
 		}
-		u.remove(p, parent, r.elems, e)
+		if e != nil {
+			u.remove(p, parent, r.elems, e)
+			u.markRuleUsers(p, r.elems)
+		}
 		return
 	}
 	if e == nil {
@@ -153,6 +156,12 @@ func (u *updater) apply(r *nodeState) {
 	if e.instance {
 		u.applyInstance(r, parent, e)
 	}
+	if e.rule {
+		u.applyRule(r, parent, e)
+	}
+	if parent != nil {
+		u.markRuleUsers(p, r.elems)
+	}
 }
 
 // applyDirectory updates the indexes, and queues the children of a directory that was not known.
@@ -161,7 +170,7 @@ func (u *updater) applyDirectory(p *place, r *nodeState, e *entry) {
 	if e.services {
 		p.absentIndex = max(p.absentIndex, r.pzxid)
 	}
-	if isServiceDir := e.service != "" && !r.isInstance(e.role); isServiceDir && !e.registered {
+	if isServiceDir := e.service != "" && !r.isLeaf(e.role); isServiceDir && !e.registered {
 		e.registered = true
 		u.serviceDirs[e.service] = append(u.serviceDirs[e.service], serviceDir{p, e})
 		u.changed[e.service] = struct{}{}
@@ -183,7 +192,7 @@ func (u *updater) applyDirectory(p *place, r *nodeState, e *entry) {
 }
 
 func (u *updater) applyInstance(r *nodeState, parent, e *entry) {
-	instance, err := r.decode(e.role)
+	instance, err := r.decode(e.role, parent)
 	u.setInvalid(e, err != nil)
 	if err != nil {
 		u.logInvalid(r, err)
@@ -232,13 +241,11 @@ func (u *updater) logInvalid(r *nodeState, err error) {
 
 // remove removes an entry and everything below it.
 func (u *updater) remove(p *place, parent *entry, elems []string, e *entry) {
-	switch {
-	case e == nil:
-		return
-	case parent == nil:
+	if parent == nil {
 		p.root = nil
-	default:
+	} else {
 		delete(parent.children, elems[len(elems)-1])
+		u.setRule(parent, elems[len(elems)-1], nil)
 		if e.current != nil {
 			parent.replaceInstance(e.current, nil)
 			u.changed[parent.service] = struct{}{}
@@ -288,42 +295,20 @@ func (u *updater) publish() {
 
 // service returns a service as it is in the tree now. Without directories it is gone.
 func (u *updater) service(name string) *Service {
-	var instances []*Instance
-	serviceDirs := u.serviceDirs[name]
-	hasDuplicates := len(serviceDirs) > 1
-	for _, m := range serviceDirs {
-		if len(serviceDirs) == 1 {
-			instances = m.dir.instances()
-		} else {
-			instances = append(instances, m.dir.instances()...)
-		}
-		hasDuplicates = hasDuplicates || m.dir.hasDuplicates
+	var all []*Instance
+	var index proto.Zxid
+	dirs := u.serviceDirs[name]
+	for _, d := range dirs {
+		instances, changed := u.choose(d)
+		all, index = append(all, instances...), max(index, changed)
 	}
-	if len(serviceDirs) > 1 {
-		slices.SortStableFunc(instances, (*Instance).compare)
+	if len(dirs) > 1 {
+		slices.SortStableFunc(all, (*Instance).compare)
 	}
-	if hasDuplicates {
-		instances = removeDuplicates(instances)
-	}
-	s := newService(name, len(u.places), instances)
-	for _, m := range serviceDirs {
-		s.registered[m.place.number] = true
-		s.index = max(s.index, m.dir.index)
+	s := newService(name, len(u.places), all)
+	s.index = index
+	for _, d := range dirs {
+		s.registered[d.place.number] = true
 	}
 	return s
-}
-
-// removeDuplicates returns the sorted instances with each address and port once. An enabled
-// instance is preferred.
-func removeDuplicates(all []*Instance) []*Instance {
-	list := make([]*Instance, 0, len(all))
-	for _, i := range all {
-		switch n := len(list); {
-		case n == 0 || !i.sameEndpoint(list[n-1]):
-			list = append(list, i)
-		case list[n-1].Disabled:
-			list[n-1] = i
-		}
-	}
-	return list
 }

@@ -1,6 +1,7 @@
 package recipes
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,38 +25,51 @@ type Instance struct {
 	Payload json.RawMessage
 	// Registered is the time of the registration.
 	Registered time.Time
-	// Disabled instances are listed, but not picked.
+	// Disabled instances are listed, but not picked. In the list of a [Service], it is true for
+	// every instance that the consumers of its framework do not call; see [Choose].
 	Disabled bool
-	// Weight is for balancers. It comes from "weight" in a payload that is a JSON object, or from
-	// Dubbo's parameters. 0 means 100, Dubbo's default. Register writes it only in Dubbo's layout.
+	// Standby instances are picked only if there are no others. Dubbo says that with the weight 0,
+	// and nerve with HAProxy's option "backup". Register writes it only in these two layouts.
+	Standby bool
+	// Weight is for balancers. 0 means 100, Dubbo's default. Register writes it only in the layouts
+	// of Dubbo and nerve; in Curator's it is "weight" in the payload or in its metadata.
 	Weight int
-	// Protocol and Params are the scheme ("dubbo", "tri" and so on; "" means dubbo) and the
-	// parameters of Dubbo's URL.
+	// Protocol is that of a Dubbo provider: "dubbo", "tri" and so on. For Register, "" means dubbo.
 	Protocol string
-	Params   map[string]string
+	// Params are the parameters of Dubbo's URL, nerve's labels, the "shard" of a serverset, or the
+	// "metadata" in Payload. Register does not add them to a payload.
+	Params map[string]string
+	// Name is the name that nerve gives to the instance. Register writes the ID in its place.
+	Name string
 
-	node string // name of the node from which it was read
+	node          string // name of the node from which it was read
+	springWeight  bool   // Weight is on Spring's scale, whose default is 1
+	isApplication bool   // Dubbo has registered it by application, not by interface
 }
 
-// HostPort returns the instance's address for net.Dial.
-func (i Instance) HostPort() string { return joinHostPort(i.Address, i.Port) }
+// HostPort returns the instance's address for net.Dial. It has SSLPort only if there is no Port.
+func (i Instance) HostPort() string { return joinHostPort(i.Address, cmp.Or(i.Port, i.SSLPort)) }
+
+// maxWeight limits weights, because [ConsistentHash] needs memory in proportion to them.
+const maxWeight = 1 << 20
 
 func (i Instance) weight() int {
 	if i.Weight <= 0 {
 		return 100
 	}
-	return i.Weight
+	return min(i.Weight, maxWeight)
 }
 
-// RegistryLayout is the format of the nodes: [CuratorServices] or [DubboServices].
+// RegistryLayout is the format of the nodes: [CuratorServices], [DubboServices],
+// [ServersetServices] or [NerveServices].
 type RegistryLayout interface {
 	dir(base, service string) string
 	encode(Instance) (name string, data []byte, err error)
-	decode(service, name string, data []byte) (Instance, error)
+	decode(name string, data []byte) (Instance, error)
 }
 
 // Registry lists the instances of services and their addresses. Each instance has an ephemeral
-// node, in the layout of Curator's service discovery or of Dubbo's registry.
+// node, in the layout of one of the frameworks that use ZooKeeper as their registry.
 //
 // An instance is listed while its process has a session and its health check succeeds. After a
 // session has expired, the instance is registered again automatically. An instance may stay listed
@@ -70,7 +84,7 @@ type Registry struct {
 }
 
 // NewRegistry returns the registry at a base path: "/dubbo" for [DubboServices], any path for
-// [CuratorServices].
+// the other layouts.
 func NewRegistry(c *Client, base string, layout RegistryLayout) *Registry {
 	return &Registry{c, path.Clean(base), layout}
 }
@@ -228,97 +242,3 @@ func (r *Registry) Services(ctx context.Context) ([]string, error) {
 	slices.Sort(names)
 	return names, err
 }
-
-// Service is a local copy of the list of a service's instances. It is kept up to date, and sorted
-// by the names of their nodes.
-type Service struct {
-	r     *Registry
-	name  string
-	cache *ChildrenCache
-
-	mu           sync.Mutex
-	list         []Instance
-	decodeErrors map[string]error // by name of the node
-	listeners    []func([]Instance)
-}
-
-// ErrNoInstance is returned by [Service.Pick] if no enabled instance is registered.
-var ErrNoInstance = errors.New("recipes: no instance of the service")
-
-// Discover returns the list of a service's instances and keeps it up to date. It waits until the
-// list has been read once. One goroutine calls the functions with every new list. They must not
-// close the service.
-func (r *Registry) Discover(
-	ctx context.Context, service string, onChange ...func([]Instance),
-) (*Service, error) {
-	s := &Service{r: r, name: service, decodeErrors: map[string]error{}, listeners: onChange}
-	s.cache = NewChildrenCache(r.c, r.layout.dir(r.base, service), s.applyChange)
-	if err := s.cache.Ready(ctx); err != nil {
-		s.cache.Close()
-		return nil, fmt.Errorf("discover %q: %w", service, err)
-	}
-	return s, nil
-}
-
-// applyChange applies a change to the list.
-func (s *Service) applyChange(c Change) {
-	name := path.Base(c.Node.Path)
-	i, err := s.r.layout.decode(s.name, name, c.Node.Data)
-	s.mu.Lock()
-	list := slices.Clone(s.list) // callers may still use the old list
-	at, there := slices.BinarySearchFunc(list, name, func(i Instance, name string) int {
-		return strings.Compare(i.node, name)
-	})
-	i.node = name
-	delete(s.decodeErrors, name)
-	switch {
-	case there && (c.Type == Removed || err != nil):
-		list = slices.Delete(list, at, at+1)
-	case there:
-		list[at] = i
-	case c.Type != Removed && err == nil:
-		list = slices.Insert(list, at, i)
-	}
-	if err != nil && c.Type != Removed {
-		s.decodeErrors[name] = err
-	}
-	s.list = list
-	s.mu.Unlock()
-	for _, f := range s.listeners {
-		f(list)
-	}
-}
-
-// Instances returns the list. Do not modify it.
-func (s *Service) Instances() []Instance {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.list
-}
-
-// Unreadable returns the errors of nodes that do not describe an instance, by node name.
-func (s *Service) Unreadable() map[string]error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	m := make(map[string]error, len(s.decodeErrors))
-	for name, err := range s.decodeErrors {
-		m[name] = err
-	}
-	return m
-}
-
-// Pick selects one of the enabled instances with a balancer. Call done when the instance is no
-// longer used; balancers that count connections need that. key is for balancers that hash.
-func (s *Service) Pick(b Balancer, key string) (i Instance, done func(), err error) {
-	from := slices.DeleteFunc(slices.Clone(s.Instances()), func(i Instance) bool {
-		return i.Disabled
-	})
-	if len(from) == 0 {
-		return Instance{}, func() {}, fmt.Errorf("%q: %w", s.name, ErrNoInstance)
-	}
-	i, done = b.Pick(from, key)
-	return i, done, nil
-}
-
-// Close stops the updates. The list can still be used.
-func (s *Service) Close() { s.cache.Close() }

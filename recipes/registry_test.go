@@ -17,7 +17,7 @@ import (
 
 func TestRegistry(t *testing.T) {
 	t.Parallel()
-	for name, layout := range map[string]RegistryLayout{"curator": CuratorServices, "dubbo": DubboServices} {
+	for name, layout := range map[string]RegistryLayout{"curator": CuratorServices, "dubbo": DubboServices, "serverset": ServersetServices, "nerve": NerveServices} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ctx, base := testContext(t), uniquePath(t)
@@ -105,14 +105,14 @@ func TestCuratorInstance(t *testing.T) {
 	if err != nil || name != "i" || string(data) != want {
 		t.Errorf("%s %s %v", name, data, err)
 	}
-	back, err := CuratorServices.decode("s", name, data)
+	back, err := ParseInstance(CuratorServices, "s", name, data)
 	if err != nil || back.Port != 1 || back.Weight != 7 || !back.Registered.Equal(i.Registered) || back.Disabled {
 		t.Errorf("%+v %v", back, err)
 	}
-	if back, err := CuratorServices.decode("s", "i", []byte(`{"id":"i","enabled":false,"payload":"text"}`)); err != nil || !back.Disabled {
+	if back, err := ParseInstance(CuratorServices, "s", "i", []byte(`{"id":"i","enabled":false,"payload":"text"}`)); err != nil || !back.Disabled {
 		t.Errorf("%+v %v", back, err)
 	}
-	if _, err := CuratorServices.decode("s", "i", []byte("10.0.0.1")); err == nil {
+	if _, err := ParseInstance(CuratorServices, "s", "i", []byte("10.0.0.1")); err == nil {
 		t.Error("text is accepted")
 	}
 }
@@ -121,7 +121,7 @@ func TestDubboInstance(t *testing.T) {
 	// This is how Dubbo 2.7 registers its demo service.
 	name := "dubbo%3A%2F%2F192.168.1.5%3A20880%2Forg.apache.dubbo.demo.DemoService%3Fanyhost%3Dtrue%26application%3Ddemo-provider%26dubbo%3D2.0.2" +
 		"%26interface%3Dorg.apache.dubbo.demo.DemoService%26methods%3DsayHello%2CsayHelloAsync%26pid%3D1%26side%3Dprovider%26timestamp%3D1234%26weight%3D20"
-	i, err := DubboServices.decode("org.apache.dubbo.demo.DemoService", name, nil)
+	i, err := ParseInstance(DubboServices, "org.apache.dubbo.demo.DemoService", name, nil)
 	if err != nil || i.HostPort() != "192.168.1.5:20880" || i.Protocol != "dubbo" || i.Weight != 20 || i.Params["methods"] != "sayHello,sayHelloAsync" ||
 		i.Registered.UnixMilli() != 1234 {
 		t.Errorf("%+v %v", i, err)
@@ -136,7 +136,7 @@ func TestDubboInstance(t *testing.T) {
 		t.Error(text)
 	}
 	for _, bad := range []string{"%zz", "no url", "dubbo%3A%2F%2Fhost%3Ax"} {
-		if _, err := DubboServices.decode("s", bad, nil); err == nil {
+		if _, err := ParseInstance(DubboServices, "s", bad, nil); err == nil {
 			t.Errorf("%s is accepted", bad)
 		}
 	}

@@ -1,11 +1,10 @@
 package recipes
 
 import (
+	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
-	"net/url"
 	"path"
 	"strconv"
 	"strings"
@@ -17,7 +16,8 @@ func joinHostPort(host string, port int) string {
 }
 
 // CuratorServices is the layout of Apache Curator's service discovery: BASE/SERVICE/ID, with the
-// JSON of Curator's JsonInstanceSerializer.
+// JSON of Curator's JsonInstanceSerializer. Spring Cloud Zookeeper uses it too, and so does Dubbo 3
+// to register applications.
 var CuratorServices RegistryLayout = curatorServices{}
 
 type curatorServices struct{}
@@ -61,127 +61,118 @@ func (curatorServices) encode(i Instance) (string, []byte, error) {
 	return i.ID, data, err
 }
 
-func (curatorServices) decode(service, name string, data []byte) (Instance, error) {
-	var c curatorInstance
+func (curatorServices) decode(name string, data []byte) (Instance, error) {
+	var c struct {
+		ID           scalar          `json:"id"`
+		Address      string          `json:"address"`
+		Port         integer         `json:"port"`
+		SSLPort      integer         `json:"sslPort"`
+		Payload      json.RawMessage `json:"payload"`
+		Registration scalar          `json:"registrationTimeUTC"`
+		Enabled      scalar          `json:"enabled"`
+	}
 	if err := json.Unmarshal(data, &c); err != nil {
-		return Instance{}, fmt.Errorf("instance %s: %w", name, err)
+		return Instance{}, err
 	}
 	i := Instance{
-		Service:    service,
-		ID:         c.ID,
-		Payload:    c.Payload,
-		Registered: time.UnixMilli(c.Registration),
-		Disabled:   c.Enabled != nil && !*c.Enabled,
+		ID:      cmp.Or(string(c.ID), name),
+		Address: c.Address,
+		Port:    int(c.Port),
+		SSLPort: int(c.SSLPort),
 	}
-	if string(c.Payload) == "null" {
-		i.Payload = nil
+	ms, _ := strconv.ParseInt(string(c.Registration), 10, 64) // 0 if there is none
+	i.Registered = time.UnixMilli(ms)
+	if string(c.Payload) != "null" {
+		i.Payload = c.Payload
 	}
-	if c.Address != nil {
-		i.Address = *c.Address
-	}
-	if c.Port != nil {
-		i.Port = *c.Port
-	}
-	if c.SSLPort != nil {
-		i.SSLPort = *c.SSLPort
-	}
-	var weighted struct {
-		Weight int `json:"weight"`
-	}
-	if json.Unmarshal(c.Payload, &weighted) == nil { // other kinds of payload have no weight
-		i.Weight = weighted.Weight
-	}
+	i.readPayload()
+	i.Disabled = i.Disabled || strings.EqualFold(string(c.Enabled), "false")
 	return i, nil
 }
 
-// DubboServices is the layout of Dubbo's registry: BASE/INTERFACE/providers/URL. The service is the
-// name of the Java interface. The escaped URL describes the instance.
-var DubboServices RegistryLayout = dubboServices{}
-
-type dubboServices struct{}
-
-func (dubboServices) dir(base, service string) string {
-	return path.Join(base, service, "providers")
+// readPayload reads what Spring Cloud and Dubbo put into the payload of Curator's JSON.
+func (i *Instance) readPayload() {
+	var p struct {
+		Class    scalar  `json:"@class"`
+		Weight   scalar  `json:"weight"`
+		Metadata scalars `json:"metadata"`
+	}
+	if json.Unmarshal(i.Payload, &p) != nil {
+		return // the payload is not an object
+	}
+	i.Params = p.Metadata
+	_, hasRevision := i.Params[dubboRevision]
+	if strings.HasPrefix(string(p.Class), "org.apache.dubbo.") || (p.Class == "" && hasRevision) {
+		i.readDubboApplication()
+		return
+	}
+	status := i.Params["instance_status"]
+	i.Disabled = strings.TrimSpace(status) != "" && !strings.EqualFold(status, "UP")
+	i.Weight = atoi(string(p.Weight))
+	if weight := atoi(i.Params["weight"]); i.Weight == 0 && weight > 0 {
+		i.Weight, i.springWeight = weight, true
+	}
 }
 
-func (dubboServices) encode(i Instance) (string, []byte, error) {
-	u := url.URL{Scheme: i.Protocol, Host: i.HostPort(), Path: "/" + i.Service}
-	if u.Scheme == "" {
-		u.Scheme = "dubbo"
-	}
-	q := url.Values{}
-	for k, v := range i.Params {
-		q.Set(k, v)
-	}
-	for k, v := range map[string]string{
-		"interface":   i.Service,
-		"side":        "provider",
-		"category":    "providers",
-		"timestamp":   strconv.FormatInt(i.Registered.UnixMilli(), 10),
-		"instance.id": i.ID,
-	} {
-		if q.Get(k) == "" {
-			q.Set(k, v)
+// scalar is a JSON string, number or boolean as text. Other values are "".
+type scalar string
+
+func (s *scalar) UnmarshalJSON(data []byte) error {
+	var v any
+	err := json.Unmarshal(data, &v)
+	text, _ := formatScalar(v)
+	*s = scalar(text)
+	return err
+}
+
+// scalars has the strings, numbers and booleans of a JSON object. Other values are left out.
+type scalars map[string]string
+
+func (s *scalars) UnmarshalJSON(data []byte) error {
+	var v any
+	err := json.Unmarshal(data, &v)
+	object, _ := v.(map[string]any)
+	*s = scalars{}
+	for key, value := range object {
+		if text, ok := formatScalar(value); ok {
+			(*s)[key] = text
 		}
 	}
-	if i.Weight != 0 {
-		q.Set("weight", strconv.Itoa(i.Weight))
-	}
-	if i.Disabled {
-		q.Set("enabled", "false")
-	}
-	u.RawQuery = plainQuery(q)
-	return url.QueryEscape(u.String()), []byte(i.Address), nil
+	return err
 }
 
-// plainQuery returns the query as Dubbo writes it: without its own escaping, because the whole URL
-// is escaped. Only parameters that contain #, % or & stay escaped.
-func plainQuery(q url.Values) string {
-	escaped := q.Encode() // sorted
-	var parts []string
-	for _, part := range strings.Split(escaped, "&") {
-		if plain, err := url.QueryUnescape(part); err == nil && !strings.ContainsAny(plain, "#%&") {
-			part = plain
-		}
-		parts = append(parts, part)
+// formatScalar returns a string, a number or a boolean as text. A number has no exponent.
+func formatScalar(v any) (text string, ok bool) {
+	switch v := v.(type) {
+	case string:
+		return v, true
+	case float64:
+		return strconv.FormatFloat(v, 'f', -1, 64), true
+	case bool:
+		return strconv.FormatBool(v), true
 	}
-	return strings.Join(parts, "&")
+	return "", false
 }
 
-func (dubboServices) decode(service, name string, _ []byte) (Instance, error) {
-	text, err := url.QueryUnescape(name)
+// integer is a JSON number that may be in quotes. The frameworks accept both.
+type integer int
+
+func (n *integer) UnmarshalJSON(data []byte) error {
+	var s scalar
+	if err := s.UnmarshalJSON(data); err != nil || string(data) == "null" {
+		return err
+	}
+	v, err := strconv.Atoi(strings.TrimSpace(string(s)))
 	if err != nil {
-		return Instance{}, fmt.Errorf("provider %s: %w", name, err)
+		return fmt.Errorf("expected an integer, not %.40s", data)
 	}
-	u, err := url.Parse(text)
-	if err != nil {
-		return Instance{}, fmt.Errorf("provider %s: %w", text, err)
-	}
-	if u.Host == "" {
-		return Instance{}, fmt.Errorf("provider %s: %w", text, errors.New("no host"))
-	}
-	i := Instance{
-		Service:  service,
-		ID:       name,
-		Address:  u.Hostname(),
-		Protocol: u.Scheme,
-		Params:   map[string]string{},
-	}
-	if p := u.Port(); p != "" {
-		if i.Port, err = strconv.Atoi(p); err != nil {
-			return Instance{}, fmt.Errorf("provider %s: %w", text, err)
-		}
-	}
-	for k, v := range u.Query() {
-		i.Params[k] = v[0]
-	}
-	if id := i.Params["instance.id"]; id != "" {
-		i.ID = id
-	}
-	if ms, err := strconv.ParseInt(i.Params["timestamp"], 10, 64); err == nil {
-		i.Registered = time.UnixMilli(ms)
-	}
-	i.Weight, _ = strconv.Atoi(i.Params["weight"]) // 0 if there is none
-	i.Disabled = i.Params["enabled"] == "false" || i.Params["disabled"] == "true"
-	return i, nil
+	*n = integer(v)
+	return nil
+}
+
+// atoi returns the number before the decimal point, or 0 if s is not a number.
+func atoi(s string) int {
+	whole, _, _ := strings.Cut(s, ".")
+	n, _ := strconv.Atoi(whole) // the largest int if it is too large
+	return n
 }
