@@ -17,6 +17,12 @@ var pom []byte
 //go:embed curator/pom.xml
 var curatorPom []byte
 
+//go:embed dubbo/pom.xml
+var dubboPom []byte
+
+//go:embed spring/pom.xml
+var springPom []byte
+
 //go:embed jetcd/pom.xml
 var jetcdPom []byte
 
@@ -50,6 +56,16 @@ func Jars(ctx context.Context) (string, error) {
 // CuratorJars is [Jars] for Apache Curator and the ZooKeeper client that it uses.
 func CuratorJars(ctx context.Context) (string, error) {
 	return fetchJars(ctx, "Apache Curator", "curator", curatorPom)
+}
+
+// DubboJars is [Jars] for Apache Dubbo 3.
+func DubboJars(ctx context.Context) (string, error) {
+	return fetchJars(ctx, "Apache Dubbo", "dubbo", dubboPom)
+}
+
+// SpringJars is [Jars] for Spring Cloud Zookeeper.
+func SpringJars(ctx context.Context) (string, error) {
+	return fetchJars(ctx, "Spring Cloud Zookeeper", "spring", springPom)
 }
 
 // JetcdJars is [Jars] for jetcd, the client of etcd for Java.
