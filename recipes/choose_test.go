@@ -247,3 +247,30 @@ func TestDiscoverFollowsRules(t *testing.T) {
 	create(base+"/config/dubbo/S::.condition-router", `conditions: ["=> host != b"]`)
 	wait.Until(t, "the new rules", func() bool { return picked(nil) == "ac" })
 }
+
+// FuzzChoose reads any node as an instance and as a rule. The server does that too, so no node may
+// cause a panic.
+func FuzzChoose(f *testing.F) {
+	f.Add(url.QueryEscape("override://0.0.0.0:1/S?weight=0&~a=b"), `{"address":"a","payload":{"metadata":{"dubbo.metadata.revision":"1"}}}`)
+	f.Add(url.QueryEscape("condition://[::1]/S?rule=%3D%3Ehost!%3Da*"), `{"host":"a","haproxy_server_options":"weight 0"}`)
+	f.Add("vector_1", `{"vector":[{"select":"inet=a:1","weight":1e308}]}`)
+	f.Add("base64_4_e30=_1", "")
+	f.Add("S.configurators", "configs: [~, {side: consumer, match: {providerAddress: {cird: ::/0}}, parameters: {weight: 1}}]")
+	f.Add("S.condition-router", `conditions: [~, {}, "=> port = 1 & port != 2"]`)
+	f.Add("shop.tag-router", "tags: [{name: a, match: [{key: application, value: {regex: ~}}, {key: a, value: {regex: a}}]}]")
+	provider, _ := ParseInstance(DubboServices, "S", url.QueryEscape("dubbo://a:1/S?application=shop"), nil)
+	f.Fuzz(func(t *testing.T, name, data string) {
+		for _, layout := range []RegistryLayout{CuratorServices, DubboServices, ServersetServices, NerveServices} {
+			instances, rules := []*Instance{&provider}, []*Rule{}
+			if i, err := ParseInstance(layout, "S", name, []byte(data)); err == nil {
+				instances = append(instances, &i)
+			}
+			if r, _ := ParseRule(layout, name, []byte(data)); r != nil {
+				rules = append(rules, r)
+			}
+			if chosen := Choose(instances, rules); len(chosen) != len(instances) {
+				t.Errorf("%d instances instead of %d", len(chosen), len(instances))
+			}
+		}
+	})
+}

@@ -56,11 +56,12 @@ func parseYAMLRule(key ruleKey, kind string, data []byte) (*Rule, error) {
 	if len(steps) == 0 {
 		return nil, nil
 	}
-	return &Rule{stage: stage, apply: func(list []*Instance) {
+	apply := func(list []*Instance) {
 		for _, step := range steps {
 			step(list)
 		}
-	}}, nil
+	}
+	return &Rule{stage: stage, apply: apply}, nil
 }
 
 // steps returns what the parts of the rule do that are for all consumers.

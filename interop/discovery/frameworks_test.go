@@ -159,9 +159,10 @@ func (f *framework) chosenByHTTP(tags []string) (ports []string) {
 }
 
 func (f *framework) chosenByDNS() (ports []string) {
-	r := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, fmt.Sprintf("127.0.0.1:%d", f.z.dns))
-	}}
+	}
+	r := net.Resolver{PreferGo: true, Dial: dial}
 	_, records, _ := r.LookupSRV(f.t.Context(), "", "", f.name+".service.consul.") // an error if there are none
 	for _, srv := range records {
 		ports = append(ports, strconv.Itoa(int(srv.Port)))
@@ -186,7 +187,7 @@ func (f *framework) chosenByRecipes(tags []string) (ports []string) {
 
 func TestDubboByInterface(t *testing.T) {
 	if !level.Long() {
-		t.Skip("only at the level long")
+		t.Skip("make test-long runs it")
 	}
 	const service = "org.example.Greeter"
 	f := startFramework(t, peers.DubboJars, "DubboDriver", providerHost, service, "interface")
@@ -239,7 +240,7 @@ func TestDubboByInterface(t *testing.T) {
 
 func TestDubboByApplication(t *testing.T) {
 	if !level.Long() {
-		t.Skip("only at the level long")
+		t.Skip("make test-long runs it")
 	}
 	f := startFramework(t, peers.DubboJars, "DubboDriver", providerHost, "org.example.Greeter", "instance")
 	f.discover("/services", recipes.CuratorServices, "shop")
@@ -280,7 +281,7 @@ func TestDubboByApplication(t *testing.T) {
 
 func TestSpringCloud(t *testing.T) {
 	if !level.Long() {
-		t.Skip("only at the level long")
+		t.Skip("make test-long runs it")
 	}
 	f := startFramework(t, peers.SpringJars, "SpringDriver")
 	f.discover("/services", recipes.CuratorServices, "shop")
