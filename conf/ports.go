@@ -37,10 +37,8 @@ func (c *Config) Ports() []Port {
 		}
 	}
 	if c.Metrics.Prometheus {
-		if !c.Metrics.SharesPort() {
-			ports = append(ports, Port{"metricsProvider.httpPort", c.Metrics.Addr})
-		}
-		ports = append(ports, Port{"metricsProvider.httpsPort", c.Metrics.SecureAddr})
+		ports = append(ports, Port{"metricsProvider.httpPort", c.Metrics.Addr},
+			Port{"metricsProvider.httpsPort", c.Metrics.SecureAddr})
 	}
 	ports = append(ports,
 		Port{"etcd.clientPort", c.Etcd.Addr},
@@ -56,11 +54,6 @@ func (c *Config) Ports() []Port {
 		}
 	}
 	return open
-}
-
-// SharesPort reports whether one port serves the metrics with HTTP and with HTTPS.
-func (m *Metrics) SharesPort() bool {
-	return m.Addr.IsSet() && m.Addr == m.SecureAddr && m.Addr.Port != 0
 }
 
 // overlaps reports whether two sockets cannot listen on both addresses at the same time.

@@ -37,14 +37,14 @@ func (d *Daemon) openHTTPPorts(level *zap.AtomicLevel) {
 		s, err := d.openAdmin(level)
 		add(s, err, "admin.serverPort, or turn off the AdminServer with admin.enableServer=false")
 	}
-	if c.Metrics.Prometheus && c.Metrics.Addr.IsSet() && !c.Metrics.SharesPort() {
+	if c.Metrics.Prometheus && c.Metrics.Addr.IsSet() {
 		s, err := admin.NewMetrics(d.metricsOptions(c.Metrics.Addr.String()))
 		add(s, err, "metricsProvider.httpPort")
 	}
 	if c.Metrics.Prometheus && c.Metrics.SecureAddr.IsSet() {
 		s, err := admin.NewMetrics(d.metricsOptions(c.Metrics.SecureAddr.String()))
 		if err == nil {
-			err = d.useHTTPS(s, preflight.MetricsCerts(c), c.Metrics.SharesPort())
+			err = d.useHTTPS(s, preflight.MetricsCerts(c), false)
 		}
 		add(s, err, "metricsProvider.httpsPort")
 	}
