@@ -56,7 +56,8 @@ func (r *Report) Gauges() []Gauge {
 	}
 	if end := r.TLS.End(); !end.IsZero() {
 		days := math.Floor(time.Until(end).Hours() / 24)
-		gauges = append(gauges, Gauge{"tls_expires_in_days", int64(days)})
+		gauges = append(gauges, Gauge{"tls_expires_in_days", int64(days)},
+			Gauge{"tls_overdue_certificates", r.overdueCertificates(time.Now())})
 	}
 	if r.AdminOpen != nil && s.Serving {
 		open := int64(0)
@@ -107,4 +108,18 @@ func (r *Report) mntr(w *bufio.Writer) {
 		}
 		line(w, "zk_", terminal.Line(name), "\t", terminal.Line(fmt.Sprint(value)))
 	})
+}
+
+// overdueCertificates counts the certificates that have less than 14 days and at most a sixth of
+// their lifetime left. That is the rule of the alert ZebuCertificateExpires.
+func (r *Report) overdueCertificates(now time.Time) (n int64) {
+	for _, source := range r.TLS.All() {
+		for _, c := range source.Certificates() {
+			left := c.NotAfter.Sub(now)
+			if left < 14*24*time.Hour && left <= c.NotAfter.Sub(c.NotBefore)/6 {
+				n++
+			}
+		}
+	}
+	return n
 }

@@ -105,6 +105,7 @@ func Check(state *State) []Finding {
 		all.checkReplication(s)
 		all.checkDisk(s)
 		all.checkLimits(s)
+		all.checkCertificates(s)
 		all.checkWatches(s)
 	}
 	if state.tree != nil {

@@ -63,6 +63,8 @@ func requireFinding(t *testing.T, state *State, r rule, detail string) {
 func TestHealthyEnsembleHasNoFindings(t *testing.T) {
 	state := healthy(t)
 	state.Servers[1].clock = &clockOffset{-time.Millisecond, 9 * time.Second} // a slow connection
+	shortLived := state.Servers[0].metrics
+	shortLived["tls_expires_in_days"], shortLived["tls_overdue_certificates"] = "0", "0"
 	if all := Check(state); len(all) > 0 {
 		t.Errorf("%+v", all)
 	}
@@ -86,6 +88,7 @@ func TestMetricsAndSettings(t *testing.T) {
 		{"etcd_mvcc_db_total_size_in_use_in_bytes=9 etcd_server_quota_backend_bytes=10", etcdQuota, "90%"},
 		{"maxClientCnxns=3", manyConnections, "127.0.0.1 uses 3 of 3"},
 		{"tls_expires_in_days=13", certificateExpiry, "14 days"},
+		{"tls_expires_in_days=0 tls_overdue_certificates=1", certificateExpiry, "2 days"},
 		{"tls_expires_in_days=-1", certificateExpiry, "has expired"},
 		{"max_node_children_watch_count=1000", manyWatchers, "1000 watches"},
 		{"tickTime=3000", settingsMismatch, "tickTime is 2000 on b, c; 3000 on a"},

@@ -132,9 +132,17 @@ func (all *findings) checkLimits(s *Server) {
 			all.add(manyConnections, "%s uses %d of %d connections to %s", ip, n, limit, s.Addr)
 		}
 	}
-	if days, ok := s.metrics.Int("tls_expires_in_days"); ok && days < 0 {
+}
+
+func (all *findings) checkCertificates(s *Server) {
+	days, ok := s.metrics.Int("tls_expires_in_days")
+	overdue, isCounted := s.metrics.Int("tls_overdue_certificates") // older servers lack it
+	switch {
+	case !ok:
+	case days < 0:
 		all.add(certificateExpiry, "a certificate of %s has expired", s.Addr)
-	} else if ok && days < expiryWarningDays {
+	case isCounted && overdue == 0:
+	case days < expiryWarningDays:
 		all.add(certificateExpiry, "a certificate of %s expires within %d days", s.Addr,
 			max(2, days+1))
 	}
