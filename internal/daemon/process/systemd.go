@@ -34,15 +34,14 @@ func notifyWhenReady(ctx context.Context, s status.Source, log *zap.Logger) {
 	}
 }
 
-// reportStart sends READY=1 when the server serves clients, or when it has found no leader for
-// quorumPatience. A member that synchronises with a leader is not ready, however long that takes.
+// reportStart sends READY=1 when the server serves clients, or after quorumPatience. A member that
+// synchronises with a leader is not ready, however long that takes, until that succeeds or fails.
 func reportStart(ctx context.Context, s status.Source, send func(message string)) {
-	lookingSince, ready := time.Now(), false
+	start, ready := time.Now(), false
 	for !s.Server().Serving {
-		if e := s.Ensemble(); e == nil || e.State != proto.Looking {
-			lookingSince = time.Now()
-		}
-		if !ready && time.Since(lookingSince) >= quorumPatience {
+		e := s.Ensemble()
+		hasLeader := e != nil && e.State != proto.Looking
+		if !ready && !hasLeader && time.Since(start) >= quorumPatience {
 			ready = true
 			send(systemd.SdNotifyReady + "\nSTATUS=waiting for a quorum")
 		}

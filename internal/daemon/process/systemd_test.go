@@ -1,6 +1,7 @@
 package process
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -48,4 +49,28 @@ func TestReportStart(t *testing.T) {
 			}
 		})
 	}
+}
+
+// failingMember finds a leader again and again, but never succeeds in synchronising.
+type failingMember struct{ startingMember }
+
+func (failingMember) Ensemble() *status.Ensemble {
+	if time.Now().Second()%10 == 0 {
+		return &status.Ensemble{State: proto.Looking}
+	}
+	return &status.Ensemble{State: proto.Following}
+}
+
+// TestFailingMemberEndsItsStart checks that such a member does not block the boot of its machine.
+func TestFailingMemberEndsItsStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var got []string
+		member := failingMember{startingMember{serves: time.Now().Add(time.Hour)}}
+		reportStart(ctx, member, func(message string) { got = append(got, message) })
+		if !slices.Equal(got, []string{"READY=1\nSTATUS=waiting for a quorum"}) {
+			t.Errorf("%q", got)
+		}
+	})
 }
