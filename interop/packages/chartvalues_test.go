@@ -63,6 +63,15 @@ func TestChartTakesUsualValues(t *testing.T) {
 	contains(t, text, "serviceName: zk-members")
 }
 
+// TestChartKeepsClaimsWithoutClass checks that a release can refuse the class of its parent chart.
+// The claims of a StatefulSet cannot change.
+func TestChartKeepsClaimsWithoutClass(t *testing.T) {
+	text, err := renderValues(t, "{global: {storageClass: fast}, storage: {ignoreGlobalClass: true}}")
+	if err != nil || strings.Contains(text, "storageClassName") {
+		t.Error(err, text)
+	}
+}
+
 func TestChartRejectsValuesWithoutEffect(t *testing.T) {
 	for values, want := range map[string]string{
 		"extraEnv: [{name: ZOO_ENABLE_AUTH, value: yes}]": "ZOO_ENABLE_AUTH cannot be set",

@@ -54,6 +54,7 @@ tls:
 storage:
   size: 8Gi
   className: "" # "-" means no class
+  ignoreGlobalClass: false # for volumes that were created without the class in global
 
 resources:
   requests: {cpu: 100m, memory: 256Mi}

@@ -69,6 +69,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- /* The class of an existing StatefulSet cannot change, so global values do not apply to it. */}}
 {{- define "zebu.storageClass" -}}
 {{- $class := (.Values.global).storageClass | default (.Values.global).defaultStorageClass }}
+{{- if .Values.storage.ignoreGlobalClass }}{{ $class = "" }}{{ end }}
 {{- with (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "zebu.name" .)).spec }}
 {{- $existing := (first .volumeClaimTemplates).spec }}
 {{- $class = ternary (default "-" $existing.storageClassName) "" (hasKey $existing "storageClassName") }}
