@@ -3,6 +3,7 @@ package container
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -57,8 +58,10 @@ func (z *zooKeeper) readBitnami() {
 	z.readBitnamiServers()
 	z.readBitnamiTLS()
 	z.readBitnamiUsers()
-	z.isBitnami = len(z.list) > before || z.idVariable == "ZOO_SERVER_ID" || z.volumes.isBitnami
+	hasVariables := len(z.list) > before || z.idVariable == "ZOO_SERVER_ID"
+	z.isBitnami = z.volumes.isBitnami || (hasVariables && !z.isOfficial())
 	for _, name := range z.given(bitnamiKey) {
+		name = strings.TrimSuffix(name, "_FILE")
 		if name != "ZOO_CFG_EXTRA" {
 			key := strings.ReplaceAll(bitnamiKey.ReplaceAllString(name, ""), "_", ".")
 			z.override(name, key+"="+z.get(name))
@@ -71,6 +74,14 @@ func (z *zooKeeper) readBitnami() {
 	if !z.has("admin.enableServer") && !z.has("admin.serverPort") {
 		z.setDefault("admin.serverAddress", "127.0.0.1")
 	}
+}
+
+// isOfficial reports whether the container was made for the official image. A stray variable of
+// Bitnami's must not change its user or its defaults.
+func (z *zooKeeper) isOfficial() bool {
+	// Only as root does the entry point choose the owner.
+	hasItsData := os.Geteuid() == 0 && owns(officialUser, z.volumes.data+"/version-2")
+	return hasItsData || z.idVariable == "ZOO_MY_ID" || strings.Contains(z.get("ZOO_SERVERS"), "=")
 }
 
 // splitList splits a list of Bitnami's image.

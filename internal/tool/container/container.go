@@ -41,6 +41,7 @@ func Run(ctx context.Context, args []string, out io.Writer) error {
 	case program == "zkServer.sh" && slices.Contains(args, "start-foreground") && c.wantsEtcd():
 		return c.runEtcd(ctx, []string{"etcd"})
 	default:
+		c.readScripts(args...)
 		if err := c.prepareZooKeeper(os.Geteuid() == 0 && args[0] == "zkServer.sh"); err != nil {
 			return err
 		}

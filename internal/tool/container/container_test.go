@@ -93,7 +93,27 @@ func TestTranslation(t *testing.T) {
 			"ZOO_HEAP_SIZE has no|ZOOKEEPER_NEW has no|ZOOKEEPER_SASL_ENABLED has no"},
 		{"ZOO_PORT=tcp://10.0.0.1:1|ZOOKEEPER_CLIENT_PORT=tcp://10.0.0.1:1|ZOOKEEPER_SERVICE_PORT_TLS=1|" +
 			"ZOOKEEPER_QUORUM_PORT_2888_TCP_ADDR=10.0.0.1|SERVER_COUNT=1", nil, ";2181|!warning"},
+		{"ZOO_DATADIR_AUTOCREATE_DISABLE=1", nil, "!warning"},
+		{"ZOO_PORT=2182", nil, ";2181|ZOO_PORT has no effect|!2182"},
+		{"ZOO_PORT=2182|ZOO_SERVERS=server.1=a:1:2;3 server.2=b:1:2;3", nil, "!2182"},
+		{"ZOO_PORT=2182|ZOO_SERVERS=server.1=a:1:2 server.2=b:1:2", nil, "clientPort=2182"},
+		{"KAFKA_OPTS=-Dzookeeper.admin.enableServer=false", nil, "!enableServer=true"},
+		{"ZOO_MY_ID=1|ZOO_RECONFIG_ENABLED=true", nil, "reconfigEnabled=true|!127.0.0.1|!mntr"},
+		{"ZOO_CFG_snapCount_FILE=$/n", []string{"/n=7"}, "snapCount=7|!FILE"},
+		{"ALLOW_ANONYMOUS_LOGIN=yes|ALLOW_NONE_AUTHENTICATION=yes", nil, "ALLOW_NONE_AUTHENTICATION has no"},
+		{"ZOO_STORE_PASSWORD=x|JVMFLAGS=-Dzookeeper.ssl.keyStore.password=x", nil, "!warning"},
 
+		{"ZOO_DATA_DIR=$/var/lib/zookeeper/data",
+			[]string{"/var/lib/zookeeper/data/version-2/snapshot.0", "/var/lib/zookeeper/log/version-2/log.1"},
+			"dataLogDir=/var/lib/zookeeper/log\n"},
+		{"ZOO_DATA_DIR=$/var/lib/zookeeper/data",
+			[]string{"/var/lib/zookeeper/data/version-2/snapshot.0", "/datalog/version-2/log.1"},
+			"dataLogDir=/datalog\n"},
+		{"ZOO_DATA_DIR=$/bitnami/zookeeper/data", []string{"/bitnami/zookeeper/data/version-2/log.1"},
+			"dataLogDir=/bitnami/zookeeper/data\n"},
+		{"", []string{"/var/lib/zookeeper/version-2/log.1"}, "dataDir=/var/lib/zookeeper\n"},
+		{"", []string{"/zookeeper/data/version-2/snapshot.0", "/zookeeper/txns/version-2/log.1"},
+			"dataDir=/zookeeper/data\n|dataLogDir=/zookeeper/txns\n"},
 		{"", []string{"/bitnami/zookeeper/.keep"}, "dataLogDir=/bitnami/zookeeper/data\n|myid=1"},
 		{"", []string{"/bitnami/zookeeper/.keep", "/data/version-2/snapshot.0"}, "dataDir=/data\n"},
 		{"ZOO_DATA_DIR=$/mine", []string{"/bitnami/zookeeper/data/version-2/log.1"}, "dataDir=/mine\n"},
@@ -154,6 +174,38 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
+// TestVariablesOfScripts checks that the variables that the user's scripts read are not refused.
+func TestVariablesOfScripts(t *testing.T) {
+	root := t.TempDir()
+	for file, script := range map[string]string{
+		"/start.sh":      "for i in $(seq $ZK_REPLICAS); do :; done",
+		"/conf/java.env": "SERVER_JVMFLAGS=-Dpassword=${ZOO_STORE_PASSWORD}",
+	} {
+		newContainer(t, root, "", file)
+		if err := os.WriteFile(root+file, []byte(script), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c, _ := newContainer(t, root, "ZK_REPLICAS=3|ZOO_STORE_PASSWORD=x|ZOO_USERS=a|ZOO_USER=b")
+	c.readScripts("bash", "-c", "echo $ZOO_USERS; "+root+"/start.sh")
+	if c.prepareZooKeeper(false) == nil || len(c.problems) != 1 ||
+		!strings.HasPrefix(c.problems[0], "ZOO_USER asks") {
+		t.Errorf("%q, want only a problem with ZOO_USER", c.problems)
+	}
+}
+
+// TestDataKeepsItsUser checks that a stray variable of Bitnami's does not take the data from the
+// official image's user.
+func TestDataKeepsItsUser(t *testing.T) {
+	c, _ := newContainer(t, t.TempDir(), "ZOO_SNAPCOUNT=9", "/data/version-2/log.1")
+	if err := os.Chown(c.path("/data/version-2"), officialUser.uid, -1); err != nil || os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	if c.describeZooKeeper(c.findVolumes()).isBitnami {
+		t.Error("the server would run as Bitnami's user")
+	}
+}
+
 func TestUsers(t *testing.T) {
 	const password = `a"b\c`
 	c, _ := newContainer(t, t.TempDir(), "ZOO_ENABLE_AUTH=yes|ZOO_SERVER_USERS=a@x b|"+
@@ -185,11 +237,16 @@ func TestEtcd(t *testing.T) {
 		{"ETCD_CFG_CLIENT_CERT_FILE=c|ETCD_CFG_CLIENT_CERT_AUTH=true|ETCD_CFG_PEER_KEY_FILE=k", "", nil,
 			"ETCD_CERT_FILE=c|ETCD_CLIENT_CERT_AUTH=true|ETCD_PEER_KEY_FILE=k|!ETCD_CFG"},
 		{"ETCD_ROOT_PASSWORD_FILE=$/p", "", []string{"/p=secret\n"}, "password=secret\n|!ETCD_ROOT"},
+		{"ALLOW_NONE_AUTHENTICATION=yes", "", []string{"/bitnami/zookeeper/data/version-2/log.1"}, "ZooKeeper"},
+		{"ALLOW_NONE_AUTHENTICATION=yes", "", []string{"/default.etcd/member"}, "ETCD_DATA_DIR=default.etcd"},
+		{"ETCD_NAME=a", "", []string{"/bitnami/etcd/.keep", "/data/etcd/member"}, "ETCD_DATA_DIR=/data/etcd"},
+		{"ETCD_NAME=a", "", []string{"/bitnami/etcd/data/member", "/a.etcd/member"}, "both a.etcd and"},
 		{"ALLOW_NONE_AUTHENTICATION=no", "", nil, "ETCD_ROOT_PASSWORD must be set"},
 		{"ETCD_ROOT_PASSWORD=x", "", []string{"/opt/bitnami/etcd/conf/etcd.yaml"}, "cannot be combined"},
 		{"ETCD_NAME=a|ETCD_START_FROM_SNAPSHOT=yes", "", nil, "ETCD_START_FROM_SNAPSHOT is not"},
 	} {
 		c, _ := newContainer(t, t.TempDir(), tt.environ, tt.files...)
+		t.Chdir(c.root)
 		got := "ZooKeeper"
 		if c.wantsEtcd() {
 			got = "password=" + c.prepareEtcd([]string{"etcd", tt.flag}) + "\n"

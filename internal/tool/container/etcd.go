@@ -1,8 +1,10 @@
 package container
 
 import (
+	"cmp"
 	"context"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -35,7 +37,8 @@ func (c *container) wantsEtcd() bool {
 		c.officialEtcdDir() != ""
 	forEtcd := hasVolume || len(c.given(etcdServerVariable)) > 0
 	forZooKeeper := len(c.given(zooKeeperVariable)) > 0 ||
-		exists(c.directory("ZOO_CONF_DIR")+"/zoo.cfg") || c.knownVolumes()[0].hasData()
+		exists(c.directory("ZOO_CONF_DIR")+"/zoo.cfg") ||
+		slices.ContainsFunc(c.knownVolumes(), volumes.hasData)
 	return forEtcd && !forZooKeeper
 }
 
@@ -53,17 +56,23 @@ func (c *container) officialEtcdDir() string {
 	return ""
 }
 
+// etcdWorkingDir returns the directory in which etcd is to run.
+func (c *container) etcdWorkingDir() string {
+	if now, _ := os.Getwd(); now == workingDir && !hasFiles(now, "*.etcd") {
+		return cmp.Or(c.officialEtcdDir(), ".")
+	}
+	return "."
+}
+
 // runEtcd replaces the process by 'zebu etcd'. args begins with the name etcd.
 func (c *container) runEtcd(ctx context.Context, args []string) error {
 	password := c.prepareEtcd(args)
 	if err := c.err(); err != nil {
 		return err
 	}
-	if now, _ := os.Getwd(); now == workingDir && !hasFiles(now, "*.etcd") {
-		if dir := c.officialEtcdDir(); dir != "" {
-			if err := os.Chdir(dir); err != nil {
-				return err
-			}
+	if dir := c.etcdWorkingDir(); dir != "." {
+		if err := os.Chdir(dir); err != nil {
+			return err
 		}
 	}
 	self, err := os.Executable()
@@ -107,17 +116,36 @@ func (c *container) prepareEtcd(args []string) (password string) {
 		c.setEtcdDefault(args, "listen-client-urls", "http://0.0.0.0:2379")
 		c.setEtcdDefault(args, "advertise-client-urls", "http://127.0.0.1:2379")
 	}
-	bitnami := c.path("/bitnami/etcd/data")
-	switch dir := c.values["ETCD_DATA_DIR"]; {
-	case dir != "" && !hasFiles(dir, "*") && hasFiles(bitnami, "*"):
-		c.failf("ETCD_DATA_DIR names an empty directory, but %s has data: remove one", bitnami)
-	case exists(c.path("/bitnami")):
-		c.setEtcdDefault(args, "data-dir", bitnami)
-	case anonymous || password != "":
-		c.setEtcdDefault(args, "data-dir", c.directory("ZOO_DATA_DIR")+"/etcd")
-	}
+	c.chooseEtcdData(args, anonymous || password != "")
 	c.ignore(zooKeeperVariable, "the container runs etcd")
 	return password
+}
+
+// chooseEtcdData sets the data directory for Bitnami's variables or volume, unless the user names
+// one. A directory that has data comes first, also if it is etcd's own default.
+func (c *container) chooseEtcdData(args []string, hasVariables bool) {
+	bitnami, own := c.path("/bitnami/etcd/data"), c.directory("ZOO_DATA_DIR")+"/etcd"
+	if dir := c.values["ETCD_DATA_DIR"]; dir != "" && !hasFiles(dir, "*") && hasFiles(bitnami, "*") {
+		c.failf("ETCD_DATA_DIR names an empty directory, but %s has data: remove one", bitnami)
+	}
+	hasVolume := exists(c.path("/bitnami"))
+	if c.isEtcdSet(args, "data-dir") || (!hasVolume && !hasVariables) {
+		return
+	}
+	defaults, _ := filepath.Glob(filepath.Join(c.etcdWorkingDir(), "*.etcd"))
+	used := slices.DeleteFunc(append(defaults, bitnami, own), func(dir string) bool {
+		return !hasFiles(dir, "*")
+	})
+	switch {
+	case len(used) > 1:
+		c.failf("both %s and %s have data: name one in ETCD_DATA_DIR", used[0], used[1])
+	case len(used) == 1:
+		c.setEtcdDefault(args, "data-dir", used[0])
+	case hasVolume:
+		c.setEtcdDefault(args, "data-dir", bitnami)
+	default:
+		c.setEtcdDefault(args, "data-dir", own)
+	}
 }
 
 // translateEtcd replaces the variables NAME_FILE and ETCD_CFG_* by those of etcd.

@@ -29,6 +29,12 @@ func become(u user) error {
 	return nil
 }
 
+// owns reports whether a user owns a file.
+func owns(u user, path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && int(info.Sys().(*syscall.Stat_t).Uid) == u.uid
+}
+
 // giveTo makes a user the owner of directories and all that they contain.
 func giveTo(u user, dirs []string) error {
 	for _, dir := range dirs {

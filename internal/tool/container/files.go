@@ -27,6 +27,7 @@ func (c *container) prepareZooKeeper(changeUser bool) error {
 	if err := c.linkMountedConfiguration(confDir); err != nil {
 		return err
 	}
+	c.readScripts(confDir+"/java.env", confDir+"/zookeeper-env.sh")
 	file := filepath.Join(confDir, "zoo.cfg")
 	z, err := c.checkZooKeeper(file)
 	if err != nil {

@@ -22,6 +22,8 @@ var (
 	// critical matches the variables that ask for users, TLS or an ensemble.
 	critical = regexp.MustCompile(`(?i)SSL|TLS|CERT|STORE|SECURE|AUTH|SASL|JAAS|KERBEROS|KRB|` +
 		`USER|PASSWORD|ACL(_|$)|SERVERS|SERVER[_.]\d|QUORUM|ENSEMBLE|CLUSTER|PEERS`)
+	// ofSecret matches the variables whose value does not equal that of a setting by chance.
+	ofSecret = regexp.MustCompile(`PASS|DIGEST|STORE$|LOCATION|PATH`)
 )
 
 // variables is the environment. It records which variables have been read, and the problems that
@@ -29,6 +31,7 @@ var (
 type variables struct {
 	values   map[string]string
 	read     map[string]bool
+	scripts  string // the text of the command, and of the user's scripts that run before the server
 	problems []string
 	out      io.Writer
 }
@@ -135,12 +138,42 @@ func (v *variables) ignore(pattern *regexp.Regexp, reason string) {
 // warnOfUnread warns about the images' variables that have not been read.
 func (v *variables) warnOfUnread(reason string) { v.ignore(ofImage, reason) }
 
+// maxScript is the size above which a file is taken for a program, in bytes.
+const maxScript = 1 << 20
+
+// readScripts records the words of a command, and the text of the files that they name.
+func (v *variables) readScripts(words ...string) {
+	for word := range strings.FieldsSeq(strings.Join(words, " ")) {
+		v.scripts += word + "\n"
+		if info, err := os.Stat(word); err == nil && info.Mode().IsRegular() && info.Size() < maxScript {
+			text, _ := os.ReadFile(word) // an unreadable script uses no variable
+			v.scripts += string(text) + "\n"
+		}
+	}
+}
+
+// isUsedByUser reports whether a variable is the user's own: a script expands it, or Kubernetes has
+// expanded it in a setting.
+func (v *variables) isUsedByUser(name string) bool {
+	if regexp.MustCompile(`\$\{?` + regexp.QuoteMeta(name) + `\b`).MatchString(v.scripts) {
+		return true
+	}
+	value := v.values[name]
+	settings := v.values["JVMFLAGS"] + " " + v.values["SERVER_JVMFLAGS"] + " " +
+		v.values["ZOO_CFG_EXTRA"] + " "
+	return ofSecret.MatchString(name) && strings.Contains(settings, "="+value+" ")
+}
+
 // refuseUnread reports a problem for each critical variable that has not been read, and warns about
 // the others.
 func (v *variables) refuseUnread() {
 	for _, name := range v.given(ofImage) {
 		on, isSwitch := parseSwitch(v.values[name])
-		if isOff := isSwitch && !on; !v.read[name] && !isOff && critical.MatchString(name) {
+		asksForNothing := isSwitch && on == (name == "ALLOW_NONE_AUTHENTICATION")
+		if !asksForNothing && v.isUsedByUser(name) {
+			v.read[name] = true
+		}
+		if !v.read[name] && !asksForNothing && critical.MatchString(name) {
 			v.read[name] = true
 			v.failf("%s asks for users, TLS or an ensemble, but would have no effect: "+
 				"remove it, and use ZOO_CFG_EXTRA for keys of zoo.cfg", name)

@@ -16,6 +16,8 @@ type volumes struct {
 // hasData reports whether a server has written to the data directory.
 func (v volumes) hasData() bool { return hasFiles(v.data+"/version-2", "*") }
 
+func hasLogs(dir string) bool { return hasFiles(dir+"/version-2", "log.*") }
+
 // knownVolumes returns the directories of each image. Those of the official image come first.
 func (c *container) knownVolumes() []volumes {
 	log := c.get("ZOO_DATA_LOG_DIR")
@@ -30,8 +32,18 @@ func (c *container) knownVolumes() []volumes {
 			isBitnami: true,
 		},
 	}
+	if debezium := c.path("/zookeeper"); exists(debezium + "/data") {
+		all = append(all,
+			volumes{data: debezium + "/data", log: cmp.Or(log, debezium+"/txns"), mount: debezium})
+	}
 	// The image wurstmeister/zookeeper has the version in the path.
 	dirs, _ := filepath.Glob(c.path("/opt/zookeeper*/data"))
+	// A volume can also be mounted one level above the place where its image would have it.
+	for _, dir := range []string{confluent, bitnami} {
+		if exists(dir + "/version-2") {
+			dirs = append(dirs, dir)
+		}
+	}
 	for _, dir := range dirs {
 		all = append(all, volumes{data: dir, log: cmp.Or(log, dir), mount: dir})
 	}
@@ -42,8 +54,13 @@ func (c *container) knownVolumes() []volumes {
 // image that the user has mounted. ZOO_DATA_DIR takes precedence.
 func (c *container) findVolumes() volumes {
 	all := c.knownVolumes()
-	if c.isGiven("ZOO_DATA_DIR") {
-		return all[0]
+	if named := all[0]; c.isGiven("ZOO_DATA_DIR") {
+		for _, v := range all[1:] {
+			if v.data == filepath.Clean(named.data) && v.hasData() && !hasLogs(named.log) {
+				return c.findLogs(v)
+			}
+		}
+		return named
 	}
 	used := slices.DeleteFunc(slices.Clone(all), func(v volumes) bool { return !v.hasData() })
 	if len(used) > 1 {
@@ -66,7 +83,6 @@ func (c *container) findLogs(v volumes) volumes {
 		return v
 	}
 	inData := v.data + "/log"
-	hasLogs := func(dir string) bool { return hasFiles(dir+"/version-2", "log.*") }
 	switch official := c.directory("ZOO_DATA_LOG_DIR"); {
 	case hasLogs(v.log):
 	case exists(inData):

@@ -26,7 +26,7 @@ var imageDefaults = map[string]string{
 
 // officialKeys has the variables ZOO_* of the official image.
 const officialKeys = `TICK_TIME=tickTime INIT_LIMIT=initLimit SYNC_LIMIT=syncLimit
-	MAX_CLIENT_CNXNS=maxClientCnxns STANDALONE_ENABLED=standaloneEnabled PORT=clientPort
+	MAX_CLIENT_CNXNS=maxClientCnxns STANDALONE_ENABLED=standaloneEnabled
 	AUTOPURGE_PURGEINTERVAL=autopurge.purgeInterval ADMINSERVER_ENABLED=admin.enableServer
 	AUTOPURGE_SNAPRETAINCOUNT=autopurge.snapRetainCount
 	4LW_COMMANDS_WHITELIST=4lw.commands.whitelist`
@@ -71,11 +71,15 @@ func (c *container) describeZooKeeper(v volumes) *zooKeeper {
 			key, value, _ := strings.Cut(line, "=")
 			z.set("ZOO_SERVERS", key, value)
 		}
+		if !strings.Contains(servers, ";") {
+			z.translate("ZOO_", "", "PORT=clientPort") // only the image of 3.4 reads it
+		}
 	}
 	for line := range strings.FieldsSeq(z.get("ZOO_CFG_EXTRA")) {
 		z.override("ZOO_CFG_EXTRA", line)
 	}
 	z.setDefaults()
+	z.read["ZOO_NOEXEC"], z.read["ZOO_DATADIR_AUTOCREATE_DISABLE"] = true, true // by zkServer.sh
 	z.ignore(forJava, "it concerns Java. 'zebu server --help' describes zebu's log")
 	return z
 }
@@ -93,9 +97,14 @@ func (z *zooKeeper) readID() {
 }
 
 func (z *zooKeeper) setDefaults() {
+	// zoo.cfg takes precedence over Java's options, and that of Confluent's image has no defaults.
+	confluentOptions := z.get("KAFKA_OPTS") + " " + z.get("EXTRA_ARGS")
 	for pair := range strings.FieldsSeq(officialKeys) {
 		suffix, key, _ := strings.Cut(pair, "=")
-		z.setDefault(key, imageDefaults["ZOO_"+suffix])
+		isOption := strings.Contains(confluentOptions, "-Dzookeeper."+key+"=")
+		if key != "admin.enableServer" || !isOption {
+			z.setDefault(key, imageDefaults["ZOO_"+suffix])
+		}
 	}
 	if z.has("clientPortAddress") {
 		z.setDefault("clientPort", "2181") // a port in the server line would replace the address
@@ -124,7 +133,7 @@ func (z *zooKeeper) checkOtherEnsemble() {
 		value := z.get(name)
 		count, err := strconv.Atoi(value)
 		isSeveral := err != nil && (strings.Contains(value, ",") || name != "SERVERS")
-		if count > 1 || isSeveral {
+		if (count > 1 || isSeveral) && !z.isUsedByUser(name) {
 			z.failf("%s asks for an ensemble in a way that zebu's image does not know: "+
 				"use ZOO_SERVERS and ZOO_MY_ID", name)
 		}
