@@ -51,6 +51,9 @@ func (v *values) replaceUnusable() {
 	if strings.HasPrefix(v.text("quota-backend-bytes"), "-") {
 		v.setValue("quota-backend-bytes", "-1") // any negative number means no limit
 	}
+	if strings.HasPrefix(v.text("max-learners"), "-") {
+		v.replace("max-learners", "", "is negative, so there is no limit")
+	}
 	if strings.HasPrefix(v.text("auth-token"), "simple,") {
 		v.replace("auth-token", "simple", "has options, which simple tokens do not use")
 	}

@@ -41,7 +41,7 @@ var supported = []flagSpec{
 	{"initial-cluster-state", text, "new", "", "new, or existing after 'etcdctl member add'"},
 	{"initial-cluster-token", text, "etcd-cluster", "", "distinguishes clusters with the same URLs"},
 	{"force-new-cluster", boolean, "", "", "remove all other members, after the majority is lost"},
-	{"max-learners", number, "", "", "limit for learners; by default there is none"},
+	{"max-learners", signed, "", "", "limit for learners; by default there is none"},
 	{"heartbeat-interval", number, "100", "", "milliseconds between pings of the leader"},
 	{"election-timeout", number, "1000", "", "milliseconds; an election starts after twice this silence"},
 

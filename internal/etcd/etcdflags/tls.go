@@ -42,11 +42,18 @@ func (v *values) readClientTLS(f *Flags) {
 
 // dropFlags removes flags that have no effect in their combination, with a warning.
 func (v *values) dropFlags(why string, names ...string) {
+	v.warnFlags("has no effect, because "+why, names...)
+	for _, name := range names {
+		delete(v.given, name)
+	}
+}
+
+// warnFlags warns about those of the flags that are set.
+func (v *values) warnFlags(message string, names ...string) {
 	for _, name := range names {
 		if v.has(name) && v.text(name) != "false" {
-			v.warnAs(conf.Serious, name, "has no effect, because "+why)
+			v.warnAs(conf.Serious, name, message)
 		}
-		delete(v.given, name)
 	}
 }
 
@@ -68,13 +75,13 @@ func (v *values) readPeerTLS(f *Flags) {
 	case selfSigned:
 		v.dropFlags("the certificates of --peer-auto-tls cannot be verified",
 			"peer-trusted-ca-file", "peer-client-cert-auth", "peer-cert-allowed-cn",
-			"peer-cert-allowed-hostname")
+			"peer-cert-allowed-hostname", "peer-client-cert-file", "peer-client-key-file")
 		f.PeerTLS = v.peerTLSOptions(true)
 	case !v.has("peer-cert-file") || !v.has("peer-key-file"):
 		v.reject(urls, "TLS needs --peer-cert-file and --peer-key-file, or --peer-auto-tls")
 	case !v.verifiesPeers():
-		v.dropFlags("members need no certificates without --peer-trusted-ca-file",
-			"peer-cert-allowed-cn", "peer-cert-allowed-hostname")
+		v.warnFlags("does not restrict the members that connect: they need no certificates "+
+			"without --peer-trusted-ca-file", "peer-cert-allowed-cn", "peer-cert-allowed-hostname")
 		fallthrough
 	default:
 		f.PeerTLS = v.peerTLSOptions(false)

@@ -28,6 +28,8 @@ func TestValuesThatEtcdTakes(t *testing.T) {
 		{"--snapshot-count=1", "--snapshot-count", func(_ F, c C) bool { return c.Snapshot.Count == 2 }},
 		{"--quota-backend-bytes=-5", "", func(_ F, c C) bool { return c.Etcd.Quota == -1 }},
 		{"--quota-backend-bytes=", "", func(_ F, c C) bool { return c.Etcd.Quota == 0 }},
+		{"--max-learners=-1", "no limit", func(f F, _ C) bool { return f.MaxLearners == nil }},
+		{"--max-learners=0", "", func(f F, _ C) bool { return *f.MaxLearners == 0 }},
 		{"--bcrypt-cost=99", "the default applies", func(f F, _ C) bool { return f.BcryptCost == 10 }},
 		{"--auth-token-ttl=99999999999999", "more than", func(f F, _ C) bool { return f.TokenTTL == math.MaxUint32*time.Second }},
 		{"--auth-token=simple,ttl=5m", "options", func(_ F, c C) bool { return c.Etcd.AuthToken == "simple" }},
@@ -48,7 +50,8 @@ func TestValuesThatEtcdTakes(t *testing.T) {
 		{secure + "--trusted-ca-file=a --client-crl-file=r", "", func(_ F, c C) bool { return c.Etcd.TLSPolicy.CRLFile == "r" }},
 		{secure + "--client-crl-file=r --zookeeper-config=" + file(t, "etcd.trustedCAFile=a"), "", func(_ F, c C) bool { return c.Etcd.TLSPolicy.CRLFile == "r" }},
 		{peers + "--peer-auto-tls --peer-client-cert-auth", "cannot be verified", func(f F, _ C) bool { return f.PeerTLS.SelfSigned && !f.PeerTLS.ClientCertAuth }},
-		{peers + "--peer-cert-file=c --peer-key-file=k --peer-cert-allowed-cn=a", "need no certificates", func(f F, _ C) bool { return !f.PeerTLS.Policy.HasAllowedNames() }},
+		{peers + "--peer-cert-file=c --peer-key-file=k --peer-cert-allowed-cn=a", "need no certificates", func(f F, _ C) bool { return f.PeerTLS.Policy.HasAllowedNames() }},
+		{peers + "--peer-auto-tls --peer-client-cert-file=c --peer-client-key-file=k", "has no effect", func(f F, _ C) bool { return f.PeerTLS.ClientCertFile == "" }},
 		{peers + "--peer-cert-file=c --peer-key-file=k --peer-auto-tls --peer-client-cert-auth", "", func(f F, _ C) bool { return !f.PeerTLS.SelfSigned && f.PeerTLS.ClientCertAuth }},
 	} {
 		f, cfg, err := load(strings.Fields(c.args))

@@ -157,6 +157,12 @@ func TestCertificates(t *testing.T) {
 	local, listed := newTLS(authority, "127.0.0.1", all), newTLS(authority, "listed.example", all)
 	strict := newTLS(authority, "127.0.0.1",
 		etcdtls.Policy{AllowedHosts: []string{"listed.example"}})
+	dir := certstest.Dir(t, certstest.Member(t, authority, "127.0.0.1"), authority)
+	withoutAuthority := must(NewTLS(TLSOptions{
+		CertFile: filepath.Join(dir, "tls.crt"),
+		KeyFile:  filepath.Join(dir, "tls.key"),
+		Policy:   strict.options.Policy,
+	}, zap.NewNop()))
 	for name, c := range map[string]struct {
 		from, to *TLS
 		want     bool
@@ -169,6 +175,8 @@ func TestCertificates(t *testing.T) {
 		"a server for another host":     {local, listed, false},
 		"an allowed name":               {listed, strict, true},
 		"a name that is not allowed":    {local, strict, false},
+		"a server that is not allowed":  {strict, local, false},
+		"names without an authority":    {local, withoutAuthority, true},
 	} {
 		_, addr := serve(t, c.to, State{Members: members})
 		if _, err := AskCluster(t.Context(), c.from, addr); (err == nil) != c.want {

@@ -24,6 +24,9 @@ type TLSOptions struct {
 	Policy                        etcdtls.Policy
 }
 
+// asksForCertificates reports whether members that connect need a certificate.
+func (o *TLSOptions) asksForCertificates() bool { return o.ClientCertAuth || o.TrustedCAFile != "" }
+
 // TLS encrypts the connections between members. A nil TLS leaves them in plain text.
 type TLS struct {
 	options      TLSOptions
@@ -50,7 +53,7 @@ func NewTLS(o TLSOptions, log *zap.Logger) (t *TLS, err error) {
 				"clientAuth":           "--peer-client-cert-auth",
 			},
 		}
-		if !o.ClientCertAuth && o.TrustedCAFile == "" {
+		if !o.asksForCertificates() {
 			c.ClientAuth = certs.None
 		}
 		return certs.New(c, log)
@@ -112,12 +115,16 @@ func (t *TLS) server(ctx context.Context, raw net.Conn, state State) (net.Conn, 
 	if t == nil {
 		return raw, nil
 	}
+	policy := t.options.Policy
+	if !t.options.asksForCertificates() { // as in etcd, the names then apply only to dialed members
+		policy.AllowedCNs, policy.AllowedHosts = nil, nil
+	}
 	config := t.accept.ServerConfig()
 	current := config.GetConfigForClient
 	config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		c, err := current(hello)
 		if err == nil {
-			c, err = t.options.Policy.Apply(c)
+			c, err = policy.Apply(c)
 		}
 		if err == nil && !t.options.SkipHostCheck && state.Callers == nil {
 			etcdtls.AddCheck(c, func(chain []*x509.Certificate) error {
