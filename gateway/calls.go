@@ -30,7 +30,7 @@ type call struct {
 	labels   string
 	started  atomic.Int64
 	handled  [codes.Unauthenticated + 1]atomic.Int64
-	handling lazyHistogram
+	handling lazyHistogram // may be nil
 	requests *requestTimes // may be nil
 }
 
@@ -63,7 +63,7 @@ func (c *calls) addMethods(services map[string]grpc.ServiceInfo) {
 				m.Name, service, kind)
 			c.methods["/"+service+"/"+m.Name] = &call{
 				labels:   labels,
-				handling: lazy(c.metrics.handling, m.Name, service, kind),
+				handling: c.metrics.handlingTimes(service, m.Name, kind),
 				requests: c.metrics.requestTimes(requestType(service, m.Name)),
 			}
 		}
@@ -83,7 +83,9 @@ func (c *calls) start(method string, request any) runningCall {
 
 func (c runningCall) ended(err error) {
 	seconds := (time.Since(processStart) - c.since).Seconds()
-	c.handling().Observe(seconds)
+	if c.handling != nil {
+		c.handling().Observe(seconds)
+	}
 	c.requests.observe(seconds, err)
 	code := codes.OK
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
@@ -178,8 +179,12 @@ func (s *Server) writeState(w io.Writer) error {
 		if m.Counter {
 			kind = "counter"
 		}
-		_, err := fmt.Fprintf(w, "# HELP %s %s\n# TYPE %s %s\n%s %d\n",
-			m.Name, m.Help, m.Name, kind, m.Name, m.Value)
+		value := strconv.FormatInt(m.Value, 10)
+		if m.Name == "etcd_server_quota_backend_bytes" && m.Value <= 0 {
+			value = "+Inf" // etcd's alerts divide by the quota, and compare sizes with it
+		}
+		_, err := fmt.Fprintf(w, "# HELP %s %s\n# TYPE %s %s\n%s %s\n",
+			m.Name, m.Help, m.Name, kind, m.Name, value)
 		if err != nil {
 			return err
 		}

@@ -41,6 +41,15 @@ func lazy(all *prometheus.HistogramVec, labels ...string) lazyHistogram {
 	return sync.OnceValue(func() prometheus.Observer { return all.WithLabelValues(labels...) })
 }
 
+// handlingTimes returns nil for the unary calls that wait for other clients. etcd's alert about
+// slow requests would fire whenever a lock is held for a while.
+func (m *callMetrics) handlingTimes(service, method, kind string) lazyHistogram {
+	if method == "Lock" || method == "Campaign" {
+		return nil
+	}
+	return lazy(m.handling, method, service, kind)
+}
+
 // requestTimes has the histograms of one type of request, as in etcd 3.7.
 type requestTimes struct{ succeeded, failed lazyHistogram }
 

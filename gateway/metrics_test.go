@@ -11,6 +11,10 @@ import (
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
+
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
 )
@@ -72,6 +76,30 @@ func TestServeMetrics(t *testing.T) {
 		must[int](t)(io.WriteString(conn, "GET /health HTTP/1.0\r\n\r\n"))
 		if answer, _ := io.ReadAll(conn); strings.Contains(string(answer), "HTTP") {
 			t.Errorf("an answer in plain text: %q", answer)
+		}
+	}
+}
+
+// TestHealthyServerRaisesNoAlert covers the values for which etcd's usual alerts would fire.
+func TestHealthyServerRaisesNoAlert(t *testing.T) {
+	var nodes gatewaytest.Options
+	nodes.Mvcc.Quota = -1
+	s, ctx := start(t, nodes, gateway.Options{}), testContext(t)
+	conn, lease := s.dial(t), int64(must[*clientv3.LeaseGrantResponse](t)(s.client(t).Grant(ctx, 60)).ID)
+	must[*v3lockpb.LockResponse](t)(v3lockpb.NewLockClient(conn).Lock(ctx,
+		&v3lockpb.LockRequest{Name: []byte("lock"), Lease: lease}))
+	must[*v3electionpb.CampaignResponse](t)(v3electionpb.NewElectionClient(conn).Campaign(ctx,
+		&v3electionpb.CampaignRequest{Name: []byte("election"), Lease: lease}))
+	resp := must[*http.Response](t)(http.Get("http://" + s.addr + "/metrics"))
+	text := must[string](t)(readAll(resp.Body))
+	for part, want := range map[string]bool{
+		"etcd_server_quota_backend_bytes +Inf\n":                      true,
+		`grpc_server_handling_seconds_count{grpc_method="LeaseGrant"`: true,
+		`grpc_server_handling_seconds_count{grpc_method="Lock"`:       false,
+		`grpc_server_handling_seconds_count{grpc_method="Campaign"`:   false,
+	} {
+		if strings.Contains(text, part) != want {
+			t.Errorf("%q is in the metrics: %t", part, !want)
 		}
 	}
 }
