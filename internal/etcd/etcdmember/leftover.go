@@ -48,8 +48,8 @@ func (m *Member) reportV2Keys(old *etcddir.Dir) (searched bool) {
 		searched = true
 	}
 	if v2 := m.state.V2; v2.Count > 0 {
-		m.log.Warn("keys of the v2 API are left behind in "+m.etcdPath()+": zebu has no v2 API. "+
-			"If a program needs them, start etcd 3.5 or older on a copy of these files, and "+
+		m.warnOfLoss("keys of the v2 API are left behind in "+m.etcdPath()+": zebu has no v2 "+
+			"API. If a program needs them, start etcd 3.5 or older on a copy of these files, and "+
 			"move the program and its keys to the v3 API",
 			zap.Int("keys", v2.Count), zap.Strings("examples", v2.Examples))
 	}
@@ -58,10 +58,19 @@ func (m *Member) reportV2Keys(old *etcddir.Dir) (searched bool) {
 
 // warnOutOfDate warns at each start while etcd's files exist.
 func (m *Member) warnOutOfDate(old *etcddir.Dir) {
-	m.log.Warn(fmt.Sprintf("etcd's files get no more writes: the data is in %s. A copy of %s is "+
-		"not a current backup, and etcd would start with the old state. Back up with 'etcdctl "+
+	m.warnOfLoss(fmt.Sprintf("etcd's files get no more writes: the data is in %s. A copy of %s "+
+		"is not a current backup, and etcd would start with the old state. Back up with 'etcdctl "+
 		"snapshot save'. When you no longer need the old state, move %s away",
 		m.path(""), old.Database, m.etcdPath()))
+}
+
+// warnOfLoss logs a warning, or an error if the log has no warnings. Nothing else tells the user.
+func (m *Member) warnOfLoss(message string, fields ...zap.Field) {
+	level := zap.WarnLevel
+	if !m.log.Core().Enabled(level) {
+		level = zap.ErrorLevel
+	}
+	m.log.WithOptions(zap.AddCallerSkip(1)).Log(level, message, fields...)
 }
 
 // RemovedError returns [ErrRemoved] with the steps to join again. etcd's steps remove only the

@@ -37,6 +37,9 @@ func TestEachStartNamesWhatIsLeftBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	start(1)
+	core, logs = observer.New(zap.ErrorLevel)
+	s.log = zap.New(core)
+	start(1)
 	s.remove("member")
 	start(0)
 }
