@@ -2,6 +2,7 @@ package transport
 
 import (
 	"net"
+	"slices"
 	"strconv"
 	"time"
 
@@ -43,9 +44,15 @@ func (s *sameID) hello(from string, connected bool, now time.Time) (other string
 
 // electionAddr returns the election address of the server that has opened a connection. The host is
 // taken from the connection, the port from the hello; it is 0 if the hello has none. A server with
-// several addresses connects from any of them, so its first one counts.
+// several addresses connects from any of them, so its first one counts. That does not hold for a
+// connection from elsewhere, as from a second host with a copy of the configuration.
 func electionAddr(c net.Conn, h *proto.ElectionHello) string {
-	if len(h.Addrs) > 1 {
+	source := net.ParseIP(sourceOf(c))
+	mayBeSource := func(a proto.HostPort) bool {
+		ip := net.ParseIP(a.Host)
+		return ip == nil || ip.Equal(source) // names are not resolved
+	}
+	if len(h.Addrs) > 1 && slices.ContainsFunc(h.Addrs, mayBeSource) {
 		return h.Addrs[0].String()
 	}
 	port := 0

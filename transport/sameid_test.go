@@ -34,3 +34,25 @@ func TestDialedAddressDiffersFromHello(t *testing.T) {
 		t.Error(logs.All())
 	}
 }
+
+// connFrom is a connection of which only the source is known.
+type connFrom struct {
+	net.Conn
+	ip string
+}
+
+func (c connFrom) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(c.ip), Port: 1} }
+
+func TestHellosWithSeveralAddresses(t *testing.T) {
+	t.Parallel()
+	hello := &proto.ElectionHello{
+		Addrs: []proto.HostPort{{Host: "192.0.2.1", Port: 3888}, {Host: "192.0.2.2", Port: 3888}},
+	}
+	from := func(ip string) string { return electionAddr(connFrom{ip: ip}, hello) }
+	if from("192.0.2.1") != from("192.0.2.2") {
+		t.Error("one server counts as two")
+	}
+	if from("192.0.2.1") == from("192.0.2.3") {
+		t.Error("a copy on another host counts as the same server")
+	}
+}
