@@ -117,8 +117,9 @@ func (s *server) countsFor() writeSet {
 	return s.onDisk
 }
 
-// checkRest checks a state in which no packet and no write is on its way. A leader that serves must
-// have brought each connected follower up to date, and must have committed all that it has logged.
+// checkRest checks a state in which no packet and no write is on its way. A leader must serve if a
+// follower has entered its epoch. Then it must have brought each connected follower up to date, and
+// must have committed all that it has logged.
 func (w *world) checkRest(s *state) error {
 	for n := range node(members) {
 		follower := w.server(s, n)
@@ -126,7 +127,11 @@ func (w *world) checkRest(s *state) error {
 			continue
 		}
 		leader := w.server(s, follower.leader)
+		epoch := leader.disk.accepted
+		bothHaveEntered := leader.disk.current == epoch && follower.disk.current == epoch
 		switch {
+		case !leader.serving && bothHaveEntered && !follower.abstains:
+			return fmt.Errorf("nothing is on its way, but leader %v does not serve", leader.node)
 		case !leader.serving:
 		case !follower.serving:
 			return fmt.Errorf("nothing is on its way, but follower %v does not serve", n)

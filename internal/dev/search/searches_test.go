@@ -40,6 +40,13 @@ func forked(s *Script) {
 	s.Establish(2, 1)
 }
 
+// overtaken: all have restarted. 1 and 2 have a write of epoch 2, and 3 has one of epoch 1.
+func overtaken(s *Script) {
+	forked(s)
+	s.Write(2, 1)
+	s.Restart(1, 2)
+}
+
 // halfBegun: all have restarted. Only 3 has b. Only 2 has entered epoch 2, which lacks b.
 func halfBegun(s *Script) {
 	serving(s)
@@ -93,6 +100,8 @@ var small = []named{
 		"NewLeaderFirst", "MemoryAheadOfLog"),
 	search("truncate", AnyLeader, forked, Bounds{Leaders: 1, Followers: 2, Breaks: 1},
 		"LeaderEpochReused", "OldEpochAccepted"),
+	search("overtaken", AnyLeader, overtaken, Bounds{Leaders: 1, Followers: 1}),
+	search("restart", AnyLeader, serving, Bounds{Leaders: 1, Followers: 1, Writes: 1, Crashes: 1}),
 	search("half-begun", AnyLeader, halfBegun, Bounds{Leaders: 1, Followers: 2},
 		"ServesDuringRecovery"),
 	search("elect", VotesOnly, leaderDown, Bounds{Leaders: 1, Followers: 1},
