@@ -22,7 +22,7 @@ type Profile struct {
 	NoDNS        bool          // dns_lookup_kdc or dns_fallback is off
 	Warnings     []string      // about files and values that cannot be used
 
-	udpLimit int                 // udp_preference_limit, or zero
+	udpLimit *int                // udp_preference_limit, or nil
 	kdcs     map[string][]string // host:port, by realm
 	domains  map[string]string   // realms, by host or domain
 	// givenKDCs come from a property. They are for the default realm and for realms without others.
@@ -58,8 +58,12 @@ func ReadProfile(path string) (*Profile, error) {
 
 func (p *Profile) setDefaults(defaults map[string]relation) {
 	p.DefaultRealm = defaults["default_realm"].value
-	p.MaxSkew = time.Duration(p.number(defaults["clockskew"], 1)) * time.Second
-	p.udpLimit = p.number(defaults["udp_preference_limit"], 0)
+	if seconds, ok := p.number(defaults["clockskew"], 1); ok {
+		p.MaxSkew = time.Duration(seconds) * time.Second
+	}
+	if limit, ok := p.number(defaults["udp_preference_limit"], 0); ok {
+		p.udpLimit = &limit
+	}
 	for _, name := range strings.Fields(defaults["default_keytab_name"].value) {
 		p.Keytab = keytabPath(name)
 		if _, err := os.Stat(p.Keytab); err == nil {
@@ -76,20 +80,20 @@ func (p *Profile) setDefaults(defaults map[string]relation) {
 	}
 }
 
-// number returns 0 if a relation is missing, or is not a number of at least the given size.
-func (p *Profile) number(rel relation, least int) int {
+// number returns false if a relation is missing, or is not a number of at least the given size.
+func (p *Profile) number(rel relation, least int) (int, bool) {
 	digits, base := rel.value, 10
 	if hex, ok := strings.CutPrefix(digits, "0x"); ok {
 		digits, base = hex, 16
 	}
 	n, err := strconv.ParseInt(digits, base, 32)
 	if err == nil && int(n) >= least {
-		return int(n)
+		return int(n), true
 	}
 	if rel.name != "" {
 		p.warn(rel, fmt.Sprintf("expected a number of at least %d", least))
 	}
-	return 0
+	return 0, false
 }
 
 func (p *Profile) warn(rel relation, text string) {
@@ -153,7 +157,9 @@ func (p *Profile) clientConfig(own string) *config.Config {
 	d := &c.LibDefaults
 	d.DefaultRealm, d.DNSLookupKDC = cmp.Or(p.DefaultRealm, own), !p.NoDNS
 	d.Clockskew = cmp.Or(p.MaxSkew, DefaultSkew)
-	d.UDPPreferenceLimit = cmp.Or(p.udpLimit, d.UDPPreferenceLimit)
+	if p.udpLimit != nil {
+		d.UDPPreferenceLimit = *p.udpLimit
+	}
 	// Ask only for the encryption types that both sides of an exchange support.
 	types := []int32{18, 17, 20, 19}
 	d.DefaultTktEnctypeIDs, d.DefaultTGSEnctypeIDs, d.PermittedEnctypeIDs = types, types, types

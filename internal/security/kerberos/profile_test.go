@@ -49,6 +49,10 @@ func TestProfileForms(t *testing.T) {
 		"brace below":          one(defaults + "[realms]\nA =\n{\nkdc = k\n}"),
 		"one line":             one(defaults + "[realms]\nB = { }\nC = {}\nA = { kdc = k }"),
 		"comments, quotes":     one("# x\n; y\n[ LibDefaults ] # z\ndefault_realm=\"A\" # b\n[realms]\nA = {\n kdc = 'k'\n}*"),
+		"semicolons":           one(defaults + "[realms]\nB = {\nkdc = no\n};\nC = { kdc = no };\nA = {\nkdc = k;main\n};"),
+		"close comments":       one("[libdefaults]\ndefault_realm = A#a\n[realms]\nB = {\nkdc = no\n}# old\nA = {\nkdc = k:88#main\n}"),
+		"close braces":         one(defaults + "[realms]\nB = {\nx = %{uid}\nkdc = no}\nC = {\n},\nA = {\nx = %{uid}\nkdc = k\n}"),
+		"include, comment":     {"krb5.conf": "include DIR/a#b # c", "a#b": plain},
 		"not closed":           one("}\nnonsense\n[realms]\nA = {\nkdc = k\n" + defaults),
 		"block without KDC":    one("[realms]\nA = {\npkinit_anchors = x\n}\n" + plain),
 		"include":              {"krb5.conf": "include DIR/other\n" + wrong, "other": "\ufeff" + plain},
@@ -102,6 +106,15 @@ Example.com = B
 		p.Override("A", property)
 		if got := fmt.Sprint(p.KDCs("A")); got != want {
 			t.Errorf("%q: %s, want %s", property, got, want)
+		}
+	}
+}
+
+func TestUDPLimit(t *testing.T) {
+	for value, want := range map[string]int{"0": 0, "1": 1, "many": 1465, "": 1465} {
+		p := profileOf(t, map[string]string{"krb5.conf": "[libdefaults]\nudp_preference_limit = " + value})
+		if got := p.clientConfig("A").LibDefaults.UDPPreferenceLimit; got != want {
+			t.Errorf("%q: %d, want %d", value, got, want)
 		}
 	}
 }

@@ -44,9 +44,8 @@ var (
 	directive = regexp.MustCompile(`^(include|includedir)\s+([^=\s].*)$`)
 	// includedName matches the files of a directory that count. Editors' backups do not.
 	includedName = regexp.MustCompile(`^([\w-]+|[^.].*\.conf)$`)
-	comment      = regexp.MustCompile(`(^|\s)[#;].*`)
-	// blockEnd matches a closing brace, but not the end of a value such as %{uid}.
-	blockEnd = regexp.MustCompile(`(^|\s)}\*?$`)
+	// pathComment matches a comment after the path of a directive, which may contain # and ;.
+	pathComment = regexp.MustCompile(`\s+[#;].*`)
 )
 
 func (r *profileReader) readFile(path string) error {
@@ -74,26 +73,33 @@ func (r *profileReader) readFile(path string) error {
 }
 
 func (r *profileReader) readLine(at *position, line string) {
-	line = strings.TrimSpace(comment.ReplaceAllString(line, ""))
+	if m := directive.FindStringSubmatch(strings.TrimSpace(line)); m != nil {
+		at.pending = ""
+		r.include(at, pathComment.ReplaceAllString(m[2], ""), m[1] == "includedir")
+		return
+	}
+	if comment := strings.IndexAny(line, "#;"); comment >= 0 {
+		line = line[:comment]
+	}
+	line = strings.TrimSpace(line)
 	if line == "" {
 		return
 	}
 	pending := at.pending
 	at.pending = ""
-	if m := directive.FindStringSubmatch(line); m != nil {
-		r.include(at, m[2], m[1] == "includedir")
-		return
-	}
-	switch end := blockEnd.FindStringIndex(line); {
+	switch {
 	case line[0] == '[':
 		title, _, _ := strings.Cut(line[1:], "]")
 		at.section, at.blocks = strings.ToLower(strings.TrimSpace(title)), nil
 	case line[0] == '{':
 		r.openBlock(at, pending, line[1:])
-	case end != nil:
-		at.pending = pending
-		r.readLine(at, line[:end[0]])
+	case line[0] == '}':
 		at.blocks = at.blocks[:max(len(at.blocks)-1, 0)]
+		r.readLine(at, line[1:])
+	case strings.Count(line, "}") > strings.Count(line, "{"): // not the end of %{uid}
+		end := strings.LastIndex(line, "}")
+		r.readLine(at, line[:end])
+		r.readLine(at, line[end:])
 	default:
 		r.readRelation(at, line)
 	}
