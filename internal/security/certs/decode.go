@@ -27,7 +27,9 @@ type contents struct {
 	keys    []privateKey
 	// unmarked are the certificates of a PKCS#12 store that belong to no key and lack Java's mark.
 	unmarked []*x509.Certificate
-	// skipped has an error for each certificate that cannot be read.
+	// openSSL are those of the trusted ones that have OpenSSL's label TRUSTED CERTIFICATE.
+	openSSL []*x509.Certificate
+	// skipped has an error for each certificate that cannot be used.
 	skipped []error
 }
 
@@ -95,13 +97,16 @@ func contentsOf(store *keystore.Store, err error) (*contents, error) {
 	}
 	c := &contents{}
 	parsed := make([]*x509.Certificate, len(store.Certs))
+	var unreadable []string // their subjects
 	for i, entry := range store.Certs {
 		parsed[i] = c.addCert(entry.Alias, entry.DER, nil)
-		if parsed[i] != nil && entry.Trusted {
+		switch {
+		case parsed[i] == nil:
+			unreadable = append(unreadable, subjectOfDER(entry.DER))
+		case entry.Trusted:
 			c.trusted = append(c.trusted, parsed[i])
 		}
 	}
-	used := slices.Clone(c.trusted)
 	for _, entry := range store.Keys {
 		k := privateKey{alias: terminal.Line(entry.Alias), err: entry.Err}
 		if entry.Err == nil {
@@ -115,17 +120,40 @@ func contentsOf(store *keystore.Store, err error) (*contents, error) {
 			}
 		}
 		c.keys = append(c.keys, k)
-		used = slices.Concat(used, k.certs, k.chain(c.certs))
 	}
-	if len(c.keys) > 0 && len(c.trusted)+len(c.skipped) > 0 {
-		return c, nil // what is not marked may be the rest of a chain
-	}
-	for _, cert := range c.certs {
-		if !slices.ContainsFunc(used, cert.Equal) {
-			c.unmarked = append(c.unmarked, cert)
+	c.unmarked = c.findUnmarked(unreadable)
+	return c, nil
+}
+
+// findUnmarked returns the certificates that are neither marked nor in the chain of a key. A chain
+// takes one copy of each, so a second copy of its authority remains. If a chain cannot be followed,
+// any certificate may be the rest of it, and none is returned.
+func (c *contents) findUnmarked(unreadable []string) []*x509.Certificate {
+	rest := slices.DeleteFunc(slices.Clone(c.certs), func(cert *x509.Certificate) bool {
+		return slices.ContainsFunc(c.trusted, cert.Equal)
+	})
+	for _, k := range c.keys {
+		chain := k.chain(c.certs)
+		if chain == nil && (k.key == nil || unreadable != nil) {
+			return nil
+		}
+		lacksRoot := chain != nil && !isSelfSigned(chain[len(chain)-1])
+		if lacksRoot && slices.Contains(unreadable, name(chain[len(chain)-1].RawIssuer)) {
+			return nil
+		}
+		own := slices.Clone(k.certs)
+		for _, cert := range chain {
+			if !slices.Contains(own, cert) {
+				own = append(own, cert)
+			}
+		}
+		for _, cert := range own {
+			if i := slices.IndexFunc(rest, cert.Equal); i >= 0 {
+				rest = slices.Delete(rest, i, i+1)
+			}
 		}
 	}
-	return c, nil
+	return rest
 }
 
 // addCert adds a certificate and returns it. If err is set, or if Go cannot parse the certificate,
@@ -166,17 +194,17 @@ func decodePEM(data []byte, password string) (*contents, error) {
 	if blocks == nil {
 		return nil, errors.New("expected a store in PEM, PKCS#12 or JKS format")
 	}
-	c := &contents{}
+	c, secret := &contents{}, &keystore.Password{Text: password}
 	for _, block := range blocks {
 		switch {
 		case strings.HasSuffix(block.Type, "CERTIFICATE"):
-			var first asn1.RawValue // OpenSSL's settings follow a TRUSTED CERTIFICATE
-			if _, err := asn1.Unmarshal(block.Bytes, &first); err == nil {
-				block.Bytes = first.FullBytes
+			der, err := cutTrustSettings(block.Bytes)
+			cert := c.addCert("", der, cmp.Or(block.Err, err))
+			if cert != nil && block.Type == "TRUSTED CERTIFICATE" {
+				c.openSSL = append(c.openSSL, cert)
 			}
-			c.addCert("", block.Bytes, block.Err)
 		case strings.HasSuffix(block.Type, "PRIVATE KEY"):
-			key, err := decodeKey(block, password)
+			key, err := decodeKey(block, secret)
 			c.keys = append(c.keys, privateKey{key: key, err: err})
 		}
 	}
@@ -187,7 +215,35 @@ func decodePEM(data []byte, password string) (*contents, error) {
 	return c, nil
 }
 
-func decodeKey(block pemfile.Block, password string) (crypto.Signer, error) {
+// cutTrustSettings returns a certificate without the settings that OpenSSL can put after it, and
+// an error if they exclude TLS.
+func cutTrustSettings(data []byte) (der []byte, err error) {
+	var cert asn1.RawValue
+	rest, _ := asn1.Unmarshal(data, &cert)
+	if len(rest) == 0 || cert.Tag != asn1.TagSequence {
+		return data, nil // the parser of certificates reports what is malformed
+	}
+	var settings struct {
+		Trust  []asn1.ObjectIdentifier `asn1:"optional"`
+		Reject []asn1.ObjectIdentifier `asn1:"optional,tag:0"`
+	}
+	_, err = asn1.Unmarshal(rest, &settings)
+	excluded := settings.Trust != nil && !slices.ContainsFunc(settings.Trust, isForTLS)
+	switch {
+	case err != nil:
+		err = errors.New("its trust settings are malformed")
+	case excluded || slices.ContainsFunc(settings.Reject, isForTLS):
+		err = errors.New("its trust settings reject it for TLS")
+	}
+	return cert.FullBytes, err
+}
+
+func isForTLS(purpose asn1.ObjectIdentifier) bool {
+	const serverAuth, clientAuth, anyUsage = "1.3.6.1.5.5.7.3.1", "1.3.6.1.5.5.7.3.2", "2.5.29.37.0"
+	return slices.Contains([]string{serverAuth, clientAuth, anyUsage}, purpose.String())
+}
+
+func decodeKey(block pemfile.Block, password *keystore.Password) (crypto.Signer, error) {
 	switch {
 	case block.Err != nil:
 		return nil, block.Err
@@ -197,7 +253,7 @@ func decodeKey(block pemfile.Block, password string) (crypto.Signer, error) {
 		return parseKey(block.Bytes)
 	}
 	der, err := keystore.DecryptKey(block.Bytes, password)
-	if errors.Is(err, keystore.ErrPassword) && password == "" {
+	if errors.Is(err, keystore.ErrPassword) && password.Text == "" {
 		return nil, errNoPassword
 	}
 	if err != nil {
@@ -258,10 +314,10 @@ func signerOf(key any) (crypto.Signer, error) {
 	return signer, nil
 }
 
-// skipNotes returns a warning for each certificate that cannot be read.
+// skipNotes returns a warning for each certificate that cannot be used.
 func (c *contents) skipNotes(file string) (notes []string) {
 	for _, err := range c.skipped {
-		notes = append(notes, fmt.Sprintf("%s: skipped, because it cannot be read: %v", file, err))
+		notes = append(notes, fmt.Sprintf("%s: skipped, because it cannot be used: %v", file, err))
 	}
 	return notes
 }

@@ -50,7 +50,7 @@ func TestPEMForms(t *testing.T) {
 		"one line":          strings.ReplaceAll(a+b, "\n", " "),
 		"indented":          "  " + strings.ReplaceAll(a+b, "\n", "\n  "),
 		"text":              "0 s:CN = a\n" + a + "Bag Attributes\n  friendlyName: é\n" + b,
-		"other label":       strings.ReplaceAll(a, "CERTIFICATE", "TRUSTED CERTIFICATE") + b,
+		"other label":       strings.ReplaceAll(a, "CERTIFICATE", "X509 CERTIFICATE") + b,
 		"one commented out": a + "#" + strings.ReplaceAll(other, "\n", "\n#") + "\n" + b,
 	} {
 		o := Options{TrustStore: Store{Location: write(t, "trust.pem", []byte(text))}}

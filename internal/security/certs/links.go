@@ -31,13 +31,17 @@ func (l *Links) All() []*Source {
 	return slices.Clone(l.list)
 }
 
-// Run calls [Source.Poll] of all sources once a minute until ctx ends.
+// Run calls [Source.Poll] of all sources once a minute until ctx ends. Then it ends the handshakes
+// that wait for a revocation list.
 func (l *Links) Run(ctx context.Context) {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
+			for _, s := range l.All() {
+				s.stop()
+			}
 			return
 		case now := <-ticker.C:
 			for _, s := range l.All() {

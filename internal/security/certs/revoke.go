@@ -2,6 +2,7 @@ package certs
 
 import (
 	"crypto/x509"
+	"strings"
 	"time"
 
 	"zebu/internal/security/revocation"
@@ -23,12 +24,13 @@ func (o *Options) checkRevocation() error {
 	return nil
 }
 
-// newChecker returns nil if revocation is not checked.
+// newChecker returns nil if revocation is not checked. Between servers, a check is urgent: a web
+// server that hangs must not delay an election.
 func (o *Options) newChecker() *revocation.Checker {
 	if !o.CRL && o.CRLFile == "" {
 		return nil
 	}
-	return &revocation.Checker{File: o.CRLFile}
+	return &revocation.Checker{File: o.CRLFile, Urgent: strings.HasPrefix(o.Link, "quorum")}
 }
 
 // warnOfDownload logs a failed download of a list, at most once a minute.

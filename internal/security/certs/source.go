@@ -29,6 +29,7 @@ type Source struct {
 	expired  loglimit.Limiter // warnings about expired certificates of peers
 	// revocation is nil if it is not checked. It outlives a trust store, to keep its lists.
 	revocation *revocation.Checker
+	stop       func() // ends the waiting for revocation lists
 
 	mu          sync.Mutex // guards the fields below
 	keys        loadedStore[keyPairs]
@@ -62,9 +63,10 @@ func New(o Options, log *zap.Logger) (*Source, error) {
 	}
 	s := &Source{options: o, protocol: p, log: log, lastWarning: map[string]int{}}
 	s.failures.Period, s.expired.Period = time.Minute, 24*time.Hour
-	s.revocation = o.newChecker()
+	stopped := make(chan struct{})
+	s.revocation, s.stop = o.newChecker(), sync.OnceFunc(func() { close(stopped) })
 	if s.revocation != nil {
-		s.revocation.Warn = s.warnOfDownload
+		s.revocation.Warn, s.revocation.Stopped = s.warnOfDownload, stopped
 	}
 	s.keys.seen = o.KeyStore.statFiles(false)
 	keyNotes, err := s.loadKeys()

@@ -45,6 +45,10 @@ func (o *Options) readTrust() (*trust, []string, error) {
 		return nil, nil, err
 	}
 	certs, notes := slices.Concat(c.trusted, c.unmarked), c.skipNotes(file)
+	if c.openSSL != nil {
+		notes = append(notes, fmt.Sprintf("%s: it has certificates with OpenSSL's label TRUSTED "+
+			"CERTIFICATE: %s. zebu trusts them for clients and servers", file, subjects(c.openSSL)))
+	}
 	switch {
 	case len(c.unmarked) > 0:
 		notes = append(notes, fmt.Sprintf("%s: it has certificates without Java's mark for "+

@@ -22,7 +22,7 @@ type Protocol struct {
 // Policy restricts connections. The zero value allows all.
 type Policy struct {
 	Protocol
-	// CRLFile has revocation lists, in DER or PEM. It is read for each handshake. While it cannot
+	// CRLFile has revocation lists, in DER or PEM. Changes apply to new handshakes. While it cannot
 	// be read, all certificates are refused.
 	CRLFile string
 	// The certificate of the other side must fit one name of each list that is not empty.

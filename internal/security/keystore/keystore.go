@@ -2,6 +2,11 @@
 // algorithms that Java reads. It returns certificates and keys as bytes, so that one that Go cannot
 // parse does not affect the others.
 //
+// The libraries keystore-go and go-pkcs12 only write the stores of tests. The first mangles
+// passwords beyond ISO-8859-1. The second reads neither BER, several keys nor some of Java's
+// algorithms, hides which certificates are marked as trusted, and fails a whole store for one
+// certificate.
+//
 // The weak algorithms in this package only open files that other programs have written.
 package keystore
 

@@ -23,8 +23,24 @@ import (
 // This file derives keys from passwords, and uses them for checksums and to decrypt: RFC 7292
 // (appendix B), RFC 8018 (PBES1 and PBES2) and RFC 9579 (PBMAC1).
 
-// maxIterations is more than any program uses to derive a key from a password.
-const maxIterations = 5_000_000
+// maxIterations limits the work for one file. It is enough for a checksum, certificates and two
+// keys that each have the 5,000,000 iterations that Java allows.
+const maxIterations = 20_000_000
+
+// Password opens the parts of one file.
+type Password struct {
+	Text       string
+	iterations int // of all derivations so far
+}
+
+// spend counts the iterations of a derivation, or returns an error if they are too many.
+func (p *Password) spend(iterations int) error {
+	if iterations > maxIterations-p.iterations {
+		return fmt.Errorf("it has too many iterations, expected at most %d in all", maxIterations)
+	}
+	p.iterations += max(iterations, 1)
+	return nil
+}
 
 const (
 	oidPBKDF2 = "1.2.840.113549.1.5.12"
@@ -101,18 +117,11 @@ type salting struct {
 	HMAC       pkix.AlgorithmIdentifier `asn1:"optional"`
 }
 
-func readSalting(a pkix.AlgorithmIdentifier) (s salting, err error) {
+func readSalting(a pkix.AlgorithmIdentifier, password *Password) (s salting, err error) {
 	if err := unmarshal(a.Parameters.FullBytes, &s); err != nil {
 		return s, err
 	}
-	return s, s.check()
-}
-
-func (s *salting) check() error {
-	if s.Iterations > maxIterations {
-		return fmt.Errorf("it has %d iterations, expected at most %d", s.Iterations, maxIterations)
-	}
-	return nil
+	return s, password.spend(s.Iterations)
 }
 
 // The purposes for which [salting.derive] makes bytes.
@@ -169,12 +178,12 @@ func secrets(password string) [][]byte {
 type scheme struct{ Derivation, Use pkix.AlgorithmIdentifier }
 
 // key derives a key. If size is 0, the parameters have the size.
-func (p *scheme) key(password string, size int) ([]byte, error) {
+func (p *scheme) key(password *Password, size int) ([]byte, error) {
 	const maxKeySize = 128
 	if p.Derivation.Algorithm.String() != oidPBKDF2 {
 		return nil, unsupported("key derivation", p.Derivation.Algorithm)
 	}
-	s, err := readSalting(p.Derivation)
+	s, err := readSalting(p.Derivation, password)
 	if err != nil {
 		return nil, err
 	}
@@ -188,7 +197,7 @@ func (p *scheme) key(password string, size int) ([]byte, error) {
 			return nil, errBER
 		}
 	}
-	return pbkdf2.Key(h, password, s.Salt, s.Iterations, size)
+	return pbkdf2.Key(h, password.Text, s.Salt, s.Iterations, size)
 }
 
 // macData is the checksum of a store.
@@ -201,7 +210,7 @@ type macData struct {
 	Iterations int `asn1:"optional,default:1"`
 }
 
-func (m *macData) verify(content []byte, password string) error {
+func (m *macData) verify(content []byte, password *Password) error {
 	if m.Digest.Algorithm.Algorithm == nil {
 		return nil
 	}
@@ -220,7 +229,7 @@ func (m *macData) verify(content []byte, password string) error {
 }
 
 // keys returns the hash function of the checksum, and the keys that it may have.
-func (m *macData) keys(password string) (h func() hash.Hash, keys [][]byte, err error) {
+func (m *macData) keys(password *Password) (h func() hash.Hash, keys [][]byte, err error) {
 	a := m.Digest.Algorithm
 	if a.Algorithm.String() == oidPBMAC1 {
 		var p scheme
@@ -239,17 +248,17 @@ func (m *macData) keys(password string) (h func() hash.Hash, keys [][]byte, err 
 		return nil, nil, unsupported("checksum", a.Algorithm)
 	}
 	s := salting{Salt: m.Salt, Iterations: m.Iterations}
-	if err := s.check(); err != nil {
+	if err := password.spend(s.Iterations); err != nil {
 		return nil, nil, err
 	}
-	for _, secret := range secrets(password) {
+	for _, secret := range secrets(password.Text) {
 		keys = append(keys, s.derive(h(), secret, forMAC, h().Size()))
 	}
 	return h, keys, nil
 }
 
 // decrypt decrypts data, and unmarshals the result into out.
-func decrypt(a pkix.AlgorithmIdentifier, data []byte, password string, out any) error {
+func decrypt(a pkix.AlgorithmIdentifier, data []byte, password *Password, out any) error {
 	if a.Algorithm.String() == oidPBES2 {
 		return decryptPBES2(a, data, password, out)
 	}
@@ -258,17 +267,17 @@ func decrypt(a pkix.AlgorithmIdentifier, data []byte, password string, out any) 
 	if h == nil && !known {
 		return unsupported("encryption", a.Algorithm)
 	}
-	s, err := readSalting(a)
+	s, err := readSalting(a, password)
 	if err != nil {
 		return err
 	}
 	const blockSize = 8
 	if h != nil {
-		sum := s.iterate(h(), slices.Concat([]byte(password), s.Salt))
+		sum := s.iterate(h(), slices.Concat([]byte(password.Text), s.Salt))
 		e = encryption{blockSize, des.NewCipher}
 		return e.decrypt(sum[:blockSize], sum[blockSize:2*blockSize], data, out)
 	}
-	for _, secret := range secrets(password) {
+	for _, secret := range secrets(password.Text) {
 		key := s.derive(sha1.New(), secret, forKey, e.keySize)
 		err = e.decrypt(key, s.derive(sha1.New(), secret, forIV, blockSize), data, out)
 		if !errors.Is(err, ErrPassword) {
@@ -278,7 +287,7 @@ func decrypt(a pkix.AlgorithmIdentifier, data []byte, password string, out any) 
 	return err
 }
 
-func decryptPBES2(a pkix.AlgorithmIdentifier, data []byte, password string, out any) error {
+func decryptPBES2(a pkix.AlgorithmIdentifier, data []byte, password *Password, out any) error {
 	var p scheme
 	if err := unmarshal(a.Parameters.FullBytes, &p); err != nil {
 		return err

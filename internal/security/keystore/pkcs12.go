@@ -60,6 +60,10 @@ var ErrBCFKS = errors.New("a BCFKS store")
 // DecodePKCS12 reads a PKCS#12 store. It passes over entries that are neither private keys nor
 // certificates. Like Java, it accepts a store without a checksum.
 func DecodePKCS12(data []byte, password string) (*Store, error) {
+	return decodePKCS12(data, &Password{Text: password})
+}
+
+func decodePKCS12(data []byte, password *Password) (*Store, error) {
 	var first struct{ Version asn1.RawValue }
 	if err := unmarshal(data, &first); err == nil && first.Version.Tag == asn1.TagSequence {
 		return nil, ErrBCFKS
@@ -92,7 +96,7 @@ func DecodePKCS12(data []byte, password string) (*Store, error) {
 }
 
 // bags returns the entries in one part of a store.
-func (c *contentInfo) bags(password string) (bags []bag, err error) {
+func (c *contentInfo) bags(password *Password) (bags []bag, err error) {
 	switch c.Type.String() {
 	case oidData:
 		var plain []byte
@@ -116,7 +120,7 @@ func (c *contentInfo) bags(password string) (bags []bag, err error) {
 	return bags, err
 }
 
-func storeOf(bags []bag, password string) *Store {
+func storeOf(bags []bag, password *Password) *Store {
 	s := &Store{}
 	var keyIDs, certIDs []string
 	for _, b := range bags {
@@ -184,7 +188,7 @@ func (b *bag) alias() (alias string) {
 }
 
 // DecryptKey decrypts a private key in the form of PKCS#8.
-func DecryptKey(der []byte, password string) ([]byte, error) {
+func DecryptKey(der []byte, password *Password) ([]byte, error) {
 	var info encryptedKey
 	if err := unmarshal(der, &info); err != nil {
 		return nil, err

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -38,9 +37,12 @@ type Checker struct {
 	File string
 	// Warn is called if a download has failed and the previous list stays in use. It may be nil.
 	Warn func(address string, err error)
+	// Urgent shortens the time that a check waits for a download if it can do without it.
+	Urgent bool
+	// Stopped is closed to refuse the certificates that wait for a download. It may be nil.
+	Stopped <-chan struct{}
 
-	mu      sync.Mutex // guards the field below
-	sources map[sourceKey]*source
+	sources table[sourceKey, source]
 }
 
 // Check checks each certificate of a path but the last, which is the trusted authority. The path
@@ -58,8 +60,15 @@ func (c *Checker) Check(path []*x509.Certificate, now time.Time) *Error {
 func (c *Checker) check(cert, issuer *x509.Certificate, now time.Time) *Error {
 	var reasons []string
 	status := NoSource
-	for i, place := range c.places(cert) {
-		lists, err := c.source(place, issuer).get(now)
+	queue := c.sourcesOf(cert, issuer, now)
+	last := len(queue) - 1
+	for i := 0; i < len(queue); i++ {
+		place := queue[i].place
+		lists, err := queue[i].get(now, i < last)
+		if errors.Is(err, errPending) {
+			queue = append(queue, queue[i]) // wait for it if the others fail
+			continue
+		}
 		if err == nil {
 			var revoked bool
 			revoked, err = lookUp(cert, lists, now)
@@ -112,11 +121,25 @@ type place struct {
 	isFile bool
 }
 
-// places returns where to look for the list of a certificate, in order.
-func (c *Checker) places(cert *x509.Certificate) (places []place) {
+// sourcesOf returns where to look for the list of a certificate, in order: the file, the addresses
+// that have delivered a current list, and the others.
+func (c *Checker) sourcesOf(cert, issuer *x509.Certificate, now time.Time) []*source {
+	var first, others []*source
 	if c.File != "" {
-		places = append(places, place{c.File, true})
+		first = append(first, c.source(place{c.File, true}, issuer))
 	}
+	for _, p := range places(cert) {
+		if s := c.source(p, issuer); s.isReady(now) {
+			first = append(first, s)
+		} else {
+			others = append(others, s)
+		}
+	}
+	return append(first, others...)
+}
+
+// places returns those addresses in a certificate that can be used.
+func places(cert *x509.Certificate) (places []place) {
 	for _, address := range cert.CRLDistributionPoints {
 		switch u, err := url.Parse(address); {
 		case err != nil:

@@ -12,8 +12,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"zebu/internal/security/pemfile"
@@ -27,34 +27,15 @@ const clockSkew = 15 * time.Minute
 
 // List is a revocation list.
 type List struct {
-	crl     *x509.RevocationList
+	crl     *x509.RevocationList // without its entries
 	serials map[string]bool
+	// signers has the result of checkSignature for each certificate. Large lists make it slow.
+	signers sync.Map
 }
 
 // Has reports whether the list contains the serial number of a certificate. It does not compare
 // the issuers.
 func (l *List) Has(cert *x509.Certificate) bool { return l.serials[cert.SerialNumber.Text(16)] }
-
-// ReadFile reads a file with one list in DER, or with any number of lists in PEM.
-func ReadFile(path string) ([]*List, error) {
-	data, err := readFile(path)
-	if err != nil {
-		return nil, err
-	}
-	return parse(data)
-}
-
-func readFile(path string) ([]byte, error) {
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
-		return nil, errors.New("it is not a regular file") // opening a pipe would block
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return readAll(f)
-}
 
 func readAll(r io.Reader) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(r, maxSize+1))
@@ -84,6 +65,7 @@ func parse(data []byte) (lists []*List, err error) {
 		for _, entry := range crl.RevokedCertificateEntries {
 			l.serials[entry.SerialNumber.Text(16)] = true
 		}
+		crl.RevokedCertificateEntries, crl.RevokedCertificates = nil, nil //nolint:staticcheck
 		lists = append(lists, l)
 	}
 	if lists == nil {
@@ -123,7 +105,7 @@ func signedBy(issuer *x509.Certificate, lists []*List) (signed []*List, err erro
 		if l.crl.Issuer.String() != issuer.Subject.String() {
 			continue
 		}
-		if cause := l.crl.CheckSignatureFrom(issuer); cause != nil {
+		if cause := l.checkSignature(issuer); cause != nil {
 			err = fmt.Errorf("%w of %q: %w", errNoList, issuer.Subject, cause)
 			continue
 		}
@@ -133,6 +115,12 @@ func signedBy(issuer *x509.Certificate, lists []*List) (signed []*List, err erro
 		return nil, err
 	}
 	return signed, nil
+}
+
+func (l *List) checkSignature(issuer *x509.Certificate) error {
+	check := sync.OnceValue(func() error { return l.crl.CheckSignatureFrom(issuer) })
+	first, _ := l.signers.LoadOrStore(string(issuer.Raw), check)
+	return first.(func() error)()
 }
 
 // checkDates returns an error if the list is not current.
@@ -151,7 +139,8 @@ func (l *List) checkDates(now time.Time) error {
 // scope is the extension that limits a list to some certificates (RFC 5280, 5.2.5).
 type scope struct {
 	Point struct {
-		Names []asn1.RawValue `asn1:"optional,tag:0"`
+		Names    []asn1.RawValue `asn1:"optional,tag:0"`
+		Relative asn1.RawValue   `asn1:"optional,tag:1"`
 	} `asn1:"optional,tag:0"`
 	OnlyUsers       bool           `asn1:"optional,tag:1"`
 	OnlyAuthorities bool           `asn1:"optional,tag:2"`
@@ -188,6 +177,9 @@ func (s *scope) includes(cert *x509.Certificate) bool {
 	otherKind := (s.OnlyUsers && cert.IsCA) || (s.OnlyAuthorities && !cert.IsCA)
 	if otherKind || s.OnlyAttributes || s.OnlyReasons.BitLength > 0 {
 		return false
+	}
+	if s.Point.Relative.FullBytes != nil {
+		return false // it names an entry of a directory, and only URLs are compared
 	}
 	return s.Point.Names == nil || slices.ContainsFunc(s.Point.Names, func(n asn1.RawValue) bool {
 		return slices.Contains(cert.CRLDistributionPoints, string(n.Bytes))

@@ -97,6 +97,7 @@ func TestLists(t *testing.T) {
 		"only for users":     {with(28, 0x30, 3, 0x81, 1, 0xff), ""},
 		"only for CAs":       {with(28, 0x30, 3, 0x82, 1, 0xff), "only for other certificates"},
 		"other partition":    {with(28, 0x30, 7, 0xa0, 5, 0xa0, 3, 0x86, 1, 'x'), "only for other certificates"},
+		"relative name":      {with(28, 0x30, 14, 0xa0, 12, 0xa1, 10, 0x30, 8, 6, 3, 0x55, 4, 3, 12, 1, 'x'), "only for other certificates"},
 		"critical extension": {with(99, 5, 0), "unknown critical extension"},
 		"empty":              {nil, "expected a revocation list"},
 	} {
@@ -139,7 +140,7 @@ func TestDownloads(t *testing.T) {
 	issue := func() *ca.Pair {
 		return certstest.Changed(t, root, func(c *x509.Certificate) { c.CRLDistributionPoints = []string{web.URL} })
 	}
-	a, b, c := issue(), issue(), &Checker{}
+	a, b, c := issue(), issue(), &Checker{Urgent: true}
 	// publish changes the answer, and waits until the checker has it.
 	publish := func(list []byte) {
 		answer.Store(&list)
@@ -162,7 +163,8 @@ func TestDownloads(t *testing.T) {
 	if n := requests.Load(); n != 2 {
 		t.Errorf("%d requests, want 2", n)
 	}
-	for _, list := range [][]byte{certstest.List(t, root, x509.RevocationList{}, a), old, nil} {
+	future := certstest.List(t, root, x509.RevocationList{ThisUpdate: now.Add(time.Hour)})
+	for _, list := range [][]byte{certstest.List(t, root, x509.RevocationList{}, a), old, future, nil} {
 		publish(list)
 		expect(t, c, now, "is revoked in "+web.URL, a, root)
 		expect(t, c, now, "", b, root)
