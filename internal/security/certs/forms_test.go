@@ -101,7 +101,7 @@ func toBER(t *testing.T, der []byte, depth int) (ber []byte) {
 			t.Fatal(err)
 		}
 		isString := v.FullBytes[0] == asn1.TagOctetString || v.FullBytes[0] == 0x80
-		content := v.Bytes
+		var content []byte
 		switch {
 		case v.IsCompound:
 			content = toBER(t, v.Bytes, depth)
@@ -109,7 +109,6 @@ func toBER(t *testing.T, der []byte, depth int) (ber []byte) {
 			if depth > 0 && v.Class == asn1.ClassUniversal {
 				v.Bytes = toBER(t, v.Bytes, depth-1)
 			}
-			content = nil
 			for piece := range slices.Chunk(v.Bytes, 100) {
 				content = slices.Concat(content, []byte{asn1.TagOctetString, byte(len(piece))}, piece)
 			}
