@@ -63,27 +63,33 @@ func selectInstances(all []*Instance, tags []string) []*Instance {
 			reserved.Disabled = true
 			i = &reserved
 		}
-		if n := len(list); n > 0 && i.sameEndpoint(list[n-1]) {
-			list[n-1] = merge(list[n-1], i)
-		} else {
-			list = append(list, i)
-		}
+		list = append(list, i)
 	}
-	return list
+	merged := list[:0]
+	for len(list) > 0 {
+		n := 1
+		for n < len(list) && list[n].sameEndpoint(list[0]) {
+			n++
+		}
+		merged, list = append(merged, merge(list[:n])), list[n:]
+	}
+	return merged
 }
 
-// merge returns one instance for two with the same address and port. If only one is enabled, that
-// is the result. Otherwise it is the first, with the tags of both.
-func merge(a, b *Instance) *Instance {
-	switch {
-	case b.Disabled && !a.Disabled:
-		return a
-	case a.Disabled && !b.Disabled:
-		return b
+// merge returns one instance for those with the same address and port: the first enabled one, with
+// the tags of all enabled ones. If none is enabled, all count.
+func merge(same []*Instance) *Instance {
+	if len(same) == 1 {
+		return same[0]
 	}
-	both := *a
-	both.Tags = slices.Compact(slices.Sorted(slices.Values(slices.Concat(a.Tags, b.Tags))))
-	return &both
+	if enabled := onlyEnabled(same); len(enabled) > 0 {
+		same = enabled
+	}
+	first := *same[0]
+	if tags := allTags(same); len(tags) > 0 {
+		first.Tags = tags
+	}
+	return &first
 }
 
 // onlyEnabled returns the enabled instances. The result can be the argument.

@@ -99,7 +99,7 @@ func (l layout) newInstance(node string, r *recipes.Instance) *Instance {
 	if ip, err := netip.ParseAddr(i.Address); err == nil {
 		i.ip = ip.Unmap().WithZone("")
 	}
-	if tag := r.Params[recipes.DubboTag]; tag != "" {
+	if tag := r.Params[recipes.DubboTag]; tag != "" && r.Protocol != "" {
 		i.onlyTag = recipes.DubboTag + "=" + tag
 	}
 	l.describe(i, r)
@@ -164,7 +164,7 @@ func describeDubbo(i *Instance, r *recipes.Instance) {
 // serversetRole is treeRole with Finagle's vectors of weights.
 func serversetRole(place string, elems []string) role {
 	r := treeRole(place, elems)
-	if n := len(elems); n > 0 && recipes.IsRule(recipes.ServersetServices, elems[n-1]) {
+	if n := len(elems); n > 0 && strings.HasPrefix(elems[n-1], "vector_") {
 		r.instance, r.rule = false, true
 	}
 	return r

@@ -16,7 +16,8 @@ func (u *updater) applyRule(r *nodeState, parent, e *entry) {
 	var rule *recipes.Rule
 	var err error
 	if r.isLeaf(e.role) {
-		rule, err = recipes.ParseRule(r.place.layout.format, name, r.data)
+		node := path.Join(r.place.Path, path.Join(r.elems...))
+		rule, err = recipes.ParseRule(r.place.layout.format, node, r.data)
 	}
 	u.setInvalid(e, err != nil)
 	if err != nil {

@@ -144,3 +144,29 @@ func TestNamesIgnoreCase(t *testing.T) {
 		}
 	}
 }
+
+func TestRulesWithoutSubjectDisableNothing(t *testing.T) {
+	f := newTestTree(t)
+	f.createURL("providers", "dubbo://a:1/org.Demo")
+	f.create("/services/web/a", curator("a", "80", `,"payload":{"metadata":{"dubbo.tag":"gray"}}`))
+	f.create("/dubbo/config/dubbo/"+url.QueryEscape("override://0.0.0.0/org.Other?disabled=true"), "")
+	f.create("/dubbo/config/dubbo/.tag-router", "tags: [{name: gray, addresses: [0.0.0.0]}]")
+	h := newTestHandler(t, f)
+	for name, want := range map[string]string{"org.Demo": "a", "web": "a[dubbo.tag=gray]"} {
+		if got, _ := h.healthy(name, ""); got != want {
+			t.Errorf("%s: %q instead of %q", name, got, want)
+		}
+	}
+}
+
+func TestRegistrationsOfOnePortAreMergedOnce(t *testing.T) {
+	var all []*Instance
+	for n := range 1000 {
+		all = append(all, &Instance{Address: "a", Tags: []string{fmt.Sprint(n)}})
+	}
+	var list []*Instance
+	allocations := testing.AllocsPerRun(1, func() { list = selectInstances(all, nil) })
+	if len(list) != 1 || len(list[0].Tags) != len(all) || allocations >= float64(len(all)) {
+		t.Errorf("%d instances with %v allocations", len(list), allocations)
+	}
+}

@@ -118,7 +118,7 @@ func (b *ConsistentHash) Pick(from []Instance, key string) (Instance, func()) {
 func (b *ConsistentHash) build(from []Instance) {
 	b.instances, b.ring = slices.Clone(from), nil
 	for at, i := range from {
-		for n := range max(1, ringPoints*i.weight()/100) {
+		for n := range max(1, ringPoints*min(i.weight(), maxWeight)/100) {
 			b.ring = append(b.ring, point{hash(i.ID + "#" + strconv.Itoa(n)), at})
 		}
 	}

@@ -45,7 +45,8 @@ type Change struct {
 type cache struct {
 	client    *Client
 	root      string
-	depth     int // levels of nodes below the root that are cached; -1 for all
+	depth     int                    // levels of nodes below the root that are cached; -1 for all
+	wanted    func(name string) bool // selects the nodes below the root; nil for all
 	onChange  []func(Change)
 	ready     chan struct{} // closed when everything has been read once
 	readyOnce sync.Once
@@ -79,10 +80,18 @@ const (
 // newCache starts a cache. One goroutine calls the functions in onChange with every change, in
 // order. They must not close the cache.
 func newCache(client *Client, root string, depth int, onChange []func(Change)) *cache {
+	return newPartialCache(client, root, depth, nil, onChange)
+}
+
+// newPartialCache is newCache for the nodes whose names are wanted. It reads no others.
+func newPartialCache(
+	client *Client, root string, depth int, wanted func(name string) bool, onChange []func(Change),
+) *cache {
 	c := &cache{
 		client:   client,
 		root:     path.Clean(root),
 		depth:    depth,
+		wanted:   wanted,
 		onChange: onChange,
 		ready:    make(chan struct{}),
 		ended:    make(chan struct{}),
@@ -219,6 +228,9 @@ func (c *cache) refresh(ctx context.Context, p string, a nodePart) error {
 	}
 	if err != nil {
 		return err
+	}
+	if c.wanted != nil {
+		names = slices.DeleteFunc(names, func(name string) bool { return !c.wanted(name) })
 	}
 	c.updateChildren(p, names)
 	return nil

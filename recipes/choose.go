@@ -41,6 +41,9 @@ type Rule struct {
 	priority int
 	node     string
 
+	// subject is the service or application that the rule is about, or "" if that is the service in
+	// whose directory it is.
+	subject string
 	// apply replaces the instances that the rule changes with copies.
 	apply func([]*Instance)
 }
@@ -54,32 +57,27 @@ const (
 	conditionRouters
 )
 
-// RuleDirs returns the directories with rules for a service. Rules can also be among the instances;
-// see [IsRule].
+// RuleDirs returns the directories with rules for a service. Rules can also be among the instances:
+// in a serverset, those are the nodes vector_N.
 func RuleDirs(layout RegistryLayout, base, service string) []string {
-	const config = "config/dubbo"
 	switch layout {
 	case CuratorServices: // for the applications of Dubbo
-		return []string{path.Join("/dubbo", config)}
+		return []string{path.Join("/dubbo", dubboConfigDir)}
 	case DubboServices:
 		dir := path.Join(base, dubboDir(service))
-		return []string{dir + "/configurators", dir + "/routers", path.Join(base, config)}
+		return []string{dir + "/configurators", dir + "/routers", path.Join(base, dubboConfigDir)}
 	}
 	return nil
 }
 
-// IsRule reports whether a node in the directory of a service is a rule, and not an instance.
-func IsRule(layout RegistryLayout, name string) bool {
-	return layout == ServersetServices && strings.HasPrefix(name, "vector_")
-}
-
-// ParseRule returns the rule in a node. It returns nil if the node has no effect on the choice of
-// instances, or only for some consumers.
-func ParseRule(layout RegistryLayout, name string, data []byte) (rule *Rule, err error) {
+// ParseRule returns the rule in the node with the given path. It returns nil if the node has no
+// effect on the choice of instances, or only for some consumers.
+func ParseRule(layout RegistryLayout, node string, data []byte) (rule *Rule, err error) {
+	name := path.Base(node)
 	switch {
 	case layout == DubboServices || layout == CuratorServices:
-		rule, err = parseDubboRule(name, data)
-	case IsRule(layout, name):
+		rule, err = parseDubboRule(node, data)
+	case isVector(layout, name):
 		rule, err = parseVector(data)
 	}
 	if rule != nil {
@@ -93,7 +91,7 @@ func ParseRule(layout RegistryLayout, name string, data []byte) (rule *Rule, err
 // The result has the same order. Instances that change are copied; the arguments stay as they are.
 func Choose(instances []*Instance, rules []*Rule) []*Instance {
 	list := slices.Clone(instances)
-	for _, r := range slices.SortedFunc(slices.Values(rules), compareRules) {
+	for _, r := range rulesAbout(list, rules) {
 		r.apply(list)
 	}
 	disableStandbys(list)
@@ -102,6 +100,25 @@ func Choose(instances []*Instance, rules []*Rule) []*Instance {
 		editInstances(list, hasNoWeight, func(i *Instance) { i.Weight = 1 })
 	}
 	return list
+}
+
+// rulesAbout returns the rules that can apply to the instances, sorted. Most rules of Dubbo's
+// configuration center are about other services.
+func rulesAbout(list []*Instance, rules []*Rule) (found []*Rule) {
+	if len(rules) == 0 {
+		return nil
+	}
+	subjects := map[string]bool{"": true}
+	for _, i := range list {
+		subjects[dubboDir(i.Service)], subjects[dubboDir(i.Params["application"])] = true, true
+	}
+	for _, r := range rules {
+		if subjects[r.subject] {
+			found = append(found, r)
+		}
+	}
+	slices.SortFunc(found, compareRules)
+	return found
 }
 
 func compareRules(a, b *Rule) int {
@@ -123,7 +140,7 @@ func disableStandbys(list []*Instance) {
 		if i.Protocol == "" {
 			return [3]string{}
 		}
-		return [3]string{i.Params["group"], i.Params["version"], i.Params[DubboTag]}
+		return [3]string{i.Params["group"], i.Params["version"], i.tag()}
 	}
 	active := map[[3]string]bool{}
 	for _, i := range list {
@@ -146,6 +163,14 @@ func editInstances(list []*Instance, matches func(*Instance) bool, edit func(*In
 }
 
 func disable(i *Instance) { i.Disabled = true }
+
+// tag returns the [DubboTag] of an instance. It means nothing to other frameworks.
+func (i *Instance) tag() string {
+	if i.Protocol == "" {
+		return ""
+	}
+	return i.Params[DubboTag]
+}
 
 func (i *Instance) hasParams(params map[string]string) bool {
 	for key, value := range params {

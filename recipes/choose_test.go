@@ -34,6 +34,14 @@ func enabledInstances(list []*Instance) string {
 	return strings.Join(all, " ")
 }
 
+// rulePath returns the path at which Dubbo keeps a rule.
+func rulePath(name string) string {
+	if strings.Contains(name, "%3A%2F%2F") {
+		return "/dubbo/S/configurators/" + name
+	}
+	return "/dubbo/config/dubbo/" + name
+}
+
 // chooseFrom parses nodes, each of which is a name and data with a space between them. A name with
 // "://" is escaped first.
 func chooseFrom(t *testing.T, layout RegistryLayout, instanceNodes, ruleNodes []string) string {
@@ -54,7 +62,7 @@ func chooseFrom(t *testing.T, layout RegistryLayout, instanceNodes, ruleNodes []
 	var rules []*Rule
 	for _, node := range ruleNodes {
 		name, data := split(node)
-		if r := must(ParseRule(layout, name, data))(t); r != nil {
+		if r := must(ParseRule(layout, rulePath(name), data))(t); r != nil {
 			rules = append(rules, r)
 		}
 	}
@@ -153,7 +161,7 @@ func TestDubboRules(t *testing.T) {
 		}
 	}
 	for _, bad := range []string{"{", "tags: 1", `tags: [{match: [{value: {regex: "("}}]}]`, `tags: [{match: [{value: {regex: {}}}]}]`} {
-		if _, err := ParseRule(DubboServices, "shop.tag-router", []byte(bad)); err == nil {
+		if _, err := ParseRule(DubboServices, rulePath("shop.tag-router"), []byte(bad)); err == nil {
 			t.Errorf("%s is accepted", bad)
 		}
 	}
@@ -248,6 +256,76 @@ func TestDiscoverFollowsRules(t *testing.T) {
 	wait.Until(t, "the new rules", func() bool { return picked(nil) == "ac" })
 }
 
+func TestCostlyRulesAreRefused(t *testing.T) {
+	var keys strings.Builder
+	for n := range 1000 {
+		fmt.Fprintf(&keys, "k%d: 1\n", n)
+	}
+	for what, data := range map[string]string{
+		"size":         "#" + strings.Repeat("x", maxRuleSize),
+		"keys":         keys.String(),
+		"equal keys":   strings.Repeat("a: 1\n", 200),
+		"wrong values": "tags: [" + strings.Repeat("1,", 200) + "]",
+		"aliases":      "a: &a " + strings.Repeat("x", 10000) + "\nconditions: [" + strings.Repeat("*a,", 100) + "]",
+		"cycle":        "a: &a [*a]",
+		"parts":        "tags: [" + strings.Repeat("{name: a},", 1000) + "]",
+		"expression":   `tags: [{match: [{value: {regex: "(.?){1000}"}}]}]`,
+	} {
+		if _, err := ParseRule(DubboServices, rulePath("shop.tag-router"), []byte(data)); err == nil || len(err.Error()) > 300 {
+			t.Errorf("%s: %.400v", what, err)
+		}
+	}
+	const withAlias = `shop.tag-router {a: &a [a], tags: [{name: gray, addresses: *a}]}`
+	if got := chooseFrom(t, DubboServices, []string{"dubbo://a:1/S?application=shop"}, []string{withAlias}); got != "a:1#gray" {
+		t.Error(got)
+	}
+}
+
+func TestOverrideDoesNotEnableWhatCuratorDisables(t *testing.T) {
+	const node = `i {"address":"a","enabled":false,"payload":{"@class":"org.apache.dubbo.registry.zookeeper.ZookeeperInstance"}}`
+	const rule = "S.configurators configs: [{side: provider, parameters: {weight: 5}}]"
+	if got := chooseFrom(t, CuratorServices, []string{node}, []string{rule}); got != "" {
+		t.Error(got)
+	}
+}
+
+func TestDiscoverReadsOnlyItsRules(t *testing.T) {
+	t.Parallel()
+	ctx, base, c := testContext(t), uniquePath(t), client(t)
+	for node, data := range map[string]string{
+		"/config/dubbo/T::.configurators":                        "{",
+		"/config/dubbo/S$N::.condition-router":                   `conditions: ["=> host != a"]`,
+		"/S%24N/providers/" + url.QueryEscape("dubbo://a:1/S$N"): "",
+		"/S$N/providers/" + url.QueryEscape("dubbo://b:1/S$N"):   "",
+		"/web/a": `{"address":"a","payload":{"metadata":{"dubbo.tag":"gray"}}}`,
+	} {
+		ok(t, c.ensure(ctx, path.Dir(base+node)))
+		must(c.create(ctx, base+node, []byte(data), 0))(t)
+	}
+	s := must(NewRegistry(c, base, DubboServices).Discover(ctx, "S$N"))(t)
+	defer s.Close()
+	if list := s.Instances(); len(list) != 2 || !list[0].Disabled || list[1].Disabled || len(s.Unreadable()) > 0 {
+		t.Errorf("%+v, %v", list, s.Unreadable())
+	}
+	web := must(NewRegistry(c, base, CuratorServices).Discover(ctx, "web"))(t)
+	web.Close()
+	if _, _, err := web.Pick(&RoundRobin{}, ""); err != nil || len(web.ruleCaches) > 0 {
+		t.Errorf("a service without Dubbo watches %d directories of rules: %v", len(web.ruleCaches), err)
+	}
+}
+
+func TestLargeWeightsKeepTheirProportion(t *testing.T) {
+	from := []Instance{{ID: "a", Weight: 2_000_000}, {ID: "b", Weight: 6_000_000}}
+	b, picks := &Weighted{}, map[string]int{}
+	for range 4 {
+		i, _ := b.Pick(from, "")
+		picks[i.ID]++
+	}
+	if picks["a"] != 1 {
+		t.Error(picks)
+	}
+}
+
 // FuzzChoose reads any node as an instance and as a rule. The server does that too, so no node may
 // cause a panic.
 func FuzzChoose(f *testing.F) {
@@ -265,7 +343,7 @@ func FuzzChoose(f *testing.F) {
 			if i, err := ParseInstance(layout, "S", name, []byte(data)); err == nil {
 				instances = append(instances, &i)
 			}
-			if r, _ := ParseRule(layout, name, []byte(data)); r != nil {
+			if r, _ := ParseRule(layout, rulePath(name), []byte(data)); r != nil {
 				rules = append(rules, r)
 			}
 			if chosen := Choose(instances, rules); len(chosen) != len(instances) {

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"github.com/go-zookeeper/zk"
 )
 
 // Service is a local copy of the list of a service's instances. It is kept up to date, and sorted
@@ -18,8 +16,12 @@ import (
 type Service struct {
 	r         *Registry
 	name      string
-	caches    []*ChildrenCache
 	listeners []func([]Instance)
+
+	stop           context.CancelFunc
+	instanceCaches []*ChildrenCache
+	rulesOnce      sync.Once
+	ruleCaches     []*cache
 
 	changeMu   sync.Mutex       // held for a whole change, so that listeners get them in order
 	registered []*Instance      // before the rules are applied
@@ -49,33 +51,57 @@ func (r *Registry) Discover(
 		rules:        map[string]*Rule{},
 		decodeErrors: map[string]error{},
 	}
-	if err := s.start(ctx); err != nil {
-		s.Close()
-		return nil, fmt.Errorf("discover %q: %w", service, err)
+	running, stop := context.WithCancel(context.Background())
+	s.stop = stop
+	dirs := []string{r.layout.dir(r.base, service)}
+	if r.layout == DubboServices && dubboDir(service) != service {
+		// Providers with an older version of this package do not escape the name.
+		dirs = append(dirs, path.Join(r.base, service, "providers"))
+	}
+	for _, dir := range dirs {
+		c := NewChildrenCache(r.c, dir, func(c Change) { s.changeInstance(running, c) })
+		s.instanceCaches = append(s.instanceCaches, c)
+		if err := c.Ready(ctx); err != nil {
+			s.Close()
+			return nil, fmt.Errorf("discover %q: %w", service, err)
+		}
 	}
 	return s, nil
 }
 
-// start reads the rules before the instances, so that no list has an instance enabled by mistake.
-func (s *Service) start(ctx context.Context) error {
+// watchRules starts to follow Dubbo's rules, and waits until they have been read once.
+func (s *Service) watchRules(ctx context.Context) {
 	for _, dir := range RuleDirs(s.r.layout, s.r.base, s.name) {
-		s.caches = append(s.caches, NewChildrenCache(s.r.c, dir, s.changeRule))
-	}
-	for _, c := range s.caches {
-		if err := c.Ready(ctx); err != nil && !errors.Is(err, zk.ErrNoAuth) {
-			return err
+		var wanted func(string) bool
+		if strings.HasSuffix(dir, "/"+dubboConfigDir) {
+			wanted = s.needsSharedRule
 		}
+		change := func(c Change) {
+			if c.Node.Path != dir {
+				s.changeRule(c)
+			}
+		}
+		c := newPartialCache(s.r.c, dir, 1, wanted, []func(Change){change})
+		s.ruleCaches = append(s.ruleCaches, c)
 	}
-	c := NewChildrenCache(s.r.c, s.r.layout.dir(s.r.base, s.name), s.changeInstance)
-	s.caches = append(s.caches, c)
-	return c.Ready(ctx)
+	for _, c := range s.ruleCaches {
+		_ = c.Ready(ctx) // rules that cannot be read have no effect
+	}
+}
+
+// needsSharedRule reports whether a node of the configuration center can be about the service. Any
+// application may provide an interface.
+func (s *Service) needsSharedRule(name string) bool {
+	kind := path.Ext(name)
+	return ruleKey(strings.TrimSuffix(name, kind)).subject() == dubboDir(s.name) ||
+		(s.r.layout == DubboServices && kind == ".tag-router")
 }
 
 // changeRule applies the change of a node that may be a rule.
 func (s *Service) changeRule(c Change) {
 	s.changeMu.Lock()
 	defer s.changeMu.Unlock()
-	rule, err := ParseRule(s.r.layout, path.Base(c.Node.Path), c.Node.Data)
+	rule, err := ParseRule(s.r.layout, c.Node.Path, c.Node.Data)
 	s.recordError(c, err)
 	delete(s.rules, c.Node.Path)
 	if rule != nil && c.Type != Removed {
@@ -92,15 +118,23 @@ func sameChoice(a, b Instance) bool {
 }
 
 // changeInstance applies the change of a node in the directory of the service.
-func (s *Service) changeInstance(c Change) {
+func (s *Service) changeInstance(ctx context.Context, c Change) {
 	name := path.Base(c.Node.Path)
-	if IsRule(s.r.layout, name) {
+	if isVector(s.r.layout, name) {
 		s.changeRule(c)
 		return
 	}
+	i, err := ParseInstance(s.r.layout, s.name, name, c.Node.Data)
+	if i.Protocol != "" {
+		// Only Dubbo has directories of rules. They are read before its first instance is listed,
+		// so that no list has an instance enabled by mistake.
+		s.rulesOnce.Do(func() { s.watchRules(ctx) })
+		if ctx.Err() != nil {
+			return
+		}
+	}
 	s.changeMu.Lock()
 	defer s.changeMu.Unlock()
-	i, err := ParseInstance(s.r.layout, s.name, name, c.Node.Data)
 	s.recordError(c, err)
 	at, there := slices.BinarySearchFunc(s.registered, name, func(i *Instance, name string) int {
 		return strings.Compare(i.node, name)
@@ -171,7 +205,7 @@ func (s *Service) PickMatching(
 	b Balancer, key string, params map[string]string,
 ) (i Instance, done func(), err error) {
 	from := slices.DeleteFunc(slices.Clone(s.Instances()), func(i Instance) bool {
-		return i.Disabled || !i.hasParams(params) || i.Params[DubboTag] != params[DubboTag]
+		return i.Disabled || !i.hasParams(params) || i.tag() != params[DubboTag]
 	})
 	if len(from) == 0 {
 		return Instance{}, func() {}, fmt.Errorf("%q: %w", s.name, ErrNoInstance)
@@ -182,7 +216,11 @@ func (s *Service) PickMatching(
 
 // Close stops the updates. The list can still be used.
 func (s *Service) Close() {
-	for _, c := range s.caches {
+	s.stop()
+	for _, c := range s.instanceCaches { // first, because they start the others
+		c.Close()
+	}
+	for _, c := range s.ruleCaches {
 		c.Close()
 	}
 }

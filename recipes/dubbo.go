@@ -117,7 +117,7 @@ func (i *Instance) readDubboParams() {
 	weight, err := strconv.Atoi(i.Params["weight"])
 	i.Weight, i.Standby = max(weight, 0), err == nil && weight <= 0
 	i.Disabled = !javaBool(i.Params["enabled"], true) || javaBool(i.Params["disabled"], false) ||
-		i.Params[dubboRevision] == "0"
+		i.Params[dubboRevision] == "0" || i.switchedOff
 }
 
 // javaBool reads a boolean as Java does: every word but "true" is false.

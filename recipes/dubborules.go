@@ -2,6 +2,7 @@ package recipes
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"path"
 	"slices"
@@ -9,15 +10,35 @@ import (
 	"strings"
 )
 
+// dubboConfigDir is the directory of Dubbo's configuration center, which all services share.
+const dubboConfigDir = "config/dubbo"
+
 // anyHost stands for all hosts in Dubbo's rules.
 const anyHost = "0.0.0.0"
 
+// Any client can write a rule, and servers apply it at each change of a service. These limits keep
+// that short.
+const (
+	maxRuleSize  = 64 << 10 // bytes, with aliases expanded
+	maxRuleParts = 256      // overrides, tags or conditions; keys of a mapping or of a condition
+)
+
+var errLargeRule = fmt.Errorf(
+	"a rule may have at most %d bytes and %d parts", maxRuleSize, maxRuleParts)
+
 // parseDubboRule reads a rule in one of Dubbo's two forms: YAML in a node of the configuration
-// center, or a URL as the name of a node.
-func parseDubboRule(name string, data []byte) (*Rule, error) {
-	if !strings.Contains(strings.ToUpper(name), "%3A%2F%2F") {
+// center, or a URL as the name of a node below an interface.
+func parseDubboRule(node string, data []byte) (*Rule, error) {
+	name := path.Base(node)
+	if isInConfigCenter(node) {
 		kind := path.Ext(name)
 		return parseYAMLRule(ruleKey(strings.TrimSuffix(name, kind)), kind, data)
+	}
+	if !strings.Contains(strings.ToUpper(name), "%3A%2F%2F") {
+		return nil, nil
+	}
+	if len(name) > maxRuleSize {
+		return nil, errLargeRule
 	}
 	u, err := parseDubboURL(name)
 	if err != nil || !javaBool(u.Params["enabled"], true) {
@@ -38,6 +59,10 @@ func parseDubboRule(name string, data []byte) (*Rule, error) {
 		return nil, nil
 	}
 	return r, nil
+}
+
+func isInConfigCenter(node string) bool {
+	return strings.HasSuffix(path.Dir(node), "/"+dubboConfigDir)
 }
 
 // isProviderOf reports whether Dubbo has registered the instance by interface, with a version and a
@@ -132,9 +157,9 @@ type term struct {
 }
 
 // parseTerms reads terms that are joined by &. It returns false if one is invalid, refers to the
-// consumer ($) or the call, or has a range (~).
+// consumer ($) or the call, or has a range (~), or if there are too many.
 func parseTerms(text string) (terms []term, ok bool) {
-	if strings.ContainsAny(text, "$~[") {
+	if strings.ContainsAny(text, "$~[") || strings.Count(text, "&") >= maxRuleParts {
 		return nil, false
 	}
 	for part := range strings.SplitSeq(strings.Join(strings.Fields(text), ""), "&") {

@@ -1,8 +1,11 @@
 package recipes
 
 import (
+	"errors"
+	"fmt"
 	"net/netip"
 	"regexp"
+	"regexp/syntax"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +25,12 @@ type yamlRule struct {
 
 // ruleKey is the name of a rule without its kind: an application, or INTERFACE:VERSION:GROUP.
 type ruleKey string
+
+// subject returns the application, or the directory of the interface.
+func (k ruleKey) subject() string {
+	name, _, _ := strings.Cut(string(k), ":")
+	return dubboDir(name)
+}
 
 // isServiceOf reports whether the key names the interface that an instance provides.
 func (k ruleKey) isServiceOf(i *Instance) bool {
@@ -45,11 +54,11 @@ func parseYAMLRule(key ruleKey, kind string, data []byte) (*Rule, error) {
 		".tag-router":       tagRouters,
 		".condition-router": conditionRouters,
 	}[kind]
-	if !ok {
+	if !ok || key.subject() == "" {
 		return nil, nil
 	}
 	var r yamlRule
-	if err := yaml.Unmarshal(data, &r); err != nil {
+	if err := r.decode(data); err != nil {
 		return nil, err
 	}
 	steps := r.steps(stage, key)
@@ -61,7 +70,59 @@ func parseYAMLRule(key ruleKey, kind string, data []byte) (*Rule, error) {
 			step(list)
 		}
 	}
-	return &Rule{stage: stage, apply: apply}, nil
+	return &Rule{stage: stage, subject: key.subject(), apply: apply}, nil
+}
+
+// decode reads the YAML of a rule, if that is within the limits.
+func (r *yamlRule) decode(data []byte) error {
+	if len(data) > maxRuleSize {
+		return errLargeRule
+	}
+	var root yaml.Node
+	if err := yaml.Unmarshal(data, &root); err != nil {
+		return err
+	}
+	left := maxRuleSize
+	if err := checkYAML(&root, &left); err != nil {
+		return err
+	}
+	if err := root.Decode(r); err != nil {
+		return fmt.Errorf("%.200s", err) // it has a line for each wrong value
+	}
+	if len(r.Configs)+len(r.Conditions)+len(r.Tags) > maxRuleParts {
+		return errLargeRule
+	}
+	return nil
+}
+
+// checkYAML subtracts the size of a node from left, and returns an error if decoding it would take
+// long. The decoder compares all pairs of keys, and makes an error for each pair that is equal.
+func checkYAML(n *yaml.Node, left *int) error {
+	*left -= 1 + len(n.Value)
+	if *left < 0 {
+		return errLargeRule
+	}
+	if n.Alias != nil {
+		return checkYAML(n.Alias, left)
+	}
+	if n.Kind == yaml.MappingNode {
+		keys := map[string]bool{}
+		for pair := range slices.Chunk(n.Content, 2) {
+			keys[pair[0].Value] = true
+		}
+		if 2*len(keys) < len(n.Content) {
+			return fmt.Errorf("line %d: the mapping has a key twice", n.Line)
+		}
+		if len(keys) > maxRuleParts {
+			return errLargeRule
+		}
+	}
+	for _, child := range n.Content {
+		if err := checkYAML(child, left); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // steps returns what the parts of the rule do that are for all consumers.
@@ -147,16 +208,18 @@ func (o *yamlOverride) matcher(key ruleKey) func(*Instance) bool {
 // hasAddress reports whether one of the addresses is that of a provider. An address is a host with
 // or without a port, a pattern, or a network.
 func hasAddress(addresses []string, i *Instance) bool {
+	own, anyWithPort := dubboAddress(i), anyHost+":"+strconv.Itoa(i.Port)
 	return slices.ContainsFunc(addresses, func(a string) bool {
 		switch a {
-		case anyHost, anyHost + ":*", anyHost + ":" + strconv.Itoa(i.Port):
+		case anyHost, anyHost + ":*", anyWithPort:
 			return true
 		}
-		if network, err := netip.ParsePrefix(a); err == nil {
-			ip, err := netip.ParseAddr(i.Address)
-			return err == nil && network.Contains(ip)
+		if strings.Contains(a, "/") {
+			network, _ := netip.ParsePrefix(a) // an invalid one contains nothing
+			ip, _ := netip.ParseAddr(i.Address)
+			return network.Contains(ip)
 		}
-		return matchesGlob(a, i.Address) || matchesGlob(a, dubboAddress(i))
+		return matchesGlob(a, i.Address) || matchesGlob(a, own)
 	})
 }
 
@@ -214,7 +277,7 @@ func (m *stringMatch) matches(value string) bool {
 	case m.Prefix != "":
 		return strings.HasPrefix(value, m.Prefix)
 	case m.Regex != nil:
-		return m.Regex.compiled.MatchString(value)
+		return len(value) <= maxRegexpSize && m.Regex.compiled.MatchString(value)
 	}
 	return value == m.Exact || value == m.Wildcard || m.Wildcard == "*" || m.NotEmpty != nil
 }
@@ -227,6 +290,26 @@ func (r *wholeRegexp) UnmarshalYAML(n *yaml.Node) (err error) {
 	if err := n.Decode(&text); err != nil {
 		return err
 	}
+	parsed, err := syntax.Parse(text, syntax.Perl)
+	if err != nil {
+		return err
+	}
+	if regexpSize(parsed) > maxRegexpSize {
+		return errors.New("the regular expression is too large")
+	}
 	r.compiled, err = regexp.Compile("^(?:" + text + ")$")
 	return err
+}
+
+// maxRegexpSize limits regular expressions and the values that they match. Matching takes time in
+// proportion to both.
+const maxRegexpSize = 512
+
+// regexpSize estimates the size of an expression with its repetitions written out.
+func regexpSize(r *syntax.Regexp) int {
+	size := max(1, len(r.Rune))
+	for _, sub := range r.Sub {
+		size += regexpSize(sub)
+	}
+	return size * max(1, r.Min, r.Max)
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"path"
 	"slices"
 	"strings"
@@ -45,19 +46,20 @@ type Instance struct {
 	node          string // name of the node from which it was read
 	springWeight  bool   // Weight is on Spring's scale, whose default is 1
 	isApplication bool   // Dubbo has registered it by application, not by interface
+	switchedOff   bool   // Curator's "enabled" is false, which no rule of Dubbo undoes
 }
 
 // HostPort returns the instance's address for net.Dial. It has SSLPort only if there is no Port.
 func (i Instance) HostPort() string { return joinHostPort(i.Address, cmp.Or(i.Port, i.SSLPort)) }
 
-// maxWeight limits weights, because [ConsistentHash] needs memory in proportion to them.
+// maxWeight limits weights in [ConsistentHash], which needs memory in proportion to them.
 const maxWeight = 1 << 20
 
 func (i Instance) weight() int {
 	if i.Weight <= 0 {
 		return 100
 	}
-	return min(i.Weight, maxWeight)
+	return min(i.Weight, math.MaxInt32) // so that sums do not overflow
 }
 
 // RegistryLayout is the format of the nodes: [CuratorServices], [DubboServices],

@@ -61,6 +61,11 @@ func (serversetServices) decode(name string, data []byte) (Instance, error) {
 	return i, nil
 }
 
+// isVector reports whether a node among the instances is a vector of weights.
+func isVector(layout RegistryLayout, name string) bool {
+	return layout == ServersetServices && strings.HasPrefix(name, "vector_")
+}
+
 // parseVector reads a node vector_N, whose factors Finagle applies to the weights of members.
 func parseVector(data []byte) (*Rule, error) {
 	var v struct {

@@ -85,8 +85,9 @@ func (curatorServices) decode(name string, data []byte) (Instance, error) {
 	if string(c.Payload) != "null" {
 		i.Payload = c.Payload
 	}
+	i.switchedOff = strings.EqualFold(string(c.Enabled), "false")
 	i.readPayload()
-	i.Disabled = i.Disabled || strings.EqualFold(string(c.Enabled), "false")
+	i.Disabled = i.Disabled || i.switchedOff
 	return i, nil
 }
 
