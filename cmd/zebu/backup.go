@@ -87,7 +87,7 @@ func checkBackupArgs(cmd *cobra.Command, args []string, job *backup.Job) error {
 	return nil
 }
 
-// runUntilInterrupt calls run with a context that SIGINT and SIGTERM end. A second signal ends the
+// runUntilInterrupt calls run with a context that SIGINT and SIGTERM end. A later signal ends the
 // process.
 func runUntilInterrupt(cmd *cobra.Command, run func(context.Context, *backups.Output) error) error {
 	ctx, stop := interrupt.Once(cmd.Context(), interrupt.Stop)

@@ -47,3 +47,28 @@ func Once(parent context.Context, s Signals) (ctx context.Context, stop context.
 		}
 	}
 }
+
+// Again is for a shutdown that a signal may just have begun. Its context ends on a further signal,
+// but not on a copy of that one.
+func Again(parent context.Context, s Signals) (ctx context.Context, stop context.CancelFunc) {
+	began := time.Now()
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, sets[s]...)
+	ctx, cancel := context.WithCancel(parent)
+	go func() {
+		for {
+			select {
+			case <-signals:
+				if time.Since(began) >= echoTime {
+					cancel()
+				}
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return ctx, func() {
+		signal.Stop(signals)
+		cancel()
+	}
+}

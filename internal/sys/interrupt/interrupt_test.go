@@ -36,32 +36,45 @@ func TestSignalsEndTheContext(t *testing.T) {
 func TestOnceLetsALaterSignalEndTheProcess(t *testing.T) {
 	if os.Getenv("INTERRUPT_CHILD") != "" {
 		ctx, stop := Once(context.Background(), Stop)
-		defer stop()
 		_ = syscall.Kill(os.Getpid(), syscall.SIGTERM)
 		<-ctx.Done()
+		stop()
 		_, _ = os.Stdout.WriteString("caught")
 		for range time.Tick(time.Millisecond) {
 			_ = syscall.Kill(os.Getpid(), syscall.SIGTERM)
 		}
 	}
-	child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=10s")
-	child.Env = append(os.Environ(), "INTERRUPT_CHILD=1")
-	out, err := child.Output()
+	began := time.Now()
+	out, err := child(t).Output()
+	if took := time.Since(began); took < echoTime {
+		t.Errorf("a copy of the signal ended the child after %v", took)
+	}
 	if string(out) != "caught" || err == nil || err.Error() != "signal: terminated" {
 		t.Errorf("the child printed %q and ended with %v", out, err)
 	}
 }
 
-// If this test fails, the second signal ends the process.
-func TestOnceIgnoresACopyOfTheSignal(t *testing.T) {
-	terminate := func() {
-		if err := syscall.Kill(os.Getpid(), syscall.SIGTERM); err != nil {
-			t.Fatal(err)
+// This test has a child process too, so that no signal that is on its way meets another test.
+func TestAgainEndsOnlyOnALaterSignal(t *testing.T) {
+	if os.Getenv("INTERRUPT_CHILD") != "" {
+		began := time.Now()
+		ctx, _ := Again(context.Background(), Stop)
+		for tick := time.Tick(time.Millisecond); ctx.Err() == nil; <-tick {
+			_ = syscall.Kill(os.Getpid(), syscall.SIGTERM)
 		}
+		if took := time.Since(began); took < echoTime {
+			t.Errorf("a signal ended the context after %v", took)
+		}
+		return
 	}
-	ctx, stop := Once(t.Context(), Stop)
-	terminate()
-	<-ctx.Done()
-	stop()
-	terminate()
+	if out, err := child(t).CombinedOutput(); err != nil {
+		t.Errorf("the child ended with %v:\n%s", err, out)
+	}
+}
+
+// child returns a command that runs the test again in a process of its own.
+func child(t *testing.T) *exec.Cmd {
+	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=10s")
+	cmd.Env = append(os.Environ(), "INTERRUPT_CHILD=1")
+	return cmd
 }

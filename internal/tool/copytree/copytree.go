@@ -56,7 +56,7 @@ func (j *Job) mode() string {
 	return "copy"
 }
 
-// Run runs the job. The first Ctrl-C ends it with a summary, the second one at once.
+// Run runs the job. The first Ctrl-C ends it with a summary, a later one at once.
 func (j *Job) Run(ctx context.Context, stdout, stderr io.Writer) error {
 	ctx, stop := interrupt.Once(ctx, interrupt.Stop)
 	defer stop()

@@ -286,7 +286,7 @@ func (e *ensemble) stopAll() {
 			m.stop()
 		}
 	}
-	ctx, cancel := interrupt.Context(context.Background(), interrupt.StopOrHangup)
+	ctx, cancel := interrupt.Again(context.Background(), interrupt.StopOrHangup)
 	defer cancel()
 	ctx, cancel = context.WithTimeout(ctx, e.stopTimeout)
 	defer cancel()
