@@ -220,7 +220,7 @@ func (e *ensemble) runCommand(ctx context.Context, line string) bool {
 	words := strings.Fields(line)
 	switch {
 	case len(words) == 0:
-	case len(words) == 1 && (words[0] == "quit" || words[0] == "processExit"):
+	case len(words) == 1 && (words[0] == "quit" || words[0] == "exit"):
 		return true
 	case len(words) == 1 && words[0] == "status":
 		servers := connect.Servers{Addrs: e.layout.addresses(), Dial: e.dial}

@@ -240,6 +240,13 @@ func TestEnsembleCommands(t *testing.T) {
 	r.checkPortsClosed(t)
 }
 
+func TestExitIsLikeQuit(t *testing.T) {
+	var out strings.Builder
+	if e := newEnsemble(newLayout(t, 1, 0), nil, &out); !e.runCommand(t.Context(), "exit") {
+		t.Errorf("the ensemble goes on, and prints %q", out.String())
+	}
+}
+
 // TestEnsembleQuits checks the command quit.
 func TestEnsembleQuits(t *testing.T) {
 	r := startEnsemble(t, newLayout(t, 1, 0), nil)
