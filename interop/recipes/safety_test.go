@@ -322,8 +322,8 @@ func TestFencingStopsSuspended(t *testing.T) {
 	}
 }
 
-// TestQueueLosesNothing kills servers, and workers that have taken an item from a queue. Every item must be
-// taken, but not again after its acknowledgement.
+// TestQueueLosesNothing kills servers, and workers that have taken an item from a queue. Every
+// item must be taken, but not again after its acknowledgement.
 func TestQueueLosesNothing(t *testing.T) {
 	if level.Short() {
 		t.Skip("not in short mode: waits for sessions to expire")

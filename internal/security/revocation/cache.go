@@ -207,7 +207,8 @@ func newest(lists []*List) (t time.Time) {
 	return t
 }
 
-// checkRedirect allows only the host and port that the authority has signed, and HTTPS on that host.
+// checkRedirect allows only the host and port that the authority has signed, and HTTPS on that
+// host.
 func checkRedirect(next *http.Request, previous []*http.Request) error {
 	from, to := previous[0].URL, next.URL
 	toHTTPS := to.Scheme == "https" && to.Port() == ""

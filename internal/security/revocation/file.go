@@ -11,7 +11,7 @@ import (
 // timeGranularity is how long after a change of a file another one may leave the same time.
 const timeGranularity = 2 * time.Second
 
-// files has the files that have been read, by path. All ports share them, because they can be large.
+// files has the files that were read, by path. All ports share them, because they can be large.
 var files table[string, file]
 
 // file is the parsed content of a file.
