@@ -89,6 +89,7 @@ func quorumDefaults() Quorum {
 		ObserverMasterCache:    32 << 20,
 		ObserverElectionDelay:  200 * ms,
 		LeaderNoDelay:          true,
+		FastFailover:           true,
 		FollowerNoDelay:        true,
 		SASLServerSection:      "QuorumServer",
 		SASLLearnerSection:     "QuorumLearner",

@@ -63,6 +63,9 @@ type Quorum struct {
 	LeaderNoDelay          bool          // leader.nodelay
 	FollowerNoDelay        bool          // follower.nodelay
 	ForceSnapshotSync      bool          // forceSnapshotSync
+	// FastFailover (zebu.fastFailover) lets members notice a silent server within a second, and
+	// keeps clients connected during an election. Without it, zebu has ZooKeeper's timing.
+	FastFailover bool
 	// SyncQuorum (zebu.sync.quorum) makes a read after a sync linearizable. Each batch of syncs
 	// then needs a round trip to a quorum.
 	SyncQuorum          bool

@@ -59,6 +59,9 @@ const (
 	ExtKeysShared
 	// ExtKeysDiffer means that a leader's etcd key space is known to differ from another voter's.
 	ExtKeysDiffer
+	// ExtHeartbeats means that a server sends heartbeats on its election connections, and that it
+	// pings its learners several times a second when it leads.
+	ExtHeartbeats
 )
 
 // HasServerInfo reports whether a packet of this type describes its sender. Only such packets

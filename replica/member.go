@@ -24,6 +24,9 @@ type MemberOptions struct {
 	SnapSync  bool           // learners get only snapshots (forceSnapshotSync)
 	ReadOnly  bool           // readonlymode.enabled: serve reads if no leader is found in time
 	Oracle    bool           // there is an oracle to ask; see [Member.AsksOracle]
+	// FastFailover (zebu.fastFailover) turns on heartbeats, and keeps clients connected during an
+	// election. Without it, the member has ZooKeeper's timing, like one of an older release.
+	FastFailover bool
 	// ObserverCache has the same meaning as in [zab.ObserverMasterOptions]. With 0, this server
 	// serves no observers when it is a follower.
 	ObserverCache int

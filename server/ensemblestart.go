@@ -86,6 +86,7 @@ func memberOptions(cfg *conf.Config, lastSeen *quorum.Config) replica.MemberOpti
 			InitLimit: q.InitLimit,
 			SyncLimit: q.SyncLimit,
 		},
+		FastFailover:    q.FastFailover,
 		MinNotification: env.Millis(q.MinNotification),
 		MaxNotification: env.Millis(q.MaxNotification),
 		MaxSnapSyncs:    q.MaxConcurrentSnapSyncs,

@@ -255,6 +255,7 @@ func (h *Host) memberOptions() replica.MemberOptions {
 		syncs = 1
 	}
 	return replica.MemberOptions{
+		FastFailover:    o.SlowFailover&(1<<h.id) == 0,
 		ReadOnly:        o.ReadOnly,
 		Oracle:          o.Oracle,
 		ObserverCache:   cache,

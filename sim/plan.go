@@ -161,6 +161,9 @@ func randomOptions(r random) Options {
 	o.LocalSessions = o.LocalSessions || (o.ReadOnly && r.chance(2))
 	o.Locking, o.Following = r.chance(2), r.chance(2)
 	o.OwnLogDir = r.chance(3)
+	if r.chance(4) {
+		o.SlowFailover = r.Uint64()
+	}
 	o.SnapSync, o.OneSync = r.chance(12), r.chance(6)
 	o.EpochWait = proto.Millis(r.oneOf(0, 0, 0, 100))
 	o.Oracle = o.Voters == 2 && !r.chance(4)

@@ -42,6 +42,7 @@ type Options struct {
 	EpochWait                  proto.Millis
 	LogSize                    int64  // size in bytes at which a new log is started
 	Compression                string // snapshots use it; package storage has the names
+	SlowFailover               uint64 // bit n: server n has ZooKeeper's timing
 	OwnLogDir                  bool   // logs and snapshots have different directories
 }
 
