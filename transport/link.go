@@ -86,6 +86,7 @@ type Link struct {
 	deadlines deadlines
 	queue     queue
 	counters  atomic.Pointer[byteCounters]
+	received  atomic.Int64 // bytes
 }
 
 // ByteCounter counts the bytes of a link. It is called from several goroutines.
@@ -104,7 +105,12 @@ func (l *Link) countSent(n int) {
 	}
 }
 
+// BytesReceived returns how many bytes have been read from the connection. The number also grows
+// within a large packet or a snapshot, so it tells a slow link from a silent one.
+func (l *Link) BytesReceived() int64 { return l.received.Load() }
+
 func (l *Link) countReceived(n int) {
+	l.received.Add(int64(n))
 	if c := l.counters.Load(); c != nil && n > 0 {
 		c.received.Add(float64(n))
 	}
