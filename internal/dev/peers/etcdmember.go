@@ -42,6 +42,19 @@ func StartProcess(log, program string, args ...string) (*Process, error) {
 // PID returns the id of the process.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
+// Signal sends a signal to the process and does not wait for its effect.
+func (p *Process) Signal(sig os.Signal) error { return p.cmd.Process.Signal(sig) }
+
+// Ended reports whether the process has ended.
+func (p *Process) Ended() bool {
+	select {
+	case <-p.ended:
+		return true
+	default:
+		return false
+	}
+}
+
 // Log returns the output so far.
 func (p *Process) Log() string {
 	text, _ := os.ReadFile(p.log)

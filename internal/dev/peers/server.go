@@ -155,8 +155,7 @@ func (s *Server) AwaitServing(ctx context.Context) error {
 	poll := time.NewTicker(20 * time.Millisecond)
 	defer poll.Stop()
 	for {
-		text, err := fourLetterWord(s.Addr, "srvr", time.Second)
-		if err == nil && strings.Contains(text, "Mode: ") {
+		if strings.Contains(Srvr(s.Addr), "Mode: ") {
 			return nil
 		}
 		select {
@@ -176,8 +175,16 @@ func FourLetterWord(addr, word string) (string, error) {
 	return fourLetterWord(addr, word, 10*time.Second)
 }
 
-// fourLetterWord has a time limit, because a Java server that is starting may never answer a
-// connection.
+// Srvr returns the answer to srvr, or "". It waits only a second, because a Java server that is
+// starting may never answer a connection.
+func Srvr(addr string) string {
+	text, err := fourLetterWord(addr, "srvr", time.Second)
+	if err != nil {
+		return ""
+	}
+	return text
+}
+
 func fourLetterWord(addr, word string, limit time.Duration) (string, error) {
 	c, err := net.DialTimeout("tcp", addr, 5*time.Second)
 	if err != nil {

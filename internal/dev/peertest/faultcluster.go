@@ -40,12 +40,16 @@ type FaultCluster struct {
 	Members  []*Member
 }
 
-// NewFaultCluster starts n servers in a network, or on 127.0.0.1 if network is nil.
-func NewFaultCluster(t *testing.T, n int, network *NamespaceNetwork) *FaultCluster {
+// NewFaultCluster starts n servers in a network, or on 127.0.0.1 if network is nil. The lines
+// are added to every zoo.cfg, and replace those with the same key.
+func NewFaultCluster(
+	t *testing.T, n int, network *NamespaceNetwork, lines ...string,
+) *FaultCluster {
 	t.Helper()
 	e := NewEmptyEnsemble(t,
 		fmt.Sprint("tickTime=", faultTick.Milliseconds()), fmt.Sprint("syncLimit=", faultSyncLimit),
 		"initLimit=20", "maxSessionTimeout=60000", "snapCount=2000", "zebu.sync.quorum=true")
+	e.Lines = append(e.Lines, lines...)
 	e.OmitClientAddrs = true
 	for range n {
 		m := e.AddServer(Zebu(t))

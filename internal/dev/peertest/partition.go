@@ -9,12 +9,6 @@ type partition struct {
 	Minority func(leader *Member, others []*Member) []*Member
 }
 
-// cutBothWays cuts the connection between two members in both directions.
-func cutBothWays(n *NamespaceNetwork, a, b *Member) {
-	n.Cut(a.ID, b.ID)
-	n.Cut(b.ID, a.ID)
-}
-
 func onlyLeader(leader *Member, _ []*Member) []*Member { return []*Member{leader} }
 
 func firstOther(_ *Member, others []*Member) []*Member { return others[:1] }
@@ -27,7 +21,7 @@ var Partitions = []partition{
 		Minority:          onlyLeader,
 		Cut: func(n *NamespaceNetwork, leader *Member, others []*Member) {
 			for _, o := range others {
-				cutBothWays(n, leader, o)
+				n.Separate(leader.ID, o.ID)
 			}
 		},
 	}, {
@@ -53,14 +47,14 @@ var Partitions = []partition{
 		Minority: firstOther,
 		Cut: func(n *NamespaceNetwork, leader *Member, others []*Member) {
 			for _, o := range append(others[1:len(others):len(others)], leader) {
-				cutBothWays(n, others[0], o)
+				n.Separate(others[0].ID, o.ID)
 			}
 		},
 	}, {
 		Name:     "only the link between a follower and the leader is cut",
 		Minority: firstOther,
 		Cut: func(n *NamespaceNetwork, leader *Member, others []*Member) {
-			cutBothWays(n, leader, others[0])
+			n.Separate(leader.ID, others[0].ID)
 		},
 	}, {
 		Name:     "a follower receives nothing",
