@@ -16,7 +16,7 @@ RACE = admin auth backend cli cmd discovery gateway internal mirror server stora
 MODULES = dist/release mvcc/etcdtest mirror/etcdtest gateway/etcdtest interop/discovery interop/etcdrobustness
 
 .PHONY: build test test-rest test-all test-long race lint fuzz sim search mutants
-.PHONY: etcd-suites kubernetes etcd-robustness bench generate clean
+.PHONY: etcd-suites kubernetes etcd-robustness bench failover generate clean
 
 build:
 	$(GO) build -ldflags='-s -w' -o bin/zebu ./cmd/zebu
@@ -123,6 +123,11 @@ bench: build
 	$(GO) run ./bench kubernetes --out bench/KUBERNETES.md
 	$(GO) run ./bench large --out bench/LARGE.md
 	$(GO) run ./bench backup --out bench/BACKUP.md
+
+# Ensembles with one fault each, in network namespaces, beside ZooKeeper and etcd: about ten
+# minutes. For FLAGS, see "go run ./bench failover --help".
+failover: build
+	$(GO) run ./bench failover --zebu bin/zebu --out bench/FAILOVER.md $(FLAGS)
 
 generate:
 	$(GO) generate ./...

@@ -6,6 +6,7 @@
 //	go run ./bench compare --quick                 the same with small sizes, as a smoke test
 //	go run ./bench ensemble                        ensembles of three servers
 //	go run ./bench recovery                        time without writes after the leader was killed
+//	go run ./bench failover                        what clients see of one fault; make failover
 //	go run ./bench tls                             gets, sets and reconnects over TLS
 //	go run ./bench etcd                            zebu's etcd API and etcd
 //	go run ./bench backup                          backup and restore of a million znodes
@@ -49,6 +50,7 @@ func main() {
 		etcdCommand(), echoCommand())
 	cmd.AddCommand(largeCommand(), probeCommand(), kubernetesCommand(), tlsCommand(),
 		backupCommand(), minimalCommand())
+	cmd.AddCommand(failoverCommands()...)
 	err := cmd.ExecuteContext(ctx)
 	peers.RemoveBuild()
 	cancel()

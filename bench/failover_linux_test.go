@@ -1,0 +1,59 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"zebu/internal/dev/failover"
+)
+
+func TestFailoverReport(t *testing.T) {
+	var runs []*failoverRun
+	for system, gaps := range map[string][]float64{
+		"zebu":      {0.9, failover.Never, 0.5},
+		"zebu-etcd": {2, failover.Never},
+		"etcd":      {1.23},
+	} {
+		for _, gap := range gaps {
+			runs = append(runs, &failoverRun{
+				Setup:   failover.Setup{Scenario: "star"},
+				System:  system,
+				Figures: map[failover.Figure]float64{failover.Gap: gap},
+			})
+		}
+	}
+	page := failoverReport(runs)
+	for _, want := range []string{
+		"| 0.90 s | never | – | 1.2 s |\n", "3 of zebu, 2 of zebu-etcd, 1 of etcd.",
+	} {
+		if !strings.Contains(page, want) {
+			t.Errorf("no %q in\n%s", want, page)
+		}
+	}
+	if strings.Contains(page, "vanish-leader") {
+		t.Errorf("a scenario without runs has a row:\n%s", page)
+	}
+}
+
+func TestFailoverPlan(t *testing.T) {
+	b := &failoverBench{
+		scenarios: []string{"quorum-port", failover.Busy, "catch-up"},
+		systems:   []string{"zebu", "zebu-etcd", "apache"},
+		runs:      2,
+		zebu:      "/zebu",
+	}
+	planned, err := b.plan(t.Context())
+	var got []string
+	for _, r := range planned {
+		got = append(got, r.Dir+":"+r.Command[1])
+	}
+	want := "catch-up/zebu/1:server catch-up/zebu/2:server catch-up/zebu-etcd/1:etcd " +
+		"catch-up/zebu-etcd/2:etcd quorum-port/zebu/1:server quorum-port/zebu/2:server"
+	if err != nil || strings.Join(got, " ") != want {
+		t.Errorf("planned %q, %v; want %q", got, err, want)
+	}
+	b.scenarios = []string{"none"}
+	if _, err := b.plan(t.Context()); err == nil {
+		t.Error("an unknown scenario is accepted")
+	}
+}

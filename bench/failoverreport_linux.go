@@ -1,0 +1,145 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"zebu/internal/dev/failover"
+)
+
+// failoverTables are the sections of the page.
+var failoverTables = []struct {
+	figure      failover.Figure
+	title, text string
+	isTime      bool
+}{
+	{failover.Gap, "Time without writes",
+		"The longest time in which no member acknowledged a write.", true},
+	{failover.Rejoin, "Time until the member serves again",
+		"From the end of the fault; for `catch-up`, from the member's start.", true},
+	{failover.Failed, "Failed requests",
+		"Of all three applications, also of the one whose server stops.", false},
+	{failover.Elections, "Elections",
+		"The number of new epochs or terms.", false},
+	{failover.Unaware, "Time with a lost session",
+		"How long a client stayed connected after its ephemeral node was deleted.", true},
+}
+
+const failoverMethod = `## Method
+
+Machine: %s.
+Each run has its own network namespaces, and several runs go side by side. The data is in memory.
+
+There are three members with default settings. A zoo.cfg has
+%s. zebu with a zoo.cfg and Apache ZooKeeper 3.9 get go-zookeeper's
+clients; ` + "`zebu etcd`" + ` and etcd 3.6 get etcd's. For each member there are three clients:
+
+- A probe stays with the member, and starts a write every 50 ms. So times below 0.1 s mean no pause.
+- An application knows all members. It writes and reads every 50 ms, and does not retry.
+- With ZooKeeper's API, a client that knows all members has an ephemeral node and a session of 4 s.
+
+A fault without a duration ends when writes have succeeded for %.0f s. "never" means no write within
+%.0f s, or no service within %.0f s. A dash means not measured.
+`
+
+// failoverReport returns the page as Markdown.
+func failoverReport(runs []*failoverRun) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "# One fault, as clients see it\n\nWritten by `make failover` on %s.\n",
+		time.Now().UTC().Format("2 January 2006"))
+	for _, table := range failoverTables {
+		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n", table.title, table.text)
+		b.WriteString("| Scenario | Fault | zebu | `zebu etcd` | Apache | etcd |\n" +
+			"|---|---|---:|---:|---:|---:|\n")
+		for _, s := range failover.Scenarios {
+			own := runsOf(runs, func(r *failoverRun) bool { return r.Scenario == s.Name })
+			if len(own) == 0 || !slices.Contains(s.Shows, table.figure) {
+				continue
+			}
+			if s.Name == failover.Busy {
+				s.Text += fmt.Sprintf(", for %.0f min", own[0].Busy.Minutes())
+			}
+			fmt.Fprintf(&b, "| `%s` | %s |", s.Name, s.Text)
+			for _, system := range failoverSystems {
+				cell := runsOf(own, func(r *failoverRun) bool { return r.System == system })
+				fmt.Fprintf(&b, " %s |", formatMedian(figuresOf(cell, table.figure), table.isTime))
+			}
+			b.WriteString("\n")
+		}
+	}
+	machine, _, _ := strings.Cut(describeMachine("."), " of memory")
+	fmt.Fprintf(&b, "\n"+failoverMethod, machine+" of memory",
+		strings.Join(failover.Settings, ", "), failover.Stable.Seconds(),
+		failover.GapLimit.Seconds(), failover.RejoinLimit.Seconds())
+	faults := runsOf(runs, func(r *failoverRun) bool { return r.Scenario != failover.Busy })
+	fmt.Fprintf(&b, "\nEach figure is the median of its runs: %s.\n", describeRuns(runs))
+	fmt.Fprintf(&b, "Acknowledged writes that a member lacked after a run: at most %.0f.\n",
+		slices.Max(append(figuresOf(runs, failover.Lost), 0)))
+	fmt.Fprintf(&b, "Longest wait of the clients for a processor during a fault: %s in the median "+
+		"run.\n\n%s\n", formatMedian(figuresOf(faults, failover.Stall), true), notesMark)
+	return b.String()
+}
+
+func runsOf(runs []*failoverRun, match func(*failoverRun) bool) []*failoverRun {
+	return slices.DeleteFunc(slices.Clone(runs), func(r *failoverRun) bool { return !match(r) })
+}
+
+func figuresOf(runs []*failoverRun, figure failover.Figure) (values []float64) {
+	for _, r := range runs {
+		if v, ok := r.Figures[figure]; ok {
+			values = append(values, v)
+		}
+	}
+	return values
+}
+
+func formatMedian(values []float64, isTime bool) string {
+	switch v := median(values); {
+	case len(values) == 0 || !isTime:
+		return number(v)
+	case v >= failover.Never/2: // also between a time and never
+		return "never"
+	case v < 1:
+		return fmt.Sprintf("%.2f s", v)
+	default:
+		return fmt.Sprintf("%.1f s", v)
+	}
+}
+
+// describeRuns says how many runs of a scenario each system has.
+func describeRuns(runs []*failoverRun) string {
+	var parts []string
+	for _, system := range failoverSystems {
+		byScenario := map[string]int{}
+		for _, r := range runsOf(runs, func(r *failoverRun) bool { return r.System == system }) {
+			byScenario[r.Scenario]++
+		}
+		counts := slices.Compact(slices.Sorted(maps.Values(byScenario)))
+		switch n := len(counts); {
+		case n == 1:
+			parts = append(parts, fmt.Sprintf("%d of %s", counts[0], system))
+		case n > 1:
+			parts = append(parts, fmt.Sprintf("%d to %d of %s", counts[0], counts[n-1], system))
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+// summary returns a line with all figures of a run, or with its error.
+func (r *failoverRun) summary(err error) string {
+	line := fmt.Sprintf("%-19s %-9s", r.Scenario, r.System)
+	if err != nil {
+		return line + " " + err.Error()
+	}
+	for _, figure := range slices.Sorted(maps.Keys(r.Figures)) {
+		value := fmt.Sprintf("%.3g", r.Figures[figure])
+		if r.Figures[figure] == failover.Never {
+			value = "never"
+		}
+		line += fmt.Sprintf(" %s=%s", figure, value)
+	}
+	return line
+}

@@ -1,0 +1,7 @@
+// Package failover gives an ensemble a light load and one fault, and measures what its clients see.
+// "make failover" runs all scenarios and writes bench/FAILOVER.md, which describes the method.
+//
+// Each run has a process of its own, in new user, network and mount namespaces. So runs can go side
+// by side, and need no privileges. The process is the router, the name server and all clients. It
+// ends at the first error, and its servers and goroutines end with it. This works only on Linux.
+package failover

@@ -1,0 +1,206 @@
+package failover
+
+import (
+	"fmt"
+	"log"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-zookeeper/zk"
+)
+
+// The keys of the load.
+const (
+	probeKeys  = "/probes"
+	holderKeys = "/holders"
+	sharedKey  = "/shared"
+)
+
+const (
+	writeInterval = 50 * time.Millisecond
+	holderSession = 4 * time.Second // the shortest that the servers grant
+)
+
+// load is the same in all scenarios. For each member it has three clients:
+//
+//   - A probe stays with the member and starts writes at fixed times. It finds [Gap] and [Lost].
+//   - An application knows all members, and writes and reads in turn. It counts [Failed].
+//   - With ZooKeeper's API, a holder knows all members and has an ephemeral node: [Unaware].
+type load struct {
+	c            *cluster
+	ended        atomic.Bool
+	applications sync.WaitGroup
+
+	mu      sync.Mutex
+	acked   []string  // names that the probes have created
+	last    time.Time // of the last of them
+	gap     time.Duration
+	unaware time.Duration
+	failed  int
+}
+
+func startLoad(c *cluster) *load {
+	l := &load{c: c}
+	var probes []client
+	var holders []*holder
+	for i, m := range c.members {
+		all := slices.Concat(c.members[i:], c.members[:i])
+		probe, application := c.connect(m), c.connect(all...)
+		for _, key := range []string{probeKeys, holderKeys, sharedKey} {
+			retry(func() error { return probe.create(key, nil) })
+		}
+		go l.probe(probe, m.id)
+		l.applications.Go(func() { l.apply(application) })
+		if c.ZooKeeper {
+			probes, holders = append(probes, probe), append(holders, newHolder(all))
+		}
+	}
+	for _, probe := range probes {
+		go l.watchHolders(probe.(zkClient), holders)
+	}
+	return l
+}
+
+// repeat calls f at the given interval until the load ends.
+func (l *load) repeat(interval time.Duration, f func()) {
+	for tick := time.Tick(interval); !l.ended.Load(); <-tick {
+		f()
+	}
+}
+
+// probe does not wait for a write before the next one, because a write that an old leader has lost
+// stays unanswered until its timeout.
+func (l *load) probe(c client, id int) {
+	n, inFlight := 0, make(chan struct{}, 2*etcdTimeout/writeInterval)
+	l.repeat(writeInterval, func() {
+		inFlight <- struct{}{}
+		n++
+		name := fmt.Sprint(id, "-", n)
+		go func() {
+			if c.create(probeKeys+"/"+name, nil) == nil {
+				l.recordAck(name)
+			}
+			<-inFlight
+		}()
+	})
+}
+
+func (l *load) recordAck(name string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.acked = append(l.acked, name)
+	l.gap, l.last = max(l.gap, time.Since(l.last)), time.Now()
+}
+
+func (l *load) lastAck() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.last
+}
+
+func (l *load) apply(c client) {
+	value := make([]byte, 100)
+	l.repeat(writeInterval, func() {
+		for _, err := range []error{c.set(sharedKey, value), c.get(sharedKey)} {
+			if err != nil {
+				log.Print("a request has failed: ", err)
+				l.mu.Lock()
+				l.failed++
+				l.mu.Unlock()
+			}
+		}
+	})
+}
+
+// holder is a client with an ephemeral node.
+type holder struct {
+	zkClient
+	name    string
+	session int64
+	gone    time.Time // when its node was first missed; load.mu guards it
+}
+
+func newHolder(members []*member) *holder {
+	h := &holder{name: strconv.Itoa(members[0].id)}
+	h.zkClient = connectZooKeeper(holderSession, members)
+	retry(func() error {
+		_, err := h.Create(holderKeys+"/"+h.name, nil, zk.FlagEphemeral, openACL)
+		return err
+	})
+	h.session = h.SessionID()
+	return h
+}
+
+// watchHolders looks for holders that are connected although a member has deleted their node.
+func (l *load) watchHolders(c zkClient, holders []*holder) {
+	retry(func() error {
+		_, err := c.Sync(holderKeys)
+		return err
+	})
+	l.repeat(2*writeInterval, func() {
+		names, _, err := c.Children(holderKeys)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		for _, h := range holders {
+			if err != nil || slices.Contains(names, h.name) {
+				continue
+			}
+			if h.gone.IsZero() {
+				h.gone = time.Now()
+				log.Printf("the session of holder %s has expired", h.name)
+			}
+			if h.State() == zk.StateHasSession && h.SessionID() == h.session {
+				l.unaware = max(l.unaware, time.Since(h.gone))
+			}
+		}
+	})
+}
+
+// begin drops what was measured during the start.
+func (l *load) begin() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.last, l.gap, l.failed = time.Now(), 0, 0
+}
+
+// end stops the load, compares the members with what was acknowledged, and sets the figures.
+func (l *load) end(figures map[Figure]float64) {
+	l.mu.Lock()
+	acked, gap := slices.Clone(l.acked), max(l.gap, time.Since(l.last))
+	l.mu.Unlock()
+	l.ended.Store(true)
+	l.applications.Wait()
+	figures[Gap] = gap.Seconds()
+	if gap >= GapLimit {
+		figures[Gap] = Never
+	}
+	for _, m := range l.c.members {
+		if m.serves() {
+			figures[Lost] = max(figures[Lost], float64(countMissing(l.c.connect(m), acked)))
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	figures[Failed] = float64(l.failed)
+	if l.c.ZooKeeper {
+		figures[Unaware] = l.unaware.Seconds()
+	}
+}
+
+func countMissing(c client, acked []string) (missing int) {
+	var names []string
+	retry(func() (err error) {
+		names, err = c.list(probeKeys)
+		return err
+	})
+	slices.Sort(names)
+	for _, name := range acked {
+		if _, found := slices.BinarySearch(names, name); !found {
+			missing++
+		}
+	}
+	return missing
+}

@@ -1,0 +1,153 @@
+package failover
+
+import (
+	"log"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// Figure is the name of a result of a run. Times are in seconds.
+type Figure string
+
+// The figures of a run.
+const (
+	Gap       Figure = "gap"       // the longest time without an acknowledged write
+	Rejoin    Figure = "rejoin"    // from the end of the fault until all members serve
+	Failed    Figure = "failed"    // requests of clients that know all members
+	Elections Figure = "elections" // epochs or terms that were added
+	Unaware   Figure = "unaware"   // how long a client stayed connected without its ephemeral node
+	Lost      Figure = "lost"      // acknowledged writes that a member lacks
+	Stall     Figure = "stall"     // the longest time for which the clients got no processor
+)
+
+// Never is the value of a time that has reached its limit.
+const Never = 1e6
+
+// The times of all scenarios.
+const (
+	// Stable is how long writes must succeed until a fault ends that has no duration of its own.
+	Stable = 5 * time.Second
+	// GapLimit ends such a fault if they do not.
+	GapLimit = 40 * time.Second
+	// RejoinLimit is how long a run waits until all members serve.
+	RejoinLimit = 150 * time.Second
+
+	calm = 2 * time.Second // under load, before and after a fault
+)
+
+// Setup describes one run.
+type Setup struct {
+	Scenario string
+	// Command starts a server. It is followed by a zoo.cfg if ZooKeeper is set, and the clients are
+	// then ZooKeeper's. Otherwise it is followed by etcd's flags, and the clients are etcd's.
+	Command   []string
+	ZooKeeper bool
+	Dir       string        // an empty directory; the servers' logs stay there
+	Busy      time.Duration // of the scenario "busy"
+}
+
+// run is the state of a run. The scenarios are its methods.
+type run struct {
+	*cluster
+	load    *load
+	leader  *member // before the fault
+	others  []*member
+	figures map[Figure]float64
+}
+
+// Run runs a scenario. The process must be in namespaces of its own: unshare -rnm.
+func Run(setup Setup) map[Figure]float64 {
+	log.SetFlags(log.Ltime | log.Lmicroseconds | log.LUTC)
+	i := slices.IndexFunc(Scenarios, func(s Scenario) bool { return s.Name == setup.Scenario })
+	if i < 0 {
+		log.Fatalf("there is no scenario %q", setup.Scenario)
+	}
+	scenario := Scenarios[i]
+	r := &run{cluster: startCluster(setup, scenario), figures: map[Figure]float64{}}
+	r.load = startLoad(r.cluster)
+	time.Sleep(calm)
+	var epoch int
+	r.leader, epoch = r.awaitLeader()
+	r.others = slices.DeleteFunc(slices.Clone(r.members), func(m *member) bool {
+		return m == r.leader
+	})
+	stall := watchStalls()
+	r.load.begin()
+	log.Printf("the fault begins; member %d leads in epoch %d", r.leader.id, epoch)
+	scenario.fault(r)
+
+	log.Print("the fault ends")
+	r.network.Restore()
+	for _, m := range r.members {
+		m.start()
+	}
+	r.awaitRejoin()
+	time.Sleep(calm)
+	r.load.end(r.figures)
+	r.figures[Stall] = time.Duration(stall.Load()).Seconds()
+	_, lastEpoch := r.awaitLeader()
+	r.figures[Elections] = float64(lastEpoch - epoch)
+	return r.figures
+}
+
+// awaitRejoin waits until all members serve. The longest of these times counts.
+func (r *run) awaitRejoin() {
+	took, begin := Never, time.Now()
+	if r.figures[Rejoin] < Never && within(RejoinLimit, r.allServe) {
+		took = time.Since(begin).Seconds()
+	}
+	r.figures[Rejoin] = max(r.figures[Rejoin], took)
+}
+
+// awaitStable waits until writes have succeeded for the time [Stable], or until [GapLimit].
+func (r *run) awaitStable() {
+	const interruption = 400 * time.Millisecond
+	since := time.Now()
+	within(GapLimit+time.Second, func() bool {
+		if time.Since(r.load.lastAck()) > interruption {
+			since = time.Now()
+		}
+		return time.Since(since) > Stable
+	})
+}
+
+// watchStalls measures the longest time for which this process gets no processor.
+func watchStalls() *atomic.Int64 {
+	const step = 10 * time.Millisecond
+	longest := new(atomic.Int64)
+	go func() {
+		for {
+			begin := time.Now()
+			time.Sleep(step)
+			longest.Store(max(longest.Load(), int64(time.Since(begin)-step)))
+		}
+	}()
+	return longest
+}
+
+// within reports whether cond becomes true in time.
+func within(limit time.Duration, cond func() bool) bool {
+	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		if cond() {
+			return true
+		}
+	}
+	return false
+}
+
+// retry repeats a request until it succeeds, for up to a minute.
+func retry(request func() error) {
+	var err error
+	within(time.Minute, func() bool {
+		err = request()
+		return err == nil
+	})
+	check(err)
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
