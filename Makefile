@@ -57,9 +57,10 @@ test-all: build
 test-long: build
 	$(RUN_TESTS) long $(MODULES)
 
-# The tests of lint, mutant and search have no goroutines, and would take long.
+# The tests of lint, mutant and search have no goroutines, and would take long. By default, each
+# process with the race detector sleeps for a second before it exits.
 race:
-	CGO_ENABLED=1 $(GOTESTSUM) -- -race -vet=off -count=1 -timeout=25m \
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GOTESTSUM) -- -race -vet=off -count=1 -timeout=25m \
 		$$($(GO) list -e $(RACE:%=zebu/%/...) | grep -vE '/dev/(lint|mutant|search)')
 
 lint:

@@ -13,6 +13,7 @@ import (
 // The majority must continue to serve. Disconnected members must stop serving, and receive the
 // majority's data when they return.
 func TestFaultPartition(t *testing.T) {
+	t.Parallel()
 	n := peertest.NewNamespaceNetwork(t, 3)
 	if n == nil {
 		return

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"testing"
 
 	"zebu/internal/dev/kubeload"
@@ -36,7 +37,14 @@ func TestKubernetesStorage(t *testing.T) {
 	}}.compile(t)
 	cmd := exec.CommandContext(t.Context(), program, "-test.v")
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "STORAGE_SERVER="+server, "TMPDIR="+t.TempDir())
-	out, err := peertest.RunSuite(t, cmd)
+	// The suite runs one test at a time and mostly waits. So it begins at once, and goes on beside
+	// the tests that follow.
+	var out string
+	var err error
+	var suite sync.WaitGroup
+	suite.Go(func() { out, err = peertest.RunSuite(t, cmd) })
+	t.Parallel()
+	suite.Wait()
 	passed := strings.Count(out, "--- PASS")
 	if err != nil || passed < 500 {
 		t.Fatalf("%v, %d passed:\n%s", err, passed, goFailures(out))

@@ -10,6 +10,7 @@ export ZEBU_TESTS="$1"
 shift
 GO=${GO:-go}
 status=0
+niceness=0
 
 # go_test MODULE ARGUMENT... goes on after a failure. "make lint" runs go vet.
 go_test() {
@@ -20,7 +21,8 @@ go_test() {
   if [ "$ZEBU_TESTS" = short ]; then
     timeout=15m
   fi
-  "$GO" test -C "$in_module" -json -vet=off -count=1 -timeout="$timeout" "$@" || status=1
+  nice -n "$niceness" "$GO" test -C "$in_module" -json -vet=off -count=1 -timeout="$timeout" "$@" ||
+    status=1
 }
 
 test_everything() {
@@ -37,16 +39,41 @@ further_tests() {
     name ~ /^Test/ && /level\.(Short|Cases)\(/ { print name }' {} + | uniq | paste -s -d '|' -
 }
 
-test_rest() {
-  for package in $packages; do
+# test_further PATTERN ARGUMENT... runs the further tests of the packages that match.
+test_further() {
+  selected='' all_tests=''
+  for package in $(echo "$packages" | grep -E "$1"); do
     tests=$(further_tests ".${package#zebu}")
-    if [ "$package" = zebu/sim ]; then
-      # The short level runs the first 100 seeds.
-      go_test . "$package" -run="^($tests)\$" -sim.from=101 -sim.seeds=200
-    elif [ -n "$tests" ]; then
-      go_test . "$package" -run="^($tests)\$"
+    if [ -n "$tests" ]; then
+      selected="$selected $package" all_tests="$all_tests|$tests"
+      packages=$(echo "$packages" | grep -vx "$package") # a later pattern may match it too
     fi
   done
+  shift
+  # shellcheck disable=SC2086 # one argument for each package
+  go_test . $selected -run="^(${all_tests#|})\$" "$@"
+}
+
+test_rest() {
+  # These tests only compute and have no deadlines, so they get the time that the others leave.
+  computing='^zebu/(lab|sim|storage|watch|zab)$'
+  events=$(mktemp)
+  trap 'rm -f "$events"' EXIT
+  (
+    niceness=19
+    # The short level runs the first 100 seeds.
+    test_further '^zebu/sim$' -sim.from=101 -sim.seeds=200
+    test_further "$computing"
+    exit "$status"
+  ) >"$events" &
+  background=$!
+  packages=$(echo "$packages" | grep -vE "$computing")
+  # The tests of interop/recipes mostly wait for sessions to expire, so they can share the machine.
+  alone=$(echo "$packages" | grep '^zebu/interop/' | grep -vx zebu/interop/recipes | paste -s -d '|' -)
+  test_further "^($alone)\$" -p=1
+  test_further .
+  wait "$background" || status=1
+  cat "$events"
 }
 
 packages=$("$GO" list -e ./...)
