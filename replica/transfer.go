@@ -19,37 +19,51 @@ var ErrTransferAborted = errors.New("replica: the leadership transfer was aborte
 
 // leaderTransfer is the state of a leadership transfer that this leader has started.
 type leaderTransfer struct {
-	call *Call // the request; nil if no transfer is in progress
+	call     *Call // the request, if the transfer has one
+	complete bool  // a successor has been announced since the request
 }
 
-// transferLeadership starts a leadership transfer.
+// transferLeadership starts a leadership transfer. If the call names [proto.NoServer], the leader
+// chooses its successor.
 func (m *Member) transferLeadership(c *Call) {
 	if m.leader == nil || !m.serving {
 		m.r.kv.finish(c, mvcc.ErrNoLeader)
 		return
 	}
-	if err := m.leader.TransferLeadership(c.To); err != nil {
+	var err error
+	if c.To == proto.NoServer {
+		err = m.leader.HandOver()
+	} else {
+		err = m.leader.TransferLeadership(c.To)
+	}
+	if err != nil {
 		m.r.kv.finish(c, err)
 		return
 	}
-	m.transfer.call, m.r.transferInProgress = c, true
+	if old := m.transfer.call; old != nil { // it has been aborted since the last Ready
+		m.r.kv.finish(old, ErrTransferAborted)
+	}
+	m.transfer = leaderTransfer{call: c}
+	m.r.transferInProgress = m.leader.Transferring()
 }
 
 // finishTransfer answers the call when the transfer is complete or aborted. Once the role has
 // ended, the election decides which server leads next.
 func (m *Member) finishTransfer() {
+	leads := m.phase == inRole && m.leader != nil
+	m.r.transferInProgress = leads && m.leader.Transferring()
 	c := m.transfer.call
 	switch {
-	case c == nil, m.phase == inRole && m.leader.Transferring():
+	case c == nil, leads && m.leader.HandingOver():
 		return
 	case m.phase == inRole:
 		m.r.kv.finish(c, ErrTransferAborted)
-	case m.r.kv.transferComplete:
+	case m.transfer.complete:
 		m.r.kv.finish(c, nil)
 	default:
 		m.r.kv.finish(c, mvcc.ErrFenced)
 	}
-	m.transfer.call, m.r.transferInProgress = nil, false
+	m.transfer.call = nil
 }
 
 // setSuccessor records that the leader, perhaps this server, has transferred leadership. last is
@@ -58,5 +72,5 @@ func (m *Member) finishTransfer() {
 func (m *Member) setSuccessor(successor proto.Successor, last proto.Zxid) {
 	vote := election.Vote{Leader: successor.ID, Zxid: last, Epoch: successor.Epoch}
 	m.el.SetSuccessor(vote, m.now()+successorTimeout)
-	m.r.kv.transferComplete = true
+	m.transfer.complete, m.r.kv.transferComplete = true, true
 }

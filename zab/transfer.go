@@ -19,6 +19,11 @@ const (
 // transfer is the state of a leadership transfer. The leader proposes nothing during a transfer. It
 // can abort the transfer until it announces the successor to its learners.
 type transfer struct {
+	// A hand-over has probes. It has no successor until the announcement, and the leader still
+	// proposes while it is probing; see [Leader.HandOver].
+	probes  []probe
+	probing bool
+
 	successor     proto.ServerID
 	lastZxid      proto.Zxid // last zxid proposed before the transfer
 	heldBack      []Proposal // proposals held back since then
@@ -49,15 +54,11 @@ var (
 // own (see recvAckEpoch), and a quorum that has accepted an epoch refuses all older leaders.
 // Proposals that were held back have not been sent to any server.
 func (l *Leader) TransferLeadership(to proto.ServerID) error {
+	if err := l.checkTransfer(); err != nil {
+		return err
+	}
 	p, m := l.peer(to), l.committed.Member(to)
-	switch {
-	case l.phase != broadcasting:
-		return ErrEnded
-	case l.transfer != nil:
-		return ErrTransferInProgress
-	case l.lastSeen.Version > l.committed.Version:
-		return ErrReconfigPending
-	case m == nil || m.Observer || p == nil || p.observer || !p.upToDate:
+	if m == nil || m.Observer || p == nil || p.observer || !p.upToDate {
 		return ErrBadSuccessor
 	}
 	l.transfer = &transfer{
@@ -69,8 +70,21 @@ func (l *Leader) TransferLeadership(to proto.ServerID) error {
 	return nil
 }
 
-// Transferring reports whether a leadership transfer is in progress or complete.
-func (l *Leader) Transferring() bool { return l.transfer != nil }
+// checkTransfer returns the reason why no transfer can start now, or nil.
+func (l *Leader) checkTransfer() error {
+	switch {
+	case l.phase != broadcasting:
+		return ErrEnded
+	case l.transfer != nil:
+		return ErrTransferInProgress
+	case l.lastSeen.Version > l.committed.Version:
+		return ErrReconfigPending
+	}
+	return nil
+}
+
+// Transferring reports whether a leadership transfer holds back proposals, or is complete.
+func (l *Leader) Transferring() bool { return l.transfer != nil && !l.transfer.probing }
 
 // Successor returns the successor, and the last zxid in its log.
 func (l *Leader) Successor() (proto.Successor, proto.Zxid) {
@@ -88,16 +102,11 @@ func (l *Leader) advanceTransfer() {
 		return
 	}
 	if !t.successorSent {
-		p := l.peer(t.successor)
-		if p == nil || !p.upToDate {
-			l.abortTransfer()
-			return
+		isReady := l.awaitSuccessor
+		if t.probes != nil {
+			isReady = l.chooseSuccessor
 		}
-		bothLogged := isEpochStart(t.lastZxid) || min(l.logged, p.acked) >= t.lastZxid
-		if len(l.outstanding) > 0 || !bothLogged {
-			if l.now >= t.deadline {
-				l.abortTransfer()
-			}
+		if !isReady() {
 			return
 		}
 		l.broadcastSuccessor()
@@ -110,6 +119,25 @@ func (l *Leader) advanceTransfer() {
 	if t.withoutAck.Len() == 0 || l.now >= t.deadline {
 		l.end(ErrLeadershipTransferred)
 	}
+}
+
+// awaitSuccessor reports whether the successor that the caller has named can be announced.
+// Otherwise the transfer waits, or has been aborted.
+func (l *Leader) awaitSuccessor() bool {
+	t := l.transfer
+	p := l.peer(t.successor)
+	if p == nil || !p.upToDate {
+		l.abortTransfer()
+		return false
+	}
+	bothLogged := isEpochStart(t.lastZxid) || min(l.logged, p.acked) >= t.lastZxid
+	if len(l.outstanding) == 0 && bothLogged {
+		return true
+	}
+	if l.now >= t.deadline {
+		l.abortTransfer()
+	}
+	return false
 }
 
 // broadcastSuccessor announces the successor to the learners, after the last commit. From then on
@@ -129,10 +157,14 @@ func (l *Leader) broadcastSuccessor() {
 
 // recvSuccessorAck handles a learner's confirmation that it knows the successor.
 func (l *Leader) recvSuccessorAck(p *peer) error {
-	if l.transfer == nil || !l.transfer.successorSent {
+	t := l.transfer
+	if t == nil || !t.successorSent {
 		return errUnexpected
 	}
-	l.transfer.withoutAck.Remove(p.id)
+	t.withoutAck.Remove(p.id)
+	if t.probes != nil && !t.withoutAck.Has(t.successor) {
+		t.deadline = min(t.deadline, l.now+stragglerTimeout)
+	}
 	return nil
 }
 
@@ -153,10 +185,11 @@ func (l *Leader) holdBack(p Proposal) bool {
 		l.abortTransfer()
 		return false
 	}
-	if t != nil {
-		t.heldBack = append(t.heldBack, p)
+	if !l.Transferring() {
+		return false
 	}
-	return t != nil
+	t.heldBack = append(t.heldBack, p)
+	return true
 }
 
 // hasHeldBack reports whether any proposal is held back.
@@ -165,7 +198,7 @@ func (l *Leader) hasHeldBack() bool { return l.transfer != nil && len(l.transfer
 // lastSent returns the last zxid that has been sent to learners. Proposals that are held back do
 // not count.
 func (l *Leader) lastSent() proto.Zxid {
-	if l.transfer != nil {
+	if l.Transferring() {
 		return l.transfer.lastZxid
 	}
 	return l.lastProposed
