@@ -206,7 +206,7 @@ var packetNames = [lastPacketType + 1]string{
 // Known reports whether t is a valid type.
 func (t PacketType) Known() bool {
 	isZooKeepers := t > 0 && t <= lastPacketType
-	return isZooKeepers || t == PacketAsk || t == PacketTransfer
+	return isZooKeepers || t == PacketAsk || t == PacketTransfer || t == PacketAvoidLeading
 }
 
 // String returns the type's name in ZooKeeper's logs.
@@ -216,6 +216,8 @@ func (t PacketType) String() string {
 		return "ASK"
 	case PacketTransfer:
 		return "TRANSFER"
+	case PacketAvoidLeading:
+		return "AVOIDLEADING"
 	}
 	if t > 0 && t <= lastPacketType {
 		return packetNames[t]

@@ -43,6 +43,9 @@ func (m *Member) localExtensions() proto.Extensions {
 	if m.r.opt.Etcd {
 		ext |= proto.ExtEtcd | proto.ExtCompare
 	}
+	if m.o.FastFailover {
+		ext |= proto.ExtAvoidLeading
+	}
 	return ext
 }
 

@@ -108,12 +108,14 @@ type Member struct {
 	// Exchanges with them that take several steps.
 	reconfig      reconfigState
 	transfer      leaderTransfer
+	handOver      handOverState
 	revalidations revalidations
 	keys          keyCheck
 	readers       []pendingReadPoint // wait for a read point, by ticket
 
 	// Work that passes between the steps of [Member.Run] and the caller.
 	writes     pendingWrites
+	disk       diskWatch
 	nextReady  pendingReady
 	toDeliver  pendingDeliver
 	toContinue pendingContinue

@@ -117,6 +117,7 @@ func (m *Member) Ready() (out Ready) {
 		m.endRole(z.Ended)
 	}
 	m.finishTransfer()
+	out.Wake = minDeadline(out.Wake, m.handOverWake())
 	out.Deliver = len(m.toDeliver.queue) > 0 || m.toDeliver.startService ||
 		m.toDeliver.stopService || len(m.r.kv.remoteResults) > 0 ||
 		m.countConfirmed(m.revalidations.clients) > 0
@@ -339,6 +340,7 @@ func (m *Member) TakeSnapshots() []Snapshot {
 // Continue handles the results of the deliveries. The caller calls it when Deliver has nothing more
 // to do and everything in Ready has been passed on.
 func (m *Member) Continue() {
+	m.continueHandOver()
 	for i := range m.toContinue.packets {
 		if m.leader != nil {
 			m.serveLearner(&m.toContinue.packets[i])

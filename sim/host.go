@@ -84,6 +84,7 @@ type Host struct {
 
 	writes        []zab.Write
 	writing       bool
+	hangsUntil    Time // the disk completes no write before this time
 	current       job
 	snapshots     []hostSnapshot
 	rollLog       bool

@@ -294,6 +294,9 @@ func (l *Leader) recv(peer *peer, p *proto.QuorumPacket) error {
 		return nil
 	case proto.PacketTransfer:
 		return l.recvSuccessorAck(peer)
+	case proto.PacketAvoidLeading:
+		peer.avoidsLeading = p.Zxid != 0
+		return nil
 	}
 	return errUnexpected
 }

@@ -28,6 +28,7 @@ type peer struct {
 	observer         bool
 	durable          bool       // what it acknowledges is on its disk, even if it is an observer
 	supportsTransfer bool       // understands the announcement of a successor
+	avoidsLeading    bool       // has asked to be passed over as a successor
 	comparesKeys     bool       // refuses a snapshot with etcd keys that may be wrong
 	last             proto.Zxid // last zxid of its history
 	snap             bool       // is or was synchronised by a snapshot

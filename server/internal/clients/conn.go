@@ -37,6 +37,7 @@ type conn struct {
 	activity activity
 	inflight atomic.Int64 // requests that the loop has received and not answered
 	queued   atomic.Int64 // the reads and syncs among them
+	leaving  atomic.Bool  // the server takes no more requests; see [Set.Drain]
 
 	// The lock of the outbox also guards the fields below it, so a reply needs only one lock.
 	outbox

@@ -39,6 +39,10 @@ func (c *conn) process() error {
 	if err := c.checkProgress(c.stallLimit); err != nil {
 		return err
 	}
+	if c.leaving.Load() {
+		c.awaitAnswers()
+		return errClose
+	}
 	b := c.in
 	reads := directReads{c: c}
 	for {
