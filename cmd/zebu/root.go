@@ -31,7 +31,7 @@ API.`,
 	root.AddCommand(newTxnlogCommand(), newSnapshotCommand(), newDatadirCommand())
 	root.AddCommand(newCopyCommand(), newBackupCommand(), newRestoreCommand(), newRecoverCommand())
 	root.AddCommand(newSimCommand(), newLabCommand(), newVersionCommand())
-	root.AddCommand(newEntrypointCommand())
+	root.AddCommand(newMoveLeaderCommand(), newEntrypointCommand())
 	return root
 }
 
