@@ -51,9 +51,9 @@ var (
 	zebuOnly = regexp.MustCompile(`(?m)^  "(\w*zebu|op_count|ttl_node)_.*\n`)
 )
 
-// withoutShed removes the command of ZooKeeper 3.10 from the index.
+// withoutShed removes the commands that ZooKeeper 3.9 lacks from the index.
 func withoutShed(index string) string {
-	return regexp.MustCompile(`.*>shed_connections<.*\n<br/>\n`).ReplaceAllString(index, "")
+	return regexp.MustCompile(`.*>(shed_connections|move_leader)<.*\n<br/>\n`).ReplaceAllString(index, "")
 }
 
 // apacheCases are requests and the names of files in testdata with the answers of Apache ZooKeeper

@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/http"
@@ -98,10 +97,7 @@ func backupStatus(err error) int {
 func (b *backups) serve(r *http.Request, out *streamWriter, w *backup.Writer, send sendFunc) error {
 	v := newVisit(r, audit.Backup)
 	v.Event.Target = strings.TrimPrefix(r.URL.Path, backup.Path)
-	user, userErr := base64.StdEncoding.DecodeString(r.Header.Get(backup.EtcdUserHeader))
-	if name, password, ok := strings.Cut(string(user), ":"); ok {
-		v.EtcdUser, v.EtcdPassword = name, password
-	}
+	userErr := readEtcdUser(r, v)
 	if err := b.checkAccess(r, v); err != nil {
 		return err
 	}

@@ -81,6 +81,14 @@ var table = []*command{
 	{names: []string{"leader", "lead"}, need: open, run: leader},
 	{names: []string{"monitor", "mntr"}, noServingCheck: true, need: open, run: monitor},
 	{
+		names:   []string{"move_leader"},
+		method:  http.MethodPost,
+		need:    guard.Leadership,
+		audit:   audit.MoveLeader,
+		mutates: true,
+		run:     moveLeader,
+	},
+	{
 		names:   []string{"observer_connection_stat_reset", "orst"},
 		mutates: true,
 		need:    open,
@@ -259,6 +267,9 @@ func (c *commands) run(r *request, name string) (reply, string) {
 		return reply{err: status.ErrNotServing}, name
 	}
 	r.visit = newVisit(r.Request, cmd.audit)
+	if cmd.need == guard.Leadership {
+		_ = readEtcdUser(r.Request, r.visit) // an invalid header names no user
+	}
 	fromOtherPage := !origin.Allowed(r.Request, nil) &&
 		!origin.IsSameOrigin(r.Request, c.Guard.Names)
 	if cmd.mutates && fromOtherPage {

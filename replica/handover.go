@@ -37,8 +37,8 @@ type handOverState struct {
 	told    *zab.Learner // the role whose leader knows that this member avoids leading
 }
 
-// AvoidLeading says whether a reason not to lead applies. Without [MemberOptions].FastFailover, it
-// has no effect.
+// AvoidLeading says whether a reason not to lead applies. The next [Member.Run] acts on it.
+// Without [MemberOptions].FastFailover, it has no effect.
 func (m *Member) AvoidLeading(r Reason, applies bool) {
 	h := &m.handOver
 	switch {
@@ -47,7 +47,6 @@ func (m *Member) AvoidLeading(r Reason, applies bool) {
 		h.reasons &^= r
 	case h.reasons&r == 0:
 		h.reasons, h.retryAt = h.reasons|r, 0
-		m.tryHandOver()
 	}
 }
 

@@ -72,16 +72,15 @@ func (e *ensemble) serve(ctx context.Context) error {
 		}
 		return err
 	}
-	defer e.links.Stop()
-	for {
-		stopped, err := e.iterate(ctx)
-		if err != nil {
-			return err
-		}
-		if stopped {
-			return e.drain()
-		}
+	var err error
+	for stopped := false; !stopped && err == nil; {
+		stopped, err = e.iterate(ctx)
 	}
+	e.links.Stop() // the others must not wait for this server's disk
+	if err != nil {
+		return err
+	}
+	return e.drain()
 }
 
 // start opens the election port and starts the first election.
@@ -153,8 +152,11 @@ func (e *ensemble) handle(input func() error) error {
 	}
 	behind = behind && e.diskIsBehind()
 	e.links.ReceiveNotifications()
-	if !e.full() {
-		e.rejectClients = e.links.Role() == proto.Leading && !e.env.Config.Quorum.LeaderServes
+	logFull := e.log.full()
+	e.member.SetLogFull(logFull)
+	if !logFull && !e.audit.Full() {
+		onlyLeads := e.links.Role() == proto.Leading && !e.env.Config.Quorum.LeaderServes
+		e.rejectClients = onlyLeads || e.member.DiskHangs()
 		e.plan(e.in.Take(), e.member)
 	}
 	e.askOracle()
@@ -181,6 +183,7 @@ func (e *ensemble) runMember() error {
 		return err
 	}
 	e.setTimer(wake)
+	e.publishDisk()
 	e.publish()
 	return nil
 }
@@ -283,7 +286,10 @@ func (e *ensemble) expireSessions() {
 }
 
 // diskIsBehind reports whether packets must wait, because they arrive faster than the disk writes.
-func (e *ensemble) diskIsBehind() bool { return e.full() || e.keys.IsBacklogFull() }
+func (e *ensemble) diskIsBehind() bool {
+	logIsBehind := e.log.full() && !e.leadsPastLog()
+	return logIsBehind || e.audit.Full() || e.keys.IsBacklogFull()
+}
 
 // waitsForDisk reports whether an iteration does not count as progress, because of a disk. behind
 // says that the iteration could take no inputs.

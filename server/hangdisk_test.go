@@ -22,7 +22,7 @@ func (s *Server) hasProblem(text string) bool {
 // disk. Then it writes more than the leader can keep in memory.
 func TestLeaderWithHangingDisk(t *testing.T) {
 	t.Parallel()
-	leader, a, b := startHangingEnsemble(t)
+	leader, a, b := startHangingEnsemble(t, "zebu.fastFailover=false")
 	r := newClient(t, a.Server)
 	r.Must(1, proto.OpCreate, zktest.Create("/n", proto.Ephemeral))
 	wait.Until(t, "an idle log", leader.loop.log.idle)
@@ -50,7 +50,7 @@ func TestLeaderWithHangingDisk(t *testing.T) {
 
 func TestFollowerWithHangingDisk(t *testing.T) {
 	t.Parallel()
-	leader, follower, _ := startHangingEnsemble(t)
+	leader, follower, _ := startHangingEnsemble(t, "zebu.fastFailover=false")
 	holder, writer := zktest.Dial(t, follower.Server), newClient(t, leader.Server)
 	holder.Connect(6000)
 	holder.Must(1, proto.OpCreate, zktest.Create("/lock", proto.Ephemeral))

@@ -151,10 +151,13 @@ func (q *logQueue) finishBatch(b *storage.Batch) {
 }
 
 // full reports whether the loop must stop adding transactions until a job has finished.
-func (q *logQueue) full() bool {
+func (q *logQueue) full() bool { return q.exceeds(maxBatchBytes) }
+
+// exceeds reports whether at least so many bytes wait for a job to finish.
+func (q *logQueue) exceeds(bytes int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.inFlight > 0 && q.current.Bytes() >= maxBatchBytes
+	return q.inFlight > 0 && q.current.Bytes() >= bytes
 }
 
 // idle reports whether the current batch is empty and no job is in flight.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"sync/atomic"
 
 	"zebu/proto"
@@ -21,6 +22,8 @@ type loopHandle struct {
 	role     atomic.Pointer[roleState] // nil on a standalone server
 	proposed atomic.Int64              // the last proposed zxid
 	leases   atomic.Pointer[replica.LeaseCounts]
+
+	diskHangs atomic.Bool // see [replica.Member.DiskHangs]
 }
 
 // loopState is what a function may use while it runs in the loop.
@@ -54,6 +57,24 @@ func (h *loopHandle) do(f func(loopState)) bool {
 		f(s)
 		return nil
 	})
+}
+
+// ask calls f in the loop and returns its result. It returns false if ctx or the loop ends first,
+// so it does not wait for a loop that hangs.
+func (h *loopHandle) ask(ctx context.Context, f func(loopState) bool) bool {
+	answer := make(chan bool, 1)
+	select {
+	case h.calls <- func(s loopState) error { answer <- f(s); return nil }:
+	case <-h.ended:
+	case <-ctx.Done():
+	}
+	select {
+	case yes := <-answer:
+		return yes && ctx.Err() == nil
+	case <-h.ended:
+	case <-ctx.Done():
+	}
+	return false
 }
 
 // doOrStop is like do, but the server stops if f returns an error.

@@ -28,7 +28,14 @@ func (h *Host) write() {
 		return
 	}
 	h.writing = true
-	h.later(h.w.o.Fsync/2+Time(h.w.intn(int(h.w.o.Fsync)+1)), h.finishWrite)
+	hang := max(0, h.hangsUntil-h.w.now)
+	h.later(hang+h.w.o.Fsync/2+Time(h.w.intn(int(h.w.o.Fsync)+1)), h.finishWrite)
+}
+
+// HangDisk makes the writes that begin within the time d wait until its end.
+func (h *Host) HangDisk(d Time) {
+	h.w.tracef("%d: the disk hangs for %v", h.id, d)
+	h.hangsUntil = h.w.now + d
 }
 
 // finishWrite does the oldest writes and reports them to the member as durable.

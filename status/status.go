@@ -5,6 +5,8 @@
 package status
 
 import (
+	"context"
+	"errors"
 	"io"
 	"net/netip"
 	"strings"
@@ -164,6 +166,16 @@ type SubjectAuthorizer interface {
 	// node.
 	SubjectAllowed(subject string, perm int32) bool
 }
+
+// LeaderMover is a [Source] that can transfer the leadership of its ensemble.
+type LeaderMover interface {
+	// TransferLeadership makes another voter the leader. With [proto.NoServer], this server
+	// chooses one. It returns the leader that this server knows afterwards, even with an error.
+	TransferLeadership(ctx context.Context, to proto.ServerID) (proto.ServerID, error)
+}
+
+// ErrNotLeader is the error of a [LeaderMover] that does not lead.
+var ErrNotLeader = errors.New("this server is not the leader")
 
 // ConnectionShedder is a [Source] that can close the connections of its clients.
 type ConnectionShedder interface {

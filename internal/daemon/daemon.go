@@ -107,10 +107,22 @@ func serverError(err error, code int) error {
 // Server returns the part that has the state and serves ZooKeeper's clients.
 func (d *Daemon) Server() *server.Server { return d.server }
 
-// Run serves until ctx ends or the server fails. It returns when all parts have stopped, unless the
-// server hangs.
-func (d *Daemon) Run(ctx context.Context) error {
-	group, ctx := errgroup.WithContext(ctx)
+// Run serves until stop ends or the server fails. In the first case, a leader hands over and the
+// requests in flight are answered. Run returns when all parts have stopped, unless the server
+// hangs.
+func (d *Daemon) Run(stop context.Context) error {
+	running, cancel := context.WithCancel(context.WithoutCancel(stop))
+	defer cancel()
+	group, ctx := errgroup.WithContext(running)
+	group.Go(func() error {
+		select {
+		case <-stop.Done():
+			d.prepareStop(ctx, group)
+			cancel()
+		case <-ctx.Done():
+		}
+		return nil
+	})
 	if d.etcd != nil {
 		group.Go(func() error { return d.etcd.run(ctx, d.server.Stopped()) })
 	}

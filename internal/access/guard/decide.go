@@ -24,6 +24,7 @@ const (
 	Snapshot                   // all znodes
 	Restore                    // replaces all znodes
 	Backup                     // all znodes and all etcd keys
+	Leadership                 // moves the leader
 )
 
 // AuthLevel is what the ACL of / says about a visitor's credentials.
@@ -64,6 +65,8 @@ type Facts struct {
 	LacksScheme, CertificateIsScheme bool
 	// ShutOut is true if the ACL of some znode forbids a part of the snapshot or the restore.
 	ShutOut bool
+	// MayReconfigure is true if a client port would accept the visitor's reconfig.
+	MayReconfigure bool
 
 	HasEtcd         bool
 	OnlyEtcd        bool // the server has no client port, because the command is 'zebu etcd'
@@ -95,7 +98,7 @@ const (
 // Decide returns nil if a visitor may use a route.
 func Decide(need Need, f *Facts) *Refusal {
 	switch {
-	case need < Nothing || need > Backup:
+	case need < Nothing || need > Leadership:
 		return refuse("this route has no rule for access")
 	case need == Nothing:
 		return nil
@@ -165,10 +168,21 @@ func (f *Facts) checkAnonymous(need Need) *Refusal {
 		problem = "the ACL of a znode does not allow this, and the request comes from " +
 			"another machine"
 	}
+	if problem == "" && need == Leadership && f.FromOtherMachine() && !f.mayMoveLeader() {
+		problem = "a client with this identity could not move the leader, and the request comes " +
+			"from another machine"
+	}
 	if problem == "" {
 		return nil
 	}
 	return refuse(problem + useIdentity + orAllow)
+}
+
+// mayMoveLeader reports whether the visitor could replace the leader as a client: with reconfig,
+// or with etcd's MoveLeader.
+func (f *Facts) mayMoveLeader() bool {
+	byEtcd := f.HasEtcd && (!f.EtcdUsers || f.EtcdRoot) && f.checkEtcdPorts(Leadership) == nil
+	return f.MayReconfigure || byEtcd
 }
 
 // FromOtherMachine reports whether the request comes from another machine. A connection to an

@@ -162,3 +162,40 @@ func TestMachineNames(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestDecideLeadership(t *testing.T) {
+	for facts, allowed := range map[string]bool{
+		"":                            true, // the etcd API is open
+		"no-etcd":                     false,
+		"etcd-users":                  false,
+		"etcd-loopback":               false,
+		"etcd-mtls":                   false,
+		"etcd-root":                   true,
+		"no-etcd reconfig":            true,
+		"no-etcd reconfig tls-only":   false,
+		"no-etcd same-machine":        true,
+		"no-etcd same-machine deny":   false,
+		"same-machine no-permission":  false,
+		"same-machine foreign-host":   false,
+		"no-etcd super":               true,
+		"no-etcd named-ip":            true,
+		"no-etcd allow":               true,
+		"zebu-etcd etcd-users":        false,
+		"same-machine no-credentials": false,
+	} {
+		f := openServer()
+		for name := range strings.FieldsSeq(facts) {
+			switch name {
+			case "no-etcd":
+				f.HasEtcd, f.EtcdPorts = false, nil
+			case "reconfig":
+				f.MayReconfigure = true
+			default:
+				changes[name](&f)
+			}
+		}
+		if refusal := Decide(Leadership, &f); (refusal == nil) != allowed {
+			t.Errorf("%q: %v", facts, refusal)
+		}
+	}
+}

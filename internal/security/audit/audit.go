@@ -41,6 +41,7 @@ const (
 	Backup      Operation = "backup"
 	SetLogLevel Operation = "setLogLevel"
 	Shed        Operation = "shedConnections"
+	MoveLeader  Operation = "moveLeader"
 	Profile     Operation = "profile"
 	Console     Operation = "console" // only for a refused call; changes have their own lines
 )

@@ -134,7 +134,15 @@ func (in *Inspector) inspectIdentity(need guard.Need, v *guard.Visit, f *guard.F
 		f.ShutOut = !r.Tree().MayChangeAll(atPort)
 	case guard.Snapshot, guard.Backup:
 		f.ShutOut = !r.Tree().MayReadAll(atPort)
+	case guard.Leadership:
+		f.MayReconfigure = in.Config.Quorum.Reconfig && mayWriteConfig(r.Tree(), atPort)
 	}
+}
+
+// mayWriteConfig reports whether identities have the permission that reconfig needs.
+func mayWriteConfig(tree *znode.Tree, ids []proto.ID) bool {
+	node := tree.Lookup("/zookeeper/config")
+	return node != nil && tree.PermitsAll(tree.ACL(node), proto.PermWrite, ids)
 }
 
 // lock takes the state lock for reading. For what must also work on a server that hangs, it may
@@ -188,13 +196,15 @@ func (in *Inspector) inspectEtcd(need guard.Need, v *guard.Visit, f *guard.Facts
 		}
 	})
 	f.EtcdUsers = users.Enabled || !hasKeys || err != nil // what is not known counts as enabled
-	if need != guard.Backup || f.AuthLevel < guard.Anonymous {
+	switch {
+	case f.AuthLevel < guard.Anonymous:
 		return nil
-	}
-	if in.Keys.Differs() {
+	case need == guard.Leadership:
+	case need != guard.Backup:
+		return nil
+	case in.Keys.Differs():
 		return keyspace.ErrNoBackup
-	}
-	if !hasKeys {
+	case !hasKeys:
 		return health.ErrNotInSync
 	}
 	f.EtcdRoot = users.Enabled && user != nil && (byCertificate || passwordMatches(v, user)) &&

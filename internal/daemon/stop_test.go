@@ -1,0 +1,158 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"zebu/internal/data/backup"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/wait"
+	"zebu/internal/tool/moveleader"
+	"zebu/proto"
+)
+
+// testMember is a running member of an ensemble.
+type testMember struct {
+	*Daemon
+	admin, etcd string
+	logs        *observer.ObservedLogs
+	stop        func() // returns when the member has stopped
+}
+
+// startEnsemble starts three members, and returns when they serve.
+func startEnsemble(t *testing.T) (all []*testMember) {
+	base, err := freeport.NextRange(15)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := "initLimit=10\nsyncLimit=5\nforceSync=no\npreAllocSize=1024\nadmin.serverAddress=127.0.0.1\n"
+	for i := range 3 {
+		p := base + 5*i
+		text += fmt.Sprintf("server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", i+1, p, p+1, p+2)
+	}
+	for i := range 3 {
+		dir, p := t.TempDir(), base+5*i
+		own := fmt.Sprintf("dataDir=%s\nadmin.serverPort=%d\netcd.clientPort=%d\n", dir, p+3, p+4)
+		core, logs := observer.New(zap.InfoLevel)
+		d, err := Open(Options{Config: load(t, dir, text+own, i+1), Log: zap.New(core)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() {
+			if err := d.Run(ctx); err != nil {
+				t.Error(err)
+			}
+		})
+		t.Cleanup(running.Wait)
+		all = append(all, &testMember{
+			Daemon: d,
+			admin:  fmt.Sprint("127.0.0.1:", p+3),
+			etcd:   fmt.Sprint("127.0.0.1:", p+4),
+			logs:   logs,
+			stop:   func() { cancel(); running.Wait() },
+		})
+	}
+	awaitLeader(t, all)
+	return all
+}
+
+// awaitLeader returns the leader once all members follow it.
+func awaitLeader(t *testing.T, all []*testMember) *testMember {
+	t.Helper()
+	var leader proto.ServerID
+	wait.Until(t, "a leader", func() bool {
+		_, leader = all[0].server.Term()
+		for _, m := range all {
+			if _, id := m.server.Term(); id == proto.NoServer || id != leader {
+				return false
+			}
+		}
+		return true
+	})
+	return all[leader-1]
+}
+
+func TestStopFailsNoEtcdWrite(t *testing.T) {
+	all := startEnsemble(t)
+	c, err := clientv3.New(clientv3.Config{
+		Endpoints: []string{all[0].etcd, all[1].etcd, all[2].etcd},
+		Logger:    zap.NewNop(),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	var puts atomic.Int64
+	var done atomic.Bool
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	defer done.Store(true)
+	for range 8 {
+		writers.Go(func() {
+			for kv := pb.NewKVClient(c.ActiveConnection()); !done.Load(); puts.Add(1) {
+				if _, err := kv.Put(t.Context(), &pb.PutRequest{Key: []byte("k")}); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	wait.Until(t, "writes", func() bool { return puts.Load() > 100 })
+	leader := awaitLeader(t, all)
+	leader.stop()
+	after := puts.Load()
+	wait.Until(t, "more writes", func() bool { return puts.Load() > after+100 })
+	isTransfer := func(e observer.LoggedEntry) bool { return strings.Contains(fmt.Sprint(e.ContextMap()), "transferred") }
+	if leader.logs.FilterMessage("role ended").Filter(isTransfer).Len() == 0 {
+		t.Errorf("the leader has not handed over: %v", leader.logs.FilterMessage("role ended").All())
+	}
+}
+
+func TestMoveLeaderCommand(t *testing.T) {
+	all := startEnsemble(t)
+	move := func(authorization string, to *int64) (string, error) {
+		servers := []string{all[0].admin, all[1].admin, all[2].admin}
+		client, err := backup.NewClient(backup.ClientOptions{Servers: servers, Authorization: authorization})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		err = moveleader.Run(t.Context(), moveleader.Options{Client: client, CommandURL: "/commands", To: to}, &out)
+		awaitLeader(t, all)
+		return out.String(), err
+	}
+	if _, err := move("", nil); err == nil || !strings.Contains(err.Error(), "Auth info is missing") {
+		t.Errorf("without credentials: %v", err)
+	}
+	if out, err := move("ip", nil); err != nil || !strings.HasPrefix(out, "Moved the leader") {
+		t.Errorf("to any server: %q, %v", out, err)
+	}
+	to := int64(awaitLeader(t, all).cfg.Quorum.ServerID)%3 + 1
+	for _, want := range []string{fmt.Sprintf("to server %d.", to), "already"} {
+		if out, err := move("ip", &to); err != nil || !strings.Contains(out, want) {
+			t.Errorf("to server %d: %q, %v", to, out, err)
+		}
+	}
+	if _, err := move("ip", new(int64(9))); err == nil || !strings.Contains(err.Error(), "no voter") {
+		t.Errorf("to a stranger: %v", err)
+	}
+	req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+all[0].admin+"/commands/move_leader?to=x", nil)
+	req.Header.Set("Authorization", "ip")
+	req.Close = true
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil || resp.StatusCode != http.StatusBadRequest {
+		t.Fatalf("to=x: %v, %v", resp, err)
+	}
+	resp.Body.Close()
+}

@@ -1,0 +1,102 @@
+// Package moveleader is 'zebu move-leader'. It sends the AdminServer's command move_leader to the
+// servers of an ensemble until it reaches the leader.
+package moveleader
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptrace"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"zebu/internal/sys/terminal"
+)
+
+const (
+	// timeout is how long one server may take. It is longer than the server's own limits.
+	timeout = 20 * time.Second
+	// maxAnswer is the largest answer that is read, in bytes.
+	maxAnswer = 64 << 10
+)
+
+// Client sends requests to the AdminServers of an ensemble.
+type Client interface {
+	Servers() []string
+	Post(ctx context.Context, url string) (*http.Response, error)
+}
+
+// Options are the arguments of [Run].
+type Options struct {
+	Client     Client
+	CommandURL string // admin.commandURL
+	To         *int64 // nil lets the leader choose
+}
+
+// answer is the result of the command move_leader.
+type answer struct {
+	Server *int64 `json:"server_id"`
+	Leader *int64 `json:"leader_id"`
+	Error  string `json:"error"`
+}
+
+// Run moves the leader, and prints the result.
+func Run(ctx context.Context, o Options, out io.Writer) error {
+	path := "/" + strings.Trim(o.CommandURL, "/") + "/move_leader"
+	if o.To != nil {
+		path += fmt.Sprintf("?to=%d", *o.To)
+	}
+	var problems []error
+	for _, server := range o.Client.Servers() {
+		a, mayHaveMoved, err := post(ctx, o.Client, server+path)
+		if err == nil {
+			return a.print(out)
+		}
+		err = fmt.Errorf("%s: %w", server, err)
+		if mayHaveMoved { // the next server might be the new leader, and move it again
+			return err
+		}
+		problems = append(problems, err)
+	}
+	return fmt.Errorf("no server has moved the leader:\n%w", errors.Join(problems...))
+}
+
+// post sends the command to one server. After an error, mayHaveMoved says whether the server may
+// have begun a transfer.
+func post(ctx context.Context, c Client, url string) (a answer, mayHaveMoved bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var sent atomic.Bool
+	trace := &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }}
+	resp, err := c.Post(httptrace.WithClientTrace(ctx, trace), url)
+	if err != nil {
+		return a, sent.Load(), err
+	}
+	defer resp.Body.Close()
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&a)
+	problem := string(terminal.Printable([]byte(a.Error)))
+	switch {
+	case err != nil, problem == "" && (a.Server == nil || a.Leader == nil):
+		return a, false, fmt.Errorf("HTTP status %d: this is not the answer of a zebu server's "+
+			"AdminServer; check the port and --command-url", resp.StatusCode)
+	case resp.StatusCode == http.StatusMisdirectedRequest && a.Leader != nil:
+		return a, false, fmt.Errorf("%s; server %d is", problem, *a.Leader)
+	case problem != "":
+		return a, resp.StatusCode == http.StatusConflict, errors.New(problem)
+	}
+	return a, true, nil
+}
+
+func (a *answer) print(out io.Writer) (err error) {
+	if *a.Leader == *a.Server {
+		_, err = fmt.Fprintf(out, "Server %d is the leader already.\n", *a.Leader)
+	} else {
+		_, err = fmt.Fprintf(out, "Moved the leader from server %d to server %d.\n",
+			*a.Server, *a.Leader)
+	}
+	return err
+}

@@ -1,0 +1,174 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"testing"
+
+	"zebu/conf"
+	"zebu/internal/dev/wait"
+	"zebu/proto"
+	"zebu/server/internal/zktest"
+	"zebu/status"
+)
+
+func (s *Server) id() proto.ServerID { return s.env.Config.Quorum.ServerID }
+
+// awaitLeaderAmong returns the one of the servers that leads, once all of them serve.
+func awaitLeaderAmong(t *testing.T, servers ...*hangingServer) (leader *hangingServer) {
+	t.Helper()
+	wait.Until(t, "a leader", func() bool {
+		leader = nil
+		for _, s := range servers {
+			if _, id := s.Term(); id == proto.NoServer {
+				return false
+			} else if id == s.id() {
+				leader = s
+			}
+		}
+		return leader != nil
+	})
+	return leader
+}
+
+func TestHandOverSkipsStoppingFollower(t *testing.T) {
+	t.Parallel()
+	leader, a, b := startHangingEnsemble(t)
+	b.HandOver(t.Context()) // it has the greater id
+	leader.HandOver(t.Context())
+	if awaitLeaderAmong(t, a, b) != a {
+		t.Error("a server that stops has become the leader")
+	}
+	a.HandOver(t.Context()) // there is no successor
+	if awaitLeaderAmong(t, a, b) != a {
+		t.Error("the leadership has moved again")
+	}
+}
+
+func TestHandOverDoesNotWaitForDisk(t *testing.T) {
+	t.Parallel()
+	leader, a, b := startHangingEnsemble(t)
+	leader.disk.Close(t)
+	newClient(t, a.Server).Must(1, proto.OpSetData, zktest.Set("/", nil))
+	leader.HandOver(t.Context())
+	if leader.Server.Server().Serving {
+		t.Error("the server still leads")
+	}
+	awaitLeaderAmong(t, a, b)
+}
+
+func TestHandOverDoesNotWaitForLoop(t *testing.T) {
+	t.Parallel()
+	s := startHanging(t, hangingConfigs(t, 1)[0])
+	s.hangLoop(t, false)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	s.HandOver(ctx)
+}
+
+func TestDrainAnswersRequests(t *testing.T) {
+	t.Parallel()
+	for _, patient := range []bool{true, false} {
+		s := startHanging(t, hangingConfigs(t, 1)[0])
+		awaitServing(t, s.Server)
+		idle, busy := newClient(t, s.Server), newClient(t, s.Server)
+		wait.Until(t, "an idle log", s.loop.log.idle)
+		release := s.disk.Close(t)
+		busy.Send(zktest.Request(1, proto.OpSetData, zktest.Set("/", nil)))
+		wait.Until(t, "a request in flight", func() bool { return s.inFlight() == 1 })
+		ctx, cancel := context.WithCancel(t.Context())
+		drained := make(chan struct{})
+		go func() { s.Drain(ctx); close(drained) }()
+		idle.Closed()
+		if c, err := net.Dial("tcp", s.Addr().String()); err == nil {
+			c.Close()
+			t.Error("the port is open")
+		}
+		if patient {
+			release()
+			busy.Reply()
+		}
+		cancel()
+		busy.Closed()
+		<-drained
+	}
+}
+
+// TestDrainEndsBusyConnection has a client that never pauses. Every write that is applied must have
+// been answered.
+func TestDrainEndsBusyConnection(t *testing.T) {
+	t.Parallel()
+	s := startHanging(t, hangingConfigs(t, 1)[0])
+	awaitServing(t, s.Server)
+	r := newClient(t, s.Server)
+	r.Must(1, proto.OpSetData, zktest.Set("/", nil))
+	before := s.Server.Server().Zxid
+	go func() {
+		frame := zktest.Encode([][]byte{zktest.Request(1, proto.OpSetData, zktest.Set("/", make([]byte, 20_000)))})
+		for {
+			if _, err := r.Conn.Write(frame); err != nil {
+				return
+			}
+		}
+	}()
+	r.Reply()
+	go s.Drain(t.Context())
+	answered := 1
+	for r.Recv() != nil {
+		answered++
+	}
+	_, _ = io.Copy(io.Discard, r.Conn)
+	wait.Until(t, "an idle log", s.loop.log.idle)
+	if applied := int(s.Server.Server().Zxid - before); applied != answered {
+		t.Errorf("%d writes were applied, and %d answered", applied, answered)
+	}
+}
+
+// TestFullLeaderHandsOver fills the log batch of a leader whose disk hangs.
+func TestFullLeaderHandsOver(t *testing.T) {
+	t.Parallel()
+	leader, a, b := startHangingEnsemble(t, "tickTime=60000") // no other limit ends the role
+	own, writer := newClient(t, leader.Server), newClient(t, a.Server)
+	release := leader.disk.Close(t)
+	writer.Must(1, proto.OpSetData, zktest.Set("/", nil))
+	for range 12 {
+		writer.Send(zktest.Request(2, proto.OpSetData, zktest.Set("/", make([]byte, 1_000_000))))
+	}
+	own.Closed()
+	awaitLeaderAmong(t, a, b)
+	newClient(t, b.Server).Must(1, proto.OpSetData, zktest.Set("/", nil))
+	if !leader.DiskHangs() {
+		t.Error("the old leader takes clients")
+	}
+	release()
+	awaitHealthy(t, leader.Server)
+	newClient(t, leader.Server).Must(1, proto.OpSetData, zktest.Set("/", nil))
+}
+
+func TestTransferLeadership(t *testing.T) {
+	t.Parallel()
+	for _, line := range []string{"zebu.fastFailover=true", "zebu.fastFailover=false"} {
+		var all []*hangingServer
+		for _, cfg := range hangingConfigs(t, 3, line) {
+			cfg.Etcd.Addr = conf.HostPort{} // without the etcd API
+			all = append(all, startHanging(t, cfg))
+		}
+		leader := awaitLeaderAmong(t, all...)
+		other := all[int(leader.id())%3]
+		if got, err := other.TransferLeadership(t.Context(), other.id()); !errors.Is(err, status.ErrNotLeader) || got != leader.id() {
+			t.Errorf("on a follower: %d, %v", got, err)
+		}
+		if _, err := leader.TransferLeadership(t.Context(), 7); err == nil {
+			t.Error("a server that is no member leads")
+		}
+		if got, err := leader.TransferLeadership(t.Context(), other.id()); err != nil || got != other.id() {
+			t.Fatalf("to server %d: %d, %v", other.id(), got, err)
+		}
+		wait.Until(t, "two followers", func() bool { return other.loop.role.Load().learners.SyncedFollowers == 2 })
+		if got, err := other.TransferLeadership(t.Context(), proto.NoServer); err != nil || got == other.id() {
+			t.Errorf("to any server: %d, %v", got, err)
+		}
+	}
+}

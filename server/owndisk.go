@@ -1,0 +1,52 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"zebu/proto"
+)
+
+const (
+	// longAppend is how long an append to the log takes before a leader reads its links although
+	// the batch is full.
+	longAppend proto.Millis = 100
+	// maxLeaderBatch is the size of the batch up to which it does that.
+	maxLeaderBatch = 16 * maxBatchBytes
+	// sendAwayTimeout is how long the clients of a member whose disk hangs may wait for answers.
+	sendAwayTimeout = 500 * time.Millisecond
+)
+
+// DiskHangs reports whether this member gives up its role because its disk hangs. Its clients
+// should continue at other servers.
+func (s *Server) DiskHangs() bool { return s.loop.diskHangs.Load() }
+
+// leadsPastLog reports whether this server goes on reading its links although its log is full.
+// Only the followers' acknowledgements show whether their disks work, and a hand-over needs them
+// too. Followers whose disks pause as well soon forward no more requests.
+func (e *ensemble) leadsPastLog() bool {
+	if !e.env.Config.Quorum.FastFailover || e.links.Role() != proto.Leading {
+		return false
+	}
+	return e.log.appending.Elapsed(e.now) >= longAppend && !e.log.exceeds(maxLeaderBatch)
+}
+
+// publishDisk sends the clients away when the member has found that its disk hangs.
+func (e *ensemble) publishDisk() {
+	hangs := e.member.DiskHangs()
+	if hangs == e.diskHangs.Load() {
+		return
+	}
+	e.diskHangs.Store(hangs)
+	if !hangs {
+		e.env.Log.Info("the transaction log is written again")
+		return
+	}
+	e.env.Log.Warn("a write to the transaction log does not finish: this server sends its " +
+		"clients to the others, and does not lead; check the disk of dataLogDir")
+	e.env.Go(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), sendAwayTimeout)
+		defer cancel()
+		e.clients.Drain(ctx)
+	})
+}
