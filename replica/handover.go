@@ -6,7 +6,7 @@ import (
 )
 
 // A member avoids leading while it has a reason to. As the leader, it then hands over; see
-// [zab.Leader.HandOver]. As a follower, it tells its leader, which then chooses another successor.
+// [zab.Leader.TransferToAny]. As a follower, it tells its leader, which then chooses another successor.
 // So the leadership does not go back and forth if all members have a reason.
 //
 // None of this affects safety. An election may still choose such a member, because it has the
@@ -52,7 +52,7 @@ func (m *Member) AvoidLeading(r Reason, applies bool) {
 
 // HandingOver reports whether this member leads, and has begun to transfer the leadership.
 func (m *Member) HandingOver() bool {
-	return m.leader != nil && m.serving && m.leader.HandingOver()
+	return m.leader != nil && m.serving && m.leader.TransferBegun()
 }
 
 // continueHandOver acts on the state of the disk and on the reasons not to lead. It must run before
@@ -67,7 +67,7 @@ func (m *Member) continueHandOver() {
 }
 
 func (m *Member) wantsHandOver() bool {
-	return m.handOver.reasons != 0 && m.leader != nil && m.serving && !m.leader.HandingOver()
+	return m.handOver.reasons != 0 && m.leader != nil && m.serving && !m.leader.TransferBegun()
 }
 
 func (m *Member) tryHandOver() {
@@ -75,7 +75,7 @@ func (m *Member) tryHandOver() {
 		return
 	}
 	m.handOver.retryAt = m.now() + abortPause
-	if err := m.leader.HandOver(); err != nil {
+	if err := m.leader.TransferToAny(); err != nil {
 		m.handOver.retryAt = m.now() + searchPause
 	}
 }

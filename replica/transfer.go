@@ -32,7 +32,7 @@ func (m *Member) transferLeadership(c *Call) {
 	}
 	var err error
 	if c.To == proto.NoServer {
-		err = m.leader.HandOver()
+		err = m.leader.TransferToAny()
 	} else {
 		err = m.leader.TransferLeadership(c.To)
 	}
@@ -54,7 +54,7 @@ func (m *Member) finishTransfer() {
 	m.r.transferInProgress = leads && m.leader.Transferring()
 	c := m.transfer.call
 	switch {
-	case c == nil, leads && m.leader.HandingOver():
+	case c == nil, leads && m.leader.TransferBegun():
 		return
 	case m.phase == inRole:
 		m.r.kv.finish(c, ErrTransferAborted)

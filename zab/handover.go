@@ -38,9 +38,9 @@ type probe struct {
 	ping uint64
 }
 
-// HandOver is like [Leader.TransferLeadership], but chooses the successor. [Leader.HandingOver]
-// returns false again if it finds none.
-func (l *Leader) HandOver() error {
+// TransferToAny starts a hand-over. An error says why it has not started. [Leader.TransferBegun]
+// returns false again if it is aborted.
+func (l *Leader) TransferToAny() error {
 	if err := l.checkTransfer(); err != nil {
 		return err
 	}
@@ -59,8 +59,8 @@ func (l *Leader) HandOver() error {
 	return nil
 }
 
-// HandingOver is like [Leader.Transferring], but includes the first step of a hand-over.
-func (l *Leader) HandingOver() bool { return l.transfer != nil }
+// TransferBegun is like [Leader.Transferring], but includes the first step of a hand-over.
+func (l *Leader) TransferBegun() bool { return l.transfer != nil }
 
 // canTakeOver reports whether the followers are a quorum that contains a candidate.
 func (l *Leader) canTakeOver(followers []*peer) bool {

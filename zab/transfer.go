@@ -20,7 +20,7 @@ const (
 // can abort the transfer until it announces the successor to its learners.
 type transfer struct {
 	// A hand-over has probes. It has no successor until the announcement, and the leader still
-	// proposes while it is probing; see [Leader.HandOver].
+	// proposes while it is probing; see [Leader.TransferToAny].
 	probes  []probe
 	probing bool
 
