@@ -28,7 +28,8 @@ func (e *ensemble) leadsPastLog() bool {
 	if !e.env.Config.Quorum.FastFailover || e.links.Role() != proto.Leading {
 		return false
 	}
-	return e.log.appending.Elapsed(e.now) >= longAppend && !e.log.exceeds(maxLeaderBatch)
+	isStuck := e.log.appending.Elapsed(e.now) >= longAppend
+	return isStuck && !e.log.exceeds(maxLeaderBatch) && !e.member.NeedsOwnDisk()
 }
 
 // publishDisk sends the clients away when the member has found that its disk hangs.
