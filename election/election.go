@@ -16,10 +16,6 @@ const (
 	DefaultMaxNotification proto.Millis = 60_000
 )
 
-// unreachableTimeout is how long a server does not vote for a leader that it could not reach. If
-// the others can elect another server without it, they do so in this time.
-const unreachableTimeout proto.Millis = 1000
-
 // noZxid is the last zxid of a server that has lost its data and must not take part
 // (ZOOKEEPER-2325).
 const noZxid proto.Zxid = -1
@@ -34,6 +30,10 @@ type Options struct {
 	// MinNotification and MaxNotification (fastleader.minNotificationInterval,
 	// fastleader.maxNotificationInterval) replace the defaults if they are not 0.
 	MinNotification, MaxNotification proto.Millis
+	// Heartbeats says that the caller uses [Peers], [Election.Review] and [Election.Beat].
+	// MaxSilence (tickTime*syncLimit) is then the most that [Peers.Limit] grows to.
+	Heartbeats bool
+	MaxSilence proto.Millis
 }
 
 // Election is the state of one server in all its elections. Use [New] to create one.
@@ -67,8 +67,9 @@ type Election struct {
 
 	successor successor
 
-	unreachable      proto.ServerID // a leader that could not be reached
-	unreachableUntil proto.Millis   // this server does not vote for it before this time
+	peers    Peers
+	obstacle Obstacle         // why this server is no candidate
+	ended    proto.Leadership // the last one that is known to be over
 
 	interval   proto.Millis // between two rounds of notifications
 	resendAt   proto.Millis // time of the next round of notifications, while Looking
@@ -77,10 +78,12 @@ type Election struct {
 	ready      Ready
 }
 
-// Message is a notification to send. A later one to the same server may replace it.
+// Message is a notification or a heartbeat to send. A later one of the same kind to the same server
+// may replace it.
 type Message struct {
 	To           proto.ServerID
 	Notification proto.Notification
+	Heartbeat    *proto.Heartbeat // if it is not nil, it is sent instead of Notification
 }
 
 // Decision is the result of an election.
@@ -112,6 +115,7 @@ func New(o Options) *Election {
 		reconfig:    o.Reconfig,
 		minInterval: o.MinNotification,
 		maxInterval: o.MaxNotification,
+		peers:       Peers{enabled: o.Heartbeats, maxLimit: o.MaxSilence, clock: 1},
 	}
 	if e.minInterval <= 0 {
 		e.minInterval = DefaultMinNotification
@@ -166,19 +170,22 @@ func (e *Election) startRound(now proto.Millis) {
 	e.round++
 	e.received.clear()
 	e.outOfElection.clear()
+	e.obstacle = e.findObstacle()
 	e.propose(now, e.initialVote(now))
 	e.checkQuorum(now)
 	e.countEarly(now)
 }
 
 // initialVote returns the first vote in a round: for this server itself or for the successor. A
-// server that does not vote has no candidate.
+// server that does not vote, or stands back, has no candidate.
 func (e *Election) initialVote(now proto.Millis) Vote {
 	v := Vote{Leader: proto.NoServer, Zxid: e.zxid, Epoch: e.epoch}
 	if m := e.committed.Member(e.id); m != nil && !m.Observer {
-		v.Leader = e.id
 		if e.prefersSuccessor(now) {
 			return e.successor.vote
+		}
+		if !e.obstacle.Exists() {
+			v.Leader = e.id
 		}
 	} else {
 		// Any candidate is better, even for a server that a pending configuration makes a voter.
@@ -214,7 +221,7 @@ func (e *Election) broadcast(now proto.Millis) {
 }
 
 func (e *Election) send(to proto.ServerID, v Vote) {
-	e.ready.Messages = append(e.ready.Messages, Message{to, proto.Notification{
+	e.ready.Messages = append(e.ready.Messages, Message{To: to, Notification: proto.Notification{
 		State:     e.state,
 		Leader:    v.Leader,
 		Zxid:      v.Zxid,
@@ -227,6 +234,7 @@ func (e *Election) send(to proto.ServerID, v Vote) {
 
 // Tick passes in the time. It may be called earlier than [Ready].Wake.
 func (e *Election) Tick(now proto.Millis) {
+	e.peers.advance(now)
 	if !e.started || e.state != proto.Looking {
 		return
 	}
@@ -246,10 +254,13 @@ func (e *Election) Tick(now proto.Millis) {
 }
 
 // PeerUp reports a new connection to a peer. The peer is sent the current vote, because earlier
-// messages may have been lost.
+// messages may have been lost. With heartbeats that is done outside of elections too, because a
+// notification announces them.
 func (e *Election) PeerUp(now proto.Millis, id proto.ServerID) {
 	e.down.Remove(id)
-	if e.started && e.state == proto.Looking && e.voters.Has(id) && id != e.id {
+	e.peers.forgive(id)
+	needsVote := e.state == proto.Looking && e.voters.Has(id)
+	if e.started && id != e.id && (needsVote || e.peers.enabled) {
 		e.send(id, e.vote)
 	}
 }
@@ -290,7 +301,8 @@ func (e *Election) Designate(leader proto.ServerID, zxid proto.Zxid) {
 // not refused. A network may work in one direction only. Then the other server's votes still
 // arrive, and it would be elected again and again. So this server does not vote for it for a while.
 func (e *Election) Unreachable(now proto.Millis, id proto.ServerID) {
-	e.unreachable, e.unreachableUntil = id, now+unreachableTimeout
+	e.peers.advance(now)
+	e.peers.avoid(id)
 }
 
 // SetOracle passes in the state of the oracle of a two-server ensemble.
@@ -360,10 +372,10 @@ func (e *Election) hasQuorum(rule quorum.Verifier, vs receivedVotes, v *received
 // this round. It does not wait for servers with weight 0, which may never cast it. After this
 // server's first election it also ignores peers that refuse connections. By then all servers have
 // had connections, so such a peer has just failed. Before the first election, it may be about to
-// start.
+// start. The same holds for peers that are silent or no candidates.
 func (e *Election) allMatch(v *receivedVote) bool {
 	for _, id := range e.voters.IDs() {
-		hasFailed := e.hadElection && e.down.Has(id)
+		hasFailed := e.hadElection && (e.down.Has(id) || e.isOut(id))
 		if e.verifier.Weight(id) == 0 || hasFailed {
 			continue
 		}
@@ -383,7 +395,7 @@ func (e *Election) setRole(v Vote) {
 		e.state = proto.Observing
 	}
 	e.vote, e.finalizeAt, e.hadElection = v, 0, true
-	e.successor.deadline = 0
+	e.successor.deadline, e.obstacle = 0, Obstacle{}
 	e.answers.clear()
 }
 

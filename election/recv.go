@@ -14,6 +14,7 @@ func (e *Election) Recv(now proto.Millis, from proto.ServerID, n *proto.Notifica
 	if !e.started || from == e.id {
 		return nil
 	}
+	e.peers.advance(now)
 	restarted, err := e.updateConfig(now, n)
 	if restarted {
 		return nil
@@ -141,7 +142,7 @@ func (e *Election) countLooking(now proto.Millis, v receivedVote) {
 	}
 	if v.Round > e.round {
 		e.joinRound(now, v.Vote)
-	} else if e.prefers(now, v.Vote, e.vote) {
+	} else if e.prefers(v.Vote, e.vote) {
 		e.propose(now, v.Vote)
 	}
 	e.received.put(v)
@@ -154,7 +155,7 @@ func (e *Election) joinRound(now proto.Millis, v Vote) {
 	e.round = v.Round
 	e.received.clear()
 	best := e.initialVote(now)
-	if e.prefers(now, v, best) {
+	if e.prefers(v, best) {
 		best = v
 	}
 	e.propose(now, best)
@@ -165,12 +166,11 @@ func (e *Election) joinRound(now proto.Millis, v Vote) {
 // reached a moment ago. A server with weight 0 replaces its vote for itself by a vote for any
 // server whose history is not older. Its vote may be needed, because a pending configuration may
 // give it another weight.
-func (e *Election) prefers(now proto.Millis, a, b Vote) bool {
+func (e *Election) prefers(a, b Vote) bool {
 	if e.verifier.Weight(b.Leader) == 0 {
 		b.Leader = proto.NoServer
 	}
-	reachable := a.Leader != e.unreachable || now >= e.unreachableUntil
-	return e.verifier.Weight(a.Leader) != 0 && b.less(a) && reachable
+	return e.verifier.Weight(a.Leader) != 0 && b.less(a) && e.isElectable(a.Leader)
 }
 
 // countOutOfElection counts the vote of a server that follows or leads.
@@ -197,7 +197,7 @@ func (e *Election) countOutOfElection(now proto.Millis, v receivedVote) {
 	}
 	changed := e.outOfElection.put(v)
 	hasQuorum := e.hasQuorum(e.committedVerifier, e.outOfElection, &v)
-	if hasQuorum && e.checkLeader(e.outOfElection, v.Vote) {
+	if (hasQuorum && e.checkLeader(e.outOfElection, v.Vote)) || e.takesWord(&v) {
 		e.round = v.Round
 		e.decide(v.Vote)
 		return
@@ -224,5 +224,5 @@ func (e *Election) checkLeader(vs receivedVotes, v Vote) bool {
 		return v.Round == e.round && e.hasData()
 	}
 	leader := vs.get(v.Leader)
-	return leader != nil && leader.state == proto.Leading
+	return leader != nil && leader.state == proto.Leading && !e.isOver(v)
 }

@@ -30,8 +30,7 @@ func (e *Election) prefersSuccessor(now proto.Millis) bool {
 	if v.Leader == e.id || !mayLead || !e.hasData() {
 		return false
 	}
-	unreachable := v.Leader == e.unreachable && now < e.unreachableUntil
-	if e.down.Has(v.Leader) || unreachable {
+	if e.down.Has(v.Leader) || !e.isElectable(v.Leader) {
 		return false
 	}
 	// Both votes name the same server, so less compares only the histories.

@@ -81,6 +81,9 @@ type Notification struct {
 	Config string
 	// History follows ZooKeeper's fields. Only zebu servers that have a history send it.
 	History SenderHistory
+	// Heartbeats says that the sender exchanges a [Heartbeat] with servers that say so too. It
+	// follows History.
+	Heartbeats bool
 }
 
 // SenderHistory describes the history of the sender of a [Notification].
@@ -101,19 +104,20 @@ func (h *SenderHistory) append(b []byte) []byte {
 	return AppendStr(AppendInt64(b, int64(h.Origin)), h.Voters)
 }
 
-// decodeSenderHistory returns the zero value for bytes that zebu has not written.
-func decodeSenderHistory(b []byte) SenderHistory {
+// decodeSenderHistory returns the zero value for bytes that zebu has not written. rest is what
+// follows the history.
+func decodeSenderHistory(b []byte) (h SenderHistory, rest []byte) {
 	d := NewDecoder(b)
-	h := SenderHistory{
+	h = SenderHistory{
 		Exists:  d.Int32() == extensionMagic,
 		Serving: d.Bool(),
 		Origin:  Zxid(d.Int64()),
 		Voters:  d.Str(),
 	}
 	if !h.Exists || d.Err() != nil {
-		return SenderHistory{}
+		return SenderHistory{}, b
 	}
-	return h
+	return h, d.Rest()
 }
 
 // Append appends n in version 2. It ignores n.Version.
@@ -124,7 +128,11 @@ func (n *Notification) Append(b []byte) []byte {
 	b = AppendInt64(b, int64(n.Round))
 	b = AppendInt64(b, int64(n.PeerEpoch))
 	b = AppendInt32(b, NotificationVersion)
-	return n.History.append(AppendStr(b, n.Config))
+	b = n.History.append(AppendStr(b, n.Config))
+	if n.Heartbeats {
+		b = AppendInt32(b, heartbeatMagic)
+	}
+	return b
 }
 
 // Decode decodes a message in any version that ZooKeeper 3.9 supports. As in ZooKeeper, it ignores
@@ -163,7 +171,8 @@ func (n *Notification) Decode(b []byte) error {
 		return fmt.Errorf("notification of %d bytes: %w", len(b), err)
 	}
 	if n.Version >= NotificationVersion {
-		n.History = decodeSenderHistory(d.Rest())
+		history, rest := decodeSenderHistory(d.Rest())
+		n.History, n.Heartbeats = history, IsHeartbeat(rest)
 	}
 	return nil
 }

@@ -40,6 +40,9 @@ func (i *peerInfo) servesEtcd(id proto.ServerID) bool { return i.extensions[id]&
 // localExtensions returns the capabilities of this server.
 func (m *Member) localExtensions() proto.Extensions {
 	ext := proto.ExtDurable | proto.ExtTransfer
+	if m.o.FastFailover {
+		ext |= proto.ExtHeartbeats
+	}
 	if m.r.opt.Etcd {
 		ext |= proto.ExtEtcd | proto.ExtCompare
 	}

@@ -89,6 +89,7 @@ type Member struct {
 	origins       originState
 	absent        absentVoters
 	oracle        oracleState
+	beats         heartbeatState
 
 	// The role. At most one of leader and learner is set.
 	phase    phase
@@ -201,6 +202,8 @@ func NewMember(o MemberOptions, r *Replica, d Disk) *Member {
 			Reconfig:        o.Reconfig,
 			MinNotification: o.MinNotification,
 			MaxNotification: o.MaxNotification,
+			Heartbeats:      o.FastFailover,
+			MaxSilence:      o.Timing.Tick * proto.Millis(o.Timing.SyncLimit),
 		}),
 	}
 }
@@ -304,6 +307,7 @@ func (m *Member) HandleNotification(from proto.ServerID, n *proto.Notification) 
 	if !m.checkOrigin(from, n) {
 		return nil
 	}
+	m.el.Peers().Announced(from, n.Heartbeats)
 	m.recordVote(from, n)
 	m.abstainIfEmpty(from, n)
 	err := m.el.Recv(m.now(), from, n)
@@ -393,6 +397,7 @@ func (m *Member) Unreachable(id proto.ServerID, err error) {
 // Recv handles a packet from a link. The member keeps the packet's data.
 func (m *Member) Recv(from proto.ServerID, p proto.QuorumPacket) {
 	m.peers.record(from, &p)
+	m.LinkActive(from)
 	switch {
 	case m.hasOtherOrigin(&p):
 		m.rejectStranger(from)

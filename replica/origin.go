@@ -128,7 +128,8 @@ func (m *Member) describeHistory(messages []election.Message) []election.Message
 		messages = append(messages, election.Message{To: id})
 	}
 	m.origins.toAnswer = nil
-	if len(messages) == 0 {
+	isNotification := func(m election.Message) bool { return m.Heartbeat == nil }
+	if !slices.ContainsFunc(messages, isNotification) {
 		return messages
 	}
 	history := m.senderHistory()
@@ -139,10 +140,14 @@ func (m *Member) describeHistory(messages []election.Message) []election.Message
 	}
 	for i := range messages {
 		message := &messages[i]
+		if message.Heartbeat != nil {
+			continue
+		}
 		if m.origins.has(message.To) || message.Notification.Version == 0 {
 			message.Notification = m.withoutVote()
 		}
 		message.Notification.History = history
+		message.Notification.Heartbeats = m.o.FastFailover
 		if unversioned != "" {
 			message.Notification.Config = unversioned
 		}

@@ -92,6 +92,7 @@ func (m *Member) Ready() (out Ready) {
 		out.Wake = minDeadline(out.Wake, m.electionTimer.start+m.readOnlyDelay())
 	}
 	out.Wake = minDeadline(out.Wake, m.electionTimer.delayEnd)
+	out.Wake = minDeadline(out.Wake, m.beats.checkAt)
 
 	// Step 4: deliveries, messages and writes.
 	m.toDeliver.queue, m.toDeliver.done = z.Deliver, 0
@@ -380,6 +381,7 @@ func (m *Member) Continue() {
 	if m.phase == ending && written && delivered {
 		m.dropRole()
 	}
+	m.watchPeers()
 }
 
 // dropRole leaves a role whose writes are all complete.

@@ -56,15 +56,16 @@ func newEnsemble(l *loop, o ensembleOptions) (*ensemble, error) {
 	}
 	e.fromLinks = links.NewInbox(l.in.Wake, e.handleInline)
 	e.links = links.New(links.Options{
-		Env:      l.env,
-		Member:   e.member,
-		Replica:  l.replica,
-		Self:     self,
-		History:  o.history,
-		Keys:     l.keys,
-		Security: security,
-		PeerPort: o.peerPort,
-		Inbox:    e.fromLinks,
+		Env:        l.env,
+		Member:     e.member,
+		Replica:    l.replica,
+		Self:       self,
+		History:    o.history,
+		Keys:       l.keys,
+		Security:   security,
+		PeerPort:   o.peerPort,
+		Inbox:      e.fromLinks,
+		StallLimit: l.progress.Limit,
 	})
 	return e, nil
 }

@@ -61,13 +61,16 @@ func (c *electionConn) join(i int) {
 			return
 		}
 		h.input(func() {
-			if n, ok := m.(*proto.Notification); ok {
-				if err := h.m.HandleNotification(o.id, n); err != nil {
+			switch m := m.(type) {
+			case *proto.Notification:
+				if err := h.m.HandleNotification(o.id, m); err != nil {
 					c.w.recordFailure("server %d: notification from %d: %v", h.id, o.id, err)
 				}
-				return
+			case *proto.Heartbeat:
+				h.m.HandleHeartbeat(o.id, m)
+			default:
+				h.m.PeerUp(o.id)
 			}
-			h.m.PeerUp(o.id)
 		})
 	}
 	e.closed = func() {
@@ -93,6 +96,14 @@ func (h *Host) notify(to proto.ServerID, n proto.Notification) {
 		return
 	}
 	h.pendingVotes[o.index] = &n
+}
+
+// sendHeartbeat sends a heartbeat, if there is a connection.
+func (h *Host) sendHeartbeat(to proto.ServerID, b *proto.Heartbeat) {
+	p, i := h.w.electionConn(h, h.w.host(to))
+	if e := p.end[i]; e != nil {
+		e.send(b)
+	}
 }
 
 // closeElectionConns closes the election connections of a server.

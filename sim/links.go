@@ -42,7 +42,11 @@ func (h *Host) setRole(r *replica.Role) {
 	h.role = r.State
 	h.roleChanges++
 	if r.State == proto.Following || r.State == proto.Observing {
-		h.dial(r.Leader, h.roleChanges, w.now+Time(int(w.o.Tick)*w.o.InitLimit)*Millisecond)
+		limit := w.o.Tick * proto.Millis(w.o.InitLimit)
+		if early := h.m.ConnectLimit(r.Leader); early != 0 {
+			limit = min(limit, early)
+		}
+		h.dial(r.Leader, h.roleChanges, w.now+Time(limit)*Millisecond)
 	}
 	if w.hooks.role != nil {
 		w.hooks.role(h)

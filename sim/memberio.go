@@ -35,7 +35,11 @@ func (io memberIO) Write(writes []zab.Write) error {
 func (io memberIO) SendNotifications(notifications []election.Message) error {
 	for i := range notifications {
 		n := &notifications[i]
-		io.h.notify(n.To, n.Notification)
+		if n.Heartbeat != nil {
+			io.h.sendHeartbeat(n.To, n.Heartbeat)
+		} else {
+			io.h.notify(n.To, n.Notification)
+		}
 	}
 	return io.ended()
 }

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -24,6 +25,8 @@ type DialOptions struct {
 	// Timeout bounds the connection attempts as a whole, and then authentication. It is
 	// tickTime*connectToLearnerMasterLimit, or tickTime*initLimit if that limit is 0.
 	Timeout time.Duration
+	// ConnectTimeout, unless it is 0, is a shorter limit for the connection attempts.
+	ConnectTimeout time.Duration
 	// Delay (leaderConnectDelayDuringRetryMs) is the longest delay between two tries. The first
 	// delays are shorter, because a newly elected leader starts to listen within a few
 	// milliseconds.
@@ -47,7 +50,7 @@ func Dial(ctx context.Context, o DialOptions) (*Link, error) {
 }
 
 func (o *DialOptions) connect(ctx context.Context) (*conn, error) {
-	deadline := time.Now().Add(o.Timeout)
+	deadline := time.Now().Add(min(o.Timeout, cmp.Or(o.ConnectTimeout, o.Timeout)))
 	delay, slow := min(dialDelay, o.Delay), 1
 	for try := 1; ; try++ {
 		c, err := o.dialAny(ctx, o.Server, o.Addrs, time.Until(deadline))

@@ -18,7 +18,7 @@
 //
 // Queues, and what happens when they are full:
 //
-//   - To each peer of a mesh, only the newest notification waits. It replaces an older one.
+//   - To each peer of a mesh, only the newest notification and the newest heartbeat wait.
 //   - At most 100 received notifications wait. More of them push out the oldest.
 //   - A link whose send queue is full is closed. The learner then synchronises again.
 //   - If the inbox of a link is full, its reader waits, and TCP slows the peer down.

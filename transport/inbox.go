@@ -7,7 +7,7 @@ import (
 	"zebu/proto"
 )
 
-// Event is an event from a [Mesh]: a [Received], [PeerUp] or [PeerDown].
+// Event is an event from a [Mesh]: a [Received], [Heartbeat], [PeerUp] or [PeerDown].
 type Event interface{ event() }
 
 // Received is a notification from a peer, or one that this server has sent to itself.
@@ -33,8 +33,8 @@ func (PeerDown) event() {}
 // (docs/protocol/election.md#connections).
 const maxReceived = 100
 
-// inbox holds events until the owner takes them: at most maxReceived notifications, and one other
-// event for each peer.
+// inbox holds events until the owner takes them: at most maxReceived notifications, and for each peer
+// one heartbeat and one other event.
 type inbox struct {
 	wake chan struct{} // has room for one value
 
@@ -56,6 +56,11 @@ func (in *inbox) put(e Event) {
 		} else {
 			in.received++
 		}
+	case Heartbeat:
+		in.events = slices.DeleteFunc(in.events, func(o Event) bool {
+			h, ok := o.(Heartbeat)
+			return ok && h.From == e.From
+		})
 	case PeerUp:
 		in.removePeerState(e.ID)
 	case PeerDown:

@@ -53,6 +53,10 @@ type conn struct {
 	since  time.Time // when the mesh started to use it
 	server string    // election address of the other server, if it has opened the connection
 	host   string    // that was dialed
+
+	// The lock of the mesh guards these.
+	heardAt    time.Time // when the last message arrived, or the mesh started to use it
+	heartbeats bool      // the other side has sent or announced heartbeats on this connection
 }
 
 func newConn(c net.Conn) *conn { return &conn{Conn: c, br: bufio.NewReader(c)} }
@@ -146,7 +150,7 @@ func (n *Net) dial(
 	if dial == nil {
 		dial = (&net.Dialer{KeepAlive: -1}).DialContext
 	}
-	raw, err := dial(ctx, "tcp", a.String())
+	raw, err := dialRepeatedly(ctx, dial, a.String())
 	if err != nil {
 		return nil, err
 	}

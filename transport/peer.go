@@ -35,6 +35,7 @@ type peer struct {
 	backoff       time.Duration      // delay after the next failed attempt
 	denied        bool               // the last attempt failed in the authentication
 	sameID        sameID
+	beats         beats
 }
 
 // run dials the peer while there is no connection, and writes messages while there is one.
@@ -42,51 +43,59 @@ func (p *peer) run() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		c, message, dialAt, end := p.next()
+		s := p.next()
 		switch {
-		case end:
+		case s.end:
 			return
-		case message != nil:
-			p.write(c, message)
-		case c == nil && !time.Now().Before(dialAt):
+		case s.dead != nil:
+			p.dropConn(s.conn, s.dead)
+		case s.message != nil:
+			p.write(s.conn, s.message)
+		case s.conn == nil && !time.Now().Before(s.at):
 			p.dial()
-		case c == nil:
-			timer.Reset(time.Until(dialAt))
+		default:
+			timer.Stop()
+			if !s.at.IsZero() {
+				timer.Reset(time.Until(s.at))
+			}
 			select {
 			case <-p.wake:
 			case <-timer.C:
-			case <-p.m.ctx.Done():
-			}
-		default:
-			select {
-			case <-p.wake:
 			case <-p.m.ctx.Done():
 			}
 		}
 	}
 }
 
-// next returns what run must do now. If end is set, run returns. If message is not nil, run writes
-// it to c. If c is nil, run dials at dialAt. Otherwise it waits.
-func (p *peer) next() (c *conn, message []byte, dialAt time.Time, end bool) {
+// step is what the goroutine of a peer must do next.
+type step struct {
+	end     bool
+	conn    *conn     // nil if it must dial
+	message []byte    // to write to conn
+	dead    error     // the reason to close conn
+	at      time.Time // when to dial, or to look again; zero if only news can change anything
+}
+
+func (p *peer) next() step {
 	m := p.m
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
 	case m.ctx.Err() != nil:
-		return nil, nil, dialAt, true
+		return step{end: true}
+	case p.conn != nil && p.pending != nil:
+		p.pending, p.last = nil, p.pending
+		return step{conn: p.conn, message: p.last}
 	case p.conn != nil:
-		message = p.pending
-		if message != nil {
-			p.pending, p.last = nil, message
-		}
-		return p.conn, message, dialAt, false
+		s := step{conn: p.conn}
+		s.message, s.at, s.dead = p.nextBeat()
+		return s
 	case !p.known && !p.dialRequested:
 		delete(m.peers, p.id)
 		m.unknownPeers--
-		return nil, nil, dialAt, true
+		return step{end: true}
 	}
-	return nil, nil, p.dialAt, false
+	return step{at: p.dialAt}
 }
 
 func (p *peer) write(c *conn, message []byte) {
@@ -103,7 +112,7 @@ func (p *peer) write(c *conn, message []byte) {
 // the lock.
 func (p *peer) setConn(c *conn) (old *conn) {
 	old, p.conn = p.conn, c
-	c.since = time.Now()
+	c.since, c.heardAt = time.Now(), time.Now()
 	p.down, p.dialRequested, p.helloAddrs = false, false, nil
 	if p.dialing != nil {
 		p.dialing()
@@ -146,7 +155,7 @@ func (p *peer) delayDial() {
 	p.backoff = min(max(2*p.backoff, minBackoff), cmp.Or(p.m.opts.MaxBackoff, maxBackoff))
 }
 
-// read receives notifications until the connection breaks or carries something else.
+// read receives messages until the connection breaks or carries something else.
 func (p *peer) read(c *conn) error {
 	var body []byte
 	for {
@@ -165,12 +174,30 @@ func (p *peer) read(c *conn) error {
 		if _, err := io.ReadFull(c.br, body); err != nil {
 			return fmt.Errorf("read a notification of %d bytes: %w", size, err)
 		}
-		r := Received{From: p.id}
-		if err := r.Notification.Decode(body); err != nil {
+		if err := p.receive(c, body); err != nil {
 			return err
 		}
-		p.m.inbox.put(r)
 	}
+}
+
+// receive passes a message on to the owner.
+func (p *peer) receive(c *conn, message []byte) error {
+	if proto.IsHeartbeat(message) {
+		h := Heartbeat{From: p.id}
+		if err := h.Heartbeat.Decode(message); err != nil {
+			return err
+		}
+		p.heard(c, true)
+		p.m.inbox.put(h)
+		return nil
+	}
+	r := Received{From: p.id}
+	if err := r.Notification.Decode(message); err != nil {
+		return err
+	}
+	p.heard(c, r.Notification.Heartbeats)
+	p.m.inbox.put(r)
+	return nil
 }
 
 // dial connects to the peer. If the peer has the larger id, the connection serves only to ask it to

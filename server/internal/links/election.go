@@ -10,6 +10,7 @@ import (
 	"zebu/internal/sys/sock"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/server/internal/env"
 	"zebu/transport"
 )
 
@@ -38,6 +39,7 @@ func (s *Set) meshOptions() transport.MeshOptions {
 		BindTries:        q.BindRetries,
 		HandshakeTimeout: handshake,
 		ConnectTimeout:   q.ConnTimeout,
+		RepeatFor:        env.Duration(s.stallLimit),
 		Peers:            transport.ElectionPeers(s.member.Config(), s.member.LastSeen()),
 	}
 }
@@ -49,11 +51,15 @@ func electionAddrs(m *quorum.Member) (addrs []proto.HostPort) {
 	return addrs
 }
 
-// SendNotifications sends the member's votes.
+// SendNotifications sends the member's votes and heartbeats.
 func (s *Set) SendNotifications(notifications []election.Message) {
 	for i := range notifications {
 		n := &notifications[i]
-		s.mesh.Send(n.To, &n.Notification)
+		if n.Heartbeat != nil {
+			s.mesh.SendHeartbeat(n.To, n.Heartbeat)
+		} else {
+			s.mesh.Send(n.To, &n.Notification)
+		}
 	}
 }
 
@@ -70,12 +76,15 @@ func (s *Set) ReceiveNotifications() {
 				s.env.Log.Warn("ignoring an invalid notification",
 					zap.Int64("from", int64(ev.From)), zap.Error(err))
 			}
+		case transport.Heartbeat:
+			s.member.HandleHeartbeat(ev.From, &ev.Heartbeat)
 		case transport.PeerUp:
 			s.member.PeerUp(ev.ID)
 		case transport.PeerDown:
 			s.member.PeerDown(ev.ID)
 		}
 	}
+	s.watchLinks()
 }
 
 // SetConfig updates the peers of the election for a committed configuration. It opens another port

@@ -86,6 +86,7 @@ func (s *Set) dial(leader proto.ServerID) {
 		o.Addrs, wait = s.learnerTarget(leader, o.Addrs)
 		o.Server = s.masters.id
 	}
+	o.ConnectTimeout = env.Duration(s.member.ConnectLimit(o.Server))
 	ctx, cancel := context.WithCancel(context.Background())
 	s.dialing = cancel
 	space := s.space
@@ -94,7 +95,7 @@ func (s *Set) dial(leader proto.ServerID) {
 		space.await(ctx, s.env.Config.DataDir)
 		link, err := transport.Dial(ctx, o)
 		s.results <- Result{
-			Handle: func() { s.handleDial(leader, link, err) },
+			Handle: func() { s.handleDial(ctx, leader, link, err) },
 			release: func() {
 				if link != nil {
 					link.Close(env.ErrStopping) // s.close would race with closing.Wait
@@ -104,11 +105,12 @@ func (s *Set) dial(leader proto.ServerID) {
 	})
 }
 
-// handleDial handles the result of dial.
-func (s *Set) handleDial(leader proto.ServerID, link *transport.Link, err error) {
-	isLearner := s.role != proto.Looking && s.role != proto.Leading
+// handleDial handles the result of dial. role ends with the role for which it was called.
+func (s *Set) handleDial(
+	role context.Context, leader proto.ServerID, link *transport.Link, err error,
+) {
 	switch {
-	case !isLearner || leader != s.member.Leader():
+	case role.Err() != nil || leader != s.member.Leader():
 		if link != nil {
 			s.close(link, errors.New("the role has changed"))
 		}

@@ -47,6 +47,9 @@ func (s *Set) updatePlainPeers() {
 // electionNet returns the options for the connections of elections.
 func (s *Set) electionNet() transport.Net {
 	n := s.net(true)
+	if s.env.Config.Quorum.FastFailover {
+		n.MaxBackoff = maxBackoff
+	}
 	if p := s.peerPort; p != nil {
 		n.Listen, n.DialContext = p.Election.Listen, p.Election.Dial
 		n.MaxBackoff = peerport.RedialInterval

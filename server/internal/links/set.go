@@ -28,6 +28,8 @@ type Options struct {
 	Security *linksecurity.Security
 	PeerPort *peerport.Port // if it is set, it replaces the election port and the quorum port
 	Inbox    *Inbox
+	// StallLimit is how long the loop may be busy before other servers take it for dead.
+	StallLimit proto.Millis
 }
 
 // Set has the connections of a member to the other servers.
@@ -45,6 +47,9 @@ type Set struct {
 	security *linksecurity.Security
 	peerPort *peerport.Port
 	mesh     *transport.Mesh
+
+	stallLimit proto.Millis
+	watch      linkWatch
 
 	role     proto.PeerState // there are no links while it is Looking
 	listener *transport.Listener
@@ -93,6 +98,7 @@ func New(o Options) *Set {
 		outbox:   map[proto.ServerID][]proto.QuorumPacket{},
 		results:  make(chan Result),
 	}
+	s.stallLimit, s.watch.received = o.StallLimit, map[proto.ServerID]int64{}
 	s.report = &Report{
 		tls:       o.Security.TLS,
 		dialsTLS:  o.Env.Config.SSLQuorum,

@@ -1,0 +1,273 @@
+package election
+
+import (
+	"cmp"
+	"slices"
+
+	"zebu/proto"
+)
+
+// HeartbeatInterval is the time between two heartbeats, in milliseconds.
+const HeartbeatInterval proto.Millis = 100
+
+const (
+	// minSilence is how long a peer on a fast network may be quiet before it is silent. It leaves
+	// TCP the time to send a lost packet again, which takes a little more than 200 ms.
+	minSilence proto.Millis = 500
+	// delayMemory is the time in which the effect of a delay on the limit goes down to nothing.
+	delayMemory proto.Millis = 30_000
+	// maxStep is the most that the clock of [Peers] advances at once.
+	maxStep = 2 * HeartbeatInterval
+	// maxPeers limits the memory that unknown servers can make this server use.
+	maxPeers = 4096
+)
+
+// A server does not vote for a leader that it could not reach. The others can elect another one in
+// the meantime.
+const (
+	// unreachableTimeout is how long that lasts if the leader sends no heartbeats.
+	unreachableTimeout proto.Millis = 1000
+	// maxDoublings is how often that time, and the time for connecting, double if a leader with
+	// heartbeats cannot be reached several times in a row.
+	maxDoublings = 4
+)
+
+// Peers is what a server knows about the others from their heartbeats
+// (docs/protocol/election.md#heartbeats).
+//
+// It has a clock of its own, which advances only while this server runs. A server that was paused
+// or busy has not listened, so it must not hold that time against the others.
+type Peers struct {
+	enabled  bool
+	maxLimit proto.Millis
+	now      proto.Millis // the time of the caller
+	clock    proto.Millis
+	list     []*peer // ordered by id
+}
+
+// peer is another server. Its times are those of [Peers].clock, except avoidUntil.
+type peer struct {
+	id proto.ServerID
+	// plain means that it sends no heartbeats, like Apache ZooKeeper. It is never silent.
+	plain   bool
+	heardAt proto.Millis // when anything last arrived from it
+
+	last   proto.Heartbeat
+	beatAt proto.Millis // when last arrived; 0 if none has
+
+	// delay is the longest recent round trip, or lateness of a heartbeat.
+	delay, delayAt proto.Millis
+
+	failures   int          // how often in a row it was elected and could not be followed
+	avoidUntil proto.Millis // this server does not vote for it before this time
+}
+
+// advance passes in the time.
+func (ps *Peers) advance(now proto.Millis) {
+	if now > ps.now {
+		ps.clock += min(now-ps.now, maxStep)
+		ps.now = now
+	}
+}
+
+// Clock returns for how long this server has listened to its peers.
+func (ps *Peers) Clock() proto.Millis { return ps.clock }
+
+func (ps *Peers) find(id proto.ServerID) (at int, found bool) {
+	return slices.BinarySearchFunc(ps.list, id, func(p *peer, id proto.ServerID) int {
+		return cmp.Compare(p.id, id)
+	})
+}
+
+// get returns a peer, or nil if it is unknown.
+func (ps *Peers) get(id proto.ServerID) *peer {
+	if at, found := ps.find(id); found {
+		return ps.list[at]
+	}
+	return nil
+}
+
+// add returns a peer. An unknown one is added as if it had just been heard.
+func (ps *Peers) add(id proto.ServerID) *peer {
+	at, found := ps.find(id)
+	if found {
+		return ps.list[at]
+	}
+	p := &peer{id: id, plain: !ps.enabled, heardAt: ps.clock}
+	if len(ps.list) < maxPeers {
+		ps.list = slices.Insert(ps.list, at, p)
+	}
+	return p
+}
+
+// Heard records that something has arrived from a peer, on any connection.
+func (ps *Peers) Heard(id proto.ServerID) {
+	if !ps.enabled {
+		return
+	}
+	if p := ps.get(id); p != nil {
+		p.heardAt = ps.clock
+	}
+}
+
+// Announced records whether a peer sends heartbeats, as it has just said.
+func (ps *Peers) Announced(id proto.ServerID, heartbeats bool) {
+	if !ps.enabled {
+		return
+	}
+	p := ps.add(id)
+	p.plain, p.heardAt = !heartbeats, ps.clock
+	if p.plain {
+		p.last, p.beatAt = proto.Heartbeat{}, 0
+	}
+}
+
+// Recv handles a heartbeat. It reports whether that is a repetition, which a busy server sends.
+func (ps *Peers) Recv(from proto.ServerID, h *proto.Heartbeat) (repeated bool) {
+	p := ps.add(from)
+	repeated = p.beatAt != 0 && h.SentAt == p.last.SentAt
+	if p.beatAt != 0 && !repeated {
+		ps.recordDelay(p, ps.clock-p.beatAt-HeartbeatInterval)
+	}
+	if h.Echo != 0 && !repeated {
+		ps.recordDelay(p, ps.clock-h.Echo)
+	}
+	p.plain, p.last = false, *h
+	p.heardAt, p.beatAt = ps.clock, ps.clock
+	return repeated
+}
+
+// recordDelay raises the limit of a peer. A delay far above the limit was a fault, and says nothing
+// about the network as it is now.
+func (ps *Peers) recordDelay(p *peer, d proto.Millis) {
+	if d > ps.recentDelay(p) && d < 2*ps.limit(p) {
+		p.delay, p.delayAt = d, ps.clock
+	}
+}
+
+func (ps *Peers) recentDelay(p *peer) proto.Millis {
+	remaining := max(0, p.delayAt+delayMemory-ps.clock)
+	return p.delay * remaining / delayMemory
+}
+
+func (ps *Peers) limit(p *peer) proto.Millis {
+	return min(minSilence+2*ps.recentDelay(p), max(ps.maxLimit, minSilence))
+}
+
+// Limit returns how long a peer may be quiet before it is silent.
+func (ps *Peers) Limit(id proto.ServerID) proto.Millis {
+	if p := ps.get(id); p != nil {
+		return ps.limit(p)
+	}
+	return minSilence
+}
+
+// LinkLimit returns how long a link to a leader may be quiet although its heartbeats arrive.
+func (ps *Peers) LinkLimit(id proto.ServerID) proto.Millis { return 3 * ps.Limit(id) }
+
+// ConnectLimit returns how long it may take to connect to a leader, or 0 if that leader sends no
+// heartbeats. It doubles with each failure, because connecting may just be slow.
+func (ps *Peers) ConnectLimit(id proto.ServerID) proto.Millis {
+	p := ps.get(id)
+	if p == nil || p.plain {
+		return 0
+	}
+	return ps.LinkLimit(id) << min(p.failures, maxDoublings)
+}
+
+func (ps *Peers) isSilent(p *peer) bool { return !p.plain && ps.clock-p.heardAt >= ps.limit(p) }
+
+// Silent reports whether a peer should have been heard, and was not.
+func (ps *Peers) Silent(id proto.ServerID) bool {
+	p := ps.get(id)
+	return p != nil && ps.isSilent(p)
+}
+
+// Plain reports whether a peer is known to send no heartbeats.
+func (ps *Peers) Plain(id proto.ServerID) bool {
+	p := ps.get(id)
+	return p != nil && p.plain
+}
+
+// Last returns the last heartbeat of a peer, or nil if there is no recent one.
+func (ps *Peers) Last(id proto.ServerID) *proto.Heartbeat {
+	p := ps.get(id)
+	if p == nil || p.beatAt == 0 || ps.clock-p.beatAt >= ps.limit(p) {
+		return nil
+	}
+	return &p.last
+}
+
+// NextSilence returns the caller's time at which the next peer becomes silent unless it is heard,
+// or 0.
+func (ps *Peers) NextSilence() (at proto.Millis) {
+	for _, p := range ps.list {
+		left := p.heardAt + ps.limit(p) - ps.clock
+		if p.plain || left <= 0 {
+			continue
+		}
+		if at == 0 || ps.now+left < at {
+			at = ps.now + left
+		}
+	}
+	return at
+}
+
+// avoid keeps this server from voting for a peer for a while.
+func (ps *Peers) avoid(id proto.ServerID) {
+	p := ps.add(id)
+	if p.plain {
+		p.avoidUntil = ps.now + unreachableTimeout
+		return
+	}
+	p.failures++
+	p.avoidUntil = ps.now + unreachableTimeout<<min(p.failures, maxDoublings)
+}
+
+// Failed records that a role with this leader has ended before it served. Once, that may have been
+// a race between elections. From the second time on, the leader is avoided.
+func (ps *Peers) Failed(leader proto.ServerID) {
+	p := ps.get(leader)
+	switch {
+	case p == nil || p.plain || ps.now < p.avoidUntil:
+	case p.failures == 0:
+		p.failures++
+	default:
+		ps.avoid(leader)
+	}
+}
+
+// forgive gives a peer with heartbeats another chance.
+func (ps *Peers) forgive(id proto.ServerID) {
+	if p := ps.get(id); p != nil && !p.plain {
+		p.failures, p.avoidUntil = 0, 0
+	}
+}
+
+// Served records that this server serves with a leader, which may be itself.
+func (ps *Peers) Served(leader proto.ServerID) {
+	ps.forgive(leader)
+	for _, p := range ps.list {
+		p.failures = 0
+	}
+}
+
+// Unreachable reports whether a peer is silent or avoided.
+func (ps *Peers) Unreachable(id proto.ServerID) bool {
+	p := ps.get(id)
+	return p != nil && (ps.isSilent(p) || ps.now < p.avoidUntil)
+}
+
+// cannotReach reports whether a peer says that it cannot reach a server.
+func (ps *Peers) cannotReach(id, server proto.ServerID) bool {
+	h := ps.Last(id)
+	return h != nil && slices.Contains(h.Unreachable, server)
+}
+
+// echo returns [proto.Heartbeat].Echo for a peer.
+func (ps *Peers) echo(p *peer) proto.Millis {
+	if p.beatAt == 0 {
+		return 0
+	}
+	return p.last.SentAt + ps.clock - p.beatAt
+}

@@ -1,0 +1,229 @@
+package election
+
+import (
+	"slices"
+
+	"zebu/proto"
+	"zebu/quorum"
+)
+
+// This file has what an election does with heartbeats (docs/protocol/election.md#heartbeats).
+// ZooKeeper's rules elect the server with the newest history, even if nobody can follow it. Here:
+//
+//   - A server is a candidate only if a quorum can follow it. Otherwise it stands back, and still
+//     votes for any candidate whose history is not older than its own.
+//   - Nobody votes for a server that it cannot reach, and nobody waits for such a server's vote.
+//   - A server joins a leader on that leader's word, because it may hear none of the followers.
+//
+// All of that only decides which server tries to lead. ZAB checks the histories of a quorum again,
+// so a wrong or old heartbeat can cost time, but no write.
+
+// Peers returns what this server knows about the others.
+func (e *Election) Peers() *Peers { return &e.peers }
+
+// Ended returns the last leadership that is known to be over.
+func (e *Election) Ended() proto.Leadership { return e.ended }
+
+// SetEnded records that a leadership is over. This server does not join it, although others may
+// still report that they follow it.
+func (e *Election) SetEnded(l proto.Leadership) { e.ended = l }
+
+// Obstacle is why a voter stands back. Its zero value means that it is a candidate.
+type Obstacle struct {
+	// Apart are the voters that do not vote, or that it does not reach in both directions.
+	Apart quorum.Set
+	// Ahead are the voters that have a newer history, and stand back themselves.
+	Ahead quorum.Set
+}
+
+// Exists reports whether the server stands back.
+func (o *Obstacle) Exists() bool { return o.Apart.Len()+o.Ahead.Len() > 0 }
+
+// Obstacle returns why this server stands back in the current election.
+func (e *Election) Obstacle() *Obstacle { return &e.obstacle }
+
+// findObstacle decides whether this server stands back. A server that hears nobody remains a
+// candidate: its vote bothers no one, and the others may be about to start.
+func (e *Election) findObstacle() (o Obstacle) {
+	if !e.peers.enabled || e.state != proto.Looking || !e.hasData() || !e.voters.Has(e.id) {
+		return Obstacle{}
+	}
+	followers, hearsSomeone := quorum.NewSet(e.id), false
+	for _, id := range e.voters.IDs() {
+		if id == e.id {
+			continue
+		}
+		h := e.peers.Last(id)
+		hearsSomeone = hearsSomeone || h != nil
+		switch {
+		case e.isAbsent(id) || e.peers.cannotReach(id, e.id):
+			o.Apart.Add(id)
+		case h != nil && h.StandsBack && e.isOlderThan(h.Epoch, h.Zxid):
+			o.Ahead.Add(id)
+		default:
+			followers.Add(id)
+		}
+	}
+	if !hearsSomeone || e.oracle.HasQuorum(e.verifier, followers) {
+		return Obstacle{}
+	}
+	return o
+}
+
+// isOlderThan reports whether this server's history is older than the given one.
+func (e *Election) isOlderThan(epoch proto.Epoch, zxid proto.Zxid) bool {
+	return Vote{Epoch: e.epoch, Zxid: e.zxid}.less(Vote{Epoch: epoch, Zxid: zxid})
+}
+
+// isAbsent reports whether a peer is silent, or says that it does not vote.
+func (e *Election) isAbsent(id proto.ServerID) bool {
+	h := e.peers.Last(id)
+	return e.peers.Silent(id) || (h != nil && h.Abstains)
+}
+
+// isOut reports whether heartbeats show that a peer is no candidate.
+func (e *Election) isOut(id proto.ServerID) bool {
+	h := e.peers.Last(id)
+	return e.isAbsent(id) || (h != nil && h.StandsBack)
+}
+
+// isElectable reports whether this server may vote for a server.
+func (e *Election) isElectable(id proto.ServerID) bool {
+	if id == e.id {
+		return !e.obstacle.Exists()
+	}
+	return !e.peers.Unreachable(id) && !e.isOut(id)
+}
+
+// Review applies what the heartbeats say to a running election. The caller calls it after each
+// heartbeat that it has passed to [Peers.Recv], and before each that it sends.
+func (e *Election) Review(now proto.Millis) {
+	e.obstacle = e.findObstacle()
+	if !e.started || e.state != proto.Looking {
+		return
+	}
+	if e.voters.Has(e.vote.Leader) && !e.isElectable(e.vote.Leader) {
+		e.startRound(now) // within a round, a vote can only become better
+		return
+	}
+	if e.voters.Has(e.id) && e.hasData() {
+		e.reconsider(now)
+	}
+	for _, id := range e.voters.IDs() {
+		if e.state == proto.Looking && e.saysItLeads(id) {
+			e.askLeader(now, id)
+		}
+	}
+}
+
+// reconsider adopts a vote that was turned down while its candidate was not electable.
+func (e *Election) reconsider(now proto.Millis) {
+	best := e.vote
+	if own := e.initialVote(now); e.prefers(own, best) {
+		best = own
+	}
+	for _, v := range e.received {
+		if v.state == proto.Looking && e.prefers(v.Vote, best) {
+			best = v.Vote
+		}
+	}
+	if best != e.vote {
+		e.propose(now, best)
+	}
+	e.checkQuorum(now)
+}
+
+func (e *Election) saysItLeads(id proto.ServerID) bool {
+	h := e.peers.Last(id)
+	return h != nil && h.State == proto.Leading
+}
+
+// askLeader joins a peer whose heartbeats say that it leads, if its notification allows that.
+// Otherwise it asks for a new notification.
+func (e *Election) askLeader(now proto.Millis, id proto.ServerID) {
+	if v := e.outOfElection.get(id); v != nil && v.state == proto.Leading {
+		e.countOutOfElection(now, *v)
+	}
+	if e.state == proto.Looking {
+		e.resendAt = min(e.resendAt, now+e.minInterval)
+	}
+}
+
+// isOver reports whether the leader of v is known to lead no more, whatever the notifications say.
+// They may be old, and a server whose role has ended answers with that role until its writes are
+// complete.
+func (e *Election) isOver(v Vote) bool {
+	h := e.peers.Last(v.Leader)
+	if h != nil && h.State != proto.Leading {
+		return true
+	}
+	// A leader that is elected again names its old epoch until it serves.
+	leadsAgain := h != nil && (!h.Serving || h.Ended == e.ended)
+	return v.Epoch != 0 && e.ended == proto.Leadership{Leader: v.Leader, Epoch: v.Epoch} &&
+		!leadsAgain
+}
+
+// takesWord reports whether to join the sender of v without having heard a quorum of its followers.
+func (e *Election) takesWord(v *receivedVote) bool {
+	leads := v.state == proto.Leading && v.Leader == v.from && e.saysItLeads(v.from)
+	if !leads || e.isOver(v.Vote) || e.peers.Unreachable(v.from) {
+		return false
+	}
+	if e.hasData() && e.vote.Leader == v.Leader {
+		return true
+	}
+	// A server that has lost its disk has also forgotten which epochs it has promised. It must not
+	// give a replaced leader a quorum again, so it waits for the word of a quorum.
+	if !e.hasData() || e.epoch == 0 {
+		return false
+	}
+	isBehind := !Vote{Epoch: v.Epoch, Zxid: v.Zxid}.less(Vote{Epoch: e.epoch, Zxid: e.zxid})
+	return e.peers.Last(v.from).Serving || (e.obstacle.Exists() && isBehind)
+}
+
+// QuorumFinds reports whether the voters that cannot reach a leader are a quorum. here says that
+// this server is one of them.
+func (e *Election) QuorumFinds(leader proto.ServerID, here bool) bool {
+	e.matching.Clear()
+	for _, id := range e.voters.IDs() {
+		if (id == e.id && here) || e.peers.cannotReach(id, leader) {
+			e.matching.Add(id)
+		}
+	}
+	return e.verifier.HasQuorum(e.matching) && !e.peers.Plain(leader)
+}
+
+// IsQuorum reports whether servers are a quorum of every configuration in effect.
+func (e *Election) IsQuorum(ids []proto.ServerID) bool {
+	return e.verifier.HasQuorum(quorum.NewSet(ids...))
+}
+
+// Voters returns the voters of the configurations in effect. The caller must not change them.
+func (e *Election) Voters() quorum.Set { return e.voters }
+
+// Beat sends a heartbeat to each voter. A voter also answers all others from which it gets them.
+func (e *Election) Beat(r proto.Report, unreachable []proto.ServerID) {
+	ps := &e.peers
+	ps.list = slices.DeleteFunc(ps.list, func(p *peer) bool {
+		isGone := p.plain || ps.isSilent(p)
+		return isGone && !e.voters.Has(p.id) && e.committed.Member(p.id) == nil
+	})
+	for _, id := range e.voters.IDs() {
+		if id != e.id {
+			ps.add(id)
+		}
+	}
+	isVoter := e.voters.Has(e.id)
+	for _, p := range ps.list {
+		answers := isVoter && ps.Last(p.id) != nil
+		if p.plain || !(e.voters.Has(p.id) || answers) {
+			continue
+		}
+		e.ready.Messages = append(e.ready.Messages, Message{To: p.id, Heartbeat: &proto.Heartbeat{
+			Report:      r,
+			Unreachable: unreachable,
+			SentAt:      ps.clock,
+			Echo:        ps.echo(p),
+		}})
+	}
+}

@@ -1,0 +1,95 @@
+package links
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"zebu/election"
+	"zebu/proto"
+)
+
+// noCandidate is a key in env.Problems.
+const noCandidate = "no candidate"
+
+// obstacleDelay is how long a server must stand back before it tells the operator.
+const obstacleDelay proto.Millis = 1000
+
+// maxBackoff is the longest time between two attempts to open an election connection.
+const maxBackoff = 500 * time.Millisecond
+
+var errMasterSilent = errors.New("the observer master is silent")
+
+// linkWatch is what the loop last knew about the activity of the links.
+type linkWatch struct {
+	at       proto.Millis
+	received map[proto.ServerID]int64 // bytes
+	// obstacleSince is when this server began to stand back; 0 if it does not.
+	obstacleSince proto.Millis
+}
+
+// watchLinks tells the member which links are slow, but alive. It sees only whole packets itself.
+func (s *Set) watchLinks() {
+	w, now := &s.watch, s.stats.now
+	if now-w.at < election.HeartbeatInterval/2 || !s.env.Config.Quorum.FastFailover {
+		return
+	}
+	w.at = now
+	for id := range w.received {
+		if s.links[id] == nil {
+			delete(w.received, id)
+		}
+	}
+	for id, link := range s.links {
+		if n := link.BytesReceived(); n != w.received[id] {
+			w.received[id] = n
+			s.member.LinkActive(id)
+		}
+	}
+	if len(s.inbox.events) > 0 {
+		s.member.LinksWait()
+	}
+	s.leaveSilentMaster()
+	s.reportObstacle(now)
+}
+
+// leaveSilentMaster makes an observer look for another master. That disturbs no other server.
+func (s *Set) leaveSilentMaster() {
+	leader := s.member.Leader()
+	hasMaster := s.role == proto.Observing && s.links[leader] != nil && s.masters.id != leader
+	if hasMaster && s.member.MasterSilent(s.masters.id) {
+		s.Drop(leader, errMasterSilent)
+		s.member.LinkDown(leader, errMasterSilent)
+	}
+}
+
+// reportObstacle tells the operator why this server is not elected.
+func (s *Set) reportObstacle(now proto.Millis) {
+	w, o, text := &s.watch, s.member.Obstacle(), ""
+	switch {
+	case !o.Exists():
+		w.obstacleSince = 0
+	case w.obstacleSince == 0:
+		w.obstacleSince = now
+	case now-w.obstacleSince >= obstacleDelay:
+		text = describeObstacle(o)
+	}
+	changed := s.env.Problems.Set(noCandidate, text)
+	if changed && text != "" {
+		s.env.Log.Warn(noCandidate, zap.String("problem", text))
+	}
+}
+
+func describeObstacle(o *election.Obstacle) string {
+	text := "it has no leader, and no quorum can follow it"
+	if o.Apart.Len() > 0 {
+		text += fmt.Sprintf("; the servers %v are silent, cannot reach it or do not vote", o.Apart)
+	}
+	if o.Ahead.Len() > 0 {
+		text += fmt.Sprintf("; the servers %v have a newer history, which it must not overwrite, "+
+			"and no quorum can follow them either", o.Ahead)
+	}
+	return text + ". Check the network between the servers, on both ports"
+}
