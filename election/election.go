@@ -20,6 +20,9 @@ const (
 // (ZOOKEEPER-2325).
 const noZxid proto.Zxid = -1
 
+// noHistory is the zxid and the epoch of a vote without a candidate.
+const noHistory = -1 << 63
+
 // Options configure a server. Configurations must have passed [quorum.Config.Check]. They also say
 // whether this server is a voter, an observer or no member.
 type Options struct {
@@ -189,7 +192,7 @@ func (e *Election) initialVote(now proto.Millis) Vote {
 		}
 	} else {
 		// Any candidate is better, even for a server that a pending configuration makes a voter.
-		v.Zxid, v.Epoch = -1<<63, -1<<63
+		v.Zxid, v.Epoch = noHistory, noHistory
 	}
 	return v
 }
@@ -221,6 +224,9 @@ func (e *Election) broadcast(now proto.Millis) {
 }
 
 func (e *Election) send(to proto.ServerID, v Vote) {
+	if v.Leader == proto.NoServer { // no server must find it better than a real vote
+		v.Zxid, v.Epoch = noHistory, noHistory
+	}
 	e.ready.Messages = append(e.ready.Messages, Message{To: to, Notification: proto.Notification{
 		State:     e.state,
 		Leader:    v.Leader,
@@ -258,7 +264,7 @@ func (e *Election) Tick(now proto.Millis) {
 // notification announces them.
 func (e *Election) PeerUp(now proto.Millis, id proto.ServerID) {
 	e.down.Remove(id)
-	e.peers.forgive(id)
+	e.peers.reconnected(id)
 	needsVote := e.state == proto.Looking && e.voters.Has(id)
 	if e.started && id != e.id && (needsVote || e.peers.enabled) {
 		e.send(id, e.vote)
@@ -406,4 +412,7 @@ func (e *Election) decide(v Vote) {
 		e.send(id, v)
 	}
 	e.resultWaiters.Clear()
+	if e.peers.enabled && e.state == proto.Leading {
+		e.broadcast(e.peers.now) // some voters may hear no quorum; see takesWord
+	}
 }

@@ -244,6 +244,15 @@ func (ps *Peers) forgive(id proto.ServerID) {
 	}
 }
 
+// reconnected records a new connection. The peer may have restarted, so the time since its last
+// heartbeat is no delay.
+func (ps *Peers) reconnected(id proto.ServerID) {
+	ps.forgive(id)
+	if p := ps.get(id); p != nil {
+		p.beatAt = 0
+	}
+}
+
 // Served records that this server serves with a leader, which may be itself.
 func (ps *Peers) Served(leader proto.ServerID) {
 	ps.forgive(leader)

@@ -42,8 +42,8 @@ func (o *Obstacle) Exists() bool { return o.Apart.Len()+o.Ahead.Len() > 0 }
 // Obstacle returns why this server stands back in the current election.
 func (e *Election) Obstacle() *Obstacle { return &e.obstacle }
 
-// findObstacle decides whether this server stands back. A server that hears nobody remains a
-// candidate: its vote bothers no one, and the others may be about to start.
+// findObstacle decides whether this server stands back. One that has just started and hears nobody
+// remains a candidate, because the others may be about to start too.
 func (e *Election) findObstacle() (o Obstacle) {
 	if !e.peers.enabled || e.state != proto.Looking || !e.hasData() || !e.voters.Has(e.id) {
 		return Obstacle{}
@@ -64,7 +64,8 @@ func (e *Election) findObstacle() (o Obstacle) {
 			followers.Add(id)
 		}
 	}
-	if !hearsSomeone || e.oracle.HasQuorum(e.verifier, followers) {
+	isFirst := !hearsSomeone && !e.hadElection
+	if isFirst || e.oracle.HasQuorum(e.verifier, followers) {
 		return Obstacle{}
 	}
 	return o
@@ -102,6 +103,7 @@ func (e *Election) Review(now proto.Millis) {
 	if !e.started || e.state != proto.Looking {
 		return
 	}
+	e.findEnded()
 	if e.voters.Has(e.vote.Leader) && !e.isElectable(e.vote.Leader) {
 		e.startRound(now) // within a round, a vote can only become better
 		return
@@ -112,6 +114,17 @@ func (e *Election) Review(now proto.Millis) {
 	for _, id := range e.voters.IDs() {
 		if e.state == proto.Looking && e.saysItLeads(id) {
 			e.askLeader(now, id)
+		}
+	}
+}
+
+// findEnded ends the leadership of a server that a quorum cannot reach. Its followers may not hear
+// enough of each other to find that themselves.
+func (e *Election) findEnded() {
+	for _, id := range e.voters.IDs() {
+		h := e.peers.Last(id)
+		if h != nil && h.Serving && e.QuorumFinds(h.Leader, e.peers.Silent(h.Leader)) {
+			e.ended = proto.Leadership{Leader: h.Leader, Epoch: h.Epoch}
 		}
 	}
 }

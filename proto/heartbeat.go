@@ -26,11 +26,10 @@ type Report struct {
 	State      PeerState // Looking as soon as a role has ended
 	Leader     ServerID  // the server that it follows, or NoServer
 	Serving    bool
-	Abstains   bool // it does not vote at the moment
-	StandsBack bool // it votes, but is no candidate
-	// Epoch and Zxid are its currentEpoch and its last zxid. They are 0 outside of elections.
-	Epoch Epoch
-	Zxid  Zxid
+	Abstains   bool  // it is between two elections, and others need not wait for it
+	StandsBack bool  // it votes, but is no candidate
+	Epoch      Epoch // its currentEpoch
+	Zxid       Zxid  // its last zxid; 0 outside of elections
 	// Ended is the last leadership of which it knows that it is over.
 	Ended Leadership
 }

@@ -63,8 +63,12 @@ func (m *Member) HandleHeartbeat(from proto.ServerID, h *proto.Heartbeat) {
 	if busy && from == m.leaderID {
 		b.confirmedAt = peers.Clock() // it cannot ping either
 	}
-	if h.Ended == b.served && m.el.Voters().Has(from) && b.served.Epoch != 0 {
-		m.el.SetEnded(b.served)
+	isNews := h.Ended.Epoch > m.el.Ended().Epoch
+	if m.serving {
+		isNews = h.Ended == b.served
+	}
+	if isNews && m.el.Voters().Has(from) {
+		m.el.SetEnded(h.Ended)
 	}
 	b.checkAt = 0
 }
@@ -253,11 +257,16 @@ func (m *Member) pingFollowers() {
 
 // report returns what this server says about itself.
 func (m *Member) report() proto.Report {
-	r := proto.Report{State: proto.Looking, Leader: proto.NoServer, Ended: m.el.Ended()}
+	r := proto.Report{
+		State:  proto.Looking,
+		Leader: proto.NoServer,
+		Epoch:  m.current,
+		Ended:  m.el.Ended(),
+	}
 	switch m.phase {
 	case inElection:
-		r.Epoch, r.Zxid = m.current, m.r.applied
-		r.Abstains = m.abstains() || m.electionTimer.delayEnd != 0
+		r.Zxid = m.r.applied
+		r.Abstains = m.electionTimer.delayEnd != 0
 		r.StandsBack = m.el.Obstacle().Exists()
 	case ending:
 		r.Abstains = m.el.Peers().Clock()-m.beats.since >= slowEnd

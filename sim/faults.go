@@ -67,6 +67,8 @@ func (w *World) injectFault(f *Fault, long bool) {
 		w.operate(f.Kind, r, h, until)
 	case PowerFailureInRecovery:
 		w.failRecoveriesUntil = w.now + 2*Second + until
+	case LastingFault:
+		w.lastingFault = &r
 	case OldQuorum, Survivor:
 		w.disaster = &disaster{kind: f.Kind, random: r}
 	default:

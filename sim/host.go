@@ -42,6 +42,7 @@ type Host struct {
 	off             bool // the machine is off, so others do not get connection errors
 	keptOff         bool // the operator lets no earlier fault start the process
 	paused          bool
+	portBlocked     bool     // nothing reaches its quorum port
 	suspended       Time     // when the clock stopped, or 0
 	onResume        []func() // calls that wait until the process resumes
 	generation      int      // changes when a process starts or ends

@@ -81,6 +81,10 @@ func (h *Host) dial(leader proto.ServerID, term int, until Time) {
 	h.later(w.latency(h.node, o.node), func() {
 		switch {
 		case h.roleChanges != term:
+		case o.portBlocked && w.now < until:
+			h.later(w.o.Redial, func() { h.dial(leader, term, until) })
+		case o.portBlocked:
+			h.input(func() { h.m.Unreachable(leader, errRefused) })
 		case o != h && o.acceptsLearners() && w.canConnect(h, o) && w.canConnect(o, h):
 			h.link(o, leader)
 		case w.now >= until && o.up && !w.canConnect(h, o):

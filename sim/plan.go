@@ -60,6 +60,7 @@ const (
 	PowerFailureInRecovery // for some time, during starts, snapshots and truncations
 	OldQuorum              // at the end of the run, an operator restores old copies on a quorum
 	Survivor               // at the end, one server is recovered and the others are emptied
+	LastingFault           // at the end, one more fault lasts while writes must succeed
 	kinds
 )
 
@@ -73,6 +74,7 @@ func (k Kind) String() string {
 		"a bit flips", "an address changes", "a reconfiguration",
 		"a disk is wiped", "old keys are restored", "an old disk is restored",
 		"the power fails during recoveries", "a quorum is restored", "a survivor is recovered",
+		"a fault lasts",
 	}[k]
 }
 
@@ -93,6 +95,9 @@ func NewPlan(seed uint64) *Plan {
 		for at := 2 * Second; at < p.Length; at += every/2 + Time(r.intn(int(every)+1)) {
 			p.add(r, at, Reconfiguration)
 		}
+	}
+	if !r.chance(4) {
+		p.add(r, p.Length, LastingFault)
 	}
 	if withOperator {
 		p.addOperator(operator)

@@ -99,15 +99,14 @@ func (w *World) repairFaults() {
 	for _, h := range w.hosts {
 		h.Resume()
 		h.disk.CrashAfter(-1)
-		h.opsUntilFault, h.full = 0, false
+		h.opsUntilFault, h.full, h.portBlocked = 0, false, false
 		clear(h.oldAddressUntil)
 		w.after(Time(w.intn(int(Second))), h.start)
 	}
 }
 
-// checkRecovery repairs all faults. All servers must then serve clients again and reach the same
-// state. If checkStable is true, it also checks that nothing fails for a while.
-func (w *World) checkRecovery(checkStable bool) {
+// awaitService repairs all faults, and reports whether all servers then serve clients again.
+func (w *World) awaitService() bool {
 	w.repairFaults()
 	goal := make([]int, len(w.clients))
 	for i, c := range w.clients {
@@ -143,7 +142,23 @@ func (w *World) checkRecovery(checkStable bool) {
 	if !ok {
 		w.recordFailure("not all clients are served after %v: %s",
 			w.recoveryTimeout(), w.describe())
+	}
+	return ok
+}
+
+// checkRecovery repairs all faults. All servers must then serve clients again and reach the same
+// state. If checkStable is true, it also checks that nothing fails for a while.
+func (w *World) checkRecovery(checkStable bool) {
+	if !w.awaitService() {
 		return
+	}
+	if r := w.lastingFault; r != nil {
+		w.lastingFault = nil
+		w.RunUntil(w.now + Second) // the last servers start
+		w.checkLastingFault(*r)
+		if !w.awaitService() {
+			return
+		}
 	}
 	w.prepareDisaster()
 	if checkStable {

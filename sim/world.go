@@ -99,6 +99,7 @@ type World struct {
 	failRecoveriesUntil Time      // until when the power fails during recoveries
 	repaired            bool      // there are no more faults
 	disaster            *disaster // nil if there is none
+	lastingFault        *random   // chooses it; nil if there is none
 	dismissed           bool      // the clients have left
 	// The server that the oracle has allowed to continue alone, until another server has the same
 	// history.

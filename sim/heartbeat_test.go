@@ -1,0 +1,189 @@
+package sim
+
+import (
+	"testing"
+
+	"zebu/proto"
+)
+
+// newPatientScript starts an ensemble in which ZooKeeper's timeouts take minutes.
+func newPatientScript(t testing.TB, seed uint64, voters int) *script {
+	s := newScript(t, seed, func(o *Options) {
+		o.Voters, o.InitLimit, o.SyncLimit, o.MaxNotification = voters, 1000, 1000, 60_000
+	})
+	s.write(s.clients[0], 0)
+	s.RunUntil(s.now + Second)
+	return s
+}
+
+// requireCommit fails unless something is committed within the bound.
+func (s *script) requireCommit(bound Time) {
+	s.t.Helper()
+	s.RunUntil(s.now + 50*Millisecond)
+	if !s.awaitCommit(bound) {
+		s.t.Fatalf("no write within %v: %v\n%s", bound, s.Err(), s.describe())
+	}
+}
+
+// requireNoElection runs do, and fails if another epoch has begun meanwhile.
+func (s *script) requireNoElection(do func()) {
+	s.t.Helper()
+	before := len(s.check.epochStarts)
+	do()
+	if len(s.check.epochStarts) != before || s.newestLeader() == nil {
+		s.t.Fatalf("the leader was lost: %s", s.describe())
+	}
+}
+
+// A leader that goes silent, in whatever way, is replaced within a second.
+func silentLeader(t testing.TB) {
+	faults := []func(s *script, h *Host){
+		func(s *script, h *Host) { h.Crash(true) },
+		func(s *script, h *Host) { h.Pause() },
+		func(s *script, h *Host) { s.Isolate(h, true, true) },
+		func(s *script, h *Host) { s.Isolate(h, true, false) },
+		func(s *script, h *Host) { s.Isolate(h, false, true) },
+	}
+	for i, fault := range faults {
+		for _, voters := range []int{3, 5} {
+			s := newPatientScript(t, uint64(i), voters)
+			old := s.currentLeader()
+			fault(s, old)
+			s.requireCommit(Second)
+			if old.up && !old.paused && old.m.Serving() && old.m.State() == proto.Leading {
+				t.Fatal("the old leader still serves")
+			}
+		}
+	}
+}
+
+// A fault that one follower has causes no election, and neither does a pause of all servers.
+func noPanic(t testing.TB) {
+	s := newPatientScript(t, 1, 3)
+	leader := s.currentLeader()
+	follower := s.others(leader)[0]
+	s.requireNoElection(func() {
+		for range 3 {
+			s.Isolate(follower, true, true)
+			s.RunUntil(s.now + 4*Second)
+			if follower.m.State() != proto.Following {
+				t.Fatal("a follower has left on its own finding")
+			}
+			s.HealAll()
+			s.RunUntil(s.now + Second)
+		}
+		for _, h := range s.hosts {
+			h.Pause()
+		}
+		s.RunUntil(s.now + 5*Second)
+		for _, h := range s.hosts {
+			h.Resume()
+			s.RunUntil(s.now + 20*Millisecond)
+		}
+		s.requireCommit(Second)
+	})
+}
+
+// The limit follows the round trip.
+func slowNetwork(t testing.TB) {
+	s := newPatientScript(t, 1, 3)
+	s.requireNoElection(func() {
+		for factor := Time(20); factor <= 200; factor += 20 { // single messages take 8 times longer
+			for _, a := range s.hosts {
+				for _, b := range s.hosts {
+					s.slow[a.node][b.node] = factor
+				}
+			}
+			s.RunUntil(s.now + 20*Second)
+		}
+	})
+}
+
+// The server with the newest history wins no election if nobody can connect to it.
+func blockedQuorumPort(t testing.TB) {
+	for seed := range uint64(4) {
+		s := newPatientScript(t, seed, 3)
+		c, old := s.clients[0], s.currentLeader()
+		s.move(c, old)
+		old.blockQuorumPort()
+		c.set(0, -1)
+		s.requireCommit(2 * Second)
+
+		// It is a follower now, and the best candidate when the leader dies.
+		s.await("service", s.allServing)
+		s.currentLeader().Crash(false)
+		s.requireCommit(3 * Second)
+	}
+}
+
+// The hub of a star is elected. If its history is too old for that, it knows why.
+func star(t testing.TB) {
+	for _, isBehind := range []bool{false, true} {
+		s := newPatientScript(t, 1, 5)
+		c, leader := s.clients[0], s.currentLeader()
+		hub := s.others(leader)[0]
+		s.move(c, leader)
+		if isBehind {
+			hub.Crash(false)
+			s.write(c, 0)
+			s.RunUntil(s.now + Second)
+		}
+		s.makeStar(hub)
+		s.RunUntil(s.now + 100*Millisecond)
+		if !isBehind {
+			s.requireCommit(1500 * Millisecond)
+			s.await("service", s.allServing)
+			continue
+		}
+		s.Cut(hub.node, leader.node)
+		hub.start()
+		s.RunUntil(s.now + 3*Second)
+		if ahead := hub.m.Obstacle().Ahead; ahead.Len() != 3 {
+			t.Fatalf("the hub finds the servers %v ahead: %s", ahead, s.describe())
+		}
+		s.finish()
+	}
+}
+
+// A leader whose followers are gone stops serving.
+func leaderWithoutFollowers(t testing.TB) {
+	s := newPatientScript(t, 1, 3)
+	leader := s.currentLeader()
+	for _, h := range s.others(leader) {
+		h.Crash(false)
+	}
+	if !s.Await(Second, func() bool { return !leader.m.Serving() }) {
+		t.Fatal("it still serves")
+	}
+}
+
+// With a leader that sends no heartbeats, syncLimit applies.
+func leaderWithoutHeartbeats(t testing.TB) {
+	s := newScript(t, 1, func(o *Options) { o.SlowFailover, o.SyncLimit = 1<<3, 25 })
+	for s.currentLeader().id != 3 {
+		old := s.currentLeader()
+		old.Crash(false)
+		s.awaitAnotherLeader(old)
+		old.start()
+		s.await("service", s.allServing)
+	}
+	leader := s.currentLeader()
+	s.requireNoElection(func() {
+		leader.Pause()
+		s.RunUntil(s.now + 3*Second)
+		leader.Resume()
+		s.requireCommit(Second)
+	})
+}
+
+func init() {
+	scenarios = append(scenarios, []scenario{
+		{"silent leader", silentLeader, nil},
+		{"no panic", noPanic, nil},
+		{"slow network", slowNetwork, nil},
+		{"blocked quorum port", blockedQuorumPort, nil},
+		{"star", star, nil},
+		{"leader without followers", leaderWithoutFollowers, nil},
+		{"leader without heartbeats", leaderWithoutHeartbeats, nil},
+	}...)
+}

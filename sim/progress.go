@@ -1,0 +1,178 @@
+package sim
+
+import (
+	"slices"
+
+	"zebu/proto"
+	"zebu/quorum"
+)
+
+// This file checks progress while a fault lasts: if ZAB allows a leader, writes must succeed within
+// a bound that does not depend on initLimit or syncLimit.
+
+// steerInterval is how often clients are sent to the newest leader.
+const steerInterval = 50 * Millisecond
+
+// checkLastingFault causes a fault in a healthy ensemble, and checks progress while it lasts.
+func (w *World) checkLastingFault(r random) {
+	leader := w.newestLeader()
+	isPlain := w.o.SlowFailover != 0 || w.o.Oracle || w.o.LastCounter != 0
+	if isPlain || leader == nil || !w.sharesConfig(leader) {
+		return
+	}
+	for range r.oneOf(1, 1, 2) {
+		w.injectLastingFault(r, leader)
+		leader = r.host(w)
+	}
+	w.checkProgress()
+}
+
+func (w *World) injectLastingFault(r random, h *Host) {
+	switch r.intn(7) {
+	case 0:
+		h.Crash(true)
+	case 1:
+		h.Pause()
+	case 2:
+		both := r.intn(3)
+		w.Isolate(h, both != 1, both != 2)
+	case 3:
+		h.blockQuorumPort()
+	case 4:
+		w.makeStar(r.host(w))
+	default:
+		for _, a := range w.hosts {
+			for _, b := range w.hosts[a.index+1:] {
+				if r.chance(2) {
+					w.Cut(a.node, b.node)
+					w.Cut(b.node, a.node)
+				}
+			}
+		}
+	}
+}
+
+// makeStar cuts all connections between servers except those of the hub.
+func (w *World) makeStar(hub *Host) {
+	for _, a := range w.hosts {
+		for _, b := range w.hosts {
+			if a != b && a != hub && b != hub {
+				w.Cut(a.node, b.node)
+			}
+		}
+	}
+}
+
+// blockQuorumPort drops everything for the quorum port of a server. Its election port still works.
+func (h *Host) blockQuorumPort() {
+	h.w.tracef("%d: the quorum port is blocked", h.id)
+	h.portBlocked = true
+	for _, l := range slices.Concat(h.links, h.newLinks) {
+		if l != nil {
+			l.e.closeWithoutReset()
+			l.e.peer.closeWithoutReset()
+		}
+	}
+}
+
+// sharesConfig reports whether all members have the leader's configuration, and no other.
+func (w *World) sharesConfig(leader *Host) bool {
+	return !slices.ContainsFunc(w.members(), func(h *Host) bool {
+		return !h.up || h.m.Config().Version != leader.m.Config().Version || h.m.LastSeen() != nil
+	})
+}
+
+// newestLeader returns the running leader that serves in the highest epoch, or nil.
+func (w *World) newestLeader() (leader *Host) {
+	for _, h := range w.hosts {
+		leads := h.up && !h.paused && h.m.Serving() && h.m.State() == proto.Leading
+		if leads && (leader == nil || h.entered > leader.entered) {
+			leader = h
+		}
+	}
+	return leader
+}
+
+// checkProgress fails unless writes succeed again and again, or ZAB allows no leader.
+func (w *World) checkProgress() {
+	step := w.o.Latency + w.o.Fsync + w.o.Turn
+	bound := w.failoverBound() + 100*step + 20*w.o.Think
+	w.RunUntil(w.now + 20*step) // what was on its way may still be committed
+	for range 3 {
+		if !w.awaitCommit(bound) {
+			if h := w.possibleLeader(); h != nil {
+				w.recordFailure("no write for %v, although server %d could lead: %s",
+					bound, h.id, w.describe())
+			}
+			w.check.count("faults that allow no leader")
+			return
+		}
+		w.RunUntil(w.now + Second)
+	}
+	w.check.count("progress during a fault")
+}
+
+// failoverBound returns the time for two elected servers in a row that cannot be reached.
+func (w *World) failoverBound() Time {
+	var limit proto.Millis
+	for _, h := range w.hosts {
+		for _, o := range w.hosts {
+			if h.up {
+				limit = max(limit, h.m.ConnectLimit(o.id))
+			}
+		}
+	}
+	return 2*Time(limit)*Millisecond + Second
+}
+
+// awaitCommit sends the clients to the newest leader, and waits until something is committed.
+func (w *World) awaitCommit(bound Time) bool {
+	before := len(w.check.committed)
+	for end := w.now + bound; w.now < end && w.RunUntil(w.now+steerInterval); {
+		if len(w.check.committed) > before {
+			return true
+		}
+		leader := w.newestLeader()
+		if leader == nil {
+			continue
+		}
+		for _, c := range w.clients {
+			c.preferredServer = leader.index
+			if c.e != nil && c.e.peer.node != leader.node {
+				c.disconnect("is sent to the leader")
+			} else if c.ready && len(c.pending) == 0 {
+				c.set(0, -1)
+			}
+		}
+	}
+	return false
+}
+
+// possibleLeader returns a voter that a quorum can reach, in which no history is newer than its
+// own. It returns nil if there is none.
+func (w *World) possibleLeader() *Host {
+	running := slices.DeleteFunc(w.members(), func(h *Host) bool { return !h.up || h.paused })
+	for _, h := range running {
+		var followers quorum.Set
+		for _, o := range running {
+			connected := !w.cut[h.node][o.node] && !w.cut[o.node][h.node]
+			if o == h || (connected && !h.portBlocked && !o.isAheadOf(h)) {
+				followers.Add(o.id)
+			}
+		}
+		config := h.m.Config()
+		mayLead := config.Voters().Has(h.id) && config.Verifier().Weight(h.id) > 0
+		if mayLead && hasQuorum(config, followers) {
+			return h
+		}
+	}
+	return nil
+}
+
+// isAheadOf reports whether a server has a newer history than another one.
+func (h *Host) isAheadOf(o *Host) bool {
+	if h.entered != o.entered {
+		return h.entered > o.entered
+	}
+	return h.logged > o.logged
+}
