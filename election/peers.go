@@ -73,6 +73,9 @@ func (ps *Peers) advance(now proto.Millis) {
 // Clock returns for how long this server has listened to its peers.
 func (ps *Peers) Clock() proto.Millis { return ps.clock }
 
+// Len returns the number of known peers.
+func (ps *Peers) Len() int { return len(ps.list) }
+
 func (ps *Peers) find(id proto.ServerID) (at int, found bool) {
 	return slices.BinarySearchFunc(ps.list, id, func(p *peer, id proto.ServerID) int {
 		return cmp.Compare(p.id, id)

@@ -31,6 +31,9 @@ var (
 // wait for its vote.
 const slowEnd proto.Millis = 100
 
+// aloneInterval lets the only member of an ensemble sleep. A heartbeat from another wakes it.
+const aloneInterval proto.Millis = 60_000
+
 // heartbeatState is what a member keeps for its heartbeats.
 type heartbeatState struct {
 	sent        proto.Report     // was in the last heartbeat
@@ -120,6 +123,9 @@ func (m *Member) watchPeers() {
 	m.el.Review(m.now())
 	m.beat()
 	b.checkAt = minDeadline(b.nextAt, m.el.Peers().NextSilence())
+	if m.el.Peers().Len() == 0 {
+		b.checkAt = m.now() + aloneInterval
+	}
 }
 
 // changeRole records the end of one role or phase, and the beginning of the next.

@@ -308,6 +308,7 @@ func (m *Member) HandleNotification(from proto.ServerID, n *proto.Notification) 
 		return nil
 	}
 	m.el.Peers().Announced(from, n.Heartbeats)
+	m.beats.checkAt = 0
 	m.recordVote(from, n)
 	m.abstainIfEmpty(from, n)
 	err := m.el.Recv(m.now(), from, n)

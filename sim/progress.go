@@ -99,8 +99,9 @@ func (w *World) checkProgress() {
 	bound := w.failoverBound() + 100*step + 20*w.o.Think
 	w.RunUntil(w.now + 20*step) // what was on its way may still be committed
 	for range 3 {
+		wasPossible := w.possibleLeader() != nil // the end of an earlier fault may change that
 		if !w.awaitCommit(bound) {
-			if h := w.possibleLeader(); h != nil {
+			if h := w.possibleLeader(); h != nil && wasPossible {
 				w.recordFailure("no write for %v, although server %d could lead: %s",
 					bound, h.id, w.describe())
 			}
