@@ -40,4 +40,6 @@
 //     as if the successor's notification had arrived first; see [Election.SetSuccessor].
 //   - A configuration that cannot be read, or that arrives while reconfigEnabled is false, does not
 //     disturb the election.
+//   - With heartbeats, only servers that a quorum can follow are candidates; see [Peers] and
+//     [Election.Review].
 package election

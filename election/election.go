@@ -227,7 +227,7 @@ func (e *Election) send(to proto.ServerID, v Vote) {
 	if v.Leader == proto.NoServer { // no server must find it better than a real vote
 		v.Zxid, v.Epoch = noHistory, noHistory
 	}
-	e.ready.Messages = append(e.ready.Messages, Message{To: to, Notification: proto.Notification{
+	n := proto.Notification{
 		State:     e.state,
 		Leader:    v.Leader,
 		Zxid:      v.Zxid,
@@ -235,7 +235,8 @@ func (e *Election) send(to proto.ServerID, v Vote) {
 		PeerEpoch: v.Epoch,
 		Version:   proto.NotificationVersion,
 		Config:    e.configText,
-	}})
+	}
+	e.ready.Messages = append(e.ready.Messages, Message{To: to, Notification: n})
 }
 
 // Tick passes in the time. It may be called earlier than [Ready].Wake.

@@ -232,11 +232,8 @@ func (e *Election) Beat(r proto.Report, unreachable []proto.ServerID) {
 		if p.plain || !(e.voters.Has(p.id) || answers) {
 			continue
 		}
-		e.ready.Messages = append(e.ready.Messages, Message{To: p.id, Heartbeat: &proto.Heartbeat{
-			Report:      r,
-			Unreachable: unreachable,
-			SentAt:      ps.clock,
-			Echo:        ps.echo(p),
-		}})
+		h := proto.Heartbeat{Report: r, Unreachable: unreachable}
+		h.SentAt, h.Echo = ps.clock, ps.echo(p)
+		e.ready.Messages = append(e.ready.Messages, Message{To: p.id, Heartbeat: &h})
 	}
 }
