@@ -112,6 +112,7 @@ type Member struct {
 	handOver      handOverState
 	revalidations revalidations
 	keys          keyCheck
+	space         spaceCheck
 	readers       []pendingReadPoint // wait for a read point, by ticket
 
 	// Work that passes between the steps of [Member.Run] and the caller.
@@ -211,6 +212,7 @@ func NewMember(o MemberOptions, r *Replica, d Disk) *Member {
 // Start starts the first election.
 func (m *Member) Start() {
 	m.r.log = m
+	m.r.kv.keepsWrites = m.o.FastFailover
 	m.prepareElection()
 	m.elect()
 }

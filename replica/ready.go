@@ -59,6 +59,8 @@ type pendingContinue struct {
 func (m *Member) Ready() (out Ready) {
 	// Step 1: the batch.
 	m.r.EndBatch()
+	m.confirmLeaseAnswers()
+	m.checkSpace()
 	m.answerAsks()
 	m.requestQuorumChecks()
 

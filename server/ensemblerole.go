@@ -55,6 +55,7 @@ func (e *ensemble) setConfig(c *quorum.Config) error {
 // publish makes the state of the member known to the rest of the server.
 func (e *ensemble) publish() {
 	e.voting.update(e)
+	e.publishEtcd()
 	p := e.describe()
 	e.links.UpdateSecurity()
 	e.links.CountUnreachable()

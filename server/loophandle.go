@@ -24,6 +24,7 @@ type loopHandle struct {
 	leases   atomic.Pointer[replica.LeaseCounts]
 
 	diskHangs atomic.Bool // see [replica.Member.DiskHangs]
+	contact   leaderContact
 }
 
 // loopState is what a function may use while it runs in the loop.
