@@ -6,6 +6,7 @@ import (
 	"io"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"golang.org/x/sync/errgroup"
 
 	"zebu/mvcc"
 )
@@ -48,28 +49,36 @@ func (s *leaseServer) LeaseRevoke(
 	return resp, nil
 }
 
-// LeaseKeepAlive implements pb.LeaseServer. It answers requests one after the other, as in etcd.
-// For a lease that does not exist it returns TTL 0.
+// maxRenewals is how many keepalives of one stream may be in progress. Each waits for a round trip
+// to a quorum, so one at a time would be too slow for a client with many leases.
+const maxRenewals = 128
+
+// LeaseKeepAlive implements pb.LeaseServer. It answers requests in their order, as in etcd. For a
+// lease that does not exist it returns TTL 0.
 func (s *leaseServer) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
-	failed := make(chan error, 1)
+	ctx, end := context.WithCancelCause(stream.Context())
 	// This is a separate goroutine because it may still wait for the client when the server ends
 	// the stream.
-	go func() { failed <- s.keepAlive(stream) }()
-	select {
-	case err := <-failed:
+	go func() { end(s.keepAlive(ctx, stream, end)) }()
+	<-ctx.Done()
+	if err := context.Cause(ctx); !errors.Is(err, io.EOF) {
 		return err
-	case <-stream.Context().Done():
-		return stream.Context().Err()
 	}
+	return nil
 }
 
-func (s *leaseServer) keepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
-	ctx := stream.Context()
-	for {
+// keepAlive starts a renewal for each request. A renewal that fails calls end. keepAlive returns
+// why there are no more requests, after all renewals have ended.
+func (s *leaseServer) keepAlive(
+	ctx context.Context, stream pb.Lease_LeaseKeepAliveServer, end context.CancelCauseFunc,
+) error {
+	var renewals errgroup.Group
+	renewals.SetLimit(maxRenewals)
+	defer func() { _ = renewals.Wait() }()
+	last := make(chan struct{}) // closed when the last request has been answered
+	close(last)
+	for ctx.Err() == nil {
 		r, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
 		if err != nil {
 			return err
 		}
@@ -79,13 +88,22 @@ func (s *leaseServer) keepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 		if err := s.permit(ctx, r); err != nil {
 			return err
 		}
-		if resp.TTL, err = s.Node.Renew(ctx, mvcc.LeaseID(r.ID)); err != nil {
-			return err
-		}
-		if err := stream.Send(resp); err != nil {
-			return err
-		}
+		previous, own := last, make(chan struct{})
+		last = own
+		renewals.Go(func() (err error) {
+			defer close(own)
+			resp.TTL, err = s.Node.Renew(ctx, mvcc.LeaseID(r.ID))
+			<-previous
+			if err == nil && ctx.Err() == nil {
+				err = stream.Send(resp)
+			}
+			if err != nil {
+				end(err)
+			}
+			return nil
+		})
 	}
+	return ctx.Err()
 }
 
 // LeaseTimeToLive implements pb.LeaseServer. For a lease that does not exist it returns TTL -1.
