@@ -23,8 +23,9 @@ type Node interface {
 	// change on this server. If the change was refused there, the Result contains the reason.
 	//
 	// An error means that the outcome is unknown or that nothing was proposed. It is ErrGRPCTimeout
-	// or ErrGRPCNoLeader if there is no leader, [mvcc.ErrUnknown] if the leader changed meanwhile,
-	// and Unavailable if an Apache ZooKeeper server is a member of the ensemble.
+	// or ErrGRPCNoLeader if there is no leader, and [mvcc.ErrUnknown] if the result was lost with
+	// the leader. It has the code Unavailable too if this server is cut off, or if an Apache
+	// ZooKeeper server is a member of the ensemble.
 	//
 	// For a LeaseGrant, Propose fills in a missing lease id and enforces the minimum TTL.
 	Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error)

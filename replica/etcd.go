@@ -17,6 +17,13 @@ type EtcdTxn struct {
 	Record []byte // see package mvcc
 }
 
+// waitingTxn is an etcd transaction that is not known to be committed.
+type waitingTxn struct {
+	EtcdTxn
+	session proto.SessionID
+	cxid    int32
+}
+
 // keySpace is the etcd key space beside the tree.
 //
 // It contains only committed transactions, because it is stored on disk and cannot be rolled back.
@@ -25,13 +32,14 @@ type EtcdTxn struct {
 type keySpace struct {
 	store   *mvcc.Store // nil on a server without a key space, and in a state that is being loaded
 	hub     *mvcc.Hub
-	waiting []EtcdTxn
+	waiting []waitingTxn
 	seen    proto.Zxid // the store has all transactions up to here, so they need not wait
 	skipped bool       // the history has passed seen without a transaction of that zxid
 	// replaying means that the current transaction is not known to be committed. At the end of a
 	// role, the role itself does not show that yet.
 	replaying bool
 	used      bool // there has been an etcd transaction, or the store is not empty
+	behind    bool // see [Replica.EtcdBehind]
 
 	lessor  *mvcc.Lessor      // only the leader has one
 	compact *mvcc.AutoCompact // nil if automatic compaction is off
@@ -39,17 +47,20 @@ type keySpace struct {
 	leasesPaused bool
 
 	url string // where clients reach this server's etcd API, "" if unknown
-	// session identifies this server in transactions. It is 0 while the server does not serve.
+	// session identifies this process in transactions. It is 0 until the server first serves.
 	session           proto.SessionID
 	cxid              int32
-	transferComplete  bool    // leadership was transferred, so open calls were not proposed
-	waitingForTxn     []*Call // wait for their transaction, in the order of their cxids
-	asks              []ask   // questions to the leader
+	epoch             proto.Epoch // of the last service, in which the open writes were sent
+	keepsWrites       bool        // writes stay open at the end of a role; see etcdresume.go
+	transferComplete  bool        // the last role has ended with a leadership transfer
+	waitingForTxn     []*Call     // wait for their transaction, in the order of their cxids
+	asks              []ask       // questions to the leader
 	lastAsk           int64
 	readPointAsk      int64                    // the pending question for a read point, or 0
 	readers           []*Call                  // wait for the next question for a read point
 	waitingForZxid    []*Call                  // wait until a zxid is applied
 	pendingKeepAlives map[mvcc.LeaseID][]*Call // wait for a transaction on their lease
+	leaseAnswers      []*Call                  // have their answer, which must be confirmed
 	done              []*Call
 	remoteResults     []*Call // finished calls of other servers
 	leases            LeaseCounts
@@ -110,7 +121,17 @@ func (r *Replica) EtcdWaiting() int { return len(r.kv.waiting) }
 
 // EtcdTail returns the transactions that [Replica.EtcdWaiting] counts. A snapshot needs them,
 // because they are not in the store.
-func (r *Replica) EtcdTail() []EtcdTxn { return slices.Clone(r.kv.waiting) }
+func (r *Replica) EtcdTail() (tail []EtcdTxn) {
+	for i := range r.kv.waiting {
+		tail = append(tail, r.kv.waiting[i].EtcdTxn)
+	}
+	return tail
+}
+
+// EtcdBehind reports whether the key space lacks transactions that it has had before. That happens
+// if a snapshot from a new leader has them only in its tail, and lasts until service begins. The
+// keys must not be read meanwhile: a read may have got its read point before.
+func (r *Replica) EtcdBehind() bool { return r.kv.behind }
 
 // ConfirmEtcd applies up to n of the waiting etcd transactions. The history must be known to be
 // committed.
@@ -129,11 +150,15 @@ func (r *Replica) ConfirmEtcd(n int) error {
 		if err := r.publish(&res); err != nil {
 			return err
 		}
+		if c := k.takeWrite(w.session, w.cxid); c != nil {
+			c.Result = res
+			k.finish(c, nil)
+		}
 		w.Record = nil
 	}
 	k.waiting = k.waiting[n:]
 	if len(k.waiting) == 0 {
-		k.waiting = nil
+		k.waiting, k.behind = nil, false
 		k.store.Advance(r.applied)
 	}
 	return nil
@@ -171,7 +196,11 @@ func (r *Replica) serveEtcd() error {
 	if err := r.ConfirmEtcd(len(k.waiting)); err != nil {
 		return err
 	}
-	k.session, k.cxid, k.transferComplete = r.ids.Next(), 0, false
+	if k.session == 0 {
+		k.session = r.ids.Next()
+	}
+	k.transferComplete = false
+	r.resumeWrites()
 	k.failKeepAlives()
 	if r.role == leading {
 		r.startLessor()
@@ -180,39 +209,26 @@ func (r *Replica) serveEtcd() error {
 }
 
 func (r *Replica) startLessor() {
-	extension := proto.Millis(max(leaseExtraTicks, r.opt.SyncLimit+2)) * r.opt.Tick
-	r.kv.lessor = mvcc.NewLessor(r.now.Mono, r.kv.store.Leases(), extension)
+	r.kv.lessor = mvcc.NewLessor(r.now.Mono, r.kv.store.Leases(), r.leaseExtension())
 }
 
-// leaseExtraTicks is the least extension of leases after a change of leader, in ticks. It makes up
-// for the time without a leader. The extension is also longer than SyncLimit, because a previous
-// leader that has lost its connections may answer keepalives for that long.
-const leaseExtraTicks = 5
-
-// stopEtcd ends service and all unfinished calls. The result of their transactions is unknown,
-// unless the leader has transferred leadership: then they were not proposed.
+// stopEtcd ends service, and all unfinished calls but the writes that can be resumed.
 func (r *Replica) stopEtcd() {
 	k := &r.kv
-	outcome := mvcc.ErrUnknown
-	if k.transferComplete {
-		outcome = mvcc.ErrNoLeader
-	}
-	for _, c := range k.waitingForTxn {
-		k.finish(c, outcome)
-	}
+	k.interruptWrites()
 	for _, a := range k.asks {
 		for _, c := range a.calls {
 			k.finish(c, mvcc.ErrFenced)
 		}
 	}
-	for _, list := range [][]*Call{k.readers, k.waitingForZxid} {
+	for _, list := range [][]*Call{k.readers, k.waitingForZxid, k.leaseAnswers} {
 		for _, c := range list {
 			k.finish(c, mvcc.ErrFenced)
 		}
 	}
 	k.failKeepAlives()
-	k.waitingForTxn, k.asks, k.readers, k.waitingForZxid = nil, nil, nil, nil
-	k.session, k.lessor, k.readPointAsk = 0, nil, 0
+	k.asks, k.readers, k.waitingForZxid, k.leaseAnswers = nil, nil, nil, nil
+	k.lessor, k.readPointAsk = nil, 0
 }
 
 // failKeepAlives ends the keepalives that wait for a transaction.
@@ -249,7 +265,8 @@ func (r *Replica) applyToKeySpace(hdr *proto.TxnHeader, record []byte) error {
 		if hdr.Zxid <= k.seen {
 			return nil
 		}
-		k.waiting = append(k.waiting, EtcdTxn{hdr.Zxid, slices.Clone(record)})
+		txn := EtcdTxn{hdr.Zxid, slices.Clone(record)}
+		k.waiting = append(k.waiting, waitingTxn{txn, hdr.ClientID, hdr.Cxid})
 		return nil
 	}
 	var err error
@@ -361,8 +378,13 @@ func (k *keySpace) replaceWith(o *keySpace, applied proto.Zxid) {
 	k.used = k.used || o.used
 	k.seen, k.skipped = 0, false
 	if o.store == nil {
-		k.waiting = slices.DeleteFunc(k.waiting, func(t EtcdTxn) bool { return t.Zxid > applied })
+		truncated := func(t waitingTxn) bool { return t.Zxid > applied }
+		k.waiting = slices.DeleteFunc(k.waiting, truncated)
 		return
+	}
+	k.failWrites(mvcc.ErrUnknown)
+	if k.store != nil && len(o.waiting) > 0 && o.waiting[0].Zxid <= k.store.Applied() {
+		k.behind = true
 	}
 	k.store, k.waiting = o.store, o.waiting
 	if k.hub == nil {

@@ -47,7 +47,9 @@ type Call struct {
 	// URLs is for ClientURLs. It has a line for each known URL: the server's id, a space and the
 	// URL.
 	URLs string
-	Err  error         // there is no answer, or the mutation was not proposed
+	// Err says why there is no answer. After [mvcc.ErrNoLeader] the call has had no effect and will
+	// have none, so it may be repeated.
+	Err  error
 	Code proto.ErrCode // Reconfigure sets it
 
 	cxid int32
@@ -108,8 +110,7 @@ func (r *Replica) Call(c *Call) {
 	case c.Kind == Renew:
 		r.keepAlive(c)
 	default:
-		c.Value = k.lessor.Remaining(r.now.Mono, c.Lease)
-		k.finish(c, nil)
+		r.answerRemaining(c)
 	}
 }
 
@@ -138,29 +139,22 @@ func (r *Replica) propose(c *Call, op proto.OpCode, body []byte) {
 	r.leaderRequests.packets = append(r.leaderRequests.packets, p)
 }
 
-// answerCall answers the call that a transaction comes from. If older calls are still unanswered,
-// the leader has skipped them, and their result is unknown.
+// answerCall answers the call that the transaction just applied comes from.
 func (r *Replica) answerCall(hdr *proto.TxnHeader) {
 	k := &r.kv
-	if k.session == 0 || hdr.ClientID != k.session {
-		return
+	if r.role != leading && r.role != forwarding {
+		return // the key space gets the transaction when service begins
 	}
-	for len(k.waitingForTxn) > 0 && k.waitingForTxn[0].cxid-hdr.Cxid <= 0 { // cxids wrap around
-		c := k.waitingForTxn[0]
-		k.waitingForTxn[0] = nil
-		k.waitingForTxn = k.waitingForTxn[1:]
-		switch {
-		case c.cxid != hdr.Cxid:
-			k.finish(c, mvcc.ErrUnknown)
-		case c.Kind == Reconfigure:
-			c.Config, c.Code = string(r.res.Config), r.res.Err
-			k.finish(c, nil)
-		case hdr.Type != proto.OpEtcd:
-			k.finish(c, mvcc.ErrMixedEnsemble)
-		default:
-			c.Result = k.result
-			k.finish(c, nil)
-		}
+	switch c := k.takeWrite(hdr.ClientID, hdr.Cxid); {
+	case c == nil:
+	case c.Kind == Reconfigure:
+		c.Config, c.Code = string(r.res.Config), r.res.Err
+		k.finish(c, nil)
+	case hdr.Type != proto.OpEtcd:
+		k.finish(c, mvcc.ErrMixedEnsemble)
+	default:
+		c.Result = k.result
+		k.finish(c, nil)
 	}
 }
 
@@ -184,8 +178,7 @@ func (r *Replica) renewLease(c *Call) mvcc.Renewal {
 	}
 	switch outcome {
 	case mvcc.Renewed, mvcc.Missing:
-		c.Value = ttl
-		k.finish(c, nil)
+		r.answerLease(c, ttl)
 	case mvcc.Expired, mvcc.Clearing:
 		k.pendingKeepAlives[c.Lease] = append(k.pendingKeepAlives[c.Lease], c)
 	}
@@ -294,8 +287,8 @@ func (m *Member) Call(c *Call) {
 	}
 }
 
-// pendingReadPoint is a call for a read point. It waits for the confirmation that this server still
-// leads.
+// pendingReadPoint is a call for a read point or for a lease. It waits for the confirmation that
+// this server still leads.
 type pendingReadPoint struct {
 	ticket uint64
 	call   *Call
@@ -312,12 +305,16 @@ func (m *Member) readPoint() proto.Zxid {
 	return z
 }
 
-// answerReaders answers the calls for read points, up to the given ticket.
+// answerReaders answers the calls that have waited for a confirmation, up to the given ticket.
 func (m *Member) answerReaders(ticket uint64) {
 	z := m.readPoint()
 	n := 0
 	for ; n < len(m.readers) && m.readers[n].ticket <= ticket; n++ {
 		c := m.readers[n].call
+		if c.Kind != ReadPoint {
+			m.r.kv.finish(c, nil)
+			continue
+		}
 		c.Value = int64(z)
 		// The other server waits until z is applied there.
 		if _, remote := c.Handle.(remoteCaller); remote {
@@ -345,6 +342,10 @@ func (m *Member) handleAsk(from proto.ServerID, data []byte) error {
 	}
 	if a.Kind == askForDigest || a.Kind == askSameDigest || a.Kind == askOtherDigest {
 		m.handleKeyReport(from, a)
+		return nil
+	}
+	if a.Kind == askOwnSpace {
+		m.handleSpaceReport(from, a)
 		return nil
 	}
 	caller := remoteCaller{from, m.owners[from], a}

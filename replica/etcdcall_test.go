@@ -25,7 +25,7 @@ func TestAnswerIsOnlyForTheLinkThatAsked(t *testing.T) {
 		m.leader.Wrote(zab.AcceptEpoch)
 		m.leader.Wrote(zab.EnterEpoch)
 		connectObserver(m, 2)
-		ask := proto.Ask{Kind: int32(Remaining), ID: 1}
+		ask := proto.Ask{Kind: int32(ClientURLs), ID: 1}
 		m.serveLearner(&zab.Delivery{From: 2, Packet: proto.QuorumPacket{Type: proto.PacketAsk, Data: ask.Append(nil)}})
 		if restart {
 			connectObserver(m, 2)

@@ -209,6 +209,8 @@ func (m *Member) handleLeaderAsk(a proto.Ask) {
 			m.keys.state = state
 		}
 		m.keys.leaveDue = state == KeysWrong
+	case askEnsembleSpace:
+		m.space.role.exhausted = a.Value == int64(SpaceExhausted)
 	default:
 		m.r.handleAnswer(a)
 	}

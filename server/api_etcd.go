@@ -35,6 +35,9 @@ type etcdAPI struct {
 
 // Propose proposes a mutation to the leader and waits until this server has applied it.
 func (a *etcdAPI) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
+	if a.loop.diskHangs.Load() { // Admit may wait for the disk
+		return mvcc.Result{}, keyspace.ErrTryElsewhere
+	}
 	size, err := a.keys.Admit(ctx, r.Request)
 	if err != nil {
 		return mvcc.Result{}, err
@@ -110,13 +113,17 @@ func (a *etcdAPI) Remaining(ctx context.Context, id mvcc.LeaseID) (int64, error)
 	return c.Value, err
 }
 
-// Term returns the current epoch and its leader.
+// Term returns the current epoch, and its leader unless that is silent.
 func (a *etcdAPI) Term() (proto.Epoch, proto.ServerID) {
 	p := a.loop.role.Load()
 	switch {
 	case p == nil:
 		return 1, datadir.StandaloneID
-	case !p.hasLeader() || a.progress.Stalled(a.env.Now()):
+	case !p.hasLeader():
+		return p.current, proto.NoServer
+	}
+	now := a.env.Now()
+	if a.progress.Stalled(now) || a.loop.contact.silence(now) >= leaderSilence {
 		return p.current, proto.NoServer
 	}
 	return p.current, p.leader

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"zebu/mvcc"
+	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/inbox"
 	"zebu/server/internal/keyspace"
@@ -17,11 +18,15 @@ import (
 type etcdCall struct {
 	replica.Call
 	done    chan struct{} // gets a token when the call has been answered
-	timeout *time.Timer   // stops the call after keyspace.RequestTimeout
+	timeout *time.Timer   // fires when the call must check whether it waits any longer
+	checks  int           // how often it may still decide to wait for checkInterval
 }
 
+// checkInterval is the interval at which a waiting call checks whether this server is cut off.
+const checkInterval = 250 * time.Millisecond
+
 var etcdCalls = sync.Pool{New: func() any {
-	return &etcdCall{done: make(chan struct{}, 1), timeout: time.NewTimer(keyspace.RequestTimeout)}
+	return &etcdCall{done: make(chan struct{}, 1), timeout: time.NewTimer(checkInterval)}
 }}
 
 // retryPause is the time between two attempts of a call while some servers do not know the new
@@ -29,49 +34,91 @@ var etcdCalls = sync.Pool{New: func() any {
 const retryPause = 5 * time.Millisecond
 
 // call sends a call to the loop and returns the answer. While there is no leader, it tries again,
-// as etcd does, until ctx ends or keyspace.RequestTimeout has passed. That is safe for a mutation
-// too, because without a leader it has not been accepted.
+// as etcd does, until ctx ends, keyspace.RequestTimeout has passed or this server is cut off.
 //
-// It also tries again if the leader has changed during the call. A mutation or a reconfiguration is
-// not repeated in that case, because it may have been committed.
+// A mutation or a reconfiguration is repeated only if the loop reports that it has had no effect.
+// Other calls are also repeated if the leader has changed.
 func (a *etcdAPI) call(ctx context.Context, asked replica.Call) (replica.Call, error) {
 	c := etcdCalls.Get().(*etcdCall)
-	c.timeout.Reset(keyspace.RequestTimeout)
+	c.timeout.Reset(checkInterval)
+	c.checks = int(keyspace.RequestTimeout/checkInterval) - 1
 	for {
+		if a.loop.diskHangs.Load() {
+			return replica.Call{}, keyspace.ErrTryElsewhere
+		}
 		begun := a.service.Started()
-		c.Call = asked
-		answered, err := a.callOnce(ctx, c)
-		if !answered {
-			return replica.Call{}, err // the loop may still use c
-		}
-		if !mayRepeat(asked.Kind, err) {
-			answer := c.Call
-			c.timeout.Stop()
-			c.Call = replica.Call{}
-			etcdCalls.Put(c)
-			return answer, err
-		}
-		select {
-		case <-begun:
-			select {
-			case <-time.After(retryPause):
-			case <-ctx.Done():
-				return replica.Call{}, ctx.Err()
+		if !a.leaderIsSilent() {
+			c.Call = asked
+			answered, err := a.callOnce(ctx, c)
+			if !answered {
+				return replica.Call{}, err // the loop may still use c
 			}
-		case <-ctx.Done():
-			return replica.Call{}, ctx.Err()
-		case <-c.timeout.C:
-			return replica.Call{}, rpctypes.ErrGRPCTimeout
-		case <-a.env.Stopped():
-			return replica.Call{}, keyspace.ErrStopped
+			if !mayRepeat(asked.Kind, err) {
+				answer := c.Call
+				c.timeout.Stop()
+				c.Call = replica.Call{}
+				etcdCalls.Put(c)
+				return answer, err
+			}
+		}
+		if err := a.awaitRetry(ctx, c, begun); err != nil {
+			return replica.Call{}, err
 		}
 	}
 }
 
+// isChange reports whether a call of this kind must not be executed twice.
+func isChange(kind replica.CallKind) bool {
+	return kind == replica.Propose || kind == replica.Reconfigure
+}
+
 // mayRepeat reports whether a call that was answered with err is sent again.
 func mayRepeat(kind replica.CallKind, err error) bool {
-	isChange := kind == replica.Propose || kind == replica.Reconfigure
-	return err == mvcc.ErrNoLeader || (err == mvcc.ErrFenced && !isChange)
+	return err == mvcc.ErrNoLeader || (err == mvcc.ErrFenced && !isChange(kind))
+}
+
+// leaderIsSilent reports whether this server follows a leader from which it hears nothing.
+func (a *etcdAPI) leaderIsSilent() bool {
+	p := a.loop.role.Load()
+	following := p != nil && p.hasLeader() && p.state != proto.Leading
+	return following && a.loop.contact.silence(a.env.Now()) >= leaderSilence
+}
+
+// awaitRetry waits until a call that has had no effect can be sent again. begun is closed when this
+// server serves.
+func (a *etcdAPI) awaitRetry(ctx context.Context, c *etcdCall, begun <-chan struct{}) error {
+	var paused <-chan time.Time
+	for {
+		select {
+		case <-begun:
+			begun, paused = nil, time.After(retryPause)
+		case <-paused:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-c.timeout.C:
+			if err := a.keepWaiting(c); err != nil {
+				return err
+			}
+		case <-a.env.Stopped():
+			return keyspace.ErrStopped
+		}
+	}
+}
+
+// keepWaiting sets the timer of a call again, or returns why the call must end.
+func (a *etcdAPI) keepWaiting(c *etcdCall) error {
+	switch {
+	case c.checks == 0:
+		return rpctypes.ErrGRPCTimeout
+	case a.loop.contact.silence(a.env.Now()) >= leaderAbsence:
+		return keyspace.ErrTryElsewhere
+	case a.loop.diskHangs.Load() && !a.loop.role.Load().serving:
+		return keyspace.ErrTryElsewhere
+	}
+	c.checks--
+	c.timeout.Reset(checkInterval)
+	return nil
 }
 
 // callOnce sends a call to the loop once and waits for the answer. answered is false if there was
@@ -81,18 +128,25 @@ func (a *etcdAPI) callOnce(ctx context.Context, c *etcdCall) (answered bool, err
 		return false, errStalled
 	}
 	c.Handle = c
+	changes := isChange(c.Kind)
 	queued := a.loop.in.Push([]inbox.Item{{Kind: inbox.Call, Call: &c.Call}})
 	if !queued {
 		return false, keyspace.ErrStopped
 	}
-	select {
-	case <-c.done:
-		return true, c.Err
-	case <-ctx.Done():
-		return false, ctx.Err()
-	case <-c.timeout.C:
-		return false, rpctypes.ErrGRPCTimeout
-	case <-a.env.Stopped():
-		return false, keyspace.ErrStopped
+	for err == nil {
+		select {
+		case <-c.done:
+			return true, c.Err
+		case <-ctx.Done():
+			err = ctx.Err()
+		case <-c.timeout.C:
+			err = a.keepWaiting(c)
+		case <-a.env.Stopped():
+			err = keyspace.ErrStopped
+		}
 	}
+	if changes && err == keyspace.ErrTryElsewhere {
+		err = mvcc.ErrUnknown // the leader may have it
+	}
+	return false, err
 }

@@ -52,7 +52,9 @@ func (w *World) referenceEtcd(
 func (w *World) checkEtcd(members []*Host) {
 	changes := map[int64][]*mvccpb.Event{}
 	answers := map[string]int64{} // revisions by value; every put has a different value
+	var results []mvcc.Result
 	reference, memory := w.referenceEtcd(w.check.lastCommitted(), func(res *mvcc.Result) {
+		results = append(results, *res)
 		for _, e := range res.Events {
 			changes[res.Revision] = append(changes[res.Revision], e)
 			if e.Type == mvccpb.PUT {
@@ -88,6 +90,9 @@ func (w *World) checkEtcd(members []*Host) {
 				put.Value, op.revision, answers[string(put.Value)])
 		}
 	}
+	w.checkWrites(results)
+	w.checkLeases(results)
+	w.etcd.leaseAnswers = nil // a disaster may follow, which ends all promises
 	for _, x := range w.etcd.watchers {
 		for _, watch := range x.watches {
 			w.checkWatch(x, watch, changes)

@@ -16,9 +16,10 @@ import (
 type etcdOp struct {
 	user        *etcdUser
 	kind        replica.CallKind
-	request     mvcc.Message // also set for reads; nil when a lease is renewed
+	request     mvcc.Message // also set for reads; nil for Renew and Remaining
 	minRevision int64        // the newest revision that any user had seen before
 	call        *replica.Call
+	origin      callOrigin
 
 	started, ended int64 // times in the history; ended is 0 if the outcome is unknown
 	response       mvcc.Message
@@ -73,15 +74,16 @@ func (u *etcdUser) sendRequest() {
 			return
 		}
 		op.call.Record = record
-	case replica.Renew:
+	case replica.Renew, replica.Remaining:
 		op.call.Lease = mvcc.LeaseID(w.etcd.lease)
 	}
 	if op.request != nil {
 		w.etcd.ops = append(w.etcd.ops, op)
 	}
-	h.input(func() { h.m.Call(op.call) })
+	op.send(h)
 	w.after(etcdTimeout, func() { // the server may have crashed
 		if u.op == op {
+			w.etcd.checkUnanswered(op)
 			u.op = nil
 			u.start()
 		}
@@ -104,6 +106,8 @@ func (u *etcdUser) choose(op *etcdOp) {
 		op.request = &pb.LeaseGrantRequest{ID: int64(c.next()), TTL: ttl}
 	case n == 6 && c.lease != 0:
 		op.kind = replica.Renew
+	case n == 19 && c.lease != 0:
+		op.kind = replica.Remaining
 	case n == 7 && c.lease != 0:
 		op.request = &pb.LeaseRevokeRequest{ID: c.lease}
 	case n < 10 && c.lease != 0:
@@ -167,6 +171,7 @@ func (u *etcdUser) txn(key []byte) *pb.TxnRequest {
 
 // answerEtcd passes responses and watch events to the users.
 func (h *Host) answerEtcd() {
+	h.w.etcd.recordService(h)
 	for _, d := range h.rep.TakeEtcdWatchResponses() {
 		h.w.etcd.received(h, d)
 	}
@@ -175,6 +180,7 @@ func (h *Host) answerEtcd() {
 		if !ok {
 			continue
 		}
+		h.w.etcd.checkOutcome(h, op)
 		u := op.user
 		if u.op != op { // the user no longer waits for the response
 			continue
@@ -219,7 +225,8 @@ func (h *Host) finishEtcd(op *etcdOp) {
 // checkAnswer checks a response against what is known so far. checkEtcd checks the rest.
 func (c *etcdChecker) checkAnswer(h *Host, op *etcdOp) {
 	w := h.w
-	if op.kind != replica.Renew && op.revision < op.minRevision {
+	c.recordLeaseAnswer(op)
+	if op.request != nil && op.revision < op.minRevision {
 		w.recordFailure("server %d: a response has revision %d, but must have at least %d",
 			h.id, op.revision, op.minRevision)
 	}
@@ -252,6 +259,11 @@ type etcdChecker struct {
 	bodies map[proto.Zxid][]byte
 	first  *mvcc.Memory // the key space with which the ensemble began
 
+	applied      bool                // a server has applied an etcd transaction
+	loggedAt     map[proto.Zxid]Time // like logged, in virtual time
+	leaseAnswers []leaseAnswer
+	lastRole     map[service]int // as a number of role changes
+
 	watchers []*etcdWatcher
 	streams  map[mvcc.StreamID]*etcdWatcher
 }
@@ -264,13 +276,15 @@ type etcdState struct {
 
 func (c *etcdChecker) init(w *World) {
 	*c = etcdChecker{
-		w:       w,
-		acked:   map[string]int64{},
-		at:      map[proto.Zxid]etcdState{},
-		logged:  map[proto.Zxid]int64{},
-		bodies:  map[proto.Zxid][]byte{},
-		streams: map[mvcc.StreamID]*etcdWatcher{},
-		first:   new(mvcc.Memory),
+		w:        w,
+		acked:    map[string]int64{},
+		at:       map[proto.Zxid]etcdState{},
+		logged:   map[proto.Zxid]int64{},
+		loggedAt: map[proto.Zxid]Time{},
+		lastRole: map[service]int{},
+		bodies:   map[proto.Zxid][]byte{},
+		streams:  map[mvcc.StreamID]*etcdWatcher{},
+		first:    new(mvcc.Memory),
 	}
 }
 
@@ -284,6 +298,7 @@ func (c *etcdChecker) value() []byte { return []byte(fmt.Sprintf("v%d", c.next()
 func (c *etcdChecker) log(z proto.Zxid, record []byte) {
 	if _, known := c.logged[z]; !known {
 		c.logged[z], c.bodies[z] = c.tick(), bytes.Clone(record)
+		c.loggedAt[z] = c.w.now
 	}
 }
 
@@ -298,6 +313,7 @@ func (c *etcdChecker) checkState(h *Host) {
 		size = math.MinInt64
 	}
 	z := store.Applied()
+	c.applied = c.applied || !store.Empty()
 	known, ok := c.at[z]
 	switch {
 	case !ok:

@@ -24,7 +24,7 @@ func (s *script) sendEtcdRequest(u *etcdUser, h *Host, kind replica.CallKind, re
 	}
 	u.op = op
 	s.etcd.ops = append(s.etcd.ops, op)
-	h.input(func() { h.m.Call(op.call) })
+	op.send(h)
 }
 
 // Two of five machines are suspended: the leader's and a follower's. The others elect a new leader.

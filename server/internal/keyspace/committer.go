@@ -24,9 +24,10 @@ type committer struct {
 	failed chan error    // contains the error that stops the server
 	// writeFailed is true if a change could not be written. No later change may be written then.
 	writeFailed atomic.Bool
-	// spaceWanted is how many bytes must be free before the server accepts requests again that add
-	// to the key space. It is 0 while there is enough space.
+	// spaceWanted is how many bytes must be free before the server is no longer low on space. It is
+	// 0 while there is enough space.
 	spaceWanted atomic.Int64
+	low         chan struct{} // gets a token when the server becomes low on space
 }
 
 // run handles jobs until the queue is closed or a batch cannot be written.

@@ -10,13 +10,15 @@ import (
 	"zebu/backend"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
+	"zebu/replica"
 	"zebu/server/internal/env"
 )
 
-// When the disk with the etcd key space is nearly full, this server first refuses requests of its
-// clients that add to the key space, as etcd does above its quota. It must still store what the
-// other servers propose. If the disk has no space for that either, the changes wait in memory. They
-// are also in the transaction log. ZooKeeper clients are served meanwhile.
+// When the disk with the etcd key space is nearly full, requests that add to the key space are
+// refused, as etcd does above its quota. A member leaves that decision to its leader if it can; see
+// [replica.SpaceState]. It must still store what the other servers propose. If the disk has no
+// space for that either, the changes wait in memory. They are also in the transaction log.
+// ZooKeeper clients are served meanwhile.
 
 const (
 	// maxWaitingForSpace is how many bytes of changes may wait in memory. Above that the server
@@ -32,8 +34,9 @@ func (c *committer) checkSpace(p *KeySpace) {
 	if err := p.backend.CheckSpace(backend.SpareSpace); errors.As(err, &noSpace) {
 		before := c.spaceWanted.Swap(noSpace.Needed)
 		if before == 0 {
-			c.env.Log.Warn("the disk is nearly full: refusing requests that add etcd keys",
-				zap.Error(err))
+			c.env.Log.Warn("the disk is nearly full: refusing requests that add etcd keys, "+
+				"unless a quorum of other servers has space", zap.Error(err))
+			env.Signal(c.low)
 		}
 		return
 	}
@@ -49,17 +52,65 @@ func (c *committer) noteSpace() {
 	}
 }
 
-// requireSpace returns etcd's error for an exceeded quota if a request would add to the key space
-// and the disk has no space for it.
-func (c *committer) requireSpace(request mvcc.Message) error {
+// stillLow checks whether a server that was low on space still is.
+func (c *committer) stillLow() bool {
 	wanted := c.spaceWanted.Load()
-	if wanted == 0 || !mvcc.Adds(request) {
-		return nil
+	if wanted == 0 {
+		return false
 	}
 	if free := vfs.FreeBytes(c.dir); free >= 0 && free < wanted {
-		return mvcc.ErrNoSpace
+		return true
 	}
 	c.noteSpace()
+	return false
+}
+
+// watchSpace notices when a nearly full disk has space again. There may be no batch until then,
+// because all servers refuse requests.
+func (c *committer) watchSpace() {
+	var check <-chan time.Time
+	for {
+		select {
+		case <-c.low:
+		case <-check:
+		case <-c.env.Stopped():
+			return
+		}
+		check = nil
+		if c.stillLow() {
+			check = time.After(spaceInterval)
+		}
+	}
+}
+
+// LowOnSpace reports whether the disk is nearly full. It does not wait for the disk.
+func (s *Service) LowOnSpace() bool { return s.committer.spaceWanted.Load() != 0 }
+
+// SetEnsembleSpace passes in what the member knows about the space of the ensemble.
+func (s *Service) SetEnsembleSpace(state replica.SpaceState) {
+	if s.space.Load() != int32(state) {
+		s.space.Store(int32(state))
+	}
+}
+
+// requireSpace returns etcd's error for an exceeded quota if a request would add to the key space
+// and there is no space for it. If only this server has none, and the request would have to wait
+// for its disk, it sends the client elsewhere.
+func (s *Service) requireSpace(request mvcc.Message) error {
+	switch replica.SpaceState(s.space.Load()) {
+	case replica.SpaceUnknown:
+		if s.LowOnSpace() && mvcc.Adds(request) && s.committer.stillLow() {
+			return mvcc.ErrNoSpace
+		}
+	case replica.SpaceExhausted:
+		if mvcc.Adds(request) {
+			return mvcc.ErrNoSpace
+		}
+	case replica.SpaceEnough:
+		if s.LowOnSpace() && s.HoldsUpClients() {
+			return ErrTryElsewhere
+		}
+	}
 	return nil
 }
 

@@ -64,7 +64,7 @@ func (l *proposalLimit) release(n int64) { l.proposed.Release(n) }
 // Admit waits until a client of this server may propose a mutation. It returns an error if the disk
 // or the queues are too full. Otherwise the caller must pass size to Release after the mutation.
 func (s *Service) Admit(ctx context.Context, request mvcc.Message) (size int64, err error) {
-	if err := s.committer.requireSpace(request); err != nil {
+	if err := s.requireSpace(request); err != nil {
 		return 0, err
 	}
 	size = min(int64(request.Size())+callBytes, maxProposedBytes)

@@ -8,17 +8,18 @@ import (
 )
 
 // Read calls f with the keys, even if they differ from those of other members. It returns false and
-// does not call f if there is no key space, or if it has been closed. s may be nil.
+// does not call f if there is no key space, if it is behind, or if it has been closed. s may be
+// nil.
 func (s *Service) Read(f func(*mvcc.Store)) bool {
 	if s == nil {
 		return false
 	}
-	store := s.state.RLock().Etcd()
+	r := s.state.RLock()
 	defer s.state.RUnlock()
-	if store == nil || s.closing {
+	if !s.IsOpen(r) || r.EtcdBehind() {
 		return false
 	}
-	f(store)
+	f(r.Etcd())
 	return true
 }
 

@@ -46,10 +46,16 @@ type Service struct {
 	// differs is true while the keys must not be served; see [replica.KeyState.Differs].
 	differs  atomic.Bool
 	findKept chan struct{} // contains a token if a key space that differed may have been replaced
+	// space is the [replica.SpaceState] of the ensemble.
+	space atomic.Int32
 }
 
 // ErrStopped makes etcd clients continue at another server.
 var ErrStopped = grpcstatus.Error(codes.Unavailable, "etcdserver: server stopped")
+
+// ErrTryElsewhere is for a call that has had no effect, and that another server may be able to
+// serve. etcd's client libraries send a write again only after an error with this text.
+var ErrTryElsewhere = grpcstatus.Error(codes.Unavailable, "there is no connection available")
 
 // New returns the service for the key space that a start has recovered from keys.
 func New(e *env.Env, st *state.State, keys *history.Keys, r *history.Recovered) *Service {
@@ -73,6 +79,7 @@ func New(e *env.Env, st *state.State, keys *history.Keys, r *history.Recovered) 
 		stored:  s.stored,
 		ended:   make(chan struct{}),
 		failed:  make(chan error, 1),
+		low:     make(chan struct{}, 1),
 	}
 	s.proposals = &proposalLimit{
 		commits:  s.queue,
@@ -98,6 +105,7 @@ func (s *Service) Start() {
 	s.env.Go(s.compactLoop)
 	s.env.Go(s.catchUpLoop)
 	s.env.Go(s.reportKeptLoop)
+	s.env.Go(s.committer.watchSpace)
 }
 
 // Close writes the remaining changes and closes the key space. It waits for all readers. s may

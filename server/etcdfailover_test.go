@@ -1,0 +1,96 @@
+package server
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/internal/dev/wait"
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/server/internal/keyspace"
+)
+
+// splitKeyMembers returns the leader and the followers.
+func splitKeyMembers(all ...*keyMember) (leader *keyMember, followers []*keyMember) {
+	for _, m := range all {
+		if m.s.loop.role.Load().state == proto.Leading {
+			leader = m
+		} else {
+			followers = append(followers, m)
+		}
+	}
+	return leader, followers
+}
+
+// TestEtcdCallsSurviveTheLeader stops the leader while clients of the other members write, read and
+// keep a lease alive. No call may fail, and each put must have been executed once.
+func TestEtcdCallsSurviveTheLeader(t *testing.T) {
+	leader, followers := splitKeyMembers(startKeyMembers(t, false))
+	if _, err := leader.s.Propose(t.Context(), mvcc.NewRecord(&pb.LeaseGrantRequest{ID: 1, TTL: 60})); err != nil {
+		t.Fatal(err)
+	}
+	var puts atomic.Int64
+	var clients sync.WaitGroup
+	running, stop := context.WithCancel(t.Context())
+	defer clients.Wait()
+	defer stop()
+	for i := range 8 {
+		s := followers[i%2].s
+		clients.Go(func() {
+			for running.Err() == nil {
+				res, err := s.Propose(t.Context(), mvcc.NewRecord(&pb.PutRequest{Key: []byte("n")}))
+				if err != nil || res.Response == nil {
+					t.Errorf("put: %+v, %v", res, err)
+				}
+				puts.Add(1)
+				if i >= 2 {
+					continue
+				}
+				if ttl, err := s.Renew(t.Context(), 1); ttl != 60 || err != nil {
+					t.Errorf("keepalive: %d, %v", ttl, err)
+				}
+				if err := s.ReadPoint(t.Context()); err != nil {
+					t.Errorf("read: %v", err)
+				}
+			}
+		})
+	}
+	awaitPuts := func() {
+		goal := puts.Load() + 50
+		wait.Until(t, "puts", func() bool { return puts.Load() > goal })
+	}
+	awaitPuts()
+	stopKeyMembers(leader)
+	awaitPuts()
+	stop()
+	clients.Wait()
+	if err := followers[0].s.ReadPoint(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	followers[0].s.Read(func(store *mvcc.Store) {
+		resp, err := store.Range(&pb.RangeRequest{Key: []byte("n")})
+		if err != nil || resp.Kvs[0].Version != puts.Load() {
+			t.Errorf("after %d puts: %v, %v", puts.Load(), resp, err)
+		}
+	})
+}
+
+// TestEtcdCallsOfLonelyMember checks that a member without a leader ends its calls before their
+// timeout, with an error after which clients may repeat a write.
+func TestEtcdCallsOfLonelyMember(t *testing.T) {
+	leader, followers := splitKeyMembers(startKeyMembers(t, false))
+	stopKeyMembers(leader, followers[1])
+	s := followers[0].s
+	wait.Until(t, "the end of service", func() bool { return !s.loop.role.Load().serving })
+	s.loop.do(func(loopState) { s.loop.contact.at.Add(-int64(leaderAbsence)) })
+	if _, err := s.Propose(t.Context(), mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")})); err != keyspace.ErrTryElsewhere {
+		t.Errorf("put: %v", err)
+	}
+	if err := s.ReadPoint(t.Context()); err != keyspace.ErrTryElsewhere {
+		t.Errorf("read: %v", err)
+	}
+}
