@@ -16,7 +16,8 @@ import (
 const (
 	// searchPause follows an attempt that could not start.
 	searchPause proto.Millis = 100
-	// abortPause follows the start of an attempt, because that may have delayed writes.
+	// abortPause follows the start of an attempt, because that may delay writes. It also applies if
+	// this member is elected again.
 	abortPause proto.Millis = 5000
 )
 
@@ -27,6 +28,7 @@ type Reason uint8
 const (
 	Stopping    Reason = 1 << iota // the server is about to stop
 	DiskFull                       // a disk has little free space
+	KeysHang                       // a write of the etcd keys does not finish
 	diskHanging                    // see [Member.DiskHangs]
 )
 

@@ -125,7 +125,11 @@ func (e *ensemble) iterate(ctx context.Context) (stopped bool, err error) {
 			return f(loopState{replica: e.replica, member: e.member, links: e.links})
 		}
 	case <-e.ticks.C:
-		input = func() error { e.tick(e.expireSessions, e.member.Reap); return nil }
+		input = func() error {
+			e.checkKeysDisk()
+			e.tick(e.expireSessions, e.member.Reap)
+			return nil
+		}
 	case <-e.timer.C:
 		input = func() error { e.wakeAt = 0; return nil }
 	}

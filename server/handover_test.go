@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"zebu/conf"
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
@@ -145,6 +146,20 @@ func TestFullLeaderHandsOver(t *testing.T) {
 	release()
 	awaitHealthy(t, leader.Server)
 	newClient(t, leader.Server).Must(1, proto.OpSetData, zktest.Set("/", nil))
+}
+
+func TestLeaderWithHangingKeysHandsOver(t *testing.T) {
+	if level.Short() {
+		t.Skip("the keys must hang for two seconds")
+	}
+	t.Parallel()
+	leader, a, b := startHangingEnsemble(t)
+	var disk zktest.Gate
+	disk.Close(t)
+	leader.state.Lock()
+	leader.keys.CommitThen(nil, disk.Pass)
+	leader.state.Unlock()
+	awaitLeaderAmong(t, a, b)
 }
 
 func TestTransferLeadership(t *testing.T) {

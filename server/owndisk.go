@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"zebu/proto"
+	"zebu/replica"
 )
 
 const (
@@ -30,6 +31,17 @@ func (e *ensemble) leadsPastLog() bool {
 	}
 	isStuck := e.log.appending.Elapsed(e.now) >= longAppend
 	return isStuck && !e.log.exceeds(maxLeaderBatch) && !e.member.NeedsOwnDisk()
+}
+
+// checkKeysDisk lets a leader hand over while a write of its etcd keys does not finish, before the
+// backlog is full and holds up all writes. Followers have a shorter limit, so that the leader finds
+// no successor during a pause that all disks share.
+func (e *ensemble) checkKeysDisk() {
+	limit := e.progress.Limit
+	if e.links.Role() != proto.Leading {
+		limit /= 4
+	}
+	e.member.AvoidLeading(replica.KeysHang, e.keys.Writing(e.now) > limit)
 }
 
 // publishDisk sends the clients away when the member has found that its disk hangs.

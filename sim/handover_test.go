@@ -17,6 +17,7 @@ var handOverScenarios = []scenario{
 	{"the disk of a new leader hangs", newLeaderCannotWriteEpoch, nil},
 	{"all disks are very slow", slowDisksGetLeader, nil},
 	{"a hand-over passes over some followers", handOverChoosesWell, []string{"AvoidanceNotSent"}},
+	{"a hand-over to a server that fails", successorFails, nil},
 	{"a hand-over without a successor", uselessHandOverDelaysNothing, nil},
 }
 
@@ -126,9 +127,7 @@ func newLeaderCannotWriteEpoch(t testing.TB) {
 	s.others(old)[3].HangDisk(15 * Second) // it has the greatest id, so it wins
 	old.Crash(false)
 	s.doWithin(3*Second, "the election", func() {
-		s.await("a leader", func() bool {
-			return slices.ContainsFunc(s.others(old), func(h *Host) bool { return h.m.Serving() && h.m.State() == proto.Leading })
-		})
+		s.await("a leader", func() bool { return slices.ContainsFunc(s.hosts, (*Host).servesAsLeader) })
 	})
 	s.RunUntil(s.now + 15*Second)
 	s.finish()
@@ -163,6 +162,25 @@ func handOverChoosesWell(t testing.TB) {
 	f[2].Resume()
 	s.finish()
 }
+
+func successorFails(t testing.TB) {
+	for _, power := range []bool{false, true} {
+		s := newUsualScript(t, 5)
+		old := s.currentLeader()
+		s.write(s.clients[0], 0)
+		s.RunUntil(s.now + Second)
+		old.avoidLeading(true)
+		s.await("the end of the role", func() bool { return !old.m.Serving() })
+		s.others(old)[3].Crash(power)
+		s.doWithin(Second, "the election", func() {
+			s.await("a leader", func() bool { return slices.ContainsFunc(s.hosts, (*Host).servesAsLeader) })
+		})
+		s.await("another leader", func() bool { return slices.ContainsFunc(s.others(old), (*Host).servesAsLeader) })
+		s.finish()
+	}
+}
+
+func (h *Host) servesAsLeader() bool { return h.up && h.m.Serving() && h.m.State() == proto.Leading }
 
 func uselessHandOverDelaysNothing(t testing.TB) {
 	s := newUsualScript(t, 3)
