@@ -229,7 +229,7 @@ func TestHandOverUnderFaults(t *testing.T) {
 	first, last := *fromFlag, *fromFlag+*movesFlag-1
 	if *seedFlag != 0 {
 		first, last = *seedFlag, *seedFlag
-	} else if level.Short() {
+	} else if !level.Long() {
 		last = first + 3
 	}
 	for seed := first; seed <= last; seed++ {
