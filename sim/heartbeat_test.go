@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 
 	"zebu/proto"
@@ -176,14 +177,41 @@ func leaderWithoutHeartbeats(t testing.TB) {
 	})
 }
 
+// A server that has lost its disk does not join a leader that was replaced while it was paused.
+func emptyServerAndReplacedLeader(t testing.TB) {
+	s := newPatientScript(t, 1, 3)
+	c, old := s.clients[0], s.currentLeader()
+	old.Pause()
+	s.requireCommit(Second)
+	newer := s.newestLeader()
+	s.write(c, 1)
+	empty := slices.DeleteFunc(s.others(old), func(h *Host) bool { return h == newer })[0]
+	s.Isolate(newer, true, true)
+	s.Isolate(old, true, true)
+	empty.Crash(true)
+	empty.LoseDisk()
+	old.closeLinks(true) // it notices nothing of all that
+	old.closeElectionConns(true)
+	old.onResume = nil
+	s.Heal(old.node, empty.node)
+	s.Heal(empty.node, old.node)
+	empty.start()
+	old.Resume()
+	old.input(func() {})
+	if s.Await(3*Second, empty.m.Serving) || s.Err() != nil {
+		t.Fatalf("it follows the old leader: %v\n%s", s.Err(), s.describe())
+	}
+}
+
 func init() {
 	scenarios = append(scenarios, []scenario{
-		{"silent leader", silentLeader, nil},
-		{"no panic", noPanic, nil},
-		{"slow network", slowNetwork, nil},
-		{"blocked quorum port", blockedQuorumPort, nil},
-		{"star", star, nil},
-		{"leader without followers", leaderWithoutFollowers, nil},
-		{"leader without heartbeats", leaderWithoutHeartbeats, nil},
+		{"silent leader", silentLeader, []string{"SilenceIgnored"}},
+		{"no panic", noPanic, []string{"FollowerPanics", "OwnPauseCounts"}},
+		{"slow network", slowNetwork, []string{"FixedLimit"}},
+		{"blocked quorum port", blockedQuorumPort, []string{"DeadLinkIgnored"}},
+		{"star", star, []string{"NeverStandsBack", "EndNotPassedOn", "NeedsQuorumOfWords"}},
+		{"leader without followers", leaderWithoutFollowers, []string{"LeaderIgnoresSilence"}},
+		{"leader without heartbeats", leaderWithoutHeartbeats, []string{"PlainLeaderIsSilent"}},
+		{"empty server and replaced leader", emptyServerAndReplacedLeader, []string{"EmptyTakesWord"}},
 	}...)
 }

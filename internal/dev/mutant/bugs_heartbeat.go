@@ -1,0 +1,30 @@
+package mutant
+
+// heartbeatBugs are the known bugs of heartbeats, and of what elections and roles do with them.
+var heartbeatBugs = []Bug{
+	bug("SilenceIgnored", "followers stay with a silent leader until syncLimit",
+		never("replica/heartbeat.go",
+			`m.el.QuorumFinds(leader, peers.Silent(leader) || m.isLinkSilent())`)),
+	bug("FollowerPanics", "a follower leaves a leader that only it finds silent",
+		alsoIf("election/reach.go", `e.verifier.HasQuorum(e.matching)`, `here`)),
+	bug("OwnPauseCounts", "a server holds the time of its own pause against the others",
+		instead("election/peers.go", `min(now-ps.now, maxStep)`, `now - ps.now`)),
+	bug("FixedLimit", "the limit for silence does not follow the round trip",
+		skip("election/peers.go", `p.delay, p.delayAt = d, ps.clock`)),
+	bug("PlainLeaderIsSilent", "a leader without heartbeats is taken for silent",
+		instead("election/peers.go", `p.plain, p.heardAt = «!heartbeats», ps.clock`, `false`)),
+	bug("LeaderIgnoresSilence", "a leader without followers serves until syncLimit",
+		alsoIf("replica/heartbeat.go", `m.o.Oracle || «m.reconfig.nextRole != nil»`, `true`)),
+	bug("NeverStandsBack", "a server that no quorum can follow remains a candidate",
+		always("election/reach.go", `«isFirst» || e.oracle`)),
+	bug("EndNotPassedOn", "a server does not act on the news that a leadership is over",
+		skip("replica/heartbeat.go", `m.el.SetEnded(h.Ended)`)),
+	bug("NeedsQuorumOfWords", "a server that hears only the leader never joins it",
+		never("election/recv.go", `e.takesWord(&v)`)),
+	bug("DeadLinkIgnored", "followers keep a dead link while heartbeats arrive",
+		never("replica/heartbeat.go", `return «pings» &&`)),
+	bug("EmptyTakesWord", "a server without a history gives a replaced leader a quorum again",
+		never("election/reach.go", `!e.hasData() || e.epoch == 0`)),
+}
+
+func init() { Bugs = append(Bugs, heartbeatBugs...) }

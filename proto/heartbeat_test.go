@@ -1,0 +1,34 @@
+package proto
+
+import (
+	"reflect"
+	"testing"
+)
+
+func TestHeartbeat(t *testing.T) {
+	want := Heartbeat{Unreachable: []ServerID{2, 5}, SentAt: 10, Echo: 11}
+	want.Report = Report{Following, 3, true, false, true, 4, 5, Leadership{6, 7}}
+	b := want.Append(nil)
+	var got Heartbeat
+	if err := got.Decode(append(b, "later fields"...)); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v, %v", got, err)
+	}
+	for n := range b {
+		if got.Decode(b[:n]) == nil {
+			t.Errorf("%d bytes are enough", n)
+		}
+	}
+}
+
+func TestAnnouncementOfHeartbeats(t *testing.T) {
+	for _, history := range []SenderHistory{{}, {Exists: true, Voters: "1 2"}} {
+		for _, heartbeats := range []bool{false, true} {
+			want := Notification{Version: 2, Config: "c", History: history, Heartbeats: heartbeats}
+			b := want.Append(nil)
+			var got Notification
+			if err := got.Decode(b); err != nil || got != want || IsHeartbeat(b) {
+				t.Errorf("%+v, %v", got, err)
+			}
+		}
+	}
+}
