@@ -171,7 +171,7 @@ func (e *Election) isOver(v Vote) bool {
 		return true
 	}
 	// A leader that is elected again names its old epoch until it serves.
-	leadsAgain := h != nil && (!h.Serving || h.Ended == e.ended)
+	leadsAgain := h != nil && (!h.Serving || h.Epoch != v.Epoch)
 	return v.Epoch != 0 && e.ended == proto.Leadership{Leader: v.Leader, Epoch: v.Epoch} &&
 		!leadsAgain
 }
@@ -190,8 +190,9 @@ func (e *Election) takesWord(v *receivedVote) bool {
 	if !e.hasData() || e.epoch == 0 {
 		return false
 	}
-	isBehind := !Vote{Epoch: v.Epoch, Zxid: v.Zxid}.less(Vote{Epoch: e.epoch, Zxid: e.zxid})
-	return e.peers.Last(v.from).Serving || (e.obstacle.Exists() && isBehind)
+	h := e.peers.Last(v.from)
+	isAhead := Vote{Epoch: h.Epoch, Zxid: v.Zxid}.less(Vote{Epoch: e.epoch, Zxid: e.zxid})
+	return h.Serving || !isAhead
 }
 
 // QuorumFinds reports whether the voters that cannot reach a leader are a quorum. here says that

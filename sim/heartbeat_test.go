@@ -74,6 +74,7 @@ func noPanic(t testing.TB) {
 			s.RunUntil(s.now + Second)
 		}
 		for _, h := range s.hosts {
+			s.Isolate(h, true, true) // so no heartbeat waits for it
 			h.Pause()
 		}
 		s.RunUntil(s.now + 5*Second)
@@ -81,6 +82,7 @@ func noPanic(t testing.TB) {
 			h.Resume()
 			s.RunUntil(s.now + 20*Millisecond)
 		}
+		s.HealAll()
 		s.requireCommit(Second)
 	})
 }
@@ -151,7 +153,7 @@ func leaderWithoutFollowers(t testing.TB) {
 	s := newPatientScript(t, 1, 3)
 	leader := s.currentLeader()
 	for _, h := range s.others(leader) {
-		h.Crash(false)
+		h.Crash(true)
 	}
 	if !s.Await(Second, func() bool { return !leader.m.Serving() }) {
 		t.Fatal("it still serves")
@@ -181,23 +183,21 @@ func leaderWithoutHeartbeats(t testing.TB) {
 func emptyServerAndReplacedLeader(t testing.TB) {
 	s := newPatientScript(t, 1, 3)
 	c, old := s.clients[0], s.currentLeader()
+	s.Isolate(old, true, true)
 	old.Pause()
 	s.requireCommit(Second)
 	newer := s.newestLeader()
 	s.write(c, 1)
 	empty := slices.DeleteFunc(s.others(old), func(h *Host) bool { return h == newer })[0]
 	s.Isolate(newer, true, true)
-	s.Isolate(old, true, true)
 	empty.Crash(true)
 	empty.LoseDisk()
 	old.closeLinks(true) // it notices nothing of all that
 	old.closeElectionConns(true)
-	old.onResume = nil
 	s.Heal(old.node, empty.node)
 	s.Heal(empty.node, old.node)
 	empty.start()
 	old.Resume()
-	old.input(func() {})
 	if s.Await(3*Second, empty.m.Serving) || s.Err() != nil {
 		t.Fatalf("it follows the old leader: %v\n%s", s.Err(), s.describe())
 	}
