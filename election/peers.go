@@ -57,6 +57,7 @@ type peer struct {
 
 	// delay is the longest recent round trip, or lateness of a heartbeat.
 	delay, delayAt proto.Millis
+	faultAt        proto.Millis // round trips that began before this time do not count
 
 	failures   int          // how often in a row it was elected and could not be followed
 	avoidUntil proto.Millis // this server does not vote for it before this time
@@ -132,7 +133,7 @@ func (ps *Peers) Recv(from proto.ServerID, h *proto.Heartbeat) (repeated bool) {
 	if p.beatAt != 0 && !repeated {
 		ps.recordDelay(p, ps.clock-p.beatAt-HeartbeatInterval)
 	}
-	if h.Echo != 0 && !repeated {
+	if h.Echo > p.faultAt && !repeated {
 		ps.recordDelay(p, ps.clock-h.Echo)
 	}
 	p.plain, p.last = false, *h
@@ -143,7 +144,10 @@ func (ps *Peers) Recv(from proto.ServerID, h *proto.Heartbeat) (repeated bool) {
 // recordDelay raises the limit of a peer. A delay far above the limit was a fault, and says nothing
 // about the network as it is now.
 func (ps *Peers) recordDelay(p *peer, d proto.Millis) {
-	if d > ps.recentDelay(p) && d < 2*ps.limit(p) {
+	switch {
+	case d >= 2*ps.limit(p):
+		p.faultAt = ps.clock
+	case d > ps.recentDelay(p):
 		p.delay, p.delayAt = d, ps.clock
 	}
 }
