@@ -68,7 +68,8 @@ func TestLeaderWithoutFollowers(t *testing.T) {
 		return
 	}
 	c := peertest.NewFaultCluster(t, 3, n, noTimeouts...)
-	best := c.Members[2] // the logs are equal, and it has the greatest id
+	best := c.Members[2]
+	requireWrite(t, best) // now no log is longer than its own, and it has the greatest id
 	c.Kill(c.Members...)
 	n.CutPort(best.ID, best.QuorumPort)
 	c.Start(best)
