@@ -198,7 +198,8 @@ func TestUncommittedIsNotSaved(t *testing.T) {
 		t.Skip("not in short mode: waits until a leader gives up")
 	}
 	t.Parallel()
-	nodes, dir := startEnsemble(t), t.TempDir()
+	// The leader must still lead when the request arrives.
+	nodes, dir := startEnsemble(t, "zebu.fastFailover=false"), t.TempDir()
 	leader, followers := roles(t, nodes)
 	w, err := peertest.ConnectRaw(leader.client, time.Minute)
 	must(t, err)

@@ -32,9 +32,11 @@ func start(t *testing.T, z *peers.Zebu, observers int) *ensemble {
 			m.Observer, m.Lines = true, []string{"peerType=observer"}
 		}
 	}
-	// This voter has a long syncLimit. If it is disconnected as the leader, it continues to lead
-	// while the others elect another leader.
-	e.Members[rand.IntN(voters)].Lines = []string{"syncLimit=30"}
+	// In half of the runs, one voter has only a long syncLimit to notice silence. If it is
+	// disconnected as the leader, it continues to lead while the others elect another leader.
+	if rand.IntN(2) == 0 {
+		e.Members[rand.IntN(voters)].Lines = []string{"syncLimit=30", "zebu.fastFailover=false"}
+	}
 	for _, m := range e.Members {
 		for _, o := range e.Members {
 			if o != m { // each pair of servers has its own proxies
