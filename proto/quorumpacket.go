@@ -206,7 +206,8 @@ var packetNames = [lastPacketType + 1]string{
 // Known reports whether t is a valid type.
 func (t PacketType) Known() bool {
 	isZooKeepers := t > 0 && t <= lastPacketType
-	return isZooKeepers || t == PacketAsk || t == PacketTransfer || t == PacketAvoidLeading
+	return isZooKeepers || t == PacketAsk || t == PacketTransfer || t == PacketAvoidLeading ||
+		t == PacketRenew
 }
 
 // String returns the type's name in ZooKeeper's logs.
@@ -218,6 +219,8 @@ func (t PacketType) String() string {
 		return "TRANSFER"
 	case PacketAvoidLeading:
 		return "AVOIDLEADING"
+	case PacketRenew:
+		return "RENEW"
 	}
 	if t > 0 && t <= lastPacketType {
 		return packetNames[t]
