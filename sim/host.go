@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -56,6 +55,8 @@ type Host struct {
 	full            bool         // the disk is full
 	corrupt         string       // a file with a flipped bit, or ""
 	oldAddressUntil []Time       // until when each other server still uses the old address
+
+	clockStoppedUntil Time // the end of the last suspension of the machine, or 0
 
 	config         *quorum.Config // in the dynamic configuration file
 	lastSeenConfig *quorum.Config // in the file for the next configuration, or nil
@@ -503,7 +504,7 @@ func (h *Host) Resume() {
 	}
 	if h.suspended != 0 {
 		h.startedAt += h.w.now - h.suspended
-		h.suspended = 0
+		h.suspended, h.clockStoppedUntil = 0, h.w.now
 	}
 	h.w.tracef("%d resumes", h.id)
 	h.paused = false
@@ -690,16 +691,7 @@ func (h *Host) setAlarm() {
 // flush sends the replica's replies and events to clients.
 func (h *Host) flush() {
 	outs, buf := h.rep.Outputs()
-	for i := range outs {
-		o := &outs[i]
-		c := o.Conn.Handle.(*clientConn)
-		if o.End > o.Start {
-			c.e.send(slices.Clone(buf[o.Start:o.End]))
-		}
-		if o.Close {
-			c.close()
-		}
-	}
+	sendOutputs(outs, buf)
 	h.rep.LendBuffer(buf[:0])
 	h.answerEtcd()
 }
