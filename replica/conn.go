@@ -26,6 +26,12 @@ type Conn struct {
 	disconnected bool // has been disconnected
 	local        bool // only this server knows its session
 	active       bool // is in leaderRequests.activeConns
+	established  bool // the answer to the handshake has been made
+	moved        bool // another connection has used the session since; see claim.go
+
+	lease lease
+	held  *heldOutput    // nil if there is none
+	kept  []pendingWrite // writes and syncs that wait for a leader, in order
 
 	// submitted and completed count this connection's writes. A read that arrives after an
 	// unfinished write waits in queue.
@@ -105,15 +111,16 @@ func (r *Replica) Connect(c *Conn, req *proto.ConnectRequest, at proto.Millis) {
 		return
 	}
 	r.attach(c)
-	create := &Request{Op: proto.OpCreateSession, Body: proto.AppendInt32(nil, c.Timeout), At: at}
+	r.createSession(c, at)
+}
+
+// createSession makes the transaction that creates the session of c.
+func (r *Replica) createSession(c *Conn, at proto.Millis) {
+	c.lease.start = r.now.Mono
 	if r.role == forwarding {
 		r.touch(c)
-		r.forward(c, c.Session, create, "")
-		return
 	}
-	r.tracker.Track(c.Session, c.Timeout, r.now.Mono)
-	r.tracker.SetOwner(c.Session, c.owner())
-	r.plan(c, c.owner(), c.Session, create)
+	r.write(c, &Request{Op: proto.OpCreateSession, Body: proto.AppendInt32(nil, c.Timeout), At: at})
 }
 
 // owner returns c's number in the session tracker. 0 means no owner. Links of learners have
@@ -142,11 +149,18 @@ func (r *Replica) resume(c *Conn, req *proto.ConnectRequest, at proto.Millis) {
 			return
 		}
 	}
+	r.resumeGlobal(c, at)
+}
+
+// resumeGlobal resumes a session that is not local to this server.
+func (r *Replica) resumeGlobal(c *Conn, at proto.Millis) {
+	c.lease.start = r.now.Mono
 	switch r.role {
 	case readOnly:
 		r.closeConn(c) // only a leader knows whether the session is alive
 		return
 	case forwarding:
+		r.leaveOldConn(c.Session)
 		r.revalidate(c, at)
 		return
 	}
@@ -169,7 +183,7 @@ func (r *Replica) resumeSession(c *Conn, at proto.Millis) bool {
 	r.replaceConn(c)
 	r.tracker.SetOwner(c.Session, c.owner())
 	r.tracker.Track(c.Session, c.Timeout, r.now.Mono)
-	r.answerConnect(c, true, at)
+	r.accept(c, at)
 	return true
 }
 
@@ -208,12 +222,23 @@ func (r *Replica) attach(c *Conn) {
 // Disconnect removes a connection and its watches. Its session continues until it expires. A second
 // call does nothing.
 func (r *Replica) Disconnect(c *Conn) {
+	r.dropHeld(c)
+	r.endConn(c)
+}
+
+// endConn removes a connection after its last output, which may still be held.
+func (r *Replica) endConn(c *Conn) {
 	c.queue, c.queueBuf = nil, nil
 	c.disconnected = true
+	r.detach(c)
+}
+
+// detach is the opposite of attach.
+func (r *Replica) detach(c *Conn) {
 	if !c.open {
 		return
 	}
-	c.open = false
+	c.open, c.kept = false, nil
 	r.watches.RemoveConn(c.ID)
 	r.conns[c.ID] = nil
 	r.free = append(r.free, c.ID)
@@ -224,6 +249,7 @@ func (r *Replica) Disconnect(c *Conn) {
 
 // Touch records that the connection's client was active at the given monotonic time.
 func (r *Replica) Touch(c *Conn, at proto.Millis) {
+	r.wantLease(c)
 	switch {
 	case !c.open:
 	case c.local:
@@ -242,6 +268,7 @@ func (r *Replica) answerConnect(c *Conn, ok bool, at proto.Millis) {
 		ReadOnly:    r.role == readOnly,
 		Passwd:      make([]byte, 16),
 	}
+	c.established = ok
 	if ok {
 		pw := session.Password(c.Session)
 		resp.Timeout, resp.SessionID, resp.Passwd = c.Timeout, c.Session, pw[:]
@@ -273,8 +300,6 @@ func (r *Replica) rejectReadOnly(c *Conn) {
 	endFrame(r.buf, start)
 	r.emit(Output{Conn: c, Start: start, End: len(r.buf), Close: true})
 }
-
-func (r *Replica) emit(o Output) { r.out = append(r.out, o) }
 
 // beginFrame reserves space for the length in front of a message. endFrame fills it in.
 func beginFrame(b []byte) []byte { return append(b, 0, 0, 0, 0) }

@@ -41,7 +41,7 @@ func (i *peerInfo) servesEtcd(id proto.ServerID) bool { return i.extensions[id]&
 func (m *Member) localExtensions() proto.Extensions {
 	ext := proto.ExtDurable | proto.ExtTransfer
 	if m.o.FastFailover {
-		ext |= proto.ExtHeartbeats | proto.ExtSpace
+		ext |= proto.ExtHeartbeats | proto.ExtSpace | proto.ExtRenew
 	}
 	if m.r.opt.Etcd {
 		ext |= proto.ExtEtcd | proto.ExtCompare

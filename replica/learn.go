@@ -22,6 +22,9 @@ type revalidation struct {
 }
 
 func (l *leaderRequests) clear() {
+	for _, c := range l.activeConns {
+		c.active = false
+	}
 	clear(l.packets)
 	clear(l.revalidations)
 	clear(l.activeConns)
@@ -35,9 +38,9 @@ func (l *leaderRequests) clear() {
 const unknownZxid proto.Zxid = 1<<63 - 1
 
 // forward forwards a client's write or sync to the leader. The leader handles a learner's requests
-// in order, so they are answered in order. c is nil if no client waits for the answer.
-func (r *Replica) forward(c *Conn, s proto.SessionID, req *Request, path string) {
-	f := proto.ForwardedRequest{Session: s, Cxid: req.Xid, Op: req.Op, Body: req.Body}
+// in order, so they are answered in order.
+func (r *Replica) forward(c *Conn, req *Request, path string) {
+	f := proto.ForwardedRequest{Session: c.Session, Cxid: req.Xid, Op: req.Op, Body: req.Body}
 	p := proto.QuorumPacket{
 		Type:     proto.PacketRequest,
 		Zxid:     -1,
@@ -45,17 +48,17 @@ func (r *Replica) forward(c *Conn, s proto.SessionID, req *Request, path string)
 		AuthInfo: req.IDs,
 	}
 	r.leaderRequests.packets = append(r.leaderRequests.packets, p)
-	if c != nil {
-		c.submitted++
-	}
+	c.submitted++
 	r.pending.push(pendingWrite{
 		zxid:    unknownZxid,
-		session: s,
+		session: c.Session,
 		conn:    c,
 		xid:     req.Xid,
 		op:      req.Op,
 		at:      req.At,
 		path:    path,
+		body:    p.Data[len(p.Data)-len(req.Body):],
+		ids:     req.IDs,
 	})
 }
 
@@ -145,7 +148,7 @@ func (r *Replica) handleRevalidation(v proto.Revalidation) {
 		case v.Valid:
 			r.replaceConn(w.conn)
 			r.touch(w.conn)
-			r.answerConnect(w.conn, true, w.at)
+			r.accept(w.conn, w.at)
 		default:
 			r.answerConnect(w.conn, false, w.at)
 		}

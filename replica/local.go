@@ -6,8 +6,8 @@ import (
 )
 
 // openLocal creates a session that only this server knows
-// (docs/protocol/sessions.md#local-sessions). There is no transaction for it, and it ends with the
-// server's role.
+// (docs/protocol/sessions.md#local-sessions). There is no transaction for it, and it ends when the
+// server closes all connections for lack of a leader.
 func (r *Replica) openLocal(c *Conn, at proto.Millis) {
 	c.local = true
 	r.attach(c)
@@ -109,15 +109,7 @@ func (r *Replica) submitLocal(c *Conn, req *Request) bool {
 func (r *Replica) upgrade(c *Conn) {
 	c.local = false
 	r.locals.Remove(c.Session)
-	create := &Request{Op: proto.OpCreateSession, Body: proto.AppendInt32(nil, c.Timeout)}
-	if r.role == forwarding {
-		r.touch(c)
-		r.forward(nil, c.Session, create, "")
-		return
-	}
-	r.tracker.Track(c.Session, c.Timeout, r.now.Mono)
-	r.tracker.SetOwner(c.Session, c.owner())
-	r.plan(nil, c.owner(), c.Session, create)
+	r.createSession(c, 0)
 }
 
 // makesEphemeral reports whether a request creates an ephemeral node. It ignores what it cannot

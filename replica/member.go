@@ -111,6 +111,7 @@ type Member struct {
 	transfer      leaderTransfer
 	handOver      handOverState
 	revalidations revalidations
+	renewals      renewals
 	keys          keyCheck
 	space         spaceCheck
 	readers       []pendingReadPoint // wait for a read point, by ticket
@@ -211,7 +212,7 @@ func NewMember(o MemberOptions, r *Replica, d Disk) *Member {
 
 // Start starts the first election.
 func (m *Member) Start() {
-	m.r.log = m
+	m.r.log, m.r.keepsClients = m, m.o.FastFailover
 	m.r.kv.keepsWrites = m.o.FastFailover
 	m.prepareElection()
 	m.elect()
@@ -299,6 +300,7 @@ func (m *Member) readOnlyDelay() proto.Millis { return max(2000, m.o.Timing.Tick
 func (m *Member) Tick() {
 	m.origins.expire(m.now())
 	m.tickKeyCheck()
+	m.r.checkClients()
 	if m.leader == nil || !m.leader.Transferring() {
 		m.r.Tick()
 	}
@@ -408,6 +410,8 @@ func (m *Member) Recv(from proto.ServerID, p proto.QuorumPacket) {
 		m.rejectLearner(from)
 	case m.joinsNonMember(from, &p):
 		m.closeLink(from, errNoMember)
+	case p.Type == proto.PacketRenew:
+		m.recvRenewal(from, p)
 	case m.leader != nil:
 		m.leader.Recv(from, p)
 	case m.learner != nil && from == m.leaderID:
@@ -518,8 +522,8 @@ func (m *Member) Begin() []byte {
 	return m.arena[len(m.arena):len(m.arena):cap(m.arena)]
 }
 
-// End proposes a transaction. If the role has just ended, the transaction is lost, and the
-// connections that wait for it are closed.
+// End proposes a transaction. If the role has just ended, the transaction is lost, like others
+// that the role has not committed.
 func (m *Member) End(buf []byte, z proto.Zxid) {
 	if len(buf) <= cap(m.arena)-len(m.arena) { // buf is still in the arena
 		m.arena = m.arena[:len(m.arena)+len(buf)]

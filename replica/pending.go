@@ -11,6 +11,11 @@ type pendingWrite struct {
 	op      proto.OpCode
 	at      proto.Millis
 	path    string // the answer to a sync repeats it
+
+	// These are needed to send the request to the next leader.
+	body   []byte
+	ids    []proto.ID
+	unsent bool // it has been kept since it arrived
 }
 
 // pendingQueue is a queue in the order of zxids. It is a ring buffer that grows.

@@ -63,6 +63,7 @@ func (m *Member) Ready() (out Ready) {
 	m.checkSpace()
 	m.answerAsks()
 	m.requestQuorumChecks()
+	leasesDue := m.requestLeases()
 
 	// Step 2: the election.
 	e := m.el.Ready()
@@ -87,6 +88,7 @@ func (m *Member) Ready() (out Ready) {
 		m.forwardRequests()
 		z = m.learner.Ready()
 		m.addObserverMasterOutput(&z)
+		m.relayRenewals(&z)
 	}
 	if z.Wake != 0 {
 		out.Wake = z.Wake
@@ -95,6 +97,7 @@ func (m *Member) Ready() (out Ready) {
 	}
 	out.Wake = minDeadline(out.Wake, m.electionTimer.delayEnd)
 	out.Wake = minDeadline(out.Wake, m.beats.checkAt)
+	out.Wake = minDeadline(out.Wake, leasesDue)
 
 	// Step 4: deliveries, messages and writes.
 	m.toDeliver.queue, m.toDeliver.done = z.Deliver, 0
@@ -121,12 +124,17 @@ func (m *Member) Ready() (out Ready) {
 	}
 	m.finishTransfer()
 	out.Wake = minDeadline(out.Wake, m.handOverWake())
-	out.Deliver = len(m.toDeliver.queue) > 0 || m.toDeliver.startService ||
-		m.toDeliver.stopService || len(m.r.kv.remoteResults) > 0 ||
-		m.countConfirmed(m.revalidations.clients) > 0
+	out.Deliver = m.mustDeliver()
 	out.Role, m.nextReady.role = m.nextReady.role, nil
 	out.Config, m.nextReady.config = m.nextReady.config, nil
 	return out
+}
+
+// mustDeliver reports whether [Member.Deliver], or the step after it, has work to do.
+func (m *Member) mustDeliver() bool {
+	return len(m.toDeliver.queue) > 0 || m.toDeliver.startService ||
+		m.toDeliver.stopService || len(m.r.kv.remoteResults) > 0 ||
+		m.countConfirmed(m.revalidations.clients) > 0 || m.hasRenewalWork() || m.r.suspension.void
 }
 
 // minDeadline returns the earlier of two times. 0 means none.
@@ -223,6 +231,9 @@ func (m *Member) endRole(err error) {
 // needs exclusive access to the state. An error means that the state is corrupt and the server must
 // stop.
 func (m *Member) Deliver(n int) (more bool, err error) {
+	if m.r.suspension.void {
+		m.r.closeClients()
+	}
 	if m.toDeliver.startService {
 		m.toDeliver.startService = false
 		if err := m.beginService(); err != nil {
@@ -244,19 +255,29 @@ func (m *Member) Deliver(n int) (more bool, err error) {
 		return true, nil
 	}
 	m.answerClients()
+	m.r.takeLeases()
 	if m.toDeliver.stopService {
 		m.toDeliver.stopService = false
+		m.dropRevalidations()
 		m.r.stopServing()
 		m.failReaders()
 		m.stopKeyCheck()
-		m.dropRevalidations()
+		m.renewals = renewals{}
+	}
+	if m.serving && m.r.suspension.active {
+		m.r.continueService()
 	}
 	return false, nil
 }
 
 func (m *Member) beginService() error {
-	var ignored znode.Result // there are no watches yet
-	m.r.tree.SetConfig(m.committed, m.r.now.Wall, &ignored)
+	// The epoch is the same if only the link to the leader was lost.
+	sameEpoch := m.current <= m.r.suspension.epoch
+	if m.r.suspension.active && (m.readOnly || sameEpoch) {
+		m.r.closeClients()
+	}
+	m.setConfigNode()
+	m.r.startLeases(m.leaderGrantsLeases())
 	if m.readOnly {
 		return m.r.startReadOnly()
 	}
@@ -293,7 +314,7 @@ func (m *Member) deliver(d *zab.Delivery) error {
 		m.rejectObservers()
 		return m.master.Committed(d)
 	case zab.Replay:
-		return m.r.replay(d.Txn.Data)
+		return m.r.replayAtEnd(d.Txn.Data)
 	case zab.TakeImage:
 		m.snapshots = append(m.snapshots, m.snapshotFor(d.From))
 	case zab.Pass:
@@ -343,6 +364,7 @@ func (m *Member) TakeSnapshots() []Snapshot {
 // Continue handles the results of the deliveries. The caller calls it when Deliver has nothing more
 // to do and everything in Ready has been passed on.
 func (m *Member) Continue() {
+	m.sendKept()
 	m.continueHandOver()
 	for i := range m.toContinue.packets {
 		if m.leader != nil {
@@ -361,6 +383,7 @@ func (m *Member) Continue() {
 	}
 	m.toContinue.packets = m.toContinue.packets[:0]
 	m.answerLearners()
+	m.serveRenewals()
 	m.continueKeyCheck()
 	for _, s := range m.toContinue.orphanSessions {
 		if m.r.role == leading {

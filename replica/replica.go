@@ -145,6 +145,16 @@ type Replica struct {
 	// newRevalidations are clients that wait until this server is confirmed as the leader.
 	newRevalidations []pendingRevalidation
 
+	// Clients that stay connected between two roles, and the leases of their sessions.
+	keepsClients    bool // see [MemberOptions].FastFailover
+	suspension      suspension
+	revalidateLater []revalidation // wait for the next leader
+	senders         []*Conn        // have kept requests that can be sent now
+	holders         []*Conn        // may have held output
+	bodies          []byte         // see keepBody
+	claims          uint16         // counts the claims
+	leases          leases
+
 	// Outputs that the caller takes.
 	buf       []byte
 	out       []Output

@@ -111,12 +111,10 @@ func (m *Member) sendRevalidation(to proto.ServerID, s proto.SessionID, valid bo
 	})
 }
 
-// dropRevalidations drops all pending revalidations when this server stops leading. It closes the
-// connections of the waiting clients, so that they reconnect and ask again.
+// dropRevalidations drops all pending revalidations when this server stops leading. It returns
+// those of its own clients to the replica.
 func (m *Member) dropRevalidations() {
-	for _, p := range m.revalidations.clients {
-		m.r.closeConn(p.conn)
-	}
+	m.r.newRevalidations = append(m.revalidations.clients, m.r.newRevalidations...)
 	m.revalidations.clients, m.revalidations.learners = nil, nil
 	m.revalidations.confirmed = 0 // the next Leader starts its tickets at 1
 	clear(m.revalidations.byLearner)

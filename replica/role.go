@@ -31,6 +31,9 @@ func (r *Replica) lead(after proto.Zxid) error {
 	r.planner = znode.NewPlanner(r.tree)
 	r.planner.MaxNeverUsed = r.opt.MaxNeverUsed
 	r.tracker = session.NewTracker(r.opt.Tick)
+	if r.keepsClients {
+		r.tracker.GrantLeases()
+	}
 	r.proposed, r.epochStart = after, after
 	r.barrier = 0
 	r.reap = reaper{checkAt: r.now.Mono + r.opt.ReapInterval}
@@ -43,7 +46,7 @@ func (r *Replica) lead(after proto.Zxid) error {
 // prepareSessions prepares the replica for new sessions: their ids, which come from one sequence as
 // long as the server runs, and the expiry of local sessions.
 func (r *Replica) prepareSessions() (err error) {
-	if r.opt.LocalSessions {
+	if r.opt.LocalSessions && r.locals == nil {
 		r.locals = session.NewTracker(r.opt.Tick)
 	}
 	if r.ids == nil {
@@ -72,28 +75,39 @@ func (r *Replica) startReadOnly() error {
 	return nil
 }
 
-// stopServing closes all connections and drops all unfinished requests. It is unknown whether they
-// will be committed, and clients get no answer. The state remains.
+// stopServing ends the service of a role. It suspends the service for clients, or closes their
+// connections. The state remains.
 func (r *Replica) stopServing() {
+	r.suspend()
 	r.role, r.epochStart = idle, 0
 	r.stopEtcd()
-	for _, c := range r.conns {
-		if c != nil {
-			r.closeConn(c)
-		}
-	}
-	for _, v := range r.leaderRequests.revalidations {
-		r.closeConn(v.conn)
-	}
-	for _, d := range r.newRevalidations {
-		r.closeConn(d.conn)
+	r.revalidateLater = append(r.revalidateLater, r.leaderRequests.revalidations...)
+	for _, p := range r.newRevalidations {
+		r.revalidateLater = append(r.revalidateLater, revalidation{p.conn, p.receivedAt})
 	}
 	r.newRevalidations = nil
 	r.leaderRequests.clear()
+	r.planner, r.tracker, r.past = nil, nil, pastSessions{}
+	if !r.suspension.active {
+		r.closeClients()
+	}
+}
+
+// closeClients closes all connections, and ends the local sessions and a suspension. It drops all
+// unfinished requests. It is unknown whether they will be committed, and clients get no answer.
+func (r *Replica) closeClients() {
+	for _, c := range slices.Concat(r.conns, r.holders) {
+		if c != nil && (c.open || c.held != nil) {
+			r.closeConn(c)
+		}
+	}
+	for _, v := range r.revalidateLater {
+		r.closeConn(v.conn)
+	}
 	r.pending.clear()
-	clear(r.runnable)
-	r.runnable = r.runnable[:0]
-	r.planner, r.tracker, r.locals, r.past = nil, nil, nil, pastSessions{}
+	r.startLeases(false)
+	r.suspension = suspension{}
+	r.runnable, r.holders, r.revalidateLater, r.locals = nil, nil, nil, nil
 }
 
 // closeConn closes a connection without an answer.
@@ -117,9 +131,10 @@ func (r *Replica) orphans() []proto.SessionID {
 	return orphans
 }
 
-// replaceState takes over the state of another replica, which must not be used after that. There
-// must be no connections.
+// replaceState takes over the state of another replica, which must not be used after that. The
+// replica must not serve. Connections that it has kept get no more output.
 func (r *Replica) replaceState(o *Replica) {
+	r.voidSuspension()
 	r.tree, r.table = o.tree, o.table
 	r.applied, r.fuzzyUntil = o.applied, o.fuzzyUntil
 	r.digests, r.digestError = o.digests, o.digestError

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"zebu/proto"
@@ -50,17 +49,29 @@ func (r *Replica) Submit(c *Conn, req *Request) {
 	}
 	switch {
 	case IsWrite(req.Op) && req.Refuse == proto.OK:
-		if r.role == forwarding {
-			r.forward(c, c.Session, req, "")
-		} else {
-			r.plan(c, c.owner(), c.Session, req)
-		}
+		r.write(c, req)
 	case req.Op == proto.OpSync:
 		if accepted := r.sync(c, req); !accepted {
 			r.enqueue(c, req) // the refusal keeps its place in the order
 		}
 	default:
 		r.enqueue(c, req)
+	}
+}
+
+// write plans a write of c, forwards it to the leader, or keeps it until there is one.
+func (r *Replica) write(c *Conn, req *Request) {
+	switch {
+	case r.suspension.active:
+		r.keep(c, req, "")
+	case r.role == forwarding:
+		r.forward(c, req, "")
+	default:
+		if req.Op == proto.OpCreateSession {
+			r.tracker.Track(c.Session, c.Timeout, r.now.Mono)
+			r.tracker.SetOwner(c.Session, c.owner())
+		}
+		r.plan(c, c.owner(), c.Session, req)
 	}
 }
 
@@ -119,10 +130,14 @@ func (r *Replica) plan(c *Conn, owner session.Owner, s proto.SessionID, req *Req
 		r.tracker.SetClosing(s)
 	}
 	r.kv.used = r.kv.used || req.Op == proto.OpEtcd
+	p := pendingWrite{zxid: r.proposed, conn: c, xid: req.Xid, op: req.Op, at: req.At}
 	if c != nil {
 		c.submitted++
+		if r.keepsClients {
+			p.body, p.ids = r.keepBody(req.Body), req.IDs
+		}
 	}
-	r.pending.push(pendingWrite{zxid: r.proposed, conn: c, xid: req.Xid, op: req.Op, at: req.At})
+	r.pending.push(p)
 }
 
 // sync answers a sync when everything planned before it has been applied
@@ -139,8 +154,12 @@ func (r *Replica) sync(c *Conn, req *Request) bool {
 		return false
 	}
 	path := strings.Clone(body.Path)
-	if r.role == forwarding {
-		r.forward(c, c.Session, req, path)
+	switch {
+	case r.suspension.active:
+		r.keep(c, req, path)
+		return true
+	case r.role == forwarding:
+		r.forward(c, req, path)
 		return true
 	}
 	r.planBarrier()
@@ -157,6 +176,7 @@ func (r *Replica) sync(c *Conn, req *Request) bool {
 		op:   proto.OpSync,
 		at:   req.At,
 		path: path,
+		ids:  req.IDs,
 	})
 	return true
 }
@@ -220,6 +240,9 @@ func (r *Replica) Apply(txn []byte) error {
 	if d.Err() != nil {
 		return fmt.Errorf("transaction after %v: header: %w", r.applied, d.Err())
 	}
+	if r.suspension.active {
+		r.findKept(&hdr)
+	}
 	// A read that arrived before this write must not see it, and must be answered before it.
 	if r.HasReadyRequests() {
 		r.AnswerReadyRequests()
@@ -234,6 +257,7 @@ func (r *Replica) Apply(txn []byte) error {
 	case forwarding:
 		r.matchForwarded(&hdr)
 	}
+	r.noticeMove(&hdr)
 	r.answerUpTo(hdr.Zxid, &r.res)
 	r.answerCall(&hdr)
 	r.finishAppliedReads()
@@ -365,7 +389,7 @@ func (r *Replica) answerUpTo(z proto.Zxid, res *znode.Result) {
 			continue
 		}
 		if !c.open {
-			if r.opt.Audit && IsWrite(p.op) {
+			if r.opt.Audit && IsWrite(p.op) && c.established {
 				r.answerWrite(c, &p, res)
 			}
 			continue
@@ -376,9 +400,10 @@ func (r *Replica) answerUpTo(z proto.Zxid, res *znode.Result) {
 			continue
 		}
 		c.completed++
-		if p.op == proto.OpCreateSession {
+		switch {
+		case !c.established: // the creation of the session, or a claim
 			r.answerConnect(c, true, p.at)
-		} else {
+		case p.op != proto.OpCreateSession: // no client waits for the upgrade of a local session
 			r.answerWrite(c, &p, res)
 		}
 		r.runQueue(c)
@@ -429,21 +454,20 @@ func (r *Replica) runRead(c *Conn, req *Request) {
 		if c.local && req.Op == proto.OpCloseSession {
 			r.locals.Remove(c.Session)
 		}
-		r.Disconnect(c)
+		r.endConn(c)
 	}
 }
 
 // answerWrite appends the reply to a write or sync. If the connection is closed, the reply is only
 // for the audit log.
 func (r *Replica) answerWrite(c *Conn, p *pendingWrite, res *znode.Result) {
-	hasMoved := func(op znode.OpResult) bool { return op.Err == proto.ErrSessionMoved }
 	code := proto.OK
 	switch {
 	case p.op != proto.OpSync && p.op != proto.OpMulti:
 		code = res.Err
 	case p.op == proto.OpMulti && res.Type == proto.OpError:
 		code = res.Err
-	case p.op == proto.OpMulti && slices.ContainsFunc(res.Ops, hasMoved):
+	case p.op == proto.OpMulti && isRefusedAsMoved(res):
 		code = proto.ErrSessionMoved
 	}
 	start := len(r.buf)
@@ -470,7 +494,7 @@ func (r *Replica) answerWrite(c *Conn, p *pendingWrite, res *znode.Result) {
 		Zxid:  r.applied,
 	})
 	if closing {
-		r.Disconnect(c)
+		r.endConn(c)
 	}
 }
 
@@ -538,7 +562,8 @@ func (r *Replica) sendEvents(z proto.Zxid) {
 		start := len(r.buf)
 		public := r.tree.Permits(ch.ACL, proto.PermRead, nil)
 		for _, id := range r.watchers {
-			if c := r.conns[id]; public || r.tree.Permits(ch.ACL, proto.PermRead, c.IDs) {
+			c := r.conns[id] // nil if an earlier event has closed it
+			if c != nil && (public || r.tree.Permits(ch.ACL, proto.PermRead, c.IDs)) {
 				if len(r.buf) == start { // all outputs share one event
 					r.buf = appendEvent(r.buf, ch.Type, ch.Path, z)
 				}

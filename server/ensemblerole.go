@@ -38,6 +38,9 @@ func (p *roleState) hasLeader() bool { return p.serving && p.state != proto.Look
 func (e *ensemble) setRole(r *replica.Role) {
 	e.acceptClients(false) // before clients are disconnected, because they reconnect at once
 	e.clients.SetRole(r.State)
+	if r.State == proto.Leading && !e.env.Config.Quorum.LeaderServes {
+		e.member.SendClientsAway()
+	}
 	e.links.SetRole(r)
 }
 
@@ -128,6 +131,9 @@ func (e *ensemble) acceptClients(on bool) {
 	if e.open != on {
 		e.open = on
 		e.service.Set(on)
+		if !on && e.env.Config.Quorum.FastFailover {
+			e.service.ExpectLeader()
+		}
 	}
 }
 

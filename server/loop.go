@@ -99,6 +99,7 @@ func (l *loop) plan(items []inbox.Item, handler requestHandler) {
 		case inbox.Closed:
 			l.state.Lock()
 			l.replica.Disconnect(it.Conn)
+			l.queueOutputs()
 			l.state.Unlock()
 			clients.Forget(it.Conn)
 		case inbox.Call:

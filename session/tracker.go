@@ -33,6 +33,7 @@ type Tracker struct {
 	firstFree uint32 // first free slot, linked by next; 0 for none
 	buckets   map[proto.Millis]uint32
 	passed    proto.Millis // Due has moved all buckets up to this deadline to the expired ring
+	leases    bool         // see GrantLeases
 }
 
 // slot is a session or the head of a ring.
@@ -69,7 +70,7 @@ func (t *Tracker) Track(id proto.SessionID, timeout int32, now proto.Millis) boo
 	if ok {
 		if s := &t.slots[i]; !s.closing {
 			s.timeout = timeout
-			t.Touch(id, now)
+			t.setDeadline(i, t.deadline(timeout, now))
 		}
 		return false
 	}
@@ -88,23 +89,32 @@ func (t *Tracker) Track(id proto.SessionID, timeout int32, now proto.Millis) boo
 
 // deadline returns the first multiple of the tick after now + timeout, as ZooKeeper does.
 func (t *Tracker) deadline(timeout int32, now proto.Millis) proto.Millis {
+	if t.leases {
+		now += grace(timeout)
+	}
 	return ((now+proto.Millis(timeout))/t.tick + 1) * t.tick
 }
 
 // Touch sets a session's deadline to now plus its timeout. It returns false if the session is
-// closing or not tracked.
+// closing or not tracked. A tracker that grants leases keeps a later deadline.
 func (t *Tracker) Touch(id proto.SessionID, now proto.Millis) bool {
 	i, ok := t.index[id]
 	if !ok || t.slots[i].closing {
 		return false
 	}
 	s := &t.slots[i]
-	if d := t.deadline(s.timeout, now); d != s.deadline {
+	if d := t.deadline(s.timeout, now); d > s.deadline || !t.leases {
+		t.setDeadline(i, d)
+	}
+	return true
+}
+
+func (t *Tracker) setDeadline(i uint32, d proto.Millis) {
+	if d != t.slots[i].deadline {
 		t.removeFromRing(i)
 		t.slots[i].deadline = d
 		t.addToRing(i)
 	}
-	return true
 }
 
 // Due appends to dst the sessions whose deadline has passed, except those that are closing. The

@@ -37,6 +37,8 @@ import (
 //     arrives before the client sees anything newer.
 //   - Each holder of a lock gets a greater token than the one before. What a client does with its
 //     token happens before anything that is done with the next token.
+//   - A session does not expire while its client may count on it, and no write takes effect after a
+//     later request of its session has been answered (checksession.go).
 //   - Reads without a leader show a state that has existed, and nothing is written.
 type checker struct {
 	w           *World
@@ -51,9 +53,10 @@ type checker struct {
 	changes     [][]proto.Zxid      // committed changes by key, and those of the root's children
 	writtenBy   map[string]proto.Zxid
 	cxids       map[proto.SessionID]int32 // has each session's last committed request
-	seen        proto.Zxid                // the newest one that any client has seen
-	maxToken    proto.Zxid                // the greatest token used so far
-	oldSessions []proto.SessionID         // ended by a recovery; their nodes are deleted later
+	sessions    map[proto.SessionID]*sessionRecord
+	seen        proto.Zxid        // the newest one that any client has seen
+	maxToken    proto.Zxid        // the greatest token used so far
+	oldSessions []proto.SessionID // ended by a recovery; their nodes are deleted later
 	counts      map[string]int
 	model       model
 	history     [][]operation // by key
@@ -112,6 +115,7 @@ func (c *checker) init(w *World) {
 		changes:     make([][]proto.Zxid, n+1),
 		writtenBy:   map[string]proto.Zxid{},
 		cxids:       map[proto.SessionID]int32{},
+		sessions:    map[proto.SessionID]*sessionRecord{},
 		history:     make([][]operation, w.o.Keys),
 		fullSince:   make([]Time, w.o.Keys),
 		counts:      map[string]int{},
@@ -439,6 +443,7 @@ func (c *checker) recordCommits(h *Host, z proto.Zxid) {
 	for _, z := range c.committed[at:] {
 		c.isCommitted[z] = true
 		c.checkSessionOrder(z)
+		c.checkExpiry(z)
 		if next := c.txns[z].config; next != nil {
 			c.checkDurable(z, z.Epoch()) // the old configuration needs a quorum too
 			c.config = next
@@ -485,6 +490,7 @@ func (c *checker) checkSessionOrder(z proto.Zxid) {
 			lazyZxid(z), hdr.Cxid, hdr.ClientID, last)
 	}
 	c.cxids[hdr.ClientID] = hdr.Cxid
+	c.checkNotOvertaken(z)
 }
 
 // checkDurable checks that a transaction which is committed in an epoch is on the disks of a

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 
 	"zebu/proto"
 	"zebu/replica"
@@ -13,7 +14,8 @@ type clientConn struct {
 	e  *endpoint
 	rc replica.Conn
 
-	inbox []replica.Request // received but not yet passed to the member
+	inbox        []replica.Request // received but not yet passed to the member
+	lastReceived Time
 }
 
 // accept accepts a client connection.
@@ -73,6 +75,7 @@ func (c *clientConn) receive(m any) {
 		return
 	}
 	h, now := c.h, c.h.mono()
+	c.lastReceived = h.w.now
 	if req, ok := m.(*proto.ConnectRequest); ok {
 		h.rep.Connect(&c.rc, req, now)
 		return
@@ -86,7 +89,8 @@ func (c *clientConn) receive(m any) {
 	}
 	req := replica.Request{Xid: hdr.Xid, Op: hdr.Op, Body: d.Rest(), IDs: c.rc.IDs, At: now}
 	h.rep.Touch(&c.rc, now)
-	if replica.IsWrite(hdr.Op) || hdr.Op == proto.OpSync || c.rc.Busy() || len(c.inbox) > 0 {
+	mustWait := c.rc.Busy() || len(c.inbox) > 0 || !h.rep.MayAnswer(&c.rc, now)
+	if replica.IsWrite(hdr.Op) || hdr.Op == proto.OpSync || mustWait {
 		c.inbox = append(c.inbox, req)
 		switch {
 		case len(c.inbox) > 1: // an earlier request has scheduled submit
@@ -101,12 +105,37 @@ func (c *clientConn) receive(m any) {
 	if fx.Watch.Path != "" {
 		h.rep.Register(&c.rc, fx.Watch)
 	}
-	if len(out) > 0 {
-		c.e.send(out)
-	}
+	c.send(out, !fx.Close)
 	if fx.Close {
 		h.rep.Disconnect(&c.rc)
 		c.close()
+	}
+}
+
+// send sends a message to the client. staysOpen is false if the server closes the connection next.
+func (c *clientConn) send(frame []byte, staysOpen bool) {
+	if len(frame) == 0 {
+		return
+	}
+	if staysOpen {
+		d := proto.NewDecoder(frame[4:])
+		c.h.w.check.checkSent(c, d.Int32() == proto.XidWatcherEvent)
+	}
+	c.e.send(frame)
+}
+
+// sendOutputs sends the outputs of a replica to its clients.
+func sendOutputs(outs []replica.Output, buf []byte) {
+	for i := range outs {
+		o := &outs[i]
+		closes := slices.ContainsFunc(outs[i:], func(later replica.Output) bool {
+			return later.Close && later.Conn == o.Conn
+		})
+		c := o.Conn.Handle.(*clientConn)
+		c.send(slices.Clone(buf[o.Start:o.End]), !closes)
+		if o.Close {
+			c.close()
+		}
 	}
 }
 
@@ -581,6 +610,7 @@ func (c *client) handleMessage(frame []byte) {
 		return
 	}
 	c.done++
+	c.w.check.recordAnswered(c, r.xid)
 	c.w.check.checkReply(c, &r, &hdr, &d)
 	if r.op == proto.OpCloseSession && hdr.Err == proto.OK {
 		c.resetSession()

@@ -54,19 +54,19 @@ func (s *Set) CloseOverdue(now proto.Millis) {
 		return
 	}
 	s.each(func(c *conn) {
-		if c.stallLimit != 0 && gap > c.stallLimit && !c.dead {
+		if c.timeout != 0 && gap > c.stallLimit() && !c.dead {
 			c.closeLocked()
 		}
 	})
 }
 
-// setStallLimit sets the limit of a connection that has got its session. The loop calls it with
-// c.mu held.
-func (c *conn) setStallLimit() {
-	c.stallLimit = c.set.progress.Limit
-	if c.set.isMember {
-		c.stallLimit = c.set.progress.SessionLimit(proto.Millis(c.rc.Timeout), c.set.role)
+// stallLimit returns how long the loop may make no progress before the reader of a connection with
+// a session stops answering.
+func (c *conn) stallLimit() proto.Millis {
+	if !c.set.isMember {
+		return c.set.progress.Limit
 	}
+	return c.set.progress.SessionLimit(c.timeout, proto.PeerState(c.set.role.Load()))
 }
 
 // checkProgress must precede every answer of a reader. If the loop has made no progress for limit,

@@ -44,13 +44,13 @@ type conn struct {
 	// largeSizes has an element for each request in flight, oldest first: the size of a large
 	// request, otherwise 0. It is not used if large requests are not limited.
 	largeSizes []int64
-	// stallLimit is how long the loop may make no progress before the reader stops answering. It is
-	// 0 until the client has a session. Then it does not change, so the reader needs no lock.
-	stallLimit proto.Millis
-	word       bool         // the client has sent a four-letter word
-	audits     []auditEntry // the writes in flight, oldest first, if there is an audit log
-	stats      connStats    // is reset by the command crst
-	total      packetStats  // is reset by the command srst
+	// timeout is that of the session. It is 0 until the client has one. Then it does not change, so
+	// the reader needs no lock.
+	timeout proto.Millis
+	word    bool         // the client has sent a four-letter word
+	audits  []auditEntry // the writes in flight, oldest first, if there is an audit log
+	stats   connStats    // is reset by the command crst
+	total   packetStats  // is reset by the command srst
 }
 
 // connOf returns the connection that the replica knows as rc.

@@ -113,7 +113,7 @@ func (c *conn) recordReply(o *replica.Output, frame []byte, now proto.Millis) {
 	c.record(o.Op, o.Xid, o.Zxid, o.At, now, len(frame))
 	c.set.ops.count(o.Op, o.Err)
 	if o.Op == proto.OpCreateSession {
-		c.setStallLimit()
+		c.timeout = proto.Millis(c.rc.Timeout)
 		c.connected <- o.Err == proto.OK
 		return
 	}

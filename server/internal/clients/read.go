@@ -1,7 +1,9 @@
 package clients
 
 import (
+	"cmp"
 	"encoding/binary"
+	"errors"
 	"runtime"
 	"slices"
 
@@ -21,25 +23,42 @@ type directReads struct {
 	now     proto.Millis // when the locks were taken
 }
 
+// errMustWait means that a read was not served, because the replica may not answer at the moment.
+var errMustWait = errors.New("the answer must wait")
+
+// serve serves a read. If its answer must wait for a leader or a lease, it goes to the loop.
 func (d *directReads) serve(req *replica.Request) error {
+	err := d.try(req)
+	if !errors.Is(err, errMustWait) {
+		return err
+	}
+	d.release()
+	d.c.addFirstRead(req)
+	return nil
+}
+
+func (d *directReads) try(req *replica.Request) error {
 	c := d.c
 	if replica.Exclusive(req.Op) {
 		d.release()
 		var fx replica.Effect
-		c.withWriteLock(req.Op, func(r *replica.Replica) { fx = c.read(r, req, c.env.Now()) })
+		err := c.withWriteLock(req.Op, func(r *replica.Replica) { fx = c.read(r, req, c.env.Now()) })
 		c.waitForOutbox()
-		return closeAfter(fx)
+		return cmp.Or(err, closeAfter(fx))
 	}
 	if d.replica == nil {
 		d.replica = c.set.state.RLock()
 		c.mu.Lock()
 		d.n, d.now = 0, c.env.Now()
 	}
+	if !d.replica.MayAnswer(&c.rc, d.now) {
+		return errMustWait
+	}
 	if isChildrenRead(req.Op) && d.replica.AnswerSize(req) >= longList {
 		d.release()
-		fx := c.readLongList(req)
+		err := c.readLongList(req)
 		c.waitForOutbox()
-		return closeAfter(fx)
+		return err
 	}
 	fx := c.read(d.replica, req, d.now)
 	if fx.Watch.Path != "" {
@@ -99,15 +118,21 @@ func (c *conn) recordRead(
 	}
 }
 
-// withWriteLock calls f with the state lock held for writing, and with c.mu.
-func (c *conn) withWriteLock(op proto.OpCode, f func(*replica.Replica)) {
+// withWriteLock calls f with the state lock held for writing, and with c.mu. It returns
+// errMustWait instead if the replica may not answer.
+func (c *conn) withWriteLock(op proto.OpCode, f func(*replica.Replica)) (err error) {
 	c.pauseReading()
 	defer c.resumeReading()
 	c.set.state.InTurn(op, func(r *replica.Replica) {
+		if !r.MayAnswer(&c.rc, c.env.Now()) {
+			err = errMustWait
+			return
+		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		f(r)
 	})
+	return err
 }
 
 // shrinkBeforeWaiting returns the large read buffer if the next request needs [conn.withWriteLock].
@@ -134,10 +159,11 @@ func isChildrenRead(op proto.OpCode) bool {
 // readLongList serves a getChildren request without delaying writes. Events that arrive while it
 // encodes the reply must follow the reply. So it sets c.sending, which keeps other goroutines from
 // sending them. If one of these is sending already, the request is served like any other read.
-func (c *conn) readLongList(req *replica.Request) (fx replica.Effect) {
+func (c *conn) readLongList(req *replica.Request) error {
+	var fx replica.Effect
 	var reply *replica.ChildrenReply
 	var earlier []byte
-	c.withWriteLock(req.Op, func(r *replica.Replica) {
+	err := c.withWriteLock(req.Op, func(r *replica.Replica) {
 		if !c.sending {
 			reply = r.ReadChildren(&c.rc, req)
 		}
@@ -152,7 +178,7 @@ func (c *conn) readLongList(req *replica.Request) (fx replica.Effect) {
 		}
 	})
 	if reply == nil {
-		return fx
+		return cmp.Or(err, closeAfter(fx))
 	}
 	// This thread has probably just stopped polling the network. Go wakes another one to do that
 	// only when a goroutine yields. Otherwise no request would be noticed during the encoding.
@@ -165,5 +191,5 @@ func (c *conn) readLongList(req *replica.Request) (fx replica.Effect) {
 	}
 	c.mu.Unlock()
 	c.resume()
-	return fx
+	return nil
 }

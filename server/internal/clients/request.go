@@ -36,7 +36,7 @@ func (b *batch) clear() {
 
 // process handles all complete frames in the buffer, then sends the replies that are ready.
 func (c *conn) process() error {
-	if err := c.checkProgress(c.stallLimit); err != nil {
+	if err := c.checkProgress(c.stallLimit()); err != nil {
 		return err
 	}
 	if c.leaving.Load() {
@@ -185,9 +185,16 @@ func (c *conn) afterAnswers(req *replica.Request, reads *directReads) error {
 	if req.Op != proto.OpSync {
 		return reads.serve(req)
 	}
-	c.queueRead(req)
-	c.batch.add(&c.rc, req)
+	c.addFirstRead(req)
 	return nil
+}
+
+// addFirstRead adds a read or a sync to the batch, when no other request is in flight.
+func (c *conn) addFirstRead(req *replica.Request) {
+	if !c.queueRead(req) {
+		c.queued.Add(1) // there is nothing to wait for
+	}
+	c.batch.add(&c.rc, req)
 }
 
 // awaitAnswers waits until the requests in flight have been answered.

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -48,9 +49,8 @@ type Set struct {
 	sender        *sender
 	counts        counts
 
-	// Only the loop uses these.
-	role    proto.PeerState
-	toFlush flushLists
+	role    atomic.Int32 // the proto.PeerState of a member
+	toFlush flushLists   // only the loop uses it
 
 	mu    sync.Mutex
 	conns map[*conn]struct{}
@@ -125,7 +125,7 @@ func (s *Set) Stop() {
 }
 
 // SetRole records the role of a member. Only the loop calls it.
-func (s *Set) SetRole(role proto.PeerState) { s.role = role }
+func (s *Set) SetRole(role proto.PeerState) { s.role.Store(int32(role)) }
 
 // LimitRequests sets the limits on requests in flight for a member with this role.
 func (s *Set) LimitRequests(role proto.PeerState, voters int) {

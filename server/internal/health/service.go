@@ -11,12 +11,17 @@ import (
 // during that time, the clients would wait for up to a second before they try again.
 const serviceWait = 300 * time.Millisecond
 
+// electionWait is how long after the loss of its leader a server with zebu.fastFailover can expect
+// the next one. The other servers may need that long to find the leader silent too.
+const electionWait = time.Second
+
 // Service makes new connections wait until the server serves clients.
 type Service struct {
 	mu   sync.Mutex
 	open chan struct{} // closed while the server serves clients
 
-	closed time.Time // when the server last stopped serving clients
+	closed   time.Time // when the server last stopped serving clients
+	expected time.Time // new connections wait at least until then
 }
 
 // NewService returns a service that is open or closed.
@@ -51,6 +56,20 @@ func (s *Service) Set(open bool) {
 	}
 }
 
+// ExpectLeader makes new connections wait for an election that begins now.
+func (s *Service) ExpectLeader() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.expected = time.Now().Add(electionWait)
+}
+
+// patience returns how long a new connection waits.
+func (s *Service) patience() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return max(serviceWait, time.Until(s.expected))
+}
+
 // Downtime returns the time since the server last stopped serving clients.
 func (s *Service) Downtime() time.Duration {
 	s.mu.Lock()
@@ -58,8 +77,8 @@ func (s *Service) Downtime() time.Duration {
 	return time.Since(s.closed)
 }
 
-// Await waits until the server serves clients, but at most for serviceWait, and only until the
-// server stops. It reports whether the server serves clients.
+// Await waits until the server serves clients, but only for a moment, and only until the server
+// stops. It reports whether the server serves clients.
 func (s *Service) Await(stopped <-chan struct{}) bool {
 	open := s.Started()
 	select {
@@ -67,7 +86,7 @@ func (s *Service) Await(stopped <-chan struct{}) bool {
 		return true
 	default:
 	}
-	timer := time.NewTimer(serviceWait)
+	timer := time.NewTimer(s.patience())
 	defer timer.Stop()
 	select {
 	case <-open:

@@ -1,0 +1,80 @@
+package replica
+
+import (
+	"math"
+	"slices"
+
+	"zebu/proto"
+	"zebu/znode"
+)
+
+// Only a leader knows which server owns a session, and the next leader does not. In ZooKeeper that
+// is enough, because all clients connect again after an election. Here they do not, so a server
+// could send the old requests of a client that has left it.
+//
+// So a server that keeps its clients records each move in the history. Before it lets a client
+// resume a session, it commits a claim: an empty multi of that session, which every kind of leader
+// accepts. This has three effects:
+//
+//   - The server that had the session applies the claim before it serves in a later epoch. It then
+//     closes the old connection. Any other transaction of the session that it has not sent counts
+//     like a claim, because servers of Apache ZooKeeper and of older releases make none.
+//   - All transactions of the session's earlier connections come before the claim. So they cannot
+//     be taken for requests of the new connection, which may use the same cxids.
+//   - A quorum has followed the leader after it has renewed the session. That is the first lease of
+//     the connection (lease.go).
+
+// emptyMulti is the body of a claim.
+var emptyMulti = (&proto.MultiHeader{Op: proto.OpError, Done: true, Err: -1}).Append(nil)
+
+// accept gives c a session that the leader has found to be alive.
+func (r *Replica) accept(c *Conn, at proto.Millis) {
+	if !r.keepsClients {
+		r.answerConnect(c, true, at)
+		return
+	}
+	// No client uses such a cxid, and no other server.
+	r.claims++
+	xid := math.MinInt32 + int32(r.opt.ServerID&0x3fff)<<16 + int32(r.claims)
+	r.keep(c, &Request{Xid: xid, Op: proto.OpMulti, Body: emptyMulti, IDs: c.IDs, At: at}, "")
+	if !r.suspension.active {
+		r.senders = append(r.senders, c)
+	}
+}
+
+// isClaiming reports whether c has kept a claim.
+func (c *Conn) isClaiming() bool {
+	return !c.established && len(c.kept) > 0 && c.kept[0].op == proto.OpMulti
+}
+
+// leaveOldConn closes the connection that a session has on this server, before the leader is asked
+// about the next one. The leader cannot tell the two apart, so it would accept late requests of the
+// old one, even if the client has used another server in between.
+func (r *Replica) leaveOldConn(s proto.SessionID) {
+	if old := r.bySession[s]; old != nil && r.keepsClients {
+		r.closeConn(old)
+	}
+}
+
+// noticeMove checks whether the transaction just applied shows that a session has left this server.
+// It must come before the transaction is answered.
+func (r *Replica) noticeMove(hdr *proto.TxnHeader) {
+	isOwn := r.pending.waitsFor(hdr.Zxid) && r.pending.at(0).conn != nil
+	if r.keepsClients && !isOwn && !isRefusedAsMoved(&r.res) {
+		r.markMoved(hdr.ClientID)
+	}
+}
+
+// markMoved records that the connection of a session must not outlast this epoch. Until then the
+// leader refuses its writes, as in ZooKeeper.
+func (r *Replica) markMoved(s proto.SessionID) {
+	if c := r.bySession[s]; c != nil && c.established {
+		c.moved = true
+	}
+}
+
+// isRefusedAsMoved reports whether a request came from a server that does not own its session.
+func isRefusedAsMoved(res *znode.Result) bool {
+	hasMoved := func(op znode.OpResult) bool { return op.Err == proto.ErrSessionMoved }
+	return res.Err == proto.ErrSessionMoved || slices.ContainsFunc(res.Ops, hasMoved)
+}
