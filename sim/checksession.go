@@ -1,8 +1,6 @@
 package sim
 
-import (
-	"zebu/proto"
-)
+import "zebu/proto"
 
 // sessionRecord is what the servers have told the client of a session.
 type sessionRecord struct {
@@ -78,7 +76,7 @@ func (c *checker) checkExpiry(z proto.Zxid) {
 		return
 	}
 	s := c.sessionRecord(hdr.ClientID)
-	if hdr.Cxid == 0 && c.w.now < s.trustedUntil {
+	if hdr.Cxid == 0 && c.w.now < s.trustedUntil && !c.w.dismissed {
 		c.w.recordFailure("%s expires session %v, but server %d lets its client count on it "+
 			"until %v", lazyZxid(z), hdr.ClientID, s.server, s.trustedUntil)
 	}

@@ -175,7 +175,8 @@ type client struct {
 	stopped           bool // the client does not connect either
 	// The client sends only requests that must succeed.
 	onlySafeRequests bool
-	preferredServer  int // the preferred server, or -1
+	preferredServer  int   // the preferred server, or -1
+	onlyServer       *Host // the client tries no other server; usually nil
 
 	done            int // number of answered requests
 	expired         int // number of expired sessions
@@ -230,6 +231,9 @@ func (c *client) connect() {
 	}
 	if c.preferredServer >= 0 && !w.chance(8) {
 		at = c.preferredServer
+	}
+	if c.onlyServer != nil {
+		at = c.onlyServer.index
 	}
 	c.lastServer = at
 	h := w.hosts[at]

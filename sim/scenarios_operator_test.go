@@ -89,6 +89,7 @@ func putIsTruncated(t testing.TB) {
 	s.await("a put that no other server has", func() bool { return h.logged > at })
 	h.Crash(true)
 	s.HealAll()
+	s.stopClientsUntilBack(h)
 	s.awaitAnotherLeader(h)
 	h.start()
 	s.finishKeys()

@@ -84,8 +84,26 @@ func leaveUncommittedTail(s *script) *Host {
 	s.await("transactions that no other server has", func() bool { return h.store.Log().Last() >= at+3 })
 	h.Crash(true)
 	s.HealAll()
-	s.await("another leader", s.allServing)
+	s.stopClientsUntilBack(h)
+	s.awaitServers(s.check.epoch)
 	return h
+}
+
+// stopClientsUntilBack keeps the clients away until a server serves again. A client that resumes
+// its session causes a transaction, after which the server would get a snapshot.
+func (s *script) stopClientsUntilBack(h *Host) {
+	back := h.up && h.m.Serving()
+	for _, c := range s.clients {
+		if back {
+			c.stopped = false
+			c.connect()
+		} else {
+			c.stop()
+		}
+	}
+	if !back {
+		s.after(20*Millisecond, func() { s.stopClientsUntilBack(h) })
+	}
 }
 
 // forceElection crashes all servers, so that a new election is needed. It returns the server with
@@ -614,7 +632,7 @@ type scenario struct {
 	bugs []string // names in [mutant.Bugs]
 }
 
-var scenarios = []scenario{
+var scenarios = append([]scenario{
 	{"a crash at every change: diff (ZOOKEEPER-3911, 4643, 4646, 4785)", crashAtEveryChange(lagForDiff), []string{"LogNotSynced", "CommittedLeftOut"}},
 	{"a crash at every change: snapshot (ZOOKEEPER-3642, 5094)", crashAtEveryChange(lagForSnap), []string{"SnapshotNotSynced", "SnapshotDirNotSynced"}},
 	{"a crash at every change: snapshot in a new epoch (ZOOKEEPER-2872)", crashAtEveryChange(lagForSnapInNewEpoch), []string{"SnapshotNotSynced", "AckBeforeHistory"}},
@@ -655,7 +673,7 @@ var scenarios = []scenario{
 	{"ZOOKEEPER-3642: a damaged snapshot of the leader", replacedHistoryIsNotLoaded, []string{"OldHistoryKept"}},
 	{"many watches", manyWatches, []string{"WatchTriggersTwice"}},
 	{"a sync in an epoch without transactions", syncInAnEpochWithoutTransactions, nil},
-}
+}, failoverScenarios...)
 
 // TestScenarios runs all scenarios.
 func TestScenarios(t *testing.T) {
