@@ -56,8 +56,8 @@ func (r *Replica) hold(o Output) {
 	// An event is no sign of life. If it renewed the lease, a dead client's session might not end.
 	if o.Reply {
 		r.wantLease(c)
-		r.leases.urgent = true
 	}
+	r.leases.urgent = r.leases.urgent || c.lease.listed
 }
 
 // release sends the held output of c.

@@ -37,7 +37,7 @@ type lease struct {
 type leases struct {
 	on     bool    // the leader grants them; during a suspension, the last leader did
 	wanted []*Conn // wait for the next request
-	urgent bool    // a reply waits for the next request
+	urgent bool    // output waits for the next request
 
 	asked   []*Conn // wait for the answer to the last request
 	askedAt proto.Millis
@@ -47,9 +47,9 @@ type leases struct {
 	checkedAt proto.Millis // the last call of checkLeases
 }
 
-// leaseInterval returns the shortest time between two requests that no reply waits for, and between
+// leaseInterval returns the shortest time between two requests that no output waits for, and between
 // two checks of all connections.
-func (r *Replica) leaseInterval() proto.Millis { return min(r.opt.Tick/8, 250) }
+func (r *Replica) leaseInterval() proto.Millis { return min(r.opt.Tick/4, 100) }
 
 // startLeases prepares for a new leader. The leases of earlier leaders stay valid.
 func (r *Replica) startLeases(on bool) {

@@ -75,7 +75,9 @@ type requestHandler interface {
 // or forwards the request to the leader.
 func (l *loop) plan(items []inbox.Item, handler requestHandler) {
 	met := l.env.Metrics
-	l.replica.Advance(l.env.Clock())
+	clock := l.env.Clock()
+	l.replica.Advance(clock)
+	l.clients.TouchActive(l.replica, clock.Mono)
 	if len(items) == 0 {
 		return
 	}

@@ -89,7 +89,8 @@ func (c *checker) checkNotOvertaken(z proto.Zxid) {
 	hdr := &c.txns[z].hdr
 	s := c.sessions[hdr.ClientID]
 	// A local session resumes without a claim.
-	if s != nil && s.lastAnswered > hdr.Cxid && c.w.o.allFailOverFast() && !c.w.o.LocalSessions {
+	claims := c.w.o.allFailOverFast() && !c.w.o.LocalSessions
+	if claims && s != nil && s.lastAnswered > hdr.Cxid && !c.w.dismissed {
 		c.w.recordFailure("%s is request %d of session %v, but request %d was answered before",
 			lazyZxid(z), hdr.Cxid, hdr.ClientID, s.lastAnswered)
 	}

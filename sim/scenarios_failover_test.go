@@ -11,22 +11,23 @@ import (
 
 // The scenarios in this file test clients that stay connected through an election, and leases.
 
-// failoverScenarios are part of [scenarios].
-var failoverScenarios = []scenario{
-	{"clients stay connected", clientsStayConnected, []string{"KeptRequestNotFound", "KeptRequestsNotSent", "KeptSyncsSkipped", "ReplayFiresNoWatches", "KeptBodyOverwritten"}},
-	{"handshakes during an election", handshakesSurviveElection, []string{"RevalidationNotRepeated"}},
-	{"a local session in an election", localSessionSurvivesElection, []string{"LocalSessionsEndWithRole"}},
-	{"only the link breaks", sameLeaderGetsNothingTwice, []string{"ResentToSameLeader"}},
-	{"a session moves before an election", movedSessionIsNotResent, []string{"MovedSessionResent", "ResumeWithoutClaim"}},
-	{"cxids repeat after a move", repeatedCxidIsNoAnswer, []string{"ResumeWithoutClaim"}},
-	{"a leader's clients and its lost writes", lostWritesAreNotShown, []string{"UncommittedIsSent", "ClientsKeptAfterTruncation"}},
-	{"no leader for long", clientsLeaveWithoutLeader, []string{"ClientsKeptWithoutLeader"}},
-	{"a server that is cut off", cutOffServerStopsAnswering, []string{"AnswerWithoutLease", "ConnectionOutlivesLease"}},
-	{"a leader that is cut off", cutOffLeaderGrantsNoLease, []string{"LeaseWithoutQuorum"}},
-	{"a late lease", lateLeaseIsShort, []string{"LeaseFromAnswer"}},
-	{"a client that vanishes", leaseIsKept, []string{"LeaseNotKept"}},
-	{"a client that does not ping", silentClientGetsEvents, []string{"EventsRenewLease"}},
-	{"clients do not wait for leases", leasesComeInTime, nil},
+func init() {
+	scenarios = append(scenarios, []scenario{
+		{"clients stay connected", clientsStayConnected, []string{"KeptRequestNotFound", "KeptRequestsNotSent", "KeptSyncsSkipped", "ReplayFiresNoWatches", "KeptBodyOverwritten"}},
+		{"handshakes during an election", handshakesSurviveElection, []string{"RevalidationNotRepeated"}},
+		{"a local session in an election", localSessionSurvivesElection, []string{"LocalSessionsEndWithRole"}},
+		{"only the link breaks", sameLeaderGetsNothingTwice, []string{"ResentToSameLeader"}},
+		{"a session moves before an election", movedSessionIsNotResent, []string{"MovedSessionResent", "ResumeWithoutClaim"}},
+		{"cxids repeat after a move", repeatedCxidIsNoAnswer, []string{"ResumeWithoutClaim"}},
+		{"a leader's clients and its lost writes", lostWritesAreNotShown, []string{"UncommittedIsSent", "ClientsKeptAfterTruncation"}},
+		{"no leader for long", clientsLeaveWithoutLeader, []string{"ClientsKeptWithoutLeader"}},
+		{"a server that is cut off", cutOffServerStopsAnswering, []string{"AnswerWithoutLease", "ConnectionOutlivesLease"}},
+		{"a leader that is cut off", cutOffLeaderGrantsNoLease, []string{"LeaseWithoutQuorum"}},
+		{"a late lease", lateLeaseIsShort, []string{"LeaseFromAnswer"}},
+		{"a client that vanishes", leaseIsKept, []string{"LeaseNotKept"}},
+		{"a client that does not ping", silentClientGetsEvents, []string{"EventsRenewLease"}},
+		{"clients do not wait for leases", leasesComeInTime, nil},
+	}...)
 }
 
 func sessionsOf(timeout int32) func(*Options) {
@@ -151,6 +152,7 @@ func localSessionSurvivesElection(t testing.TB) {
 	for _, c := range s.clients {
 		s.newSession(c, h)
 	}
+	s.write(s.clients[1], 0) // a leader without transactions might send a snapshot
 	lost := s.lostConnections()
 	s.clients[0].create(s.o.Keys, proto.Ephemeral)
 	leader.Crash(false)
@@ -275,7 +277,7 @@ func clientsLeaveWithoutLeader(t testing.TB) {
 // observerOfMaster makes the last server learn from a follower.
 func (s *script) observerOfMaster() *Host {
 	observer := s.hosts[len(s.hosts)-1]
-	for observer.leaderLink.id == s.currentLeader().id {
+	for observer.leaderLink.e.peer.node == s.currentLeader().node {
 		s.moveObservers()
 		s.await("a master", func() bool { return observer.leaderLink != nil && observer.m.Serving() })
 	}

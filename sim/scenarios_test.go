@@ -632,7 +632,7 @@ type scenario struct {
 	bugs []string // names in [mutant.Bugs]
 }
 
-var scenarios = append([]scenario{
+var scenarios = []scenario{
 	{"a crash at every change: diff (ZOOKEEPER-3911, 4643, 4646, 4785)", crashAtEveryChange(lagForDiff), []string{"LogNotSynced", "CommittedLeftOut"}},
 	{"a crash at every change: snapshot (ZOOKEEPER-3642, 5094)", crashAtEveryChange(lagForSnap), []string{"SnapshotNotSynced", "SnapshotDirNotSynced"}},
 	{"a crash at every change: snapshot in a new epoch (ZOOKEEPER-2872)", crashAtEveryChange(lagForSnapInNewEpoch), []string{"SnapshotNotSynced", "AckBeforeHistory"}},
@@ -673,7 +673,7 @@ var scenarios = append([]scenario{
 	{"ZOOKEEPER-3642: a damaged snapshot of the leader", replacedHistoryIsNotLoaded, []string{"OldHistoryKept"}},
 	{"many watches", manyWatches, []string{"WatchTriggersTwice"}},
 	{"a sync in an epoch without transactions", syncInAnEpochWithoutTransactions, nil},
-}, failoverScenarios...)
+}
 
 // TestScenarios runs all scenarios.
 func TestScenarios(t *testing.T) {

@@ -1,5 +1,7 @@
 package mutant
 
+func init() { Bugs = append(Bugs, sessionBugs...) }
+
 // sessionBugs concern clients that stay connected through an election, and the leases of sessions.
 var sessionBugs = []Bug{
 	// Requests and events during an election.

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"sync"
 	"sync/atomic"
 
 	"zebu/proto"
@@ -15,6 +16,52 @@ type activity struct {
 	paused atomic.Bool
 	// reported is the last time that the session tracker has got. Only the loop uses it.
 	reported int64
+	listed   atomic.Bool // the connection is in [activeConns]
+}
+
+// activeConns are the connections that have received something since the loop last looked. With
+// them it renews leases soon after a ping, without looking at all connections.
+type activeConns struct {
+	on bool // sessions have leases
+
+	mu    sync.Mutex
+	conns []*conn
+
+	// Only the loop uses these.
+	taken   []*conn
+	takenAt proto.Millis
+}
+
+// touchInterval is the shortest time between two looks at the active connections.
+const touchInterval proto.Millis = 50
+
+// recordActivity records that the client has sent something.
+func (c *conn) recordActivity(at proto.Millis) {
+	c.activity.lastSeen.Store(int64(at))
+	a := &c.set.active
+	if a.on && !c.activity.listed.Load() {
+		c.activity.listed.Store(true)
+		a.mu.Lock()
+		a.conns = append(a.conns, c)
+		a.mu.Unlock()
+	}
+}
+
+// TouchActive is [TouchSessions] for the clients that have just sent something. Only the loop calls
+// it.
+func (s *Set) TouchActive(r *replica.Replica, now proto.Millis) {
+	a := &s.active
+	if !a.on || now < a.takenAt+touchInterval {
+		return
+	}
+	a.mu.Lock()
+	a.conns, a.taken, a.takenAt = a.taken[:0], a.conns, now
+	a.mu.Unlock()
+	for _, c := range a.taken {
+		c.activity.listed.Store(false)
+		c.touch(r)
+	}
+	clear(a.taken)
 }
 
 // pauseReading keeps the session alive until resumeReading, while the reader waits for the server.
@@ -38,11 +85,14 @@ func (c *conn) lastActivity() int64 {
 // calls it.
 func TouchSessions(r *replica.Replica) {
 	for rc := range r.Conns {
-		c := connOf(rc)
-		if seen := c.lastActivity(); seen != c.activity.reported {
-			c.activity.reported = seen
-			r.Touch(rc, proto.Millis(seen))
-		}
+		connOf(rc).touch(r)
+	}
+}
+
+func (c *conn) touch(r *replica.Replica) {
+	if seen := c.lastActivity(); seen != c.activity.reported {
+		c.activity.reported = seen
+		r.Touch(&c.rc, proto.Millis(seen))
 	}
 }
 

@@ -54,7 +54,7 @@ func (c *conn) fill() error {
 // recordInput records that n bytes have been received.
 func (c *conn) recordInput(n int) {
 	c.readAt = c.env.Now()
-	c.activity.lastSeen.Store(int64(c.readAt))
+	c.recordActivity(c.readAt)
 	c.env.Metrics.BytesReceivedCount.Add(int64(n))
 }
 

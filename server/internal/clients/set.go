@@ -48,6 +48,7 @@ type Set struct {
 	admission     *admission
 	sender        *sender
 	counts        counts
+	active        activeConns
 
 	role    atomic.Int32 // the proto.PeerState of a member
 	toFlush flushLists   // only the loop uses it
@@ -73,6 +74,7 @@ func New(o Options) *Set {
 		conns:     map[*conn]struct{}{},
 		past:      newPacketStats(),
 	}
+	s.active.on = s.isMember && o.Env.Config.Quorum.FastFailover
 	s.sender = newSender(o.Env, s.admission)
 	s.plain, s.secure = newPorts(o.Env, s.startConn)
 	return s
