@@ -21,8 +21,8 @@ func connectFor(t *testing.T, s *hangingServer, timeout int32) *zktest.Client {
 // transferLeadership makes the leader hand over, and waits until the successor serves.
 func transferLeadership(t *testing.T, leader, successor *hangingServer) {
 	t.Helper()
-	call := &replica.Call{Kind: replica.TransferLeadership, To: successor.env.Config.Quorum.ID}
-	leader.calls <- func(s loopState) error { s.member.Call(call); return nil }
+	call := &replica.Call{Kind: replica.TransferLeadership, To: successor.env.Config.Quorum.ServerID}
+	leader.loop.doOrStop(func(s loopState) error { s.member.Call(call); return nil })
 	wait.Until(t, "the next leader", func() bool {
 		st := successor.Server.Server()
 		return st.Serving && st.Mode == status.Leader

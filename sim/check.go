@@ -286,13 +286,6 @@ func (c *checker) checkTransition(z proto.Zxid, s *state) {
 	}
 	for k := range s.nodes {
 		old, now := &before.nodes[k], &s.nodes[k]
-		if now.exists && now.mzxid == z {
-			if other, ok := c.writtenBy[now.value]; ok && other != z {
-				c.w.recordFailure("%q was written by %s and again by %s",
-					now.value, lazyZxid(other), lazyZxid(z))
-			}
-			c.writtenBy[now.value] = z
-		}
 		if old.exists && !now.exists && x.hdr.Type == proto.OpDeleteContainer {
 			c.checkAutomaticRemoval(z, before, k)
 			continue
@@ -443,6 +436,7 @@ func (c *checker) recordCommits(h *Host, z proto.Zxid) {
 	for _, z := range c.committed[at:] {
 		c.isCommitted[z] = true
 		c.checkSessionOrder(z)
+		c.checkWrittenOnce(z)
 		c.checkExpiry(z)
 		if next := c.txns[z].config; next != nil {
 			c.checkDurable(z, z.Epoch()) // the old configuration needs a quorum too

@@ -83,6 +83,23 @@ func (c *checker) checkExpiry(z proto.Zxid) {
 	*s = sessionRecord{ended: hdr.Cxid == 0}
 }
 
+// checkWrittenOnce checks that no other committed transaction has written the values of this one. A
+// request that is sent again may also be in the log of an old leader, which never commits it.
+func (c *checker) checkWrittenOnce(z proto.Zxid) {
+	nodes := c.states[z].nodes
+	for k := range nodes {
+		n := &nodes[k]
+		if !n.exists || n.mzxid != z {
+			continue
+		}
+		if other, ok := c.writtenBy[n.value]; ok && other != z {
+			c.w.recordFailure("%q was written by %s and again by %s",
+				n.value, lazyZxid(other), lazyZxid(z))
+		}
+		c.writtenBy[n.value] = z
+	}
+}
+
 // checkNotOvertaken checks a successful write when it is committed. No later request of its session
 // may have been answered, not even a read on another connection.
 func (c *checker) checkNotOvertaken(z proto.Zxid) {

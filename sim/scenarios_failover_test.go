@@ -153,12 +153,12 @@ func localSessionSurvivesElection(t testing.TB) {
 		s.newSession(c, h)
 	}
 	s.write(s.clients[1], 0) // a leader without transactions might send a snapshot
-	lost := s.lostConnections()
+	lost, locals := s.lostConnections(), h.rep.LocalSessions()
 	s.clients[0].create(s.o.Keys, proto.Ephemeral)
 	leader.Crash(false)
 	s.awaitServers(s.check.epoch)
 	s.await("the node", s.ready)
-	if s.lostConnections() != lost || h.rep.LocalSessions() != 1 || h.rep.Tree().Lookup(s.path(s.o.Keys)) == nil {
+	if s.lostConnections() != lost || h.rep.LocalSessions() != locals-1 || h.rep.Tree().Lookup(s.path(s.o.Keys)) == nil {
 		t.Fatalf("lost connections: %d, local sessions: %d", s.lostConnections()-lost, h.rep.LocalSessions())
 	}
 	s.finish()
