@@ -623,11 +623,11 @@ func (w *World) grants(h *Host) bool {
 	return w.oracleGrantedTo == h.id
 }
 
-// resetOracleIfBothServe ends the oracle's grant if both servers serve. They then have the same
-// history.
+// resetOracleIfBothServe ends the oracle's grant if both servers serve, and have logged all that
+// is committed.
 func (w *World) resetOracleIfBothServe() {
 	for _, h := range w.hosts {
-		if !h.up || !h.m.Serving() {
+		if !h.up || !h.m.Serving() || !w.check.contains(h.logged, w.check.lastCommitted()) {
 			return
 		}
 	}
