@@ -67,7 +67,7 @@ func (m *Member) Ready() (out Ready) {
 
 	// Step 2: the election.
 	e := m.el.Ready()
-	out.Notifications, out.Wake = m.describeHistory(e.Messages), e.Wake
+	out.Notifications = m.describeHistory(e.Messages)
 	if e.Config != nil {
 		m.committed = e.Config
 		if m.lastSeen != nil && m.lastSeen.Version <= e.Config.Version {
@@ -90,14 +90,7 @@ func (m *Member) Ready() (out Ready) {
 		m.addObserverMasterOutput(&z)
 		m.relayRenewals(&z)
 	}
-	if z.Wake != 0 {
-		out.Wake = z.Wake
-	} else if m.readOnlyPending() {
-		out.Wake = minDeadline(out.Wake, m.electionTimer.start+m.readOnlyDelay())
-	}
-	out.Wake = minDeadline(out.Wake, m.electionTimer.delayEnd)
-	out.Wake = minDeadline(out.Wake, m.beats.checkAt)
-	out.Wake = minDeadline(out.Wake, leasesDue)
+	out.Wake = minDeadline(m.nextWake(e.Wake, z.Wake), leasesDue)
 
 	// Step 4: deliveries, messages and writes.
 	m.toDeliver.queue, m.toDeliver.done = z.Deliver, 0
@@ -128,6 +121,17 @@ func (m *Member) Ready() (out Ready) {
 	out.Role, m.nextReady.role = m.nextReady.role, nil
 	out.Config, m.nextReady.config = m.nextReady.config, nil
 	return out
+}
+
+// nextWake returns when the member must act next, given the times of its election and its role.
+func (m *Member) nextWake(ofElection, ofRole proto.Millis) proto.Millis {
+	wake := ofElection
+	if ofRole != 0 {
+		wake = ofRole
+	} else if m.readOnlyPending() {
+		wake = minDeadline(wake, m.electionTimer.start+m.readOnlyDelay())
+	}
+	return minDeadline(minDeadline(wake, m.electionTimer.delayEnd), m.beats.checkAt)
 }
 
 // mustDeliver reports whether [Member.Deliver], or the step after it, has work to do.
