@@ -6,6 +6,7 @@
 //   - datadir: data directories that ZooKeeper and zebu open in turn
 //   - ensemble: ensembles of ZooKeeper and zebu servers
 //   - etcd: the etcd API
+//   - failover: Curator, kazoo and go-zookeeper through elections
 //   - fault: ensembles whose servers are killed, suspended and disconnected
 //   - packages: the archives, the .deb and .rpm, the image and the Helm chart
 //   - recipes: package recipes together with Curator and kazoo
