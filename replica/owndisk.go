@@ -100,7 +100,7 @@ func (m *Member) leaveIfDiskHangs() {
 	switch {
 	case d.logFull && d.stalled >= diskPatience:
 		d.leaveAt = m.now() // requests in flight cannot be answered anyway
-	case d.leaveAt == 0 && d.stalled >= diskLimit && m.electionIsCheap():
+	case d.leaveAt == 0 && d.stalled >= m.diskLimit() && m.electionIsCheap():
 		d.leaveAt = m.now() + leaveDelay
 	}
 	switch {
@@ -110,6 +110,16 @@ func (m *Member) leaveIfDiskHangs() {
 	default:
 		m.learner.Leave(zab.ErrDiskHangs)
 	}
+}
+
+// diskLimit returns how long the log may complete no write. A follower must leave before its leader
+// drops it, or its clients' requests in flight would get no answer.
+func (m *Member) diskLimit() proto.Millis {
+	if m.leader != nil {
+		return diskLimit
+	}
+	dropped := m.o.Timing.Tick * proto.Millis(m.o.Timing.SyncLimit)
+	return min(diskLimit, max(diskPatience, dropped-3*leaveDelay))
 }
 
 // electionIsCheap reports whether this member can end its role without harm to the clients of

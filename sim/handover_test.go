@@ -69,13 +69,14 @@ func hangingLeaderHandsOver(t testing.TB) {
 }
 
 func hangingFollowerLeaves(t testing.TB) {
-	s := newUsualScript(t, 3)
+	// The leader would drop the follower after two seconds.
+	s := newScript(t, 1, func(o *Options) { o.Tick, o.SyncLimit, o.SessionTimeout = 500, 4, 40_000 })
 	leader, c := s.currentLeader(), s.clients[0]
 	h, changes := s.others(leader)[0], leader.roleChanges
 	s.move(c, leader)
 	h.HangDisk(8 * Second)
 	s.write(c, 0)
-	s.doWithin(3*Second, "leaving", func() {
+	s.doWithin(1900*Millisecond, "leaving", func() {
 		s.await("the end of its role", func() bool { return h.m.DiskHangs() && !h.m.Serving() })
 	})
 	s.await("its return", s.allServing)
