@@ -210,3 +210,35 @@ func TestSnapshotWithoutTheKeys(t *testing.T) {
 		}
 	}
 }
+
+// TestKeysBehindAfterSnapshot replaces a key space with the state of a new leader, which has a
+// committed put only in its tail. The keys must not be read until that is applied again.
+func TestKeysBehindAfterSnapshot(t *testing.T) {
+	f, leader := etcdFixture(t, mvcc.Options{}), etcdFixture(t, mvcc.Options{})
+	put := f.propose(&pb.PutRequest{Key: []byte("k")})
+	f.commit()
+	f.r.stopServing()
+	leader.r.applied = f.r.applied
+	leader.r.kv.waiting = []waitingTxn{{EtcdTxn: EtcdTxn{f.r.applied, put.Record}}}
+	f.r.replaceState(leader.r)
+	if !f.r.EtcdBehind() {
+		t.Errorf("the keys may be read at revision %d", f.r.Etcd().Revision())
+	}
+	if err := f.r.Lead(); err != nil {
+		t.Fatal(err)
+	}
+	if f.r.EtcdBehind() || f.r.Etcd().Revision() != put.Result.Revision {
+		t.Errorf("behind: %t; revision %d", f.r.EtcdBehind(), f.r.Etcd().Revision())
+	}
+}
+
+// TestRemainingOmitsExtension checks that a client is not told time that only this leader gives.
+func TestRemainingOmitsExtension(t *testing.T) {
+	f := etcdFixture(t, mvcc.Options{})
+	f.propose(&pb.LeaseGrantRequest{ID: 1, TTL: 5})
+	f.commit()
+	f.r.startLessor()
+	if c := f.ask(&Call{Kind: Remaining, Lease: 1}); c.Value != 5 {
+		t.Errorf("%d s remain", c.Value)
+	}
+}

@@ -76,6 +76,16 @@ func (s *script) onceBefore(h *Host, t proto.PacketType, do func()) {
 	}
 }
 
+// suspendApart suspends two machines. When they resume, they reach only each other.
+func (s *script) suspendApart(a, b *Host) {
+	for _, h := range []*Host{a, b} {
+		h.Suspend()
+		s.Isolate(h, true, true)
+	}
+	s.Heal(a.node, b.node)
+	s.Heal(b.node, a.node)
+}
+
 func (s *script) finishEtcd() {
 	s.t.Helper()
 	s.users[0].idle = false
@@ -156,13 +166,7 @@ func replacedLeaderAndLeases(t testing.TB) {
 		old := s.currentLeader()
 		follower, rest := s.others(old)[0], s.others(old)[1:]
 		id := s.grant(old, 2)
-		for _, h := range []*Host{old, follower} {
-			h.Suspend()
-			for _, o := range rest {
-				s.Cut(o.node, h.node)
-				s.Cut(h.node, o.node)
-			}
-		}
+		s.suspendApart(old, follower)
 		s.awaitAnotherLeader(old)
 		s.await("the end of the lease", func() bool { return s.allServing() && leasesEnded(rest) })
 		asked := follower

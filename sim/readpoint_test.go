@@ -42,8 +42,7 @@ func twoOfFiveReadNothing(t testing.TB) {
 		s.await("a put", answered)
 		s.sendEtcdRequest(u, follower, replica.ReadPoint, &pb.RangeRequest{Key: []byte("k0")})
 		s.await("a read", answered)
-		old.Suspend()
-		follower.Suspend()
+		s.suspendApart(old, follower)
 		s.awaitAnotherLeader(old)
 		for _, h := range s.others(old) {
 			if h.m.Serving() && h.m.State() == proto.Leading {
@@ -55,6 +54,8 @@ func twoOfFiveReadNothing(t testing.TB) {
 		old.Resume()
 		u.idle = false // the user then continues
 		s.sendEtcdRequest(u, follower, replica.ReadPoint, &pb.RangeRequest{Key: []byte("k0")})
+		read := u.op
+		s.await("the end of the read", func() bool { return u.op != read })
 		s.finish()
 	}
 }

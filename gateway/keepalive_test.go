@@ -1,0 +1,67 @@
+package gateway_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/zap"
+
+	"zebu/gateway"
+	"zebu/gateway/gatewaytest"
+	"zebu/mvcc"
+)
+
+// reversingNode answers the renewal of lease i only after that of lease i+1.
+type reversingNode struct {
+	*gatewaytest.Node
+	renewed []chan struct{}
+}
+
+func (n *reversingNode) Renew(ctx context.Context, id mvcc.LeaseID) (int64, error) {
+	defer close(n.renewed[id])
+	select {
+	case <-n.renewed[id+1]:
+		return 10 + int64(id), nil
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+}
+
+// TestKeepAlivesOverlap checks that a keepalive does not wait for the previous one, and that all
+// are answered in order, even after the client has closed its side.
+func TestKeepAlivesOverlap(t *testing.T) {
+	const leases = 20
+	node := &reversingNode{Node: must[*gatewaytest.Node](t)(gatewaytest.New(gatewaytest.Options{}))}
+	defer node.Close()
+	for range leases + 1 {
+		node.renewed = append(node.renewed, make(chan struct{}))
+	}
+	close(node.renewed[leases])
+	g := must[*gateway.Server](t)(gateway.New(gateway.Options{Node: node, Log: zap.NewNop()}))
+	l := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
+	go g.Serve(l)
+	ctx := testContext(t)
+	defer g.Stop(ctx)
+	conn := (&server{addr: l.Addr().String()}).dial(t)
+	stream := must[pb.Lease_LeaseKeepAliveClient](t)(pb.NewLeaseClient(conn).LeaseKeepAlive(ctx))
+	for id := range int64(leases) {
+		if err := stream.Send(&pb.LeaseKeepAliveRequest{ID: id}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := stream.CloseSend(); err != nil {
+		t.Fatal(err)
+	}
+	for id := range int64(leases) {
+		if r, err := stream.Recv(); err != nil || r.ID != id || r.TTL != 10+id {
+			t.Fatalf("answer %d: %v, %v", id, r, err)
+		}
+	}
+	if _, err := stream.Recv(); !errors.Is(err, io.EOF) {
+		t.Errorf("after the last answer: %v", err)
+	}
+}

@@ -1,0 +1,50 @@
+package etcd
+
+import (
+	"context"
+	"strings"
+	"syscall"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
+)
+
+// TestFollowerThatHearsNobody pauses all other members. The follower must not let its etcd clients
+// wait for syncLimit. It must refuse a write in such a way that clients repeat it elsewhere.
+func TestFollowerThatHearsNobody(t *testing.T) {
+	if level.Short() {
+		t.Skip("waits for three seconds without a leader")
+	}
+	t.Parallel()
+	e := withEtcd(peertest.NewEnsemble(t, "zebu", "zebu", "zebu"))
+	e.Lines = append(e.Lines, "syncLimit=200")
+	e.Start(1, 2, 3)
+	follower := e.Member(e.Leader()%3 + 1)
+	c := etcdClient(e, follower.ID)
+	awaitSuccess(t, "a put", func(ctx context.Context) error {
+		_, err := c.Put(ctx, "k", "")
+		return err
+	})
+	for _, m := range e.Members {
+		if m == follower {
+			continue
+		}
+		if err := m.Server.Signal(syscall.SIGSTOP); err != nil {
+			t.Fatal(err)
+		}
+		defer m.Server.Signal(syscall.SIGCONT)
+	}
+	wait.Until(t, "a status without a leader", func() bool {
+		st, err := c.Status(t.Context(), follower.EtcdAddr())
+		return err == nil && st.Leader == 0
+	})
+	// Without clientv3's call options, the put is not repeated.
+	_, err := pb.NewKVClient(c.ActiveConnection()).Put(t.Context(), &pb.PutRequest{Key: []byte("k")})
+	if err == nil || !strings.Contains(err.Error(), "there is no connection available") {
+		t.Errorf("put: %v", err)
+	}
+}
