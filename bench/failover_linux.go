@@ -72,7 +72,7 @@ func failoverCommands() []*cobra.Command {
 	fl.IntVar(&b.runs, "runs", 3, "runs of each scenario with zebu and with zebu-etcd")
 	fl.IntVar(&b.peerRuns, "peer-runs", 1, "runs of each scenario with apache and with etcd")
 	fl.IntVar(&b.minutes, "minutes", 0, "duration of the scenario busy; 0 leaves it out")
-	fl.IntVar(&b.parallel, "parallel", 8*runtime.NumCPU(), "runs at the same time")
+	fl.IntVar(&b.parallel, "parallel", 5*runtime.NumCPU(), "runs at the same time")
 	fl.StringVar(&b.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
 	fl.StringVar(&b.results, "results", "bin/failover", "directory that keeps results and logs")
 	fl.StringVar(&b.out, "out", "",
@@ -122,9 +122,8 @@ func (b *failoverBench) run(ctx context.Context, out io.Writer) (err error) {
 	return errors.Join(failures, err)
 }
 
-// plan returns the selected runs, the slow ones first.
+// plan returns the selected runs in the order of [failoverRun.stage].
 func (b *failoverBench) plan(ctx context.Context) (planned []*failoverRun, err error) {
-	var slow []*failoverRun
 	for _, name := range b.scenarios {
 		i := slices.IndexFunc(failover.Scenarios, func(s failover.Scenario) bool {
 			return s.Name == name
@@ -137,14 +136,23 @@ func (b *failoverBench) plan(ctx context.Context) (planned []*failoverRun, err e
 			if err != nil {
 				return nil, err
 			}
-			if failover.Scenarios[i].Slow {
-				slow = append(slow, runs...)
-			} else {
-				planned = append(planned, runs...)
-			}
+			planned = append(planned, runs...)
 		}
 	}
-	return append(slow, planned...), nil
+	slices.SortStableFunc(planned, func(a, b *failoverRun) int { return a.stage() - b.stage() })
+	return planned, nil
+}
+
+// stage orders the runs so that those which measure fractions of a second are disturbed least: they
+// come after the long and large runs. Apache's are last, because Java starts with much work.
+func (r *failoverRun) stage() int {
+	switch {
+	case !r.scenario.Measures(failover.Gap):
+		return 0
+	case r.System != "apache":
+		return 1
+	}
+	return 2
 }
 
 // planCell returns the runs of one scenario with one system.

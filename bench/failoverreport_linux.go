@@ -35,10 +35,12 @@ Each run has its own network namespaces, and several runs go side by side. The d
 
 There are three members with default settings. A zoo.cfg has
 %s. zebu with a zoo.cfg and Apache ZooKeeper 3.9 get go-zookeeper's
-clients; ` + "`zebu etcd`" + ` and etcd 3.6 get etcd's. For each member there are three clients:
+clients; ` + "`zebu etcd`" + ` and etcd 3.6 get etcd's. For each member there are these clients:
 
-- A probe stays with the member, and starts a write every 50 ms. So times below 0.1 s mean no pause.
-- An application knows all members. It writes and reads every 50 ms, and does not retry.
+- A probe stays with the member. Where the time without writes is measured, it starts a write every
+  50 ms, so times below 0.1 s mean no pause. Elsewhere it writes every 250 ms.
+- Where failed requests are counted, an application knows all members. It writes and reads every
+  50 ms, and does not retry.
 - With ZooKeeper's API, a client that knows all members has an ephemeral node and a session of 4 s.
 
 A fault without a duration ends when writes have succeeded for %.0f s. "never" means no write within
@@ -56,7 +58,7 @@ func failoverReport(runs []*failoverRun) string {
 			"|---|---|---:|---:|---:|---:|\n")
 		for _, s := range failover.Scenarios {
 			own := runsOf(runs, func(r *failoverRun) bool { return r.Scenario == s.Name })
-			if len(own) == 0 || !slices.Contains(s.Shows, table.figure) {
+			if len(own) == 0 || !s.Measures(table.figure) {
 				continue
 			}
 			if s.Name == failover.Busy {

@@ -21,10 +21,12 @@ const (
 
 const (
 	writeInterval = 50 * time.Millisecond
+	slowInterval  = 250 * time.Millisecond
 	holderSession = 4 * time.Second // the shortest that the servers grant
 )
 
-// load is the same in all scenarios. For each member it has three clients:
+// load is as light as the scenario's figures allow, because runs share the machine. For each member
+// it has up to three clients:
 //
 //   - A probe stays with the member and starts writes at fixed times. It finds [Gap] and [Lost].
 //   - An application knows all members, and writes and reads in turn. It counts [Failed].
@@ -42,18 +44,23 @@ type load struct {
 	failed  int
 }
 
-func startLoad(c *cluster) *load {
-	l := &load{c: c}
+func startLoad(c *cluster, scenario Scenario) *load {
+	l, interval := &load{c: c}, slowInterval
+	if scenario.Measures(Gap) {
+		interval = writeInterval
+	}
 	var probes []client
 	var holders []*holder
 	for i, m := range c.members {
 		all := slices.Concat(c.members[i:], c.members[:i])
-		probe, application := c.connect(m), c.connect(all...)
+		probe := c.connect(m)
 		for _, key := range []string{probeKeys, holderKeys, sharedKey} {
 			retry(func() error { return probe.create(key, nil) })
 		}
-		go l.probe(probe, m.id)
-		l.applications.Go(func() { l.apply(application) })
+		go l.probe(probe, m.id, interval)
+		if scenario.Measures(Failed) {
+			l.applications.Go(func() { l.apply(c.connect(all...)) })
+		}
 		if c.ZooKeeper {
 			probes, holders = append(probes, probe), append(holders, newHolder(all))
 		}
@@ -73,9 +80,9 @@ func (l *load) repeat(interval time.Duration, f func()) {
 
 // probe does not wait for a write before the next one, because a write that an old leader has lost
 // stays unanswered until its timeout.
-func (l *load) probe(c client, id int) {
-	n, inFlight := 0, make(chan struct{}, 2*etcdTimeout/writeInterval)
-	l.repeat(writeInterval, func() {
+func (l *load) probe(c client, id int, interval time.Duration) {
+	n, inFlight := 0, make(chan struct{}, 2*etcdTimeout/interval)
+	l.repeat(interval, func() {
 		inFlight <- struct{}{}
 		n++
 		name := fmt.Sprint(id, "-", n)
@@ -140,7 +147,7 @@ func (l *load) watchHolders(c zkClient, holders []*holder) {
 		_, err := c.Sync(holderKeys)
 		return err
 	})
-	l.repeat(2*writeInterval, func() {
+	l.repeat(slowInterval, func() {
 		names, _, err := c.Children(holderKeys)
 		l.mu.Lock()
 		defer l.mu.Unlock()

@@ -65,7 +65,7 @@ func Run(setup Setup) map[Figure]float64 {
 	}
 	scenario := Scenarios[i]
 	r := &run{cluster: startCluster(setup, scenario), figures: map[Figure]float64{}}
-	r.load = startLoad(r.cluster)
+	r.load = startLoad(r.cluster, scenario)
 	time.Sleep(calm)
 	var epoch int
 	r.leader, epoch = r.awaitLeader()
@@ -85,6 +85,9 @@ func Run(setup Setup) map[Figure]float64 {
 	r.awaitRejoin()
 	time.Sleep(calm)
 	r.load.end(r.figures)
+	if !scenario.Measures(Failed) {
+		delete(r.figures, Failed)
+	}
 	r.figures[Stall] = time.Duration(stall.Load()).Seconds()
 	_, lastEpoch := r.awaitLeader()
 	r.figures[Elections] = float64(lastEpoch - epoch)

@@ -18,16 +18,18 @@ import (
 // Scenario is one fault. When its function returns, the run repairs the network and starts the
 // members that have ended.
 type Scenario struct {
-	Name, Text string
-	Shows      []Figure // what the page shows
-	// Slow scenarios take minutes, and Large ones need gigabytes of memory and much processor time.
-	Slow, Large   bool
+	Name, Text    string
+	Shows         []Figure // what the page shows
+	Large         bool     // it needs gigabytes of memory and much processor time
 	OnlyZooKeeper bool
 
 	members int  // 0 for three
 	byName  bool // the members know each other by name
 	fault   func(*run)
 }
+
+// Measures reports whether the page shows a figure of the scenario.
+func (s Scenario) Measures(f Figure) bool { return slices.Contains(s.Shows, f) }
 
 // Busy is the name of the scenario for which the caller keeps all processors busy.
 const Busy = "busy"
@@ -89,20 +91,17 @@ var Scenarios = []Scenario{{
 	Name:  "long-partition",
 	Text:  "a follower is cut off for 125 s",
 	Shows: []Figure{Rejoin, Unaware},
-	Slow:  true,
 	fault: (*run).longPartition,
 }, {
 	Name:   "new-ip",
 	Text:   "each member in turn gets a new address; its name resolves 10 s after its start",
 	Shows:  []Figure{Rejoin},
-	Slow:   true,
 	byName: true,
 	fault:  (*run).newAddresses,
 }, {
 	Name:  "catch-up",
 	Text:  "a follower has missed 200 MB; its link has 40 Mbit/s, and new writes take half",
 	Shows: []Figure{Rejoin},
-	Slow:  true,
 	Large: true,
 	fault: (*run).catchUp,
 }, {
