@@ -8,7 +8,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"zebu/mvcc"
-	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/inbox"
 	"zebu/server/internal/keyspace"
@@ -77,11 +76,10 @@ func mayRepeat(kind replica.CallKind, err error) bool {
 	return err == mvcc.ErrNoLeader || (err == mvcc.ErrFenced && !isChange(kind))
 }
 
-// leaderIsSilent reports whether this server follows a leader from which it hears nothing.
+// leaderIsSilent reports whether a call must be held back, because this server hears no leader. A
+// server whose keys differ refuses the call with that reason instead.
 func (a *etcdAPI) leaderIsSilent() bool {
-	p := a.loop.role.Load()
-	following := p != nil && p.hasLeader() && p.state != proto.Leading
-	return following && a.loop.contact.silence(a.env.Now()) >= leaderSilence
+	return a.loop.contact.silence(a.env.Now()) >= leaderSilence && !a.keys.Differs()
 }
 
 // awaitRetry waits until a call that has had no effect can be sent again. begun is closed when this

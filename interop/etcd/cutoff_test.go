@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
@@ -42,8 +44,13 @@ func TestFollowerThatHearsNobody(t *testing.T) {
 		st, err := c.Status(t.Context(), follower.EtcdAddr())
 		return err == nil && st.Leader == 0
 	})
-	// Without clientv3's call options, the put is not repeated.
-	_, err := pb.NewKVClient(c.ActiveConnection()).Put(t.Context(), &pb.PutRequest{Key: []byte("k")})
+	// clientv3 would repeat the put.
+	conn, err := grpc.NewClient(follower.EtcdAddr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	_, err = pb.NewKVClient(conn).Put(t.Context(), &pb.PutRequest{Key: []byte("k")})
 	if err == nil || !strings.Contains(err.Error(), "there is no connection available") {
 		t.Errorf("put: %v", err)
 	}
