@@ -33,3 +33,17 @@ func TestServiceAwait(t *testing.T) {
 		}
 	})
 }
+
+func TestServiceAwaitsElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := NewService(false)
+		s.ExpectLeader()
+		for _, want := range []time.Duration{electionWait, serviceWait} {
+			begin := time.Now()
+			s.Await(nil)
+			if d := time.Since(begin); d != want {
+				t.Errorf("waited for %v, expected %v", d, want)
+			}
+		}
+	})
+}

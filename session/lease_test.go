@@ -1,0 +1,32 @@
+package session
+
+import (
+	"testing"
+
+	"zebu/proto"
+)
+
+// A session outlives the time for which its client counts on the last answer, and the connection is
+// closed between the two.
+func TestLeaseOutlivesLastAnswer(t *testing.T) {
+	const asked = 1000
+	for _, timeout := range []int32{100, 999, 4000, 40_000} {
+		tr := NewTracker(1)
+		tr.GrantLeases()
+		tr.Track(1, timeout/2, 0)
+		if !tr.Renew(1, timeout, asked) || tr.Renew(2, timeout, asked) {
+			t.Fatal("want only the known session renewed")
+		}
+		tr.Touch(1, asked/2) // a report of earlier activity must not shorten the lease
+		trusted := asked + AnswerTime(timeout) + proto.Millis(timeout)*2/3
+		if due := tr.Due(trusted+proto.Millis(timeout)/100, nil); len(due) > 0 {
+			t.Errorf("timeout %d: the session expires before %d", timeout, trusted)
+		}
+		if closed := asked + CloseTime(timeout); closed <= asked+AnswerTime(timeout) || closed >= trusted {
+			t.Errorf("timeout %d: the connection is closed at %d", timeout, closed)
+		}
+		if due := tr.Due(asked+proto.Millis(timeout)*101/100+251, nil); len(due) != 1 {
+			t.Errorf("timeout %d: the session does not expire", timeout)
+		}
+	}
+}
