@@ -30,6 +30,10 @@ func init() {
 	}...)
 }
 
+// slowFailover gives all servers ZooKeeper's timing. Otherwise heartbeats and leases would hide the
+// bugs of some scenarios, which still matter in mixed ensembles.
+const slowFailover = ^uint64(0)
+
 func sessionsOf(timeout int32) func(*Options) {
 	return func(o *Options) { o.SessionTimeout, o.SyncLimit = timeout, 1000 }
 }

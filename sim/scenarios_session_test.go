@@ -54,7 +54,9 @@ func closedSessionCreatesNothing(t testing.TB) {
 // the server does not need a reply from the leader to create it. The server must still not show old
 // data to the client.
 func clientIsAheadOfServer(t testing.TB) {
-	s := newScript(t, 1, func(o *Options) { o.LocalSessions, o.SyncLimit, o.SessionTimeout = true, 1000, 30_000 })
+	s := newScript(t, 1, func(o *Options) {
+		o.LocalSessions, o.SyncLimit, o.SessionTimeout, o.SlowFailover = true, 1000, 30_000, slowFailover
+	})
 	c, leader := s.clients[0], s.currentLeader()
 	behind := s.others(leader)[0]
 	s.move(c, leader)
@@ -146,7 +148,13 @@ func ephemeralsEndWithTheirSession(t testing.TB) {
 // A session moves to another server while its old one is slow to reach the leader. Writes from the
 // old server must then not be applied (ZOOKEEPER-417).
 func movedSessionWritesNothing(t testing.TB) {
-	s := newScript(t, 1, func(o *Options) { o.SyncLimit, o.SessionTimeout = 1000, 30_000 })
+	for _, failover := range []uint64{0, slowFailover} {
+		moveDuringSlowWrite(t, failover)
+	}
+}
+
+func moveDuringSlowWrite(t testing.TB, failover uint64) {
+	s := newScript(t, 1, func(o *Options) { o.SyncLimit, o.SessionTimeout, o.SlowFailover = 1000, 30_000, failover })
 	c, leader := s.clients[0], s.currentLeader()
 	slow, next := s.others(leader)[0], s.others(leader)[1]
 	s.write(c, 0)

@@ -334,7 +334,9 @@ func pausedLeaderServesNothingStale(t testing.TB) {
 }
 
 func pausedLeader(t testing.TB, seed uint64, stop func(*Host)) {
-	s := newScript(t, seed, func(o *Options) { o.Clients, o.SessionTimeout = 2, 30_000 })
+	s := newScript(t, seed, func(o *Options) {
+		o.Clients, o.SessionTimeout, o.SlowFailover = 2, 30_000, seed%2*slowFailover
+	})
 	old := s.currentLeader()
 	a, b := s.clients[0], s.clients[1]
 	s.write(a, 0)
@@ -374,7 +376,9 @@ func linkLostDuringDiff(t testing.TB) {
 // The oracle lets one of two servers continue alone. This permission must end when the other server
 // is back.
 func oracleGrantEnds(t testing.TB) {
-	s := newScript(t, 1, func(o *Options) { o.Voters, o.Oracle, o.SessionTimeout = 2, true, 30_000 })
+	s := newScript(t, 1, func(o *Options) {
+		o.Voters, o.Oracle, o.SessionTimeout, o.SlowFailover = 2, true, 30_000, slowFailover
+	})
 	c, alone := s.clients[0], s.currentLeader()
 	other := s.others(alone)[0]
 	other.Crash(true)
