@@ -186,26 +186,36 @@ func (r *Replica) continueService() {
 
 // sendKept passes kept requests to the leader. That cannot be done while transactions are applied.
 func (m *Member) sendKept() {
-	r := m.r
-	for _, c := range r.senders {
-		kept := c.kept
-		c.kept = nil
-		c.submitted -= uint64(len(kept))
-		for i := range kept {
-			p := &kept[i]
-			req := Request{Xid: p.xid, Op: p.op, Body: p.body, IDs: p.ids, At: p.at}
-			if p.op == proto.OpSync {
-				req.Body = proto.AppendStr(nil, p.path)
-				r.sync(c, &req)
-				continue
-			}
-			if p.op == proto.OpReconfig {
-				m.updatePlanner()
-			}
+	for _, c := range m.r.senders {
+		m.sendKeptOf(c)
+	}
+	m.r.senders = nil
+}
+
+func (m *Member) sendKeptOf(c *Conn) {
+	r, kept := m.r, c.kept
+	c.kept = nil
+	c.submitted -= uint64(len(kept))
+	// The writes before the upgrade of a session need its local form, if this server now leads.
+	creates := func(p pendingWrite) bool { return p.op == proto.OpCreateSession }
+	if c.established && slices.ContainsFunc(kept, creates) {
+		r.locals.Track(c.Session, c.Timeout, r.now.Mono)
+		defer r.locals.Remove(c.Session)
+	}
+	for i := range kept {
+		p := &kept[i]
+		req := Request{Xid: p.xid, Op: p.op, Body: p.body, IDs: p.ids, At: p.at}
+		switch p.op {
+		case proto.OpSync:
+			req.Body = proto.AppendStr(nil, p.path)
+			r.sync(c, &req)
+		case proto.OpReconfig:
+			m.updatePlanner()
+			r.write(c, &req)
+		default:
 			r.write(c, &req)
 		}
 	}
-	r.senders = nil
 }
 
 // limitSuspension closes the connections that have waited too long for a leader. A client with a

@@ -15,7 +15,7 @@ func init() {
 	scenarios = append(scenarios, []scenario{
 		{"clients stay connected", clientsStayConnected, []string{"KeptRequestNotFound", "KeptRequestsNotSent", "KeptSyncsSkipped", "ReplayFiresNoWatches", "KeptBodyOverwritten"}},
 		{"handshakes during an election", handshakesSurviveElection, []string{"RevalidationNotRepeated"}},
-		{"a local session in an election", localSessionSurvivesElection, []string{"LocalSessionsEndWithRole"}},
+		{"a local session in an election", localSessionSurvivesElection, []string{"LocalSessionsEndWithRole", "WriteBeforeUpgradeExpires"}},
 		{"only the link breaks", sameLeaderGetsNothingTwice, []string{"ResentToSameLeader"}},
 		{"a session moves before an election", movedSessionIsNotResent, []string{"MovedSessionResent", "ResumeWithoutClaim"}},
 		{"cxids repeat after a move", repeatedCxidIsNoAnswer, []string{"ResumeWithoutClaim"}},
@@ -148,16 +148,25 @@ func handshakesSurviveElection(t testing.TB) {
 	s.finish()
 }
 
-// A local session outlasts an election, and so does its upgrade.
+// A local session outlasts an election, on a follower and on the next leader. So do its upgrade and
+// a write before that.
 func localSessionSurvivesElection(t testing.TB) {
+	for server := range 2 {
+		upgradeDuringElection(t, server)
+	}
+}
+
+func upgradeDuringElection(t testing.TB, server int) {
 	s := newScript(t, 1, func(o *Options) { o.Clients, o.LocalSessions, o.SessionTimeout = 2, true, 10_000 })
 	leader := s.currentLeader()
-	h := s.others(leader)[0]
+	h := s.others(leader)[server]
 	for _, c := range s.clients {
 		s.newSession(c, h)
 	}
 	s.write(s.clients[1], 0) // a leader without transactions might send a snapshot
+	s.RunUntil(s.now + 100*Millisecond)
 	lost, locals := s.lostConnections(), h.rep.LocalSessions()
+	s.clients[0].sendMulti(0, action{op: proto.OpSetData, value: "local", version: -1})
 	s.clients[0].create(s.o.Keys, proto.Ephemeral)
 	leader.Crash(false)
 	s.awaitServers(s.check.epoch)

@@ -20,6 +20,8 @@ var sessionBugs = []Bug{
 		skip("replica/suspend.go", `r.resumeGlobal(v.conn, v.at)`)),
 	bug("LocalSessionsEndWithRole", "local sessions are forgotten although their clients stay",
 		always("replica/role.go", `r.locals == nil`)),
+	bug("WriteBeforeUpgradeExpires", "a new leader does not know its client's session as local",
+		never("replica/suspend.go", `slices.ContainsFunc(kept, creates)`)),
 	bug("ResentToSameLeader", "a request is sent again to the leader that still has it",
 		never("replica/ready.go", `m.current <= m.r.suspension.epoch`)),
 	bug("MovedSessionResent", "a request is sent again although its session has moved",
