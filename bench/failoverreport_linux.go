@@ -33,9 +33,9 @@ const failoverMethod = `## Method
 Machine: %s.
 Each run has its own network namespaces, and several runs go side by side. The data is in memory.
 
-There are three members with default settings. A zoo.cfg has
-%s. zebu with a zoo.cfg and Apache ZooKeeper 3.9 get go-zookeeper's
-clients; ` + "`zebu etcd`" + ` and etcd 3.6 get etcd's. For each member there are these clients:
+There are three members with default settings; a zoo.cfg has %s.
+zebu with a zoo.cfg and Apache ZooKeeper 3.9 get go-zookeeper's clients.
+` + "`zebu etcd`" + ` and etcd 3.6 get etcd's. For each member there are these clients:
 
 - A probe stays with the member. Where the time without writes is measured, it starts a write every
   50 ms, so times below 0.1 s mean no pause. Elsewhere it writes every 250 ms.
