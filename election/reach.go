@@ -192,7 +192,15 @@ func (e *Election) takesWord(v *receivedVote) bool {
 	}
 	h := e.peers.Last(v.from)
 	isAhead := Vote{Epoch: h.Epoch, Zxid: v.Zxid}.less(Vote{Epoch: e.epoch, Zxid: e.zxid})
-	return h.Serving || !isAhead
+	return (h.Serving || !isAhead) && !e.hearsLaterEpoch(h.Epoch)
+}
+
+// hearsLaterEpoch reports whether a voter has entered a later epoch than the given one.
+func (e *Election) hearsLaterEpoch(epoch proto.Epoch) bool {
+	return slices.ContainsFunc(e.voters.IDs(), func(id proto.ServerID) bool {
+		h := e.peers.Last(id)
+		return h != nil && h.Epoch > epoch
+	})
 }
 
 // QuorumFinds reports whether the voters that cannot reach a leader are a quorum. here says that

@@ -24,7 +24,7 @@ var heartbeatBugs = []Bug{
 	bug("DeadLinkIgnored", "followers keep a dead link while heartbeats arrive",
 		never("replica/heartbeat.go", `return «pings» &&`)),
 	bug("EmptyTakesWord", "a server without a history gives a replaced leader a quorum again",
-		never("election/reach.go", `!e.hasData() || e.epoch == 0`)),
+		instead("election/reach.go", `!e.hasData() || e.epoch == 0`, `false`)),
 }
 
 func init() { Bugs = append(Bugs, heartbeatBugs...) }
