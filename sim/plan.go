@@ -155,6 +155,8 @@ func randomOptions(r random) Options {
 	o.Turn = Time(r.oneOf(0, 100, 1000, 5000))
 	// Shorter sessions would expire before they are established.
 	o.SessionTimeout = max(o.SessionTimeout, int32(15*(o.Latency+o.Fsync)/Millisecond))
+	// A lease takes four messages, on links that are busy, and must arrive within a third of that.
+	o.SessionTimeout = max(o.SessionTimeout, int32(60*o.Latency/Millisecond))
 	// With a lower limit, learners could not write the missing transactions in time.
 	o.InitLimit = max(o.InitLimit, int(30*(o.Latency+o.Fsync)/Millisecond/Time(o.Tick)))
 	// With a lower limit, learners could not reply in time.
