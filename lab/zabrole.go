@@ -357,7 +357,7 @@ func (n *zabNode) sendPacket(l *Link, p proto.QuorumPacket) {
 		m.Sent = func(bool) {
 			n.step(func() {
 				if n.leader != nil {
-					n.leader.SnapshotSent(proto.ServerID(to))
+					n.leader.Sent(proto.ServerID(to))
 				}
 			})
 		}

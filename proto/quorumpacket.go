@@ -207,7 +207,7 @@ var packetNames = [lastPacketType + 1]string{
 func (t PacketType) Known() bool {
 	isZooKeepers := t > 0 && t <= lastPacketType
 	return isZooKeepers || t == PacketAsk || t == PacketTransfer || t == PacketAvoidLeading ||
-		t == PacketRenew
+		t == PacketRenew || t == PacketProgress
 }
 
 // String returns the type's name in ZooKeeper's logs.
@@ -221,6 +221,8 @@ func (t PacketType) String() string {
 		return "AVOIDLEADING"
 	case PacketRenew:
 		return "RENEW"
+	case PacketProgress:
+		return "PROGRESS"
 	}
 	if t > 0 && t <= lastPacketType {
 		return packetNames[t]

@@ -57,6 +57,9 @@ func (m *Member) Synced(z proto.Zxid) {
 		m.leader.Synced(z)
 	case m.learner != nil:
 		m.learner.Synced(z)
+		if m.master != nil {
+			m.master.Logged(z)
+		}
 	}
 }
 

@@ -39,7 +39,7 @@ func (i *peerInfo) servesEtcd(id proto.ServerID) bool { return i.extensions[id]&
 
 // localExtensions returns the capabilities of this server.
 func (m *Member) localExtensions() proto.Extensions {
-	ext := proto.ExtDurable | proto.ExtTransfer
+	ext := proto.ExtDurable | proto.ExtTransfer | m.progressExtension()
 	if m.o.FastFailover {
 		ext |= proto.ExtHeartbeats | proto.ExtSpace | proto.ExtRenew
 	}

@@ -38,6 +38,7 @@ type MemberOptions struct {
 	EpochWait                        proto.Millis
 	LastCounter                      uint32 // as in [zab.LeaderOptions]
 	MaxBuffer                        int32  // jute.maxbuffer, sent to other servers
+	SendWindow                       int    // as in [zab.LeaderOptions]
 }
 
 // Disk is what a member has read from its disk besides the state.
@@ -431,16 +432,6 @@ func (m *Member) LogAnswer(q zab.LogQuery, a zab.LogAnswer) {
 		m.leader.LogAnswer(q, a)
 	case m.master != nil:
 		m.master.LogAnswer(q, a)
-	}
-}
-
-// SnapshotSent reports that a learner has been sent the whole snapshot.
-func (m *Member) SnapshotSent(id proto.ServerID) {
-	switch {
-	case m.leader != nil:
-		m.leader.SnapshotSent(id)
-	case m.master != nil:
-		m.master.SnapshotSent(id)
 	}
 }
 

@@ -26,7 +26,9 @@ func (m *Member) serveObservers() {
 		Timing:       m.o.Timing,
 		MaxSnapSyncs: m.o.MaxSnapSyncs,
 		MaxDiffSyncs: m.o.MaxDiffSyncs,
+		SendWindow:   m.o.SendWindow,
 	}, m.now())
+	m.master.Logged(m.writes.durable)
 }
 
 // forwardRequests sends the leader the requests of this server's clients.

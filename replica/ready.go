@@ -185,6 +185,7 @@ func (m *Member) startRole(d *election.Decision) {
 		Timing:        m.o.Timing,
 		MaxSnapSyncs:  m.o.MaxSnapSyncs,
 		MaxDiffSyncs:  m.o.MaxDiffSyncs,
+		SendWindow:    m.o.SendWindow,
 		LastCounter:   m.o.LastCounter,
 		MaxBuffer:     m.o.MaxBuffer,
 		Extensions:    m.localExtensions() | m.keyExtensions(false),
@@ -312,8 +313,11 @@ func (m *Member) deliver(d *zab.Delivery) error {
 				}
 			}
 		}
-		if err := m.r.Apply(d.Txn.Data); err != nil || m.master == nil {
+		if err := m.r.Apply(d.Txn.Data); err != nil {
 			return err
+		}
+		if m.master == nil {
+			return m.confirmBacklog(&d.Txn)
 		}
 		m.rejectObservers()
 		return m.master.Committed(d)

@@ -292,7 +292,7 @@ func (e *ensemble) expireSessions() {
 // diskIsBehind reports whether packets must wait, because they arrive faster than the disk writes.
 func (e *ensemble) diskIsBehind() bool {
 	logIsBehind := e.log.full() && !e.leadsPastLog()
-	return logIsBehind || e.audit.Full() || e.keys.IsBacklogFull()
+	return logIsBehind || e.audit.Full() || e.keys.IsBacklogFull() || e.member.Full()
 }
 
 // waitsForDisk reports whether an iteration does not count as progress, because of a disk. behind

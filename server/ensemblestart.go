@@ -92,6 +92,7 @@ func memberOptions(cfg *conf.Config, lastSeen *quorum.Config) replica.MemberOpti
 		MaxNotification: env.Millis(q.MaxNotification),
 		MaxSnapSyncs:    q.MaxConcurrentSnapSyncs,
 		MaxDiffSyncs:    q.MaxConcurrentDiffSyncs,
+		SendWindow:      zab.DefaultSendWindow,
 		EpochWait:       epochWait(q),
 		ObserverCache:   observerCache(q),
 		MaxBuffer:       links.MaxBuffer(cfg.Limits.MaxBuffer),

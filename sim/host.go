@@ -271,6 +271,7 @@ func (h *Host) memberOptions() replica.MemberOptions {
 		Committed:       h.config,
 		LastSeen:        h.lastSeenConfig,
 		Reconfig:        o.Reconfigure > 0,
+		SendWindow:      o.SendWindow,
 		LogSync:         o.LogSync,
 		MaxNotification: o.MaxNotification,
 		Timing:          zab.Timing{Tick: o.Tick, InitLimit: o.InitLimit, SyncLimit: o.SyncLimit},
@@ -717,7 +718,7 @@ func (h *Host) finishSnapshot() {
 	h.snapshotImage = nil
 	_, err := h.history.Snapshot(img)
 	if err == nil && h.w.chance(3) {
-		err = h.store.Purge(storage.MinRetain)
+		err = h.purge()
 	}
 	h.w.tracef("%d snapshot %s (%v)", h.id, lazyZxid(img.Zxid()), err)
 	// the previous snapshot remains valid

@@ -20,6 +20,7 @@ type link struct {
 	id      proto.ServerID // the other side, or 0 if it is not known yet
 	loading bool           // a snapshot is being read
 	held    []any          // messages that arrived after the snapshot
+	freeAt  Time           // when everything so far has been sent
 }
 
 // snapshot is a SNAP packet and the data after it.
@@ -258,6 +259,9 @@ func (h *Host) sendMessage(m *zab.Message) {
 	if l == nil {
 		return
 	}
+	if m.EndsBatch || (m.Packet.Type == proto.PacketSnap && h.w.o.SendWindow == 0) {
+		defer l.reportSent()
+	}
 	if m.LogThrough != 0 {
 		h.sendLog(l, m)
 		return
@@ -268,7 +272,7 @@ func (h *Host) sendMessage(m *zab.Message) {
 		h.w.hooks.sending(h, &p)
 	}
 	if p.Type != proto.PacketSnap {
-		l.e.send(&p)
+		l.send(&p)
 		return
 	}
 	// Take the newest snapshot. Older ones may belong to a link that no longer exists.
@@ -287,21 +291,18 @@ func (h *Host) sendMessage(m *zab.Message) {
 	}
 	body.Write(h.snapshots[at].keys.Bytes())
 	h.snapshots = slices.DeleteFunc(h.snapshots, func(v hostSnapshot) bool { return v.To == m.To })
-	took := Time(h.w.intn(int(200 * Millisecond)))
-	l.e.push(&snapshot{p, body.Bytes()}, took)
-	h.later(took, func() {
-		if h.links[l.id-1] == l {
-			h.input(func() { h.m.SnapshotSent(l.id) })
-		}
-	})
+	l.freeAt = max(l.freeAt, h.w.now) + Time(h.w.intn(int(200*Millisecond)))
+	l.transmit(&snapshot{p, body.Bytes()}, body.Len())
+	l.reportReceiving(l.freeAt)
 }
 
 // sendLog sends transactions from the log.
 func (h *Host) sendLog(l *link, m *zab.Message) {
 	last := m.LogAfter
 	err := h.store.Logged(m.LogAfter, m.LogThrough, func(z proto.Zxid, txn []byte) error {
-		l.e.send(&proto.QuorumPacket{Type: proto.PacketProposal, Zxid: z, Data: slices.Clone(txn)})
-		l.e.send(&proto.QuorumPacket{Type: proto.PacketCommit, Zxid: z})
+		for _, p := range m.AppendLogged(nil, zab.Txn{Zxid: z, Data: slices.Clone(txn)}) {
+			l.send(&p)
+		}
 		last = z
 		return nil
 	})

@@ -163,6 +163,7 @@ func randomOptions(r random) Options {
 	o.SyncLimit = max(o.SyncLimit, int(20*(o.Latency+o.Fsync)/Millisecond/Time(o.Tick)))
 	o.SnapshotEvery = r.oneOf(20, 100, 1000)
 	o.LogSize = int64(r.oneOf(2, 16, 256)) << 10
+	o.SendWindow = o.Keys * o.Keys * o.Keys * o.Pipeline // from no transaction to dozens
 	o.LocalSessions = r.chance(6)
 	o.ObserverMasters, o.ReadOnly, o.Reaping = !r.chance(3), r.chance(3), r.chance(2)
 	o.LocalSessions = o.LocalSessions || (o.ReadOnly && r.chance(2))

@@ -40,6 +40,8 @@ type Options struct {
 	SnapSync                   bool   // learners always get a snapshot
 	OneSync                    bool   // only one non-voting learner is synchronised at a time
 	EpochWait                  proto.Millis
+	SendWindow                 int    // as in package zab
+	Bandwidth                  int    // bytes per second on a quorum link; 0: no limit
 	LogSize                    int64  // size in bytes at which a new log is started
 	Compression                string // snapshots use it; package storage has the names
 	SlowFailover               uint64 // bit n: server n has ZooKeeper's timing
@@ -66,6 +68,7 @@ func DefaultOptions() Options {
 		Turn:            Millisecond,
 		Redial:          50 * Millisecond,
 		SnapshotEvery:   200,
+		SendWindow:      1 << 10,
 		LogSize:         32 << 10,
 	}
 }

@@ -53,7 +53,7 @@ func (c *Cursor) readLog(path string, through proto.Zxid, f func(txn []byte) err
 	}
 	defer func() { _ = r.Close() }() // read only
 	if path == c.file && c.offset <= r.size {
-		r.buf, r.at, r.off, r.last = r.buf[:0], 0, c.offset, c.last
+		r.seek(c.offset, c.last)
 	}
 	for c.last < through { // the record after through may be incomplete
 		rec, err := r.Next()

@@ -20,11 +20,15 @@ const largestPage = 64 << 10
 func (s *Store) eachRecord(
 	logs []dataFile, i int, f func(rec *bufferedRecord) error, tail *Tail,
 ) error {
-	next := noNextLog
+	return eachRecordBefore(s.opt.FS, logs[i].path, s.opt.MaxRecord, nextLog(logs, i), f, tail)
+}
+
+// nextLog returns the first zxid of the log after logs[i].
+func nextLog(logs []dataFile, i int) proto.Zxid {
 	if i+1 < len(logs) {
-		next = logs[i+1].zxid
+		return logs[i+1].zxid
 	}
-	return eachRecordBefore(s.opt.FS, logs[i].path, s.opt.MaxRecord, next, f, tail)
+	return noNextLog
 }
 
 // noNextLog is the zxid of the next log if there is none.
@@ -38,7 +42,12 @@ func eachRecordBefore(
 	fsys vfs.FS, name string, maxRecord int, next proto.Zxid,
 	f func(rec *bufferedRecord) error, tail *Tail,
 ) error {
-	return eachRecord(fsys, name, maxRecord, func(rec *bufferedRecord) error {
+	return eachRecord(fsys, name, maxRecord, stopBefore(next, f), tail)
+}
+
+// stopBefore returns a function that calls f for the records before next, and then stops.
+func stopBefore(next proto.Zxid, f func(*bufferedRecord) error) func(*bufferedRecord) error {
+	return func(rec *bufferedRecord) error {
 		if rec.Header.Zxid >= next {
 			return errStop
 		}
@@ -47,7 +56,7 @@ func eachRecordBefore(
 			return errStop
 		}
 		return err
-	}, tail)
+	}
 }
 
 // makeDurable makes the records of the last log durable and removes an incomplete record at its

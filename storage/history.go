@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"slices"
 
 	"zebu/proto"
@@ -15,24 +16,13 @@ type Span struct {
 }
 
 // SpanAround returns the transactions around z. It reads the log only up to limit, which must
-// already be durable. It returns the zero value if the logs are larger than maxBytes in total
-// (docs/protocol/zab.md#synchronisation). It may be called while another goroutine appends to the
-// log.
+// already be durable. It returns the zero value if the transactions after z are larger than
+// maxBytes in total (docs/protocol/zab.md#synchronisation). It may be called while another
+// goroutine appends to the log.
 func (s *Store) SpanAround(z, limit proto.Zxid, maxBytes int64) (Span, error) {
 	logs, err := s.logsFrom(z, limit)
-	if err != nil || len(logs) == 0 || logs[0].zxid > z {
+	if err != nil || len(logs) == 0 || logs[0].zxid > z || maxBytes <= 0 {
 		return Span{}, err
-	}
-	total := int64(0)
-	for _, l := range logs {
-		info, err := s.opt.FS.Stat(l.path)
-		if err != nil {
-			return Span{}, err
-		}
-		total += info.Size()
-	}
-	if total > maxBytes {
-		return Span{}, nil
 	}
 	snaps, err := list(s.opt.FS, s.snapDir, snapshotPrefix)
 	if err != nil {
@@ -40,8 +30,13 @@ func (s *Store) SpanAround(z, limit proto.Zxid, maxBytes int64) (Span, error) {
 	}
 	var span Span
 	gap := false
-	err = s.eachLogged(logs, limit, func(at proto.Zxid, _ []byte) error {
+	err = s.eachLogged(logs, z, limit, func(at proto.Zxid, txn []byte) error {
+		if at > z {
+			maxBytes -= int64(len(txn))
+		}
 		switch {
+		case maxBytes < 0:
+			return errTooLarge
 		case gap:
 		case at <= z:
 			span.Prev, span.Through = at, at
@@ -57,8 +52,13 @@ func (s *Store) SpanAround(z, limit proto.Zxid, maxBytes int64) (Span, error) {
 		}
 		return nil
 	})
+	if errors.Is(err, errTooLarge) {
+		return Span{}, nil
+	}
 	return span, err
 }
+
+var errTooLarge = errors.New("the transactions are too large")
 
 // skipsSnapshot reports whether a snapshot contains a transaction between prev and next. If next
 // begins an epoch, only such a snapshot shows that the log lacks the end of the previous epoch.
@@ -75,7 +75,7 @@ func (s *Store) Logged(after, through proto.Zxid, f func(z proto.Zxid, txn []byt
 	if err != nil {
 		return err
 	}
-	return s.eachLogged(logs, through, func(z proto.Zxid, txn []byte) error {
+	return s.eachLogged(logs, after, through, func(z proto.Zxid, txn []byte) error {
 		if z <= after {
 			return nil
 		}
@@ -96,20 +96,23 @@ func (s *Store) logsFrom(z, limit proto.Zxid) ([]dataFile, error) {
 	return logs, nil
 }
 
-// eachLogged calls f for the transactions in logs, up to limit.
+// eachLogged calls f for the transactions in logs, up to limit. It may skip some that are before
+// from.
 func (s *Store) eachLogged(
-	logs []dataFile, limit proto.Zxid, f func(z proto.Zxid, txn []byte) error,
+	logs []dataFile, from, limit proto.Zxid, f func(z proto.Zxid, txn []byte) error,
 ) error {
+	// The record after limit may be incomplete, so it is not read.
+	upToLimit := stopBefore(min(limit, noNextLog-1)+1, func(rec *bufferedRecord) error {
+		return f(rec.Header.Zxid, rec.Txn)
+	})
 	for i := range logs {
-		err := s.eachRecord(logs, i, func(rec *bufferedRecord) error {
-			if rec.Header.Zxid > limit {
-				return errStop
-			}
-			if err := f(rec.Header.Zxid, rec.Txn); err != nil || rec.Header.Zxid < limit {
-				return err
-			}
-			return errStop // the next record may be incomplete
-		}, nil)
+		r, err := OpenLog(s.opt.FS, logs[i].path, s.opt.MaxRecord)
+		if err != nil {
+			return err
+		}
+		s.log.index.seek(r, from)
+		err = r.each(stopBefore(nextLog(logs, i), upToLimit), nil)
+		_ = r.Close() // read only
 		if err != nil {
 			return err
 		}

@@ -71,3 +71,60 @@ func storeWithoutEndOfEpoch(t *testing.T) *Store {
 	}
 	return s
 }
+
+// TestSpanCountsOnlyWhatIsMissing checks that neither earlier transactions nor preallocated space
+// count for the limit, and that recent transactions are found without reading the whole log.
+func TestSpanCountsOnlyWhatIsMissing(t *testing.T) {
+	z := func(n uint32) proto.Zxid { return proto.MakeZxid(1, n) }
+	s, _, _, _ := restore(t, options(t.TempDir()))
+	const size, n = 100 << 10, 80
+	for i := uint32(1); i < n; i += 2 {
+		if err := s.Log().Append(batchOf(z(i), z(i+1), size)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	before := s.Progress()
+	span, err := s.SpanAround(z(n-3), z(n), 4*size)
+	if want := (Span{z(n - 3), z(n - 2), z(n)}); err != nil || span != want {
+		t.Errorf("%+v, %v", span, err)
+	}
+	if read := s.Progress() - before; read == 0 || read > n*size/2 {
+		t.Errorf("%d bytes were read", read)
+	}
+	if span, err := s.SpanAround(z(n-5), z(n), 4*size); err != nil || span != (Span{}) {
+		t.Errorf("more than the limit: %+v, %v", span, err)
+	}
+	for after := range uint32(n) {
+		var got []proto.Zxid
+		err := s.Logged(z(after), z(after+1), func(at proto.Zxid, _ []byte) error {
+			got = append(got, at)
+			return nil
+		})
+		if err != nil || len(got) != 1 || got[0] != z(after+1) {
+			t.Fatalf("after %d: %v, %v", after, got, err)
+		}
+	}
+}
+
+// TestPurgeKeepsNeededLogs checks [Store.Keep].
+func TestPurgeKeepsNeededLogs(t *testing.T) {
+	z := func(n uint32) proto.Zxid { return proto.MakeZxid(1, n) }
+	s, _, _, _ := restore(t, options(t.TempDir()))
+	for i := uint32(1); i <= 8; i++ {
+		logged := s.Log().Append(batchOf(z(i), z(i), 10))
+		s.Log().Roll()
+		if _, err := s.WriteSnapshot(image(z(i))); errors.Join(logged, err) != nil {
+			t.Fatal(logged, err)
+		}
+	}
+	for _, needed := range []bool{true, false} {
+		s.Keep(z(2), needed)
+		if err := s.Purge(MinRetain); err != nil {
+			t.Fatal(err)
+		}
+		span, err := s.SpanAround(z(2), z(8), 1<<20)
+		if err != nil || (span.Through == z(8)) != needed {
+			t.Errorf("needed %t: %+v, %v", needed, span, err)
+		}
+	}
+}

@@ -45,6 +45,8 @@ type Log struct {
 	ready       bool  // Restore or Truncate has set the position in the history
 	err         error // the first error; it is permanent
 
+	index logIndex
+
 	last atomic.Int64 // zxid of the last durable transaction
 	size atomic.Int64
 }
@@ -106,6 +108,9 @@ func (l *Log) append(b *Batch) error {
 		if err := writeTrailer(l.f, end); err != nil {
 			return fmt.Errorf("append %v to %s: %w", b.Last(), l.name, err)
 		}
+	}
+	if l.pos/indexStep != end/indexStep {
+		l.index.add(indexEntry{l.name, b.txns[0].zxid, l.pos})
 	}
 	l.pos = end
 	l.size.Add(int64(len(records)))
@@ -279,6 +284,7 @@ func writeTrailer(f vfs.File, end int64) error {
 // reset lets the log continue after z, in a new file.
 func (l *Log) reset(z proto.Zxid) error {
 	l.Roll()
+	l.index.clear()
 	l.last.Store(int64(z))
 	l.ready = true
 	return l.err

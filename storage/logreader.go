@@ -231,6 +231,11 @@ func (r *LogReader) peek(n int) ([]byte, error) {
 	return r.buf[r.at:min(r.at+n, len(r.buf))], nil
 }
 
+// seek continues with the record at an offset. last is the zxid before it.
+func (r *LogReader) seek(offset int64, last proto.Zxid) {
+	r.buf, r.at, r.off, r.last = r.buf[:0], 0, offset, last
+}
+
 func (r *LogReader) skip(n int) {
 	r.at += n
 	r.off += int64(n)
@@ -300,6 +305,11 @@ func eachRecord(
 		return err
 	}
 	defer func() { _ = r.Close() }() // read only
+	return r.each(f, tail)
+}
+
+// each is eachRecord for the rest of an open log.
+func (r *LogReader) each(f func(rec *bufferedRecord) error, tail *Tail) error {
 	for {
 		rec, err := r.Next()
 		if err == io.EOF {

@@ -32,6 +32,16 @@ func (s *Store) Purge(keep int) error {
 	return nil
 }
 
+// Keep makes [Store.Purge] keep the logs with the transactions after z, if needed is set. It
+// replaces the previous call. It has no effect on [PurgeFiles].
+func (s *Store) Keep(z proto.Zxid, needed bool) {
+	if needed {
+		s.keepAfter.Store(&z)
+	} else {
+		s.keepAfter.Store(nil)
+	}
+}
+
 func (s *Store) purge(keep int) error {
 	snaps, err := list(s.opt.FS, s.snapDir, snapshotPrefix)
 	if err != nil {
@@ -51,6 +61,9 @@ func (s *Store) purge(keep int) error {
 		kept++
 	}
 	needed := snaps[oldest].zxid
+	if z := s.keepAfter.Load(); z != nil {
+		needed = min(needed, *z) // later snapshots stay too, because they show gaps in the logs
+	}
 	logs, err := list(s.opt.FS, s.logDir, logPrefix)
 	if err != nil {
 		return err

@@ -80,6 +80,8 @@ type Store struct {
 	log     Log
 
 	generation atomic.Int64
+	progress   atomic.Int64
+	keepAfter  atomic.Pointer[proto.Zxid] // see [Store.Keep]
 
 	snapMu sync.Mutex // held while a snapshot is written or old files are purged
 
@@ -132,6 +134,7 @@ func Open(opt Options) (*Store, error) {
 	if err := s.removeTemporary(); err != nil {
 		return nil, errors.Join(err, s.releaseLocks())
 	}
+	s.opt.FS = countingFS{opt.FS, &s.progress}
 	return s, nil
 }
 

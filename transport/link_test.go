@@ -298,6 +298,30 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 	}
 }
 
+// TestBusyPeerIsNotSilent tests a peer that reads nothing for longer than the timeout, but sends.
+func TestBusyPeerIsNotSilent(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t, func(o *ListenOptions) { o.Link.Timeout = shortTimeout })
+	c := dialRaw(t, l.addr)
+	mustWrite(t, c, encode(samples[0]))
+	link := await(t, l.events).Link
+	const size = 32 << 20 // more than the sockets take
+	link.Stream(writerTo(func(w io.Writer) (int64, error) {
+		n, err := w.Write(make([]byte, size))
+		return int64(n), err
+	}))
+	tick := time.NewTicker(shortTimeout / 10)
+	defer tick.Stop()
+	for range 15 {
+		<-tick.C
+		mustWrite(t, c, encode(proto.QuorumPacket{Type: proto.PacketProgress}))
+		awaitPackets(t, l.events, 1)
+	}
+	if _, err := io.CopyN(io.Discard, c, size); err != nil {
+		t.Fatal(err, link.Err())
+	}
+}
+
 // TestInvalidInputOnQuorumPort checks that invalid bytes end their own connection and do not reach
 // the owner.
 func TestInvalidInputOnQuorumPort(t *testing.T) {

@@ -7,17 +7,20 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"zebu/proto"
 )
 
-// maxWrite is the largest write with one deadline.
-const maxWrite = 256 << 10
+// maxWrite is the largest write with one deadline. A link that sends less within its timeout counts
+// as silent, unless the peer sends something.
+const maxWrite = 64 << 10
 
 // deadlines implements the timeout of a connection.
 type deadlines struct {
-	conn net.Conn
+	conn    net.Conn
+	writing atomic.Bool // the writer goroutine is in a write
 
 	mu      sync.Mutex
 	timeout time.Duration
@@ -85,6 +88,10 @@ func (r linkReader) Read(b []byte) (int, error) {
 		}
 		n, err := l.conn.Read(b)
 		l.countReceived(n)
+		if n > 0 && l.deadlines.writing.Load() {
+			// A learner accepts nothing while it writes a snapshot, but it reports its progress.
+			_ = l.deadlines.beforeWrite() // the write reports a broken connection
+		}
 		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return n, err
 		}
@@ -102,6 +109,8 @@ type linkWriter struct {
 }
 
 func (w linkWriter) Write(b []byte) (int, error) {
+	w.l.deadlines.writing.Store(true)
+	defer w.l.deadlines.writing.Store(false)
 	for at := 0; at < len(b); {
 		if err := w.l.deadlines.beforeWrite(); err != nil {
 			return at, err

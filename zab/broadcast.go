@@ -46,11 +46,11 @@ func (l *Leader) broadcast(p Proposal) {
 	})
 	l.write(Write{Kind: AppendTxn, Txn: p.Txn})
 	for _, peer := range l.peers {
-		if peer.phase != following || peer.observer {
+		if peer.phase != following || peer.observer || peer.holdsBack(&p.Txn, l.o.SendWindow) {
 			continue
 		}
 		l.send(peer.id, proto.PacketProposal, p.Zxid, p.Data)
-		if peer.synced && peer.sent == 0 {
+		if peer.upToDate && peer.sent == 0 {
 			peer.sent, peer.sentAt = p.Zxid, l.now
 		}
 	}
@@ -74,15 +74,12 @@ func (l *Leader) recordAck(p *peer, z proto.Zxid) error {
 	return nil
 }
 
-// trackAck stops the timeout of a follower that has acknowledged z. If more has been proposed
-// since, it starts the timeout for that.
+// trackAck stops the timeout of a follower that has acknowledged z. If it has more to acknowledge,
+// it starts the timeout anew.
 func (l *Leader) trackAck(p *peer, z proto.Zxid) {
-	if p.sent == 0 || z < p.sent {
-		return
-	}
-	p.sent, p.sentAt = 0, 0
-	if last := l.lastSent(); z < last {
-		p.sent, p.sentAt = last, l.now
+	p.sent = 0
+	if p.upToDate && z < l.lastSent() {
+		p.sent, p.sentAt = z+1, l.now
 	}
 }
 
@@ -129,8 +126,8 @@ func (l *Leader) commitHead() {
 		return
 	}
 	for _, p := range l.peers {
-		if p.phase == following {
-			l.sendCommit(p.id, p.observer, &d)
+		if p.phase == following && !p.addToBacklog(&d, l.o.SendWindow, l.logged) {
+			l.ready.sendCommit(p, &d)
 		}
 	}
 	l.ready.Deliver = append(l.ready.Deliver, d)
@@ -142,15 +139,15 @@ func (l *Leader) commitHead() {
 	l.syncs = slices.Delete(l.syncs, 0, n)
 }
 
-func (l *Leader) sendCommit(id proto.ServerID, observer bool, d *Delivery) {
+func (r *Ready) sendCommit(p *peer, d *Delivery) {
 	switch {
-	case observer:
-		l.ready.Messages = append(l.ready.Messages, Message{To: id, Packet: inform(d)})
+	case p.observer:
+		r.Messages = append(r.Messages, Message{To: p.id, Packet: inform(d)})
 	case d.Activate:
 		activation := proto.AppendActivation(nil, d.Leader, nil)
-		l.send(id, proto.PacketCommitAndActivate, d.Txn.Zxid, activation)
+		r.send(p.id, proto.PacketCommitAndActivate, d.Txn.Zxid, activation)
 	default:
-		l.send(id, proto.PacketCommit, d.Txn.Zxid, nil)
+		r.send(p.id, proto.PacketCommit, d.Txn.Zxid, nil)
 	}
 }
 

@@ -61,3 +61,13 @@ func (m *ObserverMaster) Census() LearnerCounts { return m.LearnerCounts() }
 //
 // Deprecated: use [TakeImage].
 const View = TakeImage
+
+// SnapshotSent is the former name of [Leader.Sent].
+//
+// Deprecated: use [Leader.Sent].
+func (l *Leader) SnapshotSent(id proto.ServerID) { l.Sent(id) }
+
+// SnapshotSent is the former name of [ObserverMaster.Sent].
+//
+// Deprecated: use [ObserverMaster.Sent].
+func (m *ObserverMaster) SnapshotSent(id proto.ServerID) { m.Sent(id) }

@@ -37,6 +37,7 @@ func (l *Leader) recvInfo(p *peer, in *proto.QuorumPacket) error {
 	p.durable = !p.observer || extensions&proto.ExtDurable != 0
 	p.supportsTransfer = extensions&proto.ExtTransfer != 0
 	p.comparesKeys = extensions&proto.ExtCompare != 0
+	p.reportsProgress = extensions&l.o.Extensions&proto.ExtProgress != 0
 	p.phase = registered
 	switch l.phase {
 	case waitingForEpochs:
@@ -141,6 +142,7 @@ func (l *Leader) startSync() {
 		return
 	}
 	l.setPhase(syncing)
+	l.nextPing = l.now + l.o.Timing.pingInterval()
 	l.write(Write{Kind: EnterEpoch, Epoch: l.epoch})
 	for _, p := range append([]*peer(nil), l.peers...) {
 		if p.phase == epochAcked {

@@ -35,6 +35,7 @@ func (l *Learner) recvSyncMode(p *proto.QuorumPacket) error {
 	case proto.PacketSnap:
 		l.startHistory(p.Zxid)
 		l.phase = loading
+		l.staged = &CommitLog{size: l.o.Log.size, limit: l.o.Log.limit}
 	default:
 		return errUnexpected
 	}
@@ -207,8 +208,7 @@ func (l *Learner) apply(d Delivery) error {
 	l.applied = d.Txn.Zxid
 	l.ready.Deliver = append(l.ready.Deliver, d)
 	if l.phase == receiving && l.syncMode == proto.PacketSnap {
-		l.staged = append(l.staged, d.Txn)
-		return nil
+		return l.staged.Append(d.Txn)
 	}
 	return l.o.Log.Append(d.Txn)
 }
@@ -242,11 +242,8 @@ func (l *Learner) recvNewLeader(p *proto.QuorumPacket) error {
 func (l *Learner) finishInstall() {
 	l.logged = l.applied
 	l.o.Log.reset()
-	for _, t := range l.staged {
-		if err := l.o.Log.Append(t); err != nil {
-			l.end(err)
-			return
-		}
+	for _, t := range l.staged.all() {
+		l.o.Log.add(t)
 	}
 	l.staged = nil
 	l.continueSync()
@@ -320,7 +317,7 @@ func (l *Learner) ackNewLeader() {
 	}
 	l.sendAcks()
 	held := l.held
-	l.held = nil
+	l.held, l.heldBytes = nil, 0
 	for i := range held {
 		if err := l.recv(&held[i]); err != nil {
 			l.end(fmt.Errorf("%v %v: %w", held[i].Type, held[i].Zxid, err))

@@ -43,6 +43,10 @@ type LeaderOptions struct {
 	MaxBuffer  int32            // jute.maxbuffer, sent to learners
 	// MaxSnapSyncs and MaxDiffSyncs replace the defaults if they are not 0.
 	MaxSnapSyncs, MaxDiffSyncs int
+	// SendWindow is how many bytes of new transactions a learner is sent before UPTODATE. It gets
+	// the others from the log on disk. 0 means no limit. Then no [Message] has EndsBatch, and the
+	// caller reports only snapshots with [Leader.Sent].
+	SendWindow int
 	// LastCounter is the greatest counter of a zxid in an epoch; 0 selects the greatest possible
 	// one. Tests use smaller ones.
 	LastCounter uint32
@@ -163,11 +167,12 @@ func (l *Leader) Epoch() proto.Epoch { return l.epoch }
 // reconfiguration is pending.
 func (l *Leader) Configs() (committed, lastSeen *quorum.Config) { return l.committed, l.lastSeen }
 
-// InSync returns this server and the participants that follow it and have the history of its epoch.
+// InSync returns this server and the participants that follow it, have the history of its epoch and
+// are not catching up.
 func (l *Leader) InSync() quorum.Set {
 	s := quorum.NewSet(l.o.ID)
 	for _, p := range l.peers {
-		if p.synced && !p.observer {
+		if p.inSync() && !p.observer {
 			s.Add(p.id)
 		}
 	}
@@ -254,8 +259,7 @@ func (l *Leader) replayLogged() {
 }
 
 func (l *Leader) send(id proto.ServerID, t proto.PacketType, z proto.Zxid, data []byte) {
-	packet := proto.QuorumPacket{Type: t, Zxid: z, Data: data}
-	l.ready.Messages = append(l.ready.Messages, Message{To: id, Packet: packet})
+	l.ready.send(id, t, z, data)
 }
 
 // Recv handles a packet from a learner. The leader keeps the packet's Data. After a protocol error,
@@ -266,12 +270,16 @@ func (l *Leader) Recv(from proto.ServerID, p proto.QuorumPacket) {
 		return
 	}
 	defer l.advanceTransfer()
-	peer.since = l.now
-	if l.phase == broadcasting {
-		peer.deadline = l.tick + l.o.Timing.SyncLimit
-	}
+	l.heardFrom(peer)
 	if err := l.recv(peer, &p); err != nil {
 		l.drop(peer, fmt.Errorf("%v %v from server %d: %w", p.Type, p.Zxid, from, err))
+	}
+}
+
+func (l *Leader) heardFrom(p *peer) {
+	p.since = l.now
+	if l.phase == broadcasting {
+		p.deadline = l.tick + l.o.Timing.SyncLimit
 	}
 }
 
@@ -297,16 +305,10 @@ func (l *Leader) recv(peer *peer, p *proto.QuorumPacket) error {
 	case proto.PacketAvoidLeading:
 		peer.avoidsLeading = p.Zxid != 0
 		return nil
+	case proto.PacketProgress:
+		return recvProgress(l, peer, p.Zxid)
 	}
 	return errUnexpected
-}
-
-// SnapshotSent reports that a learner has been sent the whole snapshot. From now on, the learner
-// must answer in time.
-func (l *Leader) SnapshotSent(id proto.ServerID) {
-	if p := l.peer(id); p != nil {
-		p.sendingSnapshot, p.since = false, l.now
-	}
 }
 
 // Wrote reports that a write other than a transaction is durable.
@@ -340,9 +342,10 @@ func (l *Leader) Tick(now proto.Millis) {
 	}
 	l.dropSilent()
 	if l.phase != broadcasting {
-		if l.now >= l.phaseSince+l.o.Timing.initTimeout() {
+		if l.now >= l.phaseSince+l.o.Timing.initTimeout() && !l.quorumIsSyncing() {
 			l.end(fmt.Errorf("%w: %v", ErrNoQuorum, l.phase))
 		}
+		l.pingWaiting()
 		return
 	}
 	for l.now >= l.nextPing && l.phase == broadcasting {
@@ -380,32 +383,21 @@ func (l *Leader) heartbeat() {
 	}
 }
 
-// dropSilent closes the links of learners that have been silent for too long, or have not
-// acknowledged a proposal in time.
+// dropSilent closes the links of learners that make no progress or are far behind.
 func (l *Leader) dropSilent() {
-	for i := len(l.peers) - 1; i >= 0; i-- {
-		p := l.peers[i]
-		limit := l.o.Timing.initTimeout()
-		if p.synced {
-			limit = l.o.Timing.syncTimeout()
-		}
-		switch {
-		case l.now >= p.since+limit && !l.isPeerWaiting(p):
-			l.drop(p, ErrSilence)
-		case p.sent != 0 && l.now >= p.sentAt+l.o.Timing.syncTimeout():
-			l.drop(p, fmt.Errorf("%w: proposal %v is not acknowledged", ErrSilence, p.sent))
-		}
+	for _, p := range slices.Backward(l.peers) {
+		checkPeer(l, p, l.isPeerWaiting(p))
 	}
 }
 
 // isPeerWaiting reports whether the learner has nothing to send at the moment, because it waits for
-// this server or for a snapshot.
+// this server, or still receives what it needs.
 func (l *Leader) isPeerWaiting(p *peer) bool {
 	switch p.phase {
 	case registered, epochAcked, waitingForLog:
 		return true
 	}
-	return p.sendingSnapshot || (p.synced && l.phase != broadcasting)
+	return p.sending || (p.synced && l.phase != broadcasting)
 }
 
 // Looking reports that a voter is in an election. If this leader still waits for accepted epochs,
@@ -420,8 +412,11 @@ func (l *Leader) Looking(id proto.ServerID) {
 // wake returns when Tick must be called next.
 func (l *Leader) wake() proto.Millis {
 	at := l.phaseSince + l.o.Timing.initTimeout()
-	if l.phase == broadcasting {
+	switch {
+	case l.phase == broadcasting, l.phase == syncing && l.now >= at:
 		at = l.nextPing
+	case l.phase == syncing:
+		at = min(at, l.nextPing)
 	}
 	if l.transfer != nil {
 		at = min(at, l.transfer.deadline)

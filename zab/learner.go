@@ -57,11 +57,15 @@ type Learner struct {
 
 	pending     []Txn        // proposed but not committed, in order
 	notDurable  []Delivery   // committed before NEWLEADER was acknowledged; applied once durable
-	staged      []Txn        // committed on top of a snapshot that is not installed yet
+	staged      *CommitLog   // the last ones committed on top of a snapshot that is not installed
 	logged      proto.Zxid   // durable up to this zxid
 	pendingAcks []proto.Zxid // proposals to acknowledge once they are durable
 
-	held    []proto.QuorumPacket // arrived while the history or the epoch was written
+	held      []proto.QuorumPacket // arrived while the history or the epoch was written
+	heldBytes int
+
+	reportsProgress bool // both sides support PROGRESS
+
 	serving bool
 	ended   bool
 	ready   Ready
@@ -190,8 +194,9 @@ func (l *Learner) Recv(p proto.QuorumPacket) {
 		return
 	}
 	l.lastReceived = l.now
-	if l.phase == writingHistory || l.phase == writingCurrentEpoch {
+	if l.holdsPackets() {
 		l.held = append(l.held, p)
+		l.heldBytes += len(p.Data) + heldOverhead
 		return
 	}
 	if err := l.recv(&p); err != nil {
@@ -221,6 +226,7 @@ func (l *Learner) recvEpoch(p *proto.QuorumPacket) error {
 		return errUnexpected
 	}
 	l.epoch = p.Zxid.Epoch()
+	l.reportsProgress = proto.PacketExtensions(p)&l.o.Extensions&proto.ExtProgress != 0
 	switch {
 	case l.epoch < l.o.AcceptedEpoch:
 		return fmt.Errorf("%w: %d", ErrOldEpoch, l.o.AcceptedEpoch)
@@ -286,6 +292,7 @@ func (l *Learner) Synced(z proto.Zxid) {
 	}
 	l.logged = z
 	l.sendAcks()
+	l.advanced()
 	l.continueSync()
 }
 

@@ -29,6 +29,9 @@ type ObserverMasterOptions struct {
 	Timing   Timing
 	// MaxSnapSyncs and MaxDiffSyncs have the same meaning as in [LeaderOptions].
 	MaxSnapSyncs, MaxDiffSyncs int
+	// SendWindow has the same meaning as in [LeaderOptions]. If it is not 0, the caller reports
+	// with [ObserverMaster.Logged] how far the log is durable, and observers may send PROGRESS.
+	SendWindow int
 }
 
 // ObserverMaster makes a follower serve observers that connect to it instead of the leader
@@ -42,6 +45,7 @@ type ObserverMaster struct {
 	peers   peers
 	cache   *CommitLog
 	applied proto.Zxid
+	logged  proto.Zxid // the follower's log is durable up to this zxid
 
 	// syncs and revalidations are the requests that the leader has not answered yet, in the order
 	// in which they were sent.
@@ -92,7 +96,7 @@ func (m *ObserverMaster) SetConfig(c *quorum.Config) { m.o.Config = c }
 func (m *ObserverMaster) LearnerCounts() LearnerCounts {
 	c := LearnerCounts{Learners: len(m.peers)}
 	for _, p := range m.peers {
-		if p.synced {
+		if p.inSync() {
 			c.SyncedObservers++
 		}
 	}
@@ -183,12 +187,15 @@ func (m *ObserverMaster) recv(o *peer, p *proto.QuorumPacket) error {
 		return m.recvAckEpoch(o, p)
 	case proto.PacketAck:
 		return m.recvAck(o, p.Zxid)
+	case proto.PacketProgress:
+		return recvProgress(m, o, p.Zxid)
 	}
 	if !o.synced {
 		return errUnexpected
 	}
 	switch p.Type {
 	case proto.PacketPing:
+		o.answers++
 		return m.recvTouches(p.Data)
 	case proto.PacketRevalidate:
 		return m.revalidate(o, p)
@@ -223,8 +230,12 @@ func (m *ObserverMaster) recvInfo(o *peer, p *proto.QuorumPacket) error {
 		return fmt.Errorf("%w: its configuration is %x", ErrAhead, info.ConfigVersion)
 	}
 	o.phase = epochSent
-	version := proto.AppendInt32(nil, proto.QuorumProtocolVersion)
-	m.send(o, proto.PacketLeaderInfo, m.epochStart(), version)
+	data := proto.AppendInt32(nil, proto.QuorumProtocolVersion)
+	if m.o.SendWindow != 0 && proto.PacketExtensions(p)&proto.ExtProgress != 0 {
+		o.reportsProgress = true
+		data = proto.ExtProgress.Append(data)
+	}
+	m.send(o, proto.PacketLeaderInfo, m.epochStart(), data)
 	return nil
 }
 
@@ -249,10 +260,22 @@ func (m *ObserverMaster) isAhead(o *peer) bool {
 }
 
 func (m *ObserverMaster) localHistory() localHistory {
-	return localHistory{m.cache, m.applied, m.o.LogSync, m.o.SnapSync}
+	return localHistory{
+		log:     m.cache,
+		applied: m.applied,
+		disk:    m.o.LogSync,
+		snap:    m.o.SnapSync,
+		logged:  m.logged,
+		window:  m.o.SendWindow,
+		timing:  &m.o.Timing,
+		now:     m.now,
+	}
 }
 
 func (m *ObserverMaster) output() *Ready { return &m.ready }
+
+// BytesInMemory is [Leader.BytesInMemory] for observers.
+func (m *ObserverMaster) BytesInMemory() int64 { return int64(m.cache.bytes) }
 
 // LogAnswer passes in the answer to a [LogQuery]; see [Leader.LogAnswer].
 func (m *ObserverMaster) LogAnswer(q LogQuery, a LogAnswer) {
@@ -260,7 +283,7 @@ func (m *ObserverMaster) LogAnswer(q LogQuery, a LogAnswer) {
 	if o == nil || o.phase != waitingForLog || o.last != q.Last {
 		return
 	}
-	sendLoggedHistory(m, o, a)
+	sendLoggedHistory(m, o, q, a)
 }
 
 func (m *ObserverMaster) acquireSync(o *peer, plan syncPlan) bool {
@@ -290,10 +313,11 @@ func (m *ObserverMaster) recvAck(o *peer, z proto.Zxid) error {
 	if o.phase != following || !isEpochStart(z) {
 		return errUnexpected
 	}
-	if !o.synced {
-		o.synced = true
-		m.send(o, proto.PacketUpToDate, -1, nil)
+	o.synced = true
+	if o.backlog == nil && !o.upToDate {
+		m.finishCatchUp(o, m.applied)
 	}
+	continueCatchUp(m, o)
 	return nil
 }
 
@@ -426,36 +450,20 @@ func (m *ObserverMaster) Committed(d *Delivery) error {
 	}
 	m.applied = d.Txn.Zxid
 	for _, p := range m.peers {
-		if p.phase == following {
+		if p.phase == following && !p.addToBacklog(d, m.o.SendWindow, m.logged) {
 			m.enqueue(p.id, inform(d))
 		}
 	}
 	return nil
 }
 
-// SnapshotSent reports that an observer has been sent the whole snapshot. From now on, the observer
-// must answer in time.
-func (m *ObserverMaster) SnapshotSent(id proto.ServerID) {
-	if p := m.peers.get(id); p != nil {
-		p.sendingSnapshot, p.since = false, m.now
-	}
-}
-
 // Tick passes in the time. It sends pings twice a tick, and closes the links of observers that have
-// been silent for too long.
+// been silent for too long or are far behind.
 func (m *ObserverMaster) Tick(now proto.Millis) {
 	m.now = max(m.now, now)
-	for i := len(m.peers) - 1; i >= 0; i-- {
-		p := m.peers[i]
-		limit := m.o.Timing.initTimeout()
-		if p.synced {
-			limit = m.o.Timing.syncTimeout()
-		}
-		getsSnapshot := p.sendingSnapshot && !p.synced
-		waits := p.phase == epochAcked || p.phase == waitingForLog || getsSnapshot
-		if m.now >= p.since+limit && !waits {
-			m.drop(p, ErrSilence)
-		}
+	for _, p := range slices.Backward(m.peers) {
+		receives := p.sending && (!p.synced || m.o.SendWindow != 0) // a snapshot or a backlog
+		checkPeer(m, p, p.phase == epochAcked || p.phase == waitingForLog || receives)
 	}
 	if m.now < m.nextPing {
 		return
@@ -466,6 +474,9 @@ func (m *ObserverMaster) Tick(now proto.Millis) {
 		m.rotateOwnersAt = m.now + m.o.Timing.syncTimeout() + m.o.Timing.pingInterval()
 	}
 	for _, p := range m.peers {
+		if p.upToDate {
+			p.pings++
+		}
 		if p.phase == following {
 			m.send(p, proto.PacketPing, m.applied, nil)
 		}

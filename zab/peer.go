@@ -30,22 +30,32 @@ type peer struct {
 	supportsTransfer bool       // understands the announcement of a successor
 	avoidsLeading    bool       // has asked to be passed over as a successor
 	comparesKeys     bool       // refuses a snapshot with etcd keys that may be wrong
+	reportsProgress  bool       // sends PROGRESS
 	last             proto.Zxid // last zxid of its history
 	snap             bool       // is or was synchronised by a snapshot
-	sendingSnapshot  bool       // a snapshot is being sent
+	sending          bool       // a snapshot or a batch of messages is being sent
 	synced           bool       // has acknowledged NEWLEADER
 	upToDate         bool       // has been sent UPTODATE
 	acked            proto.Zxid // last transaction acknowledged, or covered by the synchronisation
 	deadline         int        // tick until which it counts as alive
 	since            proto.Millis
 	// sent is the oldest proposal with a running timeout, 0 if there is none. sentAt is when it was
-	// sent.
+	// sent, or when the follower last made progress.
 	sent   proto.Zxid
 	sentAt proto.Millis
 	// pings counts the pings sent after UPTODATE, and answers counts the answers. targetPing is the
 	// ping that must be answered in the current round of confirmation.
 	pings, answers, targetPing uint64
+	lag                        lag
+
+	windowUsed int64      // bytes of transactions sent after NEWLEADER and before UPTODATE
+	backlog    *backlog   // nil unless it is behind
+	logged     proto.Zxid // from its last PROGRESS
+	logNeeded  proto.Zxid // it may get the transactions after this one from the log on disk
 }
+
+// inSync reports whether the learner has the history of the epoch, and is not behind.
+func (p *peer) inSync() bool { return p.synced && p.backlog == nil }
 
 // peers are in ascending order of their ids.
 type peers []*peer

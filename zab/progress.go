@@ -46,7 +46,7 @@ func (l *Leader) LearnerCounts() LearnerCounts {
 	c := LearnerCounts{Learners: len(l.peers), PendingSyncs: len(l.syncs)}
 	for _, p := range l.peers {
 		switch {
-		case !p.synced:
+		case !p.inSync():
 		case p.observer:
 			c.SyncedObservers++
 		default:

@@ -87,6 +87,10 @@ func randomRun(seed uint64, b bugs, trace *strings.Builder) string {
 	c := &faultInjector{world: newWorld(voters, observers), Rand: r}
 	c.size = 1 + r.IntN(4)
 	c.bugs = b
+	c.window = int(seed%4) * 30 // a transaction counts about 35
+	for _, h := range c.hosts {
+		h.plain = (seed>>(h.id+1))%4 == 0
+	}
 	c.corrupts = r.IntN(3) == 0
 	if lazy := r.IntN(4); lazy > 0 {
 		c.lazy = func() bool { return c.IntN(4) < lazy }

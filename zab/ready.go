@@ -62,8 +62,22 @@ type Message struct {
 	To     proto.ServerID
 	Packet proto.QuorumPacket
 	// If LogThrough is not 0, Packet is empty. The caller then sends a PROPOSAL and a COMMIT for
-	// each transaction on disk with LogAfter < zxid <= LogThrough.
+	// each transaction on disk with LogAfter < zxid <= LogThrough, or an INFORM if Inform is set.
 	LogAfter, LogThrough proto.Zxid
+	Inform               bool
+	// EndsBatch marks the end of a history or of a part of a backlog. The batch may be larger than
+	// the queue of a link. The caller reports with [Leader.Sent] when it has sent all of it.
+	EndsBatch bool
+}
+
+// AppendLogged appends the packets for a transaction that m requests from the log.
+func (m *Message) AppendLogged(packets []proto.QuorumPacket, t Txn) []proto.QuorumPacket {
+	if m.Inform {
+		return append(packets, inform(&Delivery{Txn: t}))
+	}
+	return append(packets,
+		proto.QuorumPacket{Type: proto.PacketProposal, Zxid: t.Zxid, Data: t.Data},
+		proto.QuorumPacket{Type: proto.PacketCommit, Zxid: t.Zxid})
 }
 
 // DeliveryKind is the kind of a [Delivery].
@@ -133,6 +147,11 @@ type Ready struct {
 	Ended error
 	// Wake is the latest time for the next call of Tick; 0 means that no call is needed.
 	Wake proto.Millis
+}
+
+func (r *Ready) send(to proto.ServerID, t proto.PacketType, z proto.Zxid, data []byte) {
+	packet := proto.QuorumPacket{Type: t, Zxid: z, Data: data}
+	r.Messages = append(r.Messages, Message{To: to, Packet: packet})
 }
 
 // Reasons why roles end, besides protocol errors.

@@ -48,6 +48,7 @@ type host struct {
 	memory   []Txn
 	log      *CommitLog
 	refetch  bool
+	plain    bool // its learners do not report their progress
 
 	leader     *Leader
 	learner    *Learner
@@ -66,7 +67,8 @@ func (h *host) looking() bool { return h.up && h.leader == nil && h.learner == n
 // envelope is a packet in transit. If it is a SNAP, it has the state too.
 type envelope struct {
 	proto.QuorumPacket
-	state []Txn
+	state     []Txn
+	endsBatch bool // its sender is told when it has arrived
 }
 
 // link connects a learner to its leader.
@@ -96,6 +98,7 @@ type world struct {
 	config   *quorum.Config
 	timing   Timing
 	size     int // of the committed logs
+	window   int // SendWindow
 	reconfig bool
 	oracle   bool // there is an oracle
 	hosts    []*host
@@ -160,8 +163,7 @@ func (w *world) startHost(h *host) {
 	d := h.disk
 	h.disk.current = max(d.current, d.last().Epoch())
 	h.disk.accepted = max(d.accepted, h.disk.current)
-	id, observer, refetch := h.id, h.observer, h.refetch
-	*h = host{id: id, observer: observer, up: true, disk: h.disk, refetch: refetch}
+	*h = host{id: h.id, observer: h.observer, up: true, disk: h.disk, refetch: h.refetch, plain: h.plain}
 	w.reload(h)
 }
 
@@ -222,6 +224,8 @@ func (w *world) lead(h *host) {
 		LogSync:       true,
 		Timing:        w.timing,
 		Oracle:        w.oracle,
+		SendWindow:    w.window,
+		Extensions:    w.progressExtension(h),
 	}, w.now)
 	w.flush(h)
 }
@@ -241,10 +245,17 @@ func (w *world) follow(h, leader *host) {
 		Log:           h.log,
 		Refetch:       h.refetch || h.disk.incomplete,
 		Timing:        w.timing,
-		Extensions:    proto.ExtTransfer,
+		Extensions:    proto.ExtTransfer | w.progressExtension(h),
 	}, w.now)
 	h.refetch = false
 	w.flush(h)
+}
+
+func (w *world) progressExtension(h *host) proto.Extensions {
+	if w.window == 0 || h.plain {
+		return 0
+	}
+	return proto.ExtProgress
 }
 
 // learnerMaster is a role that serves learners: a leader or an observer master.
@@ -253,7 +264,9 @@ type learnerMaster interface {
 	LinkDown(id proto.ServerID)
 	Recv(from proto.ServerID, p proto.QuorumPacket)
 	LogAnswer(q LogQuery, a LogAnswer)
-	SnapshotSent(id proto.ServerID)
+	Sent(id proto.ServerID)
+	NeededLog() (proto.Zxid, bool)
+	LimitBacklogs(int64)
 }
 
 // learnerMaster returns the role that serves learners on this server, or nil.
@@ -280,7 +293,10 @@ func (w *world) serveObservers(h *host) {
 		Cache:   w.size * 40,
 		LogSync: true,
 		Timing:  w.timing,
+
+		SendWindow: w.window,
 	}, w.now)
+	h.master.Logged(h.disk.last())
 }
 
 // mergeReady combines what an observer master and its learner return at the same time.
@@ -470,25 +486,25 @@ func (w *world) enqueue(h *host, m Message) {
 	if l == nil {
 		return
 	}
+	packets := []proto.QuorumPacket{m.Packet}
 	if m.LogThrough != 0 {
+		packets = nil
 		for _, t := range h.disk.log {
 			if t.Zxid > m.LogAfter && t.Zxid <= m.LogThrough {
-				commit := proto.QuorumPacket{Type: proto.PacketCommit, Zxid: t.Zxid}
-				l.toLearner = append(l.toLearner, envelope{QuorumPacket: proto.QuorumPacket{
-					Type: proto.PacketProposal,
-					Zxid: t.Zxid,
-					Data: t.Data,
-				}}, envelope{QuorumPacket: commit})
+				packets = m.AppendLogged(packets, t)
 			}
 		}
-		return
 	}
-	p := envelope{QuorumPacket: m.Packet}
-	if m.Packet.Type == proto.PacketSnap {
-		p.state = append(make([]Txn, 0, 1), h.images[m.To]...)
-		h.learnerMaster().SnapshotSent(m.To)
+	for i, packet := range packets {
+		p := envelope{QuorumPacket: packet, endsBatch: m.EndsBatch && i == len(packets)-1}
+		if p.Type == proto.PacketSnap {
+			p.state = append(make([]Txn, 0, 1), h.images[m.To]...)
+			if w.window == 0 {
+				h.learnerMaster().Sent(m.To)
+			}
+		}
+		l.toLearner = append(l.toLearner, p)
 	}
-	l.toLearner = append(l.toLearner, p)
 }
 
 // deliverOne delivers the oldest packet on a link.
@@ -523,6 +539,10 @@ func (w *world) deliverOne(l *link, downward bool) {
 		return
 	}
 	w.trace("%d>%d %s", l.leader.id, l.learner.id, text(p.QuorumPacket))
+	if s := l.leader.learnerMaster(); p.endsBatch && s != nil && l.leader.from[l.learner.id] == l {
+		s.Sent(l.learner.id)
+		defer w.flush(l.leader)
+	}
 	h := l.learner
 	if p.Type == proto.PacketSnap {
 		w.handle(h)
@@ -604,6 +624,9 @@ func (w *world) report(h *host, z proto.Zxid) {
 		h.leader.Synced(z)
 	case h.learner != nil:
 		h.learner.Synced(z)
+		if h.master != nil {
+			h.master.Logged(z)
+		}
 	}
 	w.flush(h)
 }
@@ -693,6 +716,11 @@ func (w *world) propose(h *host, data string) error {
 
 // snapshot writes a snapshot of a server's state and deletes its log.
 func (w *world) snapshot(h *host) {
+	if s := h.learnerMaster(); s != nil && w.window != 0 {
+		if _, needed := s.NeededLog(); needed {
+			return
+		}
+	}
 	if h.serving && len(h.writes) == 0 && len(h.memory) == len(h.disk.history()) {
 		// If the epoch has no transactions, the snapshot is at its beginning.
 		z := max(h.disk.last(), proto.MakeZxid(h.disk.current, 0))

@@ -15,8 +15,12 @@ import (
 // they arrive (1>2), writes as they become durable (disk), and what is applied. Zxids are
 // EPOCH:COUNTER in decimal, and ranges 1:1..1:3. Commands:
 //
-//	ensemble voters=1,2,3 [observers=4] [keep=N] [reconfig] [oracle]
+//	ensemble voters=1,2,3 [observers=4] [keep=N] [window=N] [reconfig] [oracle]
 //	                           start a new story; committed logs keep N transactions
+//	plain ID...                these servers do not report their progress
+//	receiving ID, writing ID   a learner gets a part of a large packet, or writes a snapshot
+//	limit ID N                 close the links of learners with more than N bytes of backlog
+//	quiet COMMAND...           run a command without its output
 //	fake ID...                 these servers are fakes; messages to them are shown at once
 //	disk ID [accepted=N] [current=N] [snap=ZXIDS] [log=ZXIDS]
 //	                           what a server finds on its disk when it starts
@@ -171,9 +175,12 @@ func (s *scriptRunner) run(c []string) {
 			l, _ := s.link(w)
 			s.close(l)
 		}
+	case "quiet":
+		s.run(c[1:])
+		s.out.Reset()
 	case "show":
 		s.show()
-	case "propose", "reconfig", "write", "disk", "skip", "ask", "oracle", "transfer":
+	case "propose", "reconfig", "write", "disk", "skip", "ask", "oracle", "transfer", "limit":
 		s.one(c[0], &a)
 	default:
 		for _, w := range a.words {
@@ -190,6 +197,9 @@ func (s *scriptRunner) begin(a *arguments) {
 	s.size = 500
 	if n := a.keys["keep"]; n != "" {
 		s.size = int(s.number(n))
+	}
+	if n := a.keys["window"]; n != "" {
+		s.window = int(s.number(n))
 	}
 	s.trace = func(format string, args ...any) { fmt.Fprintf(&s.out, format+"\n", args...) }
 }
@@ -213,6 +223,9 @@ func (s *scriptRunner) one(command string, a *arguments) {
 		if err := h.leader.Propose(Proposal{Txn: Txn{z, []byte("reconfig")}, Config: config}); err != nil {
 			s.trace("%d: %v", h.id, err)
 		}
+		s.flush(h)
+	case "limit":
+		h.learnerMaster().LimitBacklogs(s.number(a.words[1]))
 		s.flush(h)
 	case "ask":
 		s.ask(h, a.words[1])
@@ -253,6 +266,14 @@ func (s *scriptRunner) each(command string, h *host) {
 	switch command {
 	case "fake":
 		s.fake[h.id] = true
+	case "plain":
+		h.plain = true
+	case "receiving":
+		h.learner.Receiving()
+		s.flush(h)
+	case "writing":
+		h.learner.Writing()
+		s.flush(h)
 	case "lead":
 		s.lead(h)
 	case "observers":
@@ -360,7 +381,7 @@ func (s *scriptRunner) inject(a *arguments) {
 		return
 	}
 	l, _ := s.link(a.words[0])
-	l.toLearner = append(l.toLearner, envelope{p, s.txns(a.keys["state"])})
+	l.toLearner = append(l.toLearner, envelope{QuorumPacket: p, state: s.txns(a.keys["state"])})
 	trace := s.trace
 	s.trace = func(string, ...any) { s.trace = trace } // the command already shows the packet
 	s.deliverOne(l, true)

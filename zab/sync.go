@@ -45,16 +45,29 @@ func choosePlan(last, prev, next, end proto.Zxid) syncPlan {
 	return snapshot // a learner cannot truncate its history to an older epoch
 }
 
-// localHistory is the history that learners are synchronised with.
+// localHistory is the history that learners are synchronised with, and the limits for that.
 type localHistory struct {
 	log     *CommitLog
 	applied proto.Zxid // last zxid that the state machine has applied
 	disk    bool       // transactions may be read from the log on disk
 	snap    bool       // learners get only snapshots
+	logged  proto.Zxid // the log on disk is durable up to here
+	window  int        // SendWindow
+	timing  *Timing
+	now     proto.Millis
 }
 
 func (l *Leader) localHistory() localHistory {
-	return localHistory{l.log, l.applied, l.o.LogSync, l.o.SnapSync}
+	return localHistory{
+		log:     l.log,
+		applied: l.applied,
+		disk:    l.o.LogSync,
+		snap:    l.o.SnapSync,
+		logged:  l.logged,
+		window:  l.o.SendWindow,
+		timing:  &l.o.Timing,
+		now:     l.now,
+	}
 }
 
 // bounds returns the first and the last zxid of the committed log. If the log is empty, both are
@@ -127,6 +140,11 @@ type historySource interface {
 	acquireSync(p *peer, plan syncPlan) bool
 	// sendThroughNewLeader sends the transactions after a zxid, and then NEWLEADER.
 	sendThroughNewLeader(p *peer, after proto.Zxid)
+	// finishCatchUp sends UPTODATE to a learner that has been sent all committed transactions, and
+	// the proposals up to a zxid.
+	finishCatchUp(p *peer, sent proto.Zxid)
+	// drop closes a learner's link.
+	drop(p *peer, err error)
 }
 
 // syncLearner sends the history of s to a learner that has accepted the epoch.
@@ -134,7 +152,7 @@ func syncLearner(s historySource, p *peer) {
 	o := s.localHistory()
 	plan, after, queryMax := o.plan(p.last)
 	if queryMax != 0 {
-		p.phase = waitingForLog
+		p.phase, p.since, p.logNeeded = waitingForLog, o.now, p.last
 		out := s.output()
 		out.Queries = append(out.Queries, LogQuery{ID: p.id, Last: p.last, Max: queryMax})
 		return
@@ -148,20 +166,25 @@ func sendHistory(s historySource, p *peer, plan syncPlan, after proto.Zxid) {
 	if !s.acquireSync(p, plan) {
 		return
 	}
-	out := s.output()
+	h, out := s.localHistory(), s.output()
+	p.logNeeded = h.applied
 	if plan.op == proto.PacketSnap {
-		p.snap, p.sendingSnapshot = true, true
-		applied := s.localHistory().applied
-		plan.zxid, after = applied, applied
+		p.snap, p.sending = true, true
+		plan.zxid, after = h.applied, h.applied
 		out.Deliver = append(out.Deliver, Delivery{Kind: TakeImage, From: p.id})
 	}
 	out.Messages = append(out.Messages, plan.message(p))
 	s.sendThroughNewLeader(p, after)
+	out.requestSent(p, h.window)
 }
 
 // sendLoggedHistory is sendHistory with a plan that depends on the log on disk.
-func sendLoggedHistory(s historySource, p *peer, a LogAnswer) {
+func sendLoggedHistory(s historySource, p *peer, q LogQuery, a LogAnswer) {
 	o := s.localHistory()
+	// The committed log may have moved on since the query. What it has lost is on disk too.
+	if oldest, _ := o.bounds(); a.Through == q.Max && q.Max < oldest && oldest <= o.logged {
+		a.Through = oldest
+	}
 	plan := o.planFromDisk(p.last, a)
 	if plan == snapshot {
 		sendHistory(s, p, plan, 0)
@@ -174,9 +197,14 @@ func sendLoggedHistory(s historySource, p *peer, a LogAnswer) {
 	out.Messages = append(out.Messages, plan.message(p),
 		Message{To: p.id, LogAfter: p.last, LogThrough: a.Through})
 	s.sendThroughNewLeader(p, a.Through)
+	out.requestSent(p, o.window)
 }
 
 func (l *Leader) output() *Ready { return &l.ready }
+
+// BytesInMemory returns the size of the transactions from [LogQuery].Max on. A learner gets them
+// after those on disk.
+func (l *Leader) BytesInMemory() int64 { return int64(bytesOf(l.log.all())) }
 
 // LogAnswer passes in the answer to a [LogQuery]. The transactions in the answer must stay in the
 // log until the messages that follow have been sent.
@@ -185,7 +213,7 @@ func (l *Leader) LogAnswer(q LogQuery, a LogAnswer) {
 	if p == nil || p.phase != waitingForLog || p.last != q.Last || l.phase == leaderEnded {
 		return
 	}
-	sendLoggedHistory(l, p, a)
+	sendLoggedHistory(l, p, q, a)
 }
 
 // sendThroughNewLeader sends the transactions after a zxid, and then NEWLEADER. Everything later
@@ -260,8 +288,10 @@ func (l *Leader) learnerSynced(p *peer) {
 		l.oracleAnswer = noAnswer
 	}
 	if l.phase == broadcasting {
-		p.deadline = l.tick + l.o.Timing.SyncLimit
-		l.sendUpToDate(p)
+		if p.backlog == nil {
+			l.sendUpToDate(p)
+		}
+		continueCatchUp(l, p)
 		l.commit()
 		return
 	}

@@ -128,8 +128,13 @@ func (d *driver) checkVote(n *proto.Notification) error {
 func (d *driver) SendMessages(messages []zab.Message) error {
 	for _, m := range messages {
 		if !d.replaying {
-			m.Packet.Data = bytes.Clone(m.Packet.Data)
-			d.send(sendOnLink, m.To, recvPacket, d.network.packets.index(m.Packet))
+			for _, p := range d.packetsOf(&m) {
+				p.Data = bytes.Clone(p.Data)
+				d.send(sendOnLink, m.To, recvPacket, d.network.packets.index(p))
+			}
+		}
+		if m.EndsBatch {
+			d.sentTo = append(d.sentTo, m.To)
 		}
 		if m.Packet.Type == proto.PacketSnap {
 			if err := d.sendSnapshot(m.To, m.Packet.Zxid); err != nil {
@@ -138,6 +143,19 @@ func (d *driver) SendMessages(messages []zab.Message) error {
 		}
 	}
 	return nil
+}
+
+// packetsOf returns the packet of a message, or those that it requests from the log.
+func (d *driver) packetsOf(m *zab.Message) (packets []proto.QuorumPacket) {
+	if m.LogThrough == 0 {
+		return append(packets, m.Packet)
+	}
+	for _, t := range d.disk.log {
+		if m.LogAfter < t.Zxid && t.Zxid <= m.LogThrough {
+			packets = m.AppendLogged(packets, t)
+		}
+	}
+	return packets
 }
 
 func (d *driver) sendSnapshot(to proto.ServerID, z proto.Zxid) error {

@@ -84,7 +84,7 @@ type driver struct {
 	replaying bool // the effects are known already
 	effects   []effect
 	snapshots []replica.Snapshot // taken and not sent yet
-	sentTo    []proto.ServerID   // have been sent a snapshot, which is not reported yet
+	sentTo    []proto.ServerID   // have been sent a batch, which is not reported yet
 }
 
 // handle passes in an input and carries out what follows.
@@ -148,7 +148,7 @@ func (d *driver) run() (err error) {
 		return err
 	}
 	for _, id := range d.sentTo {
-		d.member.SnapshotSent(id)
+		d.member.Sent(id)
 	}
 	d.sentTo = nil
 	return d.run()

@@ -81,6 +81,18 @@ func twoZxids(n named) named {
 	return n
 }
 
+// noWindow makes each transaction during a synchronisation a part of the learner's backlog.
+func noWindow(n named) named {
+	n.Options = replica.MemberOptions{SendWindow: 1}
+	return n
+}
+
+// oneAway: 3 leads 1. 2 has restarted.
+func oneAway(s *Script) {
+	serving(s)
+	s.Restart(2)
+}
+
 // small are the searches of all levels. sim/README.md has their numbers of states.
 var small = []named{
 	search("first-epoch", AnyLeader, nil, Bounds{Leaders: 1, Followers: 2},
@@ -91,6 +103,8 @@ var small = []named{
 	search("break", AnyLeader, serving, Bounds{Followers: 1, Writes: 1, Breaks: 1},
 		"LeaderSyncNotCounted", "CommitBeforeUpToDate", "ZxidReused", "PromiseCountsTwice",
 		"TruncIgnored", "CommitLogNotTruncated", "OutstandingLeftOut"),
+	noWindow(search("backlog", AnyLeader, oneAway, Bounds{Followers: 1, Writes: 1},
+		"BacklogNotDurable", "BacklogWithoutProposals")),
 	search("timeout", AnyLeader, serving, Bounds{Writes: 1, Timeouts: 1},
 		"LeadsWithoutQuorum"),
 	search("damage", AnyLeader, serving, Bounds{Followers: 1, Writes: 1, Damages: 1},
@@ -113,6 +127,8 @@ var small = []named{
 // large are the searches of the level long.
 var large = []named{
 	search("three-writes", AnyLeader, serving, Bounds{Writes: 2, Forwarded: 1}),
+	noWindow(search("backlog-break", AnyLeader, oneAway,
+		Bounds{Followers: 2, Writes: 2, Breaks: 1})),
 	search("crash", AnyLeader, serving, Bounds{Leaders: 1, Followers: 2, Writes: 2, Crashes: 1}),
 	search("two-crashes", AnyLeader, serving,
 		Bounds{Leaders: 2, Followers: 2, Writes: 1, Crashes: 2}),

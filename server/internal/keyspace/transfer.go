@@ -43,6 +43,20 @@ func (s *Service) TransferAll() *Transfer {
 	return s.NewTransfer(takeAll(s.current.store.ForceTake), nil)
 }
 
+// Size returns about how many bytes a transfer would have. s may be nil. The caller does not hold
+// the state lock.
+func (s *Service) Size() int64 {
+	if s == nil {
+		return 0
+	}
+	s.state.RLock() // a compaction changes the size
+	defer s.state.RUnlock()
+	if s.current == nil {
+		return 0
+	}
+	return s.current.store.Size()
+}
+
 // IsDone reports whether the view has been sent or closed.
 func (t *Transfer) IsDone() bool {
 	if !t.mu.TryLock() {

@@ -61,11 +61,14 @@ func snapshotSizeOf(p *proto.QuorumPacket) (z snapshotSize) {
 // stateSize returns the size of this server's state, as the learner would receive it.
 func (s *Set) stateSize(learner proto.ServerID) snapshotSize {
 	z := snapshotSize{tree: treeSize(s.replica.Tree())}
-	if store := s.replica.Etcd(); store != nil && s.member.SharesEtcd(learner) {
-		z.etcd = store.Size()
+	if s.member.SharesEtcd(learner) {
+		z.etcd = s.keys.Size()
 	}
 	return z
 }
+
+// snapshotBytes returns about how many bytes a snapshot for a learner has, with the etcd key space.
+func (s *Set) snapshotBytes() int64 { return treeSize(s.replica.Tree()) + s.keys.Size() }
 
 // spaceError reports that there is too little disk space for a leader's state.
 type spaceError struct {

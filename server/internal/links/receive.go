@@ -41,9 +41,7 @@ func (s *Set) Receive(ev *transport.LinkEvent) {
 	case !known:
 		return // from an earlier role
 	}
-	if ev.Sent {
-		s.member.SnapshotSent(id)
-	}
+	s.recordProgress(id, ev)
 	s.stats.received(id, ev.Packets, id != s.member.Leader())
 	for i := range ev.Packets {
 		s.logSync(id, &ev.Packets[i])

@@ -10,6 +10,7 @@ import (
 
 	"zebu/proto"
 	"zebu/storage"
+	"zebu/transport"
 	"zebu/zab"
 )
 
@@ -32,7 +33,7 @@ func (s *Set) Send(messages []zab.Message) {
 				zap.Int64("server", int64(m.To)), zap.Stringer("after", m.LogAfter),
 				zap.Stringer("through", m.LogThrough))
 			s.flush(m.To)
-			link.Stream(logStream{s.history.Store, m.LogAfter, m.LogThrough})
+			s.stream(link, logStream{s.history.Store, *m})
 			continue
 		}
 		// Only zebu servers send their jute.maxbuffer. They also read the size.
@@ -46,7 +47,10 @@ func (s *Set) Send(messages []zab.Message) {
 			link.SetTimeout(s.ticks(s.env.Config.Quorum.SyncLimit))
 		case proto.PacketSnap:
 			s.flush(m.To)
-			link.Stream(newestSnapshot(snapshots, m.To))
+			s.stream(link, newestSnapshot(snapshots, m.To))
+		}
+		if m.EndsBatch {
+			s.streamOutbox(m.To, link)
 		}
 	}
 	for id := range s.outbox {
@@ -76,27 +80,47 @@ func (s *Set) flush(id proto.ServerID) {
 	s.outbox[id] = packets[:0]
 }
 
-// logStream writes transactions from the log, each as a PROPOSAL and a COMMIT.
+// stream adds a stream to the queue of a link. The member learns when all streams have been sent.
+func (s *Set) stream(link *transport.Link, src io.WriterTo) {
+	s.progressOf(link).streams++
+	link.Stream(src)
+}
+
+// streamOutbox is flush for a batch of any size. It does not count for the limit of the link's
+// queue, because the transactions are not copied.
+func (s *Set) streamOutbox(id proto.ServerID, link *transport.Link) {
+	s.stats.sent(id, s.outbox[id], link, true)
+	s.stream(link, packetStream(s.outbox[id]))
+	delete(s.outbox, id)
+}
+
+// packetStream writes packets.
+type packetStream []proto.QuorumPacket
+
+// WriteTo implements [io.WriterTo].
+func (packets packetStream) WriteTo(w io.Writer) (int64, error) {
+	c := countingWriter{w: bufio.NewWriterSize(w, 64<<10)}
+	err := c.writePackets(packets)
+	return c.n, errors.Join(err, c.w.Flush())
+}
+
+// logStream writes the transactions that a message requests from the log.
 type logStream struct {
-	store          *storage.Store
-	after, through proto.Zxid
+	store *storage.Store
+	m     zab.Message
 }
 
 // WriteTo implements [io.WriterTo].
 func (l logStream) WriteTo(w io.Writer) (int64, error) {
 	c := countingWriter{w: bufio.NewWriterSize(w, 256<<10)}
-	var buf []byte
-	last := l.after
-	err := l.store.Logged(l.after, l.through, func(z proto.Zxid, txn []byte) error {
-		proposal := proto.QuorumPacket{Type: proto.PacketProposal, Zxid: z, Data: txn}
-		commit := proto.QuorumPacket{Type: proto.PacketCommit, Zxid: z}
-		buf = commit.Append(proposal.Append(buf[:0]))
-		last = z
-		_, err := c.Write(buf)
-		return err
+	var packets []proto.QuorumPacket
+	last, through := l.m.LogAfter, l.m.LogThrough
+	err := l.store.Logged(last, through, func(z proto.Zxid, txn []byte) error {
+		packets, last = l.m.AppendLogged(packets[:0], zab.Txn{Zxid: z, Data: txn}), z
+		return c.writePackets(packets)
 	})
-	if err == nil && last != l.through {
-		err = fmt.Errorf("the log ends at %v instead of %v", last, l.through)
+	if err == nil && last != through {
+		err = fmt.Errorf("the log ends at %v instead of %v", last, through)
 	}
 	return c.n, errors.Join(err, c.w.Flush())
 }
@@ -106,18 +130,40 @@ type countingWriter struct {
 	n int64
 }
 
+func (c *countingWriter) writePackets(packets []proto.QuorumPacket) error {
+	for i := range packets {
+		if _, err := c.Write(packets[i].Append(c.w.AvailableBuffer())); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (c *countingWriter) Write(b []byte) (int, error) {
 	n, err := c.w.Write(b)
 	c.n += int64(n)
 	return n, err
 }
 
+// minDiffAfterElection is the size up to which a learner that comes from an election is sent
+// transactions, however small a snapshot would be. A snapshot would disconnect its clients.
+const minDiffAfterElection = 32 << 20
+
+// diffLimit returns how many bytes of transactions a learner may get instead of a snapshot. last is
+// its last zxid.
+func (s *Set) diffLimit(last proto.Zxid) int64 {
+	q := &s.env.Config.Quorum
+	limit := int64(float64(s.snapshotBytes()) * q.SnapshotSizeFactor)
+	if epoch, _ := s.member.Epochs(); q.FastFailover && last.Epoch() < epoch {
+		return max(limit, minDiffAfterElection)
+	}
+	return limit
+}
+
 // QueryLog answers a question of the member about the log on disk.
 func (s *Set) QueryLog(q zab.LogQuery) {
-	limit := int64(0)
-	if snap, ok := s.history.Store.LastSnapshot(); ok {
-		limit = int64(float64(snap.Size) * s.env.Config.Quorum.SnapshotSizeFactor)
-	}
+	limit := s.diffLimit(q.Last) - s.member.BytesInMemory()
+	s.keepLog()
 	s.closing.Go(func() {
 		span, err := s.history.Store.SpanAround(q.Last, q.Max, limit)
 		if err != nil {

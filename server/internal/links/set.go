@@ -66,6 +66,9 @@ type Set struct {
 	staged *keyspace.KeySpace
 	space  spaceWait
 
+	progress progressState
+	stopped  chan struct{} // closed by Stop
+
 	results chan Result
 	// closing counts the links that are being closed, and the goroutines that send results.
 	closing sync.WaitGroup
@@ -96,6 +99,8 @@ func New(o Options) *Set {
 		links:    map[proto.ServerID]*transport.Link{},
 		peers:    map[*transport.Link]proto.ServerID{},
 		outbox:   map[proto.ServerID][]proto.QuorumPacket{},
+		progress: progressState{links: map[*transport.Link]*linkProgress{}},
+		stopped:  make(chan struct{}),
 		results:  make(chan Result),
 	}
 	s.stallLimit, s.watch.received = o.StallLimit, map[proto.ServerID]int64{}
@@ -123,6 +128,7 @@ func (s *Set) Stats() *Stats { return s.stats }
 // Stop closes all links and ports and waits until that is done.
 func (s *Set) Stop() {
 	defer s.security.Close()
+	close(s.stopped)
 	s.closeLinks(env.ErrStopping)
 	s.mesh.Close()
 	drained := make(chan struct{})

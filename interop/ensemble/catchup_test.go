@@ -1,0 +1,166 @@
+package ensemble
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
+)
+
+const fromTheLog = "sending transactions from the log on disk to a learner"
+
+// gate is a proxy for a quorum port. It stops in the middle of the leader's history.
+type gate struct {
+	stopped, opened chan struct{}
+	stop, open      func()
+}
+
+// newGate puts a gate between a learner and its leader. It stops after a number of bytes.
+func newGate(t *testing.T, learner, leader *peertest.Member, after int64) *gate {
+	t.Helper()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	g := &gate{stopped: make(chan struct{}), opened: make(chan struct{})}
+	g.stop, g.open = sync.OnceFunc(func() { close(g.stopped) }), sync.OnceFunc(func() { close(g.opened) })
+	learner.Proxies[leader.ID] = peertest.ProxyPorts{Quorum: ln.Addr().(*net.TCPAddr).Port}
+	var running sync.WaitGroup
+	running.Go(func() {
+		for {
+			c, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			running.Go(func() { g.serve(c, leader.QuorumPort, after) })
+		}
+	})
+	t.Cleanup(func() {
+		ln.Close()
+		g.open()
+		running.Wait()
+	})
+	return g
+}
+
+func (g *gate) serve(learner net.Conn, port int, after int64) {
+	defer learner.Close()
+	leader, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+	if err != nil {
+		return
+	}
+	var toLeader sync.WaitGroup
+	defer toLeader.Wait()
+	defer learner.Close()
+	toLeader.Go(func() {
+		_, _ = io.Copy(leader, learner) // ends when either side closes
+		leader.Close()
+	})
+	if _, err := io.CopyN(learner, leader, after); err == nil {
+		g.stop()
+		<-g.opened
+		_, _ = io.Copy(learner, leader)
+	}
+}
+
+// during starts a learner, and calls write while the gate stops its history.
+func (g *gate) during(e *peertest.Ensemble, learner int, write func()) {
+	e.T.Helper()
+	e.Launch(learner)
+	wait.Until(e.T, "the start of the history", func() bool {
+		select {
+		case <-g.stopped:
+			return true
+		default:
+			return false
+		}
+	})
+	write()
+	g.open()
+	e.AwaitServing(learner)
+}
+
+// TestBacklog lets a learner get its history while writes continue. It gets these from the leader's
+// log, on the same link, and before it serves.
+func TestBacklog(t *testing.T) {
+	t.Parallel()
+	for _, kind := range level.Cases([]string{"zebu+o", "3.9", "zebu", "3.8", "3.9+o", "3.8+o"}, 1) {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			e := peertest.NewEnsemble(t, "zebu", "zebu", kind)
+			e.Launch(1, 2)
+			e.AwaitServing(1, 2)
+			leader := e.Member(e.Leader())
+			c, value := peertest.Connect(t, 30*time.Second, leader.Addr()), strings.Repeat("v", 50_000)
+			for i := range 5 {
+				c.MustCreate(fmt.Sprint("/before", i), value, 0)
+			}
+			newGate(t, e.Member(3), leader, 100_000).during(e, 3, func() {
+				for i := range 40 {
+					c.MustCreate(fmt.Sprint("/during", i), value, 0)
+				}
+			})
+			late := peertest.Connect(t, 30*time.Second, e.Member(3).Addr())
+			if there, _, err := late.Exists("/during39"); !there {
+				t.Errorf("the learner serves without its backlog: %v", err)
+			}
+			late.MustCreate("/after", "", 0)
+			e.RequireSameData()
+			log := leader.LogSinceStart()
+			if !strings.Contains(log, fromTheLog) || strings.Contains(log, "link closed") {
+				t.Errorf("the leader's log:\n%s", peertest.LogTail(log, 20))
+			}
+		})
+	}
+}
+
+// TestKeySpaceCountsForDiff checks that a member with many etcd keys and few znodes gets only the
+// writes that it has missed, although the leader no longer has all of them in memory.
+func TestKeySpaceCountsForDiff(t *testing.T) {
+	t.Parallel()
+	e := peertest.NewEnsemble(t, "zebu", "zebu", "zebu")
+	for _, m := range e.Members {
+		m.EtcdPort = peertest.FreePort(t)
+	}
+	e.StartWithLeader(2)
+	connect := func(id int) *clientv3.Client {
+		c, err := clientv3.New(clientv3.Config{Endpoints: []string{e.Member(id).EtcdAddr()}, Logger: zap.NewNop()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { c.Close() })
+		return c
+	}
+	c := connect(2)
+	put := func(prefix string, n, size int) {
+		var all sync.WaitGroup
+		for i := range n {
+			all.Go(func() {
+				if _, err := c.Put(t.Context(), fmt.Sprint(prefix, i), strings.Repeat("v", size)); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		all.Wait()
+	}
+	put("large", 10, 100_000)
+	e.AwaitSameZxid()
+	e.Stop(1)
+	put("missed", 520, 10)
+	newGate(t, e.Member(1), e.Member(2), 10_000).during(e, 1, func() { put("during", 10, 100_000) })
+	requireSyncMode(e, 1, "DIFF")
+	got, err := connect(1).Get(t.Context(), "", clientv3.WithPrefix(), clientv3.WithCountOnly(), clientv3.WithSerializable())
+	if err != nil || got.Count != 540 {
+		t.Errorf("%v, %v", got, err)
+	}
+}

@@ -1,0 +1,57 @@
+package sim
+
+import (
+	"zebu/proto"
+	"zebu/storage"
+)
+
+// This file has what a server does for learners that catch up: it models the time that large data
+// takes on a link, and reports the progress to the members.
+
+// packetOverhead is the size of a packet without its data.
+const packetOverhead = 20
+
+func (l *link) send(p *proto.QuorumPacket) { l.transmit(p, packetOverhead+len(p.Data)) }
+
+// transmit sends a message of n bytes behind the earlier ones.
+func (l *link) transmit(m any, n int) {
+	w := l.h.w
+	l.freeAt = max(l.freeAt, w.now)
+	if w.o.Bandwidth != 0 {
+		l.freeAt += Time(n) * Second / Time(w.o.Bandwidth)
+	}
+	if l.e.open {
+		l.e.push(m, l.freeAt-w.now)
+	}
+}
+
+// reportSent tells the member when the messages so far have left the server.
+func (l *link) reportSent() {
+	h := l.h
+	h.later(max(0, l.freeAt-h.w.now), func() {
+		if h.links[l.id-1] == l {
+			h.input(func() { h.m.Sent(l.id) })
+		}
+	})
+}
+
+// reportReceiving tells the learner twice a tick that parts of a snapshot arrive, until a time.
+func (l *link) reportReceiving(until Time) {
+	w, learner := l.h.w, l.h.w.host(l.id)
+	w.after(Time(w.o.Tick)*Millisecond/2, func() {
+		toLeader := learner.leaderLink
+		if w.now >= until || !l.e.open || toLeader == nil || toLeader.e != l.e.peer {
+			return
+		}
+		if !w.cut[l.h.node][learner.node] && !learner.paused {
+			learner.input(func() { learner.m.Receiving(toLeader.id) })
+		}
+		l.reportReceiving(until)
+	})
+}
+
+// purge removes the old snapshots and logs that no learner needs.
+func (h *Host) purge() error {
+	h.store.Keep(h.m.NeededLog())
+	return h.store.Purge(storage.MinRetain)
+}

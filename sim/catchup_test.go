@@ -1,0 +1,96 @@
+package sim
+
+import (
+	"testing"
+
+	"zebu/proto"
+)
+
+func init() {
+	scenarios = append(scenarios,
+		scenario{"a follower on a slow link", catchUpOnSlowLink(0, false),
+			[]string{"ServesBeforeBacklog", "BacklogPurged"}},
+		scenario{"an observer on a slow link", catchUpOnSlowLink(1, false), nil},
+		scenario{"an observer on a slow link to a follower", catchUpOnSlowLink(1, true), nil},
+		scenario{"an epoch waits for a slow snapshot", epochWaitsForSnapshot,
+			[]string{"SyncLimitedInTotal"}},
+	)
+}
+
+// slowLinks makes a snapshot of the nodes of createNodes take several times initLimit.
+func slowLinks(o *Options) {
+	o.Keys, o.Bandwidth, o.SessionTimeout, o.InitLimit = 400, 10<<10, 60_000, 5
+	o.LogSize, o.SnapSync = 1<<10, true
+}
+
+func createNodes(s *script) {
+	bandwidth := s.o.Bandwidth
+	s.o.Bandwidth = 0
+	for k := range s.o.Keys {
+		s.clients[0].create(k, proto.Persistent)
+	}
+	s.await("the nodes", s.ready)
+	s.o.Bandwidth = bandwidth
+}
+
+// A learner gets a snapshot and its backlog on one link, while writes take about half of that link
+// and logs are purged. It serves only when it has caught up.
+func catchUpOnSlowLink(observers int, masters bool) func(testing.TB) {
+	return func(t testing.TB) {
+		s := newScript(t, 1, func(o *Options) {
+			slowLinks(o)
+			o.Observers, o.ObserverMasters, o.SnapshotEvery = observers, masters, 10
+		})
+		leader, c := s.currentLeader(), s.clients[0]
+		others := s.others(leader)
+		h := others[len(others)-1]
+		s.move(c, leader)
+		h.Crash(false)
+		createNodes(s)
+		snapshots, start := 0, s.now
+		s.hooks.packet = func(_ *Host, p *proto.QuorumPacket) {
+			if p.Type == proto.PacketSnap {
+				snapshots++
+			}
+		}
+		h.start()
+		for masters && (h.leaderLink == nil || h.leaderLink.e.peer.node == leader.node) {
+			h.Crash(false)
+			h.start()
+			s.await("a link", func() bool { return h.leaderLink != nil })
+		}
+		for !h.m.Serving() {
+			if s.now > start+60*Second {
+				t.Fatalf("the learner has not caught up after %d snapshots", snapshots)
+			}
+			c.set(0, -1)
+			s.await("a write", s.ready)
+			s.Await(10*Millisecond, h.m.Serving)
+		}
+		if behind := leader.rep.Applied() - h.rep.Applied(); behind > 15 || snapshots != 1 {
+			t.Errorf("it serves %d transactions behind, after %d snapshots", behind, snapshots)
+		}
+		if took := s.now - start; took < 3*Second {
+			t.Errorf("the link is not slow enough: %v", took)
+		}
+		s.o.Bandwidth = 0
+		s.finish()
+	}
+}
+
+// The only quorum needs a follower whose snapshot takes longer than initLimit.
+func epochWaitsForSnapshot(t testing.TB) {
+	s := newScript(t, 1, slowLinks)
+	leader := s.currentLeader()
+	late, other := s.others(leader)[0], s.others(leader)[1]
+	s.move(s.clients[0], leader)
+	late.Crash(false)
+	createNodes(s)
+	other.Crash(false)
+	leader.Crash(false)
+	leader.start()
+	late.start()
+	s.await("service", s.allServing)
+	s.o.Bandwidth = 0
+	s.finish()
+}

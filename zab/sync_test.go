@@ -1,0 +1,85 @@
+package zab
+
+import (
+	"testing"
+
+	"zebu/proto"
+)
+
+// queryingLeader returns a leader that serves and waits for the answer to a query for server 1. Its
+// committed log has three transactions.
+func queryingLeader(t *testing.T) (*faultInjector, *host, LogQuery) {
+	t.Helper()
+	w := &faultInjector{world: newWorld([]proto.ServerID{1, 2, 3}, nil)}
+	h := w.host(3)
+	w.lead(h)
+	w.follow(w.host(2), h)
+	w.runUntilIdle()
+	commit(t, w, h, 10)
+	w.fake[1] = true
+	info := proto.LearnerInfo{ServerID: 1, ProtocolVersion: proto.QuorumProtocolVersion}
+	h.leader.LinkUp(1)
+	h.leader.Recv(1, proto.QuorumPacket{Type: proto.PacketFollowerInfo, Data: info.Append(nil)})
+	last, epoch := proto.MakeZxid(1, 2), proto.AppendInt32(nil, 1)
+	h.leader.Recv(1, proto.QuorumPacket{Type: proto.PacketAckEpoch, Zxid: last, Data: epoch})
+	return w, h, h.leader.Ready().Queries[0]
+}
+
+func commit(t *testing.T, w *faultInjector, h *host, n int) {
+	t.Helper()
+	for range n {
+		if err := w.propose(h, "x"); err != nil {
+			t.Fatal(err)
+		}
+		w.runUntilIdle()
+	}
+}
+
+// TestCommitsDuringLogQuery checks that writes do not turn a DIFF into a snapshot.
+func TestCommitsDuringLogQuery(t *testing.T) {
+	w, h, q := queryingLeader(t)
+	answer := queryLog(&h.disk, q)
+	commit(t, w, h, 5)
+	if after, ok := h.leader.NeededLog(); !ok || after != q.Last {
+		t.Errorf("needs the log after %v: %t", after, ok)
+	}
+	h.leader.LogAnswer(q, answer)
+	m := h.leader.Ready().Messages
+	if m[0].Packet.Type != proto.PacketDiff || m[1].LogThrough+1 != m[2].Packet.Zxid {
+		t.Errorf("%+v", m)
+	}
+}
+
+// TestSlowLogQuery checks that a learner gets a snapshot before it stops waiting.
+func TestSlowLogQuery(t *testing.T) {
+	w, h, _ := queryingLeader(t)
+	for h.leader.peer(1).phase == waitingForLog {
+		if w.now >= w.timing.initTimeout() {
+			t.Fatal("the learner still waits")
+		}
+		w.advanceTime(w.timing.pingInterval())
+		w.runUntilIdle()
+	}
+	if !h.leader.peer(1).snap {
+		t.Error("no snapshot")
+	}
+}
+
+// TestLearnerIsFull checks the limit on the packets that wait until the history is durable.
+func TestLearnerIsFull(t *testing.T) {
+	l := NewLearner(LearnerOptions{ID: 1, Leader: 2, AcceptedEpoch: 1, Log: NewCommitLog(0)}, 0)
+	start, data := proto.MakeZxid(1, 0), make([]byte, maxHeldBytes/100)
+	for _, kind := range []proto.PacketType{proto.PacketLeaderInfo, proto.PacketDiff, proto.PacketNewLeader} {
+		l.Recv(proto.QuorumPacket{Type: kind, Zxid: start})
+	}
+	for z := start + 1; !l.Full(); z++ {
+		if z.Counter() > 101 {
+			t.Fatal("no limit")
+		}
+		l.Recv(proto.QuorumPacket{Type: proto.PacketProposal, Zxid: z, Data: data})
+	}
+	l.Wrote(EnterEpoch)
+	if r := l.Ready(); l.Full() || r.Ended != nil {
+		t.Errorf("full: %t, %v", l.Full(), r.Ended)
+	}
+}
