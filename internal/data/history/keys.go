@@ -151,7 +151,20 @@ func (k *Keys) prepare(s *KeySpace, tail []replica.EtcdTxn, z proto.Zxid) error 
 	if _, err := s.Storage.Sync(); err != nil {
 		return err
 	}
+	if err := k.requireKeysAt(z); err != nil {
+		return err
+	}
 	return k.writePointer(k.path(nextName), s.pointer(z))
+}
+
+// requireKeysAt records in keysSynced that a snapshot at z needs keys up to z. NEXT does not show
+// that if the directory etcd is replaced with an older copy after a crash.
+func (k *Keys) requireKeysAt(z proto.Zxid) error {
+	synced, err := k.synced()
+	if err != nil || synced.name == "" || synced.zxid >= z {
+		return err
+	}
+	return k.writePointer(k.syncedFile(), pointer{synced.name, z})
 }
 
 // Discard closes a key space that is not in use. It removes its directory, unless
