@@ -12,6 +12,7 @@ func init() {
 			[]string{"ServesBeforeBacklog", "BacklogPurged"}},
 		scenario{"an observer on a slow link", catchUpOnSlowLink(1, false), nil},
 		scenario{"an observer on a slow link to a follower", catchUpOnSlowLink(1, true), nil},
+		scenario{"missed etcd writes do not wait in memory", keysFollowTheLog, nil},
 		scenario{"an epoch waits for a slow snapshot", epochWaitsForSnapshot,
 			[]string{"SyncLimitedInTotal"}},
 	)
@@ -92,5 +93,25 @@ func epochWaitsForSnapshot(t testing.TB) {
 	late.start()
 	s.await("service", s.allServing)
 	s.o.Bandwidth = 0
+	s.finish()
+}
+
+// A learner passes the etcd transactions of its leader's epoch to its key space before UPTODATE.
+func keysFollowTheLog(t testing.TB) {
+	s := newScript(t, 1, func(o *Options) { o.EtcdUsers = 2 })
+	h := lagForDiff(s)
+	missed := len(s.committedEtcd()) + 5
+	s.await("etcd writes", func() bool { return len(s.committedEtcd()) >= missed })
+	waiting := -1
+	s.hooks.packet = func(to *Host, p *proto.QuorumPacket) {
+		if to == h && p.Type == proto.PacketUpToDate {
+			waiting = h.rep.EtcdWaiting()
+		}
+	}
+	h.start()
+	s.await("service", h.m.Serving)
+	if waiting != 0 {
+		t.Errorf("%d transactions wait", waiting)
+	}
 	s.finish()
 }

@@ -19,6 +19,9 @@
 //     transaction is committed when a quorum has logged it. Transactions are committed in the order
 //     of their zxids.
 //
+// A learner that is behind gets the transactions after NEWLEADER from the log on disk, and UPTODATE
+// only when it has caught up. backlog.go says why that is safe. deadline.go has the time limits.
+//
 // # Durability
 //
 // The caller may execute the contents of a [Ready] at once and in parallel. A packet that
