@@ -1,6 +1,7 @@
 package ensemble
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -42,6 +43,7 @@ func newGate(t *testing.T, learner, leader *peertest.Member, after int64) *gate 
 			if err != nil {
 				return
 			}
+			context.AfterFunc(t.Context(), func() { c.Close() })
 			running.Go(func() { g.serve(c, leader.QuorumPort, after) })
 		}
 	})
