@@ -13,6 +13,10 @@ func (m *Member) serveObservers() {
 	if m.o.ObserverCache <= 0 || m.el.State() != proto.Following {
 		return
 	}
+	extensions := m.progressExtension()
+	if m.leaderGrantsLeases() {
+		extensions |= proto.ExtRenew
+	}
 	m.master = zab.NewObserverMaster(zab.ObserverMasterOptions{
 		ID:           m.o.ID,
 		Leader:       m.leaderID,
@@ -27,6 +31,7 @@ func (m *Member) serveObservers() {
 		MaxSnapSyncs: m.o.MaxSnapSyncs,
 		MaxDiffSyncs: m.o.MaxDiffSyncs,
 		SendWindow:   m.o.SendWindow,
+		Extensions:   extensions,
 	}, m.now())
 	m.master.Logged(m.writes.durable)
 }

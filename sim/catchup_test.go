@@ -98,10 +98,11 @@ func epochWaitsForSnapshot(t testing.TB) {
 
 // A learner passes the etcd transactions of its leader's epoch to its key space before UPTODATE.
 func keysFollowTheLog(t testing.TB) {
-	s := newScript(t, 1, func(o *Options) { o.EtcdUsers = 2 })
+	s := newEtcdScript(t, nil)
 	h := lagForDiff(s)
-	missed := len(s.committedEtcd()) + 5
-	s.await("etcd writes", func() bool { return len(s.committedEtcd()) >= missed })
+	for range 5 {
+		s.awaitAnswer(s.putEtcd(s.currentLeader()), nil)
+	}
 	waiting := -1
 	s.hooks.packet = func(to *Host, p *proto.QuorumPacket) {
 		if to == h && p.Type == proto.PacketUpToDate {
@@ -113,5 +114,5 @@ func keysFollowTheLog(t testing.TB) {
 	if waiting != 0 {
 		t.Errorf("%d transactions wait", waiting)
 	}
-	s.finish()
+	s.finishEtcd()
 }

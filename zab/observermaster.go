@@ -30,8 +30,10 @@ type ObserverMasterOptions struct {
 	// MaxSnapSyncs and MaxDiffSyncs have the same meaning as in [LeaderOptions].
 	MaxSnapSyncs, MaxDiffSyncs int
 	// SendWindow has the same meaning as in [LeaderOptions]. If it is not 0, the caller reports
-	// with [ObserverMaster.Logged] how far the log is durable, and observers may send PROGRESS.
+	// with [ObserverMaster.Logged] how far the log is durable.
 	SendWindow int
+	// Extensions are the capabilities of this server. An observer is sent those that it has too.
+	Extensions proto.Extensions
 }
 
 // ObserverMaster makes a follower serve observers that connect to it instead of the leader
@@ -230,11 +232,9 @@ func (m *ObserverMaster) recvInfo(o *peer, p *proto.QuorumPacket) error {
 		return fmt.Errorf("%w: its configuration is %x", ErrAhead, info.ConfigVersion)
 	}
 	o.phase = epochSent
-	data := proto.AppendInt32(nil, proto.QuorumProtocolVersion)
-	if m.o.SendWindow != 0 && proto.PacketExtensions(p)&proto.ExtProgress != 0 {
-		o.reportsProgress = true
-		data = proto.ExtProgress.Append(data)
-	}
+	shared := m.o.Extensions & proto.PacketExtensions(p)
+	o.reportsProgress = shared&proto.ExtProgress != 0
+	data := shared.Append(proto.AppendInt32(nil, proto.QuorumProtocolVersion))
 	m.send(o, proto.PacketLeaderInfo, m.epochStart(), data)
 	return nil
 }

@@ -295,6 +295,7 @@ func (w *world) serveObservers(h *host) {
 		Timing:  w.timing,
 
 		SendWindow: w.window,
+		Extensions: w.progressExtension(h),
 	}, w.now)
 	h.master.Logged(h.disk.last())
 }
