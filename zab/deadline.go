@@ -105,14 +105,15 @@ func (l *Leader) quorumIsSyncing() bool {
 	return l.verifier.HasQuorum(expected)
 }
 
-// pingWaiting keeps the learners that have the history from leaving while others still get it.
+// pingWaiting keeps the learners that have been sent the history from leaving, until a quorum has
+// written it.
 func (l *Leader) pingWaiting() {
 	if l.phase != syncing || l.now < l.nextPing {
 		return
 	}
 	l.nextPing = l.now + l.o.Timing.pingInterval()
 	for _, p := range l.peers {
-		if p.synced && l.quorumIsSyncing() {
+		if p.phase == following && l.quorumIsSyncing() {
 			l.ping(p)
 		}
 	}
