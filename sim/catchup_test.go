@@ -12,6 +12,8 @@ func init() {
 			[]string{"ServesBeforeBacklog", "BacklogPurged"}},
 		scenario{"an observer on a slow link", catchUpOnSlowLink(1, false), nil},
 		scenario{"an observer on a slow link to a follower", catchUpOnSlowLink(1, true), nil},
+		scenario{"a backlog that the leader has not logged", backlogAheadOfLeadersLog,
+			[]string{"BacklogNotDurable"}},
 		scenario{"missed etcd writes do not wait in memory", keysFollowTheLog, nil},
 		scenario{"an epoch waits for a slow snapshot", epochWaitsForSnapshot,
 			[]string{"SyncLimitedInTotal"}},
@@ -115,4 +117,22 @@ func keysFollowTheLog(t testing.TB) {
 		t.Errorf("%d transactions wait", waiting)
 	}
 	s.finishEtcd()
+}
+
+// The followers can commit a transaction before their leader has logged it. An observer joins again
+// and again, so that some of its backlogs end with such a transaction.
+func backlogAheadOfLeadersLog(t testing.TB) {
+	s := newScript(t, 1, func(o *Options) {
+		o.Observers, o.SendWindow, o.Think, o.Fsync = 1, 1, Millisecond, 20*Millisecond
+	})
+	observer, c := s.hosts[3], s.clients[0]
+	s.move(c, s.currentLeader())
+	c.idle = false
+	c.scheduleRequest()
+	for range 100 {
+		s.breakLink(observer)
+		s.await("the end of its role", func() bool { return !observer.m.Serving() })
+		s.await("service", observer.m.Serving)
+	}
+	s.finish()
 }
