@@ -14,6 +14,7 @@ func init() {
 		scenario{"an observer on a slow link to a follower", catchUpOnSlowLink(1, true), nil},
 		scenario{"a backlog that the leader has not logged", backlogAheadOfLeadersLog,
 			[]string{"BacklogNotDurable"}},
+		scenario{"old keys after an interrupted installation", oldKeysAfterInterruptedInstall, nil},
 		scenario{"missed etcd writes do not wait in memory", keysFollowTheLog, nil},
 		scenario{"an epoch waits for a slow snapshot", epochWaitsForSnapshot,
 			[]string{"SyncLimitedInTotal"}},
@@ -135,4 +136,35 @@ func backlogAheadOfLeadersLog(t testing.TB) {
 		s.await("service", observer.m.Serving)
 	}
 	s.finish()
+}
+
+// The power fails at each step with which a follower installs a snapshot. Then an operator restores
+// the keys from before. The follower must not use them with the new snapshot.
+func oldKeysAfterInterruptedInstall(t testing.TB) {
+	for n, crashed := 0, true; crashed; n++ {
+		s := newEtcdScript(t, func(o *Options) { o.SnapSync = true })
+		h := lagForDiff(s)
+		h.start()
+		s.await("service", h.m.Serving)
+		before := h.rep.Applied()
+		h.Crash(false)
+		old := h.copyDisk()
+		s.awaitAnswer(s.putEtcd(s.currentLeader()), nil)
+		s.hooks.packet = func(to *Host, p *proto.QuorumPacket) {
+			if to == h && p.Type == proto.PacketNewLeader {
+				s.hooks.packet = nil
+				h.disk.CrashAfter(n)
+			}
+		}
+		h.start()
+		s.await("a crash or service", func() bool { return !h.up || h.m.Serving() })
+		crashed = !h.up
+		h.switchOff()
+		h.restoreKeys(old)
+		h.start()
+		if h.rep.Applied() > before && !h.m.Lost() {
+			t.Fatalf("after %d changes, the old keys are in use with the new snapshot", n)
+		}
+		s.await("service", s.allServing)
+	}
 }
