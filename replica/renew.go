@@ -119,17 +119,10 @@ func (m *Member) serveRenewals() {
 	})
 }
 
-// relayRenewals adds an observer master's messages about leases to z. It also tells the observers
-// that can use leases that they get them.
+// relayRenewals adds an observer master's messages about leases to z.
 func (m *Member) relayRenewals(z *zab.Ready) {
 	if m.master == nil || !m.leaderGrantsLeases() {
 		return
-	}
-	for i := range z.Messages {
-		to, p := z.Messages[i].To, &z.Messages[i].Packet
-		if p.Type == proto.PacketLeaderInfo && m.peers.extensions[to]&proto.ExtRenew != 0 {
-			p.Data = proto.ExtRenew.Append(p.Data)
-		}
 	}
 	z.Messages = append(z.Messages, m.renewals.relayed...)
 	m.renewals.relayed = nil
