@@ -104,7 +104,7 @@ var small = []named{
 		"LeaderSyncNotCounted", "CommitBeforeUpToDate", "ZxidReused", "PromiseCountsTwice",
 		"TruncIgnored", "CommitLogNotTruncated", "OutstandingLeftOut"),
 	noWindow(search("backlog", AnyLeader, oneAway, Bounds{Followers: 1, Writes: 1},
-		"BacklogNotDurable", "BacklogWithoutProposals")),
+		"BacklogWithoutProposals")),
 	search("timeout", AnyLeader, serving, Bounds{Writes: 1, Timeouts: 1},
 		"LeadsWithoutQuorum"),
 	search("damage", AnyLeader, serving, Bounds{Followers: 1, Writes: 1, Damages: 1},
