@@ -223,5 +223,8 @@ func (o OpCode) String() string {
 	if s, ok := opNames[o]; ok {
 		return s
 	}
+	if o.IsKeeper() {
+		return keeperOps[o-OpFilteredList].name
+	}
 	return fmt.Sprintf("op(%d)", int32(o))
 }

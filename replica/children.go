@@ -11,16 +11,19 @@ type ChildrenReply struct {
 	Zxid     proto.Zxid
 	xid      int32
 	children znode.ChildList
-	stat     *proto.Stat // only for getChildren2
+	stat     *proto.Stat // not for getChildren
 }
 
-// ReadChildren handles a getChildren or getChildren2 request and registers its watch. It needs
-// exclusive access to the state, but does not visit the children. It returns nil if the request
-// would fail; [Replica.Read] then makes the reply.
+// ReadChildren handles a getChildren, getChildren2 or filteredList request and registers its watch.
+// It needs exclusive access to the state, but does not visit the children. It returns nil if the
+// request would fail or has a filter; [Replica.Read] then makes the reply.
 func (r *Replica) ReadChildren(c *Conn, req *Request) *ChildrenReply {
 	var body proto.PathWatchRequest
 	d := proto.NewDecoder(req.Body)
 	body.Decode(&d)
+	if req.Op == proto.OpFilteredList && (c.keeper == 0 || d.Byte() != allChildren) {
+		return nil
+	}
 	if d.Err() != nil || !c.open || req.Refuse != proto.OK {
 		return nil
 	}
@@ -29,7 +32,7 @@ func (r *Replica) ReadChildren(c *Conn, req *Request) *ChildrenReply {
 		return nil
 	}
 	reply := &ChildrenReply{Zxid: r.applied, xid: req.Xid, children: r.tree.ChildList(n)}
-	if req.Op == proto.OpGetChildren2 {
+	if req.Op != proto.OpGetChildren {
 		reply.stat = new(proto.Stat)
 		r.tree.Stat(n, reply.stat)
 	}

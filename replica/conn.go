@@ -21,6 +21,8 @@ type Conn struct {
 	// changed in place.
 	IDs []proto.ID
 
+	keeper proto.KeeperFlags // those that the client has read; 0 means ZooKeeper's protocol
+
 	hasReadOnly  bool // the handshake had the byte readOnly, so the answer must have it too
 	open         bool // has a slot
 	disconnected bool // has been disconnected
@@ -87,6 +89,10 @@ func (c *Conn) Busy() bool {
 // gets an answer of zeros, and its connection is closed.
 func (r *Replica) Connect(c *Conn, req *proto.ConnectRequest, at proto.Millis) {
 	c.hasReadOnly = req.HasReadOnly
+	if r.refusesHandshake(req) {
+		r.answerConnect(c, false, at)
+		return
+	}
 	clientIsAhead := req.LastZxidSeen > max(r.applied, r.epochStart)
 	refusesReadOnly := r.role == readOnly && !req.ReadOnly
 	if r.role == idle || clientIsAhead || refusesReadOnly {

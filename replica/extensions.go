@@ -15,6 +15,7 @@ type peerInfo struct {
 	maxBuffers map[proto.ServerID]int32  // jute.maxbuffer
 	urls       map[proto.ServerID]string // where each server offers the etcd API
 	observers  map[proto.ServerID]bool   // whether the last link was that of an observer
+	keeper     keeperServers
 }
 
 func newPeerInfo() peerInfo {
@@ -32,6 +33,7 @@ func (i *peerInfo) record(from proto.ServerID, p *proto.QuorumPacket) {
 		i.extensions[from] = proto.PacketExtensions(p)
 		i.maxBuffers[from] = proto.PacketMaxBuffer(p)
 		i.observers[from] = p.Type == proto.PacketObserverInfo
+		i.keeper.record(from, i.extensions[from]&proto.ExtKeeper != 0)
 	}
 }
 
@@ -49,7 +51,7 @@ func (m *Member) localExtensions() proto.Extensions {
 	if m.o.FastFailover {
 		ext |= proto.ExtAvoidLeading
 	}
-	return ext
+	return ext | m.keeperExtension()
 }
 
 // SharesEtcd reports whether this server and another one both have an etcd key space.

@@ -105,6 +105,8 @@ func canProduce(op, txn proto.OpCode) bool {
 	case proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL:
 		return txn == proto.OpCreate || txn == proto.OpCreate2 || txn == proto.OpCreateContainer ||
 			txn == proto.OpCreateTTL || txn == proto.OpError
+	case proto.OpCreateIfNotExists, proto.OpRemoveRecursive, proto.OpTryRemove:
+		return txn == proto.OpMulti || txn == proto.OpError
 	case proto.OpReconfig:
 		return txn == proto.OpReconfig || txn == proto.OpSetData || txn == proto.OpError
 	}

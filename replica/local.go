@@ -123,7 +123,7 @@ func makesEphemeral(op proto.OpCode, body []byte) bool {
 }
 
 func createsEphemeral(op proto.OpCode, d *proto.Decoder) bool {
-	if op != proto.OpCreate && op != proto.OpCreate2 {
+	if op.Plain() != proto.OpCreate && op != proto.OpCreate2 {
 		return false
 	}
 	var c proto.CreateRequest
@@ -138,7 +138,7 @@ func multiMakesEphemeral(d *proto.Decoder) bool {
 		if d.Err() != nil || h.Done {
 			return false
 		}
-		switch h.Op {
+		switch h.Op.Plain() {
 		case proto.OpCreate, proto.OpCreate2:
 			if createsEphemeral(h.Op, d) {
 				return true
@@ -155,6 +155,7 @@ func multiMakesEphemeral(d *proto.Decoder) bool {
 		case proto.OpDelete, proto.OpCheck:
 			var c proto.PathVersion
 			c.Decode(d)
+			h.Op.SkipKeeperFields(d)
 		case proto.OpSetData:
 			var c proto.SetDataRequest
 			c.Decode(d)

@@ -9,6 +9,8 @@ import (
 type Watch struct {
 	Path  string // points into the request; "" if there is no watch
 	Child bool   // the watch is in the child table, not in the data table
+
+	next *Watch // Keeper's multiRead can set several
 }
 
 // Effect is what a read causes besides its reply.
@@ -35,7 +37,7 @@ func (r *Replica) AnswerSize(req *Request) int {
 	const perChild = 40
 	d := proto.NewDecoder(req.Body)
 	switch req.Op {
-	case proto.OpGetData, proto.OpGetChildren, proto.OpGetChildren2:
+	case proto.OpGetData, proto.OpGetChildren, proto.OpGetChildren2, proto.OpFilteredList:
 		n := r.tree.Lookup(d.Str())
 		switch {
 		case n == nil:
@@ -44,18 +46,20 @@ func (r *Replica) AnswerSize(req *Request) int {
 			return len(n.Data())
 		}
 		return n.NumChildren() * perChild
-	case proto.OpMultiRead:
+	case proto.OpMultiRead, proto.OpListWithData, proto.OpListRecursive:
 		return maxMultiRead
 	}
 	return len(req.Body)
 }
 
-// Register registers the watch of a read that has just run.
-func (r *Replica) Register(c *Conn, w Watch) {
-	if w.Child {
-		r.watches.AddChild(w.Path, c.ID, watch.Standard)
-	} else {
-		r.watches.AddData(w.Path, c.ID, watch.Standard)
+// Register registers the watches of a read that has just run.
+func (r *Replica) Register(c *Conn, first Watch) {
+	for w := &first; w != nil; w = w.next {
+		if w.Child {
+			r.watches.AddChild(w.Path, c.ID, watch.Standard)
+		} else {
+			r.watches.AddData(w.Path, c.ID, watch.Standard)
+		}
 	}
 }
 
@@ -118,11 +122,16 @@ func (r *Replica) readBody(
 	case proto.OpWhoAmI:
 		return whoAmI(c, dst), Effect{}
 	case proto.OpMultiRead:
-		return r.multiRead(c, d, dst)
+		if c.keeper == 0 {
+			return r.multiRead(c, d, dst)
+		}
 	case proto.OpAddWatch:
 		return r.addWatch(c, d, dst)
 	case proto.OpCheckWatches, proto.OpRemoveWatches:
 		return dst, r.matchWatches(c, op, d)
+	}
+	if c.keeper != 0 {
+		return r.readKeeper(c, op, d, dst)
 	}
 	return dst, Effect{Err: proto.ErrUnimplemented, Close: true}
 }
@@ -143,6 +152,9 @@ func (r *Replica) readNode(
 	}
 	n := r.tree.Lookup(req.Path)
 	if n == nil {
+		if reply, ok := r.readKeeperNode(c, op, req.Path, dst); ok {
+			return reply, Effect{}
+		}
 		if op != proto.OpExists {
 			effect.Watch = Watch{}
 		} else if hasNUL(req.Path) {

@@ -97,8 +97,7 @@ func (r *Replica) multiRead(c *Conn, d *proto.Decoder, dst []byte) ([]byte, Effe
 			return dst, fail(proto.ErrMarshalling)
 		}
 		if h.Done {
-			end := proto.MultiHeader{Op: proto.OpError, Done: true, Err: -1}
-			return end.Append(dst), Effect{}
+			return appendMultiEnd(dst), Effect{}
 		}
 		if h.Op != proto.OpGetData && h.Op != proto.OpGetChildren {
 			return dst, fail(proto.ErrMarshalling)

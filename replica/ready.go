@@ -62,6 +62,7 @@ func (m *Member) Ready() (out Ready) {
 	m.confirmLeaseAnswers()
 	m.checkSpace()
 	m.answerAsks()
+	m.exchangeKeeperReports()
 	m.requestQuorumChecks()
 	leasesDue := m.requestLeases()
 
@@ -117,7 +118,7 @@ func (m *Member) Ready() (out Ready) {
 	}
 	m.finishTransfer()
 	out.Wake = minDeadline(out.Wake, m.handOverWake())
-	out.Deliver = m.mustDeliver()
+	out.Deliver = m.mustDeliver() || m.keeperFlagsDue()
 	out.Role, m.nextReady.role = m.nextReady.role, nil
 	out.Config, m.nextReady.config = m.nextReady.config, nil
 	return out
@@ -239,6 +240,7 @@ func (m *Member) Deliver(n int) (more bool, err error) {
 	if m.r.suspension.void {
 		m.r.closeClients()
 	}
+	m.updateKeeperFlags()
 	if m.toDeliver.startService {
 		m.toDeliver.startService = false
 		if err := m.beginService(); err != nil {
@@ -350,6 +352,9 @@ func (m *Member) handleLeaderAnswer(p *proto.QuorumPacket) {
 	}
 	switch p.Type {
 	case proto.PacketAsk:
+		if handled := m.handleKeeperAsk(p.Data); handled {
+			return
+		}
 		if a, err := proto.DecodeAsk(p.Data); err == nil {
 			m.handleLeaderAsk(a)
 		}
@@ -465,6 +470,9 @@ func (m *Member) serveRequest(owner session.Owner, d *zab.Delivery) (err error) 
 		}
 		return nil
 	case proto.PacketAsk:
+		if handled := m.handleKeeperAsk(d.Packet.Data); handled {
+			return nil
+		}
 		return m.handleAsk(d.From, d.Packet.Data)
 	}
 	f, err := proto.DecodeForwardedRequest(d.Packet.Data)

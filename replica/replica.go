@@ -102,6 +102,8 @@ type Replica struct {
 	table   session.Table
 	kv      keySpace // also has this server's calls of the etcd API
 
+	keeperWrites bool // every voter can plan Keeper's writes; see [Member.updateKeeperFlags]
+
 	// Checks of the tree's digest.
 	digests digestRing
 	// digestError is set if the snapshot's digest was wrong. It is cleared when a transaction's

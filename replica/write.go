@@ -21,7 +21,7 @@ func IsWrite(op proto.OpCode) bool {
 		proto.OpCloseSession:
 		return true
 	}
-	return false
+	return op.IsKeeperWrite()
 }
 
 // needsLeader reports whether a server without a leader must refuse an operation of c.
@@ -41,6 +41,11 @@ func (r *Replica) Submit(c *Conn, req *Request) {
 	}
 	if !c.open {
 		return
+	}
+	if c.keeper != 0 || req.Op.IsKeeperWrite() {
+		if handled := r.submitKeeper(c, req); handled {
+			return
+		}
 	}
 	if c.local {
 		if handled := r.submitLocal(c, req); handled {
@@ -515,12 +520,14 @@ func appendWriteBody(b []byte, p *pendingWrite, res *znode.Result) []byte {
 		return res.Stat.Append(b)
 	case proto.OpReconfig:
 		return res.Stat.Append(proto.AppendBuf(b, res.Config))
-	case proto.OpMulti:
+	case proto.OpMulti, proto.OpCreateIfNotExists:
+		if p.conn.hasKeeperWrites() {
+			return appendKeeperReply(b, p.op, res.Ops)
+		}
 		for i := range res.Ops {
 			b = appendOpResult(b, &res.Ops[i])
 		}
-		end := proto.MultiHeader{Op: proto.OpError, Done: true, Err: -1}
-		return end.Append(b)
+		return appendMultiEnd(b)
 	}
 	return b
 }

@@ -238,6 +238,7 @@ func (l *loop) tick(expire, reap func()) {
 	} else {
 		reap()
 	}
+	reportKeeperPath(l.env, rep)
 	reapAt, reaps := rep.ReapAt()
 	l.ticks.schedule(now, reapAt, reaps)
 }

@@ -43,6 +43,12 @@ func openHistory(
 	if err != nil {
 		return nil, nil, errors.Join(err, store.Close())
 	}
+	if r.Replica.KeeperPathTaken() {
+		if r.Keys != nil {
+			err = r.Keys.Close()
+		}
+		return nil, nil, errors.Join(errKeeperPath, err, store.Close())
+	}
 	if r.Damage != "" {
 		reportDamage(e, r.Damage, store)
 	} else if r.BadKeys != nil {

@@ -260,8 +260,8 @@ func (c *checker) readNodes(h *Host, s *state) {
 			acl:      aclOf(tree.ACL(n)),
 			aversion: st.Aversion,
 		}
-		if i := c.w.o.directoryOf(k); i >= 0 { // the numbers in a Stat give the number of creations
-			s.dirs[i] = directory{st.NumChildren, (st.Cversion + st.NumChildren) / 2, st.Mtime}
+		if i := c.w.o.directoryOf(k); i >= 0 {
+			s.dirs[i] = readDirectory(tree, n, &st)
 		}
 	}
 }

@@ -178,6 +178,8 @@ type client struct {
 	preferredServer  int   // the preferred server, or -1
 	onlyServer       *Host // the client tries no other server; usually nil
 
+	keeperConn *endpoint // the last connection that was offered Keeper's writes
+
 	done            int // number of answered requests
 	expired         int // number of expired sessions
 	lostConnections int // number of lost connections
@@ -475,6 +477,10 @@ func (c *client) sendRandomRequest() {
 		c.useACL(key)
 		return
 	}
+	if w.o.Keeper != 0 && w.chance(6) {
+		c.useKeeper()
+		return
+	}
 	switch w.intn(18) {
 	case 0, 1, 2:
 		c.get(key, w.chance(2), false)
@@ -611,6 +617,10 @@ func (c *client) handleMessage(frame []byte) {
 	c.pending = append(c.pending[:0], c.pending[1:]...)
 	if d.Err() != nil {
 		c.w.recordFailure("client %d: reply to %v: %v", c.index, r.op, d.Err())
+		return
+	}
+	if r.op == opReadFlags {
+		c.handleFlags(&hdr, &d)
 		return
 	}
 	c.done++

@@ -25,6 +25,9 @@ const sequence = "/q-"
 
 // body appends the request without its header.
 func (a *action) body(w *World, b []byte) []byte {
+	if a.op.IsKeeper() {
+		return a.keeperBody(w, b)
+	}
 	path := w.path(a.key)
 	if a.mode.Sequential() {
 		path += sequence

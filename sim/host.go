@@ -240,6 +240,8 @@ func (h *Host) replicaOptions() replica.Options {
 		Znode: znode.Options{
 			Reconfig:      h.w.o.Reconfigure > 0,
 			ExtendedTypes: h.w.o.Reaping,
+			Keeper:        h.w.o.Keeper&(1<<h.id) != 0,
+			MaxBuffer:     1 << 20,
 		},
 		Etcd:          h.w.o.EtcdUsers > 0,
 		LocalSessions: h.w.o.LocalSessions,

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"zebu/proto"
 )
@@ -22,6 +23,7 @@ type model struct {
 type directory struct {
 	children, creations int32 // the numbers of existing children and of all created ones
 	mtime               proto.Millis
+	names               string // of the children, each after a slash; the model does not update it
 }
 
 // The nodes that have a directory.
@@ -66,6 +68,9 @@ func (m *model) begin(c *client, s *state, z proto.Zxid) {
 
 // do applies an action. It returns the error that the client must get.
 func (m *model) do(a *action) proto.ErrCode {
+	if a.op.IsKeeper() {
+		return m.doKeeper(a)
+	}
 	switch a.op {
 	case proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL:
 		return m.create(a)
@@ -133,8 +138,7 @@ func (m *model) create(a *action) proto.ErrCode {
 	return proto.OK
 }
 
-// remove deletes a node. A sequential node always exists: only the client that created it deletes
-// it, and only once.
+// remove deletes a node. A sequential node is deleted only by the first action of a request.
 func (m *model) remove(a *action) proto.ErrCode {
 	if parent := m.w.o.parentOf(a); parent >= 0 {
 		switch p := &m.nodes[parent]; {
@@ -142,7 +146,7 @@ func (m *model) remove(a *action) proto.ErrCode {
 			return proto.ErrNoNode
 		case !p.acl.permits(m.user, proto.PermDelete):
 			return proto.ErrNoAuth
-		case !a.sequential() && !m.nodes[a.key].exists:
+		case !m.exists(a):
 			return proto.ErrNoNode
 		}
 		m.dirs[m.w.o.directoryOf(parent)].children--
@@ -165,6 +169,15 @@ func (m *model) remove(a *action) proto.ErrCode {
 		m.dirs[i] = directory{}
 	}
 	return proto.OK
+}
+
+// exists reports whether the node of an action exists. A recursive delete may have taken a
+// sequential node from the client that created it.
+func (m *model) exists(a *action) bool {
+	if !a.sequential() {
+		return m.nodes[a.key].exists
+	}
+	return strings.Contains(m.dirs[multiParentDir].names, a.value[len(m.w.path(a.key)):])
 }
 
 // nextSequential returns the path that a sequential node gets if a is applied now.
@@ -246,6 +259,9 @@ func (m *model) multi(cl *client, r *request, hdr *proto.ReplyHeader, d *proto.D
 		var h proto.MultiHeader
 		h.Decode(d)
 		if failed < 0 {
+			if op := r.steps[i].op; op.IsKeeper() && h.Op != op && h.Op != proto.OpError {
+				return fmt.Sprintf("action %d has a result of type %v, expected %v", i, h.Op, op)
+			}
 			if h.Op == proto.OpError || h.Err != proto.OK {
 				return fmt.Sprintf("action %d fails with %v, expected success", i, h.Err)
 			}
@@ -291,6 +307,11 @@ func (m *model) checkReply(cl *client, a *action, path string, d *proto.Decoder)
 		if a.sequential() {
 			cl.sequentialNodes = append(cl.sequentialNodes, string(append([]byte(nil), got...)))
 		}
+	case proto.OpCreateIfNotExists:
+		if got := d.Str(); got != path {
+			return fmt.Sprintf("the response has the path %s, expected %s", got, path)
+		}
+		return ""
 	case proto.OpSetData, proto.OpSetACL:
 	default:
 		return ""

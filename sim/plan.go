@@ -190,6 +190,7 @@ func randomOptions(r random) Options {
 	if o.Voters > 2 && r.chance(4) {
 		o.Groups = 1 + r.Uint64()>>1
 	}
+	o.Keeper = chooseKeeper(r)
 	return o
 }
 

@@ -45,6 +45,7 @@ type Options struct {
 	LogSize                    int64  // size in bytes at which a new log is started
 	Compression                string // snapshots use it; package storage has the names
 	SlowFailover               uint64 // bit n: server n has ZooKeeper's timing
+	Keeper                     uint64 // bit n: server n has ClickHouse Keeper's dialect
 	OwnLogDir                  bool   // logs and snapshots have different directories
 }
 

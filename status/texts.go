@@ -234,7 +234,7 @@ var opNames = map[proto.OpCode]string{
 // OpName returns the name of an operation in reports about connections. It has four letters, or six
 // for getAllChildrenNumber. It is "NA" if there is no name.
 func OpName(op proto.OpCode) string {
-	if name, ok := opNames[op]; ok {
+	if name, ok := opNames[op.Plain()]; ok {
 		return name
 	}
 	return "NA"

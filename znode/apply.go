@@ -26,6 +26,8 @@ type OpResult struct {
 	Err  proto.ErrCode
 	Path string
 	Stat proto.Stat // create and setData set it
+
+	version int32 // for [KeeperGroup]
 }
 
 // Result is the result of an applied transaction. The caller can pass the same Result to
@@ -259,7 +261,7 @@ func (t *Tree) applyMulti(h *proto.TxnHeader, res *Result) error {
 			return err
 		}
 		x := &t.txns.txn
-		res.Ops = append(res.Ops, OpResult{Type: x.op, Path: x.path})
+		res.Ops = append(res.Ops, OpResult{Type: x.op, Path: x.path, version: x.version})
 		op := &res.Ops[len(res.Ops)-1]
 		switch {
 		case !failed:

@@ -1,6 +1,7 @@
 package znode
 
 import (
+	"iter"
 	"slices"
 
 	"zebu/proto"
@@ -10,6 +11,15 @@ import (
 // particular order.
 func (t *Tree) AppendChildren(dst []byte, n *Node) []byte {
 	return ChildList{t.chunks, n.firstChild, int(n.numChildren)}.Append(dst)
+}
+
+// Children yields the children of n in no particular order. The tree must not change meanwhile.
+func (t *Tree) Children(n *Node) iter.Seq[*Node] {
+	return func(yield func(*Node) bool) {
+		for idx := n.firstChild; idx != 0 && yield(t.node(idx)); {
+			idx = t.node(idx).next
+		}
+	}
 }
 
 // ChildList is an immutable list of the children of a node. Another goroutine can use it while the

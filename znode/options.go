@@ -33,4 +33,8 @@ type Options struct {
 	// X509SuperUser is zookeeper.X509AuthenticationProvider.superUser: this x509 identity matches
 	// every x509 ACL.
 	X509SuperUser string
+	// Keeper is zebu.keeper: ClickHouse Keeper's writes are planned, and /keeper is reserved.
+	Keeper bool
+	// MaxBuffer is jute.maxbuffer. It limits the transactions of Keeper's writes.
+	MaxBuffer int
 }

@@ -58,13 +58,13 @@ func (p *Planner) planDelete(dst []byte, d *proto.Decoder) ([]byte, proto.OpCode
 	parentPath, _ := split(r.Path)
 	var parent, node state
 	if !p.o.readState(parentPath, &parent) {
-		return dst, op, proto.ErrNoNode
+		return dst, op, p.o.t.missing(r.Path)
 	}
 	if !p.o.t.Permits(parent.acl, proto.PermDelete, p.req.IDs) {
 		return dst, op, proto.ErrNoAuth
 	}
 	if !p.o.readState(r.Path, &node) {
-		return dst, op, proto.ErrNoNode
+		return dst, op, p.o.t.missing(r.Path)
 	}
 	if _, err := nextVersion(node.version, r.Version); err != proto.OK {
 		return dst, op, err
@@ -118,7 +118,7 @@ func (p *Planner) planDeleteContainer(
 func (p *Planner) lookupPermitted(path string, perm int32, s *state) proto.ErrCode {
 	switch {
 	case !p.o.readState(path, s):
-		return proto.ErrNoNode
+		return p.o.t.missing(path)
 	case !p.o.t.Permits(s.acl, perm, p.req.IDs):
 		return proto.ErrNoAuth
 	}
@@ -248,9 +248,9 @@ func (p *Planner) planClose(dst []byte) []byte {
 // back. The transaction then still contains the operations before the failed one, followed by
 // errors (docs/protocol/client.md#multi).
 func (p *Planner) planMulti(dst []byte, d *proto.Decoder) ([]byte, proto.OpCode, proto.ErrCode) {
-	n := p.scanMulti(*d)
+	n := p.scanMulti(*d, false)
 	if n < 0 {
-		return dst, proto.OpMulti, proto.ErrMarshalling
+		return p.planKeeperMulti(dst, d)
 	}
 	dst = proto.AppendInt32(dst, n)
 	m := p.o.beginMulti()
@@ -300,17 +300,22 @@ func (p *Planner) planMultiOp(
 }
 
 // scanMulti returns the number of operations in the body of a multi. It returns -1 if the body is
-// malformed or contains an operation that is not valid in a multi.
-func (p *Planner) scanMulti(d proto.Decoder) int32 {
+// malformed or contains an operation that is not valid in a multi. keeper allows Keeper's
+// operations.
+func (p *Planner) scanMulti(d proto.Decoder, keeper bool) int32 {
 	for n := int32(0); ; n++ {
 		var h proto.MultiHeader
 		h.Decode(&d)
 		if h.Done && d.Err() == nil {
 			return n
 		}
-		switch h.Op {
+		op := h.Op
+		if keeper {
+			op = op.Plain()
+		}
+		switch op {
 		case proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer:
-			_ = p.decodeCreate(h.Op, &d) // d.Err is checked below
+			_ = p.decodeCreate(op, &d) // d.Err is checked below
 			if f := p.create.Flags; !f.Valid() || f.TTL() || p.create.ACL == nil {
 				return -1
 			}
@@ -319,6 +324,7 @@ func (p *Planner) scanMulti(d proto.Decoder) int32 {
 		case proto.OpDelete, proto.OpCheck:
 			var r proto.PathVersion
 			r.Decode(&d)
+			h.Op.SkipKeeperFields(&d)
 		case proto.OpSetData:
 			var r proto.SetDataRequest
 			r.Decode(&d)

@@ -114,6 +114,8 @@ func (p *Planner) plan(
 		return proto.AppendBuf(dst, d.Rest()), op, proto.OK
 	case proto.OpCheck:
 		return dst, op, proto.ErrUnimplemented // valid only in a multi
+	case proto.OpCreateIfNotExists, proto.OpRemoveRecursive, proto.OpTryRemove:
+		return p.planKeeperWrite(dst, op, d)
 	}
 	return p.planSub(dst, op, d)
 }
@@ -208,7 +210,7 @@ func (p *Planner) planCreate(dst []byte, op proto.OpCode) ([]byte, proto.OpCode,
 	parentPath, _ := split(c.Path)
 	var parent, node state
 	if !p.o.readState(parentPath, &parent) {
-		return dst, op, proto.ErrNoNode
+		return dst, op, p.o.t.missing(c.Path)
 	}
 	if !p.o.t.Permits(parent.acl, proto.PermCreate, p.req.IDs) {
 		return dst, op, proto.ErrNoAuth
@@ -218,7 +220,7 @@ func (p *Planner) planCreate(dst []byte, op proto.OpCode) ([]byte, proto.OpCode,
 		path = p.sequential(path, parent.cversion)
 	}
 	switch {
-	case !ValidatePath(path):
+	case !ValidatePath(path), p.o.t.reservedForKeeper(path):
 		return dst, op, proto.ErrBadArguments
 	case p.o.readState(path, &node):
 		return dst, op, proto.ErrNodeExists

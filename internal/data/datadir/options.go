@@ -74,6 +74,8 @@ func replicaOptions(cfg *conf.Config) replica.Options {
 			Keep:   cfg.Etcd.Keep,
 		},
 		Znode: znode.Options{
+			Keeper:            cfg.Tree.Keeper,
+			MaxBuffer:         cfg.Limits.MaxBuffer,
 			ExtendedTypes:     cfg.Tree.ExtendedTypes,
 			Emulate353TTL:     cfg.Tree.Emulate353TTL,
 			NoDigest:          !cfg.Tree.Digest,

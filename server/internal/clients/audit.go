@@ -44,7 +44,7 @@ func (c *conn) noteAudit(req *replica.Request) {
 func describeWrite(op proto.OpCode, d *proto.Decoder, base audit.Event) auditEntry {
 	e := auditEntry{op: op, event: base}
 	ev := &e.event
-	switch op {
+	switch op.Plain() {
 	case proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer:
 		var req proto.CreateRequest
 		req.Decode(d)
@@ -58,6 +58,7 @@ func describeWrite(op proto.OpCode, d *proto.Decoder, base audit.Event) auditEnt
 	case proto.OpDelete, proto.OpCheck:
 		var req proto.PathVersion
 		req.Decode(d)
+		op.SkipKeeperFields(d)
 		ev.Operation, ev.Path = audit.Delete, strings.Clone(req.Path)
 	case proto.OpSetData:
 		var req proto.SetDataRequest
@@ -135,7 +136,7 @@ func (c *conn) auditMulti(e *auditEntry, d *proto.Decoder) {
 			c.set.security.Audit.add(e.event)
 			return
 		}
-		switch h.Op {
+		switch h.Op.Plain() {
 		case proto.OpCreate, proto.OpCreate2:
 			c.auditSuccess(op, d)
 		case proto.OpDelete, proto.OpSetData:

@@ -60,6 +60,9 @@ func newOpCounters(r *metrics.Registry) *opCounters {
 // The reply to a failed multi has no error in its header, so it counts.
 func (byOp *opCounters) count(op proto.OpCode, code proto.ErrCode) {
 	isFailedWrite := code != proto.OK && replica.IsWrite(op)
+	if code != proto.ErrUnimplemented {
+		op = op.Plain()
+	}
 	isKnown := op == proto.OpCode(int8(op))
 	if c := byOp[uint8(op)]; c != nil && isKnown && !isFailedWrite {
 		c.Inc()

@@ -153,7 +153,7 @@ func (c *conn) shrinkBeforeWaiting() {
 const longList = 400_000
 
 func isChildrenRead(op proto.OpCode) bool {
-	return op == proto.OpGetChildren || op == proto.OpGetChildren2
+	return op == proto.OpGetChildren || op == proto.OpGetChildren2 || op == proto.OpFilteredList
 }
 
 // readLongList serves a getChildren request without delaying writes. Events that arrive while it

@@ -121,7 +121,7 @@ func namespace(path string) string {
 // for reads that have found their node. Otherwise clients could fill the metric with names that do
 // not exist.
 func (c *conn) countRead(req *replica.Request, size int) {
-	switch req.Op {
+	switch req.Op.Plain() {
 	case proto.OpExists, proto.OpGetData, proto.OpGetChildren, proto.OpGetChildren2:
 		d := proto.NewDecoder(req.Body)
 		if ns := namespace(d.Str()); ns != "" {
