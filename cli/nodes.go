@@ -482,6 +482,9 @@ func deleteAll(ctx context.Context, c *call) error {
 	if err != nil {
 		return &usageError{"-b argument must be an int value"}
 	}
+	if !c.has("b") && deleteAtOnce(ctx, c.zk, path) {
+		return c.emitPath(path, nil)
+	}
 	var tree []string
 	err = c.walk(ctx, path, walkOptions{}, func(n *node) error {
 		tree = append(tree, n.path)
@@ -512,6 +515,16 @@ func deleteAll(ctx context.Context, c *call) error {
 		return withPath(path, err)
 	}
 	return c.emitPath(path, nil)
+}
+
+// deleteAtOnce deletes an existing subtree in one transaction, if the server has zebu.keeper. It
+// returns false after any error, so that the caller can delete in batches and report its own.
+func deleteAtOnce(ctx context.Context, zk *client.Client, path string) bool {
+	if zk.KeeperFlags(ctx)&proto.FlagRemoveRecursive == 0 {
+		return false
+	}
+	_, err := zk.Exists(ctx, path, false)
+	return err == nil && zk.DeleteRecursive(ctx, path) == nil
 }
 
 func stat(ctx context.Context, c *call) error {

@@ -2,6 +2,7 @@
 // and use the clients of both:
 //
 //   - backup: zebu backup and zebu restore
+//   - clickhouse: ClickHouse's client, and Keeper's dialect in ensembles
 //   - clients: the client protocol, the command line clients, zebu copy
 //   - datadir: data directories that ZooKeeper and zebu open in turn
 //   - ensemble: ensembles of ZooKeeper and zebu servers

@@ -73,6 +73,7 @@ func (c *Collector) collectServer(ctx context.Context, s *Server) {
 	}
 	limited, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
+	s.keeperFlags = session.KeeperFlags(limited)
 	text, _, err := session.Config(limited, false)
 	if err == nil && len(text) > 0 {
 		s.members, err = quorum.ParseConfig(string(text))

@@ -44,6 +44,7 @@ type Server struct {
 	connections       map[string]int // the key is the client's IP address
 	watchers          map[string]int // the key is a path
 	clock             *clockOffset
+	keeperFlags       proto.KeeperFlags
 	failures          map[string]error // the key is a word, "session" or "/zookeeper/config"
 }
 
@@ -111,6 +112,7 @@ func Check(state *State) []Finding {
 	if state.tree != nil {
 		all = append(all, state.tree.findings...)
 		all.checkKafka(state.tree)
+		all.checkClickHouse(state.tree, state.Servers)
 	}
 	all.checkAdminServers(state)
 	all.checkMigration(state)

@@ -44,6 +44,9 @@ type tree struct {
 	findings   findings
 	kafkaRoots []string // chroots of Kafka clusters
 	migrations []string // parents of nodes with the name "migration"
+
+	clickHouse    string // the first node of ClickHouse, or ""
+	hasKeeperPath bool
 }
 
 type node struct {
@@ -126,6 +129,10 @@ func (t *tree) add(n node) {
 				entry.ID.Scheme)
 		}
 	}
+	if t.clickHouse == "" && isClickHouse(&n) {
+		t.clickHouse = n.path
+	}
+	t.hasKeeperPath = t.hasKeeperPath || n.path == proto.KeeperPath
 	if slices.Contains(n.children, "migration") {
 		t.migrations = append(t.migrations, n.path)
 	}

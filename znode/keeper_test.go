@@ -1,0 +1,71 @@
+package znode
+
+import (
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"zebu/proto"
+)
+
+// TestRemoveRecursiveSeesPlannedNodes plans random multis of createIfNotExists and removeRecursive
+// while earlier ones are not applied yet. It compares the tree with a set of paths.
+func TestRemoveRecursiveSeesPlannedNodes(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	tree := New(Options{Keeper: true, MaxBuffer: 1 << 20})
+	planner := NewPlanner(tree)
+	want := map[string]bool{"": true}
+	var planned [][]byte
+	apply := func(n int) {
+		for _, txn := range planned[:n] {
+			var h proto.TxnHeader
+			var res Result
+			d := proto.NewDecoder(txn)
+			h.Decode(&d)
+			err := tree.Apply(&h, d.Rest(), &res)
+			if digest, _ := tree.Digest(); err != nil || res.Err != proto.OK || digest != res.Digest.TreeDigest {
+				t.Fatalf("%v: %v, %v, digest %#x instead of %#x", h.Zxid, err, res.Err, digest, res.Digest.TreeDigest)
+			}
+			planner.Applied(h.Zxid)
+		}
+		planned = planned[n:]
+	}
+	for z := proto.Zxid(1); z <= 3000; z++ {
+		var body []byte
+		for range 1 + r.IntN(8) {
+			path := ""
+			for range 1 + r.IntN(3) {
+				path += "/" + string(rune('a'+r.IntN(2)))
+			}
+			if parent, _ := split(path); want[parent] && r.IntN(5) > 0 {
+				body = (&proto.MultiHeader{Op: proto.OpCreateIfNotExists}).Append(body)
+				body = (&proto.CreateRequest{Path: path, ACL: openACL}).Append(body)
+				want[path] = true
+				continue
+			}
+			count := int32(0)
+			for other := range want {
+				if strings.HasPrefix(other+"/", path+"/") {
+					delete(want, other)
+					count++
+				}
+			}
+			body = (&proto.MultiHeader{Op: proto.OpRemoveRecursive}).Append(body)
+			body = proto.AppendInt32(proto.AppendStr(body, path), count)
+		}
+		body = (&proto.MultiHeader{Done: true}).Append(body)
+		req := &Request{Session: 1, Op: proto.OpMulti, Body: body, IDs: []proto.ID{KeeperID}}
+		if planned = append(planned, planner.Plan(nil, req, z, 0)); r.IntN(4) == 0 {
+			apply(r.IntN(len(planned) + 1))
+		}
+		if len(planned) == 0 && tree.count != len(want)+3 {
+			t.Fatalf("%v: %d nodes, want those in %v", z, tree.count-3, want)
+		}
+	}
+	apply(len(planned))
+	for path := range want {
+		if tree.Lookup(path) == nil {
+			t.Errorf("%s is missing", path)
+		}
+	}
+}
