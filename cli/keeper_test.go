@@ -1,0 +1,28 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"zebu/zebutest"
+)
+
+// TestDeleteAllAtOnce checks deleteall on a server with zebu.keeper.
+func TestDeleteAllAtOnce(t *testing.T) {
+	o := Options{Server: zebutest.Start(t, "zebu.keeper=true").ConnectString()}
+	// Batches need READ, to find the nodes. The recursive delete needs DELETE on the leaves too.
+	got := run(t, o, `create /unreadable
+create /unreadable/a x world:anyone:d
+create /readonly
+create /readonly/a x world:anyone:r
+deleteall /unreadable
+deleteall /readonly
+ls /
+`)
+	if got.code != 0 || !strings.HasSuffix(got.out, "[zookeeper]\n") {
+		t.Errorf("%+v", got)
+	}
+	if got := run(t, o, "", "deleteall", "/none"); got.code != ExitNoNode {
+		t.Errorf("a missing node: %+v", got)
+	}
+}

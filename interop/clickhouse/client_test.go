@@ -1,0 +1,216 @@
+package clickhouse
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/peertest"
+)
+
+// clickHouse is a process of ClickHouse.
+type clickHouse struct {
+	t      *testing.T
+	driver peertest.Driver
+}
+
+// startClickHouse starts a ClickHouse that connects to the given members. settings are more
+// elements of its section <zookeeper>.
+func startClickHouse(t *testing.T, settings string, members ...*peertest.Member) *clickHouse {
+	t.Helper()
+	python := peertest.PythonWith(t, "ClickHouse (chdb-core)", "chdb")
+	for _, m := range members {
+		settings += fmt.Sprintf("<node><host>%s</host><port>%d</port></node>", m.ClientHost, m.ClientPort)
+	}
+	dir := t.TempDir()
+	file := filepath.Join(dir, "config.xml")
+	config := "<clickhouse><zookeeper>" + settings + "</zookeeper>" +
+		"<keeper_map_path_prefix>/maps</keeper_map_path_prefix></clickhouse>"
+	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(python, "driver.py", filepath.Join(dir, "data"), file)
+	return &clickHouse{t, peertest.StartProcess(t, cmd)}
+}
+
+// try returns the result of a statement on one line, or "error: " and a message.
+func (c *clickHouse) try(statement string) string {
+	c.t.Helper()
+	result, err := c.driver.Do(statement)
+	if err != nil {
+		c.t.Fatalf("%s: %v", statement, err)
+	}
+	return result
+}
+
+func (c *clickHouse) run(statement string) string {
+	c.t.Helper()
+	result := c.try(statement)
+	if strings.HasPrefix(result, "error: ") {
+		c.t.Fatalf("%s: %s", statement, result)
+	}
+	return result
+}
+
+// requests returns the number of requests that ClickHouse sends for a statement.
+func (c *clickHouse) requests(statement string) int {
+	c.t.Helper()
+	total := func() int {
+		n, err := strconv.Atoi(c.run("SELECT sum(value) FROM system.events WHERE event = 'ZooKeeperTransactions'"))
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		return n
+	}
+	before := total()
+	c.run(statement)
+	return total() - before
+}
+
+func (c *clickHouse) session() string {
+	c.t.Helper()
+	return c.run("SELECT client_id FROM system.zookeeper_connection WHERE NOT is_expired")
+}
+
+func (c *clickHouse) flags() string {
+	c.t.Helper()
+	return c.run("SELECT length(enabled_feature_flags) FROM system.zookeeper_connection")
+}
+
+const (
+	createMap = "CREATE TABLE m (k UInt64, v String) ENGINE = KeeperMap('/m') PRIMARY KEY k"
+	scanMap   = "SELECT count(), sum(cityHash64(k, v)) FROM m"
+)
+
+func insertRows(from, n int) string {
+	return fmt.Sprintf("INSERT INTO m SELECT number, toString(number) FROM numbers(%d, %d)", from, n)
+}
+
+// statements follow the insert of 1,000 rows. Their results must not depend on the server.
+var statements = []string{
+	scanMap,
+	"SELECT * FROM m WHERE k IN (1, 500, 5000) ORDER BY k",
+	"INSERT INTO m VALUES (1, 'again'), (2000, '')",
+	"INSERT INTO m SETTINGS keeper_map_strict_mode = 1 VALUES (3000, 'new'), (2, 'exists')",
+	"ALTER TABLE m UPDATE v = 'changed' WHERE k % 7 = 0",
+	"DELETE FROM m WHERE k % 5 = 0",
+	scanMap,
+	"CREATE TABLE r (k UInt64) ENGINE = ReplicatedMergeTree('/tables/r', 'one') ORDER BY k",
+	"SELECT name, numChildren FROM system.zookeeper WHERE path IN ('/tables/r', '/none') ORDER BY name",
+	"DROP TABLE r SYNC",
+	"SELECT count() FROM system.zookeeper WHERE path = '/tables'",
+	"TRUNCATE TABLE m",
+	scanMap,
+	insertRows(0, 10),
+	"DROP TABLE m SYNC",
+	"SELECT count() FROM system.zookeeper WHERE path = '/maps'",
+}
+
+// TestSameResultsAsZooKeeper runs the same statements on Apache ZooKeeper and on zebu.
+func TestSameResultsAsZooKeeper(t *testing.T) {
+	if !level.Long() {
+		t.Skip("downloads ClickHouse")
+	}
+	results := map[string][]string{}
+	for _, kinds := range [][]string{{"3.9"}, {"zebu", "zebu", "zebu"}} {
+		t.Run(kinds[0], func(t *testing.T) {
+			e := newEnsemble(t, kinds...)
+			e.Lines = append(e.Lines, "standaloneEnabled=false")
+			e.Start([]int{1, 2, 3}[:len(kinds)]...)
+			c := startClickHouse(t, "", e.Member(1))
+			c.run(createMap)
+			requests := c.requests(insertRows(0, 1000))
+			t.Logf("%s flags; %d requests for the insert, %d for the scan", c.flags(), requests, c.requests(scanMap))
+			if kinds[0] == "zebu" && (requests > 5 || c.flags() != "15") {
+				t.Error("want 15 flags, and at most 5 requests for the insert")
+			}
+			for _, s := range statements {
+				results[kinds[0]] = append(results[kinds[0]], c.try(s))
+			}
+		})
+	}
+	for i, want := range results["3.9"][:min(len(results["3.9"]), len(results["zebu"]))] {
+		mustFail := strings.Contains(statements[i], "strict_mode")
+		got := results["zebu"][i]
+		if got != want || strings.HasPrefix(want, "error: ") != mustFail {
+			t.Errorf("%s\nZooKeeper: %s\nzebu:      %s", statements[i], want, got)
+		}
+	}
+}
+
+// TestSessionSurvivesTheLeader kills the leader while ClickHouse is connected to a follower.
+// ClickHouse never resumes a session, so the connection must stay open.
+func TestSessionSurvivesTheLeader(t *testing.T) {
+	if !level.Long() {
+		t.Skip("downloads ClickHouse")
+	}
+	e := newEnsemble(t, "zebu", "zebu", "zebu")
+	e.StartWithLeader(3)
+	c := startClickHouse(t, "", e.Member(1))
+	c.run(createMap)
+	session := c.session()
+	e.Kill(3)
+	c.run(insertRows(0, 1000))
+	if got := c.session(); got != session {
+		t.Errorf("session %q has become %q", session, got)
+	}
+	if rows := c.run("SELECT count() FROM m"); rows != "1000" {
+		t.Errorf("%s rows", rows)
+	}
+}
+
+// TestMigration follows the steps of docs/clickhouse.md under a running ClickHouse.
+func TestMigration(t *testing.T) {
+	if !level.Long() {
+		t.Skip("downloads ClickHouse")
+	}
+	e := newEnsemble(t, "3.9", "3.9", "3.9")
+	e.Properties = peertest.Properties
+	e.StartWithLeader(3)
+	c := startClickHouse(t, "", e.Members...)
+	c.run(createMap)
+	rows := 0
+	restartAll := func() {
+		for _, m := range e.Members {
+			e.Stop(m.ID)
+			m.Factory = peertest.Zebu(t)
+			e.Start(m.ID)
+			e.AwaitServing(1, 2, 3)
+			c.run(insertRows(rows, 10))
+			rows += 10
+		}
+	}
+	restartAll()
+	e.Lines = append(e.Lines, key)
+	restartAll()
+	c.run("SYSTEM RECONNECT ZOOKEEPER")
+	if got := c.run("SELECT count() FROM m"); got != strconv.Itoa(rows) || c.flags() != "15" {
+		t.Errorf("%s of %d rows, %s flags", got, rows, c.flags())
+	}
+}
+
+// TestRefusedSettings checks that ClickHouse names a setting that zebu does not support.
+func TestRefusedSettings(t *testing.T) {
+	if !level.Long() {
+		t.Skip("downloads ClickHouse")
+	}
+	e := newEnsemble(t, "zebu", "zebu")
+	e.Start(1, 2)
+	for setting, want := range map[string]string{
+		"use_compression":                    "with compression",
+		"use_xid_64":                         "with 64bit XID",
+		"pass_opentelemetry_tracing_context": "with opentelemetry tracing",
+	} {
+		t.Run(setting, func(t *testing.T) {
+			c := startClickHouse(t, fmt.Sprintf("<%s>true</%[1]s>", setting), e.Member(1))
+			if got := c.try(createMap); !strings.Contains(got, "Unexpected protocol version "+want) {
+				t.Error(got)
+			}
+		})
+	}
+}
