@@ -2,9 +2,11 @@ package clickhouse
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -57,29 +59,36 @@ func (c *clickHouse) run(statement string) string {
 	return result
 }
 
+// count returns one of ClickHouse's counters.
+func (c *clickHouse) count(event string) int {
+	c.t.Helper()
+	n, err := strconv.Atoi(c.run("SELECT sum(value) FROM system.events WHERE event = '" + event + "'"))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return n
+}
+
 // requests returns the number of requests that ClickHouse sends for a statement.
 func (c *clickHouse) requests(statement string) int {
 	c.t.Helper()
-	total := func() int {
-		n, err := strconv.Atoi(c.run("SELECT sum(value) FROM system.events WHERE event = 'ZooKeeperTransactions'"))
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		return n
-	}
-	before := total()
+	before := c.count("ZooKeeperTransactions")
 	c.run(statement)
-	return total() - before
+	return c.count("ZooKeeperTransactions") - before
 }
 
-func (c *clickHouse) session() string {
-	c.t.Helper()
-	return c.run("SELECT client_id FROM system.zookeeper_connection WHERE NOT is_expired")
-}
-
-func (c *clickHouse) flags() string {
-	c.t.Helper()
-	return c.run("SELECT length(enabled_feature_flags) FROM system.zookeeper_connection")
+// paths returns the paths of all nodes.
+func paths(t *testing.T, m *peertest.Member) string {
+	t.Helper()
+	var tree map[string]string
+	err := m.WithSession(func(c *peertest.RawClient) (err error) {
+		tree, err = peertest.DumpTree(c)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Join(slices.Sorted(maps.Keys(tree)), " ")
 }
 
 const (
@@ -91,7 +100,8 @@ func insertRows(from, n int) string {
 	return fmt.Sprintf("INSERT INTO m SELECT number, toString(number) FROM numbers(%d, %d)", from, n)
 }
 
-// statements follow the insert of 1,000 rows. Their results must not depend on the server.
+// statements follow the insert of 1,000 rows. Their results, and the paths of the nodes after them,
+// must not depend on the server.
 var statements = []string{
 	scanMap,
 	"SELECT * FROM m WHERE k IN (1, 500, 5000) ORDER BY k",
@@ -101,14 +111,11 @@ var statements = []string{
 	"DELETE FROM m WHERE k % 5 = 0",
 	scanMap,
 	"CREATE TABLE r (k UInt64) ENGINE = ReplicatedMergeTree('/tables/r', 'one') ORDER BY k",
-	"SELECT name, numChildren FROM system.zookeeper WHERE path IN ('/tables/r', '/none') ORDER BY name",
 	"DROP TABLE r SYNC",
-	"SELECT count() FROM system.zookeeper WHERE path = '/tables'",
 	"TRUNCATE TABLE m",
 	scanMap,
 	insertRows(0, 10),
 	"DROP TABLE m SYNC",
-	"SELECT count() FROM system.zookeeper WHERE path = '/maps'",
 }
 
 // TestSameResultsAsZooKeeper runs the same statements on Apache ZooKeeper and on zebu.
@@ -125,12 +132,12 @@ func TestSameResultsAsZooKeeper(t *testing.T) {
 			c := startClickHouse(t, "", e.Member(1))
 			c.run(createMap)
 			requests := c.requests(insertRows(0, 1000))
-			t.Logf("%s flags; %d requests for the insert, %d for the scan", c.flags(), requests, c.requests(scanMap))
-			if kinds[0] == "zebu" && (requests > 5 || c.flags() != "15") {
-				t.Error("want 15 flags, and at most 5 requests for the insert")
+			t.Logf("%d requests for the insert, %d for the scan", requests, c.requests(scanMap))
+			if kinds[0] == "zebu" && requests > 5 {
+				t.Error("want at most 5 requests for the insert")
 			}
 			for _, s := range statements {
-				results[kinds[0]] = append(results[kinds[0]], c.try(s))
+				results[kinds[0]] = append(results[kinds[0]], c.try(s)+"; "+paths(t, e.Member(1)))
 			}
 		})
 	}
@@ -138,7 +145,7 @@ func TestSameResultsAsZooKeeper(t *testing.T) {
 		mustFail := strings.Contains(statements[i], "strict_mode")
 		got := results["zebu"][i]
 		if got != want || strings.HasPrefix(want, "error: ") != mustFail {
-			t.Errorf("%s\nZooKeeper: %s\nzebu:      %s", statements[i], want, got)
+			t.Errorf("%s\nZooKeeper: %.2000s\nzebu:      %.2000s", statements[i], want, got)
 		}
 	}
 }
@@ -153,11 +160,10 @@ func TestSessionSurvivesTheLeader(t *testing.T) {
 	e.StartWithLeader(3)
 	c := startClickHouse(t, "", e.Member(1))
 	c.run(createMap)
-	session := c.session()
 	e.Kill(3)
 	c.run(insertRows(0, 1000))
-	if got := c.session(); got != session {
-		t.Errorf("session %q has become %q", session, got)
+	if n := c.count("ZooKeeperInit"); n != 1 {
+		t.Errorf("ClickHouse has connected %d times", n)
 	}
 	if rows := c.run("SELECT count() FROM m"); rows != "1000" {
 		t.Errorf("%s rows", rows)
@@ -189,12 +195,16 @@ func TestMigration(t *testing.T) {
 	e.Lines = append(e.Lines, key)
 	restartAll()
 	c.run("SYSTEM RECONNECT ZOOKEEPER")
-	if got := c.run("SELECT count() FROM m"); got != strconv.Itoa(rows) || c.flags() != "15" {
-		t.Errorf("%s of %d rows, %s flags", got, rows, c.flags())
+	if got := c.run("SELECT count() FROM m"); got != strconv.Itoa(rows) {
+		t.Errorf("%s of %d rows", got, rows)
+	}
+	if n := c.requests(insertRows(rows, 1000)); n > 5 {
+		t.Errorf("the insert needs %d requests", n)
 	}
 }
 
-// TestRefusedSettings checks that ClickHouse names a setting that zebu does not support.
+// TestRefusedSettings checks that ClickHouse names a setting that zebu does not support. Without
+// compression it connects again by itself.
 func TestRefusedSettings(t *testing.T) {
 	if !level.Long() {
 		t.Skip("downloads ClickHouse")
@@ -202,13 +212,14 @@ func TestRefusedSettings(t *testing.T) {
 	e := newEnsemble(t, "zebu", "zebu")
 	e.Start(1, 2)
 	for setting, want := range map[string]string{
-		"use_compression":                    "with compression",
-		"use_xid_64":                         "with 64bit XID",
-		"pass_opentelemetry_tracing_context": "with opentelemetry tracing",
+		"use_compression":                    "",
+		"use_xid_64":                         "Unexpected protocol version with 64bit XID",
+		"pass_opentelemetry_tracing_context": "Unexpected protocol version with opentelemetry tracing",
 	} {
 		t.Run(setting, func(t *testing.T) {
 			c := startClickHouse(t, fmt.Sprintf("<%s>true</%[1]s>", setting), e.Member(1))
-			if got := c.try(createMap); !strings.Contains(got, "Unexpected protocol version "+want) {
+			c.run("SET keeper_max_retries = 0")
+			if got := c.try(createMap); !strings.Contains(got, want) || (want == "" && got != "") {
 				t.Error(got)
 			}
 		})

@@ -3,6 +3,7 @@ package clickhouse
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -151,6 +152,29 @@ func TestFlagsFollowTheVoters(t *testing.T) {
 	if _, err := early.MustCall(proto.OpSync, &proto.PathRequest{Path: "/"}); err != nil {
 		t.Error(err)
 	}
+}
+
+// TestWritesSurviveAnElection kills the leader while a follower's client has writes in flight.
+func TestWritesSurviveAnElection(t *testing.T) {
+	e := newEnsemble(t, "zebu", "zebu", "zebu")
+	e.StartWithLeader(3)
+	var all []exchange
+	for i := range 50 {
+		all = append(all, writes(fmt.Sprint("/", i))...)
+	}
+	// One of these is at the next leader.
+	clients := []*peertest.RawClient{
+		connect(t, e.Member(1), proto.AllKeeperFlags), connect(t, e.Member(2), proto.AllKeeperFlags),
+	}
+	send(t, clients[0], all)
+	send(t, clients[1], writes("/other"))
+	receive(t, clients[0], all[:1])
+	e.Kill(3)
+	receive(t, clients[0], all[1:])
+	receive(t, clients[1], writes("/other"))
+	write(t, clients[1], "/after")
+	connect(t, e.Member(1), proto.AllKeeperFlags)
+	connect(t, e.Member(2), proto.AllKeeperFlags)
 }
 
 // TestPathTakenUnderAnotherLeader checks a member that receives /keeper from a leader without the
