@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -77,7 +78,9 @@ func (c *clickHouse) requests(statement string) int {
 	return c.count("ZooKeeperTransactions") - before
 }
 
-// paths returns the paths of all nodes.
+var uuid = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
+
+// paths returns the paths of all nodes, without the random ids of tables.
 func paths(t *testing.T, m *peertest.Member) string {
 	t.Helper()
 	var tree map[string]string
@@ -88,12 +91,13 @@ func paths(t *testing.T, m *peertest.Member) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Join(slices.Sorted(maps.Keys(tree)), " ")
+	return uuid.ReplaceAllString(strings.Join(slices.Sorted(maps.Keys(tree)), " "), "UUID")
 }
 
 const (
-	createMap = "CREATE TABLE m (k UInt64, v String) ENGINE = KeeperMap('/m') PRIMARY KEY k"
-	scanMap   = "SELECT count(), sum(cityHash64(k, v)) FROM m"
+	createMap        = "CREATE TABLE m (k UInt64, v String) ENGINE = KeeperMap('/m') PRIMARY KEY k"
+	createReplicated = "CREATE TABLE r (k UInt64) ENGINE = ReplicatedMergeTree('/tables/r', 'one') ORDER BY k"
+	scanMap          = "SELECT count(), sum(cityHash64(k, v)) FROM m"
 )
 
 func insertRows(from, n int) string {
@@ -110,7 +114,7 @@ var statements = []string{
 	"ALTER TABLE m UPDATE v = 'changed' WHERE k % 7 = 0",
 	"DELETE FROM m WHERE k % 5 = 0",
 	scanMap,
-	"CREATE TABLE r (k UInt64) ENGINE = ReplicatedMergeTree('/tables/r', 'one') ORDER BY k",
+	createReplicated,
 	"DROP TABLE r SYNC",
 	"TRUNCATE TABLE m",
 	scanMap,
@@ -145,7 +149,7 @@ func TestSameResultsAsZooKeeper(t *testing.T) {
 		mustFail := strings.Contains(statements[i], "strict_mode")
 		got := results["zebu"][i]
 		if got != want || strings.HasPrefix(want, "error: ") != mustFail {
-			t.Errorf("%s\nZooKeeper: %.2000s\nzebu:      %.2000s", statements[i], want, got)
+			t.Errorf("%s\nZooKeeper: %.500s\nzebu:      %.500s", statements[i], want, got)
 		}
 	}
 }
@@ -218,8 +222,7 @@ func TestRefusedSettings(t *testing.T) {
 	} {
 		t.Run(setting, func(t *testing.T) {
 			c := startClickHouse(t, fmt.Sprintf("<%s>true</%[1]s>", setting), e.Member(1))
-			c.run("SET keeper_max_retries = 0")
-			if got := c.try(createMap); !strings.Contains(got, want) || (want == "" && got != "") {
+			if got := c.try(createReplicated); !strings.Contains(got, want) || (want == "" && got != "") {
 				t.Error(got)
 			}
 		})
