@@ -90,7 +90,8 @@ func (k *keeperRead) multi() (all Effect) {
 		if effect.Err == proto.ErrMarshalling {
 			return effect
 		}
-		if result.Err = effect.Err; result.Err != proto.OK {
+		result.Err = effect.Err
+		if result.Err != proto.OK {
 			k.buf = result.Append(k.buf[:at])
 		}
 		if effect.Watch.Path != "" {
@@ -166,7 +167,8 @@ func (k *keeperRead) list(op proto.OpCode) Effect {
 // filter returns the children of a kind. All children must be readable, because the kind of a node
 // is part of its Stat.
 func (k *keeperRead) filter(parent *znode.Node, kind byte) (found []*znode.Node, _ proto.ErrCode) {
-	if k.end -= parent.NumChildren() * visitCost; k.tooLarge() {
+	k.end -= parent.NumChildren() * visitCost
+	if k.tooLarge() {
 		return nil, proto.ErrMarshalling
 	}
 	for n := range k.r.tree.Children(parent) {

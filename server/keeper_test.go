@@ -111,7 +111,8 @@ func (c keeperClient) descendants(path string, limit int) []string {
 	c.T.Helper()
 	var r proto.StringsResponse
 	d := proto.NewDecoder(c.Must(1, 507, fields{path, limit}))
-	if r.Decode(&d); d.Err() != nil || d.Remaining() > 0 {
+	r.Decode(&d)
+	if d.Err() != nil || d.Remaining() > 0 {
 		c.T.Fatalf("507 %s: %v, %d more bytes", path, d.Err(), d.Remaining())
 	}
 	return r.Strings
@@ -132,7 +133,8 @@ func (c keeperClient) expectEvents(want ...string) {
 	for _, e := range c.Events {
 		got = append(got, fmt.Sprint(e.Type, " ", e.Path))
 	}
-	if c.Events = nil; !slices.Equal(got, want) {
+	c.Events = nil
+	if !slices.Equal(got, want) {
 		c.T.Errorf("events %v, want %v", got, want)
 	}
 }
@@ -217,7 +219,8 @@ func TestKeeperRefusesOtherHandshakes(t *testing.T) {
 		}
 		var r proto.ConnectResponse
 		d := proto.NewDecoder(c.Recv())
-		if r.Decode(&d); d.Err() != nil || r.ProtocolVersion != 0 || r.SessionID != 0 {
+		r.Decode(&d)
+		if d.Err() != nil || r.ProtocolVersion != 0 || r.SessionID != 0 {
 			t.Errorf("%v: %+v, %v", start, r, d.Err())
 		}
 		c.Closed()
@@ -376,7 +379,8 @@ func TestKeeperCreateIfNotExists(t *testing.T) {
 	before := c.stat("/a")
 	c.Must(1, proto.OpExists, zktest.Read("/a", true))
 	c.expect(502, &proto.CreateRequest{Path: "/a", ACL: zktest.OpenACL}, proto.OK, "/a")
-	if c.expectEvents(); *c.stat("/a") != *before || before.EphemeralOwner == 0 {
+	c.expectEvents()
+	if *c.stat("/a") != *before || before.EphemeralOwner == 0 {
 		t.Errorf("%+v has become %+v", before, c.stat("/a"))
 	}
 	c.expect(502, zktest.Create("/none/a", 0), proto.ErrNoNode)

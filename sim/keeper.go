@@ -94,7 +94,8 @@ func (c *client) handleFlags(hdr *proto.ReplyHeader, d *proto.Decoder) {
 // its value.
 func (a *action) keeperBody(w *World, b []byte) []byte {
 	plain := *a
-	if plain.op = proto.OpCheck; a.op == proto.OpCreateIfNotExists {
+	plain.op = proto.OpCheck
+	if a.op == proto.OpCreateIfNotExists {
 		plain.op = proto.OpCreate2
 	}
 	b = plain.body(w, b)

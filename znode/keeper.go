@@ -263,7 +263,8 @@ func (x *keeperTxn) removeSubtree(path string, left *removalBudget) proto.ErrCod
 				return err
 			}
 		}
-		if p.o.readState(path, &node); node.children != 0 {
+		p.o.readState(path, &node)
+		if node.children != 0 {
 			return proto.ErrRuntimeInconsistency // a child was not found, so nothing is deleted
 		}
 	}

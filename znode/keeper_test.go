@@ -55,7 +55,8 @@ func TestRemoveRecursiveSeesPlannedNodes(t *testing.T) {
 		}
 		body = (&proto.MultiHeader{Done: true}).Append(body)
 		req := &Request{Session: 1, Op: proto.OpMulti, Body: body, IDs: []proto.ID{KeeperID}}
-		if planned = append(planned, planner.Plan(nil, req, z, 0)); r.IntN(4) == 0 {
+		planned = append(planned, planner.Plan(nil, req, z, 0))
+		if r.IntN(4) == 0 {
 			apply(r.IntN(len(planned) + 1))
 		}
 		if len(planned) == 0 && tree.count != len(want)+3 {
