@@ -14,8 +14,6 @@ import (
 	"zebu/storage"
 )
 
-func noProgress(string, int64, int64) {}
-
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

@@ -106,7 +106,7 @@ func (b *Backup) readLog(
 			if err != nil {
 				return damaged(err)
 			}
-			if t.excludes(&hdr) {
+			if t.Excludes(&hdr) {
 				return nil
 			}
 			if err := f(&hdr, body); err != nil || t.endsAt(hdr.Zxid) {

@@ -15,8 +15,8 @@ type Target struct {
 
 func (t Target) endsAt(z proto.Zxid) bool { return t.Zxid != nil && *t.Zxid == z }
 
-// excludes reports whether a transaction is after the target.
-func (t Target) excludes(hdr *proto.TxnHeader) bool {
+// Excludes reports whether a transaction is after the target.
+func (t Target) Excludes(hdr *proto.TxnHeader) bool {
 	afterZxid := t.Zxid != nil && hdr.Zxid > *t.Zxid
 	afterTime := t.Time != nil && int64(hdr.Time) > t.Time.UnixMilli()
 	return afterZxid || afterTime

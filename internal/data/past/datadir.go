@@ -1,0 +1,196 @@
+package past
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"zebu/internal/data/backup"
+	"zebu/internal/sys/vfs"
+	"zebu/proto"
+	"zebu/storage"
+)
+
+// dataDir is the directory of a server, which may be running.
+type dataDir struct {
+	path            string
+	logs, snapshots []file
+	// epoch is the current epoch of a member of an ensemble. A standalone server has none.
+	epoch  proto.Epoch
+	member bool
+}
+
+func openDataDir(dir, logDir string) (_ Source, err error) {
+	if dir, err = findVersionDir(dir); err != nil {
+		return nil, err
+	}
+	d := &dataDir{path: dir}
+	if d.logs, d.snapshots, err = listFiles(dir); err != nil {
+		return nil, err
+	}
+	if logDir != "" {
+		if logDir, err = findVersionDir(logDir); err != nil {
+			return nil, err
+		}
+		if d.logs, _, err = listFiles(logDir); err != nil {
+			return nil, err
+		}
+	}
+	if len(d.logs) == 0 && logDir == "" {
+		return nil, fmt.Errorf("%s contains no transaction logs; they are in dataLogDir if the "+
+			"server has one", dir)
+	}
+	if text, err := os.ReadFile(filepath.Join(dir, "currentEpoch")); err == nil {
+		epoch, _ := strconv.Atoi(strings.TrimSpace(string(text))) // 0 confirms no transaction
+		d.epoch, d.member = proto.Epoch(epoch), true
+	}
+	return d, nil
+}
+
+// maxUncommitted is how long a leader is assumed to propose after it has lost its quorum. The limit
+// is syncLimit, whose usual value is 10 seconds.
+const maxUncommitted = 30 * time.Second
+
+// MayBeUncommitted reports whether a transaction is at the end of a member's log. Members log a
+// transaction before it is committed, and their files do not record commits. A member that has
+// joined a later epoch has removed what that epoch's leader lacked.
+func (d *dataDir) MayBeUncommitted(z proto.Zxid, at, last time.Time) bool {
+	return d.member && z.Epoch() >= d.epoch && last.Sub(at) <= maxUncommitted
+}
+
+func (d *dataDir) Read(ctx context.Context, r Reader) error {
+	s := logScan{dir: d, reader: r}
+	for i, log := range d.logs {
+		// A log ends where the next one begins. After a crash, it can have more records.
+		end := proto.Zxid(math.MaxInt64)
+		if i+1 < len(d.logs) {
+			end = d.logs[i+1].zxid
+		}
+		if err := s.readLog(ctx, log.path, end); err != nil {
+			return err
+		}
+	}
+	if s.damage != nil || d.skipsSnapshot(s.last, math.MaxInt64) {
+		return r.Gap(Gap{After: s.last, Damage: s.damage})
+	}
+	return nil
+}
+
+// logScan is one pass over the logs.
+type logScan struct {
+	dir    *dataDir
+	reader Reader
+	last   proto.Zxid // 0 before the first transaction
+	damage error      // why the last log has ended early
+}
+
+func (s *logScan) readLog(ctx context.Context, path string, end proto.Zxid) error {
+	r, err := storage.OpenLog(vfs.OS, path, math.MaxInt32)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // the server has purged it meanwhile
+	}
+	if err != nil {
+		return s.noteDamage(err)
+	}
+	defer r.Close()
+	for s.last+1 < end && ctx.Err() == nil {
+		rec, err := r.Next()
+		switch {
+		case err == io.EOF:
+			return nil
+		case err != nil:
+			return s.noteDamage(err)
+		case rec.Header.Zxid >= end:
+			return nil
+		case rec.Header.Zxid > s.last:
+			if err := s.pass(&rec); err != nil {
+				return err
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// noteDamage returns err, unless it reports a damaged log.
+func (s *logScan) noteDamage(err error) error {
+	if !errors.As(err, new(*storage.CorruptError)) {
+		return err
+	}
+	s.damage = errors.Join(s.damage, err)
+	return nil
+}
+
+// pass passes a transaction to the reader, and before it the gap that it follows.
+func (s *logScan) pass(rec *storage.Record) error {
+	z := rec.Header.Zxid
+	gap := s.damage != nil
+	if s.last != 0 && z != s.last+1 {
+		gap = gap || !storage.Follows(s.last, z) || s.dir.skipsSnapshot(s.last, z)
+	}
+	if gap {
+		if err := s.reader.Gap(Gap{After: s.last, Before: z, Damage: s.damage}); err != nil {
+			return err
+		}
+	}
+	if gap || s.last == 0 {
+		if err := s.reader.Begin(s.dir.runAt(z, !gap)); err != nil {
+			return err
+		}
+	}
+	s.last, s.damage = z, nil
+	return s.reader.Txn(rec)
+}
+
+// skipsSnapshot reports whether a snapshot has a transaction between two zxids. The zxids alone do
+// not show whether the end of an epoch is missing.
+func (d *dataDir) skipsSnapshot(after, before proto.Zxid) bool {
+	return slices.ContainsFunc(d.snapshots, func(f file) bool {
+		if f.zxid <= after || f.zxid >= before {
+			return false
+		}
+		if f.zxid.Counter() != 0 {
+			return true
+		}
+		last, err := f.readSnapshot(storage.NopBuilder{})
+		return err == nil && after < last && last < before
+	})
+}
+
+// runAt describes the run that begins with z.
+func (d *dataDir) runAt(z proto.Zxid, first bool) *Run {
+	run := &Run{}
+	if len(d.snapshots) == 0 {
+		return run
+	}
+	nearest := d.snapshots[0]
+	for _, f := range d.snapshots {
+		if tooOld := nearest.zxid < z && !storage.Follows(nearest.zxid, z); tooOld || f.zxid < z {
+			nearest = f
+		}
+	}
+	run.Znodes = func(b storage.Builder) error {
+		_, err := nearest.readSnapshot(b)
+		return err
+	}
+	if !storage.Follows(nearest.zxid, z) {
+		return run
+	}
+	run.Before = nearest.zxid
+	// A snapshot at the beginning of a later epoch than the first can stand for any etcd keys.
+	isNew := d.snapshots[0].zxid == 0 || d.snapshots[0].zxid == proto.MakeZxid(1, 0)
+	if first && isNew && z.Counter() == 1 && !d.skipsSnapshot(0, z) {
+		run.Keys = func(ctx context.Context) (*backup.Keys, error) {
+			return backup.OpenKeys(ctx, nil)
+		}
+	}
+	return run
+}

@@ -1,0 +1,123 @@
+// Package past reads what has happened in an ensemble: the transactions and the earlier states that
+// a data directory or a directory of backups still has. It takes no lock and changes no file, so a
+// server or a backup may be writing to the directory.
+//
+// The transactions of a source form runs without gaps. Gaps come from snapshots that replace a part
+// of the log, from lost files, and from damage.
+//
+// A transaction of ZooKeeper's API says what has changed. One of the etcd API is only a request,
+// and its effect depends on the keys before it. A backup has these keys. A data directory has only
+// the newest ones, so the effects are known only if its logs go back to the first transaction.
+package past
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"zebu/internal/data/backup"
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/storage"
+	"zebu/znode"
+)
+
+// Source is a data directory, or a directory of backups.
+type Source interface {
+	// Read passes all transactions to r, in order and once each. Damage is a gap, not an error.
+	Read(ctx context.Context, r Reader) error
+	// State returns the state at a target. It has the etcd keys or else the znodes.
+	State(ctx context.Context, t backup.Target, etcd bool, p backup.Progress) (*State, error)
+	// MayBeUncommitted reports whether a transaction may never have been committed. last is the
+	// time of the last transaction.
+	MayBeUncommitted(z proto.Zxid, at, last time.Time) bool
+}
+
+// Reader receives the transactions of a [Source].
+type Reader interface {
+	// Begin is called before the first transaction of each run.
+	Begin(*Run) error
+	// Gap is called after a run if transactions are missing there.
+	Gap(Gap) error
+	// Txn receives a record that is valid only during the call.
+	Txn(*storage.Record) error
+}
+
+// Run describes the state before a run of transactions.
+type Run struct {
+	// Before is the zxid of that state, or 0 if the source cannot restore it.
+	Before proto.Zxid
+	// Znodes reads the snapshot that is nearest to that state. It is nil if there is none.
+	Znodes func(storage.Builder) error
+	// Keys returns the etcd keys of exactly that state. It is nil if they are unknown.
+	Keys func(context.Context) (*backup.Keys, error)
+}
+
+// Gap says that transactions are missing.
+type Gap struct {
+	After  proto.Zxid // the last transaction before the gap; 0 if there is none
+	Before proto.Zxid // the first one after it; 0 if there is none
+	Damage error      // nil unless a file cannot be read
+}
+
+// String describes the gap in one sentence.
+func (g Gap) String() string {
+	text := "transactions are missing"
+	switch {
+	case g.After != 0 && g.Before != 0:
+		text += fmt.Sprintf(" between %v and %v", g.After, g.Before)
+	case g.After != 0:
+		text += fmt.Sprintf(" after %v", g.After)
+	case g.Before != 0:
+		text += fmt.Sprintf(" before %v", g.Before)
+	}
+	if g.Damage != nil {
+		text += ": " + g.Damage.Error()
+	}
+	return text
+}
+
+// State is the state of one API at one zxid.
+type State struct {
+	Zxid proto.Zxid
+	// Time is the time of the target, or the last one before it that the source covers.
+	Time time.Time
+	// MayBeUncommitted says that the last transactions of the state may not have been committed.
+	MayBeUncommitted bool
+
+	Tree *znode.Tree // nil in a state of the etcd API
+	Keys *mvcc.Store // nil in a state of ZooKeeper's API
+
+	close func() error
+}
+
+// Close removes the temporary files.
+func (s *State) Close() error {
+	if s.close == nil {
+		return nil
+	}
+	return s.close()
+}
+
+// Open opens a directory of backups, one backup, a dataDir, or its version-2. logDir is the
+// dataLogDir, or "" if there is none.
+func Open(dir, logDir string) (Source, error) {
+	if !backup.IsDir(dir) {
+		return openDataDir(dir, logDir)
+	}
+	if logDir != "" {
+		return nil, fmt.Errorf("%s has backups, which need no directory of logs", dir)
+	}
+	d, err := backup.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	return backups{d}, nil
+}
+
+// TimeOf returns the time of a transaction, in UTC.
+func TimeOf(hdr *proto.TxnHeader) time.Time { return time.UnixMilli(int64(hdr.Time)).UTC() }
+
+// ErrStop can be returned by a [Reader] that needs no more transactions. Read returns it.
+var ErrStop = errors.New("stop")

@@ -1,0 +1,161 @@
+package past_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/internal/data/backup"
+	"zebu/internal/data/past"
+	"zebu/internal/data/past/pasttest"
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/storage"
+)
+
+// recorder is a reader that describes its calls.
+type recorder struct{ calls []string }
+
+func (r *recorder) add(text string) error {
+	r.calls = append(r.calls, text)
+	return nil
+}
+
+func (r *recorder) Begin(run *past.Run) error {
+	return r.add(fmt.Sprintf("begin(keys %t)", run.Keys != nil))
+}
+
+func (r *recorder) Gap(past.Gap) error { return r.add("gap") }
+
+func (r *recorder) Txn(rec *storage.Record) error { return r.add(rec.Header.Zxid.String()) }
+
+func open(t *testing.T, dir, logDir string) past.Source {
+	t.Helper()
+	s, err := past.Open(dir, logDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func expectCalls(t *testing.T, s past.Source, want string) {
+	t.Helper()
+	var r recorder
+	err := s.Read(t.Context(), &r)
+	if got := strings.Join(r.calls, " "); err != nil || got != want {
+		t.Errorf("%v\n got %s\nwant %s", err, got, want)
+	}
+}
+
+// threeLogs returns a directory with the logs 1, 3 and 100000001, and a snapshot before each.
+func threeLogs(t *testing.T) *pasttest.Dir {
+	d := pasttest.New(t)
+	d.Create(1, "/a", false)
+	d.Etcd(1, mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")}))
+	d.Snapshot()
+	d.Create(1, "/a/b", false)
+	d.Snapshot()
+	d.Zxid = proto.MakeZxid(1, 0)
+	d.Multi(1, pasttest.Delete("/a/b"))
+	return d
+}
+
+func TestRuns(t *testing.T) {
+	for removed, want := range map[string]string{
+		"nothing":       "begin(keys true) 0x1 0x2 0x3 0x100000001",
+		"log.1":         "begin(keys false) 0x3 0x100000001",
+		"log.[13]":      "begin(keys false) 0x100000001",
+		"log.3":         "begin(keys true) 0x1 0x2 gap begin(keys false) 0x100000001",
+		"log.100000001": "begin(keys true) 0x1 0x2 0x3",
+		"snapshot.*":    "begin(keys false) 0x1 0x2 0x3 0x100000001",
+	} {
+		d := threeLogs(t)
+		d.Remove(removed)
+		expectCalls(t, open(t, d.Path, ""), want)
+	}
+}
+
+func TestLogIsPurgedWhileItIsRead(t *testing.T) {
+	d := threeLogs(t)
+	s := open(t, d.Path, "")
+	d.Remove("log.3")
+	expectCalls(t, s, "begin(keys true) 0x1 0x2 gap begin(keys false) 0x100000001")
+}
+
+func TestSeparateLogDir(t *testing.T) {
+	d, logs := threeLogs(t), t.TempDir()
+	for _, name := range []string{"log.1", "log.3", "log.100000001"} {
+		if err := os.Rename(
+			filepath.Join(d.Path, "version-2", name),
+			filepath.Join(logs, name),
+		); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := past.Open(d.Path, ""); err == nil || !strings.Contains(err.Error(), "dataLogDir") {
+		t.Errorf("without the logs: %v", err)
+	}
+	expectCalls(t, open(t, d.Path, logs), "begin(keys true) 0x1 0x2 0x3 0x100000001")
+}
+
+func TestState(t *testing.T) {
+	zxid := func(z proto.Zxid) backup.Target { return backup.Target{Zxid: &z} }
+	at := func(ms int64) backup.Target { return backup.Target{Time: new(time.UnixMilli(ms))} }
+	for _, c := range []struct {
+		removed string
+		target  backup.Target
+		etcd    bool
+		want    string // the zxid, and the nodes or the revision; or a part of the error
+	}{
+		{"nothing", backup.Target{}, false, "0x100000001 true false"},
+		{"nothing", zxid(3), false, "0x3 true true"},
+		{"snapshot.[23]", zxid(3), false, "0x3 true true"},
+		{"nothing", at(2500), false, "0x2 true false"},
+		{"nothing", at(999), false, "begin at 1970-01-01T00:00:01.000Z"},
+		{"nothing", zxid(9), false, "do not contain zxid 0x9"},
+		{"log.1", zxid(2), false, "0x2 true false"},
+		{"snapshot.0", zxid(1), false, "no snapshot that leads to zxid 0x1"},
+		{"nothing", zxid(1), true, "0x1 revision 1"},
+		{"nothing", zxid(3), true, "0x3 revision 2"},
+		{"log.1", zxid(3), true, "need a backup"},
+	} {
+		d := threeLogs(t)
+		d.Remove(c.removed)
+		s, err := open(t, d.Path, "").State(t.Context(), c.target, c.etcd, nil)
+		got := fmt.Sprint(err)
+		if err == nil && c.etcd {
+			got = fmt.Sprint(s.Zxid, " revision ", s.Keys.Revision())
+			_ = s.Close()
+		} else if err == nil {
+			got = fmt.Sprint(s.Zxid, s.Tree.Lookup("/a") != nil, s.Tree.Lookup("/a/b") != nil)
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
+
+func TestSelection(t *testing.T) {
+	for s, want := range map[past.Selection]string{
+		{Path: "/a"}:               "/a",
+		{Path: "/a", Below: true}:  "/a /a/ /a/b",
+		{Path: "/a/", Below: true}: "/a/ /a/b",
+		{Path: "/a*"}:              "/a /a-b /a/ /a/b /a0",
+		{Path: "\xff*"}:            "\xff\xff",
+	} {
+		var got []string
+		for _, name := range []string{"/", "/a", "/a-b", "/a/", "/a/b", "/a0", "/b", "\xff\xff"} {
+			if s.Names().Has(name) {
+				got = append(got, name)
+			}
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%+v selects %q", s, got)
+		}
+	}
+}

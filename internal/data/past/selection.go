@@ -1,0 +1,83 @@
+package past
+
+import (
+	"strings"
+	"time"
+)
+
+// Selection selects paths of znodes or etcd keys, and a range of time.
+type Selection struct {
+	// Path is a path or a key. If it ends with "*", it stands for all that begin with the text
+	// before that. "" selects all.
+	Path string
+	// Below adds all that begin with Path and a slash. Path may end with that slash.
+	Below bool
+	// Since and Until are the first and the last time. The zero value sets no limit.
+	Since, Until time.Time
+}
+
+// Range is the names from Key up to, but without, End. It has no end if End is "".
+type Range struct{ Key, End string }
+
+// EtcdRange returns the range of a key and a range end of the etcd API.
+func EtcdRange(key, end string) Range {
+	switch end {
+	case "":
+		return Range{key, key + "\x00"}
+	case "\x00":
+		return Range{key, ""}
+	}
+	return Range{key, end}
+}
+
+// Has reports whether a name is in the range.
+func (r Range) Has(name string) bool { return r.Key <= name && (r.End == "" || name < r.End) }
+
+func prefixRange(prefix string) Range {
+	for i := len(prefix) - 1; i >= 0; i-- {
+		if prefix[i] < 0xff {
+			return Range{prefix, prefix[:i] + string([]byte{prefix[i] + 1})}
+		}
+	}
+	return Range{prefix, ""}
+}
+
+// Names is a set of paths or keys. Its ranges are sorted and do not overlap.
+type Names []Range
+
+// Names returns the selected paths and keys.
+func (s Selection) Names() Names {
+	prefix, star := strings.CutSuffix(s.Path, "*")
+	switch {
+	case star, s.Path == "", s.Below && strings.HasSuffix(s.Path, "/"):
+		return Names{prefixRange(prefix)}
+	case s.Below:
+		return Names{EtcdRange(s.Path, ""), prefixRange(s.Path + "/")}
+	}
+	return Names{EtcdRange(s.Path, "")}
+}
+
+// Has reports whether a name is in the set.
+func (n Names) Has(name string) bool {
+	for _, r := range n {
+		if r.Has(name) {
+			return true
+		}
+	}
+	return false
+}
+
+// Overlaps reports whether a range has a name of the set.
+func (n Names) Overlaps(other Range) bool {
+	for _, r := range n {
+		if first := max(r.Key, other.Key); r.Has(first) && other.Has(first) {
+			return true
+		}
+	}
+	return false
+}
+
+// HasTime reports whether a time is selected.
+func (s Selection) HasTime(t time.Time) bool {
+	return !t.Before(s.Since) && (s.Until.IsZero() || !t.After(s.Until))
+}

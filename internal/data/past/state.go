@@ -1,0 +1,200 @@
+package past
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"zebu/internal/data/backup"
+	"zebu/proto"
+	"zebu/storage"
+	"zebu/znode"
+)
+
+func (d *dataDir) State(
+	ctx context.Context, t backup.Target, etcd bool, _ backup.Progress,
+) (*State, error) {
+	f := finder{target: t}
+	if err := d.Read(ctx, &f); err != nil {
+		return nil, err
+	}
+	switch {
+	case t.Zxid != nil && (f.run == nil || f.zxid != *t.Zxid):
+		return nil, fmt.Errorf("the logs of %s do not contain zxid %v", d.path, *t.Zxid)
+	case f.run == nil && f.first.IsZero():
+		return nil, fmt.Errorf("the logs of %s contain no transaction", d.path)
+	case f.run == nil:
+		return nil, fmt.Errorf("the logs of %s begin at %s", d.path, backup.FormatTime(f.first))
+	case f.gap != nil && (t.Time == nil || f.gap.Damage != nil):
+		return nil, fmt.Errorf("%v; the last state before that has zxid %v", f.gap, f.zxid)
+	}
+	s := &State{Zxid: f.zxid, Time: f.time}
+	s.MayBeUncommitted = f.zxid == f.last && d.MayBeUncommitted(f.zxid, f.time, f.time)
+	if t.Time != nil && f.passed && f.gap == nil {
+		s.Time = *t.Time
+	}
+	if etcd {
+		return s, d.loadKeys(ctx, s, f.run)
+	}
+	return s, d.loadTree(ctx, s, f.runFirst)
+}
+
+// finder is a [Reader] that finds the transaction at a target.
+type finder struct {
+	target backup.Target
+
+	zxid     proto.Zxid
+	time     time.Time
+	run      *Run       // the run of that transaction; nil if there is none
+	runFirst proto.Zxid // the first transaction of that run
+	gap      *Gap       // follows the transaction directly, unless the target is a zxid
+
+	current      *Run
+	currentFirst proto.Zxid
+	passed       bool      // a transaction was after the target
+	first        time.Time // of the first transaction
+	last         proto.Zxid
+}
+
+func (f *finder) Begin(r *Run) error {
+	f.current, f.currentFirst = r, 0
+	return nil
+}
+
+func (f *finder) Gap(g Gap) error {
+	if !f.passed && f.target.Zxid == nil {
+		f.gap = &g
+	}
+	return nil
+}
+
+func (f *finder) Txn(rec *storage.Record) error {
+	z, at := rec.Header.Zxid, TimeOf(&rec.Header)
+	if f.first.IsZero() {
+		f.first = at
+	}
+	if f.currentFirst == 0 {
+		f.currentFirst = z
+		if want := f.target.Zxid; want != nil && *want == f.current.Before && *want != 0 {
+			f.zxid, f.time, f.run, f.runFirst = *want, at, f.current, z
+		}
+	}
+	f.last = z
+	f.passed = f.passed || f.target.Excludes(&rec.Header)
+	if !f.passed {
+		f.zxid, f.time, f.run, f.runFirst, f.gap = z, at, f.current, f.currentFirst, nil
+	}
+	return nil
+}
+
+// replay calls apply for the transactions after one zxid, up to another.
+func (d *dataDir) replay(
+	ctx context.Context, after, through proto.Zxid, apply func(*storage.Record) error,
+) error {
+	if after >= through {
+		return nil
+	}
+	err := d.Read(ctx, &replayer{after, through, apply})
+	switch {
+	case err == nil:
+		return fmt.Errorf("the logs of %s no longer contain %v", d.path, through)
+	case errors.Is(err, ErrStop):
+		return nil
+	}
+	return err
+}
+
+// replayer is the [Reader] of replay. It checks the zxids again, because a running server can purge
+// and truncate its logs.
+type replayer struct {
+	last, through proto.Zxid
+	apply         func(*storage.Record) error
+}
+
+func (*replayer) Begin(*Run) error { return nil }
+
+func (r *replayer) Gap(g Gap) error {
+	if g.After > r.last || (g.After == r.last && g.Before != r.last+1) {
+		return errors.New(g.String())
+	}
+	return nil
+}
+
+func (r *replayer) Txn(rec *storage.Record) error {
+	z := rec.Header.Zxid
+	if z <= r.last {
+		return nil
+	}
+	if !storage.Follows(r.last, z) || z > r.through {
+		return errors.New(Gap{After: r.last, Before: z}.String())
+	}
+	r.last = z
+	if err := r.apply(rec); err != nil || z < r.through {
+		return err
+	}
+	return ErrStop
+}
+
+// loadTree sets the tree of s, from the newest snapshot that the run with the transaction first
+// continues.
+func (d *dataDir) loadTree(ctx context.Context, s *State, first proto.Zxid) error {
+	var problems error
+	for _, f := range slices.Backward(d.snapshots) {
+		if f.zxid > s.Zxid || (f.zxid < first && !storage.Follows(f.zxid, first)) {
+			continue
+		}
+		options := znode.Options{ExtendedTypes: true, NoDigest: true}
+		b := treeBuilder{loader: znode.NewLoader(options)}
+		last, err := f.readSnapshot(b)
+		if err == nil && last <= s.Zxid {
+			s.Tree, err = b.loader.Finish(f.zxid)
+		}
+		if s.Tree == nil {
+			problems = errors.Join(problems, err)
+			continue
+		}
+		var result znode.Result
+		return d.replay(ctx, f.zxid, s.Zxid, func(rec *storage.Record) error {
+			return s.Tree.Apply(&rec.Header, rec.Body, &result)
+		})
+	}
+	return errors.Join(fmt.Errorf("%s has no snapshot that leads to zxid %v: choose a later "+
+		"state, or use a backup", d.path, s.Zxid), problems)
+}
+
+// treeBuilder passes the ACLs and the nodes of a snapshot to a loader.
+type treeBuilder struct {
+	storage.NopBuilder
+	loader *znode.Loader
+}
+
+func (b treeBuilder) AddACL(id int64, acl []proto.ACL) error { return b.loader.AddACL(id, acl) }
+
+func (b treeBuilder) AddNode(path string, data []byte, acl int64, st *proto.StatPersisted) error {
+	return b.loader.AddNode(path, data, acl, st)
+}
+
+// loadKeys sets the etcd keys of s.
+func (d *dataDir) loadKeys(ctx context.Context, s *State, run *Run) error {
+	if run.Keys == nil {
+		return fmt.Errorf("earlier etcd keys need a backup, because the logs of %s do not go back "+
+			"to the first transaction", d.path)
+	}
+	keys, err := run.Keys(ctx)
+	if err != nil {
+		return err
+	}
+	err = d.replay(ctx, run.Before, s.Zxid, func(rec *storage.Record) (err error) {
+		if rec.Header.Type == proto.OpEtcd {
+			_, err = keys.Apply(rec)
+		}
+		return err
+	})
+	if err != nil {
+		return errors.Join(err, keys.Close())
+	}
+	s.Keys, s.close = keys.Store(), keys.Close
+	return nil
+}
