@@ -10,5 +10,8 @@
 // the source once the source has not changed for the time of one pass, or once [Mirror.Follow] has
 // copied all pending changes.
 //
+// A restore ([OpenRestore]) is a copy whose source is a saved state. It never changes a node that a
+// client has changed since the node was compared.
+//
 // This package is a part of the zebu program, and is not meant for other modules.
 package mirror

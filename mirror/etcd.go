@@ -228,6 +228,8 @@ func (e *etcdStore) read(ctx context.Context, path string, _ bool) (*node, error
 	return n, nil
 }
 
+func (e *etcdStore) counter(context.Context, string) (int32, error) { return 0, nil }
+
 // prepare does nothing: an etcd key needs no parents.
 func (e *etcdStore) prepare(context.Context) error { return nil }
 

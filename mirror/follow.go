@@ -134,7 +134,10 @@ func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
 	}
 	slices.SortFunc(removals, func(a, b change) int { return cmp.Compare(b.path, a.path) })
 	removals = slices.CompactFunc(removals, func(a, b change) bool { return a.path == b.path })
-	return m.contextCause(ctx, m.commit(ctx, removals))
+	if err := m.commit(ctx, removals); err != nil {
+		return m.contextCause(ctx, err)
+	}
+	return m.contextCause(ctx, m.advanceCounters(ctx))
 }
 
 // planDeletion returns the removal of a node that no longer exists at the source.

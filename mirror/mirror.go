@@ -40,15 +40,19 @@ type Options struct {
 	Concurrency int
 	// Patience is how long to try to reconnect when the connection to one end is lost.
 	Patience time.Duration
+	// CounterSteps is by how much the counter of one node's sequential children is advanced at
+	// most. The default is [DefaultCounterSteps]. If it is negative, no counter is advanced.
+	CounterSteps int
 	// Report, if set, is called for every step of a dry run and every difference that a comparison
 	// finds.
 	Report func(Step)
-	// Warn, if set, is called for every node that could not be copied.
+	// Warn, if set, is called for every node that could not be copied, and with [ErrCounterBehind].
 	Warn func(path string, err error)
 }
 
-// Step is a change that a dry run would make (create, set, acl, delete), or a difference that a
-// comparison has found (missing, data, acl, extra). The path is relative to the root.
+// Step is a change that a dry run would make (create, set, acl, delete, counter), a difference
+// that a comparison has found (missing, data, acl, extra), or a node that a restore leaves although
+// it differs (differs). The path is relative to the root. In a restore it is the whole path or key.
 type Step struct {
 	What string `json:"what"`
 	Path string `json:"path"`
@@ -57,7 +61,9 @@ type Step struct {
 // Mirror copies from one end to another. Only Progress may be called while another method runs.
 type Mirror struct {
 	o           Options
-	src, dst    store
+	src         source
+	dst         store
+	saved       *Saved // set in a restore
 	filter      *filter
 	emptyIsNull bool // one end does not distinguish null from empty data
 	queue       *changeQueue
@@ -65,6 +71,12 @@ type Mirror struct {
 
 	// present has paths that are known to exist at the destination; see createParents.
 	present map[string]struct{}
+
+	// sequential has the numbers of the sequential nodes that have been compared since the counters
+	// were last advanced.
+	sequential map[parents][]int32
+	// planned has, in a dry run, the number of creations below each absolute path.
+	planned map[string]int32
 
 	// known is set by Follow. It has the paths that exist at the source. The value is false for a
 	// path that exists only because etcd has keys below it.
@@ -81,7 +93,8 @@ type Mirror struct {
 type counters struct {
 	total, visited, created, updated, acls, deleted, differences   atomic.Int64
 	ephemerals, unmappable, extra, kept, failed, bytes, sequential atomic.Int64
-	passes, changes                                                atomic.Int64
+	passes, changes, differing                                     atomic.Int64
+	advanced, behind, stepsLeft                                    atomic.Int64
 	following                                                      atomic.Bool
 }
 
@@ -103,6 +116,12 @@ type Progress struct {
 	Differences int64 `json:"differences"` // found by a comparison
 	Passes      int64 `json:"passes"`      // finished passes over the whole tree
 	Changes     int64 `json:"changes"`     // changes copied by Follow
+	// Differing counts the nodes that a restore has not overwritten.
+	Differing int64 `json:"differing,omitempty"`
+	// The counters of sequential nodes that were advanced, and those that could not be.
+	CountersAdvanced int64 `json:"counters_advanced"`
+	CountersBehind   int64 `json:"counters_behind"`
+	CounterStepsLeft int64 `json:"-"` // of the counters that are being advanced
 	// Pending is the number of changes that are known but not copied yet. LagMillis is the age of
 	// the oldest.
 	Pending   int   `json:"pending"`
@@ -112,14 +131,20 @@ type Progress struct {
 
 // Open connects to both ends. It returns an *OptionError, or an *EndError that says which end has
 // failed. An EndError may wrap an OptionError.
-func Open(ctx context.Context, o Options) (*Mirror, error) {
+func Open(ctx context.Context, o Options) (*Mirror, error) { return openMirror(ctx, o, nil) }
+
+// openMirror connects to the destination, and to the source unless there is a saved state.
+func openMirror(ctx context.Context, o Options, saved *Saved) (*Mirror, error) {
 	if o.Concurrency <= 0 {
 		o.Concurrency = 128
 	}
 	m := &Mirror{
 		o:           o,
 		queue:       newChangeQueue(),
+		saved:       saved,
 		present:     map[string]struct{}{},
+		sequential:  map[parents][]int32{},
+		planned:     map[string]int32{},
 		emptyIsNull: o.Source.Etcd || o.Destination.Etcd,
 	}
 	if o.Source.overlaps(o.Destination) {
@@ -133,7 +158,9 @@ func Open(ctx context.Context, o Options) (*Mirror, error) {
 	if m.filter, err = newFilter(o.Include, o.Exclude); err != nil {
 		return nil, &OptionError{err}
 	}
-	if m.src, err = open(ctx, o.Source, o.SourceAuth, o.Patience); err != nil {
+	if saved != nil {
+		m.src = &savedTree{saved.Tree, o.Source.Root}
+	} else if m.src, err = open(ctx, o.Source, o.SourceAuth, o.Patience); err != nil {
 		return nil, &EndError{Err: err}
 	}
 	if m.dst, err = open(ctx, o.Destination, o.DestinationAuth, o.Patience); err != nil {
@@ -220,6 +247,11 @@ func (m *Mirror) Progress() Progress {
 		Passes:      c.passes.Load(),
 		Changes:     c.changes.Load(),
 		Following:   c.following.Load(),
+
+		Differing:        c.differing.Load(),
+		CountersAdvanced: c.advanced.Load(),
+		CountersBehind:   c.behind.Load(),
+		CounterStepsLeft: c.stepsLeft.Load(),
 	}
 	pending, lag := m.queue.backlog()
 	p.Pending, p.LagMillis = pending, lag.Milliseconds()
@@ -230,6 +262,9 @@ func (m *Mirror) Progress() Progress {
 // and counts them as failed.
 func (m *Mirror) Copy(ctx context.Context) error {
 	m.verify = false
+	if m.saved != nil {
+		return m.contextCause(ctx, m.restore(ctx))
+	}
 	return m.pass(ctx)
 }
 
@@ -246,7 +281,7 @@ func (m *Mirror) fail(path string, err error) {
 	defer m.mu.Unlock()
 	m.count.failed.Add(1)
 	if m.o.Warn != nil {
-		m.o.Warn(path, err)
+		m.o.Warn(m.displayPath(path), err)
 	}
 	if m.known != nil &&
 		(errors.Is(err, proto.ErrConnectionLoss) || errors.Is(err, proto.ErrNoNode)) {
@@ -365,6 +400,9 @@ func (m *Mirror) pass(ctx context.Context) error {
 		}
 		writing = w
 	}
+	if err := m.advanceCounters(ctx); err != nil {
+		return m.contextCause(ctx, err)
+	}
 	c.passes.Add(1)
 	return nil
 }
@@ -445,11 +483,26 @@ func (m *Mirror) report(lists ...[]change) {
 			} else {
 				m.countChange(&changes[i])
 			}
-			if m.o.Report != nil {
-				m.o.Report(Step{w, changes[i].path})
+			if changes[i].kind == create {
+				m.planned[parent(m.o.Destination.abs(changes[i].path))]++
 			}
+			m.reportStep(w, m.displayPath(changes[i].path))
 		}
 	}
+}
+
+func (m *Mirror) reportStep(what, path string) {
+	if m.o.Report != nil {
+		m.o.Report(Step{what, path})
+	}
+}
+
+// displayPath returns a relative path as reports have it.
+func (m *Mirror) displayPath(path string) string {
+	if m.saved == nil || m.o.Destination.Etcd {
+		return path
+	}
+	return join(m.o.Destination.Root, path)
 }
 
 // countChange counts a change that has been made.

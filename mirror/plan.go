@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"zebu/internal/client"
 	"zebu/proto"
@@ -57,22 +58,37 @@ func (m *Mirror) plan(v *visit) (changes []change, extra []string) {
 		acl = s.acl
 	}
 	if d == nil || d.noKey {
-		keepACL := m.o.ACL == ACLSkip
-		ch := change{kind: create, path: v.path, data: s.data, acl: acl, keepACL: keepACL}
+		ch := creation(v.path, s, acl)
+		ch.keepACL = m.o.ACL == ACLSkip
 		return []change{ch}, extra
 	}
 	if d.ephemeral && !m.o.Destination.Etcd {
 		m.fail(v.path, errEphemeral)
 		return nil, nil
 	}
+	return m.planUpdate(v, acl), extra
+}
+
+// planUpdate returns the changes for a node that both ends have.
+func (m *Mirror) planUpdate(v *visit, acl []proto.ACL) (changes []change) {
+	s, d := v.src, v.dst
 	nullDiffers := !m.emptyIsNull && (s.data == nil) != (d.data == nil)
-	if !bytes.Equal(s.data, d.data) || nullDiffers {
-		changes = append(changes, change{kind: setData, path: v.path, data: s.data})
+	dataDiffers := !bytes.Equal(s.data, d.data) || nullDiffers
+	if m.saved != nil && !m.saved.Overwrite {
+		if dataDiffers || !mayBeSameACL(acl, d.acl) {
+			m.keep(v.path)
+		}
+		return nil
+	}
+	if dataDiffers {
+		ch := change{kind: setData, path: v.path, data: s.data, version: d.version}
+		changes = append(changes, ch)
 	}
 	if m.o.ACL != ACLSkip && !sameACL(acl, d.acl) {
-		changes = append(changes, change{kind: setACL, path: v.path, acl: acl})
+		ch := change{kind: setACL, path: v.path, acl: acl, version: d.aclVersion}
+		changes = append(changes, ch)
 	}
-	return changes, extra
+	return changes
 }
 
 // removeData handles a path without a key at the source, which exists only because there are keys
@@ -92,8 +108,8 @@ func (m *Mirror) removeData(v *visit, data bool) []change {
 
 // recordSourceNode records that the source has a node.
 func (m *Mirror) recordSourceNode(v *visit) {
-	if v.selected && isSequential(v.path) {
-		m.count.sequential.Add(1)
+	if v.selected {
+		m.recordSequential(v.path)
 	}
 	if m.known != nil && v.selected {
 		m.known[v.path] = !v.src.noKey
@@ -101,15 +117,6 @@ func (m *Mirror) recordSourceNode(v *visit) {
 			m.seen[v.path] = struct{}{}
 		}
 	}
-}
-
-// isSequential reports whether a path ends with ten digits, like that of a sequential node.
-func isSequential(path string) bool {
-	digits := 0
-	for i := len(path) - 1; i >= 0 && path[i] >= '0' && path[i] <= '9'; i-- {
-		digits++
-	}
-	return digits == 10
 }
 
 // sameACL reports whether two ACLs have the same entries, in any order.
@@ -120,6 +127,19 @@ func sameACL(a, b []proto.ACL) bool {
 	}
 	return slices.Equal(slices.SortedFunc(slices.Values(a), order),
 		slices.SortedFunc(slices.Values(b), order))
+}
+
+// mayBeSameACL is like sameACL for an ACL that a server has sent, and whose digests may be masked.
+func mayBeSameACL(want, got []proto.ACL) bool {
+	if client.IsMasked(got) {
+		want = slices.Clone(want)
+		for i, a := range want {
+			if user, _, _ := strings.Cut(a.ID.ID, ":"); a.ID.Scheme == "digest" {
+				want[i].ID.ID = user + ":x"
+			}
+		}
+	}
+	return sameACL(want, got)
 }
 
 // childVisits returns the children of a node that must be visited.
@@ -192,7 +212,7 @@ func (m *Mirror) planExtraSubtree(ctx context.Context, path string) ([]change, e
 			selected, descend := m.filter.selects(v.path)
 			includeLeased := m.o.Destination.Etcd && m.o.Ephemerals
 			if selected && !v.dst.noKey && (!v.dst.ephemeral || includeLeased) {
-				found = append(found, change{kind: remove, path: v.path})
+				found = append(found, change{kind: remove, path: v.path, version: v.dst.version})
 			}
 			if !selected && !descend {
 				continue

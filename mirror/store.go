@@ -143,6 +143,9 @@ func (l Location) String() string {
 	return scheme + "://" + strings.Join(l.Servers, ",") + root
 }
 
+// abs returns the absolute form of a relative path. For etcd too, it begins with a slash.
+func (l Location) abs(path string) string { return join("/"+strings.TrimPrefix(l.Root, "/"), path) }
+
 // overlaps reports whether the two ends share a server and one root contains the other. A copy
 // between them would copy its own output.
 func (l Location) overlaps(other Location) bool {
@@ -161,6 +164,11 @@ type node struct {
 	children  []string
 	ephemeral bool // a key of etcd is ephemeral if it has a lease
 	noKey     bool // an etcd path without a key of its own, but with keys below it
+
+	version, aclVersion int32            // only ZooKeeper has them
+	revision            int64            // only etcd has it
+	mode                proto.CreateMode // only a saved state shows containers and TTL nodes
+	ttl                 int64
 }
 
 // kind is the kind of a change.
@@ -180,6 +188,10 @@ type change struct {
 	data    []byte
 	acl     []proto.ACL
 	keepACL bool // create does not change the ACL of a node that exists already
+	mode    proto.CreateMode
+	ttl     int64
+	// version is that of the data or the ACL when the node was compared. Only a restore checks it.
+	version int32
 }
 
 func (c *change) size() int {
@@ -190,31 +202,44 @@ func (c *change) size() int {
 	return n
 }
 
+// creation returns the change that creates a node like n.
+func creation(path string, n *node, acl []proto.ACL) change {
+	return change{kind: create, path: path, data: n.data, acl: acl, mode: n.mode, ttl: n.ttl}
+}
+
 // failure is a node that could not be written, and the reason.
 type failure struct {
 	path string
 	err  error
 }
 
-// store is a tree at one end of a copy. Paths are relative to its root, which is "/". Methods may
-// be called concurrently. They retry for as long as Options.Patience allows. Any error except a
+// source is a tree that can be read. Paths are relative to its root, which is "/". Methods may be
+// called concurrently. They retry for as long as Options.Patience allows. Any error except a
 // *nodeError ends the copy.
-type store interface {
+type source interface {
 	// begin prepares a pass. Reads that follow see at least every write that was acknowledged
 	// before the call. It returns the number of nodes, or -1 if that is unknown.
 	begin(ctx context.Context) (total int, err error)
 	// read returns nil if the node does not exist. Errors that concern only this node are
 	// *nodeError.
 	read(ctx context.Context, path string, acl bool) (*node, error)
-	// prepare creates the missing nodes above the root.
-	prepare(ctx context.Context) error
-	// write makes changes in the given order. It must not be called concurrently.
-	write(ctx context.Context, changes []change) ([]failure, error)
+	// counter returns the number that the next sequential child of a node gets, or 0 if there are
+	// no such numbers. The path is absolute.
+	counter(ctx context.Context, abs string) (int32, error)
 	// watch reports changed paths to f until ctx ends or the store is closed.
 	watch(ctx context.Context, f *changeQueue) error
 	// reserved reports whether a path belongs to the server itself or cannot exist.
 	reserved(path string) bool
 	close()
+}
+
+// store is a tree that can be written too.
+type store interface {
+	source
+	// prepare creates the missing nodes above the root.
+	prepare(ctx context.Context) error
+	// write makes changes in the given order. It must not be called concurrently.
+	write(ctx context.Context, changes []change) ([]failure, error)
 }
 
 // nodeError is an error that concerns only one node.

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -39,7 +40,8 @@ type zkStore struct {
 	reconnectTimeout time.Duration
 	auths            []Auth
 	dial             client.DialFunc // nil for plain text
-	batch            int             // largest size of a transaction in bytes; only write uses it
+	batch            int             // largest size of a transaction in bytes; write lowers it
+	guarded          bool            // changes fail if the node is not as it was compared
 
 	mu         sync.Mutex
 	c          *client.Client
@@ -258,6 +260,7 @@ func (z *zkStore) read(ctx context.Context, path string, acl bool) (*node, error
 		data, stat, err := c.Get(ctx, abs, false)
 		aclErr := both.Wait()
 		n.data, n.ephemeral = data, stat.EphemeralOwner != 0
+		n.version, n.aclVersion = stat.Version, stat.Aversion
 		if err == nil && stat.NumChildren > 0 {
 			n.children, _, err = c.Children(ctx, abs, false)
 		}
@@ -272,8 +275,8 @@ func (z *zkStore) read(ctx context.Context, path string, acl bool) (*node, error
 	return n, err
 }
 
-func (z *zkStore) prepare(ctx context.Context) error {
-	var above []string
+// missingParents returns the absolute paths of the missing nodes above the root, from the top.
+func (z *zkStore) missingParents(ctx context.Context) (above []string, err error) {
 	for path := parent(z.root); path != "/"; path = parent(path) {
 		var exists bool
 		err := z.do(ctx, func(c *client.Client) error {
@@ -285,7 +288,7 @@ func (z *zkStore) prepare(ctx context.Context) error {
 			return err
 		})
 		if err != nil {
-			return fmt.Errorf("%s: %w", path, err)
+			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 		if exists {
 			break
@@ -293,17 +296,25 @@ func (z *zkStore) prepare(ctx context.Context) error {
 		above = append(above, path)
 	}
 	slices.Reverse(above)
-	for _, path := range above {
-		err := z.do(ctx, func(c *client.Client) error {
-			_, _, err := c.Create(ctx, client.Create{Path: path, ACL: openACL()})
-			if errors.Is(err, proto.ErrNodeExists) {
-				err = nil
-			}
-			return err
-		})
-		if err != nil {
-			return fmt.Errorf("%s: %w", path, err)
-		}
+	return above, nil
+}
+
+func (z *zkStore) prepare(ctx context.Context) error {
+	above, err := z.missingParents(ctx)
+	for i := 0; i < len(above) && err == nil; i++ {
+		err = z.createParent(ctx, client.Create{Path: above[i], ACL: openACL()})
+	}
+	return err
+}
+
+// createParent creates a node above the root, unless it exists.
+func (z *zkStore) createParent(ctx context.Context, n client.Create) error {
+	err := z.do(ctx, func(c *client.Client) error {
+		_, _, err := c.Create(ctx, n)
+		return err
+	})
+	if err != nil && !errors.Is(err, proto.ErrNodeExists) {
+		return fmt.Errorf("%s: %w", n.Path, err)
 	}
 	return nil
 }
@@ -361,7 +372,9 @@ func (z *zkStore) op(ch *change) client.Op {
 		Path:    join(z.root, ch.path),
 		Data:    ch.data,
 		ACL:     ch.acl,
-		Version: client.AnyVersion,
+		Version: z.expectedVersion(ch),
+		Mode:    ch.mode,
+		TTL:     ch.ttl,
 	}
 	switch ch.kind {
 	case setData:
@@ -370,6 +383,13 @@ func (z *zkStore) op(ch *change) client.Op {
 		o.Op = proto.OpDelete
 	}
 	return o
+}
+
+func (z *zkStore) expectedVersion(ch *change) int32 {
+	if z.guarded {
+		return ch.version
+	}
+	return client.AnyVersion
 }
 
 // applyOneByOne makes each change in its own request, after the common transaction has failed.
@@ -392,30 +412,55 @@ func (z *zkStore) applyOneByOne(ctx context.Context, changes []change) ([]failur
 	return failed, nil
 }
 
-// applyChange makes a single change. A create overwrites an existing node, and a removal accepts a
-// missing one.
+// applyChange makes a single change. A create overwrites an existing node unless z is guarded, and
+// a removal accepts a missing one.
 func (z *zkStore) applyChange(ctx context.Context, c *client.Client, ch *change) error {
 	abs := join(z.root, ch.path)
 	var err error
 	switch ch.kind {
 	case create:
-		_, _, err = c.Create(ctx, client.Create{Path: abs, Data: ch.data, ACL: ch.acl})
-		if !errors.Is(err, proto.ErrNodeExists) {
-			return err
+		_, _, err = c.Create(ctx, ch.request(abs))
+		if z.guarded || !errors.Is(err, proto.ErrNodeExists) {
+			break
 		}
 		if _, err = c.Set(ctx, abs, ch.data, client.AnyVersion); err == nil && !ch.keepACL {
 			_, err = c.SetACL(ctx, abs, ch.acl, client.AnyVersion)
 		}
 	case setData:
-		_, err = c.Set(ctx, abs, ch.data, client.AnyVersion)
+		_, err = c.Set(ctx, abs, ch.data, z.expectedVersion(ch))
+	case setACL:
+		_, err = c.SetACL(ctx, abs, ch.acl, z.expectedVersion(ch))
 	case remove:
-		err = c.Delete(ctx, abs, client.AnyVersion)
+		err = c.Delete(ctx, abs, z.expectedVersion(ch))
 		if errors.Is(err, proto.ErrNoNode) {
 			err = nil
 		}
 		if errors.Is(err, proto.ErrNotEmpty) {
 			err = &nodeError{errNotEmpty}
 		}
+	}
+	if errors.Is(err, proto.ErrNodeExists) || errors.Is(err, proto.ErrBadVersion) {
+		return checkApplied(ctx, c, abs, ch)
+	}
+	return err
+}
+
+func (c *change) request(abs string) client.Create {
+	return client.Create{Path: abs, Data: c.data, ACL: c.acl, Mode: c.mode, TTL: c.ttl}
+}
+
+// checkApplied returns an error unless a node is as a refused change would leave it. That is so if
+// only the reply to an earlier attempt was lost.
+func checkApplied(ctx context.Context, c *client.Client, abs string, ch *change) error {
+	data, _, err := c.Get(ctx, abs, false)
+	var acl []proto.ACL
+	if err == nil {
+		acl, _, err = c.ACL(ctx, abs)
+	}
+	hasData := ch.kind == setACL || bytes.Equal(data, ch.data)
+	hasACL := ch.kind == setData || mayBeSameACL(ch.acl, acl)
+	if err == nil && (ch.kind == remove || !hasData || !hasACL) {
+		return &nodeError{errChanged}
 	}
 	return err
 }
@@ -427,10 +472,7 @@ func (z *zkStore) setACLs(ctx context.Context, changes []change) (failed []failu
 	group.SetLimit(batchOps / 4)
 	for _, ch := range changes {
 		group.Go(func() error {
-			err := z.do(ctx, func(c *client.Client) error {
-				_, err := c.SetACL(ctx, join(z.root, ch.path), ch.acl, client.AnyVersion)
-				return err
-			})
+			err := z.do(ctx, func(c *client.Client) error { return z.applyChange(ctx, c, &ch) })
 			var nodeErr *nodeError
 			if errors.As(err, &nodeErr) {
 				mu.Lock()
@@ -478,9 +520,10 @@ func (z *zkStore) renewLoop(ctx context.Context) {
 	}
 }
 
-// reserved reports whether path is /zookeeper or below it.
-func (z *zkStore) reserved(path string) bool {
-	abs := join(z.root, path)
+func (z *zkStore) reserved(path string) bool { return isReserved(join(z.root, path)) }
+
+// isReserved reports whether a path is /zookeeper or below it.
+func isReserved(abs string) bool {
 	return abs == "/zookeeper" || strings.HasPrefix(abs, "/zookeeper/")
 }
 

@@ -8,7 +8,7 @@ import (
 
 // Op is one operation of a transaction:
 //
-//   - proto.OpCreate creates Path with Data and ACL.
+//   - proto.OpCreate creates Path with Data and ACL, in Mode, which must not be sequential.
 //   - proto.OpSetData replaces the data if the node has Version.
 //   - proto.OpDelete deletes the node if it has Version.
 type Op struct {
@@ -17,6 +17,8 @@ type Op struct {
 	Data    []byte // nil for null
 	ACL     []proto.ACL
 	Version int32
+	Mode    proto.CreateMode
+	TTL     int64 // milliseconds
 }
 
 // Multi executes operations in order, in one transaction. If one fails, none takes effect, and
@@ -25,11 +27,21 @@ func (c *Client) Multi(ctx context.Context, ops []Op) error {
 	var body []byte
 	for _, o := range ops {
 		h := proto.MultiHeader{Op: o.Op, Err: -1}
+		switch {
+		case o.Mode == proto.Container:
+			h.Op = proto.OpCreateContainer
+		case o.Mode.TTL():
+			h.Op = proto.OpCreateTTL
+		}
 		body = h.Append(body)
 		switch o.Op {
 		case proto.OpCreate:
-			r := proto.CreateRequest{Path: c.serverPath(o.Path), Data: o.Data, ACL: o.ACL}
+			r := proto.CreateRequest{Data: o.Data, ACL: o.ACL, Flags: o.Mode}
+			r.Path = c.serverPath(o.Path)
 			body = r.Append(body)
+			if o.Mode.TTL() {
+				body = proto.AppendInt64(body, o.TTL)
+			}
 		case proto.OpSetData:
 			r := proto.SetDataRequest{Path: c.serverPath(o.Path), Data: o.Data, Version: o.Version}
 			body = r.Append(body)

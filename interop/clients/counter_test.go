@@ -1,0 +1,55 @@
+package clients
+
+import (
+	"slices"
+	"testing"
+
+	ours "zebu/internal/client"
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/peertest"
+	"zebu/proto"
+)
+
+// TestCopiedQueue copies a queue whose first items are gone, on each kind of server. New items must
+// follow the copied ones.
+func TestCopiedQueue(t *testing.T) {
+	if !level.Long() {
+		t.Skip("only at the level long: starts Apache ZooKeeper")
+	}
+	t.Parallel()
+	for _, factory := range peertest.BothFactories(t) {
+		addr := peertest.StartServer(t, factory, scenarioConfig(t.TempDir())).Addr
+		c := session(t, addr)
+		create := func(path string, mode proto.CreateMode) string {
+			path, _, err := c.Create(
+				t.Context(),
+				ours.Create{Path: path, ACL: ours.OpenACL(), Mode: mode},
+			)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return path
+		}
+		create("/old", proto.Persistent)
+		consume := slices.Repeat([]ours.Op{
+			{Op: proto.OpCreate, Path: "/old/x", ACL: ours.OpenACL()},
+			{Op: proto.OpDelete, Path: "/old/x", Version: ours.AnyVersion},
+		}, 1000)
+		for range 200 {
+			if err := c.Multi(t.Context(), consume); err != nil {
+				t.Fatal(err)
+			}
+		}
+		create("/old/item-", proto.PersistentSequential)
+		r := startCopy(t, addr+"/old", addr+"/new")
+		code, _, _ := r.wait(t)
+		t.Log(&r.errs)
+		if got := create(
+			"/new/item-",
+			proto.PersistentSequential,
+		); code != 0 ||
+			got != "/new/item-0000200001" {
+			t.Errorf("exit code %d, and the next item is %s", code, got)
+		}
+	}
+}

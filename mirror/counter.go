@@ -1,0 +1,209 @@
+package mirror
+
+// The number of a sequential node is the number of children that its parent has ever had. A copied
+// parent has had only those that were copied. So new sequential nodes would get the names of copied
+// ones, or sort before them.
+//
+// No request sets that counter. It is advanced by transactions that create and delete one child
+// again and again. No reader sees that child, and an interruption leaves nothing behind.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"zebu/internal/client"
+	"zebu/proto"
+)
+
+const (
+	// CounterNode is the name of the child that advances a counter.
+	CounterNode = ".zebu-counter"
+	// DefaultCounterSteps is the default of Options.CounterSteps.
+	DefaultCounterSteps = 10_000_000
+
+	sequenceDigits = 10
+	// smallNumber is the number below which each name with ten digits counts as sequential, because
+	// that costs little. A higher number must be below the source's counter. Otherwise it is
+	// something else, such as a time.
+	smallNumber = 100_000
+	// counterRequests is the number of transactions in flight that advance one counter, and also
+	// the number of counters that are advanced at the same time.
+	counterRequests = 4
+)
+
+// ErrCounterBehind reports that new sequential children of a node may get the numbers of copied
+// ones, or lower numbers.
+var ErrCounterBehind = errors.New("the counter for sequential children is behind their names")
+
+// ErrCounterLimit is the cause of [ErrCounterBehind] if Options.CounterSteps is too low.
+var ErrCounterLimit = errors.New("that is above the limit")
+
+// parents are the absolute paths of a node's parent at both ends.
+type parents struct{ src, dst string }
+
+// sequenceNumber returns the number of a path that ends like that of a sequential node.
+func sequenceNumber(path string) (n int32, ok bool) {
+	if len(path) < sequenceDigits {
+		return 0, false
+	}
+	number, err := strconv.ParseUint(path[len(path)-sequenceDigits:], 10, 31)
+	return int32(number), err == nil
+}
+
+// recordSequential records the number of a node that is copied, if it has one.
+func (m *Mirror) recordSequential(path string) {
+	m.recordNumber(m.o.Source.abs(path), m.o.Destination.abs(path))
+}
+
+// recordNumber is like recordSequential for the absolute paths at both ends.
+func (m *Mirror) recordNumber(src, dst string) {
+	n, ok := sequenceNumber(dst)
+	if !ok {
+		return
+	}
+	m.count.sequential.Add(1)
+	if !m.verify && !m.o.Destination.Etcd && m.o.CounterSteps >= 0 {
+		p := parents{parent(src), parent(dst)}
+		m.sequential[p] = append(m.sequential[p], n)
+	}
+}
+
+// advanceCounters advances the destination's counters beyond the recorded numbers.
+func (m *Mirror) advanceCounters(ctx context.Context) error {
+	defer clear(m.sequential)
+	defer clear(m.planned)
+	list := slices.SortedFunc(maps.Keys(m.sequential),
+		func(a, b parents) int { return cmp.Compare(a.dst, b.dst) })
+	advanced := make([]bool, len(list))
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(counterRequests)
+	for i, p := range list {
+		group.Go(func() (err error) {
+			advanced[i], err = m.advanceCounter(ctx, p)
+			if !errors.As(err, new(*nodeError)) {
+				return err
+			}
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.count.behind.Add(1)
+			if m.o.Warn != nil {
+				m.o.Warn(m.counterPath(p), fmt.Errorf("%w: %w", ErrCounterBehind, err))
+			}
+			return nil
+		})
+	}
+	err := group.Wait()
+	for i, p := range list {
+		if advanced[i] {
+			m.count.advanced.Add(1)
+		}
+		if advanced[i] && m.o.DryRun {
+			m.reportStep("counter", m.counterPath(p))
+		}
+	}
+	return err
+}
+
+// counterPath returns the path of a counter as reports have it.
+func (m *Mirror) counterPath(p parents) string {
+	if path, ok := relative(m.o.Destination.Root, p.dst); ok {
+		return m.displayPath(path)
+	}
+	if m.saved == nil {
+		return "/.."
+	}
+	return p.dst
+}
+
+// advanceCounter advances one counter if that is necessary, and reports whether it has done so.
+func (m *Mirror) advanceCounter(ctx context.Context, p parents) (advanced bool, err error) {
+	current, err := m.dst.counter(ctx, p.dst)
+	if errors.Is(err, proto.ErrNoNode) && !m.o.DryRun {
+		return false, nil // its creation has failed, or a client has deleted it
+	}
+	if err != nil && !errors.Is(err, proto.ErrNoNode) {
+		return false, err
+	}
+	current += m.planned[p.dst]
+	if slices.Max(m.sequential[p]) < current {
+		return false, nil
+	}
+	limit, err := m.src.counter(ctx, p.src)
+	if err != nil && !errors.Is(err, proto.ErrNoNode) {
+		return false, err
+	}
+	steps := 0
+	for _, n := range m.sequential[p] {
+		if n < max(limit, smallNumber) {
+			steps = max(steps, int(n)+1-int(current))
+		}
+	}
+	switch {
+	case steps > cmp.Or(m.o.CounterSteps, DefaultCounterSteps):
+		return false, &nodeError{fmt.Errorf("it needs %d steps; %w", steps, ErrCounterLimit)}
+	case steps == 0 || m.o.DryRun:
+		return steps > 0, nil
+	}
+	err = m.dst.(*zkStore).advance(ctx, p.dst, steps, &m.count.stepsLeft)
+	if errors.Is(err, proto.ErrNoNode) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func (z *zkStore) counter(ctx context.Context, abs string) (n int32, err error) {
+	err = z.do(ctx, func(c *client.Client) error {
+		stat, err := c.Exists(ctx, abs, false)
+		n = counterOf(&stat)
+		return err
+	})
+	return n, err
+}
+
+// counterOf returns the number of creations of children. Cversion counts deletions too.
+func counterOf(s *proto.Stat) int32 { return int32(uint32(s.Cversion+s.NumChildren) / 2) }
+
+// advance advances the counter of a node by at least steps. It keeps the remaining steps in left.
+func (z *zkStore) advance(ctx context.Context, abs string, steps int, left *atomic.Int64) error {
+	ch := change{path: client.Join(abs, CounterNode), acl: openACL()}
+	pair := []client.Op{
+		{Op: proto.OpCreate, Path: ch.path, ACL: ch.acl},
+		{Op: proto.OpDelete, Path: ch.path, Version: client.AnyVersion},
+	}
+	perRequest := max(1, min(batchOps, z.batch/ch.size())/len(pair))
+	ops := slices.Repeat(pair, min(steps, perRequest))
+	left.Add(int64(steps))
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(counterRequests)
+	for steps > 0 && ctx.Err() == nil {
+		n := min(steps, perRequest)
+		steps -= n
+		group.Go(func() error {
+			defer left.Add(-int64(n))
+			return z.advanceBy(ctx, ops[:n*len(pair)])
+		})
+	}
+	left.Add(-int64(steps))
+	stopped := ctx.Err()
+	return cmp.Or(group.Wait(), stopped)
+}
+
+// advanceBy executes pairs of operations. It splits a transaction that the server does not accept.
+func (z *zkStore) advanceBy(ctx context.Context, pairs []client.Op) error {
+	err := z.do(ctx, func(c *client.Client) error { return c.Multi(ctx, pairs) })
+	tooLarge := errors.As(err, new(*nodeError)) && errors.Is(err, proto.ErrConnectionLoss)
+	if half := len(pairs) / 4 * 2; tooLarge && half > 0 {
+		if err = z.advanceBy(ctx, pairs[:half]); err == nil {
+			err = z.advanceBy(ctx, pairs[half:])
+		}
+	}
+	return err
+}

@@ -1,0 +1,98 @@
+package mirror_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"zebu/internal/client"
+	"zebu/internal/dev/wait"
+	"zebu/mirror"
+	"zebu/proto"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// enqueue creates a sequential node and returns its path.
+func enqueue(t *testing.T, c *client.Client, prefix string) string {
+	t.Helper()
+	n := client.Create{Path: prefix, ACL: client.OpenACL(), Mode: proto.PersistentSequential}
+	path, _, err := c.Create(t.Context(), n)
+	must(t, err)
+	return path
+}
+
+// consume advances the counter of a queue by n, in one transaction.
+func consume(t *testing.T, c *client.Client, queue string, n int) {
+	t.Helper()
+	must(t, c.Multi(t.Context(), slices.Repeat([]client.Op{
+		{Op: proto.OpCreate, Path: queue + "/x", ACL: client.OpenACL()},
+		{Op: proto.OpDelete, Path: queue + "/x", Version: client.AnyVersion},
+	}, n)))
+}
+
+func TestCopyAdvancesCounters(t *testing.T) {
+	c, addr := startServer(t)
+	createNodes(t, c, "/s", "/s/q", "/s/dense", "/s/times", "/s/times/at-1700000000")
+	consume(t, c, "/s/q", 1234)
+	enqueue(t, c, "/s/q/host7") // the name has eleven digits
+	enqueue(t, c, "/s/dense/n")
+	copyTo := func(o mirror.Options, dst string) (mirror.Progress, string) {
+		p, reported := run(t, o, addr+"/s", addr+dst, (*mirror.Mirror).Copy)
+		return p, strings.Join(reported, ",")
+	}
+
+	_, steps := copyTo(mirror.Options{DryRun: true}, "/d")
+	if !strings.HasPrefix(steps, "counter /q,create /,") {
+		t.Errorf("dry run: %s", steps)
+	}
+	p, warned := copyTo(mirror.Options{CounterSteps: 1000}, "/d")
+	if p.CountersBehind != 1 || p.Failed != 0 || !strings.Contains(warned, "needs 1234 steps") {
+		t.Errorf("above the limit: %+v, %s", p, warned)
+	}
+	for _, want := range []int64{1, 0} { // the first run repairs the copy above
+		if p, warned := copyTo(mirror.Options{}, "/d"); p.CountersAdvanced != want || warned != "" {
+			t.Errorf("%+v, %s; want %d counters", p, warned, want)
+		}
+	}
+	if got := tree(t, c, "/d/q"); len(got) != 1 {
+		t.Errorf("the queue has %q", got)
+	}
+	for _, want := range []string{"/d/q/0000001235", "/d/dense/0000000001", "/d/times/0000000001"} {
+		if got := enqueue(t, c, want[:len(want)-10]); got != want {
+			t.Errorf("created %s, want %s", got, want)
+		}
+	}
+}
+
+func TestFollowAdvancesCounters(t *testing.T) {
+	c, addr := startServer(t)
+	createNodes(t, c, "/s")
+	run(
+		t,
+		mirror.Options{},
+		addr+"/s",
+		addr+"/d",
+		func(m *mirror.Mirror, ctx context.Context) error {
+			ctx, cancel := context.WithCancel(ctx)
+			defer cancel()
+			done := make(chan error, 1)
+			go func() { done <- m.Follow(ctx, 0) }()
+			wait.Until(t, "the first pass", func() bool { return m.Progress().Following })
+			consume(t, c, "/s", 20)
+			enqueue(t, c, "/s/n")
+			wait.Until(t, "the counter", func() bool { return m.Progress().CountersAdvanced > 0 })
+			cancel()
+			return <-done
+		},
+	)
+	if got := enqueue(t, c, "/d/n"); got != "/d/n0000000021" {
+		t.Errorf("created %s", got)
+	}
+}

@@ -1,0 +1,218 @@
+package mirror_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"zebu/internal/client"
+	"zebu/internal/dev/wait"
+	"zebu/mirror"
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/zebutest"
+	"zebu/znode"
+)
+
+var savedACL = append(client.OpenACL(),
+	proto.ACL{Perms: proto.PermRead, ID: proto.ID{Scheme: "ip", ID: "10.0.0.1"}})
+
+// savedTree returns a tree whose nodes have savedACL, and the data "old". owners has the nodes that
+// are not persistent.
+func savedTree(t *testing.T, owners map[string]proto.SessionID, paths ...string) *znode.Tree {
+	l := znode.NewLoader(znode.Options{ExtendedTypes: true})
+	must(t, l.AddACL(1, savedACL))
+	for _, path := range append([]string{""}, paths...) {
+		must(
+			t,
+			l.AddNode(path, []byte("old"), 1, &proto.StatPersisted{EphemeralOwner: owners[path]}),
+		)
+	}
+	tree, err := l.Finish(1)
+	must(t, err)
+	return tree
+}
+
+// restore restores path to the location to, and returns what was reported. If o has a Report, that
+// is called too.
+func restore(t *testing.T, o mirror.Options, s mirror.Saved, path, to string) string {
+	t.Helper()
+	var err error
+	o.Destination, err = mirror.ParseLocation(to)
+	must(t, err)
+	o.Source.Root = path
+	var reported []string
+	also := o.Report
+	o.Report = func(s mirror.Step) {
+		reported = append(reported, s.What+" "+s.Path)
+		if also != nil {
+			also(s)
+		}
+	}
+	o.Warn = func(path string, _ error) { reported = append(reported, "failed "+path) }
+	m, err := mirror.OpenRestore(t.Context(), o, s)
+	must(t, err)
+	defer m.Close()
+	must(t, m.Copy(t.Context()))
+	slices.Sort(reported)
+	return strings.Join(reported, ",")
+}
+
+func expect(t *testing.T, what, got, want string) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s:\n got %q\nwant %q", what, got, want)
+	}
+}
+
+func TestRestoreZnodes(t *testing.T) {
+	c, addr := startServer(t)
+	s := mirror.Saved{Tree: savedTree(t, map[string]proto.SessionID{"/p/a/e": 7},
+		"/p", "/p/other", "/p/a", "/p/a/b", "/p/a/c", "/p/a/e", "/p/a/n0000000041")}
+	step := func(o mirror.Options, reported, nodes string) {
+		t.Helper()
+		expect(t, "reported", restore(t, o, s, "/p/a", addr+"/p/a"), reported)
+		expect(t, "nodes", strings.Join(tree(t, c, "/"), " "), nodes)
+	}
+	step(
+		mirror.Options{DryRun: true},
+		"counter /p/a,create /p,create /p/a,create /p/a/b,create /p/a/c,create /p/a/n0000000041",
+		"",
+	)
+	const all = "/p=old /p/a=old /p/a/b=old /p/a/c=old /p/a/n0000000041=old"
+	step(mirror.Options{}, "", all)
+	step(mirror.Options{DryRun: true}, "", all)
+	acl, _, err := c.ACL(t.Context(), "/p")
+	must(t, err)
+	expect(t, "the ACL of the parent", fmt.Sprint(acl), fmt.Sprint(savedACL))
+
+	expect(t, "the next item", enqueue(t, c, "/p/a/n"), "/p/a/n0000000042")
+	must(t, c.DeleteAll(t.Context(), []string{"/p/a/b", "/p/a/c"}))
+	createNodes(t, c, "/p/a/c=new")
+	step(mirror.Options{}, "differs /p/a/c",
+		"/p=old /p/a=old /p/a/b=old /p/a/c=new /p/a/n0000000041=old /p/a/n0000000042=")
+	s.Overwrite = true
+	step(mirror.Options{}, "", all+" /p/a/n0000000042=")
+	step(mirror.Options{Delete: true}, "", all)
+	step(mirror.Options{DryRun: true}, "", all) // the ACL of c too
+
+	_, err = mirror.OpenRestore(t.Context(), mirror.Options{Source: mirror.Location{Root: "/x"}}, s)
+	if !errors.Is(err, mirror.ErrNoSource) {
+		t.Errorf("a path that was not saved: %v", err)
+	}
+}
+
+func TestRestoreKeepsTypesOfNodes(t *testing.T) {
+	server := zebutest.Start(t, "extendedTypesEnabled=true", "-Dznode.container.checkIntervalMs=20")
+	c, err := client.New(client.Options{Servers: server.ConnectString()})
+	must(t, err)
+	defer c.Close(t.Context())
+	owners := map[string]proto.SessionID{
+		"/a/container": proto.ContainerOwner,
+		"/a/ttl":       proto.TTLOwnerPrefix | 1,
+	}
+	s := mirror.Saved{Tree: savedTree(t, owners, "/a", "/a/container", "/a/container/x", "/a/ttl")}
+	expect(t, "reported", restore(t, mirror.Options{}, s, "/a", server.ConnectString()+"/b"), "")
+	must(t, c.Delete(t.Context(), "/b/container/x", client.AnyVersion))
+	wait.Until(t, "their removal", func() bool { return len(tree(t, c, "/b")) == 0 })
+}
+
+// TestRestoreLeavesConcurrentChanges creates a node after the restore has found it missing.
+func TestRestoreLeavesConcurrentChanges(t *testing.T) {
+	c, addr := startServer(t)
+	createNodes(t, c, "/a=new")
+	s := mirror.Saved{Tree: savedTree(t, nil, "/a", "/a/b", "/a/c")}
+	o := mirror.Options{Report: func(mirror.Step) { createNodes(t, c, "/a/b=new") }}
+	expect(t, "reported", restore(t, o, s, "/a", addr+"/a"), "differs /a,failed /a/b")
+	expect(t, "nodes", strings.Join(tree(t, c, "/a"), " "), "/a/b=new /a/c=old")
+}
+
+// savedKeys returns keys with the value "old". Those that end with "leased" have a lease.
+func savedKeys(t *testing.T, keys ...string) *mvcc.Store {
+	store, err := mvcc.Open(&mvcc.Memory{}, mvcc.Options{})
+	must(t, err)
+	requests := []mvcc.Message{&pb.LeaseGrantRequest{ID: 1, TTL: 100}}
+	for _, key := range keys {
+		put := &pb.PutRequest{Key: []byte(key), Value: []byte("old")}
+		if strings.HasSuffix(key, "leased") {
+			put.Lease = 1
+		}
+		requests = append(requests, put)
+	}
+	for _, r := range requests {
+		record, err := mvcc.NewRecord(r).Encode()
+		must(t, err)
+		_, err = store.Apply(store.Applied()+1, record)
+		must(t, err)
+	}
+	return store
+}
+
+func TestRestoreKeys(t *testing.T) {
+	endpoints := zebutest.Start(t).EtcdEndpoints()
+	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
+	must(t, err)
+	defer c.Close()
+	put := func(key string, o ...clientv3.OpOption) {
+		_, err := c.Put(t.Context(), key, "new", o...)
+		must(t, err)
+	}
+	keys := func(prefix string) string {
+		r, err := c.Get(t.Context(), prefix, clientv3.WithPrefix())
+		must(t, err)
+		var list []string
+		for _, kv := range r.Kvs {
+			list = append(list, fmt.Sprintf("%s=%s", kv.Key, kv.Value))
+		}
+		return strings.Join(list, " ")
+	}
+	to := "etcd://" + endpoints[0]
+	s := mirror.Saved{
+		Keys: savedKeys(t, "/a", "/a//\xff", "/a/b", "/a/held", "/a/leased", "/apple"),
+	}
+	step := func(o mirror.Options, reported, want string) {
+		t.Helper()
+		expect(t, "reported", restore(t, o, s, "/a", to+"/a"), reported)
+		expect(t, "keys", keys("/"), want)
+	}
+	lease, err := c.Grant(t.Context(), 1000)
+	must(t, err)
+	put("/a/held", clientv3.WithLease(lease.ID))
+	put("/a/b")
+	put("/a/x")
+	const differs = "differs /a/b,differs /a/held"
+	step(mirror.Options{DryRun: true}, "create /a,create /a//\xff,"+differs,
+		"/a/b=new /a/held=new /a/x=new")
+	concurrent := mirror.Options{Report: func(s mirror.Step) {
+		if s.Path == "/a/b" {
+			put("/a//\xff")
+		}
+	}}
+	step(
+		concurrent,
+		differs+",failed /a//\xff",
+		"/a=old /a//\xff=new /a/b=new /a/held=new /a/x=new",
+	)
+	s.Overwrite = true
+	step(
+		mirror.Options{Delete: true},
+		"differs /a/held",
+		"/a=old /a//\xff=old /a/b=old /a/held=new",
+	)
+
+	var many []string
+	for i := range 300 {
+		many = append(many, fmt.Sprint("user:", i))
+	}
+	s.Keys = savedKeys(t, many...)
+	expect(t, "reported", restore(t, mirror.Options{}, s, "user*", to+"?prefix=copy*"), "")
+	if n := strings.Count(keys("copy:"), "=old"); n != len(many) {
+		t.Errorf("%d keys were restored", n)
+	}
+}
