@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -28,8 +29,8 @@ given.
 
 The command copies persistent nodes, their data and their ACLs. It omits /zookeeper
 and ephemeral nodes (in etcd: keys with a lease). Container and TTL nodes become
-ordinary persistent nodes. The counters of sequential nodes start again. See
-docs/copy.md for details.
+ordinary persistent nodes. New sequential nodes get higher numbers than the copied
+ones. See docs/copy.md for details.
 
 Progress and errors go to standard error. Standard output has the steps of
 --dry-run, the differences of --verify and, with -o json, the summary.
@@ -48,6 +49,7 @@ type copyFlags struct {
 	job              copytree.Job
 	acl              string
 	output           outputFlag
+	counters         counterFlag
 	srcAuth, dstAuth []string
 	srcTLS, dstTLS   mirror.TLS
 }
@@ -116,6 +118,7 @@ func (f *copyFlags) add(cmd *cobra.Command) {
 	flags.IntVar(&o.Concurrency, "concurrency", 128, "number of nodes to read at the same time")
 	flags.DurationVar(&o.Patience, "patience", time.Minute,
 		"how long to try to reconnect; with --follow the default is no limit")
+	f.counters.add(cmd)
 	f.output.add(cmd, "text", "")
 	flags.BoolVarP(&f.job.Quiet, "quiet", "q", false, "do not print progress")
 }
@@ -135,6 +138,9 @@ func (f *copyFlags) parse(args []string) (err error) {
 	}
 	o.DestinationAuth, err = copytree.ParseCredentials("dst", &o.Destination, f.dstAuth, f.dstTLS)
 	if err != nil {
+		return err
+	}
+	if o.CounterSteps, err = f.counters.option(); err != nil {
 		return err
 	}
 	o.ACL, f.job.JSON = mirror.ACLPolicy(f.acl), f.output.json()
@@ -160,6 +166,22 @@ func (f *copyFlags) check() error {
 		return errors.New("--patience and --rescan must not be negative")
 	}
 	return nil
+}
+
+// counterFlag is the flag --counter-steps.
+type counterFlag struct{ steps int }
+
+func (f *counterFlag) add(cmd *cobra.Command) {
+	cmd.Flags().IntVar(&f.steps, "counter-steps", mirror.DefaultCounterSteps,
+		"advance a node's counter for sequential children by at most `N`; 0 leaves all alone")
+}
+
+// option returns the value for [mirror.Options].
+func (f *counterFlag) option() (int, error) {
+	if f.steps < 0 {
+		return 0, errors.New("--counter-steps must not be negative")
+	}
+	return cmp.Or(f.steps, -1), nil
 }
 
 // forever is how long --follow waits for a lost connection.

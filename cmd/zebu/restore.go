@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -17,7 +17,7 @@ import (
 const restoreHelp = `Create the data directory of a new server from the backups in DIR. It gets the last
 state, or that of --time or --zxid. The dataDir of --config must not contain
 version-2. Without --config, it is ./zebu-data. The command checks the backup before
-it writes anything, and never changes a running ensemble.
+it writes anything, and without --path it never changes a running ensemble.
 
 Clients hang if zxids or etcd revisions go back. So the new ensemble starts above all
 that clients may have seen. Say what that is in one of three ways:
@@ -29,7 +29,15 @@ that clients may have seen. Say what that is in one of three ways:
 For an ensemble, run the command for every member before you start one. It prints the
 flags that give the other members the same state.
 
-Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`
+With --path and --to, bring back one subtree or etcd prefix into a running ensemble
+instead. DIR can then also be the data directory of a server, which may be running.
+The command creates what is missing, with its ACLs. It lists the nodes that differ,
+and changes or deletes none unless you add --overwrite or --delete. It omits
+ephemeral nodes and keys with a lease. If it was interrupted, run it again. --auth,
+--etcd-user and the certificates are then for the client ports. See docs/backup.md.
+
+Exit codes: 0 success, 1 error, 2 invalid command line or configuration. With --path
+also 3 the state does not have the path, 6 no server can be reached, 130 interrupted.`
 
 // restoreFlags are the flags of 'zebu restore'.
 type restoreFlags struct {
@@ -38,18 +46,24 @@ type restoreFlags struct {
 	access     backups.Access
 	zxid, time string
 	old        []string
+	subtree    pathFlags
 }
 
 func newRestoreCommand() *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore DIR",
-		Short: "Create a server's data directory from a backup",
+		Short: "Restore a server's data directory, or one subtree, from a backup",
 		Long:  restoreHelp,
 		Example: `  zebu restore /backup/zebu --list
   zebu restore /backup/zebu --time 2h --old zk1,zk2,zk3 --dry-run
-  zebu restore /backup/zebu --time 24h --new-clients --config test/zoo.cfg`,
+  zebu restore /backup/zebu --time 24h --new-clients --config test/zoo.cfg
+  zebu restore /backup/zebu --time 2h --path /app/queues --to zk1,zk2,zk3 --dry-run
+  zebu restore /backup/zebu --time 2h --path /app/config --to etcd://zk1,zk2,zk3`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if slices.ContainsFunc(onlyForPath, cmd.Flags().Changed) {
+				return f.runPath(cmd, args)
+			}
 			if err := f.parse(args, cmd.Flags().Changed); err != nil {
 				return usage(cmd, err)
 			}
@@ -85,18 +99,18 @@ func (f *restoreFlags) add(cmd *cobra.Command) {
 	flags.UintVar(&f.job.Limit, "limit", 10,
 		"print up to `N` names for each kind of difference; 0 for all")
 	addAccessFlags(cmd, &f.access)
+	f.subtree.add(cmd)
 	f.config.add(cmd)
 	flags.Lookup("config").Usage = "zoo.cfg of the new server"
 }
 
 func (f *restoreFlags) parse(args []string, given func(flag string) bool) (err error) {
+	if err := f.parseTarget(args, given); err != nil {
+		return err
+	}
 	f.job.HasSeenEpoch, f.job.HasSeenRevision = given("seen-epoch"), given("seen-revision")
 	limits, old := given("seen-epoch"), len(f.old) > 0
 	switch {
-	case len(args) != 1 || args[0] == "":
-		return errors.New("expected DIR")
-	case given("zxid") && given("time"):
-		return errors.New("--zxid and --time cannot be combined")
 	case given("seen-revision") && !limits:
 		return errors.New("--seen-revision needs --seen-epoch")
 	case limits && old, f.job.NewClients && (limits || old):
@@ -104,6 +118,19 @@ func (f *restoreFlags) parse(args []string, given func(flag string) bool) (err e
 	case !limits && !old && !f.job.NewClients && !f.job.List && !f.job.DryRun:
 		return errors.New("the backup does not show which zxids and revisions clients have seen " +
 			"since: use --old, --seen-epoch or --new-clients")
+	case old:
+		f.job.Old, err = f.access.Client(f.old)
+	}
+	return err
+}
+
+// parseTarget checks the argument, and parses the flags that select the state.
+func (f *restoreFlags) parseTarget(args []string, given func(flag string) bool) error {
+	switch {
+	case len(args) != 1 || args[0] == "":
+		return errors.New("expected DIR")
+	case given("zxid") && given("time"):
+		return errors.New("--zxid and --time cannot be combined")
 	case given("zxid"):
 		digits, isHex := strings.CutPrefix(f.zxid, "0x")
 		z, err := strconv.ParseUint(digits, 16, 63)
@@ -112,26 +139,9 @@ func (f *restoreFlags) parse(args []string, given func(flag string) bool) (err e
 		}
 		f.job.Target.Zxid = new(proto.Zxid(z))
 	case given("time"):
-		if f.job.Target.Time, err = parseRestoreTime(f.time); err != nil {
-			return err
-		}
+		t, err := parseTime("--time", f.time)
+		f.job.Target.Time = &t
+		return err
 	}
-	if old {
-		f.job.Old, err = f.access.Client(f.old)
-	}
-	return err
-}
-
-// parseRestoreTime requires a time zone, because the members of an ensemble may have different
-// ones.
-func parseRestoreTime(text string) (*time.Time, error) {
-	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
-		return new(time.Now().Add(-ago)), nil
-	}
-	t, err := time.Parse(time.RFC3339, text)
-	if err != nil {
-		return nil, fmt.Errorf("--time %q: expected a time with its zone, such as "+
-			"2026-03-01T14:30:00Z or 2026-03-01T15:30:00+01:00, or a duration such as 90m", text)
-	}
-	return &t, nil
+	return nil
 }

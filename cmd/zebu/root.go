@@ -29,6 +29,7 @@ API.`,
 	root.AddCommand(newServerCommand(), newEtcdCommand(), newEnsembleCommand(), newConfigCommand())
 	root.AddCommand(newCLICommand(), newStatusCommand(), newTopCommand(), newDoctorCommand())
 	root.AddCommand(newTxnlogCommand(), newSnapshotCommand(), newDatadirCommand())
+	root.AddCommand(newHistoryCommand())
 	root.AddCommand(newCopyCommand(), newBackupCommand(), newRestoreCommand(), newRecoverCommand())
 	root.AddCommand(newSimCommand(), newLabCommand(), newVersionCommand())
 	root.AddCommand(newMoveLeaderCommand(), newEntrypointCommand())

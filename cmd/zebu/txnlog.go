@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"zebu/internal/data/past"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/tool/dump"
 )
@@ -21,12 +22,19 @@ the server may be running.`,
 
 func newTxnlogDumpCommand() *cobra.Command {
 	var f dumpFlags
+	var times timeFlags
+	only := past.Selection{Below: true}
 	cmd := &cobra.Command{
-		Use:   "dump FILE...",
+		Use:   "dump FILE|DIR...",
 		Short: "Print the transactions in log files",
 		Long: `Print one transaction per line: zxid, time, session, the client's request number
 (cxid), operation, path, size of the data, and the digest of the tree after it. The
 operations of a multi follow, indented.
+
+A FILE is a log of a server or of a backup. A DIR is a data directory or a directory
+of backups: all its transactions are printed in order, with a line for each gap.
+--path selects the transactions that name a path or key. 'zebu history' finds also
+the changes that do not name it.
 
 For a transaction of the etcd API, print "etcd", the request and its key, and the
 operations of both branches of a txn. The log does not show whether the request had
@@ -34,16 +42,23 @@ an effect, because that is decided when it is applied. The session identifies th
 server that received the request.`,
 		Example: `  zebu txnlog dump /var/lib/zookeeper/version-2/log.1
   zebu txnlog dump --data log.1 | grep /config
+  zebu txnlog dump /var/lib/zookeeper --path /config --since 2h
   zebu txnlog dump -o json log.* | jq 'select(.session == "0x100000000000001")'`,
 		Args: atLeastOneFile,
 	}
 	f.add(cmd)
+	times.add(cmd)
+	cmd.Flags().StringVar(&only.Path, "path", "",
+		"print only transactions that name this path or key, or one below it")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		format, err := f.format()
 		if err != nil {
 			return err
 		}
-		return dump.Logs(terminal.Writer(cmd.OutOrStdout()), args, format)
+		if err := times.parse(&only); err != nil {
+			return usage(cmd, err)
+		}
+		return dump.Logs(cmd.Context(), terminal.Writer(cmd.OutOrStdout()), args, format, only)
 	}
 	return cmd
 }

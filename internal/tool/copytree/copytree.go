@@ -1,8 +1,9 @@
-// Package copytree runs 'zebu copy'. Package mirror does the copying; this one finds the
-// credentials, and prints the progress, the steps and the summary.
+// Package copytree runs 'zebu copy', and 'zebu restore' for a subtree. Package mirror does the
+// copying; this one finds the credentials, and prints the progress, the steps and the summary.
 package copytree
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"io"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/interrupt"
@@ -36,7 +38,8 @@ type Job struct {
 	Follow  bool          // continue to copy changes
 	Rescan  time.Duration // see [mirror.Mirror.Follow]
 	JSON    bool
-	Quiet   bool // show no progress
+	Quiet   bool     // show no progress
+	Restore *Restore // nil for a copy
 
 	out      io.Writer
 	progress *ui.Progress
@@ -52,19 +55,22 @@ func (j *Job) mode() string {
 		return "follow"
 	case j.Options.DryRun:
 		return "dry-run"
+	case j.Restore != nil:
+		return "restore"
 	}
 	return "copy"
 }
 
 // Run runs the job. The first Ctrl-C ends it with a summary, a later one at once.
-func (j *Job) Run(ctx context.Context, stdout, stderr io.Writer) error {
+func (j *Job) Run(ctx context.Context, stdout, stderr io.Writer) (err error) {
 	ctx, stop := interrupt.Once(ctx, interrupt.Stop)
 	defer stop()
 	j.out, j.progress, j.start = terminal.Writer(stdout), ui.NewProgress(stderr), time.Now()
 	j.Options.Report, j.Options.Warn = j.printStep, j.warn
-	m, err := mirror.Open(ctx, j.Options)
+	defer func() { err = cmp.Or(err, j.Restore.close()) }()
+	m, err := j.open(ctx)
 	if err != nil {
-		return copyError(ctx, err)
+		return j.exitError(ctx, err)
 	}
 	defer m.Close()
 	var showing sync.WaitGroup
@@ -83,11 +89,22 @@ func (j *Job) Run(ctx context.Context, stdout, stderr io.Writer) error {
 	return j.finish(ctx, m.Progress(), err)
 }
 
+func (j *Job) open(ctx context.Context) (*mirror.Mirror, error) {
+	if j.Restore != nil {
+		return j.openRestore(ctx)
+	}
+	return mirror.Open(ctx, j.Options)
+}
+
 // warn reports a node that could not be copied.
 func (j *Job) warn(path string, err error) {
 	j.warnings++
 	if j.warnings <= maxWarnings {
-		j.progress.Println(fmt.Sprintf("zebu: %s: %v%s", path, err, copyHint(err)))
+		hint := copyHint(err)
+		if j.Restore != nil {
+			path, hint = ui.Word(path), restoreHint(err)
+		}
+		j.progress.Println(fmt.Sprintf("zebu: %s: %v%s", path, err, hint))
 	} else if j.warnings == maxWarnings+1 {
 		j.progress.Println("zebu: more nodes failed; their names are not printed")
 	}
@@ -96,6 +113,10 @@ func (j *Job) warn(path string, err error) {
 // printStep prints a step of a dry run, or a difference.
 func (j *Job) printStep(s mirror.Step) {
 	j.progress.Clear()
+	// A restore has whole keys, which can contain any bytes.
+	if j.Restore != nil && (!j.JSON || !utf8.ValidString(s.Path)) {
+		s.Path = ui.Word(s.Path)
+	}
 	if j.JSON {
 		// Writing the summary reports the error.
 		_ = json.NewEncoder(j.out).Encode(s)
@@ -111,6 +132,7 @@ type Summary struct {
 	Destination string `json:"destination"`
 	Result      string `json:"result"` // done, equal, different, incomplete, interrupted, failed
 	Error       string `json:"error,omitempty"`
+	Zxid        string `json:"zxid,omitempty"` // of the state of a restore
 	ElapsedMS   int64  `json:"elapsed_ms"`
 	mirror.Progress
 }
@@ -125,13 +147,16 @@ func (j *Job) finish(ctx context.Context, done mirror.Progress, err error) error
 		ElapsedMS:   time.Since(j.start).Milliseconds(),
 		Progress:    done,
 	}
+	if r := j.Restore; r != nil {
+		s.Source, s.Zxid = r.Dir, r.state.Zxid.String()
+	}
 	code := 0
 	switch {
 	case err != nil && ctx.Err() != nil:
 		s.Result, code = "interrupted", ExitInterrupted
 	case err != nil:
 		s.Result, s.Error = "failed", err.Error()
-	case done.Failed > 0:
+	case done.Failed > 0, j.Restore != nil && done.CountersBehind > 0:
 		s.Result, code = "incomplete", exit.Unexpected
 	case j.Verify && done.Differences > 0:
 		s.Result, code = "different", exit.Unexpected
@@ -149,11 +174,11 @@ func (j *Job) finish(ctx context.Context, done mirror.Progress, err error) error
 	if code != 0 {
 		return exit.With(code, exit.ErrReported)
 	}
-	return copyError(ctx, err)
+	return j.exitError(ctx, err)
 }
 
-// copyError adds the exit code to an error.
-func copyError(ctx context.Context, err error) error {
+// exitError adds the exit code to an error.
+func (j *Job) exitError(ctx context.Context, err error) error {
 	var option *mirror.OptionError
 	var end *mirror.EndError
 	switch {
@@ -165,6 +190,8 @@ func copyError(ctx context.Context, err error) error {
 		return exit.With(exit.Invalid, err)
 	case errors.Is(err, mirror.ErrNoSource):
 		return exit.With(ExitNoNode, err)
+	case errors.As(err, &end) && j.Restore != nil:
+		err = fmt.Errorf("%w%s", err, connectHint(err, "--", "--etcd-user"))
 	case errors.As(err, &end):
 		err = fmt.Errorf("%w%s", err, endHint(end))
 	}

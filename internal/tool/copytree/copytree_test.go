@@ -34,7 +34,7 @@ func TestCopyError(t *testing.T) {
 		{t.Context(), proto.ErrNoAuth, exit.Unexpected},
 		{cancelled, mirror.ErrNoSource, ExitInterrupted},
 	} {
-		if got := exit.Code(copyError(c.ctx, c.err)); got != c.code {
+		if got := exit.Code(new(Job).exitError(c.ctx, c.err)); got != c.code {
 			t.Errorf("%v: %d, want %d", c.err, got, c.code)
 		}
 	}

@@ -63,6 +63,8 @@ func sessionAuths(args []string) ([]mirror.Auth, error) {
 // copyHint returns a hint for a node that could not be copied.
 func copyHint(err error) string {
 	switch {
+	case errors.Is(err, mirror.ErrCounterLimit):
+		return " (see --counter-steps)"
 	case errors.Is(err, proto.ErrNoAuth), errors.Is(err, rpctypes.ErrPermissionDenied):
 		return " (set the user with --src-auth or --dst-auth)"
 	case errors.Is(err, proto.ErrInvalidACL):
@@ -71,25 +73,44 @@ func copyHint(err error) string {
 	return ""
 }
 
+// restoreHint returns a hint for a node that could not be restored.
+func restoreHint(err error) string {
+	switch {
+	case errors.Is(err, proto.ErrNoAuth):
+		return " (set the user with --auth)"
+	case errors.Is(err, rpctypes.ErrPermissionDenied):
+		return " (set the user with --etcd-user)"
+	case errors.Is(err, proto.ErrUnimplemented):
+		return " (TTL nodes need extendedTypesEnabled=true)"
+	case errors.Is(err, proto.ErrInvalidACL):
+		return " (the destination does not support the scheme)"
+	}
+	return copyHint(err)
+}
+
 // endHint returns a hint for a source or destination that could not be opened.
 func endHint(err *mirror.EndError) string {
-	side := "src"
 	if err.Destination {
-		side = "dst"
+		return connectHint(err, "--dst-", "--dst-auth")
 	}
+	return connectHint(err, "--src-", "--src-auth")
+}
+
+// connectHint returns a hint for a failed connection. The flags for TLS begin with prefix.
+func connectHint(err error, prefix, userFlag string) string {
 	var authority x509.UnknownAuthorityError
 	var name x509.HostnameError
 	switch {
 	case errors.As(err, &authority):
-		return fmt.Sprintf(" (set the CA certificates to trust with --%s-cacert FILE)", side)
+		return fmt.Sprintf(" (set the CA certificates to trust with %scacert FILE)", prefix)
 	case errors.As(err, &name):
 		return " (use the host name in the server's certificate)"
 	case errors.Is(err, mirror.ErrRefused):
-		return fmt.Sprintf(" (set a client certificate that the server accepts with --%s-cert "+
-			"FILE and --%s-key FILE)", side, side)
+		return fmt.Sprintf(" (set a client certificate that the server accepts with %scert "+
+			"FILE and %skey FILE)", prefix, prefix)
 	case errors.Is(err, rpctypes.ErrUserEmpty), errors.Is(err, rpctypes.ErrAuthFailed),
 		errors.Is(err, rpctypes.ErrPermissionDenied):
-		return fmt.Sprintf(" (set the user with --%s-auth USER:PASSWORD or @FILE)", side)
+		return fmt.Sprintf(" (set the user with %s USER:PASSWORD or @FILE)", userFlag)
 	}
 	return ""
 }

@@ -44,6 +44,10 @@ func progressText(mode string, now, before mirror.Progress, d time.Duration) str
 			now.Changes, now.Pending, float64(now.LagMillis)/1000,
 			now.Created, now.Updated, now.Deleted, now.Failed)
 	}
+	if now.CounterStepsLeft > 0 {
+		return fmt.Sprintf("%s: advancing the counters of sequential nodes, %d steps left",
+			mode, now.CounterStepsLeft)
+	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %d", mode, now.Visited)
 	if now.Total > 0 {
@@ -86,9 +90,10 @@ func summaryText(s Summary) string {
 		{s.Unmappable, "keys omitted, because they are not valid paths"},
 		{s.Kept, "not deleted, because they have children that the source does not have"},
 		{s.Extra, "subtrees exist only at the destination"},
-		{s.Sequential,
-			"look like sequential nodes; the counters of their parents start again at the " +
-				"destination"},
+		{s.Differing, "differ, and were left as they are; see --overwrite"},
+		{s.CountersAdvanced, "counters of sequential nodes advanced beyond the existing names"},
+		{s.CountersBehind,
+			"counters of sequential nodes are behind; new nodes can fail or sort before old ones"},
 	} {
 		if note.n > 0 {
 			fmt.Fprintf(&b, "\n  %d %s", note.n, note.text)
@@ -99,6 +104,9 @@ func summaryText(s Summary) string {
 	}
 	if s.Result == "interrupted" {
 		b.WriteString("\n  run the command again to continue")
+		if s.Zxid != "" {
+			b.WriteString(", with --zxid " + s.Zxid + " for the same state")
+		}
 	}
 	return b.String()
 }

@@ -1,11 +1,9 @@
 // Package dump works on the files of a server, without the server. It prints, checks and compares
-// snapshots and transaction logs, and it cleans up and converts data directories.
+// snapshots and transaction logs, lists the changes of a path, and cleans up and converts data
+// directories.
 package dump
 
 import (
-	"fmt"
-	"unicode"
-
 	"zebu/internal/client"
 	"zebu/proto"
 )
@@ -18,16 +16,6 @@ type Format struct {
 
 // timeLayout is the layout of times in text.
 const timeLayout = "2006-01-02T15:04:05.000Z"
-
-// printable quotes a string if it contains spaces, quotes or characters that cannot be printed.
-func printable(s string) string {
-	for _, r := range s {
-		if r == ' ' || r == '"' || r == unicode.ReplacementChar || !unicode.IsPrint(r) {
-			return fmt.Sprintf("%q", s)
-		}
-	}
-	return s
-}
 
 // aclStrings formats an ACL as ZooKeeper's shell does: scheme:id:cdrwa.
 func aclStrings(acl []proto.ACL) []string {

@@ -1,8 +1,11 @@
 package dump
 
 import (
+	"context"
 	"io"
 	"strings"
+
+	"zebu/internal/data/past"
 )
 
 const goldenDir = "../../../storage/testdata/apache-3.9.5"
@@ -19,7 +22,9 @@ func dumpSnapshot(file string, f Format) (string, error) {
 }
 
 func dumpLogs(file string, f Format) (string, error) {
-	return printed(func(w io.Writer) error { return Logs(w, []string{file}, f) })
+	return printed(func(w io.Writer) error {
+		return Logs(context.Background(), w, []string{file}, f, past.Selection{})
+	})
 }
 
 func verifySnapshots(files ...string) (string, error) {

@@ -100,7 +100,7 @@ func (d *snapshotDumper) AddACL(id int64, acl []proto.ACL) error {
 	if d.json != nil {
 		return d.json.Encode(v)
 	}
-	_, err := fmt.Fprintf(d.w, "acl %d %s\n", id, printable(strings.Join(v.ACL, ",")))
+	_, err := fmt.Fprintf(d.w, "acl %d %s\n", id, ui.Word(strings.Join(v.ACL, ",")))
 	return err
 }
 
@@ -141,7 +141,7 @@ func (d *snapshotDumper) AddNode(
 
 func (n *nodeEntry) print(w io.Writer) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "node %s", printable(n.Path))
+	fmt.Fprintf(&b, "node %s", ui.Word(n.Path))
 	switch {
 	case n.Size == nil:
 		b.WriteString(" no data")

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"zebu/internal/tool/ui"
 	"zebu/proto"
 	"zebu/storage"
 )
@@ -106,7 +107,7 @@ func (s *snapshotStats) print(w io.Writer, first bool) error {
 		b.WriteByte('\n')
 	}
 	if s.File != "" {
-		fmt.Fprintf(&b, "%s\n", printable(s.File))
+		fmt.Fprintf(&b, "%s\n", ui.Word(s.File))
 	}
 	fmt.Fprintf(&b, "nodes       %d, at most %d deep\n", s.Nodes, s.Depth)
 	fmt.Fprintf(&b, "bytes       %d of data, %d of paths\n", s.DataBytes, s.PathBytes)
@@ -115,7 +116,7 @@ func (s *snapshotStats) print(w io.Writer, first bool) error {
 	fmt.Fprintf(&b, "TTL nodes   %d\n", s.TTLs)
 	fmt.Fprintf(&b, "sessions    %d\n", s.Sessions)
 	fmt.Fprintf(&b, "ACLs        %d\n", s.ACLs)
-	fmt.Fprintf(&b, "largest     %s with %d bytes\n", printable(s.Largest), s.LargestSize)
+	fmt.Fprintf(&b, "largest     %s with %d bytes\n", ui.Word(s.Largest), s.LargestSize)
 	if len(s.Top) > 0 {
 		fmt.Fprintf(&b, "\n%12s %14s  below\n", "nodes", "bytes")
 	}
@@ -123,7 +124,7 @@ func (s *snapshotStats) print(w io.Writer, first bool) error {
 		return cmp.Or(cmp.Compare(s.Top[b].Bytes, s.Top[a].Bytes), cmp.Compare(a, b))
 	})
 	for _, n := range names {
-		fmt.Fprintf(&b, "%12d %14d  %s\n", s.Top[n].Nodes, s.Top[n].Bytes, printable(n))
+		fmt.Fprintf(&b, "%12d %14d  %s\n", s.Top[n].Nodes, s.Top[n].Bytes, ui.Word(n))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

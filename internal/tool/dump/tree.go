@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"zebu/internal/tool/ui"
 	"zebu/proto"
 	"zebu/storage"
 )
@@ -65,7 +66,7 @@ func SnapshotSummary(w io.Writer, file, path string, depth int) error {
 	}
 	n := t.nodes[strings.TrimSuffix(path, "/")]
 	if n == nil {
-		return fmt.Errorf("%s: node %s does not exist", file, printable(path))
+		return fmt.Errorf("%s: node %s does not exist", file, ui.Word(path))
 	}
 	var b strings.Builder
 	n.writeSummary(&b, 0, depth)
@@ -84,7 +85,7 @@ func (n *sizedNode) writeSummary(b *strings.Builder, level, depth int) {
 		path = "/"
 	}
 	fmt.Fprintf(b, "%s %s\n%s   children: %d\n%s   data: %d\n",
-		indent, printable(path), indent, n.nodes-1, indent, n.bytes)
+		indent, ui.Word(path), indent, n.nodes-1, indent, n.bytes)
 	slices.SortFunc(n.children, func(x, y *sizedNode) int {
 		return strings.Compare(x.path, y.path)
 	})
@@ -114,7 +115,7 @@ func compareTrees(w io.Writer, left, right *sizedTree, bytes int64, nodes int) e
 	var b strings.Builder
 	for _, path := range slices.Sorted(maps.Keys(all)) {
 		l, r := left.nodes[path], right.nodes[path]
-		name := printable(path)
+		name := ui.Word(path)
 		if path == "" {
 			name = "/"
 		}

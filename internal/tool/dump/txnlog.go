@@ -1,14 +1,12 @@
 package dump
 
 import (
-	"bufio"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"time"
 
-	"zebu/internal/sys/vfs"
+	"zebu/internal/data/past"
 	"zebu/internal/tool/ui"
 	"zebu/proto"
 	"zebu/storage"
@@ -16,17 +14,6 @@ import (
 
 // maxTxn is the size of the largest transaction that this package accepts.
 const maxTxn = 1<<31 - 1
-
-// Logs prints the transactions in log files.
-func Logs(out io.Writer, files []string, f Format) error {
-	w := bufio.NewWriter(out)
-	for _, name := range files {
-		if err := dumpLog(w, name, f); err != nil {
-			return errors.Join(w.Flush(), err)
-		}
-	}
-	return w.Flush()
-}
 
 // txnEntry is a transaction to print.
 type txnEntry struct {
@@ -58,44 +45,12 @@ type opEntry struct {
 	Note    string       `json:"note,omitempty"`
 }
 
-func dumpLog(w io.Writer, name string, f Format) (err error) {
-	r, err := storage.OpenLog(vfs.OS, name, maxTxn)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, r.Close()) }()
-	enc := ui.JSONLines(w)
-	for {
-		rec, err := r.Next()
-		if err == io.EOF {
-			break
-		}
-		if err != nil {
-			return err
-		}
-		v := decodeTxn(&rec, f.Data)
-		if f.JSON {
-			err = enc.Encode(v)
-		} else {
-			err = v.print(w)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if t := r.Tail(); t.Torn != "" && !f.JSON {
-		_, err = fmt.Fprintf(w, "# %s ends at offset %d in a torn record: %s\n",
-			name, t.Offset, t.Torn)
-	}
-	return err
-}
-
 func decodeTxn(rec *storage.Record, data bool) *txnEntry {
 	h := &rec.Header
 	d := proto.NewDecoder(rec.Body)
 	v := &txnEntry{
 		Zxid:    h.Zxid.String(),
-		Time:    time.UnixMilli(int64(h.Time)).UTC(),
+		Time:    past.TimeOf(h),
 		Session: h.ClientID.String(),
 		Cxid:    h.Cxid,
 		opEntry: decodeOp(h.Type, &d, data),
@@ -228,7 +183,7 @@ func (o *opEntry) text() string {
 		b.WriteString(o.Etcd.text())
 	}
 	if o.Path != "" {
-		fmt.Fprintf(&b, " %s", printable(o.Path))
+		fmt.Fprintf(&b, " %s", ui.Word(o.Path))
 	}
 	if o.Size != nil {
 		fmt.Fprintf(&b, " %d bytes", *o.Size)
@@ -249,13 +204,13 @@ func (o *opEntry) text() string {
 		fmt.Fprintf(&b, " timeout %v", time.Duration(o.Timeout)*time.Millisecond)
 	}
 	if o.ACL != nil {
-		fmt.Fprintf(&b, " acl %s", printable(strings.Join(o.ACL, ",")))
+		fmt.Fprintf(&b, " acl %s", ui.Word(strings.Join(o.ACL, ",")))
 	}
 	if o.Err != "" {
 		fmt.Fprintf(&b, " %s", o.Err)
 	}
 	for _, p := range o.Paths {
-		fmt.Fprintf(&b, " %s", printable(p))
+		fmt.Fprintf(&b, " %s", ui.Word(p))
 	}
 	if o.Ops != nil {
 		fmt.Fprintf(&b, " of %d", len(o.Ops))

@@ -9,6 +9,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/data/past"
+	"zebu/internal/tool/ui"
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -29,7 +31,8 @@ type etcdRequest struct {
 	User     string `json:"user,omitempty"`  // the user that sent the request
 	Epoch    int32  `json:"epoch,omitempty"` // the only epoch in which the request has an effect
 
-	span string // key and range end, to print
+	span string      // key and range end, to print
+	keys *past.Range // nil if the request has no key
 }
 
 // decodeEtcd decodes a transaction of the etcd API. The log does not show whether the request
@@ -151,8 +154,9 @@ func leaseText(id int64) string {
 
 // setRange sets a key or a range of keys.
 func (e *etcdRequest) setRange(key, end []byte) {
-	k, to := printable(string(key)), printable(string(end))
+	k, to := ui.Word(string(key)), ui.Word(string(end))
 	e.Key, e.RangeEnd = jsonKey(key), jsonKey(end)
+	e.keys = new(past.EtcdRange(string(key), string(end)))
 	switch {
 	case len(end) == 0:
 		e.span = k
@@ -191,7 +195,7 @@ func (e *etcdRequest) text() string {
 		fmt.Fprintf(&b, " %s", e.Branch)
 	}
 	fmt.Fprintf(&b, " %s", e.Request)
-	for _, s := range []string{printable(e.Name), printable(e.Role), e.span} {
+	for _, s := range []string{ui.Word(e.Name), ui.Word(e.Role), e.span} {
 		if s != "" {
 			fmt.Fprintf(&b, " %s", s)
 		}
@@ -209,7 +213,7 @@ func (e *etcdRequest) text() string {
 		fmt.Fprintf(&b, " ttl %ds", e.TTL)
 	}
 	if e.User != "" {
-		fmt.Fprintf(&b, " user %s", printable(e.User))
+		fmt.Fprintf(&b, " user %s", ui.Word(e.User))
 	}
 	if e.Epoch != 0 {
 		fmt.Fprintf(&b, " epoch %d", e.Epoch)

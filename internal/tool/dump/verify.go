@@ -1,11 +1,13 @@
 package dump
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
 
+	"zebu/internal/data/backup"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/storage"
@@ -72,6 +74,16 @@ func VerifyLogs(w io.Writer, names []string) error {
 	bad := 0
 	var last proto.Zxid
 	for i, name := range names {
+		isBackup, ok, err := verifyBackupLog(w, name)
+		if err != nil {
+			return err
+		}
+		if isBackup {
+			if !ok {
+				bad++
+			}
+			continue
+		}
 		next := ""
 		if i+1 < len(names) {
 			next = names[i+1]
@@ -103,6 +115,24 @@ func VerifyLogs(w io.Writer, names []string) error {
 			bad, len(names))
 	}
 	return nil
+}
+
+// verifyBackupLog prints whether the log of a backup is damaged. It does nothing for other files.
+func verifyBackupLog(w io.Writer, name string) (isBackup, ok bool, err error) {
+	b, err := backup.OfLog(name)
+	if b == nil {
+		return false, false, err
+	}
+	line := fmt.Sprintf("%s: ok, %d transactions after %v, up to %v, %d bytes",
+		name, b.Txns, b.First.Zxid, b.Last.Zxid, b.Log.Size)
+	damage := b.ReadLog(context.Background(), func(*storage.Record) error { return nil })
+	if errors.Is(damage, backup.ErrCorrupt) {
+		line = "CORRUPT: " + damage.Error()
+	} else if damage != nil {
+		return true, false, damage
+	}
+	_, err = fmt.Fprintln(w, line)
+	return true, damage == nil, err
 }
 
 func reportLine(name string, rep storage.LogReport, corrupt *storage.CorruptError) string {

@@ -1,0 +1,155 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"zebu/internal/data/past"
+	"zebu/internal/sys/interrupt"
+	"zebu/internal/sys/terminal"
+	"zebu/internal/tool/connect"
+	"zebu/internal/tool/dump"
+)
+
+const historyHelp = `Print every change of a znode or an etcd key: when it happened, what it was,
+and which session made it. That includes multis, the end of sessions and leases,
+expired containers and TTL nodes, etcd transactions and deleted ranges. A PATH that
+ends with * stands for all paths and keys that begin with the text before that.
+
+DIR is a data directory or a directory of backups. The default is the data directory
+of --config, of this machine's server, or ./zebu-data. The command only reads files,
+so the server may be running.
+
+Transaction logs do not record addresses and users. Audit logs do: give those of all
+members with --audit. See docs/history.md.
+
+Exit codes: 0 success, 1 error or a damaged log, 2 invalid command line.`
+
+// historyFlags are the flags of 'zebu history'.
+type historyFlags struct {
+	job    dump.History
+	format dumpFlags
+	times  timeFlags
+	config configFlags
+}
+
+func newHistoryCommand() *cobra.Command {
+	var f historyFlags
+	cmd := &cobra.Command{
+		Use:   "history PATH [DIR]",
+		Short: "Print who has changed a znode or an etcd key, and when",
+		Long:  historyHelp,
+		Example: `  zebu history /app/config
+  zebu history /app/queues /backup/zebu --recursive --since 2h
+  zebu history /app/config /var/lib/zebu --audit zk1.log --audit zk2.log --audit zk3.log`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := f.parse(args); err != nil {
+				return usage(cmd, err)
+			}
+			if f.job.Dir == "" {
+				c, err := connect.LocalConfig(f.config.sources())
+				if err != nil {
+					return err
+				}
+				f.job.Dir = c.DataDir
+				if f.job.LogDir == "" && c.DataLogDir != c.DataDir {
+					f.job.LogDir = c.DataLogDir
+				}
+			}
+			return f.run(cmd)
+		},
+	}
+	flags := cmd.Flags()
+	flags.BoolVarP(&f.job.Only.Below, "recursive", "r", false,
+		"also print the changes below PATH")
+	flags.StringArrayVar(&f.job.AuditFiles, "audit", nil,
+		"take clients from this audit `FILE` or log of a server; repeatable")
+	addLogDirFlag(cmd, &f.job.LogDir)
+	f.format.add(cmd)
+	f.times.add(cmd)
+	f.config.add(cmd)
+	return cmd
+}
+
+func (f *historyFlags) run(cmd *cobra.Command) error {
+	ctx, stop := interrupt.Once(cmd.Context(), interrupt.Stop)
+	defer stop()
+	defer catchClosedPipe()()
+	err := f.job.Run(ctx, terminal.Writer(cmd.OutOrStdout()))
+	if errors.Is(err, syscall.EPIPE) {
+		return nil
+	}
+	return err
+}
+
+// catchClosedPipe makes a write to a closed pipe fail instead of ending the process, which would
+// leave temporary files with etcd keys behind.
+func catchClosedPipe() (stop func()) {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGPIPE)
+	return func() { signal.Stop(signals) }
+}
+
+func (f *historyFlags) parse(args []string) (err error) {
+	switch {
+	case len(args) < 1 || len(args) > 2 || args[0] == "" || args[len(args)-1] == "":
+		return errors.New("expected PATH [DIR]")
+	case len(args) == 2 && f.config.file != "":
+		return errors.New("DIR and --config cannot be combined")
+	case len(args) == 2:
+		f.job.Dir = args[1]
+	}
+	f.job.Only.Path = args[0]
+	if f.job.Format, err = f.format.format(); err != nil {
+		return err
+	}
+	return f.times.parse(&f.job.Only)
+}
+
+func addLogDirFlag(cmd *cobra.Command, dir *string) {
+	cmd.Flags().StringVar(dir, "log-dir", "",
+		"the server's dataLogDir, if its logs are not in DIR")
+}
+
+// timeFlags select a range of time.
+type timeFlags struct{ since, until string }
+
+func (f *timeFlags) add(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.since, "since", "",
+		"print nothing before this `TIME`: 2026-03-01T14:30:00Z, or 90m for that long ago")
+	cmd.Flags().StringVar(&f.until, "until", "", "print nothing after this `TIME`")
+}
+
+func (f *timeFlags) parse(s *past.Selection) (err error) {
+	if f.since != "" {
+		if s.Since, err = parseTime("--since", f.since); err != nil {
+			return err
+		}
+	}
+	if f.until != "" {
+		if s.Until, err = parseTime("--until", f.until); err == nil && s.Until.Before(s.Since) {
+			err = errors.New("--until is before --since")
+		}
+	}
+	return err
+}
+
+// parseTime requires a time zone, because the members of an ensemble may have different ones.
+func parseTime(flag, text string) (time.Time, error) {
+	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+		return time.Now().Add(-ago), nil
+	}
+	t, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return t, fmt.Errorf("%s %q: expected a time with its zone, such as "+
+			"2026-03-01T14:30:00Z or 2026-03-01T15:30:00+01:00, or a duration such as 90m",
+			flag, text)
+	}
+	return t, nil
+}

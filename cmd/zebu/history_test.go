@@ -1,0 +1,59 @@
+package main
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"zebu/internal/data/past/pasttest"
+	"zebu/internal/sys/exit"
+	"zebu/internal/tool/copytree"
+)
+
+// TestHistoryAndRestoreOfPath checks the arguments and the exit codes of the commands that read the
+// past. Package interop/backup uses them after an incident.
+func TestHistoryAndRestoreOfPath(t *testing.T) {
+	d := pasttest.New(t)
+	d.Create(1, "/a", false)
+	d.Create(1, "/a/b", false)
+	config := filepath.Join(t.TempDir(), "zoo.cfg")
+	pasttest.Write(t, config, "clientPort=2181\ndataDir="+filepath.ToSlash(d.Path)+"\n")
+	words := strings.NewReplacer("DIR", d.Path, "CFG", config, "ZK", standalone(t))
+	for _, c := range []struct {
+		args string
+		code int
+		want string
+	}{
+		{"history /a DIR", 0, "# Changes: 1."},
+		{"history /a -r -c CFG -o json", 0, `{"type":"summary","changes":2,`},
+		{"history /a DIR --since 1h", 0, "# Changes: 0."},
+		{"history", exit.Invalid, "expected PATH [DIR]"},
+		{"history /a DIR -c CFG", exit.Invalid, "cannot be combined"},
+		{"history /a DIR --since 1h --until 2h", exit.Invalid, "before --since"},
+		{"history /a DIR --audit DIR/none", exit.Unexpected, "audit log"},
+		{"history /a testdata", exit.Unexpected, "neither a data directory nor"},
+		{"txnlog dump DIR --path /a/b", 0, "create /a/b"},
+		{"txnlog dump DIR --until noon", exit.Invalid, "--until \"noon\""},
+		{"restore DIR --path /a", exit.Invalid, "needs --path and --to"},
+		{"restore DIR --overwrite --new-clients", exit.Invalid, "needs --path and --to"},
+		{"restore DIR --path /a --to ZK --end-sessions", exit.Invalid, "cannot be combined"},
+		{"restore DIR --path /a --to ZK/a", exit.Invalid, "without a path"},
+		{"restore DIR --path a --to ZK", exit.Invalid, "etcd://"},
+		{"restore DIR --path /a --to ZK --etcd-user a:b", exit.Invalid, "needs --to etcd://"},
+		{"restore DIR --path /a/ --as /b --to etcd://ZK", exit.Invalid, "both or none"},
+		{"restore DIR --path /a --as /zookeeper/a --to ZK", exit.Invalid, "manages these nodes"},
+		{"restore DIR --path /a/b --zxid 0x1 --to ZK", copytree.ExitNoNode, "has no znode /a/b"},
+		{"restore DIR --path /a --to ZK -n", 0, "create   /a\ncreate   /a/b\ndone: 2 created"},
+		{"restore DIR --path /a --to ZK -o json", 0, `"result":"done","zxid":"0x2"`},
+		{"restore DIR --path /a --to ZK", 0, "done: 0 created"},
+		{"restore DIR --path /a --as /c/d --to ZK", 0, "done: 3 created"},
+	} {
+		args := strings.Fields(c.args)
+		for i := range args {
+			args[i] = words.Replace(args[i])
+		}
+		if out, code := run(t, args...); code != c.code || !strings.Contains(out, c.want) {
+			t.Errorf("%s: exit code %d, want %d and %q:\n%s", c.args, code, c.code, c.want, out)
+		}
+	}
+}

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"zebu/internal/sys/exit"
+	"zebu/internal/tool/copytree"
+)
+
+// pathFlags are the flags of 'zebu restore' for a subtree.
+type pathFlags struct {
+	job          copytree.Job
+	restore      copytree.Restore
+	path, as, to string
+	counters     counterFlag
+	output       outputFlag
+}
+
+// The flags that only the restore of a subtree has, and those that it does not have.
+var (
+	onlyForPath = []string{
+		"path", "to", "as", "overwrite", "delete", "ephemerals", "log-dir", "counter-steps",
+		"output",
+	}
+	notForPath = []string{
+		"list", "old", "seen-epoch", "seen-revision", "new-clients", "end-sessions", "limit",
+		"config", "define",
+	}
+)
+
+func (f *pathFlags) add(cmd *cobra.Command) {
+	flags, o := cmd.Flags(), &f.job.Options
+	flags.StringVar(&f.path, "path", "",
+		"restore only this znode or etcd key and what is below it, into a running ensemble")
+	flags.StringVar(&f.to, "to", "",
+		"the client ports of that ensemble: `SERVERS` as in zebu copy, with etcd:// for keys")
+	flags.StringVar(&f.as, "as", "", "with --path: restore to this `PATH` instead")
+	flags.BoolVar(&f.restore.Overwrite, "overwrite", false,
+		"with --path: give existing nodes their earlier data and ACLs")
+	flags.BoolVar(&o.Delete, "delete", false,
+		"with --path: delete nodes that the earlier state does not have")
+	flags.BoolVar(&o.Ephemerals, "ephemerals", false,
+		"with --path: also restore ephemeral nodes and keys with a lease, as persistent ones")
+	addLogDirFlag(cmd, &f.restore.LogDir)
+	f.counters.add(cmd)
+	f.output.add(cmd, "text", " (with --path)")
+}
+
+// runPath restores a subtree.
+func (f *restoreFlags) runPath(cmd *cobra.Command, args []string) error {
+	if err := f.parsePath(args, cmd.Flags().Changed); err != nil {
+		return usage(cmd, err)
+	}
+	job := &f.subtree.job
+	if err := copytree.DefaultTLS(&job.Options.Destination); err != nil {
+		return exit.With(exit.Invalid, err)
+	}
+	defer catchClosedPipe()()
+	return job.Run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
+}
+
+func (f *restoreFlags) parsePath(args []string, given func(flag string) bool) (err error) {
+	p := &f.subtree
+	if p.path == "" || p.to == "" {
+		return errors.New("the restore of a subtree needs --path and --to")
+	}
+	for _, flag := range notForPath {
+		if given(flag) {
+			return fmt.Errorf("--%s and --path cannot be combined", flag)
+		}
+	}
+	if err := errors.Join(f.parseTarget(args, given), p.output.check()); err != nil {
+		return err
+	}
+	p.restore.Dir, p.restore.Target = args[0], f.job.Target
+	p.job.Restore, p.job.JSON = &p.restore, p.output.json()
+	o := &p.job.Options
+	o.DryRun, o.Patience = f.job.DryRun, time.Minute
+	if o.CounterSteps, err = p.counters.option(); err != nil {
+		return err
+	}
+	return p.job.SetRestoreEnds(p.path, p.as, p.to, &f.access)
+}

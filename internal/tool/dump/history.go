@@ -1,0 +1,217 @@
+package dump
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"zebu/internal/data/past"
+	"zebu/proto"
+	"zebu/storage"
+)
+
+// History prints the changes of znodes and etcd keys, and who has made them.
+type History struct {
+	Dir, LogDir string // see [past.Open]
+	Only        past.Selection
+	Format      Format
+	AuditFiles  []string
+}
+
+// Run prints a line for each change and each gap, and then a summary.
+func (h *History) Run(ctx context.Context, out io.Writer) (err error) {
+	source, err := past.Open(h.Dir, h.LogDir)
+	if err != nil {
+		return err
+	}
+	subtree := h.Only
+	subtree.Below = true
+	w := bufio.NewWriter(out)
+	r := &historyReader{
+		History:  h,
+		output:   output{w: w, json: h.Format.JSON},
+		ctx:      ctx,
+		names:    h.Only.Names(),
+		subtree:  subtree.Names(),
+		sessions: map[proto.SessionID]*sessionInfo{},
+		runs:     map[proto.SessionID]deletionRun{},
+	}
+	if r.clients, err = readAuditLogs(ctx, h.AuditFiles, r.names); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, r.keys.close(), w.Flush()) }()
+	if err := source.Read(ctx, r); err != nil {
+		return err
+	}
+	return errors.Join(r.printSummary(source), r.damageError())
+}
+
+// historyReader is a [past.Reader] that finds the changes.
+type historyReader struct {
+	*History
+	output
+	ctx     context.Context
+	names   past.Names // what is printed
+	subtree past.Names // the same, and everything below it
+	clients clientFinder
+
+	sessions   map[proto.SessionID]*sessionInfo // the open ones
+	ephemerals map[proto.SessionID]map[string]bool
+	owners     map[string]proto.SessionID // the inverse of ephemerals
+	keys       keyHistory
+
+	previous   proto.Zxid // the state before the current transaction; 0 if it is unknown
+	runs       map[proto.SessionID]deletionRun
+	summary    historySummary
+	lastChange proto.TxnHeader // the transaction of the last printed change
+}
+
+// change is one change of a znode or a key.
+type change struct {
+	Type string    `json:"type"` // create, setData, setACL, delete; etcdPut, etcdDelete
+	Path string    `json:"path"` // a key is quoted if it is not valid UTF-8
+	Time time.Time `json:"time"`
+	Zxid string    `json:"zxid"`
+	// Cause is absent for a plain request of a client.
+	Cause string `json:"cause,omitempty"`
+	// Condition is set if the change is only a request, whose effect is unknown.
+	Condition string `json:"condition,omitempty"`
+
+	Size     *int     `json:"size,omitempty"`
+	Data     []byte   `json:"data,omitempty"`
+	Kind     string   `json:"kind,omitempty"` // ephemeral, container, ttl
+	Version  *int32   `json:"version,omitempty"`
+	ACL      []string `json:"acl,omitempty"`
+	RangeEnd string   `json:"rangeEnd,omitempty"` // only with a condition
+	Lease    string   `json:"lease,omitempty"`
+	Revision int64    `json:"revision,omitempty"`
+
+	// Server has opened the session, or has received the request of the etcd API.
+	Server  *int         `json:"server,omitempty"`
+	Session *sessionInfo `json:"session,omitempty"`
+	Client  *clientInfo  `json:"client,omitempty"`
+
+	name      string // the path or key as it is
+	span      string // a range of keys, to print instead
+	automatic bool   // no request has named the path
+}
+
+// Types of changes that are not the names of ZooKeeper's operations.
+const (
+	etcdPut    = "etcdPut"
+	etcdDelete = "etcdDelete"
+)
+
+// sessionInfo is what the logs say about a session.
+type sessionInfo struct {
+	ID      string    `json:"id"`
+	Opened  time.Time `json:"opened,omitzero"`
+	Timeout int32     `json:"timeout,omitempty"` // milliseconds
+
+	id proto.SessionID
+}
+
+func newSession(id proto.SessionID, timeout int32) *sessionInfo {
+	return &sessionInfo{ID: id.String(), Timeout: timeout, id: id}
+}
+
+// serverOf returns the id of the server that has made a session id.
+func serverOf(id proto.SessionID) *int { return new(int(uint64(id) >> 56)) }
+
+// Begin implements [past.Reader].
+func (r *historyReader) Begin(run *past.Run) error {
+	r.previous = run.Before
+	r.ephemerals, r.owners = map[proto.SessionID]map[string]bool{}, map[string]proto.SessionID{}
+	clear(r.runs)
+	if run.Znodes != nil {
+		if err := run.Znodes(sessionBuilder{r: r}); err != nil {
+			r.summary.Notes = append(r.summary.Notes,
+				"The end of sessions that are older than the logs may be missing: "+err.Error())
+		}
+	}
+	err := r.keys.close()
+	r.keys = keyHistory{open: run.Keys, leases: map[string]string{}}
+	return err
+}
+
+// Txn implements [past.Reader].
+func (r *historyReader) Txn(rec *storage.Record) (err error) {
+	hdr := &rec.Header
+	r.summary.cover(hdr)
+	var changes []change
+	if hdr.Type == proto.OpEtcd {
+		changes, err = r.keyChanges(rec)
+	} else {
+		changes = r.znodeChanges(rec)
+	}
+	for i := 0; i < len(changes) && err == nil; i++ {
+		err = r.report(hdr, &changes[i])
+	}
+	if hdr.Type == proto.OpCloseSession {
+		delete(r.sessions, hdr.ClientID)
+		delete(r.runs, hdr.ClientID)
+	}
+	r.previous = hdr.Zxid
+	return err
+}
+
+// report prints a change in the subtree, if it is selected.
+func (r *historyReader) report(hdr *proto.TxnHeader, c *change) error {
+	c.Time, c.Zxid, c.Path = past.TimeOf(hdr), hdr.Zxid.String(), jsonKey([]byte(c.name))
+	run := r.extendRun(hdr.ClientID, c)
+	if !r.Only.HasTime(c.Time) || (c.span == "" && !r.names.Has(c.name)) {
+		return nil
+	}
+	if hdr.ClientID != 0 {
+		c.Server = serverOf(hdr.ClientID)
+	}
+	if hdr.ClientID != 0 && hdr.Type != proto.OpEtcd {
+		c.Session = r.sessions[hdr.ClientID]
+		if c.Session == nil {
+			c.Session = newSession(hdr.ClientID, 0)
+		}
+	}
+	c.Client = c.Client.merge(r.clients.find(c))
+	restorable := c.Type == etcdDelete || (c.name == r.Only.Path && c.Kind != "ephemeral")
+	if run.before != 0 && restorable {
+		r.summary.BeforeDeletion, r.summary.etcd = run.before.String(), c.Type == etcdDelete
+	}
+	r.summary.Changes++
+	r.lastChange = *hdr
+	return r.line(c, c.text())
+}
+
+// deletionRun is a series of deletions in the subtree by one session. A recursive deletion takes
+// many transactions, and only the state before the first one has the whole subtree. The etcd API
+// has no sessions, so all its deletions count as those of session 0.
+type deletionRun struct {
+	before proto.Zxid
+	last   time.Time
+}
+
+// maxDeletionPause is the longest time between two deletions of a run.
+const maxDeletionPause = 10 * time.Second
+
+// extendRun returns the run to which a change belongs, or the zero value if it is no deletion by a
+// client.
+func (r *historyReader) extendRun(session proto.SessionID, c *change) deletionRun {
+	if c.Type == etcdPut || c.Type == etcdDelete {
+		session = 0
+	}
+	if c.automatic {
+		return deletionRun{}
+	}
+	if c.Type != "delete" && c.Type != etcdDelete {
+		delete(r.runs, session)
+		return deletionRun{}
+	}
+	run, ok := r.runs[session]
+	if !ok || c.Time.Sub(run.last) > maxDeletionPause {
+		run.before = r.previous
+	}
+	run.last = c.Time
+	r.runs[session] = run
+	return run
+}

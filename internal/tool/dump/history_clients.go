@@ -1,0 +1,184 @@
+package dump
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"zebu/internal/data/past"
+	"zebu/internal/sys/terminal"
+	"zebu/proto"
+)
+
+// clientInfo says who has made a change.
+type clientInfo struct {
+	Addresses []string `json:"addresses,omitempty"`
+	Users     []string `json:"users,omitempty"`
+}
+
+// merge returns what both entries say. Each can be nil, and neither is changed.
+func (c *clientInfo) merge(other *clientInfo) *clientInfo {
+	if c == nil || other == nil {
+		return cmp.Or(c, other)
+	}
+	union := func(a, b []string) []string {
+		return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+	}
+	return &clientInfo{union(c.Addresses, other.Addresses), union(c.Users, other.Users)}
+}
+
+// clientFinder has all that is known about clients, which transaction logs do not record. Its only
+// source is the audit logs.
+type clientFinder struct {
+	sessions map[proto.SessionID]*clientInfo
+	calls    []etcdCall // sorted by time
+}
+
+// etcdCall is a successful request of the etcd API. It has no session, so only its time and its
+// keys connect it with a transaction.
+type etcdCall struct {
+	time   time.Time
+	change string     // the type of the changes that it can make
+	keys   past.Range // with the escapes of the audit log
+	lease  string     // set instead of keys for a revocation
+	client *clientInfo
+}
+
+// maxAuditDelay is the largest difference between the times of a transaction and its audit line.
+const maxAuditDelay = 2 * time.Second
+
+// find returns the client of a change, or nil. If several calls fit, it returns all their clients.
+func (f *clientFinder) find(c *change) (found *clientInfo) {
+	if c.Session != nil {
+		return f.sessions[c.Session.id]
+	}
+	if c.Server == nil {
+		return nil
+	}
+	first, _ := slices.BinarySearchFunc(f.calls, c.Time.Add(-maxAuditDelay),
+		func(call etcdCall, t time.Time) int { return call.time.Compare(t) })
+	for _, call := range f.calls[first:] {
+		if call.time.Sub(c.Time) > maxAuditDelay {
+			break
+		}
+		fits := call.lease == "" && call.keys.Has(terminal.Line(c.name))
+		if c.automatic {
+			fits = call.lease == c.Lease
+		}
+		if fits && call.change == c.Type {
+			found = found.merge(call.client)
+		}
+	}
+	return found
+}
+
+// maxAuditLine is more than any line with a path or an ACL that a server accepts by default.
+const maxAuditLine = 64 << 20
+
+// readAuditLogs reads audit files, or logs of servers with audit lines. Of the etcd API, it keeps
+// only the calls that concern a set of keys.
+func readAuditLogs(ctx context.Context, files []string, keys past.Names) (clientFinder, error) {
+	f := clientFinder{sessions: map[proto.SessionID]*clientInfo{}}
+	var escaped past.Names
+	for _, r := range keys {
+		escaped = append(escaped, past.Range{Key: terminal.Line(r.Key), End: terminal.Line(r.End)})
+	}
+	for _, name := range files {
+		if err := f.read(ctx, name, escaped); err != nil {
+			return f, fmt.Errorf("audit log: %w", err)
+		}
+	}
+	slices.SortFunc(f.calls, func(a, b etcdCall) int { return a.time.Compare(b.time) })
+	return f, nil
+}
+
+func (f *clientFinder) read(ctx context.Context, name string, keys past.Names) error {
+	file, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	lines := bufio.NewScanner(file)
+	lines.Buffer(nil, maxAuditLine)
+	for lines.Scan() && ctx.Err() == nil {
+		if at, fields := parseAuditLine(lines.Text()); fields["ip"] != "" {
+			f.add(at, fields, keys)
+		}
+	}
+	return cmp.Or(lines.Err(), ctx.Err())
+}
+
+func (f *clientFinder) add(at time.Time, fields map[string]string, keys past.Names) {
+	client := &clientInfo{Addresses: []string{fields["ip"]}}
+	for user := range strings.SplitSeq(fields["user"], ",") {
+		if user != "" && user != fields["ip"] { // each session has the identity of its address
+			client.Users = append(client.Users, user)
+		}
+	}
+	if id, err := strconv.ParseUint(fields["session"], 0, 64); err == nil {
+		f.sessions[proto.SessionID(id)] = f.sessions[proto.SessionID(id)].merge(client)
+		return
+	}
+	call := etcdCall{time: at, change: etcdDelete, client: client}
+	call.keys = past.EtcdRange(fields["key"], fields["range_end"])
+	if fields["range_end"] == terminal.Line("\x00") {
+		call.keys.End = ""
+	}
+	wanted := keys.Overlaps(call.keys)
+	switch fields["operation"] {
+	case "etcdPut":
+		call.change = etcdPut
+	case "etcdDeleteRange":
+	case "etcdLeaseRevoke":
+		call.lease, wanted = fields["target"], true
+	default:
+		return
+	}
+	if wanted && fields["result"] == "success" {
+		f.calls = append(f.calls, call)
+	}
+}
+
+// auditStart finds the first field of an event. Values of clients can only follow it, and their
+// tabs are escaped.
+var auditStart = regexp.MustCompile(`(^|\s)(session|user|ip)=[^\t]*\t`)
+
+// parseAuditLine returns the time and the fields of a line of an audit file, or of a server's log
+// in any format. For other lines, it returns no fields.
+func parseAuditLine(line string) (at time.Time, fields map[string]string) {
+	if !strings.Contains(line, "operation=") {
+		return at, nil
+	}
+	var object struct{ Time, Ts, Msg string }
+	if json.Unmarshal([]byte(line), &object) == nil {
+		line = object.Msg
+		at, _ = time.Parse(time.RFC3339, cmp.Or(object.Time, object.Ts))
+		if at.IsZero() {
+			at, _ = time.Parse("2006-01-02T15:04:05Z0700", object.Ts)
+		}
+	} else {
+		// These formats have the server's local time.
+		const layout = "2006-01-02 15:04:05.000"
+		at, _ = time.ParseInLocation(layout, line[:min(len(line), len(layout))], time.Local)
+	}
+	start := auditStart.FindStringIndex(line)
+	if start == nil {
+		return at, nil
+	}
+	fields = map[string]string{}
+	for field := range strings.SplitSeq(strings.TrimSpace(line[start[0]:]), "\t") {
+		name, value, _ := strings.Cut(field, "=")
+		if _, repeated := fields[name]; !repeated {
+			fields[name] = value
+		}
+	}
+	return at, fields
+}

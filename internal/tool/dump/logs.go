@@ -1,0 +1,162 @@
+package dump
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+
+	"zebu/internal/data/backup"
+	"zebu/internal/data/past"
+	"zebu/internal/sys/terminal"
+	"zebu/internal/sys/vfs"
+	"zebu/internal/tool/ui"
+	"zebu/proto"
+	"zebu/storage"
+)
+
+// Logs prints the selected transactions. Each name is a log of a server or a backup, a data
+// directory, or a directory of backups.
+func Logs(ctx context.Context, out io.Writer, names []string, f Format, only past.Selection) error {
+	w := bufio.NewWriter(out)
+	p := &logPrinter{output: output{w: w, json: f.JSON}, data: f.Data, only: only}
+	if only.Path != "" {
+		p.names = only.Names()
+	}
+	for _, name := range names {
+		if err := p.print(ctx, name); err != nil {
+			return errors.Join(w.Flush(), err)
+		}
+	}
+	return errors.Join(w.Flush(), p.damageError())
+}
+
+// output prints lines of text, or objects.
+type output struct {
+	w       io.Writer
+	json    bool
+	damaged bool // a gap was due to damage
+}
+
+// line prints v as an object, or else the text.
+func (o *output) line(v any, text string) error {
+	if o.json {
+		return ui.JSONLines(o.w).Encode(v)
+	}
+	_, err := fmt.Fprintln(o.w, text)
+	return err
+}
+
+// gapEntry is a gap to print.
+type gapEntry struct {
+	Type   string `json:"type"`
+	After  string `json:"after,omitempty"`
+	Before string `json:"before,omitempty"`
+	Damage string `json:"damage,omitempty"`
+}
+
+// Gap implements [past.Reader].
+func (o *output) Gap(g past.Gap) error {
+	v := gapEntry{Type: "gap", After: zxidText(g.After), Before: zxidText(g.Before)}
+	if g.Damage != nil {
+		v.Damage, o.damaged = g.Damage.Error(), true
+	}
+	return o.line(v, "# "+terminal.Line(g.String()))
+}
+
+func zxidText(z proto.Zxid) string {
+	if z == 0 {
+		return ""
+	}
+	return z.String()
+}
+
+func (o *output) damageError() error {
+	if o.damaged {
+		return errors.New("a log is damaged, so the output is incomplete")
+	}
+	return nil
+}
+
+// logPrinter is a [past.Reader] that prints transactions.
+type logPrinter struct {
+	output
+	data  bool
+	only  past.Selection
+	names past.Names // nil selects also the transactions without a path
+}
+
+func (p *logPrinter) print(ctx context.Context, name string) error {
+	if info, err := os.Stat(name); err == nil && info.IsDir() {
+		source, err := past.Open(name, "")
+		if err != nil {
+			return err
+		}
+		return source.Read(ctx, p)
+	}
+	b, err := backup.OfLog(name)
+	switch {
+	case err != nil:
+		return err
+	case b != nil:
+		return b.ReadLog(ctx, p.Txn)
+	}
+	return p.printFile(name)
+}
+
+func (p *logPrinter) printFile(name string) (err error) {
+	r, err := storage.OpenLog(vfs.OS, name, maxTxn)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, r.Close()) }()
+	for {
+		rec, err := r.Next()
+		if err == io.EOF {
+			break
+		}
+		if err == nil {
+			err = p.Txn(&rec)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if t := r.Tail(); t.Torn != "" && !p.json {
+		_, err = fmt.Fprintf(p.w, "# %s ends at offset %d in a torn record: %s\n",
+			name, t.Offset, t.Torn)
+	}
+	return err
+}
+
+// Begin implements [past.Reader].
+func (*logPrinter) Begin(*past.Run) error { return nil }
+
+// Txn implements [past.Reader].
+func (p *logPrinter) Txn(rec *storage.Record) error {
+	if !p.only.HasTime(past.TimeOf(&rec.Header)) {
+		return nil
+	}
+	v := decodeTxn(rec, p.data)
+	switch {
+	case p.names != nil && !v.names(p.names):
+		return nil
+	case p.json:
+		return p.line(v, "")
+	}
+	return v.print(p.w)
+}
+
+// names reports whether the operation, or one in it, names a path or a key of a set.
+func (o *opEntry) names(set past.Names) bool {
+	switch {
+	case o.Path != "" && set.Has(o.Path), slices.ContainsFunc(o.Paths, set.Has):
+		return true
+	case o.Etcd != nil && o.Etcd.keys != nil && set.Overlaps(*o.Etcd.keys):
+		return true
+	}
+	return slices.ContainsFunc(o.Ops, func(sub opEntry) bool { return sub.names(set) })
+}
