@@ -176,6 +176,13 @@ func (e *Election) isOver(v Vote) bool {
 		!leadsAgain
 }
 
+// isStuck reports whether this server could not reach a leader that does not serve yet. The others
+// may say that they follow it only because they are still trying too.
+func (e *Election) isStuck(leader proto.ServerID) bool {
+	h := e.peers.Last(leader)
+	return h != nil && !h.Serving && e.peers.Unreachable(leader)
+}
+
 // takesWord reports whether to join the sender of v without having heard a quorum of its followers.
 func (e *Election) takesWord(v *receivedVote) bool {
 	leads := v.state == proto.Leading && v.Leader == v.from && e.saysItLeads(v.from)

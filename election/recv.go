@@ -224,5 +224,5 @@ func (e *Election) checkLeader(vs receivedVotes, v Vote) bool {
 		return v.Round == e.round && e.hasData()
 	}
 	leader := vs.get(v.Leader)
-	return leader != nil && leader.state == proto.Leading && !e.isOver(v)
+	return leader != nil && leader.state == proto.Leading && !e.isOver(v) && !e.isStuck(v.Leader)
 }

@@ -91,6 +91,9 @@ func (m *Member) LinksWait() {
 	}
 }
 
+// Silent reports whether the heartbeats of a server have stopped.
+func (m *Member) Silent(id proto.ServerID) bool { return m.el.Peers().Silent(id) }
+
 // MasterSilent reports whether nothing arrives from the follower from which this observer learns.
 func (m *Member) MasterSilent(id proto.ServerID) bool {
 	return m.el.Peers().Silent(id) && m.linkQuietFor() >= m.el.Peers().LinkLimit(id)
@@ -107,12 +110,9 @@ func (m *Member) Obstacle() *election.Obstacle { return m.el.Obstacle() }
 // watchPeers applies the rules, and sends a heartbeat if one is due or there is news.
 func (m *Member) watchPeers() {
 	b := &m.beats
-	role := roleKey{m.phase, m.leaderID, m.serving}
-	if !m.o.FastFailover || (role == b.role && m.now() < b.checkAt) {
+	m.noteRole()
+	if !m.o.FastFailover || m.now() < b.checkAt {
 		return
-	}
-	if role != b.role {
-		m.changeRole(role)
 	}
 	switch {
 	case m.phase == inRole && m.leader != nil:
@@ -128,10 +128,13 @@ func (m *Member) watchPeers() {
 	}
 }
 
-// changeRole records the end of one role or phase, and the beginning of the next.
-func (m *Member) changeRole(role roleKey) {
+// noteRole records the end of a role or phase, and the beginning of the next.
+func (m *Member) noteRole() {
 	b, peers := &m.beats, m.el.Peers()
-	before := b.role
+	before, role := b.role, roleKey{m.phase, m.leaderID, m.serving}
+	if role == before || !m.o.FastFailover {
+		return
+	}
 	wasJoining := (before.phase == dialing || before.phase == inRole) && !before.serving
 	switch {
 	case role.serving:
@@ -142,7 +145,7 @@ func (m *Member) changeRole(role roleKey) {
 	case wasJoining && role.phase != inRole:
 		peers.Failed(before.leader)
 	}
-	b.role = role
+	b.role, b.checkAt = role, 0
 	b.since, b.confirmedAt = peers.Clock(), peers.Clock()
 }
 

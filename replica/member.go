@@ -390,6 +390,7 @@ func (m *Member) LinkDown(id proto.ServerID, err error) {
 	case m.phase == dialing && id == m.leaderID:
 		m.nextReady.role = &Role{State: proto.Looking, Err: err}
 		m.prepareElection()
+		m.noteRole() // the election may end at once, with the same leader
 		m.scheduleElection()
 	}
 }

@@ -77,7 +77,9 @@ func (h *Host) dial(leader proto.ServerID, term int, until Time) {
 	w := h.w
 	o := w.host(leader)
 	if h.role == proto.Observing && w.o.ObserverMasters {
-		o = w.hosts[w.intn(len(w.hosts))]
+		if master := w.hosts[w.intn(len(w.hosts))]; !h.m.Silent(master.id) {
+			o = master
+		}
 	}
 	h.later(w.latency(h.node, o.node), func() {
 		switch {

@@ -89,7 +89,11 @@ func (s *Set) learnerTarget(
 	s.masters.id = leader
 	if q.ObserverMasterPort != 0 && s.keys == nil { // the etcd API needs the leader
 		config := s.member.Config()
-		if id := s.masters.pick(config.Voters().IDs(), leader); id != leader {
+		id := s.masters.pick(config.Voters().IDs(), leader)
+		for id != leader && s.member.Silent(id) {
+			id = s.masters.pick(config.Voters().IDs(), leader)
+		}
+		if id != leader {
 			s.env.Log.Info("learning from an observer master", zap.Int64("server", int64(id)))
 			return atPort(quorumAddrs(config.Member(id)), q.ObserverMasterPort), 0
 		}
