@@ -23,8 +23,8 @@ type Quorum struct {
 	DynamicFile string
 
 	CommitLogCount int // commitLogCount: number of transactions kept in memory for learners
-	// SnapshotSizeFactor (snapshotSizeFactor) is a fraction of a snapshot's size. A learner
-	// receives missing transactions from the log if they are not larger.
+	// SnapshotSizeFactor (snapshotSizeFactor) is a fraction of the size of the state, with the etcd
+	// key space. A learner receives missing transactions from the log if they are not larger.
 	SnapshotSizeFactor     float64
 	InitLimit              int  // initLimit, in ticks
 	SyncLimit              int  // syncLimit, in ticks
