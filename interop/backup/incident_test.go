@@ -4,6 +4,7 @@ package backup
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -53,7 +54,12 @@ func TestDeletedSubtree(t *testing.T) {
 		must(t, errorOf(keys.Delete(timeoutContext(t), "/app/", clientv3.WithPrefix())))
 	}
 	deleteAll()
-	nodes[0].create("/end") // waits for the log of this member
+	// A member that has joined late got a snapshot, so its logs do not show the earlier etcd keys.
+	founder := nodes[0]
+	if _, err := os.Stat(filepath.Join(founder.path("data"), "version-2/snapshot.0")); err != nil {
+		founder = nodes[1]
+	}
+	founder.create("/end") // waits for the log of this member
 	follower := follow(t, admins(nodes), dir)
 	awaitSaved(t, dir, nodes[0].create("/saved"))
 	follower.stop()
@@ -69,7 +75,7 @@ func TestDeletedSubtree(t *testing.T) {
 		nodes[1].member.ID,
 	)
 	const advice = `.*deleted last: zebu (restore [^\n]*)SERVERS\n`
-	for _, source := range []string{nodes[0].path("data"), dir} {
+	for _, source := range []string{founder.path("data"), dir} {
 		command := zebu(
 			t,
 			0,

@@ -185,9 +185,9 @@ func (d *dataDir) runAt(z proto.Zxid, first bool) *Run {
 		return run
 	}
 	run.Before = nearest.zxid
-	// A snapshot at the beginning of a later epoch than the first can stand for any etcd keys.
-	isNew := d.snapshots[0].zxid == 0 || d.snapshots[0].zxid == proto.MakeZxid(1, 0)
-	if first && isNew && z.Counter() == 1 && !d.skipsSnapshot(0, z) {
+	// Any later snapshot can stand for etcd keys. That includes one at the beginning of the first
+	// epoch, because the leader may have been a standalone server.
+	if first && nearest.zxid == 0 && z.Counter() == 1 {
 		run.Keys = func(ctx context.Context) (*backup.Keys, error) {
 			return backup.OpenKeys(ctx, nil)
 		}

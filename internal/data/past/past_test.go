@@ -80,6 +80,20 @@ func TestRuns(t *testing.T) {
 	}
 }
 
+// A member that joins at the beginning of the first epoch gets a snapshot with that zxid. It stands
+// also for the etcd keys that the leader had as a standalone server.
+func TestKeysOfJoinedMemberAreUnknown(t *testing.T) {
+	d := pasttest.New(t)
+	dir := filepath.Join(d.Path, "version-2")
+	err := os.Rename(filepath.Join(dir, "snapshot.0"), filepath.Join(dir, "snapshot.100000000"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.Zxid = proto.MakeZxid(1, 0)
+	d.Etcd(1, mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")}))
+	expectCalls(t, open(t, d.Path, ""), "begin(keys false) 0x100000001")
+}
+
 func TestLogIsPurgedWhileItIsRead(t *testing.T) {
 	d := threeLogs(t)
 	s := open(t, d.Path, "")
