@@ -38,6 +38,7 @@ func TestHistoryAndRestoreOfPath(t *testing.T) {
 		{"restore DIR --overwrite --new-clients", exit.Invalid, "needs --path and --to"},
 		{"restore DIR --path /a --to ZK --end-sessions", exit.Invalid, "cannot be combined"},
 		{"restore DIR --path /a --to ZK/a", exit.Invalid, "without a path"},
+		{"restore DIR --path /a --as= --to ZK", exit.Invalid, "--as: expected a path"},
 		{"restore DIR --path a --to ZK", exit.Invalid, "etcd://"},
 		{"restore DIR --path /a --to ZK --etcd-user a:b", exit.Invalid, "needs --to etcd://"},
 		{"restore DIR --path /a/ --as /b --to etcd://ZK", exit.Invalid, "both or none"},

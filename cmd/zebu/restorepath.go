@@ -68,6 +68,9 @@ func (f *restoreFlags) parsePath(args []string, given func(flag string) bool) (e
 	if p.path == "" || p.to == "" {
 		return errors.New("the restore of a subtree needs --path and --to")
 	}
+	if given("as") && p.as == "" {
+		return errors.New("--as: expected a path")
+	}
 	for _, flag := range notForPath {
 		if given(flag) {
 			return fmt.Errorf("--%s and --path cannot be combined", flag)
