@@ -66,11 +66,7 @@ func (m *Mirror) recordSequential(path string) {
 // recordNumber is like recordSequential for the absolute paths at both ends.
 func (m *Mirror) recordNumber(src, dst string) {
 	n, ok := sequenceNumber(dst)
-	if !ok {
-		return
-	}
-	m.count.sequential.Add(1)
-	if !m.verify && !m.o.Destination.Etcd && m.o.CounterSteps >= 0 {
+	if ok && !m.verify && !m.o.Destination.Etcd && m.o.CounterSteps >= 0 {
 		p := parents{parent(src), parent(dst)}
 		m.sequential[p] = append(m.sequential[p], n)
 	}

@@ -71,6 +71,16 @@ func TestCopyAdvancesCounters(t *testing.T) {
 	}
 }
 
+func TestSequentialCountsNamesWithTenDigits(t *testing.T) {
+	c, addr := startServer(t)
+	createNodes(t, c, "/s", "/s/n0000000001", "/s/at-9999999999", "/s/at-1791000000000")
+	createNodes(t, c, "/s/00000000000000000002")
+	p, _ := run(t, mirror.Options{}, addr+"/s", addr+"/d", (*mirror.Mirror).Copy)
+	if p.Sequential != 2 {
+		t.Errorf("%d nodes look sequential, want 2", p.Sequential)
+	}
+}
+
 func TestFollowAdvancesCounters(t *testing.T) {
 	c, addr := startServer(t)
 	createNodes(t, c, "/s")

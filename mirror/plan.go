@@ -111,12 +111,20 @@ func (m *Mirror) recordSourceNode(v *visit) {
 	if v.selected {
 		m.recordSequential(v.path)
 	}
+	if v.selected && isSequential(v.path) {
+		m.count.sequential.Add(1)
+	}
 	if m.known != nil && v.selected {
 		m.known[v.path] = !v.src.noKey
 		if m.seen != nil {
 			m.seen[v.path] = struct{}{}
 		}
 	}
+}
+
+// isSequential reports whether a path ends with ten digits, like that of a sequential node.
+func isSequential(path string) bool {
+	return len(path)-len(strings.TrimRight(path, "0123456789")) == sequenceDigits
 }
 
 // sameACL reports whether two ACLs have the same entries, in any order.
