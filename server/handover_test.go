@@ -37,6 +37,8 @@ func awaitLeaderAmong(t *testing.T, servers ...*hangingServer) (leader *hangingS
 func TestHandOverSkipsStoppingFollower(t *testing.T) {
 	t.Parallel()
 	leader, a, b := startHangingEnsemble(t)
+	// Without a write, a server that was synchronised by a snapshot has the best vote.
+	newClient(t, a.Server).Must(1, proto.OpSetData, zktest.Set("/", nil))
 	b.HandOver(t.Context()) // it has the greater id
 	leader.HandOver(t.Context())
 	if awaitLeaderAmong(t, a, b) != a {

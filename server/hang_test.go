@@ -11,6 +11,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
+	grpcstatus "google.golang.org/grpc/status"
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
@@ -170,7 +172,7 @@ func TestHungFollowerClosesBeforeSessionExpires(t *testing.T) {
 			if _, err := watches.Next(t.Context()); !errors.Is(err, errStalled) {
 				t.Errorf("etcd watch: %v", err)
 			}
-			if _, err := follower.Renew(t.Context(), 1); !errors.Is(err, errStalled) {
+			if _, err := follower.Renew(t.Context(), 1); grpcstatus.Code(err) != codes.Unavailable {
 				t.Errorf("etcd keepalive: %v", err)
 			}
 			if address, _ := tree.Leader(); address != "" {
