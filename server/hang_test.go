@@ -11,9 +11,9 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/zap/zaptest"
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
-	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
 	"zebu/internal/dev/freeport"
