@@ -91,11 +91,11 @@ func (k *keySpace) takeWrite(s proto.SessionID, cxid int32) *Call {
 const NeverSilent proto.Millis = math.MaxInt64
 
 // LeaderHeard returns when this member has last heard from the leader with which it serves. It
-// returns [NeverSilent] on the leader, and under a leader that does not ping several times a
-// second.
+// returns [NeverSilent] unless this member gets several pings a second: on the leader, on an
+// observer, and under a leader without heartbeats.
 func (m *Member) LeaderHeard() proto.Millis {
 	pingsOften := m.o.FastFailover && m.peers.extensions[m.leaderID]&proto.ExtHeartbeats != 0
-	if m.learner == nil || !pingsOften {
+	if m.learner == nil || m.learner.Observer() || !pingsOften {
 		return NeverSilent
 	}
 	return m.learner.LastHeard()

@@ -11,6 +11,7 @@ import (
 	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/replica"
 	"zebu/server/internal/keyspace"
 )
 
@@ -92,5 +93,21 @@ func TestEtcdCallsOfLonelyMember(t *testing.T) {
 	}
 	if err := s.ReadPoint(t.Context()); err != keyspace.ErrTryElsewhere {
 		t.Errorf("read: %v", err)
+	}
+}
+
+// TestIdleObserverKeepsItsLeader checks that an observer does not count the time between two pings
+// as silence. It gets them only twice a tick.
+func TestIdleObserverKeepsItsLeader(t *testing.T) {
+	observer := startMembers(t)[4]
+	heard := proto.Millis(0)
+	wait.Until(t, "the observer's service", func() bool {
+		return observer.loop.ask(t.Context(), func(l loopState) bool {
+			heard = l.member.LeaderHeard()
+			return l.member.Serving()
+		})
+	})
+	if heard != replica.NeverSilent {
+		t.Errorf("the leader counts as silent since %d", heard)
 	}
 }
