@@ -58,6 +58,7 @@ type Election struct {
 	state       proto.PeerState
 	zxid        proto.Zxid  // this server's last zxid at the start of the election
 	epoch       proto.Epoch // this server's currentEpoch at the start of the election
+	oldest      Vote        // see [Election.SetOldest]
 	vote        Vote        // the candidate while Looking, otherwise the elected leader
 
 	received      receivedVotes // votes of this round
@@ -187,7 +188,7 @@ func (e *Election) initialVote(now proto.Millis) Vote {
 		if e.prefersSuccessor(now) {
 			return e.successor.vote
 		}
-		if !e.obstacle.Exists() {
+		if !e.obstacle.Exists() && !(e.hasData() && v.isOlder(e.oldest)) {
 			v.Leader = e.id
 		}
 	} else {
@@ -310,6 +311,14 @@ func (e *Election) Designate(leader proto.ServerID, zxid proto.Zxid) {
 func (e *Election) Unreachable(now proto.Millis, id proto.ServerID) {
 	e.peers.advance(now)
 	e.peers.avoid(id)
+}
+
+// SetOldest keeps this server from voting for a history that is older than the given one, even if
+// that is its own. It reports whether its current vote is such a vote. The caller must then start
+// the election again.
+func (e *Election) SetOldest(epoch proto.Epoch, zxid proto.Zxid) (mustRestart bool) {
+	e.oldest = Vote{Epoch: epoch, Zxid: zxid}
+	return e.hasData() && e.vote.Leader != proto.NoServer && e.vote.isOlder(e.oldest)
 }
 
 // SetOracle passes in the state of the oracle of a two-server ensemble.

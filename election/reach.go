@@ -96,6 +96,14 @@ func (e *Election) isElectable(id proto.ServerID) bool {
 	return !e.peers.Unreachable(id) && !e.isOut(id)
 }
 
+// hasOnlyEpochs reports whether the candidate of v has no transactions, although this server has
+// some. Its logs may have been removed. It stops voting when it sees this server's own vote, which
+// a server that stood back has not sent.
+func (e *Election) hasOnlyEpochs(v Vote) bool {
+	hasTxns := e.zxid > 0 && e.zxid.Counter() > 0
+	return hasTxns && v.Zxid == 0 && e.peers.enabled && !e.peers.Plain(v.Leader)
+}
+
 // Review applies what the heartbeats say to a running election. The caller calls it after each
 // heartbeat that it has passed to [Peers.Recv], and before each that it sends.
 func (e *Election) Review(now proto.Millis) {
@@ -233,8 +241,10 @@ func (e *Election) Voters() quorum.Set { return e.voters }
 // Beat sends a heartbeat to each voter. A voter also answers all others from which it gets them.
 func (e *Election) Beat(r proto.Report, unreachable []proto.ServerID) {
 	ps := &e.peers
+	// A server without heartbeats does not say so again when a reconfiguration makes it a voter.
+	isCrowded := len(ps.list) > maxPeers/2
 	ps.list = slices.DeleteFunc(ps.list, func(p *peer) bool {
-		isGone := p.plain || ps.isSilent(p)
+		isGone := (p.plain && isCrowded) || ps.isSilent(p)
 		return isGone && !e.voters.Has(p.id) && e.committed.Member(p.id) == nil
 	})
 	for _, id := range e.voters.IDs() {

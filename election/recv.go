@@ -167,6 +167,9 @@ func (e *Election) joinRound(now proto.Millis, v Vote) {
 // server whose history is not older. Its vote may be needed, because a pending configuration may
 // give it another weight.
 func (e *Election) prefers(a, b Vote) bool {
+	if a.isOlder(e.oldest) || e.hasOnlyEpochs(a) {
+		return false
+	}
 	if e.verifier.Weight(b.Leader) == 0 {
 		b.Leader = proto.NoServer
 	}

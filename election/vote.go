@@ -28,6 +28,12 @@ func (v Vote) less(o Vote) bool {
 	}
 }
 
+// isOlder reports whether the history in v is older than that in o.
+func (v Vote) isOlder(o Vote) bool {
+	v.Leader = o.Leader
+	return v.less(o)
+}
+
 // receivedVote is a vote as received.
 type receivedVote struct {
 	Vote

@@ -188,6 +188,9 @@ func (m *Member) checkFollowers() {
 func (m *Member) follows(id proto.ServerID) bool {
 	_, linked := m.owners[id]
 	h := m.el.Peers().Last(id)
+	if h != nil && h.Serving && slices.Contains(h.Unreachable, m.o.ID) {
+		return false // its link is dead, and it does not leave on its own finding
+	}
 	return id == m.o.ID || linked || m.el.Peers().Plain(id) || (h != nil && h.Leader == m.o.ID)
 }
 

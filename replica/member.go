@@ -230,6 +230,7 @@ func (m *Member) prepareElection() {
 	m.accepted = max(m.accepted, m.current)
 	m.writes.lastLogged, m.writes.durable = m.r.applied, m.r.applied
 	m.empty.forgetReports()
+	m.el.SetOldest(0, 0)
 	m.oracle.granted = false
 	m.el.SetOracle(m.now(), quorum.Oracle{})
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +25,9 @@ import (
 //     standalone server.
 //   - All voters take part, so that no newer history is missed, and none reports that this member
 //     was one of the writers.
+//
+// These rules rely on the newest history that was reported. So the member votes for no older one,
+// even if the server that has it stands back or cannot be reached.
 
 // Voting is what a member remembers across restarts, so that empty members vote only when that is
 // safe. The caller saves it whenever it changes, before any later write.
@@ -90,6 +94,9 @@ type emptyState struct {
 	heard    bool         // it has heard of a history
 	abstains bool         // it does not vote in the current election
 	reports  []peerReport // one for each voter that it has heard in the current election
+	// newestEpoch and newestZxid are the newest history in those reports.
+	newestEpoch proto.Epoch
+	newestZxid  proto.Zxid
 }
 
 // peerReport is what a voter's last notification says about the history.
@@ -103,7 +110,7 @@ type peerReport struct {
 func newEmptyState(v Voting) emptyState { return emptyState{heard: v.AwaitsHistory} }
 
 // forgetReports prepares an election. The servers that allowed a vote may be gone.
-func (e *emptyState) forgetReports() { e.reports, e.abstains = nil, e.heard }
+func (e *emptyState) forgetReports() { *e = emptyState{heard: e.heard, abstains: e.heard} }
 
 // checkWrites ends the state when the member enters an epoch. That write is durable before the next
 // election begins.
@@ -143,17 +150,31 @@ func (m *Member) abstainIfEmpty(from proto.ServerID, n *proto.Notification) {
 	}
 	e.heard = e.heard || showsHistory(n)
 	e.reports = slices.DeleteFunc(e.reports, func(r peerReport) bool { return r.from == from })
-	if m.committed.Voters().Has(from) && listsVoter(n.Config, m.o.ID) {
+	// A server that has a history and no candidate does not say how new that history is.
+	hides := n.History.Exists && n.Leader == proto.NoServer
+	if m.committed.Voters().Has(from) && listsVoter(n.Config, m.o.ID) && !hides {
 		e.reports = append(e.reports, peerReport{
 			from:       from,
 			history:    showsHistory(n),
 			standalone: n.PeerEpoch == 0 && n.Zxid > 0,
 			writers:    ParseIDs(n.History.Voters),
 		})
+		e.noteHistory(n)
 	}
+	mustRestart := m.el.SetOldest(e.newestEpoch, e.newestZxid)
 	if e.heard && !e.abstains && !m.mayVoteEmpty() {
-		e.abstains = true
+		e.abstains, mustRestart = true, true
+	}
+	if mustRestart {
 		m.restartElection()
+	}
+}
+
+// noteHistory records the history of the candidate in a report.
+func (e *emptyState) noteHistory(n *proto.Notification) {
+	order := cmp.Or(cmp.Compare(n.PeerEpoch, e.newestEpoch), cmp.Compare(n.Zxid, e.newestZxid))
+	if showsHistory(n) && order > 0 {
+		e.newestEpoch, e.newestZxid = n.PeerEpoch, n.Zxid
 	}
 }
 

@@ -98,6 +98,16 @@ func TestEmptyMemberVotes(t *testing.T) {
 	}
 }
 
+func TestEmptyMemberVotesForNoOlderHistory(t *testing.T) {
+	m := startLast(t, 3, New(Options{}), Disk{})
+	m.el.Unreachable(0, 1)
+	ownVote{1, 5, "1", 3}.sendTo(t, m)
+	ownVote{2, 0, "", 3}.sendTo(t, m)
+	if v := m.Vote(); v.Leader != proto.NoServer {
+		t.Errorf("the vote is %+v", v)
+	}
+}
+
 func TestEmptyMemberSpreadsNoConfiguration(t *testing.T) {
 	config := votersConfig(t, 3)
 	config.Version = 0x3ea00000000
