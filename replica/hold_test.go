@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"zebu/proto"
+	"zebu/znode"
 )
 
 // newHolder returns a replica with a connection whose lease is too old.
@@ -47,5 +48,24 @@ func TestHeldEventsAreLimited(t *testing.T) {
 	outs, _ := r.Outputs()
 	if len(outs) != 1 || !outs[0].Close || outs[0].End != outs[0].Start || c.held != nil {
 		t.Errorf("got %+v", outs)
+	}
+}
+
+// An event closes a connection, whose held writes then go to the audit log through the same buffer.
+// The other watchers must get nothing of that.
+func TestSharedEventHasNoHeldOutput(t *testing.T) {
+	r, full := newHolder(Options{Audit: true})
+	emitBytes(r, Output{Conn: full, Reply: true, Xid: 1, Op: proto.OpSetData}, 30)
+	emitBytes(r, Output{Conn: full, Xid: proto.XidWatcherEvent}, maxHeldBytes)
+	other := &Conn{Session: 2, Timeout: 1000, lease: lease{start: r.now.Mono}}
+	r.attach(other)
+	r.Register(full, Watch{Path: "/a"})
+	r.Register(other, Watch{Path: "/a"})
+	r.res.Changes = []znode.Change{{Type: proto.EventNodeDataChanged, Path: "/a", ACL: openACL}}
+	r.sendEvents(1)
+	outs, _ := r.Outputs()
+	last, want := outs[len(outs)-1], len(appendEvent(nil, proto.EventNodeDataChanged, "/a", 1))
+	if full.open || last.Conn != other || last.End-last.Start != want {
+		t.Errorf("the event has %d bytes instead of %d", last.End-last.Start, want)
 	}
 }

@@ -566,15 +566,16 @@ func (r *Replica) sendEvents(z proto.Zxid) {
 		if len(r.watchers) == 0 {
 			continue
 		}
-		start := len(r.buf)
+		start, end := len(r.buf), 0
 		public := r.tree.Permits(ch.ACL, proto.PermRead, nil)
 		for _, id := range r.watchers {
 			c := r.conns[id] // nil if an earlier event has closed it
 			if c != nil && (public || r.tree.Permits(ch.ACL, proto.PermRead, c.IDs)) {
-				if len(r.buf) == start { // all outputs share one event
+				if end == 0 { // all outputs share one event, and emit may append after it
 					r.buf = appendEvent(r.buf, ch.Type, ch.Path, z)
+					end = len(r.buf)
 				}
-				r.emit(Output{Conn: c, Start: start, End: len(r.buf), Xid: proto.XidWatcherEvent})
+				r.emit(Output{Conn: c, Start: start, End: end, Xid: proto.XidWatcherEvent})
 			}
 		}
 	}
