@@ -69,3 +69,17 @@ func TestSharedEventHasNoHeldOutput(t *testing.T) {
 		t.Errorf("the event has %d bytes instead of %d", last.End-last.Start, want)
 	}
 }
+
+// The time under a leader that grants no leases does not count as waiting for one.
+func TestLeasesAfterLeaderWithout(t *testing.T) {
+	r, c := newHolder(Options{})
+	r.wantLease(c)
+	r.startLeases(false)
+	r.Advance(Clock{Mono: 60_000})
+	r.startLeases(true)
+	r.wantLease(c)
+	r.checkLeases()
+	if !c.open {
+		t.Error("the connection was closed before its first lease could arrive")
+	}
+}

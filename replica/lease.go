@@ -56,6 +56,11 @@ func (r *Replica) startLeases(on bool) {
 	for _, c := range r.leases.wanted {
 		c.lease.listed = false
 	}
+	if on && !r.leases.on { // no client has waited for a lease, however old its last one is
+		for c := range r.Conns {
+			c.lease = lease{start: c.lease.start}
+		}
+	}
 	r.leases = leases{on: on, id: r.leases.id}
 }
 
