@@ -283,6 +283,7 @@ func (m *Member) beginService() error {
 	if m.r.suspension.active && (m.readOnly || sameEpoch) {
 		m.r.closeClients()
 	}
+	m.r.reportPostponed()
 	m.setConfigNode()
 	m.r.startLeases(m.leaderGrantsLeases())
 	if m.readOnly {

@@ -162,6 +162,7 @@ type Replica struct {
 	out       []Output
 	ended     []Ended
 	triggered []TriggeredWatch
+	postponed []TriggeredWatch // become triggered when service begins
 	ttlCounts znode.TTLCounts
 
 	// Memory that is reused, to avoid allocations for each request.

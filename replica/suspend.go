@@ -2,6 +2,7 @@ package replica
 
 import (
 	"slices"
+	"strings"
 
 	"zebu/proto"
 )
@@ -121,8 +122,16 @@ func (r *Replica) findKept(hdr *proto.TxnHeader) {
 // committed.
 func (r *Replica) replayAtEnd(txn []byte) error {
 	r.suspend()
+	defer r.postponeChanges(len(r.triggered))
 	if !r.suspension.active {
-		return r.replay(txn)
+		if err := r.replay(txn); err != nil {
+			return err
+		}
+		for _, ch := range r.res.Changes {
+			r.triggered = append(r.triggered, TriggeredWatch{ch.Type, ch.Path, ch.Size, 0})
+		}
+		r.addACLChanges()
+		return nil
 	}
 	var hdr proto.TxnHeader
 	d := proto.NewDecoder(txn)
@@ -139,6 +148,21 @@ func (r *Replica) replayAtEnd(txn []byte) error {
 		r.endSession(hdr.ClientID)
 	}
 	return nil
+}
+
+// postponeChanges keeps the changes after the first n from [Replica.TakeTriggeredWatches], because
+// they may not be committed.
+func (r *Replica) postponeChanges(n int) {
+	for _, t := range r.triggered[n:] {
+		t.Path = strings.Clone(t.Path)
+		r.postponed = append(r.postponed, t)
+	}
+	r.triggered = r.triggered[:n]
+}
+
+// reportPostponed reports the postponed changes when service begins.
+func (r *Replica) reportPostponed() {
+	r.triggered, r.postponed = append(r.triggered, r.postponed...), nil
 }
 
 // setConfigNode writes the configuration into its node when service begins. Without a transaction
