@@ -70,10 +70,41 @@ type keeperTxn struct {
 	count int32 // the number of operations in buf
 	end   int   // the greatest allowed length of buf
 
+	visited int // the number of paths that recursive deletes have visited
+
 	// planned has the records of existing nodes, which may not be in the tree yet, by the path of
 	// their parent. It is nil until it is needed, and then includes the first undos of the multi.
 	planned map[string][]*record
 	undos   int
+}
+
+// removalWork is the work of recursive deletes that adds nothing to the log, so that nothing else
+// limits it. A request of a few bytes can cause much of it, and a batch of such requests would keep
+// the leader from everything else.
+type removalWork struct {
+	since    proto.Zxid // the counts begin again when this transaction has been applied
+	failed   int        // the nodes that failed transactions have visited
+	searched int        // the outstanding changes that have been searched for children
+}
+
+const (
+	maxFailed    = 20_000
+	maxSearched  = 200_000
+	smallRemoval = 100 // the nodes that a transaction may still visit above maxFailed
+)
+
+// recentWork returns the counts that apply to the transaction that is being planned.
+func (p *Planner) recentWork() *removalWork {
+	if p.removalWork.since <= p.o.t.LastZxid() {
+		p.removalWork = removalWork{since: p.o.zxid}
+	}
+	return &p.removalWork
+}
+
+// rollback reverts a transaction that has failed.
+func (x *keeperTxn) rollback(m savepoint) {
+	x.p.o.rollback(m)
+	x.p.recentWork().failed += x.visited
 }
 
 func (p *Planner) speaksKeeper() bool {
@@ -96,7 +127,7 @@ func (p *Planner) planKeeperWrite(
 	m := p.o.beginMulti()
 	x := p.beginKeeperTxn(dst)
 	if err := x.plan(op, d); err != proto.OK {
-		p.o.rollback(m)
+		x.rollback(m)
 		return dst, op, err
 	}
 	p.o.endMulti()
@@ -119,7 +150,7 @@ func (p *Planner) planKeeperMulti(
 		var h proto.MultiHeader
 		h.Decode(d)
 		if err := x.plan(h.Op, d); err != proto.OK {
-			p.o.rollback(m)
+			x.rollback(m)
 			return appendFailedMulti(dst, n, i, err), proto.OpMulti, proto.OK
 		}
 	}
@@ -243,6 +274,10 @@ type removalBudget struct{ nodes, bytes int64 }
 // if the node does not exist.
 func (x *keeperTxn) removeSubtree(path string, left *removalBudget) proto.ErrCode {
 	p := x.p
+	x.visited++
+	if x.visited > smallRemoval && p.recentWork().failed > maxFailed {
+		return proto.ErrNotEmpty
+	}
 	var node, parent state
 	if !p.o.readState(path, &node) {
 		return proto.OK
@@ -258,14 +293,8 @@ func (x *keeperTxn) removeSubtree(path string, left *removalBudget) proto.ErrCod
 		return proto.ErrNoAuth
 	}
 	if node.children > 0 {
-		for _, child := range x.children(path, node.czxid) {
-			if err := x.removeSubtree(child, left); err != proto.OK {
-				return err
-			}
-		}
-		p.o.readState(path, &node)
-		if node.children != 0 {
-			return proto.ErrRuntimeInconsistency // a child was not found, so nothing is deleted
+		if err := x.removeChildren(path, &node, left); err != proto.OK {
+			return err
 		}
 	}
 	parentPath, _ := split(path)
@@ -275,17 +304,43 @@ func (x *keeperTxn) removeSubtree(path string, left *removalBudget) proto.ErrCod
 	return proto.OK
 }
 
-// children returns the paths of all children that a node has after the planned transactions. The
-// caller must delete them. The list may contain duplicates and nodes that no longer exist.
-func (x *keeperTxn) children(path string, czxid proto.Zxid) (paths []string) {
+// removeChildren plans the deletion of the descendants of a node, and updates node.
+func (x *keeperTxn) removeChildren(path string, node *state, left *removalBudget) proto.ErrCode {
 	o := &x.p.o
-	if n := o.t.Lookup(path); n != nil && n.czxid == czxid {
+	if n := o.t.Lookup(path); n != nil && n.czxid == node.czxid {
 		for child := range o.t.Children(n) {
-			paths = append(paths, path+"/"+child.Name())
+			if err := x.removeSubtree(path+"/"+child.Name(), left); err != proto.OK {
+				return err
+			}
 		}
 	}
+	o.readState(path, node)
+	if node.children == 0 {
+		return proto.OK
+	}
+	if x.planned == nil && x.p.recentWork().searched > maxSearched {
+		return proto.ErrNotEmpty
+	}
+	for _, child := range x.plannedChildren(path) {
+		if err := x.removeSubtree(child, left); err != proto.OK {
+			return err
+		}
+	}
+	o.readState(path, node)
+	if node.children != 0 {
+		return proto.ErrRuntimeInconsistency // a child was not found, so nothing is deleted
+	}
+	return proto.OK
+}
+
+// plannedChildren returns the paths of the children of a node that may not be in the tree yet. The
+// caller must delete them. The list may contain duplicates and nodes that no longer exist. The
+// first call visits all outstanding changes.
+func (x *keeperTxn) plannedChildren(path string) (paths []string) {
+	o := &x.p.o
 	if x.planned == nil {
 		x.planned = map[string][]*record{}
+		x.p.recentWork().searched += len(o.changes) - o.head
 		for _, change := range o.changes[o.head:] {
 			if change.zxid != o.zxid && change.zxid == change.rec.zxid {
 				x.notePlanned(change.rec)

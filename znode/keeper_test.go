@@ -1,6 +1,7 @@
 package znode
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -67,6 +68,67 @@ func TestRemoveRecursiveSeesPlannedNodes(t *testing.T) {
 	for path := range want {
 		if tree.Lookup(path) == nil {
 			t.Errorf("%s is missing", path)
+		}
+	}
+}
+
+// TestWorkOfRemovalsIsLimited checks that a batch of costly recursive deletes is not planned in
+// full, and that this affects neither cheap ones nor those of a later batch.
+func TestWorkOfRemovalsIsLimited(t *testing.T) {
+	tree := New(Options{Keeper: true, MaxBuffer: 1 << 20})
+	planner := NewPlanner(tree)
+	var planned [][]byte
+	var z proto.Zxid
+	plan := func(op proto.OpCode, body []byte) {
+		z++
+		req := &Request{Session: 1, Op: op, Body: body, IDs: []proto.ID{KeeperID}}
+		planned = append(planned, planner.Plan(nil, req, z, 0))
+	}
+	create := func(path string, acl []proto.ACL) {
+		plan(proto.OpCreate, (&proto.CreateRequest{Path: path, ACL: acl}).Append(nil))
+	}
+	remove := func(path string) {
+		plan(proto.OpRemoveRecursive, proto.AppendInt32(proto.AppendStr(nil, path), -1))
+	}
+	apply := func() map[proto.ErrCode]int {
+		results := map[proto.ErrCode]int{}
+		for _, txn := range planned {
+			var h proto.TxnHeader
+			var res Result
+			d := proto.NewDecoder(txn)
+			h.Decode(&d)
+			if err := tree.Apply(&h, d.Rest(), &res); err != nil {
+				t.Fatal(err)
+			}
+			planner.Applied(h.Zxid)
+			results[res.Err]++
+		}
+		planned = nil
+		return results
+	}
+	for _, path := range []string{"/small", "/small/a", "/large"} {
+		create(path, openACL)
+	}
+	create("/large/kept", []proto.ACL{{Perms: proto.PermRead, ID: worldAnyone}})
+	for i := range 10_000 {
+		create(fmt.Sprint("/large/", i), openACL)
+	}
+	for range 50 {
+		create("/new", openACL)
+		create("/new/a", openACL)
+		remove("/new")
+	}
+	if got := apply()[proto.ErrNotEmpty]; got != 40 {
+		t.Errorf("%d of 50 searches among 20,000 changes were refused, want 40", got)
+	}
+	for range 2 {
+		for range 50 {
+			remove("/large")
+		}
+		remove("/small")
+		got := apply()
+		if got[proto.ErrNoAuth] != 2 || got[proto.ErrNotEmpty] != 48 || got[proto.OK] != 1 {
+			t.Errorf("results %v, want NOAUTH twice, NOTEMPTY 48 times and one success", got)
 		}
 	}
 }

@@ -22,7 +22,7 @@ type Request struct {
 // Planner turns requests into transactions. It keeps the effects of planned transactions until
 // [Planner.Applied] reports that the tree includes them, so any number of transactions can be
 // outstanding. The cost of a plan depends on the size of the request and the depth of its paths,
-// not on the number of outstanding transactions.
+// not on the number of outstanding transactions. Keeper's recursive delete is an exception.
 type Planner struct {
 	MaxNeverUsed proto.Millis // see [Tree.Reapable]
 
@@ -43,6 +43,8 @@ type Planner struct {
 	truncated bool
 
 	overQuota []string // see [Planner.TakeOverQuota]
+
+	removalWork removalWork
 }
 
 // NewPlanner returns a planner for t without outstanding transactions.
