@@ -16,7 +16,8 @@ a failure. Each finding says what to do about it.
 
 The command checks versions, quorum, lag, elections, clocks, fsync times, disk usage,
 limits, large nodes, nodes with many watchers, settings that differ between the
-servers, AdminServers that are open to other machines, and Kafka's migration to KRaft.
+servers, AdminServers that are open to other machines, Kafka's migration to KRaft, and
+whether ClickHouse gets the extensions of ClickHouse Keeper (zebu.keeper).
 With --config, it also says what zebu would do differently with that zoo.cfg.
 
 Name all servers, as for 'zebu status'. The command opens a session on each, and reads
