@@ -27,8 +27,10 @@ const (
 const (
 	// unreachableTimeout is how long that lasts if the leader sends no heartbeats.
 	unreachableTimeout proto.Millis = 1000
-	// maxDoublings is how often that time, and the time for connecting, double if a leader with
-	// heartbeats cannot be reached several times in a row.
+	// For a leader with heartbeats it lasts longer than the attempt to reach the next winner, and
+	// twice as long after further failures. No longer, because no other leader may be possible.
+	firstAvoidance, laterAvoidance proto.Millis = 2000, 4000
+	// maxDoublings is how often the time for connecting doubles.
 	maxDoublings = 4
 )
 
@@ -228,7 +230,10 @@ func (ps *Peers) avoid(id proto.ServerID) {
 		return
 	}
 	p.failures++
-	p.avoidUntil = ps.now + unreachableTimeout<<min(p.failures, maxDoublings)
+	p.avoidUntil = ps.now + firstAvoidance
+	if p.failures > 1 {
+		p.avoidUntil = ps.now + laterAvoidance
+	}
 }
 
 // Failed records that a role with this leader has ended before it served. Once, that may have been

@@ -90,6 +90,9 @@ func (e *Election) supportsCandidate(n *proto.Notification) bool {
 // previous one. This server answers with its current candidate, and sends the result as soon as
 // there is one.
 func (e *Election) answerNonVoter(now proto.Millis, from proto.ServerID, n *proto.Notification) {
+	if n.Heartbeats && n.State != proto.Looking && e.state != proto.Looking {
+		return // it only announces heartbeats, and two observers must not answer each other
+	}
 	e.answer(now, from, n, e.vote)
 	if e.state == proto.Looking && n.State == proto.Looking && e.resultWaiters.Len() < maxAnswers {
 		e.resultWaiters.Add(from)

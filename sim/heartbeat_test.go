@@ -160,6 +160,17 @@ func leaderWithoutFollowers(t testing.TB) {
 	}
 }
 
+// A dead link is replaced although its follower alone is no quorum.
+func deadLinkOfLastFollower(t testing.TB) {
+	s := newPatientScript(t, 1, 3)
+	leader := s.currentLeader()
+	s.others(leader)[0].Crash(true)
+	s.RunUntil(s.now + 2*Second)
+	leader.blockQuorumPort()
+	leader.portBlocked = false
+	s.requireCommit(5 * Second)
+}
+
 // With a leader that sends no heartbeats, syncLimit applies.
 func leaderWithoutHeartbeats(t testing.TB) {
 	s := newScript(t, 1, func(o *Options) { o.SlowFailover, o.SyncLimit = 1<<3, 25 })
@@ -211,6 +222,7 @@ func init() {
 		{"blocked quorum port", blockedQuorumPort, []string{"DeadLinkIgnored"}},
 		{"star", star, []string{"NeverStandsBack", "EndNotPassedOn", "NeedsQuorumOfWords"}},
 		{"leader without followers", leaderWithoutFollowers, []string{"LeaderIgnoresSilence"}},
+		{"dead link of the last follower", deadLinkOfLastFollower, nil},
 		{"leader without heartbeats", leaderWithoutHeartbeats, []string{"PlainLeaderIsSilent"}},
 		{"empty server and replaced leader", emptyServerAndReplacedLeader, []string{"EmptyTakesWord"}},
 	}...)

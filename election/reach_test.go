@@ -1,0 +1,39 @@
+package election
+
+import (
+	"testing"
+
+	"zebu/proto"
+	"zebu/quorum"
+)
+
+// startWithHeartbeats starts server 1 of three, which has one transaction.
+func startWithHeartbeats(t *testing.T) *Election {
+	t.Helper()
+	config, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2")
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := New(Options{ID: 1, Committed: config, Heartbeats: true})
+	e.Start(1, proto.MakeZxid(1, 1), 1)
+	return e
+}
+
+func TestNoVoteForOnlyEpochs(t *testing.T) {
+	e := startWithHeartbeats(t)
+	if err := e.Recv(1, 2, &proto.Notification{Leader: 2, Round: 1, PeerEpoch: 2}); err != nil {
+		t.Fatal(err)
+	}
+	if v := e.Vote(); v.Leader != 1 {
+		t.Errorf("the vote is %+v", v)
+	}
+}
+
+func TestNonMemberStaysPlain(t *testing.T) {
+	e := startWithHeartbeats(t)
+	e.Peers().Announced(4, false)
+	e.Beat(proto.Report{}, nil)
+	if !e.Peers().Plain(4) {
+		t.Error("a reconfiguration that adds the server would make it silent")
+	}
+}
