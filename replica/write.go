@@ -407,6 +407,7 @@ func (r *Replica) answerUpTo(z proto.Zxid, res *znode.Result) {
 		c.completed++
 		switch {
 		case !c.established: // the creation of the session, or a claim
+			c.moved = res != nil && isRefusedAsMoved(res)
 			r.answerConnect(c, true, p.at)
 		case p.op != proto.OpCreateSession: // no client waits for the upgrade of a local session
 			r.answerWrite(c, &p, res)
