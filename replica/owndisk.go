@@ -9,7 +9,8 @@ import (
 // A member concludes that its disk hangs only by comparison with the others. A transaction that is
 // committed but not in this member's log has been logged by a quorum of other servers. If the log
 // then completes no write for some time, the fault is here. A pause that all disks share commits
-// nothing, and a slow disk still completes writes, so neither counts.
+// nothing, so it counts only for a member that was behind when it began. A slow disk still
+// completes writes.
 //
 // A quorum does not need this disk, so there is no hurry, and a short pause of the disk should not
 // disconnect clients. The member acts after diskLimit. It acts after diskPatience if its clients
