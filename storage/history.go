@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"zebu/proto"
@@ -81,6 +82,36 @@ func (s *Store) Logged(after, through proto.Zxid, f func(z proto.Zxid, txn []byt
 		}
 		return f(z, txn)
 	})
+}
+
+// LoggedWithoutGap is like [Store.Logged], but fails at the first transaction that the logs lack.
+// Another process may have purged it.
+func (s *Store) LoggedWithoutGap(
+	after, through proto.Zxid, f func(z proto.Zxid, txn []byte) error,
+) error {
+	logs, err := s.logsFrom(after, through)
+	if err != nil {
+		return err
+	}
+	// The zxids of the transactions would not show that the end of an epoch is missing.
+	if len(logs) > 0 && logs[0].zxid > after+1 {
+		return fmt.Errorf("the logs no longer have the transactions after %v", after)
+	}
+	last := after
+	err = s.eachLogged(logs, after, through, func(z proto.Zxid, txn []byte) error {
+		switch {
+		case z <= after:
+			return nil
+		case !Follows(last, z):
+			return fmt.Errorf("the logs have a gap between %v and %v", last, z)
+		}
+		last = z
+		return f(z, txn)
+	})
+	if err == nil && last != through {
+		return fmt.Errorf("the log ends at %v instead of %v", last, through)
+	}
+	return err
 }
 
 // logsFrom returns the logs that can contain transactions from z to limit.

@@ -2,6 +2,9 @@ package storage
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 
 	"zebu/internal/sys/vfs"
@@ -125,6 +128,35 @@ func TestPurgeKeepsNeededLogs(t *testing.T) {
 		span, err := s.SpanAround(z(2), z(8), 1<<20)
 		if err != nil || (span.Through == z(8)) != needed {
 			t.Errorf("needed %t: %+v, %v", needed, span, err)
+		}
+	}
+}
+
+// TestLoggedWithoutGap removes each log in turn. No transaction after a missing one may be read.
+func TestLoggedWithoutGap(t *testing.T) {
+	z := proto.MakeZxid
+	all := []proto.Zxid{z(1, 1), z(2, 1), z(2, 2), z(2, 3)}
+	for missing := range len(all) + 1 {
+		s, _, _, _ := restore(t, options(t.TempDir()))
+		for _, at := range all {
+			if err := s.Log().Append(batchOf(at, at, 10)); err != nil {
+				t.Fatal(err)
+			}
+			s.Log().Roll()
+		}
+		isComplete := missing == len(all)
+		if !isComplete {
+			if err := os.Remove(filepath.Join(s.logDir, logName(all[missing]))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var got []proto.Zxid
+		err := s.LoggedWithoutGap(z(1, 0), z(2, 3), func(at proto.Zxid, _ []byte) error {
+			got = append(got, at)
+			return nil
+		})
+		if (err == nil) != isComplete || !slices.Equal(got, all[:missing]) {
+			t.Errorf("without log %d: %v, %v", missing, got, err)
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
+	"zebu/storage"
 )
 
 const fromTheLog = "sending transactions from the log on disk to a learner"
@@ -120,6 +121,43 @@ func TestBacklog(t *testing.T) {
 			e.RequireSameData()
 			log := leader.LogSinceStart()
 			if !strings.Contains(log, fromTheLog) || strings.Contains(log, "link closed") {
+				t.Errorf("the leader's log:\n%s", peertest.LogTail(log, 20))
+			}
+		})
+	}
+}
+
+// TestPurgedBacklog lets another process purge the logs with a learner's backlog. The leader must
+// not send the rest of it, because ZooKeeper's learner would accept the gap.
+func TestPurgedBacklog(t *testing.T) {
+	t.Parallel()
+	for _, kind := range level.Cases([]string{"zebu", "3.8"}, 1) {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			e := peertest.NewEnsemble(t, "zebu", "zebu", kind)
+			e.Lines = append(e.Lines, "snapCount=10")
+			e.Launch(1, 2)
+			e.AwaitServing(1, 2)
+			leader := e.Member(e.Leader())
+			c, value := peertest.Connect(t, 30*time.Second, leader.Addr()), strings.Repeat("v", 50_000)
+			for i := range 5 {
+				c.MustCreate(fmt.Sprint("/before", i), value, 0)
+			}
+			newGate(t, e.Member(3), leader, 100_000).during(e, 3, func() {
+				n := 0
+				wait.Until(t, "snapshots", func() bool {
+					n++
+					c.MustCreate(fmt.Sprint("/during", n), value, 0)
+					return strings.Count(leader.LogSinceStart(), "snapshot written") > 7
+				})
+				dirs := storage.DefaultOptions(leader.DataDir())
+				dirs.LogDir = dirs.DataDir
+				if err := storage.PurgeFiles(dirs, storage.MinRetain); err != nil {
+					t.Fatal(err)
+				}
+			})
+			e.RequireSameData()
+			if log := leader.LogSinceStart(); !strings.Contains(log, "the logs no longer have") {
 				t.Errorf("the leader's log:\n%s", peertest.LogTail(log, 20))
 			}
 		})

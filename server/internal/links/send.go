@@ -3,7 +3,6 @@ package links
 import (
 	"bufio"
 	"errors"
-	"fmt"
 	"io"
 
 	"go.uber.org/zap"
@@ -104,7 +103,8 @@ func (packets packetStream) WriteTo(w io.Writer) (int64, error) {
 	return c.n, errors.Join(err, c.w.Flush())
 }
 
-// logStream writes the transactions that a message requests from the log.
+// logStream writes the transactions that a message requests from the log. It must leave out none,
+// because ZooKeeper's learner accepts a gap.
 type logStream struct {
 	store *storage.Store
 	m     zab.Message
@@ -114,14 +114,11 @@ type logStream struct {
 func (l logStream) WriteTo(w io.Writer) (int64, error) {
 	c := countingWriter{w: bufio.NewWriterSize(w, 256<<10)}
 	var packets []proto.QuorumPacket
-	last, through := l.m.LogAfter, l.m.LogThrough
-	err := l.store.Logged(last, through, func(z proto.Zxid, txn []byte) error {
-		packets, last = l.m.AppendLogged(packets[:0], zab.Txn{Zxid: z, Data: txn}), z
+	after, through := l.m.LogAfter, l.m.LogThrough
+	err := l.store.LoggedWithoutGap(after, through, func(z proto.Zxid, txn []byte) error {
+		packets = l.m.AppendLogged(packets[:0], zab.Txn{Zxid: z, Data: txn})
 		return c.writePackets(packets)
 	})
-	if err == nil && last != through {
-		err = fmt.Errorf("the log ends at %v instead of %v", last, through)
-	}
 	return c.n, errors.Join(err, c.w.Flush())
 }
 
