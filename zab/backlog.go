@@ -88,13 +88,17 @@ func (p *peer) addToBacklog(d *Delivery, window int, logged proto.Zxid) bool {
 func (b *backlog) logHas(d *Delivery) bool { return d.Txn.Zxid <= b.logged && !d.Activate }
 
 // isShort reports whether the backlog fits into the window, or will take at most half a tick at the
-// speed of the previous round.
+// speed of the previous round. No round is faster than a round trip and a write to the disk. So if
+// the backlog has stopped shrinking, it may take half of syncLimit.
 func (b *backlog) isShort(h *localHistory) bool {
 	if b.bytes <= int64(h.window) {
 		return true
 	}
-	took := max(1, h.now-b.roundStart)
-	return b.bytes*int64(took) <= b.roundBytes*int64(h.timing.pingInterval())
+	took, limit := max(1, h.now-b.roundStart), h.timing.pingInterval()
+	if b.bytes >= b.roundBytes {
+		limit = max(limit, h.timing.syncTimeout()/2)
+	}
+	return b.bytes*int64(took) <= b.roundBytes*int64(limit)
 }
 
 // awaitsRound reports whether a learner is ready for the next round. A learner that reports its

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"zebu/proto"
+	"zebu/quorum"
 )
 
 // queryingLeader returns a leader that serves and waits for the answer to a query for server 1. Its
@@ -81,5 +82,46 @@ func TestLearnerIsFull(t *testing.T) {
 	l.Wrote(EnterEpoch)
 	if r := l.Ready(); l.Full() || r.Ended != nil {
 		t.Errorf("full: %t, %v", l.Full(), r.Ended)
+	}
+}
+
+// TestRoundsEndDespiteLatency lets each round take longer than half a tick, however small it is, as
+// with a slow fsync. Meanwhile more than the window is written.
+func TestRoundsEndDespiteLatency(t *testing.T) {
+	config := &quorum.Config{}
+	timing := Timing{Tick: 100, InitLimit: 10, SyncLimit: 5}
+	m := NewObserverMaster(ObserverMasterOptions{
+		Epoch:      1,
+		Config:     config,
+		Log:        NewCommitLog(0),
+		Timing:     timing,
+		SendWindow: 100,
+		Extensions: proto.ExtProgress,
+	}, 0)
+	z := proto.MakeZxid(1, 0)
+	write := func() {
+		z++
+		m.Logged(z)
+		if err := m.Committed(&Delivery{Txn: Txn{z, make([]byte, 200)}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	info := proto.LearnerInfo{ServerID: 1, ProtocolVersion: proto.QuorumProtocolVersion}
+	data := proto.ExtProgress.Append(info.Append(nil))
+	m.LinkUp(1)
+	m.Recv(1, proto.QuorumPacket{Type: proto.PacketObserverInfo, Data: data})
+	m.Recv(1, proto.QuorumPacket{Type: proto.PacketAckEpoch, Zxid: z})
+	m.Sent(1)
+	write()
+	m.Recv(1, proto.QuorumPacket{Type: proto.PacketAck, Zxid: proto.MakeZxid(1, 0)})
+	for round := proto.Millis(1); !m.peers.get(1).upToDate; round++ {
+		if round > 10 {
+			t.Fatal("the rounds do not end")
+		}
+		sent := z
+		m.Sent(1)
+		write()
+		m.Tick(round * timing.Tick)
+		m.Recv(1, proto.QuorumPacket{Type: proto.PacketProgress, Zxid: sent})
 	}
 }
