@@ -104,7 +104,7 @@ func (w *World) checkWrites(results []mvcc.Result) {
 	committed := map[string][]mvcc.Result{}
 	for i, z := range w.committedEtcd() {
 		record := string(w.etcd.bodies[z])
-		results = append(results, results[i])
+		committed[record] = append(committed[record], results[i])
 	}
 	attempts := map[string]int{}
 	for _, op := range w.etcd.ops {
@@ -116,15 +116,15 @@ func (w *World) checkWrites(results []mvcc.Result) {
 		if op.kind != replica.Propose {
 			continue
 		}
-		results, tries := committed[string(op.call.Record)], attempts[string(op.call.Record)]
+		outcomes, tries := committed[string(op.call.Record)], attempts[string(op.call.Record)]
 		same := func(r mvcc.Result) bool { return w.sameResult(&r, &op.call.Result) }
 		switch {
-		case len(results) > tries:
+		case len(outcomes) > tries:
 			w.recordFailure("%T %v was executed %d times, but %d attempts could have had an effect",
-				op.request, op.request, len(results), tries)
-		case op.ended != 0 && !slices.ContainsFunc(results, same):
+				op.request, op.request, len(outcomes), tries)
+		case op.ended != 0 && !slices.ContainsFunc(outcomes, same):
 			w.recordFailure("%T %v was answered with %+v, but its result is one of %+v",
-				op.request, op.request, op.call.Result, results)
+				op.request, op.request, op.call.Result, outcomes)
 		}
 	}
 }
