@@ -188,8 +188,8 @@ func (c *durableClient) check(got *durableTree) error {
 // durableDepth is the number of writes in flight on each connection.
 const durableDepth = 32
 
-// load keeps writes in flight until the connection breaks. This is an error only if the server was
-// not killed.
+// load keeps writes in flight until soon after the kill. A broken connection is an error if no
+// server was killed.
 func (c *durableClient) load(killed <-chan struct{}) error {
 	broken := func(err error) error {
 		select {
@@ -202,7 +202,14 @@ func (c *durableClient) load(killed <-chan struct{}) error {
 	ahead := c.tree.clone() // the tree after all writes in sent
 	var expect []proto.ErrCode
 	first := c.w.Xid + 1
-	for {
+	// A client of a surviving member stays connected. It goes on across the election, and then
+	// leaves with writes in flight too.
+	for afterKill := 0; afterKill < 20*durableDepth; {
+		select {
+		case <-killed:
+			afterKill++
+		default:
+		}
 		for len(c.sent)-len(c.zxids) < durableDepth {
 			op := ahead.nextOp(c.rand, c.total+len(c.sent))
 			code, body := op.encode(c.dir)
@@ -224,4 +231,5 @@ func (c *durableClient) load(killed <-chan struct{}) error {
 		c.zxids = append(c.zxids, f.Zxid)
 		c.total++
 	}
+	return nil
 }
