@@ -29,7 +29,7 @@ var errMustWait = errors.New("the answer must wait")
 // serve serves a read. If its answer must wait for a leader or a lease, it goes to the loop.
 func (d *directReads) serve(req *replica.Request) error {
 	err := d.try(req)
-	if !errors.Is(err, errMustWait) {
+	if err == nil || !errors.Is(err, errMustWait) {
 		return err
 	}
 	d.release()
@@ -50,9 +50,9 @@ func (d *directReads) try(req *replica.Request) error {
 		d.replica = c.set.state.RLock()
 		c.mu.Lock()
 		d.n, d.now = 0, c.env.Now()
-	}
-	if !d.replica.MayAnswer(&c.rc, d.now) {
-		return errMustWait
+		if !d.replica.MayAnswer(&c.rc, d.now) { // that cannot change while the locks are held
+			return errMustWait
+		}
 	}
 	if isChildrenRead(req.Op) && d.replica.AnswerSize(req) >= longList {
 		d.release()
