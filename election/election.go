@@ -188,7 +188,7 @@ func (e *Election) initialVote(now proto.Millis) Vote {
 		if e.prefersSuccessor(now) {
 			return e.successor.vote
 		}
-		if !e.obstacle.Exists() && !(e.hasData() && v.isOlder(e.oldest)) {
+		if !e.obstacle.Exists() {
 			v.Leader = e.id
 		}
 	} else {
@@ -313,12 +313,17 @@ func (e *Election) Unreachable(now proto.Millis, id proto.ServerID) {
 	e.peers.avoid(id)
 }
 
-// SetOldest keeps this server from voting for a history that is older than the given one, even if
-// that is its own. It reports whether its current vote is such a vote. The caller must then start
+// SetOldest keeps this server from electing a history that is older than the given one. It may
+// still name itself, because ZooKeeper ignores a vote without a candidate, but it does not lead.
+// SetOldest reports whether its current vote is for another such server. The caller must then start
 // the election again.
 func (e *Election) SetOldest(epoch proto.Epoch, zxid proto.Zxid) (mustRestart bool) {
 	e.oldest = Vote{Epoch: epoch, Zxid: zxid}
-	return e.hasData() && e.vote.Leader != proto.NoServer && e.vote.isOlder(e.oldest)
+	if !e.hasData() || !e.vote.isOlder(e.oldest) {
+		return false
+	}
+	e.finalizeAt = 0
+	return e.vote.Leader != proto.NoServer && e.vote.Leader != e.id
 }
 
 // SetOracle passes in the state of the oracle of a two-server ensemble.
@@ -364,7 +369,7 @@ func (e *Election) checkQuorum(now proto.Millis) {
 	switch {
 	case !e.hasData(), !e.voters.Has(e.vote.Leader), !e.hasQuorum(e.verifier, e.received, &own):
 		e.finalizeAt = 0
-	case e.awaitsSuccessor(&own):
+	case e.awaitsSuccessor(&own), e.vote.isOlder(e.oldest):
 		e.finalizeAt = 0
 	case e.allMatch(&own):
 		e.decide(e.vote)

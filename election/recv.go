@@ -227,7 +227,7 @@ func (e *Election) countOutOfElection(now proto.Millis, v receivedVote) {
 // before a restart in which it found its history incomplete. Then it must not lead.
 func (e *Election) checkLeader(vs receivedVotes, v Vote) bool {
 	if v.Leader == e.id {
-		return v.Round == e.round && e.hasData()
+		return v.Round == e.round && e.hasData() && !e.isOlderThan(e.oldest.Epoch, e.oldest.Zxid)
 	}
 	leader := vs.get(v.Leader)
 	return leader != nil && leader.state == proto.Leading && !e.isOver(v) && !e.isStuck(v.Leader)

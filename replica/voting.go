@@ -94,17 +94,16 @@ type emptyState struct {
 	heard    bool         // it has heard of a history
 	abstains bool         // it does not vote in the current election
 	reports  []peerReport // one for each voter that it has heard in the current election
-	// newestEpoch and newestZxid are the newest history in those reports.
-	newestEpoch proto.Epoch
-	newestZxid  proto.Zxid
 }
 
 // peerReport is what a voter's last notification says about the history.
 type peerReport struct {
 	from       proto.ServerID
-	history    bool       // its candidate has a history
-	standalone bool       // no ensemble has ever had that history
-	writers    quorum.Set // the last voters of the sender; empty if they are unknown
+	history    bool        // its candidate has a history
+	standalone bool        // no ensemble has ever had that history
+	writers    quorum.Set  // the last voters of the sender; empty if they are unknown
+	epoch      proto.Epoch // the currentEpoch of its candidate
+	zxid       proto.Zxid  // the last zxid of its candidate
 }
 
 func newEmptyState(v Voting) emptyState { return emptyState{heard: v.AwaitsHistory} }
@@ -149,7 +148,10 @@ func (m *Member) abstainIfEmpty(from proto.ServerID, n *proto.Notification) {
 		return
 	}
 	e.heard = e.heard || showsHistory(n)
-	e.reports = slices.DeleteFunc(e.reports, func(r peerReport) bool { return r.from == from })
+	e.reports = slices.DeleteFunc(e.reports, func(r peerReport) bool {
+		// A server that has failed allows no vote any more, and cannot be elected either.
+		return r.from == from || (m.Silent(r.from) && !r.writers.Has(m.o.ID))
+	})
 	// A server that has a history and no candidate does not say how new that history is.
 	hides := n.History.Exists && n.Leader == proto.NoServer
 	if m.committed.Voters().Has(from) && listsVoter(n.Config, m.o.ID) && !hides {
@@ -158,10 +160,11 @@ func (m *Member) abstainIfEmpty(from proto.ServerID, n *proto.Notification) {
 			history:    showsHistory(n),
 			standalone: n.PeerEpoch == 0 && n.Zxid > 0,
 			writers:    ParseIDs(n.History.Voters),
+			epoch:      n.PeerEpoch,
+			zxid:       n.Zxid,
 		})
-		e.noteHistory(n)
 	}
-	mustRestart := m.el.SetOldest(e.newestEpoch, e.newestZxid)
+	mustRestart := m.el.SetOldest(e.newest())
 	if e.heard && !e.abstains && !m.mayVoteEmpty() {
 		e.abstains, mustRestart = true, true
 	}
@@ -170,12 +173,15 @@ func (m *Member) abstainIfEmpty(from proto.ServerID, n *proto.Notification) {
 	}
 }
 
-// noteHistory records the history of the candidate in a report.
-func (e *emptyState) noteHistory(n *proto.Notification) {
-	order := cmp.Or(cmp.Compare(n.PeerEpoch, e.newestEpoch), cmp.Compare(n.Zxid, e.newestZxid))
-	if showsHistory(n) && order > 0 {
-		e.newestEpoch, e.newestZxid = n.PeerEpoch, n.Zxid
+// newest returns the newest history in the reports.
+func (e *emptyState) newest() (epoch proto.Epoch, zxid proto.Zxid) {
+	for _, r := range e.reports {
+		order := cmp.Or(cmp.Compare(r.epoch, epoch), cmp.Compare(r.zxid, zxid))
+		if r.history && order > 0 {
+			epoch, zxid = r.epoch, r.zxid
+		}
 	}
+	return epoch, zxid
 }
 
 // voteIfNew handles a notification after the election has counted it.

@@ -103,7 +103,22 @@ func TestEmptyMemberVotesForNoOlderHistory(t *testing.T) {
 	m.el.Unreachable(0, 1)
 	ownVote{1, 5, "1", 3}.sendTo(t, m)
 	ownVote{2, 0, "", 3}.sendTo(t, m)
-	if v := m.Vote(); v.Leader != proto.NoServer {
+	second := proto.Notification{Leader: 3, Round: m.Vote().Round, Version: 2}
+	second.Config = votersConfig(t, 3).String()
+	if err := m.HandleNotification(2, &second); err != nil {
+		t.Fatal(err)
+	}
+	m.Advance(Clock{Mono: 500})
+	if m.State() != proto.Looking {
+		t.Errorf("it is %v, with the vote %+v", m.State(), m.Vote())
+	}
+}
+
+// ZooKeeper ignores a vote without a candidate, so it would not come to a later round.
+func TestEmptyMemberVotesForZooKeeper(t *testing.T) {
+	m := startLast(t, 3, New(Options{}), Disk{})
+	ownVote{1, 5, "", 3}.sendTo(t, m)
+	if v := m.Vote(); v.Leader != 1 || v.Round != 1 {
 		t.Errorf("the vote is %+v", v)
 	}
 }
