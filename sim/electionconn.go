@@ -8,7 +8,12 @@ type electionConn struct {
 	host [2]*Host
 	end  [2]*endpoint // nil if that server has no connection
 	busy bool         // an attempt to connect is scheduled
+	// beatAt is when each server last got a heartbeat on it; 0 if none has come.
+	beatAt [2]Time
 }
+
+// deadAfter is how long the heartbeats on a connection may pause before it is replaced.
+const deadAfter = 3 * Second
 
 // hello is the first message on an election connection.
 type hello struct{}
@@ -56,9 +61,16 @@ func (c *electionConn) attempt() {
 func (c *electionConn) join(i int) {
 	h, o, e := c.host[i], c.host[1-i], c.end[i]
 	generation := h.generation
+	c.beatAt[i] = 0
+	if h.w.o.SlowFailover == 0 && !h.observer && !o.observer {
+		c.beatAt[i] = c.w.now // heartbeats are expected
+	}
 	e.recv = func(m any) {
 		if h.generation != generation {
 			return
+		}
+		if _, ok := m.(*proto.Heartbeat); ok {
+			c.beatAt[i] = c.w.now
 		}
 		h.input(func() {
 			switch m := m.(type) {
@@ -98,10 +110,16 @@ func (h *Host) notify(to proto.ServerID, n proto.Notification) {
 	h.pendingVotes[o.index] = &n
 }
 
-// sendHeartbeat sends a heartbeat, if there is a connection.
+// sendHeartbeat sends a heartbeat, if there is a connection. It replaces a dead one.
 func (h *Host) sendHeartbeat(to proto.ServerID, b *proto.Heartbeat) {
 	p, i := h.w.electionConn(h, h.w.host(to))
-	if e := p.end[i]; e != nil {
+	switch e := p.end[i]; {
+	case e == nil:
+	case p.beatAt[i] != 0 && h.w.now-p.beatAt[i] > deadAfter:
+		e.close(true)
+		p.end[i] = nil
+		p.dial()
+	default:
 		e.send(b)
 	}
 }
