@@ -94,7 +94,8 @@ func newestSnapshotIsCorrupt(t testing.TB) {
 // ZOOKEEPER-3642: a snapshot from the leader replaces a history whose end was never committed. Then
 // the snapshot is corrupt. The replaced history must not be used again.
 func replacedHistoryIsNotLoaded(t testing.TB) {
-	s := newScript(t, 1, func(o *Options) { o.SnapSync, o.SessionTimeout = true, 30_000 })
+	// The digest in a claim would show the wrong history too.
+	s := newScript(t, 1, func(o *Options) { o.SnapSync, o.SessionTimeout, o.SlowFailover = true, 30_000, 0xfe })
 	h := leaveUncommittedTail(s)
 	h.start()
 	s.await("service", s.allServing)
@@ -107,4 +108,16 @@ func replacedHistoryIsNotLoaded(t testing.TB) {
 	h.start()
 	s.await("the report of the damage", func() bool { return s.check.counts["damage noticed"] == 1 })
 	s.finish()
+}
+
+// A server that has entered an epoch knows that after a restart, although it has no transaction.
+func currentEpochSurvivesRestart(t testing.TB) {
+	s := newScript(t, 1, func(o *Options) { o.Clients = 0 })
+	h := s.currentLeader()
+	_, before := h.m.Epochs()
+	h.Crash(true)
+	h.start()
+	if _, after := h.m.Epochs(); after != before {
+		t.Fatalf("its epoch was %d, and is %d", before, after)
+	}
 }

@@ -75,7 +75,13 @@ func (s *script) moveTo(c *client, h *Host) {
 // Under load, the leader is killed, loses power, is paused, or hands over. No client of a server
 // that survives may lose its connection. The checker compares their replies and events.
 func clientsStayConnected(t testing.TB) {
-	s := newScript(t, 1, func(o *Options) {
+	for seed := range uint64(4) {
+		clientsStayConnectedWith(t, seed)
+	}
+}
+
+func clientsStayConnectedWith(t testing.TB, seed uint64) {
+	s := newScript(t, seed, func(o *Options) {
 		o.Observers, o.Clients, o.Pipeline, o.Think = 1, 6, 10, 4*Millisecond
 		o.SessionTimeout, o.Following, o.Locking, o.Keys = 10_000, true, true, 8
 	})

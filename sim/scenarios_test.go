@@ -675,6 +675,7 @@ var scenarios = []scenario{
 	{"ZOOKEEPER-3231", purgedLogsAreNotNeeded, []string{"PurgeRemovesNeededLog"}},
 	{"a damaged snapshot", newestSnapshotIsCorrupt, []string{"CorruptSnapshotLoaded"}},
 	{"ZOOKEEPER-3642: a damaged snapshot of the leader", replacedHistoryIsNotLoaded, []string{"OldHistoryKept"}},
+	{"the current epoch after a restart", currentEpochSurvivesRestart, []string{"CurrentEpochNotWritten"}},
 	{"many watches", manyWatches, []string{"WatchTriggersTwice"}},
 	{"a sync in an epoch without transactions", syncInAnEpochWithoutTransactions, nil},
 }
