@@ -158,6 +158,7 @@ func TestFlagsFollowTheVoters(t *testing.T) {
 func TestWritesSurviveAnElection(t *testing.T) {
 	e := newEnsemble(t, "zebu", "zebu", "zebu")
 	e.StartWithLeader(3)
+	e.Digests.Poll() // each member must have reported once, and the leader does not live long
 	var all []exchange
 	for i := range 50 {
 		all = append(all, writes(fmt.Sprint("/", i))...)

@@ -69,8 +69,9 @@ func TestLeaderWithoutFollowers(t *testing.T) {
 	}
 	c := peertest.NewFaultCluster(t, 3, n, noTimeouts...)
 	best := c.Members[2]
-	requireWrite(t, best) // now no log is longer than its own, and it has the greatest id
-	c.Kill(c.Members...)
+	c.Kill(c.Members[1])
+	requireWrite(t, best) // now the other two have equal logs, and it has the greater id
+	c.Kill(c.Members[0], best)
 	n.CutPort(best.ID, best.QuorumPort)
 	c.Start(best)
 	c.Start(c.Members[0]) // without the third member, every quorum includes the best vote
