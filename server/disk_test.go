@@ -27,7 +27,9 @@ import (
 // end of Run and returns its error.
 func startFaulty(t *testing.T, cfg *conf.Config, fault func(op vfs.Op, name string) *vfs.Fault) (s *Server, failed func() error) {
 	t.Helper()
-	s, err := New(Options{Config: cfg, Log: zaptest.NewLogger(t), FS: vfs.NewFaulty(vfs.OS, fault)})
+	// After a failed sync Badger stays open, and writes a debug line each minute.
+	log := zaptest.NewLogger(t, zaptest.Level(zap.InfoLevel))
+	s, err := New(Options{Config: cfg, Log: log, FS: vfs.NewFaulty(vfs.OS, fault)})
 	if err != nil {
 		t.Fatal(err)
 	}
