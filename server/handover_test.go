@@ -174,6 +174,8 @@ func TestTransferLeadership(t *testing.T) {
 		}
 		leader := awaitLeaderAmong(t, all...)
 		other := all[int(leader.id())%3]
+		// Without a write, a server that was synchronised by a snapshot has the best vote.
+		newClient(t, other.Server).Must(1, proto.OpSetData, zktest.Set("/", nil))
 		if got, err := other.TransferLeadership(t.Context(), other.id()); !errors.Is(err, status.ErrNotLeader) || got != leader.id() {
 			t.Errorf("on a follower: %d, %v", got, err)
 		}
