@@ -12,8 +12,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap/zaptest"
-	"google.golang.org/grpc/codes"
-	grpcstatus "google.golang.org/grpc/status"
 
 	"zebu/conf"
 	"zebu/internal/dev/freeport"
@@ -23,6 +21,7 @@ import (
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/inbox"
+	"zebu/server/internal/keyspace"
 	"zebu/server/internal/zktest"
 	"zebu/status"
 )
@@ -172,7 +171,7 @@ func TestHungFollowerClosesBeforeSessionExpires(t *testing.T) {
 			if _, err := watches.Next(t.Context()); !errors.Is(err, errStalled) {
 				t.Errorf("etcd watch: %v", err)
 			}
-			if _, err := follower.Renew(t.Context(), 1); grpcstatus.Code(err) != codes.Unavailable {
+			if _, err := follower.Renew(t.Context(), 1); !errors.Is(err, keyspace.ErrTryElsewhere) {
 				t.Errorf("etcd keepalive: %v", err)
 			}
 			if address, _ := tree.Leader(); address != "" {
