@@ -41,5 +41,5 @@
 //   - A configuration that cannot be read, or that arrives while reconfigEnabled is false, does not
 //     disturb the election.
 //   - With heartbeats, only servers that a quorum can follow are candidates; see [Peers] and
-//     [Election.Review].
+//     [Election.ApplyHeartbeats].
 package election

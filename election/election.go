@@ -33,8 +33,9 @@ type Options struct {
 	// MinNotification and MaxNotification (fastleader.minNotificationInterval,
 	// fastleader.maxNotificationInterval) replace the defaults if they are not 0.
 	MinNotification, MaxNotification proto.Millis
-	// Heartbeats says that the caller uses [Peers], [Election.Review] and [Election.Beat].
-	// MaxSilence (tickTime*syncLimit) is then the most that [Peers.Limit] grows to.
+	// Heartbeats says that the caller uses [Peers], [Election.ApplyHeartbeats] and
+	// [Election.SendHeartbeats]. MaxSilence (tickTime*syncLimit) is then the most that
+	// [Peers.Limit] grows to.
 	Heartbeats bool
 	MaxSilence proto.Millis
 }
@@ -396,7 +397,7 @@ func (e *Election) hasQuorum(rule quorum.Verifier, vs receivedVotes, v *received
 // start. The same holds for peers that are silent or no candidates.
 func (e *Election) allMatch(v *receivedVote) bool {
 	for _, id := range e.voters.IDs() {
-		hasFailed := e.hadElection && (e.down.Has(id) || e.isOut(id))
+		hasFailed := e.hadElection && (e.down.Has(id) || e.isNoCandidate(id))
 		if e.verifier.Weight(id) == 0 || hasFailed {
 			continue
 		}
@@ -428,6 +429,6 @@ func (e *Election) decide(v Vote) {
 	}
 	e.resultWaiters.Clear()
 	if e.peers.enabled && e.state == proto.Leading {
-		e.broadcast(e.peers.now) // some voters may hear no quorum; see takesWord
+		e.broadcast(e.peers.now) // some voters may hear no quorum; see joinsWithoutQuorum
 	}
 }

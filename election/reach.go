@@ -13,10 +13,11 @@ import (
 //   - A server is a candidate only if a quorum can follow it. Otherwise it stands back, and still
 //     votes for any candidate whose history is not older than its own.
 //   - Nobody votes for a server that it cannot reach, and nobody waits for such a server's vote.
-//   - A server joins a leader on that leader's word, because it may hear none of the followers.
+//   - A server joins a leader that says it leads, because it may hear none of the followers.
 //
 // All of that only decides which server tries to lead. ZAB checks the histories of a quorum again,
-// so a wrong or old heartbeat can cost time, but no write.
+// so a wrong or old heartbeat can cost time, but no write. Servers that have lost their data need
+// further rules; see joinsWithoutQuorum, hasOnlyEpochs and [Election.SetOldest].
 
 // Peers returns what this server knows about the others.
 func (e *Election) Peers() *Peers { return &e.peers }
@@ -30,14 +31,14 @@ func (e *Election) SetEnded(l proto.Leadership) { e.ended = l }
 
 // Obstacle is why a voter stands back. Its zero value means that it is a candidate.
 type Obstacle struct {
-	// Apart are the voters that do not vote, or that it does not reach in both directions.
-	Apart quorum.Set
+	// Unreachable are the voters that do not vote, or that it does not reach in both directions.
+	Unreachable quorum.Set
 	// Ahead are the voters that have a newer history, and stand back themselves.
 	Ahead quorum.Set
 }
 
 // Exists reports whether the server stands back.
-func (o *Obstacle) Exists() bool { return o.Apart.Len()+o.Ahead.Len() > 0 }
+func (o *Obstacle) Exists() bool { return o.Unreachable.Len()+o.Ahead.Len() > 0 }
 
 // Obstacle returns why this server stands back in the current election.
 func (e *Election) Obstacle() *Obstacle { return &e.obstacle }
@@ -57,7 +58,7 @@ func (e *Election) findObstacle() (o Obstacle) {
 		hearsSomeone = hearsSomeone || h != nil
 		switch {
 		case e.isAbsent(id) || e.peers.cannotReach(id, e.id):
-			o.Apart.Add(id)
+			o.Unreachable.Add(id)
 		case h != nil && h.StandsBack && e.isOlderThan(h.Epoch, h.Zxid):
 			o.Ahead.Add(id)
 		default:
@@ -82,8 +83,8 @@ func (e *Election) isAbsent(id proto.ServerID) bool {
 	return e.peers.Silent(id) || (h != nil && h.Abstains)
 }
 
-// isOut reports whether heartbeats show that a peer is no candidate.
-func (e *Election) isOut(id proto.ServerID) bool {
+// isNoCandidate reports whether heartbeats show that a peer is no candidate.
+func (e *Election) isNoCandidate(id proto.ServerID) bool {
 	h := e.peers.Last(id)
 	return e.isAbsent(id) || (h != nil && h.StandsBack)
 }
@@ -93,7 +94,7 @@ func (e *Election) isElectable(id proto.ServerID) bool {
 	if id == e.id {
 		return !e.obstacle.Exists()
 	}
-	return !e.peers.Unreachable(id) && !e.isOut(id)
+	return !e.peers.Unreachable(id) && !e.isNoCandidate(id)
 }
 
 // hasOnlyEpochs reports whether the candidate of v has no transactions, although this server has
@@ -104,9 +105,9 @@ func (e *Election) hasOnlyEpochs(v Vote) bool {
 	return hasTxns && v.Zxid == 0 && e.peers.enabled && !e.peers.Plain(v.Leader)
 }
 
-// Review applies what the heartbeats say to a running election. The caller calls it after each
-// heartbeat that it has passed to [Peers.Recv], and before each that it sends.
-func (e *Election) Review(now proto.Millis) {
+// ApplyHeartbeats applies what the heartbeats say to a running election. The caller calls it after
+// each heartbeat that it has passed to [Peers.Recv], and before each that it sends.
+func (e *Election) ApplyHeartbeats(now proto.Millis) {
 	e.obstacle = e.findObstacle()
 	if !e.started || e.state != proto.Looking {
 		return
@@ -131,7 +132,7 @@ func (e *Election) Review(now proto.Millis) {
 func (e *Election) findEnded() {
 	for _, id := range e.voters.IDs() {
 		h := e.peers.Last(id)
-		if h != nil && h.Serving && e.QuorumFinds(h.Leader, e.peers.Silent(h.Leader)) {
+		if h != nil && h.Serving && e.QuorumCannotReach(h.Leader, e.peers.Silent(h.Leader)) {
 			e.ended = proto.Leadership{Leader: h.Leader, Epoch: h.Epoch}
 		}
 	}
@@ -170,10 +171,10 @@ func (e *Election) askLeader(now proto.Millis, id proto.ServerID) {
 	}
 }
 
-// isOver reports whether the leader of v is known to lead no more, whatever the notifications say.
-// They may be old, and a server whose role has ended answers with that role until its writes are
-// complete.
-func (e *Election) isOver(v Vote) bool {
+// hasStoppedLeading reports whether the leader of v is known to lead no more, whatever the
+// notifications say. They may be old, and a server whose role has ended answers with that role
+// until its writes are complete.
+func (e *Election) hasStoppedLeading(v Vote) bool {
 	h := e.peers.Last(v.Leader)
 	if h != nil && h.State != proto.Leading {
 		return true
@@ -184,24 +185,25 @@ func (e *Election) isOver(v Vote) bool {
 		!leadsAgain
 }
 
-// isStuck reports whether this server could not reach a leader that does not serve yet. The others
-// may say that they follow it only because they are still trying too.
-func (e *Election) isStuck(leader proto.ServerID) bool {
+// failedToJoin reports whether this server could not reach a leader that does not serve yet. The
+// others may say that they follow it only because they are still trying too.
+func (e *Election) failedToJoin(leader proto.ServerID) bool {
 	h := e.peers.Last(leader)
 	return h != nil && !h.Serving && e.peers.Unreachable(leader)
 }
 
-// takesWord reports whether to join the sender of v without having heard a quorum of its followers.
-func (e *Election) takesWord(v *receivedVote) bool {
+// joinsWithoutQuorum reports whether to join the sender of v without having heard a quorum of its
+// followers.
+func (e *Election) joinsWithoutQuorum(v *receivedVote) bool {
 	leads := v.state == proto.Leading && v.Leader == v.from && e.saysItLeads(v.from)
-	if !leads || e.isOver(v.Vote) || e.peers.Unreachable(v.from) {
+	if !leads || e.hasStoppedLeading(v.Vote) || e.peers.Unreachable(v.from) {
 		return false
 	}
 	if e.hasData() && e.vote.Leader == v.Leader {
 		return true
 	}
 	// A server that has lost its disk has also forgotten which epochs it has promised. It must not
-	// give a replaced leader a quorum again, so it waits for the word of a quorum.
+	// give a replaced leader a quorum again, so it waits until it hears a quorum of followers.
 	if !e.hasData() || e.epoch == 0 {
 		return false
 	}
@@ -218,9 +220,9 @@ func (e *Election) hearsLaterEpoch(epoch proto.Epoch) bool {
 	})
 }
 
-// QuorumFinds reports whether the voters that cannot reach a leader are a quorum. here says that
-// this server is one of them.
-func (e *Election) QuorumFinds(leader proto.ServerID, here bool) bool {
+// QuorumCannotReach reports whether the voters that cannot reach a leader are a quorum. here says
+// that this server is one of them.
+func (e *Election) QuorumCannotReach(leader proto.ServerID, here bool) bool {
 	e.matching.Clear()
 	for _, id := range e.voters.IDs() {
 		if (id == e.id && here) || e.peers.cannotReach(id, leader) {
@@ -238,8 +240,9 @@ func (e *Election) IsQuorum(ids []proto.ServerID) bool {
 // Voters returns the voters of the configurations in effect. The caller must not change them.
 func (e *Election) Voters() quorum.Set { return e.voters }
 
-// Beat sends a heartbeat to each voter. A voter also answers all others from which it gets them.
-func (e *Election) Beat(r proto.Report, unreachable []proto.ServerID) {
+// SendHeartbeats sends a heartbeat to each voter. A voter also answers all others from which it
+// gets them.
+func (e *Election) SendHeartbeats(r proto.Report, unreachable []proto.ServerID) {
 	ps := &e.peers
 	// A server without heartbeats does not say so again when a reconfiguration makes it a voter.
 	isCrowded := len(ps.list) > maxPeers/2

@@ -32,7 +32,7 @@ func TestNoVoteForOnlyEpochs(t *testing.T) {
 func TestNonMemberStaysPlain(t *testing.T) {
 	e := startWithHeartbeats(t)
 	e.Peers().Announced(4, false)
-	e.Beat(proto.Report{}, nil)
+	e.SendHeartbeats(proto.Report{}, nil)
 	if !e.Peers().Plain(4) {
 		t.Error("a reconfiguration that adds the server would make it silent")
 	}

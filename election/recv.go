@@ -203,7 +203,7 @@ func (e *Election) countOutOfElection(now proto.Millis, v receivedVote) {
 	}
 	changed := e.outOfElection.put(v)
 	hasQuorum := e.hasQuorum(e.committedVerifier, e.outOfElection, &v)
-	if (hasQuorum && e.checkLeader(e.outOfElection, v.Vote)) || e.takesWord(&v) {
+	if (hasQuorum && e.checkLeader(e.outOfElection, v.Vote)) || e.joinsWithoutQuorum(&v) {
 		e.round = v.Round
 		e.decide(v.Vote)
 		return
@@ -230,5 +230,6 @@ func (e *Election) checkLeader(vs receivedVotes, v Vote) bool {
 		return v.Round == e.round && e.hasData() && !e.isOlderThan(e.oldest.Epoch, e.oldest.Zxid)
 	}
 	leader := vs.get(v.Leader)
-	return leader != nil && leader.state == proto.Leading && !e.isOver(v) && !e.isStuck(v.Leader)
+	return leader != nil && leader.state == proto.Leading &&
+		!e.hasStoppedLeading(v) && !e.failedToJoin(v.Leader)
 }

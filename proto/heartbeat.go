@@ -17,7 +17,8 @@ type Heartbeat struct {
 	// repeats its last one, with the same time.
 	SentAt Millis
 	// Echo is SentAt of the last heartbeat from the receiver, plus the time since it arrived. So
-	// the receiver's clock is ahead of it by one round trip. It is 0 if there was no such heartbeat.
+	// the receiver's clock is ahead of it by one round trip. It is 0 if there was no such
+	// heartbeat.
 	Echo Millis
 }
 

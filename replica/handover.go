@@ -6,8 +6,8 @@ import (
 )
 
 // A member avoids leading while it has a reason to. As the leader, it then hands over; see
-// [zab.Leader.TransferToAny]. As a follower, it tells its leader, which then chooses another successor.
-// So the leadership does not go back and forth if all members have a reason.
+// [zab.Leader.TransferToAny]. As a follower, it tells its leader, which then chooses another
+// successor. So the leadership does not go back and forth if all members have a reason.
 //
 // None of this affects safety. An election may still choose such a member, because it has the
 // newest history. The member then hands over as soon as the others have that history too.

@@ -84,8 +84,8 @@ func (m *Member) LinkActive(id proto.ServerID) {
 	}
 }
 
-// LinksWait reports that packets have arrived which the caller cannot pass in yet.
-func (m *Member) LinksWait() {
+// PacketsWaiting reports that packets have arrived which the caller cannot pass in yet.
+func (m *Member) PacketsWaiting() {
 	if m.learner != nil {
 		m.beats.confirmedAt = m.el.Peers().Clock()
 	}
@@ -120,7 +120,7 @@ func (m *Member) watchPeers() {
 	case m.phase == inRole, m.phase == dialing:
 		m.checkLeader()
 	}
-	m.el.Review(m.now())
+	m.el.ApplyHeartbeats(m.now())
 	m.beat()
 	b.checkAt = minDeadline(b.nextAt, m.el.Peers().NextSilence())
 	if m.el.Peers().Len() == 0 {
@@ -204,7 +204,7 @@ func (m *Member) checkLeader() {
 	switch {
 	case denies, m.serving && m.el.Ended() == b.served:
 		m.leave(errLeaderGone)
-	case m.el.QuorumFinds(leader, peers.Silent(leader) || m.isLinkSilent()):
+	case m.el.QuorumCannotReach(leader, peers.Silent(leader) || m.isLinkSilent()):
 		if m.serving {
 			m.el.SetEnded(b.served)
 		}
@@ -246,7 +246,7 @@ func (m *Member) beat() {
 		return
 	}
 	b.sent, b.unreachable = report, unreachable
-	m.el.Beat(report, unreachable)
+	m.el.SendHeartbeats(report, unreachable)
 	if !due {
 		return
 	}

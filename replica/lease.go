@@ -47,8 +47,8 @@ type leases struct {
 	checkedAt proto.Millis // the last call of checkLeases
 }
 
-// leaseInterval returns the shortest time between two requests that no output waits for, and between
-// two checks of all connections.
+// leaseInterval returns the shortest time between two requests that no output waits for, and
+// between two checks of all connections.
 func (r *Replica) leaseInterval() proto.Millis { return min(r.opt.Tick/4, 100) }
 
 // startLeases prepares for a new leader. The leases of earlier leaders stay valid.

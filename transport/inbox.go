@@ -33,8 +33,8 @@ func (PeerDown) event() {}
 // (docs/protocol/election.md#connections).
 const maxReceived = 100
 
-// inbox holds events until the owner takes them: at most maxReceived notifications, and for each peer
-// one heartbeat and one other event.
+// inbox holds events until the owner takes them: at most maxReceived notifications, and for each
+// peer one heartbeat and one other event.
 type inbox struct {
 	wake chan struct{} // has room for one value
 

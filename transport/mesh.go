@@ -65,8 +65,8 @@ type MeshOptions struct {
 	// later the sending of each notification. ConnectTimeout (cnxTimeout) limits the connection
 	// attempt, including the handshake of TLS.
 	HandshakeTimeout, ConnectTimeout time.Duration
-	// RepeatFor is how long the mesh repeats the last heartbeat of an owner that is too busy to make
-	// new ones.
+	// RepeatFor is how long the mesh repeats the last heartbeat of an owner that is too busy to
+	// make new ones.
 	RepeatFor time.Duration
 	// Peers are the servers to connect to. This server itself is ignored.
 	Peers []Peer

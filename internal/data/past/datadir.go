@@ -173,7 +173,8 @@ func (d *dataDir) runAt(z proto.Zxid, first bool) *Run {
 	}
 	nearest := d.snapshots[0]
 	for _, f := range d.snapshots {
-		if tooOld := nearest.zxid < z && !storage.Follows(nearest.zxid, z); tooOld || f.zxid < z {
+		tooOld := nearest.zxid < z && !storage.Follows(nearest.zxid, z)
+		if tooOld || f.zxid < z {
 			nearest = f
 		}
 	}

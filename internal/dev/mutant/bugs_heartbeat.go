@@ -4,7 +4,7 @@ package mutant
 var heartbeatBugs = []Bug{
 	bug("SilenceIgnored", "followers stay with a silent leader until syncLimit",
 		never("replica/heartbeat.go",
-			`m.el.QuorumFinds(leader, peers.Silent(leader) || m.isLinkSilent())`)),
+			`m.el.QuorumCannotReach(leader, peers.Silent(leader) || m.isLinkSilent())`)),
 	bug("FollowerPanics", "a follower leaves a leader that only it finds silent",
 		alsoIf("election/reach.go", `e.verifier.HasQuorum(e.matching)`, `here`)),
 	bug("OwnPauseCounts", "a server holds the time of its own pause against the others",
@@ -20,7 +20,7 @@ var heartbeatBugs = []Bug{
 	bug("EndNotPassedOn", "a server does not act on the news that a leadership is over",
 		skip("replica/heartbeat.go", `m.el.SetEnded(h.Ended)`)),
 	bug("NeedsQuorumOfWords", "a server that hears only the leader never joins it",
-		never("election/recv.go", `e.takesWord(&v)`)),
+		never("election/recv.go", `e.joinsWithoutQuorum(&v)`)),
 	bug("DeadLinkIgnored", "followers keep a dead link while heartbeats arrive",
 		never("replica/heartbeat.go", `return «pings» &&`)),
 	bug("EmptyTakesWord", "a server without a history gives a replaced leader a quorum again",

@@ -49,7 +49,7 @@ func (s *Set) watchLinks() {
 		}
 	}
 	if len(s.inbox.events) > 0 {
-		s.member.LinksWait()
+		s.member.PacketsWaiting()
 	}
 	s.leaveSilentMaster()
 	s.reportObstacle(now)
@@ -84,8 +84,9 @@ func (s *Set) reportObstacle(now proto.Millis) {
 
 func describeObstacle(o *election.Obstacle) string {
 	text := "it has no leader, and no quorum can follow it"
-	if o.Apart.Len() > 0 {
-		text += fmt.Sprintf("; the servers %v are silent, cannot reach it or do not vote", o.Apart)
+	if o.Unreachable.Len() > 0 {
+		text += fmt.Sprintf("; the servers %v are silent, cannot reach it or do not vote",
+			o.Unreachable)
 	}
 	if o.Ahead.Len() > 0 {
 		text += fmt.Sprintf("; the servers %v have a newer history, which it must not overwrite, "+
