@@ -13,6 +13,7 @@ import (
 	"zebu/internal/data/backup"
 	"zebu/internal/data/history"
 	"zebu/internal/etcd/peerport"
+	"zebu/internal/incident"
 	"zebu/internal/security/audit"
 	"zebu/internal/sys/metrics"
 	"zebu/internal/sys/vfs"
@@ -292,6 +293,9 @@ func (s *Server) SecureAddr() net.Addr {
 
 // Report returns the status report, which answers four-letter words and AdminServer commands.
 func (s *Server) Report() *status.Report { return s.report }
+
+// Incidents returns the journal of what has happened on this server.
+func (s *Server) Incidents() *incident.Journal { return s.env.Incidents }
 
 // AuditLog returns the audit log, or nil if there is none.
 func (s *Server) AuditLog() *audit.Logger { return s.security.Audit.Logger() }

@@ -1,5 +1,5 @@
 // Package env has what all parts of a server share: the configuration, the log, the metrics, the
-// clock, the list of problems, and the signal to stop. It knows none of the parts.
+// clock, the problems and incidents, and the signal to stop. It knows none of the parts.
 package env
 
 import (
@@ -12,6 +12,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/etcd/etcdmetrics"
+	"zebu/internal/incident"
 	"zebu/internal/sys/metrics"
 	"zebu/proto"
 	"zebu/replica"
@@ -25,6 +26,8 @@ type Env struct {
 	Etcd     *etcdmetrics.Server // the metrics that have etcd's names
 	Start    time.Time           // zero of the monotonic clock
 	Problems Problems
+	// Incidents records what an operator will ask about afterwards.
+	Incidents *incident.Journal
 
 	tasks    sync.WaitGroup
 	stopping atomic.Bool
@@ -43,12 +46,13 @@ func New(cfg *conf.Config, log *zap.Logger, met *metrics.Server) *Env {
 		met = metrics.New()
 	}
 	return &Env{
-		Config:  cfg,
-		Log:     log,
-		Metrics: met,
-		Etcd:    etcdmetrics.New(),
-		Start:   time.Now(),
-		stopped: make(chan struct{}),
+		Config:    cfg,
+		Log:       log,
+		Metrics:   met,
+		Etcd:      etcdmetrics.New(),
+		Start:     time.Now(),
+		Incidents: incident.NewJournal(log),
+		stopped:   make(chan struct{}),
 	}
 }
 

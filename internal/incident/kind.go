@@ -1,0 +1,77 @@
+package incident
+
+import (
+	"maps"
+	"slices"
+
+	"go.uber.org/zap/zapcore"
+)
+
+// Kind says what an incident is about. Each kind has its own rate and its own room, so a flood of
+// one kind does not push out the others.
+type Kind string
+
+// The kinds. A journal drops those that are not in the table below.
+const (
+	Start          Kind = "start"
+	Stop           Kind = "stop"
+	Election       Kind = "election" // a role has ended, or service has begun
+	Link           Kind = "link"     // a link between two servers has ended
+	Members        Kind = "members"
+	SessionExpired Kind = "session-expired"
+	LeaseExpired   Kind = "lease-expired"
+	SlowRequest    Kind = "slow-request"
+	SlowDisk       Kind = "slow-disk"
+	Stall          Kind = "stall" // the server has made no progress
+	Limit          Kind = "limit" // a client has reached a limit
+	// Session names the client of a session that has written something. It is no problem, so a
+	// [Query] returns it only on request.
+	Session Kind = "session"
+)
+
+// rules are the limits of a kind.
+type rules struct {
+	level zapcore.Level // of the line in the log
+	keep  int           // the number of incidents that a journal keeps
+	rate  rate
+	// perHost is the rate for one client address, so that a flood from there hides no others. The
+	// zero value means no limit.
+	perHost rate
+	// perClient is the rate for one connection.
+	perClient rate
+}
+
+var kinds = map[Kind]rules{
+	Start:          {level: zapcore.InfoLevel, keep: 100, rate: rate{10, 1}},
+	Stop:           {level: zapcore.InfoLevel, keep: 100, rate: rate{10, 1}},
+	Election:       {level: zapcore.WarnLevel, keep: 500, rate: rate{50, 1}},
+	Link:           {level: zapcore.WarnLevel, keep: 500, rate: rate{50, 1}},
+	Members:        {level: zapcore.InfoLevel, keep: 100, rate: rate{50, 1}},
+	SessionExpired: {level: zapcore.InfoLevel, keep: 2000, rate: rate{1000, 10}},
+	LeaseExpired:   {level: zapcore.InfoLevel, keep: 1000, rate: rate{100, 1}},
+	SlowDisk:       {level: zapcore.WarnLevel, keep: 500, rate: rate{10, 0.2}},
+	Stall:          {level: zapcore.WarnLevel, keep: 100, rate: rate{10, 0.2}},
+	SlowRequest: {
+		level:     zapcore.WarnLevel,
+		keep:      1000,
+		rate:      rate{100, 2},
+		perHost:   rate{30, 1},
+		perClient: rate{3, 0.2},
+	},
+	Limit: {
+		level:     zapcore.WarnLevel,
+		keep:      500,
+		rate:      rate{50, 1},
+		perHost:   rate{20, 0.5},
+		perClient: rate{3, 0.1},
+	},
+	Session: {
+		level:   zapcore.DebugLevel,
+		keep:    20_000,
+		rate:    rate{10_000, 200},
+		perHost: rate{5000, 50},
+	},
+}
+
+// Kinds returns all kinds, sorted.
+func Kinds() []Kind { return slices.Sorted(maps.Keys(kinds)) }
