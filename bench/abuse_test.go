@@ -1,0 +1,53 @@
+package main
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	poll "zebu/internal/dev/wait"
+)
+
+func TestQuietClientCountsEachRequestOfAStall(t *testing.T) {
+	stalled := func() error {
+		<-t.Context().Done()
+		return nil
+	}
+	c := &quietClient{read: stalled, write: stalled}
+	res := measureQuiet(t.Context(), c, 10*quietInterval, quietInterval)
+	if res.failed == 0 || uint64(res.failed) != res.latency.Count() {
+		t.Errorf("%d of %d requests have failed", res.failed, res.latency.Count())
+	}
+}
+
+func TestFloodGoesOnWithNewSessions(t *testing.T) {
+	addr := startEcho(t)
+	f := flood{depth: 8, perSession: 20, request: setsOf(dataSize)}
+	ctx, cancel := context.WithCancel(t.Context())
+	var answered atomic.Int64
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		f.run(ctx, addr, &answered)
+	}()
+	poll.Until(t, "three sessions", func() bool { return answered.Load() > 40 })
+	cancel()
+	<-done
+}
+
+func TestAbuseReport(t *testing.T) {
+	row := abuseRow{flood: floods[1], system: "zebu", rate: 1234, left: 2}
+	row.quiet.keptSession = true
+	row.quiet.latency.Record(12 * time.Millisecond)
+	text := abuseReport(&abuseOptions{duration: abuseDuration, connections: 1}, []abuseRow{row})
+	for _, want := range []string{
+		"| Large values | zebu | 12 | 12 | 0 | **lost** | kept | **yes** (2) | 1,234 |\n",
+		"- Large values: sets of 1 MB, 200 in flight.\n",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %q in\n%s", want, text)
+		}
+	}
+}
