@@ -115,20 +115,15 @@ kubernetes:
 etcd-robustness:
 	cd interop/etcdrobustness && ZEBU_TESTS=long ROBUSTNESS_MINUTES=$(MINUTES) $(GO) test -run TestRobustness -count=1 -v -timeout 0 .
 
+# The sections of bench/README.md: about two and a half hours. BENCH=store measures only one.
+BENCH ?= compare ensemble tls large etcd ranges store hugestore steady kubernetes abuse recovery backup
 bench: build
-	$(GO) run ./bench compare --out bench/RESULTS.md
-	$(GO) run ./bench ensemble --out bench/ENSEMBLE.md
-	$(GO) run ./bench recovery --out bench/RECOVERY.md
-	$(GO) run ./bench tls --out bench/TLS.md
-	$(GO) run ./bench etcd --out bench/ETCD.md
-	$(GO) run ./bench kubernetes --out bench/KUBERNETES.md
-	$(GO) run ./bench large --out bench/LARGE.md
-	$(GO) run ./bench backup --out bench/BACKUP.md
+	for b in $(BENCH); do $(GO) run ./bench $$b --out bench/README.md || exit; done
 
 # Ensembles with one fault each, in network namespaces, beside ZooKeeper and etcd: about ten
 # minutes. For FLAGS, see "go run ./bench failover --help".
 failover: build
-	$(GO) run ./bench failover --zebu bin/zebu --out bench/FAILOVER.md $(FLAGS)
+	$(GO) run ./bench failover --zebu bin/zebu --out bench/README.md $(FLAGS)
 
 generate:
 	$(GO) generate ./...

@@ -57,7 +57,7 @@ func backupCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			b.zebu = factory.(*peers.Zebu)
+			b.zebu = factory
 			if b.dir, err = os.MkdirTemp(dir, "zebu-bench-"); err != nil {
 				return err
 			}
@@ -75,8 +75,7 @@ func backupCommand() *cobra.Command {
 	fl.StringVar(&zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
 	fl.StringVar(&dir, "dir", "",
 		"directory for the servers' data (default: the system's temporary directory)")
-	fl.StringVar(&out, "out", "",
-		"also write the results to this file; notes below its last line are kept")
+	fl.StringVar(&out, "out", "", outUsage)
 	return cmd
 }
 
@@ -233,33 +232,27 @@ func (b *backupBench) restore(ctx context.Context) error {
 	return err
 }
 
+const backupMethod = `Three zebu servers with %s znodes of %d random bytes, and %s sets a second spread over
+them. The servers write no snapshots of their own meanwhile.
+
+| | |
+|---|---:|
+`
+
 func (b *backupBench) report() string {
-	var w strings.Builder
 	slices.Sort(b.times)
-	fmt.Fprintf(&w, "# Backup and restore\n\n"+
-		"Written by `go run ./bench backup --out bench/BACKUP.md` on %s.\n\n",
-		time.Now().Format("2 January 2006"))
-	fmt.Fprintf(&w, "Machine: %s; all servers, the clients and the backup on it.\n",
-		describeMachine(b.dir))
-	fmt.Fprintf(&w, "An ensemble of three with %s znodes of %d random bytes.\n"+
-		"The servers write no "+
-		"snapshots of their own meanwhile.\n\n| | |\n|---|---:|\n", formatCount(b.nodes), dataSize)
-	fmt.Fprintf(&w, "| `zebu backup`, median of %d | %s s |\n",
-		backupRounds, number(b.times[backupRounds/2].Seconds()))
-	fmt.Fprintf(&w, "| size of the snapshot | %s MiB |\n", number(float64(b.size)/(1<<20)))
-	fmt.Fprintf(&w, "| size of a write in the log | %d bytes |\n", b.logSize/max(1, b.txns))
-	fmt.Fprintf(&w, "| `zebu restore`, with %s transactions | %s s |\n\n", formatCount(int(b.txns)),
-		number(b.restoreTime.Seconds()))
-	fmt.Fprintf(&w, "Latency of %s sets per second over all members, in milliseconds:\n\n"+
-		"| | sets | median | p99 | most | ratio of p99 |\n|---|---:|---:|---:|---:|---:|\n",
-		formatCount(backupRate))
-	row := func(name string, r *Result) {
-		fmt.Fprintf(&w, "| %s | %s | %s | %s | %s | %s |\n", name, formatCount(int(r.Ops)),
-			number(millis(r.Latency.Quantile(.5))), number(p99(r)), number(millis(r.Latency.Max())),
-			number(p99(r)/p99(&b.idle)))
+	w := newSection("Backup and restore", "backup", b.dir)
+	fmt.Fprintf(w, backupMethod, formatCount(b.nodes), dataSize, formatCount(backupRate))
+	add := func(title string, value float64, unit string) {
+		fmt.Fprintf(w, "| %s | %s %s |\n", title, number(value), unit)
 	}
-	row("without a backup", &b.idle)
-	row("during the snapshot", &b.withBackup)
-	row("with `--follow`", &b.following)
-	return w.String() + "\n" + notesMark + "\n"
+	add("`zebu backup`, median", b.times[backupRounds/2].Seconds(), "s")
+	add("size of the snapshot", float64(b.size)/1e6, "MB")
+	add("size of a write in the log", float64(b.logSize/max(1, b.txns)), "bytes")
+	add(fmt.Sprintf("`zebu restore`, with %s transactions", number(float64(b.txns))),
+		b.restoreTime.Seconds(), "s")
+	add("p99 of sets without a backup", p99(&b.idle), "ms")
+	add("p99 of sets during the snapshot", p99(&b.withBackup), "ms")
+	add("p99 of sets with `--follow`", p99(&b.following), "ms")
+	return w.String()
 }

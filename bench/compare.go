@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// The load for which the targets were set.
+// The load of most measurements.
 const (
 	dataSize    = 100
 	connections = 16
@@ -164,8 +164,7 @@ func compareCommand() *cobra.Command {
 	fl.StringVar(&f.dir, "dir", "",
 		"directory for the servers' data, on the disk to measure (default: the system's "+
 			"temporary directory)")
-	fl.StringVar(&f.out, "out", "",
-		"also write the results to this file; notes below its last line are kept")
+	fl.StringVar(&f.out, "out", "", outUsage)
 	fl.StringVar(&f.profile, "profile", "", "directory for a CPU profile of zebu under each load")
 	fl.Uint64Var(&f.seed, "seed", 1, "random seed")
 	return cmd

@@ -2,10 +2,7 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,6 +25,7 @@ type ensembleSpec struct {
 var ensembleSpecs = []ensembleSpec{
 	{"zebu", []string{"zebu", "zebu", "zebu"}},
 	{"apache", []string{"apache", "apache", "apache"}},
+	{"netty", []string{"netty", "netty", "netty"}},
 	{"mixed", []string{"apache", "zebu", "zebu"}},
 }
 
@@ -65,8 +63,7 @@ func ensembleCommand() *cobra.Command {
 	fl.StringVar(&f.dir, "dir", "",
 		"directory for the servers' data, on the disk to measure (default: the system's "+
 			"temporary directory)")
-	fl.StringVar(&f.out, "out", "",
-		"also write the results to this file; notes below its last line are kept")
+	fl.StringVar(&f.out, "out", "", outUsage)
 	fl.Uint64Var(&f.seed, "seed", 1, "random seed")
 	return cmd
 }
@@ -74,7 +71,7 @@ func ensembleCommand() *cobra.Command {
 func (f *compareFlags) ensembles(cmd *cobra.Command) error {
 	ctx, cancel := context.WithTimeout(cmd.Context(), ensembleLimit)
 	defer cancel()
-	f.servers = []string{"zebu", "apache"}
+	f.servers = []string{"zebu", "apache", "netty"}
 	c, err := f.prepare(ctx)
 	if err != nil {
 		return err
@@ -151,7 +148,7 @@ func (c *comparison) startEnsemble(ctx context.Context, l ensembleSpec) (t *ense
 		}
 		s, err := peers.Launch(m.Factory, peers.Config{
 			Dir:   dir,
-			Extra: slices.Concat(settings, lines),
+			Extra: slices.Concat(settings, m.lines, lines),
 		})
 		if err != nil {
 			return nil, err
@@ -234,74 +231,26 @@ func (c *comparison) measureEnsemble(ctx context.Context, t *ensemble, p phase) 
 	return nil
 }
 
-// ensembleRows are the rows of the table that compares ensembles.
-var ensembleRows = []row{
-	{"set, throughput", "/s", ratioAtLeast, 4, ofLoad("set", (*Result).Rate)},
-	{"set, CPU of the three servers per operation",
-		"us", ratioAtMost, .25, ofLoad("set", serverCPU)},
-	{"set, p99", "ms", ratioAtMost, 1. / 3, ofLoad("set", p99)},
-	{"get, throughput", "/s", ratioAtLeast, 3, ofLoad("get", (*Result).Rate)},
-	{"get, CPU of the three servers per operation", "us", none, 0, ofLoad("get", serverCPU)},
-	{"get, p99", "ms", none, 0, ofLoad("get", p99)},
-	{"90 % get, 10 % set, throughput", "/s", none, 0, ofLoad("90 % get, 10 % set", (*Result).Rate)},
-	{"one set at a time, throughput",
-		"/s", ratioAtLeast, 1.3, ofLoad("one set at a time", (*Result).Rate)},
-	{"one set at a time, CPU of the three servers",
-		"us", ratioAtMost, .7, ofLoad("one set at a time", serverCPU)},
+var ensembleRows = append(loadRows("get", "set"),
+	rateRow("90 % get, 10 % set"),
+	rateRow("one set at a time"),
+	row{"one set at a time, CPU for each", "µs", ofLoad("one set at a time", serverCPU)},
+	row{"set, if one follower of zebu's ensemble is Apache", perSecond, mixedSetRate},
+)
+
+// mixedSetRate returns the rate of the mixed ensemble in the place of zebu's.
+func mixedSetRate(c *comparison, name string) float64 {
+	return ofLoad("set", (*Result).Rate)(c, strings.Replace(name, "zebu", "mixed", 1))
 }
+
+const ensembleMethod = `Servers and loads are those of one server, but Apache's heap is -Xms256m -Xmx1g, and the
+connections are spread over the members. CPU is that of all three. They sync to the same disk.
+`
 
 // ensembleReport returns the comparison of ensembles as Markdown.
 func (c *comparison) ensembleReport() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "# Ensembles of three\n\n"+
-		"Written by `make bench` (`go run ./bench ensemble`) on %s.\n\n",
-		time.Now().UTC().Format("2 January 2006"))
-	fmt.Fprintf(&b, "Machine: %s; generator and all servers on the same cores and disk.\n",
-		describeMachine(c.dir))
-	fmt.Fprintf(&b, "Servers: %s. \"mixed\" is two zebu servers, one of which leads, "+
-		"and one Apache ZooKeeper follower.\n", c.serverList())
-	fmt.Fprintf(&b, "Default configuration with fsync, except globalOutstandingLimit=100000 in "+
-		"all; Apache ZooKeeper's heap is -Xms256m -Xmx1g.\n")
-	fmt.Fprintf(&b, "%d bytes of data; %d connections spread over the members, "+
-		"with %d requests in flight each, on %s nodes, %d rounds in turns.\n",
-		dataSize, connections, depth, formatCount(c.size.keys), c.size.rounds)
-	b.WriteString("\n| | zebu | Apache | ratio | target | met | mixed |\n" +
-		"|---|---:|---:|---:|---:|---|---:|\n")
-	for _, r := range ensembleRows {
-		zebu, apache, mixed := r.value(c, "zebu"), r.value(c, "apache"), r.value(c, "mixed")
-		if math.IsNaN(zebu) && math.IsNaN(apache) {
-			continue
-		}
-		target, met := r.checkTarget(zebu, apache)
-		fmt.Fprintf(&b, "| %s (%s) | %s | %s | %s | %s | %s | %s |\n", r.title, r.unit,
-			number(zebu), number(apache), number(zebu/apache), target, met, number(mixed))
-	}
-	b.WriteString("\n| load | ensemble | operations/s | CPU of the three | generator CPU | " +
-		"p50 | p90 | p99 | p99.9 | max |\n" +
-		"|---|---|---:|---:|---:|---:|---:|---:|---:|---:|\n")
-	for _, p := range ensemblePhases {
-		for _, l := range ensembleSpecs {
-			if r := c.loads[l.name][p.name]; r != nil {
-				reportLoad(&b, p.name, l.name, r)
-			}
-		}
-	}
-	b.WriteString("\n" + notesMark + "\n")
+	b := newSection("ZooKeeper API, three servers", "ensemble", c.dir)
+	b.WriteString(ensembleMethod)
+	c.reportRows(b, "Apache", ensembleRows)
 	return b.String()
-}
-
-// publishText prints a report. If file is set, it also writes the report there, and keeps the notes
-// that were added by hand.
-func publishText(out io.Writer, text, file string) error {
-	if _, err := io.WriteString(out, text); err != nil || file == "" {
-		return err
-	}
-	old, err := os.ReadFile(file)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-		return err
-	}
-	return os.WriteFile(file, []byte(text+keptNotes(string(old))), 0o644)
 }

@@ -25,7 +25,6 @@ type etcdSizes struct {
 	phase      time.Duration // length of a load in one round
 	warmUp     time.Duration
 	watch      time.Duration // length of the watch load in one round
-	revisions  int           // number of revisions for the measurement of memory
 	idleRounds int           // rounds of ZooKeeper sets with and without the gateway
 	idlePhase  time.Duration
 }
@@ -51,7 +50,6 @@ var (
 		phase:      shortTurn,
 		warmUp:     time.Second,
 		watch:      time.Second,
-		revisions:  1_000_000,
 		idleRounds: 15,
 		idlePhase:  700 * time.Millisecond,
 	}
@@ -60,7 +58,6 @@ var (
 		phase:      500 * time.Millisecond,
 		warmUp:     200 * time.Millisecond,
 		watch:      time.Second,
-		revisions:  20_000,
 		idleRounds: 3,
 		idlePhase:  300 * time.Millisecond,
 	}
@@ -69,11 +66,8 @@ var (
 // etcdSystems are the systems to compare.
 var etcdSystems = []string{"zebu", "etcd"}
 
-// partMemory and partIdle are parts of the comparison. The other parts are those of etcdLoads.
-const (
-	partMemory = "memory"
-	partIdle   = "idle"
-)
+// partIdle is a part of the comparison. The other parts are those of etcdLoads.
+const partIdle = "idle"
 
 // etcdBench compares zebu's etcd API with etcd.
 type etcdBench struct {
@@ -82,7 +76,7 @@ type etcdBench struct {
 	dir      string   // holds the servers' data
 	profiles string   // the folder for CPU profiles of zebu; "" for none
 	progress io.Writer
-	zebu     peers.Factory
+	zebu     *peers.Zebu
 	etcd     string // path of the program
 
 	loads  map[clusterSpec]map[string][]*Result // one result for each round, by load
@@ -99,14 +93,14 @@ func (s clusterSpec) String() string { return fmt.Sprintf("%s/%d", s.system, s.m
 
 // etcdFlags are the flags of the command etcd.
 type etcdFlags struct {
-	only              []string
-	members           []int
-	short             bool
-	revisions, rounds int
-	phase             time.Duration
-	procs             int
-	zebu, dir         string
-	out, profile      string
+	only         []string
+	members      []int
+	short        bool
+	rounds       int
+	phase        time.Duration
+	procs        int
+	zebu, dir    string
+	out, profile string
 }
 
 func etcdPartNames() []string {
@@ -116,7 +110,7 @@ func etcdPartNames() []string {
 			names = append(names, name)
 		}
 	}
-	return append(names, partMemory, partIdle)
+	return append(names, partIdle)
 }
 
 func etcdCommand() *cobra.Command {
@@ -132,8 +126,6 @@ func etcdCommand() *cobra.Command {
 		"parts to run: "+strings.Join(etcdPartNames(), " ")+" (default all)")
 	fl.IntSliceVar(&f.members, "members", []int{1, 3}, "sizes of the ensembles to measure")
 	fl.BoolVar(&f.short, "short", false, "run everything briefly, to test the benchmark itself")
-	fl.IntVar(&f.revisions, "revisions", 0,
-		"number of revisions to write before the memory is measured (default 1000000)")
 	fl.IntVar(&f.rounds, "rounds", 0, "number of rounds of each load (default 50)")
 	fl.DurationVar(&f.phase, "phase", 0,
 		"duration of a load in one round (default 250ms, with --profile 1s)")
@@ -142,8 +134,7 @@ func etcdCommand() *cobra.Command {
 	fl.StringVar(&f.dir, "dir", "",
 		"directory for the servers' data, on the disk to measure (default: the system's "+
 			"temporary directory)")
-	fl.StringVar(&f.out, "out", "",
-		"also write the results to this file; notes below its last line are kept")
+	fl.StringVar(&f.out, "out", "", outUsage)
 	fl.StringVar(&f.profile, "profile", "",
 		"directory for CPU profiles of zebu's first server, under each load of at least a second")
 	return cmd
@@ -170,9 +161,6 @@ func (f *etcdFlags) execute(cmd *cobra.Command) error {
 		if err := b.measureLoads(ctx, members); err != nil {
 			return fmt.Errorf("%d servers: %w", members, err)
 		}
-		if err := b.measureMemory(ctx, members); err != nil {
-			return fmt.Errorf("%d servers, memory: %w", members, err)
-		}
 	}
 	if b.wants(partIdle) {
 		if err := b.measureIdle(ctx); err != nil {
@@ -194,9 +182,6 @@ func (f *etcdFlags) prepare(ctx context.Context) (*etcdBench, error) {
 	if f.short {
 		b.size = etcdShort
 	}
-	if f.revisions > 0 {
-		b.size.revisions = f.revisions
-	}
 	if f.profile != "" {
 		b.size.phase = turnLength(f.profile)
 	}
@@ -207,7 +192,7 @@ func (f *etcdFlags) prepare(ctx context.Context) (*etcdBench, error) {
 		b.size.rounds = f.rounds
 	}
 	var err error
-	if b.etcd, err = peers.Etcd(ctx, "etcd"); err != nil {
+	if b.etcd, err = peers.Etcd37(ctx); err != nil {
 		return nil, err
 	}
 	if b.zebu, err = zebuFactory(ctx, f.zebu); err != nil {

@@ -55,24 +55,20 @@ func TestEtcdReport(t *testing.T) {
 	zebu, etcd := clusterSpec{"zebu", 1}, clusterSpec{"etcd", 1}
 	b.loads[zebu] = map[string][]*Result{"put, 100 clients": {result(20), result(40)}}
 	b.loads[etcd] = map[string][]*Result{"put, 100 clients": {result(10), result(14)}}
-	b.set(zebu, "fill.memory", 200)
-	b.set(etcd, "fill.memory", 100)
 	for i := range 3 {
 		b.set(idleOn, "idle.rate", 98+float64(i))
 		b.set(idleOff, "idle.rate", 100)
 	}
 	text := b.report([]int{1})
 	for _, want := range []string{
-		"| put, 100 clients (/s) | 30 | 12 | 2.5 | >= 1.5 x | yes |\n",
-		"| 1,000,000 revisions of 256 bytes: resident (MB) | 200 | 100 | 2 | <= 1 x | **no** |\n",
-		"| set, throughput (/s) | 99 | 100 | 0.990 | >= 0.97 x | yes |\n",
-		notesMark + "\n",
+		"| put, 100 clients (/s) | 30 | 12 | 2.5 |\n",
+		"| set (/s) | 99 | 100 | 0.99 |\n",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
 	}
-	if strings.Contains(text, "watch latency") {
+	if strings.Contains(text, "watch, p99") {
 		t.Errorf("what was not measured is in\n%s", text)
 	}
 }

@@ -98,7 +98,8 @@ func (b *etcdBench) startCluster(
 	for i := range ports {
 		s := &etcdServer{addr: fmt.Sprintf("127.0.0.1:%d", ports[i].client)}
 		cfg := peers.Config{Dir: filepath.Join(t.dir, fmt.Sprint(i+1))}
-		data, factory := filepath.Join(cfg.Dir, "data"), b.zebu
+		data := filepath.Join(cfg.Dir, "data")
+		var factory peers.Factory = b.zebu
 		if id.system == "zebu" {
 			if err := os.MkdirAll(data, 0o755); err != nil {
 				return t, err
@@ -116,8 +117,8 @@ func (b *etcdBench) startCluster(
 					fmt.Sprintf("admin.serverPort=%d", ports[i].admin))
 				cfg.Properties = []string{"zebu.pprof=true"}
 			}
-		} else if factory, err = b.etcdOrMinimalFactory(id.system, ports, i, data); err != nil {
-			return t, err
+		} else {
+			factory = &etcdFactory{b.etcd, etcdArgs(ports, i, data)}
 		}
 		if s.Server, err = peers.Launch(factory, cfg); err != nil {
 			return t, err
@@ -125,18 +126,6 @@ func (b *etcdBench) startCluster(
 		t.servers = append(t.servers, s)
 	}
 	return t, t.await(ctx)
-}
-
-// etcdOrMinimalFactory returns the factory for member i of etcd, or for the [minimalServer].
-func (b *etcdBench) etcdOrMinimalFactory(
-	system string, ports []memberPorts, i int, dir string,
-) (peers.Factory, error) {
-	if system == "etcd" {
-		return &etcdFactory{b.etcd, etcdArgs(ports, i, dir)}, nil
-	}
-	self, err := os.Executable()
-	addr := fmt.Sprintf("127.0.0.1:%d", ports[i].client)
-	return &etcdFactory{self, []string{"minimal", addr, dir}}, err
 }
 
 // zebuLines returns the lines that are added to member i's default configuration.
@@ -188,19 +177,14 @@ func (ec *etcdCluster) await(ctx context.Context) error {
 	return nil
 }
 
-// await waits until the server answers a linearizable read. It first waits until the server accepts
-// connections, because etcd's client waits a second after a refused connection.
+// await waits until the server answers a linearizable read.
 func (s *etcdServer) await(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	poll := time.NewTicker(2 * time.Millisecond)
 	defer poll.Stop()
 	for {
-		nc, err := new(net.Dialer).DialContext(ctx, "tcp", s.addr)
-		if err == nil {
-			nc.Close()
-			err = s.ask(ctx)
-		}
+		err := askEtcd(ctx, s.addr)
 		if err == nil {
 			return nil
 		}
@@ -214,9 +198,15 @@ func (s *etcdServer) await(ctx context.Context) error {
 	}
 }
 
-// ask sends a linearizable read on a new connection.
-func (s *etcdServer) ask(ctx context.Context) error {
-	c, err := dialEtcd(s.addr)
+// askEtcd sends a linearizable read on a new connection. It first checks that the server accepts
+// connections, because etcd's client waits a second after a refused one.
+func askEtcd(ctx context.Context, addr string) error {
+	nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return err
+	}
+	nc.Close()
+	c, err := dialEtcd(addr)
 	if err != nil {
 		return err
 	}

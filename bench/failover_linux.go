@@ -75,8 +75,7 @@ func failoverCommands() []*cobra.Command {
 	fl.IntVar(&b.parallel, "parallel", 5*runtime.NumCPU(), "runs at the same time")
 	fl.StringVar(&b.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
 	fl.StringVar(&b.results, "results", "bin/failover", "directory that keeps results and logs")
-	fl.StringVar(&b.out, "out", "",
-		"also write the page to this file; notes below its last line are kept")
+	fl.StringVar(&b.out, "out", "", outUsage)
 	return []*cobra.Command{cmd, {
 		Use:    "failover-run",
 		Short:  "Run the scenario that the standard input describes",
@@ -193,7 +192,7 @@ func (b *failoverBench) command(ctx context.Context, system string) ([]string, e
 		}
 		factory = java
 	case "etcd":
-		program, err := peers.Etcd(ctx, "etcd")
+		program, err := peers.Etcd37(ctx)
 		return []string{program}, err
 	default:
 		err = fmt.Errorf("unknown system %q, expected one of %v", system, failoverSystems)

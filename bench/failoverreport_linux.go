@@ -5,12 +5,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"zebu/internal/dev/failover"
 )
 
-// failoverTables are the sections of the page.
+// failoverTables are the parts of the section.
 var failoverTables = []struct {
 	figure      failover.Figure
 	title, text string
@@ -28,14 +27,11 @@ var failoverTables = []struct {
 		"How long a client stayed connected after its ephemeral node was deleted.", true},
 }
 
-const failoverMethod = `## Method
-
-Machine: %s.
-Each run has its own network namespaces, and several runs go side by side. The data is in memory.
+const failoverMethod = `Each run has its own network namespaces, and several runs go side by side. The data is in memory.
 
 There are three members with default settings; a zoo.cfg has %s.
-zebu with a zoo.cfg and Apache ZooKeeper 3.9 get go-zookeeper's clients.
-` + "`zebu etcd`" + ` and etcd 3.6 get etcd's. For each member there are these clients:
+zebu with a zoo.cfg and Apache get go-zookeeper's clients.
+` + "`zebu etcd`" + ` and etcd get etcd's. For each member there are these clients:
 
 - A probe stays with the member. Where the time without writes is measured, it starts a write every
   50 ms, so times below 0.1 s mean no pause. Elsewhere it writes every 250 ms.
@@ -47,13 +43,19 @@ A fault without a duration ends when writes have succeeded for %.0f s. "never" m
 %.0f s, or no service within %.0f s. A dash means not measured.
 `
 
-// failoverReport returns the page as Markdown.
+// failoverReport returns the section as Markdown.
 func failoverReport(runs []*failoverRun) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "# One fault, as clients see it\n\nWritten by `make failover` on %s.\n",
-		time.Now().UTC().Format("2 January 2006"))
+	b := newSection("One fault, as clients see it", "failover", "/dev/shm")
+	fmt.Fprintf(b, failoverMethod, strings.Join(failover.Settings, ", "),
+		failover.Stable.Seconds(), failover.GapLimit.Seconds(), failover.RejoinLimit.Seconds())
+	faults := runsOf(runs, func(r *failoverRun) bool { return r.Scenario != failover.Busy })
+	fmt.Fprintf(b, "\nEach figure is the median of its runs: %s.\n", describeRuns(runs))
+	fmt.Fprintf(b, "Acknowledged writes that a member lacked after a run: at most %.0f.\n",
+		slices.Max(append(figuresOf(runs, failover.Lost), 0)))
+	fmt.Fprintf(b, "Longest wait of the clients for a processor during a fault: %s in the median "+
+		"run.\n", formatMedian(figuresOf(faults, failover.Stall), true))
 	for _, table := range failoverTables {
-		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n", table.title, table.text)
+		fmt.Fprintf(b, "\n### %s\n\n%s\n\n", table.title, table.text)
 		b.WriteString("| Scenario | Fault | zebu | `zebu etcd` | Apache | etcd |\n" +
 			"|---|---|---:|---:|---:|---:|\n")
 		for _, s := range failover.Scenarios {
@@ -64,24 +66,14 @@ func failoverReport(runs []*failoverRun) string {
 			if s.Name == failover.Busy {
 				s.Text += fmt.Sprintf(", for %.0f min", own[0].Busy.Minutes())
 			}
-			fmt.Fprintf(&b, "| `%s` | %s |", s.Name, s.Text)
+			fmt.Fprintf(b, "| `%s` | %s |", s.Name, s.Text)
 			for _, system := range failoverSystems {
 				cell := runsOf(own, func(r *failoverRun) bool { return r.System == system })
-				fmt.Fprintf(&b, " %s |", formatMedian(figuresOf(cell, table.figure), table.isTime))
+				fmt.Fprintf(b, " %s |", formatMedian(figuresOf(cell, table.figure), table.isTime))
 			}
 			b.WriteString("\n")
 		}
 	}
-	machine, _, _ := strings.Cut(describeMachine("."), " of memory")
-	fmt.Fprintf(&b, "\n"+failoverMethod, machine+" of memory",
-		strings.Join(failover.Settings, ", "), failover.Stable.Seconds(),
-		failover.GapLimit.Seconds(), failover.RejoinLimit.Seconds())
-	faults := runsOf(runs, func(r *failoverRun) bool { return r.Scenario != failover.Busy })
-	fmt.Fprintf(&b, "\nEach figure is the median of its runs: %s.\n", describeRuns(runs))
-	fmt.Fprintf(&b, "Acknowledged writes that a member lacked after a run: at most %.0f.\n",
-		slices.Max(append(figuresOf(runs, failover.Lost), 0)))
-	fmt.Fprintf(&b, "Longest wait of the clients for a processor during a fault: %s in the median "+
-		"run.\n\n%s\n", formatMedian(figuresOf(faults, failover.Stall), true), notesMark)
 	return b.String()
 }
 

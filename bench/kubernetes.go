@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,8 +20,8 @@ type kubernetesBench struct {
 }
 
 type kubernetesMetric struct {
-	name  string
-	value float64
+	name, unit string
+	value      float64
 }
 
 func kubernetesCommand() *cobra.Command {
@@ -51,12 +50,12 @@ func kubernetesCommand() *cobra.Command {
 	fl.IntVar(&b.objects, "objects", 5000, "number of objects to create")
 	fl.IntVar(&b.rounds, "rounds", 3, "number of lists, and of leaders that are killed")
 	fl.StringVar(&dir, "dir", "", "directory for the servers' data (default: a temporary one)")
-	fl.StringVar(&out, "out", "", "also write the results to this file")
+	fl.StringVar(&out, "out", "", outUsage)
 	return cmd
 }
 
 func (b *kubernetesBench) run(ctx context.Context) (report string, err error) {
-	etcd, err := peers.Etcd(ctx, "etcd")
+	etcd, err := peers.Etcd37(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -111,14 +110,14 @@ func (b *kubernetesBench) measure(ctx context.Context, program string) ([]kubern
 		gaps = append(gaps, millis(gap))
 	}
 	return []kubernetesMetric{
-		{"creates per second", float64(b.objects) / creates * 1000},
-		{"create, median, ms", millis(responses[b.objects/2])},
-		{"create, 99th percentile, ms", millis(responses[b.objects*99/100])},
-		{"from a create to its watch event, median, ms", millis(events[b.objects/2])},
-		{"list of all objects, median, ms", list},
-		{"processor time of all members for creates and lists, s", cpu.Seconds()},
-		{"peak memory of the largest member, MiB", float64(peak) / (1 << 20)},
-		{"no creates after the leader is killed, median, ms", median(gaps)},
+		{"creates", perSecond, float64(b.objects) / creates * 1000},
+		{"create, median", "ms", millis(responses[b.objects/2])},
+		{"create, p99", "ms", millis(responses[b.objects*99/100])},
+		{"from a create to its watch event, median", "ms", millis(events[b.objects/2])},
+		{"list of all objects, median", "ms", list},
+		{"CPU of all members for creates and lists", "s", cpu.Seconds()},
+		{"peak memory of the largest member", "MB", float64(peak) / 1e6},
+		{"no creates after the leader is killed, median", "ms", median(gaps)},
 	}, c.Verify(ctx)
 }
 
@@ -131,27 +130,18 @@ func usageOfMembers(members []*peers.EtcdMember) (cpu time.Duration, peak int64,
 	return cpu, peak, err
 }
 
-const kubernetesHead = `# Behind a Kubernetes API server
-
-Written by ` + "`go run ./bench kubernetes --out bench/KUBERNETES.md`" + ` on %s.
-
-Machine: %s; all programs on it.
-One apiextensions-apiserver without its watch cache uses three members, in plain text.
-%d clients create %d objects of %d bytes while one client watches. Lists have pages of %d objects.
-Then the leader is killed %d times under load. All acknowledged objects must remain.
-
-| | zebu | etcd 3.6 | zebu / etcd |
-|---|---:|---:|---:|
+const kubernetesMethod = `One apiextensions-apiserver without its watch cache uses three members, in plain text. %d clients
+create %s objects of %s bytes while one client watches. Lists have pages of %d objects. Then
+the leader is killed %d times under load. All acknowledged objects must remain.
 `
 
 func (b *kubernetesBench) report(zebu, etcd []kubernetesMetric) string {
-	var text strings.Builder
-	fmt.Fprintf(&text, kubernetesHead, time.Now().UTC().Format("2 January 2006"),
-		describeMachine(b.dir),
-		kubeload.Writers, b.objects, kubeload.ObjectSize, kubeload.PageSize, b.rounds)
-	for i, f := range zebu {
-		fmt.Fprintf(&text, "| %s | %.1f | %.1f | %.2f |\n",
-			f.name, f.value, etcd[i].value, f.value/etcd[i].value)
+	out := newSection("Behind a Kubernetes API server", "kubernetes", b.dir)
+	fmt.Fprintf(out, kubernetesMethod, kubeload.Writers, formatCount(b.objects),
+		formatCount(kubeload.ObjectSize), kubeload.PageSize, b.rounds)
+	t := newTable(out, "zebu", "etcd")
+	for i, m := range zebu {
+		t.add(m.name, m.unit, m.value, etcd[i].value)
 	}
-	return text.String() + "\n" + notesMark + "\n"
+	return out.String()
 }

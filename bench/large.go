@@ -3,12 +3,10 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"zebu/internal/dev/peers"
@@ -32,7 +30,7 @@ func largeCommand() *cobra.Command {
 	f := compareFlags{seed: 1}
 	cmd := &cobra.Command{
 		Use:   "large",
-		Short: "Measure large trees, lists and ranges, and load peaks",
+		Short: "Measure large trees and lists, and load peaks",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return f.executeLarge(cmd) },
 	}
@@ -40,11 +38,10 @@ func largeCommand() *cobra.Command {
 	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache"},
 		"ZooKeeper servers to measure")
 	fl.StringSliceVar(&f.only, "only",
-		[]string{"sets", "lists", "fanout", "connect", "expiry", "etcd"},
-		"scenarios to run; etcd.STEP selects one step of etcd, for example etcd.large")
+		[]string{"sets", "lists", "fanout", "connect", "expiry"}, "scenarios to run")
 	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
 	fl.StringVar(&f.dir, "dir", "", "directory for the servers' data (default: a temporary one)")
-	fl.StringVar(&f.out, "out", "", "also write the results to this file")
+	fl.StringVar(&f.out, "out", "", outUsage)
 	fl.StringVar(&f.profile, "profile", "", "directory for CPU profiles of zebu")
 	fl.BoolVar(&f.control, "control", false,
 		"let the other client use a second, idle server; "+
@@ -87,11 +84,6 @@ func (f *compareFlags) executeLarge(cmd *cobra.Command) error {
 			return err
 		}
 	}
-	if steps := selectEtcdSteps(f.only); len(steps) > 0 {
-		if err := c.largeEtcd(ctx, f.zebu, steps); err != nil {
-			return err
-		}
-	}
 	// The sets come last, because the disk stays slow for minutes after them.
 	if slices.Contains(f.only, "sets") {
 		if err := c.setsOnLargeTrees(ctx); err != nil {
@@ -101,32 +93,16 @@ func (f *compareFlags) executeLarge(cmd *cobra.Command) error {
 	return publishText(cmd.OutOrStdout(), c.largeReport(), f.out)
 }
 
-func (c *comparison) largeReport() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "# Large data and load peaks\n\nWritten by `go run ./bench large`.\n\n"+
-		"Machine: %s.\n",
-		describeMachine(c.dir))
-	fmt.Fprintf(&b, "Servers: %s with a heap of 6 GB, and etcd 3.6; all standalone, with fsync.\n",
-		c.serverList())
-	b.WriteString("Times are medians. The other client writes every 2 ms; " +
-		"a stall counts for each write that\n" +
-		"was due meanwhile. For sets and for the etcd API, the servers take turns, " +
-		"and the waiting\n" +
-		"ones are paused. Ratio is zebu over the other server. " +
-		"The minimal server only receives puts with\n" +
-		"gRPC, syncs them to a log and writes them to Badger (`bench/minimal.go`).\n")
-	c.reportRows(&b, "ZooKeeper API", "Apache", largeRows)
-	c.reportRows(&b, "etcd API", "etcd", largeEtcdRows)
-	for _, note := range c.notes {
-		fmt.Fprintf(&b, "\nNot measured: %s\n", note)
-	}
-	return b.String() + "\n" + notesMark + "\n"
-}
+const largeMethod = `Standalone servers; Apache has a heap of 6 GB. Times are medians. The other client writes every
+2 ms, and a stall counts for each write that was due meanwhile.
+`
 
-func ratioOf(key, divisor string) func(*comparison, string) float64 {
-	return func(c *comparison, server string) float64 {
-		return ofValue(key)(c, server) / ofValue(divisor)(c, server)
-	}
+func (c *comparison) largeReport() string {
+	b := newSection("Large trees and load peaks", "large", c.dir)
+	b.WriteString(largeMethod)
+	c.reportRows(b, "Apache", largeRows)
+	c.reportNotes(b)
+	return b.String()
 }
 
 // medianTime calls f n times and returns the median of the durations, in milliseconds.

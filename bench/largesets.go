@@ -12,9 +12,6 @@ import (
 // setTime is how long each server gets sets. That includes a snapshot of the largest tree.
 const setTime = time.Minute
 
-// noSnapshots are configuration lines with which zebu writes no snapshots.
-var noSnapshots = []string{"snapCount=2000000000", "snapSizeLimitInKb=-1"}
-
 // setLoadServer is a server for one load of sets.
 type setLoadServer struct {
 	loadServer
@@ -30,22 +27,17 @@ func (c *comparison) setsOnLargeTrees(ctx context.Context) error {
 	for _, load := range []struct {
 		key          string
 		nodes, depth int
-		zebuLines    []string // if there are any, only zebu gets this load
 	}{
 		// This one is the first, because other sessions could expire meanwhile.
-		{"sets.5000000", 5_000_000, depth, nil},
-		{"sets.nosnapshots", 5_000_000, depth, noSnapshots},
-		{"sets.1000000", 1_000_000, depth, nil},
-		{"sets.10000", 10_000, depth, nil},
-		{"sets.single", 10_000, 1, nil},
+		{"sets.5000000", 5_000_000, depth},
+		{"sets.1000000", 1_000_000, depth},
+		{"sets.10000", 10_000, depth},
+		{"sets.single", 10_000, 1},
 	} {
 		for _, m := range slices.Backward(c.kinds) {
-			if load.zebuLines != nil && m.name != "zebu" {
-				continue
-			}
 			dir := filepath.Join(c.dir, m.name+"-"+load.key)
 			defer os.RemoveAll(dir)
-			opt := options{pprof: c.profiles != "" && m.name == "zebu", lines: load.zebuLines}
+			opt := options{pprof: c.profiles != "" && m.name == "zebu"}
 			started, err := m.start(ctx, dir, opt)
 			if err != nil {
 				return err

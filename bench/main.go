@@ -11,7 +11,13 @@
 //	go run ./bench etcd                            zebu's etcd API and etcd
 //	go run ./bench backup                          backup and restore of a million znodes
 //	go run ./bench kubernetes                      zebu and etcd behind a Kubernetes API server
-//	go run ./bench large                           large trees, lists and ranges; load peaks
+//	go run ./bench ranges                          ranges and large values, beside etcd
+//	go run ./bench store                           2,000,000 Kubernetes objects, beside etcd
+//	go run ./bench hugestore                       10,000,000 of them, with their maintenance
+//	go run ./bench steady                          disk and memory in an hour of updates
+//	go run ./bench large                           large trees and lists; load peaks
+//
+// With --out bench/README.md, a command replaces its section of that page.
 //
 // Most loads are closed loops: a connection sends a new request when an earlier one is answered. So
 // the latencies are those of a saturated server. Only the load for snapshots sends requests at
@@ -49,7 +55,8 @@ func main() {
 	cmd.AddCommand(loadCommand(), compareCommand(), ensembleCommand(), recoveryCommand(),
 		etcdCommand(), echoCommand())
 	cmd.AddCommand(largeCommand(), probeCommand(), kubernetesCommand(), tlsCommand(),
-		backupCommand(), minimalCommand())
+		backupCommand())
+	cmd.AddCommand(rangesCommand(), storeCommand(), hugeStoreCommand(), steadyCommand())
 	cmd.AddCommand(failoverCommands()...)
 	err := cmd.ExecuteContext(ctx)
 	peers.RemoveBuild()

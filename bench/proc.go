@@ -2,8 +2,11 @@ package main
 
 import (
 	"bufio"
+	"context"
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strconv"
@@ -41,8 +44,9 @@ func parseStat(stat string) (ticks int64, err error) {
 	return ticks, nil
 }
 
-// memory has the current and the largest resident memory of a process, in bytes.
-type memory struct{ rss, maxRSS int64 }
+// memory has the current and the largest resident memory of a process, and the part that is not
+// backed by files, in bytes.
+type memory struct{ rss, maxRSS, anonymous int64 }
 
 func memoryOf(pid int) (memory, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
@@ -50,8 +54,9 @@ func memoryOf(pid int) (memory, error) {
 		return memory{}, err
 	}
 	return memory{
-		rss:    parseMemoryLine(string(status), "VmRSS:"),
-		maxRSS: parseMemoryLine(string(status), "VmHWM:"),
+		rss:       parseMemoryLine(string(status), "VmRSS:"),
+		maxRSS:    parseMemoryLine(string(status), "VmHWM:"),
+		anonymous: parseMemoryLine(string(status), "RssAnon:"),
 	}, nil
 }
 
@@ -83,6 +88,28 @@ func stableMemory(pid int) (memory, error) {
 		last = m
 	}
 	return last, err
+}
+
+// bytesWritten returns how much a process has written to files.
+func bytesWritten(pid int) (n int64, err error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := strings.Cut(string(text), "\nwrite_bytes:")
+	_, err = fmt.Sscan(rest, &n)
+	return n, err
+}
+
+// diskUse returns the disk space that a directory uses, in bytes.
+func diskUse(ctx context.Context, dir string) (int64, error) {
+	// du also fails if a file is removed meanwhile, but then it still prints the sum.
+	text, duErr := exec.CommandContext(ctx, "du", "-sk", dir).Output()
+	var kilobytes int64
+	if _, err := fmt.Sscan(string(text), &kilobytes); err != nil {
+		return 0, fmt.Errorf("du: %w", errors.Join(duErr, err))
+	}
+	return kilobytes << 10, nil
 }
 
 // describeMachine returns a text with the processors, the memory, and the file system of dir.

@@ -76,8 +76,7 @@ func recoveryCommand() *cobra.Command {
 	fl.StringVar(&zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
 	fl.StringVar(&dir, "dir", "",
 		"directory for the servers' data (default: the system's temporary directory)")
-	fl.StringVar(&out, "out", "",
-		"also write the results to this file; notes below its last line are kept")
+	fl.StringVar(&out, "out", "", outUsage)
 	return cmd
 }
 
@@ -300,37 +299,21 @@ func (w *writers) load(c *conn, dialed time.Time) {
 	}
 }
 
+const recoveryMethod = `Three servers with %s. The leader's process is killed %d times
+while %d connections have %d sets in flight each. A client whose connection breaks opens a new
+session on another member. The time is until the first write on a new connection is acknowledged.
+`
+
 // report returns the results as Markdown.
 func (r *recovery) report() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "# Recovery after the leader is killed\n\n"+
-		"Written by `go run ./bench recovery --out bench/RECOVERY.md` on %s.\n\n",
-		time.Now().UTC().Format("2 January 2006"))
-	fmt.Fprintf(&b, "Machine: %s; all servers and clients on it.\n", describeMachine(r.dir))
-	fmt.Fprintf(&b, "Ensembles of three, %s, all else the default; %d connections, "+
-		"each with %d sets in flight.\n",
-		strings.Join(recoverySettings, ", "), recoveryMembers*recoveryWriters, recoveryDepth)
-	fmt.Fprintf(&b, "A client whose connection breaks opens a new session on another member. "+
-		"Each leader is killed with SIGKILL %d times.\n", len(r.ensembles[0].gaps))
-	b.WriteString("Time until the first write on a new connection is acknowledged, " +
-		"in milliseconds:\n\n")
-	b.WriteString("| | median | least | most |\n|---|---:|---:|---:|\n")
-	var medians []float64
-	for _, t := range r.ensembles {
-		gaps := slices.Sorted(slices.Values(t.gaps))
-		medians = append(medians, millis(gaps[len(gaps)/2]))
-		name := t.kind.name
-		if name == "apache" {
-			name = "Apache ZooKeeper " + t.kind.version
-		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", name, number(millis(gaps[len(gaps)/2])),
-			number(millis(gaps[0])), number(millis(gaps[len(gaps)-1])))
-	}
-	met := map[bool]string{true: "met", false: "**not met**"}
-	ratio := medians[0] / medians[1]
-	fmt.Fprintf(&b, "\nRatio of the medians: %s; target <= 0.5: %s.\n",
-		number(ratio), met[ratio <= .5])
-	fmt.Fprintf(&b, "Target for load peaks, <= 20 ms: %s.\n\n%s\n",
-		met[medians[0] <= 20], notesMark)
+	zebu := slices.Sorted(slices.Values(r.ensembles[0].gaps))
+	apache := slices.Sorted(slices.Values(r.ensembles[1].gaps))
+	rounds := len(zebu)
+	b := newSection("The leader's process dies", "recovery", r.dir)
+	fmt.Fprintf(b, recoveryMethod, strings.Join(recoverySettings, ", "), rounds,
+		recoveryMembers*recoveryWriters, recoveryDepth)
+	t := newTable(b, "zebu", "Apache")
+	t.add("median", "ms", millis(zebu[rounds/2]), millis(apache[rounds/2]))
+	t.add("longest", "ms", millis(zebu[rounds-1]), millis(apache[rounds-1]))
 	return b.String()
 }

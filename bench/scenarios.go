@@ -19,7 +19,6 @@ type phase struct {
 	name   string
 	mix    string
 	single bool // one connection, one request at a time
-	depth  int  // requests in flight on each connection; 0 for the default
 }
 
 // phases has the loads in the order in which they run. The deletes remove the nodes of the creates.
@@ -42,9 +41,9 @@ type loadServer struct {
 
 // loadScenario measures throughput, latency and CPU time. All servers run at the same time, but
 // only one is under load. They take turns, so that other activity on the machine affects all
-// equally. The echo server shows the smallest possible values.
+// equally.
 func loadScenario(ctx context.Context, c *comparison) error {
-	echo, err := serverKinds(ctx, []string{"echo"}, "")
+	kinds, err := c.withNetty(ctx)
 	if err != nil {
 		return err
 	}
@@ -54,7 +53,7 @@ func loadScenario(ctx context.Context, c *comparison) error {
 			r.close()
 		}
 	}()
-	for _, m := range append(c.kinds[:len(c.kinds):len(c.kinds)], echo...) {
+	for _, m := range kinds {
 		r, err := c.startLoadServer(ctx, m)
 		if err != nil {
 			c.note(m, "load", err)
@@ -137,7 +136,7 @@ func mustMix(s string) Mix {
 
 // phase runs a load once and adds the result to those of earlier rounds.
 func (c *comparison) phase(ctx context.Context, r *loadServer, p phase, round int) error {
-	run, t := Run{Depth: cmp.Or(p.depth, depth), Duration: c.size.phase}, r.many
+	run, t := Run{Depth: depth, Duration: c.size.phase}, r.many
 	switch {
 	case p.single:
 		run.Depth, t = 1, r.one

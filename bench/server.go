@@ -24,6 +24,9 @@ var settings = []string{
 	"tickTime=2000", "maxSessionTimeout=600000", "globalOutstandingLimit=100000",
 }
 
+// nettyLine gives Apache ZooKeeper its other network layer, which is faster under some loads.
+const nettyLine = "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory"
+
 // serverKind is a kind of server to measure.
 type serverKind struct {
 	name string
@@ -41,15 +44,15 @@ func serverKinds(ctx context.Context, names []string, zebuBinary string) ([]*ser
 		switch name {
 		case "zebu":
 			c.Factory, err = zebuFactory(ctx, zebuBinary)
-		case "nosync": // shows how much faster zebu would be with a disk that takes no time
-			c.Factory, err = zebuFactory(ctx, zebuBinary)
-			c.lines = []string{"forceSync=no"}
 		case "apache":
 			c.Factory, err = apacheFactory(ctx)
-		case "echo":
+		case "netty":
+			c.Factory, err = apacheFactory(ctx)
+			c.lines = []string{nettyLine}
+		case "echo": // shows what the generator and the network cost
 			c.Factory, err = newEchoFactory()
 		default:
-			err = fmt.Errorf("unknown server %q, expected zebu, nosync, apache or echo", name)
+			err = fmt.Errorf("unknown server %q, expected zebu, apache, netty or echo", name)
 		}
 		if err != nil {
 			return nil, err
@@ -59,7 +62,16 @@ func serverKinds(ctx context.Context, names []string, zebuBinary string) ([]*ser
 	return all, nil
 }
 
-func zebuFactory(ctx context.Context, binary string) (peers.Factory, error) {
+// withNetty returns the kinds of the comparison, and Apache ZooKeeper with Netty too if it is one.
+func (c *comparison) withNetty(ctx context.Context) ([]*serverKind, error) {
+	if !slices.ContainsFunc(c.kinds, func(k *serverKind) bool { return k.name == "apache" }) {
+		return c.kinds, nil
+	}
+	netty, err := serverKinds(ctx, []string{"netty"}, "")
+	return slices.Concat(c.kinds, netty), err
+}
+
+func zebuFactory(ctx context.Context, binary string) (*peers.Zebu, error) {
 	if binary == "" {
 		return peers.BuildZebu(ctx, false)
 	}
@@ -67,8 +79,8 @@ func zebuFactory(ctx context.Context, binary string) (peers.Factory, error) {
 	return &peers.Zebu{Binary: binary}, err
 }
 
-// apacheFactory returns Apache ZooKeeper with the heap size for which the targets were set. It logs
-// only warnings.
+// apacheFactory returns Apache ZooKeeper with a heap that is enough for all loads. It logs only
+// warnings.
 func apacheFactory(ctx context.Context) (peers.Factory, error) {
 	java, err := peers.Apache39(ctx)
 	if err != nil {

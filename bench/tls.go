@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,9 +15,7 @@ import (
 // tlsLimit is the time limit for the whole comparison.
 const tlsLimit = 10 * time.Minute
 
-var tlsPhases = []phase{
-	{name: "get", mix: "get"}, {name: "set", mix: "set"}, {name: "set 64", mix: "set", depth: 64},
-}
+var tlsPhases = []phase{{name: "get", mix: "get"}, {name: "set", mix: "set"}}
 
 func tlsCommand() *cobra.Command {
 	var f compareFlags
@@ -29,15 +26,13 @@ func tlsCommand() *cobra.Command {
 		RunE:  func(cmd *cobra.Command, _ []string) error { return f.compareTLS(cmd) },
 	}
 	fl := cmd.Flags()
-	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache", "nosync"},
-		"servers to measure")
+	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache"}, "servers to measure")
 	fl.StringSliceVar(&f.only, "only", []string{"load", "reconnects"}, "scenarios to run")
 	fl.BoolVar(&f.quick, "quick", false, "run everything briefly, to test the benchmark itself")
 	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
 	fl.StringVar(&f.dir, "dir", "",
 		"directory for the servers' data (default: the system's temporary directory)")
-	fl.StringVar(&f.out, "out", "",
-		"also write the results to this file; notes below its last line are kept")
+	fl.StringVar(&f.out, "out", "", outUsage)
 	fl.StringVar(&f.profile, "profile", "", "directory for a CPU profile of zebu under each load")
 	return cmd
 }
@@ -61,7 +56,6 @@ func (f *compareFlags) compareTLS(cmd *cobra.Command) error {
 	if slices.Contains(f.only, "load") {
 		err = c.tlsLoads(ctx, setup)
 	}
-	c.kinds = slices.DeleteFunc(c.kinds, func(m *serverKind) bool { return m.name == "nosync" })
 	if err == nil && slices.Contains(f.only, "reconnects") {
 		err = c.each(ctx, "reconnects", func(m *serverKind, dir string) error {
 			return c.tlsReconnects(ctx, setup, m, dir)
@@ -126,60 +120,27 @@ func (c *comparison) prepareTLSLoads(ctx context.Context, t *tree) error {
 	return nil
 }
 
-var tlsRows = []row{
-	{"get, throughput", "/s", ratioAtLeast, 4, ofLoad("get", (*Result).Rate)},
-	{"get, CPU per operation", "us", ratioAtMost, .25, ofLoad("get", serverCPU)},
-	{"get, p99", "ms", none, 0, ofLoad("get", p99)},
-	{"set, throughput", "/s", ratioAtLeast, 4, ofLoad("set", (*Result).Rate)},
-	{"set, CPU per operation", "us", ratioAtMost, .25, ofLoad("set", serverCPU)},
-	{"set, p99", "ms", none, 0, ofLoad("set", p99)},
-	{"set, throughput if only zebu runs without fsync", "/s", none, 0,
-		func(c *comparison, server string) float64 {
-			return ofLoad("set", (*Result).Rate)(c, strings.Replace(server, "zebu", "nosync", 1))
-		}},
-	{"set with 64 in flight each, throughput",
-		"/s", ratioAtLeast, 4, ofLoad("set 64", (*Result).Rate)},
-	{"set with 64 in flight each, CPU per operation",
-		"us", ratioAtMost, .25, ofLoad("set 64", serverCPU)},
-	{"set with 64 in flight each, p99", "ms", none, 0, ofLoad("set 64", p99)},
-	{"handshakes with a new session", "/s", none, 0, ofValue("sessions per second")},
-	{"CPU of the three servers for each", "us", none, 0, ofValue("CPU per session")},
-	{"all clients served after the leader was killed", "s", ratioAtMost, .5,
+var tlsRows = append(loadRows("get", "set"),
+	row{"handshakes with a new session", perSecond, ofValue("sessions per second")},
+	row{"CPU of the three servers for each", "µs", ofValue("CPU per session")},
+	row{"all clients served after the leader is killed", "s",
 		ofValue("seconds until all are served")},
-}
+)
 
-const tlsHeader = `Machine: %s; generator and servers on the same cores.
-Servers: %s, with fsync. ZooKeeper uses Netty and the TLS of the JDK.
-TLS 1.3 with X25519, and ECDSA P-256 certificates on both sides. No TLS session is resumed. Both
-servers allow 500 handshakes at a time.
+const tlsMethod = `TLS 1.3 with X25519, and ECDSA P-256 certificates on both sides. No TLS session is resumed. Apache
+uses Netty and the TLS of the JDK. Gets and sets are the loads of one server.
 
-Gets and sets: a standalone server, %d bytes of data, %d connections with %d requests in flight each.
-
-Handshakes: %s clients open sessions on an ensemble of three, whose own links are in plain text.
-Then the leader is killed. A client is served when it has resumed its session and read a node. It
-waits for up to a second after a failed attempt. The times include the clients' side of the handshakes.
-
-| | zebu | Apache | ratio | target | met |
-|---|---:|---:|---:|---:|---|
+For the handshakes, %s clients open sessions on three servers, which allow 500 handshakes at a
+time and whose own links are in plain text. Then the leader is killed. A client is served when it
+has resumed its session and read a node. It waits for up to a second after a failed attempt. The
+times include the clients' side of the handshakes.
 `
 
 // tlsReport returns the results as Markdown.
 func (c *comparison) tlsReport() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "# Clients with TLS\n\n"+
-		"Written by `make bench` (`go run ./bench tls`) on %s.\n\n",
-		time.Now().UTC().Format("2 January 2006"))
-	fmt.Fprintf(&b, tlsHeader, describeMachine(c.dir), c.serverList(),
-		dataSize, connections, depth, formatCount(c.size.sessions))
-	for _, r := range tlsRows {
-		zebu, apache := r.value(c, "zebu"), r.value(c, "apache")
-		target, met := r.checkTarget(zebu, apache)
-		fmt.Fprintf(&b, "| %s (%s) | %s | %s | %s | %s | %s |\n",
-			r.title, r.unit, number(zebu), number(apache), number(zebu/apache), target, met)
-	}
-	for _, note := range c.notes {
-		fmt.Fprintf(&b, "\nIncomplete: %s.\n", note)
-	}
-	b.WriteString("\n" + notesMark + "\n")
+	b := newSection("ZooKeeper API with TLS", "tls", c.dir)
+	fmt.Fprintf(b, tlsMethod, formatCount(c.size.sessions))
+	c.reportRows(b, "Apache", tlsRows)
+	c.reportNotes(b)
 	return b.String()
 }

@@ -58,7 +58,7 @@ func (s *tlsSetup) securePort() (addr string, lines []string, err error) {
 	port, err := freeport.Next()
 	return fmt.Sprint("127.0.0.1:", port), []string{
 		fmt.Sprint("secureClientPort=", port), "secureClientPortAddress=127.0.0.1",
-		"serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
+		nettyLine,
 		"ssl.keyStore.location=" + s.keyStore, "ssl.trustStore.location=" + s.trustStore,
 		"ssl.authProvider=x509", // otherwise ZooKeeper reads both stores for each connection
 		"netty.server.outstandingHandshake.limit=500",

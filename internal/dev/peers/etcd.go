@@ -20,7 +20,7 @@ var etcdPackages = map[string]string{
 	"etcdutl": "go.etcd.io/etcd/etcdutl/v3",
 }
 
-// etcdBuilt has the paths of the programs that Etcd has returned in this process.
+// etcdBuilt has the paths of the programs that were returned in this process.
 var etcdBuilt = struct {
 	sync.Mutex
 	paths map[string]string
@@ -36,25 +36,37 @@ func Etcd(ctx context.Context, program string) (string, error) {
 	if !ok {
 		return "", fmt.Errorf("etcd has no program %q", program)
 	}
+	return cachedEtcd(ctx, "etcd", program, pkg)
+}
+
+// Etcd37 returns the path of etcd 3.7, with which the measurements compare zebu. It is built like
+// the programs of [Etcd].
+func Etcd37(ctx context.Context) (string, error) {
+	return cachedEtcd(ctx, "etcd37", "etcd", etcdPackages["etcd"])
+}
+
+// cachedEtcd returns a program that is built by the module in a folder of this package.
+func cachedEtcd(ctx context.Context, folder, program, pkg string) (string, error) {
+	key := folder + "/" + program
 	b := &etcdBuilt
 	b.Lock()
 	defer b.Unlock()
-	if path, ok := b.paths[program]; ok {
+	if path, ok := b.paths[key]; ok {
 		return path, nil
 	}
-	path, err := buildEtcd(ctx, program, pkg)
+	path, err := buildEtcd(ctx, folder, program, pkg)
 	if err == nil {
-		b.paths[program] = path
+		b.paths[key] = path
 	}
 	return path, err
 }
 
-func buildEtcd(ctx context.Context, program, pkg string) (string, error) {
+func buildEtcd(ctx context.Context, folder, program, pkg string) (string, error) {
 	root, err := SourceDir(ctx)
 	if err != nil {
 		return "", err
 	}
-	module := filepath.Join(root, "internal", "dev", "peers", "etcd")
+	module := filepath.Join(root, "internal", "dev", "peers", folder)
 	versions, err := os.ReadFile(filepath.Join(module, "go.mod"))
 	if err != nil {
 		return "", fmt.Errorf("find the versions of etcd's modules: %w", err)

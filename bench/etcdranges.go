@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
@@ -17,26 +19,17 @@ const rangeKeys = 100_000
 
 var largeEtcdRows = []row{
 	{"puts of 100,000 keys of 1 kB in random order, 200 clients",
-		"/s", ratioAtLeast, 1.5, ofValue(putsStep)},
-	{"the same with a minimal server instead of zebu", "/s", none, 0, minimalPutRate},
-	{"range of all these keys", "ms", ratioAtMost, .8, ofValue("etcd.all")},
-	{"the same, keys only", "ms", ratioAtMost, .5, ofValue("etcd.keys")},
-	{"the same, count only", "ms", ratioAtMost, .2, ofValue("etcd.count")},
-	{"first range of 100 of them, without cached values", "ms", none, 0, ofValue("etcd.uncached")},
-	{"a page of 500 of them", "ms", ratioAtMost, .5, ofValue("etcd.page")},
-	{"range of 100 of them", "ms", ratioAtMost, .7, ofValue("etcd.hundred")},
-	{"50 puts of 1 MB", "ms", ratioAtMost, .8, ofValue("etcd.large")},
+		perSecond, ofValue(putsStep)},
+	{"range of all these keys", "ms", ofValue("etcd.all")},
+	{"the same, keys only", "ms", ofValue("etcd.keys")},
+	{"the same, count only", "ms", ofValue("etcd.count")},
+	{"first range of 100 of them, without cached values", "ms", ofValue("etcd.uncached")},
+	{"a page of 500 of them", "ms", ofValue("etcd.page")},
+	{"range of 100 of them", "ms", ofValue("etcd.hundred")},
+	{"50 puts of 1 MB", "ms", ofValue("etcd.large")},
 	{"other client's p99 while 1,000,000 revisions are compacted",
-		"ms", atMost, 20, ofValue("etcd.compact")},
-	{"CPU time of a new server in 10 idle seconds", "ms", ratioAtMost, 1, ofValue("etcd.idle")},
-}
-
-// minimalPutRate returns the rate of the [minimalServer] in the place of zebu's.
-func minimalPutRate(c *comparison, server string) float64 {
-	if server == "zebu" {
-		server = "minimal"
-	}
-	return ofValue(putsStep)(c, server)
+		"ms", ofValue("etcd.compact")},
+	{"CPU time of a new server in 10 idle seconds", "ms", ofValue("etcd.idle")},
 }
 
 // The number of turns that each server has for the puts, and for each other step.
@@ -68,11 +61,45 @@ var largeEtcdSteps = []namedEtcdStep{
 	{"etcd.compact", (*etcdCluster).putDuringCompaction},
 }
 
-// selectEtcdSteps returns the steps that --only names. The ranges need the keys of etcd.puts.
-func selectEtcdSteps(only []string) []namedEtcdStep {
-	return slices.DeleteFunc(slices.Clone(largeEtcdSteps), func(step namedEtcdStep) bool {
-		return !slices.Contains(only, "etcd") && !slices.Contains(only, step.key)
+func rangesCommand() *cobra.Command {
+	var f compareFlags
+	cmd := &cobra.Command{
+		Use:   "ranges",
+		Short: "Compare ranges and large values with etcd",
+		Args:  cobra.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return f.executeRanges(cmd) },
+	}
+	fl := cmd.Flags()
+	fl.StringSliceVar(&f.only, "only", nil,
+		"steps to run, such as etcd.large; the ranges need etcd.puts (default all)")
+	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
+	fl.StringVar(&f.dir, "dir", "", "directory for the servers' data (default: a temporary one)")
+	fl.StringVar(&f.out, "out", "", outUsage)
+	fl.StringVar(&f.profile, "profile", "", "directory for CPU profiles of zebu")
+	return cmd
+}
+
+const rangesMethod = `One server each. Times are medians. The other client writes every 2 ms, and a stall counts for each
+write that was due meanwhile.
+`
+
+func (f *compareFlags) executeRanges(cmd *cobra.Command) error {
+	c, err := f.prepare(cmd.Context())
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(c.dir)
+	c.progress = cmd.ErrOrStderr()
+	steps := slices.DeleteFunc(slices.Clone(largeEtcdSteps), func(step namedEtcdStep) bool {
+		return len(f.only) > 0 && !slices.Contains(f.only, step.key)
 	})
+	if err := c.largeEtcd(cmd.Context(), f.zebu, steps); err != nil {
+		return err
+	}
+	b := newSection("etcd API, ranges and large values", "ranges", c.dir)
+	b.WriteString(rangesMethod)
+	c.reportRows(b, "etcd", largeEtcdRows)
+	return publishText(cmd.OutOrStdout(), b.String(), f.out)
 }
 
 func (c *comparison) largeEtcd(ctx context.Context, binary string, steps []namedEtcdStep) error {
@@ -81,7 +108,7 @@ func (c *comparison) largeEtcd(ctx context.Context, binary string, steps []named
 		return err
 	}
 	var clusters []*etcdCluster
-	for _, system := range append(slices.Clone(etcdSystems), "minimal") {
+	for _, system := range etcdSystems {
 		t, err := b.startCluster(ctx, clusterSpec{system: system, members: 1}, c.profiles != "")
 		if err != nil {
 			return err
@@ -103,13 +130,13 @@ func (c *comparison) largeEtcd(ctx context.Context, binary string, steps []named
 	return nil
 }
 
-// etcdStepInTurns measures one step. The last of the clusters is the minimal server.
+// etcdStepInTurns measures one step.
 func (c *comparison) etcdStepInTurns(
 	ctx context.Context, clusters []*etcdCluster, step namedEtcdStep,
 ) error {
 	rounds, summary := putRounds, overallRate
 	if step.key != putsStep {
-		rounds, summary, clusters = largeEtcdRounds, median, clusters[:len(clusters)-1]
+		rounds, summary = largeEtcdRounds, median
 	}
 	values := map[string][]float64{}
 	for round := range rounds {

@@ -1,0 +1,90 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// All figures stand on one page, bench/README.md. Each command writes one section of it.
+
+// outUsage is the help for the flag --out.
+const outUsage = "also put the results into this page, in place of the section with their heading"
+
+// newSection begins a section. It names the command, the day, and the machine with the disk of dir.
+func newSection(title, command, dir string) *strings.Builder {
+	b := new(strings.Builder)
+	fmt.Fprintf(b, "## %s\n\n`go run ./bench %s` on %s:\n%s.\n\n",
+		title, command, time.Now().UTC().Format("2 January 2006"), describeMachine(dir))
+	return b
+}
+
+// publishText prints a section. If file is set, it also puts the section into that page.
+func publishText(out io.Writer, section, file string) error {
+	if _, err := io.WriteString(out, section); err != nil || file == "" {
+		return err
+	}
+	page, err := os.ReadFile(file)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return os.WriteFile(file, []byte(replaceSection(string(page), section)), 0o644)
+}
+
+// replaceSection replaces the section that has the same heading, or adds the new one at the end.
+func replaceSection(page, section string) string {
+	heading, _, _ := strings.Cut(section, "\n")
+	before, old, found := strings.Cut("\n"+page, "\n"+heading+"\n")
+	page = strings.TrimLeft(before+"\n"+section, "\n")
+	if _, after, more := strings.Cut(old, "\n## "); found && more {
+		page += "\n## " + after
+	}
+	return page
+}
+
+// table compares two columns of figures, and has their ratio as the third.
+type table struct{ out *strings.Builder }
+
+func newTable(out *strings.Builder, first, second string) table {
+	fmt.Fprintf(out, "\n| | %s | %s | ratio |\n|---|---:|---:|---:|\n", first, second)
+	return table{out}
+}
+
+// add adds a row, unless both figures are NaN, which means that they were not measured.
+func (t table) add(title, unit string, first, second float64) {
+	if math.IsNaN(first) && math.IsNaN(second) {
+		return
+	}
+	if unit != "" {
+		title += " (" + unit + ")"
+	}
+	fmt.Fprintf(t.out, "| %s | %s | %s | %s |\n",
+		title, number(first), number(second), withDigits(first/second, 2))
+}
+
+// number formats v with three significant digits. It returns a dash if nothing was measured.
+func number(v float64) string { return withDigits(v, 3) }
+
+func withDigits(v float64, digits int) string {
+	if math.IsNaN(v) || math.IsInf(v, 0) {
+		return "–"
+	}
+	v, _ = strconv.ParseFloat(strconv.FormatFloat(v, 'g', digits, 64), 64)
+	if v >= 1000 {
+		return formatCount(int(v))
+	}
+	return strconv.FormatFloat(v, 'f', -1, 64)
+}
+
+// formatCount formats n with commas.
+func formatCount(n int) string {
+	if n < 1000 {
+		return fmt.Sprint(n)
+	}
+	return fmt.Sprintf("%s,%03d", formatCount(n/1000), n%1000)
+}

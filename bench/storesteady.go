@@ -1,0 +1,127 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/spf13/cobra"
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// The steady load.
+const (
+	steadyRate    = 2000 // updates a second
+	steadyTxnSize = 20
+	steadyParts   = 6 // rows of the table
+	compactEvery  = time.Minute
+	sampleEvery   = 5 * time.Second
+)
+
+func steadyCommand() *cobra.Command {
+	var length time.Duration
+	cmd := newStoreCommand("steady", "Measure zebu's disk use and memory under steady updates",
+		200_000, func(ctx context.Context, f *storeFlags, program string) (string, error) {
+			return measureSteady(ctx, f, program, length)
+		})
+	cmd.Flags().DurationVar(&length, "for", time.Hour, "length of the run")
+	return cmd
+}
+
+const steadyMethod = `zebu alone, with etcd's flags and their defaults, has %s objects of %s bytes. Random ones are
+updated, %s a second, in transactions of %d. Each minute, the history is compacted up to the minute
+before. The figures are the highest of samples every %.0f s.
+
+| minutes | updates so far, in sizes of the store | on the disk (MB) | anonymous memory (MB) |
+|---|---:|---:|---:|
+`
+
+func measureSteady(
+	ctx context.Context, f *storeFlags, program string, length time.Duration,
+) (string, error) {
+	s, err := f.newStore(ctx, program, f.objects)
+	if err != nil {
+		return "", err
+	}
+	defer s.remove()
+	if err := s.fill(ctx); err != nil {
+		return "", err
+	}
+	b := newSection("etcd API, steady updates", "steady", f.dir)
+	fmt.Fprintf(b, steadyMethod, formatCount(f.objects), formatCount(objectSize),
+		formatCount(steadyRate), steadyTxnSize, sampleEvery.Seconds())
+	run := &steadyRun{store: s, begin: time.Now(), compacted: time.Now()}
+	part := length / steadyParts
+	for from := time.Duration(0); from+part <= length; from += part {
+		disk, memory, err := run.until(ctx, run.begin.Add(from+part))
+		if err != nil {
+			return "", fmt.Errorf("%w\n%s", err, s.Log())
+		}
+		row := fmt.Sprintf("| %.0f to %.0f | %s | %s | %s |\n",
+			from.Minutes(), (from + part).Minutes(), number(float64(run.updates)/float64(s.objects)),
+			number(float64(disk)/1e6), number(float64(memory)/1e6))
+		fmt.Fprint(f.progress, row)
+		b.WriteString(row)
+	}
+	return b.String(), s.listKeys(ctx)
+}
+
+// steadyRun is the state of the steady load.
+type steadyRun struct {
+	*store
+	begin     time.Time
+	updates   int
+	compacted time.Time // when the last compaction began
+	compactTo int64     // the revision at that time, or 0
+}
+
+// until runs the load up to a time, and returns the most bytes on the disk and in memory.
+func (r *steadyRun) until(ctx context.Context, end time.Time) (disk, memory int64, err error) {
+	for time.Now().Before(end) {
+		if err := r.updateFor(ctx, sampleEvery); err != nil {
+			return 0, 0, err
+		}
+		size, sizeErr := diskUse(ctx, r.DataDir)
+		m, memoryErr := memoryOf(r.PID())
+		if err := errors.Join(sizeErr, memoryErr, r.compactIfDue(ctx)); err != nil {
+			return 0, 0, err
+		}
+		disk, memory = max(disk, size), max(memory, m.anonymous)
+	}
+	return disk, memory, nil
+}
+
+func (r *steadyRun) updateFor(ctx context.Context, d time.Duration) error {
+	for end := time.Now().Add(d); time.Now().Before(end); r.updates += steadyTxnSize {
+		due := r.begin.Add(time.Duration(r.updates) * time.Second / steadyRate)
+		if err := wait(ctx, time.Until(due)); err != nil {
+			return err
+		}
+		// A transaction must not put a key twice, so each put has its own part of the objects.
+		part := r.objects / steadyTxnSize
+		puts := make([]clientv3.Op, steadyTxnSize)
+		for i := range puts {
+			puts[i] = clientv3.OpPut(objectKey(i*part+rand.IntN(part)), objectValue())
+		}
+		if _, err := r.conns[0].Txn(ctx).Then(puts...).Commit(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *steadyRun) compactIfDue(ctx context.Context) (err error) {
+	if time.Since(r.compacted) < compactEvery {
+		return nil
+	}
+	r.compacted = time.Now()
+	if r.compactTo > 0 {
+		if _, err := r.conns[0].Compact(ctx, r.compactTo); err != nil {
+			return err
+		}
+	}
+	r.compactTo, err = r.revision(ctx)
+	return err
+}
