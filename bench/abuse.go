@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -42,6 +43,7 @@ type abuseRow struct {
 
 func abuseCommand() *cobra.Command {
 	var o abuseOptions
+	var out string
 	cmd := &cobra.Command{
 		Use:   "abuse",
 		Short: "Measure a quiet client beside a client that floods its server",
@@ -51,8 +53,8 @@ func abuseCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = io.WriteString(cmd.OutOrStdout(), text)
-			return err
+			b := newSection("A quiet client beside a flood", "abuse", cmp.Or(o.dir, os.TempDir()))
+			return publishText(cmd.OutOrStdout(), b.String()+text, out)
 		},
 	}
 	fl := cmd.Flags()
@@ -66,6 +68,7 @@ func abuseCommand() *cobra.Command {
 	fl.StringVar(&o.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
 	fl.StringVar(&o.dir, "dir", "",
 		"directory for the servers' data (default: the system's temporary directory)")
+	fl.StringVar(&out, "out", "", outUsage)
 	cmd.AddCommand(floodCommand())
 	return cmd
 }

@@ -73,7 +73,7 @@ func (e *floodedEnsemble) prepareMember(
 	ctx context.Context, zebu peers.Factory, ports []memberPorts, i int, data string,
 ) (peers.Factory, error) {
 	if e.system == "etcd" {
-		program, err := peers.Etcd(ctx, "etcd")
+		program, err := peers.Etcd37(ctx)
 		return &etcdFactory{program, etcdArgs(ports, i, data)}, err
 	}
 	if err := os.MkdirAll(data, 0o755); err != nil {

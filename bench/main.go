@@ -16,6 +16,7 @@
 //	go run ./bench hugestore                       10,000,000 of them, with their maintenance
 //	go run ./bench steady                          disk and memory in an hour of updates
 //	go run ./bench large                           large trees and lists; load peaks
+//	go run ./bench abuse                           a quiet client beside floods
 //
 // With --out bench/README.md, a command replaces its section of that page.
 //
@@ -55,7 +56,7 @@ func main() {
 	cmd.AddCommand(loadCommand(), compareCommand(), ensembleCommand(), recoveryCommand(),
 		etcdCommand(), echoCommand())
 	cmd.AddCommand(largeCommand(), probeCommand(), kubernetesCommand(), tlsCommand(),
-		backupCommand())
+		backupCommand(), abuseCommand())
 	cmd.AddCommand(rangesCommand(), storeCommand(), hugeStoreCommand(), steadyCommand())
 	cmd.AddCommand(failoverCommands()...)
 	err := cmd.ExecuteContext(ctx)
