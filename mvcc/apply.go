@@ -123,6 +123,6 @@ func (s *Store) applyPut(w *writer, r *pb.PutRequest) (Message, error) {
 }
 
 func (s *Store) exists(key []byte) bool {
-	e, ok := s.index.keys.Get(string(key))
-	return ok && len(e.live.versions) > 0
+	e := s.index.keys.get(key)
+	return e != nil && e.live
 }

@@ -5,7 +5,7 @@ import (
 )
 
 // maxCompactDeletes limits how many superseded changes one step of compaction deletes. They go into
-// one write of the storage, and a single key may have any number of them.
+// one write of the storage.
 const maxCompactDeletes = 1024
 
 // applyCompact makes all revisions below the given one unreadable at once. CompactStep deletes the
@@ -19,7 +19,6 @@ func (s *Store) applyCompact(r *pb.CompactionRequest) (Message, error) {
 	}
 	s.meta.Scheduled = r.Revision
 	s.digest.compact(r.Revision)
-	s.cursor = ""
 	return &pb.CompactionResponse{Header: s.header()}, nil
 }
 
@@ -27,38 +26,14 @@ func (s *Store) applyCompact(r *pb.CompactionRequest) (Message, error) {
 func (s *Store) Compacting() bool { return s.meta.Finished != s.meta.Scheduled }
 
 // CompactStep continues to delete the changes that the last compaction has made superfluous. It
-// looks at up to n keys and adds deletions to the batch. It reports whether there is more to do. If
-// so, the caller commits the batch and calls CompactStep again, at any time. Servers need not do so
-// at the same time: the only answer that depends on it is that of [Store.Size].
+// adds up to n deletions to the batch. It reports whether there is more to do. If so, the caller
+// commits the batch and calls CompactStep again, at any time. Servers need not do so at the same
+// time: the only answer that depends on it is that of [Store.Size].
 func (s *Store) CompactStep(n int) bool {
 	if !s.Compacting() {
 		return false
 	}
-	var emptyKeys []string
-	next := ""
-	drops := maxCompactDeletes
-	s.index.keys.Ascend(s.cursor, func(key string, e *entry) bool {
-		if n == 0 || drops == 0 {
-			next = key
-			return false
-		}
-		n--
-		var done bool
-		drops, done = e.compact(s.meta.Scheduled, drops, s.drop)
-		if !done {
-			next = key
-			return false
-		}
-		if e.empty() {
-			emptyKeys = append(emptyKeys, key)
-		}
-		return true
-	})
-	for _, key := range emptyKeys {
-		s.index.remove(key)
-	}
-	s.cursor = next
-	if next == "" {
+	if s.index.compact(s.meta.Scheduled, min(n, maxCompactDeletes), s.drop) {
 		s.meta.Finished = s.meta.Scheduled
 	}
 	s.closeBatchIfFull()

@@ -1,6 +1,9 @@
 package mvcc
 
-import "hash/crc32"
+import (
+	"hash/crc32"
+	"slices"
+)
 
 // digest is kept up to date with every change, so that [Store.Digest] costs nothing. Its parts are
 // sums of the hashes of records, from which a record can be taken out again. It is not stored: Open
@@ -35,7 +38,7 @@ func newDigest(compacted int64) digest {
 // record. Changes come in order, and after a compaction no revision is without one.
 func (d *digest) addChange(e *entry, rev int64, key, value []byte, tombstone bool) {
 	sum := recordChecksum(key, value)
-	if e.exists() {
+	if e.live {
 		d.current -= mix(uint64(e.checksum))
 	}
 	if !tombstone {
@@ -56,7 +59,11 @@ func (d *digest) addChange(e *entry, rev int64, key, value []byte, tombstone boo
 // compact forgets the changes up to a revision.
 func (d *digest) compact(rev int64) {
 	if rev > d.first {
-		d.changes = d.changes[rev-d.first:]
+		dropped := int(rev - d.first)
+		d.changes = d.changes[dropped:]
+		if dropped > len(d.changes) {
+			d.changes = slices.Clone(d.changes) // frees the old array
+		}
 		d.first = rev
 	}
 }

@@ -19,8 +19,8 @@ type Hash struct {
 // Hashing is a hash whose input has been selected. Only the values are left to read.
 type Hashing struct {
 	result  Hash
-	kept    map[Revision]struct{} // the changes up to the compaction that are in the hash
-	pending []pendingChange       // not stored yet, in order
+	kept    []Revision      // the changes up to the compaction that are in the hash
+	pending []pendingChange // not stored yet, in order
 	view    View
 }
 
@@ -68,25 +68,24 @@ func (s *Store) StartHash(rev int64) (*Hashing, error) {
 	for r, kv := range s.pending {
 		h.pending = append(h.pending, pendingChange{r, kv})
 	}
-	slices.SortFunc(h.pending, func(a, b pendingChange) int {
-		if a.r.Main != b.r.Main {
-			return int(a.r.Main - b.r.Main)
-		}
-		return int(a.r.Sub - b.r.Sub)
-	})
+	slices.SortFunc(h.pending, func(a, b pendingChange) int { return a.r.compare(b.r) })
 	return h, nil
 }
 
 // kept returns the changes up to the compaction that are in the hash: those that were alive at rev.
 // If nothing was alive at rev, etcd uses those that were alive at the compaction.
-func (s *Store) kept(rev int64) map[Revision]struct{} {
-	kept, alive := map[Revision]struct{}{}, false
+func (s *Store) kept(rev int64) (kept []Revision) {
+	if s.meta.Scheduled < 0 {
+		return nil
+	}
+	kept = make([]Revision, 0, s.index.count(span{}, s.meta.Scheduled))
+	alive := false
 	for _, at := range []int64{rev, s.meta.Scheduled} {
-		s.index.visit(interval{open: true}, func(_ string, e *entry) bool {
-			if v, _, _, ok := e.find(at); ok {
+		s.index.visit(nil, []byte{0}, func(e *entry) bool {
+			if v, ok := s.index.find(e, at); ok {
 				alive = true
 				if v.main <= s.meta.Scheduled {
-					kept[v.revision()] = struct{}{}
+					kept = append(kept, v.revision())
 				}
 			}
 			return true
@@ -101,6 +100,7 @@ func (s *Store) kept(rev int64) map[Revision]struct{} {
 // Finish reads the values and returns the hash.
 func (h *Hashing) Finish() (Hash, error) {
 	defer h.view.Close()
+	slices.SortFunc(h.kept, Revision.compare)
 	sum := crc32.Update(0, castagnoli, []byte("key"))
 	add := func(key, value []byte) {
 		sum = crc32.Update(sum, castagnoli, key[1:])
@@ -148,7 +148,7 @@ func (h *Hashing) includes(r Revision) bool {
 		return false
 	case r.Main <= h.result.CompactRevision:
 		// This excludes all deletions, even one at the compaction that is kept for watches.
-		_, ok := h.kept[r]
+		_, ok := slices.BinarySearchFunc(h.kept, r, Revision.compare)
 		return ok
 	}
 	return true

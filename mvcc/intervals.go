@@ -5,6 +5,31 @@ import (
 	"hash/fnv"
 )
 
+// interval is a range of keys as in etcd's requests: a single key, all keys from key up to end, or
+// all keys from key on.
+type interval struct {
+	key, end string
+	single   bool
+	open     bool // no end
+}
+
+func makeInterval(key, end []byte) interval {
+	switch {
+	case len(end) == 0:
+		return interval{key: string(key), single: true}
+	case len(end) == 1 && end[0] == 0:
+		return interval{key: string(key), open: true}
+	}
+	return interval{key: string(key), end: string(end)}
+}
+
+func (iv interval) contains(key string) bool {
+	if iv.single {
+		return key == iv.key
+	}
+	return key >= iv.key && (iv.open || key < iv.end)
+}
+
 // intervals is a set of key ranges that finds the ranges that contain a given key. It is a treap,
 // ordered by the start of the ranges. Each node has the greatest end in its subtree. Priorities are
 // hashes, so the same ranges always result in the same tree.

@@ -3,7 +3,6 @@ package mvcc
 import (
 	"cmp"
 	"encoding/binary"
-	"maps"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -20,7 +19,16 @@ const MaxTTL = 9000000000
 type lease struct {
 	ttl       int64 // granted, in seconds
 	remaining int64 // at the last checkpoint, in seconds; 0 if there is none
-	keys      map[string]struct{}
+}
+
+// leasedKey is the value in the tree of the keys of leases, which needs none.
+type leasedKey struct{}
+
+func (leasedKey) exists() bool { return false }
+
+// leasedKeyOf appends what the tree of the keys of leases has for a key: the id, and then the key.
+func leasedKeyOf(b []byte, id LeaseID, key []byte) []byte {
+	return append(binary.BigEndian.AppendUint64(b, uint64(id)), key...)
 }
 
 const leaseRecordLen = 1 + 8 + 16
@@ -65,12 +73,20 @@ func (s *Store) Lease(id LeaseID) (Lease, bool) {
 }
 
 // LeaseKeys returns the keys that are attached to a lease, in order.
-func (s *Store) LeaseKeys(id LeaseID) []string {
-	l, ok := s.leases[id]
-	if !ok {
-		return nil
+func (s *Store) LeaseKeys(id LeaseID) (list []string) {
+	all := span{from: leasedKeyOf(nil, id, nil)}
+	if id != -1 { // the last id in the order of the tree
+		all.to = leasedKeyOf(nil, id+1, nil)
 	}
-	return slices.Sorted(maps.Keys(l.keys))
+	var key []byte
+	s.leased.root.visit(all, func(keys *keyData, offsets []int, _ []leasedKey) bool {
+		for _, offset := range offsets {
+			key = keys.appendKey(key[:0], offset)
+			list = append(list, string(key[len(all.from):]))
+		}
+		return true
+	})
+	return list
 }
 
 // CompleteGrant completes a LeaseGrant before it is proposed. If the client has not chosen an id,
@@ -88,24 +104,20 @@ func (s *Store) CompleteGrant(r *pb.LeaseGrantRequest, minTTL int64, random uint
 }
 
 // attach attaches a key to a lease, and detaches it from the previous one. If id is 0 or the lease
-// does not exist, the key has no lease after that.
-func (s *Store) attach(key string, e *entry, id LeaseID) {
-	e.leaseMissing = false
-	if e.lease == id {
+// does not exist, the key belongs to no lease after that.
+func (s *Store) attach(key []byte, e *entry, id LeaseID) {
+	if e.lease == id && (e.attached || id == 0) {
 		return
 	}
-	if old, ok := s.leases[e.lease]; ok {
-		delete(old.keys, key)
+	var space [128]byte
+	if e.attached {
+		s.leased.remove(leasedKeyOf(space[:0], e.lease, key))
 	}
-	e.lease = 0
-	if l, ok := s.leases[id]; ok {
-		if l.keys == nil {
-			l.keys = map[string]struct{}{}
-		}
-		l.keys[key] = struct{}{}
-		e.lease = id
+	_, exists := s.leases[id]
+	e.lease, e.attached = id, exists && id != 0
+	if e.attached {
+		s.leased.update(leasedKeyOf(space[:0], id, key), 0, func(*leasedKey) {})
 	}
-	e.leaseMissing = e.lease != id
 }
 
 func (s *Store) applyLeaseGrant(r *pb.LeaseGrantRequest) (Message, error) {
@@ -118,7 +130,7 @@ func (s *Store) applyLeaseGrant(r *pb.LeaseGrantRequest) (Message, error) {
 	case taken:
 		return nil, ErrLeaseExists
 	}
-	l := &lease{ttl: r.TTL}
+	l := lease{ttl: r.TTL}
 	s.leases[id] = l
 	s.set(leaseKey(id), l.encode())
 	s.size += leaseRecordLen
@@ -132,7 +144,7 @@ func (s *Store) applyLeaseRevoke(w *writer, r *pb.LeaseRevokeRequest) (Message, 
 		return nil, ErrLeaseNotFound
 	}
 	for _, key := range s.LeaseKeys(id) {
-		w.delete(key, s.index.entry(key))
+		w.delete([]byte(key))
 	}
 	delete(s.leases, id)
 	s.remove(leaseKey(id))
@@ -147,6 +159,7 @@ func (s *Store) applyLeaseCheckpoint(r *pb.LeaseCheckpointRequest) (Message, err
 		if l, ok := s.leases[LeaseID(c.ID)]; ok {
 			s.digest.remove(leaseKey(LeaseID(c.ID)), l.encode())
 			l.remaining = c.Remaining_TTL
+			s.leases[LeaseID(c.ID)] = l
 			s.set(leaseKey(LeaseID(c.ID)), l.encode())
 		}
 	}

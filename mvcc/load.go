@@ -47,7 +47,7 @@ func (s *Store) loadLease(key, value []byte) error {
 	if err != nil {
 		return err
 	}
-	s.leases[l.ID] = &lease{ttl: l.TTL, remaining: l.Remaining}
+	s.leases[l.ID] = lease{ttl: l.TTL, remaining: l.Remaining}
 	s.size += leaseRecordLen
 	s.digest.add(key, value)
 	return nil
@@ -118,38 +118,45 @@ func (l *changeLoader) load(key, value []byte) error {
 	if r.Main > l.s.meta.Revision {
 		return fmt.Errorf("%w: change %d.%d is above the revision", ErrDamaged, r.Main, r.Sub)
 	}
-	compacted := r.Main <= l.s.meta.Scheduled
 	if err := l.gaps.add(r); err != nil {
 		return err
 	}
-	l.kv.Reset()
+	l.kv = mvccpb.KeyValue{Key: l.kv.Key[:0], Value: l.kv.Value[:0]} // Unmarshal reuses both
 	if err := l.kv.Unmarshal(value); err != nil {
 		return fmt.Errorf("%w: change %d.%d: %w", ErrDamaged, r.Main, r.Sub, err)
 	}
 	size := len(key) + len(value)
 	l.s.size += int64(size)
 	v := version{main: r.Main, sub: uint32(r.Sub), size: uint32(size)}
-	name := string(l.kv.Key)
-	e := l.s.index.entry(name)
-	l.s.digest.addChange(e, r.Main, key, value, tombstone)
+	var err error
+	l.s.index.keys.update(l.kv.Key, r.Main, func(e *entry) {
+		l.s.digest.addChange(e, r.Main, key, value, tombstone)
+		err = l.add(e, v, tombstone)
+	})
+	return err
+}
+
+// add adds the change in l.kv to the entry of its key.
+func (l *changeLoader) add(e *entry, v version, tombstone bool) error {
+	compacted := v.main <= l.s.meta.Scheduled
 	if tombstone {
-		if len(e.live.versions) == 0 && !compacted {
+		if !e.live && !compacted {
 			return fmt.Errorf("%w: change %d.%d deletes what does not exist",
-				ErrDamaged, r.Main, r.Sub)
+				ErrDamaged, v.main, v.sub)
 		}
-		l.s.index.end(name, e, v)
-		l.s.attach(name, e, 0)
+		l.s.index.end(l.kv.Key, e, v)
+		l.s.attach(l.kv.Key, e, 0)
 		return nil
 	}
-	l.s.index.put(name, e, v)
+	l.s.index.put(e, v)
 	if compacted {
 		// Earlier changes may have been deleted.
-		e.live.created, e.live.count = l.kv.CreateRevision, l.kv.Version
+		e.created, e.number = l.kv.CreateRevision, l.kv.Version
 	}
-	if e.live.created != l.kv.CreateRevision || e.live.count != l.kv.Version {
+	if e.created != l.kv.CreateRevision || e.number != l.kv.Version {
 		return fmt.Errorf("%w: change %d.%d has version %d of its key instead of %d", ErrDamaged,
-			r.Main, r.Sub, l.kv.Version, e.live.count)
+			v.main, v.sub, l.kv.Version, e.number)
 	}
-	l.s.attach(name, e, LeaseID(l.kv.Lease))
+	l.s.attach(l.kv.Key, e, LeaseID(l.kv.Lease))
 	return nil
 }

@@ -3,6 +3,7 @@ package mvcc
 import (
 	"bytes"
 	"math"
+	"slices"
 	"sort"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -15,13 +16,13 @@ type Read struct {
 	request  *pb.RangeRequest
 	revision int64 // for the header
 	count    int64
-	versions []version
-	keys     []indexedKey                  // one for each version, if no values are needed
+	selected int                           // the number of selected keys
+	versions []version                     // those that must be read, in key order
+	keys     []keyRun                      // all selected keys, if the request needs no values
 	one      [1]version                    // space for one version, enough for most reads
 	pending  map[Revision]*mvccpb.KeyValue // values of versions that are not stored yet
 	view     View
-	returned int64 // keys returned in parts so far
-	more     bool  // the limit leaves out some keys
+	nextPart cursor // where the next part begins
 }
 
 // Range answers a range request that has passed [Check]. It returns ErrCompacted, ErrFutureRev, or
@@ -72,33 +73,45 @@ func (s *Store) selectRange(r *pb.RangeRequest, current int64) (*Read, error) {
 	}
 	read := &Read{request: r, revision: current}
 	limit := int64(math.MaxInt64)
-	if r.Limit > 0 && r.SortOrder == pb.RangeRequest_NONE && !filtered(r) {
+	if r.Limit > 0 && !filtered(r) && (r.SortOrder == pb.RangeRequest_NONE || InParts(r)) {
 		// One key more than the limit shows whether there are more. With a sort target but without
 		// an order, etcd sorts this key together with the others before it cuts the list, and so
-		// does this package. A list that is ordered or filtered can be cut only after that.
+		// does this package. A list in another order, or a filtered one, can be cut only later.
 		limit = min(r.Limit, math.MaxInt64-1) + 1
-	}
-	keys := makeInterval(r.Key, r.RangeEnd)
-	if r.CountOnly {
-		read.count = s.index.count(keys, rev)
-		return read, nil
 	}
 	read.versions = read.one[:0]
 	fromIndex := r.KeysOnly && r.SortTarget != pb.RangeRequest_VALUE
-	s.index.visit(keys, func(key string, e *entry) bool {
-		if v, _, _, ok := e.find(rev); ok {
+	if len(r.RangeEnd) > 0 || fromIndex || r.CountOnly {
+		keys := spanOf(r.Key, r.RangeEnd)
+		read.count = s.index.count(keys, rev)
+		n := int(min(read.count, limit))
+		switch {
+		case r.CountOnly || n == 0:
+			return read, nil
+		case fromIndex:
+			read.selectKeys(&s.index, keys, rev, n)
+			return read, nil
+		}
+		read.versions = slices.Grow(read.versions, n)
+	}
+	s.index.visit(r.Key, r.RangeEnd, func(e *entry) bool {
+		if v, ok := s.index.find(e, rev); ok {
 			read.versions = append(read.versions, v)
-			if fromIndex {
-				read.keys = append(read.keys, e.keyAt(key, v))
-			}
 		}
 		return int64(len(read.versions)) < limit
 	})
-	read.count = int64(len(read.versions))
-	if read.count == limit {
-		read.count = s.index.count(keys, rev)
-	}
+	read.selected = len(read.versions)
+	read.count = max(read.count, int64(read.selected))
 	return read, nil
+}
+
+// returned returns how many keys a request that [InParts] accepts gets, and whether the limit
+// leaves out some.
+func (r *Read) returned() (n int, more bool) {
+	if limit := r.request.Limit; limit > 0 && int64(r.selected) > limit {
+		return int(limit), true
+	}
+	return r.selected, false
 }
 
 func filtered(r *pb.RangeRequest) bool {
@@ -156,12 +169,11 @@ func InParts(r *pb.RangeRequest) bool {
 func (r *Read) Part(
 	n int, grow ...func(size int) bool,
 ) (part *pb.RangeResponse, last bool, err error) {
-	if limit := r.request.Limit; limit > 0 && int64(len(r.versions)) > limit-r.returned {
-		r.versions, r.more = r.versions[:limit-r.returned], true
-	}
+	total, more := r.returned()
 	part = &pb.RangeResponse{}
-	for i, v := range r.versions[:min(n, len(r.versions))] {
-		kv, err := r.keyValue(int(r.returned)+i, v, r.get)
+	for range min(n, total-r.nextPart.keys) {
+		after := r.nextPart
+		kv, err := r.next(&after, r.get)
 		if err != nil {
 			return nil, false, err
 		}
@@ -171,25 +183,23 @@ func (r *Read) Part(
 		if len(grow) > 0 && !grow[0](kv.Size()+kvOverhead) {
 			break
 		}
-		part.Kvs = append(part.Kvs, kv)
+		part.Kvs, r.nextPart = append(part.Kvs, kv), after
 	}
-	n = len(part.Kvs)
-	r.versions, r.returned = r.versions[n:], r.returned+int64(n)
-	if len(r.versions) > 0 {
+	if r.nextPart.keys < total {
 		return part, false, nil
 	}
 	r.Close()
-	part.Header, part.Count, part.More = &pb.ResponseHeader{Revision: r.revision}, r.count, r.more
+	part.Header, part.Count, part.More = &pb.ResponseHeader{Revision: r.revision}, r.count, more
 	return part, true, nil
 }
 
 func (r *Read) answer(
 	get func(version) (*mvccpb.KeyValue, error), grow func(int) error,
 ) (*pb.RangeResponse, error) {
-	kvs := make([]*mvccpb.KeyValue, 0, len(r.versions))
+	kvs := make([]*mvccpb.KeyValue, 0, r.selected)
 	q := r.request
-	for i, v := range r.versions {
-		kv, err := r.keyValue(i, v, get)
+	for at := (cursor{}); at.keys < r.selected; {
+		kv, err := r.next(&at, get)
 		if err != nil {
 			return nil, err
 		}

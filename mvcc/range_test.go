@@ -12,10 +12,10 @@ import (
 
 func numberedKey(i int) []byte { return fmt.Appendf(nil, "%06d", i) }
 
-// TestLargeRanges compares ranges over many segments with reads of single keys, which use neither
-// the segments nor scans.
+// TestLargeRanges compares ranges over many leaves with reads of single keys, which use neither
+// the counts of nodes nor scans.
 func TestLargeRanges(t *testing.T) {
-	const keys = 12 * maxSegment
+	const keys = 24 * maxNodeKeys
 	g := rand.New(rand.NewPCG(1, 2))
 	s := newTestStore(t, Options{})
 	s.do(&pb.LeaseGrantRequest{ID: 1, TTL: 100}, nil)
@@ -42,8 +42,8 @@ func TestLargeRanges(t *testing.T) {
 			compareRange(t, s.Store, first, first+g.IntN(keys), rev)
 		}
 	}
-	if n := s.index.segments.Len(); n < 4 {
-		t.Errorf("only %d segments", n)
+	if n := len(s.index.keys.root.children); n < 4 {
+		t.Errorf("only %d leaves", n)
 	}
 }
 
@@ -101,15 +101,4 @@ func encodedAnswer(t *testing.T, s *Store, r *pb.RangeRequest) *pb.RangeResponse
 		t.Fatal(err)
 	}
 	return resp
-}
-
-func BenchmarkCount(b *testing.B) {
-	var x index
-	for i := range 100_000 {
-		key := string(numberedKey(i))
-		x.put(key, x.entry(key), version{main: 2})
-	}
-	for b.Loop() {
-		x.count(interval{open: true}, 2)
-	}
 }

@@ -11,43 +11,8 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-// A lookup in the storage for each key would take most of the time of a large range. This file has
-// two ways to avoid it. Keys without values come from the index. Values that are stored close
-// together are read with one scan.
-
-// indexedKey is what the index knows of a version besides its revision. It is zero if that is not
-// enough for a response.
-type indexedKey struct {
-	key             string
-	created, number int64
-	lease           LeaseID
-}
-
-// keyAt describes a version of the key. The index has the lease of the newest version only.
-func (e *entry) keyAt(key string, v version) indexedKey {
-	if !e.exists() || e.live.versions[len(e.live.versions)-1] != v || e.leaseMissing {
-		return indexedKey{}
-	}
-	return indexedKey{key, e.live.created, e.live.count, e.lease}
-}
-
-// keyValue returns v, the i-th selected version. It calls get unless the index has all that the
-// request needs.
-func (r *Read) keyValue(
-	i int, v version, get func(version) (*mvccpb.KeyValue, error),
-) (*mvccpb.KeyValue, error) {
-	if r.keys == nil || r.keys[i].key == "" {
-		return get(v)
-	}
-	k := &r.keys[i]
-	return &mvccpb.KeyValue{
-		Key:            []byte(k.key),
-		CreateRevision: k.created,
-		ModRevision:    v.main,
-		Version:        k.number,
-		Lease:          int64(k.lease),
-	}, nil
-}
+// A lookup in the storage for each key would take most of the time of a large range. So values that
+// are stored close together are read with one scan.
 
 const (
 	// A scan starts if minScan of the wanted changes are within scanRevisions revisions.
@@ -87,24 +52,26 @@ const kvsTag = 2<<3 | 2
 // AnswerEncoded is like [Read.Answer], but may leave Kvs empty and return the protobuf encoding of
 // that field in kvs. The storage has each key in this encoding, so it is copied only once.
 func (r *Read) AnswerEncoded(grow func(int) error) (resp *pb.RangeResponse, kvs []byte, err error) {
-	versions := r.versions
-	if len(versions) < minScan || r.request.KeysOnly || !InParts(r.request) {
+	if r.selected < minScan || !InParts(r.request) {
 		resp, err = r.Answer(grow)
 		return resp, nil, err
 	}
 	resp = r.response(nil)
-	if limit := r.request.Limit; limit > 0 && int64(len(versions)) > limit {
-		versions, resp.More = versions[:limit], true
+	var n int
+	n, resp.More = r.returned()
+	if r.request.KeysOnly {
+		kvs, err = r.encodeKeys(n, grow)
+		return resp, kvs, err
 	}
+	versions := r.versions[:n]
 	wanted := make([]wantedChange, len(versions))
-	var length [binary.MaxVarintLen64]byte
 	total := 0
 	for i, v := range versions {
 		if err := grow(v.valueSize() + kvOverhead); err != nil {
 			return nil, nil, err
 		}
 		wanted[i] = wantedChange{v, total}
-		total += 1 + binary.PutUvarint(length[:], uint64(v.valueSize())) + v.valueSize()
+		total += 1 + uvarintLen(v.valueSize()) + v.valueSize()
 	}
 	kvs = make([]byte, total)
 	return resp, kvs, r.visitChanges(wanted, func(w wantedChange, value []byte) error {

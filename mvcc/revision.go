@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 )
@@ -10,6 +11,13 @@ import (
 type Revision struct {
 	Main int64
 	Sub  int64
+}
+
+func (r Revision) compare(other Revision) int {
+	if r.Main != other.Main {
+		return cmp.Compare(r.Main, other.Main)
+	}
+	return cmp.Compare(r.Sub, other.Sub)
 }
 
 // First letters of the keys of records.

@@ -35,7 +35,8 @@ type Store struct {
 	stored  int64 // changes up to this revision are in storage, later ones in pending
 	index   index
 	pending map[Revision]*mvccpb.KeyValue
-	leases  map[LeaseID]*lease
+	leases  map[LeaseID]lease
+	leased  tree[leasedKey] // the keys of all leases; see [leasedKeyOf]
 	alarms  map[alarm]struct{}
 	auth    authRecords
 	size    int64 // bytes of all records
@@ -45,7 +46,6 @@ type Store struct {
 	atomicOps int      // operations in batch that are not new changes
 	full      []*Batch // full batches, older than batch
 	taken     Meta     // Meta of the last batch taken or sealed
-	cursor    string   // the key at which compaction continues
 }
 
 // Open returns a Store with the contents of a storage, which may be empty. It reads all changes,
@@ -56,7 +56,7 @@ func Open(storage Storage, o Options) (*Store, error) {
 		storage: storage,
 		quota:   o.Quota,
 		pending: map[Revision]*mvccpb.KeyValue{},
-		leases:  map[LeaseID]*lease{},
+		leases:  map[LeaseID]lease{},
 		alarms:  map[alarm]struct{}{},
 	}
 	if s.quota == 0 {
@@ -222,11 +222,11 @@ func (s *Store) PrevKV(key []byte, rev int64) (*mvccpb.KeyValue, error) {
 	if rev-1 < s.meta.Scheduled {
 		return nil, nil
 	}
-	e, ok := s.index.keys.Get(string(key))
-	if !ok {
+	e := s.index.keys.get(key)
+	if e == nil {
 		return nil, nil
 	}
-	v, _, _, ok := e.find(rev - 1)
+	v, ok := s.index.find(e, rev-1)
 	if !ok {
 		return nil, nil
 	}

@@ -145,14 +145,13 @@ func (w *writer) decide(r *pb.TxnRequest) decision {
 	return d
 }
 
-// evalCompare evaluates a compare. Every key in its range must satisfy it.
+// evalCompare evaluates a compare, before the first change. Every key in its range must satisfy it.
 func (w *writer) evalCompare(c *pb.Compare) bool {
 	found, all := false, true
-	w.s.index.visit(makeInterval(c.Key, c.RangeEnd), func(_ string, e *entry) bool {
-		v, created, number, ok := e.find(w.s.meta.Revision)
-		if ok {
-			found = true
-			all = compareMatches(c, w.valueToCompare(c, v, created, number))
+	w.s.index.visit(c.Key, c.RangeEnd, func(e *entry) bool {
+		if e.live {
+			kv := w.valueToCompare(c, e)
+			found, all = true, compareMatches(c, &kv)
 		}
 		return all
 	})
@@ -165,12 +164,17 @@ func (w *writer) evalCompare(c *pb.Compare) bool {
 }
 
 // valueToCompare returns the part of a key that a compare needs. The index has the numbers, so only
-// values and leases are read from the storage.
-func (w *writer) valueToCompare(c *pb.Compare, v version, created, number int64) *mvccpb.KeyValue {
-	if c.Target == pb.Compare_VALUE || c.Target == pb.Compare_LEASE {
-		return w.fetch(v)
+// values are read from the storage.
+func (w *writer) valueToCompare(c *pb.Compare, e *entry) mvccpb.KeyValue {
+	if c.Target == pb.Compare_VALUE {
+		return *w.fetch(e.last)
 	}
-	return &mvccpb.KeyValue{CreateRevision: created, ModRevision: v.main, Version: number}
+	return mvccpb.KeyValue{
+		CreateRevision: e.created,
+		ModRevision:    e.last.main,
+		Version:        e.number,
+		Lease:          int64(e.lease),
+	}
 }
 
 func compareMatches(c *pb.Compare, kv *mvccpb.KeyValue) bool {

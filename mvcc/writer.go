@@ -48,43 +48,53 @@ func (w *writer) fetch(v version) *mvccpb.KeyValue {
 }
 
 func (w *writer) put(r *pb.PutRequest) *pb.PutResponse {
-	key := string(r.Key)
-	e := w.s.index.entry(key)
-	value, id := r.Value, LeaseID(r.Lease)
-	var prev *mvccpb.KeyValue
-	if n := len(e.live.versions); n > 0 && (r.PrevKv || r.IgnoreValue || r.IgnoreLease) {
-		prev = w.fetch(e.live.versions[n-1])
-	}
-	if r.IgnoreValue && prev != nil {
-		value = prev.Value
-	}
-	if r.IgnoreLease && prev != nil {
-		id = LeaseID(prev.Lease)
-	}
-	kv := &mvccpb.KeyValue{
-		Key:            r.Key,
-		Value:          value,
-		CreateRevision: w.s.meta.Revision + 1,
-		ModRevision:    w.s.meta.Revision + 1,
-		Version:        e.live.count + 1,
-		Lease:          int64(id),
-	}
-	if len(e.live.versions) > 0 {
-		kv.CreateRevision = e.live.created
-	}
-	w.s.index.put(key, e, w.record(e, kv, mvccpb.PUT))
-	w.s.attach(key, e, id)
-	response := &pb.PutResponse{Header: &pb.ResponseHeader{Revision: kv.ModRevision}}
-	if r.PrevKv {
-		response.PrevKv = prev
-	}
+	rev := w.s.meta.Revision + 1
+	response := &pb.PutResponse{Header: &pb.ResponseHeader{Revision: rev}}
+	w.s.index.keys.update(r.Key, rev, func(e *entry) {
+		kv := &mvccpb.KeyValue{
+			Key:            r.Key,
+			Value:          r.Value,
+			CreateRevision: rev,
+			ModRevision:    rev,
+			Version:        e.number + 1,
+			Lease:          r.Lease,
+		}
+		if e.live {
+			kv.CreateRevision = e.created
+			response.PrevKv = w.inherit(kv, r, e)
+		}
+		w.s.index.put(e, w.record(e, kv, mvccpb.PUT))
+		w.s.attach(r.Key, e, LeaseID(kv.Lease))
+	})
 	return response
 }
 
-// delete deletes a key that exists.
-func (w *writer) delete(key string, e *entry) {
-	w.s.index.end(key, e, w.record(e, &mvccpb.KeyValue{Key: []byte(key)}, mvccpb.DELETE))
-	w.s.attach(key, e, 0)
+// inherit copies to kv what a put keeps of an existing key. It returns the key as it was, if the
+// put asks for that.
+func (w *writer) inherit(kv *mvccpb.KeyValue, r *pb.PutRequest, e *entry) (prev *mvccpb.KeyValue) {
+	if r.IgnoreLease {
+		kv.Lease = int64(e.lease)
+	}
+	if r.PrevKv || r.IgnoreValue {
+		prev = w.fetch(e.last)
+	}
+	if r.IgnoreValue {
+		kv.Value = prev.Value
+	}
+	if !r.PrevKv {
+		return nil
+	}
+	return prev
+}
+
+// delete deletes a key that exists, and returns the version that it had. The event keeps key.
+func (w *writer) delete(key []byte) (last version) {
+	w.s.index.keys.update(key, w.s.meta.Revision+1, func(e *entry) {
+		last = e.last
+		w.s.index.end(key, e, w.record(e, &mvccpb.KeyValue{Key: key}, mvccpb.DELETE))
+		w.s.attach(key, e, 0)
+	})
+	return last
 }
 
 // record adds a change of the key with entry e to the batch, the digest, the events and the pending
@@ -112,25 +122,14 @@ func (w *writer) record(e *entry, kv *mvccpb.KeyValue, t mvccpb.Event_EventType)
 
 func (w *writer) deleteRange(r *pb.DeleteRangeRequest) *pb.DeleteRangeResponse {
 	response := &pb.DeleteRangeResponse{}
-	type match struct {
-		key string
-		e   *entry
-	}
-	var matches []match
-	w.s.index.visit(makeInterval(r.Key, r.RangeEnd), func(key string, e *entry) bool {
-		if len(e.live.versions) > 0 {
-			matches = append(matches, match{key, e})
-		}
-		return true
-	})
-	for _, v := range matches {
+	keys := w.s.index.liveKeys(spanOf(r.Key, r.RangeEnd))
+	for _, key := range keys {
+		last := w.delete(key)
 		if r.PrevKv {
-			last := v.e.live.versions[len(v.e.live.versions)-1]
 			response.PrevKvs = append(response.PrevKvs, w.fetch(last))
 		}
-		w.delete(v.key, v.e)
 	}
-	response.Deleted = int64(len(matches))
+	response.Deleted = int64(len(keys))
 	response.Header = &pb.ResponseHeader{Revision: w.revision()}
 	return response
 }
