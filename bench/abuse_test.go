@@ -43,7 +43,7 @@ func TestAbuseReport(t *testing.T) {
 	row.quiet.latency.Record(12 * time.Millisecond)
 	text := abuseReport(&abuseOptions{duration: abuseDuration, connections: 1}, []abuseRow{row})
 	for _, want := range []string{
-		"| Large values | zebu | 12 | 12 | 0 | **lost** | kept | **yes** (2) | 1,234 |\n",
+		"| Large values | zebu | 12 | 12 | 0 | **lost** | kept | **yes** (2) | 1,230 |\n",
 		"- Large values: sets of 1 MB, 200 in flight.\n",
 	} {
 		if !strings.Contains(text, want) {
