@@ -99,22 +99,34 @@ func TestPage(t *testing.T) {
 	t.Run("tour", func(t *testing.T) { tour(open(t, "")) })
 }
 
+// logsInView is true if all logs can be seen without scrolling.
+const logsInView = `[...document.querySelectorAll(".log")].every((e) => {
+	const box = e.getBoundingClientRect();
+	return box.top > 0 && box.bottom <= innerHeight && box.right <= innerWidth;
+})`
+
 // tour checks that each run of the tour shows what its text says.
 func tour(p page) {
+	must(p.t, p.Resize(1280, 800))
 	p.click(`[data-do="tour"]`)
-	for i, texts := range [][]string{
+	stops := [][]string{
 		{"ZAB", "answer to write 1"},
+		{"lost power", "ZAB", "Synchronisation", "is a candidate"},
 		{"proposes zxid 1:2", "crashed", "DIFF", "Synchronisation", "committed up to zxid 1:2"},
 		{"proposes entry 3", "crashed", "is a candidate", "can commit", "committed up to entry 4"},
-		{"cut off", "answer to write 2", "Raft: client 2's local read 3", "is stale", "ZAB: local read 3 fails"},
+		{"cut off", "answer to write 2", "ZAB: client 2's local read 3", "is stale", "pre-vote: read-index read 3 fails"},
 		{"lost power", "TRUNC", "cuts zxid 1:2", "cuts entry 3"},
 		{"Paxos: client 1 receives", "from f + 1 servers"},
-		{"Raft: safety is violated", "view change", "answer to write 2 from f + 1 servers"},
+		{"pre-vote: safety is violated", "view change", "answer to write 2 from f + 1 servers"},
 		{"PBFT: safety is violated"},
-	} {
-		p.expect(`document.getElementById("tour-title").textContent`, fmt.Sprintf("%d of 8", i+1))
+		{"lost power", "answer to write 2", "answer to write 2"},
+	}
+	for i, texts := range stops {
+		p.expect(`document.getElementById("tour-title").textContent`, fmt.Sprintf("%d of %d", i+1, len(stops)))
 		p.expect(narration, texts...)
-		p.expect(narration+`.includes("PBFT: safety is violated")`, fmt.Sprint(i == 7))
+		p.expect(narration+`.includes("PBFT: safety is violated")`, fmt.Sprint(i == 8))
+		p.expect(`location.hash.includes("raft,") || location.hash.includes("raft&")`, "false")
+		p.expect(logsInView, "true")
 		p.click(`[data-do="next"]`)
 	}
 	p.expect(`document.getElementById("tour").hidden`, "true")

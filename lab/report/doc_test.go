@@ -24,11 +24,11 @@ var (
 	columnsOf     = regexp.MustCompile(`<th scope="colgroup" colspan="3">(.*?)</th>`)
 	rowOf         = regexp.MustCompile(`<tr><th scope="row">(.*?)</th>(.*?)</tr>`)
 	cellOf        = regexp.MustCompile(`<td class="n"[^>]*>(.*?)</td><td class="n">(.*?)</td><td`)
-	linkOf        = regexp.MustCompile(`\]\([\w-]+\.html#([\w-]+)\)`)
+	scenarioOf    = regexp.MustCompile("[( \n]`([a-z-]+)`[,)]")
 )
 
 // TestDocument checks that each article has the same numbers as the report next to it, and that its
-// links point to existing scenarios.
+// text names all scenarios, and no others.
 func TestDocument(t *testing.T) {
 	for _, name := range []string{"zab-vs-raft", "paxos-and-pbft"} {
 		checkNumbers(t, docs+name+".md", docs+name+".html")
@@ -48,16 +48,16 @@ func checkNumbers(t *testing.T, docFile, reportFile string) {
 	for _, m := range sectionOf.FindAllStringSubmatch(string(page), -1) {
 		sections[m[1]] = m[2]
 	}
-	linked := map[string]bool{}
-	for _, m := range linkOf.FindAllStringSubmatch(string(doc), -1) {
-		linked[m[1]] = true
+	named := map[string]bool{}
+	for _, m := range scenarioOf.FindAllStringSubmatch(string(doc), -1) {
+		named[m[1]] = true
 		if sections[m[1]] == "" {
 			t.Errorf("there is no scenario %s in the report", m[1])
 		}
 	}
 	for name := range sections {
-		if !linked[name] {
-			t.Errorf("the article does not link to scenario %s", name)
+		if !named[name] {
+			t.Errorf("the article does not name scenario %s", name)
 		}
 	}
 	blocks := 0

@@ -311,10 +311,13 @@
       }
     });
 
-  // During the tour, the diagram follows the text directly, and the controls come after it.
+  // During the tour, the diagram follows the text directly, and the controls come after it. The
+  // logs stand beside it, because the texts refer to them.
   const showTour = (shown) => {
     find("tour").hidden = !shown;
     document.querySelector(".stage")[shown ? "after" : "before"](find("controls"));
+    if (shown) document.querySelector(".narration").prepend(find("logs"));
+    else document.querySelector(".stage").after(find("logs"));
   };
 
   const showTourStep = async (i) => {
