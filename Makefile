@@ -100,7 +100,7 @@ search:
 mutants:
 	$(GO) run ./internal/dev/mutant/find $(BUGS)
 
-# All of etcd's own tests that zebu can run, docs/etcd.md: a quarter of an hour.
+# All of etcd's own tests that zebu can run, interop/README.md: a quarter of an hour.
 etcd-suites:
 	ZEBU_TESTS=long ETCD_SUITES=all $(GO) test ./interop/suites -run '^TestEtcdSuite$$' -count=1 -v -timeout 30m
 

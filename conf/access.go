@@ -7,7 +7,7 @@ import (
 	"zebu/internal/security/certs"
 )
 
-// The keys that say who may use the AdminServer (docs/security.md#the-adminserver).
+// The keys that say who may use the AdminServer (docs/adminserver.md).
 const (
 	AnonymousKey = "zebu.admin.anonymous"
 	HostNamesKey = "zebu.admin.hostNames"

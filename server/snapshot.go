@@ -112,7 +112,7 @@ func (s *snapshotter) purge() {
 	}
 }
 
-// snapTrigger defines when the next snapshot is due (docs/operations.md#snapshots). Each value is
+// snapTrigger defines when the next snapshot is due (docs/sizing.md#disk). Each value is
 // chosen at random between half of its limit and the limit. That prevents all servers of an
 // ensemble from writing snapshots at the same time.
 type snapTrigger struct {

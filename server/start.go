@@ -97,7 +97,7 @@ func reportDigestMismatches(e *env.Env, r *replica.Replica, before int64) (total
 	if n := total - before; n != 0 {
 		e.Metrics.DigestMismatchesCount.Add(n)
 		e.Log.Error("the digest of the tree differs from that in transactions; "+
-			"see docs/operations.md",
+			"see docs/troubleshooting.md#zebudigestmismatch",
 			zap.Int64("transactions", n), zap.Stringer("zxid", r.Applied()))
 	}
 	return total

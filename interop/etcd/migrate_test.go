@@ -84,7 +84,7 @@ func TestImportReplaysLog(t *testing.T) {
 	requireSameResults(t, peertest.Etcdctl(t, m.ClientURL), ctl)
 }
 
-// TestMigrateThreeMembers follows docs/kubernetes.md, with the way back.
+// TestMigrateThreeMembers follows docs/replace-etcd.md, with the way back.
 func TestMigrateThreeMembers(t *testing.T) {
 	t.Parallel()
 	etcd, zebu := programs(t)
