@@ -208,6 +208,7 @@ func (ws *watchStream) sendResponse(d *mvcc.WatchResponse, r *reservation) error
 	}
 	ws.fill(head.Header)
 	head.Header.Revision = d.Revision
+	ws.sampleEvents(ws.stream.Context(), d)
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if err := ws.sendEvents(head, d, r); err != nil {

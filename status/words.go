@@ -12,6 +12,7 @@ import (
 
 	"zebu/internal/security/certs"
 	"zebu/internal/sys/metrics"
+	"zebu/internal/traffic"
 )
 
 // notServing is the answer of a four-letter word or an AdminServer command while the server does
@@ -77,6 +78,8 @@ type Report struct {
 	// AdminOpen reports whether other machines get data from the AdminServer without credentials.
 	// It is nil if there is no AdminServer. It must be set before the server runs.
 	AdminOpen func() bool
+	// Traffic samples the requests and watch events of both APIs.
+	Traffic traffic.Recorder
 
 	allowed   map[string]bool
 	traceMask atomic.Int64

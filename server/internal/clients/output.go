@@ -91,6 +91,9 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 	}
 	if !o.Reply && size > 0 {
 		c.env.Metrics.WatchBytes.Add(int64(size))
+		if o.Xid == proto.XidWatcherEvent {
+			c.sampleEvent(buf[o.Start:o.End])
+		}
 		if c.pendingBytes+size > eventHighWater {
 			c.closeLocked()
 			return
@@ -112,6 +115,7 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 func (c *conn) recordReply(o *replica.Output, frame []byte, now proto.Millis) {
 	c.record(o.Op, o.Xid, o.Zxid, o.At, now, len(frame))
 	c.set.ops.count(o.Op, o.Err)
+	c.sampleReply(o.Op, len(frame))
 	if o.Op == proto.OpCreateSession {
 		c.timeout = proto.Millis(c.rc.Timeout)
 		c.connected <- o.Err == proto.OK

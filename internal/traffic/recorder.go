@@ -1,0 +1,262 @@
+package traffic
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+	"unicode/utf8"
+)
+
+// The times that a report covers.
+const (
+	// Period is the time over which the rates of the past are averaged.
+	Period = 5 * time.Second
+	// History is how long a server remembers its traffic.
+	History = 10 * time.Minute
+	// liveSeconds is the number of whole seconds in the current rates.
+	liveSeconds = 3
+)
+
+// These limit the memory and the processor time, whatever clients send.
+const (
+	samplesPerSecond = 500 // of each kind
+	flowsPerPeriod   = 128
+	liveFlows        = 512
+	maxName          = 200 // bytes
+	maxIdentity      = 128
+)
+
+// Kind is a kind of traffic with its own rate of sampling, so that a flood of cheap reads does not
+// hide one of writes.
+type Kind int
+
+// The kinds.
+const (
+	ZnodeReads Kind = iota
+	ZnodeWrites
+	EtcdCalls
+	Events
+	kinds
+)
+
+// Recorder samples the traffic of a server. Its methods may be called from any goroutine. The zero
+// value is ready to use.
+type Recorder struct {
+	// A message is sampled with the probability cost/stride. Strides change a few times a second.
+	strides [kinds]atomic.Int64
+	_       [128]byte // keeps the lock out of their cache line
+
+	mu      sync.Mutex // no other lock is taken while it is held
+	open    second
+	counts  [kinds]int     // the samples in open
+	costs   [kinds]float64 // the estimated cost of all messages in this second
+	seconds []second       // the last whole ones, oldest first
+	period  []second       // the whole ones since the last element of past
+	past    []Interval
+}
+
+// second has the samples between two calls of [Recorder.Tick]. Its flows never change.
+type second struct {
+	start time.Time
+	flows []Flow
+}
+
+// Sample is the decision to record a message.
+type Sample struct {
+	kind   Kind
+	cost   int64
+	weight float64 // the number of messages that it stands for
+}
+
+// Sample decides whether to record a message of so many bytes. If so, the caller describes the
+// message to [Recorder.Add]. Sample takes no lock and writes no shared memory. A nil recorder
+// samples nothing.
+func (r *Recorder) Sample(kind Kind, bytes int) (Sample, bool) {
+	if r == nil {
+		return Sample{}, false
+	}
+	cost, stride := 1+int64(bytes)/bytesPerRequest, r.strides[kind].Load()
+	if cost >= stride {
+		return Sample{kind, cost, 1}, true
+	}
+	if rand.Int64N(stride) >= cost {
+		return Sample{}, false
+	}
+	return Sample{kind, cost, float64(stride) / float64(cost)}, true
+}
+
+// Add records a sampled message. It copies the name and the identity.
+func (r *Recorder) Add(s Sample, f Flow) {
+	f.IsPrefix = f.IsPrefix || len(f.Name) > maxName
+	f.Name, f.Identity = cloneText(f.Name, maxName), cloneText(f.Identity, maxIdentity)
+	f.Amount, f.Evidence = f.times(s.weight), 1
+	if s.weight == 1 {
+		f.Evidence = enoughEvidence
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.open.flows = append(r.open.flows, f)
+	r.costs[s.kind] += float64(s.cost) * s.weight
+	r.counts[s.kind]++
+	// A flood that begins within a second adds only a logarithmic number of samples.
+	const step = samplesPerSecond / 4
+	if n := r.counts[s.kind]; n > samplesPerSecond && n%step == 0 {
+		stride := &r.strides[s.kind]
+		stride.Store(2 * min(max(1, stride.Load()), 1<<60))
+	}
+}
+
+// cloneText copies the first limit bytes of s, without cutting a character in two.
+func cloneText(s string, limit int) string {
+	if len(s) > limit {
+		end := limit
+		for limit-end < utf8.UTFMax-1 && !utf8.RuneStart(s[end]) {
+			end--
+		}
+		s = s[:end]
+	}
+	return strings.Clone(s)
+}
+
+// Run calls [Recorder.Tick] until stop is closed.
+func (r *Recorder) Run(stop <-chan struct{}) {
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
+	for {
+		r.Tick(time.Now())
+		select {
+		case <-ticker.C:
+		case <-stop:
+			return
+		}
+	}
+}
+
+// Tick begins the next second. Only one goroutine calls it.
+func (r *Recorder) Tick(now time.Time) {
+	period := r.endSecond(now)
+	if len(period) == 0 || now.Truncate(Period).Equal(period[0].start.Truncate(Period)) {
+		return
+	}
+	ended := pastInterval(period, now)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.period = nil
+	if len(ended.Flows) > 0 {
+		r.past = append(r.past, ended)
+	}
+	tooMany := len(r.past) - int(History/Period) // the wall clock may have been set back
+	for len(r.past) > 0 && (tooMany > 0 || now.Sub(r.past[0].Start) > History) {
+		r.past[0] = Interval{}
+		r.past, tooMany = r.past[1:], tooMany-1
+	}
+}
+
+// endSecond adapts the strides to the last second. It returns the seconds of the current period.
+func (r *Recorder) endSecond(now time.Time) []second {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.open.start.IsZero() {
+		r.open.start = now
+		return nil
+	}
+	for kind, cost := range r.costs {
+		r.strides[kind].Store(int64(cost/samplesPerSecond) + 1)
+	}
+	r.seconds = append(slices.Clone(r.seconds[max(0, len(r.seconds)-liveSeconds+1):]), r.open)
+	r.period = append(r.period, r.open)
+	r.open = second{now, make([]Flow, 0, len(r.open.flows)*9/8)}
+	r.counts, r.costs = [kinds]int{}, [kinds]float64{}
+	return r.period
+}
+
+// Interval has the rates during some seconds.
+type Interval struct {
+	Start time.Time `json:"start"`
+	Flows []Flow    `json:"flows"`
+}
+
+// rates returns about limit flows with the rates from the first of the seconds until now. A time
+// below atLeast counts as that.
+func rates(seconds []second, now time.Time, atLeast time.Duration, limit int) Interval {
+	var flows []Flow
+	for _, s := range seconds {
+		flows = append(flows, s.flows...)
+	}
+	start := seconds[0].start
+	if start.IsZero() {
+		start = now
+	}
+	return Interval{start, condense(flows, limit, 1/max(now.Sub(start), atLeast).Seconds())}
+}
+
+// pastInterval returns the rates of a period. All servers round its start in the same way.
+func pastInterval(seconds []second, now time.Time) Interval {
+	i := rates(seconds, now, Period, flowsPerPeriod)
+	i.Start = i.Start.Truncate(Period)
+	return i
+}
+
+// Report is the traffic of one server.
+type Report struct {
+	Server string     `json:"server"` // its id; empty for a standalone server
+	Now    Interval   `json:"now"`
+	Past   []Interval `json:"past,omitempty"` // periods with traffic, oldest first
+	// Notes say what has been left out for this reader, and why.
+	Notes []string `json:"notes,omitempty"`
+}
+
+// Report returns the current rates, and those of the periods that overlap the last since. Bytes of
+// names that are not UTF-8 are written as \xNN. The caller may change the result.
+func (r *Recorder) Report(now time.Time, since time.Duration) *Report {
+	r.mu.Lock()
+	live := append(slices.Clone(r.seconds), r.open)
+	period := append(slices.Clone(r.period), r.open)
+	past := slices.Clone(r.past)
+	r.mu.Unlock()
+
+	report := &Report{Now: rates(live, now, time.Second, liveFlows)}
+	if since > 0 {
+		for _, i := range append(past, pastInterval(period, now)) {
+			if len(i.Flows) > 0 && now.Sub(i.Start.Add(Period)) < since {
+				report.Past = append(report.Past, Interval{i.Start, slices.Clone(i.Flows)})
+			}
+		}
+	}
+	for f := range report.Flows {
+		f.Name, f.Identity = escapeInvalid(f.Name), escapeInvalid(f.Identity)
+	}
+	return report
+}
+
+// Flows iterates over all flows of the report.
+func (r *Report) Flows(yield func(*Flow) bool) {
+	for _, interval := range append([]Interval{r.Now}, r.Past...) {
+		for i := range interval.Flows {
+			if !yield(&interval.Flows[i]) {
+				return
+			}
+		}
+	}
+}
+
+func escapeInvalid(s string) string {
+	if utf8.ValidString(s) {
+		return s
+	}
+	var b []byte
+	for len(s) > 0 {
+		r, size := utf8.DecodeRuneInString(s)
+		if r == utf8.RuneError && size == 1 {
+			b = fmt.Appendf(b, `\x%02x`, s[0])
+		} else {
+			b = append(b, s[:size]...)
+		}
+		s = s[size:]
+	}
+	return string(b)
+}

@@ -1,0 +1,213 @@
+package clients
+
+import (
+	"math/rand/v2"
+	"strings"
+
+	"zebu/internal/traffic"
+	"zebu/proto"
+	"zebu/replica"
+)
+
+// This file describes requests and watch events to the server's [traffic.Recorder]. A request is
+// decoded only if it is sampled. Reads count when they are answered, because their size is that of
+// the reply. Writes count when they go to the loop.
+
+// sampleRead counts a read that the reader has answered with size bytes.
+func (c *conn) sampleRead(req *replica.Request, size int) {
+	size += len(req.Body)
+	if s, ok := c.set.report.Traffic.Sample(traffic.ZnodeReads, size); ok {
+		c.addRequest(s, req.Op.String(), targetOf(req), size)
+	}
+}
+
+// sampleBatch counts the writes that go to the loop, and keeps the paths of the reads.
+func (c *conn) sampleBatch() {
+	for i := range c.batch.items {
+		req := &c.batch.items[i].Request
+		if !replica.IsWrite(req.Op) {
+			target := targetOf(req)
+			c.mu.Lock()
+			c.queuedPaths.push(target.Name)
+			c.mu.Unlock()
+		} else if s, ok := c.set.report.Traffic.Sample(traffic.ZnodeWrites, len(req.Body)); ok {
+			c.addRequest(s, req.Op.String(), targetOf(req), len(req.Body))
+		}
+	}
+}
+
+// sampleReply counts the reply of the loop to a read or a handshake. The caller holds the state
+// lock and c.mu.
+func (c *conn) sampleReply(op proto.OpCode, size int) {
+	var path []byte
+	switch {
+	case op == proto.OpCreateSession:
+	case replica.IsWrite(op):
+		return
+	default:
+		path = c.queuedPaths.pop()
+	}
+	if s, ok := c.set.report.Traffic.Sample(traffic.ZnodeReads, size); ok {
+		c.addRequest(s, op.String(), traffic.Target{Name: string(path)}, size)
+	}
+}
+
+// sampleOther counts a request without a path that the reader answers itself.
+func (c *conn) sampleOther(op string, size int) {
+	if s, ok := c.set.report.Traffic.Sample(traffic.ZnodeReads, size); ok {
+		c.addRequest(s, op, traffic.Target{}, size)
+	}
+}
+
+func (c *conn) addRequest(s traffic.Sample, op string, target traffic.Target, size int) {
+	c.set.report.Traffic.Add(s, traffic.Flow{
+		Client: c.trafficClient(),
+		Op:     op,
+		Target: target,
+		Amount: traffic.Amount{Requests: 1, Bytes: float64(size)},
+	})
+}
+
+// sampleEvent counts the frame of a watch event. The caller holds the state lock.
+func (c *conn) sampleEvent(frame []byte) {
+	s, ok := c.set.report.Traffic.Sample(traffic.Events, len(frame))
+	if !ok {
+		return
+	}
+	var header proto.ReplyHeader
+	var event proto.WatcherEvent
+	d := proto.NewDecoder(frame)
+	d.Int32() // length
+	header.Decode(&d)
+	event.Decode(&d)
+	c.set.report.Traffic.Add(s, traffic.Flow{
+		Client: c.trafficClient(),
+		Op:     traffic.WatchEvent,
+		Target: traffic.Target{Name: event.Path},
+		Amount: traffic.Amount{Events: 1, Bytes: float64(len(frame))},
+	})
+}
+
+// trafficClient describes the client by its first identity other than its address. The caller is
+// the reader, or holds the state lock for writing.
+func (c *conn) trafficClient() traffic.Client {
+	client := traffic.Client{
+		API:     traffic.ZooKeeper,
+		Address: c.remote.Addr(),
+		Port:    c.remote.Port(),
+		Session: int64(c.rc.Session),
+	}
+	for _, id := range c.rc.IDs {
+		if id.Scheme != "ip" && id.Scheme != "super" {
+			name := replica.UserName(id)
+			client.Identity = id.Scheme + ":" + name[:min(len(name), maxQueuedPath)]
+			break
+		}
+	}
+	return client
+}
+
+// targetOf returns the path of a request. The result shares the memory of the request.
+func targetOf(req *replica.Request) traffic.Target {
+	d := proto.NewDecoder(req.Body)
+	var target traffic.Target
+	switch req.Op {
+	case proto.OpMulti, proto.OpMultiRead:
+		target = targetInMulti(&d)
+	case proto.OpSetWatches, proto.OpSetWatches2:
+		d.Int64() // relativeZxid
+		for d.Err() == nil && target.Name == "" {
+			if d.Int32() > 0 { // the first path of the first list that has one
+				target.Name = d.Str()
+			}
+		}
+	case proto.OpPing, proto.OpCloseSession, proto.OpReconfig, proto.OpWhoAmI:
+	default:
+		target = decodeTarget(req.Op, &d)
+	}
+	if !strings.HasPrefix(target.Name, "/") {
+		return traffic.Target{} // the request is not valid
+	}
+	return target
+}
+
+// decodeTarget decodes an operation that begins with a path. If the operation can be a part of a
+// multi, it decodes all of it.
+func decodeTarget(op proto.OpCode, d *proto.Decoder) traffic.Target {
+	target := traffic.Target{Name: d.Str()}
+	switch op.Plain() {
+	case proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL:
+		d.Buf()
+		for n := d.Int32(); n > 0 && d.Err() == nil; n-- {
+			var acl proto.ACL
+			acl.Decode(d)
+		}
+		target.IsPrefix = proto.CreateMode(d.Int32()).Sequential()
+		if op == proto.OpCreateTTL {
+			d.Int64()
+		}
+	case proto.OpSetData:
+		d.Buf()
+		d.Int32()
+	case proto.OpDelete, proto.OpCheck:
+		d.Int32()
+		op.SkipKeeperFields(d)
+	case proto.OpGetData, proto.OpGetChildren:
+		d.Bool()
+	}
+	return target
+}
+
+// targetInMulti returns the path of a random operation, with a probability that is proportional to
+// its size. A check counts only if there is nothing else.
+func targetInMulti(d *proto.Decoder) (chosen traffic.Target) {
+	total := 0
+	for {
+		start := d.Offset()
+		var h proto.MultiHeader
+		h.Decode(d)
+		if d.Err() != nil || h.Done {
+			return chosen
+		}
+		target := decodeTarget(h.Op, d)
+		if d.Err() != nil {
+			return chosen
+		}
+		size := d.Offset() - start
+		if h.Op.Plain() == proto.OpCheck {
+			size = 0
+		}
+		total += size
+		if total == 0 || rand.IntN(total) < size {
+			chosen = target
+		}
+	}
+}
+
+// maxQueuedPath is more than the recorder keeps of a name.
+const maxQueuedPath = 255
+
+// pathQueue has the paths of the reads that wait in the loop, oldest first. It has at most
+// maxQueuedReads elements, and reuses its memory.
+type pathQueue struct {
+	buf  []byte // each path follows its length
+	next int
+}
+
+func (q *pathQueue) push(path string) {
+	if q.next > len(q.buf)/2 {
+		q.buf, q.next = q.buf[:copy(q.buf, q.buf[q.next:])], 0
+	}
+	path = path[:min(len(path), maxQueuedPath)]
+	q.buf = append(append(q.buf, byte(len(path))), path...)
+}
+
+// pop returns the oldest path. It is valid until the next push.
+func (q *pathQueue) pop() []byte {
+	if q.next == len(q.buf) {
+		return nil
+	}
+	start := q.next + 1
+	q.next = start + int(q.buf[q.next])
+	return q.buf[start:q.next]
+}
