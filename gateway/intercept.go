@@ -46,6 +46,7 @@ func (s *Server) unary(
 		audited.end(r, nil, err)
 	}
 	call.ended(err)
+	s.sampleCall(ctx, info.FullMethod, r, resp)
 	return resp, err
 }
 
@@ -74,7 +75,8 @@ func (s *Server) stream(
 ) error {
 	call := s.calls.start(info.FullMethod, nil)
 	audited := s.startAudit(stream.Context(), info.FullMethod, nil)
-	err := s.handleStream(server, stream, handle)
+	sampled := &sampledStream{ServerStream: stream, server: s, fullMethod: info.FullMethod}
+	err := s.handleStream(server, sampled, handle)
 	audited.end(nil, nil, err)
 	call.ended(err)
 	return err

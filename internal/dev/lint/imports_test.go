@@ -70,7 +70,7 @@ var layers = []string{
 	"recipes", "internal/sys", "proto", "quorum",
 	"election", "zab", "znode", "session", "watch", "mvcc", "replica",
 	"auth", "etcdfile", "backend", "storage",
-	"internal/security", "status", "internal/client", "transport", "conf", "zktls",
+	"internal/traffic", "internal/security", "status", "internal/client", "transport", "conf", "zktls",
 	"internal/access", "internal/data", "internal/etcd", "sim",
 	"server", "gateway", "discovery", "admin",
 	"mirror", "cli", "lab", "internal/tool", "internal/daemon", "cmd", "zebutest",

@@ -51,6 +51,8 @@ type conn struct {
 	audits  []auditEntry // the writes in flight, oldest first, if there is an audit log
 	stats   connStats    // is reset by the command crst
 	total   packetStats  // is reset by the command srst
+
+	queuedPaths pathQueue
 }
 
 // connOf returns the connection that the replica knows as rc.
@@ -204,6 +206,7 @@ func (c *conn) serveWord() {
 	c.word = true
 	c.received(1)
 	c.mu.Unlock()
+	c.sampleOther(string(c.in[:4]), 4)
 	size := 4
 	if string(c.in[:4]) == "stmk" && c.set.report.Allows("stmk") {
 		size = 12 // the trace mask follows

@@ -112,6 +112,7 @@ func (c *conn) recordRead(
 	c.received(1)
 	c.record(req.Op, req.Xid, z, req.At, now, size)
 	c.set.ops.count(req.Op, code)
+	c.sampleRead(req, size)
 	c.env.Metrics.ReadLatency.Observe(max(0, int64(now-req.At)))
 	if code == proto.OK {
 		c.countRead(req, size)

@@ -138,6 +138,7 @@ func (c *conn) submitBatch() error {
 		return nil
 	}
 	defer c.batch.clear()
+	c.sampleBatch()
 	c.waitForOutbox()
 	if !c.reserveLarge() {
 		return errClose
@@ -218,5 +219,6 @@ func (c *conn) reply(req *replica.Request, code proto.ErrCode, body []byte) {
 	c.out = append(hdr.Append(c.out), body...)
 	c.pendingBytes += len(c.out) - n
 	c.received(1)
+	c.sampleOther(req.Op.String(), len(req.Body))
 	c.record(req.Op, req.Xid, 0, req.At, c.env.Now(), len(c.out)-n)
 }

@@ -117,6 +117,7 @@ func (s *Set) MovePorts(from, to *quorum.Member) {
 func (s *Set) Start() {
 	s.plain.run()
 	s.secure.run()
+	s.env.Go(func() { s.report.Traffic.Run(s.env.Stopped()) })
 }
 
 // Stop closes the ports and ends all connections. It must follow [env.Env.Stop].
