@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 
+	"zebu/internal/traffic"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/clients"
@@ -45,6 +46,9 @@ func (a *consoleAPI) Authorize(
 	}
 	return ids, nil
 }
+
+// Traffic returns the sample of the server's traffic. The etcd API adds its calls to it.
+func (a *consoleAPI) Traffic() *traffic.Recorder { return a.clients.Traffic() }
 
 // ReadState calls f while the tree, the sessions and the watches do not change. Writes wait
 // meanwhile, so f must be fast. It must not change the replica.

@@ -1,7 +1,6 @@
 package traffic
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -199,64 +198,4 @@ func pastInterval(seconds []second, now time.Time) Interval {
 	i := rates(seconds, now, Period, flowsPerPeriod)
 	i.Start = i.Start.Truncate(Period)
 	return i
-}
-
-// Report is the traffic of one server.
-type Report struct {
-	Server string     `json:"server"` // its id; empty for a standalone server
-	Now    Interval   `json:"now"`
-	Past   []Interval `json:"past,omitempty"` // periods with traffic, oldest first
-	// Notes say what has been left out for this reader, and why.
-	Notes []string `json:"notes,omitempty"`
-}
-
-// Report returns the current rates, and those of the periods that overlap the last since. Bytes of
-// names that are not UTF-8 are written as \xNN. The caller may change the result.
-func (r *Recorder) Report(now time.Time, since time.Duration) *Report {
-	r.mu.Lock()
-	live := append(slices.Clone(r.seconds), r.open)
-	period := append(slices.Clone(r.period), r.open)
-	past := slices.Clone(r.past)
-	r.mu.Unlock()
-
-	report := &Report{Now: rates(live, now, time.Second, liveFlows)}
-	if since > 0 {
-		for _, i := range append(past, pastInterval(period, now)) {
-			if len(i.Flows) > 0 && now.Sub(i.Start.Add(Period)) < since {
-				report.Past = append(report.Past, Interval{i.Start, slices.Clone(i.Flows)})
-			}
-		}
-	}
-	for f := range report.Flows {
-		f.Name, f.Identity = escapeInvalid(f.Name), escapeInvalid(f.Identity)
-	}
-	return report
-}
-
-// Flows iterates over all flows of the report.
-func (r *Report) Flows(yield func(*Flow) bool) {
-	for _, interval := range append([]Interval{r.Now}, r.Past...) {
-		for i := range interval.Flows {
-			if !yield(&interval.Flows[i]) {
-				return
-			}
-		}
-	}
-}
-
-func escapeInvalid(s string) string {
-	if utf8.ValidString(s) {
-		return s
-	}
-	var b []byte
-	for len(s) > 0 {
-		r, size := utf8.DecodeRuneInString(s)
-		if r == utf8.RuneError && size == 1 {
-			b = fmt.Appendf(b, `\x%02x`, s[0])
-		} else {
-			b = append(b, s[:size]...)
-		}
-		s = s[size:]
-	}
-	return string(b)
 }

@@ -13,6 +13,9 @@ import (
 // decoded only if it is sampled. Reads count when they are answered, because their size is that of
 // the reply. Writes count when they go to the loop.
 
+// Traffic returns the sample of the server's traffic.
+func (s *Set) Traffic() *traffic.Recorder { return &s.report.Traffic }
+
 // sampleRead counts a read that the reader has answered with size bytes.
 func (c *conn) sampleRead(req *replica.Request, size int) {
 	size += len(req.Body)
