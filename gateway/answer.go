@@ -109,6 +109,7 @@ func makeAnswer[T any](
 	if r == nil {
 		return read(func(int) error { return nil })
 	}
+	read = inTurns(ctx, s, read)
 	var end time.Time
 	for needed := int64(answerOverhead); ; {
 		if !r.grow(needed) {

@@ -120,10 +120,13 @@ func (s *kvServer) readPart(
 			return nil, nil, false, err
 		}
 		size := int64(answerOverhead)
+		work := s.startWork(ctx)
 		part, last, err = read.Part(n, func(more int) bool {
 			size += int64(more)
+			_ = work.add(more) // the stream ends after this part if ctx has ended
 			return r.grow(size)
 		})
+		work.end()
 		if err != nil || last || len(part.Kvs) > 0 {
 			return part, r, last, err
 		}

@@ -146,6 +146,7 @@ func (s *Server) makeParts(files *history.History, r *history.Recovered, writer 
 		Env:      s.env,
 		State:    s.state,
 		Inbox:    handle.in,
+		Turns:    handle.turns,
 		Progress: s.progress,
 		Service:  s.service,
 		Security: s.security,

@@ -56,6 +56,7 @@ func (o *outbox) release() {
 	o.dead, o.closing, o.out, o.pendingBytes = true, true, nil, 0
 	o.drained.Broadcast()
 	o.gone.Store(true)
+	o.cancel()
 	o.sender.admission.signalRoom()
 }
 

@@ -80,6 +80,7 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 		c.recordReply(o, buf[o.Start:o.End], now)
 	}
 	if o.Close {
+		c.abandonWrites()
 		c.closeAfterFlush()
 		select {
 		case c.connected <- false: // the connection is refused without an answer
@@ -122,6 +123,7 @@ func (c *conn) recordReply(o *replica.Output, frame []byte, now proto.Millis) {
 		return
 	}
 	c.set.admission.inflight.Add(-1)
+	c.countAnswer()
 	left := c.inflight.Add(-1)
 	if left == 0 {
 		c.drained.Broadcast()

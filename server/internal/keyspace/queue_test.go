@@ -9,12 +9,10 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
 	"zebu/internal/data/datadir"
-	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 	"zebu/server/internal/env"
 	"zebu/server/internal/state"
@@ -89,7 +87,7 @@ func TestCommitterBacklog(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := s.Admit(ctx, &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, context.DeadlineExceeded) {
+	if err := s.Admit(ctx, &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, context.DeadlineExceeded) {
 		t.Error("a client's mutation:", err)
 	}
 	release()
@@ -97,40 +95,4 @@ func TestCommitterBacklog(t *testing.T) {
 	if err := s.Sync(); err != nil || s.IsBacklogFull() || s.queue.backlog.Load() != 0 {
 		t.Errorf("%v; %d bytes are left", err, s.queue.backlog.Load())
 	}
-}
-
-// TestProposalLimits checks the limits for mutations that are proposed at the same time.
-func TestProposalLimits(t *testing.T) {
-	s := startService(t)
-	release := s.hold(t)
-	defer release()
-	if err := s.proposals.acquire(t.Context(), maxProposedBytes); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	var waiting sync.WaitGroup
-	for range 8 {
-		waiting.Go(func() {
-			if err := s.proposals.acquire(ctx, maxProposedBytes); !errors.Is(err, context.Canceled) {
-				t.Error("in the queue:", err)
-			}
-		})
-	}
-	wait.Until(t, "waiting proposals", func() bool {
-		return s.proposals.queued.Load() == 8*maxProposedBytes
-	})
-	if err := s.proposals.acquire(ctx, maxQueued-8*maxProposedBytes+1); err != rpctypes.ErrGRPCRequestTooManyRequests {
-		t.Error("beyond the queue:", err)
-	}
-	cancel()
-	waiting.Wait()
-	s.proposals.release(maxProposedBytes)
-	if n := s.proposals.queued.Load(); n != 0 {
-		t.Errorf("%d bytes are still queued", n)
-	}
-	if err := s.proposals.acquire(t.Context(), 1); err != nil {
-		t.Error(err)
-	}
-	s.proposals.release(1)
 }

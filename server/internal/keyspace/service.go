@@ -5,7 +5,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 
@@ -28,7 +27,6 @@ type Service struct {
 
 	queue     *commitQueue
 	committer *committer
-	proposals *proposalLimit
 	compared  comparison
 
 	mu      sync.Mutex // guards the fields below
@@ -80,10 +78,6 @@ func New(e *env.Env, st *state.State, keys *history.Keys, r *history.Recovered) 
 		ended:   make(chan struct{}),
 		failed:  make(chan error, 1),
 		low:     make(chan struct{}, 1),
-	}
-	s.proposals = &proposalLimit{
-		commits:  s.queue,
-		proposed: semaphore.NewWeighted(maxProposedBytes),
 	}
 	return s
 }

@@ -172,9 +172,11 @@ func (s *Set) Drop(id proto.ServerID, reason error) {
 
 func (s *Set) linkOptions() transport.LinkOptions {
 	return transport.LinkOptions{
-		Handler:   s.inbox,
-		Timeout:   s.ticks(s.env.Config.Quorum.InitLimit),
-		MaxPacket: max(transport.DefaultMaxPacket, 2*s.env.Config.Limits.MaxBuffer),
+		Handler:      s.inbox,
+		Timeout:      s.ticks(s.env.Config.Quorum.InitLimit),
+		MaxPacket:    max(transport.DefaultMaxPacket, 2*s.env.Config.Limits.MaxBuffer),
+		QueuePackets: unlimited,
+		QueueBytes:   unlimited,
 	}
 }
 
