@@ -10,6 +10,7 @@ import (
 // learnerMaster is a role that serves learners: a [zab.Leader] or a [zab.ObserverMaster].
 type learnerMaster interface {
 	Sent(proto.ServerID)
+	Congested(proto.ServerID)
 	Receiving(proto.ServerID)
 	NeededLog() (after proto.Zxid, ok bool)
 	LimitBacklogs(int64)
@@ -31,6 +32,13 @@ func (m *Member) learnerMaster() learnerMaster {
 func (m *Member) Sent(id proto.ServerID) {
 	if s := m.learnerMaster(); s != nil {
 		s.Sent(id)
+	}
+}
+
+// Congested reports that much waits for the link to a learner; see [zab.Leader.Congested].
+func (m *Member) Congested(id proto.ServerID) {
+	if s := m.learnerMaster(); s != nil {
+		s.Congested(id)
 	}
 }
 

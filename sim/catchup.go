@@ -35,6 +35,26 @@ func (l *link) reportSent() {
 	})
 }
 
+// reportCongestion is called for each packet. From time to time, it tells the member that much
+// waits for the link, so that a learner that serves clients gets transactions from the log.
+func (l *link) reportCongestion(p *proto.QuorumPacket) {
+	h, every := l.h, l.h.w.o.CongestEvery
+	if every == 0 || (p.Type != proto.PacketProposal && p.Type != proto.PacketInform) {
+		return
+	}
+	l.txns++
+	if l.txns%every != 0 {
+		return
+	}
+	l.freeAt += 2 * (h.w.o.Latency + h.w.o.Fsync) // more is committed meanwhile
+	h.later(0, func() {
+		if h.links[l.id-1] == l {
+			h.w.check.count("congested links")
+			h.input(func() { h.m.Congested(l.id) })
+		}
+	})
+}
+
 // reportReceiving tells the learner twice a tick that parts of a snapshot arrive, until a time.
 func (l *link) reportReceiving(until Time) {
 	w, learner := l.h.w, l.h.w.host(l.id)

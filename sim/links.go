@@ -21,6 +21,7 @@ type link struct {
 	loading bool           // a snapshot is being read
 	held    []any          // messages that arrived after the snapshot
 	freeAt  Time           // when everything so far has been sent
+	txns    int            // sent as PROPOSAL or INFORM
 }
 
 // snapshot is a SNAP packet and the data after it.
@@ -275,6 +276,7 @@ func (h *Host) sendMessage(m *zab.Message) {
 	}
 	if p.Type != proto.PacketSnap {
 		l.send(&p)
+		l.reportCongestion(&p)
 		return
 	}
 	// Take the newest snapshot. Older ones may belong to a link that no longer exists.

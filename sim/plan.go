@@ -164,6 +164,9 @@ func randomOptions(r random) Options {
 	o.SnapshotEvery = r.oneOf(20, 100, 1000)
 	o.LogSize = int64(r.oneOf(2, 16, 256)) << 10
 	o.SendWindow = o.Keys * o.Keys * o.Keys * o.Pipeline // from no transaction to dozens
+	if o.SnapshotEvery == 100 {                          // a third of the runs
+		o.CongestEvery = 1 + o.Keys*o.Pipeline
+	}
 	o.LocalSessions = r.chance(6)
 	o.ObserverMasters, o.ReadOnly, o.Reaping = !r.chance(3), r.chance(3), r.chance(2)
 	o.LocalSessions = o.LocalSessions || (o.ReadOnly && r.chance(2))

@@ -42,6 +42,7 @@ type Options struct {
 	EpochWait                  proto.Millis
 	SendWindow                 int    // as in package zab
 	Bandwidth                  int    // bytes per second on a quorum link; 0: no limit
+	CongestEvery               int    // a link is congested after so many transactions; 0: never
 	LogSize                    int64  // size in bytes at which a new log is started
 	Compression                string // snapshots use it; package storage has the names
 	SlowFailover               uint64 // bit n: server n has ZooKeeper's timing

@@ -29,6 +29,8 @@ import (
 //
 // If the quorum needs a follower that is behind, nothing more is committed. Its backlog then stops
 // growing, so the next round is the last one.
+//
+// congestion.go has what is different for a learner that falls behind after UPTODATE.
 
 // DefaultSendWindow is a suitable value for [LeaderOptions].SendWindow.
 const DefaultSendWindow = 256 << 10
@@ -42,6 +44,8 @@ type backlog struct {
 	kept   []Delivery
 	logged proto.Zxid // how far the log was durable when kept was last cleaned
 
+	answers []heldAnswer // in order; only a learner that serves clients has some
+
 	// The start and the size of the previous round. Both are 0 before the first one.
 	roundStart proto.Millis
 	roundBytes int64
@@ -52,10 +56,7 @@ func sizeOf(t *Txn) int64 { return int64(len(t.Data) + txnOverhead) }
 // holdsBack reports whether a new transaction must not be sent now, because the learner is behind.
 // It is called once for each transaction.
 func (p *peer) holdsBack(t *Txn, window int) bool {
-	if p.upToDate || window == 0 {
-		return false
-	}
-	if p.backlog == nil {
+	if p.backlog == nil && !p.upToDate && window != 0 {
 		p.windowUsed += sizeOf(t)
 		if p.windowUsed > int64(window) {
 			p.backlog = &backlog{sent: t.Zxid - 1} // an epoch has no gaps
@@ -102,13 +103,14 @@ func (b *backlog) isShort(h *localHistory) bool {
 }
 
 // awaitsRound reports whether a learner is ready for the next round. A learner that reports its
-// progress must have logged the previous one. Of others it is only known that it has been sent.
+// progress must have logged the previous one. Of others, and after UPTODATE, it is only known that
+// it has been sent.
 func (p *peer) awaitsRound() bool {
 	b := p.backlog
 	if b == nil || !p.synced || p.sending {
 		return false
 	}
-	return b.roundBytes == 0 || !p.reportsProgress || p.logged >= b.sent
+	return b.roundBytes == 0 || !p.reportsProgress || p.upToDate || p.logged >= b.sent
 }
 
 // continueCatchUp starts the next round, if the learner is ready for it.
@@ -121,15 +123,15 @@ func continueCatchUp(s historySource, p *peer) {
 	p.logNeeded, p.since = b.sent, h.now
 	for i := range b.kept {
 		d := &b.kept[i]
-		out.sendLogged(p, b.sent, d.Txn.Zxid-1)
+		out.sendBacklog(p, b, d.Txn.Zxid-1)
 		if !p.observer {
 			out.send(p.id, proto.PacketProposal, d.Txn.Zxid, d.Txn.Data)
 		}
 		out.sendCommit(p, d)
 		b.sent = d.Txn.Zxid
 	}
-	out.sendLogged(p, b.sent, h.applied)
-	*b = backlog{sent: max(b.sent, h.applied), roundStart: h.now, roundBytes: b.bytes}
+	out.sendBacklog(p, b, h.applied)
+	*b = backlog{sent: b.sent, roundStart: h.now, roundBytes: b.bytes}
 	if isLast {
 		p.backlog = nil
 		s.finishCatchUp(p, b.sent)
@@ -155,19 +157,23 @@ func (r *Ready) requestSent(p *peer, window int) {
 	}
 }
 
-// finishCatchUp sends a learner the proposals after sent, and lets it serve.
+// finishCatchUp sends a learner the proposals after sent, and lets it serve if it does not yet.
 func (l *Leader) finishCatchUp(p *peer, sent proto.Zxid) {
 	for i := range l.outstanding {
 		if t := &l.outstanding[i]; !p.observer && t.Zxid > sent {
 			l.send(p.id, proto.PacketProposal, t.Zxid, t.Data)
 		}
 	}
-	l.sendUpToDate(p)
+	if !p.upToDate {
+		l.sendUpToDate(p)
+	}
 }
 
 func (m *ObserverMaster) finishCatchUp(o *peer, _ proto.Zxid) {
-	o.upToDate = true
-	m.send(o, proto.PacketUpToDate, -1, nil)
+	if !o.upToDate {
+		o.upToDate = true
+		m.send(o, proto.PacketUpToDate, -1, nil)
+	}
 }
 
 // Sent reports that the link to a learner has sent everything up to the last [Message] with
@@ -200,7 +206,7 @@ func (m *ObserverMaster) NeededLog() (after proto.Zxid, ok bool) { return m.peer
 
 func (ps peers) neededLog() (after proto.Zxid, ok bool) {
 	for _, p := range ps {
-		catchesUp := p.phase >= waitingForLog && (!p.upToDate || p.sending)
+		catchesUp := p.phase >= waitingForLog && (!p.upToDate || p.sending || p.backlog != nil)
 		if catchesUp && (!ok || p.logNeeded < after) {
 			after, ok = p.logNeeded, true
 		}
@@ -212,7 +218,8 @@ var errBacklog = errors.New("zab: a new snapshot is smaller than the learner's b
 
 // LimitBacklogs closes the links of learners whose backlog has more bytes than limit, which should
 // be well above the size of a snapshot. So a learner that is slower than the writes does not keep
-// logs from being purged forever, and catches up soon when the writes become fewer.
+// logs from being purged forever, and catches up soon when the writes become fewer. A learner
+// that serves clients keeps its link, because [ErrFarBehind] limits its backlog.
 func (l *Leader) LimitBacklogs(limit int64) { limitBacklogs(l, l.peers, limit) }
 
 // LimitBacklogs is [Leader.LimitBacklogs] for observers.
@@ -220,7 +227,7 @@ func (m *ObserverMaster) LimitBacklogs(limit int64) { limitBacklogs(m, m.peers, 
 
 func limitBacklogs(s historySource, ps peers, limit int64) {
 	for _, p := range slices.Backward(ps) {
-		if p.backlog != nil && p.backlog.bytes > limit {
+		if p.backlog != nil && !p.upToDate && p.backlog.bytes > limit {
 			s.drop(p, errBacklog)
 		}
 	}

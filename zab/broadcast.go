@@ -46,10 +46,12 @@ func (l *Leader) broadcast(p Proposal) {
 	})
 	l.write(Write{Kind: AppendTxn, Txn: p.Txn})
 	for _, peer := range l.peers {
-		if peer.phase != following || peer.observer || peer.holdsBack(&p.Txn, l.o.SendWindow) {
+		if peer.phase != following || peer.observer {
 			continue
 		}
-		l.send(peer.id, proto.PacketProposal, p.Zxid, p.Data)
+		if !peer.holdsBack(&p.Txn, l.o.SendWindow) {
+			l.send(peer.id, proto.PacketProposal, p.Zxid, p.Data)
+		}
 		if peer.upToDate && peer.sent == 0 {
 			peer.sent, peer.sentAt = p.Zxid, l.now
 		}
@@ -211,8 +213,8 @@ func (l *Leader) Sync(id proto.ServerID) {
 
 func (l *Leader) answerSync(id proto.ServerID) {
 	if id != l.o.ID {
-		if l.peer(id) != nil {
-			l.send(id, proto.PacketSync, 0, nil)
+		if p := l.peer(id); p != nil {
+			l.ready.sendInOrder(p, l.applied, proto.QuorumPacket{Type: proto.PacketSync})
 		}
 		return
 	}
@@ -224,6 +226,6 @@ func (l *Leader) answerSync(id proto.ServerID) {
 // packet goes behind everything that is already queued for the learner.
 func (l *Leader) Send(id proto.ServerID, p proto.QuorumPacket) {
 	if peer := l.peer(id); peer != nil && peer.phase == following && l.phase == broadcasting {
-		l.ready.Messages = append(l.ready.Messages, Message{To: id, Packet: p})
+		l.ready.sendInOrder(peer, l.applied, p)
 	}
 }

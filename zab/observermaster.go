@@ -412,7 +412,7 @@ func (m *ObserverMaster) Synced() (forObserver bool) {
 	o := m.syncs[0]
 	m.syncs = m.syncs[1:]
 	if o != nil && m.peers.get(o.id) == o {
-		m.send(o, proto.PacketSync, 0, nil)
+		m.ready.sendInOrder(o, m.applied, proto.QuorumPacket{Type: proto.PacketSync})
 	}
 	return o != nil
 }
@@ -435,7 +435,7 @@ func (m *ObserverMaster) Revalidated(p proto.QuorumPacket) (forObserver bool) {
 	if r.from == nil || m.peers.get(r.from.id) != r.from {
 		return r.from != nil
 	}
-	m.enqueue(r.from.id, p)
+	m.ready.sendInOrder(r.from, m.applied, p)
 	if v.Valid {
 		m.touch(r.touch)
 	}
@@ -474,11 +474,15 @@ func (m *ObserverMaster) Tick(now proto.Millis) {
 		m.rotateOwnersAt = m.now + m.o.Timing.syncTimeout() + m.o.Timing.pingInterval()
 	}
 	for _, p := range m.peers {
-		if p.upToDate {
-			p.pings++
-		}
 		if p.phase == following {
-			m.send(p, proto.PacketPing, m.applied, nil)
+			m.ping(p)
 		}
 	}
+}
+
+func (m *ObserverMaster) ping(p *peer) {
+	if p.upToDate {
+		p.pings++
+	}
+	m.send(p, proto.PacketPing, m.applied, nil)
 }

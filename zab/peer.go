@@ -54,8 +54,8 @@ type peer struct {
 	logNeeded  proto.Zxid // it may get the transactions after this one from the log on disk
 }
 
-// inSync reports whether the learner has the history of the epoch, and is not behind.
-func (p *peer) inSync() bool { return p.synced && p.backlog == nil }
+// inSync reports whether the learner has the history of the epoch, and has caught up once.
+func (p *peer) inSync() bool { return p.synced && (p.backlog == nil || p.upToDate) }
 
 // peers are in ascending order of their ids.
 type peers []*peer

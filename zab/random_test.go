@@ -127,7 +127,15 @@ func (f *faultInjector) step() {
 		}
 	case n < 72:
 		f.persist(h, 1+f.IntN(3))
+	case n < 82:
+		f.proposeAtRandom()
 	case n < 84:
+		if s := h.learnerMaster(); s != nil && !h.ended {
+			learner := f.any().id
+			f.trace("--- %d>%d is congested", h.id, learner)
+			s.Congested(learner)
+			f.flush(h)
+		}
 		f.proposeAtRandom()
 	case n < 94:
 		f.join(h)

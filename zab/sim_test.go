@@ -265,6 +265,7 @@ type learnerMaster interface {
 	Recv(from proto.ServerID, p proto.QuorumPacket)
 	LogAnswer(q LogQuery, a LogAnswer)
 	Sent(id proto.ServerID)
+	Congested(id proto.ServerID)
 	NeededLog() (proto.Zxid, bool)
 	LimitBacklogs(int64)
 }

@@ -150,7 +150,8 @@ func (l *Leader) broadcastSuccessor() {
 		if !p.upToDate || !p.supportsTransfer {
 			continue
 		}
-		l.send(p.id, proto.PacketTransfer, z, successor.Append(nil))
+		packet := proto.QuorumPacket{Type: proto.PacketTransfer, Zxid: z, Data: successor.Append(nil)}
+		l.ready.sendInOrder(p, l.applied, packet)
 		l.transfer.withoutAck.Add(p.id)
 	}
 }
