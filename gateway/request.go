@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/status"
 
+	"zebu/internal/sys/turns"
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -88,14 +89,18 @@ func (s *Server) read(ctx context.Context, r mvcc.Message, f func(*mvcc.Store) e
 	if err != nil {
 		return err
 	}
-	return s.readState(func(state *mvcc.Store) error {
+	ifPermitted := func(state *mvcc.Store) error {
 		if s.Authenticator != nil {
 			if err := s.Authenticator.Permit(state, c.user, c.revision, r); err != nil {
 				return err
 			}
 		}
 		return f(state)
-	})
+	}
+	if maySelectMany(r) {
+		return s.selectInTurn(ctx, ifPermitted)
+	}
+	return s.readState(ifPermitted)
 }
 
 // permit checks the caller's permission for a request that does not read the state.
@@ -154,6 +159,9 @@ func (s *Server) propose(ctx context.Context, request mvcc.Message) (mvcc.Result
 
 // put proposes a record. If applying it failed, it returns that error too.
 func (s *Server) put(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
+	if c := s.clientOf(ctx); c != nil {
+		ctx = turns.NewContext(ctx, c)
+	}
 	result, err := s.Node.Propose(ctx, r)
 	if err != nil {
 		return result, err

@@ -29,6 +29,7 @@ import (
 	"zebu/internal/security/certs"
 	"zebu/internal/security/etcdtls"
 	"zebu/internal/sys/httpserver"
+	"zebu/internal/sys/turns"
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -135,7 +136,8 @@ type Server struct {
 	calls   calls
 	shared  encodings
 	unread  *responseLimit
-	joined  atomic.Bool // whether there has been a leader since the start
+	turns   *turns.Scheduler // nil if clients take no turns
+	joined  atomic.Bool      // whether there has been a leader since the start
 
 	link      *pipeListener    // accepts connections inside the process for grpc
 	conn      *grpc.ClientConn // the JSON gateway uses it
@@ -162,6 +164,9 @@ func New(o Options) (*Server, error) {
 		member:  MemberID(o.Node.Status().ServerID),
 		link:    newPipeListener(),
 		unread:  newResponseLimit(o.MaxUnread, o.Log),
+	}
+	if node, ok := o.Node.(turnsNode); ok {
+		s.turns = node.Turns()
 	}
 	if s.Membership == nil {
 		s.Membership = serverLines{&clusterServer{s}}

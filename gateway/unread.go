@@ -11,6 +11,8 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"zebu/internal/sys/turns"
 )
 
 // DefaultMaxUnread is the default of [Options.MaxUnread].
@@ -50,6 +52,7 @@ type responseLimit struct {
 // are guarded by unread.mu.
 type clientConn struct {
 	net.Conn
+	turns   turns.Client
 	unread  *responseLimit
 	held    int64
 	moved   time.Time // when the client last read something, or had nothing to read

@@ -192,6 +192,7 @@ type Counts struct {
 	ExpiredSessions  int64
 	Transactions     int64 // applied, errors included
 	FailedTxns       int64
+	RemoteWrites     int64 // applied while serving, for clients of other servers
 	Orphans          int64 // missing sessions whose ephemeral nodes Lead has deleted
 }
 

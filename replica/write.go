@@ -262,6 +262,7 @@ func (r *Replica) Apply(txn []byte) error {
 	case forwarding:
 		r.matchForwarded(&hdr)
 	}
+	r.countRemote(&hdr)
 	r.noticeMove(&hdr)
 	r.answerUpTo(hdr.Zxid, &r.res)
 	r.answerCall(&hdr)
@@ -277,6 +278,16 @@ func (r *Replica) Apply(txn []byte) error {
 		r.endSession(hdr.ClientID)
 	}
 	return nil
+}
+
+// countRemote counts a transaction if it is a write of another server's client.
+func (r *Replica) countRemote(hdr *proto.TxnHeader) {
+	switch {
+	case r.standalone, hdr.ClientID == 0, hdr.ClientID == r.kv.session:
+	case hdr.Type == proto.OpCreateSession, hdr.Type == proto.OpCloseSession:
+	case r.bySession[hdr.ClientID] == nil:
+		r.counts.RemoteWrites++
+	}
 }
 
 // applyToState applies one transaction to the tree and the session table.

@@ -10,6 +10,7 @@ import (
 	grpcstatus "google.golang.org/grpc/status"
 
 	"zebu/internal/data/datadir"
+	"zebu/internal/sys/turns"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -30,7 +31,8 @@ type etcdAPI struct {
 	keys     *keyspace.Service // nil if the etcd API is disabled
 	loop     *loopHandle
 
-	size health.DiskQuery[int64]
+	size     health.DiskQuery[int64]
+	ownTurns turns.Client // for mutations that come from no connection
 }
 
 // Propose proposes a mutation to the leader and waits until this server has applied it.
@@ -38,11 +40,10 @@ func (a *etcdAPI) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, erro
 	if a.loop.diskHangs.Load() { // Admit may wait for the disk
 		return mvcc.Result{}, keyspace.ErrTryElsewhere
 	}
-	size, err := a.keys.Admit(ctx, r.Request)
+	write, err := a.admit(ctx, r.Request)
 	if err != nil {
 		return mvcc.Result{}, err
 	}
-	defer a.keys.Release(size)
 	if grant, ok := r.Request.(*pb.LeaseGrantRequest); ok {
 		complete := func(store *mvcc.Store) {
 			id := rand.Uint64() //nolint:gosec // no secret
@@ -55,11 +56,17 @@ func (a *etcdAPI) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, erro
 	}
 	b, err := r.Encode()
 	if err != nil {
+		a.loop.turns.EndWrite(write, false)
 		return mvcc.Result{}, err
 	}
 	a.env.Etcd.AddPending(1)
 	defer a.env.Etcd.AddPending(-1)
-	c, err := a.call(ctx, replica.Call{Kind: replica.Propose, Record: b})
+	c, open, err := a.callAndRetry(ctx, replica.Call{Kind: replica.Propose, Record: b})
+	if open != nil {
+		a.endLater(open, write)
+	} else {
+		a.loop.turns.EndWrite(write, err == nil)
+	}
 	if err != nil {
 		a.env.Etcd.ProposalsFailed.Inc()
 	}

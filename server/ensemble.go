@@ -62,6 +62,7 @@ type ensemble struct {
 
 	oracle oracleReader
 	voting votingState
+	remote remoteWrites
 }
 
 // serve takes part in the ensemble until ctx ends or an error occurs.
@@ -149,6 +150,7 @@ func (e *ensemble) handle(input func() error) error {
 			return err
 		}
 	}
+	e.links.ReportCongestion()
 	// A busy loop is behind after every iteration, so only the time before counts.
 	behind := e.diskIsBehind()
 	if err := input(); err != nil {
@@ -167,6 +169,7 @@ func (e *ensemble) handle(input func() error) error {
 	if err := e.runMember(); err != nil {
 		return err
 	}
+	e.remote.update(e.turns, e.replica.Counts().RemoteWrites, e.now)
 	e.answerReady()
 	e.finish(e.waitsForDisk(behind))
 	return nil

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -38,30 +39,41 @@ const retryPause = 5 * time.Millisecond
 // A mutation or a reconfiguration is repeated only if the loop reports that it has had no effect.
 // Other calls are also repeated if the leader has changed.
 func (a *etcdAPI) call(ctx context.Context, asked replica.Call) (replica.Call, error) {
+	answer, _, err := a.callAndRetry(ctx, asked)
+	return answer, err
+}
+
+// callAndRetry is call. If ctx ends while the loop has the call, it also returns that.
+func (a *etcdAPI) callAndRetry(
+	ctx context.Context, asked replica.Call,
+) (answer replica.Call, open *etcdCall, err error) {
 	c := etcdCalls.Get().(*etcdCall)
 	c.timeout.Reset(checkInterval)
 	c.checks = int(keyspace.RequestTimeout/checkInterval) - 1
 	for {
 		if a.loop.diskHangs.Load() {
-			return replica.Call{}, keyspace.ErrTryElsewhere
+			return answer, nil, keyspace.ErrTryElsewhere
 		}
 		begun := a.service.Started()
 		if !a.leaderIsSilent() {
 			c.Call = asked
 			answered, err := a.callOnce(ctx, c)
-			if !answered {
-				return replica.Call{}, err // the loop may still use c
+			if !answered { // the loop may still use c
+				if errors.Is(err, ctx.Err()) {
+					open = c
+				}
+				return answer, open, err
 			}
 			if !mayRepeat(asked.Kind, err) {
-				answer := c.Call
+				answer = c.Call
 				c.timeout.Stop()
 				c.Call = replica.Call{}
 				etcdCalls.Put(c)
-				return answer, err
+				return answer, nil, err
 			}
 		}
 		if err := a.awaitRetry(ctx, c, begun); err != nil {
-			return replica.Call{}, err
+			return answer, nil, err
 		}
 	}
 }

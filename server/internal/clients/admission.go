@@ -64,7 +64,7 @@ func (a *admission) limitRequests(state proto.PeerState, voters int) {
 // addInFlight counts the batch of a reader as in flight. It waits while the number of requests in
 // flight is above a limit. The limit request_throttle_max_requests applies to all readers. The
 // server's part of globalOutstandingLimit applies only to connections that have requests in flight
-// already.
+// already. A batch that costs nothing, such as a ping, waits for neither.
 func (a *admission) addInFlight(c *conn) {
 	n := int64(len(c.batch.items))
 	global := a.outstanding.Load()
@@ -73,7 +73,7 @@ func (a *admission) addInFlight(c *conn) {
 		all := a.inflight.Load()
 		overGlobalLimit := global > 0 && all > global && c.inflight.Load() > 0
 		overThrottleLimit := most > 0 && all > 0 && all+n > most
-		return overGlobalLimit || overThrottleLimit
+		return c.batch.cost > 0 && (overGlobalLimit || overThrottleLimit)
 	}
 	mustWait := isOverLimit()
 	if mustWait {
@@ -161,6 +161,7 @@ func (c *conn) releaseInFlight() {
 		c.set.admission.largeBytes.Add(-n)
 	}
 	c.largeSizes = nil
+	c.abandonWrites()
 }
 
 // IsStale reports whether a request has waited longer than throttled_op_wait_time. Such a request

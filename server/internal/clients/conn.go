@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/internal/sys/turns"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/inbox"
@@ -33,7 +34,10 @@ type conn struct {
 	established bool         // the client has a session
 	batch       batch
 	identity    identity
+	// lastReadCost is the cost of the reads in the last input that had some.
+	lastReadCost int
 
+	turns    turns.Client
 	activity activity
 	inflight atomic.Int64 // requests that the loop has received and not answered
 	queued   atomic.Int64 // the reads and syncs among them
@@ -44,6 +48,7 @@ type conn struct {
 	// largeSizes has an element for each request in flight, oldest first: the size of a large
 	// request, otherwise 0. It is not used if large requests are not limited.
 	largeSizes []int64
+	admitted   []admitted // the batches in flight, oldest first
 	// timeout is that of the session. It is 0 until the client has one. Then it does not change, so
 	// the reader needs no lock.
 	timeout proto.Millis

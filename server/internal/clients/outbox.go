@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"context"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -33,6 +34,9 @@ type outbox struct {
 	below *belowTLS   // what TLS reads from; nil without TLS
 	sock  *socket     // nil if the connection is not plain TCP
 	gone  atomic.Bool // the socket is closed, at least for writing
+	// ctx ends when gone is set.
+	ctx    context.Context
+	cancel context.CancelFunc
 
 	mu sync.Mutex
 	// drained is signalled when data has been sent, when all requests in flight have been answered,
@@ -50,6 +54,7 @@ type outbox struct {
 func (o *outbox) init(s *sender, nc net.Conn) {
 	o.env, o.sender = s.env, s
 	o.raw, o.nc, o.sock = nc, nc, newSocket(nc)
+	o.ctx, o.cancel = context.WithCancel(context.Background())
 	o.drained.L = &o.mu
 }
 

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 
+	"zebu/internal/sys/turns"
 	"zebu/proto"
 	"zebu/replica"
 )
@@ -21,6 +22,8 @@ type directReads struct {
 	replica *replica.Replica // nil unless the locks are held
 	n       int
 	now     proto.Millis // when the locks were taken
+	reading turns.Reading
+	cost    int // of the reads so far; see package turns
 }
 
 // errMustWait means that a read was not served, because the replica may not answer at the moment.
@@ -39,11 +42,22 @@ func (d *directReads) serve(req *replica.Request) error {
 
 func (d *directReads) try(req *replica.Request) error {
 	c := d.c
-	if replica.Exclusive(req.Op) {
-		d.release()
+	if req.Op != proto.OpPing {
+		d.cost += turns.ReadCost + len(req.Body)
+	}
+	isExclusive := replica.Exclusive(req.Op)
+	if isExclusive {
+		d.unlock()
+	}
+	if d.replica == nil && d.isCostly(req) {
+		if err := d.awaitTurn(); err != nil {
+			return err
+		}
+	}
+	if isExclusive {
 		var fx replica.Effect
 		err := c.withWriteLock(req.Op, func(r *replica.Replica) { fx = c.read(r, req, c.env.Now()) })
-		c.waitForOutbox()
+		d.waitForOutbox()
 		return cmp.Or(err, closeAfter(fx))
 	}
 	if d.replica == nil {
@@ -55,19 +69,27 @@ func (d *directReads) try(req *replica.Request) error {
 		}
 	}
 	if isChildrenRead(req.Op) && d.replica.AnswerSize(req) >= longList {
-		d.release()
-		err := c.readLongList(req)
-		c.waitForOutbox()
+		d.unlock()
+		d.cost += longList
+		if err := d.awaitTurn(); err != nil {
+			return err
+		}
+		err := d.readLongList(req)
+		d.waitForOutbox()
 		return err
 	}
+	before := c.pendingBytes
 	fx := c.read(d.replica, req, d.now)
+	if req.Op != proto.OpPing {
+		d.cost += c.pendingBytes - before
+	}
 	if fx.Watch.Path != "" {
 		c.set.state.RegisterWatch(&c.rc, fx.Watch)
 	}
 	d.n++
 	if d.n >= maxDirectReads || c.pendingBytes > busyReadBuffer {
-		d.release()
-		c.waitForOutbox()
+		d.unlock()
+		d.waitForOutbox()
 	}
 	return closeAfter(fx)
 }
@@ -79,7 +101,21 @@ func closeAfter(fx replica.Effect) error {
 	return nil
 }
 
+// waitForOutbox is [outbox.waitForOutbox] without a turn. The locks must not be held.
+func (d *directReads) waitForOutbox() {
+	if d.c.hasMorePending(readHighWater) {
+		d.reading.Pause()
+		d.c.waitForOutbox()
+	}
+}
+
+// release releases the locks and the turn. It must precede everything that can wait for long.
 func (d *directReads) release() {
+	d.unlock()
+	d.reading.Pause()
+}
+
+func (d *directReads) unlock() {
 	if d.replica == nil {
 		return
 	}
@@ -160,7 +196,8 @@ func isChildrenRead(op proto.OpCode) bool {
 // readLongList serves a getChildren request without delaying writes. Events that arrive while it
 // encodes the reply must follow the reply. So it sets c.sending, which keeps other goroutines from
 // sending them. If one of these is sending already, the request is served like any other read.
-func (c *conn) readLongList(req *replica.Request) error {
+func (d *directReads) readLongList(req *replica.Request) error {
+	c := d.c
 	var fx replica.Effect
 	var reply *replica.ChildrenReply
 	var earlier []byte
@@ -191,6 +228,7 @@ func (c *conn) readLongList(req *replica.Request) error {
 		c.out, c.hasListBuffer = append(out, c.out...), true
 	}
 	c.mu.Unlock()
+	d.reading.Pause()
 	c.resume()
 	return nil
 }

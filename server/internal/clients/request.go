@@ -19,6 +19,10 @@ type batch struct {
 	items []inbox.Item // their bodies are in the read buffer
 	size  int          // the sum of the bodies
 
+	cost      int64 // see package turns
+	hasWrites bool
+	hasClosed bool // this batch or an earlier one ends the session
+
 	// These also count earlier batches that are in flight.
 	replyBytes int // the estimated size of the answers to the queued reads
 	largest    int // the largest body of the writes before the queued reads
@@ -27,11 +31,12 @@ type batch struct {
 func (b *batch) add(rc *replica.Conn, req *replica.Request) {
 	b.items = append(b.items, inbox.Item{Kind: inbox.Request, Conn: rc, Request: *req})
 	b.size += len(req.Body)
+	b.cost += b.costOf(req)
 }
 
 func (b *batch) clear() {
 	clear(b.items)
-	b.items, b.size = b.items[:0], 0
+	b.items, b.size, b.cost, b.hasWrites = b.items[:0], 0, 0, false
 }
 
 // process handles all complete frames in the buffer, then sends the replies that are ready.
@@ -44,11 +49,11 @@ func (c *conn) process() error {
 		return errClose
 	}
 	b := c.in
-	reads := directReads{c: c}
+	reads := directReads{c: c, reading: c.set.turns.NewReading(&c.turns)}
 	for {
 		body, rest, err := c.frame(b)
 		if err != nil || body == nil {
-			reads.release()
+			reads.finish()
 			if perr := c.submitBatch(); err == nil {
 				err = perr
 			}
@@ -119,20 +124,21 @@ func (c *conn) handle(req *replica.Request, reads *directReads) error {
 			c.batch.largest = 0
 		}
 		c.batch.largest = max(c.batch.largest, len(req.Body))
+		c.batch.hasWrites = true
 		c.noteAudit(req)
 	} else if !c.queueRead(req) {
 		return c.afterAnswers(req, reads)
 	}
 	c.batch.add(&c.rc, req)
-	limit := int(c.set.admission.batchLimit.Load())
-	if c.batch.size > busyReadBuffer || len(c.batch.items) >= limit {
+	isFull := c.batch.size > busyReadBuffer || c.batch.cost >= c.set.turns.BatchCost()
+	if isFull || len(c.batch.items) >= int(c.set.admission.batchLimit.Load()) {
 		return c.submitBatch()
 	}
 	return nil
 }
 
 // submitBatch passes the batch to the loop. Before that it waits until the client has read most of
-// its replies, and until few enough requests are in flight (globalOutstandingLimit).
+// its replies, for its turn, and until few enough requests are in flight (globalOutstandingLimit).
 func (c *conn) submitBatch() error {
 	if len(c.batch.items) == 0 {
 		return nil
@@ -145,6 +151,9 @@ func (c *conn) submitBatch() error {
 	}
 	c.pauseReading()
 	defer c.resumeReading()
+	if !c.awaitTurn() {
+		return errClose
+	}
 	c.set.admission.addInFlight(c)
 	c.countReceived(int64(len(c.batch.items)))
 	if !c.set.inbox.Push(c.batch.items) {
@@ -160,8 +169,9 @@ func (c *conn) queueRead(req *replica.Request) bool {
 	if n == 0 {
 		c.batch.replyBytes = 0
 	}
+	size := 0
 	if req.Op != proto.OpSync && req.Op != proto.OpPing {
-		size := c.set.state.RLock().AnswerSize(req)
+		size = c.set.state.RLock().AnswerSize(req)
 		c.set.state.RUnlock()
 		if isChildrenRead(req.Op) && size >= longList {
 			return false
@@ -172,6 +182,7 @@ func (c *conn) queueRead(req *replica.Request) bool {
 	if n > 0 && (n >= maxQueuedReads || c.batch.replyBytes > queuedReadBytes) {
 		return false
 	}
+	c.batch.cost += int64(min(size, queuedReadBytes)) // the loop makes the answer
 	c.queued.Add(1)
 	return true
 }

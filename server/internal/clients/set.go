@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/sys/turns"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica"
@@ -26,6 +27,7 @@ type Options struct {
 	Env      *env.Env
 	State    *state.State
 	Inbox    *inbox.Inbox
+	Turns    *turns.Scheduler
 	Progress *health.Progress
 	Service  *health.Service
 	Security *Security
@@ -37,6 +39,7 @@ type Set struct {
 	env      *env.Env
 	state    *state.State
 	inbox    *inbox.Inbox
+	turns    *turns.Scheduler
 	progress *health.Progress
 	service  *health.Service
 	security *Security
@@ -64,6 +67,7 @@ func New(o Options) *Set {
 		env:       o.Env,
 		state:     o.State,
 		inbox:     o.Inbox,
+		turns:     o.Turns,
 		progress:  o.Progress,
 		service:   o.Service,
 		security:  o.Security,

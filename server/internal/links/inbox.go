@@ -4,13 +4,15 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"zebu/server/internal/env"
 	"zebu/transport"
 )
 
 const (
-	// linkEvents is the number of events from quorum links that can wait for the loop. Beyond that,
-	// the readers of the links wait.
+	// linkEvents is the number of events from quorum links that can wait for the loop, and
+	// linkBytes the size of their packets. Beyond either, the readers of the links wait.
 	linkEvents = 256
+	linkBytes  = 16 << 20
 	// inlinePackets is the largest number of packets that the reader of a link handles itself.
 	inlinePackets = 4
 )
@@ -31,6 +33,9 @@ type Inbox struct {
 	pending atomic.Int64
 	wake    func() // wakes the loop
 
+	bytes   atomic.Int64  // of the packets in events
+	drained chan struct{} // contains a token if bytes may have fallen
+
 	mu sync.Mutex // the loop holds it, except between Release and Acquire
 	// inline runs an iteration for an event. It returns false to leave the event to the loop.
 	inline func(transport.LinkEvent) (bool, error)
@@ -39,7 +44,12 @@ type Inbox struct {
 
 // NewInbox returns an inbox whose lock is held for the loop.
 func NewInbox(wake func(), inline func(transport.LinkEvent) (bool, error)) *Inbox {
-	in := &Inbox{events: make(chan transport.LinkEvent, linkEvents), wake: wake, inline: inline}
+	in := &Inbox{
+		events:  make(chan transport.LinkEvent, linkEvents),
+		drained: make(chan struct{}, 1),
+		wake:    wake,
+		inline:  inline,
+	}
 	in.mu.Lock()
 	return in
 }
@@ -58,13 +68,53 @@ func (in *Inbox) Acquire() error {
 
 // Drain calls handle for an event that the loop has received, and for those that wait behind it.
 func (in *Inbox) Drain(ev *transport.LinkEvent, handle func(*transport.LinkEvent)) {
+	size := sizeOf(ev)
 	handle(ev)
 	n := len(in.events)
 	for range n {
 		*ev = <-in.events
+		size += sizeOf(ev)
 		handle(ev)
 	}
 	in.pending.Add(-1 - int64(n))
+	in.release(size)
+}
+
+func sizeOf(ev *transport.LinkEvent) (n int64) {
+	for i := range ev.Packets {
+		n += int64(len(ev.Packets[i].Data))
+	}
+	return n
+}
+
+func (in *Inbox) release(size int64) {
+	if before := in.bytes.Add(-size) + size; before >= linkBytes {
+		env.Signal(in.drained)
+	}
+}
+
+// enqueue waits for room and adds an event. It returns false if closed is closed before that.
+func (in *Inbox) enqueue(ev *transport.LinkEvent, closed <-chan struct{}) bool {
+	waited := false
+	for ; in.bytes.Load() >= linkBytes; waited = true {
+		select {
+		case <-in.drained:
+		case <-closed:
+			return false
+		}
+	}
+	if waited {
+		env.Signal(in.drained) // for the next reader that waits
+	}
+	size := sizeOf(ev)
+	in.bytes.Add(size)
+	select {
+	case in.events <- *ev:
+		return true
+	case <-closed:
+		in.release(size)
+		return false
+	}
 }
 
 // HandleEvent implements [transport.LinkHandler].
@@ -73,14 +123,9 @@ func (in *Inbox) HandleEvent(ev transport.LinkEvent, closed <-chan struct{}) {
 	if pending := in.pending.Add(1); pending == 1 {
 		handled = in.tryInline(ev)
 	}
-	if !handled {
-		select {
-		case in.events <- ev:
-			return
-		case <-closed:
-		}
+	if handled || !in.enqueue(&ev, closed) {
+		in.pending.Add(-1)
 	}
-	in.pending.Add(-1)
 }
 
 func (in *Inbox) tryInline(ev transport.LinkEvent) (handled bool) {

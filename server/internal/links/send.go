@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"errors"
 	"io"
+	"math"
 
 	"go.uber.org/zap"
 
@@ -12,6 +13,31 @@ import (
 	"zebu/transport"
 	"zebu/zab"
 )
+
+const (
+	// unlimited is the limit of a link's queue: a full queue never closes a link. What a learner
+	// sends is limited by the turns of its clients. What it is sent is limited by congestedBytes.
+	unlimited = math.MaxInt
+	// congestedBytes is the size of a link's queue from which the learner gets further transactions
+	// from the log on disk.
+	congestedBytes = 32 << 20
+)
+
+// ReportCongestion tells the member about the links for which much waits. It must not be called
+// while the member runs.
+func (s *Set) ReportCongestion() {
+	for _, id := range s.congested {
+		if link := s.links[id]; link != nil && isCongested(link) {
+			s.member.Congested(id)
+		}
+	}
+	s.congested = s.congested[:0]
+}
+
+func isCongested(link *transport.Link) bool {
+	_, bytes := link.Queued()
+	return bytes >= congestedBytes
+}
 
 // Send sends messages over their links, in order.
 func (s *Set) Send(messages []zab.Message) {
@@ -74,6 +100,9 @@ func (s *Set) flush(id proto.ServerID) {
 	if link := s.links[id]; link != nil {
 		s.stats.sent(id, packets, link, id != s.member.Leader())
 		link.Send(packets...)
+		if isCongested(link) {
+			s.congested = append(s.congested, id)
+		}
 	}
 	clear(packets)
 	s.outbox[id] = packets[:0]

@@ -58,6 +58,8 @@ type Set struct {
 	links    map[proto.ServerID]*transport.Link
 	peers    map[*transport.Link]proto.ServerID
 	outbox   map[proto.ServerID][]proto.QuorumPacket // messages that are being sent, by receiver
+	// congested are the links that were congested since the last ReportCongestion.
+	congested []proto.ServerID
 
 	snapshots []snapshot           // their SNAP messages are about to be sent
 	transfers []*keyspace.Transfer // opened in the current role

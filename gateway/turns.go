@@ -1,0 +1,125 @@
+package gateway
+
+import (
+	"context"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/status"
+
+	"zebu/internal/sys/turns"
+	"zebu/mvcc"
+)
+
+// turnsNode is a [Node] whose clients take turns. Its Propose finds the client in the context.
+type turnsNode interface{ Turns() *turns.Scheduler }
+
+// longSelection is the time from which the selection of keys counts as costly.
+const longSelection = time.Millisecond
+
+// clientOf returns the connection of a call as the scheduler knows it. It returns nil if clients
+// take no turns, or if the call has no connection.
+func (s *Server) clientOf(ctx context.Context) *turns.Client {
+	if s.turns == nil {
+		return nil
+	}
+	r, ok := ctx.Value(reservationKey{}).(*reservation)
+	if !ok {
+		r = s.newReservation(ctx)
+	}
+	if r == nil {
+		return nil
+	}
+	return &r.conn.turns
+}
+
+// work is the making of one answer. When that has become costly, it goes on only in turns.
+type work struct {
+	ctx     context.Context
+	turns   *turns.Scheduler
+	client  *turns.Client // nil if it takes no turns
+	reading turns.Reading
+	cost    int // since the last check of the turn
+}
+
+func (s *Server) startWork(ctx context.Context) work {
+	w := work{ctx: ctx, turns: s.turns, client: s.clientOf(ctx)}
+	if w.client != nil {
+		w.reading = s.turns.NewReading(w.client)
+	}
+	return w
+}
+
+// add is called before size bytes are added to the answer. The caller must hold no lock.
+func (w *work) add(size int) error {
+	w.cost += size
+	if w.cost <= turns.CheapRead || w.client == nil {
+		return nil
+	}
+	w.cost = 0
+	return w.awaitTurn()
+}
+
+func (w *work) awaitTurn() error {
+	if err := w.reading.Continue(w.ctx); err != nil {
+		return status.FromContextError(err).Err()
+	}
+	return nil
+}
+
+func (w *work) end() {
+	if w.client != nil {
+		w.reading.Pause()
+		w.turns.Served(w.client)
+	}
+}
+
+// inTurns returns a function for [makeAnswer] that calls read, and lets it take turns.
+func inTurns[T any](
+	ctx context.Context, s *Server, read func(grow func(int) error) (T, error),
+) func(grow func(int) error) (T, error) {
+	return func(grow func(int) error) (T, error) {
+		w := s.startWork(ctx)
+		defer w.end()
+		return read(func(size int) error {
+			if err := w.add(size); err != nil {
+				return err
+			}
+			return grow(size)
+		})
+	}
+}
+
+// maySelectMany reports whether a request can take long to select its keys.
+func maySelectMany(r mvcc.Message) bool {
+	switch r := r.(type) {
+	case *pb.RangeRequest:
+		return len(r.RangeEnd) > 0
+	case *pb.TxnRequest:
+		return true
+	}
+	return false
+}
+
+// selectInTurn is [Server.readState] for such a request. The selection holds up all writes, and
+// cannot be interrupted. So a busy client needs a turn before it begins.
+func (s *Server) selectInTurn(ctx context.Context, f func(*mvcc.Store) error) error {
+	w := s.startWork(ctx)
+	if w.client == nil {
+		return s.readState(f)
+	}
+	defer w.reading.Pause()
+	if s.turns.IsBusy(w.client) {
+		if err := w.awaitTurn(); err != nil {
+			return err
+		}
+	}
+	return s.readState(func(state *mvcc.Store) error {
+		start := time.Since(processStart)
+		err := f(state)
+		if time.Since(processStart)-start >= longSelection {
+			s.turns.MarkBusy(w.client)
+		}
+		return err
+	})
+}

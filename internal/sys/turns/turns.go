@@ -1,0 +1,112 @@
+// Package turns makes the clients of a server take turns, so that overload slows the client that
+// causes it.
+//
+// All queues behind the server's door keep their order: the inbox, the requests that a learner
+// forwards, the log and the links. A request waits there for everything that came before it. So the
+// scheduler keeps these queues short. What does not fit waits at the door, where a request can pass
+// those of other clients. The caller keeps the order of one client's requests.
+//
+//   - Writes share a window of bytes in flight (writes.go), whose size follows their latency
+//     (window.go).
+//   - Costly reads share a number of processors (reads.go).
+//   - Both wait in a queue that gives each client the same share of the cost (queue.go).
+//
+// A client that asks for little is quiet, and waits for neither. Short queues cost some throughput,
+// so the limits are tight only while a quiet client is active.
+//
+// The rules in window.go and queue.go have no clock and no lock. The locks of this package are the
+// last ones that a goroutine takes.
+package turns
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// memory is how long a client counts as busy, or as active and quiet, after its last request.
+	memory = 1500 * time.Millisecond
+	// markInterval is the shortest time between two records of quiet activity. It keeps many quiet
+	// clients from writing to the same memory.
+	markInterval = 50 * time.Millisecond
+)
+
+// Scheduler has the turns of one server.
+type Scheduler struct {
+	now func() time.Duration
+
+	quietAt atomic.Int64           // when a quiet client was last active
+	quietBy atomic.Pointer[Client] // that client; nil for one of another server
+
+	writes writeGate
+	reads  readGate
+}
+
+// Client is what the scheduler knows about one connection. The zero value is a new client.
+type Client struct {
+	busyAt atomic.Int64 // when it last asked for more than a quiet client does
+
+	// The lock of the writes guards these.
+	writes  account
+	express int64 // the cost of its writes that are in flight outside the window
+	waiting int64 // the cost of its writes that wait
+
+	reads account // guarded by the lock of the reads
+}
+
+// New returns a scheduler for a server with so many processors.
+func New(processors int) *Scheduler {
+	// The clock is monotonic, but it starts at the time of day. So the servers of an ensemble
+	// begin the periods of their windows together.
+	start := time.Now()
+	offset := time.Duration(start.UnixNano())
+	s := &Scheduler{now: func() time.Duration { return offset + time.Since(start) }}
+	s.reads.processors = processors
+	s.writes.batch.Store(minBatch)
+	return s
+}
+
+// IsBusy reports whether a client has recently asked for more than a quiet one does.
+func (s *Scheduler) IsBusy(c *Client) bool {
+	at := c.busyAt.Load()
+	return at != 0 && isRecent(at, s.now())
+}
+
+// MarkBusy records that a client has asked for more than a quiet one does.
+func (s *Scheduler) MarkBusy(c *Client) {
+	c.busyAt.Store(int64(s.now()))
+	if s.quietBy.Load() == c { // it needs no protection from itself
+		s.quietAt.Store(0)
+	}
+}
+
+// Served records that a request of a client has been answered. If the client is quiet, the limits
+// are tight for a while. nil stands for a quiet client of another server.
+func (s *Scheduler) Served(c *Client) { s.served(c, s.now()) }
+
+func (s *Scheduler) served(c *Client, now time.Duration) {
+	isBusy := c != nil && isRecent(c.busyAt.Load(), now)
+	if !isBusy && now-time.Duration(s.quietAt.Load()) >= markInterval {
+		s.quietBy.Store(c)
+		s.quietAt.Store(int64(now))
+	}
+}
+
+// isTight reports whether a quiet client is active.
+func (s *Scheduler) isTight(now time.Duration) bool { return isRecent(s.quietAt.Load(), now) }
+
+func isRecent(at int64, now time.Duration) bool { return now-time.Duration(at) < memory }
+
+type clientKey struct{}
+
+// NewContext returns a context for a request of c.
+func NewContext(ctx context.Context, c *Client) context.Context {
+	return context.WithValue(ctx, clientKey{}, c)
+}
+
+// FromContext returns the client that [NewContext] has stored, or nil.
+func FromContext(ctx context.Context) *Client {
+	c, _ := ctx.Value(clientKey{}).(*Client)
+	return c
+}

@@ -1,0 +1,144 @@
+package turns
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// The cost of a write is its size in bytes plus [RequestCost].
+const (
+	// RequestCost is about as many bytes as take the time that an empty write takes.
+	RequestCost = 1 << 10
+	// allowance is the cost that each client may have in flight outside the window, and maxExpress
+	// the cost that all of them may.
+	allowance  = 16 << 10
+	maxExpress = 16 << 20
+	// minBatch is the smallest result of [Scheduler.BatchCost].
+	minBatch = allowance / 2
+	// maxWaiting limits the cost of the writes that wait; see [ErrTooMany].
+	maxWaiting = 256 << 20
+)
+
+// ErrTooMany refuses a write of a client whose waiting writes cost more than is left for all
+// others. A client's first waiting write is never refused.
+var ErrTooMany = errors.New("too many writes of the client wait")
+
+// writeGate limits the writes in flight.
+type writeGate struct {
+	batch atomic.Int64 // see [Scheduler.BatchCost]
+
+	mu       sync.Mutex
+	window   window
+	queue    queue
+	inFlight int64 // in the window
+	express  int64 // in flight outside the window
+	waiting  int64
+}
+
+// Write is a write in flight, or several that a client has sent together. The caller must pass it
+// to [Scheduler.EndWrite] once. The zero value costs nothing.
+type Write struct {
+	client  *Client
+	cost    int64
+	express bool
+	began   time.Duration
+}
+
+// BatchCost returns the cost from which a caller should not add more requests to one [Write].
+func (s *Scheduler) BatchCost() int64 { return s.writes.batch.Load() }
+
+// TryWrite starts a write if it need not wait.
+func (s *Scheduler) TryWrite(c *Client, cost int64) (w Write, ok bool) {
+	g, now := &s.writes, s.now()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if c.express+cost <= allowance && g.express+cost <= maxExpress {
+		c.express += cost
+		g.express += cost
+		return Write{client: c, cost: cost, express: true, began: now}, true
+	}
+	s.MarkBusy(c)
+	if g.queue.first() != nil || !g.fits(cost, boundsFor(s.isTight(now))) {
+		return Write{}, false
+	}
+	g.inFlight += cost
+	return Write{client: c, cost: cost, began: now}, true
+}
+
+// AwaitWrite starts a write that [Scheduler.TryWrite] has refused, when it has its turn. The error
+// is [ErrTooMany] or that of ctx.
+func (s *Scheduler) AwaitWrite(ctx context.Context, c *Client, cost int64) (Write, error) {
+	g := &s.writes
+	g.mu.Lock()
+	if c.waiting > 0 && c.waiting+cost > maxWaiting-g.waiting {
+		g.mu.Unlock()
+		return Write{}, ErrTooMany
+	}
+	c.waiting += cost
+	g.waiting += cost
+	w := g.queue.push(&c.writes, cost)
+	s.startWrites(s.now())
+	g.mu.Unlock()
+	select {
+	case <-w.ready:
+	case <-ctx.Done():
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	c.waiting -= cost
+	g.waiting -= cost
+	if cancelled := g.queue.cancel(w); cancelled {
+		s.startWrites(s.now()) // the next one may be smaller
+		return Write{}, ctx.Err()
+	}
+	s.MarkBusy(c)
+	return Write{client: c, cost: cost, began: w.began}, nil
+}
+
+// EndWrite ends a write. committed says that it has taken the whole way through the log, so that
+// its latency shows how long the queues are.
+func (s *Scheduler) EndWrite(w Write, committed bool) {
+	if w.client == nil {
+		return
+	}
+	g, now := &s.writes, s.now()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if w.express {
+		w.client.express -= w.cost
+		g.express -= w.cost
+	} else {
+		g.inFlight -= w.cost
+	}
+	if committed {
+		if w.express {
+			s.served(w.client, now)
+		}
+		g.window.record(boundsFor(s.isTight(now)), w.began, now, g.inFlight)
+	}
+	s.startWrites(now)
+}
+
+// startWrites starts the waiting writes that fit into the window. The caller holds the lock.
+func (s *Scheduler) startWrites(now time.Duration) {
+	g, b := &s.writes, boundsFor(s.isTight(now))
+	if batch := max(minBatch, g.window.limit(b)/4); batch != g.batch.Load() {
+		g.batch.Store(batch)
+	}
+	for w := g.queue.first(); w != nil; w = g.queue.first() {
+		if !g.fits(w.cost, b) {
+			g.window.round.full = true
+			return
+		}
+		g.inFlight += w.cost
+		g.queue.serve(w, now)
+	}
+}
+
+// fits reports whether a write fits into the window. One that is larger than that goes alone.
+func (g *writeGate) fits(cost int64, b bounds) bool {
+	return g.inFlight == 0 || g.inFlight+cost <= g.window.limit(b)
+}

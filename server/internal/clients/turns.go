@@ -1,0 +1,112 @@
+package clients
+
+import (
+	"zebu/internal/sys/turns"
+	"zebu/proto"
+	"zebu/replica"
+)
+
+// A connection takes turns with the others; see package turns. Only its reader waits for a turn,
+// and it reads no more requests meanwhile. So the order of a session stays as it is, and TCP slows
+// the client down.
+
+// admitted is a batch that has had its turn, and has not been answered completely.
+type admitted struct {
+	write      turns.Write
+	unanswered int
+	hasWrites  bool
+}
+
+// costOf returns the cost of a request that goes to the loop. Pings and the end of a session cost
+// nothing, so they wait only for earlier requests of their own session. Their number is limited
+// nevertheless: pings by maxQueuedReads, and a session ends only once.
+func (b *batch) costOf(req *replica.Request) int64 {
+	switch {
+	case len(req.Body) > 0:
+	case req.Op == proto.OpPing:
+		return 0
+	case req.Op == proto.OpCloseSession && !b.hasClosed:
+		b.hasClosed = true
+		return 0
+	}
+	return turns.RequestCost + int64(len(req.Body))
+}
+
+// awaitTurn waits until the batch may go to the loop. It returns false if the connection ends
+// before that.
+func (c *conn) awaitTurn() bool {
+	s, b := c.set.turns, &c.batch
+	w, ok := s.TryWrite(&c.turns, b.cost)
+	if !ok {
+		c.flush()
+		var err error
+		if w, err = s.AwaitWrite(c.ctx, &c.turns, b.cost); err != nil {
+			return false
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.admitted = append(c.admitted, admitted{w, len(b.items), b.hasWrites})
+	if c.closing {
+		c.abandonWrites()
+	}
+	return true
+}
+
+// countAnswer records that the oldest request in flight has been answered. The caller holds c.mu.
+func (c *conn) countAnswer() {
+	if len(c.admitted) == 0 {
+		return
+	}
+	a := &c.admitted[0]
+	a.unanswered--
+	if a.unanswered > 0 {
+		return
+	}
+	c.set.turns.EndWrite(a.write, a.hasWrites)
+	if len(c.admitted) == 1 {
+		c.admitted = c.admitted[:0] // keeps the memory
+	} else {
+		c.admitted = c.admitted[1:]
+	}
+}
+
+// abandonWrites leaves the room of the requests in flight to other clients, because they will not
+// be answered. The caller holds c.mu.
+func (c *conn) abandonWrites() {
+	for _, a := range c.admitted {
+		c.set.turns.EndWrite(a.write, false)
+	}
+	c.admitted = nil
+}
+
+// awaitTurn waits until the reader may go on with costly reads. It must hold no lock.
+func (d *directReads) awaitTurn() error {
+	d.c.pauseReading()
+	defer d.c.resumeReading()
+	if d.reading.Continue(d.c.ctx) != nil {
+		return errClose
+	}
+	return nil
+}
+
+// isCostly reports whether the next read needs a turn. Its own cost is known only afterwards, so
+// the reads of the previous input count too.
+func (d *directReads) isCostly(req *replica.Request) bool {
+	return req.Op != proto.OpPing && max(d.cost, d.c.lastReadCost) > turns.CheapRead
+}
+
+// finish ends the reads of one input.
+func (d *directReads) finish() {
+	d.release()
+	if d.cost == 0 {
+		return
+	}
+	c := d.c
+	c.lastReadCost = d.cost
+	if d.cost > turns.CheapRead {
+		c.set.turns.MarkBusy(&c.turns)
+	} else {
+		c.set.turns.Served(&c.turns)
+	}
+}

@@ -1,0 +1,34 @@
+package server
+
+import (
+	"zebu/internal/sys/turns"
+	"zebu/proto"
+)
+
+const (
+	// remoteInterval is the shortest time over which the writes of other servers are counted.
+	remoteInterval proto.Millis = 100
+	// quietWrites is the largest number of writes in a millisecond that are taken for those of
+	// quiet clients. One client that sends a write at a time stays below it.
+	quietWrites = 2
+)
+
+// remoteWrites notices quiet clients of other servers. Their writes wait in the same log and on the
+// same links as those of this server's clients. If the others write much, they have busy clients
+// themselves, and this server need not hold back.
+type remoteWrites struct {
+	count int64
+	at    proto.Millis
+}
+
+// update gets the number of such writes that have been applied.
+func (r *remoteWrites) update(s *turns.Scheduler, count int64, now proto.Millis) {
+	elapsed := now - r.at
+	if elapsed < remoteInterval {
+		return
+	}
+	if n := count - r.count; n > 0 && n <= quietWrites*int64(elapsed) {
+		s.Served(nil)
+	}
+	r.count, r.at = count, now
+}
