@@ -33,6 +33,13 @@ func (s *Server) clientOf(ctx context.Context) *turns.Client {
 	return &r.conn.turns
 }
 
+// Read implements net.Conn. It reads nothing while many writes of the client wait. These end within
+// the timeout of a request.
+func (c *clientConn) Read(b []byte) (int, error) {
+	c.turns.AwaitFewWaiting()
+	return c.Conn.Read(b)
+}
+
 // work is the making of one answer. When that has become costly, it goes on only in turns.
 type work struct {
 	ctx     context.Context

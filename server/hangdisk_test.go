@@ -5,11 +5,15 @@ import (
 	"sync/atomic"
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
 	"zebu/internal/dev/wait"
+	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/replica"
+	"zebu/server/internal/inbox"
 	"zebu/server/internal/zktest"
 	"zebu/status"
 )
@@ -94,13 +98,20 @@ func TestBusyMemberMakesProgress(t *testing.T) {
 	release := s.syncs.Close(t)
 	r.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/n", proto.Persistent)))
 	wait.Until(t, "a sync", func() bool { return s.syncs.Waiting.Load() > 0 })
-	const large = 20
-	for range large {
-		r.Send(zktest.Request(2, proto.OpSetData, zktest.Set("/n", make([]byte, 1_000_000))))
+	put, err := mvcc.NewRecord(&pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1<<20)}).Encode()
+	if err != nil {
+		t.Fatal(err)
 	}
-	wait.Until(t, "a late loop", func() bool {
-		return s.inFlight() == 1+large && s.progress.Late(s.env.Now())
-	})
+	fillBatch := func() { // one client would have to wait for its turn
+		for range maxBatchBytes>>20 + 1 {
+			call := &replica.Call{Kind: replica.Propose, Record: put}
+			s.loop.in.Push([]inbox.Item{{Kind: inbox.Call, Call: call}})
+		}
+	}
+	fillBatch()
+	wait.Until(t, "a full batch", s.loop.log.full)
+	fillBatch()
+	wait.Until(t, "a late loop", func() bool { return s.progress.Late(s.env.Now()) })
 	s.loop.doOrStop(func(loopState) error {
 		if s.ensemble.waitsForDisk(false) {
 			t.Error("an iteration that only ends with a full batch is no progress")

@@ -51,6 +51,8 @@ type Client struct {
 	writes  account
 	express int64 // the cost of its writes that are in flight outside the window
 	waiting int64 // the cost of its writes that wait
+	// fewer is set while waiting is above manyWaiting, and closed when that ends.
+	fewer atomic.Pointer[chan struct{}]
 
 	reads account // guarded by the lock of the reads
 }

@@ -18,6 +18,8 @@ const (
 	maxExpress = 16 << 20
 	// minBatch is the smallest result of [Scheduler.BatchCost].
 	minBatch = allowance / 2
+	// manyWaiting is the cost of a client's waiting writes above which no more should be read.
+	manyWaiting = 16 << 20
 	// maxWaiting limits the cost of the writes that wait; see [ErrTooMany].
 	maxWaiting = 256 << 20
 )
@@ -77,8 +79,7 @@ func (s *Scheduler) AwaitWrite(ctx context.Context, c *Client, cost int64) (Writ
 		g.mu.Unlock()
 		return Write{}, ErrTooMany
 	}
-	c.waiting += cost
-	g.waiting += cost
+	g.addWaiting(c, cost)
 	w := g.queue.push(&c.writes, cost)
 	s.startWrites(s.now())
 	g.mu.Unlock()
@@ -88,14 +89,34 @@ func (s *Scheduler) AwaitWrite(ctx context.Context, c *Client, cost int64) (Writ
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	c.waiting -= cost
-	g.waiting -= cost
+	g.addWaiting(c, -cost)
 	if cancelled := g.queue.cancel(w); cancelled {
 		s.startWrites(s.now()) // the next one may be smaller
 		return Write{}, ctx.Err()
 	}
 	s.MarkBusy(c)
 	return Write{client: c, cost: cost, began: w.began}, nil
+}
+
+func (g *writeGate) addWaiting(c *Client, cost int64) {
+	c.waiting += cost
+	g.waiting += cost
+	switch fewer := c.fewer.Load(); {
+	case fewer == nil && c.waiting > manyWaiting:
+		ch := make(chan struct{})
+		c.fewer.Store(&ch)
+	case fewer != nil && c.waiting <= manyWaiting:
+		c.fewer.Store(nil)
+		close(*fewer)
+	}
+}
+
+// AwaitFewWaiting returns when few writes of the client wait for their turns. A connection that
+// serves several requests at once calls it before it reads more, so that TCP slows the client down.
+func (c *Client) AwaitFewWaiting() {
+	if fewer := c.fewer.Load(); fewer != nil {
+		<-*fewer
+	}
 }
 
 // EndWrite ends a write. committed says that it has taken the whole way through the log, so that
