@@ -25,6 +25,10 @@ func (s *Store) applyCompact(r *pb.CompactionRequest) (Message, error) {
 // Compacting reports whether there are superseded changes to delete.
 func (s *Store) Compacting() bool { return s.meta.Finished != s.meta.Scheduled }
 
+// Replaced returns how many versions of keys have been replaced or deleted, counted from some time
+// before Open. Compactions must keep up with this number.
+func (s *Store) Replaced() int64 { return int64(s.index.replaced.last) }
+
 // CompactStep continues to delete the changes that the last compaction has made superfluous. It
 // adds up to n deletions to the batch. It reports whether there is more to do. If so, the caller
 // commits the batch and calls CompactStep again, at any time. Servers need not do so at the same

@@ -8,9 +8,21 @@ import (
 	"zebu/mvcc"
 )
 
-// compactionPause is the time between two steps of a compaction. It leaves processors and disk to
-// the clients. etcd has the same pause, and steps of the same size.
-const compactionPause = 10 * time.Millisecond
+const (
+	// compactionPause is the time between two rounds of a compaction, and compactionStep is how many
+	// changes are deleted with the state lock held. They leave processors and disk to the clients.
+	// etcd has the same pause, and steps of the same size.
+	compactionPause = 10 * time.Millisecond
+	compactionStep  = 1000
+	maxRoundSteps   = 16
+)
+
+// roundSteps returns the number of steps in a round of a compaction, if clients have replaced that
+// many versions during the round before. Each may leave two records to delete, itself and a
+// tombstone. A round waits behind the clients' batches, so a fixed number would fall behind them.
+func roundSteps(replaced int64) int {
+	return 1 + int(min(max(0, 2*replaced/compactionStep), maxRoundSteps-1))
+}
 
 // compactLoop deletes old revisions after each compaction.
 func (s *Service) compactLoop() {
@@ -29,12 +41,24 @@ func (s *Service) compactLoop() {
 // finishCompaction deletes the revisions that the last compaction has made unnecessary, in small
 // steps. It waits until the deletions have been written.
 func (s *Service) finishCompaction(ctx context.Context, pause time.Duration) error {
+	var store *mvcc.Store
+	var replaced int64
 	for more := true; more; {
+		s.state.Lock()
+		steps := 1
+		if store == s.current.store {
+			steps = roundSteps(store.Replaced() - replaced)
+		}
+		store, replaced = s.current.store, s.current.store.Replaced()
+		s.state.Unlock()
+		for ; steps > 0 && more; steps-- {
+			s.state.Lock()
+			more = s.current.store.CompactStep(compactionStep)
+			s.state.Unlock()
+		}
 		done := make(chan struct{})
 		s.state.Lock()
-		p := s.current
-		more = p.store.CompactStep(1000)
-		s.CommitThen(takeAll(p.store.Take), func() { close(done) })
+		s.CommitThen(takeAll(s.current.store.Take), func() { close(done) })
 		s.state.Unlock()
 		select {
 		case <-done:
