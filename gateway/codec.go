@@ -65,14 +65,16 @@ func marshal(m mvcc.Message) (mem.Buffer, error) {
 
 // Unmarshal implements encoding.CodecV2. Messages do not keep references to data.
 func (codec) Unmarshal(data mem.BufferSlice, v any) error {
+	if txn, ok := v.(*pb.TxnRequest); ok {
+		b := data.Materialize() // a copy
+		if !mvcc.Decodable(b) {
+			return errTxn
+		}
+		return mvcc.UnmarshalShared(txn, b)
+	}
 	buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer buffer.Free()
 	switch m := v.(type) {
-	case *pb.TxnRequest:
-		if !mvcc.Decodable(buffer.ReadOnlyData()) {
-			return errTxn
-		}
-		return m.Unmarshal(buffer.ReadOnlyData())
 	case mvcc.Message:
 		return m.Unmarshal(buffer.ReadOnlyData())
 	case proto.Message:

@@ -31,7 +31,7 @@ func (s *Store) Apply(z proto.Zxid, record []byte) (Result, error) {
 	if z <= s.meta.Applied {
 		return Result{}, nil
 	}
-	r, err := DecodeRecord(record)
+	r, err := decodeRecord(record, UnmarshalShared) // see [writer.record]
 	if err != nil {
 		return Result{}, fmt.Errorf("apply %v: %w", z, err)
 	}

@@ -1,6 +1,9 @@
 package mvcc
 
 import (
+	"bytes"
+	"slices"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -30,7 +33,7 @@ func Check(request Message, maxOps int) error {
 		}
 		for _, ops := range [][]*pb.RequestOp{r.Success, r.Failure} {
 			// Most transactions need no further check.
-			if len(ops) == 0 || (len(ops) == 1 && ops[0].GetRequestTxn() == nil) {
+			if (len(ops) == 1 && ops[0].GetRequestTxn() == nil) || onlyDistinctPuts(ops) {
 				continue
 			}
 			if _, err := checkOverlap(ops); err != nil {
@@ -104,6 +107,20 @@ func checkOp(op *pb.RequestOp, maxOps, depth int) error {
 		return checkTxn(o.RequestTxn, maxOps, depth)
 	}
 	return ErrKeyNotFound // an empty operation
+}
+
+// onlyDistinctPuts reports whether all operations are puts of different keys. It is much faster
+// than checkOverlap.
+func onlyDistinctPuts(ops []*pb.RequestOp) bool {
+	if slices.ContainsFunc(ops, func(op *pb.RequestOp) bool { return op.GetRequestPut() == nil }) {
+		return false
+	}
+	keys := make([][]byte, len(ops))
+	for i, op := range ops {
+		keys[i] = op.GetRequestPut().Key
+	}
+	slices.SortFunc(keys, bytes.Compare)
+	return len(slices.CompactFunc(keys, bytes.Equal)) == len(ops)
 }
 
 // writeSet contains the keys that a list of operations may write.

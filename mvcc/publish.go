@@ -45,6 +45,9 @@ func (h *Hub) Publish(
 
 // match adds each event to the groups that watch its key, and returns these groups.
 func (h *Hub) match(events []*mvccpb.Event) (touched []*watcherGroup) {
+	if len(h.single) == 0 && h.ranges.root == nil {
+		return nil
+	}
 	for _, e := range events {
 		add := func(group *watcherGroup) {
 			if group.events == nil {

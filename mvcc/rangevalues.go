@@ -1,7 +1,6 @@
 package mvcc
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -15,11 +14,12 @@ import (
 // are stored close together are read with one scan.
 
 const (
-	// A scan starts if minScan of the wanted changes are within scanRevisions revisions.
-	minScan       = 8
-	scanRevisions = 32
+	// A scan starts if the next minScan wanted changes may be among scanWindow stored ones. A scan
+	// costs about a third of a lookup for each change that it passes.
+	minScan    = 8
+	scanWindow = 3 * minScan
 	// A scan ends when it has skipped this many changes or bytes since the last wanted change.
-	maxSkipped      = 32
+	maxSkipped      = 16
 	maxSkippedBytes = 32 << 10
 )
 
@@ -94,20 +94,23 @@ type changeVisitor func(w wantedChange, value []byte) error
 // visitChanges visits the wanted changes in the order of the storage.
 func (r *Read) visitChanges(wanted []wantedChange, visit changeVisitor) error {
 	slices.SortFunc(wanted, func(a, b wantedChange) int {
-		return cmp.Or(cmp.Compare(a.main, b.main), cmp.Compare(a.sub, b.sub))
+		return a.revision().compare(b.revision())
 	})
 	stored := len(wanted) // the pending changes are the newest ones
 	for stored > 0 && r.pending[wanted[stored-1].revision()] != nil {
 		stored--
 	}
-	for i := 0; i < len(wanted); {
+	key := make([]byte, 0, changeKeyLen)
+	i := 0
+	use := func(value []byte) error { return visit(wanted[i], value) }
+	for i < len(wanted) {
 		var n int
 		var err error
-		if i+minScan <= stored && wanted[i+minScan-1].main-wanted[i].main < scanRevisions {
+		if i+minScan <= stored && minDistance(wanted[i:i+minScan]) < scanWindow {
 			n, err = scanChanges(r.view, wanted[i:stored], visit)
 		}
 		if n == 0 && err == nil {
-			n, err = 1, r.visitChange(wanted[i], visit)
+			n, err = 1, r.useChange(wanted[i].revision(), key, use)
 		}
 		if err != nil {
 			return fmt.Errorf("read the changes from %d.%d on: %w",
@@ -118,16 +121,30 @@ func (r *Read) visitChanges(wanted []wantedChange, visit changeVisitor) error {
 	return nil
 }
 
-func (r *Read) visitChange(w wantedChange, visit changeVisitor) error {
-	if kv, ok := r.pending[w.revision()]; ok {
+// minDistance returns how many changes have at least been made from the first to the last of a
+// sorted list.
+func minDistance(list []wantedChange) (n int64) {
+	for i, next := range list[1:] {
+		n += int64(next.sub)
+		if next.main == list[i].main {
+			n -= int64(list[i].sub)
+		} else {
+			n += next.main - list[i].main
+		}
+	}
+	return n
+}
+
+// useChange calls use with the encoded KeyValue of a change. It overwrites the buffer key.
+func (r *Read) useChange(rev Revision, key []byte, use func(value []byte) error) error {
+	if kv, ok := r.pending[rev]; ok {
 		value, err := kv.Marshal()
 		if err != nil {
 			return err
 		}
-		return visit(w, value)
+		return use(value)
 	}
-	key := appendChangeKey(make([]byte, 0, changeKeyLen), w.revision(), false)
-	found, err := r.view.Get(key, func(value []byte) error { return visit(w, value) })
+	found, err := r.view.Get(appendChangeKey(key[:0], rev, false), use)
 	if err == nil && !found {
 		return fmt.Errorf("%w: the change is missing", ErrDamaged)
 	}

@@ -149,7 +149,9 @@ func (r Record) Encode() ([]byte, error) {
 
 // DecodeRecord parses a record. Bytes from elsewhere must be decoded before they are proposed, so
 // that nothing gets into the log that cannot be applied. Errors wrap ErrRecord.
-func DecodeRecord(b []byte) (Record, error) {
+func DecodeRecord(b []byte) (Record, error) { return decodeRecord(b, Message.Unmarshal) }
+
+func decodeRecord(b []byte, unmarshal func(Message, []byte) error) (Record, error) {
 	if len(b) == 0 {
 		return Record{}, fmt.Errorf("%w: empty", ErrRecord)
 	}
@@ -171,7 +173,7 @@ func DecodeRecord(b []byte) (Record, error) {
 		return Record{}, fmt.Errorf("%w: epoch %d, user of %d bytes", ErrRecord, head[0], head[2])
 	}
 	r.Epoch, r.AuthRevision, r.User = proto.Epoch(head[0]), head[1], string(b[:head[2]])
-	if err := r.Request.Unmarshal(b[head[2]:]); err != nil {
+	if err := unmarshal(r.Request, b[head[2]:]); err != nil {
 		return Record{}, fmt.Errorf("%w: %w", ErrRecord, err)
 	}
 	if err := checkRequest(r.Request); err != nil {

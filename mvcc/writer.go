@@ -49,7 +49,12 @@ func (w *writer) fetch(v version) *mvccpb.KeyValue {
 
 func (w *writer) put(r *pb.PutRequest) *pb.PutResponse {
 	rev := w.s.meta.Revision + 1
-	response := &pb.PutResponse{Header: &pb.ResponseHeader{Revision: rev}}
+	var all struct { // one allocation
+		response pb.PutResponse
+		header   pb.ResponseHeader
+	}
+	response := &all.response
+	response.Header, all.header.Revision = &all.header, rev
 	w.s.index.keys.update(r.Key, rev, func(e *entry) {
 		kv := &mvccpb.KeyValue{
 			Key:            r.Key,
@@ -87,7 +92,7 @@ func (w *writer) inherit(kv *mvccpb.KeyValue, r *pb.PutRequest, e *entry) (prev 
 	return prev
 }
 
-// delete deletes a key that exists, and returns the version that it had. The event keeps key.
+// delete deletes a key that exists, and returns the version that it had.
 func (w *writer) delete(key []byte) (last version) {
 	w.s.index.keys.update(key, w.s.meta.Revision+1, func(e *entry) {
 		last = e.last
@@ -98,26 +103,46 @@ func (w *writer) delete(key []byte) (last version) {
 }
 
 // record adds a change of the key with entry e to the batch, the digest, the events and the pending
-// changes.
+// changes. It keeps no bytes of kv, which may point into the record of the log.
 func (w *writer) record(e *entry, kv *mvccpb.KeyValue, t mvccpb.Event_EventType) version {
 	s := w.s
 	r := Revision{s.meta.Revision + 1, int64(len(w.events))}
-	value, err := kv.Marshal()
-	if err != nil { // cannot happen
+	encoded := appendChangeKey(make([]byte, 0, tombstoneKeyLen+kv.Size()), r, t == mvccpb.DELETE)
+	keyLen := len(encoded)
+	encoded = encoded[:keyLen+kv.Size()]
+	key, value := encoded[:keyLen:keyLen], encoded[keyLen:]
+	if _, err := kv.MarshalToSizedBuffer(value); err != nil { // cannot happen
 		w.failure = err
 	}
-	key := appendChangeKey(make([]byte, 0, tombstoneKeyLen), r, t == mvccpb.DELETE)
 	s.write(Op{Key: key, Value: value})
 	s.digest.addChange(e, r.Main, key, value, t == mvccpb.DELETE)
 	s.batch.stored = append(s.batch.stored, r)
-	size := len(key) + len(value)
-	s.size += int64(size)
-	if t == mvccpb.DELETE {
-		kv = &mvccpb.KeyValue{Key: kv.Key, ModRevision: r.Main}
+	s.size += int64(len(encoded))
+	event := newEvent(t, kv, value)
+	event.Kv.ModRevision = r.Main // the record of a deletion has none
+	s.pending[r] = event.Kv
+	w.events = append(w.events, event)
+	return version{main: r.Main, sub: uint32(r.Sub), size: uint32(len(encoded))}
+}
+
+// newEvent returns an event with a copy of kv, whose key and value point into its encoding.
+func newEvent(t mvccpb.Event_EventType, kv *mvccpb.KeyValue, encoded []byte) *mvccpb.Event {
+	var all struct { // one allocation
+		event mvccpb.Event
+		kv    mvccpb.KeyValue
 	}
-	s.pending[r] = kv
-	w.events = append(w.events, &mvccpb.Event{Type: t, Kv: kv})
-	return version{main: r.Main, sub: uint32(r.Sub), size: uint32(size)}
+	all.event.Type, all.event.Kv = t, &all.kv
+	all.kv = mvccpb.KeyValue{
+		CreateRevision: kv.CreateRevision,
+		Version:        kv.Version,
+		Lease:          kv.Lease,
+	}
+	all.kv.Key, _ = cutField(encoded, keyTag)
+	if len(kv.Value) > 0 {
+		end := len(encoded) - (&mvccpb.KeyValue{Lease: kv.Lease}).Size() // the last field
+		all.kv.Value = encoded[end-len(kv.Value) : end : end]
+	}
+	return &all.event
 }
 
 func (w *writer) deleteRange(r *pb.DeleteRangeRequest) *pb.DeleteRangeResponse {
