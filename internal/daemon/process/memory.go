@@ -3,19 +3,26 @@ package process
 import (
 	"context"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync"
 	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
+
+	"zebu/internal/sys/sleep"
 )
 
 // A garbage collection starts when there is this much garbage besides the live heap. The share is
-// small, because the tree is large and lives long. The minimum prevents constant collections of a
-// small heap.
+// small, because the tree and the index of etcd's keys are large and live long. They have few
+// pointers, so a collection takes little time. The minimum prevents constant collections of a small
+// heap. It is higher while the state is read from disk, which makes garbage fast.
 const (
-	minGarbage        = 40 << 20 // bytes
-	minGarbagePercent = 25       // percent of the live heap
+	minGarbage        = 40 << 20  // bytes
+	minGarbageAtStart = 256 << 20 // bytes
+	minGarbagePercent = 25        // percent of the live heap
+	maxGarbagePercent = 1000
 )
 
 // containerShare is the share of a container's memory that Go may use. The rest is for memory that
@@ -29,14 +36,19 @@ func limitMemory(container memlimit.Provider) (int64, error) {
 	return memlimit.Set(memlimit.WithRatio(containerShare), memlimit.WithProvider(container))
 }
 
-// relaxGC allows more garbage while the state is read from disk. Otherwise the collector would
-// mark the growing tree again and again. The caller calls done when the state has been read.
+// relaxGC allows more garbage while the state is read from disk. The caller calls done when the
+// state has been read.
 func relaxGC() (done func()) {
 	if os.Getenv("GOGC") != "" {
 		return func() {}
 	}
-	before := debug.SetGCPercent(400)
-	return func() { debug.SetGCPercent(before) }
+	ctx, stop := context.WithCancel(context.Background())
+	var task sync.WaitGroup
+	task.Go(func() { limitGarbage(ctx, minGarbageAtStart) })
+	return func() {
+		stop()
+		task.Wait()
+	}
 }
 
 // adjustGC limits the heap's share of garbage until ctx ends, because Go's default would double
@@ -44,31 +56,51 @@ func relaxGC() (done func()) {
 // GOMEMLIMIT in the environment take precedence.
 func adjustGC(ctx context.Context) {
 	debug.FreeOSMemory() // the garbage from reading the state
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	bounded := os.Getenv("GOGC") == "" && os.Getenv("GOMEMLIMIT") == ""
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	percent := 0
-	for seconds := 1; ; seconds++ {
-		if bounded {
-			metrics.Read(live)
-			if p := garbagePercent(live[0].Value.Uint64()); p != percent {
-				percent = p
-				debug.SetGCPercent(p) // stops all goroutines for a moment
-			}
-		}
-		if seconds%30 == 0 {
-			_, _ = limitMemory(memlimit.FromCgroup) // after an error the limit stays as it is
+	var task sync.WaitGroup
+	defer task.Wait()
+	if os.Getenv("GOGC") == "" && os.Getenv("GOMEMLIMIT") == "" {
+		task.Go(func() { limitGarbage(ctx, minGarbage) })
+	}
+	for sleep.For(ctx, 30*time.Second) {
+		_, _ = limitMemory(memlimit.FromCgroup) // after an error the limit stays as it is
+	}
+}
+
+// limitGarbage sets the collector's percentage until ctx ends, and then restores it. It does so
+// after each collection: the percentage for a small heap would let a heap that has just grown
+// reach many times its size.
+func limitGarbage(ctx context.Context, minBytes uint64) {
+	percent := garbagePercent(liveHeap(), minBytes)
+	defer debug.SetGCPercent(debug.SetGCPercent(percent))
+	for {
+		collected := nextCollection()
+		// A change stops all goroutines for a moment, so small ones are left out.
+		if p := garbagePercent(liveHeap(), minBytes); p < percent*9/10 || p > percent*11/10 {
+			percent = p
+			debug.SetGCPercent(p)
 		}
 		select {
-		case <-tick.C:
+		case <-collected:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func garbagePercent(live uint64) int {
-	live = max(live, 4<<20)
-	return int(max(minGarbagePercent, minGarbage*100/live))
+// nextCollection returns a channel that is closed after a garbage collection.
+func nextCollection() <-chan struct{} {
+	collected := make(chan struct{})
+	// Go may put several objects into one allocation, but not if they have a pointer.
+	runtime.AddCleanup(new(*byte), func(c chan struct{}) { close(c) }, collected)
+	return collected
+}
+
+func liveHeap() uint64 {
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(live)
+	return live[0].Value.Uint64()
+}
+
+func garbagePercent(live, minBytes uint64) int {
+	return int(min(max(minGarbagePercent, minBytes*100/max(live, 1)), maxGarbagePercent))
 }

@@ -14,8 +14,9 @@ const (
 	timerSlack     = 500 * time.Microsecond
 )
 
-// configureScheduler adapts Go's scheduler to a machine with two or three processors. GOMAXPROCS in
-// the environment turns that off.
+// configureScheduler adapts Go's scheduler to a process that may use two or three processors. Go
+// derives its default number of slots from the machine and from the container's limit, and counts a
+// lower limit as two. GOMAXPROCS in the environment turns all this off.
 //
 // A goroutine that syncs the log or writes a snapshot keeps its slot in the scheduler, and so does
 // the garbage collector. Badger merges tables with five or more goroutines. Additional slots let
@@ -25,7 +26,7 @@ const (
 // about a seventh of the processor time of writes. The timer slack lets it sleep longer. In return,
 // all timers can be that much late.
 func configureScheduler() {
-	if n := runtime.NumCPU(); n < 2 || n > 3 || os.Getenv("GOMAXPROCS") != "" {
+	if n := runtime.GOMAXPROCS(0); n < 2 || n > 3 || os.Getenv("GOMAXPROCS") != "" {
 		return
 	}
 	runtime.GOMAXPROCS(schedulerSlots)
