@@ -54,8 +54,11 @@ type Backend struct {
 	free  func(dir string) int64 // vfs.FreeBytes, except in tests
 	logID int                    // number of the log that Badger writes to; see allocateLog
 
-	large map[string]large // the large values, by key; only for Commit
-	files *valueFiles
+	large    map[string]large // the large values, by key; only for Commit
+	files    *valueFiles
+	segments *segments
+	obsolete obsoleteFiles
+	deleted  chan struct{} // gets a token when values in segments have been deleted
 
 	tableTraffic atomic.Int64  // about how many bytes of tables were used since the last release
 	release      chan struct{} // requests a release
@@ -70,13 +73,14 @@ type Backend struct {
 	state   state      // contents of STATE; guarded by disk
 	started bool       // start has succeeded
 
-	mu      sync.Mutex // guards the rest
-	seq     uint64     // number of the last batch
-	version uint64     // version of Badger's last write
-	marks   []mark     // one for each batch that is in the directory, oldest first
-	synced  uint64     // number of the last batch known to be on disk
-	applied proto.Zxid // zxid of the last batch that has a meta record
-	failure error      // why the files cannot be relied on any more
+	mu            sync.Mutex // guards the rest
+	seq           uint64     // number of the last batch
+	version       uint64     // version of Badger's last write
+	marks         []mark     // one for each batch that is in the directory, oldest first
+	synced        uint64     // number of the last batch known to be on disk
+	syncedVersion uint64     // version of Badger's last write known to be on disk
+	applied       proto.Zxid // zxid of the last batch that has a meta record
+	failure       error      // why the files cannot be relied on any more
 }
 
 // Open opens a directory, and creates it if necessary. After a crash of the process or the machine,
@@ -91,7 +95,7 @@ func open(dir string, log *zap.Logger, memTable int64) (*Backend, error) {
 	return openWithValuesOn(vfs.OS, dir, log, memTable)
 }
 
-// openWithValuesOn is open with another file system for large values, for tests.
+// openWithValuesOn is open with another file system for the files of values, for tests.
 func openWithValuesOn(fsys vfs.FS, dir string, log *zap.Logger, memTable int64) (*Backend, error) {
 	if log == nil {
 		log = zap.NewNop()
@@ -102,6 +106,8 @@ func openWithValuesOn(fsys vfs.FS, dir string, log *zap.Logger, memTable int64) 
 		free:        vfs.FreeBytes,
 		logID:       -1,
 		files:       newValueFiles(fsys, dir),
+		segments:    newSegments(fsys, dir, segmentMemTables*memTable),
+		deleted:     make(chan struct{}, 1),
 		merging:     true,
 		release:     make(chan struct{}, 1),
 		closing:     make(chan struct{}),
@@ -144,6 +150,7 @@ func (b *Backend) open(memTable int64) (err error) {
 	}
 	b.started = true
 	b.tasks.Go(b.runBackground)
+	b.tasks.Go(b.runMoves)
 	return nil
 }
 
@@ -184,7 +191,7 @@ func (b *Backend) start() error {
 			return err
 		}
 	}
-	if err := b.loadLarge(v.txn); err != nil {
+	if err := errors.Join(b.loadLarge(v.txn), b.segments.openAll()); err != nil {
 		return err
 	}
 	last, value, found, err := lastMark(v.txn)
@@ -218,7 +225,11 @@ func (b *Backend) start() error {
 		b.log.Info("etcd storage: deleting an incomplete import", zap.String("dir", b.dir))
 		return b.clear()
 	}
-	return b.files.keepOnly(b.seq, b.large)
+	b.obsolete.reset(b.version)
+	if err := b.loadSegments(); err != nil {
+		return err
+	}
+	return b.files.keepOnly(b.large)
 }
 
 // clear removes all records.
@@ -226,6 +237,8 @@ func (b *Backend) clear() error {
 	b.mergeMu.Lock()
 	defer b.mergeMu.Unlock()
 	b.setMerging(true) // DropAll would start the goroutines in any case
+	b.writeMu.Lock()
+	defer b.writeMu.Unlock()
 	b.disk.Lock()
 	defer b.disk.Unlock()
 	// Badger needs several steps to remove everything. If they are interrupted, the next Open
@@ -234,13 +247,16 @@ func (b *Backend) clear() error {
 	if err := b.state.write(b.dir); err != nil {
 		return fmt.Errorf("clear etcd storage: %w", err)
 	}
-	if err := errors.Join(b.db.DropAll(), b.files.keepOnly(0, nil)); err != nil {
+	all := func(*segment) bool { return true }
+	err := errors.Join(b.db.DropAll(), b.files.keepOnly(nil), b.segments.removeIf(all))
+	b.obsolete.reset(b.lastVersion())
+	if err != nil {
 		return fmt.Errorf("clear etcd storage: %w", err)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.seq, b.synced, b.applied, b.marks = 0, 0, 0, nil
-	b.version = b.lastVersion()
+	b.version, b.syncedVersion = b.lastVersion(), 0
 	b.large = map[string]large{}
 	b.state = state{base: b.version}
 	if err := b.state.write(b.dir); err != nil {
@@ -299,19 +315,13 @@ func (b *Backend) removePartialBatch(txn *badger.Txn, last mark, meta mvcc.Meta)
 func (b *Backend) Commit(batch *mvcc.Batch) error {
 	b.writeMu.Lock()
 	defer b.writeMu.Unlock()
-	if err := b.failed(); err != nil {
-		return err
-	}
-	if err := b.CheckSpace(int64(batch.Bytes)); err != nil {
-		return err
-	}
-	if err := b.allocateLog(); err != nil {
+	if err := b.beginWrite(int64(batch.Bytes)); err != nil {
 		return err
 	}
 	b.mu.Lock()
 	seq, synced := b.seq+1, b.synced
 	b.mu.Unlock()
-	if seq-synced > maxUnsynced || b.files.needsSync(synced) {
+	if seq-synced > maxUnsynced || b.needsSync(maxObsoleteBytes) {
 		if _, err := b.Sync(); err != nil {
 			return err
 		}
@@ -334,20 +344,48 @@ func (b *Backend) Commit(batch *mvcc.Batch) error {
 	}
 	w.add(mvcc.Op{Key: this.key(), Value: value}, 0, false)
 	if err := w.commit(); err != nil {
-		return fmt.Errorf("commit batch %d up to %v to etcd storage: %w",
-			seq, batch.Meta.Applied, err)
+		b.fail(fmt.Errorf("commit batch %d up to %v: %w", seq, batch.Meta.Applied, err))
+		return b.failed()
 	}
-	s.done(seq)
+	s.done()
 	b.touch(w.total)
-	version := b.lastVersion()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.seq, b.version = seq, version
+	b.seq = seq
 	b.marks = append(b.marks[len(old):], this)
 	if batch.Meta != (mvcc.Meta{}) {
 		b.applied = batch.Meta.Applied
 	}
 	return nil
+}
+
+// beginWrite checks that the given number of bytes can be written. The caller holds writeMu.
+func (b *Backend) beginWrite(bytes int64) error {
+	if err := b.failed(); err != nil {
+		return err
+	}
+	if err := b.CheckSpace(bytes); err != nil {
+		return err
+	}
+	return b.allocateLog()
+}
+
+// wrote records Badger's last write. It has made the given files obsolete, and the segments whose
+// last values it has deleted or moved. The caller holds writeMu.
+func (b *Backend) wrote(obsolete []obsoleteFile) {
+	version := b.lastVersion()
+	b.obsolete.add(version, append(obsolete, b.segments.takeEmptied()...))
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.version = version
+}
+
+// needsSync reports whether obsolete files of more than the given size wait for a sync.
+func (b *Backend) needsSync(bytes uint64) bool {
+	b.mu.Lock()
+	synced := b.syncedVersion
+	b.mu.Unlock()
+	return b.obsolete.exceed(bytes, synced)
 }
 
 func (b *Backend) writes() *txnWriter {
@@ -377,12 +415,7 @@ func (w *txnWriter) add(op mvcc.Op, meta byte, maySplit bool) {
 	if w.err != nil {
 		return
 	}
-	if w.txn == nil {
-		w.txn = w.db.NewTransaction(true)
-		if w.first != nil {
-			w.err = w.txn.Set(w.first.Key, w.first.Value)
-		}
-	}
+	w.begin()
 	w.bytes += size
 	w.total += size
 	if op.Delete {
@@ -390,6 +423,17 @@ func (w *txnWriter) add(op mvcc.Op, meta byte, maySplit bool) {
 	} else {
 		w.err = errors.Join(w.err, w.txn.SetEntry(badger.NewEntry(op.Key, op.Value).WithMeta(meta)))
 	}
+}
+
+// begin returns the current write, and starts one if there is none.
+func (w *txnWriter) begin() *badger.Txn {
+	if w.txn == nil {
+		w.txn = w.db.NewTransaction(true)
+		if w.first != nil {
+			w.err = errors.Join(w.err, w.txn.Set(w.first.Key, w.first.Value))
+		}
+	}
+	return w.txn
 }
 
 func (w *txnWriter) commit() error {
@@ -462,7 +506,7 @@ func (b *Backend) recordSynced(seq, version uint64) error {
 	b.state = s
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.synced = max(b.synced, seq)
+	b.synced, b.syncedVersion = max(b.synced, seq), version
 	return nil
 }
 
@@ -532,17 +576,17 @@ func (b *Backend) stop() error {
 		// To close, Badger would write its memtables as tables. Their logs have the same contents,
 		// and the next Open reads them as after a crash.
 		b.log.Warn("cannot close the etcd storage; the next start takes longer", zap.Error(err))
-		return b.guard.Close()
+		return errors.Join(b.segments.close(), b.guard.Close())
 	}
 	err = b.db.Close()
 	if err == nil && b.failed() == nil && b.started {
 		b.disk.Lock()
 		defer b.disk.Unlock()
 		if err = b.recordSynced(b.seq, b.version); err == nil {
-			err = b.files.removeObsolete(b.seq)
+			err = b.obsolete.remove(b.version)
 		}
 	}
-	return errors.Join(err, b.guard.Close())
+	return errors.Join(err, b.segments.close(), b.guard.Close())
 }
 
 // Remove deletes a directory that is not open, so that it can be filled anew.

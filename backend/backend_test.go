@@ -166,6 +166,7 @@ func TestReopen(t *testing.T) {
 func writeForever(dir string) {
 	b, err := open(dir, nil, 1<<20)
 	if err == nil {
+		useSmallSegments(b)
 		var s *mvcc.Store
 		if s, err = mvcc.Open(b, mvcc.Options{}); err == nil {
 			err = advance(s, 1<<40, func(batch *mvcc.Batch) error {
@@ -331,7 +332,7 @@ func TestLostTail(t *testing.T) {
 	for range rounds {
 		dir := copyOpenDir(t, b.dir)
 		files := memFiles(t, dir)
-		zeroFrom(t, files[len(files)-1], int64(g.IntN(400_000)))
+		zeroFrom(t, files[len(files)-1], int64(g.IntN(40_000)))
 		b2, s2 := mustOpen(t, dir, 4<<20)
 		at = append(at, s2.Applied())
 		compare(t, s2)
@@ -605,7 +606,7 @@ func TestCollect(t *testing.T) {
 		t.Fatal(err)
 	}
 	sum := int64(0)
-	tables, err := list(dir, "*.sst", "*"+valueSuffix)
+	tables, err := list(dir, "*.sst", "*"+valueSuffix, "*"+segmentSuffix)
 	for _, path := range tables {
 		if info, err := os.Stat(path); err == nil {
 			sum += info.Size()
@@ -628,6 +629,7 @@ func TestRelease(t *testing.T) {
 	}
 	b, s := mustOpen(t, memoryDir(t), 1<<20)
 	defer b.Close()
+	useNoSegments(b)
 	done := make(chan error, 1)
 	go func() {
 		var err error

@@ -11,8 +11,8 @@ import (
 
 const (
 	// releaseEvery is the number of bytes read or written after which the memory of tables is
-	// released at once. Otherwise that happens every releaseTick. There is at least releasePause
-	// between two releases.
+	// released at once. Otherwise that happens after a releaseTick without any. There is at least
+	// releasePause between two releases.
 	releaseEvery = 32 << 20
 	releaseTick  = time.Second
 	releasePause = time.Second / 4
@@ -24,49 +24,71 @@ func (b *Backend) touch(n int) {
 		return
 	}
 	b.tableTraffic.Store(0)
+	signal(b.release)
+}
+
+// signal puts a token into a channel, unless it has one.
+func signal(c chan<- struct{}) {
 	select {
-	case b.release <- struct{}{}:
-	default: // a release has already been requested
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// pause waits for the given time. It returns false if the Backend is being closed.
+func (b *Backend) pause(d time.Duration) bool {
+	select {
+	case <-b.closing:
+		return false
+	case <-time.After(d):
+		return true
 	}
 }
 
 // runBackground is the goroutine of a Backend. It releases the memory of tables: soon after much
-// has been read or written, and otherwise now and then. When that has stopped, it does so once
-// more, because Badger continues to merge tables for a while.
+// has been read or written, and when that has stopped. It also removes obsolete files.
 func (b *Backend) runBackground() {
 	tick := time.NewTicker(releaseTick)
 	defer tick.Stop()
 	busy := false
 	for {
-		was := busy
+		was, much := busy, false
 		select {
 		case <-b.closing:
 			return
 		case <-tick.C:
 			busy = b.tableTraffic.Swap(0) > 0
 		case <-b.release:
-			busy = true
+			busy, much = true, true
 		}
-		b.removeObsoleteFiles()
+		_ = b.freeObsolete(maxObsoleteBytes) // the next Commit returns the error of a sync
 		b.adjustMerging(busy || was)
-		if !busy && !was {
+		if !much && (busy || !was) {
 			continue
 		}
 		if err := b.Release(); err != nil {
 			b.log.Warn("cannot release the memory of the etcd storage", zap.Error(err))
 		}
-		select {
-		case <-b.closing:
+		if !b.pause(releasePause) {
 			return
-		case <-time.After(releasePause):
 		}
 	}
+}
+
+// freeObsolete removes the obsolete files that it can. It syncs first if they have more than the
+// given number of bytes.
+func (b *Backend) freeObsolete(bytes uint64) (err error) {
+	if b.needsSync(bytes) {
+		_, err = b.Sync()
+	}
+	b.removeObsoleteFiles()
+	return err
 }
 
 func (b *Backend) removeObsoleteFiles() {
 	b.disk.Lock() // clear must not reuse the names meanwhile
 	defer b.disk.Unlock()
-	if err := b.files.removeObsolete(b.state.seq); err != nil {
+	if err := b.obsolete.remove(b.state.version); err != nil {
 		b.log.Warn("cannot remove the file of a deleted etcd value; the next start tries again",
 			zap.Error(err))
 	}

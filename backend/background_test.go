@@ -18,6 +18,7 @@ func mergeGoroutinesRun() bool {
 func TestMergingStopsWhileIdle(t *testing.T) {
 	b, s := mustOpen(t, memoryDir(t), smallMemTable)
 	defer mustClose(t, b)
+	useNoSegments(b)
 	wait.Until(t, "the merge goroutines to be visible", mergeGoroutinesRun)
 	wait.Until(t, "the merge goroutines to stop", func() bool { return !mergeGoroutinesRun() })
 	if err := advance(s, 2000, b.Commit); err != nil {

@@ -14,40 +14,40 @@ import (
 // removal either: readers look up the revision in the index first, and so ask only for those that
 // exist.
 //
-// Values are appended to segments, and the oldest segment is dropped first. There is no pointer for
+// Values are appended to chunks, and the oldest chunk is dropped first. There is no pointer for
 // each value, so the cache adds no work to a garbage collection. The zero value is an empty cache.
 type valueCache struct {
-	mu       sync.RWMutex
-	places   map[changeID]place
-	segments []*segment
-	first    uint32      // number of segments[0]
-	expiry   *time.Timer // runs while there are segments
+	mu     sync.RWMutex
+	places map[changeID]place
+	chunks []*chunk
+	first  uint32      // number of chunks[0]
+	expiry *time.Timer // runs while there are chunks
 	// missed has the last values that were read alone and not found.
 	missed [missedSlots]changeID
 }
 
 const (
-	segmentBytes = 1 << 20
-	// The cache may use a sixteenth of Go's memory limit, but at most maxSegments.
-	cacheShare  = 16
-	maxSegments = 128
-	// entryBytes is about the memory that a cached value needs outside of its segment.
+	chunkBytes = 1 << 20
+	// The cache may use a sixteenth of Go's memory limit, but at most maxChunks.
+	cacheShare = 16
+	maxChunks  = 128
+	// entryBytes is about the memory that a cached value needs outside of its chunk.
 	entryBytes     = 80
 	maxCachedValue = 64 << 10
-	// segmentLifetime is the time after which a segment is dropped, so that the memory of values
+	// chunkLifetime is the time after which a chunk is dropped, so that the memory of values
 	// that are no longer read becomes free.
-	segmentLifetime = 2 * time.Minute
-	missedSlots     = 1 << 13
+	chunkLifetime = 2 * time.Minute
+	missedSlots   = 1 << 13
 )
 
 // changeID is the revision of a change, and its number within the revision.
 type changeID struct{ main, sub uint64 }
 
-type place struct{ segment, offset, size uint32 }
+type place struct{ chunk, offset, size uint32 }
 
-// segment has values that were cached at about the same time. Its bytes never change, so readers
+// chunk has values that were cached at about the same time. Its bytes never change, so readers
 // can use them without the lock.
-type segment struct {
+type chunk struct {
 	values  []byte
 	ids     []changeID
 	created time.Time
@@ -76,7 +76,7 @@ func (c *valueCache) get(id changeID) (value []byte, found bool) {
 		return nil, false
 	}
 	end := p.offset + p.size
-	return c.segments[p.segment-c.first].values[p.offset:end:end], true
+	return c.chunks[p.chunk-c.first].values[p.offset:end:end], true
 }
 
 // offer stores a value that was not in the cache. A value that was read alone is stored only the
@@ -95,55 +95,55 @@ func (c *valueCache) offer(id changeID, value []byte, alone bool) {
 	if _, found := c.places[id]; found {
 		return // another reader was faster
 	}
-	s := c.segmentWithSpace(len(value))
-	number := c.first + uint32(len(c.segments)-1)
+	s := c.chunkWithSpace(len(value))
+	number := c.first + uint32(len(c.chunks)-1)
 	c.places[id] = place{number, uint32(len(s.values)), uint32(len(value))}
 	s.values, s.ids = append(s.values, value...), append(s.ids, id)
 }
 
-// segmentWithSpace returns the last segment. It adds one if size more bytes do not fit.
-func (c *valueCache) segmentWithSpace(size int) *segment {
-	if n := len(c.segments); n > 0 {
-		if s := c.segments[n-1]; len(s.values)+size+entryBytes*len(s.ids) <= segmentBytes {
+// chunkWithSpace returns the last chunk. It adds one if size more bytes do not fit.
+func (c *valueCache) chunkWithSpace(size int) *chunk {
+	if n := len(c.chunks); n > 0 {
+		if s := c.chunks[n-1]; len(s.values)+size+entryBytes*len(s.ids) <= chunkBytes {
 			return s
 		}
 	}
-	limit := min(maxSegments, max(1, debug.SetMemoryLimit(-1)/cacheShare/segmentBytes))
-	for int64(len(c.segments)) >= limit {
+	limit := min(maxChunks, max(1, debug.SetMemoryLimit(-1)/cacheShare/chunkBytes))
+	for int64(len(c.chunks)) >= limit {
 		c.dropOldest()
 	}
 	if c.places == nil {
 		c.places = map[changeID]place{}
 	}
 	if c.expiry == nil {
-		c.expiry = time.AfterFunc(segmentLifetime, c.expire)
+		c.expiry = time.AfterFunc(chunkLifetime, c.expire)
 	}
-	s := &segment{values: make([]byte, 0, segmentBytes), created: time.Now()}
-	c.segments = append(c.segments, s)
+	s := &chunk{values: make([]byte, 0, chunkBytes), created: time.Now()}
+	c.chunks = append(c.chunks, s)
 	return s
 }
 
 func (c *valueCache) dropOldest() {
-	for _, id := range c.segments[0].ids {
+	for _, id := range c.chunks[0].ids {
 		delete(c.places, id)
 	}
-	c.segments[0] = nil
-	c.segments, c.first = c.segments[1:], c.first+1
+	c.chunks[0] = nil
+	c.chunks, c.first = c.chunks[1:], c.first+1
 }
 
-// expire drops the oldest segment if its time has come. It drops one at a time, so that readers do
+// expire drops the oldest chunk if its time has come. It drops one at a time, so that readers do
 // not wait long.
 func (c *valueCache) expire() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.segments) > 0 && time.Since(c.segments[0].created) >= segmentLifetime {
+	if len(c.chunks) > 0 && time.Since(c.chunks[0].created) >= chunkLifetime {
 		c.dropOldest()
 	}
-	if len(c.segments) == 0 {
+	if len(c.chunks) == 0 {
 		c.places, c.expiry = nil, nil
 		return
 	}
-	c.expiry.Reset(segmentLifetime - time.Since(c.segments[0].created))
+	c.expiry.Reset(chunkLifetime - time.Since(c.chunks[0].created))
 }
 
 // close frees the memory. The cache must not be used afterwards.
@@ -153,5 +153,5 @@ func (c *valueCache) close() {
 	if c.expiry != nil {
 		c.expiry.Stop()
 	}
-	c.places, c.segments = nil, nil
+	c.places, c.chunks = nil, nil
 }

@@ -50,11 +50,11 @@ func TestCacheAdmission(t *testing.T) {
 
 // TestCacheLimit fills the cache of a process with little memory, with small and large values.
 func TestCacheLimit(t *testing.T) {
-	const segments = 32
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(segments * segmentBytes * cacheShare))
+	const chunks = 32
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(chunks * chunkBytes * cacheShare))
 	for _, size := range []int{0, 5000} {
 		var c valueCache
-		fit := uint64(segments * segmentBytes / (size + 8 + entryBytes))
+		fit := uint64(chunks * chunkBytes / (size + 8 + entryBytes))
 		for main := range fit * 3 / 2 {
 			c.offer(changeID{main, 0}, valueOf(changeID{main, 0}, size), false)
 		}
@@ -82,15 +82,15 @@ func TestCacheExpiry(t *testing.T) {
 			for sub := range young.sub {
 				c.offer(changeID{round, sub}, valueOf(changeID{round, sub}, size), false)
 				if sub == 20 {
-					pass(segmentLifetime / 2)
+					pass(chunkLifetime / 2)
 				}
 			}
 			c.offer(young, valueOf(young, size), false)
-			pass(segmentLifetime / 2)
+			pass(chunkLifetime / 2)
 			if isCached(t, &c, old, size) || !isCached(t, &c, young, size) {
 				t.Error("only the older value should have expired")
 			}
-			pass(segmentLifetime / 2)
+			pass(chunkLifetime / 2)
 			if isCached(t, &c, young, size) {
 				t.Error("the younger value has not expired")
 			}

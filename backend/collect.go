@@ -1,7 +1,6 @@
 package backend
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -24,11 +23,7 @@ func (b *Backend) Collect() error {
 	b.mergeMu.Lock()
 	defer b.mergeMu.Unlock()
 	b.setMerging(true)
-	var err error
-	if b.files.hasObsolete() { // first, because this makes space for the merge
-		_, err = b.Sync()
-		b.removeObsoleteFiles()
-	}
+	err := b.collectSegments() // first, because this makes space for the merge
 	if err == nil {
 		err = b.collect()
 	}
@@ -109,10 +104,7 @@ var fillKey = append(mark{main: -1}.key(), "fill"...)
 func (b *Backend) fill(value []byte) (isNew bool, err error) {
 	b.writeMu.Lock()
 	defer b.writeMu.Unlock()
-	if err := errors.Join(b.failed(), b.CheckSpace(0)); err != nil {
-		return false, err
-	}
-	if err := b.allocateLog(); err != nil {
+	if err := b.beginWrite(0); err != nil {
 		return false, err
 	}
 	w := b.writes()
@@ -125,10 +117,7 @@ func (b *Backend) fill(value []byte) (isNew bool, err error) {
 	if err := w.commit(); err != nil {
 		return false, err
 	}
-	version := b.lastVersion()
-	b.mu.Lock()
-	b.version = version
-	b.mu.Unlock()
+	b.wrote(nil)
 	newest, err := b.newerLog()
 	return newest != b.logID, err
 }

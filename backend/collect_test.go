@@ -23,6 +23,7 @@ func TestCollectAfterCompaction(t *testing.T) {
 			b, s := mustOpen(t, dir, memTableSize)
 			value := make([]byte, 100_000)
 			for i := range megabytes * 10 {
+				setSegments(b, i%3*len(value), b.segments.full) // some values are in tables
 				rand.Read(value)
 				do(t, s, &pb.PutRequest{Key: []byte{byte(i % 10)}, Value: value})
 				commitAll(t, b, s)
@@ -36,8 +37,8 @@ func TestCollectAfterCompaction(t *testing.T) {
 			if err := b.Collect(); err != nil {
 				t.Fatal(err)
 			}
-			if sum := b.tableBytes(); sum > 2_000_000 {
-				t.Errorf("%d bytes are left in tables of 1 MB that is in use", sum)
+			if sum := b.tableBytes() + segmentBytes(t, dir); sum > 2_000_000 {
+				t.Errorf("%d bytes are left of 1 MB that is in use", sum)
 			}
 			// Badger removes the logs of memtables in the background.
 			wait.Until(t, "the files to shrink", func() bool { return b.Size() <= 20_000_000 })

@@ -3,8 +3,8 @@
 //
 // # What survives a crash
 //
-// Commit waits for the disk only for large values. The ZAB log already has every record, so what is
-// lost here is applied again.
+// Commit waits for the disk only for values that are in files beside Badger. The ZAB log already
+// has every record, so what is lost here is applied again.
 //
 // If the process is killed, nothing is lost. If the machine loses power, the disk has everything
 // that [Backend.Sync] has waited for. Of later writes, any page may be missing, even in the middle
@@ -30,8 +30,8 @@
 //     record. The files that this record would have made superfluous still exist.
 //
 //   - Badger ignores a table whose index is damaged, and takes a damaged block for the end of a
-//     table. So this package reads all tables at each start and verifies their checksums. mvcc
-//     reads most of them anyway.
+//     table. So this package reads all tables at each start and verifies their checksums. They are
+//     small, because most values are in segments.
 //
 //   - Badger stores large values in separate files (*.vlog), and does not sync these before the
 //     tables that refer to them. So Badger gets no such values; see below.
@@ -48,7 +48,7 @@
 // before it. ext4, XFS and Btrfs have it.
 //
 // The file STATE says which part of the directory is known to be on disk. It contains signature and
-// version (8), whether everything is being removed (8), the last batch (8), the version of Badger's
+// format (8), whether everything is being removed (8), the last batch (8), the version of Badger's
 // last write (8), the version before the first write since everything was removed (8), and the
 // CRC-32C of all that (4). Sync and Close replace it. The file GUARD is locked while the directory
 // is open.
@@ -72,6 +72,42 @@
 // except new changes. Until it exists, the other writes have no effect, and the next Open removes
 // them.
 //
+// # Segments
+//
+// Badger writes a value to a log, to a table, and again with each merge. So it does not get the
+// values of changes above 256 bytes. These are appended to segments, files of about 32 MiB with the
+// names <number>.segment that contain nothing else. The record of such a change has the user meta
+// 2, and an extent as its value: segment(4) offset(4) size(4) CRC-32C(4).
+//
+// Badger's records alone are the state. Four rules ensure that each of them finds its value, in
+// whichever state a crash leaves Badger:
+//
+//   - A value, and the name of its file, are synced before Badger gets the extent. So whatever a
+//     crash tears at the end of a segment, no record refers to it.
+//
+//   - Bytes of a segment never change. After an Open, and after a write or sync that has failed,
+//     values go to a new segment.
+//
+//   - A segment is removed when no record refers to it, the write that has deleted or replaced the
+//     last such record is synced, and all views from before that write are closed. To know when,
+//     the writer counts the live bytes of each segment. The counts are not stored: Open computes
+//     them from the records, after it has made these durable, and removes segments without any.
+//
+//   - When at most half of a segment is live, its values are moved: they are appended and synced
+//     like new ones, and then their records are replaced. That is a write of Badger like any other,
+//     and changes nothing that a view can see. If it is lost, the old segment still exists.
+//
+// Open refuses a directory if an extent lies outside the segments. Each read verifies the checksum
+// of its value, and mvcc.Open reads all values. So damage in a segment is found before the state is
+// served, and later damage is an error of the read.
+//
+// Segments use at most about twice the space of their live values, and an eighth more until a pass
+// of moves begins. Moves write at most as many bytes as they free.
+//
+// Before the first segment is created, STATE gets the format 3, which older versions of zebu
+// refuse. Until then it says 1, also for format 2. Values that these formats have in Badger stay
+// there until they are deleted.
+//
 // # Large values
 //
 // A value above a twentieth of a memtable has a file of its own. The no-th large value of a batch
@@ -87,7 +123,8 @@
 //
 // Badger's defaults are meant for dedicated servers: five memtables of 64 MiB, and a cache of 256
 // MiB. Here, memtables have 8 MiB. Tables are not compressed, and are read through the system's
-// page cache. Conflicts are not tracked, because there is only one writer. Tables are mapped into
-// memory, and the pages in use count as memory of the process. A goroutine releases them when many
-// have been used ([Backend.Release]). [Shared] caches up to 128 MiB of values that were read.
+// page cache, as segments are. Conflicts are not tracked, because there is only one writer. Tables
+// are mapped into memory, and the pages in use count as memory of the process. A goroutine releases
+// them when many have been used ([Backend.Release]). [Shared] caches up to 128 MiB of values that
+// were read.
 package backend

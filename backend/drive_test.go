@@ -29,7 +29,7 @@ type server struct {
 func (s *server) applyWrite(n int) {
 	var ops []*pb.RequestOp
 	for _, key := range []string{"a", "b", "c"} {
-		put := &pb.PutRequest{Key: []byte(key), Value: fmt.Append(nil, n)}
+		put := &pb.PutRequest{Key: []byte(key), Value: fmt.Appendf(nil, "%2000d", n)}
 		ops = append(ops, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
 	}
 	var m mvcc.Message = &pb.TxnRequest{Success: ops}
@@ -196,6 +196,7 @@ func TestConcurrentUse(t *testing.T) {
 		writes = 100
 	}
 	b, store := mustOpen(t, memoryDir(t), 1<<20)
+	setSegments(b, defaultMaxInline, 50_000)
 	s := &server{
 		t:        t,
 		backend:  b,

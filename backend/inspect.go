@@ -2,10 +2,12 @@ package backend
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
@@ -22,7 +24,7 @@ type Contents struct {
 }
 
 // Inspect returns the state that Open would restore, or the error with which it would refuse the
-// directory. It verifies all tables and the files of large values. It changes nothing, so it reads
+// directory. It verifies all tables and the files of values. It changes nothing, so it reads
 // Badger's files itself. The directory must not be open, and need not exist.
 func Inspect(dir string) (Contents, error) {
 	c, err := readContents(dir)
@@ -50,7 +52,7 @@ func readContents(dir string) (Contents, error) {
 	if err != nil {
 		return Contents{}, err
 	}
-	rs := records{}
+	rs := &records{others: map[string]record{}}
 	for id := range f.tables {
 		if err := rs.readTable(dir, id); err != nil {
 			return Contents{}, err
@@ -61,11 +63,25 @@ func readContents(dir string) (Contents, error) {
 			return Contents{}, err
 		}
 	}
-	return rs.contents(newValueFiles(vfs.OS, dir))
+	c, revision, err := rs.contents(newValueFiles(vfs.OS, dir))
+	if err != nil {
+		return Contents{}, err
+	}
+	return c, rs.checkSegments(dir, revision)
 }
 
-// records has the newest version of each record that is not a change of an etcd key.
-type records map[string]record
+// records is what Inspect needs of Badger's entries.
+type records struct {
+	others  map[string]record // the newest version of each record that is not a change
+	changes []changeEntry     // in any order, with old versions
+}
+
+// changeEntry writes the extent of a change, or deletes a change if the extent is empty.
+type changeEntry struct {
+	id      changeID
+	version uint64
+	extent  extent
+}
 
 type record struct {
 	version uint64
@@ -77,17 +93,27 @@ type record struct {
 const deletion = 1 << 0
 
 // add adds an entry of Badger, whose key ends with its version.
-func (rs records) add(versioned []byte, meta byte, value []byte) {
-	key, version := y.ParseKey(versioned), versionOf(versioned)
-	isChange := mvcc.IsChange(key) && !isInternalKey(key)
-	if isChange || bytes.HasPrefix(key, []byte("!badger!")) || version < rs[string(key)].version {
-		return
+func (rs *records) add(versioned []byte, v y.ValueStruct) (err error) {
+	key, version, deleted := y.ParseKey(versioned), versionOf(versioned), v.Meta&deletion != 0
+	if mvcc.IsChange(key) && !isInternalKey(key) {
+		id, isValue := parseChangeID(key)
+		c := changeEntry{id: id, version: version}
+		if v.UserMeta == extentMeta {
+			c.extent, err = decodeExtent(v.Value)
+		}
+		if isValue && (deleted || v.UserMeta == extentMeta) {
+			rs.changes = append(rs.changes, c)
+		}
+		return err
 	}
-	rs[string(key)] = record{version, meta&deletion != 0, bytes.Clone(value)}
+	if !bytes.HasPrefix(key, []byte("!badger!")) && version >= rs.others[string(key)].version {
+		rs.others[string(key)] = record{version, deleted, bytes.Clone(v.Value)}
+	}
+	return nil
 }
 
 // readTable reads a table whose checksums have been verified.
-func (rs records) readTable(dir string, id uint64) error {
+func (rs *records) readTable(dir string, id uint64) error {
 	data, err := os.ReadFile(tablePath(dir, id))
 	if err != nil {
 		return err
@@ -98,14 +124,15 @@ func (rs records) readTable(dir string, id uint64) error {
 	}
 	it := t.NewIterator(table.NOCACHE)
 	for it.Rewind(); it.Valid(); it.Next() {
-		v := it.Value()
-		rs.add(it.Key(), v.Meta, v.Value)
+		if err := rs.add(it.Key(), it.Value()); err != nil {
+			return errors.Join(err, it.Close())
+		}
 	}
 	return it.Close()
 }
 
 // readLog reads the complete writes in the log of a memtable.
-func (rs records) readLog(l neededLog) error {
+func (rs *records) readLog(l neededLog) error {
 	f, err := os.Open(l.path)
 	if err != nil {
 		return err
@@ -120,17 +147,21 @@ func (rs records) readLog(l neededLog) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", l.path, err)
 		}
-		if meta&txnEntry != 0 {
-			rs.add(key, meta, value)
+		if meta&txnEntry == 0 {
+			continue
+		}
+		entry := y.ValueStruct{Meta: meta, UserMeta: r.userMeta(), Value: value}
+		if err := rs.add(key, entry); err != nil {
+			return err
 		}
 	}
 }
 
 // contents verifies the files of large values, and finds the state in the mark of the last batch.
-func (rs records) contents(files *valueFiles) (Contents, error) {
+func (rs *records) contents(files *valueFiles) (c Contents, revision int64, err error) {
 	var last mark
 	onlyKeys := true // there are no leases, alarms, users or roles
-	for key, r := range rs {
+	for key, r := range rs.others {
 		m, isMark := parseMark([]byte(key))
 		switch {
 		case r.deleted:
@@ -140,7 +171,7 @@ func (rs records) contents(files *valueFiles) (Contents, error) {
 				_, err = files.read(l)
 			}
 			if err != nil {
-				return Contents{}, err
+				return Contents{}, 0, err
 			}
 		case isMark && m.seq > last.seq:
 			last = m
@@ -149,14 +180,40 @@ func (rs records) contents(files *valueFiles) (Contents, error) {
 		}
 	}
 	if last.seq == 0 {
-		return Contents{Empty: true}, nil
+		return Contents{Empty: true}, 0, nil
 	}
-	value, err := parseMarkValue(rs[string(last.key())].value)
+	value, err := parseMarkValue(rs.others[string(last.key())].value)
 	if err != nil || len(value.meta) == 0 { // Open deletes an incomplete import
-		return Contents{Empty: true}, err
+		return Contents{Empty: true}, 0, err
 	}
 	var memory mvcc.Memory
 	memory.Commit(&mvcc.Batch{Ops: []mvcc.Op{{Key: mvcc.MetaKey(), Value: value.meta}}})
 	meta, err := mvcc.ReadMeta(memory.View())
-	return Contents{Applied: meta.Applied, Empty: onlyKeys && meta.Revision == 1}, err
+	c = Contents{Applied: meta.Applied, Empty: onlyKeys && meta.Revision == 1}
+	return c, meta.Revision, err
+}
+
+// checkSegments verifies the values of all changes up to a revision. Open deletes later ones.
+func (rs *records) checkSegments(dir string, revision int64) (err error) {
+	s := newSegments(vfs.OS, dir, 0)
+	defer func() { err = errors.Join(err, s.close()) }()
+	if err := s.openAll(); err != nil {
+		return err
+	}
+	slices.SortFunc(rs.changes, func(a, b changeEntry) int {
+		return cmp.Or(cmp.Compare(a.id.main, b.id.main), cmp.Compare(a.id.sub, b.id.sub),
+			cmp.Compare(b.version, a.version))
+	})
+	newest := slices.CompactFunc(rs.changes, func(a, b changeEntry) bool { return a.id == b.id })
+	r := s.reader()
+	defer r.close()
+	for _, c := range newest {
+		if c.extent.size == 0 || c.id.main > uint64(revision) {
+			continue
+		}
+		if _, err := r.read(c.extent); err != nil {
+			return err
+		}
+	}
+	return nil
 }

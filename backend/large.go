@@ -1,7 +1,6 @@
 package backend
 
 import (
-	"bytes"
 	"encoding/binary"
 	"fmt"
 
@@ -71,27 +70,16 @@ func isInternalKey(key []byte) bool {
 		(key[9] == largeSeparator || key[9] == markSeparator)
 }
 
-// useValue calls f with the value of a record, which may be large.
-func (v *view) useValue(item *badger.Item, f func([]byte) error) error {
-	if item.UserMeta() != largeMeta {
-		return item.Value(f)
+// readLarge returns the value that an encoded large describes.
+func (v *view) readLarge(record []byte) ([]byte, error) {
+	l, err := decodeLarge(record)
+	switch {
+	case err != nil:
+		return nil, err
+	case l.inFile():
+		return v.backend.files.read(l)
 	}
-	return item.Value(func(record []byte) error {
-		l, err := decodeLarge(record)
-		if err != nil {
-			return err
-		}
-		var value []byte
-		if l.inFile() {
-			value, err = v.backend.files.read(l)
-		} else {
-			value, err = l.readParts(v.txn)
-		}
-		if err != nil {
-			return err
-		}
-		return f(value)
-	})
+	return l.readParts(v.txn)
 }
 
 // loadLarge reads which values are large, and verifies their files.
@@ -114,98 +102,4 @@ func (b *Backend) loadLarge(txn *badger.Txn) error {
 		}
 	}
 	return nil
-}
-
-// batchWriter splits a batch into files for its large values and writes of Badger.
-type batchWriter struct {
-	b        *Backend
-	w        *txnWriter
-	maxSmall int               // larger values get files
-	now      map[string]*large // changes to Backend.large; nil means removed
-	obsolete []large           // files of the values that the batch deletes or replaces
-}
-
-func (b *Backend) newBatchWriter(w *txnWriter) *batchWriter {
-	maxSmall := int(b.db.Opts().MemTableSize / valuePart)
-	return &batchWriter{b: b, w: w, maxSmall: maxSmall, now: map[string]*large{}}
-}
-
-// write first writes what may exist before the rest of the batch: the files, and new changes. That
-// may take several writes of Badger. Then it adds the rest to the last write. If it returns an
-// error, Badger has got nothing.
-func (bw *batchWriter) write(seq uint64, ops []mvcc.Op) error {
-	var values [][]byte
-	for _, op := range ops {
-		if bw.isLarge(op) {
-			values = append(values, op.Value)
-		}
-	}
-	files, err := bw.b.files.write(seq, values)
-	if err != nil {
-		return err
-	}
-	for _, op := range ops {
-		if bw.isEarly(op) {
-			bw.w.add(op, 0, true)
-		}
-	}
-	for _, op := range ops {
-		if bytes.Equal(op.Key, mvcc.MetaKey()) || bw.isEarly(op) {
-			continue
-		}
-		bw.release(op.Key)
-		if !bw.isLarge(op) {
-			bw.w.add(op, 0, false)
-			continue
-		}
-		record := files[0].encode()
-		bw.w.add(mvcc.Op{Key: op.Key, Value: record}, largeMeta, false)
-		bw.w.add(mvcc.Op{Key: indexKey(op.Key), Value: record}, 0, false)
-		bw.now[string(op.Key)], files = &files[0], files[1:]
-	}
-	return nil
-}
-
-func (bw *batchWriter) isLarge(op mvcc.Op) bool { return !op.Delete && len(op.Value) > bw.maxSmall }
-
-// isEarly reports whether an operation is a new change. Such a change has no effect before the
-// revision of the state has reached it.
-func (bw *batchWriter) isEarly(op mvcc.Op) bool {
-	if op.Delete || !mvcc.IsChange(op.Key) || bw.isLarge(op) {
-		return false
-	}
-	_, was := bw.b.large[string(op.Key)]
-	return !was
-}
-
-// release deletes the large value that a key has, if any.
-func (bw *batchWriter) release(key []byte) {
-	old, changed := bw.now[string(key)]
-	if l, ok := bw.b.large[string(key)]; ok && !changed {
-		old = &l
-	}
-	switch {
-	case old == nil:
-		return
-	case old.inFile():
-		bw.obsolete = append(bw.obsolete, *old)
-	default:
-		for i := range old.parts() {
-			bw.w.add(mvcc.Op{Key: old.partKey(i), Delete: true}, 0, false)
-		}
-	}
-	bw.w.add(mvcc.Op{Key: indexKey(key), Delete: true}, 0, false)
-	bw.now[string(key)] = nil
-}
-
-// done updates the Backend after Badger has committed the batch.
-func (bw *batchWriter) done(seq uint64) {
-	for key, l := range bw.now {
-		if l == nil {
-			delete(bw.b.large, key)
-		} else {
-			bw.b.large[key] = *l
-		}
-	}
-	bw.b.files.recordBatch(seq, bw.obsolete)
 }

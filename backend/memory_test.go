@@ -90,6 +90,7 @@ func TestReleaseMemory(t *testing.T) {
 		t.Skip("reads /proc")
 	}
 	b, s := mustOpen(t, t.TempDir(), 1<<20)
+	useNoSegments(b)
 	dir := b.dir
 	if err := advance(s, 1500, b.Commit); err != nil {
 		t.Fatal(err)

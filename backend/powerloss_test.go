@@ -37,6 +37,7 @@ func syncForever(dir string) {
 	if err != nil {
 		fail(err)
 	}
+	useSmallSegments(b)
 	s, err := mvcc.Open(b, mvcc.Options{})
 	if err != nil {
 		fail(err)
@@ -141,6 +142,7 @@ func partialWrite(g *rand.Rand, old, now []byte) []byte {
 func afterPowerLoss(g *rand.Rand, t *testing.T, old, now files) files {
 	t.Helper()
 	left := files{}
+	old = withSyncedLogs(t, old, now)
 	tables := manifestOf(t, now)
 	names := slices.Sorted(maps.Keys(now)) // sorted, so that a seed always has the same result
 	for _, name := range names {
@@ -153,6 +155,8 @@ func afterPowerLoss(g *rand.Rand, t *testing.T, old, now files) files {
 			left[name] = data
 		case isValueFile(name): // see TestValueFileAndPowerLoss
 			left[name] = data
+		case isSegment(name): // see TestSegmentsAndPowerLoss; more values were being written
+			left[name] = append(slices.Clone(data), make([]byte, g.IntN(3)*1000)...)
 		case name == "MANIFEST":
 			left[name] = slices.Clone(data)
 			if g.IntN(3) == 0 { // the next change was in progress
@@ -179,8 +183,43 @@ func afterPowerLoss(g *rand.Rand, t *testing.T, old, now files) files {
 	if g.IntN(4) == 0 { // a large value was being written
 		left["99999-0"+valueSuffix] = make([]byte, g.IntN(3)*1000)
 	}
+	if g.IntN(4) == 0 { // a segment was being created
+		left["099999"+segmentSuffix] = make([]byte, g.IntN(3)*1000)
+	}
 	return left
 }
+
+// withSyncedLogs adds to old what the Backend has synced by itself since, to remove files: the logs
+// up to the write that STATE names.
+func withSyncedLogs(t *testing.T, old, now files) files {
+	t.Helper()
+	if bytes.Equal(old[stateName], now[stateName]) {
+		return old
+	}
+	dir := t.TempDir()
+	files{stateName: now[stateName]}.write(t, dir)
+	s, _, err := readState(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	old = maps.Clone(old)
+	for name, data := range now {
+		if filepath.Ext(name) != ".mem" || len(data) < logHead {
+			continue
+		}
+		r := newLogReader(bytes.NewReader(data[logHead:]), int64(len(data)))
+		for {
+			_, key, _, err := r.next()
+			if err != nil || versionOf(key) > s.version {
+				break
+			}
+			old[name] = data[:r.at]
+		}
+	}
+	return old
+}
+
+func isSegment(name string) bool { return strings.HasSuffix(name, segmentSuffix) }
 
 func isValueFile(name string) bool { return strings.HasSuffix(name, valueSuffix) }
 
@@ -443,6 +482,7 @@ func TestCorruption(t *testing.T) {
 	}
 	closed := readFiles(t, dir)
 	b, s = mustOpen(t, dir, 8*smallMemTable) // keeps the rest in its log
+	setSegments(b, 1500, 1<<30)
 	if err := advance(s, end+150, b.Commit); err != nil {
 		t.Fatal(err)
 	}
@@ -478,7 +518,11 @@ func TestCorruption(t *testing.T) {
 		left := memoryDir(t)
 		all.write(t, left)
 		label := fmt.Sprintf("try %d: %s at %d of %d", try, name, where, len(data))
-		b, err := open(left, nil, 8*smallMemTable)
+		inspected := Check(left)
+		b, s, err := openStore(left, 8*smallMemTable)
+		if (inspected == nil) != (err == nil) {
+			t.Errorf("%s: Check says %v, and Open %v", label, inspected, err)
+		}
 		if err != nil {
 			if !errors.Is(err, mvcc.ErrDamaged) {
 				t.Errorf("%s: %v", label, err)
@@ -487,7 +531,6 @@ func TestCorruption(t *testing.T) {
 			os.RemoveAll(left)
 			continue
 		}
-		_, s := mustStore(t, b)
 		if s.Applied() != at {
 			t.Errorf("%s: opened at %v, want %v", label, s.Applied(), at)
 		}
@@ -502,7 +545,9 @@ func TestCorruption(t *testing.T) {
 	if level.Short() {
 		return // too few tries to reach each type of file
 	}
-	if rejected[".sst"] == 0 || rejected[".mem"] == 0 || rejected[valueSuffix] == 0 || rejected[""] == 0 {
-		t.Error("no corruption was detected in one type of file")
+	for _, suffix := range []string{".sst", ".mem", valueSuffix, segmentSuffix, ""} {
+		if rejected[suffix] == 0 {
+			t.Errorf("no corruption was detected in files of the type %q", suffix)
+		}
 	}
 }

@@ -405,6 +405,9 @@ func newLogReader(in io.Reader, size int64) *logReader {
 	}
 }
 
+// userMeta returns the user meta of the entry that next has read.
+func (r *logReader) userMeta() byte { return r.buf[1] }
+
 // next reads an entry. It returns io.EOF at the end of the file, or if there are only zeros.
 func (r *logReader) next() (meta byte, key, value []byte, err error) {
 	head, err := r.in.Peek(maxEntryAt)

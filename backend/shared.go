@@ -2,6 +2,7 @@ package backend
 
 import (
 	"sync"
+	"time"
 
 	"zebu/mvcc"
 )
@@ -17,7 +18,12 @@ type Shared struct {
 	// latest is the view with all batches. It is nil if there has been no reader since the last
 	// batch.
 	latest *sharedView
+	expiry *time.Timer // calls Refresh
 }
+
+// viewLifetime limits how long a view is shared. It keeps the files from which values have been
+// moved, and there may be no batch for a long time.
+const viewLifetime = time.Second
 
 // Commit writes a batch; see [Backend.Commit].
 func (s *Shared) Commit(b *mvcc.Batch) error {
@@ -53,6 +59,8 @@ func (s *Shared) View() mvcc.View {
 	defer s.mu.Unlock()
 	if s.latest == nil {
 		s.latest = &sharedView{View: s.Backend.View(), users: 1}
+		s.users.Add(1)
+		s.expiry = time.AfterFunc(viewLifetime, s.Refresh)
 	}
 	s.latest.users++
 	return &viewUser{sharedView: s.latest, shared: s}
@@ -66,6 +74,7 @@ func (s *Shared) release(v *sharedView) {
 	s.mu.Unlock()
 	if last {
 		v.Close()
+		s.users.Done()
 	}
 }
 
@@ -74,6 +83,9 @@ func (s *Shared) Refresh() {
 	s.mu.Lock()
 	v := s.latest
 	s.latest = nil
+	if v != nil {
+		s.expiry.Stop()
+	}
 	s.mu.Unlock()
 	if v != nil {
 		s.release(v)

@@ -8,17 +8,12 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strings"
-	"sync"
 
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 )
 
 const valueSuffix = ".value"
-
-// maxObsoleteBytes is the size of obsolete files above which Commit syncs, so that they can be
-// removed.
-const maxObsoleteBytes = 64 << 20
 
 // valueFiles stores each large value in a file of its own. So the value is written once. Badger
 // would write it to a memtable, to a table, and again with each merge.
@@ -28,23 +23,9 @@ const maxObsoleteBytes = 64 << 20
 type valueFiles struct {
 	fs  vfs.FS
 	dir string
-
-	mu            sync.Mutex
-	committed     uint64         // number of the last batch that new views contain
-	views         map[uint64]int // open views, by the last batch that they contain for certain
-	obsolete      []obsoleteFile // in the order of their batches
-	obsoleteBytes uint64
 }
 
-// obsoleteFile is the file of a value that a batch has deleted or replaced.
-type obsoleteFile struct {
-	value     large
-	deletedBy uint64
-}
-
-func newValueFiles(fsys vfs.FS, dir string) *valueFiles {
-	return &valueFiles{fs: fsys, dir: dir, views: map[uint64]int{}}
-}
+func newValueFiles(fsys vfs.FS, dir string) *valueFiles { return &valueFiles{fs: fsys, dir: dir} }
 
 func (f *valueFiles) path(l large) string {
 	return filepath.Join(f.dir, fmt.Sprintf("%d-%d%s", l.seq, l.no, valueSuffix))
@@ -106,12 +87,9 @@ func (f *valueFiles) read(l large) ([]byte, error) {
 	return value, nil
 }
 
-// keepOnly removes all files but those of the given values, which are the state after batch seq.
-// That state must be durable, and no view of an earlier one may be open.
-func (f *valueFiles) keepOnly(seq uint64, values map[string]large) error {
-	f.mu.Lock()
-	f.committed, f.obsolete, f.obsoleteBytes = seq, nil, 0
-	f.mu.Unlock()
+// keepOnly removes all files but those of the given values. Their state must be durable, and no
+// view of an earlier one may be open.
+func (f *valueFiles) keepOnly(values map[string]large) error {
 	needed := map[string]bool{}
 	for _, l := range values {
 		if l.inFile() {
@@ -127,67 +105,7 @@ func (f *valueFiles) keepOnly(seq uint64, values map[string]large) error {
 	return err
 }
 
-// recordBatch records that Badger has a batch, which has deleted or replaced the given values.
-func (f *valueFiles) recordBatch(seq uint64, deleted []large) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.committed = seq
-	for _, l := range deleted {
-		f.obsolete = append(f.obsolete, obsoleteFile{l, seq})
-		f.obsoleteBytes += l.size
-	}
-}
-
-// retain keeps the files that a view can read until release is called with the result. The caller
-// opens the view afterwards.
-func (f *valueFiles) retain() (seq uint64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.views[f.committed]++
-	return f.committed
-}
-
-func (f *valueFiles) release(seq uint64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.views[seq]--
-	if f.views[seq] == 0 {
-		delete(f.views, seq)
-	}
-}
-
-func (f *valueFiles) hasObsolete() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return len(f.obsolete) > 0
-}
-
-// needsSync reports whether so many obsolete files wait for a sync that Commit should do one.
-func (f *valueFiles) needsSync(synced uint64) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.obsoleteBytes > maxObsoleteBytes && f.obsolete[0].deletedBy > synced
-}
-
-// removeObsolete removes the files that are not needed any more. synced is the last batch on disk.
-func (f *valueFiles) removeObsolete(synced uint64) (err error) {
-	for _, o := range f.takeObsolete(synced) {
-		err = errors.Join(err, f.fs.Remove(f.path(o.value)))
-	}
-	return err
-}
-
-func (f *valueFiles) takeObsolete(upTo uint64) []obsoleteFile {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for seq := range f.views {
-		upTo = min(upTo, seq)
-	}
-	n := 0
-	for ; n < len(f.obsolete) && f.obsolete[n].deletedBy <= upTo; n++ {
-		f.obsoleteBytes -= f.obsolete[n].value.size
-	}
-	taken := f.obsolete[:n]
-	f.obsolete = f.obsolete[n:]
-	return taken
+// obsolete describes the file of a value that a batch deletes or replaces.
+func (f *valueFiles) obsolete(l large) obsoleteFile {
+	return obsoleteFile{remove: func() error { return f.fs.Remove(f.path(l)) }, size: l.size}
 }

@@ -19,12 +19,12 @@ func (b *Backend) View() mvcc.View { return b.newView() }
 type view struct {
 	backend  *Backend
 	txn      *badger.Txn
-	retained uint64 // see valueFiles.retain
+	retained uint64 // see obsoleteFiles.retain
 	closed   bool
 }
 
 func (b *Backend) newView() *view {
-	retained := b.files.retain()
+	retained := b.obsolete.retain()
 	return &view{backend: b, txn: b.db.NewTransaction(false), retained: retained}
 }
 
@@ -35,7 +35,7 @@ func (v *view) Close() {
 	if !v.closed {
 		v.closed = true
 		v.txn.Discard()
-		v.backend.files.release(v.retained)
+		v.backend.obsolete.release(v.retained)
 	}
 }
 
@@ -54,8 +54,33 @@ func (v *view) Get(key []byte, visit func([]byte) error) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("read etcd storage: %w", err)
 	}
-	v.backend.touch(readAheadBytes)
-	return true, v.useValue(item, visit)
+	if item.UserMeta() == extentMeta {
+		v.backend.touch(len(key) + extentLen) // so few bytes share their pages with many others
+	} else {
+		v.backend.touch(readAheadBytes)
+	}
+	r := v.backend.segments.reader()
+	defer r.close()
+	return true, v.useValue(item, r, visit)
+}
+
+// useValue calls f with the value of a record, wherever it is.
+func (v *view) useValue(item *badger.Item, r *segmentReader, f func([]byte) error) error {
+	return item.Value(func(value []byte) (err error) {
+		switch item.UserMeta() {
+		case largeMeta:
+			value, err = v.readLarge(value)
+		case extentMeta:
+			var e extent
+			if e, err = decodeExtent(value); err == nil {
+				value, err = r.read(e)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		return f(value)
+	})
 }
 
 // meta returns mvcc's meta record, which is in the mark of the last batch, or nil if there is none.
@@ -70,6 +95,8 @@ func (v *view) meta() ([]byte, error) {
 func (v *view) Scan(from, to []byte, visit func(key, value []byte) error) error {
 	it := v.txn.NewIterator(badger.IteratorOptions{PrefetchValues: false})
 	defer it.Close()
+	r := v.backend.segments.reader()
+	defer r.close()
 	read := 0
 	defer func() { v.backend.touch(read) }()
 	for it.Seek(from); it.Valid(); it.Next() {
@@ -86,7 +113,7 @@ func (v *view) Scan(from, to []byte, visit func(key, value []byte) error) error 
 			v.backend.touch(read)
 			read = 0
 		}
-		err := v.useValue(item, func(value []byte) error { return visit(key, value) })
+		err := v.useValue(item, r, func(value []byte) error { return visit(key, value) })
 		if err != nil {
 			return err
 		}

@@ -1,0 +1,171 @@
+package backend
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/dgraph-io/badger/v4"
+
+	"zebu/mvcc"
+)
+
+// batchWriter splits a batch into values for files and writes of Badger.
+type batchWriter struct {
+	b        *Backend
+	w        *txnWriter
+	deletes  bool              // the batch deletes values in segments
+	maxSmall int               // larger values get files
+	now      map[string]*large // changes to Backend.large; nil means removed
+	obsolete []obsoleteFile    // files of the values that the batch deletes or replaces
+}
+
+func (b *Backend) newBatchWriter(w *txnWriter) *batchWriter {
+	maxSmall := int(b.db.Opts().MemTableSize / valuePart)
+	return &batchWriter{b: b, w: w, maxSmall: maxSmall, now: map[string]*large{}}
+}
+
+// write first writes what may exist before the rest of the batch: the files, and new changes. That
+// may take several writes of Badger. Then it adds the rest to the last write. If the disk has no
+// space for the files, Badger has got nothing.
+func (bw *batchWriter) write(seq uint64, ops []mvcc.Op) error {
+	files, extents, err := bw.writeValues(seq, ops)
+	if err != nil {
+		return err
+	}
+	if err := bw.addEarly(ops, extents); err != nil {
+		return err
+	}
+	for _, op := range ops {
+		if bytes.Equal(op.Key, mvcc.MetaKey()) || bw.isEarly(op) {
+			continue
+		}
+		bw.release(op.Key)
+		if err := bw.releaseExtent(op.Key); err != nil {
+			return err
+		}
+		if !bw.isLarge(op) {
+			bw.w.add(op, 0, false)
+			continue
+		}
+		record := files[0].encode()
+		bw.w.add(mvcc.Op{Key: op.Key, Value: record}, largeMeta, false)
+		bw.w.add(mvcc.Op{Key: indexKey(op.Key), Value: record}, 0, false)
+		bw.now[string(op.Key)], files = &files[0], files[1:]
+	}
+	return nil
+}
+
+// writeValues makes the values durable that Badger does not get.
+func (bw *batchWriter) writeValues(seq uint64, ops []mvcc.Op) ([]large, []extent, error) {
+	var inFiles, inSegment [][]byte
+	for _, op := range ops {
+		switch {
+		case bw.isLarge(op):
+			inFiles = append(inFiles, op.Value)
+		case bw.isForSegment(op):
+			inSegment = append(inSegment, op.Value)
+		}
+	}
+	if len(inSegment) > 0 {
+		if err := bw.b.allowSegments(); err != nil {
+			return nil, nil, err
+		}
+	}
+	extents, err := bw.b.segments.write(inSegment)
+	if err != nil {
+		return nil, nil, err
+	}
+	files, err := bw.b.files.write(seq, inFiles)
+	return files, extents, err
+}
+
+// addEarly adds the new changes. extents are those of their values.
+func (bw *batchWriter) addEarly(ops []mvcc.Op, extents []extent) error {
+	records := make([]byte, 0, extentLen*len(extents))
+	for _, op := range ops {
+		switch {
+		case bw.isForSegment(op):
+			if err := bw.b.segments.refer(extents[0]); err != nil {
+				return err
+			}
+			records, extents = extents[0].append(records), extents[1:]
+			bw.w.add(mvcc.Op{Key: op.Key, Value: records[len(records)-extentLen:]}, extentMeta, true)
+		case bw.isEarly(op):
+			bw.w.add(op, 0, true)
+		}
+	}
+	return nil
+}
+
+func (bw *batchWriter) isForSegment(op mvcc.Op) bool {
+	_, isValue := parseChangeID(op.Key)
+	return isValue && len(op.Value) > bw.b.segments.maxInline && bw.isEarly(op)
+}
+
+// releaseExtent counts the value that a key has in a segment, if any, as deleted. It sees the
+// earlier operations of the batch, so it counts no value twice.
+func (bw *batchWriter) releaseExtent(key []byte) error {
+	if _, isValue := parseChangeID(key); !isValue {
+		return nil
+	}
+	item, err := bw.w.begin().Get(key)
+	if errors.Is(err, badger.ErrKeyNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	e, ok, err := extentOf(item)
+	if !ok {
+		return err
+	}
+	bw.deletes = true
+	return bw.b.segments.unrefer(e)
+}
+
+func (bw *batchWriter) isLarge(op mvcc.Op) bool { return !op.Delete && len(op.Value) > bw.maxSmall }
+
+// isEarly reports whether an operation is a new change. Such a change has no effect before the
+// revision of the state has reached it.
+func (bw *batchWriter) isEarly(op mvcc.Op) bool {
+	if op.Delete || !mvcc.IsChange(op.Key) || bw.isLarge(op) {
+		return false
+	}
+	_, was := bw.b.large[string(op.Key)]
+	return !was
+}
+
+// release deletes the large value that a key has, if any.
+func (bw *batchWriter) release(key []byte) {
+	old, changed := bw.now[string(key)]
+	if l, ok := bw.b.large[string(key)]; ok && !changed {
+		old = &l
+	}
+	switch {
+	case old == nil:
+		return
+	case old.inFile():
+		bw.obsolete = append(bw.obsolete, bw.b.files.obsolete(*old))
+	default:
+		for i := range old.parts() {
+			bw.w.add(mvcc.Op{Key: old.partKey(i), Delete: true}, 0, false)
+		}
+	}
+	bw.w.add(mvcc.Op{Key: indexKey(key), Delete: true}, 0, false)
+	bw.now[string(key)] = nil
+}
+
+// done updates the Backend after Badger has committed the batch.
+func (bw *batchWriter) done() {
+	for key, l := range bw.now {
+		if l == nil {
+			delete(bw.b.large, key)
+		} else {
+			bw.b.large[key] = *l
+		}
+	}
+	bw.b.wrote(bw.obsolete)
+	if bw.deletes {
+		signal(bw.b.deleted)
+	}
+}

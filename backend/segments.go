@@ -1,0 +1,273 @@
+package backend
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"maps"
+	"math"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"zebu/internal/sys/vfs"
+	"zebu/mvcc"
+)
+
+const (
+	segmentSuffix = ".segment"
+	// segmentMemTables is the size at which a segment is full, in memtables.
+	segmentMemTables = 4
+	// defaultMaxInline is the size of the largest value of a change that Badger gets itself.
+	defaultMaxInline = 256
+	// extentMeta is Badger's user meta of a record whose value is an encoded extent.
+	extentMeta = 2
+	extentLen  = 4 * 4
+	// writeBufferBytes is how many bytes of values are passed to the system at once.
+	writeBufferBytes = 256 << 10
+)
+
+// extent says where in a segment a value is. Badger stores it instead of the value.
+type extent struct {
+	segment, offset, size uint32
+	sum                   uint32 // CRC-32C of the value
+}
+
+func (e extent) end() int64 { return int64(e.offset) + int64(e.size) }
+
+func (e extent) append(b []byte) []byte {
+	for _, v := range [...]uint32{e.segment, e.offset, e.size, e.sum} {
+		b = binary.BigEndian.AppendUint32(b, v)
+	}
+	return b
+}
+
+func decodeExtent(b []byte) (extent, error) {
+	if len(b) != extentLen {
+		return extent{}, fmt.Errorf("%w: an extent of %d bytes", mvcc.ErrDamaged, len(b))
+	}
+	u := binary.BigEndian.Uint32
+	return extent{u(b), u(b[4:]), u(b[8:]), u(b[12:])}, nil
+}
+
+// segment is a file with values, one after the other. Bytes that it has never change.
+type segment struct {
+	vfs.File
+	number uint32
+	size   int64
+	live   int64 // bytes to which records refer
+	// obsolete is set when live has become 0 for good. Old views may still read the file.
+	obsolete bool
+}
+
+// segments stores the values of changes; see "Segments" in the documentation of the package. Any
+// goroutine may call file and remove. The other methods need Backend.writeMu.
+type segments struct {
+	fs        vfs.FS
+	dir       string
+	full      int64 // size at which the next segment begins
+	maxInline int   // defaultMaxInline, except in tests
+
+	current *segment // the segment that gets new values, or nil
+	last    uint32   // the highest number in use
+	buf     []byte   // the end of current, before it is written
+	emptied []obsoleteFile
+
+	mu   sync.RWMutex
+	open map[uint32]*segment
+}
+
+func newSegments(fsys vfs.FS, dir string, full int64) *segments {
+	return &segments{
+		fs:        fsys,
+		dir:       dir,
+		full:      full,
+		maxInline: defaultMaxInline,
+		open:      map[uint32]*segment{},
+	}
+}
+
+func (s *segments) path(number uint32) string {
+	return filepath.Join(s.dir, fmt.Sprintf("%06d%s", number, segmentSuffix))
+}
+
+func (s *segments) file(number uint32) (*segment, error) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if f := s.open[number]; f != nil {
+		return f, nil
+	}
+	return nil, fmt.Errorf("%w: %s is missing", mvcc.ErrDamaged, s.path(number))
+}
+
+// openAll opens the files in the directory for reading. They have no live bytes yet.
+func (s *segments) openAll() error {
+	names, err := s.fs.ReadDir(s.dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, name := range names {
+		n, err := strconv.ParseUint(strings.TrimSuffix(name, segmentSuffix), 10, 32)
+		if err != nil || name != filepath.Base(s.path(uint32(n))) {
+			continue
+		}
+		f, err := s.fs.Open(s.path(uint32(n)))
+		if err != nil {
+			return err
+		}
+		added := s.add(uint32(n), f)
+		if added.size, err = f.Size(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *segments) add(number uint32, f vfs.File) *segment {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.open[number] = &segment{File: f, number: number}
+	s.last = max(s.last, number)
+	return s.open[number]
+}
+
+// write appends values, and waits until they are on disk. After an error, later values go to
+// another file, because the state of this one is unknown.
+func (s *segments) write(values [][]byte) ([]extent, error) {
+	if len(values) == 0 {
+		return nil, nil
+	}
+	extents, err := s.append(values)
+	if err != nil {
+		s.seal()
+	}
+	return extents, err
+}
+
+// append writes all values to one file. So its size can exceed the limit by one batch.
+func (s *segments) append(values [][]byte) ([]extent, error) {
+	if s.current != nil && s.current.size >= s.full {
+		s.seal()
+	}
+	if s.current == nil {
+		if err := s.create(); err != nil {
+			return nil, err
+		}
+	}
+	f := s.current
+	extents := make([]extent, len(values))
+	s.buf = s.buf[:0]
+	for i, value := range values {
+		offset := f.size + int64(len(s.buf))
+		if offset > math.MaxUint32 {
+			return nil, fmt.Errorf("%s: a batch has more than 4 GiB of values", f.Name())
+		}
+		sum := crc32.Checksum(value, castagnoli)
+		extents[i] = extent{f.number, uint32(offset), uint32(len(value)), sum}
+		s.buf = append(s.buf, value...)
+		if len(s.buf) < writeBufferBytes && i < len(values)-1 {
+			continue
+		}
+		n, err := f.WriteAt(s.buf, f.size)
+		f.size, s.buf = f.size+int64(n), s.buf[:0]
+		if err != nil {
+			return nil, err
+		}
+	}
+	return extents, f.Sync()
+}
+
+func (s *segments) create() error {
+	f, err := s.fs.Create(s.path(s.last + 1))
+	if err != nil {
+		return err
+	}
+	s.current = s.add(s.last+1, f)
+	return s.fs.SyncDir(s.dir)
+}
+
+// seal ends the current segment.
+func (s *segments) seal() {
+	if f := s.current; f != nil {
+		s.current = nil
+		s.noteIfEmpty(f)
+	}
+}
+
+// refer counts a new record with an extent.
+func (s *segments) refer(e extent) error {
+	f, err := s.file(e.segment)
+	if err != nil {
+		return err
+	}
+	if e.end() > f.size {
+		return fmt.Errorf("%w: %s has less than %d bytes", mvcc.ErrDamaged, f.Name(), e.end())
+	}
+	f.live += int64(e.size)
+	return nil
+}
+
+// unrefer counts a record with an extent that is deleted or replaced.
+func (s *segments) unrefer(e extent) error {
+	f, err := s.file(e.segment)
+	if err != nil {
+		return err
+	}
+	f.live -= int64(e.size)
+	if f.live < 0 {
+		return fmt.Errorf("%s: more values are deleted than were written", f.Name())
+	}
+	s.noteIfEmpty(f)
+	return nil
+}
+
+func (s *segments) noteIfEmpty(f *segment) {
+	if f.live > 0 || f == s.current {
+		return
+	}
+	f.obsolete = true
+	remove := func() error { return s.remove(f) }
+	s.emptied = append(s.emptied, obsoleteFile{remove: remove, size: uint64(f.size)})
+}
+
+// takeEmptied returns the segments that have become obsolete since the last call.
+func (s *segments) takeEmptied() []obsoleteFile {
+	emptied := s.emptied
+	s.emptied = nil
+	return emptied
+}
+
+func (s *segments) remove(f *segment) error {
+	s.mu.Lock()
+	delete(s.open, f.number)
+	s.mu.Unlock()
+	return errors.Join(f.Close(), s.fs.Remove(s.path(f.number)))
+}
+
+func (s *segments) all() []*segment {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.Collect(maps.Values(s.open))
+}
+
+// removeIf removes segments at once. No view may need them, and no state that a crash can leave.
+func (s *segments) removeIf(unused func(*segment) bool) (err error) {
+	s.current, s.emptied = nil, nil
+	for _, f := range s.all() {
+		if unused(f) {
+			err = errors.Join(err, s.remove(f))
+		}
+	}
+	return err
+}
+
+func (s *segments) close() (err error) {
+	for _, f := range s.all() {
+		err = errors.Join(err, f.Close())
+	}
+	return err
+}
