@@ -190,10 +190,15 @@ func (s *KeySpace) commit(take func() *mvcc.Batch) error {
 	return nil
 }
 
-// apply applies a transaction and writes the changes.
+// apply applies a transaction. It writes the changes only when there are many, because each batch
+// may cost a sync. The caller commits the rest.
 func (s *KeySpace) apply(t replica.EtcdTxn) error {
+	const batchChanges, batchBytes = 4096, 4 << 20
 	if _, err := s.Store.Apply(t.Zxid, t.Record); err != nil {
 		return err
+	}
+	if n, bytes := s.Store.BatchSize(); n < batchChanges && bytes < batchBytes {
+		return nil
 	}
 	return s.Commit()
 }

@@ -400,7 +400,7 @@ func (r *recoverer) catchUp(space *KeySpace) error {
 		}
 	}
 	space.Store.Advance(to)
-	return nil
+	return space.Commit()
 }
 
 // skipTo makes the history of a server without peers continue after z. The keys would ignore

@@ -123,5 +123,5 @@ func (s *KeySpace) receiveTail(r io.Reader) error {
 			return err
 		}
 	}
-	return nil
+	return s.Commit()
 }

@@ -85,10 +85,10 @@ func (q *commitQueue) written(j commitJob) {
 }
 
 // commitPause is how long the committer waits for more changes after it has written a batch. It
-// does not wait if there are many changes or if a caller needs them on disk. Each write to Badger
-// passes through about six goroutines, which takes more processor time from the log and from
-// clients than the changes themselves.
-const commitPause = 5 * time.Millisecond
+// does not wait if there are many changes or if a caller needs them on disk. A batch costs a sync,
+// and passes through about six goroutines of Badger. That takes more from the log and from clients
+// than the changes themselves. etcd writes its database at the same interval.
+const commitPause = 100 * time.Millisecond
 
 // next waits for a job. When a pause ends, it calls collect, which pushes the changes that were
 // made meanwhile.
