@@ -214,7 +214,7 @@ func (l *Log) fill(n int64) error {
 		return nil
 	}
 	l.writtenUpTo = end
-	if n >= zeroAhead || end >= l.allocated {
+	if n >= zeroAhead/8 || end >= l.allocated {
 		return nil
 	}
 	l.writtenUpTo = min(end+zeroAhead, l.allocated)
