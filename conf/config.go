@@ -40,6 +40,8 @@ type Config struct {
 	Etcd      Etcd
 	Discovery Discovery
 
+	ClientLimits ClientLimits
+
 	SSL       TLS // ssl.*: the client ports
 	QuorumSSL TLS // ssl.quorum.*: the links between servers, and the AdminServer
 	// SSLQuorum (sslQuorum) makes this server connect to the others with TLS. PortUnification

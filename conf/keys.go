@@ -64,7 +64,8 @@ func isSecret(name string) bool {
 // supported contains all keys that have an effect, in the order in which the effective
 // configuration is printed.
 var supported = join(clientKeys, storageKeys, treeKeys, authKeys, kerberosKeys, reportKeys,
-	accessKeys, throttleKeys, quorumKeys, quorumLimitKeys, tlsKeys, etcdKeys, discoveryKeys)
+	accessKeys, throttleKeys, clientLimitKeys, quorumKeys, quorumLimitKeys, tlsKeys, etcdKeys,
+	discoveryKeys)
 
 var clientKeys = []keyDef{
 	{name: "dataDir", value: func(c *Config) value { return pathValue{&c.DataDir} }},

@@ -56,6 +56,7 @@ type outstanding struct {
 	// created holds, for each session, the newest ephemeral node that an outstanding transaction
 	// creates.
 	created map[proto.SessionID]*record
+	owners  plannedOwners
 
 	digest uint64 // digest of the tree after all planned transactions
 	zxid   proto.Zxid
@@ -150,11 +151,13 @@ func (o *outstanding) create(path string, s *state, session proto.SessionID) {
 	s.digest = 0
 	if r := o.put(path, s); session != 0 {
 		o.link(r, session)
+		o.countEphemeral(session, 1)
 	}
 }
 
 // remove records the deletion of the node at path. s is its state before.
 func (o *outstanding) remove(path string, s *state) {
+	o.countEphemeral(s.owner, -1)
 	digest := s.digest
 	*s = state{digest: digest}
 	o.put(path, s)
@@ -210,6 +213,7 @@ func (o *outstanding) unlink(r *record) {
 
 // applied drops the records of transactions up to z, because the tree includes them.
 func (o *outstanding) applied(z proto.Zxid) {
+	o.owners.applied(z)
 	for o.head < len(o.changes) && o.changes[o.head].zxid <= z {
 		if t := o.changes[o.head]; t.rec.zxid == t.zxid {
 			o.drop(t.rec)
@@ -228,12 +232,13 @@ func (o *outstanding) applied(z proto.Zxid) {
 // savepoint is the state at the start of a multi.
 type savepoint struct {
 	changes int
+	owners  int
 	digest  uint64
 }
 
 func (o *outstanding) beginMulti() savepoint {
 	o.multi = true
-	return savepoint{len(o.changes), o.digest}
+	return savepoint{len(o.changes), len(o.owners.changes), o.digest}
 }
 
 func (o *outstanding) endMulti() {
@@ -260,6 +265,7 @@ func (o *outstanding) rollback(m savepoint) {
 		}
 	}
 	o.changes, o.digest = o.changes[:m.changes], m.digest
+	o.owners.rollback(m.owners)
 	o.endMulti()
 }
 

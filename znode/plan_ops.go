@@ -299,6 +299,13 @@ func (p *Planner) planMultiOp(
 	return p.planCreate(dst, op)
 }
 
+// CountOperations returns the number of operations in the body of a multi, which may have Keeper's.
+// It returns -1 if the body is not valid.
+func CountOperations(multi []byte) int {
+	var p Planner
+	return int(p.scanMulti(proto.NewDecoder(multi), true))
+}
+
 // scanMulti returns the number of operations in the body of a multi. It returns -1 if the body is
 // malformed or contains an operation that is not valid in a multi. keeper allows Keeper's
 // operations.

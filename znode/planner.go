@@ -42,7 +42,8 @@ type Planner struct {
 	// digest either, because a reader that expects a list would decode the digest as one.
 	truncated bool
 
-	overQuota []string // see [Planner.TakeOverQuota]
+	overQuota []string    // see [Planner.TakeOverQuota]
+	overLimit []OverLimit // see [Planner.TakeOverLimit]
 
 	removalWork removalWork
 }
@@ -53,6 +54,7 @@ func NewPlanner(t *Tree) *Planner {
 		t:       t,
 		records: map[string]*record{},
 		created: map[proto.SessionID]*record{},
+		owners:  plannedOwners{added: map[proto.SessionID]int{}},
 	}}
 }
 
@@ -231,6 +233,11 @@ func (p *Planner) planCreate(dst []byte, op proto.OpCode) ([]byte, proto.OpCode,
 	}
 	if err := p.checkQuota(path, 1, len(c.Data)); err != proto.OK {
 		return dst, op, err
+	}
+	if c.Flags.Ephemeral() && op != proto.OpCreateContainer {
+		if err := p.checkEphemerals(); err != proto.OK {
+			return dst, op, err
+		}
 	}
 	if c.Flags == proto.Container {
 		op = proto.OpCreateContainer

@@ -1,0 +1,153 @@
+package gateway
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+
+	"zebu/internal/access/limit"
+	"zebu/proto"
+)
+
+// limitedNode is a [Node] with limits for the rates of clients.
+type limitedNode interface{ Limits() *limit.Limiter }
+
+// unlimitedMethods begin the names of the calls that are never delayed or refused: those that give
+// something up, and those that operators and probes need.
+var unlimitedMethods = []string{
+	"/etcdserverpb.Lease/LeaseRevoke", "/v3lockpb.Lock/Unlock", "/v3electionpb.Election/Resign",
+	"/etcdserverpb.Cluster/", "/etcdserverpb.Maintenance/", "/grpc.health.",
+}
+
+// limiter returns nil if no rate is limited.
+func (s *Server) limiter() *limit.Limiter {
+	if node, ok := s.Node.(limitedNode); ok && node.Limits().HasRates() {
+		return node.Limits()
+	}
+	return nil
+}
+
+// ratesOf returns the rates of a call's client. Its identity is the user, or else the name in its
+// certificate.
+func (s *Server) ratesOf(ctx context.Context, l *limit.Limiter) *limit.Client {
+	from := callerOf(ctx)
+	ids := []proto.ID{{Scheme: "ip", ID: from.IP}}
+	if l.HasIdentityRates() {
+		// If the token is invalid, the call itself reports that.
+		if c, err := s.identify(ctx); err == nil && c.user != "" {
+			from.User = c.user
+		}
+		ids = append(ids, proto.ID{Scheme: "etcd", ID: from.User})
+	}
+	return l.Client(limit.Who{Addr: from.IP, IDs: ids})
+}
+
+// limitUnary returns a handler that applies the limits before it calls handle.
+func (s *Server) limitUnary(method string, handle grpc.UnaryHandler) grpc.UnaryHandler {
+	l := s.limiter()
+	begins := func(prefix string) bool { return strings.HasPrefix(method, prefix) }
+	if l == nil || slices.ContainsFunc(unlimitedMethods, begins) {
+		return handle
+	}
+	return func(ctx context.Context, r any) (any, error) {
+		rates := s.ratesOf(ctx, l)
+		if err := awaitRate(ctx, rates, r, limit.MaxDelay); err != nil {
+			return nil, err
+		}
+		resp, err := handle(ctx, r)
+		if err == nil {
+			rates.Replied(sizeOf(resp))
+		}
+		return resp, err
+	}
+}
+
+// awaitRate waits for the turn of a request, or refuses it.
+func awaitRate(ctx context.Context, rates *limit.Client, r any, patience time.Duration) error {
+	operations := 1
+	if txn, ok := r.(*pb.TxnRequest); ok {
+		operations = max(1, countOperations(txn))
+	}
+	wait, ok := rates.Admit(operations, sizeOf(r), patience)
+	if !ok {
+		return rpctypes.ErrGRPCRequestTooManyRequests
+	}
+	if wait == 0 {
+		return nil
+	}
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// countOperations returns the number of operations in the longer branch of a transaction.
+func countOperations(txn *pb.TxnRequest) (longer int) {
+	for _, branch := range [][]*pb.RequestOp{txn.Success, txn.Failure} {
+		n := 0
+		for _, op := range branch {
+			if nested := op.GetRequestTxn(); nested != nil {
+				n += countOperations(nested)
+			} else {
+				n++
+			}
+		}
+		longer = max(longer, n)
+	}
+	return longer
+}
+
+// limitStream returns a stream that applies the limits to ranges and to new watches. Keepalives and
+// events are not limited.
+func (s *Server) limitStream(stream grpc.ServerStream) grpc.ServerStream {
+	l := s.limiter()
+	if l == nil {
+		return stream
+	}
+	return &limitedStream{ServerStream: stream, rates: s.ratesOf(stream.Context(), l)}
+}
+
+type limitedStream struct {
+	grpc.ServerStream
+	rates   *limit.Client
+	isRange bool // the messages that it sends are the reply to a range
+}
+
+// RecvMsg implements grpc.ServerStream. A new watch is only delayed, because an error would end all
+// watches of the stream.
+func (l *limitedStream) RecvMsg(m any) error {
+	if err := l.ServerStream.RecvMsg(m); err != nil {
+		return err
+	}
+	switch r := m.(type) {
+	case *pb.RangeRequest:
+		l.isRange = true
+		return awaitRate(l.Context(), l.rates, r, limit.MaxDelay)
+	case *pb.WatchRequest:
+		if r.GetCreateRequest() != nil {
+			return awaitRate(l.Context(), l.rates, r, limit.NeverRefuse)
+		}
+	}
+	return nil
+}
+
+// SendMsg implements grpc.ServerStream.
+func (l *limitedStream) SendMsg(m any) error {
+	if l.isRange {
+		message := m
+		if a, ok := m.(*answer); ok {
+			message = a.message
+		}
+		l.rates.Replied(sizeOf(message))
+	}
+	return l.ServerStream.SendMsg(m)
+}

@@ -1,0 +1,128 @@
+// Package limit has the limits that an operator can set for clients (docs/overload.md#limits). It
+// measures the rates of both APIs, and reports clients that exceed any limit.
+//
+// No limit can make replicas differ or change the order of a session:
+//
+//   - Rates and watches are checked by the client's server, before the request has any effect. The
+//     refusal then takes the request's place in the order of its connection.
+//   - Ephemeral nodes are checked by the leader when it plans a write. The refusal is an ordinary
+//     failed transaction, so only the leader's settings count.
+//
+// ZooKeeper has the codes THROTTLEDOP and QUOTAEXCEEDED for refusals, but only since 3.7. An
+// unknown code ends the connection thread of kazoo 2.8, and go-zookeeper has no error for these
+// two. OPERATIONTIMEOUT can make Curator suspend its connection, which gives up its leaderships. So
+// refusals use two codes that all clients know, and that none takes for a fault of the connection.
+package limit
+
+import (
+	"fmt"
+	"hash/maphash"
+	"strings"
+	"sync"
+	"time"
+
+	"zebu/conf"
+	"zebu/internal/incident"
+	"zebu/internal/sys/metrics"
+	"zebu/proto"
+)
+
+// Limiter has the limits of one server. Any goroutine may use it.
+type Limiter struct {
+	Ephemerals, Watches *Rule // nil if the limit is not set
+
+	rates []rate
+	start time.Time
+	seed  maphash.Seed // keeps clients from choosing a name with the hash of another one
+
+	mu sync.Mutex
+	// paidUntil has, for the hash of each rate and client, the time until which that client has
+	// used up the rate. A time in the past is the same as no entry.
+	paidUntil map[uint64]time.Duration
+}
+
+// Rule is a limit that is set.
+type Rule struct {
+	conf.Limit
+	key               string
+	exceeded, refused *metrics.Counter
+	journal           *incident.Journal
+}
+
+// New returns the limiter of a server. It adds the metrics of the limits that are set.
+func New(cfg conf.ClientLimits, registry *metrics.Registry, journal *incident.Journal) *Limiter {
+	rule := func(l conf.Limit, key, metric string) *Rule {
+		if l.Max == 0 {
+			return nil
+		}
+		return &Rule{
+			Limit:    l,
+			key:      key,
+			exceeded: registry.Counter("zebu_limit_" + metric + "_exceeded"),
+			refused:  registry.Counter("zebu_limit_" + metric + "_refused"),
+			journal:  journal,
+		}
+	}
+	l := &Limiter{
+		Ephemerals: rule(cfg.Ephemerals, conf.EphemeralsKey, "session_ephemerals"),
+		Watches:    rule(cfg.Watches, conf.WatchesKey, "session_watches"),
+		start:      time.Now(),
+		seed:       maphash.MakeSeed(),
+		paidUntil:  map[uint64]time.Duration{},
+	}
+	add := func(r *Rule, ofAddress, ofBytes bool) {
+		if r != nil {
+			l.rates = append(l.rates, rate{r, ofAddress, ofBytes})
+		}
+	}
+	add(rule(cfg.AddressRequests, conf.AddressRequestsKey, "address_requests"), true, false)
+	add(rule(cfg.AddressBytes, conf.AddressBytesKey, "address_bytes"), true, true)
+	add(rule(cfg.IdentityRequests, conf.IdentityRequestsKey, "identity_requests"), false, false)
+	add(rule(cfg.IdentityBytes, conf.IdentityBytesKey, "identity_bytes"), false, true)
+	return l
+}
+
+// Who describes a client for reports.
+type Who struct {
+	Addr    string
+	Session proto.SessionID // 0 for a client of the etcd API
+	IDs     []proto.ID      // the address has the scheme ip
+}
+
+// Outcome is what has happened to a request that exceeds a limit.
+type Outcome string
+
+// The outcomes. They end the text of the report.
+const (
+	Warned  Outcome = "the limit only warns"
+	Delayed Outcome = "a request was delayed"
+	Refused Outcome = "a request was refused"
+	Closed  Outcome = "the connection was closed, because it cannot get all its watches back"
+)
+
+// Report counts and records a request that exceeds the limit. If the limit only warns, outcome is
+// ignored.
+func (r *Rule) Report(who *Who, outcome Outcome) {
+	if r.Warn {
+		outcome = Warned
+	}
+	r.exceeded.Inc()
+	if outcome == Refused || outcome == Closed {
+		r.refused.Inc()
+	}
+	r.journal.RecordFunc(incident.Limit, who.Addr, func() incident.Incident {
+		in := incident.Incident{
+			Users: incident.Users(who.IDs),
+			Facts: map[string]string{"limit": r.key},
+		}
+		var text strings.Builder
+		text.WriteString("client " + incident.Who(who.Addr, in.Users))
+		if who.Session != 0 {
+			in.Session = who.Session.String()
+			text.WriteString(" with session " + in.Session)
+		}
+		fmt.Fprintf(&text, " exceeds %s=%d: %s", r.key, r.Max, outcome)
+		in.Text = text.String()
+		return in
+	})
+}

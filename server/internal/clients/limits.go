@@ -1,0 +1,138 @@
+package clients
+
+import (
+	"sync/atomic"
+	"time"
+
+	"zebu/internal/access/limit"
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/server/internal/env"
+)
+
+// connLimits is the state of a connection for the limits that an operator has set.
+type connLimits struct {
+	rates atomic.Pointer[limit.Client] // nil if no rate is limited
+
+	// Only the reader uses these.
+	who limit.Who
+	// watchRoom is the number of watches that the client can certainly still set. Watches that fire
+	// make more room, which the reader finds when this is used up.
+	watchRoom int
+}
+
+// requestOverhead is the size of a request's length and header.
+const requestOverhead = 12
+
+// applyLimits lets a request wait for its turn, or sets its field Refuse.
+func (c *conn) applyLimits(req *replica.Request, reads *directReads) error {
+	l := c.env.Limits
+	unlimited := !l.HasRates() && l.Watches == nil
+	if unlimited || req.Op == proto.OpPing || req.Op == proto.OpCloseSession {
+		return nil
+	}
+	if len(req.IDs) != len(c.limits.who.IDs) { // identities are only added
+		c.limits.who = limit.Who{Addr: c.remote.String(), Session: c.rc.Session, IDs: req.IDs}
+		if l.HasRates() {
+			c.limits.rates.Store(l.Client(c.limits.who))
+		}
+	}
+	demand := replica.DemandOf(req)
+	if err := c.limitRate(req, demand.Operations, reads); err != nil {
+		return err
+	}
+	if l.Watches == nil || req.Refuse != proto.OK {
+		return nil
+	}
+	return c.limitWatches(req, demand.Watches, reads)
+}
+
+// restoresWatches reports whether a request sets the watches of a client that has reconnected. It
+// must never be refused: clients ignore its error, and would wait for events that never come.
+func restoresWatches(op proto.OpCode) bool {
+	return op == proto.OpSetWatches || op == proto.OpSetWatches2
+}
+
+func (c *conn) limitRate(req *replica.Request, operations int, reads *directReads) error {
+	rates := c.limits.rates.Load()
+	if rates == nil {
+		return nil
+	}
+	// A client gives up its connection after two thirds of its timeout without an answer, and it
+	// may have been idle for one third.
+	longest := min(limit.MaxDelay, env.Duration(c.timeout)/4)
+	patience := longest
+	if restoresWatches(req.Op) {
+		patience = limit.NeverRefuse
+	}
+	wait, ok := rates.Admit(operations, requestOverhead+len(req.Body), patience)
+	if !ok {
+		req.Refuse = limit.ErrRate
+	}
+	if !ok || wait == 0 {
+		return nil
+	}
+	reads.release()
+	if err := c.submitBatch(); err != nil {
+		return err
+	}
+	c.flush()
+	c.delay(min(wait, longest))
+	if c.gone.Load() || c.leaving.Load() {
+		return errClose
+	}
+	c.readAt = c.env.Now() // the delay is not the server's latency
+	req.At = c.readAt
+	return c.checkProgress(c.stallLimit())
+}
+
+// delay stops the reader for the time d, which is short. The session stays alive.
+func (c *conn) delay(d time.Duration) {
+	c.pauseReading()
+	defer c.resumeReading()
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-c.env.Stopped():
+	}
+}
+
+// limitWatches checks a request that sets at most n watches.
+func (c *conn) limitWatches(req *replica.Request, n int, reads *directReads) error {
+	if n <= c.limits.watchRoom {
+		c.limits.watchRoom -= n
+		return nil
+	}
+	rule := c.env.Limits.Watches
+	reads.release()
+	if !rule.Warn { // earlier reads must have set their watches
+		if err := c.submitBatch(); err != nil {
+			return err
+		}
+		c.awaitAnswers()
+	}
+	var has, adds int
+	c.set.state.WithWatches(func(r *replica.Replica) { has, adds = r.CountWatches(&c.rc, req) })
+	room := int(rule.Max) - has - adds
+	c.limits.watchRoom = max(0, room)
+	switch {
+	case room >= 0 || adds == 0:
+	case rule.Warn:
+		rule.Report(&c.limits.who, limit.Warned)
+	case restoresWatches(req.Op):
+		rule.Report(&c.limits.who, limit.Closed)
+		return errClose
+	default:
+		rule.Report(&c.limits.who, limit.Refused)
+		req.Refuse = limit.ErrWatches
+	}
+	return nil
+}
+
+// countReply counts a reply towards the client's rates.
+func (c *conn) countReply(op proto.OpCode, size int) {
+	if op != proto.OpPing {
+		c.limits.rates.Load().Replied(size)
+	}
+}

@@ -1,0 +1,19 @@
+package server
+
+import "zebu/internal/access/limit"
+
+// Limits returns the limits for clients, which both APIs share.
+func (a *etcdAPI) Limits() *limit.Limiter { return a.env.Limits }
+
+// reportEphemerals reports the writes that have exceeded the limit of ephemeral nodes.
+func (l *loop) reportEphemerals() {
+	for _, over := range l.replica.TakeOverLimit() {
+		who := limit.Who{Session: over.Session, IDs: over.IDs}
+		for _, id := range over.IDs {
+			if id.Scheme == "ip" {
+				who.Addr = id.ID
+			}
+		}
+		l.env.Limits.Ephemerals.Report(&who, limit.Refused)
+	}
+}
