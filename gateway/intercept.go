@@ -41,7 +41,7 @@ func (s *Server) unary(
 	call := s.calls.start(info.FullMethod, r)
 	audited := s.startAudit(ctx, info.FullMethod, r)
 	if err = s.checkCall(ctx); err == nil {
-		resp, err = s.answer(ctx, r, info, audited.wrap(handle))
+		resp, err = s.answer(ctx, r, info, audited.wrap(s.limitUnary(info.FullMethod, handle)))
 	} else {
 		audited.end(r, nil, err)
 	}
@@ -108,7 +108,7 @@ func (s *Server) handleStream(
 		err = s.awaitLeader(ctx)
 	}
 	if err == nil {
-		err = handle(server, open)
+		err = handle(server, s.limitStream(open))
 	}
 	if stream.Context().Err() == nil && ctx.Err() != nil {
 		return context.Cause(ctx)

@@ -198,6 +198,7 @@ func (l *loop) finish(blocked bool) {
 	for _, ns := range l.replica.TakeOverQuota() {
 		l.env.Metrics.QuotaExceededErrorPerNamespace.Add(ns, 1)
 	}
+	l.reportEphemerals()
 	l.proposed.Store(int64(l.replica.Proposed()))
 	if counts := l.replica.LeaseCounts(); counts != *l.leases.Load() {
 		changed := counts // the copy is allocated only if something has changed

@@ -33,7 +33,7 @@ func (r *Registry) OfConn(c ConnID, limit int) (found []Watch) {
 		if int(c) >= len(t.conns) {
 			continue
 		}
-		for i := t.conns[c]; i != 0 && len(found) < limit; i = t.watches.at(i).connNext {
+		for i := t.conns[c].first; i != 0 && len(found) < limit; i = t.watches.at(i).connNext {
 			w := t.watches.at(i)
 			path := strings.Clone(t.arena.path(t.entries.at(w.path).pathRef))
 			found = append(found, Watch{path, c, w.watcher.mode(), t == &r.child})

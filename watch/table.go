@@ -32,6 +32,9 @@ const (
 func (w watcher) conn() ConnID { return ConnID(w & connMask) }
 func (w watcher) mode() Mode   { return Mode(w>>modeShift) & allModes }
 
+// connWatches is the list of a connection's watches.
+type connWatches struct{ first, count uint32 }
+
 // table holds the data watches or the child watches. The watch of a connection on a path is either
 // among the first shortListLen watches of the path or in pairs. Most paths have few watches, which
 // need no index.
@@ -41,7 +44,7 @@ type table struct {
 	paths       index // entries by hash of the path
 	pairs       index // watches by hash of path and connection
 	arena       arena
-	conns       []uint32 // first watch of each connection
+	conns       []connWatches
 	unusedEntry uint32
 	unusedWatch uint32
 
@@ -49,7 +52,7 @@ type table struct {
 }
 
 // reset empties t. conns must contain only zeros; it keeps its capacity.
-func (t *table) reset(conns []uint32) {
+func (t *table) reset(conns []connWatches) {
 	*t = table{conns: conns}
 	t.arena.owners = &t.entries
 }
@@ -147,11 +150,11 @@ func (t *table) newWatch(path uint32, c ConnID, indexed bool) uint32 {
 		t.unusedWatch = t.watches.at(i).pathNext
 	}
 	for int(c) >= len(t.conns) {
-		t.conns = append(t.conns, 0)
+		t.conns = append(t.conns, connWatches{})
 	}
 	e := t.entries.at(path)
 	w := t.watches.at(i)
-	*w = watchRecord{path: path, watcher: watcher(c), pathPrev: e.tail, connNext: t.conns[c]}
+	*w = watchRecord{path: path, watcher: watcher(c), pathPrev: e.tail, connNext: t.conns[c].first}
 	if e.tail == 0 {
 		e.head = i
 	} else {
@@ -163,7 +166,8 @@ func (t *table) newWatch(path uint32, c ConnID, indexed bool) uint32 {
 	} else {
 		t.watches.at(w.connNext).connPrev = i
 	}
-	t.conns[c] = i
+	t.conns[c].first = i
+	t.conns[c].count++
 	if indexed {
 		w.watcher |= pairIndexed
 		t.pairs.insert(i, pairHash(path, c))
@@ -188,6 +192,7 @@ func (t *table) clear(i uint32, mode Mode) {
 		t.pairs.remove(i)
 	}
 	t.watchCount--
+	t.conns[w.watcher.conn()].count--
 	if e := w.path; t.entries.at(e).head == 0 {
 		t.freeEntry(e)
 	}
@@ -215,7 +220,7 @@ func (t *table) unlink(i uint32, w *watchRecord) {
 		t.watches.at(w.connPrev).connNext = w.connNext
 		return
 	}
-	t.conns[w.watcher.conn()] = w.connNext
+	t.conns[w.watcher.conn()].first = w.connNext
 	if w.connNext == 0 {
 		t.connCount--
 	}
@@ -244,7 +249,7 @@ func (t *table) removeConn(c ConnID) {
 	if int(c) >= len(t.conns) {
 		return
 	}
-	for i := t.conns[c]; i != 0; i = t.conns[c] {
+	for i := t.conns[c].first; i != 0; i = t.conns[c].first {
 		t.clear(i, allModes)
 	}
 	t.shrink()

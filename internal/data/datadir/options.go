@@ -82,6 +82,8 @@ func replicaOptions(cfg *conf.Config) replica.Options {
 			SkipACL:           cfg.Tree.SkipACL,
 			Reconfig:          cfg.Quorum.Reconfig,
 			EnforceQuota:      cfg.Tree.EnforceQuota,
+			MaxEphemerals:     int(cfg.ClientLimits.Ephemerals.Max),
+			WarnEphemerals:    cfg.ClientLimits.Ephemerals.Warn,
 			EmptyCloseSession: !cfg.Session.CloseTxn,
 			NoDigestACL:       !cfg.Auth.Digest,
 			SASL:              slices.Contains(cfg.Auth.Schemes, "sasl"),

@@ -39,6 +39,7 @@ type conn struct {
 
 	turns    turns.Client
 	activity activity
+	limits   connLimits
 	inflight atomic.Int64 // requests that the loop has received and not answered
 	queued   atomic.Int64 // the reads and syncs among them
 	leaving  atomic.Bool  // the server takes no more requests; see [Set.Drain]

@@ -113,6 +113,9 @@ func (c *conn) handle(req *replica.Request, reads *directReads) error {
 		c.reply(req, proto.ErrSessionClosedRequireSASL, nil)
 		return errClose
 	}
+	if err := c.applyLimits(req, reads); err != nil {
+		return err
+	}
 	isWrite := replica.IsWrite(req.Op)
 	isIdle := len(c.batch.items) == 0 && c.inflight.Load() == 0
 	if !isWrite && req.Op != proto.OpSync && isIdle {

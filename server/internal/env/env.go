@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/access/limit"
 	"zebu/internal/etcd/etcdmetrics"
 	"zebu/internal/incident"
 	"zebu/internal/sys/metrics"
@@ -28,6 +29,7 @@ type Env struct {
 	Problems Problems
 	// Incidents records what an operator will ask about afterwards.
 	Incidents *incident.Journal
+	Limits    *limit.Limiter // the limits for clients
 
 	tasks    sync.WaitGroup
 	stopping atomic.Bool
@@ -45,7 +47,7 @@ func New(cfg *conf.Config, log *zap.Logger, met *metrics.Server) *Env {
 	if met == nil {
 		met = metrics.New()
 	}
-	return &Env{
+	e := &Env{
 		Config:    cfg,
 		Log:       log,
 		Metrics:   met,
@@ -54,6 +56,10 @@ func New(cfg *conf.Config, log *zap.Logger, met *metrics.Server) *Env {
 		Incidents: incident.NewJournal(log),
 		stopped:   make(chan struct{}),
 	}
+	if cfg != nil {
+		e.Limits = limit.New(cfg.ClientLimits, &met.Registry, e.Incidents)
+	}
+	return e
 }
 
 // Now returns the monotonic clock of the server.
