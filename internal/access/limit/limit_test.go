@@ -1,0 +1,96 @@
+package limit
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/internal/incident"
+	"zebu/internal/sys/metrics"
+	"zebu/proto"
+)
+
+func newLimiter(t *testing.T, cfg conf.ClientLimits) (*Limiter, *incident.Journal) {
+	journal := incident.NewJournal(zap.NewNop())
+	t.Cleanup(journal.Close)
+	return New(cfg, new(metrics.Registry), journal), journal
+}
+
+func client(l *Limiter, addr string, digests ...string) *Client {
+	ids := []proto.ID{{Scheme: "ip", ID: addr}}
+	for _, d := range digests {
+		ids = append(ids, proto.ID{Scheme: "digest", ID: d})
+	}
+	return l.Client(Who{Addr: addr + ":1", IDs: ids})
+}
+
+func TestConnectionsShareARate(t *testing.T) {
+	l, journal := newLimiter(t, conf.ClientLimits{IdentityRequests: conf.Limit{Max: 100}})
+	admitted := 0
+	for i := range 10_000 { // ten seconds; each request has a new address and a further identity
+		c := client(l, strconv.Itoa(i), "other:"+strconv.Itoa(i), "alice:secret")
+		if wait, ok := c.admit(time.Duration(i)*time.Millisecond, 1, 0, MaxDelay); ok {
+			admitted++
+		} else if wait <= MaxDelay {
+			t.Fatalf("refused with a wait of %v", wait)
+		}
+	}
+	if admitted != 1200 { // with one second of burst, and one of waiting
+		t.Errorf("%d requests were admitted", admitted)
+	}
+	for _, c := range []*Client{client(l, "a"), client(l, "a", "alice:wrong")} {
+		if wait, _ := c.admit(10*time.Second, 1, 0, MaxDelay); wait != 0 {
+			t.Errorf("%v waits for %v", c.who.IDs, wait)
+		}
+	}
+	text := journal.Latest(incident.Query{})[0].Text
+	if !strings.Contains(text, "alice) exceeds "+conf.IdentityRequestsKey+"=100: a request was delayed") {
+		t.Error(text)
+	}
+}
+
+func TestLargeRequestDelaysTheNextOne(t *testing.T) {
+	l, _ := newLimiter(t, conf.ClientLimits{AddressBytes: conf.Limit{Max: 1000}})
+	c := client(l, "a")
+	for _, step := range []struct {
+		now, wait time.Duration
+		ok        bool
+	}{{0, 0, true}, {0, 4 * time.Second, false}, {3500 * time.Millisecond, 500 * time.Millisecond, true}} {
+		if wait, ok := c.admit(step.now, 1, 5000, MaxDelay); wait != step.wait || ok != step.ok {
+			t.Errorf("at %v: %v, %v", step.now, wait, ok)
+		}
+	}
+	if r := l.rates[0]; r.exceeded.Count() != 2 || r.refused.Count() != 1 {
+		t.Errorf("%d exceeded, %d refused", r.exceeded.Count(), r.refused.Count())
+	}
+}
+
+func TestWarningsEndWithTheFlood(t *testing.T) {
+	l, _ := newLimiter(t, conf.ClientLimits{AddressRequests: conf.Limit{Max: 10, Warn: true}})
+	c, r := client(l, "a"), l.rates[0]
+	for range 1000 {
+		if wait, ok := c.admit(0, 1, 0, MaxDelay); wait != 0 || !ok {
+			t.Fatalf("%v, %v", wait, ok)
+		}
+	}
+	c.admit(time.Second, 1, 0, MaxDelay)
+	if r.exceeded.Count() != 989 || r.refused.Count() != 0 {
+		t.Errorf("%d exceeded, %d refused", r.exceeded.Count(), r.refused.Count())
+	}
+}
+
+func TestManyNamesDoNotFreeAFlooder(t *testing.T) {
+	l, _ := newLimiter(t, conf.ClientLimits{AddressRequests: conf.Limit{Max: 10}})
+	flooder := client(l, "flooder")
+	flooder.admit(0, 1000, 0, MaxDelay)
+	for i := range 2 * maxAccounts {
+		client(l, strconv.Itoa(i)).admit(0, 1, 0, MaxDelay)
+	}
+	if _, ok := flooder.admit(0, 1, 0, MaxDelay); ok || len(l.paidUntil) > maxAccounts {
+		t.Errorf("admitted: %v; %d accounts", ok, len(l.paidUntil))
+	}
+}
