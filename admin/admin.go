@@ -95,6 +95,7 @@ func Handler(o Options) http.Handler {
 	c.handleBackups(mux)
 	addConsole(mux, o)
 	addProfiles(mux, o)
+	addRoster(mux, o)
 	return mux
 }
 

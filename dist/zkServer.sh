@@ -102,7 +102,7 @@ status() {
 	echo "Client port found: $PORT. Client address: $HOST. Client SSL: $secure."
 	if [[ $secure == true ]]; then
 		local report
-		report=$("$ZEBU" status --config "$ZOOCFG" --timeout 10s -o json) || true
+		report=$("$ZEBU" status --only --config "$ZOOCFG" --timeout 10s -o json) || true
 		if [[ $report =~ \"role\":\ \"(leader|follower|observer|standalone|read-only)\" ]]; then
 			mode="Mode: ${BASH_REMATCH[1]}"
 		fi

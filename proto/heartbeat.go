@@ -20,6 +20,8 @@ type Heartbeat struct {
 	// the receiver's clock is ahead of it by one round trip. It is 0 if there was no such
 	// heartbeat.
 	Echo Millis
+	// Ports tells commands where the sender listens. It is "" if the message ends before it.
+	Ports string
 }
 
 // Report is what a server says about itself in a [Heartbeat].
@@ -65,6 +67,9 @@ func (h *Heartbeat) Append(b []byte) []byte {
 	for _, id := range h.Unreachable {
 		b = AppendInt64(b, int64(id))
 	}
+	if h.Ports != "" {
+		b = AppendStr(b, h.Ports)
+	}
 	return b
 }
 
@@ -90,6 +95,9 @@ func (h *Heartbeat) Decode(b []byte) error {
 	}
 	if err := d.Err(); err != nil {
 		return fmt.Errorf("heartbeat of %d bytes: %w", len(b), err)
+	}
+	if ports := d.Str(); d.Err() == nil {
+		h.Ports = ports
 	}
 	return nil
 }

@@ -85,9 +85,10 @@ type Report struct {
 	traceMask atomic.Int64
 }
 
-// NewReport returns a report about src. It always allows srvr, as ZooKeeper does, and zxid.
+// NewReport returns a report about src. It always allows srvr, as ZooKeeper does, zxid and addr.
 func NewReport(src Source, o Options) *Report {
 	r := &Report{Source: src, Options: o, allowed: map[string]bool{"srvr": true, "zxid": true}}
+	r.allowed["addr"] = true
 	r.traceMask.Store(defaultTraceMask)
 	for _, w := range o.Whitelist {
 		w = strings.TrimSpace(w)
@@ -118,6 +119,7 @@ var words = map[string]struct {
 	write  func(*Report, *bufio.Writer)
 	always bool
 }{
+	"addr": {write: (*Report).addr, always: true},
 	"conf": {write: (*Report).conf},
 	"cons": {write: (*Report).cons},
 	"crst": {write: (*Report).crst},

@@ -18,8 +18,8 @@ import (
 const backupHelp = `Save the znodes, sessions and etcd keys of a running ensemble at one zxid. Each run
 adds a backup to DIR. 'zebu restore' reads it.
 
-SERVER is the AdminServer of a zebu server: [https://]HOST[:PORT], by default on port
-8080. Name all members, so that the backup succeeds if one fails.
+The command reads from the AdminServers, and uses another member if one fails. If
+arguments come before DIR, it uses exactly these servers; their default port is 8080.
 
 With --follow, the command also saves every committed transaction until it gets SIGINT
 or SIGTERM. Then any moment can be restored. It continues the newest backup in DIR if
@@ -29,27 +29,37 @@ If the majority is down, the command warns and saves the server with the highest
 with all that its log has. If the other members do not answer at all, that needs
 --survivor.
 
+` + serversHelp + `
+
 Exit codes: 0 success, 1 error, 2 invalid command line.`
 
 func newBackupCommand() *cobra.Command {
-	var access backups.Access
+	var servers serverFlags
 	var job backup.Job
 	cmd := &cobra.Command{
-		Use:   "backup SERVER... DIR",
+		Use:   "backup [SERVER...] DIR",
 		Short: "Back up a running ensemble",
 		Long:  backupHelp,
-		Example: `  zebu backup zk1 zk2 zk3 /backup/zebu --auth @/etc/zebu/backup.auth
-  zebu backup zk1 zk2 zk3 /backup/zebu --follow --keep 7`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			err := checkBackupArgs(cmd, args, &job)
-			if err == nil {
-				job.Path = args[len(args)-1]
-				job.Client, err = access.Client(args[:len(args)-1])
-			}
-			if err != nil {
+		Example: `  zebu backup /backup/zebu --server zk1 --auth @/etc/zebu/backup.auth
+  zebu backup /backup/zebu --server zk1 --follow --keep 7`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if err := checkBackupArgs(cmd, args, &job); err != nil {
 				return usage(cmd, err)
 			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			last := len(args) - 1
+			job.Path = args[last]
+			servers.options.Only = servers.options.Only || last > 0
+			t, err := servers.adminTarget(cmd, args[:last])
+			if err != nil {
+				return err
+			}
 			return runUntilInterrupt(cmd, func(ctx context.Context, out *backups.Output) error {
+				if job.Client, err = t.BackupClient(ctx); err != nil {
+					return err
+				}
 				return backups.Save(ctx, &job, out)
 			})
 		},
@@ -62,13 +72,13 @@ func newBackupCommand() *cobra.Command {
 		"after a new backup, remove all but the newest `N` (default: keep all)")
 	flags.BoolVar(&job.Survivor, "survivor", false,
 		"if no server has a leader, save the newest one")
-	addAccessFlags(cmd, &access)
+	servers.add(cmd, adminTimeout)
 	return cmd
 }
 
 func checkBackupArgs(cmd *cobra.Command, args []string, job *backup.Job) error {
-	if len(args) < 2 || args[len(args)-1] == "" {
-		return errors.New("expected SERVER... DIR")
+	if len(args) < 1 || args[len(args)-1] == "" {
+		return errors.New("expected DIR")
 	}
 	dir := args[len(args)-1]
 	_, _, notAddress := net.SplitHostPort(dir)
@@ -99,19 +109,4 @@ func runUntilInterrupt(cmd *cobra.Command, run func(context.Context, *backups.Ou
 		return fmt.Errorf("the %s was interrupted", cmd.Name())
 	}
 	return err
-}
-
-// addAccessFlags adds the flags that say how backup and restore connect to AdminServers.
-func addAccessFlags(cmd *cobra.Command, a *backups.Access) {
-	flags := cmd.Flags()
-	flags.StringVar(&a.Auth, "auth", "",
-		"`IDENTITY` with all permissions on /: digest:USER:PASSWORD, ip, x509 or @FILE\n"+
-			"(default: x509 with --cert, otherwise ip)")
-	flags.StringVar(&a.EtcdUser, "etcd-user", "",
-		"`USER:PASSWORD` or @FILE of an etcd user with the role root")
-	flags.StringVar(&a.TLS.CACert, "cacert", "",
-		"use HTTPS, and trust the CA certificates in `FILE` (default: the system's)")
-	flags.StringVar(&a.TLS.Cert, "cert", "", "use HTTPS with the client certificate in `FILE`")
-	flags.StringVar(&a.TLS.Key, "key", "",
-		"`FILE` with the private key of the client certificate, if --cert does not contain it")
 }

@@ -10,12 +10,12 @@ import (
 func TestBackupAndRestoreUsage(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for args, want := range map[string]string{
-		"backup dir":                                 "expected SERVER... DIR",
+		"backup":                                     "expected DIR",
 		"backup 127.0.0.1:0 127.0.0.2:0":             "looks like a server",
 		"backup ftp://127.0.0.1:0 dir":               "expected [https://]HOST[:PORT]",
 		"backup me:secret@127.0.0.1:0 dir":           "must not contain credentials",
-		"backup 127.0.0.1:0 dir --auth me:secret":    "expected digest:USER:PASSWORD",
-		"backup 127.0.0.1:0 dir --etcd-user secret":  "expected USER:PASSWORD",
+		"backup 127.0.0.1:1 dir --auth me:secret":    "expected digest:USER:PASSWORD",
+		"backup 127.0.0.1:1 dir --etcd-user secret":  "expected USER:PASSWORD",
 		"backup 127.0.0.1:0 dir --keep -1":           "--keep",
 		"backup 127.0.0.1:0 dir --snapshot-every 1h": "needs --follow",
 		"restore":                       "expected DIR",

@@ -159,7 +159,7 @@ func setCLIFlag(o *cli.Options, name, value string) error {
 		o.Timeout = d
 	case "o", "output":
 		o.JSON = value == "json"
-		return ui.CheckFormat("-"+name, value, "text", "json")
+		return ui.CheckOutput("-"+name, value)
 	case "client-configuration":
 		return o.Configure(value)
 	case "cacert":

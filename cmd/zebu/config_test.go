@@ -64,7 +64,7 @@ func TestInvocations(t *testing.T) {
 		{"server port /data", exit.Invalid, "argument 1: clientPort=port: expected a port number"},
 		{"server --log-level loud", exit.Invalid, "--log-level loud: expected debug, info, warn or error"},
 		{"server --log-format xml", exit.Invalid, "--log-format xml: expected console or json"},
-		{"config check -o xml", exit.Invalid, "--output xml: expected table or json"},
+		{"config check -o xml", exit.Invalid, "--output xml: expected text or json"},
 		{"config default", 0, "clientPort=2181\n"},
 		{"version", 0, "ZooKeeper version told to clients: 3.9.5\n"},
 		{"--version", 0, "ZooKeeper version told to clients: 3.9.5\n"},

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/internal/sys/exit"
+	"zebu/internal/tool/connect"
 	"zebu/internal/tool/copytree"
 	"zebu/mirror"
 )
@@ -16,11 +18,15 @@ import (
 const copyHelp = `Copy a tree of nodes from one cluster to another while both are in use. SRC and DST
 have one of these forms:
 
+  /path                      a path on the servers of --server, or of this machine
   zk://HOST:PORT,…/path      a path in a ZooKeeper or zebu cluster; zk:// is optional
   etcd://HOST:PORT,…/prefix  a prefix of etcd keys; node /a/b is key /prefix/a/b
   zks://…, etcds://…         the same with TLS. For the source, --src-cacert, --src-cert and --src-key
                              have the meaning of etcdctl's --cacert, --cert and --key. For the
                              destination, use --dst-…
+
+--auth, --etcd-user, --cacert, --cert, --key and their variables apply to each side
+that has no flags of its own. With certificates, a side without TLS gets none of them.
 
 The command writes only what differs. If it was interrupted, run it again to
 continue. The copy is not a snapshot: each node has the state in which it was read.
@@ -47,6 +53,7 @@ Exit codes:
 // copyFlags are the flags of 'zebu copy'.
 type copyFlags struct {
 	job              copytree.Job
+	servers          serverFlags
 	acl              string
 	output           outputFlag
 	counters         counterFlag
@@ -67,8 +74,13 @@ func newCopyCommand() *cobra.Command {
   zebu copy zk1/config etcd://etcd1:2379/config
   zebu copy zks://zk1:2281/app zk2/app --src-cacert ca.pem --src-cert me.pem --src-key me.key
   zebu copy zk1/config etcds://etcd1:2379/config --dst-cacert ca.pem --dst-cert me.pem --dst-key me.key`,
+		Args: arguments(2, 2, "SRC DST"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.parse(args); err != nil {
+			t, err := f.servers.target(cmd, nil)
+			if err != nil {
+				return err
+			}
+			if err := f.parse(cmd.Context(), args, t); err != nil {
 				return usage(cmd, err)
 			}
 			o := &f.job.Options
@@ -80,12 +92,6 @@ func newCopyCommand() *cobra.Command {
 			}
 			return f.job.Run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
-	}
-	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if err := cobra.ExactArgs(2)(cmd, args); err != nil {
-			return usage(cmd, err)
-		}
-		return nil
 	}
 	f.add(cmd)
 	return cmd
@@ -119,24 +125,25 @@ func (f *copyFlags) add(cmd *cobra.Command) {
 	flags.DurationVar(&o.Patience, "patience", time.Minute,
 		"how long to try to reconnect; with --follow the default is no limit")
 	f.counters.add(cmd)
+	f.servers.add(cmd, adminTimeout)
 	f.output.add(cmd, "text", "")
 	flags.BoolVarP(&f.job.Quiet, "quiet", "q", false, "do not print progress")
 }
 
 // parse checks the arguments and flags, and completes the job.
-func (f *copyFlags) parse(args []string) (err error) {
+func (f *copyFlags) parse(ctx context.Context, args []string, t *connect.Target) (err error) {
 	o := &f.job.Options
-	if o.Source, err = mirror.ParseLocation(args[0]); err != nil {
+	if o.Source, err = copytree.ParseEnd(ctx, args[0], t); err != nil {
 		return fmt.Errorf("source: %w", err)
 	}
-	if o.Destination, err = mirror.ParseLocation(args[1]); err != nil {
+	if o.Destination, err = copytree.ParseEnd(ctx, args[1], t); err != nil {
 		return fmt.Errorf("destination: %w", err)
 	}
-	o.SourceAuth, err = copytree.ParseCredentials("src", &o.Source, f.srcAuth, f.srcTLS)
+	o.SourceAuth, err = copytree.ParseCredentials("src", &o.Source, f.srcAuth, f.srcTLS, t)
 	if err != nil {
 		return err
 	}
-	o.DestinationAuth, err = copytree.ParseCredentials("dst", &o.Destination, f.dstAuth, f.dstTLS)
+	o.DestinationAuth, err = copytree.ParseCredentials("dst", &o.Destination, f.dstAuth, f.dstTLS, t)
 	if err != nil {
 		return err
 	}

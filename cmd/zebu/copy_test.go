@@ -45,8 +45,8 @@ func TestCopyCommand(t *testing.T) {
 		code int
 		out  string // part of the standard output or of the error
 	}{
-		{"", exit.Invalid, "accepts 2 arg"},
-		{src + "/a", exit.Invalid, "accepts 2 arg"},
+		{"", exit.Invalid, "expected SRC DST"},
+		{src + "/a", exit.Invalid, "expected SRC DST"},
 		{"ftp://x/ " + dst, exit.Invalid, "source: "},
 		{src + " zk://", exit.Invalid, "destination: "},
 		{src + "/a " + src + "/a/b", exit.Invalid, "overlap"},

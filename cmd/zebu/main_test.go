@@ -25,6 +25,9 @@ func TestMain(m *testing.M) {
 	os.Setenv("ZOOCFGDIR", "testdata/missing")
 	os.Unsetenv("ZOOCFG")
 	os.Unsetenv("CLIENT_JVMFLAGS")
+	for _, name := range []string{"SERVER", "AUTH", "ETCD_USER", "CACERT", "CERT", "KEY"} {
+		os.Unsetenv("ZEBU_" + name)
+	}
 	os.Exit(m.Run())
 }
 

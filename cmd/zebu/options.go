@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"strings"
@@ -72,15 +73,14 @@ func (f *configFlags) loadForServer(cmd *cobra.Command, args []string) (*conf.Co
 func (f *configFlags) inspect() (*conf.Config, error) { return preflight.Inspect(f.sources()) }
 
 // outputFlag is the flag -o. It selects JSON, or the command's format for people.
-type outputFlag struct{ value, plain string }
+type outputFlag struct{ value string }
 
-// add adds the flag. plain is the name of the format for people, and note ends the flag's help.
+// add adds the flag. plain is the name of the default, and note ends the flag's help.
 func (f *outputFlag) add(cmd *cobra.Command, plain, note string) {
-	f.plain = plain
-	cmd.Flags().StringVarP(&f.value, "output", "o", plain, "output format: "+plain+" or json"+note)
+	cmd.Flags().StringVarP(&f.value, "output", "o", plain, "`FORMAT` of the output: text or json"+note)
 }
 
-func (f *outputFlag) check() error { return ui.CheckFormat("--output", f.value, f.plain, "json") }
+func (f *outputFlag) check() error { return ui.CheckOutput("--output", f.value) }
 
 func (f *outputFlag) json() bool { return f.value == "json" }
 
@@ -104,8 +104,14 @@ func (f *connectFlags) add(cmd *cobra.Command) {
 
 // query returns a query of the servers that the arguments name.
 func (f *connectFlags) query(args []string, timeout time.Duration) (*statusreport.Query, error) {
-	f.options.Local = f.server.sources()
-	servers, err := f.options.Servers(args)
+	f.options.Local, f.options.Servers = f.server.sources(), args
+	f.options.Timeout, f.options.Only = timeout, true
+	t, err := f.options.Target()
+	if err != nil {
+		return nil, err
+	}
+	addrs, err := t.ClientPorts(context.Background())
+	servers := connect.Servers{Addrs: addrs, Dial: t.Dial, Single: t.Local}
 	return &statusreport.Query{Servers: servers, Timeout: timeout}, err
 }
 

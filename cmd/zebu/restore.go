@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/internal/tool/backups"
+	"zebu/internal/tool/connect"
 	"zebu/proto"
 )
 
@@ -22,19 +23,21 @@ it writes anything, and without --path it never changes a running ensemble.
 Clients hang if zxids or etcd revisions go back. So the new ensemble starts above all
 that clients may have seen. Say what that is in one of three ways:
 
-  --old SERVER,...                   ask the old ensemble, and report the differences
+  --old SERVER                       ask the old ensemble, and report the differences
   --seen-epoch N --seen-revision N   give upper limits
   --new-clients                      no client of the old ensemble will connect
 
 For an ensemble, run the command for every member before you start one. It prints the
 flags that give the other members the same state.
 
-With --path and --to, bring back one subtree or etcd prefix into a running ensemble
+With --path, bring back one subtree or etcd prefix into a running ensemble
 instead. DIR can then also be the data directory of a server, which may be running.
 The command creates what is missing, with its ACLs. It lists the nodes that differ,
 and changes or deletes none unless you add --overwrite or --delete. It omits
-ephemeral nodes and keys with a lease. If it was interrupted, run it again. --auth,
---etcd-user and the certificates are then for the client ports. See docs/backup.md.
+ephemeral nodes and keys with a lease. If it was interrupted, run it again. For etcd
+keys, name the servers with --to etcd://SERVERS. See docs/backup.md.
+
+` + serversHelp + `
 
 Exit codes: 0 success, 1 error, 2 invalid command line or configuration. With --path
 also 3 the state does not have the path, 6 no server can be reached, 130 interrupted.`
@@ -42,8 +45,7 @@ also 3 the state does not have the path, 6 no server can be reached, 130 interru
 // restoreFlags are the flags of 'zebu restore'.
 type restoreFlags struct {
 	job        backups.Restore
-	config     configFlags
-	access     backups.Access
+	servers    serverFlags
 	zxid, time string
 	old        []string
 	subtree    pathFlags
@@ -56,28 +58,49 @@ func newRestoreCommand() *cobra.Command {
 		Short: "Restore a server's data directory, or one subtree, from a backup",
 		Long:  restoreHelp,
 		Example: `  zebu restore /backup/zebu --list
-  zebu restore /backup/zebu --time 2h --old zk1,zk2,zk3 --dry-run
+  zebu restore /backup/zebu --time 2h --old zk1 --dry-run
   zebu restore /backup/zebu --time 24h --new-clients --config test/zoo.cfg
-  zebu restore /backup/zebu --time 2h --path /app/queues --to zk1,zk2,zk3 --dry-run
+  zebu restore /backup/zebu --time 2h --path /app/queues --server zk1 --dry-run
   zebu restore /backup/zebu --time 2h --path /app/config --to etcd://zk1,zk2,zk3`,
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
+		Args: arguments(1, 1, "DIR"),
+		RunE: func(cmd *cobra.Command, args []string) error {
 			if slices.ContainsFunc(onlyForPath, cmd.Flags().Changed) {
 				return f.runPath(cmd, args)
 			}
-			if err := f.parse(args, cmd.Flags().Changed); err != nil {
+			if err := f.parse(cmd.Flags().Changed); err != nil {
 				return usage(cmd, err)
 			}
-			if f.job.Config, err = f.config.load(cmd, nil); err != nil {
-				return err
-			}
-			return runUntilInterrupt(cmd, func(ctx context.Context, out *backups.Output) error {
-				return f.job.Run(ctx, args[0], out)
-			})
+			return f.run(cmd, args[0])
 		},
 	}
 	f.add(cmd)
 	return cmd
 }
+
+func (f *restoreFlags) run(cmd *cobra.Command, dir string) (err error) {
+	config := f.servers.config
+	var old *connect.Target
+	if f.hasOld() {
+		f.servers.config = configFlags{} // it is that of the new server
+		if old, err = f.servers.adminTarget(cmd, f.old); err != nil {
+			return err
+		}
+	}
+	if f.job.Config, err = config.load(cmd, nil); err != nil {
+		return err
+	}
+	return runUntilInterrupt(cmd, func(ctx context.Context, out *backups.Output) error {
+		if old != nil {
+			if f.job.Old, err = old.BackupClient(ctx); err != nil {
+				return fmt.Errorf("--old: %w", err)
+			}
+		}
+		return f.job.Run(ctx, dir, out)
+	})
+}
+
+// hasOld reports whether the flags name the old ensemble. Without --path, --server does that too.
+func (f *restoreFlags) hasOld() bool { return len(f.old)+len(f.servers.options.Servers) > 0 }
 
 func (f *restoreFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
@@ -87,7 +110,7 @@ func (f *restoreFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.zxid, "zxid", "", "restore the state after the transaction with this `ZXID`")
 	flags.StringVar(&f.time, "time", "",
 		"restore the state at this `TIME`: 2026-03-01T14:30:00Z, or 90m for that long ago")
-	flags.StringSliceVar(&f.old, "old", nil, "AdminServers of the old ensemble: `SERVER,...`")
+	flags.StringSliceVar(&f.old, "old", nil, "`SERVER` of the old ensemble; the default port is 8080")
 	flags.Int64Var((*int64)(&f.job.Seen.Epoch), "seen-epoch", 0,
 		"clients have seen no epoch above `N`")
 	flags.Int64Var(&f.job.Seen.Revision, "seen-revision", 0,
@@ -98,18 +121,17 @@ func (f *restoreFlags) add(cmd *cobra.Command) {
 		"end all sessions and leases, so that clients take their locks again")
 	flags.UintVar(&f.job.Limit, "limit", 10,
 		"print up to `N` names for each kind of difference; 0 for all")
-	addAccessFlags(cmd, &f.access)
+	f.servers.add(cmd, adminTimeout)
 	f.subtree.add(cmd)
-	f.config.add(cmd)
-	flags.Lookup("config").Usage = "zoo.cfg of the new server"
+	flags.Lookup("config").Usage = "zoo.cfg of the new server; with --path, of a running one"
 }
 
-func (f *restoreFlags) parse(args []string, given func(flag string) bool) (err error) {
-	if err := f.parseTarget(args, given); err != nil {
+func (f *restoreFlags) parse(given func(flag string) bool) error {
+	if err := f.parseTarget(given); err != nil {
 		return err
 	}
 	f.job.HasSeenEpoch, f.job.HasSeenRevision = given("seen-epoch"), given("seen-revision")
-	limits, old := given("seen-epoch"), len(f.old) > 0
+	limits, old := given("seen-epoch"), f.hasOld()
 	switch {
 	case given("seen-revision") && !limits:
 		return errors.New("--seen-revision needs --seen-epoch")
@@ -118,17 +140,13 @@ func (f *restoreFlags) parse(args []string, given func(flag string) bool) (err e
 	case !limits && !old && !f.job.NewClients && !f.job.List && !f.job.DryRun:
 		return errors.New("the backup does not show which zxids and revisions clients have seen " +
 			"since: use --old, --seen-epoch or --new-clients")
-	case old:
-		f.job.Old, err = f.access.Client(f.old)
 	}
-	return err
+	return nil
 }
 
-// parseTarget checks the argument, and parses the flags that select the state.
-func (f *restoreFlags) parseTarget(args []string, given func(flag string) bool) error {
+// parseTarget parses the flags that select the state.
+func (f *restoreFlags) parseTarget(given func(flag string) bool) error {
 	switch {
-	case len(args) != 1 || args[0] == "":
-		return errors.New("expected DIR")
 	case given("zxid") && given("time"):
 		return errors.New("--zxid and --time cannot be combined")
 	case given("zxid"):

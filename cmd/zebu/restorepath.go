@@ -3,11 +3,13 @@ package main
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"zebu/internal/sys/exit"
+	"zebu/internal/tool/connect"
 	"zebu/internal/tool/copytree"
 )
 
@@ -28,7 +30,6 @@ var (
 	}
 	notForPath = []string{
 		"list", "old", "seen-epoch", "seen-revision", "new-clients", "end-sessions", "limit",
-		"config", "define",
 	}
 )
 
@@ -37,7 +38,7 @@ func (f *pathFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.path, "path", "",
 		"restore only this znode or etcd key and what is below it, into a running ensemble")
 	flags.StringVar(&f.to, "to", "",
-		"the client ports of that ensemble: `SERVERS` as in zebu copy, with etcd:// for keys")
+		"with --path, instead of --server: `SERVERS` as in zebu copy, with etcd:// for keys")
 	flags.StringVar(&f.as, "as", "", "with --path: restore to this `PATH` instead")
 	flags.BoolVar(&f.restore.Overwrite, "overwrite", false,
 		"with --path: give existing nodes their earlier data and ACLs")
@@ -55,7 +56,18 @@ func (f *restoreFlags) runPath(cmd *cobra.Command, args []string) error {
 	if err := f.parsePath(args, cmd.Flags().Changed); err != nil {
 		return usage(cmd, err)
 	}
-	job := &f.subtree.job
+	p := &f.subtree
+	job := &p.job
+	t, err := f.servers.target(cmd, nil)
+	if err != nil {
+		return err
+	}
+	if p.to == "" && t.Local && f.servers.config.file+connect.LocalFile() == "" {
+		return usage(cmd, errors.New("the restore of a subtree needs --path and --to or --server"))
+	}
+	if err := job.SetRestoreEnds(cmd.Context(), p.path, p.as, p.to, t); err != nil {
+		return usage(cmd, err)
+	}
 	if err := copytree.DefaultTLS(&job.Options.Destination); err != nil {
 		return exit.With(exit.Invalid, err)
 	}
@@ -65,26 +77,31 @@ func (f *restoreFlags) runPath(cmd *cobra.Command, args []string) error {
 
 func (f *restoreFlags) parsePath(args []string, given func(flag string) bool) (err error) {
 	p := &f.subtree
-	if p.path == "" || p.to == "" {
-		return errors.New("the restore of a subtree needs --path and --to")
-	}
-	if given("as") && p.as == "" {
+	toEtcd := strings.HasPrefix(p.to, "etcd") && strings.Contains(p.to, "://")
+	switch {
+	case p.path == "":
+		return errors.New("the restore of a subtree needs --path and --to or --server")
+	case given("to") && given("server"):
+		return errors.New("--to and --server cannot be combined")
+	case given("as") && p.as == "":
 		return errors.New("--as: expected a path")
+	case toEtcd && given("auth"):
+		return errors.New("--auth is for znodes; for etcd keys, use --etcd-user")
+	case !toEtcd && given("etcd-user"):
+		return errors.New("--etcd-user needs --to etcd://SERVERS")
 	}
 	for _, flag := range notForPath {
 		if given(flag) {
 			return fmt.Errorf("--%s and --path cannot be combined", flag)
 		}
 	}
-	if err := errors.Join(f.parseTarget(args, given), p.output.check()); err != nil {
+	if err := errors.Join(f.parseTarget(given), p.output.check()); err != nil {
 		return err
 	}
 	p.restore.Dir, p.restore.Target = args[0], f.job.Target
 	p.job.Restore, p.job.JSON = &p.restore, p.output.json()
 	o := &p.job.Options
 	o.DryRun, o.Patience = f.job.DryRun, time.Minute
-	if o.CounterSteps, err = p.counters.option(); err != nil {
-		return err
-	}
-	return p.job.SetRestoreEnds(p.path, p.as, p.to, &f.access)
+	o.CounterSteps, err = p.counters.option()
+	return err
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -61,6 +62,16 @@ func maxArgs(n int) cobra.PositionalArgs {
 // usage returns the error for a wrong command line.
 func usage(cmd *cobra.Command, err error) error {
 	return exit.With(exit.Invalid, usageError{cmd, err})
+}
+
+// arguments accepts from least to most arguments, none of them empty. names describes them.
+func arguments(least, most int, names string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) < least || len(args) > most || slices.Contains(args, "") {
+			return usage(cmd, errors.New("expected "+names))
+		}
+		return nil
+	}
 }
 
 // oneFile is cobra.ExactArgs(1) with exit code 2.

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"fmt"
+	"cmp"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -9,19 +9,9 @@ import (
 	"zebu/internal/tool/statusreport"
 )
 
-type statusFlags struct {
-	connectFlags
-	output  outputFlag
-	timeout time.Duration
-	watch   time.Duration // 0: only once
-}
-
-const statusHelp = `Query zebu or Apache ZooKeeper servers and print a row for each. An argument may
-also be a connect string (host:port,host:port/chroot). The default port is 2181.
-
-Without arguments, query the server of this machine. Its zoo.cfg is that of
---config, or zoo.cfg in the directory ZOOCFGDIR (default /etc/zookeeper/conf). If
-there is none, the address is 127.0.0.1:2181.
+const statusHelp = `Query the servers of a zebu or Apache ZooKeeper ensemble, and print a row for each.
+Name one server to see all. If you name several and the leader is among them, you
+see only these.
 
   ROLE      leader, follower, observer or standalone;
             read-only: serves reads without a quorum;
@@ -54,57 +44,42 @@ The values come from the four-letter words srvr, mntr (SESSIONS, the etcd API, T
 and conf (ID). All servers answer srvr. If 4lw.commands.whitelist does not allow the
 others, their values are "-". A zebu server without a leader answers the word zxid.
 
-With --cacert or --cert, the command uses TLS, as it does with the property
-zookeeper.client.secure=true of ZooKeeper's client in CLIENT_JVMFLAGS, JVMFLAGS or
---client-configuration. On a server's machine these are not needed: for the port that
-is secureClientPort in its zoo.cfg, the command uses the server's certificates.
+` + serversHelp + `
 
 Exit codes: 0 all servers are serving, and exactly one leads or the only one is
-standalone; without arguments, the server of this machine is serving; 1 there is a
-problem, which is printed below the table; 2 invalid command line. With --watch the
-exit code is that of the last query.`
+standalone; if you name no server, that of this machine is serving; 1 there is a
+problem, which is printed below the table; 2 invalid command line. A member that you
+have not named and that may only be out of this machine's reach is a warning. With
+--watch the exit code is that of the last query.`
 
 func newStatusCommand() *cobra.Command {
-	var f statusFlags
+	var servers serverFlags
+	var output outputFlag
+	var watch watchFlag
 	cmd := &cobra.Command{
-		Use:   "status [HOST:PORT…]",
+		Use:   "status [SERVER...]",
 		Short: "Show the state of every server of an ensemble",
 		Long:  statusHelp,
-		Example: `  zebu status zk1 zk2 zk3
-  zebu status zk1:2181,zk2:2181,zk3:2181 --watch
-  zebu status zk1:2281 --cacert ca.pem --cert me.pem --key me.key
-  zebu status --config /etc/zookeeper/zoo.cfg
-  zebu status 127.0.0.1:2181 127.0.0.1:2182 127.0.0.1:2183 -o json | jq -r .leader`,
+		Example: `  zebu status
+  zebu status --server zk1 --watch 1s
+  zebu status --server zk1:2281 --cacert ca.pem --cert me.pem --key me.key
+  zebu status --server zk1 -o json | jq -r .leader`,
+		Args: anyServers,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			q, err := f.query(args, f.timeout)
-			if err == nil {
-				err = f.check()
-			}
-			if err != nil {
+			args, err := watch.parse(args)
+			if err = cmp.Or(err, output.check()); err != nil {
 				return usage(cmd, err)
 			}
-			p := statusreport.Printer{Out: cmd.OutOrStdout(), JSON: f.output.json(), Every: f.watch}
-			return p.Run(cmd.Context(), q)
+			t, err := servers.target(cmd, args)
+			if err != nil {
+				return err
+			}
+			p := statusreport.Printer{Out: cmd.OutOrStdout(), JSON: output.json(), Every: watch.every}
+			return p.Run(cmd.Context(), statusreport.NewClientPortQuery(cmd.Context(), t))
 		},
 	}
-	f.output.add(cmd, "table", " (with --watch: one object per line)")
-	cmd.Flags().DurationVar(&f.timeout, "timeout", 2*time.Second, "timeout for each server")
-	cmd.Flags().DurationVarP(&f.watch, "watch", "w", 0,
-		"repeat until Ctrl-C, every 2s or --watch=INTERVAL")
-	cmd.Flags().Lookup("watch").NoOptDefVal = "2s"
-	f.add(cmd)
+	output.add(cmd, "text", " (with --watch: one object per line)")
+	watch.add(cmd)
+	servers.add(cmd, 2*time.Second)
 	return cmd
-}
-
-func (f *statusFlags) check() error {
-	if err := f.output.check(); err != nil {
-		return err
-	}
-	switch {
-	case f.timeout <= 0:
-		return fmt.Errorf("--timeout %v: expected a time above 0", f.timeout)
-	case f.watch < 0:
-		return fmt.Errorf("--watch=%v: expected a time above 0", f.watch)
-	}
-	return nil
 }

@@ -108,7 +108,7 @@ func TestStatusOfFollower(t *testing.T) {
 	if out, code := runStatus(t, "--config", file); code != 0 {
 		t.Errorf("exit code %d: %s", code, out)
 	}
-	if out, code := runStatus(t, addr); code != exit.Unexpected {
+	if out, code := runStatus(t, addr); code != 0 || !strings.Contains(out, "no other member was asked") {
 		t.Errorf("with an address: exit code %d: %s", code, out)
 	}
 }

@@ -120,10 +120,12 @@ type session struct {
 	connErr  error         // why there is no connection
 	auths    []proto.AuthPacket
 	watches  watches
-	removed  []Event // events to queue for watches that were just removed
-	closing  bool    // Close was called, so losing the connection is not reported
-	root     string  // stripped from events
-	sent     uint64  // number of events sent to the channel
+	removed  []Event       // events to queue for watches that were just removed
+	failed   chan struct{} // closed when every server has failed once
+	opening  chan struct{} // closed at the end of the last handshake
+	closing  bool          // Close was called, so losing the connection is not reported
+	root     string        // stripped from events
+	sent     uint64        // number of events sent to the channel
 }
 
 // New starts a session in the background and returns at once. It returns an error only if o is
@@ -155,6 +157,7 @@ func New(o Options) (*Client, error) {
 		events:   make(chan Event, eventCapacity),
 		done:     make(chan struct{}),
 		changed:  make(chan struct{}),
+		failed:   make(chan struct{}),
 		passwd:   make([]byte, 16),
 	}
 	go s.run(ctx)
@@ -218,12 +221,41 @@ func (s *session) Connected(ctx context.Context) error {
 	}
 }
 
+// Opened is like Connected, but fails as soon as every server has been tried.
+func (s *session) Opened(ctx context.Context) error {
+	for {
+		s.mu.Lock()
+		state, changed, failed := s.state, s.changed, s.failed
+		s.mu.Unlock()
+		if state != Connecting {
+			return s.Connected(ctx)
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return s.Connected(ctx)
+		case <-failed:
+			now, cancel := context.WithCancel(ctx)
+			cancel()
+			return s.Connected(now)
+		}
+	}
+}
+
 // Close ends the session and waits until its goroutines have ended. If there is a connection, it
-// also closes the session on the server, for which it waits until ctx ends.
+// also closes the session on the server, for which it waits until ctx ends. A handshake may have
+// created the session already, so Close waits for its end.
 func (s *session) Close(ctx context.Context) error {
 	s.mu.Lock()
 	s.closing = true
+	opening := s.opening
 	s.mu.Unlock()
+	if opening != nil {
+		select {
+		case <-opening:
+		case <-ctx.Done():
+		}
+	}
 	var err error
 	if st := s.State(); st == Connected || st == ConnectedReadOnly {
 		_, _, err = s.send(ctx, &request{op: proto.OpCloseSession})

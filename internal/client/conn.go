@@ -66,6 +66,9 @@ func (s *session) run(ctx context.Context) {
 		if (next+1)%len(s.servers) != 0 {
 			continue
 		}
+		if next+1 == len(s.servers) && s.SessionID() == 0 {
+			close(s.failed)
+		}
 		if s.SessionID() == 0 || time.Since(since) > s.o.ReconnectTimeout {
 			s.failPending()
 		}
@@ -135,6 +138,11 @@ func (s *session) connect(ctx context.Context, addr string, xid *int32) error {
 		xid:     xid,
 		closing: make(chan struct{}),
 	}
+	endOpening, err := s.beginOpening()
+	if err != nil {
+		return err
+	}
+	defer endOpening()
 	readOnly, err := c.handshake(limit)
 	if err != nil {
 		return err
@@ -148,6 +156,7 @@ func (s *session) connect(ctx context.Context, addr string, xid *int32) error {
 	} else {
 		s.setState(ctx, Connected)
 	}
+	endOpening()
 	err = c.read(ctx)
 	close(c.closing)
 	nc.Close() // makes the writer end
@@ -156,6 +165,18 @@ func (s *session) connect(ctx context.Context, addr string, xid *int32) error {
 	}
 	c.fail(err)
 	return err
+}
+
+// beginOpening makes Close wait until end is called. It fails after Close.
+func (s *session) beginOpening() (end func(), _ error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closing {
+		return nil, ErrClosed
+	}
+	opening := make(chan struct{})
+	s.opening = opening
+	return sync.OnceFunc(func() { close(opening) }), nil
 }
 
 // conn is one connection. Its reader runs in the session's goroutine, and its writer in its own.

@@ -23,6 +23,9 @@ func (d *Daemon) logAddresses() {
 			d.log.Info("serving the etcd API", zap.String("address", d.etcdEndpoint()))
 		}
 	}
+	if url := d.consoleURL(); url != "" {
+		d.log.Info("serving the console", zap.String("address", url))
+	}
 	if d.discovery != nil {
 		d.log.Info("serving discovery", zap.Stringer("dns", d.discovery.DNSAddr()),
 			zap.Stringer("http", d.discovery.HTTPAddr()))
@@ -54,6 +57,7 @@ func (d *Daemon) printClientAddresses(w io.Writer) {
 		fmt.Fprintf(w, "Serving etcd clients at %v.\nConnect with: etcdctl --endpoints %s\n",
 			d.etcd.addr(), d.etcdEndpoint()+etcdTLSFlags(c))
 	}
+	d.printConsoleURL(w)
 	if c.File == "" {
 		fmt.Fprintln(w, "Press Ctrl-C to stop. 'zebu server --help' explains how to use a zoo.cfg.")
 	}

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"time"
 
 	"go.uber.org/zap"
@@ -48,6 +49,7 @@ type Daemon struct {
 	etcd      *etcdAPI
 	discovery *discovery.Server
 	httpPorts []*admin.Server
+	adminAddr net.Addr
 }
 
 // Open restores the state and opens the ports. The caller must then call [Daemon.Run].
@@ -79,6 +81,7 @@ func Open(o Options) (*Daemon, error) {
 		return nil, d.abandon(err)
 	}
 	d.openHTTPPorts(o.Level)
+	d.server.AnnouncePorts(d.ports())
 	if o.Out == nil {
 		d.logAddresses()
 	} else {

@@ -75,6 +75,7 @@ func (d *Daemon) openAdmin(level *zap.AtomicLevel) (*admin.Server, error) {
 			return nil, err
 		}
 	}
+	d.adminAddr = s.Addr()
 	d.reportOpenAdmin(d.server.Report(), g, s.Addr())
 	return s, nil
 }

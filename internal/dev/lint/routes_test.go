@@ -18,6 +18,7 @@ var routes = map[string]string{
 	`admin "GET " + backup.Path + "position"`:   "the guard",
 	`admin "GET " + backup.Path + "snapshot"`:   "the guard",
 	`admin "GET " + backup.Path + "log"`:        "the guard",
+	`admin "GET " + roster.Path`:                "the guard",
 	`admin pprofPath + "/"`:                     "the guard",
 	`admin consolePath + "/"`:                   "see internal/tool/console",
 	`admin "GET /{$}"`:                          "everybody: a redirection",

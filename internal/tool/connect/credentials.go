@@ -29,11 +29,22 @@ func ParseAuths(args []string) ([]Auth, error) {
 		if err != nil {
 			return nil, err
 		}
-		scheme, credentials, ok := strings.Cut(text, ":")
-		if !ok || scheme == "" {
-			return nil, errors.New("expected SCHEME:CREDENTIALS, such as digest:user:password")
+		if text == "ip" || text == "x509" { // each connection has these identities
+			continue
 		}
-		auths = append(auths, Auth{scheme, credentials})
+		a, err := parseAuth(text)
+		if err != nil {
+			return nil, err
+		}
+		auths = append(auths, a)
 	}
 	return auths, nil
+}
+
+func parseAuth(text string) (Auth, error) {
+	scheme, credentials, ok := strings.Cut(text, ":")
+	if !ok || scheme == "" {
+		return Auth{}, errors.New("expected SCHEME:CREDENTIALS, such as digest:user:password")
+	}
+	return Auth{scheme, credentials}, nil
 }

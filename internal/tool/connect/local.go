@@ -3,6 +3,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/client"
+	"zebu/internal/security/certs"
 	"zebu/internal/tool/preflight"
 )
 
@@ -25,19 +27,33 @@ func Plain(ctx context.Context, network, addr string) (net.Conn, error) {
 // AsServer returns a function that uses TLS for the port secureClientPort, with the
 // certificates of the server's configuration.
 func AsServer(c *conf.Config) client.DialFunc {
-	t := client.TLSFromServer(c.LocalClient())
-	// Only root may be able to read the key, and it is not needed for other ports.
-	dialer := sync.OnceValues(t.Dialer)
+	dialTLS := lazyDialer(client.TLSFromServer(c.LocalClient()))
 	port := strconv.Itoa(c.Client.SecureAddr.Port)
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		dial := Plain
-		if _, p, err := net.SplitHostPort(addr); err == nil && p == port {
-			if dial, err = dialer(); err != nil {
-				return nil, err
-			}
+		if portOf(addr) == port {
+			return dialTLS(ctx, network, addr)
+		}
+		return Plain(ctx, network, addr)
+	}
+}
+
+// lazyDialer reads the files at the first connection. Only root may be able to read the key, and
+// it is not needed for other ports.
+func lazyDialer(t *client.TLS) client.DialFunc {
+	dialer := sync.OnceValues(t.Dialer)
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		dial, err := dialer()
+		if err != nil {
+			return nil, err
 		}
 		return dial(ctx, network, addr)
 	}
+}
+
+// localAdminClient is like [conf.Config.LocalClient] for AdminServers.
+func localAdminClient(c *conf.Config) (o certs.Options, names bool) {
+	return c.QuorumSSL.Options("client", "ssl.quorum.", certs.Client),
+		c.QuorumSSL.HostnameVerification
 }
 
 // Address returns the address for a client on this machine: the configured host, and the port of
@@ -65,6 +81,10 @@ func LocalAddress(c *conf.Config, secure bool) string {
 	if !addr.IsSet() {
 		return ""
 	}
+	return localAddress(addr)
+}
+
+func localAddress(addr conf.HostPort) string {
 	return Address(addr.Host, &net.TCPAddr{Port: addr.Port})
 }
 
@@ -84,14 +104,38 @@ func LocalSecureServer() *conf.Config {
 	return local
 }
 
-// localServer returns the configuration of this machine's server, or nil if there is none. If o
-// names no file, it reads the one that zkServer.sh uses.
-func localServer(o conf.Options) (*conf.Config, error) {
-	if o.File == "" {
-		o.File = conf.LocalFile(os.Getenv)
-		if _, err := os.Stat(o.File); errors.Is(err, fs.ErrNotExist) {
-			return nil, nil
+// packageFile is the zoo.cfg of zebu's packages.
+const packageFile = "/etc/zebu/zoo.cfg"
+
+// LocalFile returns the path of this machine's zoo.cfg, or "" if there is none: the one that
+// zkServer.sh uses, or else that of zebu's packages.
+func LocalFile() string {
+	files := []string{conf.LocalFile(os.Getenv)}
+	if os.Getenv("ZOOCFGDIR")+os.Getenv("ZOOCFG") == "" {
+		files = append(files, packageFile)
+	}
+	for _, file := range files {
+		if _, err := os.Stat(file); !errors.Is(err, fs.ErrNotExist) {
+			return file
 		}
+	}
+	return ""
+}
+
+// isForbidden reports whether this user may not read a file.
+func isForbidden(file string) bool {
+	f, err := os.Open(file)
+	if err == nil {
+		_ = f.Close()
+	}
+	return errors.Is(err, fs.ErrPermission)
+}
+
+// localServer returns the configuration that o names, or else that of this machine's server, or
+// nil if there is none.
+func localServer(o conf.Options) (*conf.Config, error) {
+	if o.File = cmp.Or(o.File, LocalFile()); o.File == "" {
+		return nil, nil
 	}
 	return preflight.Inspect(o)
 }

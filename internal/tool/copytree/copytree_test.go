@@ -15,6 +15,7 @@ import (
 
 	"zebu/internal/client"
 	"zebu/internal/sys/exit"
+	"zebu/internal/tool/connect"
 	"zebu/mirror"
 	"zebu/proto"
 )
@@ -83,7 +84,7 @@ func TestCopyIdentity(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		auths, err := ParseCredentials("src", &l, strings.Fields(c.auth), mirror.TLS{})
+		auths, err := ParseCredentials("src", &l, strings.Fields(c.auth), mirror.TLS{}, &connect.Target{})
 		got := fmt.Sprint(l.User, ":", l.Password, auths)
 		if err != nil {
 			got = err.Error()

@@ -1,6 +1,7 @@
 package copytree
 
 import (
+	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -18,18 +19,59 @@ import (
 	"zebu/proto"
 )
 
+// ParseEnd parses the source or the destination. A path alone means the servers of t.
+func ParseEnd(ctx context.Context, text string, t *connect.Target) (mirror.Location, error) {
+	if !strings.HasPrefix(text, "/") {
+		return mirror.ParseLocation(text)
+	}
+	addrs, err := t.ClientPorts(ctx)
+	if err != nil {
+		return mirror.Location{}, err
+	}
+	scheme := "zk://"
+	if t.UsesTLS(addrs) {
+		scheme = "zks://"
+	}
+	l, err := mirror.ParseLocation(scheme + strings.Join(addrs, ",") + text)
+	l.Dial = t.Dial
+	return l, err
+}
+
+// sharedCredentials returns the credentials that every command has. For etcd, it stores them in the
+// location. If there are certificates too, an address without TLS gets none.
+func sharedCredentials(l *mirror.Location, t *connect.Target) (auths []mirror.Auth) {
+	switch {
+	case t.TLS.IsSet() && l.TLS == nil:
+	case l.Etcd && l.User == "":
+		l.User, l.Password, _ = strings.Cut(t.EtcdUser, ":")
+	case !l.Etcd:
+		for _, a := range t.Auth {
+			auths = append(auths, mirror.Auth(a))
+		}
+	}
+	return auths
+}
+
 // ParseCredentials parses the credentials for the source or the destination. For etcd, it stores
-// them in the location.
+// them in the location. Without flags for this side, it uses those of shared.
 func ParseCredentials(
-	side string, l *mirror.Location, auths []string, t mirror.TLS,
+	side string, l *mirror.Location, auths []string, t mirror.TLS, shared *connect.Target,
 ) ([]mirror.Auth, error) {
 	switch {
+	case l.TLS != nil && t == mirror.TLS{} && shared.TLS.IsSet():
+		l.TLS = new(mirror.TLS(shared.TLS))
 	case l.TLS != nil:
+		if (t != mirror.TLS{}) {
+			l.Dial = nil
+		}
 		t.Flags = "--" + side + "-"
 		l.TLS = &t
 	case t != mirror.TLS{}:
 		return nil, fmt.Errorf("--%s-cacert, --%s-cert and --%s-key need a zks:// or etcds:// "+
 			"address, not %v", side, side, side, l)
+	}
+	if len(auths) == 0 {
+		return sharedCredentials(l, shared), nil
 	}
 	if !l.Etcd {
 		return sessionAuths(auths)
@@ -120,7 +162,7 @@ func connectHint(err error, prefix, userFlag string) string {
 func DefaultTLS(ends ...*mirror.Location) (err error) {
 	settings := client.TLSSettings{Properties: conf.ClientProperties(os.Getenv)}
 	for _, l := range ends {
-		if l.Etcd || l.TLS == nil || client.TLSFiles(*l.TLS).IsSet() {
+		if l.Etcd || l.TLS == nil || l.Dial != nil || client.TLSFiles(*l.TLS).IsSet() {
 			continue
 		}
 		if settings.IsSet() {

@@ -12,7 +12,6 @@ import (
 	"zebu/internal/data/backup"
 	"zebu/internal/data/past"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/backups"
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/ui"
 	"zebu/mirror"
@@ -29,9 +28,11 @@ type Restore struct {
 
 // SetRestoreEnds sets the source and the destination from the flags of 'zebu restore'. as is the
 // path at the destination, or "" if that is path.
-func (j *Job) SetRestoreEnds(path, as, servers string, access *backups.Access) (err error) {
+func (j *Job) SetRestoreEnds(
+	ctx context.Context, path, as, servers string, t *connect.Target,
+) (err error) {
 	o := &j.Options
-	if o.Destination, err = mirror.ParseLocation(servers); err != nil {
+	if o.Destination, err = ParseEnd(ctx, cmp.Or(servers, "/"), t); err != nil {
 		return fmt.Errorf("--to: %w", err)
 	}
 	to := &o.Destination
@@ -49,34 +50,11 @@ func (j *Job) SetRestoreEnds(path, as, servers string, access *backups.Access) (
 	} else if err := cmp.Or(client.CheckPath(path), client.CheckPath(to.Root)); err != nil {
 		return fmt.Errorf("%w; for etcd keys, write --to etcd://SERVERS", err)
 	}
-	if to.TLS != nil || access.TLS.IsSet() {
-		to.TLS = new(mirror.TLS(access.TLS))
-		to.TLS.Flags = "--"
+	if to.Dial == nil && (to.TLS != nil || t.TLS.IsSet()) {
+		to.TLS = new(mirror.TLS(t.TLS))
 	}
-	return setRestoreUser(o, access)
-}
-
-func setRestoreUser(o *mirror.Options, access *backups.Access) (err error) {
-	to := &o.Destination
-	switch {
-	case to.Etcd && access.Auth != "":
-		return errors.New("--auth is for znodes; for etcd keys, use --etcd-user")
-	case !to.Etcd && access.EtcdUser != "":
-		return errors.New("--etcd-user needs --to etcd://SERVERS")
-	case access.EtcdUser != "":
-		text, err := connect.Secret(access.EtcdUser)
-		to.User, to.Password, _ = strings.Cut(text, ":")
-		if err == nil && (to.User == "" || to.Password == "") {
-			err = errors.New("--etcd-user: expected USER:PASSWORD")
-		}
-		return err
-	}
-	text, err := connect.Secret(access.Auth)
-	if err != nil || text == "" || text == "ip" || text == "x509" { // each connection has these
-		return err
-	}
-	o.DestinationAuth, err = sessionAuths([]string{access.Auth})
-	return err
+	o.DestinationAuth = sharedCredentials(to, t)
+	return nil
 }
 
 // openRestore loads the state and connects to the destination.

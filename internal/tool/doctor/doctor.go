@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"zebu/internal/client/fourletter"
+	"zebu/internal/tool/connect"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/status"
@@ -17,7 +18,10 @@ import (
 // State is what is known about an ensemble.
 type State struct {
 	Servers []*Server // those that serve clients
-	Named   int       // number of servers that the user has named
+	Named   int       // number of servers that were asked
+	// Members are all servers that were found, and Target connects to them. Both may be nil.
+	Members []connect.Member
+	Target  *connect.Target
 	// Problems and Warnings are those of 'zebu status'.
 	Problems, Warnings []string
 	// ConfigErrors and ConfigWarnings are those of 'zebu config check'.

@@ -26,16 +26,19 @@ type Report struct {
 
 // Examine queries the servers, reads their state and checks it. If config names a file, it also
 // checks that zoo.cfg.
-func (c *Collector) Examine(
-	ctx context.Context, servers connect.Servers, config conf.Options,
-) *Report {
-	servers.Single = len(servers.Addrs) == 1
-	ensemble := (&statusreport.Query{Servers: servers, Timeout: c.Timeout}).Run(ctx)
+func (c *Collector) Examine(ctx context.Context, t *connect.Target, config conf.Options) *Report {
+	q := statusreport.NewQuery(ctx, t)
+	ensemble := q.Run(ctx)
 	state := newState(ensemble)
+	state.Members, state.Target = q.Members, t
+	// An address that is only a guess must not get the credentials.
+	state.Servers = slices.DeleteFunc(state.Servers, func(s *Server) bool {
+		return !slices.ContainsFunc(q.Members, func(m connect.Member) bool { return m.Client == s.Addr })
+	})
 	if config.File != "" {
 		state.addConfig(config)
 	}
-	c.Dial = servers.Dial
+	c.Dial, c.Timeout, c.Auth = t.Dial, t.Timeout, t.Auth
 	c.Collect(ctx, state)
 	return &Report{ensemble.Servers, state.Nodes(), Check(state)}
 }

@@ -11,6 +11,7 @@ import (
 
 	"zebu/internal/client"
 	"zebu/internal/client/fourletter"
+	"zebu/internal/tool/connect"
 	"zebu/internal/tool/statusreport"
 	"zebu/status"
 )
@@ -126,7 +127,7 @@ func pollServer(
 	case err != nil:
 		return observedState{
 			role:   statusreport.Down,
-			detail: ": " + statusreport.FailureReason(err, pollTimeout),
+			detail: ": " + connect.FailureReason(err, pollTimeout),
 		}
 	case s.Mode == status.Leader:
 		return observedState{role: s.Mode, detail: fmt.Sprintf(" of epoch %d", s.Zxid.Epoch())}

@@ -3,6 +3,7 @@
 package moveleader
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +16,8 @@ import (
 	"time"
 
 	"zebu/internal/sys/terminal"
+	"zebu/internal/tool/connect"
+	"zebu/internal/tool/ui"
 )
 
 const (
@@ -24,17 +27,12 @@ const (
 	maxAnswer = 64 << 10
 )
 
-// Client sends requests to the AdminServers of an ensemble.
-type Client interface {
-	Servers() []string
-	Post(ctx context.Context, url string) (*http.Response, error)
-}
-
 // Options are the arguments of [Run].
 type Options struct {
-	Client     Client
-	CommandURL string // admin.commandURL
+	Target     *connect.Target
+	CommandURL string // admin.commandURL; if it is "", each server names its own
 	To         *int64 // nil lets the leader choose
+	JSON       bool
 }
 
 // answer is the result of the command move_leader.
@@ -46,15 +44,20 @@ type answer struct {
 
 // Run moves the leader, and prints the result.
 func Run(ctx context.Context, o Options, out io.Writer) error {
-	path := "/" + strings.Trim(o.CommandURL, "/") + "/move_leader"
-	if o.To != nil {
-		path += fmt.Sprintf("?to=%d", *o.To)
+	members, missing, err := o.Target.FindAdminServers(ctx)
+	if err != nil {
+		return err
 	}
 	var problems []error
-	for _, server := range o.Client.Servers() {
-		a, mayHaveMoved, err := post(ctx, o.Client, server+path)
+	for _, m := range members {
+		server := m.Admin
+		path := "/" + strings.Trim(cmp.Or(o.CommandURL, m.Commands), "/") + "/move_leader"
+		if o.To != nil {
+			path += fmt.Sprintf("?to=%d", *o.To)
+		}
+		a, mayHaveMoved, err := post(ctx, o.Target, server+path)
 		if err == nil {
-			return a.print(out)
+			return a.print(out, o.JSON)
 		}
 		err = fmt.Errorf("%s: %w", server, err)
 		if mayHaveMoved { // the next server might be the new leader, and move it again
@@ -62,17 +65,19 @@ func Run(ctx context.Context, o Options, out io.Writer) error {
 		}
 		problems = append(problems, err)
 	}
-	return fmt.Errorf("no server has moved the leader:\n%w", errors.Join(problems...))
+	return fmt.Errorf("no server has moved the leader:\n%w", errors.Join(append(problems, missing...)...))
 }
 
 // post sends the command to one server. After an error, mayHaveMoved says whether the server may
 // have begun a transfer.
-func post(ctx context.Context, c Client, url string) (a answer, mayHaveMoved bool, err error) {
+func post(
+	ctx context.Context, t *connect.Target, url string,
+) (a answer, mayHaveMoved bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var sent atomic.Bool
 	trace := &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }}
-	resp, err := c.Post(httptrace.WithClientTrace(ctx, trace), url)
+	resp, err := t.Post(httptrace.WithClientTrace(ctx, trace), url)
 	if err != nil {
 		return a, sent.Load(), err
 	}
@@ -91,7 +96,14 @@ func post(ctx context.Context, c Client, url string) (a answer, mayHaveMoved boo
 	return a, true, nil
 }
 
-func (a *answer) print(out io.Writer) (err error) {
+func (a *answer) print(out io.Writer, asJSON bool) (err error) {
+	if asJSON {
+		return ui.JSONLines(out).Encode(map[string]any{
+			"moved":  *a.Leader != *a.Server,
+			"from":   *a.Server,
+			"leader": *a.Leader,
+		})
+	}
 	if *a.Leader == *a.Server {
 		_, err = fmt.Fprintf(out, "Server %d is the leader already.\n", *a.Leader)
 	} else {

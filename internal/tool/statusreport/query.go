@@ -5,10 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"os"
+	"slices"
 	"sync"
-	"syscall"
+	"sync/atomic"
 	"time"
 
 	"zebu/internal/client"
@@ -22,18 +21,79 @@ import (
 type Query struct {
 	connect.Servers
 	Timeout time.Duration // limits the query of each server
+	// Members are the servers that [NewQuery] has found. Addrs has those with a client port.
+	Members []connect.Member
+
+	local bool // only this machine's server decides about the health
+	ran   atomic.Bool
+	hint  string // see [connect.Target]
 }
+
+// NewQuery returns a query of the named servers and of the rest of their ensemble.
+func NewQuery(ctx context.Context, t *connect.Target) *Query {
+	return newQuery(t, t.Find(ctx))
+}
+
+// NewClientPortQuery is like [NewQuery], but its members have no AdminServers.
+func NewClientPortQuery(ctx context.Context, t *connect.Target) *Query {
+	return newQuery(t, t.FindClientPorts(ctx))
+}
+
+func newQuery(t *connect.Target, members []connect.Member) *Query {
+	q := &Query{Timeout: t.Timeout, Members: members, local: t.Local, hint: t.Hint}
+	for i := range members {
+		if addr := clientPort(&members[i]); addr != "" && !slices.Contains(q.Addrs, addr) {
+			q.Addrs = append(q.Addrs, addr)
+		}
+	}
+	q.Dial, q.Single = t.Dial, len(members) == 1
+	return q
+}
+
+// clientPort returns the address for a member's four-letter words, or "".
+func clientPort(m *connect.Member) string { return cmp.Or(m.Client, m.Unconfirmed) }
 
 // Run queries all servers concurrently.
 func (q *Query) Run(ctx context.Context) *Report {
 	r := &Report{Problems: []string{}, Servers: make([]Server, len(q.Addrs))}
+	first := !q.ran.Swap(true)
 	var group sync.WaitGroup
 	for i, addr := range q.Addrs {
+		// The search has just waited for these.
+		failed := func(m connect.Member) bool { return clientPort(&m) == addr && m.Failure != "" }
+		if at := slices.IndexFunc(q.Members, failed); at >= 0 && first {
+			r.Servers[i] = Server{Address: addr, Role: Down, Reason: q.Members[at].Failure}
+			continue
+		}
 		group.Go(func() { r.Servers[i] = q.queryServer(ctx, addr) })
 	}
 	group.Wait()
+	q.addMembers(r)
 	r.findProblems(q.Single)
+	if len(q.Members) == 1 && !q.local && r.Healthy && r.Servers[0].follows() {
+		r.warn("%s has a leader, but no other member was asked", q.Addrs[0])
+	}
 	return r
+}
+
+// addMembers adds what the search for the members has found.
+func (q *Query) addMembers(r *Report) {
+	for _, m := range q.Members {
+		i := slices.Index(q.Addrs, clientPort(&m))
+		if i < 0 {
+			r.notAsked = append(r.notAsked, m.Name()+" was not asked: "+m.NoClient)
+			continue
+		}
+		s := &r.Servers[i]
+		if s.ID == nil && m.ID != proto.NoServer {
+			s.ID = new(int64(m.ID))
+		}
+		s.foreign = q.local && !m.Named
+		s.mayBeUp = m.MayBeUp && !m.Named && s.Role == Down
+		if s.Role == Down && q.hint != "" {
+			s.warning = q.hint
+		}
+	}
 }
 
 // queryServer first sends srvr, which every server answers, and then the
@@ -53,7 +113,7 @@ func (q *Query) queryServer(ctx context.Context, addr string) Server {
 		s.queryLastZxid(ctx, q.Dial)
 		return s
 	case err != nil:
-		s.Role, s.Reason = Down, FailureReason(err, q.Timeout)
+		s.Role, s.Reason = Down, connect.FailureReason(err, q.Timeout)
 		return s
 	}
 	s.Role, s.Version, s.LastZxid, s.warning = sum.Mode, sum.Version, sum.Zxid, sum.Problems
@@ -108,28 +168,8 @@ func QuerySummary(
 	return fourletter.ParseSummary(text)
 }
 
-// FailureReason returns a short description of why a server did not answer.
-func FailureReason(err error, limit time.Duration) string {
-	var dns *net.DNSError
-	var timed net.Error
-	switch {
-	case errors.As(err, &timed) && timed.Timeout():
-		return fmt.Sprintf("no answer within %v", limit)
-	case errors.Is(err, syscall.ECONNREFUSED):
-		return "connection refused"
-	case errors.As(err, &dns) && dns.IsNotFound:
-		return "no such host"
-	}
-	var op *net.OpError
-	if errors.As(err, &op) {
-		err = op.Err // without the addresses, which the report shows anyway
-	}
-	var call *os.SyscallError
-	if errors.As(err, &call) {
-		err = call.Err
-	}
-	return err.Error()
-}
+// FailureReason is [connect.FailureReason].
+func FailureReason(err error, limit time.Duration) string { return connect.FailureReason(err, limit) }
 
 // readInts stores the values with the given names. It reports whether v has them all.
 func readInts(v fourletter.Values, values map[string]*int64) bool {

@@ -6,6 +6,7 @@ package statusreport
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"zebu/internal/client/fourletter"
@@ -27,6 +28,8 @@ type Report struct {
 	Problems []string `json:"problems"` // why it is not healthy
 	Warnings []string `json:"warnings,omitempty"`
 	Servers  []Server `json:"servers"`
+
+	notAsked []string // why, for each member without a known client port
 }
 
 // Server is the status of one server. Values that the server has not reported are nil.
@@ -51,6 +54,8 @@ type Server struct {
 
 	LastZxid proto.Zxid `json:"-"` // Zxid as a number
 	warning  string     // problem that the server reports about itself, or ""
+	foreign  bool       // the user has asked only about this machine's server, and this is another
+	mayBeUp  bool       // it does not answer, but that does not show that it is down
 
 	// The answers to the four-letter words srvr, mntr and conf, or nil.
 	Summary *fourletter.Summary `json:"-"`
@@ -65,10 +70,12 @@ type latency struct {
 	Max int64   `json:"max"`
 }
 
-// findProblems finds the leader, the lag of the other servers, and all problems. If only one server
-// of an ensemble was queried, it need not be the leader.
+// findProblems finds the leader, the lag of the other servers, and all problems. A server that
+// follows shows that there is a leader, so it is no problem if that may be among the servers that
+// could not be asked. single says that the other members are unknown.
 func (r *Report) findProblems(single bool) {
 	var leaders, standalone []*Server
+	unseen, follows := single || len(r.notAsked) > 0, false
 	for i := range r.Servers {
 		s := &r.Servers[i]
 		switch s.Role {
@@ -76,15 +83,10 @@ func (r *Report) findProblems(single bool) {
 			leaders = append(leaders, s)
 		case status.Standalone:
 			standalone = append(standalone, s)
-		case status.ReadOnly:
-			r.problem("%s is read-only: it has no quorum", s.Address)
-		case Looking, Down:
-			r.problem("%s is %s: %s", s.Address, s.Role, s.Reason)
 		}
-		if strings.Contains(s.warning, status.KeysDiffer) {
-			r.problem("%s: %s", s.Address, s.warning)
-			s.warning = ""
-		}
+		follows = follows || s.follows()
+		unseen = unseen || s.mayBeUp || s.foreign
+		r.checkServer(s)
 	}
 	switch {
 	case len(leaders) == 1:
@@ -95,7 +97,10 @@ func (r *Report) findProblems(single bool) {
 	case len(leaders) > 1:
 		r.problem("%d leaders: the servers are in different ensembles, or an old leader has not "+
 			"stepped down yet", len(leaders))
-	case len(standalone) == 0 && !single:
+	case len(r.Servers) == 0:
+		r.problem("none of these servers has a client port that can be asked")
+	case len(standalone) > 0, single, follows && unseen:
+	default:
 		r.problem("none of these servers is the leader")
 		r.adviseRecovery()
 	}
@@ -112,6 +117,40 @@ func (r *Report) findProblems(single bool) {
 			}
 		}
 	}
+	r.Warnings = append(r.Warnings, r.notAsked...)
+}
+
+// checkServer adds the problems of one server.
+func (r *Report) checkServer(s *Server) {
+	report := r.problem
+	if s.foreign {
+		report = r.warn
+	}
+	switch {
+	case s.mayBeUp && !r.leaderLacksFollowers():
+		r.warn("%s cannot be reached from here, but may be up: %s", s.Address, s.Reason)
+	case s.Role == status.ReadOnly:
+		report("%s is read-only: it has no quorum", s.Address)
+	case s.Role == Looking, s.Role == Down:
+		report("%s is %s: %s", s.Address, s.Role, s.Reason)
+	}
+	if strings.Contains(s.warning, status.KeysDiffer) {
+		report("%s: %s", s.Address, s.warning)
+		s.warning = ""
+	}
+}
+
+// leaderLacksFollowers reports whether the leader says that a voter is missing.
+func (r *Report) leaderLacksFollowers() bool {
+	return slices.ContainsFunc(r.Servers, func(s Server) bool {
+		synced, ok := s.Monitor.Int("synced_followers")
+		voters, _ := s.Monitor.Int("quorum_size")
+		return ok && synced < voters-1
+	})
+}
+
+func (r *Report) warn(format string, args ...any) {
+	r.Warnings = append(r.Warnings, fmt.Sprintf(format, args...))
 }
 
 // adviseRecovery names the best survivor if no server has a leader.
@@ -119,7 +158,7 @@ func (r *Report) adviseRecovery() {
 	best := &Server{}
 	for i := range r.Servers {
 		s := &r.Servers[i]
-		if s.Role == status.Follower || s.Role == status.Observer {
+		if s.follows() {
 			return
 		}
 		if s.LastZxid > best.LastZxid {
@@ -135,6 +174,8 @@ func (r *Report) adviseRecovery() {
 func (r *Report) problem(format string, args ...any) {
 	r.Problems = append(r.Problems, fmt.Sprintf(format, args...))
 }
+
+func (s *Server) follows() bool { return s.Role == status.Follower || s.Role == status.Observer }
 
 // measureLag sets the lag of s if it serves with this leader.
 func (s *Server) measureLag(leader *Server) {

@@ -15,7 +15,7 @@ import (
 func report(t *testing.T, addrs []string, asJSON bool) (text string, healthy bool) {
 	t.Helper()
 	var out strings.Builder
-	q := &Query{connect.Servers{Addrs: addrs, Dial: connect.Plain}, time.Minute}
+	q := &Query{Servers: connect.Servers{Addrs: addrs, Dial: connect.Plain}, Timeout: time.Minute}
 	err := (&Printer{Out: &out, JSON: asJSON}).Run(t.Context(), q)
 	if err != nil && !errors.Is(err, errUnhealthy) {
 		t.Fatal(err)

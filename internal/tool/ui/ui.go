@@ -7,20 +7,17 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"zebu/internal/sys/exit"
 )
 
-// CheckFormat returns an error with the exit code [exit.Invalid] unless value, which is that of
-// flag, is one of the formats.
-func CheckFormat(flag, value string, formats ...string) error {
-	if slices.Contains(formats, value) {
+// CheckOutput returns an error with the exit code [exit.Invalid] unless value, which is that of
+// flag, is a format of the output. table is another word for text.
+func CheckOutput(flag, value string) error {
+	if value == "text" || value == "table" || value == "json" {
 		return nil
 	}
-	expected := strings.Join(formats, " or ")
-	return exit.With(exit.Invalid, fmt.Errorf("%s %s: expected %s", flag, value, expected))
+	return exit.With(exit.Invalid, fmt.Errorf("%s %s: expected text or json", flag, value))
 }
 
 // JSONLines returns an encoder that writes one value on each line. It does not escape HTML.

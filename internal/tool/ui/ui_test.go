@@ -8,11 +8,11 @@ import (
 	"zebu/internal/sys/exit"
 )
 
-func TestCheckFormat(t *testing.T) {
-	if err := CheckFormat("--output", "json", "text", "json"); err != nil {
+func TestCheckOutput(t *testing.T) {
+	if err := CheckOutput("--output", "json"); err != nil {
 		t.Error(err)
 	}
-	err := CheckFormat("--output", "xml", "text", "json")
+	err := CheckOutput("--output", "xml")
 	if exit.Code(err) != exit.Invalid || err.Error() != "--output xml: expected text or json" {
 		t.Error(err)
 	}

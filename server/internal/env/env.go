@@ -12,6 +12,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/access/limit"
+	"zebu/internal/client/roster"
 	"zebu/internal/etcd/etcdmetrics"
 	"zebu/internal/incident"
 	"zebu/internal/sys/metrics"
@@ -27,6 +28,7 @@ type Env struct {
 	Etcd     *etcdmetrics.Server // the metrics that have etcd's names
 	Start    time.Time           // zero of the monotonic clock
 	Problems Problems
+	Ports    roster.Book // the ports of all members
 	// Incidents records what an operator will ask about afterwards.
 	Incidents *incident.Journal
 	Limits    *limit.Limiter // the limits for clients

@@ -56,7 +56,9 @@ func (s *Set) SendNotifications(notifications []election.Message) {
 	for i := range notifications {
 		n := &notifications[i]
 		if n.Heartbeat != nil {
-			s.mesh.SendHeartbeat(n.To, n.Heartbeat)
+			h := *n.Heartbeat
+			h.Ports = s.env.Ports.Own()
+			s.mesh.SendHeartbeat(n.To, &h)
 		} else {
 			s.mesh.Send(n.To, &n.Notification)
 		}
@@ -77,10 +79,12 @@ func (s *Set) ReceiveNotifications() {
 					zap.Int64("from", int64(ev.From)), zap.Error(err))
 			}
 		case transport.Heartbeat:
+			s.env.Ports.Hear(s.member.Config(), ev.From, ev.Heartbeat.Ports)
 			s.member.HandleHeartbeat(ev.From, &ev.Heartbeat)
 		case transport.PeerUp:
 			s.member.PeerUp(ev.ID)
 		case transport.PeerDown:
+			s.env.Ports.Lose(ev.ID)
 			s.member.PeerDown(ev.ID)
 		}
 	}

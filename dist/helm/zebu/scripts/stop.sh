@@ -10,7 +10,7 @@ id=$((${HOSTNAME##*-} + 1))
 # is_needed succeeds if this server serves, and the others that serve are one too few for a quorum.
 is_needed() {
 	local voters other count=0 serving=0
-	zebu status --timeout 4s >/dev/null || return 1
+	zebu status --only --timeout 4s >/dev/null || return 1
 	voters=$(cli "$id" config | sed -n 's/^server\.\([0-9]*\)=.*:participant.*/\1/p') || return 1
 	grep -qx "$id" <<<"$voters" || return 1
 	for other in $voters; do

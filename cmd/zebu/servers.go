@@ -1,0 +1,79 @@
+package main
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"zebu/internal/tool/connect"
+)
+
+// serversHelp is a paragraph in the help of each command that has serverFlags.
+const serversHelp = `One server is enough: the command finds the other members and their ports. Name it
+by its client port, HOST[:PORT], or by the URL of its AdminServer or etcd API. Without
+--server, the command uses ZEBU_SERVER, or this machine's zoo.cfg with its
+certificates, or 127.0.0.1:2181. See docs/cli.md#servers-and-credentials.`
+
+// adminTimeout is the default of --timeout for commands that do more than report.
+const adminTimeout = 5 * time.Second
+
+// serverFlags name servers and credentials. Every command that talks to servers has them.
+type serverFlags struct {
+	options connect.Options
+	config  configFlags // selects the server on this machine
+}
+
+func (f *serverFlags) add(cmd *cobra.Command, timeout time.Duration) {
+	flags, o := cmd.Flags(), &f.options
+	flags.StringArrayVar(&o.Servers, "server", nil,
+		"a member of the ensemble, or several: `HOST[:PORT],...` [ZEBU_SERVER]")
+	flags.BoolVar(&o.Only, "only", false, "use only the named servers, not the other members")
+	flags.DurationVar(&o.Timeout, "timeout", timeout, "how long to wait for each answer")
+	flags.StringArrayVar(&o.Auth, "auth", nil,
+		"`IDENTITY`: digest:USER:PASSWORD, or @FILE with that; repeatable [ZEBU_AUTH]")
+	flags.StringVar(&o.EtcdUser, "etcd-user", "",
+		"`USER:PASSWORD` or @FILE of an etcd user [ZEBU_ETCD_USER]")
+	flags.StringVar(&o.TLS.CACert, "cacert", "",
+		"use TLS, and trust the CA certificates in `FILE` [ZEBU_CACERT]")
+	flags.StringVar(&o.TLS.Cert, "cert", "",
+		"use TLS with the client certificate in `FILE` [ZEBU_CERT]")
+	flags.StringVar(&o.TLS.Key, "key", "",
+		"`FILE` with the private key, if --cert does not contain it [ZEBU_KEY]")
+	flags.StringVar(&o.Properties, "client-configuration", "",
+		"`FILE` with properties of ZooKeeper's client for TLS")
+	f.config.add(cmd)
+}
+
+// target returns the servers that the flags, args and the variables name. It does not connect.
+func (f *serverFlags) target(cmd *cobra.Command, args []string) (*connect.Target, error) {
+	o := f.options
+	if o.Timeout <= 0 {
+		return nil, usage(cmd, fmt.Errorf("--timeout %v: expected a time above 0", o.Timeout))
+	}
+	o.Servers, o.Local = slices.Concat(args, o.Servers), f.config.sources()
+	o.ReadVariables()
+	t, err := o.Target()
+	if err != nil {
+		return nil, usage(cmd, err)
+	}
+	return t, nil
+}
+
+// adminTarget is like target for a command that needs AdminServers. args name these.
+func (f *serverFlags) adminTarget(cmd *cobra.Command, args []string) (*connect.Target, error) {
+	f.options.AdminServers = args
+	t, err := f.target(cmd, nil)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := t.Authorization(); err != nil {
+		return nil, usage(cmd, err)
+	}
+	return t, nil
+}
+
+// anyServers accepts the arguments [SERVER...].
+var anyServers = arguments(0, math.MaxInt, "servers: HOST[:PORT]")

@@ -1,0 +1,111 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/wait"
+	"zebu/internal/security/certs/certstest"
+	"zebu/internal/tool/statusreport"
+)
+
+// sameHost is an ensemble on one host whose server lines have no client ports.
+type sameHost struct{ base int }
+
+func (e sameHost) client(id int) string { return fmt.Sprint(loopback, ":", e.base+id-1) }
+func (e sameHost) admin(id int) string  { return fmt.Sprint("http://", loopback, ":", e.base+2+id) }
+
+// startSameHost starts the first running of three members, and waits until each knows the others.
+func startSameHost(t *testing.T, running int) sameHost {
+	t.Helper()
+	base, err := freeport.NextRange(12)
+	if err != nil {
+		t.Fatal(err)
+	}
+	e, lines := sameHost{base}, "initLimit=20\nsyncLimit=20\nadmin.commandURL=/zk\n"
+	for id := 1; id <= 3; id++ {
+		lines += fmt.Sprintf("server.%d=%s:%d:%d\n", id, loopback, base+5+id, base+8+id)
+	}
+	for id := 1; id <= running; id++ {
+		startServer(t, id, lines+fmt.Sprintf("clientPortAddress=%[1]s\nclientPort=%[2]d\n"+
+			"admin.serverAddress=%[1]s\nadmin.serverPort=%[3]d\n", loopback, base+id-1, base+2+id),
+		).Await(t, "The console is at "+e.admin(id)+"/console/\n")
+	}
+	for id := 1; id <= running; id++ {
+		wait.Until(t, "all members", func() bool {
+			r := queryStatus(t, "--server", e.client(id))
+			return r.Healthy && r.Leader != "" && len(r.Servers) == running
+		})
+	}
+	return e
+}
+
+func queryStatus(t *testing.T, args ...string) (r statusreport.Report) {
+	t.Helper()
+	out, _ := runCommand(t, append([]string{"status", "--timeout=1m", "-o", "json"}, args...)...)
+	if err := json.Unmarshal([]byte(out), &r); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return r
+}
+
+func TestOneMemberIsEnough(t *testing.T) {
+	e := startSameHost(t, 3)
+	follower := 1
+	if queryStatus(t, e.client(1)).Leader == e.client(1) {
+		follower = 2
+	}
+	for _, name := range []string{e.admin(follower), strings.TrimPrefix(e.admin(follower), "http://")} {
+		if r := queryStatus(t, name); !r.Healthy || len(r.Servers) != 3 {
+			t.Errorf("from %s: %+v", name, r)
+		}
+	}
+	if r := queryStatus(t, e.client(follower), "--only"); !r.Healthy || len(r.Servers) != 1 {
+		t.Errorf("--only: %+v", r)
+	}
+	t.Setenv("ZEBU_SERVER", e.client(follower))
+	for _, c := range [][2]string{
+		{"backup " + filepath.Join(t.TempDir(), "backups"), "Saved the state"},
+		{"doctor --timeout=1m", e.client(3)},
+		{fmt.Sprint("move-leader --to ", follower), fmt.Sprintf("to server %d.", follower)},
+	} {
+		if out, _ := run(t, strings.Fields(c[0])...); !strings.Contains(out, c[1]) {
+			t.Errorf("zebu %s: want %q in\n%s", c[0], c[1], out)
+		}
+	}
+	out, code := run(t, "move-leader", "--cacert", certificateDir(t), "--auth=digest:a:b",
+		"--server", e.admin(1))
+	if code != 2 || !strings.Contains(out, "without TLS") {
+		t.Errorf("exit code %d: %s", code, out)
+	}
+}
+
+func certificateDir(t *testing.T) string {
+	root := certstest.Authority(t, "root")
+	return certstest.Dir(t, certstest.Client(t, root, "joe"), root)
+}
+
+func TestWatchInterval(t *testing.T) {
+	for line, want := range map[string]string{
+		"zk1 --watch 1s zk2": "1s [zk1 zk2]",
+		"-w 500ms":           "500ms []",
+		"--watch 3":          "3s []",
+		"--watch zk1":        "2s [zk1]",
+		"--watch=5s 1s":      "5s [1s]",
+		"zk1":                "0s [zk1]",
+	} {
+		cmd, watch := &cobra.Command{}, watchFlag{}
+		watch.add(cmd)
+		err := cmd.ParseFlags(strings.Fields(line))
+		args, parseErr := watch.parse(cmd.Flags().Args())
+		if got := fmt.Sprint(watch.every, args); got != want || err != nil || parseErr != nil {
+			t.Errorf("%s: %s, %v, %v", line, got, err, parseErr)
+		}
+	}
+}

@@ -1,0 +1,139 @@
+package connect
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+
+	"zebu/internal/data/backup"
+)
+
+// maxDescription is the largest answer in which an AdminServer describes its ensemble, in bytes.
+const maxDescription = 1 << 20
+
+// Get sends a request with the user's credentials to an AdminServer or an etcd API that
+// [Target.Find] has returned. The caller must close the body.
+func (t *Target) Get(ctx context.Context, url string) (*http.Response, error) {
+	return t.send(ctx, http.MethodGet, url)
+}
+
+// Post is like [Target.Get], with the method POST and no body.
+func (t *Target) Post(ctx context.Context, url string) (*http.Response, error) {
+	return t.send(ctx, http.MethodPost, url)
+}
+
+func (t *Target) send(ctx context.Context, method, url string) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, method, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	if _, trusted := t.trusted.Load(req.URL.Scheme + "://" + req.URL.Host); !trusted {
+		return nil, errNotMember
+	}
+	if err := t.addCredentials(req); err != nil {
+		return nil, err
+	}
+	return t.roundTrip(req)
+}
+
+func (t *Target) addCredentials(req *http.Request) error {
+	authorization, err := t.Authorization()
+	req.Header.Set("Authorization", authorization)
+	if t.EtcdUser != "" {
+		user := base64.StdEncoding.EncodeToString([]byte(t.EtcdUser))
+		req.Header.Set(backup.EtcdUserHeader, user)
+	}
+	return err
+}
+
+// roundTrip follows no redirection and uses no proxy, which would get the credentials.
+func (t *Target) roundTrip(req *http.Request) (*http.Response, error) {
+	return (&http.Transport{DialTLSContext: t.dialHTTPS, DisableKeepAlives: true}).RoundTrip(req)
+}
+
+// Authorization returns the value of that header for AdminServers.
+func (t *Target) Authorization() (string, error) {
+	switch a := t.identity; {
+	case a == Auth{} && t.TLS.Cert != "":
+		return "x509", nil
+	case a == Auth{}:
+		return "ip", nil
+	case a == Auth{Scheme: "ip"}, a == Auth{Scheme: "x509"}:
+		return a.Scheme, nil
+	case a.Scheme == "digest" && a.Credentials != "" && !strings.ContainsAny(a.Credentials, " \r\n"):
+		return "digest " + a.Credentials, nil
+	}
+	return "", errors.New("--auth: expected digest:USER:PASSWORD without spaces, ip or x509")
+}
+
+// FindAdminServers is like [Target.Find], but returns only members with an AdminServer. It fails if
+// there is none. missing says why the others have none.
+func (t *Target) FindAdminServers(ctx context.Context) (found []Member, missing []error, _ error) {
+	for _, m := range t.Find(ctx) {
+		if m.Admin != "" {
+			found = append(found, m)
+		} else {
+			missing = append(missing, fmt.Errorf("%s: %s", m.Name(), m.NoAdmin))
+		}
+	}
+	if len(found) == 0 {
+		return nil, nil, fmt.Errorf("found no AdminServer:\n%w", errors.Join(missing...))
+	}
+	return found, missing, nil
+}
+
+// BackupClient returns a client for the AdminServers of the ensemble.
+func (t *Target) BackupClient(ctx context.Context) (*backup.Client, error) {
+	authorization, err := t.Authorization()
+	if err != nil {
+		return nil, err
+	}
+	members, _, err := t.FindAdminServers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	o := backup.ClientOptions{
+		Authorization: authorization,
+		EtcdUser:      t.EtcdUser,
+		DialTLS:       t.dialHTTPS,
+	}
+	for _, m := range members {
+		o.Servers = append(o.Servers, m.Admin)
+	}
+	return backup.NewClient(o)
+}
+
+// errOtherAnswer means that an HTTP server has answered, but not as expected.
+var errOtherAnswer = errors.New("it is not the AdminServer of a zebu server")
+
+// getJSON sends a request without credentials, and decodes the answer.
+func (t *Target) getJSON(ctx context.Context, url string, v any) error {
+	return t.callJSON(ctx, http.MethodGet, url, false, v)
+}
+
+func (t *Target) callJSON(ctx context.Context, method, url string, credentials bool, v any) error {
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, method, url, nil)
+	if err == nil && credentials {
+		err = t.addCredentials(req)
+	}
+	if err != nil {
+		return err
+	}
+	resp, err := t.roundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	body := io.LimitReader(resp.Body, maxDescription)
+	if resp.StatusCode != http.StatusOK || json.NewDecoder(body).Decode(v) != nil {
+		return fmt.Errorf("HTTP status %d: %w", resp.StatusCode, errOtherAnswer)
+	}
+	return nil
+}

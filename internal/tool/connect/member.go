@@ -1,0 +1,66 @@
+package connect
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"syscall"
+	"time"
+
+	"zebu/proto"
+)
+
+// Member is a server that the user has named, or another member of its ensemble.
+type Member struct {
+	ID       proto.ServerID // [proto.NoServer] if it is unknown, or the server is standalone
+	Named    bool
+	Observer bool
+
+	Client   string // HOST:PORT for [Target.Dial], or ""
+	Admin    string // URL of the AdminServer without a path, or ""
+	Commands string // the path of its commands
+	Etcd     string // URL of the etcd API, or ""
+	// NoClient and NoAdmin say why there is no such address.
+	NoClient, NoAdmin string
+
+	// Unconfirmed is a client port that does not answer, and may not be the member's. It must get
+	// no credentials.
+	Unconfirmed string
+	Failure     string // why the client port has not answered, or ""
+	// MayBeUp says that the client port has not answered, and that the reason may be this machine's
+	// network or a wrong address.
+	MayBeUp bool
+}
+
+// Name returns the member's name for messages.
+func (m *Member) Name() string {
+	if m.ID != proto.NoServer {
+		return fmt.Sprint("server ", m.ID)
+	}
+	return cmp.Or(m.Client, m.Admin, m.Etcd, m.Unconfirmed, "the server")
+}
+
+// FailureReason returns a short description of why a server did not answer.
+func FailureReason(err error, limit time.Duration) string {
+	var dns *net.DNSError
+	var timed net.Error
+	switch {
+	case errors.As(err, &timed) && timed.Timeout():
+		return fmt.Sprintf("no answer within %v", limit)
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return "connection refused"
+	case errors.As(err, &dns) && dns.IsNotFound:
+		return "no such host"
+	}
+	var op *net.OpError
+	if errors.As(err, &op) {
+		err = op.Err // without the addresses, which the caller shows anyway
+	}
+	var call *os.SyscallError
+	if errors.As(err, &call) {
+		err = call.Err
+	}
+	return err.Error()
+}

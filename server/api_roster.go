@@ -1,0 +1,32 @@
+package server
+
+import (
+	"zebu/internal/client/roster"
+	"zebu/proto"
+)
+
+// AnnouncePorts sets the ports that this server names to the other members and to commands.
+func (s *Server) AnnouncePorts(p roster.Ports) { s.env.Ports.SetOwn(p) }
+
+// Roster returns the members and their ports.
+func (s *Server) Roster() *roster.Roster {
+	q := &s.env.Config.Quorum
+	switch e := s.Ensemble(); {
+	case e != nil:
+		return s.env.Ports.Roster(q.ServerID, e.Config)
+	case s.ensemble != nil: // the loop has not begun
+		return s.env.Ports.Roster(q.ServerID, &q.Config)
+	}
+	return s.env.Ports.Roster(0, nil)
+}
+
+// RosterIsPublic reports whether a client without credentials could read the members.
+func (s *Server) RosterIsPublic() bool {
+	if s.env.Config.Auth.Enforce || s.statusAPI.Server().Stalled {
+		return false
+	}
+	tree := s.state.RLock().Tree()
+	defer s.state.RUnlock()
+	node := tree.Lookup("/zookeeper/config")
+	return node == nil || tree.Permits(tree.ACL(node), proto.PermRead, nil)
+}
