@@ -229,7 +229,8 @@ func (l *link) load(s *snapshot) {
 		}
 		loader := h.m.NewLoader()
 		body := bufio.NewReaderSize(bytes.NewReader(s.body), 64<<10)
-		received, err := h.history.Receive(body, loader, s.packet.Zxid, h.m.SharesEtcd(l.id))
+		withKeys := h.m.SharesEtcd(l.id)
+		received, err := h.history.Receive(body, loader, s.packet.Zxid, withKeys, nil)
 		if !h.handleDiskError(err) {
 			return
 		}

@@ -34,7 +34,7 @@ func leadersSnapshot(t *testing.T) ([]byte, proto.Zxid) {
 func (s *server) install(data []byte, z proto.Zxid) error {
 	rep := replica.New(s.h.Replica)
 	l := rep.Loader()
-	received, err := s.h.Receive(bufio.NewReaderSize(bytes.NewReader(data), 64<<10), l, z, true)
+	received, err := s.h.Receive(bufio.NewReaderSize(bytes.NewReader(data), 64<<10), l, z, true, nil)
 	if err != nil {
 		return err
 	}
@@ -112,6 +112,24 @@ func (s *server) installUntil(changes int, data []byte, z proto.Zxid) (killed bo
 	s.must(s.r.Keys.Close())
 	_ = s.h.Store.Close() // its file system may have failed
 	return killed
+}
+
+// TestReceiveReportsProgress checks that a learner does not seem to hang while it indexes the keys.
+func TestReceiveReportsProgress(t *testing.T) {
+	data, z := leadersSnapshot(t)
+	s := newServer(t, true)
+	s.must(s.recover())
+	defer s.stop()
+	calls := 0
+	r, l := bufio.NewReaderSize(bytes.NewReader(data), 64<<10), replica.New(s.h.Replica).Loader()
+	received, err := s.h.Receive(r, l, z, true, func() { calls++ })
+	s.must(err)
+	defer func() { s.must(received.Close()) }()
+	before := calls
+	_, err = received.Store.HashKV(0)
+	if err != nil || before == 0 || calls != before {
+		t.Errorf("%d calls while it was received, %d afterwards: %v", before, calls-before, err)
+	}
 }
 
 func TestIncompleteSnapshotLeavesNothing(t *testing.T) {

@@ -80,10 +80,12 @@ func (k *Keys) open(dir string) (*KeySpace, error) {
 	if err != nil {
 		return nil, err
 	}
-	return k.load(&KeySpace{Dir: dir, id: id}, nil)
+	return k.load(&KeySpace{Dir: dir, id: id}, nil, nil)
 }
 
-func (k *Keys) load(s *KeySpace, fill func(Storage) error) (_ *KeySpace, err error) {
+func (k *Keys) load(
+	s *KeySpace, fill func(Storage) error, progress func(),
+) (_ *KeySpace, err error) {
 	if s.Storage, err = k.Engine.Open(s.Dir); err != nil {
 		return nil, err
 	}
@@ -91,7 +93,7 @@ func (k *Keys) load(s *KeySpace, fill func(Storage) error) (_ *KeySpace, err err
 		err = fill(s.Storage)
 	}
 	if err == nil {
-		s.Store, err = mvcc.Open(s.Storage, k.Options)
+		s.Store, err = openReporting(s.Storage, k.Options, progress)
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
@@ -102,13 +104,17 @@ func (k *Keys) load(s *KeySpace, fill func(Storage) error) (_ *KeySpace, err err
 // Create makes a key space in a new directory that is named after z. fill, which may be nil, writes
 // its first records. The key space has no effect before [Keys.Use].
 func (k *Keys) Create(z proto.Zxid, fill func(Storage) error) (*KeySpace, error) {
+	return k.create(z, fill, nil)
+}
+
+func (k *Keys) create(z proto.Zxid, fill func(Storage) error, progress func()) (*KeySpace, error) {
 	dir, err := k.makeDir(z)
 	if err != nil {
 		return nil, err
 	}
 	s := &KeySpace{Dir: dir}
 	if err = k.setID(s, k.Engine.NewID()); err == nil {
-		s, err = k.load(s, fill)
+		s, err = k.load(s, fill, progress)
 	}
 	if err != nil {
 		return nil, errors.Join(err, k.Engine.Remove(dir))

@@ -52,8 +52,12 @@ func SendKeys(w io.Writer, keys mvcc.View, tail []replica.EtcdTxn) error {
 // the key space to a new directory and returns it. The caller must pass that to [History.Install]
 // or [Keys.Discard]. Receive does not change the history, so any goroutine may call it.
 // The buffer of r must have at least 64 KiB, or the parts would read beyond their ends.
+//
+// After the keys have arrived, they are read again to build their index. That takes long for a
+// large key space, and nothing is read from r meanwhile. So Receive then calls progress, which may
+// be nil, for each record.
 func (h *History) Receive(
-	r *bufio.Reader, l *replica.Loader, z proto.Zxid, withKeys bool,
+	r *bufio.Reader, l *replica.Loader, z proto.Zxid, withKeys bool, progress func(),
 ) (*KeySpace, error) {
 	if err := storage.DecodeSnapshot(r, l); err != nil {
 		return nil, err
@@ -61,7 +65,7 @@ func (h *History) Receive(
 	if err := readSignature(r); err != nil || !withKeys {
 		return nil, err
 	}
-	space, err := h.Keys.receive(r, z)
+	space, err := h.Keys.receive(r, z, progress)
 	if err != nil {
 		return nil, err
 	}
@@ -70,11 +74,11 @@ func (h *History) Receive(
 }
 
 // receive writes what [SendKeys] has sent to a new directory.
-func (k *Keys) receive(r *bufio.Reader, z proto.Zxid) (*KeySpace, error) {
-	space, err := k.Create(z, func(s Storage) error {
+func (k *Keys) receive(r *bufio.Reader, z proto.Zxid, progress func()) (*KeySpace, error) {
+	space, err := k.create(z, func(s Storage) error {
 		_, err := s.Import(r)
 		return err
-	})
+	}, progress)
 	if err != nil {
 		return nil, fmt.Errorf("receive the etcd key space: %w", err)
 	}

@@ -2,6 +2,7 @@ package links
 
 import (
 	"maps"
+	"sync/atomic"
 	"time"
 
 	"zebu/proto"
@@ -26,9 +27,11 @@ type progressState struct {
 }
 
 type linkProgress struct {
-	received int64 // bytes
+	received int64 // bytes, plus indexed
 	packets  bool  // packets have arrived since the last check
 	streams  int   // the streams that have not been sent completely
+	// indexed counts the etcd records of a snapshot from this link that have been indexed.
+	indexed atomic.Int64
 }
 
 // progressOf returns the state of an open link, and ensures that it is checked.
@@ -65,7 +68,7 @@ func (s *Set) poll() {
 		return !open
 	})
 	for link, p := range s.progress.links {
-		received := link.BytesReceived()
+		received := link.BytesReceived() + p.indexed.Load()
 		if received != p.received && !p.packets {
 			s.member.Receiving(s.peers[link])
 		}

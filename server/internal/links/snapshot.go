@@ -95,9 +95,11 @@ func (s *Set) receiveSnapshot(link *transport.Link, r *bufio.Reader, packet *pro
 	size := snapshotSizeOf(packet)
 	snap := &receivedSnapshot{link: link, zxid: packet.Zxid, loader: s.member.NewLoader()}
 	withEtcd := s.member.SharesEtcd(s.member.Leader())
+	p := s.progressOf(link)
+	indexed := func() { p.indexed.Add(1) }
 	s.closing.Go(func() {
 		free := vfs.FreeBytes(s.env.Config.DataDir)
-		snap.err = asSpaceError(s.readSnapshot(snap, r, size, withEtcd), free)
+		snap.err = asSpaceError(s.readSnapshot(snap, r, size, withEtcd, indexed), free)
 		s.results <- Result{
 			Handle:  func() { s.stage(snap) },
 			release: func() { s.discard(snap.keys) },
@@ -107,12 +109,12 @@ func (s *Set) receiveSnapshot(link *transport.Link, r *bufio.Reader, packet *pro
 
 // readSnapshot fills snap from r, if the disk has space for it. It does not run in the loop.
 func (s *Set) readSnapshot(
-	snap *receivedSnapshot, r *bufio.Reader, size snapshotSize, withEtcd bool,
+	snap *receivedSnapshot, r *bufio.Reader, size snapshotSize, withEtcd bool, indexed func(),
 ) error {
 	if err := s.checkSpace(size); err != nil {
 		return err
 	}
-	keys, err := s.history.Receive(r, snap.loader, snap.zxid, withEtcd)
+	keys, err := s.history.Receive(r, snap.loader, snap.zxid, withEtcd, indexed)
 	if keys != nil {
 		snap.keys = s.keys.Receive(keys)
 	} else if err != nil {
