@@ -7,19 +7,30 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strconv"
+	"syscall"
 
 	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/lease/leasepb"
 
 	"zebu/auth"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 )
 
 // commitBytes is the size of the records that bbolt keeps in memory before it writes them to the
-// file.
-const commitBytes = 8 << 20
+// file. Each such part is synced, because gigabytes that wait for the disk would delay the syncs of
+// a server's log.
+const commitBytes = 4 << 20
+
+// spareBytes is the disk space that must remain free for a server, which would otherwise refuse
+// writes or stop.
+const spareBytes = 96 << 20
+
+// freeBytes is replaced by a test.
+var freeBytes = vfs.FreeBytes
 
 // Send writes the database of a view, without a checksum, to a temporary file in dir. Then it
 // closes the view, because sending may take long, and calls send with the file and its size. It
@@ -131,19 +142,31 @@ func (w *writer) write(v mvcc.View, members []*pb.Member) (size int64, err error
 // put adds a record. key and value must not change until the next commit.
 func (w *writer) put(bucket, key, value []byte) error {
 	if w.pending >= commitBytes {
-		if err := w.commit(); err != nil {
+		if err := w.writePart(); err != nil {
 			return err
 		}
-		var err error
-		if w.tx, err = w.db.Begin(true); err != nil {
-			return err
-		}
-		w.pending = 0
 	}
 	w.pending += len(key) + len(value)
 	b := w.tx.Bucket(bucket)
 	b.FillPercent = 0.95 // keys arrive in order
 	return b.Put(key, value)
+}
+
+// writePart writes the pending records, and begins the next transaction.
+func (w *writer) writePart() (err error) {
+	dir := filepath.Dir(w.db.Path())
+	if free := freeBytes(dir); free >= 0 && free < spareBytes {
+		return fmt.Errorf("%s: %w: only %d MiB are left", dir, syscall.ENOSPC, free>>20)
+	}
+	if err := w.commit(); err != nil {
+		return err
+	}
+	if err := w.db.Sync(); err != nil {
+		return err
+	}
+	w.pending = 0
+	w.tx, err = w.db.Begin(true)
+	return err
 }
 
 func (w *writer) commit() error {
