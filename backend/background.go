@@ -76,9 +76,9 @@ func (b *Backend) runBackground() {
 }
 
 // freeObsolete removes the obsolete files that it can. It syncs first if they have more than the
-// given number of bytes.
+// given number of bytes. On a full disk it does not, because a sync that fails is final.
 func (b *Backend) freeObsolete(bytes uint64) (err error) {
-	if b.needsSync(bytes) {
+	if b.needsSync(bytes) && !b.isFull() {
 		_, err = b.Sync()
 	}
 	b.removeObsoleteFiles()

@@ -60,6 +60,12 @@ func (b *Backend) CheckSpace(besides int64) error {
 	return &SpaceError{Dir: b.dir, Free: free, Needed: needed}
 }
 
+// isFull reports whether there may be no space even for STATE.
+func (b *Backend) isFull() bool {
+	free := b.free(b.dir)
+	return free >= 0 && free < 1<<20
+}
+
 func (b *Backend) tableBytes() (sum int64) {
 	for _, level := range b.db.Levels() {
 		sum += level.Size

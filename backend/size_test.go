@@ -1,0 +1,50 @@
+package backend
+
+import (
+	"encoding/binary"
+	"math/rand/v2"
+	"testing"
+
+	"zebu/mvcc"
+)
+
+// BenchmarkLargeStore measures the storage alone, with 400,000 changes of 1.5 kB.
+func BenchmarkLargeStore(b *testing.B) {
+	const changes = 400_000
+	must := func(err error) {
+		if err != nil {
+			b.Fatal(err)
+		}
+	}
+	key := func(i int) []byte {
+		return append(binary.BigEndian.AppendUint64([]byte{'k'}, uint64(i+2)), "_\x00\x00\x00\x00\x00\x00\x00\x00"...)
+	}
+	dir, value := b.TempDir(), make([]byte, 1500)
+	back, err := Open(dir, nil)
+	must(err)
+	defer func() { must(back.Close()) }()
+	im := mvcc.NewImporter(back.Commit)
+	for i := range changes {
+		must(im.Change(key(i)[1:], value))
+	}
+	must(im.Finish(mvcc.Meta{Revision: changes + 1, Scheduled: -1, Finished: -1}))
+	b.Run("get", func(b *testing.B) {
+		view := back.View()
+		defer view.Close()
+		b.ReportAllocs()
+		for b.Loop() {
+			_, err := view.Get(key(rand.IntN(changes)), func([]byte) error { return nil })
+			must(err)
+		}
+	})
+	b.Run("start", func(b *testing.B) {
+		for b.Loop() {
+			must(back.Close())
+			back, err = Open(dir, nil)
+			must(err)
+			view := back.View()
+			must(view.Scan([]byte{'k'}, []byte{'l'}, func(_, _ []byte) error { return nil }))
+			view.Close()
+		}
+	})
+}
