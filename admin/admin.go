@@ -93,6 +93,7 @@ func Handler(o Options) http.Handler {
 	mux.Handle(escapePath(o.CommandURL), c)
 	mux.Handle(escapePath(o.CommandURL)+"/", c)
 	c.handleBackups(mux)
+	addReports(mux, o)
 	addConsole(mux, o)
 	addProfiles(mux, o)
 	addRoster(mux, o)

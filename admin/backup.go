@@ -97,7 +97,7 @@ func backupStatus(err error) int {
 func (b *backups) serve(r *http.Request, out *streamWriter, w *backup.Writer, send sendFunc) error {
 	v := newVisit(r, audit.Backup)
 	v.Event.Target = strings.TrimPrefix(r.URL.Path, backup.Path)
-	userErr := readEtcdUser(r, v)
+	userErr := v.ReadEtcdUser(r)
 	if err := b.checkAccess(r, v); err != nil {
 		return err
 	}

@@ -268,7 +268,7 @@ func (c *commands) run(r *request, name string) (reply, string) {
 	}
 	r.visit = newVisit(r.Request, cmd.audit)
 	if cmd.need == guard.Leadership {
-		_ = readEtcdUser(r.Request, r.visit) // an invalid header names no user
+		_ = r.visit.ReadEtcdUser(r.Request) // an invalid header names no user
 	}
 	fromOtherPage := !origin.Allowed(r.Request, nil) &&
 		!origin.IsSameOrigin(r.Request, c.Guard.Names)

@@ -2,14 +2,12 @@ package admin
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
 	"net/http"
 	"slices"
 	"strings"
 
 	"zebu/internal/access/guard"
-	"zebu/internal/data/backup"
 	"zebu/internal/security/audit"
 	"zebu/proto"
 	"zebu/status"
@@ -64,15 +62,6 @@ func newVisit(r *http.Request, op audit.Operation) *guard.Visit {
 	v := guard.NewVisit(r, op)
 	v.Malformed = v.Malformed || strings.Contains(v.Data, " ")
 	return v
-}
-
-// readEtcdUser adds the name and password of an etcd user to a visit, if the request has them.
-func readEtcdUser(r *http.Request, v *guard.Visit) error {
-	user, err := base64.StdEncoding.DecodeString(r.Header.Get(backup.EtcdUserHeader))
-	if name, password, ok := strings.Cut(string(user), ":"); ok {
-		v.EtcdUser, v.EtcdPassword = name, password
-	}
-	return err
 }
 
 // refusalReply returns the reply for an error of the guard, with ZooKeeper's texts if it has any.

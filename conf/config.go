@@ -156,6 +156,7 @@ type TxnLog struct {
 	SizeLimit      int64         // txnLogSizeLimitInKb: bytes here; negative means no limit
 	ForceSync      bool          // forceSync: fsync before a write is acknowledged
 	FsyncWarn      time.Duration // fsync.warningthresholdms
+	SlowRequest    time.Duration // zebu.slowRequestMs: from when a request is recorded as slow
 	AutoCreateDirs bool          // datadir.autocreate: create missing directories
 	AutoCreateDB   bool          // db.autocreate: start with an empty data directory
 }

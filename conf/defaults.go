@@ -30,6 +30,7 @@ func javaDefaults() *Config {
 		SizeLimit:      -1024,
 		ForceSync:      true,
 		FsyncWarn:      time.Second,
+		SlowRequest:    500 * time.Millisecond,
 		AutoCreateDirs: true,
 		AutoCreateDB:   true,
 	}

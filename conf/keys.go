@@ -92,6 +92,7 @@ var storageKeys = []keyDef{
 	{name: "txnLogSizeLimitInKb", scope: asProperty, value: func(c *Config) value { return multipleOf(&c.Log.SizeLimit, math.MinInt32, 1024) }},
 	{name: "forceSync", scope: asProperty, value: func(c *Config) value { return yesNoValue{&c.Log.ForceSync, false} }},
 	{name: "fsync.warningthresholdms", scope: asProperty, alias: "fsync.warningthresholdms", value: func(c *Config) value { return millis(&c.Log.FsyncWarn, math.MinInt32) }},
+	{name: "zebu.slowRequestMs", scope: zebuKey, value: func(c *Config) value { return millis(&c.Log.SlowRequest, 0) }},
 	{name: "datadir.autocreate", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Log.AutoCreateDirs} }},
 	{name: "db.autocreate", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Log.AutoCreateDB} }},
 	{name: "snapCount", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Snapshot.Count, math.MinInt32) }},

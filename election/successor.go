@@ -19,6 +19,11 @@ func (e *Election) SetSuccessor(v Vote, deadline proto.Millis) {
 	e.successor = successor{v, deadline}
 }
 
+// HasSuccessor reports whether the leader of an epoch has just named its successor.
+func (e *Election) HasSuccessor(now proto.Millis, epoch proto.Epoch) bool {
+	return now < e.successor.deadline && e.successor.vote.Epoch == epoch
+}
+
 // prefersSuccessor reports whether this server starts a round with a vote for the successor. The
 // caller has checked that this server is a voter.
 func (e *Election) prefersSuccessor(now proto.Millis) bool {

@@ -47,6 +47,7 @@ func (s *Server) unary(
 	}
 	call.ended(err)
 	s.sampleCall(ctx, info.FullMethod, r, resp)
+	s.recordCall(ctx, info.FullMethod, call.since, r, resp, err)
 	return resp, err
 }
 

@@ -68,6 +68,8 @@ type Options struct {
 	Membership    Membership     // nil: members are described by their server lines
 	Audit         *audit.Logger  // nil: there is no audit log
 	Restrictions  Restrictions
+	Incidents     Incidents
+	Routes        http.Handler // serves /zebu/ beside the JSON gateway, unless it is nil
 	// ClientURLs returns the client URLs of the members, for MemberList. For a member without an
 	// entry, MemberList returns the member's host with the port of this server. If ClientURLs is
 	// nil, it does so for all members.

@@ -352,6 +352,7 @@ func (r *Replica) tickEtcd() {
 		return
 	}
 	for _, id := range k.lessor.Expired(r.now.Mono, maxRevokes) {
+		r.noteLeaseExpiry(id)
 		r.proposeEtcd(&pb.LeaseRevokeRequest{ID: int64(id)})
 	}
 	if list := k.lessor.Checkpoints(r.now.Mono, maxCheckpoints); len(list) > 0 {

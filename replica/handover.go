@@ -52,6 +52,30 @@ func (m *Member) AvoidLeading(r Reason, applies bool) {
 	}
 }
 
+// HasSuccessor reports whether the leader, perhaps this server, has just named its successor.
+func (m *Member) HasSuccessor() bool { return m.el.HasSuccessor(m.now(), m.current) }
+
+// ChangesRole reports whether a committed configuration ends the current role.
+func (m *Member) ChangesRole() bool { return m.reconfig.nextRole != nil }
+
+// ReasonsNotToLead returns the reasons that apply now.
+func (m *Member) ReasonsNotToLead() Reason { return m.handOver.reasons }
+
+// String describes the most important of the reasons, or returns "".
+func (r Reason) String() string {
+	switch {
+	case r&Stopping != 0:
+		return "it stops"
+	case r&diskHanging != 0:
+		return "a write to its transaction log does not finish"
+	case r&KeysHang != 0:
+		return "a write of its etcd keys does not finish"
+	case r&DiskFull != 0:
+		return "its disk is almost full"
+	}
+	return ""
+}
+
 // HandingOver reports whether this member leads, and has begun to transfer the leadership.
 func (m *Member) HandingOver() bool {
 	return m.leader != nil && m.serving && m.leader.TransferBegun()

@@ -7,6 +7,7 @@ import (
 
 	"zebu/election"
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/zab"
 )
 
@@ -178,10 +179,18 @@ func (m *Member) checkFollowers() {
 	case m.el.IsQuorum(following):
 		b.confirmedAt = peers.Clock()
 	case !m.el.IsQuorum(heard):
-		m.leader.Leave(fmt.Errorf("%w: it hears only the servers %v", zab.ErrNoQuorum, heard))
+		m.leader.Leave(fmt.Errorf("%w: it hears only from %s", zab.ErrNoQuorum, nameServers(heard)))
 	case peers.Clock()-b.confirmedAt >= patience:
-		m.leader.Leave(fmt.Errorf("%w: only the servers %v follow it", zab.ErrNoQuorum, following))
+		m.leader.Leave(fmt.Errorf("%w: it leads only %s", zab.ErrNoQuorum, nameServers(following)))
 	}
+}
+
+// nameServers returns a text such as "server 2" or "the servers 1,2".
+func nameServers(ids []proto.ServerID) string {
+	if len(ids) == 1 {
+		return fmt.Sprintf("server %d", ids[0])
+	}
+	return "the servers " + quorum.NewSet(ids...).String()
 }
 
 // follows reports whether a server follows this leader, or may do so for all that is known.

@@ -171,6 +171,7 @@ func (r *Replica) expireLocal() {
 	for _, s := range r.due {
 		r.locals.Remove(s)
 		r.counts.ExpiredSessions++
+		r.noteLocalExpiry(s)
 		if c := r.bySession[s]; c != nil {
 			r.closeConn(c)
 		}

@@ -164,6 +164,7 @@ type Replica struct {
 	triggered []TriggeredWatch
 	postponed []TriggeredWatch // become triggered when service begins
 	ttlCounts znode.TTLCounts
+	endings   endings
 
 	// Memory that is reused, to avoid allocations for each request.
 	request  znode.Request

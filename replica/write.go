@@ -219,6 +219,7 @@ func (r *Replica) Tick() {
 	}
 	for _, s := range r.due {
 		r.counts.ExpiredSessions++
+		r.noteExpiring(s)
 		r.plan(nil, 0, s, &Request{Op: proto.OpCloseSession})
 	}
 	r.removeDue()
@@ -251,6 +252,9 @@ func (r *Replica) Apply(txn []byte) error {
 	// A read that arrived before this write must not see it, and must be answered before it.
 	if r.HasReadyRequests() {
 		r.AnswerReadyRequests()
+	}
+	if hdr.Type == proto.OpCloseSession {
+		r.noteSessionEnd(&hdr)
 	}
 	if err := r.applyToState(&hdr, d.Rest()); err != nil {
 		return err

@@ -48,6 +48,7 @@ func (e *ensemble) setRole(r *replica.Role) {
 // election, and opens other ports if the addresses of this server have changed.
 func (e *ensemble) setConfig(c *quorum.Config) error {
 	e.save(func() error { return e.files.Activate(c) })
+	e.links.RecordMembers(c)
 	before := e.links.Self()
 	if after := c.Member(before.ID); after != nil {
 		e.clients.MovePorts(before, after)
@@ -66,6 +67,7 @@ func (e *ensemble) publish() {
 		e.save(save)
 	}
 	e.acceptClients(p.serving)
+	e.links.RecordService()
 	old := e.role.Load()
 	if *old == p {
 		return

@@ -10,6 +10,7 @@ import (
 
 	"zebu/mvcc"
 	"zebu/replica"
+	"zebu/server/internal/delay"
 	"zebu/server/internal/inbox"
 	"zebu/server/internal/keyspace"
 )
@@ -47,6 +48,8 @@ func (a *etcdAPI) call(ctx context.Context, asked replica.Call) (replica.Call, e
 func (a *etcdAPI) callAndRetry(
 	ctx context.Context, asked replica.Call,
 ) (answer replica.Call, open *etcdCall, err error) {
+	began := a.env.Now()
+	defer func() { a.env.Delays.Add(delay.Commit, began, a.env.Now()) }()
 	c := etcdCalls.Get().(*etcdCall)
 	c.timeout.Reset(checkInterval)
 	c.checks = int(keyspace.RequestTimeout/checkInterval) - 1

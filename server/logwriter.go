@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"zebu/server/internal/delay"
 	"zebu/server/internal/env"
 	"zebu/storage"
 )
@@ -38,9 +39,7 @@ func (w *logWriter) run() {
 		}
 		switch {
 		case job.run != nil:
-			w.queue.calling.Start(w.env.Now())
-			job.err = job.run()
-			w.queue.calling.Stop()
+			job.err = w.call(&job)
 		case w.queue.skipBatches:
 			job.skipped = true
 		default:
@@ -53,12 +52,26 @@ func (w *logWriter) run() {
 	}
 }
 
+// call runs the function of a job.
+func (w *logWriter) call(job *logJob) error {
+	now := w.env.Now()
+	w.queue.calling.Start(now)
+	defer w.queue.calling.Stop()
+	w.env.Delays.Begin(delay.LogDisk, now)
+	err := job.run()
+	w.env.Delays.EndWrite(delay.LogDisk, w.env.Now(),
+		"an epoch, a configuration or the leader's history", "dataDir")
+	return err
+}
+
 // append writes a batch to the log and makes it durable. The log writer calls it. So does the loop
 // of a standalone server, while the log writer is idle.
 func (w *logWriter) append(job *logJob) error {
 	log, met := w.store.Log(), w.env.Metrics
-	w.queue.appending.Start(w.env.Now())
+	now := w.env.Now()
+	w.queue.appending.Start(now)
 	defer w.queue.appending.Stop()
+	w.env.Delays.Begin(delay.LogDisk, now)
 	if job.roll {
 		log.Roll()
 	}
@@ -66,10 +79,12 @@ func (w *logWriter) append(job *logJob) error {
 	met.BatchSize.Observe(int64(job.batch.Len()))
 	met.SyncProcessorQueueSize.Observe(int64(job.batch.Len()))
 	met.SyncProcessorQueued.Add(int64(job.batch.Len()))
-	if err := log.Append(job.batch); err != nil {
+	err := log.Append(job.batch)
+	took := time.Since(start)
+	w.env.Delays.EndWrite(delay.LogDisk, now+env.Millis(took), "the transaction log", "dataLogDir")
+	if err != nil {
 		return logError(err)
 	}
-	took := time.Since(start)
 	met.SyncProcessTime.Observe(took.Milliseconds())
 	met.SyncProcessorFlushTime.Observe(took.Milliseconds())
 	met.LogTime.Observe(took.Microseconds())

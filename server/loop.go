@@ -95,6 +95,7 @@ func (l *loop) plan(items []inbox.Item, handler requestHandler) {
 				it.Request.Refuse = proto.ErrThrottledOp
 				met.ThrottledOps.Inc()
 			}
+			clients.Taken(it.Conn, &it.Request, clock.Mono)
 			handler.Submit(it.Conn, &it.Request)
 		case inbox.Connect:
 			l.connect(it)
@@ -157,6 +158,7 @@ func (l *loop) answerReady() {
 func (l *loop) queueOutputs() {
 	outs, buf := l.replica.Outputs()
 	l.audit.AddEndedEphemerals(l.replica)
+	l.clients.RecordEndings(l.replica)
 	changes := l.replica.TakeTriggeredWatches()
 	l.treeWatch.add(l.replica, changes)
 	l.clients.CountChanges(changes)

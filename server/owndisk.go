@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"zebu/internal/incident"
 	"zebu/proto"
 	"zebu/replica"
 )
@@ -52,11 +53,21 @@ func (e *ensemble) publishDisk() {
 	}
 	e.diskHangs.Store(hangs)
 	if !hangs {
-		e.env.Log.Info("the transaction log is written again")
+		e.env.Incidents.Record(incident.Incident{
+			Kind:    incident.SlowDisk,
+			Text:    "the transaction log is written again",
+			Routine: true,
+		})
 		return
 	}
-	e.env.Log.Warn("a write to the transaction log does not finish: this server sends its " +
-		"clients to the others, and does not lead; check the disk of dataLogDir")
+	took := e.log.appending.Elapsed(e.now)
+	e.env.Incidents.Record(incident.Incident{
+		Kind: incident.SlowDisk,
+		Text: "a write to the transaction log has not finished for " + incident.Span(took) +
+			": this server sends its clients to the others, and does not lead; check the disk " +
+			"of dataLogDir",
+		Millis: took,
+	})
 	e.env.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), sendAwayTimeout)
 		defer cancel()

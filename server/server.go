@@ -52,6 +52,7 @@ type Server struct {
 	*watchdog
 
 	env       *env.Env
+	version   status.Version
 	store     *storage.Store
 	state     *state.State
 	progress  *health.Progress
@@ -103,7 +104,7 @@ func New(opt Options) (*Server, error) {
 	}
 	writer.store = files.Store
 
-	s := &Server{env: e, store: files.Store, security: security}
+	s := &Server{env: e, version: opt.Version, store: files.Store, security: security}
 	s.report = status.NewReport(s, reportOptions(e, opt.Version))
 	if certificates := security.Certificates(); certificates != nil {
 		s.report.TLS.Add(certificates)
@@ -128,12 +129,14 @@ func New(opt Options) (*Server, error) {
 		return nil, errors.Join(err, s.keys.Close(), s.store.Close())
 	}
 	s.makeAPIs()
+	e.Incidents.Open(vfs.OS, e.Config.DataDir) // the store has locked the directory
 	return s, nil
 }
 
 // makeParts creates the parts that every server has.
 func (s *Server) makeParts(files *history.History, r *history.Recovered, writer *logWriter) {
 	handle := newLoopHandle(s.env)
+	r.Replica.KeepEndings(incident.MaxNames)
 	s.state = state.New(r.Replica)
 	s.progress = health.NewProgress(s.env, tickInterval(s.env.Config.TickTime))
 	s.service = health.NewService(!s.env.Config.Distributed())
@@ -235,6 +238,7 @@ func (s *Server) SetEtcdURL(url string) {
 // Run serves until ctx ends. It also ends if the log cannot be written or the state can no longer
 // be trusted.
 func (s *Server) Run(ctx context.Context) error {
+	s.recordStart()
 	auditLog := s.security.Audit
 	defer s.security.Close()
 	auditLog.LogServer(audit.ServerStart, audit.Success)
@@ -244,6 +248,7 @@ func (s *Server) Run(ctx context.Context) error {
 	writers.Go(s.loop.writer.run)
 	writers.Go(func() { auditLog.Run(s.loop.ended, s.loop.in.Wake) })
 	s.progress.Record(s.env.Now())
+	s.env.Delays.WatchForPauses(s.progress.LateLimit, s.env.Now())
 	s.env.Go(s.watchdog.run)
 	s.clients.Start()
 	s.env.Go(s.snapshots.purge)
@@ -257,16 +262,20 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	err := s.loop.run(ctx, serve)
 
+	s.env.Delays.WatchForPauses(0, s.env.Now())
 	s.env.Stop()
 	s.clients.Stop()
 	writers.Wait()
 	s.env.Wait()
-	return errors.Join(err, s.keys.Close(), s.store.Close())
+	err = errors.Join(err, s.keys.Close())
+	s.recordStop(err) // while the store still locks the directory
+	return errors.Join(err, s.store.Close())
 }
 
 // Close releases the resources of a server that will not be run.
 func (s *Server) Close() error {
 	defer s.security.Close()
+	s.env.Incidents.Close()
 	return errors.Join(s.clients.ClosePorts(), s.keys.Close(), s.store.Close())
 }
 
@@ -294,9 +303,6 @@ func (s *Server) SecureAddr() net.Addr {
 
 // Report returns the status report, which answers four-letter words and AdminServer commands.
 func (s *Server) Report() *status.Report { return s.report }
-
-// Incidents returns the journal of what has happened on this server.
-func (s *Server) Incidents() *incident.Journal { return s.env.Incidents }
 
 // AuditLog returns the audit log, or nil if there is none.
 func (s *Server) AuditLog() *audit.Logger { return s.security.Audit.Logger() }

@@ -25,7 +25,7 @@ func openHistory(
 ) (*history.History, *history.Recovered, error) {
 	start, cfg := time.Now(), e.Config
 	options := datadir.StorageOptions(cfg, e.Log)
-	options.OnFsync = onFsync
+	options.OnFsync, options.FsyncWarn = onFsync, 0 // the log writer reports slow writes
 	if opt.FS != nil {
 		options.FS = opt.FS
 	}

@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"time"
 
-	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 
+	"zebu/internal/incident"
 	"zebu/proto"
 	"zebu/server/internal/clients"
+	"zebu/server/internal/delay"
 	"zebu/server/internal/env"
 	"zebu/server/internal/health"
 	"zebu/server/internal/keyspace"
@@ -50,16 +51,23 @@ func (w *watchdog) run() {
 func (w *watchdog) watchLateLoop() {
 	check := time.NewTicker(watchdogInterval)
 	defer check.Stop()
-	logged := false
+	delays, stalled := w.env.Delays, false
+	began := w.env.Now() - w.progress.Gap(w.env.Now())
+	delays.Begin(delay.Busy, began)
+	defer func() { delays.End(delay.Busy, w.env.Now()) }()
 	for now := w.env.Now(); w.progress.Gap(now) >= w.progress.LateLimit; now = w.env.Now() {
+		delays.Running(now)
 		w.clients.CloseOverdue(now)
 		if w.Stalled() {
 			w.keys.EndStreams(errStalled)
-			if !logged {
-				w.env.Log.Error("this server serves no clients",
-					zap.String("reason", w.stallReason()))
+			if !stalled {
+				w.env.Incidents.Record(incident.Incident{
+					Kind:   incident.Stall,
+					Text:   "this server serves no clients: " + w.stallReason(),
+					Millis: now - began,
+				})
 			}
-			logged = true
+			stalled = true
 		}
 		select {
 		case <-check.C:
@@ -67,8 +75,13 @@ func (w *watchdog) watchLateLoop() {
 			return
 		}
 	}
-	if logged {
-		w.env.Log.Info("this server makes progress again")
+	if took := w.env.Now() - began; stalled {
+		w.env.Incidents.Record(incident.Incident{
+			Kind:    incident.Stall,
+			Text:    "this server makes progress again, after " + incident.Span(took),
+			Routine: true,
+			Millis:  took,
+		})
 	}
 }
 

@@ -372,7 +372,7 @@ func (l *Leader) heartbeat() {
 			}
 		}
 		if !l.hasQuorum(l.verifier, alive) && !(l.oracleAnswer == noAnswer && l.AsksOracle()) {
-			l.end(fmt.Errorf("%w: active servers %v", ErrNoQuorum, alive))
+			l.end(fmt.Errorf("%w: the ids of the active servers are %v", ErrNoQuorum, alive))
 			return
 		}
 	}

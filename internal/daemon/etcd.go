@@ -106,12 +106,18 @@ func (d *Daemon) openEtcd(keeper *auth.Keeper) (*etcdAPI, error) {
 		CORS:            c.CORS,
 		MaxUnread:       maxUnread(debug.SetMemoryLimit(-1)), // -1 only reads the limit
 		Audit:           s.AuditLog(),
+		Incidents: gateway.Incidents{
+			Journal:   s.Incidents(),
+			SlowAfter: d.cfg.Log.SlowRequest,
+			Explain:   s.ExplainEtcdCall,
+		},
 		SnapshotFile: func(v mvcc.View, send func(io.Reader, int64) error) error {
 			return etcdfile.Send(v, d.cfg.DataDir, nil, send)
 		},
 	}
 	if d.member != nil {
 		d.member.configure(s, &options)
+		options.Routes = d.memberRoutes()
 	} else {
 		s.SetEtcdURL(d.etcdURL(clients[0].listener.Addr()))
 	}

@@ -2,9 +2,11 @@ package daemon
 
 import (
 	"net"
+	"net/http"
 
 	"go.uber.org/zap"
 
+	"zebu/admin"
 	"zebu/internal/access/guard"
 	"zebu/status"
 )
@@ -21,6 +23,14 @@ func (d *Daemon) newGuard() *guard.Guard {
 		}
 	}
 	return d.server.NewGuard(ports)
+}
+
+// memberRoutes returns what 'zebu etcd' serves under /zebu/ on its client URLs, because it usually
+// has no AdminServer.
+func (d *Daemon) memberRoutes() http.Handler {
+	// With these flags, HTTP has its own addresses, at which clients get no keys.
+	servesKeys := d.member.flags.JSON || len(d.member.http) == 0
+	return admin.EtcdReports(d.server.Report(), d.server.NewGuard(nil), servesKeys)
 }
 
 // reportOpenAdmin warns if the AdminServer is open to other machines. It also lets mntr show that,

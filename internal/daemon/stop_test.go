@@ -113,9 +113,9 @@ func TestStopFailsNoEtcdWrite(t *testing.T) {
 	leader.stop()
 	after := puts.Load()
 	wait.Until(t, "more writes", func() bool { return puts.Load() > after+100 })
-	isTransfer := func(e observer.LoggedEntry) bool { return strings.Contains(fmt.Sprint(e.ContextMap()), "transferred") }
-	if leader.logs.FilterMessage("role ended").Filter(isTransfer).Len() == 0 {
-		t.Errorf("the leader has not handed over: %v", leader.logs.FilterMessage("role ended").All())
+	ended := leader.logs.FilterMessageSnippet("role ended")
+	if ended.FilterMessageSnippet("handed the leadership over, because it stops").Len() == 0 {
+		t.Errorf("the leader has not handed over: %v", ended.All())
 	}
 }
 

@@ -28,16 +28,27 @@ type Incident struct {
 	Kind Kind      `json:"kind"`
 	Text string    `json:"text"` // one line; see [Quote]
 
-	Session string   `json:"session,omitempty"` // as [proto.SessionID.String] returns it
-	Client  string   `json:"client,omitempty"`  // host and port
-	Users   []string `json:"users,omitempty"`   // see [Users]
-	Paths   []string `json:"paths,omitempty"`   // znodes or etcd keys; only the first few are kept
+	// Routine is set if the incident is no problem, although its kind can be one.
+	Routine bool `json:"routine,omitempty"`
+	// Etcd is set if the fields below are about the etcd API. Other rules of access apply then.
+	Etcd bool `json:"etcd,omitempty"`
+
+	// Session is the id of a session or of a lease, as [proto.SessionID.String] returns it.
+	Session string   `json:"session,omitempty"`
+	Client  string   `json:"client,omitempty"` // host and port
+	Users   []string `json:"users,omitempty"`  // see [Users]
+	Paths   []string `json:"paths,omitempty"`  // znodes or etcd keys; only the first few are kept
 	// Millis is how long it has lasted, up to Time.
 	Millis proto.Millis `json:"millis,omitempty"`
 	// Facts has what is special to the kind, such as "peer" or "stage".
 	Facts map[string]string `json:"facts,omitempty"`
 	// Omitted is set in an incident that stands for so many others, which exceeded the rate.
 	Omitted int `json:"omitted,omitempty"`
+}
+
+// IsProblem reports whether the incident may have harmed clients.
+func (in *Incident) IsProblem() bool {
+	return !in.Routine && !in.Kind.namesClient() && in.Kind != LeaseExpired
 }
 
 // The limits of an incident. Clients choose paths and identities, so these can be very long.
@@ -135,6 +146,14 @@ func Span(m proto.Millis) string {
 		return strconv.FormatFloat(float64(m)/1000, 'f', 1, 64) + " s"
 	}
 	return (time.Duration(m) * time.Millisecond).Round(time.Second).String()
+}
+
+// Count returns a number with its noun, such as "1 key" or "2 keys".
+func Count(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return strconv.Itoa(n) + " " + noun
 }
 
 // now returns the time as incidents have it.

@@ -122,7 +122,11 @@ func (j *Journal) add(in Incident) {
 	j.mu.Lock()
 	j.keep(in)
 	j.mu.Unlock()
-	j.log.Log(kinds[in.Kind].level, in.Text, zap.String("event", string(in.Kind)))
+	level := kinds[in.Kind].level
+	if in.Routine {
+		level = min(level, zap.InfoLevel)
+	}
+	j.log.Log(level, in.Text, zap.String("event", string(in.Kind)))
 	select {
 	case j.changed <- struct{}{}:
 	default:

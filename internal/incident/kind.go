@@ -24,14 +24,26 @@ const (
 	SlowDisk       Kind = "slow-disk"
 	Stall          Kind = "stall" // the server has made no progress
 	Limit          Kind = "limit" // a client has reached a limit
-	// Session names the client of a session that has written something. It is no problem, so a
-	// [Query] returns it only on request.
+	// Session names the client of a session that has written something, and Lease the client that
+	// has asked for a lease. A [Query] returns these only on request.
 	Session Kind = "session"
+	Lease   Kind = "lease"
 )
+
+func (k Kind) namesClient() bool { return k == Session || k == Lease }
+
+// isAboutServers reports whether incidents of the kind contain nothing about clients or their data.
+func (k Kind) isAboutServers() bool {
+	switch k {
+	case Start, Stop, Election, Link, Members, SlowDisk, Stall:
+		return true
+	}
+	return false
+}
 
 // rules are the limits of a kind.
 type rules struct {
-	level zapcore.Level // of the line in the log
+	level zapcore.Level // of the line in the log; at most Info for a routine incident
 	keep  int           // the number of incidents that a journal keeps
 	rate  rate
 	// perHost is the rate for one client address, so that a flood from there hides no others. The
@@ -42,8 +54,8 @@ type rules struct {
 }
 
 var kinds = map[Kind]rules{
-	Start:          {level: zapcore.InfoLevel, keep: 100, rate: rate{10, 1}},
-	Stop:           {level: zapcore.InfoLevel, keep: 100, rate: rate{10, 1}},
+	Start:          {level: zapcore.WarnLevel, keep: 100, rate: rate{10, 1}},
+	Stop:           {level: zapcore.WarnLevel, keep: 100, rate: rate{10, 1}},
 	Election:       {level: zapcore.WarnLevel, keep: 500, rate: rate{50, 1}},
 	Link:           {level: zapcore.WarnLevel, keep: 500, rate: rate{50, 1}},
 	Members:        {level: zapcore.InfoLevel, keep: 100, rate: rate{50, 1}},
@@ -51,6 +63,7 @@ var kinds = map[Kind]rules{
 	LeaseExpired:   {level: zapcore.InfoLevel, keep: 1000, rate: rate{100, 1}},
 	SlowDisk:       {level: zapcore.WarnLevel, keep: 500, rate: rate{10, 0.2}},
 	Stall:          {level: zapcore.WarnLevel, keep: 100, rate: rate{10, 0.2}},
+	Lease:          {level: zapcore.DebugLevel, keep: 5000, rate: rate{2000, 50}},
 	SlowRequest: {
 		level:     zapcore.WarnLevel,
 		keep:      1000,

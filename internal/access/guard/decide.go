@@ -25,6 +25,8 @@ const (
 	Restore                    // replaces all znodes
 	Backup                     // all znodes and all etcd keys
 	Leadership                 // moves the leader
+	// Clients is only for [Guard.View], which decides about the two APIs separately.
+	Clients
 )
 
 // AuthLevel is what the ACL of / says about a visitor's credentials.

@@ -8,6 +8,7 @@ package guard
 import (
 	"context"
 	"crypto/tls"
+	"encoding/base64"
 	"net"
 	"net/http"
 	"net/netip"
@@ -39,8 +40,6 @@ type Visit struct {
 	Malformed     bool                 // that header is not valid
 
 	EtcdUser, EtcdPassword string
-	// EtcdHash is the hash that EtcdPassword has matched. It is kept because bcrypt is slow.
-	EtcdHash []byte
 
 	IDs []proto.ID // the visitor's identities in ACLs; set by [Guard.Admit]
 	// OnlyAs is set by [Guard.Admit] if the visitor may have the whole tree only while no ACL shuts
@@ -64,6 +63,18 @@ func NewVisit(r *http.Request, op audit.Operation) *Visit {
 	byConnection := v.Scheme == "ip" || v.Scheme == "x509"
 	v.Malformed = !v.Remote.IsValid() || (v.Scheme != "" && v.Data == "" && !byConnection)
 	return v
+}
+
+// EtcdUserHeader contains USER:PASSWORD of an etcd user, in base64.
+const EtcdUserHeader = "Zebu-Etcd-User"
+
+// ReadEtcdUser adds the name and password of an etcd user, if the request has them.
+func (v *Visit) ReadEtcdUser(r *http.Request) error {
+	user, err := base64.StdEncoding.DecodeString(r.Header.Get(EtcdUserHeader))
+	if name, password, ok := strings.Cut(string(user), ":"); ok {
+		v.EtcdUser, v.EtcdPassword = name, password
+	}
+	return err
 }
 
 // AddrOf returns the IP address of a socket. It is not valid if the socket has none.
@@ -98,14 +109,7 @@ func (v *Visit) Caller() audit.Caller {
 // Admit returns nil if the visitor may use a route now. Otherwise it writes to the audit log.
 // The error is a [Refusal], unless the server cannot decide at the moment.
 func (g *Guard) Admit(ctx context.Context, need Need, v *Visit) error {
-	f := Facts{
-		Policy: g.Policy,
-		Names:  g.Names,
-		Host:   v.Host,
-		Remote: v.Remote,
-		Local:  v.Local,
-		HTTPS:  v.TLS != nil,
-	}
+	f := g.factsOf(v)
 	var err error
 	if need != Nothing {
 		err = g.Inspect(ctx, need, v, &f)
@@ -122,6 +126,18 @@ func (g *Guard) Admit(ctx context.Context, need Need, v *Visit) error {
 		v.IDs = nil
 	}
 	return err
+}
+
+// factsOf returns the facts that are known without the server.
+func (g *Guard) factsOf(v *Visit) Facts {
+	return Facts{
+		Policy: g.Policy,
+		Names:  g.Names,
+		Host:   v.Host,
+		Remote: v.Remote,
+		Local:  v.Local,
+		HTTPS:  v.TLS != nil,
+	}
 }
 
 // Record writes the result of a visit to the audit log.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"zebu/internal/access/guard"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -18,7 +19,7 @@ const (
 	// ContentType identifies the protocol and its version.
 	ContentType = "application/vnd.zebu.backup.v1"
 	// EtcdUserHeader contains USER:PASSWORD of an etcd user, in base64.
-	EtcdUserHeader = "Zebu-Etcd-User"
+	EtcdUserHeader = guard.EtcdUserHeader
 )
 
 // Errors that callers distinguish.

@@ -19,6 +19,8 @@ var routes = map[string]string{
 	`admin "GET " + backup.Path + "snapshot"`:   "the guard",
 	`admin "GET " + backup.Path + "log"`:        "the guard",
 	`admin "GET " + roster.Path`:                "the guard",
+	`admin "GET " + incident.Path`:              "the guard: all see servers, and its view decides about clients",
+	`gateway "/zebu/"`:                          "see admin.EtcdReports",
 	`admin pprofPath + "/"`:                     "the guard",
 	`admin consolePath + "/"`:                   "see internal/tool/console",
 	`admin "GET /{$}"`:                          "everybody: a redirection",

@@ -38,6 +38,7 @@ type conn struct {
 	lastReadCost int
 
 	turns    turns.Client
+	trace    trace
 	activity activity
 	limits   connLimits
 	inflight atomic.Int64 // requests that the loop has received and not answered

@@ -114,6 +114,7 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 
 // recordReply updates the counters and metrics for a reply. The caller holds c.mu.
 func (c *conn) recordReply(o *replica.Output, frame []byte, now proto.Millis) {
+	c.traceReply(o, now)
 	c.record(o.Op, o.Xid, o.Zxid, o.At, now, len(frame))
 	c.set.ops.count(o.Op, o.Err)
 	c.sampleReply(o.Op, len(frame))

@@ -149,6 +149,7 @@ func (c *conn) recordRead(
 	c.record(req.Op, req.Xid, z, req.At, now, size)
 	c.set.ops.count(req.Op, code)
 	c.sampleRead(req, size)
+	c.traceRead(req, code, now)
 	c.env.Metrics.ReadLatency.Observe(max(0, int64(now-req.At)))
 	if code == proto.OK {
 		c.countRead(req, size)

@@ -56,6 +56,8 @@ type Set struct {
 	role    atomic.Int32 // the proto.PeerState of a member
 	toFlush flushLists   // only the loop uses it
 
+	sessions sessionClients
+
 	mu    sync.Mutex
 	conns map[*conn]struct{}
 	past  packetStats // the statistics of closed connections
@@ -242,4 +244,8 @@ func Refuse(rc *replica.Conn) {
 }
 
 // Forget stops counting the requests of a closed connection, because they will not be answered.
-func Forget(rc *replica.Conn) { connOf(rc).releaseInFlight() }
+func Forget(rc *replica.Conn) {
+	c := connOf(rc)
+	c.traceEnd()
+	c.releaseInFlight()
+}

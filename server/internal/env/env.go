@@ -18,6 +18,7 @@ import (
 	"zebu/internal/sys/metrics"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/internal/delay"
 )
 
 // Env is what all parts of a server share. Any goroutine may use it.
@@ -32,6 +33,7 @@ type Env struct {
 	// Incidents records what an operator will ask about afterwards.
 	Incidents *incident.Journal
 	Limits    *limit.Limiter // the limits for clients
+	Delays    *delay.Tracker
 
 	tasks    sync.WaitGroup
 	stopping atomic.Bool
@@ -49,13 +51,15 @@ func New(cfg *conf.Config, log *zap.Logger, met *metrics.Server) *Env {
 	if met == nil {
 		met = metrics.New()
 	}
+	incidents := incident.NewJournal(log)
 	e := &Env{
 		Config:    cfg,
 		Log:       log,
 		Metrics:   met,
 		Etcd:      etcdmetrics.New(),
 		Start:     time.Now(),
-		Incidents: incident.NewJournal(log),
+		Incidents: incidents,
+		Delays:    delay.NewTracker(cfg, incidents),
 		stopped:   make(chan struct{}),
 	}
 	if cfg != nil {

@@ -50,6 +50,7 @@ func NewProgress(e *env.Env, tickInterval time.Duration) *Progress {
 
 // Record records progress at the time now.
 func (p *Progress) Record(now proto.Millis) {
+	p.env.Delays.Running(now)
 	p.last.Store(int64(now))
 	p.timer.Reset(env.Duration(p.LateLimit))
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"zebu/server/internal/delay"
 	"zebu/server/internal/env"
 	"zebu/server/internal/health"
 )
@@ -63,10 +64,12 @@ func (c *committer) run() {
 // commit writes a batch and starts a pause.
 func (c *committer) commit(j commitJob) error {
 	c.writing.Start(c.env.Now())
+	c.env.Delays.Begin(delay.KeysDisk, c.env.Now())
 	start := time.Now()
 	err := j.keys.backend.Commit(j.batch)
 	c.env.Etcd.BackendCommit.Observe(time.Since(start).Seconds())
 	c.writing.Stop()
+	c.env.Delays.EndWrite(delay.KeysDisk, c.env.Now(), "etcd keys", "dataDir")
 	if err != nil {
 		return err
 	}

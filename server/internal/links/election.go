@@ -16,6 +16,7 @@ import (
 
 // OpenElectionPort starts the mesh.
 func (s *Set) OpenElectionPort(ctx context.Context) error {
+	s.startTimeline()
 	mesh, err := transport.StartMesh(ctx, s.meshOptions())
 	if err != nil {
 		return sock.ListenError(err, s.serverLine())
@@ -80,11 +81,14 @@ func (s *Set) ReceiveNotifications() {
 			}
 		case transport.Heartbeat:
 			s.env.Ports.Hear(s.member.Config(), ev.From, ev.Heartbeat.Ports)
+			s.recordHeartbeat(ev.From)
 			s.member.HandleHeartbeat(ev.From, &ev.Heartbeat)
 		case transport.PeerUp:
+			s.recordPort(ev.ID, true)
 			s.member.PeerUp(ev.ID)
 		case transport.PeerDown:
 			s.env.Ports.Lose(ev.ID)
+			s.recordPort(ev.ID, false)
 			s.member.PeerDown(ev.ID)
 		}
 	}

@@ -20,11 +20,8 @@ func (s *Set) Receive(ev *transport.LinkEvent) {
 			delete(s.peers, ev.Link)
 			s.stats.removeLink(id)
 			s.checkMaxBuffers()
+			s.recordLinkLost(id, ev.Err)
 			s.member.LinkDown(id, ev.Err)
-			if id != s.member.Leader() {
-				s.env.Log.Info("learner disconnected", zap.Int64("server", int64(id)),
-					zap.Error(ev.Err))
-			}
 		}
 		s.close(ev.Link, ev.Err)
 		return
@@ -41,6 +38,7 @@ func (s *Set) Receive(ev *transport.LinkEvent) {
 	case !known:
 		return // from an earlier role
 	}
+	s.recordPacket(id)
 	s.recordProgress(id, ev)
 	s.stats.received(id, ev.Packets, id != s.member.Leader())
 	for i := range ev.Packets {

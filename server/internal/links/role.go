@@ -19,14 +19,12 @@ import (
 
 // SetRole closes the links of the previous role and opens those of the new one.
 func (s *Set) SetRole(r *replica.Role) {
+	s.recordRole(r)
 	s.role = r.State
 	s.closeLinks(r.Err)
 	s.stats.SetRole(r.State)
 	switch r.State {
 	case proto.Looking:
-		if r.Err != nil {
-			s.env.Log.Warn("role ended", zap.Error(r.Err))
-		}
 		if errors.Is(r.Err, zab.ErrVoterLooking) {
 			s.env.Metrics.QuitLeadingDueToDisloyalVoter.Inc()
 		}
@@ -163,7 +161,7 @@ func (s *Set) Drop(id proto.ServerID, reason error) {
 	if link == nil {
 		return
 	}
-	s.env.Log.Warn("link closed", zap.Int64("server", int64(id)), zap.Error(reason))
+	s.recordLinkClosed(id, reason)
 	delete(s.links, id)
 	delete(s.peers, link)
 	s.stats.removeLink(id)

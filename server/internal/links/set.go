@@ -50,6 +50,7 @@ type Set struct {
 
 	stallLimit proto.Millis
 	watch      linkWatch
+	timeline   timeline
 
 	role     proto.PeerState // there are no links while it is Looking
 	listener *transport.Listener

@@ -3,10 +3,13 @@
 package visitor
 
 import (
-	"bytes"
 	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"fmt"
 	"net"
 	"slices"
+	"sync/atomic"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	"golang.org/x/crypto/bcrypt"
@@ -35,11 +38,16 @@ type Inspector struct {
 	Keys         *keyspace.Service // nil without the etcd API
 	Certificates *certs.Links
 	EtcdPorts    []guard.Port
+
+	// matched is a digest of the last etcd password that was right, and of its hash. Some visitors
+	// ask every second, and bcrypt is slow.
+	matched *atomic.Pointer[[sha256.Size]byte]
 }
 
 // NewGuard returns a guard that gets its facts from in. If in.EtcdPorts is nil, the configuration
 // determines them.
 func NewGuard(in Inspector) *guard.Guard {
+	in.matched = new(atomic.Pointer[[sha256.Size]byte])
 	c := &in.Config.Etcd
 	if in.EtcdPorts == nil && c.Addr.IsSet() && c.Addr.Host != "" {
 		if addr, err := net.ResolveTCPAddr("tcp", c.Addr.String()); err == nil {
@@ -61,6 +69,10 @@ func (in *Inspector) inspect(
 	f.HasEtcd, f.EtcdPorts = in.Keys != nil, in.EtcdPorts
 	in.inspectClientPorts(ctx, v, f)
 	in.inspectIdentity(need, v, f)
+	if need == guard.Clients && in.hangs() {
+		f.EtcdUsers = in.Keys != nil // what is not known counts as enabled
+		return nil
+	}
 	return in.inspectEtcd(need, v, f)
 }
 
@@ -132,7 +144,7 @@ func (in *Inspector) inspectIdentity(need guard.Need, v *guard.Visit, f *guard.F
 	switch need {
 	case guard.Restore:
 		f.ShutOut = !r.Tree().MayChangeAll(atPort)
-	case guard.Snapshot, guard.Backup:
+	case guard.Snapshot, guard.Backup, guard.Clients:
 		f.ShutOut = !r.Tree().MayReadAll(atPort)
 	case guard.Leadership:
 		f.MayReconfigure = in.Config.Quorum.Reconfig && mayWriteConfig(r.Tree(), atPort)
@@ -148,10 +160,19 @@ func mayWriteConfig(tree *znode.Tree, ids []proto.ID) bool {
 // lock takes the state lock for reading. For what must also work on a server that hangs, it may
 // give up and return nil.
 func (in *Inspector) lock(need guard.Need) *replica.Replica {
-	if need > guard.Profiles {
+	if need > guard.Profiles && need != guard.Clients {
 		return in.State.RLock()
 	}
 	return in.Progress.LockForReport(in.State)
+}
+
+// hangs reports whether the state cannot be read.
+func (in *Inspector) hangs() bool {
+	if in.Progress.LockForReport(in.State) == nil {
+		return true
+	}
+	in.State.RUnlock()
+	return false
 }
 
 // authLevel returns what the ACL of / says about identities.
@@ -197,6 +218,7 @@ func (in *Inspector) inspectEtcd(need guard.Need, v *guard.Visit, f *guard.Facts
 	})
 	f.EtcdUsers = users.Enabled || !hasKeys || err != nil // what is not known counts as enabled
 	switch {
+	case need == guard.Clients:
 	case f.AuthLevel < guard.Anonymous:
 		return nil
 	case need == guard.Leadership:
@@ -207,8 +229,8 @@ func (in *Inspector) inspectEtcd(need guard.Need, v *guard.Visit, f *guard.Facts
 	case !hasKeys:
 		return health.ErrNotInSync
 	}
-	f.EtcdRoot = users.Enabled && user != nil && (byCertificate || passwordMatches(v, user)) &&
-		slices.Contains(user.Roles, "root")
+	f.EtcdRoot = users.Enabled && user != nil &&
+		(byCertificate || in.passwordMatches(v, user)) && slices.Contains(user.Roles, "root")
 	return err
 }
 
@@ -221,14 +243,17 @@ func (in *Inspector) etcdAccepts(v *guard.Visit) bool {
 		slices.ContainsFunc(in.Certificates.All(), verifies) && c.TLSPolicy.Accepts(chain)
 }
 
-func passwordMatches(v *guard.Visit, u *authpb.User) bool {
+func (in *Inspector) passwordMatches(v *guard.Visit, u *authpb.User) bool {
 	if len(u.Password) == 0 || (u.Options != nil && u.Options.NoPassword) {
 		return false
 	}
-	if !bytes.Equal(v.EtcdHash, u.Password) &&
-		bcrypt.CompareHashAndPassword(u.Password, []byte(v.EtcdPassword)) != nil {
+	digest := sha256.Sum256(fmt.Appendf(nil, "%x:%s", u.Password, v.EtcdPassword))
+	if last := in.matched.Load(); last != nil && hmac.Equal(last[:], digest[:]) {
+		return true
+	}
+	if bcrypt.CompareHashAndPassword(u.Password, []byte(v.EtcdPassword)) != nil {
 		return false
 	}
-	v.EtcdHash = u.Password
+	in.matched.Store(&digest)
 	return true
 }

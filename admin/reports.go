@@ -1,0 +1,124 @@
+package admin
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"time"
+
+	"zebu/internal/access/guard"
+	"zebu/internal/incident"
+	"zebu/internal/sys/terminal"
+	"zebu/proto"
+	"zebu/status"
+)
+
+// reports serves zebu's own reports about clients, on the AdminServer and on the client ports of
+// 'zebu etcd'. They need neither a leader nor a loop that runs.
+type reports struct {
+	report *status.Report
+	// view returns an error if the visitor gets no answer at all.
+	view  func(*http.Request, *guard.Visit) (guard.View, error)
+	slots chan struct{} // semaphore for maxConcurrent requests
+}
+
+// mount adds the routes.
+func (h *reports) mount(mux *http.ServeMux) {
+	h.slots = make(chan struct{}, maxConcurrent)
+	if source, ok := h.report.Source.(incidentSource); ok {
+		mux.Handle("GET "+incident.Path, h.handler(incidentsOf(source)))
+	}
+}
+
+func addReports(mux *http.ServeMux, o Options) {
+	h := &reports{report: o.Report}
+	h.view = func(r *http.Request, v *guard.Visit) (guard.View, error) {
+		if err := o.Guard.Admit(r.Context(), guard.Reports, v); err != nil {
+			return guard.View{}, err
+		}
+		if o.NoSnapshot {
+			return guard.View{Znodes: errNoSnapshot, Keys: errNoSnapshot}, nil
+		}
+		return o.Guard.View(r.Context(), v), nil
+	}
+	h.mount(mux)
+}
+
+var (
+	errNoSnapshot = errors.New("admin.snapshot.enabled is false")
+	errNoKeysHere = errors.New("this address serves no keys (--enable-grpc-gateway=false)")
+)
+
+// EtcdReports returns the handler for zebu's reports on the ports of the etcd API. Those check
+// certificates, hosts and origins themselves. servesKeys is false if clients get no keys there.
+func EtcdReports(report *status.Report, g *guard.Guard, servesKeys bool) http.Handler {
+	h, mux := &reports{report: report}, http.NewServeMux()
+	h.view = func(r *http.Request, v *guard.Visit) (guard.View, error) {
+		view := g.ViewAtEtcdPort(r.Context(), v)
+		if !servesKeys {
+			view.Keys = errNoKeysHere
+		}
+		return view, nil
+	}
+	h.mount(mux)
+	return mux
+}
+
+// reportFunc returns what a visitor may see of a report, or why the request is not valid.
+type reportFunc func(*http.Request, guard.View) (any, error)
+
+// handler sends a report as JSON, and an error as one line of text.
+func (h *reports) handler(answer reportFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Cache-Control", "no-store")
+		w.Header().Set("X-Content-Type-Options", "nosniff")
+		rc, deadline := http.NewResponseController(w), time.Now().Add(answerTimeout)
+		_, _ = rc.SetReadDeadline(deadline), rc.SetWriteDeadline(deadline) // see commands.ServeHTTP
+		text, refusal := h.encode(r, answer)
+		if refusal.err != "" {
+			http.Error(w, terminal.Line(refusal.err), refusal.code)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write(append(terminal.Printable(text), '\n'))
+	}
+}
+
+func (h *reports) encode(r *http.Request, answer reportFunc) (text []byte, refusal reply) {
+	select {
+	case h.slots <- struct{}{}:
+		defer func() { <-h.slots }()
+	case <-r.Context().Done():
+		return nil, reply{code: http.StatusServiceUnavailable, err: r.Context().Err().Error()}
+	}
+	v := newVisit(r, "")
+	_ = v.ReadEtcdUser(r) // an invalid header names no user
+	view, err := h.view(r, v)
+	if err != nil {
+		return nil, refusalReply(err)
+	}
+	data, err := answer(r, view)
+	if err != nil {
+		return nil, reply{code: http.StatusBadRequest, err: err.Error()}
+	}
+	if text, err = json.Marshal(data); err != nil {
+		return nil, reply{code: http.StatusInternalServerError, err: err.Error()}
+	}
+	return text, reply{}
+}
+
+// incidentSource is a [status.Source] that records incidents.
+type incidentSource interface {
+	Incidents() *incident.Journal
+	ID() proto.ServerID
+}
+
+func incidentsOf(source incidentSource) reportFunc {
+	return func(r *http.Request, view guard.View) (any, error) {
+		q, err := incident.ParseQuery(r.URL.Query())
+		if err != nil {
+			return nil, err
+		}
+		return source.Incidents().Answer(source.ID(), q, view.Znodes, view.Keys), nil
+	}
+}

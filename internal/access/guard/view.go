@@ -1,0 +1,63 @@
+package guard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+)
+
+// View says what a report may show to a visitor about clients: their addresses, their identities,
+// and the names of the data that they use. A report cannot apply ACLs to such names, because the
+// nodes may be gone. So each field is nil if the visitor may see everything of that API, and the
+// reason otherwise.
+type View struct {
+	Znodes error // the rule is that of a snapshot
+	Keys   error // the rule is that of single keys, and the role root if etcd's users are enabled
+}
+
+var (
+	errNeedsRoot = errors.New("this needs the name and password of an etcd user with the role " +
+		"root (--etcd-user)")
+	errEtcdPort = errors.New("the etcd API does not give them; ask the AdminServer")
+)
+
+// View returns the view of a visitor of the AdminServer. A visitor without credentials has the
+// scheme ip. It writes nothing to the audit log, and does not wait for a server that hangs.
+func (g *Guard) View(ctx context.Context, v *Visit) View {
+	f, err := g.inspectClients(ctx, v)
+	if err != nil {
+		return View{err, err}
+	}
+	view := View{Keys: f.checkRoot()}
+	if r := Decide(Snapshot, f); r != nil {
+		view.Znodes = r
+	}
+	if r := Decide(Keys, f); r != nil {
+		view.Keys = r
+	}
+	return view
+}
+
+// ViewAtEtcdPort returns the view of a visitor whom a port of the etcd API has accepted.
+func (g *Guard) ViewAtEtcdPort(ctx context.Context, v *Visit) View {
+	f, err := g.inspectClients(ctx, v)
+	if err == nil {
+		err = f.checkRoot()
+	}
+	return View{Znodes: errEtcdPort, Keys: err}
+}
+
+func (g *Guard) inspectClients(ctx context.Context, v *Visit) (*Facts, error) {
+	own := *v // only Admit may give identities to the visit
+	own.Scheme = cmp.Or(own.Scheme, "ip")
+	f := g.factsOf(v)
+	err := g.Inspect(ctx, Clients, &own, &f)
+	return &f, err
+}
+
+func (f *Facts) checkRoot() error {
+	if f.EtcdUsers && !f.EtcdRoot {
+		return errNeedsRoot
+	}
+	return nil
+}

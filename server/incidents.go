@@ -1,0 +1,66 @@
+package server
+
+import (
+	"fmt"
+	"time"
+
+	"zebu/internal/incident"
+	"zebu/proto"
+	"zebu/server/internal/delay"
+	"zebu/server/internal/env"
+)
+
+// Incidents returns the journal of what has happened on this server.
+func (s *Server) Incidents() *incident.Journal { return s.env.Incidents }
+
+// ID returns the id of a member, or 0 for a standalone server.
+func (s *Server) ID() proto.ServerID { return proto.ServerID(reportedID(s.env.Config)) }
+
+// ExplainEtcdCall returns the stages of a call of the etcd API that has just ended.
+func (s *Server) ExplainEtcdCall(took time.Duration, writes bool) []incident.Stage {
+	now, rest := s.env.Now(), delay.Read
+	causes := []delay.Cause{delay.Paused, delay.Election, delay.Busy}
+	if writes {
+		rest, causes = delay.Queue, append(causes, delay.KeysDisk)
+	}
+	if writes || s.loop.isMember() { // a member's read waits for earlier writes
+		causes = append(causes, delay.LogDisk, delay.Commit)
+	}
+	return s.env.Delays.Explain(nil, now-env.Millis(took), now, rest, causes...)
+}
+
+// recordStart records the start, and how the last run has ended. The loop does not run yet.
+func (s *Server) recordStart() {
+	r := s.loop.replica
+	in := incident.Incident{
+		Kind: incident.Start,
+		Text: fmt.Sprintf("zebu %s has started at zxid %v, with %s", s.version.Zebu, r.Applied(),
+			incident.Count(r.Sessions().Len(), "session")),
+		Routine: true,
+		Facts:   map[string]string{},
+	}
+	if addr := s.Addr(); addr != nil {
+		in.Facts[incident.ClientPortFact] = addr.String()
+	}
+	if last := s.env.Incidents.Latest(incident.LastRun); len(last) > 0 && last[0].Kind == in.Kind {
+		in.Routine = false
+		in.Text += "; the last run, which began at " + last[0].Time.Format(time.RFC3339) +
+			", did not stop cleanly: it was killed, or it or its machine crashed"
+	}
+	s.env.Incidents.Record(in)
+}
+
+// recordStop records why the server has stopped, and closes the journal.
+func (s *Server) recordStop(err error) {
+	ran := incident.Span(s.env.Now())
+	in := incident.Incident{
+		Kind:    incident.Stop,
+		Text:    "this server has stopped on request, after " + ran,
+		Routine: err == nil,
+	}
+	if err != nil {
+		in.Text = "this server has stopped after " + ran + ", because of an error: " + err.Error()
+	}
+	s.env.Incidents.Record(in)
+	s.env.Incidents.Close()
+}

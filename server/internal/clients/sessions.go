@@ -1,0 +1,178 @@
+package clients
+
+import (
+	"fmt"
+	"maps"
+
+	"zebu/internal/incident"
+	"zebu/proto"
+	"zebu/replica"
+)
+
+// This file records who has a session, and why it has expired. Only the server that had the client
+// knows its address, its identities and its last contact.
+
+// sessionClients has the last client that each session has had on this server, until the session
+// ends. Only the loop uses it.
+type sessionClients struct {
+	bySession map[proto.SessionID]*sessionClient
+	sweepAt   int   // the size at which sessions are removed whose end was not reported
+	named     int64 // counts the incidents of the kind Session
+}
+
+// sessionClient is the client of a session.
+type sessionClient struct {
+	client  string
+	timeout proto.Millis
+	conn    *conn // nil after the connection has ended
+	endedAt proto.Millis
+	closes  bool // it has sent closeSession
+
+	// These are copied from conn by update.
+	ids      []proto.ID
+	lastSeen proto.Millis
+
+	// These describe the last incident that has named the client. named is 0 if there is none.
+	named    int64
+	namedAt  proto.Millis
+	namedIDs int
+}
+
+func (all *sessionClients) connected(c *conn) {
+	if all.bySession == nil {
+		all.bySession = map[proto.SessionID]*sessionClient{}
+	}
+	s := &sessionClient{client: c.trace.client, timeout: proto.Millis(c.rc.Timeout), conn: c}
+	all.bySession[c.rc.Session], c.trace.session = s, s
+}
+
+// update needs the state lock, unless the connection's reader has ended.
+func (s *sessionClient) update() {
+	if c := s.conn; c != nil {
+		s.ids, s.lastSeen = c.rc.IDs, proto.Millis(c.activity.lastSeen.Load())
+	}
+}
+
+// A session that goes on writing is named again before the journal drops its record.
+const (
+	renameAfterOthers              = 10_000
+	renameAfter       proto.Millis = 600_000
+)
+
+// nameWriter records the client of a session at its first write on a connection, and when it has
+// got another identity. Transactions have only the id of the session.
+func (c *conn) nameWriter(req *replica.Request, now proto.Millis) {
+	all, s := &c.set.sessions, c.trace.session
+	if s == nil {
+		return
+	}
+	if req.Op == proto.OpCloseSession {
+		s.closes = true
+		return
+	}
+	isOld := all.named-s.named > renameAfterOthers && now-s.namedAt > renameAfter
+	if s.named != 0 && s.namedIDs == len(req.IDs) && !isOld {
+		return
+	}
+	all.named++
+	s.named, s.namedAt, s.namedIDs = all.named, now, len(req.IDs)
+	c.env.Incidents.RecordFunc(incident.Session, s.client, func() incident.Incident {
+		id, users := c.rc.Session.String(), incident.Users(req.IDs)
+		return incident.Incident{
+			Text:    "session " + id + " writes from " + incident.Who(s.client, users),
+			Session: id,
+			Users:   users,
+		}
+	})
+}
+
+// RecordEndings records the sessions and leases that have expired. Only the loop calls it, with the
+// state lock.
+func (s *Set) RecordEndings(r *replica.Replica) {
+	all := &s.sessions
+	for _, e := range r.TakeEndings() {
+		client := all.bySession[e.Session]
+		delete(all.bySession, e.Session)
+		switch {
+		case e.Session == 0:
+			s.env.Incidents.RecordFunc(incident.LeaseExpired, "",
+				func() incident.Incident { return describeLeaseExpiry(&e) })
+		case client != nil && e.Expired && (e.Decided || !client.closes):
+			s.env.Incidents.RecordFunc(incident.SessionExpired, client.client,
+				func() incident.Incident { return s.describeExpiry(&e, client) })
+		case e.Decided:
+			s.env.Incidents.RecordFunc(incident.SessionExpired, "",
+				func() incident.Incident { return s.describeRemoteExpiry(&e) })
+		}
+	}
+	if len(all.bySession) > all.sweepAt {
+		maps.DeleteFunc(all.bySession, func(id proto.SessionID, client *sessionClient) bool {
+			_, exists := r.Sessions().Timeout(id)
+			isLocal := r.LocalSessions() > 0 && s.env.Now()-client.endedAt < 2*client.timeout
+			return client.conn == nil && !exists && !isLocal
+		})
+		all.sweepAt = 2*len(all.bySession) + 1000
+	}
+}
+
+// describeExpiry describes the expiry of a session whose client this server has had.
+func (s *Set) describeExpiry(e *replica.Ending, client *sessionClient) incident.Incident {
+	client.update()
+	now, users := s.env.Now(), incident.Users(client.ids)
+	silence := now - client.lastSeen
+	text := fmt.Sprintf("session %v of %s expired: its timeout is %s, and its last contact was "+
+		"%s ago; ", e.Session, incident.Who(client.client, users), incident.Span(client.timeout),
+		incident.Span(silence))
+	switch {
+	case silence < client.timeout:
+		text += "the leader did not learn of that in time"
+	case client.conn != nil:
+		text += "its connection was open but silent, so the client was paused or cut off"
+	default:
+		text += "its connection ended " + incident.Span(now-client.endedAt) +
+			" ago, and it did not return to this server"
+	}
+	text += s.env.Delays.OwnFault(now-max(silence, client.timeout), now)
+	in := describeLoss(e, text, "ephemeral node")
+	in.Users, in.Millis = users, silence
+	in.Facts["timeout"] = fmt.Sprint(int64(client.timeout))
+	return in
+}
+
+// describeRemoteExpiry describes the expiry of a session whose client this server does not know.
+func (s *Set) describeRemoteExpiry(e *replica.Ending) incident.Incident {
+	text := fmt.Sprintf("session %v expired: no server has heard from it within its timeout of %s",
+		e.Session, incident.Span(e.Timeout))
+	if creator := proto.ServerID(uint64(e.Session) >> 56); s.isMember {
+		text += fmt.Sprintf("; it was opened on server %d", creator)
+	} else {
+		text += "; its client has not connected since this server started"
+	}
+	return describeLoss(e, text, "ephemeral node")
+}
+
+func describeLeaseExpiry(e *replica.Ending) incident.Incident {
+	text := fmt.Sprintf("lease %016x expired: no keepalive has reached the leader within its TTL "+
+		"of %s", uint64(e.Lease), incident.Span(e.Timeout))
+	in := describeLoss(e, text, "key")
+	in.Session, in.Etcd = proto.SessionID(e.Lease).String(), true
+	return in
+}
+
+// describeLoss adds what is deleted with a session or lease to a text.
+func describeLoss(e *replica.Ending, text, noun string) incident.Incident {
+	if e.Total == 0 {
+		text += "; it had no " + noun + "s"
+	} else {
+		text += "; it loses " + incident.Count(e.Total, noun) + ": " + incident.List(e.Names, e.Total)
+	}
+	return incident.Incident{
+		Text:    text,
+		Session: e.Session.String(),
+		Paths:   e.Names,
+		Facts: map[string]string{
+			"timeout": fmt.Sprint(int64(e.Timeout)),
+			"deleted": fmt.Sprint(e.Total),
+		},
+	}
+}

@@ -1,0 +1,323 @@
+package links
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"zebu/internal/incident"
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica"
+	"zebu/server/internal/delay"
+	"zebu/transport"
+	"zebu/zab"
+)
+
+// This file records why roles and links end, how long a member does not serve, and changes of the
+// members. The cores give a reason. The names and the times come from here.
+
+// timeline is what a member remembers for its incidents.
+type timeline struct {
+	contacts map[proto.ServerID]*contact // only of members, because others choose their ids
+	members  *quorum.Config
+
+	leader  proto.ServerID // of the current role
+	lostBy  error          // why the link to that leader has ended; nil if it has not
+	serving bool
+	outage  outage // the current one, or the last one
+}
+
+// contact is when something has last arrived from another member. The times are 0 if nothing has.
+type contact struct {
+	packetAt, heartbeatAt proto.Millis
+	refuses               bool // its election port refuses connections
+}
+
+// outage is a time in which this member does not serve.
+type outage struct {
+	since   proto.Millis
+	roleAt  proto.Millis // when the last election was decided
+	cause   string
+	routine bool
+}
+
+// startTimeline begins the outage before the first election.
+func (s *Set) startTimeline() {
+	t := &s.timeline
+	if t.members != nil {
+		return
+	}
+	t.contacts, t.members = map[proto.ServerID]*contact{}, s.member.Config()
+	s.beginOutage("this server has started", true)
+}
+
+func (s *Set) beginOutage(cause string, routine bool) {
+	now := s.env.Now()
+	s.timeline.serving = false
+	s.timeline.outage = outage{since: now, roleAt: now, cause: cause, routine: routine}
+	s.env.Delays.Begin(delay.Election, now)
+}
+
+// contactOf returns a value without effect for a server that is no member.
+func (s *Set) contactOf(id proto.ServerID) *contact {
+	c := s.timeline.contacts[id]
+	if c == nil {
+		c = &contact{}
+		if s.member.Config().Member(id) != nil {
+			s.timeline.contacts[id] = c
+		}
+	}
+	return c
+}
+
+func (s *Set) recordPacket(from proto.ServerID)        { s.contactOf(from).packetAt = s.stats.now }
+func (s *Set) recordHeartbeat(from proto.ServerID)     { s.contactOf(from).heartbeatAt = s.stats.now }
+func (s *Set) recordPort(of proto.ServerID, open bool) { s.contactOf(of).refuses = !open }
+
+// describeSilence says for how long nothing has come from a server.
+func (s *Set) describeSilence(id proto.ServerID) (text string, silence proto.Millis) {
+	c, now := s.contactOf(id), s.env.Now()
+	last := max(c.packetAt, c.heartbeatAt)
+	switch {
+	case last == 0:
+		text = fmt.Sprintf("nothing has come from server %d since the start", id)
+	case c.packetAt != 0 && now-c.packetAt > 2*(now-last)+500:
+		silence = now - c.packetAt
+		text = fmt.Sprintf("server %d has been silent on its link for %s, but sends heartbeats",
+			id, incident.Span(silence))
+	default:
+		silence = now - last
+		text = fmt.Sprintf("server %d has been silent for %s", id, incident.Span(silence))
+	}
+	if c.refuses {
+		text += " and refuses connections"
+	}
+	return text, silence
+}
+
+// plainly returns the text of an error without the name of its package.
+func plainly(err error) string {
+	text := strings.TrimPrefix(err.Error(), "zab: ")
+	return strings.TrimPrefix(text, "quorum link: ")
+}
+
+// describeLoss says why the link to a server has ended, if this server has not closed it.
+func (s *Set) describeLoss(id proto.ServerID, err error) string {
+	switch {
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF),
+		errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+		return fmt.Sprintf("server %d has closed the link, or its process has ended", id)
+	case errors.Is(err, transport.ErrSilent):
+		text, _ := s.describeSilence(id)
+		return text
+	}
+	return fmt.Sprintf("the link to server %d has failed: %s", id, plainly(err))
+}
+
+// recordLinkLost records the end of a link that the transport has reported.
+func (s *Set) recordLinkLost(id proto.ServerID, err error) {
+	if id == s.member.Leader() {
+		s.timeline.lostBy = err
+		if s.role == proto.Observing {
+			id = s.masters.id
+		}
+	}
+	s.recordLink(id, "link lost: "+s.describeLoss(id, err), 0)
+}
+
+// recordLinkClosed records that this server closes a link.
+func (s *Set) recordLinkClosed(id proto.ServerID, reason error) {
+	why, silence := plainly(reason), proto.Millis(0)
+	if id == s.member.Leader() {
+		s.timeline.lostBy = reason
+	}
+	if errors.Is(reason, zab.ErrSilence) {
+		var text string
+		text, silence = s.describeSilence(id)
+		if detail, ok := strings.CutPrefix(why, "timeout: "); ok {
+			why = detail + " in time; " + text
+		} else {
+			why = text
+		}
+		why += s.env.Delays.OwnFault(s.env.Now()-silence, s.env.Now())
+	}
+	s.recordLink(id, fmt.Sprintf("link closed: this server drops server %d: %s", id, why), silence)
+}
+
+func (s *Set) recordLink(id proto.ServerID, text string, silence proto.Millis) {
+	s.env.Incidents.Record(incident.Incident{
+		Kind:    incident.Link,
+		Text:    text,
+		Routine: s.member.HasSuccessor() || s.member.ChangesRole(),
+		Millis:  silence,
+		Facts:   map[string]string{"peer": serverKey(id)},
+	})
+}
+
+// recordRole records the end of the current role, before r begins.
+func (s *Set) recordRole(r *replica.Role) {
+	t := &s.timeline
+	if r.State != proto.Looking {
+		if t.serving {
+			s.beginOutage("a change of the members", true)
+		}
+		t.leader, t.lostBy, t.outage.roleAt = r.Leader, nil, s.env.Now()
+		return
+	}
+	if r.Err == nil {
+		return
+	}
+	in := s.explainEnd(r.Err)
+	role := s.describeRole()
+	if t.serving {
+		s.beginOutage(in.Text, in.Routine)
+	}
+	in.Kind, in.Text = incident.Election, "role ended: "+role+": "+in.Text
+	s.env.Incidents.Record(in)
+}
+
+// describeRole describes the role that ends.
+func (s *Set) describeRole() string {
+	t := &s.timeline
+	switch {
+	case s.role == proto.Leading && t.serving:
+		return "this server leads no more"
+	case s.role == proto.Leading:
+		return "this server was elected, but cannot lead"
+	case t.serving:
+		return fmt.Sprintf("this server has left its leader, server %d", t.leader)
+	}
+	return fmt.Sprintf("this server cannot join the elected server %d", t.leader)
+}
+
+// explainEnd returns the cause of the end of a role.
+func (s *Set) explainEnd(err error) incident.Incident {
+	t := &s.timeline
+	in := incident.Incident{Text: plainly(err), Facts: map[string]string{}}
+	if s.role != proto.Leading {
+		in.Facts["peer"] = serverKey(t.leader)
+	}
+	switch {
+	case errors.Is(err, zab.ErrLeadershipTransferred):
+		in.Text, in.Routine = "it has handed the leadership over on request", true
+		if reason := s.member.ReasonsNotToLead(); reason != 0 {
+			in.Text = "it has handed the leadership over, because " + reason.String()
+			in.Routine = reason&replica.Stopping != 0
+		}
+	case s.role != proto.Leading && s.member.HasSuccessor():
+		in.Text = fmt.Sprintf("server %d has handed the leadership over", t.leader)
+		in.Routine = true
+	case errors.Is(err, zab.ErrResigned), errors.Is(err, zab.ErrLinkDown) && s.member.ChangesRole():
+		in.Text, in.Routine = "a change of the members has ended the role", true
+	case errors.Is(err, zab.ErrLinkDown) && t.lostBy != nil:
+		in.Text = s.describeLoss(t.leader, t.lostBy)
+	case errors.Is(err, zab.ErrSilence):
+		in.Text, in.Millis = s.describeSilence(t.leader)
+	case errors.Is(err, zab.ErrNoQuorum):
+		in.Text, in.Millis = s.describeMissingQuorum()
+	}
+	// A process that was paused finds that the others are silent, or have left.
+	const recently = 1000
+	now := s.env.Now()
+	if in.Millis > 0 && t.serving {
+		in.Text += s.env.Delays.OwnFault(now-in.Millis, now)
+	} else if s.env.Delays.During(now-recently, now)[delay.Paused] > 0 {
+		in.Text += "; this server's own process did not run just before"
+	}
+	return in
+}
+
+// describeMissingQuorum says what a leader knows about each other voter. It also returns the
+// longest silence of a voter that has a link.
+func (s *Set) describeMissingQuorum() (text string, longest proto.Millis) {
+	var parts []string
+	for _, id := range s.member.Config().Voters().IDs() {
+		if id == s.self.ID {
+			continue
+		}
+		about, silence := s.describeSilence(id)
+		isHeard := silence > 0 && silence < 500 && !s.contactOf(id).refuses
+		switch {
+		case s.links[id] == nil && s.contactOf(id).refuses:
+			about = fmt.Sprintf("server %d refuses connections", id)
+		case s.links[id] == nil && (isHeard || s.contactOf(id).heartbeatAt > s.env.Now()-500):
+			about = fmt.Sprintf("server %d has no link to it", id)
+		case isHeard || (silence == 0 && s.links[id] != nil):
+			about = fmt.Sprintf("server %d still answers", id)
+		case s.links[id] != nil:
+			longest = max(longest, silence)
+		}
+		parts = append(parts, about)
+	}
+	return "it has no quorum: " + strings.Join(parts, ", "), longest
+}
+
+// RecordService records that the member has begun to serve, if it has.
+func (s *Set) RecordService() {
+	t, now := &s.timeline, s.env.Now()
+	if t.serving || !s.member.Serving() {
+		return
+	}
+	t.serving = true
+	took := s.env.Delays.End(delay.Election, now)
+	_, epoch := s.member.Epochs()
+	leader := s.member.Leader()
+	role, commit := "leads", "waiting for the followers to log it"
+	if leader != s.self.ID {
+		role = fmt.Sprintf("follows server %d", leader)
+		if s.member.State() == proto.Observing {
+			role = fmt.Sprintf("observes server %d", leader)
+		}
+		commit = fmt.Sprintf("waiting for the leader, server %d, and its quorum", leader)
+	}
+	s.env.Delays.SetCommitText(commit)
+	s.env.Incidents.Record(incident.Incident{
+		Kind: incident.Election,
+		Text: fmt.Sprintf("service begins: this server %s in epoch %d, after %s without service "+
+			"(election %s, synchronisation %s); the cause: %s", role, epoch, incident.Span(took),
+			incident.Span(t.outage.roleAt-t.outage.since), incident.Span(now-t.outage.roleAt),
+			t.outage.cause),
+		Routine: t.outage.routine,
+		Millis:  took,
+		Facts: map[string]string{
+			"leader": serverKey(leader),
+			"epoch":  strconv.FormatInt(int64(epoch), 10),
+		},
+	})
+}
+
+// RecordMembers records how a committed configuration differs from the one before.
+func (s *Set) RecordMembers(c *quorum.Config) {
+	before := s.timeline.members
+	s.timeline.members = c
+	var changes []string
+	for i := range c.Members {
+		m := &c.Members[i]
+		switch old := before.Member(m.ID); {
+		case old == nil:
+			changes = append(changes, fmt.Sprintf("server %d joins as %v", m.ID, m))
+		case old.String() != m.String():
+			changes = append(changes, fmt.Sprintf("server %d is now %v, and was %v", m.ID, m, old))
+		}
+	}
+	for _, old := range before.Members {
+		if c.Member(old.ID) == nil {
+			changes = append(changes, fmt.Sprintf("server %d is removed", old.ID))
+			delete(s.timeline.contacts, old.ID)
+		}
+	}
+	if len(changes) == 0 {
+		return
+	}
+	s.env.Incidents.Record(incident.Incident{
+		Kind: incident.Members,
+		Text: fmt.Sprintf("the members have changed: %s; the voters are now the servers %v",
+			strings.Join(changes, "; "), c.Voters()),
+		Routine: true,
+		Facts:   map[string]string{"version": strconv.FormatUint(uint64(c.Version), 16)},
+	})
+}
