@@ -34,10 +34,8 @@ func newDigest(compacted int64) digest {
 	return digest{changes: []uint64{0}, first: max(compacted, 1)}
 }
 
-// addChange adds a change of the key with entry e, before the index has it. key and value are the
-// record. Changes come in order, and after a compaction no revision is without one.
-func (d *digest) addChange(e *entry, rev int64, key, value []byte, tombstone bool) {
-	sum := recordChecksum(key, value)
+// setCurrent adds the checksum of a change of the key with entry e, before the index has it.
+func (d *digest) setCurrent(e *entry, sum uint32, tombstone bool) {
 	if e.live {
 		d.current -= mix(uint64(e.checksum))
 	}
@@ -45,6 +43,11 @@ func (d *digest) addChange(e *entry, rev int64, key, value []byte, tombstone boo
 		e.checksum = sum
 		d.current += mix(uint64(sum))
 	}
+}
+
+// addToHistory adds the checksum of a change. Changes come in order, and after a compaction no
+// revision is without one.
+func (d *digest) addToHistory(rev int64, sum uint32) {
 	if rev <= d.first {
 		return
 	}

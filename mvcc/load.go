@@ -1,13 +1,9 @@
 package mvcc
 
-import (
-	"fmt"
-
-	"go.etcd.io/etcd/api/v3/mvccpb"
-)
+import "fmt"
 
 // load fills the Store from a view. s.meta must already be that of the view.
-func (s *Store) load(view View) error {
+func (s *Store) load(view View, o Options) error {
 	steps := []struct {
 		prefix byte
 		visit  func(key, value []byte) error
@@ -15,12 +11,20 @@ func (s *Store) load(view View) error {
 		{prefixLease, s.loadLease},
 		{prefixAlarm, s.loadAlarm},
 		{prefixAuth, s.loadAuth},
-		{prefixChange, (&changeLoader{s: s, gaps: newGapChecker(s.meta.Scheduled)}).load},
 	}
 	for _, step := range steps {
 		if err := view.Scan([]byte{step.prefix}, []byte{step.prefix + 1}, step.visit); err != nil {
 			return err
 		}
+	}
+	if o.Background == nil {
+		o.Background = func(task func()) (wait func()) {
+			task()
+			return func() {}
+		}
+	}
+	if err := s.loadChanges(view, o.Background); err != nil {
+		return err
 	}
 	return s.checkLast(view)
 }
@@ -71,13 +75,6 @@ func (s *Store) loadAuth(key, value []byte) error {
 	return nil
 }
 
-// changeLoader adds changes to the index, in the order in which they were made.
-type changeLoader struct {
-	s    *Store
-	gaps gapChecker
-	kv   mvccpb.KeyValue
-}
-
 // gapChecker checks a sequence of changes for gaps. A storage may mistake a damaged page for the
 // end of its data. Changes at or before a compaction may be missing.
 type gapChecker struct {
@@ -107,56 +104,5 @@ func (c *gapChecker) end(rev int64) error {
 	if rev > c.last.Main {
 		return fmt.Errorf("%w: revision %d is missing", ErrDamaged, c.last.Main+1)
 	}
-	return nil
-}
-
-func (l *changeLoader) load(key, value []byte) error {
-	r, tombstone, ok := parseChangeKey(key)
-	if !ok {
-		return fmt.Errorf("%w: key %x of a change", ErrDamaged, key)
-	}
-	if r.Main > l.s.meta.Revision {
-		return fmt.Errorf("%w: change %d.%d is above the revision", ErrDamaged, r.Main, r.Sub)
-	}
-	if err := l.gaps.add(r); err != nil {
-		return err
-	}
-	l.kv = mvccpb.KeyValue{Key: l.kv.Key[:0], Value: l.kv.Value[:0]} // Unmarshal reuses both
-	if err := l.kv.Unmarshal(value); err != nil {
-		return fmt.Errorf("%w: change %d.%d: %w", ErrDamaged, r.Main, r.Sub, err)
-	}
-	size := len(key) + len(value)
-	l.s.size += int64(size)
-	v := version{main: r.Main, sub: uint32(r.Sub), size: uint32(size)}
-	var err error
-	l.s.index.keys.update(l.kv.Key, r.Main, func(e *entry) {
-		l.s.digest.addChange(e, r.Main, key, value, tombstone)
-		err = l.add(e, v, tombstone)
-	})
-	return err
-}
-
-// add adds the change in l.kv to the entry of its key.
-func (l *changeLoader) add(e *entry, v version, tombstone bool) error {
-	compacted := v.main <= l.s.meta.Scheduled
-	if tombstone {
-		if !e.live && !compacted {
-			return fmt.Errorf("%w: change %d.%d deletes what does not exist",
-				ErrDamaged, v.main, v.sub)
-		}
-		l.s.index.end(l.kv.Key, e, v)
-		l.s.attach(l.kv.Key, e, 0)
-		return nil
-	}
-	l.s.index.put(e, v)
-	if compacted {
-		// Earlier changes may have been deleted.
-		e.created, e.number = l.kv.CreateRevision, l.kv.Version
-	}
-	if e.created != l.kv.CreateRevision || e.number != l.kv.Version {
-		return fmt.Errorf("%w: change %d.%d has version %d of its key instead of %d", ErrDamaged,
-			v.main, v.sub, l.kv.Version, e.number)
-	}
-	l.s.attach(l.kv.Key, e, LeaseID(l.kv.Lease))
 	return nil
 }

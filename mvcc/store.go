@@ -21,6 +21,10 @@ type Options struct {
 	// Store. The Authority checks what is applied, and applies authentication requests. Without an
 	// Authority everything is permitted, and authentication requests return ErrNoAuth.
 	Authority func(*Store) (Authority, error)
+	// Background starts a task in another goroutine, and returns a function that waits for its end
+	// and may be called twice. With it, Open builds the index while it reads the storage. It may be
+	// nil.
+	Background func(task func()) (wait func())
 }
 
 // Store is the key space at some zxid, with its leases and alarms. It has no lock. Methods that
@@ -49,8 +53,8 @@ type Store struct {
 }
 
 // Open returns a Store with the contents of a storage, which may be empty. It reads all changes,
-// which takes about a second for a million. Errors wrap ErrDamaged if the records cannot be what
-// the committed batches have written, for example because some are missing.
+// which takes a second or two for a million. Errors wrap ErrDamaged if the records cannot be
+// what the committed batches have written, for example because some are missing.
 func Open(storage Storage, o Options) (*Store, error) {
 	s := &Store{
 		storage: storage,
@@ -70,7 +74,7 @@ func Open(storage Storage, o Options) (*Store, error) {
 	}
 	s.taken, s.stored = s.meta, s.meta.Revision
 	s.digest = newDigest(s.meta.Scheduled)
-	if err := s.load(view); err != nil {
+	if err := s.load(view, o); err != nil {
 		return nil, fmt.Errorf("open etcd storage at zxid %v, revision %d: %w",
 			s.meta.Applied, s.meta.Revision, err)
 	}

@@ -96,7 +96,7 @@ func (n *node[V]) update(key []byte, rev int64, change func(*V)) (added int64) {
 		added = n.children[i].update(key, rev, change)
 	}
 	if added != 0 {
-		n.live, n.since = n.live+added, rev
+		n.live, n.since = n.live+added, max(n.since, rev)
 	}
 	return added
 }

@@ -115,7 +115,9 @@ func (w *writer) record(e *entry, kv *mvccpb.KeyValue, t mvccpb.Event_EventType)
 		w.failure = err
 	}
 	s.write(Op{Key: key, Value: value})
-	s.digest.addChange(e, r.Main, key, value, t == mvccpb.DELETE)
+	sum := recordChecksum(key, value)
+	s.digest.setCurrent(e, sum, t == mvccpb.DELETE)
+	s.digest.addToHistory(r.Main, sum)
 	s.batch.stored = append(s.batch.stored, r)
 	s.size += int64(len(encoded))
 	event := newEvent(t, kv, value)
