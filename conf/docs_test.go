@@ -1,19 +1,22 @@
 package conf
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
 var update = flag.Bool("update", false, "rewrite docs/configuration.md")
 
-// TestDocs checks that docs/configuration.md contains all keys of the table.
+// TestDocs checks that docs/configuration.md contains all keys of the table, with their meanings.
 func TestDocs(t *testing.T) {
 	const path = "../docs/configuration.md"
-	got := keyDocs()
+	got := docsHead + supportedDocs(t) + ignoredDocs()
 	if *update {
 		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
 			t.Fatal(err)
@@ -29,86 +32,191 @@ func TestDocs(t *testing.T) {
 	}
 }
 
-const docsHead = `# Configuration keys
-
-<!-- Written by go test ./conf -run TestDocs -update from the key table; do not edit. -->
-
-ZooKeeper's Administrator's Guide describes the keys. This page lists what zebu does with them.
-` + "`zebu config check FILE`" + ` prints the value of every key and its source.
-
-The second column says where you can set a key: in zoo.cfg, or as a Java system property. Pass a
-property as ` + "`-Dname=value`" + ` to ` + "`zebu server`" + ` or in the environment variable SERVER_JVMFLAGS or
-JVMFLAGS. If you use both, zoo.cfg takes precedence, as in ZooKeeper.
-
-## Keys with an effect
-
-| key | given in | default |
-|---|---|---|
-`
-
-const docsMiddle = `| ` + "`server.N`, `group.N`, `weight.N`" + ` | zoo.cfg or the dynamic file | |
-| ` + "`authProvider.N`" + ` | zoo.cfg, property ` + "`zookeeper.authProvider.N`" + ` | |
-| ` + "`superUser`, `superUser.N`" + ` | zoo.cfg, property ` + "`zookeeper.superUser`" + ` … | |
-| ` + "`discovery.from.N`" + ` | zoo.cfg, property ` + "`discovery.from.N`" + ` | |
-
-## Keys without an effect
-
-zebu logs a warning with the reason for each of these keys. There is no warning for keys that
-ZooKeeper's scripts always pass, and for values that match what zebu does.
-
-| key | reason |
-|---|---|
-`
-
-func keyDocs() string {
-	var b strings.Builder
-	b.WriteString(docsHead)
-	for i := range supported {
-		d := &supported[i]
-		text := d.value(javaDefaults()).String()
-		if text != "" {
-			text = "`" + text + "`"
+func TestNotesPointToKeysWithAnEffect(t *testing.T) {
+	pointer := regexp.MustCompile(`\buse (\S+)$`)
+	for _, d := range ignored {
+		if m := pointer.FindStringSubmatch(d.note); m != nil {
+			if other := find(m[1]); other == nil || other.value == nil {
+				t.Errorf("%s points to %s, which has no effect", d.name, m[1])
+			}
 		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", d.name, d.places(), derivedDefault(d.name, text))
 	}
-	b.WriteString(docsMiddle)
-	for i := range ignored {
-		d := &ignored[i]
-		name := d.name
-		if strings.HasSuffix(name, ".") {
-			name += "*"
+}
+
+var docsHead = strings.ReplaceAll(`# Configuration keys
+
+<!-- Written by go test ./conf -run TestDocs -update from the table of keys and conf/meanings.txt. -->
+
+[Production](production.md) has a whole ´zoo.cfg´. ´zebu config check FILE´ prints the value of
+every key and its source. A server reads its settings only when it starts.
+
+Most keys can also be a Java system property. Pass it as ´-Dname=value´ to ´zebu server´, or in the
+variable ´SERVER_JVMFLAGS´ or ´JVMFLAGS´. If you use both, ´zoo.cfg´ takes precedence.
+
+| Set in | Where the key ´K´ can stand |
+|---|---|
+| file | in ´zoo.cfg´ |
+| ´-Dzookeeper.K´, ´-DK´ | in the property of that name |
+`, "´", "`")
+
+// numberedKeys stand for many keys, and are not in the table.
+var numberedKeys = []keyDef{
+	{name: "server.N"}, {name: "group.N"}, {name: "weight.N"},
+	{name: "authProvider.N", scope: asProperty},
+	{name: "superUser", scope: asProperty}, {name: "superUser.N", scope: asProperty},
+	{name: fromPrefix + "N", scope: zebuKey},
+}
+
+// supportedDocs returns the sections of meanings.txt as tables.
+func supportedDocs(t *testing.T) string {
+	text, err := os.ReadFile("meanings.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	left := map[string]keyDef{}
+	for _, d := range slices.Concat(supported, numberedKeys) {
+		left[d.name] = d
+	}
+	var b strings.Builder
+	inTable := false
+	for line := range strings.Lines(strings.ReplaceAll(string(text), "\n\t", "\t")) {
+		switch {
+		case line == "\n", line[0] == ';':
+		case strings.HasPrefix(line, "## "):
+			b.WriteString("\n" + line)
+			inTable = false
+		case strings.HasPrefix(line, "> "):
+			if strings.HasPrefix(lastLine(b.String()), "## ") {
+				b.WriteString("\n")
+			}
+			b.WriteString(line[2:])
+		default:
+			if !inTable {
+				b.WriteString("\n| Key | Meaning | Unit | Default | Set in |\n|---|---|---|---|---|\n")
+			}
+			inTable = true
+			b.WriteString(keyRow(t, line, left))
 		}
-		fmt.Fprintf(&b, "| `%s` | %s |\n", name, d.note)
+	}
+	for _, name := range sortedKeys(left) {
+		t.Errorf("meanings.txt does not describe %s", name)
 	}
 	return b.String()
+}
+
+func lastLine(text string) string {
+	return text[strings.LastIndexByte(text[:len(text)-1], '\n')+1:]
+}
+
+// keyRow returns the row for an entry of meanings.txt, and removes its keys from left.
+func keyRow(t *testing.T, entry string, left map[string]keyDef) string {
+	head, meaning, _ := strings.Cut(entry, "\t")
+	fields := strings.Split(head+"||", "|")
+	unit, byDefault := strings.TrimSpace(fields[1]), strings.TrimSpace(fields[2])
+	names := expandBraces(strings.TrimSpace(fields[0]))
+	var defaults, places []string
+	for _, name := range names {
+		d, ok := left[name]
+		if !ok || meaning == "" {
+			t.Errorf("meanings.txt: %s is no key, occurs twice, or has no meaning", name)
+		}
+		delete(left, name)
+		var v value = textValue{new(string)}
+		if d.value != nil {
+			v = d.value(javaDefaults())
+		}
+		if unit = cmp.Or(unit, unitOf(v)); unit == needsUnit {
+			t.Errorf("meanings.txt: %s is a number without a unit", name)
+		}
+		defaults, places = append(defaults, v.String()), append(places, d.places())
+	}
+	if len(slices.Compact(defaults)) > 1 {
+		t.Errorf("meanings.txt: %v have different defaults", names)
+	}
+	if byDefault == "" && defaults[0] != "" {
+		byDefault = "`" + defaults[0] + "`"
+	}
+	place := places[0]
+	if i := slices.IndexFunc(places, func(p string) bool { return p != place }); i > 0 {
+		prefix, _, _ := strings.Cut(names[i], ".")
+		place += "; `" + prefix + ".*`: " + places[i]
+	}
+	return fmt.Sprintf("| `%s` | %s | %s | %s | %s |\n", strings.Join(names, "`, `"),
+		strings.Join(strings.Fields(meaning), " "), unit, byDefault, place)
+}
+
+const needsUnit = "?"
+
+// unitOf returns the unit that follows from the type of a value.
+func unitOf(v value) string {
+	switch v.(type) {
+	case portValue, noPortValue:
+		return "port"
+	case durationValue, ttlValue:
+		return "time"
+	case floatValue, anyFloat, intervalValue, limitValue:
+		return needsUnit
+	}
+	if strings.Contains(fmt.Sprintf("%T", v), "intValue") {
+		return needsUnit
+	}
+	return ""
+}
+
+// expandBraces returns the names that a pattern such as a.{b,c} stands for.
+func expandBraces(pattern string) (names []string) {
+	before, rest, found := strings.Cut(pattern, "{")
+	if !found {
+		return []string{pattern}
+	}
+	choices, after, _ := strings.Cut(rest, "}")
+	for choice := range strings.SplitSeq(choices, ",") {
+		names = append(names, expandBraces(before+choice+after)...)
+	}
+	return names
 }
 
 // places returns the places in which a key can be set.
 func (d *keyDef) places() string {
 	var places []string
 	if d.inZooCfg() {
-		places = append(places, "zoo.cfg")
+		places = append(places, "file")
 	}
-	if p := d.property(); p != "" {
-		places = append(places, "property `"+p+"`")
-	}
-	if d.alias != "" {
-		places = append(places, "property `"+d.alias+"`")
+	for _, property := range []string{d.property(), d.alias} {
+		if property != "" {
+			places = append(places, "`-D"+strings.Replace(property, d.name, "K", 1)+"`")
+		}
 	}
 	return strings.Join(places, ", ")
 }
 
-// derivedDefault returns the description of a default that depends on other values.
-func derivedDefault(key, text string) string {
-	switch key {
-	case "dataDir":
-		return "none; required"
-	case "dataLogDir":
-		return "`dataDir`"
-	case "minSessionTimeout":
-		return "2 `tickTime`"
-	case "maxSessionTimeout":
-		return "20 `tickTime`"
+const ignoredHead = `
+## Keys without an effect
+
+zebu logs a warning with the reason for each of these keys. There is no warning for keys that
+ZooKeeper's scripts always pass, and for values that match what zebu does.
+
+| Key | Reason |
+|---|---|
+`
+
+// ignoredDocs returns the keys without an effect, with one row for each reason.
+func ignoredDocs() string {
+	var notes []string
+	names := map[string][]string{}
+	for _, d := range ignored {
+		if names[d.note] == nil {
+			notes = append(notes, d.note)
+		}
+		if strings.HasSuffix(d.name, ".") {
+			d.name += "*"
+		}
+		names[d.note] = append(names[d.note], d.name)
 	}
-	return text
+	var b strings.Builder
+	b.WriteString(ignoredHead)
+	for _, note := range notes {
+		fmt.Fprintf(&b, "| `%s` | %s |\n", strings.Join(names[note], "`, `"), note)
+	}
+	return b.String()
 }

@@ -10,12 +10,15 @@ const (
 	noWatchPool   = "has no effect: it configures a watch manager of ZooKeeper"
 	noStalls      = "has no effect: requests wait without polling, and those of closed " +
 		"connections are dropped"
-	noTicket     = "has no effect: zebu gets and renews tickets itself, if it needs any"
-	noTracker    = "has no effect: it configures a debugging feature of ZooKeeper's leader"
-	noPathStats  = "not supported: zebu has no request statistics by path"
-	alwaysAsync  = "has no effect: zebu always sends and closes asynchronously"
-	alwaysKeeps  = "has no effect: an observer always keeps its log and snapshots"
-	allAddresses = "has no effect: zebu tries all addresses of a server at once and uses the " +
+	noLatencyCheck = "not supported: to refuse requests that have waited too long, use " +
+		"throttled_op_wait_time"
+	noFlowControl = "has no effect: zebu never reads from a throttled connection"
+	noTicket      = "has no effect: zebu gets and renews tickets itself, if it needs any"
+	noTracker     = "has no effect: it configures a debugging feature of ZooKeeper's leader"
+	noPathStats   = "has no effect: zebu top always shows the busiest paths"
+	alwaysAsync   = "has no effect: zebu always sends and closes asynchronously"
+	alwaysKeeps   = "has no effect: an observer always keeps its log and snapshots"
+	allAddresses  = "has no effect: zebu tries all addresses of a server at once and uses the " +
 		"first that answers"
 	forJVM    = "has no effect: it concerns the Java virtual machine"
 	neverRead = "ZooKeeper's guide names this key, but ZooKeeper does not read it; use "
@@ -37,12 +40,7 @@ var ignored = []keyDef{
 	{name: "request_throttle_stall_time", scope: asProperty, note: noStalls},
 	{name: "request_throttle_drop_stale", scope: asProperty, note: noStalls},
 	{name: "request_stale_connection_check", scope: asProperty, note: noStalls},
-	{
-		name:  "request_stale_latency_check",
-		scope: asProperty,
-		note: "not supported: to refuse requests that have waited too long, use " +
-			"throttled_op_wait_time",
-	},
+	{name: "request_stale_latency_check", scope: asProperty, note: noLatencyCheck},
 	{name: "syncEnabled", note: alwaysKeeps, same: "true"},
 	{name: "observer.syncEnabled", scope: asProperty, note: alwaysKeeps, same: "true"},
 	{name: "multiAddress.reachabilityCheckEnabled", scope: inBoth, note: allAddresses, same: "true"},
@@ -82,11 +80,7 @@ var ignored = []keyDef{
 	{name: "intBufferStartingSizeBytes", scope: asProperty, note: noPipeline},
 	{name: "forward_learner_requests_to_commit_processor_disabled", scope: asProperty, note: noPipeline},
 	{name: "follower.skipLearnerRequestToNextProcessor", scope: asProperty, note: noPipeline},
-	{
-		name:  "netty.advancedFlowControl.enabled",
-		scope: asProperty,
-		note:  "has no effect: zebu never reads from a throttled connection",
-	},
+	{name: "netty.advancedFlowControl.enabled", scope: asProperty, note: noFlowControl},
 	{name: "watchManagerName", scope: asProperty, note: noWatchPool},
 	{name: "watcherCleanThreadsNum", scope: asProperty, note: noWatchPool},
 	{name: "watcherCleanThreshold", scope: asProperty, note: noWatchPool},
@@ -149,10 +143,10 @@ var ignored = []keyDef{
 	{name: "testingonly.initialZxid", scope: asProperty, note: "not supported: it serves ZooKeeper's own tests"},
 
 	{name: "requestThrottleLimit", scope: asProperty, note: neverRead + "request_throttle_max_requests"},
-	{name: "requestThrottleStallTime", scope: asProperty, note: neverRead + "request_throttle_stall_time"},
-	{name: "requestThrottleDropStale", scope: asProperty, note: neverRead + "request_throttle_drop_stale"},
-	{name: "requestStaleLatencyCheck", scope: asProperty, note: neverRead + "request_stale_latency_check"},
-	{name: "requestStaleConnectionCheck", scope: asProperty, note: neverRead + "request_stale_connection_check"},
+	{name: "requestThrottleStallTime", scope: asProperty, note: noStalls},
+	{name: "requestThrottleDropStale", scope: asProperty, note: noStalls},
+	{name: "requestStaleLatencyCheck", scope: asProperty, note: noLatencyCheck},
+	{name: "requestStaleConnectionCheck", scope: asProperty, note: noStalls},
 	{name: "throttledOpWaitTime", scope: asProperty, note: neverRead + "throttled_op_wait_time"},
 	{name: "connectionMaxTokens", scope: asProperty, note: neverRead + "connection_throttle_tokens"},
 	{name: "connectionTokenFillTime", scope: asProperty, note: neverRead + "connection_throttle_fill_time"},
@@ -164,5 +158,5 @@ var ignored = []keyDef{
 	{name: "maxConcurrentSnapSyncs", scope: asProperty, note: neverRead + "leader.maxConcurrentSnapSyncs"},
 	{name: "maxConcurrentDiffSyncs", scope: asProperty, note: neverRead + "leader.maxConcurrentDiffSyncs"},
 	{name: "maxTimeToWaitForEpoch", scope: asProperty, note: neverRead + "leader.maxTimeToWaitForEpoch"},
-	{name: "advancedFlowControlEnabled", scope: asProperty, note: neverRead + "netty.advancedFlowControl.enabled"},
+	{name: "advancedFlowControlEnabled", scope: asProperty, note: noFlowControl},
 }

@@ -62,7 +62,7 @@ func isSecret(name string) bool {
 }
 
 // supported contains all keys that have an effect, in the order in which the effective
-// configuration is printed.
+// configuration is printed. meanings.txt describes each of them for docs/configuration.md.
 var supported = join(clientKeys, storageKeys, treeKeys, authKeys, kerberosKeys, reportKeys,
 	accessKeys, throttleKeys, clientLimitKeys, quorumKeys, quorumLimitKeys, tlsKeys, etcdKeys,
 	discoveryKeys)
