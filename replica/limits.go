@@ -43,6 +43,27 @@ func (r *Replica) TakeOverLimit() []znode.OverLimit {
 	return r.planner.TakeOverLimit()
 }
 
+// appendRefusal appends the reply to a request whose field Refuse is set.
+//
+// A multi that exceeds a rate is answered as if its first operation had failed. The C client aborts
+// its process if the reply to a multi has no results. Other refusals are answered as in ZooKeeper.
+func (r *Replica) appendRefusal(dst []byte, req *Request) []byte {
+	n := -1
+	if req.Op == proto.OpMulti && req.Refuse == proto.ErrAPIError {
+		n = znode.CountOperations(req.Body)
+	}
+	if n < 0 {
+		return appendReplyHeader(dst, req.Xid, r.applied, req.Refuse)
+	}
+	dst = appendReplyHeader(dst, req.Xid, r.applied, proto.OK)
+	result := znode.OpResult{Type: proto.OpError, Err: req.Refuse}
+	for range n {
+		dst = appendOpResult(dst, &result)
+		result.Err = proto.ErrRuntimeInconsistency
+	}
+	return appendMultiEnd(dst)
+}
+
 // scanRequest calls watch for each watch that a request asks for, and returns the number of its
 // operations.
 func scanRequest(req *Request, watch func(path string, child bool)) (operations int) {

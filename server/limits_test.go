@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -83,6 +84,11 @@ func TestRateRefusesInOrder(t *testing.T) {
 		zktest.Request(4, proto.OpSync, &proto.PathRequest{Path: "/"}),
 		zktest.Request(proto.XidPing, proto.OpPing, nil),
 	}, proto.OK, proto.ErrAPIError, proto.ErrAPIError, proto.ErrAPIError, proto.OK)
+	// The C client needs a result for each operation.
+	want := multiOf(subError(proto.ErrAPIError), subError(proto.ErrRuntimeInconsistency)).Append(nil)
+	if got := a.Must(5, proto.OpMulti, multiOf(sets[:2]...)); !bytes.Equal(got, want) {
+		t.Errorf("refused multi: % x", got)
+	}
 	requireCodes(t, b, [][]byte{existsWatch(1, "/"), zktest.Request(2, proto.OpCloseSession, nil)},
 		proto.ErrAPIError, proto.OK)
 	requireCodes(t, other, [][]byte{existsWatch(1, "/refused")}, proto.ErrNoNode)

@@ -112,6 +112,7 @@ func (r *Rule) Report(who *Who, outcome Outcome) {
 	}
 	r.journal.RecordFunc(incident.Limit, who.Addr, func() incident.Incident {
 		in := incident.Incident{
+			Etcd:  who.Session == 0,
 			Users: incident.Users(who.IDs),
 			Facts: map[string]string{"limit": r.key},
 		}

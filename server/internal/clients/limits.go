@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -15,7 +16,8 @@ type connLimits struct {
 	rates atomic.Pointer[limit.Client] // nil if no rate is limited
 
 	// Only the reader uses these.
-	who limit.Who
+	who        limit.Who
+	identities int // how many the connection had when who was set; they are only added
 	// watchRoom is the number of watches that the client can certainly still set. Watches that fire
 	// make more room, which the reader finds when this is used up.
 	watchRoom int
@@ -31,11 +33,8 @@ func (c *conn) applyLimits(req *replica.Request, reads *directReads) error {
 	if unlimited || req.Op == proto.OpPing || req.Op == proto.OpCloseSession {
 		return nil
 	}
-	if len(req.IDs) != len(c.limits.who.IDs) { // identities are only added
-		c.limits.who = limit.Who{Addr: c.remote.String(), Session: c.rc.Session, IDs: req.IDs}
-		if l.HasRates() {
-			c.limits.rates.Store(l.Client(c.limits.who))
-		}
+	if c.limits.who.Addr == "" || len(req.IDs) != c.limits.identities {
+		c.identifyForLimits(req.IDs)
 	}
 	demand := replica.DemandOf(req)
 	if err := c.limitRate(req, demand.Operations, reads); err != nil {
@@ -45,6 +44,18 @@ func (c *conn) applyLimits(req *replica.Request, reads *directReads) error {
 		return nil
 	}
 	return c.limitWatches(req, demand.Watches, reads)
+}
+
+// identifyForLimits finds the rates of the connection. Its address counts even if it is not among
+// its identities, as for some visitors of the console.
+func (c *conn) identifyForLimits(ids []proto.ID) {
+	all := slices.DeleteFunc(slices.Clone(ids), func(id proto.ID) bool { return id.Scheme == "ip" })
+	all = append(all, proto.ID{Scheme: "ip", ID: c.remote.Addr().WithZone("").String()})
+	c.limits.who = limit.Who{Addr: c.remote.String(), Session: c.rc.Session, IDs: all}
+	c.limits.identities = len(ids)
+	if c.env.Limits.HasRates() {
+		c.limits.rates.Store(c.env.Limits.Client(c.limits.who))
+	}
 }
 
 // restoresWatches reports whether a request sets the watches of a client that has reconnected. It
