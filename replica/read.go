@@ -72,7 +72,7 @@ func (r *Replica) Read(c *Conn, req *Request, dst []byte) ([]byte, Effect) {
 	}
 	start := len(dst)
 	if req.Refuse != proto.OK {
-		dst = appendReplyHeader(dst, req.Xid, r.applied, req.Refuse)
+		dst = r.appendRefusal(dst, req)
 		endFrame(dst, start)
 		return dst, fail(req.Refuse)
 	}
