@@ -245,9 +245,8 @@ func (r *Replica) detach(c *Conn) {
 		return
 	}
 	c.open, c.kept = false, nil
-	r.watches.RemoveConn(c.ID)
 	r.conns[c.ID] = nil
-	r.free = append(r.free, c.ID)
+	r.freeSlot(c.ID)
 	if r.bySession[c.Session] == c {
 		delete(r.bySession, c.Session)
 	}

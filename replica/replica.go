@@ -141,6 +141,7 @@ type Replica struct {
 	// This server's clients.
 	conns     []*Conn // by slot; nil = free
 	free      []watch.ConnID
+	unswept   []watch.ConnID // slots that are not free yet; see sweep.go
 	bySession map[proto.SessionID]*Conn
 	watches   *watch.Registry
 	runnable  []*Conn // have queued reads that can run

@@ -585,7 +585,7 @@ func (r *Replica) sendEvents(z proto.Zxid) {
 		start, end := len(r.buf), 0
 		public := r.tree.Permits(ch.ACL, proto.PermRead, nil)
 		for _, id := range r.watchers {
-			c := r.conns[id] // nil if an earlier event has closed it
+			c := r.conns[id] // nil if it has been closed
 			if c != nil && (public || r.tree.Permits(ch.ACL, proto.PermRead, c.IDs)) {
 				if end == 0 { // all outputs share one event, and emit may append after it
 					r.buf = appendEvent(r.buf, ch.Type, ch.Path, z)

@@ -152,6 +152,18 @@ func (l *loop) answerReady() {
 	l.state.Unlock()
 }
 
+// sweep removes some watches of closed connections, and lets another iteration follow if there are
+// more.
+func (l *loop) sweep() {
+	if !l.replica.MustSweep() {
+		return
+	}
+	l.state.Lock()
+	l.replica.Sweep()
+	l.state.Unlock()
+	l.in.Wake()
+}
+
 // queueOutputs passes on what the replica has produced: replies and events to the outboxes of the
 // clients, and changes to the etcd key space, discovery and the audit log. The caller holds the
 // state lock, so nobody can read a change before its events are queued.
@@ -211,6 +223,7 @@ func (l *loop) finish(blocked bool) {
 			call.done <- struct{}{}
 		}
 	}
+	l.sweep()
 }
 
 func (l *loop) recordProgress() {

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"hash/maphash"
+	"math"
 	"slices"
 	"strings"
 
@@ -201,9 +202,14 @@ func (r *Registry) Remove(c ConnID, path string, t proto.WatcherType) bool {
 }
 
 // RemoveConn removes all watches of a connection. The cost depends only on their number.
-func (r *Registry) RemoveConn(c ConnID) {
-	r.data.removeConn(c)
-	r.child.removeConn(c)
+func (r *Registry) RemoveConn(c ConnID) { r.RemoveSome(c, math.MaxInt) }
+
+// RemoveSome removes at most limit watches of a connection from each table. It reports whether the
+// connection has no more.
+func (r *Registry) RemoveSome(c ConnID, limit int) (done bool) {
+	dataDone := r.data.removeConn(c, limit)
+	childDone := r.child.removeConn(c, limit)
+	return dataDone && childDone
 }
 
 // TableStats contains the numbers of watches, of distinct paths, and of connections with at least

@@ -244,15 +244,16 @@ func (t *table) shrink() {
 	}
 }
 
-// removeConn removes all watches of a connection.
-func (t *table) removeConn(c ConnID) {
+// removeConn removes at most limit watches of a connection, and reports whether it has no more.
+func (t *table) removeConn(c ConnID, limit int) bool {
 	if int(c) >= len(t.conns) {
-		return
+		return true
 	}
-	for i := t.conns[c].first; i != 0; i = t.conns[c].first {
-		t.clear(i, allModes)
+	for ; limit > 0 && t.conns[c].first != 0; limit-- {
+		t.clear(t.conns[c].first, allModes)
 	}
 	t.shrink()
+	return t.conns[c].first == 0
 }
 
 // remove removes modes from a connection's watch on a path. It reports whether the watch had any of
