@@ -31,6 +31,8 @@ type Conn struct {
 	established  bool // the answer to the handshake has been made
 	moved        bool // another connection has used the session since; see claim.go
 
+	paced int // the ephemeral nodes for which it has paused; see ephemeralpace.go
+
 	lease lease
 	held  *heldOutput    // nil if there is none
 	kept  []pendingWrite // writes and syncs that wait for a leader, in order

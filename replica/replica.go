@@ -141,6 +141,7 @@ type Replica struct {
 	// This server's clients.
 	conns     []*Conn // by slot; nil = free
 	free      []watch.ConnID
+	paceUntil proto.Millis   // see ephemeralpace.go
 	unswept   []watch.ConnID // slots that are not free yet; see sweep.go
 	bySession map[proto.SessionID]*Conn
 	watches   *watch.Registry

@@ -255,6 +255,7 @@ func (r *Replica) Apply(txn []byte) error {
 	}
 	if hdr.Type == proto.OpCloseSession {
 		r.noteSessionEnd(&hdr)
+		r.notePace(r.ephemeralsOf(hdr.ClientID))
 	}
 	if err := r.applyToState(&hdr, d.Rest()); err != nil {
 		return err

@@ -75,6 +75,9 @@ func (s *Scheduler) IsBusy(c *Client) bool {
 	return at != 0 && isRecent(at, s.now())
 }
 
+// IsTight reports whether a quiet client is active.
+func (s *Scheduler) IsTight() bool { return s.isTight(s.now()) }
+
 // MarkBusy records that a client has asked for more than a quiet one does.
 func (s *Scheduler) MarkBusy(c *Client) {
 	c.busyAt.Store(int64(s.now()))
@@ -95,7 +98,6 @@ func (s *Scheduler) served(c *Client, now time.Duration) {
 	}
 }
 
-// isTight reports whether a quiet client is active.
 func (s *Scheduler) isTight(now time.Duration) bool { return isRecent(s.quietAt.Load(), now) }
 
 func isRecent(at int64, now time.Duration) bool { return now-time.Duration(at) < memory }

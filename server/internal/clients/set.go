@@ -52,6 +52,7 @@ type Set struct {
 	sender        *sender
 	counts        counts
 	active        activeConns
+	pauses        pauses
 
 	role    atomic.Int32 // the proto.PeerState of a member
 	toFlush flushLists   // only the loop uses it

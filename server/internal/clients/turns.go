@@ -1,9 +1,13 @@
 package clients
 
 import (
+	"sync"
+	"time"
+
 	"zebu/internal/sys/turns"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/internal/env"
 )
 
 // A connection takes turns with the others; see package turns. Only its reader waits for a turn,
@@ -36,6 +40,9 @@ func (b *batch) costOf(req *replica.Request) int64 {
 // before that.
 func (c *conn) awaitTurn() bool {
 	s, b := c.set.turns, &c.batch
+	if b.cost > 0 && s.IsBusy(&c.turns) && s.IsTight() {
+		c.pauseForEphemerals()
+	}
 	w, ok := s.TryWrite(&c.turns, b.cost)
 	if !ok {
 		c.flush()
@@ -51,6 +58,40 @@ func (c *conn) awaitTurn() bool {
 		c.abandonWrites()
 	}
 	return true
+}
+
+// pauses puts the pauses of all connections one after the other, so that more connections do not
+// create more nodes.
+type pauses struct {
+	mu  sync.Mutex
+	end proto.Millis
+}
+
+// add returns how long a pause of d must last, but at most limit.
+func (p *pauses) add(now, d, limit proto.Millis) proto.Millis {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	end := min(max(p.end, now)+d, now+limit)
+	p.end = max(p.end, end)
+	return end - now
+}
+
+// pauseForEphemerals waits as [replica.Replica.EphemeralPause] asks, but not so long that the
+// client would give up its connection.
+func (c *conn) pauseForEphemerals() {
+	now := c.env.Now()
+	d := c.set.state.RLock().EphemeralPause(&c.rc, now)
+	c.set.state.RUnlock()
+	if d == 0 {
+		return
+	}
+	c.flush()
+	timer := time.NewTimer(env.Duration(c.set.pauses.add(now, d, c.timeout/4)))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-c.ctx.Done():
+	}
 }
 
 // countAnswer records that the oldest request in flight has been answered. The caller holds c.mu.

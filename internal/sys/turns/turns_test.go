@@ -1,0 +1,165 @@
+package turns
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const large = 1 << 20
+
+// start starts a write in the background, and returns when it waits or has its turn.
+func start(ctx context.Context, s *Scheduler, c *Client, cost int64, started chan<- Write) {
+	go func() {
+		w, ok := s.TryWrite(c, cost)
+		if !ok {
+			w, _ = s.AwaitWrite(ctx, c, cost)
+		}
+		if w.client != nil {
+			started <- w
+		}
+	}()
+	synctest.Wait()
+}
+
+func TestWritesTakeTurnsByCost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, started := New(2), make(chan Write, 100)
+		var big, small, quiet Client
+		for range 10 {
+			start(t.Context(), s, &big, large, started)
+		}
+		for range 40 {
+			start(t.Context(), s, &small, large/4, started)
+		}
+		if len(started) != 1 {
+			t.Fatalf("%d writes are in flight", len(started))
+		}
+		if _, ok := s.TryWrite(&quiet, RequestCost); !ok {
+			t.Error("a quiet client must wait")
+		}
+		if _, ok := s.TryWrite(&big, 0); !ok {
+			t.Error("a request without a cost must wait")
+		}
+		s.EndWrite(<-started, false)
+		cost := map[*Client]int64{}
+		for range 30 {
+			w := <-started
+			cost[w.client] += w.cost
+			if d := cost[&big] - cost[&small]; max(d, -d) > 2*large {
+				t.Fatalf("the clients got %d and %d", cost[&big], cost[&small])
+			}
+			s.EndWrite(w, false)
+			synctest.Wait()
+		}
+	})
+}
+
+func TestWaitingWritesAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, started := New(2), make(chan Write, 1)
+		var flood, other Client
+		ctx, cancel := context.WithCancel(t.Context())
+		for range 1 + maxWaiting/2/large {
+			start(ctx, s, &flood, large, started)
+		}
+		if _, err := s.AwaitWrite(ctx, &flood, large); !errors.Is(err, ErrTooMany) {
+			t.Errorf("one more write of the flood: %v", err)
+		}
+		reads := make(chan struct{}, 1)
+		go func() {
+			flood.AwaitFewWaiting()
+			reads <- struct{}{}
+		}()
+		start(t.Context(), s, &other, large, started)
+		if len(reads) > 0 {
+			t.Error("the flood's connection is still read")
+		}
+		cancel()
+		<-reads
+		synctest.Wait()
+		s.EndWrite(<-started, false)
+		s.EndWrite(<-started, false)
+		if g := &s.writes; g.waiting != 0 || g.inFlight != 0 {
+			t.Errorf("%d are waiting and %d in flight", g.waiting, g.inFlight)
+		}
+	})
+}
+
+func TestOnlyAnotherQuietClientTightensTheLimits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(2)
+		var a, b Client
+		s.Served(&a)
+		s.MarkBusy(&a)
+		s.Served(&a)
+		if s.IsTight() {
+			t.Error("tight for one busy client")
+		}
+		s.Served(&b)
+		s.MarkBusy(&a)
+		if !s.IsTight() {
+			t.Error("not tight beside a quiet client")
+		}
+		time.Sleep(memory)
+		if s.IsTight() {
+			t.Error("still tight when the quiet client is idle")
+		}
+	})
+}
+
+// TestReadsShareTimeByClient lets one client read with eight goroutines and long steps, and another
+// with one goroutine and short steps.
+func TestReadsShareTimeByClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(2)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		s.Served(nil)
+		used := make(chan time.Duration)
+		read := func(c *Client, step time.Duration, result chan<- time.Duration) {
+			r, sum := s.NewReading(c), time.Duration(0)
+			for ; ctx.Err() == nil && r.Continue(ctx) == nil; sum += step {
+				time.Sleep(step)
+			}
+			r.Pause()
+			result <- sum
+		}
+		var greedy, modest Client
+		others := make(chan time.Duration)
+		for range 8 {
+			go read(&greedy, 5*time.Millisecond, others)
+		}
+		go read(&modest, 100*time.Microsecond, used)
+		share := <-used
+		all := share
+		for range 8 {
+			all += <-others
+		}
+		if share < 450*time.Millisecond || all > 1100*time.Millisecond {
+			t.Errorf("the modest client got %v of %v in a second", share, all)
+		}
+	})
+}
+
+func TestHangingReadHoldsUpNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(1)
+		s.Served(nil)
+		hanging, next := s.NewReading(new(Client)), s.NewReading(new(Client))
+		begin := time.Now()
+		if err := errors.Join(hanging.Continue(t.Context()), next.Continue(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		if waited := time.Since(begin); waited != patience {
+			t.Errorf("waited for %v", waited)
+		}
+		hanging.Pause()
+		next.Pause()
+		if s.reads.running != 0 {
+			t.Errorf("%d turns are left", s.reads.running)
+		}
+	})
+}

@@ -1,0 +1,34 @@
+package replica
+
+import (
+	"fmt"
+	"testing"
+
+	"zebu/proto"
+)
+
+func TestWatchesOfClosedConnAreSwept(t *testing.T) {
+	f := newFixture(t)
+	old := f.connect("old")
+	for i := range 3 * sweepStep {
+		f.r.Register(old, Watch{Path: fmt.Sprint("/n", i)})
+	}
+	f.r.Disconnect(old)
+	if !f.r.MustSweep() {
+		t.Fatal("all watches were removed at once")
+	}
+	c := f.connect("new") // must not inherit the watches that are left
+	f.submit(c, 1, proto.OpCreate, create("/n0", 0))
+	if got := f.commit(); len(got) != 1 {
+		t.Errorf("got %q, want only the reply", got)
+	}
+	for f.r.MustSweep() {
+		f.r.Sweep()
+	}
+	if n := f.r.Watches().Stats().Data.Watches; n != 0 {
+		t.Errorf("%d watches are left", n)
+	}
+	if next := f.connect("next"); next.ID != old.ID {
+		t.Errorf("got slot %d, want %d again", next.ID, old.ID)
+	}
+}
