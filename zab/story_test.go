@@ -20,6 +20,7 @@ import (
 //	plain ID...                these servers do not report their progress
 //	receiving ID, writing ID   a learner gets a part of a large packet, or writes a snapshot
 //	limit ID N                 close the links of learners with more than N bytes of backlog
+//	congested A B              much waits for the link from A to B
 //	quiet COMMAND...           run a command without its output
 //	fake ID...                 these servers are fakes; messages to them are shown at once
 //	disk ID [accepted=N] [current=N] [snap=ZXIDS] [log=ZXIDS]
@@ -180,7 +181,8 @@ func (s *scriptRunner) run(c []string) {
 		s.out.Reset()
 	case "show":
 		s.show()
-	case "propose", "reconfig", "write", "disk", "skip", "ask", "oracle", "transfer", "limit":
+	case "propose", "reconfig", "write", "disk", "skip", "ask", "oracle", "transfer", "limit",
+		"congested":
 		s.one(c[0], &a)
 	default:
 		for _, w := range a.words {
@@ -226,6 +228,9 @@ func (s *scriptRunner) one(command string, a *arguments) {
 		s.flush(h)
 	case "limit":
 		h.learnerMaster().LimitBacklogs(s.number(a.words[1]))
+		s.flush(h)
+	case "congested":
+		h.learnerMaster().Congested(proto.ServerID(s.number(a.words[1])))
 		s.flush(h)
 	case "ask":
 		s.ask(h, a.words[1])

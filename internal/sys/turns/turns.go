@@ -51,6 +51,9 @@ type Client struct {
 	writes  account
 	express int64 // the cost of its writes that are in flight outside the window
 	waiting int64 // the cost of its writes that wait
+	// excess is the cost of its writes beyond the allowance, since the time excessAt.
+	excess   int64
+	excessAt time.Duration
 	// fewer is set while waiting is above manyWaiting, and closed when that ends.
 	fewer atomic.Pointer[chan struct{}]
 

@@ -88,6 +88,21 @@ func TestWaitingWritesAreLimited(t *testing.T) {
 	})
 }
 
+func TestQuietClientStaysQuietDuringAPause(t *testing.T) {
+	s := New(2)
+	var c Client
+	for range 100 {
+		s.TryWrite(&c, RequestCost)
+	}
+	if s.IsBusy(&c) {
+		t.Error("busy after 100 small writes")
+	}
+	s.TryWrite(&c, large)
+	if !s.IsBusy(&c) {
+		t.Error("not busy after a large write")
+	}
+}
+
 func TestOnlyAnotherQuietClientTightensTheLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(2)

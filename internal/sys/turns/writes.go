@@ -16,6 +16,9 @@ const (
 	// the cost that all of them may.
 	allowance  = 16 << 10
 	maxExpress = 16 << 20
+	// quietExcess is the cost beyond the allowance that a client may have in a short time and still
+	// be quiet. Its writes also pile up when the server pauses, and it needs protection most then.
+	quietExcess = 256 << 10
 	// minBatch is the smallest result of [Scheduler.BatchCost].
 	minBatch = allowance / 2
 	// manyWaiting is the cost of a client's waiting writes above which no more should be read.
@@ -52,6 +55,13 @@ type Write struct {
 // BatchCost returns the cost from which a caller should not add more requests to one [Write].
 func (s *Scheduler) BatchCost() int64 { return s.writes.batch.Load() }
 
+// Waiting returns the cost of the writes that wait for their turns.
+func (s *Scheduler) Waiting() int64 {
+	s.writes.mu.Lock()
+	defer s.writes.mu.Unlock()
+	return s.writes.waiting
+}
+
 // TryWrite starts a write if it need not wait.
 func (s *Scheduler) TryWrite(c *Client, cost int64) (w Write, ok bool) {
 	g, now := &s.writes, s.now()
@@ -62,12 +72,23 @@ func (s *Scheduler) TryWrite(c *Client, cost int64) (w Write, ok bool) {
 		g.express += cost
 		return Write{client: c, cost: cost, express: true, began: now}, true
 	}
-	s.MarkBusy(c)
+	s.countExcess(c, cost, now)
 	if g.queue.first() != nil || !g.fits(cost, boundsFor(s.isTight(now))) {
 		return Write{}, false
 	}
 	g.inFlight += cost
 	return Write{client: c, cost: cost, began: now}, true
+}
+
+// countExcess records a write beyond the allowance. The caller holds the lock.
+func (s *Scheduler) countExcess(c *Client, cost int64, now time.Duration) {
+	if now-c.excessAt >= memory/2 {
+		c.excess, c.excessAt = 0, now
+	}
+	c.excess += cost
+	if c.excess > quietExcess {
+		s.MarkBusy(c)
+	}
 }
 
 // AwaitWrite starts a write that [Scheduler.TryWrite] has refused, when it has its turn. The error
@@ -94,7 +115,6 @@ func (s *Scheduler) AwaitWrite(ctx context.Context, c *Client, cost int64) (Writ
 		s.startWrites(s.now()) // the next one may be smaller
 		return Write{}, ctx.Err()
 	}
-	s.MarkBusy(c)
 	return Write{client: c, cost: cost, began: w.began}, nil
 }
 

@@ -40,7 +40,7 @@ func (b *batch) costOf(req *replica.Request) int64 {
 // before that.
 func (c *conn) awaitTurn() bool {
 	s, b := c.set.turns, &c.batch
-	if b.cost > 0 && s.IsBusy(&c.turns) && s.IsTight() {
+	if isSeveral := b.hasWrites && b.cost > 2*turns.RequestCost; isSeveral && s.IsTight() {
 		c.pauseForEphemerals()
 	}
 	w, ok := s.TryWrite(&c.turns, b.cost)
@@ -85,6 +85,7 @@ func (c *conn) pauseForEphemerals() {
 	if d == 0 {
 		return
 	}
+	c.set.turns.MarkBusy(&c.turns)
 	c.flush()
 	timer := time.NewTimer(env.Duration(c.set.pauses.add(now, d, c.timeout/4)))
 	defer timer.Stop()

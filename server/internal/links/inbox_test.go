@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"zebu/proto"
 	"zebu/transport"
@@ -34,6 +35,25 @@ func TestInboxKeepsOrder(t *testing.T) {
 	if want := []proto.Zxid{1, 2, 3}; !slices.Equal(got, want) {
 		t.Errorf("handled %v, want %v", got, want)
 	}
+}
+
+func TestInboxIsLimitedInBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in := NewInbox(nil, nil)
+		ev := transport.LinkEvent{Packets: []proto.QuorumPacket{{Data: make([]byte, linkBytes/2)}}}
+		for range 4 {
+			go in.HandleEvent(ev, nil)
+			synctest.Wait()
+		}
+		for range 2 {
+			if n := len(in.events); n != 2 {
+				t.Fatalf("%d events wait for the loop", n)
+			}
+			first := <-in.events
+			in.Drain(&first, func(*transport.LinkEvent) {})
+			synctest.Wait()
+		}
+	})
 }
 
 func TestInboxStopsAfterError(t *testing.T) {

@@ -1,0 +1,138 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/internal/dev/wait"
+	"zebu/internal/sys/turns"
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/server/internal/zktest"
+)
+
+// TestQuietClientPassesAFlood stops the leader while a client of a follower sends large writes.
+func TestQuietClientPassesAFlood(t *testing.T) {
+	t.Parallel()
+	leader, follower, _ := startHangingEnsemble(t, "zebu.fastFailover=false")
+	s := follower.Server
+	flood, quiet, leaving := newClient(t, s), newClient(t, s), newClient(t, s)
+	flood.Must(1, proto.OpCreate, zktest.Create("/n", proto.Persistent))
+	resume := leader.hangLoop(t, false)
+	const writes = 6
+	var sender sync.WaitGroup
+	defer sender.Wait()
+	sender.Go(func() {
+		for xid := range int32(writes) {
+			flood.Send(zktest.Request(xid, proto.OpSetData, zktest.Set("/n", make([]byte, 1_000_000))))
+		}
+		flood.Send(zktest.Request(writes, proto.OpCloseSession, nil))
+	})
+	wait.Until(t, "a write that waits for its turn", func() bool {
+		return s.loop.turns.Waiting() > 0 && s.inFlight() == 1
+	})
+	quiet.Send(zktest.Request(1, proto.OpSetData, zktest.Set("/n", nil)))
+	leaving.Send(zktest.Request(1, proto.OpCloseSession, nil))
+	wait.Until(t, "the other requests", func() bool { return s.inFlight() == 3 })
+	resume()
+	passed, _ := quiet.Reply()
+	for xid := range int32(writes + 1) {
+		hdr, _ := flood.Reply()
+		if hdr.Xid != xid || hdr.Err != proto.OK || (xid > 0 && hdr.Zxid < passed.Zxid) {
+			t.Errorf("reply %d is %+v; the quiet client has got %+v", xid, hdr, passed)
+		}
+	}
+}
+
+// TestAbandonedPutStaysInFlight checks that short deadlines are no way around the window.
+func TestAbandonedPutStaysInFlight(t *testing.T) {
+	t.Parallel()
+	s, _ := startServer(t, etcdConfig(t))
+	s.mustPut(t, "k", "v")
+	resume := s.hangLoop(t, false)
+	put := mvcc.NewRecord(&pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1<<20)})
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := s.Propose(ctx, put); !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+	hasRoom := func() bool {
+		w, ok := s.loop.turns.TryWrite(new(turns.Client), 1<<20)
+		s.loop.turns.EndWrite(w, false)
+		return ok
+	}
+	if hasRoom() {
+		t.Error("the put does not count any more")
+	}
+	resume()
+	wait.Until(t, "room in the window", hasRoom)
+}
+
+// TestSlowFollowerKeepsItsLink writes until a follower must be fed from the log.
+func TestSlowFollowerKeepsItsLink(t *testing.T) {
+	t.Parallel()
+	leader, slow, _ := startHangingEnsemble(t, "zebu.fastFailover=false")
+	writer := newClient(t, leader.Server)
+	writer.Must(1, proto.OpCreate, zktest.Create("/n", proto.Persistent))
+	elections := slow.env.Metrics.LookingCount.Count()
+	resume := slow.hangLoop(t, false)
+	value := zktest.Set("/n", make([]byte, 1_000_000))
+	for n, isBehind := 0, false; !isBehind; n++ {
+		if n > 120 {
+			t.Fatal("everything waits in memory")
+		}
+		writer.Must(2, proto.OpSetData, value)
+		leader.loop.do(func(s loopState) { _, isBehind = s.member.NeededLog() })
+	}
+	writer.Must(3, proto.OpCreate, zktest.Create("/last", proto.Persistent))
+	resume()
+	wait.Until(t, "the last write", func() bool { return slow.exists("/last") })
+	if slow.env.Metrics.LookingCount.Count() != elections {
+		t.Error("the follower has left")
+	}
+}
+
+func TestRemoteWrites(t *testing.T) {
+	s := turns.New(2)
+	var r remoteWrites
+	r.update(s, 0, remoteInterval)
+	r.update(s, 10_000, 2*remoteInterval)
+	if s.IsTight() {
+		t.Error("no writes, or many, are taken for a quiet client")
+	}
+	r.update(s, 10_001, 3*remoteInterval)
+	if !s.IsTight() {
+		t.Error("a quiet client of another server is not noticed")
+	}
+}
+
+func TestEphemeralFloodIsSlowed(t *testing.T) {
+	t.Parallel()
+	s, _ := startServer(t, etcdConfig(t))
+	create := func(c *zktest.Client, n int) {
+		s.loop.turns.Served(nil)
+		frame := zktest.Request(1, proto.OpCreate, zktest.Create("/n", proto.EphemeralSequential))
+		c.Send(slices.Repeat([][]byte{frame}, n)...)
+		for range n {
+			c.Reply()
+		}
+	}
+	first, second := newClient(t, s), newClient(t, s)
+	create(first, 8000)
+	create(second, 2100)
+	first.Must(2, proto.OpCloseSession, nil)
+	create(second, 100)
+	start := time.Now()
+	for range 10 {
+		create(second, 50)
+	}
+	if took := time.Since(start); took < 200*time.Millisecond {
+		t.Errorf("500 nodes took only %v", took)
+	}
+}
