@@ -53,3 +53,42 @@ func TestOpenInGroups(t *testing.T) {
 		t.Errorf("a damaged storage opens with the error %v", err)
 	}
 }
+
+// summaryView passes summaries wherever there is one, and counts them.
+type summaryView struct {
+	memoryView
+	summaries *int
+}
+
+func (v summaryView) View() View { return v }
+
+func (v summaryView) ScanSummaries(from, to []byte, visit func(_, _ []byte, _ bool) error) error {
+	return v.Scan(from, to, func(key, value []byte) error {
+		if summary := AppendSummary(nil, key, value); summary != nil {
+			*v.summaries++
+			return visit(key, summary, true)
+		}
+		return visit(key, value, false)
+	})
+}
+
+func TestOpenWithSummaries(t *testing.T) {
+	s := newTestStore(t, Options{})
+	s.do(&pb.LeaseGrantRequest{ID: -1, TTL: 100}, nil)
+	s.do(put("a", "first", 0), nil)
+	s.do(put("a", "second", -1), nil)
+	s.do(put("b", "", 0), nil)
+	s.do(&pb.DeleteRangeRequest{Key: []byte("b")}, nil)
+	s.store()
+	view := summaryView{s.mem.View().(memoryView), new(0)}
+	got, err := Open(view, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if *view.summaries != 2 || got.Digest() != s.Digest() || got.Size() != s.Size() {
+		t.Errorf("the digest or the size differs with %d summaries", *view.summaries)
+	}
+	if keys := got.LeaseKeys(-1); len(keys) != 1 {
+		t.Errorf("the lease has %q", keys)
+	}
+}
