@@ -48,6 +48,22 @@ type Summary struct {
 	Prefixes   []Row  `json:"prefixes"`
 }
 
+// Busiest returns the connections, or else the addresses if one of these spreads its traffic over
+// many connections.
+func (s *Summary) Busiest(order Order) []Row {
+	const many = 4
+	first := func(rows []Row) float64 {
+		if len(rows) == 0 {
+			return 0
+		}
+		return order.of(rows[0].Amount)
+	}
+	if first(s.Addresses) > many*first(s.Clients) {
+		return s.Addresses
+	}
+	return s.Clients
+}
+
 // Row has the rates of a client, an address, an identity, a path or a prefix in its busiest
 // interval. The texts are those of most of that traffic, and empty if it has none in common.
 type Row struct {
