@@ -75,23 +75,37 @@ func (s *Server) sampleEvents(ctx context.Context, response *mvcc.WatchResponse)
 // trafficClient describes the client of a call. Its identity is its user, or else the common name
 // of its certificate.
 func (s *Server) trafficClient(ctx context.Context) traffic.Client {
-	caller := callerOf(ctx)
 	client := traffic.Client{API: traffic.Etcd}
-	client.Address, _ = netip.ParseAddr(caller.IP) // a Unix socket has none
-	if r := s.newReservation(ctx); r != nil {
-		if a, ok := r.conn.Conn.RemoteAddr().(*net.TCPAddr); ok {
-			client.Address, client.Port = a.AddrPort().Addr().Unmap(), a.AddrPort().Port()
-		}
+	if r := s.newReservation(ctx); r == nil { // the console
+		client.Address, _ = netip.ParseAddr(callerOf(ctx).IP)
+	} else if a, ok := r.conn.Conn.RemoteAddr().(*net.TCPAddr); ok {
+		client.Address, client.Port = a.AddrPort().Addr().Unmap(), a.AddrPort().Port()
 	}
-	ended, cancel := context.WithCancel(ctx)
-	cancel() // identify must not wait for a token that this server does not know
-	if known, _ := s.identify(ended); known.user != "" {
+	if known, _ := s.identify(endedContext{ctx}); known.user != "" {
 		client.Identity = "etcd:" + known.user
-	} else if caller.User != "" {
-		client.Identity = "x509:CN=" + caller.User
+	} else if s.tls != nil {
+		if name := callerOf(ctx).User; name != "" {
+			client.Identity = "x509:CN=" + name
+		}
 	}
 	return client
 }
+
+// endedContext has the values of a context, but has ended. With it, identify does not wait for a
+// token that this server does not know.
+type endedContext struct{ context.Context }
+
+var closedChannel = func() chan struct{} {
+	c := make(chan struct{})
+	close(c)
+	return c
+}()
+
+// Done implements context.Context.
+func (endedContext) Done() <-chan struct{} { return closedChannel }
+
+// Err implements context.Context.
+func (endedContext) Err() error { return context.Canceled }
 
 // targetOf returns the key or the prefix of a request.
 func targetOf(request any) traffic.Target {

@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"math/bits"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -22,7 +23,7 @@ const (
 
 // These limit the memory and the processor time, whatever clients send.
 const (
-	samplesPerSecond = 500 // of each kind
+	samplesPerSecond = 240 // of each kind
 	flowsPerPeriod   = 128
 	liveFlows        = 512
 	maxName          = 200 // bytes
@@ -46,7 +47,7 @@ const (
 // value is ready to use.
 type Recorder struct {
 	// A message is sampled with the probability cost/stride. Strides change a few times a second.
-	strides [kinds]atomic.Int64
+	strides [kinds]atomic.Uint64
 	_       [128]byte // keeps the lock out of their cache line
 
 	mu      sync.Mutex // no other lock is taken while it is held
@@ -66,9 +67,8 @@ type second struct {
 
 // Sample is the decision to record a message.
 type Sample struct {
-	kind   Kind
-	cost   int64
-	weight float64 // the number of messages that it stands for
+	kind         Kind
+	cost, stride uint64
 }
 
 // Sample decides whether to record a message of so many bytes. If so, the caller describes the
@@ -78,28 +78,31 @@ func (r *Recorder) Sample(kind Kind, bytes int) (Sample, bool) {
 	if r == nil {
 		return Sample{}, false
 	}
-	cost, stride := 1+int64(bytes)/bytesPerRequest, r.strides[kind].Load()
-	if cost >= stride {
-		return Sample{kind, cost, 1}, true
-	}
-	if rand.Int64N(stride) >= cost {
-		return Sample{}, false
-	}
-	return Sample{kind, cost, float64(stride) / float64(cost)}, true
+	return r.SampleNth(kind, bytes, rand.Uint64())
+}
+
+// SampleNth is a faster [Recorder.Sample] for a caller that numbers its messages, from a random
+// number on. Multiples of the golden ratio are spread evenly, whatever pattern the messages have.
+func (r *Recorder) SampleNth(kind Kind, bytes int, n uint64) (Sample, bool) {
+	const goldenRatio = 0x9e3779b97f4a7c15
+	s := Sample{kind, 1 + uint64(bytes)/bytesPerRequest, r.strides[kind].Load()}
+	draw, _ := bits.Mul64(n*goldenRatio, s.stride) // it is below the stride
+	return s, draw < s.cost
 }
 
 // Add records a sampled message. It copies the name and the identity.
 func (r *Recorder) Add(s Sample, f Flow) {
 	f.IsPrefix = f.IsPrefix || len(f.Name) > maxName
 	f.Name, f.Identity = cloneText(f.Name, maxName), cloneText(f.Identity, maxIdentity)
-	f.Amount, f.Evidence = f.times(s.weight), 1
-	if s.weight == 1 {
+	weight := max(1, float64(s.stride)/float64(s.cost)) // the messages that the sample stands for
+	f.Amount, f.Evidence = f.times(weight), 1
+	if weight == 1 {
 		f.Evidence = enoughEvidence
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.open.flows = append(r.open.flows, f)
-	r.costs[s.kind] += float64(s.cost) * s.weight
+	r.costs[s.kind] += float64(s.cost) * weight
 	r.counts[s.kind]++
 	// A flood that begins within a second adds only a logarithmic number of samples.
 	const step = samplesPerSecond / 4
@@ -164,7 +167,7 @@ func (r *Recorder) endSecond(now time.Time) []second {
 		return nil
 	}
 	for kind, cost := range r.costs {
-		r.strides[kind].Store(int64(cost/samplesPerSecond) + 1)
+		r.strides[kind].Store(uint64(cost/samplesPerSecond) + 1)
 	}
 	r.seconds = append(slices.Clone(r.seconds[max(0, len(r.seconds)-liveSeconds+1):]), r.open)
 	r.period = append(r.period, r.open)

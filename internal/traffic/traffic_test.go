@@ -183,6 +183,19 @@ func TestServersAddUp(t *testing.T) {
 	}
 }
 
+func TestNumberedMessagesWithAPattern(t *testing.T) {
+	s := newServer()
+	for n := range uint64(4 * 64_000) {
+		if sample, ok := s.SampleNth(ZnodeReads, 10, n); ok {
+			s.Add(sample, request(1, 7, "getData", fmt.Sprint("/", min(1, n%4)), 10))
+		}
+		if (n+1)%64_000 == 0 {
+			s.run(1)
+		}
+	}
+	wantRow(t, s.summary(0, ByLoad).Paths[1:], "10.0.0.1:7", "/0", requests, 16_000)
+}
+
 func TestOneSampleIsNoRate(t *testing.T) {
 	s := newServer()
 	s.Add(Sample{ZnodeReads, 1, 1000}, request(1, 7, "getData", "/a", 10))

@@ -16,10 +16,11 @@ import (
 // Traffic returns the sample of the server's traffic.
 func (s *Set) Traffic() *traffic.Recorder { return &s.report.Traffic }
 
-// sampleRead counts a read that the reader has answered with size bytes.
+// sampleRead counts a read that the reader has answered with size bytes. The caller holds c.mu.
 func (c *conn) sampleRead(req *replica.Request, size int) {
 	size += len(req.Body)
-	if s, ok := c.set.report.Traffic.Sample(traffic.ZnodeReads, size); ok {
+	n := uint64(c.total.sent) + uint64(c.opened.Nanosecond())
+	if s, ok := c.set.report.Traffic.SampleNth(traffic.ZnodeReads, size, n); ok {
 		c.addRequest(s, req.Op.String(), targetOf(req), size)
 	}
 }
