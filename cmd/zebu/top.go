@@ -3,92 +3,136 @@ package main
 import (
 	"errors"
 	"fmt"
-	"strings"
+	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"zebu/internal/sys/terminal"
+	"zebu/internal/tool/connect"
 	"zebu/internal/tool/top"
+	"zebu/internal/tool/ui"
+	"zebu/internal/traffic"
 )
 
 const minTopInterval = 100 * time.Millisecond
 
-const topHelp = `Show zebu or Apache ZooKeeper servers in the terminal until q is pressed. The
-arguments and the flags for TLS are those of 'zebu status'. The command changes no
-znodes or keys. Tab or a digit selects a view:
+const topHelp = `Show an ensemble in the terminal until q is pressed. The command changes no znodes
+or keys. Tab or a digit selects a view:
 
-  1 Ensemble  roles, lag and problems; graphs of the selected server
+  1 Ensemble  roles, lag, problems and the busiest client; graphs of one server
   2 Sessions  sessions of the selected server, and their ephemeral znodes
   3 Znodes    children, data and ACLs; search in paths and data
   4 Changes   znodes that are created, changed or deleted while the view is shown
   5 Watches   data watches on the selected server, by path or by session
   6 etcd      keys and values at --etcd-endpoint; search in keys
+  7 Traffic   the busiest clients, addresses, paths, prefixes and identities
 
-The first view needs the four-letter word srvr, which all servers answer. It shows
-more if 4lw.commands.whitelist allows mntr and conf. The second view needs cons and
-dump, and the fifth needs wchp or wchc.
+With --once, it prints the traffic and ends. That answers which client floods the
+ensemble and which path is hot, also up to ten minutes afterwards: each row has the
+rates of its busiest five seconds, and their time.
 
-If NO_COLOR is set, the command uses no colours.`
+The traffic comes from the AdminServers of zebu. The other views work with Apache
+ZooKeeper too. The first needs the four-letter word srvr, and shows more if
+4lw.commands.whitelist allows mntr and conf. The second needs cons and dump, and the
+fifth needs wchp or wchc. If NO_COLOR is set, the command uses no colours.
+
+`
 
 type topFlags struct {
-	connectFlags
-	interval, timeout time.Duration
-	auth              string
-	etcd              top.EtcdFlags
+	servers  serverFlags
+	output   outputFlag
+	once     bool
+	query    top.TrafficQuery
+	interval time.Duration
+	etcd     top.EtcdFlags
 }
 
 func newTopCommand() *cobra.Command {
 	var f topFlags
 	cmd := &cobra.Command{
-		Use:   "top [HOST:PORT…]",
-		Short: "Watch an ensemble, its sessions and its znodes in the terminal",
-		Long:  topHelp,
-		Example: `  zebu top zk1 zk2 zk3
-  zebu top zk1:2281 --cacert ca.pem --interval 5s
+		Use:   "top [SERVER...]",
+		Short: "Watch an ensemble, and find the busiest clients and paths",
+		Long:  topHelp + serversHelp,
+		Example: `  zebu top zk1
+  zebu top zk1 --once
+  zebu top zk1 --since 0 --sort bytes -o json
   zebu top zk1 --etcd-endpoint zk1:2379 --etcd-user @user.txt`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			var etcd *top.Etcd
-			q, err := f.query(args, f.timeout)
-			if err == nil {
-				etcd, err = f.etcd.Resolve(f.timeout)
-			}
-			if err == nil {
-				err = f.check(cmd)
-			}
-			if err != nil {
-				return usage(cmd, err)
-			}
-			return top.RunOnTerminal(cmd.Context(), top.NewOptions(q, f.interval, f.auth, etcd))
-		},
+		Args: anyServers,
+		RunE: f.run,
 	}
-	cmd.Flags().DurationVar(&f.interval, "interval", time.Second, "time between two queries")
-	cmd.Flags().DurationVar(&f.timeout, "timeout", 2*time.Second, "timeout for each server")
-	cmd.Flags().StringVar(&f.auth, "auth", "",
-		"`SCHEME:CREDENTIALS` for znodes, such as digest:user:password")
-	f.add(cmd)
+	flags := cmd.Flags()
+	flags.BoolVar(&f.once, "once", false,
+		"print the traffic and end; -o, --since and --limit imply it")
+	flags.DurationVar(&f.query.Since, "since", traffic.History,
+		"how far to look back; 0 shows only the current rates")
+	flags.IntVar(&f.query.Limit, "limit", 5, "rows of each list")
+	flags.StringVar((*string)(&f.query.Order), "sort", string(traffic.ByLoad),
+		"`MEASURE`: requests, bytes, events, or load (a KiB counts as a request)")
+	flags.DurationVar(&f.interval, "interval", time.Second, "time between two queries")
+	f.output.add(cmd, "text", "")
+	f.servers.add(cmd, 2*time.Second)
 	f.addEtcd(cmd)
 	return cmd
+}
+
+func (f *topFlags) run(cmd *cobra.Command, args []string) error {
+	f.once = f.once || slices.ContainsFunc([]string{"output", "since", "limit"}, cmd.Flags().Changed)
+	t, err := f.servers.target(cmd, args)
+	if err != nil {
+		return err
+	}
+	if f.etcd.Endpoint != "" {
+		f.etcd.User = t.EtcdUser
+	}
+	etcd, err := f.etcd.Resolve(t.Timeout)
+	if err == nil {
+		err = f.check(cmd)
+	}
+	if err != nil {
+		return usage(cmd, err)
+	}
+	if f.once {
+		return f.printTraffic(cmd, t)
+	}
+	o := top.NewOptions(cmd.Context(), t, f.interval, etcd)
+	o.Order = f.query.Order
+	return top.RunOnTerminal(cmd.Context(), o)
 }
 
 func (f *topFlags) check(cmd *cobra.Command) error {
 	switch {
 	case f.interval < minTopInterval:
 		return fmt.Errorf("--interval %v: expected at least %v", f.interval, minTopInterval)
-	case f.timeout <= 0:
-		return fmt.Errorf("--timeout %v: expected a time above 0", f.timeout)
-	case f.auth != "" && !strings.Contains(f.auth, ":"):
-		return errors.New("--auth: expected SCHEME:CREDENTIALS")
-	case !terminal.Is(cmd.OutOrStdout()):
-		return errors.New("the output is not a terminal: use 'zebu status --watch' for pipes and files")
+	case f.query.Since < 0:
+		return fmt.Errorf("--since %v: expected a time such as 30s, or 0", f.query.Since)
+	case f.query.Limit < 1:
+		return fmt.Errorf("--limit %d: expected at least 1", f.query.Limit)
+	case !slices.Contains(traffic.Orders, f.query.Order):
+		return fmt.Errorf("--sort %q: expected load, requests, bytes or events", f.query.Order)
+	case !f.once && !terminal.Is(cmd.OutOrStdout()):
+		return errors.New("the output is not a terminal: use --once for the busiest clients and " +
+			"paths, or 'zebu status --watch'")
 	}
-	return nil
+	return f.output.check()
+}
+
+func (f *topFlags) printTraffic(cmd *cobra.Command, t *connect.Target) error {
+	result, err := top.QueryTraffic(cmd.Context(), t, t.Find(cmd.Context()), f.query)
+	if err != nil {
+		return err
+	}
+	if f.output.json() {
+		return ui.IndentedJSON(cmd.OutOrStdout()).Encode(result)
+	}
+	_, err = io.WriteString(cmd.OutOrStdout(), result.Text(f.query))
+	return err
 }
 
 func (f *topFlags) addEtcd(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.etcd.Endpoint, "etcd-endpoint", "", "`[https://]HOST:PORT` of the etcd API")
-	flags.StringVar(&f.etcd.User, "etcd-user", "", "`USER:PASSWORD` or @FILE of an etcd user")
 	flags.StringVar(&f.etcd.CACert, "etcd-cacert", "",
 		"`FILE` with the CA certificates of the etcd API (default: the system's)")
 	flags.StringVar(&f.etcd.Cert, "etcd-cert", "",

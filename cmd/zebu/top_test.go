@@ -65,6 +65,11 @@ func TestTopUsage(t *testing.T) {
 		"--interval=1s": "not a terminal",
 		"--interval=0":  "at least",
 		"--auth=x":      "SCHEME:",
+		"--sort=size":   "expected load",
+		"--limit=0":     "at least 1",
+		"--since=-1s":   "expected a time",
+		"--output=yaml": "json",
+		"--once":        "no server shows its traffic",
 	} {
 		root := newRootCommand()
 		root.SetArgs([]string{"top", tooltest.UnusedAddr(t), flag})

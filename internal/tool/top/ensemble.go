@@ -79,6 +79,7 @@ type ensembleView struct {
 	last     Sample
 	history  map[seriesKey][]float64 // a series begins with its first known value
 	selected cursor
+	traffic  *trafficView
 }
 
 type seriesKey struct{ address, name string }
@@ -131,6 +132,7 @@ func (v *ensembleView) render(c *canvas) {
 		c.line(bad, p)
 	}
 	c.y++
+	v.traffic.renderBusiest(c)
 	s := &v.last.Servers[v.selected]
 	renderDetails(c, s)
 	c.y++

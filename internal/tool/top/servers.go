@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
+	"sync"
 	"time"
 
 	"github.com/gdamore/tcell/v2"
@@ -13,7 +13,9 @@ import (
 	"zebu/internal/client"
 	"zebu/internal/client/fourletter"
 	"zebu/internal/sys/interrupt"
+	"zebu/internal/tool/connect"
 	"zebu/internal/tool/statusreport"
+	"zebu/internal/traffic"
 )
 
 // RunOnTerminal is [Run] on the terminal of this process. It also ends on a signal.
@@ -32,17 +34,50 @@ func RunOnTerminal(ctx context.Context, o Options) error {
 	return nil
 }
 
-// NewOptions returns options that show the servers of q. auth is the identity for znodes as
-// SCHEME:CREDENTIALS, or "". etcd may be nil.
-func NewOptions(q *statusreport.Query, interval time.Duration, auth string, etcd *Etcd) Options {
-	s := &source{q, auth}
-	return Options{Interval: interval, Query: s.sample, Ask: s.ask, Connect: s.connect, Etcd: etcd}
+// NewOptions looks for the members of an ensemble, and returns options that show them. etcd may be
+// nil.
+func NewOptions(
+	ctx context.Context, t *connect.Target, interval time.Duration, etcd *Etcd,
+) Options {
+	s := &source{Query: statusreport.NewQuery(ctx, t), target: t}
+	s.members, s.foundAt = s.Members, time.Now()
+	return Options{
+		Interval: interval,
+		Query:    s.sample,
+		Ask:      s.ask,
+		Connect:  s.connect,
+		Traffic:  s.traffic,
+		Order:    traffic.ByLoad,
+		Etcd:     etcd,
+	}
 }
 
-// source talks to the client ports of the servers.
+// source talks to the servers.
 type source struct {
 	*statusreport.Query
-	auth string
+	target *connect.Target
+
+	mu      sync.Mutex
+	members []connect.Member // for the traffic
+	foundAt time.Time
+}
+
+// findInterval is the shortest time between two searches for AdminServers that are missing.
+const findInterval = 10 * time.Second
+
+// traffic looks for the members again while some give no report, because a member that was down
+// has not named its AdminServer.
+func (s *source) traffic(ctx context.Context, q TrafficQuery) (*Traffic, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	result, err := QueryTraffic(ctx, s.target, s.members, q)
+	isComplete := err == nil && len(result.Missing) == 0
+	if !isComplete && time.Since(s.foundAt) > findInterval {
+		if members := s.target.Find(ctx); ctx.Err() == nil {
+			s.members, s.foundAt = members, time.Now()
+		}
+	}
+	return result, err
 }
 
 func (s *source) sample(ctx context.Context) Sample {
@@ -74,23 +109,11 @@ func (s *source) ask(ctx context.Context, addr, word string) (string, error) {
 		return "", fmt.Errorf("%s on %s: %w", word, addr, err)
 	case err != nil:
 		return "", fmt.Errorf("%s on %s: %s",
-			word, addr, statusreport.FailureReason(err, s.Timeout))
+			word, addr, connect.FailureReason(err, s.Timeout))
 	}
 	return text, nil
 }
 
 func (s *source) connect(ctx context.Context) (*client.Client, error) {
-	c, err := client.New(client.Options{
-		Servers:          strings.Join(s.Addrs, ","),
-		Dial:             s.Dial,
-		ReconnectTimeout: s.Timeout,
-	})
-	if err != nil || s.auth == "" {
-		return c, err
-	}
-	scheme, secret, _ := strings.Cut(s.auth, ":")
-	if err := c.AddAuth(ctx, scheme, []byte(secret)); err != nil {
-		return nil, errors.Join(fmt.Errorf("--auth: %w", err), c.Close(ctx))
-	}
-	return c, nil
+	return s.target.Connect(ctx, s.Addrs...)
 }

@@ -1,5 +1,5 @@
-// Package top implements the screens of 'zebu top'. It uses only the client ports, so it works with
-// zebu and with Apache ZooKeeper.
+// Package top implements the screens of 'zebu top'. Except for the traffic, it uses only the client
+// ports, so it works with zebu and with Apache ZooKeeper.
 //
 // One goroutine owns all state and draws. Other goroutines ask the servers, and send it functions
 // that update the state.
@@ -14,6 +14,7 @@ import (
 	"github.com/gdamore/tcell/v2"
 
 	"zebu/internal/client"
+	"zebu/internal/traffic"
 )
 
 // Options are the settings of [Run].
@@ -25,7 +26,10 @@ type Options struct {
 	Ask func(ctx context.Context, addr, word string) (string, error)
 	// Connect opens a session for the views of znodes and changes.
 	Connect func(context.Context) (*client.Client, error)
-	Etcd    *Etcd // nil if the user has named no endpoint
+	// Traffic returns who and what is busiest. Its error is a [TrafficError].
+	Traffic func(context.Context, TrafficQuery) (*Traffic, error)
+	Order   traffic.Order // the first order of the traffic
+	Etcd    *Etcd         // nil if the user has named no endpoint
 }
 
 // view is one of the screens.
@@ -38,7 +42,10 @@ type view interface {
 	help() string
 }
 
-var titles = []string{"Ensemble", "Sessions", "Znodes", "Changes", "Watches", "etcd"}
+var titles = []string{"Ensemble", "Sessions", "Znodes", "Changes", "Watches", "etcd", "Traffic"}
+
+// wideScreen is the width from which the name of the command fits beside the titles.
+const wideScreen = 86
 
 // tasks runs goroutines until its context ends.
 type tasks struct {
@@ -101,14 +108,15 @@ type app struct {
 
 // Run draws on an initialised screen until the user quits or ctx ends.
 func Run(ctx context.Context, screen tcell.Screen, o Options) {
-	ensemble := new(ensembleView)
+	busiest := &trafficView{query: TrafficQuery{Order: o.Order, Limit: trafficRows}}
+	ensemble := &ensembleView{traffic: busiest}
 	a := &app{
 		Options:    o,
 		updates:    make(chan func()),
 		cancelView: func() {},
 		views: []view{
 			ensemble, &sessionsView{ensemble: ensemble}, &znodesView{path: "/"}, new(changesView),
-			&watchesView{ensemble: ensemble}, &keysView{etcd: o.Etcd},
+			&watchesView{ensemble: ensemble}, &keysView{etcd: o.Etcd}, busiest,
 		},
 	}
 	defer a.group.Wait()
@@ -121,6 +129,8 @@ func Run(ctx context.Context, screen tcell.Screen, o Options) {
 		s := a.Query(ctx)
 		always.update(func() { ensemble.add(s) })
 	})
+	busiest.tasks = always
+	busiest.follow()
 	for {
 		a.render(screen)
 		select {
@@ -170,7 +180,10 @@ func (a *app) render(screen tcell.Screen) {
 	screen.Clear()
 	width, height := screen.Size()
 	c := &canvas{screen: screen, width: width, height: height - 1}
-	x := c.put(0, good.Bold(true), "zebu top  ")
+	x := 0
+	if width >= wideScreen {
+		x = c.put(0, good.Bold(true), "zebu top  ")
+	}
 	for i, title := range titles {
 		x = c.put(x, plain.Reverse(i == a.current), fmt.Sprintf(" %d %s ", i+1, title))
 	}

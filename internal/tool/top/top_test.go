@@ -9,12 +9,13 @@ import (
 	"github.com/gdamore/tcell/v2"
 
 	"zebu/internal/client/fourletter"
+	"zebu/internal/traffic"
 	"zebu/proto"
 )
 
 // restarted returns the view of a server that restarts in a new epoch before the third sample.
 func restarted() *ensembleView {
-	v := new(ensembleView)
+	v := &ensembleView{traffic: new(trafficView)}
 	for i, s := range []struct {
 		zxid       proto.Zxid
 		count, sum int64
@@ -63,6 +64,7 @@ func TestSmallScreens(t *testing.T) {
 		&changesView{rows: []row{{plain, names}}},
 		&watchesView{addr: "a", names: names, groups: map[string][]string{"a": names}},
 		&keysView{etcd: new(Etcd), opened: "a", value: &value{data: make([]byte, 500)}, scroll: 99},
+		&trafficView{last: &Traffic{Summary: &traffic.Summary{Clients: make([]traffic.Row, 30)}}},
 	}}
 	for a.current = range a.views {
 		for size := 1; size < 16; size++ {

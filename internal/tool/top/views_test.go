@@ -15,7 +15,6 @@ import (
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/tool/connect"
-	"zebu/internal/tool/statusreport"
 	"zebu/internal/tool/tooltest"
 	"zebu/internal/tool/top"
 	"zebu/proto"
@@ -65,9 +64,16 @@ func startTopWith(t *testing.T, etcd *top.Etcd, addrs ...string) recordedScreen 
 	if err := s.Init(); err != nil {
 		t.Fatal(err)
 	}
-	servers := connect.Servers{Addrs: addrs, Dial: connect.Plain}
-	q := &statusreport.Query{Servers: servers, Timeout: 20 * time.Second}
-	o := top.NewOptions(q, 200*time.Millisecond, "digest:user:password", etcd)
+	target, err := (&connect.Options{
+		Servers: addrs,
+		Only:    true,
+		Timeout: 20 * time.Second,
+		Auth:    []string{"digest:user:password"},
+	}).Target()
+	if err != nil {
+		t.Fatal(err)
+	}
+	o := top.NewOptions(t.Context(), target, 200*time.Millisecond, etcd)
 	var running sync.WaitGroup
 	running.Go(func() { top.Run(t.Context(), s, o) })
 	t.Cleanup(running.Wait)
@@ -82,6 +88,7 @@ func TestTopWithDefaultWhitelist(t *testing.T) {
 	s.sendKeys(t, "5", "Press r")
 	s.sendKeys(t, "r", "add wchp or wchc")
 	s.sendKeys(t, "6", "--etcd-endpoint")
+	s.sendKeys(t, "7", "AdminServer|Apache ZooKeeper")
 }
 
 func TestTopWatchesWithOnlyWchc(t *testing.T) {
