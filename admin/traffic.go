@@ -1,0 +1,27 @@
+package admin
+
+import (
+	"fmt"
+	"net/http"
+	"time"
+
+	"zebu/internal/access/guard"
+	"zebu/internal/traffic"
+	"zebu/status"
+)
+
+// trafficOf returns the report of a server's traffic.
+func trafficOf(report *status.Report) reportFunc {
+	return func(r *http.Request, view guard.View) (any, error) {
+		since, err := traffic.ParseSince(r.URL.Query())
+		if err != nil {
+			return nil, err
+		}
+		answer := report.Traffic.Report(time.Now(), since)
+		if source, ok := report.Source.(incidentSource); ok && source.ID() != 0 {
+			answer.Server = fmt.Sprint(source.ID())
+		}
+		answer.Restrict(view.Znodes, view.Keys)
+		return answer, nil
+	}
+}
