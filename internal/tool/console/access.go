@@ -19,7 +19,8 @@ import (
 type access int
 
 const (
-	public access = iota // the answer has more details for a user who has signed in
+	public  access = iota // the answer has more details for a user who has signed in
+	reports               // the same; guard.View says what it may show about clients
 	readZnodes
 	writeZnodes
 	signInEtcd // the call itself checks a password
@@ -36,6 +37,9 @@ const tokenHeader = "Etcd-Token"
 func (c *console) authorize(r *request, a access) error {
 	if a == public {
 		return c.authorizePublic(r)
+	}
+	if a == reports {
+		return c.authorizeReports(r)
 	}
 	v := guard.NewVisit(r.Request, audit.Console)
 	v.Event.Target = r.URL.Path
@@ -72,12 +76,38 @@ func (c *console) authorizePublic(r *request) error {
 	return c.Guard.Admit(r.ctx, guard.Reports, v)
 }
 
+// authorizeReports checks a call for the traffic or the events, and sets r.view. It refuses other
+// web sites, which could make this server ask the other members.
+func (c *console) authorizeReports(r *request) error {
+	if c.isFromOtherSite(r) {
+		return errOtherSite
+	}
+	v := guard.NewVisit(r.Request, "")
+	_ = v.ReadEtcdUser(r.Request) // an invalid header names no user
+	if err := c.Guard.Admit(r.ctx, guard.Reports, v); err != nil {
+		return err
+	}
+	r.view = guard.View{Znodes: errNoSnapshot, Keys: errNoSnapshot}
+	if c.Config.Admin.Snapshot {
+		r.view = c.Guard.View(r.ctx, v)
+	}
+	return nil
+}
+
+func (c *console) isFromOtherSite(r *request) bool {
+	return !origin.Allowed(r.Request, nil) && !origin.IsSameOrigin(r.Request, c.Guard.Names)
+}
+
+var errNoSnapshot = errors.New("admin.snapshot.enabled is false")
+
+var errOtherSite = fail(http.StatusForbidden, "To see stored data, open the console at an IP "+
+	"address or at localhost, or add its host name to "+conf.HostNamesKey+" in zoo.cfg.")
+
 // needOf returns what a call needs from the guard, or an error if no user can make the call.
 func (c *console) needOf(r *request, a access) (guard.Need, error) {
 	switch {
-	case !origin.Allowed(r.Request, nil) && !origin.IsSameOrigin(r.Request, c.Guard.Names):
-		return 0, fail(http.StatusForbidden, "To see stored data, open the console at an IP "+
-			"address or at localhost, or add its host name to "+conf.HostNamesKey+" in zoo.cfg.")
+	case c.isFromOtherSite(r):
+		return 0, errOtherSite
 	case !c.Config.Admin.Snapshot:
 		return 0, fail(http.StatusForbidden,
 			"The console shows no stored data, because admin.snapshot.enabled is false.")

@@ -31,6 +31,7 @@ import (
 const (
 	pageSize    = 200 // entries of a list in one answer
 	maxCalls    = 4   // calls that run at the same time; others wait
+	maxReports  = 8   // the same for calls that wait for the reports of other members
 	maxStreams  = 8   // streams of changes; others are refused
 	callTimeout = 30 * time.Second
 	maxBody     = 64 << 10 // bytes of a request, without the data that it stores
@@ -65,15 +66,17 @@ type Options struct {
 
 type console struct {
 	Options
-	calls, streams chan struct{} // semaphores
-	peers          peerCache
+	calls, reports, streams chan struct{} // semaphores
+	peers                   peerCache
+	others                  *http.Client // for the AdminServers of the other members
 }
 
 // request is a call of the page.
 type request struct {
 	*http.Request
-	ctx context.Context // has the etcd token, if there is one
-	ids []proto.ID      // nil if the user has not signed in
+	ctx  context.Context // has the etcd token, if there is one
+	ids  []proto.ID      // nil if the user has not signed in
+	view guard.View      // is set for the access reports
 }
 
 // New returns the handler of the console. It serves the page at /.
@@ -82,11 +85,15 @@ func New(o Options) http.Handler {
 		Options: o,
 		calls:   make(chan struct{}, maxCalls),
 		streams: make(chan struct{}, maxStreams),
+		reports: make(chan struct{}, maxReports),
 	}
+	c.others = c.newOthersClient()
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{file...}", serveFile)
 	for name, h := range map[string]http.HandlerFunc{
 		"overview":      call(c, public, c.overview),
+		"traffic":       call(c, reports, c.traffic),
+		"events":        call(c, reports, c.events),
 		"sessions":      call(c, public, c.sessions),
 		"session":       call(c, public, c.session),
 		"znode/check":   call(c, readZnodes, c.check),
@@ -136,9 +143,13 @@ func call[In any](c *console, a access, run func(*request, *In) (any, error)) ht
 		if err := c.accept(w, r, a, &in); err != nil {
 			return nil, err
 		}
+		slots := c.calls
+		if a == reports {
+			slots = c.reports
+		}
 		select {
-		case c.calls <- struct{}{}:
-			defer func() { <-c.calls }()
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
 			return run(r, &in)
 		case <-r.ctx.Done():
 			return nil, r.ctx.Err()

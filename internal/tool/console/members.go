@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"zebu/internal/client/fourletter"
+	"zebu/internal/client/roster"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/status"
@@ -31,6 +33,7 @@ type member struct {
 	ID          string      `json:"id"`
 	Self        bool        `json:"self"`
 	Address     string      `json:"address"`
+	Console     string      `json:"console,omitempty"` // its URL
 	Role        status.Mode `json:"role"`
 	NotAsked    bool        `json:"notAsked,omitempty"`
 	Note        string      `json:"note,omitempty"`
@@ -66,10 +69,14 @@ func (c *console) members() []member {
 		own = c.Config.Client.SecureAddr
 	}
 	all := make([]member, len(e.Config.Members))
+	ports := c.Server.Report().Roster()
 	var group sync.WaitGroup
 	for i := range all {
 		m := &e.Config.Members[i]
 		addr := clientAddress(e.Config, m, own.Port)
+		if m.Client.Port == 0 && m.SecureClient.Port == 0 {
+			addr = cmp.Or(announcedClientAddress(ports.Member(m.ID)), addr)
+		}
 		switch {
 		case m.ID == e.Me.ID:
 			all[i] = c.self(proto.HostPort{Host: m.Addrs[0].Host, Port: own.Port}.String())
@@ -90,6 +97,11 @@ func (c *console) members() []member {
 	}
 	group.Wait()
 	setLag(all)
+	for i := range all {
+		if m := ports.Member(e.Config.Members[i].ID); m != nil && m.AdminURL() != "" {
+			all[i].Console = m.AdminURL() + "/console/"
+		}
+	}
 	c.peers.at, c.peers.members = time.Now(), all
 	return all
 }
@@ -108,6 +120,15 @@ func (c *console) self(addr string) member {
 		m.Role, m.Zxid, m.zxid = s.Mode, s.Zxid.String(), s.Zxid
 	}
 	return m
+}
+
+// announcedClientAddress returns the client port that a member has named, at the host of its server
+// line, or "". m may be nil.
+func announcedClientAddress(m *roster.Member) string {
+	if m == nil || !m.Announced {
+		return ""
+	}
+	return atOwnHost(m, cmp.Or(m.Client, m.SecureClient))
 }
 
 // clientAddress returns the address of a member's client port. If its server line has none, it

@@ -2,7 +2,7 @@
 
 import {call, credentials} from "./api.js";
 import {dialog, h, muted, notice} from "./dom.js";
-import {latin1, utf8} from "./format.js";
+import {latin1, toBase64, utf8} from "./format.js";
 
 export const signedIn = () => Object.keys(credentials).length > 0;
 
@@ -46,6 +46,8 @@ function askForEtcd(fields, user, password) {
       user: user.value,
       password: password.value,
     });
+    // The traffic and the events need the password, also on the other servers.
+    credentials["Zebu-Etcd-User"] = toBase64(utf8(`${user.value}:${password.value}`));
   });
 }
 

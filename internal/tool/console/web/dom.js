@@ -3,10 +3,9 @@
 // h creates an element from "tag.class.class". Attributes named on… are event listeners.
 export function h(name, attributes, ...children) {
   const [tag, ...classes] = name.split(".");
-  const element =
-    tag === "svg" || tag === "path"
-      ? document.createElementNS("http://www.w3.org/2000/svg", tag)
-      : document.createElement(tag);
+  const element = ["svg", "path", "title"].includes(tag)
+    ? document.createElementNS("http://www.w3.org/2000/svg", tag)
+    : document.createElement(tag);
   element.classList.add(...classes);
   for (const [key, value] of Object.entries(attributes)) {
     if (key.startsWith("on")) element.addEventListener(key.slice(2), value);
@@ -19,6 +18,15 @@ export function h(name, attributes, ...children) {
 export function fill(element, ...children) {
   element.replaceChildren(...children.flat(Infinity).filter(c => c !== false && c != null));
   return element;
+}
+
+// update is fill for elements. Those without changes keep their selection and the position of a
+// screen reader.
+export function update(element, parts) {
+  if (element.children.length !== parts.length) return fill(element, parts);
+  for (const [i, old] of [...element.children].entries()) {
+    if (!old.isEqualNode(parts[i])) old.replaceWith(parts[i]);
+  }
 }
 
 export const code = text => h("code", {}, text);

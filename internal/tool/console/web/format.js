@@ -26,6 +26,8 @@ export function duration(ms) {
 // The Swedish format is 2026-01-31 23:59:59.
 export const time = ms => (ms ? new Date(ms).toLocaleString("sv") : "–");
 
+export const clock = value => new Date(value).toLocaleTimeString("sv");
+
 export const utf8 = text => new TextEncoder().encode(text);
 export const latin1 = bytes => Array.from(bytes, b => String.fromCharCode(b)).join("");
 export const toBase64 = bytes => btoa(latin1(bytes));

@@ -1,13 +1,14 @@
 // Line graphs of the samples.
 
 import {h} from "./dom.js";
-import {duration} from "./format.js";
+import {recent} from "./events.js";
+import {clock, duration, oneLine} from "./format.js";
 import {samples} from "./samples.js";
 
 const maxGap = 10000; // ms between two samples that a line connects
 
 // graph shows series by name. A series computes its value from two consecutive samples. A value
-// that is negative or not a number leaves a gap.
+// that is negative or not a number leaves a gap. Dashed lines mark events.
 export function graph(title, subtitle, format, series) {
   const now = samples.at(-1).metrics.uptime;
   const span = Math.max(30000, now - samples[0].metrics.uptime);
@@ -28,6 +29,15 @@ export function graph(title, subtitle, format, series) {
         p ? `${points[i - 1] ? "L" : "M"}${p.x} ${100 - (100 * p.value) / top}h0` : "",
       )
       .join("");
+  const position = at => 100 - (100 * Math.max(0, samples.at(-1).at - at)) / span;
+  const events = recent.filter(e => position(e.at) >= 0);
+  const mark = e =>
+    h(
+      e.problem ? "path.mark.warn" : "path.mark.muted",
+      {d: `M${Math.max(0, position(e.at - e.millis))} 0H${position(e.at)}V100`},
+      h("title", {}, `${clock(e.time)} ${oneLine(e.text)}`),
+    );
+  const kinds = [...new Set(events.map(e => e.kind))].reverse().join(", ");
   return h(
     "section.card.stack.graph",
     {},
@@ -40,9 +50,16 @@ export function graph(title, subtitle, format, series) {
         "svg",
         {viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true"},
         h("path.rule", {d: "M0 0h100M0 50h100M0 100h100"}),
+        events.map(mark),
         lines.map((l, i) => h(`path.s${i}`, {d: path(l.points)})),
       ),
-      h("small.axis", {}, h("span", {}, `${duration(span)} ago`), "now"),
+      h(
+        "small.axis",
+        {},
+        h("span.nowrap", {}, `${duration(span)} ago`),
+        kinds && h("span.warn", {}, `┆ ${kinds}`),
+        "now",
+      ),
     ),
     h(
       "dl.facts.legend",

@@ -2,18 +2,23 @@
 
 import {signedIn, signIn, signOut} from "./account.js";
 import {changesPage} from "./changes.js";
-import {fill, h, markCurrent} from "./dom.js";
+import {fill, h, markCurrent, update} from "./dom.js";
+import {eventsPage} from "./events.js";
 import {keysPage} from "./keys.js";
 import {overviewPage} from "./overview.js";
 import {problem} from "./panel.js";
 import {poll, samples} from "./samples.js";
+import {otherServers} from "./servers.js";
 import {sessionsPage} from "./sessions.js";
+import {trafficPage} from "./traffic.js";
 import {znodesPage} from "./znodes.js";
 
 // A page gets a signal for its end. It returns its element, and select(item) if it has items.
 const pages = new Map(
   Object.entries({
     overview: overviewPage,
+    traffic: trafficPage,
+    events: eventsPage,
     znodes: znodesPage,
     etcd: keysPage,
     sessions: sessionsPage,
@@ -57,8 +62,15 @@ function decodeItem(item) {
   }
 }
 
+function drawOtherServers() {
+  for (const list of document.querySelectorAll(".others")) update(list, otherServers());
+}
+
 account.addEventListener("click", () => (signedIn() ? signOut() : signIn("znode")));
-addEventListener("hashchange", () => route(false));
+addEventListener("hashchange", () => {
+  route(false);
+  drawOtherServers();
+});
 addEventListener("account", () => {
   fill(account, signedIn() ? "Sign out" : "Sign in");
   route(true);
@@ -72,6 +84,7 @@ addEventListener("sample", () => {
       ? self.role
       : `server ${self.id} · ${self.role}`;
   fill(document.getElementById("server"), name);
+  drawOtherServers();
   document.title = `zebu · ${name}`;
 });
 addEventListener("keydown", event => {

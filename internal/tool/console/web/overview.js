@@ -1,9 +1,12 @@
 // The page with the ensemble, the numbers of this server and the graphs.
 
-import {badge, code, facts, fill, h, muted, table} from "./dom.js";
+import {badge, code, facts, h, muted, table, update} from "./dom.js";
+import {recentCard} from "./events.js";
 import {count, duration, oneLine, plural, size, time} from "./format.js";
 import {graph} from "./graph.js";
 import {samples} from "./samples.js";
+import {serverLink} from "./servers.js";
+import {busiestCard} from "./traffic.js";
 
 const tones = {
   leader: "good",
@@ -15,6 +18,7 @@ const tones = {
 
 export function overviewPage(signal) {
   const element = h("div.stack", {}, muted("Loading…"));
+  const [busiest, events] = [busiestCard(signal), recentCard(signal)];
   const draw = () => {
     const s = samples.at(-1);
     if (!s) return;
@@ -28,13 +32,11 @@ export function overviewPage(signal) {
       h("div.grid", {}, s.members.map(memberCard)),
       h("div.grid.tiles", {}, tiles(s)),
       h("div.grid", {}, graphs(s)),
+      busiest,
+      events,
       h("div", {}, s.certificates && certificates(s.certificates)),
     ];
-    if (element.children.length !== parts.length) return fill(element, parts);
-    // Parts without changes keep their selection and the position of a screen reader.
-    for (const [i, old] of [...element.children].entries()) {
-      if (!old.isEqualNode(parts[i])) old.replaceWith(parts[i]);
-    }
+    update(element, parts);
   };
   addEventListener("sample", draw, {signal});
   draw();
@@ -77,7 +79,7 @@ function memberCard(m) {
       h(
         "div.row",
         {},
-        h("h2", {}, alone ? "Server" : `Server ${m.id}`),
+        h("h2", {}, alone ? "Server" : serverLink(m.id, `Server ${m.id}`)),
         m.self && !alone && h("small", {}, "this server"),
         badge(m.role, tones[m.role]),
       ),

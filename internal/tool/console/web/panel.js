@@ -22,6 +22,14 @@ export async function load(element, promise) {
   if (latest.get(element) === promise) fill(element, content);
 }
 
+// repeat calls action, and again some milliseconds after its end, while the page is visible.
+export async function repeat(signal, pause, action) {
+  while (!signal.aborted) {
+    if (!document.hidden) await action();
+    await new Promise(resolve => setTimeout(resolve, pause));
+  }
+}
+
 // pagedList returns a list with a button for further pages. next gets the previous page, if there
 // is one, and returns the following one. render returns the element for an item.
 export async function pagedList(next, render) {

@@ -22,7 +22,7 @@ async function sample() {
   if (answer === null) return;
   const now = answer.metrics.uptime;
   if (now < samples.at(-1)?.metrics.uptime) samples.length = 0;
-  samples.push(answer);
+  samples.push({...answer, at: Date.now()});
   while (now - samples[0].metrics.uptime > historyLength) samples.shift();
   dispatchEvent(new Event("sample"));
 }

@@ -1,0 +1,75 @@
+package daemon
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"zebu/internal/client"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
+	"zebu/internal/tool/connect"
+	"zebu/internal/tool/top"
+	"zebu/internal/traffic"
+)
+
+// TestTrafficOfAnotherMember looks at server 1 for a client of server 3.
+func TestTrafficOfAnotherMember(t *testing.T) {
+	base := peertest.FreePorts(t, 12)
+	for i := range 3 {
+		startWithConsole(t, base, i)
+	}
+	zk, err := client.New(client.Options{Servers: fmt.Sprint("127.0.0.1:", base+11)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer zk.Close(t.Context())
+	wait.NoError(t, "a session", func() error { return zk.Connected(t.Context()) })
+	for i := range 200 {
+		_, _ = zk.Exists(t.Context(), fmt.Sprint("/jobs/", i), false)
+	}
+	await := func(pattern string, get func() (string, error)) {
+		t.Helper()
+		wait.NoError(t, pattern, func() error {
+			text, err := get()
+			if err == nil && !regexp.MustCompile(pattern).MatchString(text) {
+				err = fmt.Errorf("got %s", text)
+			}
+			return err
+		})
+	}
+
+	o := connect.Options{Servers: []string{fmt.Sprint("127.0.0.1:", base+9)}, Timeout: time.Minute}
+	target, err := o.Target()
+	if err != nil {
+		t.Fatal(err)
+	}
+	await(`127.0.0.1:\d+ .* /jobs/\* +exists +3 .*`+zk.SessionID().String(), func() (string, error) {
+		q := top.TrafficQuery{Since: traffic.History, Order: traffic.ByLoad, Limit: 1}
+		result, err := top.QueryTraffic(t.Context(), target, target.Find(t.Context()), q)
+		if err != nil {
+			return "", err
+		}
+		return result.Text(q), nil
+	})
+
+	call := func(name, body string) func() (string, error) {
+		return func() (string, error) {
+			url := fmt.Sprintf("http://127.0.0.1:%d/console/api/%s", base, name)
+			resp, err := http.Post(url, "application/json", strings.NewReader(body))
+			if err != nil {
+				return "", err
+			}
+			defer resp.Body.Close()
+			text, err := io.ReadAll(resp.Body)
+			return string(text), err
+		}
+	}
+	await(`"/jobs/\*"[^}]*"servers":\["3"\]`, call("traffic", `{"order":"load","past":true}`))
+	await(`"server":"3","kind":"start"`, call("events", `{}`))
+	await(fmt.Sprintf(`"console":"http://127.0.0.1:%d/console/"`, base+2), call("overview", `{}`))
+}

@@ -1,0 +1,163 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"zebu/internal/access/guard"
+	"zebu/internal/client/roster"
+	"zebu/internal/security/certs"
+)
+
+// The console gets the traffic and the events of the other members from their AdminServers. That
+// gives a visitor neither the position of this server in the network nor its rights:
+//
+//   - Only the hosts of the server lines are asked, and only for two fixed routes. A member names
+//     its port, and nothing else. No redirection is followed, and no proxy is used.
+//   - The request has the visitor's own passwords, or else one that every ACL treats as
+//     world:anyone. It has no certificate, and never the scheme ip.
+//   - The callers restrict each answer to what this server would show the visitor of its own.
+//   - An error says nothing about what listens at an address.
+
+// othersTimeout is how long the console waits for the report of another member.
+const othersTimeout = 2 * time.Second
+
+// anonymous is the header Authorization for a visitor without a password. Without any header, the
+// address of this server would count as the identity.
+const anonymous = "digest anonymous:"
+
+// newOthersClient returns the client for the AdminServers of the other members.
+func (c *console) newOthersClient() *http.Client {
+	return &http.Client{
+		Transport: &http.Transport{
+			DialTLSContext:  c.dialTLS,
+			IdleConnTimeout: 5 * time.Second,
+		},
+		CheckRedirect: func(*http.Request, []*http.Request) error {
+			return http.ErrUseLastResponse
+		},
+	}
+}
+
+// dialTLS trusts what this server's AdminServer trusts.
+func (c *console) dialTLS(ctx context.Context, network, addr string) (net.Conn, error) {
+	sources := c.Server.Report().TLS.All()
+	i := slices.IndexFunc(sources, func(s *certs.Source) bool { return s.Link() == "AdminServer" })
+	if i < 0 {
+		return nil, errors.New("this server has no trust store for HTTPS")
+	}
+	host, _, _ := net.SplitHostPort(addr)
+	config := sources[i].ClientConfig(host)
+	config.GetClientCertificate = nil
+	return (&tls.Dialer{Config: config}).DialContext(ctx, network, addr)
+}
+
+// adminURL returns the URL of a member's AdminServer at the host of its server line, or "".
+func adminURL(m roster.Member) string {
+	m.Admin, m.SecureAdmin = atOwnHost(&m, m.Admin), atOwnHost(&m, m.SecureAdmin)
+	return m.AdminURL()
+}
+
+// atOwnHost returns the port of an address that a member has named, with the host of its server
+// line. It returns "" if this server cannot reach the port.
+func atOwnHost(m *roster.Member, bound string) string {
+	_, port, err := net.SplitHostPort(roster.Locate(bound, m.Host, roster.IsLoopback(m.Host)))
+	if err != nil {
+		return ""
+	}
+	return net.JoinHostPort(m.Host, port)
+}
+
+// note says why something of a server is missing.
+type note struct {
+	Server string `json:"server,omitempty"` // empty if it is about all servers
+	Text   string `json:"text"`
+}
+
+// addNotes adds what a server has withheld, unless the list says so already.
+func addNotes(notes []note, server string, texts []string) []note {
+	for _, text := range texts {
+		if !slices.Contains(notes, note{"", text}) && !slices.Contains(notes, note{server, text}) {
+			notes = append(notes, note{server, text})
+		}
+	}
+	return notes
+}
+
+// answerOf is the answer of another member.
+type answerOf[T any] struct {
+	server string
+	answer *T
+}
+
+// askOthers gets a route from all other members. limit is the largest size of an answer.
+func askOthers[T any](c *console, r *request, route string, limit int64) ([]answerOf[T], []note) {
+	all := c.Server.Report().Roster()
+	answers, errs := make([]T, len(all.Members)), make([]error, len(all.Members))
+	var group sync.WaitGroup
+	for i, m := range all.Members {
+		if m.ID != all.Self {
+			group.Go(func() { errs[i] = c.askOther(r, adminURL(m), route, limit, &answers[i]) })
+		}
+	}
+	group.Wait()
+	var found []answerOf[T]
+	var notes []note
+	for i, m := range all.Members {
+		if errs[i] != nil {
+			notes = append(notes, note{fmt.Sprint(m.ID), errs[i].Error()})
+		} else if m.ID != all.Self {
+			found = append(found, answerOf[T]{fmt.Sprint(m.ID), &answers[i]})
+		}
+	}
+	return found, notes
+}
+
+var (
+	errNoAdminServer = errors.New("this server knows no AdminServer of it that it could reach")
+	errNoAnswer      = errors.New("its AdminServer gives this server no report")
+)
+
+func (c *console) askOther(r *request, base, route string, limit int64, into any) error {
+	if base == "" {
+		return errNoAdminServer
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, othersTimeout)
+	defer cancel()
+	out, err := http.NewRequestWithContext(ctx, http.MethodGet, base+route, nil)
+	if err != nil {
+		return errNoAdminServer
+	}
+	password, etcdUser := "", ""
+	if r.TLS == nil || out.URL.Scheme == "https" { // a password that was encrypted stays so
+		etcdUser = r.Header.Get(guard.EtcdUserHeader)
+		if strings.HasPrefix(r.Header.Get("Authorization"), "digest ") {
+			password = r.Header.Get("Authorization")
+		}
+	}
+	out.Header.Set("Authorization", cmp.Or(password, anonymous))
+	if etcdUser != "" {
+		out.Header.Set(guard.EtcdUserHeader, etcdUser)
+	}
+	resp, err := c.others.Do(out)
+	if err != nil {
+		return errNoAnswer
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK ||
+		json.NewDecoder(io.LimitReader(resp.Body, limit)).Decode(into) != nil {
+		return errNoAnswer
+	}
+	return nil
+}

@@ -1,0 +1,87 @@
+package console
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"zebu/internal/access/guard"
+	"zebu/internal/client/roster"
+)
+
+func TestOtherMembersGetOnlyTheVisitorsPasswords(t *testing.T) {
+	member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/moved" {
+			http.Redirect(w, r, "/", http.StatusFound)
+			return
+		}
+		fmt.Fprintf(w, "%q", r.Header.Get("Authorization")+"|"+r.Header.Get(guard.EtcdUserHeader))
+	}))
+	defer member.Close()
+	c := new(console)
+	c.others = c.newOthersClient()
+	ask := func(route, authorization string, state *tls.ConnectionState) (got string, err error) {
+		r := &request{Request: httptest.NewRequest("POST", "/", nil), ctx: t.Context()}
+		r.TLS = state
+		r.Header.Set("Authorization", authorization)
+		r.Header.Set(guard.EtcdUserHeader, "etcd")
+		err = c.askOther(r, member.URL, route, 100, &got)
+		return got, err
+	}
+	for _, want := range []struct {
+		authorization string
+		state         *tls.ConnectionState
+		sent          string
+	}{
+		{"", nil, anonymous + "|etcd"},
+		{"ip", nil, anonymous + "|etcd"},
+		{"x509", nil, anonymous + "|etcd"},
+		{"digest ops:pw", nil, "digest ops:pw|etcd"},
+		{"digest ops:pw", new(tls.ConnectionState), anonymous + "|"},
+	} {
+		if got, err := ask("/", want.authorization, want.state); got != want.sent || err != nil {
+			t.Errorf("%+v: %q, %v", want, got, err)
+		}
+	}
+	if _, err := ask("/moved", "", nil); !errors.Is(err, errNoAnswer) {
+		t.Errorf("after a redirection: %v", err)
+	}
+}
+
+func TestOnlyHostsOfServerLinesAreAsked(t *testing.T) {
+	for bound, want := range map[string]string{
+		"0.0.0.0:8080":   "http://zk2:8080",
+		"elsewhere:80":   "http://zk2:80",
+		"127.0.0.1:8080": "",
+		"zk2:80/x":       "",
+		"":               "",
+	} {
+		m := roster.Member{Host: "zk2", Ports: roster.Ports{Admin: bound}}
+		if got := adminURL(m); got != want {
+			t.Errorf("%q: %q, want %q", bound, got, want)
+		}
+	}
+}
+
+func TestTrafficIsData(t *testing.T) {
+	query := object{"order": "load", "past": true}
+	f := start(t)
+	f.create("/private", "")
+	f.put("/key", "")
+	f.want(nil, "traffic", query, 200, "/private", "digest:owner", "/key")
+	f.want(nil, "traffic", object{"order": "size"}, 400)
+	f.want(headers{"Origin": "http://other.example"}, "traffic", query, 403)
+	f.want(headers{"Host": "other.example"}, "events", object{}, 403)
+	f.must(f.zk.SetACL(t.Context(), "/", creatorACL, -1))
+	f.want(nil, "traffic", query, 200, "!/private", "!owner", "!/key", "!127.0.0.1", "not shown")
+	f.want(asOwner, "traffic", query, 200, "/private", "/key")
+	f.enableUsers()
+	f.want(asOwner, "traffic", query, 200, "/private", "!/key", "role root")
+
+	f = start(t, func(o *Options) { o.Config.Admin.Snapshot = false })
+	f.create("/private", "")
+	f.want(asOwner, "traffic", query, 200, "!/private", "admin.snapshot.enabled")
+}

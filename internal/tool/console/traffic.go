@@ -1,0 +1,47 @@
+package console
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"zebu/internal/traffic"
+)
+
+// trafficRows is the length of each list of the busiest.
+const trafficRows = 8
+
+type trafficQuery struct {
+	Past  bool // the peaks of the whole history, not only the current rates
+	Order traffic.Order
+}
+
+type trafficAnswer struct {
+	*traffic.Summary
+	Busiest []traffic.Row `json:"busiest"`
+	Notes   []note        `json:"notes"`
+}
+
+// traffic returns who and what is busiest in the ensemble.
+func (c *console) traffic(r *request, in *trafficQuery) (any, error) {
+	if !slices.Contains(traffic.Orders, in.Order) {
+		return nil, fail(http.StatusBadRequest, "The order is not known.")
+	}
+	var since time.Duration
+	if in.Past {
+		since = traffic.History
+	}
+	self := serverName(c.Server.ID())
+	others, notes := askOthers[traffic.Report](c, r, traffic.URLPath(since), traffic.MaxReportSize)
+	own := c.Server.Traffic().Report(time.Now(), since)
+	var reports []*traffic.Report
+	for _, o := range slices.Insert(others, 0, answerOf[traffic.Report]{self, own}) {
+		theirs := o.answer.Withheld
+		o.answer.Server, o.answer.Withheld = o.server, nil
+		o.answer.Restrict(r.view.Znodes, r.view.Keys)
+		notes = addNotes(addNotes(notes, "", o.answer.Withheld), o.server, theirs)
+		reports = append(reports, o.answer)
+	}
+	summary := traffic.Summarize(reports, in.Order, trafficRows)
+	return trafficAnswer{summary, summary.Busiest(in.Order), notes}, nil
+}

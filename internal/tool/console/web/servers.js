@@ -1,0 +1,33 @@
+// Links to the consoles of the other servers.
+
+import {signIn} from "./account.js";
+import {button, h} from "./dom.js";
+import {oneLine} from "./format.js";
+import {samples} from "./samples.js";
+
+const members = () => samples.at(-1)?.members ?? [];
+
+// serverLink leads to the current page on another server. It is only text if that has no console.
+export function serverLink(id, text) {
+  const url = members().find(m => m.id === id && !m.self)?.console;
+  return url ? h("a", {href: url + location.hash, rel: "noreferrer"}, text) : text;
+}
+
+export const otherServers = () =>
+  members()
+    .filter(m => m.console && !m.self)
+    .map(m => serverLink(m.id, `Server ${m.id}`));
+
+// notes shows why something is missing.
+export function notes(all) {
+  const note = n =>
+    h(
+      "p.notice.warn",
+      {},
+      n.server && [serverLink(n.server, `Server ${n.server}`), ": "],
+      oneLine(n.text),
+      ". ",
+      n.text.includes("etcd user") && button("Sign in", () => signIn("etcd")),
+    );
+  return h("div.stack", {}, all?.map(note));
+}
