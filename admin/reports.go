@@ -9,6 +9,7 @@ import (
 	"zebu/internal/access/guard"
 	"zebu/internal/incident"
 	"zebu/internal/sys/terminal"
+	"zebu/internal/traffic"
 	"zebu/proto"
 	"zebu/status"
 )
@@ -25,6 +26,7 @@ type reports struct {
 // mount adds the routes.
 func (h *reports) mount(mux *http.ServeMux) {
 	h.slots = make(chan struct{}, maxConcurrent)
+	mux.Handle("GET "+traffic.Path, h.handler(trafficOf(h.report)))
 	if source, ok := h.report.Source.(incidentSource); ok {
 		mux.Handle("GET "+incident.Path, h.handler(incidentsOf(source)))
 	}

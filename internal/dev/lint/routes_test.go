@@ -20,6 +20,7 @@ var routes = map[string]string{
 	`admin "GET " + backup.Path + "log"`:        "the guard",
 	`admin "GET " + roster.Path`:                "the guard",
 	`admin "GET " + incident.Path`:              "the guard: all see servers, and its view decides about clients",
+	`admin "GET " + traffic.Path`:               "the guard: its view decides",
 	`gateway "/zebu/"`:                          "see admin.EtcdReports",
 	`admin pprofPath + "/"`:                     "the guard",
 	`admin consolePath + "/"`:                   "see internal/tool/console",
