@@ -1,6 +1,7 @@
 package top
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -70,30 +71,35 @@ func (e *TrafficError) Error() string {
 	return "no server shows its traffic:\n  " + strings.Join(lines, "\n  ")
 }
 
+var errNoRoute = errors.New("it measures no traffic: it is Apache ZooKeeper, etcd or an older zebu")
+
 func getTraffic(
 	ctx context.Context, t *connect.Target, m *connect.Member, since time.Duration,
 ) (*traffic.Report, error) {
-	if m.Admin == "" {
+	url := cmp.Or(m.Admin, m.Etcd) // 'zebu etcd' has the route on its client port
+	if url == "" {
 		return nil, errors.New(m.NoAdmin)
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
-	resp, err := t.Get(ctx, m.Admin+traffic.URLPath(since))
+	resp, err := t.Get(ctx, url+traffic.URLPath(since))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %s", m.Admin, connect.FailureReason(err, t.Timeout))
+		return nil, fmt.Errorf("%s: %s", url, connect.FailureReason(err, t.Timeout))
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusNotFound {
-		return nil, errors.New("it is Apache ZooKeeper or an older zebu, which measure no traffic")
-	}
-	if resp.StatusCode != http.StatusOK {
+	switch {
+	case resp.StatusCode == http.StatusNotFound && m.Admin == "" && m.Client != "":
+		return nil, errors.New(m.NoAdmin)
+	case resp.StatusCode == http.StatusNotFound:
+		return nil, errNoRoute
+	case resp.StatusCode != http.StatusOK:
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 1000))
 		return nil, fmt.Errorf("%s: %s", resp.Status, strings.TrimSpace(string(text)))
 	}
 	var r traffic.Report
 	body := io.LimitReader(resp.Body, traffic.MaxReportSize)
 	if err := json.NewDecoder(body).Decode(&r); err != nil {
-		return nil, fmt.Errorf("%s: %s", m.Admin, connect.FailureReason(err, t.Timeout))
+		return nil, fmt.Errorf("%s: %s", url, connect.FailureReason(err, t.Timeout))
 	}
 	if r.Server == "" && m.ID != proto.NoServer {
 		r.Server = fmt.Sprint(m.ID)
