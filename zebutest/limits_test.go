@@ -14,19 +14,61 @@ import (
 	"zebu/zebutest"
 )
 
+// dialLimited returns an etcd client. A user's password is the same as its name.
+func dialLimited(t *testing.T, s *zebutest.Server, user string) (context.Context, *clientv3.Client) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	t.Cleanup(cancel)
+	c, err := clientv3.New(clientv3.Config{
+		Endpoints: s.EtcdEndpoints(),
+		Username:  user,
+		Password:  user,
+		Logger:    zap.NewNop(),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return ctx, c
+}
+
+func TestNewEtcdWatchesWait(t *testing.T) {
+	ctx, c := dialLimited(t, zebutest.Start(t, "zebu.limit.address.requestsPerSecond=50"), "")
+	begin := time.Now()
+	for range 61 {
+		if r := <-c.Watch(ctx, "k", clientv3.WithCreatedNotify()); !r.Created {
+			t.Fatal(r.Err())
+		}
+	}
+	if took := time.Since(begin); took < 190*time.Millisecond {
+		t.Errorf("ten watches beyond the burst took %v", took)
+	}
+}
+
+func TestConnectionsOfAnEtcdUserShareARate(t *testing.T) {
+	s := zebutest.Start(t, "zebu.limit.identity.bytesPerSecond=1000")
+	ctx, anonymous := dialLimited(t, s, "")
+	_, putErr := anonymous.Put(ctx, "k", string(make([]byte, 500_000)))
+	_, userErr := anonymous.UserAdd(ctx, "root", "root")
+	_, roleErr := anonymous.UserGrantRole(ctx, "root", "root")
+	_, authErr := anonymous.AuthEnable(ctx)
+	if err := errors.Join(putErr, userErr, roleErr, authErr); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []error{nil, rpctypes.ErrTooManyRequests} {
+		_, root := dialLimited(t, s, "root")
+		if _, err := root.Get(ctx, "k"); !errors.Is(err, want) {
+			t.Errorf("got %v, expected %v", err, want)
+		}
+	}
+}
+
 func TestBothAPIsShareTheRateOfAnAddress(t *testing.T) {
 	for setting, operations := range map[string]int{
 		"zebu.limit.address.requestsPerSecond=1": 120,
 		"zebu.limit.address.bytesPerSecond=100":  1,
 	} {
 		s := zebutest.Start(t, setting)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		c, err := clientv3.New(clientv3.Config{Endpoints: s.EtcdEndpoints(), Logger: zap.NewNop()})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
+		ctx, c := dialLimited(t, s, "")
 		lease, err := c.Grant(ctx, 60)
 		if err != nil {
 			t.Fatal(err)
