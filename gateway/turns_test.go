@@ -14,7 +14,7 @@ import (
 func TestOnlyLargeAnswersWaitForATurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Server{turns: turns.New(1), unread: newResponseLimit(DefaultMaxUnread, nil)}
-		s.turns.Served(nil)
+		s.turns.Served(new(turns.Client))
 		other := s.turns.NewReading(new(turns.Client))
 		if err := other.Continue(t.Context()); err != nil {
 			t.Fatal(err)

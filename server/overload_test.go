@@ -101,14 +101,14 @@ func TestSlowFollowerKeepsItsLink(t *testing.T) {
 func TestRemoteWrites(t *testing.T) {
 	s := turns.New(2)
 	var r remoteWrites
-	r.update(s, 0, remoteInterval)
-	r.update(s, 10_000, 2*remoteInterval)
-	if s.IsTight() {
-		t.Error("no writes, or many, are taken for a quiet client")
-	}
-	r.update(s, 10_001, 3*remoteInterval)
-	if !s.IsTight() {
-		t.Error("a quiet client of another server is not noticed")
+	for i, step := range []struct {
+		count int64
+		tight bool
+	}{{0, false}, {1, true}, {10_000, false}} {
+		r.update(s, step.count, proto.Millis(i+1)*remoteInterval)
+		if s.IsTight() != step.tight {
+			t.Errorf("after %d writes: tight is not %t", step.count, step.tight)
+		}
 	}
 }
 
@@ -116,7 +116,7 @@ func TestEphemeralFloodIsSlowed(t *testing.T) {
 	t.Parallel()
 	s, _ := startServer(t, etcdConfig(t))
 	create := func(c *zktest.Client, n int) {
-		s.loop.turns.Served(nil)
+		s.loop.turns.Served(new(turns.Client))
 		frame := zktest.Request(1, proto.OpCreate, zktest.Create("/n", proto.EphemeralSequential))
 		c.Send(slices.Repeat([][]byte{frame}, n)...)
 		for range n {

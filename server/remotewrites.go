@@ -17,8 +17,9 @@ const (
 // same links as those of this server's clients. If the others write much, they have busy clients
 // themselves, and this server need not hold back.
 type remoteWrites struct {
-	count int64
-	at    proto.Millis
+	client turns.Client // stands for all clients of other servers
+	count  int64
+	at     proto.Millis
 }
 
 // update gets the number of such writes that have been applied.
@@ -27,8 +28,11 @@ func (r *remoteWrites) update(s *turns.Scheduler, count int64, now proto.Millis)
 	if elapsed < remoteInterval {
 		return
 	}
-	if n := count - r.count; n > 0 && n <= quietWrites*int64(elapsed) {
-		s.Served(nil)
+	switch n := count - r.count; {
+	case n > quietWrites*int64(elapsed):
+		s.MarkBusy(&r.client)
+	case n > 0:
+		s.Served(&r.client)
 	}
 	r.count, r.at = count, now
 }

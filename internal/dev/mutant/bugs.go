@@ -305,7 +305,7 @@ var Bugs = []Bug{
 	bug("WatchTriggersTwice", "a watch triggers more than once",
 		skip("watch/registry.go", `t.clear(i, Standard)`)),
 	bug("WatchesKeptAfterClose", "the watches of a closed connection remain (ZOOKEEPER-1382)",
-		after("watch/registry.go", `RemoveConn(c ConnID) {`, `return`)),
+		after("watch/registry.go", `limit int) (done bool) {`, `return true`)),
 	bug("WatchModesExclude", "a persistent watch replaces another one (ZOOKEEPER-4466)",
 		before("watch/table.go", `if mode&^w.watcher.mode()&Recursive != 0`,
 			`w.watcher &^= watcher(w.watcher.mode()&^Recursive) << modeShift`)),

@@ -37,7 +37,7 @@ type Scheduler struct {
 	now func() time.Duration
 
 	quietAt atomic.Int64           // when a quiet client was last active
-	quietBy atomic.Pointer[Client] // that client; nil for one of another server
+	quietBy atomic.Pointer[Client] // that client
 
 	writes writeGate
 	reads  readGate
@@ -73,10 +73,7 @@ func New(processors int) *Scheduler {
 }
 
 // IsBusy reports whether a client has recently asked for more than a quiet one does.
-func (s *Scheduler) IsBusy(c *Client) bool {
-	at := c.busyAt.Load()
-	return at != 0 && isRecent(at, s.now())
-}
+func (s *Scheduler) IsBusy(c *Client) bool { return isRecent(c.busyAt.Load(), s.now()) }
 
 // IsTight reports whether a quiet client is active.
 func (s *Scheduler) IsTight() bool { return s.isTight(s.now()) }
@@ -90,11 +87,11 @@ func (s *Scheduler) MarkBusy(c *Client) {
 }
 
 // Served records that a request of a client has been answered. If the client is quiet, the limits
-// are tight for a while. nil stands for a quiet client of another server.
+// are tight for a while.
 func (s *Scheduler) Served(c *Client) { s.served(c, s.now()) }
 
 func (s *Scheduler) served(c *Client, now time.Duration) {
-	isBusy := c != nil && isRecent(c.busyAt.Load(), now)
+	isBusy := isRecent(c.busyAt.Load(), now)
 	if !isBusy && now-time.Duration(s.quietAt.Load()) >= markInterval {
 		s.quietBy.Store(c)
 		s.quietAt.Store(int64(now))

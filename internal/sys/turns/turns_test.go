@@ -132,7 +132,7 @@ func TestReadsShareTimeByClient(t *testing.T) {
 		s := New(2)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		s.Served(nil)
+		s.Served(new(Client))
 		used := make(chan time.Duration)
 		read := func(c *Client, step time.Duration, result chan<- time.Duration) {
 			r, sum := s.NewReading(c), time.Duration(0)
@@ -162,7 +162,7 @@ func TestReadsShareTimeByClient(t *testing.T) {
 func TestHangingReadHoldsUpNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(1)
-		s.Served(nil)
+		s.Served(new(Client))
 		hanging, next := s.NewReading(new(Client)), s.NewReading(new(Client))
 		begin := time.Now()
 		if err := errors.Join(hanging.Continue(t.Context()), next.Continue(t.Context())); err != nil {

@@ -166,7 +166,7 @@ func (s *Scheduler) EndWrite(w Write, committed bool) {
 // startWrites starts the waiting writes that fit into the window. The caller holds the lock.
 func (s *Scheduler) startWrites(now time.Duration) {
 	g, b := &s.writes, boundsFor(s.isTight(now))
-	if batch := max(minBatch, g.window.limit(b)/4); batch != g.batch.Load() {
+	if batch := max(minBatch, g.window.limit(b)/2); batch != g.batch.Load() {
 		g.batch.Store(batch)
 	}
 	for w := g.queue.first(); w != nil; w = g.queue.first() {
