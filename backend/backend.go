@@ -2,6 +2,7 @@ package backend
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -60,6 +61,11 @@ type Backend struct {
 	obsolete obsoleteFiles
 	deleted  chan struct{} // gets a token when values in segments have been deleted
 
+	verifyAtOpen int64 // defaultVerifyAtOpen, except in tests
+	damage       sync.Once
+	intact       context.Context // ends when a value could not be read
+	cancelIntact context.CancelCauseFunc
+
 	tableTraffic atomic.Int64  // about how many bytes of tables were used since the last release
 	release      chan struct{} // requests a release
 	closing      chan struct{}
@@ -97,26 +103,33 @@ func open(dir string, log *zap.Logger, memTable int64) (*Backend, error) {
 
 // openWithValuesOn is open with another file system for the files of values, for tests.
 func openWithValuesOn(fsys vfs.FS, dir string, log *zap.Logger, memTable int64) (*Backend, error) {
-	if log == nil {
-		log = zap.NewNop()
-	}
-	b := &Backend{
-		dir:         dir,
-		log:         log,
-		free:        vfs.FreeBytes,
-		logID:       -1,
-		files:       newValueFiles(fsys, dir),
-		segments:    newSegments(fsys, dir, segmentMemTables*memTable),
-		deleted:     make(chan struct{}, 1),
-		merging:     true,
-		release:     make(chan struct{}, 1),
-		closing:     make(chan struct{}),
-		flushErrors: make(chan error, 1),
-	}
+	b := newBackend(fsys, dir, log, memTable)
 	if err := b.open(memTable); err != nil {
 		return nil, fmt.Errorf("open etcd storage %s: %w", dir, err)
 	}
 	return b, nil
+}
+
+func newBackend(fsys vfs.FS, dir string, log *zap.Logger, memTable int64) *Backend {
+	if log == nil {
+		log = zap.NewNop()
+	}
+	b := &Backend{
+		dir:          dir,
+		log:          log,
+		free:         vfs.FreeBytes,
+		logID:        -1,
+		files:        newValueFiles(fsys, dir),
+		segments:     newSegments(fsys, dir, segmentMemTables*memTable),
+		deleted:      make(chan struct{}, 1),
+		merging:      true,
+		release:      make(chan struct{}, 1),
+		closing:      make(chan struct{}),
+		flushErrors:  make(chan error, 1),
+		verifyAtOpen: defaultVerifyAtOpen,
+	}
+	b.intact, b.cancelIntact = context.WithCancelCause(context.Background())
+	return b
 }
 
 func (b *Backend) open(memTable int64) (err error) {
@@ -147,6 +160,13 @@ func (b *Backend) open(memTable int64) (err error) {
 	}
 	if err := b.start(); err != nil {
 		return errors.Join(err, b.stop())
+	}
+	deferred, err := b.verifyOrDefer()
+	if err != nil {
+		return errors.Join(err, b.stop())
+	}
+	if last := b.segments.last; deferred {
+		b.tasks.Go(func() { b.runVerify(last) })
 	}
 	b.started = true
 	b.tasks.Go(b.runBackground)

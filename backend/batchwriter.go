@@ -57,13 +57,14 @@ func (bw *batchWriter) write(seq uint64, ops []mvcc.Op) error {
 
 // writeValues makes the values durable that Badger does not get.
 func (bw *batchWriter) writeValues(seq uint64, ops []mvcc.Op) ([]large, []extent, error) {
-	var inFiles, inSegment [][]byte
+	var inFiles [][]byte
+	var inSegment []mvcc.Op
 	for _, op := range ops {
 		switch {
 		case bw.isLarge(op):
 			inFiles = append(inFiles, op.Value)
 		case bw.isForSegment(op):
-			inSegment = append(inSegment, op.Value)
+			inSegment = append(inSegment, op)
 		}
 	}
 	if len(inSegment) > 0 {
@@ -81,15 +82,17 @@ func (bw *batchWriter) writeValues(seq uint64, ops []mvcc.Op) ([]large, []extent
 
 // addEarly adds the new changes. extents are those of their values.
 func (bw *batchWriter) addEarly(ops []mvcc.Op, extents []extent) error {
-	records := make([]byte, 0, extentLen*len(extents))
+	const usualRecord = 80
+	records := make([]byte, 0, usualRecord*len(extents))
 	for _, op := range ops {
 		switch {
 		case bw.isForSegment(op):
 			if err := bw.b.segments.refer(extents[0]); err != nil {
 				return err
 			}
-			records, extents = extents[0].append(records), extents[1:]
-			bw.w.add(mvcc.Op{Key: op.Key, Value: records[len(records)-extentLen:]}, extentMeta, true)
+			start := len(records)
+			records, extents = appendRecord(records, extents[0], op.Value), extents[1:]
+			bw.w.add(mvcc.Op{Key: op.Key, Value: records[start:]}, extentMeta, true)
 		case bw.isEarly(op):
 			bw.w.add(op, 0, true)
 		}

@@ -68,6 +68,12 @@ func parseChangeID(key []byte) (changeID, bool) {
 	return changeID{binary.BigEndian.Uint64(key[1:]), binary.BigEndian.Uint64(key[10:])}, true
 }
 
+// appendKey is the reverse of parseChangeID.
+func (id changeID) appendKey(b []byte) []byte {
+	b = binary.BigEndian.AppendUint64(append(b, changeKeyLetter), id.main)
+	return binary.BigEndian.AppendUint64(append(b, '_'), id.sub)
+}
+
 func (c *valueCache) get(id changeID) (value []byte, found bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()

@@ -77,7 +77,9 @@
 // Badger writes a value to a log, to a table, and again with each merge. So it does not get the
 // values of changes above 256 bytes. These are appended to segments, files of about 32 MiB with the
 // names <number>.segment that contain nothing else. The record of such a change has the user meta
-// 2, and an extent as its value: segment(4) offset(4) size(4) CRC-32C(4).
+// 2, and an extent as its value: segment(4) offset(4) size(4), and the CRC-32C of key and value
+// (4). The KeyValue without its field Value follows, unless the etcd key is very long. That is all
+// that mvcc needs for its index, so a start reads no segments.
 //
 // Badger's records alone are the state. Four rules ensure that each of them finds its value, in
 // whichever state a crash leaves Badger:
@@ -97,16 +99,23 @@
 //     like new ones, and then their records are replaced. That is a write of Badger like any other,
 //     and changes nothing that a view can see. If it is lost, the old segment still exists.
 //
-// Open refuses a directory if an extent lies outside the segments. Each read verifies the checksum
-// of its value, and mvcc.Open reads all values. So damage in a segment is found before the state is
-// served, and later damage is an error of the read.
-//
 // Segments use at most about twice the space of their live values, and an eighth more until a pass
 // of moves begins. Moves write at most as many bytes as they free.
 //
 // Before the first segment is created, STATE gets the format 3, which older versions of zebu
 // refuse. Until then it says 1, also for format 2. Values that these formats have in Badger stay
 // there until they are deleted.
+//
+// # Damage in segments
+//
+// Open refuses a directory if an extent lies outside the segments. Each read verifies the checksum
+// of its value, so a damaged value is never served, sent or moved.
+//
+// Open also verifies all values if they have at most 128 MiB. More would delay the start too much,
+// so a goroutine verifies them afterwards, at up to 100 MB a second. When it, or any read, cannot
+// get a value, the file SUSPECT is created, nothing more is written, and the server stops
+// ([Backend.OnDamage]). With that file, Open verifies all values whatever their size, and so
+// refuses the directory. If a crash loses the file, the damage is found again.
 //
 // # Large values
 //

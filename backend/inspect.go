@@ -207,11 +207,12 @@ func (rs *records) checkSegments(dir string, revision int64) (err error) {
 	newest := slices.CompactFunc(rs.changes, func(a, b changeEntry) bool { return a.id == b.id })
 	r := s.reader()
 	defer r.close()
+	var key [changeKeyLen]byte
 	for _, c := range newest {
 		if c.extent.size == 0 || c.id.main > uint64(revision) {
 			continue
 		}
-		if _, err := r.read(c.extent); err != nil {
+		if _, err := r.read(c.id.appendKey(key[:0]), c.extent); err != nil {
 			return err
 		}
 	}

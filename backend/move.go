@@ -33,15 +33,14 @@ const (
 // bytes. It also reports whether they are worth a pass.
 func (s *segments) sparse(percent int64) (numbers map[uint32]bool, due bool) {
 	numbers = map[uint32]bool{}
-	var live, gain int64
+	var gain int64
 	for _, f := range s.all() {
-		live += f.live
 		if f != s.current && !f.obsolete && 100*f.live <= percent*f.size {
 			numbers[f.number] = true
 			gain += f.size - f.live
 		}
 	}
-	return numbers, gain >= max(s.full, live/passPart)
+	return numbers, gain >= max(s.full, s.liveBytes()/passPart)
 }
 
 // runMoves is the goroutine that empties sparse segments. Commit wakes it after deletions.
@@ -101,9 +100,9 @@ func (b *Backend) empty(from map[uint32]bool) error {
 
 // move is the records whose values one step moves.
 type move struct {
-	keys, values [][]byte
-	from         []extent
-	next         []byte // the key at which the next step begins, or nil
+	changes []mvcc.Op
+	from    []extent
+	next    []byte // the key at which the next step begins, or nil
 }
 
 // moveStep moves some values from the key start on. Nothing else is written meanwhile, so a record
@@ -116,7 +115,7 @@ func (b *Backend) moveStep(from map[uint32]bool, start []byte) (next []byte, err
 		return nil, err
 	}
 	m, err := b.findMove(from, start, int(limit))
-	if err == nil && len(m.keys) > 0 {
+	if err == nil && len(m.changes) > 0 {
 		err = b.writeMove(m)
 	}
 	if err != nil && !errors.Is(err, errNoSpaceForValues) {
@@ -142,11 +141,15 @@ func (b *Backend) findMove(from map[uint32]bool, start []byte, limit int) (m mov
 		if !ok || !from[e.segment] {
 			return true, err
 		}
-		value, err := r.read(e)
-		m.keys, m.from = append(m.keys, item.KeyCopy(nil)), append(m.from, e)
-		m.values = append(m.values, bytes.Clone(value))
+		value, err := r.read(item.Key(), e)
+		if err != nil {
+			b.unreadable(err)
+			return false, err
+		}
+		m.changes = append(m.changes, mvcc.Op{Key: item.KeyCopy(nil), Value: bytes.Clone(value)})
+		m.from = append(m.from, e)
 		limit -= len(value)
-		return true, err
+		return true, nil
 	})
 	return m, err
 }
@@ -154,7 +157,7 @@ func (b *Backend) findMove(from map[uint32]bool, start []byte, limit int) (m mov
 // writeMove writes the values again, and replaces their records. A crash may leave any of the
 // records as they were: both copies of the value exist until the new record is durable.
 func (b *Backend) writeMove(m move) error {
-	to, err := b.segments.write(m.values)
+	to, err := b.segments.write(m.changes)
 	if isDiskFull(err) {
 		return fmt.Errorf("%w: %w", errNoSpaceForValues, err)
 	}
@@ -163,8 +166,8 @@ func (b *Backend) writeMove(m move) error {
 	}
 	w := b.writes()
 	defer w.discard()
-	for i, key := range m.keys {
-		w.add(mvcc.Op{Key: key, Value: to[i].append(nil)}, extentMeta, true)
+	for i, c := range m.changes {
+		w.add(mvcc.Op{Key: c.Key, Value: appendRecord(nil, to[i], c.Value)}, extentMeta, true)
 		if err := errors.Join(b.segments.refer(to[i]), b.segments.unrefer(m.from[i])); err != nil {
 			return err
 		}

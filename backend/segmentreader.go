@@ -3,7 +3,6 @@ package backend
 import (
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"slices"
 	"sync"
@@ -42,8 +41,8 @@ func (r *segmentReader) close() {
 	segmentReaders.Put(r)
 }
 
-// read returns a value whose checksum it has verified. The value is valid until the next call.
-func (r *segmentReader) read(e extent) ([]byte, error) {
+// read returns the value of a key, whose checksum it has verified. It is valid until the next call.
+func (r *segmentReader) read(key []byte, e extent) ([]byte, error) {
 	end := r.offset + int64(len(r.buf))
 	later := e.segment == r.segment && int64(e.offset) >= r.offset
 	if !later || e.end() > end {
@@ -56,7 +55,7 @@ func (r *segmentReader) read(e extent) ([]byte, error) {
 		}
 	}
 	value := r.buf[int64(e.offset)-r.offset:][:e.size:e.size]
-	if crc32.Checksum(value, castagnoli) != e.sum {
+	if mvcc.OutlineOf(key, value).Checksum != e.sum {
 		return nil, fmt.Errorf("%w: %s has a wrong checksum at offset %d", mvcc.ErrDamaged,
 			r.from.path(e.segment), e.offset)
 	}

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"maps"
 	"math"
@@ -24,7 +23,7 @@ const (
 	segmentMemTables = 4
 	// defaultMaxInline is the size of the largest value of a change that Badger gets itself.
 	defaultMaxInline = 256
-	// extentMeta is Badger's user meta of a record whose value is an encoded extent.
+	// extentMeta is Badger's user meta of a record whose value begins with an extent.
 	extentMeta = 2
 	extentLen  = 4 * 4
 	// writeBufferBytes is how many bytes of values are passed to the system at once.
@@ -34,7 +33,7 @@ const (
 // extent says where in a segment a value is. Badger stores it instead of the value.
 type extent struct {
 	segment, offset, size uint32
-	sum                   uint32 // CRC-32C of the value
+	sum                   uint32 // CRC-32C of the record's key and the value
 }
 
 func (e extent) end() int64 { return int64(e.offset) + int64(e.size) }
@@ -46,8 +45,9 @@ func (e extent) append(b []byte) []byte {
 	return b
 }
 
+// decodeExtent decodes the extent at the start of a record.
 func decodeExtent(b []byte) (extent, error) {
-	if len(b) != extentLen {
+	if len(b) < extentLen {
 		return extent{}, fmt.Errorf("%w: an extent of %d bytes", mvcc.ErrDamaged, len(b))
 	}
 	u := binary.BigEndian.Uint32
@@ -135,13 +135,13 @@ func (s *segments) add(number uint32, f vfs.File) *segment {
 	return s.open[number]
 }
 
-// write appends values, and waits until they are on disk. After an error, later values go to
+// write appends the values of changes, and waits until they are on disk. After an error, later values go to
 // another file, because the state of this one is unknown.
-func (s *segments) write(values [][]byte) ([]extent, error) {
-	if len(values) == 0 {
+func (s *segments) write(changes []mvcc.Op) ([]extent, error) {
+	if len(changes) == 0 {
 		return nil, nil
 	}
-	extents, err := s.append(values)
+	extents, err := s.append(changes)
 	if err != nil {
 		s.seal()
 	}
@@ -149,7 +149,7 @@ func (s *segments) write(values [][]byte) ([]extent, error) {
 }
 
 // append writes all values to one file. So its size can exceed the limit by one batch.
-func (s *segments) append(values [][]byte) ([]extent, error) {
+func (s *segments) append(changes []mvcc.Op) ([]extent, error) {
 	if s.current != nil && s.current.size >= s.full {
 		s.seal()
 	}
@@ -159,17 +159,17 @@ func (s *segments) append(values [][]byte) ([]extent, error) {
 		}
 	}
 	f := s.current
-	extents := make([]extent, len(values))
+	extents := make([]extent, len(changes))
 	s.buf = s.buf[:0]
-	for i, value := range values {
+	for i, c := range changes {
 		offset := f.size + int64(len(s.buf))
 		if offset > math.MaxUint32 {
 			return nil, fmt.Errorf("%s: a batch has more than 4 GiB of values", f.Name())
 		}
-		sum := crc32.Checksum(value, castagnoli)
-		extents[i] = extent{f.number, uint32(offset), uint32(len(value)), sum}
-		s.buf = append(s.buf, value...)
-		if len(s.buf) < writeBufferBytes && i < len(values)-1 {
+		sum := mvcc.OutlineOf(c.Key, c.Value).Checksum
+		extents[i] = extent{f.number, uint32(offset), uint32(len(c.Value)), sum}
+		s.buf = append(s.buf, c.Value...)
+		if len(s.buf) < writeBufferBytes && i < len(changes)-1 {
 			continue
 		}
 		n, err := f.WriteAt(s.buf, f.size)
@@ -252,6 +252,13 @@ func (s *segments) all() []*segment {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return slices.Collect(maps.Values(s.open))
+}
+
+func (s *segments) liveBytes() (sum int64) {
+	for _, f := range s.all() {
+		sum += f.live
+	}
+	return sum
 }
 
 // removeIf removes segments at once. No view may need them, and no state that a crash can leave.

@@ -111,7 +111,7 @@ func TestBadgerGetsNoValues(t *testing.T) {
 	defer mustClose(t, b)
 	requireStore(t, s, keys)
 	const data = keys * objectSize
-	if tables, values := b.tableBytes(), segmentBytes(t, b.dir); tables > data/10 || values > data*11/10 {
+	if tables, values := b.tableBytes(), segmentBytes(t, b.dir); tables > data/8 || values > data*11/10 {
 		t.Errorf("%d bytes in tables and %d in segments, for %d", tables, values, data)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
 	"zebu/mvcc"
 )
 
@@ -19,7 +21,9 @@ func BenchmarkLargeStore(b *testing.B) {
 	key := func(i int) []byte {
 		return append(binary.BigEndian.AppendUint64([]byte{'k'}, uint64(i+2)), "_\x00\x00\x00\x00\x00\x00\x00\x00"...)
 	}
-	dir, value := b.TempDir(), make([]byte, 1500)
+	dir := b.TempDir()
+	value, err := (&mvccpb.KeyValue{Key: make([]byte, 40), Value: make([]byte, 1500)}).Marshal()
+	must(err)
 	back, err := Open(dir, nil)
 	must(err)
 	defer func() { must(back.Close()) }()
@@ -43,7 +47,7 @@ func BenchmarkLargeStore(b *testing.B) {
 			back, err = Open(dir, nil)
 			must(err)
 			view := back.View()
-			must(view.Scan([]byte{'k'}, []byte{'l'}, func(_, _ []byte) error { return nil }))
+			must(mvcc.ScanOutlines(view, []byte{'k'}, []byte{'l'}, func([]byte, mvcc.Outline) error { return nil }))
 			view.Close()
 		}
 	})

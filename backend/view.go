@@ -55,7 +55,7 @@ func (v *view) Get(key []byte, visit func([]byte) error) (bool, error) {
 		return false, fmt.Errorf("read etcd storage: %w", err)
 	}
 	if item.UserMeta() == extentMeta {
-		v.backend.touch(len(key) + extentLen) // so few bytes share their pages with many others
+		v.backend.touch(int(item.ValueSize())) // so few bytes share their pages with many others
 	} else {
 		v.backend.touch(readAheadBytes)
 	}
@@ -66,21 +66,32 @@ func (v *view) Get(key []byte, visit func([]byte) error) (bool, error) {
 
 // useValue calls f with the value of a record, wherever it is.
 func (v *view) useValue(item *badger.Item, r *segmentReader, f func([]byte) error) error {
-	return item.Value(func(value []byte) (err error) {
-		switch item.UserMeta() {
-		case largeMeta:
-			value, err = v.readLarge(value)
-		case extentMeta:
-			var e extent
-			if e, err = decodeExtent(value); err == nil {
-				value, err = r.read(e)
-			}
-		}
+	return item.Value(func(record []byte) error {
+		value, err := v.valueOf(item, record, r)
 		if err != nil {
 			return err
 		}
 		return f(value)
 	})
+}
+
+// valueOf returns the value for which Badger has the given record.
+func (v *view) valueOf(item *badger.Item, record []byte, r *segmentReader) ([]byte, error) {
+	switch item.UserMeta() {
+	case largeMeta:
+		return v.readLarge(record)
+	case extentMeta:
+		e, err := decodeExtent(record)
+		if err != nil {
+			return nil, err
+		}
+		value, err := r.read(item.Key(), e)
+		if err != nil {
+			v.backend.unreadable(err)
+		}
+		return value, err
+	}
+	return record, nil
 }
 
 // meta returns mvcc's meta record, which is in the mark of the last batch, or nil if there is none.
@@ -93,6 +104,24 @@ func (v *view) meta() ([]byte, error) {
 }
 
 func (v *view) Scan(from, to []byte, visit func(key, value []byte) error) error {
+	err := v.scan(from, to, func(item *badger.Item, r *segmentReader) error {
+		return v.useValue(item, r, func(value []byte) error { return visit(item.Key(), value) })
+	})
+	if err != nil {
+		return err
+	}
+	if bytes.Compare(from, mvcc.MetaKey()) > 0 || bytes.Compare(mvcc.MetaKey(), to) >= 0 {
+		return nil
+	}
+	if meta, err := v.meta(); meta == nil || err != nil {
+		return err
+	} else {
+		return visit(mvcc.MetaKey(), meta)
+	}
+}
+
+// scan calls visit with Badger's records of mvcc's keys, and a reader for their values.
+func (v *view) scan(from, to []byte, visit func(*badger.Item, *segmentReader) error) error {
 	it := v.txn.NewIterator(badger.IteratorOptions{PrefetchValues: false})
 	defer it.Close()
 	r := v.backend.segments.reader()
@@ -113,19 +142,11 @@ func (v *view) Scan(from, to []byte, visit func(key, value []byte) error) error 
 			v.backend.touch(read)
 			read = 0
 		}
-		err := v.useValue(item, r, func(value []byte) error { return visit(key, value) })
-		if err != nil {
+		if err := visit(item, r); err != nil {
 			return err
 		}
 	}
-	if bytes.Compare(from, mvcc.MetaKey()) > 0 || bytes.Compare(mvcc.MetaKey(), to) >= 0 {
-		return nil
-	}
-	if meta, err := v.meta(); meta == nil || err != nil {
-		return err
-	} else {
-		return visit(mvcc.MetaKey(), meta)
-	}
+	return nil
 }
 
 // logger passes Badger's messages on. Messages about its normal work are logged at debug level.

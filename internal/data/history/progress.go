@@ -30,6 +30,14 @@ type reportingView struct {
 	progress func()
 }
 
+// ScanOutlines implements [mvcc.OutlineView].
+func (v reportingView) ScanOutlines(from, to []byte, visit func([]byte, mvcc.Outline) error) error {
+	return mvcc.ScanOutlines(v.View, from, to, func(key []byte, o mvcc.Outline) error {
+		v.progress()
+		return visit(key, o)
+	})
+}
+
 // Scan implements [mvcc.View].
 func (v reportingView) Scan(from, to []byte, visit func(key, value []byte) error) error {
 	return v.View.Scan(from, to, func(key, value []byte) error {

@@ -95,11 +95,26 @@ func (s *Service) Failed() <-chan error {
 
 // Start starts the goroutines.
 func (s *Service) Start() {
+	s.stopOnDamage(s.current)
 	s.tasks.Go(s.committer.run)
 	s.env.Go(s.compactLoop)
 	s.env.Go(s.catchUpLoop)
 	s.env.Go(s.reportKeptLoop)
 	s.env.Go(s.committer.watchSpace)
+}
+
+// stopOnDamage makes the server stop when a value of p cannot be read. p may be nil.
+func (s *Service) stopOnDamage(p *KeySpace) {
+	if p == nil {
+		return
+	}
+	p.backend.OnDamage(func(err error) {
+		s.state.RLock()
+		defer s.state.RUnlock()
+		if s.current == p {
+			s.committer.fail(err)
+		}
+	})
 }
 
 // Close writes the remaining changes and closes the key space. It waits for all readers. s may

@@ -123,6 +123,7 @@ func (s *Service) Replace(p *KeySpace) {
 	s.forgetReceived(p)
 	old := s.current
 	s.current = p
+	s.stopOnDamage(p)
 	if old != nil {
 		// The job comes after the batches that are still being written.
 		s.queue.push(commitJob{then: func() { s.Discard(old) }})

@@ -1,0 +1,102 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/dgraph-io/badger/v4"
+	"go.uber.org/zap"
+
+	"zebu/internal/sys/vfs"
+)
+
+// Each read of a segment verifies its value. This file finds damage in the values that nobody
+// reads; see "Damage in segments" in the documentation of the package.
+
+const (
+	// suspectName is an empty file. It says that a value could not be read.
+	suspectName = "SUSPECT"
+	// defaultVerifyAtOpen is the size of all live values up to which Open verifies them itself.
+	defaultVerifyAtOpen = 128 << 20
+	// The values of a larger store are verified in steps, with pauses that leave the disk to others.
+	verifyStepBytes = 2 << 20
+	verifyPause     = 20 * time.Millisecond
+)
+
+// verifyOrDefer verifies all values in segments, if they are few or suspect. Otherwise it reports
+// that runVerify must do so.
+func (b *Backend) verifyOrDefer() (deferred bool, err error) {
+	suspect := filepath.Join(b.dir, suspectName)
+	_, err = os.Stat(suspect)
+	if errors.Is(err, fs.ErrNotExist) && b.segments.liveBytes() > b.verifyAtOpen {
+		return true, nil
+	}
+	if err := b.verify(b.segments.last, 0); err != nil {
+		return false, err
+	}
+	if err := os.Remove(suspect); !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	return false, nil
+}
+
+// runVerify is the goroutine that verifies the segments that Open has found.
+func (b *Backend) runVerify(last uint32) {
+	if err := b.verify(last, verifyPause); err != nil {
+		b.unreadable(err)
+	}
+}
+
+// verify reads the live values in the segments up to a number, unless the Backend is closed before
+// that. Values that are moved meanwhile are verified by their move.
+func (b *Backend) verify(last uint32, pause time.Duration) (err error) {
+	for next := []byte{changeKeyLetter}; err == nil && next != nil && b.pause(pause); {
+		next, err = b.verifyStep(last, next)
+	}
+	return err
+}
+
+// verifyStep verifies some values from the key start on. next is nil if there are no more.
+func (b *Backend) verifyStep(last uint32, start []byte) (next []byte, err error) {
+	v := b.newView()
+	defer v.Close()
+	r := b.segments.reader()
+	defer r.close()
+	records, bytes := 0, 0
+	err = eachRecord(v.txn, start, func(item *badger.Item) (bool, error) {
+		if records == stepRecords || bytes >= verifyStepBytes {
+			next = item.KeyCopy(nil)
+			return false, nil
+		}
+		records++
+		e, ok, err := extentOf(item)
+		if ok && e.segment <= last {
+			bytes += int(e.size)
+			_, err = r.read(item.Key(), e)
+		}
+		return true, err
+	})
+	return next, err
+}
+
+// unreadable handles the first value in a segment that cannot be read. It makes the next Open
+// verify all values, lets nothing more be written, and tells the owner.
+func (b *Backend) unreadable(err error) {
+	b.damage.Do(func() {
+		if err := vfs.ReplaceFile(vfs.OS, filepath.Join(b.dir, suspectName), nil); err != nil {
+			b.log.Warn("cannot record that the etcd storage is damaged", zap.Error(err))
+		}
+		b.fail(err)
+		b.cancelIntact(err)
+	})
+}
+
+// OnDamage calls f, in a goroutine of its own, when a value could not be read, or at once if that
+// has happened. The Backend must then be closed. The next Open refuses it if the damage remains.
+func (b *Backend) OnDamage(f func(error)) {
+	context.AfterFunc(b.intact, func() { f(context.Cause(b.intact)) })
+}

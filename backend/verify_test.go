@@ -1,0 +1,127 @@
+package backend
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"reflect"
+	"sync/atomic"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"zebu/internal/sys/vfs"
+	"zebu/mvcc"
+)
+
+// openAsLarge opens a directory as if it had too many values to verify them first.
+func openAsLarge(fsys vfs.FS, dir string) (*Backend, error) {
+	b := newBackend(fsys, dir, nil, smallMemTable)
+	b.verifyAtOpen = 0
+	return b, b.open(smallMemTable)
+}
+
+// TestDamageAfterOpen changes a value that nobody reads. The owner must learn of it, and the next
+// Open must refuse the directory until the value is repaired.
+func TestDamageAfterOpen(t *testing.T) {
+	const keys = 2 * verifyStepBytes / objectSize
+	b, s := mustOpen(t, memoryDir(t), smallMemTable)
+	putObjects(t, b, s, 0, keys-1, 1)
+	mustClose(t, b)
+	dir, paths := b.dir, listSegments(t, b.dir)
+	name := filepath.Base(paths[len(paths)-1])
+	flip := func(dir string) {
+		data, err := os.ReadFile(filepath.Join(dir, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		data[len(data)-1] ^= 1
+		files{name: data}.write(t, dir)
+	}
+	flip(dir)
+	b, err := openAsLarge(vfs.OS, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := make(chan error, 1)
+	b.OnDamage(func(err error) { found <- err })
+	errs := []error{<-found, b.Commit(&mvcc.Batch{})}
+	dir = copyOpenDir(t, dir)
+	mustClose(t, b)
+	_, err = openAsLarge(vfs.OS, dir)
+	for i, err := range append(errs, err) {
+		if !errors.Is(err, mvcc.ErrDamaged) {
+			t.Errorf("error %d: %v", i, err)
+		}
+	}
+	flip(dir)
+	if b, err = openAsLarge(vfs.OS, dir); err != nil {
+		t.Fatal(err)
+	}
+	defer mustClose(t, b)
+	if _, err := os.Stat(filepath.Join(dir, suspectName)); err == nil {
+		t.Error("the directory is still suspect")
+	}
+}
+
+// TestOutlines compares the outlines with the whole values, before and after a move.
+func TestOutlines(t *testing.T) {
+	var reads atomic.Int64
+	disk := vfs.NewFaulty(vfs.OS, func(op vfs.Op, path string) *vfs.Fault {
+		if op == vfs.OpRead && isSegment(path) {
+			reads.Add(1)
+		}
+		return nil
+	})
+	b, err := openWithValuesOn(disk, memoryDir(t), nil, smallMemTable)
+	if err != nil {
+		t.Fatal(err)
+	}
+	shared := &Shared{Backend: b}
+	defer shared.Close()
+	_, s := mustStore(t, b)
+	do(t, s, &pb.LeaseGrantRequest{ID: 7, TTL: 100})
+	do(t, s, &pb.PutRequest{Key: []byte("leased"), Value: object(0), Lease: 7})
+	do(t, s, &pb.PutRequest{Key: []byte("small")})
+	do(t, s, &pb.PutRequest{Key: bytes.Repeat([]byte("k"), 2*maxOutline), Value: object(0)})
+	putLarge(t, b, s, "large", 1)
+	putObjects(t, b, s, 0, 19, 1)
+	do(t, s, &pb.DeleteRangeRequest{Key: []byte("0000"), RangeEnd: []byte("0010")})
+	commitAll(t, b, s)
+	for range 2 {
+		shared.Refresh()
+		view := shared.View()
+		before := reads.Load()
+		got := outlines(t, view)
+		if n := reads.Load() - before; n != 1 {
+			t.Errorf("%d reads of segments, want one for the long key", n)
+		}
+		if want := outlines(t, struct{ mvcc.View }{view}); !reflect.DeepEqual(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+		view.Close()
+		compactAll(t, b, s)
+		if err := b.collectSegments(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// outlines returns the outlines of all changes, each without its value.
+func outlines(t *testing.T, v mvcc.View) (all []mvcc.Outline) {
+	t.Helper()
+	err := mvcc.ScanOutlines(v, []byte{'k'}, []byte{'l'}, func(_ []byte, o mvcc.Outline) error {
+		var kv mvccpb.KeyValue
+		err := kv.Unmarshal(o.KeyValue)
+		kv.Value = nil
+		o.KeyValue = []byte(kv.String())
+		all = append(all, o)
+		return err
+	})
+	if err != nil || len(all) == 0 {
+		t.Fatal(len(all), err)
+	}
+	return all
+}
