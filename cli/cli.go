@@ -23,14 +23,22 @@ type Options struct {
 	MaxFrame int           // largest response to accept, in bytes; 0 for the client's default
 	TLS      client.TLSSettings
 	// Dial opens connections. If it is nil, TLS decides how.
-	Dial     client.DialFunc
-	Version  string // printed by the version command
-	History  string // history file; "" for none
-	In       io.Reader
-	Out, Err io.Writer
-	Terminal bool     // In and Out are the process's own terminal: edit lines
-	Command  []string // the only command to run; if empty, commands are read from In
+	Dial client.DialFunc
+	// Identities are added to each session on Server, as addauth does.
+	Identities []Identity
+	// Cancelled, if it is set, is called when the end of the context has closed the session. [Run]
+	// may still be waiting for In then.
+	Cancelled func()
+	Version   string // printed by the version command
+	History   string // history file; "" for none
+	In        io.Reader
+	Out, Err  io.Writer
+	Terminal  bool     // In and Out are the process's own terminal: edit lines
+	Command   []string // the only command to run; if empty, commands are read from In
 }
+
+// Identity is a scheme, such as digest, and its credentials.
+type Identity struct{ Scheme, Credentials string }
 
 // defaultServer is zkCli's default connect string.
 const defaultServer = "localhost:2181"
@@ -64,6 +72,13 @@ func Run(ctx context.Context, o Options) int {
 	}
 	if err := s.connect(o.Server); err != nil {
 		return s.fail(&usageError{err.Error()})
+	}
+	if o.Cancelled != nil {
+		defer context.AfterFunc(ctx, func() {
+			s.ending.Store(true)
+			s.close()
+			o.Cancelled()
+		})()
 	}
 	if o.Wait {
 		waiting, cancel := context.WithTimeout(ctx, o.Timeout)

@@ -27,6 +27,7 @@ var (
 	statFlag    = flag{"s", "", "also print the node's metadata"}
 	watchFlag   = flag{"w", "", "set a one-shot watch"}
 	versionFlag = flag{"v", "version", "only if the node has this version"}
+	dryRunFlag  = flag{"n", "", "only print the changes; the same as --dry-run"}
 	fileFlag    = flag{"f", "file", "read the data from a file, or with - from standard input"}
 )
 
@@ -76,6 +77,21 @@ func (c *command) synopsis() string {
 		b.WriteString(" " + c.args)
 	}
 	return b.String()
+}
+
+// oldArgument lists the commands that had one more argument in ZooKeeper 3.4: a version, or any
+// word for a watch.
+var oldArgument = []string{"ls", "get", "stat", "set", "delete"}
+
+// hasStray reports whether there are too many arguments. zkCli ignores these, so "deleteall /a /b"
+// would succeed and leave /b.
+func (c *command) hasStray(args []string) bool {
+	most := len(strings.Fields(c.args))
+	if len(args) == most+1 && slices.Contains(oldArgument, c.name) {
+		isWatch := c.lookupFlag("w") != nil
+		return isWatch && strings.HasPrefix(args[most], "/")
+	}
+	return len(args) > most
 }
 
 // usageError returns the error for wrong arguments. It shows the synopsis.

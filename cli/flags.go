@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -76,6 +77,14 @@ func parseFlags(c *command, words []string) (map[string]string, []string, error)
 func (c *command) match(names string) (_ *flag, rest string) {
 	if f := c.lookupFlag(names); f != nil {
 		return f, ""
+	}
+	switch {
+	case names == "dry-run" && slices.Contains(c.flags, dryRunFlag):
+		return &dryRunFlag, ""
+	case names == "dry-run":
+		return nil, ""
+	case names == "output":
+		return &outputFlag, ""
 	}
 	if f := c.lookupFlag(names[:1]); f != nil {
 		return f, names[1:]

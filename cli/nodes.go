@@ -62,6 +62,7 @@ var nodeCommands = []command{
 				"deleted when it has no children and has not changed for this many milliseconds",
 			},
 			fileFlag,
+			{"p", "", "also create missing parents: persistent, empty and with the open ACL"},
 		},
 	},
 	{
@@ -70,7 +71,7 @@ var nodeCommands = []command{
 		help:  "delete a node without children",
 		min:   1,
 		run:   deleteNode,
-		flags: []flag{versionFlag},
+		flags: []flag{versionFlag, dryRunFlag},
 	},
 	{
 		name: "deleteall",
@@ -84,6 +85,7 @@ var nodeCommands = []command{
 				"batch",
 				"number of nodes in one transaction (default 1000); 0 deletes them one by one",
 			},
+			dryRunFlag,
 		},
 	},
 	{
@@ -436,6 +438,12 @@ func create(ctx context.Context, c *call) error {
 		}
 	}
 	made, _, err := c.zk.Create(ctx, n)
+	if err == proto.ErrNoNode && c.has("p") {
+		if err := c.createParents(ctx, path); err != nil {
+			return err
+		}
+		made, _, err = c.zk.Create(ctx, n)
+	}
 	if err != nil {
 		if p := parent(path); err == proto.ErrNoNode {
 			return &missingParent{withPath(path, err), p}
@@ -447,6 +455,27 @@ func create(ctx context.Context, c *call) error {
 	}
 	c.printInfo("Created %s", made)
 	return nil
+}
+
+// createParents creates the missing nodes above path. It does not try those that exist, because
+// their parents may forbid that.
+func (c *call) createParents(ctx context.Context, path string) error {
+	above := path[:strings.LastIndexByte(path, '/')]
+	if above == "" {
+		return nil
+	}
+	n := client.Create{Path: above, ACL: client.OpenACL()}
+	_, _, err := c.zk.Create(ctx, n)
+	if err == proto.ErrNoNode {
+		if err := c.createParents(ctx, above); err != nil {
+			return err
+		}
+		_, _, err = c.zk.Create(ctx, n)
+	}
+	if err == nil || err == proto.ErrNodeExists {
+		return nil
+	}
+	return withPath(above, err)
 }
 
 // missingParent is the error of a create whose parent node does not exist.
@@ -462,7 +491,25 @@ func deleteNode(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.emitPath(c.args[0], c.zk.Delete(ctx, c.args[0], version))
+	path := c.args[0]
+	if !c.has("n") {
+		return c.emitPath(path, c.zk.Delete(ctx, path, version))
+	}
+	s, err := c.zk.Exists(ctx, path, false)
+	switch {
+	case err != nil:
+		return withPath(path, err)
+	case version != client.AnyVersion && version != s.Version:
+		return withPath(path, proto.ErrBadVersion)
+	case s.NumChildren > 0:
+		return withPath(path, proto.ErrNotEmpty)
+	}
+	return c.emitDryRun(&node{path: path})
+}
+
+// emitDryRun prints a node that would be deleted, as import does.
+func (c *call) emitDryRun(n *node) error {
+	return c.emit(map[string]any{"path": n.path, "dryRun": true}, "- "+n.path+"\n")
 }
 
 // emitPath ends a command that has no text output. In JSON it prints the path.
@@ -481,6 +528,9 @@ func deleteAll(ctx context.Context, c *call) error {
 	size, err := c.number("b", 1000, 32)
 	if err != nil {
 		return &usageError{"-b argument must be an int value"}
+	}
+	if c.has("n") {
+		return c.walk(ctx, path, walkOptions{}, c.emitDryRun)
 	}
 	if !c.has("b") && deleteAtOnce(ctx, c.zk, path) {
 		return c.emitPath(path, nil)

@@ -32,9 +32,10 @@ type shell struct {
 	watchEvents chan<- client.Event
 	watchPath   string
 
-	history      []string    // lines of this run; the index is zkCli's number
-	hideEvents   atomic.Bool // do not print watch events
-	ending       atomic.Bool // the shell is ending: do not print that the session ends
+	identified   *client.Client // the session that has got Options.Identities
+	history      []string       // lines of this run; the index is zkCli's number
+	hideEvents   atomic.Bool    // do not print watch events
+	ending       atomic.Bool    // the shell is ending: do not print that the session ends
 	quit         bool
 	lastExitCode int // exit code of the last command, which quit returns
 }
@@ -129,14 +130,16 @@ func (s *shell) awaitEvents() {
 
 // close ends the session, if there is one. The client stays in s.c, in the state Closed.
 func (s *shell) close() {
-	c := s.client()
+	s.mu.Lock()
+	c, done := s.c, s.done
+	s.mu.Unlock()
 	if c == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	_ = c.Close(ctx) // if this fails, the session ends after its timeout
-	<-s.done
+	<-done
 }
 
 // handleEvent prints an event, or passes it to the watch command.
@@ -274,12 +277,12 @@ func (s *shell) execute(ctx context.Context, words []string) error {
 	}
 	c := &call{shell: s, cmd: cmd, flags: flags, args: args, json: s.o.JSON}
 	if v, ok := flags["o"]; ok && cmd.lookupFlag("o") == nil {
-		if v != "json" && v != "text" {
+		if v != "json" && v != "text" && v != "table" {
 			return &usageError{fmt.Sprintf("-o %s: expected json or text", v)}
 		}
 		c.json = v == "json"
 	}
-	if len(args) < cmd.min {
+	if len(args) < cmd.min || (!s.o.Compat && cmd.hasStray(args)) {
 		return cmd.usageError()
 	}
 	if !cmd.local {
@@ -289,13 +292,31 @@ func (s *shell) execute(ctx context.Context, words []string) error {
 			}
 			return err
 		}
+		if err := c.identify(ctx); err != nil {
+			return err
+		}
 	}
 	return cmd.run(ctx, c)
 }
 
+// identify adds the identities of the command line to a new session. Servers that the command
+// connect has named do not get them.
+func (c *call) identify(ctx context.Context) error {
+	if c.identified == c.zk || c.host != c.o.Server {
+		return nil
+	}
+	for _, id := range c.o.Identities {
+		if err := c.zk.AddAuth(ctx, id.Scheme, []byte(id.Credentials)); err != nil {
+			return withPath("", err)
+		}
+	}
+	c.identified = c.zk
+	return nil
+}
+
 // fail prints err and returns its exit code.
 func (s *shell) fail(err error) int {
-	if errors.Is(err, errExitNo) {
+	if errors.Is(err, errExitNo) || s.ending.Load() {
 		return s.exitCode(err)
 	}
 	f := describe(err)

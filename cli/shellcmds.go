@@ -109,6 +109,9 @@ func redo(ctx context.Context, c *call) error {
 
 func printWatches(_ context.Context, c *call) error {
 	if len(c.args) > 0 {
+		if c.args[0] != "on" && c.args[0] != "off" && !c.o.Compat {
+			return c.cmd.usageError()
+		}
 		c.hideEvents.Store(c.args[0] != "on")
 		return nil
 	}

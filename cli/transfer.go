@@ -40,7 +40,7 @@ var transferCommands = []command{
 		extension: true,
 		run:       importTree,
 		flags: []flag{
-			{"n", "", "only print the changes"},
+			dryRunFlag,
 			{"d", "", "delete nodes that are not in the file"},
 		},
 	},

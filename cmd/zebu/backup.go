@@ -34,8 +34,10 @@ with all that its log has. If the other members do not answer at all, that needs
 Exit codes: 0 success, 1 error, 2 invalid command line.`
 
 func newBackupCommand() *cobra.Command {
+	var output outputFlag
 	var servers serverFlags
 	var job backup.Job
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "backup [SERVER...] DIR",
 		Short: "Back up a running ensemble",
@@ -56,9 +58,12 @@ func newBackupCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return runUntilInterrupt(cmd, func(ctx context.Context, out *backups.Output) error {
+			return runUntilInterrupt(cmd, output, func(ctx context.Context, out *backups.Output) error {
 				if job.Client, err = t.BackupClient(ctx); err != nil {
 					return err
+				}
+				if dryRun {
+					return backups.Plan(ctx, &job, out)
 				}
 				return backups.Save(ctx, &job, out)
 			})
@@ -70,9 +75,12 @@ func newBackupCommand() *cobra.Command {
 		"with --follow: begin a new backup after this time; 0 for never")
 	flags.IntVar(&job.Keep, "keep", 0,
 		"after a new backup, remove all but the newest `N` (default: keep all)")
+	flags.BoolVarP(&dryRun, "dry-run", "n", false,
+		"ask the servers and print what --keep would remove, but write nothing")
 	flags.BoolVar(&job.Survivor, "survivor", false,
 		"if no server has a leader, save the newest one")
 	servers.add(cmd, adminTimeout)
+	output.add(cmd, "text", perLine)
 	return cmd
 }
 
@@ -99,10 +107,12 @@ func checkBackupArgs(cmd *cobra.Command, args []string, job *backup.Job) error {
 
 // runUntilInterrupt calls run with a context that SIGINT and SIGTERM end. A later signal ends the
 // process.
-func runUntilInterrupt(cmd *cobra.Command, run func(context.Context, *backups.Output) error) error {
+func runUntilInterrupt(
+	cmd *cobra.Command, output outputFlag, run func(context.Context, *backups.Output) error,
+) error {
 	ctx, stop := interrupt.Once(cmd.Context(), interrupt.Stop)
 	defer stop()
-	out := backups.NewOutput(cmd.OutOrStdout(), cmd.ErrOrStderr())
+	out := backups.NewOutput(output.results(cmd), cmd.ErrOrStderr())
 	defer out.Close()
 	err := run(ctx, out)
 	if ctx.Err() != nil && (errors.Is(err, context.Cause(ctx)) || errors.Is(err, ctx.Err())) {

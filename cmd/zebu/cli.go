@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -28,7 +29,8 @@ cli help' lists them.
 
 Flags have one dash or two, and come before the command:
 
-  -server HOST:PORT,…[/chroot]   the servers (default localhost:2181)
+  -server HOST:PORT,…[/chroot]   the servers (default: this machine's, or localhost:2181)
+  -auth SCHEME:CREDENTIALS       an identity, such as digest:USER:PASSWORD, or @FILE; repeatable
   -timeout DURATION              session timeout; a plain number is in milliseconds (default 30s)
   -r, --read-only                also accept a server without a quorum
   -waitforconnection             wait for the connection before the first command, up to the timeout
@@ -39,6 +41,7 @@ Flags have one dash or two, and come before the command:
   -o, --output text|json         output format; every command also accepts -o
   -zkcli                         use zkCli's messages and exit codes (dist/zkCli.sh sets this)
 
+ZEBU_SERVER, ZEBU_AUTH, ZEBU_CACERT, ZEBU_CERT and ZEBU_KEY stand for their flags.
 CLIENT_JVMFLAGS and JVMFLAGS can contain the properties of ZooKeeper's client for
 TLS, such as -Dzookeeper.client.secure=true. FILE can be in PEM, PKCS#12 or JKS format.
 
@@ -65,7 +68,7 @@ func newCLICommand() *cobra.Command {
 		Use:   "cli [flags] [command [argument…]]",
 		Short: "Run commands on a ZooKeeper server, or start a shell",
 		Long:  cliHelp,
-		Example: `  zebu cli                                          # a shell on localhost:2181
+		Example: `  zebu cli                                          # a shell on this machine's server
   zebu cli -server zk1:2181,zk2:2181/app ls -s /    # one command, with a chroot
   zebu cli -o json get /config | jq -r .data
   echo 'create /a hello' | zebu cli`,
@@ -78,7 +81,7 @@ func newCLICommand() *cobra.Command {
 				Err:     cmd.ErrOrStderr(),
 				Version: daemon.ZooKeeperVersion + " (zebu " + daemon.Version + revision() + ")",
 			}
-			var server configFlags
+			var server connect.Options
 			help, err := parseCLIFlags(&o, &server, args)
 			if err != nil {
 				return usage(cmd, err)
@@ -86,14 +89,12 @@ func newCLICommand() *cobra.Command {
 			if help {
 				return cmd.Help()
 			}
-			if server.file == "" {
-				defaultShellTLS(&o)
-			} else if err := useServerConfig(&o, &server); err != nil {
+			if err := nameShellServer(cmd.Context(), &o, server); err != nil {
 				return err
 			}
 			o.Terminal = terminal.Is(o.In) && terminal.Is(o.Out) && os.Getenv("TERM") != "dumb"
 			o.History = historyFile()
-			if code := cli.Run(cmd.Context(), o); code != 0 {
+			if code := runShell(cmd.Context(), o); code != 0 {
 				return exit.With(code, exit.ErrReported)
 			}
 			return nil
@@ -103,9 +104,12 @@ func newCLICommand() *cobra.Command {
 
 // parseCLIFlags parses the flags before the command; -server and --server are the same. It returns
 // help=true for -h and -help.
-func parseCLIFlags(o *cli.Options, server *configFlags, args []string) (help bool, err error) {
+func parseCLIFlags(o *cli.Options, server *connect.Options, args []string) (help bool, err error) {
 	for len(args) > 0 && len(args[0]) > 1 && args[0][0] == '-' {
 		name, value, given := strings.Cut(strings.TrimPrefix(args[0][1:], "-"), "=")
+		if name == "c" {
+			name = "config"
+		}
 		args = args[1:]
 		if name == "" { // --
 			break
@@ -123,7 +127,7 @@ func parseCLIFlags(o *cli.Options, server *configFlags, args []string) (help boo
 			o.Compat = true
 			continue
 		case "server", "timeout", "client-configuration", "config", "o", "output",
-			"cacert", "cert", "key":
+			"cacert", "cert", "key", "auth":
 		default:
 			return false, fmt.Errorf("unknown flag -%s", name)
 		}
@@ -133,10 +137,15 @@ func parseCLIFlags(o *cli.Options, server *configFlags, args []string) (help boo
 			}
 			value, args = args[0], args[1:]
 		}
-		if name == "config" {
-			server.file = value
-		} else if err := setCLIFlag(o, name, value); err != nil {
-			return false, err
+		switch name {
+		case "config":
+			server.Local.File = value
+		case "auth":
+			server.Auth = append(server.Auth, value)
+		default:
+			if err := setCLIFlag(o, name, value); err != nil {
+				return false, err
+			}
 		}
 	}
 	o.Command = args
@@ -189,18 +198,66 @@ func historyFile() string {
 	return filepath.Join(dir, "zebu", "cli_history")
 }
 
-// defaultShellTLS lets a shell without TLS settings use the certificates of this machine's server.
-func defaultShellTLS(o *cli.Options) {
-	if o.Compat || o.TLS.IsSet() {
-		return
+// nameShellServer completes the shell's options from the variables and from a zoo.cfg. A connect
+// string stays as it is: it can have a chroot, and the shell uses no other members.
+func nameShellServer(ctx context.Context, o *cli.Options, server connect.Options) error {
+	if o.Server != "" {
+		server.Servers = []string{o.Server}
 	}
-	local := connect.LocalSecureServer()
+	server.TLS, server.Local.Env = o.TLS, os.Getenv
+	server.ReadVariables()
+	o.Server, o.TLS = strings.Join(server.Servers, ","), server.TLS
+	auths, err := connect.ParseAuths(server.Auth)
+	if err != nil {
+		return exit.With(exit.Invalid, fmt.Errorf("-auth: %w", err))
+	}
+	for _, a := range auths {
+		o.Identities = append(o.Identities, cli.Identity(a))
+	}
+	switch {
+	case strings.Contains(o.Server, "://"):
+		return findClientPorts(ctx, o, server)
+	case server.Local.File != "":
+		return useServerConfig(o, &configFlags{file: server.Local.File})
+	case !o.Compat:
+		useLocalServer(o)
+	}
+	return nil
+}
+
+// findClientPorts replaces the URL of an AdminServer with the client ports of its ensemble.
+func findClientPorts(ctx context.Context, o *cli.Options, server connect.Options) error {
+	server.Timeout = adminTimeout
+	t, err := server.Target()
+	if err != nil {
+		return exit.With(exit.Invalid, err)
+	}
+	addrs, err := t.ClientPorts(ctx)
+	if err != nil {
+		return exit.With(noConnection, err)
+	}
+	o.Server, o.Dial = strings.Join(addrs, ","), t.Dial
+	return nil
+}
+
+// noConnection is the shell's exit code if no server was reached.
+const noConnection = 6
+
+// useLocalServer gives a shell the address and the certificates of this machine's server, unless
+// flags, variables or properties have set them.
+func useLocalServer(o *cli.Options) {
+	local := connect.LocalServer()
 	if local == nil {
 		return
 	}
-	o.Dial = connect.AsServer(local)
-	if o.Server == "" && !local.Client.Addr.IsSet() {
-		o.Server = connect.LocalAddress(local, true)
+	if !o.TLS.IsSet() && local.Client.SecureAddr.IsSet() {
+		o.Dial = connect.AsServer(local)
+	}
+	dial, _ := o.TLS.Dialer() // the shell reports the error
+	addr := connect.LocalAddress(local, dial != nil)
+	// The shell's own default has the name localhost, which certificates and the prompt use.
+	if o.Server == "" && addr != "127.0.0.1:"+connect.DefaultPort {
+		o.Server = addr
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"zebu/internal/client"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/sys/exit"
+	"zebu/internal/tool/connect"
 )
 
 func TestCLIFlags(t *testing.T) {
@@ -45,7 +46,7 @@ func TestCLIFlags(t *testing.T) {
 		{args: "-secure", err: "unknown flag"},
 	} {
 		var o cli.Options
-		_, err := parseCLIFlags(&o, new(configFlags), strings.Fields(c.args))
+		_, err := parseCLIFlags(&o, new(connect.Options), strings.Fields(c.args))
 		if c.err != "" {
 			if err == nil || !strings.Contains(err.Error(), c.err) {
 				t.Errorf("%s: %v", c.args, err)

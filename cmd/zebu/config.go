@@ -3,14 +3,15 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"zebu/conf"
 	"zebu/internal/sys/exit"
+	"zebu/internal/tool/connect"
 	"zebu/internal/tool/preflight"
+	"zebu/internal/tool/ui"
 )
 
 func newConfigCommand() *cobra.Command {
@@ -23,15 +24,30 @@ func newConfigCommand() *cobra.Command {
 }
 
 func newConfigDefaultCommand() *cobra.Command {
-	return &cobra.Command{
+	var output outputFlag
+	cmd := &cobra.Command{
 		Use:     "default",
 		Short:   "Print the configuration of a server that is started without a file",
 		Example: "  zebu config default > zoo.cfg",
 		Args:    maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := io.WriteString(cmd.OutOrStdout(), conf.DefaultText())
-			return err
+			text, settings := conf.DefaultText(), ui.Object{}
+			for line := range strings.Lines(text) {
+				if key, value, ok := strings.Cut(line, "="); ok && line[0] != '#' {
+					settings[key] = strings.TrimSpace(value)
+				}
+			}
+			return output.results(cmd).Print(settings, text)
 		},
+	}
+	output.add(cmd, "text", "")
+	return cmd
+}
+
+// useLocalFile selects this machine's zoo.cfg if the command line has no configuration.
+func (f *configFlags) useLocalFile(args []string) {
+	if f.file == "" && len(args) == 0 {
+		f.file = connect.LocalFile()
 	}
 }
 
@@ -43,9 +59,10 @@ func newConfigCheckCommand() *cobra.Command {
 		Use:   "check [FILE]",
 		Short: "Check a zoo.cfg and print its settings",
 		Long: `Check the configuration that 'zebu server' would use: FILE, -D flags, and the
-environment variables SERVER_JVMFLAGS and JVMFLAGS. Without FILE, check the default
-configuration. Print every setting with its source, then the warnings, the most
-important first. Passwords are not printed.
+environment variables SERVER_JVMFLAGS and JVMFLAGS. Without FILE, check this
+machine's zoo.cfg: that in ZOOCFGDIR, or else in /etc/zookeeper/conf or /etc/zebu. If
+there is none, check the default configuration. Print every setting with its source,
+then the warnings, the most important first. Passwords are not printed.
 
 The command also checks what a server needs on this machine: myid, certificates, the
 JAAS file, the data directory and its data, and the ports. Run it as the user that
@@ -61,9 +78,7 @@ Exit codes: 0 valid, 2 invalid. All errors are printed at once.`,
   zebu config check zoo.cfg -Dzookeeper.snapCount=10000 -o json | jq .warnings`,
 		Args: maxArgs(4),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := output.check(); err != nil {
-				return err
-			}
+			config.useLocalFile(args)
 			o, err := config.options(cmd, args)
 			if err != nil {
 				return err
@@ -84,7 +99,7 @@ Exit codes: 0 valid, 2 invalid. All errors are printed at once.`,
 		},
 	}
 	config.add(cmd)
-	output.add(cmd, "table", "")
+	output.add(cmd, "text", "")
 	cmd.Flags().BoolVar(&given, "given", false, "omit settings that have ZooKeeper's default")
 	cmd.Flags().BoolVar(&otherMachine, "other-machine", false,
 		"check only zoo.cfg, because it is for another machine")
@@ -92,6 +107,7 @@ Exit codes: 0 valid, 2 invalid. All errors are printed at once.`,
 }
 
 func newConfigGetCommand() *cobra.Command {
+	var output outputFlag
 	var config configFlags
 	cmd := &cobra.Command{
 		Use:   "get KEY...",
@@ -100,6 +116,7 @@ func newConfigGetCommand() *cobra.Command {
 the same order. The line is empty if a setting has no value. Unlike a search in
 zoo.cfg, the command knows defaults, escaped characters, system properties and
 server lines. It ignores errors in other settings. Passwords are not printed.
+Without --config, it reads the same file as 'zebu config check'.
 
 Exit codes: 0 success, 2 the file cannot be read or a setting is unknown.`,
 		Example: `  zebu config get dataDir --config /etc/zookeeper/zoo.cfg
@@ -111,6 +128,7 @@ Exit codes: 0 success, 2 the file cannot be read or a setting is unknown.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, keys []string) error {
+			config.useLocalFile(nil)
 			cfg, err := config.inspect()
 			if err != nil {
 				return err
@@ -120,17 +138,19 @@ Exit codes: 0 success, 2 the file cannot be read or a setting is unknown.`,
 				values[v.Key] = v.Value
 			}
 			var b strings.Builder
+			selected := ui.Object{}
 			for _, key := range keys {
 				value, known := values[key]
 				if !known {
 					return exit.With(exit.Invalid, fmt.Errorf("%s: unknown setting", key))
 				}
 				fmt.Fprintln(&b, value)
+				selected[key] = value
 			}
-			_, err = fmt.Fprint(cmd.OutOrStdout(), b.String())
-			return err
+			return output.results(cmd).Print(selected, b.String())
 		},
 	}
+	output.add(cmd, "text", "")
 	config.add(cmd)
 	return cmd
 }

@@ -23,6 +23,7 @@ func newDatadirCommand() *cobra.Command {
 }
 
 func newForZooKeeperCommand() *cobra.Command {
+	var output outputFlag
 	var config configFlags
 	var data string
 	cmd := &cobra.Command{
@@ -58,13 +59,14 @@ configuration.`,
 			if err != nil {
 				return err
 			}
-			return dump.ForZooKeeper(cmd.OutOrStdout(), cfg, args[0])
+			return dump.ForZooKeeper(output.results(cmd), cfg, args[0])
 		},
 	}
 	config.add(cmd)
 	cmd.Flags().Lookup("config").Usage = "zoo.cfg of the server whose data to convert"
 	cmd.Flags().StringVar(&data, "data", "",
 		"convert this data directory, which also has the logs; replaces --config")
+	output.add(cmd, "text", "")
 	return cmd
 }
 
@@ -82,6 +84,7 @@ func offlineConfig(cmd *cobra.Command, flags *configFlags, data string) (*conf.C
 }
 
 func newFromEtcdCommand() *cobra.Command {
+	var output outputFlag
 	var config configFlags
 	cmd := &cobra.Command{
 		Use:   "from-etcd SNAPSHOT DIR",
@@ -117,17 +120,19 @@ Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
 			if err != nil {
 				return err
 			}
-			return dump.FromEtcd(cmd.OutOrStdout(), cfg, args[0], args[1])
+			return dump.FromEtcd(output.results(cmd), cfg, args[0], args[1])
 		},
 	}
 	config.add(cmd)
 	cmd.Flags().Lookup("config").Usage = "zoo.cfg of the server that will use the directory"
+	output.add(cmd, "text", "")
 	return cmd
 }
 
 func newPurgeCommand() *cobra.Command {
+	var output outputFlag
 	var config configFlags
-	keep := storage.MinRetain
+	keep, dryRun := storage.MinRetain, false
 	cmd := &cobra.Command{
 		Use:   "purge [LOGDIR [DIR]]",
 		Short: "Remove old snapshots and transaction logs",
@@ -142,11 +147,14 @@ both. If there are fewer valid snapshots than -n, nothing is removed.
 Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
 		Example: `  zebu datadir purge --config /etc/zookeeper/zoo.cfg -n 5
   zebu datadir purge /var/lib/zookeeper`,
-		Args: maxArgs(2),
+		Args: arguments(0, 2, "[LOGDIR [DIR]]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if keep < storage.MinRetain {
 				return usage(cmd, fmt.Errorf("-n %d: expected at "+
 					"least %d", keep, storage.MinRetain))
+			}
+			if len(args) > 0 && config.file != "" {
+				return usage(cmd, errors.New("--config cannot be combined with directories"))
 			}
 			var opt storage.Options
 			if len(args) > 0 {
@@ -160,10 +168,12 @@ Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
 				opt = storage.DefaultOptions(cfg.DataDir)
 				opt.LogDir = cmp.Or(cfg.DataLogDir, cfg.DataDir)
 			}
-			return dump.Purge(cmd.OutOrStdout(), opt, keep)
+			return dump.Purge(output.results(cmd), opt, keep, dryRun)
 		},
 	}
 	config.add(cmd)
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the files, but remove nothing")
 	cmd.Flags().IntVarP(&keep, "count", "n", keep, "number of snapshots to keep")
+	output.add(cmd, "text", "")
 	return cmd
 }

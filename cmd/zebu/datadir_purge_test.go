@@ -32,7 +32,11 @@ func TestPurge(t *testing.T) {
 	dir := dirToPurge(t)
 	cfg := filepath.Join(t.TempDir(), "zoo.cfg")
 	writeAt(t, cfg, "dataDir="+dir+"\nclientPort=2181\n")
-	out, err := runCommand(t, "datadir", "purge", "--config", cfg, "-n", "4")
+	out, err := runCommand(t, "datadir", "purge", "--config", cfg, "-n", "4", "--dry-run", "-o", "json")
+	if err != nil || out != `{"dryRun":true,"removed":["`+dir+`/version-2/snapshot.10"]}`+"\n" {
+		t.Errorf("%v\n%s", err, out)
+	}
+	out, err = runCommand(t, "datadir", "purge", "--config", cfg, "-n", "4")
 	if err != nil || out != "Removed "+dir+"/version-2/snapshot.10\n" {
 		t.Errorf("%v\n%s", err, out)
 	}

@@ -33,6 +33,8 @@ func TestDoctor(t *testing.T) {
 		{[]string{"--config", config}, 1, "WARNING: access"},
 		{[]string{"--config", config, "-Dzebu.admin.anonymous=deny"}, 0, "snapcount"},
 		{[]string{"--config", config, "-Djute.maxbuffer=big"}, 1, "PROBLEM: migration"},
+		{[]string{"--config", config}, 1, "\nMigration: done."},
+		{[]string{"--config", config, "-Djute.maxbuffer=big"}, 1, "\nMigration: not ready."},
 		{[]string{"--config", config + ".missing"}, 2, "zoo.cfg.missing"},
 		{[]string{"--auth=secret"}, 2, "expected SCHEME:CREDENTIALS"},
 		{[]string{"--max-nodes=-1"}, 2, "expected 0 or more"},

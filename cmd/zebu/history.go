@@ -48,6 +48,7 @@ func newHistoryCommand() *cobra.Command {
 		Example: `  zebu history /app/config
   zebu history /app/queues /backup/zebu --recursive --since 2h
   zebu history /app/config /var/lib/zebu --audit zk1.log --audit zk2.log --audit zk3.log`,
+		Args: arguments(1, 2, "PATH [DIR]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.parse(args); err != nil {
 				return usage(cmd, err)
@@ -98,8 +99,6 @@ func catchClosedPipe() (stop func()) {
 
 func (f *historyFlags) parse(args []string) (err error) {
 	switch {
-	case len(args) < 1 || len(args) > 2 || args[0] == "" || args[len(args)-1] == "":
-		return errors.New("expected PATH [DIR]")
 	case len(args) == 2 && f.config.file != "":
 		return errors.New("DIR and --config cannot be combined")
 	case len(args) == 2:

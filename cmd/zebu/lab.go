@@ -1,7 +1,9 @@
 package main
 
 import (
-	"fmt"
+	"cmp"
+	"errors"
+	"math"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -24,22 +26,26 @@ compare them. Multi-Paxos and PBFT, written for teaching, can run beside them.`,
 }
 
 func newLabListCommand() *cobra.Command {
-	return &cobra.Command{
+	var output outputFlag
+	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List the scenarios",
 		Args:  maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			table := ui.NewTable()
+			table, list := ui.NewTable(), []ui.Object{}
 			for _, sc := range lab.Scenarios() {
 				table.Add(sc.Name, sc.Title)
+				list = append(list, ui.Object{"name": sc.Name, "title": sc.Title})
 			}
-			_, err := fmt.Fprint(cmd.OutOrStdout(), table)
-			return err
+			return output.results(cmd).Print(list, table.String())
 		},
 	}
+	output.add(cmd, "text", "")
+	return cmd
 }
 
 func newLabRunCommand() *cobra.Command {
+	var output outputFlag
 	var o labrun.Options
 	cmd := &cobra.Command{
 		Use:   "run [SCENARIO...]",
@@ -57,7 +63,14 @@ counted, but are no error.`,
   zebu lab run --report lab.html          # all scenarios, as a page with diagrams
   zebu lab run byzantine-equivocates --protocols zab,raft,paxos,pbft
   zebu lab run ./mine.txt --protocols zab,raft`,
+		Args: arguments(0, math.MaxInt, "scenarios"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if output.json() && cmp.Or(o.JSON, "-") != "-" {
+				return usage(cmd, errors.New("--json FILE and -o json cannot be combined"))
+			}
+			if output.json() {
+				o.JSON = "-"
+			}
 			scenarios, err := o.Scenarios(args)
 			if err != nil {
 				return usage(cmd, err)
@@ -75,6 +88,7 @@ counted, but are no error.`,
 	flags.StringVar(&o.Report, "report", "",
 		"write an HTML page with tables and diagrams to this file")
 	flags.StringVar(&o.JSON, "json", "",
-		"write all results to this file, as JSON; - writes them to standard output, without tables")
+		"write all results to this file, as JSON")
+	output.add(cmd, "text", "")
 	return cmd
 }

@@ -34,9 +34,6 @@ func newMoveLeaderCommand() *cobra.Command {
   zebu move-leader --server zk1 --to 2 --auth @/etc/zebu/admin.auth`,
 		Args: anyServers,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if err := output.check(); err != nil {
-				return usage(cmd, err)
-			}
 			if o.Target, err = servers.adminTarget(cmd, args); err != nil {
 				return err
 			}

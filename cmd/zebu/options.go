@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/conf"
+	"zebu/internal/sys/terminal"
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/dump"
 	"zebu/internal/tool/preflight"
@@ -83,6 +84,14 @@ func (f *outputFlag) add(cmd *cobra.Command, plain, note string) {
 func (f *outputFlag) check() error { return ui.CheckOutput("--output", f.value) }
 
 func (f *outputFlag) json() bool { return f.value == "json" }
+
+// results returns the printer for what a command reports.
+func (f *outputFlag) results(cmd *cobra.Command) ui.Results {
+	return ui.Results{W: terminal.Writer(cmd.OutOrStdout()), JSON: f.json()}
+}
+
+// perLine is the note of -o for a command that prints several objects.
+const perLine = " (one object per line)"
 
 // connectFlags say how to connect to the client ports of servers.
 type connectFlags struct {

@@ -26,6 +26,7 @@ off until they are emptied. docs/recovery.md has the steps.
 Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`
 
 func newRecoverCommand() *cobra.Command {
+	var output outputFlag
 	var config configFlags
 	var dataDir string
 	var o survivor.Options
@@ -53,7 +54,7 @@ func newRecoverCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return runUntilInterrupt(cmd, func(ctx context.Context, out *backups.Output) error {
+			return runUntilInterrupt(cmd, output, func(ctx context.Context, out *backups.Output) error {
 				return backups.Recover(ctx, cfg, o, out)
 			})
 		},
@@ -62,5 +63,6 @@ func newRecoverCommand() *cobra.Command {
 	cmd.Flags().StringVar(&dataDir, "data-dir", "",
 		"the --data-dir of a member that 'zebu etcd' runs")
 	cmd.Flags().BoolVarP(&o.DryRun, "dry-run", "n", false, "check and report, but change nothing")
+	output.add(cmd, "text", "")
 	return cmd
 }

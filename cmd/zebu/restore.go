@@ -89,7 +89,7 @@ func (f *restoreFlags) run(cmd *cobra.Command, dir string) (err error) {
 	if f.job.Config, err = config.load(cmd, nil); err != nil {
 		return err
 	}
-	return runUntilInterrupt(cmd, func(ctx context.Context, out *backups.Output) error {
+	return runUntilInterrupt(cmd, f.subtree.output, func(ctx context.Context, out *backups.Output) error {
 		if old != nil {
 			if f.job.Old, err = old.BackupClient(ctx); err != nil {
 				return fmt.Errorf("--old: %w", err)

@@ -26,7 +26,6 @@ type pathFlags struct {
 var (
 	onlyForPath = []string{
 		"path", "to", "as", "overwrite", "delete", "ephemerals", "log-dir", "counter-steps",
-		"output",
 	}
 	notForPath = []string{
 		"list", "old", "seen-epoch", "seen-revision", "new-clients", "end-sessions", "limit",
@@ -48,7 +47,7 @@ func (f *pathFlags) add(cmd *cobra.Command) {
 		"with --path: also restore ephemeral nodes and keys with a lease, as persistent ones")
 	addLogDirFlag(cmd, &f.restore.LogDir)
 	f.counters.add(cmd)
-	f.output.add(cmd, "text", " (with --path)")
+	f.output.add(cmd, "text", perLine)
 }
 
 // runPath restores a subtree.

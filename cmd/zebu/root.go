@@ -9,6 +9,7 @@ import (
 
 	"zebu/internal/daemon"
 	"zebu/internal/sys/exit"
+	"zebu/internal/tool/ui"
 )
 
 func newRootCommand() *cobra.Command {
@@ -20,21 +21,37 @@ clients, the same zoo.cfg and the same data directory. It also serves the etcd v
 API.`,
 		Example: `  zebu server                          # serves 127.0.0.1:2181, with data in ./zebu-data
   zebu server /etc/zookeeper/zoo.cfg   # replaces a ZooKeeper server
-  zebu config check zoo.cfg            # checks a zoo.cfg and prints its settings`,
-		Version:       daemon.Version,
-		SilenceUsage:  true,
-		SilenceErrors: true,
+  zebu config check zoo.cfg            # checks a zoo.cfg and prints its settings
+  zebu status --server zk1             # shows all members of zk1's ensemble`,
+		Version:           daemon.Version,
+		SilenceUsage:      true,
+		SilenceErrors:     true,
+		PersistentPreRunE: checkOutputFlag,
 	}
 	root.SetVersionTemplate(versionText())
-	root.SetFlagErrorFunc(usage)
-	root.AddCommand(newServerCommand(), newEtcdCommand(), newEnsembleCommand(), newConfigCommand())
-	root.AddCommand(newCLICommand(), newStatusCommand(), newTopCommand(), newDoctorCommand())
-	root.AddCommand(newTxnlogCommand(), newSnapshotCommand(), newDatadirCommand())
-	root.AddCommand(newHistoryCommand())
-	root.AddCommand(newCopyCommand(), newBackupCommand(), newRestoreCommand(), newRecoverCommand())
-	root.AddCommand(newSimCommand(), newLabCommand(), newVersionCommand())
-	root.AddCommand(newMoveLeaderCommand(), newEntrypointCommand())
+	root.SetFlagErrorFunc(flagError)
+	addGroup(root, "Run a server", newServerCommand(), newEtcdCommand(), newConfigCommand())
+	addGroup(root, "Work with a running ensemble", newCLICommand(), newStatusCommand(),
+		newTopCommand(), newDoctorCommand(), newMoveLeaderCommand())
+	addGroup(root, "Save, restore and move data", newBackupCommand(), newRestoreCommand(),
+		newRecoverCommand(), newCopyCommand())
+	addGroup(root, "Work with a server's files", newHistoryCommand(), newTxnlogCommand(),
+		newSnapshotCommand(), newDatadirCommand())
+	addGroup(root, aboutGroup, newVersionCommand(), newEntrypointCommand())
+	addGroup(root, "Try, learn and test", newEnsembleCommand(), newLabCommand(), newSimCommand())
+	addHelp(root)
+	refuseUnknownCommands(root)
 	return root
+}
+
+// checkOutputFlag checks -o for every command that has it.
+func checkOutputFlag(cmd *cobra.Command, _ []string) error {
+	if flag := cmd.Flags().Lookup("output"); flag != nil {
+		if err := ui.CheckOutput("--output", flag.Value.String()); err != nil {
+			return usage(cmd, err)
+		}
+	}
+	return nil
 }
 
 // usageError reports a wrong command line and refers to the command's help.

@@ -21,8 +21,8 @@ type sameHost struct{ base int }
 func (e sameHost) client(id int) string { return fmt.Sprint(loopback, ":", e.base+id-1) }
 func (e sameHost) admin(id int) string  { return fmt.Sprint("http://", loopback, ":", e.base+2+id) }
 
-// startSameHost starts the first running of three members, and waits until each knows the others.
-func startSameHost(t *testing.T, running int) sameHost {
+// startSameHost starts three members, and waits until each knows the others.
+func startSameHost(t *testing.T) sameHost {
 	t.Helper()
 	base, err := freeport.NextRange(12)
 	if err != nil {
@@ -32,15 +32,15 @@ func startSameHost(t *testing.T, running int) sameHost {
 	for id := 1; id <= 3; id++ {
 		lines += fmt.Sprintf("server.%d=%s:%d:%d\n", id, loopback, base+5+id, base+8+id)
 	}
-	for id := 1; id <= running; id++ {
+	for id := 1; id <= 3; id++ {
 		startServer(t, id, lines+fmt.Sprintf("clientPortAddress=%[1]s\nclientPort=%[2]d\n"+
 			"admin.serverAddress=%[1]s\nadmin.serverPort=%[3]d\n", loopback, base+id-1, base+2+id),
 		).Await(t, "The console is at "+e.admin(id)+"/console/\n")
 	}
-	for id := 1; id <= running; id++ {
+	for id := 1; id <= 3; id++ {
 		wait.Until(t, "all members", func() bool {
 			r := queryStatus(t, "--server", e.client(id))
-			return r.Healthy && r.Leader != "" && len(r.Servers) == running
+			return r.Healthy && r.Leader != "" && len(r.Servers) == 3
 		})
 	}
 	return e
@@ -56,7 +56,7 @@ func queryStatus(t *testing.T, args ...string) (r statusreport.Report) {
 }
 
 func TestOneMemberIsEnough(t *testing.T) {
-	e := startSameHost(t, 3)
+	e := startSameHost(t)
 	follower := 1
 	if queryStatus(t, e.client(1)).Leader == e.client(1) {
 		follower = 2
@@ -69,9 +69,16 @@ func TestOneMemberIsEnough(t *testing.T) {
 	if r := queryStatus(t, e.client(follower), "--only"); !r.Healthy || len(r.Servers) != 1 {
 		t.Errorf("--only: %+v", r)
 	}
+	backups := filepath.Join(t.TempDir(), "backups")
 	t.Setenv("ZEBU_SERVER", e.client(follower))
 	for _, c := range [][2]string{
-		{"backup " + filepath.Join(t.TempDir(), "backups"), "Saved the state"},
+		{"backup " + backups, "Saved the state"},
+		{"backup -n --keep 1 " + backups, "Would remove " + backups},
+		{"backup -o json " + backups, `"event":"saved"`},
+		{"restore --list -o json " + backups, `"path":"` + backups + "/000001"},
+		{"restore -n -o json --old " + e.client(1) + " " + backups, `"differences":{`},
+		{"cli create -p /a/b/c", "Created /a/b/c"},
+		{"copy /a /copy -o json", `"created":3`},
 		{"doctor --timeout=1m", e.client(3)},
 		{fmt.Sprint("move-leader --to ", follower), fmt.Sprintf("to server %d.", follower)},
 	} {

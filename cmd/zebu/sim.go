@@ -3,8 +3,10 @@ package main
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -23,6 +25,7 @@ type simFlags struct {
 	minutes            float64
 	options            simrun.Options
 	workers            int
+	output             outputFlag
 	faults             string
 	sizes              map[string]*int
 	hasSeed, hasFaults bool // --seed and --faults were given
@@ -65,6 +68,7 @@ served again.`,
 		"with --seed: run only these faults, as comma-separated numbers")
 	flags.StringVar(&f.options.EtcdHistory, "etcd-history", "",
 		"with --seed: write the requests and responses of the etcd users to this file, as JSON")
+	f.output.add(cmd, "text", " (the text then goes to standard error)")
 	for _, s := range sim.NewPlan(1).Sizes() {
 		f.sizes[s.Name] = flags.Int(s.Name, -1,
 			"with --seed: use this number instead of the one that the seed gives")
@@ -72,13 +76,32 @@ served again.`,
 	return cmd
 }
 
+// check refuses flags that would have no effect.
+func (f *simFlags) check(given func(flag string) bool) error {
+	if f.hasSeed && (given("seeds") || given("minutes")) {
+		return errors.New("--seed cannot be combined with --seeds or --minutes")
+	}
+	forOneSeed := append(slices.Sorted(maps.Keys(f.sizes)), "noise", "faults", "etcd-history")
+	if i := slices.IndexFunc(forOneSeed, given); i >= 0 && !f.hasSeed {
+		return fmt.Errorf("--%s needs --seed", forOneSeed[i])
+	}
+	return nil
+}
+
 func (f *simFlags) run(cmd *cobra.Command) error {
+	if err := f.check(cmd.Flags().Changed); err != nil {
+		return usage(cmd, err)
+	}
+	out := cmd.OutOrStdout()
+	if f.output.json() {
+		out, f.options.JSON = cmd.ErrOrStderr(), out
+	}
 	if f.hasSeed {
 		p, err := f.plan()
 		if err != nil {
 			return usage(cmd, err)
 		}
-		return f.options.Run(cmd.OutOrStdout(), p)
+		return f.options.Run(out, p)
 	}
 	runner := sim.SeedRunner{From: 1, Workers: f.workers}
 	var err error
@@ -97,7 +120,7 @@ func (f *simFlags) run(cmd *cobra.Command) error {
 	if f.minutes > 0 {
 		runner.Until = time.Now().Add(time.Duration(f.minutes * float64(time.Minute)))
 	}
-	return f.options.Search(cmd.OutOrStdout(), ui.NewProgress(cmd.ErrOrStderr()), &runner)
+	return f.options.Search(out, ui.NewProgress(cmd.ErrOrStderr()), &runner)
 }
 
 // seedRange parses "A..B" or "A..".

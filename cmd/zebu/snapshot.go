@@ -17,7 +17,7 @@ func newSnapshotCommand() *cobra.Command {
 		Long: `Print, check and compare the snapshots of zebu and of Apache ZooKeeper. Snapshots
 are the files snapshot.<zxid> in version-2 of the dataDir, with .gz or .snappy at
 the end if they are compressed. The commands only read files, so the server may be
-running.`,
+running. To save the state of a running ensemble, use 'zebu backup'.`,
 	}
 	cmd.AddCommand(newSnapshotDumpCommand(), newSnapshotVerifyCommand(), newSnapshotStatsCommand(),
 		newSnapshotSummaryCommand(), newSnapshotCompareCommand())
@@ -46,7 +46,8 @@ func newSnapshotDumpCommand() *cobra.Command {
 }
 
 func newSnapshotVerifyCommand() *cobra.Command {
-	return &cobra.Command{
+	var output outputFlag
+	cmd := &cobra.Command{
 		Use:   "verify FILE...",
 		Short: "Check snapshots for damage",
 		Long: `Check the checksums of snapshots, decode them completely, and compare the zxid in
@@ -56,9 +57,11 @@ Exit codes: 0 no damage, 1 a snapshot is damaged or has a wrong name.`,
 		Example: `  zebu snapshot verify /var/lib/zookeeper/version-2/snapshot.*`,
 		Args:    atLeastOneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return dump.VerifySnapshots(terminal.Writer(cmd.OutOrStdout()), args)
+			return dump.VerifySnapshots(output.results(cmd), args)
 		},
 	}
+	output.add(cmd, "text", perLine)
+	return cmd
 }
 
 func newSnapshotStatsCommand() *cobra.Command {
@@ -84,6 +87,7 @@ first, in JSON as "file".`,
 }
 
 func newSnapshotSummaryCommand() *cobra.Command {
+	var output outputFlag
 	depth := 0
 	cmd := &cobra.Command{
 		Use:   "summary FILE [PATH]",
@@ -99,18 +103,23 @@ zkSnapshotRecursiveSummaryToolkit.sh, sorted by name.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if depth < 0 {
+				return usage(cmd, errors.New("--depth must not be negative"))
+			}
 			path := "/"
 			if len(args) == 2 {
 				path = args[1]
 			}
-			return dump.SnapshotSummary(terminal.Writer(cmd.OutOrStdout()), args[0], path, depth)
+			return dump.SnapshotSummary(output.results(cmd), args[0], path, depth)
 		},
 	}
 	cmd.Flags().IntVar(&depth, "depth", 0, "number of levels below PATH to print; 0 prints all")
+	output.add(cmd, "text", perLine)
 	return cmd
 }
 
 func newSnapshotCompareCommand() *cobra.Command {
+	var output outputFlag
 	var bytes int64
 	var nodes int
 	cmd := &cobra.Command{
@@ -128,7 +137,7 @@ differences.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			w := terminal.Writer(cmd.OutOrStdout())
+			w := output.results(cmd)
 			return dump.CompareSnapshots(w, args[0], args[1], bytes, nodes)
 		},
 	}
@@ -136,5 +145,6 @@ differences.`,
 		"omit differences of at most this many bytes, if --nodes omits them too")
 	cmd.Flags().IntVarP(&nodes, "nodes", "n", 0,
 		"omit differences of at most this many nodes, if --bytes omits them too")
+	output.add(cmd, "text", perLine)
 	return cmd
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -67,7 +66,7 @@ func newStatusCommand() *cobra.Command {
 		Args: anyServers,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			args, err := watch.parse(args)
-			if err = cmp.Or(err, output.check()); err != nil {
+			if err != nil {
 				return usage(cmd, err)
 			}
 			t, err := servers.target(cmd, args)

@@ -64,6 +64,7 @@ server that received the request.`,
 }
 
 func newTxnlogVerifyCommand() *cobra.Command {
+	var output outputFlag
 	cmd := &cobra.Command{
 		Use:   "verify FILE...",
 		Short: "Check log files for damage and gaps",
@@ -77,7 +78,8 @@ Exit codes: 0 no damage, 1 damage or a gap.`,
 		Args:    atLeastOneFile,
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return dump.VerifyLogs(terminal.Writer(cmd.OutOrStdout()), args)
+		return dump.VerifyLogs(output.results(cmd), args)
 	}
+	output.add(cmd, "text", perLine)
 	return cmd
 }

@@ -2,25 +2,34 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"zebu/internal/daemon"
+	"zebu/internal/tool/ui"
 )
 
 func newVersionCommand() *cobra.Command {
-	return &cobra.Command{
+	var output outputFlag
+	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version, and the ZooKeeper version that clients see",
 		Args:  maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := io.WriteString(cmd.OutOrStdout(), versionText())
-			return err
+			return output.results(cmd).Print(ui.Object{
+				"version":   daemon.Version,
+				"revision":  strings.TrimPrefix(revision(), "-"),
+				"zookeeper": daemon.ZooKeeperVersion,
+				"go":        runtime.Version(),
+				"platform":  runtime.GOOS + "/" + runtime.GOARCH,
+			}, versionText())
 		},
 	}
+	output.add(cmd, "text", "")
+	return cmd
 }
 
 // versionText returns the output of 'zebu version' and 'zebu --version'.

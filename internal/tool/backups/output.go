@@ -12,19 +12,31 @@ import (
 type Output struct {
 	out, err io.Writer
 	line     *ui.Progress
+	json     bool
 }
 
 // NewOutput returns an Output for standard output and standard error.
-func NewOutput(stdout, stderr io.Writer) *Output {
-	return &Output{terminal.Writer(stdout), terminal.Writer(stderr), ui.NewTerminalProgress(stderr)}
+func NewOutput(stdout ui.Results, stderr io.Writer) *Output {
+	return &Output{stdout.W, terminal.Writer(stderr), ui.NewTerminalProgress(stderr), stdout.JSON}
 }
 
 // Close removes the progress line.
 func (o *Output) Close() { o.line.Clear() }
 
+// printf prints a result for people. It does nothing if the output is JSON.
 func (o *Output) printf(format string, args ...any) {
 	o.line.Clear()
-	fmt.Fprintf(o.out, format, args...)
+	if !o.json {
+		fmt.Fprintf(o.out, format, args...)
+	}
+}
+
+// printJSON prints a result for scripts. It does nothing if the output is text.
+func (o *Output) printJSON(v any) {
+	o.line.Clear()
+	if o.json {
+		_ = ui.JSONLines(o.out).Encode(v) // as in printf, the work goes on
+	}
 }
 
 func (o *Output) warnf(format string, args ...any) {

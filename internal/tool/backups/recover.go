@@ -3,6 +3,7 @@ package backups
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,6 +16,8 @@ import (
 	"zebu/internal/etcd/etcdmember"
 	"zebu/internal/sys/exit"
 	"zebu/internal/tool/preflight"
+	"zebu/internal/tool/ui"
+	"zebu/proto"
 	"zebu/replica"
 )
 
@@ -23,8 +26,32 @@ func Recover(ctx context.Context, cfg *conf.Config, o survivor.Options, out *Out
 	r, err := survivor.Recover(ctx, cfg, o)
 	if err == nil {
 		printRecovery(out, cfg, r, o.DryRun)
+		out.printJSON(describeRecovery(cfg, r, o.DryRun))
 	}
 	return err
+}
+
+// describeRecovery returns a recovery as JSON.
+func describeRecovery(cfg *conf.Config, r *survivor.Report, dryRun bool) ui.Object {
+	result := ui.Object{"server": cfg.Quorum.ServerID, "dryRun": dryRun, "unchanged": r.Unchanged}
+	if r.Unchanged {
+		return result
+	}
+	maps.Copy(result, ui.Object{
+		"zxid":           r.Zxid.String(),
+		"newZxid":        r.NewZxid.String(),
+		"revision":       r.Revision,
+		"newRevision":    r.NewRevision,
+		"znodes":         r.Znodes,
+		"ephemerals":     r.Ephemerals,
+		"sessions":       r.Sessions,
+		"keys":           r.Keys,
+		"leases":         r.Leases,
+		"keysDiffer":     r.KeysDiffer,
+		"removedServers": append([]proto.ServerID{}, r.Removed...),
+		"oldFiles":       append([]string{}, r.OldFiles...),
+	})
+	return result
 }
 
 // LoadEtcdDir reads the configuration in the --data-dir of 'zebu etcd'.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"zebu/conf"
 	"zebu/internal/data/backup"
@@ -29,12 +30,13 @@ type Restore struct {
 	EndSessions bool
 	Limit       uint // how many names to print for each kind of difference; 0 prints all
 
-	out *Output
+	out    *Output
+	result ui.Object // for JSON
 }
 
 // Run restores from the backups in the directory path.
 func (r *Restore) Run(ctx context.Context, path string, out *Output) (err error) {
-	r.out = out
+	r.out, r.result = out, ui.Object{"dryRun": r.DryRun}
 	dir, err := backup.Open(path)
 	if err != nil {
 		return err
@@ -43,7 +45,8 @@ func (r *Restore) Run(ctx context.Context, path string, out *Output) (err error)
 		r.out.warnf("ignoring %s: it was interrupted, or is still being written", name)
 	}
 	if r.List {
-		return listBackups(r.out.out, dir)
+		listBackups(r.out, dir)
+		return nil
 	}
 	if err := datadir.CheckUnused(r.Config); err != nil && !r.DryRun {
 		return fmt.Errorf("%w: stop that server and move its version-2 away", err)
@@ -71,9 +74,11 @@ func (r *Restore) Run(ctx context.Context, path string, out *Output) (err error)
 	}
 	if !known {
 		r.out.printf("\nThis state can be restored. Add --old to see what differs from now.\n")
-		return nil
+	} else if err := r.write(ctx, state); err != nil {
+		return err
 	}
-	return r.write(ctx, state)
+	r.out.printJSON(r.result)
+	return nil
 }
 
 // findSeen sets r.Seen. It returns false for a dry run without flags for that.
@@ -109,6 +114,8 @@ func (r *Restore) write(ctx context.Context, state *backup.State) error {
 	if err != nil {
 		return err
 	}
+	r.result["newZxid"], r.result["newRevision"] = restored.Zxid().String(), restored.Revision
+	r.result["flags"], r.result["dataDir"] = strings.Fields(flags), ui.AbsPath(r.Config.DataDir)
 	r.out.printf("\nThe new ensemble starts at zxid %v", restored.Zxid())
 	if restored.Revision > 1 {
 		r.out.printf(" and etcd revision %d", restored.Revision)

@@ -3,8 +3,7 @@ package backups
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
+	"maps"
 	"path/filepath"
 	"time"
 
@@ -12,15 +11,15 @@ import (
 	"zebu/internal/tool/ui"
 )
 
-func listBackups(w io.Writer, dir *backup.Dir) error {
+func listBackups(out *Output, dir *backup.Dir) {
 	table := ui.NewTable("BACKUP", "FROM", "TO", "FIRST ZXID", "LAST ZXID", "REVISION", "SIZE")
 	for _, b := range dir.Backups {
 		from, to := backup.FormatTime(b.First.Time), backup.FormatTime(b.Last.Time)
 		table.Add(filepath.Base(b.Path), from, to, b.First.Zxid, b.Last.Zxid, b.Last.Revision,
 			ui.Bytes(b.Size()))
+		out.printJSON(describeBackup(b))
 	}
-	_, err := fmt.Fprint(w, table)
-	return err
+	out.printf("%v", table)
 }
 
 func (r *Restore) reportState(s *backup.State) error {
@@ -28,6 +27,17 @@ func (r *Restore) reportState(s *backup.State) error {
 	if err != nil {
 		return err
 	}
+	maps.Copy(r.result, ui.Object{
+		"backup":     s.Backup.Path,
+		"zxid":       s.Zxid().String(),
+		"time":       s.Time.UTC(),
+		"znodes":     n.Znodes,
+		"ephemerals": n.Ephemerals,
+		"sessions":   n.Sessions,
+		"keys":       n.Keys,
+		"leases":     n.Leases,
+		"revision":   n.Revision,
+	})
 	r.out.printf("Backup:     %s\nState:      zxid %v, %s\n"+
 		"ZooKeeper:  znodes %d, ephemeral %d, sessions %d\n",
 		s.Backup.Path, s.Zxid(), backup.FormatTime(s.Time), n.Znodes, n.Ephemerals, n.Sessions)
@@ -68,6 +78,15 @@ func (r *Restore) reportDifferences(ctx context.Context, s *backup.State) (err e
 	if err != nil {
 		return err
 	}
+	differences := ui.Object{}
+	for _, d := range list {
+		differences[d.Kind] = map[string][]string{
+			"added":   append([]string{}, d.Added...),
+			"changed": append([]string{}, d.Changed...),
+			"removed": append([]string{}, d.Removed...),
+		}
+	}
+	r.result["differences"] = differences
 	if len(list) == 0 {
 		r.out.printf("\nThe old ensemble has the same data now, at zxid %v.\n", now.Zxid())
 		return nil

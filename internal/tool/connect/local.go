@@ -93,14 +93,10 @@ func NoClientPort(c *conf.Config) error {
 	return fmt.Errorf("%s has neither clientPort nor secureClientPort", c.File)
 }
 
-// LocalSecureServer returns the configuration of this machine's server if it has a secure client
-// port, and nil otherwise. A file that cannot be read is no error: the user may want another
-// server.
-func LocalSecureServer() *conf.Config {
+// LocalServer returns the configuration of this machine's server, or nil. A file that cannot be
+// read is no error: the user may want another server.
+func LocalServer() *conf.Config {
 	local, _ := localServer(conf.Options{Env: os.Getenv})
-	if local == nil || !local.Client.SecureAddr.IsSet() {
-		return nil
-	}
 	return local
 }
 

@@ -171,8 +171,9 @@ func DefaultTLS(ends ...*mirror.Location) (err error) {
 			}
 			continue
 		}
-		local := connect.LocalSecureServer()
-		if local != nil && allHavePort(l.Servers, local.Client.SecureAddr.Port) {
+		local := connect.LocalServer()
+		if local != nil && local.Client.SecureAddr.IsSet() &&
+			allHavePort(l.Servers, local.Client.SecureAddr.Port) {
 			l.Dial = connect.AsServer(local) // it would use plain text for other ports
 		}
 	}

@@ -19,9 +19,10 @@ import (
 
 // Report is the result of 'zebu doctor'. Scripts read it as JSON.
 type Report struct {
-	Servers  []statusreport.Server `json:"servers"`
-	Nodes    int                   `json:"examinedNodes"`
-	Findings []Finding             `json:"findings"`
+	Servers   []statusreport.Server `json:"servers"`
+	Nodes     int                   `json:"examinedNodes"`
+	Findings  []Finding             `json:"findings"`
+	Migration *Verdict              `json:"migration,omitempty"` // nil without a zoo.cfg
 }
 
 // Examine queries the servers, reads their state and checks it. If config names a file, it also
@@ -40,7 +41,11 @@ func (c *Collector) Examine(ctx context.Context, t *connect.Target, config conf.
 	}
 	c.Dial, c.Timeout, c.Auth = t.Dial, t.Timeout, t.Auth
 	c.Collect(ctx, state)
-	return &Report{ensemble.Servers, state.Nodes(), Check(state)}
+	r := &Report{Servers: ensemble.Servers, Nodes: state.Nodes(), Findings: Check(state)}
+	if state.HasConfig {
+		r.Migration = judgeMigration(state, r.Findings)
+	}
+	return r
 }
 
 func newState(e *statusreport.Report) *State {
@@ -115,6 +120,9 @@ func (r *Report) text() string {
 	}
 	fmt.Fprintf(&b, "\nProblems: %d. Warnings: %d. Notes: %d. Nodes examined: %d.\n",
 		counts[Problem], counts[Warning], counts[Note], r.Nodes)
+	if r.Migration != nil {
+		fmt.Fprintln(&b, "Migration:", r.Migration.Text)
+	}
 	return b.String()
 }
 

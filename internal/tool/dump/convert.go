@@ -3,7 +3,6 @@ package dump
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -19,7 +18,7 @@ import (
 
 // ForZooKeeper creates dir as a data directory for Apache ZooKeeper, from the data of a stopped
 // server. It prints what it does not copy, and what to do next.
-func ForZooKeeper(w io.Writer, cfg *conf.Config, dir string) (err error) {
+func ForZooKeeper(w ui.Results, cfg *conf.Config, dir string) (err error) {
 	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s already exists; choose a new directory", dir)
 	}
@@ -28,7 +27,7 @@ func ForZooKeeper(w io.Writer, cfg *conf.Config, dir string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, o.Close()) }()
-	if _, err := io.WriteString(w, describeDropped(o)); err != nil {
+	if err := w.Print(nil, describeDropped(o)); err != nil {
 		return err
 	}
 	if err := o.WriteForZooKeeper(dir); err != nil {
@@ -43,8 +42,14 @@ func ForZooKeeper(w io.Writer, cfg *conf.Config, dir string) (err error) {
 			cfg.DataLogDir)
 	}
 	b.WriteString(". The user that ZooKeeper runs as must own the directory.\n")
-	_, err = io.WriteString(w, b.String())
-	return err
+	return w.Print(ui.Object{
+		"dataDir":                 ui.AbsPath(dir),
+		"zxid":                    o.Zxid().String(),
+		"znodes":                  o.Znodes(),
+		"sessions":                o.Sessions(),
+		"omittedEtcdKeys":         o.Etcd.Keys,
+		"omittedEtcdTransactions": o.Etcd.Txns,
+	}, b.String())
 }
 
 // describeDropped describes the data that the new directory will not contain.
@@ -77,7 +82,7 @@ func describeDropped(o *datadir.Offline) string {
 }
 
 // FromEtcd creates the data directory dir from an etcd snapshot, and prints what to do next.
-func FromEtcd(w io.Writer, cfg *conf.Config, file, dir string) error {
+func FromEtcd(w ui.Results, cfg *conf.Config, file, dir string) error {
 	made, err := datadir.ImportEtcd(cfg, file, dir, zap.NewNop())
 	if err != nil {
 		return err
@@ -102,8 +107,14 @@ func FromEtcd(w io.Writer, cfg *conf.Config, file, dir string) error {
 			"start any server.\n")
 	}
 	b.WriteString("The user that zebu runs as must own the directory.\n")
-	_, err = io.WriteString(w, b.String())
-	return err
+	return w.Print(ui.Object{
+		"dataDir":  ui.AbsPath(dir),
+		"zxid":     made.Zxid.String(),
+		"keys":     made.Keys,
+		"revision": made.Revision,
+		"leases":   made.Leases,
+		"users":    made.Users,
+	}, b.String())
 }
 
 func hasEtcdMember(dataDir string) bool {

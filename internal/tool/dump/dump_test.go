@@ -5,6 +5,8 @@ import (
 	"io"
 	"strings"
 
+	"zebu/internal/tool/ui"
+
 	"zebu/internal/data/past"
 )
 
@@ -28,11 +30,11 @@ func dumpLogs(file string, f Format) (string, error) {
 }
 
 func verifySnapshots(files ...string) (string, error) {
-	return printed(func(w io.Writer) error { return VerifySnapshots(w, files) })
+	return printed(func(w io.Writer) error { return VerifySnapshots(ui.Results{W: w}, files) })
 }
 
 func verifyLogs(files ...string) (string, error) {
-	return printed(func(w io.Writer) error { return VerifyLogs(w, files) })
+	return printed(func(w io.Writer) error { return VerifyLogs(ui.Results{W: w}, files) })
 }
 
 func stats(asJSON bool, files ...string) (string, error) {
@@ -40,9 +42,9 @@ func stats(asJSON bool, files ...string) (string, error) {
 }
 
 func summary(file, path string, depth int) (string, error) {
-	return printed(func(w io.Writer) error { return SnapshotSummary(w, file, path, depth) })
+	return printed(func(w io.Writer) error { return SnapshotSummary(ui.Results{W: w}, file, path, depth) })
 }
 
 func compare(left, right string, bytes int64, nodes int) (string, error) {
-	return printed(func(w io.Writer) error { return CompareSnapshots(w, left, right, bytes, nodes) })
+	return printed(func(w io.Writer) error { return CompareSnapshots(ui.Results{W: w}, left, right, bytes, nodes) })
 }

@@ -1,9 +1,9 @@
 package dump
 
 import (
+	"cmp"
 	"fmt"
 	"hash/maphash"
-	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -59,7 +59,7 @@ func (t *sizedTree) AddNode(path string, data []byte, _ int64, _ *proto.StatPers
 func parentPath(path string) string { return path[:max(0, strings.LastIndexByte(path, '/'))] }
 
 // SnapshotSummary prints the size of each subtree below path, down to depth levels; 0 means all.
-func SnapshotSummary(w io.Writer, file, path string, depth int) error {
+func SnapshotSummary(w ui.Results, file, path string, depth int) error {
 	t, err := readTree(file, maphash.MakeSeed())
 	if err != nil {
 		return err
@@ -68,35 +68,39 @@ func SnapshotSummary(w io.Writer, file, path string, depth int) error {
 	if n == nil {
 		return fmt.Errorf("%s: node %s does not exist", file, ui.Word(path))
 	}
-	var b strings.Builder
-	n.writeSummary(&b, 0, depth)
-	_, err = fmt.Fprintln(w, b.String())
-	return err
+	if err := n.writeSummary(w, 0, depth); err != nil {
+		return err
+	}
+	return w.Print(nil, "\n")
 }
 
 // writeSummary prints a node and its descendants, down to the given depth.
-func (n *sizedNode) writeSummary(b *strings.Builder, level, depth int) {
+func (n *sizedNode) writeSummary(w ui.Results, level, depth int) error {
 	tooDeep := depth > 0 && level > depth
 	if len(n.children) == 0 || tooDeep {
-		return
+		return nil
 	}
-	indent, path := strings.Repeat("--", level), n.path
-	if path == "" {
-		path = "/"
-	}
-	fmt.Fprintf(b, "%s %s\n%s   children: %d\n%s   data: %d\n",
+	indent, path := strings.Repeat("--", level), cmp.Or(n.path, "/")
+	text := fmt.Sprintf("%s %s\n%s   children: %d\n%s   data: %d\n",
 		indent, ui.Word(path), indent, n.nodes-1, indent, n.bytes)
+	err := w.Print(ui.Object{"path": path, "descendants": n.nodes - 1, "bytes": n.bytes}, text)
+	if err != nil {
+		return err
+	}
 	slices.SortFunc(n.children, func(x, y *sizedNode) int {
 		return strings.Compare(x.path, y.path)
 	})
 	for _, child := range n.children {
-		child.writeSummary(b, level+1, depth)
+		if err := child.writeSummary(w, level+1, depth); err != nil {
+			return err
+		}
 	}
+	return nil
 }
 
 // CompareSnapshots prints the differences between two snapshots. It leaves out those of at most
 // that many bytes and nodes.
-func CompareSnapshots(w io.Writer, leftFile, rightFile string, bytes int64, nodes int) error {
+func CompareSnapshots(w ui.Results, leftFile, rightFile string, bytes int64, nodes int) error {
 	seed := maphash.MakeSeed()
 	left, err := readTree(leftFile, seed)
 	if err != nil {
@@ -109,34 +113,35 @@ func CompareSnapshots(w io.Writer, leftFile, rightFile string, bytes int64, node
 	return compareTrees(w, left, right, bytes, nodes)
 }
 
-func compareTrees(w io.Writer, left, right *sizedTree, bytes int64, nodes int) error {
+func compareTrees(w ui.Results, left, right *sizedTree, bytes int64, nodes int) error {
 	all := maps.Clone(left.nodes)
 	maps.Copy(all, right.nodes)
-	var b strings.Builder
 	for _, path := range slices.Sorted(maps.Keys(all)) {
 		l, r := left.nodes[path], right.nodes[path]
-		name := ui.Word(path)
-		if path == "" {
-			name = "/"
-		}
 		more, moreBytes := sizeDifference(l, r)
+		var kind, text string
 		switch {
 		case max(more, -more) <= nodes && max(moreBytes, -moreBytes) <= bytes:
-			if l != nil && r != nil && l.hash != r.hash && bytes == 0 {
-				fmt.Fprintf(&b, "%s: other data\n", name)
+			if l == nil || r == nil || l.hash == r.hash || bytes != 0 {
+				continue
 			}
+			kind, text = "data", "other data"
 		case l == nil:
-			fmt.Fprintf(&b, "%s: only in the right one, nodes %d, bytes %d\n",
-				name, more, moreBytes)
+			kind = "onlyRight"
+			text = fmt.Sprintf("only in the right one, nodes %d, bytes %d", more, moreBytes)
 		case r == nil:
-			fmt.Fprintf(&b, "%s: only in the left one, nodes %d, bytes %d\n",
-				name, -more, -moreBytes)
+			kind = "onlyLeft"
+			text = fmt.Sprintf("only in the left one, nodes %d, bytes %d", -more, -moreBytes)
 		default:
-			fmt.Fprintf(&b, "%s: nodes %+d, bytes %+d\n", name, more, moreBytes)
+			kind, text = "size", fmt.Sprintf("nodes %+d, bytes %+d", more, moreBytes)
+		}
+		path = cmp.Or(path, "/")
+		result := ui.Object{"path": path, "difference": kind, "nodes": more, "bytes": moreBytes}
+		if err := w.Print(result, ui.Word(path)+": "+text+"\n"); err != nil {
+			return err
 		}
 	}
-	_, err := io.WriteString(w, b.String())
-	return err
+	return nil
 }
 
 // sizeDifference returns how much larger the right node is. Either node may be nil.

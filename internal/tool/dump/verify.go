@@ -4,17 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"zebu/internal/data/backup"
 	"zebu/internal/sys/vfs"
+	"zebu/internal/tool/ui"
 	"zebu/proto"
 	"zebu/storage"
 )
 
 // VerifySnapshots prints for each snapshot whether it is damaged. It returns an error if one is.
-func VerifySnapshots(w io.Writer, names []string) error {
+func VerifySnapshots(w ui.Results, names []string) error {
 	names = storage.SortByZxid(names)
 	bad := 0
 	for _, name := range names {
@@ -27,7 +27,7 @@ func VerifySnapshots(w io.Writer, names []string) error {
 			bad++
 			line = "DAMAGED: " + err.Error()
 		}
-		if _, err := fmt.Fprintln(w, line); err != nil {
+		if err := w.Print(fileResult(name, err), line+"\n"); err != nil {
 			return err
 		}
 	}
@@ -35,6 +35,28 @@ func VerifySnapshots(w io.Writer, names []string) error {
 		return fmt.Errorf("%d of %d snapshots are damaged or have a wrong name", bad, len(names))
 	}
 	return nil
+}
+
+// fileResult is the result of a check as JSON.
+func fileResult(name string, damage error) ui.Object {
+	result := ui.Object{"file": name, "ok": damage == nil}
+	if damage != nil {
+		result["error"] = damage.Error()
+	}
+	return result
+}
+
+// logResult is like fileResult for a log. gap may be nil.
+func logResult(name string, rep storage.LogReport, damage, gap error) ui.Object {
+	result := fileResult(name, errors.Join(gap, damage))
+	result["transactions"] = rep.Txns
+	if rep.Txns > 0 {
+		result["firstZxid"], result["lastZxid"] = rep.First.String(), rep.Last.String()
+	}
+	if rep.Tail.Torn != "" {
+		result["torn"] = rep.Tail.Torn
+	}
+	return result
 }
 
 func verifyNodes(name string) error {
@@ -69,7 +91,7 @@ func (b *checkedBuilder) AddNode(path string, _ []byte, _ int64, st *proto.StatP
 
 // VerifyLogs prints for each log file whether it is damaged or leaves a gap. It returns an error if
 // one does.
-func VerifyLogs(w io.Writer, names []string) error {
+func VerifyLogs(w ui.Results, names []string) error {
 	names = storage.SortByZxid(names)
 	bad := 0
 	var last proto.Zxid
@@ -93,12 +115,12 @@ func VerifyLogs(w io.Writer, names []string) error {
 		if err != nil && !errors.As(err, &corrupt) {
 			return err
 		}
+		var gap error
+		text := reportLine(name, rep, corrupt) + "\n"
 		if last != 0 && rep.Txns > 0 && !storage.Follows(last, rep.First) {
 			bad++
-			const gap = "%s: GAP: begins with %v, the file before ends with %v\n"
-			if _, err := fmt.Fprintf(w, gap, name, rep.First, last); err != nil {
-				return err
-			}
+			gap = fmt.Errorf("begins with %v, the file before ends with %v", rep.First, last)
+			text = fmt.Sprintf("%s: GAP: %v\n%s", name, gap, text)
 		}
 		if rep.Txns > 0 {
 			last = rep.Last
@@ -106,7 +128,7 @@ func VerifyLogs(w io.Writer, names []string) error {
 		if corrupt != nil {
 			bad++
 		}
-		if _, err := fmt.Fprintln(w, reportLine(name, rep, corrupt)); err != nil {
+		if err := w.Print(logResult(name, rep, err, gap), text); err != nil {
 			return err
 		}
 	}
@@ -118,7 +140,7 @@ func VerifyLogs(w io.Writer, names []string) error {
 }
 
 // verifyBackupLog prints whether the log of a backup is damaged. It does nothing for other files.
-func verifyBackupLog(w io.Writer, name string) (isBackup, ok bool, err error) {
+func verifyBackupLog(w ui.Results, name string) (isBackup, ok bool, err error) {
 	b, err := backup.OfLog(name)
 	if b == nil {
 		return false, false, err
@@ -131,8 +153,9 @@ func verifyBackupLog(w io.Writer, name string) (isBackup, ok bool, err error) {
 	} else if damage != nil {
 		return true, false, damage
 	}
-	_, err = fmt.Fprintln(w, line)
-	return true, damage == nil, err
+	result := fileResult(name, damage)
+	result["transactions"], result["lastZxid"] = b.Txns, b.Last.Zxid.String()
+	return true, damage == nil, w.Print(result, line+"\n")
 }
 
 func reportLine(name string, rep storage.LogReport, corrupt *storage.CorruptError) string {

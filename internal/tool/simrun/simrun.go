@@ -21,10 +21,11 @@ import (
 
 // Options say what to do with the result of a simulation.
 type Options struct {
-	Shrink      bool   // look for a smaller run that fails
-	ShrinkRuns  int    // limit for Shrink
-	LastSteps   int    // how many steps of a failing run to print; 0 prints all
-	EtcdHistory string // file for the history of the etcd clients, or ""
+	Shrink      bool      // look for a smaller run that fails
+	ShrinkRuns  int       // limit for Shrink
+	LastSteps   int       // how many steps of a failing run to print; 0 prints all
+	EtcdHistory string    // file for the history of the etcd clients, or ""
+	JSON        io.Writer // if it is not nil, it gets the result
 }
 
 // Run runs one simulation.
@@ -33,6 +34,10 @@ func (o *Options) Run(out io.Writer, p *sim.Plan) error {
 	fmt.Fprintf(out,
 		"seed %d: hash %016x, %d events, %d transactions, %d replies in %v of simulated time\n%s\n",
 		p.Seed, r.Hash, r.Steps, r.Commits, r.Replies, r.Virtual, countsText(r.Counts))
+	result := ui.Object{"seed": p.Seed, "hash": fmt.Sprintf("%016x", r.Hash), "events": r.Counts}
+	if err := o.printJSON(result, r.Err); err != nil {
+		return err
+	}
 	if r.Err != nil {
 		return o.report(out, p)
 	}
@@ -63,6 +68,13 @@ func (o *Options) Search(out io.Writer, progress *ui.Progress, runner *sim.SeedR
 	t := runner.Run()
 	progress.Clear()
 	fmt.Fprintf(out, "%v\n%s\n", t, countsText(t.Counts))
+	result := ui.Object{"from": runner.From, "seeds": t.Seeds, "events": t.Counts}
+	if t.Err != nil {
+		result["seed"] = t.Failed
+	}
+	if err := o.printJSON(result, t.Err); err != nil {
+		return err
+	}
 	if t.Err == nil {
 		fmt.Fprintf(out,
 			"All %d seeds passed: nothing was lost, and all clients were served at the "+
@@ -70,6 +82,17 @@ func (o *Options) Search(out io.Writer, progress *ui.Progress, runner *sim.SeedR
 		return nil
 	}
 	return o.report(out, sim.NewPlan(t.Failed))
+}
+
+func (o *Options) printJSON(result ui.Object, failure error) error {
+	if o.JSON == nil {
+		return nil
+	}
+	result["passed"] = failure == nil
+	if failure != nil {
+		result["error"] = failure.Error()
+	}
+	return ui.JSONLines(o.JSON).Encode(result)
 }
 
 // searchProgress returns how many seeds are done, and how many seeds or how much time is left.

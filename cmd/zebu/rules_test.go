@@ -1,0 +1,168 @@
+package main
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"zebu/internal/sys/exit"
+)
+
+// The commands to which a rule does not apply, and why.
+var (
+	ownFlags = map[string]string{
+		"cli":        "has zkCli's flags; package cli tests its commands",
+		"etcd":       "has etcd's flags",
+		"entrypoint": "runs another command",
+	}
+	reportsNothing = map[string]string{
+		"server":    "runs until it is stopped, and has --log-format",
+		"ensemble":  "runs until it is stopped",
+		"lab serve": "runs until it is stopped",
+		"help":      "is for people",
+	}
+	deletesNothing = map[string]string{
+		"history":     "prints deletions",
+		"top":         "shows deletions",
+		"events":      "prints deletions",
+		"txnlog dump": "prints deletions",
+	}
+)
+
+var mentionsDeletion = regexp.MustCompile(`(?i)\b(delet|remov|purg|overwrit|prun)`)
+
+// eachCommand calls f for every command, with its words after "zebu".
+func eachCommand(t *testing.T, cmd *cobra.Command, f func(*testing.T, *cobra.Command, []string)) {
+	words := strings.Fields(cmd.CommandPath())[1:]
+	t.Run(cmd.CommandPath(), func(t *testing.T) { f(t, cmd, words) })
+	for _, sub := range cmd.Commands() {
+		eachCommand(t, sub, f)
+	}
+}
+
+// TestCommandsKeepTheRules has the rules of docs/cli.md for all commands, also for later ones.
+func TestCommandsKeepTheRules(t *testing.T) {
+	eachCommand(t, newRootCommand(), func(t *testing.T, cmd *cobra.Command, words []string) {
+		name := strings.Join(words, " ")
+		if len(words) == 1 && cmd.GroupID == "" {
+			t.Error("it is in no group of 'zebu --help'")
+		}
+		switch {
+		case cmd.HasSubCommands():
+			expectUsageError(t, "unknown command", append(words, "nonsense")...)
+			expectUsageError(t, "unknown command", append(words, "nonsense", "--flag", "file")...)
+			expectUsageError(t, "unknown command", slices.Concat([]string{"help"}, words, []string{"nonsense"})...)
+			return
+		case ownFlags[name] != "":
+			return
+		}
+		checkArguments(t, cmd)
+		expectUsageError(t, "unknown flag", append(words, "--nonsense")...)
+		if words[0] == "completion" {
+			return
+		}
+		if reportsNothing[name] == "" {
+			checkOutput(t, cmd)
+		}
+		help := cmd.Short + cmd.Long + cmd.LocalFlags().FlagUsages()
+		if mentionsDeletion.MatchString(help) && deletesNothing[name] == "" && cmd.Flag("dry-run") == nil {
+			t.Error("it seems to delete something, but has no --dry-run")
+		}
+		checkServerFlags(t, cmd)
+	})
+}
+
+func expectUsageError(t *testing.T, want string, args ...string) {
+	t.Helper()
+	if out, code := run(t, args...); code != exit.Invalid || !strings.Contains(out, want) {
+		t.Errorf("%q: exit code %d, want 2 and %q:\n%s", args, code, want, out)
+	}
+}
+
+// checkArguments checks that a command refuses more arguments than its usage line has.
+func checkArguments(t *testing.T, cmd *cobra.Command) {
+	if cmd.Args == nil {
+		t.Fatal("it has no Args, so it accepts any argument")
+	}
+	if strings.Contains(cmd.Use, "...") {
+		return
+	}
+	args := slices.Repeat([]string{"stray"}, max(len(strings.Fields(cmd.Use)), 5))
+	if !strings.Contains(cmd.Use, " ") {
+		args = args[:1]
+	}
+	if err := cmd.ValidateArgs(args); err == nil || exit.Code(err) != exit.Invalid {
+		t.Errorf("with the arguments %q: %v", args, err)
+	}
+}
+
+func checkOutput(t *testing.T, cmd *cobra.Command) {
+	flag := cmd.Flags().ShorthandLookup("o")
+	if flag == nil || flag.Name != "output" {
+		t.Fatal("it has no -o, so it has no JSON")
+	}
+	if cmd.PersistentPreRunE != nil || cmd.PersistentPreRun != nil {
+		t.Error("it hides the root's check of -o")
+	}
+	for word, valid := range map[string]bool{"text": true, "table": true, "json": true, "xml": false} {
+		if err := flag.Value.Set(word); err != nil {
+			t.Fatal(err)
+		}
+		if err := cmd.Root().PersistentPreRunE(cmd, nil); (err == nil) != valid {
+			t.Errorf("-o %s: %v", word, err)
+		}
+	}
+}
+
+// checkServerFlags checks that a command with one of the flags for servers has all of them.
+func checkServerFlags(t *testing.T, cmd *cobra.Command) {
+	names := []string{"server", "only", "auth", "etcd-user", "cacert", "cert", "key"}
+	has := func(name string) bool { return cmd.Flag(name) != nil }
+	for _, name := range names {
+		if slices.ContainsFunc(names, has) && !has(name) {
+			t.Errorf("it lacks --%s: use serverFlags", name)
+		}
+	}
+}
+
+func TestHelpHasGroups(t *testing.T) {
+	out, code := run(t, "--help")
+	_, list, _ := strings.Cut(out, "\nAvailable Commands:\n\nRun a server:\n")
+	names := regexp.MustCompile(`(?m)^  ([a-z-]+) `).FindAllStringSubmatch(strings.Split(list, "Flags:")[0], -1)
+	if code != 0 || len(names) == 0 || names[0][1] != "server" || names[len(names)-1][1] != "sim" {
+		t.Errorf("exit code %d:\n%s", code, out)
+	}
+	expectUsageError(t, "'zebu backup DIR'", "snapshot", "save", "backup.db")
+	expectUsageError(t, "Did you mean status?", "staus")
+	expectUsageError(t, "--noise needs --seed", "sim", "--seeds", "1..2", "--noise", "1")
+}
+
+func TestReportsAsJSON(t *testing.T) {
+	for line, want := range map[string]string{
+		"version":               `"zookeeper":"3.`,
+		"config default":        `"clientPort":"2181"`,
+		"config get clientPort": `{"clientPort":"2181"}`,
+		"lab list":              `"name":"leader-crash"`,
+	} {
+		out, code := run(t, append(strings.Fields(line), "-o", "json")...)
+		if code != 0 || !json.Valid([]byte(out)) || !strings.Contains(out, want) {
+			t.Errorf("zebu %s: exit code %d, want %s in:\n%s", line, code, want, out)
+		}
+	}
+}
+
+func TestConfigCheckReadsTheMachinesFile(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("ZOOCFGDIR", dir)
+	text := "dataDir=" + dir + "\nclientPort=2181\ntickTime=soon\n"
+	if err := os.WriteFile(filepath.Join(dir, "zoo.cfg"), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	expectUsageError(t, "tickTime", "config", "check", "--other-machine")
+}

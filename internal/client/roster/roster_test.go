@@ -1,0 +1,49 @@
+package roster
+
+import (
+	"testing"
+
+	"zebu/quorum"
+)
+
+func TestLocate(t *testing.T) {
+	for _, c := range []struct {
+		bound string
+		local bool
+		want  string
+	}{
+		{":8080", false, "zk2:8080"},
+		{"[::]:8080", false, "zk2:8080"},
+		{"10.0.0.2:8080", false, "10.0.0.2:8080"},
+		{"127.0.0.1:8080", true, "127.0.0.1:8080"},
+		{"127.0.0.1:8080", false, ""},
+		{"localhost:8080", false, ""},
+		{"a@b/c:8080", false, ""},
+		{":0", false, ""},
+		{"", false, ""},
+	} {
+		if got := Locate(c.bound, "zk2", c.local); got != c.want {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}
+
+func TestBook(t *testing.T) {
+	c, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2;2182\nserver.3=c:1:2\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var b, other Book
+	other.SetOwn(Ports{Client: ":2181", Admin: ":8080"})
+	b.Hear(c, 2, other.Own())
+	b.Hear(c, 3, "")
+	b.Hear(c, 4, other.Own())
+	b.Lose(2)
+	r := b.Roster(1, c)
+	if m := r.Member(2); m.Heard || m.Client != "0.0.0.0:2182" || m.AdminURL() != "http://b:8080" {
+		t.Errorf("a member that is down: %+v", m)
+	}
+	if m := r.Member(3); m.Announced || len(b.others) != 2 {
+		t.Errorf("an earlier version: %+v; %d members are kept", m, len(b.others))
+	}
+}
