@@ -14,9 +14,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"zebu/internal/data/backup"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/wait"
+	"zebu/internal/tool/connect"
 	"zebu/internal/tool/moveleader"
 	"zebu/proto"
 )
@@ -121,19 +121,19 @@ func TestStopFailsNoEtcdWrite(t *testing.T) {
 
 func TestMoveLeaderCommand(t *testing.T) {
 	all := startEnsemble(t)
-	move := func(authorization string, to *int64) (string, error) {
+	move := func(auth string, to *int64) (string, error) {
 		servers := []string{all[0].admin, all[1].admin, all[2].admin}
-		client, err := backup.NewClient(backup.ClientOptions{Servers: servers, Authorization: authorization})
+		target, err := (&connect.Options{AdminServers: servers, Auth: []string{auth}, Timeout: wait.Limit}).Target()
 		if err != nil {
 			t.Fatal(err)
 		}
 		var out strings.Builder
-		err = moveleader.Run(t.Context(), moveleader.Options{Client: client, CommandURL: "/commands", To: to}, &out)
+		err = moveleader.Run(t.Context(), moveleader.Options{Target: target, To: to}, &out)
 		awaitLeader(t, all)
 		return out.String(), err
 	}
-	if _, err := move("", nil); err == nil || !strings.Contains(err.Error(), "Auth info is missing") {
-		t.Errorf("without credentials: %v", err)
+	if _, err := move("sasl:joe", nil); err == nil || !strings.Contains(err.Error(), "expected digest") {
+		t.Errorf("with an unfit identity: %v", err)
 	}
 	if out, err := move("ip", nil); err != nil || !strings.HasPrefix(out, "Moved the leader") {
 		t.Errorf("to any server: %q, %v", out, err)
