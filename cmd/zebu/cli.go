@@ -234,14 +234,11 @@ func findClientPorts(ctx context.Context, o *cli.Options, server connect.Options
 	}
 	addrs, err := t.ClientPorts(ctx)
 	if err != nil {
-		return exit.With(noConnection, err)
+		return exit.With(cli.ExitConnection, err)
 	}
 	o.Server, o.Dial = strings.Join(addrs, ","), t.Dial
 	return nil
 }
-
-// noConnection is the shell's exit code if no server was reached.
-const noConnection = 6
 
 // useLocalServer gives a shell the address and the certificates of this machine's server, unless
 // flags, variables or properties have set them.

@@ -1,20 +1,16 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"zebu/conf"
 	"zebu/internal/sys/terminal"
-	"zebu/internal/tool/connect"
 	"zebu/internal/tool/dump"
 	"zebu/internal/tool/preflight"
-	"zebu/internal/tool/statusreport"
 	"zebu/internal/tool/ui"
 )
 
@@ -92,37 +88,6 @@ func (f *outputFlag) results(cmd *cobra.Command) ui.Results {
 
 // perLine is the note of -o for a command that prints several objects.
 const perLine = " (one object per line)"
-
-// connectFlags say how to connect to the client ports of servers.
-type connectFlags struct {
-	options connect.Options
-	server  configFlags // selects the server on this machine
-}
-
-func (f *connectFlags) add(cmd *cobra.Command) {
-	flags, tls := cmd.Flags(), &f.options.TLS
-	flags.StringVar(&tls.CACert, "cacert", "",
-		"use TLS, and trust the CA certificates in `FILE` (default: the system's)")
-	flags.StringVar(&tls.Cert, "cert", "", "use TLS with the client certificate in `FILE`")
-	flags.StringVar(&tls.Key, "key", "",
-		"`FILE` with the private key of the client certificate, if --cert does not contain it")
-	flags.StringVar(&f.options.Properties, "client-configuration", "",
-		"`FILE` with properties of ZooKeeper's client for TLS")
-	f.server.add(cmd)
-}
-
-// query returns a query of the servers that the arguments name.
-func (f *connectFlags) query(args []string, timeout time.Duration) (*statusreport.Query, error) {
-	f.options.Local, f.options.Servers = f.server.sources(), args
-	f.options.Timeout, f.options.Only = timeout, true
-	t, err := f.options.Target()
-	if err != nil {
-		return nil, err
-	}
-	addrs, err := t.ClientPorts(context.Background())
-	servers := connect.Servers{Addrs: addrs, Dial: t.Dial, Single: t.Local}
-	return &statusreport.Query{Servers: servers, Timeout: timeout}, err
-}
 
 // dumpFlags say how the content of a file is printed.
 type dumpFlags struct {

@@ -168,9 +168,6 @@ func QuerySummary(
 	return fourletter.ParseSummary(text)
 }
 
-// FailureReason is [connect.FailureReason].
-func FailureReason(err error, limit time.Duration) string { return connect.FailureReason(err, limit) }
-
 // readInts stores the values with the given names. It reports whether v has them all.
 func readInts(v fourletter.Values, values map[string]*int64) bool {
 	for name, to := range values {
