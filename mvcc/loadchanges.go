@@ -66,7 +66,8 @@ func (s *Store) loadChanges(view View, background func(task func()) (wait func()
 	}
 	adding, wait := &changeGroup{}, func() {}
 	var addErr error
-	err := scanSummaries(view, func(key, value []byte, summary bool) error {
+	from, to := []byte{prefixChange}, []byte{prefixChange + 1}
+	err := ScanOutlines(view, from, to, func(key []byte, o Outline) error {
 		if g := reader.group; len(g.changes) >= groupChanges || len(g.keys) >= groupKeyBytes {
 			g.sort()
 			wait()
@@ -76,7 +77,7 @@ func (s *Store) loadChanges(view View, background func(task func()) (wait func()
 			reader.group, adding = adding, g
 			wait = background(func() { addErr = s.addGroup(g) })
 		}
-		return reader.read(key, value, summary)
+		return reader.read(key, o)
 	})
 	wait()
 	if err := cmp.Or(addErr, err); err != nil {
@@ -86,7 +87,7 @@ func (s *Store) loadChanges(view View, background func(task func()) (wait func()
 	return s.addGroup(reader.group)
 }
 
-func (l *changeReader) read(key, value []byte, summary bool) error {
+func (l *changeReader) read(key []byte, o Outline) error {
 	r, tombstone, ok := parseChangeKey(key)
 	if !ok {
 		return fmt.Errorf("%w: key %x of a change", ErrDamaged, key)
@@ -98,22 +99,18 @@ func (l *changeReader) read(key, value []byte, summary bool) error {
 		return err
 	}
 	l.kv = mvccpb.KeyValue{Key: l.kv.Key[:0], Value: l.kv.Value[:0]} // Unmarshal reuses both
-	sum, size, kv, err := changeFacts(key, value, summary)
-	if err == nil {
-		err = l.kv.Unmarshal(kv)
-	}
-	if err != nil {
+	if err := l.kv.Unmarshal(o.KeyValue); err != nil {
 		return fmt.Errorf("%w: change %d.%d: %w", ErrDamaged, r.Main, r.Sub, err)
 	}
 	g := l.group
 	g.changes = append(g.changes, loadedChange{
-		version:   version{main: r.Main, sub: uint32(r.Sub), size: size},
+		version:   version{main: r.Main, sub: uint32(r.Sub), size: uint32(len(key) + o.Size)},
 		created:   l.kv.CreateRevision,
 		number:    l.kv.Version,
 		lease:     LeaseID(l.kv.Lease),
 		keyStart:  len(g.keys),
 		keyEnd:    len(g.keys) + len(l.kv.Key),
-		checksum:  sum,
+		checksum:  o.Checksum,
 		tombstone: tombstone,
 	})
 	g.keys = append(g.keys, l.kv.Key...)

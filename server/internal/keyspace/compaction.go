@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// compactionPause is the time between two rounds of a compaction, and compactionStep is how many
-	// changes are deleted with the state lock held. They leave processors and disk to the clients.
-	// etcd has the same pause, and steps of the same size.
+	// compactionPause is the time between two rounds of a compaction, and compactionStep is how
+	// many changes are deleted with the state lock held. They leave processors and disk to the
+	// clients. etcd has the same pause, and steps of the same size.
 	compactionPause = 10 * time.Millisecond
 	compactionStep  = 1000
 	maxRoundSteps   = 16
