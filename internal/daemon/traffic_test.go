@@ -48,7 +48,7 @@ func TestTrafficOfAnotherMember(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	await(`127.0.0.1:\d+ .* /jobs/\* +exists +3 .*`+zk.SessionID().String(), func() (string, error) {
+	await(`127.0.0.1:\d+ .* /jobs/\* +\S+ +exists +3 .*`+zk.SessionID().String(), func() (string, error) {
 		q := top.TrafficQuery{Since: traffic.History, Order: traffic.ByLoad, Limit: 1}
 		result, err := top.QueryTraffic(t.Context(), target, target.Find(t.Context()), q)
 		if err != nil {

@@ -38,6 +38,14 @@ func (o Order) of(a Amount) float64 {
 	}
 }
 
+// first returns the measure of the first row, or 0.
+func (o Order) first(rows []Row) float64 {
+	if len(rows) == 0 {
+		return 0
+	}
+	return o.of(rows[0].Amount)
+}
+
 // Summary lists what is busiest, the busiest first.
 type Summary struct {
 	Total      Amount `json:"total"`   // at the moment
@@ -52,13 +60,7 @@ type Summary struct {
 // many connections.
 func (s *Summary) Busiest(order Order) []Row {
 	const many = 4
-	first := func(rows []Row) float64 {
-		if len(rows) == 0 {
-			return 0
-		}
-		return order.of(rows[0].Amount)
-	}
-	if first(s.Addresses) > many*first(s.Clients) {
+	if order.first(s.Addresses) > many*order.first(s.Clients) {
 		return s.Addresses
 	}
 	return s.Clients
@@ -129,11 +131,20 @@ func Summarize(reports []*Report, order Order, limit int) *Summary {
 		Paths:      list(byPath, nameTarget),
 		Prefixes:   r.rows(byPrefix, nameTarget),
 	}
+	s.dropNoise(order)
 	for _, f := range r.moments[len(r.moments)-1].flows {
 		s.Total.add(f.Amount)
 	}
 	s.Total = s.Total.rounded()
 	return s
+}
+
+// dropNoise removes single requests from the lists of a busy ensemble.
+func (s *Summary) dropNoise(order Order) {
+	limit := min(1, order.first(s.Addresses)/100)
+	for _, rows := range []*[]Row{&s.Clients, &s.Addresses, &s.Identities, &s.Paths, &s.Prefixes} {
+		*rows = slices.DeleteFunc(*rows, func(r Row) bool { return order.of(r.Amount) < limit })
+	}
 }
 
 type ranking struct {

@@ -273,3 +273,17 @@ func BenchmarkEverySample(b *testing.B) {
 		}
 	}
 }
+
+// BenchmarkSummarize measures the whole history of three busy servers.
+func BenchmarkSummarize(b *testing.B) {
+	s := newServer()
+	s.run(int(History.Seconds()), source{300, ZnodeReads, func() Flow {
+		name := fmt.Sprintf("/registry/pods/ns-%d/web-%x", rand.IntN(20), rand.Uint32())
+		return request(byte(rand.IntN(50)), rand.IntN(9), "getData", name, 100)
+	}})
+	r := s.Report(s.now, History)
+	b.ReportAllocs()
+	for b.Loop() {
+		Summarize([]*Report{r, r, r}, ByLoad, 8)
+	}
+}

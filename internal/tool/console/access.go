@@ -98,7 +98,8 @@ func (c *console) isFromOtherSite(r *request) bool {
 	return !origin.Allowed(r.Request, nil) && !origin.IsSameOrigin(r.Request, c.Guard.Names)
 }
 
-var errNoSnapshot = errors.New("admin.snapshot.enabled is false")
+var errNoSnapshot = fail(http.StatusForbidden,
+	"The console shows no stored data, because admin.snapshot.enabled is false.")
 
 var errOtherSite = fail(http.StatusForbidden, "To see stored data, open the console at an IP "+
 	"address or at localhost, or add its host name to "+conf.HostNamesKey+" in zoo.cfg.")
@@ -109,8 +110,7 @@ func (c *console) needOf(r *request, a access) (guard.Need, error) {
 	case c.isFromOtherSite(r):
 		return 0, errOtherSite
 	case !c.Config.Admin.Snapshot:
-		return 0, fail(http.StatusForbidden,
-			"The console shows no stored data, because admin.snapshot.enabled is false.")
+		return 0, errNoSnapshot
 	case a.writes() && !c.Config.Admin.Restore:
 		return 0, fail(http.StatusForbidden,
 			"The console changes nothing, because admin.restore.enabled is false.")

@@ -66,9 +66,9 @@ type Options struct {
 
 type console struct {
 	Options
-	calls, reports, streams chan struct{} // semaphores
-	peers                   peerCache
-	others                  *http.Client // for the AdminServers of the other members
+	calls, reports, history, streams chan struct{} // semaphores
+	peers                            peerCache
+	others                           *http.Client // for the AdminServers of the other members
 }
 
 // request is a call of the page.
@@ -86,6 +86,7 @@ func New(o Options) http.Handler {
 		calls:   make(chan struct{}, maxCalls),
 		streams: make(chan struct{}, maxStreams),
 		reports: make(chan struct{}, maxReports),
+		history: make(chan struct{}, 1),
 	}
 	c.others = c.newOthersClient()
 	mux := http.NewServeMux()

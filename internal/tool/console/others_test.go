@@ -76,12 +76,12 @@ func TestTrafficIsData(t *testing.T) {
 	f.want(headers{"Origin": "http://other.example"}, "traffic", query, 403)
 	f.want(headers{"Host": "other.example"}, "events", object{}, 403)
 	f.must(f.zk.SetACL(t.Context(), "/", creatorACL, -1))
-	f.want(nil, "traffic", query, 200, "!/private", "!owner", "!/key", "!127.0.0.1", "not shown")
+	f.want(nil, "traffic", query, 403, "!/private", "signIn")
 	f.want(asOwner, "traffic", query, 200, "/private", "/key")
 	f.enableUsers()
 	f.want(asOwner, "traffic", query, 200, "/private", "!/key", "role root")
 
 	f = start(t, func(o *Options) { o.Config.Admin.Snapshot = false })
 	f.create("/private", "")
-	f.want(asOwner, "traffic", query, 200, "!/private", "admin.snapshot.enabled")
+	f.want(asOwner, "traffic", query, 403, "!/private", "admin.snapshot.enabled")
 }

@@ -27,9 +27,18 @@ func (c *console) traffic(r *request, in *trafficQuery) (any, error) {
 	if !slices.Contains(traffic.Orders, in.Order) {
 		return nil, fail(http.StatusBadRequest, "The order is not known.")
 	}
+	if r.view.Znodes != nil && r.view.Keys != nil {
+		return nil, r.view.Znodes
+	}
 	var since time.Duration
 	if in.Past {
 		since = traffic.History
+		select { // the whole history of a busy ensemble needs tens of MiB
+		case c.history <- struct{}{}:
+			defer func() { <-c.history }()
+		case <-r.ctx.Done():
+			return nil, r.ctx.Err()
+		}
 	}
 	self := serverName(c.Server.ID())
 	others, notes := askOthers[traffic.Report](c, r, traffic.URLPath(since), traffic.MaxReportSize)

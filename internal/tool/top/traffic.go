@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gdamore/tcell/v2"
@@ -91,7 +92,9 @@ func (v *trafficView) render(c *canvas) {
 		c.line(dim, "Waiting for the servers…")
 		return
 	}
-	c.line(bold, v.last.headline(v.query))
+	for line := range strings.SplitSeq(v.last.headline(v.query), "\n") {
+		c.line(bold, line)
+	}
 	for _, text := range v.last.Missing {
 		c.line(bad, text)
 	}

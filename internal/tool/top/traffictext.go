@@ -64,10 +64,11 @@ func when(r *traffic.Row) string {
 // newTrafficList returns a list that begins with the columns name and other. It leaves out the
 // columns that are empty.
 func newTrafficList(rows []traffic.Row, name, other string, past bool) trafficList {
-	headings := []string{name, "REQ/S", "BYTES/S", "EVENTS/S", other, "OPERATION", "SERVER"}
+	headings := []string{name, "REQ/S", "BYTES/S", "EVENTS/S", other}
 	if past {
 		headings = append(headings, "WHEN")
 	}
+	headings = append(headings, "OPERATION", "SERVER")
 	switch name {
 	case "CLIENT":
 		headings = append(headings, "IDENTITY", "SESSION")
@@ -110,7 +111,7 @@ func (t *Traffic) headline(q TrafficQuery) string {
 	if strings.HasSuffix(since, "m0s") {
 		since = strings.TrimSuffix(since, "0s")
 	}
-	return fmt.Sprintf("%s The busiest %v in the last %s, by %s:",
+	return fmt.Sprintf("%s\nThe busiest %v of each row in the last %s, by %s:",
 		text, traffic.Period, since, q.Order)
 }
 

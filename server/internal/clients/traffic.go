@@ -21,7 +21,7 @@ func (c *conn) sampleRead(req *replica.Request, size int) {
 	size += len(req.Body)
 	n := uint64(c.total.sent) + uint64(c.opened.Nanosecond())
 	if s, ok := c.set.report.Traffic.SampleNth(traffic.ZnodeReads, size, n); ok {
-		c.addRequest(s, req.Op.String(), targetOf(req), size)
+		c.addRequest(s, opName(req.Op), targetOf(req), size)
 	}
 }
 
@@ -35,7 +35,7 @@ func (c *conn) sampleBatch() {
 			c.queuedPaths.push(target.Name)
 			c.mu.Unlock()
 		} else if s, ok := c.set.report.Traffic.Sample(traffic.ZnodeWrites, len(req.Body)); ok {
-			c.addRequest(s, req.Op.String(), targetOf(req), len(req.Body))
+			c.addRequest(s, opName(req.Op), targetOf(req), len(req.Body))
 		}
 	}
 }
@@ -52,7 +52,7 @@ func (c *conn) sampleReply(op proto.OpCode, size int) {
 		path = c.queuedPaths.pop()
 	}
 	if s, ok := c.set.report.Traffic.Sample(traffic.ZnodeReads, size); ok {
-		c.addRequest(s, op.String(), traffic.Target{Name: string(path)}, size)
+		c.addRequest(s, opName(op), traffic.Target{Name: string(path)}, size)
 	}
 }
 
@@ -70,6 +70,21 @@ func (c *conn) addRequest(s traffic.Sample, op string, target traffic.Target, si
 		Target: target,
 		Amount: traffic.Amount{Requests: 1, Bytes: float64(size)},
 	})
+}
+
+// opNames saves the lookup in a map. Under a light load, that was a third of the time of a sample.
+var opNames = func() (names [proto.OpMultiRead + 1]string) {
+	for op := range names {
+		names[op] = proto.OpCode(op).String()
+	}
+	return names
+}()
+
+func opName(op proto.OpCode) string {
+	if op >= 0 && int(op) < len(opNames) {
+		return opNames[op]
+	}
+	return op.String()
 }
 
 // sampleEvent counts the frame of a watch event. The caller holds the state lock.

@@ -30,12 +30,12 @@ export function recentCard(signal) {
   const title = h(
     "div.row",
     {},
-    h("h2", {}, "Events of the last five minutes"),
+    h("h2", {}, "Recent events"),
     h("a", {href: "#events"}, "More"),
   );
   const draw = answer => {
     recent = answer.events.map(e => ({...e, at: e.time + Date.now() - answer.now}));
-    return [notes(answer.notes), eventsTable(recent.slice(0, 5), recent.length > 5)];
+    return [notes(answer.notes), eventsTable(recent.slice(0, 5), false)];
   };
   repeat(signal, interval, async () => {
     const parts = await call("events", {recent: true}).then(draw, error => [problem(error)]);

@@ -31,8 +31,8 @@ export function overviewPage(signal) {
       ),
       h("div.grid", {}, s.members.map(memberCard)),
       h("div.grid.tiles", {}, tiles(s)),
-      h("div.grid", {}, graphs(s)),
       busiest,
+      h("div.grid", {}, graphs(s)),
       events,
       h("div", {}, s.certificates && certificates(s.certificates)),
     ];

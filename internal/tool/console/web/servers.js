@@ -25,8 +25,7 @@ export function notes(all) {
       "p.notice.warn",
       {},
       n.server && [serverLink(n.server, `Server ${n.server}`), ": "],
-      oneLine(n.text),
-      ". ",
+      oneLine(n.text).replace(/\.?$/, ". "),
       n.text.includes("etcd user") && button("Sign in", () => signIn("etcd")),
     );
   return h("div.stack", {}, all?.map(note));
