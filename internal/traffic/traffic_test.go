@@ -245,7 +245,8 @@ func TestRestrict(t *testing.T) {
 		!strings.Contains(s, "no root") || !strings.Contains(s, "/config") {
 		t.Error(s)
 	}
-	if text, _ = json.Marshal(s.Report(s.now, History)); !strings.Contains(string(text), "secret") {
+	text, _ = json.Marshal(s.Report(s.now, History))
+	if !strings.Contains(string(text), "secret") {
 		t.Error("Restrict has changed the recorder")
 	}
 }
