@@ -125,7 +125,8 @@ func keyRow(t *testing.T, entry string, left map[string]keyDef) string {
 		if d.value != nil {
 			v = d.value(javaDefaults())
 		}
-		if unit = cmp.Or(unit, unitOf(v)); unit == needsUnit {
+		unit = cmp.Or(unit, unitOf(v))
+		if unit == needsUnit {
 			t.Errorf("meanings.txt: %s is a number without a unit", name)
 		}
 		defaults, places = append(defaults, v.String()), append(places, d.places())

@@ -38,7 +38,8 @@ type Options struct {
 	// MaxBuffer is jute.maxbuffer. It limits the transactions of Keeper's writes.
 	MaxBuffer int
 	// MaxEphemerals limits the ephemeral nodes of a session; 0 means no limit. With WarnEphemerals,
-	// requests that exceed it are only reported. Only the planner uses these, so servers may differ.
+	// requests that exceed it are only reported. Only the planner uses these, so they may differ
+	// between servers.
 	MaxEphemerals  int
 	WarnEphemerals bool
 }
