@@ -3,6 +3,7 @@ package history
 import (
 	"crypto/rand"
 	"path/filepath"
+	"sync"
 
 	"go.uber.org/zap"
 
@@ -14,6 +15,11 @@ import (
 // BadgerKeys returns the etcd keys in a data directory on this machine. Their storages are of the
 // type *[backend.Shared].
 func BadgerKeys(dataDir string, opt mvcc.Options, log *zap.Logger) *Keys {
+	opt.Background = func(task func()) (wait func()) {
+		var done sync.WaitGroup
+		done.Go(task)
+		return done.Wait
+	}
 	return &Keys{
 		FS:      vfs.OS,
 		Dir:     filepath.Join(dataDir, "version-2"),
