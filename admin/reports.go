@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"zebu/internal/access/guard"
+	"zebu/internal/client/roster"
 	"zebu/internal/incident"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/traffic"
@@ -63,6 +64,8 @@ func EtcdReports(report *status.Report, g *guard.Guard, servesKeys bool) http.Ha
 		return view, nil
 	}
 	h.mount(mux)
+	members := func(*http.Request, guard.View) (any, error) { return report.Roster(), nil }
+	mux.Handle("GET /zebu"+roster.Path, h.handler(members))
 	return mux
 }
 

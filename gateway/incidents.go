@@ -28,6 +28,9 @@ type Incidents struct {
 func (s *Server) recordCall(
 	ctx context.Context, fullMethod string, since time.Duration, request, response any, err error,
 ) {
+	if a, ok := response.(*answer); ok {
+		response = a.message
+	}
 	if granted, ok := response.(*pb.LeaseGrantResponse); ok && granted != nil {
 		s.recordGrant(ctx, granted)
 	}

@@ -25,7 +25,7 @@ import (
 // Reasons why heartbeats end a role.
 var (
 	errLeaderSilent = fmt.Errorf("%w: a quorum does not reach the leader", zab.ErrSilence)
-	errLeaderGone   = errors.New("the leader leads no more")
+	errLeaderGone   = errors.New("the leader has given up, or the others have left it")
 )
 
 // slowEnd is how long the last writes of a role may take before the member tells the others not to

@@ -39,6 +39,9 @@ func (s *Server) recordStart() {
 		Routine: true,
 		Facts:   map[string]string{},
 	}
+	if s.loop.isMember() {
+		in.Facts[incident.ServerFact] = fmt.Sprint(s.ID())
+	}
 	if addr := s.Addr(); addr != nil {
 		in.Facts[incident.ClientPortFact] = addr.String()
 	}

@@ -23,20 +23,22 @@ expired containers and TTL nodes, etcd transactions and deleted ranges. A PATH t
 ends with * stands for all paths and keys that begin with the text before that.
 
 DIR is a data directory or a directory of backups. The default is the data directory
-of --config, of this machine's server, or ./zebu-data. The command only reads files,
+of --config, of this machine's server, or ./zebu-data. The command changes no file,
 so the server may be running.
 
-Transaction logs do not record addresses and users. Audit logs do: give those of all
-members with --audit. See docs/history.md.
+Transaction logs do not record addresses and users. The command takes those of sessions
+from the events in DIR. It also asks the members, if one runs in DIR or --server names
+one. Audit logs have the clients of etcd too: give those of all members with --audit.
+See docs/history.md.
 
 Exit codes: 0 success, 1 error or a damaged log, 2 invalid command line.`
 
 // historyFlags are the flags of 'zebu history'.
 type historyFlags struct {
-	job    dump.History
-	format dumpFlags
-	times  timeFlags
-	config configFlags
+	job     dump.History
+	format  dumpFlags
+	times   timeFlags
+	servers serverFlags
 }
 
 func newHistoryCommand() *cobra.Command {
@@ -54,7 +56,7 @@ func newHistoryCommand() *cobra.Command {
 				return usage(cmd, err)
 			}
 			if f.job.Dir == "" {
-				c, err := connect.LocalConfig(f.config.sources())
+				c, err := connect.LocalConfig(f.servers.config.sources())
 				if err != nil {
 					return err
 				}
@@ -74,15 +76,18 @@ func newHistoryCommand() *cobra.Command {
 	addLogDirFlag(cmd, &f.job.LogDir)
 	f.format.add(cmd)
 	f.times.add(cmd)
-	f.config.add(cmd)
+	f.servers.add(cmd, 2*time.Second)
 	return cmd
 }
 
-func (f *historyFlags) run(cmd *cobra.Command) error {
+func (f *historyFlags) run(cmd *cobra.Command) (err error) {
+	if f.job.Clients, err = f.clientSources(cmd); err != nil {
+		return err
+	}
 	ctx, stop := interrupt.Once(cmd.Context(), interrupt.Stop)
 	defer stop()
 	defer catchClosedPipe()()
-	err := f.job.Run(ctx, terminal.Writer(cmd.OutOrStdout()))
+	err = f.job.Run(ctx, terminal.Writer(cmd.OutOrStdout()))
 	if errors.Is(err, syscall.EPIPE) {
 		return nil
 	}
@@ -99,7 +104,7 @@ func catchClosedPipe() (stop func()) {
 
 func (f *historyFlags) parse(args []string) (err error) {
 	switch {
-	case len(args) == 2 && f.config.file != "":
+	case len(args) == 2 && f.servers.config.file != "":
 		return errors.New("DIR and --config cannot be combined")
 	case len(args) == 2:
 		f.job.Dir = args[1]

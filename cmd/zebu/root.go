@@ -32,7 +32,7 @@ API.`,
 	root.SetFlagErrorFunc(flagError)
 	addGroup(root, "Run a server", newServerCommand(), newEtcdCommand(), newConfigCommand())
 	addGroup(root, "Work with a running ensemble", newCLICommand(), newStatusCommand(),
-		newTopCommand(), newDoctorCommand(), newMoveLeaderCommand())
+		newTopCommand(), newEventsCommand(), newDoctorCommand(), newMoveLeaderCommand())
 	addGroup(root, "Save, restore and move data", newBackupCommand(), newRestoreCommand(),
 		newRecoverCommand(), newCopyCommand())
 	addGroup(root, "Work with a server's files", newHistoryCommand(), newTxnlogCommand(),

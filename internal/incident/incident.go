@@ -1,5 +1,5 @@
 // Package incident records what an operator will ask about afterwards, each with its cause: a
-// session that expired, an election, a slow request.
+// session that expired, an election, a slow request (docs/incidents.md).
 //
 // Users know these records as events, as in 'zebu events'. In the code they are incidents, because
 // an event is what a watch sends.

@@ -106,5 +106,8 @@ func Last[T any](list []T, limit int) []T {
 // LastRun selects the last start or stop. If that is a start, the server runs or was killed.
 var LastRun = Query{Kinds: []Kind{Start, Stop}, Limit: 1}
 
-// ClientPortFact is the fact of a start that has the address of the client port.
-const ClientPortFact = "clientPort"
+// Facts of a start.
+const (
+	ServerFact     = "server"     // the id of a member
+	ClientPortFact = "clientPort" // the address of the client port
+)

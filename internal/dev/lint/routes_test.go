@@ -21,6 +21,7 @@ var routes = map[string]string{
 	`admin "GET " + roster.Path`:                "the guard",
 	`admin "GET " + incident.Path`:              "the guard: all see servers, and its view decides about clients",
 	`admin "GET " + traffic.Path`:               "the guard: its view decides",
+	`admin "GET /zebu" + roster.Path`:           "etcd's clients: it is only on their port",
 	`gateway "/zebu/"`:                          "see admin.EtcdReports",
 	`admin pprofPath + "/"`:                     "the guard",
 	`admin consolePath + "/"`:                   "see internal/tool/console",

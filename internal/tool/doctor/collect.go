@@ -28,13 +28,14 @@ type Collector struct {
 	Progress func(nodes int) // called while the tree is read
 }
 
-// Collect fills in the unexported fields of state. It connects only to state.Servers. [Check]
-// reports what could not be read.
+// Collect fills in the unexported fields of state. It connects only to state.Servers and
+// state.Members. [Check] reports what could not be read.
 func (c *Collector) Collect(ctx context.Context, state *State) {
 	var group sync.WaitGroup
 	for _, s := range state.Servers {
 		group.Go(func() { c.collectServer(ctx, s) })
 	}
+	group.Go(func() { state.collectIncidents(ctx) })
 	group.Wait()
 	// The leader has the most work, so the tree is read from another server if possible.
 	var source *Server

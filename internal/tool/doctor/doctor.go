@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"zebu/internal/client/fourletter"
+	"zebu/internal/incident"
 	"zebu/internal/tool/connect"
 	"zebu/proto"
 	"zebu/quorum"
@@ -32,6 +33,8 @@ type State struct {
 
 	tree    *tree // nil if it was not read
 	treeErr error
+
+	incidents []incident.Entry
 }
 
 // Server is a server that serves clients. The exported fields come from srvr.
@@ -118,6 +121,7 @@ func Check(state *State) []Finding {
 		all.checkKafka(state.tree)
 		all.checkClickHouse(state.tree, state.Servers)
 	}
+	all.checkIncidents(state.incidents)
 	all.checkAdminServers(state)
 	all.checkMigration(state)
 	all.checkCoverage(state)

@@ -32,7 +32,7 @@ var (
 			"slow, check the fsync times first."}
 	elections = rule{Note, "elections",
 		"If you did not restart a server then, look for slow fsyncs, " +
-			"pauses and network errors in the logs of that time."}
+			"pauses and network errors in 'zebu events' or the logs of that time."}
 	expiredSessions = rule{Note, "sessions",
 		"Their ephemeral nodes and locks were deleted. Look for clients that crash, " +
 			"pause for longer than their timeout, or do not close their sessions."}

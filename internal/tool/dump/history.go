@@ -18,6 +18,7 @@ type History struct {
 	Only        past.Selection
 	Format      Format
 	AuditFiles  []string
+	Clients     []ClientSource
 }
 
 // Run prints a line for each change and each gap, and then a summary.
@@ -41,10 +42,12 @@ func (h *History) Run(ctx context.Context, out io.Writer) (err error) {
 	if r.clients, err = readAuditLogs(ctx, h.AuditFiles, r.names); err != nil {
 		return err
 	}
+	r.clients.addSources(ctx, h.Clients)
 	defer func() { err = errors.Join(err, r.keys.close(), w.Flush()) }()
 	if err := source.Read(ctx, r); err != nil {
 		return err
 	}
+	r.summary.Notes = append(r.summary.Notes, r.clients.notes()...)
 	return errors.Join(r.printSummary(source), r.damageError())
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"zebu/internal/data/past"
+	"zebu/internal/incident"
 	"zebu/internal/sys/terminal"
 	"zebu/proto"
 )
@@ -35,11 +36,62 @@ func (c *clientInfo) merge(other *clientInfo) *clientInfo {
 	return &clientInfo{union(c.Addresses, other.Addresses), union(c.Users, other.Users)}
 }
 
-// clientFinder has all that is known about clients, which transaction logs do not record. Its only
-// source is the audit logs.
+// clientFinder has all that is known about clients, which transaction logs do not record. Its
+// sources are audit logs, and the incidents of servers.
 type clientFinder struct {
 	sessions map[proto.SessionID]*clientInfo
 	calls    []etcdCall // sorted by time
+
+	writers     map[string][]incident.Entry // by session, sorted by time
+	unread      []func() ([]incident.Entry, []string)
+	gaps        []string // what the sources could not get
+	lacksWriter bool
+}
+
+// ClientSource returns incidents of the kind Session, and says what it could not get.
+type ClientSource func(context.Context) (found []incident.Entry, gaps []string)
+
+// addSources adds sources that are read when the first session is not in the audit logs.
+func (f *clientFinder) addSources(ctx context.Context, sources []ClientSource) {
+	f.writers = map[string][]incident.Entry{}
+	for _, read := range sources {
+		f.unread = append(f.unread, func() ([]incident.Entry, []string) { return read(ctx) })
+	}
+}
+
+// notes says why clients are missing, if any are.
+func (f *clientFinder) notes() (lines []string) {
+	for _, gap := range f.gaps {
+		if f.lacksWriter {
+			lines = append(lines, "Clients may be missing: "+gap)
+		}
+	}
+	return lines
+}
+
+// findWriter returns the client that a session had at a time, or nil.
+func (f *clientFinder) findWriter(s *sessionInfo, at time.Time) *clientInfo {
+	// A session can move, so one server's records are not enough.
+	for len(f.unread) > 0 {
+		found, gaps := f.unread[0]()
+		f.unread, f.gaps = f.unread[1:], append(f.gaps, gaps...)
+		for _, e := range found {
+			f.writers[e.Session] = append(f.writers[e.Session], e)
+		}
+		for _, list := range f.writers {
+			slices.SortFunc(list, func(a, b incident.Entry) int { return a.Time.Compare(b.Time) })
+		}
+	}
+	list := f.writers[s.ID]
+	if len(list) == 0 {
+		f.lacksWriter = true
+		return nil
+	}
+	// A record precedes its write. But the transaction has only milliseconds, of the leader's clock.
+	later, _ := slices.BinarySearchFunc(list, at.Add(time.Millisecond),
+		func(e incident.Entry, t time.Time) int { return e.Time.Compare(t) })
+	e := &list[max(0, later-1)]
+	return &clientInfo{Addresses: []string{e.Client}, Users: e.Users}
 }
 
 // etcdCall is a successful request of the etcd API. It has no session, so only its time and its
@@ -57,8 +109,11 @@ const maxAuditDelay = 2 * time.Second
 
 // find returns the client of a change, or nil. If several calls fit, it returns all their clients.
 func (f *clientFinder) find(c *change) (found *clientInfo) {
-	if c.Session != nil {
+	if c.Session != nil && f.sessions[c.Session.id] != nil {
 		return f.sessions[c.Session.id]
+	}
+	if c.Session != nil {
+		return f.findWriter(c.Session, c.Time)
 	}
 	if c.Server == nil {
 		return nil

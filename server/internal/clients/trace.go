@@ -2,6 +2,7 @@ package clients
 
 import (
 	"fmt"
+	"sync"
 
 	"zebu/internal/incident"
 	"zebu/proto"
@@ -15,10 +16,16 @@ import (
 
 // trace is what a connection keeps for incidents. Only the loop changes it.
 type trace struct {
-	client  string // the address and port; it does not change after the handshake
-	session *sessionClient
+	client    string // the address and port; it does not change after the handshake
+	session   *sessionClient
+	*inFlight // nil while there are none, so that idle connections need no memory
+}
 
-	// taken[first:] are the requests in flight, oldest first. paths has their paths.
+var inFlights = sync.Pool{New: func() any { return new(inFlight) }}
+
+// inFlight has the requests of a connection that the loop has taken and not answered.
+type inFlight struct {
+	// taken[first:] are these requests, oldest first. paths has their paths.
 	taken []takenRequest
 	first int
 	paths []byte
@@ -37,8 +44,8 @@ type takenRequest struct {
 const (
 	// maxTracedPath is a little more than an incident shows of a path.
 	maxTracedPath = 204
-	// maxIdleTrace is the number of requests for which an idle connection keeps memory.
-	maxIdleTrace = 256
+	// minCompaction is the smallest number of answered requests that are removed at once.
+	minCompaction = 64
 )
 
 // Taken notes a request that the loop is about to pass to the replica.
@@ -50,6 +57,9 @@ func Taken(rc *replica.Conn, req *replica.Request, now proto.Millis) {
 	}
 	if c.env.Config.Log.SlowRequest <= 0 {
 		return
+	}
+	if t.inFlight == nil {
+		t.inFlight = inFlights.Get().(*inFlight)
 	}
 	t.paths = append(t.paths, pathOf(req)...)
 	t.taken = append(t.taken, takenRequest{
@@ -93,11 +103,11 @@ func (t *trace) pathAt(i int) string {
 func (t *trace) dropThrough(i int) {
 	t.first = i + 1
 	switch left := len(t.taken) - t.first; {
-	case left == 0 && cap(t.taken) > maxIdleTrace:
-		t.taken, t.paths, t.first = nil, nil, 0
 	case left == 0:
 		t.taken, t.paths, t.first = t.taken[:0], t.paths[:0], 0
-	case t.first > left+maxIdleTrace/4:
+		inFlights.Put(t.inFlight)
+		t.inFlight = nil
+	case t.first > left+minCompaction:
 		used := t.taken[i].pathEnd
 		t.paths = t.paths[:copy(t.paths, t.paths[used:])]
 		t.taken, t.first = t.taken[:copy(t.taken, t.taken[t.first:])], 0
@@ -125,6 +135,9 @@ func (c *conn) traceReply(o *replica.Output, now proto.Millis) {
 		}
 		return
 	}
+	if t.inFlight == nil {
+		return
+	}
 	for i := t.first; i < len(t.taken); i++ {
 		if t.taken[i].xid != o.Xid {
 			continue
@@ -140,10 +153,10 @@ func (c *conn) traceReply(o *replica.Output, now proto.Millis) {
 // traceEnd notes that a connection has ended. Its client may have given up on a slow request.
 func (c *conn) traceEnd() {
 	t, now := &c.trace, c.env.Now()
-	if t.first < len(t.taken) && c.isSlow(now-t.taken[t.first].at) {
+	if t.inFlight != nil && c.isSlow(now-t.taken[t.first].at) {
 		c.recordSlow(&t.taken[t.first], t.first, proto.ErrConnectionLoss, now)
 	}
-	t.taken, t.paths, t.first = nil, nil, 0
+	t.inFlight = nil
 	if s := t.session; s != nil && s.conn == c {
 		s.update()
 		s.conn, s.endedAt = nil, now
@@ -173,7 +186,7 @@ func (c *conn) recordSlow(r *takenRequest, index int, code proto.ErrCode, now pr
 			path = c.trace.pathAt(index)
 		}
 		if replica.IsWrite(r.op) || r.op == proto.OpSync || r.op == proto.OpCreateSession {
-			rest = delays.CommitStage()
+			rest = delays.CommitStage(r.takenAt)
 		}
 		stages := delays.Explain(nil, r.at, r.takenAt, delay.Queue, loopCauses...)
 		stages = delays.Explain(stages, r.takenAt, now, rest, loopCauses...)

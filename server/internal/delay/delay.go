@@ -67,7 +67,9 @@ type Tracker struct {
 
 	mu         sync.Mutex
 	periods    [numCauses][]period // sorted, and without overlaps
-	commit     incident.Stage
+	commit     string              // what a write waits for in the current role
+	before     string              // the same for the role before, which has served until electionAt
+	electionAt proto.Millis
 	ranAt      proto.Millis // when the process was last seen running
 	pauseLimit proto.Millis // 0 while pauses cannot be noticed
 }
@@ -81,22 +83,26 @@ func NewTracker(c *conf.Config, journal *incident.Journal) *Tracker {
 	if c != nil && c.Distributed() {
 		t.minWrite = minMemberWrite
 	}
-	t.SetCommitText("being logged and applied with other writes")
+	t.commit = "being logged and applied with other writes"
 	return t
 }
 
-// SetCommitText says what a write waits for in the current role.
-func (t *Tracker) SetCommitText(text string) {
+// SetCommitText says what a write waits for in a role that follows an election, which has begun at
+// the given time.
+func (t *Tracker) SetCommitText(text string, election proto.Millis) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.commit = incident.Stage{Name: "commit", Text: text}
+	t.before, t.commit, t.electionAt = t.commit, text, election
 }
 
-// CommitStage returns the stage of a write that the loop has taken.
-func (t *Tracker) CommitStage() incident.Stage {
+// CommitStage returns the stage of a write that the loop has taken at a time.
+func (t *Tracker) CommitStage(at proto.Millis) incident.Stage {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.commit
+	if at < t.electionAt {
+		return incident.Stage{Name: "commit", Text: t.before}
+	}
+	return incident.Stage{Name: "commit", Text: t.commit}
 }
 
 // Begin begins a period. Only one goroutine at a time may begin and end those of a cause.

@@ -69,7 +69,7 @@ func (t *Tracker) Explain(
 	for _, c := range causes {
 		s := stages[c]
 		if c == Commit {
-			s = t.CommitStage()
+			s = t.CommitStage(from)
 		}
 		add(s, shares[c])
 		left -= shares[c]

@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"go.uber.org/zap"
-
 	"zebu/election"
+	"zebu/internal/incident"
 	"zebu/proto"
 )
 
@@ -78,7 +77,10 @@ func (s *Set) reportObstacle(now proto.Millis) {
 	}
 	changed := s.env.Problems.Set(noCandidate, text)
 	if changed && text != "" {
-		s.env.Log.Warn(noCandidate, zap.String("problem", text))
+		s.env.Incidents.Record(incident.Incident{
+			Kind: incident.Election,
+			Text: "this server is no candidate: " + text,
+		})
 	}
 }
 

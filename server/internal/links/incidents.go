@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 
+	"zebu/election"
 	"zebu/internal/incident"
 	"zebu/proto"
 	"zebu/quorum"
@@ -19,6 +20,9 @@ import (
 
 // This file records why roles and links end, how long a member does not serve, and changes of the
 // members. The cores give a reason. The names and the times come from here.
+
+// minSilence is the time without contact that is worth a mention. Heartbeats are much more frequent.
+const minSilence = 3 * election.HeartbeatInterval
 
 // timeline is what a member remembers for its incidents.
 type timeline struct {
@@ -85,7 +89,7 @@ func (s *Set) describeSilence(id proto.ServerID) (text string, silence proto.Mil
 	switch {
 	case last == 0:
 		text = fmt.Sprintf("nothing has come from server %d since the start", id)
-	case c.packetAt != 0 && now-c.packetAt > 2*(now-last)+500:
+	case c.packetAt != 0 && now-last < minSilence && now-c.packetAt > 2*minSilence:
 		silence = now - c.packetAt
 		text = fmt.Sprintf("server %d has been silent on its link for %s, but sends heartbeats",
 			id, incident.Span(silence))
@@ -219,6 +223,14 @@ func (s *Set) explainEnd(err error) incident.Incident {
 		in.Text, in.Millis = s.describeSilence(t.leader)
 	case errors.Is(err, zab.ErrNoQuorum):
 		in.Text, in.Millis = s.describeMissingQuorum()
+	case s.role != proto.Leading:
+		// Another follower may have been the first to find that the leader is silent.
+		if text, silence := s.describeSilence(t.leader); silence >= minSilence {
+			in.Text, in.Millis = text+" ("+in.Text+")", silence
+		}
+	}
+	if in.Routine {
+		return in
 	}
 	// A process that was paused finds that the others are silent, or have left.
 	const recently = 1000
@@ -240,16 +252,16 @@ func (s *Set) describeMissingQuorum() (text string, longest proto.Millis) {
 			continue
 		}
 		about, silence := s.describeSilence(id)
-		isHeard := silence > 0 && silence < 500 && !s.contactOf(id).refuses
+		c, isLinked := s.contactOf(id), s.links[id] != nil
 		switch {
-		case s.links[id] == nil && s.contactOf(id).refuses:
-			about = fmt.Sprintf("server %d refuses connections", id)
-		case s.links[id] == nil && (isHeard || s.contactOf(id).heartbeatAt > s.env.Now()-500):
-			about = fmt.Sprintf("server %d has no link to it", id)
-		case isHeard || (silence == 0 && s.links[id] != nil):
+		case isLinked && silence < minSilence:
 			about = fmt.Sprintf("server %d still answers", id)
-		case s.links[id] != nil:
+		case isLinked:
 			longest = max(longest, silence)
+		case c.refuses:
+			about = fmt.Sprintf("server %d refuses connections", id)
+		case s.env.Now()-max(c.heartbeatAt, c.packetAt) < minSilence:
+			about = fmt.Sprintf("server %d has no link to this server", id)
 		}
 		parts = append(parts, about)
 	}
@@ -274,7 +286,7 @@ func (s *Set) RecordService() {
 		}
 		commit = fmt.Sprintf("waiting for the leader, server %d, and its quorum", leader)
 	}
-	s.env.Delays.SetCommitText(commit)
+	s.env.Delays.SetCommitText(commit, t.outage.since)
 	s.env.Incidents.Record(incident.Incident{
 		Kind: incident.Election,
 		Text: fmt.Sprintf("service begins: this server %s in epoch %d, after %s without service "+

@@ -1,0 +1,119 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"zebu/internal/data/past"
+	"zebu/internal/incident"
+	"zebu/internal/tool/timeline"
+)
+
+const eventsHelp = `Print what has happened on all members of an ensemble, as one timeline with causes:
+expired sessions and leases, elections, lost links, slow requests and disks, stalls,
+limits that clients have reached, changes of the members, starts and stops.
+
+The command asks the AdminServers, or the client URLs of 'zebu etcd'. It needs no
+quorum, and names the members that it could not ask. --dir reads the events in a data
+directory instead, such as that of a member that is down. See docs/incidents.md.
+
+` + serversHelp + `
+
+Exit codes: 0 at least one server has answered, 1 none has, 2 invalid command line.`
+
+type eventsFlags struct {
+	servers         serverFlags
+	output          outputFlag
+	times           timeFlags
+	kinds, sessions []string
+	dirs            []string
+	limit           int
+}
+
+func newEventsCommand() *cobra.Command {
+	var f eventsFlags
+	cmd := &cobra.Command{
+		Use:   "events [SERVER...]",
+		Short: "Print why sessions expired, leaders changed and requests were slow",
+		Long:  eventsHelp,
+		Example: `  zebu events --server zk1 --since 1h
+  zebu events --server zk1 --session 0x100004f2a3b0001
+  zebu events --server http://etcd1:2379 --kind election,slow-disk -o json`,
+		Args: anyServers,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			q, err := f.query()
+			if err != nil {
+				return usage(cmd, err)
+			}
+			return f.run(cmd, args, q)
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringSliceVar(&f.kinds, "kind", nil, "print only these `KINDS`: "+kindNames())
+	flags.StringSliceVar(&f.sessions, "session", nil,
+		"print only the events of the session or etcd lease with this `ID`")
+	flags.IntVar(&f.limit, "limit", 50, "print only the latest `N` of each kind; 0 prints all")
+	flags.StringArrayVar(&f.dirs, "dir", nil, "read the data directory `DIR`; repeatable")
+	f.times.add(cmd)
+	f.output.add(cmd, "text", "")
+	f.servers.add(cmd, 5*time.Second)
+	return cmd
+}
+
+func kindNames() string {
+	var names []string
+	for _, k := range incident.Kinds() {
+		names = append(names, string(k))
+	}
+	return strings.Join(names, ", ")
+}
+
+func (f *eventsFlags) query() (q incident.Query, err error) {
+	var times past.Selection
+	if err := f.times.parse(&times); err != nil {
+		return q, err
+	}
+	q.Since, q.Until = times.Since, times.Until
+	for _, name := range f.kinds {
+		if !slices.Contains(incident.Kinds(), incident.Kind(name)) {
+			return q, fmt.Errorf("--kind %q: expected one of %s", name, kindNames())
+		}
+		q.Kinds = append(q.Kinds, incident.Kind(name))
+	}
+	if q.Sessions, err = incident.ParseSessions(f.sessions); err != nil {
+		return q, fmt.Errorf("--%w", err)
+	}
+	if f.limit < 0 {
+		return q, fmt.Errorf("--limit %d: expected 0 or more", f.limit)
+	}
+	return q, f.output.check()
+}
+
+func (f *eventsFlags) run(cmd *cobra.Command, args []string, q incident.Query) error {
+	var sources []timeline.Source
+	namesServer := len(args) > 0 || cmd.Flags().Changed("server") || cmd.Flags().Changed("config")
+	if namesServer || len(f.dirs) == 0 {
+		t, err := f.servers.target(cmd, args)
+		if err != nil {
+			return err
+		}
+		sources = timeline.Members(t, t.Find(cmd.Context()))
+	}
+	for _, dir := range f.dirs {
+		sources = append(sources, timeline.Dir(dir))
+	}
+	t := timeline.Collect(cmd.Context(), sources, q)
+	t.KeepLatest(f.limit)
+	write := t.WriteText
+	if f.output.json() {
+		write = t.WriteJSON
+	}
+	if err := write(cmd.OutOrStdout()); err != nil {
+		return err
+	}
+	return t.Err()
+}

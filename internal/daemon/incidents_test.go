@@ -1,0 +1,100 @@
+package daemon
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-zookeeper/zk"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"zebu/admin"
+	"zebu/internal/access/guard"
+	"zebu/internal/incident"
+)
+
+// TestIncidentsGiveNoMoreThanTheClientPorts asks for incidents while the server gets more and more
+// protection.
+func TestIncidentsGiveNoMoreThanTheClientPorts(t *testing.T) {
+	dir := t.TempDir()
+	cfg := load(t, dir, fmt.Sprintf("dataDir=%s\nclientPort=0\nclientPortAddress=127.0.0.1\n"+
+		"etcd.clientPort=0\netcd.clientPortAddress=127.0.0.1\nadmin.enableServer=false\n"+
+		"forceSync=no\npreAllocSize=64\n", dir), 1)
+	d, err := Open(Options{Config: cfg, Log: zap.NewNop()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan error)
+	go func() { done <- d.Run(t.Context()) }()
+	t.Cleanup(func() { <-done })
+	j := d.server.Incidents()
+	j.Record(incident.Incident{Kind: incident.Link, Text: "link"})
+	j.Record(incident.Incident{Kind: incident.Limit, Text: "znode"})
+	j.Record(incident.Incident{Kind: incident.Limit, Text: "key", Etcd: true})
+
+	adminServer := httptest.NewServer(admin.Handler(admin.Options{Report: d.server.Report(), Guard: d.newGuard()}))
+	defer adminServer.Close()
+	etcdPort := httptest.NewServer(admin.EtcdReports(d.server.Report(), d.newGuard(), true))
+	defer etcdPort.Close()
+	expect := func(at *httptest.Server, authorization, etcdUser, want string) {
+		t.Helper()
+		r, _ := http.NewRequest(http.MethodGet, at.URL+incident.Path+"?kind=link&kind=limit", nil)
+		r.Header.Set("Authorization", authorization)
+		r.Header.Set(guard.EtcdUserHeader, base64.StdEncoding.EncodeToString([]byte(etcdUser)))
+		resp, err := at.Client().Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		var a incident.Answer
+		err = json.NewDecoder(resp.Body).Decode(&a)
+		var texts []string
+		for _, in := range a.Incidents {
+			texts = append(texts, in.Text)
+		}
+		if got := strings.Join(texts, " "); got != want || len(a.Withheld) != 3-len(texts) {
+			t.Errorf("got %q, want %q; withheld: %q; %v", got, want, a.Withheld, err)
+		}
+	}
+	expect(adminServer, "", "", "link znode key")
+	expect(etcdPort, "", "", "link key")
+
+	etcd, err := clientv3.New(clientv3.Config{
+		Endpoints: []string{d.etcd.clients[0].listener.Addr().String()},
+		Logger:    zap.NewNop(),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer etcd.Close()
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(etcd.Grant(t.Context(), 60))
+	if named := j.Latest(incident.Query{Kinds: []incident.Kind{incident.Lease}}); len(named) != 1 || !named[0].Etcd {
+		t.Errorf("the client of the lease: %+v", named)
+	}
+	must(etcd.UserAdd(t.Context(), "root", "secret"))
+	must(etcd.UserGrantRole(t.Context(), "root", "root"))
+	must(etcd.AuthEnable(t.Context()))
+	expect(adminServer, "", "", "link znode")
+	expect(etcdPort, "", "root:secret", "link key")
+	expect(etcdPort, "", "root:wrong", "link")
+
+	c, _, err := zk.Connect([]string{d.server.Addr().String()}, time.Minute, zk.WithLogInfo(false))
+	must(nil, err)
+	defer c.Close()
+	must(c.SetACL("/", zk.DigestACL(zk.PermAll, "ops", "secret"), -1))
+	expect(adminServer, "", "", "link")
+	expect(adminServer, "digest ops:wrong", "", "link")
+	expect(adminServer, "digest ops:secret", "root:secret", "link znode key")
+}

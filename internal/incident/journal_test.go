@@ -1,0 +1,247 @@
+package incident
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"zebu/internal/sys/vfs"
+	"zebu/proto"
+)
+
+func texts(list []Incident) (all []string) {
+	for _, in := range list {
+		all = append(all, in.Text)
+	}
+	return all
+}
+
+func expectTexts(t *testing.T, list []Incident, want ...string) {
+	t.Helper()
+	if got := texts(list); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// The tests with synctest sleep only on its clock.
+
+func TestFloodHidesNothingElse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		core, logs := observer.New(zap.InfoLevel)
+		j := NewJournal(zap.New(core))
+		j.Record(Incident{Kind: Election, Text: "election"})
+		for port := range 1000 {
+			j.Record(Incident{Kind: SlowRequest, Client: fmt.Sprint("10.0.0.1:", port/100)})
+		}
+		j.Record(Incident{Kind: SlowRequest, Client: "10.0.0.2:1", Text: "quiet"})
+		const summary = "too many events of the kind slow-request: 970 left out in "
+		expectTexts(t, j.Latest(Query{Limit: 2}), "quiet", summary+"0 ms")
+		time.Sleep(summaryDelay + time.Second)
+		if n := logs.FilterMessage(summary + "5.0 s").Len(); n != 1 || logs.Len() != 33 {
+			t.Errorf("%d summaries in %d lines", n, logs.Len())
+		}
+
+		for range 2000 {
+			time.Sleep(time.Second)
+			j.Record(Incident{Kind: SlowRequest})
+		}
+		if n := len(j.Latest(Query{Kinds: []Kind{SlowRequest}})); n != kinds[SlowRequest].keep {
+			t.Errorf("%d are kept", n)
+		}
+		expectTexts(t, j.Latest(Query{Kinds: []Kind{Election}}), "election")
+	})
+}
+
+func TestTextsOfClientsStayOneShortLine(t *testing.T) {
+	j := NewJournal(zap.NewNop())
+	name := "/a\nb\x1b[2J" + strings.Repeat("é", 1<<16)
+	users := Users([]proto.ID{{Scheme: "ip", ID: "::1"}, {Scheme: "digest", ID: "ann:HASH"}})
+	j.Record(Incident{Kind: Limit, Text: Who("c", users) + Quote(name) + name, Paths: []string{name}})
+	in := j.Latest(Query{})[0]
+	if strings.ContainsAny(in.Text, "\n\x1b") || len(in.Text) > maxText || len(in.Paths[0]) > maxName {
+		t.Errorf("%q", in.Text)
+	}
+	if !strings.HasPrefix(in.Text, `c (ann)"/a\nb\x1b`) {
+		t.Errorf("%.40q", in.Text)
+	}
+}
+
+func open(fs vfs.FS, dir string) *Journal {
+	j := NewJournal(zap.NewNop())
+	j.Open(fs, dir)
+	return j
+}
+
+func expectFile(t *testing.T, dir string, want ...string) {
+	t.Helper()
+	list, err := ReadFile(dir, Query{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	expectTexts(t, list, want...)
+}
+
+func TestFileOutlastsDamage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		path := filepath.Join(dir, FileName)
+		j := open(vfs.OS, dir)
+		j.Record(Incident{Kind: Start, Text: "one"})
+		synctest.Wait()
+		expectFile(t, dir, "one") // without Close, as after kill -9
+		j.Close()
+
+		text, _ := os.ReadFile(path)
+		damage := strings.Repeat("\x00", 3*maxLine) + "\n[]\n" + `{"kind":"start","te`
+		if err := os.WriteFile(path, append(text, damage...), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		j = open(vfs.OS, dir)
+		defer j.Close()
+		j.Record(Incident{Kind: Start, Text: "two"})
+		synctest.Wait()
+		expectFile(t, dir, "one", "two")
+
+		_ = os.Remove(path)
+		j.Record(Incident{Kind: Start, Text: "three"})
+		time.Sleep(time.Second)
+		expectFile(t, dir, "one", "two", "three")
+	})
+}
+
+func TestFileStaysSmall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		j := open(vfs.OS, dir)
+		j.Record(Incident{Kind: Election, Text: "election"})
+		for range 60 {
+			time.Sleep(time.Minute)
+			for range 50 {
+				j.Record(Incident{Kind: Members})
+			}
+		}
+		j.Close()
+		all, _ := ReadFile(dir, Query{})
+		if len(all) > 1300 || all[0].Text != "election" {
+			t.Errorf("%d lines, the first is %q", len(all), all[0].Text)
+		}
+	})
+}
+
+func TestFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var full atomic.Bool
+		dir := t.TempDir()
+		j := open(vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
+			if op == vfs.OpWrite && full.Load() {
+				return &vfs.Fault{Err: syscall.ENOSPC, Short: 10}
+			}
+			return nil
+		}), dir)
+		defer j.Close()
+		j.Record(Incident{Kind: Link, Text: "one"})
+		synctest.Wait()
+		full.Store(true)
+		j.Record(Incident{Kind: Link, Text: "two"})
+		time.Sleep(time.Minute)
+		expectFile(t, dir, "one")
+		expectTexts(t, j.Latest(Query{}), "one", "two")
+		full.Store(false)
+		time.Sleep(time.Minute)
+		expectFile(t, dir, "one", "two")
+	})
+}
+
+func TestDiskThatHangsHoldsUpNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		resume := make(chan struct{})
+		defer close(resume)
+		j := open(vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
+			if op == vfs.OpWrite {
+				<-resume
+				return &vfs.Fault{Err: syscall.EIO}
+			}
+			return nil
+		}), t.TempDir())
+		for range 1000 {
+			j.Record(Incident{Kind: Link})
+			time.Sleep(time.Second)
+		}
+		if n := len(j.Latest(Query{})); n != kinds[Link].keep {
+			t.Errorf("%d are kept", n)
+		}
+		j.Close()
+	})
+}
+
+func TestQuery(t *testing.T) {
+	at := func(second int64) time.Time { return time.Unix(second, 0).UTC() }
+	j := NewJournal(zap.NewNop())
+	j.Record(Incident{Kind: Session, Time: at(1), Text: "writer", Session: "0xab"})
+	j.Record(Incident{Kind: Election, Time: at(9), Text: "election", Millis: 5000})
+	j.Record(Incident{Kind: SessionExpired, Time: at(20), Text: "expiry", Session: "0xab"})
+	for text, want := range map[string][]string{
+		"":                           {"election", "expiry"},
+		"session=00AB":               {"writer", "expiry"},
+		"kind=session&kind=unknown":  {"writer"},
+		"limit=1":                    {"expiry"},
+		"until=1970-01-01T00:00:05Z": {"election"},
+		"since=1970-01-01T00:00:10Z": {"expiry"},
+	} {
+		values, _ := url.ParseQuery(text)
+		q, err := ParseQuery(values)
+		values, _ = url.ParseQuery(q.Encode())
+		if again, _ := ParseQuery(values); err != nil || !reflect.DeepEqual(q, again) {
+			t.Errorf("%s: %v, %v", text, again, err)
+		}
+		expectTexts(t, j.Latest(q), want...)
+	}
+	for _, text := range []string{"since=1h", "limit=-1", "session=x"} {
+		values, _ := url.ParseQuery(text)
+		if _, err := ParseQuery(values); err == nil {
+			t.Errorf("%s is accepted", text)
+		}
+	}
+}
+
+func TestRestrict(t *testing.T) {
+	j := NewJournal(zap.NewNop())
+	j.Record(Incident{Kind: Election, Text: "election"})
+	j.Record(Incident{Kind: SlowRequest, Text: "key", Etcd: true})
+	j.Record(Incident{Kind: SlowRequest, Text: "znode"})
+	no := errors.New("no")
+	expectTexts(t, j.Answer(1, Query{}, nil, no).Incidents, "election", "znode")
+	a := j.Answer(1, Query{Limit: 2}, no, nil)
+	expectTexts(t, a.Incidents, "election", "key")
+	if len(a.Withheld) != 1 {
+		t.Errorf("withheld: %q", a.Withheld)
+	}
+}
+
+func TestMergeKeepsTheLastContact(t *testing.T) {
+	expiry := func(client string, silence proto.Millis) []Incident {
+		in := Incident{Kind: SessionExpired, Session: "0x1", Client: client, Millis: silence}
+		in.Time = time.Unix(2, 0)
+		return []Incident{in, {Kind: Link, Time: time.Unix(1, 0)}}
+	}
+	all := Merge([]Answer{
+		{Server: 1, Incidents: expiry("", 0)},
+		{Server: 2, Incidents: expiry("last", 4100)},
+		{Server: 3, Incidents: expiry("earlier", 90_000)},
+	})
+	if len(all) != 4 || all[3].Server != 2 || all[3].Client != "last" {
+		t.Errorf("%+v", all)
+	}
+}

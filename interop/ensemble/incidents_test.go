@@ -1,0 +1,177 @@
+package ensemble
+
+import (
+	"fmt"
+	"os/exec"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
+	"zebu/proto"
+)
+
+// stage is an ensemble of three with AdminServers, which server 3 leads at first.
+type stage struct {
+	*peertest.Ensemble
+	t *testing.T
+}
+
+func newStage(t *testing.T, lines ...string) stage {
+	e := peertest.NewEmptyEnsemble(t, append(lines, "tickTime=200", "initLimit=50", "syncLimit=25",
+		"minSessionTimeout=400", "maxSessionTimeout=60000", "zebu.slowRequestMs=300")...)
+	e.Properties = peertest.Properties
+	for range 3 {
+		e.Add("zebu").Lines = []string{
+			"admin.enableServer=true", "admin.serverAddress=127.0.0.1",
+			fmt.Sprint("admin.serverPort=", peertest.FreePort(t)),
+		}
+	}
+	e.StartWithLeader(3)
+	return stage{e, t}
+}
+
+func (s stage) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// connect opens a session of a user on a member.
+func (s stage) connect(id int, user string, timeout time.Duration) *peertest.RawClient {
+	s.t.Helper()
+	c, err := peertest.ConnectRaw(s.Member(id).Addr(), timeout)
+	s.must(err)
+	s.t.Cleanup(func() { c.Close() })
+	s.must(c.Auth("digest", user+":secret"))
+	return c
+}
+
+func (s stage) create(c *peertest.RawClient, path string, mode proto.CreateMode) {
+	s.t.Helper()
+	_, err := c.Create(path, "data", mode, peertest.OpenACL)
+	s.must(err)
+}
+
+func (s stage) signal(id int, signal syscall.Signal) { s.must(s.Member(id).Server.Signal(signal)) }
+
+// ask runs one command, and waits until its output matches all patterns, or until it succeeds if
+// there are none. SERVER stands for the client port of server 1.
+func (s stage) ask(command string, patterns ...string) {
+	s.t.Helper()
+	args := strings.Fields(strings.ReplaceAll(command, "SERVER", s.Member(1).Addr()))
+	var out []byte
+	defer func() { s.t.Logf("zebu %s\n%s", command, out) }()
+	wait.Until(s.t, "an answer with "+strings.Join(patterns, " and "), func() bool {
+		var err error
+		out, err = exec.Command(peertest.Zebu(s.t).Binary, args...).CombinedOutput()
+		for _, pattern := range patterns {
+			if !regexp.MustCompile(pattern).Match(out) {
+				return false
+			}
+		}
+		return err == nil || len(patterns) > 0
+	})
+}
+
+// TestQuestionsAfterIncidents stages incidents. Afterwards it asks each question of
+// docs/incidents.md with one command, which names only server 1.
+func TestQuestionsAfterIncidents(t *testing.T) {
+	if level.Short() {
+		t.Skip("it takes several seconds")
+	}
+	s := newStage(t)
+
+	// A client of server 2 deletes a subtree, and closes its session.
+	ann := s.connect(2, "ann", time.Minute)
+	s.create(ann, "/app", proto.Persistent)
+	s.create(ann, "/app/config", proto.Persistent)
+	before := time.Now()
+	wait.Until(t, "a later time", func() bool { return time.Since(before) > 2*time.Millisecond })
+	for _, path := range []string{"/app/config", "/app"} {
+		_, err := ann.MustCall(proto.OpDelete, &proto.PathVersion{Path: path, Version: -1})
+		s.must(err)
+	}
+	_, err := ann.MustCall(proto.OpCloseSession, nil)
+	s.must(err)
+
+	// Another one takes a lock and hangs. A third one floods the server.
+	bob := s.connect(2, "bob", time.Second)
+	s.create(bob, "/lock", proto.Ephemeral)
+	flooder := s.connect(2, "flooder", time.Minute)
+	wait.Until(t, "the expiry", func() bool {
+		reply, err := flooder.Call(proto.OpExists, &proto.PathWatchRequest{Path: "/lock"})
+		for range 200 {
+			_, _ = flooder.Call(proto.OpExists, &proto.PathWatchRequest{Path: "/hot"})
+		}
+		return err == nil && reply.Err == proto.ErrNoNode
+	})
+
+	// The leader freezes while a client of server 1 writes. Later it is killed, and starts again.
+	carol := s.connect(1, "carol", time.Minute)
+	s.signal(3, syscall.SIGSTOP)
+	wait.Until(t, "a write that lasts until the election", func() bool { // signals take a moment
+		s.create(carol, "/slow", proto.PersistentSequential)
+		return strings.Contains(s.Member(1).LogSinceStart(), "has been silent")
+	})
+	s.Kill(3)
+	s.ask("events SERVER", `# could not ask server 3: `)
+	s.Start(3)
+
+	s.ask("events SERVER --session "+bob.ConnectResponse.SessionID.String(),
+		` 2 +session-expired +session 0x\w+ of 127.0.0.1:\d+ \(bob\) expired: its timeout is 1.0 s, `+
+			`and its last contact was \d.*open but silent.*1 ephemeral node: /lock\n$`)
+	s.ask("events SERVER --kind election,start --since 10m",
+		`service begins: this server leads in epoch \d+, after \d.* without service.*`+
+			`the cause: server 3 has been silent for \d`,
+		` 3 +start .*did not stop cleanly`)
+	s.ask("events SERVER --kind slow-request",
+		`create /slow from 127.0.0.1:\d+ \(carol\) in session 0x\w+ took \d.*`+
+			`waiting for the leader, server 3`)
+	s.ask("top SERVER --once", `flooder`, `/hot`)
+	s.ask("history /app/config "+s.Member(1).DataDir(),
+		`delete /app/config; client 127.0.0.1:\d+ user ann session `+ann.ConnectResponse.SessionID.String())
+	s.ask(fmt.Sprintf("restore %s --time %s --path /app --to SERVER",
+		s.Member(1).DataDir(), before.Format(time.RFC3339Nano)))
+	_, err = carol.MustCall(proto.OpGetData, &proto.PathWatchRequest{Path: "/app/config"})
+	s.must(err)
+	s.ask("doctor SERVER", `server 3 has been silent`, `\(bob\) expired`, `did not stop cleanly`)
+
+	s.Kill(2)
+	s.ask("events --dir "+s.Member(2).DataDir(), ` 2 +session-expired .*\(bob\)`)
+}
+
+// TestCausesOfOtherElections covers the rarer causes.
+func TestCausesOfOtherElections(t *testing.T) {
+	if !level.Long() {
+		t.Skip("it takes several seconds")
+	}
+	s := newStage(t, "reconfigEnabled=true")
+	s.signal(1, syscall.SIGSTOP)
+	s.signal(2, syscall.SIGSTOP)
+	awaitLog(s.Ensemble, 3, "it has no quorum: server 1 has been silent for")
+	s.signal(1, syscall.SIGCONT)
+	s.signal(2, syscall.SIGCONT)
+	s.AwaitServing(1, 2, 3)
+	s.ask("events SERVER", `leads no more: it has no quorum: server 1 has been silent for \d.*, server 2`,
+		` 1 +stall +this server's process did not run`)
+
+	s.ask("move-leader --server SERVER")
+	s.ask("events SERVER", `handed the leadership over on request`,
+		`the cause: server \d has handed the leadership over`)
+
+	s.AwaitServing(1, 2, 3)
+	s.Stop(2)
+	s.AwaitServing(1, 3)
+	super := s.connect(1, "ops", time.Minute)
+	s.must(super.Auth("digest", "super:test"))
+	_, err := super.MustCall(proto.OpReconfig, &proto.ReconfigRequest{LeavingServers: []byte("2"), CurConfigID: -1})
+	s.must(err)
+	s.ask("events SERVER", `link lost: server 2 has closed the link`,
+		`the members have changed: server 2 is removed; the voters are now the servers 1,3`)
+}

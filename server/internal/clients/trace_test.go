@@ -1,0 +1,33 @@
+package clients
+
+import (
+	"fmt"
+	"testing"
+
+	"zebu/conf"
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/server/internal/env"
+)
+
+// TestTraceOfEndlessPipeline checks that the paths stay right, and the memory small, while there
+// are always requests in flight.
+func TestTraceOfEndlessPipeline(t *testing.T) {
+	const inFlight = 100
+	c := &conn{set: &Set{}}
+	c.env, c.rc.Handle = env.New(conf.Default(), nil, nil), c
+	for xid := range int32(5000) {
+		body := proto.AppendStr(nil, fmt.Sprint("/", xid))
+		Taken(&c.rc, &replica.Request{Xid: xid, Op: proto.OpDelete, Body: body}, 0)
+		if xid < inFlight {
+			continue
+		}
+		if got, want := c.trace.pathAt(c.trace.first), fmt.Sprint("/", xid-inFlight); got != want {
+			t.Fatalf("path %s, want %s", got, want)
+		}
+		c.traceReply(&replica.Output{Xid: xid - inFlight, Op: proto.OpDelete}, 0)
+	}
+	if n := len(c.trace.taken); n > 3*inFlight {
+		t.Errorf("%d requests are kept", n)
+	}
+}

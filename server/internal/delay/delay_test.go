@@ -1,0 +1,56 @@
+package delay
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/internal/incident"
+)
+
+func newTracker() (*Tracker, *incident.Journal) {
+	c, j := &conf.Config{}, incident.NewJournal(zap.NewNop())
+	c.Log.FsyncWarn = time.Second
+	return NewTracker(c, j), j
+}
+
+func TestEachMomentCountsOnce(t *testing.T) {
+	tr, _ := newTracker()
+	tr.Add(LogDisk, 0, 1500)
+	tr.Add(LogDisk, 1501, 2000)
+	tr.Add(LogDisk, 2500, 2505) // too short
+	tr.Add(Busy, 1000, 2200)
+	tr.Begin(Election, 4000)
+	stages := tr.Explain(nil, 500, 3000, Queue, Election, LogDisk, Busy)
+	stages = tr.Explain(stages, 3000, 6000, tr.CommitStage(3000), Election, LogDisk, Busy)
+	in := incident.Slow("x", "", stages)
+	const want = "slow request: x took 5.5 s: 2.0 s waiting for a leader; 1.5 s waiting for the " +
+		"disk of this server's transaction log; 1.0 s being logged and applied with other " +
+		"writes; 800 ms waiting for its turn behind other requests"
+	if in.Text != want || in.Facts["stage"] != "election" {
+		t.Errorf("%+v", in)
+	}
+}
+
+func TestPauseIsNoSlowDisk(t *testing.T) {
+	tr, j := newTracker()
+	tr.WatchForPauses(750, 0)
+	tr.Begin(LogDisk, 100)
+	tr.EndWrite(LogDisk, 5000, "the log", "dataLogDir")
+	if text := tr.OwnFault(0, 5000); !strings.Contains(text, "did not run for about 5.0 s") {
+		t.Errorf("own fault: %q", text)
+	}
+
+	tr.Begin(LogDisk, 5000)
+	tr.Running(5800)
+	tr.Running(6600)
+	tr.EndWrite(LogDisk, 7000, "the log", "dataLogDir")
+	all := j.Latest(incident.Query{})
+	if len(all) != 2 || all[0].Kind != incident.Stall || all[1].Kind != incident.SlowDisk ||
+		all[1].Millis != 2000 {
+		t.Errorf("%+v", all)
+	}
+}
