@@ -154,7 +154,7 @@ var ignored = []unsupported{
 	{"enable-log-rotation=false log-rotation-config-json", "zebu does not rotate its log"},
 	{
 		"warning-apply-duration warning-unary-request-duration",
-		"zebu logs slow syncs of its log instead (fsync.warningthresholdms)",
+		"zebu logs requests that take zebu.slowRequestMs, 500 ms by default",
 	},
 	{"metrics=basic", "zebu always has the histograms of --metrics=extensive"},
 	{"enable-pprof=false", "the AdminServer serves profiles (zebu.pprof)"},
