@@ -24,6 +24,7 @@ const (
 // These limit the memory and the processor time, whatever clients send.
 const (
 	samplesPerSecond = 240 // of each kind
+	exactPerSecond   = 80  // up to this cost, every message is recorded
 	flowsPerPeriod   = 128
 	liveFlows        = 512
 	maxName          = 200 // bytes
@@ -167,7 +168,11 @@ func (r *Recorder) endSecond(now time.Time) []second {
 		return nil
 	}
 	for kind, cost := range r.costs {
-		r.strides[kind].Store(uint64(cost/samplesPerSecond) + 1)
+		stride := uint64(cost/samplesPerSecond) + 1
+		if cost > exactPerSecond {
+			stride = max(2, stride)
+		}
+		r.strides[kind].Store(stride)
 	}
 	r.seconds = append(slices.Clone(r.seconds[max(0, len(r.seconds)-liveSeconds+1):]), r.open)
 	r.period = append(r.period, r.open)

@@ -169,7 +169,7 @@ func TestServersAddUp(t *testing.T) {
 	var reports []*Report
 	for _, id := range []string{"1", "2"} {
 		s := newServer()
-		s.run(10, source{100, EtcdCalls, func() Flow { return request(1, 7, "Put", "\xff", 9) }})
+		s.run(10, source{50, EtcdCalls, func() Flow { return request(1, 7, "Put", "\xff", 9) }})
 		text, _ := json.Marshal(s.Report(s.now, History))
 		r := &Report{}
 		if err := json.Unmarshal(text, r); err != nil {
@@ -178,7 +178,7 @@ func TestServersAddUp(t *testing.T) {
 		r.Server, reports = id, append(reports, r)
 	}
 	sum := Summarize(reports, ByLoad, 5)
-	if r := sum.Paths[0]; r.Path != `\xff` || r.Requests != 200 || len(r.Servers) != 2 {
+	if r := sum.Paths[0]; r.Path != `\xff` || r.Requests != 100 || len(r.Servers) != 2 {
 		t.Errorf("%+v", r)
 	}
 }
@@ -261,7 +261,7 @@ func BenchmarkSample(b *testing.B) {
 
 // BenchmarkEverySample measures the worst case: a load so low that each request is recorded.
 func BenchmarkEverySample(b *testing.B) {
-	s, flows := newServer(), make([]Flow, samplesPerSecond-10)
+	s, flows := newServer(), make([]Flow, exactPerSecond)
 	for i := range flows {
 		flows[i] = crowd.next()
 	}

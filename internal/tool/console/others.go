@@ -125,8 +125,11 @@ func askOthers[T any](c *console, r *request, route string, limit int64) ([]answ
 }
 
 var (
-	errNoAdminServer = errors.New("this server knows no AdminServer of it that it could reach")
-	errNoAnswer      = errors.New("its AdminServer gives this server no report")
+	errNoAdminServer = errors.New("it names no AdminServer that this server can reach. It may be " +
+		"down, be Apache ZooKeeper or an older zebu, or have admin.serverAddress=127.0.0.1 or " +
+		"admin.enableServer=false")
+	errNoAnswer = errors.New("its AdminServer gives this server no report. It may be down, behind " +
+		"a firewall, or have admin.needClientAuth=true")
 )
 
 func (c *console) askOther(r *request, base, route string, limit int64, into any) error {

@@ -119,7 +119,13 @@ func (v *ensembleView) handleKey(e *tcell.EventKey) bool {
 
 func (v *ensembleView) render(c *canvas) {
 	if len(v.last.Servers) == 0 {
-		c.line(dim, "Waiting for the servers…")
+		text := "Waiting for the servers…"
+		if !v.last.Time.IsZero() {
+			text = "No server has a client port for ZooKeeper's API."
+		}
+		c.line(dim, text)
+		c.y++
+		v.traffic.renderBusiest(c)
 		return
 	}
 	var rows []row

@@ -30,7 +30,7 @@ func TestTrafficHasPathsAndClients(t *testing.T) {
 		writer.Must(1, proto.OpCreate, zktest.Create(path, proto.Persistent))
 	}
 	writer.Must(2, proto.OpCreate, zktest.Create("/q/item-", proto.PersistentSequential))
-	writer.Must(3, proto.OpSetData, zktest.Set("/large", make([]byte, 100_000)))
+	writer.Must(3, proto.OpSetData, zktest.Set("/large", make([]byte, 20_000)))
 	watcher.Must(1, proto.OpGetData, zktest.Read("/watched", true))
 	// The read waits in the loop for the write before it.
 	writer.Send(zktest.Request(4, proto.OpMulti, multi{"/q", "/watched"}),
