@@ -3,6 +3,7 @@ package status
 import (
 	"bufio"
 	"encoding/json"
+	"strings"
 
 	"zebu/internal/client/roster"
 )
@@ -15,10 +16,27 @@ type rosterSource interface {
 
 // Roster returns the members and their ports. It has no members if the source does not know them.
 func (r *Report) Roster() *roster.Roster {
-	if s, ok := r.Source.(rosterSource); ok {
-		return s.Roster()
+	s, ok := r.Source.(rosterSource)
+	if !ok {
+		return &roster.Roster{}
 	}
-	return &roster.Roster{}
+	members := s.Roster()
+	if self := members.Member(members.Self); self != nil && self.Client+self.SecureClient == "" {
+		members.Summary = r.summaryText()
+	}
+	return members
+}
+
+// summaryText returns the answer to srvr.
+func (r *Report) summaryText() string {
+	if !r.Server().Serving {
+		return notServing
+	}
+	var text strings.Builder
+	w := bufio.NewWriter(&text)
+	r.srvr(w)
+	_ = w.Flush() // it writes to memory
+	return text.String()
 }
 
 // addr writes the roster as JSON. If clients need credentials to read the members, the whitelist

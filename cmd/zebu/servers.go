@@ -29,11 +29,11 @@ type serverFlags struct {
 func (f *serverFlags) add(cmd *cobra.Command, timeout time.Duration) {
 	flags, o := cmd.Flags(), &f.options
 	flags.StringArrayVar(&o.Servers, "server", nil,
-		"a member of the ensemble, or several: `HOST[:PORT],...` [ZEBU_SERVER]")
+		"`HOST[:PORT]` of a member, or several with commas [ZEBU_SERVER]")
 	flags.BoolVar(&o.Only, "only", false, "use only the named servers, not the other members")
 	flags.DurationVar(&o.Timeout, "timeout", timeout, "how long to wait for each answer")
 	flags.StringArrayVar(&o.Auth, "auth", nil,
-		"`IDENTITY`: digest:USER:PASSWORD, or @FILE with that; repeatable [ZEBU_AUTH]")
+		"an `IDENTITY`: digest:USER:PASSWORD or @FILE; repeatable [ZEBU_AUTH]")
 	flags.StringVar(&o.EtcdUser, "etcd-user", "",
 		"`USER:PASSWORD` or @FILE of an etcd user [ZEBU_ETCD_USER]")
 	flags.StringVar(&o.TLS.CACert, "cacert", "",

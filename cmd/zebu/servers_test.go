@@ -3,6 +3,8 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -115,4 +117,22 @@ func TestWatchInterval(t *testing.T) {
 			t.Errorf("%s: %s, %v, %v", line, got, err, parseErr)
 		}
 	}
+}
+
+func TestStatusWithoutClientPort(t *testing.T) {
+	base, err := freeport.NextRange(3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, url := t.TempDir(), func(n int) string { return fmt.Sprint("http://", loopback, ":", base+n) }
+	writeAt(t, dir+"/zoo.cfg", fmt.Sprintf("admin.enableServer=true\nadmin.serverAddress=%s\nadmin.serverPort=%d\n", loopback, base))
+	member := exec.CommandContext(t.Context(), os.Args[0], "etcd", "--data-dir", dir+"/data", "--zookeeper-config", dir+"/zoo.cfg",
+		"--listen-client-urls", url(1), "--advertise-client-urls", url(1), "--listen-peer-urls", url(2),
+		"--initial-advertise-peer-urls", url(2), "--initial-cluster", "default="+url(2))
+	member.Env = append(os.Environ(), programVariable+"=1")
+	if err := member.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = member.Wait() })
+	wait.Until(t, "the leader", func() bool { return queryStatus(t, url(0)).Leader == url(0) })
 }

@@ -74,7 +74,8 @@ func newStatusCommand() *cobra.Command {
 				return err
 			}
 			p := statusreport.Printer{Out: cmd.OutOrStdout(), JSON: output.json(), Every: watch.every}
-			return p.Run(cmd.Context(), statusreport.NewClientPortQuery(cmd.Context(), t))
+			q := statusreport.NewClientPortQuery(cmd.Context(), t).AlsoByHTTP(t)
+			return p.Run(cmd.Context(), q)
 		},
 	}
 	output.add(cmd, "text", " (with --watch: one object per line)")

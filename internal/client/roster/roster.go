@@ -27,6 +27,8 @@ const (
 type Roster struct {
 	Self    proto.ServerID `json:"self"`
 	Members []Member       `json:"members"`
+	// Summary is the server's answer to srvr. It is for members without a client port.
+	Summary string `json:"srvr,omitempty"`
 }
 
 // Member is one server of a roster.

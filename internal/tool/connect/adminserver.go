@@ -10,7 +10,10 @@ import (
 	"net/http"
 	"strings"
 
+	"zebu/internal/client/fourletter"
+	"zebu/internal/client/roster"
 	"zebu/internal/data/backup"
+	"zebu/status"
 )
 
 // maxDescription is the largest answer in which an AdminServer describes its ensemble, in bytes.
@@ -106,6 +109,25 @@ func (t *Target) BackupClient(ctx context.Context) (*backup.Client, error) {
 		o.Servers = append(o.Servers, m.Admin)
 	}
 	return backup.NewClient(o)
+}
+
+// Summary returns the answer to srvr of a member that has no client port. It asks the AdminServer,
+// or else the etcd API.
+func (t *Target) Summary(ctx context.Context, m *Member) (fourletter.Summary, error) {
+	var r roster.Roster
+	var err error
+	if m.Admin != "" {
+		err = t.getJSON(ctx, m.Admin+roster.Path, &r)
+	} else {
+		err = t.callJSON(ctx, http.MethodGet, m.Etcd+etcdRosterPath, true, &r)
+	}
+	switch {
+	case err != nil:
+		return fourletter.Summary{}, err
+	case strings.HasPrefix(r.Summary, status.ErrNotServing):
+		return fourletter.Summary{}, fourletter.ErrNotServing
+	}
+	return fourletter.ParseSummary(r.Summary)
 }
 
 // errOtherAnswer means that an HTTP server has answered, but not as expected.

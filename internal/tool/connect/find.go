@@ -30,6 +30,7 @@ type contact struct {
 	// hasLine is false for a named server whose ensemble is unknown or another one.
 	hasLine bool
 	host    string // its machine
+	isURL   bool   // the user has named it with a scheme
 	nearby  bool   // that is this machine
 }
 
@@ -52,8 +53,8 @@ type search struct {
 // not answer, it is dropped if it is a guess, or on this machine, where a tunnel can mislead.
 func (t *Target) Find(ctx context.Context) []Member { return t.find(ctx, true) }
 
-// FindClientPorts is like [Target.Find], but does not look for AdminServers. If the user has named
-// several servers, it adds the others only to find the leader.
+// FindClientPorts is like [Target.Find], but looks for an AdminServer only if there is no client
+// port. If the user has named several servers, it adds the others only to find the leader.
 func (t *Target) FindClientPorts(ctx context.Context) []Member { return t.find(ctx, false) }
 
 func (t *Target) find(ctx context.Context, admins bool) []Member {
@@ -69,6 +70,7 @@ func (t *Target) find(ctx context.Context, admins bool) []Member {
 	s.locateAll(ctx, s.contacts)
 	// An observer hears only voters, and ZooKeeper hears no ports. Others may know more.
 	s.locateAll(ctx, s.learnAnnouncements())
+	s.judgeFailures()
 	members := make([]Member, len(s.contacts))
 	for i, c := range s.contacts {
 		members[i] = c.Member
@@ -79,6 +81,20 @@ func (t *Target) find(ctx context.Context, admins bool) []Member {
 		}
 	}
 	return members
+}
+
+// judgeFailures decides about members that do not answer. If another member was found at the same
+// port, neither the port nor this machine's network is the reason.
+func (s *search) judgeFailures() {
+	for _, c := range s.contacts {
+		port := portOf(cmp.Or(c.Client, c.Unconfirmed))
+		works := func(o *contact) bool {
+			return o != s.entry && o.Client != "" && o.Failure == "" && portOf(o.Client) == port
+		}
+		if c.MayBeUp && !c.line.Heard && slices.ContainsFunc(s.contacts, works) {
+			c.MayBeUp = false
+		}
+	}
 }
 
 // lacksLeader reports whether the named servers follow a leader that is not among them.
@@ -98,16 +114,12 @@ func (s *search) identify(ctx context.Context, n name) *contact {
 	if n.admin != "" {
 		url := s.adminScheme(n) + "://" + n.admin
 		tries = append(tries, &contact{Member: Member{Admin: url}, host: hostOf(n.admin)})
+		tries[len(tries)-1].isURL = n.scheme != ""
 	}
 	if n.adminFirst {
 		slices.Reverse(tries)
 	}
 	c := s.firstAnswer(ctx, tries)
-	if n.scheme != "" && errors.Is(c.err, errOtherAnswer) {
-		if p := s.probeEtcd(ctx, c.Admin, true); p.err == nil {
-			c.Admin, c.Etcd, c.probe = "", c.Admin, p
-		}
-	}
 	c.Named, c.ID, c.Commands = true, proto.NoServer, defaultCommands
 	c.nearby = s.isNearby(ctx, c.host)
 	if c.Client != "" && c.err != nil {
@@ -123,6 +135,7 @@ func (s *search) firstAnswer(ctx context.Context, tries []*contact) *contact {
 	defer group.Wait()
 	defer cancel()
 	first, failed := tries[0], make(chan struct{})
+	onePort := len(tries) > 1 && sameAddress(first, tries[1])
 	if len(tries) > 1 {
 		group.Go(func() {
 			select {
@@ -133,7 +146,7 @@ func (s *search) firstAnswer(ctx context.Context, tries []*contact) *contact {
 			}
 			second := tries[1]
 			second.probe = s.probeContact(ctx, second)
-			if second.isServer() && sameAddress(first, second) {
+			if second.isServer() && onePort {
 				cancel() // one port cannot be both
 			}
 		})
@@ -162,7 +175,16 @@ func (s *search) probeContact(ctx context.Context, c *contact) probe {
 	if c.Client != "" {
 		return s.probeClientPort(ctx, c.Client)
 	}
-	return s.probeAdminServer(ctx, c.Admin)
+	p := s.probeAdminServer(ctx, c.Admin)
+	if !errors.Is(p.err, errOtherAnswer) {
+		return p
+	}
+	etcd := s.probeEtcd(ctx, c.Admin, c.isURL)
+	if etcd.err != nil {
+		return p
+	}
+	c.Admin, c.Etcd = "", c.Admin
+	return etcd
 }
 
 func (s *search) adminScheme(n name) string {

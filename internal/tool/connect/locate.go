@@ -55,10 +55,12 @@ func (s *search) locate(ctx context.Context, c *contact, usual usualPorts) {
 	if c.Client == "" {
 		s.locateClientPort(ctx, c, usual)
 	}
-	if c.Admin == "" && s.admins {
+	c.OnlyHTTP = c.line.Announced && c.line.Client+c.line.SecureClient == ""
+	needsHTTP := s.admins || c.OnlyHTTP
+	if c.Admin == "" && needsHTTP {
 		s.locateAdminServer(ctx, c, usual)
 	}
-	if c.Etcd == "" && s.admins {
+	if c.Etcd == "" && needsHTTP {
 		s.locateEtcd(ctx, c)
 	}
 	if commandsPattern.MatchString(c.line.Commands) {
@@ -99,7 +101,7 @@ func (s *search) locateClientPort(ctx context.Context, c *contact, usual usualPo
 	addr, guessed := s.chooseClientPort(c, usual)
 	c.Unconfirmed, c.Failure, c.MayBeUp = "", "", false
 	if addr == "" {
-		c.NoClient = s.whyNoClientPort(c)
+		c.NoClient, c.MayBeUp = s.whyNoClientPort(c), c.line.Heard
 		return
 	}
 	p := s.probeClientPort(ctx, addr)

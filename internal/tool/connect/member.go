@@ -17,6 +17,8 @@ type Member struct {
 	ID       proto.ServerID // [proto.NoServer] if it is unknown, or the server is standalone
 	Named    bool
 	Observer bool
+	// OnlyHTTP says that the member has no client port, like those of 'zebu etcd'.
+	OnlyHTTP bool
 
 	Client   string // HOST:PORT for [Target.Dial], or ""
 	Admin    string // URL of the AdminServer without a path, or ""

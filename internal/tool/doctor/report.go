@@ -28,11 +28,11 @@ type Report struct {
 // Examine queries the servers, reads their state and checks it. If config names a file, it also
 // checks that zoo.cfg.
 func (c *Collector) Examine(ctx context.Context, t *connect.Target, config conf.Options) *Report {
-	q := statusreport.NewQuery(ctx, t)
+	q := statusreport.NewQuery(ctx, t).AlsoByHTTP(t)
 	ensemble := q.Run(ctx)
 	state := newState(ensemble)
 	state.Members, state.Target = q.Members, t
-	// An address that is only a guess must not get the credentials.
+	// An address that is only a guess must not get the credentials, and a URL has no sessions.
 	state.Servers = slices.DeleteFunc(state.Servers, func(s *Server) bool {
 		return !slices.ContainsFunc(q.Members, func(m connect.Member) bool { return m.Client == s.Addr })
 	})

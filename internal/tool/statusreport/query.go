@@ -24,9 +24,10 @@ type Query struct {
 	// Members are the servers that [NewQuery] has found. Addrs has those with a client port.
 	Members []connect.Member
 
-	local bool // only this machine's server decides about the health
-	ran   atomic.Bool
-	hint  string // see [connect.Target]
+	target *connect.Target // for members without a client port; nil leaves them out
+	local  bool            // only this machine's server decides about the health
+	ran    atomic.Bool
+	hint   string // see [connect.Target]
 }
 
 // NewQuery returns a query of the named servers and of the rest of their ensemble.
@@ -34,9 +35,34 @@ func NewQuery(ctx context.Context, t *connect.Target) *Query {
 	return newQuery(t, t.Find(ctx))
 }
 
-// NewClientPortQuery is like [NewQuery], but its members have no AdminServers.
+// NewClientPortQuery is like [NewQuery], but does not look for AdminServers that it does not need.
 func NewClientPortQuery(ctx context.Context, t *connect.Target) *Query {
 	return newQuery(t, t.FindClientPorts(ctx))
+}
+
+// AlsoByHTTP makes reports have rows for members without a client port too.
+func (q *Query) AlsoByHTTP(t *connect.Target) *Query {
+	q.target = t
+	return q
+}
+
+// queryByHTTP returns the status of a member that has no client port.
+func (q *Query) queryByHTTP(ctx context.Context, m *connect.Member) Server {
+	s := Server{Address: cmp.Or(m.Admin, m.Etcd, m.Name()), ID: new(int64(m.ID))}
+	if m.Admin+m.Etcd == "" {
+		s.Role, s.Reason, s.mayBeUp = Down, "none of its ports answers", m.MayBeUp
+		return s
+	}
+	switch sum, err := q.target.Summary(ctx, m); {
+	case errors.Is(err, fourletter.ErrNotServing):
+		s.Role, s.Reason = Looking, "it is electing or joining a leader"
+	case err != nil:
+		s.Role, s.Reason = Down, connect.FailureReason(err, q.Timeout)
+		s.mayBeUp = m.MayBeUp && !m.Named
+	default:
+		s.setSummary(sum)
+	}
+	return s
 }
 
 func newQuery(t *connect.Target, members []connect.Member) *Query {
@@ -67,8 +93,14 @@ func (q *Query) Run(ctx context.Context) *Report {
 		}
 		group.Go(func() { r.Servers[i] = q.queryServer(ctx, addr) })
 	}
+	byHTTP := make([]Server, len(q.Members))
+	for i := range q.Members {
+		if m := &q.Members[i]; m.OnlyHTTP && q.target != nil {
+			group.Go(func() { byHTTP[i] = q.queryByHTTP(ctx, m) })
+		}
+	}
 	group.Wait()
-	q.addMembers(r)
+	q.addMembers(r, byHTTP)
 	r.findProblems(q.Single)
 	if len(q.Members) == 1 && !q.local && r.Healthy && r.Servers[0].follows() {
 		r.warn("%s has a leader, but no other member was asked", q.Addrs[0])
@@ -77,8 +109,13 @@ func (q *Query) Run(ctx context.Context) *Report {
 }
 
 // addMembers adds what the search for the members has found.
-func (q *Query) addMembers(r *Report) {
-	for _, m := range q.Members {
+func (q *Query) addMembers(r *Report, byHTTP []Server) {
+	for at, m := range q.Members {
+		if s := byHTTP[at]; s.Address != "" {
+			s.foreign = q.local && !m.Named
+			r.Servers = append(r.Servers, s)
+			continue
+		}
 		i := slices.Index(q.Addrs, clientPort(&m))
 		if i < 0 {
 			r.notAsked = append(r.notAsked, m.Name()+" was not asked: "+m.NoClient)
@@ -116,12 +153,7 @@ func (q *Query) queryServer(ctx context.Context, addr string) Server {
 		s.Role, s.Reason = Down, connect.FailureReason(err, q.Timeout)
 		return s
 	}
-	s.Role, s.Version, s.LastZxid, s.warning = sum.Mode, sum.Version, sum.Zxid, sum.Problems
-	epoch, zxid := int64(sum.Zxid.Epoch()), sum.Zxid.String()
-	s.Epoch, s.Zxid, s.Nodes = &epoch, &zxid, &sum.Nodes
-	s.Connections, s.Outstanding = &sum.Connections, &sum.Outstanding
-	s.Latency = &latency{sum.LatencyMin, sum.LatencyAvg, sum.LatencyMax}
-	s.Summary = &sum
+	s.setSummary(sum)
 	var more sync.WaitGroup
 	more.Go(func() {
 		if text, err := fourletter.AskWith(ctx, q.Dial, addr, "mntr"); err == nil {
@@ -145,6 +177,15 @@ func (q *Query) queryServer(ctx context.Context, addr string) Server {
 	})
 	more.Wait()
 	return s
+}
+
+func (s *Server) setSummary(sum fourletter.Summary) {
+	s.Role, s.Version, s.LastZxid, s.warning = sum.Mode, sum.Version, sum.Zxid, sum.Problems
+	epoch, zxid := int64(sum.Zxid.Epoch()), sum.Zxid.String()
+	s.Epoch, s.Zxid, s.Nodes = &epoch, &zxid, &sum.Nodes
+	s.Connections, s.Outstanding = &sum.Connections, &sum.Outstanding
+	s.Latency = &latency{sum.LatencyMin, sum.LatencyAvg, sum.LatencyMax}
+	s.Summary = &sum
 }
 
 // queryLastZxid asks a server that does not serve clients for its last zxid. Only zebu answers.

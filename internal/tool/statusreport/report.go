@@ -75,7 +75,8 @@ type latency struct {
 // could not be asked. single says that the other members are unknown.
 func (r *Report) findProblems(single bool) {
 	var leaders, standalone []*Server
-	unseen, follows := single || len(r.notAsked) > 0, false
+	unseen := single || len(r.notAsked) > 0
+	follows := slices.ContainsFunc(r.Servers, func(s Server) bool { return s.follows() })
 	for i := range r.Servers {
 		s := &r.Servers[i]
 		switch s.Role {
@@ -84,7 +85,6 @@ func (r *Report) findProblems(single bool) {
 		case status.Standalone:
 			standalone = append(standalone, s)
 		}
-		follows = follows || s.follows()
 		unseen = unseen || s.mayBeUp || s.foreign
 		r.checkServer(s)
 	}
@@ -127,7 +127,7 @@ func (r *Report) checkServer(s *Server) {
 		report = r.warn
 	}
 	switch {
-	case s.mayBeUp && !r.leaderLacksFollowers():
+	case s.mayBeUp && r.hasQuorum() && !r.leaderLacksFollowers():
 		r.warn("%s cannot be reached from here, but may be up: %s", s.Address, s.Reason)
 	case s.Role == status.ReadOnly:
 		report("%s is read-only: it has no quorum", s.Address)
@@ -138,6 +138,12 @@ func (r *Report) checkServer(s *Server) {
 		report("%s: %s", s.Address, s.warning)
 		s.warning = ""
 	}
+}
+
+func (r *Report) hasQuorum() bool {
+	return slices.ContainsFunc(r.Servers, func(s Server) bool {
+		return s.follows() || s.Role == status.Leader
+	})
 }
 
 // leaderLacksFollowers reports whether the leader says that a voter is missing.
