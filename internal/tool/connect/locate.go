@@ -213,7 +213,7 @@ func (s *search) whyNoAdminServer(c *contact) string {
 		return fmt.Sprintf("its AdminServer has no TLS; to use it without, name it as http://%s",
 			c.locate(l.Admin))
 	case l.Admin+l.SecureAdmin != "":
-		return "its AdminServer is only for its own machine"
+		return "its AdminServer is only for its own machine; see admin.serverAddress"
 	case l.Announced:
 		return "it has no AdminServer; see admin.enableServer"
 	case c.Named && c.err != nil:
