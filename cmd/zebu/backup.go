@@ -58,7 +58,7 @@ func newBackupCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return runUntilInterrupt(cmd, output, func(ctx context.Context, out *backups.Output) error {
+			return output.run(cmd, func(ctx context.Context, out *backups.Output) error {
 				if job.Client, err = t.BackupClient(ctx); err != nil {
 					return err
 				}
@@ -105,16 +105,15 @@ func checkBackupArgs(cmd *cobra.Command, args []string, job *backup.Job) error {
 	return nil
 }
 
-// runUntilInterrupt calls run with a context that SIGINT and SIGTERM end. A later signal ends the
-// process.
-func runUntilInterrupt(
-	cmd *cobra.Command, output outputFlag, run func(context.Context, *backups.Output) error,
+// run calls work with a context that SIGINT and SIGTERM end. A later signal ends the process.
+func (f *outputFlag) run(
+	cmd *cobra.Command, work func(context.Context, *backups.Output) error,
 ) error {
 	ctx, stop := interrupt.Once(cmd.Context(), interrupt.Stop)
 	defer stop()
-	out := backups.NewOutput(output.results(cmd), cmd.ErrOrStderr())
+	out := backups.NewOutput(f.results(cmd), cmd.ErrOrStderr())
 	defer out.Close()
-	err := run(ctx, out)
+	err := work(ctx, out)
 	if ctx.Err() != nil && (errors.Is(err, context.Cause(ctx)) || errors.Is(err, ctx.Err())) {
 		return fmt.Errorf("the %s was interrupted", cmd.Name())
 	}

@@ -143,7 +143,8 @@ func (f *copyFlags) parse(ctx context.Context, args []string, t *connect.Target)
 	if err != nil {
 		return err
 	}
-	o.DestinationAuth, err = copytree.ParseCredentials("dst", &o.Destination, f.dstAuth, f.dstTLS, t)
+	o.DestinationAuth, err = copytree.ParseCredentials(
+		"dst", &o.Destination, f.dstAuth, f.dstTLS, t)
 	if err != nil {
 		return err
 	}

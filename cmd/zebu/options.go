@@ -74,7 +74,7 @@ type outputFlag struct{ value string }
 
 // add adds the flag. plain is the name of the default, and note ends the flag's help.
 func (f *outputFlag) add(cmd *cobra.Command, plain, note string) {
-	cmd.Flags().StringVarP(&f.value, "output", "o", plain, "`FORMAT` of the output: text or json"+note)
+	cmd.Flags().StringVarP(&f.value, "output", "o", plain, "`FORMAT`: text or json"+note)
 }
 
 func (f *outputFlag) check() error { return ui.CheckOutput("--output", f.value) }

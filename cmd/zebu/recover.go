@@ -54,7 +54,7 @@ func newRecoverCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return runUntilInterrupt(cmd, output, func(ctx context.Context, out *backups.Output) error {
+			return output.run(cmd, func(ctx context.Context, out *backups.Output) error {
 				return backups.Recover(ctx, cfg, o, out)
 			})
 		},

@@ -89,7 +89,7 @@ func (f *restoreFlags) run(cmd *cobra.Command, dir string) (err error) {
 	if f.job.Config, err = config.load(cmd, nil); err != nil {
 		return err
 	}
-	return runUntilInterrupt(cmd, f.subtree.output, func(ctx context.Context, out *backups.Output) error {
+	return f.subtree.output.run(cmd, func(ctx context.Context, out *backups.Output) error {
 		if old != nil {
 			if f.job.Old, err = old.BackupClient(ctx); err != nil {
 				return fmt.Errorf("--old: %w", err)
@@ -110,7 +110,8 @@ func (f *restoreFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.zxid, "zxid", "", "restore the state after the transaction with this `ZXID`")
 	flags.StringVar(&f.time, "time", "",
 		"restore the state at this `TIME`: 2026-03-01T14:30:00Z, or 90m for that long ago")
-	flags.StringSliceVar(&f.old, "old", nil, "`SERVER` of the old ensemble; the default port is 8080")
+	flags.StringSliceVar(&f.old, "old", nil,
+		"`SERVER` of the old ensemble; the default port is 8080")
 	flags.Int64Var((*int64)(&f.job.Seen.Epoch), "seen-epoch", 0,
 		"clients have seen no epoch above `N`")
 	flags.Int64Var(&f.job.Seen.Revision, "seen-revision", 0,

@@ -73,7 +73,8 @@ func newStatusCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p := statusreport.Printer{Out: cmd.OutOrStdout(), JSON: output.json(), Every: watch.every}
+			out := cmd.OutOrStdout()
+			p := statusreport.Printer{Out: out, JSON: output.json(), Every: watch.every}
 			q := statusreport.NewClientPortQuery(cmd.Context(), t).AlsoByHTTP(t)
 			return p.Run(cmd.Context(), q)
 		},

@@ -68,7 +68,8 @@ func (t *Target) Authorization() (string, error) {
 		return "ip", nil
 	case a == Auth{Scheme: "ip"}, a == Auth{Scheme: "x509"}:
 		return a.Scheme, nil
-	case a.Scheme == "digest" && a.Credentials != "" && !strings.ContainsAny(a.Credentials, " \r\n"):
+	case a.Scheme == "digest" && a.Credentials != "" &&
+		!strings.ContainsAny(a.Credentials, " \r\n"):
 		return "digest " + a.Credentials, nil
 	}
 	return "", errors.New("--auth: expected digest:USER:PASSWORD without spaces, ip or x509")

@@ -100,7 +100,9 @@ func (s *search) judgeFailures() {
 // lacksLeader reports whether the named servers follow a leader that is not among them.
 func (s *search) lacksLeader() bool {
 	leads := func(c *contact) bool { return c.mode == status.Leader }
-	follows := func(c *contact) bool { return c.mode == status.Follower || c.mode == status.Observer }
+	follows := func(c *contact) bool {
+		return c.mode == status.Follower || c.mode == status.Observer
+	}
 	return slices.ContainsFunc(s.contacts, follows) && !slices.ContainsFunc(s.contacts, leads)
 }
 

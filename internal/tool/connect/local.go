@@ -130,7 +130,8 @@ func isForbidden(file string) bool {
 // localServer returns the configuration that o names, or else that of this machine's server, or
 // nil if there is none.
 func localServer(o conf.Options) (*conf.Config, error) {
-	if o.File = cmp.Or(o.File, LocalFile()); o.File == "" {
+	o.File = cmp.Or(o.File, LocalFile())
+	if o.File == "" {
 		return nil, nil
 	}
 	return preflight.Inspect(o)

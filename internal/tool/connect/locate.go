@@ -44,7 +44,8 @@ func (s *search) entryPorts() usualPorts {
 func (t *Target) allowsHTTP() bool {
 	https := func(n name) bool { return n.scheme == "https" }
 	plain := func(n name) bool { return n.plainAdmin }
-	return !t.wantsTLS || (slices.ContainsFunc(t.names, plain) && !slices.ContainsFunc(t.names, https))
+	chosen := slices.ContainsFunc(t.names, plain) && !slices.ContainsFunc(t.names, https)
+	return chosen || !t.wantsTLS
 }
 
 // locate finds the addresses that a contact lacks.

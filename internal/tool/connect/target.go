@@ -13,6 +13,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/client"
+	"zebu/internal/tool/preflight"
 )
 
 // Servers are the client ports that a command talks to.
@@ -61,7 +62,7 @@ func (t *Target) setDial() {
 	if t.hasServerCerts() {
 		clientTLS = client.TLSFromServer(t.local.LocalClient())
 	}
-	if !t.wantsTLS && t.local != nil && (t.local.Admin.ForceHTTPS || t.local.Admin.PortUnification) {
+	if !t.wantsTLS && t.local != nil && preflight.AdminUsesHTTPS(t.local) {
 		adminTLS = client.TLSFromServer(localAdminClient(t.local))
 	}
 	dialTLS := lazyDialer(clientTLS)

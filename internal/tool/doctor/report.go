@@ -34,7 +34,8 @@ func (c *Collector) Examine(ctx context.Context, t *connect.Target, config conf.
 	state.Members, state.Target = q.Members, t
 	// An address that is only a guess must not get the credentials, and a URL has no sessions.
 	state.Servers = slices.DeleteFunc(state.Servers, func(s *Server) bool {
-		return !slices.ContainsFunc(q.Members, func(m connect.Member) bool { return m.Client == s.Addr })
+		isMember := func(m connect.Member) bool { return m.Client == s.Addr }
+		return !slices.ContainsFunc(q.Members, isMember)
 	})
 	if config.File != "" {
 		state.addConfig(config)

@@ -65,7 +65,8 @@ func Run(ctx context.Context, o Options, out io.Writer) error {
 		}
 		problems = append(problems, err)
 	}
-	return fmt.Errorf("no server has moved the leader:\n%w", errors.Join(append(problems, missing...)...))
+	problems = append(problems, missing...)
+	return fmt.Errorf("no server has moved the leader:\n%w", errors.Join(problems...))
 }
 
 // post sends the command to one server. After an error, mayHaveMoved says whether the server may
