@@ -1,0 +1,91 @@
+package lint
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var (
+	codeBlock = regexp.MustCompile("(?s)```.*?```")
+	localLink = regexp.MustCompile(`\]\(([^:#)\s]*)(#[^)\s]*)?\)`)
+	alertRule = regexp.MustCompile(`- alert: (\w+)`)
+)
+
+// TestLinksLeadSomewhere checks the links between Markdown pages, with their sections.
+func TestLinksLeadSomewhere(t *testing.T) {
+	for _, pattern := range []string{"*.md", "*/*.md", "docs/*/*.md"} {
+		pages, err := filepath.Glob(filepath.Join(root, pattern))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, page := range pages {
+			for _, link := range localLink.FindAllStringSubmatch(prose(t, page), -1) {
+				target, anchor := page, link[2]
+				if link[1] != "" {
+					target = filepath.Join(filepath.Dir(page), link[1])
+				}
+				if _, err := os.Stat(target); err != nil {
+					t.Errorf("%s: %v", page, err)
+					continue
+				}
+				hasSections := filepath.Ext(target) == ".md"
+				if anchor != "" && hasSections && !slices.Contains(sections(t, target), anchor) {
+					t.Errorf("%s links to %s%s, which is not a section", page, link[1], anchor)
+				}
+			}
+		}
+	}
+}
+
+func TestIndexHasAllPages(t *testing.T) {
+	index := prose(t, filepath.Join(root, "docs/README.md"))
+	pages, err := filepath.Glob(filepath.Join(root, "docs/*.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, page := range pages {
+		name := filepath.Base(page)
+		if name != "README.md" && !strings.Contains(index, "]("+name) {
+			t.Errorf("docs/README.md does not link to %s", name)
+		}
+	}
+}
+
+func TestEachAlertIsExplained(t *testing.T) {
+	explained := sections(t, filepath.Join(root, "docs/troubleshooting.md"))
+	rules := prose(t, filepath.Join(root, "dist/monitoring/alerts.yml"))
+	alerts := alertRule.FindAllStringSubmatch(rules, -1)
+	if len(alerts) == 0 {
+		t.Fatal("found no alerts")
+	}
+	for _, alert := range alerts {
+		if !slices.Contains(explained, "#"+strings.ToLower(alert[1])) {
+			t.Errorf("docs/troubleshooting.md has no section %s", alert[1])
+		}
+	}
+}
+
+// prose returns the text of a file without its code blocks.
+func prose(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return codeBlock.ReplaceAllString(string(text), "")
+}
+
+// sections returns the anchors of a page's headings, such as "#first-steps".
+func sections(t *testing.T, page string) []string {
+	t.Helper()
+	var anchors []string
+	for _, h := range heading.FindAllStringSubmatch(prose(t, page), -1) {
+		words := notInAnchor.ReplaceAllString(strings.ToLower(h[1]), "")
+		anchors = append(anchors, "#"+strings.ReplaceAll(words, " ", "-"))
+	}
+	return anchors
+}
