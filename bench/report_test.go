@@ -19,11 +19,12 @@ func TestReportTakesApachesBetterSetUp(t *testing.T) {
 	get := func(ops int64, cpu time.Duration) map[string]*Result {
 		return map[string]*Result{"get": {Ops: ops, Elapsed: time.Second, ServerCPU: cpu}}
 	}
-	c := &comparison{size: quickSize, loads: map[string]map[string]*Result{
+	loads := map[string]map[string]*Result{
 		"zebu":   get(1000, time.Millisecond),
 		"apache": get(100, time.Millisecond),
 		"netty":  get(200, 4*time.Millisecond),
-	}}
+	}
+	c := &comparison{size: quickSize, loads: loads}
 	text := c.report()
 	for _, want := range []string{
 		"| get (/s) | 1,000 | 200 | 5 |\n",
