@@ -13,9 +13,9 @@ import (
 	"zebu/internal/tool/timeline"
 )
 
-const eventsHelp = `Print what has happened on all members of an ensemble, as one timeline with causes:
-expired sessions and leases, elections, lost links, slow requests and disks, stalls,
-limits that clients have reached, changes of the members, starts and stops.
+const eventsHelp = `Print what has happened on all members, as one timeline with causes: expired
+sessions and leases, elections, lost links, slow requests and disks, stalls, limits
+that clients have reached, changes of the members, starts and stops.
 
 The command asks the AdminServers, or the client URLs of 'zebu etcd'. It needs no
 quorum, and names the members that it could not ask. --dir reads the events in a data

@@ -16,8 +16,8 @@ import (
 type Query struct {
 	Since, Until time.Time // zero means no limit
 	Kinds        []Kind
-	// Sessions selects the incidents of these sessions. Unless Kinds is set, that includes the kinds
-	// Session and Lease.
+	// Sessions selects the incidents of these sessions. Unless Kinds is set, that includes the
+	// kinds Session and Lease.
 	Sessions []string
 	Limit    int // only so many of the latest; 0 means all
 }

@@ -87,7 +87,7 @@ func (f *clientFinder) findWriter(s *sessionInfo, at time.Time) *clientInfo {
 		f.lacksWriter = true
 		return nil
 	}
-	// A record precedes its write. But the transaction has only milliseconds, of the leader's clock.
+	// A record precedes its write. But the time of a transaction has only milliseconds.
 	later, _ := slices.BinarySearchFunc(list, at.Add(time.Millisecond),
 		func(e incident.Entry, t time.Time) int { return e.Time.Compare(t) })
 	e := &list[max(0, later-1)]

@@ -80,7 +80,8 @@ func get(
 // Dir returns the source for a data directory. Its server may be running.
 func Dir(dir string) Source {
 	ask := func(_ context.Context, q incident.Query) (a incident.Answer, err error) {
-		starts, err := readDir(dir, incident.Query{Kinds: []incident.Kind{incident.Start}, Limit: 1})
+		lastStart := incident.Query{Kinds: []incident.Kind{incident.Start}, Limit: 1}
+		starts, err := readDir(dir, lastStart)
 		if err != nil {
 			return a, err
 		}

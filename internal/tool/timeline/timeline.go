@@ -55,8 +55,9 @@ func ask(ctx context.Context, sources []Source, q incident.Query) (*Timeline, []
 	for i, s := range sources {
 		group.Go(func() {
 			r, before := &results[i], time.Now()
-			if r.Answer, r.err = s.Ask(ctx, q); !r.Now.IsZero() {
-				r.skew = max(r.Now.Sub(time.Now()), 0) + min(r.Now.Sub(before), 0)
+			r.Answer, r.err = s.Ask(ctx, q)
+			if !r.Now.IsZero() {
+				r.skew = max(time.Until(r.Now), 0) + min(r.Now.Sub(before), 0)
 			}
 		})
 	}
@@ -90,8 +91,9 @@ func (t *Timeline) addNotes(name string, withheld []string, skew time.Duration) 
 		if skew < 0 {
 			direction = "behind"
 		}
+		by := incident.Span(proto.Millis(skew.Abs().Milliseconds()))
 		t.Notes = append(t.Notes, fmt.Sprintf("the clock of %s is %s %s this machine's, and so "+
-			"are its times", name, incident.Span(proto.Millis(skew.Abs().Milliseconds())), direction))
+			"are its times", name, by, direction))
 	}
 }
 

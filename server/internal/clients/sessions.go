@@ -164,7 +164,8 @@ func describeLoss(e *replica.Ending, text, noun string) incident.Incident {
 	if e.Total == 0 {
 		text += "; it had no " + noun + "s"
 	} else {
-		text += "; it loses " + incident.Count(e.Total, noun) + ": " + incident.List(e.Names, e.Total)
+		text += "; it loses " + incident.Count(e.Total, noun) + ": " +
+			incident.List(e.Names, e.Total)
 	}
 	return incident.Incident{
 		Text:    text,

@@ -173,8 +173,8 @@ var (
 	}
 	readerStage = incident.Stage{
 		Name: "connection",
-		Text: "waiting for its turn, for earlier requests of its connection, or for the client to " +
-			"read their replies",
+		Text: "waiting for its turn, for earlier requests of its connection, or for the client " +
+			"to read their replies",
 	}
 )
 

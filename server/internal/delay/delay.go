@@ -68,7 +68,7 @@ type Tracker struct {
 	mu         sync.Mutex
 	periods    [numCauses][]period // sorted, and without overlaps
 	commit     string              // what a write waits for in the current role
-	before     string              // the same for the role before, which has served until electionAt
+	before     string              // the same for the role that has ended at electionAt
 	electionAt proto.Millis
 	ranAt      proto.Millis // when the process was last seen running
 	pauseLimit proto.Millis // 0 while pauses cannot be noticed

@@ -21,7 +21,7 @@ import (
 // This file records why roles and links end, how long a member does not serve, and changes of the
 // members. The cores give a reason. The names and the times come from here.
 
-// minSilence is the time without contact that is worth a mention. Heartbeats are much more frequent.
+// minSilence is the time without contact that is worth a mention.
 const minSilence = 3 * election.HeartbeatInterval
 
 // timeline is what a member remembers for its incidents.
@@ -78,8 +78,10 @@ func (s *Set) contactOf(id proto.ServerID) *contact {
 	return c
 }
 
-func (s *Set) recordPacket(from proto.ServerID)        { s.contactOf(from).packetAt = s.stats.now }
-func (s *Set) recordHeartbeat(from proto.ServerID)     { s.contactOf(from).heartbeatAt = s.stats.now }
+func (s *Set) recordPacket(from proto.ServerID) { s.contactOf(from).packetAt = s.stats.now }
+
+func (s *Set) recordHeartbeat(from proto.ServerID) { s.contactOf(from).heartbeatAt = s.stats.now }
+
 func (s *Set) recordPort(of proto.ServerID, open bool) { s.contactOf(of).refuses = !open }
 
 // describeSilence says for how long nothing has come from a server.

@@ -1,0 +1,64 @@
+package timeline
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"zebu/internal/incident"
+	"zebu/proto"
+)
+
+// member returns a source with a clock that is ahead by skew.
+func member(name string, id proto.ServerID, skew time.Duration, all ...incident.Incident) Source {
+	j := incident.NewJournal(zap.NewNop())
+	for _, in := range all {
+		j.Record(in)
+	}
+	return Source{name, func(_ context.Context, q incident.Query) (incident.Answer, error) {
+		a := j.Answer(id, q, nil, errors.New("no root"))
+		a.Now = a.Now.Add(skew)
+		return a, nil
+	}}
+}
+
+func TestTimelineSaysWhatItLacks(t *testing.T) {
+	at := func(second int64) time.Time { return time.Unix(second, 0) }
+	sources := []Source{
+		member("one", 1, 0,
+			incident.Incident{Time: at(2), Kind: incident.SessionExpired, Session: "0x2", Text: "gone"},
+			incident.Incident{Time: at(3), Kind: incident.SlowRequest, Text: "first"},
+			incident.Incident{Time: at(5), Kind: incident.SlowRequest, Text: "a\nb"}),
+		member("one again", 1, 0, incident.Incident{Kind: incident.Link}),
+		member("two", 2, -time.Hour,
+			incident.Incident{Time: at(1), Kind: incident.Session, Session: "0x2", Client: "c:1"},
+			incident.Incident{Time: at(4), Kind: incident.Limit, Etcd: true}),
+		{"three", func(context.Context, incident.Query) (a incident.Answer, err error) {
+			return a, errors.New("down\x1b")
+		}},
+	}
+	line := Collect(t.Context(), sources, incident.Query{})
+	line.KeepLatest(1)
+	var out strings.Builder
+	if err := errors.Join(line.WriteText(&out), line.Err()); err != nil {
+		t.Fatal(err)
+	}
+	const want = `TIME                      SERVER  KIND             EVENT
+1970-01-01T00:00:02.000Z  1       session-expired  gone; its client was c:1
+1970-01-01T00:00:05.000Z  1       slow-request     a\nb
+# could not ask three: down\u001b
+# two withholds events about etcd clients: no root
+# the clock of two is 1h0m0s behind this machine's, and so are its times
+# not shown: 1 earlier event of the kind slow-request; --limit 0 shows all
+`
+	if out.String() != want {
+		t.Errorf("got:\n%s", &out)
+	}
+	if Collect(t.Context(), sources[3:], incident.Query{}).Err() == nil {
+		t.Error("no error without an answer")
+	}
+}
