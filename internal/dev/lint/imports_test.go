@@ -70,7 +70,7 @@ var layers = []string{
 	"recipes", "internal/sys", "proto", "quorum",
 	"election", "zab", "znode", "session", "watch", "mvcc", "replica",
 	"auth", "etcdfile", "backend", "storage",
-	"internal/traffic", "internal/security", "internal/incident", "status",
+	"internal/traffic", "internal/security", "internal/incident", "internal/client/roster", "status",
 	"internal/client", "transport", "conf", "zktls",
 	"internal/access", "internal/data", "internal/etcd", "sim",
 	"server", "gateway", "discovery", "admin",
