@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -76,6 +77,8 @@ func newCopyCommand() *cobra.Command {
   zebu copy zk1/config etcds://etcd1:2379/config --dst-cacert ca.pem --dst-cert me.pem --dst-key me.key`,
 		Args: arguments(2, 2, "SRC DST"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			isPath := func(arg string) bool { return arg[0] == '/' }
+			f.servers.options.OnlyCredentials = !slices.ContainsFunc(args, isPath)
 			t, err := f.servers.target(cmd, nil)
 			if err != nil {
 				return err

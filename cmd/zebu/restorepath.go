@@ -57,6 +57,7 @@ func (f *restoreFlags) runPath(cmd *cobra.Command, args []string) error {
 	}
 	p := &f.subtree
 	job := &p.job
+	f.servers.options.OnlyCredentials = p.to != "" && p.to != "/"
 	t, err := f.servers.target(cmd, nil)
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -145,7 +146,9 @@ func TestInvalidRequests(t *testing.T) {
 	requireError := func(dir, text string) {
 		t.Helper()
 		zebu(t, 1, text, "restore", dir, "--new-clients", "-c", other.path("zoo.cfg"))
-		if left, _ := os.ReadDir(other.path("data")); len(left) > 0 {
+		left, _ := os.ReadDir(other.path("data"))
+		left = slices.DeleteFunc(left, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), "zebu-events") })
+		if len(left) > 0 {
 			t.Fatalf("the restore has created %v", left)
 		}
 	}

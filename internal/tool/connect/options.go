@@ -21,6 +21,8 @@ type Options struct {
 	AdminServers []string
 	Only         bool // do not look for the other members
 	Timeout      time.Duration
+	// OnlyCredentials says that the command gets its addresses elsewhere, and needs no default.
+	OnlyCredentials bool
 
 	Auth     []string           // SCHEME:CREDENTIALS, ip, x509 or @FILE
 	EtcdUser string             // USER:PASSWORD or @FILE
@@ -66,7 +68,7 @@ func (o *Options) Target() (t *Target, err error) {
 	if err := t.setTLS(o); err != nil {
 		return nil, err
 	}
-	t.Local = len(t.names) == 0
+	t.Local = len(t.names) == 0 && !o.OnlyCredentials
 	// The user may want another server, so a file that was not asked for may have errors.
 	t.local, err = localServer(o.Local)
 	if err != nil && (t.Local || o.Local.File != "") {

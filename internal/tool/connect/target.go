@@ -111,6 +111,9 @@ func (t *Target) ClientPorts(ctx context.Context) (addrs []string, err error) {
 	return nil, err
 }
 
+// WantsTLS reports whether the user has asked for TLS.
+func (t *Target) WantsTLS() bool { return t.wantsTLS }
+
 // UsesTLS reports whether Dial uses TLS for all these addresses.
 func (t *Target) UsesTLS(addrs []string) bool {
 	return !slices.ContainsFunc(addrs, func(addr string) bool { return !t.usesTLS(addr) })

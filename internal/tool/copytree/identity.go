@@ -38,10 +38,10 @@ func ParseEnd(ctx context.Context, text string, t *connect.Target) (mirror.Locat
 }
 
 // sharedCredentials returns the credentials that every command has. For etcd, it stores them in the
-// location. If there are certificates too, an address without TLS gets none.
+// location. If the user has asked for TLS, an address without TLS gets none.
 func sharedCredentials(l *mirror.Location, t *connect.Target) (auths []mirror.Auth) {
 	switch {
-	case t.TLS.IsSet() && l.TLS == nil:
+	case t.WantsTLS() && l.TLS == nil:
 	case l.Etcd && l.User == "":
 		l.User, l.Password, _ = strings.Cut(t.EtcdUser, ":")
 	case !l.Etcd:
@@ -63,6 +63,8 @@ func ParseCredentials(
 	case l.TLS != nil:
 		if (t != mirror.TLS{}) {
 			l.Dial = nil
+		} else if shared.WantsTLS() && !l.Etcd {
+			l.Dial = shared.Dial
 		}
 		t.Flags = "--" + side + "-"
 		l.TLS = &t
