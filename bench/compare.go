@@ -197,8 +197,10 @@ func (f *compareFlags) execute(cmd *cobra.Command) error {
 			c.notes = append(c.notes, fmt.Sprintf("%s: %v", s.name, err))
 		}
 	}
-	if err := publishText(cmd.OutOrStdout(), c.report(), f.out); err != nil {
-		return err
+	for _, section := range c.sections() {
+		if err := publishText(cmd.OutOrStdout(), section, f.out); err != nil {
+			return err
+		}
 	}
 	if f.quick && len(c.notes) > 0 {
 		return fmt.Errorf("not measured: %s", strings.Join(c.notes, "; "))

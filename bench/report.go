@@ -54,27 +54,30 @@ func loadRows(names ...string) []row {
 // rateRow returns only the throughput of a load.
 func rateRow(name string) row { return row{name, perSecond, ofLoad(name, (*Result).Rate)} }
 
-func (c *comparison) rows() []row {
+var oneServerRows = append(loadRows("get", "set", "create"),
+	rateRow("delete"),
+	rateRow("90 % get, 10 % set"),
+	rateRow("one get at a time"),
+	rateRow("one set at a time"),
+)
+
+func (c *comparison) memoryRows() []row {
 	tree := fmt.Sprintf("%s nodes", formatCount(c.size.tree))
 	sessions := fmt.Sprintf("%s idle sessions", formatCount(c.size.sessions))
 	watches := fmt.Sprintf("these with %s watches", formatCount(c.size.watches*c.size.sessions))
-	return append(loadRows("get", "set", "create"),
-		rateRow("delete"),
-		rateRow("90 % get, 10 % set"),
-		rateRow("one get at a time"),
-		rateRow("one set at a time"),
-		row{tree + ", resident after they were created", "MB", ofValue("tree.memory")},
-		row{tree + ", resident after a restart", "MB", ofValue("tree.restarted")},
-		row{tree + ", start on files that zebu wrote", "s", ofValue("tree.start.zebu")},
-		row{tree + ", start on files that Apache wrote", "s", ofValue("tree.start.apache")},
-		row{tree + ", time to write a snapshot", "s", ofValue("snapshot.time")},
-		row{tree + ", p99.9 of writes during snapshots", "ms", ofValue("snapshot.p999")},
-		row{tree + ", p99.9 of writes without snapshots", "ms", ofValue("quiet.p999")},
-		row{sessions + ", resident", "MB", ofValue("sessions.memory")},
-		row{sessions + ", opened", perSecond, ofValue("sessions.rate")},
-		row{watches + " on a node each, resident", "MB", ofValue("watches.distinct.memory")},
-		row{watches + " on the same nodes, resident", "MB", ofValue("watches.shared.memory")},
-	)
+	return []row{
+		{tree + ", resident after they were created", "MB", ofValue("tree.memory")},
+		{tree + ", resident after a restart", "MB", ofValue("tree.restarted")},
+		{tree + ", start on files that zebu wrote", "s", ofValue("tree.start.zebu")},
+		{tree + ", start on files that Apache wrote", "s", ofValue("tree.start.apache")},
+		{tree + ", time to write a snapshot", "s", ofValue("snapshot.time")},
+		{tree + ", p99.9 of writes during snapshots", "ms", ofValue("snapshot.p999")},
+		{tree + ", p99.9 of writes without snapshots", "ms", ofValue("quiet.p999")},
+		{sessions + ", resident", "MB", ofValue("sessions.memory")},
+		{sessions + ", opened", perSecond, ofValue("sessions.rate")},
+		{watches + " on a node each, resident", "MB", ofValue("watches.distinct.memory")},
+		{watches + " on the same nodes, resident", "MB", ofValue("watches.shared.memory")},
+	}
 }
 
 const compareMethod = `Standalone servers: %s, whose heap is -Xms512m -Xmx2g.
@@ -82,14 +85,24 @@ Both have globalOutstandingLimit=100000. The loads use %s nodes of %d bytes, and
 with %d requests in flight each. Apache gets them with NIO and with Netty; the better figure counts.
 `
 
-// report returns all results as Markdown.
-func (c *comparison) report() string {
-	b := newSection("ZooKeeper API, one server", "compare", c.dir)
-	fmt.Fprintf(b, compareMethod,
-		c.serverList(), formatCount(c.size.keys), dataSize, connections, depth)
-	c.reportRows(b, "Apache", c.rows())
-	c.reportNotes(b)
-	return b.String()
+// sections returns the results as Markdown: those of the loads, and the others, if there are any.
+func (c *comparison) sections() (sections []string) {
+	if len(c.loads) > 0 {
+		b := newSection("ZooKeeper API, one server", "compare", c.dir)
+		fmt.Fprintf(b, compareMethod,
+			c.serverList(), formatCount(c.size.keys), dataSize, connections, depth)
+		c.reportRows(b, "Apache", oneServerRows)
+		c.reportNotes(b)
+		sections = append(sections, b.String())
+	}
+	if len(c.values) > 0 {
+		b := newSection("ZooKeeper API, memory and snapshots", "compare", c.dir)
+		b.WriteString("The same servers and data; Apache uses NIO.\n")
+		c.reportRows(b, "Apache", c.memoryRows())
+		c.reportNotes(b)
+		sections = append(sections, b.String())
+	}
+	return sections
 }
 
 func (c *comparison) serverList() string {

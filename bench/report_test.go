@@ -25,7 +25,7 @@ func TestReportTakesApachesBetterSetUp(t *testing.T) {
 		"netty":  get(200, 4*time.Millisecond),
 	}
 	c := &comparison{size: quickSize, loads: loads}
-	text := c.report()
+	text := strings.Join(c.sections(), "")
 	for _, want := range []string{
 		"| get (/s) | 1,000 | 200 | 5 |\n",
 		"| get, CPU for each (µs) | 1 | 10 | 0.1 |\n",
