@@ -135,17 +135,24 @@ func (s *segments) add(number uint32, f vfs.File) *segment {
 	return s.open[number]
 }
 
-// write appends the values of changes, and waits until they are on disk. After an error, later values go to
-// another file, because the state of this one is unknown.
+// write appends the values of changes, and waits until they are on disk. After an error, later
+// values go to another file, because the state of this one is unknown.
 func (s *segments) write(changes []mvcc.Op) ([]extent, error) {
 	if len(changes) == 0 {
 		return nil, nil
 	}
+	last := s.last
 	extents, err := s.append(changes)
-	if err != nil {
-		s.seal()
+	if err == nil {
+		return extents, nil
 	}
-	return extents, err
+	if f := s.current; f != nil && f.number > last {
+		// No record has ever referred to the file. On a full disk, each attempt would leave one.
+		s.current = nil
+		return nil, errors.Join(err, s.remove(f))
+	}
+	s.seal()
+	return nil, err
 }
 
 // append writes all values to one file. So its size can exceed the limit by one batch.

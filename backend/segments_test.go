@@ -282,6 +282,29 @@ func TestSegmentErrors(t *testing.T) {
 	}
 }
 
+// TestRetriesLeaveNoSegments repeats a batch, as a server does while a quota refuses its writes.
+func TestRetriesLeaveNoSegments(t *testing.T) {
+	disk := vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
+		if op == vfs.OpWrite {
+			return &vfs.Fault{Err: syscall.EDQUOT}
+		}
+		return nil
+	})
+	b, err := openWithValuesOn(disk, memoryDir(t), nil, smallMemTable)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer mustClose(t, b)
+	_, s := mustStore(t, b)
+	batch := put(t, s, "0000", object(0))
+	for range 3 {
+		requireNoSpace(t, b.Commit(batch))
+	}
+	if left := listSegments(t, b.dir); len(left) > 0 || len(b.segments.all()) > 0 {
+		t.Errorf("segments %v, and %d open ones", left, len(b.segments.all()))
+	}
+}
+
 func TestDamagedSegment(t *testing.T) {
 	for name, damage := range map[string]func(path string) error{
 		"missing": os.Remove,
