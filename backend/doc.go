@@ -100,7 +100,8 @@
 //     and changes nothing that a view can see. If it is lost, the old segment still exists.
 //
 // Segments use at most about twice the space of their live values, and an eighth more until a pass
-// of moves begins. Moves write at most as many bytes as they free.
+// of moves begins. Moves write at most as many bytes as they free. A pass takes only as many
+// segments as the disk has space to empty.
 //
 // Before the first segment is created, STATE gets the format 3, which older versions of zebu
 // refuse. Until then it says 1, also for format 2. Values that these formats have in Badger stay

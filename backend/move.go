@@ -2,8 +2,10 @@ package backend
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/dgraph-io/badger/v4"
@@ -81,22 +83,66 @@ func (b *Backend) collectSegments() error {
 	return b.empty(from)
 }
 
-// empty moves all values out of the given segments, unless the Backend is closed before that. It
-// removes each segment as soon as it can, so it needs little space.
+// empty moves all values out of the given segments, unless the Backend is closed before that. If
+// the disk is nearly full, it makes several passes.
 func (b *Backend) empty(from map[uint32]bool) error {
-	for next := []byte{changeKeyLetter}; ; {
-		if err := b.freeObsolete(0); err != nil {
+	if err := b.freeObsolete(0); err != nil {
+		return err
+	}
+	for len(from) > 0 {
+		part, err := b.takeFitting(from)
+		if err != nil {
 			return err
 		}
-		if next == nil || len(from) == 0 || !b.pause(0) {
-			return nil
-		}
-		var err error
-		if next, err = b.moveStep(from, next); err != nil {
+		if err := b.pass(part); err != nil {
 			return err
 		}
 	}
+	return nil
 }
+
+// takeFitting takes as many segments out of from as the disk has space to empty, or returns a
+// [SpaceError] if that is none. A pass that could not finish might free nothing, and would use up
+// the space that clients need to delete keys.
+func (b *Backend) takeFitting(from map[uint32]bool) (map[uint32]bool, error) {
+	b.writeMu.Lock()
+	defer b.writeMu.Unlock()
+	left := slices.DeleteFunc(b.segments.all(), func(f *segment) bool {
+		return !from[f.number] || f.obsolete
+	})
+	slices.SortFunc(left, func(x, y *segment) int { return cmp.Compare(x.live, y.live) })
+	part, needed := map[uint32]bool{}, b.stepBytes()
+	for _, f := range left {
+		needed += f.live
+		if err := b.CheckSpace(needed); err != nil {
+			if len(part) == 0 {
+				return nil, err
+			}
+			return part, nil
+		}
+		part[f.number] = true
+		delete(from, f.number)
+	}
+	clear(from) // the others are empty already
+	return part, nil
+}
+
+// pass moves all values out of the given segments, unless the Backend is closed before that. It
+// removes each segment as soon as it can.
+func (b *Backend) pass(from map[uint32]bool) (err error) {
+	for next := []byte{changeKeyLetter}; next != nil && len(from) > 0 && b.pause(0); {
+		if next, err = b.moveStep(from, next); err != nil {
+			return err
+		}
+		if err := b.freeObsolete(0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stepBytes returns about how many bytes of values a step of a pass moves.
+func (b *Backend) stepBytes() int64 { return b.db.Opts().MemTableSize / 2 }
 
 // move is the records whose values one step moves.
 type move struct {
@@ -110,7 +156,7 @@ type move struct {
 func (b *Backend) moveStep(from map[uint32]bool, start []byte) (next []byte, err error) {
 	b.writeMu.Lock()
 	defer b.writeMu.Unlock()
-	limit := b.db.Opts().MemTableSize / 2
+	limit := b.stepBytes()
 	if err := b.beginWrite(limit); err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -141,6 +142,44 @@ func TestSpaceLevelsOff(t *testing.T) {
 	requireStore(t, s, keys)
 	mustClose(t, b)
 	requireSameAsOpen(t, b.dir)
+}
+
+// TestMovesOnNearlyFullDisk has too little space to empty any segment, and then enough for one.
+func TestMovesOnNearlyFullDisk(t *testing.T) {
+	const keys, full = 1600, 400 * objectSize
+	var size atomic.Int64 // of the disk, for segments
+	size.Store(1 << 40)
+	b := newBackend(vfs.OS, memoryDir(t), nil, smallMemTable)
+	b.free = func(dir string) int64 {
+		if b.db == nil {
+			return -1
+		}
+		return minSpace + b.tableBytes() + b.stepBytes() + size.Load() - segmentBytes(t, dir)
+	}
+	if err := b.open(smallMemTable); err != nil {
+		t.Fatal(err)
+	}
+	defer mustClose(t, b)
+	_, s := mustStore(t, b)
+	setSegments(b, defaultMaxInline, full)
+	putObjects(t, b, s, 0, keys-1, 1)
+	putObjects(t, b, s, 0, keys-1, 4)
+	compactAll(t, b, s)
+	before := segmentBytes(t, b.dir)
+
+	size.Store(before + full/2)
+	requireNoSpace(t, b.collectSegments())
+	if got := segmentBytes(t, b.dir); got > before {
+		t.Errorf("the segments have grown from %d to %d bytes", before, got)
+	}
+	size.Store(before + full)
+	if err := b.collectSegments(); err != nil {
+		t.Fatal(err)
+	}
+	if got := segmentBytes(t, b.dir); got > s.Size() {
+		t.Errorf("%d bytes in segments, for %d", got, s.Size())
+	}
+	requireStore(t, s, keys)
 }
 
 // TestViewKeepsSegments reads through a view after all its values have been moved or deleted.
