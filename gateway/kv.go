@@ -17,6 +17,11 @@ func (s *kvServer) startRange(ctx context.Context, r *pb.RangeRequest) (*mvcc.Re
 	if err := mvcc.Check(r, s.MaxTxnOps); err != nil {
 		return nil, err
 	}
+	return s.selectRange(ctx, r)
+}
+
+// selectRange selects the keys of a request that has been checked.
+func (s *kvServer) selectRange(ctx context.Context, r *pb.RangeRequest) (*mvcc.Read, error) {
 	if !r.Serializable {
 		if err := s.readPoint(ctx); err != nil {
 			return nil, err
@@ -24,8 +29,14 @@ func (s *kvServer) startRange(ctx context.Context, r *pb.RangeRequest) (*mvcc.Re
 	}
 	var read *mvcc.Read
 	err := s.read(ctx, r, func(state *mvcc.Store) (err error) {
-		read, err = state.StartRange(r)
+		read, err = state.StartRangeInSteps(r)
 		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = read.SelectRest(func(step func(*mvcc.Store) error) error {
+		return s.selectMore(ctx, r, step)
 	})
 	return read, err
 }

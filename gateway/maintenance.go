@@ -141,9 +141,14 @@ func (s *maintenanceServer) hash(
 ) (mvcc.Hash, error) {
 	var hashing *mvcc.Hashing
 	err := s.read(ctx, r, func(state *mvcc.Store) (err error) {
-		hashing, err = state.StartHash(revision)
+		hashing, err = state.StartHashInSteps(revision)
 		return err
 	})
+	if err == nil {
+		err = hashing.SelectRest(func(step func(*mvcc.Store) error) error {
+			return s.selectMore(ctx, r, step)
+		})
+	}
 	if err != nil {
 		return mvcc.Hash{}, err
 	}

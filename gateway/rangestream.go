@@ -78,16 +78,7 @@ func (s *kvServer) rangeStream(r *pb.RangeRequest, stream grpc.ServerStream) err
 		return unsupportedStreamError(r)
 	}
 	ctx := stream.Context()
-	if !r.Serializable {
-		if err := s.readPoint(ctx); err != nil {
-			return err
-		}
-	}
-	var read *mvcc.Read
-	err := s.read(ctx, r, func(state *mvcc.Store) (err error) {
-		read, err = state.StartRange(r)
-		return err
-	})
+	read, err := s.selectRange(ctx, r)
 	if err != nil {
 		return err
 	}

@@ -108,8 +108,8 @@ func maySelectMany(r mvcc.Message) bool {
 	return false
 }
 
-// selectInTurn is [Server.readState] for such a request. The selection holds up all writes, and
-// cannot be interrupted. So a busy client needs a turn before it begins.
+// selectInTurn is [Server.readState] for such a request. A step of a selection holds up all
+// writes, and cannot be interrupted. So a busy client needs a turn before it begins.
 func (s *Server) selectInTurn(ctx context.Context, f func(*mvcc.Store) error) error {
 	w := s.startWork(ctx)
 	if w.client == nil {
@@ -129,4 +129,18 @@ func (s *Server) selectInTurn(ctx context.Context, f func(*mvcc.Store) error) er
 		}
 		return err
 	})
+}
+
+// selectMore makes a step of a selection after the first. Such a selection is costly, even if each
+// step is short.
+func (s *Server) selectMore(
+	ctx context.Context, r mvcc.Message, step func(*mvcc.Store) error,
+) error {
+	if err := ctx.Err(); err != nil {
+		return status.FromContextError(err).Err()
+	}
+	if client := s.clientOf(ctx); client != nil {
+		s.turns.MarkBusy(client)
+	}
+	return s.read(ctx, r, step)
 }

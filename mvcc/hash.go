@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"hash/crc32"
+	"math"
 	"slices"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -22,6 +23,11 @@ type Hashing struct {
 	kept    []Revision      // the changes up to the compaction that are in the hash
 	pending []pendingChange // not stored yet, in order
 	view    View
+
+	requested int64 // the revision in the request
+	walk      walk
+	anyAlive  bool // the walk has passed a key that exists at its revision
+	expected  int  // an estimate of the length of kept
 }
 
 type pendingChange struct {
@@ -47,7 +53,14 @@ func (s *Store) HashKV(rev int64) (Hash, error) {
 
 // StartHash does the part of HashKV that needs the Store. The caller must then call
 // [Hashing.Finish], which does not need the Store.
-func (s *Store) StartHash(rev int64) (*Hashing, error) {
+func (s *Store) StartHash(rev int64) (*Hashing, error) { return s.startHash(rev, math.MaxInt) }
+
+// StartHashInSteps is like StartHash, but makes only the first step of a large selection. The
+// caller must then release the lock and call [Hashing.SelectRest].
+func (s *Store) StartHashInSteps(rev int64) (*Hashing, error) { return s.startHash(rev, stepKeys) }
+
+func (s *Store) startHash(requested int64, step int) (*Hashing, error) {
+	rev := requested
 	switch {
 	case rev > 0 && rev < s.meta.Scheduled:
 		return nil, ErrCompacted
@@ -62,39 +75,72 @@ func (s *Store) StartHash(rev int64) (*Hashing, error) {
 			HashRevision:    rev,
 			Revision:        s.meta.Revision,
 		},
-		kept: s.kept(rev),
-		view: s.storage.View(),
+		requested: requested,
 	}
+	if s.meta.Scheduled >= 0 {
+		h.walk, h.expected = walk{store: s, rev: rev}, int(s.index.keys.root.live)
+		h.kept = make([]Revision, 0, min(h.expected, step))
+		h.selectNext(s, step)
+	}
+	h.retain(s)
+	return h, nil
+}
+
+// SelectRest makes the remaining steps of the selection. After an error, Finish must not be called.
+func (h *Hashing) SelectRest(withStore WithStore) error {
+	h.kept = slices.Grow(h.kept, max(0, h.expected-len(h.kept))) // takes too long for a step
+	for !h.walk.isComplete() {
+		if err := withStore(h.nextStep); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (h *Hashing) nextStep(s *Store) error {
+	if s != h.walk.store || s.meta.Scheduled != h.result.CompactRevision {
+		again, err := s.StartHash(h.requested)
+		if err == nil {
+			*h = *again
+		}
+		return err
+	}
+	h.selectNext(s, stepKeys)
+	h.retain(s)
+	return nil
+}
+
+// selectNext selects among the next n keys. The changes up to the compaction are in the hash if
+// they were alive at the hash's revision. If nothing was alive then, etcd uses those that were
+// alive at the compaction.
+func (h *Hashing) selectNext(s *Store, n int) {
+	compacted := h.result.CompactRevision
+	h.walk.step(n, func(_ *keyData, _ []int, entries []entry) bool {
+		for i := range entries {
+			v, ok := s.index.find(&entries[i], h.walk.rev)
+			h.anyAlive = h.anyAlive || ok
+			if ok && v.main <= compacted {
+				h.kept = append(h.kept, v.revision())
+			}
+		}
+		return true
+	})
+	if h.walk.isComplete() && !h.anyAlive && h.walk.rev != compacted {
+		h.walk = walk{store: s, rev: compacted}
+		h.selectNext(s, n)
+	}
+}
+
+// retain makes sure that a complete selection can be read without the Store.
+func (h *Hashing) retain(s *Store) {
+	if !h.walk.isComplete() {
+		return
+	}
+	h.view = s.storage.View()
 	for r, kv := range s.pending {
 		h.pending = append(h.pending, pendingChange{r, kv})
 	}
 	slices.SortFunc(h.pending, func(a, b pendingChange) int { return a.r.compare(b.r) })
-	return h, nil
-}
-
-// kept returns the changes up to the compaction that are in the hash: those that were alive at rev.
-// If nothing was alive at rev, etcd uses those that were alive at the compaction.
-func (s *Store) kept(rev int64) (kept []Revision) {
-	if s.meta.Scheduled < 0 {
-		return nil
-	}
-	kept = make([]Revision, 0, s.index.count(span{}, s.meta.Scheduled))
-	alive := false
-	for _, at := range []int64{rev, s.meta.Scheduled} {
-		s.index.visit(nil, []byte{0}, func(e *entry) bool {
-			if v, ok := s.index.find(e, at); ok {
-				alive = true
-				if v.main <= s.meta.Scheduled {
-					kept = append(kept, v.revision())
-				}
-			}
-			return true
-		})
-		if alive {
-			break
-		}
-	}
-	return kept
 }
 
 // Finish reads the values and returns the hash.

@@ -43,6 +43,14 @@ func (x *index) find(e *entry, rev int64) (v version, ok bool) {
 	return version{}, false
 }
 
+// findKey is like find, for a key that may have no entry.
+func (x *index) findKey(key []byte, rev int64) (v version, ok bool) {
+	if e := x.keys.get(key); e != nil {
+		return x.find(e, rev)
+	}
+	return version{}, false
+}
+
 // put adds a change to an entry, during [tree.update]. It creates the key if it does not exist.
 func (x *index) put(e *entry, v version) {
 	x.replace(e, v)

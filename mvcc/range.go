@@ -23,6 +23,8 @@ type Read struct {
 	pending  map[Revision]*mvccpb.KeyValue // values of versions that are not stored yet
 	view     View
 	nextPart cursor // where the next part begins
+	walk     walk
+	wanted   int // the number of keys that the complete selection has
 }
 
 // Range answers a range request that has passed [Check]. It returns ErrCompacted, ErrFutureRev, or
@@ -38,29 +40,72 @@ func (s *Store) Range(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 // StartRange does the part of Range that needs the Store: it selects the versions. The caller must
 // then call [Read.Finish], which does not need the Store.
 func (s *Store) StartRange(r *pb.RangeRequest) (*Read, error) {
-	read, err := s.selectRange(r, s.meta.Revision)
+	return s.startRange(r, math.MaxInt)
+}
+
+// StartRangeInSteps is like StartRange, but makes only the first step of a large selection. The
+// caller must then release the lock and call [Read.SelectRest].
+func (s *Store) StartRangeInSteps(r *pb.RangeRequest) (*Read, error) {
+	return s.startRange(r, stepKeys)
+}
+
+func (s *Store) startRange(r *pb.RangeRequest, step int) (*Read, error) {
+	read, err := s.selectRange(r, s.meta.Revision, step)
 	if err != nil {
 		return nil, err
 	}
-	for _, v := range read.versions {
+	read.retain(s, read.versions)
+	return read, nil
+}
+
+// SelectRest makes the remaining steps of the selection. After an error, there is nothing to close.
+func (r *Read) SelectRest(withStore WithStore) error {
+	if !r.walk.isComplete() && !isFromIndex(r.request) {
+		r.versions = slices.Grow(r.versions, r.wanted-r.selected) // takes too long for a step
+	}
+	for !r.walk.isComplete() {
+		if err := withStore(r.nextStep); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Read) nextStep(s *Store) error {
+	if s != r.walk.store || r.walk.rev < s.meta.Scheduled {
+		again, err := s.StartRange(r.request)
+		if err == nil {
+			*r = *again
+		}
+		return err
+	}
+	before := len(r.versions)
+	r.selectNext(stepKeys)
+	r.retain(s, r.versions[before:])
+	return nil
+}
+
+// retain makes sure that the versions of a step can be read without the Store.
+func (r *Read) retain(s *Store, versions []version) {
+	for _, v := range versions {
 		if v.main <= s.stored {
 			continue
 		}
 		if kv, ok := s.pending[v.revision()]; ok {
-			if read.pending == nil {
-				read.pending = map[Revision]*mvccpb.KeyValue{}
+			if r.pending == nil {
+				r.pending = map[Revision]*mvccpb.KeyValue{}
 			}
-			read.pending[v.revision()] = kv
+			r.pending[v.revision()] = kv
 		}
 	}
-	if len(read.versions) > len(read.pending) {
-		read.view = s.storage.View()
+	if r.walk.isComplete() && len(r.versions) > len(r.pending) {
+		r.view = s.storage.View()
 	}
-	return read, nil
 }
 
-// selectRange selects the versions for a request. current is the newest revision.
-func (s *Store) selectRange(r *pb.RangeRequest, current int64) (*Read, error) {
+// selectRange selects the versions for a request, among the first step keys of its range. current
+// is the newest revision.
+func (s *Store) selectRange(r *pb.RangeRequest, current int64, step int) (*Read, error) {
 	rev := r.Revision
 	if rev <= 0 {
 		rev = current
@@ -80,29 +125,38 @@ func (s *Store) selectRange(r *pb.RangeRequest, current int64) (*Read, error) {
 		limit = min(r.Limit, math.MaxInt64-1) + 1
 	}
 	read.versions = read.one[:0]
-	fromIndex := r.KeysOnly && r.SortTarget != pb.RangeRequest_VALUE
-	if len(r.RangeEnd) > 0 || fromIndex || r.CountOnly {
-		keys := spanOf(r.Key, r.RangeEnd)
-		read.count = s.index.count(keys, rev)
-		n := int(min(read.count, limit))
-		switch {
-		case r.CountOnly || n == 0:
-			return read, nil
-		case fromIndex:
-			read.selectKeys(&s.index, keys, rev, n)
-			return read, nil
+	if len(r.RangeEnd) == 0 && !isFromIndex(r) && !r.CountOnly {
+		if v, ok := s.index.findKey(r.Key, rev); ok {
+			read.versions, read.selected, read.count = append(read.versions, v), 1, 1
 		}
-		read.versions = slices.Grow(read.versions, n)
+		return read, nil
 	}
-	s.index.visit(r.Key, r.RangeEnd, func(e *entry) bool {
-		if v, ok := s.index.find(e, rev); ok {
-			read.versions = append(read.versions, v)
-		}
-		return int64(len(read.versions)) < limit
-	})
-	read.selected = len(read.versions)
-	read.count = max(read.count, int64(read.selected))
+	keys := spanOf(r.Key, r.RangeEnd)
+	read.count = s.index.count(keys, rev)
+	if read.count > 0 && !r.CountOnly {
+		read.walk, read.wanted = walk{s, keys, rev}, int(min(read.count, limit))
+		read.selectNext(step)
+	}
 	return read, nil
+}
+
+// selectNext selects among the next n keys of the range.
+func (r *Read) selectNext(n int) {
+	if isFromIndex(r.request) {
+		r.selectKeys(n)
+		return
+	}
+	x := &r.walk.store.index
+	r.versions = slices.Grow(r.versions, min(n, r.wanted-r.selected))
+	r.walk.step(n, func(_ *keyData, _ []int, entries []entry) bool {
+		for i := 0; i < len(entries) && r.selected < r.wanted; i++ {
+			if v, ok := x.find(&entries[i], r.walk.rev); ok {
+				r.versions = append(r.versions, v)
+				r.selected++
+			}
+		}
+		return r.selected < r.wanted
+	})
 }
 
 // returned returns how many keys a request that [InParts] accepts gets, and whether the limit

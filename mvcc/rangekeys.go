@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
@@ -20,14 +21,20 @@ type keyRun struct {
 	fields []byte
 }
 
-// selectKeys selects the first n keys of a span that exist at a revision.
-func (r *Read) selectKeys(x *index, s span, rev int64, n int) {
+// isFromIndex reports whether a request needs no values.
+func isFromIndex(r *pb.RangeRequest) bool {
+	return r.KeysOnly && r.SortTarget != pb.RangeRequest_VALUE
+}
+
+// selectKeys is [Read.selectNext] for such a request.
+func (r *Read) selectKeys(n int) {
+	x := &r.walk.store.index
 	var fields []byte
-	x.keys.root.visit(s, func(keys *keyData, offsets []int, entries []entry) bool {
+	r.walk.step(n, func(keys *keyData, offsets []int, entries []entry) bool {
 		fields = fields[:0]
-		for i := 0; i < len(entries) && r.selected < n; i++ {
+		for i := 0; i < len(entries) && r.selected < r.wanted; i++ {
 			e := &entries[i]
-			v, ok := x.find(e, rev)
+			v, ok := x.find(e, r.walk.rev)
 			if !ok {
 				continue
 			}
@@ -44,7 +51,7 @@ func (r *Read) selectKeys(x *index, s span, rev int64, n int) {
 		if len(fields) > 0 {
 			r.keys = append(r.keys, keyRun{*keys, slices.Clone(fields)})
 		}
-		return r.selected < n
+		return r.selected < r.wanted
 	})
 }
 

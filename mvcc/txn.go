@@ -3,6 +3,7 @@ package mvcc
 import (
 	"bytes"
 	"cmp"
+	"math"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -250,7 +251,7 @@ func (w *writer) run(d *decision) (*pb.TxnResponse, error) {
 		r := &pb.ResponseOp{}
 		switch o := op.Request.(type) {
 		case *pb.RequestOp_RequestRange:
-			read, err := w.s.selectRange(o.RequestRange, w.revision())
+			read, err := w.s.selectRange(o.RequestRange, w.revision(), math.MaxInt)
 			if err != nil {
 				return nil, err
 			}

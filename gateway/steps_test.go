@@ -1,0 +1,63 @@
+package gateway_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"zebu/gateway"
+	"zebu/gateway/gatewaytest"
+	"zebu/mvcc"
+)
+
+// countingNode counts how often the lock of its state is taken.
+type countingNode struct {
+	*gatewaytest.Node
+	reads atomic.Int64
+}
+
+func (n *countingNode) Read(f func(*mvcc.Store)) {
+	n.reads.Add(1)
+	n.Node.Read(f)
+}
+
+// TestLargeSelectionsReleaseTheLock checks that writes need not wait for a whole selection.
+func TestLargeSelectionsReleaseTheLock(t *testing.T) {
+	const keys = 40_000
+	node := &countingNode{Node: must[*gatewaytest.Node](t)(gatewaytest.New(gatewaytest.Options{}))}
+	defer node.Close()
+	g := must[*gateway.Server](t)(gateway.New(gateway.Options{Node: node, Log: zap.NewNop()}))
+	defer g.Stop(context.Background())
+	l := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
+	go func() { _ = g.Serve(l) }()
+	ctx, s := testContext(t), &server{addr: l.Addr().String()}
+	c := s.client(t)
+	for first := 0; first < keys; first += 100 {
+		var puts []clientv3.Op
+		for i := range 100 {
+			puts = append(puts, clientv3.OpPut(fmt.Sprint(first+i), ""))
+		}
+		must[*clientv3.TxnResponse](t)(c.Txn(ctx).Then(puts...).Commit())
+	}
+	must[*clientv3.CompactResponse](t)(c.Compact(ctx, 2, clientv3.WithCompactPhysical()))
+
+	node.reads.Store(0)
+	all := must[*clientv3.GetResponse](t)(c.Get(ctx, "", clientv3.WithPrefix(), clientv3.WithKeysOnly()))
+	if steps := node.reads.Swap(0); len(all.Kvs) != keys || steps < 3 {
+		t.Errorf("%d keys in %d steps", len(all.Kvs), steps)
+	}
+	maintenance := pb.NewMaintenanceClient(s.dial(t))
+	got := must[*pb.HashKVResponse](t)(maintenance.HashKV(ctx, &pb.HashKVRequest{}))
+	steps := node.reads.Load()
+	var want mvcc.Hash
+	node.Read(func(state *mvcc.Store) { want, _ = state.HashKV(0) })
+	if got.Hash != want.Hash || steps < 3 {
+		t.Errorf("hash %d in %d steps, want %d", got.Hash, steps, want.Hash)
+	}
+}
