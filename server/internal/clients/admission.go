@@ -78,7 +78,7 @@ func (a *admission) addInFlight(c *conn) {
 	mustWait := isOverLimit()
 	if mustWait {
 		a.env.Metrics.RequestThrottleWaitCount.Inc()
-		c.flush()
+		c.flushOrDefer()
 	}
 	if mustWait || most > 0 {
 		a.mu.Lock()

@@ -89,8 +89,8 @@ func (o *outbox) waitForOutbox() {
 // connection if it is to end.
 func (o *outbox) flush() { o.write(false) }
 
-// flushOrDefer is the flush for the loop, which must not block. It writes what the socket accepts
-// at once. Another goroutine writes the rest.
+// flushOrDefer is the flush for callers that must not block, such as the loop. It writes what the
+// socket accepts at once. Another goroutine writes the rest.
 func (o *outbox) flushOrDefer() {
 	if o.sock == nil {
 		o.sender.flushInBackground(o)

@@ -152,6 +152,8 @@ func (c *conn) submitBatch() error {
 	if !c.reserveLarge() {
 		return errClose
 	}
+	// From here on, nothing may wait for the client. One that reads nothing would keep its session
+	// and its turn for ever.
 	c.pauseReading()
 	defer c.resumeReading()
 	if !c.awaitTurn() {

@@ -2,6 +2,7 @@ package clients_test
 
 import (
 	"bytes"
+	"errors"
 	"net"
 	"strings"
 	"sync"
@@ -176,4 +177,26 @@ func TestCloseWithUnreadOutput(t *testing.T) {
 	}
 	wait.Until(t, "all connections are removed", func() bool { return s.Server().Connections <= 2 })
 	a.Must(proto.XidPing, proto.OpPing, nil)
+}
+
+// TestSlowReaderDoesNotBlockItsTurn has a write wait for a limit while its client reads nothing.
+// If the reader then waited for the socket, it would keep its turn and its session for ever.
+func TestSlowReaderDoesNotBlockItsTurn(t *testing.T) {
+	t.Parallel()
+	cfg := zktest.Config(t)
+	cfg.Log.ForceSync = false
+	cfg.Throttle.MaxRequests = 1
+	s, _ := startServer(t, cfg)
+	r := newClient(t, s)
+	r.Must(1, proto.OpCreate, &proto.CreateRequest{Path: "/big", ACL: zktest.OpenACL, Data: make([]byte, 250_000)})
+	c := connOf(t, s, r)
+	if err := errors.Join(c.Socket().SetWriteBuffer(1), r.Conn.(*net.TCPConn).SetReadBuffer(1)); err != nil {
+		t.Fatal(err)
+	}
+	c.Set().AddInFlight(1) // a slow request of another client
+	r.Send(zktest.Request(2, proto.OpGetData, zktest.Read("/big", false)),
+		zktest.Request(3, proto.OpCreate, zktest.Create("/n", 0)))
+	wait.Until(t, "the write waits for the limit", func() bool { return c.Set().Waiters() == 1 })
+	c.Set().AddInFlight(-1)
+	wait.Until(t, "the write is applied", func() bool { return s.exists("/n") })
 }

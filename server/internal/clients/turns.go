@@ -45,7 +45,7 @@ func (c *conn) awaitTurn() bool {
 	}
 	w, ok := s.TryWrite(&c.turns, b.cost)
 	if !ok {
-		c.flush()
+		c.flushOrDefer()
 		var err error
 		if w, err = s.AwaitWrite(c.ctx, &c.turns, b.cost); err != nil {
 			return false
@@ -86,7 +86,7 @@ func (c *conn) pauseForEphemerals() {
 		return
 	}
 	c.set.turns.MarkBusy(&c.turns)
-	c.flush()
+	c.flushOrDefer()
 	timer := time.NewTimer(env.Duration(c.set.pauses.add(now, d, c.timeout/4)))
 	defer timer.Stop()
 	select {
