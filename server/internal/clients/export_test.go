@@ -35,6 +35,7 @@ func (c *conn) Socket() *net.TCPConn { return c.raw.(*net.TCPConn) }
 func (c *conn) Gone() bool           { return c.gone.Load() }
 func (c *conn) Abort()               { c.abort() }
 func (c *conn) ReadBufferSize() int  { return cap(c.in) }
+func (c *conn) IsBusy() bool         { return c.set.turns.IsBusy(&c.turns) }
 
 // OutboxState is a copy of the state of an outbox.
 type OutboxState struct {

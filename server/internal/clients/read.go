@@ -87,11 +87,23 @@ func (d *directReads) try(req *replica.Request) error {
 		c.set.state.RegisterWatch(&c.rc, fx.Watch)
 	}
 	d.n++
+	if visitsNodes(req.Op) {
+		d.cost += visitCost
+		d.n = maxDirectReads // a write must not wait for several of these
+	}
 	if d.n >= maxDirectReads || c.pendingBytes > busyReadBuffer {
 		d.unlock()
 		d.waitForOutbox()
 	}
 	return closeAfter(fx)
+}
+
+// visitCost is the cost of a read for which visitsNodes is true. A few at once need no turn.
+const visitCost = turns.CheapRead / 4
+
+// visitsNodes reports whether a read can visit many nodes, however short its answer is.
+func visitsNodes(op proto.OpCode) bool {
+	return op == proto.OpGetAllChildrenNumber || op == proto.OpGetEphemerals
 }
 
 func closeAfter(fx replica.Effect) error {

@@ -168,7 +168,8 @@ func (c *conn) submitBatch() error {
 }
 
 // queueRead counts a read or a sync that must wait for earlier writes. It returns false if too many
-// reads are waiting already, or if their answers would be too large.
+// reads are waiting already, if their answers would be too large, or if the read is too costly for
+// the loop.
 func (c *conn) queueRead(req *replica.Request) bool {
 	n := c.queued.Load()
 	if n == 0 {
@@ -178,7 +179,8 @@ func (c *conn) queueRead(req *replica.Request) bool {
 	if req.Op != proto.OpSync && req.Op != proto.OpPing {
 		size = c.set.state.RLock().AnswerSize(req)
 		c.set.state.RUnlock()
-		if isChildrenRead(req.Op) && size >= longList {
+		isLongList := isChildrenRead(req.Op) && size >= longList
+		if isLongList || visitsNodes(req.Op) {
 			return false
 		}
 		// An earlier write may make the node larger.

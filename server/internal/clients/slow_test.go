@@ -200,3 +200,26 @@ func TestSlowReaderDoesNotBlockItsTurn(t *testing.T) {
 	c.Set().AddInFlight(-1)
 	wait.Until(t, "the write is applied", func() bool { return s.exists("/n") })
 }
+
+// TestCountingNodesTakesTurns checks that reads with much work and a short answer count as costly,
+// also behind a write.
+func TestCountingNodesTakesTurns(t *testing.T) {
+	t.Parallel()
+	s, _ := startServer(t, zktest.Config(t))
+	for _, op := range []proto.OpCode{proto.OpGetAllChildrenNumber, proto.OpGetEphemerals} {
+		r := newClient(t, s)
+		frames := [][]byte{zktest.Request(1, proto.OpSetData, zktest.Set("/", nil))}
+		for i := range int32(10) {
+			frames = append(frames, zktest.Request(2+i, op, &proto.PathRequest{Path: "/zookeeper"}))
+		}
+		r.Send(frames...)
+		for i := range frames {
+			if hdr, _ := r.Reply(); int(hdr.Xid) != 1+i || hdr.Err != proto.OK {
+				t.Fatalf("%v: reply %d: %+v", op, i, hdr)
+			}
+		}
+		if !connOf(t, s, r).IsBusy() {
+			t.Errorf("%v takes no turns", op)
+		}
+	}
+}
