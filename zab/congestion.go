@@ -30,10 +30,11 @@ func (l *Leader) Congested(id proto.ServerID) {
 	if l.phase != broadcasting || !p.mayFallBehind(l.o.SendWindow) {
 		return
 	}
-	p.fallBehind(l.lastSent())
+	sent := l.lastSent()
 	if p.observer {
-		p.backlog.sent = l.applied // it gets no proposals
+		sent = l.applied // it gets no proposals
 	}
+	p.fallBehind(sent)
 	l.ping(p) // a round starts when this has been sent
 	l.ready.requestSent(p, l.o.SendWindow)
 }

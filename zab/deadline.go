@@ -53,7 +53,8 @@ func checkPeer(s historySource, p *peer, waits bool) {
 
 // behindFor returns how long ago something was committed that the learner still lacks. So a
 // follower that the quorum needs is never behind. Observers acknowledge no transactions, but they
-// answer pings in order with them.
+// answer pings in order with them. A ping passes the backlog, except for the round that is being
+// sent. So an observer with a backlog can be up to twice as far behind.
 func (p *peer) behindFor(h *localHistory) proto.Millis {
 	switch {
 	case p.observer:
