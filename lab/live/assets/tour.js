@@ -22,10 +22,12 @@ lab.tour = [
     text: [
       `The leader loses power, and both protocols wait for a timeout. Then ZAB's servers all propose
       themselves, and each changes its vote when it hears of a newer history, or of a higher id with
-      an equal one. So the votes converge on one server. The winner then chooses the next epoch.`,
+      an equal one. So the votes converge on one server. The servers wait 200 ms for a
+      better one, so the votes lie left of this picture. The winner then chooses the next epoch.`,
       `In Raft, the server whose random timeout ends first asks whether it could win (PreVote). Then
       it begins a term and asks for votes. A server has one vote in each term, for a log at least as
-      new as its own, and cannot change it. If the votes split, another term begins.`,
+      new as its own, and cannot change it. If the votes split, another term begins. The timeout is
+      between 1 and 2 s, and is long in this run: neither election is always faster.`,
     ],
   },
   {
