@@ -19,7 +19,7 @@ func (d *Daemon) ports() (p roster.Ports) {
 	}
 	p.SecureClient = boundAddress(c.Client.SecureAddr.Host, d.server.SecureAddr())
 	if d.adminAddr != nil {
-		p.Commands = c.Admin.CommandURL
+		p.Commands, p.AdminCerts = c.Admin.CommandURL, c.Admin.NeedClientAuth
 		if !c.Admin.ForceHTTPS {
 			p.Admin = boundAddress(c.Admin.Addr.Host, d.adminAddr)
 		}

@@ -50,6 +50,7 @@ type Ports struct {
 	SecureClient string `json:"secureClient,omitempty"`
 	Admin        string `json:"admin,omitempty"`       // the AdminServer, if it accepts HTTP
 	SecureAdmin  string `json:"secureAdmin,omitempty"` // the same, if it accepts HTTPS
+	AdminCerts   bool   `json:"adminCerts,omitempty"`  // admin.needClientAuth
 	Commands     string `json:"commands,omitempty"`    // admin.commandURL
 	Etcd         string `json:"etcd,omitempty"`
 	SecureEtcd   string `json:"secureEtcd,omitempty"`

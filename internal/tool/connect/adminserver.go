@@ -62,7 +62,7 @@ func (t *Target) roundTrip(req *http.Request) (*http.Response, error) {
 // Authorization returns the value of that header for AdminServers.
 func (t *Target) Authorization() (string, error) {
 	switch a := t.identity; {
-	case a == Auth{} && t.TLS.Cert != "":
+	case a == Auth{} && t.TLS.Cert != "" && !t.noAdminCerts.Load():
 		return "x509", nil
 	case a == Auth{}:
 		return "ip", nil
@@ -93,11 +93,11 @@ func (t *Target) FindAdminServers(ctx context.Context) (found []Member, missing 
 
 // BackupClient returns a client for the AdminServers of the ensemble.
 func (t *Target) BackupClient(ctx context.Context) (*backup.Client, error) {
-	authorization, err := t.Authorization()
+	members, _, err := t.FindAdminServers(ctx)
 	if err != nil {
 		return nil, err
 	}
-	members, _, err := t.FindAdminServers(ctx)
+	authorization, err := t.Authorization()
 	if err != nil {
 		return nil, err
 	}

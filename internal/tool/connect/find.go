@@ -71,6 +71,7 @@ func (t *Target) find(ctx context.Context, admins bool) []Member {
 	// An observer hears only voters, and ZooKeeper hears no ports. Others may know more.
 	s.locateAll(ctx, s.learnAnnouncements())
 	s.judgeFailures()
+	t.noAdminCerts.Store(!slices.ContainsFunc(s.contacts, (*contact).mayAskForCert))
 	members := make([]Member, len(s.contacts))
 	for i, c := range s.contacts {
 		members[i] = c.Member
@@ -81,6 +82,11 @@ func (t *Target) find(ctx context.Context, admins bool) []Member {
 		}
 	}
 	return members
+}
+
+// mayAskForCert reports whether the member has an AdminServer that may ask for a certificate.
+func (c *contact) mayAskForCert() bool {
+	return c.Admin != "" && (!c.line.Announced || c.line.AdminCerts)
 }
 
 // judgeFailures decides about members that do not answer. If another member was found at the same

@@ -75,6 +75,21 @@ func TestCredentialsGoOnlyToMembers(t *testing.T) {
 	}
 }
 
+func TestCertificateCountsOnlyIfAsked(t *testing.T) {
+	for asks, want := range map[bool]string{true: "x509", false: "ip"} {
+		var r roster.Roster
+		addr := adminServer(t, 1, &r, new(atomic.Int64))
+		r.Members = []roster.Member{member(1, 1, addr)}
+		r.Members[0].AdminCerts = asks
+		target := newTarget(t, Options{Servers: []string{"http://" + addr}})
+		target.TLS.Cert = "me.pem"
+		target.Find(t.Context())
+		if got, err := target.Authorization(); got != want {
+			t.Errorf("%q, %v; want %s", got, err, want)
+		}
+	}
+}
+
 func TestTLSIsNeverDropped(t *testing.T) {
 	s := &search{Target: newTarget(t, Options{Servers: []string{"https://zk1"}})}
 	s.contacts = []*contact{{Member: Member{Admin: "https://zk1:8080"}}}

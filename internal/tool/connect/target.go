@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"zebu/conf"
@@ -47,6 +48,9 @@ type Target struct {
 	wantsTLS  bool
 	dialTLS   client.DialFunc // nil unless the user has named certificates or properties
 	dialHTTPS client.DialFunc
+
+	// noAdminCerts says that the AdminServers ask for no certificates, so x509 would be refused.
+	noAdminCerts atomic.Bool
 
 	secure  sync.Map // addresses of client ports that are known to need TLS
 	trusted sync.Map // the addresses and URLs that may get credentials
