@@ -10,6 +10,7 @@ import (
 	"zebu/internal/data/history"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/internal/delay"
 	"zebu/server/internal/health"
 	"zebu/server/internal/links"
 	"zebu/transport"
@@ -144,7 +145,9 @@ func (e *ensemble) iterate(ctx context.Context) (stopped bool, err error) {
 // handle is one iteration of the loop. It calls input, and handles everything that results from it.
 func (e *ensemble) handle(input func() error) error {
 	e.replica.LendBuffer(e.out[:0])
+	before := e.now
 	e.advance()
+	e.noteMissedTimer(before)
 	if e.progress.Late(e.now) {
 		if err := e.catchUp(); err != nil {
 			return err
@@ -270,6 +273,17 @@ func (e *ensemble) advance() {
 	e.links.Stats().Advance(e.now)
 	e.member.Advance(clock)
 }
+
+// noteMissedTimer notes that an iteration begins long after the member had to act. The others leave
+// a silent leader sooner than its watchdog wakes up. before is the time of the last iteration.
+func (e *ensemble) noteMissedTimer(before proto.Millis) {
+	if due := max(before, e.wakeAt); e.wakeAt != 0 && e.now-due > tooLate {
+		e.env.Delays.Add(delay.Busy, due, e.now)
+	}
+}
+
+// tooLate is how long after its timer an iteration must begin to count as a delay.
+const tooLate proto.Millis = 250
 
 // setTimer sets the timer to the time at which the member has to act next.
 func (e *ensemble) setTimer(at proto.Millis) {

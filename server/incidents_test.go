@@ -8,6 +8,7 @@ import (
 	"zebu/internal/dev/wait"
 	"zebu/internal/incident"
 	"zebu/proto"
+	"zebu/server/internal/env"
 	"zebu/server/internal/zktest"
 )
 
@@ -78,5 +79,19 @@ func TestOnlyExpiredSessionsAreRecorded(t *testing.T) {
 	}
 	if got := strings.Join(kinds, " "); got != "start session-expired stop start" {
 		t.Error(got)
+	}
+}
+
+func TestMissedTimerIsTheServersOwnFault(t *testing.T) {
+	e := &ensemble{loop: &loop{env: env.New(zktest.Config(t), nil, nil)}}
+	e.wakeAt, e.now = 0, 1000
+	e.noteMissedTimer(100)
+	if text := e.env.Delays.OwnFault(0, 1000); text != "" {
+		t.Errorf("without a timer: %q", text)
+	}
+	e.wakeAt, e.now = 1100, 1700
+	e.noteMissedTimer(1000)
+	if text := e.env.Delays.OwnFault(1000, 1700); !strings.Contains(text, "no progress for 600 ms") {
+		t.Errorf("after a missed timer: %q", text)
 	}
 }

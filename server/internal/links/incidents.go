@@ -237,10 +237,13 @@ func (s *Set) explainEnd(err error) incident.Incident {
 	// A process that was paused finds that the others are silent, or have left.
 	const recently = 1000
 	now := s.env.Now()
-	if in.Millis > 0 && t.serving {
+	switch shares := s.env.Delays.During(now-recently, now); {
+	case in.Millis > 0 && t.serving:
 		in.Text += s.env.Delays.OwnFault(now-in.Millis, now)
-	} else if s.env.Delays.During(now-recently, now)[delay.Paused] > 0 {
+	case shares[delay.Paused] > 0:
 		in.Text += "; this server's own process did not run just before"
+	case shares[delay.Busy] > 0:
+		in.Text += "; this server itself made no progress just before"
 	}
 	return in
 }
