@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"slices"
+
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -24,12 +26,18 @@ type endings struct {
 	list     []Ending
 	// expiring has the sessions for which this leader has planned closeSession.
 	expiring map[proto.SessionID]bool
+	// revoking has the leases whose revocation this leader has proposed. That may never commit.
+	revoking map[mvcc.LeaseID]Ending
 }
 
 // KeepEndings makes the replica keep endings, each with up to maxNames names. The caller must then
 // call TakeEndings regularly.
 func (r *Replica) KeepEndings(maxNames int) {
-	r.endings = endings{maxNames: maxNames, expiring: map[proto.SessionID]bool{}}
+	r.endings = endings{
+		maxNames: maxNames,
+		expiring: map[proto.SessionID]bool{},
+		revoking: map[mvcc.LeaseID]Ending{},
+	}
 }
 
 // TakeEndings returns the endings since the last call. It lacks sessions whose end was part of a
@@ -70,7 +78,7 @@ func (r *Replica) noteLocalExpiry(s proto.SessionID) {
 	}
 }
 
-// noteLeaseExpiry records that this leader revokes a lease.
+// noteLeaseExpiry records that this leader proposes to revoke a lease because it has expired.
 func (r *Replica) noteLeaseExpiry(id mvcc.LeaseID) {
 	all := &r.endings
 	lease, exists := r.kv.store.Lease(id)
@@ -78,12 +86,21 @@ func (r *Replica) noteLeaseExpiry(id mvcc.LeaseID) {
 		return
 	}
 	keys := r.kv.store.LeaseKeys(id)
-	all.list = append(all.list, Ending{
+	all.revoking[id] = Ending{
 		Lease:   id,
 		Expired: true,
 		Decided: true,
 		Timeout: proto.Millis(lease.TTL * 1000),
-		Names:   keys[:min(len(keys), all.maxNames)],
+		Names:   slices.Clone(keys[:min(len(keys), all.maxNames)]),
 		Total:   len(keys),
-	})
+	}
+}
+
+// noteLeaseEnd records that this leader has applied the revocation of a lease.
+func (r *Replica) noteLeaseEnd(id mvcc.LeaseID) {
+	all := &r.endings
+	if e, hasExpired := all.revoking[id]; hasExpired {
+		all.list = append(all.list, e)
+		delete(all.revoking, id)
+	}
 }

@@ -229,6 +229,7 @@ func (r *Replica) stopEtcd() {
 	k.failKeepAlives()
 	k.asks, k.readers, k.waitingForZxid, k.leaseAnswers = nil, nil, nil, nil
 	k.lessor, k.readPointAsk = nil, 0
+	clear(r.endings.revoking)
 }
 
 // failKeepAlives ends the keepalives that wait for a transaction.
@@ -303,6 +304,7 @@ func (r *Replica) updateLessor(record []byte) error {
 	case *pb.LeaseRevokeRequest:
 		if k.result.Err == nil {
 			k.lessor.Revoked(mvcc.LeaseID(q.ID))
+			r.noteLeaseEnd(mvcc.LeaseID(q.ID))
 			r.renewAgain(mvcc.LeaseID(q.ID))
 		}
 	case *pb.LeaseCheckpointRequest:

@@ -119,6 +119,26 @@ func TestLeaseExpiresOverQuota(t *testing.T) {
 	}
 }
 
+// TestLeaseEndsOnlyWithItsCommit checks that a leader without a quorum reports no expiry. The lease
+// may live on under the next leader.
+func TestLeaseEndsOnlyWithItsCommit(t *testing.T) {
+	f := etcdFixture(t, mvcc.Options{})
+	f.r.KeepEndings(1)
+	f.propose(&pb.LeaseGrantRequest{ID: 7, TTL: 5})
+	f.commit()
+	for range 20 {
+		f.advance(700)
+		f.r.Tick()
+	}
+	if list := f.r.TakeEndings(); len(list) != 0 {
+		t.Errorf("before the commit: %+v", list)
+	}
+	f.commit()
+	if list := f.r.TakeEndings(); len(list) != 1 || list[0].Lease != 7 {
+		t.Errorf("after the commit: %+v", list)
+	}
+}
+
 // TestCallCxidsWrapAround checks that calls are answered after their cxids have wrapped around.
 func TestCallCxidsWrapAround(t *testing.T) {
 	f := etcdFixture(t, mvcc.Options{})
