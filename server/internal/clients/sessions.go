@@ -132,6 +132,11 @@ func (s *Set) describeExpiry(e *replica.Ending, client *sessionClient) incident.
 		text += "its connection ended " + incident.Span(now-client.endedAt) +
 			" ago, and it did not return to this server"
 	}
+	// The leader checks once in a tick. One more tick is for the commit.
+	if s.isMember && silence > client.timeout+2*s.env.Config.TickTime {
+		text += "; the session has lasted longer than that explains, so the client went on at " +
+			"another server, or an election renewed the timeout"
+	}
 	text += s.env.Delays.OwnFault(now-max(silence, client.timeout), now)
 	in := describeLoss(e, text, "ephemeral node")
 	in.Users, in.Millis = users, silence
