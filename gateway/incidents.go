@@ -87,6 +87,10 @@ func clientOf(ctx context.Context) string {
 	return "local"
 }
 
+// identifyTimeout is how long an answer waits for the name in an incident. A server that does not
+// know a token yet asks its leader, and may have none.
+const identifyTimeout = 20 * time.Millisecond
+
 // usersOf returns the name in the client's certificate, and the name of its user.
 func (s *Server) usersOf(ctx context.Context) (users []string) {
 	name := callerOf(ctx).User
@@ -94,7 +98,9 @@ func (s *Server) usersOf(ctx context.Context) (users []string) {
 		users = append(users, name)
 	}
 	// The call may have ended because its context has.
-	known, err := s.identify(context.WithoutCancel(ctx))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), identifyTimeout)
+	defer cancel()
+	known, err := s.identify(ctx)
 	if err == nil && known.user != "" && known.user != name {
 		users = append(users, known.user)
 	}
