@@ -116,7 +116,8 @@ func (t *Timeline) nameClients(ctx context.Context, sources []Source) {
 	known, _ := ask(ctx, sources, q)
 	for _, e := range incident.Last(unnamed, maxLookups) {
 		for _, k := range slices.Backward(known.Entries) {
-			if k.Session == e.Session && k.Etcd == e.Etcd {
+			// Clients may choose the id of a lease, and use it again.
+			if k.Session == e.Session && k.Etcd == e.Etcd && k.Time.Before(e.Time) {
 				e.Client, e.Users = k.Client, k.Users
 				e.Text += "; its client was " + incident.Who(k.Client, k.Users)
 				break

@@ -62,3 +62,15 @@ func TestTimelineSaysWhatItLacks(t *testing.T) {
 		t.Error("no error without an answer")
 	}
 }
+
+func TestLeaseWithTheSameIDHasItsOwnClient(t *testing.T) {
+	record := func(at int64, kind incident.Kind, client string) incident.Incident {
+		return incident.Incident{Time: time.Unix(at, 0), Kind: kind, Session: "0x7", Client: client}
+	}
+	source := member("one", 1, 0, record(1, incident.Lease, "first:1"),
+		record(9, incident.LeaseExpired, ""), record(10, incident.Lease, "second:1"))
+	all := Collect(t.Context(), []Source{source}, incident.Query{}).Entries
+	if len(all) != 1 || all[0].Client != "first:1" {
+		t.Errorf("%+v", all)
+	}
+}
