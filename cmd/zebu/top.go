@@ -124,7 +124,7 @@ func (f *topFlags) printTraffic(cmd *cobra.Command, t *connect.Target) error {
 		return err
 	}
 	if f.output.json() {
-		return ui.IndentedJSON(cmd.OutOrStdout()).Encode(result)
+		return ui.IndentedJSON(terminal.Writer(cmd.OutOrStdout())).Encode(result)
 	}
 	_, err = io.WriteString(cmd.OutOrStdout(), result.Text(f.query))
 	return err

@@ -3,6 +3,8 @@ package main
 import (
 	"errors"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"regexp"
@@ -57,6 +59,22 @@ func TestTopOnTerminal(t *testing.T) {
 			t.Errorf("NO_COLOR=%s: %q", noColor, text)
 		}
 		p.quit(t)
+	}
+}
+
+func TestTopEscapesJSONOnTerminal(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		// This is both a roster and a report.
+		io.WriteString(w, `{"members": [{}], "now": {"flows": [
+			{"api": "etcd", "name": "a\u009bz", "requests": 9, "evidence": 9}]}}`)
+	}))
+	defer server.Close()
+	p := startTopOnTerminal(t, server.URL, "-o", "json")
+	if path := p.Await(t, `"path": "a.*z"`)[0]; !strings.Contains(path, `a\u009bz`) {
+		t.Errorf("got %q", path)
+	}
+	if err := p.cmd.Wait(); err != nil {
+		t.Error(err)
 	}
 }
 
