@@ -13,7 +13,7 @@ import (
 const (
 	// recentEvents is the time that the graphs cover.
 	recentEvents = 5 * time.Minute
-	// eventsAsked is the number of events that each server is asked for.
+	// eventsAsked is the number of events of one kind that each server is asked for.
 	eventsAsked = 1000
 	// eventsOfKind limits each kind in a list of all, so that a flood of one hides no others.
 	eventsOfKind = 50
@@ -45,7 +45,8 @@ type eventsAnswer struct {
 
 // events returns the latest events of all members.
 func (c *console) events(r *request, in *eventsQuery) (any, error) {
-	q, limit := incident.Query{Limit: eventsAsked}, eventsOfKind
+	// A limit for all kinds together would leave only the kind that floods.
+	q, limit := incident.Query{}, eventsOfKind
 	if in.Recent {
 		q.Since = time.Now().Add(-recentEvents)
 	}
@@ -53,7 +54,7 @@ func (c *console) events(r *request, in *eventsQuery) (any, error) {
 		if !slices.Contains(incident.Kinds(), in.Kind) {
 			return nil, fail(http.StatusBadRequest, "The kind is not known.")
 		}
-		q.Kinds, limit = []incident.Kind{in.Kind}, pageSize
+		q.Kinds, q.Limit, limit = []incident.Kind{in.Kind}, eventsAsked, pageSize
 	}
 	others, notes := askOthers[incident.Answer](c, r, incident.Path+"?"+q.Encode(), maxEventsSize)
 	own := c.Server.Incidents().Answer(c.Server.ID(), q, r.view.Znodes, r.view.Keys)

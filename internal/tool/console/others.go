@@ -60,6 +60,9 @@ func (c *console) dialTLS(ctx context.Context, network, addr string) (net.Conn, 
 	host, _, _ := net.SplitHostPort(addr)
 	config := sources[i].ClientConfig(host)
 	config.GetClientCertificate = nil
+	// The transport lets a dial go on after its request has ended.
+	ctx, cancel := context.WithTimeout(ctx, othersTimeout)
+	defer cancel()
 	return (&tls.Dialer{Config: config}).DialContext(ctx, network, addr)
 }
 
@@ -132,6 +135,11 @@ var (
 		"a firewall, or have admin.needClientAuth=true")
 )
 
+// isEncrypted reports whether the browser has used HTTPS, to this server or to a proxy before it.
+func (r *request) isEncrypted() bool {
+	return r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https://")
+}
+
 func (c *console) askOther(r *request, base, route string, limit int64, into any) error {
 	if base == "" {
 		return errNoAdminServer
@@ -143,7 +151,7 @@ func (c *console) askOther(r *request, base, route string, limit int64, into any
 		return errNoAdminServer
 	}
 	password, etcdUser := "", ""
-	if r.TLS == nil || out.URL.Scheme == "https" { // a password that was encrypted stays so
+	if !r.isEncrypted() || out.URL.Scheme == "https" { // a password that was encrypted stays so
 		etcdUser = r.Header.Get(guard.EtcdUserHeader)
 		if strings.HasPrefix(r.Header.Get("Authorization"), "digest ") {
 			password = r.Header.Get("Authorization")

@@ -4,12 +4,19 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"time"
+
+	"go.uber.org/zap"
 
 	"zebu/internal/access/guard"
 	"zebu/internal/client/roster"
+	"zebu/internal/incident"
+	"zebu/internal/security/certs"
 )
 
 func TestOtherMembersGetOnlyTheVisitorsPasswords(t *testing.T) {
@@ -23,9 +30,11 @@ func TestOtherMembersGetOnlyTheVisitorsPasswords(t *testing.T) {
 	defer member.Close()
 	c := new(console)
 	c.others = c.newOthersClient()
+	page := "http://zk1:8080"
 	ask := func(route, authorization string, state *tls.ConnectionState) (got string, err error) {
 		r := &request{Request: httptest.NewRequest("POST", "/", nil), ctx: t.Context()}
 		r.TLS = state
+		r.Header.Set("Origin", page)
 		r.Header.Set("Authorization", authorization)
 		r.Header.Set(guard.EtcdUserHeader, "etcd")
 		err = c.askOther(r, member.URL, route, 100, &got)
@@ -49,6 +58,46 @@ func TestOtherMembersGetOnlyTheVisitorsPasswords(t *testing.T) {
 	if _, err := ask("/moved", "", nil); !errors.Is(err, errNoAnswer) {
 		t.Errorf("after a redirection: %v", err)
 	}
+	page = "https://proxy.example"
+	if got, err := ask("/", "digest ops:pw", nil); got != anonymous+"|" || err != nil {
+		t.Errorf("behind a proxy with HTTPS: %q, %v", got, err)
+	}
+}
+
+func TestHandshakeWithHangingMemberEnds(t *testing.T) {
+	member, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer member.Close()
+	f := start(t)
+	trust, err := certs.New(certs.Options{Link: "AdminServer", SystemTrust: true}, zap.NewNop())
+	f.must(err)
+	f.Server.Report().TLS.Add(trust)
+	c := &console{Options: f.Options}
+	c.others = c.newOthersClient()
+	r := &request{Request: httptest.NewRequest("POST", "/", nil), ctx: t.Context()}
+	err = c.askOther(r, "https://"+member.Addr().String(), "/", 100, nil)
+	if !errors.Is(err, errNoAnswer) {
+		t.Fatal(err)
+	}
+	conn, err := member.Accept()
+	f.must(err)
+	defer conn.Close()
+	f.must(conn.SetReadDeadline(time.Now().Add(5 * othersTimeout)))
+	if _, err := io.Copy(io.Discard, conn); err != nil {
+		t.Errorf("the connection stays open: %v", err)
+	}
+}
+
+func TestExpiriesDoNotHideTheirCause(t *testing.T) {
+	f := start(t)
+	journal := f.Server.Incidents()
+	journal.Record(incident.Incident{Kind: incident.Election, Text: "the cause"})
+	for range eventsAsked {
+		journal.Record(incident.Incident{Kind: incident.SessionExpired, Text: "expired"})
+	}
+	f.want(nil, "events", object{"recent": true}, 200, "the cause", "expired")
 }
 
 func TestOnlyHostsOfServerLinesAreAsked(t *testing.T) {
