@@ -24,7 +24,14 @@ var (
 // View returns the view of a visitor of the AdminServer. A visitor without credentials has the
 // scheme ip. It writes nothing to the audit log, and does not wait for a server that hangs.
 func (g *Guard) View(ctx context.Context, v *Visit) View {
-	f, err := g.inspectClients(ctx, v)
+	// Only a visitor who could try a password at the etcd API gets it checked. The check is costly,
+	// and its time tells whether the password is right.
+	withoutUser := *v
+	withoutUser.EtcdUser, withoutUser.EtcdPassword = "", ""
+	f, err := g.inspectClients(ctx, &withoutUser)
+	if err == nil && v.EtcdUser != "" && f.checkEtcdPorts(Keys) == nil {
+		f, err = g.inspectClients(ctx, v)
+	}
 	if err != nil {
 		return View{err, err}
 	}
