@@ -58,19 +58,28 @@ func EtcdReports(report *status.Report, g *guard.Guard, servesKeys bool) http.Ha
 	h, mux := &reports{report: report}, http.NewServeMux()
 	h.view = func(r *http.Request, v *guard.Visit) (guard.View, error) {
 		view := g.ViewAtEtcdPort(r.Context(), v)
-		if !servesKeys {
+		if view.Keys == nil && !servesKeys {
 			view.Keys = errNoKeysHere
 		}
 		return view, nil
 	}
 	h.mount(mux)
-	members := func(*http.Request, guard.View) (any, error) { return report.Roster(), nil }
+	members := func(_ *http.Request, view guard.View) (any, error) {
+		// While etcd's users are enabled, MemberList needs one too.
+		if view.Keys != nil && !errors.Is(view.Keys, errNoKeysHere) {
+			return nil, forbidden{view.Keys}
+		}
+		return report.Roster(), nil
+	}
 	mux.Handle("GET /zebu"+roster.Path, h.handler(members))
 	return mux
 }
 
 // reportFunc returns what a visitor may see of a report, or why the request is not valid.
 type reportFunc func(*http.Request, guard.View) (any, error)
+
+// forbidden is the error of a [reportFunc] if the visitor may see no part of the report.
+type forbidden struct{ error }
 
 // handler sends a report as JSON, and an error as one line of text.
 func (h *reports) handler(answer reportFunc) http.HandlerFunc {
@@ -103,6 +112,9 @@ func (h *reports) encode(r *http.Request, answer reportFunc) (text []byte, refus
 		return nil, refusalReply(err)
 	}
 	data, err := answer(r, view)
+	if _, ok := errors.AsType[forbidden](err); ok {
+		return nil, reply{code: http.StatusForbidden, err: err.Error()}
+	}
 	if err != nil {
 		return nil, reply{code: http.StatusBadRequest, err: err.Error()}
 	}

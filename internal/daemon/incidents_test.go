@@ -62,8 +62,19 @@ func TestIncidentsGiveNoMoreThanTheClientPorts(t *testing.T) {
 			t.Errorf("got %q, want %q; withheld: %q; %v", got, want, a.Withheld, err)
 		}
 	}
+	expectRoster := func(etcdUser string, want int) {
+		t.Helper()
+		r := httptest.NewRequest(http.MethodGet, "/zebu/addresses", nil)
+		r.Header.Set(guard.EtcdUserHeader, base64.StdEncoding.EncodeToString([]byte(etcdUser)))
+		w := httptest.NewRecorder()
+		etcdPort.Config.Handler.ServeHTTP(w, r)
+		if w.Code != want {
+			t.Errorf("the roster for %q: status %d, want %d", etcdUser, w.Code, want)
+		}
+	}
 	expect(adminServer, "", "", "link znode key")
 	expect(etcdPort, "", "", "link key")
+	expectRoster("", http.StatusOK)
 
 	etcd, err := clientv3.New(clientv3.Config{
 		Endpoints: []string{d.etcd.clients[0].listener.Addr().String()},
@@ -89,6 +100,8 @@ func TestIncidentsGiveNoMoreThanTheClientPorts(t *testing.T) {
 	expect(adminServer, "", "", "link znode")
 	expect(etcdPort, "", "root:secret", "link key")
 	expect(etcdPort, "", "root:wrong", "link")
+	expectRoster("", http.StatusForbidden)
+	expectRoster("root:secret", http.StatusOK)
 
 	c, _, err := zk.Connect([]string{d.server.Addr().String()}, time.Minute, zk.WithLogInfo(false))
 	must(nil, err)
