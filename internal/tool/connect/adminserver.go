@@ -56,7 +56,9 @@ func (t *Target) addCredentials(req *http.Request) error {
 
 // roundTrip follows no redirection and uses no proxy, which would get the credentials.
 func (t *Target) roundTrip(req *http.Request) (*http.Response, error) {
-	return (&http.Transport{DialTLSContext: t.dialHTTPS, DisableKeepAlives: true}).RoundTrip(req)
+	transport := &http.Transport{DialTLSContext: t.dialHTTPS, DisableKeepAlives: true}
+	defer transport.CloseIdleConnections() // ends a dial that has outlived the request
+	return transport.RoundTrip(req)
 }
 
 // Authorization returns the value of that header for AdminServers.
