@@ -160,6 +160,8 @@ func (s *search) whyNoClientPort(c *contact) string {
 		return "its client port is only for its own machine"
 	case l.Announced:
 		return "it has no client port"
+	case c.Etcd != "" && !c.hasLine:
+		return "it does not name its members; if etcd's users are enabled, use --etcd-user"
 	case c.Named && c.err != nil:
 		return FailureReason(c.err, s.Timeout)
 	}
