@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 // The steady load.
 const (
-	steadyRate    = 2000 // updates a second
+	steadyRate    = 1000 // updates a second
 	steadyTxnSize = 20
 	steadyParts   = 6 // rows of the table
 	compactEvery  = time.Minute
@@ -23,7 +24,7 @@ const (
 func steadyCommand() *cobra.Command {
 	var length time.Duration
 	cmd := newStoreCommand("steady", "Measure zebu's disk use and memory under steady updates",
-		200_000, func(ctx context.Context, f *storeFlags, program string) (string, error) {
+		100_000, func(ctx context.Context, f *storeFlags, program string) (string, error) {
 			return measureSteady(ctx, f, program, length)
 		})
 	cmd.Flags().DurationVar(&length, "for", time.Hour, "length of the run")
@@ -65,6 +66,9 @@ func measureSteady(
 		fmt.Fprint(f.progress, row)
 		b.WriteString(row)
 	}
+	if run.timeouts > 0 {
+		fmt.Fprintf(b, "\nTransactions that timed out: %d.\n", run.timeouts)
+	}
 	return b.String(), s.listKeys(ctx)
 }
 
@@ -73,6 +77,7 @@ type steadyRun struct {
 	*store
 	begin     time.Time
 	updates   int
+	timeouts  int
 	compacted time.Time // when the last compaction began
 	compactTo int64     // the revision at that time, or 0
 }
@@ -105,7 +110,10 @@ func (r *steadyRun) updateFor(ctx context.Context, d time.Duration) error {
 		for i := range puts {
 			puts[i] = clientv3.OpPut(objectKey(i*part+rand.IntN(part)), objectValue())
 		}
-		if _, err := r.conns[0].Txn(ctx).Then(puts...).Commit(); err != nil {
+		_, err := r.conns[0].Txn(ctx).Then(puts...).Commit()
+		if errors.Is(err, rpctypes.ErrTimeout) {
+			r.timeouts++ // a disk that others use too can stall
+		} else if err != nil {
 			return err
 		}
 	}
