@@ -56,6 +56,7 @@ type Backend struct {
 	logID int                    // number of the log that Badger writes to; see allocateLog
 
 	large    map[string]large // the large values, by key; only for Commit
+	sum      recordSum        // of the state after the last batch; guarded by writeMu
 	files    *valueFiles
 	segments *segments
 	obsolete obsoleteFiles
@@ -238,6 +239,9 @@ func (b *Backend) start() error {
 	}
 	switch {
 	case whole:
+		if err := b.loadRecords(v.txn, last, meta); err != nil {
+			return err
+		}
 		if err := b.removePartialBatch(v.txn, last, meta); err != nil {
 			return err
 		}
@@ -246,7 +250,7 @@ func (b *Backend) start() error {
 		return b.clear()
 	}
 	b.obsolete.reset(b.version)
-	if err := b.loadSegments(); err != nil {
+	if err := b.segments.removeIf(func(f *segment) bool { return f.live == 0 }); err != nil {
 		return err
 	}
 	return b.files.keepOnly(b.large)
@@ -277,7 +281,7 @@ func (b *Backend) clear() error {
 	defer b.mu.Unlock()
 	b.seq, b.synced, b.applied, b.marks = 0, 0, 0, nil
 	b.version, b.syncedVersion = b.lastVersion(), 0
-	b.large = map[string]large{}
+	b.large, b.sum = map[string]large{}, 0
 	b.state = state{base: b.version}
 	if err := b.state.write(b.dir); err != nil {
 		return fmt.Errorf("clear etcd storage: %w", err)
@@ -307,7 +311,7 @@ func (b *Backend) removePartialBatch(txn *badger.Txn, last mark, meta mvcc.Meta)
 	defer w.discard()
 	// Badger may drop deletions when it merges tables, and with them the version of the write. So
 	// each write also contains the last mark, which keeps that version.
-	w.first = &mvcc.Op{Key: last.key(), Value: value}
+	w.first = last.entry(value, b.sum)
 	from, to := mvcc.PartialBatchKeys(meta)
 	it := txn.NewIterator(badger.IteratorOptions{PrefetchValues: false})
 	defer it.Close()
@@ -319,8 +323,7 @@ func (b *Backend) removePartialBatch(txn *badger.Txn, last mark, meta mvcc.Meta)
 		}
 		seq, isPart := partSeq(key)
 		isLaterPart := isPart && seq > last.seq
-		isLaterChange := !isInternalKey(key) && bytes.Compare(key, from) >= 0
-		if isLaterPart || isLaterChange {
+		if isLaterPart || isLeftOver(key, from) {
 			w.add(mvcc.Op{Key: bytes.Clone(key), Delete: true}, 0, true)
 		}
 	}
@@ -362,7 +365,7 @@ func (b *Backend) Commit(batch *mvcc.Batch) error {
 	for _, m := range old {
 		w.add(mvcc.Op{Key: m.key(), Delete: true}, 0, false)
 	}
-	w.add(mvcc.Op{Key: this.key(), Value: value}, 0, false)
+	w.addMark(this.entry(value, s.sum))
 	if err := w.commit(); err != nil {
 		b.fail(fmt.Errorf("commit batch %d up to %v: %w", seq, batch.Meta.Applied, err))
 		return b.failed()
@@ -415,8 +418,8 @@ func (b *Backend) writes() *txnWriter {
 // txnWriter collects operations in a write of Badger, or in several if one is too small.
 type txnWriter struct {
 	db    *badger.DB
-	limit int      // in bytes
-	first *mvcc.Op // first operation of each write, or nil
+	limit int           // in bytes
+	first *badger.Entry // first operation of each write, or nil
 	txn   *badger.Txn
 	bytes int
 	total int // size of all writes, in bytes
@@ -445,12 +448,25 @@ func (w *txnWriter) add(op mvcc.Op, meta byte, maySplit bool) {
 	}
 }
 
+// addMark adds a mark to the current write.
+func (w *txnWriter) addMark(e *badger.Entry) {
+	if w.err != nil {
+		return
+	}
+	size := len(e.Key) + len(e.Value) + opSize
+	w.bytes += size
+	w.total += size
+	txn := w.begin()
+	w.err = errors.Join(w.err, txn.SetEntry(e))
+}
+
 // begin returns the current write, and starts one if there is none.
 func (w *txnWriter) begin() *badger.Txn {
 	if w.txn == nil {
 		w.txn = w.db.NewTransaction(true)
 		if w.first != nil {
-			w.err = errors.Join(w.err, w.txn.Set(w.first.Key, w.first.Value))
+			first := *w.first // Badger changes the entry
+			w.err = errors.Join(w.err, w.txn.SetEntry(&first))
 		}
 	}
 	return w.txn

@@ -13,6 +13,7 @@ import (
 type batchWriter struct {
 	b        *Backend
 	w        *txnWriter
+	sum      recordSum         // of the records, with the operations so far
 	deletes  bool              // the batch deletes values in segments
 	maxSmall int               // larger values get files
 	now      map[string]*large // changes to Backend.large; nil means removed
@@ -21,7 +22,7 @@ type batchWriter struct {
 
 func (b *Backend) newBatchWriter(w *txnWriter) *batchWriter {
 	maxSmall := int(b.db.Opts().MemTableSize / valuePart)
-	return &batchWriter{b: b, w: w, maxSmall: maxSmall, now: map[string]*large{}}
+	return &batchWriter{b: b, w: w, sum: b.sum, maxSmall: maxSmall, now: map[string]*large{}}
 }
 
 // write first writes what may exist before the rest of the batch: the files, and new changes. That
@@ -39,20 +40,27 @@ func (bw *batchWriter) write(seq uint64, ops []mvcc.Op) error {
 		if bytes.Equal(op.Key, mvcc.MetaKey()) || bw.isEarly(op) {
 			continue
 		}
-		bw.release(op.Key)
-		if err := bw.releaseExtent(op.Key); err != nil {
+		if err := bw.release(op.Key); err != nil {
 			return err
 		}
-		if !bw.isLarge(op) {
-			bw.w.add(op, 0, false)
-			continue
+		if bw.isLarge(op) {
+			err, files = bw.addLarge(op.Key, files[0]), files[1:]
+		} else {
+			err = bw.replace(op, 0)
 		}
-		record := files[0].encode()
-		bw.w.add(mvcc.Op{Key: op.Key, Value: record}, largeMeta, false)
-		bw.w.add(mvcc.Op{Key: indexKey(op.Key), Value: record}, 0, false)
-		bw.now[string(op.Key)], files = &files[0], files[1:]
+		if err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+// addLarge adds the records of a value that is in a file.
+func (bw *batchWriter) addLarge(key []byte, file large) error {
+	bw.now[string(key)] = &file
+	record := file.encode()
+	return errors.Join(bw.replace(mvcc.Op{Key: key, Value: record}, largeMeta),
+		bw.replace(mvcc.Op{Key: indexKey(key), Value: record}, 0))
 }
 
 // writeValues makes the values durable that Badger does not get.
@@ -93,8 +101,10 @@ func (bw *batchWriter) addEarly(ops []mvcc.Op, extents []extent) error {
 			start := len(records)
 			records, extents = appendRecord(records, extents[0], op.Value), extents[1:]
 			bw.w.add(mvcc.Op{Key: op.Key, Value: records[start:]}, extentMeta, true)
+			bw.sum += hashRecord(op.Key, nil)
 		case bw.isEarly(op):
 			bw.w.add(op, 0, true)
+			bw.sum += hashRecord(op.Key, nil)
 		}
 	}
 	return nil
@@ -105,12 +115,21 @@ func (bw *batchWriter) isForSegment(op mvcc.Op) bool {
 	return isValue && len(op.Value) > bw.b.segments.maxInline && bw.isEarly(op)
 }
 
-// releaseExtent counts the value that a key has in a segment, if any, as deleted. It sees the
-// earlier operations of the batch, so it counts no value twice.
-func (bw *batchWriter) releaseExtent(key []byte) error {
-	if _, isValue := parseChangeID(key); !isValue {
-		return nil
+// replace adds an operation on a key that may have a record. meta is Badger's user meta.
+func (bw *batchWriter) replace(op mvcc.Op, meta byte) error {
+	if err := bw.forget(op.Key); err != nil {
+		return err
 	}
+	bw.w.add(op, meta, false)
+	if !op.Delete {
+		bw.sum += hashRecord(op.Key, op.Value)
+	}
+	return nil
+}
+
+// forget takes the record of a key, if any, out of the sum, and counts its value in a segment as
+// deleted. It sees the earlier operations of the batch, so it counts nothing twice.
+func (bw *batchWriter) forget(key []byte) error {
 	item, err := bw.w.begin().Get(key)
 	if errors.Is(err, badger.ErrKeyNotFound) {
 		return nil
@@ -118,6 +137,11 @@ func (bw *batchWriter) releaseExtent(key []byte) error {
 	if err != nil {
 		return err
 	}
+	hash, err := hashItem(item)
+	if err != nil {
+		return err
+	}
+	bw.sum -= hash
 	e, ok, err := extentOf(item)
 	if !ok {
 		return err
@@ -139,14 +163,14 @@ func (bw *batchWriter) isEarly(op mvcc.Op) bool {
 }
 
 // release deletes the large value that a key has, if any.
-func (bw *batchWriter) release(key []byte) {
+func (bw *batchWriter) release(key []byte) error {
 	old, changed := bw.now[string(key)]
 	if l, ok := bw.b.large[string(key)]; ok && !changed {
 		old = &l
 	}
 	switch {
 	case old == nil:
-		return
+		return nil
 	case old.inFile():
 		bw.obsolete = append(bw.obsolete, bw.b.files.obsolete(*old))
 	default:
@@ -154,8 +178,8 @@ func (bw *batchWriter) release(key []byte) {
 			bw.w.add(mvcc.Op{Key: old.partKey(i), Delete: true}, 0, false)
 		}
 	}
-	bw.w.add(mvcc.Op{Key: indexKey(key), Delete: true}, 0, false)
 	bw.now[string(key)] = nil
+	return bw.replace(mvcc.Op{Key: indexKey(key), Delete: true}, 0)
 }
 
 // done updates the Backend after Badger has committed the batch.
@@ -167,6 +191,7 @@ func (bw *batchWriter) done() {
 			bw.b.large[key] = *l
 		}
 	}
+	bw.b.sum = bw.sum
 	bw.b.wrote(bw.obsolete)
 	if bw.deletes {
 		signal(bw.b.deleted)

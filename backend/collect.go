@@ -135,7 +135,7 @@ func (b *Backend) repeatMark(w *txnWriter) error {
 		return err
 	}
 	value, err := item.ValueCopy(nil)
-	w.add(mvcc.Op{Key: last.key(), Value: value}, 0, false)
+	w.addMark(last.entry(value, b.sum))
 	return err
 }
 

@@ -60,7 +60,8 @@
 //
 //	k main(8) '~' number(8)
 //	    The mark of a batch that reached a revision: the number of the last batch known to be
-//	    synced (8), the main(8) of the mark before, mvcc's record z.
+//	    synced (8), the main(8) of the mark before, mvcc's record z. Its expiry time in Badger
+//	    is 2^63 plus the sum of all records; see "Lost records".
 //	k ff…ff(8) '^' key
 //	    The value of key is large. This record has the same value as key itself, whose user meta
 //	    in Badger is 1: number(8) no(4) size(8) CRC-32C(4).
@@ -71,6 +72,23 @@
 // If a batch is too large for one write of Badger, it is split. The last write has everything
 // except new changes. Until it exists, the other writes have no effect, and the next Open removes
 // them.
+//
+// # Lost records
+//
+// If Badger 4.9.6 cannot create a table during a merge, it ignores the error and still deletes the
+// merged tables (levels.go, inflightBuilders.Done). Records then vanish, or deleted and replaced
+// ones come back, and all files have valid checksums. mvcc finds gaps only in the changes after the
+// last compaction. A start would lack keys, and would remove the files that have their values.
+//
+// So each mark has the sum of the hashes of all records after its batch, modulo 2^63. The hash of a
+// change covers only its key, so a put needs no read and a move changes nothing. Other hashes cover
+// key and value. Marks, filler, parts, and changes of an interrupted batch do not count. Open and
+// [Inspect] compute the sum from the records. If it differs, they refuse the directory, before any
+// record or file of values is removed.
+//
+// The sum is in the mark's expiry time for two reasons. Older versions of zebu ignore it there, but
+// would refuse a longer value. And it cannot get lost without the mark, as a record of its own
+// could. Marks that older versions write have no sum. Open then begins with that of the records.
 //
 // # Segments
 //

@@ -63,30 +63,37 @@ func readContents(dir string) (Contents, error) {
 			return Contents{}, err
 		}
 	}
-	c, revision, err := rs.contents(newValueFiles(vfs.OS, dir))
-	if err != nil {
+	c, meta, err := rs.contents(newValueFiles(vfs.OS, dir))
+	if err != nil || meta == (mvcc.Meta{}) {
+		return c, err
+	}
+	rs.keepLiveChanges(meta.Revision)
+	if err := rs.checkSum(meta); err != nil {
 		return Contents{}, err
 	}
-	return c, rs.checkSegments(dir, revision)
+	return c, rs.checkSegments(dir)
 }
 
 // records is what Inspect needs of Badger's entries.
 type records struct {
-	others  map[string]record // the newest version of each record that is not a change
-	changes []changeEntry     // in any order, with old versions
+	others  map[string]record // the newest version of each record that is not in changes
+	changes []changeEntry     // of puts; at first in any order, with old versions
+	last    mark              // of the last batch; set by contents
 }
 
-// changeEntry writes the extent of a change, or deletes a change if the extent is empty.
+// changeEntry writes or deletes the record of a put.
 type changeEntry struct {
 	id      changeID
 	version uint64
-	extent  extent
+	deleted bool
+	extent  extent // empty unless the value is in a segment
 }
 
 type record struct {
 	version uint64
 	deleted bool
 	value   []byte
+	expiry  uint64
 }
 
 // deletion is the bit in the meta of Badger's entries that marks a deletion.
@@ -95,19 +102,16 @@ const deletion = 1 << 0
 // add adds an entry of Badger, whose key ends with its version.
 func (rs *records) add(versioned []byte, v y.ValueStruct) (err error) {
 	key, version, deleted := y.ParseKey(versioned), versionOf(versioned), v.Meta&deletion != 0
-	if mvcc.IsChange(key) && !isInternalKey(key) {
-		id, isValue := parseChangeID(key)
-		c := changeEntry{id: id, version: version}
+	if id, isValue := parseChangeID(key); isValue && isChangeRecord(key) {
+		c := changeEntry{id: id, version: version, deleted: deleted}
 		if v.UserMeta == extentMeta {
 			c.extent, err = decodeExtent(v.Value)
 		}
-		if isValue && (deleted || v.UserMeta == extentMeta) {
-			rs.changes = append(rs.changes, c)
-		}
+		rs.changes = append(rs.changes, c)
 		return err
 	}
 	if !bytes.HasPrefix(key, []byte("!badger!")) && version >= rs.others[string(key)].version {
-		rs.others[string(key)] = record{version, deleted, bytes.Clone(v.Value)}
+		rs.others[string(key)] = record{version, deleted, bytes.Clone(v.Value), v.ExpiresAt}
 	}
 	return nil
 }
@@ -151,6 +155,7 @@ func (rs *records) readLog(l neededLog) error {
 			continue
 		}
 		entry := y.ValueStruct{Meta: meta, UserMeta: r.userMeta(), Value: value}
+		entry.ExpiresAt = r.expiry
 		if err := rs.add(key, entry); err != nil {
 			return err
 		}
@@ -158,8 +163,8 @@ func (rs *records) readLog(l neededLog) error {
 }
 
 // contents verifies the files of large values, and finds the state in the mark of the last batch.
-func (rs *records) contents(files *valueFiles) (c Contents, revision int64, err error) {
-	var last mark
+// meta is zero if there is no state.
+func (rs *records) contents(files *valueFiles) (c Contents, meta mvcc.Meta, err error) {
 	onlyKeys := true // there are no leases, alarms, users or roles
 	for key, r := range rs.others {
 		m, isMark := parseMark([]byte(key))
@@ -171,45 +176,68 @@ func (rs *records) contents(files *valueFiles) (c Contents, revision int64, err 
 				_, err = files.read(l)
 			}
 			if err != nil {
-				return Contents{}, 0, err
+				return Contents{}, meta, err
 			}
-		case isMark && m.seq > last.seq:
-			last = m
+		case isMark && m.seq > rs.last.seq:
+			rs.last = m
 		case !mvcc.IsChange([]byte(key)):
 			onlyKeys = false
 		}
 	}
-	if last.seq == 0 {
-		return Contents{Empty: true}, 0, nil
+	if rs.last.seq == 0 {
+		return Contents{Empty: true}, meta, nil
 	}
-	value, err := parseMarkValue(rs.others[string(last.key())].value)
+	value, err := parseMarkValue(rs.others[string(rs.last.key())].value)
 	if err != nil || len(value.meta) == 0 { // Open deletes an incomplete import
-		return Contents{Empty: true}, 0, err
+		return Contents{Empty: true}, meta, err
 	}
 	var memory mvcc.Memory
 	memory.Commit(&mvcc.Batch{Ops: []mvcc.Op{{Key: mvcc.MetaKey(), Value: value.meta}}})
-	meta, err := mvcc.ReadMeta(memory.View())
+	meta, err = mvcc.ReadMeta(memory.View())
 	c = Contents{Applied: meta.Applied, Empty: onlyKeys && meta.Revision == 1}
-	return c, meta.Revision, err
+	return c, meta, err
 }
 
-// checkSegments verifies the values of all changes up to a revision. Open deletes later ones.
-func (rs *records) checkSegments(dir string, revision int64) (err error) {
-	s := newSegments(vfs.OS, dir, 0)
-	defer func() { err = errors.Join(err, s.close()) }()
-	if err := s.openAll(); err != nil {
-		return err
-	}
+// keepLiveChanges keeps the changes that exist, up to a revision. Open deletes later ones.
+func (rs *records) keepLiveChanges(revision int64) {
 	slices.SortFunc(rs.changes, func(a, b changeEntry) int {
 		return cmp.Or(cmp.Compare(a.id.main, b.id.main), cmp.Compare(a.id.sub, b.id.sub),
 			cmp.Compare(b.version, a.version))
 	})
 	newest := slices.CompactFunc(rs.changes, func(a, b changeEntry) bool { return a.id == b.id })
+	rs.changes = slices.DeleteFunc(newest, func(c changeEntry) bool {
+		return c.deleted || c.id.main > uint64(revision)
+	})
+}
+
+// checkSum compares the sum of the records with that in the last mark.
+func (rs *records) checkSum(meta mvcc.Meta) error {
+	var sum recordSum
+	var buf [changeKeyLen]byte
+	for _, c := range rs.changes {
+		sum += hashRecord(c.id.appendKey(buf[:0]), nil)
+	}
+	from, _ := mvcc.PartialBatchKeys(meta)
+	for key, r := range rs.others {
+		if !r.deleted && !isLeftOver([]byte(key), from) {
+			sum += hashRecord([]byte(key), r.value)
+		}
+	}
+	return sum.check(rs.last, rs.others[string(rs.last.key())].expiry)
+}
+
+// checkSegments verifies the values of the changes.
+func (rs *records) checkSegments(dir string) (err error) {
+	s := newSegments(vfs.OS, dir, 0)
+	defer func() { err = errors.Join(err, s.close()) }()
+	if err := s.openAll(); err != nil {
+		return err
+	}
 	r := s.reader()
 	defer r.close()
 	var key [changeKeyLen]byte
-	for _, c := range newest {
-		if c.extent.size == 0 || c.id.main > uint64(revision) {
+	for _, c := range rs.changes {
+		if c.extent.size == 0 {
 			continue
 		}
 		if _, err := r.read(c.id.appendKey(key[:0]), c.extent); err != nil {

@@ -31,6 +31,11 @@ func (m mark) key() []byte {
 	return binary.BigEndian.AppendUint64(append(b, markSeparator), m.seq)
 }
 
+// entry returns the record of a mark. sum is that of the state after its batch.
+func (m mark) entry(value []byte, sum recordSum) *badger.Entry {
+	return &badger.Entry{Key: m.key(), Value: value, ExpiresAt: sum.expiry()}
+}
+
 func parseMark(key []byte) (mark, bool) {
 	if len(key) != markLen || key[0] != 'k' || key[9] != markSeparator {
 		return mark{}, false

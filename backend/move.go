@@ -252,20 +252,3 @@ func extentOf(item *badger.Item) (e extent, ok bool, err error) {
 	})
 	return e, err == nil, err
 }
-
-// loadSegments counts the live bytes of each segment, and removes the segments without any.
-func (b *Backend) loadSegments() error {
-	txn := b.db.NewTransaction(false)
-	defer txn.Discard()
-	err := eachRecord(txn, []byte{changeKeyLetter}, func(item *badger.Item) (bool, error) {
-		e, ok, err := extentOf(item)
-		if ok {
-			err = b.segments.refer(e)
-		}
-		return true, err
-	})
-	if err != nil {
-		return err
-	}
-	return b.segments.removeIf(func(f *segment) bool { return f.live == 0 })
-}

@@ -393,6 +393,8 @@ type logReader struct {
 	size int64
 	sum  hash.Hash32
 	buf  []byte
+
+	expiry uint64 // of the entry that next has read
 }
 
 // newLogReader returns a reader for a log of the given size. in must be at the first entry.
@@ -444,6 +446,6 @@ func (r *logReader) next() (meta byte, key, value []byte, err error) {
 	if r.sum.Sum32() != binary.BigEndian.Uint32(r.buf[all-4:]) {
 		return 0, nil, nil, errTorn
 	}
-	r.at += int64(all)
+	r.at, r.expiry = r.at+int64(all), fields[2]
 	return r.buf[0], r.buf[n : n+int(fields[0])], r.buf[n+int(fields[0]) : all-4], nil
 }

@@ -1,0 +1,129 @@
+package backend
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/dgraph-io/badger/v4"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/mvcc"
+)
+
+// changeKey returns the key of the first change of a revision.
+func changeKey(revision uint64) []byte {
+	return changeID{main: revision}.appendKey(nil)
+}
+
+// writeBehind changes Badger's records without the Backend's knowledge.
+func writeBehind(t *testing.T, b *Backend, ops ...mvcc.Op) {
+	t.Helper()
+	err := b.db.Update(func(txn *badger.Txn) (err error) {
+		for _, op := range ops {
+			if op.Delete {
+				err = errors.Join(err, txn.Delete(op.Key))
+			} else {
+				err = errors.Join(err, txn.Set(op.Key, op.Value))
+			}
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// compactedStore returns a store in which no check for gaps covers the changes. Revision 2 is the
+// only value in its segment, 3 is large, 4 is deleted, and 5 is small.
+func compactedStore(t *testing.T) (*Backend, *mvcc.Store) {
+	t.Helper()
+	b, s := mustOpen(t, memoryDir(t), smallMemTable)
+	do(t, s, &pb.PutRequest{Key: []byte("object"), Value: object(0)})
+	putLarge(t, b, s, "large", 1)
+	do(t, s, &pb.PutRequest{Key: []byte("small")})
+	do(t, s, &pb.PutRequest{Key: []byte("small")})
+	do(t, s, &pb.PutRequest{Key: []byte("last")})
+	do(t, s, &pb.LeaseGrantRequest{ID: 7, TTL: 100})
+	compactAll(t, b, s)
+	return b, s
+}
+
+// TestLostRecords leaves what a merge of Badger leaves if it could not create a table.
+func TestLostRecords(t *testing.T) {
+	lease := []byte("l\x00\x00\x00\x00\x00\x00\x00\x07")
+	lose := func(key []byte) mvcc.Op { return mvcc.Op{Key: key, Delete: true} }
+	for name, ops := range map[string][]mvcc.Op{
+		"change in a segment":    {lose(changeKey(2))},
+		"large change":           {lose(changeKey(3))},
+		"index of a large value": {lose(indexKey(changeKey(3)))},
+		"small change":           {lose(changeKey(5))},
+		"change and deletion":    {lose(changeKey(5)), {Key: changeKey(4)}},
+		"lease":                  {lose(lease)},
+		"new value of a lease":   {{Key: lease, Value: make([]byte, 16)}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, s := compactedStore(t)
+			writeBehind(t, b, ops...)
+			do(t, s, &pb.PutRequest{Key: []byte("later")})
+			commitAll(t, b, s)
+			if _, err := b.fill(nil); err != nil { // repeats the mark
+				t.Fatal(err)
+			}
+			crashed := copyOpenDir(t, b.dir)
+			mustClose(t, b)
+			requireRefused(t, crashed)
+			requireRefused(t, b.dir)
+		})
+	}
+}
+
+// requireRefused checks that a directory counts as damaged, and keeps its values.
+func requireRefused(t *testing.T, dir string) {
+	t.Helper()
+	values := func() []string { return append(listSegments(t, dir), listValueFiles(t, dir)...) }
+	before := values()
+	for range 2 {
+		if err := Check(dir); !errors.Is(err, mvcc.ErrDamaged) {
+			t.Errorf("Check: %v", err)
+		}
+		b, err := open(dir, nil, smallMemTable)
+		if err == nil {
+			mustClose(t, b)
+		}
+		if !errors.Is(err, mvcc.ErrDamaged) {
+			t.Errorf("Open: %v", err)
+		}
+	}
+	if after := values(); !slices.Equal(after, before) {
+		t.Errorf("the files of values are %v, and were %v", after, before)
+	}
+}
+
+// TestMarkWithoutSum opens a directory to which an older version has written last.
+func TestMarkWithoutSum(t *testing.T) {
+	b, _ := compactedStore(t)
+	this, value, _ := b.mark(b.seq+1, &mvcc.Batch{})
+	v := b.newView()
+	meta, err := v.meta()
+	v.Close()
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeBehind(t, b, mvcc.Op{Key: changeKey(5), Delete: true},
+		mvcc.Op{Key: this.key(), Value: append(value, meta...)})
+	mustClose(t, b)
+	for range 2 { // first without a sum, then with the one that began there
+		if err := Check(b.dir); err != nil {
+			t.Fatal(err)
+		}
+		b, s := mustOpen(t, b.dir, smallMemTable)
+		do(t, s, &pb.PutRequest{Key: []byte("later")})
+		commitAll(t, b, s)
+		mustClose(t, b)
+	}
+	b, _ = mustOpen(t, b.dir, smallMemTable)
+	writeBehind(t, b, mvcc.Op{Key: changeKey(2), Delete: true})
+	mustClose(t, b)
+	requireRefused(t, b.dir)
+}
