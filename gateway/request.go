@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"zebu/internal/sys/turns"
@@ -195,10 +196,14 @@ func (s *Server) checkQuota(ctx context.Context, request mvcc.Message) error {
 }
 
 // failed logs an error of the storage and returns it. Errors that are meant for clients are not
-// logged.
+// logged. Damage becomes Unavailable, so that clients try another member.
 func (s *Server) failed(err error) error {
-	if _, expected := status.FromError(err); !expected {
-		s.Log.Error("etcd read failed", zap.Error(err))
+	if _, expected := status.FromError(err); expected {
+		return err
+	}
+	s.Log.Error("etcd read failed", zap.Error(err))
+	if errors.Is(err, mvcc.ErrDamaged) {
+		return status.Error(codes.Unavailable, "zebu: "+err.Error())
 	}
 	return err
 }
