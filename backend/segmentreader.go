@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"syscall"
 
 	"zebu/mvcc"
 )
@@ -77,6 +78,8 @@ func (r *segmentReader) fill(e extent, ahead int) error {
 		return nil
 	case errors.Is(err, io.EOF):
 		return fmt.Errorf("%w: %s has less than %d bytes", mvcc.ErrDamaged, f.Name(), e.end())
+	case errors.Is(err, syscall.EIO): // the disk has lost the value; other errors may pass
+		return fmt.Errorf("%w: %w", mvcc.ErrDamaged, err)
 	}
 	return err
 }
