@@ -8,6 +8,8 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/dgraph-io/badger/v4"
+
 	"zebu/mvcc"
 )
 
@@ -42,13 +44,51 @@ func (r *segmentReader) close() {
 	segmentReaders.Put(r)
 }
 
+// locate returns the segment and the extent of a record's value. It returns nil if there is no
+// record, if the value is elsewhere, and after an error, which the read of the value meets again.
+func (s *segments) locate(item *badger.Item) (f *segment, e extent) {
+	if item == nil || item.UserMeta() != extentMeta {
+		return nil, e
+	}
+	_ = item.Value(func(record []byte) (err error) {
+		if e, err = decodeExtent(record); err == nil {
+			f, err = s.file(e.segment)
+		}
+		return err
+	})
+	return f, e
+}
+
+// announce tells the system that the values of records will be read soon.
+func (s *segments) announce(items []*badger.Item) {
+	for _, item := range items {
+		if f, e := s.locate(item); f != nil {
+			startReading(f.File, int64(e.offset), int64(e.size))
+		}
+	}
+}
+
+// mustWait reports whether the value of a record is known to need the disk. The system has then
+// begun to fetch it. A value that is in the page cache is buffered for the next read.
+func (r *segmentReader) mustWait(item *badger.Item) bool {
+	f, e := r.from.locate(item)
+	if f == nil {
+		return false
+	}
+	buf := slices.Grow(r.buf[:0], int(e.size))[:e.size]
+	n, wait := readCached(f.File, buf, int64(e.offset))
+	r.segment, r.offset, r.buf = e.segment, int64(e.offset), buf[:n]
+	return wait
+}
+
 // read returns the value of a key, whose checksum it has verified. It is valid until the next call.
 func (r *segmentReader) read(key []byte, e extent) ([]byte, error) {
 	end := r.offset + int64(len(r.buf))
 	later := e.segment == r.segment && int64(e.offset) >= r.offset
 	if !later || e.end() > end {
 		ahead := 0
-		if later && int64(e.offset) <= end+maxSkipped {
+		begun := int64(e.offset) == r.offset // by mustWait, so no value precedes it
+		if later && !begun && int64(e.offset) <= end+maxSkipped {
 			ahead = min(2*len(r.buf), maxReadAhead)
 		}
 		if err := r.fill(e, ahead); err != nil {

@@ -115,6 +115,33 @@ func (v *viewUser) Get(key []byte, visit func([]byte) error) (bool, error) {
 	})
 }
 
+// GetMany implements [mvcc.ManyView].
+func (v *viewUser) GetMany(keys [][]byte, use func(int, []byte) error) error {
+	v.reads += len(keys)
+	var missing [][]byte
+	var positions []int // of missing in keys
+	for i, key := range keys {
+		if id, ok := parseChangeID(key); ok {
+			if value, found := v.shared.cache.get(id); found {
+				if err := use(i, value); err != nil {
+					return err
+				}
+				continue
+			}
+		}
+		if missing == nil {
+			missing, positions = make([][]byte, 0, len(keys)-i), make([]int, 0, len(keys)-i)
+		}
+		missing, positions = append(missing, key), append(positions, i)
+	}
+	return mvcc.GetMany(v.View, missing, func(i int, value []byte) error {
+		if id, ok := parseChangeID(missing[i]); ok {
+			v.shared.cache.offer(id, value, v.reads == 1)
+		}
+		return use(positions[i], value)
+	})
+}
+
 // Close implements [mvcc.View].
 func (v *viewUser) Close() {
 	if v.shared != nil {

@@ -47,21 +47,65 @@ func (v *view) Get(key []byte, visit func([]byte) error) (bool, error) {
 		}
 		return true, visit(meta)
 	}
+	item, err := v.find(key)
+	if item == nil {
+		return false, err
+	}
+	r := v.backend.segments.reader()
+	defer r.close()
+	return true, v.useValue(item, r, visit)
+}
+
+// GetMany implements [mvcc.ManyView]. When a value is not in the system's page cache, it announces
+// all later ones. So the disk fetches them together, and the thread need not sleep for each.
+func (v *view) GetMany(keys [][]byte, use func(int, []byte) error) error {
+	var i int
+	useOne := func(value []byte) error { return use(i, value) }
+	items := make([]*badger.Item, len(keys))
+	for i = range keys {
+		var err error
+		if bytes.Equal(keys[i], mvcc.MetaKey()) {
+			_, err = v.Get(keys[i], useOne)
+		} else {
+			items[i], err = v.find(keys[i])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	r := v.backend.segments.reader()
+	defer r.close()
+	announced := false
+	for i = range items {
+		if items[i] == nil {
+			continue
+		}
+		if !announced && r.mustWait(items[i]) {
+			v.backend.segments.announce(items[i+1:])
+			announced = true
+		}
+		if err := v.useValue(items[i], r, useOne); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// find returns Badger's record of a key, or nil if there is none.
+func (v *view) find(key []byte) (*badger.Item, error) {
 	item, err := v.txn.Get(key)
 	if errors.Is(err, badger.ErrKeyNotFound) {
-		return false, nil
+		return nil, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("read etcd storage: %w", err)
+		return nil, fmt.Errorf("read etcd storage: %w", err)
 	}
 	if item.UserMeta() == extentMeta {
 		v.backend.touch(int(item.ValueSize())) // so few bytes share their pages with many others
 	} else {
 		v.backend.touch(readAheadBytes)
 	}
-	r := v.backend.segments.reader()
-	defer r.close()
-	return true, v.useValue(item, r, visit)
+	return item, nil
 }
 
 // useValue calls f with the value of a record, wherever it is.

@@ -21,6 +21,8 @@ const (
 	// A scan ends when it has skipped this many changes or bytes since the last wanted change.
 	maxSkipped      = 16
 	maxSkippedBytes = 32 << 10
+	// maxLookups is how many other changes are requested from the storage at once.
+	maxLookups = 512
 )
 
 // wantedChange is a change to read, and its position in the response.
@@ -91,34 +93,51 @@ func (v version) valueSize() int { return int(v.size) - changeKeyLen }
 // changeVisitor gets a change with its encoded KeyValue, which is valid only during the call.
 type changeVisitor func(w wantedChange, value []byte) error
 
-// visitChanges visits the wanted changes in the order of the storage.
+// visitChanges visits the wanted changes, in any order.
 func (r *Read) visitChanges(wanted []wantedChange, visit changeVisitor) error {
 	slices.SortFunc(wanted, func(a, b wantedChange) int {
 		return a.revision().compare(b.revision())
 	})
-	stored := len(wanted) // the pending changes are the newest ones
-	for stored > 0 && r.pending[wanted[stored-1].revision()] != nil {
-		stored--
+	for len(wanted) > 0 { // the pending changes are the newest ones
+		last := wanted[len(wanted)-1]
+		kv := r.pending[last.revision()]
+		if kv == nil {
+			break
+		}
+		value, err := kv.Marshal()
+		if err == nil {
+			err = visit(last, value)
+		}
+		if err != nil {
+			return err
+		}
+		wanted = wanted[:len(wanted)-1]
 	}
-	key := make([]byte, 0, changeKeyLen)
-	i := 0
-	use := func(value []byte) error { return visit(wanted[i], value) }
-	for i < len(wanted) {
+	for len(wanted) > 0 {
 		var n int
 		var err error
-		if i+minScan <= stored && minDistance(wanted[i:i+minScan]) < scanWindow {
-			n, err = scanChanges(r.view, wanted[i:stored], visit)
+		if startsDense(wanted) {
+			n, err = scanChanges(r.view, wanted, visit)
 		}
 		if n == 0 && err == nil {
-			n, err = 1, r.useChange(wanted[i].revision(), key, use)
+			n = 1
+			for n < min(len(wanted), maxLookups) && !startsDense(wanted[n:]) {
+				n++
+			}
+			err = lookUpChanges(r.view, wanted[:n], visit)
 		}
 		if err != nil {
 			return fmt.Errorf("read the changes from %d.%d on: %w",
-				wanted[i].main, wanted[i].sub, err)
+				wanted[0].main, wanted[0].sub, err)
 		}
-		i += n
+		wanted = wanted[n:]
 	}
 	return nil
+}
+
+// startsDense reports whether a scan is the best way to read the first changes of a sorted list.
+func startsDense(list []wantedChange) bool {
+	return len(list) >= minScan && minDistance(list[:minScan]) < scanWindow
 }
 
 // minDistance returns how many changes have at least been made from the first to the last of a
@@ -135,20 +154,44 @@ func minDistance(list []wantedChange) (n int64) {
 	return n
 }
 
-// useChange calls use with the encoded KeyValue of a change. It overwrites the buffer key.
-func (r *Read) useChange(rev Revision, key []byte, use func(value []byte) error) error {
-	if kv, ok := r.pending[rev]; ok {
-		value, err := kv.Marshal()
-		if err != nil {
-			return err
-		}
-		return use(value)
+// lookUpChanges visits changes that are far from each other.
+func lookUpChanges(view View, wanted []wantedChange, visit changeVisitor) error {
+	keys := make([][]byte, len(wanted))
+	buf := make([]byte, len(wanted)*changeKeyLen)
+	for i, w := range wanted {
+		keys[i] = appendChangeKey(buf[i*changeKeyLen:][:0], w.revision(), false)
 	}
-	found, err := r.view.Get(appendChangeKey(key[:0], rev, false), use)
-	if err == nil && !found {
-		return fmt.Errorf("%w: the change is missing", ErrDamaged)
+	found := 0
+	err := GetMany(view, keys, func(i int, value []byte) error {
+		found++
+		return visit(wanted[i], value)
+	})
+	if err == nil && found < len(wanted) {
+		return fmt.Errorf("%w: a change is missing", ErrDamaged)
 	}
 	return err
+}
+
+// ManyView is a View that reads many values faster together than one by one.
+type ManyView interface {
+	// GetMany calls use with the position and the value of each key that has one, in any order.
+	// use must not keep the value.
+	GetMany(keys [][]byte, use func(i int, value []byte) error) error
+}
+
+// GetMany is [ManyView.GetMany] for any view.
+func GetMany(view View, keys [][]byte, use func(i int, value []byte) error) error {
+	if many, ok := view.(ManyView); ok {
+		return many.GetMany(keys, use)
+	}
+	var i int
+	useOne := func(value []byte) error { return use(i, value) }
+	for i = range keys {
+		if _, err := view.Get(keys[i], useOne); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // scanChanges visits wanted changes, from the first one up to the first large gap. It returns their
