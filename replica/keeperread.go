@@ -29,14 +29,13 @@ type keeperRead struct {
 }
 
 // readKeeper handles the reads that only Keeper has, or that differ from ZooKeeper's.
-func (r *Replica) readKeeper(
-	c *Conn, op proto.OpCode, d *proto.Decoder, dst []byte,
-) ([]byte, Effect) {
-	k := keeperRead{r: r, c: c, d: d, buf: dst, end: len(dst) + maxMultiRead}
+func (r *Replica) readKeeper(c *Conn, op proto.OpCode, body, dst []byte) ([]byte, Effect) {
+	d := proto.NewDecoder(body) // it escapes; with the caller's, every read would allocate
+	k := keeperRead{r: r, c: c, d: &d, buf: dst, end: len(dst) + maxMultiRead}
 	var effect Effect
 	switch op {
 	case proto.OpCheck, proto.OpCheckNotExists, proto.OpCheckStat:
-		effect.Err = r.tree.Check(op, d, c.IDs)
+		effect.Err = r.tree.Check(op, &d, c.IDs)
 	case proto.OpMultiRead:
 		effect = k.multi()
 	case proto.OpFilteredList, proto.OpListWithData, proto.OpListRecursive:

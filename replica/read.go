@@ -131,7 +131,7 @@ func (r *Replica) readBody(
 		return dst, r.matchWatches(c, op, d)
 	}
 	if c.keeper != 0 {
-		return r.readKeeper(c, op, d, dst)
+		return r.readKeeper(c, op, d.Rest(), dst)
 	}
 	return dst, Effect{Err: proto.ErrUnimplemented, Close: true}
 }
