@@ -75,7 +75,7 @@ spec:
             {{- end }}
           # A server is ready when it is in sync with a leader.
           readinessProbe:
-            exec: {command: [zebu, status, --timeout, 4s]}
+            exec: {command: [zebu, status, --only, --timeout, 4s]}
             periodSeconds: 5
             timeoutSeconds: 5
           # A server is alive unless it hangs. A restart does not help if there is no quorum.
