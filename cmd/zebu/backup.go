@@ -89,9 +89,8 @@ func checkBackupArgs(cmd *cobra.Command, args []string, job *backup.Job) error {
 		return errors.New("expected DIR")
 	}
 	dir := args[len(args)-1]
-	_, _, notAddress := net.SplitHostPort(dir)
 	switch {
-	case strings.Contains(dir, "://"), notAddress == nil && !strings.ContainsAny(dir, `/\`):
+	case looksLikeServer(dir):
 		return fmt.Errorf("the last argument must be a directory, but %q looks like a server", dir)
 	case job.Survivor && job.Follow:
 		return errors.New("--survivor and --follow cannot be combined")
@@ -103,6 +102,15 @@ func checkBackupArgs(cmd *cobra.Command, args []string, job *backup.Job) error {
 		return errors.New("--snapshot-every needs --follow")
 	}
 	return nil
+}
+
+// looksLikeServer reports whether an argument is a URL, HOST:PORT, an IP address or a list.
+func looksLikeServer(arg string) bool {
+	if strings.ContainsAny(arg, `/\`) {
+		return strings.Contains(arg, "://")
+	}
+	_, _, err := net.SplitHostPort(arg)
+	return err == nil || net.ParseIP(arg) != nil || strings.Contains(arg, ",")
 }
 
 // run calls work with a context that SIGINT and SIGTERM end. A later signal ends the process.

@@ -153,11 +153,8 @@ Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
 				return usage(cmd, fmt.Errorf("-n %d: expected at "+
 					"least %d", keep, storage.MinRetain))
 			}
-			if len(args) > 0 && config.file != "" {
-				return usage(cmd, errors.New("--config cannot be combined with directories"))
-			}
 			var opt storage.Options
-			if len(args) > 0 {
+			if len(args) > 0 { // zkCleanup.sh passes --config too
 				opt = storage.DefaultOptions(args[len(args)-1])
 				opt.LogDir = args[0]
 			} else {

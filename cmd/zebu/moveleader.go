@@ -1,6 +1,9 @@
 package main
 
 import (
+	"fmt"
+	"strconv"
+
 	"github.com/spf13/cobra"
 
 	"zebu/internal/tool/moveleader"
@@ -34,6 +37,11 @@ func newMoveLeaderCommand() *cobra.Command {
   zebu move-leader --server zk1 --to 2 --auth @/etc/zebu/admin.auth`,
 		Args: anyServers,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			for _, arg := range args {
+				if id, err := strconv.Atoi(arg); err == nil {
+					return usage(cmd, fmt.Errorf("%d is no address; did you mean --to %d?", id, id))
+				}
+			}
 			if o.Target, err = servers.adminTarget(cmd, args); err != nil {
 				return err
 			}

@@ -83,6 +83,8 @@ func (f *restoreFlags) parsePath(args []string, given func(flag string) bool) (e
 		return errors.New("the restore of a subtree needs --path and --to or --server")
 	case given("to") && given("server"):
 		return errors.New("--to and --server cannot be combined")
+	case given("to") && p.to == "":
+		return errors.New("--to: expected SERVERS")
 	case given("as") && p.as == "":
 		return errors.New("--as: expected a path")
 	case toEtcd && given("auth"):

@@ -166,3 +166,32 @@ func TestConfigCheckReadsTheMachinesFile(t *testing.T) {
 	}
 	expectUsageError(t, "tickTime", "config", "check", "--other-machine")
 }
+
+func TestPathsRefuseAChroot(t *testing.T) {
+	t.Setenv("ZEBU_SERVER", "127.0.0.1:1/app")
+	expectUsageError(t, "chroot /app", "copy", "/a", "/b", "--delete")
+	expectUsageError(t, "chroot /app", "restore", t.TempDir(), "--path", "/a", "--delete")
+}
+
+func TestMistakesDoNotSelectTheDefaultServer(t *testing.T) {
+	t.Setenv("ZEBU_SERVER", "127.0.0.1:1")
+	t.Chdir(t.TempDir())
+	expectUsageError(t, "--to: expected SERVERS", "restore", ".", "--path", "/a", "--to", "")
+	expectUsageError(t, "looks like a server", "backup", "127.0.0.1")
+	expectUsageError(t, "looks like a server", "backup", "zk1,zk2,zk3")
+}
+
+func TestMoveLeaderRefusesAnIDAsServer(t *testing.T) {
+	expectUsageError(t, "--to 2", "move-leader", "--server", "127.0.0.1:1", "2")
+}
+
+// zkCleanup.sh adds --config to its arguments.
+func TestPurgePrefersDirectoriesToConfig(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "version-2"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if out, code := run(t, "datadir", "purge", "--config", "zoo.cfg", dir); code != 0 {
+		t.Errorf("exit code %d:\n%s", code, out)
+	}
+}

@@ -31,6 +31,16 @@ func (n *name) likely() string {
 	return n.client
 }
 
+// chroot returns the first chroot in the names of the servers, or "".
+func (o *Options) chroot() string {
+	for _, arg := range o.Servers {
+		if _, path, _ := strings.Cut(arg, "/"); path != "" && !strings.Contains(arg, "://") {
+			return "/" + path
+		}
+	}
+	return ""
+}
+
 // parseNames returns the named servers, in order and without duplicates.
 func (o *Options) parseNames() (names []name, err error) {
 	for i, arg := range slices.Concat(o.AdminServers, o.Servers) {

@@ -24,6 +24,10 @@ func ParseEnd(ctx context.Context, text string, t *connect.Target) (mirror.Locat
 	if !strings.HasPrefix(text, "/") {
 		return mirror.ParseLocation(text)
 	}
+	if t.Chroot != "" {
+		return mirror.Location{}, fmt.Errorf("--server or ZEBU_SERVER has the chroot %s; "+
+			"name the servers without it, and write the whole path", t.Chroot)
+	}
 	addrs, err := t.ClientPorts(ctx)
 	if err != nil {
 		return mirror.Location{}, err
