@@ -113,14 +113,10 @@ func List(first []string, total int) string {
 	return text
 }
 
-// Users returns the names of a client's identities, as the audit log has them. It leaves out the
-// address, and the hashes of passwords.
+// Users returns the [UserName] of each of a client's identities, except its address.
 func Users(ids []proto.ID) (users []string) {
 	for _, id := range ids {
-		name := id.ID
-		if id.Scheme == "digest" {
-			name, _, _ = strings.Cut(name, ":")
-		}
+		name := UserName(id)
 		isUser := id.Scheme != "ip" && name != ""
 		if isUser && len(users) < MaxNames && !slices.Contains(users, name) {
 			users = append(users, cut(name, maxName))
