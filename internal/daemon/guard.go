@@ -1,13 +1,17 @@
 package daemon
 
 import (
+	"fmt"
 	"net"
 	"net/http"
+	"slices"
 
 	"go.uber.org/zap"
 
 	"zebu/admin"
 	"zebu/internal/access/guard"
+	"zebu/internal/etcd/etcdflags"
+	"zebu/internal/security/origin"
 	"zebu/status"
 )
 
@@ -30,7 +34,30 @@ func (d *Daemon) newGuard() *guard.Guard {
 func (d *Daemon) memberRoutes() http.Handler {
 	// With these flags, HTTP has its own addresses, at which clients get no keys.
 	servesKeys := d.member.flags.JSON || len(d.member.http) == 0
-	return admin.EtcdReports(d.server.Report(), d.server.NewGuard(nil), servesKeys)
+	routes := admin.EtcdReports(d.server.Report(), d.server.NewGuard(nil), servesKeys)
+	return checkHost(routes, d.member.flags, guard.Names(d.cfg))
+}
+
+// checkHost refuses foreign host names if there is no JSON gateway. A web page can then read no
+// keys by DNS rebinding, so it must not read their names either. TLS prevents rebinding itself.
+func checkHost(next http.Handler, f *etcdflags.Flags, ownNames []string) http.Handler {
+	if f.JSON {
+		return next
+	}
+	names := slices.Concat(ownNames, f.HostWhitelist)
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "*" }) // the default
+	for _, u := range slices.Concat(f.AdvertiseClient, f.ListenClient, f.ListenHTTP) {
+		names = append(names, u.Hostname())
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.TLS == nil && !origin.IsOwnHost(r.Host, names) {
+			refusal := fmt.Sprintf("the host %q is not a name of this member: use an IP address, "+
+				"or name it in --host-whitelist", r.Host)
+			http.Error(w, refusal, http.StatusMisdirectedRequest)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // reportOpenAdmin warns if the AdminServer is open to other machines. It also lets mntr show that,

@@ -3,6 +3,9 @@ package daemon
 import (
 	"context"
 	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
 	"slices"
 	"testing"
 
@@ -11,6 +14,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/access/guard"
+	"zebu/internal/etcd/etcdflags"
 	"zebu/status"
 	"zebu/status/statustest"
 )
@@ -30,5 +34,34 @@ func TestStartWarnsAboutAccess(t *testing.T) {
 		if int64(logged.Len()) != want || !slices.Contains(report.Gauges(), gauge) {
 			t.Errorf("%s: %v, %v", ip, logged.All(), report.Gauges())
 		}
+	}
+}
+
+func TestHostIsCheckedWithoutJSONGateway(t *testing.T) {
+	f := &etcdflags.Flags{
+		HostWhitelist:   []string{"*", "listed.example"},
+		AdvertiseClient: []url.URL{{Host: "advertised.example:2379"}},
+	}
+	passes := func(base string) (passed bool) {
+		next := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { passed = true })
+		r := httptest.NewRequest(http.MethodGet, base+"/zebu/traffic", nil)
+		checkHost(next, f, []string{"own"}).ServeHTTP(httptest.NewRecorder(), r)
+		return passed
+	}
+	for base, want := range map[string]bool{
+		"http://page.example:2379":       false,
+		"https://page.example:2379":      true,
+		"http://127.0.0.1:2379":          true,
+		"http://own:2379":                true,
+		"http://listed.example":          true,
+		"http://advertised.example:2379": true,
+	} {
+		if passes(base) != want {
+			t.Errorf("%s: want %v", base, want)
+		}
+	}
+	f.JSON = true
+	if !passes("http://page.example") {
+		t.Error("the reports are stricter than the JSON gateway")
 	}
 }
