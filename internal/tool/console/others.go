@@ -27,6 +27,7 @@ import (
 //     its port, and nothing else. No redirection is followed, and no proxy is used.
 //   - The request has the visitor's own passwords, or else one that every ACL treats as
 //     world:anyone. It has no certificate, and never the scheme ip.
+//   - Passwords go only to a port that the member is known to hold now.
 //   - The callers restrict each answer to what this server would show the visitor of its own.
 //   - An error says nothing about what listens at an address.
 
@@ -82,6 +83,13 @@ func atOwnHost(m *roster.Member, bound string) string {
 	return net.JoinHostPort(m.Host, port)
 }
 
+// holdsAdminPort reports whether the member itself listens at its [adminURL]. Any program can take
+// that port if the member is down, or has bound it at another address.
+func holdsAdminPort(m *roster.Member) bool {
+	host, _, _ := net.SplitHostPort(cmp.Or(m.SecureAdmin, m.Admin)) // they are one listener
+	return m.Heard && (roster.IsWildcard(host) || strings.EqualFold(host, m.Host))
+}
+
 // note says why something of a server is missing.
 type note struct {
 	Server string `json:"server,omitempty"` // empty if it is about all servers
@@ -111,7 +119,7 @@ func askOthers[T any](c *console, r *request, route string, limit int64) ([]answ
 	var group sync.WaitGroup
 	for i, m := range all.Members {
 		if m.ID != all.Self {
-			group.Go(func() { errs[i] = c.askOther(r, adminURL(m), route, limit, &answers[i]) })
+			group.Go(func() { errs[i] = c.askOther(r, &m, route, limit, &answers[i]) })
 		}
 	}
 	group.Wait()
@@ -140,7 +148,10 @@ func (r *request) isEncrypted() bool {
 	return r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https://")
 }
 
-func (c *console) askOther(r *request, base, route string, limit int64, into any) error {
+func (c *console) askOther(
+	r *request, m *roster.Member, route string, limit int64, into any,
+) error {
+	base := adminURL(*m)
 	if base == "" {
 		return errNoAdminServer
 	}
@@ -151,7 +162,8 @@ func (c *console) askOther(r *request, base, route string, limit int64, into any
 		return errNoAdminServer
 	}
 	password, etcdUser := "", ""
-	if !r.isEncrypted() || out.URL.Scheme == "https" { // a password that was encrypted stays so
+	wouldDecrypt := r.isEncrypted() && out.URL.Scheme != "https"
+	if holdsAdminPort(m) && !wouldDecrypt {
 		etcdUser = r.Header.Get(guard.EtcdUserHeader)
 		if strings.HasPrefix(r.Header.Get("Authorization"), "digest ") {
 			password = r.Header.Get("Authorization")

@@ -31,13 +31,15 @@ func TestOtherMembersGetOnlyTheVisitorsPasswords(t *testing.T) {
 	c := new(console)
 	c.others = c.newOthersClient()
 	page := "http://zk1:8080"
+	m := &roster.Member{Host: "127.0.0.1", Heard: true}
+	m.Admin = member.Listener.Addr().String()
 	ask := func(route, authorization string, state *tls.ConnectionState) (got string, err error) {
 		r := &request{Request: httptest.NewRequest("POST", "/", nil), ctx: t.Context()}
 		r.TLS = state
 		r.Header.Set("Origin", page)
 		r.Header.Set("Authorization", authorization)
 		r.Header.Set(guard.EtcdUserHeader, "etcd")
-		err = c.askOther(r, member.URL, route, 100, &got)
+		err = c.askOther(r, m, route, 100, &got)
 		return got, err
 	}
 	for _, want := range []struct {
@@ -58,6 +60,20 @@ func TestOtherMembersGetOnlyTheVisitorsPasswords(t *testing.T) {
 	if _, err := ask("/moved", "", nil); !errors.Is(err, errNoAnswer) {
 		t.Errorf("after a redirection: %v", err)
 	}
+	_, port, _ := net.SplitHostPort(m.Admin)
+	for _, want := range []struct {
+		heard       bool
+		bound, sent string
+	}{
+		{false, "127.0.0.1", anonymous + "|"},
+		{true, "127.0.0.2", anonymous + "|"},
+		{true, "0.0.0.0", "digest ops:pw|etcd"},
+	} {
+		m.Heard, m.Admin = want.heard, net.JoinHostPort(want.bound, port)
+		if got, err := ask("/", "digest ops:pw", nil); got != want.sent || err != nil {
+			t.Errorf("%+v: %q, %v", want, got, err)
+		}
+	}
 	page = "https://proxy.example"
 	if got, err := ask("/", "digest ops:pw", nil); got != anonymous+"|" || err != nil {
 		t.Errorf("behind a proxy with HTTPS: %q, %v", got, err)
@@ -77,7 +93,8 @@ func TestHandshakeWithHangingMemberEnds(t *testing.T) {
 	c := &console{Options: f.Options}
 	c.others = c.newOthersClient()
 	r := &request{Request: httptest.NewRequest("POST", "/", nil), ctx: t.Context()}
-	err = c.askOther(r, "https://"+member.Addr().String(), "/", 100, nil)
+	m := &roster.Member{Host: "127.0.0.1", Ports: roster.Ports{SecureAdmin: member.Addr().String()}}
+	err = c.askOther(r, m, "/", 100, nil)
 	if !errors.Is(err, errNoAnswer) {
 		t.Fatal(err)
 	}
