@@ -52,6 +52,7 @@ type Recorder struct {
 	_       [128]byte // keeps the lock out of their cache line
 
 	mu      sync.Mutex // no other lock is taken while it is held
+	started time.Time  // of the first tick
 	open    second
 	counts  [kinds]int     // the samples in open
 	costs   [kinds]float64 // the estimated cost of all messages in this second
@@ -164,7 +165,7 @@ func (r *Recorder) endSecond(now time.Time) []second {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.open.start.IsZero() {
-		r.open.start = now
+		r.started, r.open.start = now, now
 		return nil
 	}
 	for kind, cost := range r.costs {

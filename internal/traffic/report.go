@@ -36,6 +36,8 @@ type Report struct {
 	Server string     `json:"server"` // its id; empty for a standalone server
 	Now    Interval   `json:"now"`
 	Past   []Interval `json:"past,omitempty"` // periods with traffic, oldest first
+	// Started is when the server began to record, if that is within the time that was asked for.
+	Started time.Time `json:"started,omitzero"`
 	// Withheld says what has been left out for this reader, and why.
 	Withheld []string `json:"withheld,omitempty"`
 }
@@ -46,11 +48,14 @@ func (r *Recorder) Report(now time.Time, since time.Duration) *Report {
 	r.mu.Lock()
 	live := append(slices.Clone(r.seconds), r.open)
 	period := append(slices.Clone(r.period), r.open)
-	past := slices.Clone(r.past)
+	past, started := slices.Clone(r.past), r.started
 	r.mu.Unlock()
 
 	report := &Report{Now: rates(live, now, time.Second, liveFlows)}
 	if since > 0 {
+		if now.Sub(started) < min(since, History) {
+			report.Started = started
+		}
 		for _, i := range append(past, pastInterval(period, now)) {
 			if len(i.Flows) > 0 && now.Sub(i.Start.Add(Period)) < since {
 				report.Past = append(report.Past, Interval{i.Start, slices.Clone(i.Flows)})

@@ -39,7 +39,7 @@ func RunOnTerminal(ctx context.Context, o Options) error {
 func NewOptions(
 	ctx context.Context, t *connect.Target, interval time.Duration, etcd *Etcd,
 ) Options {
-	s := &source{Query: statusreport.NewQuery(ctx, t), target: t}
+	s := &source{Query: statusreport.NewQuery(ctx, t), target: t, find: t.Find}
 	s.members, s.foundAt = s.Members, time.Now()
 	return Options{
 		Interval: interval,
@@ -56,10 +56,12 @@ func NewOptions(
 type source struct {
 	*statusreport.Query
 	target *connect.Target
+	find   func(context.Context) []connect.Member
 
-	mu      sync.Mutex
-	members []connect.Member // for the traffic
-	foundAt time.Time
+	mu        sync.Mutex
+	members   []connect.Member // for the traffic
+	foundAt   time.Time
+	isFinding bool
 }
 
 // findInterval is the shortest time between two searches for AdminServers that are missing.
@@ -69,15 +71,29 @@ const findInterval = 10 * time.Second
 // has not named its AdminServer.
 func (s *source) traffic(ctx context.Context, q TrafficQuery) (*Traffic, error) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	result, err := QueryTraffic(ctx, s.target, s.members, q)
-	isComplete := err == nil && len(result.Missing) == 0
-	if !isComplete && time.Since(s.foundAt) > findInterval {
-		if members := s.target.Find(ctx); ctx.Err() == nil {
-			s.members, s.foundAt = members, time.Now()
-		}
+	members := s.members
+	s.mu.Unlock()
+	result, err := QueryTraffic(ctx, s.target, members, q)
+	if err != nil || len(result.Missing) > 0 {
+		s.findAgain(context.WithoutCancel(ctx)) // the target's timeout ends it
 	}
 	return result, err
+}
+
+// findAgain begins a search if one is due. It does not wait, because a member may hang.
+func (s *source) findAgain(ctx context.Context) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isFinding || time.Since(s.foundAt) < findInterval {
+		return
+	}
+	s.isFinding = true
+	go func() {
+		members := s.find(ctx)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.members, s.foundAt, s.isFinding = members, time.Now(), false
+	}()
 }
 
 func (s *source) sample(ctx context.Context) Sample {

@@ -29,7 +29,7 @@ type TrafficQuery struct {
 // Traffic is who and what is busiest in an ensemble.
 type Traffic struct {
 	*traffic.Summary
-	// Missing says which servers or clients the lists leave out, and why.
+	// Missing says which servers, clients or times the lists leave out, and why.
 	Missing []string `json:"missing"`
 }
 
@@ -49,6 +49,10 @@ func QueryTraffic(
 		if r == nil {
 			missing = append(missing, name+": "+errs[i].Error())
 			continue
+		}
+		if !r.Started.IsZero() {
+			missing = append(missing, fmt.Sprintf("%s: its traffic before %s, when it started",
+				name, r.Started.Local().Format(time.TimeOnly)))
 		}
 		for _, text := range r.Withheld {
 			missing, isWithheld = append(missing, name+": "+text), true
