@@ -53,6 +53,7 @@ func (s *search) locate(ctx context.Context, c *contact, usual usualPorts) {
 	if !c.Named {
 		c.nearby = s.isNearby(ctx, c.host)
 	}
+	c.NoRoster = c.Etcd != "" && !c.hasLine
 	if c.Client == "" {
 		s.locateClientPort(ctx, c, usual)
 	}
@@ -160,8 +161,8 @@ func (s *search) whyNoClientPort(c *contact) string {
 		return "its client port is only for its own machine"
 	case l.Announced:
 		return "it has no client port"
-	case c.Etcd != "" && !c.hasLine:
-		return "it does not name its members; if etcd's users are enabled, use --etcd-user"
+	case c.NoRoster:
+		return WhyNoRoster
 	case c.Named && c.err != nil:
 		return FailureReason(c.err, s.Timeout)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -19,6 +20,8 @@ type Member struct {
 	Observer bool
 	// OnlyHTTP says that the member has no client port, like those of 'zebu etcd'.
 	OnlyHTTP bool
+	// NoRoster says that a named port of the etcd API has told neither its state nor its members.
+	NoRoster bool
 
 	Client   string // HOST:PORT for [Target.Dial], or ""
 	Admin    string // URL of the AdminServer without a path, or ""
@@ -42,6 +45,19 @@ func (m *Member) Name() string {
 		return fmt.Sprint("server ", m.ID)
 	}
 	return cmp.Or(m.Client, m.Admin, m.Etcd, m.Unconfirmed, "the server")
+}
+
+// WhyNoRoster explains [Member].NoRoster.
+const WhyNoRoster = "it does not name its members; if etcd's users are enabled, use --etcd-user"
+
+// WhyNoOthers returns why the ensemble may have further members than these, or "".
+func WhyNoOthers(members []Member) string {
+	i := slices.IndexFunc(members, func(m Member) bool { return m.NoRoster })
+	hasID := func(m Member) bool { return m.ID != proto.NoServer }
+	if i < 0 || slices.ContainsFunc(members, hasID) {
+		return ""
+	}
+	return members[i].Name() + ": " + WhyNoRoster
 }
 
 // FailureReason returns a short description of why a server did not answer.

@@ -52,7 +52,8 @@ func (c *Collector) Examine(ctx context.Context, t *connect.Target, config conf.
 func newState(e *statusreport.Report) *State {
 	state := &State{Named: len(e.Servers), Problems: e.Problems, Warnings: e.Warnings}
 	for _, s := range e.Servers {
-		if s.Role == statusreport.Down || s.Role == statusreport.Looking {
+		switch s.Role {
+		case statusreport.Down, statusreport.Looking, statusreport.Unknown:
 			continue
 		}
 		server := &Server{

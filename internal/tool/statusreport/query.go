@@ -97,6 +97,8 @@ func (q *Query) Run(ctx context.Context) *Report {
 	for i := range q.Members {
 		if m := &q.Members[i]; m.OnlyHTTP && q.target != nil {
 			group.Go(func() { byHTTP[i] = q.queryByHTTP(ctx, m) })
+		} else if m.NoRoster && q.target != nil {
+			byHTTP[i] = Server{Address: m.Etcd, Role: Unknown, Reason: connect.WhyNoRoster}
 		}
 	}
 	group.Wait()

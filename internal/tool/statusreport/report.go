@@ -20,6 +20,9 @@ const (
 	Down    status.Mode = "down"    // no valid answer
 )
 
+// Unknown is the role of a server that answers, but withholds its state.
+const Unknown status.Mode = "unknown"
+
 // Report is the result of 'zebu status'. Scripts read it as JSON, so its names must not
 // change.
 type Report struct {
@@ -77,6 +80,7 @@ func (r *Report) findProblems(single bool) {
 	var leaders, standalone []*Server
 	unseen := single || len(r.notAsked) > 0
 	follows := slices.ContainsFunc(r.Servers, func(s Server) bool { return s.follows() })
+	mayLead := slices.ContainsFunc(r.Servers, func(s Server) bool { return s.Role == Unknown })
 	for i := range r.Servers {
 		s := &r.Servers[i]
 		switch s.Role {
@@ -99,7 +103,7 @@ func (r *Report) findProblems(single bool) {
 			"stepped down yet", len(leaders))
 	case len(r.Servers) == 0:
 		r.problem("none of these servers has a client port that can be asked")
-	case len(standalone) > 0, single, follows && unseen:
+	case len(standalone) > 0, single, mayLead, follows && unseen:
 	default:
 		r.problem("none of these servers is the leader")
 		r.adviseRecovery()
@@ -131,6 +135,8 @@ func (r *Report) checkServer(s *Server) {
 		r.warn("%s cannot be reached from here, but may be up: %s", s.Address, s.Reason)
 	case s.Role == status.ReadOnly:
 		report("%s is read-only: it has no quorum", s.Address)
+	case s.Role == Unknown:
+		report("%s answers, but its state is unknown: %s", s.Address, s.Reason)
 	case s.Role == Looking, s.Role == Down:
 		report("%s is %s: %s", s.Address, s.Role, s.Reason)
 	}

@@ -27,7 +27,8 @@ type Source struct {
 // maxAnswer is more than the size of all incidents that a server keeps, in bytes.
 const maxAnswer = 256 << 20
 
-// Members returns a source for each member that [connect.Target.Find] has returned.
+// Members returns a source for each member that [connect.Target.Find] has returned. If there may
+// be further members, a last source fails with the reason.
 func Members(t *connect.Target, members []connect.Member) (all []Source) {
 	for _, m := range members {
 		ask := func(ctx context.Context, q incident.Query) (incident.Answer, error) {
@@ -44,6 +45,12 @@ func Members(t *connect.Target, members []connect.Member) (all []Source) {
 			return a, err
 		}
 		all = append(all, Source{m.Name(), ask})
+	}
+	if why := connect.WhyNoOthers(members); why != "" {
+		fail := func(context.Context, incident.Query) (incident.Answer, error) {
+			return incident.Answer{}, errors.New(why)
+		}
+		all = append(all, Source{"any other member", fail})
 	}
 	return all
 }
