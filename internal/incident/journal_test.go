@@ -245,3 +245,13 @@ func TestMergeKeepsTheLastContact(t *testing.T) {
 		t.Errorf("%+v", all)
 	}
 }
+
+func TestQueryOfSessionKeepsWhatWasLeftOut(t *testing.T) {
+	q := Query{Sessions: []string{"0x1"}}
+	if !q.Matches(&Incident{Kind: SessionExpired, Omitted: 3}) {
+		t.Error("the count of omitted expiries is hidden")
+	}
+	if q.Matches(&Incident{Kind: Link, Omitted: 3}) {
+		t.Error("the count of omitted links is shown")
+	}
+}

@@ -16,8 +16,8 @@ import (
 type Query struct {
 	Since, Until time.Time // zero means no limit
 	Kinds        []Kind
-	// Sessions selects the incidents of these sessions. Unless Kinds is set, that includes the
-	// kinds Session and Lease.
+	// Sessions selects the incidents of these sessions, and the counts of omitted ones that may be
+	// theirs. Unless Kinds is set, that includes the kinds Session and Lease.
 	Sessions []string
 	Limit    int // only so many of the latest; 0 means all
 }
@@ -29,7 +29,8 @@ func (q *Query) Matches(in *Incident) bool {
 	if in.Time.Before(q.Since) || (!q.Until.IsZero() && began.After(q.Until)) {
 		return false
 	}
-	if len(q.Sessions) > 0 && !slices.Contains(q.Sessions, in.Session) {
+	mayHideSession := in.Omitted > 0 && !in.Kind.isAboutServers()
+	if len(q.Sessions) > 0 && !slices.Contains(q.Sessions, in.Session) && !mayHideSession {
 		return false
 	}
 	return q.wants(in.Kind)

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"zebu/internal/client/fourletter"
-	"zebu/internal/incident"
 	"zebu/internal/tool/connect"
+	"zebu/internal/tool/timeline"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/status"
@@ -34,7 +34,7 @@ type State struct {
 	tree    *tree // nil if it was not read
 	treeErr error
 
-	incidents []incident.Entry
+	timeline timeline.Timeline
 }
 
 // Server is a server that serves clients. The exported fields come from srvr.
@@ -121,7 +121,8 @@ func Check(state *State) []Finding {
 		all.checkKafka(state.tree)
 		all.checkClickHouse(state.tree, state.Servers)
 	}
-	all.checkIncidents(state.incidents)
+	all.checkIncidents(state.timeline.Entries)
+	all.checkTimelineGaps(state)
 	all.checkAdminServers(state)
 	all.checkMigration(state)
 	all.checkCoverage(state)

@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"zebu/internal/incident"
@@ -38,7 +39,22 @@ func (state *State) collectIncidents(ctx context.Context) {
 	}
 	q := incident.Query{Since: time.Now().Add(-recentIncident)}
 	sources := timeline.Members(state.Target, state.Members)
-	state.incidents = timeline.Collect(ctx, sources, q).Entries
+	state.timeline = *timeline.Collect(ctx, sources, q)
+}
+
+var eventsUnseen = rule{Note, "skipped", "Recent events may be missing from this report. " +
+	"docs/incidents.md says who may see them."}
+
+// checkTimelineGaps reports the events that could not be read. Apache ZooKeeper has none to miss.
+func (all *findings) checkTimelineGaps(state *State) {
+	t := &state.timeline
+	isZebu := func(s *Server) bool { return strings.HasPrefix(s.Version, "zebu") }
+	if len(t.Asked) == 0 && !slices.ContainsFunc(state.Servers, isZebu) {
+		return
+	}
+	for _, text := range t.Gaps() {
+		all.add(eventsUnseen, "%s", text)
+	}
 }
 
 // checkIncidents reports the latest incidents first.
