@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"strings"
 
+	"zebu/internal/incident"
 	"zebu/internal/traffic"
 	"zebu/proto"
 	"zebu/replica"
@@ -118,7 +119,7 @@ func (c *conn) trafficClient() traffic.Client {
 	}
 	for _, id := range c.rc.IDs {
 		if id.Scheme != "ip" && id.Scheme != "super" {
-			name := replica.UserName(id)
+			name := incident.UserName(id)
 			client.Identity = id.Scheme + ":" + name[:min(len(name), maxQueuedPath)]
 			break
 		}
