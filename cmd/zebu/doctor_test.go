@@ -27,7 +27,8 @@ func TestDoctor(t *testing.T) {
 		want string
 	}{
 		{nil, 0, "does not allow conf, cons, mntr\n  Add the words"},
-		{nil, 0, "Problems: 0. Warnings: 0. Notes: 2. Nodes examined: 4."},
+		{nil, 0, "it has no AdminServer"},
+		{nil, 0, "Problems: 0. Warnings: 0. Notes: 3. Nodes examined: 4."},
 		{[]string{"--max-nodes=0"}, 0, "Nodes examined: 0."},
 		{[]string{tooltest.UnusedAddr(t)}, 1, "is down: connection refused"},
 		{[]string{"--config", config}, 1, "WARNING: access"},
@@ -47,7 +48,7 @@ func TestDoctor(t *testing.T) {
 	}
 	out, _ := run(t, "doctor", "--timeout=1m", addr, "-o", "json")
 	var report doctor.Report
-	if err := json.Unmarshal([]byte(out), &report); err != nil || len(report.Findings) != 2 {
+	if err := json.Unmarshal([]byte(out), &report); err != nil || len(report.Findings) != 3 {
 		t.Errorf("%v:\n%s", err, out)
 	}
 }
