@@ -66,9 +66,11 @@ func (e comparedEnsemble) spoil(id int, value string) {
 	var batch mvcc.Batch
 	batch.Meta, err = mvcc.ReadMeta(view)
 	requireNoError(e.T, err)
+	deletion := mvcc.Batch{Meta: batch.Meta} // the storage relies on each change being new
 	requireNoError(e.T, view.Scan([]byte{0}, []byte{0xff}, func(key, stored []byte) error {
 		op := mvcc.Op{Key: []byte(string(key)), Value: []byte(string(stored))}
 		if mvcc.IsChange(key) {
+			deletion.Ops = append(deletion.Ops, mvcc.Op{Key: op.Key, Delete: true})
 			var kv mvccpb.KeyValue
 			requireNoError(e.T, kv.Unmarshal(stored))
 			kv.Value = []byte(value)
@@ -77,6 +79,7 @@ func (e comparedEnsemble) spoil(id int, value string) {
 		batch.Ops = append(batch.Ops, op)
 		return err
 	}))
+	requireNoError(e.T, space.Storage.Commit(&deletion))
 	requireNoError(e.T, space.Storage.Commit(&batch))
 }
 
