@@ -221,8 +221,7 @@ func abuseReport(o *abuseOptions, rows []abuseRow) string {
 		server = "leader"
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, `Each row is a new ensemble of three servers with default settings (`+
-		"`go run ./bench abuse`"+`).
+	fmt.Fprintf(&b, `Each row is a new ensemble of three servers with default settings.
 Apache ZooKeeper has a heap of 2 GB. One process floods the %s, and connects again if it must.
 A quiet client in another process uses the same server, with a session or lease of %v. It starts
 a read or a write of %d bytes every %v, also if earlier ones are not answered yet. Times are those

@@ -215,8 +215,10 @@ func storeCommand() *cobra.Command {
 		2_000_000, compareStores)
 }
 
-const storeMethod = `One server with etcd's flags has %s objects of %s bytes under Kubernetes' names, each with its
-own value. Anonymous memory is what the kernel cannot drop; both servers also use its page cache.
+const storeMethod = `One server with etcd's flags has %s objects of %s bytes under Kubernetes' names, each
+with its own value. Anonymous memory is what the kernel cannot drop. Both servers also use the page
+cache, and a value that it lacks costs a request to the disk. zebu's disk use includes logs that are
+not purged yet.
 `
 
 func compareStores(ctx context.Context, f *storeFlags, zebu string) (string, error) {
