@@ -242,8 +242,8 @@ func TestSegmentStaysUntilSync(t *testing.T) {
 	}
 }
 
-// TestSegmentsAndPowerLoss lets the power fail at each step of a batch in a new segment, of one that
-// is appended, and of a move. Badger's own files lose nothing, which is the worst case.
+// TestSegmentsAndPowerLoss lets the power fail at each step of a batch in a new segment, of one
+// that is appended, and of a move. Badger's own files lose nothing, which is the worst case.
 func TestSegmentsAndPowerLoss(t *testing.T) {
 	for step, done := 0, false; !done; step++ {
 		for _, loss := range []func(int) int{func(int) int { return 0 }, func(n int) int { return n - 1 }} {

@@ -22,7 +22,8 @@ const (
 	suspectName = "SUSPECT"
 	// defaultVerifyAtOpen is the size of all live values up to which Open verifies them itself.
 	defaultVerifyAtOpen = 128 << 20
-	// The values of a larger store are verified in steps, with pauses that leave the disk to others.
+	// The values of a larger store are verified in steps, with pauses that leave the disk to
+	// others.
 	verifyStepBytes = 2 << 20
 	verifyPause     = 20 * time.Millisecond
 )

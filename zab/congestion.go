@@ -50,7 +50,8 @@ func (m *ObserverMaster) Congested(id proto.ServerID) {
 	m.ready.requestSent(p, m.o.SendWindow)
 }
 
-// mayFallBehind reports whether p is a learner that serves clients and has no backlog. p may be nil.
+// mayFallBehind reports whether p is a learner that serves clients and has no backlog. p may be
+// nil.
 func (p *peer) mayFallBehind(window int) bool {
 	return p != nil && p.upToDate && p.backlog == nil && window != 0
 }

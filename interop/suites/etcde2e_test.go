@@ -1,7 +1,7 @@
 package suites
 
-// These patterns divide tests/e2e of etcd 3.6.16. interop/README.md#tests-of-etcd-and-kubernetes has
-// the reasons of e2eLeftOut too.
+// These patterns divide tests/e2e of etcd 3.6.16. interop/README.md#tests-of-etcd-and-kubernetes
+// has the reasons of e2eLeftOut too.
 
 // e2eSuite has the tests that always run.
 var e2eSuite = []string{
