@@ -17,9 +17,12 @@ import (
 // A garbage collection starts when there is this much garbage besides the live heap. The share is
 // small, because the tree and the index of etcd's keys are large and live long. They have few
 // pointers, so a collection takes little time. The minimum prevents constant collections of a small
-// heap. It is higher while the state is read from disk, which makes garbage fast.
+// heap. It is higher while the state is read from disk, which makes garbage fast. 'zebu etcd' has
+// a lower one, so that a small store needs no more memory than in etcd; that costs 2 to 4 % of its
+// processor time.
 const (
 	minGarbage        = 40 << 20  // bytes
+	minGarbageAsEtcd  = 20 << 20  // bytes
 	minGarbageAtStart = 256 << 20 // bytes
 	minGarbagePercent = 25        // percent of the live heap
 	maxGarbagePercent = 1000
@@ -54,12 +57,12 @@ func relaxGC() (done func()) {
 // adjustGC limits the heap's share of garbage until ctx ends, because Go's default would double
 // the memory of a large tree. It also follows the memory limit of the container. GOGC and
 // GOMEMLIMIT in the environment take precedence.
-func adjustGC(ctx context.Context) {
+func adjustGC(ctx context.Context, minBytes uint64) {
 	debug.FreeOSMemory() // the garbage from reading the state
 	var task sync.WaitGroup
 	defer task.Wait()
 	if os.Getenv("GOGC") == "" && os.Getenv("GOMEMLIMIT") == "" {
-		task.Go(func() { limitGarbage(ctx, minGarbage) })
+		task.Go(func() { limitGarbage(ctx, minBytes) })
 	}
 	for sleep.For(ctx, 30*time.Second) {
 		_, _ = limitMemory(memlimit.FromCgroup) // after an error the limit stays as it is

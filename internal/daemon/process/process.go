@@ -37,7 +37,7 @@ func RunServer(ctx context.Context, cfg *conf.Config, logs LogFlags, out io.Writ
 	if logs.Format != "json" {
 		o.Out = out
 	}
-	return serve(ctx, o, notifyWhenReady)
+	return serve(ctx, o, minGarbage, notifyWhenReady)
 }
 
 // RunEtcd is 'zebu etcd'.
@@ -51,7 +51,7 @@ func RunEtcd(ctx context.Context, f *etcdflags.Flags) error {
 		return err
 	}
 	member.OnReady = func() { notify(log, systemd.SdNotifyReady) }
-	err = serve(ctx, member.Options(log, level), nil)
+	err = serve(ctx, member.Options(log, level), minGarbageAsEtcd, nil)
 	if errors.Is(err, etcdmember.ErrRemoved) {
 		log.Warn(err.Error())
 		return nil // as in etcd
@@ -59,10 +59,11 @@ func RunEtcd(ctx context.Context, f *etcdflags.Flags) error {
 	return err
 }
 
-// serve runs a server until ctx ends or the process receives a signal. If monitor is not nil, it
-// runs beside the server.
+// serve runs a server until ctx ends or the process receives a signal. A small heap may have
+// minBytes of garbage. If monitor is not nil, it runs beside the server.
 func serve(
-	ctx context.Context, o daemon.Options, monitor func(context.Context, status.Source, *zap.Logger),
+	ctx context.Context, o daemon.Options, minBytes uint64,
+	monitor func(context.Context, status.Source, *zap.Logger),
 ) error {
 	defer func() { _ = o.Log.Sync() }() // some lines may still be in memory
 	for _, c := range o.Config.Causes() {
@@ -82,7 +83,7 @@ func serve(
 	if err != nil {
 		return err
 	}
-	tasks.Go(func() { adjustGC(ctx) })
+	tasks.Go(func() { adjustGC(ctx, minBytes) })
 	if monitor != nil {
 		tasks.Go(func() { monitor(ctx, d.Server(), o.Log) })
 	}
