@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,8 +16,8 @@ import (
 
 // kubernetesBench measures zebu and etcd through a Kubernetes API server.
 type kubernetesBench struct {
-	objects, rounds int
-	dir             string
+	objects, rounds, runs int
+	dir                   string
 }
 
 type kubernetesMetric struct {
@@ -32,8 +33,8 @@ func kubernetesCommand() *cobra.Command {
 		Short: "Measure zebu and etcd behind a Kubernetes API server",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if b.objects < 1 || b.rounds < 1 {
-				return errors.New("--objects and --rounds must be at least 1")
+			if min(b.objects, b.rounds, b.runs) < 1 {
+				return errors.New("--objects, --rounds and --runs must be at least 1")
 			}
 			if b.dir, err = os.MkdirTemp(dir, "zebu-bench-"); err != nil {
 				return err
@@ -49,6 +50,7 @@ func kubernetesCommand() *cobra.Command {
 	fl := cmd.Flags()
 	fl.IntVar(&b.objects, "objects", 5000, "number of objects to create")
 	fl.IntVar(&b.rounds, "rounds", 3, "number of lists, and of leaders that are killed")
+	fl.IntVar(&b.runs, "runs", 5, "number of new clusters of each kind")
 	fl.StringVar(&dir, "dir", "", "directory for the servers' data (default: a temporary one)")
 	fl.StringVar(&out, "out", "", outUsage)
 	return cmd
@@ -67,15 +69,29 @@ func (b *kubernetesBench) run(ctx context.Context) (report string, err error) {
 	if err != nil {
 		return "", err
 	}
-	ours, err := b.measure(ctx, zebu)
-	if err != nil {
-		return "", fmt.Errorf("zebu: %w", err)
+	runs := map[string][][]kubernetesMetric{}
+	for run := range b.runs {
+		for _, program := range orderForRound([]string{zebu, etcd}, run) {
+			metrics, err := b.measure(ctx, program)
+			if err != nil {
+				return "", fmt.Errorf("%s: %w", program, err)
+			}
+			runs[program] = append(runs[program], metrics)
+		}
 	}
-	theirs, err := b.measure(ctx, etcd)
-	if err != nil {
-		return "", fmt.Errorf("etcd: %w", err)
+	return b.report(medianMetrics(runs[zebu]), medianMetrics(runs[etcd])), nil
+}
+
+func medianMetrics(runs [][]kubernetesMetric) []kubernetesMetric {
+	medians := slices.Clone(runs[0])
+	for i := range medians {
+		var values []float64
+		for _, run := range runs {
+			values = append(values, run[i].value)
+		}
+		medians[i].value = median(values)
 	}
-	return b.report(ours, theirs), nil
+	return medians
 }
 
 func (b *kubernetesBench) measure(ctx context.Context, program string) ([]kubernetesMetric, error) {
@@ -83,6 +99,7 @@ func (b *kubernetesBench) measure(ctx context.Context, program string) ([]kubern
 	if err != nil {
 		return nil, err
 	}
+	defer os.RemoveAll(dir)
 	c, err := kubeload.Start(ctx, program, dir)
 	if err != nil {
 		return nil, err
@@ -132,13 +149,14 @@ func usageOfMembers(members []*peers.EtcdMember) (cpu time.Duration, peak int64,
 
 const kubernetesMethod = `One apiextensions-apiserver without its watch cache uses three members, in plain text. %d clients
 create %s objects of %s bytes while one client watches. Lists have pages of %d objects. Then
-the leader is killed %d times under load. All acknowledged objects must remain.
+the leader is killed %d times under load. All acknowledged objects must remain. Each figure is
+the median of %d new clusters; zebu and etcd take turns.
 `
 
 func (b *kubernetesBench) report(zebu, etcd []kubernetesMetric) string {
 	out := newSection("Behind a Kubernetes API server", "kubernetes", b.dir)
 	fmt.Fprintf(out, kubernetesMethod, kubeload.Writers, formatCount(b.objects),
-		formatCount(kubeload.ObjectSize), kubeload.PageSize, b.rounds)
+		formatCount(kubeload.ObjectSize), kubeload.PageSize, b.rounds, b.runs)
 	t := newTable(out, "zebu", "etcd")
 	for i, m := range zebu {
 		t.add(m.name, m.unit, m.value, etcd[i].value)
