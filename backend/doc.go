@@ -86,6 +86,11 @@
 // [Inspect] compute the sum from the records. If it differs, they refuse the directory, before any
 // record or file of values is removed.
 //
+// A copy of all records, for a backup or another server, adds up the hashes of those that it reads
+// ([mvcc.ScanAll]). If the sum differs, the copy fails before its end, and the server stops
+// ([Backend.OnDamage]). Until then, a read of a lost key fails, because mvcc's index has its
+// revision.
+//
 // The sum is in the mark's expiry time for two reasons. Older versions of zebu ignore it there, but
 // would refuse a longer value. And it cannot get lost without the mark, as a record of its own
 // could. Marks that older versions write have no sum. Open then begins with that of the records.

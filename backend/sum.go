@@ -2,6 +2,7 @@ package backend
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"hash/crc32"
 
@@ -69,9 +70,15 @@ func (s recordSum) check(last mark, expiry uint64) error {
 		"instead of %x", mvcc.ErrDamaged, last.seq, s.expiry(), expiry)
 }
 
-// loadRecords reads all records of the state that ends with the given mark. It checks their sum,
-// and counts the live bytes of each segment.
-func (b *Backend) loadRecords(txn *badger.Txn, last mark, meta mvcc.Meta) error {
+// checkRecords calls visit with all records of the state that ends with the given mark. It checks
+// their sum, and returns it.
+func checkRecords(
+	txn *badger.Txn, last mark, meta mvcc.Meta, visit func(*badger.Item) error,
+) (sum recordSum, err error) {
+	lastItem, err := txn.Get(last.key())
+	if err != nil {
+		return 0, err
+	}
 	from, _ := mvcc.PartialBatchKeys(meta)
 	it := txn.NewIterator(badger.IteratorOptions{})
 	defer it.Close()
@@ -82,20 +89,70 @@ func (b *Backend) loadRecords(txn *badger.Txn, last mark, meta mvcc.Meta) error 
 		}
 		hash, err := hashItem(item)
 		if err != nil {
-			return err
+			return 0, err
 		}
-		b.sum += hash
-		e, ok, err := extentOf(item)
-		if ok {
-			err = b.segments.refer(e)
-		}
-		if err != nil {
-			return err
+		sum += hash
+		if err := visit(item); err != nil {
+			return 0, err
 		}
 	}
-	item, err := txn.Get(last.key())
+	return sum, sum.check(last, lastItem.ExpiresAt())
+}
+
+// loadRecords checks the records of the state that ends with the given mark, and counts the live
+// bytes of each segment.
+func (b *Backend) loadRecords(txn *badger.Txn, last mark, meta mvcc.Meta) (err error) {
+	b.sum, err = checkRecords(txn, last, meta, func(item *badger.Item) error {
+		e, ok, err := extentOf(item)
+		if !ok {
+			return err
+		}
+		return b.segments.refer(e)
+	})
+	return err
+}
+
+// ScanAll implements [mvcc.CheckedView]. Damage is reported to [Backend.OnDamage], also if visit
+// finds it.
+func (v *view) ScanAll(visit func(key, value []byte) error) error {
+	err := v.scanAll(visit)
+	if errors.Is(err, mvcc.ErrDamaged) {
+		v.backend.unreadable(err)
+	}
+	return err
+}
+
+func (v *view) scanAll(visit func(key, value []byte) error) error {
+	last, value, _, err := lastMark(v.txn)
+	switch {
+	case err != nil:
+		return err
+	case last.seq < v.seq: // the sum of an earlier mark may fit the records that are left
+		return fmt.Errorf("%w: batch %d is missing", mvcc.ErrDamaged, v.seq)
+	case len(value.meta) == 0:
+		return nil // there is no state yet
+	}
+	meta, err := mvcc.ReadMeta(v)
 	if err != nil {
 		return err
 	}
-	return b.sum.check(last, item.ExpiresAt())
+	r := v.backend.segments.reader()
+	defer r.close()
+	_, err = checkRecords(v.txn, last, meta, func(item *badger.Item) error {
+		key := item.Key()
+		if isInternalKey(key) {
+			return nil
+		}
+		v.backend.touch(len(key) + int(item.ValueSize()))
+		return v.useValue(item, r, func(value []byte) error { return visit(key, value) })
+	})
+	if err != nil {
+		return err
+	}
+	return visit(mvcc.MetaKey(), value.meta)
+}
+
+// ScanAll implements [mvcc.CheckedView].
+func (v *viewUser) ScanAll(visit func(key, value []byte) error) error {
+	return mvcc.ScanAll(v.View, visit)
 }

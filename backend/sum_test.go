@@ -1,7 +1,9 @@
 package backend
 
 import (
+	"context"
 	"errors"
+	"io"
 	"slices"
 	"testing"
 
@@ -75,6 +77,46 @@ func TestLostRecords(t *testing.T) {
 			requireRefused(t, crashed)
 			requireRefused(t, b.dir)
 		})
+		t.Run(name+" in a copy", func(t *testing.T) {
+			b, _ := compactedStore(t)
+			writeBehind(t, b, ops...)
+			requireNoCopy(t, b)
+		})
+	}
+}
+
+// TestLostBatch loses a batch together with its mark. The records then fit the mark before.
+func TestLostBatch(t *testing.T) {
+	b, s := compactedStore(t)
+	do(t, s, &pb.PutRequest{Key: []byte("later")})
+	commitAll(t, b, s)
+	writeBehind(t, b, mvcc.Op{Key: changeKey(uint64(s.Revision())), Delete: true},
+		mvcc.Op{Key: b.marks[len(b.marks)-1].key(), Delete: true})
+	requireNoCopy(t, b)
+}
+
+// requireNoCopy checks that copies of all records fail, and that the owner learns of it. It closes
+// the Backend.
+func requireNoCopy(t *testing.T, b *Backend) {
+	t.Helper()
+	shared := &Shared{Backend: b}
+	defer shared.Close()
+	v := shared.View()
+	defer v.Close()
+	ignore := func(*mvcc.Batch) error { return nil }
+	if _, err := mvcc.ReadContents(v, mvcc.NewImporter(ignore)); !errors.Is(err, mvcc.ErrDamaged) {
+		t.Errorf("ReadContents: %v", err)
+	}
+	if err := mvcc.WriteImage(io.Discard, v); !errors.Is(err, mvcc.ErrDamaged) {
+		t.Fatalf("WriteImage: %v", err)
+	}
+	requireDamageReported(t, b)
+}
+
+func requireDamageReported(t *testing.T, b *Backend) {
+	t.Helper()
+	if err := context.Cause(b.intact); !errors.Is(err, mvcc.ErrDamaged) {
+		t.Errorf("OnDamage would report %v", err)
 	}
 }
 

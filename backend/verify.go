@@ -84,8 +84,8 @@ func (b *Backend) verifyStep(last uint32, start []byte) (next []byte, err error)
 	return next, err
 }
 
-// unreadable handles the first value in a segment that cannot be read. It makes the next Open
-// verify all values, lets nothing more be written, and tells the owner.
+// unreadable handles the first value that cannot be read, or the first loss of records. It makes
+// the next Open verify all values, lets nothing more be written, and tells the owner.
 func (b *Backend) unreadable(err error) {
 	b.damage.Do(func() {
 		if err := vfs.ReplaceFile(vfs.OS, filepath.Join(b.dir, suspectName), nil); err != nil {
@@ -96,8 +96,9 @@ func (b *Backend) unreadable(err error) {
 	})
 }
 
-// OnDamage calls f, in a goroutine of its own, when a value could not be read, or at once if that
-// has happened. The Backend must then be closed. The next Open refuses it if the damage remains.
+// OnDamage calls f, in a goroutine of its own, when a value could not be read or records were found
+// to be lost, or at once if that has happened. The Backend must then be closed. The next Open
+// refuses it if the damage remains.
 func (b *Backend) OnDamage(f func(error)) {
 	context.AfterFunc(b.intact, func() { f(context.Cause(b.intact)) })
 }

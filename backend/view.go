@@ -20,12 +20,13 @@ type view struct {
 	backend  *Backend
 	txn      *badger.Txn
 	retained uint64 // see obsoleteFiles.retain
+	seq      uint64 // the last batch that the view contains for certain
 	closed   bool
 }
 
 func (b *Backend) newView() *view {
-	retained := b.obsolete.retain()
-	return &view{backend: b, txn: b.db.NewTransaction(false), retained: retained}
+	retained, seq := b.obsolete.retain(), b.lastSeq()
+	return &view{backend: b, txn: b.db.NewTransaction(false), retained: retained, seq: seq}
 }
 
 // readAheadBytes is how much of a table the system maps when one value is read.

@@ -25,18 +25,15 @@ func ReadContents(v View, c Contents) (Meta, error) {
 		return Meta{}, err
 	}
 	gaps := newGapChecker(meta.Scheduled)
-	for _, step := range []struct {
-		prefix byte
-		visit  func(key, value []byte) error
-	}{
-		{prefixAlarm, func(key, _ []byte) error {
+	err = ScanAll(v, func(key, value []byte) error {
+		switch key[0] {
+		case prefixAlarm:
 			a, err := parseAlarm(key)
 			if err != nil {
 				return err
 			}
 			return c.Alarm(a.message())
-		}},
-		{prefixChange, func(key, value []byte) error {
+		case prefixChange:
 			r, _, ok := parseChangeKey(key)
 			switch {
 			case !ok:
@@ -48,19 +45,19 @@ func ReadContents(v View, c Contents) (Meta, error) {
 				return err
 			}
 			return c.Change(key[1:], value)
-		}},
-		{prefixLease, func(key, value []byte) error {
+		case prefixLease:
 			l, err := parseLease(key, value)
 			if err != nil {
 				return err
 			}
 			return c.Lease(l)
-		}},
-		{prefixAuth, func(key, value []byte) error { return c.Auth(string(key[1:]), value) }},
-	} {
-		if err := v.Scan([]byte{step.prefix}, []byte{step.prefix + 1}, step.visit); err != nil {
-			return Meta{}, err
+		case prefixAuth:
+			return c.Auth(string(key[1:]), value)
 		}
+		return nil
+	})
+	if err != nil {
+		return Meta{}, err
 	}
 	return meta, gaps.end(meta.Revision)
 }

@@ -38,27 +38,25 @@ func WriteImage(w io.Writer, view View) error {
 	}
 	var head []byte
 	gaps := newGapChecker(meta.Scheduled)
-	for _, prefix := range []byte{prefixAlarm, prefixChange, prefixLease, prefixAuth, prefixMeta} {
-		err := view.Scan([]byte{prefix}, []byte{prefix + 1}, func(key, value []byte) error {
-			if r, _, ok := parseChangeKey(key); ok && r.Main > meta.Revision {
-				return nil // its batch is being committed in parts
-			} else if ok {
-				if err := gaps.add(r); err != nil {
-					return err
-				}
+	err = ScanAll(view, func(key, value []byte) error {
+		if r, _, ok := parseChangeKey(key); ok && r.Main > meta.Revision {
+			return nil // its batch is being committed in parts
+		} else if ok {
+			if err := gaps.add(r); err != nil {
+				return err
 			}
-			head = binary.AppendUvarint(head[:0], uint64(len(key)))
-			head = binary.AppendUvarint(head, uint64(len(value)))
-			for _, b := range [][]byte{head, key, value} {
-				if _, err := out.Write(b); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			return fmt.Errorf("write etcd image: %w", err)
 		}
+		head = binary.AppendUvarint(head[:0], uint64(len(key)))
+		head = binary.AppendUvarint(head, uint64(len(value)))
+		for _, b := range [][]byte{head, key, value} {
+			if _, err := out.Write(b); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("write etcd image: %w", err)
 	}
 	if err := gaps.end(meta.Revision); err != nil {
 		return fmt.Errorf("write etcd image: %w", err)

@@ -27,6 +27,21 @@ type View interface {
 	Close()
 }
 
+// CheckedView is a [View] that can tell whether it has lost records.
+type CheckedView interface {
+	// ScanAll is like Scan, for all keys. If records were missing or out of date, it ends with an
+	// error that wraps ErrDamaged.
+	ScanAll(visit func(key, value []byte) error) error
+}
+
+// ScanAll is [CheckedView.ScanAll] for any view. Every copy of a whole state must use it.
+func ScanAll(v View, visit func(key, value []byte) error) error {
+	if checked, ok := v.(CheckedView); ok {
+		return checked.ScanAll(visit)
+	}
+	return v.Scan([]byte{prefixAlarm}, []byte{prefixMeta + 1}, visit)
+}
+
 // Op is one write of a batch.
 type Op struct {
 	Key    []byte
