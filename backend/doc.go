@@ -146,7 +146,8 @@
 // A value above a twentieth of a memtable has a file of its own. The no-th large value of a batch
 // is in <number>-<no>.value. Commit syncs that file before Badger gets the record. The file is
 // removed when the deletion of the record is synced and all older views are closed. Open verifies
-// these files, and removes those without a record.
+// these files, and removes those without a record. A read that finds one damaged stops the server,
+// as with a segment.
 //
 // Directories of format 1 have large values in parts, with the keys k main(8) '^' number(8) no(4)
 // part(4). The record of such a value is main(8) number(8) no(4), the size of the value (8), and

@@ -244,6 +244,7 @@ func TestDamagedValueFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, readErr := s.Range(&pb.RangeRequest{Key: []byte("k")})
+		requireDamageReported(t, b)
 		mustClose(t, b)
 		_, openErr := open(b.dir, nil, smallMemTable)
 		for _, err := range []error{readErr, openErr} {

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
@@ -79,6 +80,8 @@ func (f *valueFiles) read(l large) ([]byte, error) {
 	switch _, err := io.ReadFull(file, value); {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return nil, fmt.Errorf("%w: %s has less than %d bytes", mvcc.ErrDamaged, f.path(l), l.size)
+	case errors.Is(err, syscall.EIO): // the disk has lost the value; other errors may pass
+		return nil, fmt.Errorf("%w: %w", mvcc.ErrDamaged, err)
 	case err != nil:
 		return nil, err
 	case crc32.Checksum(value, castagnoli) != l.sum:

@@ -124,7 +124,11 @@ func (v *view) useValue(item *badger.Item, r *segmentReader, f func([]byte) erro
 func (v *view) valueOf(item *badger.Item, record []byte, r *segmentReader) ([]byte, error) {
 	switch item.UserMeta() {
 	case largeMeta:
-		return v.readLarge(record)
+		value, err := v.readLarge(record)
+		if errors.Is(err, mvcc.ErrDamaged) { // not if the process only has too many open files
+			v.backend.unreadable(err)
+		}
+		return value, err
 	case extentMeta:
 		e, err := decodeExtent(record)
 		if err != nil {
