@@ -1,7 +1,7 @@
 // Package interop has only subdirectories. Their tests compare zebu with Apache ZooKeeper and etcd,
 // and use the clients of both:
 //
-//   - backup: zebu backup and zebu restore
+//   - backup: zebu backup and zebu restore; going back to the previous release
 //   - clickhouse: ClickHouse's client, and Keeper's dialect in ensembles
 //   - clients: the client protocol, the command line clients, zebu copy
 //   - datadir: data directories that ZooKeeper and zebu open in turn
