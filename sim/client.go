@@ -382,6 +382,10 @@ func (c *client) handleConnectResponse(frame []byte) {
 	var r proto.ConnectResponse
 	r.Decode(&d)
 	w := c.w
+	if err := d.Err(); err != nil {
+		w.recordFailure("client %d got an answer that is no ConnectResponse: %v", c.index, err)
+		return
+	}
 	w.addToHash(uint64(c.node), uint64(r.SessionID))
 	if c.sentWrongPassword {
 		if r.Timeout != 0 {

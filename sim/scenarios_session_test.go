@@ -72,6 +72,27 @@ func clientIsAheadOfServer(t testing.TB) {
 	s.finish()
 }
 
+// A server without a quorum must close the connection of a client that does not accept read-only
+// sessions. Random runs seldom test that: the client must ask for a new session at that time.
+func readOnlyNeedsConsent(t testing.TB) {
+	for _, local := range []bool{true, false} {
+		s := newScript(t, 1, func(o *Options) { o.ReadOnly, o.LocalSessions = true, local })
+		c, h := s.clients[0], s.hosts[0]
+		c.stop()
+		for _, other := range s.others(h) {
+			other.Crash(false)
+		}
+		s.await("read-only service", h.m.ReadOnly)
+		c.resetSession()
+		c.stopped, c.onlyServer = false, h
+		lost := c.lostConnections
+		c.connect()
+		s.await("a refusal", func() bool { return c.lostConnections > lost })
+		c.onlyServer = nil
+		s.finish()
+	}
+}
+
 // ClickHouse 116690: a session that no server knows must be reported as expired. If the server
 // created a new session instead, the client would not notice the loss.
 func unknownSessionHasExpired(t testing.TB) {

@@ -656,6 +656,7 @@ var scenarios = []scenario{
 	{"ZOOKEEPER-3471", closedSessionCreatesNothing, []string{"LocalMakesEphemeral"}},
 	{"the oracle withdraws its grant", oracleGrantEnds, []string{"OracleGrantKept"}},
 	{"a server behind its client", clientIsAheadOfServer, []string{"StaleServerServes"}},
+	{"a client that needs a quorum", readOnlyNeedsConsent, []string{"ReadOnlyForAll"}},
 	{"ClickHouse 116690", unknownSessionHasExpired, []string{"UnknownSessionResumes"}},
 	{"ZOOKEEPER-4537", oneClient, []string{"LeaderSyncNotCounted"}},
 	{"ZOOKEEPER-2355, 5010", ephemeralsEndWithTheirSession, []string{"ReplayKeepsEphemerals", "EphemeralsLeft", "SessionsNeverExpire"}},
