@@ -128,14 +128,24 @@ func (t *Target) setTLS(o *Options) (err error) {
 	}
 	https := func(n name) bool { return n.scheme == "https" }
 	t.wantsTLS = t.dialTLS != nil || slices.ContainsFunc(t.names, https)
+	byFlags := t.TLS.IsSet() || (o.Properties != "" && t.dialTLS != nil)
+	return t.choosePlainAdmins(byFlags)
+}
+
+// choosePlainAdmins marks the names for which the user has chosen HTTP. It fails if one of them
+// would get a secret although the user has asked for TLS. tlsByFlags says that flags or their
+// variables have done so. Only these count for arguments that name AdminServers, because the
+// properties in the environment are for client ports.
+func (t *Target) choosePlainAdmins(tlsByFlags bool) error {
 	hasSecret := len(t.Auth) > 0 || t.EtcdUser != ""
 	for i := range t.names {
 		switch n := &t.names[i]; {
-		case n.adminFirst && n.scheme == "" && !t.TLS.IsSet():
-			n.plainAdmin = true // the properties are only for client ports
+		case n.adminFirst && !tlsByFlags:
+			n.plainAdmin = n.scheme != "https"
 		case n.scheme != "http":
-		case t.wantsTLS && hasSecret && !n.adminFirst:
-			return fmt.Errorf("http://%s would get the credentials without TLS", n.admin)
+		case t.wantsTLS && hasSecret:
+			return fmt.Errorf("http://%s would get the credentials without TLS; "+
+				"use https://, or do not ask for TLS", n.admin)
 		default:
 			n.plainAdmin = true
 		}
