@@ -72,7 +72,8 @@ func whoAmI(c *Conn, dst []byte) []byte {
 	return resp.Append(dst)
 }
 
-// UserName returns the name of an identity for reports and the audit log.
+// UserName returns the name of an identity for the client that has it. For a digest credential
+// without a colon that is the password, so logs must not use it.
 func UserName(id proto.ID) string {
 	if id.Scheme == "digest" {
 		user, _, _ := strings.Cut(id.ID, ":")

@@ -185,3 +185,39 @@ func TestAuditFile(t *testing.T) {
 		}
 	}
 }
+
+func TestAuditLogHidesPasswords(t *testing.T) {
+	cfg := zktest.Config(t)
+	cfg.Audit = true
+	core, logs := observer.New(zap.InfoLevel)
+	s, stop := startWith(t, Options{Config: cfg, Log: zap.New(core)})
+	r := zktest.Dial(t, s)
+	session := r.Connect(10_000).SessionID
+	r.Auth("digest", "secret")
+	r.Auth("digest", "joe:secret")
+	r.Must(1, proto.OpCreate, zktest.Create("/a", 0))
+	acls := map[proto.ID]string{
+		{Scheme: "digest", ID: "secret"}:                              "digest:<unnamed>:x",
+		{Scheme: "digest", ID: "secret:5en6G6MezRroT3XKqkdPOmY/BfQ="}: "digest:<unnamed>:x",
+		{Scheme: "digest", ID: "joe:secret"}:                          "digest:joe:x",
+		{Scheme: "auth", ID: "joe:secret"}:                            "auth:joe:x",
+		{Scheme: "auth", ID: "joe"}:                                   "auth:joe",
+		{Scheme: "auth"}:                                              "auth:",
+	}
+	for id := range acls {
+		acl := []proto.ACL{{Perms: proto.PermAdmin, ID: id}}
+		r.Call(2, proto.OpSetACL, &proto.SetACLRequest{Path: "/a", Version: -1, ACL: acl})
+	}
+	if err := stop(); err != nil {
+		t.Fatal(err)
+	}
+	text := strings.Join(auditLines(logs, session), "\n")
+	if strings.Contains(text, "secret") || !strings.Contains(text, "user=127.0.0.1,<unnamed>,joe") {
+		t.Errorf("wrong users or a password in:\n%s", text)
+	}
+	for id, want := range acls {
+		if !strings.Contains(text, "\tacl="+want+":a\t") {
+			t.Errorf("%v is not logged as %s", id, want)
+		}
+	}
+}

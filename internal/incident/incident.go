@@ -15,6 +15,7 @@ import (
 	"time"
 	"unicode"
 
+	"zebu/internal/security/audit"
 	"zebu/internal/sys/terminal"
 	"zebu/proto"
 )
@@ -116,7 +117,7 @@ func List(first []string, total int) string {
 // Users returns the [UserName] of each of a client's identities, except its address.
 func Users(ids []proto.ID) (users []string) {
 	for _, id := range ids {
-		name := UserName(id)
+		name := audit.UserName(id)
 		isUser := id.Scheme != "ip" && name != ""
 		if isUser && len(users) < MaxNames && !slices.Contains(users, name) {
 			users = append(users, cut(name, maxName))

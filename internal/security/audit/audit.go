@@ -253,17 +253,11 @@ var permLetters = [...]struct {
 	{proto.PermAdmin, 'a'},
 }
 
-// aclText returns scheme:id:permissions for each entry, without separators, as ZooKeeper does. It
-// replaces the hash in a digest id by an x, as getACL does, because the hash has no salt and so
-// allows guessing the password.
+// aclText returns scheme:id:permissions for each entry, without separators, as ZooKeeper does.
 func aclText(acl []proto.ACL) string {
 	var b strings.Builder
 	for _, a := range acl {
-		id := a.ID.ID
-		if user, _, ok := strings.Cut(id, ":"); ok && a.ID.Scheme == "digest" {
-			id = user + ":x"
-		}
-		b.WriteString(a.ID.Scheme + ":" + id + ":")
+		b.WriteString(a.ID.Scheme + ":" + maskID(a.ID) + ":")
 		for _, p := range permLetters {
 			if a.Perms&p.perm != 0 {
 				b.WriteByte(p.letter)
@@ -271,4 +265,18 @@ func aclText(acl []proto.ACL) string {
 		}
 	}
 	return b.String()
+}
+
+// maskID returns the id of an ACL entry with an x in place of its secret, as getACL does. The hash
+// in a digest id has no salt, and so allows guessing the password. Servers ignore the id of the
+// scheme auth, but users often write USER:PASSWORD there.
+func maskID(id proto.ID) string {
+	user, _, hasColon := strings.Cut(id.ID, ":")
+	switch {
+	case id.Scheme == "digest":
+		return UserName(id) + ":x"
+	case id.Scheme == "auth" && hasColon:
+		return user + ":x"
+	}
+	return id.ID
 }

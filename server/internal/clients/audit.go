@@ -24,7 +24,7 @@ func (c *conn) noteAudit(req *replica.Request) {
 	}
 	names := make([]string, 0, len(req.IDs))
 	for _, id := range req.IDs {
-		names = append(names, replica.UserName(id))
+		names = append(names, audit.UserName(id))
 	}
 	base := audit.Event{
 		Session: c.rc.Session,

@@ -1,4 +1,4 @@
-package incident
+package audit
 
 import (
 	"crypto"
@@ -30,7 +30,7 @@ func UserName(id proto.ID) string {
 	if id.Scheme != "digest" {
 		return id.ID
 	}
-	name, digest, _ := strings.Cut(id.ID, ":")
+	name, digest, hasColon := strings.Cut(id.ID, ":")
 	isHashOfName := func(algorithm crypto.Hash) bool {
 		if base64.StdEncoding.EncodedLen(algorithm.Size()) != len(digest) {
 			return false
@@ -39,7 +39,7 @@ func UserName(id proto.ID) string {
 		h.Write([]byte(name))
 		return base64.StdEncoding.EncodeToString(h.Sum(nil)) == digest
 	}
-	if slices.ContainsFunc(digestHashes, isHashOfName) {
+	if !hasColon || slices.ContainsFunc(digestHashes, isHashOfName) {
 		return unnamed
 	}
 	return name
