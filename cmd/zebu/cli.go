@@ -243,6 +243,9 @@ func findClientPorts(ctx context.Context, o *cli.Options, server connect.Options
 // useLocalServer gives a shell the address and the certificates of this machine's server, unless
 // flags, variables or properties have set them.
 func useLocalServer(o *cli.Options) {
+	if o.Server == "" {
+		warnOfMissingFile(o.Err)
+	}
 	local := connect.LocalServer()
 	if local == nil {
 		return

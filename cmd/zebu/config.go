@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -45,9 +46,18 @@ func newConfigDefaultCommand() *cobra.Command {
 }
 
 // useLocalFile selects this machine's zoo.cfg if the command line has no configuration.
-func (f *configFlags) useLocalFile(args []string) {
+func (f *configFlags) useLocalFile(cmd *cobra.Command, args []string) {
 	if f.file == "" && len(args) == 0 {
+		warnOfMissingFile(cmd.ErrOrStderr())
 		f.file = connect.LocalFile()
+	}
+}
+
+// warnOfMissingFile is for a command that uses this machine's zoo.cfg. It prints a warning if the
+// variables name a file that does not exist.
+func warnOfMissingFile(w io.Writer) {
+	if err := connect.CheckLocalFile(); err != nil {
+		fmt.Fprintf(w, "zebu: warning: %v; using the defaults\n", err)
 	}
 }
 
@@ -78,7 +88,7 @@ Exit codes: 0 valid, 2 invalid. All errors are printed at once.`,
   zebu config check zoo.cfg -Dzookeeper.snapCount=10000 -o json | jq .warnings`,
 		Args: maxArgs(4),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			config.useLocalFile(args)
+			config.useLocalFile(cmd, args)
 			o, err := config.options(cmd, args)
 			if err != nil {
 				return err
@@ -128,7 +138,7 @@ Exit codes: 0 success, 2 the file cannot be read or a setting is unknown.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, keys []string) error {
-			config.useLocalFile(nil)
+			config.useLocalFile(cmd, nil)
 			cfg, err := config.inspect()
 			if err != nil {
 				return err

@@ -79,6 +79,7 @@ func newCopyCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			isPath := func(arg string) bool { return arg[0] == '/' }
 			f.servers.options.OnlyCredentials = !slices.ContainsFunc(args, isPath)
+			f.servers.noFallback = true
 			t, err := f.servers.target(cmd, nil)
 			if err != nil {
 				return err

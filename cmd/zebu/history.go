@@ -56,6 +56,9 @@ func newHistoryCommand() *cobra.Command {
 				return usage(cmd, err)
 			}
 			if f.job.Dir == "" {
+				if f.servers.config.file == "" {
+					warnOfMissingFile(cmd.ErrOrStderr())
+				}
 				c, err := connect.LocalConfig(f.servers.config.sources())
 				if err != nil {
 					return err

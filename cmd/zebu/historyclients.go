@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -21,7 +20,7 @@ func (f *historyFlags) clientSources(cmd *cobra.Command) ([]dump.ClientSource, e
 		return found, nil // backups have no events
 	}}
 	var servers []string
-	if !cmd.Flags().Changed("server") && os.Getenv("ZEBU_SERVER") == "" {
+	if !namesServer(cmd) {
 		member := timeline.RunningMember(dir)
 		if member == "" {
 			return sources, nil

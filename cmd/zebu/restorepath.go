@@ -57,13 +57,14 @@ func (f *restoreFlags) runPath(cmd *cobra.Command, args []string) error {
 	}
 	p := &f.subtree
 	job := &p.job
+	if p.to == "" && !namesServer(cmd) && f.servers.config.file+connect.LocalFile() == "" {
+		return usage(cmd, errors.New("the restore of a subtree needs --path and --to or --server"))
+	}
 	f.servers.options.OnlyCredentials = p.to != "" && p.to != "/"
+	f.servers.noFallback = true
 	t, err := f.servers.target(cmd, nil)
 	if err != nil {
 		return err
-	}
-	if p.to == "" && t.Local && f.servers.config.file+connect.LocalFile() == "" {
-		return usage(cmd, errors.New("the restore of a subtree needs --path and --to or --server"))
 	}
 	if err := job.SetRestoreEnds(cmd.Context(), p.path, p.as, p.to, t); err != nil {
 		return usage(cmd, err)

@@ -11,7 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cli"
 	"zebu/internal/sys/exit"
+	"zebu/internal/tool/connect"
 )
 
 // The commands to which a rule does not apply, and why.
@@ -144,6 +146,9 @@ func TestHelpHasGroups(t *testing.T) {
 }
 
 func TestReportsAsJSON(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("ZOOCFGDIR", dir)
+	writeAt(t, filepath.Join(dir, "zoo.cfg"), "dataDir="+dir+"\nclientPort=2181\n")
 	for line, want := range map[string]string{
 		"version":               `"zookeeper":"3.`,
 		"config default":        `"clientPort":"2181"`,
@@ -193,5 +198,37 @@ func TestPurgePrefersDirectoriesToConfig(t *testing.T) {
 	}
 	if out, code := run(t, "datadir", "purge", "--config", "zoo.cfg", dir); code != 0 {
 		t.Errorf("exit code %d:\n%s", code, out)
+	}
+}
+
+func TestVariablesThatNameNoFile(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("ZOOCFGDIR", dir)
+	missing := filepath.Join(dir, "zoo.cfg") + " does not exist"
+	for _, line := range []string{
+		"backup " + dir, "move-leader", "copy /a /b", "restore " + dir + " --path /a --to /",
+	} {
+		expectUsageError(t, missing, strings.Fields(line)...)
+	}
+	// These commands go on. A mistake in the flags stops some before they use the default server.
+	for line, warns := range map[string]bool{
+		"config get clientPort":                 true,
+		"config check --other-machine":          true,
+		"top --limit 0":                         true,
+		"history /a":                            true,
+		"top --limit 0 --server 127.0.0.1:1":    false,
+		"config get clientPort -c " + dir + "/": false,
+	} {
+		out, _ := run(t, strings.Fields(line)...)
+		if strings.Contains(out, "warning: "+missing) != warns {
+			t.Errorf("zebu %s: want a warning: %v\n%s", line, warns, out)
+		}
+	}
+	for server, warns := range map[string]bool{"": true, "127.0.0.1:1": false} {
+		var out strings.Builder
+		err := nameShellServer(t.Context(), &cli.Options{Server: server, Err: &out}, connect.Options{})
+		if err != nil || strings.Contains(out.String(), missing) != warns {
+			t.Errorf("the shell for %q: %v, %q", server, err, &out)
+		}
 	}
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"math"
+	"os"
 	"slices"
 	"time"
 
@@ -24,6 +25,9 @@ const adminTimeout = 5 * time.Second
 type serverFlags struct {
 	options connect.Options
 	config  configFlags // selects the server on this machine
+	// noFallback says that the default server must not stand in for a zoo.cfg that the variables
+	// name and that is missing. It is for commands that change or save data.
+	noFallback bool
 }
 
 func (f *serverFlags) add(cmd *cobra.Command, timeout time.Duration) {
@@ -59,12 +63,19 @@ func (f *serverFlags) target(cmd *cobra.Command, args []string) (*connect.Target
 	if err != nil {
 		return nil, usage(cmd, err)
 	}
+	if !t.Local || f.config.file != "" {
+		return t, nil
+	}
+	if err := connect.CheckLocalFile(); err != nil && f.noFallback {
+		return nil, usage(cmd, fmt.Errorf("%w; correct that, or use --server", err))
+	}
+	warnOfMissingFile(cmd.ErrOrStderr())
 	return t, nil
 }
 
 // adminTarget is like target for a command that needs AdminServers. args name these.
 func (f *serverFlags) adminTarget(cmd *cobra.Command, args []string) (*connect.Target, error) {
-	f.options.AdminServers = args
+	f.options.AdminServers, f.noFallback = args, true
 	t, err := f.target(cmd, nil)
 	if err != nil {
 		return nil, err
@@ -73,6 +84,11 @@ func (f *serverFlags) adminTarget(cmd *cobra.Command, args []string) (*connect.T
 		return nil, usage(cmd, err)
 	}
 	return t, nil
+}
+
+// namesServer reports whether --server or its variable is set.
+func namesServer(cmd *cobra.Command) bool {
+	return cmd.Flags().Changed("server") || os.Getenv("ZEBU_SERVER") != ""
 }
 
 // anyServers accepts the arguments [SERVER...].
