@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
+	"os"
 	"strings"
 	"time"
 
@@ -20,6 +22,7 @@ adds a backup to DIR. 'zebu restore' reads it.
 
 The command reads from the AdminServers, and uses another member if one fails. If
 arguments come before DIR, it uses exactly these servers; their default port is 8080.
+Without these and --server, a new DIR needs a slash, as in ./backups.
 
 With --follow, the command also saves every committed transaction until it gets SIGINT
 or SIGTERM. Then any moment can be restored. It continues the newest backup in DIR if
@@ -89,9 +92,13 @@ func checkBackupArgs(cmd *cobra.Command, args []string, job *backup.Job) error {
 		return errors.New("expected DIR")
 	}
 	dir := args[len(args)-1]
+	namesServers := len(args) > 1 || cmd.Flags().Changed("server")
 	switch {
 	case looksLikeServer(dir):
 		return fmt.Errorf("the last argument must be a directory, but %q looks like a server", dir)
+	case !namesServers && mayBeHost(dir):
+		return fmt.Errorf("there is no directory %[1]q; if it is a server, add DIR after it, "+
+			"and for a new directory write ./%[1]s", dir)
 	case job.Survivor && job.Follow:
 		return errors.New("--survivor and --follow cannot be combined")
 	case job.Keep < 0:
@@ -111,6 +118,12 @@ func looksLikeServer(arg string) bool {
 	}
 	_, _, err := net.SplitHostPort(arg)
 	return err == nil || net.ParseIP(arg) != nil || strings.Contains(arg, ",")
+}
+
+// mayBeHost reports whether an argument is a bare name that no file has.
+func mayBeHost(arg string) bool {
+	_, err := os.Lstat(arg)
+	return !strings.ContainsAny(arg, `/\`) && errors.Is(err, fs.ErrNotExist)
 }
 
 // run calls work with a context that SIGINT and SIGTERM end. A later signal ends the process.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -30,6 +31,22 @@ func TestBackupAndRestoreUsage(t *testing.T) {
 		if exit.Code(err) != exit.Invalid || !strings.Contains(err.Error(), want) ||
 			strings.Contains(err.Error(), "secret") {
 			t.Errorf("zebu %s: %v; want %q", args, err, want)
+		}
+	}
+}
+
+func TestBackupTakesNoServerForItsDirectory(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("ZEBU_SERVER", "127.0.0.1:1")
+	if err := os.Mkdir("existing", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	expectUsageError(t, "write ./zk1", "backup", "zk1")
+	expectUsageError(t, "write ./zk1.example.org", "backup", "zk1.example.org", "--keep", "7")
+	for _, args := range []string{"./new", "new/", "existing", "new --server 127.0.0.1:1", "127.0.0.1:1 new"} {
+		_, err := runCommand(t, strings.Fields("backup "+args)...)
+		if err == nil || !strings.Contains(err.Error(), "connection refused") {
+			t.Errorf("zebu backup %s: %v", args, err)
 		}
 	}
 }

@@ -70,7 +70,7 @@ func TestProductionPage(t *testing.T) {
 	m.await("zebu status --server zk1,zk2,zk3")
 	m.run(secure)
 	m.run(checklist)
-	m.run("unset ZEBU_AUTH; ! zebu backup stolen # prints access denied")
+	m.run("unset ZEBU_AUTH; ! zebu backup ./stolen # prints access denied")
 }
 
 func codeBlocks(t *testing.T, page, language string) []string {
