@@ -77,10 +77,7 @@ func newCopyCommand() *cobra.Command {
   zebu copy zk1/config etcds://etcd1:2379/config --dst-cacert ca.pem --dst-cert me.pem --dst-key me.key`,
 		Args: arguments(2, 2, "SRC DST"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			isPath := func(arg string) bool { return arg[0] == '/' }
-			f.servers.options.OnlyCredentials = !slices.ContainsFunc(args, isPath)
-			f.servers.noFallback = true
-			t, err := f.servers.target(cmd, nil)
+			t, err := f.target(cmd, args)
 			if err != nil {
 				return err
 			}
@@ -132,6 +129,19 @@ func (f *copyFlags) add(cmd *cobra.Command) {
 	f.servers.add(cmd, adminTimeout)
 	f.output.add(cmd, "text", "")
 	flags.BoolVarP(&f.job.Quiet, "quiet", "q", false, "do not print progress")
+}
+
+// target returns the shared credentials, and the servers for arguments that are only a path.
+func (f *copyFlags) target(cmd *cobra.Command, args []string) (*connect.Target, error) {
+	hasPath := slices.ContainsFunc(args, func(arg string) bool { return arg[0] == '/' })
+	for _, flag := range []string{"server", "config"} {
+		if !hasPath && cmd.Flags().Changed(flag) {
+			return nil, usage(cmd, fmt.Errorf("--%s is only for a SRC or DST that begins with /, "+
+				"but both name their own servers", flag))
+		}
+	}
+	f.servers.options.OnlyCredentials, f.servers.noFallback = !hasPath, true
+	return f.servers.target(cmd, nil)
 }
 
 // parse checks the arguments and flags, and completes the job.

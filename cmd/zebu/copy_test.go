@@ -79,3 +79,21 @@ func TestCopyCommand(t *testing.T) {
 		t.Errorf("%d %v %s", code, err, out)
 	}
 }
+
+func TestCopyRefusesServersThatItWouldIgnore(t *testing.T) {
+	addr := standalone(t, "/a")
+	config := filepath.Join(t.TempDir(), "zoo.cfg")
+	writeAt(t, config, "clientPort=1\n")
+	expectUsageError(t, "--server is only for", "copy", addr+"/a", addr+"/b", "--server", "127.0.0.1:1")
+	expectUsageError(t, "--config is only for", "copy", addr+"/a", addr+"/b", "--config", config)
+
+	t.Setenv("ZEBU_SERVER", "127.0.0.1:1") // it is set for all commands
+	for _, args := range [][]string{
+		{"copy", addr + "/a", addr + "/b"},
+		{"copy", addr + "/a", "/c", "--server", addr},
+	} {
+		if out, code := run(t, args...); code != 0 || !strings.Contains(out, "1 created") {
+			t.Errorf("zebu %s: exit code %d: %s", args, code, out)
+		}
+	}
+}
