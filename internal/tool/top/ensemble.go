@@ -19,6 +19,8 @@ type Sample struct {
 	Time     time.Time
 	Servers  []Server
 	Problems []string
+	// NoteOnOthers says that the other members are unknown, and why. It is "" if they are known.
+	NoteOnOthers string
 }
 
 // Server is the state of a server. The strings are ready to be shown.
@@ -124,6 +126,9 @@ func (v *ensembleView) render(c *canvas) {
 			text = "No server has a client port for ZooKeeper's API."
 		}
 		c.line(dim, text)
+		if v.last.NoteOnOthers != "" {
+			c.line(bad, v.last.NoteOnOthers)
+		}
 		c.y++
 		v.traffic.renderBusiest(c)
 		return

@@ -97,7 +97,7 @@ func (s *source) findAgain(ctx context.Context) {
 }
 
 func (s *source) sample(ctx context.Context) Sample {
-	sample := Sample{Time: time.Now()}
+	sample := Sample{Time: time.Now(), NoteOnOthers: noteOnOthers(s.Members)}
 	report := s.Run(ctx)
 	sample.Problems = slices.Concat(report.Problems, report.Warnings)
 	for i := range report.Servers {
@@ -113,6 +113,15 @@ func (s *source) sample(ctx context.Context) Sample {
 		})
 	}
 	return sample
+}
+
+// noteOnOthers returns a line if the ensemble may have further members than these, or else "".
+func noteOnOthers(members []connect.Member) string {
+	why := connect.WhyNoOthers(members)
+	if why == "" {
+		return ""
+	}
+	return "the other members are unknown: " + why
 }
 
 func (s *source) ask(ctx context.Context, addr, word string) (string, error) {

@@ -58,6 +58,9 @@ func QueryTraffic(
 			missing, isWithheld = append(missing, name+": "+text), true
 		}
 	}
+	if note := noteOnOthers(members); note != "" {
+		missing = append(missing, note)
+	}
 	reports = slices.DeleteFunc(reports, func(r *traffic.Report) bool { return r == nil })
 	summary := traffic.Summarize(reports, q.Order, q.Limit)
 	if len(reports) == 0 || (isWithheld && len(summary.Addresses) == 0) {

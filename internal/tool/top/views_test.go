@@ -3,7 +3,11 @@ package top_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -17,6 +21,7 @@ import (
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/tooltest"
 	"zebu/internal/tool/top"
+	"zebu/internal/traffic"
 	"zebu/proto"
 	"zebu/zebutest"
 )
@@ -89,6 +94,38 @@ func TestTopWithDefaultWhitelist(t *testing.T) {
 	s.sendKeys(t, "r", "add wchp or wchc")
 	s.sendKeys(t, "6", "--etcd-endpoint")
 	s.sendKeys(t, "7", "AdminServer|Apache ZooKeeper")
+}
+
+func TestTopSaysThatOtherMembersAreUnknown(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/version":
+			fmt.Fprint(w, `{"etcdserver":"3.6.0"}`)
+		case traffic.Path:
+			fmt.Fprint(w, `{}`)
+		case "/zebu/addresses", "/v3/cluster/member/list":
+			w.WriteHeader(http.StatusForbidden)
+		default:
+			http.NotFound(w, r)
+		}
+	}))
+	t.Cleanup(server.Close)
+	const want = "the other members are unknown"
+	target, err := (&connect.Options{Servers: []string{server.URL}, Timeout: time.Minute}).Target()
+	if err != nil {
+		t.Fatal(err)
+	}
+	q := top.TrafficQuery{Order: traffic.ByLoad}
+	result, err := top.QueryTraffic(t.Context(), target, target.Find(t.Context()), q)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text := result.Text(q); strings.Count(text, want) != 1 {
+		t.Fatalf("want %q in:\n%s", want, text)
+	}
+	s := startTop(t, server.URL)
+	s.Await(t, `No server has a client port.*\n`+want)
+	s.sendKeys(t, "7", `By load:.*\n`+want)
 }
 
 func TestTopWatchesWithOnlyWchc(t *testing.T) {
