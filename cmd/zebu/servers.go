@@ -63,6 +63,9 @@ func (f *serverFlags) target(cmd *cobra.Command, args []string) (*connect.Target
 	if err != nil {
 		return nil, usage(cmd, err)
 	}
+	for _, warning := range t.Warnings {
+		fmt.Fprintln(cmd.ErrOrStderr(), "zebu: warning:", warning)
+	}
 	if !t.Local || f.config.file != "" {
 		return t, nil
 	}

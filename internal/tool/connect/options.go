@@ -133,9 +133,11 @@ func (t *Target) setTLS(o *Options) (err error) {
 }
 
 // choosePlainAdmins marks the names for which the user has chosen HTTP. It fails if one of them
-// would get a secret although the user has asked for TLS. tlsByFlags says that flags or their
-// variables have done so. Only these count for arguments that name AdminServers, because the
-// properties in the environment are for client ports.
+// would get a secret although the user has asked for TLS. For an argument that names an AdminServer
+// that is only a warning, because zebu 0.1 allows it.
+//
+// tlsByFlags says that flags or their variables have asked for TLS. Only these count for such
+// arguments, because the properties in the environment are for client ports.
 func (t *Target) choosePlainAdmins(tlsByFlags bool) error {
 	hasSecret := len(t.Auth) > 0 || t.EtcdUser != ""
 	for i := range t.names {
@@ -143,7 +145,10 @@ func (t *Target) choosePlainAdmins(tlsByFlags bool) error {
 		case n.adminFirst && !tlsByFlags:
 			n.plainAdmin = n.scheme != "https"
 		case n.scheme != "http":
-		case t.wantsTLS && hasSecret:
+		case hasSecret && n.adminFirst:
+			n.plainAdmin = true
+			t.Warnings = append(t.Warnings, "http://"+n.admin+" gets the credentials without TLS")
+		case hasSecret && t.wantsTLS:
 			return fmt.Errorf("http://%s would get the credentials without TLS; "+
 				"use https://, or do not ask for TLS", n.admin)
 		default:

@@ -3,6 +3,7 @@ package connect
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -27,18 +28,25 @@ func waysToAskForTLS(t *testing.T) map[string]Options {
 	}
 }
 
-func TestFlagsForTLSKeepCredentialsFromHTTP(t *testing.T) {
+func TestCredentialsForHTTPBesideFlagsForTLS(t *testing.T) {
 	for flag, o := range waysToAskForTLS(t) {
 		o.AdminServers = []string{"127.0.0.1:1"}
 		if newTarget(t, o).allowsHTTP() {
 			t.Errorf("%s: an argument without a scheme means HTTP", flag)
 		}
 		o.AdminServers = []string{"https://127.0.0.1:2,http://127.0.0.1:1"}
-		newTarget(t, o) // there is no secret
+		if warnings := newTarget(t, o).Warnings; warnings != nil {
+			t.Errorf("%s without a secret: %q", flag, warnings)
+		}
 
 		withAuth, withUser := o, o
 		withAuth.Auth, withUser.EtcdUser = []string{"digest:a:b"}, "a:b"
 		for _, o := range []Options{withAuth, withUser} {
+			want := []string{"http://127.0.0.1:1 gets the credentials without TLS"}
+			if got := newTarget(t, o).Warnings; !slices.Equal(got, want) {
+				t.Errorf("%s with %q %q: warnings %q", flag, o.Auth, o.EtcdUser, got)
+			}
+			o.Servers, o.AdminServers = o.AdminServers, nil
 			_, err := o.Target()
 			if err == nil || !strings.Contains(err.Error(), "http://127.0.0.1:1 would get") {
 				t.Errorf("%s with %q %q: %v", flag, o.Auth, o.EtcdUser, err)
