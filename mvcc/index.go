@@ -18,9 +18,6 @@ type entry struct {
 	lease    LeaseID
 	checksum uint32 // covers the last change, if the key exists; see [digest]
 	live     bool   // the last change is not a deletion
-	// attached says that the key belongs to its lease. Data imported from etcd can have keys that
-	// name a lease that does not exist.
-	attached bool
 }
 
 func (e entry) exists() bool { return e.live }

@@ -72,8 +72,12 @@ func (s *Store) Lease(id LeaseID) (Lease, bool) {
 	return Lease{id, l.ttl, l.remaining}, true
 }
 
-// LeaseKeys returns the keys that are attached to a lease, in order.
+// LeaseKeys returns the keys that are attached to a lease, in order. A lease that does not exist
+// has none.
 func (s *Store) LeaseKeys(id LeaseID) (list []string) {
+	if _, exists := s.leases[id]; !exists {
+		return nil
+	}
 	all := span{from: leasedKeyOf(nil, id, nil)}
 	if id != -1 { // the last id in the order of the tree
 		all.to = leasedKeyOf(nil, id+1, nil)
@@ -103,19 +107,21 @@ func (s *Store) CompleteGrant(r *pb.LeaseGrantRequest, minTTL int64, random uint
 	}
 }
 
-// attach attaches a key to a lease, and detaches it from the previous one. If id is 0 or the lease
-// does not exist, the key belongs to no lease after that.
+// attach attaches a key to a lease, or to none if id is 0, and detaches it from the previous one.
+//
+// Data from etcd can have keys that name a lease that does not exist. They belong to the next lease
+// with that id. A start cannot tell them from the other keys of that lease, and a server that has
+// not been restarted must delete the same keys.
 func (s *Store) attach(key []byte, e *entry, id LeaseID) {
-	if e.lease == id && (e.attached || id == 0) {
+	if e.lease == id {
 		return
 	}
 	var space [128]byte
-	if e.attached {
+	if e.lease != 0 {
 		s.leased.remove(leasedKeyOf(space[:0], e.lease, key))
 	}
-	_, exists := s.leases[id]
-	e.lease, e.attached = id, exists && id != 0
-	if e.attached {
+	e.lease = id
+	if id != 0 {
 		s.leased.update(leasedKeyOf(space[:0], id, key), 0, func(*leasedKey) {})
 	}
 }
