@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -103,11 +104,43 @@ func (f *storeFlags) newStore(
 	return s, nil
 }
 
+// memoryInterval is the time between two samples of a server's memory.
+const memoryInterval = 100 * time.Millisecond
+
+// sampleMemory samples the anonymous memory of a process until stop is called. That sets the figure
+// key to the highest sample, in MB.
+func (s *store) sampleMemory(key string, pid int) (stop func()) {
+	var most int64
+	sample := func() {
+		m, _ := memoryOf(pid) // if the process has ended, the measurement fails anyway
+		most = max(most, m.anonymous)
+	}
+	stopped := make(chan struct{})
+	var sampler sync.WaitGroup
+	sampler.Go(func() {
+		for {
+			select {
+			case <-stopped:
+				return
+			case <-time.After(memoryInterval):
+				sample()
+			}
+		}
+	})
+	return func() {
+		close(stopped)
+		sampler.Wait()
+		sample()
+		s.set(key, float64(most)/1e6)
+	}
+}
+
 // start starts the server, waits until it answers a linearizable read, and connects to it.
 func (s *store) start(ctx context.Context) error {
 	if err := s.Start(s.program, s.flags...); err != nil {
 		return err
 	}
+	defer s.sampleMemory("start.memory", s.PID())()
 	addr := strings.TrimPrefix(s.ClientURL, "http://")
 	for askEtcd(ctx, addr) != nil {
 		if s.Ended() {
@@ -161,8 +194,9 @@ var storeLoads = []storeLoad{
 	{"keys", "all keys without values", (*store).listKeys, 0},
 }
 
-// runLoads measures the CPU time of each load, and the most memory after one.
+// runLoads measures the CPU time of each load, and the most memory during and after one.
 func (s *store) runLoads(ctx context.Context) error {
+	defer s.sampleMemory("loads.memory", s.PID())()
 	for _, l := range storeLoads {
 		res, err := measure([]int{s.PID()}, func() (*Result, error) {
 			return new(Result), l.run(s, ctx)
@@ -180,8 +214,10 @@ func (s *store) runLoads(ctx context.Context) error {
 	return nil
 }
 
-// runTask measures how long a task takes, and the slowest update of another client meanwhile.
+// runTask measures how long a task takes, and the most memory and the slowest update of another
+// client meanwhile.
 func (s *store) runTask(ctx context.Context, key string, task func(context.Context) error) error {
+	defer s.sampleMemory(key+".memory", s.PID())()
 	begin := time.Now()
 	slowest, err := s.writeDuring(ctx, func() error { return task(ctx) })
 	if err != nil {

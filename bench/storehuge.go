@@ -113,7 +113,7 @@ func (s *hugeStore) backup(ctx context.Context) error {
 	return nil
 }
 
-// addMember adds a learner, waits until it has all objects, and removes it again.
+// addMember adds a learner, waits until it has caught up, and removes it again.
 func (s *hugeStore) addMember(ctx context.Context) error {
 	members, err := peers.NewEtcdCluster(s.dir, "http", 2)
 	if err != nil {
@@ -131,14 +131,17 @@ func (s *hugeStore) addMember(ctx context.Context) error {
 	}
 	defer os.RemoveAll(m.DataDir)
 	defer m.End(os.Kill)
-	if err := s.awaitObjects(ctx, m); err != nil {
+	defer s.sampleMemory("learner.memory", m.PID())()
+	if err := s.awaitCatchUp(ctx, m); err != nil {
 		return err
 	}
 	_, err = s.conns[0].MemberRemove(ctx, added.Member.ID)
 	return err
 }
 
-func (s *hugeStore) awaitObjects(ctx context.Context, m *peers.EtcdMember) error {
+// awaitCatchUp waits until a member has all objects, and the updates up to the moment of asking.
+// The snapshot alone has all objects, but not the updates that were made during its transfer.
+func (s *hugeStore) awaitCatchUp(ctx context.Context, m *peers.EtcdMember) error {
 	c, err := dialEtcd(strings.TrimPrefix(m.ClientURL, "http://"))
 	if err != nil {
 		return err
@@ -147,11 +150,15 @@ func (s *hugeStore) awaitObjects(ctx context.Context, m *peers.EtcdMember) error
 	ctx, cancel := context.WithTimeout(ctx, time.Hour)
 	defer cancel()
 	for !m.Ended() {
+		current, err := s.revision(ctx)
+		if err != nil {
+			return err
+		}
 		ask, cancel := context.WithTimeout(ctx, time.Second)
 		resp, err := c.Get(ask, objectPrefix,
 			clientv3.WithPrefix(), clientv3.WithCountOnly(), clientv3.WithSerializable())
 		cancel()
-		if err == nil && resp.Count == int64(s.objects) {
+		if err == nil && resp.Count == int64(s.objects) && resp.Header.Revision >= current {
 			return nil
 		}
 		if over := wait(ctx, 100*time.Millisecond); over != nil {
@@ -162,12 +169,19 @@ func (s *hugeStore) awaitObjects(ctx context.Context, m *peers.EtcdMember) error
 }
 
 const hugeMethod = `zebu alone, with the loads of the large store on %s objects and on %s.
-The figures of the loads are CPU time for each request, or for each object.
+The figures of the loads are CPU time for each request, or for each object. Memory is anonymous
+memory, and the highest of samples every %d ms.
+`
+
+const hugeNotes = `
+The new member itself needs %s MB. The store has %s GB on the disk. After ` + "`kill -9`" + `
+it starts in %s s, with %s MB.
 `
 
 func (s *hugeStore) report(small *store) string {
 	b := newSection("etcd API, a huge store", "hugestore", s.dir)
-	fmt.Fprintf(b, hugeMethod, formatCount(s.objects), formatCount(small.objects))
+	fmt.Fprintf(b, hugeMethod, formatCount(s.objects), formatCount(small.objects),
+		memoryInterval.Milliseconds())
 	t := newTable(b, "huge", "small")
 	for _, l := range storeLoads {
 		cost := func(of *store) float64 {
@@ -175,14 +189,15 @@ func (s *hugeStore) report(small *store) string {
 		}
 		t.add(l.title, "µs", cost(s.store), cost(small))
 	}
-	t.add("most anonymous memory after a load", "MB", s.figures["memory"], small.figures["memory"])
+	t.add("memory during the loads", "MB", s.figures["loads.memory"], small.figures["loads.memory"])
 	b.WriteString("\nOn the huge store, while a client updates objects:\n\n" +
-		"| | time (s) | slowest update (ms) |\n|---|---:|---:|\n")
+		"| | time (s) | slowest update (ms) | memory (MB) |\n|---|---:|---:|---:|\n")
+	figure := func(key string) string { return number(s.figures[key]) }
 	for _, task := range hugeTasks {
-		fmt.Fprintf(b, "| %s | %s | %s |\n",
-			task.title, number(s.figures[task.key]), number(s.figures[task.key+".put"]))
+		fmt.Fprintf(b, "| %s | %s | %s | %s |\n",
+			task.title, figure(task.key), figure(task.key+".put"), figure(task.key+".memory"))
 	}
-	fmt.Fprintf(b, "\nIt has %s GB on the disk, and starts in %s s after `kill -9`.\n",
-		number(s.figures["disk"]), number(s.figures["start"]))
+	fmt.Fprintf(b, hugeNotes,
+		figure("learner.memory"), figure("disk"), figure("start"), figure("start.memory"))
 	return b.String()
 }
