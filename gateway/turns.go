@@ -57,10 +57,12 @@ func (s *Server) startWork(ctx context.Context) work {
 	return w
 }
 
-// add is called before size bytes are added to the answer. The caller must hold no lock.
+// add is called before size bytes are added to the answer, and with 0 while a costly answer is
+// filled; see [mvcc.Read.Answer]. The caller must hold no lock.
 func (w *work) add(size int) error {
 	w.cost += size
-	if w.cost <= turns.CheapRead || w.client == nil {
+	isCheap := size > 0 && w.cost <= turns.CheapRead
+	if isCheap || w.client == nil {
 		return nil
 	}
 	w.cost = 0

@@ -35,5 +35,8 @@ func TestOnlyLargeAnswersWaitForATurn(t *testing.T) {
 		if err := answer(2 * turns.CheapRead); status.Code(err) != codes.Canceled {
 			t.Error("a large answer:", err)
 		}
+		if err := answer(0); status.Code(err) != codes.Canceled {
+			t.Error("a pause while a large answer is filled:", err)
+		}
 	})
 }

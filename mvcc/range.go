@@ -180,8 +180,9 @@ func (r *Read) Finish() (*pb.RangeResponse, error) {
 }
 
 // Answer is like Finish, but the caller must call Close, and may call Answer again before that.
-// Answer calls grow with the number of bytes that each key adds to the answer. If grow returns an
-// error, Answer stops and returns it.
+// Answer calls grow with the number of bytes that each key adds to the answer. It may do so for all
+// keys before it reads them. It then calls grow with 0 after every 32 KiB, so that the caller can
+// pause. If grow returns an error, Answer stops and returns it, perhaps wrapped.
 func (r *Read) Answer(grow func(size int) error) (*pb.RangeResponse, error) {
 	if len(r.versions) >= minScan && !r.request.KeysOnly && !filtered(r.request) {
 		kvs, err := r.readAll(grow)
@@ -218,26 +219,22 @@ func InParts(r *pb.RangeRequest) bool {
 }
 
 // Part reads up to n more keys, for RangeStream. All parts together have the keys that Finish
-// returns. Only the last one has header, count and more. Part calls grow, if it is given, with the
-// number of bytes that each key adds. If grow returns false, the part ends before that key.
+// returns. Only the last one has header, count and more. Part calls grow, if it is given, as
+// [Read.Answer] does. If grow returns false for a key, the part ends before that key.
 func (r *Read) Part(
 	n int, grow ...func(size int) bool,
 ) (part *pb.RangeResponse, last bool, err error) {
+	fits := func(size int) bool { return len(grow) == 0 || grow[0](size) }
 	total, more := r.returned()
+	n = min(n, total-r.nextPart.keys)
 	part = &pb.RangeResponse{}
-	for range min(n, total-r.nextPart.keys) {
-		after := r.nextPart
-		kv, err := r.next(&after, r.get)
-		if err != nil {
-			return nil, false, err
-		}
-		if r.request.KeysOnly {
-			kv.Value = nil
-		}
-		if len(grow) > 0 && !grow[0](kv.Size()+kvOverhead) {
-			break
-		}
-		part.Kvs, r.nextPart = append(part.Kvs, kv), after
+	if r.request.KeysOnly {
+		part.Kvs, err = r.nextKeys(n, fits)
+	} else {
+		part.Kvs, err = r.nextValues(n, fits)
+	}
+	if err != nil {
+		return nil, false, err
 	}
 	if r.nextPart.keys < total {
 		return part, false, nil
@@ -245,6 +242,45 @@ func (r *Read) Part(
 	r.Close()
 	part.Header, part.Count, part.More = &pb.ResponseHeader{Revision: r.revision}, r.count, more
 	return part, true, nil
+}
+
+// nextKeys returns up to n keys for the next part, without values.
+func (r *Read) nextKeys(n int, fits func(size int) bool) (kvs []*mvccpb.KeyValue, err error) {
+	for range n {
+		after := r.nextPart
+		kv, err := r.next(&after, r.get)
+		if err != nil {
+			return nil, err
+		}
+		kv.Value = nil
+		if !fits(kv.Size() + kvOverhead) {
+			break
+		}
+		kvs, r.nextPart = append(kvs, kv), after
+	}
+	return kvs, nil
+}
+
+// nextValues returns up to n keys for the next part, with their values.
+func (r *Read) nextValues(n int, fits func(size int) bool) ([]*mvccpb.KeyValue, error) {
+	versions := r.versions[r.nextPart.versions:]
+	count := 0
+	for count < n && fits(versions[count].valueSize()+kvOverhead) {
+		count++
+	}
+	if count == 0 {
+		return nil, nil
+	}
+	kvs, err := r.readValues(versions[:count], func(size int) error {
+		fits(size)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	r.nextPart.keys += count
+	r.nextPart.versions += count
+	return kvs, nil
 }
 
 func (r *Read) answer(

@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
@@ -101,4 +102,85 @@ func encodedAnswer(t *testing.T, s *Store, r *pb.RangeRequest) *pb.RangeResponse
 		t.Fatal(err)
 	}
 	return resp
+}
+
+// countingStorage counts the values that are looked up one by one.
+type countingStorage struct {
+	*Memory
+	gets int
+}
+
+type countingView struct {
+	View
+	storage *countingStorage
+}
+
+func (s *countingStorage) View() View { return countingView{s.Memory.View(), s} }
+
+func (v countingView) Get(key []byte, use func([]byte) error) (bool, error) {
+	v.storage.gets++
+	return v.View.Get(key, use)
+}
+
+// startLongRead starts a read of 200 stored keys with 1 kB in each name.
+func startLongRead(t *testing.T, keysOnly bool) (*Read, *countingStorage) {
+	s := newTestStore(t, Options{})
+	for i := range 200 {
+		s.do(put(fmt.Sprintf("%01000d", i), "v", 0), nil)
+	}
+	s.store()
+	storage := &countingStorage{Memory: s.mem}
+	s.storage = storage
+	all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, KeysOnly: keysOnly}
+	read, err := s.StartRange(all)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(read.Close)
+	return read, storage
+}
+
+// TestLongAnswersCanBeStopped checks the time after grow has got the sizes of all keys.
+func TestLongAnswersCanBeStopped(t *testing.T) {
+	stop := errors.New("stop")
+	grow := func(size int) error {
+		if size == 0 {
+			return stop
+		}
+		return nil
+	}
+	for _, keysOnly := range []bool{false, true} {
+		read, _ := startLongRead(t, keysOnly)
+		if _, _, err := read.AnswerEncoded(grow); !errors.Is(err, stop) {
+			t.Errorf("encoded, keys only %v: error %v", keysOnly, err)
+		}
+	}
+	read, _ := startLongRead(t, false)
+	if _, err := read.Answer(grow); !errors.Is(err, stop) {
+		t.Errorf("error %v", err)
+	}
+}
+
+func TestPartsReadValuesTogether(t *testing.T) {
+	read, storage := startLongRead(t, false)
+	want, err := read.Answer(func(int) error { return nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []*mvccpb.KeyValue
+	for last := false; !last; {
+		room := 50 << 10
+		var part *pb.RangeResponse
+		part, last, err = read.Part(100, func(size int) bool {
+			room -= size
+			return room >= 0
+		})
+		if err != nil || len(part.Kvs) == 0 || part.Size() > 50<<10 {
+			t.Fatalf("a part of %d bytes, error %v", part.Size(), err)
+		}
+		got = append(got, part.Kvs...)
+	}
+	if !reflect.DeepEqual(got, want.Kvs) || storage.gets >= minScan {
+		t.Errorf("%d of %d keys, with %d single lookups", len(got), len(want.Kvs), storage.gets)
+	}
 }

@@ -122,12 +122,16 @@ func (r *Read) encodeKeys(n int, grow func(int) error) (encoded []byte, err erro
 		total += size
 	}
 	encoded = make([]byte, 0, total)
+	filled := pauser{grow: grow}
 	for at := (cursor{}); at.keys < n; {
 		kv := &indexed
 		if _, mustRead := r.advance(&at, kv); mustRead {
 			kv = stored[at.versions-1]
 		}
 		size := kv.Size()
+		if err := filled.add(size); err != nil {
+			return nil, err
+		}
 		encoded = binary.AppendUvarint(append(encoded, kvsTag), uint64(size))
 		encoded = encoded[:len(encoded)+size]
 		if _, err := kv.MarshalToSizedBuffer(encoded); err != nil { // fills the end

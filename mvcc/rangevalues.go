@@ -25,6 +25,24 @@ const (
 	maxLookups = 512
 )
 
+// pauseBytes is how many bytes of an answer are filled between two pauses.
+const pauseBytes = 32 << 10
+
+// pauser lets the caller of [Read.Answer] pause while an answer is filled whose size it knows.
+type pauser struct {
+	grow  func(int) error
+	bytes int // since the last pause
+}
+
+func (p *pauser) add(size int) error {
+	p.bytes += size
+	if p.bytes <= pauseBytes {
+		return nil
+	}
+	p.bytes = 0
+	return p.grow(0)
+}
+
 // wantedChange is a change to read, and its position in the response.
 type wantedChange struct {
 	version
@@ -34,15 +52,26 @@ type wantedChange struct {
 // readAll returns all selected versions with their values. Before it reads them, it calls grow for
 // each, because the index has their sizes.
 func (r *Read) readAll(grow func(int) error) ([]*mvccpb.KeyValue, error) {
-	kvs := make([]*mvccpb.KeyValue, len(r.versions))
-	wanted := make([]wantedChange, len(r.versions))
-	for i, v := range r.versions {
+	for _, v := range r.versions {
 		if err := grow(v.valueSize() + kvOverhead); err != nil {
 			return nil, err
 		}
+	}
+	return r.readValues(r.versions, grow)
+}
+
+// readValues returns some of the selected versions with their values. It calls grow only to pause.
+func (r *Read) readValues(versions []version, grow func(int) error) ([]*mvccpb.KeyValue, error) {
+	kvs := make([]*mvccpb.KeyValue, len(versions))
+	wanted := make([]wantedChange, len(versions))
+	for i, v := range versions {
 		wanted[i] = wantedChange{v, i}
 	}
+	filled := pauser{grow: grow}
 	return kvs, r.visitChanges(wanted, func(w wantedChange, value []byte) error {
+		if err := filled.add(len(value)); err != nil {
+			return err
+		}
 		kvs[w.position] = &mvccpb.KeyValue{}
 		return kvs[w.position].Unmarshal(value)
 	})
@@ -76,6 +105,7 @@ func (r *Read) AnswerEncoded(grow func(int) error) (resp *pb.RangeResponse, kvs 
 		total += 1 + uvarintLen(v.valueSize()) + v.valueSize()
 	}
 	kvs = make([]byte, total)
+	filled := pauser{grow: grow}
 	return resp, kvs, r.visitChanges(wanted, func(w wantedChange, value []byte) error {
 		if len(value) != w.valueSize() {
 			return fmt.Errorf("%w: %d bytes instead of %d", ErrDamaged, len(value), w.valueSize())
@@ -83,7 +113,7 @@ func (r *Read) AnswerEncoded(grow func(int) error) (resp *pb.RangeResponse, kvs 
 		field := kvs[w.position:]
 		field[0] = kvsTag
 		copy(field[1+binary.PutUvarint(field[1:], uint64(len(value))):], value)
-		return nil
+		return filled.add(len(value))
 	})
 }
 
