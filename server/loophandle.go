@@ -38,9 +38,13 @@ type loopState struct {
 	links      *links.Set      // nil on a standalone server
 }
 
+// processors is how many the machine and the container's limit allow. It is read when the program
+// starts, because a server's process may raise GOMAXPROCS above that limit.
+var processors = min(runtime.NumCPU(), runtime.GOMAXPROCS(0))
+
 func newLoopHandle(e *env.Env) *loopHandle {
 	h := &loopHandle{
-		turns:   turns.New(min(runtime.NumCPU(), runtime.GOMAXPROCS(0))),
+		turns:   turns.New(min(processors, runtime.GOMAXPROCS(0))),
 		in:      inbox.New(),
 		calls:   make(chan func(loopState) error),
 		ended:   make(chan struct{}),
