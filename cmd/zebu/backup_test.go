@@ -43,7 +43,9 @@ func TestBackupTakesNoServerForItsDirectory(t *testing.T) {
 	}
 	expectUsageError(t, "write ./zk1", "backup", "zk1")
 	expectUsageError(t, "write ./zk1.example.org", "backup", "zk1.example.org", "--keep", "7")
-	for _, args := range []string{"./new", "new/", "existing", "new --server 127.0.0.1:1", "127.0.0.1:1 new"} {
+	for _, args := range []string{
+		"./new", "new/", "existing", "new --server 127.0.0.1:1", "127.0.0.1:1 new",
+	} {
 		_, err := runCommand(t, strings.Fields("backup "+args)...)
 		if err == nil || !strings.Contains(err.Error(), "connection refused") {
 			t.Errorf("zebu backup %s: %v", args, err)

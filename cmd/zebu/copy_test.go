@@ -84,7 +84,8 @@ func TestCopyRefusesServersThatItWouldIgnore(t *testing.T) {
 	addr := standalone(t, "/a")
 	config := filepath.Join(t.TempDir(), "zoo.cfg")
 	writeAt(t, config, "clientPort=1\n")
-	expectUsageError(t, "--server is only for", "copy", addr+"/a", addr+"/b", "--server", "127.0.0.1:1")
+	expectUsageError(t, "--server is only for",
+		"copy", addr+"/a", addr+"/b", "--server", "127.0.0.1:1")
 	expectUsageError(t, "--config is only for", "copy", addr+"/a", addr+"/b", "--config", config)
 
 	t.Setenv("ZEBU_SERVER", "127.0.0.1:1") // it is set for all commands

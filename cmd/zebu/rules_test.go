@@ -226,7 +226,8 @@ func TestVariablesThatNameNoFile(t *testing.T) {
 	}
 	for server, warns := range map[string]bool{"": true, "127.0.0.1:1": false} {
 		var out strings.Builder
-		err := nameShellServer(t.Context(), &cli.Options{Server: server, Err: &out}, connect.Options{})
+		shell := &cli.Options{Server: server, Err: &out}
+		err := nameShellServer(t.Context(), shell, connect.Options{})
 		if err != nil || strings.Contains(out.String(), missing) != warns {
 			t.Errorf("the shell for %q: %v, %q", server, err, &out)
 		}
