@@ -91,6 +91,7 @@ func (g *gate) during(e *peertest.Ensemble, learner int, write func()) {
 	write()
 	g.open()
 	e.AwaitServing(learner)
+	e.Digests.Poll() // the member stops serving when the gate closes at the end of the test
 }
 
 // TestBacklog lets a learner get its history while writes continue. It gets these from the leader's

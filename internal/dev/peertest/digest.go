@@ -158,7 +158,16 @@ func (d *digestChecker) Skip(name string) {
 	d.reported[name] = true
 }
 
+func (d *digestChecker) hasHeardAll() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !slices.ContainsFunc(d.targets, func(t target) bool { return !d.reported[t.name] })
+}
+
 func (d *digestChecker) report(t *testing.T) {
+	if !d.hasHeardAll() { // a short test can end between two polls
+		d.Poll()
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, z := range slices.Sorted(maps.Keys(d.seen)) {
@@ -171,8 +180,11 @@ func (d *digestChecker) report(t *testing.T) {
 		}
 	}
 	for _, target := range d.targets {
-		if n := d.mismatch[target.name]; n != "" || !d.reported[target.name] {
-			t.Errorf("member %s: %q transactions had another digest than the leader's",
+		if !d.reported[target.name] {
+			t.Errorf("member %s has never said whether its digests differ", target.name)
+		}
+		if n := d.mismatch[target.name]; n != "" {
+			t.Errorf("member %s: %s transactions had another digest than the leader's",
 				target.name, n)
 		}
 	}
