@@ -189,7 +189,7 @@ func (b *Backend) findMove(from map[uint32]bool, start []byte, limit int) (m mov
 		}
 		value, err := r.read(item.Key(), e)
 		if err != nil {
-			b.unreadable(err)
+			b.reportDamage(err)
 			return false, err
 		}
 		m.changes = append(m.changes, mvcc.Op{Key: item.KeyCopy(nil), Value: bytes.Clone(value)})

@@ -117,7 +117,7 @@ func (b *Backend) loadRecords(txn *badger.Txn, last mark, meta mvcc.Meta) (err e
 func (v *view) ScanAll(visit func(key, value []byte) error) error {
 	err := v.scanAll(visit)
 	if errors.Is(err, mvcc.ErrDamaged) {
-		v.backend.unreadable(err)
+		v.backend.reportDamage(err)
 	}
 	return err
 }

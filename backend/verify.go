@@ -48,7 +48,7 @@ func (b *Backend) verifyOrDefer() (deferred bool, err error) {
 // runVerify is the goroutine that verifies the segments that Open has found.
 func (b *Backend) runVerify(last uint32) {
 	if err := b.verify(last, verifyPause); err != nil {
-		b.unreadable(err)
+		b.reportDamage(err)
 	}
 }
 
@@ -84,9 +84,9 @@ func (b *Backend) verifyStep(last uint32, start []byte) (next []byte, err error)
 	return next, err
 }
 
-// unreadable handles the first value that cannot be read, or the first loss of records. It makes
+// reportDamage handles the first value that cannot be read, or the first loss of records. It makes
 // the next Open verify all values, lets nothing more be written, and tells the owner.
-func (b *Backend) unreadable(err error) {
+func (b *Backend) reportDamage(err error) {
 	b.damage.Do(func() {
 		if err := vfs.ReplaceFile(vfs.OS, filepath.Join(b.dir, suspectName), nil); err != nil {
 			b.log.Warn("cannot record that the etcd storage is damaged", zap.Error(err))

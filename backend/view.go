@@ -126,7 +126,7 @@ func (v *view) valueOf(item *badger.Item, record []byte, r *segmentReader) ([]by
 	case largeMeta:
 		value, err := v.readLarge(record)
 		if errors.Is(err, mvcc.ErrDamaged) { // not if the process only has too many open files
-			v.backend.unreadable(err)
+			v.backend.reportDamage(err)
 		}
 		return value, err
 	case extentMeta:
@@ -136,7 +136,7 @@ func (v *view) valueOf(item *badger.Item, record []byte, r *segmentReader) ([]by
 		}
 		value, err := r.read(item.Key(), e)
 		if err != nil {
-			v.backend.unreadable(err)
+			v.backend.reportDamage(err)
 		}
 		return value, err
 	}

@@ -272,7 +272,7 @@ func (r *Read) nextValues(n int, fits func(size int) bool) ([]*mvccpb.KeyValue, 
 		return nil, nil
 	}
 	kvs, err := r.readValues(versions[:count], func(size int) error {
-		fits(size)
+		fits(size) // only a pause: the part already has its keys
 		return nil
 	})
 	if err != nil {

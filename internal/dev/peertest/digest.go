@@ -158,14 +158,14 @@ func (d *digestChecker) Skip(name string) {
 	d.reported[name] = true
 }
 
-func (d *digestChecker) hasHeardAll() bool {
+func (d *digestChecker) allHaveReported() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return !slices.ContainsFunc(d.targets, func(t target) bool { return !d.reported[t.name] })
 }
 
 func (d *digestChecker) report(t *testing.T) {
-	if !d.hasHeardAll() { // a short test can end between two polls
+	if !d.allHaveReported() { // a short test can end between two polls
 		d.Poll()
 	}
 	d.mu.Lock()

@@ -107,7 +107,7 @@ const packageFile = "/etc/zebu/zoo.cfg"
 // zkServer.sh uses, or else that of zebu's packages.
 func LocalFile() string {
 	files := []string{conf.LocalFile(os.Getenv)}
-	if !variablesNameFile() {
+	if !isFileSetInEnv() {
 		files = append(files, packageFile)
 	}
 	for _, file := range files {
@@ -120,13 +120,13 @@ func LocalFile() string {
 
 // CheckLocalFile returns an error if ZOOCFGDIR or ZOOCFG names a file that does not exist.
 func CheckLocalFile() error {
-	if !variablesNameFile() || LocalFile() != "" {
+	if !isFileSetInEnv() || LocalFile() != "" {
 		return nil
 	}
 	return fmt.Errorf("%s does not exist (see ZOOCFGDIR and ZOOCFG)", conf.LocalFile(os.Getenv))
 }
 
-func variablesNameFile() bool { return os.Getenv("ZOOCFGDIR")+os.Getenv("ZOOCFG") != "" }
+func isFileSetInEnv() bool { return os.Getenv("ZOOCFGDIR")+os.Getenv("ZOOCFG") != "" }
 
 // isForbidden reports whether this user may not read a file.
 func isForbidden(file string) bool {

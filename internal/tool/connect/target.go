@@ -41,6 +41,7 @@ type Target struct {
 	Local    bool   // the user has named no server, so this is that of the machine
 	Hint     string // what may explain that no server answers, or ""
 	Chroot   string // that of the user's connect string, or ""; sessions do not use it
+	// Warnings are about options that work, but that the user may not have meant.
 	Warnings []string
 
 	names     []name
