@@ -31,7 +31,7 @@ const failoverMethod = `Each run has its own network namespaces, and several run
 
 There are three members with default settings; a zoo.cfg has %s.
 zebu with a zoo.cfg and Apache get go-zookeeper's clients.
-` + "`zebu etcd`" + ` and etcd get etcd's. For each member there are these clients:
+` + "`zebu etcd`" + ` and etcd get etcd's Go client. For each member there are these clients:
 
 - A probe stays with the member. Where the time without writes is measured, it starts a write every
   50 ms, so times below 0.1 s mean no pause. Elsewhere it writes every 250 ms.
