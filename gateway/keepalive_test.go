@@ -5,9 +5,13 @@ import (
 	"errors"
 	"io"
 	"net"
+	"strconv"
+	"sync/atomic"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"go.uber.org/zap"
 
 	"zebu/gateway"
@@ -63,5 +67,41 @@ func TestKeepAlivesOverlap(t *testing.T) {
 	}
 	if _, err := stream.Recv(); !errors.Is(err, io.EOF) {
 		t.Errorf("after the last answer: %v", err)
+	}
+}
+
+// renewalCounter is a node that counts renewals.
+type renewalCounter struct {
+	*gatewaytest.Node
+	renewals atomic.Int64
+}
+
+func (n *renewalCounter) Renew(ctx context.Context, id mvcc.LeaseID) (int64, error) {
+	n.renewals.Add(1)
+	return n.Node.Renew(ctx, id)
+}
+
+// TestOnlyClientsRenewLeases checks that a start, a lock and an election renew no lease. etcd's
+// services start keepalives and cancel them at once, so only some rounds would show a renewal.
+func TestOnlyClientsRenewLeases(t *testing.T) {
+	ctx := testContext(t)
+	node := &renewalCounter{Node: must[*gatewaytest.Node](t)(gatewaytest.New(gatewaytest.Options{}))}
+	defer node.Close()
+	round := func(name []byte) {
+		g := must[*gateway.Server](t)(gateway.New(gateway.Options{Node: node, Log: zap.NewNop()}))
+		defer g.Stop(ctx)
+		conn := g.LocalConn()
+		lease := must[*pb.LeaseGrantResponse](t)(pb.NewLeaseClient(conn).LeaseGrant(ctx,
+			&pb.LeaseGrantRequest{TTL: 600}))
+		must[*v3lockpb.LockResponse](t)(v3lockpb.NewLockClient(conn).Lock(ctx,
+			&v3lockpb.LockRequest{Name: name, Lease: lease.ID}))
+		must[*v3electionpb.CampaignResponse](t)(v3electionpb.NewElectionClient(conn).Campaign(ctx,
+			&v3electionpb.CampaignRequest{Name: append(name, "-election"...), Lease: lease.ID}))
+	}
+	for i := range 100 {
+		round([]byte(strconv.Itoa(i)))
+	}
+	if n := node.renewals.Load(); n != 0 {
+		t.Errorf("%d renewals that no client asked for", n)
 	}
 }

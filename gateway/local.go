@@ -18,20 +18,24 @@ func (s *Server) localClient() *clientv3.Client {
 	c := clientv3.NewCtxClient(context.Background(), clientv3.WithZapLogger(s.Log))
 	c.KV = clientv3.NewKVFromKVClient(adapter.KvServerToKvClient(&kvServer{s}), c)
 	leases := adapter.LeaseServerToLeaseClient(&leaseServer{s})
-	c.Lease = clientv3.NewLeaseFromLeaseClient(leases, c, time.Second)
-	startKeepAlive(c.Lease)
+	c.Lease = noKeepAlives{clientv3.NewLeaseFromLeaseClient(leases, c, time.Second)}
 	watches := adapter.WatchServerToWatchClient(&watchServer{Server: s})
 	c.Watcher = callersWatcher{clientv3.NewWatchFromWatchClient(watches, c)}
 	return c
 }
 
-// startKeepAlive starts clientv3's goroutines for keepalives. Otherwise the first call of a lock or
-// an election starts them. If the server stops at that moment, Close and that call can block each
-// other forever. Lease 0 does not exist.
-func startKeepAlive(l clientv3.Lease) {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	_, _ = l.KeepAlive(ctx, clientv3.NoLease)
+// noKeepAlives is a client for leases that never renews one. Each call of a lock or an election
+// starts keepalives for its lease and cancels them at once. clientv3 would sometimes send one all
+// the same. It would also start goroutines, and Close can wait for ever if it comes at that moment.
+type noKeepAlives struct{ clientv3.Lease }
+
+// KeepAlive implements clientv3.Lease.
+func (noKeepAlives) KeepAlive(
+	context.Context, clientv3.LeaseID,
+) (<-chan *clientv3.LeaseKeepAliveResponse, error) {
+	ended := make(chan *clientv3.LeaseKeepAliveResponse)
+	close(ended)
+	return ended, nil
 }
 
 // callersWatcher uses a separate stream for each caller's watches. clientv3 shares a stream between
