@@ -122,6 +122,9 @@ func (v *view) ScanAll(visit func(key, value []byte) error) error {
 	return err
 }
 
+// ReportLoss implements [mvcc.CheckedView].
+func (v *view) ReportLoss(err error) { v.backend.reportDamage(err) }
+
 func (v *view) scanAll(visit func(key, value []byte) error) error {
 	last, value, _, err := lastMark(v.txn)
 	switch {
@@ -156,3 +159,6 @@ func (v *view) scanAll(visit func(key, value []byte) error) error {
 func (v *viewUser) ScanAll(visit func(key, value []byte) error) error {
 	return mvcc.ScanAll(v.View, visit)
 }
+
+// ReportLoss implements [mvcc.CheckedView].
+func (v *viewUser) ReportLoss(err error) { mvcc.ReportLoss(v.View, err) }

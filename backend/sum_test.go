@@ -95,6 +95,30 @@ func TestLostBatch(t *testing.T) {
 	requireNoCopy(t, b)
 }
 
+// TestReadOfLostRecord checks that the owner learns of a loss from a read of one key or of many.
+func TestReadOfLostRecord(t *testing.T) {
+	for name, r := range map[string]*pb.RangeRequest{
+		"get":   {Key: []byte("small")},
+		"range": {Key: []byte{0}, RangeEnd: []byte{0}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, _ := compactedStore(t)
+			shared := &Shared{Backend: b}
+			defer shared.Close()
+			s, err := mvcc.Open(shared, mvcc.Options{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			writeBehind(t, b, mvcc.Op{Key: changeKey(5), Delete: true})
+			shared.Refresh()
+			if _, err := s.Range(r); !errors.Is(err, mvcc.ErrDamaged) {
+				t.Errorf("Range: %v", err)
+			}
+			requireDamageReported(t, b)
+		})
+	}
+}
+
 // requireNoCopy checks that copies of all records fail, and that the owner learns of it. It closes
 // the Backend.
 func requireNoCopy(t *testing.T, b *Backend) {

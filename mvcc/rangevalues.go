@@ -197,7 +197,8 @@ func lookUpChanges(view View, wanted []wantedChange, visit changeVisitor) error 
 		return visit(wanted[i], value)
 	})
 	if err == nil && found < len(wanted) {
-		return fmt.Errorf("%w: a change is missing", ErrDamaged)
+		err = fmt.Errorf("%w: a change is missing", ErrDamaged)
+		ReportLoss(view, err)
 	}
 	return err
 }

@@ -32,6 +32,8 @@ type CheckedView interface {
 	// ScanAll is like Scan, for all keys. If records were missing or out of date, it ends with an
 	// error that wraps ErrDamaged.
 	ScanAll(visit func(key, value []byte) error) error
+	// ReportLoss tells the storage that a change is missing which the index has.
+	ReportLoss(error)
 }
 
 // ScanAll is [CheckedView.ScanAll] for any view. Every copy of a whole state must use it.
@@ -40,6 +42,13 @@ func ScanAll(v View, visit func(key, value []byte) error) error {
 		return checked.ScanAll(visit)
 	}
 	return v.Scan([]byte{prefixAlarm}, []byte{prefixMeta + 1}, visit)
+}
+
+// ReportLoss is [CheckedView.ReportLoss] for any view.
+func ReportLoss(v View, err error) {
+	if checked, ok := v.(CheckedView); ok {
+		checked.ReportLoss(err)
+	}
 }
 
 // Op is one write of a batch.

@@ -215,7 +215,9 @@ func fetch(view View, v version) (*mvccpb.KeyValue, error) {
 	case err != nil:
 		return nil, fmt.Errorf("read change %d.%d: %w", v.main, v.sub, err)
 	case !found:
-		return nil, fmt.Errorf("%w: change %d.%d is missing", ErrDamaged, v.main, v.sub)
+		err = fmt.Errorf("%w: change %d.%d is missing", ErrDamaged, v.main, v.sub)
+		ReportLoss(view, err)
+		return nil, err
 	}
 	return kv, nil
 }
