@@ -14,10 +14,9 @@ const (
 
 // CatchUp is one round of catching up: some lagging watches, and the revisions to read for them.
 type CatchUp struct {
-	from, to  int64
-	compacted int64 // data imported from etcd may have no change at this revision
-	watchers  []*watcher
-	history   []Changes
+	historyRange
+	watchers []*watcher
+	history  []Changes
 }
 
 // StartCatchUp starts a round. It handles the lagging watches in three ways:
@@ -31,7 +30,8 @@ type CatchUp struct {
 // streams, or wait for revisions that are not stored yet.
 func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	var out []WatchResponse
-	job := &CatchUp{from: s.stored + 1, compacted: s.meta.Scheduled}
+	job := &CatchUp{}
+	from := s.stored + 1
 	prev := prevCache{previous: s}
 	left := h.lagging[:0]
 	taken := 0
@@ -65,13 +65,13 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 		default:
 			left = append(left, w)
 			job.watchers = append(job.watchers, w)
-			job.from = min(job.from, w.next)
+			from = min(from, w.next)
 		}
 	}
 	clear(h.lagging[len(left):])
 	h.lagging = left
 	revisions := min(maxRoundRevisions, int64(maxRoundWork/max(1, len(job.watchers))))
-	job.to = min(s.stored, job.from+revisions-1)
+	job.historyRange = s.storedHistory(from, from+revisions-1)
 	if job.from > job.to {
 		return out, nil, nil
 	}
@@ -81,16 +81,8 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 // Read reads the history for the round. The view must have been taken after the start of the round,
 // and before the Store changes. Otherwise a compaction may have removed a part of the history.
 func (c *CatchUp) Read(view View) (err error) {
-	if c.history, c.to, err = readHistory(view, c.from, c.to, maxRoundBytes); err != nil {
-		return err
-	}
-	gaps := newGapChecker(max(c.from-1, c.compacted))
-	for _, changes := range c.history {
-		if err := gaps.add(Revision{Main: changes.Revision}); err != nil {
-			return err
-		}
-	}
-	return gaps.end(c.to)
+	c.history, c.to, err = c.read(view, maxRoundBytes)
+	return err
 }
 
 // FinishCatchUp passes the history to the watches of a round. They are synced if nothing has been

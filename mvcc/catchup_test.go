@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"errors"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -37,5 +38,39 @@ func TestWatchFromCompactionWithoutChange(t *testing.T) {
 		if err != nil || len(out) != later || h.Lagging() != 0 {
 			t.Errorf("%d later changes: sent %v, %d watches lag: %v", later, out, h.Lagging(), err)
 		}
+	}
+}
+
+// A watch must not get a part of a transaction whose other changes the storage has lost.
+func TestCatchUpWithLostChanges(t *testing.T) {
+	const last = 2 + maxRoundRevisions - 1 // the last revision of the first round
+	for name, lost := range map[string][]Revision{
+		"start of a transaction":  {{3, 0}},
+		"inside a transaction":    {{3, 1}},
+		"end of a transaction":    {{3, 1}, {3, 2}},
+		"end of a round":          {{last, 2}},
+		"from the end of a round": {{last, 2}, {last + 1, 0}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newTestStore(t, Options{})
+			txn := &pb.TxnRequest{Success: []*pb.RequestOp{putOp("a"), putOp("b"), putOp("c")}}
+			for s.Revision() <= last {
+				s.do(txn, nil)
+			}
+			s.store()
+			for _, r := range lost {
+				s.mem.records.Delete(string(appendChangeKey(nil, r, false)))
+			}
+
+			h := NewHub(s.Revision())
+			h.Create(1, &pb.WatchCreateRequest{Key: []byte("a"), StartRevision: 2})
+			_, round, err := h.StartCatchUp(s.Store)
+			if err != nil || round == nil || round.to != last {
+				t.Fatal(round, err)
+			}
+			if err := round.Read(s.mem.View()); !errors.Is(err, ErrDamaged) {
+				t.Errorf("Read: %v", err)
+			}
+		})
 	}
 }

@@ -59,6 +59,9 @@ func (d *digest) addToHistory(rev int64, sum uint32) {
 	d.changes[last] += mix(uint64(sum))
 }
 
+// sumUpTo returns the element of changes for a revision, or the first one if it is compacted.
+func (d *digest) sumUpTo(rev int64) uint64 { return d.changes[max(0, rev-d.first)] }
+
 // compact forgets the changes up to a revision.
 func (d *digest) compact(rev int64) {
 	if rev > d.first {
