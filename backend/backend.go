@@ -64,7 +64,7 @@ type Backend struct {
 
 	verifyAtOpen int64 // defaultVerifyAtOpen, except in tests
 	damage       sync.Once
-	intact       context.Context // ends when a value could not be read
+	intact       context.Context // ends when damage is found
 	cancelIntact context.CancelCauseFunc
 
 	tableTraffic atomic.Int64  // about how many bytes of tables were used since the last release

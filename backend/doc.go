@@ -88,7 +88,7 @@
 //
 // A copy of all records, for a backup or another server, adds up the hashes of those that it reads
 // ([mvcc.ScanAll]). If the sum differs, the copy fails before its end, and the server stops
-// ([Backend.OnDamage]). So does a read of a lost key, because mvcc's index has its revision.
+// ([Backend.OnDamage]). A read of a lost key stops it too, because mvcc's index has its revision.
 //
 // The sum is in the mark's expiry time for two reasons. Older versions of zebu ignore it there, but
 // would refuse a longer value. And it cannot get lost without the mark, as a record of its own

@@ -103,7 +103,7 @@ func (s *Service) Start() {
 	s.env.Go(s.committer.watchSpace)
 }
 
-// stopOnDamage makes the server stop when a value of p cannot be read. p may be nil.
+// stopOnDamage makes the server stop when p turns out to be damaged. p may be nil.
 func (s *Service) stopOnDamage(p *KeySpace) {
 	if p == nil {
 		return
