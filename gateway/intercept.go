@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// errStopped ends streams when the server stops. Clients then continue with another server.
+// errStopped ends calls when the server stops. Clients then continue with another server.
 var errStopped = rpctypes.ErrGRPCStopped
 
 // checkMetadata checks the metadata of a call. It reports whether the client requires a leader.

@@ -4,23 +4,22 @@ import (
 	"context"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/proxy/grpcproxy/adapter"
-	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 )
 
 // localClient returns a client that calls the services of this server directly. etcd's services for
 // locks and elections need it, because they are written as clients. They pass on the context of the
-// original call, so their requests have the permissions of its user.
+// original call, so their requests have the permissions of its user. Only the deletion of a failed
+// call's key has none.
 func (s *Server) localClient() *clientv3.Client {
 	c := clientv3.NewCtxClient(context.Background(), clientv3.WithZapLogger(s.Log))
 	c.KV = clientv3.NewKVFromKVClient(adapter.KvServerToKvClient(&kvServer{s}), c)
 	leases := adapter.LeaseServerToLeaseClient(&leaseServer{s})
 	c.Lease = noKeepAlives{clientv3.NewLeaseFromLeaseClient(leases, c, time.Second)}
 	watches := adapter.WatchServerToWatchClient(&watchServer{Server: s})
-	c.Watcher = callersWatcher{clientv3.NewWatchFromWatchClient(watches, c)}
+	open := func() clientv3.Watcher { return clientv3.NewWatchFromWatchClient(watches, c) }
+	c.Watcher = callersWatcher{Watcher: open(), open: open, stopping: s.stopping}
 	return c
 }
 
@@ -38,24 +37,26 @@ func (noKeepAlives) KeepAlive(
 	return ended, nil
 }
 
-// callersWatcher uses a separate stream for each caller's watches. clientv3 shares a stream between
-// all watches with the same outgoing metadata, and such a stream has the permissions of the caller
-// that opened it. So Watch adds the caller's credentials to the metadata.
-type callersWatcher struct{ clientv3.Watcher }
+// callersWatcher opens a stream for each watch, and closes it when the watch's context ends.
+//
+// clientv3 would share one stream. It would have the permissions of the caller that opened it. And
+// it would hang if many watches were cancelled at once, because a local stream has no buffers: both
+// ends would wait until the other one reads.
+type callersWatcher struct {
+	clientv3.Watcher // for the other methods, which etcd's services do not call
+	open             func() clientv3.Watcher
+	stopping         context.Context
+}
 
 // Watch implements clientv3.Watcher.
 func (w callersWatcher) Watch(
 	ctx context.Context, key string, o ...clientv3.OpOption,
 ) clientv3.WatchChan {
-	var credentials []string
-	for _, field := range []string{rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger} {
-		for _, token := range metadata.ValueFromIncomingContext(ctx, field) {
-			credentials = append(credentials, field, token)
-		}
-	}
-	if p, ok := peer.FromContext(ctx); ok && p.AuthInfo != nil {
-		// its certificate may identify the user
-		credentials = append(credentials, "peer", p.Addr.String())
-	}
-	return w.Watcher.Watch(metadata.AppendToOutgoingContext(ctx, credentials...), key, o...)
+	own := w.open()
+	forget := cancelAtStop(ctx, w.stopping)
+	context.AfterFunc(ctx, func() {
+		forget()
+		_ = own.Close()
+	})
+	return own.Watch(ctx, key, o...)
 }

@@ -226,8 +226,9 @@ func (s *Server) register() {
 	pb.RegisterClusterServer(s.grpc, &clusterServer{s})
 	pb.RegisterMaintenanceServer(s.grpc, newMaintenanceServer(s))
 	pb.RegisterAuthServer(s.grpc, &authServer{s})
-	v3lockpb.RegisterLockServer(s.grpc, v3lock.NewLockServer(s.local))
-	v3electionpb.RegisterElectionServer(s.grpc, v3election.NewElectionServer(s.local))
+	v3lockpb.RegisterLockServer(s.grpc, lockServer{v3lock.NewLockServer(s.local), s.stopping})
+	elections := v3election.NewElectionServer(s.local)
+	v3electionpb.RegisterElectionServer(s.grpc, electionServer{elections, s.stopping})
 	healthpb.RegisterHealthServer(s.grpc, s.newHealthServer())
 	reflect(s.grpc)
 	s.calls.addMethods(s.grpc.GetServiceInfo())
@@ -283,7 +284,6 @@ func (s *Server) end(ctx context.Context) {
 	s.stop()
 	s.unread.stop()
 	s.streams.end(errStopped, false)
-	_ = s.local.Close()
 	httpserver.Stop(ctx, s.web)
 	httpserver.Stop(ctx, s.reports)
 	_ = s.conn.Close()
@@ -294,7 +294,9 @@ func (s *Server) end(ctx context.Context) {
 	}()
 	select {
 	case <-graceful:
+		_ = s.local.Close() // no earlier; see waiters.go
 	case <-ctx.Done():
+		_ = s.local.Close()
 		s.grpc.Stop()
 		<-graceful
 	}
