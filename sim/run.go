@@ -251,6 +251,13 @@ func (w *World) lostConnections() (n int) {
 // waitForCleanup waits until sessions without a client have expired and empty containers have been
 // removed.
 func (w *World) waitForCleanup() {
+	// Each epoch gives all sessions their full timeout again. If epochs have few zxids, clients
+	// that write can end them faster than that.
+	if w.o.LastCounter != 0 {
+		for _, c := range w.clients {
+			c.idle = true
+		}
+	}
 	ok := w.Await(w.recoveryTimeout(), func() bool { return w.unfinishedWork() == "" })
 	if w.failure == "" && !ok {
 		w.recordFailure("%s", w.unfinishedWork())
