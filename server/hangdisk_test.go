@@ -26,7 +26,9 @@ func (s *Server) hasProblem(text string) bool {
 // disk. Then it writes more than the leader can keep in memory.
 func TestLeaderWithHangingDisk(t *testing.T) {
 	t.Parallel()
-	leader, a, b := startHangingEnsemble(t, "zebu.fastFailover=false")
+	// With ZooKeeper's timing, a new leader whose follower has acted on a late answer for the old
+	// one waits for the whole initLimit.
+	leader, a, b := startHangingEnsemble(t, "zebu.fastFailover=false", "initLimit=10")
 	r := newClient(t, a.Server)
 	r.Must(1, proto.OpCreate, zktest.Create("/n", proto.Ephemeral))
 	wait.Until(t, "an idle log", leader.loop.log.idle)
