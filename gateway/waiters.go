@@ -9,11 +9,11 @@ import (
 
 // This file ends the calls that wait for a lock or an election when the server stops.
 //
-// Such a call has put a key, and watches the one before it. If it is cancelled, it deletes its key
-// through the local client. That must be done before the caller gets its answer. The caller may
-// repeat the call at another member, find the key and get the lock, and a late deletion would then
-// give the lock to a second client. So the local client is closed only after these calls, or when
-// the time for the stop is over.
+// Such a call has put a key, and watches the one before it. If it is cancelled, it tries to delete
+// its key through the local client. That must be over before the caller gets its answer. The caller
+// may repeat the call at another member, find the key and get the lock, and a late deletion would
+// then give the lock to a second client. So the local client is closed only after these calls, or
+// when the time for the stop is over.
 //
 // A stop cancels a call only while it watches. If it did so during the put, the key would stay.
 
