@@ -212,36 +212,23 @@ func (rt *roundTrip) write() {
 	})
 }
 
-// end stops the server: with SIGTERM, with SIGKILL, or with SIGKILL and a damaged last record. The
-// damaged record is a write that no check needs.
+// end stops the server: with SIGTERM, with SIGKILL, or with SIGKILL in the middle of a write.
 func (rt *roundTrip) end(how string) {
 	rt.t.Helper()
 	if how == "stopped" {
 		peertest.StopServer(rt.t, rt.server)
 		return
 	}
-	before := time.Now().Add(-10 * time.Millisecond) // the times of files are coarse
-	if strings.HasPrefix(how, "torn") {
-		rt.create(rt.admin, "/torn", strings.Repeat("lost", 100), 0, peertest.OpenACL)
-	}
 	rt.server.Kill()
 	if strings.HasPrefix(how, "torn") {
-		rt.ok(tearLastRecord(rt.files("log.*"), how == "torn-zeros"))
-		// The last write may have started a snapshot, or have got into one that Apache was still
-		// writing. An interrupted write can do neither.
-		for _, name := range rt.files("snapshot.*") {
-			info, err := os.Stat(name)
-			rt.ok(err)
-			if info.ModTime().After(before) {
-				rt.ok(os.Remove(name))
-			}
-		}
+		rt.ok(appendTornRecord(rt.files("log.*"), how == "torn-zeros"))
 	}
 }
 
-// tearLastRecord damages the last transaction of the newest log like an interrupted write. The file
-// ends within the record, or zeros replace its second half.
-func tearLastRecord(logs []string, zeros bool) error {
+// appendTornRecord adds half of a record to the newest log, like an interrupted write. The file
+// ends there, or zeros follow. To tear a record of the server would be another fault: snapshots and
+// etcd keys may already include it.
+func appendTornRecord(logs []string, zeros bool) error {
 	slices.SortFunc(logs, func(a, b string) int { return int(logZxid(a) - logZxid(b)) })
 	name := logs[len(logs)-1]
 	b, err := os.ReadFile(name)
@@ -259,12 +246,11 @@ func tearLastRecord(logs []string, zeros bool) error {
 	if last == 0 {
 		return fmt.Errorf("no record in %s", name)
 	}
-	middle := (last + end) / 2
-	if !zeros {
-		return os.WriteFile(name, b[:middle], 0o644)
+	torn := slices.Concat(b[:end], b[last:(last+end)/2])
+	if zeros {
+		torn = append(torn, make([]byte, len(b))...)
 	}
-	clear(b[middle:])
-	return os.WriteFile(name, b, 0o644)
+	return os.WriteFile(name, torn, 0o644)
 }
 
 func logZxid(name string) int64 {
@@ -279,7 +265,6 @@ func (rt *roundTrip) check() {
 	rt.t.Helper()
 	for name, old := range rt.live {
 		old.Close()
-		old.LastZxid = 0 // the damaged write may have had a greater zxid
 		w, err := peertest.ResumeRaw(rt.server.Addr, old)
 		if err != nil {
 			rt.t.Fatalf("round %d: session %s on %s: %v", rt.round, name, rt.server.Factory.Name(), err)
