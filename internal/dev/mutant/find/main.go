@@ -98,6 +98,7 @@ func findInServer(overlay, name string) error {
 	test := mutant.ServerTests[name]
 	runWith := func(active string) ([]byte, error) {
 		return goTest(overlay, "-ldflags=-X zebu/internal/dev/mutant.Active="+active,
+			"-v", // names the test also if the bug makes a server panic
 			"-timeout=1m", "-run", "^"+test.Name+"$", test.Package).CombinedOutput()
 	}
 	if out, err := runWith(""); err != nil {
