@@ -16,6 +16,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"syscall"
 )
 
 const (
@@ -50,20 +51,35 @@ func NextRange(n int) (int, error) {
 			}
 			free = 0
 		}
-		l, err := listen(pool.next)
+		err := probe(pool.next)
 		pool.next++
 		if err != nil {
 			free = 0
 			continue
-		}
-		if err := l.Close(); err != nil {
-			return 0, err
 		}
 		free++
 		if free == n {
 			return pool.next - n, nil
 		}
 	}
+}
+
+// probe returns an error if a server could not listen on a port.
+//
+// No process may start in the meantime. It would keep a copy of the socket, and with it the port,
+// until it runs its program. We avoid package net, which takes the same lock on some systems.
+func probe(port int) error {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = syscall.Close(fd) }()
+	if err := syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1); err != nil {
+		return err
+	}
+	return syscall.Bind(fd, &syscall.SockaddrInet4{Port: port, Addr: [4]byte{127, 0, 0, 1}})
 }
 
 // reserveBlock reserves a block that no other process has, by listening on its first port.

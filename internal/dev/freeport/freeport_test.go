@@ -1,11 +1,13 @@
 package freeport
 
 import (
+	"context"
 	"net"
 	"os"
 	"os/exec"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -62,5 +64,51 @@ func TestNext(t *testing.T) {
 	}
 	if len(seen) != 2*n {
 		t.Errorf("%d ports", len(seen))
+	}
+}
+
+// TestNextBesideNewProcesses listens on each port at once, while other goroutines start processes.
+// A new process has copies of all sockets until it runs its program. They must not occupy a port.
+func TestNextBesideNewProcesses(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var starters sync.WaitGroup
+	defer starters.Wait()
+	defer cancel()
+	for range 4 {
+		starters.Go(func() {
+			for ctx.Err() == nil {
+				if err := exec.Command("true").Run(); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	for range 8 * block {
+		port, err := Next()
+		if err != nil {
+			t.Fatal(err)
+		}
+		l, err := listen(port)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.Close()
+	}
+}
+
+func TestNextSkipsPortInUse(t *testing.T) {
+	port, err := NextRange(2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := listen(port)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	pool.next = port // as if another program had been there first
+	if got, err := Next(); err != nil || got != port+1 {
+		t.Errorf("got port %d and error %v, want port %d", got, err, port+1)
 	}
 }
