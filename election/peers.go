@@ -62,6 +62,7 @@ type peer struct {
 	faultAt        proto.Millis // round trips that began before this time do not count
 
 	failures   int          // how often in a row it was elected and could not be followed
+	doublings  int          // how often the time for connecting to it has doubled
 	avoidUntil proto.Millis // this server does not vote for it before this time
 }
 
@@ -175,13 +176,13 @@ func (ps *Peers) Limit(id proto.ServerID) proto.Millis {
 func (ps *Peers) LinkLimit(id proto.ServerID) proto.Millis { return 3 * ps.Limit(id) }
 
 // ConnectLimit returns how long it may take to connect to a leader, or 0 if that leader sends no
-// heartbeats. It doubles with each failure, because connecting may just be slow.
+// heartbeats. It doubles each time that the leader is avoided, because connecting may just be slow.
 func (ps *Peers) ConnectLimit(id proto.ServerID) proto.Millis {
 	p := ps.get(id)
 	if p == nil || p.plain {
 		return 0
 	}
-	return ps.LinkLimit(id) << min(p.failures, maxDoublings)
+	return ps.LinkLimit(id) << p.doublings
 }
 
 func (ps *Peers) isSilent(p *peer) bool { return !p.plain && ps.clock-p.heardAt >= ps.limit(p) }
@@ -230,6 +231,7 @@ func (ps *Peers) avoid(id proto.ServerID) {
 		return
 	}
 	p.failures++
+	p.doublings = min(p.doublings+1, maxDoublings)
 	p.avoidUntil = ps.now + firstAvoidance
 	if p.failures > 1 {
 		p.avoidUntil = ps.now + laterAvoidance
@@ -252,7 +254,7 @@ func (ps *Peers) Failed(leader proto.ServerID) {
 // forgive gives a peer with heartbeats another chance.
 func (ps *Peers) forgive(id proto.ServerID) {
 	if p := ps.get(id); p != nil && !p.plain {
-		p.failures, p.avoidUntil = 0, 0
+		p.failures, p.doublings, p.avoidUntil = 0, 0, 0
 	}
 }
 
@@ -269,7 +271,7 @@ func (ps *Peers) reconnected(id proto.ServerID) {
 func (ps *Peers) Served(leader proto.ServerID) {
 	ps.forgive(leader)
 	for _, p := range ps.list {
-		p.failures = 0
+		p.failures, p.doublings = 0, 0
 	}
 }
 
