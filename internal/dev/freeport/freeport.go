@@ -66,8 +66,8 @@ func NextRange(n int) (int, error) {
 
 // probe returns an error if a server could not listen on a port.
 //
-// No process may start in the meantime. It would keep a copy of the socket, and with it the port,
-// until it runs its program. We avoid package net, which takes the same lock on some systems.
+// It only binds. A process that starts at this moment would get a copy of a listener, and occupy
+// the port until it runs its program. The lock keeps such a process from inheriting this socket.
 func probe(port int) error {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()

@@ -11,6 +11,14 @@ import (
 	"testing"
 )
 
+// releaseBlocks leaves the blocks to other processes, and to repetitions of the tests.
+func releaseBlocks() {
+	for _, l := range pool.owned {
+		l.Close()
+	}
+	pool.owned, pool.next = nil, 0
+}
+
 // TestNext gets ports in two processes, in each more than a block has. All ports must be different
 // and free. The kernel must not use them for outgoing connections.
 func TestNext(t *testing.T) {
@@ -25,6 +33,7 @@ func TestNext(t *testing.T) {
 		}
 		return
 	}
+	t.Cleanup(releaseBlocks)
 	seen := map[int]bool{}
 	record := func(port int) {
 		if seen[port] {
@@ -70,6 +79,7 @@ func TestNext(t *testing.T) {
 // TestNextBesideNewProcesses listens on each port at once, while other goroutines start processes.
 // A new process has copies of all sockets until it runs its program. They must not occupy a port.
 func TestNextBesideNewProcesses(t *testing.T) {
+	t.Cleanup(releaseBlocks)
 	ctx, cancel := context.WithCancel(t.Context())
 	var starters sync.WaitGroup
 	defer starters.Wait()
@@ -98,6 +108,7 @@ func TestNextBesideNewProcesses(t *testing.T) {
 }
 
 func TestNextSkipsPortInUse(t *testing.T) {
+	t.Cleanup(releaseBlocks)
 	port, err := NextRange(2)
 	if err != nil {
 		t.Fatal(err)
