@@ -12,7 +12,7 @@ func TestConnectLimit(t *testing.T) {
 	const leader = 2
 	ps := &Peers{enabled: true}
 	ps.Announced(leader, true)
-	first := ps.ConnectLimit(leader)
+	const first = 3 * minSilence
 	expect := func(when string, factor proto.Millis) {
 		t.Helper()
 		if got := ps.ConnectLimit(leader); got != factor*first {
