@@ -8,12 +8,12 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 
 	"zebu/internal/dev/mutant"
@@ -91,6 +91,9 @@ func runTestMutants(overlay, pkg string, names []string) error {
 	return nil
 }
 
+// failureLine matches what go test prints if a test fails, or if a server in it panics.
+var failureLine = regexp.MustCompile(`(?m)^(--- FAIL|panic|fatal error): .*`)
+
 // findInServer checks that a test of real servers passes without the bug, and fails with it. The
 // test has several attempts, because the bug may have an effect only by chance.
 func findInServer(overlay, name string) error {
@@ -98,7 +101,6 @@ func findInServer(overlay, name string) error {
 	test := mutant.ServerTests[name]
 	runWith := func(active string) ([]byte, error) {
 		return goTest(overlay, "-ldflags=-X zebu/internal/dev/mutant.Active="+active,
-			"-v", // names the test also if the bug makes a server panic
 			"-timeout=1m", "-run", "^"+test.Name+"$", test.Package).CombinedOutput()
 	}
 	if out, err := runWith(""); err != nil {
@@ -109,10 +111,11 @@ func findInServer(overlay, name string) error {
 		if err == nil {
 			continue
 		}
-		if !bytes.Contains(out, []byte(test.Name)) {
-			return fmt.Errorf("%s did not run: %w\n%s", test.Name, err, out)
+		line := failureLine.Find(out)
+		if line == nil {
+			return fmt.Errorf("%s did not run to its end: %w\n%s", test.Name, err, out)
 		}
-		fmt.Printf("%s finds %s.\n", test.Name, name)
+		fmt.Printf("%s finds %s: %s\n", test.Name, name, line)
 		return nil
 	}
 	return fmt.Errorf("%s does not find %s", test.Name, name)
