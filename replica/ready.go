@@ -197,7 +197,8 @@ func (m *Member) startRole(d *election.Decision) {
 // serve starts service in an epoch that is established.
 func (m *Member) serve(designated proto.ServerID) {
 	m.serving, m.toDeliver.startService = true, true
-	c, leader := m.reconfig.fromLeader, m.leaderID
+	var c *quorum.Config
+	leader := m.leaderID
 	if m.leader != nil {
 		m.el.Synced(m.leader.Epoch())
 		c, _ = m.leader.Configs()
@@ -205,6 +206,7 @@ func (m *Member) serve(designated proto.ServerID) {
 	} else {
 		m.el.Synced(m.learner.Epoch())
 		m.serveObservers()
+		c = m.committedFromLeader()
 	}
 	// A later configuration may have been committed meanwhile. The same one may already be in
 	// force, from a notification. It must still be activated, because only that completes it on

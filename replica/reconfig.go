@@ -80,6 +80,16 @@ func (m *Member) recordProposedConfig(text []byte) *quorum.Config {
 	return c
 }
 
+// committedFromLeader returns the configuration that came with NEWLEADER, unless it is only
+// proposed. Then its commit activates it (docs/protocol/reconfiguration.md#joining-meanwhile).
+func (m *Member) committedFromLeader() *quorum.Config {
+	c := m.reconfig.fromLeader
+	if c == nil || m.learner.PendingAtStart(c.Version) {
+		return nil
+	}
+	return c
+}
+
 // newestConfig returns the last seen configuration.
 func (m *Member) newestConfig() *quorum.Config {
 	if m.lastSeen != nil {

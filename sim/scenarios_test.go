@@ -661,6 +661,7 @@ var scenarios = []scenario{
 	{"ZOOKEEPER-4537", oneClient, []string{"LeaderSyncNotCounted"}},
 	{"ZOOKEEPER-2355, 5010", ephemeralsEndWithTheirSession, []string{"ReplayKeepsEphemerals", "EphemeralsLeft", "SessionsNeverExpire"}},
 	{"a reconfiguration during a synchronisation", reconfigDuringSync, []string{"OlderConfigActivated"}},
+	{"a learner joins during a reconfiguration", joinDuringReconfig, []string{"ProposedConfigActivated"}},
 	{"a follower that is an observer", demotedWhileAway, nil},
 	{"a leader that is to be an observer", demotedLeaderStepsDown, nil},
 	{"late commit of a new leader", lateCommitOfNewLeader, nil},

@@ -79,7 +79,7 @@ func (l *Learner) recvLive(p *proto.QuorumPacket) error {
 		if l.serving {
 			return errUnexpected
 		}
-		l.serving = true
+		l.serving, l.servesFrom = true, l.applied
 		l.ready.Serving = true
 		l.send(proto.PacketAck, l.epochStart(), nil)
 		return nil

@@ -66,9 +66,10 @@ type Learner struct {
 
 	reportsProgress bool // both sides support PROGRESS
 
-	serving bool
-	ended   bool
-	ready   Ready
+	serving    bool
+	servesFrom proto.Zxid // the last committed transaction when UPTODATE arrived
+	ended      bool
+	ready      Ready
 }
 
 // NewLearner starts to follow or observe. The link to the leader must be open.
@@ -102,6 +103,12 @@ func (l *Learner) Observer() bool { return l.o.Observer }
 
 // Serving reports whether clients may be served.
 func (l *Learner) Serving() bool { return l.serving && !l.ended }
+
+// PendingAtStart reports whether z is a transaction of this epoch whose commit had not arrived when
+// the learner began to serve.
+func (l *Learner) PendingAtStart(z proto.Zxid) bool {
+	return z.Epoch() == l.epoch && !isEpochStart(z) && z > l.servesFrom
+}
 
 // Ready returns what is due and clears it. The result is valid until the next input.
 func (l *Learner) Ready() Ready {

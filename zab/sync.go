@@ -2,6 +2,7 @@ package zab
 
 import (
 	"errors"
+	"slices"
 
 	"zebu/proto"
 )
@@ -237,9 +238,20 @@ func (l *Leader) sendThroughNewLeader(p *peer, after proto.Zxid) {
 var errKeysDiffer = errors.New("zab: the members' etcd keys differ, and a snapshot would " +
 	"replace those of a server that cannot compare them")
 
+var errSyncDuringReconfig = errors.New("zab: no learner can join until the reconfiguration " +
+	"is committed")
+
 // acquireSync reports whether the learner may synchronise now, and closes its link otherwise. An
 // observer may not if too many learners are synchronising.
+//
+// No learner may while a reconfiguration is outstanding. NEWLEADER would contain the proposal, and
+// ZooKeeper's learner puts that into force (docs/protocol/reconfiguration.md#joining-meanwhile).
 func (l *Leader) acquireSync(p *peer, plan syncPlan) bool {
+	isReconfig := func(t proposal) bool { return t.config != nil }
+	if slices.ContainsFunc(l.outstanding, isReconfig) {
+		l.drop(p, errSyncDuringReconfig)
+		return false
+	}
 	if plan == snapshot && l.o.Extensions&proto.ExtKeysDiffer != 0 && !p.comparesKeys {
 		l.drop(p, errKeysDiffer)
 		return false

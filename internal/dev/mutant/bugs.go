@@ -98,6 +98,9 @@ var Bugs = []Bug{
 		after("zab/leader.go", `replayLogged() {`, `return`)),
 	bug("OlderConfigActivated", "an older configuration becomes active again",
 		always("replica/ready.go", `c.Version >= m.committed.Version`)),
+	bug("ProposedConfigActivated", "a learner that joins activates an uncommitted configuration",
+		never("zab/sync.go", `slices.ContainsFunc(l.outstanding, isReconfig)`),
+		never("replica/reconfig.go", `m.learner.PendingAtStart(c.Version)`)),
 
 	// Groups and weights.
 	bug("GroupsIgnored", "the majority decides, regardless of groups and weights",

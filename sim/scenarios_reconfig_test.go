@@ -1,0 +1,50 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+
+	"zebu/proto"
+)
+
+// A leader and one learner are cut off from the others. The leader proposes that only these two
+// are members, which it cannot commit. Then the learner connects again. It must not put the
+// proposal into force, or the two would elect a second leader.
+func joinDuringReconfig(t testing.TB) {
+	for _, size := range []struct{ voters, observers int }{{5, 0}, {3, 1}} {
+		s := newScript(t, 1, func(o *Options) {
+			o.Voters, o.Observers = size.voters, size.observers
+			o.Reconfigure, o.SessionTimeout = Second, 30_000
+		})
+		leader, c := s.currentLeader(), s.clients[0]
+		s.write(c, 0)
+		s.move(c, leader)
+		others := s.others(leader)
+		learner, majority := others[len(others)-1], others[:len(others)-1]
+		var members []byte
+		for _, h := range []*Host{leader, learner} {
+			members = fmt.Appendf(members, "server.%d=%v\n", h.id, h.m.Config().Member(h.id))
+			for _, o := range majority {
+				s.Cut(h.node, o.node)
+				s.Cut(o.node, h.node)
+			}
+		}
+		version := leader.m.Config().Version
+		r := proto.ReconfigRequest{CurConfigID: -1, NewMembers: members}
+		c.send(request{op: proto.OpReconfig}, r.Append(nil))
+		s.await("the proposal", func() bool { return leader.m.LastSeen() != nil })
+
+		s.breakLink(learner)
+		s.awaitAnotherLeader(leader)
+		s.RunUntil(s.now + 5*Second)
+		if s.Err() != nil {
+			t.Fatal(s.Err())
+		}
+		for _, h := range []*Host{leader, learner} {
+			if got := h.m.Config().Version; got != version {
+				t.Fatalf("server %d has configuration %s, which is not committed", h.id, lazyZxid(got))
+			}
+		}
+		s.finish()
+	}
+}
