@@ -162,6 +162,9 @@ func (h *Host) configure(c *quorum.Config) {
 		h.w.recordFailure("server %d: configuration %s replaces %s",
 			h.id, lazyZxid(c.Version), lazyZxid(h.config.Version))
 	}
+	if h.role != proto.Leading && c.Version > h.w.check.config.Version {
+		h.w.recordFailure("server %d: configuration %s is not committed", h.id, lazyZxid(c.Version))
+	}
 	h.config = c
 	if h.lastSeenConfig != nil && h.lastSeenConfig.Version <= c.Version {
 		h.lastSeenConfig = nil
