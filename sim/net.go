@@ -133,7 +133,11 @@ func (w *World) latency(from, to int) Time {
 	if w.intn(64) == 0 {
 		l *= 8
 	}
-	return l * max(1, w.slow[from][to])
+	if factor := w.slow[from][to]; factor > 1 {
+		l *= factor
+		w.slowUntil = max(w.slowUntil, w.now+l)
+	}
+	return l
 }
 
 // Cut stops all messages from one node to another until Heal. The connections stay open.

@@ -197,6 +197,7 @@ func (w *World) checkWithoutFaults() {
 	if w.failure != "" || 20*(w.o.Latency+w.o.Fsync) > min(timeout/3, syncTimeout) {
 		return
 	}
+	w.RunUntil(max(w.now, w.slowUntil)) // a repair does not speed up what is on its way
 	for _, c := range w.clients {
 		if c.e != nil && c.e.peer.node != c.preferredServer {
 			c.disconnect("returns to its server")

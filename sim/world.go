@@ -87,6 +87,7 @@ type World struct {
 	electionConns []*electionConn
 	cut           [][]bool
 	slow          [][]Time // factors for latencies; 0 counts as 1
+	slowUntil     Time     // the last message on a slow link arrives at this time
 	stuck         []*endpoint
 	config        *quorum.Config
 
