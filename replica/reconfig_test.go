@@ -15,15 +15,17 @@ func TestConfigOfNewLeader(t *testing.T) {
 	z := proto.MakeZxid
 	for name, test := range map[string]struct {
 		version   proto.Zxid
+		last      proto.Zxid           // of the committed history
 		then      func(l *zab.Learner) // happens in the same turn as UPTODATE
 		committed bool
 	}{
-		"of an earlier epoch":      {version: z(1, 9), committed: true},
-		"of the start of an epoch": {version: z(epoch, 0), committed: true},
-		"committed":                {version: z(epoch, 5), committed: true},
-		"proposed":                 {version: z(epoch, 6)},
+		"of an earlier epoch":      {version: z(1, 9), last: z(1, 8), committed: true},
+		"of the start of an epoch": {version: z(epoch, 0), last: z(1, 8), committed: true},
+		"committed":                {version: z(epoch, 5), last: z(epoch, 5), committed: true},
+		"proposed":                 {version: z(epoch, 6), last: z(epoch, 5)},
 		"proposed, and replayed at the end of the role": {
 			version: z(epoch, 6),
+			last:    z(epoch, 5),
 			then: func(l *zab.Learner) {
 				l.Synced(z(epoch, 6))
 				l.LinkDown()
@@ -45,13 +47,13 @@ func TestConfigOfNewLeader(t *testing.T) {
 			Leader:        2,
 			AcceptedEpoch: epoch,
 			CurrentEpoch:  epoch,
-			Last:          z(epoch, 5),
+			Last:          test.last,
 			Log:           log,
 		}, 1)
 		for _, p := range []proto.QuorumPacket{
 			{Type: proto.PacketLeaderInfo, Zxid: z(epoch, 0)},
-			{Type: proto.PacketDiff, Zxid: z(epoch, 5)},
-			{Type: proto.PacketProposal, Zxid: z(epoch, 6), Data: []byte("reconfig")},
+			{Type: proto.PacketDiff, Zxid: test.last},
+			{Type: proto.PacketProposal, Zxid: max(test.last, z(epoch, 0)) + 1, Data: []byte("txn")},
 			{Type: proto.PacketNewLeader, Zxid: z(epoch, 0)},
 			{Type: proto.PacketUpToDate},
 		} {

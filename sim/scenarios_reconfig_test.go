@@ -34,7 +34,18 @@ func joinDuringReconfig(t testing.TB) {
 		c.send(request{op: proto.OpReconfig}, r.Append(nil))
 		s.await("the proposal", func() bool { return leader.m.LastSeen() != nil })
 
+		joined := false
+		s.hooks.packet = func(to *Host, p *proto.QuorumPacket) {
+			if to != learner || p.Type != proto.PacketNewLeader || joined {
+				return
+			}
+			joined = true
+			if string(p.Data) != leader.m.Config().String() {
+				t.Errorf("ZooKeeper's learner would activate this:\n%s", p.Data)
+			}
+		}
 		s.breakLink(learner)
+		s.await("NEWLEADER", func() bool { return joined })
 		s.awaitAnotherLeader(leader)
 		s.RunUntil(s.now + 5*Second)
 		if s.Err() != nil {
@@ -47,4 +58,24 @@ func joinDuringReconfig(t testing.TB) {
 		}
 		s.finish()
 	}
+}
+
+// A dead server is removed, and the only follower connects again before it has acknowledged that.
+// The commit needs this follower, so it must be able to join, without an election.
+func followerReturnsForReconfig(t testing.TB) {
+	s := newScript(t, 1, func(o *Options) { o.Reconfigure, o.SessionTimeout = Second, 30_000 })
+	leader, c := s.currentLeader(), s.clients[0]
+	s.write(c, 0)
+	s.move(c, leader)
+	follower, dead := s.others(leader)[0], s.others(leader)[1]
+	dead.Crash(false)
+	s.onceBefore(follower, proto.PacketProposal, func() { s.breakLink(follower) })
+	s.requireNoElection(func() {
+		r := proto.ReconfigRequest{CurConfigID: -1, LeavingServers: fmt.Append(nil, dead.id)}
+		c.send(request{op: proto.OpReconfig}, r.Append(nil))
+		s.await("the reconfiguration", func() bool {
+			return follower.m.Serving() && follower.m.Config().Member(dead.id) == nil
+		})
+	})
+	s.finish()
 }
