@@ -64,6 +64,10 @@ const (
 	ExtHeartbeats
 )
 
+// ExtAwaitsCommit means that a learner does not activate a configuration in NEWLEADER that is only
+// proposed.
+const ExtAwaitsCommit Extensions = 1 << 12
+
 // HasServerInfo reports whether a packet of this type describes its sender. Only such packets
 // contain extensions.
 func (t PacketType) HasServerInfo() bool {

@@ -41,7 +41,7 @@ func (i *peerInfo) servesEtcd(id proto.ServerID) bool { return i.extensions[id]&
 
 // localExtensions returns the capabilities of this server.
 func (m *Member) localExtensions() proto.Extensions {
-	ext := proto.ExtDurable | proto.ExtTransfer | m.progressExtension()
+	ext := proto.ExtDurable | proto.ExtTransfer | proto.ExtAwaitsCommit | m.progressExtension()
 	if m.o.FastFailover {
 		ext |= proto.ExtHeartbeats | proto.ExtSpace | proto.ExtRenew
 	}

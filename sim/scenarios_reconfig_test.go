@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"zebu/proto"
+	"zebu/zab"
 )
 
 // A leader and one learner are cut off from the others. The leader proposes that only these two
@@ -35,17 +36,9 @@ func joinDuringReconfig(t testing.TB) {
 		s.await("the proposal", func() bool { return leader.m.LastSeen() != nil })
 
 		joined := false
-		s.hooks.packet = func(to *Host, p *proto.QuorumPacket) {
-			if to != learner || p.Type != proto.PacketNewLeader || joined {
-				return
-			}
-			joined = true
-			if string(p.Data) != leader.m.Config().String() {
-				t.Errorf("ZooKeeper's learner would activate this:\n%s", p.Data)
-			}
-		}
+		s.onceBefore(learner, proto.PacketUpToDate, func() { joined = true })
 		s.breakLink(learner)
-		s.await("NEWLEADER", func() bool { return joined })
+		s.await("UPTODATE", func() bool { return joined })
 		s.awaitAnotherLeader(leader)
 		s.RunUntil(s.now + 5*Second)
 		if s.Err() != nil {
@@ -77,5 +70,37 @@ func followerReturnsForReconfig(t testing.TB) {
 			return follower.m.Serving() && follower.m.Config().Member(dead.id) == nil
 		})
 	})
+	s.finish()
+}
+
+// A follower has logged a reconfiguration, connects again, and crashes before it has installed the
+// snapshot. Its log still has the proposal, so NEWLEADER must not have made it forget the proposed
+// configuration. Otherwise it could lead with a quorum of the old one alone.
+func crashWhileJoiningKeepsProposal(t testing.TB) {
+	s := newScript(t, 1, func(o *Options) {
+		o.Voters, o.SnapSync = 5, true
+		o.Reconfigure, o.SessionTimeout = Second, 30_000
+	})
+	leader, c := s.currentLeader(), s.clients[0]
+	s.write(c, 0)
+	s.move(c, leader)
+	follower, others := s.others(leader)[0], s.others(leader)[1:]
+	for _, h := range others {
+		s.Cut(h.node, leader.node) // so the proposal stays outstanding
+	}
+	r := proto.ReconfigRequest{CurConfigID: -1, LeavingServers: fmt.Append(nil, others[0].id)}
+	c.send(request{op: proto.OpReconfig}, r.Append(nil))
+	s.await("the proposal", func() bool { return leader.m.LastSeen() != nil })
+	proposed := leader.m.LastSeen().Version
+	s.await("the follower's log", func() bool { return follower.logged >= proposed })
+
+	s.breakLink(follower)
+	s.await("the snapshot", func() bool {
+		return len(follower.writes) > 0 && follower.writes[0].Kind == zab.InstallSnapshot
+	})
+	follower.Crash(false)
+	if kept := follower.lastSeenConfig; kept == nil || kept.Version != proposed {
+		t.Fatalf("the follower has forgotten configuration %s", lazyZxid(proposed))
+	}
 	s.finish()
 }

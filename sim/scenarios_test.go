@@ -663,6 +663,7 @@ var scenarios = []scenario{
 	{"a reconfiguration during a synchronisation", reconfigDuringSync, []string{"OlderConfigActivated"}},
 	{"a learner joins during a reconfiguration", joinDuringReconfig, []string{"ProposedConfigActivated"}},
 	{"a reconfiguration needs a follower that joins", followerReturnsForReconfig, nil},
+	{"a crash while joining a reconfiguration", crashWhileJoiningKeepsProposal, nil},
 	{"a follower that is an observer", demotedWhileAway, nil},
 	{"a leader that is to be an observer", demotedLeaderStepsDown, nil},
 	{"late commit of a new leader", lateCommitOfNewLeader, nil},

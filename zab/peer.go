@@ -31,6 +31,8 @@ type peer struct {
 	avoidsLeading    bool       // has asked to be passed over as a successor
 	comparesKeys     bool       // refuses a snapshot with etcd keys that may be wrong
 	reportsProgress  bool       // sends PROGRESS
+	awaitsCommit     bool       // activates no configuration that is only proposed
+	configVersion    proto.Zxid // of its committed configuration when it connected
 	last             proto.Zxid // last zxid of its history
 	snap             bool       // is or was synchronised by a snapshot
 	sending          bool       // a snapshot or a batch of messages is being sent

@@ -219,44 +219,46 @@ func (l *Leader) LogAnswer(q LogQuery, a LogAnswer) {
 
 // sendThroughNewLeader sends the transactions after a zxid, and then NEWLEADER. Everything later
 // follows NEWLEADER. This order is essential (ZOOKEEPER-3104).
-//
-// The learner puts the configuration in NEWLEADER into force. So an outstanding reconfiguration
-// follows NEWLEADER, as if it had been proposed a moment later
-// (docs/protocol/reconfiguration.md#joining-meanwhile).
 func (l *Leader) sendThroughNewLeader(p *peer, after proto.Zxid) {
 	for _, t := range l.log.after(after) {
 		l.send(p.id, proto.PacketProposal, t.Zxid, t.Data)
 		l.send(p.id, proto.PacketCommit, t.Zxid, nil)
 	}
-	config, before := l.lastSeen, len(l.outstanding)
-	isReconfig := func(t proposal) bool { return t.config != nil }
-	if at := slices.IndexFunc(l.outstanding, isReconfig); at >= 0 {
-		config, before = l.committed, at
+	if !p.observer {
+		for i := range l.outstanding {
+			l.send(p.id, proto.PacketProposal, l.outstanding[i].Zxid, l.outstanding[i].Data)
+		}
 	}
-	l.sendProposals(p, l.outstanding[:before])
 	p.phase = following
 	p.acked = l.applied
 	p.since = l.now
-	l.send(p.id, proto.PacketNewLeader, l.epochStart(), []byte(config.String()))
-	l.sendProposals(p, l.outstanding[before:])
-}
-
-// sendProposals sends proposals to a follower. An observer gets none.
-func (l *Leader) sendProposals(p *peer, proposals []proposal) {
-	if p.observer {
-		return
-	}
-	for i := range proposals {
-		l.send(p.id, proto.PacketProposal, proposals[i].Zxid, proposals[i].Data)
-	}
+	l.send(p.id, proto.PacketNewLeader, l.epochStart(), []byte(l.lastSeen.String()))
 }
 
 var errKeysDiffer = errors.New("zab: the members' etcd keys differ, and a snapshot would " +
 	"replace those of a server that cannot compare them")
 
+var errSyncDuringReconfig = errors.New("zab: this learner cannot join until the reconfiguration " +
+	"is committed")
+
+// wouldGetWrongConfig reports whether a learner that synchronised now would serve with another
+// configuration than the committed one (docs/protocol/reconfiguration.md#joining-meanwhile).
+//
+// While a reconfiguration is outstanding, NEWLEADER contains only that proposal. The learner must
+// leave it alone, and must have the committed configuration already.
+func (l *Leader) wouldGetWrongConfig(p *peer) bool {
+	isReconfig := func(t proposal) bool { return t.config != nil }
+	keepsCommitted := p.awaitsCommit && p.configVersion == l.committed.Version
+	return !keepsCommitted && slices.ContainsFunc(l.outstanding, isReconfig)
+}
+
 // acquireSync reports whether the learner may synchronise now, and closes its link otherwise. An
 // observer may not if too many learners are synchronising.
 func (l *Leader) acquireSync(p *peer, plan syncPlan) bool {
+	if l.wouldGetWrongConfig(p) {
+		l.drop(p, errSyncDuringReconfig)
+		return false
+	}
 	if plan == snapshot && l.o.Extensions&proto.ExtKeysDiffer != 0 && !p.comparesKeys {
 		l.drop(p, errKeysDiffer)
 		return false

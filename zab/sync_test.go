@@ -1,6 +1,8 @@
 package zab
 
 import (
+	"errors"
+	"slices"
 	"testing"
 
 	"zebu/proto"
@@ -123,5 +125,57 @@ func TestRoundsEndDespiteLatency(t *testing.T) {
 		write()
 		m.Tick(round * timing.Tick)
 		m.Recv(1, proto.QuorumPacket{Type: proto.PacketProgress, Zxid: sent})
+	}
+}
+
+// While a reconfiguration is outstanding, only a learner that keeps the committed configuration is
+// synchronised.
+func TestSyncDuringReconfig(t *testing.T) {
+	const committed = 7
+	for name, test := range map[string]struct {
+		extensions proto.Extensions
+		version    int64
+		refused    bool
+	}{
+		"awaits the commit":            {proto.ExtAwaitsCommit, committed, false},
+		"would activate the proposal":  {0, committed, true},
+		"has missed a reconfiguration": {proto.ExtAwaitsCommit, committed - 1, true},
+	} {
+		config, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2:observer\nversion=7")
+		if err != nil {
+			t.Fatal(err)
+		}
+		l := NewLeader(LeaderOptions{
+			ID:        1,
+			Log:       NewCommitLog(0),
+			Committed: config,
+			Reconfig:  true,
+			Timing:    Timing{Tick: 100, InitLimit: 5, SyncLimit: 5},
+		}, 0)
+		l.Wrote(AcceptEpoch)
+		l.Wrote(EnterEpoch)
+		next := *config
+		next.Version = l.NextZxid()
+		if err := l.Propose(Proposal{Txn: Txn{Zxid: next.Version}, Config: &next}); err != nil {
+			t.Fatal(err)
+		}
+
+		info := proto.LearnerInfo{
+			ServerID:        2,
+			ProtocolVersion: proto.QuorumProtocolVersion,
+			ConfigVersion:   test.version,
+		}
+		data := test.extensions.Append(info.Append(nil))
+		l.LinkUp(2)
+		l.Recv(2, proto.QuorumPacket{Type: proto.PacketObserverInfo, Data: data})
+		l.Recv(2, proto.QuorumPacket{Type: proto.PacketAckEpoch, Data: proto.AppendInt32(nil, 0)})
+		r := l.Ready()
+		refused := len(r.Drop) == 1 && errors.Is(r.Drop[0].Err, errSyncDuringReconfig)
+		synced := slices.ContainsFunc(r.Messages, func(m Message) bool {
+			return m.Packet.Type == proto.PacketNewLeader
+		})
+		if refused != test.refused || synced == test.refused {
+			t.Errorf("%s: sends %+v and drops %+v", name, r.Messages, r.Drop)
+		}
 	}
 }

@@ -99,7 +99,6 @@ var Bugs = []Bug{
 	bug("OlderConfigActivated", "an older configuration becomes active again",
 		always("replica/ready.go", `c.Version >= m.committed.Version`)),
 	bug("ProposedConfigActivated", "a learner that joins activates an uncommitted configuration",
-		never("zab/sync.go", `at >= 0`),
 		never("replica/reconfig.go", `m.learner.PendingAtStart(c.Version)`)),
 
 	// Groups and weights.
