@@ -64,30 +64,37 @@ func (f *ConfigFiles) SaveSeen(text []byte) error {
 }
 
 // Activate makes c the configuration with which the server starts next time. See
-// [conf.DynamicFiles.Activate].
+// [conf.DynamicFiles.Activate]. A newer proposal is kept, because the log may contain it.
 func (f *ConfigFiles) Activate(c *quorum.Config) error {
-	err := f.configured.Activate(c)
-	if err == nil {
-		return f.removeSpare()
+	kept, err := f.readSpare()
+	if err != nil {
+		return err
 	}
-	f.warn(err)
-	return f.SaveSeen([]byte(c.String()))
+	err = f.configured.Activate(c)
+	if err != nil {
+		f.warn(err)
+	}
+	switch {
+	case kept != nil && kept.Version > c.Version:
+		return nil
+	case err != nil:
+		return f.SaveSeen([]byte(c.String()))
+	}
+	return f.removeSpare()
 }
 
 // LastSeen returns the newest configuration that was proposed before this start. It returns nil if
 // that is the committed one.
 func (f *ConfigFiles) LastSeen(q *conf.Quorum) (*quorum.Config, error) {
-	text, err := os.ReadFile(f.spare)
-	if errors.Is(err, fs.ErrNotExist) || !q.Reconfig {
+	if !q.Reconfig {
 		return q.LastSeen, nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	kept, err := quorum.ParseConfig(string(text))
+	kept, err := f.readSpare()
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("%s: %w", f.spare, err)
+		return nil, err
+	case kept == nil:
+		return q.LastSeen, nil
 	case kept.Version <= q.Config.Version, q.LastSeen != nil && kept.Version <= q.LastSeen.Version:
 		return q.LastSeen, nil // the files next to zoo.cfg are newer
 	}
@@ -95,6 +102,22 @@ func (f *ConfigFiles) LastSeen(q *conf.Quorum) (*quorum.Config, error) {
 		"instead, remove the file", zap.String("file", f.spare),
 		zap.Stringer("configuration", kept))
 	return kept, nil
+}
+
+// readSpare returns the configuration in the data directory, or nil if there is none.
+func (f *ConfigFiles) readSpare() (*quorum.Config, error) {
+	text, err := os.ReadFile(f.spare)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	c, err := quorum.ParseConfig(string(text))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", f.spare, err)
+	}
+	return c, nil
 }
 
 func (f *ConfigFiles) warn(err error) {

@@ -64,6 +64,11 @@ func TestReconfigWithReadOnlyDirectory(t *testing.T) {
 	if seen != 0x100000005 {
 		t.Errorf("the next start has read %v", seen)
 	}
+	must(f.Activate(parse(three + "version=100000000"))) // as after a notification
+	f, seen = start(unwritable)
+	if seen != 0x100000005 {
+		t.Errorf("%v has replaced a newer proposal", seen)
+	}
 	must(f.Activate(parse(three + "version=100000009")))
 	_, seen = start(unwritable)
 	if seen != 0x100000009 {
