@@ -354,6 +354,9 @@ func (e *Election) setConfigs(committed, lastSeen *quorum.Config) {
 	if lastSeen == nil {
 		lastSeen = committed
 	}
+	if e.committed != nil && committed.Version > e.committed.Version {
+		e.ended = proto.Leadership{} // outdated quorums may have decided that; voters repeat it
+	}
 	e.committed, e.lastSeen, e.configText = committed, lastSeen, committed.String()
 	e.committedVerifier = committed.Verifier()
 	e.verifier = e.committedVerifier

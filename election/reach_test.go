@@ -37,3 +37,21 @@ func TestNonMemberStaysPlain(t *testing.T) {
 		t.Error("a reconfiguration that adds the server would make it silent")
 	}
 }
+
+// With an outdated configuration, a server may find that a quorum cannot reach a healthy leader.
+// No leader gives up because an observer says so, and that observer would never join it.
+func TestNewerConfigForgetsEnded(t *testing.T) {
+	e := startWithHeartbeats(t)
+	ended := proto.Leadership{Leader: 3, Epoch: 2}
+	e.SetEnded(ended)
+	e.SetConfigs(2, e.committed, nil)
+	if e.Ended() != ended {
+		t.Error("it is forgotten with the same configuration")
+	}
+	newer := *e.committed
+	newer.Version++
+	e.SetConfigs(3, &newer, nil)
+	if e.Ended() == ended {
+		t.Error("it is kept with a newer configuration")
+	}
+}
