@@ -154,6 +154,9 @@ func TestSyncDuringReconfig(t *testing.T) {
 		}, 0)
 		l.Wrote(AcceptEpoch)
 		l.Wrote(EnterEpoch)
+		if err := l.Propose(Proposal{Txn: Txn{Zxid: l.NextZxid()}}); err != nil {
+			t.Fatal(err)
+		}
 		next := *config
 		next.Version = l.NextZxid()
 		if err := l.Propose(Proposal{Txn: Txn{Zxid: next.Version}, Config: &next}); err != nil {
