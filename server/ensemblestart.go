@@ -41,13 +41,14 @@ func newEnsemble(l *loop, o ensembleOptions) (*ensemble, error) {
 		return nil, err
 	}
 	files := datadir.NewConfigFiles(cfg, l.env.Log)
-	lastSeen, err := files.LastSeen(q)
+	committed, lastSeen, err := files.Load(q)
 	if err != nil {
 		return nil, err
 	}
+	options := memberOptions(cfg, committed, lastSeen)
 	e := &ensemble{
 		loop:    l,
-		member:  replica.NewMember(memberOptions(cfg, lastSeen), l.replica, o.disk),
+		member:  replica.NewMember(options, l.replica, o.disk),
 		history: o.history,
 		files:   files,
 		service: o.service,
@@ -70,11 +71,11 @@ func newEnsemble(l *loop, o ensembleOptions) (*ensemble, error) {
 	return e, nil
 }
 
-func memberOptions(cfg *conf.Config, lastSeen *quorum.Config) replica.MemberOptions {
+func memberOptions(cfg *conf.Config, committed, lastSeen *quorum.Config) replica.MemberOptions {
 	q := &cfg.Quorum
 	return replica.MemberOptions{
 		ID:        q.ServerID,
-		Committed: &q.Config,
+		Committed: committed,
 		LastSeen:  lastSeen,
 		Reconfig:  q.Reconfig,
 		LogSync:   q.SnapshotSizeFactor >= 0,

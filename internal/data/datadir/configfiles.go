@@ -27,8 +27,12 @@ import (
 type ConfigFiles struct {
 	configured conf.DynamicFiles
 	first      *quorum.Config // the configuration in zoo.cfg
-	// the file in the data directory, if the one next to zoo.cfg cannot be written
-	spare         string
+
+	// The files in the data directory, if those next to zoo.cfg cannot be written. spareNewest has
+	// the newest configuration, proposed or committed. spareCommitted has the committed one, and
+	// counts only while the other is newer.
+	spareNewest, spareCommitted string
+
 	log           *zap.Logger
 	warningLogged bool
 }
@@ -36,10 +40,11 @@ type ConfigFiles struct {
 // NewConfigFiles returns the files of the member that cfg describes.
 func NewConfigFiles(cfg *conf.Config, log *zap.Logger) *ConfigFiles {
 	return &ConfigFiles{
-		configured: cfg.DynamicFiles(),
-		first:      &cfg.Quorum.Config,
-		log:        log,
-		spare:      filepath.Join(VersionDir(cfg.DataDir), "lastSeenConfig"),
+		configured:     cfg.DynamicFiles(),
+		first:          &cfg.Quorum.Config,
+		log:            log,
+		spareNewest:    filepath.Join(VersionDir(cfg.DataDir), "lastSeenConfig"),
+		spareCommitted: filepath.Join(VersionDir(cfg.DataDir), "committedConfig"),
 	}
 }
 
@@ -47,66 +52,83 @@ func NewConfigFiles(cfg *conf.Config, log *zap.Logger) *ConfigFiles {
 func (f *ConfigFiles) SaveSeen(text []byte) error {
 	err := f.configured.SaveSeen(text)
 	if err == nil {
-		return f.removeSpare()
+		return removeSpare(f.spareNewest)
 	}
 	f.warn(err)
 	c, err := quorum.ParseConfig(string(text))
 	if err != nil {
 		return fmt.Errorf("save a proposed configuration: %w", err)
 	}
-	if _, err := os.Stat(f.spare); errors.Is(err, fs.ErrNotExist) && sameQuorums(c, f.first) {
+	return f.saveSpare(f.spareNewest, c)
+}
+
+// Activate writes a committed configuration to disk. See [conf.DynamicFiles.Activate]. A newer
+// proposal is kept, because the log may contain it.
+func (f *ConfigFiles) Activate(c *quorum.Config) error {
+	newest, err := readSpare(f.spareNewest)
+	if err != nil {
+		return err
+	}
+	update := removeSpare
+	if err := f.configured.Activate(c); err != nil {
+		f.warn(err)
+		update = func(path string) error { return f.saveSpare(path, c) }
+	}
+	if !isNewer(newest, c) {
+		if err := update(f.spareNewest); err != nil {
+			return err
+		}
+	}
+	return update(f.spareCommitted)
+}
+
+// Load returns the configurations with which the server starts. It needs quorums of both. lastSeen
+// is nil if there is none newer than committed.
+//
+// Without a proposal, these are the one of zoo.cfg and the one that was committed since. With a
+// proposal, the committed one takes the place of that of zoo.cfg, so it is always one of the two.
+func (f *ConfigFiles) Load(q *conf.Quorum) (committed, lastSeen *quorum.Config, err error) {
+	committed, lastSeen = &q.Config, q.LastSeen
+	if !q.Reconfig {
+		return committed, lastSeen, nil
+	}
+	newest, err := readSpare(f.spareNewest)
+	if err != nil {
+		return nil, nil, err
+	}
+	if isNewer(newest, committed) && (lastSeen == nil || isNewer(newest, lastSeen)) {
+		f.log.Warn("the data directory has a newer configuration than zoo.cfg; to use zoo.cfg "+
+			"instead, remove the file", zap.String("file", f.spareNewest),
+			zap.Stringer("configuration", newest))
+		lastSeen = newest
+	}
+	kept, err := readSpare(f.spareCommitted)
+	if err != nil {
+		return nil, nil, err
+	}
+	if isNewer(kept, committed) && isNewer(lastSeen, kept) {
+		committed = kept
+	}
+	return committed, lastSeen, nil
+}
+
+// isNewer reports whether a exists and is newer than b.
+func isNewer(a, b *quorum.Config) bool { return a != nil && a.Version > b.Version }
+
+// saveSpare writes c to a file in the data directory. It creates none for the quorums of zoo.cfg.
+func (f *ConfigFiles) saveSpare(path string, c *quorum.Config) error {
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && sameQuorums(c, f.first) {
 		return nil
 	}
-	if err := vfs.ReplaceFile(vfs.OS, f.spare, text); err != nil {
-		return fmt.Errorf("save proposed configuration %x: %w", int64(c.Version), err)
+	if err := vfs.ReplaceFile(vfs.OS, path, []byte(c.String())); err != nil {
+		return fmt.Errorf("save configuration %x: %w", int64(c.Version), err)
 	}
 	return nil
 }
 
-// Activate makes c the configuration with which the server starts next time. See
-// [conf.DynamicFiles.Activate]. A newer proposal is kept, because the log may contain it.
-func (f *ConfigFiles) Activate(c *quorum.Config) error {
-	kept, err := f.readSpare()
-	if err != nil {
-		return err
-	}
-	err = f.configured.Activate(c)
-	if err != nil {
-		f.warn(err)
-	}
-	switch {
-	case kept != nil && kept.Version > c.Version:
-		return nil
-	case err != nil:
-		return f.SaveSeen([]byte(c.String()))
-	}
-	return f.removeSpare()
-}
-
-// LastSeen returns the newest configuration that was proposed before this start. It returns nil if
-// that is the committed one.
-func (f *ConfigFiles) LastSeen(q *conf.Quorum) (*quorum.Config, error) {
-	if !q.Reconfig {
-		return q.LastSeen, nil
-	}
-	kept, err := f.readSpare()
-	switch {
-	case err != nil:
-		return nil, err
-	case kept == nil:
-		return q.LastSeen, nil
-	case kept.Version <= q.Config.Version, q.LastSeen != nil && kept.Version <= q.LastSeen.Version:
-		return q.LastSeen, nil // the files next to zoo.cfg are newer
-	}
-	f.log.Warn("the data directory has a newer configuration than zoo.cfg; to use zoo.cfg "+
-		"instead, remove the file", zap.String("file", f.spare),
-		zap.Stringer("configuration", kept))
-	return kept, nil
-}
-
-// readSpare returns the configuration in the data directory, or nil if there is none.
-func (f *ConfigFiles) readSpare() (*quorum.Config, error) {
-	text, err := os.ReadFile(f.spare)
+// readSpare returns the configuration in a file, or nil if there is no such file.
+func readSpare(path string) (*quorum.Config, error) {
+	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -115,7 +137,7 @@ func (f *ConfigFiles) readSpare() (*quorum.Config, error) {
 	}
 	c, err := quorum.ParseConfig(string(text))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", f.spare, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return c, nil
 }
@@ -129,8 +151,8 @@ func (f *ConfigFiles) warn(err error) {
 		zap.Error(err))
 }
 
-func (f *ConfigFiles) removeSpare() error {
-	if err := os.Remove(f.spare); err != nil && !errors.Is(err, fs.ErrNotExist) {
+func removeSpare(path string) error {
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil

@@ -1,8 +1,10 @@
 package datadir
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"go.uber.org/zap/zaptest"
@@ -32,7 +34,7 @@ func TestReconfigWithReadOnlyDirectory(t *testing.T) {
 		t.Helper()
 		cfg.File = file
 		f := NewConfigFiles(cfg, zaptest.NewLogger(t))
-		seen, err := f.LastSeen(&cfg.Quorum)
+		_, seen, err := f.Load(&cfg.Quorum)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -81,4 +83,54 @@ func TestReconfigWithReadOnlyDirectory(t *testing.T) {
 	if seen != 0 { // package conf reads it from there
 		t.Errorf("%v is stored in both directories", seen)
 	}
+}
+
+// With a read-only directory, a proposal must not make the server forget the quorums in force. It
+// could then lead without any server that has the acknowledged writes.
+func TestCommittedConfigIsKeptBesideProposal(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	config := func(voters int, version proto.Zxid) *quorum.Config {
+		var text []byte
+		for id := 1; id <= voters; id++ {
+			text = fmt.Appendf(text, "server.%d=h%[1]d:1:2\n", id)
+		}
+		c, err := quorum.ParseConfig(string(text))
+		must(err)
+		c.Version = version
+		return c
+	}
+	cfg := conf.Default()
+	cfg.DataDir, cfg.File = t.TempDir(), filepath.Join(t.TempDir(), "gone", "zoo.cfg")
+	cfg.Quorum.Config, cfg.Quorum.Reconfig = *config(3, 0), true
+	must(os.MkdirAll(VersionDir(cfg.DataDir), 0o750))
+	f := NewConfigFiles(cfg, zaptest.NewLogger(t))
+	expect := func(when string, want ...proto.Zxid) {
+		t.Helper()
+		committed, lastSeen, err := f.Load(&cfg.Quorum)
+		must(err)
+		got := []proto.Zxid{committed.Version}
+		if lastSeen != nil {
+			got = append(got, lastSeen.Version)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: starts with %v, want %v", when, got, want)
+		}
+	}
+
+	must(f.Activate(config(5, 2)))
+	expect("after a commit", 0, 2)
+	must(f.SaveSeen([]byte(config(3, 4).String())))
+	expect("with a proposal", 2, 4)
+	must(f.Activate(config(4, 3)))
+	expect("after a notification", 3, 4)
+	must(f.SaveSeen([]byte(config(4, 3).String())))
+	expect("after the proposal was abandoned", 0, 3)
+	must(f.SaveSeen([]byte(config(5, 6).String())))
+	must(os.Remove(f.spareNewest))
+	expect("after the operator has removed the file", 0)
 }
