@@ -128,8 +128,12 @@ func (e *Election) ApplyHeartbeats(now proto.Millis) {
 }
 
 // findEnded ends the leadership of a server that a quorum cannot reach. Its followers may not hear
-// enough of each other to find that themselves.
+// enough of each other to find that themselves. Only a voter does that, because no leader gives up
+// for another server, which would then stay outside.
 func (e *Election) findEnded() {
+	if !e.voters.Has(e.id) {
+		return
+	}
 	for _, id := range e.voters.IDs() {
 		h := e.peers.Last(id)
 		if h != nil && h.Serving && e.QuorumCannotReach(h.Leader, e.peers.Silent(h.Leader)) {

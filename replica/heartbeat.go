@@ -17,7 +17,7 @@ import (
 //   - A leader ends its role when it has no quorum of followers that it hears.
 //   - A learner leaves when a quorum cannot reach its leader, or the leader says that it leads no
 //     more. What one follower alone finds is not enough, because the fault may be its own.
-//   - Whoever knows that a leadership is over says so, and all others then leave it too.
+//   - A voter that knows that a leadership is over says so, and all others then leave it too.
 //
 // A role may end at any moment without harm to ZAB's guarantees, as it does when a link breaks. So
 // no rule in this file depends on clocks or on the truth of a heartbeat for safety.
@@ -214,7 +214,7 @@ func (m *Member) checkLeader() {
 	case denies, m.serving && m.el.Ended() == b.served:
 		m.leave(errLeaderGone)
 	case m.el.QuorumCannotReach(leader, peers.Silent(leader) || m.isLinkSilent()):
-		if m.serving {
+		if m.serving && m.el.Voters().Has(m.o.ID) { // the leader listens only to voters
 			m.el.SetEnded(b.served)
 		}
 		m.leave(errLeaderSilent)

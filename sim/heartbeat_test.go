@@ -227,3 +227,22 @@ func init() {
 		{"empty server and replaced leader", emptyServerAndReplacedLeader, []string{"EmptyTakesWord"}},
 	}...)
 }
+
+// An observer may find that a quorum cannot reach the leader, and be the only one that does. The
+// leader does not give up for an observer, so the observer must be able to join it again.
+func TestObserverEndsNoLeadership(t *testing.T) {
+	s := newScript(t, 1, func(o *Options) { o.Observers = 1 })
+	leader, observer := s.currentLeader(), s.hosts[len(s.hosts)-1]
+	s.requireNoElection(func() {
+		// Only the observer gets these heartbeats.
+		for _, h := range s.others(leader)[:2] {
+			beat := proto.Heartbeat{Unreachable: []proto.ServerID{leader.id}}
+			beat.State, beat.Leader, beat.Serving = proto.Following, leader.id, true
+			beat.Epoch = leader.entered
+			observer.input(func() { observer.m.HandleHeartbeat(h.id, &beat) })
+		}
+		s.await("the observer to leave", func() bool { return !observer.m.Serving() })
+		s.await("the observer's return", observer.m.Serving)
+	})
+	s.finish()
+}
