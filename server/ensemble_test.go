@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -44,5 +45,44 @@ func TestMemberRejectsRestore(t *testing.T) {
 	_, err := startOnlyMember(t, 1).RestoreSnapshot(strings.NewReader(""))
 	if err == nil || !strings.Contains(err.Error(), "standalone") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// The data directory has a committed configuration and a proposal that zoo.cfg lacks. The server
+// starts with the former, and must listen where that says, because the others connect there.
+func TestStartsOnPortsOfKeptConfig(t *testing.T) {
+	port, err := freeport.NextRange(8)
+	if err != nil {
+		t.Fatal(err)
+	}
+	members := func(first int) string {
+		return fmt.Sprintf("server.1=127.0.0.1:%d:%d;127.0.0.1:%d\nserver.2=127.0.0.1:%d:%d\n",
+			first, first+1, first+2, port+6, port+7)
+	}
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "version-2"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	settings := "dataDir=" + dir + "\ninitLimit=10\nsyncLimit=5\nreconfigEnabled=true\n"
+	for name, text := range map[string]string{
+		"zoo.cfg":                   settings + members(port),
+		"myid":                      "1",
+		"version-2/committedConfig": members(port+3) + "version=100000002",
+		"version-2/lastSeenConfig":  members(port+3) + "version=100000004",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cfg, err := conf.Load(conf.Options{File: filepath.Join(dir, "zoo.cfg")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	startServer(t, cfg)
+	for what, moved := range map[string]int{"the election port": port + 4, "the client port": port + 5} {
+		wait.Until(t, what, func() bool {
+			c, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", moved))
+			return err == nil && c.Close() == nil
+		})
 	}
 }

@@ -69,10 +69,17 @@ func (f *ConfigFiles) Activate(c *quorum.Config) error {
 	if err != nil {
 		return err
 	}
+	committed, err := readSpare(f.spareCommitted)
+	if err != nil {
+		return err
+	}
 	update := removeSpare
 	if err := f.configured.Activate(c); err != nil {
 		f.warn(err)
 		update = func(path string) error { return f.saveSpare(path, c) }
+	}
+	if isNewer(committed, c) && newest != nil && !isNewer(committed, newest) {
+		return nil // c comes from a server that is behind
 	}
 	if !isNewer(newest, c) {
 		if err := update(f.spareNewest); err != nil {
@@ -85,8 +92,8 @@ func (f *ConfigFiles) Activate(c *quorum.Config) error {
 // Load returns the configurations with which the server starts. It needs quorums of both. lastSeen
 // is nil if there is none newer than committed.
 //
-// Without a proposal, these are the one of zoo.cfg and the one that was committed since. With a
-// proposal, the committed one takes the place of that of zoo.cfg, so it is always one of the two.
+// If the data directory has only a committed configuration, that is returned as lastSeen, beside the
+// configuration of zoo.cfg. If it has a proposal too, zoo.cfg's configuration is left out.
 func (f *ConfigFiles) Load(q *conf.Quorum) (committed, lastSeen *quorum.Config, err error) {
 	committed, lastSeen = &q.Config, q.LastSeen
 	if !q.Reconfig {
@@ -107,6 +114,8 @@ func (f *ConfigFiles) Load(q *conf.Quorum) (committed, lastSeen *quorum.Config, 
 		return nil, nil, err
 	}
 	if isNewer(kept, committed) && isNewer(lastSeen, kept) {
+		f.log.Warn("starting with a committed configuration from the data directory",
+			zap.String("file", f.spareCommitted), zap.Stringer("configuration", kept))
 		committed = kept
 	}
 	return committed, lastSeen, nil

@@ -130,7 +130,12 @@ func TestCommittedConfigIsKeptBesideProposal(t *testing.T) {
 	expect("after a notification", 3, 4)
 	must(f.SaveSeen([]byte(config(4, 3).String())))
 	expect("after the proposal was abandoned", 0, 3)
+	must(f.Activate(config(5, 2)))
 	must(f.SaveSeen([]byte(config(5, 6).String())))
+	expect("after a notification from a server that is behind", 3, 6)
+	cfg.Quorum.Config.Version = 5
+	expect("with a newer zoo.cfg", 5, 6)
+	cfg.Quorum.Config.Version = 0
 	must(os.Remove(f.spareNewest))
 	expect("after the operator has removed the file", 0)
 }
