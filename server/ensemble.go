@@ -90,12 +90,9 @@ func (e *ensemble) start(ctx context.Context) error {
 	if err := e.links.OpenElectionPort(ctx); err != nil {
 		return asPortError(err)
 	}
-	// The ports are those of zoo.cfg so far. The data directory may have had a newer configuration.
-	if c := e.member.Config(); c.Version > e.env.Config.Quorum.Config.Version {
-		if err := e.setConfig(c); err != nil {
-			return err
-		}
-	}
+	// The client ports are those of zoo.cfg. The data directory may have had a newer configuration.
+	q := &e.env.Config.Quorum
+	e.clients.MovePorts(q.Config.Member(q.ServerID), e.links.Self())
 	e.replica.LendBuffer(e.out[:0])
 	e.advance()
 	e.links.Stats().SetRole(proto.Looking)

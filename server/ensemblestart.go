@@ -45,6 +45,9 @@ func newEnsemble(l *loop, o ensembleOptions) (*ensemble, error) {
 	if err != nil {
 		return nil, err
 	}
+	if kept := committed.Member(q.ServerID); kept != nil {
+		self = kept
+	}
 	options := memberOptions(cfg, committed, lastSeen)
 	e := &ensemble{
 		loop:    l,
