@@ -671,6 +671,7 @@ var scenarios = []scenario{
 	{"ZOOKEEPER-2355: a lost sync", lostSyncIsDropped, []string{"SyncOfClosedLink"}},
 	{"unused epochs", unusedEpochs, []string{"LaterEpochIgnored", "OldEpochAccepted"}},
 	{"an observer ahead of its master", observerIsAheadOfMaster, []string{"MasterTruncatesObserver"}},
+	{"syncs of an observer and its master", masterTellsSyncsApart, []string{"MasterMixesSyncs"}},
 	{"ZOOKEEPER-417", movedSessionWritesNothing, []string{"MovedSessionWrites"}},
 	{"ZOOKEEPER-417: an observer", movedSessionOnObserver, nil},
 	{"a multi of a moved session", multiOfAMovedSession, []string{"MovedMultiAccepted"}},

@@ -1,0 +1,36 @@
+package sim
+
+import "testing"
+
+// An observer's sync and a later one of its master wait for the leader together. The first answer
+// is the observer's. If the master took it for its own, its client would miss a write.
+func masterTellsSyncsApart(t testing.TB) {
+	s := newScript(t, 1, func(o *Options) {
+		o.Observers, o.ObserverMasters, o.Clients = 1, true, 3
+		o.QuorumSync, o.SyncLimit, o.SessionTimeout = false, 1000, 30_000
+	})
+	leader, observer := s.currentLeader(), s.observerOfMaster()
+	master := s.hosts[observer.leaderLink.e.peer.node]
+	first, second, writer := s.clients[0], s.clients[1], s.clients[2]
+	s.move(first, observer)
+	s.move(second, master)
+	s.move(writer, leader)
+	s.write(writer, 0)
+
+	s.Cut(leader.node, master.node)
+	first.sync(0)
+	s.RunUntil(s.now + 50*Millisecond)
+	writer.set(0, -1)
+	s.await("the write", func() bool { return len(writer.pending) == 0 })
+	second.set(0, -1)
+	second.sync(0)
+	s.RunUntil(s.now + 50*Millisecond)
+
+	connection := second.e
+	s.HealAll()
+	s.await("the answers", s.ready)
+	if second.e != connection {
+		t.Fatal("the master has closed its client's connection")
+	}
+	s.finish()
+}
