@@ -355,7 +355,9 @@ func (e *Election) setConfigs(committed, lastSeen *quorum.Config) {
 		lastSeen = committed
 	}
 	if e.committed != nil && committed.Version > e.committed.Version {
-		e.ended = proto.Leadership{} // outdated quorums may have decided that; voters repeat it
+		// This server may have judged the leader by outdated quorums. If the leadership is really
+		// over, the heartbeats of the voters say so again.
+		e.ended = proto.Leadership{}
 	}
 	e.committed, e.lastSeen, e.configText = committed, lastSeen, committed.String()
 	e.committedVerifier = committed.Verifier()

@@ -128,8 +128,8 @@ func (e *Election) ApplyHeartbeats(now proto.Millis) {
 }
 
 // findEnded ends the leadership of a server that a quorum cannot reach. Its followers may not hear
-// enough of each other to find that themselves. Only a voter does that, because no leader gives up
-// for another server, which would then stay outside.
+// enough of each other to find that themselves. Only a voter does that. A leader ignores what an
+// observer finds, so that observer would never join it again.
 func (e *Election) findEnded() {
 	if !e.voters.Has(e.id) {
 		return

@@ -206,7 +206,7 @@ func (m *Member) serve(designated proto.ServerID) {
 	} else {
 		m.el.Synced(m.learner.Epoch())
 		m.serveObservers()
-		c = m.committedFromLeader()
+		c = m.committedNewLeaderConfig()
 	}
 	// A later configuration may have been committed meanwhile. The same one may already be in
 	// force, from a notification. It must still be activated, because only that completes it on

@@ -80,11 +80,12 @@ func (m *Member) recordProposedConfig(text []byte) *quorum.Config {
 	return c
 }
 
-// committedFromLeader returns the configuration that came with NEWLEADER, unless it is only
-// proposed. Then its commit activates it (docs/protocol/reconfiguration.md#joining-meanwhile).
-func (m *Member) committedFromLeader() *quorum.Config {
+// committedNewLeaderConfig returns the configuration that came with NEWLEADER, or nil if that is
+// only proposed. Its commit will activate it
+// (docs/protocol/reconfiguration.md#joining-during-a-change).
+func (m *Member) committedNewLeaderConfig() *quorum.Config {
 	c := m.reconfig.fromLeader
-	if c == nil || m.learner.PendingAtStart(c.Version) {
+	if c == nil || m.learner.PendingAtUpToDate(c.Version) {
 		return nil
 	}
 	return c

@@ -90,7 +90,8 @@ func (e *ensemble) start(ctx context.Context) error {
 	if err := e.links.OpenElectionPort(ctx); err != nil {
 		return asPortError(err)
 	}
-	// The client ports are those of zoo.cfg. The data directory may have had a newer configuration.
+	// The client ports were opened as zoo.cfg says. A configuration from the data directory may
+	// have others.
 	q := &e.env.Config.Quorum
 	e.clients.MovePorts(q.Config.Member(q.ServerID), e.links.Self())
 	e.replica.LendBuffer(e.out[:0])

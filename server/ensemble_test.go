@@ -79,7 +79,8 @@ func TestStartsOnPortsOfKeptConfig(t *testing.T) {
 		t.Fatal(err)
 	}
 	startServer(t, cfg)
-	for what, moved := range map[string]int{"the election port": port + 4, "the client port": port + 5} {
+	newPorts := map[string]int{"the election port": port + 4, "the client port": port + 5}
+	for what, moved := range newPorts {
 		wait.Until(t, what, func() bool {
 			c, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", moved))
 			return err == nil && c.Close() == nil

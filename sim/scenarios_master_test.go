@@ -4,7 +4,7 @@ import "testing"
 
 // An observer's sync and a later one of its master wait for the leader together. The first answer
 // is the observer's. If the master took it for its own, its client would miss a write.
-func masterTellsSyncsApart(t testing.TB) {
+func syncsOfObserverAndMaster(t testing.TB) {
 	s := newScript(t, 1, func(o *Options) {
 		o.Observers, o.ObserverMasters, o.Clients = 1, true, 3
 		o.QuorumSync, o.SyncLimit, o.SessionTimeout = false, 1000, 30_000

@@ -46,7 +46,7 @@ func joinDuringReconfig(t testing.TB) {
 		}
 		for _, h := range []*Host{leader, learner} {
 			if got := h.m.Config().Version; got != version {
-				t.Fatalf("server %d has configuration %s, which is not committed", h.id, lazyZxid(got))
+				t.Fatalf("server %d has the uncommitted configuration %s", h.id, lazyZxid(got))
 			}
 		}
 		s.finish()

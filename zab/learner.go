@@ -104,9 +104,9 @@ func (l *Learner) Observer() bool { return l.o.Observer }
 // Serving reports whether clients may be served.
 func (l *Learner) Serving() bool { return l.serving && !l.ended }
 
-// PendingAtStart reports whether z is a transaction of this epoch whose commit had not arrived when
-// the learner began to serve.
-func (l *Learner) PendingAtStart(z proto.Zxid) bool {
+// PendingAtUpToDate reports whether z is a transaction of this epoch whose commit had not arrived
+// before UPTODATE.
+func (l *Learner) PendingAtUpToDate(z proto.Zxid) bool {
 	return z.Epoch() == l.epoch && !isEpochStart(z) && z > l.servesFrom
 }
 

@@ -242,10 +242,10 @@ var errSyncDuringReconfig = errors.New("zab: this learner cannot join until the 
 	"is committed")
 
 // wouldGetWrongConfig reports whether a learner that synchronised now would serve with another
-// configuration than the committed one (docs/protocol/reconfiguration.md#joining-meanwhile).
+// configuration than the committed one (docs/protocol/reconfiguration.md#joining-during-a-change).
 //
 // While a reconfiguration is outstanding, NEWLEADER contains only that proposal. The learner must
-// leave it alone, and must have the committed configuration already.
+// not activate it, and must have the committed configuration already.
 func (l *Leader) wouldGetWrongConfig(p *peer) bool {
 	isReconfig := func(t proposal) bool { return t.config != nil }
 	keepsCommitted := p.awaitsCommit && p.configVersion == l.committed.Version

@@ -30,7 +30,7 @@ type ConfigFiles struct {
 
 	// The files in the data directory, if those next to zoo.cfg cannot be written. spareNewest has
 	// the newest configuration, proposed or committed. spareCommitted has the committed one, and
-	// counts only while the other is newer.
+	// is used only while a newer one is proposed.
 	spareNewest, spareCommitted string
 
 	log           *zap.Logger
@@ -78,7 +78,9 @@ func (f *ConfigFiles) Activate(c *quorum.Config) error {
 		f.warn(err)
 		update = func(path string) error { return f.saveSpare(path, c) }
 	}
-	if isNewer(committed, c) && newest != nil && !isNewer(committed, newest) {
+	// committed is only a leftover if the operator has removed the other file since.
+	isValid := newest != nil && !isNewer(committed, newest)
+	if isValid && isNewer(committed, c) {
 		return nil // c comes from a server that is behind
 	}
 	if !isNewer(newest, c) {
@@ -92,8 +94,8 @@ func (f *ConfigFiles) Activate(c *quorum.Config) error {
 // Load returns the configurations with which the server starts. It needs quorums of both. lastSeen
 // is nil if there is none newer than committed.
 //
-// If the data directory has only a committed configuration, that is returned as lastSeen, beside the
-// configuration of zoo.cfg. If it has a proposal too, zoo.cfg's configuration is left out.
+// If the data directory has only a committed configuration, Load returns that of zoo.cfg and that
+// one. If it has a proposal too, Load returns the committed configuration and the proposal.
 func (f *ConfigFiles) Load(q *conf.Quorum) (committed, lastSeen *quorum.Config, err error) {
 	committed, lastSeen = &q.Config, q.LastSeen
 	if !q.Reconfig {

@@ -99,7 +99,7 @@ var Bugs = []Bug{
 	bug("OlderConfigActivated", "an older configuration becomes active again",
 		always("replica/ready.go", `c.Version >= m.committed.Version`)),
 	bug("ProposedConfigActivated", "a learner that joins activates an uncommitted configuration",
-		never("replica/reconfig.go", `m.learner.PendingAtStart(c.Version)`)),
+		never("replica/reconfig.go", `m.learner.PendingAtUpToDate(c.Version)`)),
 
 	// Groups and weights.
 	bug("GroupsIgnored", "the majority decides, regardless of groups and weights",
