@@ -78,6 +78,11 @@ func TestStartsOnPortsOfKeptConfig(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	oldElectionPort, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port+1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer oldElectionPort.Close() // another program may have it by now
 	startServer(t, cfg)
 	newPorts := map[string]int{"the election port": port + 4, "the client port": port + 5}
 	for what, moved := range newPorts {
