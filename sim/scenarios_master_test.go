@@ -3,7 +3,8 @@ package sim
 import "testing"
 
 // An observer's sync and a later one of its master wait for the leader together. The first answer
-// is the observer's. If the master took it for its own, its client would miss a write.
+// is the observer's. If the master took it for its own, it would find that its client's write
+// before that sync has no commit. It would take the write for lost, and close the connection.
 func syncsOfObserverAndMaster(t testing.TB) {
 	s := newScript(t, 1, func(o *Options) {
 		o.Observers, o.ObserverMasters, o.Clients = 1, true, 3
