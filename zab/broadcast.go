@@ -139,6 +139,9 @@ func (l *Leader) commitHead() {
 		n++
 	}
 	l.syncs = slices.Delete(l.syncs, 0, n)
+	if head.config != nil {
+		l.checkRound() // it may wait only for servers that are no longer voters
+	}
 }
 
 func (r *Ready) sendCommit(p *peer, d *Delivery) {

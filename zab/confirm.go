@@ -71,14 +71,15 @@ func (l *Leader) ping(p *peer) {
 // handlePingAnswer records the answer to a ping.
 func (l *Leader) handlePingAnswer(p *peer) {
 	p.answers++
-	if l.quorumCheckRunning() {
-		l.checkRound()
-	}
+	l.checkRound()
 }
 
 // checkRound ends the round if a quorum has answered. It starts the next one if there are
-// unanswered tickets.
+// unanswered tickets. It must run after each answer, and whenever fewer servers make a quorum.
 func (l *Leader) checkRound() {
+	if !l.quorumCheckRunning() {
+		return
+	}
 	alive := quorum.NewSet(l.o.ID)
 	for _, p := range l.peers {
 		if p.targetPing > 0 && p.answers >= p.targetPing {

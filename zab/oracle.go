@@ -46,9 +46,7 @@ func (l *Leader) SetOracleAnswer(grants bool) {
 		l.establish()
 	case broadcasting:
 		l.commit()
-		if l.quorumCheckRunning() {
-			l.checkRound()
-		}
+		l.checkRound()
 	}
 }
 
