@@ -62,9 +62,13 @@ func reconfigTxn(txn []byte) []byte {
 	return text
 }
 
-// recordProposedConfig records a proposed configuration. It returns the configuration if it must be
-// stored. A configuration that cannot be parsed is ignored, and the server continues with the one
-// that it has.
+// recordProposedConfig records the configuration in a leader's proposal or NEWLEADER. It returns
+// the configuration if it must be stored. A configuration that cannot be parsed is ignored, and the
+// server continues with the one that it has.
+//
+// As on disk, it replaces the previous proposal, even one with a higher version. The leader's
+// history has everything that may have been committed, so a proposal that it lacks has failed
+// (docs/protocol/reconfiguration.md#a-change-that-fails).
 func (m *Member) recordProposedConfig(text []byte) *quorum.Config {
 	if !m.o.Reconfig {
 		return nil
@@ -73,10 +77,11 @@ func (m *Member) recordProposedConfig(text []byte) *quorum.Config {
 	if err != nil {
 		return nil
 	}
-	if c.Version > m.newestConfig().Version {
+	m.lastSeen = nil
+	if c.Version > m.committed.Version {
 		m.lastSeen = c
-		m.el.SetConfigs(m.now(), m.committed, m.lastSeen)
 	}
+	m.el.SetConfigs(m.now(), m.committed, m.lastSeen)
 	return c
 }
 

@@ -600,6 +600,7 @@ func (h *Host) runMember() {
 	}
 	h.write()
 	h.w.check.checkLooking(h)
+	h.w.check.checkProposedConfig(h)
 }
 
 // askOracle asks the oracle at regular intervals.

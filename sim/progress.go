@@ -17,7 +17,7 @@ const steerInterval = 50 * Millisecond
 func (w *World) checkLastingFault(r random) {
 	leader := w.newestLeader()
 	isPlain := w.o.SlowFailover != 0 || w.o.Oracle || w.o.LastCounter != 0
-	if isPlain || leader == nil || !w.sharesConfig(leader) {
+	if isPlain || leader == nil || w.isReconfiguring(leader) {
 		return
 	}
 	for range r.oneOf(1, 1, 2) {
@@ -75,11 +75,13 @@ func (h *Host) blockQuorumPort() {
 	}
 }
 
-// sharesConfig reports whether all members have the leader's configuration, and no other.
-func (w *World) sharesConfig(leader *Host) bool {
-	return !slices.ContainsFunc(w.members(), func(h *Host) bool {
-		return !h.up || h.m.Config().Version != leader.m.Config().Version || h.m.LastSeen() != nil
-	})
+// isReconfiguring reports whether a change of the members is still in progress: the leader has not
+// committed it, or a member has not heard of the commit.
+func (w *World) isReconfiguring(leader *Host) bool {
+	isBehind := func(h *Host) bool {
+		return !h.up || h.m.Config().Version != leader.m.Config().Version
+	}
+	return leader.m.LastSeen() != nil || slices.ContainsFunc(w.members(), isBehind)
 }
 
 // newestLeader returns the running leader that serves in the highest epoch, or nil.

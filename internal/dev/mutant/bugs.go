@@ -100,6 +100,8 @@ var Bugs = []Bug{
 		always("replica/ready.go", `c.Version >= m.committed.Version`)),
 	bug("ProposedConfigActivated", "a learner that joins activates an uncommitted configuration",
 		never("replica/reconfig.go", `m.learner.PendingAtUpToDate(c.Version)`)),
+	bug("FailedProposalKept", "a configuration stays proposed although the leader's history lacks it",
+		skip("replica/reconfig.go", `«m.lastSeen = nil» if c.Version`)),
 
 	// Groups and weights.
 	bug("GroupsIgnored", "the majority decides, regardless of groups and weights",
