@@ -43,7 +43,7 @@ func (m *Member) forwardRequests() {
 	for i := range u.packets {
 		if m.master != nil && u.packets[i].Type != proto.PacketAsk {
 			if !m.master.Forward(u.packets[i]) {
-				m.r.closeMovedSession(&u.packets[i])
+				m.refuseMoved(&u.packets[i])
 			}
 		} else {
 			m.learner.Send(u.packets[i])
@@ -53,14 +53,28 @@ func (m *Member) forwardRequests() {
 	u.packets = u.packets[:0]
 }
 
-// closeMovedSession closes the connection of a session that has moved to an observer of this
-// server. If a session has moved to any other server, the leader refuses the request, which closes
-// the connection too.
-func (r *Replica) closeMovedSession(p *proto.QuorumPacket) {
+// refuseMoved drops a request whose session has moved to an observer of this server. The request
+// must not stay pending, or it would take the leader's answer to a later one. The next Deliver
+// closes its connection, which needs exclusive access to the state.
+//
+// If a session has moved to any other server, the leader refuses the request, which closes the
+// connection too.
+func (m *Member) refuseMoved(p *proto.QuorumPacket) {
 	f, _ := proto.DecodeForwardedRequest(p.Data)
-	if c := r.bySession[f.Session]; c != nil {
-		r.closeConn(c)
+	refused, found := m.r.pending.remove(f.Session, f.Cxid)
+	if found {
+		m.toDeliver.movedConns = append(m.toDeliver.movedConns, refused.conn)
 	}
+}
+
+// closeMovedConns closes the connections whose requests refuseMoved has dropped.
+func (m *Member) closeMovedConns() {
+	for _, c := range m.toDeliver.movedConns {
+		if c.open {
+			m.r.closeConn(c)
+		}
+	}
+	m.toDeliver.movedConns = nil
 }
 
 // addObserverMasterOutput adds the output of the observer master to that of the learner. Its images

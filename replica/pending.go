@@ -68,6 +68,23 @@ func (q *pendingQueue) drop() {
 	q.n--
 }
 
+// remove removes and returns the newest entry for a forwarded request.
+func (q *pendingQueue) remove(s proto.SessionID, xid int32) (pendingWrite, bool) {
+	for i := q.n - 1; i >= 0; i-- {
+		p := *q.at(i)
+		if p.session != s || p.xid != xid {
+			continue
+		}
+		for later := i + 1; later < q.n; later++ {
+			*q.at(later - 1) = *q.at(later)
+		}
+		q.n--
+		*q.at(q.n) = pendingWrite{}
+		return p, true
+	}
+	return pendingWrite{}, false
+}
+
 // Digest is the tree digest at a zxid.
 type Digest struct {
 	Zxid   proto.Zxid

@@ -26,6 +26,7 @@ type pendingDeliver struct {
 	done         int            // number of entries of queue that have been handled
 	startService bool           // service starts before the deliveries
 	stopService  bool           // service stops after the deliveries
+	movedConns   []*Conn        // are closed before the deliveries; see [Member.refuseMoved]
 }
 
 // pendingContinue is the work that Deliver leaves for [Member.Continue].
@@ -138,7 +139,7 @@ func (m *Member) nextWake(ofElection, ofRole proto.Millis) proto.Millis {
 // mustDeliver reports whether [Member.Deliver], or the step after it, has work to do.
 func (m *Member) mustDeliver() bool {
 	return len(m.toDeliver.queue) > 0 || m.toDeliver.startService ||
-		m.toDeliver.stopService || len(m.r.kv.remoteResults) > 0 ||
+		m.toDeliver.stopService || len(m.r.kv.remoteResults) > 0 || len(m.toDeliver.movedConns) > 0 ||
 		m.countConfirmed(m.revalidations.clients) > 0 || m.hasRenewalWork() || m.r.suspension.void
 }
 
@@ -242,6 +243,7 @@ func (m *Member) Deliver(n int) (more bool, err error) {
 	if m.r.suspension.void {
 		m.r.closeClients()
 	}
+	m.closeMovedConns()
 	m.updateKeeperFlags()
 	if m.toDeliver.startService {
 		m.toDeliver.startService = false

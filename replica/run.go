@@ -55,36 +55,40 @@ var errOutputOutsideDeliver = errors.New("replica: replies were made outside of 
 // These invariants hold:
 //
 //   - A Ready is carried out completely before the next one is taken.
-//   - Replies and events for ZooKeeper clients are made only in step 4. Run fails if step 5 makes
-//     one, because it would not be sent.
+//   - Replies and events for ZooKeeper clients are made only in step 4. Run fails if step 1 or 5
+//     makes one, because these run without the state lock.
 //   - Unless it fails, Run returns only when a Ready directly after Continue is empty. The member
 //     then waits for an input or for the time wake.
 func (m *Member) Run(io MemberIO) (wake proto.Millis, err error) {
-	for {
-		ready := m.Ready()
+	var ready Ready
+	takeReady := func() {
+		ready = m.Ready()
 		if ready.Empty() {
-			if err := m.continueRole(); err != nil {
-				return 0, err
-			}
+			m.Continue()
 			ready = m.Ready()
-			if ready.Empty() {
-				return ready.Wake, nil
-			}
+		}
+	}
+	for {
+		if err := m.withoutOutput(takeReady); err != nil {
+			return 0, err
+		}
+		if ready.Empty() {
+			return ready.Wake, nil
 		}
 		if err := ready.perform(io); err != nil {
 			return 0, err
 		}
-		if err := m.continueRole(); err != nil {
+		if err := m.withoutOutput(m.Continue); err != nil {
 			return 0, err
 		}
 	}
 }
 
-// continueRole calls Continue. Clients must not be answered there, because the caller sends replies
-// only after Deliver.
-func (m *Member) continueRole() error {
+// withoutOutput runs a step that must neither answer a client nor close a connection. The caller
+// holds the state lock, and sends outputs, only for Deliver.
+func (m *Member) withoutOutput(step func()) error {
 	before := len(m.r.out)
-	m.Continue()
+	step()
 	if len(m.r.out) > before {
 		return errOutputOutsideDeliver
 	}

@@ -197,11 +197,7 @@ func movedSessionOnObserver(t testing.TB) {
 			o.Observers, o.ObserverMasters, o.SyncLimit, o.SessionTimeout = 1, true, 1000, 30_000
 		})
 		observer, c := s.hosts[3], s.clients[0]
-		master := s.others(s.currentLeader())[0]
-		for master.links[observer.index] == nil || !observer.m.Serving() {
-			s.moveObservers()
-			s.await("a master", func() bool { return observer.leaderLink != nil && observer.m.Serving() })
-		}
+		master := s.giveMaster(observer)
 		from, to := observer, master
 		if seed == 1 {
 			from, to = master, observer
@@ -221,6 +217,38 @@ func movedSessionOnObserver(t testing.TB) {
 		s.RunUntil(s.now + 5*Second)
 		s.finish()
 	}
+}
+
+// giveMaster makes an observer learn from a follower, and returns that follower.
+func (s *script) giveMaster(observer *Host) *Host {
+	s.t.Helper()
+	master := s.others(s.currentLeader())[0]
+	for master.links[observer.index] == nil || !observer.m.Serving() {
+		s.moveObservers()
+		s.await("a master", func() bool { return observer.leaderLink != nil && observer.m.Serving() })
+	}
+	return master
+}
+
+// A follower gets a sync of a session that has moved to its observer, and does not forward it. The
+// leader's next SYNC is then the answer for another client.
+func lateSyncOfAMovedSession(t testing.TB) {
+	s := newScript(t, 1, func(o *Options) {
+		o.Clients, o.Observers, o.ObserverMasters = 2, 1, true
+		o.SyncLimit, o.SessionTimeout = 1000, 30_000
+	})
+	observer, moving, staying := s.hosts[3], s.clients[0], s.clients[1]
+	master := s.giveMaster(observer)
+	s.move(moving, master)
+	s.move(staying, master)
+	s.Cut(moving.node, master.node)
+	moving.sync(0)
+	moving.e.close(false) // so that the move does not lose the sync
+	s.move(moving, observer)
+	s.HealAll()
+	s.RunUntil(s.now + Second)
+	s.sync(staying)
+	s.finish()
 }
 
 // A server asks the leader for a session after the client has moved to another server, and gets the
