@@ -245,7 +245,8 @@ func (r *Replica) Sessions() *session.Table { return &r.table }
 // Tracker returns the expiry tracker.
 func (r *Replica) Tracker() *session.Tracker { return r.tracker }
 
-// LocalSessions returns the number of local sessions.
+// LocalSessions returns the number of local sessions. Planning changes it, so only the goroutine
+// that plans may call this.
 func (r *Replica) LocalSessions() int {
 	if r.locals == nil {
 		return 0

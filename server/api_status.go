@@ -38,11 +38,12 @@ type statusAPI struct {
 // Server implements [status.Source].
 func (a *statusAPI) Server() status.Server {
 	st := status.Server{
-		Serving:    !a.env.Stopping(),
-		Mode:       status.Standalone,
-		StartTime:  a.env.Start,
-		KeysDiffer: a.keys.Differs(),
-		FsyncSlow:  a.slowSyncs.Load(),
+		Serving:       !a.env.Stopping(),
+		Mode:          status.Standalone,
+		StartTime:     a.env.Start,
+		KeysDiffer:    a.keys.Differs(),
+		FsyncSlow:     a.slowSyncs.Load(),
+		LocalSessions: int(a.loop.localSessions.Load()),
 	}
 	if p := a.loop.role.Load(); p != nil {
 		st.Mode, st.ServerID = p.mode, a.env.Config.Quorum.ServerID
@@ -69,7 +70,7 @@ func describeState(r *replica.Replica, st *status.Server) {
 	}
 	st.NodeCount, st.EphemeralCount = tree.NodeCount(), tree.EphemeralCount()
 	st.DataSize = tree.DataSize()
-	st.GlobalSessions, st.LocalSessions = r.Sessions().Len(), r.LocalSessions()
+	st.GlobalSessions = r.Sessions().Len()
 	watches := r.Watches().Stats()
 	st.WatchCount = watches.Data.Watches + watches.Child.Watches
 }

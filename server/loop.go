@@ -208,6 +208,7 @@ func (l *loop) finish(blocked bool) {
 	if !blocked {
 		l.recordProgress()
 	}
+	l.localSessions.Store(int64(l.replica.LocalSessions()))
 	l.clients.Flush()
 	for _, ns := range l.replica.TakeOverQuota() {
 		l.env.Metrics.QuotaExceededErrorPerNamespace.Add(ns, 1)

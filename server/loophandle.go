@@ -22,9 +22,10 @@ type loopHandle struct {
 	ended   chan struct{}   // closed when the loop has ended
 	stopped <-chan struct{} // closed when the server stops
 
-	role     atomic.Pointer[roleState] // nil on a standalone server
-	proposed atomic.Int64              // the last proposed zxid
-	leases   atomic.Pointer[replica.LeaseCounts]
+	role          atomic.Pointer[roleState] // nil on a standalone server
+	proposed      atomic.Int64              // the last proposed zxid
+	localSessions atomic.Int64              // their number, which planning changes without a lock
+	leases        atomic.Pointer[replica.LeaseCounts]
 
 	diskHangs atomic.Bool // see [replica.Member.DiskHangs]
 	contact   leaderContact
