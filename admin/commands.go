@@ -47,7 +47,7 @@ type command struct {
 	run            func(*commands, *request) reply
 }
 
-// open is the need of the commands that ZooKeeper answers without authentication.
+// open is the need of ZooKeeper's commands that never need authentication.
 const open = guard.Nothing
 
 // table contains all commands in the order of their primary names.
@@ -59,9 +59,9 @@ var table = []*command{
 		need:    open,
 		run:     connectionStatReset,
 	},
-	{names: []string{"connections", "cons"}, need: open, run: connections},
+	{names: []string{"connections", "cons"}, need: guard.Sessions, run: connections},
 	{names: []string{"dirs"}, need: open, run: dirs},
-	{names: []string{"dump"}, need: open, run: dump},
+	{names: []string{"dump"}, need: guard.Sessions, run: dump},
 	{
 		names:          []string{"environment", "env", "envi"},
 		noServingCheck: true,
@@ -137,8 +137,8 @@ var table = []*command{
 	},
 	{names: []string{"voting_view"}, need: open, run: votingView},
 	{names: []string{"watch_summary", "wchs"}, need: open, run: watchSummary},
-	{names: []string{"watches", "wchc"}, need: open, run: watches},
-	{names: []string{"watches_by_path", "wchp"}, need: open, run: watchesByPath},
+	{names: []string{"watches", "wchc"}, need: guard.Sessions, run: watches},
+	{names: []string{"watches_by_path", "wchp"}, need: guard.Sessions, run: watchesByPath},
 	{names: []string{"zabstate"}, noServingCheck: true, need: open, run: zabState},
 }
 

@@ -40,7 +40,7 @@ func TestCommandsHaveANeed(t *testing.T) {
 		if c.need == 0 || (isOwn && c.need == open) {
 			t.Errorf("%s: choose its need in package guard", c.names[0])
 		}
-		if c.need > guard.Reports && c.audit == "" {
+		if c.need > guard.Reports && c.need != guard.Sessions && c.audit == "" {
 			t.Errorf("%s: choose its name in the audit log", c.names[0])
 		}
 	}

@@ -15,7 +15,8 @@ const (
 
 // The values of [Admin.Anonymous]. They say what a visitor gets whom the ACL of / does not name.
 const (
-	AnonymousAuto  = "auto"  // what a client port would give
+	AnonymousAuto  = "auto"  // what a client port would give; on this machine, snapshots too
+	AnonymousOwner = "owner" // the same, but those snapshots only for root and the server's user
 	AnonymousAllow = "allow" // all that the ACL of / allows
 	AnonymousDeny  = "deny"  // nothing
 )
@@ -25,7 +26,7 @@ var accessKeys = []keyDef{
 		name:  AnonymousKey,
 		scope: zebuKey,
 		value: func(c *Config) value {
-			values := []string{AnonymousAuto, AnonymousAllow, AnonymousDeny}
+			values := []string{AnonymousAuto, AnonymousOwner, AnonymousAllow, AnonymousDeny}
 			return enumValue{&c.Admin.Anonymous, values, nil}
 		},
 	},

@@ -260,7 +260,8 @@ type Admin struct {
 	PortUnification bool
 	ForceHTTPS      bool // admin.forceHttps: accept only HTTPS
 	NeedClientAuth  bool // admin.needClientAuth: clients need a certificate for HTTPS
-	// Anonymous (zebu.admin.anonymous) is [AnonymousAuto], [AnonymousAllow] or [AnonymousDeny].
+	// Anonymous (zebu.admin.anonymous) is [AnonymousAuto], [AnonymousOwner], [AnonymousAllow] or
+	// [AnonymousDeny].
 	Anonymous string
 	HostNames []string // zebu.admin.hostNames: further names of this server; "*" means all
 }

@@ -60,11 +60,10 @@ func (r *Report) Gauges() []Gauge {
 			Gauge{"tls_overdue_certificates", r.overdueCertificates(time.Now())})
 	}
 	if r.AdminOpen != nil && s.Serving {
-		open := int64(0)
-		if r.AdminOpen() {
-			open = 1
-		}
-		gauges = append(gauges, Gauge{"zebu_admin_open", open})
+		gauges = append(gauges, boolGauge("zebu_admin_open", r.AdminOpen()))
+	}
+	if r.AdminOpenLocally != nil && s.Serving {
+		gauges = append(gauges, boolGauge("zebu_admin_open_locally", r.AdminOpenLocally()))
 	}
 	if e := r.Ensemble(); e != nil && s.Mode != ReadOnly {
 		gauges = append(gauges, e.gauges()...)
@@ -122,4 +121,12 @@ func (r *Report) overdueCertificates(now time.Time) (n int64) {
 		}
 	}
 	return n
+}
+
+// boolGauge returns a gauge that is 1 or 0.
+func boolGauge(name string, set bool) Gauge {
+	if set {
+		return Gauge{name, int64(1)}
+	}
+	return Gauge{name, int64(0)}
 }

@@ -32,6 +32,7 @@ func TestDoctor(t *testing.T) {
 		{[]string{"--max-nodes=0"}, 0, "Nodes examined: 0."},
 		{[]string{tooltest.UnusedAddr(t)}, 1, "is down: connection refused"},
 		{[]string{"--config", config}, 1, "WARNING: access"},
+		{[]string{"--config", config}, 1, "zebu.admin.anonymous=owner"},
 		{[]string{"--config", config, "-Dzebu.admin.anonymous=deny"}, 0, "snapcount"},
 		{[]string{"--config", config, "-Djute.maxbuffer=big"}, 1, "PROBLEM: migration"},
 		{[]string{"--config", config}, 1, "\nMigration: done."},

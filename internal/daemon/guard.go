@@ -65,6 +65,7 @@ func checkHost(next http.Handler, f *etcdflags.Flags, ownNames []string) http.Ha
 func (d *Daemon) reportOpenAdmin(report *status.Report, g *guard.Guard, at net.Addr) {
 	addr := guard.AddrOf(at)
 	report.AdminOpen = func() bool { return g.IsOpen(&d.cfg.Admin, addr) }
+	report.AdminOpenLocally = func() bool { return g.IsOpenLocally(&d.cfg.Admin, addr) }
 	if report.AdminOpen() {
 		d.log.Warn(guard.OpenProblem+". "+guard.OpenRemedy, zap.Stringer("address", at))
 	}

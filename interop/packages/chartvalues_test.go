@@ -54,7 +54,7 @@ func TestChartTakesUsualValues(t *testing.T) {
 		`"team": "a"`, `"tier": "c"`, `"scraped": "true"`, `"prometheus.io/port": "7000"`,
 		`priorityClassName: "high"`, `serviceAccountName: "r-keeper"`, "kind: ServiceAccount",
 		`{"labelSelector":{"matchLabels":{`, `{"name":"GOMAXPROCS","value":"2"}`, `"name":"POD"`,
-		"mountPath: /more")
+		"mountPath: /more", "zebu.admin.anonymous=owner\n")
 	file := t.TempDir() + "/all.yaml"
 	write(t, file, text)
 	contains(t, run(t, "kubernetes-validate", "--strict", file), "passed for resource statefulset/")

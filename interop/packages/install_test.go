@@ -48,6 +48,8 @@ func testPackage(t *testing.T, older, newer, licenses string, install, remove []
 	run(t, "systemd-analyze", "verify", "--man=no", "--recursive-errors=no", unitFile)
 	run(t, "systemd-analyze", "security", "--offline=yes", "--threshold=20", unitFile)
 
+	checkAnonymousSetting(t)
+
 	clientPort := port(t)
 	addr := "127.0.0.1:" + clientPort
 	config := strings.NewReplacer("=2181", "="+clientPort, "=8080", "="+port(t)).Replace(read(t, configFile))
@@ -77,6 +79,23 @@ func testPackage(t *testing.T, older, newer, licenses string, install, remove []
 		if _, err := os.Lstat(path); err == nil {
 			t.Errorf("%s exists after the removal", path)
 		}
+	}
+}
+
+// checkAnonymousSetting checks that a new installation has zebu.admin.anonymous=owner, and that an
+// upgrade does not add it when the package manager replaces a zoo.cfg that was never edited.
+func checkAnonymousSetting(t *testing.T) {
+	const setting = "\nzebu.admin.anonymous=owner"
+	packaged := read(t, configFile)
+	contains(t, packaged, setting)
+	defer write(t, configFile, packaged)
+
+	write(t, configFile, strings.Replace(packaged, setting, "", 1))
+	run(t, "sh", "../../dist/linux/preinstall.sh")
+	write(t, configFile, packaged)
+	run(t, "sh", "../../dist/linux/postinstall.sh")
+	if got := read(t, configFile); strings.Contains(got, setting) {
+		t.Errorf("an upgrade has added the setting:\n%s", got)
 	}
 }
 

@@ -27,6 +27,9 @@ const (
 	Leadership                 // moves the leader
 	// Clients is only for [Guard.View], which decides about the two APIs separately.
 	Clients
+	// Sessions is for the ids of sessions, with which a client can take them over, and for the
+	// paths of their ephemeral nodes and watches. [Guard.Admit] decides it by the policy.
+	Sessions
 )
 
 // AuthLevel is what the ACL of / says about a visitor's credentials.
@@ -58,6 +61,9 @@ type Facts struct {
 	Remote, Local netip.Addr
 	HTTPS         bool
 	AuthLevel     AuthLevel
+	// IsOwner is true if the visitor is a process of root or of the server's user on this machine.
+	// It is determined only for the policy owner.
+	IsOwner bool
 
 	ClientPorts []Port
 	// ClientCertificate is true if the client ports accept the visitor's certificate.
@@ -166,13 +172,11 @@ func (f *Facts) checkAnonymous(need Need) *Refusal {
 	}
 	problem := f.clientPortProblem()
 	isWhole := need == Snapshot || need == Restore || need == Backup
-	if problem == "" && isWhole && f.ShutOut && f.FromOtherMachine() {
-		problem = "the ACL of a znode does not allow this, and the request comes from " +
-			"another machine"
+	if problem == "" && isWhole && f.ShutOut && !f.CountsAsLocal() {
+		problem = "the ACL of a znode does not allow this, and " + f.whyNotLocal()
 	}
-	if problem == "" && need == Leadership && f.FromOtherMachine() && !f.mayMoveLeader() {
-		problem = "a client with this identity could not move the leader, and the request comes " +
-			"from another machine"
+	if problem == "" && need == Leadership && !f.CountsAsLocal() && !f.mayMoveLeader() {
+		problem = "a client with this identity could not move the leader, and " + f.whyNotLocal()
 	}
 	if problem == "" {
 		return nil
@@ -187,9 +191,22 @@ func (f *Facts) mayMoveLeader() bool {
 	return f.MayReconfigure || byEtcd
 }
 
-// FromOtherMachine reports whether the request comes from another machine. A connection to an
+// CountsAsLocal reports whether the visitor passes the ACLs below / for being on this machine.
+func (f *Facts) CountsAsLocal() bool {
+	return !f.fromOtherMachine() && (f.Policy != conf.AnonymousOwner || f.IsOwner)
+}
+
+func (f *Facts) whyNotLocal() string {
+	if f.fromOtherMachine() {
+		return "the request comes from another machine"
+	}
+	return "the request is not known to come from root or the server's user (" +
+		conf.AnonymousKey + " is owner)"
+}
+
+// fromOtherMachine reports whether the request comes from another machine. A connection to an
 // address of the same machine comes from that address.
-func (f *Facts) FromOtherMachine() bool { return !f.Remote.IsLoopback() && f.Remote != f.Local }
+func (f *Facts) fromOtherMachine() bool { return !f.Remote.IsLoopback() && f.Remote != f.Local }
 
 // clientPortProblem says why no client port would serve the visitor. It returns "" if one would.
 func (f *Facts) clientPortProblem() string {

@@ -18,6 +18,14 @@ const (
 		"restrict the ACL of / (which skipACL ignores)"
 )
 
+// The texts of the warning about local users.
+const (
+	LocalProblem = "every user of the server's machine, and so every proxy on it, can download " +
+		"znodes from the AdminServer that ACLs protect"
+	LocalRemedy = "Set " + conf.AnonymousKey + "=owner. Backups then need --auth, unless root or " +
+		"the server's user makes them on that machine"
+)
+
 // These addresses from a range for documentation stand for real ones. Nothing connects to them.
 var (
 	otherMachine = netip.MustParseAddr("192.0.2.254")
@@ -36,6 +44,35 @@ func (g *Guard) IsOpen(c *conf.Admin, addr netip.Addr) bool {
 		}
 	}
 	return false
+}
+
+// IsOpenLocally reports whether any user of this machine now gets znodes without credentials that
+// their ACLs refuse. addr is the address of the AdminServer.
+func (g *Guard) IsOpenLocally(c *conf.Admin, addr netip.Addr) bool {
+	if !MayBeOpenLocally(c) {
+		return false
+	}
+	if addr.IsUnspecified() {
+		addr = localhost
+	}
+	for _, scheme := range []string{"ip", "digest"} {
+		// Only the policy owner makes Inspect compare the ACLs with a local visitor.
+		v := &Visit{Remote: addr, Scheme: scheme, Data: ":"}
+		f := Facts{Policy: conf.AnonymousOwner, Remote: addr, Local: addr}
+		err := g.Inspect(context.Background(), Clients, v, &f)
+		f.Policy = g.Policy
+		if err == nil && f.ShutOut && Decide(Snapshot, &f) == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// MayBeOpenLocally is like [Guard.IsOpenLocally] for a server whose ACLs are not known.
+func MayBeOpenLocally(c *conf.Admin) bool {
+	trustsLocalUsers := c.Anonymous != conf.AnonymousOwner && c.Anonymous != conf.AnonymousDeny
+	needsCertificate := c.ForceHTTPS && c.NeedClientAuth
+	return c.Enabled && c.Snapshot && trustsLocalUsers && !needsCertificate
 }
 
 // MayBeOpen is like [Guard.IsOpen] for a server with default ACLs and without etcd users.

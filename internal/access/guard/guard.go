@@ -12,10 +12,14 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
 	"strings"
+	"sync"
 
+	"zebu/conf"
 	"zebu/internal/security/audit"
 	"zebu/internal/security/certs"
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 )
 
@@ -45,6 +49,9 @@ type Visit struct {
 	// OnlyAs is set by [Guard.Admit] if the visitor may have the whole tree only while no ACL shuts
 	// these identities out.
 	OnlyAs []proto.ID
+
+	// isOwner looks up [Facts].IsOwner, once. It is nil if the visit has no connection.
+	isOwner func() bool
 }
 
 // NewVisit returns the visit of a request.
@@ -57,12 +64,22 @@ func NewVisit(r *http.Request, op audit.Operation) *Visit {
 	}
 	if local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok {
 		v.Local = AddrOf(local)
+		v.isOwner = sync.OnceValue(func() bool { return isOwner(local.String(), r.RemoteAddr) })
 	}
 	v.Scheme, v.Data, _ = strings.Cut(r.Header.Get("Authorization"), " ")
 	// The connection itself identifies the client, so these schemes need no data.
 	byConnection := v.Scheme == "ip" || v.Scheme == "x509"
 	v.Malformed = !v.Remote.IsValid() || (v.Scheme != "" && v.Data == "" && !byConnection)
 	return v
+}
+
+// isOwner reports whether the other end of a connection belongs to root or to the server's user.
+// These can read the data directory anyway.
+func isOwner(local, remote string) bool {
+	here, _ := netip.ParseAddrPort(local) // no socket has an invalid address
+	there, _ := netip.ParseAddrPort(remote)
+	uid, known := sock.PeerUser(here, there)
+	return known && (uid == 0 || uid == os.Geteuid())
 }
 
 // EtcdUserHeader contains USER:PASSWORD of an etcd user, in base64.
@@ -109,11 +126,14 @@ func (v *Visit) Caller() audit.Caller {
 // Admit returns nil if the visitor may use a route now. Otherwise it writes to the audit log.
 // The error is a [Refusal], unless the server cannot decide at the moment.
 func (g *Guard) Admit(ctx context.Context, need Need, v *Visit) error {
-	f := g.factsOf(v)
-	var err error
-	if need != Nothing {
-		err = g.Inspect(ctx, need, v, &f)
+	switch need {
+	case Nothing:
+		return nil
+	case Sessions:
+		return g.admitToSessions(ctx, v)
 	}
+	f := g.factsOf(v)
+	err := g.Inspect(ctx, need, v, &f)
 	if err == nil {
 		if refusal := Decide(need, &f); refusal != nil {
 			err = refusal
@@ -128,9 +148,18 @@ func (g *Guard) Admit(ctx context.Context, need Need, v *Visit) error {
 	return err
 }
 
+// admitToSessions decides the need Sessions. ZooKeeper shows sessions to everybody, and so do the
+// policies auto and allow. The others apply the rule for reports about clients.
+func (g *Guard) admitToSessions(ctx context.Context, v *Visit) error {
+	if g.Policy != conf.AnonymousOwner && g.Policy != conf.AnonymousDeny {
+		return nil
+	}
+	return g.View(ctx, v).Znodes
+}
+
 // factsOf returns the facts that are known without the server.
 func (g *Guard) factsOf(v *Visit) Facts {
-	return Facts{
+	f := Facts{
 		Policy: g.Policy,
 		Names:  g.Names,
 		Host:   v.Host,
@@ -138,6 +167,10 @@ func (g *Guard) factsOf(v *Visit) Facts {
 		Local:  v.Local,
 		HTTPS:  v.TLS != nil,
 	}
+	if g.Policy == conf.AnonymousOwner && !f.fromOtherMachine() && v.isOwner != nil {
+		f.IsOwner = v.isOwner()
+	}
+	return f
 }
 
 // Record writes the result of a visit to the audit log.

@@ -19,8 +19,9 @@ import (
 type access int
 
 const (
-	public  access = iota // the answer has more details for a user who has signed in
-	reports               // the same; guard.View says what it may show about clients
+	public   access = iota // the answer has more details for a user who has signed in
+	reports                // the same; guard.View says what it may show about clients
+	sessions               // like public, if the guard shows sessions to the user
 	readZnodes
 	writeZnodes
 	signInEtcd // the call itself checks a password
@@ -35,10 +36,12 @@ const tokenHeader = "Etcd-Token"
 
 // authorize checks a request and adds the user's credentials to it.
 func (c *console) authorize(r *request, a access) error {
-	if a == public {
+	switch a {
+	case public:
 		return c.authorizePublic(r)
-	}
-	if a == reports {
+	case sessions:
+		return c.authorizeSessions(r)
+	case reports:
 		return c.authorizeReports(r)
 	}
 	v := guard.NewVisit(r.Request, audit.Console)
@@ -74,6 +77,19 @@ func (c *console) authorizePublic(r *request) error {
 		return nil
 	}
 	return c.Guard.Admit(r.ctx, guard.Reports, v)
+}
+
+// authorizeSessions checks a call for what the commands connections, dump and watches show.
+func (c *console) authorizeSessions(r *request) error {
+	v := guard.NewVisit(r.Request, "")
+	err := c.Guard.Admit(r.ctx, guard.Sessions, v)
+	switch {
+	case err == nil:
+		return c.authorizePublic(r)
+	case v.Scheme == "":
+		return errSignIn
+	}
+	return err
 }
 
 // authorizeReports checks a call for the traffic or the events, and sets r.view. It refuses other

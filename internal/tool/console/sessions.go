@@ -78,7 +78,7 @@ type sessionDetails struct {
 }
 
 // session returns what a session holds. The commands dump and watches show ephemeral nodes and data
-// watches without credentials. Child watches need the permission to read the znode.
+// watches to the same users. Child watches need the permission to read the znode.
 func (c *console) session(r *request, in *struct{ ID string }) (any, error) {
 	number, err := strconv.ParseUint(in.ID, 0, 64)
 	if err != nil {

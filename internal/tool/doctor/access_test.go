@@ -13,6 +13,8 @@ func TestOpenAdminServer(t *testing.T) {
 	}{
 		{"zk_zebu_admin_open\t1\n", false, true},
 		{"zk_zebu_admin_open\t0\n", true, false}, // its ACL of / is restricted
+		{"zk_zebu_admin_open_locally\t1\n", false, true},
+		{"zk_zebu_admin_open_locally\t0\n", false, false},
 		{"", true, true},
 		{"", false, false},
 	} {

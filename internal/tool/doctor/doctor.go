@@ -30,6 +30,8 @@ type State struct {
 	HasConfig                    bool // a zoo.cfg was checked
 	// ConfigAdminOpen is true if that zoo.cfg opens the AdminServer to other machines.
 	ConfigAdminOpen bool
+	// ConfigAdminOpenLocally is true if it lets all local users pass the ACLs.
+	ConfigAdminOpenLocally bool
 
 	tree    *tree // nil if it was not read
 	treeErr error

@@ -76,6 +76,7 @@ func (s *State) addConfig(o conf.Options) {
 	c, errs := conf.Inspect(o)
 	errs = append(errs, c.StartErrors()...)
 	s.HasConfig, s.ConfigAdminOpen = true, guard.MayBeOpen(c)
+	s.ConfigAdminOpenLocally = guard.MayBeOpenLocally(&c.Admin)
 	for _, failure := range slices.DeleteFunc(errs, preflight.IsMissingMyID) {
 		s.ConfigErrors = append(s.ConfigErrors, failure.Error())
 	}

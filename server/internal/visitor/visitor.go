@@ -137,7 +137,7 @@ func (in *Inspector) inspectIdentity(need guard.Need, v *guard.Visit, f *guard.F
 		v.IDs = atPort
 	}
 	v.OnlyAs = nil
-	if f.AuthLevel != guard.Anonymous || !f.FromOtherMachine() || f.Policy == conf.AnonymousAllow {
+	if f.AuthLevel != guard.Anonymous || f.CountsAsLocal() || f.Policy == conf.AnonymousAllow {
 		return
 	}
 	v.OnlyAs = atPort

@@ -209,6 +209,13 @@ etcd.clientCertAuth=true
 {{- if (.Values.jaas).secretName }}
 authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider
 {{- end }}
+{{- /* An existing release keeps the default of this key, on which its backup jobs may rely. */}}
+{{- $owner := "zebu.admin.anonymous=owner" }}
+{{- $existing := (lookup "v1" "ConfigMap" .Release.Namespace (include "zebu.name" .)).data }}
+{{- $keepsDefault := and $existing (not (contains $owner (get $existing "zoo.cfg"))) }}
+{{- if not (or $keepsDefault (hasKey (.Values.config | default dict) "zebu.admin.anonymous")) }}
+{{ $owner }}
+{{- end }}
 {{- $reserved := "^(server\\..*|dynamicConfigFile|dataDir|(c|secureC)lientPort.*|(reconfig|standalone)Enabled)$" }}
 {{- range $key, $value := .Values.config }}
 {{- if regexMatch $reserved $key }}{{ fail (printf "config: the chart sets %s itself" $key) }}{{ end }}
