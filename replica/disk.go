@@ -25,6 +25,7 @@ func (m *Member) trackWrites(writes []zab.Write) (issued []zab.Write, stateFirst
 		case zab.AppendTxn:
 			m.writes.lastLogged = w.Txn.Zxid
 			if text := reconfigTxn(w.Txn.Data); text != nil {
+				m.commitPreviousProposal(w.Txn.Zxid)
 				if proposed := m.recordProposedConfig(text); proposed != nil {
 					save := zab.Write{Kind: zab.SaveConfig, Config: text}
 					m.writes.others = append(m.writes.others, save)

@@ -71,11 +71,7 @@ func (m *Member) Ready() (out Ready) {
 	e := m.el.Ready()
 	out.Notifications = m.describeHistory(e.Messages)
 	if e.Config != nil {
-		m.committed = e.Config
-		if m.lastSeen != nil && m.lastSeen.Version <= e.Config.Version {
-			m.lastSeen = nil
-		}
-		m.nextReady.config = e.Config
+		m.setCommitted(e.Config)
 	}
 	if e.Decision != nil {
 		m.startRole(e.Decision)
@@ -209,10 +205,10 @@ func (m *Member) serve(designated proto.ServerID) {
 		m.serveObservers()
 		c = m.committedNewLeaderConfig()
 	}
-	// A later configuration may have been committed meanwhile. The same one may already be in
-	// force, from a notification. It must still be activated, because only that completes it on
-	// disk.
-	if m.o.Reconfig && c != nil && c != m.committed && c.Version >= m.committed.Version {
+	// A learner may have the same configuration already, for example from a notification. It must
+	// still activate it, because only that completes it on disk.
+	unchanged := m.leader != nil && c == m.committed
+	if m.o.Reconfig && c != nil && !unchanged {
 		m.activate(committedReconfig{config: c, leader: leader, zxid: c.Version})
 	}
 	m.recordVoters()

@@ -85,6 +85,29 @@ func (m *Member) recordProposedConfig(text []byte) *quorum.Config {
 	return c
 }
 
+// commitPreviousProposal is called before the reconfiguration with zxid next is logged. A leader
+// proposes one at a time, so its previous one has been committed, even if this server has not
+// handled the commit yet. That configuration must be saved as committed before the next proposal
+// replaces it. Otherwise this server could be elected without any of its voters.
+func (m *Member) commitPreviousProposal(next proto.Zxid) {
+	previous := m.lastSeen
+	if previous == nil || previous.Version >= next {
+		return
+	}
+	fromSameLeader := previous.Version.Epoch() == next.Epoch() || previous == m.reconfig.fromLeader
+	if fromSameLeader {
+		m.setCommitted(previous)
+	}
+}
+
+// setCommitted records a committed configuration, and has the caller save it.
+func (m *Member) setCommitted(c *quorum.Config) {
+	m.committed, m.nextReady.config = c, c
+	if m.lastSeen != nil && m.lastSeen.Version <= c.Version {
+		m.lastSeen = nil
+	}
+}
+
 // committedNewLeaderConfig returns the configuration that came with NEWLEADER, or nil if that is
 // only proposed. Its commit will activate it
 // (docs/protocol/reconfiguration.md#joining-during-a-change).
@@ -109,10 +132,10 @@ func (m *Member) newestConfig() *quorum.Config {
 // (docs/protocol/reconfiguration.md#commit).
 func (m *Member) activate(a committedReconfig) {
 	before := m.committed
-	m.committed, m.nextReady.config = a.config, a.config
-	if m.lastSeen != nil && m.lastSeen.Version <= a.config.Version {
-		m.lastSeen = nil
+	if a.config.Version < before.Version {
+		return // a later configuration has been committed meanwhile
 	}
+	m.setCommitted(a.config)
 	m.el.SetConfigs(m.now(), m.committed, m.lastSeen)
 	if m.master != nil {
 		m.master.SetConfig(m.committed)

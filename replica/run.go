@@ -26,7 +26,7 @@ type MemberIO interface {
 	CloseLink(zab.Drop) error
 	// QueryLog looks something up in the log on disk and passes the answer to [Member.LogAnswer].
 	QueryLog(zab.LogQuery) error
-	// SetConfig puts a committed configuration into force.
+	// SetConfig puts a committed configuration into force. It must be durable before later writes.
 	SetConfig(*quorum.Config) error
 	// SetRole opens and closes quorum links as a new role requires.
 	SetRole(*Role) error
@@ -43,8 +43,9 @@ var errOutputOutsideDeliver = errors.New("replica: replies were made outside of 
 //
 //  1. [Member.Ready] says what is due.
 //  2. io starts the writes, sends the notifications and messages, closes links and queries the log.
-//     This comes first, because the disk and the other servers are the slow part.
-//  3. io puts a new configuration and a new role into force.
+//     This comes first, because the disk and the other servers are the slow part. Only a newly
+//     committed configuration is saved before, because a write may replace its proposal.
+//  3. io puts a new role into force.
 //  4. io calls [Member.Deliver], which applies committed transactions, and sends the replies.
 //  5. [Member.Continue] handles what the deliveries have led to, for example by planning a request
 //     that a learner has forwarded. The next round returns the results.
@@ -101,13 +102,13 @@ func (r *Ready) perform(io MemberIO) error {
 			return err
 		}
 	}
-	if err := r.send(io); err != nil {
-		return err
-	}
 	if r.Config != nil {
 		if err := io.SetConfig(r.Config); err != nil {
 			return err
 		}
+	}
+	if err := r.send(io); err != nil {
+		return err
 	}
 	if r.Role != nil {
 		if err := io.SetRole(r.Role); err != nil {

@@ -104,3 +104,41 @@ func crashWhileJoiningKeepsProposal(t testing.TB) {
 	}
 	s.finish()
 }
+
+// A follower gets the commit of one reconfiguration together with the proposal of the next, and
+// then loses its leader. The proposal replaces the first configuration on disk, so that one must be
+// in force before. Otherwise the follower could lead without any of its voters.
+func proposalRightAfterCommit(t testing.TB) {
+	s := newScript(t, 1, func(o *Options) {
+		withReconfig(o)
+		o.Turn = 5 * Millisecond
+	})
+	leader, c := s.currentLeader(), s.clients[0]
+	s.write(c, 0)
+	s.move(c, leader)
+	follower, uninformed := s.others(leader)[0], s.others(leader)[1]
+	s.Cut(leader.node, uninformed.node)
+	s.onceBefore(follower, proto.PacketProposal, func() { s.Cut(leader.node, follower.node) })
+	c.requestMembers(leader)
+	s.await("the first change", s.ready)
+	s.await("the leader's disk", func() bool { return !leader.writing })
+	first := leader.m.Config().Version
+
+	// The leader never saves the second proposal, so it is a quorum by itself after its crash.
+	leader.HangDisk(Second)
+	c.requestMembers(s.hosts...)
+	s.await("the second proposal", func() bool { return leader.m.LastSeen() != nil })
+	s.RunUntil(s.now + 20*s.o.Latency)
+	s.onceBefore(follower, proto.PacketProposal, func() {
+		s.breakLink(follower)
+		s.Isolate(leader, true, true)
+		leader.Crash(false)
+	})
+	s.Heal(leader.node, follower.node)
+	s.RunUntil(s.now + 10*Second)
+	if got := follower.m.Config().Version; got != first || follower.m.Serving() {
+		t.Fatalf("the follower has configuration %s, want %s and no leader:%s",
+			lazyZxid(got), lazyZxid(first), s.describe())
+	}
+	s.finish()
+}

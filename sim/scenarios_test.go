@@ -664,6 +664,7 @@ var scenarios = []scenario{
 	{"a learner joins during a reconfig", joinDuringReconfig, []string{"ProposedConfigActivated"}},
 	{"a reconfiguration needs a follower that joins", followerReturnsForReconfig, nil},
 	{"a crash while joining a reconfiguration", crashWhileJoiningKeepsProposal, nil},
+	{"a proposal right after a commit", proposalRightAfterCommit, []string{"ConfigSkipped"}},
 	{"a failed removal", failedRemovalStaysFailed, []string{"FailedProposalKept"}},
 	{"an election after a failed removal", failedRemovalBlocksNoElection, nil},
 	{"two failed reconfigurations", twoFailedReconfigs, []string{"FailedProposalKept"}},
