@@ -2,7 +2,7 @@ package mirror
 
 // The number of a sequential node is the number of children that its parent has ever had. A copied
 // parent has had only those that were copied. So new sequential nodes would get the names of copied
-// ones, or sort before them.
+// ones, sort before them, or repeat the numbers of deleted ones.
 //
 // No request sets that counter. It is advanced by transactions that create and delete one child
 // again and again. No reader sees that child, and an interruption leaves nothing behind.
@@ -30,6 +30,8 @@ const (
 	DefaultCounterSteps = 10_000_000
 
 	sequenceDigits = 10
+	// noName stands in Mirror.sequential for the children that are not copied.
+	noName = -1
 	// smallNumber is the number below which each name with ten digits counts as sequential, because
 	// that costs little. A higher number must be below the source's counter. Otherwise it is
 	// something else, such as a time.
@@ -39,8 +41,8 @@ const (
 	counterRequests = 4
 )
 
-// ErrCounterBehind reports that new sequential children of a node may get the numbers of copied
-// ones, or lower numbers.
+// ErrCounterBehind reports that new sequential children of a node may get numbers that the
+// source has given out.
 var ErrCounterBehind = errors.New("the counter for sequential children is behind their names")
 
 // ErrCounterLimit is the cause of [ErrCounterBehind] if Options.CounterSteps is too low.
@@ -66,13 +68,47 @@ func (m *Mirror) recordSequential(path string) {
 // recordNumber is like recordSequential for the absolute paths at both ends.
 func (m *Mirror) recordNumber(src, dst string) {
 	n, ok := sequenceNumber(dst)
-	if ok && !m.verify && !m.o.Destination.Etcd && m.o.CounterSteps >= 0 {
+	if ok && m.advancesCounters() {
 		p := parents{parent(src), parent(dst)}
 		m.sequential[p] = append(m.sequential[p], n)
 	}
 }
 
-// advanceCounters advances the destination's counters beyond the recorded numbers.
+// recordCounter records that the destination needs the counter of the source, because the names of
+// the copied children do not show all numbers that were given out.
+func (m *Mirror) recordCounter(p parents) {
+	if m.advancesCounters() && !m.o.Source.Etcd {
+		m.sequential[p] = append(m.sequential[p], noName)
+	}
+}
+
+// recordOmitted records the counter of the parent if a sequential node is not copied.
+func (m *Mirror) recordOmitted(path string) {
+	if _, ok := sequenceNumber(path); ok {
+		m.recordCounter(m.atBothEnds(parent(path)))
+	}
+}
+
+// recordDeletions records the counter of a node that has had more children than it has now.
+func (m *Mirror) recordDeletions(v *visit) {
+	p, created := m.atBothEnds(v.path), int(v.src.counter)
+	if p.src == "/" {
+		created++ // the counter does not include /zookeeper
+	}
+	if created > len(v.src.children) {
+		m.recordCounter(p)
+	}
+}
+
+func (m *Mirror) atBothEnds(path string) parents {
+	return parents{m.o.Source.abs(path), m.o.Destination.abs(path)}
+}
+
+func (m *Mirror) advancesCounters() bool {
+	return !m.verify && !m.o.Destination.Etcd && m.o.CounterSteps >= 0
+}
+
+// advanceCounters advances the recorded counters of the destination.
 func (m *Mirror) advanceCounters(ctx context.Context) error {
 	defer clear(m.sequential)
 	defer clear(m.planned)
@@ -129,7 +165,8 @@ func (m *Mirror) advanceCounter(ctx context.Context, p parents) (advanced bool, 
 		return false, err
 	}
 	current += m.planned[p.dst]
-	if slices.Max(m.sequential[p]) < current {
+	needsCounter := slices.Contains(m.sequential[p], noName)
+	if !needsCounter && slices.Max(m.sequential[p]) < current {
 		return false, nil
 	}
 	limit, err := m.src.counter(ctx, p.src)
@@ -142,10 +179,25 @@ func (m *Mirror) advanceCounter(ctx context.Context, p parents) (advanced bool, 
 			steps = max(steps, int(n)+1-int(current))
 		}
 	}
-	switch {
-	case steps > cmp.Or(m.o.CounterSteps, DefaultCounterSteps):
-		return false, &nodeError{fmt.Errorf("it needs %d steps; %w", steps, ErrCounterLimit)}
-	case steps == 0 || m.o.DryRun:
+	needed := steps
+	if needsCounter {
+		needed = max(steps, int(limit)-int(current))
+	}
+	allowed := cmp.Or(m.o.CounterSteps, DefaultCounterSteps)
+	if needed <= allowed {
+		return m.takeSteps(ctx, p, needed)
+	}
+	if steps <= allowed { // new children can at least follow the copied ones
+		if _, err := m.takeSteps(ctx, p, steps); err != nil {
+			return false, err
+		}
+	}
+	return false, &nodeError{fmt.Errorf("it needs %d steps; %w", needed, ErrCounterLimit)}
+}
+
+// takeSteps advances the destination's counter by steps, and reports whether it has done so.
+func (m *Mirror) takeSteps(ctx context.Context, p parents, steps int) (advanced bool, err error) {
+	if steps == 0 || m.o.DryRun {
 		return steps > 0, nil
 	}
 	err = m.dst.(*zkStore).advance(ctx, p.dst, steps, &m.count.stepsLeft)

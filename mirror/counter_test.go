@@ -10,6 +10,7 @@ import (
 	"zebu/internal/dev/wait"
 	"zebu/mirror"
 	"zebu/proto"
+	"zebu/znode"
 )
 
 func must(t *testing.T, err error) {
@@ -105,4 +106,44 @@ func TestFollowAdvancesCounters(t *testing.T) {
 	if got := enqueue(t, c, "/d/n"); got != "/d/n0000000021" {
 		t.Errorf("created %s", got)
 	}
+}
+
+func TestCopyKeepsNumbersOfDeletedChildren(t *testing.T) {
+	c, addr := startServer(t)
+	createNodes(t, c, "/s", "/s/ids", "/s/lock", "/s/q")
+	consume(t, c, "/s/ids", 50)
+	lock := client.Create{Path: "/s/lock/n", ACL: client.OpenACL(), Mode: proto.EphemeralSequential}
+	_, _, err := c.Create(t.Context(), lock)
+	must(t, err)
+	consume(t, c, "/s/q", 5)
+	enqueue(t, c, "/s/q/")
+	consume(t, c, "/s/q", 200) // above the limit, unlike the name
+
+	p, _ := run(t, mirror.Options{CounterSteps: 100}, addr+"/s", addr+"/d", (*mirror.Mirror).Copy)
+	if p.CountersBehind != 1 {
+		t.Errorf("%d counters are behind, want 1", p.CountersBehind)
+	}
+	for _, want := range []string{"/d/ids/0000000050", "/d/lock/0000000001", "/d/q/0000000006"} {
+		expect(t, "the next child", enqueue(t, c, want[:len(want)-10]), want)
+	}
+}
+
+func TestRestoreKeepsCounters(t *testing.T) {
+	l := znode.NewLoader(znode.Options{})
+	must(t, l.AddACL(1, savedACL))
+	for _, path := range []string{"", "/p", "/p/a", "/p/a/ids", "/p/a/more"} {
+		must(t, l.AddNode(path, nil, 1, &proto.StatPersisted{Cversion: 50}))
+	}
+	saved, err := l.Finish(1)
+	must(t, err)
+	c, addr := startServer(t)
+	createNodes(t, c, "/old", "/old/ids", "/old/more")
+	consume(t, c, "/old/more", 70)
+	for _, to := range []string{"/p/a", "/old"} {
+		restore(t, mirror.Options{}, mirror.Saved{Tree: saved}, "/p/a", addr+to)
+	}
+	for _, parent := range []string{"/p/", "/p/a/", "/p/a/ids/", "/old/", "/old/ids/"} {
+		expect(t, "the next child", enqueue(t, c, parent), parent+"0000000050")
+	}
+	expect(t, "a counter that was ahead", enqueue(t, c, "/old/more/"), "/old/more/0000000070")
 }

@@ -114,6 +114,7 @@ func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
 			m.count.changes.Add(1)
 			absent := v.src == nil || (v.src.ephemeral && !m.o.Ephemerals)
 			if v.err == nil && absent {
+				m.recordOmitted(v.path)
 				gone, err := m.planDeletion(ctx, v)
 				if err != nil {
 					return m.contextCause(ctx, err)

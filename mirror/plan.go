@@ -28,10 +28,14 @@ func (m *Mirror) plan(v *visit) (changes []change, extra []string) {
 		m.fail(v.path, v.err)
 		return nil, nil
 	case s == nil:
+		m.recordOmitted(v.path)
 		return nil, nil // deleted since its parent was read
 	}
 	if s.ephemeral && !m.o.Ephemerals {
 		m.count.ephemerals.Add(1)
+		if v.selected {
+			m.recordOmitted(v.path)
+		}
 		if len(s.children) == 0 { // an etcd key with a lease can have keys below it
 			return nil, nil
 		}
@@ -110,6 +114,7 @@ func (m *Mirror) removeData(v *visit, data bool) []change {
 func (m *Mirror) recordSourceNode(v *visit) {
 	if v.selected {
 		m.recordSequential(v.path)
+		m.recordDeletions(v)
 	}
 	if v.selected && isSequential(v.path) {
 		m.count.sequential.Add(1)

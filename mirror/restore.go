@@ -82,6 +82,7 @@ func (m *Mirror) restoreParents(ctx context.Context, z *zkStore) error {
 		if m.o.Source.Root == z.root {
 			n = all.node(abs, false)
 			m.recordNumber(abs, abs)
+			m.recordCounter(parents{abs, abs})
 		}
 		ch := creation(abs, n, n.acl)
 		if m.o.DryRun {
@@ -120,7 +121,9 @@ func (s *savedTree) node(abs string, withChildren bool) *node {
 	if saved == nil {
 		return nil
 	}
-	n := &node{data: saved.Data(), acl: s.tree.ACL(saved)}
+	var stat proto.Stat
+	s.tree.Stat(saved, &stat)
+	n := &node{data: saved.Data(), acl: s.tree.ACL(saved), counter: counterOf(&stat)}
 	switch owner := saved.Owner(); {
 	case owner == proto.ContainerOwner:
 		n.mode = proto.Container
@@ -140,11 +143,10 @@ func (s *savedTree) node(abs string, withChildren bool) *node {
 }
 
 func (s *savedTree) counter(_ context.Context, abs string) (int32, error) {
-	var stat proto.Stat
-	if n := s.tree.Lookup(abs); n != nil {
-		s.tree.Stat(n, &stat)
+	if n := s.node(abs, false); n != nil {
+		return n.counter, nil
 	}
-	return counterOf(&stat), nil
+	return 0, nil
 }
 
 func (s *savedTree) watch(context.Context, *changeQueue) error {

@@ -166,6 +166,7 @@ type node struct {
 	noKey     bool // an etcd path without a key of its own, but with keys below it
 
 	version, aclVersion int32            // only ZooKeeper has them
+	counter             int32            // see source.counter
 	revision            int64            // only etcd has it
 	mode                proto.CreateMode // only a saved state shows containers and TTL nodes
 	ttl                 int64

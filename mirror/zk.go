@@ -260,7 +260,7 @@ func (z *zkStore) read(ctx context.Context, path string, acl bool) (*node, error
 		data, stat, err := c.Get(ctx, abs, false)
 		aclErr := both.Wait()
 		n.data, n.ephemeral = data, stat.EphemeralOwner != 0
-		n.version, n.aclVersion = stat.Version, stat.Aversion
+		n.version, n.aclVersion, n.counter = stat.Version, stat.Aversion, counterOf(&stat)
 		if err == nil && stat.NumChildren > 0 {
 			n.children, _, err = c.Children(ctx, abs, false)
 		}
