@@ -22,6 +22,8 @@ import (
 type State struct {
 	Backup *Backup
 	Time   time.Time // a time at which the ensemble had this state
+	// ClockWarning says why this may not be the state at the time of the target, or is "".
+	ClockWarning string
 
 	rep  *replica.Replica
 	keys *keySpace
@@ -29,6 +31,14 @@ type State struct {
 
 // Load checks and reads the files that are needed for a target.
 func (d *Dir) Load(ctx context.Context, t Target, progress Progress) (*State, error) {
+	var clockWarning string
+	if t.Time != nil {
+		z, warning, err := d.zxidAt(ctx, *t.Time, progress)
+		if err != nil {
+			return nil, err
+		}
+		t.Zxid, clockWarning = &z, warning
+	}
 	b, err := d.find(t)
 	if err != nil {
 		return nil, err
@@ -37,8 +47,9 @@ func (d *Dir) Load(ctx context.Context, t Target, progress Progress) (*State, er
 		return nil, err
 	}
 	s := &State{
-		Backup: b,
-		Time:   b.First.Time,
+		Backup:       b,
+		Time:         b.First.Time,
+		ClockWarning: clockWarning,
 		rep: replica.New(replica.Options{
 			Etcd: true,
 			Znode: znode.Options{
@@ -84,7 +95,7 @@ func (s *State) load(ctx context.Context, t Target, progress Progress) error {
 		}
 		s.Time = b.Last.Time
 	}
-	if t.Time != nil && t.Time.Before(b.Last.Time) {
+	if t.Time != nil && (s.Zxid() < b.Last.Zxid || t.Time.Before(b.Last.Time)) {
 		s.Time = *t.Time
 	}
 	return s.keys.commit()

@@ -1,46 +1,76 @@
 package backup
 
 import (
+	"context"
 	"fmt"
 	"time"
 
 	"zebu/proto"
 )
 
-// Target selects a state. At most one field is set. The zero value selects the last state.
+// Target selects a state. Callers set at most one field. The zero value selects the last state.
 type Target struct {
 	Zxid *proto.Zxid // exactly this one
-	Time *time.Time  // the last state that is not after this time
+	Time *time.Time  // the state at this time; see [Timeline]
 }
 
 func (t Target) endsAt(z proto.Zxid) bool { return t.Zxid != nil && *t.Zxid == z }
 
-// Excludes reports whether a transaction is after the target.
-func (t Target) Excludes(hdr *proto.TxnHeader) bool {
-	afterZxid := t.Zxid != nil && hdr.Zxid > *t.Zxid
-	afterTime := t.Time != nil && int64(hdr.Time) > t.Time.UnixMilli()
-	return afterZxid || afterTime
+// Excludes reports whether a transaction is after the target's zxid, if there is one.
+func (t Target) Excludes(hdr *proto.TxnHeader) bool { return t.Zxid != nil && hdr.Zxid > *t.Zxid }
+
+// zxidAt returns the state at a time, and the warning of [Timeline.Find]. It reads all logs,
+// because the times in the manifests do not show whether the clock went back.
+func (d *Dir) zxidAt(
+	ctx context.Context, at time.Time, progress Progress,
+) (z proto.Zxid, warning string, err error) {
+	line, last := Timeline{Target: at}, proto.Zxid(-1)
+	damageAfter := map[proto.Zxid]error{}
+	add := func(hdr *proto.TxnHeader, _ []byte) error {
+		if hdr.Zxid > last {
+			delete(damageAfter, last) // this log overlaps the damaged one
+			last = hdr.Zxid
+			line.Add(last, time.UnixMilli(int64(hdr.Time)))
+		}
+		return nil
+	}
+	for _, b := range d.Backups {
+		if b.First.Zxid > last {
+			last = b.First.Zxid
+			line.Add(last, b.First.Time)
+		}
+		if b.Last.Zxid > last {
+			damage := b.readLog(ctx, Target{}, progress, add)
+			damageAfter[last] = damage
+		}
+		if err := ctx.Err(); err != nil {
+			return 0, "", err
+		}
+	}
+	z, warning, found := line.Find()
+	if !found {
+		return 0, "", fmt.Errorf("the backups in %s begin at %s",
+			d.Path, FormatTime(d.Backups[0].First.Time))
+	}
+	return z, warning, damageAfter[z]
 }
 
 // find returns the backup for a target. A log can continue beyond the next snapshot, so the newest
-// snapshot does not always lead to the last state.
+// snapshot does not always lead to the last state. A time only chooses among the backups that have
+// the zxid, so that it can avoid a later snapshot that is damaged.
 func (d *Dir) find(t Target) (found *Backup, err error) {
 	for _, b := range d.Backups {
 		switch {
 		case t.Zxid != nil && (*t.Zxid < b.First.Zxid || *t.Zxid > b.Last.Zxid):
-		case t.Time != nil && t.Time.Before(b.First.Time):
+		case found != nil && t.Time != nil && t.Time.Before(b.First.Time):
 		case found == nil || b.Last.Zxid >= found.Last.Zxid:
 			found = b
 		}
 	}
-	switch {
-	case found != nil:
-		return found, nil
-	case t.Zxid != nil:
+	if found == nil {
 		return nil, fmt.Errorf("no backup in %s contains zxid %v", d.Path, *t.Zxid)
 	}
-	return nil, fmt.Errorf("the backups in %s begin at %s",
-		d.Path, FormatTime(d.Backups[0].First.Time))
+	return found, nil
 }
 
 // FormatTime returns a time in UTC, with the precision of transactions.

@@ -64,7 +64,12 @@ func (s backups) State(
 	if err != nil {
 		return nil, err
 	}
-	state := &State{Zxid: loaded.Zxid(), Time: loaded.Time, close: loaded.Close}
+	state := &State{
+		Zxid:         loaded.Zxid(),
+		Time:         loaded.Time,
+		ClockWarning: loaded.ClockWarning,
+		close:        loaded.Close,
+	}
 	if etcd {
 		state.Keys = loaded.Store()
 	} else {

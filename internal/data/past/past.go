@@ -83,6 +83,8 @@ type State struct {
 	Zxid proto.Zxid
 	// Time is the time of the target, or the last one before it that the source covers.
 	Time time.Time
+	// ClockWarning says why this may not be the state at the time of the target, or is "".
+	ClockWarning string
 	// MayBeUncommitted says that the last transactions of the state may not have been committed.
 	MayBeUncommitted bool
 

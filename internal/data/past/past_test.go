@@ -173,3 +173,16 @@ func TestSelection(t *testing.T) {
 		}
 	}
 }
+
+func TestStateAfterClockStep(t *testing.T) {
+	d := pasttest.New(t)
+	for i, wrong := range []proto.Millis{0, 7200_000, 0, 0} {
+		d.ClockError = wrong
+		d.Create(1, fmt.Sprint("/n", i), false)
+	}
+	target := backup.Target{Time: new(time.UnixMilli(3500))}
+	s, err := open(t, d.Path, "").State(t.Context(), target, false, nil)
+	if err != nil || s.Zxid != 3 || s.ClockWarning == "" {
+		t.Errorf("got %+v, %v; want zxid 0x3 and a warning", s, err)
+	}
+}

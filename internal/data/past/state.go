@@ -16,7 +16,16 @@ import (
 func (d *dataDir) State(
 	ctx context.Context, t backup.Target, etcd bool, _ backup.Progress,
 ) (*State, error) {
-	f := finder{target: t}
+	f := finder{target: t, end: t}
+	var clockWarning string
+	if t.Time != nil {
+		times := timeReader{backup.Timeline{Target: *t.Time}}
+		if err := d.Read(ctx, &times); err != nil {
+			return nil, err
+		}
+		z, warning, _ := times.Find() // without a state, all transactions are after z
+		f.end, clockWarning = backup.Target{Zxid: &z}, warning
+	}
 	if err := d.Read(ctx, &f); err != nil {
 		return nil, err
 	}
@@ -30,7 +39,7 @@ func (d *dataDir) State(
 	case f.gap != nil && (t.Time == nil || f.gap.Damage != nil):
 		return nil, fmt.Errorf("%v; the last state before that has zxid %v", f.gap, f.zxid)
 	}
-	s := &State{Zxid: f.zxid, Time: f.time}
+	s := &State{Zxid: f.zxid, Time: f.time, ClockWarning: clockWarning}
 	s.MayBeUncommitted = f.zxid == f.last && d.MayBeUncommitted(f.zxid, f.time, f.time)
 	if t.Time != nil && f.passed && f.gap == nil {
 		s.Time = *t.Time
@@ -41,9 +50,22 @@ func (d *dataDir) State(
 	return s, d.loadTree(ctx, s, f.runFirst)
 }
 
+// timeReader is a [Reader] that fills a timeline.
+type timeReader struct{ backup.Timeline }
+
+func (*timeReader) Begin(*Run) error { return nil }
+
+func (*timeReader) Gap(Gap) error { return nil }
+
+func (r *timeReader) Txn(rec *storage.Record) error {
+	r.Add(rec.Header.Zxid, TimeOf(&rec.Header))
+	return nil
+}
+
 // finder is a [Reader] that finds the transaction at a target.
 type finder struct {
 	target backup.Target
+	end    backup.Target // the target, with a zxid in place of a time
 
 	zxid     proto.Zxid
 	time     time.Time
@@ -82,7 +104,7 @@ func (f *finder) Txn(rec *storage.Record) error {
 		}
 	}
 	f.last = z
-	f.passed = f.passed || f.target.Excludes(&rec.Header)
+	f.passed = f.passed || f.end.Excludes(&rec.Header)
 	if !f.passed {
 		f.zxid, f.time, f.run, f.runFirst, f.gap = z, at, f.current, f.currentFirst, nil
 	}

@@ -48,6 +48,9 @@ func (r *Restore) reportState(s *backup.State) error {
 		r.out.warnf("no backup covers %s; this state is %v older", backup.FormatTime(*t),
 			t.Sub(s.Time).Round(time.Millisecond))
 	}
+	if s.ClockWarning != "" {
+		r.out.warnf("%s", s.ClockWarning)
+	}
 	if wrong := s.DigestMismatches(); wrong > 0 {
 		r.out.warnf("after %d transactions the digest of the znodes is not the leader's: "+
 			"the members of the old ensemble had different data", wrong)

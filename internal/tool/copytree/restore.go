@@ -77,6 +77,9 @@ func (j *Job) openRestore(ctx context.Context) (*mirror.Mirror, error) {
 		j.progress.Println(fmt.Sprintf("warning: no log covers %s; this state is %v older",
 			backup.FormatTime(*t), t.Sub(s.Time).Round(time.Millisecond)))
 	}
+	if s.ClockWarning != "" {
+		j.progress.Println("warning: " + s.ClockWarning)
+	}
 	if s.MayBeUncommitted {
 		j.progress.Println("warning: this is the end of a member's log; if it had no quorum " +
 			"then, the last transactions may not be committed")

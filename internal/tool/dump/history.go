@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"zebu/internal/data/backup"
 	"zebu/internal/data/past"
 	"zebu/proto"
 	"zebu/storage"
@@ -48,6 +49,9 @@ func (h *History) Run(ctx context.Context, out io.Writer) (err error) {
 		return err
 	}
 	r.summary.Notes = append(r.summary.Notes, r.clients.notes()...)
+	if note := clockNote(&r.times, h.Only); note != "" {
+		r.summary.Notes = append(r.summary.Notes, note)
+	}
 	return errors.Join(r.printSummary(source), r.damageError())
 }
 
@@ -68,6 +72,7 @@ type historyReader struct {
 	previous   proto.Zxid // the state before the current transaction; 0 if it is unknown
 	runs       map[proto.SessionID]deletionRun
 	summary    historySummary
+	times      backup.Timeline
 	lastChange proto.TxnHeader // the transaction of the last printed change
 }
 
@@ -143,6 +148,7 @@ func (r *historyReader) Begin(run *past.Run) error {
 func (r *historyReader) Txn(rec *storage.Record) (err error) {
 	hdr := &rec.Header
 	r.summary.cover(hdr)
+	r.times.Add(hdr.Zxid, past.TimeOf(hdr))
 	var changes []change
 	if hdr.Type == proto.OpEtcd {
 		changes, err = r.keyChanges(rec)

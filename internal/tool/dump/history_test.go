@@ -191,3 +191,19 @@ func TestDumpOfDirectory(t *testing.T) {
 		t.Errorf("with a damaged log: %v\n%s", err, out)
 	}
 }
+
+func TestTimesAfterClockStep(t *testing.T) {
+	d := pasttest.New(t)
+	d.ClockError = 7200_000
+	d.Create(alice, "/a", false)
+	d.ClockError = 0
+	d.Create(alice, "/b", false)
+	const note = "# --since and --until may hide changes, because the clock went back"
+	only := past.Selection{Path: "/a", Until: time.Unix(10, 0)}
+	expectHistory(t, History{Dir: d.Path, Only: only}, "# Changes: 0...", note+"...")
+	var out strings.Builder
+	err := Logs(t.Context(), &out, []string{d.Path}, Format{}, only)
+	if err != nil || !strings.Contains(out.String(), note) {
+		t.Errorf("got %q, %v; want %q", &out, err, note)
+	}
+}

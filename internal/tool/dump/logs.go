@@ -27,11 +27,25 @@ func Logs(ctx context.Context, out io.Writer, names []string, f Format, only pas
 		p.names = only.Names()
 	}
 	for _, name := range names {
-		if err := p.print(ctx, name); err != nil {
+		p.times = backup.Timeline{} // the files can be in any order
+		err := p.print(ctx, name)
+		if note := clockNote(&p.times, only); err == nil && note != "" && !p.json {
+			err = p.line(nil, "# "+note)
+		}
+		if err != nil {
 			return errors.Join(w.Flush(), err)
 		}
 	}
 	return errors.Join(w.Flush(), p.damageError())
+}
+
+// clockNote returns a warning if times are selected although the clock went back, or else "".
+func clockNote(times *backup.Timeline, only past.Selection) string {
+	selectsAll := only.Since.IsZero() && only.Until.IsZero()
+	if selectsAll || times.LastStep() == "" {
+		return ""
+	}
+	return "--since and --until may hide changes, because " + times.LastStep() + "."
 }
 
 // output prints lines of text, or objects.
@@ -87,6 +101,7 @@ type logPrinter struct {
 	data  bool
 	only  past.Selection
 	names past.Names // nil selects also the transactions without a path
+	times backup.Timeline
 }
 
 func (p *logPrinter) print(ctx context.Context, name string) error {
@@ -137,6 +152,7 @@ func (*logPrinter) Begin(*past.Run) error { return nil }
 
 // Txn implements [past.Reader].
 func (p *logPrinter) Txn(rec *storage.Record) error {
+	p.times.Add(rec.Header.Zxid, past.TimeOf(&rec.Header))
 	if !p.only.HasTime(past.TimeOf(&rec.Header)) {
 		return nil
 	}

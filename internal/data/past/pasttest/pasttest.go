@@ -21,6 +21,8 @@ import (
 type Dir struct {
 	Path string
 	Zxid proto.Zxid // of the last transaction
+	// ClockError is added to the times of further transactions.
+	ClockError proto.Millis
 
 	t     *testing.T
 	state *replica.Replica
@@ -56,7 +58,7 @@ type Body interface{ Append([]byte) []byte }
 // Txn logs a transaction. body can be nil.
 func (d *Dir) Txn(session proto.SessionID, cxid int32, op proto.OpCode, body Body) {
 	d.Zxid++
-	at := proto.Millis(d.Zxid.Counter()) * 1000
+	at := proto.Millis(d.Zxid.Counter())*1000 + d.ClockError
 	hdr := proto.TxnHeader{ClientID: session, Cxid: cxid, Zxid: d.Zxid, Time: at, Type: op}
 	var encoded []byte
 	if body != nil {
