@@ -3,6 +3,7 @@ package dist
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 )
 
@@ -68,6 +69,25 @@ func TestInitialize(t *testing.T) {
 	want(t, out, "No myid was written.")
 	if _, err := os.Stat(snapshot); err == nil || code != 0 {
 		t.Errorf("--force: exit code %d, and the data is still there", code)
+	}
+}
+
+func TestInitializeBesideRunningServer(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux shows which files are open")
+	}
+	b := install(t, "")
+	b.write(t, b.cfg, "dataDir="+b.dir+"/new\n")
+	b.run(t, "zkServer-initialize.sh")
+	log, err := os.Create(b.dir + "/new/version-2/log.1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	out, code := b.run(t, "zkServer-initialize.sh", "--force")
+	want(t, out, "a server is running")
+	if _, err := os.Stat(log.Name()); err != nil || code != 1 {
+		t.Errorf("got exit code %d and %v, want 1 and the log", code, err)
 	}
 }
 

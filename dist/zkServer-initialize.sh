@@ -59,8 +59,7 @@ for dir in "$datadir" "$logdir"; do
 		echo "Error: $dir/version-2 already exists. Use --force to remove it." >&2
 		exit 1
 	fi
-	lock=$dir/version-2/zebu.lock
-	if [[ -e $lock ]] && type -P flock >/dev/null && ! flock -n "$lock" true; then
+	if ! "$ZEBU" datadir check-stopped -- "$dir"; then
 		echo "Error: a server is running on $dir" >&2
 		exit 1
 	fi

@@ -7,16 +7,18 @@ import (
 	"syscall"
 	"time"
 
+	"go.uber.org/zap"
+
+	"zebu/internal/data/history"
 	"zebu/server/internal/delay"
 	"zebu/server/internal/env"
-	"zebu/storage"
 )
 
 // logWriter is the goroutine that does the jobs of the [logQueue], in order.
 type logWriter struct {
-	env   *env.Env
-	store *storage.Store
-	queue *logQueue
+	env     *env.Env
+	history *history.History
+	queue   *logQueue
 	// finished returns the jobs to the loop. It has room for all batches, so that the log writer
 	// need not wait for the loop.
 	finished chan logJob
@@ -24,7 +26,7 @@ type logWriter struct {
 	slowSyncs atomic.Int64
 }
 
-// newLogWriter returns a writer that has no store yet.
+// newLogWriter returns a writer that has no history yet.
 func newLogWriter(e *env.Env) *logWriter {
 	return &logWriter{env: e, queue: newLogQueue(), finished: make(chan logJob, numBatches)}
 }
@@ -67,7 +69,7 @@ func (w *logWriter) call(job *logJob) error {
 // append writes a batch to the log and makes it durable. The log writer calls it. So does the loop
 // of a standalone server, while the log writer is idle.
 func (w *logWriter) append(job *logJob) error {
-	log, met := w.store.Log(), w.env.Metrics
+	log, met := w.history.Store.Log(), w.env.Metrics
 	now := w.env.Now()
 	w.queue.appending.Start(now)
 	defer w.queue.appending.Stop()
@@ -79,16 +81,29 @@ func (w *logWriter) append(job *logJob) error {
 	met.BatchSize.Observe(int64(job.batch.Len()))
 	met.SyncProcessorQueueSize.Observe(int64(job.batch.Len()))
 	met.SyncProcessorQueued.Add(int64(job.batch.Len()))
+	isNewLog := log.Size() == 0
 	err := log.Append(job.batch)
 	took := time.Since(start)
 	w.env.Delays.EndWrite(delay.LogDisk, now+env.Millis(took), "the transaction log", "dataLogDir")
 	if err != nil {
 		return logError(err)
 	}
+	if isNewLog && !w.history.Member { // a member does that after it has acknowledged the batch
+		w.markLogged()
+	}
 	met.SyncProcessTime.Observe(took.Milliseconds())
 	met.SyncProcessorFlushTime.Observe(took.Milliseconds())
 	met.LogTime.Observe(took.Microseconds())
 	return nil
+}
+
+// markLogged records that there are logs. The server can work without that, so it only warns if
+// dataDir is full, for example.
+func (w *logWriter) markLogged() {
+	if err := w.history.MarkLogged(); err != nil {
+		w.env.Log.Warn("cannot record that there are transaction logs: a start would not notice "+
+			"their loss", zap.Error(err))
+	}
 }
 
 // logError adds to an error of the log how to continue. No request in the failed batch has been

@@ -12,6 +12,7 @@ import (
 	"zebu/internal/access/guard"
 	"zebu/internal/data/backup"
 	"zebu/internal/data/history"
+	"zebu/internal/data/inuse"
 	"zebu/internal/etcd/peerport"
 	"zebu/internal/incident"
 	"zebu/internal/security/audit"
@@ -39,6 +40,8 @@ type Options struct {
 	Authority func(*mvcc.Store) (mvcc.Authority, error)
 	// PeerPort, if it is set, replaces the election port and the quorum port.
 	PeerPort *peerport.Port
+	// BeforeListen, if it is set, is called when the state is restored and no port is open yet.
+	BeforeListen func()
 }
 
 // Server is a standalone server or a member of an ensemble. It starts and stops the parts. Its
@@ -91,6 +94,9 @@ func New(opt Options) (*Server, error) {
 	if opt.Config == nil {
 		return nil, errors.New("server.New: Options.Config is nil")
 	}
+	if err := inuse.Check(opt.Config.DataDir, opt.Config.DataLogDir); err != nil {
+		return nil, err
+	}
 	e := env.New(opt.Config, opt.Log, opt.Metrics)
 	security, err := clients.LoadSecurity(e.Config, e.Log)
 	if err != nil {
@@ -102,7 +108,8 @@ func New(opt Options) (*Server, error) {
 		security.Close()
 		return nil, err
 	}
-	writer.store = files.Store
+	writer.history = files
+	writer.markLogged() // another program may have written the logs
 
 	s := &Server{env: e, version: opt.Version, store: files.Store, security: security}
 	s.report = status.NewReport(s, reportOptions(e, opt.Version))
@@ -120,6 +127,9 @@ func New(opt Options) (*Server, error) {
 		})
 	} else {
 		s.standalone = &standalone{loop: s.loop}
+	}
+	if opt.BeforeListen != nil {
+		opt.BeforeListen()
 	}
 	if err == nil {
 		err = asPortError(s.clients.OpenPorts())

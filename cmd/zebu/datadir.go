@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/conf"
+	"zebu/internal/data/inuse"
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/dump"
 	"zebu/storage"
@@ -18,8 +19,19 @@ func newDatadirCommand() *cobra.Command {
 		Use:   "datadir",
 		Short: "Clean up or convert data directories",
 	}
-	cmd.AddCommand(newPurgeCommand(), newForZooKeeperCommand(), newFromEtcdCommand())
+	cmd.AddCommand(newPurgeCommand(), newForZooKeeperCommand(), newFromEtcdCommand(),
+		newCheckStoppedCommand())
 	return cmd
+}
+
+func newCheckStoppedCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:    "check-stopped DIR",
+		Short:  "Fail if a server is running on a directory",
+		Hidden: true, // only zkServer-initialize.sh uses it
+		Args:   arguments(1, 1, "DIR"),
+		RunE:   func(_ *cobra.Command, args []string) error { return inuse.Check(args[0]) },
+	}
 }
 
 func newForZooKeeperCommand() *cobra.Command {

@@ -34,6 +34,8 @@ type Options struct {
 	Out io.Writer
 	// PeerPort, if it is set, replaces the election port and the quorum port.
 	PeerPort *peerport.Port
+	// Interrupt ends the wait for an election port that is in use, when it is closed. It may be nil.
+	Interrupt <-chan struct{}
 
 	member *EtcdMember // see [EtcdMember.Options]
 }
@@ -52,7 +54,8 @@ type Daemon struct {
 	adminAddr net.Addr
 }
 
-// Open restores the state and opens the ports. The caller must then call [Daemon.Run].
+// Open reserves the ports, restores the state, and then opens the ports. The caller must then call
+// [Daemon.Run].
 //
 // The errors of Open and Run carry the code for [exit.Code].
 func Open(o Options) (*Daemon, error) {
@@ -64,12 +67,18 @@ func Open(o Options) (*Daemon, error) {
 	if err != nil {
 		return nil, exit.With(exit.Invalid, err)
 	}
+	ports := reservation{}
+	defer ports.release()
+	if err := ports.take(&o); err != nil {
+		return nil, err
+	}
 	d.server, err = server.New(server.Options{
-		Config:    d.cfg,
-		Log:       d.log,
-		Version:   reportedVersion(),
-		Authority: keeper.Authority,
-		PeerPort:  o.PeerPort,
+		Config:       d.cfg,
+		Log:          d.log,
+		Version:      reportedVersion(),
+		Authority:    keeper.Authority,
+		PeerPort:     o.PeerPort,
+		BeforeListen: ports.release,
 	})
 	if err != nil {
 		return nil, serverError(err, exit.DataDir)

@@ -21,6 +21,9 @@ import (
 // before it imports or creates any data. Its errors carry the code for [exit.Code].
 func OpenEtcdMember(ctx context.Context, f *etcdflags.Flags, log *zap.Logger) (*EtcdMember, error) {
 	f.Server.DataDir = etcdmember.Dir(f.DataDir)
+	if err := checkNoOtherServer(f); err != nil {
+		return nil, err
+	}
 	if err := createSelfSigned(f); err != nil {
 		return nil, exit.With(exit.DataDir, err)
 	}

@@ -77,6 +77,7 @@ func serve(
 	tasks.Go(func() { toggleDebug(ctx, *o.Level, o.Log) })
 
 	configureRuntime(o.Config, o.Log)
+	o.Interrupt = ctx.Done()
 	restored := relaxGC()
 	d, err := daemon.Open(o)
 	restored()

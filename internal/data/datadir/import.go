@@ -20,6 +20,7 @@ import (
 	"zebu/conf"
 	"zebu/etcdfile"
 	"zebu/internal/data/history"
+	"zebu/internal/data/inuse"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -194,6 +195,9 @@ func checkUnused(cfg *conf.Config, dir string) error {
 		if old, err := fs.Glob(os.DirFS(VersionDir(logs)), "log.*"); err != nil || len(old) > 0 {
 			return errors.Join(err, fmt.Errorf("dataLogDir %s contains logs of a server", logs))
 		}
+	}
+	if err := inuse.Check(dir); err != nil {
+		return err
 	}
 	id, err := os.ReadFile(filepath.Join(dir, "myid"))
 	switch own := strconv.FormatInt(int64(cfg.Quorum.ServerID), 10); {

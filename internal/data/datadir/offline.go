@@ -14,6 +14,7 @@ import (
 	"zebu/auth"
 	"zebu/conf"
 	"zebu/internal/data/history"
+	"zebu/internal/data/inuse"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -57,14 +58,14 @@ type OfflineEtcd struct {
 
 // OpenOffline opens the data directories in cfg and reads their state.
 func OpenOffline(cfg *conf.Config, log *zap.Logger) (*Offline, error) {
+	if err := inuse.Check(cfg.DataDir, cfg.DataLogDir); err != nil {
+		return nil, err
+	}
 	opt := StorageOptions(cfg, log)
 	opt.FS = vfs.ReadOnly(vfs.OS)
 	opt.AutoCreateDir = false
 	store, err := storage.Open(opt)
 	if err != nil {
-		if errors.Is(err, vfs.ErrLocked) {
-			err = fmt.Errorf("%w: stop the server first", err)
-		}
 		return nil, err
 	}
 	o := &Offline{cfg: cfg, store: store}
@@ -79,6 +80,9 @@ func OpenOffline(cfg *conf.Config, log *zap.Logger) (*Offline, error) {
 }
 
 func (o *Offline) load() error {
+	if err := History(o.cfg, o.store, nil).CheckLogs(); err != nil {
+		return err
+	}
 	opt := replicaOptions(o.cfg)
 	opt.Etcd = true // even if zoo.cfg does not enable it now
 	o.rep = replica.New(opt)

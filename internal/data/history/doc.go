@@ -34,6 +34,6 @@
 //	etcdBegun              empty: there has been a key space
 //	keysSynced             "<id> <zxid>": the same facts as CURRENT. Its name keeps it from being
 //	                       lost or replaced together with etcd*. Older versions do not write it
-//	logged                 a member has transaction logs, so their absence is damage
+//	logged                 the server has transaction logs, so their absence is damage
 //	acceptEtcdKeys         created by an operator: use the keys as they are, once
 package history

@@ -12,9 +12,9 @@ import (
 	"zebu/storage"
 )
 
-// loggedName is a file beside the snapshots of a member that has transaction logs. Without it, a
-// member that has lost the disk of its dataLogDir would look like one that lags, and would vote.
-// The file has the name of one of the logs.
+// loggedName is a file beside the snapshots of a server that has transaction logs. Without it, a
+// member that has lost the disk of its dataLogDir would look like one that lags, and would vote. A
+// standalone server would serve its last snapshot. The file has the name of one of the logs.
 const loggedName = "logged"
 
 func (h *History) loggedFile() string {
@@ -22,8 +22,8 @@ func (h *History) loggedFile() string {
 	return filepath.Join(dir, loggedName)
 }
 
-// MarkLogged records that there are logs, if there are any. A member calls it after its first write
-// to the log since Recover, Install or Truncate.
+// MarkLogged records that there are logs, if there are any. A server calls it at its start, and
+// after its first write to the log since Recover, Install or Truncate.
 func (h *History) MarkLogged() error {
 	marked, err := exists(h.Store.FS(), h.loggedFile())
 	if marked || err != nil {
@@ -31,6 +31,11 @@ func (h *History) MarkLogged() error {
 	}
 	logs, err := h.logs()
 	if len(logs) == 0 || err != nil {
+		return err
+	}
+	// With forceSync=no, a power cut could otherwise leave the mark without the log.
+	_, dir := h.Store.Dirs()
+	if err := h.Store.FS().SyncDir(dir); err != nil {
 		return err
 	}
 	return vfs.ReplaceFile(h.Store.FS(), h.loggedFile(), []byte(logs[len(logs)-1]))
@@ -47,8 +52,18 @@ func (h *History) logs() ([]string, error) {
 	return storage.SortByZxid(slices.DeleteFunc(names, isOther)), err
 }
 
-// lostLogs reports whether a member had logs and has none now. It is false if the operator has
-// given up the history, by removing currentEpoch too.
+// CheckLogs returns an error if the server had logs and has none now.
+func (h *History) CheckLogs() error {
+	lost, err := h.lostLogs()
+	if lost {
+		return errors.New(h.lostLogsReason(loggedName))
+	}
+	return err
+}
+
+// lostLogs reports whether a server had logs and has none now. It is false if the operator has
+// given up the history, by also removing a member's currentEpoch or a standalone server's
+// snapshots.
 func (h *History) lostLogs() (bool, error) {
 	if marked, err := exists(h.Store.FS(), h.loggedFile()); !marked || err != nil {
 		return false, err
@@ -61,10 +76,15 @@ func (h *History) lostLogs() (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	_, dir := h.Store.Dirs()
+	snapshots, dir := h.Store.Dirs()
 	replaced, err := exists(h.Store.FS(), filepath.Join(dir, "replaced."+filepath.Base(name)))
 	if replaced || err != nil {
 		return false, err
+	}
+	if !h.Member {
+		names, err := h.Store.FS().ReadDir(snapshots)
+		isSnapshot := func(name string) bool { return strings.HasPrefix(name, "snapshot.") }
+		return slices.ContainsFunc(names, isSnapshot), err
 	}
 	_, err = h.Store.CurrentEpoch()
 	return !errors.Is(err, fs.ErrNotExist), nil

@@ -72,7 +72,7 @@ type recoverer struct {
 //     those, and keys cannot be rolled back. They wait in the replica until service begins.
 //   - A loss that is detected is never hidden. A member with peers has Disk.Lost set, and does not
 //     vote until it has a leader's state. For any other server Recover fails, unless the operator
-//     has accepted the loss. A standalone server does not detect that all its logs are gone.
+//     has accepted the loss.
 func (h *History) Recover(now replica.Clock) (*Recovered, error) {
 	r := &recoverer{h: h, now: now}
 	if err := r.run(); err != nil {
@@ -147,7 +147,7 @@ func (r *recoverer) run() error {
 	return nil
 }
 
-// readHistory is readLog, unless a member has lost all its logs.
+// readHistory is readLog, unless the server has lost all its logs.
 func (r *recoverer) readHistory() error {
 	lost, err := r.h.lostLogs()
 	if err != nil {
@@ -156,7 +156,7 @@ func (r *recoverer) readHistory() error {
 	switch {
 	case lost && r.h.hasPeers():
 		err = r.withoutHistory(r.h.lostLogsReason("incomplete"))
-	case lost && r.h.Member:
+	case lost:
 		err = errors.New(r.h.lostLogsReason(loggedName))
 	default:
 		err = r.readLog()

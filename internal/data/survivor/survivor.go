@@ -24,6 +24,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/data/datadir"
+	"zebu/internal/data/inuse"
 	"zebu/internal/data/voting"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -111,12 +112,12 @@ func (j *job) open() (err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return ErrNoData
 	}
+	if err := inuse.Check(j.cfg.DataDir, j.cfg.DataLogDir); err != nil {
+		return err
+	}
 	opt := datadir.StorageOptions(j.cfg, j.Log)
 	opt.FS, opt.AutoCreateDir, opt.Recovering = vfs.ReadOnly(vfs.OS), false, true
 	j.store, err = storage.Open(opt)
-	if errors.Is(err, vfs.ErrLocked) {
-		return fmt.Errorf("%w: stop the server first", err)
-	}
 	if err != nil {
 		return err
 	}

@@ -24,6 +24,8 @@ import (
 type container struct {
 	*variables
 	root string // the directory that stands for /, which only tests set
+	// startsServer says that the command is known to start a server with zoo.cfg.
+	startsServer bool
 }
 
 // Run prepares the container for a command, and replaces the process by that command. It writes
@@ -42,6 +44,7 @@ func Run(ctx context.Context, args []string, out io.Writer) error {
 		return c.runEtcd(ctx, []string{"etcd"})
 	default:
 		c.readScripts(args...)
+		c.startsServer = slices.Contains(args, "start-foreground") || slices.Contains(args, "start")
 		if err := c.prepareZooKeeper(os.Geteuid() == 0 && args[0] == "zkServer.sh"); err != nil {
 			return err
 		}

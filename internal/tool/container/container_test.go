@@ -8,6 +8,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/access/jaas"
+	"zebu/storage"
 )
 
 // newContainer returns a container with the image's variables and some more, separated by '|'. Each
@@ -256,6 +257,25 @@ func TestEtcd(t *testing.T) {
 			if part, absent := strings.CutPrefix(part, "!"); strings.Contains(got, part) == absent {
 				t.Errorf("%s: wrong about %q:\n%s", tt.environ, part, got)
 			}
+		}
+	}
+}
+
+func TestVolumesOfRunningServer(t *testing.T) {
+	root := t.TempDir()
+	store, err := storage.Open(storage.DefaultOptions(root + "/data"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+	for _, starts := range []bool{true, false} {
+		c, _ := newContainer(t, root, "")
+		c.startsServer = starts
+		if err := c.prepareZooKeeper(false); (err != nil) != starts {
+			t.Errorf("got %v, want an error: %t", err, starts)
+		}
+		if exists(root + "/data/myid") {
+			t.Error("myid was written, want no change")
 		}
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"zebu/conf"
+	"zebu/internal/data/inuse"
+	"zebu/internal/sys/exit"
 )
 
 // user is the owner of a server's process and files.
@@ -21,7 +23,8 @@ var (
 )
 
 // prepareZooKeeper writes zoo.cfg and myid, unless they exist. With changeUser, it first gives the
-// volumes to the server's user, and becomes that user.
+// volumes to the server's user, and becomes that user. It leaves the volumes of a running server
+// alone.
 func (c *container) prepareZooKeeper(changeUser bool) error {
 	confDir, logDir := c.directory("ZOO_CONF_DIR"), c.directory("ZOO_LOG_DIR")
 	if err := c.linkMountedConfiguration(confDir); err != nil {
@@ -34,6 +37,13 @@ func (c *container) prepareZooKeeper(changeUser bool) error {
 		return err
 	}
 	dirs := []string{z.volumes.data, z.volumes.log, logDir}
+	running := inuse.Check(z.volumes.data, z.volumes.log)
+	if running != nil && c.startsServer {
+		return exit.With(exit.DataDir, running)
+	}
+	if running != nil {
+		dirs = nil
+	}
 	for _, dir := range dirs {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return err
@@ -55,7 +65,10 @@ func (c *container) prepareZooKeeper(changeUser bool) error {
 			return err
 		}
 	}
-	return errors.Join(create(file, z.text()), create(z.volumes.data+"/myid", z.id+"\n"))
+	if err := create(file, z.text()); err != nil || running != nil {
+		return err
+	}
+	return create(z.volumes.data+"/myid", z.id+"\n")
 }
 
 // checkZooKeeper returns the server that the variables and an existing zoo.cfg describe.

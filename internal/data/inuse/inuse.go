@@ -1,0 +1,50 @@
+// Package inuse finds out whether a server is running on a data directory. It changes no file.
+//
+// zebu locks its directories, but Apache ZooKeeper does not. Linux shows its open log and its
+// command line, as far as permissions and namespaces allow. Other systems show neither.
+package inuse
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"zebu/internal/sys/vfs"
+	"zebu/storage"
+)
+
+const versionDir = "version-2"
+
+// Check returns an error if a server is known to run on one of the directories. Each is a dataDir
+// or a dataLogDir, and need not exist.
+func Check(dirs ...string) error {
+	if err := CheckLocks(dirs...); err != nil {
+		return err
+	}
+	for _, dir := range slices.Compact(slices.Clone(dirs)) {
+		if evidence := findServer(dir); evidence != "" {
+			return fmt.Errorf("a server is running on %s (%s): stop the server first", dir, evidence)
+		}
+	}
+	return nil
+}
+
+// CheckLocks is the part of [Check] that finds zebu. Its error wraps [vfs.ErrLocked].
+func CheckLocks(dirs ...string) error {
+	for _, dir := range dirs {
+		path := filepath.Join(dir, versionDir, storage.LockName)
+		if _, err := os.Stat(path); err != nil {
+			continue // Lock would create it
+		}
+		lock, err := vfs.OS.Lock(path)
+		if errors.Is(err, vfs.ErrLocked) {
+			return fmt.Errorf("data directory %s: %w: stop the server first", filepath.Dir(path), err)
+		}
+		if err == nil {
+			_ = lock.Close()
+		}
+	}
+	return nil
+}

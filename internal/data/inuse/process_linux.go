@@ -1,0 +1,139 @@
+package inuse
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"zebu/conf"
+)
+
+// logPatterns match the logs of ZooKeeper and of etcd in a data directory.
+var logPatterns = []string{versionDir + "/log.*", "member/wal/*.wal"}
+
+// findServer returns what shows that a server runs on dir, or "".
+func findServer(dir string) (evidence string) {
+	written, suspects := "", map[string]string{}
+	for _, pattern := range logPatterns {
+		names, _ := fs.Glob(os.DirFS(dir), pattern) // it fails only for a wrong pattern
+		for _, name := range names {
+			path := filepath.Join(dir, name)
+			has, known := hasWriter(path)
+			if has {
+				written = path
+			}
+			if has || !known {
+				suspects[filepath.Base(name)] = path
+			}
+		}
+	}
+	for _, p := range processes() {
+		if path := p.findWritten(suspects); path != "" {
+			return fmt.Sprintf("process %s has %s open for writing", p, path)
+		}
+		if p.isZooKeeperOn(dir) { // it opens a log only with its first write
+			return fmt.Sprintf("process %s is ZooKeeper, and its configuration names it", p)
+		}
+	}
+	if written != "" {
+		return "another process has " + written + " open for writing"
+	}
+	return ""
+}
+
+// process is the id of a process. Its methods find nothing if it has ended or may not be inspected.
+type process string
+
+func processes() (all []process) {
+	entries, _ := os.ReadDir("/proc")
+	for _, e := range entries {
+		if isNumber(e.Name()) {
+			all = append(all, process(e.Name()))
+		}
+	}
+	return all
+}
+
+func isNumber(s string) bool {
+	_, err := strconv.Atoi(s)
+	return err == nil
+}
+
+func (p process) path(name string) string { return "/proc/" + string(p) + "/" + name }
+
+// resolve returns the path of the file that the process knows by name.
+func (p process) resolve(name string) string {
+	if filepath.IsAbs(name) {
+		return p.path("root" + name)
+	}
+	return p.path("cwd/" + name)
+}
+
+// findWritten returns one of the files that the process has open for writing, or "". files has
+// their paths by base name.
+func (p process) findWritten(files map[string]string) string {
+	if len(files) == 0 {
+		return ""
+	}
+	descriptors, _ := os.ReadDir(p.path("fd"))
+	for _, d := range descriptors {
+		link := p.path("fd/" + d.Name())
+		// The name is compared first, because other files may be on a file system that hangs.
+		target, _ := os.Readlink(link)
+		path, found := files[filepath.Base(target)]
+		if !found {
+			continue
+		}
+		info, err := os.Lstat(link) // its permissions show how the file was opened
+		if err == nil && info.Mode()&0o200 != 0 && sameFile(link, path) {
+			return path
+		}
+	}
+	return ""
+}
+
+func (p process) isZooKeeperOn(dir string) bool {
+	return slices.ContainsFunc(p.zooKeeperDirs(), func(own string) bool {
+		return own != "" && sameFile(p.resolve(own+"/"+versionDir), filepath.Join(dir, versionDir))
+	})
+}
+
+// zooKeeperDirs returns the dataDir and the dataLogDir if the process is Apache ZooKeeper.
+func (p process) zooKeeperDirs() []string {
+	// A script that starts zebu in place of Java can have the same arguments.
+	program, _ := os.Readlink(p.path("exe"))
+	if filepath.Base(strings.TrimSuffix(program, " (deleted)")) != "java" {
+		return nil
+	}
+	line, _ := os.ReadFile(p.path("cmdline"))
+	args := strings.Split(strings.TrimRight(string(line), "\x00"), "\x00")
+	class := slices.IndexFunc(args, isMainClass)
+	args = args[class+1:]
+	switch {
+	case class < 0 || len(args) == 0:
+		return nil
+	case len(args) > 1: // the port, the directory, and optional numbers
+		return args[1:2]
+	}
+	file := p.resolve(args[0])
+	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	settings, _ := conf.ReadProperties(file)
+	return []string{settings["dataDir"], settings["dataLogDir"]}
+}
+
+func isMainClass(name string) bool {
+	return name == "org.apache.zookeeper.server.quorum.QuorumPeerMain" ||
+		name == "org.apache.zookeeper.server.ZooKeeperServerMain"
+}
+
+func sameFile(a, b string) bool {
+	x, errX := os.Stat(a)
+	y, errY := os.Stat(b)
+	return errX == nil && errY == nil && os.SameFile(x, y)
+}

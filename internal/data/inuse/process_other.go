@@ -1,0 +1,5 @@
+//go:build !linux
+
+package inuse
+
+func findServer(string) (evidence string) { return "" }

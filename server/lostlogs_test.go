@@ -1,0 +1,76 @@
+package server
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/internal/data/datadir"
+	"zebu/proto"
+	"zebu/server/internal/zktest"
+)
+
+func removeFiles(t *testing.T, dir, pattern string) {
+	t.Helper()
+	paths, _ := filepath.Glob(filepath.Join(dir, "version-2", pattern))
+	for _, path := range paths {
+		if err := os.Remove(path); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// killedWithoutLogs returns the configuration for a copy of a running server's dataDir, with an
+// empty dataLogDir.
+func killedWithoutLogs(t *testing.T, running *conf.Config) *conf.Config {
+	t.Helper()
+	cfg := zktest.Config(t)
+	cfg.DataLogDir = t.TempDir()
+	files := os.DirFS(datadir.VersionDir(running.DataDir))
+	if err := os.CopyFS(datadir.VersionDir(cfg.DataDir), files); err != nil {
+		t.Fatal(err)
+	}
+	return cfg
+}
+
+func requireLostLogs(t *testing.T, cfg *conf.Config) {
+	t.Helper()
+	s, startErr := New(Options{Config: cfg})
+	if startErr == nil {
+		s.Close()
+	}
+	_, checkErr := datadir.Check(cfg)
+	_, offlineErr := datadir.OpenOffline(cfg, zap.NewNop())
+	for _, err := range []error{startErr, checkErr, offlineErr} {
+		if err == nil || !strings.Contains(err.Error(), "there are none now") {
+			t.Fatalf("got %v, want an error about the lost logs", err)
+		}
+	}
+}
+
+func TestStandaloneNoticesLostLogs(t *testing.T) {
+	cfg := zktest.Config(t)
+	cfg.DataLogDir = t.TempDir()
+	s, stop := startServer(t, cfg)
+	startServer(t, killedWithoutLogs(t, cfg)) // there has been no log yet
+
+	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/a", 0))
+	for _, wayOn := range []string{"logged", "snapshot.*"} {
+		lost := killedWithoutLogs(t, cfg)
+		requireLostLogs(t, lost)
+		removeFiles(t, lost.DataDir, wayOn)
+		startServer(t, lost)
+	}
+
+	// A directory of ZooKeeper has no mark. It gets one without a write.
+	if err := stop(); err != nil {
+		t.Fatal(err)
+	}
+	removeFiles(t, cfg.DataDir, "logged")
+	startServer(t, cfg)
+	requireLostLogs(t, killedWithoutLogs(t, cfg))
+}
