@@ -25,10 +25,10 @@ func TestMain(m *testing.M) {
 }
 
 // fakeZebu prints its arguments and the flags in its environment. If the configuration file
-// contains the word "wait", it then waits for SIGTERM. The real zebu handles 'zebu config' and
-// 'zebu status', because the scripts need their output.
+// contains the word "wait", it then waits for SIGTERM. The real zebu handles 'zebu config',
+// 'zebu status' and 'zebu datadir check-stopped', because the scripts need their results.
 const fakeZebu = `#!/usr/bin/env bash
-if [[ $1 == config || $1 == status ]]; then exec "$REAL_ZEBU" "$@"; fi
+if [[ $1 == config || $1 == status || $2 == check-stopped ]]; then exec "$REAL_ZEBU" "$@"; fi
 printf 'arg<%s>\n' "$@"
 echo "env<${SERVER_JVMFLAGS:-}><${JVMFLAGS:-}>"
 if grep -q wait "${!#}" 2>/dev/null; then

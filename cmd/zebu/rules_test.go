@@ -28,6 +28,8 @@ var (
 		"ensemble":  "runs until it is stopped",
 		"lab serve": "runs until it is stopped",
 		"help":      "is for people",
+
+		"datadir check-stopped": "has only an exit code, for a script",
 	}
 	deletesNothing = map[string]string{
 		"history":     "prints deletions",

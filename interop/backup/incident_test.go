@@ -112,7 +112,8 @@ func TestDeletedSubtree(t *testing.T) {
 		"[^\n]* etcdPut /app/colour 3 bytes revision 8;", "history", "/app/colour", dir)
 }
 
-// checkQueue checks the restored queue, and that a new item follows the old ones.
+// checkQueue checks the restored queue, and that a new item follows the old ones. The lock
+// has advanced the counter too.
 func checkQueue(t *testing.T, c *peertest.Client, want []zk.ACL) {
 	t.Helper()
 	must(t, errorOf(c.Create("/queue/item-", nil, zk.FlagSequence, want)))
@@ -121,7 +122,7 @@ func checkQueue(t *testing.T, c *peertest.Client, want []zk.ACL) {
 	slices.Sort(children)
 	acl, _, err := c.GetACL("/queue/item-0000000002")
 	must(t, err)
-	const items = "item-0000000002 item-0000000003 item-0000000004 item-0000000005"
+	const items = "item-0000000002 item-0000000003 item-0000000004 item-0000000006"
 	if strings.Join(children, " ") != items || !slices.Equal(acl, want) {
 		t.Errorf("the queue has %q, with the ACL %v", children, acl)
 	}
