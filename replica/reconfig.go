@@ -91,7 +91,7 @@ func (m *Member) recordProposedConfig(text []byte) *quorum.Config {
 // replaces it. Otherwise this server could be elected without any of its voters.
 func (m *Member) commitPreviousProposal(next proto.Zxid) {
 	previous := m.lastSeen
-	if previous == nil || previous.Version >= next {
+	if previous == nil || previous.Version <= m.committed.Version || previous.Version >= next {
 		return
 	}
 	fromSameLeader := previous.Version.Epoch() == next.Epoch() || previous == m.reconfig.fromLeader
