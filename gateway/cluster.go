@@ -224,11 +224,13 @@ func (s *clusterServer) find(id uint64) (quorum.Member, error) {
 func (s *clusterServer) reconfigure(
 	ctx context.Context, joining, leaving string,
 ) ([]*pb.Member, error) {
-	bounded, cancel := context.WithTimeout(ctx, s.RequestTimeout)
-	defer cancel()
-	text, err := s.Node.Reconfigure(bounded, joining, leaving)
+	var text string
+	err := s.callBounded(ctx, func(bounded context.Context) (err error) {
+		text, err = s.Node.Reconfigure(bounded, joining, leaving)
+		return err
+	})
 	if err != nil {
-		return nil, timedOut(ctx, err)
+		return nil, err
 	}
 	config, err := quorum.ParseConfig(text)
 	if err != nil {

@@ -35,6 +35,9 @@ func (s *Server) hasLeader() bool {
 	if !s.joined.Load() {
 		s.joined.Store(true)
 	}
+	if s.leaderless.Load() != 0 {
+		s.leaderless.Store(0)
+	}
 	return true
 }
 
@@ -43,10 +46,14 @@ func (s *Server) hasLeader() bool {
 //
 // A follower of zebu knows at once that its leader has failed. A follower of etcd detects it only
 // after the election timeout, and until then accepts calls that require a leader. Clients rely on
-// that: when the leader fails, their watches move to another server during the election.
+// that: when the leader fails, their watches move to another server during the election. Later,
+// etcd refuses at once, so that clients have the time to try another server.
 func (s *Server) awaitLeader(ctx context.Context) error {
 	if s.hasLeader() {
 		return nil
+	}
+	if s.joined.Load() && s.leaderless.Load() > 1 {
+		return s.noLeaderError()
 	}
 	bounded, cancel := context.WithTimeout(ctx, s.ElectionTimeout)
 	defer cancel()
@@ -82,7 +89,6 @@ func (s *Server) noLeaderError() error {
 func (s *Server) watchLeader(ctx context.Context) {
 	ticker := time.NewTicker(s.ElectionTimeout)
 	defer ticker.Stop()
-	without := 0
 	for {
 		select {
 		case <-ctx.Done():
@@ -90,10 +96,9 @@ func (s *Server) watchLeader(ctx context.Context) {
 		case <-ticker.C:
 		}
 		if s.hasLeader() {
-			without = 0
 			continue
 		}
-		without++
+		without := s.leaderless.Add(1)
 		if without >= maxWithoutLeader {
 			s.streams.end(s.noLeaderError(), true)
 		}

@@ -90,9 +90,12 @@ func (s *leaseServer) keepAlive(
 		}
 		previous, own := last, make(chan struct{})
 		last = own
-		renewals.Go(func() (err error) {
+		renewals.Go(func() error {
 			defer close(own)
-			resp.TTL, err = s.Node.Renew(ctx, mvcc.LeaseID(r.ID))
+			err := s.retryRefused(ctx, func() (err error) {
+				resp.TTL, err = s.Node.Renew(ctx, mvcc.LeaseID(r.ID))
+				return err
+			})
 			<-previous
 			if err == nil && ctx.Err() == nil {
 				err = stream.Send(resp)
@@ -116,12 +119,14 @@ func (s *leaseServer) LeaseTimeToLive(
 	if err := s.readPoint(ctx); err != nil {
 		return nil, err
 	}
-	bounded, cancel := context.WithTimeout(ctx, s.RequestTimeout)
-	defer cancel()
 	id := mvcc.LeaseID(r.ID)
-	left, err := s.Node.Remaining(bounded, id)
+	var left int64
+	err := s.callBounded(ctx, func(bounded context.Context) (err error) {
+		left, err = s.Node.Remaining(bounded, id)
+		return err
+	})
 	if err != nil {
-		return nil, timedOut(ctx, err)
+		return nil, err
 	}
 	resp := &pb.LeaseTimeToLiveResponse{Header: s.header(), ID: r.ID, TTL: -1}
 	err = s.read(ctx, r, func(state *mvcc.Store) error {

@@ -67,7 +67,7 @@ func (s *Server) identify(ctx context.Context) (caller, error) {
 	return caller{user, revision}, err
 }
 
-// readState calls f with the state. It returns ErrNoLeader if the server has no state.
+// readState calls f with the state. It returns errNoState if the server has no state.
 func (s *Server) readState(f func(*mvcc.Store) error) error {
 	var err error
 	hasState := false
@@ -78,11 +78,15 @@ func (s *Server) readState(f func(*mvcc.Store) error) error {
 	case s.Node.Status().KeysDiffer:
 		return mvcc.ErrKeysDiffer
 	}
-	return mvcc.ErrNoLeader
+	return errNoState
 }
 
 // read calls f with the state if the caller has permission for the request.
 func (s *Server) read(ctx context.Context, r mvcc.Message, f func(*mvcc.Store) error) error {
+	return s.retryRefused(ctx, func() error { return s.readOnce(ctx, r, f) })
+}
+
+func (s *Server) readOnce(ctx context.Context, r mvcc.Message, f func(*mvcc.Store) error) error {
 	if s.stalled() {
 		return errStalled
 	}
@@ -128,7 +132,7 @@ type usersReader interface{ ReadUsers(func(*mvcc.Store)) bool }
 
 // readPoint waits until this server has applied everything that was committed before the call.
 func (s *Server) readPoint(ctx context.Context) error {
-	return s.Node.ReadPoint(ctx)
+	return s.retryRefused(ctx, func() error { return s.Node.ReadPoint(ctx) })
 }
 
 // timedOut returns etcd's timeout error if the server's own timeout has passed. If the client's
@@ -163,7 +167,11 @@ func (s *Server) put(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
 	if c := s.clientOf(ctx); c != nil {
 		ctx = turns.NewContext(ctx, c)
 	}
-	result, err := s.Node.Propose(ctx, r)
+	var result mvcc.Result
+	err := s.retryRefused(ctx, func() (err error) {
+		result, err = s.Node.Propose(ctx, r)
+		return err
+	})
 	if err != nil {
 		return result, err
 	}

@@ -140,6 +140,8 @@ type Server struct {
 	unread  *responseLimit
 	turns   *turns.Scheduler // nil if clients take no turns
 	joined  atomic.Bool      // whether there has been a leader since the start
+	// leaderless counts the election timeouts that have ended since there was a leader.
+	leaderless atomic.Int64
 
 	link      *pipeListener    // accepts connections inside the process for grpc
 	conn      *grpc.ClientConn // the JSON gateway uses it

@@ -41,6 +41,7 @@ func TestHealthOfStalledNode(t *testing.T) {
 	node := &stallingNode{Node: inner, t: t}
 	defer node.Close()
 	o := gateway.Options{Node: node, Log: zap.NewNop(), ElectionTimeout: 10 * time.Millisecond}
+	o.RequestTimeout = time.Millisecond
 	g := must[*gateway.Server](t)(gateway.New(o))
 	defer g.Stop(context.Background())
 	l := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))

@@ -78,11 +78,13 @@ func (s *authServer) Authenticate(
 	if s.Authenticator == nil {
 		return nil, rpctypes.ErrGRPCAuthNotEnabled
 	}
-	bounded, cancel := context.WithTimeout(ctx, s.RequestTimeout)
-	defer cancel()
-	resp, err := s.Authenticator.Authenticate(bounded, r)
+	var resp *pb.AuthenticateResponse
+	err := s.callBounded(ctx, func(bounded context.Context) (err error) {
+		resp, err = s.Authenticator.Authenticate(bounded, r)
+		return err
+	})
 	if err != nil {
-		return nil, timedOut(ctx, err)
+		return nil, err
 	}
 	resp.Header = s.withHeader(resp.Header)
 	return resp, nil

@@ -100,7 +100,7 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) error {
 		r.Key = []byte{0} // the smallest key
 	}
 	err := ws.permit(ws.stream.Context(), r)
-	if err == mvcc.ErrNoLeader { // this server has no state now, but another one may have it
+	if err == errNoState { // this server has no state now, but another one may have it
 		return errNotJoined
 	}
 	// For a negative start revision Create returns the error, even if the client has no permission.

@@ -110,7 +110,7 @@ func (a *etcdAPI) awaitRetry(ctx context.Context, c *etcdCall, begun <-chan stru
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-c.timeout.C:
-			if err := a.keepWaiting(c); err != nil {
+			if err := a.keepWaiting(c, true); err != nil {
 				return err
 			}
 		case <-a.env.Stopped():
@@ -119,14 +119,21 @@ func (a *etcdAPI) awaitRetry(ctx context.Context, c *etcdCall, begun <-chan stru
 	}
 }
 
-// keepWaiting sets the timer of a call again, or returns why the call must end.
-func (a *etcdAPI) keepWaiting(c *etcdCall) error {
+// isCutOff reports whether an answer is unlikely to come soon.
+func (a *etcdAPI) isCutOff() bool {
+	if a.loop.contact.silence(a.env.Now()) >= leaderAbsence {
+		return true
+	}
+	return a.loop.diskHangs.Load() && !a.loop.role.Load().serving
+}
+
+// keepWaiting sets the timer of a call again, or returns why the call must end. mayRefuse says that
+// the call can be repeated at another server.
+func (a *etcdAPI) keepWaiting(c *etcdCall, mayRefuse bool) error {
 	switch {
 	case c.checks == 0:
 		return rpctypes.ErrGRPCTimeout
-	case a.loop.contact.silence(a.env.Now()) >= leaderAbsence:
-		return keyspace.ErrTryElsewhere
-	case a.loop.diskHangs.Load() && !a.loop.role.Load().serving:
+	case mayRefuse && a.isCutOff():
 		return keyspace.ErrTryElsewhere
 	}
 	c.checks--
@@ -141,7 +148,7 @@ func (a *etcdAPI) callOnce(ctx context.Context, c *etcdCall) (answered bool, err
 		return false, errStalled
 	}
 	c.Handle = c
-	changes := isChange(c.Kind)
+	mayRefuse := !isChange(c.Kind) // the leader may get a change, and commit it
 	queued := a.loop.in.Push([]inbox.Item{{Kind: inbox.Call, Call: &c.Call}})
 	if !queued {
 		return false, keyspace.ErrStopped
@@ -153,13 +160,10 @@ func (a *etcdAPI) callOnce(ctx context.Context, c *etcdCall) (answered bool, err
 		case <-ctx.Done():
 			err = ctx.Err()
 		case <-c.timeout.C:
-			err = a.keepWaiting(c)
+			err = a.keepWaiting(c, mayRefuse)
 		case <-a.env.Stopped():
 			err = keyspace.ErrStopped
 		}
-	}
-	if changes && err == keyspace.ErrTryElsewhere {
-		err = mvcc.ErrUnknown // the leader may have it
 	}
 	return false, err
 }

@@ -133,6 +133,7 @@ func (m *EtcdMember) configure(s *server.Server, o *gateway.Options) {
 	o.Membership, o.MaxConcurrentStreams = m.data, f.MaxStreams
 	o.KeepaliveMinTime, o.KeepaliveInterval = f.KeepaliveMinTime, f.KeepaliveInterval
 	o.KeepaliveTimeout, o.SettingNames = f.KeepaliveTimeout, f.Server.Flags
+	o.RequestTimeout = max(f.RequestTimeout, gateway.DefaultRequestTimeout)
 	o.Restrictions = gateway.Restrictions{
 		NoJSON:             !f.JSON,
 		Hosts:              f.HostWhitelist,

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
@@ -16,7 +17,7 @@ import (
 )
 
 // TestFollowerThatHearsNobody pauses all other members. The follower must not let its etcd clients
-// wait for syncLimit. It must refuse a write in such a way that clients repeat it elsewhere.
+// wait for syncLimit. It must refuse a write in such a way that clientv3 repeats it elsewhere.
 func TestFollowerThatHearsNobody(t *testing.T) {
 	if level.Short() {
 		t.Skip("waits for three seconds without a leader")
@@ -50,7 +51,8 @@ func TestFollowerThatHearsNobody(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	_, err = pb.NewKVClient(conn).Put(t.Context(), &pb.PutRequest{Key: []byte("k")})
+	asGoClient := metadata.AppendToOutgoingContext(t.Context(), "client-api-version", "3.6")
+	_, err = pb.NewKVClient(conn).Put(asGoClient, &pb.PutRequest{Key: []byte("k")})
 	if err == nil || !strings.Contains(err.Error(), "there is no connection available") {
 		t.Errorf("put: %v", err)
 	}

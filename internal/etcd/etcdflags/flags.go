@@ -50,6 +50,7 @@ type Flags struct {
 
 	MaxStreams                                            uint32
 	KeepaliveMinTime, KeepaliveInterval, KeepaliveTimeout time.Duration
+	RequestTimeout                                        time.Duration
 	TokenTTL                                              time.Duration
 	BcryptCost                                            int
 
@@ -188,6 +189,7 @@ func (v *values) readServerKeys(f *Flags) {
 	heartbeat := v.numberInRange("heartbeat-interval", 1, 10_000)
 	election := v.numberInRange("election-timeout", 5*heartbeat, 50_000)
 	tick, syncLimit := int(2*heartbeat), int(election/heartbeat)
+	f.RequestTimeout = 5*time.Second + 2*time.Duration(election)*time.Millisecond // as in etcd
 	f.Server = conf.EtcdMemberOptions{
 		File:         v.text("zookeeper-config"),
 		PlainClients: !f.clientsUseTLS(),
