@@ -14,14 +14,8 @@ import (
 
 	"zebu/internal/sys/loglimit"
 	"zebu/internal/sys/sleep"
+	"zebu/internal/sys/sock"
 	"zebu/proto"
-)
-
-// Limits on concurrent handshakes, in total and from one source address. Members of an ensemble
-// that share a host stay far below them.
-const (
-	maxHandshakes          = 256
-	maxHandshakesPerSource = 64
 )
 
 const (
@@ -37,15 +31,12 @@ type acceptor struct {
 	// stop when ctx ends.
 	handle func(ctx context.Context, c *conn)
 
-	listeners []net.Listener
-	ctx       context.Context
-	cancel    context.CancelFunc
-	running   sync.WaitGroup
-	warnings  loglimit.Limiter
-
-	mu      sync.Mutex
-	sources map[string]int // handshakes in progress, by source address
-	total   int
+	listeners  []net.Listener
+	ctx        context.Context
+	cancel     context.CancelFunc
+	running    sync.WaitGroup
+	warnings   loglimit.Limiter
+	handshakes sock.Handshakes
 }
 
 // listen binds addrs or, if allIPs is set, their ports on all addresses of this host. It tries each
@@ -108,7 +99,6 @@ func bind(
 func (a *acceptor) start(listeners []net.Listener) {
 	a.listeners = listeners
 	a.warnings.Period = time.Minute
-	a.sources = map[string]int{}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	for _, l := range listeners {
 		a.running.Go(func() { a.accept(l) })
@@ -144,14 +134,11 @@ func (a *acceptor) accept(l net.Listener) {
 			}
 			continue
 		}
-		source := sourceOf(c)
-		if !a.acquire(source) {
-			a.warn(c, "connection closed: too many handshakes")
-			_ = c.Close()
-			continue
+		if displaced := a.handshakes.Add(c); displaced != nil {
+			a.warn(displaced, "connection closed: too many handshakes")
 		}
 		a.running.Go(func() {
-			defer a.release(source)
+			defer a.handshakes.Remove(c)
 			a.handshake(c)
 		})
 	}
@@ -169,36 +156,7 @@ func (a *acceptor) handshake(raw net.Conn) {
 
 // warn logs a message about a connection, at most once a minute for each source address.
 func (a *acceptor) warn(c net.Conn, message string, fields ...zap.Field) {
-	if _, ok := a.warnings.Allow(message+sourceOf(c), time.Now()); ok {
+	if _, ok := a.warnings.Allow(message+sock.Source(c), time.Now()); ok {
 		a.net.log().Warn(message, append(fields, zap.Stringer("peer", c.RemoteAddr()))...)
-	}
-}
-
-func sourceOf(c net.Conn) string {
-	host, _, err := net.SplitHostPort(c.RemoteAddr().String())
-	if err != nil {
-		return c.RemoteAddr().String()
-	}
-	return host
-}
-
-func (a *acceptor) acquire(source string) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.total >= maxHandshakes || a.sources[source] >= maxHandshakesPerSource {
-		return false
-	}
-	a.total++
-	a.sources[source]++
-	return true
-}
-
-func (a *acceptor) release(source string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.total--
-	a.sources[source]--
-	if a.sources[source] == 0 {
-		delete(a.sources, source)
 	}
 }

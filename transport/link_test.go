@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"zebu/internal/dev/wait"
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 )
 
@@ -352,23 +353,16 @@ func TestInvalidInputOnQuorumPort(t *testing.T) {
 	}
 }
 
-// TestHandshakeCap checks that one source can open only a limited number of connections until their
-// handshakes have timed out.
+// TestHandshakeCap checks that idle connections are limited, and do not keep a learner out.
 func TestHandshakeCap(t *testing.T) {
 	t.Parallel()
-	l := newLeader(t, nil)
+	l := newLeader(t, func(o *ListenOptions) { o.HandshakeTimeout = time.Hour })
 	var idle []net.Conn
-	for range maxHandshakesPerSource {
+	for range sock.MaxHandshakes() {
 		idle = append(idle, dialRaw(t, l.addr))
 	}
-	mustEnd(t, dialRaw(t, l.addr))
-	idle[0].Close()
-	wait.Until(t, "the end of a handshake", func() bool {
-		l.acceptor.mu.Lock()
-		defer l.acceptor.mu.Unlock()
-		return l.acceptor.total < maxHandshakesPerSource
-	})
 	l.join(t, nil)
+	mustEnd(t, idle[0])
 	for _, c := range idle {
 		c.Close()
 	}

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 )
 
@@ -47,7 +48,7 @@ func (s *sameID) hello(from string, connected bool, now time.Time) (other string
 // several addresses connects from any of them, so its first one counts. That does not hold for a
 // connection from elsewhere, as from a second host with a copy of the configuration.
 func electionAddr(c net.Conn, h *proto.ElectionHello) string {
-	source := net.ParseIP(sourceOf(c))
+	source := net.ParseIP(sock.Source(c))
 	mayBeSource := func(a proto.HostPort) bool {
 		ip := net.ParseIP(a.Host)
 		return ip == nil || ip.Equal(source) // names are not resolved
@@ -59,7 +60,7 @@ func electionAddr(c net.Conn, h *proto.ElectionHello) string {
 	if len(h.Addrs) > 0 {
 		port = int(h.Addrs[0].Port)
 	}
-	return net.JoinHostPort(sourceOf(c), strconv.Itoa(port))
+	return net.JoinHostPort(sock.Source(c), strconv.Itoa(port))
 }
 
 // checkID logs an error if two servers seem to share the peer's id. The caller holds the lock.

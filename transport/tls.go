@@ -15,6 +15,7 @@ import (
 
 	"zebu/internal/security/certs"
 	"zebu/internal/sys/loglimit"
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 )
 
@@ -176,7 +177,7 @@ func (t *TLS) verifyPeer(c *conn, id proto.ServerID) error {
 	if len(chain) == 0 {
 		return nil // ssl.quorum.clientAuth allows that
 	}
-	secure.peer = fmt.Sprintf("server %d (%s)", id, sourceOf(c))
+	secure.peer = fmt.Sprintf("server %d (%s)", id, sock.Source(c))
 	if err := t.checkNames(chain[0], id, secure.peer); err != nil {
 		return secure.failed(err)
 	}

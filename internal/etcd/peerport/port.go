@@ -24,10 +24,10 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"golang.org/x/sync/errgroup"
 
 	"zebu/internal/sys/loglimit"
 	"zebu/internal/sys/sleep"
+	"zebu/internal/sys/sock"
 	"zebu/quorum"
 )
 
@@ -39,7 +39,6 @@ const (
 )
 
 const (
-	maxHandshakes    = 256 // at a time on one listener; more connections wait
 	maxRequest       = 8 << 10
 	maxResponse      = 1 << 20
 	handshakeTimeout = 5 * time.Second
@@ -75,10 +74,11 @@ type Port struct {
 	// DialContext opens the connections to other members. If it is nil, a [net.Dialer] does.
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
 
-	clusterID uint64
-	tls       *TLS
-	log       *zap.Logger
-	warnings  loglimit.Limiter
+	clusterID  uint64
+	tls        *TLS
+	log        *zap.Logger
+	warnings   loglimit.Limiter
+	handshakes sock.Handshakes
 }
 
 // New returns a port. It accepts connections during [Port.Serve].
@@ -97,8 +97,7 @@ func New(clusterID uint64, t *TLS, log *zap.Logger) *Port {
 // Serve accepts connections until ctx ends, and closes l. It calls state for each connection.
 func (p *Port) Serve(ctx context.Context, l net.Listener, state func() State) {
 	defer context.AfterFunc(ctx, func() { _ = l.Close() })()
-	var handshakes errgroup.Group
-	handshakes.SetLimit(maxHandshakes)
+	var running sync.WaitGroup
 	for {
 		raw, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -109,14 +108,17 @@ func (p *Port) Serve(ctx context.Context, l net.Listener, state func() State) {
 			sleep.For(ctx, acceptDelay)
 			continue
 		}
-		handshakes.Go(func() error {
+		if displaced := p.handshakes.Add(raw); displaced != nil {
+			p.warn("too many handshakes", zap.Stringer("closed", displaced.RemoteAddr()))
+		}
+		running.Go(func() {
+			defer p.handshakes.Remove(raw)
 			if !p.handle(ctx, raw, state()) {
 				_ = raw.Close()
 			}
-			return nil
 		})
 	}
-	_ = handshakes.Wait()
+	running.Wait()
 }
 
 func (p *Port) warn(message string, detail zap.Field) {
