@@ -80,7 +80,7 @@ func bind(
 ) (net.Listener, error) {
 	config := net.ListenConfig{KeepAlive: -1}
 	for try := 1; ; try++ {
-		l, err := config.Listen(ctx, "tcp", name)
+		l, err := n.Resolver.Listen(ctx, &config, name)
 		if err == nil {
 			return l, nil
 		}

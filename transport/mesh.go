@@ -175,6 +175,7 @@ func (m *Mesh) SetPeers(peers []Peer) {
 	if m.closed {
 		return
 	}
+	m.opts.Resolver.SetHosts(append(hostsOf(peers...), hostsOf(Peer{Addrs: m.opts.Addrs})...))
 	for _, p := range m.peers {
 		if p.known && !slices.ContainsFunc(peers, func(n Peer) bool { return n.ID == p.id }) {
 			p.known = false
@@ -271,6 +272,9 @@ func (m *Mesh) accepted(ctx context.Context, c *conn) {
 	if err == nil {
 		err = c.SetDeadline(time.Time{})
 	}
+	if err == nil {
+		m.recordSource(hello.ID, c)
+	}
 	c.server = electionAddr(c, &hello)
 	log := m.log.With(zap.Stringer("peer", c.RemoteAddr()), zap.Int64("id", int64(hello.ID)))
 	switch {
@@ -290,6 +294,17 @@ func (m *Mesh) accepted(ctx context.Context, c *conn) {
 		log.Warn("election port: too many unknown servers")
 	}
 	_ = c.Close()
+}
+
+// recordSource tells the resolver from where a peer has connected.
+func (m *Mesh) recordSource(id proto.ServerID, c *conn) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if p := m.peers[id]; p != nil {
+		for _, a := range p.addrs {
+			m.opts.Resolver.SetSource(a.Host, c)
+		}
+	}
 }
 
 // readHello reads the first message on a connection, which comes from the side that dialed.

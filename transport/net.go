@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 )
 
@@ -29,6 +30,9 @@ type Net struct {
 	// DialContext replaces that of a [net.Dialer]. The address is a host and a port. A configured
 	// host name is passed as it is, so it is resolved for each connection.
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
+	// Resolver, if it is set, keeps the last known addresses of the servers. A [Mesh] gives it
+	// their names.
+	Resolver *sock.Resolver
 	// Listen, if it is set, returns the listener to use instead of the configured addresses.
 	Listen    func() net.Listener
 	KeepAlive bool // tcpKeepAlive
@@ -148,7 +152,7 @@ func (n *Net) dial(
 ) (*conn, error) {
 	dial := n.DialContext
 	if dial == nil {
-		dial = (&net.Dialer{KeepAlive: -1}).DialContext
+		dial = n.Resolver.Dialer(&net.Dialer{KeepAlive: -1})
 	}
 	raw, err := dialRepeatedly(ctx, dial, a.String())
 	if err != nil {

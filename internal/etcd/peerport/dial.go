@@ -15,6 +15,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -75,6 +76,7 @@ func (p *Protocol) Dial(ctx context.Context, _, address string) (net.Conn, error
 		cluster:    p.port.cluster(),
 		wantStatus: http.StatusSwitchingProtocols,
 		dial:       p.port.DialContext,
+		resolver:   p.port.Resolver,
 	}
 	c, _, err := r.send(ctx, p.port.tls)
 	// Package transport logs only the first failure, which is often that the peer has not started.
@@ -105,13 +107,15 @@ type request struct {
 	path, cluster string
 	wantStatus    int
 	dial          func(ctx context.Context, network, address string) (net.Conn, error) // may be nil
+
+	resolver *sock.Resolver // is used without dial; may be nil
 }
 
 // send opens a connection and returns it with the body of the response.
 func (r request) send(ctx context.Context, t *TLS) (c net.Conn, body []byte, err error) {
 	dial := r.dial
 	if dial == nil {
-		dial = new(net.Dialer).DialContext
+		dial = r.resolver.Dialer(new(net.Dialer))
 	}
 	raw, err := dial(ctx, "tcp", r.to.String())
 	if err != nil {

@@ -73,6 +73,8 @@ type Port struct {
 	Election, Quorum *Protocol
 	// DialContext opens the connections to other members. If it is nil, a [net.Dialer] does.
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
+	// Resolver, if it is set, gives that dialer the addresses of the members.
+	Resolver *sock.Resolver
 
 	clusterID  uint64
 	tls        *TLS

@@ -19,6 +19,7 @@ func (s *Set) net(noDelay bool) transport.Net {
 	return transport.Net{
 		TLS:       s.security.TLS,
 		Auth:      s.security.Auth,
+		Resolver:  s.resolver,
 		KeepAlive: s.env.Config.Quorum.KeepAlive,
 		Nagle:     !noDelay,
 		Log:       s.env.Log,

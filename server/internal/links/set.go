@@ -3,12 +3,14 @@ package links
 import (
 	"context"
 	"fmt"
+	"net"
 	"sync"
 	"time"
 
 	"zebu/internal/access/linksecurity"
 	"zebu/internal/data/history"
 	"zebu/internal/etcd/peerport"
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica"
@@ -46,6 +48,7 @@ type Set struct {
 	self     *quorum.Member // from the last configuration that contained this server
 	security *linksecurity.Security
 	peerPort *peerport.Port
+	resolver *sock.Resolver
 	mesh     *transport.Mesh
 
 	stallLimit proto.Millis
@@ -98,6 +101,7 @@ func New(o Options) *Set {
 		self:     o.Self,
 		security: o.Security,
 		peerPort: o.PeerPort,
+		resolver: sock.NewResolver(net.DefaultResolver.LookupNetIP, o.Env.Log),
 		role:     proto.Looking,
 		links:    map[proto.ServerID]*transport.Link{},
 		peers:    map[*transport.Link]proto.ServerID{},
@@ -105,6 +109,9 @@ func New(o Options) *Set {
 		progress: progressState{links: map[*transport.Link]*linkProgress{}},
 		stopped:  make(chan struct{}),
 		results:  make(chan Result),
+	}
+	if s.peerPort != nil {
+		s.peerPort.Resolver = s.resolver
 	}
 	s.stallLimit, s.watch.received = o.StallLimit, map[proto.ServerID]int64{}
 	s.report = &Report{
@@ -131,6 +138,7 @@ func (s *Set) Stats() *Stats { return s.stats }
 // Stop closes all links and ports and waits until that is done.
 func (s *Set) Stop() {
 	defer s.security.Close()
+	defer s.resolver.Close()
 	close(s.stopped)
 	s.closeLinks(env.ErrStopping)
 	s.mesh.Close()

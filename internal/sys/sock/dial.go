@@ -1,0 +1,88 @@
+package sock
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+)
+
+// nextAddrDelay is how long an attempt to connect may hang before the next address is tried too.
+const nextAddrDelay = 300 * time.Millisecond
+
+// Listen is [net.ListenConfig.Listen] for TCP, with the addresses that r keeps.
+func (r *Resolver) Listen(
+	ctx context.Context, config *net.ListenConfig, address string,
+) (net.Listener, error) {
+	host, port, _ := net.SplitHostPort(address) // config reports a malformed address
+	addrs, err := r.resolve(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	if len(addrs) > 0 {
+		preferred := max(0, slices.IndexFunc(addrs, netip.Addr.Is4)) // as in package net
+		address = net.JoinHostPort(addrs[preferred].String(), port)
+	}
+	return config.Listen(ctx, "tcp", address)
+}
+
+// Dialer returns [net.Dialer.DialContext] of d, with the addresses that r keeps.
+func (r *Resolver) Dialer(d *net.Dialer) func(context.Context, string, string) (net.Conn, error) {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		host, port, _ := net.SplitHostPort(address) // d reports a malformed address
+		addrs, err := r.resolve(ctx, host)
+		if err != nil {
+			return nil, err
+		}
+		if len(addrs) == 0 {
+			return d.DialContext(ctx, network, address)
+		}
+		return dialInOrder(ctx, addrs, func(ctx context.Context, a netip.Addr) (net.Conn, error) {
+			return d.DialContext(ctx, network, net.JoinHostPort(a.String(), port))
+		})
+	}
+}
+
+// dialInOrder returns the first connection that is ready, or else the error of the first address.
+func dialInOrder(
+	ctx context.Context, addrs []netip.Addr,
+	dial func(context.Context, netip.Addr) (net.Conn, error),
+) (net.Conn, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var attempts sync.WaitGroup
+	conns, errs := make(chan net.Conn, len(addrs)), make([]error, len(addrs))
+	for i, a := range addrs {
+		failed := make(chan struct{})
+		attempts.Go(func() {
+			c, err := dial(ctx, a)
+			if err != nil {
+				errs[i] = err
+				close(failed)
+				return
+			}
+			conns <- c
+			cancel()
+		})
+		select {
+		case <-failed:
+		case <-time.After(nextAddrDelay):
+		case <-ctx.Done():
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	attempts.Wait()
+	close(conns)
+	first, connected := <-conns
+	if !connected {
+		return nil, errs[0]
+	}
+	for c := range conns {
+		_ = c.Close()
+	}
+	return first, nil
+}
