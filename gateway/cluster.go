@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"google.golang.org/grpc/status"
 
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -297,7 +298,7 @@ func (s *clusterServer) clientURLs(m *quorum.Member) []string {
 		ip := net.ParseIP(host)
 		isWildcard := ip != nil && ip.IsUnspecified()
 		if !self || (isWildcard && m != nil) {
-			host = m.Addrs[0].Host
+			host = sock.ShortHost(m.Addrs[0].Host)
 		}
 		list = append(list, p.scheme()+"://"+net.JoinHostPort(host, port))
 	}
@@ -307,7 +308,8 @@ func (s *clusterServer) clientURLs(m *quorum.Member) []string {
 func peerURLs(m *quorum.Member) []string {
 	list := make([]string, 0, len(m.Addrs))
 	for _, a := range m.Addrs {
-		u := url.URL{Scheme: "http", Host: net.JoinHostPort(a.Host, strconv.Itoa(a.Quorum))}
+		host := sock.ShortHost(a.Host)
+		u := url.URL{Scheme: "http", Host: net.JoinHostPort(host, strconv.Itoa(a.Quorum))}
 		if a.Election != a.Quorum+electionPortOffset {
 			u.RawQuery = "election=" + strconv.Itoa(a.Election)
 		}
@@ -370,7 +372,7 @@ func taken(config *quorum.Config, m *quorum.Member) bool {
 	for _, other := range config.Members {
 		for _, a := range other.Addrs {
 			isSame := func(b quorum.PeerAddr) bool {
-				return a.Host == b.Host && a.Quorum == b.Quorum
+				return sock.ShortHost(a.Host) == sock.ShortHost(b.Host) && a.Quorum == b.Quorum
 			}
 			if other.ID != m.ID && slices.ContainsFunc(m.Addrs, isSame) {
 				return true

@@ -157,6 +157,7 @@ func (m *EtcdMember) run(ctx context.Context, s *server.Server, log *zap.Logger)
 	callers := make(chan quorum.PeerAddr, 1)
 	state := func() peerport.State {
 		state := peerport.State{Members: s.Members(), HasLeader: hasLeader(s)}
+		state.Describe = m.data.Describe
 		if m.data.ExpectsNoCallers(state.Members) {
 			state.Callers = callers
 		}
@@ -209,7 +210,11 @@ func (m *EtcdMember) followMembers(ctx context.Context, s *server.Server, log *z
 			m.data.Remember(announcements)
 			ready.Do(func() { m.reportReady(log) })
 		}
-		if !sleep.For(ctx, publishInterval) {
+		interval := publishInterval
+		if !m.data.KnowsAll(s.Members()) {
+			interval /= 10 // clients keep an incomplete list for minutes
+		}
+		if !sleep.For(ctx, interval) {
 			return
 		}
 	}

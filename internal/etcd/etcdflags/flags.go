@@ -41,6 +41,7 @@ type Flags struct {
 	InitialCluster types.URLsMap
 	Token          string
 	Existing       bool // --initial-cluster-state=existing
+	HasPeerURLs    bool // those of this member are given, and not the default
 	Discovery      bool // the members were to come from a discovery service
 
 	// AutoTLS is set if the client URLs need a self-signed certificate.
@@ -153,6 +154,7 @@ func (v *values) readMetricsSockets(f *Flags) {
 func (v *values) readCluster(f *Flags) {
 	f.ListenPeer = v.urls("listen-peer-urls")
 	f.AdvertisePeer = v.urls("initial-advertise-peer-urls")
+	f.HasPeerURLs = v.has("initial-advertise-peer-urls") || v.has("initial-cluster")
 	if slices.ContainsFunc(f.ListenPeer, IsUnix) {
 		v.reject("listen-peer-urls", "expected http or https: members connect with TCP")
 	}

@@ -131,7 +131,9 @@ func (m *Member) newCluster(members types.URLsMap) (*cluster, error) {
 			c.names[a] = name
 		}
 		id := proto.ServerID(i + 1)
-		c.config.Members = append(c.config.Members, quorum.Member{ID: id, Addrs: addrs})
+		server := quorum.Member{ID: id, Addrs: addrs}
+		m.keepSpelling(&server, members[name])
+		c.config.Members = append(c.config.Members, server)
 		if name == f.Name {
 			c.self = id
 		}

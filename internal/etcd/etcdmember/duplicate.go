@@ -14,7 +14,6 @@ import (
 
 	"zebu/internal/etcd/peerport"
 	"zebu/internal/sys/sleep"
-	"zebu/proto"
 	"zebu/quorum"
 )
 
@@ -117,8 +116,4 @@ func (m *Member) checkDuplicate() error {
 		return nil
 	}
 	return errors.Join(fmt.Errorf("%w: %s", ErrDuplicate, strings.TrimSpace(string(reason))), err)
-}
-
-func (m *Member) peerURL(a quorum.PeerAddr) string {
-	return m.tls.Scheme() + "://" + proto.HostPort{Host: a.Host, Port: a.Quorum}.String()
 }

@@ -51,6 +51,12 @@ func (m *Member) attributesOf(id proto.ServerID) attributes {
 // one step.
 func (m *Member) FollowsSingleVoter(id proto.ServerID) bool { return m.attributesOf(id).Follows }
 
+// KnowsAll reports whether all members have announced their client URLs.
+func (m *Member) KnowsAll(c *quorum.Config) bool {
+	unknown := func(s quorum.Member) bool { return len(m.attributesOf(s.ID).ClientURLs) == 0 }
+	return !slices.ContainsFunc(c.Members, unknown)
+}
+
 // Remember stores the announcements of members, so that they can be listed while they are down.
 func (m *Member) Remember(announcements map[proto.ServerID]string) {
 	m.mu.Lock()
@@ -77,14 +83,12 @@ func (m *Member) Describe(server *quorum.Member) *pb.Member {
 	d := &pb.Member{
 		ID:         uint64(server.ID),
 		Name:       a.Name,
+		PeerURLs:   m.peerURLs(server),
 		ClientURLs: a.ClientURLs,
 		IsLearner:  server.Observer,
 	}
 	if server.Observer && len(a.ClientURLs) == 0 {
 		d.Name = "" // it is only known from --initial-cluster
-	}
-	for _, addr := range server.Addrs {
-		d.PeerURLs = append(d.PeerURLs, m.peerURL(addr))
 	}
 	return d
 }
@@ -96,15 +100,20 @@ func (m *Member) SetPeerURLs(server *quorum.Member, urls []string) error {
 		return err
 	}
 	// A reconfiguration requires a client address in the server line. Members do not open it.
+	server.SecureClient.Host = "127.0.0.1"
 	if !server.AwaitsPromotion() {
-		server.SecureClient = proto.HostPort{Host: "127.0.0.1"}
+		server.SecureClient.Port = 0
 	}
 	server.Addrs, err = peerport.Addrs(parsed, m.tls.Scheme())
 	if errors.Is(err, peerport.ErrScheme) {
 		return status.Errorf(codes.InvalidArgument, "%s: %v",
 			rpctypes.ErrorDesc(rpctypes.ErrGRPCMemberBadURLs), err)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	m.keepSpelling(server, parsed)
+	return nil
 }
 
 // NewID implements gateway.Membership. The id contains the version of the configuration, so a

@@ -14,6 +14,7 @@ import (
 	"zebu/internal/data/datadir"
 	"zebu/internal/etcd/etcddir"
 	"zebu/mvcc"
+	"zebu/quorum"
 )
 
 // migrate returns the cluster of a directory with etcd's data. It imports that data, unless zebu's
@@ -44,7 +45,28 @@ func (m *Member) migrate(
 				"another member. To join it, move %[1]s away", m.etcdPath(), m.peerURL(caller))
 		}
 	}
+	if len(members) == 1 {
+		m.keepPeerURLs(old, &c.config.Members[0])
+	}
 	return c, m.importEtcd(old, writes, len(members) > 1)
+}
+
+// keepPeerURLs gives the only member the peer URLs that etcd has stored, unless the flags name
+// some. etcd needs these flags only at its first start, so they may have been removed.
+func (m *Member) keepPeerURLs(old *etcddir.Dir, self *quorum.Member) {
+	stored := old.Members[old.Self].PeerURLs
+	if slices.Equal(stored, m.peerURLs(self)) {
+		return
+	}
+	kept := *self
+	err := m.SetPeerURLs(&kept, stored)
+	if err == nil && !m.flags.HasPeerURLs {
+		*self = kept
+		return
+	}
+	m.log.Warn("the peer URLs of the flags replace those in etcd's data; "+
+		"'etcdctl member update' changes them",
+		zap.Strings("peerURLs", m.peerURLs(self)), zap.Strings("etcd", stored))
 }
 
 // membersAfter returns the members of the cluster that continues etcd's.

@@ -38,6 +38,7 @@ const SchemeSteps = "To change between http and https, restart all members toget
 var ErrScheme = errors.New("all members must use the same scheme. " + SchemeSteps)
 
 // Addrs returns the addresses of a server line for peer URLs, all of which must have the scheme.
+// The hosts are written as in a stored line, so that they can be compared with those.
 func Addrs(urls []url.URL, scheme string) (addrs []quorum.PeerAddr, err error) {
 	for _, u := range urls {
 		if u.Scheme != scheme {
@@ -50,13 +51,14 @@ func Addrs(urls []url.URL, scheme string) (addrs []quorum.PeerAddr, err error) {
 			Quorum:   int(port),
 			Election: shift(int(port), electionOffset),
 		}
+		line := quorum.Member{Addrs: []quorum.PeerAddr{a}}
 		if err == nil {
-			_, err = quorum.ParseMember(1, (&quorum.Member{Addrs: []quorum.PeerAddr{a}}).String())
+			line, err = quorum.ParseMember(1, line.String())
 		}
 		if err != nil {
 			return nil, fmt.Errorf("peer URL %s: expected a host and a port", &u)
 		}
-		addrs = append(addrs, a)
+		addrs = append(addrs, line.Addrs...)
 	}
 	return addrs, nil
 }

@@ -6,6 +6,8 @@
 //	GET /zebu/election  continues with ZooKeeper's election protocol after status 101
 //	GET /zebu/quorum    continues with ZAB after status 101
 //	GET /zebu/cluster   returns a [Cluster] as JSON, for a member that starts without data
+//	GET /members        lists the members, as in etcd
+//	GET /version        returns the version of the API, as in etcd
 //
 // The first two need the id of the cluster in a header. Status 503 corresponds to a closed port.
 package peerport
@@ -23,6 +25,7 @@ import (
 	"sync"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
 	"zebu/internal/sys/loglimit"
@@ -63,6 +66,8 @@ type Cluster struct {
 type State struct {
 	Members   *quorum.Config // nil if the member belongs to no cluster yet
 	HasLeader bool
+	// Describe returns one of Members for clients. It may be nil.
+	Describe func(*quorum.Member) *pb.Member
 	// Callers is set if no other member should exist. Connections for elections are then closed,
 	// and Callers gets the addresses of the members that opened them.
 	Callers chan<- quorum.PeerAddr
@@ -160,6 +165,8 @@ func (p *Port) handle(ctx context.Context, raw net.Conn, state State) bool {
 	case path == clusterPath:
 		body, _ := json.Marshal(Cluster{p.clusterID, state.Members.String(), &state.HasLeader})
 		respond(c, http.StatusOK, string(body))
+	case path == membersPath, path == versionPath:
+		p.serveEtcdRoute(c, r, state)
 	case path != electionPath && path != quorumPath:
 		p.warn("unknown request; etcd and zebu cannot be members of one cluster", from)
 		respond(c, http.StatusNotFound, "this is the peer port of a zebu server")

@@ -1,0 +1,67 @@
+package etcdmember
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"zebu/internal/etcd/etcddir/etcddirtest"
+	"zebu/internal/etcd/peerport"
+	"zebu/quorum"
+)
+
+func checkPeerURLs(t *testing.T, m *Member, server *quorum.Member, want string) {
+	t.Helper()
+	if got := strings.Join(m.Describe(server).PeerURLs, ","); got != want {
+		t.Errorf("server line %v: got %s, want %s", server, got, want)
+	}
+}
+
+func TestPeerURLsStayAsGiven(t *testing.T) {
+	for _, urls := range []string{
+		"http://[::1]:2380",
+		"http://[0:0:0:0:0:0:0:1]:2380",
+		"http://[2001:DB8::01]:2380",
+		"http://[::ffff:127.0.0.1]:2380",
+		"http://[fe80::1%25eth0]:2380",
+		"http://Host.test:02380",
+		"http://127.0.0.10:2380,http://127.0.0.1:2380,http://[::1]:2380",
+	} {
+		t.Run(urls, func(t *testing.T) {
+			s := newSite(t)
+			must(s.open("--initial-advertise-peer-urls=" + urls))
+			m := must(s.open())
+			checkPeerURLs(t, m, &m.Config.Quorum.Config.Members[0], urls)
+
+			added := quorum.Member{ID: 2}
+			must(0, m.SetPeerURLs(&added, strings.Split(urls, ",")))
+			added.DeferVote()
+			added = must(quorum.ParseMember(2, added.String()))
+			checkPeerURLs(t, m, &added, urls)
+			must(0, m.SetPeerURLs(&added, []string{"http://[::1]:2380"}))
+			checkPeerURLs(t, m, &added, "http://[::1]:2380")
+			if !added.AwaitsPromotion() {
+				t.Errorf("got %v, want a learner that awaits its promotion", &added)
+			}
+		})
+	}
+}
+
+func TestJoinWithIPv6(t *testing.T) {
+	s := newSite(t)
+	config := s.config(5, 6)
+	config.Members[0].Addrs[0].Host = "::1"
+	s.runSecond(7, peerport.State{Members: config})
+	cluster := fmt.Sprintf("--initial-cluster=m1=http://[::1]:%d,m2=%s", s.ports[0], s.urls[1])
+	if _, err := s.open(cluster, "--initial-cluster-state=existing"); err != nil {
+		t.Errorf("got %v, want a member", err)
+	}
+}
+
+func TestImportKeepsPeerURLs(t *testing.T) {
+	s := newSite(t)
+	const stored = "http://[0::1]:2390"
+	etcddirtest.Dir{PeerURLs: []string{stored}, Self: 1}.Write(t, s.dir)
+	m := must(s.open("--initial-advertise-peer-urls="))
+	checkPeerURLs(t, m, &m.Config.Quorum.Config.Members[0], stored)
+}
