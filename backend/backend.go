@@ -22,6 +22,8 @@ import (
 
 const (
 	memTableSize = 8 << 20
+	// waitingMemTables is how many full memtables may wait until they become tables.
+	waitingMemTables = 3
 	// tableSize is the size of merged tables. The level below level 0 holds only two of them.
 	// Badger uses one goroutine for every three tables that it merges into. Several goroutines
 	// would take the processors and the disk away from the log.
@@ -72,13 +74,14 @@ type Backend struct {
 	closing      chan struct{}
 	tasks        sync.WaitGroup
 	flushErrors  chan error
+	merges       *mergeGuard
 
-	mergeMu sync.Mutex // held during a merge on demand, or while everything is removed
-	merging bool       // Badger's merge goroutines are running; guarded by mergeMu
-	writeMu sync.Mutex // held while something is written
-	disk    sync.Mutex // held while files are synced, or everything is removed
-	state   state      // contents of STATE; guarded by disk
-	started bool       // start has succeeded
+	mergeMu    sync.Mutex // held during a merge on demand, or while everything is removed
+	stopMerger func()     // nil unless tables are merged in the background; guarded by mergeMu
+	writeMu    sync.Mutex // held while something is written
+	disk       sync.Mutex // held while files are synced, or everything is removed
+	state      state      // contents of STATE; guarded by disk
+	started    bool       // start has succeeded
 
 	mu            sync.Mutex // guards the rest
 	seq           uint64     // number of the last batch
@@ -123,12 +126,12 @@ func newBackend(fsys vfs.FS, dir string, log *zap.Logger, memTable int64) *Backe
 		files:        newValueFiles(fsys, dir),
 		segments:     newSegments(fsys, dir, segmentMemTables*memTable),
 		deleted:      make(chan struct{}, 1),
-		merging:      true,
 		release:      make(chan struct{}, 1),
 		closing:      make(chan struct{}),
 		flushErrors:  make(chan error, 1),
 		verifyAtOpen: defaultVerifyAtOpen,
 	}
+	b.merges = &mergeGuard{fail: b.fail, pause: b.pause}
 	b.intact, b.cancelIntact = context.WithCancelCause(context.Background())
 	return b
 }
@@ -152,12 +155,8 @@ func (b *Backend) open(memTable int64) (err error) {
 	if b.state, err = prepare(b.abs, b.log); err != nil {
 		return errors.Join(err, b.guard.Close())
 	}
-	log := logger{b.log.Sugar(), b.fail, b.flushErrors}
-	if b.db, err = badger.Open(badgerOptions(b.dir, log, memTable)); err != nil {
-		if errors.Is(err, badger.ErrEncryptionKeyMismatch) {
-			err = fmt.Errorf("%w: %w", mvcc.ErrDamaged, err)
-		}
-		return errors.Join(err, b.guard.Close())
+	if err := b.openBadger(memTable); err != nil {
+		return errors.Join(err, b.unlock())
 	}
 	if err := b.start(); err != nil {
 		return errors.Join(err, b.stop())
@@ -175,18 +174,39 @@ func (b *Backend) open(memTable int64) (err error) {
 	return nil
 }
 
+// openBadger opens a directory that has been prepared.
+func (b *Backend) openBadger(memTable int64) error {
+	logs, err := list(b.dir, "*.mem")
+	if err != nil {
+		return err
+	}
+	o := badgerOptions(b.dir, logger{b.log.Sugar(), b.fail, b.flushErrors, b.merges}, memTable)
+	// With fewer, Open would wait for a table, and that may wait for a merge.
+	o.NumMemtables = max(waitingMemTables, len(logs))
+	mergeGuards.Store(manifestPath(b.dir), b.merges)
+	b.db, err = badger.Open(o)
+	if errors.Is(err, badger.ErrEncryptionKeyMismatch) {
+		return fmt.Errorf("%w: %w", mvcc.ErrDamaged, err)
+	}
+	if err != nil {
+		return err
+	}
+	forbidManifestRewrite(b.db)
+	b.setMerging(true)
+	return nil
+}
+
 func badgerOptions(dir string, log badger.Logger, memTable int64) badger.Options {
 	o := badger.DefaultOptions(dir).
 		WithLogger(log).
 		WithSyncWrites(false).
 		WithDetectConflicts(false).
 		WithMemTableSize(memTable).
-		WithNumMemtables(3).
 		WithNumLevelZeroTables(4).
 		WithNumLevelZeroTablesStall(16).
 		WithBaseTableSize(tableSize).
 		WithBaseLevelSize(2 * tableSize).
-		WithNumCompactors(2).
+		WithNumCompactors(0). // see startMerger
 		WithCompression(options.None).
 		WithBlockCacheSize(0).
 		WithIndexCacheSize(0).
@@ -260,9 +280,11 @@ func (b *Backend) start() error {
 func (b *Backend) clear() error {
 	b.mergeMu.Lock()
 	defer b.mergeMu.Unlock()
-	b.setMerging(true) // DropAll would start the goroutines in any case
+	b.setMerging(true) // a write may be waiting for a merge
 	b.writeMu.Lock()
 	defer b.writeMu.Unlock()
+	b.setMerging(false)
+	defer b.setMerging(true)
 	b.disk.Lock()
 	defer b.disk.Unlock()
 	// Badger needs several steps to remove everything. If they are interrupted, the next Open
@@ -604,15 +626,22 @@ func (b *Backend) Close() error {
 func (b *Backend) stop() error {
 	close(b.closing)
 	b.tasks.Wait()
+	b.mergeMu.Lock()
+	b.setMerging(false)
+	b.mergeMu.Unlock()
 	err := b.failed()
 	if err == nil {
 		err = checkSpaceToOpen(b.dir, b.free(b.dir)) // closing needs as much space as opening
+	}
+	if err == nil && b.waitsForMerge() {
+		_, err = b.Sync()
+		err = errors.Join(errors.New("too many tables wait for a merge"), err)
 	}
 	if err != nil {
 		// To close, Badger would write its memtables as tables. Their logs have the same contents,
 		// and the next Open reads them as after a crash.
 		b.log.Warn("cannot close the etcd storage; the next start takes longer", zap.Error(err))
-		return errors.Join(b.segments.close(), b.guard.Close())
+		return errors.Join(b.segments.close(), b.unlock())
 	}
 	err = b.db.Close()
 	if err == nil && b.failed() == nil && b.started {
@@ -622,7 +651,13 @@ func (b *Backend) stop() error {
 			err = b.obsolete.remove(b.version)
 		}
 	}
-	return errors.Join(err, b.segments.close(), b.guard.Close())
+	return errors.Join(err, b.segments.close(), b.unlock())
+}
+
+// unlock releases the directory. No merge may run any more.
+func (b *Backend) unlock() error {
+	mergeGuards.CompareAndDelete(manifestPath(b.dir), b.merges)
+	return b.guard.Close()
 }
 
 // Remove deletes a directory that is not open, so that it can be filled anew.

@@ -3,7 +3,6 @@ package backend
 import (
 	"slices"
 	"time"
-	_ "unsafe" // for go:linkname
 
 	"github.com/dgraph-io/badger/v4"
 	"go.uber.org/zap"
@@ -94,9 +93,9 @@ func (b *Backend) removeObsoleteFiles() {
 	}
 }
 
-// adjustMerging stops Badger's merge goroutines while they have nothing to do, and starts them
-// again when they have. They look for work every 50 ms, which would take most of the processor
-// time of an idle server.
+// adjustMerging stops the goroutine that merges tables while it has nothing to do, and starts it
+// again when it has. It looks for work every 50 ms, which would take most of the processor time of
+// an idle server.
 func (b *Backend) adjustMerging(busy bool) {
 	if !b.mergeMu.TryLock() {
 		return // Collect or clear is running
@@ -110,30 +109,25 @@ func (b *Backend) needsMerge() bool {
 	return slices.ContainsFunc(b.db.Levels(), func(l badger.LevelInfo) bool { return l.Score >= 1 })
 }
 
-// setMerging starts or stops the merge goroutines. The caller holds mergeMu.
-func (b *Backend) setMerging(on bool) {
-	switch {
-	case on && !b.merging:
-		startCompactions(b.db)
-	case !on && b.merging:
-		stopCompactions(b.db) // waits for a merge that has begun
+// waitsForMerge reports whether level 0 and the queue of memtables are full. Badger then cannot
+// close without a merge, which may fail again and again.
+func (b *Backend) waitsForMerge() bool {
+	o := b.db.Opts()
+	if b.db.Levels()[0].NumTables < o.NumLevelZeroTablesStall {
+		return false
 	}
-	b.merging = on
+	// The current memtable and the one that is becoming a table are not in the queue.
+	logs, err := list(b.dir, "*.mem")
+	return err != nil || len(logs)-2 >= o.NumMemtables
 }
 
-// Badger stops and starts its merge goroutines in Flatten and DropAll, but does not export the two
-// methods. Without them, an idle server would need more processor time than etcd: about 85 ms in 10
-// seconds instead of 25 ms, where etcd needs 50 ms.
-//
-// Badger's API has no substitute. The interval of 50 ms is a constant, and one goroutine alone is
-// refused. With none at all, only Flatten merges, and it rewrites all levels into one. A
-// StreamWriter stops the goroutines too, but it blocks writes and can drop the records.
-//
-// If a new version of Badger lacks the methods, the program does not link. If they no longer stop
-// and start the goroutines, TestMergingStopsWhileIdle fails.
-
-//go:linkname stopCompactions github.com/dgraph-io/badger/v4.(*DB).stopCompactions
-func stopCompactions(*badger.DB)
-
-//go:linkname startCompactions github.com/dgraph-io/badger/v4.(*DB).startCompactions
-func startCompactions(*badger.DB)
+// setMerging starts or stops the goroutine that merges tables. The caller holds mergeMu.
+func (b *Backend) setMerging(on bool) {
+	switch running := b.stopMerger != nil; {
+	case on && !running:
+		b.stopMerger = startMerger(b.db)
+	case !on && running:
+		b.stopMerger()
+		b.stopMerger = nil
+	}
+}

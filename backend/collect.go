@@ -56,6 +56,8 @@ func (b *Backend) collect() error {
 	if err := b.await(b.hasMerged); err != nil {
 		return err
 	}
+	b.setMerging(false)
+	defer b.setMerging(true)
 	return b.db.Flatten(1)
 }
 

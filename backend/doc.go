@@ -73,12 +73,26 @@
 // except new changes. Until it exists, the other writes have no effect, and the next Open removes
 // them.
 //
+// # Failed merges
+//
+// If Badger 4.9.6 cannot create a table during a merge, it ignores the error (levels.go,
+// inflightBuilders.Done), and would delete the old tables. So this package counts the tables that a
+// merge builds, and compares that with the record that the merge appends to MANIFEST. It does so
+// when Badger syncs that file. Until then, reads use the old tables, and no other record can
+// follow. Only one merge runs at a time.
+//
+//   - If a table is missing, the record is removed and the sync returns an error. Badger keeps the
+//     old tables, and repeats the merge after a second. Writes wait when level 0 is full.
+//
+//   - Otherwise an empty record is appended. If a crash leaves a merge as the last record, it was
+//     not verified, and Open goes back to the old tables.
+//
 // # Lost records
 //
-// If Badger 4.9.6 cannot create a table during a merge, it ignores the error and still deletes the
-// merged tables (levels.go, inflightBuilders.Done). Records then vanish, or deleted and replaced
-// ones come back, and all files have valid checksums. mvcc finds gaps only in the changes after the
-// last compaction. A start would lack keys, and would remove the files that have their values.
+// If a table gets lost nevertheless, as it can with older versions of zebu, records vanish, or
+// deleted and replaced ones come back. All files still have valid checksums. mvcc finds gaps only
+// in the changes after the last compaction. A start would lack keys, and would remove the files
+// that have their values.
 //
 // So each mark has the sum of the hashes of all records after its batch, modulo 2^63. The hash of a
 // change covers only its key, so a put needs no read and a move changes nothing. Other hashes cover

@@ -151,7 +151,7 @@ func afterPowerLoss(g *rand.Rand, t *testing.T, old, now files) files {
 		_, err := fmt.Sscanf(name, "%d.sst", &id)
 		isTable := err == nil && strings.HasSuffix(name, ".sst")
 		switch {
-		case isTable && tables[id], name == "KEYREGISTRY", name == stateName:
+		case isTable && tables[id] != nil, name == "KEYREGISTRY", name == stateName:
 			left[name] = data
 		case isValueFile(name): // see TestValueFileAndPowerLoss
 			left[name] = data
@@ -223,11 +223,11 @@ func isSegment(name string) bool { return strings.HasSuffix(name, segmentSuffix)
 
 func isValueFile(name string) bool { return strings.HasSuffix(name, valueSuffix) }
 
-func manifestOf(t *testing.T, f files) map[uint64]bool {
+func manifestOf(t *testing.T, f files) tableSet {
 	t.Helper()
 	dir := t.TempDir()
 	files{"MANIFEST": f["MANIFEST"]}.write(t, dir)
-	tables, _, _, err := readManifest(dir)
+	tables, _, err := readManifest(dir)
 	if err != nil {
 		t.Fatal(err)
 	}

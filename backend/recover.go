@@ -60,12 +60,12 @@ func prepare(dir string, log *zap.Logger) (state, error) {
 	if err := removeFiles(dir, badger.KeyRegistryFileName); err != nil {
 		return s, err
 	}
-	if f.whole < f.size {
+	if f.interrupted {
 		log.Info("etcd storage: deleting an incomplete change of the list of tables",
 			zap.String("dir", dir))
 	}
 	if !f.fresh {
-		if err := rewrite(filepath.Join(dir, badger.ManifestFilename), f.whole); err != nil {
+		if err := writeManifest(dir, f.tables); err != nil {
 			return s, err
 		}
 	}
@@ -85,17 +85,17 @@ func prepare(dir string, log *zap.Logger) (state, error) {
 
 // recovery is the state of a directory.
 type recovery struct {
-	fresh       bool  // there is nothing in it
-	whole, size int64 // the length of the valid part of MANIFEST, and of the whole file
-	tables      map[uint64]bool
+	fresh       bool // there is nothing in it
+	interrupted bool // see readManifest
+	tables      tableSet
 	walk        logScanner
 }
 
 // inspect reads a directory and changes nothing. s is its STATE, if that was found. The error wraps
 // mvcc.ErrDamaged if something is missing that was synced.
 func inspect(dir string, s state, found bool) (f recovery, err error) {
-	tables, whole, size, err := readManifest(dir)
-	f.fresh, f.whole, f.size, f.tables = errors.Is(err, os.ErrNotExist), whole, size, tables
+	f.tables, f.interrupted, err = readManifest(dir)
+	f.fresh = errors.Is(err, os.ErrNotExist)
 	if err != nil && !f.fresh {
 		return f, err
 	}
@@ -109,7 +109,7 @@ func inspect(dir string, s state, found bool) (f recovery, err error) {
 				badger.ManifestFilename)
 		}
 	}
-	version, err := checkTables(dir, tables)
+	version, err := checkTables(dir, f.tables)
 	if err != nil {
 		return f, err
 	}

@@ -9,58 +9,12 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/fb"
 	"github.com/dgraph-io/badger/v4/pb"
 	"google.golang.org/protobuf/proto"
 
 	"zebu/mvcc"
 )
-
-// Badger's list of tables, the file MANIFEST, starts with manifestMagic, which ends with the
-// version of the format. Records follow: the length (4) and the CRC-32C (4) of a ManifestChangeSet,
-// and then the ManifestChangeSet. Badger syncs the file after each record, and deletes files that
-// the record has made superfluous only after that. So only the last record can be incomplete, and
-// without it everything is as before.
-const manifestMagic = "Bdgr\x00\x00\x00\x08"
-
-// readManifest returns the current tables, the length of the valid part of MANIFEST, and that of
-// the whole file.
-func readManifest(dir string) (tables map[uint64]bool, whole, size int64, err error) {
-	b, err := os.ReadFile(filepath.Join(dir, badger.ManifestFilename))
-	if err != nil {
-		return nil, 0, 0, err
-	}
-	if !bytes.HasPrefix(b, []byte(manifestMagic)) {
-		return nil, 0, 0, fmt.Errorf("%w: file %s", mvcc.ErrDamaged, badger.ManifestFilename)
-	}
-	tables = map[uint64]bool{}
-	size, whole = int64(len(b)), int64(len(manifestMagic))
-	for rest := b[len(manifestMagic):]; len(rest) >= 8; {
-		n := int64(binary.BigEndian.Uint32(rest))
-		if n > int64(len(rest))-8 {
-			break
-		}
-		record := rest[8 : 8+n]
-		if crc32.Checksum(record, castagnoli) != binary.BigEndian.Uint32(rest[4:]) {
-			break
-		}
-		var set pb.ManifestChangeSet
-		if err := proto.Unmarshal(record, &set); err != nil {
-			break
-		}
-		for _, c := range set.GetChanges() {
-			if c.GetOp() == pb.ManifestChange_CREATE {
-				tables[c.GetId()] = true
-			} else {
-				delete(tables, c.GetId())
-			}
-		}
-		rest = rest[8+n:]
-		whole += 8 + n
-	}
-	return tables, whole, size, nil
-}
 
 // checkTable verifies the checksums of a whole table, and returns the highest version in it. Badger
 // itself ignores a table whose index is damaged, and takes a damaged block for the end of its
@@ -115,7 +69,7 @@ func sumOf(b, sum []byte) bool {
 }
 
 // checkTables checks all tables, and returns the highest version in them.
-func checkTables(dir string, tables map[uint64]bool) (version uint64, err error) {
+func checkTables(dir string, tables tableSet) (version uint64, err error) {
 	var buf bytes.Buffer
 	for id := range tables {
 		f, err := os.Open(tablePath(dir, id))

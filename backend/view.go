@@ -203,6 +203,7 @@ type logger struct {
 	log         *zap.SugaredLogger
 	fail        func(error)  // called when Badger could not write or sync a file
 	flushErrors chan<- error // see [Backend.FlushErrors]
+	merges      *mergeGuard
 }
 
 // Errorf implements [badger.Logger].
@@ -213,15 +214,21 @@ func (l logger) Errorf(format string, args ...any) {
 
 // Warningf implements [badger.Logger].
 func (l logger) Warningf(format string, args ...any) {
-	l.log.Warnf("badger: "+format, args...)
 	l.check(format, args)
+	isStep := l.merges.observe(format, args)
+	if !isStep {
+		l.log.Warnf("badger: "+format, args...)
+	}
 }
 
 // Infof implements [badger.Logger].
 func (l logger) Infof(format string, args ...any) { l.log.Debugf("badger: "+format, args...) }
 
 // Debugf implements [badger.Logger].
-func (l logger) Debugf(format string, args ...any) { l.log.Debugf("badger: "+format, args...) }
+func (l logger) Debugf(format string, args ...any) {
+	l.log.Debugf("badger: "+format, args...)
+	l.merges.observe(format, args)
+}
 
 // check looks for input and output errors and for failed flushes. Badger retries after such an
 // error, and reports it only in its log. It does not always wrap the system's error, so check

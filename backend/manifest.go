@@ -1,0 +1,132 @@
+package backend
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/pb"
+	"google.golang.org/protobuf/proto"
+
+	"zebu/internal/sys/vfs"
+	"zebu/mvcc"
+)
+
+// Badger's list of tables, the file MANIFEST, starts with manifestMagic, which ends with the
+// version of the format. Records follow: the length (4) and the CRC-32C (4) of a ManifestChangeSet,
+// and then the ManifestChangeSet. Badger syncs the file after each record, and deletes files that
+// the record has made superfluous only after that. So only the last record can be incomplete, and
+// without it everything is as before.
+const (
+	manifestMagic      = "Bdgr\x00\x00\x00\x08"
+	manifestRecordHead = 8
+)
+
+func manifestPath(dir string) string { return filepath.Join(dir, badger.ManifestFilename) }
+
+// tableSet has a change of MANIFEST for each of some tables, by their ids.
+type tableSet map[uint64]*pb.ManifestChange
+
+// manifestRecord is one record of MANIFEST. A flush creates a table. A merge also deletes some.
+type manifestRecord []*pb.ManifestChange
+
+// tables returns the tables that the record creates, or those that it deletes.
+func (r manifestRecord) tables(op pb.ManifestChange_Operation) tableSet {
+	tables := tableSet{}
+	for _, c := range r {
+		if c.GetOp() == op {
+			tables[c.GetId()] = c
+		}
+	}
+	return tables
+}
+
+func (r manifestRecord) encode() ([]byte, error) {
+	body, err := proto.Marshal(&pb.ManifestChangeSet{Changes: r})
+	b := binary.BigEndian.AppendUint32(nil, uint32(len(body)))
+	b = binary.BigEndian.AppendUint32(b, crc32.Checksum(body, castagnoli))
+	return append(b, body...), err
+}
+
+// cutManifestRecord splits off the first record of b, if it is complete.
+func cutManifestRecord(b []byte) (r manifestRecord, rest []byte, ok bool) {
+	if len(b) < manifestRecordHead {
+		return nil, b, false
+	}
+	end := manifestRecordHead + int64(binary.BigEndian.Uint32(b))
+	if end > int64(len(b)) {
+		return nil, b, false
+	}
+	body := b[manifestRecordHead:end]
+	if crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(b[4:]) {
+		return nil, b, false
+	}
+	var set pb.ManifestChangeSet
+	if err := proto.Unmarshal(body, &set); err != nil {
+		return nil, b, false
+	}
+	return set.GetChanges(), b[end:], true
+}
+
+// readManifest returns the current tables. interrupted reports that it has ignored the end of the
+// file: an incomplete record, or a merge that was not verified.
+func readManifest(dir string) (tables tableSet, interrupted bool, err error) {
+	b, err := os.ReadFile(manifestPath(dir))
+	if err != nil {
+		return nil, false, err
+	}
+	rest, ok := bytes.CutPrefix(b, []byte(manifestMagic))
+	if !ok {
+		return nil, false, fmt.Errorf("%w: file %s", mvcc.ErrDamaged, badger.ManifestFilename)
+	}
+	tables = tableSet{}
+	for {
+		var r manifestRecord
+		if r, rest, ok = cutManifestRecord(rest); !ok {
+			return tables, len(rest) > 0, nil
+		}
+		if len(rest) == 0 {
+			if undo, err := canUndoMerge(dir, r); undo || err != nil {
+				return tables, true, err
+			}
+		}
+		for _, c := range r {
+			if c.GetOp() == pb.ManifestChange_CREATE {
+				tables[c.GetId()] = c
+			} else {
+				delete(tables, c.GetId())
+			}
+		}
+	}
+}
+
+// canUndoMerge reports whether a record is that of a merge whose old tables are all intact. They
+// are gone if an older version of zebu has written the record.
+func canUndoMerge(dir string, r manifestRecord) (bool, error) {
+	old := r.tables(pb.ManifestChange_DELETE)
+	_, err := checkTables(dir, old)
+	if errors.Is(err, mvcc.ErrDamaged) {
+		return false, nil
+	}
+	return err == nil && len(old) > 0, err
+}
+
+// writeManifest replaces MANIFEST by a new file that lists the given tables.
+func writeManifest(dir string, tables tableSet) error {
+	record, err := manifestRecord(slices.Collect(maps.Values(tables))).encode()
+	if err != nil {
+		return err
+	}
+	return vfs.Replace(vfs.OS, vfs.Replacement{
+		Path:  manifestPath(dir),
+		Temp:  manifestPath(dir) + copySuffix,
+		Write: vfs.Content(append([]byte(manifestMagic), record...)),
+	})
+}
