@@ -186,6 +186,25 @@ func (a *Authenticator) Prepare(request mvcc.Message) error {
 			return nil
 		}
 		return a.hash(&r.Password, &r.HashedPassword)
+	case *pb.AuthRoleGrantPermissionRequest:
+		return a.checkRoom(RoleKey(r.Name))
+	case *pb.AuthUserGrantRoleRequest:
+		return a.checkRoom(UserKey(r.User))
+	}
+	return nil
+}
+
+// maxRecordBytes is the size from which a role or user gets no more grants. etcd's database files
+// hold records of up to 2 GiB, which leaves room for grants in flight.
+const maxRecordBytes = 256 << 20
+
+// checkRoom checks that a record may grow. Grants that are in the log are applied in any case.
+func (a *Authenticator) checkRoom(key string) error {
+	var record []byte
+	a.node.Read(func(s *mvcc.Store) { record, _ = s.Auth(key) })
+	if len(record) >= maxRecordBytes {
+		return status.Errorf(codes.FailedPrecondition,
+			"the grants of this role or user have reached %d MiB: revoke some", maxRecordBytes>>20)
 	}
 	return nil
 }

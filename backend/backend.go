@@ -35,7 +35,7 @@ const (
 
 // opSize is what an operation needs in a write of Badger besides its key and value, in bytes.
 // Badger limits a write to 15 % of a memtable, and its operations to that size divided by about
-// 100. New changes may use two thirds of that. The rest is for operations that must stay together.
+// 100. This package uses two thirds of that, and a little more for marks.
 const opSize = 120
 
 // A write may use a tenth of a memtable, and a value half of that. Larger values get files of
@@ -59,6 +59,8 @@ type Backend struct {
 
 	large    map[string]large // the large values, by key; only for Commit
 	sum      recordSum        // of the state after the last batch; guarded by writeMu
+	pieces   []*mvcc.Batch    // the unwritten rest of a split batch; only for Commit
+	frozen   frozenView
 	files    *valueFiles
 	segments *segments
 	obsolete obsoleteFiles
@@ -163,6 +165,9 @@ func (b *Backend) open(memTable int64) (err error) {
 	}
 	deferred, err := b.verifyOrDefer()
 	if err != nil {
+		return errors.Join(err, b.stop())
+	}
+	if err := b.finishSplit(); err != nil {
 		return errors.Join(err, b.stop())
 	}
 	if last := b.segments.last; deferred {
@@ -287,6 +292,7 @@ func (b *Backend) clear() error {
 	defer b.setMerging(true)
 	b.disk.Lock()
 	defer b.disk.Unlock()
+	b.endSplit()
 	// Badger needs several steps to remove everything. If they are interrupted, the next Open
 	// repeats them.
 	b.state.clearPending = true
@@ -354,12 +360,25 @@ func (b *Backend) removePartialBatch(txn *badger.Txn, last mark, meta mvcc.Meta)
 	return err
 }
 
-// Commit writes a batch. Views that are taken later contain it. After an error that wraps a
-// [SpaceError], the same batch can be committed again. After any other error, the Backend must not
-// be used any more.
+// Commit writes a batch of any size. Views that are taken later contain it. After an error that
+// wraps a [SpaceError], the same batch can be committed again, but no other. After any other error,
+// the Backend must not be used any more.
 func (b *Backend) Commit(batch *mvcc.Batch) error {
 	b.writeMu.Lock()
 	defer b.writeMu.Unlock()
+	if len(b.pieces) == 0 { // otherwise the batch has been waiting for space
+		pieces := b.split(batch)
+		if len(pieces) == 1 {
+			return b.commit(batch)
+		}
+		b.pieces = pieces
+		b.frozen.set(b.newView())
+	}
+	return b.commitPieces()
+}
+
+// commit writes a batch that need not be split. The caller holds writeMu.
+func (b *Backend) commit(batch *mvcc.Batch) error {
 	if err := b.beginWrite(int64(batch.Bytes)); err != nil {
 		return err
 	}
@@ -375,7 +394,7 @@ func (b *Backend) Commit(batch *mvcc.Batch) error {
 	defer w.discard()
 	this, value, old := b.mark(seq, batch)
 	s := b.newBatchWriter(w)
-	if err := s.write(seq, batch.Ops); isDiskFull(err) {
+	if err := s.write(seq, batch.Ops); isDiskFull(err) && w.err == nil {
 		return &SpaceError{Dir: b.dir, Free: b.free(b.dir), Needed: minSpace + int64(batch.Bytes)}
 	} else if err != nil {
 		b.fail(err)
@@ -452,10 +471,8 @@ type txnWriter struct {
 // commits the write and starts a new one.
 func (w *txnWriter) add(op mvcc.Op, meta byte, maySplit bool) {
 	size := len(op.Key) + len(op.Value) + opSize
-	if maySplit && w.txn != nil && w.bytes+size > w.limit {
-		if err := w.commit(); err != nil {
-			return
-		}
+	if maySplit {
+		w.makeRoom(size)
 	}
 	if w.err != nil {
 		return
@@ -467,6 +484,13 @@ func (w *txnWriter) add(op mvcc.Op, meta byte, maySplit bool) {
 		w.err = errors.Join(w.err, w.txn.Delete(op.Key))
 	} else {
 		w.err = errors.Join(w.err, w.txn.SetEntry(badger.NewEntry(op.Key, op.Value).WithMeta(meta)))
+	}
+}
+
+// makeRoom commits the current write unless it has room for the given number of bytes.
+func (w *txnWriter) makeRoom(bytes int) {
+	if w.bytes+bytes > w.limit {
+		w.err = w.commit()
 	}
 }
 
@@ -626,6 +650,7 @@ func (b *Backend) Close() error {
 func (b *Backend) stop() error {
 	close(b.closing)
 	b.tasks.Wait()
+	b.endSplit()
 	b.mergeMu.Lock()
 	b.setMerging(false)
 	b.mergeMu.Unlock()

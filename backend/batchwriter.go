@@ -36,8 +36,12 @@ func (bw *batchWriter) write(seq uint64, ops []mvcc.Op) error {
 	if err := bw.addEarly(ops, extents); err != nil {
 		return err
 	}
+	bw.w.makeRoom(bw.atomicBytes(ops...))
+	if bw.w.err != nil {
+		return bw.w.err
+	}
 	for _, op := range ops {
-		if bytes.Equal(op.Key, mvcc.MetaKey()) || bw.isEarly(op) {
+		if !bw.isAtomic(op) {
 			continue
 		}
 		if err := bw.release(op.Key); err != nil {
@@ -54,6 +58,36 @@ func (bw *batchWriter) write(seq uint64, ops []mvcc.Op) error {
 	}
 	return nil
 }
+
+// isAtomic reports whether an operation belongs into the last write, with the mark.
+func (bw *batchWriter) isAtomic(op mvcc.Op) bool {
+	return !bw.isEarly(op) && !bytes.Equal(op.Key, mvcc.MetaKey())
+}
+
+// atomicBytes returns how much the operations need at most in the last write.
+func (bw *batchWriter) atomicBytes(ops ...mvcc.Op) (sum int) {
+	for _, op := range ops {
+		switch {
+		case !bw.isAtomic(op):
+			continue
+		case bw.isLarge(op): // the record, its index, and a later deletion of the index
+			sum += 3 * largeRecordBytes(op.Key)
+		default:
+			sum += len(op.Key) + len(op.Value) + opSize
+		}
+		old, wasLarge := bw.b.large[string(op.Key)]
+		if wasLarge {
+			sum += largeRecordBytes(op.Key)
+		}
+		if wasLarge && !old.inFile() {
+			sum += old.parts() * (partKeyLen + opSize)
+		}
+	}
+	return sum
+}
+
+// largeRecordBytes returns how much the record of a large value, or its index, needs in a write.
+func largeRecordBytes(key []byte) int { return indexLen + len(key) + fileRecordLen + opSize }
 
 // addLarge adds the records of a value that is in a file.
 func (bw *batchWriter) addLarge(key []byte, file large) error {

@@ -69,9 +69,17 @@
 // mvcc's record z has no key of its own. Everything new is together at the end of the keys. So
 // Badger's new tables do not overlap the old ones, and need not be merged with them.
 //
-// If a batch is too large for one write of Badger, it is split. The last write has everything
-// except new changes. Until it exists, the other writes have no effect, and the next Open removes
-// them.
+// # Large batches
+//
+// A write of Badger has at most about 1 MB. The new changes of a batch may take several writes. The
+// last write has everything else. Until it exists, the other writes have no effect, and the next
+// Open removes them.
+//
+// One request can need more than that last write: the deletion of a role changes all its users.
+// Such a batch is split into pieces, which are committed like batches, each with the new record z.
+// The first piece has the new changes and the intent, a record that lists all other operations. The
+// next pieces carry these out, and the last one deletes the intent. Until then, views show the
+// state before the batch. If Open finds an intent, it carries out all its operations again.
 //
 // # Failed merges
 //

@@ -28,7 +28,7 @@ const (
 	fileRecordLen  = 8 + 4 + 8 + 4
 	largeSeparator = '^'       // where a change has '_'
 	indexLen       = 1 + 8 + 1 // followed by the key
-	// largestSize limits the size of a value, so that a damaged record is detected.
+	// largestSize limits the size of a value in parts, so that a damaged record is detected.
 	largestSize = 1 << 31
 )
 
@@ -48,9 +48,9 @@ func decodeLarge(b []byte) (l large, err error) {
 		l, valid = large{seq: u64(b), no: u32(b[8:]), size: u64(b[12:]), sum: u32(b[20:])}, true
 	case partsRecordLen:
 		l = decodePartsRecord(b)
-		valid = l.part > 0
+		valid = l.part > 0 && l.size <= largestSize
 	}
-	if !valid || l.size > largestSize {
+	if !valid {
 		return large{}, fmt.Errorf("%w: the record of a large value is %x", mvcc.ErrDamaged,
 			b[:min(len(b), 2*partsRecordLen)])
 	}

@@ -71,6 +71,7 @@ type segments struct {
 	dir       string
 	full      int64 // size at which the next segment begins
 	maxInline int   // defaultMaxInline, except in tests
+	maxOffset int64 // the largest offset that an extent can have, except in tests
 
 	current *segment // the segment that gets new values, or nil
 	last    uint32   // the highest number in use
@@ -87,6 +88,7 @@ func newSegments(fsys vfs.FS, dir string, full int64) *segments {
 		dir:       dir,
 		full:      full,
 		maxInline: defaultMaxInline,
+		maxOffset: math.MaxUint32,
 		open:      map[uint32]*segment{},
 	}
 }
@@ -141,38 +143,45 @@ func (s *segments) write(changes []mvcc.Op) ([]extent, error) {
 	if len(changes) == 0 {
 		return nil, nil
 	}
-	last := s.last
+	if s.current != nil && s.current.size >= s.full {
+		s.seal()
+	}
+	first, last := s.current, s.last
 	extents, err := s.append(changes)
+	for err == nil && len(extents) < len(changes) {
+		s.current = nil // seal would find it empty, because its new values are not counted yet
+		var more []extent
+		more, err = s.append(changes[len(extents):])
+		extents = append(extents, more...)
+	}
 	if err == nil {
 		return extents, nil
 	}
-	if f := s.current; f != nil && f.number > last {
-		// No record has ever referred to the file. On a full disk, each attempt would leave one.
-		s.current = nil
-		return nil, errors.Join(err, s.remove(f))
+	// No record has ever referred to the new files. On a full disk, each attempt would leave one.
+	for _, f := range s.all() {
+		if f.number > last {
+			err = errors.Join(err, s.remove(f))
+		}
 	}
+	s.current = first
 	s.seal()
 	return nil, err
 }
 
-// append writes all values to one file. So its size can exceed the limit by one batch.
+// append writes as many values to one file as its offsets allow. So its size can exceed the limit
+// by one batch.
 func (s *segments) append(changes []mvcc.Op) ([]extent, error) {
-	if s.current != nil && s.current.size >= s.full {
-		s.seal()
-	}
 	if s.current == nil {
 		if err := s.create(); err != nil {
 			return nil, err
 		}
 	}
 	f := s.current
+	changes = s.fitting(changes)
 	extents := make([]extent, len(changes))
 	s.buf = s.buf[:0]
 	for i, c := range changes {
 		offset := f.size + int64(len(s.buf))
-		if offset > math.MaxUint32 {
-			return nil, fmt.Errorf("%s: a batch has more than 4 GiB of values", f.Name())
-		}
 		sum := mvcc.OutlineOf(c.Key, c.Value).Checksum
 		extents[i] = extent{f.number, uint32(offset), uint32(len(c.Value)), sum}
 		s.buf = append(s.buf, c.Value...)
@@ -186,6 +195,18 @@ func (s *segments) append(changes []mvcc.Op) ([]extent, error) {
 		}
 	}
 	return extents, f.Sync()
+}
+
+// fitting returns the first changes, as far as their values can begin in the current segment.
+func (s *segments) fitting(changes []mvcc.Op) []mvcc.Op {
+	offset := s.current.size
+	for i, c := range changes {
+		if offset > s.maxOffset {
+			return changes[:i]
+		}
+		offset += int64(len(c.Value))
+	}
+	return changes
 }
 
 func (s *segments) create() error {

@@ -26,7 +26,7 @@ const (
 	AmpleSpace = maxSpace + SpareSpace
 )
 
-// SpaceError means that the disk has too little space. Nothing has been written.
+// SpaceError means that the disk has too little space. Views show nothing of the batch.
 type SpaceError struct {
 	Dir          string
 	Free, Needed int64 // bytes

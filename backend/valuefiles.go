@@ -76,10 +76,15 @@ func (f *valueFiles) read(l large) ([]byte, error) {
 		return nil, err
 	}
 	defer file.Close()
+	size, err := file.Size()
+	if err != nil {
+		return nil, err
+	}
+	if uint64(size) < l.size {
+		return nil, fmt.Errorf("%w: %s has less than %d bytes", mvcc.ErrDamaged, f.path(l), l.size)
+	}
 	value := make([]byte, l.size)
 	switch _, err := io.ReadFull(file, value); {
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return nil, fmt.Errorf("%w: %s has less than %d bytes", mvcc.ErrDamaged, f.path(l), l.size)
 	case errors.Is(err, syscall.EIO): // the disk has lost the value; other errors may pass
 		return nil, fmt.Errorf("%w: %w", mvcc.ErrDamaged, err)
 	case err != nil:

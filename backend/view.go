@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/dgraph-io/badger/v4"
@@ -13,28 +14,40 @@ import (
 	"zebu/mvcc"
 )
 
-// View implements mvcc.Storage.
-func (b *Backend) View() mvcc.View { return b.newView() }
-
 type view struct {
 	backend  *Backend
 	txn      *badger.Txn
-	retained uint64 // see obsoleteFiles.retain
-	seq      uint64 // the last batch that the view contains for certain
+	retained uint64        // see obsoleteFiles.retain
+	seq      uint64        // the last batch that the view contains for certain
+	users    *atomic.Int32 // open views that share txn
 	closed   bool
 }
 
 func (b *Backend) newView() *view {
 	retained, seq := b.obsolete.retain(), b.lastSeq()
-	return &view{backend: b, txn: b.db.NewTransaction(false), retained: retained, seq: seq}
+	v := &view{backend: b, txn: b.db.NewTransaction(false), retained: retained, seq: seq}
+	v.users = new(atomic.Int32)
+	v.users.Store(1)
+	return v
+}
+
+// clone returns another view of the same state. Each of the two must be closed.
+func (v *view) clone() *view {
+	v.users.Add(1)
+	other := *v
+	return &other
 }
 
 // readAheadBytes is how much of a table the system maps when one value is read.
 const readAheadBytes = 16 << 10
 
 func (v *view) Close() {
-	if !v.closed {
-		v.closed = true
+	if v.closed {
+		return
+	}
+	v.closed = true
+	left := v.users.Add(-1)
+	if left == 0 {
 		v.txn.Discard()
 		v.backend.obsolete.release(v.retained)
 	}

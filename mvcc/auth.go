@@ -22,6 +22,7 @@ type Authority interface {
 // are in memory.
 type authRecords struct {
 	records btree.Map[string, []byte]
+	inBatch map[string]int // index of each key's operation in the current batch
 }
 
 func authKey(key string) []byte { return append([]byte{prefixAuth}, key...) }
@@ -30,17 +31,34 @@ func authKey(key string) []byte { return append([]byte{prefixAuth}, key...) }
 func (s *Store) SetAuth(key string, value []byte) {
 	s.RemoveAuth(key)
 	s.auth.records.Set(key, value)
-	s.set(authKey(key), value)
+	s.writeAuth(key, Op{Key: authKey(key), Value: value})
+	s.digest.add(authKey(key), value)
 	s.size += int64(1 + len(key) + len(value))
 }
 
 // RemoveAuth removes a record of the Authority, if it exists.
 func (s *Store) RemoveAuth(key string) {
 	if value, ok := s.auth.records.Delete(key); ok {
-		s.remove(authKey(key))
+		s.writeAuth(key, Op{Key: authKey(key), Delete: true})
 		s.digest.remove(authKey(key), value)
 		s.size -= int64(1 + len(key) + len(value))
 	}
+}
+
+// writeAuth adds an operation to the batch, in place of an earlier one on the same key. Each grant
+// writes the whole role or user, so a batch would otherwise grow with the square of their number.
+func (s *Store) writeAuth(key string, op Op) {
+	if i, ok := s.auth.inBatch[key]; ok {
+		s.batch.Bytes += len(op.Value) - len(s.batch.Ops[i].Value)
+		s.batch.Ops[i] = op
+		return
+	}
+	if s.auth.inBatch == nil {
+		s.auth.inBatch = map[string]int{}
+	}
+	s.auth.inBatch[key] = len(s.batch.Ops)
+	s.write(op)
+	s.atomicOps++
 }
 
 // Authority returns the Store's Authority, or nil if it has none.

@@ -15,12 +15,9 @@ import (
 // The last four bytes are the CRC-32 (Castagnoli, big endian) of everything before them.
 const imageHead = "zebu etcd image 1\n"
 
-// Limits on the records in an image. The longest keys contain the name of a user or a role. A value
-// is at most as large as an operator may allow a request to be.
-const (
-	maxImageKey   = 64 << 10
-	maxImageValue = 1 << 30
-)
+// maxImageKey limits the keys in an image. The longest ones contain the name of a user or a role.
+// Values have no limit, because a role grows with each grant.
+const maxImageKey = 64 << 10
 
 // imageBatch is the size of a batch in ReadImage, in bytes.
 const imageBatch = 1 << 20
@@ -157,7 +154,7 @@ func (in *imageReader) record() (key, value []byte, err error) {
 	switch {
 	case lengths == [2]uint64{}:
 		return nil, nil, nil
-	case lengths[0] == 0 || lengths[0] > maxImageKey || lengths[1] > maxImageValue:
+	case lengths[0] == 0 || lengths[0] > maxImageKey:
 		return nil, nil, fmt.Errorf("%w: record with a key of %d and a value of %d bytes",
 			ErrDamaged, lengths[0], lengths[1])
 	}

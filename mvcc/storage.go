@@ -62,8 +62,8 @@ type Op struct {
 // one exception: it may commit new changes (keys under 'k') before the rest. After a crash, then,
 // only changes above Meta.Revision of the previous batch can be left over.
 //
-// All other operations must be committed together, with the record of Meta as the last one. There
-// are at most some thousands of them.
+// All other operations must be committed together, with the record of Meta as the last one. Their
+// number and size have no limit, because one request can change all users.
 type Batch struct {
 	Ops   []Op // the last one is the meta record
 	Meta  Meta

@@ -156,7 +156,7 @@ func (s *Store) ForceTake() *Batch {
 }
 
 // maxAtomicOps limits the operations in a batch that are not new changes. A storage must commit
-// these at once, and may be able to do so only with some thousands. The last record or step of
+// these at once, which costs more if they are many thousands. The last record or step of
 // compaction in a batch may exceed the limit.
 const maxAtomicOps = 4096
 
@@ -182,6 +182,7 @@ func (s *Store) close() *Batch {
 	b.Meta = s.meta
 	b.Ops = append(b.Ops, Op{Key: metaKey, Value: s.meta.encode()})
 	s.taken, s.batch, s.atomicOps = s.meta, Batch{}, 0
+	s.auth.inBatch = nil
 	return &b
 }
 

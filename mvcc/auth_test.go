@@ -1,0 +1,23 @@
+package mvcc
+
+import "testing"
+
+// Each grant writes the whole role. A batch with all these versions would grow with the square of
+// their number.
+func TestBatchHasLastVersionOfARole(t *testing.T) {
+	s, err := Open(&Memory{}, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		for size := range 101 {
+			s.SetAuth("r", make([]byte, size))
+		}
+		if n, bytes := s.BatchSize(); n != 1 || bytes != 102 {
+			t.Errorf("got %d operations of %d bytes, want 1 of 102", n, bytes)
+		}
+		if op := s.Take().Ops[0]; op.Delete || len(op.Value) != 100 {
+			t.Errorf("got %+v, want a value of 100 bytes", op)
+		}
+	}
+}
