@@ -171,6 +171,7 @@ func (p *Planner) planSetACL(dst []byte, d *proto.Decoder) ([]byte, proto.OpCode
 		return dst, op, err
 	}
 	p.acl, err = p.o.t.FixupACL(p.acl[:0], r.ACL, p.req.IDs)
+	err = firstError(err, p.checkTxnSize(dst, p.acl, len(r.Path)))
 	if err != proto.OK {
 		return dst, op, err
 	}

@@ -30,6 +30,8 @@ type Planner struct {
 	now proto.Millis
 	req *Request
 
+	txnStart int // where the current transaction begins in its buffer
+
 	create proto.CreateTTLRequest
 	setACL proto.SetACLRequest
 	acl    []proto.ACL // buffer for FixupACL
@@ -77,6 +79,7 @@ func (p *Planner) Plan(dst []byte, r *Request, z proto.Zxid, now proto.Millis) [
 	p.req, p.now, p.truncated, p.proposedConfig = r, now, false, nil
 	p.o.begin(z)
 	start := len(dst)
+	p.txnStart = start
 	h := proto.TxnHeader{ClientID: r.Session, Cxid: r.Cxid, Zxid: z, Time: now, Type: r.Op}
 	dst = h.Append(dst)
 	d := proto.NewDecoder(r.Body)
@@ -99,6 +102,10 @@ func (p *Planner) Plan(dst []byte, r *Request, z proto.Zxid, now proto.Millis) [
 func (p *Planner) plan(
 	dst []byte, op proto.OpCode, d *proto.Decoder,
 ) ([]byte, proto.OpCode, proto.ErrCode) {
+	mayFail := op != proto.OpCloseSession
+	if err := p.checkTxnSize(dst, nil, d.Remaining()); err != proto.OK && mayFail {
+		return dst, op, err
+	}
 	switch op {
 	case proto.OpCreateSession:
 		timeout := d.Int32()
@@ -209,6 +216,10 @@ func (p *Planner) planCreate(dst []byte, op proto.OpCode) ([]byte, proto.OpCode,
 	acl, err := p.o.t.FixupACL(p.acl[:0], c.ACL, p.req.IDs)
 	p.acl = acl
 	if err != proto.OK {
+		return dst, op, err
+	}
+	// Further operations of a multi may follow, so the whole request counts.
+	if err := p.checkTxnSize(dst, acl, len(p.req.Body)); err != proto.OK {
 		return dst, op, err
 	}
 	parentPath, _ := split(c.Path)

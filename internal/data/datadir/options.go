@@ -25,6 +25,7 @@ func StorageOptions(cfg *conf.Config, log *zap.Logger) storage.Options {
 	opt.Log = log
 	opt.PreallocBytes = cfg.Log.PreAlloc
 	opt.LogSizeLimit = max(0, cfg.Log.SizeLimit)
+	opt.MaxRecord = max(opt.MaxRecord, 2*cfg.Limits.MaxBuffer) // as for packets
 	opt.NoSync = !cfg.Log.ForceSync
 	opt.FsyncWarn = cfg.Log.FsyncWarn
 	opt.Compression = cfg.Snapshot.Compression
