@@ -117,6 +117,7 @@ func (b *Backend) fill(value []byte) (isNew bool, err error) {
 		return false, err
 	}
 	if err := w.commit(); err != nil {
+		b.fail(err)
 		return false, err
 	}
 	b.wrote(nil)

@@ -88,3 +88,22 @@ func TestOpenRewritesFiles(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestFailedFillIsFinal lets Badger fail to create a memtable. It would end the process at the
+// next write.
+func TestFailedFillIsFinal(t *testing.T) {
+	b, s := mustOpen(t, memoryDir(t), smallMemTable)
+	defer mustClose(t, b)
+	if err := b.Commit(put(t, s, "k", nil)); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink("missing/log", logPath(b.dir, b.logID+1)); err != nil {
+		t.Fatal(err)
+	}
+	for err := error(nil); err == nil; {
+		_, err = b.fill(make([]byte, 40_000))
+	}
+	if err := b.Commit(put(t, s, "later", nil)); err == nil {
+		t.Error("got no error, want that of the memtable")
+	}
+}

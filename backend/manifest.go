@@ -89,7 +89,8 @@ func readManifest(dir string) (tables tableSet, interrupted bool, err error) {
 	tables = tableSet{}
 	for {
 		var r manifestRecord
-		if r, rest, ok = cutManifestRecord(rest); !ok {
+		r, rest, ok = cutManifestRecord(rest)
+		if !ok {
 			return tables, len(rest) > 0, nil
 		}
 		if len(rest) == 0 {
