@@ -69,12 +69,14 @@ func (l *Timeline) Find() (z proto.Zxid, warning string, found bool) {
 	}
 	slices.SortStableFunc(all, func(a, b interval) int { return cmp.Compare(a.length(), b.length()) })
 	best := all[0]
-	step := slices.IndexFunc(l.steps, best.isContradictedBy)
 	switch {
-	case step >= 0:
-		warning = l.steps[step].describeStep()
+	// Nothing shows for how long the clock was ahead before a step, or behind after it.
+	case len(l.steps) > 0:
+		warning = l.LastStep()
 	case len(all) > 1:
 		warning = "the clock went back"
+	case best.from.zxid != l.last.zxid && time.Until(l.last.time) > clockSkew:
+		warning = "the log ends at " + FormatTime(l.last.time) + ", ahead of this machine's clock"
 	default:
 		return best.from.zxid, "", true
 	}
@@ -83,15 +85,6 @@ func (l *Timeline) Find() (z proto.Zxid, warning string, found bool) {
 		warning += fmt.Sprintf("; zxid %v fits that time too", all[1].from.zxid)
 	}
 	return best.from.zxid, warning + ". Check with 'zebu history', and select with --zxid", true
-}
-
-// isContradictedBy reports whether a step shows that a time of i may be wrong: an earlier state has
-// a later time, or a later state has an earlier one.
-func (i interval) isContradictedBy(step interval) bool {
-	if step.to.zxid <= i.from.zxid {
-		return step.from.time.After(i.from.time)
-	}
-	return step.to.time.Before(i.to.time)
 }
 
 // LastStep describes the last time that the clock went back. It returns "" if it never did.
