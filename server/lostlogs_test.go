@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
 	"zebu/internal/data/datadir"
@@ -73,4 +74,27 @@ func TestStandaloneNoticesLostLogs(t *testing.T) {
 	removeFiles(t, cfg.DataDir, "logged")
 	startServer(t, cfg)
 	requireLostLogs(t, killedWithoutLogs(t, cfg))
+}
+
+// ZooKeeper and older releases leave no mark, so the first start on their files can only warn.
+func TestStandaloneWarnsWithoutLogsAndMark(t *testing.T) {
+	cfg := zktest.Config(t)
+	cfg.DataLogDir = t.TempDir()
+	s, stop := startServer(t, cfg)
+	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/a", 0))
+	if err := stop(); err != nil {
+		t.Fatal(err)
+	}
+	removeFiles(t, cfg.DataDir, "logged")
+	for c, want := range map[*conf.Config]int{killedWithoutLogs(t, cfg): 1, cfg: 0} {
+		core, logs := observer.New(zap.WarnLevel)
+		s, err := New(Options{Config: c, Log: zap.New(core)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Close()
+		if got := logs.FilterMessageSnippet("no transaction log").Len(); got != want {
+			t.Errorf("got %d warnings about missing logs, want %d", got, want)
+		}
+	}
 }

@@ -54,6 +54,11 @@ func openHistory(
 	} else if r.BadKeys != nil {
 		reportBadKeys(e, r.BadKeys)
 	}
+	if h.MayHaveLostLogs(r) {
+		e.Log.Warn("there is a snapshot but no transaction log; unless the data is new or restored, "+
+			"later writes are missing: stop the server, and check dataLogDir and its volume",
+			zap.String("dataLogDir", cfg.DataLogDir), zap.Stringer("snapshot", r.Info.SnapshotZxid))
+	}
 	reportRecovered(e, r, start)
 	return h, r, nil
 }

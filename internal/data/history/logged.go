@@ -61,6 +61,18 @@ func (h *History) CheckLogs() error {
 	return err
 }
 
+// MayHaveLostLogs reports whether a standalone server has started from a snapshot alone. That is
+// right after a restore, but ZooKeeper and older versions leave no mark that would show a loss.
+func (h *History) MayHaveLostLogs(r *Recovered) bool {
+	snapshots, dir := h.Store.Dirs()
+	looksUnused := r.Info.SnapshotZxid == 0 && dir == snapshots
+	if h.Member || !r.Info.HasSnapshot || looksUnused {
+		return false
+	}
+	logs, err := h.logs()
+	return err == nil && len(logs) == 0
+}
+
 // lostLogs reports whether a server had logs and has none now. It is false if the operator has
 // given up the history, by also removing a member's currentEpoch or a standalone server's
 // snapshots.
