@@ -136,6 +136,11 @@ func startMesh(ctx context.Context, o MeshOptions, bindDelay time.Duration) (*Me
 		return nil, err
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
+	// ZooKeeper's protocols do not name the ensemble, so a server would take the data of another
+	// one. The peer port, which sets DialContext, compares the ids of the clusters.
+	if o.DialContext == nil {
+		o.Resolver.AvoidDeleted(m.isConnected)
+	}
 	m.SetPeers(o.Peers)
 	m.acceptor = acceptor{net: &m.opts.Net, timeout: o.HandshakeTimeout, handle: m.accepted}
 	m.acceptor.start(listeners)
@@ -305,6 +310,18 @@ func (m *Mesh) recordSource(id proto.ServerID, c *conn) {
 			m.opts.Resolver.SetSource(a.Host, c)
 		}
 	}
+}
+
+// isConnected reports whether there is a connection to a peer on a host.
+func (m *Mesh) isConnected(host string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range m.peers {
+		if p.conn != nil && slices.Contains(hostsOf(Peer{Addrs: p.addrs}), host) {
+			return true
+		}
+	}
+	return false
 }
 
 // readHello reads the first message on a connection, which comes from the side that dialed.

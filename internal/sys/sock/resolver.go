@@ -2,6 +2,7 @@ package sock
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -26,8 +27,9 @@ type Resolver struct {
 	log     *zap.Logger
 	running sync.WaitGroup
 
-	mu    sync.Mutex // also guards the fields of each name
-	names map[string]*name
+	mu        sync.Mutex // also guards the fields of each name
+	names     map[string]*name
+	connected func(host string) bool // see AvoidDeleted
 }
 
 // LookupFunc is the type of [net.Resolver.LookupNetIP].
@@ -38,11 +40,12 @@ type name struct {
 	stop context.CancelFunc
 	wake chan struct{} // starts a lookup; has room for one value
 
-	addrs  []netip.Addr  // from the last lookup that succeeded
-	source netip.Addr    // see SetSource
-	err    error         // of the last lookup
-	done   chan struct{} // closed when the current lookup ends; nil if there is none
-	began  time.Time     // of the current lookup
+	addrs   []netip.Addr  // from the last lookup that succeeded
+	source  netip.Addr    // see SetSource
+	err     error         // of the last lookup
+	missing bool          // the last answer was that the name does not exist
+	done    chan struct{} // closed when the current lookup ends; nil if there is none
+	began   time.Time     // of the current lookup
 }
 
 // NewResolver returns a resolver without names. The caller must close it.
@@ -118,7 +121,7 @@ func (r *Resolver) refresh(ctx context.Context, host string, n *name) {
 			addrs, err := r.lookup(ctx, "ip", host)
 			beganToFail := r.endLookup(n, addrs, err)
 			if beganToFail && ctx.Err() == nil {
-				r.log.Warn("cannot look up a server; using its last known address", zap.Error(err))
+				r.log.Warn("cannot look up a server", zap.Error(err))
 			}
 		case <-time.After(refreshInterval):
 			r.mu.Lock()
@@ -135,11 +138,15 @@ func (r *Resolver) endLookup(n *name, addrs []netip.Addr, err error) (beganToFai
 	beganToFail = err != nil && n.err == nil && len(n.addrs) > 0
 	close(n.done)
 	n.done, n.err = nil, err
+	var answer *net.DNSError
+	if errors.As(err, &answer) && answer.IsNotFound {
+		n.missing = true
+	}
 	if err != nil {
 		return beganToFail
 	}
 	before := n.addrs
-	n.addrs = nil
+	n.addrs, n.missing = nil, false
 	for _, a := range addrs {
 		a = a.Unmap()
 		n.addrs = append(n.addrs, a)
