@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"zebu/internal/etcd/etcdmetrics"
 	"zebu/internal/sys/turns"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -170,6 +171,9 @@ func (s *Server) put(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
 	var result mvcc.Result
 	err := s.retryRefused(ctx, func() (err error) {
 		result, err = s.Node.Propose(ctx, r)
+		if err != nil && !etcdmetrics.IsRepeat(ctx) {
+			ctx = etcdmetrics.AsRepeat(ctx)
+		}
 		return err
 	})
 	if err != nil {

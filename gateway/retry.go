@@ -83,12 +83,12 @@ func isGoClient(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataClientAPIVersionKey)) > 0
 }
 
-// goClientWait returns how long a refused call of the Go client waits. The client must not run out
-// of attempts earlier than with etcd.
+// goClientWait returns how long a refused call of the Go client waits. A longer wait makes its
+// attempts last longer, but delays the one at the next endpoint.
 func (s *Server) goClientWait(ctx context.Context, method string) time.Duration {
 	switch method {
 	case "/etcdserverpb.KV/Put", "/etcdserverpb.KV/DeleteRange", "/etcdserverpb.KV/Txn":
-		return minGoClientWait // with etcd, they fail at the first timeout
+		return minGoClientWait // for a quick failover; the attempts last for about 25 s
 	case "/etcdserverpb.Lease/LeaseKeepAlive", "/etcdserverpb.Watch/Watch":
 		return minGoClientWait // the client opens them again without a limit
 	}

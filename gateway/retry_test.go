@@ -21,6 +21,7 @@ import (
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
 	"zebu/internal/dev/wait"
+	"zebu/internal/etcd/etcdmetrics"
 	"zebu/mvcc"
 )
 
@@ -30,6 +31,7 @@ var errTryElsewhere = status.Error(codes.Unavailable, "there is no connection av
 type cutOffNode struct {
 	*gatewaytest.Node
 	refusals, stalls atomic.Int64 // how many are left
+	proposals        atomic.Int64 // without repeats
 }
 
 func (n *cutOffNode) Stalled() bool    { return n.stalls.Add(-1) >= 0 }
@@ -47,6 +49,9 @@ func (n *cutOffNode) Renew(ctx context.Context, _ mvcc.LeaseID) (int64, error) {
 }
 
 func (n *cutOffNode) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
+	if !etcdmetrics.IsRepeat(ctx) {
+		n.proposals.Add(1)
+	}
 	if err := n.ReadPoint(ctx); err != nil {
 		return mvcc.Result{}, err
 	}
@@ -91,11 +96,14 @@ func TestJSONCallsOutlastRefusals(t *testing.T) {
 
 func TestRefusedCallTimesOut(t *testing.T) {
 	const timeout = 200 * time.Millisecond
-	s, _ := startCutOff(t, timeout)
+	s, node := startCutOff(t, timeout)
 	began := time.Now()
 	_, err := pb.NewKVClient(s.dial(t)).Put(testContext(t), &pb.PutRequest{Key: []byte("k")})
 	if took := time.Since(began); !errors.Is(err, rpctypes.ErrGRPCTimeout) || took < timeout {
 		t.Errorf("got %v after %v, want etcd's timeout after %v", err, took, timeout)
+	}
+	if got := node.proposals.Load(); got != 1 {
+		t.Errorf("got %d failed proposals for the metrics, want 1", got)
 	}
 }
 

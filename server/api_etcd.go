@@ -10,6 +10,7 @@ import (
 	grpcstatus "google.golang.org/grpc/status"
 
 	"zebu/internal/data/datadir"
+	"zebu/internal/etcd/etcdmetrics"
 	"zebu/internal/sys/turns"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
@@ -67,7 +68,7 @@ func (a *etcdAPI) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, erro
 	} else {
 		a.loop.turns.EndWrite(write, err == nil)
 	}
-	if err != nil {
+	if err != nil && !etcdmetrics.IsRepeat(ctx) {
 		a.env.Etcd.ProposalsFailed.Inc()
 	}
 	return c.Result, err
