@@ -87,8 +87,6 @@ func isGoClient(ctx context.Context) bool {
 // attempts last longer, but delays the one at the next endpoint.
 func (s *Server) goClientWait(ctx context.Context, method string) time.Duration {
 	switch method {
-	case "/etcdserverpb.KV/Put", "/etcdserverpb.KV/DeleteRange", "/etcdserverpb.KV/Txn":
-		return minGoClientWait // for a quick failover; the attempts last for about 25 s
 	case "/etcdserverpb.Lease/LeaseKeepAlive", "/etcdserverpb.Watch/Watch":
 		return minGoClientWait // the client opens them again without a limit
 	}

@@ -111,11 +111,11 @@ func TestGoClientIsSentElsewhere(t *testing.T) {
 	s, node := startCutOff(t, time.Hour)
 	kv, key := pb.NewKVClient(s.dial(t)), []byte("k")
 	ctx := metadata.AppendToOutgoingContext(t.Context(), rpctypes.MetadataClientAPIVersionKey, "3.6")
-	if _, err := kv.Put(ctx, &pb.PutRequest{Key: key}); !errors.Is(err, errTryElsewhere) {
-		t.Errorf("put: got %v, want %v", err, errTryElsewhere)
-	}
 	bounded, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
+	if _, err := kv.Put(bounded, &pb.PutRequest{Key: key}); !errors.Is(err, errTryElsewhere) {
+		t.Errorf("put with a deadline: got %v, want %v", err, errTryElsewhere)
+	}
 	if _, err := kv.Range(bounded, &pb.RangeRequest{Key: key}); !errors.Is(err, errTryElsewhere) {
 		t.Errorf("read with a deadline: got %v, want %v", err, errTryElsewhere)
 	}
@@ -123,6 +123,10 @@ func TestGoClientIsSentElsewhere(t *testing.T) {
 	node.refusals.Store(6)
 	if _, err := kv.Range(ctx, &pb.RangeRequest{Key: key}); err != nil {
 		t.Errorf("read without a deadline: got %v, want a result", err)
+	}
+	node.refusals.Store(6)
+	if _, err := kv.Put(ctx, &pb.PutRequest{Key: key}); err != nil {
+		t.Errorf("put without a deadline: got %v, want a result", err)
 	}
 }
 
