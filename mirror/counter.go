@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"zebu/internal/client"
 	"zebu/proto"
@@ -43,7 +44,7 @@ const (
 
 // ErrCounterBehind reports that new sequential children of a node may get numbers that the
 // source has given out.
-var ErrCounterBehind = errors.New("the counter for sequential children is behind their names")
+var ErrCounterBehind = errors.New("the counter for sequential children is behind")
 
 // ErrCounterLimit is the cause of [ErrCounterBehind] if Options.CounterSteps is too low.
 var ErrCounterLimit = errors.New("that is above the limit")
@@ -115,11 +116,13 @@ func (m *Mirror) advanceCounters(ctx context.Context) error {
 	list := slices.SortedFunc(maps.Keys(m.sequential),
 		func(a, b parents) int { return cmp.Compare(a.dst, b.dst) })
 	advanced := make([]bool, len(list))
+	// A copy can have many parents whose children were never sequential, so they share one limit.
+	unnamed := semaphore.NewWeighted(int64(m.stepLimit()))
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(counterRequests)
 	for i, p := range list {
 		group.Go(func() (err error) {
-			advanced[i], err = m.advanceCounter(ctx, p)
+			advanced[i], err = m.advanceCounter(ctx, p, unnamed)
 			if !errors.As(err, new(*nodeError)) {
 				return err
 			}
@@ -156,7 +159,10 @@ func (m *Mirror) counterPath(p parents) string {
 }
 
 // advanceCounter advances one counter if that is necessary, and reports whether it has done so.
-func (m *Mirror) advanceCounter(ctx context.Context, p parents) (advanced bool, err error) {
+// unnamed has the steps that a copy may still take beyond the names of the copied children.
+func (m *Mirror) advanceCounter(
+	ctx context.Context, p parents, unnamed *semaphore.Weighted,
+) (advanced bool, err error) {
 	current, err := m.dst.counter(ctx, p.dst)
 	if errors.Is(err, proto.ErrNoNode) && !m.o.DryRun {
 		return false, nil // its creation has failed, or a client has deleted it
@@ -183,17 +189,22 @@ func (m *Mirror) advanceCounter(ctx context.Context, p parents) (advanced bool, 
 	if needsCounter {
 		needed = max(steps, int(limit)-int(current))
 	}
-	allowed := cmp.Or(m.o.CounterSteps, DefaultCounterSteps)
-	if needed <= allowed {
+	fits := needed <= m.stepLimit()
+	if fits && m.saved == nil {
+		fits = unnamed.TryAcquire(int64(needed - steps))
+	}
+	if fits {
 		return m.takeSteps(ctx, p, needed)
 	}
-	if steps <= allowed { // new children can at least follow the copied ones
+	if steps <= m.stepLimit() { // new children can at least follow the copied ones
 		if _, err := m.takeSteps(ctx, p, steps); err != nil {
 			return false, err
 		}
 	}
 	return false, &nodeError{fmt.Errorf("it needs %d steps; %w", needed, ErrCounterLimit)}
 }
+
+func (m *Mirror) stepLimit() int { return cmp.Or(m.o.CounterSteps, DefaultCounterSteps) }
 
 // takeSteps advances the destination's counter by steps, and reports whether it has done so.
 func (m *Mirror) takeSteps(ctx context.Context, p parents, steps int) (advanced bool, err error) {

@@ -128,6 +128,19 @@ func TestCopyKeepsNumbersOfDeletedChildren(t *testing.T) {
 	}
 }
 
+func TestDeletedChildrenShareTheLimitOfACopy(t *testing.T) {
+	c, addr := startServer(t)
+	createNodes(t, c, "/s", "/s/a", "/s/b")
+	consume(t, c, "/s/a", 60)
+	consume(t, c, "/s/b", 60)
+	for pass, want := range []int64{1, 0} {
+		p, _ := run(t, mirror.Options{CounterSteps: 100}, addr+"/s", addr+"/d", (*mirror.Mirror).Copy)
+		if p.CountersBehind != want {
+			t.Errorf("copy %d: %d counters are behind, want %d", pass+1, p.CountersBehind, want)
+		}
+	}
+}
+
 func TestRestoreKeepsCounters(t *testing.T) {
 	l := znode.NewLoader(znode.Options{})
 	must(t, l.AddACL(1, savedACL))
