@@ -292,6 +292,9 @@ func (b *Backend) clear() error {
 	defer b.setMerging(true)
 	b.disk.Lock()
 	defer b.disk.Unlock()
+	if err := b.failed(); err != nil {
+		return err // DropAll would panic without a memtable
+	}
 	b.endSplit()
 	// Badger needs several steps to remove everything. If they are interrupted, the next Open
 	// repeats them.
@@ -303,6 +306,7 @@ func (b *Backend) clear() error {
 	err := errors.Join(b.db.DropAll(), b.files.keepOnly(nil), b.segments.removeIf(all))
 	b.obsolete.reset(b.lastVersion())
 	if err != nil {
+		b.fail(err)
 		return fmt.Errorf("clear etcd storage: %w", err)
 	}
 	b.mu.Lock()
@@ -618,7 +622,7 @@ func syncFiles(dir string, patterns ...string) error {
 }
 
 // Import replaces all records by those of an image (mvcc.WriteImage). If it fails, the storage is
-// empty. No view may be open.
+// empty, or must be opened again after a failed write. No view may be open.
 func (b *Backend) Import(r io.Reader) (mvcc.Meta, error) {
 	if err := b.clear(); err != nil {
 		return mvcc.Meta{}, err

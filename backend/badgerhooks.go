@@ -6,15 +6,17 @@ import (
 	"reflect"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/ristretto/v2/z"
 )
 
-// Badger's API cannot pause, observe or reject merges. This file has all that this package uses
-// instead: a method, a variable, three fields, and messages of the log. If a new version of Badger
-// changes them, the program does not link, or TestFailedMerge fails.
+// Badger's API cannot pause, observe or reject merges, or tell that the memtable is missing. This
+// file has all that this package uses instead: a method, a variable, some fields, and messages of
+// the log. If a new version of Badger changes them, the program does not link, or TestFailedMerge
+// or TestReadsWithoutMemTable fails.
 
 // startMerger starts a goroutine that merges tables. stop waits for a merge that has begun.
 //
@@ -55,6 +57,20 @@ func forbidManifestRewrite(db *badger.DB) {
 	lock.Lock()
 	defer lock.Unlock()
 	*privateField[int](manifest, "deletionsRewriteThreshold") = math.MaxInt
+}
+
+// hasMemTable reports whether the database of a transaction has a current memtable.
+func hasMemTable(txn *badger.Txn) bool {
+	db := reflect.ValueOf(txn).Elem().FieldByName("db").Elem()
+	lock := privateField[sync.RWMutex](db, "lock")
+	lock.RLock()
+	defer lock.RUnlock()
+	return !db.FieldByName("mt").IsNil()
+}
+
+// forgetIterator takes back the count of an iterator that could not be opened. Discard would panic.
+func forgetIterator(txn *badger.Txn) {
+	privateField[atomic.Int32](reflect.ValueOf(txn).Elem(), "numIterators").Add(-1)
 }
 
 // privateField returns a field of a struct. It panics if there is none of that name and type.

@@ -97,9 +97,7 @@ func TestFailedFillIsFinal(t *testing.T) {
 	if err := b.Commit(put(t, s, "k", nil)); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Symlink("missing/log", logPath(b.dir, b.logID+1)); err != nil {
-		t.Fatal(err)
-	}
+	blockMemTable(t, b, 1)
 	for err := error(nil); err == nil; {
 		_, err = b.fill(make([]byte, 40_000))
 	}

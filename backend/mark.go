@@ -84,7 +84,10 @@ func (b *Backend) mark(seq uint64, batch *mvcc.Batch) (this mark, value []byte, 
 
 // lastMark returns the mark of the last batch.
 func lastMark(txn *badger.Txn) (last mark, value markValue, found bool, err error) {
-	it := txn.NewIterator(badger.IteratorOptions{Reverse: true})
+	it, err := newIterator(txn, badger.IteratorOptions{Reverse: true})
+	if err != nil {
+		return last, value, false, err
+	}
 	defer it.Close()
 	for it.Seek(mark{main: math.MaxInt64, seq: ^uint64(0)}.key()); it.Valid(); it.Next() {
 		key := it.Item().Key()

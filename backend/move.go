@@ -231,7 +231,10 @@ var errNoSpaceForValues = errors.New("no space to move values")
 // eachRecord calls visit with the changes and marks from the key start on, while it returns true
 // and no error.
 func eachRecord(txn *badger.Txn, start []byte, visit func(*badger.Item) (bool, error)) error {
-	it := txn.NewIterator(badger.IteratorOptions{})
+	it, err := newIterator(txn, badger.IteratorOptions{})
+	if err != nil {
+		return err
+	}
 	defer it.Close()
 	for it.Seek(start); it.Valid() && mvcc.IsChange(it.Item().Key()); it.Next() {
 		if more, err := visit(it.Item()); !more || err != nil {

@@ -51,7 +51,7 @@ func partSeq(key []byte) (seq uint64, ok bool) {
 func (l large) readParts(txn *badger.Txn) ([]byte, error) {
 	value := make([]byte, 0, l.size)
 	for i := range l.parts() {
-		item, err := txn.Get(l.partKey(i))
+		item, err := getItem(txn, l.partKey(i))
 		if errors.Is(err, badger.ErrKeyNotFound) {
 			return nil, fmt.Errorf("%w: part %d of a large value of batch %d is missing",
 				mvcc.ErrDamaged, i, l.seq)

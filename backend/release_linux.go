@@ -22,7 +22,10 @@ func (b *Backend) Release() error {
 	before := b.tables()
 	txn := b.db.NewTransaction(false)
 	defer txn.Discard()
-	it := txn.NewIterator(badger.IteratorOptions{})
+	it, err := newIterator(txn, badger.IteratorOptions{})
+	if err != nil {
+		return err
+	}
 	defer it.Close()
 	held := map[string]bool{}
 	for name := range b.tables() {

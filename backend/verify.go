@@ -47,7 +47,7 @@ func (b *Backend) verifyOrDefer() (deferred bool, err error) {
 
 // runVerify is the goroutine that verifies the segments that Open has found.
 func (b *Backend) runVerify(last uint32) {
-	if err := b.verify(last, verifyPause); err != nil {
+	if err := b.verify(last, verifyPause); err != nil && !errors.Is(err, errNoMemTable) {
 		b.reportDamage(err)
 	}
 }

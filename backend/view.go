@@ -107,7 +107,7 @@ func (v *view) GetMany(keys [][]byte, use func(int, []byte) error) error {
 
 // find returns Badger's record of a key, or nil if there is none.
 func (v *view) find(key []byte) (*badger.Item, error) {
-	item, err := v.txn.Get(key)
+	item, err := getItem(v.txn, key)
 	if errors.Is(err, badger.ErrKeyNotFound) {
 		return nil, nil
 	}
@@ -184,7 +184,10 @@ func (v *view) Scan(from, to []byte, visit func(key, value []byte) error) error 
 
 // scan calls visit with Badger's records of mvcc's keys, and a reader for their values.
 func (v *view) scan(from, to []byte, visit func(*badger.Item, *segmentReader) error) error {
-	it := v.txn.NewIterator(badger.IteratorOptions{PrefetchValues: false})
+	it, err := newIterator(v.txn, badger.IteratorOptions{PrefetchValues: false})
+	if err != nil {
+		return err
+	}
 	defer it.Close()
 	r := v.backend.segments.reader()
 	defer r.close()
