@@ -105,3 +105,10 @@ func TestFailedFillIsFinal(t *testing.T) {
 		t.Error("got no error, want that of the memtable")
 	}
 }
+
+func TestSpaceErrorWithFreeBytes(t *testing.T) {
+	err := &SpaceError{Dir: "d", Free: 2 * minSpace, Needed: minSpace}
+	if !strings.Contains(err.Error(), "inodes") {
+		t.Errorf("got %q, want a hint at inodes", err)
+	}
+}

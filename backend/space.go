@@ -34,6 +34,10 @@ type SpaceError struct {
 
 func (e *SpaceError) Error() string {
 	const mib = 1 << 20
+	if e.Free >= e.Needed {
+		return fmt.Sprintf("%s: %v, although %.1f MiB are free: check inodes and quotas",
+			e.Dir, syscall.ENOSPC, float64(e.Free)/mib)
+	}
 	return fmt.Sprintf("%s: %v: %.1f MiB are free, %.1f MiB are needed", e.Dir, syscall.ENOSPC,
 		float64(e.Free)/mib, float64(e.Needed)/mib)
 }
