@@ -89,7 +89,13 @@ func (m *Member) recordProposedConfig(text []byte) *quorum.Config {
 // proposes one at a time, so its previous one has been committed, even if this server has not
 // handled the commit yet. That configuration must be saved as committed before the next proposal
 // replaces it. Otherwise this server could be elected without any of its voters.
+//
+// Earlier epochs in the leader's history do not count. The election has already told this server
+// their result, and the operator may have replaced the members in zoo.cfg since.
 func (m *Member) commitPreviousProposal(next proto.Zxid) {
+	if next.Epoch() != m.accepted {
+		return
+	}
 	previous := m.lastSeen
 	if previous == nil || previous.Version <= m.committed.Version || previous.Version >= next {
 		return

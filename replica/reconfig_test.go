@@ -73,3 +73,23 @@ func TestConfigOfNewLeader(t *testing.T) {
 		}
 	}
 }
+
+// A proposal of the current leader shows that its previous one is committed. Those of earlier
+// epochs say nothing about today's members: the operator may have replaced zoo.cfg since.
+func TestCommitPreviousProposal(t *testing.T) {
+	const members = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2"
+	static, err := quorum.ParseConfig(members)
+	if err != nil {
+		t.Fatal(err)
+	}
+	previous := proto.MakeZxid(1, 5)
+	for epoch, want := range map[proto.Epoch]proto.Zxid{1: previous, 2: 0} {
+		o := MemberOptions{ID: 1, Committed: static, Reconfig: true}
+		m := NewMember(o, New(Options{}), Disk{AcceptedEpoch: epoch})
+		m.recordProposedConfig([]byte(members + "\nversion=100000005"))
+		m.commitPreviousProposal(previous + 1)
+		if got := m.Config().Version; got != want {
+			t.Errorf("in epoch %d the configuration is %v, want %v", epoch, got, want)
+		}
+	}
+}
