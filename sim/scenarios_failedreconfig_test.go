@@ -120,3 +120,41 @@ func twoFailedReconfigs(t testing.TB) {
 	}
 	s.finish()
 }
+
+// A leader saves a removal, and crashes before it has logged it. Later it catches up, but loses the
+// next leader just before NEWLEADER. It has the newest history then, and wins the election.
+func failedRemovalAfterInterruptedSync(t testing.TB) {
+	s := newScript(t, 1, withReconfig)
+	other, next, proposer, c := s.hosts[0], s.hosts[1], s.hosts[2], s.clients[0]
+	s.makeLeader(proposer)
+	s.move(c, proposer)
+	s.write(c, 0)
+	s.RunUntil(s.now + Second)
+	s.Isolate(proposer, true, true)
+	c.requestMembers(proposer, other)
+	s.await("the saved proposal", func() bool { return proposer.lastSeenConfig != nil })
+	proposer.Crash(true)
+	s.awaitAnotherLeader(proposer)
+	s.await("service", s.allServing)
+	s.makeLeader(next)
+	s.write(c, 1)
+	s.RunUntil(s.now + Second)
+
+	s.HealAll()
+	s.hooks.packet = func(at *Host, p *proto.QuorumPacket) {
+		if at == proposer && p.Type == proto.PacketCommit && p.Zxid == next.logged {
+			s.hooks.packet = nil
+			s.Isolate(next, true, true)
+			s.breakLink(proposer)
+			next.Crash(false)
+		}
+	}
+	proposer.start()
+	s.await("the proposer as the leader", func() bool {
+		return proposer.m.Serving() && proposer.m.State() == proto.Leading
+	})
+	if got := proposer.m.Config().Voters(); got.Len() != 3 {
+		t.Fatalf("the voters are %v, want all three", got)
+	}
+	s.finish()
+}
