@@ -23,14 +23,15 @@ func (m *Member) trackWrites(writes []zab.Write) (issued []zab.Write, stateFirst
 		w := writes[i]
 		switch w.Kind {
 		case zab.AppendTxn:
-			if m.skipsProposal(w.Txn.Zxid) {
-				issued = m.saveConfig(issued, []byte(m.committed.String()))
-			}
+			m.writes.lastLogged = w.Txn.Zxid
 			if text := reconfigTxn(w.Txn.Data); text != nil {
 				m.commitPreviousProposal(w.Txn.Zxid)
-				issued = m.saveConfig(issued, text)
+				if proposed := m.recordProposedConfig(text); proposed != nil {
+					save := zab.Write{Kind: zab.SaveConfig, Config: text}
+					m.writes.others = append(m.writes.others, save)
+					issued = append(issued, save)
+				}
 			}
-			m.writes.lastLogged = w.Txn.Zxid
 			issued = append(issued, w)
 			continue
 		case zab.SaveConfig:
@@ -47,17 +48,6 @@ func (m *Member) trackWrites(writes []zab.Write) (issued []zab.Write, stateFirst
 	}
 	m.writes.buf = issued
 	return issued, stateFirst
-}
-
-// saveConfig records the last seen configuration, and adds the write that saves it to issued.
-func (m *Member) saveConfig(issued []zab.Write, text []byte) []zab.Write {
-	recorded := m.recordProposedConfig(text)
-	if recorded == nil {
-		return issued
-	}
-	save := zab.Write{Kind: zab.SaveConfig, Config: text}
-	m.writes.others = append(m.writes.others, save)
-	return append(issued, save)
 }
 
 // Synced reports that the log is durable up to z.

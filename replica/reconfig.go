@@ -85,20 +85,6 @@ func (m *Member) recordProposedConfig(text []byte) *quorum.Config {
 	return c
 }
 
-// skipsProposal reports whether the leader's history, whose next transaction is about to be logged,
-// has no transaction for the proposed configuration. The proposal has then failed, and must be
-// forgotten first: with that history this server can be elected, even if NEWLEADER never arrives.
-//
-// A proposal that a later leader has sent with NEWLEADER needs no transaction, so it stays.
-func (m *Member) skipsProposal(next proto.Zxid) bool {
-	proposal := m.lastSeen
-	if proposal == nil || proposal == m.reconfig.fromLeader || proposal.Version.Counter() == 0 {
-		return false
-	}
-	isSkipped := m.writes.lastLogged < proposal.Version && proposal.Version < next
-	return isSkipped && proposal.Version.Epoch() == m.current
-}
-
 // commitPreviousProposal is called before the reconfiguration with zxid next is logged. A leader
 // proposes one at a time, so its previous one has been committed, even if this server has not
 // handled the commit yet. That configuration must be saved as committed before the next proposal

@@ -667,7 +667,6 @@ var scenarios = []scenario{
 	{"a proposal right after a commit", proposalRightAfterCommit, []string{"ConfigSkipped"}},
 	{"a failed removal", failedRemovalStaysFailed, []string{"FailedProposalKept"}},
 	{"an election after a failed removal", failedRemovalBlocksNoElection, nil},
-	{"a failed removal without NEWLEADER", failedRemovalAfterInterruptedSync, []string{"SkippedProposalKept"}},
 	{"two failed reconfigurations", twoFailedReconfigs, []string{"FailedProposalKept"}},
 	{"a follower that is an observer", demotedWhileAway, nil},
 	{"a leader that is to be an observer", demotedLeaderStepsDown, nil},

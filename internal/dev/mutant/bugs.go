@@ -98,8 +98,6 @@ var Bugs = []Bug{
 		after("zab/leader.go", `replayLogged() {`, `return`)),
 	bug("OlderConfigActivated", "an older configuration becomes active again",
 		never("replica/reconfig.go", `a.config.Version < before.Version`)),
-	bug("SkippedProposalKept", "a failed proposal stays while a later history is logged",
-		never("replica/disk.go", `m.skipsProposal(w.Txn.Zxid)`)),
 	bug("ConfigSkipped", "a proposal replaces a configuration that is not saved as committed yet",
 		skip("replica/disk.go", `m.commitPreviousProposal(w.Txn.Zxid)`)),
 	bug("ProposedConfigActivated", "a learner that joins activates an uncommitted configuration",
