@@ -200,6 +200,9 @@ const maxRecordBytes = 256 << 20
 
 // checkRoom checks that a record may grow. Grants that are in the log are applied in any case.
 func (a *Authenticator) checkRoom(key string) error {
+	if a.node == nil { // Prepare also works without a node, to hash passwords
+		return nil
+	}
 	var record []byte
 	a.node.Read(func(s *mvcc.Store) { record, _ = s.Auth(key) })
 	if len(record) >= maxRecordBytes {
