@@ -13,12 +13,14 @@ type pendingWrites struct {
 	buf        []zab.Write // memory for Ready.Writes
 }
 
-// trackWrites records the writes that are returned to the caller. Before a proposed
-// reconfiguration, it adds a write that saves the new configuration
-// (docs/protocol/reconfiguration.md#commit). stateFirst says that the state must be up to date
-// before the writes are carried out.
+// trackWrites records the writes that are returned to the caller. It adds those that save the
+// proposed configuration, in the order that proposal.go explains. stateFirst says that the state
+// must be up to date before the writes are carried out.
 func (m *Member) trackWrites(writes []zab.Write) (issued []zab.Write, stateFirst bool) {
 	issued = m.writes.buf[:0]
+	if m.reconfig.mustSave {
+		issued = m.saveProposal(issued)
+	}
 	for i := range writes {
 		w := writes[i]
 		switch w.Kind {
@@ -26,19 +28,16 @@ func (m *Member) trackWrites(writes []zab.Write) (issued []zab.Write, stateFirst
 			m.writes.lastLogged = w.Txn.Zxid
 			if text := reconfigTxn(w.Txn.Data); text != nil {
 				m.commitPreviousProposal(w.Txn.Zxid)
-				if proposed := m.recordProposedConfig(text); proposed != nil {
-					save := zab.Write{Kind: zab.SaveConfig, Config: text}
-					m.writes.others = append(m.writes.others, save)
-					issued = append(issued, save)
-				}
+				issued = m.recordProposal(issued, m.parseProposal(text))
 			}
 			issued = append(issued, w)
 			continue
 		case zab.SaveConfig:
-			m.reconfig.fromLeader = m.recordProposedConfig(w.Config)
-			if m.reconfig.fromLeader == nil {
-				continue
-			}
+			m.reconfig.fromLeader = m.parseProposal(w.Config)
+			issued = m.recordProposal(issued, m.reconfig.fromLeader)
+			continue
+		case zab.EnterEpoch:
+			issued = m.dropExcludedProposal(issued)
 		case zab.Truncate, zab.InstallSnapshot:
 			stateFirst = true
 			m.writes.lastLogged, m.writes.durable = w.Zxid, w.Zxid

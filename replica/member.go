@@ -24,6 +24,9 @@ type MemberOptions struct {
 	SnapSync  bool           // learners get only snapshots (forceSnapshotSync)
 	ReadOnly  bool           // readonlymode.enabled: serve reads if no leader is found in time
 	Oracle    bool           // there is an oracle to ask; see [Member.AsksOracle]
+	// LastSeenCommitted says that LastSeen is committed, although the files name an older
+	// configuration as the one in force. That happens if zoo.cfg cannot be written.
+	LastSeenCommitted bool
 	// FastFailover (zebu.fastFailover) turns on heartbeats, and keeps clients connected during an
 	// election. Without it, the member has ZooKeeper's timing, like one of an older release.
 	FastFailover bool
@@ -229,6 +232,7 @@ func (m *Member) prepareElection() {
 	m.current = max(m.current, m.r.applied.Epoch())
 	m.accepted = max(m.accepted, m.current)
 	m.writes.lastLogged, m.writes.durable = m.r.applied, m.r.applied
+	m.takeProposalFromHistory()
 	m.empty.forgetReports()
 	m.el.SetOldest(0, 0)
 	m.oracle.granted = false

@@ -307,7 +307,7 @@ func (m *Member) deliver(d *zab.Delivery) error {
 		}
 		if d.Activate {
 			// A server that cannot parse a configuration continues with the one that it has; see
-			// [Member.recordProposedConfig].
+			// [Member.parseProposal].
 			if c, err := quorum.ParseConfig(string(reconfigTxn(d.Txn.Data))); err == nil {
 				m.reconfig.toActivate = &committedReconfig{
 					config: c,

@@ -14,6 +14,7 @@ type reconfigState struct {
 	toActivate  *committedReconfig // has been applied; Continue activates it
 	nextRole    *committedReconfig // decides the next role without an election; usually nil
 	mustResign  bool               // the role ends when the last Ready has been carried out
+	mustSave    bool               // the proposal has changed outside of a role, and is not saved
 	readmission readmission
 }
 
@@ -60,50 +61,6 @@ func reconfigTxn(txn []byte) []byte {
 		return nil
 	}
 	return text
-}
-
-// recordProposedConfig records the configuration in a leader's proposal or NEWLEADER. It returns
-// the configuration if it must be stored. A configuration that cannot be parsed is ignored, and the
-// server continues with the one that it has.
-//
-// As on disk, it replaces the previous proposal, even one with a higher version. The leader's
-// history has everything that may have been committed, so a proposal that it lacks has failed
-// (docs/protocol/reconfiguration.md#a-change-that-fails).
-func (m *Member) recordProposedConfig(text []byte) *quorum.Config {
-	if !m.o.Reconfig {
-		return nil
-	}
-	c, err := quorum.ParseConfig(string(text))
-	if err != nil {
-		return nil
-	}
-	m.lastSeen = nil
-	if c.Version > m.committed.Version {
-		m.lastSeen = c
-	}
-	m.el.SetConfigs(m.now(), m.committed, m.lastSeen)
-	return c
-}
-
-// commitPreviousProposal is called before the reconfiguration with zxid next is logged. A leader
-// proposes one at a time, so its previous one has been committed, even if this server has not
-// handled the commit yet. That configuration must be saved as committed before the next proposal
-// replaces it. Otherwise this server could be elected without any of its voters.
-//
-// Earlier epochs in the leader's history do not count. The election has already told this server
-// their result, and the operator may have replaced the members in zoo.cfg since.
-func (m *Member) commitPreviousProposal(next proto.Zxid) {
-	if next.Epoch() != m.accepted {
-		return
-	}
-	previous := m.lastSeen
-	if previous == nil || previous.Version <= m.committed.Version || previous.Version >= next {
-		return
-	}
-	fromSameLeader := previous.Version.Epoch() == next.Epoch() || previous == m.reconfig.fromLeader
-	if fromSameLeader {
-		m.setCommitted(previous)
-	}
 }
 
 // setCommitted records a committed configuration, and has the caller save it.

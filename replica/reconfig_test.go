@@ -86,7 +86,7 @@ func TestCommitPreviousProposal(t *testing.T) {
 	for epoch, want := range map[proto.Epoch]proto.Zxid{1: previous, 2: 0} {
 		o := MemberOptions{ID: 1, Committed: static, Reconfig: true}
 		m := NewMember(o, New(Options{}), Disk{AcceptedEpoch: epoch})
-		m.recordProposedConfig([]byte(members + "\nversion=100000005"))
+		m.setProposal(m.parseProposal([]byte(members + "\nversion=100000005")))
 		m.commitPreviousProposal(previous + 1)
 		if got := m.Config().Version; got != want {
 			t.Errorf("in epoch %d the configuration is %v, want %v", epoch, got, want)

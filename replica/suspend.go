@@ -168,8 +168,11 @@ func (r *Replica) reportPostponed() {
 // setConfigNode writes the configuration into its node when service begins. Without a transaction
 // for it, kept clients would miss a change.
 func (m *Member) setConfigNode() {
+	if m.readOnly && m.lastSeen != nil {
+		return // the node shows whether the history contains the proposal
+	}
 	r := m.r
-	node := r.tree.Lookup("/zookeeper/config")
+	node := r.tree.Lookup(configPath)
 	changed := node != nil && string(node.Data()) != m.committed.String()
 	r.tree.SetConfig(m.committed, r.now.Wall, &r.res)
 	if changed && r.suspension.active {

@@ -49,6 +49,9 @@ func newEnsemble(l *loop, o ensembleOptions) (*ensemble, error) {
 		self = kept
 	}
 	options := memberOptions(cfg, committed, lastSeen)
+	if options.LastSeenCommitted, err = files.IsCommitted(lastSeen); err != nil {
+		return nil, err
+	}
 	e := &ensemble{
 		loop:    l,
 		member:  replica.NewMember(options, l.replica, o.disk),

@@ -21,7 +21,33 @@ func (c *checker) checkProposedConfig(h *Host) {
 	case inMemory != 0 && h.m.Serving() && inMemory.Epoch() != h.entered:
 		c.w.recordFailure("server %d serves in epoch %d, but configuration %s is still proposed",
 			h.id, h.entered, lazyZxid(inMemory))
+	case h.m.State() == proto.Leading && !h.m.Serving():
+		c.checkProposalOfLeader(h, inMemory)
 	}
+}
+
+// checkProposalOfLeader checks the proposal that a new leader commits with its history. That must
+// be the last reconfiguration in the history, because learners get the two separately.
+func (c *checker) checkProposalOfLeader(h *Host, proposed proto.Zxid) {
+	if proposed != 0 && proposed.Counter() == 0 {
+		return // the first configuration has no transaction
+	}
+	known := max(h.m.Config().Version, h.rep.Tree().Origin())
+	if logged := c.lastReconfig(h.rep.Applied(), known); logged != proposed {
+		c.w.recordFailure("server %d leads with the proposed configuration %s, but its history has %s",
+			h.id, lazyZxid(proposed), lazyZxid(logged))
+	}
+}
+
+// lastReconfig returns the last reconfiguration in the history up to end, or 0 if there is none
+// that is newer than after.
+func (c *checker) lastReconfig(end, after proto.Zxid) proto.Zxid {
+	for z := c.lastTxnBefore(end); z > after; z = c.states[z].parent {
+		if c.txns[z].config != nil {
+			return z
+		}
+	}
+	return 0
 }
 
 // proposedVersion returns the version of lastSeen if that is newer than committed, and otherwise 0.

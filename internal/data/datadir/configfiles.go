@@ -123,6 +123,16 @@ func (f *ConfigFiles) Load(q *conf.Quorum) (committed, lastSeen *quorum.Config, 
 	return committed, lastSeen, nil
 }
 
+// IsCommitted reports whether the data directory has c as the committed configuration. Load returns
+// such a configuration as lastSeen.
+func (f *ConfigFiles) IsCommitted(c *quorum.Config) (bool, error) {
+	if c == nil {
+		return false, nil
+	}
+	kept, err := readSpare(f.spareCommitted)
+	return kept != nil && kept.Version == c.Version, err
+}
+
 // isNewer reports whether a exists and is newer than b.
 func isNewer(a, b *quorum.Config) bool { return a != nil && a.Version > b.Version }
 

@@ -121,11 +121,19 @@ func TestCommittedConfigIsKeptBesideProposal(t *testing.T) {
 			t.Errorf("%s: starts with %v, want %v", when, got, want)
 		}
 	}
+	expectCommitted := func(c *quorum.Config, want bool) {
+		t.Helper()
+		if got, err := f.IsCommitted(c); got != want || err != nil {
+			t.Errorf("IsCommitted(%v) = %t, %v, want %t", c.Version, got, err, want)
+		}
+	}
 
 	must(f.Activate(config(5, 2)))
 	expect("after a commit", 0, 2)
+	expectCommitted(config(5, 2), true)
 	must(f.SaveSeen([]byte(config(3, 4).String())))
 	expect("with a proposal", 2, 4)
+	expectCommitted(config(3, 4), false)
 	must(f.Activate(config(4, 3)))
 	expect("after a notification", 3, 4)
 	must(f.SaveSeen([]byte(config(4, 3).String())))

@@ -103,7 +103,13 @@ var Bugs = []Bug{
 	bug("ProposedConfigActivated", "a learner that joins activates an uncommitted configuration",
 		never("replica/reconfig.go", `m.learner.PendingAtUpToDate(c.Version)`)),
 	bug("FailedProposalKept", "a configuration stays proposed although the leader's history lacks it",
-		skip("replica/reconfig.go", `«m.lastSeen = nil» if c.Version`)),
+		skip("replica/disk.go", `issued = m.dropExcludedProposal(issued)`)),
+	bug("UnloggedProposalKept", "a server takes a proposal into an election that its history lacks",
+		skip("replica/member.go", `m.takeProposalFromHistory()`)),
+	bug("ProposalErasedEarly", "NEWLEADER erases a proposal before the history has lost it",
+		never("replica/proposal.go", `c == nil || «c.Version <= m.committed.Version»`)),
+	bug("ReadOnlyHidesProposal", "service without a leader removes a proposal from the tree",
+		never("replica/suspend.go", `m.readOnly && m.lastSeen != nil`)),
 
 	// Groups and weights.
 	bug("GroupsIgnored", "the majority decides, regardless of groups and weights",

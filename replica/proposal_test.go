@@ -1,0 +1,71 @@
+package replica
+
+import (
+	"testing"
+
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/zab"
+)
+
+// A member starts with the proposal that its history contains, and saves it if the file differs.
+func TestProposalFollowsHistory(t *testing.T) {
+	z := proto.MakeZxid
+	config := func(version proto.Zxid) *quorum.Config {
+		c, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2")
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Version = version
+		return c
+	}
+	committed := z(1, 0)
+	for name, test := range map[string]struct {
+		file, tree, last  proto.Zxid // 0 is no file, or an empty node
+		isCommitted, lost bool
+		want              proto.Zxid
+	}{
+		"logged":                    {file: z(1, 5), tree: z(1, 5), last: z(1, 7), want: z(1, 5)},
+		"logged in an older epoch":  {file: z(1, 5), tree: z(1, 5), last: z(2, 7), want: z(1, 5)},
+		"not logged yet":            {file: z(1, 5), tree: committed, last: z(1, 4)},
+		"not logged, empty node":    {file: z(1, 5), last: z(1, 4)},
+		"skipped by the history":    {file: z(1, 5), tree: committed, last: z(2, 7)},
+		"history has an older one":  {file: z(2, 3), tree: z(1, 5), last: z(1, 7), want: z(1, 5)},
+		"history has a newer one":   {file: z(1, 3), tree: z(1, 5), last: z(1, 7), want: z(1, 5)},
+		"node reset by ZooKeeper":   {file: z(1, 5), tree: committed, last: z(1, 7), want: z(1, 5)},
+		"first of an ensemble":      {file: z(2, 0), tree: z(1, 5), last: z(1, 7), want: z(2, 0)},
+		"replaced by the operator":  {tree: z(1, 5), last: z(1, 7)},
+		"committed, history behind": {file: z(1, 5), last: z(1, 4), isCommitted: true, want: z(1, 5)},
+		"damaged history":           {file: z(1, 5), last: z(1, 4), lost: true, want: z(1, 5)},
+	} {
+		r := New(Options{})
+		r.applied = test.last
+		if test.tree != 0 {
+			r.tree.SetConfig(config(test.tree), 0, &r.res)
+		}
+		o := MemberOptions{ID: 1, Committed: config(committed), Reconfig: true}
+		if test.file != 0 {
+			o.LastSeen, o.LastSeenCommitted = config(test.file), test.isCommitted
+		}
+		m := NewMember(o, r, Disk{Log: zab.NewCommitLog(10), Lost: test.lost})
+		m.Start()
+
+		var got proto.Zxid
+		if c := m.LastSeen(); c != nil {
+			got = c.Version
+		}
+		if got != test.want {
+			t.Errorf("%s: the proposal is %v, want %v", name, got, test.want)
+		}
+		var saved, wantSaved string
+		for _, w := range m.Ready().Writes {
+			saved += string(w.Config)
+		}
+		if test.want != test.file {
+			wantSaved = config(max(committed, test.want)).String()
+		}
+		if saved != wantSaved {
+			t.Errorf("%s: saves %q, want %q", name, saved, wantSaved)
+		}
+	}
+}
