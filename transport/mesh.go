@@ -108,6 +108,7 @@ type Mesh struct {
 
 	mu                 sync.Mutex
 	peers              map[proto.ServerID]*peer
+	hosts              []string       // of the listed peers and of this server
 	unknownPeers       int            // peers that are not in the list
 	anonymous          proto.ServerID // the last id given to an anonymous observer
 	closed             bool
@@ -180,7 +181,8 @@ func (m *Mesh) SetPeers(peers []Peer) {
 	if m.closed {
 		return
 	}
-	m.opts.Resolver.SetHosts(append(hostsOf(peers...), hostsOf(Peer{Addrs: m.opts.Addrs})...))
+	m.hosts = append(hostsOf(peers...), hostsOf(Peer{Addrs: m.opts.Addrs})...)
+	m.opts.Resolver.SetHosts(m.hosts)
 	for _, p := range m.peers {
 		if p.known && !slices.ContainsFunc(peers, func(n Peer) bool { return n.ID == p.id }) {
 			p.known = false

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -83,4 +84,75 @@ func TestDeletedName(t *testing.T) {
 	await("a dial when DNS has lost all names", true)
 	failures.Clear()
 	await("a dial when the name is back", true)
+}
+
+// TestReusedAddress lets a server take over the last known address of a peer while lookups fail.
+// Its notifications must count only if it belongs to the same ensemble.
+func TestReusedAddress(t *testing.T) {
+	t.Parallel()
+	const (
+		alike   = "server.1=a.test:1:2\nserver.2=peer.test:1:2"
+		earlier = "server.1=other-spelling.test:1:2\nserver.2=0.0.0.0:1:2"
+		foreign = "server.1=foreign.test:1:2\nserver.2=0.0.0.0:1:2"
+	)
+	for name, test := range map[string]struct {
+		config      string
+		lookupsWork bool
+		wantHeard   bool
+	}{
+		"the hosts of this server":   {config: alike, wantHeard: true},
+		"the hosts that it had sent": {config: earlier, wantHeard: true},
+		"no configuration":           {wantHeard: true},
+		"renamed, with lookups":      {config: foreign, lookupsWork: true, wantHeard: true},
+		"another ensemble":           {config: foreign},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var lookupsFail atomic.Bool
+			r := sock.NewResolver(func(context.Context, string, string) ([]netip.Addr, error) {
+				if lookupsFail.Load() {
+					return nil, errors.New("no name server")
+				}
+				return []netip.Addr{netip.MustParseAddr("127.0.0.1")}, nil
+			}, zap.NewNop())
+			t.Cleanup(r.Close)
+			l := listenRaw(t)
+			peer := proto.HostPort{Host: "peer.test", Port: hostPort(t, l.Addr()).Port}
+			m := newMesh(t, 3, func(o *MeshOptions) { o.Resolver = r }, at(2, peer))
+			notify := func(config string) net.Conn {
+				c, n := acceptRaw(t, l), vote(1)
+				if _, err := readHello(c); err != nil {
+					t.Fatal(err)
+				}
+				n.Config = config
+				mustWrite(t, c, frame(n))
+				return c
+			}
+			first := notify(earlier)
+			m.received(2)
+			lookupsFail.Store(!test.lookupsWork)
+			wait.Until(t, "the result of a lookup", func() bool {
+				_, _ = r.Dialer(&net.Dialer{})(t.Context(), "no network", peer.String())
+				return r.UsedLastKnown(peer.Host) != test.lookupsWork
+			})
+			_ = first.Close()
+			second := notify(test.config)
+			if test.wantHeard {
+				if got := m.received(2).Config; got != test.config {
+					t.Fatalf("got the configuration %q, want %q", got, test.config)
+				}
+				return
+			}
+			mustEnd(t, second)
+			for _, e := range append(m.pending, m.Events()...) {
+				if _, isNotification := e.(Received); isNotification {
+					t.Errorf("got %+v, want no notification", e)
+				}
+			}
+			if c, err := r.Dialer(&net.Dialer{})(t.Context(), "tcp", peer.String()); err == nil {
+				_ = c.Close()
+				t.Error("the address is dialed again, want it forgotten")
+			}
+		})
+	}
 }

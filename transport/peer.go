@@ -34,6 +34,7 @@ type peer struct {
 	dialAt        time.Time          // time of the next attempt
 	backoff       time.Duration      // delay after the next failed attempt
 	denied        bool               // the last attempt failed in the authentication
+	namedHosts    []string           // in the configuration that the peer has sent; see foreign.go
 	sameID        sameID
 	beats         beats
 }
@@ -113,6 +114,7 @@ func (p *peer) write(c *conn, message []byte) {
 func (p *peer) setConn(c *conn) (old *conn) {
 	old, p.conn = p.conn, c
 	c.since, c.heardAt = time.Now(), time.Now()
+	c.staleAddr = p.hasStaleAddr()
 	p.down, p.dialRequested, p.helloAddrs = false, false, nil
 	if p.dialing != nil {
 		p.dialing()
@@ -194,6 +196,12 @@ func (p *peer) receive(c *conn, message []byte) error {
 	r := Received{From: p.id}
 	if err := r.Notification.Decode(message); err != nil {
 		return err
+	}
+	if !c.notified {
+		c.notified = true
+		if err := p.checkEnsemble(c, r.Notification.Config); err != nil {
+			return err
+		}
 	}
 	p.heard(c, r.Notification.Heartbeats)
 	p.m.inbox.put(r)

@@ -44,6 +44,7 @@ type name struct {
 	source  netip.Addr    // see SetSource
 	err     error         // of the last lookup
 	missing bool          // the last answer was that the name does not exist
+	stale   bool          // see UsedLastKnown
 	done    chan struct{} // closed when the current lookup ends; nil if there is none
 	began   time.Time     // of the current lookup
 }
@@ -194,6 +195,7 @@ func (r *Resolver) resolve(ctx context.Context, host string) ([]netip.Addr, erro
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if addrs := n.lastKnown(); len(addrs) > 0 {
+		n.stale = n.err != nil
 		return addrs, nil
 	}
 	return nil, n.err

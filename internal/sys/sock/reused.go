@@ -1,0 +1,71 @@
+package sock
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+)
+
+// AvoidDeleted makes r dial a host whose name was deleted only while connected reports it. The
+// address of a deleted container soon belongs to another one.
+func (r *Resolver) AvoidDeleted(connected func(host string) bool) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.connected = connected
+}
+
+// hasLeft reports whether the last known addresses of a host must not be dialed.
+func (r *Resolver) hasLeft(host string) bool {
+	r.mu.Lock()
+	connected := r.connected
+	deleted := connected != nil && r.isDeleted(host)
+	r.mu.Unlock() // connected may take a lock that is held during SetHosts
+	return deleted && !connected(host)
+}
+
+// isDeleted reports whether a name does not exist. If none exists, DNS has failed instead.
+func (r *Resolver) isDeleted(host string) bool {
+	if n := r.names[host]; n == nil || !n.missing {
+		return false
+	}
+	for _, other := range r.names {
+		if !other.missing {
+			return true
+		}
+	}
+	return false
+}
+
+// UsedLastKnown reports whether the lookup of a host had failed when r last gave its addresses.
+// They may belong to another host by now. A lookup that is only slow does not count: until it fails,
+// the previous answer is no older than one from the cache of a name server.
+func (r *Resolver) UsedLastKnown(host string) bool {
+	if r == nil {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	n := r.names[host]
+	return n != nil && n.stale
+}
+
+// Reject forgets the remote address of c, which has turned out to belong to another host. Only a
+// lookup or a connection from that address brings it back.
+func (r *Resolver) Reject(c net.Conn) {
+	rejected, err := netip.ParseAddr(Source(c))
+	if err != nil {
+		return
+	}
+	isRejected := func(a netip.Addr) bool { return a == rejected }
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, n := range r.names {
+		n.addrs = slices.DeleteFunc(slices.Clone(n.addrs), isRejected) // a dial may be using them
+		if isRejected(n.source) {
+			n.source = netip.Addr{}
+		}
+	}
+}

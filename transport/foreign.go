@@ -1,0 +1,50 @@
+package transport
+
+import (
+	"errors"
+	"slices"
+
+	"zebu/quorum"
+)
+
+// While a name does not resolve, its last known address may pass to a server of another ensemble,
+// as the address of a deleted container does. This server would then elect that one, and replace
+// its own data. ZooKeeper's protocols have no id of the ensemble, but each notification contains
+// the sender's configuration. So after dialing a peer whose lookup has failed, the mesh requires a
+// familiar host in the first notification of the connection.
+//
+// Other connections are not checked, because the members of one ensemble may spell all their hosts
+// differently, for example while the operator replaces addresses by names.
+
+var errOtherEnsemble = errors.New("the last known address belongs to a server of another " +
+	"ensemble: its configuration has none of this ensemble's hosts")
+
+// hasStaleAddr reports whether the peer was last dialed after a failed lookup. The caller
+// holds the lock.
+func (p *peer) hasStaleAddr() bool {
+	return slices.ContainsFunc(hostsOf(Peer{Addrs: p.addrs}), p.m.opts.Resolver.UsedLastKnown)
+}
+
+// checkEnsemble checks the configuration in the first notification on c. If the sender belongs to
+// another ensemble, its address is not dialed again.
+func (p *peer) checkEnsemble(c *conn, config string) error {
+	parsed, err := quorum.ParseConfig(config)
+	if err != nil {
+		return nil // ZooKeeper 3.4 sends none, and the election reports a malformed one
+	}
+	hosts := hostsOf(ElectionPeers(parsed)...)
+	p.m.mu.Lock()
+	defer p.m.mu.Unlock()
+	if c.staleAddr && !slices.ContainsFunc(hosts, p.isFamiliar) {
+		p.m.opts.Resolver.Reject(c)
+		return errOtherEnsemble
+	}
+	p.namedHosts = hosts
+	return nil
+}
+
+// isFamiliar reports whether a host is in this server's configuration, or in the one that the peer
+// has sent before. The caller holds the lock.
+func (p *peer) isFamiliar(host string) bool {
+	return slices.Contains(p.m.hosts, host) || slices.Contains(p.namedHosts, host)
+}
