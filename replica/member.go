@@ -185,6 +185,9 @@ type Ready struct {
 // NewMember returns a member. r must contain what is on the disk. The member does nothing before
 // [Member.Start].
 func NewMember(o MemberOptions, r *Replica, d Disk) *Member {
+	if o.LastSeen != nil && o.LastSeen.Version <= o.Committed.Version {
+		o.LastSeen, o.LastSeenCommitted = nil, false // the file has no proposal
+	}
 	return &Member{
 		o:             o,
 		r:             r,

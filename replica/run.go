@@ -59,7 +59,7 @@ var errOutputOutsideDeliver = errors.New("replica: replies were made outside of 
 //   - Replies and events for ZooKeeper clients are made only in step 4. Run fails if step 1 or 5
 //     makes one, because these run without the state lock.
 //   - Unless it fails, Run returns only when a Ready directly after Continue is empty. The member
-//     then waits for an input or for the time wake.
+//     then waits for an input or for the time wake, and the invariants of invariants.go hold.
 func (m *Member) Run(io MemberIO) (wake proto.Millis, err error) {
 	var ready Ready
 	takeReady := func() {
@@ -74,7 +74,7 @@ func (m *Member) Run(io MemberIO) (wake proto.Millis, err error) {
 			return 0, err
 		}
 		if ready.Empty() {
-			return ready.Wake, nil
+			return ready.Wake, m.checkCheapInvariants()
 		}
 		if err := ready.perform(io); err != nil {
 			return 0, err

@@ -21,7 +21,7 @@ func (c *checker) checkProposedConfig(h *Host) {
 	case inMemory != 0 && h.m.Serving() && inMemory.Epoch() != h.entered:
 		c.w.recordFailure("server %d serves in epoch %d, but configuration %s is still proposed",
 			h.id, h.entered, lazyZxid(inMemory))
-	case h.m.State() == proto.Leading && !h.m.Serving():
+	case c.w.o.Reconfigure > 0 && h.m.State() == proto.Leading && !h.m.Serving():
 		c.checkProposalOfLeader(h, inMemory)
 	}
 }

@@ -577,6 +577,9 @@ func (h *Host) runMember() {
 	h.m.Tick()
 	h.askOracle()
 	wake, err := h.m.Run(memberIO{h})
+	if err == nil {
+		err = h.m.CheckInvariants()
+	}
 	switch {
 	case errors.Is(err, errHostEnded), h.w.failure != "":
 		return

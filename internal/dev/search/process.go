@@ -143,6 +143,9 @@ func (d *driver) pass(in input) error {
 func (d *driver) run() (err error) {
 	d.member.Tick()
 	d.wake, err = d.member.Run(d)
+	if err == nil {
+		err = d.member.CheckInvariants()
+	}
 	d.disk.voting = d.member.Voting()
 	if err != nil || len(d.sentTo) == 0 {
 		return err
