@@ -18,11 +18,16 @@ const importPath = "zebu/internal/dev/mutant"
 // WriteOverlay writes patched copies of the files of the module at root into dir. It returns the
 // file for the flag -overlay of the go command.
 func WriteOverlay(root, dir string) (string, error) {
-	root, err := filepath.Abs(root)
+	patched, err := patchFiles(root, Bugs)
 	if err != nil {
 		return "", err
 	}
-	patched, err := patchFiles(root, Bugs)
+	return writeCopies(root, dir, patched)
+}
+
+// writeCopies writes the patched source of each file into dir, and returns the overlay.
+func writeCopies(root, dir string, patched map[string]string) (string, error) {
+	root, err := filepath.Abs(root)
 	if err != nil {
 		return "", err
 	}
