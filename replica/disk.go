@@ -37,7 +37,7 @@ func (m *Member) trackWrites(writes []zab.Write) (issued []zab.Write, stateFirst
 			issued = m.recordProposal(issued, m.reconfig.fromLeader)
 			continue
 		case zab.EnterEpoch:
-			issued = m.dropExcludedProposal(issued)
+			issued = m.adoptLeadersProposal(issued)
 		case zab.Truncate, zab.InstallSnapshot:
 			stateFirst = true
 			m.writes.lastLogged, m.writes.durable = w.Zxid, w.Zxid

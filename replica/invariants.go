@@ -126,9 +126,8 @@ func (m *Member) checkConfigs() error {
 				c.Version, p.Version, committed, newest)
 		}
 	}
-	votes := m.phase == inElection && !m.lost
-	if votes && m.lastSeen != nil && m.needsTransaction(m.lastSeen) {
-		if !m.isLastInHistory(newest, m.r.lastConfig()) {
+	if m.phase == inElection && m.lastSeen != nil && m.historyDecides(m.lastSeen) {
+		if !m.isLastInHistory(newest, m.r.lastReconfig()) {
 			return fmt.Errorf("the member votes with proposal %v, which its history lacks", newest)
 		}
 	}

@@ -43,6 +43,7 @@ func TestInvariantsNoticeBrokenStates(t *testing.T) {
 	} {
 		o := MemberOptions{ID: 1, Committed: config, Reconfig: true, FastFailover: true}
 		m := NewMember(o, New(Options{}), Disk{Log: zab.NewCommitLog(10)})
+		m.r.applied = proto.MakeZxid(1, 1)
 		m.Start()
 		check := func() error { return errors.Join(m.checkCheapInvariants(), m.CheckInvariants()) }
 		if err := check(); err != nil {

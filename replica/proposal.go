@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"cmp"
+
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/zab"
@@ -24,42 +26,46 @@ import (
 //  2. The file loses its proposal only after the history has lost it, or when a configuration that
 //     is at least as new has been committed.
 //  3. Before each election, a server whose file has a proposal takes the last configuration of its
-//     history instead.
+//     history instead, or none if that is not newer than the committed one. The exceptions are in
+//     [Member.historyDecides].
 //
-// The history alone is not enough. An operator can replace the members in the files, and the last
-// configuration of the history must not return then.
+// The history alone is not enough, because an operator can replace the members in the files. The
+// next leader gives these members a version above all that the history has, and the files have that
+// version before they get another proposal. So rule 3 does not bring the old members back.
 
 // recordProposal records a configuration that a leader has sent, in a transaction or with
-// NEWLEADER, and adds the write that saves it (rule 1). It does nothing if the configuration is
-// committed already.
+// NEWLEADER, and adds the write that saves it (rule 1). A configuration that is committed already,
+// or that has no transaction, must not replace the proposal yet (rule 2).
 func (m *Member) recordProposal(issued []zab.Write, c *quorum.Config) []zab.Write {
-	if c == nil || c.Version <= m.committed.Version {
+	if c == nil || c.Version <= m.committed.Version || isFirstConfig(c) {
 		return issued
 	}
 	m.setProposal(c)
 	return m.saveProposal(issued)
 }
 
-// dropExcludedProposal is called when a learner has its leader's history on disk (rule 2). That
-// history has everything that may have been committed. So if NEWLEADER had no proposal, an earlier
-// one has failed (docs/protocol/reconfiguration.md#a-change-that-fails).
-func (m *Member) dropExcludedProposal(issued []zab.Write) []zab.Write {
-	c := m.reconfig.fromLeader
-	if c == nil || c.Version > m.committed.Version || m.lastSeen == nil {
+// adoptLeadersProposal is called when a learner has its leader's history on disk (rule 2). That
+// history has everything that may have been committed. So a proposal that NEWLEADER did not contain
+// has failed (docs/protocol/reconfiguration.md#a-change-that-fails).
+func (m *Member) adoptLeadersProposal(issued []zab.Write) []zab.Write {
+	if m.reconfig.fromLeader == nil {
 		return issued
 	}
-	m.setProposal(nil)
+	before := m.lastSeen
+	m.setProposal(m.reconfig.fromLeader)
+	if m.newestConfig().Version == cmp.Or(before, m.committed).Version {
+		return issued
+	}
 	return m.saveProposal(issued)
 }
 
 // takeProposalFromHistory is called before each election (rule 3). The next [Member.Ready] saves a
 // change, so that ZooKeeper and earlier releases would start with the same proposal.
 func (m *Member) takeProposalFromHistory() {
-	// An incomplete history says nothing about a proposal, and its server does not vote.
-	if m.lastSeen == nil || m.lost || !m.needsTransaction(m.lastSeen) {
+	if m.lastSeen == nil || !m.historyDecides(m.lastSeen) {
 		return
 	}
-	logged := m.r.lastConfig()
+	logged := m.r.lastReconfig()
 	if m.isLastInHistory(m.lastSeen.Version, logged) {
 		return
 	}
@@ -79,13 +85,18 @@ func (m *Member) isLastInHistory(version proto.Zxid, logged *quorum.Config) bool
 	return version.Epoch() == last.Epoch() && version <= last
 }
 
-// needsTransaction reports whether the history must contain a proposal. The first configuration of
-// an ensemble has no transaction: its version is the start of an epoch. A configuration that is
-// known to be committed stays even if the history is behind.
-func (m *Member) needsTransaction(c *quorum.Config) bool {
+// historyDecides reports whether a proposal is void if the history lacks it. That is not so if it
+// never had a transaction, if it is known to be committed, or if the history is damaged or may have
+// been wiped. The files of the configuration outlive the data directory.
+func (m *Member) historyDecides(c *quorum.Config) bool {
 	isCommitted := m.o.LastSeenCommitted && c.Version == m.o.LastSeen.Version
-	return c.Version.Counter() != 0 && !isCommitted
+	isIncomplete := m.lost || m.r.applied == 0
+	return !isFirstConfig(c) && !isCommitted && !isIncomplete
 }
+
+// isFirstConfig reports whether c has the members of a zoo.cfg without a version. A leader commits
+// these without a transaction, and gives them the start of its epoch as their version.
+func isFirstConfig(c *quorum.Config) bool { return c.Version.Counter() == 0 }
 
 // setProposal replaces the proposal in memory. There is none afterwards unless c is newer than the
 // committed configuration.
@@ -143,14 +154,15 @@ func (m *Member) commitPreviousProposal(next proto.Zxid) {
 // configPath is the node that each reconfiguration sets.
 const configPath = "/zookeeper/config"
 
-// lastConfig returns the last configuration of the history, or nil if it has none.
-func (r *Replica) lastConfig() *quorum.Config {
+// lastReconfig returns the configuration of the last reconfiguration in the history, as the tree has
+// it. It returns nil if there is none, or if [Member.setConfigNode] has replaced it by a first one.
+func (r *Replica) lastReconfig() *quorum.Config {
 	node := r.tree.Lookup(configPath)
 	if node == nil {
 		return nil
 	}
 	c, err := quorum.ParseConfig(string(node.Data()))
-	if err != nil {
+	if err != nil || isFirstConfig(c) {
 		return nil
 	}
 	return c

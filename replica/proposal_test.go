@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"testing"
 
 	"zebu/proto"
@@ -11,14 +12,6 @@ import (
 // A member starts with the proposal that its history contains, and saves it if the file differs.
 func TestProposalFollowsHistory(t *testing.T) {
 	z := proto.MakeZxid
-	config := func(version proto.Zxid) *quorum.Config {
-		c, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2")
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.Version = version
-		return c
-	}
 	committed := z(1, 0)
 	for name, test := range map[string]struct {
 		file, tree, last  proto.Zxid // 0 is no file, or an empty node
@@ -33,19 +26,21 @@ func TestProposalFollowsHistory(t *testing.T) {
 		"history has an older one":  {file: z(2, 3), tree: z(1, 5), last: z(1, 7), want: z(1, 5)},
 		"history has a newer one":   {file: z(1, 3), tree: z(1, 5), last: z(1, 7), want: z(1, 5)},
 		"node reset by ZooKeeper":   {file: z(1, 5), tree: committed, last: z(1, 7), want: z(1, 5)},
+		"history has a first one":   {file: z(2, 3), tree: z(2, 0), last: z(2, 2)},
 		"first of an ensemble":      {file: z(2, 0), tree: z(1, 5), last: z(1, 7), want: z(2, 0)},
 		"replaced by the operator":  {tree: z(1, 5), last: z(1, 7)},
 		"committed, history behind": {file: z(1, 5), last: z(1, 4), isCommitted: true, want: z(1, 5)},
+		"wiped":                     {file: z(1, 5), want: z(1, 5)},
 		"damaged history":           {file: z(1, 5), last: z(1, 4), lost: true, want: z(1, 5)},
 	} {
 		r := New(Options{})
 		r.applied = test.last
 		if test.tree != 0 {
-			r.tree.SetConfig(config(test.tree), 0, &r.res)
+			r.tree.SetConfig(configAt(t, test.tree), 0, &r.res)
 		}
-		o := MemberOptions{ID: 1, Committed: config(committed), Reconfig: true}
+		o := MemberOptions{ID: 1, Committed: configAt(t, committed), Reconfig: true}
 		if test.file != 0 {
-			o.LastSeen, o.LastSeenCommitted = config(test.file), test.isCommitted
+			o.LastSeen, o.LastSeenCommitted = configAt(t, test.file), test.isCommitted
 		}
 		m := NewMember(o, r, Disk{Log: zab.NewCommitLog(10), Lost: test.lost})
 		m.Start()
@@ -62,10 +57,50 @@ func TestProposalFollowsHistory(t *testing.T) {
 			saved += string(w.Config)
 		}
 		if test.want != test.file {
-			wantSaved = config(max(committed, test.want)).String()
+			wantSaved = configAt(t, max(committed, test.want)).String()
 		}
 		if saved != wantSaved {
 			t.Errorf("%s: saves %q, want %q", name, saved, wantSaved)
 		}
 	}
+}
+
+// A configuration in NEWLEADER replaces a logged proposal on disk only after the snapshot, unless
+// the snapshot may contain it as a proposal.
+func TestOrderOfProposalAndSnapshot(t *testing.T) {
+	z := proto.MakeZxid
+	before := []zab.WriteKind{zab.SaveConfig, zab.InstallSnapshot, zab.EnterEpoch}
+	after := []zab.WriteKind{zab.InstallSnapshot, zab.SaveConfig, zab.EnterEpoch}
+	for version, want := range map[proto.Zxid][]zab.WriteKind{
+		z(1, 2): after, // the committed one
+		z(2, 0): after, // the first one of a leader that has started from zoo.cfg
+		z(2, 7): before,
+	} {
+		o := MemberOptions{ID: 1, Reconfig: true}
+		o.Committed, o.LastSeen = configAt(t, z(1, 2)), configAt(t, z(1, 5))
+		m := NewMember(o, New(Options{}), Disk{})
+		writes, _ := m.trackWrites([]zab.Write{
+			{Kind: zab.SaveConfig, Config: []byte(configAt(t, version).String())},
+			{Kind: zab.InstallSnapshot},
+			{Kind: zab.EnterEpoch},
+		})
+		var got []zab.WriteKind
+		for _, w := range writes {
+			got = append(got, w.Kind)
+		}
+		if !slices.Equal(got, want) || m.newestConfig().Version != version {
+			t.Errorf("NEWLEADER with %v: writes %v and has %v, want %v and the same version",
+				version, got, m.newestConfig().Version, want)
+		}
+	}
+}
+
+func configAt(t *testing.T, version proto.Zxid) *quorum.Config {
+	t.Helper()
+	c, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Version = version
+	return c
 }

@@ -27,6 +27,9 @@ import (
 type ConfigFiles struct {
 	configured conf.DynamicFiles
 	first      *quorum.Config // the configuration in zoo.cfg
+	// unsaved is the committed configuration if no file has it, because it has the quorums of zoo.cfg
+	// and that file cannot be written. Otherwise it is nil.
+	unsaved *quorum.Config
 
 	// The files in the data directory, if those next to zoo.cfg cannot be written. spareNewest has
 	// the newest configuration, proposed or committed. spareCommitted has the committed one, and
@@ -59,6 +62,15 @@ func (f *ConfigFiles) SaveSeen(text []byte) error {
 	if err != nil {
 		return fmt.Errorf("save a proposed configuration: %w", err)
 	}
+	// A server whose history lacks the proposal returns to the history's last configuration, if that
+	// is newer than the committed one. Without a committed version, that could be members that the
+	// operator has replaced in zoo.cfg since.
+	if f.unsaved != nil && !sameQuorums(c, f.first) {
+		if err := writeSpare(f.spareCommitted, f.unsaved); err != nil {
+			return err
+		}
+		f.unsaved = nil
+	}
 	return f.saveSpare(f.spareNewest, c)
 }
 
@@ -74,9 +86,13 @@ func (f *ConfigFiles) Activate(c *quorum.Config) error {
 		return err
 	}
 	update := removeSpare
+	f.unsaved = nil
 	if err := f.configured.Activate(c); err != nil {
 		f.warn(err)
 		update = func(path string) error { return f.saveSpare(path, c) }
+		if committed == nil && sameQuorums(c, f.first) {
+			f.unsaved = c
+		}
 	}
 	// committed is only a leftover if the operator has removed the other file since.
 	isValid := newest != nil && !isNewer(committed, newest)
@@ -141,6 +157,10 @@ func (f *ConfigFiles) saveSpare(path string, c *quorum.Config) error {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && sameQuorums(c, f.first) {
 		return nil
 	}
+	return writeSpare(path, c)
+}
+
+func writeSpare(path string, c *quorum.Config) error {
 	if err := vfs.ReplaceFile(vfs.OS, path, []byte(c.String())); err != nil {
 		return fmt.Errorf("save configuration %x: %w", int64(c.Version), err)
 	}

@@ -128,6 +128,10 @@ func TestCommittedConfigIsKeptBesideProposal(t *testing.T) {
 		}
 	}
 
+	must(f.Activate(config(3, 1)))
+	expect("with the quorums of zoo.cfg", 0)
+	must(f.SaveSeen([]byte(config(5, 2).String())))
+	expect("with the first proposal", 1, 2)
 	must(f.Activate(config(5, 2)))
 	expect("after a commit", 0, 2)
 	expectCommitted(config(5, 2), true)

@@ -103,11 +103,11 @@ var Bugs = []Bug{
 	bug("ProposedConfigActivated", "a learner that joins activates an uncommitted configuration",
 		never("replica/reconfig.go", `m.learner.PendingAtUpToDate(c.Version)`)),
 	bug("FailedProposalKept", "a configuration stays proposed although the leader's history lacks it",
-		skip("replica/disk.go", `issued = m.dropExcludedProposal(issued)`)),
+		skip("replica/disk.go", `issued = m.adoptLeadersProposal(issued)`)),
 	bug("UnloggedProposalKept", "a server takes a proposal into an election that its history lacks",
 		skip("replica/member.go", `m.takeProposalFromHistory()`)),
 	bug("ProposalErasedEarly", "NEWLEADER erases a proposal before the history has lost it",
-		never("replica/proposal.go", `c == nil || «c.Version <= m.committed.Version»`)),
+		never("replica/proposal.go", `c == nil || «c.Version <= m.committed.Version || isFirstConfig(c)»`)),
 	bug("ReadOnlyHidesProposal", "service without a leader removes a proposal from the tree",
 		never("replica/suspend.go", `m.readOnly && m.lastSeen != nil`)),
 
