@@ -4,10 +4,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"log"
-	"os/exec"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -210,18 +207,11 @@ func (r *run) star() {
 
 // hangDisk blocks the member's syncs until during returns.
 func (m *member) hangDisk(during func()) {
-	const calls = "fsync,fdatasync"
-	strace := exec.Command("strace", "-f", "-qq", "-o", "/dev/null", "-p", strconv.Itoa(m.PID()),
-		"-e", "trace="+calls, "-e", "inject="+calls+":delay_enter=600s")
-	var complaint strings.Builder
-	strace.Stderr = &complaint
-	peers.KillWithParent(strace)
-	check(strace.Start())
+	end, err := peers.DelaySyncs(m.PID(), 10*time.Minute)
+	check(err)
 	during()
-	_ = strace.Process.Signal(syscall.SIGTERM)
-	_ = strace.Wait() // it ends by the signal
-	if strace.ProcessState.ExitCode() > 0 && !m.Ended() {
-		log.Fatal(complaint.String())
+	if err := end(); !m.Ended() {
+		check(err)
 	}
 }
 

@@ -189,6 +189,21 @@ func (n *Network) Forget(match func(Connection) bool) (ends int) {
 	return ends
 }
 
+// Temporarily calls add, and returns a function that ends only the faults that add has made.
+// [Network.Restore] does not end them.
+func (n *Network) Temporarily(add func()) (end func()) {
+	others := n.repairs
+	n.repairs = nil
+	add()
+	own := n.repairs
+	n.repairs = others
+	return func() {
+		for _, repair := range own {
+			repair()
+		}
+	}
+}
+
 // Restore ends all faults of the network.
 func (n *Network) Restore() {
 	for _, repair := range n.repairs {

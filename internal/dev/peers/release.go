@@ -8,19 +8,28 @@ import (
 	"path/filepath"
 )
 
-// previousCommit is zebu 0.1.0.
-const previousCommit = "684963d3c5e788297c2d23e771d3523716593635"
+// Release is a released version of zebu.
+type Release struct{ Version, Commit string }
 
-// PreviousZebu returns the previous release. The first call builds it from the history of this
+// Releases lists the released versions, the oldest first.
+var Releases = []Release{
+	{"0.1.0", "684963d3c5e788297c2d23e771d3523716593635"},
+	{"0.2.0", "807bde7aca6e897723b9758bcc948435ff2fde0a"},
+}
+
+// PreviousZebu returns zebu 0.1.0.
+func PreviousZebu(ctx context.Context) (*Zebu, error) { return Releases[0].Build(ctx) }
+
+// Build returns the program of the release. The first call builds it from the history of this
 // repository, and keeps it in the cache. It needs git and tar.
-func PreviousZebu(ctx context.Context) (*Zebu, error) {
+func (r Release) Build(ctx context.Context) (*Zebu, error) {
 	cache, err := CacheDir()
 	if err != nil {
 		return nil, err
 	}
-	previous := &Zebu{Binary: filepath.Join(cache, "zebu-"+previousCommit)}
-	if _, err := os.Stat(previous.Binary); err == nil {
-		return previous, nil
+	program := &Zebu{Binary: filepath.Join(cache, "zebu-"+r.Commit)}
+	if _, err := os.Stat(program.Binary); err == nil {
+		return program, nil
 	}
 	root, err := SourceDir(ctx)
 	if err != nil {
@@ -36,17 +45,17 @@ func PreviousZebu(ctx context.Context) (*Zebu, error) {
 	defer os.RemoveAll(tmp)
 	source, built := filepath.Join(tmp, "source.tar"), filepath.Join(tmp, "zebu")
 	for _, args := range [][]string{
-		{"git", "-C", root, "archive", "-o", source, previousCommit},
+		{"git", "-C", root, "archive", "-o", source, r.Commit},
 		{"tar", "-C", tmp, "-xf", source},
 		{"go", "build", "-C", tmp, "-buildvcs=false", "-ldflags=-s -w", "-o", built, "./cmd/zebu"},
 	} {
 		if text, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput(); err != nil {
-			return nil, &Missing{What: "zebu 0.1.0", Why: fmt.Sprintf("%v\n%s", err, text)}
+			return nil, &Missing{What: "zebu " + r.Version, Why: fmt.Sprintf("%v\n%s", err, text)}
 		}
 	}
 	// If another process was faster, this replaces an equal file.
-	if err := os.Rename(built, previous.Binary); err != nil {
-		return nil, fmt.Errorf("keep zebu 0.1.0: %w", err)
+	if err := os.Rename(built, program.Binary); err != nil {
+		return nil, fmt.Errorf("keep zebu %s: %w", r.Version, err)
 	}
-	return previous, nil
+	return program, nil
 }

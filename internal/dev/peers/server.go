@@ -28,6 +28,9 @@ type Config struct {
 	KeepFile   bool     // keep the existing zoo.cfg; Port must be its client port
 }
 
+// NoDataDir in [Config.Extra] leaves out dataDir, which "zebu etcd" takes from its flags.
+const NoDataDir = "dataDir"
+
 func (c Config) host() string { return cmp.Or(c.Host, "127.0.0.1") }
 
 // startTimeout limits the time until a server serves. A Java server on a busy machine may need ten
@@ -143,7 +146,9 @@ func configText(c Config, port int) string {
 				break
 			}
 		}
-		lines = append(lines, e)
+		if e != NoDataDir {
+			lines = append(lines, e)
+		}
 	}
 	return strings.Join(lines, "\n") + "\n"
 }

@@ -54,7 +54,7 @@ func NewFaultCluster(
 	for range n {
 		m := e.AddServer(Zebu(t))
 		if network != nil {
-			network.attach(m)
+			network.Attach(m)
 		}
 	}
 	c := &FaultCluster{t: t, ensemble: e, Members: e.Members}

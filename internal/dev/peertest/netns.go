@@ -30,9 +30,10 @@ func inNamespace(t *testing.T) (here, done bool) {
 	cmd := exec.CommandContext(t.Context(), "unshare", args...)
 	cmd.Env = append(os.Environ(), inNamespaceVariable+"=1", "ZEBU_BINARY="+Zebu(t).Binary)
 	peers.KillWithParent(cmd)
-	out, err := cmd.CombinedOutput()
-	t.Logf("in network namespaces:\n%s", out)
-	if err != nil {
+	t.Log("in network namespaces:")
+	cmd.Stdout = t.Output() // line by line, so that a test that hangs shows where
+	cmd.Stderr = cmd.Stdout
+	if err := cmd.Run(); err != nil {
 		t.Error(err)
 	}
 	return false, true
@@ -55,8 +56,8 @@ func NewNamespaceNetwork(t *testing.T, n int) *NamespaceNetwork {
 	return &NamespaceNetwork{network}
 }
 
-// attach makes a member run in its namespace.
-func (n *NamespaceNetwork) attach(m *Member) {
+// Attach makes a member run in its namespace. Call it again after replacing the member's factory.
+func (n *NamespaceNetwork) Attach(m *Member) {
 	m.Host = peers.MemberAddr(m.ID)
 	m.ClientHost = m.Host
 	m.Factory = namespaceFactory{m.Factory, n, m.ID}

@@ -12,13 +12,14 @@ import (
 	"zebu/proto"
 )
 
-// rawTimeout limits each read and write.
+// rawTimeout limits each read and write, unless the caller gives another limit.
 const rawTimeout = 20 * time.Second
 
 // RawClient sends and receives single messages of the client protocol.
 type RawClient struct {
 	net.Conn
-	r *bufio.Reader
+	r     *bufio.Reader
+	limit time.Duration // for each read and write
 	// Xid is the xid of the last request.
 	Xid int32
 	// ConnectResponse is the server's answer to the connect request.
@@ -36,12 +37,14 @@ type Reply struct {
 }
 
 // DialRaw opens a connection and sends nothing.
-func DialRaw(addr string) (*RawClient, error) {
-	c, err := net.DialTimeout("tcp", addr, rawTimeout)
+func DialRaw(addr string) (*RawClient, error) { return dialRaw(addr, rawTimeout) }
+
+func dialRaw(addr string, limit time.Duration) (*RawClient, error) {
+	c, err := net.DialTimeout("tcp", addr, limit)
 	if err != nil {
 		return nil, err
 	}
-	return &RawClient{Conn: c, r: bufio.NewReaderSize(c, 64<<10)}, nil
+	return &RawClient{Conn: c, r: bufio.NewReaderSize(c, 64<<10), limit: limit}, nil
 }
 
 // ConnectRaw opens a new session.
@@ -55,7 +58,15 @@ func ConnectRaw(addr string, timeout time.Duration) (*RawClient, error) {
 
 // connectRawAs opens a connection with the given connect request.
 func connectRawAs(addr string, req *proto.ConnectRequest) (*RawClient, error) {
-	w, err := DialRaw(addr)
+	return ConnectRawWithin(addr, req, rawTimeout)
+}
+
+// ConnectRawWithin opens a connection with the given connect request. Each read and write fails
+// after the limit. If the server refuses the session, the timeout in its response is 0.
+func ConnectRawWithin(
+	addr string, req *proto.ConnectRequest, limit time.Duration,
+) (*RawClient, error) {
+	w, err := dialRaw(addr, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +114,7 @@ func ResumeRaw(addr string, old *RawClient) (*RawClient, error) {
 
 // SendBytes sends b without a length.
 func (c *RawClient) SendBytes(b []byte) error {
-	if err := c.SetWriteDeadline(time.Now().Add(rawTimeout)); err != nil {
+	if err := c.SetWriteDeadline(time.Now().Add(c.limit)); err != nil {
 		return err
 	}
 	_, err := c.Write(b)
@@ -117,7 +128,7 @@ func (c *RawClient) SendFrame(b []byte) error {
 
 // ReadFrame reads a length and the bytes that follow it.
 func (c *RawClient) ReadFrame() ([]byte, error) {
-	if err := c.SetReadDeadline(time.Now().Add(rawTimeout)); err != nil {
+	if err := c.SetReadDeadline(time.Now().Add(c.limit)); err != nil {
 		return nil, err
 	}
 	var l [4]byte
