@@ -8,7 +8,7 @@
 //   - ensemble: ensembles of ZooKeeper and zebu servers
 //   - etcd: the etcd API
 //   - failover: Curator, kazoo and go-zookeeper through elections
-//   - fault: ensembles whose servers are killed, suspended and disconnected
+//   - fault: ensembles whose servers are killed, suspended and disconnected; storms; upgrades
 //   - packages: the archives, the .deb and .rpm, the image and the Helm chart
 //   - recipes: package recipes together with Curator and kazoo
 //   - suites: test suites of other projects

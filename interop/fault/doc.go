@@ -1,5 +1,5 @@
 // Package fault tests that acknowledged writes survive when servers are killed, suspended and
-// disconnected.
+// disconnected. Its storms overlap such faults, and check what docs/consistency.md guarantees.
 //
 // This package only tests zebu, and is not meant for other modules.
 package fault

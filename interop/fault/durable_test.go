@@ -188,7 +188,7 @@ func (c *durableClient) check(got *durableTree) error {
 // durableDepth is the number of writes in flight on each connection.
 const durableDepth = 32
 
-// load keeps writes in flight until soon after the kill. A broken connection is an error if no
+// load keeps writes in flight until the kill. A broken connection is an error if no
 // server was killed.
 func (c *durableClient) load(killed <-chan struct{}) error {
 	broken := func(err error) error {
@@ -202,14 +202,7 @@ func (c *durableClient) load(killed <-chan struct{}) error {
 	ahead := c.tree.clone() // the tree after all writes in sent
 	var expect []proto.ErrCode
 	first := c.w.Xid + 1
-	// A client of a surviving member stays connected. It goes on across the election, and then
-	// leaves with writes in flight too.
-	for afterKill := 0; afterKill < 20*durableDepth; {
-		select {
-		case <-killed:
-			afterKill++
-		default:
-		}
+	for {
 		for len(c.sent)-len(c.zxids) < durableDepth {
 			op := ahead.nextOp(c.rand, c.total+len(c.sent))
 			code, body := op.encode(c.dir)
@@ -231,5 +224,4 @@ func (c *durableClient) load(killed <-chan struct{}) error {
 		c.zxids = append(c.zxids, f.Zxid)
 		c.total++
 	}
-	return nil
 }

@@ -10,37 +10,6 @@ import (
 	"zebu/proto"
 )
 
-// TestFaultKill kills the leader, a follower, and all members of an ensemble of three under load.
-func TestFaultKill(t *testing.T) {
-	t.Parallel()
-	c := peertest.NewFaultCluster(t, 3, nil)
-	l := startFaultLoad(t, c.Addrs())
-	for range level.Rounds(2) {
-		for _, role := range []string{"leader", "follower", "all"} {
-			l.awaitProgress(200)
-			leader := c.Leader()
-			targets := c.Members
-			switch role {
-			case "leader":
-				targets = []*peertest.Member{leader}
-			case "follower":
-				targets = c.Others(leader)[:1]
-			}
-			t.Logf("killing %s", role)
-			c.Kill(targets...)
-			if len(targets) == 1 {
-				l.awaitProgress(200)
-			}
-			for _, m := range targets {
-				c.Start(m)
-			}
-			c.AwaitServing(c.Members...)
-		}
-	}
-	l.awaitProgress(200)
-	l.verify(c)
-}
-
 // TestFaultKillTwoOfFive kills the leader and a follower of five members at the same time.
 func TestFaultKillTwoOfFive(t *testing.T) {
 	t.Parallel()

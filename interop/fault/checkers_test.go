@@ -1,0 +1,166 @@
+package fault
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"strings"
+	"testing"
+
+	"zebu/proto"
+)
+
+// expectProblem checks that the text of a checker's result has want, or is empty if want is.
+func expectProblem(t *testing.T, name string, result any, want string) {
+	t.Helper()
+	got := fmt.Sprint(result)
+	none := got == "<nil>" || got == "[]"
+	if none != (want == "") || !strings.Contains(got, want) {
+		t.Errorf("%s: got %s, want %q", name, got, want)
+	}
+}
+
+// correctHistory has a session that writes a and b to register 0, loses its connection with c in
+// flight, and reads. Then another client reads twice.
+func correctHistory() *history {
+	return &history{
+		claims:  true,
+		journal: []entry{{"a", 1}, {"b", 2}, {"c", 3}},
+		calls: []call{
+			{kind: write, value: "a", position: 1, session: 1, connection: 1, sent: 1, answered: 3},
+			{kind: write, value: "b", position: 2, session: 1, connection: 1, sent: 1, answered: 4},
+			{kind: write, value: "c", session: 1, connection: 1, sent: 1, answered: never},
+			{kind: staleRead, value: "c", version: 3, session: 1, sent: 5, answered: 6},
+			{kind: freshRead, value: "c", version: 3, sent: 7, answered: 8},
+			{kind: staleRead, value: "a", version: 1, sent: 9, answered: 10},
+			{kind: failingWrite, value: "d", sent: 11, answered: 12},
+		},
+	}
+}
+
+func TestHistoryCheckerFails(t *testing.T) {
+	readB := func(c *call) { c.value, c.version = "b", 2 }
+	add := func(h *history, value string) { h.journal = append(h.journal, entry{value, 4}) }
+	for _, tt := range []struct {
+		name, want string
+		damage     func(h *history)
+	}{
+		{"correct", "", func(*history) {}},
+		{"lost write", "is lost", func(h *history) { h.journal = h.journal[:1] }},
+		{"doubled write", "twice", func(h *history) { add(h, "a") }},
+		{"invented write", "never sent", func(h *history) { add(h, "x") }},
+		{"failed write with an effect", "had to fail", func(h *history) { add(h, "d") }},
+		{"wrong reply", "in the reply", func(h *history) { h.calls[0].position = 2 }},
+		{"dirty read", "not committed", func(h *history) { h.journal = h.journal[:2] }},
+		{"half a transaction", "not committed", func(h *history) { h.calls[4].version = 2 }},
+		{"old read after a sync", "not linearizable", func(h *history) { readB(&h.calls[4]) }},
+		{"write in the past", "not linearizable", func(h *history) { h.calls[0].sent = 5 }},
+		{"old read in a session", "out of order", func(h *history) {
+			h.calls[3].value, h.calls[3].version = "a", 1
+		}},
+		{"overtaking write", "out of order", func(h *history) {
+			h.calls[0], h.calls[1] = h.calls[1], h.calls[0]
+		}},
+		{"write after the claim", "out of order", func(h *history) { readB(&h.calls[3]) }},
+		{"late write without claims", "", func(h *history) {
+			readB(&h.calls[3])
+			h.claims = false
+		}},
+		{"gap in a pipeline", "without the earlier", func(h *history) {
+			h.calls, h.journal = h.calls[:3], []entry{{"a", 1}, {"c", 2}}
+			h.calls[1].answered = never
+		}},
+	} {
+		h := correctHistory()
+		tt.damage(h)
+		expectProblem(t, tt.name, h.check(), tt.want)
+	}
+}
+
+func TestWatchCheckerFails(t *testing.T) {
+	for _, tt := range []struct {
+		register int
+		frames   string // e is an event; a digit is a read of that version
+		want     string
+	}{
+		{persistentRegister, "e1ee33", ""},
+		{persistentRegister, "1e3", "up to version 2"},
+		{persistentRegister, "1ee2", "up to version 3"},
+		{oneShotRegister, "11e4e5", ""},
+		{oneShotRegister, "12e", "no event"},
+		{oneShotRegister, "1ee", "no watch"},
+		{2, "1e", "no watch"},
+	} {
+		var w watchState
+		var problems []error
+		for _, frame := range tt.frames {
+			var err error
+			if frame == 'e' {
+				err = w.event(tt.register)
+			} else {
+				err = w.read(tt.register, int64(frame-'0'))
+			}
+			if err != nil {
+				problems = append(problems, err)
+			}
+		}
+		expectProblem(t, tt.frames, problems, tt.want)
+	}
+}
+
+func TestOtherCheckersFail(t *testing.T) {
+	type state = map[string]string
+	a, b := entry{"a", 1}, entry{"b", 2}
+	left := state{leasePrefix + "1": "x"}
+	atRest := usage{"jvm_threads_current": 30}
+	for _, tt := range []struct {
+		name string
+		got  error
+		want string
+	}{
+		{"whole stream", checkStream([]entry{a, b}, []entry{a, b}), ""},
+		{"missing event", checkStream([]entry{b}, []entry{a, b}), "event 0"},
+		{"short stream", checkStream([]entry{a}, []entry{a, b}), "got 1 events"},
+		{"repeated event", checkStream([]entry{a, a}, []entry{a}), "got 2 events"},
+		{"expiry in time", lifetime{promised: 5, ended: 5}.check(), ""},
+		{"early expiry", lifetime{promised: 5, ended: 4}.check(), "ended early"},
+		{"next reply", checkReply(proto.ReplyHeader{Xid: 1}, 1), ""},
+		{"overtaking reply", checkReply(proto.ReplyHeader{Xid: 2}, 1), "xid 2"},
+		{"error", checkReply(proto.ReplyHeader{Err: proto.ErrNoNode}, 0), "want no error"},
+		{"equal members", checkFinalState(state{"/a": "1"}, state{"/a": "1"}), ""},
+		{"other data", checkFinalState(state{"/a": "2"}, state{"/a": "1"}), "/a"},
+		{"missing node", checkFinalState(state{}, state{"/a": "1"}), "/a"},
+		{"extra node", checkFinalState(state{"/a": "1"}, state{}), "/a"},
+		{"no expiry", checkFinalState(left, left), "outlived"},
+		{"no leak", checkUsage(usage{"jvm_threads_current": 35}, atRest), ""},
+		{"goroutines", checkUsage(usage{"jvm_threads_current": 50}, atRest), "threads"},
+		{"a watch", checkUsage(usage{"watch_count": 1}, atRest), "watch_count"},
+		{"plain log", checkLog("role\n"), ""},
+		{"panic", checkLog("role\npanic: assertion\nrole\n"), "assertion"},
+		{"race", checkLog("====\nWARNING: DATA RACE\n"), "DATA RACE"},
+	} {
+		expectProblem(t, tt.name, tt.got, tt.want)
+	}
+}
+
+func TestPlansOverlapAndHaveAllKinds(t *testing.T) {
+	for seed := range uint64(100) {
+		plan := planWaves(rand.New(rand.NewPCG(seed, 0)), stormWaves)
+		again := planWaves(rand.New(rand.NewPCG(seed, 0)), stormWaves)
+		if !reflect.DeepEqual(again, plan) {
+			t.Fatalf("seed %d: got %v, want %v as before", seed, again, plan)
+		}
+		kinds := map[int]bool{}
+		for _, wave := range plan {
+			for i, f := range wave {
+				kinds[f.kind] = true
+				if i > 0 && f.begin >= wave[i-1].end {
+					t.Errorf("seed %d: got the wave %v, want faults that overlap", seed, wave)
+				}
+			}
+		}
+		if len(kinds) != len(faultKinds) {
+			t.Errorf("seed %d: got %d kinds of faults, want %d", seed, len(kinds), len(faultKinds))
+		}
+	}
+}

@@ -1,0 +1,369 @@
+package fault
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
+)
+
+// TestStorms runs waves of overlapping faults under load. A seed fixes the settings and the plan of
+// the faults, but not the timing of the processes. Even seeds run "zebu etcd".
+//
+// CHAOS_SEEDS lists seeds. Without it, CHAOS_MINUTES runs random ones for that time. The logs of
+// a storm that fails are kept in the directory CHAOS_LOGS.
+func TestStorms(t *testing.T) {
+	if level.Short() {
+		t.Skip("not in short mode")
+	}
+	seeds := strings.Fields(strings.ReplaceAll(os.Getenv("CHAOS_SEEDS"), ",", " "))
+	minutes, err := strconv.ParseFloat(cmp.Or(os.Getenv("CHAOS_MINUTES"), "0"), 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(seeds) == 0 && minutes > 0 {
+		end := time.Now().Add(time.Duration(minutes * float64(time.Minute)))
+		for seed := rand.Uint64N(1e9); time.Now().Before(end); seed++ {
+			runSeed(t, fmt.Sprint(seed))
+		}
+		return
+	}
+	if len(seeds) == 0 {
+		seeds = []string{"1", "2"}
+	}
+	for _, seed := range seeds {
+		runSeed(t, seed)
+	}
+}
+
+// stormWaves is enough for each kind of fault, because a wave has at least two.
+const stormWaves = 6
+
+func runSeed(t *testing.T, name string) {
+	t.Run("seed="+name, func(t *testing.T) {
+		seed, err := strconv.ParseUint(name, 10, 64)
+		if err != nil {
+			t.Fatal(err)
+		}
+		peertest.RequirePeer(t, peers.CanDelaySyncs())
+		t.Setenv("CHAOS_SEEDS", name) // for the process in the namespace
+		r := rand.New(rand.NewPCG(seed, 0))
+		s := newStorm(t, drawSettings(seed, r), peertest.Zebu(t))
+		if s == nil {
+			return
+		}
+		atRest := s.usageAtRest()
+		s.startLoad(seed)
+		for _, wave := range planWaves(r, stormWaves) {
+			s.awaitProgress()
+			s.runWave(wave)
+		}
+		s.restoreMembers()
+		s.verify()
+		s.verifyNoLeaks(atRest)
+	})
+}
+
+// settings are the switches of a storm, and the guarantees that follow from them.
+type settings struct {
+	members    int
+	etcdFlags  bool // the members run "zebu etcd"
+	quorumSync bool // a read after a sync is linearizable
+	leases     bool // the members have leases and claims for sessions
+	lines      []string
+}
+
+func drawSettings(seed uint64, r *rand.Rand) settings {
+	// The fourth member of a zoo.cfg leaves three voters when it becomes an observer.
+	s := settings{members: 4, quorumSync: r.IntN(4) != 0, leases: true}
+	if seed%2 == 0 {
+		s.members, s.etcdFlags = 3, true
+	}
+	local := r.IntN(3) == 0
+	s.lines = []string{
+		fmt.Sprint("localSessionsEnabled=", local),
+		fmt.Sprint("localSessionsUpgradingEnabled=", local),
+		fmt.Sprint("snapCount=", []int{500, 5000, 100000}[r.IntN(3)]),
+	}
+	if !s.etcdFlags {
+		s.lines = append(s.lines, "reconfigEnabled=true")
+	}
+	return s
+}
+
+// storm is an ensemble in network namespaces, its clients, and the state of its faults.
+type storm struct {
+	*peertest.Ensemble
+	settings
+	network  *peertest.NamespaceNetwork
+	operator *clientv3.Client // changes the members of "zebu etcd"
+
+	hurry            atomic.Bool // a fault is about to begin, and should meet requests in flight
+	paused, stopping map[*peers.Server]bool
+	slowed           map[*peers.Server]func() error // ends the slow disk
+	emptied          *peertest.Member               // it may still lack the data
+	leaving          *peertest.Member               // it exits when it learns of its removal
+
+	zk, etcd              *record
+	pipeliners            []*pipeliner
+	callers               []*etcdCaller // one for each member
+	stopLoad, stopWatches func()
+}
+
+const metricsPort = 7000 // each member has its own address
+
+// newStorm starts the members, which get the programs in turn. It returns nil if the test has run
+// in another process.
+func newStorm(t *testing.T, set settings, programs ...*peers.Zebu) *storm {
+	network := peertest.NewNamespaceNetwork(t, set.members)
+	if network == nil {
+		return nil
+	}
+	t.Logf("%+v", set)
+	s := &storm{
+		Ensemble: peertest.NewEmptyEnsemble(t, set.lines...),
+		settings: set,
+		network:  network,
+		paused:   map[*peers.Server]bool{},
+		stopping: map[*peers.Server]bool{},
+		slowed:   map[*peers.Server]func() error{},
+	}
+	t.Cleanup(s.checkLogs)
+	s.Lines = append(s.Lines, "tickTime=200", "initLimit=50", "syncLimit=10", "preAllocSize=1024",
+		"maxSessionTimeout=60000", fmt.Sprint("zebu.sync.quorum=", set.quorumSync),
+		"metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
+		fmt.Sprint("metricsProvider.httpPort=", metricsPort))
+	s.Properties = []string{peertest.SuperDigest}
+	s.Standalone, s.KeepConfig = set.etcdFlags, true
+	var etcdAddrs []string
+	for i := range set.members {
+		program := programs[i%len(programs)]
+		m := s.AddServer(program)
+		m.EtcdPort = peertest.FreePort(t)
+		s.install(m, program)
+		etcdAddrs = append(etcdAddrs, m.EtcdAddr())
+	}
+	for _, m := range s.Members {
+		s.Launch(m.ID)
+	}
+	s.awaitAllServe()
+	s.operator = dialEtcd(t, etcdAddrs...)
+	return s
+}
+
+// install sets the program of the member's next start.
+func (s *storm) install(m *peertest.Member, program *peers.Zebu) {
+	m.Factory = program
+	if s.etcdFlags {
+		m.Factory = etcdFactory{program.Binary, s, m}
+	}
+	s.network.Attach(m)
+	m.Lines = []string{peers.NoDataDir}
+	if !s.etcdFlags {
+		m.Lines = []string{"etcd.clientPortAddress=" + m.ClientHost}
+	}
+}
+
+// etcdFactory starts a member with etcd's flags. It serves ZooKeeper's clients too.
+type etcdFactory struct {
+	binary string
+	s      *storm
+	m      *peertest.Member
+}
+
+func (etcdFactory) Name() string { return "zebu etcd" }
+
+func peerURL(m *peertest.Member) string { return fmt.Sprintf("http://%s:%d", m.Host, m.QuorumPort) }
+
+func (f etcdFactory) Command(cfg string, _ []string) *exec.Cmd {
+	var cluster []string
+	for _, o := range f.s.Members {
+		cluster = append(cluster, fmt.Sprintf("m%d=%s", o.ID, peerURL(o)))
+	}
+	state := "new"
+	if f.s.operator != nil {
+		state = "existing"
+	}
+	clientURL := "http://" + f.m.EtcdAddr()
+	return exec.Command(f.binary, "etcd", "--zookeeper-config="+cfg,
+		fmt.Sprint("--name=m", f.m.ID), "--data-dir="+f.m.DataDir(),
+		"--initial-cluster="+strings.Join(cluster, ","), "--initial-cluster-state="+state,
+		"--listen-client-urls="+clientURL, "--advertise-client-urls="+clientURL,
+		"--listen-peer-urls="+peerURL(f.m), "--initial-advertise-peer-urls="+peerURL(f.m))
+}
+
+func (s *storm) logf(format string, args ...any) {
+	s.T.Helper()
+	s.T.Log(time.Now().UTC().Format(peertest.LogTimeFormat), fmt.Sprintf(format, args...))
+}
+
+// healLimit is generous, because a loaded machine must pass, and only a failure reaches it.
+const healLimit = 2 * time.Minute
+
+// await repeats an attempt until it succeeds. It may be called only while no fault lasts.
+func (s *storm) await(what string, attempt func(ctx context.Context) error) {
+	s.T.Helper()
+	wait.Within(s.T, healLimit, what, func() error {
+		s.requireRunning()
+		ctx, cancel := context.WithTimeout(s.T.Context(), healLimit/8)
+		defer cancel()
+		return attempt(ctx)
+	})
+}
+
+func (s *storm) mayExit(m *peertest.Member) bool { return m == s.leaving || s.stopping[m.Server] }
+
+// requireRunning ends the test if a member has exited by itself.
+func (s *storm) requireRunning() {
+	for _, m := range s.Members {
+		if m.Server == nil || s.mayExit(m) {
+			continue
+		}
+		select {
+		case <-m.Server.Done():
+			s.T.Fatalf("member %d has exited", m.ID)
+		default:
+		}
+	}
+}
+
+func (s *storm) awaitAllServe() {
+	s.T.Helper()
+	s.await("service from all members", func(context.Context) error {
+		for _, m := range s.Members {
+			if !serves(m) {
+				return fmt.Errorf("member %d does not serve", m.ID)
+			}
+		}
+		return nil
+	})
+}
+
+// awaitProgress waits for writes through both APIs. Some members may still be catching up.
+func (s *storm) awaitProgress() {
+	s.T.Helper()
+	wantZK, wantEtcd := s.zk.acked.Load()+100, s.etcd.acked.Load()+20
+	s.await("progress", func(context.Context) error {
+		if zk, etcd := s.zk.acked.Load(), s.etcd.acked.Load(); zk < wantZK || etcd < wantEtcd {
+			return fmt.Errorf("got %d and %d writes, want %d and %d", zk, etcd, wantZK, wantEtcd)
+		}
+		return nil
+	})
+}
+
+// restoreMembers makes all members of a zoo.cfg voters again.
+func (s *storm) restoreMembers() {
+	if s.etcdFlags {
+		return
+	}
+	var lines []string
+	for _, m := range s.Members {
+		lines = append(lines, serverLine(m, "participant"))
+	}
+	s.await("the first configuration", func(context.Context) error {
+		return reconfigure(s.leaderOr(s.Members[0]), lines)
+	})
+}
+
+// createNodes creates what the clients need. An attempt continues where the last one failed.
+func (s *storm) createNodes() {
+	paths := []string{logDir, ephemeralDir, floodPath}
+	for r := range registers {
+		paths = append(paths, registerPath(r))
+	}
+	s.await("the first nodes", func(context.Context) error {
+		return s.Members[0].WithSession(func(c *peertest.RawClient) error {
+			return createAll(c, paths)
+		})
+	})
+}
+
+func (s *storm) startLoad(seed uint64) {
+	s.createNodes()
+	start := time.Now()
+	s.zk, s.etcd = newRecord(start), newRecord(start)
+	load, stopLoad := s.newGroup()
+	watches, stopWatches := s.newGroup()
+	s.stopLoad, s.stopWatches = stopLoad, stopWatches
+	var addrs []string
+	for _, m := range s.Members {
+		addrs = append(addrs, m.Addr())
+	}
+	for _, m := range s.Members {
+		r := rand.New(rand.NewPCG(seed, uint64(m.ID)))
+		p := &pipeliner{record: s.zk, settings: s.settings, addrs: addrs, rand: r}
+		s.pipeliners = append(s.pipeliners, p)
+		r = rand.New(rand.NewPCG(r.Uint64(), 0))
+		e := &etcdCaller{record: s.etcd, client: dialEtcd(s.T, m.EtcdAddr()), rand: r}
+		s.callers = append(s.callers, e)
+		load(func(ctx context.Context) {
+			repeat(ctx, pace, s.hurried(p.round))
+			p.abandon()
+		})
+		load(func(ctx context.Context) { repeat(ctx, pace, s.hurried(e.round)) })
+		load(func(ctx context.Context) { repeat(ctx, callLimit, func() { e.lease(ctx) }) })
+		load(func(ctx context.Context) {
+			// Reports read the state while it changes, which the race detector must see.
+			repeat(ctx, 10*pace, func() { peers.Srvr(m.Addr()) })
+		})
+		watches(e.watch)
+	}
+}
+
+// hurried repeats a round without a pause while a fault is about to begin.
+func (s *storm) hurried(round func() bool) func() {
+	return func() {
+		for round() && s.hurry.Load() {
+		}
+	}
+}
+
+// newGroup returns functions that start goroutines and that end them all.
+func (s *storm) newGroup() (start func(func(context.Context)), stop func()) {
+	ctx, cancel := context.WithCancel(s.T.Context())
+	var running sync.WaitGroup
+	stop = func() {
+		cancel()
+		running.Wait()
+	}
+	s.T.Cleanup(stop)
+	return func(f func(context.Context)) { running.Go(func() { f(ctx) }) }, stop
+}
+
+// checkLogs looks for what a later kill would hide, and keeps the logs of a storm that has failed.
+func (s *storm) checkLogs() {
+	logs := map[string][]byte{}
+	for _, m := range s.Members {
+		text, err := os.ReadFile(filepath.Join(m.Dir, "server.log"))
+		if err == nil {
+			err = checkLog(string(text))
+		}
+		if err != nil {
+			s.T.Errorf("member %d: %v", m.ID, err)
+		}
+		logs[fmt.Sprintf("%s-member%d.log", filepath.Base(s.T.Name()), m.ID)] = text
+	}
+	if dir := os.Getenv("CHAOS_LOGS"); dir != "" && s.T.Failed() {
+		for name, text := range logs {
+			if err := os.WriteFile(filepath.Join(dir, name), text, 0o644); err != nil {
+				s.T.Error(err)
+			}
+		}
+	}
+}

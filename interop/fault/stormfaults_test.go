@@ -1,0 +1,413 @@
+package fault
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
+	"zebu/proto"
+)
+
+// faultKind begins a fault at a member, and returns the function that ends it.
+type faultKind struct {
+	name  string
+	begin func(s *storm, m *peertest.Member, r *rand.Rand) (end func())
+}
+
+var faultKinds = []faultKind{
+	{"kill", (*storm).kill},
+	{"kill two leaders", (*storm).killTwoLeaders},
+	{"stop", (*storm).stop},
+	{"kill all", (*storm).killAll},
+	{"pause", (*storm).pause},
+	{"isolate", (*storm).isolate},
+	{"cut one way", (*storm).cutOneWay},
+	{"slow disk", (*storm).slowDisk},
+	{"change members", (*storm).changeMembers},
+	{"wipe", (*storm).wipe},
+	{"flood", (*storm).flood},
+}
+
+// plannedFault is a fault of a wave. The times count from the beginning of the wave.
+type plannedFault struct {
+	kind       int // index into faultKinds
+	begin, end time.Duration
+	atLeader   bool
+	seed       uint64 // for the fault's own choices
+}
+
+// planWaves returns waves of faults. Each fault begins while the one before it lasts. The kinds are
+// dealt like cards, so that a short storm has them all.
+func planWaves(r *rand.Rand, waves int) (plan [][]plannedFault) {
+	var deck []int
+	for range waves {
+		var wave []plannedFault
+		var at time.Duration
+		for range 2 + r.IntN(3) {
+			if len(deck) == 0 {
+				deck = r.Perm(len(faultKinds))
+			}
+			// The times range from less than a failover to more than a session timeout.
+			lasts := []time.Duration{200, 500, 900, 1300, 2000, 4000}[r.IntN(6)] * time.Millisecond
+			wave = append(wave, plannedFault{deck[0], at, at + lasts, r.IntN(3) != 0, r.Uint64()})
+			deck = deck[1:]
+			at += time.Duration(r.Int64N(int64(min(lasts, time.Second))))
+		}
+		plan = append(plan, wave)
+	}
+	return plan
+}
+
+// runWave returns when all faults of the wave have ended.
+func (s *storm) runWave(wave []plannedFault) {
+	type step struct {
+		at time.Duration
+		do func()
+	}
+	var steps []step
+	for _, f := range wave {
+		var end func()
+		kind, r := faultKinds[f.kind], rand.New(rand.NewPCG(f.seed, 0))
+		steps = append(steps, step{f.begin, func() {
+			m := s.Members[r.IntN(len(s.Members))]
+			if f.atLeader {
+				m = s.leaderOr(m)
+			}
+			s.hurry.Store(true)
+			<-time.After(2 * pace) // each client begins its next round meanwhile
+			s.logf("%s at member %d for %v", kind.name, m.ID, f.end-f.begin)
+			end = kind.begin(s, m, r)
+			s.hurry.Store(false)
+		}}, step{f.end, func() { end() }})
+	}
+	slices.SortStableFunc(steps, func(a, b step) int { return int(a.at - b.at) })
+	start := time.Now()
+	for _, step := range steps {
+		<-time.After(time.Until(start.Add(step.at)))
+		s.requireRunning()
+		step.do()
+	}
+	s.logf("healed")
+	if s.leaving != nil {
+		s.finishReplacement()
+	}
+}
+
+// leaderOr returns a member that says that it leads, or else m.
+func (s *storm) leaderOr(m *peertest.Member) *peertest.Member {
+	for _, o := range s.Members {
+		if o.Server != nil && !s.paused[o.Server] && mode(o) == "leader" {
+			return o
+		}
+	}
+	return m
+}
+
+// mode does not wait long for a member that hangs.
+func mode(m *peertest.Member) string { return peertest.Field(peers.Srvr(m.Addr()), "Mode: ") }
+
+func serves(m *peertest.Member) bool {
+	return slices.Contains([]string{"leader", "follower", "observer"}, mode(m))
+}
+
+func nothing() {}
+
+func (s *storm) kill(m *peertest.Member, _ *rand.Rand) func() {
+	if m.Server == nil {
+		return nothing
+	}
+	s.crash(m.ID)
+	return func() { s.Launch(m.ID) }
+}
+
+// killTwoLeaders also kills the next leader, if one is elected soon. The first one returns then.
+func (s *storm) killTwoLeaders(m *peertest.Member, r *rand.Rand) func() {
+	end := s.kill(s.leaderOr(m), r)
+	var next *peertest.Member
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second/2)
+	defer cancel()
+	repeat(ctx, pace/4, func() {
+		next = s.leaderOr(nil)
+		if next != nil {
+			cancel()
+		}
+	})
+	if next == nil {
+		return end
+	}
+	defer end()
+	return s.kill(next, r)
+}
+
+// stop sends SIGTERM, on which a leader hands over. If the member still runs when the fault ends,
+// it is killed, as by a service manager.
+func (s *storm) stop(m *peertest.Member, _ *rand.Rand) func() {
+	server := m.Server
+	if server == nil {
+		return nothing
+	}
+	_ = server.Signal(syscall.SIGTERM) // fails if it has ended
+	s.stopping[server] = true
+	return func() {
+		if m.Server == server {
+			s.crash(m.ID)
+			s.Launch(m.ID)
+		}
+	}
+}
+
+// crash kills members at the same time.
+func (s *storm) crash(ids ...int) {
+	for _, id := range ids {
+		_ = s.Member(id).Server.Signal(os.Kill) // fails if it has ended
+	}
+	for _, id := range ids {
+		_ = s.endSlowDisk(s.Member(id).Server) // its tracer may delay the end of a process
+		s.Kill(id)
+	}
+}
+
+func (s *storm) killAll(*peertest.Member, *rand.Rand) func() {
+	running := s.Running()
+	s.crash(running...)
+	return func() { s.Launch(running...) }
+}
+
+func (s *storm) pause(m *peertest.Member, _ *rand.Rand) func() {
+	server := m.Server
+	if server == nil || s.paused[server] {
+		return nothing
+	}
+	s.paused[server] = true
+	_ = server.Signal(syscall.SIGSTOP) // fails if it has ended
+	return func() {
+		delete(s.paused, server)
+		_ = server.Signal(syscall.SIGCONT) // another fault may have killed it
+	}
+}
+
+func (s *storm) isolate(m *peertest.Member, _ *rand.Rand) func() {
+	return s.network.Temporarily(func() {
+		for _, o := range s.others(m) {
+			s.network.Separate(m.ID, o.ID)
+		}
+	})
+}
+
+// cutOneWay drops the packets from a member to some others, or those in the other direction.
+func (s *storm) cutOneWay(m *peertest.Member, r *rand.Rand) func() {
+	others := s.others(m)
+	r.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	outgoing := r.IntN(2) == 0
+	return s.network.Temporarily(func() {
+		for _, o := range others[:1+r.IntN(len(others))] {
+			from, to := o.ID, m.ID
+			if outgoing {
+				from, to = to, from
+			}
+			s.logf("  no packets from %d to %d", from, to)
+			s.network.Cut(from, to)
+		}
+	})
+}
+
+func (s *storm) others(m *peertest.Member) []*peertest.Member {
+	return slices.Delete(slices.Clone(s.Members), m.ID-1, m.ID)
+}
+
+func (s *storm) slowDisk(m *peertest.Member, r *rand.Rand) func() {
+	server := m.Server
+	if server == nil || s.slowed[server] != nil { // a process can have only one tracer
+		return nothing
+	}
+	delay := []time.Duration{30 * time.Millisecond, 400 * time.Millisecond, time.Minute}[r.IntN(3)]
+	s.logf("  each sync takes %v", delay)
+	end, err := peers.DelaySyncs(server.PID(), delay)
+	if err != nil {
+		s.T.Fatal(err)
+	}
+	s.slowed[server] = end
+	return func() {
+		if err := s.endSlowDisk(server); err != nil && !s.mayExit(m) {
+			s.T.Error(err)
+		}
+	}
+}
+
+func (s *storm) endSlowDisk(server *peers.Server) error {
+	end := s.slowed[server]
+	if end == nil {
+		return nil
+	}
+	delete(s.slowed, server)
+	return end()
+}
+
+// mayEmpty reports whether another member may lose its data. Acknowledged writes survive the loss
+// of only a minority, so the member that was emptied last must have got the data again.
+func (s *storm) mayEmpty() bool {
+	if s.emptied != nil && serves(s.emptied) {
+		s.emptied = nil
+	}
+	return s.emptied == nil && s.leaving == nil
+}
+
+func (s *storm) wipe(m *peertest.Member, r *rand.Rand) func() {
+	if !s.mayEmpty() {
+		s.logf("  left out")
+		return nothing
+	}
+	end := s.kill(m, r)
+	s.empty(m)
+	return end
+}
+
+func (s *storm) empty(m *peertest.Member) {
+	s.emptied = m
+	files, _ := filepath.Glob(filepath.Join(m.DataDir(), "*")) // the pattern is valid
+	for _, file := range files {
+		if filepath.Base(file) == "myid" {
+			continue
+		}
+		if err := os.RemoveAll(file); err != nil {
+			s.T.Fatal(err)
+		}
+	}
+}
+
+// inBackground repeats an attempt until it succeeds or the returned function is called.
+func inBackground(attempt func(ctx context.Context) error) (end func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		repeat(ctx, 5*pace, func() {
+			if attempt(ctx) == nil {
+				cancel()
+			}
+		})
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}
+
+// changeMembers gives the member a random role, and makes all others voters. It removes none from
+// a zoo.cfg, because a server without a line of its own does not start again. With etcd's flags it
+// begins to replace the member. The other faults may make either fail.
+func (s *storm) changeMembers(m *peertest.Member, r *rand.Rand) func() {
+	if s.etcdFlags {
+		if !s.mayEmpty() {
+			s.logf("  left out")
+			return nothing
+		}
+		s.leaving = m
+		return inBackground(func(ctx context.Context) error { return s.removeMember(ctx, m) })
+	}
+	var lines []string
+	change := []string{"observer", "observer", "participant"}[r.IntN(3)]
+	s.logf("  new role: %s", change)
+	for _, o := range s.Members {
+		if o != m {
+			lines = append(lines, serverLine(o, "participant"))
+		} else {
+			lines = append(lines, serverLine(o, change))
+		}
+	}
+	return inBackground(func(context.Context) error {
+		return reconfigure(s.Members[r.IntN(len(s.Members))], lines)
+	})
+}
+
+func serverLine(m *peertest.Member, role string) string {
+	return fmt.Sprintf("server.%d=%s:%d:%d:%s;%s",
+		m.ID, m.Host, m.QuorumPort, m.ElectionPort, role, m.Addr())
+}
+
+func reconfigure(at *peertest.Member, lines []string) error {
+	c, err := peertest.ConnectRawWithin(at.Addr(), newSessionRequest(), callLimit)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if err := c.Auth("digest", "super:test"); err != nil {
+		return err
+	}
+	members := []byte(strings.Join(lines, ","))
+	_, err = c.MustCall(proto.OpReconfig, &proto.ReconfigRequest{NewMembers: members, CurConfigID: -1})
+	return err
+}
+
+// memberID returns the id under which etcd's API lists a member, or 0.
+func (s *storm) memberID(ctx context.Context, m *peertest.Member) (uint64, error) {
+	list, err := s.operator.MemberList(ctx)
+	if err != nil {
+		return 0, err
+	}
+	for _, listed := range list.Members {
+		if slices.Contains(listed.PeerURLs, peerURL(m)) {
+			return listed.ID, nil
+		}
+	}
+	return 0, nil
+}
+
+func (s *storm) removeMember(ctx context.Context, m *peertest.Member) error {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	id, err := s.memberID(ctx, m)
+	if id != 0 {
+		_, err = s.operator.MemberRemove(ctx, id)
+	}
+	return err
+}
+
+// finishReplacement adds the leaving member again, empty. It joins during the next wave.
+func (s *storm) finishReplacement() {
+	m := s.leaving
+	s.await("the removal of a member", func(ctx context.Context) error {
+		return s.removeMember(ctx, m)
+	})
+	s.Kill(m.ID)
+	s.empty(m)
+	s.await("the addition of a member", func(ctx context.Context) error {
+		id, err := s.memberID(ctx, m)
+		if id == 0 && err == nil {
+			_, err = s.operator.MemberAdd(ctx, []string{peerURL(m)})
+		}
+		return err
+	})
+	s.leaving = nil
+	s.Launch(m.ID)
+}
+
+const floodPath = "/flood"
+
+// flood sends writes and reads as fast as the member takes them, and never reads the replies.
+func (s *storm) flood(m *peertest.Member, _ *rand.Rand) func() {
+	set := &proto.SetDataRequest{Path: floodPath, Data: make([]byte, 1024), Version: -1}
+	get := &proto.PathWatchRequest{Path: floodPath, Watch: true}
+	return inBackground(func(ctx context.Context) error {
+		c, err := peertest.ConnectRawWithin(m.Addr(), newSessionRequest(), callLimit/2)
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		defer context.AfterFunc(ctx, func() { c.Close() })()
+		for err == nil {
+			if _, err = c.Send(proto.OpSetData, set); err == nil {
+				_, err = c.Send(proto.OpGetData, get)
+			}
+		}
+		return err
+	})
+}

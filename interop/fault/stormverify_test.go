@@ -1,0 +1,287 @@
+package fault
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+
+	"zebu/internal/dev/peertest"
+	"zebu/proto"
+)
+
+func createAll(c *peertest.RawClient, paths []string) error {
+	for _, path := range paths {
+		_, err := c.Create(path, "", 0, peertest.OpenACL)
+		if err != nil && !errors.Is(err, proto.ErrNodeExists) {
+			return err
+		}
+	}
+	return nil
+}
+
+func sortJournal(journal []entry) []entry {
+	slices.SortFunc(journal, func(a, b entry) int { return cmp.Compare(a.position, b.position) })
+	return journal
+}
+
+// verify stops the load, and checks the members' data and all that the clients have seen.
+func (s *storm) verify() {
+	s.awaitAllServe()
+	s.awaitProgress()
+	s.stopLoad()
+	s.logf("the load has ended")
+	s.awaitExpiries()
+	s.logf("the sessions and leases have expired")
+	nodes := s.verifyTrees()
+	keys := s.verifyKeys()
+	s.stopWatches()
+	s.verifyRecord("ZooKeeper", s.zk, nodes)
+	s.verifyRecord("etcd", s.etcd, keys)
+}
+
+func (s *storm) verifyRecord(api string, r *record, journal []entry) {
+	problems, summary := r.check(journal, s.leases)
+	s.logf("%s: %s", api, summary)
+	if n := len(problems); n > 0 {
+		s.T.Errorf("%s: %d violations:\n%s", api, n, strings.Join(problems[:min(n, 20)], "\n"))
+	}
+}
+
+// awaitExpiries waits until all sessions and leases have expired, since no client closes its own.
+// Then no session can be resumed.
+func (s *storm) awaitExpiries() {
+	s.await("the expiry of all sessions and leases", func(ctx context.Context) error {
+		for _, m := range s.Members {
+			if got := peertest.WordField(m.Addr(), "mntr", "zk_ephemerals_count"); got != "0" {
+				return fmt.Errorf("member %d: got %q ephemeral nodes, want 0", m.ID, got)
+			}
+		}
+		list, err := s.operator.Leases(ctx)
+		if err == nil && len(list.Leases) > 0 {
+			return fmt.Errorf("got the leases %v, want none", list.Leases)
+		}
+		return err
+	})
+	for i, p := range s.pipeliners {
+		for _, session := range p.abandoned {
+			s.await("an answer for an expired session", func(context.Context) error {
+				c, err := peertest.ConnectRawWithin(p.addrs[i], &session.resume, healLimit/8)
+				if err != nil {
+					return err
+				}
+				if c.ConnectResponse.Timeout != 0 {
+					s.zk.report("%v has lost its node, and was resumed", session.resume.SessionID)
+				}
+				return c.Close()
+			})
+			if session.silent != nil {
+				session.silent.Close()
+			}
+		}
+	}
+}
+
+// verifyTrees compares the trees of all members, and returns the journal.
+func (s *storm) verifyTrees() (journal []entry) {
+	trees := make([]map[string]string, len(s.Members))
+	for i, m := range s.Members {
+		s.await("a member's tree", func(context.Context) error {
+			return m.WithSession(func(c *peertest.RawClient) (err error) {
+				if err = s.readRegisters(c); err == nil {
+					trees[i], err = peertest.DumpTree(c)
+				}
+				return err
+			})
+		})
+		// Each server writes this node itself when it starts.
+		delete(trees[i], "/zookeeper/config")
+		s.requireEqual(m, trees[i], trees[0])
+		const mismatches = "zk_digest_mismatches_count"
+		if got := peertest.WordField(m.Addr(), "mntr", mismatches); got != "0" && got != "" {
+			s.T.Errorf("member %d: got %s digests that differ from the leader's, want 0", m.ID, got)
+		}
+	}
+	for path := range trees[0] {
+		if name, ok := strings.CutPrefix(path, journalPrefix); ok {
+			journal = append(journal, parseEntry(name))
+		}
+	}
+	return sortJournal(journal)
+}
+
+// readRegisters adds the last values to the history. No write is in flight, so they must be fresh.
+func (s *storm) readRegisters(c *peertest.RawClient) error {
+	sent := s.zk.now()
+	if _, err := c.MustCall(proto.OpSync, &proto.PathRequest{Path: "/"}); err != nil {
+		return err
+	}
+	for r := range registers {
+		body, err := c.MustCall(proto.OpGetData, &proto.PathWatchRequest{Path: registerPath(r)})
+		if err != nil {
+			return err
+		}
+		var node proto.GetDataResponse
+		d := proto.NewDecoder(body)
+		node.Decode(&d)
+		s.zk.add(call{
+			kind:     freshRead,
+			register: r,
+			value:    string(node.Data),
+			version:  int64(node.Stat.Version),
+			sent:     sent,
+			answered: s.zk.now(),
+		})
+	}
+	return nil
+}
+
+// verifyKeys compares the etcd keys of all members and their watches, and returns the journal.
+func (s *storm) verifyKeys() (journal []entry) {
+	dumps := make([]map[string]string, len(s.Members))
+	for i, e := range s.callers {
+		s.await("a member's keys", func(ctx context.Context) (err error) {
+			for r := range registers {
+				err = errors.Join(err, e.call(ctx, call{kind: freshRead, register: r}))
+			}
+			if err == nil {
+				dumps[i], journal, err = e.dump(ctx)
+			}
+			return err
+		})
+		s.requireEqual(s.Members[i], dumps[i], dumps[0])
+		s.await("the last event of a watch", func(context.Context) error {
+			events, last := e.streamed(), journal[len(journal)-1]
+			if len(events) == 0 || events[len(events)-1].position < last.position {
+				return checkStream(events, journal)
+			}
+			return nil
+		})
+		if err := checkStream(e.streamed(), journal); err != nil {
+			s.T.Errorf("the watch at member %d: %v", i+1, err)
+		}
+	}
+	return journal
+}
+
+func (s *storm) requireEqual(m *peertest.Member, got, first map[string]string) {
+	if err := checkFinalState(got, first); err != nil {
+		s.T.Errorf("member %d: %v", m.ID, err)
+	}
+}
+
+// checkFinalState compares a member's nodes or keys with those of the first member. Nothing may be
+// left of sessions and leases.
+func checkFinalState(got, first map[string]string) error {
+	for _, state := range []map[string]string{got, first} {
+		for _, name := range slices.Sorted(maps.Keys(state)) {
+			if got[name] != first[name] {
+				return fmt.Errorf("%s: got %q, want %q as at member 1", name, got[name], first[name])
+			}
+			if strings.HasPrefix(name, leasePrefix) {
+				return fmt.Errorf("%s has outlived its owner", name)
+			}
+		}
+	}
+	return nil
+}
+
+// usage has gauges of a member, by the names of their metrics.
+type usage map[string]float64
+
+// leakSlack has the gauges that must fall when the clients have gone, and how far they may stay
+// above the highest value of a new member. Files and goroutines vary with the role and the data.
+var leakSlack = usage{
+	"global_sessions":                   0,
+	"local_sessions":                    0,
+	"ephemerals_count":                  0,
+	"watch_count":                       0,
+	"outstanding_requests":              0,
+	"num_alive_connections":             0,
+	"etcd_debugging_mvcc_watcher_total": 0,
+	"open_file_descriptor_count":        12,
+	"jvm_threads_current":               12,
+}
+
+func readUsage(m *peertest.Member) (usage, error) {
+	web := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{}} // no proxy
+	defer web.CloseIdleConnections()
+	response, err := web.Get(fmt.Sprintf("http://%s:%d/metrics", m.Host, metricsPort))
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	parser := expfmt.NewTextParser(model.UTF8Validation)
+	families, err := parser.TextToMetricFamilies(response.Body)
+	if err != nil {
+		return nil, err
+	}
+	u := usage{}
+	for name := range leakSlack {
+		metrics := families[name].GetMetric()
+		if len(metrics) == 0 {
+			return nil, fmt.Errorf("member %d has no metric %s", m.ID, name)
+		}
+		u[name] = metrics[0].GetGauge().GetValue()
+	}
+	return u, nil
+}
+
+// usageAtRest returns the highest values of all members, before any client has come.
+func (s *storm) usageAtRest() usage {
+	highest := usage{}
+	for _, m := range s.Members {
+		s.await("a member's metrics", func(context.Context) error {
+			u, err := readUsage(m)
+			for name, value := range u {
+				highest[name] = max(highest[name], value)
+			}
+			return err
+		})
+	}
+	return highest
+}
+
+func checkUsage(got, atRest usage) error {
+	for name, slack := range leakSlack {
+		if limit := atRest[name] + slack; got[name] > limit {
+			return fmt.Errorf("%s: got %v, want at most %v", name, got[name], limit)
+		}
+	}
+	return nil
+}
+
+func (s *storm) verifyNoLeaks(atRest usage) {
+	s.operator.Close()
+	for _, e := range s.callers {
+		e.client.Close()
+	}
+	for _, m := range s.Members {
+		what := fmt.Sprintf("member %d to release what its clients had", m.ID)
+		s.await(what, func(context.Context) error {
+			u, err := readUsage(m)
+			if err != nil {
+				return err
+			}
+			return checkUsage(u, atRest)
+		})
+	}
+}
+
+// checkLog finds crashes and data races in the log of a member.
+func checkLog(log string) error {
+	for _, sign := range []string{"WARNING: DATA RACE", "\npanic: ", "\nfatal error: "} {
+		if i := strings.Index(log, sign); i >= 0 {
+			return fmt.Errorf("its log has:\n%s", log[i:min(len(log), i+6000)])
+		}
+	}
+	return nil
+}

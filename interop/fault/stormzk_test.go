@@ -1,0 +1,355 @@
+package fault
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"zebu/internal/dev/peertest"
+	"zebu/proto"
+)
+
+// maxPipeline is the largest number of calls that a client sends at once.
+const maxPipeline = 24
+
+// pipeliner is a ZooKeeper client of a storm. It sends many requests at once, moves its session
+// with writes in flight, and sometimes leaves the session to expire.
+type pipeliner struct {
+	*record
+	settings
+	addrs []string
+	rand  *rand.Rand
+
+	session    *stormSession       // nil if it needs a new one
+	conn       *peertest.RawClient // nil if it needs a new one
+	connection int64
+	lastRound  int64 // when the last complete round on this connection was sent
+	abandoned  []*stormSession
+}
+
+type stormSession struct {
+	resume    proto.ConnectRequest
+	number    int64
+	ephemeral string
+	abandonAt int64
+	watches   watchState
+	listed    []string            // the ephemeral nodes that it saw last
+	silent    *peertest.RawClient // its connection, if it was abandoned with an open one
+}
+
+// request is a frame, and what to do with its reply.
+type request struct {
+	op     proto.OpCode
+	body   peertest.Record
+	handle func(d *proto.Decoder) // may be nil
+}
+
+// round sends requests and reads their replies. It reports whether all have come.
+func (p *pipeliner) round() bool {
+	if p.conn == nil && p.connect() != nil {
+		p.disconnect()
+		return false
+	}
+	calls, requests := p.draw()
+	sent := p.now()
+	first, err := p.send(requests)
+	// Now and then the client moves without waiting for the replies.
+	moves := p.rand.IntN(60) == 0
+	if err == nil && !moves {
+		err = p.receive(first, requests)
+	}
+	for _, c := range calls {
+		c.sent = sent
+		p.add(*c)
+	}
+	if err != nil || moves {
+		p.disconnect()
+		return false
+	}
+	if p.leases {
+		// A lease that arrives late still releases the replies that wait for it. So only the
+		// next round shows that the session had two thirds of its timeout left.
+		p.promise(p.session.ephemeral, max(sent, p.lastRound+int64(p.timeout()*2/3)))
+	}
+	p.lastRound = sent
+	if sent > p.session.abandonAt {
+		p.abandon()
+	}
+	return true
+}
+
+func (p *pipeliner) timeout() time.Duration {
+	return time.Duration(p.conn.ConnectResponse.Timeout) * time.Millisecond
+}
+
+func (p *pipeliner) disconnect() {
+	if p.conn == nil {
+		return
+	}
+	if p.session != nil {
+		seen := &p.session.resume.LastZxidSeen
+		*seen = max(*seen, p.conn.LastZxid)
+	}
+	p.conn.Close()
+	p.conn = nil
+}
+
+// abandon leaves the session to expire. Its connection stays open, as that of a client that hangs.
+func (p *pipeliner) abandon() {
+	if p.session != nil {
+		p.session.silent = p.conn
+		p.abandoned = append(p.abandoned, p.session)
+	}
+	p.session, p.conn = nil, nil
+}
+
+// connect resumes the session at any member, or opens one. Then it sets the watches.
+func (p *pipeliner) connect() (err error) {
+	hello := newSessionRequest()
+	if p.session != nil {
+		hello = &p.session.resume
+	}
+	sent := p.now()
+	addr := p.addrs[p.rand.IntN(len(p.addrs))]
+	if p.conn, err = peertest.ConnectRawWithin(addr, hello, sessionTimeout*2/3); err != nil {
+		return err
+	}
+	if p.timeout() == 0 {
+		if p.session != nil {
+			p.sawEnd(p.session.ephemeral)
+		}
+		p.session = nil
+		return proto.ErrSessionExpired
+	}
+	p.connection, p.lastRound = p.numbers.Add(1), sent
+	if p.session == nil {
+		if err := p.beginSession(sent); err != nil {
+			return err
+		}
+	}
+	p.session.watches.counting = false
+	persistent := &proto.AddWatchRequest{Path: registerPath(persistentRegister)}
+	requests := []request{{op: proto.OpAddWatch, body: persistent}}
+	if p.session.watches.armed {
+		requests = append(requests, request{op: proto.OpSetWatches, body: &proto.SetWatches{
+			RelativeZxid: p.session.resume.LastZxidSeen,
+			DataWatches:  []string{registerPath(oneShotRegister)},
+		}})
+	}
+	first, err := p.send(requests)
+	if err != nil {
+		return err
+	}
+	return p.receive(first, requests)
+}
+
+func newSessionRequest() *proto.ConnectRequest {
+	return &proto.ConnectRequest{
+		Timeout:     int32(sessionTimeout.Milliseconds()),
+		Passwd:      make([]byte, 16),
+		HasReadOnly: true,
+	}
+}
+
+// beginSession creates the ephemeral node, which also makes a local session global.
+func (p *pipeliner) beginSession(opened int64) error {
+	name := p.newName()
+	_, err := p.conn.Create(ephemeralDir+"/"+name, "", proto.Ephemeral, peertest.OpenACL)
+	if err != nil {
+		return err
+	}
+	p.session = &stormSession{
+		resume:    *newSessionRequest(),
+		number:    p.connection,
+		ephemeral: name,
+		abandonAt: opened + p.rand.Int64N(int64(5*sessionTimeout)),
+		listed:    []string{name},
+	}
+	p.session.resume.SessionID = p.conn.ConnectResponse.SessionID
+	p.session.resume.Passwd = p.conn.ConnectResponse.Passwd
+	p.promise(name, opened+int64(p.timeout()))
+	return nil
+}
+
+// draw returns the calls of a round, and the requests that fill in their results.
+func (p *pipeliner) draw() (calls []*call, requests []request) {
+	for range 1 + p.rand.IntN(maxPipeline) {
+		c := &call{
+			register:   p.rand.IntN(registers),
+			session:    p.session.number,
+			connection: p.connection,
+			answered:   never,
+		}
+		calls = append(calls, c)
+		switch p.rand.IntN(10) {
+		case 0, 1:
+			requests = append(requests, p.setRegister(c))
+		case 2, 3:
+			requests = append(requests, p.addToJournal(c))
+		case 4:
+			c.kind = failingWrite
+			requests = append(requests, p.setRegister(c))
+		case 5, 6:
+			c.kind = staleRead
+			if p.quorumSync {
+				c.kind = freshRead
+			}
+			sync := request{op: proto.OpSync, body: &proto.PathRequest{Path: "/"}}
+			requests = append(requests, sync, p.readRegister(c))
+		default:
+			c.kind = staleRead
+			requests = append(requests, p.readRegister(c))
+		}
+	}
+	return calls, append(requests, p.listEphemerals())
+}
+
+func journalRequest(value string) *proto.CreateRequest {
+	return &proto.CreateRequest{
+		Path:  logDir + "/" + value + "-",
+		ACL:   peertest.OpenACL,
+		Flags: proto.PersistentSequential,
+	}
+}
+
+// parseEntry parses the name of a node of the journal. A wrong name gives a wrong entry.
+func parseEntry(name string) entry {
+	value, sequence, _ := strings.Cut(name, "-")
+	n, _ := strconv.ParseInt(sequence, 10, 64)
+	return entry{value, n + 1}
+}
+
+func (p *pipeliner) acknowledge(c *call, path string) {
+	e := parseEntry(strings.TrimPrefix(path, logDir+"/"))
+	if e.value != c.value {
+		p.report("write %s got the reply %q", c.value, path)
+	}
+	c.answered, c.position = p.now(), e.position
+}
+
+func (p *pipeliner) addToJournal(c *call) request {
+	c.register, c.value = noRegister, p.newName()
+	return request{proto.OpCreate, journalRequest(c.value), func(d *proto.Decoder) {
+		p.acknowledge(c, d.Str())
+	}}
+}
+
+func (p *pipeliner) setRegister(c *call) request {
+	c.value = p.newName()
+	set := &proto.SetDataRequest{Path: registerPath(c.register), Data: []byte(c.value), Version: -1}
+	if c.kind == failingWrite {
+		set.Version = 1 << 30
+	}
+	multi := peertest.EncodeMulti(
+		peertest.EncodeMultiOp(proto.OpCreate, journalRequest(c.value)),
+		peertest.EncodeMultiOp(proto.OpSetData, set))
+	return request{proto.OpMulti, multi, func(d *proto.Decoder) {
+		var h proto.MultiHeader
+		h.Decode(d)
+		failed := h.Op == proto.OpError
+		if want := c.kind == failingWrite; failed != want {
+			p.report("write %s: got failure %t, want %t", c.value, failed, want)
+		} else if !failed {
+			p.acknowledge(c, d.Str())
+		}
+	}}
+}
+
+func (p *pipeliner) readRegister(c *call) request {
+	get := &proto.PathWatchRequest{
+		Path:  registerPath(c.register),
+		Watch: c.register == oneShotRegister,
+	}
+	return request{proto.OpGetData, get, func(d *proto.Decoder) {
+		var node proto.GetDataResponse
+		node.Decode(d)
+		c.answered, c.value, c.version = p.now(), string(node.Data), int64(node.Stat.Version)
+		if err := p.session.watches.read(c.register, c.version); err != nil {
+			p.report("%v at %v: %v", p.session.resume.SessionID, p.conn.RemoteAddr(), err)
+		}
+	}}
+}
+
+// listEphemerals notices the sessions that have ended since this session last looked.
+func (p *pipeliner) listEphemerals() request {
+	list := &proto.PathWatchRequest{Path: ephemeralDir}
+	return request{proto.OpGetChildren, list, func(d *proto.Decoder) {
+		var children proto.StringsResponse
+		children.Decode(d)
+		for _, name := range p.session.listed {
+			if !slices.Contains(children.Strings, name) {
+				p.sawEnd(name)
+			}
+		}
+		p.session.listed = children.Strings
+	}}
+}
+
+// send sends the requests in one write, and returns the first xid.
+func (p *pipeliner) send(requests []request) (first int32, err error) {
+	first = p.conn.Xid + 1
+	var frames []byte
+	for _, r := range requests {
+		p.conn.Xid++
+		frames = proto.AppendBuf(frames, peertest.EncodeRequest(p.conn.Xid, r.op, r.body))
+	}
+	return first, p.conn.SendBytes(frames)
+}
+
+func (p *pipeliner) receive(xid int32, requests []request) error {
+	for len(requests) > 0 {
+		reply, err := p.conn.ReadReply()
+		if err != nil {
+			return err
+		}
+		d := proto.NewDecoder(reply.Body)
+		if reply.Xid == proto.XidWatcherEvent {
+			p.handleEvent(&d)
+			continue
+		}
+		if err := checkReply(reply.ReplyHeader, xid); err != nil {
+			if !errors.Is(err, errSessionLost) {
+				p.report("%v at %v: %v", requests[0].op, p.conn.RemoteAddr(), err)
+			}
+			return err
+		}
+		if requests[0].handle != nil {
+			requests[0].handle(&d)
+		}
+		xid, requests = xid+1, requests[1:]
+	}
+	return nil
+}
+
+var errSessionLost = errors.New("the session has moved or expired")
+
+// checkReply checks that a reply is the next one, and that it is no error.
+func checkReply(reply proto.ReplyHeader, xid int32) error {
+	switch {
+	case reply.Xid != xid:
+		return fmt.Errorf("got the reply to xid %d, want %d", reply.Xid, xid)
+	case reply.Err == proto.ErrSessionExpired || reply.Err == proto.ErrSessionMoved:
+		return errSessionLost
+	case reply.Err != proto.OK:
+		return fmt.Errorf("got %w, want no error", reply.Err)
+	}
+	return nil
+}
+
+func (p *pipeliner) handleEvent(d *proto.Decoder) {
+	var event proto.WatcherEvent
+	event.Decode(d)
+	register := noRegister
+	for r := range registers {
+		if event.Path == registerPath(r) && event.Type == proto.EventNodeDataChanged {
+			register = r
+		}
+	}
+	if err := p.session.watches.event(register); err != nil {
+		p.report("%v at %v: %+v: %v", p.session.resume.SessionID, p.conn.RemoteAddr(), event, err)
+	}
+}
