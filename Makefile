@@ -115,6 +115,47 @@ kubernetes:
 etcd-robustness:
 	cd interop/etcdrobustness && ZEBU_TESTS=long ROBUSTNESS_MINUTES=$(MINUTES) $(GO) test -run TestRobustness -count=1 -v -timeout 0 .
 
+.PHONY: chaos upgrade cover vuln release-check
+
+# Storms of faults on real processes, interop/README.md: for MINUTES, or the given SEEDS. Then the
+# same again with servers that have the race detector.
+CHAOS = ZEBU_TESTS=long CHAOS_SEEDS='$(SEEDS)' CHAOS_MINUTES=$(MINUTES) \
+	CHAOS_LOGS='$(CURDIR)/bin/chaos' $(GO) test ./interop/fault -count=1 -v -timeout 0
+chaos: build
+	mkdir -p bin/chaos
+	ZEBU_BINARY='$(CURDIR)/bin/zebu' $(CHAOS) -run '^TestStorms$$'
+	CGO_ENABLED=1 $(GO) build -race -o bin/zebu-race ./cmd/zebu
+	ZEBU_BINARY='$(CURDIR)/bin/zebu-race' $(CHAOS) -run '^TestStorms$$'
+
+# Ensembles of each release, upgraded under load and taken back.
+upgrade: build
+	mkdir -p bin/chaos
+	ZEBU_BINARY='$(CURDIR)/bin/zebu' $(CHAOS) -run '^TestUpgrade$$'
+
+# The statements that the short tests of PACKAGES run, in any package. Servers in processes of their
+# own are not counted.
+PACKAGES ?= $$($(GO) list ./... | grep -vE '^zebu/(interop|bench|internal/dev)(/|$$)')
+cover:
+	rm -rf bin/cover && mkdir -p bin/cover
+	packages=$$(echo $(PACKAGES)) && $(GO) test -vet=off -timeout 60m \
+		-coverpkg="$$(echo $$packages | tr ' ' ,)" $$packages -args -test.gocoverdir='$(CURDIR)/bin/cover'
+	$(GO) tool covdata percent -i bin/cover
+	$(GO) tool covdata textfmt -i bin/cover -o bin/cover.out
+	$(GO) tool cover -html bin/cover.out -o bin/cover.html
+	@$(GO) tool cover -func bin/cover.out | tail -n 1
+
+# Known vulnerabilities in the code that zebu calls. VULNDB can be a copy: file:///path.
+VULNDB ?= https://vuln.go.dev
+vuln:
+	$(GO) run ./internal/dev/vuln '$(VULNDB)' $(GO) tool -modfile=internal/dev/vuln/tool.mod govulncheck
+
+# All long targets, the quick ones first. A second run on the same source continues the first.
+TARGETS ?= lint vuln race upgrade search mutants chaos sim fuzz etcd-robustness etcd-suites \
+	kubernetes cover test-long failover bench
+release-check:
+	@$(GO) build -o bin/releasecheck ./internal/dev/releasecheck
+	@bin/releasecheck $(TARGETS)
+
 # The sections of bench/README.md: about two and a half hours. BENCH=store measures only one.
 BENCH ?= compare ensemble tls large etcd ranges store hugestore steady kubernetes abuse recovery backup
 bench: build

@@ -1,0 +1,130 @@
+package main
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"zebu/internal/dev/wait"
+)
+
+// stubs notes each target that runs. A file in bin changes what a target does.
+const stubs = `
+good bad partial slow measure edit:
+	@echo $@ >>bin/ran
+	@$(MAKE) -s do-$@
+do-good:
+do-bad:
+	test -e bin/repaired
+do-partial:
+	echo '*** LEFT OUT: no database'
+do-slow:
+	touch bin/waiting; while test -e bin/hang; do sleep 0.05; done
+do-measure:
+	echo figures >>bench/README.md
+do-edit:
+	echo text >new.go
+`
+
+type fixture struct {
+	*testing.T
+	root string
+}
+
+func newFixture(t *testing.T) fixture {
+	for _, program := range []string{"git", "make"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(err)
+		}
+	}
+	f := fixture{t, t.TempDir()}
+	f.write("Makefile", stubs)
+	f.write(".gitignore", "/bin/\n")
+	f.write("bench/README.md", "")
+	for _, args := range []string{
+		"init -q", "add .",
+		"-c user.name=test -c user.email=test@example.test -c commit.gpgsign=false commit -qm stubs",
+	} {
+		cmd := exec.Command("git", strings.Fields(args)...)
+		cmd.Dir = f.root
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("git %s: %v: %s", args, err, out)
+		}
+	}
+	return f
+}
+
+func (f fixture) write(name, text string) {
+	path := filepath.Join(f.root, name)
+	os.MkdirAll(filepath.Dir(path), 0o755)
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		f.Fatal(err)
+	}
+}
+
+var row = regexp.MustCompile(`(?m)^([a-z]+) +(passed|[A-Z]+(?: RUN)?) `)
+
+// expect runs the targets, and compares which of them ran, and the results in the table.
+func (f fixture) expect(ctx context.Context, targets, wantRan, wantTable string) {
+	f.Helper()
+	f.write("bin/ran", "")
+	var out strings.Builder
+	r := runner{out: &out, dir: filepath.Join(f.root, "bin", "check"), make: "make", root: f.root}
+	err := r.run(ctx, strings.Fields(targets))
+	var results []string
+	for _, found := range row.FindAllStringSubmatch(out.String(), -1) {
+		results = append(results, found[2])
+	}
+	if got := strings.Join(results, ", "); got != wantTable {
+		f.Errorf("got the results %q, want %q:\n%s", got, wantTable, &out)
+	}
+	if want := wantTable != strings.ToLower(wantTable); (err != nil) != want {
+		f.Errorf("got the error %v, want one: %t", err, want)
+	}
+	ran, _ := os.ReadFile(filepath.Join(f.root, "bin", "ran"))
+	if got := strings.Join(strings.Fields(string(ran)), " "); got != wantRan {
+		f.Errorf("got runs of %q, want %q", got, wantRan)
+	}
+}
+
+func TestRepeatsOnlyWhatHasNotPassed(t *testing.T) {
+	f := newFixture(t)
+	f.expect(t.Context(), "bad partial good", "bad partial good", "FAILED, INCOMPLETE, passed")
+	f.write("bin/repaired", "")
+	f.expect(t.Context(), "bad partial good", "bad partial", "passed, INCOMPLETE, passed")
+	f.expect(t.Context(), "bad good", "", "passed, passed")
+}
+
+func TestResultsBelongToOneSource(t *testing.T) {
+	f := newFixture(t)
+	f.expect(t.Context(), "good measure", "good measure", "passed, passed")
+	f.expect(t.Context(), "good edit", "edit", "passed, INCOMPLETE")
+	f.expect(t.Context(), "good", "good", "passed")
+	f.write("new.go", "other text")
+	f.expect(t.Context(), "good", "good", "passed")
+	f.write("Makefile", stubs+"\n")
+	f.expect(t.Context(), "good", "good", "passed")
+}
+
+func TestContinuesAfterAnInterruption(t *testing.T) {
+	f := newFixture(t)
+	f.write("bin/hang", "")
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		f.expect(ctx, "good slow measure", "good slow", "passed, INTERRUPTED, NOT RUN")
+	}()
+	wait.NoError(t, "the slow target", func() error {
+		return os.Remove(filepath.Join(f.root, "bin", "waiting"))
+	})
+	interrupt()
+	<-done
+	os.Remove(filepath.Join(f.root, "bin", "hang"))
+	f.expect(t.Context(), "good slow measure", "slow measure", "passed, passed, passed")
+}

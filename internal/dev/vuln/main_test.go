@@ -1,0 +1,58 @@
+package main
+
+import (
+	"compress/gzip"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const index = `[{"path":"example.test/module"}]`
+
+func fileDatabase(t *testing.T, index string) string {
+	dir := filepath.Join(t.TempDir(), "index")
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "modules.json"), []byte(index), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return "file://" + filepath.Dir(dir)
+}
+
+func TestRunsOnlyWithADatabase(t *testing.T) {
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/index/modules.json.gz" {
+			http.NotFound(w, r)
+			return
+		}
+		text := gzip.NewWriter(w)
+		io.WriteString(text, index)
+		text.Close()
+	}))
+	defer web.Close()
+	const ran, leftOut = "scanned -db=", "*** LEFT OUT: govulncheck did not run"
+	for database, want := range map[string]string{
+		web.URL:                 ran,
+		web.URL + "/missing":    leftOut,
+		fileDatabase(t, index):  ran,
+		fileDatabase(t, "[]"):   leftOut,
+		"file://" + t.TempDir(): leftOut,
+	} {
+		var out strings.Builder
+		err := run(&out, database, []string{"echo", "scanned"})
+		if err != nil || !strings.HasPrefix(out.String(), want) {
+			t.Errorf("%s: got %q and %v, want %q", database, &out, err, want)
+		}
+	}
+}
+
+func TestFindingsFail(t *testing.T) {
+	if err := run(io.Discard, fileDatabase(t, index), []string{"false"}); err == nil {
+		t.Error("got no error, want that of the command")
+	}
+}
