@@ -138,7 +138,8 @@ PACKAGES ?= $$($(GO) list ./... | grep -vE '^zebu/(interop|bench|internal/dev)(/
 cover:
 	rm -rf bin/cover && mkdir -p bin/cover
 	packages=$$(echo $(PACKAGES)) && $(GO) test -vet=off -timeout 60m \
-		-coverpkg="$$(echo $$packages | tr ' ' ,)" $$packages -args -test.gocoverdir='$(CURDIR)/bin/cover'
+		-coverpkg="$$(echo $$packages | tr ' ' ,)" $$packages \
+		-args -test.gocoverdir='$(CURDIR)/bin/cover'
 	$(GO) tool covdata percent -i bin/cover
 	$(GO) tool covdata textfmt -i bin/cover -o bin/cover.out
 	$(GO) tool cover -html bin/cover.out -o bin/cover.html
@@ -147,7 +148,8 @@ cover:
 # Known vulnerabilities in the code that zebu calls. VULNDB can be a copy: file:///path.
 VULNDB ?= https://vuln.go.dev
 vuln:
-	$(GO) run ./internal/dev/vuln '$(VULNDB)' $(GO) tool -modfile=internal/dev/vuln/tool.mod govulncheck
+	$(GO) run ./internal/dev/vuln '$(VULNDB)' \
+		$(GO) tool -modfile=internal/dev/vuln/tool.mod govulncheck
 
 # All long targets, the quick ones first. A second run on the same source continues the first.
 TARGETS ?= lint vuln race upgrade search mutants chaos sim fuzz etcd-robustness etcd-suites \

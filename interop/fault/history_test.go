@@ -261,7 +261,7 @@ type lifetime struct {
 
 func (l lifetime) check() error {
 	if l.ended != 0 && l.ended < l.promised {
-		return fmt.Errorf("ended early: got %d ms, want at least %d ms", l.ended/1e6, l.promised/1e6)
+		return fmt.Errorf("ended early: got %d ms, want at least %d", l.ended/1e6, l.promised/1e6)
 	}
 	return nil
 }

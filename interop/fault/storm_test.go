@@ -126,7 +126,10 @@ type storm struct {
 	stopLoad, stopWatches func()
 }
 
-const metricsPort = 7000 // each member has its own address
+const (
+	prometheus  = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
+	metricsPort = 7000 // each member has its own address
+)
 
 // newStorm starts the members, which get the programs in turn. It returns nil if the test has run
 // in another process.
@@ -147,7 +150,7 @@ func newStorm(t *testing.T, set settings, programs ...*peers.Zebu) *storm {
 	t.Cleanup(s.checkLogs)
 	s.Lines = append(s.Lines, "tickTime=200", "initLimit=50", "syncLimit=10", "preAllocSize=1024",
 		"maxSessionTimeout=60000", fmt.Sprint("zebu.sync.quorum=", set.quorumSync),
-		"metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
+		"metricsProvider.className="+prometheus,
 		fmt.Sprint("metricsProvider.httpPort=", metricsPort))
 	s.Properties = []string{peertest.SuperDigest}
 	s.Standalone, s.KeepConfig = set.etcdFlags, true

@@ -342,8 +342,8 @@ func reconfigure(at *peertest.Member, lines []string) error {
 	if err := c.Auth("digest", "super:test"); err != nil {
 		return err
 	}
-	members := []byte(strings.Join(lines, ","))
-	_, err = c.MustCall(proto.OpReconfig, &proto.ReconfigRequest{NewMembers: members, CurConfigID: -1})
+	change := &proto.ReconfigRequest{NewMembers: []byte(strings.Join(lines, ",")), CurConfigID: -1}
+	_, err = c.MustCall(proto.OpReconfig, change)
 	return err
 }
 

@@ -86,8 +86,9 @@ func (r *record) check(journal []entry, claims bool) (problems []string, summary
 			unknown++
 		}
 	}
-	return problems, fmt.Sprintf("%d calls, %d acknowledged writes, %d without a reply, %d expiries",
+	summary = fmt.Sprintf("%d calls, %d acknowledged writes, %d without a reply, %d expiries",
 		len(r.calls), r.acked.Load(), unknown, expired)
+	return problems, summary
 }
 
 // repeat calls round at most once in each period, until ctx ends.

@@ -184,7 +184,7 @@ func checkFinalState(got, first map[string]string) error {
 	for _, state := range []map[string]string{got, first} {
 		for _, name := range slices.Sorted(maps.Keys(state)) {
 			if got[name] != first[name] {
-				return fmt.Errorf("%s: got %q, want %q as at member 1", name, got[name], first[name])
+				return fmt.Errorf("%s: got %q, want member 1's %q", name, got[name], first[name])
 			}
 			if strings.HasPrefix(name, leasePrefix) {
 				return fmt.Errorf("%s has outlived its owner", name)

@@ -132,14 +132,16 @@ func (p *pipeliner) connect() (err error) {
 		}
 	}
 	p.session.watches.counting = false
-	persistent := &proto.AddWatchRequest{Path: registerPath(persistentRegister)}
-	requests := []request{{op: proto.OpAddWatch, body: persistent}}
+	var requests []request
 	if p.session.watches.armed {
+		// This comes first, because any other reply would raise the last zxid past a missed change.
 		requests = append(requests, request{op: proto.OpSetWatches, body: &proto.SetWatches{
 			RelativeZxid: p.session.resume.LastZxidSeen,
 			DataWatches:  []string{registerPath(oneShotRegister)},
 		}})
 	}
+	persistent := &proto.AddWatchRequest{Path: registerPath(persistentRegister)}
+	requests = append(requests, request{op: proto.OpAddWatch, body: persistent})
 	first, err := p.send(requests)
 	if err != nil {
 		return err

@@ -16,9 +16,9 @@ func TestUpgrade(t *testing.T) {
 	if !level.Long() {
 		t.Skip("only at the level long")
 	}
-	for _, release := range peers.Releases {
-		t.Run(release.Version+"_zoo.cfg", func(t *testing.T) { upgradeAndReturn(t, false, release) })
-		t.Run(release.Version+"_etcd", func(t *testing.T) { upgradeAndReturn(t, true, release) })
+	for _, r := range peers.Releases {
+		t.Run(r.Version+"_zoo.cfg", func(t *testing.T) { upgradeAndReturn(t, false, r) })
+		t.Run(r.Version+"_etcd", func(t *testing.T) { upgradeAndReturn(t, true, r) })
 	}
 	t.Run("all_releases", func(t *testing.T) { upgradeAndReturn(t, false, peers.Releases...) })
 }

@@ -112,7 +112,8 @@ func (r *runner) source() (string, error) {
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return "", fmt.Errorf("ask git for the source: %w", err)
 	}
-	for name := range strings.FieldsFuncSeq(string(untracked), func(c rune) bool { return c == 0 }) {
+	isNUL := func(c rune) bool { return c == 0 }
+	for name := range strings.FieldsFuncSeq(string(untracked), isNUL) {
 		text, _ := os.ReadFile(filepath.Join(r.root, name)) // of a link, the name is enough
 		changes = fmt.Appendf(changes, "%q %x\n", name, sha256.Sum256(text))
 	}

@@ -47,7 +47,7 @@ func newFixture(t *testing.T) fixture {
 	f.write("bench/README.md", "")
 	for _, args := range []string{
 		"init -q", "add .",
-		"-c user.name=test -c user.email=test@example.test -c commit.gpgsign=false commit -qm stubs",
+		"-c user.name=a -c user.email=a@example.test -c commit.gpgsign=false commit -qm stubs",
 	} {
 		cmd := exec.Command("git", strings.Fields(args)...)
 		cmd.Dir = f.root
