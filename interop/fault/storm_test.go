@@ -235,14 +235,25 @@ func (s *storm) mayExit(m *peertest.Member) bool { return m == s.leaving || s.st
 // requireRunning ends the test if a member has exited by itself.
 func (s *storm) requireRunning() {
 	for _, m := range s.Members {
-		if m.Server == nil || s.mayExit(m) {
+		if m.Server == nil || s.mayExit(m) || !hasEnded(m.Server) {
 			continue
 		}
-		select {
-		case <-m.Server.Done():
+		// As in etcd, an empty member exits if it reaches no cluster to join, and its service
+		// manager starts it again.
+		const noCluster = "no other member of --initial-cluster reports a running cluster"
+		if m != s.emptied || !strings.Contains(m.LogSinceStart(), noCluster) {
 			s.T.Fatalf("member %d has exited", m.ID)
-		default:
 		}
+		s.Launch(m.ID)
+	}
+}
+
+func hasEnded(server *peers.Server) bool {
+	select {
+	case <-server.Done():
+		return true
+	default:
+		return false
 	}
 }
 

@@ -236,7 +236,8 @@ func (s *storm) slowDisk(m *peertest.Member, r *rand.Rand) func() {
 	}
 	s.slowed[server] = end
 	return func() {
-		if err := s.endSlowDisk(server); err != nil && !s.mayExit(m) {
+		// A process that has exited cannot be traced. requireRunning judges the exit.
+		if err := s.endSlowDisk(server); err != nil && !s.mayExit(m) && !hasEnded(server) {
 			s.T.Error(err)
 		}
 	}
