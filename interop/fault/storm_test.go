@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -47,7 +48,9 @@ func TestStorms(t *testing.T) {
 	if len(seeds) == 0 {
 		seeds = []string{"1", "2"}
 	}
-	for _, seed := range seeds {
+	// A second test of the same name gets a suffix, and would not be found in the namespace.
+	slices.Sort(seeds)
+	for _, seed := range slices.Compact(seeds) {
 		runSeed(t, seed)
 	}
 }

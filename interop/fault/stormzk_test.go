@@ -135,10 +135,11 @@ func (p *pipeliner) connect() (err error) {
 	var requests []request
 	if p.session.watches.armed {
 		// This comes first, because any other reply would raise the last zxid past a missed change.
-		requests = append(requests, request{op: proto.OpSetWatches, body: &proto.SetWatches{
+		again := &proto.SetWatches{
 			RelativeZxid: p.session.resume.LastZxidSeen,
 			DataWatches:  []string{registerPath(oneShotRegister)},
-		}})
+		}
+		requests = append(requests, request{op: proto.OpSetWatches, body: again})
 	}
 	persistent := &proto.AddWatchRequest{Path: registerPath(persistentRegister)}
 	requests = append(requests, request{op: proto.OpAddWatch, body: persistent})
@@ -168,7 +169,7 @@ func (p *pipeliner) beginSession(opened int64) error {
 		resume:    *newSessionRequest(),
 		number:    p.connection,
 		ephemeral: name,
-		abandonAt: opened + p.rand.Int64N(int64(5*sessionTimeout)),
+		abandonAt: opened + p.rand.Int64N(int64(3*sessionTimeout)),
 		listed:    []string{name},
 	}
 	p.session.resume.SessionID = p.conn.ConnectResponse.SessionID
