@@ -62,16 +62,19 @@ func (f *ConfigFiles) SaveSeen(text []byte) error {
 	if err != nil {
 		return fmt.Errorf("save a proposed configuration: %w", err)
 	}
+	if _, err := os.Stat(f.spareNewest); errors.Is(err, fs.ErrNotExist) && sameQuorums(c, f.first) {
+		return nil
+	}
 	// A server whose history lacks the proposal returns to the history's last configuration, if that
 	// is newer than the committed one. Without a committed version, that could be members that the
 	// operator has replaced in zoo.cfg since.
-	if f.unsaved != nil && !sameQuorums(c, f.first) {
+	if f.unsaved != nil {
 		if err := writeSpare(f.spareCommitted, f.unsaved); err != nil {
 			return err
 		}
 		f.unsaved = nil
 	}
-	return f.saveSpare(f.spareNewest, c)
+	return writeSpare(f.spareNewest, c)
 }
 
 // Activate writes a committed configuration to disk. See [conf.DynamicFiles.Activate]. A newer
@@ -89,10 +92,11 @@ func (f *ConfigFiles) Activate(c *quorum.Config) error {
 	f.unsaved = nil
 	if err := f.configured.Activate(c); err != nil {
 		f.warn(err)
-		update = func(path string) error { return f.saveSpare(path, c) }
-		if committed == nil && sameQuorums(c, f.first) {
+		if newest == nil && sameQuorums(c, f.first) {
 			f.unsaved = c
+			return removeSpare(f.spareCommitted)
 		}
+		update = func(path string) error { return writeSpare(path, c) }
 	}
 	// committed is only a leftover if the operator has removed the other file since.
 	isValid := newest != nil && !isNewer(committed, newest)
@@ -152,14 +156,7 @@ func (f *ConfigFiles) IsCommitted(c *quorum.Config) (bool, error) {
 // isNewer reports whether a exists and is newer than b.
 func isNewer(a, b *quorum.Config) bool { return a != nil && a.Version > b.Version }
 
-// saveSpare writes c to a file in the data directory. It creates none for the quorums of zoo.cfg.
-func (f *ConfigFiles) saveSpare(path string, c *quorum.Config) error {
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && sameQuorums(c, f.first) {
-		return nil
-	}
-	return writeSpare(path, c)
-}
-
+// writeSpare writes c to a file in the data directory.
 func writeSpare(path string, c *quorum.Config) error {
 	if err := vfs.ReplaceFile(vfs.OS, path, []byte(c.String())); err != nil {
 		return fmt.Errorf("save configuration %x: %w", int64(c.Version), err)

@@ -150,4 +150,12 @@ func TestCommittedConfigIsKeptBesideProposal(t *testing.T) {
 	cfg.Quorum.Config.Version = 0
 	must(os.Remove(f.spareNewest))
 	expect("after the operator has removed the file", 0)
+
+	// A catch-up brings an old reconfiguration before any configuration is committed.
+	must(os.Remove(f.spareCommitted))
+	f = NewConfigFiles(cfg, zaptest.NewLogger(t))
+	must(f.SaveSeen([]byte(config(1, 2).String())))
+	must(f.Activate(config(3, 7)))
+	must(f.SaveSeen([]byte(config(3, 8).String())))
+	expect("with a proposal that has the quorums of zoo.cfg", 7, 8)
 }
