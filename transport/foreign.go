@@ -10,8 +10,8 @@ import (
 // While a name does not resolve, its last known address may pass to a server of another ensemble,
 // as the address of a deleted container does. This server would then elect that one, and replace
 // its own data. ZooKeeper's protocols have no id of the ensemble, but each notification contains
-// the sender's configuration. So after dialing a peer whose lookup has failed, the mesh requires a
-// familiar host in the first notification of the connection.
+// the sender's configuration. So after dialing an address that no lookup has confirmed, the mesh
+// requires a familiar host in the first notification of the connection.
 //
 // Other connections are not checked, because the members of one ensemble may spell all their hosts
 // differently, for example while the operator replaces addresses by names.
@@ -19,7 +19,7 @@ import (
 var errOtherEnsemble = errors.New("the last known address belongs to a server of another " +
 	"ensemble: its configuration has none of this ensemble's hosts")
 
-// hasStaleAddr reports whether the peer was last dialed after a failed lookup. The caller
+// hasStaleAddr reports whether the peer was last dialed without a successful lookup. The caller
 // holds the lock.
 func (p *peer) hasStaleAddr() bool {
 	return slices.ContainsFunc(hostsOf(Peer{Addrs: p.addrs}), p.m.opts.Resolver.UsedLastKnown)
@@ -33,12 +33,19 @@ func (p *peer) checkEnsemble(c *conn, config string) error {
 		return nil // ZooKeeper 3.4 sends none, and the election reports a malformed one
 	}
 	hosts := hostsOf(ElectionPeers(parsed)...)
-	p.m.mu.Lock()
-	defer p.m.mu.Unlock()
-	if c.staleAddr && !slices.ContainsFunc(hosts, p.isFamiliar) {
-		p.m.opts.Resolver.Reject(c)
+	m := p.m
+	m.mu.Lock()
+	inDoubt := c.staleAddr && !slices.ContainsFunc(hosts, p.isFamiliar)
+	peerHosts := hostsOf(Peer{Addrs: p.addrs})
+	m.mu.Unlock()
+	// The lookup may only be slow, and confirm the address.
+	confirms := func(host string) bool { return m.opts.Resolver.Confirms(m.ctx, host, c) }
+	if inDoubt && !slices.ContainsFunc(peerHosts, confirms) {
+		m.opts.Resolver.Reject(c)
 		return errOtherEnsemble
 	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	p.namedHosts = hosts
 	return nil
 }

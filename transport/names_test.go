@@ -86,8 +86,8 @@ func TestDeletedName(t *testing.T) {
 	await("a dial when the name is back", true)
 }
 
-// TestReusedAddress lets a server take over the last known address of a peer while lookups fail.
-// Its notifications must count only if it belongs to the same ensemble.
+// TestReusedAddress lets a server take over the last known address of a peer while lookups fail or
+// hang. Its notifications must count only if it belongs to the same ensemble.
 func TestReusedAddress(t *testing.T) {
 	t.Parallel()
 	const (
@@ -96,47 +96,53 @@ func TestReusedAddress(t *testing.T) {
 		foreign = "server.1=foreign.test:1:2\nserver.2=0.0.0.0:1:2"
 	)
 	for name, test := range map[string]struct {
-		config      string
-		lookupsWork bool
-		wantHeard   bool
+		config    string
+		answer    string // to lookups; they fail unless it is an address
+		hangs     bool   // the answer comes after the notification
+		wantHeard bool
 	}{
 		"the hosts of this server":   {config: alike, wantHeard: true},
 		"the hosts that it had sent": {config: earlier, wantHeard: true},
 		"no configuration":           {wantHeard: true},
-		"renamed, with lookups":      {config: foreign, lookupsWork: true, wantHeard: true},
+		"renamed":                    {config: foreign, answer: "127.0.0.1", wantHeard: true},
+		"renamed, slow lookup":       {config: foreign, answer: "127.0.0.1", hangs: true, wantHeard: true},
 		"another ensemble":           {config: foreign},
+		"another ensemble, timeout":  {config: foreign, hangs: true},
+		"another ensemble, moved":    {config: foreign, answer: "127.0.0.2", hangs: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var lookupsFail atomic.Bool
+			var outage atomic.Bool
+			hanging, endHang := context.WithCancel(t.Context())
+			defer endHang()
 			r := sock.NewResolver(func(context.Context, string, string) ([]netip.Addr, error) {
-				if lookupsFail.Load() {
-					return nil, errors.New("no name server")
+				answer := "127.0.0.1"
+				if outage.Load() {
+					answer = test.answer
+					if test.hangs {
+						<-hanging.Done()
+					}
 				}
-				return []netip.Addr{netip.MustParseAddr("127.0.0.1")}, nil
+				a, err := netip.ParseAddr(answer)
+				return []netip.Addr{a}, err
 			}, zap.NewNop())
 			t.Cleanup(r.Close)
 			l := listenRaw(t)
 			peer := proto.HostPort{Host: "peer.test", Port: hostPort(t, l.Addr()).Port}
 			m := newMesh(t, 3, func(o *MeshOptions) { o.Resolver = r }, at(2, peer))
-			notify := func(config string) net.Conn {
-				c, n := acceptRaw(t, l), vote(1)
-				if _, err := readHello(c); err != nil {
-					t.Fatal(err)
-				}
-				n.Config = config
-				mustWrite(t, c, frame(n))
-				return c
-			}
-			first := notify(earlier)
+			first := acceptAndNotify(t, l, earlier)
 			m.received(2)
-			lookupsFail.Store(!test.lookupsWork)
-			wait.Until(t, "the result of a lookup", func() bool {
-				_, _ = r.Dialer(&net.Dialer{})(t.Context(), "no network", peer.String())
-				return r.UsedLastKnown(peer.Host) != test.lookupsWork
-			})
+			outage.Store(true)
+			if test.hangs || test.answer == "" {
+				wait.Until(t, "the use of the last known address", func() bool {
+					_, _ = r.Dialer(&net.Dialer{})(t.Context(), "no network", peer.String())
+					return r.UsedLastKnown(peer.Host)
+				})
+			}
 			_ = first.Close()
-			second := notify(test.config)
+			second := acceptAndNotify(t, l, test.config)
+			m.up(2)
+			endHang()
 			if test.wantHeard {
 				if got := m.received(2).Config; got != test.config {
 					t.Fatalf("got the configuration %q, want %q", got, test.config)
@@ -155,4 +161,16 @@ func TestReusedAddress(t *testing.T) {
 			}
 		})
 	}
+}
+
+// acceptAndNotify accepts a connection of a mesh, and sends a notification with a configuration.
+func acceptAndNotify(t *testing.T, l net.Listener, config string) net.Conn {
+	t.Helper()
+	c, n := acceptRaw(t, l), vote(1)
+	if _, err := readHello(c); err != nil {
+		t.Fatal(err)
+	}
+	n.Config = config
+	mustWrite(t, c, frame(n))
+	return c
 }

@@ -195,7 +195,7 @@ func (r *Resolver) resolve(ctx context.Context, host string) ([]netip.Addr, erro
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if addrs := n.lastKnown(); len(addrs) > 0 {
-		n.stale = n.err != nil
+		n.stale = n.err != nil || n.done == done
 		return addrs, nil
 	}
 	return nil, n.err

@@ -1,6 +1,7 @@
 package sock
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"slices"
@@ -39,9 +40,8 @@ func (r *Resolver) isDeleted(host string) bool {
 	return false
 }
 
-// UsedLastKnown reports whether the lookup of a host had failed when r last gave its addresses.
-// They may belong to another host by now. A lookup that is only slow does not count: until it fails,
-// the previous answer is no older than one from the cache of a name server.
+// UsedLastKnown reports whether the lookup of a host had failed or was still running when r last
+// gave its addresses. They may belong to another host by now.
 func (r *Resolver) UsedLastKnown(host string) bool {
 	if r == nil {
 		return false
@@ -50,6 +50,28 @@ func (r *Resolver) UsedLastKnown(host string) bool {
 	defer r.mu.Unlock()
 	n := r.names[host]
 	return n != nil && n.stale
+}
+
+// Confirms reports whether a host has the remote address of c. It waits for a running lookup.
+func (r *Resolver) Confirms(ctx context.Context, host string, c net.Conn) bool {
+	var running chan struct{}
+	r.mu.Lock()
+	n := r.names[host]
+	if n != nil {
+		running = n.done
+	}
+	r.mu.Unlock()
+	if running != nil {
+		select {
+		case <-running:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	remote, _ := netip.ParseAddr(Source(c)) // no host has the zero value
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return n != nil && n.err == nil && slices.Contains(n.addrs, remote)
 }
 
 // Reject forgets the remote address of c, which has turned out to belong to another host. Only a
