@@ -171,7 +171,7 @@ func (e *Election) Start(now proto.Millis, zxid proto.Zxid, epoch proto.Epoch) {
 }
 
 func (e *Election) startRound(now proto.Millis) {
-	e.state = proto.Looking
+	e.state, e.peers.joining = proto.Looking, false
 	e.round++
 	e.received.clear()
 	e.outOfElection.clear()
@@ -295,6 +295,7 @@ func (e *Election) PeerDown(now proto.Millis, id proto.ServerID) {
 func (e *Election) Synced(epoch proto.Epoch) {
 	if e.state != proto.Looking {
 		e.vote.Epoch = epoch
+		e.peers.joining = false
 		e.answers.clear()
 	}
 }
@@ -423,6 +424,7 @@ func (e *Election) setRole(v Vote) {
 	}
 	e.vote, e.finalizeAt, e.hadElection = v, 0, true
 	e.successor.deadline, e.obstacle = 0, Obstacle{}
+	e.peers.joining = true
 	e.answers.clear()
 }
 

@@ -27,9 +27,10 @@ const (
 const (
 	// unreachableTimeout is how long that lasts if the leader sends no heartbeats.
 	unreachableTimeout proto.Millis = 1000
-	// For a leader with heartbeats it lasts longer than the attempt to reach the next winner, and
-	// twice as long after further failures. No longer, because no other leader may be possible.
-	firstAvoidance, laterAvoidance proto.Millis = 2000, 4000
+	// avoidedLimits is how long it lasts for a leader with heartbeats, in multiples of its limit.
+	// That is enough for a few elections, and no more, because no other leader may be possible.
+	// Attempts to join other winners do not count, or two such leaders would be elected in turn.
+	avoidedLimits = 4
 	// maxDoublings is how often the time for connecting doubles.
 	maxDoublings = 4
 )
@@ -45,6 +46,7 @@ type Peers struct {
 	now      proto.Millis // the time of the caller
 	clock    proto.Millis
 	list     []*peer // ordered by id
+	joining  bool    // an election has ended, and this server has not entered the epoch yet
 }
 
 // peer is another server. Its times are those of [Peers].clock, except avoidUntil.
@@ -61,16 +63,29 @@ type peer struct {
 	delay, delayAt proto.Millis
 	faultAt        proto.Millis // round trips that began before this time do not count
 
-	failures   int          // how often in a row it was elected and could not be followed
+	hasFailed  bool         // it was elected and could not be followed
 	doublings  int          // how often the time for connecting to it has doubled
 	avoidUntil proto.Millis // this server does not vote for it before this time
 }
 
 // advance passes in the time.
 func (ps *Peers) advance(now proto.Millis) {
-	if now > ps.now {
-		ps.clock += min(now-ps.now, maxStep)
-		ps.now = now
+	if now <= ps.now {
+		return
+	}
+	if ps.joining {
+		ps.prolongAvoidance(now - ps.now)
+	}
+	ps.clock += min(now-ps.now, maxStep)
+	ps.now = now
+}
+
+// prolongAvoidance keeps the time d from counting for the avoided peers with heartbeats.
+func (ps *Peers) prolongAvoidance(d proto.Millis) {
+	for _, p := range ps.list {
+		if !p.plain && ps.now < p.avoidUntil {
+			p.avoidUntil += d
+		}
 	}
 }
 
@@ -230,12 +245,9 @@ func (ps *Peers) avoid(id proto.ServerID) {
 		p.avoidUntil = ps.now + unreachableTimeout
 		return
 	}
-	p.failures++
+	p.hasFailed = true
 	p.doublings = min(p.doublings+1, maxDoublings)
-	p.avoidUntil = ps.now + firstAvoidance
-	if p.failures > 1 {
-		p.avoidUntil = ps.now + laterAvoidance
-	}
+	p.avoidUntil = ps.now + avoidedLimits*ps.limit(p)
 }
 
 // Failed records that a role with this leader has ended before it served. Once, that may have been
@@ -244,8 +256,8 @@ func (ps *Peers) Failed(leader proto.ServerID) {
 	p := ps.get(leader)
 	switch {
 	case p == nil || p.plain || ps.now < p.avoidUntil:
-	case p.failures == 0:
-		p.failures++
+	case !p.hasFailed:
+		p.hasFailed = true
 	default:
 		ps.avoid(leader)
 	}
@@ -254,7 +266,7 @@ func (ps *Peers) Failed(leader proto.ServerID) {
 // forgive gives a peer with heartbeats another chance.
 func (ps *Peers) forgive(id proto.ServerID) {
 	if p := ps.get(id); p != nil && !p.plain {
-		p.failures, p.doublings, p.avoidUntil = 0, 0, 0
+		p.hasFailed, p.doublings, p.avoidUntil = false, 0, 0
 	}
 }
 
@@ -271,7 +283,7 @@ func (ps *Peers) reconnected(id proto.ServerID) {
 func (ps *Peers) Served(leader proto.ServerID) {
 	ps.forgive(leader)
 	for _, p := range ps.list {
-		p.failures, p.doublings = 0, 0
+		p.hasFailed, p.doublings = false, 0
 	}
 }
 

@@ -119,6 +119,30 @@ func blockedQuorumPort(t testing.TB) {
 	}
 }
 
+// If only one server can be reached on its quorum port, that one comes to lead. The others must not
+// be elected in turn, however long the attempts to connect to them take.
+func oneOpenQuorumPort(t testing.TB) {
+	for seed := range uint64(6) {
+		s := newScript(t, seed, func(o *Options) {
+			o.Voters = 3 + 2*int(seed%2)
+			o.Tick, o.SyncLimit, o.InitLimit, o.SessionTimeout = 2000, 5, 10, 30_000
+		})
+		s.write(s.clients[0], 0)
+		s.RunUntil(s.now + Second)
+		for _, h := range s.hosts { // a recent delay raises the time for connecting
+			h.Pause()
+			s.RunUntil(s.now + 450*Millisecond)
+			h.Resume()
+			s.RunUntil(s.now + 200*Millisecond)
+		}
+		open := s.others(s.currentLeader())[0]
+		for _, h := range s.others(open) {
+			h.blockQuorumPort()
+		}
+		s.requireCommit(Time(s.o.Voters) * 5 * Second)
+	}
+}
+
 // The hub of a star is elected. If its history is too old for that, it knows why.
 func star(t testing.TB) {
 	for _, isBehind := range []bool{false, true} {
@@ -220,6 +244,7 @@ func init() {
 		{"no panic", noPanic, []string{"FollowerPanics", "OwnPauseCounts"}},
 		{"slow network", slowNetwork, []string{"FixedLimit"}},
 		{"blocked quorum port", blockedQuorumPort, []string{"DeadLinkIgnored"}},
+		{"one open quorum port", oneOpenQuorumPort, []string{"AvoidedInTurn"}},
 		{"star", star, []string{"NeverStandsBack", "EndNotPassedOn", "NeedsQuorumOfWords"}},
 		{"leader without followers", leaderWithoutFollowers, []string{"LeaderIgnoresSilence"}},
 		{"dead link of the last follower", deadLinkOfLastFollower, nil},

@@ -9,6 +9,8 @@ var heartbeatBugs = []Bug{
 		alsoIf("election/reach.go", `e.verifier.HasQuorum(e.matching)`, `here`)),
 	bug("OwnPauseCounts", "a server holds the time of its own pause against the others",
 		instead("election/peers.go", `min(now-ps.now, maxStep)`, `now - ps.now`)),
+	bug("AvoidedInTurn", "a failed winner is elected again after the attempt to join the next one",
+		skip("election/peers.go", `p.avoidUntil += d`)),
 	bug("FixedLimit", "the limit for silence does not follow the round trip",
 		skip("election/peers.go", `p.delay, p.delayAt = d, ps.clock`)),
 	bug("PlainLeaderIsSilent", "a leader without heartbeats is taken for silent",
