@@ -33,7 +33,7 @@ func (e *Election) SetEnded(l proto.Leadership) { e.ended = l }
 type Obstacle struct {
 	// Unreachable are the voters that do not vote, or that it does not reach in both directions.
 	Unreachable quorum.Set
-	// Ahead are the voters that have a newer history, and stand back themselves.
+	// Ahead are the voters that have a newer history, and stand back themselves or have weight 0.
 	Ahead quorum.Set
 }
 
@@ -59,7 +59,7 @@ func (e *Election) findObstacle() (o Obstacle) {
 		switch {
 		case e.isAbsent(id) || e.peers.cannotReach(id, e.id):
 			o.Unreachable.Add(id)
-		case h != nil && h.StandsBack && e.isOlderThan(h.Epoch, h.Zxid):
+		case h != nil && e.cannotWin(id, h) && e.isOlderThan(h.Epoch, h.Zxid):
 			o.Ahead.Add(id)
 		default:
 			followers.Add(id)
@@ -70,6 +70,11 @@ func (e *Election) findObstacle() (o Obstacle) {
 		return Obstacle{}
 	}
 	return o
+}
+
+// cannotWin reports whether a peer with the heartbeat h takes part in an election without a chance.
+func (e *Election) cannotWin(id proto.ServerID, h *proto.Heartbeat) bool {
+	return h.StandsBack || (h.State == proto.Looking && e.verifier.Weight(id) == 0)
 }
 
 // isOlderThan reports whether this server's history is older than the given one.

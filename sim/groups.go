@@ -99,7 +99,23 @@ func (c *client) changeGroups(rnd random) {
 	if !rnd.chance(4) {
 		setGroups(rnd, &next)
 	}
+	if raisesZeroWeight(c.w.check.config, &next) {
+		c.changeGroups(rnd)
+		return
+	}
 	c.w.tracef("client %d requests\n%v", c.index, &next)
-	r := proto.ReconfigRequest{CurConfigID: -1, NewMembers: []byte(next.String())}
+	r := proto.ReconfigRequest{
+		CurConfigID: int64(c.w.check.config.Version),
+		NewMembers:  []byte(next.String()),
+	}
 	c.send(request{op: proto.OpReconfig}, r.Append(nil))
+}
+
+// raisesZeroWeight reports whether a change gives a weight to a voter that has none. If it is
+// interrupted, ZAB may allow no leader, so the manual advises two steps through an observer
+// (docs/recovery.md#there-is-no-leader).
+func raisesZeroWeight(from, to *quorum.Config) bool {
+	return slices.ContainsFunc(from.Voters().IDs(), func(id proto.ServerID) bool {
+		return !canLead(from, id) && weightOf(to, id) > 0
+	})
 }

@@ -22,14 +22,7 @@ import (
 func (w *World) recoverSurvivor(x *disaster) {
 	h := w.hosts[x.random.intn(w.o.Voters)]
 	h.restoreDisk(x.copies[h.index])
-	if err := h.recoverDisk(); err != nil {
-		w.recordFailure("server %d cannot be recovered: %v", h.id, err)
-		return
-	}
-	w.check.count("survivors recovered")
-	alone := &quorum.Config{Members: []quorum.Member{*w.config.Member(h.id)}}
-	h.config, w.check.config = alone, alone
-	if !w.startAndServe([]*Host{h}) {
+	if !w.continueAlone(h) {
 		return
 	}
 	old := w.hosts[(h.index+1)%len(w.hosts)]
@@ -61,6 +54,19 @@ func (w *World) recoverSurvivor(x *disaster) {
 		w.RunUntil(w.now + 2*Second)
 	}
 	w.startAndServe(w.hosts)
+}
+
+// continueAlone makes a stopped server the only member of a new ensemble, and reports whether it
+// serves.
+func (w *World) continueAlone(h *Host) bool {
+	if err := h.recoverDisk(); err != nil {
+		w.recordFailure("server %d cannot be recovered: %v", h.id, err)
+		return false
+	}
+	w.check.count("survivors recovered")
+	alone := &quorum.Config{Members: []quorum.Member{*w.config.Member(h.id)}}
+	h.config, h.lastSeenConfig, w.check.config = alone, nil, alone
+	return w.startAndServe([]*Host{h})
 }
 
 // recoverDisk gives a stopped server a new disk with the first state of a new ensemble.

@@ -8,6 +8,7 @@ import (
 	"zebu/election"
 	"zebu/internal/incident"
 	"zebu/proto"
+	"zebu/quorum"
 )
 
 // noCandidate is a key in env.Problems.
@@ -73,7 +74,7 @@ func (s *Set) reportObstacle(now proto.Millis) {
 	case w.obstacleSince == 0:
 		w.obstacleSince = now
 	case now-w.obstacleSince >= obstacleDelay:
-		text = describeObstacle(o)
+		text = describeObstacle(o, s.member.Config())
 	}
 	changed := s.env.Problems.Set(noCandidate, text)
 	if changed && text != "" {
@@ -84,15 +85,31 @@ func (s *Set) reportObstacle(now proto.Millis) {
 	}
 }
 
-func describeObstacle(o *election.Obstacle) string {
+func describeObstacle(o *election.Obstacle, config *quorum.Config) string {
+	var weightless, cutOff quorum.Set
+	for _, id := range o.Ahead.IDs() {
+		if config.Voters().Has(id) && config.Verifier().Weight(id) == 0 {
+			weightless.Add(id)
+		} else {
+			cutOff.Add(id)
+		}
+	}
 	text := "it has no leader, and no quorum can follow it"
 	if o.Unreachable.Len() > 0 {
 		text += fmt.Sprintf("; the servers %v are silent, cannot reach it or do not vote",
 			o.Unreachable)
 	}
-	if o.Ahead.Len() > 0 {
+	if cutOff.Len() > 0 {
 		text += fmt.Sprintf("; the servers %v have a newer history, which it must not overwrite, "+
-			"and no quorum can follow them either", o.Ahead)
+			"and no quorum can follow them either", cutOff)
+	}
+	if weightless.Len() > 0 {
+		text += fmt.Sprintf("; the servers %v have a newer history, which it must not overwrite, "+
+			"and cannot lead because their weight is 0", weightless)
+	}
+	if o.Unreachable.Len()+cutOff.Len() == 0 {
+		return text + ". A change of the weights was interrupted; " +
+			"see docs/recovery.md#there-is-no-leader"
 	}
 	return text + ". Check the network between the servers, on both ports"
 }
