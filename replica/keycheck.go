@@ -71,6 +71,9 @@ type keyRounds struct {
 	// doubt is the last zxid at which a learner began to differ. Reports from before it say nothing
 	// about the leader's keys, because the leader may have gone wrong since.
 	doubt proto.Zxid
+	// sent is the last digest that the leader has sent. changed is the last one that has replaced
+	// another for the same zxid.
+	sent, changed keyVersion
 	// lastLeaseTxn is the last zxid that was proposed before the leases were paused.
 	lastLeaseTxn proto.Zxid
 }
@@ -297,11 +300,15 @@ func (m *Member) reporters() []proto.ServerID {
 }
 
 func (m *Member) sendDigest() {
-	m.keys.leading.digestDue = false
+	rounds, now := &m.keys.leading, keyVersion{m.r.Reached(), m.r.kv.store.Digest()}
+	if now.contradicts(rounds.sent) {
+		rounds.changed = now
+	}
+	rounds.sent, rounds.digestDue = now, false
 	p := askPacket(proto.Ask{
 		Kind:  askLeaderDigest,
-		ID:    int64(m.r.Reached()),
-		Value: int64(m.r.kv.store.Digest()),
+		ID:    int64(now.zxid),
+		Value: int64(now.digest),
 	})
 	for _, id := range m.reporters() {
 		m.leader.Send(id, p)

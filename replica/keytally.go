@@ -15,12 +15,17 @@ type keyTally struct {
 	incomplete bool
 }
 
+// keyVersion is the digest of a key space at a zxid.
+type keyVersion struct {
+	zxid   proto.Zxid
+	digest uint64
+}
+
+// contradicts reports whether two versions have different keys at the same zxid.
+func (v keyVersion) contradicts(o keyVersion) bool { return v.zxid == o.zxid && v != o }
+
 // tallyKeys counts the reports of the given learners.
 func (m *Member) tallyKeys(learners []proto.ServerID) (t keyTally) {
-	type version struct {
-		zxid   proto.Zxid
-		digest uint64
-	}
 	rounds := &m.keys.leading
 	committed, lastSeen := m.leader.Configs()
 	rule := quorum.NewJoint(committed.Verifier(), lastSeen.Verifier())
@@ -28,12 +33,12 @@ func (m *Member) tallyKeys(learners []proto.ServerID) (t keyTally) {
 
 	same := quorum.NewSet(m.o.ID)
 	reported := quorum.NewSet(m.o.ID)
-	groups := map[version]quorum.Set{}
-	now := version{m.r.Reached(), m.r.kv.store.Digest()}
+	groups := map[keyVersion]quorum.Set{}
+	now := keyVersion{m.r.Reached(), m.r.kv.store.Digest()}
 	var differsAt proto.Zxid
 	for _, id := range learners {
 		r := rounds.reports[id]
-		v := version{r.zxid, r.digest}
+		v := keyVersion{r.zxid, r.digest}
 		if r.differs {
 			groups[v] = groups[v].Union(quorum.NewSet(id))
 			if rule.HasQuorum(groups[v]) {
@@ -41,7 +46,7 @@ func (m *Member) tallyKeys(learners []proto.ServerID) (t keyTally) {
 			}
 		}
 		// An agreement is also out of date if the leader's keys have changed without a transaction.
-		outdated := !r.differs && v.zxid == now.zxid && v != now
+		outdated := !r.differs && (v.contradicts(now) || v.contradicts(rounds.changed))
 		if r.zxid == 0 || outdated || !voters.Has(id) {
 			continue
 		}

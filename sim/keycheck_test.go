@@ -258,3 +258,26 @@ func TestOldReportsDoNotCount(t *testing.T) {
 		t.Error("the right keys were replaced")
 	}
 }
+
+// A follower has agreed with the leader's keys before they went wrong at the same zxid. That must
+// not make them the keys of a quorum, even after further transactions.
+func TestOldAgreementStaysOutdated(t *testing.T) {
+	s := newKeyScript(t, 1, nil)
+	leader, c := s.currentLeader(), s.clients[0]
+	witness, late := s.others(leader)[0], s.others(leader)[1]
+	s.users[0].idle = true
+	s.move(c, leader)
+	s.await("the end of the leases", func() bool { return s.users[0].op == nil && leasesEnded(s.hosts) })
+	s.RunUntil(s.now + Second)
+
+	s.Cut(late.node, leader.node)
+	s.spoil(leader, "alone")
+	s.awaitKeys(replica.KeysUnchecked, leader)
+	s.write(c, 0)
+	s.RunUntil(s.now + 400*Millisecond)
+	if spoiled(witness) {
+		t.Fatalf("server %d has got the leader's wrong keys, want its own", witness.id)
+	}
+	s.HealAll()
+	s.await("the repair", func() bool { return !slices.ContainsFunc(s.hosts, spoiled) })
+}
