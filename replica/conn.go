@@ -82,6 +82,9 @@ type Output struct {
 
 // Busy reports whether the connection has unfinished writes, or reads that wait for them. If so, a
 // read must be submitted instead of run at once.
+//
+// Deprecated: count the submitted requests that have no reply, as the server does. Busy misses
+// replies that are held back.
 func (c *Conn) Busy() bool {
 	return c.submitted != c.completed || len(c.queue) > 0
 }

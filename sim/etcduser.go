@@ -169,12 +169,8 @@ func (u *etcdUser) txn(key []byte) *pb.TxnRequest {
 	return q
 }
 
-// answerEtcd passes responses and watch events to the users.
+// answerEtcd passes the results of calls to the users.
 func (h *Host) answerEtcd() {
-	h.w.etcd.recordService(h)
-	for _, d := range h.rep.TakeEtcdWatchResponses() {
-		h.w.etcd.received(h, d)
-	}
 	for _, c := range h.rep.TakeCalls() {
 		op, ok := c.Handle.(*etcdOp)
 		if !ok {
@@ -189,6 +185,14 @@ func (h *Host) answerEtcd() {
 		u.op = nil
 		u.done++
 		h.w.after(h.w.o.Think+Time(h.w.intn(int(maxEtcdPause))), u.sendRequest)
+	}
+}
+
+// sendEtcdEvents passes the responses of watches to their users.
+func (h *Host) sendEtcdEvents() {
+	h.w.etcd.recordService(h)
+	for _, d := range h.rep.TakeEtcdWatchResponses() {
+		h.w.etcd.received(h, d)
 	}
 }
 

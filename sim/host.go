@@ -8,7 +8,6 @@ import (
 	"syscall"
 
 	"zebu/internal/data/history"
-	"zebu/internal/data/voting"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -95,6 +94,7 @@ type Host struct {
 	runScheduled  bool
 	scheduledRun  func()       // calls runMember unless the process has ended
 	wakeAt        proto.Millis // when the member needs the next tick, or 0
+	touchedAt     proto.Millis // when the replica last learned of its clients' activity
 	alarm         proto.Millis // time of the scheduled check of wakeAt, or 0
 }
 
@@ -224,7 +224,9 @@ func (h *Host) start() {
 	h.m = replica.NewMember(h.memberOptions(), h.rep, d)
 	h.lastSnapshot, h.logged = h.rep.Applied(), h.rep.Applied()
 	h.entered, h.role = d.CurrentEpoch, proto.Looking
+	h.touchedAt = 0
 	h.input(h.m.Start)
+	h.scheduleTick()
 }
 
 func (h *Host) replicaOptions() replica.Options {
@@ -540,72 +542,6 @@ func (h *Host) later(d Time, do func()) {
 	})
 }
 
-// input calls do, which passes an input to the member, and schedules runMember.
-func (h *Host) input(do func()) {
-	if h.paused {
-		h.onResume = append(h.onResume, func() { h.input(do) })
-	} else if h.advanceClock() {
-		do()
-		h.scheduleRun()
-	}
-}
-
-// advanceClock passes the time to the member. It reports whether the process accepts an input now.
-// The caller must have checked that it is not paused, and must call [Host.scheduleRun] after the
-// input.
-func (h *Host) advanceClock() bool {
-	if !h.up || h.m == nil {
-		return false
-	}
-	h.m.Advance(h.clock())
-	return true
-}
-
-// scheduleRun sends pending replies and schedules a call of runMember.
-func (h *Host) scheduleRun() {
-	h.flush()
-	if !h.runScheduled {
-		h.runScheduled = true
-		h.w.after(Time(h.w.intn(int(h.w.o.Turn)+1)), h.scheduledRun)
-	}
-}
-
-// runMember carries out the member's outputs until there are no more.
-func (h *Host) runMember() {
-	h.runScheduled = false
-	h.m.Advance(h.clock())
-	h.m.Tick()
-	h.askOracle()
-	wake, err := h.m.Run(memberIO{h})
-	if err == nil {
-		err = h.m.CheckInvariants()
-	}
-	switch {
-	case errors.Is(err, errHostEnded), h.w.failure != "":
-		return
-	case err != nil:
-		h.w.recordFailure("server %d: %v", h.id, err)
-		return
-	}
-	if h.m.KeyState().Differs() && !h.w.keysMayDiffer {
-		h.w.recordFailure("server %d has found that its etcd keys differ", h.id)
-	}
-	h.wake(wake)
-	if h.rep.HasReadyRequests() {
-		h.rep.AnswerReadyRequests()
-	}
-	h.flush()
-	if v := h.m.Voting(); v != h.voting {
-		h.voting = v
-		if !h.handleDiskError(voting.Save(h.store, v)) {
-			return
-		}
-	}
-	h.write()
-	h.w.check.checkLooking(h)
-	h.w.check.checkProposedConfig(h)
-}
-
 // askOracle asks the oracle at regular intervals.
 func (h *Host) askOracle() {
 	if h.w.o.Oracle && h.m.AsksOracle() {
@@ -640,67 +576,6 @@ func (w *World) resetOracleIfBothServe() {
 	}
 	w.oracleGrantedTo = 0
 	w.check.count("reunions")
-}
-
-// deliver lets the member apply transactions one at a time, so that the checkers see each state.
-func (h *Host) deliver() {
-	for more := true; more; {
-		before := h.rep.Applied()
-		var err error
-		if more, err = h.m.Deliver(1); err != nil {
-			h.w.recordFailure("server %d: deliver: %v", h.id, err)
-			return
-		}
-		if h.rep.Applied() != before {
-			h.w.check.checkApplied(h, before)
-			h.w.etcd.checkState(h)
-		}
-		h.storeEtcd()
-		h.flush()
-	}
-	if h.w.oracleGrantedTo != 0 {
-		h.w.resetOracleIfBothServe()
-	}
-	h.w.check.checkServing(h)
-	if h.m.Serving() {
-		h.lost, h.keysChanged = false, false
-	}
-	h.snapshot()
-}
-
-// wake schedules the member's next tick.
-func (h *Host) wake(at proto.Millis) {
-	h.wakeAt = at
-	if at != 0 && (h.alarm == 0 || at < h.alarm) {
-		h.setAlarm()
-	}
-}
-
-// setAlarm schedules a check of wakeAt. If wakeAt is later by then, it schedules another check. So
-// many changes of wakeAt need only one event.
-func (h *Host) setAlarm() {
-	at := h.wakeAt
-	h.alarm = at
-	h.later(h.until(at), func() {
-		switch {
-		case h.alarm != at: // an earlier check was scheduled since
-		case h.wakeAt == 0:
-			h.alarm = 0
-		case h.mono() < h.wakeAt:
-			h.setAlarm()
-		default:
-			h.alarm = 0
-			h.input(func() {})
-		}
-	})
-}
-
-// flush sends the replica's replies and events to clients.
-func (h *Host) flush() {
-	outs, buf := h.rep.Outputs()
-	sendOutputs(outs, buf)
-	h.rep.LendBuffer(buf[:0])
-	h.answerEtcd()
 }
 
 // snapshot starts a snapshot if it is time for one.

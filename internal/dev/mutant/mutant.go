@@ -33,7 +33,8 @@ type ServerTest struct{ Package, Name string }
 // ServerTests has the bugs in parts of a server that the simulation does not run, and for each the
 // test that finds it.
 var ServerTests = map[string]ServerTest{
-	"WatchSetAfterRead": {"zebu/server", "TestWatchesMissNoChange"},
+	"ReaderOvertakesWrite": {"zebu/server", "TestOrderUnderConcurrency"},
+	"WatchSetAfterRead":    {"zebu/server", "TestWatchesMissNoChange"},
 }
 
 // Known reports whether a bug has this name.
