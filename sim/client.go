@@ -324,7 +324,8 @@ func (c *client) scheduleRequest() {
 		return
 	}
 	c.requestScheduled = true
-	c.w.after(c.w.o.Think/2+Time(c.w.intn(int(c.w.o.Think)+1)), func() {
+	think := c.w.thinkTime()
+	c.w.after(think/2+Time(c.w.intn(int(think)+1)), func() {
 		c.requestScheduled = false
 		if !c.ready || c.idle {
 			return

@@ -18,6 +18,9 @@ func (h *Host) queue(writes []zab.Write) {
 		if w.Kind == zab.AppendTxn {
 			h.w.check.checkLogged(h, w.Txn)
 		}
+		if w.Kind == zab.SaveConfig && h.m.Serving() {
+			h.w.reach(inReconfiguration, h)
+		}
 		h.writes = append(h.writes, w)
 	}
 }
@@ -28,8 +31,7 @@ func (h *Host) write() {
 		return
 	}
 	h.writing = true
-	hang := max(0, h.hangsUntil-h.w.now)
-	h.later(hang+h.w.o.Fsync/2+Time(h.w.intn(int(h.w.o.Fsync)+1)), h.finishWrite)
+	h.later(h.syncTime(), h.finishWrite)
 }
 
 // HangDisk makes the writes that begin within the time d wait until its end.
@@ -164,6 +166,9 @@ func (h *Host) configure(c *quorum.Config) {
 	}
 	if h.role != proto.Leading && c.Version > h.w.check.config.Version {
 		h.w.recordFailure("server %d: configuration %s is not committed", h.id, lazyZxid(c.Version))
+	}
+	if h.role == proto.Leading && h.w.o.allEtcd {
+		h.w.countEtcdChange(h.config, c)
 	}
 	h.config = c
 	if h.lastSeenConfig != nil && h.lastSeenConfig.Version <= c.Version {

@@ -58,6 +58,9 @@ func (u *etcdUser) sendRequest() {
 	if u.idle || w.failure != "" {
 		return
 	}
+	if h.isSpare { // no user knows of it
+		h = w.hosts[w.intn(w.o.Voters)]
+	}
 	if !h.up || h.m == nil || h.paused {
 		u.start()
 		return

@@ -1,20 +1,24 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/replica"
 )
 
-// injectFault causes a fault. If long is true, it lasts longer.
-func (w *World) injectFault(f *Fault, long bool) {
+// causeFault causes a fault. It hits the victim, or a random server if that is nil.
+func (w *World) causeFault(f *Fault, long bool, victim *Host) {
 	r := newRandom(f.salt, w.seed)
 	h, o := r.host(w), r.host(w)
 	if r.chance(3) {
 		h = w.leader(r)
 	}
+	h = cmp.Or(victim, h)
 	until := Time(r.intn(int(Second)))
 	if long || r.chance(8) {
 		until = Time(r.intn(int(10 * Second)))
@@ -45,18 +49,10 @@ func (w *World) injectFault(f *Fault, long bool) {
 		w.moveClients(r, h)
 	case ClockDrift:
 		h.nextClockRate = Time(950 + r.intn(101))
-	case DiskError:
-		h.opsUntilFault, h.faultOp = 1+r.intn(100), ""
-		// Choose a rare operation, which would otherwise hardly ever fail.
-		if r.chance(2) {
-			ops := []vfs.Op{
-				vfs.OpTruncate, vfs.OpRemove, vfs.OpRename, vfs.OpSyncDir, vfs.OpSync, vfs.OpCreate,
-			}
-			h.opsUntilFault, h.faultOp = 1, ops[r.intn(len(ops))]
-		}
-	case FullDisk:
-		h.full = true
-		w.after(until, func() { h.full = false })
+	case DiskError, FullDisk, hangingDisk, nearlyFullDisk:
+		w.injectDiskFault(f.Kind, r, h, until)
+	case leaderMove:
+		w.moveLeader(h)
 	case BitFlip:
 		w.injectBitFlip(r, h, until)
 	case AddressChange:
@@ -73,6 +69,42 @@ func (w *World) injectFault(f *Fault, long bool) {
 		w.disaster = &disaster{kind: f.Kind, random: r}
 	default:
 		w.injectNetworkFault(f.Kind, r, h, o, until)
+	}
+}
+
+// injectDiskFault causes a fault of a disk that keeps its data.
+func (w *World) injectDiskFault(k Kind, r random, h *Host, until Time) {
+	switch k {
+	case DiskError:
+		h.opsUntilFault, h.faultOp = 1+r.intn(100), ""
+		// Choose a rare operation, which would otherwise hardly ever fail.
+		if r.chance(2) {
+			ops := []vfs.Op{
+				vfs.OpTruncate, vfs.OpRemove, vfs.OpRename, vfs.OpSyncDir, vfs.OpSync, vfs.OpCreate,
+			}
+			h.opsUntilFault, h.faultOp = 1, ops[r.intn(len(ops))]
+		}
+	case FullDisk:
+		h.full = true
+		w.after(until, func() { h.full = false })
+	case hangingDisk:
+		h.HangDisk(until)
+	case nearlyFullDisk:
+		h.avoidLeading(true)
+		w.after(until, func() { h.avoidLeading(false) })
+	}
+}
+
+// avoidLeading tells a member whether its disk is almost full.
+func (h *Host) avoidLeading(applies bool) {
+	h.input(func() { h.m.AvoidLeading(replica.DiskFull, applies) })
+}
+
+// moveLeader asks the leader to transfer its leadership.
+func (w *World) moveLeader(to *Host) {
+	if h := w.newestLeader(); h != nil {
+		w.tracef("server %d is asked to transfer leadership to %d", h.id, to.id)
+		h.input(func() { h.m.Call(&replica.Call{Kind: replica.TransferLeadership, To: to.id}) })
 	}
 }
 
@@ -105,6 +137,9 @@ func (w *World) injectNetworkFault(k Kind, r random, h, o *Host, until Time) {
 		})
 	case BrokenConnection:
 		w.breakConnection(r, h, o)
+	case blockedPort:
+		h.blockQuorumPort()
+		w.after(until, h.openQuorumPort)
 	}
 }
 
@@ -197,19 +232,32 @@ func (w *World) injectBitFlip(r random, h *Host, until Time) {
 }
 
 // canLoseDisk reports whether the ensemble can survive the loss of a server's disk now. All other
-// servers must have their disks and form a quorum.
+// servers must have their disks and form a quorum. One that has never had a history does not vote,
+// because it cannot tell that from a lost disk.
 func (w *World) canLoseDisk(h *Host) bool {
 	var others quorum.Set
 	for _, o := range w.hosts {
-		if o.lost || o.keysChanged || o.corrupt != "" {
+		if o.isDamaged() {
 			return false
 		}
-		if o != h {
+		if o != h && o.hasHistory() {
 			others.Add(o.id)
 		}
 	}
-	return w.o.Reconfigure == 0 && hasQuorum(w.config, others)
+	if w.o.Reconfigure == 0 {
+		return hasQuorum(w.config, others)
+	}
+	// Whatever the next members are, three or more voters can do without one of them.
+	keepsVoters := w.o.keepsVoters && w.o.Voters >= keptVoters && len(w.hosts) > keptVoters
+	isEmpty := func(o *Host) bool { return o != h && o.mayBeMember() && !o.hasHistory() }
+	return keepsVoters && !h.isSpare && !slices.ContainsFunc(w.hosts, isEmpty)
 }
+
+// isDamaged reports whether a server has lost data, or may find that it has.
+func (h *Host) isDamaged() bool { return h.lost || h.keysChanged || h.corrupt != "" }
+
+// hasHistory reports whether a server has completed its first synchronisation.
+func (h *Host) hasHistory() bool { return h.entered > 0 && !h.voting.AwaitsHistory }
 
 // moveClients makes clients leave their servers. Sometimes it first makes one server slow, and also
 // makes observers leave their masters. Requests to the slow server may then reach the leader after
@@ -252,8 +300,23 @@ func (w *World) moveObservers() {
 	}
 }
 
+// keptVoters is the number of voters that Options.keepsVoters protects.
+const keptVoters = 3
+
+// changingHost returns a server whose membership may change.
+func (w *World) changingHost(r random) *Host {
+	if w.o.keepsVoters && len(w.hosts) > keptVoters {
+		return w.hosts[keptVoters+r.intn(len(w.hosts)-keptVoters)]
+	}
+	return r.host(w)
+}
+
 // reconfigure makes a client with permission request a new configuration.
 func (w *World) reconfigure(r random) {
+	if w.o.allEtcd {
+		w.changeEtcdMember(r, w.changingHost(r))
+		return
+	}
 	c := w.clients[r.intn(len(w.clients))]
 	if c.user != super {
 		c = w.clients[0]
@@ -270,7 +333,7 @@ func (c *client) reconfig(rnd random) {
 		c.changeGroups(rnd)
 		return
 	}
-	h := rnd.host(w)
+	h := w.changingHost(rnd)
 	r := proto.ReconfigRequest{CurConfigID: -1, JoiningServers: []byte{}, LeavingServers: []byte{}}
 	if rnd.chance(3) {
 		r.LeavingServers = fmt.Append(nil, h.id)

@@ -6,7 +6,6 @@ import (
 
 	"zebu/internal/dev/level"
 	"zebu/proto"
-	"zebu/replica"
 )
 
 // handOverScenarios are about members that avoid leading, and about disks that hang.
@@ -27,10 +26,6 @@ func newUsualScript(t testing.TB, voters int) *script {
 	return newScript(t, 1, func(o *Options) {
 		o.Voters, o.Tick, o.InitLimit, o.SyncLimit, o.SessionTimeout = voters, 2000, 10, 5, 40_000
 	})
-}
-
-func (h *Host) avoidLeading(applies bool) {
-	h.input(func() { h.m.AvoidLeading(replica.DiskFull, applies) })
 }
 
 // doWithin fails if do takes longer than limit.

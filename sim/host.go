@@ -23,11 +23,16 @@ const wallBase proto.Millis = 1_700_000_000_000
 
 // Host is a server: a machine with a disk, and a process while it is up.
 type Host struct {
-	w        *World
-	id       proto.ServerID
-	index    int // among the servers
-	node     int // its number in the network
-	observer bool
+	w         *World
+	id        proto.ServerID
+	index     int // among the servers
+	node      int // its number in the network
+	observer  bool
+	isSpare   bool // it must be added before it can start
+	isInvited bool // a member has been asked to add it
+
+	diskDelay Time   // added to each sync
+	linkDelay []Time // added to each message, by the index of its receiver
 
 	disk *vfs.Crashing
 	// The disk was replaced with an empty one, so its history may be incomplete.
@@ -108,8 +113,10 @@ func newHost(w *World, index int) *Host {
 		node:      index,
 		observer:  index >= w.o.Voters,
 	}
+	h.isSpare = w.config.Member(h.id) == nil
 	h.emptyDisk()
 	n := w.o.Voters + w.o.Observers
+	h.linkDelay = make([]Time, n)
 	h.links = make([]*link, n)
 	h.pendingVotes = make([]*proto.Notification, n)
 	h.oldAddressUntil = make([]Time, n)
@@ -175,7 +182,7 @@ func (h *Host) clock() replica.Clock {
 
 // start starts the process.
 func (h *Host) start() {
-	if h.up || h.keptOff {
+	if h.up || h.keptOff || h.isSpare {
 		return
 	}
 	w := h.w
@@ -240,12 +247,14 @@ func (h *Host) replicaOptions() replica.Options {
 		ReapPerCheck:      100,
 		StrictDigest:      true,
 		Znode: znode.Options{
-			Reconfig:      h.w.o.Reconfigure > 0,
+			Reconfig:      h.w.o.Reconfigure > 0 || h.w.o.allEtcd,
 			ExtendedTypes: h.w.o.Reaping,
 			Keeper:        h.w.o.Keeper&(1<<h.id) != 0,
 			MaxBuffer:     1 << 20,
 		},
 		Etcd:          h.w.o.EtcdUsers > 0,
+		AllEtcd:       h.w.o.allEtcd,
+		SyncLimit:     h.w.o.SyncLimit,
 		LocalSessions: h.w.o.LocalSessions,
 		UpgradeLocal:  h.w.o.LocalSessions,
 	}
@@ -274,7 +283,8 @@ func (h *Host) memberOptions() replica.MemberOptions {
 		ID:              h.id,
 		Committed:       h.config,
 		LastSeen:        h.lastSeenConfig,
-		Reconfig:        o.Reconfigure > 0,
+		Reconfig:        o.Reconfigure > 0 || o.allEtcd,
+		Rules:           quorum.Rules{MultiAddress: o.allEtcd},
 		SendWindow:      o.SendWindow,
 		LogSync:         o.LogSync,
 		MaxNotification: o.MaxNotification,
@@ -419,6 +429,12 @@ func (h *Host) LoseDisk() {
 	h.emptyDisk()
 	h.diskReplaced, h.lost, h.logged, h.entered, h.corrupt = true, true, 0, 0, ""
 	h.epochs = epochRecord{}
+	if current := h.w.check.config; h.w.o.hasSpares() && current.Member(h.id) != nil {
+		h.config, h.lastSeenConfig = current, nil // it was on the disk; the others tell it again
+	}
+	if h.w.o.Reconfigure > 0 {
+		h.w.check.count("disks lost while members change")
+	}
 }
 
 // replaceDisk replaces the disk when a server reports a damaged file, as an operator does.

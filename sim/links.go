@@ -50,6 +50,9 @@ func (h *Host) setRole(r *replica.Role) {
 		}
 		h.dial(r.Leader, h.roleChanges, w.now+Time(limit)*Millisecond)
 	}
+	if r.State == proto.Looking {
+		w.reach(inElection, h)
+	}
 	if w.hooks.role != nil {
 		w.hooks.role(h)
 	}
@@ -183,6 +186,7 @@ func (l *link) receive(m any) {
 		h.epochs.leaderEpoch = p.Zxid.Epoch()
 	}
 	if h.advanceClock() {
+		h.w.reach(momentOf(p.Type), h)
 		h.m.Recv(l.id, *p)
 		h.scheduleRun()
 	}
@@ -221,6 +225,7 @@ func (l *link) load(s *snapshot) {
 	if !h.up {
 		return
 	}
+	w.reach(inSnapshot, h)
 	h.input(func() { h.m.Recv(l.id, s.packet) })
 	l.loading = true
 	h.later(Time(w.intn(int(100*Millisecond))), func() {
@@ -272,6 +277,9 @@ func (h *Host) sendMessage(m *zab.Message) {
 	}
 	p := m.Packet
 	h.w.check.checkSentPacket(h, &p)
+	if p.Type == proto.PacketLeaderInfo && h.w.o.allEtcd {
+		h.w.check.checkAdmitted(h, m.To)
+	}
 	if h.w.hooks.sending != nil {
 		h.w.hooks.sending(h, &p)
 	}

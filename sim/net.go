@@ -133,8 +133,8 @@ func (w *World) latency(from, to int) Time {
 	if w.intn(64) == 0 {
 		l *= 8
 	}
-	if factor := w.slow[from][to]; factor > 1 {
-		l *= factor
+	if factor, delay := w.slow[from][to], w.linkDelay(from, to); factor > 1 || delay > 0 {
+		l = l*max(1, factor) + delay
 		w.slowUntil = max(w.slowUntil, w.now+l)
 	}
 	return l

@@ -63,7 +63,7 @@ func (w *World) operate(k Kind, r random, h *Host, until Time) {
 	case !w.canLoseDisk(h):
 	case k == WipedDisk:
 		w.wipe(h, r.chance(2), until)
-	case k == OldDisk:
+	case k == OldDisk && w.o.Reconfigure == 0: // the copy would have forgotten changes of members
 		old := h.copyDisk()
 		w.after(until, func() { w.restoreWhenSafe(h, old) })
 	}
@@ -85,7 +85,7 @@ func (w *World) wipe(h *Host, keepKeys bool, until Time) {
 			empty.Add(o.id)
 		}
 	}
-	if hasQuorum(w.config, empty) {
+	if hasQuorum(w.config, empty) || (w.o.Reconfigure > 0 && empty.Len() > 1) {
 		return
 	}
 	h.switchOff()

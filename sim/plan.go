@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 
 	"zebu/proto"
+	"zebu/storage"
 )
 
 // Plan is an ensemble and a list of faults. [NewPlan] makes a random plan from a seed. A failing
@@ -21,10 +22,11 @@ type Plan struct {
 // Fault is one fault. Its salt and the state of the ensemble at that time determine the server and
 // the details.
 type Fault struct {
-	Index int // its index in the original plan
-	At    Time
-	Kind  Kind
-	salt  uint64
+	Index  int // its index in the original plan
+	At     Time
+	Kind   Kind
+	salt   uint64
+	moment moment // what it waits for after At
 }
 
 func (f Fault) String() string { return fmt.Sprintf("%d: %v at %v", f.Index, f.Kind, f.At) }
@@ -61,8 +63,15 @@ const (
 	OldQuorum              // at the end of the run, an operator restores old copies on a quorum
 	Survivor               // at the end, one server is recovered and the others are emptied
 	LastingFault           // at the end, one more fault lasts while writes must succeed
+	hangingDisk
+	nearlyFullDisk // the server avoids leading
+	blockedPort    // nothing reaches the quorum port of a server
+	leaderMove
 	kinds
 )
+
+// isDrawn reports whether faults of this kind happen at random times in any ensemble.
+func (k Kind) isDrawn() bool { return k < Reconfiguration || k > LastingFault }
 
 func (k Kind) String() string {
 	return [...]string{
@@ -74,7 +83,8 @@ func (k Kind) String() string {
 		"a bit flips", "an address changes", "a reconfiguration",
 		"a disk is wiped", "old keys are restored", "an old disk is restored",
 		"the power fails during recoveries", "a quorum is restored", "a survivor is recovered",
-		"a fault lasts",
+		"a fault lasts", "a disk hangs", "a disk is almost full", "a quorum port is blocked",
+		"the leader moves",
 	}[k]
 }
 
@@ -87,9 +97,18 @@ func NewPlan(seed uint64) *Plan {
 	weights, total := randomWeights(r)
 	p.Long = r.chance(4) || p.Options.Oracle
 	p.Length = Time(r.oneOf(10, 20, 40)) * Second
+	if p.Options.Think < 10*Millisecond { // enough happens in a short time
+		p.Length = 10 * Second
+	}
 	every := Time(r.oneOf(200, 500, 1000, 3000)) * Millisecond
+	overlaps := !r.chance(4)
 	for at := 2 * Second; at < p.Length && total > 0; at += every/2 + Time(r.intn(int(every)+1)) {
 		p.add(r, at, pick(weights, r.intn(total)))
+		if overlaps && r.chance(2) {
+			p.add(r, at, pick(weights, r.intn(total)))
+			p.Faults[len(p.Faults)-1].moment = p.Options.drawMoment(r)
+			at += every // the ensemble needs time for writes too
+		}
 	}
 	if every := p.Options.Reconfigure; every > 0 {
 		for at := 2 * Second; at < p.Length; at += every/2 + Time(r.intn(int(every)+1)) {
@@ -108,12 +127,35 @@ func NewPlan(seed uint64) *Plan {
 // chooseOperator reports whether a plan has an operator. Most plans with the etcd API have one, and
 // some of the others. It changes the options so that the ensemble can survive the operator.
 func (o *Options) chooseOperator(r random) bool {
+	mayChange := o.Reconfigure > 0 && r.chance(2) // down to one voter, which no operator may touch
+	if mayChange {
+		return false
+	}
 	if o.EtcdUsers > 0 && !r.chance(4) {
-		o.Voters, o.Oracle, o.Reconfigure = max(3, o.Voters), false, 0
+		o.Voters, o.Oracle = max(3, o.Voters), false
 		o.SnapshotEvery = min(o.SnapshotEvery, 100)
+		o.keepVoters()
 		return true
 	}
-	return o.Voters > 2 && o.Reconfigure == 0 && r.chance(2)
+	o.keepVoters()
+	return o.Voters > 2 && r.chance(2)
+}
+
+// keepVoters lets an ensemble that is reconfigured survive the loss of a disk.
+func (o *Options) keepVoters() {
+	if o.Reconfigure > 0 {
+		o.keepsVoters, o.Groups = true, 0
+		o.Voters = max(o.Voters, keptVoters)
+		o.Observers = max(o.Observers, keptVoters+1-o.Voters)
+	}
+}
+
+// drawMoment returns a moment that the ensemble can reach.
+func (o *Options) drawMoment(r random) moment {
+	if o.Reconfigure > 0 && r.chance(3) {
+		return inReconfiguration
+	}
+	return inElection + moment(r.intn(int(inReconfiguration-inElection)))
 }
 
 // addOperator adds the faults of an operator.
@@ -125,7 +167,8 @@ func (p *Plan) addOperator(r random) {
 	for at := 2 * Second; at < p.Length; at += Time(r.intn(int(2 * Second))) {
 		p.add(r, at, kinds[r.intn(len(kinds))])
 	}
-	if p.Options.Groups == 0 && r.chance(3) { // with weights, an empty server could be a quorum
+	// With weights, an empty server could be a quorum. With etcd's flags, ids are not used again.
+	if p.Options.Groups == 0 && !p.Options.allEtcd && r.chance(3) {
 		p.add(r, p.Length, Survivor)
 	} else {
 		p.add(r, p.Length, OldQuorum)
@@ -144,6 +187,7 @@ func randomOptions(r random) Options {
 	o.Keys = r.oneOf(1, 2, 4, 6)
 	o.Pipeline = r.oneOf(1, 2, 5, 20)
 	o.Think = Time(r.oneOf(2, 5, 20, 50, 100)) * Millisecond
+	o.calmThink = Time(o.Clients) * 10 * Millisecond
 	o.QuorumSync = !r.chance(4)
 	o.LogSync = !r.chance(4)
 	o.Tick = proto.Millis(r.oneOf(100, 200, 500))
@@ -167,6 +211,14 @@ func randomOptions(r random) Options {
 	if o.SnapshotEvery == 100 {                          // a third of the runs
 		o.CongestEvery = 1 + o.Keys*o.Pipeline
 	}
+	o.drawSwitches(r)
+	o.slowestDisk = Time(r.oneOf(0, 0, 0, 300, 3000)) * Millisecond
+	o.slowestLink = Time(r.oneOf(0, 0, 0, 200, 2000)) * Millisecond
+	return o
+}
+
+// drawSwitches turns features on and off. They are independent, unless no server has both.
+func (o *Options) drawSwitches(r random) {
 	o.LocalSessions = r.chance(6)
 	o.ObserverMasters, o.ReadOnly, o.Reaping = !r.chance(3), r.chance(3), r.chance(2)
 	o.LocalSessions = o.LocalSessions || (o.ReadOnly && r.chance(2))
@@ -186,7 +238,8 @@ func randomOptions(r random) Options {
 	}
 	if r.chance(3) {
 		o.EtcdUsers = r.oneOf(1, 3, 6)
-	} else if r.chance(4) {
+	}
+	if r.chance(6) {
 		o.LastCounter = uint32(r.oneOf(300, 1000))
 	}
 	o.ACLs = r.chance(2)
@@ -194,13 +247,26 @@ func randomOptions(r random) Options {
 		o.Groups = 1 + r.Uint64()>>1
 	}
 	o.Keeper = chooseKeeper(r)
-	return o
+	o.Compression = []string{"", "", "", storage.CompressSnappy}[r.intn(4)]
+	if !o.Oracle && r.chance(5) { // etcd's flags have neither an oracle nor groups
+		o.useEtcdFlags(r)
+	}
+}
+
+// useEtcdFlags makes the servers those of "zebu etcd". Half of these ensembles change their
+// members, and many of them grow from one server.
+func (o *Options) useEtcdFlags(r random) {
+	o.allEtcd, o.Groups, o.EtcdUsers, o.Reconfigure = true, 0, r.oneOf(1, 3, 6), 0
+	if r.chance(2) {
+		o.Reconfigure = Time(r.oneOf(300, 1000)) * Millisecond
+		o.Voters, o.Observers = r.oneOf(1, 1, 2, 3), r.oneOf(2, 3)
+	}
 }
 
 // randomWeights chooses how often each kind of fault happens. About half of them never happen.
-func randomWeights(r random) (weights [Reconfiguration]int, total int) {
+func randomWeights(r random) (weights [kinds]int, total int) {
 	for k := range weights {
-		if r.chance(2) {
+		if !Kind(k).isDrawn() || r.chance(2) {
 			continue
 		}
 		weights[k] = 1 + r.intn(4)
@@ -213,7 +279,7 @@ func randomWeights(r random) (weights [Reconfiguration]int, total int) {
 }
 
 // pick returns the kind of fault for a number below the sum of the weights.
-func pick(weights [Reconfiguration]int, at int) Kind {
+func pick(weights [kinds]int, at int) Kind {
 	for k, n := range weights {
 		at -= n
 		if at < 0 {

@@ -75,6 +75,9 @@ func (h *Host) blockQuorumPort() {
 	}
 }
 
+// openQuorumPort ends the block. The links that it has cut stay dead until their ends time out.
+func (h *Host) openQuorumPort() { h.portBlocked = false }
+
 // isReconfiguring reports whether a change of the members is still in progress: the leader has not
 // committed it, or a member has not heard of the commit.
 func (w *World) isReconfiguring(leader *Host) bool {
@@ -98,7 +101,7 @@ func (w *World) newestLeader() (leader *Host) {
 // checkProgress fails unless writes succeed again and again, or ZAB allows no leader.
 func (w *World) checkProgress() {
 	step := w.o.Latency + w.o.Fsync + w.o.Turn
-	bound := w.failoverBound() + 100*step + 20*w.o.Think
+	bound := w.failoverBound() + 100*step + 20*max(w.o.Think, w.o.calmThink)
 	w.RunUntil(w.now + 20*step) // what was on its way may still be committed
 	for range 3 {
 		wasPossible := w.possibleLeader() != nil // the end of an earlier fault may change that

@@ -41,6 +41,7 @@ func (p *Plan) Run(trace func(format string, args ...any)) Result {
 	w.Start()
 	for i := range p.Faults {
 		f := p.Faults[i]
+		w.at(f.At-burst-w.o.calmThink, func() { w.hurryClients(2*burst + w.o.calmThink) })
 		w.at(f.At, func() {
 			w.tracef("fault %s", f)
 			w.injectFault(&f, p.Long)
@@ -95,9 +96,13 @@ func (w *World) recoveryTimeout() Time {
 func (w *World) repairFaults() {
 	w.tracef("all faults are repaired")
 	w.crashNewRolesUntil, w.failRecoveriesUntil, w.repaired = 0, 0, true
+	w.waiting = nil
 	w.HealAll()
 	for _, h := range w.hosts {
 		h.Resume()
+		h.avoidLeading(false)
+		h.diskDelay, h.hangsUntil = 0, 0
+		clear(h.linkDelay)
 		h.disk.CrashAfter(-1)
 		h.opsUntilFault, h.full, h.portBlocked = 0, false, false
 		clear(h.oldAddressUntil)
@@ -108,11 +113,15 @@ func (w *World) repairFaults() {
 // awaitService repairs all faults, and reports whether all servers then serve clients again.
 func (w *World) awaitService() bool {
 	w.repairFaults()
-	goal := make([]int, len(w.clients))
+	w.RunUntil(w.slowUntil) // a repair does not speed up what is on its way
+	goal, servers := make([]int, len(w.clients)), w.hosts
+	if w.o.allEtcd { // only members serve
+		servers = w.members()
+	}
 	for i, c := range w.clients {
 		// observers have the highest index
 		goal[i] = c.done + 20
-		c.onlySafeRequests, c.preferredServer = true, len(w.hosts)-1-i%len(w.hosts)
+		c.onlySafeRequests, c.preferredServer = true, servers[len(servers)-1-i%len(servers)].index
 	}
 	asked := make([]int, len(w.users))
 	for i, u := range w.users {
@@ -197,7 +206,6 @@ func (w *World) checkWithoutFaults() {
 	if w.failure != "" || 20*(w.o.Latency+w.o.Fsync) > min(timeout/3, syncTimeout) {
 		return
 	}
-	w.RunUntil(max(w.now, w.slowUntil)) // a repair does not speed up what is on its way
 	for _, c := range w.clients {
 		if c.e != nil && c.e.peer.node != c.preferredServer {
 			c.disconnect("returns to its server")

@@ -43,7 +43,7 @@ func TestSeeds(t *testing.T) {
 	}
 	seeds := *seedsFlag
 	if seeds == 0 {
-		seeds = 1000
+		seeds = seedsOfCI
 		if level.Short() {
 			seeds = 100
 		}
@@ -53,6 +53,8 @@ func TestSeeds(t *testing.T) {
 	t.Log(total, total.Counts)
 	if total.Failed != 0 {
 		describeFailure(t, total.Failed)
+	} else if seeds >= seedsOfCI {
+		requireRareStates(t, total.Counts)
 	}
 }
 

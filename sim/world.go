@@ -48,6 +48,12 @@ type Options struct {
 	SlowFailover               uint64 // bit n: server n has ZooKeeper's timing
 	Keeper                     uint64 // bit n: server n has ClickHouse Keeper's dialect
 	OwnLogDir                  bool   // logs and snapshots have different directories
+
+	allEtcd     bool // the servers are started with etcd's flags, as by "zebu etcd"
+	keepsVoters bool // reconfigurations leave the first three voters alone, so disks may be lost
+	calmThink   Time // the least time between a client's requests, away from faults
+	// The most that a sync or a message is delayed while faults happen; see speed.go.
+	slowestDisk, slowestLink Time
 }
 
 // DefaultOptions returns the options of a small ensemble without special features.
@@ -87,7 +93,7 @@ type World struct {
 	electionConns []*electionConn
 	cut           [][]bool
 	slow          [][]Time // factors for latencies; 0 counts as 1
-	slowUntil     Time     // the last message on a slow link arrives at this time
+	slowUntil     Time     // the last slow message or write is done at this time
 	stuck         []*endpoint
 	config        *quorum.Config
 
@@ -106,7 +112,9 @@ type World struct {
 	repaired            bool      // there are no more faults
 	disaster            *disaster // nil if there is none
 	lastingFault        *random   // chooses it; nil if there is none
-	dismissed           bool      // the clients have left
+	waiting             []waitingFault
+	busyUntil           Time // until when clients work at their full rate
+	dismissed           bool // the clients have left
 	// The server that the oracle has allowed to continue alone, until another server has the same
 	// history.
 	oracleGrantedTo proto.ServerID
@@ -141,13 +149,9 @@ func NewWorld(seed uint64, o Options) *World {
 	}
 	w.config = &quorum.Config{}
 	for i := range o.Voters + o.Observers {
-		addr := quorum.PeerAddr{Host: fmt.Sprintf("h%d", i+1), Quorum: 2888, Election: 3888}
-		w.config.Members = append(w.config.Members, quorum.Member{
-			ID:       proto.ServerID(i + 1),
-			Addrs:    []quorum.PeerAddr{addr},
-			Observer: i >= o.Voters,
-			Client:   proto.HostPort{Host: fmt.Sprintf("10.0.0.%d", i+1), Port: 2181},
-		})
+		if i < o.Voters || !o.hasSpares() {
+			w.config.Members = append(w.config.Members, w.newMember(i))
+		}
 	}
 	if o.Groups != 0 {
 		setGroups(newRandom(o.Groups, 0), w.config)
@@ -180,9 +184,23 @@ func NewWorld(seed uint64, o Options) *World {
 	return w
 }
 
+// newMember returns the first line in the configuration for the server with an index.
+func (w *World) newMember(i int) quorum.Member {
+	return quorum.Member{
+		ID:       proto.ServerID(i + 1),
+		Addrs:    []quorum.PeerAddr{{Host: fmt.Sprintf("h%d", i+1), Quorum: 2888, Election: 3888}},
+		Observer: i >= w.o.Voters,
+		Client:   proto.HostPort{Host: fmt.Sprintf("10.0.0.%d", i+1), Port: 2181},
+	}
+}
+
 // Start starts all servers and clients.
 func (w *World) Start() {
+	w.drawSpeeds()
 	for _, h := range w.hosts {
+		if h.isSpare {
+			h.awaitAddition()
+		}
 		w.after(Time(w.intn(int(500*Millisecond))), h.start)
 	}
 	for _, p := range w.electionConns {
