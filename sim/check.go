@@ -478,7 +478,7 @@ func (c *checker) checkSessionOrder(z proto.Zxid) {
 	}
 	// A server takes the ids of its sessions and of its etcd transactions from its wall clock when
 	// it starts. If the clock was set back, ids of an earlier start may be used again.
-	again := hdr.Type == proto.OpEtcd && hdr.Cxid == 1
+	again := hdr.Type == proto.OpEtcd && hdr.Cxid == 1 && c.w.clockJumped
 	if last := c.cxids[hdr.ClientID]; hdr.Cxid <= last && !again {
 		c.w.recordFailure("%s is request %d of session %v, but request %d was before it",
 			lazyZxid(z), hdr.Cxid, hdr.ClientID, last)
@@ -529,10 +529,10 @@ func (c *checker) isPreviousKnown(z proto.Zxid) bool {
 }
 
 // checkTruncation checks a server that is about to truncate its log to z. A voter may truncate a
-// transaction that is being committed at that moment, and the leader then proposes it again. An
-// observer only has transactions that were committed before.
+// transaction that is being committed at that moment, and the leader then proposes it again. A
+// server that has only been an observer has only transactions that were committed before.
 func (c *checker) checkTruncation(h *Host, z proto.Zxid) {
-	if lost := c.missingTxn(h, z); lost != 0 && h.observer && c.w.o.Reconfigure == 0 {
+	if lost := c.missingTxn(h, z); lost != 0 && !h.hasFollowed {
 		c.w.recordFailure("observer %d has %s and must truncate to %s: that loses %s, "+
 			"which was committed", h.id, lazyZxid(h.logged), lazyZxid(z), lazyZxid(lost))
 	}

@@ -55,7 +55,7 @@ func (c *checker) checkPromise(h *Host, p *proto.QuorumPacket) {
 // votes before it is sent.
 func (c *checker) checkNewLeaderPacket(h *Host, e proto.Epoch) {
 	r := &h.epochs
-	if h.role != proto.Leading || r.started == e || c.w.o.Oracle {
+	if h.role != proto.Leading || r.started == e || c.w.oracleGrantedTo == h.id {
 		return
 	}
 	r.started = e
@@ -83,6 +83,8 @@ func (c *checker) checkAcceptedEpoch(h *Host, accepted proto.Epoch) {
 // checkSentPacket checks a packet that a server sends to another server.
 func (c *checker) checkSentPacket(h *Host, p *proto.QuorumPacket) {
 	switch p.Type {
+	case proto.PacketFollowerInfo:
+		h.hasFollowed = true
 	case proto.PacketLeaderInfo:
 		c.checkProposedEpoch(h, p.Zxid.Epoch())
 	case proto.PacketNewLeader:

@@ -38,7 +38,7 @@ func (op *etcdOp) send(h *Host) {
 			role:       h.roleChanges,
 			epoch:      epoch,
 			store:      h.rep.Etcd(),
-			firstWrite: !h.w.etcd.applied,
+			firstWrite: !h.w.etcd.applied && !h.w.o.allEtcd,
 		}
 		h.m.Call(op.call)
 	})

@@ -44,6 +44,7 @@ func (w *World) causeFault(f *Fault, long bool, victim *Host) {
 	case PowerFailureMidway:
 		h.disk.CrashAfter(r.intn(30))
 	case ClockJump:
+		w.clockJumped = true
 		h.wallOffset += proto.Millis(r.intn(20000) - 10000)
 	case ClientStorm:
 		w.moveClients(r, h)

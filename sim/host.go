@@ -23,13 +23,15 @@ const wallBase proto.Millis = 1_700_000_000_000
 
 // Host is a server: a machine with a disk, and a process while it is up.
 type Host struct {
-	w         *World
-	id        proto.ServerID
-	index     int // among the servers
-	node      int // its number in the network
-	observer  bool
-	isSpare   bool // it must be added before it can start
-	isInvited bool // a member has been asked to add it
+	w        *World
+	id       proto.ServerID
+	index    int // among the servers
+	node     int // its number in the network
+	observer bool
+	// hasFollowed says that it has ever had a role in which it logs proposals.
+	hasFollowed bool
+	isSpare     bool // it must be added before it can start
+	isInvited   bool // a member has been asked to add it
 
 	diskDelay Time   // added to each sync
 	linkDelay []Time // added to each message, by the index of its receiver

@@ -16,7 +16,7 @@ const steerInterval = 50 * Millisecond
 // checkLastingFault causes a fault in a healthy ensemble, and checks progress while it lasts.
 func (w *World) checkLastingFault(r random) {
 	leader := w.newestLeader()
-	isPlain := w.o.SlowFailover != 0 || w.o.Oracle || w.o.LastCounter != 0
+	isPlain := w.o.SlowFailover != 0 || w.o.Oracle // ZooKeeper's timeouts apply
 	if isPlain || leader == nil || w.isReconfiguring(leader) {
 		return
 	}

@@ -284,7 +284,7 @@ func (w *World) unfinishedWork() string {
 			hasClient := slices.ContainsFunc(w.clients, func(c *client) bool {
 				return c.session == id
 			})
-			if !hasClient && w.readOnlyClient == nil {
+			if !hasClient {
 				return fmt.Sprintf("server %d: session %v does not end", h.id, id)
 			}
 		}

@@ -113,6 +113,7 @@ type World struct {
 	disaster            *disaster // nil if there is none
 	lastingFault        *random   // chooses it; nil if there is none
 	waiting             []waitingFault
+	clockJumped         bool // a wall clock has been set
 	busyUntil           Time // until when clients work at their full rate
 	dismissed           bool // the clients have left
 	// The server that the oracle has allowed to continue alone, until another server has the same
