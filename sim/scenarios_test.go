@@ -530,7 +530,13 @@ func emptyDiskDoesNotVote(t testing.TB) {
 // reply. The late reply must not count for a sync over the next connection, which must return newer
 // data.
 func lostSyncIsDropped(t testing.TB) {
-	s := newScript(t, 1, func(o *Options) { o.Clients, o.LocalSessions, o.SyncLimit, o.SessionTimeout = 2, true, 1000, 30_000 })
+	for seed := range uint64(6) { // the order of the last packets depends on the seed
+		loseSync(t, seed)
+	}
+}
+
+func loseSync(t testing.TB, seed uint64) {
+	s := newScript(t, seed, func(o *Options) { o.Clients, o.LocalSessions, o.SyncLimit, o.SessionTimeout = 2, true, 1000, 30_000 })
 	leader := s.currentLeader()
 	h, third := s.others(leader)[0], s.others(leader)[1]
 	a, b := s.clients[0], s.clients[1]
