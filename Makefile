@@ -15,7 +15,7 @@ RACE = admin auth backend cli cmd discovery gateway internal mirror server stora
 # Modules of their own, because their tests need more libraries than zebu.
 MODULES = dist/release mvcc/etcdtest mirror/etcdtest gateway/etcdtest interop/discovery interop/etcdrobustness
 
-.PHONY: build test test-rest test-all test-long race lint fuzz sim search mutants
+.PHONY: build test test-rest test-all test-long race lint fuzz sim search mutants mutations
 .PHONY: etcd-suites kubernetes etcd-robustness bench failover generate clean
 
 build:
@@ -99,6 +99,10 @@ search:
 # Puts back each known bug and checks that the tests find it: a few minutes. BUGS selects some.
 mutants:
 	$(GO) run ./internal/dev/mutant/find $(BUGS)
+
+# Draws mechanical mutations, and reports which of them the tests notice; see sim/README.md.
+mutations:
+	$(GO) run ./internal/dev/mutant/measure $(FLAGS)
 
 # All of etcd's own tests that zebu can run, interop/README.md: a quarter of an hour.
 etcd-suites:

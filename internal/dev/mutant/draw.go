@@ -122,7 +122,9 @@ func (f *mutationFinder) visit(node ast.Node) bool {
 		f.changeCondition(n)
 	case *ast.CallExpr:
 		if function, ok := n.Fun.(*ast.SelectorExpr); ok && isClone(function) {
-			f.add(n, "does not copy", "mutant.Choose($bug, "+f.text(n.Args[0])+", $0)")
+			// Only the function and its parenthesis are replaced, so the argument is evaluated once.
+			f.add(n, "does not copy", "mutant.Copy($bug, "+f.text(function)+", ")
+			f.found[len(f.found)-1].end = f.fset.Position(n.Lparen).Offset + 1
 		}
 	}
 	return true

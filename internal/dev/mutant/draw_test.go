@@ -54,6 +54,9 @@ func f(a, b []byte, n int) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if !strings.Contains(string(patched), "slices.Clone, b)") {
+		t.Errorf("got a file that does not pass the argument of Clone on once:\n%s", patched)
+	}
 	for _, number := range "012345" {
 		if call := "mutant.On(" + string(number) + ")"; !strings.Contains(string(patched), call) {
 			t.Errorf("got a file without %s:\n%s", call, patched)

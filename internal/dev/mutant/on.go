@@ -44,3 +44,11 @@ func On(number int) bool {
 	}
 	return number == activeMutation
 }
+
+// Copy returns a clone of value, or value itself if the mutation is active.
+func Copy[T any](active bool, clone func(T) T, value T) T {
+	if active {
+		return value
+	}
+	return clone(value)
+}
