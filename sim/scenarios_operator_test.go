@@ -150,11 +150,16 @@ func quorumForgetsPuts(onlyInKeys bool) func(testing.TB) {
 		s.hosts[0].restoreDisk(copies[0])
 		s.hosts[1].restoreDisk(copies[1])
 		s.startAndServe(s.hosts[:2])
+		// A leader that has committed something in its epoch would send a snapshot and not TRUNC.
+		s.hosts[0].HangDisk(200 * Millisecond)
 		h.keysChanged = true
 		h.start()
 		s.checkAfterDisaster(&disaster{random: newRandom(1, 1)})
 		if s.Err() != nil {
 			t.Fatal(s.Err())
+		}
+		if got := s.check.counts["impossible truncations"]; got == 0 && !onlyInKeys {
+			t.Fatal("got no truncation that the keys prevent, want one")
 		}
 	}
 }
