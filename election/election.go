@@ -424,7 +424,7 @@ func (e *Election) setRole(v Vote) {
 	}
 	e.vote, e.finalizeAt, e.hadElection = v, 0, true
 	e.successor.deadline, e.obstacle = 0, Obstacle{}
-	e.peers.joining = true
+	e.peers.elected(v.Leader)
 	e.answers.clear()
 }
 

@@ -63,6 +63,7 @@ type peer struct {
 	delay, delayAt proto.Millis
 	faultAt        proto.Millis // round trips that began before this time do not count
 
+	hasLed     bool         // it has said that it leads since this server's last election
 	hasFailed  bool         // it was elected and could not be followed
 	doublings  int          // how often the time for connecting to it has doubled
 	avoidUntil proto.Millis // this server does not vote for it before this time
@@ -155,6 +156,7 @@ func (ps *Peers) Recv(from proto.ServerID, h *proto.Heartbeat) (repeated bool) {
 		ps.recordDelay(p, ps.clock-h.Echo)
 	}
 	p.plain, p.last = false, *h
+	p.hasLed = p.hasLed || h.State == proto.Leading
 	p.heardAt, p.beatAt = ps.clock, ps.clock
 	return repeated
 }
@@ -250,12 +252,23 @@ func (ps *Peers) avoid(id proto.ServerID) {
 	p.avoidUntil = ps.now + avoidedLimits*ps.limit(p)
 }
 
+// elected records that an election has ended with this leader.
+func (ps *Peers) elected(leader proto.ServerID) {
+	ps.joining = true
+	if p := ps.get(leader); p != nil {
+		p.hasLed = p.last.State == proto.Leading
+	}
+}
+
 // Failed records that a role with this leader has ended before it served. Once, that may have been
 // a race between elections. From the second time on, the leader is avoided.
+//
+// A server that has not begun to lead has not failed. It has entered a later round, in which it
+// needs this server's vote.
 func (ps *Peers) Failed(leader proto.ServerID) {
 	p := ps.get(leader)
 	switch {
-	case p == nil || p.plain || ps.now < p.avoidUntil:
+	case p == nil || p.plain || !p.hasLed || ps.now < p.avoidUntil:
 	case !p.hasFailed:
 		p.hasFailed = true
 	default:

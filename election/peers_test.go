@@ -11,7 +11,7 @@ import (
 func TestConnectLimit(t *testing.T) {
 	const leader = 2
 	ps := &Peers{enabled: true}
-	ps.Announced(leader, true)
+	ps.Recv(leader, &proto.Heartbeat{Report: proto.Report{State: proto.Leading}})
 	const first = 3 * minSilence
 	expect := func(when string, factor proto.Millis) {
 		t.Helper()
@@ -35,4 +35,29 @@ func TestConnectLimit(t *testing.T) {
 	expect("after the first timeout", 2)
 	ps.Served(3)
 	expect("with another leader", 1)
+}
+
+// A server may follow a winner that misses its own victory, because a third server starts another
+// round. If the follower avoided that winner, the only possible leader could lack its vote forever.
+func TestWinnerThatNeverLedIsNotAvoided(t *testing.T) {
+	const winner = 2
+	ps := &Peers{enabled: true}
+	attempt := func(states ...proto.PeerState) {
+		ps.elected(winner)
+		for _, state := range states {
+			ps.Recv(winner, &proto.Heartbeat{Report: proto.Report{State: state}})
+		}
+		ps.Failed(winner)
+	}
+
+	attempt(proto.Leading, proto.Looking)
+	attempt(proto.Looking)
+	attempt(proto.Looking)
+	if ps.Unreachable(winner) {
+		t.Error("the winner is avoided after one leadership that failed, want after two")
+	}
+	attempt(proto.Leading, proto.Looking)
+	if !ps.Unreachable(winner) {
+		t.Error("the winner is not avoided after two leaderships that failed")
+	}
 }
