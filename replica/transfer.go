@@ -67,8 +67,8 @@ func (m *Member) finishTransfer() {
 }
 
 // setSuccessor records that the leader, perhaps this server, has transferred leadership. last is
-// the last zxid of the successor's history. Everything that the leader has proposed is committed,
-// and this server has received the commits.
+// the zxid that the successor's history has reached. Everything that the leader has proposed is
+// committed, and this server has received the commits.
 func (m *Member) setSuccessor(successor proto.Successor, last proto.Zxid) {
 	vote := election.Vote{Leader: successor.ID, Zxid: last, Epoch: successor.Epoch}
 	m.el.SetSuccessor(vote, m.now()+successorTimeout)

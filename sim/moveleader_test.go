@@ -138,6 +138,29 @@ func TestMoveLeader(t *testing.T) {
 	}
 }
 
+// A server that gets a snapshot in an epoch without transactions has the first zxid of that epoch.
+// Its history is no newer than the others, so it must not win against the successor.
+func TestMoveLeaderInEmptyEpoch(t *testing.T) {
+	s := newScript(t, 1, func(o *Options) { o.Clients = 0 })
+	from := s.currentLeader()
+	late, to := s.others(from)[0], s.others(from)[1]
+	late.Crash(false)
+	late.start()
+	s.await("service", s.allServing)
+	if got, other := late.rep.Applied(), to.rep.Applied(); got <= other {
+		t.Fatalf("the restarted server is at %v, want more than %v", got, other)
+	}
+
+	from.input(func() { from.m.Call(&replica.Call{Kind: replica.TransferLeadership, To: to.id}) })
+	s.await("another leader", func() bool {
+		return s.allServing() && from.m.State() != proto.Leading
+	})
+	if got := s.currentLeader(); got != to {
+		t.Errorf("server %d leads, want %d", got.id, to.id)
+	}
+	s.finish()
+}
+
 // TestMoveLeaderUnderFaults transfers the leadership while random faults happen.
 func TestMoveLeaderUnderFaults(t *testing.T) {
 	first, last := *fromFlag, *fromFlag+*movesFlag-1

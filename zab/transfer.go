@@ -86,13 +86,11 @@ func (l *Leader) checkTransfer() error {
 // Transferring reports whether a leadership transfer holds back proposals, or is complete.
 func (l *Leader) Transferring() bool { return l.transfer != nil && !l.transfer.probing }
 
-// Successor returns the successor, and the last zxid in its log.
+// Successor returns the successor, and the zxid that its history has reached. If nothing was
+// proposed, that is the start of the epoch. A learner that has received a snapshot votes with that
+// zxid, and would win against the successor's last transaction although their histories are equal.
 func (l *Leader) Successor() (proto.Successor, proto.Zxid) {
-	z := l.transfer.lastZxid
-	if isEpochStart(z) { // nothing was proposed in this epoch
-		z = l.o.Last
-	}
-	return proto.Successor{ID: l.transfer.successor, Epoch: l.epoch}, z
+	return proto.Successor{ID: l.transfer.successor, Epoch: l.epoch}, l.transfer.lastZxid
 }
 
 // advanceTransfer continues the transfer as far as possible.
