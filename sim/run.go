@@ -196,16 +196,22 @@ func (w *World) checkRecovery(checkStable bool) {
 	w.check.checkLinearizable()
 }
 
+// hasGenerousTimeouts reports whether only faults make messages and syncs run into timeouts.
+func (o *Options) hasGenerousTimeouts() bool {
+	sessionTimeout := Time(o.SessionTimeout) * Millisecond
+	syncTimeout := Time(o.Tick) * Time(o.SyncLimit) * Millisecond
+	return 20*(o.Latency+o.Fsync) <= min(sessionTimeout/3, syncTimeout)
+}
+
 // checkWithoutFaults lets clients work for a while without faults. No session, connection or leader
 // may be lost, unless epochs have few zxids (Options.LastCounter). Sessions without a client must
 // expire, and empty containers must be removed. The check is skipped if messages and syncs are so
 // slow that timeouts are normal.
 func (w *World) checkWithoutFaults() {
-	timeout := Time(w.o.SessionTimeout) * Millisecond
-	syncTimeout := Time(w.o.Tick) * Time(w.o.SyncLimit) * Millisecond
-	if w.failure != "" || 20*(w.o.Latency+w.o.Fsync) > min(timeout/3, syncTimeout) {
+	if w.failure != "" || !w.o.hasGenerousTimeouts() {
 		return
 	}
+	timeout := Time(w.o.SessionTimeout) * Millisecond
 	for _, c := range w.clients {
 		if c.e != nil && c.e.peer.node != c.preferredServer {
 			c.disconnect("returns to its server")
