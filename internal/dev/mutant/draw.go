@@ -23,23 +23,17 @@ type Mutation struct {
 	replacement string // as in [Edit]
 }
 
-// Draw returns n of all possible mutations of the packages in dirs, or all if there are fewer. Each
-// has the same chance. The same source and seed give the same result.
-func Draw(root string, dirs []string, seed uint64, n int) ([]Mutation, error) {
+// Draw returns n of all possible mutations of some directories and files, or all if there are
+// fewer. Each has the same chance. The same source and seed give the same result.
+func Draw(root string, paths []string, seed uint64, n int) ([]Mutation, error) {
 	var all []Mutation
-	for _, dir := range dirs {
-		entries, err := os.ReadDir(filepath.Join(root, dir))
+	for _, path := range paths {
+		files, err := sourceFiles(root, path)
 		if err != nil {
 			return nil, err
 		}
-		for _, e := range entries {
-			name := e.Name()
-			isCode := strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go")
-			// A changed check would only measure whether the tests notice a false alarm.
-			if !isCode || name == "deprecated.go" || strings.HasPrefix(name, "invariants") {
-				continue
-			}
-			found, err := mutationsOf(root, dir+"/"+name)
+		for _, file := range files {
+			found, err := mutationsOf(root, file)
 			if err != nil {
 				return nil, err
 			}
@@ -49,6 +43,23 @@ func Draw(root string, dirs []string, seed uint64, n int) ([]Mutation, error) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all[:min(n, len(all))], nil
+}
+
+// sourceFiles returns the files to mutate in a directory, or the path itself if it is a Go file.
+func sourceFiles(root, path string) (files []string, err error) {
+	if strings.HasSuffix(path, ".go") {
+		return []string{path}, nil
+	}
+	entries, err := os.ReadDir(filepath.Join(root, path))
+	for _, e := range entries {
+		name := e.Name()
+		isCode := strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go")
+		// A changed check would only measure whether the tests notice a false alarm.
+		if isCode && name != "deprecated.go" && !strings.HasPrefix(name, "invariants") {
+			files = append(files, path+"/"+name)
+		}
+	}
+	return files, err
 }
 
 // WriteMutations is [WriteOverlay] for drawn mutations. Each has its index as its number.

@@ -1,7 +1,7 @@
 // Measure draws mechanical mutations, and reports for each which tests notice it. It runs in the
 // root of the module:
 //
-//	go run ./internal/dev/mutant/measure [-seed N] [-n COUNT] [NUMBER...]
+//	go run ./internal/dev/mutant/measure [FLAGS] [NUMBER...]
 //
 // With numbers it tries only these mutations of the draw. A mutation that survives is no failure,
 // because many change nothing that a user could see.
@@ -17,16 +17,30 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"zebu/internal/dev/mutant"
 )
 
-// mutated are the packages from which mutations are drawn.
-var mutated = []string{"zab", "election", "replica", "server/internal/clients"}
+const (
+	// mutated are the packages from which mutations are drawn.
+	mutated = "zab election replica server/internal/clients"
+	// tested are the packages whose tests may notice a mutation, the fastest first.
+	tested = mutated + " internal/dev/search admin internal/daemon server sim"
+)
 
-// tested are the packages whose tests may notice a mutation, the fastest first.
-var tested = slices.Concat(mutated, []string{"internal/dev/search", "sim", "server"})
+// options are the flags and arguments.
+type options struct {
+	seed     uint64
+	count    int
+	jobs     int
+	from     string
+	tests    string
+	selected []string
+}
 
 // suite is the compiled tests of one package.
 type suite struct {
@@ -37,25 +51,40 @@ type suite struct {
 }
 
 func main() {
-	seed := flag.Uint64("seed", 1, "selects the mutations")
-	count := flag.Int("n", 100, "number of mutations")
+	var o options
+	flag.Uint64Var(&o.seed, "seed", 1, "selects the mutations")
+	flag.IntVar(&o.count, "n", 100, "number of mutations")
+	flag.IntVar(&o.jobs, "j", 3, "number of mutations to try at the same time")
+	flag.StringVar(&o.from, "from", mutated, "the directories and files to draw from")
+	flag.StringVar(&o.tests, "tests", tested, "the directories whose tests run")
 	flag.Parse()
-	if err := run(*seed, *count, flag.Args()); err != nil {
+	o.selected = flag.Args()
+	if err := run(o); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func run(seed uint64, count int, selected []string) error {
-	if count < 1 || count > mutant.MaxMutations {
-		return fmt.Errorf("-n is %d, but must be from 1 to %d", count, mutant.MaxMutations)
+func (o *options) check() error {
+	if o.count < 1 || o.count > mutant.MaxMutations {
+		return fmt.Errorf("-n is %d, but must be from 1 to %d", o.count, mutant.MaxMutations)
 	}
-	for _, text := range selected {
-		if number, err := strconv.Atoi(text); err != nil || number < 0 || number >= count {
-			return fmt.Errorf("%q is not a number from 0 to %d", text, count-1)
+	if o.jobs < 1 {
+		return fmt.Errorf("-j is %d, but must be at least 1", o.jobs)
+	}
+	for _, text := range o.selected {
+		if number, err := strconv.Atoi(text); err != nil || number < 0 || number >= o.count {
+			return fmt.Errorf("%q is not a number from 0 to %d", text, o.count-1)
 		}
 	}
-	mutations, err := mutant.Draw(".", mutated, seed, count)
+	return nil
+}
+
+func run(o options) error {
+	if err := o.check(); err != nil {
+		return err
+	}
+	mutations, err := mutant.Draw(".", strings.Fields(o.from), o.seed, o.count)
 	if err != nil {
 		return err
 	}
@@ -69,33 +98,45 @@ func run(seed uint64, count int, selected []string) error {
 		return err
 	}
 	var suites []*suite
-	for i, pkg := range tested {
-		s, err := prepare(pkg, overlay, filepath.Join(dir, strconv.Itoa(i)))
+	for i, pkg := range strings.Fields(o.tests) {
+		s, err := prepare(pkg, overlay, filepath.Join(dir, strconv.Itoa(i)), o.jobs)
 		if err != nil {
 			return err
 		}
 		suites = append(suites, s)
 	}
-	tried, found := 0, 0
+	tryAll(o, mutations, suites)
+	return nil
+}
+
+// tryAll tries the selected mutations, and prints each result when it is known.
+func tryAll(o options, mutations []mutant.Mutation, suites []*suite) {
+	var running sync.WaitGroup
+	var tried, found atomic.Int64
+	slots := make(chan struct{}, o.jobs)
 	for i, m := range mutations {
 		number := strconv.Itoa(i)
-		if len(selected) > 0 && !slices.Contains(selected, number) {
+		if len(o.selected) > 0 && !slices.Contains(o.selected, number) {
 			continue
 		}
-		result, isFound := try(number, suites)
-		fmt.Printf("%3d %s:%d: %s: %s\n", i, m.File, m.Line, m.Change, result)
-		tried++
-		if isFound {
-			found++
-		}
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			result, isFound := try(number, suites)
+			fmt.Printf("%3d %s:%d: %s: %s\n", i, m.File, m.Line, m.Change, result)
+			tried.Add(1)
+			if isFound {
+				found.Add(1)
+			}
+		})
 	}
-	fmt.Printf("Found %d of %d mutations.\n", found, tried)
-	return nil
+	running.Wait()
+	fmt.Printf("Found %d of %d mutations.\n", found.Load(), tried.Load())
 }
 
 // prepare compiles the tests of a package, and runs them without a mutation. That shows that they
 // pass, how long they take, and which mutations they reach.
-func prepare(pkg, overlay, dir string) (*suite, error) {
+func prepare(pkg, overlay, dir string, jobs int) (*suite, error) {
 	s := &suite{
 		dir:     pkg,
 		binary:  filepath.Join(dir, "test"),
@@ -114,7 +155,8 @@ func prepare(pkg, overlay, dir string) (*suite, error) {
 	if out, err := s.run(mutant.ReachedVariable + "=" + s.reached); err != nil {
 		return nil, fmt.Errorf("%s fails without a mutation: %w\n%s", pkg, err, out)
 	}
-	s.limit = 3*time.Since(began) + 30*time.Second
+	// Other mutations are tried at the same time, and slow these tests down.
+	s.limit = time.Duration(jobs+1)*time.Since(began) + 10*time.Second
 	return s, nil
 }
 
