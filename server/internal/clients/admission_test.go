@@ -2,9 +2,11 @@ package clients
 
 import (
 	"testing"
+	"time"
 
 	"zebu/conf"
 	"zebu/proto"
+	"zebu/replica"
 	"zebu/server/internal/env"
 	"zebu/server/internal/inbox"
 )
@@ -33,6 +35,28 @@ func TestOutstandingLimitIsShared(t *testing.T) {
 		a.limitRequests(tt.state, tt.voters)
 		if got, batch := a.outstanding.Load(), a.batchLimit.Load(); got != tt.want || batch != tt.batch {
 			t.Errorf("%+v: %d, %d at once", tt, got, batch)
+		}
+	}
+}
+
+func TestOnlyOrdinaryRequestsBecomeStale(t *testing.T) {
+	for _, test := range []struct {
+		limit time.Duration
+		op    proto.OpCode
+		age   proto.Millis
+		want  bool
+	}{
+		{time.Hour, proto.OpSetData, 0, false},
+		{time.Second, proto.OpSetData, 2000, true},
+		{time.Second, proto.OpPing, 2000, false},
+		{time.Second, proto.OpCloseSession, 2000, false},
+		{0, proto.OpSetData, 2000, false},
+	} {
+		s := &Set{}
+		s.env = env.New(&conf.Config{Throttle: conf.Throttle{OpWaitTime: test.limit}}, nil, nil)
+		req := replica.Request{Op: test.op, At: s.env.Now() - test.age}
+		if got := s.IsStale(&req); got != test.want {
+			t.Errorf("%+v: stale is %t", test, got)
 		}
 	}
 }
