@@ -3,15 +3,16 @@ package server
 import (
 	"time"
 
+	"zebu/internal/looprules"
 	"zebu/proto"
 	"zebu/server/internal/env"
 )
 
 // minTick is the shortest time between two ticks.
-const minTick = 10 * time.Millisecond
+const minTick = time.Duration(looprules.MinTick) * time.Millisecond
 
-// ticks is the ticker of the loop. Its interval is short enough that sessions expire within their
-// bucket. It becomes shorter while containers or TTL nodes must be removed earlier than that.
+// ticks is the ticker of the loop. Its interval becomes shorter than usual while containers or TTL
+// nodes must be removed sooner.
 type ticks struct {
 	*time.Ticker
 	every       time.Duration // the interval of the ticker
@@ -22,7 +23,7 @@ type ticks struct {
 
 // tickInterval returns the longest time between two ticks.
 func tickInterval(tickTime proto.Millis) time.Duration {
-	return min(max(env.Duration(tickTime)/4, minTick), 500*time.Millisecond)
+	return env.Duration(looprules.TickInterval(tickTime))
 }
 
 func newTicks(tickTime proto.Millis) *ticks {

@@ -3,6 +3,7 @@ package sim
 import (
 	"slices"
 
+	"zebu/internal/looprules"
 	"zebu/proto"
 	"zebu/replica"
 )
@@ -94,8 +95,7 @@ func (c *clientConn) receive(m any) {
 		return
 	}
 	req := replica.Request{Xid: hdr.Xid, Op: hdr.Op, Body: d.Rest(), IDs: c.rc.IDs, At: now}
-	mustWait := c.inFlight > 0 || !h.rep.MayAnswer(&c.rc, now)
-	if replica.IsWrite(hdr.Op) || hdr.Op == proto.OpSync || mustWait {
+	if !looprules.ReaderMayServe(hdr.Op, c.inFlight == 0) || !h.rep.MayAnswer(&c.rc, now) {
 		c.inFlight++
 		c.inbox = append(c.inbox, req)
 		switch {

@@ -4,14 +4,12 @@ import (
 	"errors"
 
 	"zebu/internal/data/voting"
+	"zebu/internal/looprules"
 	"zebu/proto"
 )
 
 // This file has the steps of a server's loop (server/ensemble.go). It must be no kinder to the
 // member than that loop: it calls nothing more often, and takes outputs only where a server does.
-
-// touchInterval is the shortest time between two reports of the clients' activity.
-const touchInterval proto.Millis = 50
 
 // input calls do, which passes an input to the member, and schedules runMember.
 func (h *Host) input(do func()) {
@@ -47,7 +45,7 @@ func (h *Host) scheduleRun() {
 func (h *Host) runMember() {
 	h.runScheduled = false
 	h.m.Advance(h.clock())
-	if h.w.o.SlowFailover&(1<<h.id) == 0 && h.mono() >= h.touchedAt+touchInterval {
+	if h.w.o.SlowFailover&(1<<h.id) == 0 && h.mono() >= h.touchedAt+looprules.TouchInterval {
 		h.touchSessions()
 	}
 	h.askOracle()
@@ -169,9 +167,9 @@ func (h *Host) checkNoOutputs() {
 	}
 }
 
-// scheduleTick lets the member check its sessions and leases, four times in a tick.
+// scheduleTick lets the member check its sessions and leases at each tick of the loop.
 func (h *Host) scheduleTick() {
-	h.later(min(Time(h.w.o.Tick)/4, 500)*Millisecond, func() {
+	h.later(Time(looprules.TickInterval(h.w.o.Tick))*Millisecond, func() {
 		h.input(func() {
 			h.touchSessions()
 			h.withOutputs(h.m.Tick)

@@ -69,7 +69,7 @@ func TestCoresArePure(t *testing.T) {
 var layers = []string{
 	"recipes", "internal/sys", "proto", "quorum",
 	"election", "zab", "znode", "session", "watch", "mvcc", "replica",
-	"auth", "etcdfile", "backend", "storage",
+	"auth", "etcdfile", "backend", "storage", "internal/looprules",
 	"internal/traffic", "internal/security", "internal/incident", "internal/client/roster", "status",
 	"internal/client", "transport", "conf", "zktls",
 	"internal/access", "internal/data", "internal/etcd", "sim",

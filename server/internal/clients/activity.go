@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"zebu/internal/looprules"
 	"zebu/proto"
 	"zebu/replica"
 )
@@ -32,9 +33,6 @@ type activeConns struct {
 	takenAt proto.Millis
 }
 
-// touchInterval is the shortest time between two looks at the active connections.
-const touchInterval proto.Millis = 50
-
 // recordActivity records that the client has sent something.
 func (c *conn) recordActivity(at proto.Millis) {
 	c.activity.lastSeen.Store(int64(at))
@@ -51,7 +49,7 @@ func (c *conn) recordActivity(at proto.Millis) {
 // it.
 func (s *Set) TouchActive(r *replica.Replica, now proto.Millis) {
 	a := &s.active
-	if !a.on || now < a.takenAt+touchInterval {
+	if !a.on || now < a.takenAt+looprules.TouchInterval {
 		return
 	}
 	a.mu.Lock()

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"zebu/internal/looprules"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/inbox"
@@ -118,7 +119,7 @@ func (c *conn) handle(req *replica.Request, reads *directReads) error {
 	}
 	isWrite := replica.IsWrite(req.Op)
 	isIdle := len(c.batch.items) == 0 && c.inflight.Load() == 0
-	if !isWrite && req.Op != proto.OpSync && isIdle {
+	if looprules.ReaderMayServe(req.Op, isIdle) {
 		return reads.serve(req)
 	}
 	reads.release()
