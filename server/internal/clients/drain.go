@@ -47,7 +47,7 @@ func (s *Set) Drain(ctx context.Context) {
 				c.closeLocked()
 			default:
 				next[c] = c.closeIfQuiet(now, last)
-				c.leaving.Store(now >= start+pauseWait)
+				c.leaving.Store(c.closing || now >= start+pauseWait)
 			}
 		})
 		busyAt = next

@@ -56,6 +56,9 @@ func (c *conn) awaitTurn() bool {
 	c.admitted = append(c.admitted, admitted{w, len(b.items), b.hasWrites})
 	if c.closing {
 		c.abandonWrites()
+		// A reader that does not run looks quiet, so [Set.Drain] may have closed the connection.
+		// Other connections still submit their last requests, which may end the session.
+		return !c.leaving.Load()
 	}
 	return true
 }
