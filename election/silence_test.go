@@ -1,0 +1,261 @@
+package election
+
+import (
+	"reflect"
+	"testing"
+
+	"zebu/proto"
+)
+
+// check compares a result with the wanted one.
+func check[T any](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("%s: got %+v, want %+v", what, got, want)
+	}
+}
+
+func newPeers() *Peers { return &Peers{enabled: true, maxLimit: 10_000, clock: 1} }
+
+// listen lets time pass in which the server runs.
+func listen(ps *Peers, d proto.Millis) {
+	for end := ps.now + d; ps.now < end; {
+		ps.advance(min(end, ps.now+HeartbeatInterval))
+	}
+}
+
+// beat passes in a new heartbeat without an echo.
+func beat(ps *Peers, from proto.ServerID, r proto.Report, unreachable ...proto.ServerID) {
+	ps.Recv(from, &proto.Heartbeat{Report: r, Unreachable: unreachable, SentAt: ps.Clock()})
+}
+
+func TestPausesDoNotCountAgainstPeers(t *testing.T) {
+	ps := newPeers()
+	beat(ps, 2, proto.Report{})
+	ps.advance(60_000)
+	check(t, "clock after a pause", ps.Clock(), 1+maxStep)
+	check(t, "silent after a pause", ps.Silent(2), false)
+	check(t, "next silence", ps.NextSilence(), 60_000+minSilence-maxStep)
+	ps.advance(59_000)
+	ps.advance(60_010)
+	check(t, "clock after an old time", ps.Clock(), 11+maxStep)
+}
+
+func TestPeerBecomesSilentAtItsLimit(t *testing.T) {
+	ps := newPeers()
+	beat(ps, 2, proto.Report{Epoch: 7})
+	beat(ps, 3, proto.Report{})
+	listen(ps, minSilence-1)
+	ps.Heard(3)
+	ps.Heard(4)
+	check(t, "known peers", ps.Len(), 2)
+	check(t, "silent before the limit", ps.Silent(2), false)
+	check(t, "unreachable before the limit", ps.Unreachable(2), false)
+	check(t, "epoch of the last heartbeat", ps.Last(2).Epoch, 7)
+	listen(ps, 1)
+	check(t, "silent at the limit", ps.Silent(2), true)
+	check(t, "unreachable at the limit", ps.Unreachable(2), true)
+	check(t, "silent after another packet", ps.Silent(3), false)
+	check(t, "old heartbeat of a peer that is heard", ps.Last(3), nil)
+	ps.Announced(2, true)
+	check(t, "silent after a notification", ps.Silent(2), false)
+}
+
+func TestUnknownPeer(t *testing.T) {
+	ps := newPeers()
+	listen(ps, 2*minSilence)
+	ps.Failed(2)
+	check(t, "silent", ps.Silent(2), false)
+	check(t, "plain", ps.Plain(2), false)
+	check(t, "unreachable", ps.Unreachable(2), false)
+	check(t, "limit", ps.Limit(2), minSilence)
+	check(t, "limit for connecting", ps.ConnectLimit(2), 0)
+	ps.Announced(2, true)
+	check(t, "heartbeat before the first one", ps.Last(2), nil)
+}
+
+// A peer may be replaced by Apache ZooKeeper, and the other way round.
+func TestPeerWithoutHeartbeatsIsNeverSilent(t *testing.T) {
+	ps := newPeers()
+	beat(ps, 2, proto.Report{})
+	ps.Announced(2, true)
+	check(t, "has a heartbeat after it has announced them", ps.Last(2) != nil, true)
+	ps.Announced(2, false)
+	check(t, "heartbeat of the former server", ps.Last(2), nil)
+	check(t, "limit for connecting", ps.ConnectLimit(2), 0)
+	check(t, "next silence", ps.NextSilence(), 0)
+	listen(ps, 2*minSilence)
+	check(t, "silent", ps.Silent(2), false)
+	beat(ps, 2, proto.Report{})
+	check(t, "plain after a heartbeat", ps.Plain(2), false)
+}
+
+func TestAnnouncementsNeedHeartbeatsHere(t *testing.T) {
+	ps := &Peers{clock: 1}
+	ps.Announced(2, true)
+	listen(ps, 2*minSilence)
+	check(t, "silent", ps.Silent(2), false)
+}
+
+func TestNextSilenceIsTheEarliest(t *testing.T) {
+	ps := newPeers()
+	for _, id := range []proto.ServerID{3, 2, 4} {
+		beat(ps, id, proto.Report{})
+		listen(ps, 100)
+	}
+	listen(ps, 100)
+	for _, want := range []proto.Millis{500, 600, 700, 0} {
+		check(t, "next silence", ps.NextSilence(), want)
+		listen(ps, 100)
+	}
+}
+
+func TestLimitFollowsTheDelays(t *testing.T) {
+	for _, c := range []struct {
+		name                 string
+		gap, roundTrip, want proto.Millis
+		repeated             bool
+	}{
+		{name: "in time", gap: 100, want: 500},
+		{name: "early", gap: 10, want: 500},
+		{name: "late", gap: 400, want: 1100},
+		{name: "very late", gap: 1099, want: 2498},
+		{name: "after a fault", gap: 1100, want: 500},
+		{name: "long round trip", gap: 100, roundTrip: 200, want: 900},
+		{name: "late with a short round trip", gap: 400, roundTrip: 50, want: 1100},
+		{name: "round trip from before a fault", gap: 1100, roundTrip: 200, want: 500},
+		{name: "repetition", gap: 400, roundTrip: 200, repeated: true, want: 500},
+	} {
+		ps := newPeers()
+		listen(ps, 300)
+		check(t, "the first one is a repetition", ps.Recv(2, &proto.Heartbeat{}), false)
+		listen(ps, c.gap)
+		var h proto.Heartbeat
+		if !c.repeated {
+			h.SentAt = 1
+		}
+		if c.roundTrip != 0 {
+			h.Echo = ps.Clock() - c.roundTrip
+		}
+		check(t, c.name+": repetition", ps.Recv(2, &h), c.repeated)
+		check(t, c.name+": limit", ps.Limit(2), c.want)
+		check(t, c.name+": limit of the link", ps.LinkLimit(2), 3*c.want)
+		check(t, c.name+": silent", ps.Silent(2), false)
+	}
+}
+
+func TestLimitReturnsToTheMinimum(t *testing.T) {
+	ps := newPeers()
+	beat(ps, 2, proto.Report{})
+	listen(ps, 400)
+	beat(ps, 2, proto.Report{})
+	for _, want := range []proto.Millis{1100, 800, 500, 500} {
+		check(t, "limit", ps.Limit(2), want)
+		listen(ps, delayMemory/2)
+	}
+}
+
+func TestLimitIsAtMostMaxSilence(t *testing.T) {
+	for most, want := range map[proto.Millis]proto.Millis{700: 700, 100: minSilence} {
+		config := members(t, []proto.ServerID{1, 2}, nil, "")
+		ps := New(Options{ID: 1, Committed: config, Heartbeats: true, MaxSilence: most}).Peers()
+		beat(ps, 2, proto.Report{})
+		listen(ps, 400)
+		beat(ps, 2, proto.Report{})
+		check(t, "limit", ps.Limit(2), want)
+	}
+}
+
+func TestRestartOfAPeerIsNoDelay(t *testing.T) {
+	ps := newPeers()
+	beat(ps, 2, proto.Report{})
+	listen(ps, 400)
+	ps.reconnected(2)
+	check(t, "heartbeat from the old connection", ps.Last(2), nil)
+	beat(ps, 2, proto.Report{})
+	check(t, "limit", ps.Limit(2), minSilence)
+}
+
+// avoidedFor returns how long it takes until a peer that is heard may be elected again.
+func avoidedFor(ps *Peers, id proto.ServerID) (d proto.Millis) {
+	for ; ps.Unreachable(id) && d < 10_000; d++ {
+		listen(ps, 1)
+		ps.Heard(id)
+	}
+	return d
+}
+
+func TestHowLongALeaderIsAvoided(t *testing.T) {
+	const full = avoidedLimits * minSilence
+	join := func(e *Election) {
+		e.Designate(3, 1)
+		listen(e.Peers(), 300)
+	}
+	for name, c := range map[string]struct {
+		then             func(e *Election)
+		want, wantsPlain proto.Millis
+	}{
+		"nothing happens":  {func(*Election) {}, full, unreachableTimeout},
+		"it reconnects":    {func(e *Election) { e.PeerUp(1, 2) }, 0, unreachableTimeout},
+		"it serves":        {func(e *Election) { e.Peers().Served(2) }, 0, unreachableTimeout},
+		"another serves":   {func(e *Election) { e.Peers().Served(3) }, full, unreachableTimeout},
+		"a failed attempt": {func(e *Election) { join(e); e.Start(301, 1, 1) }, full, 700},
+		"a new epoch":      {func(e *Election) { join(e); e.Synced(2) }, full, 700},
+	} {
+		for heartbeats, want := range map[bool]proto.Millis{true: c.want, false: c.wantsPlain} {
+			e := startWithHeartbeats(t)
+			e.Peers().Announced(2, heartbeats)
+			e.Unreachable(1, 2)
+			c.then(e)
+			check(t, name, avoidedFor(e.Peers(), 2), want)
+		}
+	}
+}
+
+func TestJoiningDoesNotRenewAnAvoidance(t *testing.T) {
+	ps := newPeers()
+	beat(ps, 2, proto.Report{})
+	ps.avoid(2)
+	avoidedFor(ps, 2)
+	ps.elected(3)
+	listen(ps, 100)
+	check(t, "avoided", ps.Unreachable(2), false)
+}
+
+func TestWhichFailuresCount(t *testing.T) {
+	for name, c := range map[string]struct {
+		between func(ps *Peers)
+		want    proto.Millis
+	}{
+		"two in a row":           {func(*Peers) {}, 2000},
+		"elected while it leads": {func(ps *Peers) { ps.elected(2) }, 2000},
+		"it has served":          {func(ps *Peers) { ps.Served(2) }, 0},
+		"another has served":     {func(ps *Peers) { ps.Served(3) }, 0},
+		"it has reconnected":     {func(ps *Peers) { ps.reconnected(2) }, 0},
+		"it has no heartbeats":   {func(ps *Peers) { ps.Announced(2, false) }, 0},
+		"it is still avoided":    {func(ps *Peers) { ps.avoid(2); listen(ps, 300) }, 1700},
+		"it was avoided": {func(ps *Peers) {
+			ps.Served(2)
+			ps.avoid(2)
+			avoidedFor(ps, 2)
+		}, 2000},
+	} {
+		ps := newPeers()
+		beat(ps, 2, proto.Report{State: proto.Leading})
+		ps.Failed(2)
+		c.between(ps)
+		ps.Failed(2)
+		ps.joining = false
+		check(t, name, avoidedFor(ps, 2), c.want)
+	}
+}
+
+func TestUnknownPeersAreLimited(t *testing.T) {
+	e := startWithHeartbeats(t)
+	for id := range proto.ServerID(maxPeers + 10) {
+		e.Peers().Announced(2+id, false)
+	}
+	check(t, "known peers", e.Peers().Len(), maxPeers)
+	e.SendHeartbeats(proto.Report{}, nil)
+	check(t, "known peers after a heartbeat", e.Peers().Len(), 2)
+}
