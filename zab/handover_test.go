@@ -1,0 +1,188 @@
+package zab
+
+import (
+	"testing"
+
+	"zebu/proto"
+)
+
+func (p *played) avoidLeading(ids ...proto.ServerID) {
+	for _, id := range ids {
+		p.Recv(id, packet(proto.PacketAvoidLeading, 1))
+	}
+}
+
+func (p *played) confirmSuccessor(ids ...proto.ServerID) {
+	for _, id := range ids {
+		p.Recv(id, packet(proto.PacketTransfer, 0))
+	}
+}
+
+func (p *played) successor() proto.ServerID {
+	s, _ := p.leader.Successor()
+	return s.ID
+}
+
+func TestWhenAHandOverStarts(t *testing.T) {
+	for name, c := range map[string]struct {
+		before func(p *played)
+		want   error
+	}{
+		"all are in sync":     {func(*played) {}, nil},
+		"one candidate":       {func(p *played) { p.avoidLeading(3) }, nil},
+		"no candidate":        {func(p *played) { p.avoidLeading(2, 3) }, ErrNoSuccessor},
+		"no quorum":           {func(p *played) { p.LinkDown(2) }, ErrNoSuccessor},
+		"one synchronises":    {func(p *played) { p.connect(2, 0) }, ErrNoSuccessor},
+		"only a non-voter":    {func(p *played) { p.avoidLeading(2, 3); p.join(4) }, ErrNoSuccessor},
+		"the role has ended":  {func(p *played) { p.leader.Resign() }, ErrEnded},
+		"a change is pending": {func(p *played) { p.propose(1, 2) }, ErrReconfigPending},
+		"a candidate again": {func(p *played) {
+			p.avoidLeading(2, 3)
+			p.Recv(2, packet(proto.PacketAvoidLeading, 0))
+		}, nil},
+	} {
+		p := servingLeader(t, LeaderOptions{}, 2, 3)
+		c.before(p)
+		checkError(t, name, p.leader.TransferToAny(), c.want)
+		check(t, name+": begun", p.leader.TransferBegun(), c.want == nil)
+	}
+}
+
+func TestHandOverChoosesTheFirstCandidateWithAllProposals(t *testing.T) {
+	p := servingLeader(t, LeaderOptions{}, 2, 3, 4)
+	l := p.leader
+	p.join(6)
+	p.avoidLeading(2, 3)
+	checkError(t, "start", l.TransferToAny(), nil)
+	checkError(t, "second start", l.TransferToAny(), ErrTransferInProgress)
+	p.expect("at the start", ">2 PING 2:0, >3 PING 2:0, >4 PING 2:0")
+	p.answerPing(2, 4)
+	p.propose()
+	p.expect("without a quorum", ">2 PROPOSAL 2:1, >3 PROPOSAL 2:1, >4 PROPOSAL 2:1")
+	p.answerPing(3)
+	p.propose()
+	l.Sync(2)
+	p.expect("with a quorum", "")
+	l.Synced(newEpoch + 1)
+	p.ack(newEpoch+1, 2, 3)
+	p.expect("before the candidate has logged",
+		">2 COMMIT 2:1, >3 COMMIT 2:1, >4 COMMIT 2:1, >6 INFORM 2:1")
+	p.Tick(50)
+	p.ack(newEpoch+1, 4)
+	p.expect("afterwards", ">2 TRANSFER 2:1, >3 TRANSFER 2:1, >4 TRANSFER 2:1, >6 TRANSFER 2:1")
+	check(t, "successor", p.successor(), 4)
+
+	p.confirmSuccessor(2)
+	check(t, "waits for the successor until", p.Ready().Wake, 50+successorAckTimeout)
+	p.confirmSuccessor(4)
+	p.Tick(50 + stragglerTimeout - 1)
+	p.confirmSuccessor(3)
+	p.expect("while it waits for the others", "")
+	p.Tick(50 + stragglerTimeout)
+	checkError(t, "end", p.Ready().Ended, ErrLeadershipTransferred)
+}
+
+func TestHandOverWaitsForCommitsButNotForItsDisk(t *testing.T) {
+	p := servingLeader(t, LeaderOptions{}, 2, 3)
+	p.propose()
+	checkError(t, "start", p.leader.TransferToAny(), nil)
+	p.answerPing(2, 3)
+	p.Ready()
+	p.ack(p.last, 2)
+	p.expect("before the commit", "")
+	p.ack(p.last, 3)
+	p.expect("after it", ">2 COMMIT 2:1, >3 COMMIT 2:1, >2 TRANSFER 2:1, >3 TRANSFER 2:1")
+	check(t, "successor among equals", p.successor(), 3)
+}
+
+func TestHandOverPassesOverWeightZero(t *testing.T) {
+	p := servingLeader(t, LeaderOptions{Committed: weightless(t, 4, 1)}, 2, 3, 4)
+	checkError(t, "start", p.leader.TransferToAny(), nil)
+	p.answerPing(4, 3, 2)
+	check(t, "successor", p.successor(), 3)
+}
+
+func TestHandOverIsAborted(t *testing.T) {
+	for name, event := range map[string]func(p *played){
+		"deadline":        func(p *played) { p.Tick(catchUpTimeout) },
+		"lost quorum":     func(p *played) { p.LinkDown(2); p.Tick(catchUpTimeout - 1) },
+		"new link":        func(p *played) { p.hello(2, 0) },
+		"no candidate":    func(p *played) { p.avoidLeading(2, 3) },
+		"reconfiguration": func(p *played) { p.propose(1, 2) },
+	} {
+		p := servingLeader(t, LeaderOptions{}, 2, 3)
+		p.propose()
+		checkError(t, "start", p.leader.TransferToAny(), nil)
+		p.answerPing(2, 3)
+		p.propose()
+		p.Tick(catchUpTimeout - 1)
+		check(t, name+": writes before", len(p.Ready().Writes), 1)
+		event(p)
+		check(t, name+": begun", p.leader.TransferBegun(), false)
+		check(t, name+": writes", len(p.Ready().Writes), int(p.last.Counter())-1)
+	}
+}
+
+func TestSuccessorMustBeAVoterInSync(t *testing.T) {
+	p := servingLeader(t, LeaderOptions{}, 2, 3, 4, 5)
+	p.LinkDown(2)
+	p.connect(3, 0)
+	asObserver, asFollower := infoPacket(4, 0), infoPacket(6, 0)
+	asObserver.Type, asFollower.Type = asFollower.Type, asObserver.Type
+	outsider := infoPacket(9, 0)
+	outsider.Type = proto.PacketFollowerInfo
+	infos := map[proto.ServerID]proto.QuorumPacket{4: asObserver, 6: asFollower, 9: outsider}
+	for id, info := range infos {
+		p.LinkUp(id)
+		p.Recv(id, info)
+		p.ackEpoch(id, oldLast)
+		p.ack(newEpoch, id)
+	}
+	for _, id := range (serverIDs{1, 2, 3, 4, 6, 9}) {
+		checkError(t, "transfer", p.leader.TransferLeadership(id), ErrBadSuccessor)
+	}
+	want := LearnerCounts{Learners: 5, SyncedFollowers: 3, NonVotingFollowers: 2}
+	want.SyncedObservers = 1
+	check(t, "counts", p.LearnerCounts(), want)
+	check(t, "in sync", p.leader.InSync().IDs(), serverIDs{1, 5, 6, 9})
+}
+
+func TestTransferWaitsForThoseThatUnderstandIt(t *testing.T) {
+	p := servingLeader(t, LeaderOptions{}, 2, 3)
+	p.connect(6, proto.ExtTransfer)
+	p.connect(7, 0)
+	p.ack(newEpoch, 7)
+	p.join(8)
+	checkError(t, "start", p.leader.TransferLeadership(2), nil)
+	p.propose(1, 2)
+	p.expect("announcement", ">2 TRANSFER 2:0, >3 TRANSFER 2:0, >8 TRANSFER 2:0")
+	p.confirmSuccessor(2)
+	p.Tick(successorAckTimeout - 1)
+	p.expect("while confirmations are missing", "")
+	p.LinkDown(3)
+	p.confirmSuccessor(8)
+	checkError(t, "end", p.Ready().Ended, ErrLeadershipTransferred)
+}
+
+func TestTransferContinuesWhenTheLeaderHasLogged(t *testing.T) {
+	p := servingLeader(t, LeaderOptions{}, 2, 3)
+	p.join(6)
+	p.propose()
+	p.ack(p.last, 2, 3)
+	checkError(t, "start", p.leader.TransferLeadership(2), nil)
+	p.Ready()
+	p.confirmSuccessor(6)
+	p.propose()
+	p.leader.Sync(2)
+	p.expect("after an early confirmation", "drop 6")
+	p.leader.Synced(newEpoch + 1)
+	p.expect("when it has logged", ">2 TRANSFER 2:1, >3 TRANSFER 2:1")
+}
+
+func TestTransferIsAbortedIfTheSuccessorReconnects(t *testing.T) {
+	p := servingLeader(t, LeaderOptions{}, 2, 3)
+	p.propose()
+	checkError(t, "start", p.leader.TransferLeadership(2), nil)
+	p.hello(2, 0)
+	check(t, "begun", p.leader.TransferBegun(), false)
+}

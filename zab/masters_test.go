@@ -1,0 +1,305 @@
+package zab
+
+import (
+	"testing"
+
+	"zebu/proto"
+)
+
+// These tests are for what a leader and an observer master both do.
+
+func TestFaultyLearnerLosesItsLink(t *testing.T) {
+	info := func(i proto.LearnerInfo) proto.QuorumPacket {
+		return packet(proto.PacketObserverInfo, 0, i.Append(nil)...)
+	}
+	const version = proto.QuorumProtocolVersion
+	steps := []proto.QuorumPacket{
+		infoPacket(6, 0),
+		packet(proto.PacketAckEpoch, oldLast, 0, 0, 0, 1),
+		packet(proto.PacketAck, newEpoch),
+	}
+	for name, c := range map[string]struct {
+		steps  int
+		packet proto.QuorumPacket
+	}{
+		"short info":        {0, packet(proto.PacketObserverInfo, 0, 1)},
+		"another id":        {0, infoPacket(7, 0)},
+		"old protocol":      {0, info(proto.LearnerInfo{ServerID: 6, ProtocolVersion: version - 1})},
+		"early ACKEPOCH":    {0, steps[1]},
+		"second info":       {1, steps[0]},
+		"early ACK":         {1, steps[2]},
+		"second ACKEPOCH":   {2, steps[1]},
+		"early PING":        {2, packet(proto.PacketPing, 0)},
+		"early REVALIDATE":  {2, packet(proto.PacketRevalidate, 0)},
+		"unagreed PROGRESS": {2, packet(proto.PacketProgress, 0)},
+		"a leader's packet": {3, packet(proto.PacketCommit, newEpoch+1)},
+		"unasked TRANSFER":  {3, packet(proto.PacketTransfer, 0)},
+		"late info":         {3, steps[0]},
+		"newer configuration": {0, info(proto.LearnerInfo{
+			ServerID:        6,
+			ProtocolVersion: version,
+			ConfigVersion:   2,
+		})},
+	} {
+		forBothMasters(t, LeaderOptions{Extensions: proto.ExtProgress}, func(t *testing.T, p *played) {
+			p.LinkUp(6)
+			for _, step := range steps[:c.steps] {
+				p.Recv(6, step)
+			}
+			p.Recv(6, c.packet)
+			p.Recv(6, c.packet)
+			p.expect(name, "drop 6")
+			check(t, name+": learners", p.LearnerCounts().Learners, 0)
+		})
+	}
+}
+
+func TestProgressNeedsBothSidesAndAHistory(t *testing.T) {
+	for _, e := range []proto.Extensions{0, proto.ExtProgress} {
+		forBothMasters(t, LeaderOptions{Extensions: e}, func(t *testing.T, p *played) {
+			p.hello(6, proto.ExtProgress)
+			check(t, "extensions", proto.PacketExtensions(&p.Ready().Messages[0].Packet), e)
+			p.Recv(6, packet(proto.PacketProgress, 0))
+			p.expect("before the history", "drop 6")
+			p.connect(6, proto.ExtProgress)
+			p.Recv(6, packet(proto.PacketProgress, 0))
+			check(t, "dropped after it", p.dropped() != nil, e == 0)
+		})
+	}
+}
+
+func TestReportsAboutUnknownLearnersAreIgnored(t *testing.T) {
+	forBothMasters(t, LeaderOptions{SendWindow: txnSize}, func(t *testing.T, p *played) {
+		p.Sent(6)
+		p.Congested(6)
+		p.Receiving(6)
+		p.LinkDown(6)
+		p.LogAnswer(LogQuery{ID: 6}, LogAnswer{})
+		p.expect("afterwards", "")
+	})
+}
+
+func TestNewLinkGetsNothingOfTheOldOne(t *testing.T) {
+	forBothMasters(t, LeaderOptions{LogSync: true}, func(t *testing.T, p *played) {
+		for _, id := range (serverIDs{6, 7}) {
+			p.hello(id, 0)
+			p.ackEpoch(id, 1)
+		}
+		p.LinkUp(6)
+		r := p.Ready()
+		check(t, "messages", summary(r), ">7 LEADERINFO 2:0")
+		check(t, "queries", r.Queries, []LogQuery{{7, 1, oldLast - 2}})
+		check(t, "learners", p.LearnerCounts().Learners, 2)
+		p.answerPing(6, 7)
+		p.LinkUp(6)
+		p.expect("after a link was replaced that was to be closed", "drop 7")
+	})
+}
+
+func TestOnlyTheAwaitedLogAnswerCounts(t *testing.T) {
+	forBothMasters(t, LeaderOptions{LogSync: true}, func(t *testing.T, p *played) {
+		check(t, "bytes in memory", p.BytesInMemory(), 3*txnSize)
+		p.hello(6, 0)
+		p.ackEpoch(6, 5)
+		q := p.Ready().Queries[0]
+		p.LogAnswer(LogQuery{6, 4, q.Max}, LogAnswer{})
+		p.expect("answer for an older link", "")
+		p.LogAnswer(q, LogAnswer{})
+		p.expect("answer", ">6 SNAP 2:0, >6 NEWLEADER 2:0")
+		p.LogAnswer(q, LogAnswer{})
+		p.expect("second answer", "")
+	})
+}
+
+func TestObserversTakeTurnsToSynchronise(t *testing.T) {
+	o := LeaderOptions{LogSync: true, MaxSnapSyncs: 1, MaxDiffSyncs: 1}
+	forBothMasters(t, o, func(t *testing.T, p *played) {
+		fromLog := LogAnswer{Prev: 5, Next: 6, Through: oldLast - 2}
+		try := func(id proto.ServerID, a LogAnswer) {
+			p.hello(id, 0)
+			p.ackEpoch(id, 5)
+			p.LogAnswer(LogQuery{id, 5, oldLast - 2}, a)
+		}
+		try(6, fromLog)
+		try(7, LogAnswer{})
+		check(t, "dropped within the limits", p.dropped(), nil)
+		try(8, fromLog)
+		p.expect("second one from the log", "drop 8")
+		try(8, LogAnswer{})
+		p.expect("second snapshot", "drop 8")
+		p.ack(newEpoch, 6, 7)
+		try(8, fromLog)
+		try(9, LogAnswer{})
+		check(t, "dropped when the others are done", p.dropped(), nil)
+	})
+}
+
+func TestLogIsKeptForLearnersThatNeedIt(t *testing.T) {
+	o := LeaderOptions{SendWindow: txnSize, LogSync: true}
+	forBothMasters(t, o, func(t *testing.T, p *played) {
+		p.hello(6, 0)
+		p.expectNeededLog("before its history is known", 0)
+		p.connect(6, 0)
+		p.expectNeededLog("before UPTODATE", newEpoch)
+		for id, last := range map[proto.ServerID]proto.Zxid{7: 5, 8: 9} {
+			p.hello(id, 0)
+			p.ackEpoch(id, last)
+		}
+		p.expectNeededLog("with several learners", 5)
+		p.LinkDown(7)
+		p.LinkDown(8)
+		p.ack(newEpoch, 6)
+		p.expectNeededLog("after UPTODATE", 0)
+
+		p.commit(1)
+		p.Congested(6)
+		p.commit(3)
+		p.expectNeededLog("with a backlog", newEpoch+1)
+		p.Ready()
+		p.Sent(6)
+		p.expect("first round", ">6 log 2:2..2:4")
+		p.commit(1)
+		p.Sent(6)
+		p.expectNeededLog("while the last round is sent", newEpoch+4)
+		p.Congested(6)
+		p.expectNeededLog("congested during that round", newEpoch+4)
+		p.Ready()
+		p.Sent(6)
+		p.expect("with an empty backlog", "")
+		p.expectNeededLog("when it has caught up", 0)
+	})
+}
+
+func TestLearnerCatchesUpInRounds(t *testing.T) {
+	o := LeaderOptions{SendWindow: txnSize, Extensions: proto.ExtProgress}
+	forBothMasters(t, o, func(t *testing.T, p *played) {
+		p.connect(6, proto.ExtProgress)
+		p.commit(4)
+		p.Congested(6)
+		p.expect("within the window", ">6 INFORM 2:1")
+		p.ack(newEpoch, 6)
+		p.expect("first round", ">6 log 2:2..2:4")
+		check(t, "counts while it catches up", p.LearnerCounts(), LearnerCounts{Learners: 1})
+		p.commit(1)
+		p.Sent(6)
+		p.Recv(6, packet(proto.PacketProgress, newEpoch+3))
+		p.expect("before it has logged the round", "")
+		p.Recv(6, packet(proto.PacketProgress, newEpoch+4))
+		p.expect("last round", ">6 log 2:5..2:5, >6 UPTODATE")
+		p.ack(newEpoch, 6)
+		p.expect("after the answer to UPTODATE", "")
+		p.Sent(6)
+
+		p.Congested(6)
+		p.Congested(6)
+		check(t, "messages when it is congested", len(p.Ready().Messages), 1)
+		p.commit(3)
+		p.LimitBacklogs(0)
+		check(t, "counts when it serves", p.LearnerCounts().SyncedObservers, 1)
+		p.Sent(6)
+		p.commit(1)
+		p.Sent(6)
+		p.expect("rounds without PROGRESS", ">6 log 2:6..2:8, >6 log 2:9..2:9")
+	})
+}
+
+func TestWithoutAWindowNoLearnerFallsBehind(t *testing.T) {
+	forBothMasters(t, LeaderOptions{}, func(_ *testing.T, p *played) {
+		p.join(6)
+		p.Congested(6)
+		p.commit(1)
+		p.expect("after a commit", ">6 INFORM 2:1")
+	})
+}
+
+func TestBacklogIsLimited(t *testing.T) {
+	forBothMasters(t, LeaderOptions{SendWindow: txnSize}, func(t *testing.T, p *played) {
+		p.connect(6, 0)
+		p.connect(7, 0)
+		p.commit(3)
+		p.connect(8, 0)
+		p.LimitBacklogs(2 * txnSize)
+		check(t, "dropped at the limit", p.dropped(), nil)
+		p.LimitBacklogs(2*txnSize - 1)
+		check(t, "dropped above it", p.dropped(), serverIDs{7, 6})
+	})
+}
+
+func TestWhichRoundIsTheLast(t *testing.T) {
+	for _, c := range []struct {
+		bytes, previous int64
+		took            proto.Millis
+		want            bool
+	}{
+		{100, 0, 0, true},
+		{101, 0, 0, false},
+		{200, 400, 2 * pingTime, true},
+		{200, 400, 2*pingTime + 1, false},
+		{400, 400, syncTime / 2, true},
+		{400, 400, syncTime/2 + 1, false},
+	} {
+		b := backlog{bytes: c.bytes, roundBytes: c.previous, roundStart: 7}
+		h := localHistory{window: 100, timing: &playedTiming, now: 7 + c.took}
+		if got := b.isShort(&h); got != c.want {
+			t.Errorf("%+v: got %t, want %t", c, got, c.want)
+		}
+	}
+}
+
+func TestWhenASilentLearnerIsDropped(t *testing.T) {
+	const at = 700
+	for name, c := range map[string]struct {
+		then func(p *played)
+		want proto.Millis
+	}{
+		"new link":         {func(p *played) { p.LinkUp(6) }, at + initTime},
+		"nothing happens":  {func(*played) {}, initTime},
+		"part of a packet": {func(p *played) { p.Receiving(6) }, at + initTime},
+		"history sent":     {func(p *played) { p.Sent(6) }, at + initTime},
+		"up to date":       {func(p *played) { p.ack(newEpoch, 6) }, at + syncTime},
+	} {
+		forBothMasters(t, LeaderOptions{SendWindow: txnSize}, func(t *testing.T, p *played) {
+			p.connect(6, 0)
+			p.Tick(at)
+			p.Tick(1) // time does not go back
+			c.then(p)
+			p.Tick(c.want - 1)
+			check(t, name+": dropped before the limit", p.dropped(), nil)
+			p.Tick(c.want)
+			check(t, name+": dropped at the limit", p.dropped(), serverIDs{6})
+		})
+	}
+}
+
+func TestLearnerMayBeSilentWhileItIsSentASnapshot(t *testing.T) {
+	for _, window := range []int{0, txnSize} {
+		o := LeaderOptions{SendWindow: window, LogSync: true}
+		forBothMasters(t, o, func(t *testing.T, p *played) {
+			p.hello(6, 0)
+			p.Tick(700)
+			p.ackEpoch(6, 5)
+			p.Tick(700 + initTime/2 - 1)
+			p.expect("while the log is read", ">6 LEADERINFO 2:0")
+			p.Tick(700 + initTime/2)
+			p.expect("when that takes too long", ">6 SNAP 2:0, >6 NEWLEADER 2:0")
+			p.Tick(3 * initTime)
+			check(t, "dropped", p.dropped(), nil)
+		})
+	}
+}
+
+func TestObserverThatAnswersPingsStays(t *testing.T) {
+	forBothMasters(t, LeaderOptions{}, func(t *testing.T, p *played) {
+		p.connect(6, 0)
+		p.Tick(pingTime) // it does not answer this one
+		p.ack(newEpoch, 6)
+		check(t, "next tick", p.Ready().Wake, 2*pingTime)
+		for now := 2 * pingTime; now < 3*syncTime; now += pingTime {
+			p.Tick(now - 1)
+			p.expect("between pings", "")
+			p.Tick(now)
+			p.expect("at a ping", ">6 PING 2:0")
+			p.answerPing(6)
+		}
+	})
+}

@@ -1,0 +1,152 @@
+package zab
+
+import (
+	"testing"
+
+	"zebu/proto"
+)
+
+func touches(sessions ...proto.SessionID) (data []byte) {
+	for _, s := range sessions {
+		data = proto.AppendTouches(data, proto.Touch{Session: s, Timeout: 4000})
+	}
+	return data
+}
+
+func revalidate(s proto.SessionID) proto.QuorumPacket {
+	return packet(proto.PacketRevalidate, -1, touches(s)...)
+}
+
+func revalidated(s proto.SessionID, valid bool) proto.QuorumPacket {
+	v := proto.Revalidation{Session: s, Valid: valid}
+	return packet(proto.PacketRevalidate, -1, v.Append(nil)...)
+}
+
+func request(s proto.SessionID, op proto.OpCode) proto.QuorumPacket {
+	f := proto.ForwardedRequest{Session: s, Op: op}
+	return packet(proto.PacketRequest, -1, f.Append(nil)...)
+}
+
+func TestObserverMasterForwardsNoFaultyPacket(t *testing.T) {
+	for _, faulty := range []proto.QuorumPacket{
+		packet(proto.PacketPing, 0, 1),
+		packet(proto.PacketRevalidate, 0, 1),
+		packet(proto.PacketRequest, 0, 1),
+		packet(proto.PacketAck, newEpoch+1),
+	} {
+		p := playedMaster(t, LeaderOptions{})
+		p.join(6, 7)
+		p.Recv(6, faulty)
+		p.expect(faulty.Type.String(), "drop 6")
+		check(t, "observers", p.master.Observers(), serverIDs{7})
+	}
+}
+
+func TestObserverMasterReportsEachActiveSessionOnce(t *testing.T) {
+	p := playedMaster(t, LeaderOptions{})
+	p.join(6)
+	for range 2 {
+		p.Recv(6, packet(proto.PacketPing, 0, touches(1, 2, 1)...))
+		check(t, "sessions", p.master.AppendTouches(touches(9)), touches(9, 1, 2))
+		check(t, "sessions in the next report", p.master.AppendTouches(nil), nil)
+	}
+}
+
+func TestRevalidationsReturnToWhoAsked(t *testing.T) {
+	p := playedMaster(t, LeaderOptions{})
+	m := p.master
+	p.join(6, 7)
+	check(t, "forwarded", m.Forward(revalidate(0)), true)
+	p.Recv(6, revalidate(0))
+	p.Recv(6, revalidate(2))
+	p.Recv(7, revalidate(3))
+	check(t, "messages to the leader", len(p.Ready().Messages), 4)
+	p.join(7)
+	for _, c := range []struct {
+		name, sent  string
+		answer      proto.QuorumPacket
+		forObserver bool
+		active      []byte
+	}{
+		{"unasked", "", revalidated(9, true), false, nil},
+		{"expired", ">6 REVALIDATE", revalidated(2, false), true, nil},
+		{"own", "", revalidated(0, true), false, nil},
+		{"unreadable", "", packet(proto.PacketRevalidate, -1, 1), false, nil},
+		{"valid", ">6 REVALIDATE", revalidated(0, true), true, touches(0)},
+		{"old link", "", revalidated(3, true), true, nil},
+	} {
+		check(t, c.name+": for an observer", m.Revalidated(c.answer), c.forObserver)
+		p.expect(c.name, c.sent)
+		check(t, c.name+": active sessions", m.AppendTouches(nil), c.active)
+	}
+}
+
+func TestSyncsReturnToWhoAsked(t *testing.T) {
+	p := playedMaster(t, LeaderOptions{})
+	p.join(6, 7)
+	p.Recv(6, request(1, proto.OpSetData))
+	check(t, "forwarded", p.master.Forward(request(2, proto.OpSync)), true)
+	p.Recv(7, request(3, proto.OpSync))
+	p.Recv(6, request(1, proto.OpSync))
+	p.join(7)
+	for _, want := range []bool{false, true, true, false} {
+		check(t, "for an observer", p.master.Synced(), want)
+	}
+	p.expect("answers", ">6 SYNC")
+}
+
+func TestRequestsOfMovedSessionsAreRefused(t *testing.T) {
+	p := playedMaster(t, LeaderOptions{})
+	m := p.master
+	p.join(6, 7)
+	p.Recv(6, revalidate(1))
+	m.Forward(revalidate(2))
+	p.Ready()
+	p.Recv(6, request(1, proto.OpSetData))
+	p.Recv(6, request(2, proto.OpCreateSession))
+	check(t, "own session forwarded", m.Forward(request(2, proto.OpSetData)), true)
+	p.expect("from the owners", ">2 REQUEST, >2 REQUEST, >2 REQUEST")
+	p.Recv(6, request(2, proto.OpSetData))
+	p.Recv(7, request(1, proto.OpSetData))
+	p.expect("from others", "drop 6, drop 7")
+
+	now := proto.Millis(0)
+	for ; now <= syncTime+pingTime; now += pingTime {
+		p.Tick(now)
+		check(t, "moved session forwarded", m.Forward(request(1, proto.OpSetData)), false)
+	}
+	p.expect("for the moved session", "")
+	m.Forward(revalidate(1))
+	check(t, "returned session forwarded", m.Forward(request(1, proto.OpSetData)), true)
+	p.Tick(3 * syncTime)
+	p.Tick(6 * syncTime)
+	p.join(6)
+	p.Recv(6, request(1, proto.OpSetData))
+	p.expect("when the owner is forgotten", ">2 REQUEST")
+}
+
+func TestObserverWaitsForASlowerMaster(t *testing.T) {
+	p := playedMaster(t, LeaderOptions{})
+	check(t, "next tick without observers", p.Ready().Wake, 0)
+	p.hello(6, 0)
+	p.ackEpoch(6, newEpoch+2)
+	p.commit(1)
+	p.Tick(2 * initTime)
+	p.expect("while it is ahead", ">6 LEADERINFO 2:0")
+	config := testConfig(serverIDs{1, 2, 3}, nil, 9)
+	p.master.SetConfig(config)
+	p.commit(1)
+	r := p.Ready()
+	check(t, "when it is not", summary(r), ">6 DIFF 2:2, >6 NEWLEADER 2:0")
+	check(t, "configuration", string(r.Messages[1].Packet.Data), config.String())
+	p.Tick(3*initTime - 1)
+	check(t, "dropped", p.dropped(), nil)
+}
+
+func TestObserverMasterPassesOnNoGap(t *testing.T) {
+	p := playedMaster(t, LeaderOptions{})
+	p.commit(1)
+	p.join(6)
+	check(t, "fails", p.master.Committed(&Delivery{Txn: txn(newEpoch + 3)}) != nil, true)
+	p.expect("after the gap", "")
+}
