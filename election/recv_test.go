@@ -1,0 +1,232 @@
+package election
+
+import (
+	"testing"
+
+	"zebu/proto"
+	"zebu/quorum"
+)
+
+// noCandidate is the vote of a server without a candidate.
+func noCandidate(round proto.Round) Vote { return Vote{proto.NoServer, noHistory, round, noHistory} }
+
+// sentVotes returns the votes in the notifications that are due.
+func (s server) sentVotes() (votes []Vote) {
+	for _, m := range s.Ready().Messages {
+		n := &m.Notification
+		votes = append(votes, Vote{n.Leader, n.Zxid, n.Round, n.PeerEpoch})
+	}
+	return votes
+}
+
+func TestWhoJoinsTheRoundOfAVoterWithoutACandidate(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		voters ids
+		zxid   proto.Zxid
+		state  proto.PeerState
+		vote   Vote
+		joins  bool
+	}{
+		{"later round", ids{1, 2, 3}, ownZxid, proto.Looking, noCandidate(5), true},
+		{"same round", ids{1, 2, 3}, ownZxid, proto.Looking, noCandidate(1), false},
+		{"it does not look", ids{1, 2, 3}, ownZxid, proto.Following, noCandidate(5), false},
+		{"unknown candidate", ids{1, 2, 3}, ownZxid, proto.Looking, Vote{9, 1, 5, 1}, false},
+		{"no data here", ids{1, 2, 3}, noZxid, proto.Looking, noCandidate(5), false},
+		{"no vote here", ids{2, 3}, ownZxid, proto.Looking, noCandidate(5), false},
+	} {
+		s := newServer(t, c.voters, nil, "")
+		s.Start(1, c.zxid, 2)
+		s.Ready()
+		s.notify(2, c.state, c.vote)
+		check(t, c.name+": joins", s.Round() == 5, c.joins)
+		check(t, c.name+": sends its vote", s.receivers() != nil, c.joins)
+	}
+}
+
+func TestVoterThatIsAQuorumDecidesInTheRoundItJoins(t *testing.T) {
+	s := newServer(t, ids{1, 2}, nil, "group.1=1:2\nweight.1=3")
+	s.Start(1, ownZxid, 2)
+	s.notify(2, proto.Looking, noCandidate(5))
+	s.Tick(1 + finalizeWait)
+	check(t, "state", s.State(), proto.Leading)
+}
+
+func TestWhatANonVoterRepeats(t *testing.T) {
+	vote := Vote{3, ownZxid, 5, 2}
+	for _, c := range []struct {
+		name  string
+		zxid  proto.Zxid
+		state proto.PeerState
+		vote  Vote
+		want  []Vote
+	}{
+		{"a vote", ownZxid, proto.Looking, vote, []Vote{vote}},
+		{"a result", ownZxid, proto.Following, vote, nil},
+		{"without data", noZxid, proto.Looking, vote, nil},
+		{"an earlier round", noZxid, proto.Looking, Vote{3, ownZxid, 0, 2}, nil},
+	} {
+		s := newServer(t, ids{2, 3}, ids{1}, "")
+		s.Start(1, c.zxid, 2)
+		s.Ready()
+		s.notify(2, c.state, c.vote)
+		check(t, c.name, s.sentVotes(), c.want)
+		check(t, c.name+": round", s.Round(), 1)
+	}
+}
+
+func TestOnlyNonVotersThatLookAreToldTheResult(t *testing.T) {
+	s := startServer(t, 1, 2, 3)
+	s.notify(4, proto.Looking, noCandidate(1))
+	s.notify(5, proto.Observing, Vote{3, ownZxid, 1, 2})
+	for _, want := range []ids{{4}, nil} {
+		vote := Vote{3, ownZxid, s.Round(), 2}
+		s.notify(2, proto.Looking, vote)
+		s.Ready()
+		s.notify(3, proto.Looking, vote)
+		check(t, "receivers of the result", s.receivers(), want)
+		s.notify(6, proto.Looking, noCandidate(1))
+		s.Start(1, ownZxid, 2)
+	}
+}
+
+func TestWhichConfigurationsAreAdopted(t *testing.T) {
+	for _, c := range []struct {
+		name, version             string
+		voters                    ids
+		reconfig, follows, adopts bool
+		want                      Vote
+	}{
+		{"other members", "6", ids{1, 2, 4}, true, false, true, Vote{1, ownZxid, 2, 2}},
+		{"same members", "6", ids{1, 2, 3}, true, false, true, Vote{2, ownZxid, 7, 2}},
+		{"same version", "5", ids{1, 2, 4}, true, false, false, Vote{2, ownZxid, 7, 2}},
+		{"disabled", "6", ids{1, 2, 4}, false, false, false, Vote{2, ownZxid, 7, 2}},
+		{"with a role", "6", ids{1, 2, 4}, true, true, false, Vote{3, ownZxid, 1, -1}},
+	} {
+		own := members(t, ids{1, 2, 3}, nil, "version=5")
+		e := New(Options{ID: 1, Committed: own, Reconfig: c.reconfig})
+		e.Start(1, ownZxid, 2)
+		if c.follows {
+			e.Designate(3, ownZxid)
+		}
+		n := proto.Notification{Leader: 2, Zxid: ownZxid, Round: 7, PeerEpoch: 2}
+		n.Config = members(t, c.voters, nil, "version="+c.version).String()
+		check(t, c.name+": error", e.Recv(1, 2, &n), nil)
+		check(t, c.name+": adopted", e.Ready().Config != nil, c.adopts)
+		check(t, c.name+": vote", e.Vote(), c.want)
+	}
+}
+
+func TestWhichEarlyVotesCount(t *testing.T) {
+	const fresh = DefaultMinNotification - 1
+	for _, c := range []struct {
+		name string
+		vote Vote
+		wait proto.Millis
+		wins proto.ServerID
+	}{
+		{"fresh", Vote{2, ownZxid, 2, 2}, fresh, 2},
+		{"old", Vote{2, ownZxid, 2, 2}, fresh + 1, 1},
+		{"for no voter", Vote{9, ownZxid, 2, 2}, 0, 1},
+	} {
+		s := startServer(t, 1, 2, 3, 4, 5)
+		s.Designate(3, ownZxid)
+		s.notify(4, proto.Looking, Vote{4, ownZxid, 2, 2})
+		s.Tick(1000)
+		s.notify(2, proto.Looking, c.vote)
+		s.Tick(1000 + c.wait)
+		s.notify(5, proto.Looking, Vote{5, ownZxid, 1, 2})
+		s.Start(1000+c.wait, ownZxid, 2)
+		check(t, c.name, s.Vote().Leader, c.wins)
+	}
+}
+
+func TestNothingChangesARoleExceptAStart(t *testing.T) {
+	for name, event := range map[string]func(s server){
+		"time":           func(s server) { s.Tick(100_000) },
+		"a lost peer":    func(s server) { s.PeerDown(1, 2) },
+		"the oracle":     func(s server) { s.SetOracle(1, quorum.Oracle{}) },
+		"the same rules": func(s server) { s.SetConfigs(1, s.Committed(), nil) },
+		"new members":    func(s server) { s.SetConfigs(1, members(t, ids{1, 3}, nil, ""), nil) },
+	} {
+		s := startServer(t, 1, 2, 3)
+		vote := Vote{3, ownZxid, 1, 2}
+		s.notify(2, proto.Looking, vote)
+		s.notify(3, proto.Looking, vote)
+		check(t, "decision", s.Ready().Decision, &Decision{proto.Following, vote})
+		event(s)
+		r := s.Ready()
+		check(t, name+": decision", r.Decision, nil)
+		check(t, name+": messages", len(r.Messages), 0)
+		check(t, name+": next tick", r.Wake, 0)
+	}
+}
+
+func TestEpochDoesNotChangeARunningElection(t *testing.T) {
+	s := startServer(t, 1, 2, 3)
+	s.Synced(9)
+	check(t, "vote", s.Vote(), Vote{1, ownZxid, 1, 2})
+}
+
+func TestWaitForABetterVoteEnds(t *testing.T) {
+	for name, c := range map[string]struct {
+		event func(s server)
+		want  proto.PeerState
+	}{
+		"nothing happens":    {func(server) {}, proto.Leading},
+		"a vote is repeated": {func(s server) { s.notify(2, proto.Looking, s.Vote()) }, proto.Leading},
+		"a greater quorum": {func(s server) {
+			s.SetConfigs(101, s.Committed(), members(t, ids{1, 3}, nil, "version=9"))
+		}, proto.Looking},
+		"a successor is named": {func(s server) {
+			s.notify(2, proto.Looking, Vote{3, ownZxid, 1, 2})
+			s.SetSuccessor(s.Vote(), 5000)
+			s.notify(2, proto.Looking, s.Vote())
+			s.Tick(101 + finalizeWait)
+		}, proto.Looking},
+	} {
+		s := startServer(t, 1, 2, 3)
+		s.notify(2, proto.Looking, s.Vote())
+		s.Tick(101)
+		c.event(s)
+		s.Tick(1 + finalizeWait)
+		check(t, name, s.State(), c.want)
+	}
+}
+
+func TestElectionEndsWhenTheMissingVoterIsDown(t *testing.T) {
+	s := startServer(t, 1, 2, 3)
+	s.Designate(3, ownZxid)
+	s.PeerDown(1, 4)
+	s.Start(1, ownZxid, 2)
+	s.notify(2, proto.Looking, s.Vote())
+	check(t, "state before", s.State(), proto.Looking)
+	s.PeerDown(1, 3)
+	check(t, "state", s.State(), proto.Leading)
+}
+
+func TestOnlyNewsOfALeaderShortenTheInterval(t *testing.T) {
+	s := startServer(t, 1, 2, 3)
+	for _, want := range []bool{true, false} {
+		for range 4 {
+			s.Tick(s.Ready().Wake)
+		}
+		s.notify(2, proto.Following, Vote{3, ownZxid, 7, 2})
+		soon := s.peers.now + DefaultMinNotification
+		check(t, "asks soon", s.Ready().Wake == soon, want)
+		s.Tick(soon)
+		check(t, "asks again soon", s.Ready().Wake == soon+2*DefaultMinNotification, want)
+	}
+}
+
+func TestServerWithoutDataNeitherLeadsNorWins(t *testing.T) {
+	s := newServer(t, ids{1, 2, 3}, nil, "")
+	s.Start(1, noZxid, 2)
+	s.notify(2, proto.Following, Vote{1, ownZxid, 1, 2})
+	s.notify(3, proto.Following, Vote{1, ownZxid, 1, 2})
+	check(t, "state", s.State(), proto.Looking)
+
+	s = startServer(t, 1, 2, 3)
+	s.notify(2, proto.Looking, Vote{2, noZxid, 5, 9})
+	check(t, "vote", s.Vote(), Vote{1, ownZxid, 1, 2})
+}
