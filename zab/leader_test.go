@@ -377,3 +377,95 @@ func TestLeaderWaitsOnlyForAQuorumThatSynchronises(t *testing.T) {
 		}
 	}
 }
+
+func TestLeaderWaitsForTheOraclesAnswer(t *testing.T) {
+	p := servingLeader(t, LeaderOptions{Oracle: true}, 2)
+	p.LinkDown(2)
+	p.Tick(2 * pingTime)
+	checkError(t, "without an answer", p.Ready().Ended, nil)
+	p.leader.SetOracleAnswer(false)
+	p.Tick(4 * pingTime)
+	checkError(t, "when it denies", p.Ready().Ended, ErrNoQuorum)
+}
+
+func TestGrantDoesNotReplaceTheLeadersDisk(t *testing.T) {
+	p := servingLeader(t, LeaderOptions{Oracle: true}, 2)
+	p.LinkDown(2)
+	p.propose()
+	p.leader.SetOracleAnswer(true)
+	check(t, "commits before the write", len(p.Ready().Deliver), 0)
+	p.leader.Synced(p.last)
+	check(t, "commits after it", len(p.Ready().Deliver), 1)
+}
+
+func TestAcknowledgementsOfObserversAreIgnored(t *testing.T) {
+	p := servingLeader(t, LeaderOptions{}, 2)
+	p.join(6)
+	p.ack(newEpoch+5, 6)
+	p.expect("afterwards", "")
+}
+
+func TestOnlyAnInitialConfigurationGetsTheEpochAsItsVersion(t *testing.T) {
+	for _, c := range []struct {
+		reconfig                  bool
+		committed, lastSeen, want proto.Zxid
+	}{
+		{true, 0, 0, newEpoch},
+		{false, 0, 0, 0},
+		{true, 5, 5, 5},
+		{true, 0, 5, 5},
+	} {
+		o := LeaderOptions{Reconfig: c.reconfig}
+		o.Committed = testConfig(serverIDs{1}, nil, c.committed)
+		o.LastSeen = testConfig(serverIDs{1}, nil, c.lastSeen)
+		committed, lastSeen := servingLeader(t, o).leader.Configs()
+		check(t, "committed version", committed.Version, c.want)
+		check(t, "last seen version", lastSeen.Version, c.want)
+		check(t, "version in the caller's configuration", o.Committed.Version, c.committed)
+	}
+}
+
+// Answers to pings and further proposals do not help a follower whose disk hangs.
+func TestOldestProposalMustBeAcknowledgedInTime(t *testing.T) {
+	for acked, limit := range []proto.Millis{syncTime, 700 + syncTime} {
+		p := servingLeader(t, LeaderOptions{}, 2)
+		p.propose()
+		p.Tick(700)
+		p.propose()
+		p.ack(newEpoch+proto.Zxid(acked), 2)
+		p.Tick(limit - 1)
+		p.answerPing(2)
+		check(t, "dropped before the limit", p.dropped(), nil)
+		p.Tick(limit)
+		check(t, "dropped at the limit", p.dropped(), serverIDs{2})
+	}
+}
+
+func TestFollowerThatCatchesUpMayLackProposals(t *testing.T) {
+	p := servingLeader(t, LeaderOptions{SendWindow: txnSize}, 2, 3)
+	p.connect(3, 0)
+	p.commit(2, 2)
+	p.propose()
+	p.Ready()
+	p.leader.Send(3, packet(proto.PacketRevalidate, 0))
+	p.expect("answer before UPTODATE", ">3 REVALIDATE")
+	p.LinkDown(2)
+	p.ack(newEpoch, 3)
+	p.expect("last round", ">3 log 2:2..2:2, >3 PROPOSAL 2:3, >3 UPTODATE")
+}
+
+// A committed log that does not end with the history must not be passed on (ZOOKEEPER-4925).
+func TestLeaderAppliesNothingThatDoesNotFitItsLog(t *testing.T) {
+	for _, resigns := range []bool{false, true} {
+		p := servingLeader(t, LeaderOptions{})
+		p.leader.log.add(txn(newEpoch + 5))
+		p.propose()
+		if resigns {
+			p.leader.Resign()
+		}
+		p.leader.Synced(p.last)
+		r := p.Ready()
+		check(t, "summary", summary(r), "end")
+		check(t, "deliveries", len(r.Deliver), 0)
+	}
+}

@@ -267,3 +267,33 @@ func TestObserverLogsOnlyWhatIsCommitted(t *testing.T) {
 	check(t, "writes", r.Writes, []Write{{Txn: want}})
 	check(t, "deliveries", r.Deliver, []Delivery{{Txn: want, Activate: true, Leader: 3}})
 }
+
+func TestLearnerEndsIfTheHistoryDoesNotFitItsLog(t *testing.T) {
+	l := learnerAfter(afterDiff, LearnerOptions{})
+	l.o.Log.add(txn(newEpoch + 5))
+	l.Recv(packet(proto.PacketInform, newEpoch+1))
+	l.Recv(packet(proto.PacketNewLeader, newEpoch))
+	l.Ready()
+	l.Synced(newEpoch + 1)
+	r := l.Ready()
+	check(t, "summary", summary(r), "end")
+	check(t, "writes", len(r.Writes), 0)
+}
+
+func TestLearnerIgnoresReportsThatItDoesNotAwait(t *testing.T) {
+	awaited := map[int]WriteKind{afterLeaderInfo: AcceptEpoch, afterNewLeader: EnterEpoch}
+	for steps := range afterUpToDate + 1 {
+		l := learnerAfter(steps, LearnerOptions{})
+		stage := l.Stage()
+		for _, kind := range []WriteKind{AcceptEpoch, EnterEpoch, Truncate, InstallSnapshot} {
+			if kind != awaited[steps] {
+				l.Wrote(kind)
+			}
+		}
+		l.SnapshotLoaded()
+		r := l.Ready()
+		check(t, "summary", summary(r), "")
+		check(t, "stage", l.Stage(), stage)
+		check(t, "committed log", l.o.Log.Len(), 3)
+	}
+}

@@ -303,3 +303,73 @@ func TestObserverThatAnswersPingsStays(t *testing.T) {
 		}
 	})
 }
+
+func TestHistoryIsOneBatch(t *testing.T) {
+	for _, window := range []int{0, txnSize} {
+		o := LeaderOptions{SendWindow: window, LogSync: true}
+		forBothMasters(t, o, func(t *testing.T, p *played) {
+			for _, last := range []proto.Zxid{oldLast, 5} {
+				p.hello(6, 0)
+				p.ackEpoch(6, last)
+				q := LogQuery{6, last, oldLast - 2}
+				p.LogAnswer(q, LogAnswer{Prev: 5, Next: 6, Through: q.Max})
+				m := p.Ready().Messages
+				check(t, "mode", m[1].Packet.Type, proto.PacketDiff)
+				check(t, "NEWLEADER ends a batch", m[len(m)-1].EndsBatch, window != 0)
+			}
+		})
+	}
+}
+
+func TestOnlyLearnersThatServeAreCongested(t *testing.T) {
+	forBothMasters(t, LeaderOptions{SendWindow: txnSize}, func(_ *testing.T, p *played) {
+		p.connect(6, 0)
+		p.Congested(6)
+		p.commit(1)
+		p.expect("within the window", ">6 INFORM 2:1")
+	})
+}
+
+func TestLearnerWithALaterEpochIsNotKeptWaiting(t *testing.T) {
+	forBothMasters(t, LeaderOptions{}, func(_ *testing.T, p *played) {
+		p.commit(1)
+		p.hello(6, 0)
+		p.Ready()
+		p.ackEpoch(6, 3<<32|1)
+		p.expect("history", ">6 TRUNC 2:1, >6 NEWLEADER 2:0")
+	})
+}
+
+func TestForcedSnapshots(t *testing.T) {
+	forBothMasters(t, LeaderOptions{SnapSync: true}, func(_ *testing.T, p *played) {
+		p.hello(6, 0)
+		p.ackEpoch(6, oldLast)
+		p.expect("history", ">6 LEADERINFO 2:0, >6 SNAP 2:0, >6 NEWLEADER 2:0")
+	})
+}
+
+// While the log is searched, the committed log moves on from 1:1 to 1:2.
+func TestLogOnDiskMustReachTheCommittedLog(t *testing.T) {
+	const first = oldLast - 2
+	for name, c := range map[string]struct {
+		answer LogAnswer
+		logged proto.Zxid
+		want   proto.PacketType
+	}{
+		"it is durable":       {LogAnswer{5, 6, first}, first + 1, proto.PacketDiff},
+		"it is not durable":   {LogAnswer{5, 6, first}, first, proto.PacketSnap},
+		"it has a gap":        {LogAnswer{5, 6, 7}, oldLast, proto.PacketSnap},
+		"it begins too late":  {LogAnswer{0, 6, first}, oldLast, proto.PacketSnap},
+		"it has nothing more": {LogAnswer{5, 0, first}, oldLast, proto.PacketSnap},
+	} {
+		p := playedMaster(t, LeaderOptions{LogSync: true})
+		p.hello(6, 0)
+		p.ackEpoch(6, 5)
+		q := p.Ready().Queries[0]
+		p.master.cache.limit = 3 * txnSize
+		p.commit(1)
+		p.master.Logged(c.logged)
+		p.LogAnswer(q, c.answer)
+		check(t, name, p.Ready().Messages[0].Packet.Type, c.want)
+	}
+}

@@ -1,0 +1,38 @@
+package zab
+
+import (
+	"testing"
+
+	"zebu/proto"
+)
+
+func TestFormerNamesOfALeaderStillWork(t *testing.T) {
+	p := servingLeader(t, LeaderOptions{Oracle: true, SendWindow: txnSize}, 2)
+	l := p.leader
+	p.LinkDown(2)
+	p.join(6)
+	p.Congested(6)
+	p.commit(1)
+	l.OracleSays(true)
+	p.Ready()
+	l.SnapshotSent(6)
+	p.expect("after the oracle's answer and a batch", ">6 log 2:1..2:1")
+	check(t, "counts", l.Census(), Census{Learners: 1, SyncedObservers: 1})
+
+	l = servingLeader(t, LeaderOptions{}, 2).leader
+	checkError(t, "transfer", l.HandOver(2), nil)
+	check(t, "transferring", l.HandingOver(), true)
+	heir, _ := l.Heir()
+	check(t, "successor", heir, proto.Successor{ID: 2, Epoch: 2})
+}
+
+func TestFormerNamesOfAnObserverMasterStillWork(t *testing.T) {
+	p := playedMaster(t, LeaderOptions{SendWindow: txnSize})
+	p.join(6)
+	p.Congested(6)
+	p.commit(1)
+	p.Ready()
+	p.master.SnapshotSent(6)
+	p.expect("after a batch", ">6 log 2:1..2:1")
+	check(t, "counts", p.master.Census(), Census{Learners: 1, SyncedObservers: 1})
+}
