@@ -186,3 +186,12 @@ func TestTransferIsAbortedIfTheSuccessorReconnects(t *testing.T) {
 	p.hello(2, 0)
 	check(t, "begun", p.leader.TransferBegun(), false)
 }
+
+func TestSyncDuringATransferWaitsOnlyForProposals(t *testing.T) {
+	p := servingLeader(t, LeaderOptions{}, 2, 3)
+	p.commit(1, 3)
+	checkError(t, "start", p.leader.TransferLeadership(2), nil)
+	p.Ready()
+	p.leader.Sync(3)
+	p.expect("when nothing is held back", ">3 SYNC")
+}

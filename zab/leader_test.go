@@ -469,3 +469,17 @@ func TestLeaderAppliesNothingThatDoesNotFitItsLog(t *testing.T) {
 		check(t, "deliveries", len(r.Deliver), 0)
 	}
 }
+
+func TestOnlyAnswersToNewPingsConfirmTheLeader(t *testing.T) {
+	p := servingLeader(t, LeaderOptions{}, 2, 6)
+	p.connect(2, 0)
+	ticket := p.leader.Confirm()
+	p.Tick(pingTime)
+	p.answerPing(6)
+	check(t, "confirmed by an observer, or without an answer", p.Ready().Confirmed, 0)
+	p.ack(newEpoch, 2)
+	p.leader.Ping(2)
+	p.leader.Ping(2)
+	p.answerPing(2)
+	check(t, "confirmed by the first answer", p.Ready().Confirmed, ticket)
+}

@@ -297,3 +297,17 @@ func TestLearnerIgnoresReportsThatItDoesNotAwait(t *testing.T) {
 		check(t, "committed log", l.o.Log.Len(), 3)
 	}
 }
+
+func TestEpochIsWrittenOnlyAfterTheHistory(t *testing.T) {
+	truncating := learnerAfter(afterAckEpoch, LearnerOptions{})
+	truncating.Recv(packet(proto.PacketTrunc, oldLast-1))
+	installing := loadedLearner(LearnerOptions{})
+	for kind, l := range map[WriteKind]*Learner{Truncate: truncating, InstallSnapshot: installing} {
+		l.Recv(packet(proto.PacketNewLeader, newEpoch))
+		l.Ready()
+		l.Wrote(SaveConfig)
+		check(t, "writes after the configuration", len(l.Ready().Writes), 0)
+		l.Wrote(kind)
+		check(t, "writes after the history", l.Ready().Writes, []Write{{Kind: EnterEpoch, Epoch: 2}})
+	}
+}

@@ -373,3 +373,53 @@ func TestLogOnDiskMustReachTheCommittedLog(t *testing.T) {
 		check(t, name, p.Ready().Messages[0].Packet.Type, c.want)
 	}
 }
+
+func TestBacklogWaitsForNewLeaderToBeAcknowledged(t *testing.T) {
+	forBothMasters(t, LeaderOptions{SendWindow: txnSize}, func(_ *testing.T, p *played) {
+		p.hello(6, 0)
+		p.ackEpoch(6, oldLast)
+		p.commit(2)
+		p.Ready()
+		p.Sent(6)
+		p.expect("when the history has been sent", "")
+		p.ack(newEpoch, 6)
+		p.expect("when it is acknowledged", ">6 log 2:2..2:2, >6 UPTODATE")
+	})
+}
+
+func TestBacklogComesFromMemoryOnlyUntilItIsDurable(t *testing.T) {
+	p := playedMaster(t, LeaderOptions{SendWindow: txnSize})
+	p.join(6)
+	p.Congested(6)
+	for z := newEpoch + 1; z <= newEpoch+4; z++ {
+		p.master.Logged(z - 1)
+		d := Delivery{Txn: txn(z), Activate: z == newEpoch+2, Leader: 2}
+		checkError(t, "commit", p.master.Committed(&d), nil)
+	}
+	p.Ready()
+	p.Sent(6)
+	activation := text(inform(&Delivery{Txn: txn(newEpoch + 2), Activate: true, Leader: 2}))
+	p.expect("round", ">6 log 2:1..2:1, >6 "+activation+", >6 log 2:3..2:3, >6 INFORM 2:4")
+}
+
+func TestObserverThatIsFarBehindIsDropped(t *testing.T) {
+	forBothMasters(t, LeaderOptions{}, func(t *testing.T, p *played) {
+		p.join(6)
+		p.Tick(pingTime)
+		p.Tick(pingTime + 1)
+		p.Tick(pingTime + syncTime - 1001)
+		p.Receiving(6)
+		p.Tick(pingTime + syncTime)
+		check(t, "dropped before the limit", p.dropped(), nil)
+		p.Tick(pingTime + syncTime + 1)
+		check(t, "closed links", p.Ready().Drop, []Drop{{6, ErrFarBehind}})
+	})
+}
+
+// The first transaction of an epoch may have any counter.
+func TestLearnerIsTruncatedToTheCommittedLog(t *testing.T) {
+	h := localHistory{log: oldLog(), applied: newEpoch + 9}
+	h.log.add(txn(h.applied))
+	plan, _, _ := h.plan(newEpoch + 5)
+	check(t, "plan", plan, syncPlan{proto.PacketTrunc, oldLast})
+}
