@@ -230,3 +230,79 @@ func TestServerWithoutDataNeitherLeadsNorWins(t *testing.T) {
 	s.notify(2, proto.Looking, Vote{2, noZxid, 5, 9})
 	check(t, "vote", s.Vote(), Vote{1, ownZxid, 1, 2})
 }
+
+func TestSettingsBeforeTheStartCauseNothing(t *testing.T) {
+	s := newServer(t, ids{1, 2}, nil, "")
+	s.SetConfigs(1, members(t, ids{1}, nil, ""), nil)
+	s.SetOracle(1, quorum.Oracle{})
+	check(t, "round", s.Round(), 0)
+	check(t, "decision", s.Ready().Decision, nil)
+}
+
+func TestOnlyTheSuccessorsOwnVoteIsAwaited(t *testing.T) {
+	successor, better := Vote{2, ownZxid, 1, 2}, Vote{4, ownZxid + 1, 1, 2}
+	for _, c := range []struct {
+		name       string
+		ofOthers   Vote
+		ofTheNamed Vote
+		want       proto.PeerState
+	}{
+		{"it votes for itself", successor, successor, proto.Following},
+		{"it names another history", successor, Vote{2, ownZxid - 1, 1, 2}, proto.Looking},
+		{"a better server wins", better, successor, proto.Following},
+	} {
+		s := newServer(t, ids{1, 2, 3, 4, 5}, nil, "")
+		s.SetSuccessor(successor, 5000)
+		s.Start(1, ownZxid, 2)
+		s.notify(2, proto.Looking, c.ofTheNamed)
+		s.notify(3, proto.Looking, c.ofOthers)
+		s.notify(5, proto.Looking, c.ofOthers)
+		s.Tick(1 + finalizeWait)
+		check(t, c.name, s.State(), c.want)
+	}
+}
+
+func TestFormerSuccessorIsNotAwaited(t *testing.T) {
+	s := startServer(t, 1, 2, 3)
+	s.SetSuccessor(Vote{2, ownZxid, 1, 2}, 100)
+	s.Tick(100)
+	s.notify(3, proto.Looking, Vote{2, ownZxid, 1, 2})
+	s.Tick(100 + finalizeWait)
+	check(t, "state", s.State(), proto.Following)
+}
+
+func TestNewVoterIsAwaitedAlthoughItWasDown(t *testing.T) {
+	s := startServer(t, 1, 2)
+	s.Designate(2, ownZxid)
+	s.PeerDown(1, 3)
+	s.SetConfigs(1, members(t, ids{1, 2, 3}, nil, "version=9"), nil)
+	s.Start(1, ownZxid, 2)
+	s.notify(2, proto.Looking, s.Vote())
+	check(t, "state", s.State(), proto.Looking)
+}
+
+// See ZOOKEEPER-1732 and ZOOKEEPER-1805.
+func TestWhichVotesAreForTheSameLeader(t *testing.T) {
+	own := Vote{3, ownZxid, 1, 2}
+	for _, c := range []struct {
+		name     string
+		vote     Vote
+		state    proto.PeerState
+		versions [2]int32
+		want     bool
+	}{
+		{"equal", own, proto.Looking, [2]int32{2, 0}, true},
+		{"looks in another round", Vote{3, ownZxid, 2, 2}, proto.Looking, [2]int32{2, 0}, false},
+		{"another round and zxid", Vote{3, 1, 2, 2}, proto.Following, [2]int32{2, 2}, true},
+		{"another epoch", Vote{3, ownZxid, 1, 1}, proto.Following, [2]int32{2, 1}, false},
+		{"another epoch, one old", Vote{3, ownZxid, 1, 1}, proto.Following, [2]int32{2, 0}, true},
+		{"another epoch, both old", Vote{3, ownZxid, 1, 1}, proto.Following, [2]int32{}, false},
+		{"another leader", Vote{2, ownZxid, 1, 2}, proto.Following, [2]int32{2, 2}, false},
+		{"another leader, one old", Vote{2, ownZxid, 1, 2}, proto.Following, [2]int32{2, 0}, false},
+	} {
+		a := receivedVote{Vote: own, state: proto.Leading, version: c.versions[0]}
+		b := receivedVote{Vote: c.vote, state: c.state, version: c.versions[1]}
+		check(t, c.name, a.matches(&b), c.want)
+		check(t, c.name+", reversed", b.matches(&a), c.want)
+	}
+}
