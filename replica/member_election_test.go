@@ -1,0 +1,197 @@
+package replica_test
+
+import (
+	"io"
+	"testing"
+
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/zab"
+)
+
+func TestMemberHasWholeLogOnlyWithoutLeader(t *testing.T) {
+	for _, written := range []bool{false, true} {
+		e := trioServing(t, "vvv")
+		n := e.nodes[1]
+		if written {
+			n.connect()
+		}
+		trioWant(t, "HasWholeLog while it follows", n.HasWholeLog(), false)
+		e.nodes[2].frozen, e.nodes[3].frozen = true, true
+		n.breakLink(3)
+		trioWant(t, "HasWholeLog in an election", n.HasWholeLog(), written)
+
+		n.o.disk.Lost = true
+		damaged := replica.NewMember(n.o.MemberOptions, n.r, n.o.disk)
+		trioWant(t, "HasWholeLog with a damaged history", damaged.HasWholeLog(), false)
+	}
+}
+
+func TestMemberKnowsWhenMajorityIsDown(t *testing.T) {
+	n := trioStopped(t, "vvv").add(1)
+	vote := func(from proto.ServerID, z proto.Zxid) func() {
+		return func() {
+			v := proto.Notification{State: proto.Looking, Leader: 1, Zxid: z}
+			trioWant(t, "error", n.HandleNotification(from, &v), nil)
+		}
+	}
+	for _, step := range []struct {
+		what  string
+		input func()
+		want  bool
+	}{
+		{"the others are silent", func() {}, false},
+		{"2 refuses", func() { n.PeerDown(2) }, false},
+		{"3 refuses too", func() { n.PeerDown(3) }, true},
+		{"3 is connected", func() { n.PeerUp(3) }, false},
+		{"3 abstains", vote(3, -1), true},
+		{"3 votes", vote(3, 0), false},
+	} {
+		n.do(step.input)
+		trioWant(t, "MajorityIsDown when "+step.what, n.MajorityIsDown(), step.want)
+	}
+}
+
+func TestMemberDoesNotWaitForVoterThatRefuses(t *testing.T) {
+	e := trioServing(t, "vvv", trioPlain(1, 2, 3))
+	a, b := e.nodes[1], e.nodes[2]
+	e.nodes[3].frozen = true
+	a.breakLink(3)
+	b.breakLink(3)
+	trioWant(t, "state while server 3 may still vote", b.State(), proto.Looking)
+	a.do(func() { a.PeerDown(3) })
+	b.do(func() { b.PeerDown(3) })
+	e.wantLeader(2, 1, 2)
+}
+
+func TestMemberVotesAgainOnNewConnection(t *testing.T) {
+	e := trioStopped(t, "vv", trioPlain(1, 2))
+	trioCut(e.meshCut, 1, 2)
+	a, b := e.add(1), e.add(2)
+	e.settle()
+	clear(e.meshCut)
+	a.post(func() { a.PeerUp(2) })
+	b.do(func() { b.PeerUp(1) })
+	e.wantLeader(2, 1, 2)
+}
+
+func TestMemberDelaysOneElection(t *testing.T) {
+	for _, fast := range []bool{false, true} {
+		e := trioServing(t, "vvv", func(o *trioOptions) { o.FastFailover = fast })
+		n := e.nodes[1]
+		n.DelayElection(730)
+		n.breakLink(3)
+		if fast {
+			trioWant(t, "Abstains during the delay", n.lastHeartbeat(2).Abstains, true)
+		}
+		e.wantAfter("serves again", 730, 730, n.Serving)
+		n.breakLink(3)
+		e.wantAfter("serves after the next election", 0, 0, n.Serving)
+	}
+}
+
+func TestMemberServesReadsWhenElectionTakesLong(t *testing.T) {
+	for tick, want := range map[proto.Millis]proto.Millis{500: 2000, 3100: 3100} {
+		e := trioStopped(t, "vvv", trioPlain(1, 2, 3), func(o *trioOptions) {
+			o.ReadOnly, o.Timing.Tick = true, tick
+		})
+		e.pass(30)
+		n := e.add(1)
+		e.wantAfter("ReadOnly", want, want, n.ReadOnly)
+		c := &replica.Conn{}
+		n.do(func() { n.r.Connect(c, &proto.ConnectRequest{Timeout: 30000, ReadOnly: true}, e.now) })
+		trioWant(t, "client closed without a leader", n.hasClosed(c), false)
+		e.add(2)
+		e.add(3)
+		e.pass(3 * trioTick)
+		e.wantLeader(3, 1, 2, 3)
+		trioWant(t, "ReadOnly with a leader", n.ReadOnly(), false)
+		trioWant(t, "client closed with a leader", n.hasClosed(c), true)
+	}
+}
+
+func TestMemberWithoutStateServesNoReads(t *testing.T) {
+	e := trioStopped(t, "vvv", func(o *trioOptions) { o.ReadOnly, o.disk.Lost = true, true })
+	n := e.add(1)
+	e.pass(2 * trioTick)
+	trioWant(t, "ReadOnly", n.ReadOnly(), false)
+}
+
+func TestMemberReportsItsStage(t *testing.T) {
+	e := trioStopped(t, "vv", trioPlain(1, 2))
+	want := func(when string, n *trioNode, want zab.Stage, wantOK bool) {
+		t.Helper()
+		if got, ok := n.Stage(); got != want || ok != wantOK {
+			t.Errorf("server %d %s: got stage %v, %v; want %v, %v", n.id, when, got, ok, want, wantOK)
+		}
+	}
+	a := e.add(1)
+	e.settle()
+	want("in an election", a, 0, false)
+	trioCut(e.linkCut, 1, 2)
+	b := e.add(2)
+	e.settle()
+	want("without a link", a, zab.Discovery, true)
+	want("without a link", b, zab.Discovery, true)
+	clear(e.linkCut)
+	a.do(e.dial)
+	want("in service", a, zab.Broadcast, true)
+	want("in service", b, zab.Broadcast, true)
+	a.diskHangs = true
+	b.connect()
+	a.breakLink(2)
+	want("before the last write of its role", a, 0, false)
+}
+
+func TestMemberGivesUpOnlyTheLinkToItsLeader(t *testing.T) {
+	e := trioStopped(t, "vvv", trioPlain(1, 2, 3))
+	trioCut(e.linkCut, 1, 3)
+	n := e.add(1)
+	e.add(2)
+	e.add(3)
+	e.settle()
+	n.do(func() { n.LinkUp(2) })
+	trioWant(t, "packets after a link to another server", len(n.sent), 0)
+	n.do(func() { n.LinkDown(2, io.EOF) })
+	e.wantNoEnd(1)
+	clear(e.linkCut)
+	n.do(e.dial)
+	n.do(func() { n.LinkDown(2, io.EOF) })
+	n.do(func() { n.Recv(2, proto.QuorumPacket{Type: proto.PacketCommit, Zxid: 77}) })
+	e.wantNoEnd(1)
+	e.wantLeader(3, 1)
+}
+
+func TestMemberAsksOracleOnlyWhenAloneOfTwo(t *testing.T) {
+	oracle := func(o *trioOptions) { o.Oracle = true }
+	trioWant(t, "asks without an oracle", trioStopped(t, "vv").add(1).AsksOracle(), false)
+	trioWant(t, "asks as one of three", trioStopped(t, "vvv", oracle).add(1).AsksOracle(), false)
+
+	e := trioStopped(t, "vv", oracle)
+	n := e.add(1)
+	e.settle()
+	trioWant(t, "asks as one of two", n.AsksOracle(), true)
+	n.do(func() { n.SetOracleAnswer(false) })
+	e.pass(trioTick/2 - 1)
+	n.do(func() { trioWant(t, "asks again too early", n.AsksOracle(), false) })
+	e.pass(1)
+	n.do(func() { trioWant(t, "asks again after half a tick", n.AsksOracle(), true) })
+	trioWant(t, "state after a refusal", n.State(), proto.Looking)
+	n.do(func() { n.SetOracleAnswer(true) })
+	e.wantAfter("serves alone", 0, 500, n.Serving)
+
+	follower := e.add(2)
+	follower.SetOracleAnswer(false)
+	e.wantAfter("the other one joins", 0, 200, follower.Serving)
+	trioWant(t, "the follower asks", follower.AsksOracle(), false)
+	trioWant(t, "asks with a follower", n.AsksOracle(), false)
+	follower.frozen = true
+	n.do(func() {
+		n.LinkDown(2, io.EOF)
+		trioWant(t, "asks at once without the follower", n.AsksOracle(), true)
+		n.SetOracleAnswer(true)
+	})
+	e.pass(900)
+	e.wantNoEnd(1)
+	n.wantAnswer(n.call(replica.Call{Kind: replica.ReadPoint}), nil)
+}

@@ -1,0 +1,396 @@
+package replica_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/zab"
+)
+
+func trioWithoutEtcd(ids ...proto.ServerID) func(*trioOptions) {
+	return func(o *trioOptions) { o.replica.Etcd = !slices.Contains(ids, o.ID) }
+}
+
+func TestMemberClosesLinkAfterInvalidPacket(t *testing.T) {
+	short := []byte{1, 2, 3}
+	badRecord := proto.ForwardedRequest{Session: 1, Cxid: 1, Op: proto.OpEtcd, Body: []byte{255}}
+	for _, c := range []struct {
+		name string
+		kind proto.PacketType
+		data []byte
+		want string
+	}{
+		{"a short ping", proto.PacketPing, short, "PING from server 1"},
+		{"a short revalidation", proto.PacketRevalidate, short, "REVALIDATE from server 1"},
+		{"a short request", proto.PacketRequest, short, "REQUEST from server 1"},
+		{"a bad etcd record", proto.PacketRequest, badRecord.Append(nil), "REQUEST from server 1"},
+		{"a short question", proto.PacketAsk, short, "ASK from server 1"},
+		{"an unknown question", proto.PacketAsk, proto.Ask{Kind: 63}.Append(nil), "question 63"},
+		{"a short renewal", proto.PacketRenew, short, "unexpected RENEW"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			e := trioServing(t, "vvv")
+			leader := e.nodes[3]
+			e.nodes[1].frozen = true
+			leader.do(func() { leader.Recv(1, proto.QuorumPacket{Type: c.kind, Zxid: -1, Data: c.data}) })
+			leader.wantDrop(1, c.want)
+			trioWant(t, "learners", leader.LearnerCounts().Learners, 1)
+			trioWant(t, "transactions", leader.r.Applied().Counter(), 0)
+			e.wantNoEnd(2, 3)
+		})
+	}
+}
+
+func TestMemberRefusesRenewalsThatWereNotAgreed(t *testing.T) {
+	e := trioServing(t, "vvv", trioPlain(3))
+	renewal := proto.Renewal{Server: 1, ID: 1}
+	p := proto.QuorumPacket{Type: proto.PacketRenew, Zxid: -1, Data: renewal.Append(nil)}
+	follower, leader := e.nodes[2], e.nodes[3]
+	leader.do(func() { leader.Recv(1, p) })
+	leader.wantDrop(1, "unexpected RENEW")
+	follower.do(func() { follower.Recv(3, p) })
+	follower.wantDrop(3, "unexpected RENEW")
+}
+
+func TestMemberListsClientURLsOfAllServers(t *testing.T) {
+	e := trioServing(t, "vvvo", func(o *trioOptions) {
+		if o.ID != 2 {
+			o.url = fmt.Sprint("http://host", o.ID)
+		}
+	})
+	for _, id := range []proto.ServerID{2, 3} {
+		c := e.nodes[id].call(replica.Call{Kind: replica.ClientURLs})
+		e.nodes[id].wantAnswer(c, nil)
+		trioWant(t, "URLs", c.URLs, "1 http://host1\n3 http://host3\n4 http://host4\n")
+		trioWant(t, "parsed URLs", fmt.Sprint(replica.ParseClientURLs(c.URLs+"5\nsix x\n")),
+			"map[1:http://host1 3:http://host3 4:http://host4]")
+	}
+}
+
+func TestMemberKnowsWhatItsPeersReport(t *testing.T) {
+	e := trioServing(t, "vvvo", trioWithoutEtcd(2), func(o *trioOptions) {
+		o.MaxBuffer = 1000 * int32(o.ID)
+	})
+	leader := e.nodes[3]
+	trioWant(t, "MaxBuffer of a follower", leader.MaxBuffer(1), 1000)
+	trioWant(t, "MaxBuffer of the leader", e.nodes[1].MaxBuffer(3), 3000)
+	trioWant(t, "both have keys", leader.SharesEtcd(1), true)
+	trioWant(t, "the other has no keys", leader.SharesEtcd(2), false)
+	trioWant(t, "this one has no keys", e.nodes[2].SharesEtcd(3), false)
+	trioWant(t, "learners", leader.LearnerCounts(),
+		zab.LearnerCounts{Learners: 3, SyncedFollowers: 2, SyncedObservers: 1})
+	trioWant(t, "learners of a follower", e.nodes[1].LearnerCounts(), zab.LearnerCounts{})
+}
+
+func TestMemberWritesEtcdKeysOnlyIfAllServersCanApplyThem(t *testing.T) {
+	for _, c := range []struct {
+		name            string
+		without, absent proto.ServerID
+		etcdFlags       bool
+		want            error
+	}{
+		{"all can", 0, 0, false, nil},
+		{"an observer cannot", 4, 0, false, mvcc.ErrMixedEnsemble},
+		{"an observer is unknown", 0, 4, false, mvcc.ErrMixedEnsemble},
+		{"an unknown one has etcd's flags", 0, 4, true, nil},
+		{"the leader cannot", 3, 0, false, mvcc.ErrMixedEnsemble},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			e := trioStopped(t, "vvvo", trioWithoutEtcd(c.without),
+				func(o *trioOptions) { o.replica.AllEtcd = c.etcdFlags })
+			for id := range proto.ServerID(4) {
+				if id+1 != c.absent {
+					e.add(id + 1)
+				}
+			}
+			e.pass(trioTick)
+			e.nodes[1].wantAnswer(e.nodes[1].put(), c.want)
+			if c.without != 3 {
+				e.nodes[3].wantAnswer(e.nodes[3].put(), c.want)
+			}
+		})
+	}
+}
+
+func TestMemberRefusesLearnerWithoutKeysOnceThereAreSome(t *testing.T) {
+	e := trioServing(t, "vvvo")
+	leader, observer := e.nodes[3], e.nodes[4]
+	leader.wantAnswer(leader.put(), nil)
+	observer.frozen = true
+	leader.breakLink(4)
+	leader.wantAnswer(leader.put(), nil)
+	e.adjust = append(e.adjust, trioWithoutEtcd(4))
+	e.add(4).DelayElection(trioTick)
+	e.settle()
+	leader.wantDrop(4, "it cannot apply transactions of the etcd API")
+	leader.wantAnswer(leader.put(), nil)
+}
+
+// trioWithMaster returns an ensemble whose observer 4 learns from the follower 1.
+func trioWithMaster(t *testing.T, adjust ...func(*trioOptions)) *trio {
+	t.Helper()
+	return trioServing(t, "vvvo", append(adjust, func(o *trioOptions) {
+		if o.ID != 2 {
+			o.ObserverCache = 1 << 20
+		}
+		if o.ID == 4 {
+			o.master, o.replica.Etcd = 1, false
+		}
+	})...)
+}
+
+func TestMemberServesObserversAsFollower(t *testing.T) {
+	e := trioWithMaster(t)
+	master, observer := e.nodes[1], e.nodes[4]
+	for id, n := range e.nodes {
+		trioWant(t, fmt.Sprint("ServesObservers of ", id), n.ServesObservers(), id == 1)
+	}
+	trioWant(t, "learners", master.LearnerCounts(),
+		zab.LearnerCounts{Learners: 1, SyncedObservers: 1})
+
+	c := observer.connect()
+	for range 25 { // longer than the timeout of the session
+		e.pass(trioTick)
+		observer.do(func() { observer.r.Touch(c, e.now) })
+	}
+	trioWant(t, "the observer's client is closed", observer.hasClosed(c), false)
+	trioWant(t, "it gets leases", master.count(proto.PacketRenew, 4) > 0, true)
+	e.wantNoEnd(1, 2, 3, 4)
+
+	observer.frozen = true
+	e.wantAfter("drops a silent observer", 4*trioTick, 6*trioTick,
+		func() bool { return len(master.drops) > 0 })
+	trioWant(t, "learners afterwards", master.LearnerCounts().Learners, 0)
+}
+
+func TestMemberKeepsLinkOnWhichLargePacketArrives(t *testing.T) {
+	e := trioServing(t, "vvv", trioPlain(1, 2, 3))
+	leader, follower := e.nodes[3], e.nodes[2]
+	trioCut(e.linkCut, 2, 3)
+	for range 8 {
+		e.pass(trioTick)
+		leader.do(func() { leader.Receiving(2) })
+		follower.do(func() { follower.Receiving(3) })
+	}
+	trioWant(t, "closed links", fmt.Sprint(leader.drops), "[]")
+	e.wantNoEnd(2)
+	for range 6 {
+		e.pass(trioTick)
+		follower.do(func() { follower.Receiving(1) })
+	}
+	trioWant(t, "leaves when only another server sends", follower.hasEnded(), true)
+}
+
+func TestMemberKeepsLogForLearnerThatFallsBehind(t *testing.T) {
+	for name, link := range map[string]trioPath{"leader": {3, 2}, "observer master": {1, 4}} {
+		t.Run(name, func(t *testing.T) {
+			e := trioWithMaster(t, func(o *trioOptions) { o.SendWindow, o.LogSync = 1<<20, true })
+			server := e.nodes[link.from]
+			server.connect()
+			_, needed := server.NeededLog()
+			trioWant(t, "needs the log while all keep up", needed, false)
+			trioWant(t, "has bytes in memory", server.BytesInMemory() > 0, true)
+			trioWant(t, "bytes without learners", e.nodes[2].BytesInMemory(), 0)
+
+			trioCut(e.linkCut, link.from, link.to)
+			last := server.r.Applied()
+			server.do(func() { server.Congested(link.to) })
+			server.connect()
+			if after, ok := server.NeededLog(); !ok || after > last {
+				t.Errorf("got the needed log %v, %v; want that after %v", after, ok, last)
+			}
+		})
+	}
+}
+
+func TestMemberConfirmsItsLeadershipBeforeAnswers(t *testing.T) {
+	for _, kind := range []replica.CallKind{replica.ReadPoint, replica.Renew, replica.Remaining} {
+		for _, c := range []struct {
+			kinds    string
+			caller   proto.ServerID
+			answered bool
+		}{
+			{"vvv", 1, true}, // the question shows that a quorum follows
+			{"vvv", 3, false},
+			{"vvvvv", 1, false},
+			{"vvvo", 4, false},
+		} {
+			e := trioServing(t, c.kinds)
+			n := e.nodes[c.caller]
+			n.wantAnswer(n.propose(&pb.LeaseGrantRequest{ID: 7, TTL: 60}), nil)
+			e.filter = func(_, _ proto.ServerID, p *proto.QuorumPacket) bool {
+				return p.Type != proto.PacketPing
+			}
+			call := n.call(replica.Call{Kind: kind, Lease: 7})
+			what := fmt.Sprintf("%s, kind %d on server %d: answered without pings", c.kinds, kind, n.id)
+			trioWant(t, what, slices.Contains(n.calls, call), c.answered)
+			if leader := e.nodes[n.Leader()]; !c.answered {
+				leader.do(leader.ResignForDisk)
+				n.wantAnswer(call, mvcc.ErrFenced)
+			}
+		}
+	}
+}
+
+// spoil writes a key, of which the given servers get other values than the rest, each its own if
+// apart is set.
+func (e *trio) spoil(apart bool, ids ...proto.ServerID) {
+	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
+		if value := "bad value"; slices.Contains(ids, to) {
+			if apart {
+				value = fmt.Sprint("value of", to)
+			}
+			p.Data = bytes.ReplaceAll(p.Data, []byte("the value"), []byte(value))
+		}
+		return true
+	}
+	e.nodes[e.nodes[1].Leader()].put()
+	e.filter = nil
+}
+
+func (e *trio) wantKeys(want replica.KeyState, ids ...proto.ServerID) {
+	e.t.Helper()
+	for _, id := range ids {
+		trioWant(e.t, fmt.Sprint("KeyState of server ", id), e.nodes[id].KeyState(), want)
+	}
+}
+
+func TestMemberReplacesKeysThatNoQuorumShares(t *testing.T) {
+	for name, c := range map[string]struct {
+		spoiled []proto.ServerID
+		wrong   proto.ServerID
+	}{
+		"a follower":  {[]proto.ServerID{1}, 1},
+		"an observer": {[]proto.ServerID{4}, 4},
+		"the leader":  {[]proto.ServerID{1, 2, 4}, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			e := trioServing(t, "vvvo")
+			e.spoil(false, c.spoiled...)
+			want := e.nodes[2].r.Etcd().Digest()
+			e.wantAfter("the role ends", trioTick, trioTick, e.nodes[c.wrong].hasEnded)
+			if c.wrong == 3 {
+				e.pass(trioTick)
+			}
+			for id, n := range e.nodes {
+				trioWant(t, fmt.Sprint("digest of server ", id), n.r.Etcd().Digest(), want)
+			}
+			e.wantKeys(replica.KeysEqual, 1, 2, 3, 4)
+		})
+	}
+}
+
+func TestMemberServesNoKeysWhileTheyAreDisputed(t *testing.T) {
+	e := trioServing(t, "vvvo")
+	e.spoil(true, 1, 2)
+	e.pass(trioTick)
+	e.wantKeys(replica.KeysDisputed, 1, 2, 3, 4)
+	e.wantNoEnd(1, 2, 3, 4)
+	for _, n := range []*trioNode{e.nodes[1], e.nodes[3]} {
+		n.wantAnswer(n.put(), mvcc.ErrKeysDiffer)
+		for _, kind := range []replica.CallKind{replica.ReadPoint, replica.Renew, replica.Remaining} {
+			n.wantAnswer(n.call(replica.Call{Kind: kind}), mvcc.ErrKeysDiffer)
+		}
+		n.wantAnswer(n.call(replica.Call{Kind: replica.ClientURLs}), nil)
+	}
+
+	e.nodes[4].frozen = true
+	emptied := e.add(4)
+	e.settle()
+	trioWant(t, "RefusesKeys", emptied.RefusesKeys(), true)
+	trioWant(t, "refused", errors.Is(errors.Join(emptied.refusals...), replica.ErrUncheckedKeys), true)
+	e.wantAfter("asks again", 5*trioTick, 5*trioTick, func() bool { return len(emptied.refusals) > 1 })
+}
+
+func TestMemberHoldsCallsUntilItsKeysAreChecked(t *testing.T) {
+	e := trioServing(t, "vvv")
+	n := e.nodes[1]
+	trioWant(t, "KeyState", n.KeyState(), replica.KeysEqual)
+	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
+		return to != 1 || p.Type != proto.PacketAsk
+	}
+	n.breakLink(3)
+	e.wantKeys(replica.KeysUnchecked, 1)
+	first := n.put()
+	n.breakLink(3)
+	n.wantAnswer(first, mvcc.ErrNoLeader)
+	second := n.put()
+	trioWant(t, "answered before the check", slices.Contains(n.calls, second), false)
+	e.filter = nil
+	e.pass(trioTick)
+	n.wantAnswer(second, nil)
+}
+
+func TestMemberKeepsDoubtAboutKeysAcrossRestart(t *testing.T) {
+	e := trioStopped(t, "vvv", func(o *trioOptions) { o.disk.KeysDiffer = o.ID == 1 })
+	n := e.add(1)
+	e.wantKeys(replica.KeysDisputed, 1)
+	n.wantAnswer(n.put(), mvcc.ErrKeysDiffer)
+	e.add(2)
+	e.add(3)
+	e.pass(trioTick)
+	e.wantKeys(replica.KeysEqual, 1, 2, 3)
+}
+
+func TestMemberIgnoresKeyReportsThatWereNotAskedFor(t *testing.T) {
+	const otherDigest = 67
+	report := proto.Ask{Kind: otherDigest, ID: int64(proto.MakeZxid(1, 0)), Value: 1}
+	p := proto.QuorumPacket{Type: proto.PacketAsk, Zxid: -1, Data: report.Append(nil)}
+	for _, without := range []proto.ServerID{1, 2} {
+		e := trioServing(t, "vv", trioWithoutEtcd(without))
+		leader := e.nodes[2]
+		leader.do(func() { leader.Recv(1, p) })
+		e.pass(trioTick)
+		e.wantKeys(replica.KeysEqual, 3-without)
+		e.wantNoEnd(1, 2)
+	}
+}
+
+func TestMemberExpiresNoLeaseWhileKeysAreDisputed(t *testing.T) {
+	e := trioServing(t, "vvv")
+	leader := e.nodes[3]
+	leader.wantAnswer(leader.propose(&pb.LeaseGrantRequest{ID: 7, TTL: 5}), nil)
+	e.spoil(true, 1, 2)
+	e.pass(5 * trioTick)
+	trioWant(t, "leases", leader.r.Etcd().NumLeases(), 1)
+}
+
+func TestMemberDropsItsObserversBeforeEtcdTransaction(t *testing.T) {
+	e := trioWithMaster(t, func(o *trioOptions) { o.replica.AllEtcd = true })
+	master := e.nodes[1]
+	e.nodes[4].frozen = true
+	master.sent = nil
+	master.wantAnswer(master.put(), nil)
+	master.wantDrop(4, "it cannot apply transactions of the etcd API")
+	trioWant(t, "transactions sent to it", master.count(proto.PacketInform, 4), 0)
+}
+
+func TestMemberSendsObserversWithKeysToTheLeader(t *testing.T) {
+	e := trioWithMaster(t)
+	e.nodes[4].frozen = true
+	e.adjust = append(e.adjust, trioWithoutEtcd())
+	e.add(4).DelayElection(trioTick)
+	e.settle()
+	e.nodes[1].wantDrop(4, "etcd API")
+}
+
+func TestMemberPassesOnRenewalsOnlyOfItsObservers(t *testing.T) {
+	e := trioWithMaster(t)
+	master := e.nodes[1]
+	for server, want := range map[proto.ServerID]int{4: 1, 5: 0} {
+		renewal := proto.Renewal{Server: server, ID: 1}
+		p := proto.QuorumPacket{Type: proto.PacketRenew, Zxid: -1, Data: renewal.Append(nil)}
+		master.sent = nil
+		master.do(func() { master.Recv(4, p) })
+		trioWant(t, "requests passed on", master.count(proto.PacketRenew, 3), want)
+		trioWant(t, "answers passed on", master.count(proto.PacketRenew, server), want)
+	}
+}

@@ -1,0 +1,195 @@
+package replica_test
+
+import (
+	"fmt"
+	"testing"
+
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica"
+)
+
+func (n *trioNode) reconfigure(joining, leaving string) {
+	n.trio.t.Helper()
+	c := n.call(replica.Call{Kind: replica.Reconfigure, Joining: joining, Leaving: leaving})
+	n.wantAnswer(c, nil)
+	trioWant(n.trio.t, "result of the reconfiguration", c.Code, proto.OK)
+}
+
+func TestMemberThatIsReplacedWaitsForItsLearners(t *testing.T) {
+	const observer = "server.3=host3:1:2:observer;3"
+	t.Run("all leave", func(t *testing.T) {
+		e := trioServing(t, "vvv")
+		e.nodes[1].reconfigure(observer, "")
+		trioWant(t, "state", e.nodes[3].State(), proto.Observing)
+		trioWant(t, "ChangesRole afterwards", e.nodes[3].ChangesRole(), false)
+		e.wantLeader(e.nodes[1].Leader(), 1, 2, 3)
+	})
+	t.Run("one stays", func(t *testing.T) {
+		e := trioServing(t, "vvvo")
+		old := e.nodes[3]
+		e.nodes[4].frozen = true
+		e.nodes[1].reconfigure(observer, "")
+		trioWant(t, "ChangesRole", old.ChangesRole(), true)
+		e.wantAfter("resigns", trioTick/2, trioTick/2, old.hasEnded)
+	})
+	t.Run("the new leader has not left", func(t *testing.T) {
+		e := trioServing(t, "vvv")
+		old := e.nodes[3]
+		e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
+			if p.Type == proto.PacketCommitAndActivate {
+				e.nodes[to].frozen = true
+			}
+			return true
+		}
+		old.reconfigure(observer, "")
+		e.pass(trioTick)
+		e.wantNoEnd(3)
+	})
+}
+
+func TestMemberRecordsVotersOfEachConfiguration(t *testing.T) {
+	e := trioServing(t, "vvvo")
+	n := e.nodes[1]
+	trioWant(t, "voters", n.Voting(), replica.Voting{LastVoters: "1 2 3"})
+	n.reconfigure("", "2")
+	trioWant(t, "voters after a removal", n.Voting(), replica.Voting{LastVoters: "1 3"})
+	trioWant(t, "LastSeen", n.LastSeen(), nil)
+	e.wantNoEnd(1, 3, 4)
+}
+
+func TestMemberSendsNothingToRemovedEtcdMember(t *testing.T) {
+	for _, etcdFlags := range []bool{false, true} {
+		e := trioServing(t, "vvvo", func(o *trioOptions) { o.replica.AllEtcd = etcdFlags })
+		leader, removed := e.nodes[3], e.nodes[4]
+		leader.reconfigure("", "4")
+		trioWant(t, "it knows of its removal", removed.Config().Member(4), nil)
+		leader.sent = nil
+		leader.put()
+		got := leader.count(proto.PacketInform, 4) + leader.count(proto.PacketProposal, 4)
+		trioWant(t, "it gets no data", got == 0, etcdFlags)
+		trioWant(t, "proposals to a member", leader.count(proto.PacketProposal, 1), 1)
+	}
+}
+
+func TestMemberPromotesOnlyLearnersThatAwaitIt(t *testing.T) {
+	for _, c := range []struct {
+		kinds            string
+		etcdFlags, marks bool
+		want             bool
+	}{
+		{"vvo", true, true, true},
+		{"vo", true, true, true},
+		{"vvo", true, false, false},
+		{"vvo", false, true, false},
+	} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			e := trioStopped(t, c.kinds, func(o *trioOptions) { o.replica.AllEtcd = c.etcdFlags })
+			id := proto.ServerID(len(c.kinds))
+			if c.marks {
+				e.config.Member(id).DeferVote()
+				config, err := quorum.ParseConfig(e.config.String())
+				e.must(err)
+				e.config = config
+			}
+			for i := range id {
+				e.add(i + 1)
+			}
+			e.pass(2 * trioTick)
+			e.wantLeader(id-1, e.ids()...)
+			trioWant(t, "it votes", e.nodes[1].Config().Voters().Has(id), c.want)
+			trioWant(t, "it follows", e.nodes[id].State() == proto.Following, c.want)
+			if c.kinds == "vo" {
+				e.wantNoEnd(1, 2)
+			}
+		})
+	}
+}
+
+func trioKeeper(without ...proto.ServerID) func(*trioOptions) {
+	return func(o *trioOptions) {
+		o.replica.Znode.Keeper = true
+		for _, id := range without {
+			o.replica.Znode.Keeper = o.replica.Znode.Keeper && id != o.ID
+		}
+	}
+}
+
+// keeperClient connects a client that reads Keeper's flags. It reports whether they offer writes.
+func (n *trioNode) keeperClient() (c *replica.Conn, writes bool) {
+	c = n.connect()
+	body := append(proto.AppendStr(nil, proto.KeeperFlagsPath), 0)
+	reply, _ := n.r.Read(c, &replica.Request{Xid: 1, Op: proto.OpGetData, Body: body}, nil)
+	const flagsAt = 4 + 16 + 4 // after the frame's length, the header and the data's length
+	if len(reply) < flagsAt+2 {
+		n.trio.t.Fatalf("server %d: got the reply %x, want Keeper's flags", n.id, reply)
+	}
+	flags := proto.KeeperFlags(reply[flagsAt])<<8 | proto.KeeperFlags(reply[flagsAt+1])
+	return c, flags&proto.KeeperWriteFlags != 0
+}
+
+func (e *trio) wantKeeperWrites(when string, want bool, ids ...proto.ServerID) {
+	e.t.Helper()
+	for _, id := range ids {
+		if _, got := e.nodes[id].keeperClient(); got != want {
+			e.t.Errorf("server %d %s: got Keeper's writes %v, want %v", id, when, got, want)
+		}
+	}
+}
+
+func TestMemberOffersKeeperWritesOnceAllVotersAreKnownToHaveThem(t *testing.T) {
+	e := trioStopped(t, "vvvoo", trioKeeper(5))
+	e.add(2)
+	e.add(3)
+	e.add(5)
+	e.pass(trioTick)
+	e.wantKeeperWrites("while a voter is unknown", false, 2, 3)
+	e.add(1)
+	e.pass(trioTick)
+	e.wantKeeperWrites("after it has joined", true, 1, 2, 3)
+	e.add(4)
+	e.pass(trioTick)
+	e.wantKeeperWrites("after it has joined late", true, 4)
+}
+
+func TestMemberFollowsConfigurationWithKeeperWrites(t *testing.T) {
+	e := trioServing(t, "vvv", trioKeeper(1))
+	n := e.nodes[2]
+	reader, _ := n.keeperClient()
+	e.wantKeeperWrites("while a voter lacks them", false, 2, 3)
+	n.reconfigure("server.1=host1:1:2:observer;3", "")
+	e.wantKeeperWrites("after it has become an observer", true, 2, 3)
+
+	writer, _ := n.keeperClient()
+	e.nodes[1].breakLink(3)
+	trioWant(t, "closed while it is an observer", n.hasClosed(writer), false)
+	e.filter = func(_, _ proto.ServerID, p *proto.QuorumPacket) bool {
+		return p.Type != proto.PacketAck
+	}
+	n.call(replica.Call{Kind: replica.Reconfigure, Joining: "server.1=host1:1:2:participant;3"})
+	trioWant(t, "closed once it is proposed as a voter", n.hasClosed(writer), true)
+	trioWant(t, "a client without the writes is closed", n.hasClosed(reader), false)
+}
+
+func TestMemberKeepsKeeperClientsWhenUnknownVoterIsAdded(t *testing.T) {
+	e := trioServing(t, "vvv", trioKeeper())
+	n := e.nodes[1]
+	writer, _ := n.keeperClient()
+	n.reconfigure("server.4=host4:1:2:participant;3", "")
+	trioWant(t, "closed", n.hasClosed(writer), false)
+	e.wantKeeperWrites("with an unknown voter", false, 1, 2, 3)
+}
+
+func TestMemberClosesKeeperClientsWhenVoterReturnsWithoutDialect(t *testing.T) {
+	e := trioServing(t, "vvv", trioKeeper())
+	onFollower, _ := e.nodes[2].keeperClient()
+	onLeader, _ := e.nodes[3].keeperClient()
+	e.nodes[1].frozen = true
+	e.adjust = append(e.adjust, trioKeeper(1))
+	e.add(1)
+	e.settle()
+	trioWant(t, "closed on the follower", e.nodes[2].hasClosed(onFollower), true)
+	trioWant(t, "closed on the leader", e.nodes[3].hasClosed(onLeader), true)
+	e.pass(trioTick)
+	e.wantLeader(3, 1, 2, 3)
+}

@@ -1,0 +1,127 @@
+package replica_test
+
+import (
+	"errors"
+	"testing"
+
+	"zebu/election"
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica"
+	"zebu/zab"
+)
+
+var errTrioIO = errors.New("the operation has failed")
+
+// trioFailingIO fails the first operation of one kind that has something to do.
+type trioFailingIO struct {
+	trioIO
+	kind   string
+	failed bool
+	later  int // operations after the failure
+}
+
+func (o *trioFailingIO) try(kind string, size int, operation func() error) error {
+	if o.failed {
+		o.later++
+	} else if kind == o.kind && size > 0 {
+		o.failed = true
+		return errTrioIO
+	}
+	return operation()
+}
+
+func (o *trioFailingIO) Deliver() error { return o.try("Deliver", 1, o.trioIO.Deliver) }
+
+func (o *trioFailingIO) ServeObservers() error {
+	return o.try("ServeObservers", 1, o.trioIO.ServeObservers)
+}
+
+func (o *trioFailingIO) Write(w []zab.Write) error {
+	return o.try("Write", len(w), func() error { return o.trioIO.Write(w) })
+}
+
+func (o *trioFailingIO) SendNotifications(m []election.Message) error {
+	return o.try("SendNotifications", len(m), func() error { return o.trioIO.SendNotifications(m) })
+}
+
+func (o *trioFailingIO) SendMessages(m []zab.Message) error {
+	return o.try("SendMessages", len(m), func() error { return o.trioIO.SendMessages(m) })
+}
+
+func (o *trioFailingIO) CloseLink(d zab.Drop) error {
+	return o.try("CloseLink", 1, func() error { return o.trioIO.CloseLink(d) })
+}
+
+func (o *trioFailingIO) QueryLog(q zab.LogQuery) error {
+	return o.try("QueryLog", 1, func() error { return o.trioIO.QueryLog(q) })
+}
+
+func (o *trioFailingIO) SetConfig(c *quorum.Config) error {
+	return o.try("SetConfig", 1, func() error { return o.trioIO.SetConfig(c) })
+}
+
+func (o *trioFailingIO) SetRole(r *replica.Role) error {
+	return o.try("SetRole", 1, func() error { return o.trioIO.SetRole(r) })
+}
+
+func TestMemberStopsAtFirstErrorOfItsIO(t *testing.T) {
+	fail := func(n *trioNode, kind string) *trioFailingIO {
+		io := &trioFailingIO{trioIO: trioIO{n}, kind: kind}
+		n.io, n.mayFail = io, true
+		return io
+	}
+	want := func(io *trioFailingIO) {
+		t.Helper()
+		trioWant(t, io.kind+": error of Run", io.n.failure, errTrioIO)
+		trioWant(t, io.kind+": operations after the error", io.later, 0)
+	}
+	for _, kind := range []string{
+		"Deliver", "ServeObservers", "Write", "SendNotifications", "SendMessages", "SetConfig",
+		"SetRole",
+	} {
+		e := trioStopped(t, "vv", func(o *trioOptions) { o.ObserverCache = 1 << 20 })
+		io := fail(e.add(1), kind)
+		e.add(2)
+		e.settle()
+		want(io)
+	}
+	// The leader asks its log for a new learner, takes an image, and drops it when it is silent.
+	for _, kind := range []string{"QueryLog", "Deliver", "CloseLink"} {
+		e := trioStopped(t, "vvo", func(o *trioOptions) {
+			o.LogSync, o.disk.Log = true, zab.NewCommitLog(1)
+		})
+		e.add(1)
+		leader := e.add(2)
+		e.settle()
+		for range 3 {
+			leader.put()
+		}
+		io := fail(leader, kind)
+		observer := e.add(3)
+		e.settle()
+		observer.frozen = true
+		e.await(7*trioTick, func() bool { return io.failed })
+		want(io)
+	}
+}
+
+func TestMemberStopsAtTransactionThatItCannotApply(t *testing.T) {
+	e := trioServing(t, "vvv")
+	n := e.nodes[1]
+	n.mayFail = true
+	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
+		if to == 1 && p.Type == proto.PacketProposal {
+			p.Data = p.Data[:33] // a little more than the header
+		}
+		return true
+	}
+	e.nodes[3].connect()
+	trioWant(t, "Run has failed", n.failure != nil, true)
+}
+
+func TestMemberIgnoresSnapshotAfterItsRole(t *testing.T) {
+	n := trioStopped(t, "vvv").add(1)
+	n.do(func() { trioWant(t, "error", n.SnapshotLoaded(n.NewLoader(), 5), nil) })
+	trioWant(t, "applied", n.r.Applied(), 0)
+}

@@ -1,0 +1,79 @@
+package replica_test
+
+import (
+	"testing"
+
+	"zebu/election"
+	"zebu/proto"
+	"zebu/replica"
+)
+
+// hearStranger passes in a vote of a server with another history.
+func (n *trioNode) hearStranger(id proto.ServerID) {
+	v := proto.Notification{State: proto.Looking, Leader: id, Zxid: proto.MakeZxid(9, 1)}
+	v.History = proto.SenderHistory{Exists: true, Origin: proto.MakeZxid(9, 0)}
+	n.do(func() { n.trio.must(n.HandleNotification(id, &v)) })
+}
+
+func TestMemberAnswersStrangerOnceInSecond(t *testing.T) {
+	e := trioServing(t, "v", trioPlain(1))
+	n := e.nodes[1]
+	n.connect()
+	for _, step := range []struct {
+		after proto.Millis
+		want  int
+	}{{0, 1}, {999, 0}, {1, 1}, {500, 0}} {
+		e.pass(step.after)
+		n.notifications = nil
+		n.hearStranger(7)
+		trioWant(t, "answers", len(n.notifications), step.want)
+	}
+}
+
+func TestMemberForgetsStrangers(t *testing.T) {
+	e := trioServing(t, "v", trioPlain(1))
+	n := e.nodes[1]
+	n.connect()
+	for _, id := range []proto.ServerID{9, 7, 8} {
+		n.hearStranger(id)
+	}
+	trioWant(t, "exclusions", n.Exclusions(), replica.Exclusions{Strangers: "7 8 9"})
+	n.do(func() { n.PeerUp(8) })
+	trioWant(t, "strangers after a new connection", n.Exclusions().Strangers, "7 9")
+	e.pass(trioTick)
+	n.hearStranger(9)
+	const memory = 2 * election.DefaultMaxNotification
+	e.wantAfter("forgets the silent one", memory-trioTick, memory-trioTick,
+		func() bool { return n.Exclusions().Strangers == "9" })
+}
+
+func TestMemberRemembersLimitedNumberOfStrangers(t *testing.T) {
+	e := trioServing(t, "v", trioPlain(1))
+	n := e.nodes[1]
+	n.connect()
+	for id := range proto.ServerID(258) {
+		n.hearStranger(id + 10)
+	}
+	trioWant(t, "strangers", replica.ParseIDs(n.Exclusions().Strangers).Len(), 256)
+	e.pass(1000)
+	n.notifications = nil
+	n.hearStranger(10)
+	trioWant(t, "answers to a known one", len(n.notifications), 1)
+}
+
+func TestMemberIgnoresHeartbeatsOfStrangers(t *testing.T) {
+	e := trioServing(t, "vvv")
+	n := e.nodes[1]
+	n.connect()
+	n.hearStranger(2)
+	h := e.nodes[2].lastHeartbeat(1)
+	h.Ended = proto.Leadership{Leader: 3, Epoch: 1}
+	n.do(func() { n.HandleHeartbeat(2, &h) })
+	e.wantNoEnd(1, 2, 3)
+}
+
+func TestMemberReadsNoVotersFromDamagedList(t *testing.T) {
+	for text, want := range map[string]string{"3 1 2": "1 2 3", "1 x 2": "", "1,2": "", "": ""} {
+		trioWant(t, "ids in "+text, replica.FormatIDs(replica.ParseIDs(text).IDs()...), want)
+	}
+}
