@@ -98,8 +98,7 @@ func TestMemberServesReadsWhenElectionTakesLong(t *testing.T) {
 		e.pass(30)
 		n := e.add(1)
 		e.wantAfter("ReadOnly", want, want, n.ReadOnly)
-		c := &replica.Conn{}
-		n.do(func() { n.r.Connect(c, &proto.ConnectRequest{Timeout: 30000, ReadOnly: true}, e.now) })
+		c := n.connect()
 		trioWant(t, "client closed without a leader", n.hasClosed(c), false)
 		e.add(2)
 		e.add(3)
@@ -122,7 +121,8 @@ func TestMemberReportsItsStage(t *testing.T) {
 	want := func(when string, n *trioNode, want zab.Stage, wantOK bool) {
 		t.Helper()
 		if got, ok := n.Stage(); got != want || ok != wantOK {
-			t.Errorf("server %d %s: got stage %v, %v; want %v, %v", n.id, when, got, ok, want, wantOK)
+			t.Errorf("server %d %s: got stage %v, %v; want %v, %v", n.id, when, got, ok, want,
+				wantOK)
 		}
 	}
 	a := e.add(1)
@@ -194,4 +194,61 @@ func TestMemberAsksOracleOnlyWhenAloneOfTwo(t *testing.T) {
 	e.pass(900)
 	e.wantNoEnd(1)
 	n.wantAnswer(n.call(replica.Call{Kind: replica.ReadPoint}), nil)
+}
+
+func TestMemberNeedsNewAnswerOfOracleInEachElection(t *testing.T) {
+	e := trioStopped(t, "vv", func(o *trioOptions) { o.Oracle = true })
+	n := e.add(1)
+	n.do(func() { n.SetOracleAnswer(true) })
+	e.wantAfter("serves alone", 0, 500, n.Serving)
+	n.do(func() { n.SetOracleAnswer(false) })
+	e.wantAfter("the role ends", 0, 6*trioTick, n.hasEnded)
+	e.pass(trioTick)
+	trioWant(t, "state without a new answer", n.State(), proto.Looking)
+	trioWant(t, "roles", len(n.ends), 1)
+}
+
+func TestMemberDoesNotVoteAgainForUnreachableLeader(t *testing.T) {
+	e := trioStopped(t, "vvv")
+	trioCut(e.linkCut, 3, 1, 2)
+	a, b := e.add(1), e.add(2)
+	e.add(3)
+	e.settle()
+	trioWant(t, "leader", a.Leader(), 3)
+	a.post(func() { a.Unreachable(3, io.EOF) })
+	b.do(func() { b.Unreachable(3, io.EOF) })
+	trioWant(t, "reason", a.ends[0], io.EOF)
+	e.wantAfter("serves", 0, 700, a.Serving)
+	e.wantLeader(2, 1, 2)
+}
+
+func TestMemberStandsBackIfItHearsNoQuorum(t *testing.T) {
+	e := trioServing(t, "vvv")
+	n := e.nodes[1]
+	e.nodes[2].frozen, e.nodes[3].frozen = true, true
+	e.await(6*trioTick, n.hasEnded)
+	e.pass(trioTick)
+	trioWant(t, "has an obstacle", n.Obstacle().Exists(), true)
+	trioWant(t, "StandsBack", n.lastHeartbeat(2).StandsBack, true)
+}
+
+func TestMemberReportsEpochOnlyWhenItIsDurable(t *testing.T) {
+	e := trioStopped(t, "vvv", func(o *trioOptions) {
+		o.disk.AcceptedEpoch, o.disk.CurrentEpoch = 4, 3
+	})
+	n := e.add(1)
+	n.diskHangs = true
+	e.add(2)
+	e.add(3)
+	for _, want := range [][2]proto.Epoch{{4, 3}, {5, 3}} {
+		e.settle()
+		accepted, current := n.Epochs()
+		trioWant(t, "epochs", [2]proto.Epoch{accepted, current}, want)
+		n.diskHangs = false
+		n.write() // only the writes so far
+		n.diskHangs = true
+	}
+	n.repairDisk()
+	accepted, current := n.Epochs()
+	trioWant(t, "epochs in service", [2]proto.Epoch{accepted, current}, [2]proto.Epoch{5, 5})
 }

@@ -1,7 +1,6 @@
 package replica_test
 
 import (
-	"errors"
 	"testing"
 
 	"zebu/mvcc"
@@ -43,7 +42,7 @@ func TestMemberHandsOverToFollowerThatMayLead(t *testing.T) {
 		e.nodes[avoids].avoid(replica.DiskFull, true)
 		e.nodes[3].avoid(replica.Stopping, true)
 		e.wantLeader(want, 1, 2, 3)
-		trioWant(t, "transferred", errors.Is(e.nodes[3].ends[0], zab.ErrLeadershipTransferred), true)
+		e.nodes[3].wantEnd(zab.ErrLeadershipTransferred.Error())
 	}
 }
 

@@ -80,6 +80,10 @@ func TestMemberLeavesLeaderWhoseLinksAreDead(t *testing.T) {
 	e.wantAfter("the leader gives up", 0, 0, e.nodes[3].hasEnded)
 	e.wantAfter("serves again", 0, 300, n.Serving)
 	e.wantLeader(2, 1, 2)
+	for _, id := range []proto.ServerID{1, 2} {
+		got := e.nodes[id].lastHeartbeat(3).Unreachable
+		trioWant(t, "Unreachable afterwards", fmt.Sprint(got), "[3]")
+	}
 }
 
 func TestMemberDoesNotLeaveLeaderOnItsOwnFinding(t *testing.T) {

@@ -2,9 +2,9 @@ package replica_test
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -12,6 +12,7 @@ import (
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/storage"
 	"zebu/zab"
 )
 
@@ -40,7 +41,8 @@ func TestMemberClosesLinkAfterInvalidPacket(t *testing.T) {
 			e := trioServing(t, "vvv")
 			leader := e.nodes[3]
 			e.nodes[1].frozen = true
-			leader.do(func() { leader.Recv(1, proto.QuorumPacket{Type: c.kind, Zxid: -1, Data: c.data}) })
+			p := proto.QuorumPacket{Type: c.kind, Zxid: -1, Data: c.data}
+			leader.do(func() { leader.Recv(1, p) })
 			leader.wantDrop(1, c.want)
 			trioWant(t, "learners", leader.LearnerCounts().Learners, 1)
 			trioWant(t, "transactions", leader.r.Applied().Counter(), 0)
@@ -211,8 +213,11 @@ func TestMemberKeepsLogForLearnerThatFallsBehind(t *testing.T) {
 	}
 }
 
+// trioQuestions are the calls that the leader answers without a transaction.
+var trioQuestions = []replica.CallKind{replica.ReadPoint, replica.Renew, replica.Remaining}
+
 func TestMemberConfirmsItsLeadershipBeforeAnswers(t *testing.T) {
-	for _, kind := range []replica.CallKind{replica.ReadPoint, replica.Renew, replica.Remaining} {
+	for _, kind := range trioQuestions {
 		for _, c := range []struct {
 			kinds    string
 			caller   proto.ServerID
@@ -230,7 +235,7 @@ func TestMemberConfirmsItsLeadershipBeforeAnswers(t *testing.T) {
 				return p.Type != proto.PacketPing
 			}
 			call := n.call(replica.Call{Kind: kind, Lease: 7})
-			what := fmt.Sprintf("%s, kind %d on server %d: answered without pings", c.kinds, kind, n.id)
+			what := fmt.Sprintf("%s, call %d on %d: answered without pings", c.kinds, kind, n.id)
 			trioWant(t, what, slices.Contains(n.calls, call), c.answered)
 			if leader := e.nodes[n.Leader()]; !c.answered {
 				leader.do(leader.ResignForDisk)
@@ -294,9 +299,15 @@ func TestMemberServesNoKeysWhileTheyAreDisputed(t *testing.T) {
 	e.pass(trioTick)
 	e.wantKeys(replica.KeysDisputed, 1, 2, 3, 4)
 	e.wantNoEnd(1, 2, 3, 4)
+	trioWant(t, "wishes not to lead", e.nodes[1].count(proto.PacketAvoidLeading, 3), 1)
+	e.nodes[1].breakLink(3)
+	const keyState = 68
+	unchecked := proto.Ask{Kind: keyState, Value: int64(replica.KeysUnchecked)}
+	p := proto.QuorumPacket{Type: proto.PacketAsk, Zxid: -1, Data: unchecked.Append(nil)}
+	e.nodes[1].do(func() { e.nodes[1].Recv(3, p) }) // a new comparison does not end the doubt
 	for _, n := range []*trioNode{e.nodes[1], e.nodes[3]} {
 		n.wantAnswer(n.put(), mvcc.ErrKeysDiffer)
-		for _, kind := range []replica.CallKind{replica.ReadPoint, replica.Renew, replica.Remaining} {
+		for _, kind := range trioQuestions {
 			n.wantAnswer(n.call(replica.Call{Kind: kind}), mvcc.ErrKeysDiffer)
 		}
 		n.wantAnswer(n.call(replica.Call{Kind: replica.ClientURLs}), nil)
@@ -306,8 +317,10 @@ func TestMemberServesNoKeysWhileTheyAreDisputed(t *testing.T) {
 	emptied := e.add(4)
 	e.settle()
 	trioWant(t, "RefusesKeys", emptied.RefusesKeys(), true)
-	trioWant(t, "refused", errors.Is(errors.Join(emptied.refusals...), replica.ErrUncheckedKeys), true)
-	e.wantAfter("asks again", 5*trioTick, 5*trioTick, func() bool { return len(emptied.refusals) > 1 })
+	trioWant(t, "refusals", fmt.Sprint(emptied.refusals),
+		fmt.Sprint([]error{replica.ErrUncheckedKeys}))
+	e.wantAfter("asks again", 5*trioTick, 5*trioTick,
+		func() bool { return len(emptied.refusals) > 1 })
 }
 
 func TestMemberHoldsCallsUntilItsKeysAreChecked(t *testing.T) {
@@ -393,4 +406,67 @@ func TestMemberPassesOnRenewalsOnlyOfItsObservers(t *testing.T) {
 		trioWant(t, "requests passed on", master.count(proto.PacketRenew, 3), want)
 		trioWant(t, "answers passed on", master.count(proto.PacketRenew, server), want)
 	}
+}
+
+func TestMemberRefusesSnapshotThatLacksItsKeys(t *testing.T) {
+	e := trioServing(t, "vvv")
+	n := e.nodes[1]
+	n.wantAnswer(n.put(), nil)
+	n.do(func() {
+		err := n.SnapshotLoaded(n.NewLoader(), n.r.Applied())
+		if want := "has no etcd key space"; !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
+		}
+	})
+}
+
+func TestMemberRefusesSnapshotWithWrongDigest(t *testing.T) {
+	e := trioServing(t, "vvv", func(o *trioOptions) { o.replica.StrictDigest = true })
+	n, z := e.nodes[1], proto.MakeZxid(1, 5)
+	loader := n.NewLoader()
+	var tree bytes.Buffer
+	e.must(storage.EncodeSnapshot(&tree, n.r.Image()))
+	e.must(storage.DecodeSnapshot(&tree, loader))
+	loader.SetDigest(z, proto.DigestVersion, 12345)
+	n.do(func() { trioWant(t, "refused", n.SnapshotLoaded(loader, z) != nil, true) })
+	e.wantNoEnd(1)
+}
+
+func TestMemberWaitsForSnapshotWhileItsDiskAdvances(t *testing.T) {
+	for _, advances := range []bool{false, true} {
+		e := trioStopped(t, "vvo", trioPlain(1, 2, 3), func(o *trioOptions) {
+			o.SnapSync, o.SendWindow = true, 1<<20
+		})
+		e.add(1)
+		e.add(2)
+		e.pass(trioTick)
+		n := e.add(3)
+		e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
+			n.diskHangs = n.diskHangs || (to == 3 && p.Type == proto.PacketSnap)
+			return true
+		}
+		for range 12 {
+			e.pass(trioTick)
+			if advances {
+				n.do(n.Writing)
+			}
+		}
+		trioWant(t, "has given up", n.hasEnded(), !advances)
+	}
+}
+
+func TestMemberTakesCommittedKeysWhileItCatchesUp(t *testing.T) {
+	e := trioServing(t, "vvv")
+	n, leader := e.nodes[1], e.nodes[3]
+	leader.put()
+	n.DelayElection(100)
+	n.breakLink(3)
+	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
+		return p.Type != proto.PacketUpToDate
+	}
+	leader.put()
+	e.pass(100)
+	trioWant(t, "Serving", n.Serving(), false)
+	trioWant(t, "Full", n.Full(), false)
+	trioWant(t, "revision", n.r.Etcd().Revision(), leader.r.Etcd().Revision())
 }

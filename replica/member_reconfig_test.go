@@ -2,6 +2,7 @@ package replica_test
 
 import (
 	"fmt"
+	"io"
 	"testing"
 
 	"zebu/proto"
@@ -31,7 +32,9 @@ func TestMemberThatIsReplacedWaitsForItsLearners(t *testing.T) {
 		e.nodes[4].frozen = true
 		e.nodes[1].reconfigure(observer, "")
 		trioWant(t, "ChangesRole", old.ChangesRole(), true)
-		e.wantAfter("resigns", trioTick/2, trioTick/2, old.hasEnded)
+		e.pass(300)
+		old.do(func() { old.LinkDown(e.nodes[1].Leader(), io.EOF) }) // does not prolong the wait
+		e.wantAfter("resigns", trioTick/2-300, trioTick/2-300, old.hasEnded)
 	})
 	t.Run("the new leader has not left", func(t *testing.T) {
 		e := trioServing(t, "vvv")
@@ -192,4 +195,41 @@ func TestMemberClosesKeeperClientsWhenVoterReturnsWithoutDialect(t *testing.T) {
 	trioWant(t, "closed on the leader", e.nodes[3].hasClosed(onLeader), true)
 	e.pass(trioTick)
 	e.wantLeader(3, 1, 2, 3)
+}
+
+func TestMemberThatIsReplacedWaitsForNewLeaderFirst(t *testing.T) {
+	e := trioServing(t, "vvvo")
+	old := e.nodes[3]
+	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
+		return p.Type != proto.PacketCommitAndActivate
+	}
+	old.reconfigure("server.3=host3:1:2:observer;3", "") // only the observer learns of the commit
+	e.pass(trioTick)
+	trioWant(t, "the observer has left", e.nodes[4].hasEnded(), true)
+	e.wantNoEnd(3)
+}
+
+func TestMemberDropsDelayOfElectionThatReconfigurationSaves(t *testing.T) {
+	e := trioServing(t, "vvvo")
+	n := e.nodes[4]
+	n.DelayElection(trioTick)
+	e.nodes[3].reconfigure("server.4=host4:1:2:participant;3", "")
+	e.wantLeader(3, 4)
+	n.breakLink(3)
+	e.wantAfter("serves after an election", 0, 0, n.Serving)
+}
+
+func TestMemberContinuesAfterConfigurationThatItCannotParse(t *testing.T) {
+	e := trioServing(t, "vvvo")
+	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
+		if to == 1 && p.Type == proto.PacketNewLeader {
+			p.Data = []byte("server.1=no address")
+		}
+		return true
+	}
+	n := e.nodes[1]
+	before := n.Config().String()
+	n.breakLink(3)
+	e.wantLeader(3, 1)
+	trioWant(t, "configuration", n.Config().String(), before)
 }

@@ -77,3 +77,19 @@ func TestMemberReadsNoVotersFromDamagedList(t *testing.T) {
 		trioWant(t, "ids in "+text, replica.FormatIDs(replica.ParseIDs(text).IDs()...), want)
 	}
 }
+
+func TestMemberStopsServingReadsWhenItsEnsembleIsReplaced(t *testing.T) {
+	e := trioStopped(t, "vvv", func(o *trioOptions) {
+		o.ReadOnly, o.disk.AcceptedEpoch, o.disk.CurrentEpoch = true, 2, 2
+	})
+	n := e.add(1)
+	e.await(2*trioTick, n.ReadOnly)
+	c := n.connect()
+	v := proto.Notification{State: proto.Leading, Leader: 2, Zxid: proto.MakeZxid(9, 1)}
+	v.History = proto.SenderHistory{Exists: true, Serving: true, Origin: proto.MakeZxid(9, 0)}
+	n.do(func() { e.must(n.HandleNotification(2, &v)) })
+	trioWant(t, "the client is closed", n.hasClosed(c), true)
+	e.pass(2 * trioTick)
+	trioWant(t, "ReadOnly", n.ReadOnly(), false)
+	trioWant(t, "exclusions", n.Exclusions(), replica.Exclusions{Superseded: true, SupersededBy: 2})
+}

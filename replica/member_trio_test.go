@@ -291,7 +291,7 @@ func (n *trioNode) call(c replica.Call) *replica.Call {
 func (n *trioNode) wantAnswer(c *replica.Call, want error) {
 	n.trio.t.Helper()
 	if answered := slices.Contains(n.calls, c); !answered || !errors.Is(c.Err, want) {
-		n.trio.t.Fatalf("server %d, call of kind %d: got answered %v with %v, want an answer with %v",
+		n.trio.t.Fatalf("server %d, call %d: got answered %v with %v, want an answer with %v",
 			n.id, c.Kind, answered, c.Err, want)
 	}
 }
@@ -309,7 +309,8 @@ func (n *trioNode) put() *replica.Call {
 // connect opens a session, which is a write.
 func (n *trioNode) connect() *replica.Conn {
 	c := &replica.Conn{}
-	n.do(func() { n.r.Connect(c, &proto.ConnectRequest{Timeout: 30000}, n.trio.now) })
+	request := proto.ConnectRequest{Timeout: 30000, ReadOnly: true}
+	n.do(func() { n.r.Connect(c, &request, n.trio.now) })
 	return c
 }
 
