@@ -1,0 +1,280 @@
+package replica
+
+import (
+	"slices"
+	"testing"
+
+	"zebu/proto"
+)
+
+func stringList(s ...string) encodable {
+	return &proto.StringsResponse{Strings: append([]string{}, s...)}
+}
+
+func number(n int32) encodable { return &proto.IntResponse{Value: n} }
+
+// readCase is a read with its expected answer.
+type readCase struct {
+	op   proto.OpCode
+	body encodable
+	err  proto.ErrCode
+	want encodable // the body of the reply; nil if it is empty
+}
+
+func (f *fixture) checkReads(c *Conn, cases []readCase) {
+	f.t.Helper()
+	for i, tt := range cases {
+		want := encoded{}
+		if tt.want != nil {
+			want = joined(tt.want)
+		}
+		got, effect := f.read(c, tt.op, tt.body)
+		if effect.Err != tt.err || effect.Close || !slices.Equal(got, want) {
+			f.t.Errorf("%d, %v: got %+v % x, want %v % x", i, tt.op, effect, got, tt.err, want)
+		}
+	}
+}
+
+func TestAnswersToReads(t *testing.T) {
+	f := newFixture(t)
+	c := f.connect("a")
+	shared, admin := secretNode("/shared"), create("/admin", 0)
+	shared.ACL = append(shared.ACL, proto.ACL{Perms: proto.PermRead, ID: openACL[0].ID})
+	admin.ACL = []proto.ACL{secretNode("").ACL[0], {Perms: proto.PermAdmin, ID: openACL[0].ID}}
+	f.createAll(c, create("/n", 0), create("/n/e", proto.Ephemeral), secretNode("/s"), shared, admin)
+	masked := slices.Clone(shared.ACL)
+	masked[0].ID.ID = "u:x"
+	st, data := f.stat("/n"), &proto.TokenRecord{Token: []byte("x")}
+	aclOf := func(path string, acl []proto.ACL) encodable {
+		return &proto.GetACLResponse{ACL: acl, Stat: *f.stat(path)}
+	}
+	c.IDs = []proto.ID{{Scheme: "ip", ID: "::1"}, {Scheme: "digest", ID: "v:secret"}}
+	f.checkReads(c, []readCase{
+		{proto.OpExists, looking("/n"), proto.OK, st},
+		{proto.OpExists, watching("/n\x00"), proto.ErrBadArguments, nil},
+		{proto.OpGetData, looking("/n"), proto.OK, joined(data, st)},
+		{proto.OpGetData, watching("/none"), proto.ErrNoNode, nil},
+		{proto.OpGetData, watching("/s"), proto.ErrNoAuth, nil},
+		{proto.OpGetChildren, looking("/n"), proto.OK, stringList("e")},
+		{proto.OpGetChildren2, looking("/n"), proto.OK, joined(stringList("e"), st)},
+		{proto.OpGetACL, looking("/none"), proto.ErrNoNode, nil},
+		{proto.OpGetACL, looking("/s"), proto.ErrNoAuth, nil},
+		{proto.OpGetACL, looking("/shared"), proto.OK, aclOf("/shared", masked)},
+		{proto.OpGetACL, looking("/admin"), proto.OK, aclOf("/admin", admin.ACL)},
+		{proto.OpGetAllChildrenNumber, looking("/n"), proto.OK, number(1)},
+		{proto.OpGetAllChildrenNumber, looking("/none"), proto.ErrNoNode, nil},
+		{proto.OpGetAllChildrenNumber, looking("/s"), proto.ErrNoAuth, nil},
+		{proto.OpGetEphemerals, looking(""), proto.OK, stringList("/n/e")},
+		{proto.OpGetEphemerals, looking("/n"), proto.OK, stringList("/n/e")},
+		{proto.OpGetEphemerals, looking("/s"), proto.OK, stringList()},
+		{proto.OpWhoAmI, encoded{}, proto.OK, &proto.WhoAmIResponse{ClientInfo: []proto.ClientInfo{
+			{AuthScheme: "ip", User: "::1"}, {AuthScheme: "digest", User: "v"},
+		}}},
+		{
+			proto.OpMultiRead,
+			multiOf(opHeader(proto.OpGetData), looking("/s"),
+				opHeader(proto.OpGetChildren), watching("/n")),
+			proto.OK,
+			multiOf(failedOp(proto.ErrNoAuth), opHeader(proto.OpGetChildren), stringList("e")),
+		},
+	})
+	f.equal("watches", f.r.Watches().Count(c.ID), 0)
+}
+
+func TestMalformedReadsAreRefused(t *testing.T) {
+	f := newFixture(t)
+	c := f.connect("a")
+	var cases []readCase
+	add := func(op proto.OpCode, body encodable) {
+		cases = append(cases, readCase{op, body, proto.ErrMarshalling, nil})
+	}
+	for op, body := range map[proto.OpCode]encodable{
+		proto.OpGetData:              watching("/"),
+		proto.OpGetACL:               &proto.PathRequest{Path: "/"},
+		proto.OpGetAllChildrenNumber: &proto.PathRequest{Path: "/"},
+		proto.OpGetEphemerals:        &proto.PathRequest{Path: "/"},
+		proto.OpMultiRead:            multiOf(opHeader(proto.OpGetData), looking("/")),
+		proto.OpAddWatch:             &proto.AddWatchRequest{Path: "/"},
+		proto.OpCheckWatches:         &proto.PathWatcherType{Path: "/", Type: proto.WatcherAny},
+		proto.OpSetWatches:           &proto.SetWatches{DataWatches: []string{"/"}},
+		proto.OpSetWatches2:          &proto.SetWatches2{DataWatches: []string{"/"}},
+	} {
+		whole := joined(body)
+		for n := range whole {
+			add(op, whole[:n])
+		}
+	}
+	add(proto.OpMultiRead, multiOf(opHeader(proto.OpExists), looking("/")))
+	add(proto.OpAddWatch, &proto.AddWatchRequest{Path: "/", Mode: 2})
+	add(proto.OpCheckWatches, &proto.PathWatcherType{Path: "/", Type: 0})
+	add(proto.OpRemoveWatches, &proto.PathWatcherType{Path: "/", Type: 6})
+	f.checkReads(c, cases)
+	f.equal("watches", f.r.Watches().Count(c.ID), 0)
+}
+
+func TestWatchesAreCheckedAndRemovedByType(t *testing.T) {
+	f := newFixture(t)
+	c := f.connect("a")
+	persistent := &proto.AddWatchRequest{Path: "/", Mode: proto.AddWatchPersistent}
+	recursive := &proto.AddWatchRequest{Path: "/", Mode: proto.AddWatchRecursive}
+	for _, tt := range []struct {
+		op   proto.OpCode
+		body encodable
+		kind proto.WatcherType
+	}{
+		{proto.OpGetChildren, watching("/"), proto.WatcherChildren},
+		{proto.OpGetChildren2, watching("/"), proto.WatcherChildren},
+		{proto.OpExists, watching("/"), proto.WatcherData},
+		{proto.OpAddWatch, persistent, proto.WatcherPersistent},
+		{proto.OpAddWatch, recursive, proto.WatcherPersistentRecursive},
+		{proto.OpSetWatches2, &proto.SetWatches2{ChildWatches: []string{"/"}}, proto.WatcherChildren},
+		{
+			proto.OpSetWatches2, &proto.SetWatches2{PersistentWatches: []string{"/"}},
+			proto.WatcherPersistent,
+		},
+		{
+			proto.OpSetWatches2, &proto.SetWatches2{PersistentRecursiveWatches: []string{"/"}},
+			proto.WatcherPersistentRecursive,
+		},
+	} {
+		f.read(c, tt.op, tt.body)
+		which := &proto.PathWatcherType{Path: "/", Type: tt.kind}
+		f.checkReads(c, []readCase{
+			{proto.OpCheckWatches, which, proto.OK, nil},
+			{proto.OpRemoveWatches, which, proto.OK, nil},
+			{proto.OpCheckWatches, which, proto.ErrNoWatcher, nil},
+			{proto.OpRemoveWatches, which, proto.ErrNoWatcher, nil},
+		})
+	}
+}
+
+func TestChildWatchOfDeletedNodeFiresAtReconnect(t *testing.T) {
+	f := newFixture(t)
+	c := f.connect("a")
+	f.submit(c, 1, proto.OpSetWatches, &proto.SetWatches{ChildWatches: []string{"/gone"}})
+	f.want(f.commit(), "a: event 2 /gone", "a: reply 1 OK 0x1")
+}
+
+func TestAnswerSizeIsEstimated(t *testing.T) {
+	f := newFixture(t)
+	f.createAll(f.connect("a"), create("/n", 0), create("/n/a", 0), create("/n/b", 0))
+	for _, tt := range []struct {
+		op   proto.OpCode
+		path string
+		want int
+	}{
+		{proto.OpGetData, "/n", 1},
+		{proto.OpGetData, "/none", 0},
+		{proto.OpGetChildren, "/n", 80},
+		{proto.OpMultiRead, "/n", maxMultiRead},
+		{proto.OpExists, "/n", 7},
+	} {
+		got := f.r.AnswerSize(&Request{Op: tt.op, Body: joined(looking(tt.path))})
+		f.equal(tt.op.String()+" "+tt.path, got, tt.want)
+	}
+}
+
+func TestReadChildrenAnswersLikeRead(t *testing.T) {
+	f, k := dialectFixture(t)
+	c, closed := f.connect("a"), f.connect("closed")
+	f.r.Disconnect(closed)
+	for i, tt := range []struct {
+		c       *Conn
+		req     Request
+		handled bool
+		watches int
+	}{
+		{c, Request{Op: proto.OpGetChildren, Body: joined(looking("/none"))}, false, 0},
+		{c, Request{Op: proto.OpGetChildren, Body: joined(watching("/s/s"))}, false, 0},
+		{c, Request{Op: proto.OpGetChildren, Body: joined(watching("/n"))[:6]}, false, 0},
+		{c, Request{Op: proto.OpGetChildren, Body: joined(watching("/n")), Refuse: -1}, false, 0},
+		{closed, Request{Op: proto.OpGetChildren, Body: joined(watching("/n"))}, false, 0},
+		{c, Request{Op: proto.OpFilteredList, Body: listing("/n", allChildren)}, false, 0},
+		{k, Request{Op: proto.OpFilteredList, Body: listing("/n", ephemeralChildren)}, false, 0},
+		{k, Request{Op: proto.OpFilteredList, Body: listing("/n", allChildren)}, true, 0},
+		{c, Request{Op: proto.OpGetChildren, Body: joined(looking("/n"))}, true, 0},
+		{c, Request{Xid: 3, Op: proto.OpGetChildren2, Body: joined(watching("/n"))}, true, 1},
+	} {
+		reply := f.r.ReadChildren(tt.c, &tt.req)
+		watches := f.r.Watches().Stats().Child.Watches
+		if (reply != nil) != tt.handled || watches != tt.watches {
+			t.Fatalf("%d: got %v and %d watches, want a reply: %t, and %d",
+				i, reply, watches, tt.handled, tt.watches)
+		}
+		if tt.handled {
+			want, _ := f.r.Read(tt.c, &tt.req, []byte{1})
+			f.equal("reply", reply.Append([]byte{1}), want)
+		}
+	}
+}
+
+func TestWatchesAreCountedForTheLimit(t *testing.T) {
+	f, k := dialectFixture(t)
+	c := f.connect("a")
+	f.read(c, proto.OpExists, watching("/has"))
+	many := multiOf(opHeader(proto.OpListRecursive), &proto.PathVersion{Path: "/"},
+		opHeader(proto.OpFilteredList), watching("/a"), encoded{0},
+		opHeader(proto.OpListWithData), watching("/a"), encoded{0, 0, 0},
+		opHeader(proto.OpGetData), watching("/a"))
+	one := []string{"/has"}
+	all := &proto.SetWatches2{DataWatches: one, ExistWatches: []string{"/b"}, ChildWatches: one}
+	all.PersistentWatches, all.PersistentRecursiveWatches = []string{"/c"}, []string{"/d"}
+	for i, tt := range []struct {
+		c      *Conn
+		op     proto.OpCode
+		body   encodable
+		demand Demand
+		adds   int
+	}{
+		{c, proto.OpGetData, looking("/a"), Demand{1, 0}, 0},
+		{c, proto.OpGetData, watching("/has"), Demand{1, 1}, 0},
+		{c, proto.OpExists, watching("/has"), Demand{1, 1}, 0},
+		{c, proto.OpGetChildren, watching("/has"), Demand{1, 1}, 1},
+		{c, proto.OpSetData, watching("/a"), Demand{1, 0}, 0},
+		{c, proto.OpAddWatch, &proto.AddWatchRequest{Path: "/has"}, Demand{1, 2}, 1},
+		{c, proto.OpAddWatch, &proto.AddWatchRequest{Path: "/has", Mode: 1}, Demand{1, 1}, 0},
+		{c, proto.OpSetWatches2, all, Demand{1, 6}, 5},
+		{c, proto.OpSetWatches, joined(&proto.Stat{Mzxid: 5<<32 | 999})[:16], Demand{1, 0}, 0},
+		{c, proto.OpMulti, multiOf(), Demand{1, 0}, 0},
+		{c, proto.OpMultiRead, multiOf(), Demand{1, 0}, 0},
+		{c, proto.OpMultiRead, many, Demand{4, 3}, 0},
+		{k, proto.OpMultiRead, many, Demand{4, 3}, 2},
+	} {
+		req := &Request{Op: tt.op, Body: joined(tt.body)}
+		_, adds := f.r.CountWatches(tt.c, req)
+		if got := DemandOf(req); got != tt.demand || adds != tt.adds {
+			t.Errorf("%d: got %+v and %d new, want %+v and %d", i, got, adds, tt.demand, tt.adds)
+		}
+	}
+	req := &Request{Op: proto.OpGetData, Body: joined(watching("/a"))}
+	has, _ := f.r.CountWatches(c, req)
+	f.equal("watches", has, 1)
+	f.r.Disconnect(c)
+	has, adds := f.r.CountWatches(c, req)
+	f.equal("watches of a closed connection", has+adds, 0)
+}
+
+func TestThrottledMultiHasResults(t *testing.T) {
+	f := newFixture(t)
+	c := f.connect("a")
+	two := multiOf(opHeader(proto.OpSetData), setting("/"), opHeader(proto.OpSetData), setting("/"))
+	const throttled = proto.ErrAPIError
+	for _, tt := range []struct {
+		req  Request
+		err  proto.ErrCode
+		want encoded
+	}{
+		{
+			Request{Op: proto.OpMulti, Body: two, Refuse: throttled}, proto.OK,
+			multiOf(failedOp(throttled), failedOp(proto.ErrRuntimeInconsistency)),
+		},
+		{Request{Op: proto.OpMulti, Body: multiOf(), Refuse: throttled}, proto.OK, multiOf()},
+		{Request{Op: proto.OpMulti, Body: two[:12], Refuse: throttled}, throttled, nil},
+		{Request{Op: proto.OpMultiRead, Body: two, Refuse: throttled}, throttled, nil},
+		{Request{Op: proto.OpMulti, Body: two, Refuse: proto.ErrNoAuth}, proto.ErrNoAuth, nil},
+	} {
+		got, effect := f.r.Read(c, &tt.req, nil)
+		f.equal("effect", effect, Effect{Err: tt.req.Refuse})
+		f.equal("reply", encoded(got[4:]), joined(&proto.ReplyHeader{Zxid: 1, Err: tt.err}, tt.want))
+	}
+}
