@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"testing"
 
 	"zebu/proto"
@@ -166,4 +167,120 @@ func fill(t *testing.T, l *Loader, img *Image) {
 		}
 		return true
 	})
+}
+
+func TestLearnerReportsEachActiveSessionOnce(t *testing.T) {
+	f, _, c := newLearner(t, "a", "b")
+	touch := func(c *Conn) proto.Touch { return proto.Touch{Session: c.Session, Timeout: 4000} }
+	f.equal("new sessions", f.r.touches(), proto.AppendTouches(nil, touch(c[0]), touch(c[1])))
+	f.equal("no activity", f.r.touches(), []byte{})
+	f.r.Touch(c[1], f.now)
+	f.r.Touch(c[1], f.now)
+	f.equal("activity", f.r.touches(), proto.AppendTouches(nil, touch(c[1])))
+	f.resume("again", c[0].Session)
+	f.r.handleRevalidation(proto.Revalidation{Session: c[0].Session, Valid: true})
+	f.equal("resumed session", f.r.touches(), proto.AppendTouches(nil, touch(c[0])))
+}
+
+func TestKeptClientIsReportedToTheNextLeader(t *testing.T) {
+	f, leader := failoverLearner(t)
+	c := f.open("a")
+	f.pass(leader)
+	f.commitFrom(leader)
+	f.endRole(0)
+	f.ok(f.r.startForwarding(proto.MakeZxid(1, 0)))
+	f.r.continueService()
+	want := proto.AppendTouches(nil, proto.Touch{Session: c.Session, Timeout: 4000})
+	f.equal("active sessions", f.r.touches(), want)
+}
+
+func TestRevalidationAnswersTheOldestHandshakeOfItsSession(t *testing.T) {
+	f, _, c := newLearner(t, "old")
+	s := c[0].Session
+	f.resume("unknown", 77)
+	f.r.Disconnect(f.resume("left", s))
+	f.resume("a", s)
+	f.want(f.sent())
+	for _, tt := range []struct {
+		answer proto.Revalidation
+		want   []string
+	}{
+		{proto.Revalidation{Session: s, Valid: true}, nil},
+		{proto.Revalidation{Session: s, Valid: true}, []string{"old: close", "a" + accepted}},
+		{proto.Revalidation{Session: s, Valid: true}, nil},
+		{proto.Revalidation{Session: 77}, []string{"unknown" + refused, "unknown: close"}},
+	} {
+		f.want(f.during(func() { f.r.handleRevalidation(tt.answer) }), tt.want...)
+	}
+}
+
+func TestLeaderKeepsSessionsOfLearnersAlive(t *testing.T) {
+	_, f, c := newLearner(t, "touched", "moved", "silent")
+	f.tickUntil(3000)
+	f.r.touchSessions([]proto.Touch{{Session: c[0].Session, Timeout: 4000}})
+	f.equal("moves", f.r.moveSession(-2, proto.Touch{Session: c[1].Session, Timeout: 4000}), true)
+	f.tickUntil(7900)
+	f.equal("expired", f.r.Counts().ExpiredSessions, int64(1))
+	f.equal("moves late", f.r.moveSession(-2, proto.Touch{Session: c[2].Session}), false)
+	f.equal("unknown one moves", f.r.moveSession(-2, proto.Touch{Session: 77}), false)
+}
+
+func TestSessionBelongsToTheServerThatCreatedIt(t *testing.T) {
+	_, f, c := newLearner(t, "remote")
+	for _, s := range []proto.SessionID{c[0].Session, f.connect("own").Session} {
+		req := proto.ForwardedRequest{Session: s, Op: proto.OpSetData, Body: joined(setting("/"))}
+		f.ok(f.r.planForwarded(-2, &req, nil))
+	}
+	f.commit()
+	f.equal("refused writes", f.r.Counts().FailedTxns, int64(2))
+	short := proto.ForwardedRequest{Session: 77, Op: proto.OpCreateSession, Body: []byte{0}}
+	f.equal("short createSession fails", f.r.planForwarded(-2, &short, nil) != nil, true)
+}
+
+func TestExpiryIsNotTakenForAForwardedWrite(t *testing.T) {
+	f, leader, c := newLearner(t, "a")
+	f.submit(c[0], 0, proto.OpSetData, setting("/"))
+	leader.tickUntil(5000)
+	f.want(f.commitFrom(leader), "a: close")
+}
+
+func TestTransactionsThatAnswerARequest(t *testing.T) {
+	creates := []proto.OpCode{
+		proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL, proto.OpError,
+	}
+	all := append([]proto.OpCode{
+		proto.OpMulti, proto.OpReconfig, proto.OpSetData, proto.OpCloseSession, proto.OpSync,
+	}, creates...)
+	for op, txns := range map[proto.OpCode][]proto.OpCode{
+		proto.OpSync:      nil,
+		proto.OpCreateTTL: creates,
+		proto.OpTryRemove: {proto.OpMulti, proto.OpError},
+		proto.OpReconfig:  {proto.OpReconfig, proto.OpSetData, proto.OpError},
+		proto.OpSetData:   {proto.OpSetData, proto.OpError},
+	} {
+		for _, txn := range all {
+			if got, want := canProduce(op, txn), slices.Contains(txns, txn); got != want {
+				t.Errorf("%v produces %v: got %t, want %t", op, txn, got, want)
+			}
+		}
+	}
+}
+
+func TestPendingWriteIsRemovedBySessionAndXid(t *testing.T) {
+	f := newFixture(t)
+	var q pendingQueue
+	for z, key := range [][2]int32{{1, 1}, {1, 2}, {1, 2}, {2, 2}, {1, 3}} {
+		q.push(pendingWrite{zxid: proto.Zxid(z), session: proto.SessionID(key[0]), xid: key[1]})
+	}
+	var order []proto.Zxid
+	for _, xid := range []int32{2, 9, 1} {
+		if p, ok := q.remove(1, xid); ok {
+			order = append(order, p.zxid)
+		}
+	}
+	for q.len() > 0 {
+		p, _ := q.pop(9)
+		order = append(order, p.zxid)
+	}
+	f.equal("removed, then remaining", order, []proto.Zxid{2, 0, 1, 3, 4})
 }

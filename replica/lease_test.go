@@ -1,0 +1,228 @@
+package replica
+
+import (
+	"testing"
+
+	"zebu/proto"
+)
+
+func TestFirstLeaseBeginsWithTheHandshake(t *testing.T) {
+	for _, resumes := range []bool{false, true} {
+		f := failoverFixture(t, nil)
+		old := f.connect("old")
+		f.advance(3000)
+		began := f.now
+		var c *Conn
+		if resumes {
+			c = f.resume("a", old.Session)
+			f.sendKept()
+		} else {
+			c = f.open("a")
+		}
+		f.advance(500)
+		f.want(f.commit(), "a"+accepted)
+		f.equal("may answer at the end", f.r.MayAnswer(c, began+answerTime), true)
+		f.equal("may answer after the end", f.r.MayAnswer(c, began+answerTime+1), false)
+	}
+}
+
+func TestReplyWaitsForTheNextLease(t *testing.T) {
+	f := failoverFixture(t, nil)
+	a, b := f.connect("a"), f.connect("b")
+	f.advance(answerTime + 1)
+	f.submit(a, 1, proto.OpCreate, create("/n", 0))
+	f.submit(a, 2, proto.OpExists, looking("/n"))
+	f.want(f.commit())
+	f.equal("may overtake held output", f.r.MayAnswer(a, 1), false)
+	request, askedAt := f.requestLeases(), f.now
+	f.equal("sessions", request.Sessions, []proto.Touch{{Session: a.Session, Timeout: 4000}})
+	f.equal("server", request.Server, proto.ServerID(1))
+	f.submit(b, 3, proto.OpExists, looking("/n"))
+	f.want(f.commit())
+	f.advance(300)
+	f.want(f.grantLeases(proto.Renewal{ID: request.ID - 1}))
+	f.want(f.grantLeases(request), "a: reply 1 OK 0x3", "a: reply 2 OK 0x3")
+	f.equal("may answer at the end", f.r.MayAnswer(a, askedAt+answerTime), true)
+	f.equal("may answer after the end", f.r.MayAnswer(a, askedAt+answerTime+1), false)
+	f.want(f.grantLeases(f.requestLeases()), "b: reply 3 OK 0x3")
+	f.equal("next request", f.renewalDue(), -1)
+}
+
+func TestLeaseRequestsArePacedUnlessOutputWaits(t *testing.T) {
+	f := failoverFixture(t, nil)
+	a, b, gone := f.connect("a"), f.connect("b"), f.connect("gone")
+	f.advance(answerTime + 1)
+	f.equal("request without activity", f.renewalDue(), -1)
+	for _, c := range []*Conn{a, a, gone} {
+		f.r.Touch(c, f.now)
+	}
+	f.r.Disconnect(gone)
+	request := f.requestLeases()
+	f.equal("sessions", request.Sessions, []proto.Touch{{Session: a.Session, Timeout: 4000}})
+	f.r.Touch(a, f.now)
+	f.equal("request while one is on its way", f.renewalDue(), -1)
+	f.grantLeases(request)
+	f.equal("request for an active client", f.renewalDue(), 100)
+	f.submit(b, 1, proto.OpExists, watching("/n"))
+	f.want(f.commit())
+	f.equal("request for a held reply", f.renewalDue(), 0)
+	next := f.requestLeases()
+	f.equal("number of sessions", len(next.Sessions), 2)
+	f.want(f.grantLeases(request)) // the same millisecond, but another request
+	f.want(f.grantLeases(next), "b: reply 1 NONODE 0x3")
+	f.r.Touch(a, f.now)
+	f.equal("request after the held reply", f.renewalDue(), 100)
+}
+
+func TestAnswerForEarlierProcessGrantsNoLease(t *testing.T) {
+	var requests []proto.Renewal
+	for _, start := range []proto.Millis{0, 5000} {
+		f := failoverFixture(t, nil)
+		f.advance(start)
+		c := f.connect("a")
+		f.advance(answerTime + 1)
+		f.submit(c, 1, proto.OpPing, nil)
+		f.commit()
+		requests = append(requests, f.requestLeases())
+		f.equal("replies", len(f.grantLeases(requests[0])), 2-len(requests))
+	}
+}
+
+func TestRefusedLeaseIsRequestedAgain(t *testing.T) {
+	f := failoverFixture(t, nil)
+	a, b := f.connect("a"), f.connect("b")
+	f.advance(answerTime + 1)
+	f.submit(a, 1, proto.OpExists, looking("/"))
+	f.submit(b, 2, proto.OpExists, looking("/"))
+	f.want(f.commit())
+	f.want(f.grantLeases(f.requestLeases(), a), "b: reply 2 OK 0x2")
+	f.want(f.grantLeases(f.requestLeases()), "a: reply 1 OK 0x2")
+}
+
+func TestActiveClientWithoutLeaseIsSentAway(t *testing.T) {
+	for _, tt := range []struct {
+		name     string
+		active   []proto.Millis
+		closesAt proto.Millis
+	}{
+		{"active early", []proto.Millis{100}, 1 + closeTime},
+		{"active late", []proto.Millis{3500}, 3500 + moveTime},
+		{"active again", []proto.Millis{100, 3400}, 1 + closeTime},
+	} {
+		for _, at := range []proto.Millis{tt.closesAt - 1, tt.closesAt} {
+			f := failoverFixture(t, nil)
+			gone, c := f.connect("gone"), f.connect("a")
+			f.connect("silent")
+			f.r.Disconnect(gone)
+			for i, active := range tt.active {
+				f.advance(active - f.now)
+				f.r.Touch(c, f.now)
+				if i == 0 {
+					f.requestLeases()
+				}
+			}
+			var want []string
+			if at == tt.closesAt {
+				want = []string{"a: close"}
+			}
+			f.equal(tt.name, f.checkAt(at), want)
+		}
+	}
+}
+
+func TestGrantedLeaseEndsTheWaitOfEarlierActivityOnly(t *testing.T) {
+	f := failoverFixture(t, nil)
+	quiet, busy := f.connect("quiet"), f.connect("busy")
+	f.advance(999)
+	f.r.Touch(quiet, f.now)
+	f.r.Touch(busy, f.now)
+	request := f.requestLeases()
+	f.r.Touch(busy, f.now)
+	f.grantLeases(request)
+	f.want(f.checkAt(900 + closeTime))
+	f.want(f.checkAt(1000+closeTime), "busy: close")
+}
+
+func TestSilentClientGetsEventsWhileItsLeaseLasts(t *testing.T) {
+	f := failoverFixture(t, nil)
+	silent, active, late := f.connect("silent"), f.connect("active"), f.connect("late")
+	f.connect("idle")
+	f.read(silent, proto.OpExists, watching("/n"))
+	f.read(active, proto.OpExists, watching("/n"))
+	f.read(late, proto.OpExists, watching("/late"))
+	f.advance(2500)
+	w := f.connect("w")
+	f.submit(w, 1, proto.OpCreate, create("/n", 0))
+	f.want(f.commit(), "w: reply 1 OK 0x6")
+	f.equal("request for events", f.renewalDue(), -1)
+	f.r.Touch(active, f.now)
+	f.want(f.checkAt(f.now), "silent: event 1 /n")
+	f.want(f.grantLeases(f.requestLeases()), "active: event 1 /n")
+	f.advance(1 + closeTime - f.now)
+	f.submit(w, 2, proto.OpCreate, create("/late", 0))
+	f.want(f.commit(), "w: reply 2 OK 0x7")
+	// Only the client that has got an event without a lease counts on its session for too long.
+	f.want(f.checkAt(f.now), "silent: close")
+}
+
+func TestSomeSessionsNeedNoLease(t *testing.T) {
+	local, ungranted := failoverFixture(t, withLocalSessions), failoverFixture(t, nil)
+	ungranted.r.startLeases(false)
+	for _, f := range []*fixture{local, ungranted} {
+		c := f.open("a")
+		f.commit()
+		f.r.Touch(c, f.now)
+		f.want(f.checkAt(10_000))
+		f.equal("may answer", f.r.MayAnswer(c, f.now), true)
+		f.equal("request", f.renewalDue(), -1)
+	}
+}
+
+func TestClosingNeedsNoLease(t *testing.T) {
+	for _, tt := range []struct {
+		name string
+		end  func(f *fixture, c *Conn) []string
+		want []string
+	}{
+		{"closeSession", func(f *fixture, c *Conn) []string {
+			f.submit(c, 2, proto.OpCloseSession, nil)
+			return f.commit()
+		}, []string{"a: reply 1 OK 0x1", "a: reply 2 OK 0x2", "a: close"}},
+		{"expiry", func(f *fixture, _ *Conn) []string {
+			f.tickUntil(5000)
+			return f.commit()
+		}, []string{"a: close"}},
+		{"disconnect", func(f *fixture, c *Conn) []string {
+			request := f.requestLeases()
+			return append(f.during(func() { f.r.Disconnect(c) }), f.grantLeases(request)...)
+		}, nil},
+	} {
+		f := failoverFixture(t, nil)
+		c := f.connect("a")
+		f.advance(answerTime + 1)
+		f.submit(c, 1, proto.OpExists, looking("/"))
+		f.want(f.commit())
+		f.equal(tt.name, tt.end(f, c), tt.want)
+		f.want(f.checkAt(f.now))
+	}
+}
+
+func TestLeaderKeepsSessionForItsWholeLease(t *testing.T) {
+	f := failoverFixture(t, nil)
+	f.advance(899)
+	f.connect("a") // its timeout ends at 4900, its lease after the tick at 5000
+	f.tickUntil(5999)
+	f.want(f.commit())
+	f.tickUntil(6000)
+	f.want(f.commit(), "a: close")
+}
+
+func TestHeldRepliesDoNotCloseTheConnection(t *testing.T) {
+	r, c := newHolder(Options{})
+	for _, size := range []int{maxHeldBytes + 1, 20} {
+		emitBytes(r, Output{Conn: c, Reply: true, Op: proto.OpGetData}, size)
+	}
+	if outs, _ := r.Outputs(); len(outs) != 0 {
+		t.Errorf("got %+v, want no output", outs)
+	}
+}
