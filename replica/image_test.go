@@ -1,0 +1,135 @@
+package replica
+
+import (
+	"testing"
+
+	"zebu/proto"
+)
+
+// divergedFixture returns a replica that lacks the effect of the first transaction, and the two
+// transactions after it. Their digests do not fit its tree.
+func divergedFixture(t *testing.T, strict bool, fuzzyUntil proto.Zxid) (*fixture, [][]byte) {
+	t.Helper()
+	source := newFixture(t)
+	img, c := source.r.Image(), source.connect("a")
+	for _, path := range []string{"/a", "/b", "/c"} {
+		source.submit(c, 1, proto.OpCreate, create(path, 0))
+	}
+	f := idleFixture(t, func(o *Options) { o.StrictDigest = strict })
+	l := f.r.Loader()
+	fill(t, l, img)
+	l.SetDigest(fuzzyUntil, proto.DigestVersion, 1)
+	f.ok(l.Finish(2))
+	return f, source.log.txns[1:]
+}
+
+func TestDigestsAreComparedAfterTheFuzzyRange(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		for _, replays := range []bool{false, true} {
+			f, txns := divergedFixture(t, strict, 3)
+			f.ok(f.r.DigestError())
+			f.ok(f.r.replay(txns[0]))
+			f.equal("mismatches in the range", f.r.Counts().DigestMismatches, int64(0))
+			apply := f.r.Apply
+			if replays {
+				apply = f.r.replay
+			}
+			f.equal("failed after the range", apply(txns[1]) != nil, strict)
+			f.equal("mismatches after the range", f.r.Counts().DigestMismatches, int64(1))
+		}
+	}
+}
+
+func TestDigestOfSnapshotIsCheckedIfItCanBe(t *testing.T) {
+	source := newFixture(t)
+	source.connect("a")
+	img := source.r.Image()
+	right, _ := img.Digest()
+	for _, tt := range []struct {
+		name    string
+		off     bool
+		version int32
+		digest  uint64
+		fails   bool
+	}{
+		{"right", false, proto.DigestVersion, right, false},
+		{"wrong", false, proto.DigestVersion, right + 1, true},
+		{"other version", false, proto.DigestVersion + 1, right + 1, false},
+		{"digests off", true, proto.DigestVersion, right + 1, false},
+	} {
+		f := idleFixture(t, func(o *Options) { o.Znode.NoDigest = tt.off })
+		l := f.r.Loader()
+		fill(t, l, img)
+		l.SetDigest(1, tt.version, tt.digest)
+		f.equal(tt.name+" fails", l.Finish(1) != nil, tt.fails)
+		f.equal(tt.name+" has sessions", f.r.Image().NumSessions() == 1, !tt.fails)
+	}
+}
+
+func TestDigestsMayBeOffOnOneServer(t *testing.T) {
+	for _, offOnLeader := range []bool{false, true} {
+		leader := standaloneFixture(t, func(o *Options) { o.Znode.NoDigest = offOnLeader })
+		f := idleFixture(t, func(o *Options) { o.Znode.NoDigest = !offOnLeader })
+		leader.submit(leader.open("a"), 1, proto.OpCreate, create("/n", 0))
+		f.commitFrom(leader)
+		f.equal("counts", f.r.Counts(), Counts{Transactions: 2, RemoteWrites: 1})
+	}
+}
+
+func TestReplacedStateBringsItsChecks(t *testing.T) {
+	other, txns := divergedFixture(t, false, 2)
+	other.ok(other.r.replay(txns[0]))
+	other.r.digests.add(128, 5)
+	f := failoverFixture(t, nil)
+	f.connect("a")
+	f.endRole(0)
+	f.r.replaceState(other.r)
+	f.equal("mismatches", f.r.Counts().DigestMismatches, int64(1))
+	f.equal("has a digest error", f.r.DigestError() != nil, true)
+	f.equal("digests", f.r.Digests(), []Digest{{128, 5}})
+	f.equal("applied", f.r.Applied(), proto.Zxid(3))
+	f.equal("sessions", f.r.Sessions().Len(), 0)
+	f.equal("has /b", f.r.Tree().Lookup("/b") != nil, true)
+	f.equal("sends clients away", f.r.suspension.void, true)
+}
+
+func TestEvery128thDigestIsRecorded(t *testing.T) {
+	f := newFixture(t)
+	c := f.connect("a")
+	var want []Digest
+	for f.r.Applied() < 300 {
+		f.submit(c, 1, proto.OpSetData, setting("/"))
+		f.commit()
+		if digest, _ := f.r.Tree().Digest(); f.r.Applied()%128 == 0 {
+			want = append(want, Digest{f.r.Applied(), digest})
+		}
+	}
+	f.equal("digests", f.r.Digests(), want)
+	for z := range proto.Zxid(1024) {
+		f.r.digests.add(1000+z, 0)
+	}
+	all := f.r.Digests()
+	f.equal("number of digests", len(all), 1024)
+	f.equal("oldest and newest", []Digest{all[0], all[len(all)-1]}, []Digest{{1000, 0}, {2023, 0}})
+}
+
+func TestOrphanedEphemeralsAreDeletedAtTheStart(t *testing.T) {
+	source := standaloneFixture(t, func(o *Options) { o.Znode.ExtendedTypes = true })
+	alive, lost := source.connect("alive"), source.connect("lost")
+	source.submit(lost, 1, proto.OpCreateTTL,
+		&proto.CreateTTLRequest{Path: "/ttl", ACL: openACL, Flags: proto.PersistentTTL, TTL: 5})
+	source.createAll(alive, create("/alive", proto.Ephemeral))
+	source.createAll(lost, create("/lost", proto.Ephemeral))
+	source.r.Sessions().Remove(lost.Session)
+	f := idleFixture(t, nil)
+	l := f.r.Loader()
+	fill(t, l, source.r.Image())
+	f.ok(l.Finish(source.r.Applied()))
+	f.ok(f.r.Lead())
+	for path, stays := range map[string]bool{"/alive": true, "/ttl": true, "/lost": false} {
+		f.equal(path+" exists", f.r.Tree().Lookup(path) != nil, stays)
+	}
+	f.equal("orphans", f.r.Counts().Orphans, int64(1))
+	f.tickUntil(5000)
+	f.equal("expired sessions", f.r.Counts().ExpiredSessions, int64(1))
+}
