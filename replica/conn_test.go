@@ -253,3 +253,14 @@ func TestLeaderKnowsItsOwnLocalSessions(t *testing.T) {
 		f.equal("failed writes of "+tt.session.String(), f.r.Counts().FailedTxns, tt.failed)
 	}
 }
+
+func TestServerWithoutSessionIDsTakesNoRole(t *testing.T) {
+	forward := func(r *Replica) error { return r.startForwarding(0) }
+	roles := []func(*Replica) error{(*Replica).Lead, forward, (*Replica).startReadOnly}
+	for _, start := range roles {
+		f := idleFixture(t, func(o *Options) { o.ServerID = -1 })
+		f.equal("fails", start(f.r) != nil, true)
+		f.open("a")
+		f.want(f.sent(), "a: close")
+	}
+}

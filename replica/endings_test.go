@@ -22,7 +22,9 @@ func TestEndingsTellExpiryFromClosing(t *testing.T) {
 	leader.tickUntil(5000)
 	names, _ := leader.r.Tree().SomeEphemerals(c[0].Session, 1)
 	f.commitFrom(leader)
-	expired := []Ending{{Session: c[0].Session, Expired: true, Timeout: 4000, Names: names, Total: 2}}
+	expired := []Ending{
+		{Session: c[0].Session, Expired: true, Timeout: 4000, Names: names, Total: 2},
+	}
 	f.equal("expired, on the learner", f.r.TakeEndings(), expired)
 	expired[0].Decided = true
 	f.equal("expired, on the leader", leader.r.TakeEndings(), expired)

@@ -21,7 +21,9 @@ func dialectFixture(t *testing.T) (*fixture, *Conn) {
 }
 
 // listing returns the body of a filteredList, or with two more bytes that of a listWithData.
-func listing(path string, options ...byte) encoded { return joined(looking(path), encoded(options)) }
+func listing(path string, options ...byte) encoded {
+	return joined(looking(path), encoded(options))
+}
 
 func TestKeeperFlagsDependOnTheServer(t *testing.T) {
 	const all = proto.AllKeeperFlags
@@ -100,7 +102,10 @@ func TestAnswersToKeeperReads(t *testing.T) {
 			withData, listing("/n", allChildren, 1, 0), proto.OK,
 			joined(only, number(1), f.stat("/n/e"), number(0)),
 		},
-		{withData, listing("/n", allChildren, 0, 1), proto.OK, joined(only, number(0), stringList("x"))},
+		{
+			withData, listing("/n", allChildren, 0, 1), proto.OK,
+			joined(only, number(0), stringList("x")),
+		},
 		{proto.OpListRecursive, below("/d", -1), proto.OK, stringList("/d/a", "/d/a/b")},
 		{proto.OpListRecursive, below("/d", 1), proto.OK, stringList("/d/a")},
 		{proto.OpListRecursive, below("/s", -1), proto.OK, stringList()},
@@ -149,5 +154,27 @@ func TestKeeperWritesNeedTheDialect(t *testing.T) {
 		req := Request{Xid: 3, Op: proto.OpTryRemove, Body: joined(gone), Refuse: refusal}
 		f.r.Submit(f.connect("a"), &req)
 		f.want(f.commit(), "a: reply 3 UNIMPLEMENTED "+proto.Zxid(-1).String(), "a: close")
+	}
+}
+
+// Each visited child counts towards the limit, even if the reply omits it.
+func TestWorkOfKeeperReadsIsLimited(t *testing.T) {
+	f, c := dialectFixture(t)
+	for _, tt := range []struct {
+		op   proto.OpCode
+		body encodable
+		size int
+	}{
+		{proto.OpGetChildren, looking("/n"), 9},
+		{proto.OpFilteredList, listing("/n", persistentChildren), visitCost + 4 + 68},
+		{proto.OpListRecursive, &proto.PathVersion{Path: "/s", Version: -1}, visitCost + 4},
+	} {
+		for room, want := range map[int]proto.ErrCode{
+			tt.size: proto.OK, tt.size - 1: proto.ErrMarshalling, 3: proto.ErrMarshalling,
+		} {
+			d := proto.NewDecoder(joined(tt.body))
+			k := keeperRead{r: f.r, c: c, d: &d, end: room}
+			f.equal(tt.op.String(), k.single(tt.op).Err, want)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"errors"
 	"testing"
 
@@ -350,4 +351,78 @@ func TestLeaderCompactsAsConfigured(t *testing.T) {
 		}
 		f.equal("compacted revision", max(0, f.r.Etcd().Compacted()), want)
 	}
+}
+
+func TestCorruptEtcdRecordStopsTheServer(t *testing.T) {
+	source := keysLeader(t)
+	record := source.put().Record
+	txn := bytes.Replace(source.log.txns[0], record, bytes.Repeat([]byte{0xff}, len(record)), 1)
+	f := keysLearner(t)
+	f.equal("Apply fails", f.r.Apply(txn) != nil, true)
+	f = idleFixture(t, withEtcd).attachKeys()
+	f.ok(f.r.replay(txn))
+	f.equal("Lead fails", f.r.Lead() != nil, true)
+}
+
+// Once there are keys, servers without a key space must stay out of the ensemble.
+func TestKeySpaceIsUsedFromItsFirstWrite(t *testing.T) {
+	f := keysLeader(t)
+	f.connect("a")
+	f.equal("used at first", f.r.kv.used, false)
+	f.put()
+	f.open("b")
+	f.equal("used with a planned write", f.r.kv.used, true)
+	f.commit()
+	attached, replaced, loaded := New(f.r.opt), New(f.r.opt), New(f.r.opt)
+	attached.AttachEtcd(f.r.Etcd())
+	l := loaded.Loader()
+	l.Etcd = f.r.Etcd()
+	fill(t, l, f.r.Image())
+	f.ok(l.Finish(9))
+	replaced.replaceState(loaded)
+	f.equal("applied by the loaded key space", replaced.EtcdApplied(), proto.Zxid(9))
+	f.equal("used", []bool{attached.kv.used, replaced.kv.used}, []bool{true, true})
+	attached.replaceState(New(f.r.opt))
+	f.equal("used after a truncation", attached.kv.used, true)
+}
+
+func TestTruncationDoesNotDelayCompaction(t *testing.T) {
+	f := idleFixture(t, func(o *Options) { o.Etcd, o.Compact.Keep = true, 1 }).attachKeys()
+	f.advance(5 * 60_000)
+	f.r.replaceState(New(f.r.opt))
+	f.leadAgain()
+	f.put()
+	f.put()
+	f.commit()
+	f.r.Tick()
+	f.commit()
+	f.equal("compacted revision", f.r.Etcd().Compacted(), int64(2))
+}
+
+func TestWatchCatchesUpWithAReceivedKeySpace(t *testing.T) {
+	f, leader := keysLearner(t), keysLeader(t)
+	f.r.EtcdHub().Create(1, &pb.WatchCreateRequest{Key: []byte("k")})
+	leader.put()
+	leader.commit()
+	f.endRole(0)
+	f.r.replaceState(leader.r)
+	f.equal("lagging watches", f.r.EtcdHub().Lagging(), 1)
+}
+
+func TestCheckpointOfAnotherEpochDoesNotCount(t *testing.T) {
+	f := etcdFixture(t, mvcc.Options{})
+	f.propose(&pb.LeaseGrantRequest{ID: 1, TTL: 5})
+	for _, m := range []mvcc.Message{
+		&pb.LeaseCheckpointRequest{Checkpoints: []*pb.LeaseCheckpoint{{ID: 1, Remaining_TTL: 2}}},
+		&pb.LeaseRevokeRequest{ID: 1},
+	} {
+		record, err := mvcc.NewInternalRecord(m, 7).Encode()
+		f.ok(err)
+		f.ask(&Call{Kind: Propose, Record: record})
+	}
+	f.commit()
+	f.done()
+	renewal := f.ask(&Call{Kind: Renew, Lease: 1})
+	f.wantCalls(nil, renewal)
+	f.equal("TTL", renewal.Value, int64(5))
 }

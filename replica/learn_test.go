@@ -284,3 +284,21 @@ func TestPendingWriteIsRemovedBySessionAndXid(t *testing.T) {
 	}
 	f.equal("removed, then remaining", order, []proto.Zxid{2, 0, 1, 3, 4})
 }
+
+func TestLeaderSkipsSeveralRequests(t *testing.T) {
+	f, leader, c := newLearner(t, "a", "b")
+	f.submit(c[0], 7, proto.OpCreate, create("/lost", 0))
+	f.submit(c[0], 8, proto.OpCreate, create("/lost", 0))
+	f.submit(c[1], 1, proto.OpCreate, create("/x", 0))
+	f.pass(leader, 7, 8)
+	f.want(f.commitFrom(leader), "a: close", "b: reply 1 OK 0x3")
+}
+
+func TestLearnerIgnoresWritesOfOtherServers(t *testing.T) {
+	f, leader, c := newLearner(t, "a")
+	f.submit(c[0], 1, proto.OpCreate, create("/x", 0))
+	leader.submit(leader.open("other"), 1, proto.OpCreate, create("/x", 0))
+	f.want(f.commitFrom(leader))
+	f.pass(leader)
+	f.want(f.commitFrom(leader), "a: reply 1 NODEEXISTS 0x4")
+}

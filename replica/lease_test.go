@@ -226,3 +226,11 @@ func TestHeldRepliesDoNotCloseTheConnection(t *testing.T) {
 		t.Errorf("got %+v, want no output", outs)
 	}
 }
+
+func TestClientsAreCheckedOnceInAnInterval(t *testing.T) {
+	f := failoverFixture(t, nil)
+	f.r.Touch(f.connect("a"), f.now)
+	f.want(f.checkAt(closeTime))
+	f.want(f.checkAt(closeTime + 99))
+	f.want(f.checkAt(closeTime+100), "a: close")
+}

@@ -41,7 +41,8 @@ func TestAnswersToReads(t *testing.T) {
 	shared, admin := secretNode("/shared"), create("/admin", 0)
 	shared.ACL = append(shared.ACL, proto.ACL{Perms: proto.PermRead, ID: openACL[0].ID})
 	admin.ACL = []proto.ACL{secretNode("").ACL[0], {Perms: proto.PermAdmin, ID: openACL[0].ID}}
-	f.createAll(c, create("/n", 0), create("/n/e", proto.Ephemeral), secretNode("/s"), shared, admin)
+	f.createAll(c, create("/n", 0), create("/n/e", proto.Ephemeral), secretNode("/s"))
+	f.createAll(c, shared, admin)
 	masked := slices.Clone(shared.ACL)
 	masked[0].ID.ID = "u:x"
 	st, data := f.stat("/n"), &proto.TokenRecord{Token: []byte("x")}
@@ -127,7 +128,10 @@ func TestWatchesAreCheckedAndRemovedByType(t *testing.T) {
 		{proto.OpExists, watching("/"), proto.WatcherData},
 		{proto.OpAddWatch, persistent, proto.WatcherPersistent},
 		{proto.OpAddWatch, recursive, proto.WatcherPersistentRecursive},
-		{proto.OpSetWatches2, &proto.SetWatches2{ChildWatches: []string{"/"}}, proto.WatcherChildren},
+		{
+			proto.OpSetWatches2, &proto.SetWatches2{ChildWatches: []string{"/"}},
+			proto.WatcherChildren,
+		},
 		{
 			proto.OpSetWatches2, &proto.SetWatches2{PersistentWatches: []string{"/"}},
 			proto.WatcherPersistent,
@@ -249,7 +253,9 @@ func TestWatchesAreCountedForTheLimit(t *testing.T) {
 	req := &Request{Op: proto.OpGetData, Body: joined(watching("/a"))}
 	has, _ := f.r.CountWatches(c, req)
 	f.equal("watches", has, 1)
+	f.equal("listed watches", len(f.r.SessionWatches(c.Session, 5)), 1)
 	f.r.Disconnect(c)
+	f.equal("listed without a connection", len(f.r.SessionWatches(c.Session, 5)), 0)
 	has, adds := f.r.CountWatches(c, req)
 	f.equal("watches of a closed connection", has+adds, 0)
 }
@@ -275,6 +281,21 @@ func TestThrottledMultiHasResults(t *testing.T) {
 	} {
 		got, effect := f.r.Read(c, &tt.req, nil)
 		f.equal("effect", effect, Effect{Err: tt.req.Refuse})
-		f.equal("reply", encoded(got[4:]), joined(&proto.ReplyHeader{Zxid: 1, Err: tt.err}, tt.want))
+		header := &proto.ReplyHeader{Zxid: 1, Err: tt.err}
+		f.equal("reply", encoded(got[4:]), joined(header, tt.want))
+	}
+}
+
+func TestReadsThatChangeWatchesNeedExclusiveAccess(t *testing.T) {
+	for op, want := range map[proto.OpCode]bool{
+		proto.OpSetWatches:    true,
+		proto.OpSetWatches2:   true,
+		proto.OpAddWatch:      true,
+		proto.OpRemoveWatches: true,
+		proto.OpGetData:       false,
+	} {
+		if got := Exclusive(op); got != want {
+			t.Errorf("%v: got %t, want %t", op, got, want)
+		}
 	}
 }

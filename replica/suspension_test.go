@@ -282,3 +282,55 @@ func TestPostponedChangesAreReportedOnceAndIntact(t *testing.T) {
 		f.equal("later changes", len(f.r.TakeTriggeredWatches()), 0)
 	}
 }
+
+func TestWriteOfEarlierConnectionDoesNotEndAClaim(t *testing.T) {
+	f := failoverFixture(t, nil)
+	old := f.connect("old")
+	f.submit(old, 1, proto.OpCreate, create("/n", 0))
+	f.resume("a", old.Session)
+	f.sendKept()
+	f.want(f.endRole(1))
+	f.want(f.leadAgain())
+	f.want(f.commit(), "a"+accepted)
+	f.endRole(0)
+	f.want(f.leadAgain())
+}
+
+func TestConnectionWithRefusedClaimDoesNotOutlastTheEpoch(t *testing.T) {
+	f := failoverFixture(t, nil)
+	s := f.connect("old").Session
+	f.resume("a", s)
+	f.sendKept()
+	var hdr proto.TxnHeader
+	d := proto.NewDecoder(f.log.txns[0])
+	hdr.Decode(&d)
+	hdr.Type = proto.OpError
+	f.log.txns[0] = joined(&hdr, &proto.ErrorResponse{Err: proto.ErrSessionMoved})
+	f.want(f.commit(), "a"+accepted)
+	f.endRole(0)
+	f.want(f.leadAgain(), "a: close")
+}
+
+func TestInterruptedUpgradeContinuesUnderTheNextLeader(t *testing.T) {
+	f := failoverFixture(t, withUpgrades)
+	c := f.open("a")
+	f.submit(c, 1, proto.OpCreate, create("/n", 0))
+	f.submit(c, 2, proto.OpCreate, create("/e", proto.Ephemeral))
+	f.endRole(0)
+	f.leadAgain()
+	f.want(f.commit(), "a: reply 1 OK 0x100000001", "a: reply 2 OK 0x100000003")
+	f.equal("local sessions", f.r.LocalSessions(), 0)
+}
+
+func TestKeptSyncWaitsForTheNextLeader(t *testing.T) {
+	f := failoverFixture(t, nil)
+	c := f.connect("a")
+	f.submit(c, 1, proto.OpCreate, create("/n", 0))
+	txn := f.log.txns[0]
+	f.endRole(0)
+	f.submit(c, 2, proto.OpSync, looking("/"))
+	f.ok(f.r.Apply(txn))
+	f.ok(f.r.Apply(joined(&proto.TxnHeader{Zxid: 3, Type: proto.OpError}, number(0))))
+	f.want(f.leadAgain(), "a: reply 1 OK 0x2")
+	f.want(f.commit(), "a: reply 2 OK 0x3")
+}

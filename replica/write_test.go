@@ -282,3 +282,19 @@ func TestOnlyAnAwakeLeaderRemovesContainers(t *testing.T) {
 	f.tickUntil(f.now + 1100)
 	f.equal("removals by Tick", len(f.log.txns), 1)
 }
+
+func TestFormerNamesStillWork(t *testing.T) {
+	f := leaderFixture(t, func(o *Options) { o.QuorumSync = true })
+	c := f.connect("a")
+	f.submit(c, 1, proto.OpExists, looking("/"))
+	f.equal("unsettled", f.r.Unsettled(), true)
+	f.want(f.during(f.r.Settle), "a: reply 1 OK 0x1")
+	f.submit(c, 2, proto.OpSync, looking("/"))
+	f.r.EndTurn()
+	f.submit(c, 3, proto.OpSync, looking("/"))
+	f.submit(c, 4, proto.OpSetData, setting("/"))
+	f.want(f.commit(), "a: reply 2 OK 0x2", "a: reply 3 OK 0x3", "a: reply 4 OK 0x4")
+	f.equal("fired", len(f.r.TakeFired()), 1)
+	f.ok(f.r.Unproven())
+	f.equal("deliveries", len(f.r.TakeEtcdDeliveries()), 0)
+}
