@@ -133,3 +133,12 @@ func TestOrphanedEphemeralsAreDeletedAtTheStart(t *testing.T) {
 	f.tickUntil(5000)
 	f.equal("expired sessions", f.r.Counts().ExpiredSessions, int64(1))
 }
+
+func TestDigestOfAnotherVersionIsNotCompared(t *testing.T) {
+	for version, fails := range map[int32]bool{proto.DigestVersion: true, 99: false} {
+		f := newFixture(t)
+		txn := joined(&proto.TxnHeader{Zxid: 1, Type: proto.OpError}, number(0),
+			&proto.TxnDigest{Version: version, TreeDigest: 1})
+		f.equal("fails", f.r.Apply(txn) != nil, fails)
+	}
+}

@@ -178,3 +178,11 @@ func TestWorkOfKeeperReadsIsLimited(t *testing.T) {
 		}
 	}
 }
+
+func TestMultiHasNoKeeperWritesUnlessTheyAreAnnounced(t *testing.T) {
+	f := leaderFixture(t, withKeeper)
+	c := f.connect("k")
+	f.read(c, proto.OpGetData, looking(proto.KeeperFlagsPath))
+	f.submit(c, 1, proto.OpMulti, multiOf(opHeader(proto.OpCreateIfNotExists), create("/n", 0)))
+	f.want(f.commit(), "k: reply 1 "+proto.ErrMarshalling.String()+" 0x2")
+}

@@ -302,3 +302,14 @@ func TestLearnerIgnoresWritesOfOtherServers(t *testing.T) {
 	f.pass(leader)
 	f.want(f.commitFrom(leader), "a: reply 1 NODEEXISTS 0x4")
 }
+
+func TestLearnerCannotForwardTheLeadersOwnOperations(t *testing.T) {
+	f := reapFixture(t, 1, 500, 0)
+	f.advance(10)
+	req := proto.ForwardedRequest{Session: f.connect("a").Session, Op: proto.OpDeleteContainer}
+	req.Body = joined(&proto.PathRequest{Path: "/c0"})
+	f.r.moveSession(-1, proto.Touch{Session: req.Session, Timeout: 4000})
+	f.ok(f.r.planForwarded(-1, &req, nil))
+	f.commit()
+	f.equal("the container exists", f.r.Tree().Lookup("/c0") != nil, true)
+}

@@ -234,3 +234,17 @@ func TestClientsAreCheckedOnceInAnInterval(t *testing.T) {
 	f.want(f.checkAt(closeTime + 99))
 	f.want(f.checkAt(closeTime+100), "a: close")
 }
+
+func TestHeldEventDoesNotDelayTheLeaseForAReply(t *testing.T) {
+	f := failoverFixture(t, nil)
+	a, silent := f.connect("a"), f.connect("silent")
+	f.read(silent, proto.OpExists, watching("/n"))
+	f.advance(answerTime + 1)
+	w := f.connect("w")
+	f.r.Touch(w, f.now)
+	f.grantLeases(f.requestLeases())
+	f.submit(a, 1, proto.OpPing, nil)
+	f.submit(w, 2, proto.OpCreate, create("/n", 0))
+	f.want(f.commit(), "w: reply 2 OK 0x4")
+	f.equal("next request", f.renewalDue(), 0)
+}

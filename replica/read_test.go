@@ -220,6 +220,7 @@ func TestWatchesAreCountedForTheLimit(t *testing.T) {
 		opHeader(proto.OpFilteredList), watching("/a"), encoded{0},
 		opHeader(proto.OpListWithData), watching("/a"), encoded{0, 0, 0},
 		opHeader(proto.OpGetData), watching("/a"))
+	endAsRead := &proto.MultiHeader{Op: proto.OpGetData, Done: true}
 	one := []string{"/has"}
 	all := &proto.SetWatches2{DataWatches: one, ExistWatches: []string{"/b"}, ChildWatches: one}
 	all.PersistentWatches, all.PersistentRecursiveWatches = []string{"/c"}, []string{"/d"}
@@ -241,6 +242,7 @@ func TestWatchesAreCountedForTheLimit(t *testing.T) {
 		{c, proto.OpSetWatches, joined(&proto.Stat{Mzxid: 5<<32 | 999})[:16], Demand{1, 0}, 0},
 		{c, proto.OpMulti, multiOf(), Demand{1, 0}, 0},
 		{c, proto.OpMultiRead, multiOf(), Demand{1, 0}, 0},
+		{c, proto.OpMultiRead, joined(endAsRead, watching("/a")), Demand{1, 0}, 0},
 		{c, proto.OpMultiRead, many, Demand{4, 3}, 0},
 		{k, proto.OpMultiRead, many, Demand{4, 3}, 2},
 	} {

@@ -334,3 +334,32 @@ func TestKeptSyncWaitsForTheNextLeader(t *testing.T) {
 	f.want(f.leadAgain(), "a: reply 1 OK 0x2")
 	f.want(f.commit(), "a: reply 2 OK 0x3")
 }
+
+func TestKeptMultiIsNotTakenForAClaim(t *testing.T) {
+	f := failoverFixture(t, nil)
+	f.submit(f.connect("a"), 1, proto.OpMulti, multiOf(opHeader(proto.OpSetData), setting("/")))
+	f.endRole(0)
+	f.leadAgain()
+	f.want(f.commit(), "a: reply 1 OK 0x100000001")
+}
+
+func TestSessionMovesToALearnerWithAClaim(t *testing.T) {
+	f, leader := failoverLearner(t)
+	s := leader.open("elsewhere").Session
+	f.commitFrom(leader)
+	f.resume("a", s)
+	f.r.leaderRequests.packets = nil
+	f.r.handleRevalidation(proto.Revalidation{Session: s, Valid: true})
+	f.want(f.sent())
+	f.sendKept()
+	f.pass(leader)
+	f.want(f.commitFrom(leader), "a"+accepted)
+}
+
+func TestLateClientIsClosedOnce(t *testing.T) {
+	f := failoverFixture(t, nil)
+	f.resume("a", 77)
+	f.endRole(0)
+	f.want(f.checkAt(2000), "a: close")
+	f.want(f.checkAt(2100))
+}

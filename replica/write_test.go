@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -274,13 +275,23 @@ func TestOnlyAnAwakeLeaderRemovesContainers(t *testing.T) {
 	f.advance(500)
 	f.r.Reap()
 	f.equal("removals while one is planned", len(f.log.txns), 1)
+
+	f = reapFixture(t, 1, 500, 0)
 	f.endRole(0)
+	f.advance(500)
 	f.r.Reap()
+	f.equal("removals without a role", len(f.log.txns), 0)
 	_, due := f.r.ReapAt()
 	f.equal("due without a role", due, false)
-	f.leadAgain()
-	f.tickUntil(f.now + 1100)
+
+	f = reapFixture(t, 1, 500, 0)
+	f.tickUntil(501)
 	f.equal("removals by Tick", len(f.log.txns), 1)
+	f.endRole(0)
+	f.advance(500)
+	f.leadAgain()
+	f.tickUntil(f.now + 500)
+	f.equal("removals after a lost one", len(f.log.txns), 1)
 }
 
 func TestFormerNamesStillWork(t *testing.T) {
@@ -297,4 +308,33 @@ func TestFormerNamesStillWork(t *testing.T) {
 	f.equal("fired", len(f.r.TakeFired()), 1)
 	f.ok(f.r.Unproven())
 	f.equal("deliveries", len(f.r.TakeEtcdDeliveries()), 0)
+}
+
+func TestManyOutstandingWritesAreAnsweredInOrder(t *testing.T) {
+	f := newFixture(t)
+	c := f.connect("a")
+	var want []string
+	for i := range int32(200) {
+		f.submit(c, i, proto.OpSetData, setting("/"))
+		want = append(want, fmt.Sprintf("a: reply %d OK %v", i, f.r.Proposed()))
+	}
+	f.equal("busy", c.Busy(), true)
+	f.want(f.commit(), want...)
+	f.submit(c, 1, proto.OpPing, nil)
+	f.equal("busy with a read", c.Busy(), true)
+}
+
+func TestSyncAfterAClosingRequestIsNotAnswered(t *testing.T) {
+	f := newFixture(t)
+	c := f.connect("a")
+	f.submit(c, 1, 999, nil)
+	f.submit(c, 2, proto.OpSync, looking("/"))
+	f.want(f.commit(), "a: reply 1 UNIMPLEMENTED "+proto.Zxid(-1).String(), "a: close")
+}
+
+func TestNestedContainersAreRemovedWithoutOtherWrites(t *testing.T) {
+	f := reapFixture(t, 1, 500, 0)
+	f.submit(f.connect("a"), 1, proto.OpCreateContainer, create("/c0/inner", proto.Container))
+	f.commit()
+	f.equal("nodes after each check", f.reap(2, 500), []int{1, 0})
 }
