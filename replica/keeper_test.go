@@ -170,7 +170,9 @@ func TestWorkOfKeeperReadsIsLimited(t *testing.T) {
 		{proto.OpListRecursive, &proto.PathVersion{Path: "/s", Version: -1}, visitCost + 4},
 	} {
 		for room, want := range map[int]proto.ErrCode{
-			tt.size: proto.OK, tt.size - 1: proto.ErrMarshalling, 3: proto.ErrMarshalling,
+			tt.size:     proto.OK,
+			tt.size - 1: proto.ErrMarshalling,
+			3:           proto.ErrMarshalling,
 		} {
 			d := proto.NewDecoder(joined(tt.body))
 			k := keeperRead{r: f.r, c: c, d: &d, end: room}

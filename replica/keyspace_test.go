@@ -235,8 +235,14 @@ func TestReplayedWritesWaitUntilTheyAreConfirmed(t *testing.T) {
 func TestKeySpaceMustFitTheHistory(t *testing.T) {
 	z := proto.MakeZxid
 	for seen, fits := range map[proto.Zxid]bool{
-		0: true, z(1, 1): true, z(1, 2): true, z(1, 3): false,
-		z(2, 1): false, z(3, 0): true, z(3, 1): true, z(3, 2): false,
+		0:       true,
+		z(1, 1): true,
+		z(1, 2): true,
+		z(1, 3): false,
+		z(2, 1): false,
+		z(3, 0): true,
+		z(3, 1): true,
+		z(3, 2): false,
 	} {
 		f := idleFixture(t, withEtcd)
 		f.r.EtcdSeen(seen)
