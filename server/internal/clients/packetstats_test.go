@@ -9,9 +9,16 @@ func TestPacketStatsAreSummed(t *testing.T) {
 	later.reply(4, 50, 3)
 	earlier.received, idle.received = 2, 1
 	want := packetStats{
-		received: 3, sent: 3,
-		latencies: 3, sum: 15, low: 2, high: 9,
-		lastResp: 50, minResp: 20, maxResp: 300, lastRespAt: 3,
+		received:   3,
+		sent:       3,
+		latencies:  3,
+		sum:        15,
+		low:        2,
+		high:       9,
+		lastResp:   50,
+		minResp:    20,
+		maxResp:    300,
+		lastRespAt: 3,
 	}
 	for _, order := range [][]packetStats{{earlier, later, idle}, {idle, later, earlier}} {
 		sum := newPacketStats()
