@@ -63,7 +63,7 @@ type peer struct {
 	delay, delayAt proto.Millis
 	faultAt        proto.Millis // round trips that began before this time do not count
 
-	hasLed     bool         // it has said that it leads since this server's last election
+	hasLed     bool         // since this server elected it, it has reported that it leads
 	hasFailed  bool         // it was elected and could not be followed
 	doublings  int          // how often the time for connecting to it has doubled
 	avoidUntil proto.Millis // this server does not vote for it before this time
@@ -263,8 +263,8 @@ func (ps *Peers) elected(leader proto.ServerID) {
 // Failed records that a role with this leader has ended before it served. Once, that may have been
 // a race between elections. From the second time on, the leader is avoided.
 //
-// A server that has not begun to lead has not failed. It has entered a later round, in which it
-// needs this server's vote.
+// An attempt does not count if the winner never said that it leads. The winner may have entered a
+// later round before it saw its quorum, and then it needs this server's vote again.
 func (ps *Peers) Failed(leader proto.ServerID) {
 	p := ps.get(leader)
 	switch {

@@ -36,8 +36,10 @@ func (l *link) reportSent() {
 }
 
 // reportCongestion is called for each packet. From time to time, it tells the member that much
-// waits for the link, so that a learner that serves clients gets transactions from the log. That
-// slows the link down, so it ends with the faults unless the timeouts leave time for it.
+// waits for the link, so that a learner that serves clients gets transactions from the log.
+//
+// Congestion slows a link down. So it stops when the faults are repaired, unless the timeouts are
+// long enough for such a link.
 func (l *link) reportCongestion(p *proto.QuorumPacket) {
 	h, every := l.h, l.h.w.o.CongestEvery
 	if every == 0 || (p.Type != proto.PacketProposal && p.Type != proto.PacketInform) {

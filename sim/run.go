@@ -196,7 +196,7 @@ func (w *World) checkRecovery(checkStable bool) {
 	w.check.checkLinearizable()
 }
 
-// hasGenerousTimeouts reports whether only faults make messages and syncs run into timeouts.
+// hasGenerousTimeouts reports whether the timeouts are far longer than a message and a sync.
 func (o *Options) hasGenerousTimeouts() bool {
 	sessionTimeout := Time(o.SessionTimeout) * Millisecond
 	syncTimeout := Time(o.Tick) * Time(o.SyncLimit) * Millisecond

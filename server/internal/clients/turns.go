@@ -56,8 +56,9 @@ func (c *conn) awaitTurn() bool {
 	c.admitted = append(c.admitted, admitted{w, len(b.items), b.hasWrites})
 	if c.closing {
 		c.abandonWrites()
-		// A reader that does not run looks quiet, so [Set.Drain] may have closed the connection.
-		// Other connections still submit their last requests, which may end the session.
+		// [Set.Drain] may have closed the connection while this goroutine was not scheduled. The
+		// batch is then dropped, because it cannot be answered. If the connection closes for
+		// another reason, the batch is still submitted, because it may contain closeSession.
 		return !c.leaving.Load()
 	}
 	return true
