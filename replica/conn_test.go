@@ -55,8 +55,8 @@ func TestReadOnlyServerRefusesWhatNeedsALeader(t *testing.T) {
 	c := f.handshake("a", req)
 	f.equal("read-only", f.connectResponse().ReadOnly, true)
 	f.submit(c, 1, proto.OpCreate, create("/n", proto.Ephemeral))
-	f.submit(c, 2, proto.OpSync, looking("/"))
-	f.submit(c, 3, proto.OpExists, looking("/"))
+	f.submit(c, 2, proto.OpSync, readOf("/"))
+	f.submit(c, 3, proto.OpExists, readOf("/"))
 	f.submit(c, 4, proto.OpCloseSession, nil)
 	f.want(f.commit(), "a: reply 1 NOTREADONLY 0x0", "a: reply 2 NOTREADONLY 0x0",
 		"a: reply 3 OK 0x0", "a: reply 4 OK 0x0", "a: close")
@@ -109,7 +109,7 @@ func TestUnknownSessionIsRefusedOnlyAfterAConfirmation(t *testing.T) {
 	created.Body = proto.AppendInt32(nil, 4000)
 	f.ok(f.r.planForwarded(-1, &created, nil))
 	for i, want := range [][]string{nil, {"a" + refused, "a: close"}, {"a" + accepted}} {
-		f.want(f.during(func() { f.r.resumeOrReject(waiting[i].conn, 0) }), want...)
+		f.want(f.sentDuring(func() { f.r.resumeOrReject(waiting[i].conn, 0) }), want...)
 	}
 }
 
@@ -123,7 +123,7 @@ func TestResumedSessionGetsItsNewTimeoutAndOwner(t *testing.T) {
 		c := f.resume("a", old.Session)
 		f.want(f.sent(), "old: close", "a"+accepted)
 		f.r.Disconnect(old)
-		f.submit(c, 1, proto.OpSetData, setting("/"))
+		f.submit(c, 1, proto.OpSetData, setDataOf("/"))
 		f.equal("outputs of a write", len(f.commit()), 1)
 		f.want(f.tickUntil(5900))
 		f.r.Touch(old, f.now)
@@ -216,7 +216,7 @@ func TestEphemeralNodeUpgradesLocalSession(t *testing.T) {
 		{proto.OpMulti, after(proto.OpCheck, root), true},
 		{proto.OpMulti, after(proto.OpCheckStat, joined(root, &proto.Stat{})), true},
 		{proto.OpMulti, after(proto.OpDelete, root), true},
-		{proto.OpMulti, after(proto.OpSetData, setting("/")), true},
+		{proto.OpMulti, after(proto.OpSetData, setDataOf("/")), true},
 		{proto.OpMulti, after(999, encoded{}), false},
 	} {
 		f := leaderFixture(t, withUpgrades)
@@ -247,7 +247,7 @@ func TestLeaderKnowsItsOwnLocalSessions(t *testing.T) {
 	}{{true, 1 << 56, 1}, {true, 2 << 56, 0}, {false, 2 << 56, 1}} {
 		f := leaderFixture(t, func(o *Options) { o.LocalSessions = tt.local })
 		req := proto.ForwardedRequest{Session: tt.session, Op: proto.OpSetData}
-		req.Body = setting("/").Append(nil)
+		req.Body = setDataOf("/").Append(nil)
 		f.ok(f.r.planForwarded(-1, &req, nil))
 		f.commit()
 		f.equal("failed writes of "+tt.session.String(), f.r.Counts().FailedTxns, tt.failed)

@@ -82,7 +82,7 @@ func (f *fixture) grantLeases(request proto.Renewal, except ...*Conn) []string {
 		answer.Sessions = append(answer.Sessions, proto.Touch{Session: c.Session})
 	}
 	f.r.leases.answer = &answer
-	return f.during(f.r.takeLeases)
+	return f.sentDuring(f.r.takeLeases)
 }
 
 // renewalDue returns how long the next request for leases waits, or -1 if there is none.
@@ -97,5 +97,5 @@ func (f *fixture) renewalDue() int {
 // checkAt checks at the given time whether clients have waited too long.
 func (f *fixture) checkAt(at proto.Millis) []string {
 	f.advance(at - f.now)
-	return f.during(f.r.checkClients)
+	return f.sentDuring(f.r.checkClients)
 }

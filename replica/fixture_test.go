@@ -28,7 +28,7 @@ func idleFixture(t *testing.T, change func(*Options)) *fixture {
 	return f
 }
 
-// standaloneFixture is like newFixture, with other options.
+// standaloneFixture returns a standalone server that serves.
 func standaloneFixture(t *testing.T, change func(*Options)) *fixture {
 	t.Helper()
 	f := idleFixture(t, change)
@@ -62,8 +62,8 @@ func (f *fixture) equal(what string, got, want any) {
 	}
 }
 
-// during returns as text what the connections are sent during a step.
-func (f *fixture) during(step func()) []string {
+// sentDuring returns as text what the connections are sent during a step.
+func (f *fixture) sentDuring(step func()) []string {
 	f.r.LendBuffer(nil)
 	step()
 	return f.sent()
@@ -96,7 +96,7 @@ const (
 
 // tickUntil ticks every 100 ms up to the given time, and commits nothing.
 func (f *fixture) tickUntil(end proto.Millis) []string {
-	return f.during(func() {
+	return f.sentDuring(func() {
 		for f.now < end {
 			f.advance(min(100, end-f.now))
 			f.r.Tick()
@@ -126,9 +126,9 @@ func multiOf(parts ...encodable) encoded {
 	return joined(joined(parts...), &proto.MultiHeader{Op: proto.OpError, Done: true, Err: -1})
 }
 
-func watching(path string) encodable { return &proto.PathWatchRequest{Path: path, Watch: true} }
-func looking(path string) encodable  { return &proto.PathWatchRequest{Path: path} }
-func setting(path string) encodable  { return &proto.SetDataRequest{Path: path, Version: -1} }
+func watchOf(path string) encodable   { return &proto.PathWatchRequest{Path: path, Watch: true} }
+func readOf(path string) encodable    { return &proto.PathWatchRequest{Path: path} }
+func setDataOf(path string) encodable { return &proto.SetDataRequest{Path: path, Version: -1} }
 
 // read runs a read at once, and registers its watch. It returns the body of the reply.
 func (f *fixture) read(c *Conn, op proto.OpCode, body encodable) (encoded, Effect) {
@@ -177,8 +177,8 @@ func secretNode(path string) *proto.CreateRequest {
 	return n
 }
 
-// audited returns the xids of the replies that are only for the audit log.
-func (f *fixture) audited() (xids []int32) {
+// auditOnlyXids returns the xids of the replies that are only for the audit log.
+func (f *fixture) auditOnlyXids() (xids []int32) {
 	outs, _ := f.r.Outputs()
 	for _, o := range outs {
 		if o.Lost {

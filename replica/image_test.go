@@ -98,7 +98,7 @@ func TestEvery128thDigestIsRecorded(t *testing.T) {
 	c := f.connect("a")
 	var want []Digest
 	for f.r.Applied() < 300 {
-		f.submit(c, 1, proto.OpSetData, setting("/"))
+		f.submit(c, 1, proto.OpSetData, setDataOf("/"))
 		f.commit()
 		if digest, _ := f.r.Tree().Digest(); f.r.Applied()%128 == 0 {
 			want = append(want, Digest{f.r.Applied(), digest})

@@ -16,13 +16,13 @@ func dialectFixture(t *testing.T) (*fixture, *Conn) {
 	f.createAll(c, create("/n", 0), create("/n/e", proto.Ephemeral),
 		create("/s", 0), secretNode("/s/s"),
 		create("/d", 0), create("/d/a", 0), create("/d/a/b", 0))
-	f.read(c, proto.OpGetData, looking(proto.KeeperFlagsPath))
+	f.read(c, proto.OpGetData, readOf(proto.KeeperFlagsPath))
 	return f, c
 }
 
 // listing returns the body of a filteredList, or with two more bytes that of a listWithData.
 func listing(path string, options ...byte) encoded {
-	return joined(looking(path), encoded(options))
+	return joined(readOf(path), encoded(options))
 }
 
 func TestKeeperFlagsDependOnTheServer(t *testing.T) {
@@ -47,11 +47,11 @@ func TestKeeperFlagsDependOnTheServer(t *testing.T) {
 		f := tt.f
 		c := f.connect("k")
 		f.checkReads(c, []readCase{
-			{proto.OpExists, looking(proto.KeeperFlagsPath), proto.ErrNoNode, nil},
-			{proto.OpGetData, looking("/keeper/api_version"), proto.ErrNoNode, nil},
+			{proto.OpExists, readOf(proto.KeeperFlagsPath), proto.ErrNoNode, nil},
+			{proto.OpGetData, readOf("/keeper/api_version"), proto.ErrNoNode, nil},
 		})
 		for range 2 { // the flags of a connection never change
-			body, _ := f.read(c, proto.OpGetData, looking(proto.KeeperFlagsPath))
+			body, _ := f.read(c, proto.OpGetData, readOf(proto.KeeperFlagsPath))
 			d := proto.NewDecoder(body)
 			f.equal("flags", proto.DecodeKeeperFlags([]byte(d.Str())), tt.want)
 			f.r.keeperWrites = !f.r.keeperWrites
@@ -81,13 +81,13 @@ func TestAnswersToKeeperReads(t *testing.T) {
 	none, only := joined(stringList(), f.stat("/n")), joined(stringList("e"), f.stat("/n"))
 	const filtered, withData = proto.OpFilteredList, proto.OpListWithData
 	f.checkReads(c, []readCase{
-		{proto.OpExists, looking("/keeper/api_version"), proto.OK, &proto.Stat{DataLength: 1}},
+		{proto.OpExists, readOf("/keeper/api_version"), proto.OK, &proto.Stat{DataLength: 1}},
 		{
-			proto.OpGetData, looking("/keeper/max_request_size"), proto.OK,
+			proto.OpGetData, readOf("/keeper/max_request_size"), proto.OK,
 			joined(text("4096"), &proto.Stat{DataLength: 4}),
 		},
-		{proto.OpGetChildren, looking("/keeper/api_version"), proto.ErrNoNode, nil},
-		{proto.OpGetData, looking("/keeper/other"), proto.ErrNoNode, nil},
+		{proto.OpGetChildren, readOf("/keeper/api_version"), proto.ErrNoNode, nil},
+		{proto.OpGetData, readOf("/keeper/other"), proto.ErrNoNode, nil},
 		{proto.OpCheck, below("/n", 5), proto.ErrBadVersion, nil},
 		{filtered, listing("/n", allChildren), proto.OK, only},
 		{filtered, listing("/n", ephemeralChildren), proto.OK, only},
@@ -113,7 +113,7 @@ func TestAnswersToKeeperReads(t *testing.T) {
 		{proto.OpMultiRead, encoded{0}, proto.ErrMarshalling, nil},
 		{
 			proto.OpMultiRead,
-			multiOf(opHeader(proto.OpExists), watching("/n"), opHeader(proto.OpSetData)),
+			multiOf(opHeader(proto.OpExists), watchOf("/n"), opHeader(proto.OpSetData)),
 			proto.ErrMarshalling, nil,
 		},
 	})
@@ -126,8 +126,8 @@ func TestKeeperMultiReadSetsWatches(t *testing.T) {
 	f, c := dialectFixture(t)
 	f.checkReads(c, []readCase{{
 		proto.OpMultiRead,
-		multiOf(opHeader(proto.OpFilteredList), watching("/n"), encoded{allChildren},
-			opHeader(proto.OpExists), watching("/n/new"), opHeader(proto.OpExists), looking("/n")),
+		multiOf(opHeader(proto.OpFilteredList), watchOf("/n"), encoded{allChildren},
+			opHeader(proto.OpExists), watchOf("/n/new"), opHeader(proto.OpExists), readOf("/n")),
 		proto.OK,
 		multiOf(opHeader(proto.OpGetChildren2), stringList("e"), f.stat("/n"),
 			&proto.MultiHeader{Op: proto.OpExists, Err: proto.ErrNoNode},
@@ -165,7 +165,7 @@ func TestWorkOfKeeperReadsIsLimited(t *testing.T) {
 		body encodable
 		size int
 	}{
-		{proto.OpGetChildren, looking("/n"), 9},
+		{proto.OpGetChildren, readOf("/n"), 9},
 		{proto.OpFilteredList, listing("/n", persistentChildren), visitCost + 4 + 68},
 		{proto.OpListRecursive, &proto.PathVersion{Path: "/s", Version: -1}, visitCost + 4},
 	} {
@@ -184,7 +184,7 @@ func TestWorkOfKeeperReadsIsLimited(t *testing.T) {
 func TestMultiHasNoKeeperWritesUnlessTheyAreAnnounced(t *testing.T) {
 	f := leaderFixture(t, withKeeper)
 	c := f.connect("k")
-	f.read(c, proto.OpGetData, looking(proto.KeeperFlagsPath))
+	f.read(c, proto.OpGetData, readOf(proto.KeeperFlagsPath))
 	f.submit(c, 1, proto.OpMulti, multiOf(opHeader(proto.OpCreateIfNotExists), create("/n", 0)))
 	f.want(f.commit(), "k: reply 1 "+proto.ErrMarshalling.String()+" 0x2")
 }

@@ -210,7 +210,7 @@ func TestRevalidationAnswersTheOldestHandshakeOfItsSession(t *testing.T) {
 		{proto.Revalidation{Session: s, Valid: true}, nil},
 		{proto.Revalidation{Session: 77}, []string{"unknown" + refused, "unknown: close"}},
 	} {
-		f.want(f.during(func() { f.r.handleRevalidation(tt.answer) }), tt.want...)
+		f.want(f.sentDuring(func() { f.r.handleRevalidation(tt.answer) }), tt.want...)
 	}
 }
 
@@ -228,7 +228,7 @@ func TestLeaderKeepsSessionsOfLearnersAlive(t *testing.T) {
 func TestSessionBelongsToTheServerThatCreatedIt(t *testing.T) {
 	_, f, c := newLearner(t, "remote")
 	for _, s := range []proto.SessionID{c[0].Session, f.connect("own").Session} {
-		req := proto.ForwardedRequest{Session: s, Op: proto.OpSetData, Body: joined(setting("/"))}
+		req := proto.ForwardedRequest{Session: s, Op: proto.OpSetData, Body: joined(setDataOf("/"))}
 		f.ok(f.r.planForwarded(-2, &req, nil))
 	}
 	f.commit()
@@ -239,7 +239,7 @@ func TestSessionBelongsToTheServerThatCreatedIt(t *testing.T) {
 
 func TestExpiryIsNotTakenForAForwardedWrite(t *testing.T) {
 	f, leader, c := newLearner(t, "a")
-	f.submit(c[0], 0, proto.OpSetData, setting("/"))
+	f.submit(c[0], 0, proto.OpSetData, setDataOf("/"))
 	leader.tickUntil(5000)
 	f.want(f.commitFrom(leader), "a: close")
 }

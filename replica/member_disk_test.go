@@ -10,9 +10,9 @@ import (
 )
 
 // hangDisk lets the others commit a write that this member's disk does not complete.
-func (n *trioNode) hangDisk() {
+func (n *node) hangDisk() {
 	n.diskHangs = true
-	n.trio.nodes[n.Leader()].connect()
+	n.cluster.nodes[n.Leader()].connect()
 }
 
 func TestMemberLeavesLeaderWhenItsDiskHangs(t *testing.T) {
@@ -29,7 +29,7 @@ func TestMemberLeavesLeaderWhenItsDiskHangs(t *testing.T) {
 		{"not before its patience ends", 2, 500, false, 600, 200},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			e := trioServing(t, "vvv", func(o *trioOptions) {
+			e := servingCluster(t, "vvv", func(o *nodeOptions) {
 				o.Timing.Tick, o.Timing.SyncLimit = c.tick, c.syncLimit
 			})
 			n := e.nodes[1]
@@ -37,48 +37,48 @@ func TestMemberLeavesLeaderWhenItsDiskHangs(t *testing.T) {
 			n.hangDisk()
 			e.wantAfter("DiskHangs", c.hangs, c.hangs, n.DiskHangs)
 			e.wantAfter("leaves", c.ends, c.ends, n.hasEnded)
-			trioWant(t, "reason", n.ends[0], zab.ErrDiskHangs)
+			wantEqual(t, "reason", n.ends[0], zab.ErrDiskHangs)
 			e.pass(1000)
-			trioWant(t, "DiskHangs after the role", n.DiskHangs(), true)
+			wantEqual(t, "DiskHangs after the role", n.DiskHangs(), true)
 			n.repairDisk()
-			trioWant(t, "DiskHangs after the repair", n.DiskHangs(), false)
+			wantEqual(t, "DiskHangs after the repair", n.DiskHangs(), false)
 			e.wantLeader(3, 1)
 		})
 	}
 }
 
 func TestMemberHandsOverWhenItsDiskHangs(t *testing.T) {
-	e := trioServing(t, "vvv", func(o *trioOptions) { o.Timing.SyncLimit = 1 })
+	e := servingCluster(t, "vvv", func(o *nodeOptions) { o.Timing.SyncLimit = 1 })
 	leader := e.nodes[3]
 	leader.hangDisk()
 	e.wantAfter("DiskHangs", 2000, 2000, leader.DiskHangs)
 	e.wantAfter("hands over", 200, 200, leader.hasEnded)
-	trioWant(t, "reason", leader.ReasonsNotToLead().String(),
+	wantEqual(t, "reason", leader.ReasonsNotToLead().String(),
 		"a write to its transaction log does not finish")
 	leader.repairDisk()
-	trioWant(t, "reasons after the repair", leader.ReasonsNotToLead(), 0)
+	wantEqual(t, "reasons after the repair", leader.ReasonsNotToLead(), 0)
 }
 
 func TestMemberIsNoCandidateWhileItsDiskIsLate(t *testing.T) {
-	e := trioServing(t, "vvv")
+	e := servingCluster(t, "vvv")
 	n := e.nodes[1]
 	n.hangDisk()
 	e.wantAfter("tells the leader", 600, 600,
 		func() bool { return n.count(proto.PacketAvoidLeading, 3) == 1 })
 	n.repairDisk()
-	trioWant(t, "packets after the repair", n.count(proto.PacketAvoidLeading, 3), 2)
+	wantEqual(t, "packets after the repair", n.count(proto.PacketAvoidLeading, 3), 2)
 }
 
 func TestMemberDoesNotBlameItsDiskWithoutCause(t *testing.T) {
-	for name, fault := range map[string]func(e *trio){
-		"all disks pause": func(e *trio) {
+	for name, fault := range map[string]func(e *cluster){
+		"all disks pause": func(e *cluster) {
 			for _, n := range e.nodes {
 				n.diskHangs = true
 			}
 			e.nodes[3].connect()
 			e.pass(3000)
 		},
-		"the disk is slow": func(e *trio) {
+		"the disk is slow": func(e *cluster) {
 			n := e.nodes[1]
 			n.hangDisk()
 			for range 3 {
@@ -89,7 +89,7 @@ func TestMemberDoesNotBlameItsDiskWithoutCause(t *testing.T) {
 				n.do(func() { n.Synced(z) })
 			}
 		},
-		"the process was suspended": func(e *trio) {
+		"the process was suspended": func(e *cluster) {
 			n := e.nodes[1]
 			n.hangDisk()
 			n.frozen = true
@@ -99,37 +99,37 @@ func TestMemberDoesNotBlameItsDiskWithoutCause(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			e := trioServing(t, "vvv")
+			e := servingCluster(t, "vvv")
 			fault(e)
 			e.wantNoEnd(1, 2, 3)
-			trioWant(t, "DiskHangs", e.nodes[1].DiskHangs() || e.nodes[3].DiskHangs(), false)
+			wantEqual(t, "DiskHangs", e.nodes[1].DiskHangs() || e.nodes[3].DiskHangs(), false)
 		})
 	}
 }
 
 func TestMemberKeepsLeadingIfElectionWouldDisconnectClients(t *testing.T) {
-	e := trioServing(t, "vvv", trioPlain(1))
+	e := servingCluster(t, "vvv", withoutHeartbeats(1))
 	leader := e.nodes[3]
 	leader.hangDisk()
 	e.pass(3000)
-	trioWant(t, "DiskHangs", leader.DiskHangs(), false)
+	wantEqual(t, "DiskHangs", leader.DiskHangs(), false)
 }
 
 func TestMemberWaitsLongerEachTimeItCannotWriteItsEpoch(t *testing.T) {
-	e := trioStopped(t, "vvv")
+	e := stoppedCluster(t, "vvv")
 	e.add(1)
 	e.add(2)
 	n := e.add(3)
 	n.diskHangs = true
 	e.wantAfter("resigns", 1000, 1000, n.hasEnded)
-	trioWant(t, "reason", n.ends[0], zab.ErrDiskHangs)
+	wantEqual(t, "reason", n.ends[0], zab.ErrDiskHangs)
 
-	e = trioStopped(t, "vvv")
+	e = stoppedCluster(t, "vvv")
 	for id := range proto.ServerID(3) {
 		e.add(id + 1).diskHangs = true
 	}
 	n = e.nodes[3]
-	e.await(trioTick, n.hasEnded)
+	e.await(tickTime, n.hasEnded)
 	n.diskHangs = false
 	n.write() // only the writes so far
 	n.diskHangs = true
@@ -137,28 +137,28 @@ func TestMemberWaitsLongerEachTimeItCannotWriteItsEpoch(t *testing.T) {
 }
 
 func TestMemberResignsForDiskOnlyIfOthersCanGoOn(t *testing.T) {
-	e := trioServing(t, "vvv")
+	e := servingCluster(t, "vvv")
 	leader, follower := e.nodes[3], e.nodes[1]
-	trioWant(t, "NeedsOwnDisk of a follower", follower.NeedsOwnDisk(), false)
-	trioWant(t, "NeedsOwnDisk with two followers", leader.NeedsOwnDisk(), false)
+	wantEqual(t, "NeedsOwnDisk of a follower", follower.NeedsOwnDisk(), false)
+	wantEqual(t, "NeedsOwnDisk with two followers", leader.NeedsOwnDisk(), false)
 	follower.do(follower.ResignForDisk)
 	e.wantNoEnd(1, 2, 3)
 	leader.do(leader.ResignForDisk)
-	trioWant(t, "resigned", errors.Is(errors.Join(leader.ends...), zab.ErrDiskHangs), true)
-	trioWant(t, "NeedsOwnDisk without a role", leader.NeedsOwnDisk(), true)
-	e.wantAfter("joins again", trioTick, trioTick, leader.Serving)
+	wantEqual(t, "resigned", errors.Is(errors.Join(leader.ends...), zab.ErrDiskHangs), true)
+	wantEqual(t, "NeedsOwnDisk without a role", leader.NeedsOwnDisk(), true)
+	e.wantAfter("joins again", tickTime, tickTime, leader.Serving)
 	e.wantLeader(2, 1, 2, 3)
 
-	e = trioServing(t, "vv")
+	e = servingCluster(t, "vv")
 	leader = e.nodes[2]
-	trioWant(t, "NeedsOwnDisk with one follower", leader.NeedsOwnDisk(), true)
+	wantEqual(t, "NeedsOwnDisk with one follower", leader.NeedsOwnDisk(), true)
 	leader.do(leader.ResignForDisk)
 	e.wantNoEnd(2)
 }
 
-func (n *trioNode) setLow(low bool) { n.do(func() { n.SetLowOnSpace(low) }) }
+func (n *node) setLow(low bool) { n.do(func() { n.SetLowOnSpace(low) }) }
 
-func (e *trio) wantSpace(when string, want replica.SpaceState, ids ...proto.ServerID) {
+func (e *cluster) wantSpace(when string, want replica.SpaceState, ids ...proto.ServerID) {
 	e.t.Helper()
 	for _, id := range ids {
 		if got := e.nodes[id].Space(); got != want {
@@ -168,12 +168,12 @@ func (e *trio) wantSpace(when string, want replica.SpaceState, ids ...proto.Serv
 }
 
 func TestMemberRefusesKeysOnlyIfNoQuorumHasSpace(t *testing.T) {
-	e := trioServing(t, "vvvo")
+	e := servingCluster(t, "vvvo")
 	a, b, observer := e.nodes[1], e.nodes[2], e.nodes[4]
 	a.setLow(true)
 	observer.sent = nil
 	observer.setLow(true)
-	trioWant(t, "reports of an observer", len(observer.sent), 0)
+	wantEqual(t, "reports of an observer", len(observer.sent), 0)
 	e.wantSpace("with one low voter", replica.SpaceEnough, 1, 2, 3, 4)
 	b.setLow(true)
 	e.wantSpace("with two low voters", replica.SpaceExhausted, 1, 2, 3, 4)
@@ -188,12 +188,12 @@ func TestMemberRefusesKeysOnlyIfNoQuorumHasSpace(t *testing.T) {
 	e.pass(200)
 	e.wantSpace("without the follower that has space", replica.SpaceExhausted, 1, 3, 4)
 	a.setLow(false)
-	e.pass(trioTick)
+	e.pass(tickTime)
 	e.wantSpace("after the other follower has space", replica.SpaceEnough, 1, 3)
 }
 
 func TestMemberForgetsLowSpaceWithTheLink(t *testing.T) {
-	e := trioServing(t, "vvv")
+	e := servingCluster(t, "vvv")
 	a := e.nodes[1]
 	a.setLow(true)
 	e.nodes[2].setLow(true)
@@ -207,7 +207,7 @@ func TestMemberForgetsLowSpaceWithTheLink(t *testing.T) {
 }
 
 func TestMemberCountsItsOwnSpaceAsLeader(t *testing.T) {
-	e := trioServing(t, "vv")
+	e := servingCluster(t, "vv")
 	leader := e.nodes[2]
 	leader.setLow(true)
 	e.wantSpace("with a low leader of two", replica.SpaceExhausted, 1, 2)
@@ -215,32 +215,32 @@ func TestMemberCountsItsOwnSpaceAsLeader(t *testing.T) {
 	e.pass(200)
 	e.wantSpace("after it has space again", replica.SpaceEnough, 1, 2)
 
-	e = trioServing(t, "vvv")
+	e = servingCluster(t, "vvv")
 	e.nodes[3].setLow(true)
 	e.wantLeader(e.nodes[1].Leader(), 1, 2, 3)
-	trioWant(t, "state of a low leader of three", e.nodes[3].State(), proto.Following)
+	wantEqual(t, "state of a low leader of three", e.nodes[3].State(), proto.Following)
 }
 
 func TestMemberGivesAbsentVotersTimeToBringSpace(t *testing.T) {
-	e := trioStopped(t, "vvv")
+	e := stoppedCluster(t, "vvv")
 	e.add(1).setLow(true)
 	leader := e.add(2)
-	e.await(trioTick, leader.Serving)
+	e.await(tickTime, leader.Serving)
 	e.wantAfter("the space is exhausted", 1000, 1200,
 		func() bool { return leader.Space() == replica.SpaceExhausted })
 }
 
 func TestMemberDecidesAloneAboutSpaceWithOlderServers(t *testing.T) {
-	e := trioServing(t, "vvv", trioPlain(3))
+	e := servingCluster(t, "vvv", withoutHeartbeats(3))
 	e.nodes[1].sent = nil
 	e.nodes[1].setLow(true)
-	trioWant(t, "reports to an older leader", len(e.nodes[1].sent), 0)
+	wantEqual(t, "reports to an older leader", len(e.nodes[1].sent), 0)
 	e.wantSpace("with an older leader", replica.SpaceUnknown, 1, 2, 3)
 
-	e = trioServing(t, "vvo", trioPlain(3))
+	e = servingCluster(t, "vvo", withoutHeartbeats(3))
 	e.nodes[2].sent = nil
 	e.nodes[1].setLow(true)
 	e.wantSpace("with an older observer", replica.SpaceExhausted, 1, 2)
 	e.wantSpace("that is older", replica.SpaceUnknown, 3)
-	trioWant(t, "decisions sent to it", e.nodes[2].count(proto.PacketAsk, 3), 0)
+	wantEqual(t, "decisions sent to it", e.nodes[2].count(proto.PacketAsk, 3), 0)
 }

@@ -11,28 +11,28 @@ import (
 
 func TestMemberHasWholeLogOnlyWithoutLeader(t *testing.T) {
 	for _, written := range []bool{false, true} {
-		e := trioServing(t, "vvv")
+		e := servingCluster(t, "vvv")
 		n := e.nodes[1]
 		if written {
 			n.connect()
 		}
-		trioWant(t, "HasWholeLog while it follows", n.HasWholeLog(), false)
+		wantEqual(t, "HasWholeLog while it follows", n.HasWholeLog(), false)
 		e.nodes[2].frozen, e.nodes[3].frozen = true, true
 		n.breakLink(3)
-		trioWant(t, "HasWholeLog in an election", n.HasWholeLog(), written)
+		wantEqual(t, "HasWholeLog in an election", n.HasWholeLog(), written)
 
 		n.o.disk.Lost = true
 		damaged := replica.NewMember(n.o.MemberOptions, n.r, n.o.disk)
-		trioWant(t, "HasWholeLog with a damaged history", damaged.HasWholeLog(), false)
+		wantEqual(t, "HasWholeLog with a damaged history", damaged.HasWholeLog(), false)
 	}
 }
 
 func TestMemberKnowsWhenMajorityIsDown(t *testing.T) {
-	n := trioStopped(t, "vvv").add(1)
+	n := stoppedCluster(t, "vvv").add(1)
 	vote := func(from proto.ServerID, z proto.Zxid) func() {
 		return func() {
 			v := proto.Notification{State: proto.Looking, Leader: 1, Zxid: z}
-			trioWant(t, "error", n.HandleNotification(from, &v), nil)
+			wantEqual(t, "error", n.HandleNotification(from, &v), nil)
 		}
 	}
 	for _, step := range []struct {
@@ -48,25 +48,25 @@ func TestMemberKnowsWhenMajorityIsDown(t *testing.T) {
 		{"3 votes", vote(3, 0), false},
 	} {
 		n.do(step.input)
-		trioWant(t, "MajorityIsDown when "+step.what, n.MajorityIsDown(), step.want)
+		wantEqual(t, "MajorityIsDown when "+step.what, n.MajorityIsDown(), step.want)
 	}
 }
 
 func TestMemberDoesNotWaitForVoterThatRefuses(t *testing.T) {
-	e := trioServing(t, "vvv", trioPlain(1, 2, 3))
+	e := servingCluster(t, "vvv", withoutHeartbeats(1, 2, 3))
 	a, b := e.nodes[1], e.nodes[2]
 	e.nodes[3].frozen = true
 	a.breakLink(3)
 	b.breakLink(3)
-	trioWant(t, "state while server 3 may still vote", b.State(), proto.Looking)
+	wantEqual(t, "state while server 3 may still vote", b.State(), proto.Looking)
 	a.do(func() { a.PeerDown(3) })
 	b.do(func() { b.PeerDown(3) })
 	e.wantLeader(2, 1, 2)
 }
 
 func TestMemberVotesAgainOnNewConnection(t *testing.T) {
-	e := trioStopped(t, "vv", trioPlain(1, 2))
-	trioCut(e.meshCut, 1, 2)
+	e := stoppedCluster(t, "vv", withoutHeartbeats(1, 2))
+	cutBetween(e.meshCut, 1, 2)
 	a, b := e.add(1), e.add(2)
 	e.settle()
 	clear(e.meshCut)
@@ -77,12 +77,12 @@ func TestMemberVotesAgainOnNewConnection(t *testing.T) {
 
 func TestMemberDelaysOneElection(t *testing.T) {
 	for _, fast := range []bool{false, true} {
-		e := trioServing(t, "vvv", func(o *trioOptions) { o.FastFailover = fast })
+		e := servingCluster(t, "vvv", func(o *nodeOptions) { o.FastFailover = fast })
 		n := e.nodes[1]
 		n.DelayElection(730)
 		n.breakLink(3)
 		if fast {
-			trioWant(t, "Abstains during the delay", n.lastHeartbeat(2).Abstains, true)
+			wantEqual(t, "Abstains during the delay", n.lastHeartbeat(2).Abstains, true)
 		}
 		e.wantAfter("serves again", 730, 730, n.Serving)
 		n.breakLink(3)
@@ -92,33 +92,33 @@ func TestMemberDelaysOneElection(t *testing.T) {
 
 func TestMemberServesReadsWhenElectionTakesLong(t *testing.T) {
 	for tick, want := range map[proto.Millis]proto.Millis{500: 2000, 3100: 3100} {
-		e := trioStopped(t, "vvv", trioPlain(1, 2, 3), func(o *trioOptions) {
+		e := stoppedCluster(t, "vvv", withoutHeartbeats(1, 2, 3), func(o *nodeOptions) {
 			o.ReadOnly, o.Timing.Tick = true, tick
 		})
 		e.pass(30)
 		n := e.add(1)
 		e.wantAfter("ReadOnly", want, want, n.ReadOnly)
 		c := n.connect()
-		trioWant(t, "client closed without a leader", n.hasClosed(c), false)
+		wantEqual(t, "client closed without a leader", n.hasClosed(c), false)
 		e.add(2)
 		e.add(3)
-		e.pass(3 * trioTick)
+		e.pass(3 * tickTime)
 		e.wantLeader(3, 1, 2, 3)
-		trioWant(t, "ReadOnly with a leader", n.ReadOnly(), false)
-		trioWant(t, "client closed with a leader", n.hasClosed(c), true)
+		wantEqual(t, "ReadOnly with a leader", n.ReadOnly(), false)
+		wantEqual(t, "client closed with a leader", n.hasClosed(c), true)
 	}
 }
 
 func TestMemberWithoutStateServesNoReads(t *testing.T) {
-	e := trioStopped(t, "vvv", func(o *trioOptions) { o.ReadOnly, o.disk.Lost = true, true })
+	e := stoppedCluster(t, "vvv", func(o *nodeOptions) { o.ReadOnly, o.disk.Lost = true, true })
 	n := e.add(1)
-	e.pass(2 * trioTick)
-	trioWant(t, "ReadOnly", n.ReadOnly(), false)
+	e.pass(2 * tickTime)
+	wantEqual(t, "ReadOnly", n.ReadOnly(), false)
 }
 
 func TestMemberReportsItsStage(t *testing.T) {
-	e := trioStopped(t, "vv", trioPlain(1, 2))
-	want := func(when string, n *trioNode, want zab.Stage, wantOK bool) {
+	e := stoppedCluster(t, "vv", withoutHeartbeats(1, 2))
+	want := func(when string, n *node, want zab.Stage, wantOK bool) {
 		t.Helper()
 		if got, ok := n.Stage(); got != want || ok != wantOK {
 			t.Errorf("server %d %s: got stage %v, %v; want %v, %v", n.id, when, got, ok, want,
@@ -128,7 +128,7 @@ func TestMemberReportsItsStage(t *testing.T) {
 	a := e.add(1)
 	e.settle()
 	want("in an election", a, 0, false)
-	trioCut(e.linkCut, 1, 2)
+	cutBetween(e.linkCut, 1, 2)
 	b := e.add(2)
 	e.settle()
 	want("without a link", a, zab.Discovery, true)
@@ -144,14 +144,14 @@ func TestMemberReportsItsStage(t *testing.T) {
 }
 
 func TestMemberGivesUpOnlyTheLinkToItsLeader(t *testing.T) {
-	e := trioStopped(t, "vvv", trioPlain(1, 2, 3))
-	trioCut(e.linkCut, 1, 3)
+	e := stoppedCluster(t, "vvv", withoutHeartbeats(1, 2, 3))
+	cutBetween(e.linkCut, 1, 3)
 	n := e.add(1)
 	e.add(2)
 	e.add(3)
 	e.settle()
 	n.do(func() { n.LinkUp(2) })
-	trioWant(t, "packets after a link to another server", len(n.sent), 0)
+	wantEqual(t, "packets after a link to another server", len(n.sent), 0)
 	n.do(func() { n.LinkDown(2, io.EOF) })
 	e.wantNoEnd(1)
 	clear(e.linkCut)
@@ -163,32 +163,32 @@ func TestMemberGivesUpOnlyTheLinkToItsLeader(t *testing.T) {
 }
 
 func TestMemberAsksOracleOnlyWhenAloneOfTwo(t *testing.T) {
-	oracle := func(o *trioOptions) { o.Oracle = true }
-	trioWant(t, "asks without an oracle", trioStopped(t, "vv").add(1).AsksOracle(), false)
-	trioWant(t, "asks as one of three", trioStopped(t, "vvv", oracle).add(1).AsksOracle(), false)
+	oracle := func(o *nodeOptions) { o.Oracle = true }
+	wantEqual(t, "asks without an oracle", stoppedCluster(t, "vv").add(1).AsksOracle(), false)
+	wantEqual(t, "asks as one of three", stoppedCluster(t, "vvv", oracle).add(1).AsksOracle(), false)
 
-	e := trioStopped(t, "vv", oracle)
+	e := stoppedCluster(t, "vv", oracle)
 	n := e.add(1)
 	e.settle()
-	trioWant(t, "asks as one of two", n.AsksOracle(), true)
+	wantEqual(t, "asks as one of two", n.AsksOracle(), true)
 	n.do(func() { n.SetOracleAnswer(false) })
-	e.pass(trioTick/2 - 1)
-	n.do(func() { trioWant(t, "asks again too early", n.AsksOracle(), false) })
+	e.pass(tickTime/2 - 1)
+	n.do(func() { wantEqual(t, "asks again too early", n.AsksOracle(), false) })
 	e.pass(1)
-	n.do(func() { trioWant(t, "asks again after half a tick", n.AsksOracle(), true) })
-	trioWant(t, "state after a refusal", n.State(), proto.Looking)
+	n.do(func() { wantEqual(t, "asks again after half a tick", n.AsksOracle(), true) })
+	wantEqual(t, "state after a refusal", n.State(), proto.Looking)
 	n.do(func() { n.SetOracleAnswer(true) })
 	e.wantAfter("serves alone", 0, 500, n.Serving)
 
 	follower := e.add(2)
 	follower.SetOracleAnswer(false)
 	e.wantAfter("the other one joins", 0, 200, follower.Serving)
-	trioWant(t, "the follower asks", follower.AsksOracle(), false)
-	trioWant(t, "asks with a follower", n.AsksOracle(), false)
+	wantEqual(t, "the follower asks", follower.AsksOracle(), false)
+	wantEqual(t, "asks with a follower", n.AsksOracle(), false)
 	follower.frozen = true
 	n.do(func() {
 		n.LinkDown(2, io.EOF)
-		trioWant(t, "asks at once without the follower", n.AsksOracle(), true)
+		wantEqual(t, "asks at once without the follower", n.AsksOracle(), true)
 		n.SetOracleAnswer(true)
 	})
 	e.pass(900)
@@ -197,43 +197,43 @@ func TestMemberAsksOracleOnlyWhenAloneOfTwo(t *testing.T) {
 }
 
 func TestMemberNeedsNewAnswerOfOracleInEachElection(t *testing.T) {
-	e := trioStopped(t, "vv", func(o *trioOptions) { o.Oracle = true })
+	e := stoppedCluster(t, "vv", func(o *nodeOptions) { o.Oracle = true })
 	n := e.add(1)
 	n.do(func() { n.SetOracleAnswer(true) })
 	e.wantAfter("serves alone", 0, 500, n.Serving)
 	n.do(func() { n.SetOracleAnswer(false) })
-	e.wantAfter("the role ends", 0, 6*trioTick, n.hasEnded)
-	e.pass(trioTick)
-	trioWant(t, "state without a new answer", n.State(), proto.Looking)
-	trioWant(t, "roles", len(n.ends), 1)
+	e.wantAfter("the role ends", 0, 6*tickTime, n.hasEnded)
+	e.pass(tickTime)
+	wantEqual(t, "state without a new answer", n.State(), proto.Looking)
+	wantEqual(t, "roles", len(n.ends), 1)
 }
 
 func TestMemberDoesNotVoteAgainForUnreachableLeader(t *testing.T) {
-	e := trioStopped(t, "vvv")
-	trioCut(e.linkCut, 3, 1, 2)
+	e := stoppedCluster(t, "vvv")
+	cutBetween(e.linkCut, 3, 1, 2)
 	a, b := e.add(1), e.add(2)
 	e.add(3)
 	e.settle()
-	trioWant(t, "leader", a.Leader(), 3)
+	wantEqual(t, "leader", a.Leader(), 3)
 	a.post(func() { a.Unreachable(3, io.EOF) })
 	b.do(func() { b.Unreachable(3, io.EOF) })
-	trioWant(t, "reason", a.ends[0], io.EOF)
+	wantEqual(t, "reason", a.ends[0], io.EOF)
 	e.wantAfter("serves", 0, 700, a.Serving)
 	e.wantLeader(2, 1, 2)
 }
 
 func TestMemberStandsBackIfItHearsNoQuorum(t *testing.T) {
-	e := trioServing(t, "vvv")
+	e := servingCluster(t, "vvv")
 	n := e.nodes[1]
 	e.nodes[2].frozen, e.nodes[3].frozen = true, true
-	e.await(6*trioTick, n.hasEnded)
-	e.pass(trioTick)
-	trioWant(t, "has an obstacle", n.Obstacle().Exists(), true)
-	trioWant(t, "StandsBack", n.lastHeartbeat(2).StandsBack, true)
+	e.await(6*tickTime, n.hasEnded)
+	e.pass(tickTime)
+	wantEqual(t, "has an obstacle", n.Obstacle().Exists(), true)
+	wantEqual(t, "StandsBack", n.lastHeartbeat(2).StandsBack, true)
 }
 
 func TestMemberReportsEpochOnlyWhenItIsDurable(t *testing.T) {
-	e := trioStopped(t, "vvv", func(o *trioOptions) {
+	e := stoppedCluster(t, "vvv", func(o *nodeOptions) {
 		o.disk.AcceptedEpoch, o.disk.CurrentEpoch = 4, 3
 	})
 	n := e.add(1)
@@ -243,12 +243,12 @@ func TestMemberReportsEpochOnlyWhenItIsDurable(t *testing.T) {
 	for _, want := range [][2]proto.Epoch{{4, 3}, {5, 3}} {
 		e.settle()
 		accepted, current := n.Epochs()
-		trioWant(t, "epochs", [2]proto.Epoch{accepted, current}, want)
+		wantEqual(t, "epochs", [2]proto.Epoch{accepted, current}, want)
 		n.diskHangs = false
 		n.write() // only the writes so far
 		n.diskHangs = true
 	}
 	n.repairDisk()
 	accepted, current := n.Epochs()
-	trioWant(t, "epochs in service", [2]proto.Epoch{accepted, current}, [2]proto.Epoch{5, 5})
+	wantEqual(t, "epochs in service", [2]proto.Epoch{accepted, current}, [2]proto.Epoch{5, 5})
 }

@@ -9,53 +9,53 @@ import (
 )
 
 func TestMemberKeepsLeaderIfOnlyElectionConnectionsFail(t *testing.T) {
-	e := trioServing(t, "vvv")
-	trioCut(e.meshCut, 3, 1, 2)
-	e.pass(3 * trioTick)
+	e := servingCluster(t, "vvv")
+	cutBetween(e.meshCut, 3, 1, 2)
+	e.pass(3 * tickTime)
 	e.wantNoEnd(1, 2, 3)
 }
 
 func TestMemberPingsOnlyFollowersWithHeartbeatsOften(t *testing.T) {
-	e := trioServing(t, "vvv", trioPlain(1))
+	e := servingCluster(t, "vvv", withoutHeartbeats(1))
 	leader := e.nodes[3]
 	leader.sent, leader.notifications = nil, nil
-	e.pass(trioTick)
-	trioWant(t, "pings without heartbeats", leader.count(proto.PacketPing, 1), 2)
+	e.pass(tickTime)
+	wantEqual(t, "pings without heartbeats", leader.count(proto.PacketPing, 1), 2)
 	if got := leader.count(proto.PacketPing, 2); got < 10 || got > 12 {
 		t.Errorf("got %d pings in a tick, want 10 to 12", got)
 	}
-	trioWant(t, "heartbeats in a tick", len(leader.heartbeats(2)), 20)
-	trioWant(t, "heartbeats of the plain server", len(e.nodes[1].heartbeats(3)), 0)
-	trioWant(t, "ConnectLimit without heartbeats", leader.ConnectLimit(1), 0)
-	trioWant(t, "ConnectLimit with heartbeats", leader.ConnectLimit(2), 1500)
+	wantEqual(t, "heartbeats in a tick", len(leader.heartbeats(2)), 20)
+	wantEqual(t, "heartbeats of the plain server", len(e.nodes[1].heartbeats(3)), 0)
+	wantEqual(t, "ConnectLimit without heartbeats", leader.ConnectLimit(1), 0)
+	wantEqual(t, "ConnectLimit with heartbeats", leader.ConnectLimit(2), 1500)
 }
 
 func TestMemberReplacesSilentLeader(t *testing.T) {
-	e := trioServing(t, "vvvo")
+	e := servingCluster(t, "vvvo")
 	e.nodes[3].frozen = true
 	n := e.nodes[1]
 	e.wantAfter("leaves the leader", 500, 500, n.hasEnded)
-	trioWant(t, "Silent(3)", n.Silent(3), true)
-	trioWant(t, "Silent(2)", n.Silent(2), false)
+	wantEqual(t, "Silent(3)", n.Silent(3), true)
+	wantEqual(t, "Silent(2)", n.Silent(2), false)
 	e.wantLeader(2, 1, 2)
-	trioWant(t, "Ended", n.lastHeartbeat(2).Ended, proto.Leadership{Leader: 3, Epoch: 1})
+	wantEqual(t, "Ended", n.lastHeartbeat(2).Ended, proto.Leadership{Leader: 3, Epoch: 1})
 	e.wantAfter("the observer follows", 0, 200, func() bool { return e.nodes[4].Leader() == 2 })
 }
 
 func TestMemberStopsLeadingWithoutQuorum(t *testing.T) {
 	t.Run("silent followers", func(t *testing.T) {
-		e := trioServing(t, "vvvvv")
+		e := servingCluster(t, "vvvvv")
 		for id := range proto.ServerID(3) {
 			e.nodes[id+1].frozen = true
 		}
 		leader := e.nodes[5]
 		e.wantAfter("the role ends", 500, 500, leader.hasEnded)
 		leader.wantEnd("it hears only from the servers 4,5")
-		trioWant(t, "Ended", leader.lastHeartbeat(4).Ended, proto.Leadership{Leader: 5, Epoch: 1})
+		wantEqual(t, "Ended", leader.lastHeartbeat(4).Ended, proto.Leadership{Leader: 5, Epoch: 1})
 	})
 	t.Run("voters that do not join", func(t *testing.T) {
-		e := trioStopped(t, "vv")
-		trioCut(e.linkCut, 1, 2)
+		e := stoppedCluster(t, "vv")
+		cutBetween(e.linkCut, 1, 2)
 		other, leader := e.add(1), e.add(2)
 		e.pass(1000)
 		e.wantNoEnd(1, 2) // the other one says that it follows
@@ -65,16 +65,16 @@ func TestMemberStopsLeadingWithoutQuorum(t *testing.T) {
 		leader.wantEnd("it leads only server 2")
 	})
 	t.Run("a follower without heartbeats counts", func(t *testing.T) {
-		e := trioServing(t, "vvv", trioPlain(1))
+		e := servingCluster(t, "vvv", withoutHeartbeats(1))
 		e.nodes[1].frozen, e.nodes[2].frozen = true, true
-		e.pass(2 * trioTick)
+		e.pass(2 * tickTime)
 		e.wantNoEnd(3)
 	})
 }
 
 func TestMemberLeavesLeaderWhoseLinksAreDead(t *testing.T) {
-	e := trioServing(t, "vvv")
-	trioCut(e.linkCut, 3, 1, 2)
+	e := servingCluster(t, "vvv")
+	cutBetween(e.linkCut, 3, 1, 2)
 	n := e.nodes[1]
 	e.wantAfter("leaves the leader", 1300, 1500, n.hasEnded)
 	e.wantAfter("the leader gives up", 0, 0, e.nodes[3].hasEnded)
@@ -82,45 +82,45 @@ func TestMemberLeavesLeaderWhoseLinksAreDead(t *testing.T) {
 	e.wantLeader(2, 1, 2)
 	for _, id := range []proto.ServerID{1, 2} {
 		got := e.nodes[id].lastHeartbeat(3).Unreachable
-		trioWant(t, "Unreachable afterwards", fmt.Sprint(got), "[3]")
+		wantEqual(t, "Unreachable afterwards", fmt.Sprint(got), "[3]")
 	}
 }
 
 func TestMemberDoesNotLeaveLeaderOnItsOwnFinding(t *testing.T) {
 	for name, meshToo := range map[string]bool{"the link": false, "all connections": true} {
-		e := trioServing(t, "vvv")
-		trioCut(e.linkCut, 1, 3)
+		e := servingCluster(t, "vvv")
+		cutBetween(e.linkCut, 1, 3)
 		if meshToo {
-			trioCut(e.meshCut, 1, 3)
+			cutBetween(e.meshCut, 1, 3)
 		}
 		n := e.nodes[1]
 		e.pass(1000)
-		trioWant(t, name+": MasterSilent after 1 s", n.MasterSilent(3), false)
+		wantEqual(t, name+": MasterSilent after 1 s", n.MasterSilent(3), false)
 		e.pass(1000)
-		trioWant(t, name+": MasterSilent after 2 s", n.MasterSilent(3), meshToo)
-		trioWant(t, name+": Unreachable", fmt.Sprint(n.lastHeartbeat(2).Unreachable), "[3]")
+		wantEqual(t, name+": MasterSilent after 2 s", n.MasterSilent(3), meshToo)
+		wantEqual(t, name+": Unreachable", fmt.Sprint(n.lastHeartbeat(2).Unreachable), "[3]")
 		e.wantNoEnd(1, 2, 3)
 	}
 }
 
 func TestMemberTakesOtherSignsOfLifeForPings(t *testing.T) {
-	for name, sign := range map[string]func(n *trioNode){
-		"a part of a packet": func(n *trioNode) { n.LinkActive(3) },
-		"waiting packets":    func(n *trioNode) { n.PacketsWaiting() },
-		"a busy leader's repeated heartbeat": func(n *trioNode) {
-			h := n.trio.nodes[3].lastHeartbeat(n.id)
+	for name, sign := range map[string]func(n *node){
+		"a part of a packet": func(n *node) { n.LinkActive(3) },
+		"waiting packets":    func(n *node) { n.PacketsWaiting() },
+		"a busy leader's repeated heartbeat": func(n *node) {
+			h := n.cluster.nodes[3].lastHeartbeat(n.id)
 			n.HandleHeartbeat(3, &h)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			e := trioServing(t, "vvv")
-			trioCut(e.linkCut, 1, 3)
+			e := servingCluster(t, "vvv")
+			cutBetween(e.linkCut, 1, 3)
 			n := e.nodes[1]
 			for range 10 {
 				e.pass(300)
 				n.do(func() { sign(n) })
 			}
-			trioWant(t, "Unreachable", fmt.Sprint(n.lastHeartbeat(2).Unreachable), "[]")
+			wantEqual(t, "Unreachable", fmt.Sprint(n.lastHeartbeat(2).Unreachable), "[]")
 		})
 	}
 }
@@ -140,7 +140,7 @@ func TestMemberBelievesOnlyVotersThatLeadershipHasEnded(t *testing.T) {
 		{"another leadership", 2, 1, proto.Leadership{Leader: 2, Epoch: 7}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			e := trioServing(t, "vvvo")
+			e := servingCluster(t, "vvvo")
 			e.pass(30)
 			n, h := e.nodes[c.to], e.nodes[2].lastHeartbeat(c.to)
 			h.Ended = c.ended
@@ -150,15 +150,15 @@ func TestMemberBelievesOnlyVotersThatLeadershipHasEnded(t *testing.T) {
 				return
 			}
 			e.wantNoEnd(1, 2, 3, 4)
-			trioWant(t, "Ended", n.lastHeartbeat(3).Ended, proto.Leadership{})
+			wantEqual(t, "Ended", n.lastHeartbeat(3).Ended, proto.Leadership{})
 		})
 	}
 }
 
 func TestMemberGivesUpElectedServerThatDoesNotLead(t *testing.T) {
-	elect := func(t *testing.T) (*trio, *trioNode) {
-		e := trioStopped(t, "vvv")
-		trioCut(e.linkCut, 1, 3)
+	elect := func(t *testing.T) (*cluster, *node) {
+		e := stoppedCluster(t, "vvv")
+		cutBetween(e.linkCut, 1, 3)
 		n := e.add(1)
 		e.add(2)
 		e.add(3)
@@ -167,13 +167,13 @@ func TestMemberGivesUpElectedServerThatDoesNotLead(t *testing.T) {
 	}
 	t.Run("it is silent", func(t *testing.T) {
 		e, n := elect(t)
-		trioCut(e.meshCut, 1, 3)
+		cutBetween(e.meshCut, 1, 3)
 		e.wantAfter("gives up", 500, 500, n.hasEnded)
 		n.wantEnd("the elected server is silent")
 	})
 	t.Run("it says that it looks for a leader", func(t *testing.T) {
 		e, n := elect(t)
-		trioCut(e.meshCut, 1, 3)
+		cutBetween(e.meshCut, 1, 3)
 		h := proto.Heartbeat{Report: proto.Report{State: proto.Looking, Leader: proto.NoServer}}
 		for range 5 {
 			e.wantNoEnd(1)
@@ -186,30 +186,30 @@ func TestMemberGivesUpElectedServerThatDoesNotLead(t *testing.T) {
 }
 
 func TestMemberReportsItsStateAtOnce(t *testing.T) {
-	e := trioServing(t, "vvv")
+	e := servingCluster(t, "vvv")
 	n := e.nodes[1]
 	n.connect()
 	want := proto.Report{State: proto.Following, Leader: 3, Serving: true, Epoch: 1}
-	trioWant(t, "report in service", n.lastHeartbeat(2).Report, want)
+	wantEqual(t, "report in service", n.lastHeartbeat(2).Report, want)
 
 	e.pass(30)
 	n.diskHangs = true
 	e.nodes[3].connect()
-	e.meshCut[trioPath{2, 1}], e.meshCut[trioPath{3, 1}] = true, true
+	e.meshCut[route{2, 1}], e.meshCut[route{3, 1}] = true, true
 	n.breakLink(3)
 	want = proto.Report{State: proto.Looking, Leader: proto.NoServer, Epoch: 1}
-	trioWant(t, "report at the end of the role", n.lastHeartbeat(2).Report, want)
+	wantEqual(t, "report at the end of the role", n.lastHeartbeat(2).Report, want)
 	e.wantAfter("abstains while its writes take long", 100, 200,
 		func() bool { return n.lastHeartbeat(2).Abstains })
 
 	n.repairDisk()
 	want.Zxid = e.nodes[3].r.Applied()
-	trioWant(t, "report in the election", n.lastHeartbeat(2).Report, want)
+	wantEqual(t, "report in the election", n.lastHeartbeat(2).Report, want)
 }
 
 func TestMemberSleepsWhenItIsTheOnlyOne(t *testing.T) {
-	e := trioServing(t, "v")
-	if got := e.nodes[1].wake - e.now; e.nodes[1].wake != 0 && got < trioTick/2 {
+	e := servingCluster(t, "v")
+	if got := e.nodes[1].wake - e.now; e.nodes[1].wake != 0 && got < tickTime/2 {
 		t.Errorf("got a sleep of %d ms, want half a tick or more", got)
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"zebu/zab"
 )
 
-func trioWithoutEtcd(ids ...proto.ServerID) func(*trioOptions) {
-	return func(o *trioOptions) { o.replica.Etcd = !slices.Contains(ids, o.ID) }
+func trioWithoutEtcd(ids ...proto.ServerID) func(*nodeOptions) {
+	return func(o *nodeOptions) { o.replica.Etcd = !slices.Contains(ids, o.ID) }
 }
 
 func TestMemberClosesLinkAfterInvalidPacket(t *testing.T) {
@@ -38,21 +38,21 @@ func TestMemberClosesLinkAfterInvalidPacket(t *testing.T) {
 		{"a short renewal", proto.PacketRenew, short, "unexpected RENEW"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			e := trioServing(t, "vvv")
+			e := servingCluster(t, "vvv")
 			leader := e.nodes[3]
 			e.nodes[1].frozen = true
 			p := proto.QuorumPacket{Type: c.kind, Zxid: -1, Data: c.data}
 			leader.do(func() { leader.Recv(1, p) })
 			leader.wantDrop(1, c.want)
-			trioWant(t, "learners", leader.LearnerCounts().Learners, 1)
-			trioWant(t, "transactions", leader.r.Applied().Counter(), 0)
+			wantEqual(t, "learners", leader.LearnerCounts().Learners, 1)
+			wantEqual(t, "transactions", leader.r.Applied().Counter(), 0)
 			e.wantNoEnd(2, 3)
 		})
 	}
 }
 
 func TestMemberRefusesRenewalsThatWereNotAgreed(t *testing.T) {
-	e := trioServing(t, "vvv", trioPlain(3))
+	e := servingCluster(t, "vvv", withoutHeartbeats(3))
 	renewal := proto.Renewal{Server: 1, ID: 1}
 	p := proto.QuorumPacket{Type: proto.PacketRenew, Zxid: -1, Data: renewal.Append(nil)}
 	follower, leader := e.nodes[2], e.nodes[3]
@@ -63,7 +63,7 @@ func TestMemberRefusesRenewalsThatWereNotAgreed(t *testing.T) {
 }
 
 func TestMemberListsClientURLsOfAllServers(t *testing.T) {
-	e := trioServing(t, "vvvo", func(o *trioOptions) {
+	e := servingCluster(t, "vvvo", func(o *nodeOptions) {
 		if o.ID != 2 {
 			o.url = fmt.Sprint("http://host", o.ID)
 		}
@@ -71,25 +71,25 @@ func TestMemberListsClientURLsOfAllServers(t *testing.T) {
 	for _, id := range []proto.ServerID{2, 3} {
 		c := e.nodes[id].call(replica.Call{Kind: replica.ClientURLs})
 		e.nodes[id].wantAnswer(c, nil)
-		trioWant(t, "URLs", c.URLs, "1 http://host1\n3 http://host3\n4 http://host4\n")
-		trioWant(t, "parsed URLs", fmt.Sprint(replica.ParseClientURLs(c.URLs+"5\nsix x\n")),
+		wantEqual(t, "URLs", c.URLs, "1 http://host1\n3 http://host3\n4 http://host4\n")
+		wantEqual(t, "parsed URLs", fmt.Sprint(replica.ParseClientURLs(c.URLs+"5\nsix x\n")),
 			"map[1:http://host1 3:http://host3 4:http://host4]")
 	}
 }
 
 func TestMemberKnowsWhatItsPeersReport(t *testing.T) {
-	e := trioServing(t, "vvvo", trioWithoutEtcd(2), func(o *trioOptions) {
+	e := servingCluster(t, "vvvo", trioWithoutEtcd(2), func(o *nodeOptions) {
 		o.MaxBuffer = 1000 * int32(o.ID)
 	})
 	leader := e.nodes[3]
-	trioWant(t, "MaxBuffer of a follower", leader.MaxBuffer(1), 1000)
-	trioWant(t, "MaxBuffer of the leader", e.nodes[1].MaxBuffer(3), 3000)
-	trioWant(t, "both have keys", leader.SharesEtcd(1), true)
-	trioWant(t, "the other has no keys", leader.SharesEtcd(2), false)
-	trioWant(t, "this one has no keys", e.nodes[2].SharesEtcd(3), false)
-	trioWant(t, "learners", leader.LearnerCounts(),
+	wantEqual(t, "MaxBuffer of a follower", leader.MaxBuffer(1), 1000)
+	wantEqual(t, "MaxBuffer of the leader", e.nodes[1].MaxBuffer(3), 3000)
+	wantEqual(t, "both have keys", leader.SharesEtcd(1), true)
+	wantEqual(t, "the other has no keys", leader.SharesEtcd(2), false)
+	wantEqual(t, "this one has no keys", e.nodes[2].SharesEtcd(3), false)
+	wantEqual(t, "learners", leader.LearnerCounts(),
 		zab.LearnerCounts{Learners: 3, SyncedFollowers: 2, SyncedObservers: 1})
-	trioWant(t, "learners of a follower", e.nodes[1].LearnerCounts(), zab.LearnerCounts{})
+	wantEqual(t, "learners of a follower", e.nodes[1].LearnerCounts(), zab.LearnerCounts{})
 }
 
 func TestMemberWritesEtcdKeysOnlyIfAllServersCanApplyThem(t *testing.T) {
@@ -106,14 +106,14 @@ func TestMemberWritesEtcdKeysOnlyIfAllServersCanApplyThem(t *testing.T) {
 		{"the leader cannot", 3, 0, false, mvcc.ErrMixedEnsemble},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			e := trioStopped(t, "vvvo", trioWithoutEtcd(c.without),
-				func(o *trioOptions) { o.replica.AllEtcd = c.etcdFlags })
+			e := stoppedCluster(t, "vvvo", trioWithoutEtcd(c.without),
+				func(o *nodeOptions) { o.replica.AllEtcd = c.etcdFlags })
 			for id := range proto.ServerID(4) {
 				if id+1 != c.absent {
 					e.add(id + 1)
 				}
 			}
-			e.pass(trioTick)
+			e.pass(tickTime)
 			e.nodes[1].wantAnswer(e.nodes[1].put(), c.want)
 			if c.without != 3 {
 				e.nodes[3].wantAnswer(e.nodes[3].put(), c.want)
@@ -123,23 +123,23 @@ func TestMemberWritesEtcdKeysOnlyIfAllServersCanApplyThem(t *testing.T) {
 }
 
 func TestMemberRefusesLearnerWithoutKeysOnceThereAreSome(t *testing.T) {
-	e := trioServing(t, "vvvo")
+	e := servingCluster(t, "vvvo")
 	leader, observer := e.nodes[3], e.nodes[4]
 	leader.wantAnswer(leader.put(), nil)
 	observer.frozen = true
 	leader.breakLink(4)
 	leader.wantAnswer(leader.put(), nil)
 	e.adjust = append(e.adjust, trioWithoutEtcd(4))
-	e.add(4).DelayElection(trioTick)
+	e.add(4).DelayElection(tickTime)
 	e.settle()
 	leader.wantDrop(4, "it cannot apply transactions of the etcd API")
 	leader.wantAnswer(leader.put(), nil)
 }
 
 // trioWithMaster returns an ensemble whose observer 4 learns from the follower 1.
-func trioWithMaster(t *testing.T, adjust ...func(*trioOptions)) *trio {
+func trioWithMaster(t *testing.T, adjust ...func(*nodeOptions)) *cluster {
 	t.Helper()
-	return trioServing(t, "vvvo", append(adjust, func(o *trioOptions) {
+	return servingCluster(t, "vvvo", append(adjust, func(o *nodeOptions) {
 		if o.ID != 2 {
 			o.ObserverCache = 1 << 20
 		}
@@ -153,56 +153,56 @@ func TestMemberServesObserversAsFollower(t *testing.T) {
 	e := trioWithMaster(t)
 	master, observer := e.nodes[1], e.nodes[4]
 	for id, n := range e.nodes {
-		trioWant(t, fmt.Sprint("ServesObservers of ", id), n.ServesObservers(), id == 1)
+		wantEqual(t, fmt.Sprint("ServesObservers of ", id), n.ServesObservers(), id == 1)
 	}
-	trioWant(t, "learners", master.LearnerCounts(),
+	wantEqual(t, "learners", master.LearnerCounts(),
 		zab.LearnerCounts{Learners: 1, SyncedObservers: 1})
 
 	c := observer.connect()
 	for range 25 { // longer than the timeout of the session
-		e.pass(trioTick)
+		e.pass(tickTime)
 		observer.do(func() { observer.r.Touch(c, e.now) })
 	}
-	trioWant(t, "the observer's client is closed", observer.hasClosed(c), false)
-	trioWant(t, "it gets leases", master.count(proto.PacketRenew, 4) > 0, true)
+	wantEqual(t, "the observer's client is closed", observer.hasClosed(c), false)
+	wantEqual(t, "it gets leases", master.count(proto.PacketRenew, 4) > 0, true)
 	e.wantNoEnd(1, 2, 3, 4)
 
 	observer.frozen = true
-	e.wantAfter("drops a silent observer", 4*trioTick, 6*trioTick,
+	e.wantAfter("drops a silent observer", 4*tickTime, 6*tickTime,
 		func() bool { return len(master.drops) > 0 })
-	trioWant(t, "learners afterwards", master.LearnerCounts().Learners, 0)
+	wantEqual(t, "learners afterwards", master.LearnerCounts().Learners, 0)
 }
 
 func TestMemberKeepsLinkOnWhichLargePacketArrives(t *testing.T) {
-	e := trioServing(t, "vvv", trioPlain(1, 2, 3))
+	e := servingCluster(t, "vvv", withoutHeartbeats(1, 2, 3))
 	leader, follower := e.nodes[3], e.nodes[2]
-	trioCut(e.linkCut, 2, 3)
+	cutBetween(e.linkCut, 2, 3)
 	for range 8 {
-		e.pass(trioTick)
+		e.pass(tickTime)
 		leader.do(func() { leader.Receiving(2) })
 		follower.do(func() { follower.Receiving(3) })
 	}
-	trioWant(t, "closed links", fmt.Sprint(leader.drops), "[]")
+	wantEqual(t, "closed links", fmt.Sprint(leader.drops), "[]")
 	e.wantNoEnd(2)
 	for range 6 {
-		e.pass(trioTick)
+		e.pass(tickTime)
 		follower.do(func() { follower.Receiving(1) })
 	}
-	trioWant(t, "leaves when only another server sends", follower.hasEnded(), true)
+	wantEqual(t, "leaves when only another server sends", follower.hasEnded(), true)
 }
 
 func TestMemberKeepsLogForLearnerThatFallsBehind(t *testing.T) {
-	for name, link := range map[string]trioPath{"leader": {3, 2}, "observer master": {1, 4}} {
+	for name, link := range map[string]route{"leader": {3, 2}, "observer master": {1, 4}} {
 		t.Run(name, func(t *testing.T) {
-			e := trioWithMaster(t, func(o *trioOptions) { o.SendWindow, o.LogSync = 1<<20, true })
+			e := trioWithMaster(t, func(o *nodeOptions) { o.SendWindow, o.LogSync = 1<<20, true })
 			server := e.nodes[link.from]
 			server.connect()
 			_, needed := server.NeededLog()
-			trioWant(t, "needs the log while all keep up", needed, false)
-			trioWant(t, "has bytes in memory", server.BytesInMemory() > 0, true)
-			trioWant(t, "bytes without learners", e.nodes[2].BytesInMemory(), 0)
+			wantEqual(t, "needs the log while all keep up", needed, false)
+			wantEqual(t, "has bytes in memory", server.BytesInMemory() > 0, true)
+			wantEqual(t, "bytes without learners", e.nodes[2].BytesInMemory(), 0)
 
-			trioCut(e.linkCut, link.from, link.to)
+			cutBetween(e.linkCut, link.from, link.to)
 			last := server.r.Applied()
 			server.do(func() { server.Congested(link.to) })
 			server.connect()
@@ -228,7 +228,7 @@ func TestMemberConfirmsItsLeadershipBeforeAnswers(t *testing.T) {
 			{"vvvvv", 1, false},
 			{"vvvo", 4, false},
 		} {
-			e := trioServing(t, c.kinds)
+			e := servingCluster(t, c.kinds)
 			n := e.nodes[c.caller]
 			n.wantAnswer(n.propose(&pb.LeaseGrantRequest{ID: 7, TTL: 60}), nil)
 			e.filter = func(_, _ proto.ServerID, p *proto.QuorumPacket) bool {
@@ -236,7 +236,7 @@ func TestMemberConfirmsItsLeadershipBeforeAnswers(t *testing.T) {
 			}
 			call := n.call(replica.Call{Kind: kind, Lease: 7})
 			what := fmt.Sprintf("%s, call %d on %d: answered without pings", c.kinds, kind, n.id)
-			trioWant(t, what, slices.Contains(n.calls, call), c.answered)
+			wantEqual(t, what, slices.Contains(n.calls, call), c.answered)
 			if leader := e.nodes[n.Leader()]; !c.answered {
 				leader.do(leader.ResignForDisk)
 				n.wantAnswer(call, mvcc.ErrFenced)
@@ -247,7 +247,7 @@ func TestMemberConfirmsItsLeadershipBeforeAnswers(t *testing.T) {
 
 // spoil writes a key, of which the given servers get other values than the rest, each its own if
 // apart is set.
-func (e *trio) spoil(apart bool, ids ...proto.ServerID) {
+func (e *cluster) spoil(apart bool, ids ...proto.ServerID) {
 	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
 		if value := "bad value"; slices.Contains(ids, to) {
 			if apart {
@@ -261,10 +261,10 @@ func (e *trio) spoil(apart bool, ids ...proto.ServerID) {
 	e.filter = nil
 }
 
-func (e *trio) wantKeys(want replica.KeyState, ids ...proto.ServerID) {
+func (e *cluster) wantKeys(want replica.KeyState, ids ...proto.ServerID) {
 	e.t.Helper()
 	for _, id := range ids {
-		trioWant(e.t, fmt.Sprint("KeyState of server ", id), e.nodes[id].KeyState(), want)
+		wantEqual(e.t, fmt.Sprint("KeyState of server ", id), e.nodes[id].KeyState(), want)
 	}
 }
 
@@ -278,15 +278,15 @@ func TestMemberReplacesKeysThatNoQuorumShares(t *testing.T) {
 		"the leader":  {[]proto.ServerID{1, 2, 4}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			e := trioServing(t, "vvvo")
+			e := servingCluster(t, "vvvo")
 			e.spoil(false, c.spoiled...)
 			want := e.nodes[2].r.Etcd().Digest()
-			e.wantAfter("the role ends", trioTick, trioTick, e.nodes[c.wrong].hasEnded)
+			e.wantAfter("the role ends", tickTime, tickTime, e.nodes[c.wrong].hasEnded)
 			if c.wrong == 3 {
-				e.pass(trioTick)
+				e.pass(tickTime)
 			}
 			for id, n := range e.nodes {
-				trioWant(t, fmt.Sprint("digest of server ", id), n.r.Etcd().Digest(), want)
+				wantEqual(t, fmt.Sprint("digest of server ", id), n.r.Etcd().Digest(), want)
 			}
 			e.wantKeys(replica.KeysEqual, 1, 2, 3, 4)
 		})
@@ -294,18 +294,18 @@ func TestMemberReplacesKeysThatNoQuorumShares(t *testing.T) {
 }
 
 func TestMemberServesNoKeysWhileTheyAreDisputed(t *testing.T) {
-	e := trioServing(t, "vvvo")
+	e := servingCluster(t, "vvvo")
 	e.spoil(true, 1, 2)
-	e.pass(trioTick)
+	e.pass(tickTime)
 	e.wantKeys(replica.KeysDisputed, 1, 2, 3, 4)
 	e.wantNoEnd(1, 2, 3, 4)
-	trioWant(t, "wishes not to lead", e.nodes[1].count(proto.PacketAvoidLeading, 3), 1)
+	wantEqual(t, "wishes not to lead", e.nodes[1].count(proto.PacketAvoidLeading, 3), 1)
 	e.nodes[1].breakLink(3)
 	const keyState = 68
 	unchecked := proto.Ask{Kind: keyState, Value: int64(replica.KeysUnchecked)}
 	p := proto.QuorumPacket{Type: proto.PacketAsk, Zxid: -1, Data: unchecked.Append(nil)}
 	e.nodes[1].do(func() { e.nodes[1].Recv(3, p) }) // a new comparison does not end the doubt
-	for _, n := range []*trioNode{e.nodes[1], e.nodes[3]} {
+	for _, n := range []*node{e.nodes[1], e.nodes[3]} {
 		n.wantAnswer(n.put(), mvcc.ErrKeysDiffer)
 		for _, kind := range trioQuestions {
 			n.wantAnswer(n.call(replica.Call{Kind: kind}), mvcc.ErrKeysDiffer)
@@ -316,17 +316,17 @@ func TestMemberServesNoKeysWhileTheyAreDisputed(t *testing.T) {
 	e.nodes[4].frozen = true
 	emptied := e.add(4)
 	e.settle()
-	trioWant(t, "RefusesKeys", emptied.RefusesKeys(), true)
-	trioWant(t, "refusals", fmt.Sprint(emptied.refusals),
+	wantEqual(t, "RefusesKeys", emptied.RefusesKeys(), true)
+	wantEqual(t, "refusals", fmt.Sprint(emptied.refusals),
 		fmt.Sprint([]error{replica.ErrUncheckedKeys}))
-	e.wantAfter("asks again", 5*trioTick, 5*trioTick,
+	e.wantAfter("asks again", 5*tickTime, 5*tickTime,
 		func() bool { return len(emptied.refusals) > 1 })
 }
 
 func TestMemberHoldsCallsUntilItsKeysAreChecked(t *testing.T) {
-	e := trioServing(t, "vvv")
+	e := servingCluster(t, "vvv")
 	n := e.nodes[1]
-	trioWant(t, "KeyState", n.KeyState(), replica.KeysEqual)
+	wantEqual(t, "KeyState", n.KeyState(), replica.KeysEqual)
 	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
 		return to != 1 || p.Type != proto.PacketAsk
 	}
@@ -336,20 +336,20 @@ func TestMemberHoldsCallsUntilItsKeysAreChecked(t *testing.T) {
 	n.breakLink(3)
 	n.wantAnswer(first, mvcc.ErrNoLeader)
 	second := n.put()
-	trioWant(t, "answered before the check", slices.Contains(n.calls, second), false)
+	wantEqual(t, "answered before the check", slices.Contains(n.calls, second), false)
 	e.filter = nil
-	e.pass(trioTick)
+	e.pass(tickTime)
 	n.wantAnswer(second, nil)
 }
 
 func TestMemberKeepsDoubtAboutKeysAcrossRestart(t *testing.T) {
-	e := trioStopped(t, "vvv", func(o *trioOptions) { o.disk.KeysDiffer = o.ID == 1 })
+	e := stoppedCluster(t, "vvv", func(o *nodeOptions) { o.disk.KeysDiffer = o.ID == 1 })
 	n := e.add(1)
 	e.wantKeys(replica.KeysDisputed, 1)
 	n.wantAnswer(n.put(), mvcc.ErrKeysDiffer)
 	e.add(2)
 	e.add(3)
-	e.pass(trioTick)
+	e.pass(tickTime)
 	e.wantKeys(replica.KeysEqual, 1, 2, 3)
 }
 
@@ -358,39 +358,39 @@ func TestMemberIgnoresKeyReportsThatWereNotAskedFor(t *testing.T) {
 	report := proto.Ask{Kind: otherDigest, ID: int64(proto.MakeZxid(1, 0)), Value: 1}
 	p := proto.QuorumPacket{Type: proto.PacketAsk, Zxid: -1, Data: report.Append(nil)}
 	for _, without := range []proto.ServerID{1, 2} {
-		e := trioServing(t, "vv", trioWithoutEtcd(without))
+		e := servingCluster(t, "vv", trioWithoutEtcd(without))
 		leader := e.nodes[2]
 		leader.do(func() { leader.Recv(1, p) })
-		e.pass(trioTick)
+		e.pass(tickTime)
 		e.wantKeys(replica.KeysEqual, 3-without)
 		e.wantNoEnd(1, 2)
 	}
 }
 
 func TestMemberExpiresNoLeaseWhileKeysAreDisputed(t *testing.T) {
-	e := trioServing(t, "vvv")
+	e := servingCluster(t, "vvv")
 	leader := e.nodes[3]
 	leader.wantAnswer(leader.propose(&pb.LeaseGrantRequest{ID: 7, TTL: 5}), nil)
 	e.spoil(true, 1, 2)
-	e.pass(5 * trioTick)
-	trioWant(t, "leases", leader.r.Etcd().NumLeases(), 1)
+	e.pass(5 * tickTime)
+	wantEqual(t, "leases", leader.r.Etcd().NumLeases(), 1)
 }
 
 func TestMemberDropsItsObserversBeforeEtcdTransaction(t *testing.T) {
-	e := trioWithMaster(t, func(o *trioOptions) { o.replica.AllEtcd = true })
+	e := trioWithMaster(t, func(o *nodeOptions) { o.replica.AllEtcd = true })
 	master := e.nodes[1]
 	e.nodes[4].frozen = true
 	master.sent = nil
 	master.wantAnswer(master.put(), nil)
 	master.wantDrop(4, "it cannot apply transactions of the etcd API")
-	trioWant(t, "transactions sent to it", master.count(proto.PacketInform, 4), 0)
+	wantEqual(t, "transactions sent to it", master.count(proto.PacketInform, 4), 0)
 }
 
 func TestMemberSendsObserversWithKeysToTheLeader(t *testing.T) {
 	e := trioWithMaster(t)
 	e.nodes[4].frozen = true
 	e.adjust = append(e.adjust, trioWithoutEtcd())
-	e.add(4).DelayElection(trioTick)
+	e.add(4).DelayElection(tickTime)
 	e.settle()
 	e.nodes[1].wantDrop(4, "etcd API")
 }
@@ -403,13 +403,13 @@ func TestMemberPassesOnRenewalsOnlyOfItsObservers(t *testing.T) {
 		p := proto.QuorumPacket{Type: proto.PacketRenew, Zxid: -1, Data: renewal.Append(nil)}
 		master.sent = nil
 		master.do(func() { master.Recv(4, p) })
-		trioWant(t, "requests passed on", master.count(proto.PacketRenew, 3), want)
-		trioWant(t, "answers passed on", master.count(proto.PacketRenew, server), want)
+		wantEqual(t, "requests passed on", master.count(proto.PacketRenew, 3), want)
+		wantEqual(t, "answers passed on", master.count(proto.PacketRenew, server), want)
 	}
 }
 
 func TestMemberRefusesSnapshotThatLacksItsKeys(t *testing.T) {
-	e := trioServing(t, "vvv")
+	e := servingCluster(t, "vvv")
 	n := e.nodes[1]
 	n.wantAnswer(n.put(), nil)
 	n.do(func() {
@@ -421,42 +421,42 @@ func TestMemberRefusesSnapshotThatLacksItsKeys(t *testing.T) {
 }
 
 func TestMemberRefusesSnapshotWithWrongDigest(t *testing.T) {
-	e := trioServing(t, "vvv", func(o *trioOptions) { o.replica.StrictDigest = true })
+	e := servingCluster(t, "vvv", func(o *nodeOptions) { o.replica.StrictDigest = true })
 	n, z := e.nodes[1], proto.MakeZxid(1, 5)
 	loader := n.NewLoader()
 	var tree bytes.Buffer
 	e.must(storage.EncodeSnapshot(&tree, n.r.Image()))
 	e.must(storage.DecodeSnapshot(&tree, loader))
 	loader.SetDigest(z, proto.DigestVersion, 12345)
-	n.do(func() { trioWant(t, "refused", n.SnapshotLoaded(loader, z) != nil, true) })
+	n.do(func() { wantEqual(t, "refused", n.SnapshotLoaded(loader, z) != nil, true) })
 	e.wantNoEnd(1)
 }
 
 func TestMemberWaitsForSnapshotWhileItsDiskAdvances(t *testing.T) {
 	for _, advances := range []bool{false, true} {
-		e := trioStopped(t, "vvo", trioPlain(1, 2, 3), func(o *trioOptions) {
+		e := stoppedCluster(t, "vvo", withoutHeartbeats(1, 2, 3), func(o *nodeOptions) {
 			o.SnapSync, o.SendWindow = true, 1<<20
 		})
 		e.add(1)
 		e.add(2)
-		e.pass(trioTick)
+		e.pass(tickTime)
 		n := e.add(3)
 		e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
 			n.diskHangs = n.diskHangs || (to == 3 && p.Type == proto.PacketSnap)
 			return true
 		}
 		for range 12 {
-			e.pass(trioTick)
+			e.pass(tickTime)
 			if advances {
 				n.do(n.Writing)
 			}
 		}
-		trioWant(t, "has given up", n.hasEnded(), !advances)
+		wantEqual(t, "has given up", n.hasEnded(), !advances)
 	}
 }
 
 func TestMemberTakesCommittedKeysWhileItCatchesUp(t *testing.T) {
-	e := trioServing(t, "vvv")
+	e := servingCluster(t, "vvv")
 	n, leader := e.nodes[1], e.nodes[3]
 	leader.put()
 	n.DelayElection(100)
@@ -466,7 +466,7 @@ func TestMemberTakesCommittedKeysWhileItCatchesUp(t *testing.T) {
 	}
 	leader.put()
 	e.pass(100)
-	trioWant(t, "Serving", n.Serving(), false)
-	trioWant(t, "Full", n.Full(), false)
-	trioWant(t, "revision", n.r.Etcd().Revision(), leader.r.Etcd().Revision())
+	wantEqual(t, "Serving", n.Serving(), false)
+	wantEqual(t, "Full", n.Full(), false)
+	wantEqual(t, "revision", n.r.Etcd().Revision(), leader.r.Etcd().Revision())
 }

@@ -10,34 +10,34 @@ import (
 	"zebu/replica"
 )
 
-func (n *trioNode) reconfigure(joining, leaving string) {
-	n.trio.t.Helper()
+func (n *node) reconfigure(joining, leaving string) {
+	n.cluster.t.Helper()
 	c := n.call(replica.Call{Kind: replica.Reconfigure, Joining: joining, Leaving: leaving})
 	n.wantAnswer(c, nil)
-	trioWant(n.trio.t, "result of the reconfiguration", c.Code, proto.OK)
+	wantEqual(n.cluster.t, "result of the reconfiguration", c.Code, proto.OK)
 }
 
 func TestMemberThatIsReplacedWaitsForItsLearners(t *testing.T) {
 	const observer = "server.3=host3:1:2:observer;3"
 	t.Run("all leave", func(t *testing.T) {
-		e := trioServing(t, "vvv")
+		e := servingCluster(t, "vvv")
 		e.nodes[1].reconfigure(observer, "")
-		trioWant(t, "state", e.nodes[3].State(), proto.Observing)
-		trioWant(t, "ChangesRole afterwards", e.nodes[3].ChangesRole(), false)
+		wantEqual(t, "state", e.nodes[3].State(), proto.Observing)
+		wantEqual(t, "ChangesRole afterwards", e.nodes[3].ChangesRole(), false)
 		e.wantLeader(e.nodes[1].Leader(), 1, 2, 3)
 	})
 	t.Run("one stays", func(t *testing.T) {
-		e := trioServing(t, "vvvo")
+		e := servingCluster(t, "vvvo")
 		old := e.nodes[3]
 		e.nodes[4].frozen = true
 		e.nodes[1].reconfigure(observer, "")
-		trioWant(t, "ChangesRole", old.ChangesRole(), true)
+		wantEqual(t, "ChangesRole", old.ChangesRole(), true)
 		e.pass(300)
 		old.do(func() { old.LinkDown(e.nodes[1].Leader(), io.EOF) }) // does not prolong the wait
-		e.wantAfter("resigns", trioTick/2-300, trioTick/2-300, old.hasEnded)
+		e.wantAfter("resigns", tickTime/2-300, tickTime/2-300, old.hasEnded)
 	})
 	t.Run("the new leader has not left", func(t *testing.T) {
-		e := trioServing(t, "vvv")
+		e := servingCluster(t, "vvv")
 		old := e.nodes[3]
 		e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
 			if p.Type == proto.PacketCommitAndActivate {
@@ -46,32 +46,32 @@ func TestMemberThatIsReplacedWaitsForItsLearners(t *testing.T) {
 			return true
 		}
 		old.reconfigure(observer, "")
-		e.pass(trioTick)
+		e.pass(tickTime)
 		e.wantNoEnd(3)
 	})
 }
 
 func TestMemberRecordsVotersOfEachConfiguration(t *testing.T) {
-	e := trioServing(t, "vvvo")
+	e := servingCluster(t, "vvvo")
 	n := e.nodes[1]
-	trioWant(t, "voters", n.Voting(), replica.Voting{LastVoters: "1 2 3"})
+	wantEqual(t, "voters", n.Voting(), replica.Voting{LastVoters: "1 2 3"})
 	n.reconfigure("", "2")
-	trioWant(t, "voters after a removal", n.Voting(), replica.Voting{LastVoters: "1 3"})
-	trioWant(t, "LastSeen", n.LastSeen(), nil)
+	wantEqual(t, "voters after a removal", n.Voting(), replica.Voting{LastVoters: "1 3"})
+	wantEqual(t, "LastSeen", n.LastSeen(), nil)
 	e.wantNoEnd(1, 3, 4)
 }
 
 func TestMemberSendsNothingToRemovedEtcdMember(t *testing.T) {
 	for _, etcdFlags := range []bool{false, true} {
-		e := trioServing(t, "vvvo", func(o *trioOptions) { o.replica.AllEtcd = etcdFlags })
+		e := servingCluster(t, "vvvo", func(o *nodeOptions) { o.replica.AllEtcd = etcdFlags })
 		leader, removed := e.nodes[3], e.nodes[4]
 		leader.reconfigure("", "4")
-		trioWant(t, "it knows of its removal", removed.Config().Member(4), nil)
+		wantEqual(t, "it knows of its removal", removed.Config().Member(4), nil)
 		leader.sent = nil
 		leader.put()
 		got := leader.count(proto.PacketInform, 4) + leader.count(proto.PacketProposal, 4)
-		trioWant(t, "it gets no data", got == 0, etcdFlags)
-		trioWant(t, "proposals to a member", leader.count(proto.PacketProposal, 1), 1)
+		wantEqual(t, "it gets no data", got == 0, etcdFlags)
+		wantEqual(t, "proposals to a member", leader.count(proto.PacketProposal, 1), 1)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestMemberPromotesOnlyLearnersThatAwaitIt(t *testing.T) {
 		{"vvo", false, true, false},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
-			e := trioStopped(t, c.kinds, func(o *trioOptions) { o.replica.AllEtcd = c.etcdFlags })
+			e := stoppedCluster(t, c.kinds, func(o *nodeOptions) { o.replica.AllEtcd = c.etcdFlags })
 			id := proto.ServerID(len(c.kinds))
 			if c.marks {
 				e.config.Member(id).DeferVote()
@@ -98,10 +98,10 @@ func TestMemberPromotesOnlyLearnersThatAwaitIt(t *testing.T) {
 			for i := range id {
 				e.add(i + 1)
 			}
-			e.pass(2 * trioTick)
+			e.pass(2 * tickTime)
 			e.wantLeader(id-1, e.ids()...)
-			trioWant(t, "it votes", e.nodes[1].Config().Voters().Has(id), c.want)
-			trioWant(t, "it follows", e.nodes[id].State() == proto.Following, c.want)
+			wantEqual(t, "it votes", e.nodes[1].Config().Voters().Has(id), c.want)
+			wantEqual(t, "it follows", e.nodes[id].State() == proto.Following, c.want)
 			if c.kinds == "vo" {
 				e.wantNoEnd(1, 2)
 			}
@@ -109,8 +109,8 @@ func TestMemberPromotesOnlyLearnersThatAwaitIt(t *testing.T) {
 	}
 }
 
-func trioKeeper(without ...proto.ServerID) func(*trioOptions) {
-	return func(o *trioOptions) {
+func trioKeeper(without ...proto.ServerID) func(*nodeOptions) {
+	return func(o *nodeOptions) {
 		o.replica.Znode.Keeper = true
 		for _, id := range without {
 			o.replica.Znode.Keeper = o.replica.Znode.Keeper && id != o.ID
@@ -119,19 +119,19 @@ func trioKeeper(without ...proto.ServerID) func(*trioOptions) {
 }
 
 // keeperClient connects a client that reads Keeper's flags. It reports whether they offer writes.
-func (n *trioNode) keeperClient() (c *replica.Conn, writes bool) {
+func (n *node) keeperClient() (c *replica.Conn, writes bool) {
 	c = n.connect()
 	body := append(proto.AppendStr(nil, proto.KeeperFlagsPath), 0)
 	reply, _ := n.r.Read(c, &replica.Request{Xid: 1, Op: proto.OpGetData, Body: body}, nil)
 	const flagsAt = 4 + 16 + 4 // after the frame's length, the header and the data's length
 	if len(reply) < flagsAt+2 {
-		n.trio.t.Fatalf("server %d: got the reply %x, want Keeper's flags", n.id, reply)
+		n.cluster.t.Fatalf("server %d: got the reply %x, want Keeper's flags", n.id, reply)
 	}
 	flags := proto.KeeperFlags(reply[flagsAt])<<8 | proto.KeeperFlags(reply[flagsAt+1])
 	return c, flags&proto.KeeperWriteFlags != 0
 }
 
-func (e *trio) wantKeeperWrites(when string, want bool, ids ...proto.ServerID) {
+func (e *cluster) wantKeeperWrites(when string, want bool, ids ...proto.ServerID) {
 	e.t.Helper()
 	for _, id := range ids {
 		if _, got := e.nodes[id].keeperClient(); got != want {
@@ -141,22 +141,22 @@ func (e *trio) wantKeeperWrites(when string, want bool, ids ...proto.ServerID) {
 }
 
 func TestMemberOffersKeeperWritesOnceAllVotersAreKnownToHaveThem(t *testing.T) {
-	e := trioStopped(t, "vvvoo", trioKeeper(5))
+	e := stoppedCluster(t, "vvvoo", trioKeeper(5))
 	e.add(2)
 	e.add(3)
 	e.add(5)
-	e.pass(trioTick)
+	e.pass(tickTime)
 	e.wantKeeperWrites("while a voter is unknown", false, 2, 3)
 	e.add(1)
-	e.pass(trioTick)
+	e.pass(tickTime)
 	e.wantKeeperWrites("after it has joined", true, 1, 2, 3)
 	e.add(4)
-	e.pass(trioTick)
+	e.pass(tickTime)
 	e.wantKeeperWrites("after it has joined late", true, 4)
 }
 
 func TestMemberFollowsConfigurationWithKeeperWrites(t *testing.T) {
-	e := trioServing(t, "vvv", trioKeeper(1))
+	e := servingCluster(t, "vvv", trioKeeper(1))
 	n := e.nodes[2]
 	reader, _ := n.keeperClient()
 	e.wantKeeperWrites("while a voter lacks them", false, 2, 3)
@@ -165,54 +165,54 @@ func TestMemberFollowsConfigurationWithKeeperWrites(t *testing.T) {
 
 	writer, _ := n.keeperClient()
 	e.nodes[1].breakLink(3)
-	trioWant(t, "closed while it is an observer", n.hasClosed(writer), false)
+	wantEqual(t, "closed while it is an observer", n.hasClosed(writer), false)
 	e.filter = func(_, _ proto.ServerID, p *proto.QuorumPacket) bool {
 		return p.Type != proto.PacketAck
 	}
 	n.call(replica.Call{Kind: replica.Reconfigure, Joining: "server.1=host1:1:2:participant;3"})
-	trioWant(t, "closed once it is proposed as a voter", n.hasClosed(writer), true)
-	trioWant(t, "a client without the writes is closed", n.hasClosed(reader), false)
+	wantEqual(t, "closed once it is proposed as a voter", n.hasClosed(writer), true)
+	wantEqual(t, "a client without the writes is closed", n.hasClosed(reader), false)
 }
 
 func TestMemberKeepsKeeperClientsWhenUnknownVoterIsAdded(t *testing.T) {
-	e := trioServing(t, "vvv", trioKeeper())
+	e := servingCluster(t, "vvv", trioKeeper())
 	n := e.nodes[1]
 	writer, _ := n.keeperClient()
 	n.reconfigure("server.4=host4:1:2:participant;3", "")
-	trioWant(t, "closed", n.hasClosed(writer), false)
+	wantEqual(t, "closed", n.hasClosed(writer), false)
 	e.wantKeeperWrites("with an unknown voter", false, 1, 2, 3)
 }
 
 func TestMemberClosesKeeperClientsWhenVoterReturnsWithoutDialect(t *testing.T) {
-	e := trioServing(t, "vvv", trioKeeper())
+	e := servingCluster(t, "vvv", trioKeeper())
 	onFollower, _ := e.nodes[2].keeperClient()
 	onLeader, _ := e.nodes[3].keeperClient()
 	e.nodes[1].frozen = true
 	e.adjust = append(e.adjust, trioKeeper(1))
 	e.add(1)
 	e.settle()
-	trioWant(t, "closed on the follower", e.nodes[2].hasClosed(onFollower), true)
-	trioWant(t, "closed on the leader", e.nodes[3].hasClosed(onLeader), true)
-	e.pass(trioTick)
+	wantEqual(t, "closed on the follower", e.nodes[2].hasClosed(onFollower), true)
+	wantEqual(t, "closed on the leader", e.nodes[3].hasClosed(onLeader), true)
+	e.pass(tickTime)
 	e.wantLeader(3, 1, 2, 3)
 }
 
 func TestMemberThatIsReplacedWaitsForNewLeaderFirst(t *testing.T) {
-	e := trioServing(t, "vvvo")
+	e := servingCluster(t, "vvvo")
 	old := e.nodes[3]
 	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
 		return p.Type != proto.PacketCommitAndActivate
 	}
 	old.reconfigure("server.3=host3:1:2:observer;3", "") // only the observer learns of the commit
-	e.pass(trioTick)
-	trioWant(t, "the observer has left", e.nodes[4].hasEnded(), true)
+	e.pass(tickTime)
+	wantEqual(t, "the observer has left", e.nodes[4].hasEnded(), true)
 	e.wantNoEnd(3)
 }
 
 func TestMemberDropsDelayOfElectionThatReconfigurationSaves(t *testing.T) {
-	e := trioServing(t, "vvvo")
+	e := servingCluster(t, "vvvo")
 	n := e.nodes[4]
-	n.DelayElection(trioTick)
+	n.DelayElection(tickTime)
 	e.nodes[3].reconfigure("server.4=host4:1:2:participant;3", "")
 	e.wantLeader(3, 4)
 	n.breakLink(3)
@@ -220,7 +220,7 @@ func TestMemberDropsDelayOfElectionThatReconfigurationSaves(t *testing.T) {
 }
 
 func TestMemberContinuesAfterConfigurationThatItCannotParse(t *testing.T) {
-	e := trioServing(t, "vvvo")
+	e := servingCluster(t, "vvvo")
 	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
 		if to == 1 && p.Type == proto.PacketNewLeader {
 			p.Data = []byte("server.1=no address")
@@ -231,5 +231,5 @@ func TestMemberContinuesAfterConfigurationThatItCannotParse(t *testing.T) {
 	before := n.Config().String()
 	n.breakLink(3)
 	e.wantLeader(3, 1)
-	trioWant(t, "configuration", n.Config().String(), before)
+	wantEqual(t, "configuration", n.Config().String(), before)
 }

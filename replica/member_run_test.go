@@ -15,7 +15,7 @@ var errTrioIO = errors.New("the operation has failed")
 
 // trioFailingIO fails the first operation of one kind that has something to do.
 type trioFailingIO struct {
-	trioIO
+	nodeIO
 	kind   string
 	failed bool
 	later  int // operations after the failure
@@ -31,56 +31,56 @@ func (o *trioFailingIO) try(kind string, size int, operation func() error) error
 	return operation()
 }
 
-func (o *trioFailingIO) Deliver() error { return o.try("Deliver", 1, o.trioIO.Deliver) }
+func (o *trioFailingIO) Deliver() error { return o.try("Deliver", 1, o.nodeIO.Deliver) }
 
 func (o *trioFailingIO) ServeObservers() error {
-	return o.try("ServeObservers", 1, o.trioIO.ServeObservers)
+	return o.try("ServeObservers", 1, o.nodeIO.ServeObservers)
 }
 
 func (o *trioFailingIO) Write(w []zab.Write) error {
-	return o.try("Write", len(w), func() error { return o.trioIO.Write(w) })
+	return o.try("Write", len(w), func() error { return o.nodeIO.Write(w) })
 }
 
 func (o *trioFailingIO) SendNotifications(m []election.Message) error {
-	return o.try("SendNotifications", len(m), func() error { return o.trioIO.SendNotifications(m) })
+	return o.try("SendNotifications", len(m), func() error { return o.nodeIO.SendNotifications(m) })
 }
 
 func (o *trioFailingIO) SendMessages(m []zab.Message) error {
-	return o.try("SendMessages", len(m), func() error { return o.trioIO.SendMessages(m) })
+	return o.try("SendMessages", len(m), func() error { return o.nodeIO.SendMessages(m) })
 }
 
 func (o *trioFailingIO) CloseLink(d zab.Drop) error {
-	return o.try("CloseLink", 1, func() error { return o.trioIO.CloseLink(d) })
+	return o.try("CloseLink", 1, func() error { return o.nodeIO.CloseLink(d) })
 }
 
 func (o *trioFailingIO) QueryLog(q zab.LogQuery) error {
-	return o.try("QueryLog", 1, func() error { return o.trioIO.QueryLog(q) })
+	return o.try("QueryLog", 1, func() error { return o.nodeIO.QueryLog(q) })
 }
 
 func (o *trioFailingIO) SetConfig(c *quorum.Config) error {
-	return o.try("SetConfig", 1, func() error { return o.trioIO.SetConfig(c) })
+	return o.try("SetConfig", 1, func() error { return o.nodeIO.SetConfig(c) })
 }
 
 func (o *trioFailingIO) SetRole(r *replica.Role) error {
-	return o.try("SetRole", 1, func() error { return o.trioIO.SetRole(r) })
+	return o.try("SetRole", 1, func() error { return o.nodeIO.SetRole(r) })
 }
 
 func TestMemberStopsAtFirstErrorOfItsIO(t *testing.T) {
-	fail := func(n *trioNode, kind string) *trioFailingIO {
-		io := &trioFailingIO{trioIO: trioIO{n}, kind: kind}
+	fail := func(n *node, kind string) *trioFailingIO {
+		io := &trioFailingIO{nodeIO: nodeIO{n}, kind: kind}
 		n.io, n.mayFail = io, true
 		return io
 	}
 	want := func(io *trioFailingIO) {
 		t.Helper()
-		trioWant(t, io.kind+": error of Run", io.n.failure, errTrioIO)
-		trioWant(t, io.kind+": operations after the error", io.later, 0)
+		wantEqual(t, io.kind+": error of Run", io.n.failure, errTrioIO)
+		wantEqual(t, io.kind+": operations after the error", io.later, 0)
 	}
 	for _, kind := range []string{
 		"Deliver", "ServeObservers", "Write", "SendNotifications", "SendMessages", "SetConfig",
 		"SetRole",
 	} {
-		e := trioStopped(t, "vv", func(o *trioOptions) { o.ObserverCache = 1 << 20 })
+		e := stoppedCluster(t, "vv", func(o *nodeOptions) { o.ObserverCache = 1 << 20 })
 		io := fail(e.add(1), kind)
 		e.add(2)
 		e.settle()
@@ -88,7 +88,7 @@ func TestMemberStopsAtFirstErrorOfItsIO(t *testing.T) {
 	}
 	// The leader asks its log for a new learner, takes an image, and drops it when it is silent.
 	for _, kind := range []string{"QueryLog", "Deliver", "CloseLink"} {
-		e := trioStopped(t, "vvo", func(o *trioOptions) {
+		e := stoppedCluster(t, "vvo", func(o *nodeOptions) {
 			o.LogSync, o.disk.Log = true, zab.NewCommitLog(1)
 		})
 		e.add(1)
@@ -101,13 +101,13 @@ func TestMemberStopsAtFirstErrorOfItsIO(t *testing.T) {
 		observer := e.add(3)
 		e.settle()
 		observer.frozen = true
-		e.await(7*trioTick, func() bool { return io.failed })
+		e.await(7*tickTime, func() bool { return io.failed })
 		want(io)
 	}
 }
 
 func TestMemberStopsAtTransactionThatItCannotApply(t *testing.T) {
-	e := trioServing(t, "vvv")
+	e := servingCluster(t, "vvv")
 	n := e.nodes[1]
 	n.mayFail = true
 	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
@@ -117,11 +117,11 @@ func TestMemberStopsAtTransactionThatItCannotApply(t *testing.T) {
 		return true
 	}
 	e.nodes[3].connect()
-	trioWant(t, "Run has failed", n.failure != nil, true)
+	wantEqual(t, "Run has failed", n.failure != nil, true)
 }
 
 func TestMemberIgnoresSnapshotAfterItsRole(t *testing.T) {
-	n := trioStopped(t, "vvv").add(1)
-	n.do(func() { trioWant(t, "error", n.SnapshotLoaded(n.NewLoader(), 5), nil) })
-	trioWant(t, "applied", n.r.Applied(), 0)
+	n := stoppedCluster(t, "vvv").add(1)
+	n.do(func() { wantEqual(t, "error", n.SnapshotLoaded(n.NewLoader(), 5), nil) })
+	wantEqual(t, "applied", n.r.Applied(), 0)
 }

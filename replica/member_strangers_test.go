@@ -8,15 +8,15 @@ import (
 	"zebu/replica"
 )
 
-// hearStranger passes in a vote of a server with another history.
-func (n *trioNode) hearStranger(id proto.ServerID) {
+// recvForeignVote passes in a vote of a server with another history.
+func (n *node) recvForeignVote(id proto.ServerID) {
 	v := proto.Notification{State: proto.Looking, Leader: id, Zxid: proto.MakeZxid(9, 1)}
 	v.History = proto.SenderHistory{Exists: true, Origin: proto.MakeZxid(9, 0)}
-	n.do(func() { n.trio.must(n.HandleNotification(id, &v)) })
+	n.do(func() { n.cluster.must(n.HandleNotification(id, &v)) })
 }
 
 func TestMemberAnswersStrangerOnceInSecond(t *testing.T) {
-	e := trioServing(t, "v", trioPlain(1))
+	e := servingCluster(t, "v", withoutHeartbeats(1))
 	n := e.nodes[1]
 	n.connect()
 	for _, step := range []struct {
@@ -25,47 +25,47 @@ func TestMemberAnswersStrangerOnceInSecond(t *testing.T) {
 	}{{0, 1}, {999, 0}, {1, 1}, {500, 0}} {
 		e.pass(step.after)
 		n.notifications = nil
-		n.hearStranger(7)
-		trioWant(t, "answers", len(n.notifications), step.want)
+		n.recvForeignVote(7)
+		wantEqual(t, "answers", len(n.notifications), step.want)
 	}
 }
 
 func TestMemberForgetsStrangers(t *testing.T) {
-	e := trioServing(t, "v", trioPlain(1))
+	e := servingCluster(t, "v", withoutHeartbeats(1))
 	n := e.nodes[1]
 	n.connect()
 	for _, id := range []proto.ServerID{9, 7, 8} {
-		n.hearStranger(id)
+		n.recvForeignVote(id)
 	}
-	trioWant(t, "exclusions", n.Exclusions(), replica.Exclusions{Strangers: "7 8 9"})
+	wantEqual(t, "exclusions", n.Exclusions(), replica.Exclusions{Strangers: "7 8 9"})
 	n.do(func() { n.PeerUp(8) })
-	trioWant(t, "strangers after a new connection", n.Exclusions().Strangers, "7 9")
-	e.pass(trioTick)
-	n.hearStranger(9)
+	wantEqual(t, "strangers after a new connection", n.Exclusions().Strangers, "7 9")
+	e.pass(tickTime)
+	n.recvForeignVote(9)
 	const memory = 2 * election.DefaultMaxNotification
-	e.wantAfter("forgets the silent one", memory-trioTick, memory-trioTick,
+	e.wantAfter("forgets the silent one", memory-tickTime, memory-tickTime,
 		func() bool { return n.Exclusions().Strangers == "9" })
 }
 
 func TestMemberRemembersLimitedNumberOfStrangers(t *testing.T) {
-	e := trioServing(t, "v", trioPlain(1))
+	e := servingCluster(t, "v", withoutHeartbeats(1))
 	n := e.nodes[1]
 	n.connect()
 	for id := range proto.ServerID(258) {
-		n.hearStranger(id + 10)
+		n.recvForeignVote(id + 10)
 	}
-	trioWant(t, "strangers", replica.ParseIDs(n.Exclusions().Strangers).Len(), 256)
+	wantEqual(t, "strangers", replica.ParseIDs(n.Exclusions().Strangers).Len(), 256)
 	e.pass(1000)
 	n.notifications = nil
-	n.hearStranger(10)
-	trioWant(t, "answers to a known one", len(n.notifications), 1)
+	n.recvForeignVote(10)
+	wantEqual(t, "answers to a known one", len(n.notifications), 1)
 }
 
 func TestMemberIgnoresHeartbeatsOfStrangers(t *testing.T) {
-	e := trioServing(t, "vvv")
+	e := servingCluster(t, "vvv")
 	n := e.nodes[1]
 	n.connect()
-	n.hearStranger(2)
+	n.recvForeignVote(2)
 	h := e.nodes[2].lastHeartbeat(1)
 	h.Ended = proto.Leadership{Leader: 3, Epoch: 1}
 	n.do(func() { n.HandleHeartbeat(2, &h) })
@@ -74,22 +74,22 @@ func TestMemberIgnoresHeartbeatsOfStrangers(t *testing.T) {
 
 func TestMemberReadsNoVotersFromDamagedList(t *testing.T) {
 	for text, want := range map[string]string{"3 1 2": "1 2 3", "1 x 2": "", "1,2": "", "": ""} {
-		trioWant(t, "ids in "+text, replica.FormatIDs(replica.ParseIDs(text).IDs()...), want)
+		wantEqual(t, "ids in "+text, replica.FormatIDs(replica.ParseIDs(text).IDs()...), want)
 	}
 }
 
 func TestMemberStopsServingReadsWhenItsEnsembleIsReplaced(t *testing.T) {
-	e := trioStopped(t, "vvv", func(o *trioOptions) {
+	e := stoppedCluster(t, "vvv", func(o *nodeOptions) {
 		o.ReadOnly, o.disk.AcceptedEpoch, o.disk.CurrentEpoch = true, 2, 2
 	})
 	n := e.add(1)
-	e.await(2*trioTick, n.ReadOnly)
+	e.await(2*tickTime, n.ReadOnly)
 	c := n.connect()
 	v := proto.Notification{State: proto.Leading, Leader: 2, Zxid: proto.MakeZxid(9, 1)}
 	v.History = proto.SenderHistory{Exists: true, Serving: true, Origin: proto.MakeZxid(9, 0)}
 	n.do(func() { e.must(n.HandleNotification(2, &v)) })
-	trioWant(t, "the client is closed", n.hasClosed(c), true)
-	e.pass(2 * trioTick)
-	trioWant(t, "ReadOnly", n.ReadOnly(), false)
-	trioWant(t, "exclusions", n.Exclusions(), replica.Exclusions{Superseded: true, SupersededBy: 2})
+	wantEqual(t, "the client is closed", n.hasClosed(c), true)
+	e.pass(2 * tickTime)
+	wantEqual(t, "ReadOnly", n.ReadOnly(), false)
+	wantEqual(t, "exclusions", n.Exclusions(), replica.Exclusions{Superseded: true, SupersededBy: 2})
 }

@@ -51,30 +51,30 @@ func TestAnswersToReads(t *testing.T) {
 	}
 	c.IDs = []proto.ID{{Scheme: "ip", ID: "::1"}, {Scheme: "digest", ID: "v:secret"}}
 	f.checkReads(c, []readCase{
-		{proto.OpExists, looking("/n"), proto.OK, st},
-		{proto.OpExists, watching("/n\x00"), proto.ErrBadArguments, nil},
-		{proto.OpGetData, looking("/n"), proto.OK, joined(data, st)},
-		{proto.OpGetData, watching("/none"), proto.ErrNoNode, nil},
-		{proto.OpGetData, watching("/s"), proto.ErrNoAuth, nil},
-		{proto.OpGetChildren, looking("/n"), proto.OK, stringList("e")},
-		{proto.OpGetChildren2, looking("/n"), proto.OK, joined(stringList("e"), st)},
-		{proto.OpGetACL, looking("/none"), proto.ErrNoNode, nil},
-		{proto.OpGetACL, looking("/s"), proto.ErrNoAuth, nil},
-		{proto.OpGetACL, looking("/shared"), proto.OK, aclOf("/shared", masked)},
-		{proto.OpGetACL, looking("/admin"), proto.OK, aclOf("/admin", admin.ACL)},
-		{proto.OpGetAllChildrenNumber, looking("/n"), proto.OK, number(1)},
-		{proto.OpGetAllChildrenNumber, looking("/none"), proto.ErrNoNode, nil},
-		{proto.OpGetAllChildrenNumber, looking("/s"), proto.ErrNoAuth, nil},
-		{proto.OpGetEphemerals, looking(""), proto.OK, stringList("/n/e")},
-		{proto.OpGetEphemerals, looking("/n"), proto.OK, stringList("/n/e")},
-		{proto.OpGetEphemerals, looking("/s"), proto.OK, stringList()},
+		{proto.OpExists, readOf("/n"), proto.OK, st},
+		{proto.OpExists, watchOf("/n\x00"), proto.ErrBadArguments, nil},
+		{proto.OpGetData, readOf("/n"), proto.OK, joined(data, st)},
+		{proto.OpGetData, watchOf("/none"), proto.ErrNoNode, nil},
+		{proto.OpGetData, watchOf("/s"), proto.ErrNoAuth, nil},
+		{proto.OpGetChildren, readOf("/n"), proto.OK, stringList("e")},
+		{proto.OpGetChildren2, readOf("/n"), proto.OK, joined(stringList("e"), st)},
+		{proto.OpGetACL, readOf("/none"), proto.ErrNoNode, nil},
+		{proto.OpGetACL, readOf("/s"), proto.ErrNoAuth, nil},
+		{proto.OpGetACL, readOf("/shared"), proto.OK, aclOf("/shared", masked)},
+		{proto.OpGetACL, readOf("/admin"), proto.OK, aclOf("/admin", admin.ACL)},
+		{proto.OpGetAllChildrenNumber, readOf("/n"), proto.OK, number(1)},
+		{proto.OpGetAllChildrenNumber, readOf("/none"), proto.ErrNoNode, nil},
+		{proto.OpGetAllChildrenNumber, readOf("/s"), proto.ErrNoAuth, nil},
+		{proto.OpGetEphemerals, readOf(""), proto.OK, stringList("/n/e")},
+		{proto.OpGetEphemerals, readOf("/n"), proto.OK, stringList("/n/e")},
+		{proto.OpGetEphemerals, readOf("/s"), proto.OK, stringList()},
 		{proto.OpWhoAmI, encoded{}, proto.OK, &proto.WhoAmIResponse{ClientInfo: []proto.ClientInfo{
 			{AuthScheme: "ip", User: "::1"}, {AuthScheme: "digest", User: "v"},
 		}}},
 		{
 			proto.OpMultiRead,
-			multiOf(opHeader(proto.OpGetData), looking("/s"),
-				opHeader(proto.OpGetChildren), watching("/n")),
+			multiOf(opHeader(proto.OpGetData), readOf("/s"),
+				opHeader(proto.OpGetChildren), watchOf("/n")),
 			proto.OK,
 			multiOf(failedOp(proto.ErrNoAuth), opHeader(proto.OpGetChildren), stringList("e")),
 		},
@@ -90,11 +90,11 @@ func TestMalformedReadsAreRefused(t *testing.T) {
 		cases = append(cases, readCase{op, body, proto.ErrMarshalling, nil})
 	}
 	for op, body := range map[proto.OpCode]encodable{
-		proto.OpGetData:              watching("/"),
+		proto.OpGetData:              watchOf("/"),
 		proto.OpGetACL:               &proto.PathRequest{Path: "/"},
 		proto.OpGetAllChildrenNumber: &proto.PathRequest{Path: "/"},
 		proto.OpGetEphemerals:        &proto.PathRequest{Path: "/"},
-		proto.OpMultiRead:            multiOf(opHeader(proto.OpGetData), looking("/")),
+		proto.OpMultiRead:            multiOf(opHeader(proto.OpGetData), readOf("/")),
 		proto.OpAddWatch:             &proto.AddWatchRequest{Path: "/"},
 		proto.OpCheckWatches:         &proto.PathWatcherType{Path: "/", Type: proto.WatcherAny},
 		proto.OpSetWatches:           &proto.SetWatches{DataWatches: []string{"/"}},
@@ -105,7 +105,7 @@ func TestMalformedReadsAreRefused(t *testing.T) {
 			add(op, whole[:n])
 		}
 	}
-	add(proto.OpMultiRead, multiOf(opHeader(proto.OpExists), looking("/")))
+	add(proto.OpMultiRead, multiOf(opHeader(proto.OpExists), readOf("/")))
 	add(proto.OpAddWatch, &proto.AddWatchRequest{Path: "/", Mode: 2})
 	add(proto.OpCheckWatches, &proto.PathWatcherType{Path: "/", Type: 0})
 	add(proto.OpRemoveWatches, &proto.PathWatcherType{Path: "/", Type: 6})
@@ -123,9 +123,9 @@ func TestWatchesAreCheckedAndRemovedByType(t *testing.T) {
 		body encodable
 		kind proto.WatcherType
 	}{
-		{proto.OpGetChildren, watching("/"), proto.WatcherChildren},
-		{proto.OpGetChildren2, watching("/"), proto.WatcherChildren},
-		{proto.OpExists, watching("/"), proto.WatcherData},
+		{proto.OpGetChildren, watchOf("/"), proto.WatcherChildren},
+		{proto.OpGetChildren2, watchOf("/"), proto.WatcherChildren},
+		{proto.OpExists, watchOf("/"), proto.WatcherData},
 		{proto.OpAddWatch, persistent, proto.WatcherPersistent},
 		{proto.OpAddWatch, recursive, proto.WatcherPersistentRecursive},
 		{
@@ -173,7 +173,7 @@ func TestAnswerSizeIsEstimated(t *testing.T) {
 		{proto.OpMultiRead, "/n", maxMultiRead},
 		{proto.OpExists, "/n", 7},
 	} {
-		got := f.r.AnswerSize(&Request{Op: tt.op, Body: joined(looking(tt.path))})
+		got := f.r.AnswerSize(&Request{Op: tt.op, Body: joined(readOf(tt.path))})
 		f.equal(tt.op.String()+" "+tt.path, got, tt.want)
 	}
 }
@@ -188,16 +188,16 @@ func TestReadChildrenAnswersLikeRead(t *testing.T) {
 		handled bool
 		watches int
 	}{
-		{c, Request{Op: proto.OpGetChildren, Body: joined(looking("/none"))}, false, 0},
-		{c, Request{Op: proto.OpGetChildren, Body: joined(watching("/s/s"))}, false, 0},
-		{c, Request{Op: proto.OpGetChildren, Body: joined(watching("/n"))[:6]}, false, 0},
-		{c, Request{Op: proto.OpGetChildren, Body: joined(watching("/n")), Refuse: -1}, false, 0},
-		{closed, Request{Op: proto.OpGetChildren, Body: joined(watching("/n"))}, false, 0},
+		{c, Request{Op: proto.OpGetChildren, Body: joined(readOf("/none"))}, false, 0},
+		{c, Request{Op: proto.OpGetChildren, Body: joined(watchOf("/s/s"))}, false, 0},
+		{c, Request{Op: proto.OpGetChildren, Body: joined(watchOf("/n"))[:6]}, false, 0},
+		{c, Request{Op: proto.OpGetChildren, Body: joined(watchOf("/n")), Refuse: -1}, false, 0},
+		{closed, Request{Op: proto.OpGetChildren, Body: joined(watchOf("/n"))}, false, 0},
 		{c, Request{Op: proto.OpFilteredList, Body: listing("/n", allChildren)}, false, 0},
 		{k, Request{Op: proto.OpFilteredList, Body: listing("/n", ephemeralChildren)}, false, 0},
 		{k, Request{Op: proto.OpFilteredList, Body: listing("/n", allChildren)}, true, 0},
-		{c, Request{Op: proto.OpGetChildren, Body: joined(looking("/n"))}, true, 0},
-		{c, Request{Xid: 3, Op: proto.OpGetChildren2, Body: joined(watching("/n"))}, true, 1},
+		{c, Request{Op: proto.OpGetChildren, Body: joined(readOf("/n"))}, true, 0},
+		{c, Request{Xid: 3, Op: proto.OpGetChildren2, Body: joined(watchOf("/n"))}, true, 1},
 	} {
 		reply := f.r.ReadChildren(tt.c, &tt.req)
 		watches := f.r.Watches().Stats().Child.Watches
@@ -215,11 +215,11 @@ func TestReadChildrenAnswersLikeRead(t *testing.T) {
 func TestWatchesAreCountedForTheLimit(t *testing.T) {
 	f, k := dialectFixture(t)
 	c := f.connect("a")
-	f.read(c, proto.OpExists, watching("/has"))
+	f.read(c, proto.OpExists, watchOf("/has"))
 	many := multiOf(opHeader(proto.OpListRecursive), &proto.PathVersion{Path: "/"},
-		opHeader(proto.OpFilteredList), watching("/a"), encoded{0},
-		opHeader(proto.OpListWithData), watching("/a"), encoded{0, 0, 0},
-		opHeader(proto.OpGetData), watching("/a"))
+		opHeader(proto.OpFilteredList), watchOf("/a"), encoded{0},
+		opHeader(proto.OpListWithData), watchOf("/a"), encoded{0, 0, 0},
+		opHeader(proto.OpGetData), watchOf("/a"))
 	endAsRead := &proto.MultiHeader{Op: proto.OpGetData, Done: true}
 	one := []string{"/has"}
 	all := &proto.SetWatches2{DataWatches: one, ExistWatches: []string{"/b"}, ChildWatches: one}
@@ -231,18 +231,18 @@ func TestWatchesAreCountedForTheLimit(t *testing.T) {
 		demand Demand
 		adds   int
 	}{
-		{c, proto.OpGetData, looking("/a"), Demand{1, 0}, 0},
-		{c, proto.OpGetData, watching("/has"), Demand{1, 1}, 0},
-		{c, proto.OpExists, watching("/has"), Demand{1, 1}, 0},
-		{c, proto.OpGetChildren, watching("/has"), Demand{1, 1}, 1},
-		{c, proto.OpSetData, watching("/a"), Demand{1, 0}, 0},
+		{c, proto.OpGetData, readOf("/a"), Demand{1, 0}, 0},
+		{c, proto.OpGetData, watchOf("/has"), Demand{1, 1}, 0},
+		{c, proto.OpExists, watchOf("/has"), Demand{1, 1}, 0},
+		{c, proto.OpGetChildren, watchOf("/has"), Demand{1, 1}, 1},
+		{c, proto.OpSetData, watchOf("/a"), Demand{1, 0}, 0},
 		{c, proto.OpAddWatch, &proto.AddWatchRequest{Path: "/has"}, Demand{1, 2}, 1},
 		{c, proto.OpAddWatch, &proto.AddWatchRequest{Path: "/has", Mode: 1}, Demand{1, 1}, 0},
 		{c, proto.OpSetWatches2, all, Demand{1, 6}, 5},
 		{c, proto.OpSetWatches, joined(&proto.Stat{Mzxid: 5<<32 | 999})[:16], Demand{1, 0}, 0},
 		{c, proto.OpMulti, multiOf(), Demand{1, 0}, 0},
 		{c, proto.OpMultiRead, multiOf(), Demand{1, 0}, 0},
-		{c, proto.OpMultiRead, joined(endAsRead, watching("/a")), Demand{1, 0}, 0},
+		{c, proto.OpMultiRead, joined(endAsRead, watchOf("/a")), Demand{1, 0}, 0},
 		{c, proto.OpMultiRead, many, Demand{4, 3}, 0},
 		{k, proto.OpMultiRead, many, Demand{4, 3}, 2},
 	} {
@@ -252,7 +252,7 @@ func TestWatchesAreCountedForTheLimit(t *testing.T) {
 			t.Errorf("%d: got %+v and %d new, want %+v and %d", i, got, adds, tt.demand, tt.adds)
 		}
 	}
-	req := &Request{Op: proto.OpGetData, Body: joined(watching("/a"))}
+	req := &Request{Op: proto.OpGetData, Body: joined(watchOf("/a"))}
 	has, _ := f.r.CountWatches(c, req)
 	f.equal("watches", has, 1)
 	f.equal("listed watches", len(f.r.SessionWatches(c.Session, 5)), 1)
@@ -265,7 +265,7 @@ func TestWatchesAreCountedForTheLimit(t *testing.T) {
 func TestThrottledMultiHasResults(t *testing.T) {
 	f := newFixture(t)
 	c := f.connect("a")
-	two := multiOf(opHeader(proto.OpSetData), setting("/"), opHeader(proto.OpSetData), setting("/"))
+	two := multiOf(opHeader(proto.OpSetData), setDataOf("/"), opHeader(proto.OpSetData), setDataOf("/"))
 	const throttled = proto.ErrAPIError
 	for _, tt := range []struct {
 		req  Request

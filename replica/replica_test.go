@@ -25,24 +25,7 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	f := &fixture{
-		t: t,
-		r: New(Options{
-			ServerID:          1,
-			Tick:              1000,
-			MinSessionTimeout: 2000,
-			MaxSessionTimeout: 20000,
-			ReapInterval:      60000,
-			ReapPerCheck:      100,
-			StrictDigest:      true,
-		}),
-	}
-	f.advance(1)
-	if err := f.r.Lead(); err != nil {
-		t.Fatal(err)
-	}
-	f.r.LendLog(&f.log)
-	return f
+	return standaloneFixture(t, nil)
 }
 
 func (f *fixture) advance(d proto.Millis) {

@@ -9,9 +9,9 @@ import (
 func TestRequestsAreAnsweredOnceAcrossLeaders(t *testing.T) {
 	f := failoverFixture(t, nil)
 	c, w := f.connect("a"), f.connect("w")
-	f.read(w, proto.OpExists, watching("/found"))
+	f.read(w, proto.OpExists, watchOf("/found"))
 	f.submit(c, 1, proto.OpSync, &proto.PathRequest{Path: "/"})
-	f.submit(c, 2, proto.OpExists, looking("/found"))
+	f.submit(c, 2, proto.OpExists, readOf("/found"))
 	f.submit(c, 3, proto.OpCreate, create("/found", 0))
 	f.submit(c, 4, proto.OpCreate, create("/lost", 0))
 	f.want(f.endRole(1))
@@ -19,7 +19,7 @@ func TestRequestsAreAnsweredOnceAcrossLeaders(t *testing.T) {
 	body := create("/late", 0).Append(nil)
 	f.r.Submit(c, &Request{Xid: 5, Op: proto.OpCreate, Body: body})
 	clear(body)
-	f.submit(c, 6, proto.OpExists, looking("/late"))
+	f.submit(c, 6, proto.OpExists, readOf("/late"))
 	f.submit(c, 7, proto.OpSync, &proto.PathRequest{Path: "/s"})
 	f.want(f.commit())
 	f.want(f.checkAt(500))
@@ -54,7 +54,7 @@ func TestNewLeaderIsAskedForLeasesAtOnce(t *testing.T) {
 	old := f.requestLeases()
 	f.r.Touch(a, f.now)
 	f.endRole(0)
-	f.submit(a, 1, proto.OpExists, looking("/"))
+	f.submit(a, 1, proto.OpExists, readOf("/"))
 	f.commit()
 	f.want(f.grantLeases(old))
 	f.leadAgain()
@@ -117,7 +117,7 @@ func TestUncommittedWriteIsNotAudited(t *testing.T) {
 	c := f.connect("a")
 	f.submit(c, 1, proto.OpCreate, create("/n", 0))
 	f.endRole(1)
-	f.want(f.during(func() { f.r.Disconnect(c) }))
+	f.want(f.sentDuring(func() { f.r.Disconnect(c) }))
 	f.want(f.leadAgain())
 }
 
@@ -127,7 +127,7 @@ func TestHeldWriteIsNotSentWithoutAudit(t *testing.T) {
 	f.advance(answerTime + 1)
 	f.submit(c, 1, proto.OpCreate, create("/n", 0))
 	f.want(f.commit())
-	f.want(f.during(func() { f.r.Disconnect(c) }))
+	f.want(f.sentDuring(func() { f.r.Disconnect(c) }))
 }
 
 func TestOnlyItsOwnTransactionAnswersAKeptWrite(t *testing.T) {
@@ -139,7 +139,7 @@ func TestOnlyItsOwnTransactionAnswersAKeptWrite(t *testing.T) {
 		unsent bool
 	}{
 		{"another xid", 2, proto.OpCreate, create("/other", 0), false},
-		{"another operation", 1, proto.OpSetData, setting("/"), false},
+		{"another operation", 1, proto.OpSetData, setDataOf("/"), false},
 		{"not sent yet", 1, proto.OpCreate, create("/other", 0), true},
 	} {
 		f := failoverFixture(t, nil)
@@ -171,7 +171,7 @@ func TestMovedSessionDoesNotOutlastTheEpoch(t *testing.T) {
 		}
 		claim := proto.ForwardedRequest{Session: c.Session, Op: proto.OpMulti, Body: multiOf()}
 		if !moved { // a late write from a server that the client has left
-			claim.Body = multiOf(opHeader(proto.OpSetData), setting("/"))
+			claim.Body = multiOf(opHeader(proto.OpSetData), setDataOf("/"))
 		}
 		f.ok(f.r.planForwarded(-1, &claim, nil))
 		f.want(f.commit())
@@ -267,7 +267,7 @@ func TestClientsAreNotKeptWithoutFastFailover(t *testing.T) {
 func TestPostponedChangesAreReportedOnceAndIntact(t *testing.T) {
 	for _, f := range []*fixture{failoverFixture(t, nil), leaderFixture(t, nil)} {
 		c := f.connect("a")
-		f.submit(c, 1, proto.OpSetData, setting("/"))
+		f.submit(c, 1, proto.OpSetData, setDataOf("/"))
 		f.commit()
 		f.submit(c, 2, proto.OpSetACL, &proto.SetACLRequest{Path: "/", ACL: openACL, Version: -1})
 		txn := f.log.txns[0]
@@ -328,7 +328,7 @@ func TestKeptSyncWaitsForTheNextLeader(t *testing.T) {
 	f.submit(c, 1, proto.OpCreate, create("/n", 0))
 	txn := f.log.txns[0]
 	f.endRole(0)
-	f.submit(c, 2, proto.OpSync, looking("/"))
+	f.submit(c, 2, proto.OpSync, readOf("/"))
 	f.ok(f.r.Apply(txn))
 	f.ok(f.r.Apply(joined(&proto.TxnHeader{Zxid: 3, Type: proto.OpError}, number(0))))
 	f.want(f.leadAgain(), "a: reply 1 OK 0x2")
@@ -337,7 +337,7 @@ func TestKeptSyncWaitsForTheNextLeader(t *testing.T) {
 
 func TestKeptMultiIsNotTakenForAClaim(t *testing.T) {
 	f := failoverFixture(t, nil)
-	f.submit(f.connect("a"), 1, proto.OpMulti, multiOf(opHeader(proto.OpSetData), setting("/")))
+	f.submit(f.connect("a"), 1, proto.OpMulti, multiOf(opHeader(proto.OpSetData), setDataOf("/")))
 	f.endRole(0)
 	f.leadAgain()
 	f.want(f.commit(), "a: reply 1 OK 0x100000001")

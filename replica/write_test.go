@@ -14,12 +14,12 @@ func TestQueuedRequestEndsTheConnection(t *testing.T) {
 	c := f.connect("a")
 	f.submit(c, 1, proto.OpCreate, create("/n", 0))
 	f.submit(c, 2, 999, nil)
-	f.submit(c, 3, proto.OpExists, looking("/n"))
-	f.submit(c, 4, proto.OpSetData, setting("/n"))
+	f.submit(c, 3, proto.OpExists, readOf("/n"))
+	f.submit(c, 4, proto.OpSetData, setDataOf("/n"))
 	f.want(f.commit(), "a: reply 1 OK 0x2", "a: reply 2 UNIMPLEMENTED "+proto.Zxid(-1).String(),
 		"a: close")
 	f.equal("connection in the slot", f.r.ConnOf(c.ID), (*Conn)(nil))
-	f.submit(c, 5, proto.OpSetData, setting("/n"))
+	f.submit(c, 5, proto.OpSetData, setDataOf("/n"))
 	f.equal("writes of a closed connection", len(f.log.txns), 0)
 	f.resume("b", c.Session)
 	f.want(f.sent(), "b"+accepted)
@@ -30,7 +30,7 @@ func TestRefusedRequestsKeepTheirPlace(t *testing.T) {
 	c := f.connect("a")
 	f.submit(c, 1, proto.OpCreate, create("/n", 0))
 	for i, op := range []proto.OpCode{proto.OpSetData, proto.OpSync, proto.OpGetData} {
-		body := setting("/n").Append(nil)
+		body := setDataOf("/n").Append(nil)
 		f.r.Submit(c, &Request{Xid: int32(2 + i), Op: op, Body: body, Refuse: proto.ErrNoAuth})
 	}
 	f.submit(c, 5, proto.OpSync, encoded{0})
@@ -43,7 +43,7 @@ func TestWaitingRequestsDoNotUseTheCallersBuffer(t *testing.T) {
 	c := f.connect("a")
 	f.submit(c, 1, proto.OpCreate, create("/n", 0))
 	for _, op := range []proto.OpCode{proto.OpExists, proto.OpSync} {
-		body := looking("/n").Append(nil)
+		body := readOf("/n").Append(nil)
 		f.r.Submit(c, &Request{Xid: 2, Op: op, Body: body})
 		clear(body)
 	}
@@ -54,13 +54,13 @@ func TestWaitingRequestsDoNotUseTheCallersBuffer(t *testing.T) {
 func TestReadyReadDoesNotSeeALaterWrite(t *testing.T) {
 	f := newFixture(t)
 	a, b := f.connect("a"), f.connect("b")
-	f.submit(a, 1, proto.OpExists, looking("/n"))
+	f.submit(a, 1, proto.OpExists, readOf("/n"))
 	f.equal("ready", f.r.HasReadyRequests(), true)
 	f.submit(b, 1, proto.OpCreate, create("/n", 0))
 	f.want(f.commit(), "a: reply 1 NONODE 0x2", "b: reply 1 OK 0x3")
 	f.equal("ready afterwards", f.r.HasReadyRequests(), false)
 	f.submit(a, 2, proto.OpDelete, &proto.PathVersion{Path: "/n", Version: -1})
-	f.submit(a, 3, proto.OpExists, looking("/n"))
+	f.submit(a, 3, proto.OpExists, readOf("/n"))
 	f.equal("ready behind a write", f.r.HasReadyRequests(), false)
 }
 
@@ -69,9 +69,9 @@ func TestOutputsDescribeTheirRequests(t *testing.T) {
 	f.advance(9)
 	c := f.open("a")
 	f.advance(10)
-	f.submit(c, 1, proto.OpSetData, setting("/none"))
-	f.submit(c, 2, proto.OpGetData, looking("/none"))
-	f.submit(c, 3, proto.OpSync, looking("/"))
+	f.submit(c, 1, proto.OpSetData, setDataOf("/none"))
+	f.submit(c, 2, proto.OpGetData, readOf("/none"))
+	f.submit(c, 3, proto.OpSync, readOf("/"))
 	f.commit()
 	outs, _ := f.r.Outputs()
 	outs = slices.Clone(outs)
@@ -94,16 +94,16 @@ func TestOutputsDescribeTheirRequests(t *testing.T) {
 func TestSyncsOfOneBatchShareABarrier(t *testing.T) {
 	f := leaderFixture(t, func(o *Options) { o.QuorumSync = true })
 	c := f.connect("a")
-	f.submit(c, 1, proto.OpSync, looking("/"))
-	f.submit(c, 2, proto.OpSync, looking("/"))
+	f.submit(c, 1, proto.OpSync, readOf("/"))
+	f.submit(c, 2, proto.OpSync, readOf("/"))
 	f.equal("ready before the commit", f.r.HasReadyRequests(), false)
 	f.r.EndBatch()
-	f.submit(c, 3, proto.OpSync, looking("/"))
+	f.submit(c, 3, proto.OpSync, readOf("/"))
 	f.equal("proposed", f.r.Proposed(), proto.Zxid(3))
 	f.want(f.commit(), "a: reply 1 OK 0x2", "a: reply 2 OK 0x2", "a: reply 3 OK 0x3")
 	f.endRole(0)
 	f.leadAgain()
-	f.submit(f.resume("b", c.Session), 4, proto.OpSync, looking("/"))
+	f.submit(f.resume("b", c.Session), 4, proto.OpSync, readOf("/"))
 	f.want(f.commit(), "b: reply 4 OK 0x100000001")
 }
 
@@ -112,7 +112,7 @@ func TestAuditGetsWritesOfClosedConnections(t *testing.T) {
 		f := standaloneFixture(t, func(o *Options) { o.Audit = audit })
 		c := f.connect("a")
 		f.submit(c, 1, proto.OpCreate, create("/e", proto.Ephemeral))
-		f.submit(c, 2, proto.OpSync, looking("/"))
+		f.submit(c, 2, proto.OpSync, readOf("/"))
 		f.submit(c, 3, proto.OpCloseSession, nil)
 		f.r.Disconnect(c)
 		f.r.Disconnect(f.open("b"))
@@ -123,7 +123,7 @@ func TestAuditGetsWritesOfClosedConnections(t *testing.T) {
 		}
 		if audit {
 			f.want(sent, "a: reply 1 OK 0x2", "a: reply 3 OK 0x3")
-			f.equal("audited", f.audited(), []int32{1, 3})
+			f.equal("audited", f.auditOnlyXids(), []int32{1, 3})
 			f.equal("ended", f.r.TakeEnded(), []Ended{{c.Session, "/e"}})
 		} else {
 			f.want(sent)
@@ -140,11 +140,11 @@ func TestCountsOfTransactions(t *testing.T) {
 			f, want.RemoteWrites = newFixture(t), 0
 		}
 		c := f.connect("a")
-		f.submit(c, 1, proto.OpSetData, setting("/"))
-		f.submit(c, 2, proto.OpSetData, setting("/none"))
+		f.submit(c, 1, proto.OpSetData, setDataOf("/"))
+		f.submit(c, 2, proto.OpSetData, setDataOf("/none"))
 		for _, req := range []proto.ForwardedRequest{
 			{Session: 7, Op: proto.OpCreateSession, Body: proto.AppendInt32(nil, 4000)},
-			{Session: 7, Op: proto.OpSetData, Body: setting("/").Append(nil)},
+			{Session: 7, Op: proto.OpSetData, Body: setDataOf("/").Append(nil)},
 			{Session: 7, Op: proto.OpCloseSession},
 			{Op: proto.OpError},
 		} {
@@ -159,7 +159,7 @@ func TestCountsOfTransactions(t *testing.T) {
 func TestChangesAreReportedWithTheirWatches(t *testing.T) {
 	f := standaloneFixture(t, func(o *Options) { o.Znode.ExtendedTypes = true })
 	c := f.connect("a")
-	f.read(c, proto.OpExists, watching("/t"))
+	f.read(c, proto.OpExists, watchOf("/t"))
 	node := &proto.CreateTTLRequest{Path: "/t", Data: []byte("abc"), ACL: openACL, TTL: 5}
 	node.Flags = proto.PersistentTTL
 	f.submit(c, 1, proto.OpCreateTTL, node)
@@ -188,15 +188,15 @@ func TestRepliesToWritesHaveTheirResults(t *testing.T) {
 	f.equal("failed create", write(proto.OpCreate, create("/a", 0)), encoded{})
 	got := write(proto.OpCreate2, create("/b", 0))
 	f.equal("create2", got, joined(path("/b"), f.stat("/b")))
-	got = write(proto.OpSetData, setting("/b"))
+	got = write(proto.OpSetData, setDataOf("/b"))
 	f.equal("setData", got, joined(f.stat("/b")))
 	got = write(proto.OpMulti, multiOf(opHeader(proto.OpCreate), create("/c", 0),
 		opHeader(proto.OpCreateContainer), create("/d", proto.Container),
-		opHeader(proto.OpSetData), setting("/a")))
+		opHeader(proto.OpSetData), setDataOf("/a")))
 	f.equal("multi", got, multiOf(opHeader(proto.OpCreate), path("/c"),
 		opHeader(proto.OpCreate2), path("/d"), f.stat("/d"),
 		opHeader(proto.OpSetData), f.stat("/a")))
-	got = write(proto.OpMulti, multiOf(opHeader(proto.OpSetData), setting("/none")))
+	got = write(proto.OpMulti, multiOf(opHeader(proto.OpSetData), setDataOf("/none")))
 	f.equal("failed multi", got, multiOf(failedOp(proto.ErrNoNode)))
 	f.submit(c, 2, proto.OpMulti, encoded{0})
 	f.want(f.commit(), "a: reply 2 "+proto.ErrMarshalling.String()+" 0x8")
@@ -297,13 +297,13 @@ func TestOnlyAnAwakeLeaderRemovesContainers(t *testing.T) {
 func TestFormerNamesStillWork(t *testing.T) {
 	f := leaderFixture(t, func(o *Options) { o.QuorumSync = true })
 	c := f.connect("a")
-	f.submit(c, 1, proto.OpExists, looking("/"))
+	f.submit(c, 1, proto.OpExists, readOf("/"))
 	f.equal("unsettled", f.r.Unsettled(), true)
-	f.want(f.during(f.r.Settle), "a: reply 1 OK 0x1")
-	f.submit(c, 2, proto.OpSync, looking("/"))
+	f.want(f.sentDuring(f.r.Settle), "a: reply 1 OK 0x1")
+	f.submit(c, 2, proto.OpSync, readOf("/"))
 	f.r.EndTurn()
-	f.submit(c, 3, proto.OpSync, looking("/"))
-	f.submit(c, 4, proto.OpSetData, setting("/"))
+	f.submit(c, 3, proto.OpSync, readOf("/"))
+	f.submit(c, 4, proto.OpSetData, setDataOf("/"))
 	f.want(f.commit(), "a: reply 2 OK 0x2", "a: reply 3 OK 0x3", "a: reply 4 OK 0x4")
 	f.equal("fired", len(f.r.TakeFired()), 1)
 	f.ok(f.r.Unproven())
@@ -315,7 +315,7 @@ func TestManyOutstandingWritesAreAnsweredInOrder(t *testing.T) {
 	c := f.connect("a")
 	var want []string
 	for i := range int32(200) {
-		f.submit(c, i, proto.OpSetData, setting("/"))
+		f.submit(c, i, proto.OpSetData, setDataOf("/"))
 		want = append(want, fmt.Sprintf("a: reply %d OK %v", i, f.r.Proposed()))
 	}
 	f.equal("busy", c.Busy(), true)
@@ -328,7 +328,7 @@ func TestSyncAfterAClosingRequestIsNotAnswered(t *testing.T) {
 	f := newFixture(t)
 	c := f.connect("a")
 	f.submit(c, 1, 999, nil)
-	f.submit(c, 2, proto.OpSync, looking("/"))
+	f.submit(c, 2, proto.OpSync, readOf("/"))
 	f.want(f.commit(), "a: reply 1 UNIMPLEMENTED "+proto.Zxid(-1).String(), "a: close")
 }
 

@@ -21,31 +21,31 @@ import (
 	"zebu/zab"
 )
 
-// trioTick is the tickTime of a trio.
-const trioTick proto.Millis = 2000
+// tickTime is that of every cluster.
+const tickTime proto.Millis = 2000
 
-// trio is a small ensemble in memory, usually of three. Its network and its disks take no time. A
+// cluster is a small ensemble in memory, usually of three. Its network and its disks take no time. A
 // member runs only after an input, once a tick, and when it has asked to be woken. So a test can
 // tell exactly when something happens.
-type trio struct {
+type cluster struct {
 	t      *testing.T
 	now    proto.Millis
 	config *quorum.Config
-	adjust []func(*trioOptions)
-	nodes  map[proto.ServerID]*trioNode
+	adjust []func(*nodeOptions)
+	nodes  map[proto.ServerID]*node
 	inputs []func()
 	stores map[*mvcc.Store]*mvcc.Memory
 
 	// Messages between these servers get lost, on election connections or on quorum links.
-	meshCut, linkCut map[trioPath]bool
+	meshCut, linkCut map[route]bool
 	// filter may change a packet on a link. If it returns false, the packet gets lost.
 	filter func(from, to proto.ServerID, p *proto.QuorumPacket) bool
 }
 
-type trioPath struct{ from, to proto.ServerID }
+type route struct{ from, to proto.ServerID }
 
-// trioOptions are what a member starts with.
-type trioOptions struct {
+// nodeOptions are what a member starts with.
+type nodeOptions struct {
 	replica.MemberOptions
 	replica replica.Options
 	disk    replica.Disk
@@ -53,21 +53,21 @@ type trioOptions struct {
 	master  proto.ServerID // it connects to this server instead of the leader
 }
 
-// trioNode is a member with its [replica.MemberIO].
-type trioNode struct {
+// node is a member with its [replica.MemberIO].
+type node struct {
 	*replica.Member
-	trio *trio
-	id   proto.ServerID
-	o    trioOptions
-	r    *replica.Replica
-	io   replica.MemberIO
-	wake proto.Millis
+	cluster *cluster
+	id      proto.ServerID
+	o       nodeOptions
+	r       *replica.Replica
+	io      replica.MemberIO
+	wake    proto.Millis
 
 	frozen    bool // it gets neither inputs nor the time
 	mayFail   bool // an error of Run stops only this member, and not the test
 	accepts   bool // learners can connect
 	dials     bool
-	links     map[proto.ServerID]*trioLink
+	links     map[proto.ServerID]*quorumLink
 	diskHangs bool
 	unwritten []zab.Write
 	snapshots []replica.Snapshot // are not sent yet
@@ -83,10 +83,10 @@ type trioNode struct {
 	calls         []*replica.Call // have been answered
 }
 
-type trioLink struct{ learner proto.ServerID }
+type quorumLink struct{ learner proto.ServerID }
 
-// trioConfig returns a configuration with a server for each letter: v is a voter, o an observer.
-func trioConfig(t *testing.T, kinds string) *quorum.Config {
+// configWith returns a configuration with a server for each letter: v is a voter, o an observer.
+func configWith(t *testing.T, kinds string) *quorum.Config {
 	t.Helper()
 	var text strings.Builder
 	for i, kind := range kinds {
@@ -100,52 +100,52 @@ func trioConfig(t *testing.T, kinds string) *quorum.Config {
 	return config
 }
 
-// trioStopped returns an ensemble of which no server has started.
-func trioStopped(t *testing.T, kinds string, adjust ...func(*trioOptions)) *trio {
-	return &trio{
+// stoppedCluster returns an ensemble of which no server has started.
+func stoppedCluster(t *testing.T, kinds string, adjust ...func(*nodeOptions)) *cluster {
+	return &cluster{
 		t:       t,
-		now:     10 * trioTick,
-		config:  trioConfig(t, kinds),
+		now:     10 * tickTime,
+		config:  configWith(t, kinds),
 		adjust:  adjust,
-		nodes:   map[proto.ServerID]*trioNode{},
+		nodes:   map[proto.ServerID]*node{},
 		stores:  map[*mvcc.Store]*mvcc.Memory{},
-		meshCut: map[trioPath]bool{},
-		linkCut: map[trioPath]bool{},
+		meshCut: map[route]bool{},
+		linkCut: map[route]bool{},
 	}
 }
 
-// trioServing returns an ensemble that serves. Its last voter leads.
-func trioServing(t *testing.T, kinds string, adjust ...func(*trioOptions)) *trio {
+// servingCluster returns an ensemble that serves. Its last voter leads.
+func servingCluster(t *testing.T, kinds string, adjust ...func(*nodeOptions)) *cluster {
 	t.Helper()
-	e := trioStopped(t, kinds, adjust...)
+	e := stoppedCluster(t, kinds, adjust...)
 	for i := range e.config.Members {
 		e.add(e.config.Members[i].ID)
 	}
-	e.pass(trioTick)
+	e.pass(tickTime)
 	e.wantLeader(proto.ServerID(strings.LastIndex(kinds, "v")+1), e.ids()...)
 	return e
 }
 
-// trioPlain gives the named servers the timing of ZooKeeper.
-func trioPlain(ids ...proto.ServerID) func(*trioOptions) {
-	return func(o *trioOptions) { o.FastFailover = !slices.Contains(ids, o.ID) }
+// withoutHeartbeats gives the named servers the timing of ZooKeeper.
+func withoutHeartbeats(ids ...proto.ServerID) func(*nodeOptions) {
+	return func(o *nodeOptions) { o.FastFailover = !slices.Contains(ids, o.ID) }
 }
 
-func (e *trio) ids() []proto.ServerID { return slices.Sorted(maps.Keys(e.nodes)) }
+func (e *cluster) ids() []proto.ServerID { return slices.Sorted(maps.Keys(e.nodes)) }
 
 // add makes an empty server, which runs when the inputs are handled next.
-func (e *trio) add(id proto.ServerID) *trioNode {
-	var o trioOptions
+func (e *cluster) add(id proto.ServerID) *node {
+	var o nodeOptions
 	o.ID, o.Committed, o.Reconfig, o.FastFailover = id, e.config, true, true
-	o.Timing = zab.Timing{Tick: trioTick, InitLimit: 10, SyncLimit: 5}
+	o.Timing = zab.Timing{Tick: tickTime, InitLimit: 10, SyncLimit: 5}
 	o.disk.Log = zab.NewCommitLog(100)
-	o.replica = replica.Options{ServerID: id, Tick: trioTick, MaxSessionTimeout: 40000, Etcd: true}
+	o.replica = replica.Options{ServerID: id, Tick: tickTime, MaxSessionTimeout: 40000, Etcd: true}
 	o.replica.Znode.Reconfig = true
 	for _, adjust := range e.adjust {
 		adjust(&o)
 	}
-	n := &trioNode{trio: e, id: id, o: o, links: map[proto.ServerID]*trioLink{}}
-	n.io = trioIO{n}
+	n := &node{cluster: e, id: id, o: o, links: map[proto.ServerID]*quorumLink{}}
+	n.io = nodeIO{n}
 	n.r = replica.New(o.replica)
 	if o.replica.Etcd {
 		n.r.AttachEtcd(e.open(new(mvcc.Memory)))
@@ -159,14 +159,14 @@ func (e *trio) add(id proto.ServerID) *trioNode {
 	return n
 }
 
-func (e *trio) open(memory *mvcc.Memory) *mvcc.Store {
+func (e *cluster) open(memory *mvcc.Memory) *mvcc.Store {
 	store, err := mvcc.Open(memory, mvcc.Options{})
 	e.must(err)
 	e.stores[store] = memory
 	return store
 }
 
-func (e *trio) must(err error) {
+func (e *cluster) must(err error) {
 	e.t.Helper()
 	if err != nil {
 		e.t.Fatal(err)
@@ -174,7 +174,7 @@ func (e *trio) must(err error) {
 }
 
 // settle handles inputs until there are none left.
-func (e *trio) settle() {
+func (e *cluster) settle() {
 	for handled := 0; len(e.inputs) > 0; handled++ {
 		if handled > 100_000 {
 			e.t.Fatal("got inputs without end, want the members to wait")
@@ -186,13 +186,13 @@ func (e *trio) settle() {
 }
 
 // pass lets d milliseconds pass.
-func (e *trio) pass(d proto.Millis) { e.await(d, func() bool { return false }) }
+func (e *cluster) pass(d proto.Millis) { e.await(d, func() bool { return false }) }
 
 // await lets time pass until done is true, and returns how much has passed. It stops at the limit.
-func (e *trio) await(limit proto.Millis, done func() bool) proto.Millis {
+func (e *cluster) await(limit proto.Millis, done func() bool) proto.Millis {
 	start := e.now
 	for e.settle(); !done() && e.now < start+limit; e.settle() {
-		next := min(start+limit, (e.now/trioTick+1)*trioTick)
+		next := min(start+limit, (e.now/tickTime+1)*tickTime)
 		for _, n := range e.nodes {
 			if n.wake != 0 && !n.frozen {
 				next = min(next, max(n.wake, e.now+1))
@@ -200,7 +200,7 @@ func (e *trio) await(limit proto.Millis, done func() bool) proto.Millis {
 		}
 		e.now = next
 		for _, id := range e.ids() {
-			if n := e.nodes[id]; e.now%trioTick == 0 {
+			if n := e.nodes[id]; e.now%tickTime == 0 {
 				n.post(n.Tick)
 			} else if n.wake != 0 && n.wake <= e.now {
 				n.post(func() {})
@@ -211,16 +211,16 @@ func (e *trio) await(limit proto.Millis, done func() bool) proto.Millis {
 }
 
 // wantAfter checks that done becomes true within the given range of time from now.
-func (e *trio) wantAfter(what string, earliest, latest proto.Millis, done func() bool) {
+func (e *cluster) wantAfter(what string, earliest, latest proto.Millis, done func() bool) {
 	e.t.Helper()
-	if got := e.await(latest+5*trioTick, done); got < earliest || got > latest {
+	if got := e.await(latest+5*tickTime, done); got < earliest || got > latest {
 		e.t.Fatalf("%s: got %v after %d ms, want true after %d to %d ms", what, done(), got,
 			earliest, latest)
 	}
 }
 
 // wantLeader checks that the servers serve with a leader.
-func (e *trio) wantLeader(leader proto.ServerID, ids ...proto.ServerID) {
+func (e *cluster) wantLeader(leader proto.ServerID, ids ...proto.ServerID) {
 	e.t.Helper()
 	for _, id := range ids {
 		if n := e.nodes[id]; !n.Serving() || n.Leader() != leader {
@@ -231,7 +231,7 @@ func (e *trio) wantLeader(leader proto.ServerID, ids ...proto.ServerID) {
 }
 
 // wantNoEnd checks that no role of the servers has ended.
-func (e *trio) wantNoEnd(ids ...proto.ServerID) {
+func (e *cluster) wantNoEnd(ids ...proto.ServerID) {
 	e.t.Helper()
 	for _, id := range ids {
 		if ends := e.nodes[id].ends; len(ends) > 0 {
@@ -240,14 +240,14 @@ func (e *trio) wantNoEnd(ids ...proto.ServerID) {
 	}
 }
 
-// trioCut makes the messages between a server and some others get lost.
-func trioCut(cut map[trioPath]bool, id proto.ServerID, others ...proto.ServerID) {
+// cutBetween makes the messages between a server and some others get lost.
+func cutBetween(cut map[route]bool, id proto.ServerID, others ...proto.ServerID) {
 	for _, other := range others {
-		cut[trioPath{id, other}], cut[trioPath{other, id}] = true, true
+		cut[route{id, other}], cut[route{other, id}] = true, true
 	}
 }
 
-func trioWant[T comparable](t *testing.T, what string, got, want T) {
+func wantEqual[T comparable](t *testing.T, what string, got, want T) {
 	t.Helper()
 	if got != want {
 		t.Errorf("%s: got %v, want %v", what, got, want)
@@ -255,8 +255,8 @@ func trioWant[T comparable](t *testing.T, what string, got, want T) {
 }
 
 // post queues an input.
-func (n *trioNode) post(input func()) {
-	e := n.trio
+func (n *node) post(input func()) {
+	e := n.cluster
 	e.inputs = append(e.inputs, func() {
 		if n.frozen {
 			return
@@ -277,70 +277,70 @@ func (n *trioNode) post(input func()) {
 }
 
 // do passes in an input, and handles all that follows from it at once.
-func (n *trioNode) do(input func()) {
+func (n *node) do(input func()) {
 	n.post(input)
-	n.trio.settle()
+	n.cluster.settle()
 }
 
-func (n *trioNode) call(c replica.Call) *replica.Call {
+func (n *node) call(c replica.Call) *replica.Call {
 	n.do(func() { n.Call(&c) })
 	return &c
 }
 
 // wantAnswer checks that a call has been answered, with this error or nil.
-func (n *trioNode) wantAnswer(c *replica.Call, want error) {
-	n.trio.t.Helper()
+func (n *node) wantAnswer(c *replica.Call, want error) {
+	n.cluster.t.Helper()
 	if answered := slices.Contains(n.calls, c); !answered || !errors.Is(c.Err, want) {
-		n.trio.t.Fatalf("server %d, call %d: got answered %v with %v, want an answer with %v",
+		n.cluster.t.Fatalf("server %d, call %d: got answered %v with %v, want an answer with %v",
 			n.id, c.Kind, answered, c.Err, want)
 	}
 }
 
-func (n *trioNode) propose(request mvcc.Message) *replica.Call {
+func (n *node) propose(request mvcc.Message) *replica.Call {
 	record, err := mvcc.NewRecord(request).Encode()
-	n.trio.must(err)
+	n.cluster.must(err)
 	return n.call(replica.Call{Kind: replica.Propose, Record: record})
 }
 
-func (n *trioNode) put() *replica.Call {
+func (n *node) put() *replica.Call {
 	return n.propose(&pb.PutRequest{Key: []byte("key"), Value: []byte("the value")})
 }
 
 // connect opens a session, which is a write.
-func (n *trioNode) connect() *replica.Conn {
+func (n *node) connect() *replica.Conn {
 	c := &replica.Conn{}
 	request := proto.ConnectRequest{Timeout: 30000, ReadOnly: true}
-	n.do(func() { n.r.Connect(c, &request, n.trio.now) })
+	n.do(func() { n.r.Connect(c, &request, n.cluster.now) })
 	return c
 }
 
-func (n *trioNode) hasClosed(c *replica.Conn) bool {
+func (n *node) hasClosed(c *replica.Conn) bool {
 	closes := func(o replica.Output) bool { return o.Conn == c && o.Close }
 	return slices.ContainsFunc(n.outputs, closes)
 }
 
-func (n *trioNode) hasEnded() bool { return len(n.ends) > 0 }
+func (n *node) hasEnded() bool { return len(n.ends) > 0 }
 
 // wantEnd checks the text of the reason why the first role has ended.
-func (n *trioNode) wantEnd(text string) {
-	n.trio.t.Helper()
+func (n *node) wantEnd(text string) {
+	n.cluster.t.Helper()
 	if !n.hasEnded() || !strings.Contains(fmt.Sprint(n.ends[0]), text) {
-		n.trio.t.Fatalf("server %d: got the ends of roles %v, want first %q", n.id, n.ends, text)
+		n.cluster.t.Fatalf("server %d: got the ends of roles %v, want first %q", n.id, n.ends, text)
 	}
 }
 
 // wantDrop checks that the last link that the member has closed is this one, and the reason.
-func (n *trioNode) wantDrop(id proto.ServerID, text string) {
-	n.trio.t.Helper()
+func (n *node) wantDrop(id proto.ServerID, text string) {
+	n.cluster.t.Helper()
 	last := len(n.drops) - 1
 	if last < 0 || n.drops[last].ID != id || !strings.Contains(n.drops[last].Err.Error(), text) {
-		n.trio.t.Fatalf("server %d: got the closed links %v, want that of %d for %q", n.id, n.drops,
+		n.cluster.t.Fatalf("server %d: got the closed links %v, want that of %d for %q", n.id, n.drops,
 			id, text)
 	}
 }
 
 // count returns how many packets of a type the member has sent to a server.
-func (n *trioNode) count(kind proto.PacketType, to proto.ServerID) (count int) {
+func (n *node) count(kind proto.PacketType, to proto.ServerID) (count int) {
 	for _, m := range n.sent {
 		if m.Packet.Type == kind && m.To == to {
 			count++
@@ -350,7 +350,7 @@ func (n *trioNode) count(kind proto.PacketType, to proto.ServerID) (count int) {
 }
 
 // heartbeats returns those that the member has sent to a server.
-func (n *trioNode) heartbeats(to proto.ServerID) (all []proto.Heartbeat) {
+func (n *node) heartbeats(to proto.ServerID) (all []proto.Heartbeat) {
 	for _, m := range n.notifications {
 		if m.Heartbeat != nil && m.To == to {
 			all = append(all, *m.Heartbeat)
@@ -359,16 +359,16 @@ func (n *trioNode) heartbeats(to proto.ServerID) (all []proto.Heartbeat) {
 	return all
 }
 
-func (n *trioNode) lastHeartbeat(to proto.ServerID) proto.Heartbeat {
+func (n *node) lastHeartbeat(to proto.ServerID) proto.Heartbeat {
 	all := n.heartbeats(to)
 	if len(all) == 0 {
-		n.trio.t.Fatalf("server %d: got no heartbeat to %d, want one", n.id, to)
+		n.cluster.t.Fatalf("server %d: got no heartbeat to %d, want one", n.id, to)
 	}
 	return all[len(all)-1]
 }
 
 // peer returns the name under which a learner knows the server at the other end of its link.
-func (n *trioNode) peer(id proto.ServerID) proto.ServerID {
+func (n *node) peer(id proto.ServerID) proto.ServerID {
 	if id == n.o.master {
 		return n.Leader()
 	}
@@ -376,10 +376,10 @@ func (n *trioNode) peer(id proto.ServerID) proto.ServerID {
 }
 
 // hangUp closes a link. Only the other end is told, after what is on its way.
-func (n *trioNode) hangUp(id proto.ServerID) {
-	link, other := n.links[id], n.trio.nodes[id]
+func (n *node) hangUp(id proto.ServerID) {
+	link, other := n.links[id], n.cluster.nodes[id]
 	delete(n.links, id)
-	if link == nil || n.trio.linkCut[trioPath{n.id, id}] {
+	if link == nil || n.cluster.linkCut[route{n.id, id}] {
 		return
 	}
 	other.post(func() {
@@ -391,7 +391,7 @@ func (n *trioNode) hangUp(id proto.ServerID) {
 }
 
 // breakLink closes a link, and tells both ends.
-func (n *trioNode) breakLink(id proto.ServerID) {
+func (n *node) breakLink(id proto.ServerID) {
 	n.do(func() {
 		n.hangUp(id)
 		n.LinkDown(n.peer(id), io.EOF)
@@ -399,17 +399,17 @@ func (n *trioNode) breakLink(id proto.ServerID) {
 }
 
 // dial connects the learners that wait for a server which accepts them now.
-func (e *trio) dial() {
+func (e *cluster) dial() {
 	for _, id := range e.ids() {
 		n := e.nodes[id]
 		to := e.nodes[n.Leader()]
 		if n.o.master != 0 {
 			to = e.nodes[n.o.master]
 		}
-		if !n.dials || to == nil || !to.accepts || to.frozen || e.linkCut[trioPath{id, to.id}] {
+		if !n.dials || to == nil || !to.accepts || to.frozen || e.linkCut[route{id, to.id}] {
 			continue
 		}
-		link := &trioLink{learner: id}
+		link := &quorumLink{learner: id}
 		n.dials, n.links[to.id], to.links[id] = false, link, link
 		to.post(func() { to.LinkUp(id) })
 		n.post(func() { n.LinkUp(n.Leader()) })
@@ -417,7 +417,7 @@ func (e *trio) dial() {
 }
 
 // write completes the writes so far, unless the disk hangs.
-func (n *trioNode) write() {
+func (n *node) write() {
 	if n.diskHangs {
 		return
 	}
@@ -433,16 +433,16 @@ func (n *trioNode) write() {
 	n.unwritten = nil
 }
 
-func (n *trioNode) repairDisk() {
+func (n *node) repairDisk() {
 	n.diskHangs = false
 	n.do(n.write)
 }
 
-// trioIO is the [replica.MemberIO] of a node.
-type trioIO struct{ n *trioNode }
+// nodeIO is the [replica.MemberIO] of a node.
+type nodeIO struct{ n *node }
 
-func (o trioIO) SendNotifications(messages []election.Message) error {
-	n, e := o.n, o.n.trio
+func (o nodeIO) SendNotifications(messages []election.Message) error {
+	n, e := o.n, o.n.cluster
 	for _, m := range messages {
 		if m.Heartbeat != nil {
 			h := *m.Heartbeat
@@ -451,7 +451,7 @@ func (o trioIO) SendNotifications(messages []election.Message) error {
 		}
 		n.notifications = append(n.notifications, m)
 		switch to := e.nodes[m.To]; {
-		case to == nil || e.meshCut[trioPath{n.id, m.To}]:
+		case to == nil || e.meshCut[route{n.id, m.To}]:
 		case m.Heartbeat != nil:
 			to.post(func() { to.HandleHeartbeat(n.id, m.Heartbeat) })
 		default:
@@ -461,8 +461,8 @@ func (o trioIO) SendNotifications(messages []election.Message) error {
 	return nil
 }
 
-func (o trioIO) SendMessages(messages []zab.Message) error {
-	n, e := o.n, o.n.trio
+func (o nodeIO) SendMessages(messages []zab.Message) error {
+	n, e := o.n, o.n.cluster
 	for _, m := range messages {
 		if n.o.master != 0 {
 			m.To = n.o.master
@@ -474,7 +474,7 @@ func (o trioIO) SendMessages(messages []zab.Message) error {
 		if m.Packet.Type == proto.PacketSnap {
 			load = n.sendSnapshot(to, m.Packet.Zxid)
 		}
-		lost := link == nil || e.linkCut[trioPath{n.id, m.To}]
+		lost := link == nil || e.linkCut[route{n.id, m.To}]
 		if lost || (e.filter != nil && !e.filter(n.id, m.To, &m.Packet)) {
 			continue
 		}
@@ -492,8 +492,8 @@ func (o trioIO) SendMessages(messages []zab.Message) error {
 }
 
 // sendSnapshot copies the state for a learner. It returns the input with which that loads it.
-func (n *trioNode) sendSnapshot(to *trioNode, z proto.Zxid) func() {
-	e := n.trio
+func (n *node) sendSnapshot(to *node, z proto.Zxid) func() {
+	e := n.cluster
 	n.snapshots = append(n.snapshots, n.TakeSnapshots()...)
 	s := n.snapshots[0]
 	n.snapshots = n.snapshots[1:]
@@ -522,7 +522,7 @@ func (n *trioNode) sendSnapshot(to *trioNode, z proto.Zxid) func() {
 	}
 }
 
-func (o trioIO) SetRole(role *replica.Role) error {
+func (o nodeIO) SetRole(role *replica.Role) error {
 	n := o.n
 	for _, id := range slices.Sorted(maps.Keys(n.links)) {
 		n.hangUp(id)
@@ -532,29 +532,29 @@ func (o trioIO) SetRole(role *replica.Role) error {
 	}
 	n.accepts = role.State == proto.Leading
 	n.dials = role.State == proto.Following || role.State == proto.Observing
-	n.trio.dial()
+	n.cluster.dial()
 	return nil
 }
 
-func (o trioIO) ServeObservers() error {
+func (o nodeIO) ServeObservers() error {
 	o.n.accepts = true
-	o.n.trio.dial()
+	o.n.cluster.dial()
 	return nil
 }
 
-func (o trioIO) CloseLink(d zab.Drop) error {
+func (o nodeIO) CloseLink(d zab.Drop) error {
 	o.n.drops = append(o.n.drops, d)
 	o.n.hangUp(d.ID)
 	return nil
 }
 
-func (o trioIO) Write(writes []zab.Write) error {
+func (o nodeIO) Write(writes []zab.Write) error {
 	o.n.unwritten = append(o.n.unwritten, writes...)
 	o.n.write()
 	return nil
 }
 
-func (o trioIO) Deliver() (err error) {
+func (o nodeIO) Deliver() (err error) {
 	for more := true; more && err == nil; {
 		more, err = o.n.Deliver(100)
 	}
@@ -564,9 +564,9 @@ func (o trioIO) Deliver() (err error) {
 	return err
 }
 
-func (o trioIO) QueryLog(q zab.LogQuery) error {
+func (o nodeIO) QueryLog(q zab.LogQuery) error {
 	o.n.post(func() { o.n.LogAnswer(q, zab.LogAnswer{}) }) // the log has been purged
 	return nil
 }
 
-func (trioIO) SetConfig(*quorum.Config) error { return nil }
+func (nodeIO) SetConfig(*quorum.Config) error { return nil }
