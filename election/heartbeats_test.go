@@ -265,7 +265,10 @@ func TestJoiningALeaderWithoutItsFollowers(t *testing.T) {
 		{"it has an older history", leads(3, 2, false), ownZxid - 1, nil, false},
 		{"it has an older epoch", leads(3, 1, false), ownZxid, nil, false},
 		{"it leads no more", proto.Report{Epoch: 2}, ownZxid, nil, false},
-		{"it is avoided", leads(3, 2, true), ownZxid, func(s server) { s.Unreachable(1, 3) }, false},
+		{
+			"it is avoided", leads(3, 2, true), ownZxid,
+			func(s server) { s.Unreachable(1, 3) }, false,
+		},
 		{"its leadership is over", leads(3, 2, true), ownZxid, func(s server) {
 			s.SetEnded(proto.Leadership{Leader: 3, Epoch: 2})
 		}, false},

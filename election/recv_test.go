@@ -8,7 +8,9 @@ import (
 )
 
 // noCandidate is the vote of a server without a candidate.
-func noCandidate(round proto.Round) Vote { return Vote{proto.NoServer, noHistory, round, noHistory} }
+func noCandidate(round proto.Round) Vote {
+	return Vote{proto.NoServer, noHistory, round, noHistory}
+}
 
 // sentVotes returns the votes in the notifications that are due.
 func (s server) sentVotes() (votes []Vote) {
@@ -173,8 +175,10 @@ func TestWaitForABetterVoteEnds(t *testing.T) {
 		event func(s server)
 		want  proto.PeerState
 	}{
-		"nothing happens":    {func(server) {}, proto.Leading},
-		"a vote is repeated": {func(s server) { s.notify(2, proto.Looking, s.Vote()) }, proto.Leading},
+		"nothing happens": {func(server) {}, proto.Leading},
+		"a vote is repeated": {
+			func(s server) { s.notify(2, proto.Looking, s.Vote()) }, proto.Leading,
+		},
 		"a greater quorum": {func(s server) {
 			s.SetConfigs(101, s.Committed(), members(t, ids{1, 3}, nil, "version=9"))
 		}, proto.Looking},

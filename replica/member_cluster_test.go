@@ -24,8 +24,8 @@ import (
 // tickTime is that of every cluster.
 const tickTime proto.Millis = 2000
 
-// cluster is a small ensemble in memory, usually of three. Its network and its disks take no time. A
-// member runs only after an input, once a tick, and when it has asked to be woken. So a test can
+// cluster is a small ensemble in memory, usually of three. Its network and its disks take no time.
+// A member runs only after an input, once a tick, and when it has asked to be woken. So a test can
 // tell exactly when something happens.
 type cluster struct {
 	t      *testing.T
@@ -334,8 +334,8 @@ func (n *node) wantDrop(id proto.ServerID, text string) {
 	n.cluster.t.Helper()
 	last := len(n.drops) - 1
 	if last < 0 || n.drops[last].ID != id || !strings.Contains(n.drops[last].Err.Error(), text) {
-		n.cluster.t.Fatalf("server %d: got the closed links %v, want that of %d for %q", n.id, n.drops,
-			id, text)
+		n.cluster.t.Fatalf("server %d: got the closed links %v, want that of %d for %q",
+			n.id, n.drops, id, text)
 	}
 }
 

@@ -165,7 +165,8 @@ func TestMemberGivesUpOnlyTheLinkToItsLeader(t *testing.T) {
 func TestMemberAsksOracleOnlyWhenAloneOfTwo(t *testing.T) {
 	oracle := func(o *nodeOptions) { o.Oracle = true }
 	wantEqual(t, "asks without an oracle", stoppedCluster(t, "vv").add(1).AsksOracle(), false)
-	wantEqual(t, "asks as one of three", stoppedCluster(t, "vvv", oracle).add(1).AsksOracle(), false)
+	wantEqual(t, "asks as one of three",
+		stoppedCluster(t, "vvv", oracle).add(1).AsksOracle(), false)
 
 	e := stoppedCluster(t, "vv", oracle)
 	n := e.add(1)

@@ -87,7 +87,9 @@ func TestMemberPromotesOnlyLearnersThatAwaitIt(t *testing.T) {
 		{"vvo", false, true, false},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
-			e := stoppedCluster(t, c.kinds, func(o *nodeOptions) { o.replica.AllEtcd = c.etcdFlags })
+			e := stoppedCluster(t, c.kinds, func(o *nodeOptions) {
+				o.replica.AllEtcd = c.etcdFlags
+			})
 			id := proto.ServerID(len(c.kinds))
 			if c.marks {
 				e.config.Member(id).DeferVote()

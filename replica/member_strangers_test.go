@@ -91,5 +91,6 @@ func TestMemberStopsServingReadsWhenItsEnsembleIsReplaced(t *testing.T) {
 	wantEqual(t, "the client is closed", n.hasClosed(c), true)
 	e.pass(2 * tickTime)
 	wantEqual(t, "ReadOnly", n.ReadOnly(), false)
-	wantEqual(t, "exclusions", n.Exclusions(), replica.Exclusions{Superseded: true, SupersededBy: 2})
+	wantEqual(t, "exclusions", n.Exclusions(),
+		replica.Exclusions{Superseded: true, SupersededBy: 2})
 }

@@ -265,7 +265,8 @@ func TestWatchesAreCountedForTheLimit(t *testing.T) {
 func TestThrottledMultiHasResults(t *testing.T) {
 	f := newFixture(t)
 	c := f.connect("a")
-	two := multiOf(opHeader(proto.OpSetData), setDataOf("/"), opHeader(proto.OpSetData), setDataOf("/"))
+	two := multiOf(opHeader(proto.OpSetData), setDataOf("/"),
+		opHeader(proto.OpSetData), setDataOf("/"))
 	const throttled = proto.ErrAPIError
 	for _, tt := range []struct {
 		req  Request

@@ -28,12 +28,14 @@ func TestWhenAHandOverStarts(t *testing.T) {
 		before func(p *played)
 		want   error
 	}{
-		"all are in sync":     {func(*played) {}, nil},
-		"one candidate":       {func(p *played) { p.avoidLeading(3) }, nil},
-		"no candidate":        {func(p *played) { p.avoidLeading(2, 3) }, ErrNoSuccessor},
-		"no quorum":           {func(p *played) { p.LinkDown(2) }, ErrNoSuccessor},
-		"one synchronises":    {func(p *played) { p.connect(2, 0) }, ErrNoSuccessor},
-		"only a non-voter":    {func(p *played) { p.avoidLeading(2, 3); p.join(4) }, ErrNoSuccessor},
+		"all are in sync":  {func(*played) {}, nil},
+		"one candidate":    {func(p *played) { p.avoidLeading(3) }, nil},
+		"no candidate":     {func(p *played) { p.avoidLeading(2, 3) }, ErrNoSuccessor},
+		"no quorum":        {func(p *played) { p.LinkDown(2) }, ErrNoSuccessor},
+		"one synchronises": {func(p *played) { p.connect(2, 0) }, ErrNoSuccessor},
+		"only a non-voter": {
+			func(p *played) { p.avoidLeading(2, 3); p.join(4) }, ErrNoSuccessor,
+		},
 		"the role has ended":  {func(p *played) { p.leader.Resign() }, ErrEnded},
 		"a change is pending": {func(p *played) { p.propose(1, 2) }, ErrReconfigPending},
 		"a candidate again": {func(p *played) {

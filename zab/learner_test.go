@@ -108,7 +108,9 @@ func TestLearnerWaitsForItsDiskWithoutALimit(t *testing.T) {
 func TestFaultyLeaderEndsTheRole(t *testing.T) {
 	type packets = []proto.QuorumPacket
 	proposal := packet(proto.PacketProposal, newEpoch+1)
-	inform := func(n proto.Zxid) proto.QuorumPacket { return packet(proto.PacketInform, newEpoch+n) }
+	inform := func(n proto.Zxid) proto.QuorumPacket {
+		return packet(proto.PacketInform, newEpoch+n)
+	}
 	for name, c := range map[string]struct {
 		steps int
 		good  packets
@@ -246,7 +248,8 @@ func TestWhatWasPendingAtUpToDate(t *testing.T) {
 	l.Recv(packet(proto.PacketInform, newEpoch+1))
 	l.Recv(packet(proto.PacketUpToDate, -1))
 	l.Recv(packet(proto.PacketInform, newEpoch+2))
-	for z, want := range map[proto.Zxid]bool{newEpoch + 1: false, newEpoch + 2: true, 3<<32 | 1: false} {
+	cases := map[proto.Zxid]bool{newEpoch + 1: false, newEpoch + 2: true, 3<<32 | 1: false}
+	for z, want := range cases {
 		check(t, zx(z), l.PendingAtUpToDate(z), want)
 	}
 	l = learnerAfter(afterUpToDate, LearnerOptions{})
@@ -308,6 +311,7 @@ func TestEpochIsWrittenOnlyAfterTheHistory(t *testing.T) {
 		l.Wrote(SaveConfig)
 		check(t, "writes after the configuration", len(l.Ready().Writes), 0)
 		l.Wrote(kind)
-		check(t, "writes after the history", l.Ready().Writes, []Write{{Kind: EnterEpoch, Epoch: 2}})
+		check(t, "writes after the history", l.Ready().Writes,
+			[]Write{{Kind: EnterEpoch, Epoch: 2}})
 	}
 }

@@ -22,9 +22,11 @@ func TestFaultyLearnerLosesItsLink(t *testing.T) {
 		steps  int
 		packet proto.QuorumPacket
 	}{
-		"short info":        {0, packet(proto.PacketObserverInfo, 0, 1)},
-		"another id":        {0, infoPacket(7, 0)},
-		"old protocol":      {0, info(proto.LearnerInfo{ServerID: 6, ProtocolVersion: version - 1})},
+		"short info": {0, packet(proto.PacketObserverInfo, 0, 1)},
+		"another id": {0, infoPacket(7, 0)},
+		"old protocol": {
+			0, info(proto.LearnerInfo{ServerID: 6, ProtocolVersion: version - 1}),
+		},
 		"early ACKEPOCH":    {0, steps[1]},
 		"second info":       {1, steps[0]},
 		"early ACK":         {1, steps[2]},
@@ -41,7 +43,8 @@ func TestFaultyLearnerLosesItsLink(t *testing.T) {
 			ConfigVersion:   2,
 		})},
 	} {
-		forBothMasters(t, LeaderOptions{Extensions: proto.ExtProgress}, func(t *testing.T, p *played) {
+		options := LeaderOptions{Extensions: proto.ExtProgress}
+		forBothMasters(t, options, func(t *testing.T, p *played) {
 			p.LinkUp(6)
 			for _, step := range steps[:c.steps] {
 				p.Recv(6, step)

@@ -71,7 +71,8 @@ func TestWritersAreNamed(t *testing.T) {
 		c.nameWriter(&replica.Request{Op: step.op, IDs: step.ids}, step.now)
 		named := c.env.Incidents.Latest(incident.Query{Kinds: []incident.Kind{incident.Session}})
 		if len(named) != step.want {
-			t.Fatalf("step %d: the session has been named %d times, want %d", i, len(named), step.want)
+			t.Fatalf("step %d: the session has been named %d times, want %d",
+				i, len(named), step.want)
 		}
 	}
 }

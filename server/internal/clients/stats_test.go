@@ -56,10 +56,12 @@ func TestMetricsOfRequests(t *testing.T) {
 	if got, want := countsOf(m.ReadPerNamespace), map[string]int64{"a": 3}; !maps.Equal(got, want) {
 		t.Errorf("reads by namespace: %v, want %v", got, want)
 	}
-	if got, want := countsOf(m.WritePerNamespace), map[string]int64{"a": 5}; !maps.Equal(got, want) {
+	got, want := countsOf(m.WritePerNamespace), map[string]int64{"a": 5}
+	if !maps.Equal(got, want) {
 		t.Errorf("writes by namespace: %v, want %v", got, want)
 	}
-	for _, counter := range []*metrics.Counter{m.BytesReceivedCount, m.ResponseBytes, m.WatchBytes} {
+	counters := []*metrics.Counter{m.BytesReceivedCount, m.ResponseBytes, m.WatchBytes}
+	for _, counter := range counters {
 		if counter.Count() == 0 {
 			t.Errorf("%s is 0, want more", counter.Name())
 		}
@@ -77,7 +79,8 @@ func TestPacketStatistics(t *testing.T) {
 	}
 	first.Must(1, proto.OpCreate, zktest.Create("/a", proto.Persistent))
 	set.ResetTotals()
-	if st := totals(); st.Received != 0 || st.Sent != 0 || st.ResponseMin != -1 || st.LatencyMin != 0 {
+	st := totals()
+	if st.Received != 0 || st.Sent != 0 || st.ResponseMin != -1 || st.LatencyMin != 0 {
 		t.Errorf("after a reset: %+v, want no packets", st)
 	}
 
@@ -88,7 +91,8 @@ func TestPacketStatistics(t *testing.T) {
 	if len(conns) != 2 || conns[0].Remote.String() != first.Conn.LocalAddr().String() {
 		t.Fatalf("connections: %+v, want the older of two first", conns)
 	}
-	if c := conns[1]; c.Received != 2 || c.Sent != 2 || c.LastOp != proto.OpGetData || c.LastCxid != 7 {
+	c := conns[1]
+	if c.Received != 2 || c.Sent != 2 || c.LastOp != proto.OpGetData || c.LastCxid != 7 {
 		t.Errorf("the second connection: %+v, want 2 packets each way, and getData 7 last", c)
 	}
 
@@ -98,7 +102,7 @@ func TestPacketStatistics(t *testing.T) {
 	if c := set.Conns()[0]; c.Received != 0 || c.Sent != 0 || c.LastCxid != -1 {
 		t.Errorf("the first connection after a reset: %+v, want no packets", c)
 	}
-	st := totals()
+	st = totals()
 	if st.Received != 2 || st.Sent != 2 {
 		t.Errorf("%d packets received and %d sent, want 2 each", st.Received, st.Sent)
 	}

@@ -31,13 +31,19 @@ func TestPathsOfRequests(t *testing.T) {
 		inTraffic traffic.Target
 		inTrace   string
 	}{
-		"read":            {proto.OpGetData, read, traffic.Target{Name: "/a"}, "/a"},
-		"ping":            {proto.OpPing, read, traffic.Target{}, ""},
-		"end of session":  {proto.OpCloseSession, read, traffic.Target{}, ""},
-		"truncated":       {proto.OpGetData, read[:5], traffic.Target{}, ""},
-		"empty path":      {proto.OpExists, encode(&proto.PathWatchRequest{}), traffic.Target{}, ""},
-		"relative path":   {proto.OpExists, encode(&proto.PathWatchRequest{Path: "a"}), traffic.Target{}, ""},
-		"only a check":    {proto.OpMulti, check + end, traffic.Target{Name: "/checked"}, "/checked"},
+		"read":           {proto.OpGetData, read, traffic.Target{Name: "/a"}, "/a"},
+		"ping":           {proto.OpPing, read, traffic.Target{}, ""},
+		"end of session": {proto.OpCloseSession, read, traffic.Target{}, ""},
+		"truncated":      {proto.OpGetData, read[:5], traffic.Target{}, ""},
+		"empty path": {
+			proto.OpExists, encode(&proto.PathWatchRequest{}), traffic.Target{}, "",
+		},
+		"relative path": {
+			proto.OpExists, encode(&proto.PathWatchRequest{Path: "a"}), traffic.Target{}, "",
+		},
+		"only a check": {
+			proto.OpMulti, check + end, traffic.Target{Name: "/checked"}, "/checked",
+		},
 		"write and check": {proto.OpMulti, set + check + end, traffic.Target{Name: "/set"}, "/set"},
 		"truncated multi": {
 			proto.OpMulti, check + set[:len(set)-1], traffic.Target{Name: "/checked"}, "/checked",
