@@ -53,7 +53,7 @@ func alsoIf(file, condition, further string) Edit {
 }
 
 // never makes a condition false.
-func never(file, condition string) Edit { return Edit{file, condition, "($0 && !$bug)"} }
+func never(file, condition string) Edit { return Edit{file, condition, "(($0) && !$bug)"} }
 
 // instead gives an expression a wrong value. Both are evaluated, so wrong must have no effects.
 func instead(file, expression, wrong string) Edit {
