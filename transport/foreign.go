@@ -19,6 +19,28 @@ import (
 var errOtherEnsemble = errors.New("the last known address belongs to a server of another " +
 	"ensemble: its configuration has none of this ensemble's hosts")
 
+// SetLooking tells the mesh whether this server is looking for a leader.
+func (m *Mesh) SetLooking(looking bool) { m.looking.Store(looking) }
+
+// mayDialDeleted reports whether the last known address of a host is dialed although DNS says that
+// its name does not exist. The first notification would reach whoever has the address now, so a
+// server that has a leader does not search for a peer there. But DNS may be wrong, and then no
+// election must wait for it.
+func (m *Mesh) mayDialDeleted(host string) bool {
+	if m.looking.Load() {
+		return true
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range m.peers {
+		isAlive := p.conn != nil || p.dialingBack
+		if isAlive && slices.Contains(hostsOf(Peer{Addrs: p.addrs}), host) {
+			return true
+		}
+	}
+	return false
+}
+
 // hasStaleAddr reports whether the peer was last dialed without a successful lookup. The caller
 // holds the lock.
 func (p *peer) hasStaleAddr() bool {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -105,6 +106,7 @@ type Mesh struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	running  sync.WaitGroup // peers' goroutines
+	looking  atomic.Bool    // see SetLooking
 
 	mu                 sync.Mutex
 	peers              map[proto.ServerID]*peer
@@ -140,7 +142,7 @@ func startMesh(ctx context.Context, o MeshOptions, bindDelay time.Duration) (*Me
 	// ZooKeeper's protocols do not name the ensemble, so a server would take the data of another
 	// one. The peer port, which sets DialContext, compares the ids of the clusters.
 	if o.DialContext == nil {
-		o.Resolver.AvoidDeleted(m.isConnected)
+		o.Resolver.AvoidDeleted(m.mayDialDeleted)
 	}
 	m.SetPeers(o.Peers)
 	m.acceptor = acceptor{net: &m.opts.Net, timeout: o.HandshakeTimeout, handle: m.accepted}
@@ -312,18 +314,6 @@ func (m *Mesh) recordSource(id proto.ServerID, c *conn) {
 			m.opts.Resolver.SetSource(a.Host, c)
 		}
 	}
-}
-
-// isConnected reports whether there is a connection to a peer on a host.
-func (m *Mesh) isConnected(host string) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, p := range m.peers {
-		if p.conn != nil && slices.Contains(hostsOf(Peer{Addrs: p.addrs}), host) {
-			return true
-		}
-	}
-	return false
 }
 
 // readHello reads the first message on a connection, which comes from the side that dialed.

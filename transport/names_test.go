@@ -41,7 +41,7 @@ func TestLinksWithoutLookups(t *testing.T) {
 }
 
 // TestDeletedName checks that the address of a peer that has left both DNS and the mesh is not
-// dialed. A server of another ensemble may have it by now.
+// dialed without need. A server of another ensemble may have it by now.
 func TestDeletedName(t *testing.T) {
 	t.Parallel()
 	var failures sync.Map
@@ -78,12 +78,58 @@ func TestDeletedName(t *testing.T) {
 	await("a dial to the connected peer", true)
 	peer.Close()
 	await("no dial to the stopped peer", false)
+	m.SetLooking(true)
+	await("a dial during an election", true)
+	m.SetLooking(false)
 	failures.Store("peer.test", errors.New("no name server"))
 	await("no dial when DNS fails afterwards", false)
 	failures.Store("own.test", noSuchHost)
 	await("a dial when DNS has lost all names", true)
 	failures.Clear()
 	await("a dial when the name is back", true)
+}
+
+// TestElectionWithDeletedNames connects two servers of which each resolves only its own name, as it
+// would with /etc/hosts. It is enough that one of them is looking for a leader.
+func TestElectionWithDeletedNames(t *testing.T) {
+	t.Parallel()
+	for _, looking := range []proto.ServerID{1, 2} {
+		addrs := map[proto.ServerID]proto.HostPort{
+			1: {Host: "one.test", Port: freePort(t).Port},
+			2: {Host: "two.test", Port: freePort(t).Port},
+		}
+		meshes := map[proto.ServerID]*testMesh{}
+		for id, own := range addrs {
+			other := 3 - id
+			r := resolverThatHasLost(t, addrs[other].Host, own.Host)
+			meshes[id] = newMesh(t, id, func(o *MeshOptions) {
+				o.Resolver, o.Addrs[0] = r, own
+			}, at(other, addrs[other]))
+		}
+		meshes[looking].SetLooking(true)
+		meshes[1].up(2)
+		meshes[2].up(1)
+	}
+}
+
+// resolverThatHasLost returns a resolver that has resolved the name lost once, and since then gets
+// the answer that it does not exist.
+func resolverThatHasLost(t *testing.T, lost, own string) *sock.Resolver {
+	t.Helper()
+	var resolved atomic.Bool
+	r := sock.NewResolver(func(_ context.Context, _, host string) ([]netip.Addr, error) {
+		if host == lost && resolved.Swap(true) {
+			return nil, &net.DNSError{Err: "no such host", IsNotFound: true}
+		}
+		return []netip.Addr{netip.MustParseAddr("127.0.0.1")}, nil
+	}, zap.NewNop())
+	t.Cleanup(r.Close)
+	r.SetHosts([]string{lost, own})
+	wait.Until(t, "the use of the last known address", func() bool {
+		_, _ = r.Dialer(&net.Dialer{})(t.Context(), "no network", lost+":1")
+		return r.UsedLastKnown(lost)
+	})
+	return r
 }
 
 // TestReusedAddress lets a server take over the last known address of a peer while lookups fail or

@@ -27,9 +27,9 @@ type Resolver struct {
 	log     *zap.Logger
 	running sync.WaitGroup
 
-	mu        sync.Mutex // also guards the fields of each name
-	names     map[string]*name
-	connected func(host string) bool // see AvoidDeleted
+	mu      sync.Mutex // also guards the fields of each name
+	names   map[string]*name
+	mayDial func(host string) bool // see AvoidDeleted
 }
 
 // LookupFunc is the type of [net.Resolver.LookupNetIP].
