@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"path/filepath"
 
 	"go.uber.org/zap"
@@ -26,6 +27,8 @@ type Restored struct {
 	// the snapshot is exact or has no digest.
 	FuzzyUntil proto.Zxid
 }
+
+const maxZxid proto.Zxid = math.MaxInt64
 
 // initializeName is a file in LogDir. An operator creates it to declare that an empty database is
 // new. Restore removes it.
@@ -51,7 +54,7 @@ func (s *Store) Restore(
 	if err := s.finishReplace(); err != nil {
 		return res, fmt.Errorf("restore: %w", err)
 	}
-	snap, ok, invalid, err := s.newestValid(1<<63 - 1)
+	snap, ok, invalid, err := s.newestValid(maxZxid)
 	if err != nil {
 		return res, fmt.Errorf("restore: %w", err)
 	}
@@ -85,10 +88,10 @@ func (s *Store) Restore(
 	} else if err := s.withoutSnapshot(&res, logs, invalid, trusted); err != nil {
 		return res, fmt.Errorf("restore: %w", err)
 	}
-	if err := s.replay(&res, logs, newReadAhead(b), apply); err != nil {
+	if err := s.replay(&res, logs, invalid, newReadAhead(b), apply); err != nil {
 		return res, fmt.Errorf("restore: %w", err)
 	}
-	if err := s.checkEnd(&res, invalid); err != nil {
+	if err := s.checkNoneMissed(invalid, res.LastZxid, maxZxid); err != nil {
 		return res, fmt.Errorf("restore: %w", err)
 	}
 	return res, s.log.reset(res.LastZxid)
@@ -168,7 +171,7 @@ func (s *Store) dropEmptyLog(logs []dataFile) ([]dataFile, error) {
 
 // replay applies the transactions after res.LastZxid.
 func (s *Store) replay(
-	res *Restored, logs []dataFile, ahead *readAhead,
+	res *Restored, logs []dataFile, invalid []invalidSnapshot, ahead *readAhead,
 	apply func(hdr *proto.TxnHeader, txn, body []byte) error,
 ) error {
 	known := res.HasSnapshot || res.Empty
@@ -179,6 +182,9 @@ func (s *Store) replay(
 			z := rec.Header.Zxid
 			if known && z <= res.LastZxid && res.Txns == 0 {
 				return nil // the snapshot contains it
+			}
+			if err := s.checkNoneMissed(invalid, res.LastZxid, z); err != nil {
+				return err
 			}
 			if known && !Follows(res.LastZxid, z) {
 				return gapError(df.path, rec.Offset, res.LastZxid, z)
@@ -209,15 +215,17 @@ func (s *Store) replay(
 	return s.makeDurable(logs[len(logs)-1], tail)
 }
 
-// checkEnd returns an error if the history ends before an invalid snapshot, because then
-// transactions have been lost. Snapshots at <epoch, 0> do not count. A leader writes them before it
-// has proposed anything.
-func (s *Store) checkEnd(res *Restored, invalid []invalidSnapshot) error {
+// checkNoneMissed returns an error if the logs go from last to next, and skip the zxid of an invalid
+// snapshot. That snapshot then has the only copy of some transactions, as after a synchronisation.
+// If they are the last of their epoch, the zxids in the logs show no gap.
+//
+// Snapshots at <epoch, 0> do not count. A leader writes them before it has proposed anything.
+func (s *Store) checkNoneMissed(invalid []invalidSnapshot, last, next proto.Zxid) error {
 	for _, df := range invalid {
-		if df.zxid > res.LastZxid && df.zxid.Counter() != 0 && !s.opt.TrustEmpty {
+		isSkipped := last < df.zxid && df.zxid < next
+		if isSkipped && df.zxid.Counter() != 0 && !s.opt.TrustEmpty {
 			return &snapshotError{
-				fmt.Sprintf("%s is invalid, and without it the history ends at %v",
-					df.path, res.LastZxid),
+				fmt.Sprintf("%s is invalid, and without it the history ends at %v", df.path, last),
 				df.err,
 				"restore an undamaged copy, or remove it and lose the later transactions",
 			}

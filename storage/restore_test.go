@@ -139,6 +139,35 @@ func TestRestoreSelectsValidFiles(t *testing.T) {
 	}
 }
 
+// TestSnapshotWithTheOnlyCopy cannot read a snapshot that contains more than the logs before it.
+// The log after it must not be replayed on an older snapshot, and is not to blame.
+func TestSnapshotWithTheOnlyCopy(t *testing.T) {
+	z := proto.MakeZxid
+	for _, next := range []proto.Zxid{z(1, 9), z(2, 1)} {
+		opt := options(t.TempDir())
+		writeHistory(t, opt, []proto.Zxid{z(1, 0)}, []proto.Zxid{z(1, 1)}, z(1, 3))
+		writeHistory(t, opt, []proto.Zxid{z(1, 8)}, []proto.Zxid{next}, next+1)
+		unreadable := false
+		opt.FS = vfs.NewFaulty(opt.FS, func(op vfs.Op, name string) *vfs.Fault {
+			if unreadable && op == vfs.OpRead && filepath.Base(name) == "snapshot.100000008" {
+				return &vfs.Fault{Err: syscall.EIO}
+			}
+			return nil
+		})
+		s, _, _, _ := restore(t, opt)
+		unreadable = true
+		if err := s.Truncate(next); !errors.Is(err, syscall.EIO) {
+			t.Errorf("truncate to %v: got %v, want the read error", next, err)
+		}
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if _, _, log, _, err := tryRestore(t, opt); !errors.Is(err, syscall.EIO) {
+			t.Errorf("restore: replayed %v and got %v, want the read error", log.zxids, err)
+		}
+	}
+}
+
 func TestRestoreOfAnEmptyDirectory(t *testing.T) {
 	for _, c := range []struct {
 		auto, initialize bool

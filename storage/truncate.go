@@ -70,7 +70,7 @@ func (s *Store) planTruncation(z proto.Zxid) (truncation, error) {
 			c.snapshots = append(c.snapshots, df)
 		}
 	}
-	base, ok, _, err := s.newestValid(z)
+	base, ok, invalid, err := s.newestValid(z)
 	if err != nil {
 		return c, err
 	}
@@ -93,6 +93,9 @@ func (s *Store) planTruncation(z proto.Zxid) (truncation, error) {
 			at = rec.Offset + int64(frameSize+len(rec.Txn)+eorSize)
 			if known && next <= base.zxid {
 				return nil
+			}
+			if err := s.checkNoneMissed(invalid, last, next); err != nil {
+				return err
 			}
 			if known && !Follows(last, next) {
 				return gapError(df.path, rec.Offset, last, next)
