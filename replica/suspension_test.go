@@ -300,12 +300,9 @@ func TestConnectionWithRefusedClaimDoesNotOutlastTheEpoch(t *testing.T) {
 	f := failoverFixture(t, nil)
 	s := f.connect("old").Session
 	f.resume("a", s)
+	const otherServer = -1
+	f.r.tracker.SetOwner(s, otherServer)
 	f.sendKept()
-	var hdr proto.TxnHeader
-	d := proto.NewDecoder(f.log.txns[0])
-	hdr.Decode(&d)
-	hdr.Type = proto.OpError
-	f.log.txns[0] = joined(&hdr, &proto.ErrorResponse{Err: proto.ErrSessionMoved})
 	f.want(f.commit(), "a"+accepted)
 	f.endRole(0)
 	f.want(f.leadAgain(), "a: close")

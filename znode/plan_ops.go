@@ -253,6 +253,11 @@ func (p *Planner) planMulti(dst []byte, d *proto.Decoder) ([]byte, proto.OpCode,
 	if n < 0 {
 		return p.planKeeperMulti(dst, d)
 	}
+	// Each operation checks the session, but a claim has none. A server must learn if another one
+	// has overtaken its claim (docs/protocol/sessions.md#claims).
+	if n == 0 && p.req.SessionErr == proto.ErrSessionMoved {
+		return dst, proto.OpMulti, proto.ErrSessionMoved
+	}
 	dst = proto.AppendInt32(dst, n)
 	m := p.o.beginMulti()
 	failed := false
