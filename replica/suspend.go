@@ -130,7 +130,7 @@ func (r *Replica) replayAtEnd(txn []byte) error {
 		for _, ch := range r.res.Changes {
 			r.triggered = append(r.triggered, TriggeredWatch{ch.Type, ch.Path, ch.Size, 0})
 		}
-		r.addACLChanges()
+		r.addACLChange()
 		return nil
 	}
 	var hdr proto.TxnHeader

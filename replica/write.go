@@ -596,18 +596,14 @@ func (r *Replica) sendEvents(z proto.Zxid) {
 			}
 		}
 	}
-	r.addACLChanges()
+	r.addACLChange()
 }
 
-// addACLChanges adds the changes of access control lists, which fire no watches.
-func (r *Replica) addACLChanges() {
+// addACLChange adds the change of an access control list, which fires no watches. A multi cannot
+// contain one.
+func (r *Replica) addACLChange() {
 	if r.res.Type == proto.OpSetACL {
 		r.triggered = append(r.triggered, TriggeredWatch{Path: r.res.Path})
-	}
-	for i := range r.res.Ops {
-		if r.res.Ops[i].Type == proto.OpSetACL {
-			r.triggered = append(r.triggered, TriggeredWatch{Path: r.res.Ops[i].Path})
-		}
 	}
 }
 
