@@ -83,6 +83,7 @@ func (m *Member) Wrote(state *Replica) {
 		}
 	case zab.Truncate:
 		m.r.replaceState(state)
+		m.r.repairConfigNode(m.lastSeen)
 	case zab.InstallSnapshot:
 		m.incoming.fuzzyUntil = m.incoming.applied
 		m.r.replaceState(m.incoming)

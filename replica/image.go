@@ -84,6 +84,7 @@ func (l *Loader) Finish(z proto.Zxid) error {
 		}
 	}
 	l.r.tree, l.r.table, l.r.applied = tree, l.table, z
+	l.r.loadedAt = z
 	l.r.fuzzyUntil, l.r.digestError = max(l.at, z), digestErr
 	if l.Etcd != nil {
 		l.Etcd.Advance(z)

@@ -188,6 +188,7 @@ func NewMember(o MemberOptions, r *Replica, d Disk) *Member {
 	if o.LastSeen != nil && o.LastSeen.Version <= o.Committed.Version {
 		o.LastSeen, o.LastSeenCommitted = nil, false // the file has no proposal
 	}
+	r.repairConfigNode(o.LastSeen)
 	return &Member{
 		o:             o,
 		r:             r,

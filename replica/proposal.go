@@ -79,10 +79,24 @@ func (m *Member) isLastInHistory(version proto.Zxid, logged *quorum.Config) bool
 	if logged != nil && logged.Version >= version {
 		return logged.Version == version
 	}
-	// The tree can be behind in data from ZooKeeper, which overwrites the node with the committed
-	// configuration when it synchronises. But a history has no gap within its last epoch.
-	last := m.r.applied
-	return version.Epoch() == last.Epoch() && version <= last
+	return precedesInEpoch(version, m.r.applied) // [Member.setConfigNode] has overwritten the node
+}
+
+// precedesInEpoch reports whether z is in the epoch of last, and not after it. A history has no gap
+// within an epoch, so one that contains last contains z too.
+func precedesInEpoch(z, last proto.Zxid) bool { return z.Epoch() == last.Epoch() && z <= last }
+
+// repairConfigNode writes a proposal into the node if the snapshot that was just loaded contains its
+// transaction. ZooKeeper overwrites the node with the committed configuration when it synchronises,
+// so its snapshots can be behind. Once the history has grown into a later epoch, only the node shows
+// that it contains the proposal.
+func (r *Replica) repairConfigNode(proposal *quorum.Config) {
+	if proposal == nil || isFirstConfig(proposal) || !precedesInEpoch(proposal.Version, r.loadedAt) {
+		return
+	}
+	if logged := r.lastReconfig(); logged == nil || logged.Version < proposal.Version {
+		r.tree.SetConfig(proposal, r.now.Wall, &r.res)
+	}
 }
 
 // historyDecides reports whether a proposal is void if the history lacks it. That is not so if it

@@ -65,6 +65,55 @@ func TestProposalFollowsHistory(t *testing.T) {
 	}
 }
 
+// ZooKeeper's snapshot contains a proposal, but its node has the committed configuration. Then the
+// history grows into the next epoch, and the link breaks before NEWLEADER.
+func TestProposalSurvivesSnapshotWithResetNode(t *testing.T) {
+	z := proto.MakeZxid
+	committed, proposal := configAt(t, z(1, 0)), configAt(t, z(1, 5))
+	load := func(snapshot, last proto.Zxid) *Replica {
+		r := New(Options{})
+		loader := r.Loader()
+		if err := loader.AddNode("", nil, -1, &proto.StatPersisted{}); err != nil {
+			t.Fatal(err)
+		}
+		if err := loader.Finish(snapshot); err != nil {
+			t.Fatal(err)
+		}
+		r.tree.SetConfig(committed, 0, &r.res)
+		r.applied = last
+		return r
+	}
+	start := func(r *Replica) *Member {
+		o := MemberOptions{ID: 1, Committed: committed, LastSeen: proposal, Reconfig: true}
+		m := NewMember(o, r, Disk{Log: zab.NewCommitLog(10)})
+		m.Start()
+		return m
+	}
+	check := func(what string, m *Member) {
+		t.Helper()
+		if got := m.LastSeen(); got == nil || got.Version != proposal.Version {
+			t.Errorf("%s: the proposal is %v, want %v", what, got, proposal)
+		}
+	}
+	breakAfterDiff := func(m *Member) *Member {
+		m.r.applied = z(2, 3)
+		m.prepareElection()
+		return m
+	}
+	truncateTo := func(last proto.Zxid) *Member {
+		m := start(load(z(1, 7), z(1, 9)))
+		m.trackWrites([]zab.Write{{Kind: zab.Truncate, Zxid: last}})
+		m.Wrote(load(last, last))
+		return m
+	}
+	check("after DIFF", breakAfterDiff(start(load(z(1, 7), z(1, 7)))))
+	check("after DIFF and a restart", start(load(z(1, 7), z(2, 3))))
+	check("after TRUNC and DIFF", breakAfterDiff(truncateTo(z(1, 7))))
+	if got := breakAfterDiff(truncateTo(z(1, 4))).LastSeen(); got != nil {
+		t.Errorf("after TRUNC has removed it: the proposal is %v, want none", got)
+	}
+}
+
 // A configuration in NEWLEADER replaces a logged proposal on disk only after the snapshot, unless
 // the snapshot may contain it as a proposal.
 func TestOrderOfProposalAndSnapshot(t *testing.T) {

@@ -109,6 +109,7 @@ type Replica struct {
 	// digestError is set if the snapshot's digest was wrong. It is cleared when a transaction's
 	// digest is right.
 	digestError error
+	loadedAt    proto.Zxid // zxid of the snapshot from which the tree was loaded
 	fuzzyUntil  proto.Zxid // while replaying: the snapshot may contain effects up to here
 
 	// The role.

@@ -136,7 +136,7 @@ func (r *Replica) orphans() []proto.SessionID {
 func (r *Replica) replaceState(o *Replica) {
 	r.voidSuspension()
 	r.tree, r.table = o.tree, o.table
-	r.applied, r.fuzzyUntil = o.applied, o.fuzzyUntil
+	r.applied, r.loadedAt, r.fuzzyUntil = o.applied, o.loadedAt, o.fuzzyUntil
 	r.digests, r.digestError = o.digests, o.digestError
 	r.kv.replaceWith(&o.kv, o.applied)
 	r.startAutoCompact()
