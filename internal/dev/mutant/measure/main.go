@@ -9,6 +9,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -47,8 +48,10 @@ type suite struct {
 	dir     string
 	binary  string
 	reached string        // see [mutant.ReachedVariable]
-	limit   time.Duration // after which the tests count as hanging
+	limit   time.Duration // after which the tests seem to hang; see [suite.runMutated]
 }
+
+var errHangs = errors.New("the tests hang")
 
 func main() {
 	var o options
@@ -141,7 +144,6 @@ func prepare(pkg, overlay, dir string, jobs int) (*suite, error) {
 		dir:     pkg,
 		binary:  filepath.Join(dir, "test"),
 		reached: filepath.Join(dir, "reached"),
-		limit:   time.Hour,
 	}
 	if err := os.MkdirAll(s.reached, 0o700); err != nil {
 		return nil, err
@@ -152,7 +154,7 @@ func prepare(pkg, overlay, dir string, jobs int) (*suite, error) {
 		return nil, fmt.Errorf("compile %s: %w\n%s", pkg, err, out)
 	}
 	began := time.Now()
-	if out, err := s.run(mutant.ReachedVariable + "=" + s.reached); err != nil {
+	if out, err := s.run(time.Hour, mutant.ReachedVariable+"="+s.reached); err != nil {
 		return nil, fmt.Errorf("%s fails without a mutation: %w\n%s", pkg, err, out)
 	}
 	// Other mutations are tried at the same time, and slow these tests down.
@@ -161,14 +163,31 @@ func prepare(pkg, overlay, dir string, jobs int) (*suite, error) {
 }
 
 // run runs the tests with a further environment variable, until the first one fails.
-func (s *suite) run(variable string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), s.limit)
+func (s *suite) run(limit time.Duration, variable string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, s.binary, "-test.failfast")
 	cmd.Dir = s.dir
 	cmd.Env = append(os.Environ(), variable, "TMPDIR="+filepath.Dir(s.binary))
 	cmd.WaitDelay = time.Second
-	return cmd.CombinedOutput()
+	out, err := cmd.CombinedOutput()
+	if ctx.Err() != nil {
+		return out, errHangs
+	}
+	return out, err
+}
+
+// runMutated runs the tests with a mutation. Other programs may have slowed the machine down since
+// the limit was measured. So a hang counts only if it also exceeds a limit that is measured anew.
+func (s *suite) runMutated(number string) ([]byte, error) {
+	active := mutant.ActiveVariable + "=" + number
+	out, err := s.run(s.limit, active)
+	if !errors.Is(err, errHangs) {
+		return out, err
+	}
+	began := time.Now()
+	_, _ = s.run(time.Hour, mutant.ActiveVariable+"=") // only its time matters
+	return s.run(max(s.limit, 3*time.Since(began)), active)
 }
 
 // failureLine matches what a test binary prints if a test fails or panics.
@@ -182,7 +201,7 @@ func try(number string, suites []*suite) (result string, found bool) {
 			continue
 		}
 		result = "SURVIVES"
-		out, err := s.run(mutant.ActiveVariable + "=" + number)
+		out, err := s.runMutated(number)
 		if err == nil {
 			continue
 		}
