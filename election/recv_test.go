@@ -310,3 +310,12 @@ func TestWhichVotesAreForTheSameLeader(t *testing.T) {
 		check(t, c.name+", reversed", b.matches(&a), c.want)
 	}
 }
+
+// The old leader names the history that it believes its successor to have. The successor must vote
+// with the one that it really has.
+func TestSuccessorVotesWithItsOwnHistory(t *testing.T) {
+	s := newServer(t, ids{1, 2, 3}, nil, "")
+	s.SetSuccessor(Vote{Leader: 1, Zxid: ownZxid + 1, Epoch: 2}, 100)
+	s.Start(1, ownZxid, 2)
+	check(t, "zxid of the vote", s.Vote().Zxid, ownZxid)
+}

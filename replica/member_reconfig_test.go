@@ -235,3 +235,12 @@ func TestMemberContinuesAfterConfigurationThatItCannotParse(t *testing.T) {
 	e.wantLeader(3, 1)
 	wantEqual(t, "configuration", n.Config().String(), before)
 }
+
+func TestSingleVoterRemovesItsObserver(t *testing.T) {
+	for _, etcdFlags := range []bool{false, true} {
+		e := servingCluster(t, "vo", func(o *nodeOptions) { o.replica.AllEtcd = etcdFlags })
+		e.nodes[1].reconfigure("", "2")
+		wantEqual(t, "members", len(e.nodes[1].Config().Members), 1)
+		e.wantLeader(1, 1)
+	}
+}

@@ -4,11 +4,15 @@ import (
 	"net"
 	"testing"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	"zebu/conf"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/server"
 	"zebu/server/internal/zktest"
 )
 
@@ -27,7 +31,8 @@ func fixedPortConfig(t *testing.T) *conf.Config {
 // TestMove changes the client port, as a reconfiguration does. If the new address cannot be used,
 // the server must keep the old one.
 func TestMove(t *testing.T) {
-	s, _ := startServer(t, fixedPortConfig(t))
+	core, logs := observer.New(zap.ErrorLevel)
+	s, _ := startWith(t, server.Options{Config: fixedPortConfig(t), Log: zap.New(core)})
 	before := s.Addr().String()
 	c := newClient(t, s)
 	set := connOf(t, s, c).Set()
@@ -57,6 +62,9 @@ func TestMove(t *testing.T) {
 		t.Errorf("the address is taken, and the server listens at %v, not %s", s.Addr(), before)
 	}
 	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/b", 0))
+	if got := logs.FilterMessageSnippet("cannot open the client port").Len(); got != 2 {
+		t.Errorf("got %d errors in the log, want one for each failure: %v", got, logs.All())
+	}
 
 	set.MoveAndWait(at(s.Addr(), "127.0.0.2"))
 	if host := s.Addr().(*net.TCPAddr).IP.String(); host != "127.0.0.2" {

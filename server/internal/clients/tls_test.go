@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"io"
 	"net"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -21,6 +22,7 @@ import (
 	"zebu/internal/security/certs/certstest"
 	"zebu/proto"
 	"zebu/server"
+	"zebu/server/internal/clients"
 	"zebu/server/internal/zktest"
 )
 
@@ -88,6 +90,36 @@ func (ts *tlsServer) user(name string) *zktest.Client {
 	r := ts.dialTLS(ts.SecureAddr(), ts.config(certstest.Client(ts.t, ts.authority, name)))
 	r.Connect(zktest.LongSession)
 	return r
+}
+
+func TestServerDoesNotStartWithoutItsCertificate(t *testing.T) {
+	cfg := zktest.Config(t)
+	cfg.Client.SecureAddr = conf.Address("127.0.0.1", 0)
+	missing := filepath.Join(t.TempDir(), "missing.pem")
+	cfg.SSL.KeyStore.Location, cfg.SSL.TrustStore.Location = missing, missing
+	_, err := server.New(server.Options{Config: cfg, Log: zap.NewNop()})
+	if err == nil || !strings.Contains(err.Error(), missing) {
+		t.Errorf("got %v, want an error that names %s", err, missing)
+	}
+}
+
+// TestIdleConnectionHasNoLargeBuffer checks the memory of many idle clients, with and without TLS.
+func TestIdleConnectionHasNoLargeBuffer(t *testing.T) {
+	s := startTLSServer(t, nil)
+	for name, client := range map[string]*zktest.Client{
+		"plain": newClient(t, s.testServer),
+		"TLS":   s.user("alice"),
+	} {
+		client.Must(1, proto.OpExists, zktest.Read("/", false))
+		c := connOf(t, s.testServer, client)
+		before := s.Server().Connections
+		// The buffer belongs to the reader, so it can be examined only when that has ended.
+		c.Abort()
+		wait.Until(t, "the connection ends", func() bool { return s.Server().Connections < before })
+		if got := c.ReadBufferSize(); got >= clients.BusyReadBuffer {
+			t.Errorf("%s: waited for input with a buffer of %d bytes, want a small one", name, got)
+		}
+	}
 }
 
 // TestCertificatesAreIdentities uses the identities of certificates in ACLs.
