@@ -424,7 +424,7 @@ func (e *Election) setRole(v Vote) {
 	}
 	e.vote, e.finalizeAt, e.hadElection = v, 0, true
 	e.successor.deadline, e.obstacle = 0, Obstacle{}
-	e.peers.elected(v.Leader)
+	e.peers.elected(v.Leader, e.voters.IDs())
 	e.answers.clear()
 }
 

@@ -64,6 +64,7 @@ type peer struct {
 	faultAt        proto.Millis // round trips that began before this time do not count
 
 	hasLed     bool         // since this server elected it, it has reported that it leads
+	mayBeStuck bool         // it may wait in vain for its quorum; see [Peers.Failed]
 	hasFailed  bool         // it was elected and could not be followed
 	doublings  int          // how often the time for connecting to it has doubled
 	avoidUntil proto.Millis // this server does not vote for it before this time
@@ -252,11 +253,19 @@ func (ps *Peers) avoid(id proto.ServerID) {
 	p.avoidUntil = ps.now + avoidedLimits*ps.limit(p)
 }
 
-// elected records that an election has ended with this leader.
-func (ps *Peers) elected(leader proto.ServerID) {
+// elected records that an election among these voters has ended with this leader.
+func (ps *Peers) elected(leader proto.ServerID, voters []proto.ServerID) {
 	ps.joining = true
 	if p := ps.get(leader); p != nil {
 		p.hasLed = p.last.State == proto.Leading
+		p.mayBeStuck = slices.ContainsFunc(voters, ps.Plain)
+	}
+}
+
+// enteredLaterRound records that a peer has left the round of this server's last election.
+func (ps *Peers) enteredLaterRound(id proto.ServerID) {
+	if p := ps.get(id); p != nil {
+		p.mayBeStuck = false
 	}
 }
 
@@ -265,10 +274,14 @@ func (ps *Peers) elected(leader proto.ServerID) {
 //
 // An attempt does not count if the winner never said that it leads. The winner may have entered a
 // later round before it saw its quorum, and then it needs this server's vote again.
+//
+// It does count if the winner stays in its round and some voter sends no heartbeats. The winner
+// cannot tell that it is cut off from such a voter, so it never stands back by itself.
 func (ps *Peers) Failed(leader proto.ServerID) {
 	p := ps.get(leader)
 	switch {
-	case p == nil || p.plain || !p.hasLed || ps.now < p.avoidUntil:
+	case p == nil || p.plain || ps.now < p.avoidUntil:
+	case !p.hasLed && !p.mayBeStuck:
 	case !p.hasFailed:
 		p.hasFailed = true
 	default:

@@ -43,7 +43,7 @@ func TestWinnerThatNeverLedIsNotAvoided(t *testing.T) {
 	const winner = 2
 	ps := &Peers{enabled: true}
 	attempt := func(states ...proto.PeerState) {
-		ps.elected(winner)
+		ps.elected(winner, nil)
 		for _, state := range states {
 			ps.Recv(winner, &proto.Heartbeat{Report: proto.Report{State: state}})
 		}
@@ -59,5 +59,37 @@ func TestWinnerThatNeverLedIsNotAvoided(t *testing.T) {
 	attempt(proto.Leading, proto.Looking)
 	if !ps.Unreachable(winner) {
 		t.Error("the winner is not avoided after two leaderships that failed")
+	}
+}
+
+// A winner does not notice that it is cut off from a voter without heartbeats. If it neither leads
+// nor enters a later round, its followers must give up on it.
+func TestWinnerThatStaysInItsRound(t *testing.T) {
+	const winner, other = 3, 2
+	for name, c := range map[string]struct {
+		heartbeats bool // of the other voter
+		laterRound bool
+		want       bool
+	}{
+		"all have heartbeats":         {heartbeats: true},
+		"one has none":                {want: true},
+		"it enters a later round too": {laterRound: true},
+	} {
+		s := startServer(t, 1, other, winner)
+		s.Peers().Announced(other, c.heartbeats)
+		s.hear(winner, proto.Report{})
+		for range 2 {
+			v := Vote{Leader: winner, Zxid: ownZxid, Round: s.Round(), Epoch: 2}
+			s.notify(winner, proto.Looking, v)
+			s.notify(other, proto.Looking, v)
+			check(t, name+": state", s.State(), proto.Following)
+			if c.laterRound {
+				v.Round++
+			}
+			s.notify(winner, proto.Looking, v)
+			s.Peers().Failed(winner)
+			s.Start(1, ownZxid, 2)
+		}
+		check(t, name+": avoided", s.Peers().Unreachable(winner), c.want)
 	}
 }

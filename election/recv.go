@@ -30,6 +30,9 @@ func (e *Election) Recv(now proto.Millis, from proto.ServerID, n *proto.Notifica
 			e.answer(now, from, n, e.vote)
 			e.keepEarly(now, receivedVote{Vote: v, from: from, state: n.State})
 		}
+		if n.Round > e.round {
+			e.peers.enteredLaterRound(from)
+		}
 	default:
 		if n.State == proto.Looking && n.Round < e.round && e.voters.Has(e.id) {
 			e.answer(now, from, n, e.vote)

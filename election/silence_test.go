@@ -217,7 +217,7 @@ func TestJoiningDoesNotRenewAnAvoidance(t *testing.T) {
 	beat(ps, 2, proto.Report{})
 	ps.avoid(2)
 	avoidedFor(ps, 2)
-	ps.elected(3)
+	ps.elected(3, nil)
 	listen(ps, 100)
 	check(t, "avoided", ps.Unreachable(2), false)
 }
@@ -228,7 +228,7 @@ func TestWhichFailuresCount(t *testing.T) {
 		want    proto.Millis
 	}{
 		"two in a row":           {func(*Peers) {}, 2000},
-		"elected while it leads": {func(ps *Peers) { ps.elected(2) }, 2000},
+		"elected while it leads": {func(ps *Peers) { ps.elected(2, nil) }, 2000},
 		"it has served":          {func(ps *Peers) { ps.Served(2) }, 0},
 		"another has served":     {func(ps *Peers) { ps.Served(3) }, 0},
 		"it has reconnected":     {func(ps *Peers) { ps.reconnected(2) }, 0},

@@ -143,6 +143,24 @@ func oneOpenQuorumPort(t testing.TB) {
 	}
 }
 
+// The best candidate hears only one voter. It does not stand back, because it also counts on a
+// voter without heartbeats, which is never silent. The others see a quorum that the winner never
+// sees, and must come to elect another server.
+func winnerWithoutQuorum(t testing.TB) {
+	for seed := range uint64(3) {
+		s := newScript(t, seed, func(o *Options) { o.Voters, o.SlowFailover = 5, 1<<1 })
+		winner := s.host(5)
+		s.moveLeader(s.host(4))
+		s.RunUntil(s.now + 3*Second)
+		for _, h := range s.hosts[:2] {
+			s.Cut(winner.node, h.node)
+			s.Cut(h.node, winner.node)
+		}
+		s.currentLeader().Crash(false)
+		s.requireCommit(10 * Second)
+	}
+}
+
 // The hub of a star is elected. If its history is too old for that, it knows why.
 func star(t testing.TB) {
 	for _, isBehind := range []bool{false, true} {
@@ -245,6 +263,7 @@ func init() {
 		{"slow network", slowNetwork, []string{"FixedLimit"}},
 		{"blocked quorum port", blockedQuorumPort, []string{"DeadLinkIgnored"}},
 		{"one open quorum port", oneOpenQuorumPort, []string{"AvoidedInTurn"}},
+		{"winner without a quorum", winnerWithoutQuorum, []string{"StuckWinnerKept"}},
 		{"star", star, []string{"NeverStandsBack", "EndNotPassedOn", "NeedsQuorumOfWords"}},
 		{"leader without followers", leaderWithoutFollowers, []string{"LeaderIgnoresSilence"}},
 		{"dead link of the last follower", deadLinkOfLastFollower, nil},

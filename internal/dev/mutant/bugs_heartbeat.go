@@ -11,6 +11,8 @@ var heartbeatBugs = []Bug{
 		instead("election/peers.go", `min(now-ps.now, maxStep)`, `now - ps.now`)),
 	bug("AvoidedInTurn", "a failed winner is elected again after the attempt to join the next one",
 		skip("election/peers.go", `p.avoidUntil += d`)),
+	bug("StuckWinnerKept", "a winner that never sees its quorum is elected again and again",
+		skip("election/peers.go", `p.mayBeStuck = slices.ContainsFunc(voters, ps.Plain)`)),
 	bug("FixedLimit", "the limit for silence does not follow the round trip",
 		skip("election/peers.go", `p.delay, p.delayAt = d, ps.clock`)),
 	bug("PlainLeaderIsSilent", "a leader without heartbeats is taken for silent",
