@@ -732,11 +732,11 @@ func (c *checker) checkReadACL(
 func (c *checker) checkWriteReply(
 	cl *client, r *request, hdr *proto.ReplyHeader, d *proto.Decoder, n *node,
 ) {
-	if r.op == proto.OpCloseSession && c.w.o.LocalSessions {
-		return // it may be a local session, which has no transaction
-	}
 	z := hdr.Zxid
 	x := c.txns[z]
+	if r.op == proto.OpCloseSession && c.wasLocal(cl.session, x) {
+		return // only its server knew the session, so its end needs no transaction
+	}
 	if x == nil || x.hdr.ClientID != cl.session ||
 		(x.hdr.Cxid != r.xid && r.op != proto.OpCloseSession) {
 		c.w.recordFailure("client %d: the response to %v has zxid %s, which is not its transaction",

@@ -8,6 +8,7 @@ type sessionRecord struct {
 	server       proto.ServerID // has sent the message that lets it do so
 	// lastAnswered is the cxid of the newest request that has been answered, by any server.
 	lastAnswered int32
+	isGlobal     bool // its creation is committed, and its end is not
 	ended        bool // the end of the session is committed
 }
 
@@ -70,7 +71,8 @@ func (w *World) clocksDrift() bool {
 func (c *checker) checkExpiry(z proto.Zxid) {
 	hdr := &c.txns[z].hdr
 	if hdr.Type == proto.OpCreateSession { // a server whose clock was set back may reuse an id
-		c.sessionRecord(hdr.ClientID).ended = false
+		s := c.sessionRecord(hdr.ClientID)
+		s.isGlobal, s.ended = true, false
 	}
 	if hdr.Type != proto.OpCloseSession {
 		return
@@ -81,6 +83,13 @@ func (c *checker) checkExpiry(z proto.Zxid) {
 			"until %v", lazyZxid(z), hdr.ClientID, s.server, s.trustedUntil)
 	}
 	*s = sessionRecord{ended: hdr.Cxid == 0}
+}
+
+// wasLocal reports whether a session that its client has closed was a local one. x is the
+// transaction at the zxid of the reply, or nil.
+func (c *checker) wasLocal(id proto.SessionID, x *txn) bool {
+	closesIt := x != nil && x.hdr.Type == proto.OpCloseSession && x.hdr.ClientID == id
+	return c.w.o.LocalSessions && !closesIt && !c.sessionRecord(id).isGlobal
 }
 
 // checkWrittenOnce checks that no other committed transaction has written the values of this one. A

@@ -572,16 +572,14 @@ func (h *Host) askOracle() {
 // other one is down. Until both have the same history again, it gives this permission only to the
 // same server.
 func (w *World) grants(h *Host) bool {
-	for _, o := range w.hosts {
-		if o != h && o.up {
-			return false
-		}
+	if !w.mayContinueAlone(h) {
+		return false
 	}
 	if w.oracleGrantedTo == 0 {
 		w.oracleGrantedTo = h.id
 		w.check.count("oracle's grants")
 	}
-	return w.oracleGrantedTo == h.id
+	return true
 }
 
 // resetOracleIfBothServe ends the oracle's grant if both servers serve, and have logged all that

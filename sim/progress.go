@@ -8,7 +8,8 @@ import (
 )
 
 // This file checks progress while a fault lasts: if ZAB allows a leader, writes must succeed within
-// a bound that does not depend on initLimit or syncLimit.
+// a bound that does not depend on initLimit or syncLimit. With ZooKeeper's timing, the promise is
+// ZooKeeper's: a server that has failed completely is replaced after these limits.
 
 // steerInterval is how often clients are sent to the newest leader.
 const steerInterval = 50 * Millisecond
@@ -16,15 +17,31 @@ const steerInterval = 50 * Millisecond
 // checkLastingFault causes a fault in a healthy ensemble, and checks progress while it lasts.
 func (w *World) checkLastingFault(r random) {
 	leader := w.newestLeader()
-	isPlain := w.o.SlowFailover != 0 || w.o.Oracle // ZooKeeper's timeouts apply
-	if isPlain || leader == nil || w.isReconfiguring(leader) {
+	if leader == nil || w.isReconfiguring(leader) {
 		return
 	}
 	for range r.oneOf(1, 1, 2) {
-		w.injectLastingFault(r, leader)
+		if w.o.allFailOverFast() {
+			w.injectLastingFault(r, leader)
+		} else {
+			w.failCompletely(r, leader)
+		}
 		leader = r.host(w)
 	}
 	w.checkProgress()
+}
+
+// failCompletely makes a server fail for all others. ZooKeeper's election copes with nothing less:
+// it elects the newest history again and again, even if no quorum can connect to that server.
+func (w *World) failCompletely(r random, h *Host) {
+	switch r.intn(3) {
+	case 0:
+		h.Crash(r.chance(2))
+	case 1:
+		h.Pause()
+	default:
+		w.Isolate(h, true, true)
+	}
 }
 
 func (w *World) injectLastingFault(r random, h *Host) {
@@ -120,6 +137,10 @@ func (w *World) checkProgress() {
 
 // failoverBound returns the time for two elected servers in a row that cannot be reached.
 func (w *World) failoverBound() Time {
+	if !w.o.allFailOverFast() || w.o.Oracle {
+		limits := w.o.Tick * proto.Millis(w.o.SyncLimit+w.o.InitLimit)
+		return 2*Time(limits+w.o.MaxNotification)*Millisecond + Second
+	}
 	var limit proto.Millis
 	for _, h := range w.hosts {
 		for _, o := range w.hosts {
@@ -168,11 +189,17 @@ func (w *World) possibleLeader() *Host {
 		}
 		config := h.m.Config()
 		mayLead := config.Voters().Has(h.id) && config.Verifier().Weight(h.id) > 0
-		if mayLead && hasQuorum(config, followers) {
+		if mayLead && (hasQuorum(config, followers) || w.mayContinueAlone(h)) {
 			return h
 		}
 	}
 	return nil
+}
+
+// mayContinueAlone reports whether an oracle would let a server lead without the other one.
+func (w *World) mayContinueAlone(h *Host) bool {
+	otherRuns := slices.ContainsFunc(w.hosts, func(o *Host) bool { return o != h && o.up })
+	return w.o.Oracle && !otherRuns && (w.oracleGrantedTo == 0 || w.oracleGrantedTo == h.id)
 }
 
 // isAheadOf reports whether a server has a newer history than another one.

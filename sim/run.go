@@ -169,9 +169,10 @@ func (w *World) checkRecovery(checkStable bool) {
 			return
 		}
 	}
+	served := w.check.epoch
 	w.prepareDisaster()
 	if checkStable {
-		w.checkWithoutFaults()
+		w.checkWithoutFaults(served)
 	}
 	for _, c := range w.clients {
 		c.idle = true
@@ -203,11 +204,14 @@ func (o *Options) hasGenerousTimeouts() bool {
 	return 20*(o.Latency+o.Fsync) <= min(sessionTimeout/3, syncTimeout)
 }
 
-// checkWithoutFaults lets clients work for a while without faults. No session, connection or leader
-// may be lost, unless epochs have few zxids (Options.LastCounter). Sessions without a client must
-// expire, and empty containers must be removed. The check is skipped if messages and syncs are so
-// slow that timeouts are normal.
-func (w *World) checkWithoutFaults() {
+// checkWithoutFaults lets clients work for a while without faults. All servers have served in the
+// given epoch. No session, connection or leader may be lost. Sessions without a client must expire,
+// and empty containers must be removed. The check is skipped if messages and syncs are so slow that
+// timeouts are normal.
+//
+// A leader must give up when its epoch has no zxids left. Like any other election, the next one may
+// cost connections and short sessions.
+func (w *World) checkWithoutFaults(served proto.Epoch) {
 	if w.failure != "" || !w.o.hasGenerousTimeouts() {
 		return
 	}
@@ -218,24 +222,36 @@ func (w *World) checkWithoutFaults() {
 		}
 	}
 	w.RunUntil(w.now + timeout + Second) // wait for the late effects of faults
-	epochs, expired := len(w.check.epochStarts), w.expired()
-	losses, locks := w.lostConnections(), w.check.counts["locks"]
+	first, expired, losses := w.check.epoch, w.expired(), w.lostConnections()
 	w.RunUntil(w.now + 2*timeout + 2*Second)
-	if w.failure == "" && w.o.LastCounter == 0 && len(w.check.epochStarts) != epochs {
-		w.recordFailure("a leader was lost without a fault: %s", w.describe())
-	}
-	if w.failure == "" && w.expired() != expired && w.o.LastCounter == 0 {
-		w.recordFailure("a session was lost without a fault: %s", w.describe())
-	}
-	if w.failure == "" && w.lostConnections() != losses && w.o.LastCounter == 0 {
-		w.recordFailure("a connection was lost without a fault: %s", w.describe())
-	}
-	if w.failure == "" && w.o.Locking && w.o.LastCounter == 0 {
-		if !w.Await(w.recoveryTimeout(), func() bool { return w.check.counts["locks"] > locks }) {
-			w.recordFailure("no client gets the lock any more: %s", w.lockState())
+	for e := first; e < w.check.epoch; e++ {
+		if _, begun := w.check.epochStarts[e]; begun && !w.check.isUsedUp(e) {
+			w.recordFailure("the leader of epoch %d was lost without a fault: %s", e, w.describe())
 		}
 	}
+	hasRolledOver := false
+	for e := served; e <= w.check.epoch; e++ {
+		hasRolledOver = hasRolledOver || w.check.isUsedUp(e)
+	}
+	switch {
+	case hasRolledOver:
+	case w.expired() != expired:
+		w.recordFailure("a session was lost without a fault: %s", w.describe())
+	case w.lostConnections() != losses:
+		w.recordFailure("a connection was lost without a fault: %s", w.describe())
+	}
 	w.waitForCleanup()
+	locks := w.check.counts["locks"]
+	isTakenAgain := func() bool { return w.check.counts["locks"] > locks }
+	if w.o.Locking && !w.Await(w.recoveryTimeout(), isTakenAgain) {
+		w.recordFailure("no client gets the lock any more: %s", w.lockState())
+	}
+}
+
+// isUsedUp reports whether a server has logged the last zxid of an epoch.
+func (c *checker) isUsedUp(e proto.Epoch) bool {
+	last := c.w.o.LastCounter
+	return last != 0 && c.txns[proto.MakeZxid(e, last)] != nil
 }
 
 // lockState describes the state of the lock and its users.
@@ -276,6 +292,10 @@ func (w *World) waitForCleanup() {
 	ok := w.Await(w.recoveryTimeout(), func() bool { return w.unfinishedWork() == "" })
 	if w.failure == "" && !ok {
 		w.recordFailure("%s", w.unfinishedWork())
+	}
+	for _, c := range w.clients {
+		c.idle = false
+		c.scheduleRequest()
 	}
 }
 
