@@ -590,7 +590,8 @@ func (c *checker) checkSessionExpired(cl *client) {
 		}
 	}
 	if !slices.ContainsFunc(c.committed[:cl.committedAtConnect], func(z proto.Zxid) bool {
-		return c.txns[z].hdr.Type == proto.OpCreateSession && c.txns[z].hdr.ClientID == cl.session
+		x := c.txns[z] // the first state after a recovery has none
+		return x != nil && x.hdr.Type == proto.OpCreateSession && x.hdr.ClientID == cl.session
 	}) {
 		return
 	}

@@ -14,7 +14,6 @@ func (c *checker) checkProposedConfig(h *Host) {
 	}
 	inMemory := proposedVersion(h.m.Config(), h.m.LastSeen())
 	onDisk := proposedVersion(h.config, h.lastSeenConfig)
-	reconfigures := c.w.o.Reconfigure > 0 || c.w.o.allEtcd
 	switch {
 	case inMemory != onDisk:
 		c.w.recordFailure("server %d has the proposed configuration %s in memory and %s on disk",
@@ -22,7 +21,7 @@ func (c *checker) checkProposedConfig(h *Host) {
 	case inMemory != 0 && h.m.Serving() && inMemory.Epoch() != h.entered:
 		c.w.recordFailure("server %d serves in epoch %d, but configuration %s is still proposed",
 			h.id, h.entered, lazyZxid(inMemory))
-	case reconfigures && h.m.State() == proto.Leading && !h.m.Serving():
+	case c.w.o.mayReconfigure() && h.m.State() == proto.Leading && !h.m.Serving():
 		c.checkProposalOfLeader(h, inMemory)
 	}
 }

@@ -20,24 +20,26 @@ import (
 type disaster struct {
 	kind   Kind
 	random random
-	copies []diskCopy // by the index of the server
-	later  []diskCopy // the same, a moment later
-	kept   proto.Zxid // the last transaction that was committed when they were made
+	config *quorum.Config // the one in force; other servers stay off
+	copies []diskCopy     // by the index of the server
+	later  []diskCopy     // the same, a moment later
+	kept   proto.Zxid     // the last transaction that was committed when they were made
 	epoch  proto.Epoch
 }
 
 // prepareDisaster copies the disks, while all servers serve.
 func (w *World) prepareDisaster() {
 	x := w.disaster
-	if x == nil || w.o.Reconfigure > 0 || w.o.Voters < 3 {
+	leader := w.newestLeader()
+	if x == nil || leader == nil || w.isReconfiguring(leader) || w.o.Voters < 3 {
 		return
 	}
-	x.kept, x.epoch = w.check.lastCommitted(), w.check.epoch
+	x.config, x.kept, x.epoch = w.check.config, w.check.lastCommitted(), w.check.epoch
+	isUnfit := func(h *Host) bool { return h.corrupt != "" || h.entered != x.epoch }
+	if slices.ContainsFunc(w.members(), isUnfit) {
+		return
+	}
 	for _, h := range w.hosts {
-		if h.corrupt != "" || !h.up || h.entered != x.epoch {
-			x.copies = nil
-			return
-		}
 		x.copies = append(x.copies, h.copyDisk())
 	}
 	w.RunUntil(w.now + Time(x.random.intn(int(Second))))
@@ -49,11 +51,11 @@ func (w *World) prepareDisaster() {
 // runDisaster runs the disaster of the plan, if it was prepared.
 func (w *World) runDisaster() {
 	x := w.disaster
-	if x == nil || x.copies == nil || w.failure != "" {
+	if x == nil || x.copies == nil || w.failure != "" || w.check.config.Version != x.config.Version {
 		return
 	}
 	// Old copies would use a later epoch a second time. No server could notice that.
-	for _, h := range w.hosts {
+	for _, h := range w.members() {
 		if accepted, _ := h.m.Epochs(); accepted != x.epoch {
 			return
 		}
@@ -74,10 +76,7 @@ func (w *World) runDisaster() {
 // dismissClients ends all clients. What remains is a writer of etcd keys that checks nothing.
 func (w *World) dismissClients() {
 	for _, c := range w.clients {
-		c.stopped, c.tries = true, c.tries+1
-		if c.e != nil {
-			c.disconnect("leaves")
-		}
+		c.leave()
 	}
 	if c := w.readOnlyClient; c != nil && c.e != nil {
 		c.e.close(true)
@@ -89,6 +88,14 @@ func (w *World) dismissClients() {
 	w.dismissed, w.etcd.ops, w.etcd.watchers = true, nil, nil
 	if w.o.EtcdUsers > 0 {
 		w.writeKeys()
+	}
+}
+
+// leave makes a client disconnect, and stay away.
+func (c *client) leave() {
+	c.stopped, c.tries = true, c.tries+1
+	if c.e != nil {
+		c.disconnect("leaves")
 	}
 }
 
@@ -129,15 +136,16 @@ func (w *World) restoreQuorum(x *disaster) {
 	w.check.count("quorums restored")
 	var ids quorum.Set
 	var restored, others []*Host
-	for _, i := range x.random.Perm(len(w.hosts)) {
-		h := w.hosts[i]
-		if h.observer || hasQuorum(w.config, ids) {
+	members := w.members()
+	for _, i := range x.random.Perm(len(members)) {
+		h := members[i]
+		if !x.config.Voters().Has(h.id) || hasQuorum(x.config, ids) {
 			others = append(others, h)
 			continue
 		}
 		ids.Add(h.id)
 		restored = append(restored, h)
-		h.restoreDisk(x.copies[i])
+		h.restoreDisk(x.copies[h.index])
 	}
 	if !w.startAndServe(restored) {
 		return

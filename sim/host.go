@@ -36,7 +36,8 @@ type Host struct {
 	diskDelay Time   // added to each sync
 	linkDelay []Time // added to each message, by the index of its receiver
 
-	disk *vfs.Crashing
+	disk      *vfs.Crashing
+	firstCopy diskCopy // the operator's first copy of the disk, if any
 	// The disk was replaced with an empty one, so its history may be incomplete.
 	diskReplaced    bool
 	lost            bool        // the disk has not received the state of a leader since then
@@ -249,7 +250,7 @@ func (h *Host) replicaOptions() replica.Options {
 		ReapPerCheck:      100,
 		StrictDigest:      true,
 		Znode: znode.Options{
-			Reconfig:      h.w.o.Reconfigure > 0 || h.w.o.allEtcd,
+			Reconfig:      h.w.o.mayReconfigure(),
 			ExtendedTypes: h.w.o.Reaping,
 			Keeper:        h.w.o.Keeper&(1<<h.id) != 0,
 			MaxBuffer:     1 << 20,
@@ -285,7 +286,7 @@ func (h *Host) memberOptions() replica.MemberOptions {
 		ID:              h.id,
 		Committed:       h.config,
 		LastSeen:        h.lastSeenConfig,
-		Reconfig:        o.Reconfigure > 0 || o.allEtcd,
+		Reconfig:        o.mayReconfigure(),
 		Rules:           quorum.Rules{MultiAddress: o.allEtcd},
 		SendWindow:      o.SendWindow,
 		LogSync:         o.LogSync,
@@ -434,7 +435,7 @@ func (h *Host) LoseDisk() {
 	if current := h.w.check.config; h.w.o.hasSpares() && current.Member(h.id) != nil {
 		h.config, h.lastSeenConfig = current, nil // it was on the disk; the others tell it again
 	}
-	if h.w.o.Reconfigure > 0 {
+	if h.w.o.Reconfigure > 0 && !h.w.dismissed {
 		h.w.check.count("disks lost while members change")
 	}
 }

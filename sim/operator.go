@@ -2,6 +2,7 @@ package sim
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"zebu/internal/sys/vfs"
@@ -15,12 +16,13 @@ import (
 
 // diskCopy is a copy of a server's disk, as if its process had been killed at that moment.
 type diskCopy struct {
-	*Host // only its disk, its keys, and what the checkers know about them
+	*Host // only its disk, its keys, its configurations, and what the checkers know about them
 }
 
 // copyDisk copies the disk of a server, which may be running.
 func (h *Host) copyDisk() diskCopy {
 	c := &Host{w: h.w, id: h.id, logged: h.logged, entered: h.entered, epochs: h.epochs}
+	c.config, c.lastSeenConfig = h.config, h.lastSeenConfig
 	c.emptyDisk()
 	h.disk.CopyTo(c.disk, "/")
 	for dir, s := range h.keys.spaces {
@@ -45,6 +47,7 @@ func (h *Host) restoreDisk(from diskCopy) {
 	from.disk.CopyTo(h.disk, "/")
 	h.restoreKeys(from)
 	h.logged, h.entered, h.epochs, h.corrupt = from.logged, from.entered, from.epochs, ""
+	h.config, h.lastSeenConfig = from.config, from.lastSeenConfig
 	h.keysChanged = false
 }
 
@@ -57,16 +60,55 @@ func (h *Host) switchOff() {
 
 // operate lets the operator do something to a server, if the ensemble can survive that.
 func (w *World) operate(k Kind, r random, h *Host, until Time) {
+	if w.o.Reconfigure > 0 {
+		w.keepFirstCopies()
+	}
 	switch {
 	case k == OldKeys:
 		w.replaceKeys(h, r, until)
 	case !w.canLoseDisk(h):
 	case k == WipedDisk:
 		w.wipe(h, r.chance(2), until)
-	case k == OldDisk && w.o.Reconfigure == 0: // the copy would have forgotten changes of members
-		old := h.copyDisk()
-		w.after(until, func() { w.restoreWhenSafe(h, old) })
+	case k == OldDisk:
+		old := h.firstCopy
+		if !h.hasCopyWithOtherMembers() {
+			old = h.copyDisk()
+		}
+		w.after(until, func() {
+			if !w.isTooLateToOperate() && w.canLoseDisk(h) {
+				w.restoreWhenSafe(h, old)
+			}
+		})
 	}
+}
+
+// keepFirstCopies copies each sound disk of which the operator has no copy yet.
+func (w *World) keepFirstCopies() {
+	for _, h := range w.hosts {
+		if h.firstCopy.Host == nil && h.hasHistory() && !h.isDamaged() {
+			h.firstCopy = h.copyDisk()
+		}
+	}
+}
+
+// hasCopyWithOtherMembers reports whether the members have changed since the first copy of a disk.
+func (h *Host) hasCopyWithOtherMembers() bool {
+	return h.firstCopy.Host != nil && !h.firstCopy.config.SameMembers(h.config)
+}
+
+// restoreOldMembers gives one server a copy of its disk from before a change of the members. It
+// reports whether it has tried that. It is for the time after the faults, during which it is seldom
+// safe.
+func (w *World) restoreOldMembers() bool {
+	fit := slices.DeleteFunc(slices.Clone(w.hosts), func(h *Host) bool {
+		return !h.hasCopyWithOtherMembers() || !w.canLoseDisk(h)
+	})
+	if len(fit) == 0 {
+		return false
+	}
+	h := fit[w.intn(len(fit))]
+	w.restoreWhenSafe(h, h.firstCopy)
+	return w.RunUntil(w.now + restoreTime)
 }
 
 // isTooLateToOperate reports whether the faults have been repaired. A disaster after that leaves no
@@ -143,18 +185,21 @@ func (h *Host) hasFirstLog() bool {
 	return len(snapshots) > 0 && filepath.Base(snapshots[0]) == "snapshot.0"
 }
 
+// restoreTime is how long a server is off before it gets an old copy of its disk.
+const restoreTime = 2 * Second
+
 // restoreWhenSafe stops a server and gives it an old copy of its whole disk. The server cannot
 // notice that, and votes although it has forgotten acknowledgements and promises. That is safe only
 // if every other voter has all that it forgets. So the operator waits for that, and otherwise
 // starts the server as it was.
 func (w *World) restoreWhenSafe(h *Host, old diskCopy) {
-	if w.isTooLateToOperate() || !w.canLoseDisk(h) {
-		return
-	}
 	h.switchOff()
 	generation := h.generation
-	w.after(2*Second, func() {
+	w.after(restoreTime, func() {
 		if h.generation == generation && w.canLoseDisk(h) && w.othersHaveAllOf(h) {
+			if !old.config.SameMembers(h.config) {
+				w.check.count("old configurations restored")
+			}
 			h.restoreDisk(old)
 			h.lost = true // the checkers know that it may have acknowledged more than it has
 			w.check.count("disks restored")
@@ -164,19 +209,24 @@ func (w *World) restoreWhenSafe(h *Host, old diskCopy) {
 }
 
 // othersHaveAllOf reports whether all other voters have entered every epoch that h knows, and have
-// logged a committed transaction that comes after all of h.
+// logged a committed transaction that comes after all of h. If the members change, any other server
+// may be a voter in a configuration to which the copy goes back.
 func (w *World) othersHaveAllOf(h *Host) bool {
-	last := w.check.lastCommitted()
+	at, _ := slices.BinarySearch(w.check.committed, h.logged+1)
+	if at == len(w.check.committed) {
+		return false
+	}
 	for _, o := range w.hosts {
-		if o == h || o.observer {
+		mayVote := !o.observer || (w.o.Reconfigure > 0 && !o.isSpare)
+		if o == h || !mayVote {
 			continue
 		}
 		if o.entered < max(h.epochs.promised, h.epochs.proposedEpoch) ||
-			!w.check.isOnDisk(o, last) {
+			!w.check.isOnDisk(o, w.check.committed[at]) {
 			return false
 		}
 	}
-	return last > h.logged
+	return true
 }
 
 // isOnDisk reports whether a server certainly has a transaction on its disk.

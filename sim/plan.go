@@ -167,8 +167,8 @@ func (p *Plan) addOperator(r random) {
 	for at := 2 * Second; at < p.Length; at += Time(r.intn(int(2 * Second))) {
 		p.add(r, at, kinds[r.intn(len(kinds))])
 	}
-	// With weights, an empty server could be a quorum. With etcd's flags, ids are not used again.
-	if p.Options.Groups == 0 && !p.Options.allEtcd && r.chance(3) {
+	// With weights, an empty server could be a quorum.
+	if p.Options.Groups == 0 && r.chance(3) {
 		p.add(r, p.Length, Survivor)
 	} else {
 		p.add(r, p.Length, OldQuorum)

@@ -161,6 +161,9 @@ func (w *World) checkRecovery(checkStable bool) {
 	if !w.awaitService() {
 		return
 	}
+	if w.restoreOldMembers() && !w.awaitService() {
+		return
+	}
 	if r := w.lastingFault; r != nil {
 		w.lastingFault = nil
 		w.RunUntil(w.now + Second) // the last servers start

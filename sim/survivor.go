@@ -20,12 +20,14 @@ import (
 // ensemble must have all that this server has logged, and may lack the rest. An old member must not
 // be able to join it. Then the operator empties the others, and the ensemble grows again.
 func (w *World) recoverSurvivor(x *disaster) {
-	h := w.hosts[x.random.intn(w.o.Voters)]
+	members, voters := w.members(), x.config.Voters().IDs()
+	h := w.host(voters[x.random.intn(len(voters))])
+	others := slices.DeleteFunc(members, func(o *Host) bool { return o == h })
 	h.restoreDisk(x.copies[h.index])
 	if !w.continueAlone(h) {
 		return
 	}
-	old := w.hosts[(h.index+1)%len(w.hosts)]
+	old := others[x.random.intn(len(others))]
 	old.keptOff = false
 	old.start()
 	at := old.logged
@@ -38,17 +40,83 @@ func (w *World) recoverSurvivor(x *disaster) {
 	if n := len(w.check.orphans(h)); n > 0 {
 		w.recordFailure("%d sessions of the old ensemble still have ephemeral nodes", n)
 	}
-	for _, o := range w.hosts {
+	for _, o := range others {
 		o.switchOff()
 		o.keptOff = true
-		if o != h {
-			o.LoseDisk()
-			o.diskReplaced = false
+		o.LoseDisk()
+		o.diskReplaced = false
+	}
+	if !w.o.mayReconfigure() {
+		w.restartWithOldMembers(h, others)
+		return
+	}
+	for _, o := range others {
+		if !w.addAgain(o, *x.config.Member(o.id)) {
+			return
 		}
 	}
-	// One after the other, because empty servers alone could form an ensemble.
+	w.clients[0].leave()
+	if w.o.allEtcd {
+		w.check.count("etcd survivors recovered")
+	}
+}
+
+// mayReconfigure reports whether the servers have a dynamic configuration.
+func (o *Options) mayReconfigure() bool { return o.Reconfigure > 0 || o.allEtcd }
+
+// addAgain starts an emptied server and adds it to a recovered ensemble. It reports whether the
+// server then serves as that member. With etcd's flags it would get a new id. The old one does as
+// well, because no running server remembers it as a member.
+func (w *World) addAgain(h *Host, member quorum.Member) bool {
+	if w.o.allEtcd {
+		h.keptOff, h.isSpare, h.lastSeenConfig = false, true, nil
+		h.awaitAddition()
+	} else if !w.startAndServe([]*Host{h}) {
+		return false
+	}
+	hasJoined := func() bool {
+		got := w.check.config.Member(h.id)
+		return got != nil && got.Observer == member.Observer && h.up && h.m.Serving()
+	}
+	for end := w.now + w.recoveryTimeout(); w.now < end; w.RunUntil(w.now + joinInterval) {
+		leader := w.newestLeader()
+		if hasJoined() || w.failure != "" {
+			return w.failure == ""
+		}
+		if leader != nil && !w.isReconfiguring(leader) && w.check.config.Member(h.id) == nil {
+			w.requestAddition(leader, member)
+		}
+	}
+	w.recordFailure("server %d cannot be added to the recovered ensemble: %s", h.id, w.describe())
+	return false
+}
+
+// requestAddition does what "etcdctl member add" or "reconfig -add" does.
+func (w *World) requestAddition(leader *Host, member quorum.Member) {
+	if w.o.allEtcd && !member.Observer && leader.m.Config().Voters().Len() == 1 {
+		member.DeferVote()
+	}
+	line := fmt.Sprintf("server.%d=%v", member.ID, &member)
+	switch c := w.clients[0]; { // it has the permission
+	case w.o.allEtcd:
+		call := &replica.Call{Kind: replica.Reconfigure, Joining: line}
+		leader.input(func() { leader.m.Call(call) })
+	case c.stopped:
+		c.resetSession()
+		c.stopped, c.preferredServer = false, leader.index
+		c.connect()
+	case c.ready && len(c.pending) == 0:
+		r := proto.ReconfigRequest{CurConfigID: -1, JoiningServers: []byte(line)}
+		c.send(request{op: proto.OpReconfig}, r.Append(nil))
+	}
+}
+
+// restartWithOldMembers gives a survivor its static configuration back, and starts the emptied
+// servers. They start one after the other, because empty servers alone could form an ensemble.
+func (w *World) restartWithOldMembers(h *Host, others []*Host) {
+	h.switchOff()
 	h.config, w.check.config = w.config, w.config
-	for _, o := range slices.Concat(w.hosts[h.index:], w.hosts[:h.index]) {
+	for _, o := range append([]*Host{h}, others...) {
 		o.keptOff = false
 		o.start()
 		w.RunUntil(w.now + 2*Second)
@@ -64,7 +132,10 @@ func (w *World) continueAlone(h *Host) bool {
 		return false
 	}
 	w.check.count("survivors recovered")
-	alone := &quorum.Config{Members: []quorum.Member{*w.config.Member(h.id)}}
+	alone := &quorum.Config{Members: []quorum.Member{*h.config.Member(h.id)}}
+	if w.o.mayReconfigure() {
+		alone.Version = w.check.lastCommitted()
+	}
 	h.config, h.lastSeenConfig, w.check.config = alone, nil, alone
 	return w.startAndServe([]*Host{h})
 }
