@@ -150,6 +150,10 @@ func (w *World) restoreQuorum(x *disaster) {
 	if !w.startAndServe(restored) {
 		return
 	}
+	// A leader that has committed something in its epoch would send a snapshot and not TRUNC.
+	if leader := w.newestLeader(); leader != nil && x.random.chance(2) {
+		leader.HangDisk(200 * Millisecond)
+	}
 	for _, h := range others {
 		if !x.random.chance(4) { // it has not gone so far that only a snapshot helps
 			h.restoreDisk(x.later[h.index])
@@ -161,7 +165,7 @@ func (w *World) restoreQuorum(x *disaster) {
 		}
 		h.keysChanged = true // its keys may be ahead of the log that the leader gives it
 		h.keptOff = false
-		w.after(Time(x.random.intn(int(Second))), h.start)
+		w.after(drawDelay(x.random, Second), h.start)
 	}
 }
 

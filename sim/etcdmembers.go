@@ -35,7 +35,8 @@ func (h *Host) awaitAddition() {
 
 // changeEtcdMember adds, promotes or removes a server, through a random member.
 func (w *World) changeEtcdMember(r random, h *Host) {
-	via := r.host(w)
+	members := w.members()
+	via := members[r.intn(len(members))]
 	if !via.up || via.paused || !via.m.Serving() {
 		return
 	}
@@ -59,7 +60,7 @@ func (w *World) changeEtcdMember(r random, h *Host) {
 		voter := *old
 		voter.Observer = false
 		call.Joining = fmt.Sprintf("server.%d=%v", h.id, &voter)
-	case r.chance(3) && (old.Observer || config.Voters().Len() > 1):
+	case r.chance(2) && (old.Observer || config.Voters().Len() > 1):
 		call.Leaving = fmt.Sprint(h.id)
 	default:
 		return

@@ -55,7 +55,7 @@ const maxEtcdPause = 300 * Millisecond
 func (u *etcdUser) sendRequest() {
 	w := u.w
 	h := w.hosts[w.intn(len(w.hosts))]
-	if u.idle || w.failure != "" {
+	if u.idle || u.op != nil || w.failure != "" {
 		return
 	}
 	if h.isSpare { // no user knows of it

@@ -220,13 +220,13 @@ func (w *World) loseDisk(h *Host, until Time) {
 	w.after(until, h.start)
 }
 
-// injectBitFlip damages a file of a server. Sometimes the server crashes first. Otherwise it may
+// injectBitFlip damages a file of a server. Mostly the server crashes first. Otherwise it may
 // not notice the damage before its next start.
 func (w *World) injectBitFlip(r random, h *Host, until Time) {
 	if !w.canLoseDisk(h) {
 		return
 	}
-	if r.chance(2) {
+	if !r.chance(4) {
 		w.crashForAWhile(h, r.chance(2), until)
 	}
 	h.corruptFile(r)

@@ -459,7 +459,12 @@ func (h *Host) corruptFile(r random) {
 		return
 	}
 	name := files[r.intn(len(files))]
-	h.flipBit(name, r.intn(h.disk.Length(name)))
+	length := h.disk.Length(name)
+	if !r.chance(3) { // most old files are never read again, and most of a new log is unused
+		name = files[len(files)-1]
+		length = h.disk.Length(name) / r.oneOf(1, 8, 64)
+	}
+	h.flipBit(name, r.intn(length))
 }
 
 // flipBit flips a bit in a file.

@@ -161,14 +161,14 @@ func (o *Options) drawMoment(r random) moment {
 // addOperator adds the faults of an operator.
 func (p *Plan) addOperator(r random) {
 	kinds := []Kind{
-		WipedDisk, OldKeys, OldKeys, OldKeys, OldDisk,
+		WipedDisk, OldKeys, OldKeys, OldKeys, OldDisk, OldDisk, OldDisk,
 		PowerFailureInRecovery, PowerFailureInRecovery,
 	}
 	for at := 2 * Second; at < p.Length; at += Time(r.intn(int(2 * Second))) {
 		p.add(r, at, kinds[r.intn(len(kinds))])
 	}
 	// With weights, an empty server could be a quorum.
-	if p.Options.Groups == 0 && r.chance(3) {
+	if p.Options.Groups == 0 && r.intn(5) < 2 {
 		p.add(r, p.Length, Survivor)
 	} else {
 		p.add(r, p.Length, OldQuorum)
@@ -227,7 +227,7 @@ func (o *Options) drawSwitches(r random) {
 	if r.chance(4) {
 		o.SlowFailover = r.Uint64()
 	}
-	o.SnapSync, o.OneSync = r.chance(12), r.chance(6)
+	o.SnapSync, o.OneSync = r.chance(6), r.chance(6)
 	o.EpochWait = proto.Millis(r.oneOf(0, 0, 0, 100))
 	o.Oracle = o.Voters == 2 && !r.chance(4)
 	if o.Oracle {
@@ -248,16 +248,16 @@ func (o *Options) drawSwitches(r random) {
 	}
 	o.Keeper = chooseKeeper(r)
 	o.Compression = []string{"", "", "", storage.CompressSnappy}[r.intn(4)]
-	if !o.Oracle && r.chance(5) { // etcd's flags have neither an oracle nor groups
+	if !o.Oracle && r.chance(4) { // etcd's flags have neither an oracle nor groups
 		o.useEtcdFlags(r)
 	}
 }
 
-// useEtcdFlags makes the servers those of "zebu etcd". Half of these ensembles change their
+// useEtcdFlags makes the servers those of "zebu etcd". Most of these ensembles change their
 // members, and many of them grow from one server.
 func (o *Options) useEtcdFlags(r random) {
 	o.allEtcd, o.Groups, o.EtcdUsers, o.Reconfigure = true, 0, r.oneOf(1, 3, 6), 0
-	if r.chance(2) {
+	if !r.chance(3) {
 		o.Reconfigure = Time(r.oneOf(300, 1000)) * Millisecond
 		o.Voters, o.Observers = r.oneOf(1, 1, 2, 3), r.oneOf(2, 3)
 	}

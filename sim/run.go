@@ -42,6 +42,7 @@ func (p *Plan) Run(trace func(format string, args ...any)) Result {
 	for i := range p.Faults {
 		f := p.Faults[i]
 		w.at(f.At-burst-w.o.calmThink, func() { w.hurryClients(2*burst + w.o.calmThink) })
+		w.at(f.At-w.o.Turn-w.o.Latency, w.hurryUsers)
 		w.at(f.At, func() {
 			w.tracef("fault %s", f)
 			w.injectFault(&f, p.Long)

@@ -11,8 +11,8 @@ import (
 
 var (
 	seedFlag  = flag.Uint64("sim.seed", 0, "run this seed only")
-	seedsFlag = flag.Uint64("sim.seeds", 0, "number of seeds; 0: 1000, or 100 in short mode")
-	fromFlag  = flag.Uint64("sim.from", 1, "the first seed")
+	seedsFlag = flag.Uint64("sim.seeds", 0, "number of seeds; 0: those of the level")
+	fromFlag  = flag.Uint64("sim.from", 1, "the first seed, with -sim.seeds")
 	lastFlag  = flag.Int("sim.last", 400, "number of trace lines to show after a failure; 0 for all")
 )
 
@@ -41,21 +41,34 @@ func TestSeeds(t *testing.T) {
 		}
 		return
 	}
-	seeds := *seedsFlag
-	if seeds == 0 {
-		seeds = seedsOfCI
-		if level.Short() {
-			seeds = 100
+	if *seedsFlag != 0 {
+		runSeeds(t, *fromFlag, *fromFlag+*seedsFlag-1)
+		return
+	}
+	// CI runs the first two parts in different processes, so one must reach the rare states alone.
+	type part struct {
+		from, to      uint64
+		hasRareStates bool
+	}
+	parts := []part{{1, 100, false}, {101, seedsOfCI, true}, {seedsOfCI + 1, 1000, true}}
+	for _, p := range level.Cases(parts, 1) {
+		counts := runSeeds(t, p.from, p.to)
+		if p.hasRareStates {
+			requireRareStates(t, counts)
 		}
 	}
-	h := SeedRunner{From: *fromFlag, To: *fromFlag + seeds - 1, Workers: runtime.GOMAXPROCS(0)}
-	total := h.Run()
+}
+
+// runSeeds runs a range of seeds, and returns the sums of their counts. A failure ends the test.
+func runSeeds(t *testing.T, from, to uint64) map[string]int {
+	runner := SeedRunner{From: from, To: to, Workers: runtime.GOMAXPROCS(0)}
+	total := runner.Run()
 	t.Log(total, total.Counts)
-	if total.Failed != 0 {
+	if total.Err != nil {
 		describeFailure(t, total.Failed)
-	} else if seeds >= seedsOfCI {
-		requireRareStates(t, total.Counts)
+		t.FailNow()
 	}
+	return total.Counts
 }
 
 // TestSameSeedSameRun checks that the simulation is deterministic.

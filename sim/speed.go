@@ -58,6 +58,13 @@ const burst = 50 * Millisecond
 // hurryClients lets the clients work at their full rate for a while.
 func (w *World) hurryClients(d Time) { w.busyUntil = max(w.busyUntil, w.now+d) }
 
+// hurryUsers ends the pauses of the etcd users, so that a fault meets their requests.
+func (w *World) hurryUsers() {
+	for _, u := range w.users {
+		u.sendRequest()
+	}
+}
+
 // thinkTime returns the average time until a client's next request.
 func (w *World) thinkTime() Time {
 	if w.now < w.busyUntil {

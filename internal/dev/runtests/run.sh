@@ -61,8 +61,6 @@ test_rest() {
   trap 'rm -f "$events"' EXIT
   (
     niceness=19
-    # The short level runs the first 100 seeds.
-    test_further '^zebu/sim$' -sim.from=101 -sim.seeds=200
     test_further "$computing"
     exit "$status"
   ) >"$events" &
