@@ -27,6 +27,7 @@ type Conn struct {
 	open         bool // has a slot
 	disconnected bool // has been disconnected
 	local        bool // only this server knows its session
+	closeQueued  bool // its local session ends when the earlier requests are answered
 	active       bool // is in leaderRequests.activeConns
 	established  bool // the answer to the handshake has been made
 	moved        bool // another connection has used the session since; see claim.go

@@ -93,6 +93,7 @@ func (r *Replica) submitLocal(c *Conn, req *Request) bool {
 	case req.Refuse != proto.OK:
 		return false
 	case req.Op == proto.OpCloseSession:
+		c.closeQueued = true
 		r.enqueue(c, req) // no other server knows the session
 		return true
 	case !makesEphemeral(req.Op, req.Body):

@@ -39,6 +39,9 @@ func (r *Replica) Submit(c *Conn, req *Request) {
 	if r.role == readOnly && needsLeader(c, req.Op) {
 		req.Refuse = proto.ErrNotReadOnly
 	}
+	if c.closeQueued { // a write would overtake the end of the session, and might make it global
+		req.Refuse = proto.ErrSessionExpired
+	}
 	if !c.open {
 		return
 	}
