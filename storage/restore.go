@@ -219,15 +219,17 @@ func (s *Store) replay(
 // snapshot. That snapshot then has the only copy of some transactions, as after a synchronisation.
 // If they are the last of their epoch, the zxids in the logs show no gap.
 //
-// Snapshots at <epoch, 0> do not count. A leader writes them before it has proposed anything.
+// No log has the zxid of a snapshot at <epoch, 0>. ZooKeeper writes one both on a leader, whose logs
+// are complete, and on a learner that was far behind. So it always counts as skipped.
 func (s *Store) checkNoneMissed(invalid []invalidSnapshot, last, next proto.Zxid) error {
 	for _, df := range invalid {
-		isSkipped := last < df.zxid && df.zxid < next
-		if isSkipped && df.zxid.Counter() != 0 && !s.opt.TrustEmpty {
+		isSkipped := max(last, 0) < df.zxid && df.zxid < next
+		if isSkipped && !s.opt.TrustEmpty {
 			return &snapshotError{
 				fmt.Sprintf("%s is invalid, and without it the history ends at %v", df.path, last),
 				df.err,
-				"restore an undamaged copy, or remove it and lose the later transactions",
+				"restore an undamaged copy, or remove it together with all logs that begin after " +
+					"it, and lose the later transactions",
 			}
 		}
 	}

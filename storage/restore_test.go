@@ -143,13 +143,18 @@ func TestRestoreSelectsValidFiles(t *testing.T) {
 // The log after it must not be replayed on an older snapshot, and is not to blame.
 func TestSnapshotWithTheOnlyCopy(t *testing.T) {
 	z := proto.MakeZxid
-	for _, next := range []proto.Zxid{z(1, 9), z(2, 1)} {
+	for _, c := range []struct{ snapshot, next proto.Zxid }{
+		{z(1, 8), z(1, 9)},
+		{z(1, 8), z(2, 1)},
+		{z(2, 0), z(2, 1)},
+	} {
+		next, file := c.next, snapshotName(c.snapshot, Options{}.Compression)
 		opt := options(t.TempDir())
 		writeHistory(t, opt, []proto.Zxid{z(1, 0)}, []proto.Zxid{z(1, 1)}, z(1, 3))
-		writeHistory(t, opt, []proto.Zxid{z(1, 8)}, []proto.Zxid{next}, next+1)
+		writeHistory(t, opt, []proto.Zxid{c.snapshot}, []proto.Zxid{next}, next+1)
 		unreadable := false
 		opt.FS = vfs.NewFaulty(opt.FS, func(op vfs.Op, name string) *vfs.Fault {
-			if unreadable && op == vfs.OpRead && filepath.Base(name) == "snapshot.100000008" {
+			if unreadable && op == vfs.OpRead && filepath.Base(name) == file {
 				return &vfs.Fault{Err: syscall.EIO}
 			}
 			return nil

@@ -378,7 +378,7 @@ func TestAdviceOfStorage(t *testing.T) {
 		"invalid snapshot: remove": func(s *server) {
 			s.remove("log.*")
 			s.damage("snapshot.*", "zookeeper")
-			message := s.requireRefusal("or remove it and lose the later transactions")
+			message := s.requireRefusal("or remove it together with all logs that begin after it")
 			s.must(os.Remove(s.find(message, `(\S+) is invalid`)[0]))
 			s.followAccept(s.requireRefusal(aheadText))
 		},
