@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"zebu/proto"
 	"zebu/quorum"
 )
 
@@ -13,33 +14,15 @@ import (
 // the sender's configuration. So after dialing an address that no lookup has confirmed, the mesh
 // requires a familiar host in the first notification of the connection.
 //
+// Until then it sends its own configuration without the version. The other server would adopt a
+// newer one, and could then pass the check on its next connection. The mesh cannot stay silent
+// instead, because the peer may be waiting in the same way.
+//
 // Other connections are not checked, because the members of one ensemble may spell all their hosts
 // differently, for example while the operator replaces addresses by names.
 
 var errOtherEnsemble = errors.New("the last known address belongs to a server of another " +
 	"ensemble: its configuration has none of this ensemble's hosts")
-
-// SetLooking tells the mesh whether this server is looking for a leader.
-func (m *Mesh) SetLooking(looking bool) { m.looking.Store(looking) }
-
-// mayDialDeleted reports whether the last known address of a host is dialed although DNS says that
-// its name does not exist. The first notification would reach whoever has the address now, so a
-// server that has a leader does not search for a peer there. But DNS may be wrong, and then no
-// election must wait for it.
-func (m *Mesh) mayDialDeleted(host string) bool {
-	if m.looking.Load() {
-		return true
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, p := range m.peers {
-		isAlive := p.conn != nil || p.dialingBack
-		if isAlive && slices.Contains(hostsOf(Peer{Addrs: p.addrs}), host) {
-			return true
-		}
-	}
-	return false
-}
 
 // hasStaleAddr reports whether the peer was last dialed without a successful lookup. The caller
 // holds the lock.
@@ -70,6 +53,32 @@ func (p *peer) checkEnsemble(c *conn, config string) error {
 	defer m.mu.Unlock()
 	p.namedHosts = hosts
 	return nil
+}
+
+// trust records that c has passed the check, and repeats the last notification with its version.
+func (p *peer) trust(c *conn) {
+	p.m.mu.Lock()
+	defer p.m.mu.Unlock()
+	if c.staleAddr && p.conn == c && p.pending == nil {
+		p.pending = p.last
+		wake(p.wake)
+	}
+	c.staleAddr = false
+}
+
+// withoutVersion returns the frame of a notification with a configuration that no server adopts.
+func withoutVersion(frame []byte) []byte {
+	var n proto.Notification
+	if n.Decode(frame[4:]) != nil {
+		return frame
+	}
+	config, err := quorum.ParseConfig(n.Config)
+	if err != nil {
+		return frame
+	}
+	config.Version = 0
+	n.Config = config.String()
+	return frameOf(&n)
 }
 
 // isFamiliar reports whether a host is in this server's configuration, or in the one that the peer

@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -106,7 +105,6 @@ type Mesh struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	running  sync.WaitGroup // peers' goroutines
-	looking  atomic.Bool    // see SetLooking
 
 	mu                 sync.Mutex
 	peers              map[proto.ServerID]*peer
@@ -139,11 +137,6 @@ func startMesh(ctx context.Context, o MeshOptions, bindDelay time.Duration) (*Me
 		return nil, err
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	// ZooKeeper's protocols do not name the ensemble, so a server would take the data of another
-	// one. The peer port, which sets DialContext, compares the ids of the clusters.
-	if o.DialContext == nil {
-		o.Resolver.AvoidDeleted(m.mayDialDeleted)
-	}
 	m.SetPeers(o.Peers)
 	m.acceptor = acceptor{net: &m.opts.Net, timeout: o.HandshakeTimeout, handle: m.accepted}
 	m.acceptor.start(listeners)
@@ -164,14 +157,19 @@ func (m *Mesh) Send(to proto.ServerID, n *proto.Notification) {
 		m.inbox.put(Received{From: to, Notification: *n})
 		return
 	}
-	frame := n.Append(make([]byte, 4, 256))
-	proto.PutInt32(frame, int32(len(frame)-4))
+	frame := frameOf(n)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if p := m.peers[to]; p != nil {
 		p.pending = frame
 		wake(p.wake)
 	}
+}
+
+func frameOf(n *proto.Notification) []byte {
+	frame := n.Append(make([]byte, 4, 256))
+	proto.PutInt32(frame, int32(len(frame)-4))
+	return frame
 }
 
 // SetPeers replaces the list of peers. Connections to servers that are no longer listed stay open

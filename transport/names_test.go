@@ -5,9 +5,9 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 
 	"go.uber.org/zap"
@@ -40,76 +40,57 @@ func TestLinksWithoutLookups(t *testing.T) {
 	l.join(t, func(o *DialOptions) { o.Resolver, o.Addrs[0].Host = r, "peer.test" })
 }
 
-// TestDeletedName checks that the address of a peer that has left both DNS and the mesh is not
-// dialed without need. A server of another ensemble may have it by now.
-func TestDeletedName(t *testing.T) {
+// TestConnectionWithDeletedNames connects two servers of which each resolves only its own name, as
+// it would with /etc/hosts. Neither trusts the other's address, so neither may wait for the other.
+func TestConnectionWithDeletedNames(t *testing.T) {
 	t.Parallel()
-	var failures sync.Map
-	r := sock.NewResolver(func(_ context.Context, _, host string) ([]netip.Addr, error) {
-		if err, fails := failures.Load(host); fails {
-			return nil, err.(error)
-		}
-		return []netip.Addr{netip.MustParseAddr("127.0.0.1")}, nil
-	}, zap.NewNop())
-	t.Cleanup(r.Close)
-	r.SetHosts([]string{"own.test"})
-	own := freePort(t)
-	m := newMesh(t, 1, func(o *MeshOptions) {
-		o.Resolver, o.Addrs[0] = r, proto.HostPort{Host: "own.test", Port: own.Port}
-	}, at(2, proto.HostPort{Host: "peer.test", Port: freePort(t).Port}))
-	peer := newMesh(t, 2, nil, at(1, own))
-	m.up(2)
-	errDialed := errors.New("dialed")
-	dial := r.Dialer(&net.Dialer{
-		Control: func(string, string, syscall.RawConn) error { return errDialed },
-	})
-	dials := func(host string) bool {
-		_, err := dial(t.Context(), "tcp", host+":1")
-		return errors.Is(err, errDialed)
+	addrs := map[proto.ServerID]proto.HostPort{
+		1: {Host: "one.test", Port: freePort(t).Port},
+		2: {Host: "two.test", Port: freePort(t).Port},
 	}
-	await := func(what string, want bool) {
-		t.Helper()
-		dials("peer.test") // ends a lookup that began earlier
-		wait.Until(t, what, func() bool { return dials("own.test") && dials("peer.test") == want })
+	n := vote(1)
+	n.Config = "server.1=one.test:1:2:participant\nserver.2=two.test:1:2:participant\nversion=5"
+	meshes := map[proto.ServerID]*testMesh{}
+	for id, own := range addrs {
+		other := 3 - id
+		r := resolverThatHasLost(t, addrs[other].Host, own.Host)
+		meshes[id] = newMesh(t, id, func(o *MeshOptions) {
+			o.Resolver, o.Addrs[0] = r, own
+		}, at(other, addrs[other]))
+		meshes[id].Send(other, &n)
 	}
-	await("a dial to a name that resolves", true)
-	noSuchHost := &net.DNSError{Err: "no such host", IsNotFound: true}
-	failures.Store("peer.test", noSuchHost)
-	await("a dial to the connected peer", true)
-	peer.Close()
-	await("no dial to the stopped peer", false)
-	m.SetLooking(true)
-	await("a dial during an election", true)
-	m.SetLooking(false)
-	failures.Store("peer.test", errors.New("no name server"))
-	await("no dial when DNS fails afterwards", false)
-	failures.Store("own.test", noSuchHost)
-	await("a dial when DNS has lost all names", true)
-	failures.Clear()
-	await("a dial when the name is back", true)
+	for _, m := range meshes {
+		m.next(func(e Event) bool {
+			r, isNotification := e.(Received)
+			return isNotification && r.Notification.Config == n.Config
+		})
+	}
 }
 
-// TestElectionWithDeletedNames connects two servers of which each resolves only its own name, as it
-// would with /etc/hosts. It is enough that one of them is looking for a leader.
-func TestElectionWithDeletedNames(t *testing.T) {
+// TestVersionIsNotSentToStaleAddress dials an address that may belong to another ensemble by now.
+// Its server must not be able to adopt this server's configuration.
+func TestVersionIsNotSentToStaleAddress(t *testing.T) {
 	t.Parallel()
-	for _, looking := range []proto.ServerID{1, 2} {
-		addrs := map[proto.ServerID]proto.HostPort{
-			1: {Host: "one.test", Port: freePort(t).Port},
-			2: {Host: "two.test", Port: freePort(t).Port},
-		}
-		meshes := map[proto.ServerID]*testMesh{}
-		for id, own := range addrs {
-			other := 3 - id
-			r := resolverThatHasLost(t, addrs[other].Host, own.Host)
-			meshes[id] = newMesh(t, id, func(o *MeshOptions) {
-				o.Resolver, o.Addrs[0] = r, own
-			}, at(other, addrs[other]))
-		}
-		meshes[looking].SetLooking(true)
-		meshes[1].up(2)
-		meshes[2].up(1)
+	l := listenRaw(t)
+	peer := proto.HostPort{Host: "peer.test", Port: hostPort(t, l.Addr()).Port}
+	r := resolverThatHasLost(t, peer.Host, "own.test")
+	m := newMesh(t, 3, func(o *MeshOptions) { o.Resolver = r }, at(2, peer))
+	n := vote(1)
+	n.Config = "server.2=peer.test:1:2:participant\nversion=5"
+	m.Send(2, &n)
+	c := acceptRaw(t, l)
+	if _, err := readHello(c); err != nil {
+		t.Fatal(err)
 	}
+	wantConfig := func(want string) {
+		t.Helper()
+		if got := readFrame(t, c).Config; got != want {
+			t.Fatalf("got the configuration %q, want %q", got, want)
+		}
+	}
+	wantConfig(strings.Replace(n.Config, "version=5", "version=0", 1))
+	mustWrite(t, c, frame(n))
+	wantConfig(n.Config)
 }
 
 // resolverThatHasLost returns a resolver that has resolved the name lost once, and since then gets

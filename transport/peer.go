@@ -30,7 +30,6 @@ type peer struct {
 
 	helloAddrs    []proto.HostPort   // addresses from the peer's last hello
 	dialRequested bool               // the peer has asked to be dialed
-	dialingBack   bool               // the dial in progress answers that request
 	dialing       context.CancelFunc // cancels a dial in progress, else nil
 	dialAt        time.Time          // time of the next attempt
 	backoff       time.Duration      // delay after the next failed attempt
@@ -87,6 +86,9 @@ func (p *peer) next() step {
 		return step{end: true}
 	case p.conn != nil && p.pending != nil:
 		p.pending, p.last = nil, p.pending
+		if p.conn.staleAddr {
+			return step{conn: p.conn, message: withoutVersion(p.last)}
+		}
 		return step{conn: p.conn, message: p.last}
 	case p.conn != nil:
 		s := step{conn: p.conn}
@@ -203,6 +205,7 @@ func (p *peer) receive(c *conn, message []byte) error {
 		if err := p.checkEnsemble(c, r.Notification.Config); err != nil {
 			return err
 		}
+		p.trust(c)
 	}
 	p.heard(c, r.Notification.Heartbeats)
 	p.m.inbox.put(r)
@@ -224,8 +227,7 @@ func (p *peer) dial() {
 	if fromHello {
 		addrs = p.helloAddrs
 	}
-	p.dialing, p.dialingBack = cancel, p.dialRequested
-	p.helloAddrs, p.dialRequested = nil, false
+	p.helloAddrs, p.dialRequested, p.dialing = nil, false, cancel
 	m.mu.Unlock()
 
 	c, err := p.connect(ctx, addrs)
@@ -238,7 +240,7 @@ func (p *peer) dial() {
 	newlyDenied := denied && !p.denied
 	first := p.backoff <= minBackoff || newlyDenied
 	p.denied = denied
-	p.dialing, p.dialingBack = nil, false
+	p.dialing = nil
 	var old *conn
 	switch {
 	case keep:

@@ -7,39 +7,6 @@ import (
 	"slices"
 )
 
-// AvoidDeleted makes r dial a host whose name was deleted only if mayDial allows it. The address
-// of a deleted container soon belongs to another one.
-func (r *Resolver) AvoidDeleted(mayDial func(host string) bool) {
-	if r == nil {
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.mayDial = mayDial
-}
-
-// hasLeft reports whether the last known addresses of a host must not be dialed.
-func (r *Resolver) hasLeft(host string) bool {
-	r.mu.Lock()
-	mayDial := r.mayDial
-	deleted := mayDial != nil && r.isDeleted(host)
-	r.mu.Unlock() // mayDial may take a lock that is held during SetHosts
-	return deleted && !mayDial(host)
-}
-
-// isDeleted reports whether a name does not exist. If none exists, DNS has failed instead.
-func (r *Resolver) isDeleted(host string) bool {
-	if n := r.names[host]; n == nil || !n.missing {
-		return false
-	}
-	for _, other := range r.names {
-		if !other.missing {
-			return true
-		}
-	}
-	return false
-}
-
 // UsedLastKnown reports whether the lookup of a host had failed or was still running when r last
 // gave its addresses. They may belong to another host by now.
 func (r *Resolver) UsedLastKnown(host string) bool {
