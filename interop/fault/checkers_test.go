@@ -138,6 +138,10 @@ func TestOtherCheckersFail(t *testing.T) {
 		{"plain log", checkLog("role\n"), ""},
 		{"panic", checkLog("role\npanic: assertion\nrole\n"), "assertion"},
 		{"race", checkLog("====\nWARNING: DATA RACE\n"), "DATA RACE"},
+		{"panic after half a line", checkLog("ropanic: assertion\n"), "assertion"},
+		{"invariant", checkLog("WARN replica: an invariant is broken\n"), "invariant"},
+		{"exit with an error", checkLog("stopping\nzebu: close the log\n"), "close the log"},
+		{"exit after a removal", checkLog("zebu: " + removed + "\n"), ""},
 	} {
 		expectProblem(t, tt.name, tt.got, tt.want)
 	}

@@ -233,6 +233,7 @@ func (s *storm) await(what string, attempt func(ctx context.Context) error) {
 	})
 }
 
+// mayExit reports whether the member has a reason to exit. checkLogs judges how it has exited.
 func (s *storm) mayExit(m *peertest.Member) bool { return m == s.leaving || s.stopping[m.Server] }
 
 // requireRunning ends the test if a member has exited by itself.
@@ -243,7 +244,6 @@ func (s *storm) requireRunning() {
 		}
 		// As in etcd, an empty member exits if it reaches no cluster to join, and its service
 		// manager starts it again.
-		const noCluster = "no other member of --initial-cluster reports a running cluster"
 		if m != s.emptied || !strings.Contains(m.LogSinceStart(), noCluster) {
 			s.T.Fatalf("member %d has exited", m.ID)
 		}

@@ -276,11 +276,28 @@ func (s *storm) verifyNoLeaks(atRest usage) {
 	}
 }
 
-// checkLog finds crashes and data races in the log of a member.
+// These errors end a member that a storm has emptied or removed.
+const (
+	noCluster = "no other member of --initial-cluster reports a running cluster"
+	removed   = "the member has been permanently removed from the cluster"
+)
+
+// crashSigns need not begin a line, because a killed process can leave half of one.
+var crashSigns = []string{"DATA RACE", "panic: ", "fatal error: ", "an invariant is broken"}
+
+// checkLog finds crashes, data races and exits with an error in the log of a member. Only the log
+// shows them if the member was being stopped or removed, and so was expected to exit.
 func checkLog(log string) error {
-	for _, sign := range []string{"WARNING: DATA RACE", "\npanic: ", "\nfatal error: "} {
+	for _, sign := range crashSigns {
 		if i := strings.Index(log, sign); i >= 0 {
 			return fmt.Errorf("its log has:\n%s", log[i:min(len(log), i+6000)])
+		}
+	}
+	for line := range strings.Lines(log) {
+		has := func(text string) bool { return strings.Contains(line, text) }
+		expected := slices.ContainsFunc([]string{noCluster, removed}, has)
+		if strings.HasPrefix(line, "zebu: ") && !expected {
+			return fmt.Errorf("got an exit with %q, want no error", line)
 		}
 	}
 	return nil
