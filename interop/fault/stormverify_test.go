@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
@@ -105,10 +106,7 @@ func (s *storm) verifyTrees() (journal []entry) {
 		// Each server writes this node itself when it starts.
 		delete(trees[i], "/zookeeper/config")
 		s.requireEqual(m, trees[i], trees[0])
-		const mismatches = "zk_digest_mismatches_count"
-		if got := peertest.WordField(m.Addr(), "mntr", mismatches); got != "0" && got != "" {
-			s.T.Errorf("member %d: got %s digests that differ from the leader's, want 0", m.ID, got)
-		}
+		s.verifyDigests(m)
 	}
 	for path := range trees[0] {
 		if name, ok := strings.CutPrefix(path, journalPrefix); ok {
@@ -116,6 +114,30 @@ func (s *storm) verifyTrees() (journal []entry) {
 		}
 	}
 	return sortJournal(journal)
+}
+
+func (s *storm) verifyDigests(m *peertest.Member) {
+	var report string
+	s.await("a member's answer to mntr", func(context.Context) (err error) {
+		report, err = peers.FourLetterWord(m.Addr(), "mntr")
+		if err == nil && peertest.Field(report, "zk_server_state") == "" {
+			return fmt.Errorf("got %q, want the report of a member that serves", report)
+		}
+		return err
+	})
+	if err := checkZero(report, "zk_digest_mismatches_count"); err != nil {
+		s.T.Errorf("member %d: %v", m.ID, err)
+	}
+}
+
+// checkZero checks that an answer to mntr has the metrics, and that they are 0.
+func checkZero(report string, names ...string) error {
+	for _, name := range names {
+		if got := peertest.Field(report, name+"\t"); got != "0" {
+			return fmt.Errorf("%s: got %q, want 0", name, got)
+		}
+	}
+	return nil
 }
 
 // readRegisters adds the last values to the history. No write is in flight, so they must be fresh.
