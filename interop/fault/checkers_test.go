@@ -144,7 +144,7 @@ func TestOtherCheckersFail(t *testing.T) {
 		{"panic after half a line", checkLog("ropanic: assertion\n"), "assertion"},
 		{"invariant", checkLog("WARN replica: an invariant is broken\n"), "invariant"},
 		{"exit with an error", checkLog("stopping\nzebu: close the log\n"), "close the log"},
-		{"exit after a removal", checkLog("zebu: " + removed + "\n"), ""},
+		{"exit after a removal", checkLog("zebu: invalid\n  no server line has the number 4"), ""},
 	} {
 		expectProblem(t, tt.name, tt.got, tt.want)
 	}

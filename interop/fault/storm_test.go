@@ -93,7 +93,7 @@ type settings struct {
 }
 
 func drawSettings(seed uint64, r *rand.Rand) settings {
-	// The fourth member of a zoo.cfg leaves three voters when it becomes an observer.
+	// The fourth member of a zoo.cfg leaves three voters when it is an observer or removed.
 	s := settings{members: 4, quorumSync: r.IntN(4) != 0, leases: true}
 	if seed%2 == 0 {
 		s.members, s.etcdFlags = 3, true
@@ -121,7 +121,7 @@ type storm struct {
 	paused, stopping map[*peers.Server]bool
 	slowed           map[*peers.Server]func() error // ends the slow disk
 	emptied          *peertest.Member               // it may still lack the data
-	leaving          *peertest.Member               // it exits when it learns of its removal
+	leaving          *peertest.Member               // after its removal it exits, or cannot start
 
 	zk, etcd              *record
 	pipeliners            []*pipeliner
@@ -289,12 +289,8 @@ func (s *storm) restoreMembers() {
 	if s.etcdFlags {
 		return
 	}
-	var lines []string
-	for _, m := range s.Members {
-		lines = append(lines, serverLine(m, "participant"))
-	}
 	s.await("the first configuration", func(context.Context) error {
-		return reconfigure(s.leaderOr(s.Members[0]), lines)
+		return reconfigure(s.leaderOr(s.Members[0]), voterLines(s.Members))
 	})
 }
 

@@ -2,12 +2,10 @@ package fault
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -31,7 +29,8 @@ var faultKinds = []faultKind{
 	{"isolate", (*storm).isolate},
 	{"cut one way", (*storm).cutOneWay},
 	{"slow disk", (*storm).slowDisk},
-	{"change members", (*storm).changeMembers},
+	{"change roles", (*storm).changeRoles},
+	{"replace", (*storm).replace},
 	{"wipe", (*storm).wipe},
 	{"flood", (*storm).flood},
 }
@@ -300,95 +299,6 @@ func inBackground(attempt func(ctx context.Context) error) (end func()) {
 		cancel()
 		<-done
 	}
-}
-
-// changeMembers gives the member a random role, and makes all others voters. It removes none from
-// a zoo.cfg, because a server without a line of its own does not start again. With etcd's flags it
-// begins to replace the member. The other faults may make either fail.
-func (s *storm) changeMembers(m *peertest.Member, r *rand.Rand) func() {
-	if s.etcdFlags {
-		if !s.mayEmpty() {
-			s.logf("  left out")
-			return nothing
-		}
-		s.leaving = m
-		return inBackground(func(ctx context.Context) error { return s.removeMember(ctx, m) })
-	}
-	var lines []string
-	change := []string{"observer", "observer", "participant"}[r.IntN(3)]
-	s.logf("  new role: %s", change)
-	for _, o := range s.Members {
-		if o != m {
-			lines = append(lines, serverLine(o, "participant"))
-		} else {
-			lines = append(lines, serverLine(o, change))
-		}
-	}
-	return inBackground(func(context.Context) error {
-		return reconfigure(s.Members[r.IntN(len(s.Members))], lines)
-	})
-}
-
-func serverLine(m *peertest.Member, role string) string {
-	return fmt.Sprintf("server.%d=%s:%d:%d:%s;%s",
-		m.ID, m.Host, m.QuorumPort, m.ElectionPort, role, m.Addr())
-}
-
-func reconfigure(at *peertest.Member, lines []string) error {
-	c, err := peertest.ConnectRawWithin(at.Addr(), newSessionRequest(), callLimit)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if err := c.Auth("digest", "super:test"); err != nil {
-		return err
-	}
-	change := &proto.ReconfigRequest{NewMembers: []byte(strings.Join(lines, ",")), CurConfigID: -1}
-	_, err = c.MustCall(proto.OpReconfig, change)
-	return err
-}
-
-// memberID returns the id under which etcd's API lists a member, or 0.
-func (s *storm) memberID(ctx context.Context, m *peertest.Member) (uint64, error) {
-	list, err := s.operator.MemberList(ctx)
-	if err != nil {
-		return 0, err
-	}
-	for _, listed := range list.Members {
-		if slices.Contains(listed.PeerURLs, peerURL(m)) {
-			return listed.ID, nil
-		}
-	}
-	return 0, nil
-}
-
-func (s *storm) removeMember(ctx context.Context, m *peertest.Member) error {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
-	defer cancel()
-	id, err := s.memberID(ctx, m)
-	if id != 0 {
-		_, err = s.operator.MemberRemove(ctx, id)
-	}
-	return err
-}
-
-// finishReplacement adds the leaving member again, empty. It joins during the next wave.
-func (s *storm) finishReplacement() {
-	m := s.leaving
-	s.await("the removal of a member", func(ctx context.Context) error {
-		return s.removeMember(ctx, m)
-	})
-	s.Kill(m.ID)
-	s.empty(m)
-	s.await("the addition of a member", func(ctx context.Context) error {
-		id, err := s.memberID(ctx, m)
-		if id == 0 && err == nil {
-			_, err = s.operator.MemberAdd(ctx, []string{peerURL(m)})
-		}
-		return err
-	})
-	s.leaving = nil
-	s.Launch(m.ID)
 }
 
 const floodPath = "/flood"

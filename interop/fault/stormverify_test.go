@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -298,11 +299,18 @@ func (s *storm) verifyNoLeaks(atRest usage) {
 	}
 }
 
-// These errors end a member that a storm has emptied or removed.
-const (
-	noCluster = "no other member of --initial-cluster reports a running cluster"
-	removed   = "the member has been permanently removed from the cluster"
-)
+const noCluster = "no other member of --initial-cluster reports a running cluster"
+
+// expectedErrors are those with which the faults of a storm can make a member exit.
+var expectedErrors = []string{
+	noCluster, // it is empty
+	"the member has been permanently removed from the cluster",
+	"no server line has the number", // it has been removed from a zoo.cfg
+	"cannot stop in order",          // its disk hangs
+}
+
+// exitError matches the last words of a process. Their further lines are indented.
+var exitError = regexp.MustCompile(`(?m)^zebu: .*(\n  .*)*`)
 
 // crashSigns need not begin a line, because a killed process can leave half of one.
 var crashSigns = []string{"DATA RACE", "panic: ", "fatal error: ", "an invariant is broken"}
@@ -315,11 +323,10 @@ func checkLog(log string) error {
 			return fmt.Errorf("its log has:\n%s", log[i:min(len(log), i+6000)])
 		}
 	}
-	for line := range strings.Lines(log) {
-		has := func(text string) bool { return strings.Contains(line, text) }
-		expected := slices.ContainsFunc([]string{noCluster, removed}, has)
-		if strings.HasPrefix(line, "zebu: ") && !expected {
-			return fmt.Errorf("got an exit with %q, want no error", line)
+	for _, got := range exitError.FindAllString(log, -1) {
+		has := func(text string) bool { return strings.Contains(got, text) }
+		if !slices.ContainsFunc(expectedErrors, has) {
+			return fmt.Errorf("got an exit with %q, want no error", got)
 		}
 	}
 	return nil
