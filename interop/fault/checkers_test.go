@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"zebu/proto"
 )
@@ -40,6 +41,14 @@ func correctHistory() *history {
 
 func TestHistoryCheckerFails(t *testing.T) {
 	readB := func(c *call) { c.value, c.version = "b", 2 }
+	makeLocal := func(calls []call) {
+		for i := range calls {
+			calls[i].local = true
+		}
+	}
+	readDirty := func(h *history, register int, value string) {
+		h.calls = append(h.calls, call{kind: dirtyRead, register: register, value: value})
+	}
 	add := func(h *history, value string) { h.journal = append(h.journal, entry{value, 4}) }
 	for _, tt := range []struct {
 		name, want string
@@ -66,6 +75,21 @@ func TestHistoryCheckerFails(t *testing.T) {
 			readB(&h.calls[3])
 			h.claims = false
 		}},
+		{"late write of a local session", "", func(h *history) {
+			readB(&h.calls[3])
+			h.calls[3].connection = 2
+			makeLocal(h.calls[:4])
+		}},
+		{"overtaking write of a local session", "out of order", func(h *history) {
+			h.calls[0], h.calls[1] = h.calls[1], h.calls[0]
+			makeLocal(h.calls[:3])
+		}},
+		{"discarded write at a read-only server", "", func(h *history) {
+			h.calls, h.journal = h.calls[:3], h.journal[:2]
+			readDirty(h, 0, "c")
+		}},
+		{"failed write at a read-only server", "nobody", func(h *history) { readDirty(h, 0, "d") }},
+		{"value of another register", "nobody", func(h *history) { readDirty(h, 1, "a") }},
 		{"gap in a pipeline", "without the earlier", func(h *history) {
 			h.calls, h.journal = h.calls[:3], []entry{{"a", 1}, {"c", 2}}
 			h.calls[1].answered = never
@@ -145,6 +169,38 @@ func TestOtherCheckersFail(t *testing.T) {
 		{"invariant", checkLog("WARN replica: an invariant is broken\n"), "invariant"},
 		{"exit with an error", checkLog("stopping\nzebu: close the log\n"), "close the log"},
 		{"exit after a removal", checkLog("zebu: invalid\n  no server line has the number 4"), ""},
+	} {
+		expectProblem(t, tt.name, tt.got, tt.want)
+	}
+}
+
+func TestSessionCheckersFail(t *testing.T) {
+	const timeout = 3 * time.Second
+	local := &stormSession{localAt: "a"}
+	var refused proto.ConnectResponse
+	accepted := proto.ConnectResponse{Timeout: 1}
+	readOnly := proto.ConnectResponse{Timeout: 1, ReadOnly: true}
+	for _, tt := range []struct {
+		name string
+		got  error
+		want string
+	}{
+		{"answer within the lease", checkCutOff(1250*time.Millisecond, timeout), ""},
+		{"answer after the lease", checkCutOff(1251*time.Millisecond, timeout), "want none"},
+		{"global session moves", checkHandshake(&stormSession{}, "b", accepted), ""},
+		{"local session returns", checkHandshake(local, "a", accepted), ""},
+		{"local session is refused", checkHandshake(local, "b", refused), ""},
+		{"local session moves", checkHandshake(local, "b", accepted), "want a refusal"},
+		{"unwanted read-only server", checkHandshake(nil, "a", readOnly), "read-only"},
+		{"read-only session returns", checkSameMode(readOnly, true), ""},
+		{"read-only session has ended", checkSameMode(refused, true), ""},
+		{"read-only session under a leader", checkSameMode(accepted, true), "want a refusal"},
+		{"global session without a leader", checkSameMode(readOnly, false), "want a refusal"},
+		{"read", checkReadOnlyReply(proto.OpGetData, proto.OK), ""},
+		{"refused read", checkReadOnlyReply(proto.OpGetData, proto.ErrNotReadOnly), "want"},
+		{"refused write", checkReadOnlyReply(proto.OpCreate, proto.ErrNotReadOnly), ""},
+		{"accepted write", checkReadOnlyReply(proto.OpCreate, proto.OK), "want"},
+		{"accepted sync", checkReadOnlyReply(proto.OpSync, proto.OK), "want"},
 	} {
 		expectProblem(t, tt.name, tt.got, tt.want)
 	}

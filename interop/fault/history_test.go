@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"time"
 )
 
 // Each write of a storm also creates a node or key of its own, in the same transaction. These are
@@ -24,6 +25,7 @@ const (
 	failingWrite          // its condition is false
 	staleRead             // may return any committed state that the session's order allows
 	freshRead             // linearizable
+	dirtyRead             // at a read-only server: may return any write that a client has sent
 )
 
 const (
@@ -40,6 +42,7 @@ type call struct {
 	position int64  // of an acknowledged write, as the reply says
 	// session and connection are unique numbers, or 0 if the API promises no order.
 	session, connection int64
+	local               bool // its session is local, and so keeps its order on one connection only
 	// sent and answered are nanoseconds since the start. answered is never if no reply came.
 	sent, answered int64
 }
@@ -51,6 +54,7 @@ type history struct {
 	// claims says that no write of an earlier connection takes effect after a session has moved.
 	claims bool
 
+	requested map[string]call // the writes that may take effect, by value
 	positions map[string]int64
 	versions  [registers][]entry // the writes to each register, after an entry for its creation
 	problems  []string
@@ -73,10 +77,10 @@ func (h *history) check() []string {
 }
 
 func (h *history) indexJournal() {
-	requested := map[string]call{}
+	h.requested = map[string]call{}
 	for _, c := range h.calls {
 		if c.kind == write {
-			requested[c.value] = c
+			h.requested[c.value] = c
 		}
 	}
 	h.positions = map[string]int64{}
@@ -84,7 +88,7 @@ func (h *history) indexJournal() {
 		h.versions[r] = []entry{{}}
 	}
 	for _, e := range h.journal {
-		c, ok := requested[e.value]
+		c, ok := h.requested[e.value]
 		if !ok {
 			h.report("write %s took effect, but had to fail or was never sent", e.value)
 			continue
@@ -112,6 +116,10 @@ func (h *history) checkResults() {
 		case c.kind == write && h.positions[c.value] != c.position:
 			h.report("write %s: got position %d in the reply, want %d",
 				c.value, c.position, h.positions[c.value])
+		case c.kind == dirtyRead && c.value != "":
+			if w, ok := h.requested[c.value]; !ok || w.register != c.register {
+				h.report("a read of register %d got %q, which nobody wrote", c.register, c.value)
+			}
 		case c.isRead():
 			all := h.versions[c.register]
 			if c.version >= int64(len(all)) || all[c.version].value != c.value {
@@ -125,6 +133,9 @@ func (h *history) checkResults() {
 // span returns the first and the last position at which a call can have happened. ok is false for
 // a call that has neither changed nor seen anything.
 func (h *history) span(c call) (first, last int64, ok bool) {
+	if c.kind == dirtyRead { // the state that it has seen may never be committed
+		return 0, 0, false
+	}
 	if !c.isRead() {
 		position, ok := h.positions[c.value]
 		return position, position - 1, ok // a write needs the state before it
@@ -173,6 +184,9 @@ func (h *history) checkSessions() {
 		mayBeLate := c.answered == never && !h.claims
 		if !ok || c.session == 0 || mayBeLate {
 			continue
+		}
+		if c.local {
+			c.session = c.connection
 		}
 		if want := reached[c.session]; last < want {
 			h.report("out of order: %+v got the state at %d, want at least %d", c, last, want)
@@ -262,6 +276,16 @@ type lifetime struct {
 func (l lifetime) check() error {
 	if l.ended != 0 && l.ended < l.promised {
 		return fmt.Errorf("ended early: got %d ms, want at least %d", l.ended/1e6, l.promised/1e6)
+	}
+	return nil
+}
+
+// checkCutOff checks a request of a global session that an isolated member has answered. after is
+// the time from the beginning of the isolation to the sending. Load can only delay a request, and
+// so cannot make this check fail.
+func checkCutOff(after, timeout time.Duration) error {
+	if limit := timeout/3 + 250*time.Millisecond; after > limit {
+		return fmt.Errorf("got an answer %v after it was cut off, want none after %v", after, limit)
 	}
 	return nil
 }

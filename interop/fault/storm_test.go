@@ -46,7 +46,7 @@ func TestStorms(t *testing.T) {
 		return
 	}
 	if len(seeds) == 0 {
-		seeds = []string{"1", "2"}
+		seeds = []string{"1", "4"}
 	}
 	// A second test of the same name gets a suffix, and would not be found in the namespace.
 	slices.Sort(seeds)
@@ -75,6 +75,9 @@ func runSeed(t *testing.T, name string) {
 		s.startLoad(seed)
 		for _, wave := range planWaves(r, stormWaves) {
 			s.awaitProgress()
+			if s.readOnly {
+				prolongIsolation(wave)
+			}
 			s.runWave(wave)
 		}
 		s.restoreMembers()
@@ -89,6 +92,8 @@ type settings struct {
 	etcdFlags  bool // the members run "zebu etcd"
 	quorumSync bool // a read after a sync is linearizable
 	leases     bool // the members have leases and claims for sessions
+	local      bool // a new session is local, until it creates an ephemeral node
+	readOnly   bool // a member without a leader serves reads
 	lines      []string
 }
 
@@ -98,10 +103,12 @@ func drawSettings(seed uint64, r *rand.Rand) settings {
 	if seed%2 == 0 {
 		s.members, s.etcdFlags = 3, true
 	}
-	local := r.IntN(3) == 0
+	// Read-only clients need local sessions, and "zebu etcd" takes no system properties.
+	mode := r.IntN(3)
+	s.local, s.readOnly = mode != 2, mode == 0 && !s.etcdFlags
 	s.lines = []string{
-		fmt.Sprint("localSessionsEnabled=", local),
-		fmt.Sprint("localSessionsUpgradingEnabled=", local),
+		fmt.Sprint("localSessionsEnabled=", s.local),
+		fmt.Sprint("localSessionsUpgradingEnabled=", s.local),
 		fmt.Sprint("snapCount=", []int{500, 5000, 100000}[r.IntN(3)]),
 	}
 	if !s.etcdFlags {
@@ -155,7 +162,7 @@ func newStorm(t *testing.T, set settings, programs ...*peers.Zebu) *storm {
 		"maxSessionTimeout=60000", fmt.Sprint("zebu.sync.quorum=", set.quorumSync),
 		"metricsProvider.className="+prometheus,
 		fmt.Sprint("metricsProvider.httpPort=", metricsPort))
-	s.Properties = []string{peertest.SuperDigest}
+	s.Properties = []string{peertest.SuperDigest, fmt.Sprint("readonlymode.enabled=", set.readOnly)}
 	s.Standalone, s.KeepConfig = set.etcdFlags, true
 	var etcdAddrs []string
 	for i := range set.members {
@@ -335,6 +342,10 @@ func (s *storm) startLoad(seed uint64) {
 			// Reports read the state while it changes, which the race detector must see.
 			repeat(ctx, 10*pace, func() { peers.Srvr(m.Addr()) })
 		})
+		if s.readOnly {
+			c := &readOnlyClient{record: s.zk, addr: m.Addr()}
+			load(func(ctx context.Context) { repeat(ctx, 5*pace, func() { c.visit(ctx) }) })
+		}
 		watches(e.watch)
 	}
 }

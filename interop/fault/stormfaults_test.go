@@ -65,6 +65,15 @@ func planWaves(r *rand.Rand, waves int) (plan [][]plannedFault) {
 	return plan
 }
 
+// prolongIsolation gives an isolated member the two seconds that it needs to become read-only.
+func prolongIsolation(wave []plannedFault) {
+	for i, f := range wave {
+		if faultKinds[f.kind].name == "isolate" {
+			wave[i].end = max(f.end, f.begin+3500*time.Millisecond)
+		}
+	}
+}
+
 // runWave returns when all faults of the wave have ended.
 func (s *storm) runWave(wave []plannedFault) {
 	type step struct {
@@ -194,11 +203,16 @@ func (s *storm) pause(m *peertest.Member, _ *rand.Rand) func() {
 }
 
 func (s *storm) isolate(m *peertest.Member, _ *rand.Rand) func() {
-	return s.network.Temporarily(func() {
+	end := s.network.Temporarily(func() {
 		for _, o := range s.others(m) {
 			s.network.Separate(m.ID, o.ID)
 		}
 	})
+	s.zk.cutOff.Store(m.Addr(), s.zk.now())
+	return func() {
+		s.zk.cutOff.Delete(m.Addr())
+		end()
+	}
 }
 
 // cutOneWay drops the packets from a member to some others, or those in the other direction.

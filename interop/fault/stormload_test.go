@@ -16,6 +16,7 @@ type record struct {
 	start   time.Time
 	numbers atomic.Int64 // gives unique numbers
 	acked   atomic.Int64 // acknowledged writes
+	cutOff  sync.Map     // by the address of each isolated member, the time since which it is
 
 	mu        sync.Mutex
 	calls     []call
@@ -72,7 +73,7 @@ func (r *record) sawEnd(name string) {
 func (r *record) check(journal []entry, claims bool) (problems []string, summary string) {
 	h := history{calls: r.calls, journal: journal, claims: claims}
 	problems = append(h.check(), r.problems...)
-	unknown, expired := 0, 0
+	unknown, expired, local, readOnly := 0, 0, 0, 0
 	for name, l := range r.lifetimes {
 		if err := l.check(); err != nil {
 			problems = append(problems, fmt.Sprintf("the owner of %s %v", name, err))
@@ -85,9 +86,16 @@ func (r *record) check(journal []entry, claims bool) (problems []string, summary
 		if c.kind == write && c.answered == never {
 			unknown++
 		}
+		if c.local {
+			local++
+		}
+		if c.kind == dirtyRead {
+			readOnly++
+		}
 	}
-	summary = fmt.Sprintf("%d calls, %d acknowledged writes, %d without a reply, %d expiries",
-		len(r.calls), r.acked.Load(), unknown, expired)
+	summary = fmt.Sprintf("%d calls, %d of local sessions, %d at read-only servers, "+
+		"%d acknowledged writes, %d without a reply, %d expiries",
+		len(r.calls), local, readOnly, r.acked.Load(), unknown, expired)
 	return problems, summary
 }
 

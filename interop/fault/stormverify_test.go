@@ -63,8 +63,9 @@ func (s *storm) verifyRecord(api string, r *record, journal []entry) {
 func (s *storm) awaitExpiries() {
 	s.await("the expiry of all sessions and leases", func(ctx context.Context) error {
 		for _, m := range s.Members {
-			if got := peertest.WordField(m.Addr(), "mntr", "zk_ephemerals_count"); got != "0" {
-				return fmt.Errorf("member %d: got %q ephemeral nodes, want 0", m.ID, got)
+			report, _ := peers.FourLetterWord(m.Addr(), "mntr") // an empty one fails the check
+			if err := checkZero(report, "zk_ephemerals_count", "zk_local_sessions"); err != nil {
+				return fmt.Errorf("member %d: %w", m.ID, err)
 			}
 		}
 		list, err := s.operator.Leases(ctx)
@@ -76,12 +77,13 @@ func (s *storm) awaitExpiries() {
 	for i, p := range s.pipeliners {
 		for _, session := range p.abandoned {
 			s.await("an answer for an expired session", func(context.Context) error {
-				c, err := peertest.ConnectRawWithin(p.addrs[i], &session.resume, healLimit/8)
+				addr := cmp.Or(session.localAt, p.addrs[i])
+				c, err := peertest.ConnectRawWithin(addr, &session.resume, healLimit/8)
 				if err != nil {
 					return err
 				}
 				if c.ConnectResponse.Timeout != 0 {
-					s.zk.report("%v has lost its node, and was resumed", session.resume.SessionID)
+					s.zk.report("%v has expired, and was resumed", session.resume.SessionID)
 				}
 				return c.Close()
 			})

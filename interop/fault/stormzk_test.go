@@ -17,7 +17,8 @@ import (
 const maxPipeline = 24
 
 // pipeliner is a ZooKeeper client of a storm. It sends many requests at once, moves its session
-// with writes in flight, and sometimes leaves the session to expire.
+// with writes in flight, and sometimes leaves the session to expire. If the members have local
+// sessions, half of its sessions stay local.
 type pipeliner struct {
 	*record
 	settings
@@ -26,6 +27,7 @@ type pipeliner struct {
 
 	session    *stormSession       // nil if it needs a new one
 	conn       *peertest.RawClient // nil if it needs a new one
+	addr       string              // of the connection
 	connection int64
 	lastRound  int64 // when the last complete round on this connection was sent
 	abandoned  []*stormSession
@@ -34,7 +36,8 @@ type pipeliner struct {
 type stormSession struct {
 	resume    proto.ConnectRequest
 	number    int64
-	ephemeral string
+	localAt   string // the address of the only member that has it; "" if it is global
+	ephemeral string // only a global session has one
 	abandonAt int64
 	watches   watchState
 	listed    []string            // the ephemeral nodes that it saw last
@@ -70,16 +73,25 @@ func (p *pipeliner) round() bool {
 		p.disconnect()
 		return false
 	}
-	if p.leases {
-		// A lease that arrives late still releases the replies that wait for it. So only the
-		// next round shows that the session had two thirds of its timeout left.
-		p.promise(p.session.ephemeral, max(sent, p.lastRound+int64(p.timeout()*2/3)))
+	if p.leases && p.session.localAt == "" {
+		p.noteLease(sent)
 	}
 	p.lastRound = sent
 	if sent > p.session.abandonAt {
 		p.abandon()
 	}
 	return true
+}
+
+// noteLease draws the conclusions from a complete round. A lease that arrives late still releases
+// the replies that wait for it. So a round only shows that there was a lease for the one before.
+func (p *pipeliner) noteLease(sent int64) {
+	p.promise(p.session.ephemeral, max(sent, p.lastRound+int64(p.timeout()*2/3)))
+	if since, ok := p.cutOff.Load(p.addr); ok {
+		if err := checkCutOff(time.Duration(p.lastRound-since.(int64)), p.timeout()); err != nil {
+			p.report("%v at %s: %v", p.session.resume.SessionID, p.addr, err)
+		}
+	}
 }
 
 func (p *pipeliner) timeout() time.Duration {
@@ -114,12 +126,15 @@ func (p *pipeliner) connect() (err error) {
 		hello = &p.session.resume
 	}
 	sent := p.now()
-	addr := p.addrs[p.rand.IntN(len(p.addrs))]
-	if p.conn, err = peertest.ConnectRawWithin(addr, hello, sessionTimeout*2/3); err != nil {
+	p.addr = p.addrs[p.rand.IntN(len(p.addrs))]
+	if p.conn, err = peertest.ConnectRawWithin(p.addr, hello, sessionTimeout*2/3); err != nil {
 		return err
 	}
+	if err := checkHandshake(p.session, p.addr, p.conn.ConnectResponse); err != nil {
+		p.report("%v at %s: %v", hello.SessionID, p.addr, err)
+	}
 	if p.timeout() == 0 {
-		if p.session != nil {
+		if p.session != nil && p.session.localAt == "" {
 			p.sawEnd(p.session.ephemeral)
 		}
 		p.session = nil
@@ -158,23 +173,50 @@ func newSessionRequest() *proto.ConnectRequest {
 	}
 }
 
-// beginSession creates the ephemeral node, which also makes a local session global.
+// checkHandshake checks the answer to a client that accepts no read-only server. session is nil if
+// it has asked for a new one.
+func checkHandshake(session *stormSession, addr string, got proto.ConnectResponse) error {
+	switch {
+	case got.Timeout == 0:
+	case got.ReadOnly:
+		return errors.New("got a read-only server, want a closed connection")
+	case session != nil && session.localAt != "" && session.localAt != addr:
+		return fmt.Errorf("got the local session of %s, want a refusal", session.localAt)
+	}
+	return nil
+}
+
+// resumeRequest returns the request that resumes the session of a connection.
+func resumeRequest(c *peertest.RawClient) proto.ConnectRequest {
+	resume := *newSessionRequest()
+	resume.SessionID, resume.Passwd = c.ConnectResponse.SessionID, c.ConnectResponse.Passwd
+	return resume
+}
+
+// createEphemeral returns the name of the new node. It also makes a local session global.
+func (r *record) createEphemeral(c *peertest.RawClient) (string, error) {
+	name := r.newName()
+	_, err := c.Create(ephemeralDir+"/"+name, "", proto.Ephemeral, peertest.OpenACL)
+	return name, err
+}
+
 func (p *pipeliner) beginSession(opened int64) error {
-	name := p.newName()
-	_, err := p.conn.Create(ephemeralDir+"/"+name, "", proto.Ephemeral, peertest.OpenACL)
-	if err != nil {
-		return err
-	}
-	p.session = &stormSession{
-		resume:    *newSessionRequest(),
+	session := &stormSession{
+		resume:    resumeRequest(p.conn),
 		number:    p.connection,
-		ephemeral: name,
 		abandonAt: opened + p.rand.Int64N(int64(3*sessionTimeout)),
-		listed:    []string{name},
 	}
-	p.session.resume.SessionID = p.conn.ConnectResponse.SessionID
-	p.session.resume.Passwd = p.conn.ConnectResponse.Passwd
-	p.promise(name, opened+int64(p.timeout()))
+	if p.local && p.rand.IntN(2) == 0 {
+		session.localAt = p.addr
+	} else {
+		name, err := p.createEphemeral(p.conn)
+		if err != nil {
+			return err
+		}
+		session.ephemeral, session.listed = name, []string{name}
+		p.promise(name, opened+int64(p.timeout()))
+	}
+	p.session = session
 	return nil
 }
 
@@ -185,6 +227,7 @@ func (p *pipeliner) draw() (calls []*call, requests []request) {
 			register:   p.rand.IntN(registers),
 			session:    p.session.number,
 			connection: p.connection,
+			local:      p.session.localAt != "",
 			answered:   never,
 		}
 		calls = append(calls, c)

@@ -1,0 +1,127 @@
+package fault
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"zebu/internal/dev/peertest"
+	"zebu/proto"
+)
+
+// readOnlyClient is a ZooKeeper client of a storm that stays with one member, and accepts it as a
+// read-only server. While the member has a leader, the client only keeps a global session alive.
+type readOnlyClient struct {
+	*record
+	addr string
+
+	last        proto.ConnectRequest // resumes its last session
+	wasReadOnly bool                 // a read-only server has opened that session
+}
+
+func (c *readOnlyClient) connect(hello proto.ConnectRequest) (*peertest.RawClient, error) {
+	hello.ReadOnly = true
+	return peertest.ConnectRawWithin(c.addr, &hello, sessionTimeout*2/3)
+}
+
+// visit opens a session, and uses it until its connection breaks or ctx ends.
+func (c *readOnlyClient) visit(ctx context.Context) {
+	conn, err := c.connect(*newSessionRequest())
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	readOnly := conn.ConnectResponse.ReadOnly
+	if c.last.SessionID != 0 && c.wasReadOnly != readOnly {
+		c.tryLastSession()
+	}
+	c.last, c.wasReadOnly = resumeRequest(conn), readOnly
+	round := c.readAndWrite
+	if !readOnly {
+		round = ping
+		if _, err := c.createEphemeral(conn); err != nil {
+			return
+		}
+	}
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	repeat(ctx, 5*pace, func() {
+		if round(conn) != nil {
+			end()
+		}
+	})
+}
+
+func ping(conn *peertest.RawClient) error {
+	if err := conn.SendFrame(peertest.EncodeRequest(proto.XidPing, proto.OpPing, nil)); err != nil {
+		return err
+	}
+	_, err := conn.ReadReply()
+	return err
+}
+
+func (c *readOnlyClient) tryLastSession() {
+	conn, err := c.connect(c.last)
+	if err != nil {
+		return // that is how a read-only server refuses
+	}
+	defer conn.Close()
+	if err := checkSameMode(conn.ConnectResponse, c.wasReadOnly); err != nil {
+		c.report("%v at %s: %v", c.last.SessionID, c.addr, err)
+	}
+}
+
+// checkSameMode checks the answer to a client that resumes a session. A read-only server resumes no
+// global session, and its own sessions end when it finds a leader.
+func checkSameMode(got proto.ConnectResponse, wasReadOnly bool) error {
+	if got.Timeout != 0 && got.ReadOnly != wasReadOnly {
+		return fmt.Errorf("got the session with read-only %t, want a refusal", got.ReadOnly)
+	}
+	return nil
+}
+
+// readAndWrite is a round at a read-only server. Its write is not recorded, so the history fails if
+// the write ever takes effect.
+func (c *readOnlyClient) readAndWrite(conn *peertest.RawClient) error {
+	_, syncErr := c.call(conn, proto.OpSync, &proto.PathRequest{Path: "/"})
+	_, writeErr := c.call(conn, proto.OpCreate, journalRequest("readonly"))
+	if err := errors.Join(syncErr, writeErr); err != nil {
+		return err
+	}
+	for r := range registers {
+		reply, err := c.call(conn, proto.OpGetData, &proto.PathWatchRequest{Path: registerPath(r)})
+		if err != nil {
+			return err
+		}
+		d := proto.NewDecoder(reply.Body)
+		c.add(call{kind: dirtyRead, register: r, value: d.Str(), answered: c.now()})
+	}
+	return nil
+}
+
+func (c *readOnlyClient) call(
+	conn *peertest.RawClient, op proto.OpCode, body peertest.Record,
+) (peertest.Reply, error) {
+	reply, err := conn.Call(op, body)
+	if err != nil {
+		return reply, err
+	}
+	if err := checkReadOnlyReply(op, reply.Err); err != nil {
+		c.report("%v at %s, which is read-only: %v", op, c.addr, err)
+	}
+	return reply, nil
+}
+
+func checkReadOnlyReply(op proto.OpCode, got proto.ErrCode) error {
+	want := proto.ErrNotReadOnly
+	if op == proto.OpGetData {
+		want = proto.OK
+		if got == proto.ErrNoNode { // the data can be older than the node
+			return nil
+		}
+	}
+	if got != want {
+		return fmt.Errorf("got %w, want %w", got, want)
+	}
+	return nil
+}
