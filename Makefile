@@ -84,11 +84,19 @@ fuzz:
 		done; \
 	done
 
-# Simulated ensembles on all cores for MINUTES, or the given SEEDS; see sim/README.md.
+# sim and chaos run new seeds for MINUTES, or the given SEEDS: numbers and ranges, as in 1..9,42.
 MINUTES ?= 10
 SEEDS ?=
+comma := ,
+SEED_RANGES = $(foreach s,$(subst $(comma), ,$(SEEDS)),$(if $(findstring ..,$s),$s,$s..$s))
+
+# Simulated ensembles on all cores; see sim/README.md.
 sim: build
-	bin/zebu sim $(if $(SEEDS),--seeds $(SEEDS),--minutes $(MINUTES)) --shrink
+ifeq ($(SEEDS),)
+	bin/zebu sim --minutes $(MINUTES) --shrink
+else
+	for range in $(SEED_RANGES); do bin/zebu sim --seeds $$range --shrink || exit; done
+endif
 
 # Tries every order of events on three members, within bounds. Then it checks that this finds the
 # known bugs of zab and election. It takes a few minutes; see sim/README.md.

@@ -227,3 +227,31 @@ func TestPlansOverlapAndHaveAllKinds(t *testing.T) {
 		}
 	}
 }
+
+func TestDefaultSeedsHaveBothKindsOfSessions(t *testing.T) {
+	draw := func(seed uint64) settings { return drawSettings(seed, rand.New(rand.NewPCG(seed, 0))) }
+	if got := draw(defaultSeeds[0]); !got.readOnly {
+		t.Errorf("got %+v, want read-only servers", got)
+	}
+	if got := draw(defaultSeeds[1]); got.local || !got.etcdFlags {
+		t.Errorf("got %+v, want etcd's flags and no local sessions", got)
+	}
+}
+
+func TestParseSeeds(t *testing.T) {
+	for list, want := range map[string]string{
+		"":         "",
+		"8,7,8":    "[7 8]",
+		"1..3,7":   "[1 2 3 7]",
+		"3..1":     "want a number",
+		"1..":      "want a number",
+		"1,random": "want a number",
+	} {
+		var got any
+		got, err := parseSeeds(list)
+		if err != nil {
+			got = err
+		}
+		expectProblem(t, list, got, want)
+	}
+}

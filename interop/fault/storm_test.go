@@ -27,13 +27,16 @@ import (
 // TestStorms runs waves of overlapping faults under load. A seed fixes the settings and the plan of
 // the faults, but not the timing of the processes. Even seeds run "zebu etcd".
 //
-// CHAOS_SEEDS lists seeds. Without it, CHAOS_MINUTES runs random ones for that time. The logs of
-// a storm that fails are kept in the directory CHAOS_LOGS.
+// CHAOS_SEEDS lists seeds and ranges. Without it, CHAOS_MINUTES runs random ones for that time. The
+// logs of a storm that fails are kept in the directory CHAOS_LOGS.
 func TestStorms(t *testing.T) {
 	if level.Short() {
 		t.Skip("not in short mode")
 	}
-	seeds := strings.Fields(strings.ReplaceAll(os.Getenv("CHAOS_SEEDS"), ",", " "))
+	seeds, err := parseSeeds(os.Getenv("CHAOS_SEEDS"))
+	if err != nil {
+		t.Fatal(err)
+	}
 	minutes, err := strconv.ParseFloat(cmp.Or(os.Getenv("CHAOS_MINUTES"), "0"), 64)
 	if err != nil {
 		t.Fatal(err)
@@ -41,29 +44,48 @@ func TestStorms(t *testing.T) {
 	if len(seeds) == 0 && minutes > 0 {
 		end := time.Now().Add(time.Duration(minutes * float64(time.Minute)))
 		for seed := rand.Uint64N(1e9); time.Now().Before(end); seed++ {
-			runSeed(t, fmt.Sprint(seed))
+			runSeed(t, seed)
 		}
 		return
 	}
 	if len(seeds) == 0 {
-		seeds = []string{"1", "4"}
+		seeds = defaultSeeds
+	}
+	for _, seed := range seeds {
+		runSeed(t, seed)
+	}
+}
+
+// defaultSeeds are a short storm with read-only servers, and one without local sessions.
+var defaultSeeds = []uint64{1, 4}
+
+// parseSeeds parses a list such as "1..3,7".
+func parseSeeds(list string) (seeds []uint64, err error) {
+	for _, item := range strings.Fields(strings.ReplaceAll(list, ",", " ")) {
+		first, last, isRange := strings.Cut(item, "..")
+		if !isRange {
+			last = first
+		}
+		from, errFrom := strconv.ParseUint(first, 10, 63)
+		to, errTo := strconv.ParseUint(last, 10, 63)
+		if errFrom != nil || errTo != nil || to < from {
+			return nil, fmt.Errorf("seeds: got %q, want a number or a range such as 1..9", item)
+		}
+		for seed := from; seed <= to; seed++ {
+			seeds = append(seeds, seed)
+		}
 	}
 	// A second test of the same name gets a suffix, and would not be found in the namespace.
 	slices.Sort(seeds)
-	for _, seed := range slices.Compact(seeds) {
-		runSeed(t, seed)
-	}
+	return slices.Compact(seeds), nil
 }
 
 // stormWaves is enough for each kind of fault, because a wave has at least two.
 const stormWaves = 6
 
-func runSeed(t *testing.T, name string) {
+func runSeed(t *testing.T, seed uint64) {
+	name := fmt.Sprint(seed)
 	t.Run("seed="+name, func(t *testing.T) {
-		seed, err := strconv.ParseUint(name, 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
 		peertest.RequirePeer(t, peers.CanDelaySyncs())
 		t.Setenv("CHAOS_SEEDS", name) // for the process in the namespace
 		r := rand.New(rand.NewPCG(seed, 0))
