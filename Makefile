@@ -163,7 +163,8 @@ vuln:
 	$(GO) run ./internal/dev/vuln '$(VULNDB)' \
 		$(GO) tool -modfile=internal/dev/vuln/tool.mod govulncheck
 
-# All long targets, the quick ones first. A second run on the same source continues the first.
+# All long targets, the quick ones first. A second run skips what has passed with the same source
+# and settings.
 TARGETS ?= lint vuln race upgrade search mutants chaos sim fuzz etcd-robustness etcd-suites \
 	kubernetes cover test-long failover bench
 release-check:

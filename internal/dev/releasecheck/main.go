@@ -3,7 +3,7 @@
 //	releasecheck [-dir DIRECTORY] [-make PROGRAM] TARGET...
 //
 // The directory gets the log of each target, and a record of each that has passed. A later run on
-// the same source runs only the others.
+// the same source, with the same settings, runs only the others.
 package main
 
 import (
@@ -61,6 +61,7 @@ const leftOut = "*** LEFT OUT: "
 
 type result struct {
 	Source  string
+	Recipe  string
 	Outcome outcome
 	Took    time.Duration
 	note    string
@@ -123,12 +124,26 @@ func (r *runner) source() (string, error) {
 	return fmt.Sprintf("%s with changes %.4x", bytes.TrimSpace(commit), sha256.Sum256(changes)), nil
 }
 
-// check runs a target, unless it has passed on this source.
+// recipe returns the commands of a target. They contain each variable that has an effect on it,
+// such as SEEDS or MINUTES, and no other.
+func (r *runner) recipe(target string) (string, error) {
+	cmd := exec.Command(r.make, "--dry-run", "--no-print-directory", target)
+	cmd.Dir, cmd.Stderr = r.root, os.Stderr
+	commands, err := cmd.Output()
+	return string(commands), err
+}
+
+// check runs a target, unless it has passed on this source with the same commands.
 func (r *runner) check(ctx context.Context, target, source string) result {
+	recipe, err := r.recipe(target)
+	if err != nil {
+		return result{Outcome: failed, note: fmt.Sprintf("ask make for the commands: %v", err)}
+	}
 	record := filepath.Join(r.dir, target+".json")
 	var got result
 	text, _ := os.ReadFile(record) // without a whole record, the target runs again
-	if json.Unmarshal(text, &got) == nil && got.Source == source && got.Outcome == passed {
+	err = json.Unmarshal(text, &got)
+	if err == nil && got.Source == source && got.Recipe == recipe && got.Outcome == passed {
 		got.note = "in an earlier run"
 		return got
 	}
@@ -136,7 +151,7 @@ func (r *runner) check(ctx context.Context, target, source string) result {
 		return result{Outcome: notRun}
 	}
 	start := time.Now()
-	got = result{Source: source}
+	got = result{Source: source, Recipe: recipe}
 	got.Outcome, got.note = r.makeTarget(ctx, target)
 	got.Took = time.Since(start)
 	if now, err := r.source(); got.Outcome == passed && (err != nil || now != source) {

@@ -14,20 +14,19 @@ import (
 
 // stubs notes each target that runs. A file in bin changes what a target does.
 const stubs = `
-good bad partial slow measure edit:
-	@echo $@ >>bin/ran
-	@$(MAKE) -s do-$@
-do-good:
-do-bad:
-	test -e bin/repaired
-do-partial:
-	echo '*** LEFT OUT: no database'
-do-slow:
-	touch bin/waiting; while test -e bin/hang; do sleep 0.05; done
-do-measure:
-	echo figures >>bench/README.md
-do-edit:
-	echo text >new.go
+RAN = echo $@ >>bin/ran
+good:
+	$(RAN)
+bad:
+	$(RAN); test -e bin/repaired
+partial:
+	@$(RAN); echo '*** LEFT OUT: no database'
+slow:
+	$(RAN); touch bin/waiting; while test -e bin/hang; do sleep 0.05; done
+measure:
+	$(RAN); echo figures $(STUB_ROUNDS) >>bench/README.md
+edit:
+	$(RAN); echo text >new.go
 `
 
 type fixture struct {
@@ -108,6 +107,15 @@ func TestResultsBelongToOneSource(t *testing.T) {
 	f.expect(t.Context(), "good", "good", "passed")
 	f.write("Makefile", stubs+"\n")
 	f.expect(t.Context(), "good", "good", "passed")
+}
+
+func TestResultsBelongToTheSettingsOfTheirTarget(t *testing.T) {
+	f := newFixture(t)
+	t.Setenv("STUB_ROUNDS", "1")
+	f.expect(t.Context(), "good measure", "good measure", "passed, passed")
+	t.Setenv("STUB_ROUNDS", "100")
+	f.expect(t.Context(), "good measure", "measure", "passed, passed")
+	f.expect(t.Context(), "good measure unknown", "", "passed, passed, FAILED")
 }
 
 func TestContinuesAfterAnInterruption(t *testing.T) {
