@@ -1,3 +1,5 @@
+//go:build unix
+
 // Command releasecheck runs targets of the Makefile one after the other, and ends with a table.
 //
 //	releasecheck [-dir DIRECTORY] [-make PROGRAM] TARGET...
@@ -32,7 +34,11 @@ func main() {
 	flag.StringVar(&r.dir, "dir", "bin/release-check", "directory for the logs and records")
 	flag.StringVar(&r.make, "make", "make", "program that runs a target")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // nohup must keep its effect
+		signals = append(signals, syscall.SIGHUP)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), signals...)
 	err := r.run(ctx, flag.Args())
 	stop()
 	if err != nil {
@@ -175,7 +181,9 @@ func (r *runner) makeTarget(ctx context.Context, target string) (_ outcome, note
 	cmd := exec.CommandContext(ctx, r.make, target)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = r.root, file, file
 	cmd.Env = append(os.Environ(), "CI=true") // a test whose peer is missing must not be skipped
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	// make passes a signal only to its own children, so tests would outlive an interruption.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	if err := cmd.Run(); ctx.Err() != nil {
 		return interrupted, name
 	} else if err != nil {

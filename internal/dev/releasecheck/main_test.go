@@ -1,3 +1,5 @@
+//go:build unix
+
 package main
 
 import (
@@ -22,7 +24,8 @@ bad:
 partial:
 	@$(RAN); echo '*** LEFT OUT: no database'
 slow:
-	$(RAN); touch bin/waiting; while test -e bin/hang; do sleep 0.05; done
+	$(RAN); (trap 'touch bin/ended; exit 1' TERM; touch bin/waiting; \
+		while test -e bin/hang; do sleep 0.05; done); true
 measure:
 	$(RAN); echo figures $(STUB_ROUNDS) >>bench/README.md
 edit:
@@ -133,6 +136,9 @@ func TestContinuesAfterAnInterruption(t *testing.T) {
 	})
 	interrupt()
 	<-done
+	wait.NoError(t, "the end of the target's subshell", func() error {
+		return os.Remove(filepath.Join(f.root, "bin", "ended"))
+	})
 	os.Remove(filepath.Join(f.root, "bin", "hang"))
 	f.expect(t.Context(), "good slow measure", "slow measure", "passed, passed, passed")
 }
