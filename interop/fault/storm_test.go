@@ -364,10 +364,8 @@ func (s *storm) startLoad(seed uint64) {
 			// Reports read the state while it changes, which the race detector must see.
 			repeat(ctx, 10*pace, func() { peers.Srvr(m.Addr()) })
 		})
-		if s.readOnly {
-			c := &readOnlyClient{record: s.zk, addr: m.Addr()}
-			load(func(ctx context.Context) { repeat(ctx, 5*pace, func() { c.visit(ctx) }) })
-		}
+		c := &resident{record: s.zk, addr: m.Addr(), leases: s.leases}
+		load(func(ctx context.Context) { repeat(ctx, 5*pace, func() { c.visit(ctx) }) })
 		watches(e.watch)
 	}
 }

@@ -74,24 +74,15 @@ func (p *pipeliner) round() bool {
 		return false
 	}
 	if p.leases && p.session.localAt == "" {
-		p.noteLease(sent)
+		// A lease that arrives late still releases the replies that wait for it. So only the
+		// next round shows that the session had two thirds of its timeout left.
+		p.promise(p.session.ephemeral, max(sent, p.lastRound+int64(p.timeout()*2/3)))
 	}
 	p.lastRound = sent
 	if sent > p.session.abandonAt {
 		p.abandon()
 	}
 	return true
-}
-
-// noteLease draws the conclusions from a complete round. A lease that arrives late still releases
-// the replies that wait for it. So a round only shows that there was a lease for the one before.
-func (p *pipeliner) noteLease(sent int64) {
-	p.promise(p.session.ephemeral, max(sent, p.lastRound+int64(p.timeout()*2/3)))
-	if since, ok := p.cutOff.Load(p.addr); ok {
-		if err := checkCutOff(time.Duration(p.lastRound-since.(int64)), p.timeout()); err != nil {
-			p.report("%v at %s: %v", p.session.resume.SessionID, p.addr, err)
-		}
-	}
 }
 
 func (p *pipeliner) timeout() time.Duration {

@@ -4,28 +4,31 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
 
-// readOnlyClient is a ZooKeeper client of a storm that stays with one member, and accepts it as a
-// read-only server. While the member has a leader, the client only keeps a global session alive.
-type readOnlyClient struct {
+// resident is a ZooKeeper client of a storm that stays with one member, and accepts it as a
+// read-only server. Otherwise it only pings in a global session. It has no writes that would block
+// it, so it sees for how long a member answers that is cut off.
+type resident struct {
 	*record
-	addr string
+	addr   string
+	leases bool
 
 	last        proto.ConnectRequest // resumes its last session
 	wasReadOnly bool                 // a read-only server has opened that session
 }
 
-func (c *readOnlyClient) connect(hello proto.ConnectRequest) (*peertest.RawClient, error) {
+func (c *resident) connect(hello proto.ConnectRequest) (*peertest.RawClient, error) {
 	hello.ReadOnly = true
 	return peertest.ConnectRawWithin(c.addr, &hello, sessionTimeout*2/3)
 }
 
 // visit opens a session, and uses it until its connection breaks or ctx ends.
-func (c *readOnlyClient) visit(ctx context.Context) {
+func (c *resident) visit(ctx context.Context) {
 	conn, err := c.connect(*newSessionRequest())
 	if err != nil {
 		return
@@ -36,20 +39,51 @@ func (c *readOnlyClient) visit(ctx context.Context) {
 		c.tryLastSession()
 	}
 	c.last, c.wasReadOnly = resumeRequest(conn), readOnly
-	round := c.readAndWrite
-	if !readOnly {
-		round = ping
-		if _, err := c.createEphemeral(conn); err != nil {
-			return
-		}
+	if readOnly {
+		untilError(ctx, func() error { return c.readAndWrite(conn) })
+	} else {
+		c.keepAlive(ctx, conn)
 	}
+}
+
+func untilError(ctx context.Context, round func() error) {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	repeat(ctx, 5*pace, func() {
-		if round(conn) != nil {
+		if round() != nil {
 			end()
 		}
 	})
+}
+
+func (c *resident) keepAlive(ctx context.Context, conn *peertest.RawClient) {
+	ephemeral, err := c.createEphemeral(conn)
+	if err != nil {
+		return
+	}
+	var previous int64
+	untilError(ctx, func() error {
+		sent := c.now()
+		if err := ping(conn); err != nil {
+			return err
+		}
+		// A lease that arrives late still releases the reply that waits for it. So an answer only
+		// shows that the session had a lease when the previous ping was sent.
+		if c.leases && previous != 0 {
+			c.noteLease(ephemeral, previous)
+		}
+		previous = sent
+		return nil
+	})
+}
+
+func (c *resident) noteLease(ephemeral string, at int64) {
+	c.promise(ephemeral, at+int64(sessionTimeout*2/3))
+	if since, ok := c.cutOff.Load(c.addr); ok {
+		if err := checkCutOff(time.Duration(at-since.(int64)), sessionTimeout); err != nil {
+			c.report("%v at %s: %v", c.last.SessionID, c.addr, err)
+		}
+	}
 }
 
 func ping(conn *peertest.RawClient) error {
@@ -60,7 +94,7 @@ func ping(conn *peertest.RawClient) error {
 	return err
 }
 
-func (c *readOnlyClient) tryLastSession() {
+func (c *resident) tryLastSession() {
 	conn, err := c.connect(c.last)
 	if err != nil {
 		return // that is how a read-only server refuses
@@ -82,7 +116,7 @@ func checkSameMode(got proto.ConnectResponse, wasReadOnly bool) error {
 
 // readAndWrite is a round at a read-only server. Its write is not recorded, so the history fails if
 // the write ever takes effect.
-func (c *readOnlyClient) readAndWrite(conn *peertest.RawClient) error {
+func (c *resident) readAndWrite(conn *peertest.RawClient) error {
 	_, syncErr := c.call(conn, proto.OpSync, &proto.PathRequest{Path: "/"})
 	_, writeErr := c.call(conn, proto.OpCreate, journalRequest("readonly"))
 	if err := errors.Join(syncErr, writeErr); err != nil {
@@ -99,7 +133,7 @@ func (c *readOnlyClient) readAndWrite(conn *peertest.RawClient) error {
 	return nil
 }
 
-func (c *readOnlyClient) call(
+func (c *resident) call(
 	conn *peertest.RawClient, op proto.OpCode, body peertest.Record,
 ) (peertest.Reply, error) {
 	reply, err := conn.Call(op, body)
