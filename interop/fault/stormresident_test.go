@@ -61,6 +61,7 @@ func (c *resident) keepAlive(ctx context.Context, conn *peertest.RawClient) {
 	if err != nil {
 		return
 	}
+	timeout := time.Duration(conn.ConnectResponse.Timeout) * time.Millisecond
 	var previous int64
 	untilError(ctx, func() error {
 		sent := c.now()
@@ -70,17 +71,17 @@ func (c *resident) keepAlive(ctx context.Context, conn *peertest.RawClient) {
 		// A lease that arrives late still releases the reply that waits for it. So an answer only
 		// shows that the session had a lease when the previous ping was sent.
 		if c.leases && previous != 0 {
-			c.noteLease(ephemeral, previous)
+			c.noteLease(ephemeral, previous, timeout)
 		}
 		previous = sent
 		return nil
 	})
 }
 
-func (c *resident) noteLease(ephemeral string, at int64) {
-	c.promise(ephemeral, at+int64(sessionTimeout*2/3))
+func (c *resident) noteLease(ephemeral string, at int64, timeout time.Duration) {
+	c.promise(ephemeral, at+int64(timeout*2/3))
 	if since, ok := c.cutOff.Load(c.addr); ok {
-		if err := checkCutOff(time.Duration(at-since.(int64)), sessionTimeout); err != nil {
+		if err := checkCutOff(time.Duration(at-since.(int64)), timeout); err != nil {
 			c.report("%v at %s: %v", c.last.SessionID, c.addr, err)
 		}
 	}
