@@ -47,6 +47,7 @@ type Peers struct {
 	clock    proto.Millis
 	list     []*peer // ordered by id
 	joining  bool    // an election has ended, and this server has not entered the epoch yet
+	mixed    bool    // a voter of the last election sends no heartbeats
 }
 
 // peer is another server. Its times are those of [Peers].clock, except avoidUntil.
@@ -75,20 +76,28 @@ func (ps *Peers) advance(now proto.Millis) {
 	if now <= ps.now {
 		return
 	}
-	if ps.joining {
-		ps.prolongAvoidance(now - ps.now)
-	}
+	ps.prolongAvoidance(now - ps.now)
 	ps.clock += min(now-ps.now, maxStep)
 	ps.now = now
 }
 
-// prolongAvoidance keeps the time d from counting for the avoided peers with heartbeats.
+// prolongAvoidance keeps the time d from counting for an avoided peer with heartbeats, if no other
+// server could be elected in that time.
 func (ps *Peers) prolongAvoidance(d proto.Millis) {
 	for _, p := range ps.list {
-		if !p.plain && ps.now < p.avoidUntil {
+		isAvoided := !p.plain && ps.now < p.avoidUntil
+		if isAvoided && (ps.joining || ps.holdsPlainVoter(p)) {
 			p.avoidUntil += d
 		}
 	}
+}
+
+// holdsPlainVoter reports whether a voter without heartbeats may be trying to join p, which takes
+// all of initLimit. If this server tried again meanwhile, that voter would see a quorum that
+// follows p when it gives up, and would return to p instead of voting.
+func (ps *Peers) holdsPlainVoter(p *peer) bool {
+	h := ps.Last(p.id)
+	return ps.mixed && h != nil && h.State == proto.Leading && !h.Serving
 }
 
 // Clock returns for how long this server has listened to its peers.
@@ -256,9 +265,10 @@ func (ps *Peers) avoid(id proto.ServerID) {
 // elected records that an election among these voters has ended with this leader.
 func (ps *Peers) elected(leader proto.ServerID, voters []proto.ServerID) {
 	ps.joining = true
+	ps.mixed = slices.ContainsFunc(voters, ps.Plain)
 	if p := ps.get(leader); p != nil {
 		p.hasLed = p.last.State == proto.Leading
-		p.mayBeStuck = slices.ContainsFunc(voters, ps.Plain)
+		p.mayBeStuck = ps.mixed
 	}
 }
 

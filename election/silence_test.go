@@ -212,6 +212,34 @@ func TestHowLongALeaderIsAvoided(t *testing.T) {
 	}
 }
 
+func TestAvoidanceWaitsForAPlainVoter(t *testing.T) {
+	const winner, other = 2, 3
+	waits := proto.Report{State: proto.Leading}
+	serves := proto.Report{State: proto.Leading, Serving: true}
+	for name, c := range map[string]struct {
+		heartbeats bool // of the other voter
+		report     proto.Report
+		want       bool
+	}{
+		"the winner waits for followers": {report: waits, want: true},
+		"the winner serves":              {report: serves},
+		"the winner has given up":        {report: proto.Report{State: proto.Looking}},
+		"all have heartbeats":            {report: waits, heartbeats: true},
+	} {
+		ps := newPeers()
+		ps.Announced(other, c.heartbeats)
+		beat(ps, winner, c.report)
+		ps.elected(winner, ids{winner, other})
+		ps.avoid(winner)
+		ps.joining = false
+		for range 100 {
+			listen(ps, HeartbeatInterval)
+			beat(ps, winner, c.report)
+		}
+		check(t, name+": avoided after 10 s", ps.Unreachable(winner), c.want)
+	}
+}
+
 func TestJoiningDoesNotRenewAnAvoidance(t *testing.T) {
 	ps := newPeers()
 	beat(ps, 2, proto.Report{})

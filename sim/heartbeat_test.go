@@ -161,6 +161,25 @@ func winnerWithoutQuorum(t testing.TB) {
 	}
 }
 
+// The quorum port of the leader is blocked, and the next leader needs the vote of a server without
+// heartbeats. That server tries to connect for all of initLimit. When it gives up, the third server
+// must be there to vote with it. With ZooKeeper's timing on all servers, a leader is found too.
+func blockedPortBesidePlainVoter(t testing.TB) {
+	for _, plain := range []uint64{slowFailover, 1 << 1, 1 << 2} {
+		for seed := range uint64(2) {
+			s := newScript(t, seed, func(o *Options) {
+				o.Tick, o.SyncLimit, o.InitLimit, o.SessionTimeout = 1000, 5, 20, 30_000
+				o.SlowFailover = plain
+			})
+			s.write(s.clients[0], 0)
+			s.makeLeader(s.host(3))
+			s.RunUntil(s.now + 3*Second)
+			s.host(3).blockQuorumPort()
+			s.requireCommit(30 * Second) // syncLimit, one initLimit, and an election
+		}
+	}
+}
+
 // The hub of a star is elected. If its history is too old for that, it knows why.
 func star(t testing.TB) {
 	for _, isBehind := range []bool{false, true} {
@@ -264,6 +283,7 @@ func init() {
 		{"blocked quorum port", blockedQuorumPort, []string{"DeadLinkIgnored"}},
 		{"one open quorum port", oneOpenQuorumPort, []string{"AvoidedInTurn"}},
 		{"winner without a quorum", winnerWithoutQuorum, []string{"StuckWinnerKept"}},
+		{"blocked port, plain voter", blockedPortBesidePlainVoter, []string{"PlainVoterLedBack"}},
 		{"star", star, []string{"NeverStandsBack", "EndNotPassedOn", "NeedsQuorumOfWords"}},
 		{"leader without followers", leaderWithoutFollowers, []string{"LeaderIgnoresSilence"}},
 		{"dead link of the last follower", deadLinkOfLastFollower, nil},
