@@ -93,6 +93,7 @@ func (m *Member) senderHistory() proto.SenderHistory {
 type emptyState struct {
 	heard    bool         // it has heard of a history
 	abstains bool         // it does not vote in the current election
+	wrote    bool         // in this election, a report has named it as a writer of the history
 	reports  []peerReport // one for each voter that it has heard in the current election
 }
 
@@ -164,6 +165,9 @@ func (m *Member) abstainIfEmpty(from proto.ServerID, n *proto.Notification) {
 			zxid:       n.Zxid,
 		})
 	}
+	e.wrote = e.wrote || slices.ContainsFunc(e.reports, func(r peerReport) bool {
+		return r.writers.Has(m.o.ID) && !m.isPairWith(r)
+	})
 	mustRestart := m.el.SetOldest(e.newest())
 	if e.heard && !e.abstains && !m.mayVoteEmpty() {
 		e.abstains, mustRestart = true, true
@@ -172,6 +176,10 @@ func (m *Member) abstainIfEmpty(from proto.ServerID, n *proto.Notification) {
 		m.restartElection()
 	}
 }
+
+// abstainsThroughout reports whether the others need not hope for this member's vote. An empty
+// member that still waits for reports must not say so: a server that stands back sends none.
+func (m *Member) abstainsThroughout() bool { return m.lost || (m.empty.abstains && m.empty.wrote) }
 
 // newest returns the newest history in the reports.
 func (e *emptyState) newest() (epoch proto.Epoch, zxid proto.Zxid) {
