@@ -6,3 +6,6 @@ import "os/exec"
 
 // KillWithParent has an effect only on Linux.
 func KillWithParent(*exec.Cmd) {}
+
+// killWithChildren kills the children only on Linux.
+func killWithChildren(cmd *exec.Cmd) (kill func()) { return func() { _ = cmd.Process.Kill() } }

@@ -24,14 +24,15 @@ func DelaySyncs(pid int, delay time.Duration) (end func() error, err error) {
 		"-e", "trace="+calls, "-e", inject)
 	var complaint strings.Builder
 	strace.Stderr = &complaint
-	KillWithParent(strace)
+	// strace forks children when it starts. One that outlived it would keep Wait from returning.
+	kill := killWithChildren(strace)
 	if err := strace.Start(); err != nil {
 		return nil, err
 	}
 	return func() error {
 		// After SIGTERM, strace waits forever for a process that is just exiting.
-		_ = strace.Process.Kill() // fails if it has ended
-		_ = strace.Wait()         // it ends by the signal
+		kill()
+		_ = strace.Wait() // it ends by the signal
 		if strace.ProcessState.ExitCode() > 0 {
 			return fmt.Errorf("delay the syncs of process %d: %s", pid, &complaint)
 		}
