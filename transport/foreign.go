@@ -12,22 +12,50 @@ import (
 // as the address of a deleted container does. This server would then elect that one, and replace
 // its own data. ZooKeeper's protocols have no id of the ensemble, but each notification contains
 // the sender's configuration. So after dialing an address that no lookup has confirmed, the mesh
-// requires a familiar host in the first notification of the connection.
+// requires a familiar host in the first notification of every new connection. It is not enough to
+// check the peer that was dialed: a server with a larger id dials back, and gives its own id.
 //
 // Until then it sends its own configuration without the version. The other server would adopt a
 // newer one, and could then pass the check on its next connection. The mesh cannot stay silent
 // instead, because the peer may be waiting in the same way.
 //
-// Other connections are not checked, because the members of one ensemble may spell all their hosts
-// differently, for example while the operator replaces addresses by names.
+// While all lookups succeed, nothing is checked, because the members of one ensemble may spell all
+// their hosts differently, for example while the operator replaces addresses by names.
 
 var errOtherEnsemble = errors.New("the last known address belongs to a server of another " +
 	"ensemble: its configuration has none of this ensemble's hosts")
 
-// hasStaleAddr reports whether the peer was last dialed without a successful lookup. The caller
+// SetLooking tells the mesh whether this server is looking for a leader.
+func (m *Mesh) SetLooking(looking bool) { m.looking.Store(looking) }
+
+// mayDialDeleted reports whether the last known address of a host is dialed although DNS says that
+// its name does not exist. The first notification would reach whoever has the address now, so a
+// server that has a leader does not search for a peer there. But DNS may be wrong, and then no
+// election must wait for it.
+func (m *Mesh) mayDialDeleted(host string) bool {
+	if m.looking.Load() {
+		return true
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range m.peers {
+		isAlive := p.conn != nil || p.dialingBack
+		if isAlive && slices.Contains(hostsOf(Peer{Addrs: p.addrs}), host) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasStaleAddr reports whether any peer was last dialed without a successful lookup. The caller
 // holds the lock.
-func (p *peer) hasStaleAddr() bool {
-	return slices.ContainsFunc(hostsOf(Peer{Addrs: p.addrs}), p.m.opts.Resolver.UsedLastKnown)
+func (m *Mesh) hasStaleAddr() bool {
+	for _, p := range m.peers {
+		if slices.ContainsFunc(hostsOf(Peer{Addrs: p.addrs}), m.opts.Resolver.UsedLastKnown) {
+			return true
+		}
+	}
+	return false
 }
 
 // checkEnsemble checks the configuration in the first notification on c. If the sender belongs to

@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -105,6 +106,7 @@ type Mesh struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	running  sync.WaitGroup // peers' goroutines
+	looking  atomic.Bool    // see SetLooking
 
 	mu                 sync.Mutex
 	peers              map[proto.ServerID]*peer
@@ -137,6 +139,11 @@ func startMesh(ctx context.Context, o MeshOptions, bindDelay time.Duration) (*Me
 		return nil, err
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
+	// ZooKeeper's protocols do not name the ensemble, so a server would take the data of another
+	// one. The peer port, which sets DialContext, compares the ids of the clusters.
+	if o.DialContext == nil {
+		o.Resolver.AvoidDeleted(m.mayDialDeleted)
+	}
 	m.SetPeers(o.Peers)
 	m.acceptor = acceptor{net: &m.opts.Net, timeout: o.HandshakeTimeout, handle: m.accepted}
 	m.acceptor.start(listeners)
@@ -202,6 +209,9 @@ func (m *Mesh) SetPeers(peers []Peer) {
 			m.unknownPeers--
 		}
 		if !slices.Equal(p.addrs, n.Addrs) {
+			if len(p.addrs) == 0 && p.conn != nil { // it has connected before it was listed
+				m.setSource(n.Addrs, p.conn)
+			}
 			p.addrs = slices.Clone(n.Addrs)
 			p.dialAt = time.Time{}
 			wake(p.wake)
@@ -308,9 +318,13 @@ func (m *Mesh) recordSource(id proto.ServerID, c *conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if p := m.peers[id]; p != nil {
-		for _, a := range p.addrs {
-			m.opts.Resolver.SetSource(a.Host, c)
-		}
+		m.setSource(p.addrs, c)
+	}
+}
+
+func (m *Mesh) setSource(addrs []proto.HostPort, c *conn) {
+	for _, a := range addrs {
+		m.opts.Resolver.SetSource(a.Host, c)
 	}
 }
 

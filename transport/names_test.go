@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"go.uber.org/zap"
@@ -38,6 +39,108 @@ func TestLinksWithoutLookups(t *testing.T) {
 	m.up(2)
 	l := newLeader(t, func(o *ListenOptions) { o.Resolver, o.Addrs[0].Host = r, "own.test" })
 	l.join(t, func(o *DialOptions) { o.Resolver, o.Addrs[0].Host = r, "peer.test" })
+}
+
+// TestDeletedName checks that the address of a peer that has left both DNS and the mesh is not
+// dialed without need. A server of another ensemble may have it by now.
+func TestDeletedName(t *testing.T) {
+	t.Parallel()
+	var failures sync.Map
+	r := sock.NewResolver(func(_ context.Context, _, host string) ([]netip.Addr, error) {
+		if err, fails := failures.Load(host); fails {
+			return nil, err.(error)
+		}
+		return []netip.Addr{netip.MustParseAddr("127.0.0.1")}, nil
+	}, zap.NewNop())
+	t.Cleanup(r.Close)
+	r.SetHosts([]string{"own.test"})
+	own := freePort(t)
+	m := newMesh(t, 1, func(o *MeshOptions) {
+		o.Resolver, o.Addrs[0] = r, proto.HostPort{Host: "own.test", Port: own.Port}
+	}, at(2, proto.HostPort{Host: "peer.test", Port: freePort(t).Port}),
+		at(3, proto.HostPort{Host: "third.test", Port: freePort(t).Port}))
+	peer := newMesh(t, 2, nil, at(1, own))
+	m.up(2)
+	errDialed := errors.New("dialed")
+	dial := r.Dialer(&net.Dialer{
+		Control: func(string, string, syscall.RawConn) error { return errDialed },
+	})
+	dials := func(host string) bool {
+		_, err := dial(t.Context(), "tcp", host+":1")
+		return errors.Is(err, errDialed)
+	}
+	await := func(what string, want bool) {
+		t.Helper()
+		dials("peer.test") // ends a lookup that began earlier
+		wait.Until(t, what, func() bool { return dials("own.test") && dials("peer.test") == want })
+	}
+	await("a dial to a name that resolves", true)
+	noSuchHost := &net.DNSError{Err: "no such host", IsNotFound: true}
+	failures.Store("peer.test", noSuchHost)
+	await("a dial to the connected peer", true)
+	peer.Close()
+	await("no dial to the stopped peer", false)
+	m.SetLooking(true)
+	await("a dial during an election", true)
+	m.SetLooking(false)
+	failures.Store("peer.test", errors.New("no name server"))
+	await("no dial when DNS fails afterwards", false)
+	failures.Store("third.test", noSuchHost)
+	await("a dial when DNS has lost the names of all peers", true)
+	failures.Clear()
+	await("a dial when the name is back", true)
+}
+
+// TestOtherEnsembleDialsBack dials a stale address. The server there has a larger id, and so dials
+// back under the id of a member whose name resolves.
+func TestOtherEnsembleDialsBack(t *testing.T) {
+	t.Parallel()
+	gone := proto.HostPort{Host: "gone.test", Port: freePort(t).Port}
+	r := resolverThatHasLost(t, gone.Host, "third.test")
+	m := newMesh(t, 2, func(o *MeshOptions) { o.Resolver = r }, at(1, gone), at(3, freePort(t)))
+	own, foreign := vote(1), vote(1)
+	own.Config = "server.1=gone.test:1:2:participant\nversion=5"
+	foreign.Config = "server.3=foreign.test:1:2:participant\nversion=9"
+	m.Send(3, &own)
+	c := dialAs(t, m, 3)
+	if got := readFrame(t, c).Config; !strings.HasSuffix(got, "version=0") {
+		t.Errorf("the other ensemble got %q, want no version", got)
+	}
+	mustWrite(t, c, frame(foreign))
+	mustEnd(t, c)
+	for _, e := range m.Events() {
+		if _, isNotification := e.(Received); isNotification {
+			t.Errorf("got %+v, want no notification", e)
+		}
+	}
+}
+
+// TestSourceOfNewMember lists a peer that has already connected, and whose name does not resolve.
+func TestSourceOfNewMember(t *testing.T) {
+	t.Parallel()
+	r := sock.NewResolver(func(context.Context, string, string) ([]netip.Addr, error) {
+		return nil, errors.New("no name server")
+	}, zap.NewNop())
+	t.Cleanup(r.Close)
+	m := newMesh(t, 1, func(o *MeshOptions) { o.Resolver = r })
+	dialAs(t, m, 5)
+	m.up(5)
+	addr := proto.HostPort{Host: "new.test", Port: hostPort(t, listenRaw(t).Addr()).Port}
+	m.SetPeers([]Peer{at(5, addr)})
+	c, err := r.Dialer(&net.Dialer{})(t.Context(), "tcp", addr.String())
+	if err != nil {
+		t.Fatalf("got %v, want a connection to the address from which the peer has connected", err)
+	}
+	_ = c.Close()
+}
+
+// dialAs connects to a mesh as the server with this id.
+func dialAs(t *testing.T, m *testMesh, id proto.ServerID) net.Conn {
+	t.Helper()
+	c := dialRaw(t, m.addr)
+	hello := proto.ElectionHello{ID: id, Addrs: []proto.HostPort{freePort(t)}}
+	mustWrite(t, c, hello.Append(nil))
+	return c
 }
 
 // TestConnectionWithDeletedNames connects two servers of which each resolves only its own name, as

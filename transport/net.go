@@ -61,7 +61,7 @@ type conn struct {
 	// The lock of the mesh guards these.
 	heardAt    time.Time // when the last message arrived, or the mesh started to use it
 	heartbeats bool      // the other side has sent or announced heartbeats on this connection
-	staleAddr  bool      // no lookup or notification has confirmed the address; see foreign.go
+	staleAddr  bool      // the other side may belong to another ensemble; see foreign.go
 
 	notified bool // a notification has arrived; only the reader uses this field
 }

@@ -30,6 +30,7 @@ type peer struct {
 
 	helloAddrs    []proto.HostPort   // addresses from the peer's last hello
 	dialRequested bool               // the peer has asked to be dialed
+	dialingBack   bool               // the dial in progress answers that request
 	dialing       context.CancelFunc // cancels a dial in progress, else nil
 	dialAt        time.Time          // time of the next attempt
 	backoff       time.Duration      // delay after the next failed attempt
@@ -117,7 +118,7 @@ func (p *peer) write(c *conn, message []byte) {
 func (p *peer) setConn(c *conn) (old *conn) {
 	old, p.conn = p.conn, c
 	c.since, c.heardAt = time.Now(), time.Now()
-	c.staleAddr = p.hasStaleAddr()
+	c.staleAddr = p.m.hasStaleAddr()
 	p.down, p.dialRequested, p.helloAddrs = false, false, nil
 	if p.dialing != nil {
 		p.dialing()
@@ -227,7 +228,8 @@ func (p *peer) dial() {
 	if fromHello {
 		addrs = p.helloAddrs
 	}
-	p.helloAddrs, p.dialRequested, p.dialing = nil, false, cancel
+	p.dialing, p.dialingBack = cancel, p.dialRequested
+	p.helloAddrs, p.dialRequested = nil, false
 	m.mu.Unlock()
 
 	c, err := p.connect(ctx, addrs)
@@ -240,7 +242,7 @@ func (p *peer) dial() {
 	newlyDenied := denied && !p.denied
 	first := p.backoff <= minBackoff || newlyDenied
 	p.denied = denied
-	p.dialing = nil
+	p.dialing, p.dialingBack = nil, false
 	var old *conn
 	switch {
 	case keep:

@@ -39,6 +39,9 @@ func (r *Resolver) Dialer(d *net.Dialer) func(context.Context, string, string) (
 		if len(addrs) == 0 {
 			return d.DialContext(ctx, network, address)
 		}
+		if r.hasLeft(host) {
+			return nil, &net.DNSError{Name: host, Err: "no such host", IsNotFound: true}
+		}
 		return dialInOrder(ctx, addrs, func(ctx context.Context, a netip.Addr) (net.Conn, error) {
 			return d.DialContext(ctx, network, net.JoinHostPort(a.String(), port))
 		})

@@ -2,6 +2,7 @@ package sock
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -26,8 +27,9 @@ type Resolver struct {
 	log     *zap.Logger
 	running sync.WaitGroup
 
-	mu    sync.Mutex // also guards the fields of each name
-	names map[string]*name
+	mu      sync.Mutex // also guards the fields of each name
+	names   map[string]*name
+	mayDial func(host string) bool // see AvoidDeleted
 }
 
 // LookupFunc is the type of [net.Resolver.LookupNetIP].
@@ -38,12 +40,13 @@ type name struct {
 	stop context.CancelFunc
 	wake chan struct{} // starts a lookup; has room for one value
 
-	addrs  []netip.Addr  // from the last lookup that succeeded
-	source netip.Addr    // see SetSource
-	err    error         // of the last lookup
-	stale  bool          // see UsedLastKnown
-	done   chan struct{} // closed when the current lookup ends; nil if there is none
-	began  time.Time     // of the current lookup
+	addrs   []netip.Addr  // from the last lookup that succeeded
+	source  netip.Addr    // see SetSource
+	err     error         // of the last lookup
+	missing bool          // the last answer was that the name does not exist
+	stale   bool          // see UsedLastKnown
+	done    chan struct{} // closed when the current lookup ends; nil if there is none
+	began   time.Time     // of the current lookup
 }
 
 // NewResolver returns a resolver without names. The caller must close it.
@@ -136,11 +139,15 @@ func (r *Resolver) endLookup(n *name, addrs []netip.Addr, err error) (beganToFai
 	beganToFail = err != nil && n.err == nil && len(n.addrs) > 0
 	close(n.done)
 	n.done, n.err = nil, err
+	var answer *net.DNSError
+	if errors.As(err, &answer) && answer.IsNotFound {
+		n.missing = true
+	}
 	if err != nil {
 		return beganToFail
 	}
 	before := n.addrs
-	n.addrs = nil
+	n.addrs, n.missing = nil, false
 	for _, a := range addrs {
 		a = a.Unmap()
 		n.addrs = append(n.addrs, a)

@@ -7,6 +7,41 @@ import (
 	"slices"
 )
 
+// AvoidDeleted makes r dial a host whose name was deleted only if mayDial allows it. The address
+// of a deleted container soon belongs to another one.
+func (r *Resolver) AvoidDeleted(mayDial func(host string) bool) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mayDial = mayDial
+}
+
+// hasLeft reports whether the last known addresses of a host must not be dialed.
+func (r *Resolver) hasLeft(host string) bool {
+	r.mu.Lock()
+	mayDial := r.mayDial
+	deleted := mayDial != nil && r.isDeleted(host)
+	r.mu.Unlock() // mayDial may take a lock that is held during SetHosts
+	return deleted && !mayDial(host)
+}
+
+// isDeleted reports whether a name does not exist. If no more than one exists, DNS has failed
+// instead. That one may be the server's own name in /etc/hosts.
+func (r *Resolver) isDeleted(host string) bool {
+	if n := r.names[host]; n == nil || !n.missing {
+		return false
+	}
+	existing := 0
+	for _, other := range r.names {
+		if !other.missing {
+			existing++
+		}
+	}
+	return existing > 1
+}
+
 // UsedLastKnown reports whether the lookup of a host had failed or was still running when r last
 // gave its addresses. They may belong to another host by now.
 func (r *Resolver) UsedLastKnown(host string) bool {

@@ -54,6 +54,7 @@ func electionAddrs(m *quorum.Member) (addrs []proto.HostPort) {
 
 // SendNotifications sends the member's votes and heartbeats.
 func (s *Set) SendNotifications(notifications []election.Message) {
+	s.mesh.SetLooking(s.member.State() == proto.Looking)
 	for i := range notifications {
 		n := &notifications[i]
 		if n.Heartbeat != nil {
