@@ -103,8 +103,11 @@ func replacedHistoryIsNotLoaded(t testing.TB) {
 	s.RunUntil(s.now + 10*s.o.Fsync)
 	h.Crash(true)
 	files := h.files("snapshot.")
-	newest := files[len(files)-1]
-	h.flipBit(newest, h.disk.Length(newest)/2)
+	// A start does not skip a damaged snapshot either, so it would hide files that were kept.
+	if len(files) != 1 {
+		t.Fatalf("got the snapshots %v, want only that of the leader", files)
+	}
+	h.flipBit(files[0], h.disk.Length(files[0])/2)
 	h.start()
 	s.await("the report of the damage", func() bool { return s.check.counts["damage noticed"] == 1 })
 	s.finish()
