@@ -47,9 +47,13 @@ func (m *Mesh) mayDialDeleted(host string) bool {
 	return false
 }
 
-// hasStaleAddr reports whether any peer was last dialed without a successful lookup. The caller
-// holds the lock.
-func (m *Mesh) hasStaleAddr() bool {
+// mustCheckEnsemble reports whether any peer was last dialed without a successful lookup, or
+// another ensemble has been rejected. That one knows this server's address now, and may dial it
+// later. The caller holds the lock.
+func (m *Mesh) mustCheckEnsemble() bool {
+	if m.metOtherEnsemble {
+		return true
+	}
 	for _, p := range m.peers {
 		if slices.ContainsFunc(hostsOf(Peer{Addrs: p.addrs}), m.opts.Resolver.UsedLastKnown) {
 			return true
@@ -68,17 +72,19 @@ func (p *peer) checkEnsemble(c *conn, config string) error {
 	hosts := hostsOf(ElectionPeers(parsed)...)
 	m := p.m
 	m.mu.Lock()
-	inDoubt := c.staleAddr && !slices.ContainsFunc(hosts, p.isFamiliar)
+	inDoubt := c.suspect && !slices.ContainsFunc(hosts, p.isFamiliar)
 	peerHosts := hostsOf(Peer{Addrs: p.addrs})
 	m.mu.Unlock()
 	// The lookup may only be slow, and confirm the address.
 	confirms := func(host string) bool { return m.opts.Resolver.Confirms(m.ctx, host, c) }
-	if inDoubt && !slices.ContainsFunc(peerHosts, confirms) {
+	isForeign := inDoubt && !slices.ContainsFunc(peerHosts, confirms)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if isForeign {
+		m.metOtherEnsemble = true
 		m.opts.Resolver.Reject(c)
 		return errOtherEnsemble
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	p.namedHosts = hosts
 	return nil
 }
@@ -87,11 +93,11 @@ func (p *peer) checkEnsemble(c *conn, config string) error {
 func (p *peer) trust(c *conn) {
 	p.m.mu.Lock()
 	defer p.m.mu.Unlock()
-	if c.staleAddr && p.conn == c && p.pending == nil {
+	if c.suspect && p.conn == c && p.pending == nil {
 		p.pending = p.last
 		wake(p.wake)
 	}
-	c.staleAddr = false
+	c.suspect = false
 }
 
 // withoutVersion returns the frame of a notification with a configuration that no server adopts.

@@ -114,6 +114,7 @@ type Mesh struct {
 	unknownPeers       int            // peers that are not in the list
 	anonymous          proto.ServerID // the last id given to an anonymous observer
 	closed             bool
+	metOtherEnsemble   bool      // see foreign.go
 	lastLocalIDWarning time.Time // when another server with this server's id was last reported
 }
 
@@ -290,6 +291,7 @@ func (m *Mesh) accepted(ctx context.Context, c *conn) {
 		err = c.SetDeadline(time.Time{})
 	}
 	if err == nil {
+		c.helloHosts = hostsOf(Peer{Addrs: hello.Addrs})
 		m.recordSource(hello.ID, c)
 	}
 	c.server = electionAddr(c, &hello)
@@ -322,9 +324,13 @@ func (m *Mesh) recordSource(id proto.ServerID, c *conn) {
 	}
 }
 
+// setSource records the source of c for those addresses that its hello has named. The id alone
+// could be that of a server of another ensemble.
 func (m *Mesh) setSource(addrs []proto.HostPort, c *conn) {
 	for _, a := range addrs {
-		m.opts.Resolver.SetSource(a.Host, c)
+		if slices.Contains(c.helloHosts, a.Host) {
+			m.opts.Resolver.SetSource(a.Host, c)
+		}
 	}
 }
 

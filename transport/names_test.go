@@ -35,7 +35,7 @@ func TestLinksWithoutLookups(t *testing.T) {
 	m := newMesh(t, 1, func(o *MeshOptions) {
 		o.Resolver, o.Addrs[0] = r, proto.HostPort{Host: "own.test", Port: own.Port}
 	}, at(2, proto.HostPort{Host: "peer.test", Port: freePort(t).Port}))
-	newMesh(t, 2, nil, at(1, own))
+	dialAs(t, m, 2, "peer.test")
 	m.up(2)
 	l := newLeader(t, func(o *ListenOptions) { o.Resolver, o.Addrs[0].Host = r, "own.test" })
 	l.join(t, func(o *DialOptions) { o.Resolver, o.Addrs[0].Host = r, "peer.test" })
@@ -102,12 +102,15 @@ func TestOtherEnsembleDialsBack(t *testing.T) {
 	own.Config = "server.1=gone.test:1:2:participant\nversion=5"
 	foreign.Config = "server.3=foreign.test:1:2:participant\nversion=9"
 	m.Send(3, &own)
-	c := dialAs(t, m, 3)
-	if got := readFrame(t, c).Config; !strings.HasSuffix(got, "version=0") {
-		t.Errorf("the other ensemble got %q, want no version", got)
+	for range 2 {
+		c := dialAs(t, m, 3, "foreign.test")
+		if got := readFrame(t, c).Config; !strings.HasSuffix(got, "version=0") {
+			t.Errorf("the other ensemble got %q, want no version", got)
+		}
+		mustWrite(t, c, frame(foreign))
+		mustEnd(t, c)
+		m.SetPeers([]Peer{at(3, freePort(t))}) // no address is stale when it tries again
 	}
-	mustWrite(t, c, frame(foreign))
-	mustEnd(t, c)
 	for _, e := range m.Events() {
 		if _, isNotification := e.(Received); isNotification {
 			t.Errorf("got %+v, want no notification", e)
@@ -123,7 +126,7 @@ func TestSourceOfNewMember(t *testing.T) {
 	}, zap.NewNop())
 	t.Cleanup(r.Close)
 	m := newMesh(t, 1, func(o *MeshOptions) { o.Resolver = r })
-	dialAs(t, m, 5)
+	dialAs(t, m, 5, "new.test")
 	m.up(5)
 	addr := proto.HostPort{Host: "new.test", Port: hostPort(t, listenRaw(t).Addr()).Port}
 	m.SetPeers([]Peer{at(5, addr)})
@@ -134,11 +137,29 @@ func TestSourceOfNewMember(t *testing.T) {
 	_ = c.Close()
 }
 
-// dialAs connects to a mesh as the server with this id.
-func dialAs(t *testing.T, m *testMesh, id proto.ServerID) net.Conn {
+// TestSourceOfOtherEnsemble gets a connection with the id of a peer whose name does not resolve,
+// but from another host. Its address must not be taken for the peer's.
+func TestSourceOfOtherEnsemble(t *testing.T) {
+	t.Parallel()
+	r := sock.NewResolver(func(context.Context, string, string) ([]netip.Addr, error) {
+		return nil, errors.New("no name server")
+	}, zap.NewNop())
+	t.Cleanup(r.Close)
+	addr := proto.HostPort{Host: "peer.test", Port: hostPort(t, listenRaw(t).Addr()).Port}
+	m := newMesh(t, 1, func(o *MeshOptions) { o.Resolver = r }, at(5, addr))
+	dialAs(t, m, 5, "foreign.test")
+	m.up(5)
+	if c, err := r.Dialer(&net.Dialer{})(t.Context(), "tcp", addr.String()); err == nil {
+		_ = c.Close()
+		t.Error("got a connection to the other host's address, want no address for the peer")
+	}
+}
+
+// dialAs connects to a mesh as the server with this id and host.
+func dialAs(t *testing.T, m *testMesh, id proto.ServerID, host string) net.Conn {
 	t.Helper()
-	c := dialRaw(t, m.addr)
-	hello := proto.ElectionHello{ID: id, Addrs: []proto.HostPort{freePort(t)}}
+	c := dialRaw(t, proto.HostPort{Host: "127.0.0.1", Port: m.addr.Port})
+	hello := proto.ElectionHello{ID: id, Addrs: []proto.HostPort{{Host: host, Port: 1}}}
 	mustWrite(t, c, hello.Append(nil))
 	return c
 }

@@ -57,11 +57,13 @@ type conn struct {
 	since  time.Time // when the mesh started to use it
 	server string    // election address of the other server, if it has opened the connection
 	host   string    // that was dialed
+	// helloHosts are the hosts in the hello, if the other server has opened the connection.
+	helloHosts []string
 
 	// The lock of the mesh guards these.
 	heardAt    time.Time // when the last message arrived, or the mesh started to use it
 	heartbeats bool      // the other side has sent or announced heartbeats on this connection
-	staleAddr  bool      // the other side may belong to another ensemble; see foreign.go
+	suspect    bool      // the other side may belong to another ensemble; see foreign.go
 
 	notified bool // a notification has arrived; only the reader uses this field
 }

@@ -87,7 +87,7 @@ func (p *peer) next() step {
 		return step{end: true}
 	case p.conn != nil && p.pending != nil:
 		p.pending, p.last = nil, p.pending
-		if p.conn.staleAddr {
+		if p.conn.suspect {
 			return step{conn: p.conn, message: withoutVersion(p.last)}
 		}
 		return step{conn: p.conn, message: p.last}
@@ -118,7 +118,7 @@ func (p *peer) write(c *conn, message []byte) {
 func (p *peer) setConn(c *conn) (old *conn) {
 	old, p.conn = p.conn, c
 	c.since, c.heardAt = time.Now(), time.Now()
-	c.staleAddr = p.m.hasStaleAddr()
+	c.suspect = p.m.mustCheckEnsemble()
 	p.down, p.dialRequested, p.helloAddrs = false, false, nil
 	if p.dialing != nil {
 		p.dialing()
