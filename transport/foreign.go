@@ -13,14 +13,15 @@ import (
 // its own data. ZooKeeper's protocols have no id of the ensemble, but each notification contains
 // the sender's configuration. So after dialing an address that no lookup has confirmed, the mesh
 // requires a familiar host in the first notification of every new connection. It is not enough to
-// check the peer that was dialed: a server with a larger id dials back, and gives its own id.
+// check the peer that was dialed: a server with a larger id dials back, and gives its own id. It may do
+// so at any later time, so the check stays on when the name resolves again.
 //
 // Until then it sends its own configuration without the version. The other server would adopt a
 // newer one, and could then pass the check on its next connection. The mesh cannot stay silent
 // instead, because the peer may be waiting in the same way.
 //
-// While all lookups succeed, nothing is checked, because the members of one ensemble may spell all
-// their hosts differently, for example while the operator replaces addresses by names.
+// Before that nothing is checked, because the members of one ensemble may spell all their hosts
+// differently, for example while the operator replaces addresses by names.
 
 var errOtherEnsemble = errors.New("the last known address belongs to a server of another " +
 	"ensemble: its configuration has none of this ensemble's hosts")
@@ -47,21 +48,6 @@ func (m *Mesh) mayDialDeleted(host string) bool {
 	return false
 }
 
-// mustCheckEnsemble reports whether any peer was last dialed without a successful lookup, or
-// another ensemble has been rejected. That one knows this server's address now, and may dial it
-// later. The caller holds the lock.
-func (m *Mesh) mustCheckEnsemble() bool {
-	if m.metOtherEnsemble {
-		return true
-	}
-	for _, p := range m.peers {
-		if slices.ContainsFunc(hostsOf(Peer{Addrs: p.addrs}), m.opts.Resolver.UsedLastKnown) {
-			return true
-		}
-	}
-	return false
-}
-
 // checkEnsemble checks the configuration in the first notification on c. If the sender belongs to
 // another ensemble, its address is not dialed again.
 func (p *peer) checkEnsemble(c *conn, config string) error {
@@ -77,14 +63,12 @@ func (p *peer) checkEnsemble(c *conn, config string) error {
 	m.mu.Unlock()
 	// The lookup may only be slow, and confirm the address.
 	confirms := func(host string) bool { return m.opts.Resolver.Confirms(m.ctx, host, c) }
-	isForeign := inDoubt && !slices.ContainsFunc(peerHosts, confirms)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if isForeign {
-		m.metOtherEnsemble = true
+	if inDoubt && !slices.ContainsFunc(peerHosts, confirms) {
 		m.opts.Resolver.Reject(c)
 		return errOtherEnsemble
 	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	p.namedHosts = hosts
 	return nil
 }

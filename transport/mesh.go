@@ -114,7 +114,6 @@ type Mesh struct {
 	unknownPeers       int            // peers that are not in the list
 	anonymous          proto.ServerID // the last id given to an anonymous observer
 	closed             bool
-	metOtherEnsemble   bool      // see foreign.go
 	lastLocalIDWarning time.Time // when another server with this server's id was last reported
 }
 

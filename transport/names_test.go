@@ -102,6 +102,7 @@ func TestOtherEnsembleDialsBack(t *testing.T) {
 	own.Config = "server.1=gone.test:1:2:participant\nversion=5"
 	foreign.Config = "server.3=foreign.test:1:2:participant\nversion=9"
 	m.Send(3, &own)
+	m.SetPeers([]Peer{at(3, freePort(t))}) // no address is stale any more when it dials back
 	for range 2 {
 		c := dialAs(t, m, 3, "foreign.test")
 		if got := readFrame(t, c).Config; !strings.HasSuffix(got, "version=0") {
@@ -109,7 +110,6 @@ func TestOtherEnsembleDialsBack(t *testing.T) {
 		}
 		mustWrite(t, c, frame(foreign))
 		mustEnd(t, c)
-		m.SetPeers([]Peer{at(3, freePort(t))}) // no address is stale when it tries again
 	}
 	for _, e := range m.Events() {
 		if _, isNotification := e.(Received); isNotification {
@@ -232,7 +232,7 @@ func resolverThatHasLost(t *testing.T, lost, own string) *sock.Resolver {
 	r.SetHosts([]string{lost, own})
 	wait.Until(t, "the use of the last known address", func() bool {
 		_, _ = r.Dialer(&net.Dialer{})(t.Context(), "no network", lost+":1")
-		return r.UsedLastKnown(lost)
+		return r.UsedLastKnown()
 	})
 	return r
 }
@@ -287,7 +287,7 @@ func TestReusedAddress(t *testing.T) {
 			if test.hangs || test.answer == "" {
 				wait.Until(t, "the use of the last known address", func() bool {
 					_, _ = r.Dialer(&net.Dialer{})(t.Context(), "no network", peer.String())
-					return r.UsedLastKnown(peer.Host)
+					return r.UsedLastKnown()
 				})
 			}
 			_ = first.Close()

@@ -118,7 +118,7 @@ func (p *peer) write(c *conn, message []byte) {
 func (p *peer) setConn(c *conn) (old *conn) {
 	old, p.conn = p.conn, c
 	c.since, c.heardAt = time.Now(), time.Now()
-	c.suspect = p.m.mustCheckEnsemble()
+	c.suspect = p.m.opts.Resolver.UsedLastKnown()
 	p.down, p.dialRequested, p.helloAddrs = false, false, nil
 	if p.dialing != nil {
 		p.dialing()

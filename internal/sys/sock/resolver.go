@@ -27,9 +27,10 @@ type Resolver struct {
 	log     *zap.Logger
 	running sync.WaitGroup
 
-	mu      sync.Mutex // also guards the fields of each name
-	names   map[string]*name
-	mayDial func(host string) bool // see AvoidDeleted
+	mu            sync.Mutex // also guards the fields of each name
+	names         map[string]*name
+	mayDial       func(host string) bool // see AvoidDeleted
+	usedLastKnown bool
 }
 
 // LookupFunc is the type of [net.Resolver.LookupNetIP].
@@ -44,7 +45,6 @@ type name struct {
 	source  netip.Addr    // see SetSource
 	err     error         // of the last lookup
 	missing bool          // the last answer was that the name does not exist
-	stale   bool          // see UsedLastKnown
 	done    chan struct{} // closed when the current lookup ends; nil if there is none
 	began   time.Time     // of the current lookup
 }
@@ -195,7 +195,8 @@ func (r *Resolver) resolve(ctx context.Context, host string) ([]netip.Addr, erro
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if addrs := n.lastKnown(); len(addrs) > 0 {
-		n.stale = n.err != nil || n.done == done
+		isConfirmed := n.err == nil && n.done != done
+		r.usedLastKnown = r.usedLastKnown || !isConfirmed
 		return addrs, nil
 	}
 	return nil, n.err

@@ -42,16 +42,15 @@ func (r *Resolver) isDeleted(host string) bool {
 	return existing > 1
 }
 
-// UsedLastKnown reports whether the lookup of a host had failed or was still running when r last
-// gave its addresses. They may belong to another host by now.
-func (r *Resolver) UsedLastKnown(host string) bool {
+// UsedLastKnown reports whether r has ever given an address while its lookup had failed or was
+// still running. Such an address may have belonged to another host.
+func (r *Resolver) UsedLastKnown() bool {
 	if r == nil {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	n := r.names[host]
-	return n != nil && n.stale
+	return r.usedLastKnown
 }
 
 // Confirms reports whether a host has the remote address of c. It waits for a running lookup.
