@@ -13,15 +13,15 @@ import (
 // its own data. ZooKeeper's protocols have no id of the ensemble, but each notification contains
 // the sender's configuration. So after dialing an address that no lookup has confirmed, the mesh
 // requires a familiar host in the first notification of every new connection. It is not enough to
-// check the peer that was dialed: a server with a larger id dials back, and gives its own id. It may do
-// so at any later time, so the check stays on when the name resolves again.
+// check the peer that was dialed: a server with a larger id dials back, and gives its own id. It
+// may do so at any later time, so the check stays on when the name resolves again.
 //
-// Until then it sends its own configuration without the version. The other server would adopt a
-// newer one, and could then pass the check on its next connection. The mesh cannot stay silent
-// instead, because the peer may be waiting in the same way.
+// Until a connection has passed, the mesh sends its own configuration without the version. The
+// other server would adopt a newer one, and could then pass the check on its next connection. The
+// mesh cannot stay silent instead, because the peer may be waiting in the same way.
 //
-// Before that nothing is checked, because the members of one ensemble may spell all their hosts
-// differently, for example while the operator replaces addresses by names.
+// A mesh whose lookups have all succeeded checks nothing, because the members of one ensemble may
+// spell all their hosts differently, for example while the operator replaces addresses by names.
 
 var errOtherEnsemble = errors.New("the last known address belongs to a server of another " +
 	"ensemble: its configuration has none of this ensemble's hosts")
