@@ -86,10 +86,10 @@ func (m *Member) isLastInHistory(version proto.Zxid, logged *quorum.Config) bool
 // within an epoch, so one that contains last contains z too.
 func precedesInEpoch(z, last proto.Zxid) bool { return z.Epoch() == last.Epoch() && z <= last }
 
-// repairConfigNode writes a proposal into the node if the snapshot that was just loaded contains its
-// transaction. ZooKeeper overwrites the node with the committed configuration when it synchronises,
-// so its snapshots can be behind. Once the history has grown into a later epoch, only the node shows
-// that it contains the proposal.
+// repairConfigNode writes a proposal into the node if the snapshot that was just loaded contains
+// its transaction. ZooKeeper overwrites the node with the committed configuration when it
+// synchronises, so its snapshots can be behind. Once the history has grown into a later epoch, only
+// the node shows that it contains the proposal.
 func (r *Replica) repairConfigNode(proposal *quorum.Config) {
 	if proposal == nil || isFirstConfig(proposal) || !precedesInEpoch(proposal.Version, r.loadedAt) {
 		return

@@ -215,12 +215,12 @@ func (s *Store) replay(
 	return s.makeDurable(logs[len(logs)-1], tail)
 }
 
-// checkNoneMissed returns an error if the logs go from last to next, and skip the zxid of an invalid
-// snapshot. That snapshot then has the only copy of some transactions, as after a synchronisation.
-// If they are the last of their epoch, the zxids in the logs show no gap.
+// checkNoneMissed returns an error if the logs go from last to next, and skip the zxid of an
+// invalid snapshot. That snapshot then has the only copy of some transactions, as after a
+// synchronisation. If they are the last of their epoch, the zxids in the logs show no gap.
 //
-// No log has the zxid of a snapshot at <epoch, 0>. ZooKeeper writes one both on a leader, whose logs
-// are complete, and on a learner that was far behind. So it always counts as skipped.
+// No log has the zxid of a snapshot at <epoch, 0>. ZooKeeper writes one both on a leader, whose
+// logs are complete, and on a learner that was far behind. So it always counts as skipped.
 func (s *Store) checkNoneMissed(invalid []invalidSnapshot, last, next proto.Zxid) error {
 	for _, df := range invalid {
 		isSkipped := max(last, 0) < df.zxid && df.zxid < next
