@@ -92,17 +92,18 @@ func TestDeletedName(t *testing.T) {
 }
 
 // TestOtherEnsembleDialsBack dials a stale address. The server there has a larger id, and so dials
-// back under the id of a member whose name resolves.
+// back under the id of a member that has another address.
 func TestOtherEnsembleDialsBack(t *testing.T) {
 	t.Parallel()
 	gone := proto.HostPort{Host: "gone.test", Port: freePort(t).Port}
 	r := resolverThatHasLost(t, gone.Host, "third.test")
-	m := newMesh(t, 2, func(o *MeshOptions) { o.Resolver = r }, at(1, gone), at(3, freePort(t)))
+	third := at(3, proto.HostPort{Host: "127.0.0.9", Port: freePort(t).Port})
+	m := newMesh(t, 2, func(o *MeshOptions) { o.Resolver = r }, at(1, gone), third)
 	own, foreign := vote(1), vote(1)
 	own.Config = "server.1=gone.test:1:2:participant\nversion=5"
 	foreign.Config = "server.3=foreign.test:1:2:participant\nversion=9"
 	m.Send(3, &own)
-	m.SetPeers([]Peer{at(3, freePort(t))}) // no address is stale any more when it dials back
+	m.SetPeers([]Peer{third}) // no address is stale any more when it dials back
 	for range 2 {
 		c := dialAs(t, m, 3, "foreign.test")
 		if got := readFrame(t, c).Config; !strings.HasSuffix(got, "version=0") {

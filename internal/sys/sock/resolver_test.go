@@ -76,3 +76,12 @@ func TestDialTriesAllAddresses(t *testing.T) {
 		}
 	})
 }
+
+func TestAddressConfirmsItself(t *testing.T) {
+	r := NewResolver(nil, zap.NewNop())
+	for host, want := range map[string]bool{"127.0.0.7": true, "127.0.0.8": false} {
+		if got := r.Confirms(t.Context(), host, &connFrom{host: 7}); got != want {
+			t.Errorf("%s for a connection from 127.0.0.7: got %t, want %t", host, got, want)
+		}
+	}
+}

@@ -55,6 +55,10 @@ func (r *Resolver) UsedLastKnown() bool {
 
 // Confirms reports whether a host has the remote address of c. It waits for a running lookup.
 func (r *Resolver) Confirms(ctx context.Context, host string, c net.Conn) bool {
+	remote, _ := netip.ParseAddr(Source(c)) // no host has the zero value
+	if literal, err := netip.ParseAddr(host); err == nil {
+		return literal.Unmap() == remote
+	}
 	var running chan struct{}
 	r.mu.Lock()
 	n := r.names[host]
@@ -69,7 +73,6 @@ func (r *Resolver) Confirms(ctx context.Context, host string, c net.Conn) bool {
 			return false
 		}
 	}
-	remote, _ := netip.ParseAddr(Source(c)) // no host has the zero value
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return n != nil && n.err == nil && slices.Contains(n.addrs, remote)
