@@ -149,6 +149,7 @@ func (a *acceptor) handshake(raw net.Conn) {
 	switch {
 	case err == nil:
 		a.handle(a.ctx, c)
+	case errors.Is(err, net.ErrClosed): // a newer connection has displaced it, which is logged
 	case !isLogged(err) && a.ctx.Err() == nil && !errors.Is(err, io.EOF):
 		a.warn(raw, "handshake failed", zap.Error(err))
 	}
