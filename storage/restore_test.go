@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -167,8 +168,21 @@ func TestSnapshotWithTheOnlyCopy(t *testing.T) {
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, log, _, err := tryRestore(t, opt); !errors.Is(err, syscall.EIO) {
+		s, _, log, _, err := tryRestore(t, opt)
+		if !errors.Is(err, syscall.EIO) {
 			t.Errorf("restore: replayed %v and got %v, want the read error", log.zxids, err)
+		}
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+		// The error advises to remove the snapshot and the logs that begin after it.
+		for _, name := range []string{file, fmt.Sprintf("log.%x", int64(next))} {
+			if err := os.Remove(dataPath(opt, name)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, _, _, res, err := tryRestore(t, opt); err != nil || res.LastZxid != z(1, 3) {
+			t.Errorf("after the advice: got %v, %v, want %v", res.LastZxid, err, z(1, 3))
 		}
 	}
 }
