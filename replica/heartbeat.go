@@ -287,7 +287,7 @@ func (m *Member) report() proto.Report {
 	switch m.phase {
 	case inElection:
 		r.Zxid = m.r.applied
-		r.Abstains = m.electionTimer.delayEnd != 0 || m.abstainsThroughout()
+		r.Abstains = m.electionTimer.delayEnd != 0 || m.abstainsUntilSynced()
 		r.StandsBack = m.el.Obstacle().Exists()
 	case ending:
 		r.Abstains = m.el.Peers().Clock()-m.beats.since >= slowEnd

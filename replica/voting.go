@@ -177,9 +177,12 @@ func (m *Member) abstainIfEmpty(from proto.ServerID, n *proto.Notification) {
 	}
 }
 
-// abstainsThroughout reports whether the others need not hope for this member's vote. An empty
-// member that still waits for reports must not say so: a server that stands back sends none.
-func (m *Member) abstainsThroughout() bool { return m.lost || (m.empty.abstains && m.empty.wrote) }
+// abstainsUntilSynced reports whether this member will not vote before it has a leader's state.
+// That is not yet known for an empty member that waits for reports. If it announced that it
+// abstains, the others might stand back, and would then send no reports.
+func (m *Member) abstainsUntilSynced() bool {
+	return m.lost || (m.empty.abstains && m.empty.wrote)
+}
 
 // newest returns the newest history in the reports.
 func (e *emptyState) newest() (epoch proto.Epoch, zxid proto.Zxid) {

@@ -91,7 +91,7 @@ func (s *Store) Restore(
 	if err := s.replay(&res, logs, invalid, newReadAhead(b), apply); err != nil {
 		return res, fmt.Errorf("restore: %w", err)
 	}
-	if err := s.checkNoneMissed(invalid, res.LastZxid, maxZxid); err != nil {
+	if err := s.checkSkippedSnapshots(invalid, res.LastZxid, maxZxid); err != nil {
 		return res, fmt.Errorf("restore: %w", err)
 	}
 	return res, s.log.reset(res.LastZxid)
@@ -183,7 +183,7 @@ func (s *Store) replay(
 			if known && z <= res.LastZxid && res.Txns == 0 {
 				return nil // the snapshot contains it
 			}
-			if err := s.checkNoneMissed(invalid, res.LastZxid, z); err != nil {
+			if err := s.checkSkippedSnapshots(invalid, res.LastZxid, z); err != nil {
 				return err
 			}
 			if known && !Follows(res.LastZxid, z) {
@@ -215,13 +215,13 @@ func (s *Store) replay(
 	return s.makeDurable(logs[len(logs)-1], tail)
 }
 
-// checkNoneMissed returns an error if the logs go from last to next, and skip the zxid of an
-// invalid snapshot. That snapshot then has the only copy of some transactions, as after a
+// checkSkippedSnapshots returns an error if the logs go from last to next, and skip the zxid
+// of an invalid snapshot. That snapshot then has the only copy of some transactions, as after a
 // synchronisation. If they are the last of their epoch, the zxids in the logs show no gap.
 //
 // No log has the zxid of a snapshot at <epoch, 0>. ZooKeeper writes one both on a leader, whose
 // logs are complete, and on a learner that was far behind. So it always counts as skipped.
-func (s *Store) checkNoneMissed(invalid []invalidSnapshot, last, next proto.Zxid) error {
+func (s *Store) checkSkippedSnapshots(invalid []invalidSnapshot, last, next proto.Zxid) error {
 	for _, df := range invalid {
 		isSkipped := max(last, 0) < df.zxid && df.zxid < next
 		if isSkipped && !s.opt.TrustEmpty {

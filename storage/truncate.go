@@ -94,7 +94,7 @@ func (s *Store) planTruncation(z proto.Zxid) (truncation, error) {
 			if known && next <= base.zxid {
 				return nil
 			}
-			if err := s.checkNoneMissed(invalid, last, next); err != nil {
+			if err := s.checkSkippedSnapshots(invalid, last, next); err != nil {
 				return err
 			}
 			if known && !Follows(last, next) {

@@ -103,13 +103,6 @@ func mustEnd(t *testing.T, c net.Conn) {
 	}
 }
 
-// frame encodes a notification with its length in front.
-func frame(n proto.Notification) []byte {
-	b := n.Append(make([]byte, 4))
-	proto.PutInt32(b, int32(len(b)-4))
-	return b
-}
-
 func readFrame(t *testing.T, c net.Conn) proto.Notification {
 	t.Helper()
 	var head [4]byte
@@ -126,3 +119,5 @@ func readFrame(t *testing.T, c net.Conn) proto.Notification {
 	}
 	return n
 }
+
+func frame(n proto.Notification) []byte { return frameOf(&n) }
