@@ -9,19 +9,20 @@ import (
 )
 
 // While a name does not resolve, its last known address may pass to a server of another ensemble,
-// as the address of a deleted container does. This server would then elect that one, and replace
-// its own data. ZooKeeper's protocols have no id of the ensemble, but each notification contains
-// the sender's configuration. So after dialing an address that no lookup has confirmed, the mesh
-// requires a familiar host in the first notification of every new connection. It is not enough to
-// check the peer that was dialed: a server with a larger id dials back, and gives its own id. It
-// may do so at any later time, so the check stays on when the name resolves again.
+// as the address of a deleted container does. ZooKeeper's protocols have no id of the ensemble, but
+// each notification contains the sender's configuration. A peer is confirmed if that configuration
+// has one of this ensemble's hosts, or if the peer is at the address of the member with its id.
 //
-// Until a connection has passed, the mesh sends its own configuration without the version. The
-// other server would adopt a newer one, and could then pass the check on its next connection. The
-// mesh cannot stay silent instead, because the peer may be waiting in the same way.
+// A server can follow another ensemble's leader, and so lose its data, in two ways:
 //
-// A mesh whose lookups have all succeeded checks nothing, because the members of one ensemble may
-// spell all their hosts differently, for example while the operator replaces addresses by names.
+//  1. It adopts that ensemble's configuration. So configurations are exchanged without their
+//     versions, which makes them too old to adopt, until the peer is confirmed. This holds even if
+//     all lookups have succeeded: a server with a larger id answers a request by dialing back, and
+//     the request may be from before a restart. The mesh cannot stay silent instead, because the
+//     peer may be waiting in the same way.
+//  2. It elects that leader, and dials it at a last known address. So once the resolver has used
+//     such an address, an unconfirmed peer is disconnected. Before that its votes count, because
+//     members behind proxies may spell all their hosts differently.
 
 var errOtherEnsemble = errors.New("the last known address belongs to a server of another " +
 	"ensemble: its configuration has none of this ensemble's hosts")
@@ -48,22 +49,40 @@ func (m *Mesh) mayDialDeleted(host string) bool {
 	return false
 }
 
-// checkEnsemble checks the configuration in the first notification on c. If the sender belongs to
-// another ensemble, its address is not dialed again.
-func (p *peer) checkEnsemble(c *conn, config string) error {
-	parsed, err := quorum.ParseConfig(config)
-	if err != nil {
-		return nil // ZooKeeper 3.4 sends none, and the election reports a malformed one
+// isSuspect reports whether a new connection needs a confirmation. The caller holds the lock.
+func (m *Mesh) isSuspect(c *conn) bool {
+	hasKnownHost := slices.Contains(m.hosts, c.host) || overlap(m.hosts, c.helloHosts)
+	return !hasKnownHost || m.opts.Resolver.UsedLastKnown()
+}
+
+// checkEnsemble checks the configuration in a notification that has arrived on c, and removes its
+// version unless the sender is confirmed. After an error, the sender's address is not dialed again.
+func (p *peer) checkEnsemble(c *conn, n *proto.Notification) error {
+	if c.checked {
+		return nil
 	}
-	hosts := hostsOf(ElectionPeers(parsed)...)
+	config, err := quorum.ParseConfig(n.Config)
+	if err != nil {
+		// ZooKeeper 3.4 sends none, and the election reports a malformed one.
+		p.trust(c)
+		return nil
+	}
+	hosts := hostsOf(ElectionPeers(config)...)
 	m := p.m
 	m.mu.Lock()
-	inDoubt := c.suspect && !slices.ContainsFunc(hosts, p.isFamiliar)
+	confirmed := !c.suspect || overlap(hosts, m.hosts)
+	heardBefore := overlap(hosts, p.namedHosts)
 	peerHosts := hostsOf(Peer{Addrs: p.addrs})
 	m.mu.Unlock()
 	// The lookup may only be slow, and confirm the address.
 	confirms := func(host string) bool { return m.opts.Resolver.Confirms(m.ctx, host, c) }
-	if inDoubt && !slices.ContainsFunc(peerHosts, confirms) {
+	switch {
+	case confirmed || slices.ContainsFunc(peerHosts, confirms):
+		p.trust(c)
+	case heardBefore || !m.opts.Resolver.UsedLastKnown():
+		config.Version = 0
+		n.Config = config.String()
+	default:
 		m.opts.Resolver.Reject(c)
 		return errOtherEnsemble
 	}
@@ -75,6 +94,7 @@ func (p *peer) checkEnsemble(c *conn, config string) error {
 
 // trust records that c has passed the check, and repeats the last notification with its version.
 func (p *peer) trust(c *conn) {
+	c.checked = true
 	p.m.mu.Lock()
 	defer p.m.mu.Unlock()
 	if c.suspect && p.conn == c && p.pending == nil {
@@ -99,8 +119,6 @@ func withoutVersion(frame []byte) []byte {
 	return frameOf(&n)
 }
 
-// isFamiliar reports whether a host is in this server's configuration, or in the one that the peer
-// has sent before. The caller holds the lock.
-func (p *peer) isFamiliar(host string) bool {
-	return slices.Contains(p.m.hosts, host) || slices.Contains(p.namedHosts, host)
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(host string) bool { return slices.Contains(b, host) })
 }

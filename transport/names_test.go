@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -116,6 +117,58 @@ func TestOtherEnsembleDialsBack(t *testing.T) {
 		if _, isNotification := e.(Received); isNotification {
 			t.Errorf("got %+v, want no notification", e)
 		}
+	}
+}
+
+// TestUnconfirmedPeerGivesNoConfiguration gets connections from a server with unknown hosts, while
+// all lookups work. It may answer a request for a connection from before a restart of this server,
+// so neither side may adopt the other's configuration. It may also be a member behind a proxy, so
+// its votes count.
+func TestUnconfirmedPeerGivesNoConfiguration(t *testing.T) {
+	t.Parallel()
+	m := newMesh(t, 2, nil, at(3, proto.HostPort{Host: "127.0.0.9", Port: freePort(t).Port}))
+	own, foreign := vote(1), vote(1)
+	own.Config = "server.3=127.0.0.9:1:2:participant\nversion=5"
+	foreign.Config = "server.3=foreign.test:1:2:participant\nversion=9"
+	wantVersion := func(what, config, version string) {
+		t.Helper()
+		if !strings.HasSuffix(config, "version="+version) {
+			t.Fatalf("%s: got %q, want version %s", what, config, version)
+		}
+	}
+	m.Send(3, &own)
+	var c net.Conn
+	for range 2 { // hosts do not become familiar by being repeated
+		c = dialAs(t, m, 3, "foreign.test")
+		wantVersion("sent", readFrame(t, c).Config, "0")
+		for range 2 {
+			mustWrite(t, c, frame(foreign))
+			wantVersion("received", m.received(3).Config, "0")
+		}
+	}
+	mustWrite(t, c, frame(own))
+	wantVersion("received with a familiar host", m.received(3).Config, "5")
+	wantVersion("sent after a familiar host", readFrame(t, c).Config, "5")
+}
+
+// TestNoConfigurationForUnknownCaller dials back a server that has given an unknown host. It may
+// belong to another ensemble, and have reached this server at a last known address.
+func TestNoConfigurationForUnknownCaller(t *testing.T) {
+	t.Parallel()
+	m := newMesh(t, 3, nil, at(2, proto.HostPort{Host: "127.0.0.9", Port: freePort(t).Port}))
+	n := vote(1)
+	n.Config = "server.2=127.0.0.9:1:2:participant\nversion=5"
+	m.Send(2, &n)
+	l := listenRaw(t)
+	caller := proto.HostPort{Host: "localhost", Port: hostPort(t, l.Addr()).Port}
+	hello := proto.ElectionHello{ID: 2, Addrs: []proto.HostPort{caller}}
+	mustWrite(t, dialRaw(t, m.addr), hello.Append(nil))
+	c := acceptRaw(t, l)
+	if _, err := readHello(c); err != nil {
+		t.Fatal(err)
+	}
+	if got := readFrame(t, c).Config; !strings.HasSuffix(got, "version=0") {
+		t.Errorf("the caller got %q, want no version", got)
 	}
 }
 
@@ -246,15 +299,19 @@ func TestReusedAddress(t *testing.T) {
 		alike   = "server.1=a.test:1:2\nserver.2=peer.test:1:2"
 		earlier = "server.1=other-spelling.test:1:2\nserver.2=0.0.0.0:1:2"
 		foreign = "server.1=foreign.test:1:2\nserver.2=0.0.0.0:1:2"
+
+		rewritten = "server.1=other-spelling.test:1:2:participant\n" +
+			"server.2=0.0.0.0:1:2:participant\nversion=0"
 	)
 	for name, test := range map[string]struct {
-		config    string
-		answer    string // to lookups; they fail unless it is an address
-		hangs     bool   // the answer comes after the notification
-		wantHeard bool
+		config     string
+		answer     string // to lookups; they fail unless it is an address
+		hangs      bool   // the answer comes after the notification
+		wantHeard  bool
+		wantConfig string // if it differs from config
 	}{
 		"the hosts of this server":   {config: alike, wantHeard: true},
-		"the hosts that it had sent": {config: earlier, wantHeard: true},
+		"the hosts that it had sent": {config: earlier, wantHeard: true, wantConfig: rewritten},
 		"no configuration":           {wantHeard: true},
 		"renamed":                    {config: foreign, answer: "127.0.0.1", wantHeard: true},
 		"renamed, slow lookup":       {config: foreign, answer: "127.0.0.1", hangs: true, wantHeard: true},
@@ -296,8 +353,9 @@ func TestReusedAddress(t *testing.T) {
 			m.up(2)
 			endHang()
 			if test.wantHeard {
-				if got := m.received(2).Config; got != test.config {
-					t.Fatalf("got the configuration %q, want %q", got, test.config)
+				want := cmp.Or(test.wantConfig, test.config)
+				if got := m.received(2).Config; got != want {
+					t.Fatalf("got the configuration %q, want %q", got, want)
 				}
 				return
 			}

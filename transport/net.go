@@ -65,7 +65,7 @@ type conn struct {
 	heartbeats bool      // the other side has sent or announced heartbeats on this connection
 	suspect    bool      // the other side may belong to another ensemble; see foreign.go
 
-	notified bool // a notification has arrived; only the reader uses this field
+	checked bool // a notification has passed checkEnsemble; only the reader uses this field
 }
 
 func newConn(c net.Conn) *conn { return &conn{Conn: c, br: bufio.NewReader(c)} }

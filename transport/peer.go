@@ -118,7 +118,7 @@ func (p *peer) write(c *conn, message []byte) {
 func (p *peer) setConn(c *conn) (old *conn) {
 	old, p.conn = p.conn, c
 	c.since, c.heardAt = time.Now(), time.Now()
-	c.suspect = p.m.opts.Resolver.UsedLastKnown()
+	c.suspect = p.m.isSuspect(c)
 	p.down, p.dialRequested, p.helloAddrs = false, false, nil
 	if p.dialing != nil {
 		p.dialing()
@@ -201,12 +201,8 @@ func (p *peer) receive(c *conn, message []byte) error {
 	if err := r.Notification.Decode(message); err != nil {
 		return err
 	}
-	if !c.notified {
-		c.notified = true
-		if err := p.checkEnsemble(c, r.Notification.Config); err != nil {
-			return err
-		}
-		p.trust(c)
+	if err := p.checkEnsemble(c, &r.Notification); err != nil {
+		return err
 	}
 	p.heard(c, r.Notification.Heartbeats)
 	p.m.inbox.put(r)
