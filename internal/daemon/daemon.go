@@ -6,6 +6,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -148,8 +149,23 @@ func (d *Daemon) Run(stop context.Context) error {
 		group.Go(func() error { d.runHTTPPort(ctx, port); return nil })
 	}
 	group.Go(func() error { d.server.Report().TLS.Run(ctx); return nil })
-	group.Go(func() error { return d.runServer(ctx) })
-	return awaitStop(ctx, group.Wait, d.server.Hangs)
+	wait := goServer(group, func() error { return d.runServer(ctx) })
+	return awaitStop(ctx, wait, d.server.Hangs)
+}
+
+// goServer runs the server in a group, and returns a function that waits for the group. The
+// server's error comes before an earlier one of another part, which may only be the reason for an
+// orderly stop, such as the removal of this member.
+func goServer(group *errgroup.Group, run func() error) (wait func() error) {
+	var serverErr error
+	group.Go(func() error {
+		serverErr = run()
+		return serverErr
+	})
+	return func() error {
+		firstErr := group.Wait()
+		return cmp.Or(serverErr, firstErr)
+	}
 }
 
 func (d *Daemon) runServer(ctx context.Context) error {

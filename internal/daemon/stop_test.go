@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -13,9 +14,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+	"golang.org/x/sync/errgroup"
 
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/wait"
+	"zebu/internal/etcd/etcdmember"
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/moveleader"
 	"zebu/proto"
@@ -155,4 +158,21 @@ func TestMoveLeaderCommand(t *testing.T) {
 		t.Fatalf("to=x: %v, %v", resp, err)
 	}
 	resp.Body.Close()
+}
+
+// TestServerErrorAfterRemoval checks that a failure during the stop of a removed member is not
+// hidden by the removal, after which the process exits with 0.
+func TestServerErrorAfterRemoval(t *testing.T) {
+	errDisk := errors.New("cannot sync the log")
+	for serverErr, want := range map[error]error{errDisk: errDisk, nil: etcdmember.ErrRemoved} {
+		group, ctx := errgroup.WithContext(t.Context())
+		group.Go(func() error { return etcdmember.ErrRemoved })
+		got := goServer(group, func() error {
+			<-ctx.Done()
+			return serverErr
+		})()
+		if !errors.Is(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	}
 }
