@@ -283,8 +283,8 @@ func (w *World) lostConnections() (n int) {
 	return n
 }
 
-// waitForCleanup waits until sessions without a client have expired and empty containers have been
-// removed.
+// waitForCleanup waits until the sessions that have no client now have expired, and empty containers
+// have been removed. Clients go on to abandon new sessions, so there may never be none.
 func (w *World) waitForCleanup() {
 	// Each epoch gives all sessions their full timeout again. If epochs have few zxids, clients
 	// that write can end them faster than that.
@@ -293,9 +293,10 @@ func (w *World) waitForCleanup() {
 			c.idle = true
 		}
 	}
-	ok := w.Await(w.recoveryTimeout(), func() bool { return w.unfinishedWork() == "" })
+	abandoned := w.sessionsWithoutClient()
+	ok := w.Await(w.recoveryTimeout(), func() bool { return w.unfinishedWork(abandoned) == "" })
 	if w.failure == "" && !ok {
-		w.recordFailure("%s", w.unfinishedWork())
+		w.recordFailure("%s", w.unfinishedWork(abandoned))
 	}
 	for _, c := range w.clients {
 		c.idle = false
@@ -303,18 +304,35 @@ func (w *World) waitForCleanup() {
 	}
 }
 
-// unfinishedWork describes a session or container that should no longer exist. It returns "" if
-// there is none.
-func (w *World) unfinishedWork() string {
+// sessionsWithoutClient returns the sessions that a member has, and that no client uses.
+func (w *World) sessionsWithoutClient() (ids []proto.SessionID) {
+	for _, h := range w.members() {
+		if !h.up {
+			continue
+		}
+		for id := range h.rep.Sessions().All {
+			if !w.hasClient(id) && !slices.Contains(ids, id) {
+				ids = append(ids, id)
+			}
+		}
+	}
+	return ids
+}
+
+func (w *World) hasClient(id proto.SessionID) bool {
+	return slices.ContainsFunc(w.clients, func(c *client) bool { return c.session == id })
+}
+
+// unfinishedWork describes an abandoned session or a container that should no longer exist. It
+// returns "" if there is none.
+func (w *World) unfinishedWork(abandoned []proto.SessionID) string {
 	for _, h := range w.members() {
 		if !h.up || !h.m.Serving() {
 			continue
 		}
-		for id := range h.rep.Sessions().All {
-			hasClient := slices.ContainsFunc(w.clients, func(c *client) bool {
-				return c.session == id
-			})
-			if !hasClient {
+		for _, id := range abandoned {
+			// A client may have been waiting for the answer to its handshake.
+			if _, exists := h.rep.Sessions().Timeout(id); exists && !w.hasClient(id) {
 				return fmt.Sprintf("server %d: session %v does not end", h.id, id)
 			}
 		}
