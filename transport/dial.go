@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"time"
 
 	"zebu/internal/sys/sleep"
@@ -38,6 +39,9 @@ type DialOptions struct {
 // time. It gives up when ctx ends. The link that it returns does not depend on ctx; the caller must
 // close it.
 func Dial(ctx context.Context, o DialOptions) (*Link, error) {
+	if o.DialContext == nil { // the data of another ensemble's leader would replace this server's
+		o.DialContext = o.Resolver.VouchedDialer(&net.Dialer{KeepAlive: -1})
+	}
 	c, err := o.connect(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("connect to the leader: %w", err)

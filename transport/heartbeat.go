@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 )
 
@@ -86,12 +87,10 @@ func (p *peer) heard(c *conn, heartbeats bool) {
 	}
 }
 
-type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
-
 // dialRepeatedly connects with dial. While no attempt has a result, it starts another one each
 // second: a host that was away answers a new attempt sooner than the kernel repeats an old one, and
 // its name may resolve to another address by then. A slow attempt can still win.
-func dialRepeatedly(ctx context.Context, dial dialFunc, address string) (net.Conn, error) {
+func dialRepeatedly(ctx context.Context, dial sock.DialFunc, address string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var (
 		attempts sync.WaitGroup

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -139,10 +140,8 @@ func startMesh(ctx context.Context, o MeshOptions, bindDelay time.Duration) (*Me
 		return nil, err
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	// ZooKeeper's protocols do not name the ensemble, so a server would take the data of another
-	// one. The peer port, which sets DialContext, compares the ids of the clusters.
-	if o.DialContext == nil {
-		o.Resolver.AvoidDeleted(m.mayDialDeleted)
+	if m.guardsAddresses() {
+		o.Resolver.SetGuard(&sock.Guard{MayDialDeleted: m.mayDialDeleted, Vouches: m.isConfirmed})
 	}
 	m.SetPeers(o.Peers)
 	m.acceptor = acceptor{net: &m.opts.Net, timeout: o.HandshakeTimeout, handle: m.accepted}

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -11,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -20,13 +20,14 @@ import (
 )
 
 // TestLinksWithoutLookups opens a quorum port and connects to it by names that do not resolve. The
-// server's own name has resolved once. The other one never has, but that peer has connected.
+// server's own name has resolved once. The other one never has, but that peer has connected and
+// is confirmed.
 func TestLinksWithoutLookups(t *testing.T) {
 	t.Parallel()
 	var asked sync.Map
 	r := sock.NewResolver(func(_ context.Context, _, host string) ([]netip.Addr, error) {
 		if _, before := asked.LoadOrStore(host, true); before || host != "own.test" {
-			return nil, errors.New("no name server")
+			return nil, &net.DNSError{Err: "no name server"}
 		}
 		return []netip.Addr{netip.MustParseAddr("127.0.0.1")}, nil
 	}, zap.NewNop())
@@ -36,9 +37,19 @@ func TestLinksWithoutLookups(t *testing.T) {
 	m := newMesh(t, 1, func(o *MeshOptions) {
 		o.Resolver, o.Addrs[0] = r, proto.HostPort{Host: "own.test", Port: own.Port}
 	}, at(2, proto.HostPort{Host: "peer.test", Port: freePort(t).Port}))
-	dialAs(t, m, 2, "peer.test")
+	c := dialAs(t, m, 2, "peer.test")
 	m.up(2)
 	l := newLeader(t, func(o *ListenOptions) { o.Resolver, o.Addrs[0].Host = r, "own.test" })
+	var dnsErr *net.DNSError
+	o := DialOptions{Net: Net{Resolver: r}, Timeout: time.Minute}
+	o.Addrs = []proto.HostPort{{Host: "peer.test", Port: own.Port}}
+	if _, err := Dial(t.Context(), o); !errors.As(err, &dnsErr) {
+		t.Fatalf("got %v, want the error of the lookup while the peer is not confirmed", err)
+	}
+	n := vote(1)
+	n.Config = "server.2=peer.test:1:2"
+	mustWrite(t, c, frame(n))
+	m.received(2)
 	l.join(t, func(o *DialOptions) { o.Resolver, o.Addrs[0].Host = r, "peer.test" })
 }
 
@@ -92,44 +103,16 @@ func TestDeletedName(t *testing.T) {
 	await("a dial when the name is back", true)
 }
 
-// TestOtherEnsembleDialsBack dials a stale address. The server there has a larger id, and so dials
-// back under the id of a member that has another address.
-func TestOtherEnsembleDialsBack(t *testing.T) {
-	t.Parallel()
-	gone := proto.HostPort{Host: "gone.test", Port: freePort(t).Port}
-	r := resolverThatHasLost(t, gone.Host, "third.test")
-	third := at(3, proto.HostPort{Host: "127.0.0.9", Port: freePort(t).Port})
-	m := newMesh(t, 2, func(o *MeshOptions) { o.Resolver = r }, at(1, gone), third)
-	own, foreign := vote(1), vote(1)
-	own.Config = "server.1=gone.test:1:2:participant\nversion=5"
-	foreign.Config = "server.3=foreign.test:1:2:participant\nversion=9"
-	m.Send(3, &own)
-	m.SetPeers([]Peer{third}) // no address is stale any more when it dials back
-	for range 2 {
-		c := dialAs(t, m, 3, "foreign.test")
-		if got := readFrame(t, c).Config; !strings.HasSuffix(got, "version=0") {
-			t.Errorf("the other ensemble got %q, want no version", got)
-		}
-		mustWrite(t, c, frame(foreign))
-		mustEnd(t, c)
-	}
-	for _, e := range m.Events() {
-		if _, isNotification := e.(Received); isNotification {
-			t.Errorf("got %+v, want no notification", e)
-		}
-	}
-}
-
-// TestUnconfirmedPeerGivesNoConfiguration gets connections from a server with unknown hosts, while
-// all lookups work. It may answer a request for a connection from before a restart of this server,
-// so neither side may adopt the other's configuration. It may also be a member behind a proxy, so
-// its votes count.
+// TestUnconfirmedPeerGivesNoConfiguration gets connections from a server with unknown hosts. It may
+// have dialed back from another ensemble, so neither side may adopt the other's configuration. It
+// may also be a member behind a proxy, so its votes count.
 func TestUnconfirmedPeerGivesNoConfiguration(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 2, nil, at(3, proto.HostPort{Host: "127.0.0.9", Port: freePort(t).Port}))
 	own, foreign := vote(1), vote(1)
 	own.Config = "server.3=127.0.0.9:1:2:participant\nversion=5"
 	foreign.Config = "server.3=foreign.test:1:2:participant\nversion=9"
+	foreign.History = proto.SenderHistory{Exists: true, Serving: true}
 	wantVersion := func(what, config, version string) {
 		t.Helper()
 		if !strings.HasSuffix(config, "version="+version) {
@@ -143,7 +126,11 @@ func TestUnconfirmedPeerGivesNoConfiguration(t *testing.T) {
 		wantVersion("sent", readFrame(t, c).Config, "0")
 		for range 2 {
 			mustWrite(t, c, frame(foreign))
-			wantVersion("received", m.received(3).Config, "0")
+			got := m.received(3)
+			wantVersion("received", got.Config, "0")
+			if got.History.Serving {
+				t.Error("got the news that its ensemble serves, which could stop this server's votes")
+			}
 		}
 	}
 	mustWrite(t, c, frame(own))
@@ -291,71 +278,51 @@ func resolverThatHasLost(t *testing.T, lost, own string) *sock.Resolver {
 	return r
 }
 
-// TestReusedAddress lets a server take over the last known address of a peer while lookups fail or
-// hang. Its notifications must count only if it belongs to the same ensemble.
+// TestReusedAddress lets a server answer at the address of a peer. While the peer's name does not
+// resolve, the server's notifications must count only if it belongs to the same ensemble.
 func TestReusedAddress(t *testing.T) {
 	t.Parallel()
 	const (
-		alike   = "server.1=a.test:1:2\nserver.2=peer.test:1:2"
-		earlier = "server.1=other-spelling.test:1:2\nserver.2=0.0.0.0:1:2"
-		foreign = "server.1=foreign.test:1:2\nserver.2=0.0.0.0:1:2"
-
-		rewritten = "server.1=other-spelling.test:1:2:participant\n" +
-			"server.2=0.0.0.0:1:2:participant\nversion=0"
+		alike     = "server.1=a.test:1:2\nserver.2=peer.test:1:2"
+		respelled = "server.2=alias.test:1:2\nserver.3=own-alias.test:1:2"
+		foreign   = "server.2=alias.test:1:2\nserver.3=127.0.0.9:1:2"
 	)
 	for name, test := range map[string]struct {
-		config     string
-		answer     string // to lookups; they fail unless it is an address
-		hangs      bool   // the answer comes after the notification
-		wantHeard  bool
-		wantConfig string // if it differs from config
+		before, after string // the configurations before and during the outage
+		wantHeard     bool
 	}{
-		"the hosts of this server":   {config: alike, wantHeard: true},
-		"the hosts that it had sent": {config: earlier, wantHeard: true, wantConfig: rewritten},
-		"no configuration":           {wantHeard: true},
-		"renamed":                    {config: foreign, answer: "127.0.0.1", wantHeard: true},
-		"renamed, slow lookup":       {config: foreign, answer: "127.0.0.1", hangs: true, wantHeard: true},
-		"another ensemble":           {config: foreign},
-		"another ensemble, timeout":  {config: foreign, hangs: true},
-		"another ensemble, moved":    {config: foreign, answer: "127.0.0.2", hangs: true},
+		"a common host":              {alike, alike, true},
+		"no configuration":           {alike, "", true},
+		"the same addresses":         {respelled, respelled, true},
+		"another ensemble":           {alike, foreign, false},
+		"another ensemble, repeated": {foreign, foreign, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var outage atomic.Bool
-			hanging, endHang := context.WithCancel(t.Context())
-			defer endHang()
 			r := sock.NewResolver(func(context.Context, string, string) ([]netip.Addr, error) {
-				answer := "127.0.0.1"
 				if outage.Load() {
-					answer = test.answer
-					if test.hangs {
-						<-hanging.Done()
-					}
+					return nil, errors.New("no name server")
 				}
-				a, err := netip.ParseAddr(answer)
-				return []netip.Addr{a}, err
+				return []netip.Addr{netip.MustParseAddr("127.0.0.1")}, nil
 			}, zap.NewNop())
 			t.Cleanup(r.Close)
 			l := listenRaw(t)
 			peer := proto.HostPort{Host: "peer.test", Port: hostPort(t, l.Addr()).Port}
 			m := newMesh(t, 3, func(o *MeshOptions) { o.Resolver = r }, at(2, peer))
-			first := acceptAndNotify(t, l, earlier)
+			first := acceptAndNotify(t, l, test.before)
 			m.received(2)
 			outage.Store(true)
-			if test.hangs || test.answer == "" {
-				wait.Until(t, "the use of the last known address", func() bool {
-					_, _ = r.Dialer(&net.Dialer{})(t.Context(), "no network", peer.String())
-					return r.UsedLastKnown()
-				})
-			}
+			wait.Until(t, "a failed lookup", func() bool {
+				_, _ = r.Dialer(&net.Dialer{})(t.Context(), "no network", peer.String())
+				return r.Fails(peer.Host)
+			})
 			_ = first.Close()
-			second := acceptAndNotify(t, l, test.config)
+			second := acceptAndNotify(t, l, test.after)
 			m.up(2)
-			endHang()
 			if test.wantHeard {
-				want := cmp.Or(test.wantConfig, test.config)
-				if got := m.received(2).Config; got != want {
-					t.Fatalf("got the configuration %q, want %q", got, want)
+				if got := m.received(2).Config; got != test.after || !m.isConfirmed(peer.Host) {
+					t.Fatalf("got the configuration %q, want %q from a confirmed peer", got, test.after)
 				}
 				return
 			}

@@ -64,8 +64,10 @@ type conn struct {
 	heardAt    time.Time // when the last message arrived, or the mesh started to use it
 	heartbeats bool      // the other side has sent or announced heartbeats on this connection
 	suspect    bool      // the other side may belong to another ensemble; see foreign.go
+	confirmed  bool      // it belongs to this ensemble; only the reader changes this field
 
-	checked bool // a notification has passed checkEnsemble; only the reader uses this field
+	// the last one that has not confirmed it; only the reader uses this field
+	unrelatedConfig string
 }
 
 func newConn(c net.Conn) *conn { return &conn{Conn: c, br: bufio.NewReader(c)} }

@@ -28,16 +28,16 @@ type peer struct {
 	conn    *conn  // nil without a connection
 	down    bool   // PeerDown has been reported
 
-	helloAddrs    []proto.HostPort   // addresses from the peer's last hello
-	dialRequested bool               // the peer has asked to be dialed
-	dialingBack   bool               // the dial in progress answers that request
-	dialing       context.CancelFunc // cancels a dial in progress, else nil
-	dialAt        time.Time          // time of the next attempt
-	backoff       time.Duration      // delay after the next failed attempt
-	denied        bool               // the last attempt failed in the authentication
-	namedHosts    []string           // in the configuration that the peer has sent; see foreign.go
-	sameID        sameID
-	beats         beats
+	helloAddrs     []proto.HostPort   // addresses from the peer's last hello
+	dialRequested  bool               // the peer has asked to be dialed
+	dialingBack    bool               // the dial in progress answers that request
+	dialing        context.CancelFunc // cancels a dial in progress, else nil
+	dialAt         time.Time          // time of the next attempt
+	backoff        time.Duration      // delay after the next failed attempt
+	denied         bool               // the last attempt failed in the authentication
+	confirmedHosts []string           // in the configuration with which the peer was last confirmed
+	sameID         sameID
+	beats          beats
 }
 
 // run dials the peer while there is no connection, and writes messages while there is one.

@@ -17,7 +17,7 @@ func (r *Resolver) Listen(
 	ctx context.Context, config *net.ListenConfig, address string,
 ) (net.Listener, error) {
 	host, port, _ := net.SplitHostPort(address) // config reports a malformed address
-	addrs, err := r.resolve(ctx, host)
+	addrs, err := r.resolve(ctx, host, true)
 	if err != nil {
 		return nil, err
 	}
@@ -28,11 +28,22 @@ func (r *Resolver) Listen(
 	return config.Listen(ctx, "tcp", address)
 }
 
+// DialFunc is the type of [net.Dialer.DialContext].
+type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
 // Dialer returns [net.Dialer.DialContext] of d, with the addresses that r keeps.
-func (r *Resolver) Dialer(d *net.Dialer) func(context.Context, string, string) (net.Conn, error) {
+func (r *Resolver) Dialer(d *net.Dialer) DialFunc {
+	return r.dialer(d, func(string) bool { return true })
+}
+
+// VouchedDialer is like Dialer, for connections that must not reach another host. It uses a last
+// known address only if the [Guard] vouches for it.
+func (r *Resolver) VouchedDialer(d *net.Dialer) DialFunc { return r.dialer(d, r.isVouched) }
+
+func (r *Resolver) dialer(d *net.Dialer, mayFallBack func(host string) bool) DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		host, port, _ := net.SplitHostPort(address) // d reports a malformed address
-		addrs, err := r.resolve(ctx, host)
+		addrs, err := r.resolve(ctx, host, mayFallBack(host))
 		if err != nil {
 			return nil, err
 		}

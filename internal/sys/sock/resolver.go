@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -26,10 +27,10 @@ type Resolver struct {
 	lookup  LookupFunc
 	log     *zap.Logger
 	running sync.WaitGroup
+	guard   atomic.Pointer[Guard]
 
 	mu            sync.Mutex // also guards the fields of each name
 	names         map[string]*name
-	mayDial       func(host string) bool // see AvoidDeleted
 	usedLastKnown bool
 }
 
@@ -87,10 +88,16 @@ func (r *Resolver) SetSource(host string, c net.Conn) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if n := r.names[host]; n != nil {
-		n.source, _ = netip.ParseAddr(Source(c))
-		n.requestLookup()
+	n := r.names[host]
+	if n == nil {
+		return
 	}
+	before := n.source
+	n.source, _ = netip.ParseAddr(Source(c))
+	if slices.Contains(n.addrs, before) && !slices.Contains(n.addrs, n.source) {
+		n.addrs = nil // there is no proxy, so the host has left these addresses
+	}
+	n.requestLookup()
 }
 
 // Close ends all lookups and waits for them.
@@ -169,7 +176,8 @@ func (r *Resolver) forget(a netip.Addr) {
 }
 
 // resolve returns the addresses of a host. It returns none and no error if they are not kept.
-func (r *Resolver) resolve(ctx context.Context, host string) ([]netip.Addr, error) {
+// Without fallBack, it waits for the lookup, and returns no last known address.
+func (r *Resolver) resolve(ctx context.Context, host string, fallBack bool) ([]netip.Addr, error) {
 	if r == nil {
 		return nil, nil
 	}
@@ -182,7 +190,7 @@ func (r *Resolver) resolve(ctx context.Context, host string) ([]netip.Addr, erro
 	n.requestLookup()
 	done := n.done
 	var slow <-chan time.Time
-	if len(n.lastKnown()) > 0 {
+	if fallBack && len(n.lastKnown()) > 0 {
 		slow = time.After(lookupWait - time.Since(n.began))
 	}
 	r.mu.Unlock()
@@ -194,7 +202,7 @@ func (r *Resolver) resolve(ctx context.Context, host string) ([]netip.Addr, erro
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if addrs := n.lastKnown(); len(addrs) > 0 {
+	if addrs := n.lastKnown(); len(addrs) > 0 && (fallBack || n.err == nil) {
 		isConfirmed := n.err == nil && n.done != done
 		r.usedLastKnown = r.usedLastKnown || !isConfirmed
 		return addrs, nil

@@ -7,24 +7,38 @@ import (
 	"slices"
 )
 
-// AvoidDeleted makes r dial a host whose name was deleted only if mayDial allows it. The address
-// of a deleted container soon belongs to another one.
-func (r *Resolver) AvoidDeleted(mayDial func(host string) bool) {
-	if r == nil {
-		return
+// Guard limits the use of last known addresses, which may belong to other hosts by now.
+type Guard struct {
+	// MayDialDeleted allows any dial to a host whose name was deleted.
+	MayDialDeleted func(host string) bool
+	// Vouches reports whether a host is known to be the right one at its last known address; see
+	// [Resolver.VouchedDialer].
+	Vouches func(host string) bool
+}
+
+// SetGuard sets the guard. Its functions may take a lock that is held during SetHosts.
+func (r *Resolver) SetGuard(g *Guard) {
+	if r != nil {
+		r.guard.Store(g)
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.mayDial = mayDial
 }
 
 // hasLeft reports whether the last known addresses of a host must not be dialed.
 func (r *Resolver) hasLeft(host string) bool {
 	r.mu.Lock()
-	mayDial := r.mayDial
-	deleted := mayDial != nil && r.isDeleted(host)
-	r.mu.Unlock() // mayDial may take a lock that is held during SetHosts
-	return deleted && !mayDial(host)
+	deleted := r.isDeleted(host)
+	r.mu.Unlock()
+	g := r.guard.Load()
+	return deleted && g != nil && !g.MayDialDeleted(host)
+}
+
+// isVouched reports whether the guard, if there is one, vouches for a host.
+func (r *Resolver) isVouched(host string) bool {
+	if r == nil {
+		return true
+	}
+	g := r.guard.Load()
+	return g == nil || g.Vouches(host)
 }
 
 // isDeleted reports whether a name does not exist. If no more than one exists, DNS has failed
@@ -53,29 +67,39 @@ func (r *Resolver) UsedLastKnown() bool {
 	return r.usedLastKnown
 }
 
-// Confirms reports whether a host has the remote address of c. It waits for a running lookup.
-func (r *Resolver) Confirms(ctx context.Context, host string, c net.Conn) bool {
-	remote, _ := netip.ParseAddr(Source(c)) // no host has the zero value
-	if literal, err := netip.ParseAddr(host); err == nil {
-		return literal.Unmap() == remote
-	}
-	var running chan struct{}
-	r.mu.Lock()
-	n := r.names[host]
-	if n != nil {
-		running = n.done
-	}
-	r.mu.Unlock()
-	if running != nil {
-		select {
-		case <-running:
-		case <-ctx.Done():
-			return false
-		}
+// Fails reports whether the last lookup of a host that r keeps has failed.
+func (r *Resolver) Fails(host string) bool {
+	if r == nil {
+		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return n != nil && n.err == nil && slices.Contains(n.addrs, remote)
+	n := r.names[host]
+	return n != nil && n.err != nil
+}
+
+// SameAddress reports whether two hosts share an address. They need not be among those that r
+// keeps.
+func (r *Resolver) SameAddress(ctx context.Context, a, b string) bool {
+	ofA, ofB := r.addresses(ctx, a), r.addresses(ctx, b)
+	return slices.ContainsFunc(ofA,
+		func(addr netip.Addr) bool { return slices.Contains(ofB, addr) })
+}
+
+// addresses returns the addresses of any host, or none if they cannot be found.
+func (r *Resolver) addresses(ctx context.Context, host string) []netip.Addr {
+	if literal, err := netip.ParseAddr(host); err == nil {
+		return []netip.Addr{literal.Unmap()}
+	}
+	addrs, err := r.resolve(ctx, host, true)
+	if r == nil || err != nil || len(addrs) > 0 {
+		return addrs
+	}
+	found, _ := r.lookup(ctx, "ip", host)
+	for _, a := range found {
+		addrs = append(addrs, a.Unmap())
+	}
+	return addrs
 }
 
 // Reject forgets the remote address of c, which has turned out to belong to another host. Only a
