@@ -8,20 +8,16 @@ import (
 	"strings"
 
 	"zebu/internal/access/guard"
+	"zebu/internal/optional"
 	"zebu/internal/security/audit"
 	"zebu/proto"
 	"zebu/status"
 )
 
-// guardSource is a [status.Source] that knows its client ports and ACLs.
-type guardSource interface {
-	NewGuard(etcdPorts []guard.Port) *guard.Guard
-}
-
 // defaultGuard returns the guard for options that have none. For a source that is not a server, its
 // own methods decide alone.
 func defaultGuard(o Options) *guard.Guard {
-	if s, ok := o.Report.Source.(guardSource); ok {
+	if s, ok := o.Report.Source.(optional.GuardSource); ok {
 		g := s.NewGuard(nil)
 		g.Names = slices.Concat(g.Names, o.Names)
 		return g

@@ -9,9 +9,9 @@ import (
 	"zebu/internal/access/guard"
 	"zebu/internal/client/roster"
 	"zebu/internal/incident"
+	"zebu/internal/optional"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/traffic"
-	"zebu/proto"
 	"zebu/status"
 )
 
@@ -28,7 +28,7 @@ type reports struct {
 func (h *reports) mount(mux *http.ServeMux) {
 	h.slots = make(chan struct{}, maxConcurrent)
 	mux.Handle("GET "+traffic.Path, h.handler(trafficOf(h.report)))
-	if source, ok := h.report.Source.(incidentSource); ok {
+	if source, ok := h.report.Source.(optional.IncidentSource); ok {
 		mux.Handle("GET "+incident.Path, h.handler(incidentsOf(source)))
 	}
 }
@@ -124,13 +124,7 @@ func (h *reports) encode(r *http.Request, answer reportFunc) (text []byte, refus
 	return text, reply{}
 }
 
-// incidentSource is a [status.Source] that records incidents.
-type incidentSource interface {
-	Incidents() *incident.Journal
-	ID() proto.ServerID
-}
-
-func incidentsOf(source incidentSource) reportFunc {
+func incidentsOf(source optional.IncidentSource) reportFunc {
 	return func(r *http.Request, view guard.View) (any, error) {
 		q, err := incident.ParseQuery(r.URL.Query())
 		if err != nil {

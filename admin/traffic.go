@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"zebu/internal/access/guard"
+	"zebu/internal/optional"
 	"zebu/internal/traffic"
 	"zebu/status"
 )
@@ -18,7 +19,7 @@ func trafficOf(report *status.Report) reportFunc {
 			return nil, err
 		}
 		answer := report.Traffic.Report(time.Now(), since)
-		if source, ok := report.Source.(incidentSource); ok && source.ID() != 0 {
+		if source, ok := report.Source.(optional.IncidentSource); ok && source.ID() != 0 {
 			answer.Server = fmt.Sprint(source.ID())
 		}
 		answer.Restrict(view.Znodes, view.Keys)

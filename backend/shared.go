@@ -99,6 +99,13 @@ type viewUser struct {
 	reads  int
 }
 
+// Package mvcc finds these abilities by type assertion.
+var (
+	_ mvcc.CheckedView = (*viewUser)(nil)
+	_ mvcc.ManyView    = (*viewUser)(nil)
+	_ mvcc.OutlineView = (*viewUser)(nil)
+)
+
 // Get implements [mvcc.View].
 func (v *viewUser) Get(key []byte, visit func([]byte) error) (bool, error) {
 	id, ok := parseChangeID(key)

@@ -23,6 +23,13 @@ type view struct {
 	closed   bool
 }
 
+// Package mvcc finds these abilities by type assertion.
+var (
+	_ mvcc.CheckedView = (*view)(nil)
+	_ mvcc.ManyView    = (*view)(nil)
+	_ mvcc.OutlineView = (*view)(nil)
+)
+
 func (b *Backend) newView() *view {
 	retained, seq := b.obsolete.retain(), b.lastSeq()
 	v := &view{backend: b, txn: b.db.NewTransaction(false), retained: retained, seq: seq}

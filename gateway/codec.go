@@ -21,6 +21,13 @@ type selfEncoding interface {
 	buffers() (mem.BufferSlice, error)
 }
 
+var (
+	_ selfEncoding = (*answer)(nil)
+	_ selfEncoding = (*frame)(nil)
+	_ selfEncoding = (*encodedRange)(nil)
+	_ selfEncoding = (*rangePart)(nil)
+)
+
 // Name returns the name of gRPC's own codec, which this one replaces.
 func (codec) Name() string { return "proto" }
 

@@ -11,11 +11,9 @@ import (
 	"google.golang.org/grpc"
 
 	"zebu/internal/access/limit"
+	"zebu/internal/optional"
 	"zebu/proto"
 )
-
-// limitedNode is a [Node] with limits for the rates of clients.
-type limitedNode interface{ Limits() *limit.Limiter }
 
 // unlimitedMethods begin the names of the calls that are never delayed or refused: those that give
 // something up, and those that operators and probes need.
@@ -26,7 +24,7 @@ var unlimitedMethods = []string{
 
 // limiter returns nil if no rate is limited.
 func (s *Server) limiter() *limit.Limiter {
-	if node, ok := s.Node.(limitedNode); ok && node.Limits().HasRates() {
+	if node, ok := s.Node.(optional.LimitedNode); ok && node.Limits().HasRates() {
 		return node.Limits()
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"zebu/internal/etcd/etcdmetrics"
+	"zebu/internal/optional"
 	"zebu/internal/sys/turns"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -116,7 +117,7 @@ func (s *Server) permit(ctx context.Context, r mvcc.Message) error {
 	}
 	err := s.read(ctx, r, func(*mvcc.Store) error { return nil })
 	// An operator needs the status and the members just when the keys differ.
-	if node, ok := s.Node.(usersReader); ok && errors.Is(err, mvcc.ErrKeysDiffer) {
+	if node, ok := s.Node.(optional.UsersNode); ok && errors.Is(err, mvcc.ErrKeysDiffer) {
 		c, idErr := s.identify(ctx)
 		if idErr != nil {
 			return idErr
@@ -127,9 +128,6 @@ func (s *Server) permit(ctx context.Context, r mvcc.Message) error {
 	}
 	return err
 }
-
-// usersReader is a [Node] that can check permissions while it does not serve its keys.
-type usersReader interface{ ReadUsers(func(*mvcc.Store)) bool }
 
 // readPoint waits until this server has applied everything that was committed before the call.
 func (s *Server) readPoint(ctx context.Context) error {

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"zebu/internal/optional"
 	"zebu/internal/sys/sleep"
-	"zebu/proto"
 	"zebu/quorum"
 )
 
@@ -53,7 +53,7 @@ func (s *clusterServer) hasOneVoter() bool {
 // follower only while it is no member. So it removes the learner and adds it as a voter. If that
 // fails, it adds it as a learner again. It continues if the client disconnects.
 func (s *clusterServer) promoteObserver(m quorum.Member) ([]*pb.Member, error) {
-	versions, ok := s.Membership.(interface{ FollowsSingleVoter(proto.ServerID) bool })
+	versions, ok := s.Membership.(optional.VersionedMembership)
 	if ok && versions.FollowsSingleVoter(m.ID) {
 		return nil, rpctypes.ErrGRPCLearnerNotReady
 	}

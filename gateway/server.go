@@ -25,6 +25,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 
+	"zebu/internal/optional"
 	"zebu/internal/security/audit"
 	"zebu/internal/security/certs"
 	"zebu/internal/security/etcdtls"
@@ -169,7 +170,7 @@ func New(o Options) (*Server, error) {
 		link:    newPipeListener(),
 		unread:  newResponseLimit(o.MaxUnread, o.Log),
 	}
-	if node, ok := o.Node.(turnsNode); ok {
+	if node, ok := o.Node.(optional.TurnsNode); ok {
 		s.turns = node.Turns()
 	}
 	if s.Membership == nil {

@@ -13,16 +13,14 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc"
 
+	"zebu/internal/optional"
 	"zebu/internal/traffic"
 	"zebu/mvcc"
 )
 
-// trafficNode is a [Node] that records the traffic of its clients.
-type trafficNode interface{ Traffic() *traffic.Recorder }
-
 // recorder returns nil if the node records no traffic.
 func (s *Server) recorder() *traffic.Recorder {
-	if node, ok := s.Node.(trafficNode); ok {
+	if node, ok := s.Node.(optional.TrafficNode); ok {
 		return node.Traffic()
 	}
 	return nil

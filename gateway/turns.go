@@ -11,9 +11,6 @@ import (
 	"zebu/mvcc"
 )
 
-// turnsNode is a [Node] whose clients take turns. Its Propose finds the client in the context.
-type turnsNode interface{ Turns() *turns.Scheduler }
-
 // longSelection is the time from which the selection of keys counts as costly.
 const longSelection = time.Millisecond
 

@@ -15,8 +15,6 @@ import (
 	"zebu/zab"
 )
 
-var _ status.LeaderMover = (*Server)(nil)
-
 // TransferLeadership implements [status.LeaderMover].
 func (s *Server) TransferLeadership(
 	ctx context.Context, to proto.ServerID,

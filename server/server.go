@@ -10,11 +10,13 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/access/guard"
+	"zebu/internal/client/roster"
 	"zebu/internal/data/backup"
 	"zebu/internal/data/history"
 	"zebu/internal/data/inuse"
 	"zebu/internal/etcd/peerport"
 	"zebu/internal/incident"
+	"zebu/internal/optional"
 	"zebu/internal/security/audit"
 	"zebu/internal/sys/metrics"
 	"zebu/internal/sys/vfs"
@@ -332,7 +334,15 @@ func (s *Server) NewGuard(etcdPorts []guard.Port) *guard.Guard {
 	})
 }
 
+var _ status.Source = (*Server)(nil)
+
+// The packages admin and status find these abilities by type assertion.
 var (
-	_ status.Source = (*Server)(nil)
-	_ backup.Source = (*Server)(nil)
+	_ backup.Source            = (*Server)(nil)
+	_ optional.GuardSource     = (*Server)(nil)
+	_ optional.IncidentSource  = (*Server)(nil)
+	_ roster.Source            = (*Server)(nil)
+	_ status.ConnectionShedder = (*Server)(nil)
+	_ status.LeaderMover       = (*Server)(nil)
+	_ status.SubjectAuthorizer = (*Server)(nil)
 )

@@ -8,15 +8,9 @@ import (
 	"zebu/internal/client/roster"
 )
 
-// rosterSource is a [Source] that knows the ports of the members.
-type rosterSource interface {
-	Roster() *roster.Roster
-	RosterIsPublic() bool
-}
-
 // Roster returns the members and their ports. It has no members if the source does not know them.
 func (r *Report) Roster() *roster.Roster {
-	s, ok := r.Source.(rosterSource)
+	s, ok := r.Source.(roster.Source)
 	if !ok {
 		return &roster.Roster{}
 	}
@@ -42,7 +36,7 @@ func (r *Report) summaryText() string {
 // addr writes the roster as JSON. If clients need credentials to read the members, the whitelist
 // must allow conf, which shows them too.
 func (r *Report) addr(w *bufio.Writer) {
-	if s, ok := r.Source.(rosterSource); ok && !r.Allows("conf") && !s.RosterIsPublic() {
+	if s, ok := r.Source.(roster.Source); ok && !r.Allows("conf") && !s.RosterIsPublic() {
 		line(w, roster.Word, " is not executed because it is not in the whitelist.")
 		return
 	}

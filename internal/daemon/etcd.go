@@ -21,6 +21,7 @@ import (
 	"zebu/conf"
 	"zebu/etcdfile"
 	"zebu/gateway"
+	"zebu/internal/optional"
 	"zebu/internal/sys/sock"
 	"zebu/internal/tool/preflight"
 	"zebu/mvcc"
@@ -37,6 +38,15 @@ type etcdNode struct {
 }
 
 var _ gateway.Node = (*etcdNode)(nil)
+
+// The gateway finds these abilities by type assertion.
+var (
+	_ gateway.ProgressReporter = (*etcdNode)(nil)
+	_ optional.LimitedNode     = (*etcdNode)(nil)
+	_ optional.TrafficNode     = (*etcdNode)(nil)
+	_ optional.TurnsNode       = (*etcdNode)(nil)
+	_ optional.UsersNode       = (*etcdNode)(nil)
+)
 
 // OpenWatches implements [gateway.Node].
 func (n *etcdNode) OpenWatches() gateway.Watches { return n.Server.OpenWatches() }

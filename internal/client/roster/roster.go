@@ -31,6 +31,13 @@ type Roster struct {
 	Summary string `json:"srvr,omitempty"`
 }
 
+// Source is a server that knows the ports of the members.
+type Source interface {
+	Roster() *Roster
+	// RosterIsPublic reports whether clients can read the members without credentials.
+	RosterIsPublic() bool
+}
+
 // Member is one server of a roster.
 type Member struct {
 	ID       proto.ServerID `json:"id"`

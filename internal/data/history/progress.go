@@ -30,6 +30,8 @@ type reportingView struct {
 	progress func()
 }
 
+var _ mvcc.OutlineView = reportingView{}
+
 // ScanOutlines implements [mvcc.OutlineView].
 func (v reportingView) ScanOutlines(from, to []byte, visit func([]byte, mvcc.Outline) error) error {
 	return mvcc.ScanOutlines(v.View, from, to, func(key []byte, o mvcc.Outline) error {

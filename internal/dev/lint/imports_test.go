@@ -72,7 +72,7 @@ var layers = []string{
 	"auth", "etcdfile", "backend", "storage", "internal/looprules",
 	"internal/traffic", "internal/security", "internal/incident", "internal/client/roster", "status",
 	"internal/client", "transport", "conf", "zktls",
-	"internal/access", "internal/data", "internal/etcd", "sim",
+	"internal/access", "internal/optional", "internal/data", "internal/etcd", "sim",
 	"server", "gateway", "discovery", "admin",
 	"mirror", "cli", "lab", "internal/tool", "internal/daemon", "cmd", "zebutest",
 	"internal/dev", "bench", "interop", "dist",

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"zebu/internal/etcd/peerport"
+	"zebu/internal/optional"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -46,6 +47,8 @@ func (m *Member) attributesOf(id proto.ServerID) attributes {
 	defer m.mu.Unlock()
 	return m.state.Members[id]
 }
+
+var _ optional.VersionedMembership = (*Member)(nil)
 
 // FollowsSingleVoter tells the gateway whether a learner can be promoted to be the second voter in
 // one step.

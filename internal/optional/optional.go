@@ -1,0 +1,55 @@
+// Package optional has the interfaces that gateway and admin find by type assertion. A server has
+// all of these abilities, and the fakes of tests have only those that they need.
+//
+// A type assertion that fails turns a feature off without an error. So each type that is meant to
+// implement one of these interfaces says so in a declaration that the compiler checks.
+package optional
+
+import (
+	"zebu/internal/access/guard"
+	"zebu/internal/access/limit"
+	"zebu/internal/incident"
+	"zebu/internal/sys/turns"
+	"zebu/internal/traffic"
+	"zebu/mvcc"
+	"zebu/proto"
+)
+
+// LimitedNode is a gateway.Node with limits for the rates of clients.
+type LimitedNode interface {
+	Limits() *limit.Limiter
+}
+
+// TurnsNode is a gateway.Node whose clients take turns. Its Propose finds the client in the
+// context.
+type TurnsNode interface {
+	Turns() *turns.Scheduler
+}
+
+// TrafficNode is a gateway.Node that records the traffic of its clients.
+type TrafficNode interface {
+	Traffic() *traffic.Recorder
+}
+
+// UsersNode is a gateway.Node that can check permissions while it does not serve its keys.
+type UsersNode interface {
+	ReadUsers(func(*mvcc.Store)) bool
+}
+
+// VersionedMembership is a gateway.Membership that knows how the version of each member behaves.
+type VersionedMembership interface {
+	// FollowsSingleVoter reports whether a member connects as a follower while it is the learner of
+	// a single voter.
+	FollowsSingleVoter(proto.ServerID) bool
+}
+
+// GuardSource is a status.Source that knows its client ports and ACLs.
+type GuardSource interface {
+	NewGuard(etcdPorts []guard.Port) *guard.Guard
+}
+
+// IncidentSource is a status.Source that records incidents.
+type IncidentSource interface {
+	Incidents() *incident.Journal
+	ID() proto.ServerID
+}
