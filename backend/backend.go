@@ -15,6 +15,7 @@ import (
 	"github.com/dgraph-io/badger/v4/options"
 	"go.uber.org/zap"
 
+	"zebu/backend/internal/badgerfiles"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -76,7 +77,7 @@ type Backend struct {
 	closing      chan struct{}
 	tasks        sync.WaitGroup
 	flushErrors  chan error
-	merges       *mergeGuard
+	merges       *badgerfiles.MergeGuard
 
 	mergeMu    sync.Mutex // held during a merge on demand, or while everything is removed
 	stopMerger func()     // nil unless tables are merged in the background; guarded by mergeMu
@@ -133,7 +134,7 @@ func newBackend(fsys vfs.FS, dir string, log *zap.Logger, memTable int64) *Backe
 		flushErrors:  make(chan error, 1),
 		verifyAtOpen: defaultVerifyAtOpen,
 	}
-	b.merges = &mergeGuard{fail: b.fail, pause: b.pause}
+	b.merges = badgerfiles.NewMergeGuard(b.fail, b.pause)
 	b.intact, b.cancelIntact = context.WithCancelCause(context.Background())
 	return b
 }
@@ -181,14 +182,14 @@ func (b *Backend) open(memTable int64) (err error) {
 
 // openBadger opens a directory that has been prepared.
 func (b *Backend) openBadger(memTable int64) error {
-	logs, err := list(b.dir, "*.mem")
+	logs, err := badgerfiles.Logs(b.dir)
 	if err != nil {
 		return err
 	}
 	o := badgerOptions(b.dir, logger{b.log.Sugar(), b.fail, b.flushErrors, b.merges}, memTable)
 	// With fewer, Open would wait for a table, and that may wait for a merge.
 	o.NumMemtables = max(waitingMemTables, len(logs))
-	mergeGuards.Store(manifestPath(b.dir), b.merges)
+	b.merges.Attach(b.dir)
 	b.db, err = badger.Open(o)
 	if errors.Is(err, badger.ErrEncryptionKeyMismatch) {
 		return fmt.Errorf("%w: %w", mvcc.ErrDamaged, err)
@@ -196,7 +197,7 @@ func (b *Backend) openBadger(memTable int64) error {
 	if err != nil {
 		return err
 	}
-	forbidManifestRewrite(b.db)
+	badgerfiles.ForbidManifestRewrite(b.db)
 	b.setMerging(true)
 	return nil
 }
@@ -211,7 +212,7 @@ func badgerOptions(dir string, log badger.Logger, memTable int64) badger.Options
 		WithNumLevelZeroTablesStall(16).
 		WithBaseTableSize(tableSize).
 		WithBaseLevelSize(2 * tableSize).
-		WithNumCompactors(0). // see startMerger
+		WithNumCompactors(0). // see badgerfiles.StartMerger
 		WithCompression(options.None).
 		WithBlockCacheSize(0).
 		WithIndexCacheSize(0).
@@ -550,8 +551,7 @@ func (b *Backend) Sync() (proto.Zxid, error) {
 	if seq == b.state.seq && version == b.state.version {
 		return applied, nil
 	}
-	// Badger's own Sync omits memtables that wait to be written as tables.
-	if err := syncFiles(b.dir, "*.mem", "*.vlog"); err != nil {
+	if err := badgerfiles.SyncLogs(b.dir); err != nil {
 		b.fail(err)
 	}
 	if err := b.failed(); err != nil { // Badger may have reported an error meanwhile
@@ -566,7 +566,7 @@ func (b *Backend) Sync() (proto.Zxid, error) {
 
 // fail records that a file could not be written or synced. The system may have dropped the data,
 // and may still report success for the next sync. So nothing is written or synced any more. The
-// next Open rewrites the files whose contents are not in tables; see rewrite.
+// next Open rewrites the files whose contents are not in tables; see [badgerfiles.Dir.Repair].
 func (b *Backend) fail(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -593,31 +593,6 @@ func (b *Backend) recordSynced(seq, version uint64) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.synced, b.syncedVersion = max(b.synced, seq), version
-	return nil
-}
-
-// syncFiles syncs the directory and the files that match the patterns. Badger has mapped these
-// files into memory. If a file disappears meanwhile, Badger has written and synced a table with its
-// contents.
-func syncFiles(dir string, patterns ...string) error {
-	for _, pattern := range patterns {
-		paths, err := list(dir, pattern)
-		if err != nil {
-			return err
-		}
-		for _, path := range append(paths, dir) {
-			f, err := os.Open(path)
-			if errors.Is(err, os.ErrNotExist) {
-				continue
-			}
-			if err != nil {
-				return err
-			}
-			if err := errors.Join(f.Sync(), f.Close()); err != nil {
-				return err
-			}
-		}
-	}
 	return nil
 }
 
@@ -685,7 +660,7 @@ func (b *Backend) stop() error {
 
 // unlock releases the directory. No merge may run any more.
 func (b *Backend) unlock() error {
-	mergeGuards.CompareAndDelete(manifestPath(b.dir), b.merges)
+	b.merges.Detach(b.dir)
 	return b.guard.Close()
 }
 

@@ -16,6 +16,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/backend/internal/badgerfiles"
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/wait"
 	"zebu/mvcc"
@@ -450,7 +451,7 @@ func TestSync(t *testing.T) {
 		t.Fatal(got, err)
 	}
 	// Open must notice if anything is missing that Close has made durable.
-	tables, err := list(dir, "*.sst")
+	tables, err := badgerfiles.List(dir, "*.sst")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -462,7 +463,7 @@ func TestSync(t *testing.T) {
 	if _, err := Open(dir, nil); !errors.Is(err, mvcc.ErrDamaged) {
 		t.Errorf("without tables: %v", err)
 	}
-	if err := removeFiles(dir, "MANIFEST"); err != nil {
+	if err := os.Remove(filepath.Join(dir, "MANIFEST")); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Open(dir, nil); !errors.Is(err, mvcc.ErrDamaged) {
@@ -606,7 +607,7 @@ func TestCollect(t *testing.T) {
 		t.Fatal(err)
 	}
 	sum := int64(0)
-	tables, err := list(dir, "*.sst", "*"+valueSuffix, "*"+segmentSuffix)
+	tables, err := badgerfiles.List(dir, "*.sst", "*"+valueSuffix, "*"+segmentSuffix)
 	for _, path := range tables {
 		if info, err := os.Stat(path); err == nil {
 			sum += info.Size()

@@ -6,6 +6,8 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 	"go.uber.org/zap"
+
+	"zebu/backend/internal/badgerfiles"
 )
 
 const (
@@ -117,7 +119,7 @@ func (b *Backend) waitsForMerge() bool {
 		return false
 	}
 	// The current memtable and the one that is becoming a table are not in the queue.
-	logs, err := list(b.dir, "*.mem")
+	logs, err := badgerfiles.Logs(b.dir)
 	return err != nil || len(logs)-2 >= o.NumMemtables
 }
 
@@ -125,7 +127,7 @@ func (b *Backend) waitsForMerge() bool {
 func (b *Backend) setMerging(on bool) {
 	switch running := b.stopMerger != nil; {
 	case on && !running:
-		b.stopMerger = startMerger(b.db)
+		b.stopMerger = badgerfiles.StartMerger(b.db)
 	case !on && running:
 		b.stopMerger()
 		b.stopMerger = nil

@@ -1,6 +1,8 @@
 // Package backend serves the etcd API: it stores the records of the key space (package mvcc) in
 // Badger. This package is a part of the zebu server, and is not meant for other modules.
 //
+// All that depends on Badger's private formats and names is in [badgerfiles].
+//
 // # What survives a crash
 //
 // Commit waits for the disk only for values that are in files beside Badger. The ZAB log already

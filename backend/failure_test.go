@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/backend/internal/badgerfiles"
 )
 
 // TestFailedSyncIsFinal makes a sync fail. The next sync would succeed although the data is not on
@@ -51,7 +53,7 @@ func TestOpenRewritesFiles(t *testing.T) {
 	if err := b.Close(); err != nil {
 		t.Error(err)
 	}
-	left, err := list(dir, "*.mem", "MANIFEST")
+	left, err := badgerfiles.List(dir, "*.mem", "MANIFEST")
 	if err != nil || len(left) < 2 {
 		t.Fatal(left, err)
 	}

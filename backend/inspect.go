@@ -5,13 +5,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 
-	"github.com/dgraph-io/badger/v4/table"
-	"github.com/dgraph-io/badger/v4/y"
-
+	"zebu/backend/internal/badgerfiles"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -48,20 +44,13 @@ func readContents(dir string) (Contents, error) {
 	if err != nil || s.clearPending {
 		return Contents{Empty: true}, err
 	}
-	f, err := inspect(dir, s, found)
+	files, err := inspect(dir, s, found)
 	if err != nil {
 		return Contents{}, err
 	}
 	rs := &records{others: map[string]record{}}
-	for id := range f.tables {
-		if err := rs.readTable(dir, id); err != nil {
-			return Contents{}, err
-		}
-	}
-	for _, l := range f.walk.needed {
-		if err := rs.readLog(l); err != nil {
-			return Contents{}, err
-		}
+	if err := files.Entries(rs.add); err != nil {
+		return Contents{}, err
 	}
 	c, meta, err := rs.contents(newValueFiles(vfs.OS, dir))
 	if err != nil || meta == (mvcc.Meta{}) {
@@ -96,70 +85,20 @@ type record struct {
 	expiry  uint64
 }
 
-// deletion is the bit in the meta of Badger's entries that marks a deletion.
-const deletion = 1 << 0
-
-// add adds an entry of Badger, whose key ends with its version.
-func (rs *records) add(versioned []byte, v y.ValueStruct) (err error) {
-	key, version, deleted := y.ParseKey(versioned), versionOf(versioned), v.Meta&deletion != 0
-	if id, isValue := parseChangeID(key); isValue && isChangeRecord(key) {
-		c := changeEntry{id: id, version: version, deleted: deleted}
-		if v.UserMeta == extentMeta {
-			c.extent, err = decodeExtent(v.Value)
+// add adds an entry of Badger.
+func (rs *records) add(e badgerfiles.Entry) (err error) {
+	if id, isValue := parseChangeID(e.Key); isValue && isChangeRecord(e.Key) {
+		c := changeEntry{id: id, version: e.Version, deleted: e.Deleted}
+		if e.UserMeta == extentMeta {
+			c.extent, err = decodeExtent(e.Value)
 		}
 		rs.changes = append(rs.changes, c)
 		return err
 	}
-	if !bytes.HasPrefix(key, []byte("!badger!")) && version >= rs.others[string(key)].version {
-		rs.others[string(key)] = record{version, deleted, bytes.Clone(v.Value), v.ExpiresAt}
+	if e.Version >= rs.others[string(e.Key)].version {
+		rs.others[string(e.Key)] = record{e.Version, e.Deleted, bytes.Clone(e.Value), e.ExpiresAt}
 	}
 	return nil
-}
-
-// readTable reads a table whose checksums have been verified.
-func (rs *records) readTable(dir string, id uint64) error {
-	data, err := os.ReadFile(tablePath(dir, id))
-	if err != nil {
-		return err
-	}
-	t, err := table.OpenInMemoryTable(data, id, &table.Options{})
-	if err != nil {
-		return fmt.Errorf("%w: table %s: %w", mvcc.ErrDamaged, tablePath(dir, id), err)
-	}
-	it := t.NewIterator(table.NOCACHE)
-	for it.Rewind(); it.Valid(); it.Next() {
-		if err := rs.add(it.Key(), it.Value()); err != nil {
-			return errors.Join(err, it.Close())
-		}
-	}
-	return it.Close()
-}
-
-// readLog reads the complete writes in the log of a memtable.
-func (rs *records) readLog(l neededLog) error {
-	f, err := os.Open(l.path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	r := newLogReader(io.NewSectionReader(f, logHead, l.end-logHead), l.end)
-	for {
-		meta, key, value, err := r.next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", l.path, err)
-		}
-		if meta&txnEntry == 0 {
-			continue
-		}
-		entry := y.ValueStruct{Meta: meta, UserMeta: r.userMeta(), Value: value}
-		entry.ExpiresAt = r.expiry
-		if err := rs.add(key, entry); err != nil {
-			return err
-		}
-	}
 }
 
 // contents verifies the files of large values, and finds the state in the mark of the last batch.

@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/backend/internal/badgerfiles"
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -63,7 +64,7 @@ func TestInspectVerifiesValueFiles(t *testing.T) {
 	compactAll(t, b, s)
 	mustClose(t, b)
 	requireSameAsOpen(t, dir) // the file of the first value is gone
-	files, err := list(dir, "*"+valueSuffix)
+	files, err := badgerfiles.List(dir, "*"+valueSuffix)
 	if err != nil || len(files) != 1 {
 		t.Fatal(files, err)
 	}

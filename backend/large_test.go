@@ -14,6 +14,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/backend/internal/badgerfiles"
 	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
@@ -49,7 +50,7 @@ func compactAll(t *testing.T, b *Backend, s *mvcc.Store) {
 
 func listValueFiles(t *testing.T, dir string) []string {
 	t.Helper()
-	paths, err := list(dir, "*"+valueSuffix)
+	paths, err := badgerfiles.List(dir, "*"+valueSuffix)
 	if err != nil {
 		t.Fatal(err)
 	}

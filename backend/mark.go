@@ -10,6 +10,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 
+	"zebu/backend/internal/badgerfiles"
 	"zebu/mvcc"
 )
 
@@ -84,7 +85,7 @@ func (b *Backend) mark(seq uint64, batch *mvcc.Batch) (this mark, value []byte, 
 
 // lastMark returns the mark of the last batch.
 func lastMark(txn *badger.Txn) (last mark, value markValue, found bool, err error) {
-	it, err := newIterator(txn, badger.IteratorOptions{Reverse: true})
+	it, err := badgerfiles.NewIterator(txn, badger.IteratorOptions{Reverse: true})
 	if err != nil {
 		return last, value, false, err
 	}

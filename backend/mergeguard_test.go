@@ -10,6 +10,7 @@ import (
 	badgerpb "github.com/dgraph-io/badger/v4/pb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/backend/internal/badgerfiles"
 	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 )
@@ -50,7 +51,7 @@ func blockTable(t *testing.T, b *Backend, n uint64) {
 	for _, table := range b.db.Tables() {
 		last = max(last, table.ID)
 	}
-	if err := os.WriteFile(tablePath(b.dir, last+n), nil, 0o600); err != nil {
+	if err := os.WriteFile(badgerfiles.TablePath(b.dir, last+n), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -90,7 +91,7 @@ func TestFailedMerge(t *testing.T) {
 // requireNoMergeLeft waits until the guard has seen the end of all merges.
 func requireNoMergeLeft(t *testing.T, b *Backend) {
 	t.Helper()
-	wait.Until(t, "the end of all merges", func() bool { return b.merges.built.Load() == 0 })
+	wait.Until(t, "the end of all merges", func() bool { return b.merges.Built() == 0 })
 }
 
 // TestFailedMergeOnDemand lets the merge of a defragmentation fail.
@@ -113,12 +114,12 @@ func TestCrashBeforeMergeIsVerified(t *testing.T) {
 	b, _, allow := storeBeforeMerge(t, 30)
 	defer mustClose(t, b)
 	defer allow()
-	var merge manifestRecord
+	var merge badgerfiles.ManifestRecord
 	for _, table := range b.db.Tables() {
 		change := &badgerpb.ManifestChange{Id: table.ID, Op: badgerpb.ManifestChange_DELETE}
 		merge = append(merge, change)
 	}
-	record, err := merge.encode()
+	record, err := merge.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,7 +135,7 @@ func TestIncompleteWriteToManifest(t *testing.T) {
 	t.Parallel()
 	b, s, allow := storeBeforeMerge(t, 1)
 	allow()
-	if _, err := b.merges.file.WriteString("\x00\x00\x00\x06\x12"); err != nil {
+	if _, err := b.merges.Manifest().WriteString("\x00\x00\x00\x06\x12"); err != nil {
 		t.Fatal(err)
 	}
 	do(t, s, &pb.PutRequest{Key: []byte("later")})
@@ -154,7 +155,8 @@ func TestDeletionsDuringFailedMerge(t *testing.T) {
 	mustFlush(t, b)
 	want, dir := fingerprint(t, b), copyOpenDir(t, b.dir)
 	for _, table := range b.db.Tables() { // Badger does that only with tables of some age
-		if err := os.Chtimes(tablePath(dir, table.ID), time.Time{}, time.Unix(1, 0)); err != nil {
+		path := badgerfiles.TablePath(dir, table.ID)
+		if err := os.Chtimes(path, time.Time{}, time.Unix(1, 0)); err != nil {
 			t.Fatal(err)
 		}
 	}

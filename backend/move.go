@@ -11,6 +11,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 	"go.uber.org/zap"
 
+	"zebu/backend/internal/badgerfiles"
 	"zebu/mvcc"
 )
 
@@ -231,7 +232,7 @@ var errNoSpaceForValues = errors.New("no space to move values")
 // eachRecord calls visit with the changes and marks from the key start on, while it returns true
 // and no error.
 func eachRecord(txn *badger.Txn, start []byte, visit func(*badger.Item) (bool, error)) error {
-	it, err := newIterator(txn, badger.IteratorOptions{})
+	it, err := badgerfiles.NewIterator(txn, badger.IteratorOptions{})
 	if err != nil {
 		return err
 	}

@@ -6,13 +6,14 @@ import (
 	"os"
 	"testing"
 
+	"zebu/backend/internal/badgerfiles"
 	"zebu/mvcc"
 )
 
 // blockMemTable takes the name of the n-th memtable from now, so that Badger cannot create it.
 func blockMemTable(t *testing.T, b *Backend, n int) {
 	t.Helper()
-	if err := os.Symlink("missing/log", logPath(b.dir, b.logID+n)); err != nil {
+	if err := os.Symlink("missing/log", badgerfiles.LogPath(b.dir, b.logID+n)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -37,8 +38,8 @@ func TestReadsWithoutMemTable(t *testing.T) {
 		"scan":   v.Scan([]byte("a"), []byte("b"), nil),
 		"verify": b.verify(0, 0),
 	} {
-		if !errors.Is(err, errNoMemTable) {
-			t.Errorf("%s: got %v, want %v", name, err, errNoMemTable)
+		if !errors.Is(err, badgerfiles.ErrNoMemTable) {
+			t.Errorf("%s: got %v, want %v", name, err, badgerfiles.ErrNoMemTable)
 		}
 	}
 }

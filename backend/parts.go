@@ -7,6 +7,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 
+	"zebu/backend/internal/badgerfiles"
 	"zebu/mvcc"
 )
 
@@ -51,7 +52,7 @@ func partSeq(key []byte) (seq uint64, ok bool) {
 func (l large) readParts(txn *badger.Txn) ([]byte, error) {
 	value := make([]byte, 0, l.size)
 	for i := range l.parts() {
-		item, err := getItem(txn, l.partKey(i))
+		item, err := badgerfiles.GetItem(txn, l.partKey(i))
 		if errors.Is(err, badger.ErrKeyNotFound) {
 			return nil, fmt.Errorf("%w: part %d of a large value of batch %d is missing",
 				mvcc.ErrDamaged, i, l.seq)

@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"testing"
 
+	"zebu/backend/internal/badgerfiles"
 	"zebu/internal/dev/level"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -204,16 +205,11 @@ func withSyncedLogs(t *testing.T, old, now files) files {
 	}
 	old = maps.Clone(old)
 	for name, data := range now {
-		if filepath.Ext(name) != ".mem" || len(data) < logHead {
+		if filepath.Ext(name) != ".mem" {
 			continue
 		}
-		r := newLogReader(bytes.NewReader(data[logHead:]), int64(len(data)))
-		for {
-			_, key, _, err := r.next()
-			if err != nil || versionOf(key) > s.version {
-				break
-			}
-			old[name] = data[:r.at]
+		if end := badgerfiles.LogEnd(data, s.version); end > 0 {
+			old[name] = data[:end]
 		}
 	}
 	return old
@@ -223,11 +219,11 @@ func isSegment(name string) bool { return strings.HasSuffix(name, segmentSuffix)
 
 func isValueFile(name string) bool { return strings.HasSuffix(name, valueSuffix) }
 
-func manifestOf(t *testing.T, f files) tableSet {
+func manifestOf(t *testing.T, f files) badgerfiles.TableSet {
 	t.Helper()
 	dir := t.TempDir()
 	files{"MANIFEST": f["MANIFEST"]}.write(t, dir)
-	tables, _, err := readManifest(dir)
+	tables, _, err := badgerfiles.ReadManifest(dir)
 	if err != nil {
 		t.Fatal(err)
 	}

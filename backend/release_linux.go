@@ -9,6 +9,8 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 	"golang.org/x/sys/unix"
+
+	"zebu/backend/internal/badgerfiles"
 )
 
 // Release returns the memory of tables that have been read or written to the system. Badger maps
@@ -22,7 +24,7 @@ func (b *Backend) Release() error {
 	before := b.tables()
 	txn := b.db.NewTransaction(false)
 	defer txn.Discard()
-	it, err := newIterator(txn, badger.IteratorOptions{})
+	it, err := badgerfiles.NewIterator(txn, badger.IteratorOptions{})
 	if err != nil {
 		return err
 	}
@@ -61,7 +63,7 @@ func (b *Backend) Release() error {
 func (b *Backend) tables() map[string]bool {
 	names := map[string]bool{}
 	for _, t := range b.db.Tables() {
-		names[tablePath(b.abs, t.ID)] = true
+		names[badgerfiles.TablePath(b.abs, t.ID)] = true
 	}
 	return names
 }

@@ -18,6 +18,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/backend/internal/badgerfiles"
 	"zebu/internal/dev/wait"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
@@ -37,7 +38,7 @@ func useNoSegments(b *Backend) { setSegments(b, math.MaxInt, 1) }
 
 func listSegments(t *testing.T, dir string) []string {
 	t.Helper()
-	paths, err := list(dir, "*"+segmentSuffix)
+	paths, err := badgerfiles.List(dir, "*"+segmentSuffix)
 	if err != nil {
 		t.Fatal(err)
 	}

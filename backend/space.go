@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"zebu/backend/internal/badgerfiles"
 	"zebu/internal/sys/vfs"
 )
 
@@ -94,7 +95,7 @@ func (b *Backend) allocateLog() error {
 		if err != nil || id == b.logID {
 			return err
 		}
-		if err := b.allocate(logPath(b.dir, id)); err != nil {
+		if err := b.allocate(badgerfiles.LogPath(b.dir, id)); err != nil {
 			return fmt.Errorf("allocate the log of a memtable: %w", err)
 		}
 		b.logID = id
@@ -104,19 +105,18 @@ func (b *Backend) allocateLog() error {
 // newerLog returns the number of the log that follows the last allocated one. If there is none, it
 // returns that of the last allocated one.
 func (b *Backend) newerLog() (id int, err error) {
-	if _, err := os.Lstat(logPath(b.dir, b.logID+1)); err == nil {
+	if _, err := os.Lstat(badgerfiles.LogPath(b.dir, b.logID+1)); err == nil {
 		return b.logID + 1, nil
 	}
-	if _, err := os.Lstat(logPath(b.dir, b.logID)); err == nil {
+	if _, err := os.Lstat(badgerfiles.LogPath(b.dir, b.logID)); err == nil {
 		return b.logID, nil
 	}
 	// The last batch was larger than a memtable, or the directory has just been opened.
-	paths, err := list(b.dir, "*.mem")
+	paths, err := badgerfiles.Logs(b.dir)
 	if err != nil || len(paths) == 0 {
 		return b.logID, err
 	}
-	_, err = fmt.Sscanf(filepath.Base(paths[len(paths)-1]), "%d", &id)
-	return id, err
+	return badgerfiles.LogID(paths[len(paths)-1])
 }
 
 // allocate allocates as much of a log as Badger writes. A memtable is full when its log has reached
@@ -137,4 +137,15 @@ func (b *Backend) allocate(path string) error {
 	return errors.Join(err, f.Close())
 }
 
-func logPath(dir string, id int) string { return filepath.Join(dir, fmt.Sprintf("%05d.mem", id)) }
+// freeBytes returns how many bytes are free for a directory, which need not exist yet, or -1 if
+// that is unknown.
+func freeBytes(dir string) int64 {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return -1
+	}
+	for vfs.FreeBytes(dir) < 0 && filepath.Dir(dir) != dir {
+		dir = filepath.Dir(dir)
+	}
+	return vfs.FreeBytes(dir)
+}

@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/backend/internal/badgerfiles"
 	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
@@ -138,14 +139,14 @@ func TestLogsAreAllocated(t *testing.T) {
 		commitAll(t, b, s)
 		do(t, s, &pb.PutRequest{Key: []byte("k")})
 		commitAll(t, b, s)
-		paths, err := list(b.dir, "*.mem")
+		paths, err := badgerfiles.Logs(b.dir)
 		if err != nil || len(paths) == 0 {
 			t.Fatal(paths, err)
 		}
 		newest := paths[len(paths)-1]
-		if logPath(b.dir, b.logID) != newest {
+		if badgerfiles.LogPath(b.dir, b.logID) != newest {
 			// The last batch may have started another one.
-			if err := b.allocateLog(); err != nil || logPath(b.dir, b.logID) != newest {
+			if err := b.allocateLog(); err != nil || badgerfiles.LogPath(b.dir, b.logID) != newest {
 				t.Fatalf("log %d is allocated, and the newest is %s: %v", b.logID, filepath.Base(newest), err)
 			}
 		}

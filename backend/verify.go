@@ -11,6 +11,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 	"go.uber.org/zap"
 
+	"zebu/backend/internal/badgerfiles"
 	"zebu/internal/sys/vfs"
 )
 
@@ -47,7 +48,8 @@ func (b *Backend) verifyOrDefer() (deferred bool, err error) {
 
 // runVerify is the goroutine that verifies the segments that Open has found.
 func (b *Backend) runVerify(last uint32) {
-	if err := b.verify(last, verifyPause); err != nil && !errors.Is(err, errNoMemTable) {
+	err := b.verify(last, verifyPause)
+	if err != nil && !errors.Is(err, badgerfiles.ErrNoMemTable) {
 		b.reportDamage(err)
 	}
 }

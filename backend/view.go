@@ -11,6 +11,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 	"go.uber.org/zap"
 
+	"zebu/backend/internal/badgerfiles"
 	"zebu/mvcc"
 )
 
@@ -114,7 +115,7 @@ func (v *view) GetMany(keys [][]byte, use func(int, []byte) error) error {
 
 // find returns Badger's record of a key, or nil if there is none.
 func (v *view) find(key []byte) (*badger.Item, error) {
-	item, err := getItem(v.txn, key)
+	item, err := badgerfiles.GetItem(v.txn, key)
 	if errors.Is(err, badger.ErrKeyNotFound) {
 		return nil, nil
 	}
@@ -191,7 +192,7 @@ func (v *view) Scan(from, to []byte, visit func(key, value []byte) error) error 
 
 // scan calls visit with Badger's records of mvcc's keys, and a reader for their values.
 func (v *view) scan(from, to []byte, visit func(*badger.Item, *segmentReader) error) error {
-	it, err := newIterator(v.txn, badger.IteratorOptions{PrefetchValues: false})
+	it, err := badgerfiles.NewIterator(v.txn, badger.IteratorOptions{PrefetchValues: false})
 	if err != nil {
 		return err
 	}
@@ -226,7 +227,7 @@ type logger struct {
 	log         *zap.SugaredLogger
 	fail        func(error)  // called when Badger could not write or sync a file
 	flushErrors chan<- error // see [Backend.FlushErrors]
-	merges      *mergeGuard
+	merges      *badgerfiles.MergeGuard
 }
 
 // Errorf implements [badger.Logger].
@@ -238,7 +239,7 @@ func (l logger) Errorf(format string, args ...any) {
 // Warningf implements [badger.Logger].
 func (l logger) Warningf(format string, args ...any) {
 	l.check(format, args)
-	isStep := l.merges.observe(format, args)
+	isStep := l.merges.Observe(format, args)
 	if !isStep {
 		l.log.Warnf("badger: "+format, args...)
 	}
@@ -250,7 +251,7 @@ func (l logger) Infof(format string, args ...any) { l.log.Debugf("badger: "+form
 // Debugf implements [badger.Logger].
 func (l logger) Debugf(format string, args ...any) {
 	l.log.Debugf("badger: "+format, args...)
-	l.merges.observe(format, args)
+	l.merges.Observe(format, args)
 }
 
 // check looks for input and output errors and for failed flushes. Badger retries after such an
@@ -261,9 +262,9 @@ func (l logger) check(format string, args []any) {
 	if strings.Contains(text, syscall.EIO.Error()) {
 		l.fail(errors.New(text))
 	}
-	if strings.HasPrefix(text, "error flushing memtable") {
+	if err := badgerfiles.FlushError(text); err != nil {
 		select {
-		case l.flushErrors <- errors.New(strings.TrimSuffix(text, ", retrying")):
+		case l.flushErrors <- err:
 		default: // nobody has received the previous error
 		}
 	}

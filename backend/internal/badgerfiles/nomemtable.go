@@ -1,4 +1,4 @@
-package backend
+package badgerfiles
 
 import (
 	"errors"
@@ -9,11 +9,12 @@ import (
 // If Badger cannot create a memtable, the write fails, and each read panics from then on. Reads
 // that can run during a write use the functions of this file, which return an error instead.
 
-var errNoMemTable = errors.New("the etcd storage could not create a file " +
+// ErrNoMemTable is the error of a read while Badger has no memtable.
+var ErrNoMemTable = errors.New("the etcd storage could not create a file " +
 	"(check the disk, its free inodes, and the limit of open files)")
 
-// getItem is txn.Get.
-func getItem(txn *badger.Txn, key []byte) (item *badger.Item, err error) {
+// GetItem is txn.Get.
+func GetItem(txn *badger.Txn, key []byte) (item *badger.Item, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = errorOfPanic(txn, p)
@@ -22,8 +23,8 @@ func getItem(txn *badger.Txn, key []byte) (item *badger.Item, err error) {
 	return txn.Get(key)
 }
 
-// newIterator is txn.NewIterator.
-func newIterator(txn *badger.Txn, o badger.IteratorOptions) (it *badger.Iterator, err error) {
+// NewIterator is txn.NewIterator.
+func NewIterator(txn *badger.Txn, o badger.IteratorOptions) (it *badger.Iterator, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = errorOfPanic(txn, p)
@@ -33,10 +34,10 @@ func newIterator(txn *badger.Txn, o badger.IteratorOptions) (it *badger.Iterator
 	return txn.NewIterator(o), nil
 }
 
-// errorOfPanic returns errNoMemTable, or continues a panic that has another cause.
+// errorOfPanic returns ErrNoMemTable, or continues a panic that has another cause.
 func errorOfPanic(txn *badger.Txn, p any) error {
 	if hasMemTable(txn) {
 		panic(p)
 	}
-	return errNoMemTable
+	return ErrNoMemTable
 }

@@ -1,4 +1,4 @@
-package backend
+package badgerfiles
 
 import (
 	"bytes"
@@ -8,7 +8,6 @@ import (
 	"hash/crc32"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/dgraph-io/badger/v4"
@@ -29,17 +28,15 @@ const (
 	manifestRecordHead = 8
 )
 
-func manifestPath(dir string) string { return filepath.Join(dir, badger.ManifestFilename) }
+// TableSet has a change of MANIFEST for each of some tables, by their ids.
+type TableSet map[uint64]*pb.ManifestChange
 
-// tableSet has a change of MANIFEST for each of some tables, by their ids.
-type tableSet map[uint64]*pb.ManifestChange
-
-// manifestRecord is one record of MANIFEST. A flush creates a table. A merge also deletes some.
-type manifestRecord []*pb.ManifestChange
+// ManifestRecord is one record of MANIFEST. A flush creates a table. A merge also deletes some.
+type ManifestRecord []*pb.ManifestChange
 
 // tables returns the tables that the record creates, or those that it deletes.
-func (r manifestRecord) tables(op pb.ManifestChange_Operation) tableSet {
-	tables := tableSet{}
+func (r ManifestRecord) tables(op pb.ManifestChange_Operation) TableSet {
+	tables := TableSet{}
 	for _, c := range r {
 		if c.GetOp() == op {
 			tables[c.GetId()] = c
@@ -48,7 +45,8 @@ func (r manifestRecord) tables(op pb.ManifestChange_Operation) tableSet {
 	return tables
 }
 
-func (r manifestRecord) encode() ([]byte, error) {
+// Encode returns the record as it stands in the file.
+func (r ManifestRecord) Encode() ([]byte, error) {
 	body, err := proto.Marshal(&pb.ManifestChangeSet{Changes: r})
 	b := binary.BigEndian.AppendUint32(nil, uint32(len(body)))
 	b = binary.BigEndian.AppendUint32(b, crc32.Checksum(body, castagnoli))
@@ -56,7 +54,7 @@ func (r manifestRecord) encode() ([]byte, error) {
 }
 
 // cutManifestRecord splits off the first record of b, if it is complete.
-func cutManifestRecord(b []byte) (r manifestRecord, rest []byte, ok bool) {
+func cutManifestRecord(b []byte) (r ManifestRecord, rest []byte, ok bool) {
 	if len(b) < manifestRecordHead {
 		return nil, b, false
 	}
@@ -75,9 +73,9 @@ func cutManifestRecord(b []byte) (r manifestRecord, rest []byte, ok bool) {
 	return set.GetChanges(), b[end:], true
 }
 
-// readManifest returns the current tables. interrupted reports that it has ignored the end of the
+// ReadManifest returns the current tables. interrupted reports that it has ignored the end of the
 // file: an incomplete record, or a merge that was not verified.
-func readManifest(dir string) (tables tableSet, interrupted bool, err error) {
+func ReadManifest(dir string) (tables TableSet, interrupted bool, err error) {
 	b, err := os.ReadFile(manifestPath(dir))
 	if err != nil {
 		return nil, false, err
@@ -86,9 +84,9 @@ func readManifest(dir string) (tables tableSet, interrupted bool, err error) {
 	if !ok {
 		return nil, false, fmt.Errorf("%w: file %s", mvcc.ErrDamaged, badger.ManifestFilename)
 	}
-	tables = tableSet{}
+	tables = TableSet{}
 	for {
-		var r manifestRecord
+		var r ManifestRecord
 		r, rest, ok = cutManifestRecord(rest)
 		if !ok {
 			return tables, len(rest) > 0, nil
@@ -110,7 +108,7 @@ func readManifest(dir string) (tables tableSet, interrupted bool, err error) {
 
 // canUndoMerge reports whether a record is that of a merge whose old tables are all intact. They
 // are gone if an older version of zebu has written the record.
-func canUndoMerge(dir string, r manifestRecord) (bool, error) {
+func canUndoMerge(dir string, r ManifestRecord) (bool, error) {
 	old := r.tables(pb.ManifestChange_DELETE)
 	_, err := checkTables(dir, old)
 	if errors.Is(err, mvcc.ErrDamaged) {
@@ -120,8 +118,8 @@ func canUndoMerge(dir string, r manifestRecord) (bool, error) {
 }
 
 // writeManifest replaces MANIFEST by a new file that lists the given tables.
-func writeManifest(dir string, tables tableSet) error {
-	record, err := manifestRecord(slices.Collect(maps.Values(tables))).encode()
+func writeManifest(dir string, tables TableSet) error {
+	record, err := ManifestRecord(slices.Collect(maps.Values(tables))).Encode()
 	if err != nil {
 		return err
 	}

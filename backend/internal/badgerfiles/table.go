@@ -1,4 +1,4 @@
-package backend
+package badgerfiles
 
 import (
 	"bytes"
@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"os"
-	"path/filepath"
 
 	"github.com/dgraph-io/badger/v4/fb"
 	"github.com/dgraph-io/badger/v4/pb"
@@ -69,10 +68,10 @@ func sumOf(b, sum []byte) bool {
 }
 
 // checkTables checks all tables, and returns the highest version in them.
-func checkTables(dir string, tables tableSet) (version uint64, err error) {
+func checkTables(dir string, tables TableSet) (version uint64, err error) {
 	var buf bytes.Buffer
 	for id := range tables {
-		f, err := os.Open(tablePath(dir, id))
+		f, err := os.Open(TablePath(dir, id))
 		if errors.Is(err, os.ErrNotExist) {
 			err = fmt.Errorf("%w: %w", mvcc.ErrDamaged, err)
 		}
@@ -91,8 +90,4 @@ func checkTables(dir string, tables tableSet) (version uint64, err error) {
 		version = max(version, v)
 	}
 	return version, nil
-}
-
-func tablePath(dir string, id uint64) string {
-	return filepath.Join(dir, fmt.Sprintf("%06d.sst", id))
 }

@@ -1,4 +1,4 @@
-package backend
+package badgerfiles
 
 import (
 	"errors"
@@ -16,11 +16,11 @@ import (
 // mergeRetry is the pause after a merge that has failed. Badger would repeat it after 50 ms.
 const mergeRetry = time.Second
 
-// mergeGuard makes a merge of Badger fail if it has not created all its tables; see "Failed merges"
-// in the documentation of the package. badgerhooks.go connects it to Badger.
-type mergeGuard struct {
-	fail  func(error)              // [Backend.fail]
-	pause func(time.Duration) bool // [Backend.pause]
+// MergeGuard makes a merge of Badger fail if it has not created all its tables; see "Failed merges"
+// in the documentation of package backend. hooks.go connects it to Badger.
+type MergeGuard struct {
+	fail  func(error)
+	pause func(time.Duration) bool
 
 	built atomic.Int64 // tables that the running merge has built in memory
 
@@ -29,9 +29,25 @@ type mergeGuard struct {
 	accepted int64    // length of its verified records
 }
 
+// NewMergeGuard returns a guard that calls fail when MANIFEST cannot be relied on any more. It
+// calls pause to wait before a failed merge is repeated.
+func NewMergeGuard(fail func(error), pause func(time.Duration) bool) *MergeGuard {
+	return &MergeGuard{fail: fail, pause: pause}
+}
+
+// Built returns how many tables the running merge has built in memory. It is for tests.
+func (g *MergeGuard) Built() int64 { return g.built.Load() }
+
+// Manifest returns Badger's own handle of MANIFEST, once Badger has synced it. It is for tests.
+func (g *MergeGuard) Manifest() *os.File {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.file
+}
+
 // syncManifest verifies and syncs the record that Badger has just appended. After an error, Badger
 // keeps the old tables and deletes the new ones. So the record is then removed again.
-func (g *mergeGuard) syncManifest(f *os.File) error {
+func (g *MergeGuard) syncManifest(f *os.File) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if f != g.file {
@@ -59,7 +75,7 @@ func (g *mergeGuard) syncManifest(f *os.File) error {
 }
 
 // accept verifies the last record, and makes it durable.
-func (g *mergeGuard) accept(r manifestRecord) error {
+func (g *MergeGuard) accept(r ManifestRecord) error {
 	if len(r.tables(pb.ManifestChange_DELETE)) > 0 {
 		created, built := len(r.tables(pb.ManifestChange_CREATE)), int(g.built.Load())
 		if created != built {
@@ -83,7 +99,7 @@ func (g *mergeGuard) accept(r manifestRecord) error {
 }
 
 // reject removes everything after the verified records. It returns the error for Badger.
-func (g *mergeGuard) reject(reason error) error {
+func (g *MergeGuard) reject(reason error) error {
 	_, err := g.file.Seek(g.accepted, io.SeekStart)
 	err = errors.Join(err, g.file.Truncate(g.accepted), g.file.Sync())
 	if err != nil {
@@ -94,7 +110,7 @@ func (g *mergeGuard) reject(reason error) error {
 
 // freeze ends all writes to MANIFEST, so that the next Open finds an unverified merge at its end.
 // It returns the error for Badger.
-func (g *mergeGuard) freeze(reason error) error {
+func (g *MergeGuard) freeze(reason error) error {
 	g.fail(reason)
 	return errors.Join(reason, g.file.Close())
 }

@@ -1,6 +1,7 @@
-package backend
+package badgerfiles
 
 import (
+	"errors"
 	"math"
 	"os"
 	"reflect"
@@ -14,16 +15,16 @@ import (
 )
 
 // Badger's API cannot pause, observe or reject merges, or tell that the memtable is missing. This
-// file has all that this package uses instead: a method, a variable, some fields, and messages of
-// the log. If a new version of Badger changes them, the program does not link, or TestFailedMerge
+// file has all that zebu uses instead: a method, a variable, some fields, and messages of the log.
+// If a new version of Badger changes them, the program does not link, or backend's TestFailedMerge
 // or TestReadsWithoutMemTable fails.
 
-// startMerger starts a goroutine that merges tables. stop waits for a merge that has begun.
+// StartMerger starts a goroutine that merges tables. stop waits for a merge that has begun.
 //
-// Badger would start at least two, and a [mergeGuard] could not tell their merges apart. The one
+// Badger would start at least two, and a [MergeGuard] could not tell their merges apart. The one
 // with the number 0 also merges within level 0. It then drops deletions whose records are in the
 // tables that the other one is merging, so these records come back.
-func startMerger(db *badger.DB) (stop func()) {
+func StartMerger(db *badger.DB) (stop func()) {
 	closer := z.NewCloser(1)
 	go runCompactor(reflect.ValueOf(db).Elem().FieldByName("lc").UnsafePointer(), 1, closer)
 	return closer.SignalAndWait
@@ -37,21 +38,28 @@ func runCompactor(levels unsafe.Pointer, number int, closer *z.Closer)
 //go:linkname syncManifest github.com/dgraph-io/badger/v4.syncFunc
 var syncManifest func(*os.File) error
 
-// mergeGuards has the [mergeGuard] of each open directory, by the path of its MANIFEST.
+// mergeGuards has the [MergeGuard] of each open directory, by the path of its MANIFEST.
 var mergeGuards sync.Map
 
 func init() {
 	syncManifest = func(f *os.File) error {
 		if g, ok := mergeGuards.Load(f.Name()); ok {
-			return g.(*mergeGuard).syncManifest(f)
+			return g.(*MergeGuard).syncManifest(f)
 		}
 		return f.Sync()
 	}
 }
 
-// forbidManifestRewrite makes Badger only append to MANIFEST. After 10,000 deletions it would
-// replace the file from its memory, which includes rejected merges. Open shortens the file instead.
-func forbidManifestRewrite(db *badger.DB) {
+// Attach makes the guard verify the merges of the database that is opened in dir.
+func (g *MergeGuard) Attach(dir string) { mergeGuards.Store(manifestPath(dir), g) }
+
+// Detach undoes [MergeGuard.Attach]. No merge may run any more.
+func (g *MergeGuard) Detach(dir string) { mergeGuards.CompareAndDelete(manifestPath(dir), g) }
+
+// ForbidManifestRewrite makes Badger only append to MANIFEST. After 10,000 deletions it would
+// replace the file from its memory, which includes rejected merges. [Dir.Repair] shortens the file
+// instead.
+func ForbidManifestRewrite(db *badger.DB) {
 	manifest := reflect.ValueOf(db).Elem().FieldByName("manifest").Elem()
 	lock := privateField[sync.Mutex](manifest, "appendLock")
 	lock.Lock()
@@ -88,9 +96,9 @@ const (
 	deletedAgainFormat = "MANIFEST delete: table %d has already been removed"
 )
 
-// observe passes a message of Badger to the guard. It reports whether the message only describes a
+// Observe passes a message of Badger to the guard. It reports whether the message only describes a
 // step of a merge. Badger logs the error of a merge again in another message.
-func (g *mergeGuard) observe(format string, args []any) (isStep bool) {
+func (g *MergeGuard) Observe(format string, args []any) (isStep bool) {
 	switch {
 	case strings.HasPrefix(format, tableBuiltFormat):
 		if keys := args[1].(uint64); keys > 0 { // an empty table gets no file
@@ -105,4 +113,13 @@ func (g *mergeGuard) observe(format string, args []any) (isStep bool) {
 		return strings.HasPrefix(format, deletedAgainFormat)
 	}
 	return true
+}
+
+// FlushError returns the error in a line of Badger's log that reports a failed flush of a memtable.
+// It returns nil for other lines.
+func FlushError(line string) error {
+	if !strings.HasPrefix(line, "error flushing memtable") {
+		return nil
+	}
+	return errors.New(strings.TrimSuffix(line, ", retrying"))
 }
