@@ -1,4 +1,4 @@
-# CONTRIBUTING.md describes the targets. Most of them need only Go.
+# "make help" lists the targets, and CONTRIBUTING.md describes them. Most of them need only Go.
 
 GO ?= go
 GOLANGCI ?= $(shell command -v golangci-lint 2>/dev/null || echo $(shell $(GO) env GOPATH)/bin/golangci-lint)
@@ -16,9 +16,9 @@ RACE = admin auth backend cli cmd discovery gateway internal mirror server stora
 MODULES = dist/release mvcc/etcdtest mirror/etcdtest gateway/etcdtest interop/discovery interop/etcdrobustness
 
 .PHONY: build test test-rest test-all test-long race lint fuzz sim search mutants mutations
-.PHONY: etcd-suites kubernetes etcd-robustness bench failover generate clean
+.PHONY: etcd-suites kubernetes etcd-robustness bench failover generate clean help
 
-build:
+build: ## build bin/zebu
 	$(GO) build -ldflags='-s -w' -o bin/zebu ./cmd/zebu
 
 .PHONY: packages test-packages
@@ -26,12 +26,12 @@ build:
 # Archives, .deb, .rpm, images and the Helm chart; see docs/install.md. The images need apt-get.
 # The default is everything. For less: make packages PLATFORMS=linux/amd64 FORMATS='deb image'
 OUT ?= bin/packages
-packages:
+packages: ## build archives, .deb, .rpm, images and the Helm chart
 	$(GO) run -C dist/release . -out '$(abspath $(OUT))' -platforms '$(PLATFORMS)' -formats '$(FORMATS)'
 
 # Installs the packages on this machine and removes them, and runs the image and the chart. It needs
 # root on Debian, and the programs that .ci/run installs.
-test-packages: build
+test-packages: build ## install and test the packages on this machine; needs root
 	TEST_PACKAGES=1 ZEBU_BINARY='$(CURDIR)/bin/zebu' $(GO) test ./interop/packages -count=1 -v -timeout 30m
 
 # gotestsum ends its output with the tests that were skipped, have failed or hang.
@@ -42,28 +42,28 @@ RUN_TESTS = GO='$(GO)' ZEBU_BINARY='$(CURDIR)/bin/zebu' \
 	$(GOTESTSUM) --raw-command -- internal/dev/runtests/run.sh
 
 # The short level: the same tests as "go test ./...".
-test: build
+test: build ## run the short tests
 	$(RUN_TESTS) short
 
 # What "make test-all" adds to "make test".
-test-rest: build
+test-rest: build ## run only what test-all adds to test
 	$(RUN_TESTS) rest $(MODULES)
 
 # All tests, with their most important cases.
-test-all: build
+test-all: build ## run all tests with their most important cases
 	$(RUN_TESTS) all $(MODULES)
 
 # All tests, with all rounds, seeds and combinations of versions.
-test-long: build
+test-long: build ## run all tests with all rounds, seeds and versions
 	$(RUN_TESTS) long $(MODULES)
 
 # The tests of lint, mutant and search have no goroutines, and would take long. By default, each
 # process with the race detector sleeps for a second before it exits.
-race:
+race: ## run the short tests with the race detector
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GOTESTSUM) -- -race -vet=off -count=1 -timeout=25m \
 		$$($(GO) list -e $(RACE:%=zebu/%/...) | grep -vE '/dev/(lint|mutant|search)')
 
-lint:
+lint: ## run gofmt, go vet, golangci-lint and shellcheck
 	@test -z "$$(gofmt -l .)" || { echo "gofmt needed:"; gofmt -l .; exit 1; }
 	$(GO) vet ./...
 	$(GOLANGCI) run
@@ -76,7 +76,7 @@ lint:
 	else echo "*** LEFT OUT: shellcheck is not installed"; fi
 
 # Every fuzz target for FUZZTIME, one after the other.
-fuzz:
+fuzz: ## run every fuzz target for FUZZTIME
 	@set -e; for file in $$(grep -rl --include='*_test.go' '^func Fuzz' .); do \
 		for target in $$(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\).*/\1/p' $$file); do \
 			echo "$$(dirname $$file) $$target"; \
@@ -91,7 +91,7 @@ comma := ,
 SEED_RANGES = $(foreach s,$(subst $(comma), ,$(SEEDS)),$(if $(findstring ..,$s),$s,$s..$s))
 
 # Simulated ensembles on all cores; see sim/README.md.
-sim: build
+sim: build ## simulate ensembles with random faults, for MINUTES or SEEDS
 ifeq ($(SEEDS),)
 	bin/zebu sim --minutes $(MINUTES) --shrink
 else
@@ -100,31 +100,31 @@ endif
 
 # Tries every order of events on three members, within bounds. Then it checks that this finds the
 # known bugs of zab and election. It takes a few minutes; see sim/README.md.
-search:
+search: ## try every order of a few events on three members
 	ZEBU_TESTS=long $(GO) test ./internal/dev/search -run '^TestSearches$$' -count=1 -v -timeout 30m
 	$(GO) run ./internal/dev/mutant/find -search
 
 # Puts back each known bug and checks that the tests find it: a few minutes. BUGS selects some.
-mutants:
+mutants: ## put known bugs back, and check that the tests find them
 	$(GO) run ./internal/dev/mutant/find $(BUGS)
 
 # Draws mechanical mutations, and reports which of them the tests notice; see sim/README.md.
-mutations:
+mutations: ## draw mechanical bugs, and report which ones the tests find
 	$(GO) run ./internal/dev/mutant/measure $(FLAGS)
 
 # All of etcd's own tests that zebu can run, interop/README.md: a quarter of an hour.
-etcd-suites:
+etcd-suites: ## run etcd's own tests
 	ZEBU_TESTS=long ETCD_SUITES=all $(GO) test ./interop/suites -run '^TestEtcdSuite$$' -count=1 -v -timeout 30m
 
 # Kubernetes' storage tests, and an API server whose leader is killed. The first run compiles for
 # minutes. KUBERNETES_SUITES=etcd runs them with etcd.
 KUBERNETES_SUITES ?= zebu
-kubernetes:
+kubernetes: ## run Kubernetes' storage tests, and an API server
 	ZEBU_TESTS=long KUBERNETES_SUITES=$(KUBERNETES_SUITES) $(GO) test ./interop/suites -run '^TestKubernetes' -count=1 -v -timeout 30m
 
 # etcd's traffic and model on ensembles whose servers are killed, stopped and disconnected, and lose
 # their disks. It runs for MINUTES.
-etcd-robustness:
+etcd-robustness: ## run etcd's robustness tests for MINUTES
 	cd interop/etcdrobustness && ZEBU_TESTS=long ROBUSTNESS_MINUTES=$(MINUTES) $(GO) test -run TestRobustness -count=1 -v -timeout 0 .
 
 .PHONY: chaos upgrade cover vuln release-check
@@ -133,21 +133,21 @@ etcd-robustness:
 # same again with servers that have the race detector.
 CHAOS = ZEBU_TESTS=long CHAOS_SEEDS='$(SEEDS)' CHAOS_MINUTES=$(MINUTES) \
 	CHAOS_LOGS='$(CURDIR)/bin/chaos' $(GO) test ./interop/fault -count=1 -v -timeout 0
-chaos: build
+chaos: build ## run storms of faults on real processes, for MINUTES or SEEDS
 	mkdir -p bin/chaos
 	ZEBU_BINARY='$(CURDIR)/bin/zebu' $(CHAOS) -run '^TestStorms$$'
 	CGO_ENABLED=1 $(GO) build -race -o bin/zebu-race ./cmd/zebu
 	ZEBU_BINARY='$(CURDIR)/bin/zebu-race' $(CHAOS) -run '^TestStorms$$'
 
 # Ensembles of each release, upgraded under load and taken back.
-upgrade: build
+upgrade: build ## upgrade ensembles of each release under load, and go back
 	mkdir -p bin/chaos
 	ZEBU_BINARY='$(CURDIR)/bin/zebu' $(CHAOS) -run '^TestUpgrade$$'
 
 # The statements that the short tests of PACKAGES run, in any package. Servers in processes of their
 # own are not counted.
 PACKAGES ?= $$($(GO) list ./... | grep -vE '^zebu/(interop|bench|internal/dev)(/|$$)')
-cover:
+cover: ## write the coverage of the short tests to bin/cover.html
 	rm -rf bin/cover && mkdir -p bin/cover
 	packages=$$(echo $(PACKAGES)) && $(GO) test -vet=off -timeout 60m \
 		-coverpkg="$$(echo $$packages | tr ' ' ,)" $$packages \
@@ -159,7 +159,7 @@ cover:
 
 # Known vulnerabilities in the code that zebu calls. VULNDB can be a copy: file:///path.
 VULNDB ?= https://vuln.go.dev
-vuln:
+vuln: ## look for known vulnerabilities with govulncheck
 	$(GO) run ./internal/dev/vuln '$(VULNDB)' \
 		$(GO) tool -modfile=internal/dev/vuln/tool.mod govulncheck
 
@@ -167,22 +167,25 @@ vuln:
 # and settings.
 TARGETS ?= lint vuln race upgrade search mutants chaos sim fuzz etcd-robustness etcd-suites \
 	kubernetes cover test-long failover bench
-release-check:
+release-check: ## run all long targets; takes several hours
 	@$(GO) build -o bin/releasecheck ./internal/dev/releasecheck
 	@bin/releasecheck $(TARGETS)
 
 # The sections of bench/README.md: about two and a half hours. BENCH=store measures only one.
 BENCH ?= compare ensemble tls large etcd ranges store hugestore steady kubernetes abuse recovery backup
-bench: build
+bench: build ## measure zebu beside ZooKeeper and etcd; takes hours
 	for b in $(BENCH); do $(GO) run ./bench $$b --out bench/README.md || exit; done
 
 # Ensembles with one fault each, in network namespaces, beside ZooKeeper and etcd: about ten
 # minutes. For FLAGS, see "go run ./bench failover --help".
-failover: build
+failover: build ## measure what clients see of one fault
 	$(GO) run ./bench failover --zebu bin/zebu --out bench/README.md $(FLAGS)
 
-generate:
+generate: ## write the generated Go code again
 	$(GO) generate ./...
 
-clean:
+clean: ## remove bin
 	rm -rf bin
+
+help: ## list the targets
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
