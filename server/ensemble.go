@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"zebu/internal/data/datadir"
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/delay"
@@ -45,7 +45,7 @@ type ensemble struct {
 	member    *replica.Member
 	links     *links.Set
 	fromLinks *links.Inbox
-	history   *history.History
+	history   *persist.History
 	files     *datadir.ConfigFiles
 	service   *health.Service
 

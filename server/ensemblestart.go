@@ -7,7 +7,7 @@ import (
 	"zebu/conf"
 	"zebu/internal/access/linksecurity"
 	"zebu/internal/data/datadir"
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/internal/etcd/peerport"
 	"zebu/internal/security/certs"
 	"zebu/proto"
@@ -21,7 +21,7 @@ import (
 
 // ensembleOptions are what a member needs in addition to the parts of its loop.
 type ensembleOptions struct {
-	history      *history.History
+	history      *persist.History
 	disk         replica.Disk // what the start has found
 	service      *health.Service
 	certificates *certs.Links // gets those of the links

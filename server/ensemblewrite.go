@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/keyspace"
@@ -72,7 +72,7 @@ func (e *ensemble) markLogged() {
 func (e *ensemble) install(
 	img *replica.Image, staged *keyspace.KeySpace, tail []replica.EtcdTxn,
 ) error {
-	var received *history.KeySpace
+	var received *persist.KeySpace
 	if staged != nil {
 		received = staged.KeySpace
 	}

@@ -18,7 +18,7 @@ import (
 
 	"zebu/backend"
 	"zebu/conf"
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -124,7 +124,7 @@ func TestEtcdLost(t *testing.T) {
 			if err := damage(root); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := New(Options{Config: cfg, Log: zaptest.NewLogger(t)}); !errors.As(err, new(*history.KeysError)) {
+			if _, err := New(Options{Config: cfg, Log: zaptest.NewLogger(t)}); !errors.As(err, new(*persist.KeysError)) {
 				t.Errorf("start: %v", err)
 			}
 			if o, err := OpenOffline(cfg, zaptest.NewLogger(t)); err != nil {

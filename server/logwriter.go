@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/server/internal/delay"
 	"zebu/server/internal/env"
 )
@@ -17,7 +17,7 @@ import (
 // logWriter is the goroutine that does the jobs of the [logQueue], in order.
 type logWriter struct {
 	env     *env.Env
-	history *history.History
+	history *persist.History
 	queue   *logQueue
 	// finished returns the jobs to the loop. It has room for all batches, so that the log writer
 	// need not wait for the loop.

@@ -12,8 +12,8 @@ import (
 	"zebu/internal/access/guard"
 	"zebu/internal/client/roster"
 	"zebu/internal/data/backup"
-	"zebu/internal/data/history"
 	"zebu/internal/data/inuse"
+	"zebu/internal/data/persist"
 	"zebu/internal/etcd/peerport"
 	"zebu/internal/incident"
 	"zebu/internal/optional"
@@ -146,7 +146,7 @@ func New(opt Options) (*Server, error) {
 }
 
 // makeParts creates the parts that every server has.
-func (s *Server) makeParts(files *history.History, r *history.Recovered, writer *logWriter) {
+func (s *Server) makeParts(files *persist.History, r *persist.Recovered, writer *logWriter) {
 	handle := newLoopHandle(s.env)
 	r.Replica.KeepEndings(incident.MaxNames)
 	s.state = state.New(r.Replica)

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/replica"
 	"zebu/server/internal/env"
 	"zebu/storage"
@@ -18,7 +18,7 @@ import (
 // snapshotter writes the snapshots of a server, and removes old ones.
 type snapshotter struct {
 	env     *env.Env
-	history *history.History
+	history *persist.History
 
 	// mu is held while a snapshot is written or the history is replaced. It is taken before any
 	// call into the loop; the loop itself only tries to take it.
@@ -31,7 +31,7 @@ type snapshotter struct {
 }
 
 // newSnapshotter returns the snapshotter of a server whose start has read logged bytes of the log.
-func newSnapshotter(e *env.Env, h *history.History, logged int64) *snapshotter {
+func newSnapshotter(e *env.Env, h *persist.History, logged int64) *snapshotter {
 	return &snapshotter{env: e, history: h, bytes: logged, trigger: newSnapTrigger(e.Config)}
 }
 
@@ -70,9 +70,9 @@ func (s *snapshotter) write(img *replica.Image) (storage.SnapshotInfo, error) {
 	return info, err
 }
 
-// install replaces the history with img; see [history.History.Install]. The caller holds mu.
+// install replaces the history with img; see [persist.History.Install]. The caller holds mu.
 func (s *snapshotter) install(
-	img *replica.Image, keys *history.KeySpace, tail []replica.EtcdTxn,
+	img *replica.Image, keys *persist.KeySpace, tail []replica.EtcdTxn,
 ) error {
 	start := time.Now()
 	info, err := s.history.Install(img, keys, tail)

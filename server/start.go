@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/internal/data/datadir"
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/mvcc"
 	"zebu/replica"
 	"zebu/server/internal/env"
@@ -22,7 +22,7 @@ const corruptHistory = "damaged history"
 // result has no SyncKeys yet.
 func openHistory(
 	e *env.Env, opt *Options, onFsync func(time.Duration),
-) (*history.History, *history.Recovered, error) {
+) (*persist.History, *persist.Recovered, error) {
 	start, cfg := time.Now(), e.Config
 	options := datadir.StorageOptions(cfg, e.Log)
 	options.OnFsync, options.FsyncWarn = onFsync, 0 // the log writer reports slow writes
@@ -37,7 +37,7 @@ func openHistory(
 	h.Replica.MaxExpired = maxExpired
 	if cfg.Etcd.Addr.IsSet() {
 		keyOptions := mvcc.Options{Quota: cfg.Etcd.Quota, Authority: opt.Authority}
-		h.Keys = history.BadgerKeys(cfg.DataDir, keyOptions, e.Log)
+		h.Keys = persist.BadgerKeys(cfg.DataDir, keyOptions, e.Log)
 	}
 	r, err := h.Recover(e.Clock())
 	if err != nil {
@@ -63,7 +63,7 @@ func openHistory(
 	return h, r, nil
 }
 
-func reportRecovered(e *env.Env, r *history.Recovered, start time.Time) {
+func reportRecovered(e *env.Env, r *persist.Recovered, start time.Time) {
 	rep := r.Replica
 	e.Metrics.DBInitTime.Observe(time.Since(start).Milliseconds())
 	if r.Info.Txns > 0 {
@@ -83,10 +83,10 @@ func reportRecovered(e *env.Env, r *history.Recovered, start time.Time) {
 func reportDamage(e *env.Env, reason string, store *storage.Store) {
 	e.Problems.Set(corruptHistory, datadir.DamageProblem(reason, store))
 	e.Log.Error("the history of this server is damaged: "+datadir.UntilLeadersState,
-		zap.String("damage", reason), zap.String("hint", history.DamageAdvice(store)))
+		zap.String("damage", reason), zap.String("hint", persist.DamageAdvice(store)))
 }
 
-func reportBadKeys(e *env.Env, bad *history.KeysError) {
+func reportBadKeys(e *env.Env, bad *persist.KeysError) {
 	changed := e.Problems.Set(corruptHistory, datadir.KeysProblem(bad))
 	if changed {
 		e.Log.Error("this server does not vote until it has received the leader's state",

@@ -3,7 +3,7 @@ package sim
 import (
 	"errors"
 
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica"
@@ -57,7 +57,7 @@ type job struct {
 	batch          storage.Batch // transactions, or empty
 	write          zab.Write
 	img            *replica.Image    // the leader's snapshot
-	received       *history.KeySpace // its keys, or nil
+	received       *persist.KeySpace // its keys, or nil
 	tail           []replica.EtcdTxn // what they lack
 	state          *replica.Replica  // the state after a truncation, read back from the disk
 	cannotTruncate bool              // the log has no such zxid to truncate to

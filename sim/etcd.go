@@ -3,7 +3,7 @@ package sim
 import (
 	"bytes"
 
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/mvcc"
 	"zebu/replica"
 )
@@ -28,7 +28,7 @@ func (h *Host) storeEtcd() {
 			if len(v.Tail) > 0 {
 				h.w.check.count("etcd transactions sent after an image")
 			}
-			if err := history.SendKeys(&snapshot.keys, h.etcd.Storage.View(), v.Tail); err != nil {
+			if err := persist.SendKeys(&snapshot.keys, h.etcd.Storage.View(), v.Tail); err != nil {
 				h.w.recordFailure("server %d: %v", h.id, err)
 			}
 		}
@@ -55,7 +55,7 @@ type hostSnapshot struct {
 	keys bytes.Buffer
 }
 
-// syncEtcd is [history.History].SyncKeys.
+// syncEtcd is [persist.History].SyncKeys.
 func (h *Host) syncEtcd() error {
 	if h.etcd == nil {
 		return nil
@@ -67,7 +67,7 @@ func (h *Host) syncEtcd() error {
 }
 
 // discardEtcd removes a key space that is not in use. A server may not get to that before it ends.
-func (h *Host) discardEtcd(p *history.KeySpace) {
+func (h *Host) discardEtcd(p *persist.KeySpace) {
 	if p != nil && h.w.chance(2) {
 		_ = h.history.Keys.Discard(p) // the next start removes what is left
 	}

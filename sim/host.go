@@ -7,7 +7,7 @@ import (
 	"strings"
 	"syscall"
 
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -69,13 +69,13 @@ type Host struct {
 	lastSeenConfig *quorum.Config // in the file for the next configuration, or nil
 
 	keys   keyEngine
-	etcd   *history.KeySpace // the key space in use, or nil
-	staged *history.KeySpace // received with a snapshot
+	etcd   *persist.KeySpace // the key space in use, or nil
+	staged *persist.KeySpace // received with a snapshot
 	// keysChanged says that an operator has changed the keys or their log, and that the server has
 	// not served since.
 	keysChanged bool
 
-	history *history.History
+	history *persist.History
 	store   *storage.Store
 	rep     *replica.Replica
 	m       *replica.Member
@@ -307,7 +307,7 @@ func (h *Host) open(disk vfs.FS) (err error) {
 	if h.store, err = storage.Open(opt); err != nil {
 		return err
 	}
-	h.history = &history.History{
+	h.history = &persist.History{
 		Store:    h.store,
 		SyncKeys: h.syncEtcd,
 		Replica:  h.replicaOptions(),
@@ -318,7 +318,7 @@ func (h *Host) open(disk vfs.FS) (err error) {
 		},
 	}
 	if h.w.o.EtcdUsers > 0 {
-		h.history.Keys = &history.Keys{
+		h.history.Keys = &persist.Keys{
 			FS:      opt.FS,
 			Dir:     dataDir,
 			Engine:  h.keys,
@@ -343,7 +343,7 @@ func (h *Host) restore() (d replica.Disk, err error) {
 }
 
 // checkRecovered checks that a start reports only damage that exists.
-func (h *Host) checkRecovered(r *history.Recovered) {
+func (h *Host) checkRecovered(r *persist.Recovered) {
 	w := h.w
 	if r.Damage != "" {
 		w.tracef("%d has a damaged history: %s", h.id, r.Damage)

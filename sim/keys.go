@@ -7,36 +7,36 @@ import (
 	"path/filepath"
 	"slices"
 
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 )
 
-// keyEngine is the [history.Engine] of a simulated server. It keeps the records in memory. The
-// directories, and the files of package history, are on the server's disk.
+// keyEngine is the [persist.Engine] of a simulated server. It keeps the records in memory. The
+// directories, and the files of package persist, are on the server's disk.
 type keyEngine struct {
 	h      *Host
 	spaces map[string]*keyStorage // by directory
 }
 
-func (e keyEngine) Open(dir string) (history.Storage, error) {
+func (e keyEngine) Open(dir string) (persist.Storage, error) {
 	if e.spaces[dir] == nil {
 		e.spaces[dir] = newKeyStorage(e.h, new(mvcc.Memory))
 	}
 	return e.spaces[dir], nil
 }
 
-func (e keyEngine) Inspect(dir string) (history.Summary, error) {
+func (e keyEngine) Inspect(dir string) (persist.Summary, error) {
 	s := e.spaces[dir]
 	if s == nil {
-		return history.Summary{Empty: true}, nil
+		return persist.Summary{Empty: true}, nil
 	}
 	store, err := mvcc.Open(s, mvcc.Options{})
 	if err != nil {
-		return history.Summary{}, err
+		return persist.Summary{}, err
 	}
-	return history.Summary{Applied: store.Applied(), Empty: store.Empty()}, nil
+	return persist.Summary{Applied: store.Applied(), Empty: store.Empty()}, nil
 }
 
 func (e keyEngine) Remove(dir string) error {

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/zab"
@@ -299,7 +299,7 @@ func (h *Host) sendMessage(m *zab.Message) {
 		return
 	}
 	var body bytes.Buffer
-	if err := history.SendTree(&body, h.snapshots[at].Image); err != nil {
+	if err := persist.SendTree(&body, h.snapshots[at].Image); err != nil {
 		h.w.recordFailure("server %d: snapshot for %d: %v", h.id, m.To, err)
 		return
 	}

@@ -7,7 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/internal/data/recovery"
 	"zebu/internal/data/voting"
 	"zebu/mvcc"
@@ -193,7 +193,7 @@ func (h *Host) writeFirstState(state *recovery.State) error {
 		return err
 	}
 	p, err := h.history.Keys.Create(z,
-		func(s history.Storage) error { return state.WriteEtcd(s.Commit) })
+		func(s persist.Storage) error { return state.WriteEtcd(s.Commit) })
 	if err != nil {
 		return err
 	}
@@ -233,7 +233,7 @@ func (c *checker) orphans(h *Host) (ids []proto.SessionID) {
 // beginAfterRecovery checks the first key space of a recovered server: it has the keys of the
 // transaction last, except those with leases, at a revision that no user has seen. Later checks
 // start from it.
-func (c *etcdChecker) beginAfterRecovery(p *history.KeySpace, last proto.Zxid) {
+func (c *etcdChecker) beginAfterRecovery(p *persist.KeySpace, last proto.Zxid) {
 	reference, _ := c.w.referenceEtcd(last, nil)
 	if reference == nil {
 		return

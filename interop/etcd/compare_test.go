@@ -16,7 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -57,7 +57,7 @@ func (e comparedEnsemble) put(key, value string) {
 // spoil replaces the stored value of the only key of a stopped member.
 func (e comparedEnsemble) spoil(id int, value string) {
 	e.T.Helper()
-	keys := history.BadgerKeys(e.Member(id).DataDir(), mvcc.Options{}, zap.NewNop())
+	keys := persist.BadgerKeys(e.Member(id).DataDir(), mvcc.Options{}, zap.NewNop())
 	space, err := keys.OpenCurrent()
 	requireNoError(e.T, err)
 	defer func() { requireNoError(e.T, space.Close()) }()

@@ -9,14 +9,14 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/storage"
 )
 
-func keysOf(cfg *conf.Config) *history.Keys {
-	return history.BadgerKeys(cfg.DataDir, mvcc.Options{}, zap.NewNop())
+func keysOf(cfg *conf.Config) *persist.Keys {
+	return persist.BadgerKeys(cfg.DataDir, mvcc.Options{}, zap.NewNop())
 }
 
 // EtcdDir returns the directory that contains the etcd keys. It returns "" if there is none.
@@ -30,7 +30,7 @@ func EtcdDir(cfg *conf.Config) string {
 // with the logs.
 func CheckEtcd(cfg *conf.Config) error {
 	err := keysOf(cfg).CheckKeys()
-	if cfg.Distributed() && errors.As(err, new(*history.KeysError)) {
+	if cfg.Distributed() && errors.As(err, new(*persist.KeysError)) {
 		return nil // the leader sends the keys
 	}
 	return err
@@ -95,17 +95,17 @@ const UntilLeadersState = "it does not vote until it has received a leader's sta
 // DamageProblem describes a member whose logs or snapshots are damaged.
 func DamageProblem(reason string, store *storage.Store) string {
 	return "its history is damaged, and " + UntilLeadersState + ": " + reason + ". " +
-		history.DamageAdvice(store)
+		persist.DamageAdvice(store)
 }
 
 // KeysProblem describes a member whose etcd keys cannot be used.
-func KeysProblem(bad *history.KeysError) string {
+func KeysProblem(bad *persist.KeysError) string {
 	return "its etcd keys cannot be used, and " + UntilLeadersState + ": " + bad.Problem + ". " +
 		KeysAdvice(bad)
 }
 
 // KeysAdvice says how to go on with etcd keys that cannot be used.
-func KeysAdvice(bad *history.KeysError) string {
+func KeysAdvice(bad *persist.KeysError) string {
 	return "If the other servers cannot elect a leader without it, stop it and " + bad.Advice() +
 		". See docs/recovery.md."
 }

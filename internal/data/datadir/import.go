@@ -19,8 +19,8 @@ import (
 	"zebu/auth"
 	"zebu/conf"
 	"zebu/etcdfile"
-	"zebu/internal/data/history"
 	"zebu/internal/data/inuse"
+	"zebu/internal/data/persist"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -236,8 +236,8 @@ func writeImported(
 		return made, err
 	}
 	keyOptions := mvcc.Options{Quota: cfg.Etcd.Quota, Authority: users.Authority}
-	keys := history.BadgerKeys(cfg.DataDir, keyOptions, log)
-	p, err := keys.Create(z, func(s history.Storage) error {
+	keys := persist.BadgerKeys(cfg.DataDir, keyOptions, log)
+	p, err := keys.Create(z, func(s persist.Storage) error {
 		if from.file == "" {
 			return nil
 		}

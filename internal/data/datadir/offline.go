@@ -13,8 +13,8 @@ import (
 
 	"zebu/auth"
 	"zebu/conf"
-	"zebu/internal/data/history"
 	"zebu/internal/data/inuse"
+	"zebu/internal/data/persist"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -109,7 +109,7 @@ func (o *Offline) readEpochs() (err error) {
 	_, err = o.store.AcceptedEpoch()
 	o.epochs = err == nil || o.cfg.Distributed()
 	if o.epochs {
-		o.accepted, o.current, err = history.Epochs(o.store, o.rep.Applied().Epoch())
+		o.accepted, o.current, err = persist.Epochs(o.store, o.rep.Applied().Epoch())
 		return err
 	}
 	return nil
@@ -135,13 +135,13 @@ func (o *Offline) countEtcd() error {
 // openEtcd reads the key space. It stores an error in Etcd.Err, because the rest of the data can
 // still be used.
 func (o *Offline) openEtcd(log *zap.Logger) {
-	keys := history.BadgerKeys(o.cfg.DataDir, mvcc.Options{}, log)
-	if err := o.Etcd.read(keys); !errors.Is(err, history.ErrNoKeys) {
+	keys := persist.BadgerKeys(o.cfg.DataDir, mvcc.Options{}, log)
+	if err := o.Etcd.read(keys); !errors.Is(err, persist.ErrNoKeys) {
 		o.Etcd.Dir, o.Etcd.Err = keys.Root(), err
 	}
 }
 
-func (oe *OfflineEtcd) read(keys *history.Keys) error {
+func (oe *OfflineEtcd) read(keys *persist.Keys) error {
 	p, err := keys.OpenCurrent()
 	if err != nil {
 		return err

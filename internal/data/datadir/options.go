@@ -8,7 +8,7 @@ import (
 
 	"zebu/auth"
 	"zebu/conf"
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -38,8 +38,8 @@ func StorageOptions(cfg *conf.Config, log *zap.Logger) storage.Options {
 }
 
 // History returns the history in store, without etcd keys.
-func History(cfg *conf.Config, store *storage.Store, log *zap.Logger) *history.History {
-	return &history.History{
+func History(cfg *conf.Config, store *storage.Store, log *zap.Logger) *persist.History {
+	return &persist.History{
 		Store:     store,
 		Replica:   replicaOptions(cfg),
 		Member:    cfg.Distributed(),
@@ -111,7 +111,7 @@ const StandaloneID proto.ServerID = 1
 // HistoryWithKeys is [History] with the etcd keys, if cfg has the etcd API.
 func HistoryWithKeys(
 	cfg *conf.Config, store *storage.Store, log *zap.Logger,
-) (*history.History, error) {
+) (*persist.History, error) {
 	h := History(cfg, store, log)
 	if !cfg.Etcd.Addr.IsSet() {
 		return h, nil
@@ -121,7 +121,7 @@ func HistoryWithKeys(
 		return nil, err
 	}
 	opt := mvcc.Options{Quota: cfg.Etcd.Quota, Authority: users.Authority}
-	h.Keys = history.BadgerKeys(cfg.DataDir, opt, log)
+	h.Keys = persist.BadgerKeys(cfg.DataDir, opt, log)
 	return h, nil
 }
 

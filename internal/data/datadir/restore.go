@@ -9,7 +9,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/data/backup"
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/storage"
@@ -67,8 +67,8 @@ func writeRestoredTree(cfg *conf.Config, r *backup.Restored) error {
 }
 
 func writeRestoredKeys(ctx context.Context, cfg *conf.Config, r *backup.Restored) error {
-	keys := history.BadgerKeys(cfg.DataDir, mvcc.Options{}, zap.NewNop())
-	p, err := keys.Create(r.Zxid(), func(s history.Storage) error {
+	keys := persist.BadgerKeys(cfg.DataDir, mvcc.Options{}, zap.NewNop())
+	p, err := keys.Create(r.Zxid(), func(s persist.Storage) error {
 		return r.WriteEtcd(func(b *mvcc.Batch) error { return errors.Join(ctx.Err(), s.Commit(b)) })
 	})
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"zebu/backend"
 	"zebu/conf"
 	"zebu/internal/data/datadir"
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/internal/data/recovery"
 	"zebu/internal/data/voting"
 	"zebu/internal/sys/vfs"
@@ -28,7 +28,7 @@ import (
 
 // oldState is the state with which the survivor would start.
 type oldState struct {
-	*history.Recovered
+	*persist.Recovered
 	cfg   *conf.Config // has the directories of the copy
 	store *storage.Store
 }
@@ -40,8 +40,8 @@ func (j *job) readCopy(ctx context.Context, dir string) (*oldState, error) {
 	if j.logDir == j.snapDir {
 		cfg.DataLogDir = cfg.DataDir
 	}
-	_, err := history.BadgerKeys(j.cfg.DataDir, mvcc.Options{}, j.Log).CurrentDir()
-	if !errors.Is(err, history.ErrNoKeys) && !cfg.Etcd.Addr.IsSet() {
+	_, err := persist.BadgerKeys(j.cfg.DataDir, mvcc.Options{}, j.Log).CurrentDir()
+	if !errors.Is(err, persist.ErrNoKeys) && !cfg.Etcd.Addr.IsSet() {
 		cfg.Etcd.Addr = conf.Address("", 0) // the keys must survive although the API is off now
 	}
 	copies := map[string]string{

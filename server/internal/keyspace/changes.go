@@ -3,7 +3,7 @@ package keyspace
 import (
 	"errors"
 
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
@@ -98,7 +98,7 @@ func (s *Service) Sync() error {
 		noSpace: func(err error) { done <- err },
 		then: func() {
 			err := s.keys.Sync(p.KeySpace)
-			if errors.Is(err, history.ErrSyncFailed) {
+			if errors.Is(err, persist.ErrSyncFailed) {
 				s.committer.fail(err)
 			}
 			done <- err

@@ -4,19 +4,19 @@ import (
 	"fmt"
 
 	"zebu/backend"
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/mvcc"
 )
 
 // KeySpace is an open key space in Badger.
 type KeySpace struct {
-	*history.KeySpace
+	*persist.KeySpace
 	backend *backend.Shared // its Storage
 	store   *mvcc.Store     // its Store
 }
 
 // newKeySpace returns nil if p is nil.
-func newKeySpace(p *history.KeySpace) *KeySpace {
+func newKeySpace(p *persist.KeySpace) *KeySpace {
 	if p == nil {
 		return nil
 	}

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/mvcc"
 	"zebu/server/internal/env"
 	"zebu/server/internal/state"
@@ -19,7 +19,7 @@ import (
 type Service struct {
 	env   *env.Env
 	state *state.State
-	keys  *history.Keys
+	keys  *persist.Keys
 
 	// The state lock guards these fields. The loop reads them without it.
 	current *KeySpace // nil while a member waits for the leader's
@@ -56,7 +56,7 @@ var ErrStopped = grpcstatus.Error(codes.Unavailable, "etcdserver: server stopped
 var ErrTryElsewhere = grpcstatus.Error(codes.Unavailable, "there is no connection available")
 
 // New returns the service for the key space that a start has recovered from keys.
-func New(e *env.Env, st *state.State, keys *history.Keys, r *history.Recovered) *Service {
+func New(e *env.Env, st *state.State, keys *persist.Keys, r *persist.Recovered) *Service {
 	s := &Service{
 		env:      e,
 		state:    st,

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/mvcc"
 	"zebu/replica"
 	"zebu/server/internal/env"
@@ -104,12 +104,12 @@ func (t *Transfer) Send(w io.Writer) error {
 		return errors.New("the etcd key space is closed")
 	}
 	defer v.Close()
-	return history.SendKeys(w, v, t.tail)
+	return persist.SendKeys(w, v, t.tail)
 }
 
 // Receive registers a key space that came with a leader's snapshot. The caller must pass the result
 // to Replace or to Discard.
-func (s *Service) Receive(p *history.KeySpace) *KeySpace {
+func (s *Service) Receive(p *persist.KeySpace) *KeySpace {
 	received := newKeySpace(p)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"zebu/internal/access/linksecurity"
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/internal/etcd/peerport"
 	"zebu/internal/sys/sock"
 	"zebu/proto"
@@ -25,7 +25,7 @@ type Options struct {
 	Member   *replica.Member
 	Replica  *replica.Replica // the member's; it is only read
 	Self     *quorum.Member   // the line of this server
-	History  *history.History
+	History  *persist.History
 	Keys     *keyspace.Service // nil without the etcd API
 	Security *linksecurity.Security
 	PeerPort *peerport.Port // if it is set, it replaces the election port and the quorum port
@@ -39,7 +39,7 @@ type Set struct {
 	env     *env.Env
 	member  *replica.Member
 	replica *replica.Replica
-	history *history.History
+	history *persist.History
 	keys    *keyspace.Service
 	inbox   *Inbox
 	stats   *Stats

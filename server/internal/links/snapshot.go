@@ -5,7 +5,7 @@ import (
 	"io"
 	"slices"
 
-	"zebu/internal/data/history"
+	"zebu/internal/data/persist"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/replica"
@@ -24,7 +24,7 @@ type snapshot struct {
 // WriteTo writes the snapshot in the format of a quorum link.
 func (s snapshot) WriteTo(w io.Writer) (int64, error) {
 	c := countingWriter{w: bufio.NewWriterSize(w, 256<<10)}
-	if err := history.SendTree(&c, s.image); err != nil {
+	if err := persist.SendTree(&c, s.image); err != nil {
 		return c.n, err
 	}
 	if s.keys != nil {

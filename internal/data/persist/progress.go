@@ -1,4 +1,4 @@
-package history
+package persist
 
 import "zebu/mvcc"
 

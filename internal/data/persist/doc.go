@@ -1,4 +1,4 @@
-// Package history is the recovery of a server: how its logs, snapshots, epochs and etcd keys are
+// Package persist is the recovery of a server: how its logs, snapshots, epochs and etcd keys are
 // read at the start, and in which order they are changed. The server, the simulator and "zebu
 // config check" all call it. It has no goroutine and no clock.
 //
@@ -36,4 +36,4 @@
 //	                       lost or replaced together with etcd*. Older versions do not write it
 //	logged                 the server has transaction logs, so their absence is damage
 //	acceptEtcdKeys         created by an operator: use the keys as they are, once
-package history
+package persist
