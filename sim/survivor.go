@@ -7,8 +7,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/data/newensemble"
 	"zebu/internal/data/persist"
-	"zebu/internal/data/recovery"
 	"zebu/internal/data/voting"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -155,12 +155,12 @@ func (h *Host) recoverDisk() error {
 		return fmt.Errorf("it has logged %s, but is read up to %s", lazyZxid(logged),
 			lazyZxid(last))
 	}
-	var keys recovery.Keys
+	var keys newensemble.Keys
 	if p := old.Keys; p != nil {
-		keys = recovery.Keys{Store: p.Store, Commit: p.Commit, View: p.Storage.View}
+		keys = newensemble.Keys{Store: p.Store, Commit: p.Commit, View: p.Storage.View}
 	}
 	lastKey := max(last, old.Replica.EtcdApplied())
-	state, err := recovery.FromSurvivor(old.Replica, keys, old.Disk.AcceptedEpoch, "", false)
+	state, err := newensemble.FromSurvivor(old.Replica, keys, old.Disk.AcceptedEpoch, "", false)
 	if err != nil {
 		return err
 	}
@@ -181,7 +181,7 @@ func (h *Host) recoverDisk() error {
 	return nil
 }
 
-func (h *Host) writeFirstState(state *recovery.State) error {
+func (h *Host) writeFirstState(state *newensemble.State) error {
 	if err := h.open(h.disk); err != nil {
 		return err
 	}

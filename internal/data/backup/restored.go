@@ -1,20 +1,20 @@
 package backup
 
-import "zebu/internal/data/recovery"
+import "zebu/internal/data/newensemble"
 
 // Restored is the first state of a new ensemble. It is valid until its [State] is closed.
-type Restored = recovery.State
+type Restored = newensemble.State
 
 // Restore returns the state with a zxid and a revision that no client has seen. With endSessions,
 // it has no sessions and leases. A member that was restored with other arguments gets another
 // origin, and so is refused like an old one. Only Close may be called on s afterwards.
 func (s *State) Restore(seen Seen, endSessions, standalone bool) (*Restored, error) {
-	keys := recovery.Keys{
+	keys := newensemble.Keys{
 		Store:  s.keys.store,
 		Commit: s.keys.commit,
 		View:   s.keys.backend.View,
 	}
-	return recovery.New(s.rep, keys, recovery.Options{
+	return newensemble.New(s.rep, keys, newensemble.Options{
 		Epoch:       seen.Epoch,
 		Revision:    seen.Revision,
 		EndSessions: endSessions,

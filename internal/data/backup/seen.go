@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"zebu/internal/data/recovery"
+	"zebu/internal/data/newensemble"
 	"zebu/proto"
 )
 
@@ -30,12 +30,12 @@ func (s *Seen) include(p *Position) {
 // Check returns an error if s is too high, or if the backups show that clients have seen more.
 func (s Seen) Check(d *Dir) error {
 	switch least := d.Seen(); {
-	case s.Epoch < least.Epoch || s.Epoch > recovery.MaxEpoch:
+	case s.Epoch < least.Epoch || s.Epoch > newensemble.MaxEpoch:
 		return fmt.Errorf("epoch %d: expected at least %d, which the backup has reached, "+
-			"and at most %d", s.Epoch, least.Epoch, recovery.MaxEpoch)
-	case s.Revision < least.Revision || s.Revision > recovery.MaxRevision:
+			"and at most %d", s.Epoch, least.Epoch, newensemble.MaxEpoch)
+	case s.Revision < least.Revision || s.Revision > newensemble.MaxRevision:
 		return fmt.Errorf("revision %d: expected at least %d, which the backup has reached, "+
-			"and at most %d", s.Revision, least.Revision, int64(recovery.MaxRevision))
+			"and at most %d", s.Revision, least.Revision, int64(newensemble.MaxRevision))
 	}
 	return nil
 }
@@ -54,9 +54,9 @@ func (c *Client) Seen(ctx context.Context, d *Dir) (Seen, error) {
 	for _, a := range s.answers {
 		seen.include(&a.Position)
 	}
-	seen.Epoch += recovery.EpochMargin
+	seen.Epoch += newensemble.EpochMargin
 	if seen.Revision > 0 {
-		seen.Revision += recovery.RevisionMargin
+		seen.Revision += newensemble.RevisionMargin
 	}
 	return seen, nil
 }

@@ -16,8 +16,8 @@ import (
 	"zebu/backend"
 	"zebu/conf"
 	"zebu/internal/data/datadir"
+	"zebu/internal/data/newensemble"
 	"zebu/internal/data/persist"
-	"zebu/internal/data/recovery"
 	"zebu/internal/data/voting"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
@@ -111,7 +111,7 @@ func (s *oldState) lastWrite() (at proto.Millis) {
 }
 
 // newState returns the first state of the new ensemble.
-func (j *job) newState(old *oldState) (*recovery.State, *Report, error) {
+func (j *job) newState(old *oldState) (*newensemble.State, *Report, error) {
 	rep, q := old.Replica, &j.cfg.Quorum
 	r := &Report{
 		Zxid:       rep.Applied(),
@@ -126,9 +126,9 @@ func (j *job) newState(old *oldState) (*recovery.State, *Report, error) {
 			r.Removed = append(r.Removed, m.ID)
 		}
 	}
-	var keys recovery.Keys
+	var keys newensemble.Keys
 	if space := old.Keys; space != nil {
-		keys = recovery.Keys{
+		keys = newensemble.Keys{
 			Store:  space.Store,
 			Commit: space.Commit,
 			View:   space.Storage.(*backend.Shared).View,
@@ -138,7 +138,7 @@ func (j *job) newState(old *oldState) (*recovery.State, *Report, error) {
 		}
 	}
 	epoch := max(old.Disk.AcceptedEpoch, q.Config.Version.Epoch())
-	state, err := recovery.FromSurvivor(rep, keys, epoch, rand.Text(), j.KeepLeases)
+	state, err := newensemble.FromSurvivor(rep, keys, epoch, rand.Text(), j.KeepLeases)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -153,8 +153,8 @@ func (j *job) newState(old *oldState) (*recovery.State, *Report, error) {
 	return state, r, nil
 }
 
-func (r *Report) countKeys(rep *replica.Replica, keys recovery.Keys) error {
-	if err := recovery.ApplyLogged(rep, keys); err != nil {
+func (r *Report) countKeys(rep *replica.Replica, keys newensemble.Keys) error {
+	if err := newensemble.ApplyLogged(rep, keys); err != nil {
 		return err
 	}
 	all, err := keys.Store.Range(&pb.RangeRequest{
@@ -168,7 +168,7 @@ func (r *Report) countKeys(rep *replica.Replica, keys recovery.Keys) error {
 
 // writeNew creates dir with the new files, the report and a copy of the configuration file.
 func (j *job) writeNew(
-	ctx context.Context, dir string, like *conf.Config, state *recovery.State, r *Report,
+	ctx context.Context, dir string, like *conf.Config, state *newensemble.State, r *Report,
 ) error {
 	cfg := *like
 	cfg.DataDir = filepath.Join(dir, newName)

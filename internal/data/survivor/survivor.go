@@ -1,5 +1,5 @@
 // Package survivor makes a stopped member the only member of a new ensemble: zebu recover.
-// docs/recovery.md is the manual, and package recovery makes the new state.
+// docs/recovery.md is the manual, and package newensemble makes the new state.
 //
 // All work happens inside version-2, under the lock of the server:
 //

@@ -11,7 +11,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/data/backup"
-	"zebu/internal/data/recovery"
+	"zebu/internal/data/newensemble"
 	"zebu/internal/data/survivor"
 	"zebu/internal/etcd/etcdmember"
 	"zebu/internal/sys/exit"
@@ -96,11 +96,11 @@ func printRecovery(out *Output, cfg *conf.Config, r *survivor.Report, dryRun boo
 	}
 	out.printf("All sessions end, and their ephemeral nodes are deleted.\n")
 	out.printf("The epoch jumps by a margin of %d: the new ensemble starts in epoch %d.\n",
-		recovery.EpochMargin, r.NewZxid.Epoch())
+		newensemble.EpochMargin, r.NewZxid.Epoch())
 	if r.Revision > 0 {
 		out.printf("All leases end, and their keys are deleted.\n"+
 			"The revision jumps by a margin of %d, to %d. Older revisions count as compacted.\n",
-			recovery.RevisionMargin, r.NewRevision)
+			newensemble.RevisionMargin, r.NewRevision)
 	}
 	if len(r.Removed) > 0 {
 		out.printf("These servers are removed from the configuration: %s.\n",

@@ -1,9 +1,9 @@
-// Package recovery makes the first state of a new ensemble from a state of an old one. It uses no
-// files, so zebu recover, zebu restore and the simulator share it.
+// Package newensemble makes the first state of a new ensemble from a state of an old one. It uses
+// no files, so zebu recover, zebu restore and the simulator share it.
 //
 // Clients hang if zxids or revisions go back. So the new state has a zxid and a revision that no
 // client has seen, and all earlier revisions are compacted.
-package recovery
+package newensemble
 
 import (
 	"cmp"
