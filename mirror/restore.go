@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"zebu/internal/data/past"
+	"zebu/internal/data/timetravel"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/znode"
@@ -24,8 +24,8 @@ type Saved struct {
 var errChanged = errors.New("a client has changed it during the restore, so it stays as it is")
 
 // OpenRestore connects to the destination. [Mirror.Copy] then restores the subtree at o.Source.Root
-// to o.Destination.Root. For etcd these are keys as in a [past.Selection], and need not be paths.
-// The restore uses no filter, and copies ACLs. It cannot compare or follow.
+// to o.Destination.Root. For etcd these are keys as in a [timetravel.Selection], and need not be
+// paths. The restore uses no filter, and copies ACLs. It cannot compare or follow.
 func OpenRestore(ctx context.Context, o Options, saved Saved) (*Mirror, error) {
 	o.Source = Location{Etcd: o.Destination.Etcd, Root: o.Source.Root}
 	o.ACL, o.Include, o.Exclude = ACLCopy, nil, nil
@@ -54,7 +54,9 @@ func (s *Saved) has(l Location) (bool, error) {
 	return n > 0, err
 }
 
-func keysAt(root string) past.Names { return past.Selection{Path: root, Below: true}.Names() }
+func keysAt(root string) timetravel.Names {
+	return timetravel.Selection{Path: root, Below: true}.Names()
+}
 
 func (m *Mirror) restore(ctx context.Context) error {
 	if e, ok := m.dst.(*etcdStore); ok {

@@ -17,7 +17,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/data/past"
+	"zebu/internal/data/timetravel"
 )
 
 // keyChange is a change of a key. Its path is the whole key.
@@ -26,9 +26,9 @@ type keyChange struct {
 	revision int64 // the key's ModRevision when it was compared; 0 if it did not exist
 }
 
-func rangeEnd(r past.Range) string { return cmp.Or(r.End, "\x00") }
+func rangeEnd(r timetravel.Range) string { return cmp.Or(r.End, "\x00") }
 
-func (s *Saved) countKeys(names past.Names) (n int64, err error) {
+func (s *Saved) countKeys(names timetravel.Names) (n int64, err error) {
 	for _, r := range names {
 		q := pb.RangeRequest{Key: []byte(r.Key), RangeEnd: []byte(rangeEnd(r)), CountOnly: true}
 		found, err := s.Keys.Range(&q)
@@ -80,7 +80,7 @@ func (m *Mirror) restoreKeys(ctx context.Context, e *etcdStore) error {
 
 // listKeys returns the keys of a set, without their values.
 func (e *etcdStore) listKeys(
-	ctx context.Context, names past.Names,
+	ctx context.Context, names timetravel.Names,
 ) (map[string]*mvccpb.KeyValue, error) {
 	all := map[string]*mvccpb.KeyValue{}
 	for _, r := range names {

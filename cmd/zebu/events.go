@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/data/past"
+	"zebu/internal/data/timetravel"
 	"zebu/internal/incident"
 	"zebu/internal/tool/timeline"
 )
@@ -73,7 +73,7 @@ func kindNames() string {
 }
 
 func (f *eventsFlags) query() (q incident.Query, err error) {
-	var times past.Selection
+	var times timetravel.Selection
 	if err := f.times.parse(&times); err != nil {
 		return q, err
 	}

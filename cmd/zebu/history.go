@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/data/past"
+	"zebu/internal/data/timetravel"
 	"zebu/internal/sys/interrupt"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/tool/connect"
@@ -133,7 +133,7 @@ func (f *timeFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.until, "until", "", "print nothing after this `TIME`")
 }
 
-func (f *timeFlags) parse(s *past.Selection) (err error) {
+func (f *timeFlags) parse(s *timetravel.Selection) (err error) {
 	if f.since != "" {
 		if s.Since, err = parseTime("--since", f.since); err != nil {
 			return err

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/data/past/pasttest"
+	"zebu/internal/data/timetravel/timetraveltest"
 	"zebu/internal/sys/exit"
 	"zebu/internal/tool/copytree"
 )
@@ -13,11 +13,11 @@ import (
 // TestHistoryAndRestoreOfPath checks the arguments and the exit codes of the commands that read the
 // past. Package interop/backup uses them after an incident.
 func TestHistoryAndRestoreOfPath(t *testing.T) {
-	d := pasttest.New(t)
+	d := timetraveltest.New(t)
 	d.Create(1, "/a", false)
 	d.Create(1, "/a/b", false)
 	config := filepath.Join(t.TempDir(), "zoo.cfg")
-	pasttest.Write(t, config, "clientPort=2181\ndataDir="+filepath.ToSlash(d.Path)+"\n")
+	timetraveltest.Write(t, config, "clientPort=2181\ndataDir="+filepath.ToSlash(d.Path)+"\n")
 	words := strings.NewReplacer("DIR", d.Path, "CFG", config, "ZK", standalone(t))
 	for _, c := range []struct {
 		args string

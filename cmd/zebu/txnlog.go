@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"zebu/internal/data/past"
+	"zebu/internal/data/timetravel"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/tool/dump"
 )
@@ -23,7 +23,7 @@ the server may be running.`,
 func newTxnlogDumpCommand() *cobra.Command {
 	var f dumpFlags
 	var times timeFlags
-	only := past.Selection{Below: true}
+	only := timetravel.Selection{Below: true}
 	cmd := &cobra.Command{
 		Use:   "dump FILE|DIR...",
 		Short: "Print the transactions in log files",

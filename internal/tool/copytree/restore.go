@@ -10,7 +10,7 @@ import (
 
 	"zebu/internal/client"
 	"zebu/internal/data/backup"
-	"zebu/internal/data/past"
+	"zebu/internal/data/timetravel"
 	"zebu/internal/sys/exit"
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/ui"
@@ -19,11 +19,11 @@ import (
 
 // Restore makes a [Job] copy from an earlier state instead of a cluster.
 type Restore struct {
-	Dir, LogDir string // see [past.Open]
+	Dir, LogDir string // see [timetravel.Open]
 	Target      backup.Target
 	Overwrite   bool
 
-	state *past.State
+	state *timetravel.State
 }
 
 // SetRestoreEnds sets the source and the destination from the flags of 'zebu restore'. as is the
@@ -60,7 +60,7 @@ func (j *Job) SetRestoreEnds(
 // openRestore loads the state and connects to the destination.
 func (j *Job) openRestore(ctx context.Context) (*mirror.Mirror, error) {
 	r := j.Restore
-	source, err := past.Open(r.Dir, r.LogDir)
+	source, err := timetravel.Open(r.Dir, r.LogDir)
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,7 @@ import (
 
 	"zebu/internal/tool/ui"
 
-	"zebu/internal/data/past"
+	"zebu/internal/data/timetravel"
 )
 
 const goldenDir = "../../../storage/testdata/apache-3.9.5"
@@ -25,7 +25,7 @@ func dumpSnapshot(file string, f Format) (string, error) {
 
 func dumpLogs(file string, f Format) (string, error) {
 	return printed(func(w io.Writer) error {
-		return Logs(context.Background(), w, []string{file}, f, past.Selection{})
+		return Logs(context.Background(), w, []string{file}, f, timetravel.Selection{})
 	})
 }
 

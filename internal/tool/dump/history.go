@@ -8,15 +8,15 @@ import (
 	"time"
 
 	"zebu/internal/data/backup"
-	"zebu/internal/data/past"
+	"zebu/internal/data/timetravel"
 	"zebu/proto"
 	"zebu/storage"
 )
 
 // History prints the changes of znodes and etcd keys, and who has made them.
 type History struct {
-	Dir, LogDir string // see [past.Open]
-	Only        past.Selection
+	Dir, LogDir string // see [timetravel.Open]
+	Only        timetravel.Selection
 	Format      Format
 	AuditFiles  []string
 	Clients     []ClientSource
@@ -24,7 +24,7 @@ type History struct {
 
 // Run prints a line for each change and each gap, and then a summary.
 func (h *History) Run(ctx context.Context, out io.Writer) (err error) {
-	source, err := past.Open(h.Dir, h.LogDir)
+	source, err := timetravel.Open(h.Dir, h.LogDir)
 	if err != nil {
 		return err
 	}
@@ -55,13 +55,13 @@ func (h *History) Run(ctx context.Context, out io.Writer) (err error) {
 	return errors.Join(r.printSummary(source), r.damageError())
 }
 
-// historyReader is a [past.Reader] that finds the changes.
+// historyReader is a [timetravel.Reader] that finds the changes.
 type historyReader struct {
 	*History
 	output
 	ctx     context.Context
-	names   past.Names // what is printed
-	subtree past.Names // the same, and everything below it
+	names   timetravel.Names // what is printed
+	subtree timetravel.Names // the same, and everything below it
 	clients clientFinder
 
 	sessions   map[proto.SessionID]*sessionInfo // the open ones
@@ -128,8 +128,8 @@ func newSession(id proto.SessionID, timeout int32) *sessionInfo {
 // serverOf returns the id of the server that has made a session id.
 func serverOf(id proto.SessionID) *int { return new(int(uint64(id) >> 56)) }
 
-// Begin implements [past.Reader].
-func (r *historyReader) Begin(run *past.Run) error {
+// Begin implements [timetravel.Reader].
+func (r *historyReader) Begin(run *timetravel.Run) error {
 	r.previous = run.Before
 	r.ephemerals, r.owners = map[proto.SessionID]map[string]bool{}, map[string]proto.SessionID{}
 	clear(r.runs)
@@ -144,11 +144,11 @@ func (r *historyReader) Begin(run *past.Run) error {
 	return err
 }
 
-// Txn implements [past.Reader].
+// Txn implements [timetravel.Reader].
 func (r *historyReader) Txn(rec *storage.Record) (err error) {
 	hdr := &rec.Header
 	r.summary.cover(hdr)
-	r.times.Add(hdr.Zxid, past.TimeOf(hdr))
+	r.times.Add(hdr.Zxid, timetravel.TimeOf(hdr))
 	var changes []change
 	if hdr.Type == proto.OpEtcd {
 		changes, err = r.keyChanges(rec)
@@ -168,7 +168,7 @@ func (r *historyReader) Txn(rec *storage.Record) (err error) {
 
 // report prints a change in the subtree, if it is selected.
 func (r *historyReader) report(hdr *proto.TxnHeader, c *change) error {
-	c.Time, c.Zxid, c.Path = past.TimeOf(hdr), hdr.Zxid.String(), jsonKey([]byte(c.name))
+	c.Time, c.Zxid, c.Path = timetravel.TimeOf(hdr), hdr.Zxid.String(), jsonKey([]byte(c.name))
 	run := r.extendRun(hdr.ClientID, c)
 	if !r.Only.HasTime(c.Time) || (c.span == "" && !r.names.Has(c.name)) {
 		return nil

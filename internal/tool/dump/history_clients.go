@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/data/past"
+	"zebu/internal/data/timetravel"
 	"zebu/internal/incident"
 	"zebu/internal/sys/terminal"
 	"zebu/proto"
@@ -98,9 +98,9 @@ func (f *clientFinder) findWriter(s *sessionInfo, at time.Time) *clientInfo {
 // keys connect it with a transaction.
 type etcdCall struct {
 	time   time.Time
-	change string     // the type of the changes that it can make
-	keys   past.Range // with the escapes of the audit log
-	lease  string     // set instead of keys for a revocation
+	change string           // the type of the changes that it can make
+	keys   timetravel.Range // with the escapes of the audit log
+	lease  string           // set instead of keys for a revocation
 	client *clientInfo
 }
 
@@ -140,11 +140,14 @@ const maxAuditLine = 64 << 20
 
 // readAuditLogs reads audit files, or logs of servers with audit lines. Of the etcd API, it keeps
 // only the calls that concern a set of keys.
-func readAuditLogs(ctx context.Context, files []string, keys past.Names) (clientFinder, error) {
+func readAuditLogs(
+	ctx context.Context, files []string, keys timetravel.Names,
+) (clientFinder, error) {
 	f := clientFinder{sessions: map[proto.SessionID]*clientInfo{}}
-	var escaped past.Names
+	var escaped timetravel.Names
 	for _, r := range keys {
-		escaped = append(escaped, past.Range{Key: terminal.Line(r.Key), End: terminal.Line(r.End)})
+		escaped = append(escaped,
+			timetravel.Range{Key: terminal.Line(r.Key), End: terminal.Line(r.End)})
 	}
 	for _, name := range files {
 		if err := f.read(ctx, name, escaped); err != nil {
@@ -155,7 +158,7 @@ func readAuditLogs(ctx context.Context, files []string, keys past.Names) (client
 	return f, nil
 }
 
-func (f *clientFinder) read(ctx context.Context, name string, keys past.Names) error {
+func (f *clientFinder) read(ctx context.Context, name string, keys timetravel.Names) error {
 	file, err := os.Open(name)
 	if err != nil {
 		return err
@@ -171,7 +174,7 @@ func (f *clientFinder) read(ctx context.Context, name string, keys past.Names) e
 	return cmp.Or(lines.Err(), ctx.Err())
 }
 
-func (f *clientFinder) add(at time.Time, fields map[string]string, keys past.Names) {
+func (f *clientFinder) add(at time.Time, fields map[string]string, keys timetravel.Names) {
 	client := &clientInfo{Addresses: []string{fields["ip"]}}
 	for user := range strings.SplitSeq(fields["user"], ",") {
 		if user != "" && user != fields["ip"] { // each session has the identity of its address
@@ -183,7 +186,7 @@ func (f *clientFinder) add(at time.Time, fields map[string]string, keys past.Nam
 		return
 	}
 	call := etcdCall{time: at, change: etcdDelete, client: client}
-	call.keys = past.EtcdRange(fields["key"], fields["range_end"])
+	call.keys = timetravel.EtcdRange(fields["key"], fields["range_end"])
 	if fields["range_end"] == terminal.Line("\x00") {
 		call.keys.End = ""
 	}

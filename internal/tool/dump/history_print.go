@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/data/past"
+	"zebu/internal/data/timetravel"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/tool/ui"
 	"zebu/proto"
@@ -73,17 +73,17 @@ type historySummary struct {
 }
 
 func (s *historySummary) cover(hdr *proto.TxnHeader) {
-	s.To, s.last = past.TimeOf(hdr), hdr.Zxid
+	s.To, s.last = timetravel.TimeOf(hdr), hdr.Zxid
 	if s.first == 0 {
 		s.From, s.first = s.To, s.last
 	}
 }
 
-func (r *historyReader) printSummary(source past.Source) error {
+func (r *historyReader) printSummary(source timetravel.Source) error {
 	s, last := &r.summary, &r.lastChange
 	s.Type, s.FirstZxid, s.LastZxid = "summary", zxidText(s.first), zxidText(s.last)
 	s.MayBeUncommitted = s.Changes > 0 &&
-		source.MayBeUncommitted(last.Zxid, past.TimeOf(last), s.To)
+		source.MayBeUncommitted(last.Zxid, timetravel.TimeOf(last), s.To)
 	lines := []string{"The logs contain no transactions."}
 	if s.first != 0 {
 		lines[0] = fmt.Sprintf("Changes: %d. The logs go from %s (%v) to %s (%v).",

@@ -13,8 +13,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/data/past"
-	"zebu/internal/data/past/pasttest"
+	"zebu/internal/data/timetravel"
+	"zebu/internal/data/timetravel/timetraveltest"
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -45,14 +45,14 @@ func expectHistory(t *testing.T, h History, want ...string) {
 }
 
 func TestHistoryOfApacheLog(t *testing.T) {
-	expectHistory(t, History{Dir: goldenDir, Only: past.Selection{Path: "/app/b"}},
+	expectHistory(t, History{Dir: goldenDir, Only: timetravel.Selection{Path: "/app/b"}},
 		"2026-11-21T03:03:29...", "2026-11-21T03:03:29...", "2026-11-21T03:03:29...",
 		"# Changes: 3...", "# To bring back what was deleted last: zebu restore "+goldenDir+
 			" --zxid 0xf --path /app/b --to SERVERS")
 }
 
 func TestHistoryOfZnodes(t *testing.T) {
-	d := pasttest.New(t)
+	d := timetraveltest.New(t)
 	d.Txn(alice, 0, proto.OpCreateSession, &proto.CreateSessionTxn{Timeout: 4000})
 	d.Create(alice, "/a", false)
 	d.Create(alice, "/a/old lock", true)
@@ -60,18 +60,19 @@ func TestHistoryOfZnodes(t *testing.T) {
 	d.Purge() // only the snapshot says who owns the lock
 	d.Create(bob, "/a/b", false)
 	d.Create(bob, "/ab", false)
-	d.Multi(bob, pasttest.Delete("/a/b"), proto.SubTxn{Type: proto.OpError, Data: make([]byte, 4)})
+	d.Multi(bob, timetraveltest.Delete("/a/b"),
+		proto.SubTxn{Type: proto.OpError, Data: make([]byte, 4)})
 	d.Txn(alice, 0, proto.OpCloseSession, nil)
 	d.Txn(0, 0, proto.OpDeleteContainer, &proto.DeleteTxn{Path: "/a/c"})
-	d.Multi(bob, pasttest.Delete("/a/b"))
+	d.Multi(bob, timetraveltest.Delete("/a/b"))
 	d.Txn(bob, 1, proto.OpDelete, &proto.DeleteTxn{Path: "/a"})
 
 	audit := filepath.Join(t.TempDir(), "audit")
-	pasttest.Write(t, audit, "2026-03-01 14:31:02,118 INFO o.a.z.a.Slf4jAuditLogger: "+
+	timetraveltest.Write(t, audit, "2026-03-01 14:31:02,118 INFO o.a.z.a.Slf4jAuditLogger: "+
 		"session=0x300000000000002\tuser=10.0.0.7,b o\x1bb\tip=10.0.0.7\toperation=delete\n"+
 		"x INFO session=0x200000000000001\tuser=zookeeper\toperation=ephemeralZNodeDeletion\n")
 	const byBob = `; client 10.0.0.7 user "b o\x1bb" session 0x300000000000002 opened on server 3`
-	h := History{Dir: d.Path, Only: past.Selection{Path: "/a", Below: true}}
+	h := History{Dir: d.Path, Only: timetravel.Selection{Path: "/a", Below: true}}
 	h.AuditFiles = []string{audit}
 	expectHistory(
 		t,
@@ -85,17 +86,17 @@ func TestHistoryOfZnodes(t *testing.T) {
 		"# Changes: 5. The logs go from 1970-01-01T00:00:04.000Z (0x4) to...",
 		"# To bring back what was deleted last: zebu restore "+d.Path+" --zxid 0x8 --path /a --to...",
 	)
-	h.Only = past.Selection{Path: "/a*", Since: time.Unix(5, 0), Until: time.Unix(6, 0)}
+	h.Only = timetravel.Selection{Path: "/a*", Since: time.Unix(5, 0), Until: time.Unix(6, 0)}
 	expectHistory(t, h, "0x5 create /ab ...", "# Changes: 1...")
 }
 
 func TestHistoryWarnsAboutEndOfLog(t *testing.T) {
-	d := pasttest.New(t)
+	d := timetraveltest.New(t)
 	d.Zxid = proto.MakeZxid(1, 0)
 	d.Create(alice, "/a", false)
 	for epoch, want := range map[string]bool{"1": true, "2": false} {
-		pasttest.Write(t, filepath.Join(d.Path, "version-2", "currentEpoch"), epoch)
-		h := History{Dir: d.Path, Only: past.Selection{Path: "/a"}, Format: Format{JSON: true}}
+		timetraveltest.Write(t, filepath.Join(d.Path, "version-2", "currentEpoch"), epoch)
+		h := History{Dir: d.Path, Only: timetravel.Selection{Path: "/a"}, Format: Format{JSON: true}}
 		out, err := printed(func(w io.Writer) error { return h.Run(t.Context(), w) })
 		first, last, _ := strings.Cut(out, "\n")
 		var c change
@@ -108,7 +109,7 @@ func TestHistoryWarnsAboutEndOfLog(t *testing.T) {
 }
 
 // writeKeyLog writes etcd transactions of which several have no effect.
-func writeKeyLog(d *pasttest.Dir) {
+func writeKeyLog(d *timetraveltest.Dir) {
 	key := []byte("k\n")
 	ifMissing := &pb.TxnRequest{
 		Compare: []*pb.Compare{{Key: key, TargetUnion: &pb.Compare_Version{}}},
@@ -127,15 +128,15 @@ func writeKeyLog(d *pasttest.Dir) {
 }
 
 func TestHistoryOfKeys(t *testing.T) {
-	d := pasttest.New(t)
+	d := timetraveltest.New(t)
 	writeKeyLog(d)
 	audit := filepath.Join(t.TempDir(), "audit")
 	line := func(second int64, ip string) string {
 		return fmt.Sprintf(`{"time":%q,"msg":"user=ops\tip=%s\toperation=etcdDeleteRange\tkey=k`+
 			`\trange_end=l\tresult=success"}`+"\n", time.Unix(second, 0).Format(time.RFC3339), ip)
 	}
-	pasttest.Write(t, audit, line(7, "10.0.0.7")+line(60, "10.0.0.8"))
-	h := History{Dir: d.Path, Only: past.Selection{Path: "k\n"}, AuditFiles: []string{audit}}
+	timetraveltest.Write(t, audit, line(7, "10.0.0.7")+line(60, "10.0.0.8"))
+	h := History{Dir: d.Path, Only: timetravel.Selection{Path: "k\n"}, AuditFiles: []string{audit}}
 	expectHistory(
 		t,
 		h,
@@ -149,11 +150,11 @@ func TestHistoryOfKeys(t *testing.T) {
 }
 
 func TestHistoryOfKeysAfterGap(t *testing.T) {
-	d := pasttest.New(t)
+	d := timetraveltest.New(t)
 	d.Create(alice, "/a", false)
 	d.Skip(1)
 	writeKeyLog(d)
-	expectHistory(t, History{Dir: d.Path, Only: past.Selection{Path: "k\n"}},
+	expectHistory(t, History{Dir: d.Path, Only: timetravel.Selection{Path: "k\n"}},
 		"# transactions are missing between 0x1 and 0x3",
 		`0x4 etcdPut "k\n" 1 bytes lease ab (txn) if the compares held;...`,
 		`0x5 etcdPut "k\n" 1 bytes lease ab (txn) if the compares held;...`,
@@ -165,14 +166,14 @@ func TestHistoryOfKeysAfterGap(t *testing.T) {
 }
 
 func TestDumpOfDirectory(t *testing.T) {
-	d := pasttest.New(t)
+	d := timetraveltest.New(t)
 	d.Create(alice, "/k", false)
 	d.Create(alice, "/kk", false)
 	d.Skip(1)
-	d.Multi(alice, pasttest.Delete("/k/a"))
+	d.Multi(alice, timetraveltest.Delete("/k/a"))
 	writeKeyLog(d)
 	zxids := regexp.MustCompile(`(?m)^(0x\w+|#)`)
-	for want, only := range map[string]past.Selection{
+	for want, only := range map[string]timetravel.Selection{
 		"0x1 # 0x4":         {Path: "/k", Below: true},
 		"# 0x6 0x7 0x9 0xa": {Path: "k\n", Until: time.Unix(10, 0)},
 		"# 0xb":             {Since: time.Unix(11, 0)},
@@ -184,7 +185,7 @@ func TestDumpOfDirectory(t *testing.T) {
 			t.Errorf("%+v: %v; want %s in\n%s", only, err, want, out)
 		}
 	}
-	pasttest.Write(t, filepath.Join(d.Path, "version-2", "log.1"), "not a log of a server")
+	timetraveltest.Write(t, filepath.Join(d.Path, "version-2", "log.1"), "not a log of a server")
 	out, err := dumpLogs(d.Path, Format{})
 	if err == nil || !strings.Contains(out, "corrupt at offset 0") ||
 		!strings.Contains(out, "\n0xb ") {
@@ -193,13 +194,13 @@ func TestDumpOfDirectory(t *testing.T) {
 }
 
 func TestTimesAfterClockStep(t *testing.T) {
-	d := pasttest.New(t)
+	d := timetraveltest.New(t)
 	d.ClockError = 7200_000
 	d.Create(alice, "/a", false)
 	d.ClockError = 0
 	d.Create(alice, "/b", false)
 	const note = "# --since and --until may hide changes, because the clock went back"
-	only := past.Selection{Path: "/a", Until: time.Unix(10, 0)}
+	only := timetravel.Selection{Path: "/a", Until: time.Unix(10, 0)}
 	expectHistory(t, History{Dir: d.Path, Only: only}, "# Changes: 0...", note+"...")
 	var out strings.Builder
 	err := Logs(t.Context(), &out, []string{d.Path}, Format{}, only)

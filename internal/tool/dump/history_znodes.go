@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/data/past"
+	"zebu/internal/data/timetravel"
 	"zebu/mirror"
 	"zebu/proto"
 	"zebu/storage"
@@ -25,7 +25,7 @@ func (r *historyReader) znodeChanges(rec *storage.Record) (changes []change) {
 	switch hdr.Type {
 	case proto.OpCreateSession:
 		r.sessions[hdr.ClientID] = newSession(hdr.ClientID, op.Timeout)
-		r.sessions[hdr.ClientID].Opened = past.TimeOf(hdr)
+		r.sessions[hdr.ClientID].Opened = timetravel.TimeOf(hdr)
 		return nil
 	case proto.OpCloseSession:
 		return r.endSession(hdr, op.Paths)

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"zebu/internal/data/backup"
-	"zebu/internal/data/past"
+	"zebu/internal/data/timetravel"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/vfs"
 	"zebu/internal/tool/ui"
@@ -20,7 +20,9 @@ import (
 
 // Logs prints the selected transactions. Each name is a log of a server or a backup, a data
 // directory, or a directory of backups.
-func Logs(ctx context.Context, out io.Writer, names []string, f Format, only past.Selection) error {
+func Logs(
+	ctx context.Context, out io.Writer, names []string, f Format, only timetravel.Selection,
+) error {
 	w := bufio.NewWriter(out)
 	p := &logPrinter{output: output{w: w, json: f.JSON}, data: f.Data, only: only}
 	if only.Path != "" {
@@ -40,7 +42,7 @@ func Logs(ctx context.Context, out io.Writer, names []string, f Format, only pas
 }
 
 // clockNote returns a warning if times are selected although the clock went back, or else "".
-func clockNote(times *backup.Timeline, only past.Selection) string {
+func clockNote(times *backup.Timeline, only timetravel.Selection) string {
 	selectsAll := only.Since.IsZero() && only.Until.IsZero()
 	if selectsAll || times.LastStep() == "" {
 		return ""
@@ -72,8 +74,8 @@ type gapEntry struct {
 	Damage string `json:"damage,omitempty"`
 }
 
-// Gap implements [past.Reader].
-func (o *output) Gap(g past.Gap) error {
+// Gap implements [timetravel.Reader].
+func (o *output) Gap(g timetravel.Gap) error {
 	v := gapEntry{Type: "gap", After: zxidText(g.After), Before: zxidText(g.Before)}
 	if g.Damage != nil {
 		v.Damage, o.damaged = g.Damage.Error(), true
@@ -95,18 +97,18 @@ func (o *output) damageError() error {
 	return nil
 }
 
-// logPrinter is a [past.Reader] that prints transactions.
+// logPrinter is a [timetravel.Reader] that prints transactions.
 type logPrinter struct {
 	output
 	data  bool
-	only  past.Selection
-	names past.Names // nil selects also the transactions without a path
+	only  timetravel.Selection
+	names timetravel.Names // nil selects also the transactions without a path
 	times backup.Timeline
 }
 
 func (p *logPrinter) print(ctx context.Context, name string) error {
 	if info, err := os.Stat(name); err == nil && info.IsDir() {
-		source, err := past.Open(name, "")
+		source, err := timetravel.Open(name, "")
 		if err != nil {
 			return err
 		}
@@ -147,13 +149,13 @@ func (p *logPrinter) printFile(name string) (err error) {
 	return err
 }
 
-// Begin implements [past.Reader].
-func (*logPrinter) Begin(*past.Run) error { return nil }
+// Begin implements [timetravel.Reader].
+func (*logPrinter) Begin(*timetravel.Run) error { return nil }
 
-// Txn implements [past.Reader].
+// Txn implements [timetravel.Reader].
 func (p *logPrinter) Txn(rec *storage.Record) error {
-	p.times.Add(rec.Header.Zxid, past.TimeOf(&rec.Header))
-	if !p.only.HasTime(past.TimeOf(&rec.Header)) {
+	p.times.Add(rec.Header.Zxid, timetravel.TimeOf(&rec.Header))
+	if !p.only.HasTime(timetravel.TimeOf(&rec.Header)) {
 		return nil
 	}
 	v := decodeTxn(rec, p.data)
@@ -167,7 +169,7 @@ func (p *logPrinter) Txn(rec *storage.Record) error {
 }
 
 // names reports whether the operation, or one in it, names a path or a key of a set.
-func (o *opEntry) names(set past.Names) bool {
+func (o *opEntry) names(set timetravel.Names) bool {
 	switch {
 	case o.Path != "" && set.Has(o.Path), slices.ContainsFunc(o.Paths, set.Has):
 		return true

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/data/past"
+	"zebu/internal/data/timetravel"
 	"zebu/internal/tool/ui"
 	"zebu/proto"
 	"zebu/storage"
@@ -50,7 +50,7 @@ func decodeTxn(rec *storage.Record, data bool) *txnEntry {
 	d := proto.NewDecoder(rec.Body)
 	v := &txnEntry{
 		Zxid:    h.Zxid.String(),
-		Time:    past.TimeOf(h),
+		Time:    timetravel.TimeOf(h),
 		Session: h.ClientID.String(),
 		Cxid:    h.Cxid,
 		opEntry: decodeOp(h.Type, &d, data),

@@ -9,7 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/data/past"
+	"zebu/internal/data/timetravel"
 	"zebu/internal/tool/ui"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -31,8 +31,8 @@ type etcdRequest struct {
 	User     string `json:"user,omitempty"`  // the user that sent the request
 	Epoch    int32  `json:"epoch,omitempty"` // the only epoch in which the request has an effect
 
-	span string      // key and range end, to print
-	keys *past.Range // nil if the request has no key
+	span string            // key and range end, to print
+	keys *timetravel.Range // nil if the request has no key
 }
 
 // decodeEtcd decodes a transaction of the etcd API. The log does not show whether the request
@@ -156,7 +156,7 @@ func leaseText(id int64) string {
 func (e *etcdRequest) setRange(key, end []byte) {
 	k, to := ui.Word(string(key)), ui.Word(string(end))
 	e.Key, e.RangeEnd = jsonKey(key), jsonKey(end)
-	e.keys = new(past.EtcdRange(string(key), string(end)))
+	e.keys = new(timetravel.EtcdRange(string(key), string(end)))
 	switch {
 	case len(end) == 0:
 		e.span = k

@@ -1,4 +1,4 @@
-package past_test
+package timetravel_test
 
 import (
 	"fmt"
@@ -11,8 +11,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/data/backup"
-	"zebu/internal/data/past"
-	"zebu/internal/data/past/pasttest"
+	"zebu/internal/data/timetravel"
+	"zebu/internal/data/timetravel/timetraveltest"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/storage"
@@ -26,24 +26,24 @@ func (r *recorder) add(text string) error {
 	return nil
 }
 
-func (r *recorder) Begin(run *past.Run) error {
+func (r *recorder) Begin(run *timetravel.Run) error {
 	return r.add(fmt.Sprintf("begin(keys %t)", run.Keys != nil))
 }
 
-func (r *recorder) Gap(past.Gap) error { return r.add("gap") }
+func (r *recorder) Gap(timetravel.Gap) error { return r.add("gap") }
 
 func (r *recorder) Txn(rec *storage.Record) error { return r.add(rec.Header.Zxid.String()) }
 
-func open(t *testing.T, dir, logDir string) past.Source {
+func open(t *testing.T, dir, logDir string) timetravel.Source {
 	t.Helper()
-	s, err := past.Open(dir, logDir)
+	s, err := timetravel.Open(dir, logDir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-func expectCalls(t *testing.T, s past.Source, want string) {
+func expectCalls(t *testing.T, s timetravel.Source, want string) {
 	t.Helper()
 	var r recorder
 	err := s.Read(t.Context(), &r)
@@ -53,15 +53,15 @@ func expectCalls(t *testing.T, s past.Source, want string) {
 }
 
 // threeLogs returns a directory with the logs 1, 3 and 100000001, and a snapshot before each.
-func threeLogs(t *testing.T) *pasttest.Dir {
-	d := pasttest.New(t)
+func threeLogs(t *testing.T) *timetraveltest.Dir {
+	d := timetraveltest.New(t)
 	d.Create(1, "/a", false)
 	d.Etcd(1, mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")}))
 	d.Snapshot()
 	d.Create(1, "/a/b", false)
 	d.Snapshot()
 	d.Zxid = proto.MakeZxid(1, 0)
-	d.Multi(1, pasttest.Delete("/a/b"))
+	d.Multi(1, timetraveltest.Delete("/a/b"))
 	return d
 }
 
@@ -83,7 +83,7 @@ func TestRuns(t *testing.T) {
 // A member that joins at the beginning of the first epoch gets a snapshot with that zxid. It stands
 // also for the etcd keys that the leader had as a standalone server.
 func TestKeysOfJoinedMemberAreUnknown(t *testing.T) {
-	d := pasttest.New(t)
+	d := timetraveltest.New(t)
 	dir := filepath.Join(d.Path, "version-2")
 	err := os.Rename(filepath.Join(dir, "snapshot.0"), filepath.Join(dir, "snapshot.100000000"))
 	if err != nil {
@@ -111,7 +111,8 @@ func TestSeparateLogDir(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := past.Open(d.Path, ""); err == nil || !strings.Contains(err.Error(), "dataLogDir") {
+	if _, err := timetravel.Open(d.Path, ""); err == nil ||
+		!strings.Contains(err.Error(), "dataLogDir") {
 		t.Errorf("without the logs: %v", err)
 	}
 	expectCalls(t, open(t, d.Path, logs), "begin(keys true) 0x1 0x2 0x3 0x100000001")
@@ -155,7 +156,7 @@ func TestState(t *testing.T) {
 }
 
 func TestSelection(t *testing.T) {
-	for s, want := range map[past.Selection]string{
+	for s, want := range map[timetravel.Selection]string{
 		{Path: "/a"}:               "/a",
 		{Path: "/a", Below: true}:  "/a /a/ /a/b",
 		{Path: "/a/", Below: true}: "/a/ /a/b",
@@ -175,7 +176,7 @@ func TestSelection(t *testing.T) {
 }
 
 func TestStateAfterClockStep(t *testing.T) {
-	d := pasttest.New(t)
+	d := timetraveltest.New(t)
 	for i, wrong := range []proto.Millis{0, 7200_000, 0, 0} {
 		d.ClockError = wrong
 		d.Create(1, fmt.Sprint("/n", i), false)

@@ -1,6 +1,6 @@
-// Package past reads what has happened in an ensemble: the transactions and the earlier states that
-// a data directory or a directory of backups still has. It takes no lock and changes no file, so a
-// server or a backup may be writing to the directory.
+// Package timetravel reads what has happened in an ensemble: the transactions and the earlier
+// states that a data directory or a directory of backups still has. It takes no lock and changes no
+// file, so a server or a backup may be writing to the directory.
 //
 // The transactions of a source form runs without gaps. Gaps come from snapshots that replace a part
 // of the log, from lost files, and from damage.
@@ -8,7 +8,7 @@
 // A transaction of ZooKeeper's API says what has changed. One of the etcd API is only a request,
 // and its effect depends on the keys before it. A backup has these keys. A data directory has only
 // the newest ones, so the effects are known only if its logs go back to the first transaction.
-package past
+package timetravel
 
 import (
 	"context"

@@ -1,6 +1,6 @@
-// Package pasttest writes data directories for tests, one transaction after the other. The time of
-// a transaction is the counter of its zxid, in seconds.
-package pasttest
+// Package timetraveltest writes data directories for tests, one transaction after the other. The
+// time of a transaction is the counter of its zxid, in seconds.
+package timetraveltest
 
 import (
 	"encoding/binary"
