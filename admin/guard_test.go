@@ -21,10 +21,10 @@ import (
 	"zebu/conf"
 	"zebu/internal/access/guard"
 	"zebu/internal/client"
+	"zebu/internal/console"
 	"zebu/internal/data/backup"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
-	"zebu/internal/tool/console"
 	"zebu/proto"
 	"zebu/server"
 )

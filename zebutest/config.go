@@ -16,7 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/tool/preflight"
+	"zebu/internal/preflight"
 )
 
 // defaults are the settings that differ from ZooKeeper's, unless the test gives another value.

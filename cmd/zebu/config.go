@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/conf"
+	"zebu/internal/preflight"
 	"zebu/internal/sys/exit"
 	"zebu/internal/tool/connect"
-	"zebu/internal/tool/preflight"
 	"zebu/internal/tool/ui"
 )
 

@@ -10,8 +10,8 @@ import (
 	"zebu/conf"
 	"zebu/discovery"
 	"zebu/internal/access/guard"
+	"zebu/internal/preflight"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/preflight"
 	"zebu/internal/tool/tooltest"
 )
 

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/preflight"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/preflight"
 )
 
 func TestCheckCertificates(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/conf"
+	"zebu/internal/preflight"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/tool/dump"
-	"zebu/internal/tool/preflight"
 	"zebu/internal/tool/ui"
 )
 

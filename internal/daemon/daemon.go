@@ -20,8 +20,8 @@ import (
 	"zebu/conf"
 	"zebu/discovery"
 	"zebu/internal/etcd/peerport"
+	"zebu/internal/preflight"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/preflight"
 	"zebu/server"
 )
 

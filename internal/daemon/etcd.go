@@ -22,8 +22,8 @@ import (
 	"zebu/etcdfile"
 	"zebu/gateway"
 	"zebu/internal/optional"
+	"zebu/internal/preflight"
 	"zebu/internal/sys/sock"
-	"zebu/internal/tool/preflight"
 	"zebu/mvcc"
 	"zebu/server"
 )

@@ -12,11 +12,11 @@ import (
 
 	"zebu/admin"
 	"zebu/internal/access/guard"
+	"zebu/internal/console"
+	"zebu/internal/preflight"
 	"zebu/internal/security/certs"
 	"zebu/internal/sys/sock"
 	"zebu/internal/tool/connect"
-	"zebu/internal/tool/console"
-	"zebu/internal/tool/preflight"
 )
 
 const httpPortFailed = "HTTP port failed; the server runs without it"

@@ -12,9 +12,9 @@ import (
 	"zebu/internal/etcd/etcdflags"
 	"zebu/internal/etcd/etcdmember"
 	"zebu/internal/etcd/peerport"
+	"zebu/internal/preflight"
 	"zebu/internal/security/etcdtls"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/preflight"
 )
 
 // OpenEtcdMember prepares the data directory of a server that has etcd's flags. It checks the flags

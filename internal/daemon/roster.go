@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"zebu/internal/client/roster"
+	"zebu/internal/preflight"
 	"zebu/internal/tool/connect"
-	"zebu/internal/tool/preflight"
 )
 
 // ports returns the addresses that the server has opened.

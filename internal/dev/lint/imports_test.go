@@ -74,6 +74,7 @@ var layers = []string{
 	"internal/client", "transport", "conf", "zktls",
 	"internal/access", "internal/optional", "internal/data", "internal/etcd", "sim",
 	"server", "gateway", "discovery", "admin",
+	"internal/tool/ui", "internal/preflight", "internal/console",
 	"mirror", "cli", "lab", "internal/tool", "internal/daemon", "cmd", "zebutest",
 	"internal/dev", "bench", "interop", "dist",
 }

@@ -15,8 +15,8 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/client"
+	"zebu/internal/preflight"
 	"zebu/internal/security/certs"
-	"zebu/internal/tool/preflight"
 )
 
 // Plain connects without TLS.

@@ -2,7 +2,7 @@ package connect
 
 import (
 	"zebu/conf"
-	"zebu/internal/tool/preflight"
+	"zebu/internal/preflight"
 )
 
 // LocalConfig returns the configuration that o names, or else that of this machine's server, or

@@ -14,7 +14,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/client"
-	"zebu/internal/tool/preflight"
+	"zebu/internal/preflight"
 )
 
 // Servers are the client ports that a command talks to.

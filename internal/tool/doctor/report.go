@@ -10,9 +10,9 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/access/guard"
+	"zebu/internal/preflight"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/tool/connect"
-	"zebu/internal/tool/preflight"
 	"zebu/internal/tool/statusreport"
 	"zebu/internal/tool/ui"
 )

@@ -12,7 +12,7 @@ import (
 	"unicode/utf16"
 
 	"zebu/conf"
-	"zebu/internal/tool/preflight"
+	"zebu/internal/preflight"
 )
 
 const (

@@ -26,7 +26,7 @@ func TestDataInPrivateTmp(t *testing.T) {
 
 // TestUnitSharesTmp checks that dataDir=/tmp/zookeeper works with the packaged unit.
 func TestUnitSharesTmp(t *testing.T) {
-	unit, err := os.ReadFile("../../../dist/linux/zebu.service")
+	unit, err := os.ReadFile("../../dist/linux/zebu.service")
 	if err != nil {
 		t.Fatal(err)
 	}
