@@ -84,7 +84,7 @@ var uuid = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 func paths(t *testing.T, m *peertest.Member) string {
 	t.Helper()
 	var tree map[string]string
-	err := m.WithSession(func(c *peertest.RawClient) (err error) {
+	err := peertest.WithSession(m, func(c *peertest.RawClient) (err error) {
 		tree, err = peertest.DumpTree(c)
 		return err
 	})

@@ -25,7 +25,7 @@ func TestUnequalMaxBuffers(t *testing.T) {
 		}
 	}
 	write := func(id int, path string) {
-		err := e.Member(id).WithSession(func(w *peertest.RawClient) error {
+		err := peertest.WithSession(e.Member(id), func(w *peertest.RawClient) error {
 			_, err := w.Create(path, strings.Repeat("x", large), proto.Persistent, peertest.OpenACL)
 			return err
 		})

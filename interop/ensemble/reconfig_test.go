@@ -169,7 +169,7 @@ func awaitSameConfig(e *peertest.Ensemble, ids ...int) {
 // configInTree returns the configuration in a member's tree.
 func configInTree(e *peertest.Ensemble, id int) (string, error) {
 	var r proto.GetDataResponse
-	err := e.Member(id).WithSession(func(w *peertest.RawClient) error {
+	err := peertest.WithSession(e.Member(id), func(w *peertest.RawClient) error {
 		b, err := w.MustCall(proto.OpGetData, &proto.PathWatchRequest{Path: "/zookeeper/config"})
 		if err != nil {
 			return err

@@ -101,7 +101,7 @@ func awaitApplied(e *peertest.Ensemble) {
 	e.T.Helper()
 	for _, m := range e.Members {
 		wait.Until(e.T, fmt.Sprint("new session at member ", m), func() bool {
-			return m.WithSession(func(*peertest.RawClient) error { return nil }) == nil
+			return peertest.WithSession(m, func(*peertest.RawClient) error { return nil }) == nil
 		})
 	}
 }

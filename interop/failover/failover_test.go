@@ -181,7 +181,7 @@ func (c *clients) replaceLeader(fault func(*peertest.Member) (repair func())) {
 	c.awaitProgress()
 	repair()
 	wait.NoError(c.t, "the return of the old leader", func() error {
-		return leader.WithSession(func(*peertest.RawClient) error { return nil })
+		return peertest.WithSession(leader, func(*peertest.RawClient) error { return nil })
 	})
 	c.openWorkers(leader)
 }

@@ -61,7 +61,7 @@ func awaitCommitting(t *testing.T, c *peertest.FaultCluster) {
 	t.Helper()
 	for _, m := range c.Members {
 		wait.Within(t, peertest.RecoveryLimit, fmt.Sprintf("a session at member %d", m.ID), func() error {
-			return m.WithSession(func(*peertest.RawClient) error { return nil })
+			return peertest.WithSession(m, func(*peertest.RawClient) error { return nil })
 		})
 	}
 }

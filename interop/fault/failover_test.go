@@ -19,7 +19,7 @@ func requireWrite(t *testing.T, members ...*peertest.Member) {
 	for _, m := range members {
 		peertest.AwaitRecovery(t, "a write through member "+m.String(), func() bool {
 			// Opening and closing a session are writes.
-			return m.WithSession(func(*peertest.RawClient) error { return nil }) == nil
+			return peertest.WithSession(m, func(*peertest.RawClient) error { return nil }) == nil
 		})
 	}
 }

@@ -330,7 +330,7 @@ func (s *storm) createNodes() {
 		paths = append(paths, registerPath(r))
 	}
 	s.await("the first nodes", func(context.Context) error {
-		return s.Members[0].WithSession(func(c *peertest.RawClient) error {
+		return peertest.WithSession(s.Members[0], func(c *peertest.RawClient) error {
 			return createAll(c, paths)
 		})
 	})

@@ -99,7 +99,7 @@ func (s *storm) verifyTrees() (journal []entry) {
 	trees := make([]map[string]string, len(s.Members))
 	for i, m := range s.Members {
 		s.await("a member's tree", func(context.Context) error {
-			return m.WithSession(func(c *peertest.RawClient) (err error) {
+			return peertest.WithSession(m, func(c *peertest.RawClient) (err error) {
 				if err = s.readRegisters(c); err == nil {
 					trees[i], err = peertest.DumpTree(c)
 				}

@@ -1,12 +1,9 @@
 package peertest
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,81 +41,23 @@ func FreePorts(t *testing.T, n int) int {
 	return base
 }
 
-// Member is one server of an ensemble: its data directory, its ports, and its process while it
-// runs. Between two starts, a test may replace ZooKeeper by zebu and the reverse.
-type Member struct {
-	ID                                   int
-	Observer                             bool
-	Host                                 string // address for the other members
-	ClientHost                           string // address for clients
-	Dir                                  string
-	QuorumPort, ElectionPort, ClientPort int
-	EtcdPort                             int      // port of the etcd API; 0 for none
-	Lines, Properties                    []string // added to those of the ensemble
-	Factory                              peers.Factory
-	Server                               *peers.Server // nil while it does not run
-	// Proxies has, by id, the ports that this member dials instead of those of another member.
-	Proxies map[int]ProxyPorts
-	logged  int // length of the log at the last start
-}
+// Member is one server of an [Ensemble].
+type Member = peers.Member
 
-// ProxyPorts are the ports of the proxies to a member. Zero means a direct connection.
-type ProxyPorts struct{ Quorum, Election int }
+// ProxyPorts are the ports of the proxies to a member.
+type ProxyPorts = peers.ProxyPorts
 
-// Addr returns the address for clients.
-func (m *Member) Addr() string { return fmt.Sprintf("%s:%d", m.ClientHost, m.ClientPort) }
-
-// EtcdAddr returns the address for clients of the etcd API.
-func (m *Member) EtcdAddr() string { return fmt.Sprintf("%s:%d", m.ClientHost, m.EtcdPort) }
-
-// DataDir returns the directory that contains myid and version-2.
-func (m *Member) DataDir() string { return filepath.Join(m.Dir, "data") }
-
-func (m *Member) String() string { return fmt.Sprintf("%d (%s)", m.ID, m.Factory.Name()) }
-
-// ServerLine returns the value of server.N for this member in zoo.cfg.
-func (m *Member) ServerLine() string { return m.peerAddr(ProxyPorts{}) + ";" + m.Addr() }
-
-// peerAddr returns the part of the server line before the address for clients.
-func (m *Member) peerAddr(proxy ProxyPorts) string {
-	role := "participant"
-	if m.Observer {
-		role = "observer"
-	}
-	quorum, election := cmp.Or(proxy.Quorum, m.QuorumPort), cmp.Or(proxy.Election, m.ElectionPort)
-	return fmt.Sprintf("%s:%d:%d:%s", m.Host, quorum, election, role)
-}
-
-// LogSinceStart returns what the server has logged since its last start.
-func (m *Member) LogSinceStart() string {
-	if m.Server == nil {
-		return ""
-	}
-	return m.Server.Log()[m.logged:]
-}
-
-// Ensemble configures and starts a set of servers. It kills them at the end of the test.
+// Ensemble is a cluster for a test. Errors fail the test, and its end kills the servers.
 type Ensemble struct {
+	peers.Cluster
 	T       *testing.T
-	Members []*Member // by id, from 1
-	Lines   []string  // added to every zoo.cfg
-	// Properties are Java system properties for all members.
-	Properties []string
-	// OmitClientAddrs leaves the addresses for clients out of the server lines.
-	OmitClientAddrs bool
-	// Standalone leaves out myid and the server lines. Set it before the member is added.
-	Standalone bool
-	// KeepConfig keeps zoo.cfg as the server has rewritten it, also when it starts again.
-	KeepConfig bool
-
 	Digests *digestChecker // nil unless [NewEnsemble] has created the ensemble
-	dir     string         // contains the directories of the members
 }
 
 // NewEmptyEnsemble creates an ensemble without members. The lines are added to every zoo.cfg.
 func NewEmptyEnsemble(t *testing.T, lines ...string) *Ensemble {
 	t.Helper()
-	e := &Ensemble{T: t, Lines: lines, dir: t.TempDir()}
+	e := &Ensemble{T: t, Cluster: peers.Cluster{Dir: t.TempDir(), Lines: lines}}
 	t.Cleanup(e.end) // runs before the directory is removed
 	return e
 }
@@ -169,31 +108,12 @@ func (e *Ensemble) Add(kind string) *Member {
 // AddServer adds a voter that f starts. The caller may change the member before its start.
 func (e *Ensemble) AddServer(f peers.Factory) *Member {
 	e.T.Helper()
-	id := len(e.Members) + 1
-	name := strconv.Itoa(id)
-	m := &Member{
-		ID:           id,
-		Factory:      f,
-		Dir:          filepath.Join(e.dir, name),
-		Host:         "127.0.0.1",
-		ClientHost:   "127.0.0.1",
-		Proxies:      map[int]ProxyPorts{},
-		QuorumPort:   FreePort(e.T),
-		ElectionPort: FreePort(e.T),
-		ClientPort:   FreePort(e.T),
+	m, err := e.AddMember(f)
+	if err != nil {
+		e.T.Fatal(err)
 	}
-	e.Members = append(e.Members, m)
 	if e.Digests != nil {
-		e.Digests.addTarget(name, m.Addr())
-	}
-	if e.Standalone {
-		return m
-	}
-	if err := os.MkdirAll(m.DataDir(), 0o755); err != nil {
-		e.T.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(m.DataDir(), "myid"), []byte(name), 0o644); err != nil {
-		e.T.Fatal(err)
+		e.Digests.addTarget(strconv.Itoa(m.ID), m.Addr())
 	}
 	return m
 }
@@ -205,21 +125,6 @@ func (e *Ensemble) ProxyQuorumPort(id, port int) {
 			m.Proxies[id] = ProxyPorts{Quorum: port}
 		}
 	}
-}
-
-// serverLines returns the server.N lines for the zoo.cfg of m.
-func (e *Ensemble) serverLines(m *Member) (lines []string) {
-	if e.Standalone {
-		return nil
-	}
-	for _, o := range e.Members {
-		line := fmt.Sprintf("server.%d=%s", o.ID, o.peerAddr(m.Proxies[o.ID]))
-		if !e.OmitClientAddrs {
-			line += ";" + o.Addr()
-		}
-		lines = append(lines, line)
-	}
-	return lines
 }
 
 // Factory returns the factory of a kind of server.
@@ -245,28 +150,13 @@ func (e *Ensemble) Launch(ids ...int) {
 	e.T.Helper()
 	for _, id := range ids {
 		m := e.Member(id)
-		c := peers.Config{
-			Dir:        m.Dir,
-			Host:       m.ClientHost,
-			Port:       m.ClientPort,
-			Properties: slices.Concat(e.Properties, m.Properties),
-			Extra:      slices.Concat(e.Lines, m.Lines, e.serverLines(m)),
-		}
-		if m.EtcdPort != 0 && m.Factory.Name() == "zebu" {
-			c.Extra = append(c.Extra, fmt.Sprintf("etcd.clientPort=%d", m.EtcdPort))
-		}
-		if before, err := os.Stat(filepath.Join(m.Dir, "server.log")); err == nil {
-			m.logged, c.KeepFile = int(before.Size()), e.KeepConfig
-		}
 		e.logEvent("start", m)
 		if e.Digests != nil {
 			e.Digests.processStarted(strconv.Itoa(m.ID), m.Factory)
 		}
-		s, err := peers.Launch(m.Factory, c)
-		if err != nil {
+		if err := e.LaunchMember(m); err != nil {
 			e.T.Fatal(err)
 		}
-		m.Server = s
 	}
 }
 
@@ -339,12 +229,6 @@ func (e *Ensemble) AwaitLeader(limit time.Duration, among ...*Member) (leader *M
 	})
 	return leader
 }
-
-// Mode returns the mode that srvr reports, or "" if the server does not serve.
-func (m *Member) Mode() string { return WordField(m.Addr(), "srvr", "Mode: ") }
-
-// zxid returns the zxid of the last transaction that the member has applied.
-func (m *Member) zxid() string { return WordField(m.Addr(), "srvr", "Zxid: ") }
 
 // WordField sends a four-letter word and returns the rest of the line that begins with key, or "".
 func WordField(addr, word, key string) string {
@@ -427,7 +311,7 @@ func (e *Ensemble) AwaitSameZxid() {
 		asked := time.Now()
 		zxids := map[string]bool{}
 		for _, id := range e.Running() {
-			zxids[e.Member(id).zxid()] = true
+			zxids[WordField(e.Member(id).Addr(), "srvr", "Zxid: ")] = true
 		}
 		seen := fmt.Sprintf("%q", slices.Sorted(maps.Keys(zxids)))
 		if seen != last {
@@ -466,7 +350,7 @@ func (e *Ensemble) RequireSameData() {
 // starts.
 func (e *Ensemble) dump(m *Member) (all map[string]string) {
 	e.T.Helper()
-	err := m.WithSession(func(w *RawClient) (err error) {
+	err := WithSession(m, func(w *RawClient) (err error) {
 		if err = w.Auth("digest", "super:test"); err == nil {
 			all, err = DumpTree(w)
 		}
@@ -480,13 +364,13 @@ func (e *Ensemble) dump(m *Member) (all map[string]string) {
 }
 
 // WithSession calls f with a new session at the member.
-func (m *Member) WithSession(f func(*RawClient) error) error {
+func WithSession(m *Member, f func(*RawClient) error) error {
 	stop := make(chan struct{})
 	var pinging sync.WaitGroup
 	defer pinging.Wait()
 	defer close(stop)
 	if m.Factory.Name() == "apache-3.8.0" {
-		pinging.Go(func() { m.pingUntil(stop) })
+		pinging.Go(func() { pingUntil(m, stop) })
 	}
 	w, err := ConnectRaw(m.Addr(), 10*time.Second)
 	if err != nil {
@@ -502,7 +386,7 @@ func (m *Member) WithSession(f func(*RawClient) error) error {
 
 // pingUntil pings a member until stop is closed. Followers of ZooKeeper 3.8.0 sometimes leave a
 // request unanswered until another one arrives.
-func (m *Member) pingUntil(stop <-chan struct{}) {
+func pingUntil(m *Member, stop <-chan struct{}) {
 	w, err := ConnectRaw(m.Addr(), 10*time.Second)
 	if err != nil {
 		return // ConnectRaw in WithSession reports the same problem

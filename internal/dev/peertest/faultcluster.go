@@ -117,9 +117,4 @@ func (c *FaultCluster) AwaitServing(members ...*Member) {
 }
 
 // Addrs returns the addresses of all members for clients.
-func (c *FaultCluster) Addrs() (addrs []string) {
-	for _, m := range c.Members {
-		addrs = append(addrs, m.Addr())
-	}
-	return addrs
-}
+func (c *FaultCluster) Addrs() []string { return c.ensemble.Addrs() }
