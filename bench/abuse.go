@@ -117,9 +117,9 @@ func (r *abuseRow) measure(
 		return err
 	}
 	defer os.RemoveAll(dir)
-	e := &floodedEnsemble{system: r.system, etcdAPI: r.flood.call != nil}
-	defer e.close()
-	if err := e.start(ctx, zebu, dir); err != nil {
+	e := &floodedEnsemble{Cluster: newCluster(dir), system: r.system, etcdAPI: r.flood.call != nil}
+	defer e.KillAll()
+	if err := e.start(ctx, zebu); err != nil {
 		return err
 	}
 	if o.logs {

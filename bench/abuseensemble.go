@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -17,75 +15,50 @@ import (
 
 // floodedEnsemble is an ensemble of three servers with default settings.
 type floodedEnsemble struct {
+	*peers.Cluster
 	system  string // zebu, Apache or etcd
 	etcdAPI bool
 	servers []*etcdServer
 }
 
-// start starts the servers in dir, and waits until all serve.
-func (e *floodedEnsemble) start(ctx context.Context, zebu peers.Factory, dir string) error {
-	ports, err := freeMemberPorts(3)
-	if err != nil {
+// start starts the servers, and waits until all serve.
+func (e *floodedEnsemble) start(ctx context.Context, zebu peers.Factory) error {
+	if err := e.addMembers(ctx, zebu); err != nil {
 		return err
 	}
-	for i := range ports {
-		cfg := peers.Config{Dir: filepath.Join(dir, fmt.Sprint(i+1)), Extra: e.lines(ports, i)}
-		factory, err := e.prepareMember(ctx, zebu, ports, i, filepath.Join(cfg.Dir, "data"))
-		if err != nil {
-			return err
-		}
-		s, err := peers.Launch(factory, cfg)
-		if err != nil {
-			return err
-		}
-		e.servers = append(e.servers, &etcdServer{
-			Server: s,
-			addr:   fmt.Sprintf("127.0.0.1:%d", ports[i].client),
-		})
+	if err := e.LaunchAll(); err != nil {
+		return err
 	}
-	for _, s := range e.servers {
-		await := s.AwaitServing
-		if e.etcdAPI {
-			await = s.await
-		}
-		if err := await(ctx); err != nil {
-			return fmt.Errorf("%w; end of its log:\n%s", err, s.LogTail(20))
-		}
-	}
-	return nil
-}
-
-// lines returns the configuration of member i. etcd ignores it.
-func (e *floodedEnsemble) lines(ports []memberPorts, i int) []string {
-	lines := []string{"tickTime=2000", "initLimit=10", "syncLimit=5"}
-	for j, p := range ports {
-		lines = append(lines, fmt.Sprintf("server.%d=127.0.0.1:%d:%d", j+1, p.peer, p.election))
+	for _, m := range e.Members {
+		e.servers = append(e.servers, &etcdServer{Server: m.Server, addr: m.EtcdAddr()})
 	}
 	if e.etcdAPI {
-		lines = append(lines, fmt.Sprintf("etcd.clientPort=%d", ports[i].client),
-			"etcd.clientPortAddress=127.0.0.1")
+		return awaitEtcd(ctx, e.servers)
 	}
-	return lines
+	return e.AwaitAll(ctx)
 }
 
-// prepareMember makes the data directory of member i, and returns the member's factory.
-func (e *floodedEnsemble) prepareMember(
-	ctx context.Context, zebu peers.Factory, ports []memberPorts, i int, data string,
-) (peers.Factory, error) {
+func (e *floodedEnsemble) addMembers(ctx context.Context, zebu peers.Factory) (err error) {
 	if e.system == "etcd" {
 		program, err := peers.Etcd37(ctx)
-		return &etcdFactory{program, etcdArgs(ports, i, data)}, err
+		if err != nil {
+			return err
+		}
+		return addEtcdMembers(e.Cluster, program, ensembleSize)
 	}
-	if err := os.MkdirAll(data, 0o755); err != nil {
-		return nil, err
+	factory := zebu
+	if e.system != "zebu" {
+		if factory, err = apacheFactory(ctx); err != nil {
+			return err
+		}
 	}
-	if err := writeMyID(data, i+1); err != nil {
-		return nil, err
+	if err := e.AddMembers(factory, ensembleSize); err != nil {
+		return err
 	}
-	if e.system == "zebu" {
-		return zebu, nil
+	if e.etcdAPI {
+		return addEtcdPorts(e.Cluster)
 	}
-	return apacheFactory(ctx)
+	return nil
 }
 
 // clientAddr returns the client address of the leader, or of a follower.
@@ -187,11 +160,5 @@ func etcdMetricsText(ctx context.Context, addr string) (string, error) {
 func (e *floodedEnsemble) printLogs(out io.Writer) {
 	for i, s := range e.servers {
 		fmt.Fprintf(out, "server %d:\n%s\n", i+1, s.LogTail(20))
-	}
-}
-
-func (e *floodedEnsemble) close() {
-	for _, s := range e.servers {
-		s.Kill()
 	}
 }

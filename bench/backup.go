@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/internal/data/backup"
-	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peers"
 )
 
@@ -32,7 +31,6 @@ type backupBench struct {
 	duration time.Duration // how long the loads without a snapshot run
 	dir      string
 	zebu     *peers.Zebu
-	ensemble recoveryEnsemble
 	admins   []string
 	tree     *tree
 
@@ -80,16 +78,12 @@ func backupCommand() *cobra.Command {
 }
 
 func (b *backupBench) run(ctx context.Context) (err error) {
-	defer func() {
-		for _, s := range b.ensemble.servers {
-			s.Kill()
-		}
-	}()
-	addrs, err := b.start(ctx)
-	if err != nil {
+	c := newCluster(b.dir, settings...)
+	defer c.KillAll()
+	if err := b.start(ctx, c); err != nil {
 		return err
 	}
-	if b.tree, err = openTree(ctx, addrs, 12, dataSize, 1); err != nil {
+	if b.tree, err = openTree(ctx, c.Addrs(), 12, dataSize, 1); err != nil {
 		return err
 	}
 	defer b.tree.close()
@@ -101,39 +95,22 @@ func (b *backupBench) run(ctx context.Context) (err error) {
 	return nil
 }
 
-// start starts the ensemble and returns the addresses for clients.
-func (b *backupBench) start(ctx context.Context) (addrs []string, err error) {
+// start starts an ensemble whose members have an AdminServer.
+func (b *backupBench) start(ctx context.Context, c *peers.Cluster) error {
 	// The servers' own snapshots would disturb only some of the loads.
-	lines := slices.Concat(settings, []string{"initLimit=10", "syncLimit=5", "snapCount=1000000000",
-		"admin.enableServer=true", "admin.serverAddress=127.0.0.1"})
-	var ports [recoveryMembers][3]int // quorum, election, AdminServer
-	for i := range ports {
-		for j := range ports[i] {
-			if ports[i][j], err = freeport.Next(); err != nil {
-				return nil, err
-			}
-		}
-		lines = append(lines,
-			fmt.Sprintf("server.%d=127.0.0.1:%d:%d", i+1, ports[i][0], ports[i][1]))
+	c.Lines = append(c.Lines, "snapCount=1000000000")
+	if err := c.AddMembers(b.zebu, ensembleSize); err != nil {
+		return err
 	}
-	for i := range ports {
-		cfg := peers.Config{Dir: filepath.Join(b.dir, fmt.Sprint(i+1))}
-		cfg.Extra = append(slices.Clone(lines), fmt.Sprint("admin.serverPort=", ports[i][2]))
-		data := filepath.Join(cfg.Dir, "data")
-		if err := os.MkdirAll(data, 0o755); err != nil {
-			return nil, err
-		}
-		if err := writeMyID(data, i+1); err != nil {
-			return nil, err
-		}
-		s, err := peers.Launch(b.zebu, cfg)
+	for _, m := range c.Members {
+		addr, lines, err := adminPort()
 		if err != nil {
-			return nil, err
+			return err
 		}
-		b.ensemble.servers, addrs = append(b.ensemble.servers, s), append(addrs, s.Addr)
-		b.admins = append(b.admins, fmt.Sprint("127.0.0.1:", ports[i][2]))
+		m.Lines = lines
+		b.admins = append(b.admins, addr)
 	}
-	return addrs, b.ensemble.await(ctx)
+	return c.StartAll(ctx)
 }
 
 // randomNodes gives each node other data, so that compression does not distort the size.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peers"
 )
 
@@ -42,10 +41,10 @@ const ensembleLimit = 6 * time.Minute
 
 // ensemble is a running ensemble with the connections to it.
 type ensemble struct {
-	name    string
-	servers []*server
-	many    *tree
-	one     *tree
+	*peers.Cluster
+	name string
+	many *tree
+	one  *tree
 }
 
 func ensembleCommand() *cobra.Command {
@@ -118,58 +117,36 @@ func (c *comparison) ensembles(ctx context.Context) error {
 
 // startEnsemble starts an ensemble, fills its tree and warms it up.
 func (c *comparison) startEnsemble(ctx context.Context, l ensembleSpec) (t *ensemble, err error) {
-	t = &ensemble{name: l.name}
+	t = &ensemble{Cluster: newCluster(filepath.Join(c.dir, l.name), settings...), name: l.name}
 	defer func() {
 		if err != nil {
 			t.close()
 		}
 	}()
-	var lines []string
-	for i := range l.members {
-		quorum, err := freeport.Next()
+	var kinds []*serverKind
+	for _, name := range l.members {
+		k := c.kinds[slices.IndexFunc(c.kinds, func(k *serverKind) bool { return k.name == name })]
+		m, err := t.AddMember(k.Factory)
 		if err != nil {
-			return nil, err
+			return t, err
 		}
-		election, err := freeport.Next()
-		if err != nil {
-			return nil, err
-		}
-		lines = append(lines, fmt.Sprintf("server.%d=127.0.0.1:%d:%d", i+1, quorum, election))
+		m.Lines = k.lines
+		kinds = append(kinds, k)
 	}
-	lines = append(lines, "initLimit=10", "syncLimit=5")
-	for i, name := range l.members {
-		m := c.kinds[slices.IndexFunc(c.kinds, func(m *serverKind) bool { return m.name == name })]
-		dir := filepath.Join(c.dir, fmt.Sprintf("%s-%d", l.name, i+1))
-		if err := os.MkdirAll(filepath.Join(dir, "data"), 0o755); err != nil {
-			return nil, err
+	if err := t.StartAll(ctx); err != nil {
+		return t, err
+	}
+	for i, k := range kinds {
+		if k.version == "" {
+			k.version = reportedVersion(t.Members[i].Addr())
 		}
-		if err := writeMyID(filepath.Join(dir, "data"), i+1); err != nil {
-			return nil, err
-		}
-		s, err := peers.Launch(m.Factory, peers.Config{
-			Dir:   dir,
-			Extra: slices.Concat(settings, m.lines, lines),
-		})
-		if err != nil {
-			return nil, err
-		}
-		t.servers = append(t.servers, &server{Server: s, kind: m})
 	}
 	return t, t.fill(ctx, c)
 }
 
-// fill waits until the ensemble serves, fills its tree and warms it up.
+// fill fills the tree of the ensemble and warms it up.
 func (e *ensemble) fill(ctx context.Context, c *comparison) error {
-	var addrs []string
-	for _, s := range e.servers {
-		if err := s.AwaitServing(ctx); err != nil {
-			return fmt.Errorf("%w; end of its log:\n%s", err, s.LogTail(20))
-		}
-		if s.kind.version == "" {
-			s.kind.version = reportedVersion(s.Addr)
-		}
-		addrs = append(addrs, s.Addr)
-	}
+	addrs := e.Addrs()
 	var err error
 	if e.many, err = openTree(ctx, addrs, connections, dataSize, c.seed); err != nil {
 		return err
@@ -196,9 +173,7 @@ func (e *ensemble) close() {
 			tr.close()
 		}
 	}
-	for _, s := range e.servers {
-		s.Kill()
-	}
+	e.KillAll()
 }
 
 // measureEnsemble runs a load on an ensemble. The CPU time is the sum for all members.
@@ -207,11 +182,8 @@ func (c *comparison) measureEnsemble(ctx context.Context, t *ensemble, p phase) 
 	if p.single {
 		run.Depth, tr = 1, t.one
 	}
-	var pids []int
-	for _, s := range t.servers {
-		pids = append(pids, s.PID())
-	}
-	res, err := measure(pids, func() (*Result, error) { return tr.mixed(ctx, mustMix(p.mix), run) })
+	load := func() (*Result, error) { return tr.mixed(ctx, mustMix(p.mix), run) }
+	res, err := measure(t.PIDs(), load)
 	if err == nil {
 		err = complete(ctx, res)
 	}

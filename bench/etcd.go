@@ -240,7 +240,7 @@ func (b *etcdBench) measureLoads(ctx context.Context, members int) error {
 	defer func() {
 		for _, t := range ensembles {
 			t.close()
-			_ = os.RemoveAll(t.dir) // only a temporary directory
+			_ = os.RemoveAll(t.Dir) // only a temporary directory
 		}
 	}()
 	for _, system := range etcdSystems {
@@ -285,7 +285,7 @@ func (b *etcdBench) measureLoad(ctx context.Context, t *etcdCluster, l *etcdLoad
 	}
 	name := strings.NewReplacer(" ", "-", ",", "").Replace(l.name)
 	file := filepath.Join(b.profiles, fmt.Sprintf("%s-%d.pprof", name, t.id.members))
-	res, err := measure(t.pids(), func() (*Result, error) {
+	res, err := measure(t.PIDs(), func() (*Result, error) {
 		return withProfile(ctx, admin, d, file, func() (*Result, error) {
 			if l.run == nil {
 				return t.watchLoad(ctx, d)

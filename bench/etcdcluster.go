@@ -6,16 +6,11 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
-	"path/filepath"
-	"slices"
-	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peers"
 )
 
@@ -39,8 +34,8 @@ type etcdServer struct {
 
 // etcdCluster is a running server or ensemble, with the clients' connections to it.
 type etcdCluster struct {
+	*peers.Cluster
 	id      clusterSpec
-	dir     string
 	servers []*etcdServer
 	conns   []*clientv3.Client // spread over the members
 	leader  *clientv3.Client
@@ -49,113 +44,49 @@ type etcdCluster struct {
 	watched int // number of keys that have been watched
 }
 
-// etcdFactory runs etcd with the given flags. It ignores zoo.cfg.
-type etcdFactory struct {
-	program string
-	args    []string
-}
-
-func (e *etcdFactory) Name() string { return "etcd" }
-
-func (e *etcdFactory) Command(string, []string) *exec.Cmd {
-	return exec.Command(e.program, e.args...)
-}
-
-// memberPorts are the ports of one member on 127.0.0.1.
-type memberPorts struct{ client, peer, election, admin int }
-
-func freeMemberPorts(n int) ([]memberPorts, error) {
-	ports := make([]memberPorts, n)
-	for i := range ports {
-		s := &ports[i]
-		for _, port := range []*int{&s.client, &s.peer, &s.election, &s.admin} {
-			var err error
-			if *port, err = freeport.Next(); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return ports, nil
-}
-
 // startCluster starts the servers and waits until they answer.
 func (b *etcdBench) startCluster(
 	ctx context.Context, id clusterSpec, pprof bool,
 ) (t *etcdCluster, err error) {
-	t = &etcdCluster{id: id, next: new(counter)}
+	dir, err := os.MkdirTemp(b.dir, fmt.Sprintf("%s-%d-", id.system, id.members))
+	t = &etcdCluster{Cluster: newCluster(dir, settings...), id: id, next: new(counter)}
+	if err != nil {
+		return t, err
+	}
 	defer func() {
 		if err != nil {
 			t.close()
 		}
 	}()
-	if t.dir, err = os.MkdirTemp(b.dir, fmt.Sprintf("%s-%d-", id.system, id.members)); err != nil {
+	if err := b.addMembers(t.Cluster, id); err != nil {
 		return t, err
 	}
-	ports, err := freeMemberPorts(id.members)
-	if err != nil {
-		return t, err
-	}
-	for i := range ports {
-		s := &etcdServer{addr: fmt.Sprintf("127.0.0.1:%d", ports[i].client)}
-		cfg := peers.Config{Dir: filepath.Join(t.dir, fmt.Sprint(i+1))}
-		data := filepath.Join(cfg.Dir, "data")
-		var factory peers.Factory = b.zebu
-		if id.system == "zebu" {
-			if err := os.MkdirAll(data, 0o755); err != nil {
+	for _, m := range t.Members {
+		s := &etcdServer{addr: m.EtcdAddr()}
+		if pprof && id.system == "zebu" {
+			if s.admin, m.Lines, err = adminPort(); err != nil {
 				return t, err
 			}
-			cfg.Extra = zebuLines(ports, i)
-			if id.members > 1 {
-				if err := writeMyID(data, i+1); err != nil {
-					return t, err
-				}
-			}
-			if pprof {
-				s.admin = fmt.Sprintf("127.0.0.1:%d", ports[i].admin)
-				cfg.Extra = append(cfg.Extra, "admin.enableServer=true",
-					"admin.serverAddress=127.0.0.1",
-					fmt.Sprintf("admin.serverPort=%d", ports[i].admin))
-				cfg.Properties = []string{"zebu.pprof=true"}
-			}
-		} else {
-			factory = &etcdFactory{b.etcd, etcdArgs(ports, i, data)}
+			m.Properties = []string{pprofProperty}
 		}
-		if s.Server, err = peers.Launch(factory, cfg); err != nil {
+		if err := t.LaunchMember(m); err != nil {
 			return t, err
 		}
+		s.Server = m.Server
 		t.servers = append(t.servers, s)
 	}
-	return t, t.await(ctx)
+	return t, awaitEtcd(ctx, t.servers)
 }
 
-// zebuLines returns the lines that are added to member i's default configuration.
-func zebuLines(ports []memberPorts, i int) []string {
-	lines := append(slices.Clone(settings), fmt.Sprintf("etcd.clientPort=%d", ports[i].client),
-		"etcd.clientPortAddress=127.0.0.1")
-	if len(ports) > 1 {
-		for j, s := range ports {
-			lines = append(lines, fmt.Sprintf("server.%d=127.0.0.1:%d:%d", j+1, s.peer, s.election))
-		}
-		lines = append(lines, "initLimit=10", "syncLimit=5")
+func (b *etcdBench) addMembers(c *peers.Cluster, id clusterSpec) error {
+	if id.system != "zebu" {
+		return addEtcdMembers(c, b.etcd, id.members)
 	}
-	return lines
-}
-
-// etcdArgs returns the flags of member i. They set only addresses, the data directory and the log
-// level.
-func etcdArgs(ports []memberPorts, i int, dir string) []string {
-	var cluster []string
-	for j, s := range ports {
-		cluster = append(cluster, fmt.Sprintf("m%d=http://127.0.0.1:%d", j+1, s.peer))
+	c.Standalone = id.members == 1
+	if err := c.AddMembers(b.zebu, id.members); err != nil {
+		return err
 	}
-	client := fmt.Sprintf("http://127.0.0.1:%d", ports[i].client)
-	peer := fmt.Sprintf("http://127.0.0.1:%d", ports[i].peer)
-	return []string{
-		fmt.Sprintf("--name=m%d", i+1), "--data-dir=" + dir, "--log-level=warn",
-		"--listen-client-urls=" + client, "--advertise-client-urls=" + client,
-		"--listen-peer-urls=" + peer, "--initial-advertise-peer-urls=" + peer,
-		"--initial-cluster=" + strings.Join(cluster, ","),
-	}
+	return addEtcdPorts(c)
 }
 
 // dialEtcd connects to one server.
@@ -167,9 +98,9 @@ func dialEtcd(addr string) (*clientv3.Client, error) {
 	})
 }
 
-// await waits until all servers answer a linearizable read.
-func (ec *etcdCluster) await(ctx context.Context) error {
-	for _, s := range ec.servers {
+// awaitEtcd waits until all servers answer a linearizable read.
+func awaitEtcd(ctx context.Context, servers []*etcdServer) error {
+	for _, s := range servers {
 		if err := s.await(ctx); err != nil {
 			return fmt.Errorf("%w; end of its log:\n%s", err, s.LogTail(20))
 		}
@@ -241,14 +172,6 @@ func (ec *etcdCluster) connect(ctx context.Context) error {
 	return nil
 }
 
-func (ec *etcdCluster) pids() []int {
-	var pids []int
-	for _, s := range ec.servers {
-		pids = append(pids, s.PID())
-	}
-	return pids
-}
-
 func (ec *etcdCluster) disconnect() {
 	for _, c := range ec.conns {
 		c.Close()
@@ -258,7 +181,5 @@ func (ec *etcdCluster) disconnect() {
 
 func (ec *etcdCluster) close() {
 	ec.disconnect()
-	for _, s := range ec.servers {
-		s.Kill()
-	}
+	ec.KillAll()
 }

@@ -179,7 +179,7 @@ func (ec *etcdCluster) runStep(
 }
 
 func (ec *etcdCluster) idleCPU(ctx context.Context) (float64, error) {
-	idle, err := measure(ec.pids(), func() (*Result, error) {
+	idle, err := measure(ec.PIDs(), func() (*Result, error) {
 		return new(Result), wait(ctx, 10*time.Second)
 	})
 	if err != nil {

@@ -5,28 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peers"
 	"zebu/proto"
 )
 
-// recoverySettings are the settings of all members. tickTime is part of the target, and the other
-// two have no defaults.
-var recoverySettings = []string{"tickTime=2000", "initLimit=10", "syncLimit=5"}
-
 const (
-	recoveryMembers = 3
 	recoveryWriters = 4 // for each member
 	recoveryDepth   = 4 // writes in flight for each writer
 	recoveryRetry   = 2 * time.Millisecond
@@ -43,9 +35,9 @@ type recovery struct {
 
 // recoveryEnsemble is an ensemble whose leader is killed in each round.
 type recoveryEnsemble struct {
-	kind    *serverKind
-	servers []*peers.Server
-	gaps    []time.Duration
+	*peers.Cluster
+	kind *serverKind
+	gaps []time.Duration
 }
 
 func recoveryCommand() *cobra.Command {
@@ -84,15 +76,13 @@ func recoveryCommand() *cobra.Command {
 func (r *recovery) run(ctx context.Context, kinds []*serverKind, rounds int) error {
 	defer func() {
 		for _, t := range r.ensembles {
-			for _, s := range t.servers {
-				s.Kill()
-			}
+			t.KillAll()
 		}
 	}()
 	for _, m := range kinds {
-		t := &recoveryEnsemble{kind: m}
+		t := &recoveryEnsemble{Cluster: newCluster(filepath.Join(r.dir, m.name)), kind: m}
 		r.ensembles = append(r.ensembles, t)
-		if err := t.start(ctx, filepath.Join(r.dir, m.name)); err != nil {
+		if err := t.start(ctx); err != nil {
 			return fmt.Errorf("ensemble of %s: %w", m.name, err)
 		}
 	}
@@ -109,65 +99,20 @@ func (r *recovery) run(ctx context.Context, kinds []*serverKind, rounds int) err
 	return nil
 }
 
-func (e *recoveryEnsemble) start(ctx context.Context, dir string) error {
-	lines := slices.Clone(recoverySettings)
-	for i := range recoveryMembers {
-		quorum, err := freeport.Next()
-		if err != nil {
-			return err
-		}
-		election, err := freeport.Next()
-		if err != nil {
-			return err
-		}
-		lines = append(lines, fmt.Sprintf("server.%d=127.0.0.1:%d:%d", i+1, quorum, election))
-	}
-	for i := range recoveryMembers {
-		cfg := peers.Config{Dir: filepath.Join(dir, strconv.Itoa(i+1)), Extra: lines}
-		data := filepath.Join(cfg.Dir, "data")
-		if err := os.MkdirAll(data, 0o755); err != nil {
-			return err
-		}
-		if err := writeMyID(data, i+1); err != nil {
-			return err
-		}
-		s, err := peers.Launch(e.kind.Factory, cfg)
-		if err != nil {
-			return err
-		}
-		e.servers = append(e.servers, s)
-	}
-	if err := e.await(ctx); err != nil {
+func (e *recoveryEnsemble) start(ctx context.Context) error {
+	if err := e.AddMembers(e.kind.Factory, ensembleSize); err != nil {
 		return err
 	}
-	e.kind.version = reportedVersion(e.servers[0].Addr)
-	c, err := dial(e.servers[0].Addr)
+	if err := e.StartAll(ctx); err != nil {
+		return err
+	}
+	e.kind.version = reportedVersion(e.Members[0].Addr())
+	c, err := dial(e.Members[0].Addr())
 	if err != nil {
 		return err
 	}
 	defer c.drop()
 	return c.makeNode(root)
-}
-
-// await waits until all members serve.
-func (e *recoveryEnsemble) await(ctx context.Context) error {
-	for _, s := range e.servers {
-		if err := s.AwaitServing(ctx); err != nil {
-			return fmt.Errorf("%w; end of its log:\n%s", err, s.LogTail(20))
-		}
-	}
-	return nil
-}
-
-// leader returns the index of the leader.
-func (e *recoveryEnsemble) leader() (int, error) {
-	for i, s := range e.servers {
-		text, err := peers.FourLetterWord(s.Addr, "srvr")
-		if err == nil && strings.Contains(text, "Mode: leader\n") {
-			return i, nil
-		}
-	}
-	return 0, errors.New("there is no leader")
 }
 
 // round kills the leader under load and starts it again. It returns the time from the kill to the
@@ -176,13 +121,13 @@ func (e *recoveryEnsemble) leader() (int, error) {
 func (e *recoveryEnsemble) round(ctx context.Context) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	leader, err := e.leader()
+	leader, err := e.CurrentLeader()
 	if err != nil {
 		return 0, err
 	}
 	w := &writers{stop: make(chan struct{}), first: make(chan time.Time, 1)}
-	for i := range recoveryMembers * recoveryWriters {
-		w.running.Go(func() { w.write(e.servers, i) })
+	for i := range ensembleSize * recoveryWriters {
+		w.running.Go(func() { w.write(e.Addrs(), i) })
 	}
 	defer func() {
 		close(w.stop)
@@ -194,7 +139,7 @@ func (e *recoveryEnsemble) round(ctx context.Context) (time.Duration, error) {
 		return 0, ctx.Err()
 	}
 	killed := w.begin()
-	e.servers[leader].Kill()
+	leader.Server.Kill()
 	var gap time.Duration
 	select {
 	case first := <-w.first:
@@ -202,19 +147,10 @@ func (e *recoveryEnsemble) round(ctx context.Context) (time.Duration, error) {
 	case <-ctx.Done():
 		return 0, errors.New("no write was acknowledged after the leader was killed")
 	}
-	old := e.servers[leader]
-	cfg := old.Config
-	_, port, err := net.SplitHostPort(old.Addr)
-	if err != nil {
+	if err := e.LaunchMember(leader); err != nil {
 		return 0, err
 	}
-	if cfg.Port, err = strconv.Atoi(port); err != nil {
-		return 0, err
-	}
-	if e.servers[leader], err = peers.Launch(e.kind.Factory, cfg); err != nil {
-		return 0, err
-	}
-	return gap, e.await(ctx)
+	return gap, e.AwaitAll(ctx)
 }
 
 // writers send writes to the members that accept them.
@@ -242,11 +178,7 @@ func (w *writers) counts(dialed time.Time) bool {
 
 // write connects to one member after the other, as clients do. It uses a connection as long as its
 // writes are acknowledged.
-func (w *writers) write(servers []*peers.Server, n int) {
-	addrs := make([]string, len(servers))
-	for i, s := range servers {
-		addrs[i] = s.Addr
-	}
+func (w *writers) write(addrs []string, n int) {
 	for ; ; n++ {
 		select {
 		case <-w.stop:
@@ -310,8 +242,8 @@ func (r *recovery) report() string {
 	apache := slices.Sorted(slices.Values(r.ensembles[1].gaps))
 	rounds := len(zebu)
 	b := newSection("The leader's process dies", "recovery", r.dir)
-	fmt.Fprintf(b, recoveryMethod, strings.Join(recoverySettings, ", "), rounds,
-		recoveryMembers*recoveryWriters, recoveryDepth)
+	fmt.Fprintf(b, recoveryMethod, strings.Join(ensembleSettings, ", "), rounds,
+		ensembleSize*recoveryWriters, recoveryDepth)
 	t := newTable(b, "zebu", "Apache")
 	t.add("median", "ms", millis(zebu[rounds/2]), millis(apache[rounds/2]))
 	t.add("longest", "ms", millis(zebu[rounds-1]), millis(apache[rounds-1]))

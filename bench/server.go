@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -14,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peers"
 )
 
@@ -123,14 +121,13 @@ func (k *serverKind) start(ctx context.Context, dir string, opt options) (*serve
 	s := &server{kind: k}
 	cfg := peers.Config{Dir: dir, Extra: slices.Concat(settings, k.lines, opt.lines)}
 	if opt.pprof {
-		port, err := freeport.Next()
+		addr, lines, err := adminPort()
 		if err != nil {
 			return nil, err
 		}
-		s.admin = net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-		cfg.Extra = append(cfg.Extra, "admin.enableServer=true", "admin.serverAddress=127.0.0.1",
-			fmt.Sprintf("admin.serverPort=%d", port))
-		cfg.Properties = []string{"zebu.pprof=true"}
+		s.admin = addr
+		cfg.Extra = append(cfg.Extra, lines...)
+		cfg.Properties = []string{pprofProperty}
 	}
 	begin := time.Now()
 	var err error
@@ -241,9 +238,4 @@ func saveProfile(ctx context.Context, admin string, d time.Duration, file string
 		return fmt.Errorf("profile: %w", err)
 	}
 	return os.WriteFile(file, body, 0o644)
-}
-
-// writeMyID writes the id of a member into its data directory.
-func writeMyID(dataDir string, id int) error {
-	return os.WriteFile(filepath.Join(dataDir, "myid"), fmt.Appendln(nil, id), 0o644)
 }

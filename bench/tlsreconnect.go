@@ -3,15 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
-	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peers"
 )
 
@@ -23,22 +18,14 @@ const reconnectLimit = time.Minute
 func (c *comparison) tlsReconnects(
 	ctx context.Context, s *tlsSetup, m *serverKind, dir string,
 ) error {
-	e := &recoveryEnsemble{kind: m}
-	defer func() {
-		for _, member := range e.servers {
-			member.Kill()
-		}
-	}()
-	addrs, err := s.startEnsemble(ctx, e, dir)
+	e := newCluster(dir, settings...)
+	defer e.KillAll()
+	addrs, err := s.startEnsemble(ctx, e, m.Factory)
 	if err != nil {
 		return err
 	}
-	var pids []int
-	for _, member := range e.servers {
-		pids = append(pids, member.PID())
-	}
 	clients := new(pool)
-	opened, err := measure(pids, func() (_ *Result, err error) {
+	opened, err := measure(e.PIDs(), func() (_ *Result, err error) {
 		begin := time.Now()
 		clients, err = s.dialPool(ctx, addrs, c.size.sessions)
 		return &Result{Ops: int64(c.size.sessions), Elapsed: time.Since(begin)}, err
@@ -50,12 +37,12 @@ func (c *comparison) tlsReconnects(
 	c.set(m, "sessions per second", opened.Rate())
 	c.set(m, "CPU per session", serverCPU(opened))
 
-	leader, err := e.leader()
+	leader, err := e.CurrentLeader()
 	if err != nil {
 		return err
 	}
 	killed := time.Now()
-	e.servers[leader].Kill()
+	leader.Server.Kill()
 	served := s.resumeAll(ctx, clients, addrs)
 	c.set(m, "seconds until all are served", time.Since(killed).Seconds())
 	if served < c.size.sessions {
@@ -88,42 +75,20 @@ func (s *tlsSetup) resumeAll(ctx context.Context, clients *pool, addrs []string)
 	return int(served.Load())
 }
 
-// startEnsemble starts the members of e, and returns the addresses of their secure ports.
+// startEnsemble adds members to c and starts them. It returns the addresses of their secure ports.
 func (s *tlsSetup) startEnsemble(
-	ctx context.Context, e *recoveryEnsemble, dir string,
-) ([]string, error) {
-	common := slices.Concat(settings, recoverySettings)
-	for i := range recoveryMembers {
-		line := fmt.Sprintf("server.%d=127.0.0.1", i+1)
-		for range 2 { // for the quorum and for elections
-			port, err := freeport.Next()
-			if err != nil {
-				return nil, err
-			}
-			line += fmt.Sprint(":", port)
-		}
-		common = append(common, line)
+	ctx context.Context, c *peers.Cluster, f peers.Factory,
+) (addrs []string, err error) {
+	if err := c.AddMembers(f, ensembleSize); err != nil {
+		return nil, err
 	}
-	var addrs []string
-	for i := range recoveryMembers {
+	for _, m := range c.Members {
 		addr, lines, err := s.securePort()
 		if err != nil {
 			return nil, err
 		}
-		id := strconv.Itoa(i + 1)
-		data := filepath.Join(dir, id, "data")
-		if err := os.MkdirAll(data, 0o755); err != nil {
-			return nil, err
-		}
-		if err := os.WriteFile(filepath.Join(data, "myid"), []byte(id), 0o644); err != nil {
-			return nil, err
-		}
-		config := peers.Config{Dir: filepath.Dir(data), Extra: slices.Concat(common, lines)}
-		member, err := peers.Launch(e.kind.Factory, config)
-		if err != nil {
-			return nil, err
-		}
-		e.servers, addrs = append(e.servers, member), append(addrs, addr)
+		m.Lines = lines
+		addrs = append(addrs, addr)
 	}
-	return addrs, e.await(ctx)
+	return addrs, c.StartAll(ctx)
 }

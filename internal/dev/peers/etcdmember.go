@@ -143,13 +143,17 @@ func InitialCluster(members ...*EtcdMember) string {
 	return strings.Join(list, ",")
 }
 
-// Start starts the member. The flags are added to its own, and replace those with the same name.
-func (m *EtcdMember) Start(program string, flags ...string) (err error) {
-	defaults := []string{
+// Flags returns the flags for the member's name, directory and addresses.
+func (m *EtcdMember) Flags() []string {
+	return []string{
 		"--name=" + m.Name, "--data-dir=" + m.DataDir, "--initial-cluster=" + m.InitialCluster,
 		"--listen-client-urls=" + m.ClientURL, "--advertise-client-urls=" + m.ClientURL,
 		"--listen-peer-urls=" + m.PeerURL, "--initial-advertise-peer-urls=" + m.PeerURL,
 	}
-	m.Process, err = StartProcess(m.DataDir+".log", program, append(defaults, flags...)...)
+}
+
+// Start starts the member. The flags are added to its own, and replace those with the same name.
+func (m *EtcdMember) Start(program string, flags ...string) (err error) {
+	m.Process, err = StartProcess(m.DataDir+".log", program, append(m.Flags(), flags...)...)
 	return err
 }
