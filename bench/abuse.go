@@ -23,13 +23,13 @@ const (
 // abuseOptions are the settings of a measurement of a quiet client beside floods. The zero value
 // selects the whole measurement.
 type abuseOptions struct {
+	sharedFlags
 	only        []string // names of floods; if empty, all that are not extra
 	duration    time.Duration
 	connections int  // of the flood
 	onLeader    bool // both clients use the leader, not a follower
 	withoutPeer bool
-	logs        bool   // print the end of each server's log
-	zebu, dir   string // the binary; the parent of the data directories
+	logs        bool // print the end of each server's log
 }
 
 // abuseRow is the result of one flood on one system.
@@ -43,7 +43,6 @@ type abuseRow struct {
 
 func abuseCommand() *cobra.Command {
 	var o abuseOptions
-	var out string
 	cmd := &cobra.Command{
 		Use:   "abuse",
 		Short: "Measure a quiet client beside a client that floods its server",
@@ -54,9 +53,10 @@ func abuseCommand() *cobra.Command {
 				return err
 			}
 			b := newSection("A quiet client beside a flood", "abuse", cmp.Or(o.dir, os.TempDir()))
-			return publishText(cmd.OutOrStdout(), b.String()+text, out)
+			return publishText(cmd.OutOrStdout(), b.String()+text, o.out)
 		},
 	}
+	o.addTo(cmd)
 	fl := cmd.Flags()
 	fl.StringSliceVar(&o.only, "only", nil,
 		"floods to run: "+floodNames()+" (default: the first six)")
@@ -65,10 +65,6 @@ func abuseCommand() *cobra.Command {
 	fl.BoolVar(&o.onLeader, "leader", false, "connect both clients to the leader")
 	fl.BoolVar(&o.withoutPeer, "without-peer", false, "measure only zebu")
 	fl.BoolVar(&o.logs, "logs", false, "print the end of each server's log")
-	fl.StringVar(&o.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
-	fl.StringVar(&o.dir, "dir", "",
-		"directory for the servers' data (default: the system's temporary directory)")
-	fl.StringVar(&out, "out", "", outUsage)
 	cmd.AddCommand(floodCommand())
 	return cmd
 }
@@ -112,7 +108,7 @@ func abuseSection(ctx context.Context, o abuseOptions, progress io.Writer) (stri
 func (r *abuseRow) measure(
 	ctx context.Context, o *abuseOptions, zebu peers.Factory, progress io.Writer,
 ) error {
-	dir, err := os.MkdirTemp(o.dir, "zebu-bench-")
+	dir, err := o.newDir()
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ type backupBench struct {
 
 func backupCommand() *cobra.Command {
 	var b backupBench
-	var zebu, dir, out string
+	var f sharedFlags
 	cmd := &cobra.Command{
 		Use:   "backup",
 		Short: "Measure a backup, its effect on clients, and a restore",
@@ -51,29 +51,26 @@ func backupCommand() *cobra.Command {
 			if b.nodes < 1 || b.duration < time.Second {
 				return errors.New("expected --nodes of 1 or more, and --duration of 1s or more")
 			}
-			factory, err := zebuFactory(cmd.Context(), zebu)
+			factory, err := zebuFactory(cmd.Context(), f.zebu)
 			if err != nil {
 				return err
 			}
 			b.zebu = factory
-			if b.dir, err = os.MkdirTemp(dir, "zebu-bench-"); err != nil {
+			if b.dir, err = f.newDir(); err != nil {
 				return err
 			}
 			defer os.RemoveAll(b.dir)
 			if err := b.run(cmd.Context()); err != nil {
 				return err
 			}
-			return publishText(cmd.OutOrStdout(), b.report(), out)
+			return publishText(cmd.OutOrStdout(), b.report(), f.out)
 		},
 	}
+	f.addTo(cmd)
 	fl := cmd.Flags()
 	fl.IntVar(&b.nodes, "nodes", 1_000_000, "number of znodes")
 	fl.DurationVar(&b.duration, "duration", 10*time.Second,
 		"time without a backup, and with --follow")
-	fl.StringVar(&zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
-	fl.StringVar(&dir, "dir", "",
-		"directory for the servers' data (default: the system's temporary directory)")
-	fl.StringVar(&out, "out", "", outUsage)
 	return cmd
 }
 

@@ -136,13 +136,11 @@ func (c *comparison) note(m *serverKind, what string, err error) {
 
 // compareFlags are the flags of the commands that compare zebu with Apache ZooKeeper.
 type compareFlags struct {
+	sharedFlags
 	servers []string
 	only    []string
 	quick   bool
 	control bool
-	zebu    string
-	dir     string
-	out     string
 	profile string
 	seed    uint64
 }
@@ -155,16 +153,12 @@ func compareCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return f.execute(cmd) },
 	}
+	f.addTo(cmd)
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache"}, "servers to measure")
 	fl.StringSliceVar(&f.only, "only", nil,
 		"scenarios to run: "+strings.Join(scenarioNames(), " ")+" (default all)")
-	fl.BoolVar(&f.quick, "quick", false, "run everything briefly, to test the benchmark itself")
-	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
-	fl.StringVar(&f.dir, "dir", "",
-		"directory for the servers' data, on the disk to measure (default: the system's "+
-			"temporary directory)")
-	fl.StringVar(&f.out, "out", "", outUsage)
+	fl.BoolVar(&f.quick, "quick", false, quickUsage)
 	fl.StringVar(&f.profile, "profile", "", "directory for a CPU profile of zebu under each load")
 	fl.Uint64Var(&f.seed, "seed", 1, "random seed")
 	return cmd
@@ -228,6 +222,6 @@ func (f *compareFlags) prepare(ctx context.Context) (*comparison, error) {
 			return nil, err
 		}
 	}
-	c.dir, err = os.MkdirTemp(f.dir, "zebu-bench-")
+	c.dir, err = f.newDir()
 	return c, err
 }

@@ -56,13 +56,9 @@ func ensembleCommand() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.ensembles(cmd) },
 	}
+	f.addTo(cmd)
 	fl := cmd.Flags()
-	fl.BoolVar(&f.quick, "quick", false, "run everything briefly, to test the benchmark itself")
-	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
-	fl.StringVar(&f.dir, "dir", "",
-		"directory for the servers' data, on the disk to measure (default: the system's "+
-			"temporary directory)")
-	fl.StringVar(&f.out, "out", "", outUsage)
+	fl.BoolVar(&f.quick, "quick", false, quickUsage)
 	fl.Uint64Var(&f.seed, "seed", 1, "random seed")
 	return cmd
 }

@@ -93,14 +93,14 @@ func (s clusterSpec) String() string { return fmt.Sprintf("%s/%d", s.system, s.m
 
 // etcdFlags are the flags of the command etcd.
 type etcdFlags struct {
-	only         []string
-	members      []int
-	short        bool
-	rounds       int
-	phase        time.Duration
-	procs        int
-	zebu, dir    string
-	out, profile string
+	sharedFlags
+	only    []string
+	members []int
+	short   bool
+	rounds  int
+	phase   time.Duration
+	procs   int
+	profile string
 }
 
 func etcdPartNames() []string {
@@ -121,20 +121,16 @@ func etcdCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return f.execute(cmd) },
 	}
+	f.addTo(cmd)
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.only, "only", nil,
 		"parts to run: "+strings.Join(etcdPartNames(), " ")+" (default all)")
 	fl.IntSliceVar(&f.members, "members", []int{1, 3}, "sizes of the ensembles to measure")
-	fl.BoolVar(&f.short, "short", false, "run everything briefly, to test the benchmark itself")
+	fl.BoolVar(&f.short, "short", false, quickUsage)
 	fl.IntVar(&f.rounds, "rounds", 0, "number of rounds of each load (default 50)")
 	fl.DurationVar(&f.phase, "phase", 0,
 		"duration of a load in one round (default 250ms, with --profile 1s)")
 	fl.IntVar(&f.procs, "procs", 1, "number of processors for the clients")
-	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
-	fl.StringVar(&f.dir, "dir", "",
-		"directory for the servers' data, on the disk to measure (default: the system's "+
-			"temporary directory)")
-	fl.StringVar(&f.out, "out", "", outUsage)
 	fl.StringVar(&f.profile, "profile", "",
 		"directory for CPU profiles of zebu's first server, under each load of at least a second")
 	return cmd
@@ -203,7 +199,7 @@ func (f *etcdFlags) prepare(ctx context.Context) (*etcdBench, error) {
 			return nil, err
 		}
 	}
-	b.dir, err = os.MkdirTemp(f.dir, "zebu-bench-")
+	b.dir, err = f.newDir()
 	return b, err
 }
 

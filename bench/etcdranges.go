@@ -69,12 +69,10 @@ func rangesCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return f.executeRanges(cmd) },
 	}
+	f.addTo(cmd)
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.only, "only", nil,
 		"steps to run, such as etcd.large; the ranges need etcd.puts (default all)")
-	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
-	fl.StringVar(&f.dir, "dir", "", "directory for the servers' data (default: a temporary one)")
-	fl.StringVar(&f.out, "out", "", outUsage)
 	fl.StringVar(&f.profile, "profile", "", "directory for CPU profiles of zebu")
 	return cmd
 }
@@ -103,7 +101,8 @@ func (f *compareFlags) executeRanges(cmd *cobra.Command) error {
 }
 
 func (c *comparison) largeEtcd(ctx context.Context, binary string, steps []namedEtcdStep) error {
-	b, err := (&etcdFlags{zebu: binary, dir: c.dir}).prepare(ctx)
+	flags := etcdFlags{sharedFlags: sharedFlags{zebu: binary, dir: c.dir}}
+	b, err := flags.prepare(ctx)
 	if err != nil {
 		return err
 	}

@@ -33,10 +33,11 @@ const (
 // failoverBench runs the scenarios of package failover. Each run keeps its logs and its result in a
 // directory of its own, and the page is made of all results that are there.
 type failoverBench struct {
+	sharedFlags
 	scenarios, systems      []string
 	runs, peerRuns, minutes int
 	parallel                int
-	zebu, results, out      string
+	results                 string
 	progress                io.Writer
 }
 
@@ -66,6 +67,8 @@ func failoverCommands() []*cobra.Command {
 	for _, s := range failover.Scenarios {
 		names = append(names, s.Name)
 	}
+	b.addZebu(cmd)
+	b.addOut(cmd)
 	fl := cmd.Flags()
 	fl.StringSliceVar(&b.scenarios, "scenarios", names, "scenarios to run")
 	fl.StringSliceVar(&b.systems, "systems", failoverSystems, "systems to run")
@@ -73,9 +76,7 @@ func failoverCommands() []*cobra.Command {
 	fl.IntVar(&b.peerRuns, "peer-runs", 1, "runs of each scenario with apache and with etcd")
 	fl.IntVar(&b.minutes, "minutes", 0, "duration of the scenario busy; 0 leaves it out")
 	fl.IntVar(&b.parallel, "parallel", 5*runtime.NumCPU(), "runs at the same time")
-	fl.StringVar(&b.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
 	fl.StringVar(&b.results, "results", "bin/failover", "directory that keeps results and logs")
-	fl.StringVar(&b.out, "out", "", outUsage)
 	return []*cobra.Command{cmd, {
 		Use:    "failover-run",
 		Short:  "Run the scenario that the standard input describes",

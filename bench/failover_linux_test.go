@@ -37,10 +37,10 @@ func TestFailoverReport(t *testing.T) {
 
 func TestFailoverPlan(t *testing.T) {
 	b := &failoverBench{
-		scenarios: []string{"quorum-port", failover.Busy, "catch-up"},
-		systems:   []string{"zebu", "zebu-etcd", "apache"},
-		runs:      2,
-		zebu:      "/zebu",
+		scenarios:   []string{"quorum-port", failover.Busy, "catch-up"},
+		systems:     []string{"zebu", "zebu-etcd", "apache"},
+		runs:        2,
+		sharedFlags: sharedFlags{zebu: "/zebu"},
 	}
 	planned, err := b.plan(t.Context())
 	var got []string

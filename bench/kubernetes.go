@@ -27,7 +27,7 @@ type kubernetesMetric struct {
 
 func kubernetesCommand() *cobra.Command {
 	var b kubernetesBench
-	var dir, out string
+	var f sharedFlags
 	cmd := &cobra.Command{
 		Use:   "kubernetes",
 		Short: "Measure zebu and etcd behind a Kubernetes API server",
@@ -36,7 +36,7 @@ func kubernetesCommand() *cobra.Command {
 			if min(b.objects, b.rounds, b.runs) < 1 {
 				return errors.New("--objects, --rounds and --runs must be at least 1")
 			}
-			if b.dir, err = os.MkdirTemp(dir, "zebu-bench-"); err != nil {
+			if b.dir, err = f.newDir(); err != nil {
 				return err
 			}
 			defer os.RemoveAll(b.dir)
@@ -44,15 +44,15 @@ func kubernetesCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return publishText(cmd.OutOrStdout(), report, out)
+			return publishText(cmd.OutOrStdout(), report, f.out)
 		},
 	}
+	f.addDir(cmd)
+	f.addOut(cmd)
 	fl := cmd.Flags()
 	fl.IntVar(&b.objects, "objects", 5000, "number of objects to create")
 	fl.IntVar(&b.rounds, "rounds", 3, "number of lists, and of leaders that are killed")
 	fl.IntVar(&b.runs, "runs", 5, "number of new clusters of each kind")
-	fl.StringVar(&dir, "dir", "", "directory for the servers' data (default: a temporary one)")
-	fl.StringVar(&out, "out", "", outUsage)
 	return cmd
 }
 

@@ -34,14 +34,12 @@ func largeCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return f.executeLarge(cmd) },
 	}
+	f.addTo(cmd)
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache"},
 		"ZooKeeper servers to measure")
 	fl.StringSliceVar(&f.only, "only",
 		[]string{"sets", "lists", "fanout", "connect", "expiry"}, "scenarios to run")
-	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
-	fl.StringVar(&f.dir, "dir", "", "directory for the servers' data (default: a temporary one)")
-	fl.StringVar(&f.out, "out", "", outUsage)
 	fl.StringVar(&f.profile, "profile", "", "directory for CPU profiles of zebu")
 	fl.BoolVar(&f.control, "control", false,
 		"let the other client use a second, idle server; "+

@@ -13,9 +13,6 @@ import (
 
 // All figures stand on one page, bench/README.md. Each command writes one section of it.
 
-// outUsage is the help for the flag --out.
-const outUsage = "also put the results into this page, in place of the section with their heading"
-
 // newSection begins a section. It names the command, the day, and the machine with the disk of dir.
 func newSection(title, command, dir string) *strings.Builder {
 	b := new(strings.Builder)

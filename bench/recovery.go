@@ -42,33 +42,30 @@ type recoveryEnsemble struct {
 
 func recoveryCommand() *cobra.Command {
 	var rounds int
-	var zebu, dir, out string
+	var f sharedFlags
 	cmd := &cobra.Command{
 		Use:   "recovery",
 		Short: "Measure how long writes fail after the leader was killed",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			kinds, err := serverKinds(cmd.Context(), []string{"zebu", "apache"}, zebu)
+			kinds, err := serverKinds(cmd.Context(), []string{"zebu", "apache"}, f.zebu)
 			if err != nil {
 				return err
 			}
 			r := &recovery{progress: cmd.ErrOrStderr()}
-			if r.dir, err = os.MkdirTemp(dir, "zebu-bench-"); err != nil {
+			if r.dir, err = f.newDir(); err != nil {
 				return err
 			}
 			defer os.RemoveAll(r.dir)
 			if err := r.run(cmd.Context(), kinds, rounds); err != nil {
 				return err
 			}
-			return publishText(cmd.OutOrStdout(), r.report(), out)
+			return publishText(cmd.OutOrStdout(), r.report(), f.out)
 		},
 	}
+	f.addTo(cmd)
 	fl := cmd.Flags()
 	fl.IntVar(&rounds, "rounds", 9, "number of times that each leader is killed")
-	fl.StringVar(&zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
-	fl.StringVar(&dir, "dir", "",
-		"directory for the servers' data (default: the system's temporary directory)")
-	fl.StringVar(&out, "out", "", outUsage)
 	return cmd
 }
 

@@ -19,9 +19,9 @@ import (
 
 // storeFlags are the flags of the commands that measure a large store.
 type storeFlags struct {
-	objects        int
-	zebu, dir, out string
-	progress       io.Writer
+	sharedFlags
+	objects  int
+	progress io.Writer
 }
 
 // newStoreCommand returns a command whose function measure gets zebu under the name etcd. It
@@ -41,7 +41,7 @@ func newStoreCommand(
 			return err
 		}
 		f.zebu = zebu.Binary
-		if f.dir, err = os.MkdirTemp(f.dir, "zebu-bench-"); err != nil {
+		if f.dir, err = f.newDir(); err != nil {
 			return err
 		}
 		defer os.RemoveAll(f.dir)
@@ -56,11 +56,9 @@ func newStoreCommand(
 		return publishText(cmd.OutOrStdout(), section, f.out)
 	}
 	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs, RunE: run}
+	f.addTo(cmd)
 	fl := cmd.Flags()
 	fl.IntVar(&f.objects, "objects", objects, "number of objects")
-	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
-	fl.StringVar(&f.dir, "dir", "", "directory for the servers' data (default: a temporary one)")
-	fl.StringVar(&f.out, "out", "", outUsage)
 	return cmd
 }
 

@@ -25,14 +25,11 @@ func tlsCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return f.compareTLS(cmd) },
 	}
+	f.addTo(cmd)
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache"}, "servers to measure")
 	fl.StringSliceVar(&f.only, "only", []string{"load", "reconnects"}, "scenarios to run")
-	fl.BoolVar(&f.quick, "quick", false, "run everything briefly, to test the benchmark itself")
-	fl.StringVar(&f.zebu, "zebu", "", "zebu binary to measure (default: built from this source)")
-	fl.StringVar(&f.dir, "dir", "",
-		"directory for the servers' data (default: the system's temporary directory)")
-	fl.StringVar(&f.out, "out", "", outUsage)
+	fl.BoolVar(&f.quick, "quick", false, quickUsage)
 	fl.StringVar(&f.profile, "profile", "", "directory for a CPU profile of zebu under each load")
 	return cmd
 }
