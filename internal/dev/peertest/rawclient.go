@@ -18,7 +18,7 @@ const rawTimeout = 20 * time.Second
 // RawClient sends and receives single messages of the client protocol.
 type RawClient struct {
 	net.Conn
-	r     *bufio.Reader
+	r     io.Reader     // reads from Conn
 	limit time.Duration // for each read and write
 	// Xid is the xid of the last request.
 	Xid int32
@@ -45,6 +45,12 @@ func dialRaw(addr string, limit time.Duration) (*RawClient, error) {
 		return nil, err
 	}
 	return &RawClient{Conn: c, r: bufio.NewReaderSize(c, 64<<10), limit: limit}, nil
+}
+
+// RawClientOn returns a client for an open connection. It never reads ahead, so the caller may read
+// from the connection too. Each read and write fails after the limit.
+func RawClientOn(c net.Conn, limit time.Duration) *RawClient {
+	return &RawClient{Conn: c, r: c, limit: limit}
 }
 
 // ConnectRaw opens a new session.
@@ -126,6 +132,9 @@ func (c *RawClient) SendFrame(b []byte) error {
 	return c.SendBytes(append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...))
 }
 
+// ErrFrameLength reports a length that no frame of a server has.
+var ErrFrameLength = errors.New("invalid length of a frame")
+
 // ReadFrame reads a length and the bytes that follow it.
 func (c *RawClient) ReadFrame() ([]byte, error) {
 	if err := c.SetReadDeadline(time.Now().Add(c.limit)); err != nil {
@@ -137,7 +146,7 @@ func (c *RawClient) ReadFrame() ([]byte, error) {
 	}
 	n := int32(binary.BigEndian.Uint32(l[:]))
 	if n < 0 || n > 64<<20 {
-		return nil, fmt.Errorf("frame of %d bytes", n)
+		return nil, fmt.Errorf("%w: %d bytes", ErrFrameLength, n)
 	}
 	b := make([]byte, n)
 	_, err := io.ReadFull(c.r, b)

@@ -3,16 +3,17 @@ package zktest
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"sync"
 	"testing"
 	"time"
 
+	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
 
-// Client is a connection over which a test sends and receives single frames.
+// Client is a connection over which a test sends and receives single frames. It adds to
+// [peertest.RawClient] that errors fail the test. Tests may also use or replace Conn.
 type Client struct {
 	T      testing.TB
 	Conn   net.Conn
@@ -36,34 +37,31 @@ func Dial(t testing.TB, s interface{ Addr() net.Addr }) *Client {
 // Send sends frames in one write.
 func (c *Client) Send(frames ...[]byte) {
 	c.T.Helper()
-	c.extendDeadline()
-	if _, err := c.Conn.Write(Encode(frames)); err != nil {
+	if err := c.raw().SendBytes(Encode(frames)); err != nil {
 		c.T.Fatal(err)
 	}
 }
 
-// extendDeadline makes Timeout apply to the next operation instead of the whole test.
-func (c *Client) extendDeadline() {
+// raw returns a client for the next operation. It extends both deadlines, so that Timeout also
+// applies anew to the test's own use of Conn.
+func (c *Client) raw() *peertest.RawClient {
 	_ = c.Conn.SetDeadline(time.Now().Add(Timeout)) // fails only if the connection is closed
+	return peertest.RawClientOn(c.Conn, Timeout)
 }
 
 // Recv returns the next frame. It returns nil if the server has closed the connection.
 func (c *Client) Recv() []byte {
 	c.T.Helper()
-	c.extendDeadline()
-	var n [4]byte
-	if _, err := io.ReadFull(c.Conn, n[:]); err != nil {
-		if IsTimeout(err) {
-			c.T.Errorf("no frame within %v, and the connection is still open", Timeout)
-		}
-		return nil
+	b, err := c.raw().ReadFrame()
+	switch {
+	case err == nil:
+		return b
+	case IsTimeout(err):
+		c.T.Errorf("no frame within %v, and the connection is still open", Timeout)
+	case errors.Is(err, peertest.ErrFrameLength):
+		c.T.Error(err)
 	}
-	d := proto.NewDecoder(n[:])
-	b := make([]byte, d.Int32())
-	if _, err := io.ReadFull(c.Conn, b); err != nil {
-		return nil
-	}
-	return b
+	return nil
 }
 
 // Connect opens a session.

@@ -1,17 +1,16 @@
 package zktest
 
-import "zebu/proto"
+import (
+	"zebu/internal/dev/peertest"
+	"zebu/proto"
+)
 
 // Body is the body of a request.
-type Body interface{ Append([]byte) []byte }
+type Body = peertest.Record
 
 // Request returns a frame without its length. body may be nil.
 func Request(xid int32, op proto.OpCode, body Body) []byte {
-	b := (&proto.RequestHeader{Xid: xid, Op: op}).Append(nil)
-	if body != nil {
-		b = body.Append(b)
-	}
-	return b
+	return peertest.EncodeRequest(xid, op, body)
 }
 
 // Encode returns the frames, each after its length.
@@ -24,7 +23,7 @@ func Encode(frames [][]byte) []byte {
 }
 
 // OpenACL allows everything to everybody.
-var OpenACL = []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
+var OpenACL = peertest.OpenACL
 
 // Create returns the body of a create request with some data.
 func Create(path string, flags proto.CreateMode) *proto.CreateRequest {
