@@ -12,11 +12,13 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"zebu/internal/client"
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/tcpproxy"
 	"zebu/server/servertest"
 )
 
@@ -328,45 +330,27 @@ func TestChroot(t *testing.T) {
 // and use a new session.
 func TestExpiredSession(t *testing.T) {
 	o := startWithTree(t)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	cut := make(chan struct{})
-	go func() {
-		for i := 0; ; i++ {
-			c, err := l.Accept()
-			if err != nil {
-				return
-			}
-			if i == 1 { // report that the session has expired
-				c.Read(make([]byte, 100))
-				c.Write([]byte{3: 37, 40: 0})
-				c.Close()
-				continue
-			}
-			server, err := net.Dial("tcp", o.Server)
-			if err != nil {
-				t.Error(err)
-				return
-			}
-			go func() { io.Copy(server, c); server.Close() }()
-			go func() { io.Copy(c, server); c.Close() }()
-			if i == 0 {
-				go func() { <-cut; c.Close() }()
-			}
+	var connections atomic.Int32
+	proxy := tcpproxy.Start(t, func(ctx context.Context, c net.Conn) {
+		if connections.Add(1) == 2 { // report that the session has expired
+			c.Read(make([]byte, 100))
+			c.Write([]byte{3: 37, 40: 0})
+			return
 		}
-	}()
+		if err := tcpproxy.Forward(ctx, c, o.Server); err != nil && ctx.Err() == nil {
+			t.Error(err)
+		}
+	})
 	in, say := io.Pipe()
 	out := &lockedBuffer{more: make(chan struct{}, 1)}
 	code := make(chan int, 1)
 	go func() {
-		code <- Run(t.Context(), Options{Server: l.Addr().String(), In: in, Out: out, Err: out, Compat: true})
+		through := Options{Server: proxy.Addr(), In: in, Out: out, Err: out, Compat: true}
+		code <- Run(t.Context(), through)
 	}()
 	fmt.Fprintln(say, "get /app")
 	out.await(t, "root")
-	close(cut)
+	proxy.Disconnect()
 	out.await(t, "state:Expired")
 	fmt.Fprintln(say, "get /app/b")
 	out.await(t, "This is a new session.")

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"zebu/internal/dev/tcpproxy"
 	"zebu/proto"
 )
 
@@ -19,25 +21,8 @@ import (
 // execute the request.
 func startProxy(t *testing.T, server string, pass func(op proto.OpCode, size int) error) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var open sync.WaitGroup
-	t.Cleanup(func() {
-		l.Close()
-		open.Wait()
-	})
-	open.Go(func() {
-		for {
-			client, err := l.Accept()
-			if err != nil {
-				return
-			}
-			open.Go(func() { proxyConn(t, client, server, pass) })
-		}
-	})
-	return l.Addr().String()
+	serve := func(_ context.Context, client net.Conn) { proxyConn(t, client, server, pass) }
+	return tcpproxy.Start(t, serve).Addr()
 }
 
 var errReplyLost = fmt.Errorf("the answer is lost")

@@ -18,6 +18,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/tcpproxy"
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -110,69 +111,19 @@ func TestWatchProgress(t *testing.T) {
 	}
 }
 
-// proxy forwards connections. A call of cut closes them.
-type proxy struct {
-	net.Listener
-	to    string
-	mu    sync.Mutex
-	conns []net.Conn
-}
-
-func startProxy(t *testing.T, to string) *proxy {
-	t.Helper()
-	p := &proxy{Listener: must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0")), to: to}
-	t.Cleanup(func() { p.Close(); p.cut() })
-	go func() {
-		for {
-			c, err := p.Accept()
-			if err != nil {
-				return
-			}
-			far, err := net.Dial("tcp", to)
-			if err != nil {
-				c.Close()
-				continue
-			}
-			p.mu.Lock()
-			p.conns = append(p.conns, c, far)
-			p.mu.Unlock()
-			go pass(c, far)
-			go pass(far, c)
-		}
-	}()
-	return p
-}
-
-func pass(to, from net.Conn) {
-	b := make([]byte, 4096)
-	for {
-		n, err := from.Read(b)
-		if n > 0 {
-			to.Write(b[:n])
-		}
-		if err != nil {
-			to.Close()
-			return
-		}
-	}
-}
-
-func (p *proxy) cut() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, c := range p.conns {
-		c.Close()
-	}
-	p.conns = nil
-}
-
 // TestWatchResumes closes the connections of a client several times. Its watch must still receive
 // all events once and in order.
 func TestWatchResumes(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
 	direct, ctx := s.client(t), testContext(t)
-	p := startProxy(t, s.addr)
-	c := must[*clientv3.Client](t)(clientv3.New(clientv3.Config{Endpoints: []string{p.Addr().String()}, DialTimeout: testTimeout, Logger: zap.NewNop()}))
+	p := tcpproxy.Start(t, func(ctx context.Context, client net.Conn) {
+		tcpproxy.Forward(ctx, client, s.addr)
+	})
+	c := must[*clientv3.Client](t)(clientv3.New(clientv3.Config{
+		Endpoints:   []string{p.Addr()},
+		DialTimeout: testTimeout,
+		Logger:      zap.NewNop(),
+	}))
 	defer c.Close()
 	watching := c.Watch(ctx, "k", clientv3.WithCreatedNotify())
 	<-watching
@@ -186,7 +137,7 @@ func TestWatchResumes(t *testing.T) {
 				t.Error(err)
 			}
 			if i%20 == 10 {
-				p.cut()
+				p.Disconnect()
 			}
 		}
 	})

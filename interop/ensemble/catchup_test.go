@@ -3,7 +3,6 @@ package ensemble
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/tcpproxy"
 	"zebu/internal/dev/wait"
 	"zebu/storage"
 )
@@ -28,52 +28,40 @@ type gate struct {
 }
 
 // newGate puts a gate between a learner and its leader. It stops after a number of bytes.
-func newGate(t *testing.T, learner, leader *peertest.Member, after int64) *gate {
+func newGate(t *testing.T, learner, leader *peertest.Member, after int) *gate {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	g := &gate{stopped: make(chan struct{}), opened: make(chan struct{})}
 	g.stop, g.open = sync.OnceFunc(func() { close(g.stopped) }), sync.OnceFunc(func() { close(g.opened) })
-	learner.Proxies[leader.ID] = peertest.ProxyPorts{Quorum: ln.Addr().(*net.TCPAddr).Port}
-	var running sync.WaitGroup
-	running.Go(func() {
-		for {
-			c, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			context.AfterFunc(t.Context(), func() { c.Close() })
-			running.Go(func() { g.serve(c, leader.QuorumPort, after) })
-		}
+	target := fmt.Sprintf("127.0.0.1:%d", leader.QuorumPort)
+	proxy := tcpproxy.Start(t, func(ctx context.Context, c net.Conn) {
+		tcpproxy.Forward(ctx, &gatedConn{Conn: c, gate: g, left: after}, target)
 	})
-	t.Cleanup(func() {
-		ln.Close()
-		g.open()
-		running.Wait()
-	})
+	t.Cleanup(g.open)
+	learner.Proxies[leader.ID] = peertest.ProxyPorts{Quorum: proxy.Port()}
 	return g
 }
 
-func (g *gate) serve(learner net.Conn, port int, after int64) {
-	defer learner.Close()
-	leader, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+// gatedConn is the connection to a learner. One of its writes waits until the gate opens.
+type gatedConn struct {
+	net.Conn
+	gate *gate
+	left int // bytes before the gate; negative after it
+}
+
+func (c *gatedConn) Write(b []byte) (int, error) {
+	before := c.left
+	c.left -= len(b)
+	if before < 0 || c.left >= 0 {
+		return c.Conn.Write(b)
+	}
+	n, err := c.Conn.Write(b[:before])
 	if err != nil {
-		return
+		return n, err
 	}
-	var toLeader sync.WaitGroup
-	defer toLeader.Wait()
-	defer learner.Close()
-	toLeader.Go(func() {
-		_, _ = io.Copy(leader, learner) // ends when either side closes
-		leader.Close()
-	})
-	if _, err := io.CopyN(learner, leader, after); err == nil {
-		g.stop()
-		<-g.opened
-		_, _ = io.Copy(learner, leader)
-	}
+	c.gate.stop()
+	<-c.gate.opened
+	rest, err := c.Conn.Write(b[before:])
+	return n + rest, err
 }
 
 // during starts a learner, and calls write while the gate stops its history.

@@ -1,17 +1,20 @@
 package peertest
 
 import (
-	"io"
+	"context"
 	"net"
 	"sync"
 	"testing"
 	"time"
+
+	"zebu/internal/dev/tcpproxy"
+	"zebu/internal/sys/sleep"
 )
 
 // Proxy forwards connections to a server. Tests use it to cut connections and to delay the server's
 // replies.
 type Proxy struct {
-	ln net.Listener
+	*tcpproxy.Proxy
 	// Closed is for tests, to record that the client has closed its session. The proxy ignores it.
 	Closed bool
 
@@ -23,33 +26,17 @@ type Proxy struct {
 	// WaitForTarget keeps clients waiting while the server does not listen, instead of closing
 	// their connections.
 	WaitForTarget bool
-	conns         map[net.Conn]bool
-	wg            sync.WaitGroup
 }
 
 // NewProxy starts a proxy for a server's address.
 func NewProxy(t *testing.T, target string) *Proxy {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &Proxy{ln: ln, Target: target, conns: map[net.Conn]bool{}}
+	p := &Proxy{Target: target}
 	p.held = sync.NewCond(&p.mu)
-	p.wg.Go(p.accept)
-	t.Cleanup(func() {
-		ln.Close()
-		p.Set(target, true)
-		p.wg.Wait()
-	})
+	p.Proxy = tcpproxy.Start(t, p.serve)
+	t.Cleanup(func() { p.Set(target, true) }) // releases the handlers whose data is delayed
 	return p
 }
-
-// Addr returns the address of the proxy.
-func (p *Proxy) Addr() string { return p.ln.Addr().String() }
-
-// Port returns the port of the proxy.
-func (p *Proxy) Port() int { return p.ln.Addr().(*net.TCPAddr).Port }
 
 // Set changes the server behind the proxy and ends the delay of [Proxy.HoldResponses]. If cut is
 // true, it also closes all connections and refuses new ones.
@@ -59,9 +46,7 @@ func (p *Proxy) Set(target string, cut bool) {
 	p.Target, p.cut, p.hold = target, cut, false
 	p.held.Broadcast()
 	if cut {
-		for c := range p.conns {
-			c.Close()
-		}
+		p.Disconnect()
 	}
 }
 
@@ -98,53 +83,17 @@ func (p *Proxy) IsCut() bool {
 	return p.cut
 }
 
-func (p *Proxy) accept() {
-	for {
-		c, err := p.ln.Accept()
-		if err != nil {
-			return
-		}
-		p.wg.Go(func() { p.serve(c) })
-	}
-}
-
-func (p *Proxy) serve(client net.Conn) {
-	defer client.Close()
+func (p *Proxy) serve(ctx context.Context, client net.Conn) {
 	p.mu.Lock()
 	target, cut := p.Target, p.cut
 	p.mu.Unlock()
 	if cut {
 		return
 	}
-	server, err := net.Dial("tcp", target)
-	for err != nil && p.WaitForTarget && !p.IsCut() {
-		<-time.After(20 * time.Millisecond)
-		server, err = net.Dial("tcp", target)
+	for {
+		err := tcpproxy.Forward(ctx, toClient{p, client}, target)
+		if err == nil || !p.WaitForTarget || !sleep.For(ctx, 20*time.Millisecond) {
+			return
+		}
 	}
-	if err != nil {
-		return
-	}
-	defer server.Close()
-	p.mu.Lock()
-	if p.cut {
-		p.mu.Unlock()
-		return
-	}
-	p.conns[client], p.conns[server] = true, true
-	p.mu.Unlock()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_, _ = io.Copy(server, client) // ends when either side closes; the error does not matter
-		server.Close()
-		client.Close()
-	}()
-	_, _ = io.Copy(toClient{p, client}, server)
-	server.Close()
-	client.Close()
-	<-done
-	p.mu.Lock()
-	delete(p.conns, client)
-	delete(p.conns, server)
-	p.mu.Unlock()
 }
