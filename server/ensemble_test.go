@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -12,6 +11,7 @@ import (
 	"zebu/conf"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/wait"
+	"zebu/internal/dev/zoocfg"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
 )
@@ -20,19 +20,13 @@ import (
 func startOnlyMember(t *testing.T, id int) *Server {
 	t.Helper()
 	port, err := freeport.NextRange(3)
-	dir := t.TempDir()
-	text := fmt.Appendf(nil, "dataDir=%s\ninitLimit=10\nsyncLimit=5\nstandaloneEnabled=false\n"+
-		"server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", dir, id, port, port+1, port+2)
-	file := filepath.Join(dir, "zoo.cfg")
-	if err := errors.Join(err, os.WriteFile(file, text, 0o600),
-		os.WriteFile(filepath.Join(dir, "myid"), fmt.Append(nil, id), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	cfg, err := conf.Load(conf.Options{File: file})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, _ := startServer(t, cfg)
+	dir := t.TempDir()
+	text := fmt.Sprintf("dataDir=%s\ninitLimit=10\nsyncLimit=5\nstandaloneEnabled=false\n"+
+		"server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", dir, id, port, port+1, port+2)
+	s, _ := startServer(t, zoocfg.LoadMember(t, dir, id, text))
 	wait.Until(t, "a leader", func() bool { _, leader := s.Term(); return leader == proto.ServerID(id) })
 	return s
 }

@@ -3,16 +3,14 @@ package server
 import (
 	"bytes"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"go.uber.org/zap/zaptest"
 
-	"zebu/conf"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/wait"
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/metrics"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
@@ -43,16 +41,7 @@ func startMembers(t *testing.T) map[proto.ServerID]*Server {
 		if id == 4 {
 			text += "peerType=observer\n"
 		}
-		file := filepath.Join(dir, "zoo.cfg")
-		for name, content := range map[string]string{file: text, filepath.Join(dir, "myid"): fmt.Sprint(id)} {
-			if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
-		cfg, err := conf.Load(conf.Options{File: file})
-		if err != nil {
-			t.Fatal(err)
-		}
+		cfg := zoocfg.LoadMember(t, dir, id, text)
 		members[proto.ServerID(id)], _ = startWith(t, Options{Config: cfg, Log: zaptest.NewLogger(t).Named(fmt.Sprint(id))})
 	}
 	return members

@@ -19,6 +19,7 @@ import (
 	"zebu/internal/data/datadir"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/wait"
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/server/internal/zktest"
@@ -47,17 +48,8 @@ func startKeyMembers(t *testing.T, snapSync bool) (a, b, c *keyMember) {
 	var all [3]*keyMember
 	for i := range all {
 		dir := t.TempDir()
-		file := filepath.Join(dir, "zoo.cfg")
-		text := fmt.Appendf(nil, "%sdataDir=%s\netcd.clientPort=%d\n", lines, dir, port+9+i)
-		err := errors.Join(os.WriteFile(file, text, 0o600),
-			os.WriteFile(filepath.Join(dir, "myid"), fmt.Append(nil, i+1), 0o600))
-		if err != nil {
-			t.Fatal(err)
-		}
-		all[i] = &keyMember{t: t}
-		if all[i].cfg, err = conf.Load(conf.Options{File: file}); err != nil {
-			t.Fatal(err)
-		}
+		text := fmt.Sprintf("%sdataDir=%s\netcd.clientPort=%d\n", lines, dir, port+9+i)
+		all[i] = &keyMember{t: t, cfg: zoocfg.LoadMember(t, dir, i+1, text)}
 		all[i].cfg.Quorum.ForceSnapshotSync = snapSync
 		all[i].start()
 	}

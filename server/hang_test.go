@@ -3,8 +3,6 @@ package server
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -16,6 +14,7 @@ import (
 	"zebu/conf"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/wait"
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -50,6 +49,9 @@ func startHanging(t *testing.T, cfg *conf.Config) *hangingServer {
 // times out during a test.
 func hangingConfigs(t *testing.T, n int, lines ...string) (all []*conf.Config) {
 	port, err := freeport.NextRange(3 * n)
+	if err != nil {
+		t.Fatal(err)
+	}
 	text := "tickTime=500\ninitLimit=200\nsyncLimit=200\nmaxSessionTimeout=120000\nforceSync=no\n" +
 		"preAllocSize=1024\nstandaloneEnabled=false\n4lw.commands.whitelist=*\n"
 	for i := range n {
@@ -59,13 +61,7 @@ func hangingConfigs(t *testing.T, n int, lines ...string) (all []*conf.Config) {
 	text += strings.Join(lines, "\n")
 	for i := range n {
 		dir := t.TempDir()
-		file := filepath.Join(dir, "zoo.cfg")
-		err = errors.Join(err, os.WriteFile(file, []byte(text+"\ndataDir="+dir), 0o600),
-			os.WriteFile(filepath.Join(dir, "myid"), fmt.Append(nil, i+1), 0o600))
-		cfg, loadErr := conf.Load(conf.Options{File: file})
-		if err := errors.Join(err, loadErr); err != nil {
-			t.Fatal(err)
-		}
+		cfg := zoocfg.LoadMember(t, dir, i+1, text+"\ndataDir="+dir)
 		cfg.Etcd.Addr = conf.Address("127.0.0.1", 0)
 		all = append(all, cfg)
 	}

@@ -2,8 +2,6 @@ package server
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +11,7 @@ import (
 	"zebu/conf"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/wait"
+	"zebu/internal/dev/zoocfg"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
 )
@@ -28,17 +27,7 @@ func memberConfig(t *testing.T) *conf.Config {
 	text := fmt.Sprintf("tickTime=200\ninitLimit=50\nsyncLimit=50\ndataDir=%s\nclientPort=%d\nclientPortAddress=127.0.0.1\n"+
 		"maxSessionTimeout=120000\n4lw.commands.whitelist=*\nadmin.enableServer=false\nstandaloneEnabled=false\nserver.1=127.0.0.1:%d:%d\n",
 		dir, base, base+1, base+2)
-	file := filepath.Join(dir, "zoo.cfg")
-	for name, content := range map[string]string{file: text, filepath.Join(dir, "myid"): "1"} {
-		if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	cfg, err := conf.Load(conf.Options{File: file})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return cfg
+	return zoocfg.LoadMember(t, dir, 1, text)
 }
 
 // TestTTLNodesAreKeptWithoutExtendedTypes starts a server once without extendedTypesEnabled. The

@@ -2,14 +2,13 @@ package main
 
 import (
 	"encoding/json"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"zebu/conf"
 	"zebu/discovery"
 	"zebu/internal/access/guard"
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/preflight"
 	"zebu/internal/sys/exit"
 	"zebu/internal/tool/tooltest"
@@ -79,17 +78,6 @@ func TestInvocations(t *testing.T) {
 	}
 }
 
-func writeZooCfg(t *testing.T, lines string) string {
-	t.Helper()
-	dir := t.TempDir()
-	path := filepath.Join(dir, "zoo.cfg")
-	text := "dataDir=" + dir + "\n" + strings.Join(strings.Fields(lines), "\n") + "\n"
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
 // TestConfigCheckWarnsAboutAccess opens no port.
 func TestConfigCheckWarnsAboutAccess(t *testing.T) {
 	const (
@@ -120,7 +108,8 @@ func TestConfigCheckWarnsAboutAccess(t *testing.T) {
 		sasl + discovery:                      shows,
 		secure + loopback + discovery + "discovery.address=0.0.0.0": shows,
 	} {
-		out, _ := run(t, "config", "check", "--other-machine", "--given", writeZooCfg(t, lines))
+		file := zoocfg.WriteSettings(t, lines)
+		out, _ := run(t, "config", "check", "--other-machine", "--given", file)
 		for _, text := range []string{open, shows} {
 			if !strings.Contains(out, "Valid") || strings.Contains(out, text) != (text == want) {
 				t.Errorf("%s: want the warning %q:\n%s", lines, want, out)

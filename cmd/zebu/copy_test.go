@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"zebu/internal/client"
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
 	"zebu/internal/tool/copytree"
 	"zebu/server/servertest"
@@ -82,8 +83,7 @@ func TestCopyCommand(t *testing.T) {
 
 func TestCopyRefusesServersThatItWouldIgnore(t *testing.T) {
 	addr := standalone(t, "/a")
-	config := filepath.Join(t.TempDir(), "zoo.cfg")
-	writeAt(t, config, "clientPort=1\n")
+	config := zoocfg.Write(t, t.TempDir(), "clientPort=1\n")
 	expectUsageError(t, "--server is only for",
 		"copy", addr+"/a", addr+"/b", "--server", "127.0.0.1:1")
 	expectUsageError(t, "--config is only for", "copy", addr+"/a", addr+"/b", "--config", config)

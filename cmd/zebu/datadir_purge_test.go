@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
 )
 
@@ -30,8 +31,7 @@ func dirToPurge(t *testing.T) (dir string) {
 
 func TestPurge(t *testing.T) {
 	dir := dirToPurge(t)
-	cfg := filepath.Join(t.TempDir(), "zoo.cfg")
-	writeAt(t, cfg, "dataDir="+dir+"\nclientPort=2181\n")
+	cfg := zoocfg.Write(t, t.TempDir(), "dataDir="+dir+"\nclientPort=2181\n")
 	out, err := runCommand(t, "datadir", "purge", "--config", cfg, "-n", "4", "--dry-run", "-o", "json")
 	if err != nil || out != `{"dryRun":true,"removed":["`+dir+`/version-2/snapshot.10"]}`+"\n" {
 		t.Errorf("%v\n%s", err, out)

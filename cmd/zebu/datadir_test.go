@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/storage"
@@ -45,11 +46,8 @@ func etcdDir(t *testing.T) (data, file string) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	file = filepath.Join(t.TempDir(), "zoo.cfg")
 	text := "dataDir=" + data + "\nclientPort=0\nclientPortAddress=127.0.0.1\nsnapshot.trust.empty=true\nsnapshot.compression.method=gz\n"
-	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	file = zoocfg.Write(t, t.TempDir(), text)
 	return data, file
 }
 
@@ -134,11 +132,8 @@ func TestForZooKeeperErrors(t *testing.T) {
 // TestForZooKeeperOfServer converts the directory of a server that was stopped normally.
 func TestForZooKeeperOfServer(t *testing.T) {
 	data := t.TempDir()
-	file := filepath.Join(t.TempDir(), "zoo.cfg")
 	text := "dataDir=" + data + "\nclientPort=0\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\netcd.clientPort=0\netcd.clientPortAddress=127.0.0.1\n"
-	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	file := zoocfg.Write(t, t.TempDir(), text)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // the server stops as soon as it serves
 	root := newRootCommand()

@@ -2,11 +2,10 @@ package main
 
 import (
 	"encoding/json"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/tool/doctor"
 	"zebu/internal/tool/tooltest"
 )
@@ -15,12 +14,9 @@ func TestDoctor(t *testing.T) {
 	const lines = "clientPortAddress=127.0.0.1\nclientPort=0\nadmin.enableServer=false\n4lw.commands.whitelist=srvr\n"
 	addr := startServer(t, 1, lines).Await(t, `--server (\S+)\n`)[1]
 	// The file is from another machine, so its myid is missing here.
-	config := filepath.Join(t.TempDir(), "zoo.cfg")
 	text := "dataDir=/none\nclientPort=2181\ninitLimit=5\nsyncLimit=2\nsnapcount=5\n" +
 		"server.1=127.0.0.1:2888:3888\nserver.2=127.0.0.2:2888:3888\nserver.3=127.0.0.3:2888:3888\n"
-	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	config := zoocfg.Write(t, t.TempDir(), text)
 	for _, c := range []struct {
 		args []string
 		code int

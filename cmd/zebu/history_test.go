@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"zebu/internal/data/timetravel/timetraveltest"
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
 	"zebu/internal/tool/copytree"
 )
@@ -16,8 +17,8 @@ func TestHistoryAndRestoreOfPath(t *testing.T) {
 	d := timetraveltest.New(t)
 	d.Create(1, "/a", false)
 	d.Create(1, "/a/b", false)
-	config := filepath.Join(t.TempDir(), "zoo.cfg")
-	timetraveltest.Write(t, config, "clientPort=2181\ndataDir="+filepath.ToSlash(d.Path)+"\n")
+	text := "clientPort=2181\ndataDir=" + filepath.ToSlash(d.Path) + "\n"
+	config := zoocfg.Write(t, t.TempDir(), text)
 	words := strings.NewReplacer("DIR", d.Path, "CFG", config, "ZK", standalone(t))
 	for _, c := range []struct {
 		args string

@@ -8,13 +8,14 @@ import (
 	"testing"
 
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
 )
 
 // TestJavaEnvThatNeedsAShell is refused unless ZooKeeper's scripts have run the file.
 func TestJavaEnvThatNeedsAShell(t *testing.T) {
 	peertest.Program(t, "bash", "bash")
-	file := writeZooCfg(t, "clientPort=2181 admin.enableServer=false")
+	file := zoocfg.WriteSettings(t, "clientPort=2181 admin.enableServer=false")
 	dir := filepath.Dir(file)
 	const text = "if false; then SERVER_JVMFLAGS=-Dzookeeper.audit.enable=true; fi\n"
 	if err := os.WriteFile(filepath.Join(dir, "java.env"), []byte(text), 0o600); err != nil {

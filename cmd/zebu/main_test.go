@@ -2,12 +2,11 @@ package main
 
 import (
 	"bytes"
-	"fmt"
 	"os"
-	"path/filepath"
 	"sync"
 	"testing"
 
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
 	"zebu/internal/tool/tooltest"
 )
@@ -59,11 +58,10 @@ func runCommand(t *testing.T, args ...string) (string, error) {
 // lines, and myid is id. It returns the server's output.
 func startServer(t *testing.T, id int, lines string) *tooltest.Transcript {
 	t.Helper()
-	c := serverDir{t, t.TempDir()}
-	c.write("myid", fmt.Sprint(id))
-	c.write("zoo.cfg", "dataDir="+c.dir+"\npreAllocSize=1024\n"+lines)
+	dir := t.TempDir()
+	file := zoocfg.WriteMember(t, dir, id, "dataDir="+dir+"\npreAllocSize=1024\n"+lines)
 	root, output := newRootCommand(), tooltest.NewTranscript()
-	root.SetArgs([]string{"server", filepath.Join(c.dir, "zoo.cfg"), "--log-level", "error"})
+	root.SetArgs([]string{"server", file, "--log-level", "error"})
 	root.SetOut(output)
 	var running sync.WaitGroup
 	running.Go(func() {

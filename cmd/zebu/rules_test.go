@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/cli"
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
 	"zebu/internal/tool/connect"
 )
@@ -168,9 +169,7 @@ func TestConfigCheckReadsTheMachinesFile(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("ZOOCFGDIR", dir)
 	text := "dataDir=" + dir + "\nclientPort=2181\ntickTime=soon\n"
-	if err := os.WriteFile(filepath.Join(dir, "zoo.cfg"), []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	zoocfg.Write(t, dir, text)
 	expectUsageError(t, "tickTime", "config", "check", "--other-machine")
 }
 

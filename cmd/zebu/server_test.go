@@ -11,16 +11,14 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
 )
 
 // TestServer starts a server with a zoo.cfg, connects to the printed address, and stops the server.
 func TestServer(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "zoo.cfg")
 	text := "dataDir=" + t.TempDir() + "\nclientPort=0\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n"
-	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	file := zoocfg.Write(t, t.TempDir(), text)
 	ctx, cancel := context.WithCancel(t.Context())
 	output, writer := io.Pipe()
 	root := newRootCommand()
@@ -82,11 +80,8 @@ func TestServerThatCannotStart(t *testing.T) {
 		"data directory": {0, notADir, exit.DataDir},
 	} {
 		t.Run(name, func(t *testing.T) {
-			file := filepath.Join(t.TempDir(), "zoo.cfg")
 			text := fmt.Sprintf("dataDir=%s\nclientPort=%d\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n", c.dir, c.port)
-			if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-				t.Fatal(err)
-			}
+			file := zoocfg.Write(t, t.TempDir(), text)
 			out, code := run(t, "server", file, "--log-level", "fatal")
 			if code != c.code {
 				t.Errorf("exit code %d, want %d:\n%s", code, c.code, out)
@@ -98,12 +93,9 @@ func TestServerThatCannotStart(t *testing.T) {
 // TestServerWithoutCertificate checks that a server does not start without TLS if TLS is configured
 // but the certificate is missing.
 func TestServerWithoutCertificate(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "zoo.cfg")
 	text := "dataDir=" + t.TempDir() + "\nclientPort=0\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n" +
 		"etcd.clientPort=0\netcd.certFile=/nowhere/cert.pem\netcd.keyFile=/nowhere/key.pem\n"
-	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	file := zoocfg.Write(t, t.TempDir(), text)
 	out, code := run(t, "server", file, "--log-level", "fatal")
 	want := file + ":6: etcd.certFile=/nowhere/cert.pem: expected a PEM file with the server's certificate: open /nowhere/cert.pem: "
 	if code != exit.Invalid || !strings.Contains(out, want) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 	"zebu/internal/sys/exit"
@@ -71,9 +72,7 @@ func TestStatusOfThisMachine(t *testing.T) {
 	dir, files := t.TempDir(), certstest.Dir(t, own, authority)
 	text := fmt.Sprintf("dataDir=%s\nsecureClientPort=%s\nssl.keyStore.location=%s\n"+
 		"ssl.trustStore.location=%s\n", dir, port, files, files)
-	if err := os.WriteFile(filepath.Join(dir, "zoo.cfg"), []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	zoocfg.Write(t, dir, text)
 	t.Setenv("ZOOCFGDIR", dir)
 	for _, args := range [][]string{nil, {addr}} {
 		out, code := runStatus(t, args...)
@@ -100,11 +99,8 @@ func TestStatusOfFollower(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	file := filepath.Join(t.TempDir(), "zoo.cfg")
 	text := fmt.Sprintf("dataDir=/none\nclientPort=%s\nclientPortAddress=%s\n", port, host)
-	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	file := zoocfg.Write(t, t.TempDir(), text)
 	if out, code := runStatus(t, "--config", file); code != 0 {
 		t.Errorf("exit code %d: %s", code, out)
 	}
@@ -161,9 +157,7 @@ func TestTLSWithoutFlags(t *testing.T) {
 	host, port, _ := strings.Cut(addr, ":")
 	text := fmt.Sprintf("dataDir=%s\nsecureClientPortAddress=%s\nsecureClientPort=%s\n"+
 		"ssl.keyStore.location=%s\nssl.trustStore.location=%[4]s\n", dir, host, port, files)
-	if err := os.WriteFile(filepath.Join(dir, "zoo.cfg"), []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	zoocfg.Write(t, dir, text)
 	t.Setenv("ZOOCFGDIR", dir)
 	expect("cli -server "+addr+" create /a data", 0, "/a")
 	expect("cli get /a", 0, "data")

@@ -12,6 +12,7 @@ import (
 
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
+	"zebu/internal/dev/zoocfg"
 )
 
 // TestConsoleShowsElection watches an ensemble of three in the console while its leader stops.
@@ -54,7 +55,7 @@ func startWithConsole(t *testing.T, base, i int) (stop func()) {
 	for n := range 3 {
 		text += fmt.Sprintf("server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", n+1, base+3+n, base+6+n, base+9+n)
 	}
-	return start(t, Options{Config: load(t, dir, text, i+1), Log: zap.NewNop()})
+	return start(t, Options{Config: zoocfg.LoadMember(t, dir, i+1, text), Log: zap.NewNop()})
 }
 
 // consoleRoles returns the role and the lag of each member.

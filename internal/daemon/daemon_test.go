@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -14,24 +12,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"zebu/conf"
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/zoocfg"
 )
-
-// load writes zoo.cfg and myid into dir, and returns the configuration.
-func load(t *testing.T, dir, text string, id int) *conf.Config {
-	t.Helper()
-	for name, content := range map[string]string{"zoo.cfg": text, "myid": fmt.Sprint(id)} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	cfg, err := conf.Load(conf.Options{File: filepath.Join(dir, "zoo.cfg")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return cfg
-}
 
 // start runs a daemon until stop is called or the test ends.
 func start(t *testing.T, o Options) (stop func()) {
@@ -69,7 +52,8 @@ func TestTakenHTTPPorts(t *testing.T) {
 				"metricsProvider.httpHost=127.0.0.1\nmetricsProvider.httpPort=%d\n", dir, adminPort, metricsPort) + lines
 			core, logs := observer.New(zap.WarnLevel)
 			var out strings.Builder
-			start(t, Options{Config: load(t, dir, text, 1), Log: zap.New(core), Out: &out})
+			cfg := zoocfg.LoadMember(t, dir, 1, text)
+			start(t, Options{Config: cfg, Log: zap.New(core), Out: &out})
 			if !strings.Contains(out.String(), "Serving ZooKeeper clients") {
 				t.Fatalf("output %q", &out)
 			}

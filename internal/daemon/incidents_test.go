@@ -16,6 +16,7 @@ import (
 
 	"zebu/admin"
 	"zebu/internal/access/guard"
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/incident"
 )
 
@@ -23,9 +24,10 @@ import (
 // protection.
 func TestIncidentsGiveNoMoreThanTheClientPorts(t *testing.T) {
 	dir := t.TempDir()
-	cfg := load(t, dir, fmt.Sprintf("dataDir=%s\nclientPort=0\nclientPortAddress=127.0.0.1\n"+
+	text := fmt.Sprintf("dataDir=%s\nclientPort=0\nclientPortAddress=127.0.0.1\n"+
 		"etcd.clientPort=0\netcd.clientPortAddress=127.0.0.1\nadmin.enableServer=false\n"+
-		"forceSync=no\npreAllocSize=64\n", dir), 1)
+		"forceSync=no\npreAllocSize=64\n", dir)
+	cfg := zoocfg.LoadMember(t, dir, 1, text)
 	d, err := Open(Options{Config: cfg, Log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/etcd/etcdflags"
 	"zebu/internal/sys/exit"
 )
@@ -46,7 +47,7 @@ func requireRefusal(t *testing.T, dir string, code int, start func() error) {
 
 // startAndStop returns a function that starts a server with dir and more lines of zoo.cfg.
 func startAndStop(t *testing.T, dir, lines string) func() error {
-	cfg := load(t, dir, "dataDir="+dir+"\n"+onLoopback+lines, 1)
+	cfg := zoocfg.LoadMember(t, dir, 1, "dataDir="+dir+"\n"+onLoopback+lines)
 	return func() error {
 		d, err := Open(Options{Config: cfg, Log: zap.NewNop()})
 		if err != nil {
@@ -126,7 +127,8 @@ func TestOpenLogChangesNoFile(t *testing.T) {
 
 func TestInterruptEndsWaitForElectionPort(t *testing.T) {
 	dir := t.TempDir()
-	cfg := load(t, dir, "dataDir="+dir+"\n"+onLoopback+memberLines(t, takenPort(t), 0), 1)
+	text := "dataDir=" + dir + "\n" + onLoopback + memberLines(t, takenPort(t), 0)
+	cfg := zoocfg.LoadMember(t, dir, 1, text)
 	interrupt := make(chan struct{})
 	close(interrupt)
 	requireRefusal(t, dir, exit.Port, func() error {

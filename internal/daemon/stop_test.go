@@ -18,6 +18,7 @@ import (
 
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/wait"
+	"zebu/internal/dev/zoocfg"
 	"zebu/internal/etcd/etcdmember"
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/moveleader"
@@ -47,7 +48,8 @@ func startEnsemble(t *testing.T) (all []*testMember) {
 		dir, p := t.TempDir(), base+5*i
 		own := fmt.Sprintf("dataDir=%s\nadmin.serverPort=%d\netcd.clientPort=%d\n", dir, p+3, p+4)
 		core, logs := observer.New(zap.InfoLevel)
-		d, err := Open(Options{Config: load(t, dir, text+own, i+1), Log: zap.New(core)})
+		cfg := zoocfg.LoadMember(t, dir, i+1, text+own)
+		d, err := Open(Options{Config: cfg, Log: zap.New(core)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +16,7 @@ import (
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/zoocfg"
 )
 
 // diskServer is a zebu server on a small disk. It records the acknowledged keys.
@@ -147,11 +146,8 @@ func (f checkFactory) Command(cfg string, _ []string) *exec.Cmd {
 // space, and that the configuration check reports it.
 func TestStartOnFullDisk(t *testing.T) {
 	disk, zebu := peertest.NewSmallDisk(t, "20m"), peertest.Zebu(t)
-	cfg := filepath.Join(t.TempDir(), "zoo.cfg")
 	text := "dataDir=" + disk.Dir + "/data\nclientPort=0\nclientPortAddress=127.0.0.1\netcd.clientPort=0\nadmin.enableServer=false\n"
-	if err := os.WriteFile(cfg, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	cfg := zoocfg.Write(t, t.TempDir(), text)
 	for _, factory := range []peers.Factory{checkFactory{zebu}, zebu} {
 		out, err := disk.Factory(factory).Command(cfg, nil).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), "20.0 MiB are free, 24.0 MiB are needed") {

@@ -19,23 +19,13 @@ import (
 	"zebu/conf"
 	"zebu/internal/daemon"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/zoocfg"
 )
-
-func writeZooCfg(t *testing.T, lines string) string {
-	t.Helper()
-	dir := t.TempDir()
-	path := filepath.Join(dir, "zoo.cfg")
-	text := "dataDir=" + dir + "\n" + strings.Join(strings.Fields(lines), "\n") + "\n"
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
 
 // TestAuditCoversEveryPort runs a server at the level error, and reads the audit lines in its log.
 func TestAuditCoversEveryPort(t *testing.T) {
 	base := peertest.FreePorts(t, 3)
-	cfg, err := conf.Load(conf.Options{File: writeZooCfg(t, fmt.Sprintf(`audit.enable=true
+	cfg, err := conf.Load(conf.Options{File: zoocfg.WriteSettings(t, fmt.Sprintf(`audit.enable=true
 		clientPort=%d clientPortAddress=127.0.0.1 admin.serverPort=%d admin.serverAddress=127.0.0.1
 		etcd.clientPort=%d preAllocSize=64 forceSync=no zebu.pprof=true
 		admin.rateLimiterIntervalInMS=0`, base, base+1, base+2))})
