@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/internal/dev/peers"
+	"zebu/internal/sys/sleep"
 	"zebu/proto"
 )
 
@@ -130,9 +131,7 @@ func (e *recoveryEnsemble) round(ctx context.Context) (time.Duration, error) {
 		close(w.stop)
 		w.running.Wait()
 	}()
-	select {
-	case <-time.After(recoveryLoad):
-	case <-ctx.Done():
+	if !sleep.For(ctx, recoveryLoad) {
 		return 0, ctx.Err()
 	}
 	killed := w.begin()

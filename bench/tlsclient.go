@@ -18,6 +18,7 @@ import (
 
 	"zebu/internal/dev/freeport"
 	"zebu/internal/security/certs/ca"
+	"zebu/internal/sys/sleep"
 	"zebu/proto"
 )
 
@@ -127,9 +128,7 @@ func (s *tlsSetup) connectAny(ctx context.Context, c *conn, addrs []string, firs
 			}
 			c.drop()
 		}
-		select {
-		case <-time.After(rand.N(time.Second)):
-		case <-ctx.Done():
+		if !sleep.For(ctx, rand.N(time.Second)) {
 			return fmt.Errorf("%w; the last attempt: %w", ctx.Err(), err)
 		}
 	}

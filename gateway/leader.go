@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"zebu/internal/sys/sleep"
 	"zebu/proto"
 )
 
@@ -62,18 +63,17 @@ func (s *Server) awaitLeader(ctx context.Context) error {
 		if s.Node.ReadPoint(bounded) == nil || s.hasLeader() {
 			return nil
 		}
-		select {
-		case <-time.After(leaderRetry):
-		case <-bounded.Done():
-			if ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-			if s.stopping.Err() != nil {
-				return errStopped
-			}
-			return s.noLeaderError()
+		if !sleep.For(bounded, leaderRetry) {
+			break
 		}
 	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if s.stopping.Err() != nil {
+		return errStopped
+	}
+	return s.noLeaderError()
 }
 
 // noLeaderError returns the error for clients that require a leader when there is none.

@@ -12,6 +12,7 @@ import (
 
 	"zebu/internal/access/limit"
 	"zebu/internal/optional"
+	"zebu/internal/sys/sleep"
 	"zebu/proto"
 )
 
@@ -78,14 +79,10 @@ func awaitRate(ctx context.Context, rates *limit.Client, r any, patience time.Du
 	if wait == 0 {
 		return nil
 	}
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
+	if !sleep.For(ctx, wait) {
 		return ctx.Err()
 	}
+	return nil
 }
 
 // countOperations returns the number of operations in the longer branch of a transaction.

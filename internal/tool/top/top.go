@@ -14,6 +14,7 @@ import (
 	"github.com/gdamore/tcell/v2"
 
 	"zebu/internal/client"
+	"zebu/internal/sys/sleep"
 	"zebu/internal/traffic"
 )
 
@@ -76,10 +77,7 @@ func (t *tasks) repeat(f func()) {
 	t.group.Go(func() {
 		for t.ctx.Err() == nil {
 			f()
-			select {
-			case <-time.After(t.Interval):
-			case <-t.ctx.Done():
-			}
+			sleep.For(t.ctx, t.Interval)
 		}
 	})
 }

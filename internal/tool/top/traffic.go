@@ -5,11 +5,11 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/gdamore/tcell/v2"
 	"github.com/rivo/uniseg"
 
+	"zebu/internal/sys/sleep"
 	"zebu/internal/traffic"
 )
 
@@ -44,10 +44,7 @@ func (v *trafficView) follow() {
 		result, err := t.Traffic(t.ctx, q)
 		t.update(func() { v.last, v.err = result, err })
 		if q.Since > 0 { // that is much more data, and it changes only once in a period
-			select {
-			case <-time.After(traffic.Period):
-			case <-t.ctx.Done():
-			}
+			sleep.For(t.ctx, traffic.Period)
 		}
 	})
 }

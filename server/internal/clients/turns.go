@@ -2,8 +2,8 @@ package clients
 
 import (
 	"sync"
-	"time"
 
+	"zebu/internal/sys/sleep"
 	"zebu/internal/sys/turns"
 	"zebu/proto"
 	"zebu/replica"
@@ -91,12 +91,7 @@ func (c *conn) pauseForEphemerals() {
 	}
 	c.set.turns.MarkBusy(&c.turns)
 	c.flushOrDefer()
-	timer := time.NewTimer(env.Duration(c.set.pauses.add(now, d, c.timeout/4)))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-c.ctx.Done():
-	}
+	sleep.For(c.ctx, env.Duration(c.set.pauses.add(now, d, c.timeout/4)))
 }
 
 // countAnswer records that the oldest request in flight has been answered. The caller holds c.mu.
