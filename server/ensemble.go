@@ -322,8 +322,7 @@ func (e *ensemble) waitsForDisk(behind bool) bool {
 	if e.member.Serving() && behind {
 		return true
 	}
-	writing := max(e.log.appending.Elapsed(e.now), e.log.calling.Elapsed(e.now))
-	return writing > e.progress.Limit && e.member.NeedsOwnDisk()
+	return e.log.writing(e.now) > e.progress.Limit && e.member.NeedsOwnDisk()
 }
 
 // catchUp begins an iteration of a loop that is late. The member must act on the time before it

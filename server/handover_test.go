@@ -132,9 +132,21 @@ func TestDrainEndsBusyConnection(t *testing.T) {
 // TestFullLeaderHandsOver fills the log batch of a leader whose disk hangs.
 func TestFullLeaderHandsOver(t *testing.T) {
 	t.Parallel()
+	t.Run("in an append", func(t *testing.T) { testFullLeaderHandsOver(t, false) })
+	t.Run("in another write", func(t *testing.T) { testFullLeaderHandsOver(t, true) })
+}
+
+func testFullLeaderHandsOver(t *testing.T, inOtherWrite bool) {
+	t.Parallel()
 	leader, a, b := startHangingEnsemble(t, "tickTime=60000") // no other limit ends the role
 	own, writer := newClient(t, leader.Server), newClient(t, a.Server)
 	release := leader.disk.Close(t)
+	if inOtherWrite {
+		leader.ensemble.save(func() error {
+			leader.disk.Pass()
+			return nil
+		})
+	}
 	writer.Must(1, proto.OpSetData, zktest.Set("/", nil))
 	for range 12 {
 		writer.Send(zktest.Request(2, proto.OpSetData, zktest.Set("/", make([]byte, 1_000_000))))

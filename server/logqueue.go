@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"zebu/proto"
 	"zebu/server/internal/health"
 	"zebu/storage"
 )
@@ -158,6 +159,12 @@ func (q *logQueue) exceeds(bytes int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.inFlight > 0 && q.current.Bytes() >= bytes
+}
+
+// writing returns how long the log writer has been busy with its current job, or 0. Transactions
+// wait for a function as they do for an append.
+func (q *logQueue) writing(now proto.Millis) proto.Millis {
+	return max(q.appending.Elapsed(now), q.calling.Elapsed(now))
 }
 
 // idle reports whether the current batch is empty and no job is in flight.

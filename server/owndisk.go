@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// longAppend is how long an append to the log takes before a leader reads its links although
+	// longWrite is how long a job of the log writer takes before a leader reads its links although
 	// the batch is full.
-	longAppend proto.Millis = 100
+	longWrite proto.Millis = 100
 	// maxLeaderBatch is the size of the batch up to which it does that.
 	maxLeaderBatch = 16 * maxBatchBytes
 	// sendAwayTimeout is how long the clients of a member whose disk hangs may wait for answers.
@@ -30,7 +30,7 @@ func (e *ensemble) leadsPastLog() bool {
 	if !e.env.Config.Quorum.FastFailover || e.links.Role() != proto.Leading {
 		return false
 	}
-	isStuck := e.log.appending.Elapsed(e.now) >= longAppend
+	isStuck := e.log.writing(e.now) >= longWrite
 	return isStuck && !e.log.exceeds(maxLeaderBatch) && !e.member.NeedsOwnDisk()
 }
 
@@ -60,7 +60,7 @@ func (e *ensemble) publishDisk() {
 		})
 		return
 	}
-	took := e.log.appending.Elapsed(e.now)
+	took := e.log.writing(e.now)
 	e.env.Incidents.Record(incident.Incident{
 		Kind: incident.SlowDisk,
 		Text: "a write to the transaction log has not finished for " + incident.Span(took) +
