@@ -319,3 +319,68 @@ func TestSuccessorVotesWithItsOwnHistory(t *testing.T) {
 	s.Start(1, ownZxid, 2)
 	check(t, "zxid of the vote", s.Vote().Zxid, ownZxid)
 }
+
+// Followers may not have noticed yet that their leader has gone on to follow another server.
+func TestQuorumOfFollowersNeedsALeaderThatLeads(t *testing.T) {
+	for state, want := range map[proto.PeerState]proto.PeerState{
+		proto.Leading:   proto.Following,
+		proto.Following: proto.Looking,
+	} {
+		s := startServer(t, 1, 2, 3, 4, 5)
+		followed := Vote{5, ownZxid, 7, 2}
+		own := followed
+		if state == proto.Following {
+			own.Leader = 4
+		}
+		s.notify(5, state, own)
+		for _, follower := range (ids{2, 3, 4}) {
+			s.notify(follower, proto.Following, followed)
+		}
+		check(t, "state if the leader is "+state.String(), s.State(), want)
+	}
+}
+
+// ZooKeeper compares the histories first, so it would adopt the vote for nobody.
+func TestVoterThatStandsBackNamesNoHistory(t *testing.T) {
+	s := startServer(t, 1, 2, 3)
+	s.hear(2, proto.Report{Abstains: true})
+	s.hear(3, proto.Report{Abstains: true})
+	none := noCandidate(s.Round())
+	check(t, "votes", s.sentVotes(), []Vote{none, none})
+}
+
+func TestVoterWithoutWeightIsNotAwaited(t *testing.T) {
+	s := newServer(t, ids{1, 2, 3}, nil, "group.1=1:2:3\nweight.3=0")
+	s.Start(1, ownZxid, 2)
+	s.notify(2, proto.Looking, s.Vote())
+	check(t, "state", s.State(), proto.Leading)
+}
+
+func TestObserverWithALeaderRepeatsNoVote(t *testing.T) {
+	s := newServer(t, ids{2, 3}, ids{1}, "")
+	s.Start(1, ownZxid, 2)
+	s.Designate(3, ownZxid)
+	s.Ready()
+	s.notify(2, proto.Looking, Vote{2, ownZxid, 5, 2})
+	check(t, "answer", s.sentVotes(), []Vote{s.Vote()})
+}
+
+func TestNotificationNeedsNoConfiguration(t *testing.T) {
+	e := New(Options{ID: 1, Committed: members(t, ids{1, 2, 3}, nil, ""), Reconfig: true})
+	e.Start(1, ownZxid, 2)
+	check(t, "error", e.Recv(1, 2, &proto.Notification{Leader: 2, Round: 1}), nil)
+}
+
+func TestAvoidanceUsesTheTimeOfEachInput(t *testing.T) {
+	for wait, want := range map[proto.Millis]proto.ServerID{
+		unreachableTimeout - 1: 1,
+		unreachableTimeout:     2,
+	} {
+		e := New(Options{ID: 1, Committed: members(t, ids{1, 2, 3}, nil, "")})
+		e.Start(1, ownZxid, 2)
+		e.Unreachable(5000, 2)
+		n := proto.Notification{Leader: 2, Zxid: ownZxid, Round: 1, PeerEpoch: 2}
+		check(t, "error", e.Recv(5000+wait, 2, &n), nil)
+		check(t, "candidate", e.Vote().Leader, want)
+	}
+}
