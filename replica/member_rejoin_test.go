@@ -1,0 +1,92 @@
+package replica_test
+
+import (
+	"fmt"
+	"testing"
+
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/zab"
+)
+
+// The backlog of an observer takes no memory for what the log of its master has.
+func TestMasterSendsBacklogFromItsLogAsFarAsThatIsDurable(t *testing.T) {
+	e := trioWithMaster(t, func(o *nodeOptions) { o.SendWindow, o.LogSync = 1<<20, true })
+	master, leader := e.nodes[1], e.nodes[3]
+	cutBetween(e.linkCut, 1, 4)
+	master.do(func() { master.Congested(4) })
+	leader.connect()
+	durable := master.r.Applied()
+	master.diskHangs = true
+	leader.connect()
+	master.sent = nil
+	master.do(func() { master.Sent(4) })
+	var got []string
+	for _, m := range master.sent {
+		if m.LogThrough != 0 {
+			got = append(got, fmt.Sprint("log ", m.LogThrough))
+		} else if m.Packet.Type == proto.PacketInform {
+			got = append(got, fmt.Sprint("memory ", m.Packet.Zxid))
+		}
+	}
+	wantEqual(t, "backlog", fmt.Sprint(got), fmt.Sprintf("[log %v memory %v]", durable, durable+1))
+}
+
+func TestMemberIsImpatientWithItsDiskAgainAfterItHasServed(t *testing.T) {
+	e := stoppedCluster(t, "vvv")
+	e.add(1)
+	e.add(2)
+	n := e.add(3)
+	n.diskHangs = true
+	e.wantAfter("resigns", 1000, 1000, n.hasEnded)
+	e.pass(tickTime)
+	n.repairDisk()
+	e.pass(tickTime)
+	e.wantLeader(2, 1, 2, 3)
+
+	n.diskHangs = true
+	e.nodes[2].call(replica.Call{Kind: replica.TransferLeadership, To: 3})
+	e.await(tickTime, func() bool { return n.State() == proto.Leading })
+	n.ends = nil
+	e.wantAfter("resigns again", 1000, 1100, n.hasEnded)
+	wantEqual(t, "reason", n.ends[0], zab.ErrDiskHangs)
+}
+
+func TestMemberThatCannotTruncateGetsASnapshot(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	n := e.nodes[3]
+	n.connect()
+	cutBetween(e.linkCut, 3, 1, 2)
+	cutBetween(e.meshCut, 3, 1, 2)
+	n.connect() // only this server has the transaction
+	e.pass(2 * tickTime)
+	leader := e.nodes[2]
+
+	e.filter = func(_, _ proto.ServerID, p *proto.QuorumPacket) bool {
+		n.diskHangs = n.diskHangs || p.Type == proto.PacketTrunc
+		return true
+	}
+	clear(e.linkCut)
+	clear(e.meshCut)
+	e.wantAfter("truncates", 0, 2*tickTime, func() bool { return len(n.unwritten) > 0 })
+	n.unwritten, n.diskHangs = nil, false
+	n.do(n.CannotTruncate)
+	e.pass(tickTime)
+	e.wantLeader(2, 3)
+	wantEqual(t, "snapshots", leader.count(proto.PacketSnap, 3) > 0, true)
+	leader.connect()
+	wantEqual(t, "sessions", n.r.Sessions().Len(), 2)
+}
+
+func TestLearnerTellsTheVersionOfItsConfiguration(t *testing.T) {
+	for reconfig, want := range map[bool]int64{false: 0, true: 5} {
+		e := stoppedCluster(t, "vvv", func(o *nodeOptions) { o.Reconfig = reconfig })
+		e.config.Version = 5
+		n := e.add(1)
+		e.add(2)
+		e.pass(tickTime)
+		info, err := proto.DecodeLearnerInfo(n.sent[0].Packet.Data)
+		e.must(err)
+		wantEqual(t, "version", int64(info.ConfigVersion), want)
+	}
+}
