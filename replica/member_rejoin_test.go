@@ -90,3 +90,28 @@ func TestLearnerTellsTheVersionOfItsConfiguration(t *testing.T) {
 		wantEqual(t, "version", int64(info.ConfigVersion), want)
 	}
 }
+
+// ZooKeeper would take the keys behind the tree for the next packet.
+func TestSnapshotHasKeysOnlyForLearnersThatTakeThem(t *testing.T) {
+	e := stoppedCluster(t, "vvv", trioWithoutEtcd(1), func(o *nodeOptions) { o.SnapSync = true })
+	leader, hasKeys := e.add(3), map[proto.ServerID]bool{}
+	leader.io = snapshotSpy{nodeIO{leader}, hasKeys}
+	e.add(1)
+	e.add(2)
+	e.pass(tickTime)
+	wantEqual(t, "snapshots with keys", fmt.Sprint(hasKeys), "map[1:false 2:true]")
+}
+
+// snapshotSpy records for each learner whether its snapshot has keys.
+type snapshotSpy struct {
+	nodeIO
+	hasKeys map[proto.ServerID]bool
+}
+
+func (o snapshotSpy) SendMessages(messages []zab.Message) error {
+	for _, s := range o.n.TakeSnapshots() {
+		o.hasKeys[s.To] = s.Etcd
+		o.n.snapshots = append(o.n.snapshots, s)
+	}
+	return o.nodeIO.SendMessages(messages)
+}

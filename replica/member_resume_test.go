@@ -93,9 +93,8 @@ func TestMasterRefusesWriteOfSessionThatHasMovedToItsObserver(t *testing.T) {
 	e.nodes[4].resumeSession(old.Session)
 	before := leader.r.Applied()
 	master.request(old, proto.OpSetData)
-	master.request(other, proto.OpSync)
-	e.pass(tickTime)
 	master.wantSent("the old connection", old, "createSession", "end")
+	master.request(other, proto.OpSync)
 	master.wantSent("another connection", other, "createSession", "sync")
 	wantEqual(t, "last transaction", leader.r.Applied(), before)
 }

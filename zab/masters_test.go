@@ -426,3 +426,17 @@ func TestLearnerIsTruncatedToTheCommittedLog(t *testing.T) {
 	plan, _, _ := h.plan(newEpoch + 5)
 	check(t, "plan", plan, syncPlan{proto.PacketTrunc, oldLast})
 }
+
+// A report of progress may cross the report that the link is congested.
+func TestRoundWaitsUntilTheLinkHasRoom(t *testing.T) {
+	p := playedMaster(t, LeaderOptions{SendWindow: txnSize, Extensions: proto.ExtProgress})
+	p.connect(6, proto.ExtProgress)
+	p.ack(newEpoch, 6)
+	p.Congested(6)
+	checkError(t, "commit", p.master.Committed(&Delivery{Txn: txn(newEpoch + 1)}), nil)
+	p.Ready()
+	p.Recv(6, packet(proto.PacketProgress, newEpoch))
+	p.expect("while the link is full", "")
+	p.Sent(6)
+	p.expect("afterwards", ">6 INFORM 2:1")
+}

@@ -295,3 +295,47 @@ func TestReadsBehindAWriteAreLimited(t *testing.T) {
 		})
 	}
 }
+
+func TestAnsweredReadIsSentBeforeAWriteWaitsForRoom(t *testing.T) {
+	withRig(t, func(c *conf.Config) { c.Throttle.MaxRequests = 1 }, func(r *rig) {
+		first, c := r.connect(), r.connect()
+		r.holdsCommit = true
+		first.send(createFrame(1, "/a"))
+		c.send(getFrame(1, "/"), syncFrame(2))
+		c.want("while the sync waits", "1 OK")
+	})
+}
+
+func TestOnlyMembersGiveSessionsTheWeightOfLocalOnes(t *testing.T) {
+	for _, c := range []struct {
+		member, local bool
+		want          int
+	}{{true, true, 1}, {true, false, 3}, {false, true, 3}} {
+		withRig(t, func(cfg *conf.Config) {
+			cfg.Quorum.Standalone, cfg.Quorum.LocalSessions = !c.member, c.local
+			cfg.Throttle.ConnTokens, cfg.Throttle.ConnWeighted = 10, true
+		}, func(r *rig) {
+			r.connect()
+			r.equal(fmt.Sprintf("%+v: tokens", c), r.metrics.ConnectionTokenDeficit.Sum(), c.want)
+		})
+	}
+}
+
+func TestOnlyTheFirstRepliesOfAnIterationGetLargeBuffers(t *testing.T) {
+	withRig(t, func(c *conf.Config) { c.Limits.MaxClientCnxns = 0 }, func(r *rig) {
+		for range maxFreeBuffers {
+			r.connect()
+		}
+		r.holdsCommit = true
+		for _, c := range r.clients {
+			c.send(setFrame(1, "/", 0))
+		}
+		for _, txn := range r.txns {
+			r.must(r.replica.Apply(txn))
+		}
+		r.queueOutputs()
+		large := 0
+		r.each(func(c *conn) { large += cap(c.out) / busyReadBuffer })
+		r.equal("large buffers", large, maxFreeBuffers/2)
+	})
+}
