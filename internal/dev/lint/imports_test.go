@@ -36,20 +36,23 @@ var libraries = map[string][]string{
 // forbiddenInCores are the packages of the standard library that a core must not import.
 var forbiddenInCores = []string{"net", "os", "time", "sync", "sync/atomic", "math/rand", "math/rand/v2", "crypto/rand", "io/fs", "log", "log/slog", "context", "syscall"}
 
-// TestCoresArePure checks the imports of the cores, except in their tests.
+// TestCoresArePure checks the imports of the cores and of their parts, except in tests.
 func TestCoresArePure(t *testing.T) {
 	for name, allowed := range cores {
 		files, err := filepath.Glob(filepath.Join(root, name, "*.go"))
 		if err != nil || len(files) == 0 {
 			t.Fatalf("the core %s has no files: %v", name, err)
 		}
-		for _, path := range files {
+		parts, _ := filepath.Glob(filepath.Join(root, name, "internal", "*", "*.go"))
+		for _, path := range append(files, parts...) {
 			if strings.HasSuffix(path, "_test.go") {
 				continue
 			}
 			for _, imported := range importsOf(t, path) {
 				ours := strings.HasPrefix(imported, "zebu/")
 				switch {
+				case strings.HasPrefix(imported, "zebu/"+name+"/internal/"):
+					continue
 				case slices.Contains(forbiddenInCores, imported):
 					t.Errorf("%s imports %s: a pure core must not", path, imported)
 				case ours && !slices.Contains(allowed, imported):

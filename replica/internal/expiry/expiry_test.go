@@ -1,0 +1,62 @@
+package expiry
+
+import (
+	"testing"
+
+	"zebu/proto"
+	"zebu/replica/internal/parttest"
+	"zebu/replica/internal/requests"
+)
+
+// A leader accepts writes of sessions that it does not know, because they may be local to another
+// server. But an ephemeral node could then outlive a session that has been closed (ZOOKEEPER-1208).
+func TestRequestsOfUnknownSessions(t *testing.T) {
+	const own, other, ended proto.SessionID = 1 << 56, 7 << 56, 7<<56 + 1
+	s := NewSessions(1, 1000, true)
+	s.End(ended)
+	for name, tt := range map[string]struct {
+		from  Origin
+		flags proto.CreateMode
+		want  proto.ErrCode
+	}{
+		"local elsewhere": {Origin{Session: other}, proto.Persistent, proto.OK},
+		"ephemeral":       {Origin{Session: other}, proto.Ephemeral, proto.ErrSessionExpired},
+		"has ended":       {Origin{Session: ended}, proto.Persistent, proto.ErrSessionExpired},
+		"was local here":  {Origin{Session: own}, proto.Persistent, proto.ErrSessionExpired},
+		"is local here":   {Origin{Session: own, IsLocal: true}, proto.Persistent, proto.OK},
+	} {
+		req := requests.Request{Op: proto.OpCreate, Body: parttest.Create(0, "/n", tt.flags).Body}
+		parttest.Equal(t, name, s.CheckRequest(tt.from, &req), tt.want)
+	}
+}
+
+func TestOnlyTheNewestEndedSessionsAreKept(t *testing.T) {
+	var e endedSessions
+	for s := range proto.SessionID(2 * maxEnded) {
+		e.add(s)
+	}
+	parttest.Equal(t, "sizes", []int{len(e.ids), len(e.order)}, []int{maxEnded, maxEnded})
+	parttest.Equal(t, "kept", []bool{e.has(maxEnded - 1), e.has(maxEnded)}, []bool{false, true})
+}
+
+func TestRemovalsAreSpreadOverTime(t *testing.T) {
+	h := parttest.NewHistory(t)
+	h.Write(parttest.Create(1, "/a", proto.Container))
+	h.Write(parttest.Create(1, "/b", proto.Container))
+	r := NewReaper(ReapOptions{Interval: 100, MaxNeverUsed: 1, PerCheck: 9, PerMinute: 60}, 0)
+	due := func(now proto.Millis) int { return len(r.Due(&h.Machine, h.Applied, now, 9)) }
+	parttest.Equal(t, "removals", []int{due(99), due(100), due(1099)}, []int{0, 1, 0})
+	parttest.Equal(t, "wake", r.Wake(), 1100)
+	parttest.Equal(t, "second removal", due(1100), 1)
+	parttest.Equal(t, "before the removals are applied", due(9000), 0)
+}
+
+func TestNothingExpiresForATickAfterAPause(t *testing.T) {
+	var p PauseDetector
+	var got []bool
+	for _, now := range []proto.Millis{5000, 6000, 7001, 8000, 8001} {
+		p.Tick(now, 1000)
+		got = append(got, p.MayExpire(now))
+	}
+	parttest.Equal(t, "may expire", got, []bool{true, true, false, false, true})
+}

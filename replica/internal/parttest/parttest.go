@@ -1,0 +1,88 @@
+// Package parttest has what the tests of the replica's parts share.
+package parttest
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica/internal/state"
+	"zebu/znode"
+)
+
+// Equal reports an error unless two values are deeply equal.
+func Equal[T any](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("%s: got %+v, want %+v", what, got, want)
+	}
+}
+
+// OK ends the test after an error.
+func OK(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Config returns a configuration with these voters.
+func Config(t *testing.T, version proto.Zxid, voters ...proto.ServerID) *quorum.Config {
+	t.Helper()
+	var text strings.Builder
+	for _, id := range voters {
+		fmt.Fprintf(&text, "server.%d=host%[1]d:1:2\n", id)
+	}
+	c, err := quorum.ParseConfig(text.String())
+	OK(t, err)
+	c.Version = version
+	return c
+}
+
+// History is a state whose transactions are planned and applied at once.
+type History struct {
+	state.Machine
+	t *testing.T
+}
+
+// NewHistory returns an empty state.
+func NewHistory(t *testing.T) *History {
+	return &History{Machine: state.Machine{Tree: znode.New(znode.Options{})}, t: t}
+}
+
+// Plan returns the next transaction, and its header.
+func (h *History) Plan(req znode.Request) (*proto.TxnHeader, []byte) {
+	h.t.Helper()
+	txn := znode.NewPlanner(h.Tree).Plan(nil, &req, h.Applied+1, 1)
+	var hdr proto.TxnHeader
+	body, err := h.Decode(txn, &hdr)
+	OK(h.t, err)
+	return &hdr, body
+}
+
+// Write plans and applies a request.
+func (h *History) Write(req znode.Request) *proto.TxnHeader {
+	h.t.Helper()
+	hdr, body := h.Plan(req)
+	OK(h.t, h.Apply(hdr, body))
+	return hdr
+}
+
+// Create returns the request of session s for a node that everyone may access.
+func Create(s proto.SessionID, path string, flags proto.CreateMode) znode.Request {
+	anyone := proto.ACL{Perms: proto.PermAll, ID: proto.ID{Scheme: "world", ID: "anyone"}}
+	body := proto.CreateRequest{Path: path, ACL: []proto.ACL{anyone}, Flags: flags}
+	req := znode.Request{Session: s, Cxid: 1, Op: proto.OpCreate, Body: body.Append(nil)}
+	if flags == proto.Container {
+		req.Op = proto.OpCreateContainer
+	}
+	return req
+}
+
+// OpenSession returns the request that creates a session with a timeout of 4 s.
+func OpenSession(s proto.SessionID) znode.Request {
+	return znode.Request{Session: s, Op: proto.OpCreateSession, Body: proto.AppendInt32(nil, 4000)}
+}

@@ -1,0 +1,55 @@
+package reads
+
+import (
+	"zebu/proto"
+	"zebu/replica/internal/requests"
+	"zebu/znode"
+)
+
+// ChildrenReply is the reply to a getChildren request, not yet encoded. It does not change when the
+// state does.
+type ChildrenReply struct {
+	Zxid     proto.Zxid
+	xid      int32
+	children znode.ChildList
+	stat     *proto.Stat // not for getChildren
+}
+
+// ReadChildren handles a getChildren, getChildren2 or filteredList request and registers its watch.
+// It needs exclusive access to the state, but does not visit the children. It returns nil if the
+// request would fail or has a filter; [Reader.Read] then makes the reply.
+func (r *Reader) ReadChildren(c Client, req *requests.Request) *ChildrenReply {
+	var body proto.PathWatchRequest
+	d := proto.NewDecoder(req.Body)
+	body.Decode(&d)
+	if req.Op == proto.OpFilteredList && (*c.Keeper == 0 || d.Byte() != allChildren) {
+		return nil
+	}
+	if d.Err() != nil || req.Refuse != proto.OK {
+		return nil
+	}
+	n := r.State.Tree.Lookup(body.Path)
+	if n == nil || !r.State.Tree.Permits(r.State.Tree.ACL(n), proto.PermRead, c.IDs) {
+		return nil
+	}
+	reply := &ChildrenReply{Zxid: r.State.Applied, xid: req.Xid, children: r.State.Tree.ChildList(n)}
+	if req.Op != proto.OpGetChildren {
+		reply.stat = new(proto.Stat)
+		r.State.Tree.Stat(n, reply.stat)
+	}
+	if body.Watch && body.Path != "" {
+		r.Register(c.ID, Watch{Path: body.Path, Child: true})
+	}
+	return reply
+}
+
+// Append appends the framed reply. It needs no access to the state.
+func (c *ChildrenReply) Append(dst []byte) []byte {
+	start := len(dst)
+	dst = c.children.Append(requests.AppendReplyHeader(dst, c.xid, c.Zxid, proto.OK))
+	if c.stat != nil {
+		dst = c.stat.Append(dst)
+	}
+	requests.EndFrame(dst, start)
+	return dst
+}

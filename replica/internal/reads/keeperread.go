@@ -1,0 +1,246 @@
+package reads
+
+import (
+	"strings"
+
+	"zebu/proto"
+	"zebu/replica/internal/requests"
+	"zebu/znode"
+)
+
+// The kinds of children that a filtered list contains.
+const (
+	allChildren = iota
+	persistentChildren
+	ephemeralChildren
+)
+
+// visitCost is what a visited child counts towards the size of a reply, in bytes. Filters and ACLs
+// can omit children from the reply, so its size alone would not limit the work.
+const visitCost = 16
+
+// keeperRead makes the reply to one read in Keeper's dialect (docs/protocol/keeper.md#reads). If
+// that would be larger than maxMultiRead, it fails with a marshalling error.
+type keeperRead struct {
+	r    *Reader
+	tree *znode.Tree
+	c    Client
+	d    *proto.Decoder
+	buf  []byte
+	end  int // the greatest allowed length of buf
+}
+
+// readKeeper handles the reads that only Keeper has, or that differ from ZooKeeper's.
+func (r *Reader) readKeeper(c Client, op proto.OpCode, body, dst []byte) ([]byte, Effect) {
+	d := proto.NewDecoder(body) // it escapes; with the caller's, every read would allocate
+	k := keeperRead{
+		r:    r,
+		tree: r.State.Tree,
+		c:    c,
+		d:    &d,
+		buf:  dst,
+		end:  len(dst) + maxMultiRead,
+	}
+	var effect Effect
+	switch op {
+	case proto.OpCheck, proto.OpCheckNotExists, proto.OpCheckStat:
+		effect.Err = r.State.Tree.Check(op, &d, c.IDs)
+	case proto.OpMultiRead:
+		effect = k.multi()
+	case proto.OpFilteredList, proto.OpListWithData, proto.OpListRecursive:
+		effect = k.single(op)
+	default:
+		effect = Effect{Err: proto.ErrUnimplemented, Close: true}
+	}
+	return k.buf, effect
+}
+
+// single handles one of the reads that can be part of a multiRead.
+func (k *keeperRead) single(op proto.OpCode) (effect Effect) {
+	switch op {
+	case proto.OpGetData, proto.OpExists, proto.OpGetChildren, proto.OpGetChildren2:
+		k.buf, effect = k.r.readNode(k.c, op, k.d, k.buf)
+	case proto.OpFilteredList, proto.OpListWithData:
+		effect = k.list(op)
+	case proto.OpListRecursive:
+		effect.Err = k.listRecursive()
+	default:
+		return fail(proto.ErrMarshalling)
+	}
+	if k.tooLarge() {
+		return fail(proto.ErrMarshalling)
+	}
+	return effect
+}
+
+func (k *keeperRead) tooLarge() bool { return len(k.buf) > k.end }
+
+// multi handles a multiRead. Unlike in ZooKeeper, its operations set watches, and a failed one has
+// its own type and no body. If the request fails as a whole, it sets no watch.
+func (k *keeperRead) multi() (all Effect) {
+	for {
+		var h proto.MultiHeader
+		h.Decode(k.d)
+		if k.d.Err() != nil {
+			return fail(proto.ErrMarshalling)
+		}
+		if h.Done {
+			k.buf = requests.AppendMultiEnd(k.buf)
+			return all
+		}
+		result := proto.MultiHeader{Op: h.Op}
+		if h.Op == proto.OpFilteredList {
+			result.Op = proto.OpGetChildren2
+		}
+		at := len(k.buf)
+		k.buf = result.Append(k.buf)
+		effect := k.single(h.Op)
+		if effect.Err == proto.ErrMarshalling {
+			return effect
+		}
+		result.Err = effect.Err
+		if result.Err != proto.OK {
+			k.buf = result.Append(k.buf[:at])
+		}
+		if effect.Watch.Path != "" {
+			all.Watch = all.Watch.with(effect.Watch)
+		}
+	}
+}
+
+// with returns the watches of w and one more.
+func (w Watch) with(other Watch) Watch {
+	if w.Path != "" {
+		other.next = &w
+	}
+	return other
+}
+
+func (k *keeperRead) readable(n *znode.Node) bool {
+	return k.tree.Permits(k.tree.ACL(n), proto.PermRead, k.c.IDs)
+}
+
+// lookup returns the node that a decoded request names.
+func (k *keeperRead) lookup(path string) (*znode.Node, proto.ErrCode) {
+	n := k.tree.Lookup(path)
+	switch {
+	case k.d.Err() != nil:
+		return nil, proto.ErrMarshalling
+	case n == nil:
+		return nil, proto.ErrNoNode
+	case !k.readable(n):
+		return nil, proto.ErrNoAuth
+	}
+	return n, proto.OK
+}
+
+// list handles filteredList and listWithData.
+func (k *keeperRead) list(op proto.OpCode) Effect {
+	path, watch, kind := k.d.Str(), k.d.Bool(), k.d.Byte()
+	var withStat, withData bool
+	if op == proto.OpListWithData {
+		withStat, withData = k.d.Bool(), k.d.Bool()
+	}
+	parent, err := k.lookup(path)
+	switch {
+	case err != proto.OK:
+		return fail(err)
+	case kind > ephemeralChildren:
+		return fail(proto.ErrBadArguments)
+	}
+	var children []*znode.Node
+	if kind == allChildren && !withStat && !withData {
+		k.buf = k.tree.AppendChildren(k.buf, parent)
+	} else {
+		if children, err = k.filter(parent, kind); err != proto.OK {
+			return fail(err)
+		}
+		k.appendEach(true, children, func(n *znode.Node) {
+			k.buf = proto.AppendStr(k.buf, n.Name())
+		})
+	}
+	k.appendStat(parent)
+	if op == proto.OpListWithData {
+		k.appendEach(withStat, children, k.appendStat)
+		k.appendEach(withData, children, func(n *znode.Node) {
+			k.buf = proto.AppendBuf(k.buf, n.Data())
+		})
+	}
+	if watch {
+		return Effect{Watch: Watch{Path: path, Child: true}}
+	}
+	return Effect{}
+}
+
+// filter returns the children of a kind. All children must be readable, because the kind of a node
+// is part of its Stat.
+func (k *keeperRead) filter(parent *znode.Node, kind byte) (found []*znode.Node, _ proto.ErrCode) {
+	k.end -= parent.NumChildren() * visitCost
+	if k.tooLarge() {
+		return nil, proto.ErrMarshalling
+	}
+	for n := range k.tree.Children(parent) {
+		if !k.readable(n) {
+			return nil, proto.ErrNoAuth
+		}
+		var st proto.Stat
+		k.tree.Stat(n, &st)
+		if kind == allChildren || (kind == ephemeralChildren) == (st.EphemeralOwner != 0) {
+			found = append(found, n)
+		}
+	}
+	return found, proto.OK
+}
+
+// appendEach appends a vector. It has an element for each node if it is wanted, and is otherwise
+// empty.
+func (k *keeperRead) appendEach(wanted bool, nodes []*znode.Node, add func(*znode.Node)) {
+	if !wanted {
+		nodes = nil
+	}
+	k.buf = proto.AppendInt32(k.buf, int32(len(nodes)))
+	for i := 0; i < len(nodes) && !k.tooLarge(); i++ {
+		add(nodes[i])
+	}
+}
+
+func (k *keeperRead) appendStat(n *znode.Node) {
+	var st proto.Stat
+	k.tree.Stat(n, &st)
+	k.buf = st.Append(k.buf)
+}
+
+// listRecursive appends the paths of the readable descendants of a node, level by level.
+func (k *keeperRead) listRecursive() proto.ErrCode {
+	type directory struct {
+		node *znode.Node
+		path string
+	}
+	path, limit := k.d.Str(), uint32(k.d.Int32())
+	top, err := k.lookup(path)
+	if err != proto.OK {
+		return err
+	}
+	start, count := len(k.buf), uint32(0)
+	k.buf = proto.AppendInt32(k.buf, 0)
+	queue := []directory{{top, strings.TrimSuffix(path, "/")}}
+	for ; len(queue) > 0; queue = queue[1:] {
+		for n := range k.tree.Children(queue[0].node) {
+			if count == limit || k.tooLarge() {
+				break
+			}
+			k.end -= visitCost
+			if !k.readable(n) {
+				continue
+			}
+			child := queue[0].path + "/" + n.Name()
+			k.buf = proto.AppendStr(k.buf, child)
+			count++
+			if n.NumChildren() > 0 {
+				queue = append(queue, directory{n, child})
+			}
+		}
+	}
+	proto.PutInt32(k.buf[start:], int32(count))
+	return proto.OK
+}

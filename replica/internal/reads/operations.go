@@ -1,0 +1,119 @@
+package reads
+
+import (
+	"strings"
+
+	"zebu/proto"
+	"zebu/replica/internal/requests"
+	"zebu/znode"
+)
+
+// getACL requires READ or ADMIN. Without ADMIN, the digests are masked (CVE-2019-0201).
+func (r *Reader) getACL(c Client, d *proto.Decoder, dst []byte) ([]byte, Effect) {
+	var req proto.PathRequest
+	req.Decode(d)
+	if d.Err() != nil {
+		return dst, fail(proto.ErrMarshalling)
+	}
+	n := r.State.Tree.Lookup(req.Path)
+	if n == nil {
+		return dst, fail(proto.ErrNoNode)
+	}
+	acl := r.State.Tree.ACL(n)
+	if !r.State.Tree.Permits(acl, proto.PermRead|proto.PermAdmin, c.IDs) {
+		return dst, fail(proto.ErrNoAuth)
+	}
+	if !r.State.Tree.Permits(acl, proto.PermAdmin, c.IDs) {
+		acl = znode.MaskACL(nil, acl)
+	}
+	resp := proto.GetACLResponse{ACL: acl}
+	r.State.Tree.Stat(n, &resp.Stat)
+	return resp.Append(dst), Effect{}
+}
+
+func (r *Reader) getAllChildrenNumber(c Client, d *proto.Decoder, dst []byte) ([]byte, Effect) {
+	var req proto.PathRequest
+	req.Decode(d)
+	if d.Err() != nil {
+		return dst, fail(proto.ErrMarshalling)
+	}
+	n := r.State.Tree.Lookup(req.Path)
+	if n == nil {
+		return dst, fail(proto.ErrNoNode)
+	}
+	if !r.State.Tree.Permits(r.State.Tree.ACL(n), proto.PermRead, c.IDs) {
+		return dst, fail(proto.ErrNoAuth)
+	}
+	return proto.AppendInt32(dst, int32(r.State.Tree.Descendants(n))), Effect{}
+}
+
+func (r *Reader) getEphemerals(c Client, d *proto.Decoder, dst []byte) ([]byte, Effect) {
+	var req proto.PathRequest
+	req.Decode(d)
+	if d.Err() != nil {
+		return dst, fail(proto.ErrMarshalling)
+	}
+	resp := proto.StringsResponse{Strings: []string{}}
+	for _, p := range r.State.Tree.Ephemerals(c.Session) {
+		if req.Path == "" || req.Path == "/" || strings.HasPrefix(p, req.Path) {
+			resp.Strings = append(resp.Strings, p)
+		}
+	}
+	return resp.Append(dst), Effect{}
+}
+
+// whoAmI lists the connection's identities. Digests are listed without their secret.
+func whoAmI(c Client, dst []byte) []byte {
+	resp := proto.WhoAmIResponse{ClientInfo: make([]proto.ClientInfo, 0, len(c.IDs))}
+	for _, id := range c.IDs {
+		info := proto.ClientInfo{AuthScheme: id.Scheme, User: UserName(id)}
+		resp.ClientInfo = append(resp.ClientInfo, info)
+	}
+	return resp.Append(dst)
+}
+
+// UserName returns the name of an identity for the client that has it. For a digest credential
+// without a colon that is the password, so logs must not use it.
+func UserName(id proto.ID) string {
+	if id.Scheme == "digest" {
+		user, _, _ := strings.Cut(id.ID, ":")
+		return user
+	}
+	return id.ID
+}
+
+// maxMultiRead limits the answer to a multiRead, in bytes. A short request can read the same large
+// node many times.
+const maxMultiRead = 64 << 20
+
+// multiRead carries out getData and getChildren operations on one state
+// (docs/protocol/client.md#multi). It ignores their watch flags. If the answer is larger than
+// maxMultiRead, it returns a marshalling error. No known client would accept such an answer.
+func (r *Reader) multiRead(c Client, d *proto.Decoder, dst []byte) ([]byte, Effect) {
+	start := len(dst)
+	for {
+		var h proto.MultiHeader
+		h.Decode(d)
+		if d.Err() != nil || len(dst)-start > maxMultiRead {
+			return dst, fail(proto.ErrMarshalling)
+		}
+		if h.Done {
+			return requests.AppendMultiEnd(dst), Effect{}
+		}
+		if h.Op != proto.OpGetData && h.Op != proto.OpGetChildren {
+			return dst, fail(proto.ErrMarshalling)
+		}
+		at := len(dst)
+		ok := proto.MultiHeader{Op: h.Op}
+		var effect Effect
+		dst, effect = r.readNode(c, h.Op, d, ok.Append(dst))
+		switch effect.Err {
+		case proto.OK:
+		case proto.ErrMarshalling:
+			return dst, effect
+		default:
+			bad := proto.MultiHeader{Op: proto.OpError, Err: effect.Err}
+			dst = proto.AppendInt32(bad.Append(dst[:at]), int32(effect.Err))
+		}
+	}
+}

@@ -1,0 +1,216 @@
+// Package reads makes the replies to requests that are not writes, in ZooKeeper's protocol and in
+// ClickHouse Keeper's dialect. It changes only the watches, and the dialect of a client.
+package reads
+
+import (
+	"strings"
+
+	"zebu/proto"
+	"zebu/replica/internal/requests"
+	"zebu/replica/internal/state"
+	"zebu/watch"
+	"zebu/znode"
+)
+
+// Reader reads one state. The caller holds the state lock: for reading, unless a method or
+// [Exclusive] says otherwise.
+type Reader struct {
+	State   *state.Machine
+	Watches *watch.Registry
+	Options znode.Options
+	// KeeperWrites says that every server that may lead can plan the writes of Keeper's dialect.
+	KeeperWrites bool
+}
+
+// Client is what a read needs to know about an open connection.
+type Client struct {
+	ID      watch.ConnID
+	Session proto.SessionID
+	IDs     []proto.ID
+	// Keeper points to the flags that the client has read; 0 means ZooKeeper's protocol.
+	Keeper *proto.KeeperFlags
+}
+
+// Watch is a one-shot watch that a read sets.
+type Watch struct {
+	Path  string // points into the request; "" if there is no watch
+	Child bool   // the watch is in the child table, not in the data table
+
+	next *Watch // Keeper's multiRead can set several
+}
+
+// Effect is what a read causes besides its reply.
+type Effect struct {
+	Err   proto.ErrCode
+	Watch Watch // must be registered before the state lock is released
+	Close bool  // the connection ends after the reply
+}
+
+// Exclusive reports whether an operation changes the watch registry in such a way that
+// [Reader.Read] needs exclusive access to the state.
+func Exclusive(op proto.OpCode) bool {
+	switch op {
+	case proto.OpSetWatches, proto.OpSetWatches2, proto.OpAddWatch, proto.OpRemoveWatches,
+		proto.OpCheckWatches:
+		return true
+	}
+	return false
+}
+
+// AnswerSize estimates the size of the answer to a read, in bytes. The caller can use it to limit
+// the answers in progress. Like [Reader.Read], it changes nothing.
+func (r *Reader) AnswerSize(req *requests.Request) int {
+	const perChild = 40
+	d := proto.NewDecoder(req.Body)
+	switch req.Op {
+	case proto.OpGetData, proto.OpGetChildren, proto.OpGetChildren2, proto.OpFilteredList:
+		n := r.State.Tree.Lookup(d.Str())
+		switch {
+		case n == nil:
+			return 0
+		case req.Op == proto.OpGetData:
+			return len(n.Data())
+		}
+		return n.NumChildren() * perChild
+	case proto.OpMultiRead, proto.OpListWithData, proto.OpListRecursive:
+		return maxMultiRead
+	}
+	return len(req.Body)
+}
+
+// Register registers the watches of a read that has just run.
+func (r *Reader) Register(id watch.ConnID, first Watch) {
+	for w := &first; w != nil; w = w.next {
+		if w.Child {
+			r.Watches.AddChild(w.Path, id, watch.Standard)
+		} else {
+			r.Watches.AddData(w.Path, id, watch.Standard)
+		}
+	}
+}
+
+// CountWatches returns the number of watches that c has, and of those that req would add. The
+// caller must have access to the watches.
+func (r *Reader) CountWatches(c Client, req *requests.Request) (has, adds int) {
+	added := map[Watch]bool{}
+	if req.Op != proto.OpMultiRead || *c.Keeper != 0 { // only Keeper's multiRead sets watches
+		requests.Scan(req, func(path string, child bool) {
+			if !r.Watches.Has(c.ID, path, child) {
+				added[Watch{Path: path, Child: child}] = true
+			}
+		})
+	}
+	return r.Watches.Count(c.ID), len(added)
+}
+
+// Read handles a request that is not a write, and appends its framed reply to dst.
+func (r *Reader) Read(c Client, req *requests.Request, dst []byte) ([]byte, Effect) {
+	start := len(dst)
+	if req.Refuse != proto.OK {
+		dst = requests.AppendRefusal(dst, req, r.State.Applied)
+		requests.EndFrame(dst, start)
+		return dst, fail(req.Refuse)
+	}
+	if req.Op == proto.OpSetWatches || req.Op == proto.OpSetWatches2 {
+		return r.setWatches(c, req, dst)
+	}
+	if req.Op == proto.OpCloseSession { // the session is local
+		dst = requests.AppendReplyHeader(dst, req.Xid, r.State.Applied, proto.OK)
+		requests.EndFrame(dst, start)
+		return dst, Effect{Close: true}
+	}
+	if req.Op == proto.OpPing {
+		// A ping's answer always has this xid.
+		dst = requests.AppendReplyHeader(dst, proto.XidPing, r.State.Applied, proto.OK)
+		requests.EndFrame(dst, start)
+		return dst, Effect{}
+	}
+	dst = requests.AppendReplyHeader(dst, req.Xid, r.State.Applied, proto.OK)
+	d := proto.NewDecoder(req.Body)
+	dst, effect := r.readBody(c, req.Op, &d, dst)
+	if effect.Err != proto.OK {
+		z := r.State.Applied
+		if effect.Err == proto.ErrUnimplemented {
+			z = -1
+		}
+		dst = requests.AppendReplyHeader(dst[:start], req.Xid, z, effect.Err)
+	}
+	requests.EndFrame(dst, start)
+	return dst, effect
+}
+
+// fail is an Effect with an error.
+func fail(code proto.ErrCode) Effect { return Effect{Err: code} }
+
+func (r *Reader) readBody(
+	c Client, op proto.OpCode, d *proto.Decoder, dst []byte,
+) ([]byte, Effect) {
+	switch op {
+	case proto.OpGetData, proto.OpExists, proto.OpGetChildren, proto.OpGetChildren2:
+		return r.readNode(c, op, d, dst)
+	case proto.OpGetACL:
+		return r.getACL(c, d, dst)
+	case proto.OpGetAllChildrenNumber:
+		return r.getAllChildrenNumber(c, d, dst)
+	case proto.OpGetEphemerals:
+		return r.getEphemerals(c, d, dst)
+	case proto.OpWhoAmI:
+		return whoAmI(c, dst), Effect{}
+	case proto.OpMultiRead:
+		if *c.Keeper == 0 {
+			return r.multiRead(c, d, dst)
+		}
+	case proto.OpAddWatch:
+		return r.addWatch(c, d, dst)
+	case proto.OpCheckWatches, proto.OpRemoveWatches:
+		return dst, r.matchWatches(c, op, d)
+	}
+	if *c.Keeper != 0 {
+		return r.readKeeper(c, op, d.Rest(), dst)
+	}
+	return dst, Effect{Err: proto.ErrUnimplemented, Close: true}
+}
+
+// readNode handles the reads of one node that can set a watch (docs/protocol/client.md#reads).
+func (r *Reader) readNode(
+	c Client, op proto.OpCode, d *proto.Decoder, dst []byte,
+) ([]byte, Effect) {
+	var req proto.PathWatchRequest
+	req.Decode(d)
+	if d.Err() != nil {
+		return dst, fail(proto.ErrMarshalling)
+	}
+	var effect Effect
+	if req.Watch {
+		child := op == proto.OpGetChildren || op == proto.OpGetChildren2
+		effect.Watch = Watch{Path: req.Path, Child: child}
+	}
+	n := r.State.Tree.Lookup(req.Path)
+	if n == nil {
+		if reply, ok := r.readKeeperNode(c, op, req.Path, dst); ok {
+			return reply, Effect{}
+		}
+		if op != proto.OpExists {
+			effect.Watch = Watch{}
+		} else if strings.ContainsRune(req.Path, 0) {
+			return dst, fail(proto.ErrBadArguments)
+		}
+		effect.Err = proto.ErrNoNode
+		return dst, effect
+	}
+	if !r.State.Tree.Permits(r.State.Tree.ACL(n), proto.PermRead, c.IDs) {
+		return dst, fail(proto.ErrNoAuth)
+	}
+	switch op {
+	case proto.OpGetData:
+		dst = proto.AppendBuf(dst, n.Data())
+	case proto.OpGetChildren, proto.OpGetChildren2:
+		dst = r.State.Tree.AppendChildren(dst, n)
+	}
+	if op != proto.OpGetChildren {
+		var st proto.Stat
+		r.State.Tree.Stat(n, &st)
+		dst = st.Append(dst)
+	}
+	return dst, effect
+}

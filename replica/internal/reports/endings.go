@@ -1,0 +1,109 @@
+package reports
+
+import (
+	"slices"
+
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/replica/internal/state"
+)
+
+// Ending is the end of a session, or the expiry of a lease of the etcd API.
+type Ending struct {
+	Session proto.SessionID // 0 for a lease
+	Lease   mvcc.LeaseID
+	// Expired is false if a client has closed the session. The fields below are then not set. A
+	// learner concludes it from the cxid 0, which a client could use too.
+	Expired bool
+	Decided bool         // this server has found that it has expired
+	Timeout proto.Millis // 0 for a local session
+	Names   []string     // the first of its ephemeral nodes or keys
+	Total   int          // the number of all of them
+}
+
+// endings has what is needed to describe an [Ending].
+type endings struct {
+	maxNames int // 0 if endings are not kept
+	// expiring has the sessions for which this leader has planned closeSession.
+	expiring map[proto.SessionID]bool
+	// revoking has the leases whose revocation this leader has proposed. That may never commit.
+	revoking map[mvcc.LeaseID]Ending
+}
+
+// KeepEndings makes the collector keep endings, each with up to maxNames names. The caller must then
+// call TakeEndings regularly.
+func (c *Collector) KeepEndings(maxNames int) {
+	c.endings = endings{
+		maxNames: maxNames,
+		expiring: map[proto.SessionID]bool{},
+		revoking: map[mvcc.LeaseID]Ending{},
+	}
+}
+
+// TakeEndings returns the endings since the last call.
+func (c *Collector) TakeEndings() []Ending {
+	list := c.ready.endings
+	c.ready.endings = nil
+	return list
+}
+
+// SessionExpiring records that this leader closes a session because it has expired.
+func (c *Collector) SessionExpiring(s proto.SessionID) {
+	if c.endings.maxNames > 0 {
+		c.endings.expiring[s] = true
+	}
+}
+
+// SessionEnds records a transaction closeSession, before it is applied.
+func (c *Collector) SessionEnds(hdr *proto.TxnHeader, before *state.Machine, leads bool) {
+	all, s := &c.endings, hdr.ClientID
+	timeout, exists := before.Sessions.Timeout(s)
+	if all.maxNames == 0 || !exists {
+		return
+	}
+	e := Ending{Session: s, Decided: all.expiring[s] && hdr.Cxid == 0}
+	e.Expired = e.Decided || (hdr.Cxid == 0 && !leads)
+	delete(all.expiring, s)
+	if e.Expired {
+		e.Timeout = proto.Millis(timeout)
+		e.Names, e.Total = before.Tree.SomeEphemerals(s, all.maxNames)
+	}
+	c.ready.endings = append(c.ready.endings, e)
+}
+
+// LocalSessionExpired records the expiry of a local session.
+func (c *Collector) LocalSessionExpired(s proto.SessionID) {
+	if all := &c.endings; all.maxNames > 0 {
+		c.ready.endings = append(c.ready.endings, Ending{Session: s, Expired: true, Decided: true})
+	}
+}
+
+// LeaseExpiring records that this leader proposes to revoke a lease because it has expired.
+func (c *Collector) LeaseExpiring(id mvcc.LeaseID, store *mvcc.Store) {
+	all := &c.endings
+	lease, exists := store.Lease(id)
+	if all.maxNames == 0 || !exists {
+		return
+	}
+	keys := store.LeaseKeys(id)
+	all.revoking[id] = Ending{
+		Lease:   id,
+		Expired: true,
+		Decided: true,
+		Timeout: proto.Millis(lease.TTL * 1000),
+		Names:   slices.Clone(keys[:min(len(keys), all.maxNames)]),
+		Total:   len(keys),
+	}
+}
+
+// LeaseRevoked records that this leader has applied the revocation of a lease.
+func (c *Collector) LeaseRevoked(id mvcc.LeaseID) {
+	all := &c.endings
+	if e, hasExpired := all.revoking[id]; hasExpired {
+		c.ready.endings = append(c.ready.endings, e)
+		delete(all.revoking, id)
+	}
+}
+
+// StopLeading forgets the revocations that this leader has proposed.
+func (c *Collector) StopLeading() { clear(c.endings.revoking) }

@@ -1,0 +1,112 @@
+// Package requests classifies the requests of ZooKeeper's clients, and encodes replies and events.
+// It has no state.
+package requests
+
+import (
+	"slices"
+
+	"zebu/proto"
+	"zebu/znode"
+)
+
+// Request is a client's request as received. Body may point into the caller's buffer and is valid
+// only during the call.
+type Request struct {
+	Xid  int32
+	Op   proto.OpCode
+	Body []byte
+	IDs  []proto.ID   // the connection's identities when the request arrived
+	At   proto.Millis // when it arrived, by the caller's clock; returned in the Output
+
+	// Refuse, unless it is OK, is the answer. The request keeps its place in the order but is not
+	// carried out.
+	Refuse proto.ErrCode
+}
+
+// IsWrite reports whether an operation becomes a transaction.
+func IsWrite(op proto.OpCode) bool {
+	switch op {
+	case proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL,
+		proto.OpDelete, proto.OpSetData, proto.OpSetACL, proto.OpMulti, proto.OpReconfig,
+		proto.OpCloseSession:
+		return true
+	}
+	return op.IsKeeperWrite()
+}
+
+// CanProduce reports whether a request with operation op can lead to a transaction of type txn. The
+// end of a session has no cxid of its own, so without this check it could be taken for a request
+// with the same cxid.
+func CanProduce(op, txn proto.OpCode) bool {
+	switch op {
+	case proto.OpSync:
+		return false
+	case proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL:
+		return txn == proto.OpCreate || txn == proto.OpCreate2 || txn == proto.OpCreateContainer ||
+			txn == proto.OpCreateTTL || txn == proto.OpError
+	case proto.OpCreateIfNotExists, proto.OpRemoveRecursive, proto.OpTryRemove:
+		return txn == proto.OpMulti || txn == proto.OpError
+	case proto.OpReconfig:
+		return txn == proto.OpReconfig || txn == proto.OpSetData || txn == proto.OpError
+	}
+	return op == txn || txn == proto.OpError
+}
+
+// IsRefusedAsMoved reports whether a request came from a server that does not own its session.
+func IsRefusedAsMoved(res *znode.Result) bool {
+	hasMoved := func(op znode.OpResult) bool { return op.Err == proto.ErrSessionMoved }
+	return res.Err == proto.ErrSessionMoved || slices.ContainsFunc(res.Ops, hasMoved)
+}
+
+// MakesEphemeral reports whether a request creates an ephemeral node. It ignores what it cannot
+// decode.
+func MakesEphemeral(op proto.OpCode, body []byte) bool {
+	d := proto.NewDecoder(body)
+	if op == proto.OpMulti {
+		return multiMakesEphemeral(&d)
+	}
+	return createsEphemeral(op, &d)
+}
+
+func createsEphemeral(op proto.OpCode, d *proto.Decoder) bool {
+	if op.Plain() != proto.OpCreate && op != proto.OpCreate2 {
+		return false
+	}
+	var c proto.CreateRequest
+	c.Decode(d)
+	return d.Err() == nil && c.Flags.Ephemeral()
+}
+
+func multiMakesEphemeral(d *proto.Decoder) bool {
+	for {
+		var h proto.MultiHeader
+		h.Decode(d)
+		if d.Err() != nil || h.Done {
+			return false
+		}
+		switch h.Op.Plain() {
+		case proto.OpCreate, proto.OpCreate2:
+			if createsEphemeral(h.Op, d) {
+				return true
+			}
+		case proto.OpCreateTTL:
+			var c proto.CreateTTLRequest
+			c.Decode(d)
+			if d.Err() == nil && c.Flags.Ephemeral() {
+				return true // in a multi, this is a create
+			}
+		case proto.OpCreateContainer:
+			var c proto.CreateRequest
+			c.Decode(d)
+		case proto.OpDelete, proto.OpCheck:
+			var c proto.PathVersion
+			c.Decode(d)
+			h.Op.SkipKeeperFields(d)
+		case proto.OpSetData:
+			var c proto.SetDataRequest
+			c.Decode(d)
+		default:
+			return false
+		}
+	}
+}

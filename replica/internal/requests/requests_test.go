@@ -1,0 +1,56 @@
+package requests
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"zebu/proto"
+	"zebu/replica/internal/parttest"
+	"zebu/znode"
+)
+
+func TestTransactionsThatAnswerARequest(t *testing.T) {
+	creates := []proto.OpCode{
+		proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL, proto.OpError,
+	}
+	all := append([]proto.OpCode{
+		proto.OpMulti, proto.OpReconfig, proto.OpSetData, proto.OpCloseSession, proto.OpSync,
+	}, creates...)
+	for op, txns := range map[proto.OpCode][]proto.OpCode{
+		proto.OpSync:      nil,
+		proto.OpCreateTTL: creates,
+		proto.OpTryRemove: {proto.OpMulti, proto.OpError},
+		proto.OpReconfig:  {proto.OpReconfig, proto.OpSetData, proto.OpError},
+		proto.OpSetData:   {proto.OpSetData, proto.OpError},
+	} {
+		for _, txn := range all {
+			if got, want := CanProduce(op, txn), slices.Contains(txns, txn); got != want {
+				t.Errorf("%v produces %v: got %t, want %t", op, txn, got, want)
+			}
+		}
+	}
+}
+
+// In a multi, a createTTL without TTL flags is a create. A local session must not own its node.
+func TestEphemeralCreateTTLInMulti(t *testing.T) {
+	for flags, want := range map[proto.CreateMode]bool{proto.Ephemeral: true, proto.Persistent: false} {
+		body := (&proto.MultiHeader{Op: proto.OpCreateTTL}).Append(nil)
+		body = (&proto.CreateTTLRequest{Path: "/a", Flags: flags}).Append(body)
+		body = AppendMultiEnd(body)
+		parttest.Equal(t, fmt.Sprint("flags ", flags), MakesEphemeral(proto.OpMulti, body), want)
+	}
+}
+
+func TestErrorOfAWrite(t *testing.T) {
+	failedMulti := func(code proto.ErrCode) *znode.Result {
+		return &znode.Result{Type: proto.OpMulti, Err: code, Ops: []znode.OpResult{{Err: code}}}
+	}
+	failed := &znode.Result{Type: proto.OpError, Err: proto.ErrNoAuth}
+	moved := proto.ErrSessionMoved
+	parttest.Equal(t, "sync", WriteError(proto.OpSync, nil), proto.OK)
+	parttest.Equal(t, "delete", WriteError(proto.OpDelete, failed), proto.ErrNoAuth)
+	parttest.Equal(t, "whole multi", WriteError(proto.OpMulti, failed), proto.ErrNoAuth)
+	parttest.Equal(t, "operation", WriteError(proto.OpMulti, failedMulti(proto.ErrNoNode)), proto.OK)
+	parttest.Equal(t, "moved session", WriteError(proto.OpMulti, failedMulti(moved)), moved)
+}

@@ -1,0 +1,65 @@
+package state
+
+import (
+	"fmt"
+
+	"zebu/proto"
+)
+
+// Digest is the tree digest at a zxid.
+type Digest struct {
+	Zxid   proto.Zxid
+	Digest uint64
+}
+
+// digestRing keeps the digests of the last 1024 zxids divisible by 128, as ZooKeeper does for its
+// hash command.
+type digestRing struct {
+	at   [1024]Digest
+	next int
+	full bool
+}
+
+func (d *digestRing) add(z proto.Zxid, digest uint64) {
+	d.at[d.next] = Digest{z, digest}
+	d.next = (d.next + 1) % len(d.at)
+	d.full = d.full || d.next == 0
+}
+
+// Digests returns the recorded digests, oldest first.
+func (m *Machine) Digests() []Digest {
+	d := &m.digests
+	if !d.full {
+		return append([]Digest(nil), d.at[:d.next]...)
+	}
+	return append(append([]Digest(nil), d.at[d.next:]...), d.at[:d.next]...)
+}
+
+// checkDigest compares the digest of the tree with the one in the last transaction.
+func (m *Machine) checkDigest() error {
+	z := m.Applied
+	digest, on := m.Tree.Digest()
+	if !on {
+		return nil
+	}
+	if z%128 == 0 {
+		m.digests.add(z, digest)
+	}
+	want := &m.Result.Digest
+	if !m.Result.HasDigest || want.Version != proto.DigestVersion {
+		return nil
+	}
+	if want.TreeDigest == digest {
+		m.DigestError = nil
+		return nil
+	}
+	if z <= m.FuzzyUntil {
+		return nil
+	}
+	m.DigestMismatches++
+	if m.StrictDigest {
+		return fmt.Errorf("apply %v: the tree has digest %#x instead of %#x", z, digest,
+			want.TreeDigest)
+	}
+	return nil
+}

@@ -1,0 +1,109 @@
+// Package state is ZooKeeper's part of the replicated state machine: the tree and the session
+// table. It applies transactions in order, and compares the tree's digest with that in each one.
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"zebu/proto"
+	"zebu/session"
+	"zebu/znode"
+)
+
+// Machine is the same on all servers that have applied the same zxid. Other parts keep a pointer to
+// it and read it, so it is replaced in place.
+type Machine struct {
+	Tree     *znode.Tree
+	Sessions session.Table
+	Applied  proto.Zxid   // the last transaction
+	LoadedAt proto.Zxid   // of the snapshot from which the tree was loaded
+	Result   znode.Result // of the last transaction; the memory is reused
+
+	// FuzzyUntil is the last transaction whose effects the snapshot may contain already. Digests
+	// are compared only after it.
+	FuzzyUntil proto.Zxid
+	// StrictDigest makes a digest that differs from the log's an error. Otherwise it is counted.
+	StrictDigest bool
+	// DigestError is set if the snapshot's digest was wrong. It is cleared when a transaction's
+	// digest is right.
+	DigestError error
+
+	// Totals since the start.
+	Transactions, FailedTxns, DigestMismatches int64
+
+	digests digestRing
+}
+
+// Decode splits a transaction that is to follow the last one.
+func (m *Machine) Decode(txn []byte, hdr *proto.TxnHeader) (body []byte, err error) {
+	d := proto.NewDecoder(txn)
+	hdr.Decode(&d)
+	if d.Err() != nil {
+		return nil, fmt.Errorf("transaction after %v: header: %w", m.Applied, d.Err())
+	}
+	return d.Rest(), nil
+}
+
+// Apply applies one transaction. After an error the state is corrupt.
+func (m *Machine) Apply(hdr *proto.TxnHeader, body []byte) error {
+	if err := checkZxidOrder(m.Applied, hdr.Zxid); err != nil {
+		return err
+	}
+	if err := m.Tree.Apply(hdr, body, &m.Result); err != nil {
+		return fmt.Errorf("apply %v: %w", hdr.Zxid, err)
+	}
+	switch hdr.Type {
+	case proto.OpCreateSession:
+		d := proto.NewDecoder(body)
+		var txn proto.CreateSessionTxn
+		txn.Decode(&d)
+		if d.Err() != nil {
+			return fmt.Errorf("apply %v: createSession: %w", hdr.Zxid, d.Err())
+		}
+		m.Sessions.Add(hdr.ClientID, txn.Timeout)
+	case proto.OpCloseSession:
+		m.Sessions.Remove(hdr.ClientID)
+	case proto.OpError:
+		m.FailedTxns++
+	}
+	m.Transactions++
+	m.Applied = hdr.Zxid
+	return m.checkDigest()
+}
+
+// checkZxidOrder checks the order of zxids (docs/protocol/client.md#writes): no gaps within an
+// epoch, and ascending across epochs.
+func checkZxidOrder(last, next proto.Zxid) error {
+	if next == last+1 || next.Epoch() > last.Epoch() {
+		return nil
+	}
+	return fmt.Errorf("transaction %v follows %v: not contiguous", next, last)
+}
+
+// Replace takes over the state of another machine, which must not be used afterwards. The totals
+// go on.
+func (m *Machine) Replace(o *Machine) {
+	m.Tree = o.Tree
+	m.Sessions = o.Sessions
+	m.Applied = o.Applied
+	m.LoadedAt = o.LoadedAt
+	m.FuzzyUntil = o.FuzzyUntil
+	m.DigestError = o.DigestError
+	m.DigestMismatches += o.DigestMismatches
+	m.digests = o.digests
+}
+
+// Orphans returns the sessions that own ephemeral nodes but do not exist, in order. An owner that
+// encodes a time to live is not a session: the node was created with extendedTypesEnabled, and
+// stays.
+func (m *Machine) Orphans() []proto.SessionID {
+	var orphans []proto.SessionID
+	for s := range m.Tree.EphemeralOwners() {
+		if _, ok := m.Sessions.Timeout(s); !ok && !znode.EncodesTTL(s) {
+			orphans = append(orphans, s)
+		}
+	}
+	slices.Sort(orphans)
+	return orphans
+}
