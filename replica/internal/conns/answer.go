@@ -1,0 +1,194 @@
+package conns
+
+import (
+	"zebu/proto"
+	"zebu/replica/internal/reads"
+	"zebu/replica/internal/requests"
+	"zebu/znode"
+)
+
+// HasReadyRequests reports whether there are requests that need only the current state: a sync with
+// nothing outstanding, or a read whose writes were applied before it arrived. AnswerReadyRequests
+// answers them.
+func (t *Table) HasReadyRequests() bool {
+	return len(t.runnable) > 0 || t.pending.waitsFor(t.state.Applied)
+}
+
+// AnswerReadyRequests answers the requests that HasReadyRequests reports.
+func (x Exclusive) AnswerReadyRequests() {
+	x.answerUpTo(x.state.Applied, nil)
+	for i, c := range x.runnable {
+		x.runQueue(c)
+		x.runnable[i] = nil
+	}
+	x.runnable = x.runnable[:0]
+}
+
+// BeforeTxn is called before a transaction changes the state.
+func (x Exclusive) BeforeTxn(hdr *proto.TxnHeader) {
+	if x.suspension.active {
+		x.findUnsettled(hdr)
+	}
+	// A read that arrived before this write must not see it, and must be answered before it.
+	if x.HasReadyRequests() {
+		x.AnswerReadyRequests()
+	}
+	if hdr.Type == proto.OpCloseSession {
+		x.notePace(x.ephemeralsOf(hdr.ClientID))
+	}
+}
+
+// Notify sends the event of a change that has just been applied (docs/protocol/watches.md), but
+// only to clients that may read the node (CVE-2024-23944). It returns the number of watches that
+// the change has triggered.
+func (x Exclusive) Notify(ch *znode.Change) int {
+	x.watchers = x.reader.Watches.Trigger(x.watchers[:0], ch.Type, ch.Path)
+	if len(x.watchers) == 0 {
+		return 0
+	}
+	tree := x.state.Tree
+	start, end := len(x.buf), 0
+	public := tree.Permits(ch.ACL, proto.PermRead, nil)
+	for _, id := range x.watchers {
+		c := x.slots[id] // nil if it has been closed
+		if c != nil && (public || tree.Permits(ch.ACL, proto.PermRead, c.IDs)) {
+			if end == 0 { // all outputs share one event, and emit may append after it
+				x.buf = requests.AppendEvent(x.buf, ch.Type, ch.Path, x.state.Applied)
+				end = len(x.buf)
+			}
+			x.emit(Output{Conn: c, Start: start, End: end, Xid: proto.XidWatcherEvent})
+		}
+	}
+	return len(x.watchers)
+}
+
+// AfterTxn answers the requests that have waited for a transaction. Its events must have been sent.
+func (x Exclusive) AfterTxn(hdr *proto.TxnHeader) {
+	x.noticeMove(hdr)
+	x.answerUpTo(hdr.Zxid, &x.state.Result)
+}
+
+// EndSession closes the connection of a session that has ended. If the client has closed the
+// session, the answer has closed the connection already.
+func (x Exclusive) EndSession(s proto.SessionID) {
+	if c := x.bySession[s]; c != nil {
+		x.Close(c)
+	}
+}
+
+// answerUpTo answers the requests that waited for transactions up to z. res is the result of z.
+func (x Exclusive) answerUpTo(z proto.Zxid, res *znode.Result) {
+	for {
+		p, ok := x.pending.pop(z)
+		if !ok {
+			return
+		}
+		c := p.conn
+		if c == nil {
+			continue
+		}
+		if !c.open {
+			if x.opt.Audit && requests.IsWrite(p.op) && c.established {
+				x.answerWrite(c, &p, res)
+			}
+			continue
+		}
+		// First answer the reads that arrived before this write and waited for nothing.
+		x.runQueue(c)
+		if !c.open {
+			continue
+		}
+		c.completed++
+		switch {
+		case !c.established: // the creation of the session, or a claim
+			c.moved = res != nil && requests.IsRefusedAsMoved(res)
+			x.answerConnect(c, true, p.at)
+		case p.op != proto.OpCreateSession: // no client waits for the upgrade of a local session
+			x.answerWrite(c, &p, res)
+		}
+		x.runQueue(c)
+	}
+}
+
+// runQueue runs the reads that waited only for completed writes.
+func (x Exclusive) runQueue(c *Conn) {
+	n := 0
+	for n < len(c.queue) && c.queue[n].after <= c.completed && c.open {
+		x.runRead(c, &c.queue[n].req)
+		n++
+	}
+	if n == 0 || !c.open {
+		return
+	}
+	rest := copy(c.queue, c.queue[n:])
+	clear(c.queue[rest:])
+	c.queue = c.queue[:rest]
+	if rest == 0 {
+		c.queueBuf = c.queueBuf[:0]
+		if cap(c.queueBuf) > queueChunk {
+			c.queueBuf = nil
+		}
+	}
+}
+
+func (x Exclusive) runRead(c *Conn, req *requests.Request) {
+	start := len(x.buf)
+	var effect reads.Effect
+	x.buf, effect = x.Read(c, req, x.buf)
+	if effect.Watch.Path != "" {
+		x.reader.Register(c.ID, effect.Watch)
+	}
+	x.emit(Output{
+		Conn:  c,
+		Start: start,
+		End:   len(x.buf),
+		Close: effect.Close,
+		Reply: true,
+		Xid:   req.Xid,
+		Op:    req.Op,
+		Err:   effect.Err,
+		At:    req.At,
+		Zxid:  x.state.Applied,
+	})
+	if effect.Close {
+		if c.local && req.Op == proto.OpCloseSession {
+			x.locals.Remove(c.Session)
+		}
+		x.endConn(c)
+	}
+}
+
+// answerWrite appends the reply to a write or sync. If the connection is closed, the reply is only
+// for the audit log.
+func (x Exclusive) answerWrite(c *Conn, p *pendingWrite, res *znode.Result) {
+	code := requests.WriteError(p.op, res)
+	start := len(x.buf)
+	sessionClosed := p.op == proto.OpCloseSession && code == proto.OK
+	closing := c.open && (sessionClosed || code == proto.ErrSessionMoved)
+	if code != proto.ErrSessionMoved {
+		x.buf = requests.AppendReplyHeader(x.buf, p.xid, x.state.Applied, code)
+		switch {
+		case p.op == proto.OpSync:
+			x.buf = proto.AppendStr(x.buf, p.path)
+		case code == proto.OK:
+			x.buf = requests.AppendWriteBody(x.buf, p.op, res, c.hasKeeperWrites())
+		}
+		requests.EndFrame(x.buf, start)
+	}
+	x.emit(Output{
+		Conn:  c,
+		Start: start,
+		End:   len(x.buf),
+		Close: closing,
+		Reply: true,
+		Lost:  !c.open,
+		Xid:   p.xid,
+		Op:    p.op,
+		Err:   code,
+		At:    p.at,
+		Zxid:  x.state.Applied,
+	})
+	if closing {
+		x.endConn(c)
+	}
+}

@@ -1,0 +1,107 @@
+package conns
+
+import (
+	"zebu/proto"
+	"zebu/replica/internal/requests"
+	"zebu/session"
+	"zebu/watch"
+)
+
+// Other modules see a Conn as replica.Conn. So what the replica needs of it are functions here, and
+// not exported methods.
+
+// Conn is the replica's part of a client connection. Before the handshake, it is the zero value
+// with IDs set.
+type Conn struct {
+	ID      watch.ConnID
+	Session proto.SessionID // 0 until the session is set up
+	Timeout int32           // negotiated, milliseconds
+
+	// Handle belongs to the caller. With it, the caller finds its own part of the connection in an
+	// Output.
+	Handle any
+
+	// IDs are the identities that the client has authenticated. The slice is replaced, never
+	// changed in place.
+	IDs []proto.ID
+
+	keeper proto.KeeperFlags // those that the client has read; 0 means ZooKeeper's protocol
+
+	hasReadOnly  bool // the handshake had the byte readOnly, so the answer must have it too
+	readOnly     bool // the server was read-only at the handshake
+	open         bool // has a slot
+	disconnected bool // has been disconnected
+	local        bool // only this server knows its session
+	closeQueued  bool // its local session ends when the earlier requests are answered
+	active       bool // is in Table.active
+	established  bool // the answer to the handshake has been made
+	moved        bool // another connection has used the session since; see claim.go
+
+	paced int // the ephemeral nodes for which it has paused; see ephemeralpace.go
+
+	lease      lease
+	heldOutput *heldOutput    // nil if there is none
+	unsettled  []pendingWrite // writes and syncs that wait for a leader, in order
+
+	// submitted and completed count this connection's writes. A read that arrives after an
+	// unfinished write waits in queue.
+	submitted, completed uint64
+	queue                []queuedRead
+	queueBuf             []byte
+}
+
+// queuedRead is a read that runs as soon as Conn.completed has reached its field after.
+type queuedRead struct {
+	req   requests.Request
+	after uint64
+}
+
+// Output is something to send to a connection: the bytes [Start, End) of the lent buffer. If Close
+// is set, the connection must be closed after that. A reply also contains data for statistics. An
+// event has Xid proto.XidWatcherEvent.
+type Output struct {
+	Conn       *Conn
+	Start, End int
+	Close      bool
+	Reply      bool // answers a request, which the fields below describe
+	Lost       bool // the connection was closed before its write was complete; for the audit log
+	Xid        int32
+	Op         proto.OpCode
+	Err        proto.ErrCode
+	At         proto.Millis
+	Zxid       proto.Zxid
+}
+
+// Busy reports whether the connection has unfinished writes, or reads that wait for them. If so, a
+// read must be submitted instead of run at once.
+//
+// Deprecated: count the submitted requests that have no reply, as the server does. Busy misses
+// replies that are held back.
+func (c *Conn) Busy() bool {
+	return c.submitted != c.completed || len(c.queue) > 0
+}
+
+// Owner returns c's number in the session tracker. 0 means no owner. Links of learners have
+// negative numbers.
+func Owner(c *Conn) session.Owner { return session.Owner(c.ID) + 1 }
+
+// IsGone reports whether c has been disconnected.
+func IsGone(c *Conn) bool { return c.disconnected }
+
+func (c *Conn) hasKeeperWrites() bool { return c.keeper&proto.KeeperWriteFlags != 0 }
+
+// queueChunk is the size, in bytes, of the buffers in which a connection keeps the bodies of
+// waiting requests.
+const queueChunk = 4 << 10
+
+// copyBody copies a body that must outlive the call. When a chunk is full, it allocates a new one,
+// and the old one is freed with its last body. A single growing buffer would keep all bodies as
+// long as the queue is not empty, which may be forever under a steady load.
+func (c *Conn) copyBody(body []byte) []byte {
+	if cap(c.queueBuf)-len(c.queueBuf) < len(body) {
+		c.queueBuf = make([]byte, 0, max(queueChunk, len(body)))
+	}
+	at := len(c.queueBuf)
+	c.queueBuf = append(c.queueBuf, body...)
+	return c.queueBuf[at:len(c.queueBuf):len(c.queueBuf)]
+}

@@ -1,0 +1,105 @@
+package conns
+
+import (
+	"zebu/proto"
+	"zebu/replica/internal/requests"
+)
+
+// unknownZxid stands for the zxid of a forwarded request until its transaction arrives. Only the
+// leader assigns zxids.
+const unknownZxid proto.Zxid = 1<<63 - 1
+
+// Forward returns the packet that takes a write or sync of c to the leader. The leader handles a
+// learner's requests in order, so they are answered in order.
+func (t *Table) Forward(c *Conn, req *requests.Request) proto.QuorumPacket {
+	f := proto.ForwardedRequest{Session: c.Session, Cxid: req.Xid, Op: req.Op, Body: req.Body}
+	packet := proto.QuorumPacket{
+		Type:     proto.PacketRequest,
+		Zxid:     -1,
+		Data:     f.Append(nil),
+		AuthInfo: req.IDs,
+	}
+	p := newPending(c, req)
+	p.zxid = unknownZxid
+	p.session = c.Session
+	p.body = packet.Data[len(packet.Data)-len(req.Body):]
+	t.pending.push(p)
+	return packet
+}
+
+// Withdraw drops a forwarded request that will not reach the leader. It must not stay pending, or
+// it would take the leader's answer to a later one. [Exclusive.CloseMarked] closes its connection.
+func (t *Table) Withdraw(s proto.SessionID, xid int32) {
+	if p, found := t.pending.remove(s, xid); found {
+		t.withdrawn = append(t.withdrawn, p.conn)
+	}
+}
+
+// MatchForwarded checks whether a committed transaction comes from a request that this learner has
+// forwarded. It compares the session and the cxid (docs/protocol/zab.md#broadcast). If they match,
+// it records the zxid.
+//
+// Requests are answered in order. So the leader has skipped all requests that were forwarded before
+// this one. It may do so with a request that it cannot decode.
+func (x Exclusive) MatchForwarded(hdr *proto.TxnHeader) {
+	for i := range x.pending.len() {
+		p := x.pending.at(i)
+		sameRequest := p.session == hdr.ClientID && p.xid == hdr.Cxid
+		if p.zxid == unknownZxid && sameRequest && requests.CanProduce(p.op, hdr.Type) {
+			p.zxid = hdr.Zxid
+			x.dropOldest(i)
+			return
+		}
+		if i == 0 && x.bySession[hdr.ClientID] == nil {
+			return
+		}
+	}
+}
+
+// dropOldest drops the oldest n requests, which will never be answered. Their result is unknown, so
+// the connections that wait for them are closed.
+func (x Exclusive) dropOldest(n int) {
+	for range n {
+		c := x.pending.at(0).conn
+		x.pending.drop()
+		if c != nil && c.open {
+			x.Close(c)
+		}
+	}
+}
+
+// AnswerSync answers the oldest sync after a SYNC from the leader. It drops the requests before it,
+// as MatchForwarded does.
+func (x Exclusive) AnswerSync() {
+	for i := range x.pending.len() {
+		p := x.pending.at(i)
+		if p.op != proto.OpSync || p.zxid != unknownZxid {
+			continue
+		}
+		p.zxid = x.state.Applied
+		x.dropOldest(i)
+		x.answerUpTo(x.state.Applied, nil)
+		return
+	}
+}
+
+// MarkActive records that a learner's client was active.
+func (t *Table) MarkActive(c *Conn) {
+	if !c.active {
+		c.active = true
+		t.active = append(t.active, c)
+	}
+}
+
+// TakeActive returns the answer to a PING from the leader: the sessions that were active since the
+// last one. It is never null, because ZooKeeper's leader cannot handle that.
+func (t *Table) TakeActive() []byte {
+	data := []byte{}
+	for _, c := range t.active {
+		data = proto.AppendTouches(data, proto.Touch{Session: c.Session, Timeout: c.Timeout})
+		c.active = false
+	}
+	clear(t.active)
+	t.active = t.active[:0]
+	return data
+}

@@ -1,0 +1,79 @@
+package conns
+
+import (
+	"zebu/proto"
+	"zebu/replica/internal/requests"
+	"zebu/session"
+)
+
+// Handshake is a client's request for a session, until it is answered.
+type Handshake struct {
+	Conn *Conn
+	At   proto.Millis // when it arrived; returned in the Output
+}
+
+// Touch returns the session and its timeout.
+func (h Handshake) Touch() proto.Touch {
+	return proto.Touch{Session: h.Conn.Session, Timeout: h.Conn.Timeout}
+}
+
+// BeginHandshake records the first frame of a connection. readOnly says that the server has no
+// leader.
+func BeginHandshake(c *Conn, req *proto.ConnectRequest, at proto.Millis, readOnly bool) Handshake {
+	c.hasReadOnly = req.HasReadOnly
+	c.readOnly = readOnly
+	return Handshake{c, at}
+}
+
+// Refuse tells a client that its session has expired, and closes its connection.
+func (x Exclusive) Refuse(h Handshake) { x.answerConnect(h.Conn, false, h.At) }
+
+// answerConnect writes the ConnectResponse. A refused client's connection is closed after it.
+func (x Exclusive) answerConnect(c *Conn, ok bool, at proto.Millis) {
+	resp := proto.ConnectResponse{
+		HasReadOnly: c.hasReadOnly,
+		ReadOnly:    c.readOnly,
+		Passwd:      make([]byte, 16),
+	}
+	c.established = ok
+	if ok {
+		pw := session.Password(c.Session)
+		resp.Timeout, resp.SessionID, resp.Passwd = c.Timeout, c.Session, pw[:]
+	}
+	start := len(x.buf)
+	x.buf = resp.Append(requests.BeginFrame(x.buf))
+	requests.EndFrame(x.buf, start)
+	out := Output{
+		Conn:  c,
+		Start: start,
+		End:   len(x.buf),
+		Close: !ok,
+		Reply: true,
+		Op:    proto.OpCreateSession,
+		At:    at,
+		Zxid:  x.state.Applied,
+	}
+	if !ok {
+		out.Err = proto.ErrSessionExpired
+	}
+	x.emit(out)
+}
+
+// RejectReadOnly refuses a client that requests a new global session while there is no leader. Like
+// ZooKeeper, it sends the header of a reply where the client expects a ConnectResponse.
+func (x Exclusive) RejectReadOnly(c *Conn) {
+	start := len(x.buf)
+	x.buf = requests.AppendReplyHeader(x.buf, 0, x.state.Applied, proto.ErrNotReadOnly)
+	requests.EndFrame(x.buf, start)
+	x.emit(Output{Conn: c, Start: start, End: len(x.buf), Close: true})
+}
+
+// Touch records that the client of c was active. It returns true if the leader must learn of that,
+// because the session is global.
+func (t *Table) Touch(c *Conn, at proto.Millis) (isGlobal bool) {
+	t.wantLease(c)
+	if c.open && c.local {
+		t.locals.Touch(c.Session, at)
+	}
+	return c.open && !c.local
+}

@@ -1,0 +1,95 @@
+package conns
+
+import (
+	"slices"
+
+	"zebu/replica/internal/requests"
+)
+
+// maxHeldBytes is the size of a connection's held output above which another event closes it.
+// Replies are limited by the requests in flight.
+const maxHeldBytes = 16 << 20
+
+// heldOutput is what a connection must not be sent yet, because service is suspended (suspend.go)
+// or the lease of its session is too old (lease.go).
+type heldOutput struct {
+	outs []Output
+	buf  []byte // has their bytes
+}
+
+// emit sends an output, or holds it.
+func (x Exclusive) emit(o Output) {
+	c := o.Conn
+	switch {
+	case !x.keepsClients || x.MayAnswer(c, x.now):
+		x.out = append(x.out, o)
+	case o.Close && o.Start == o.End: // it tells the client nothing
+		x.dropHeld(c)
+		x.out = append(x.out, o)
+	case o.Close && !x.suspension.active: // the client will not count on this connection
+		x.release(c)
+		x.out = append(x.out, o)
+	case !o.Reply && c.heldOutput != nil && len(c.heldOutput.buf) > maxHeldBytes:
+		x.Close(c)
+	default:
+		x.hold(o)
+	}
+}
+
+func (x Exclusive) hold(o Output) {
+	c := o.Conn
+	if c.heldOutput == nil {
+		c.heldOutput = &heldOutput{}
+		x.withHeldOutput = append(x.withHeldOutput, c)
+	}
+	h, start := c.heldOutput, len(c.heldOutput.buf)
+	h.buf = append(h.buf, x.buf[o.Start:o.End]...)
+	o.Start, o.End = start, len(h.buf)
+	h.outs = append(h.outs, o)
+	// An event is no sign of life. If it renewed the lease, a dead client's session might not end.
+	if o.Reply {
+		x.wantLease(c)
+	}
+	x.sessionLeases.urgent = x.sessionLeases.urgent || c.lease.listed
+}
+
+// release sends the held output of c.
+func (x Exclusive) release(c *Conn) {
+	h := c.heldOutput
+	if h == nil {
+		return
+	}
+	c.heldOutput = nil
+	offset := len(x.buf)
+	x.buf = append(x.buf, h.buf...)
+	for _, o := range h.outs {
+		o.Start, o.End = o.Start+offset, o.End+offset
+		x.out = append(x.out, o)
+	}
+}
+
+// releaseHeld sends the held output of all connections that have a lease. Service must not be
+// suspended.
+func (x Exclusive) releaseHeld() {
+	x.withHeldOutput = slices.DeleteFunc(x.withHeldOutput, func(c *Conn) bool {
+		if x.hasLease(c, x.now) {
+			x.release(c)
+		}
+		return c.heldOutput == nil
+	})
+}
+
+// dropHeld drops the held output of a connection that ends. The audit log still gets the results of
+// its writes, if they are known to be committed.
+func (x Exclusive) dropHeld(c *Conn) {
+	if c.heldOutput == nil || !x.opt.Audit || x.suspension.active {
+		c.heldOutput = nil
+		return
+	}
+	h := c.heldOutput
+	h.outs = slices.DeleteFunc(h.outs, func(o Output) bool { return !o.Reply || !requests.IsWrite(o.Op) })
+	for i := range h.outs {
+		h.outs[i].Lost = true
+	}
+	x.release(c)
+}

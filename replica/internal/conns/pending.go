@@ -1,0 +1,86 @@
+package conns
+
+import "zebu/proto"
+
+// pendingWrite is a write or a sync that is answered when a zxid has been applied.
+type pendingWrite struct {
+	zxid    proto.Zxid
+	session proto.SessionID // only a forwarded request has one
+	conn    *Conn           // nil if no client waits for the answer
+	xid     int32
+	op      proto.OpCode
+	at      proto.Millis
+	path    string // the answer to a sync repeats it
+
+	// These are needed to send the request to the next leader.
+	body   []byte
+	ids    []proto.ID
+	unsent bool // it has arrived during a suspension
+}
+
+// pendingQueue is a queue in the order of zxids. It is a ring buffer that grows.
+type pendingQueue struct {
+	ring []pendingWrite
+	head int
+	n    int
+}
+
+func (q *pendingQueue) len() int { return q.n }
+
+func (q *pendingQueue) push(p pendingWrite) {
+	if q.n == len(q.ring) {
+		grown := make([]pendingWrite, max(64, 2*q.n))
+		for i := range q.n {
+			grown[i] = q.ring[(q.head+i)%len(q.ring)]
+		}
+		q.ring, q.head = grown, 0
+	}
+	q.ring[(q.head+q.n)%len(q.ring)] = p
+	q.n++
+}
+
+// at returns the i-th oldest entry.
+func (q *pendingQueue) at(i int) *pendingWrite { return &q.ring[(q.head+i)%len(q.ring)] }
+
+// clear removes all entries.
+func (q *pendingQueue) clear() {
+	clear(q.ring)
+	q.head, q.n = 0, 0
+}
+
+// waitsFor reports whether the oldest entry waits for z or an older zxid.
+func (q *pendingQueue) waitsFor(z proto.Zxid) bool { return q.n > 0 && q.ring[q.head].zxid <= z }
+
+// pop removes and returns the oldest entry if it waits for z or an older zxid.
+func (q *pendingQueue) pop(z proto.Zxid) (pendingWrite, bool) {
+	if !q.waitsFor(z) {
+		return pendingWrite{}, false
+	}
+	p := q.ring[q.head]
+	q.drop()
+	return p, true
+}
+
+// drop removes the oldest entry. The queue must not be empty.
+func (q *pendingQueue) drop() {
+	q.ring[q.head] = pendingWrite{}
+	q.head = (q.head + 1) % len(q.ring)
+	q.n--
+}
+
+// remove removes and returns the newest entry for a forwarded request.
+func (q *pendingQueue) remove(s proto.SessionID, xid int32) (pendingWrite, bool) {
+	for i := q.n - 1; i >= 0; i-- {
+		p := *q.at(i)
+		if p.session != s || p.xid != xid {
+			continue
+		}
+		for later := i + 1; later < q.n; later++ {
+			*q.at(later - 1) = *q.at(later)
+		}
+		q.n--
+		*q.at(q.n) = pendingWrite{}
+		return p, true
+	}
+	return pendingWrite{}, false
+}

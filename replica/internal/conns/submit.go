@@ -1,0 +1,114 @@
+package conns
+
+import (
+	"slices"
+	"strings"
+
+	"zebu/proto"
+	"zebu/replica/internal/requests"
+	"zebu/znode"
+)
+
+// Admission says what the caller must do with a request.
+type Admission uint8
+
+// The results of [Table.Admit].
+const (
+	// Queued means nothing: the table answers the request when the writes before it are applied.
+	Queued Admission = iota
+	// ToLeader means that the request is a write or a sync, which the caller plans or forwards.
+	ToLeader
+	// UpgradeFirst is like ToLeader, but the caller must first make the local session global, with
+	// the same id.
+	UpgradeFirst
+)
+
+// Admit takes a request that must keep its place in its session's order. A refused request keeps
+// that place too. readOnly says that the server has no leader.
+func (t *Table) Admit(c *Conn, req *requests.Request, readOnly bool) Admission {
+	if readOnly && needsLeader(c, req.Op) {
+		req.Refuse = proto.ErrNotReadOnly
+	}
+	if c.closeQueued { // a write would overtake the end of the session, and might make it global
+		req.Refuse = proto.ErrSessionExpired
+	}
+	if !c.open {
+		return Queued
+	}
+	if req.Op.IsKeeperWrite() && !c.hasKeeperWrites() {
+		req.Refuse = proto.OK // it is answered like every unknown operation
+		t.enqueue(c, req)
+		return Queued
+	}
+	if c.hasKeeperWrites() && (req.Op.IsKeeperWrite() || req.Op == proto.OpMulti) {
+		req.IDs = append(slices.Clip(req.IDs), znode.KeeperID)
+	}
+	if req.Op == proto.OpSync && req.Refuse == proto.OK {
+		if _, ok := syncPath(req); !ok {
+			req.Refuse = proto.ErrMarshalling
+		}
+	}
+	if c.local && req.Refuse == proto.OK && t.admitLocal(c, req) {
+		return UpgradeFirst
+	}
+	if req.Refuse == proto.OK && needsLeader(c, req.Op) {
+		return ToLeader
+	}
+	t.enqueue(c, req)
+	return Queued
+}
+
+// needsLeader reports whether an operation of c goes to the leader.
+func needsLeader(c *Conn, op proto.OpCode) bool {
+	if c.local && op == proto.OpCloseSession {
+		return false // no other server knows the session
+	}
+	return requests.IsWrite(op) || op == proto.OpSync
+}
+
+// syncPath returns the path of a sync, which points into its body.
+func syncPath(req *requests.Request) (path string, ok bool) {
+	d := proto.NewDecoder(req.Body)
+	var body proto.PathRequest
+	body.Decode(&d)
+	return body.Path, d.Err() == nil
+}
+
+// enqueue queues a request that runs when the writes before it have been applied.
+func (t *Table) enqueue(c *Conn, req *requests.Request) {
+	q := queuedRead{req: *req, after: c.submitted}
+	q.req.Body = c.copyBody(req.Body)
+	c.queue = append(c.queue, q)
+	if c.submitted == c.completed {
+		t.runnable = append(t.runnable, c)
+	}
+}
+
+// newPending counts a write or sync of c as submitted, and returns its entry without a body.
+func newPending(c *Conn, req *requests.Request) pendingWrite {
+	c.submitted++
+	p := pendingWrite{conn: c, xid: req.Xid, op: req.Op, at: req.At, ids: req.IDs}
+	if req.Op == proto.OpSync {
+		path, _ := syncPath(req) // Admit has checked it
+		p.path = strings.Clone(path)
+	}
+	return p
+}
+
+// Await answers a write or a sync on a leader when transaction z has been applied. c is nil if no
+// client of this server waits for the answer.
+func (t *Table) Await(c *Conn, req *requests.Request, z proto.Zxid) {
+	if c == nil {
+		t.pending.push(pendingWrite{zxid: z})
+		return
+	}
+	p := newPending(c, req)
+	p.zxid = z
+	if t.keepsClients {
+		p.body = t.keepBody(req.Body)
+	}
+	t.pending.push(p)
+}
+
+// Outstanding returns the number of writes that are planned but not applied.
+func (t *Table) Outstanding() int { return t.pending.len() }

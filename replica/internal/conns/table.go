@@ -1,0 +1,209 @@
+// Package conns has a server's client connections: their slots, the order of their requests, and
+// what they are sent. It knows nothing about roles. The caller plans or forwards the writes, and
+// reports each transaction.
+//
+// The state lock is a type. A [Table] can queue requests and mark connections. Only an [Exclusive]
+// can answer a client, send an event or close a connection.
+//
+// suspend.go, claim.go and lease.go explain why clients can stay connected through an election.
+package conns
+
+import (
+	"slices"
+
+	"zebu/proto"
+	"zebu/replica/internal/reads"
+	"zebu/replica/internal/state"
+	"zebu/session"
+	"zebu/watch"
+)
+
+// Options configure a [Table].
+type Options struct {
+	ServerID     proto.ServerID
+	Tick         proto.Millis
+	UpgradeLocal bool // a local session becomes global when it creates an ephemeral node
+	Audit        bool // a committed write whose connection is closed gets an output with Lost
+}
+
+// Table has the connections. Only the goroutine that plans and applies transactions may use it,
+// except for the methods in read.go, which need the state lock for reading.
+type Table struct {
+	opt    Options
+	reader *reads.Reader
+	state  *state.Machine
+	now    proto.Millis
+
+	slots     []*Conn // nil is a slot without a connection
+	free      []watch.ConnID
+	unswept   []watch.ConnID // slots that are not free yet; see sweep.go
+	bySession map[proto.SessionID]*Conn
+	locals    *session.Tracker // nil if there are no local sessions
+	paceUntil proto.Millis     // see ephemeralpace.go
+
+	// Requests that have no answer yet.
+	pending   pendingQueue
+	runnable  []*Conn // have queued reads that can run
+	active    []*Conn // were active since a learner has last answered a PING
+	withdrawn []*Conn // have lost a request, and must be closed
+
+	// Clients that stay connected between two roles.
+	keepsClients   bool
+	suspension     suspension
+	deferred       []Handshake // wait for the next leader
+	toResend       []*Conn     // have unsettled requests that can be sent now
+	withHeldOutput []*Conn     // may have held output
+	bodies         []byte      // see keepBody
+	claims         uint16      // counts the claims
+	sessionLeases  sessionLeases
+
+	buf      []byte
+	out      []Output
+	watchers []watch.ConnID // reused for each change
+}
+
+// Exclusive is a table whose user holds the state lock for writing.
+type Exclusive struct{ *Table }
+
+// New returns a table without connections.
+func New(opt Options, reader *reads.Reader) *Table {
+	return &Table{
+		opt:       opt,
+		reader:    reader,
+		state:     reader.State,
+		bySession: map[proto.SessionID]*Conn{},
+	}
+}
+
+// Advance passes in the monotonic time.
+func (t *Table) Advance(now proto.Millis) { t.now = now }
+
+// LendBuffer sets the buffer for replies and events, and removes all previous outputs.
+func (t *Table) LendBuffer(b []byte) {
+	t.buf = b
+	clear(t.out)
+	t.out = t.out[:0]
+}
+
+// Outputs returns the outputs since LendBuffer, in order, and the buffer that they refer to.
+func (t *Table) Outputs() ([]Output, []byte) { return t.out, t.buf }
+
+// All yields every connection with a session, in the order of their slots. yield must not connect
+// or disconnect any.
+func (t *Table) All(yield func(*Conn) bool) {
+	for _, c := range t.slots {
+		if c != nil && !yield(c) {
+			return
+		}
+	}
+}
+
+// At returns the connection in the given slot, or nil if the slot is free.
+func (t *Table) At(id watch.ConnID) *Conn {
+	if int(id) >= len(t.slots) {
+		return nil
+	}
+	return t.slots[id]
+}
+
+// OfSession returns the connection of a session, or nil.
+func (t *Table) OfSession(s proto.SessionID) *Conn { return t.bySession[s] }
+
+// Attach gives c a slot and makes it the connection of its session.
+func (x Exclusive) Attach(c *Conn) {
+	if n := len(x.free); n > 0 {
+		c.ID, x.free = x.free[n-1], x.free[:n-1]
+		x.slots[c.ID] = c
+	} else {
+		c.ID = watch.ConnID(len(x.slots))
+		x.slots = append(x.slots, c)
+	}
+	c.open = true
+	x.bySession[c.Session] = c
+}
+
+// Replace makes c the connection of its session, and closes the one that had the session.
+func (x Exclusive) Replace(c *Conn) {
+	if old := x.bySession[c.Session]; old != nil && old != c {
+		x.Close(old)
+	}
+	x.Attach(c)
+}
+
+// Close closes a connection without an answer.
+func (x Exclusive) Close(c *Conn) {
+	x.emit(Output{Conn: c, Start: len(x.buf), End: len(x.buf), Close: true})
+	x.Disconnect(c)
+}
+
+// Disconnect removes a connection and its watches. Its session continues until it expires. A second
+// call does nothing.
+func (x Exclusive) Disconnect(c *Conn) {
+	x.dropHeld(c)
+	x.endConn(c)
+}
+
+// endConn removes a connection after its last output, which may still be held.
+func (x Exclusive) endConn(c *Conn) {
+	c.queue, c.queueBuf = nil, nil
+	c.disconnected = true
+	x.detach(c)
+}
+
+// detach is the opposite of Attach.
+func (x Exclusive) detach(c *Conn) {
+	if !c.open {
+		return
+	}
+	c.open, c.unsettled = false, nil
+	x.slots[c.ID] = nil
+	x.freeSlot(c.ID)
+	if x.bySession[c.Session] == c {
+		delete(x.bySession, c.Session)
+	}
+}
+
+// CloseAll closes all connections, and ends the local sessions and a suspension. It drops all
+// unfinished requests. It is unknown whether they will be committed, and clients get no answer.
+func (x Exclusive) CloseAll() {
+	for _, c := range slices.Concat(x.slots, x.withHeldOutput) {
+		if c != nil && (c.open || c.heldOutput != nil) {
+			x.Close(c)
+		}
+	}
+	for _, v := range x.deferred {
+		x.Close(v.Conn)
+	}
+	x.pending.clear()
+	x.StartLeases(false)
+	x.suspension = suspension{}
+	x.runnable = nil
+	x.withHeldOutput = nil
+	x.deferred = nil
+	x.locals = nil
+}
+
+// CloseKeeperWriters closes the connections that have been offered the writes of Keeper's dialect.
+func (x Exclusive) CloseKeeperWriters() {
+	for _, c := range x.slots {
+		if c != nil && c.hasKeeperWrites() {
+			x.Close(c)
+		}
+	}
+}
+
+// MustClose reports whether [Exclusive.CloseMarked] has work to do.
+func (t *Table) MustClose() bool { return t.suspension.void || len(t.withdrawn) > 0 }
+
+// CloseMarked closes the connections that were given up without the state lock.
+func (x Exclusive) CloseMarked() {
+	if x.suspension.void {
+		x.CloseAll()
+	}
+	for _, c := range x.withdrawn {
+		if c.open {
+			x.Close(c)
+		}
+	}
+	x.withdrawn = nil
+}
