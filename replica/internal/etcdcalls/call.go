@@ -1,0 +1,137 @@
+package etcdcalls
+
+import (
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/replica/internal/extension"
+	"zebu/replica/internal/learners"
+	"zebu/zab"
+)
+
+// CallKind is the kind of a [Call]. The kinds about which a learner asks its leader have the
+// numbers of these questions.
+type CallKind int32
+
+// Kinds of calls. Package replica describes them.
+const (
+	Propose            CallKind = 1
+	ReadIndex                   = CallKind(extension.AskReadIndex)
+	Renew                       = CallKind(extension.AskKeepAlive)
+	Remaining                   = CallKind(extension.AskRemaining)
+	Reconfigure        CallKind = 5
+	TransferLeadership CallKind = 6
+	ClientURLs                  = CallKind(extension.AskClientURLs)
+)
+
+// Call is a request of the etcd API to the ensemble. When it is answered, TakeCalls returns it.
+type Call struct {
+	Kind   CallKind
+	Record []byte       // Propose proposes this record of package mvcc
+	Lease  mvcc.LeaseID // Renew and Remaining use it
+	// Joining and Leaving are for Reconfigure, as in a reconfig request.
+	Joining, Leaving string
+	To               proto.ServerID // TransferLeadership makes this server the leader
+	Handle           any            // belongs to the caller
+
+	Result mvcc.Result // Propose sets it
+	// Value is the lease's TTL in seconds for Renew, or 0 if there is no such lease. For Remaining,
+	// it is the remaining time in seconds, or -1 if there is no such lease.
+	Value  int64
+	Config string // Reconfigure sets it to the new configuration
+	// URLs is for ClientURLs. It has a line for each known URL: the server's id, a space and the
+	// URL.
+	URLs string
+	// Err says why there is no answer. After [mvcc.ErrNoLeader] the call has had no effect and will
+	// have none, so it may be repeated.
+	Err  error
+	Code proto.ErrCode // Reconfigure sets it
+
+	cxid int32
+	zxid proto.Zxid // a ReadIndex is answered when this zxid is applied
+}
+
+// remoteCaller is the Handle of a call from another server.
+type remoteCaller struct {
+	link *learners.Link
+	ask  proto.Ask
+}
+
+// RemoteCall returns the call for a learner's question.
+func RemoteCall(from *learners.Link, a proto.Ask) *Call {
+	return &Call{Kind: CallKind(a.Kind), Lease: mvcc.LeaseID(a.Value), Handle: remoteCaller{from, a}}
+}
+
+// Asker returns the link on which a learner has asked for c, or nil if c is this server's own.
+func Asker(c *Call) *learners.Link {
+	caller, _ := c.Handle.(remoteCaller)
+	return caller.link
+}
+
+// Call handles a call. On a member, a leader answers calls for a read index itself.
+func (k *KeySpace) Call(c *Call) {
+	s := k.service
+	switch {
+	case s == nil || k.store == nil:
+		k.Finish(c, mvcc.ErrNoLeader)
+	case c.Kind == Propose:
+		k.propose(c, proto.OpEtcd, c.Record)
+	case c.Kind == Reconfigure:
+		req := proto.ReconfigRequest{
+			JoiningServers: []byte(c.Joining),
+			LeavingServers: []byte(c.Leaving),
+			CurConfigID:    -1,
+		}
+		k.propose(c, proto.OpReconfig, req.Append(nil))
+	case s.role == Learner && c.Kind == ReadIndex:
+		s.readers = append(s.readers, c)
+	case s.role == Learner:
+		k.askLeader(c.Kind, int64(c.Lease), []*Call{c})
+	case c.Kind == ReadIndex: // on a standalone server, everything acknowledged is applied
+		k.Finish(c, nil)
+	case c.Kind == Renew:
+		k.keepAlive(c)
+	default:
+		k.answerRemaining(c)
+	}
+}
+
+// Finish answers a call, or ends it with an error.
+func (k *KeySpace) Finish(c *Call, err error) {
+	c.Err = err
+	if Asker(c) != nil {
+		k.remoteResults = append(k.remoteResults, c)
+		return
+	}
+	k.done = append(k.done, c)
+}
+
+// FinishAll ends calls with an error.
+func (k *KeySpace) FinishAll(calls []*Call, err error) {
+	for _, c := range calls {
+		k.Finish(c, err)
+	}
+}
+
+// TakeCalls returns the calls that have been answered since the last time.
+func (k *KeySpace) TakeCalls() []*Call {
+	done := k.done
+	k.done = nil
+	return done
+}
+
+// HasRemoteAnswers reports whether a call of another server has finished.
+func (k *KeySpace) HasRemoteAnswers() bool { return len(k.remoteResults) > 0 }
+
+// TakeRemoteAnswers returns the answers to the questions of other servers. It drops those whose
+// link has been closed or replaced, because a restarted server uses the same ids again.
+func (k *KeySpace) TakeRemoteAnswers() (answers []zab.Message) {
+	for _, c := range k.remoteResults {
+		q, _ := c.Handle.(remoteCaller)
+		if q.link.Open() && c.Err == nil {
+			q.ask.Value, q.ask.Text = c.Value, c.URLs
+			answers = append(answers, zab.Message{To: q.link.ID, Packet: extension.AskPacket(q.ask)})
+		}
+	}
+	k.remoteResults = nil
+	return answers
+}

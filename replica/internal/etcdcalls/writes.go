@@ -1,0 +1,155 @@
+package etcdcalls
+
+import (
+	"slices"
+
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/replica/internal/requests"
+)
+
+// An etcd write that is in flight when a role ends stays open until this server serves again. It is
+// then answered with its true result, or with [mvcc.ErrNoLeader], which tells the caller to send it
+// again, or with [mvcc.ErrUnknown]. It is executed at most once, for these reasons:
+//
+//   - Each attempt has its own cxid in a session that only this process uses. The transaction
+//     contains both.
+//   - The key space gets a transaction only while this server serves, or when service begins. In
+//     between, transactions wait in memory. A truncation removes only transactions that wait. So
+//     this server applies each committed write of its callers itself, and sees the result.
+//   - A snapshot from the leader is the exception. It may contain a write, but not its result. So
+//     the result of all open writes is unknown then.
+//   - When service begins in a later epoch, the history has all transactions of earlier epochs that
+//     will ever be committed. A write that is still open is not among them, and may be sent again.
+//   - When service begins in the same epoch, only the link was broken. The leader may still have
+//     the write, so it is not sent again. It is answered by its commit, or ends as unknown when a
+//     later request of this server is committed.
+//
+// Reads and calls for leases can be repeated at any time. They end with the role, with
+// [mvcc.ErrFenced].
+
+// openWrites are the writes of this server's callers that wait for their transactions.
+type openWrites struct {
+	calls   []*Call         // in the order of their cxids
+	session proto.SessionID // identifies this process in transactions; 0 until it first serves
+	cxid    int32           // of the last write
+	epoch   proto.Epoch     // of the last service, in which the open writes were sent
+
+	outliveRole      bool // see [KeySpace.KeepWrites]
+	transferComplete bool // the last role has ended with a leadership transfer
+}
+
+// KeepWrites makes writes stay open at the end of each role.
+func (k *KeySpace) KeepWrites() { k.writes.outliveRole = true }
+
+// TransferComplete reports that the role ends with a leadership transfer, and that everything that
+// the leader has proposed is committed.
+func (k *KeySpace) TransferComplete() { k.writes.transferComplete = true }
+
+// Session returns the session of this server's etcd writes, or 0 before it first serves.
+func (k *KeySpace) Session() proto.SessionID { return k.writes.session }
+
+// gatewayIDs are the identities of requests from an etcd gateway, which has already checked the
+// client's permissions. The first one marks such requests for the leader. No client can have it,
+// because there is no such authentication scheme.
+var gatewayIDs = []proto.ID{{Scheme: "zebu", ID: "etcd"}, {Scheme: "super"}}
+
+// IsFromGateway reports whether a forwarded request has the identities of an etcd gateway.
+func IsFromGateway(ids []proto.ID) bool { return slices.Contains(ids, gatewayIDs[0]) }
+
+// propose proposes an operation, through the leader if that is another server.
+func (k *KeySpace) propose(c *Call, op proto.OpCode, body []byte) {
+	w := &k.writes
+	w.cxid++
+	c.cxid = w.cxid
+	w.calls = append(w.calls, c)
+	if k.service.role != Learner {
+		req := requests.Request{Xid: c.cxid, Op: op, Body: body, IDs: gatewayIDs}
+		k.out.Proposals = append(k.out.Proposals, Proposal{Session: w.session, Request: req})
+		return
+	}
+	f := proto.ForwardedRequest{Session: w.session, Cxid: c.cxid, Op: op, Body: body}
+	k.out.Packets = append(k.out.Packets, proto.QuorumPacket{
+		Type:     proto.PacketRequest,
+		Zxid:     -1,
+		Data:     f.Append(nil),
+		AuthInfo: gatewayIDs,
+	})
+}
+
+// answerWrite answers the call that the transaction just applied comes from, if there is one.
+func (k *KeySpace) answerWrite(hdr *proto.TxnHeader, res *mvcc.Result) {
+	switch c := k.takeWrite(hdr.ClientID, hdr.Cxid); {
+	case c == nil:
+		return
+	case c.Kind == Reconfigure:
+		c.Config, c.Code = string(k.state.Result.Config), k.state.Result.Err
+		k.Finish(c, nil)
+	case hdr.Type != proto.OpEtcd:
+		k.Finish(c, mvcc.ErrMixedEnsemble)
+	default:
+		c.Result = *res
+		k.Finish(c, nil)
+	}
+}
+
+// interruptWrites handles the open writes at the end of a role. A leadership transfer is followed
+// by a leader at once, so they stay open then even without [KeySpace.KeepWrites]. The result
+// of a reconfiguration cannot be found later, because it is not evaluated in the key space.
+func (k *KeySpace) interruptWrites() {
+	var open []*Call
+	for _, c := range k.writes.calls {
+		switch {
+		case c.Kind == Propose && (k.writes.outliveRole || k.writes.transferComplete):
+			open = append(open, c)
+		case k.writes.transferComplete: // all that the leader has proposed is applied here
+			k.Finish(c, mvcc.ErrNoLeader)
+		default:
+			k.Finish(c, mvcc.ErrUnknown)
+		}
+	}
+	k.writes.calls = open
+}
+
+// resumeWrites handles the writes that are still open when service begins in an epoch, and the
+// whole history has been applied.
+func (k *KeySpace) resumeWrites(epoch proto.Epoch) {
+	w := &k.writes
+	before := w.epoch
+	w.epoch = epoch
+	w.transferComplete = false
+	switch {
+	case len(w.calls) == 0:
+		return
+	case epoch > before:
+		k.failWrites(mvcc.ErrNoLeader)
+	default:
+		// An empty transaction ends the wait for writes that the leader has never received.
+		k.propose(&Call{Kind: Propose}, proto.OpError, nil)
+	}
+}
+
+// failWrites ends all open writes.
+func (k *KeySpace) failWrites(err error) {
+	k.FinishAll(k.writes.calls, err)
+	k.writes.calls = nil
+}
+
+// takeWrite returns the open call that a committed transaction comes from, or nil. If older calls
+// are still open, the leader has skipped them, and their result is unknown.
+func (k *KeySpace) takeWrite(s proto.SessionID, cxid int32) *Call {
+	w := &k.writes
+	if s != w.session {
+		return nil
+	}
+	for len(w.calls) > 0 && w.calls[0].cxid-cxid <= 0 { // cxids wrap around
+		c := w.calls[0]
+		w.calls[0] = nil
+		w.calls = w.calls[1:]
+		if c.cxid == cxid {
+			return c
+		}
+		k.Finish(c, mvcc.ErrUnknown)
+	}
+	return nil
+}

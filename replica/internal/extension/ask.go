@@ -1,0 +1,67 @@
+// Package extension has zebu's additions to the protocol between servers: which of them a server
+// announces, what it knows about those of the others, and the kinds of ASK packets. Apache
+// ZooKeeper announces none, and so gets none of these packets.
+package extension
+
+import "zebu/proto"
+
+// The kinds of [proto.Ask]. Released servers use these numbers.
+const (
+	// Questions of a learner for calls of the etcd API. The leader's answer repeats Kind and ID.
+	AskReadIndex  int32 = 2 // the answer's Value is a zxid
+	AskKeepAlive  int32 = 3 // Value is a lease, and in the answer its TTL
+	AskRemaining  int32 = 4 // Value is a lease, and in the answer its remaining time
+	AskClientURLs int32 = 7 // Text is the learner's URL, and in the answer those of all servers
+
+	// The comparison of the etcd keys, with [proto.ExtCompare]. ID is a zxid.
+	AskForDigest    int32 = 64 // from a learner that has begun to serve
+	AskLeaderDigest int32 = 65 // from the leader; Value is the digest
+	AskSameDigest   int32 = 66 // from a learner; Value is the digest
+	AskOtherDigest  int32 = 67 // from a learner; Value is the digest
+	AskKeyState     int32 = 68 // from the leader; Value is the state of the learner's keys
+
+	// Disk space, with [proto.ExtSpace]. Value is the state of the space.
+	AskOwnSpace      int32 = 80 // from a follower
+	AskEnsembleSpace int32 = 81 // from the leader
+
+	// Keeper's dialect, with [proto.ExtKeeper]. A learner that has begun to serve sends one. The
+	// leader sends one for each server that it knows: ID is the server, and Value is 1 if it has
+	// the dialect.
+	AskKeeper int32 = 2048
+)
+
+// AskPacket returns the packet for a question, an answer or a report.
+func AskPacket(a proto.Ask) proto.QuorumPacket {
+	return proto.QuorumPacket{Type: proto.PacketAsk, Zxid: -1, Data: a.Append(nil)}
+}
+
+// RenewPacket returns the packet for a request for session leases, or for its answer.
+func RenewPacket(r proto.Renewal) proto.QuorumPacket {
+	return proto.QuorumPacket{Type: proto.PacketRenew, Zxid: -1, Data: r.Append(nil)}
+}
+
+// Features are the settings from which a server's extensions follow.
+type Features struct {
+	FastFailover bool
+	Etcd         bool // it has an etcd key space
+	Keeper       bool // it speaks Keeper's dialect
+	CatchUp      bool // learners can catch up from the log
+}
+
+// Extensions returns what a server announces in the first packet of a link.
+func (f Features) Extensions() proto.Extensions {
+	ext := proto.ExtDurable | proto.ExtTransfer | proto.ExtAwaitsCommit
+	if f.FastFailover {
+		ext |= proto.ExtHeartbeats | proto.ExtSpace | proto.ExtRenew | proto.ExtAvoidLeading
+	}
+	if f.Etcd {
+		ext |= proto.ExtEtcd | proto.ExtCompare
+	}
+	if f.Keeper {
+		ext |= proto.ExtKeeper
+	}
+	if f.CatchUp {
+		ext |= proto.ExtProgress
+	}
+	return ext
+}

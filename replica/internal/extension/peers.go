@@ -1,0 +1,93 @@
+package extension
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"zebu/proto"
+)
+
+// Peers is what the other servers have reported about themselves. It is kept across elections.
+type Peers struct {
+	own    proto.Extensions
+	byID   map[proto.ServerID]Peer
+	urls   map[proto.ServerID]string // where each server offers the etcd API
+	Keeper KeeperServers
+}
+
+// Peer is what a server has reported in the first packet of its last link.
+type Peer struct {
+	Extensions proto.Extensions
+	MaxBuffer  int32 // jute.maxbuffer
+	Observer   bool  // the link was that of an observer
+}
+
+// NewPeers returns the knowledge of a server that has not heard from any other.
+func NewPeers(f Features) Peers {
+	return Peers{
+		own:  f.Extensions(),
+		byID: map[proto.ServerID]Peer{},
+		urls: map[proto.ServerID]string{},
+	}
+}
+
+// Record stores what a server reports, if the packet is the first of a link.
+func (ps *Peers) Record(from proto.ServerID, p *proto.QuorumPacket) {
+	if !p.Type.HasServerInfo() {
+		return
+	}
+	ps.byID[from] = Peer{
+		Extensions: proto.PacketExtensions(p),
+		MaxBuffer:  proto.PacketMaxBuffer(p),
+		Observer:   p.Type == proto.PacketObserverInfo,
+	}
+	ps.Keeper.Record(from, ps.Has(from, proto.ExtKeeper))
+}
+
+// Own returns the extensions of this server.
+func (ps *Peers) Own() proto.Extensions { return ps.own }
+
+// Of returns what a server has reported, or zeros.
+func (ps *Peers) Of(id proto.ServerID) Peer { return ps.byID[id] }
+
+// Has reports whether a server has announced all of some extensions.
+func (ps *Peers) Has(id proto.ServerID, ext proto.Extensions) bool {
+	return ps.byID[id].Extensions&ext == ext
+}
+
+// Shares reports whether this server and another one both have all of some extensions.
+func (ps *Peers) Shares(id proto.ServerID, ext proto.Extensions) bool {
+	return ps.own&ext == ext && ps.Has(id, ext)
+}
+
+// SetURL records where a server offers the etcd API. "" means that this is unknown.
+func (ps *Peers) SetURL(id proto.ServerID, url string) { ps.urls[id] = url }
+
+// URL returns where a server offers the etcd API, or "".
+func (ps *Peers) URL(id proto.ServerID) string { return ps.urls[id] }
+
+// FormatURLs returns a line for each known URL: the server's id, a space and the URL.
+func (ps *Peers) FormatURLs() string {
+	var b strings.Builder
+	for _, id := range slices.Sorted(maps.Keys(ps.urls)) {
+		if url := ps.urls[id]; url != "" {
+			fmt.Fprintf(&b, "%d %s\n", id, url)
+		}
+	}
+	return b.String()
+}
+
+// ParseURLs parses the result of [Peers.FormatURLs].
+func ParseURLs(text string) map[proto.ServerID]string {
+	all := map[proto.ServerID]string{}
+	for line := range strings.Lines(text) {
+		var id proto.ServerID
+		var url string
+		if _, err := fmt.Sscan(line, &id, &url); err == nil {
+			all[id] = url
+		}
+	}
+	return all
+}
