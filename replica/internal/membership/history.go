@@ -1,0 +1,90 @@
+package membership
+
+import (
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica/internal/state"
+)
+
+// configPath is the node that each reconfiguration sets.
+const configPath = "/zookeeper/config"
+
+// BeforeElection applies rule 3. damaged says that the history is known to be incomplete. The next
+// call of [Membership.Order] saves a change, so that ZooKeeper and earlier releases would start
+// with the same proposal.
+func (m *Membership) BeforeElection(history *state.Machine, damaged bool) {
+	if !m.Fits(history, damaged) {
+		m.setProposal(lastReconfig(history))
+		m.unsavedProposal = true
+	}
+}
+
+// Fits reports whether a member may enter an election with its proposal.
+func (m *Membership) Fits(history *state.Machine, damaged bool) bool {
+	if m.proposed == nil || !m.historyDecides(history, damaged) {
+		return true
+	}
+	version := m.proposed.Version
+	if logged := lastReconfig(history); logged != nil && logged.Version >= version {
+		return logged.Version == version
+	}
+	return precedesInEpoch(version, history.Applied) // [Membership.Publish] has overwritten the node
+}
+
+// historyDecides reports whether the proposal is void if the history lacks it. That is not so if it
+// never had a transaction, if it is known to be committed, or if the history is damaged or may have
+// been wiped. The files of the configuration outlive the data directory.
+func (m *Membership) historyDecides(history *state.Machine, damaged bool) bool {
+	isCommitted := m.committedAtStart != nil && m.proposed.Version == m.committedAtStart.Version
+	isIncomplete := damaged || history.Applied == 0
+	return !isFirstConfig(m.proposed) && !isCommitted && !isIncomplete
+}
+
+// RepairNode writes the proposal into the node if the snapshot that was just loaded contains its
+// transaction. ZooKeeper overwrites the node with the committed configuration when it synchronises,
+// so its snapshots can be behind. Once the history has grown into a later epoch, only the node
+// shows that it contains the proposal.
+func (m *Membership) RepairNode(history *state.Machine, wall proto.Millis) {
+	c := m.proposed
+	if c == nil || isFirstConfig(c) || !precedesInEpoch(c.Version, history.LoadedAt) {
+		return
+	}
+	if logged := lastReconfig(history); logged == nil || logged.Version < c.Version {
+		history.Tree.SetConfig(c, wall, &history.Result)
+	}
+}
+
+// Publish writes the committed configuration into its node when service begins, and reports whether
+// that has changed the node's data. A read-only server leaves a proposal there, because the node
+// shows whether the history contains it.
+func (m *Membership) Publish(s *state.Machine, wall proto.Millis, readOnly bool) (changed bool) {
+	if readOnly && m.proposed != nil {
+		return false
+	}
+	node := s.Tree.Lookup(configPath)
+	changed = node != nil && string(node.Data()) != m.committed.String()
+	s.Tree.SetConfig(m.committed, wall, &s.Result)
+	return changed
+}
+
+// lastReconfig returns the configuration of the last reconfiguration in the history, as the tree
+// has it. It returns nil if there is none, or if Publish has replaced it by a first one.
+func lastReconfig(history *state.Machine) *quorum.Config {
+	node := history.Tree.Lookup(configPath)
+	if node == nil {
+		return nil
+	}
+	c, err := quorum.ParseConfig(string(node.Data()))
+	if err != nil || isFirstConfig(c) {
+		return nil
+	}
+	return c
+}
+
+// precedesInEpoch reports whether z is in the epoch of last, and not after it. A history has no gap
+// within an epoch, so one that contains last contains z too.
+func precedesInEpoch(z, last proto.Zxid) bool { return z.Epoch() == last.Epoch() && z <= last }
+
+// isFirstConfig reports whether c has the members of a zoo.cfg without a version. A leader commits
+// these without a transaction, and gives them the start of its epoch as their version.
+func isFirstConfig(c *quorum.Config) bool { return c.Version.Counter() == 0 }

@@ -1,0 +1,123 @@
+package membership
+
+import (
+	"encoding/binary"
+
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/zab"
+	"zebu/znode"
+)
+
+// Order appends the writes of a role to issued, with those that save the proposal between them
+// (rules 1 and 2). accepted is the member's accepted epoch.
+func (m *Membership) Order(issued, writes []zab.Write, accepted proto.Epoch) []zab.Write {
+	issued = m.saveProposal(issued)
+	for i := range writes {
+		w := &writes[i]
+		switch w.Kind {
+		case zab.AppendTxn:
+			if text := proposedIn(w.Txn.Data); text != nil {
+				m.commitPrevious(w.Txn.Zxid, accepted)
+				m.recordProposal(m.parse(text))
+			}
+		case zab.SaveConfig:
+			m.fromLeader = m.parse(w.Config)
+			m.recordProposal(m.fromLeader)
+		case zab.EnterEpoch:
+			m.adoptLeadersProposal()
+		}
+		issued = m.saveProposal(issued)
+		if w.Kind != zab.SaveConfig {
+			issued = append(issued, *w)
+		}
+	}
+	return issued
+}
+
+// saveProposal adds the write that makes the file agree with the memory, if it does not. Without a
+// proposal, the file gets the committed configuration, as in ZooKeeper.
+func (m *Membership) saveProposal(issued []zab.Write) []zab.Write {
+	if !m.unsavedProposal {
+		return issued
+	}
+	m.unsavedProposal = false
+	return append(issued, zab.Write{Kind: zab.SaveConfig, Config: []byte(m.Newest().String())})
+}
+
+// recordProposal records a configuration that a leader has sent, in a transaction or with NEWLEADER
+// (rule 1). A configuration that is committed already, or that has no transaction, must not replace
+// the proposal yet (rule 2).
+func (m *Membership) recordProposal(c *quorum.Config) {
+	if c == nil || c.Version <= m.committed.Version || isFirstConfig(c) {
+		return
+	}
+	m.setProposal(c)
+	m.unsavedProposal = true
+}
+
+// adoptLeadersProposal is called when a learner has its leader's history on disk (rule 2). That
+// history has everything that may have been committed. So a proposal that NEWLEADER did not contain
+// has failed (docs/protocol/reconfiguration.md#a-change-that-fails).
+func (m *Membership) adoptLeadersProposal() {
+	if m.fromLeader == nil {
+		return
+	}
+	before := m.Newest().Version
+	m.setProposal(m.fromLeader)
+	m.unsavedProposal = m.Newest().Version != before
+}
+
+// commitPrevious is called before the reconfiguration with zxid next is logged. A leader proposes
+// one at a time, so its previous one has been committed, even if this server has not handled the
+// commit yet. That configuration must be saved as committed before the next proposal replaces it.
+// Otherwise this server could be elected without any of its voters.
+//
+// Earlier epochs in the leader's history do not count. The election has already told this server
+// their result, and the operator may have replaced the members in zoo.cfg since.
+func (m *Membership) commitPrevious(next proto.Zxid, accepted proto.Epoch) {
+	previous := m.proposed
+	if next.Epoch() != accepted || previous == nil || previous.Version >= next {
+		return
+	}
+	fromSameLeader := previous.Version.Epoch() == next.Epoch() || previous == m.fromLeader
+	if fromSameLeader {
+		m.Commit(previous)
+	}
+}
+
+// InTxn returns the configuration that a transaction proposes, or nil if it proposes none.
+func (m *Membership) InTxn(txn []byte) *quorum.Config { return m.parse(proposedIn(txn)) }
+
+// parse returns the configuration in a transaction or in NEWLEADER. It returns nil for one that
+// cannot be parsed, and the server continues with the configuration that it has.
+func (m *Membership) parse(text []byte) *quorum.Config {
+	if !m.reconfig {
+		return nil
+	}
+	c, err := quorum.ParseConfig(string(text))
+	if err != nil {
+		return nil
+	}
+	return c
+}
+
+// typeOffset is the position of the type in an encoded [proto.TxnHeader]. headerSize is the size of
+// the header.
+const typeOffset, headerSize = 28, 32
+
+// proposedIn returns the text of the configuration that a transaction proposes, or nil if it
+// proposes none.
+func proposedIn(txn []byte) []byte {
+	if len(txn) < headerSize {
+		return nil
+	}
+	if proto.OpCode(int32(binary.BigEndian.Uint32(txn[typeOffset:]))) != proto.OpReconfig {
+		return nil
+	}
+	text, ok := znode.ConfigOf(proto.OpReconfig, txn[headerSize:])
+	if !ok {
+		return nil
+	}
+	return text
+}
