@@ -1,0 +1,144 @@
+// Package eligibility decides who may take part in an election. A member does not vote while its
+// history is incomplete, while it may have lost one (empty.go), or when its ensemble has been
+// replaced. It ignores servers whose history has another origin (origin.go).
+package eligibility
+
+import (
+	"strconv"
+	"strings"
+
+	"zebu/proto"
+	"zebu/quorum"
+)
+
+// Options configure a [Voter].
+type Options struct {
+	ID         proto.ServerID
+	EtcdFlags  bool // the servers were started with etcd's flags
+	Heartbeats bool // this server sends heartbeats
+	Damaged    bool // see [Voter.Damaged]
+	Saved      Voting
+}
+
+// Facts describe this server at one moment.
+type Facts struct {
+	Now               proto.Millis
+	Looking           bool // the election has no result
+	Serving           bool
+	Accepted, Current proto.Epoch
+	Applied           proto.Zxid
+	Origin            proto.Zxid
+	Committed         *quorum.Config
+	Proposed          *quorum.Config // may be nil
+}
+
+// Voter is one member's right to vote, and what it knows about that of the others.
+type Voter struct {
+	// Damaged says that the history is incomplete. The caller clears it when the member has a
+	// leader's state.
+	Damaged bool
+
+	opt        Options
+	lastVoters string // see [Voting]
+	empty      emptyState
+	foreign    foreignServers
+	// supersededBy is a foreign server whose ensemble serves and began after this server's last
+	// epoch. If it is not nil, this server does not vote until it is restarted.
+	supersededBy *proto.ServerID
+	// absent are the servers that are known not to vote: they refuse connections, or abstain.
+	// Servers that are only silent are not among them.
+	absent quorum.Set
+}
+
+// New returns the voter of a server that starts.
+func New(o Options) *Voter {
+	return &Voter{
+		Damaged:    o.Damaged,
+		opt:        o,
+		lastVoters: o.Saved.LastVoters,
+		empty:      emptyState{heard: o.Saved.AwaitsHistory},
+		foreign:    foreignServers{byID: map[proto.ServerID]foreignServer{}},
+	}
+}
+
+// NeedsState reports whether this server needs a leader's state before it may vote.
+func (v *Voter) NeedsState() bool { return v.Damaged || v.empty.abstains }
+
+// Superseded reports whether this server's ensemble has been replaced.
+func (v *Voter) Superseded() bool { return v.supersededBy != nil }
+
+// Abstains reports whether this server must not vote.
+func (v *Voter) Abstains() bool { return v.NeedsState() || v.Superseded() }
+
+// AbstainsUntilSynced reports whether this member will not vote before it has a leader's state.
+// That is not yet known for an empty member that waits for reports. If it announced that it
+// abstains, the others might stand back, and would then send no reports.
+func (v *Voter) AbstainsUntilSynced() bool {
+	return v.Damaged || (v.empty.abstains && v.empty.wrote)
+}
+
+// PeerUp reports a new election connection. The peer may have been emptied.
+func (v *Voter) PeerUp(id proto.ServerID) {
+	v.foreign.remove(id)
+	v.SetAbsent(id, false)
+}
+
+// SetAbsent records whether a server refuses connections or abstains.
+func (v *Voter) SetAbsent(id proto.ServerID, absent bool) {
+	if absent {
+		v.absent.Add(id)
+	} else {
+		v.absent.Remove(id)
+	}
+}
+
+// MajorityIsAbsent reports whether so many voters are absent that no leader can be elected.
+func (v *Voter) MajorityIsAbsent(c *quorum.Config) bool {
+	rest := c.Voters().Clone()
+	for _, id := range v.absent.IDs() {
+		rest.Remove(id)
+	}
+	return !c.Verifier().HasQuorum(rest)
+}
+
+// Exclusions says which servers take no part in the ensemble, for the operator.
+type Exclusions struct {
+	// Empty says that this server does not vote, because it may have lost its history.
+	Empty bool
+	// Superseded says that this server does not vote, because it has data from before the recovery
+	// or import of the server SupersededBy.
+	Superseded   bool
+	SupersededBy proto.ServerID
+	// Strangers are the servers with data of another history, in the format of [FormatIDs].
+	Strangers string
+}
+
+// Exclusions returns the current exclusions.
+func (v *Voter) Exclusions() Exclusions {
+	x := Exclusions{Empty: v.empty.abstains, Strangers: v.foreign.list}
+	if by := v.supersededBy; by != nil {
+		x.Superseded, x.SupersededBy = true, *by
+	}
+	return x
+}
+
+// FormatIDs returns the ids separated by spaces.
+func FormatIDs(ids ...proto.ServerID) string {
+	words := make([]string, len(ids))
+	for i, id := range ids {
+		words[i] = strconv.FormatInt(int64(id), 10)
+	}
+	return strings.Join(words, " ")
+}
+
+// ParseIDs reads the format of [FormatIDs]. The result is empty if the text has another format.
+func ParseIDs(text string) (ids quorum.Set) {
+	for word := range strings.FieldsSeq(text) {
+		id, err := strconv.ParseInt(word, 10, 64)
+		if err != nil {
+			return quorum.Set{}
+		}
+		ids.Add(proto.ServerID(id))
+	}
+	return ids
+}

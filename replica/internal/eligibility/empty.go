@@ -1,0 +1,232 @@
+package eligibility
+
+import (
+	"cmp"
+	"slices"
+
+	"zebu/proto"
+	"zebu/quorum"
+)
+
+// An empty member cannot tell its first start from a start after the loss of its disk. It may have
+// acknowledged writes that only one other server has. If it voted for a server that lacks them,
+// they would be lost. So once it has heard of a history, it abstains until it has a leader's state.
+//
+// That would block an ensemble that grows by more servers than it had. So the member does vote in
+// an election in which one of these holds:
+//
+//   - A majority of the voters that wrote the history report that it was not one of them. It cannot
+//     have acknowledged anything then.
+//   - It is one of two voters. The other one takes part, so no write that is left can be missed.
+//   - No server reports who wrote the history, as with Apache ZooKeeper, and it is that of a
+//     standalone server.
+//   - All voters take part, so that no newer history is missed, and none reports that this member
+//     was one of the writers.
+//
+// These rules rely on the newest history that was reported. So the member votes for no older one,
+// even if the server that has it stands back or cannot be reached.
+
+// Voting is what a member remembers across restarts, so that empty members vote only when that is
+// safe. The caller saves it whenever it changes, before any later write.
+type Voting struct {
+	// LastVoters are the voters of the last ensemble in which this server has served, in the format
+	// of [FormatIDs]. It is "" if they are unknown.
+	LastVoters string
+	// AwaitsHistory says that this server has heard of a history while it was empty, and has not
+	// entered an epoch since.
+	AwaitsHistory bool
+}
+
+// Saved returns what to pass in [Options] at the next start.
+func (v *Voter) Saved() Voting {
+	if v.empty.heard {
+		return Voting{AwaitsHistory: true}
+	}
+	return Voting{LastVoters: v.lastVoters}
+}
+
+// RecordVoters records the configuration in which this server serves.
+func (v *Voter) RecordVoters(c *quorum.Config) { v.lastVoters = FormatIDs(c.Voters().IDs()...) }
+
+// senderHistory returns what this server tells others about its history.
+func (v *Voter) senderHistory(f *Facts) proto.SenderHistory {
+	if f.Applied == 0 {
+		return proto.SenderHistory{}
+	}
+	voters := ParseIDs(v.lastVoters)
+	if voters.Len() > 0 && f.Proposed != nil { // others may have committed that configuration
+		voters = voters.Union(f.Proposed.Voters())
+	}
+	return proto.SenderHistory{
+		Exists:  true,
+		Serving: f.Serving,
+		Origin:  f.Origin,
+		Voters:  FormatIDs(voters.IDs()...),
+	}
+}
+
+// emptyState is the state of a member that started empty and has not entered an epoch yet.
+type emptyState struct {
+	heard    bool         // it has heard of a history
+	abstains bool         // it does not vote in the current election
+	wrote    bool         // in this election, a report has named it as a writer of the history
+	reports  []peerReport // one for each voter that it has heard in the current election
+}
+
+// peerReport is what a voter's last notification says about the history.
+type peerReport struct {
+	from       proto.ServerID
+	history    bool        // its candidate has a history
+	standalone bool        // no ensemble has ever had that history
+	writers    quorum.Set  // the last voters of the sender; empty if they are unknown
+	epoch      proto.Epoch // the currentEpoch of its candidate
+	zxid       proto.Zxid  // the last zxid of its candidate
+}
+
+// BeforeElection drops the peers' reports. A peer whose report let this empty member vote may have
+// failed since.
+func (v *Voter) BeforeElection() {
+	v.empty = emptyState{heard: v.empty.heard, abstains: v.empty.heard}
+}
+
+// EnterEpoch is called when the member begins to write its current epoch. That write is durable
+// before the next election begins, so the member is not empty any more.
+func (v *Voter) EnterEpoch() {
+	if v.empty.heard {
+		v.empty = emptyState{}
+	}
+}
+
+// isEmpty reports whether this server may be one that has lost its disk. A server that still has an
+// accepted epoch is not: it has never had a history, or its operator has discarded a damaged one.
+func (v *Voter) isEmpty(f *Facts) bool {
+	return f.Current == 0 && f.Applied == 0 && (f.Accepted == 0 || v.opt.EtcdFlags)
+}
+
+// keptOnlyEpochs reports whether this server has no transactions, but would win against a server
+// that has some. That happens if only the logs and snapshots were removed.
+func keptOnlyEpochs(n *proto.Notification, f *Facts) bool {
+	return f.Applied == 0 && n.Zxid > 0 && n.Zxid.Counter() > 0 && n.PeerEpoch < f.Current
+}
+
+// showsHistory reports whether the sender or its candidate has a history. ZooKeeper's servers vote
+// with the start of the first epoch although nothing has been written.
+func showsHistory(n *proto.Notification) bool {
+	return n.History.Exists || (n.Zxid > 0 && n.Zxid != proto.MakeZxid(1, 0))
+}
+
+// Limit is what an empty member has concluded from a notification.
+type Limit struct {
+	// Epoch and Zxid describe the newest history that has been reported. The member must not vote
+	// for an older one.
+	Epoch proto.Epoch
+	Zxid  proto.Zxid
+	// Abstain says that the member has voted so far, and must start a round without its vote.
+	Abstain bool
+}
+
+// BeforeCount handles a notification before the election counts it. silent reports whether the
+// heartbeats of a server have stopped. ok is false unless this is an empty member in an election.
+func (v *Voter) BeforeCount(
+	from proto.ServerID, n *proto.Notification, f *Facts, silent func(proto.ServerID) bool,
+) (limit Limit, ok bool) {
+	if f.Committed.Voters().Has(from) {
+		v.SetAbsent(from, n.Zxid == -1)
+	}
+	e := &v.empty
+	mayHaveLostHistory := e.heard || v.isEmpty(f) || keptOnlyEpochs(n, f)
+	if !f.Looking || !mayHaveLostHistory {
+		return Limit{}, false
+	}
+	e.heard = e.heard || showsHistory(n)
+	e.reports = slices.DeleteFunc(e.reports, func(r peerReport) bool {
+		// A server that has failed allows no vote any more, and cannot be elected either.
+		return r.from == from || (silent(r.from) && !r.writers.Has(v.opt.ID))
+	})
+	// A server that has a history and no candidate does not say how new that history is.
+	hides := n.History.Exists && n.Leader == proto.NoServer
+	if f.Committed.Voters().Has(from) && listsVoter(n.Config, v.opt.ID) && !hides {
+		e.reports = append(e.reports, peerReport{
+			from:       from,
+			history:    showsHistory(n),
+			standalone: n.PeerEpoch == 0 && n.Zxid > 0,
+			writers:    ParseIDs(n.History.Voters),
+			epoch:      n.PeerEpoch,
+			zxid:       n.Zxid,
+		})
+	}
+	e.wrote = e.wrote || slices.ContainsFunc(e.reports, func(r peerReport) bool {
+		return r.writers.Has(v.opt.ID) && !r.isPairWith(f.Committed)
+	})
+	limit.Epoch, limit.Zxid = e.newest()
+	if e.heard && !e.abstains && !v.mayVoteEmpty(f.Committed) {
+		e.abstains = true
+		limit.Abstain = true
+	}
+	return limit, true
+}
+
+// AfterCount is called when the election has counted a notification. It returns true if the member
+// has abstained so far, and must start a round with its vote.
+func (v *Voter) AfterCount(f *Facts) bool {
+	if !v.empty.abstains || !f.Looking || !v.mayVoteEmpty(f.Committed) {
+		return false
+	}
+	v.empty.abstains = false
+	return true
+}
+
+// newest returns the newest history in the reports.
+func (e *emptyState) newest() (epoch proto.Epoch, zxid proto.Zxid) {
+	for _, r := range e.reports {
+		order := cmp.Or(cmp.Compare(r.epoch, epoch), cmp.Compare(r.zxid, zxid))
+		if r.history && order > 0 {
+			epoch, zxid = r.epoch, r.zxid
+		}
+	}
+	return epoch, zxid
+}
+
+// listsVoter reports whether the configuration of a notification has a voter. A server whose
+// configuration lacks it takes part in another election. ZooKeeper 3.4 sends no configuration.
+func listsVoter(config string, id proto.ServerID) bool {
+	c, err := quorum.ParseConfig(config)
+	return config == "" || (err == nil && c.Voters().Has(id))
+}
+
+// mayVoteEmpty reports whether an empty member may vote although it has heard of a history.
+func (v *Voter) mayVoteEmpty(committed *quorum.Config) bool {
+	var history, standalone, writersKnown, majority bool
+	for _, r := range v.empty.reports {
+		if r.writers.Has(v.opt.ID) {
+			return r.isPairWith(committed)
+		}
+		history = history || r.history
+		standalone = standalone || r.standalone
+		writersKnown = writersKnown || r.writers.Len() > 0
+		majority = majority || v.empty.majorityReports(r.writers)
+	}
+	switch {
+	case majority || v.opt.EtcdFlags:
+		return majority
+	case standalone && !writersKnown:
+		return true
+	}
+	return history && len(v.empty.reports) == committed.Voters().Len()-1
+}
+
+// isPairWith reports whether the sender and one other server are the only voters, now and before.
+func (r *peerReport) isPairWith(committed *quorum.Config) bool {
+	return r.writers.Len() == 2 && r.writers.Equal(committed.Voters())
+}
+
+// majorityReports reports whether most of the writers name exactly these writers.
+func (e *emptyState) majorityReports(writers quorum.Set) bool {
+	n := 0
+	for _, r := range e.reports {
+		if writers.Has(r.from) && r.writers.Equal(writers) {
+			n++
+		}
+	}
+	return 2*n > writers.Len()
+}

@@ -1,0 +1,168 @@
+package eligibility
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"zebu/election"
+	"zebu/proto"
+	"zebu/quorum"
+)
+
+// A recovery or an import begins a new history, whose first zxid is its origin; see
+// [znode.Tree.Origin]. The origin is part of the replicated state, so every later leader knows it.
+// A server is foreign if its data has another origin. It takes no part in the ensemble until it has
+// been emptied: its votes and its configuration are ignored, and it gets neither an epoch nor data.
+// So it is not overwritten either.
+//
+// Servers that do not report an origin are foreign if their history ends before the origin.
+
+// foreignTimeout is how long a foreign server is remembered after its last message. It is longer
+// than the time between two notifications.
+const foreignTimeout = 2 * election.DefaultMaxNotification
+
+// foreignAnswerInterval is the least time between two answers to a foreign server.
+const foreignAnswerInterval proto.Millis = 1000
+
+// maxForeign limits the memory that unknown servers can make this server use.
+const maxForeign = 256
+
+// ErrOtherOrigin is the reason to close the link of a foreign learner.
+var ErrOtherOrigin = errors.New("it has data of another history: it can join once it is emptied")
+
+// foreignServers is what a member knows about foreign servers.
+type foreignServers struct {
+	byID     map[proto.ServerID]foreignServer
+	list     string           // their ids, in the format of [FormatIDs]
+	toAnswer []proto.ServerID // for the next call of Describe
+}
+
+type foreignServer struct{ heardAt, nextAnswerAt proto.Millis }
+
+func (o *foreignServers) has(id proto.ServerID) bool {
+	_, ok := o.byID[id]
+	return ok
+}
+
+// add records a message from a foreign server, and answers it unless that was done a moment ago.
+func (o *foreignServers) add(id proto.ServerID, now proto.Millis) {
+	s, known := o.byID[id]
+	if !known && len(o.byID) == maxForeign {
+		return
+	}
+	s.heardAt = now
+	if now >= s.nextAnswerAt {
+		s.nextAnswerAt = now + foreignAnswerInterval
+		o.toAnswer = append(o.toAnswer, id)
+	}
+	o.byID[id] = s
+	o.updateList()
+}
+
+func (o *foreignServers) remove(id proto.ServerID) {
+	delete(o.byID, id)
+	o.updateList()
+}
+
+func (o *foreignServers) updateList() { o.list = FormatIDs(slices.Sorted(maps.Keys(o.byID))...) }
+
+// IsForeign reports whether a server is known to have data of another history.
+func (v *Voter) IsForeign(id proto.ServerID) bool { return v.foreign.has(id) }
+
+// Tick forgets the foreign servers that have sent nothing for long.
+func (v *Voter) Tick(now proto.Millis) {
+	for id, s := range v.foreign.byID {
+		if now >= s.heardAt+foreignTimeout {
+			v.foreign.remove(id)
+		}
+	}
+}
+
+// NoticeSuperseded returns true if a notification is the first to show that this server's ensemble
+// has been replaced. Without this check, the old members could elect a second leader.
+func (v *Voter) NoticeSuperseded(from proto.ServerID, n *proto.Notification, f *Facts) bool {
+	if v.Superseded() || !f.Looking || !n.History.Serving {
+		return false
+	}
+	used := f.Accepted > 0 || f.Applied > 0
+	if used && f.Accepted < n.History.Origin.Epoch() {
+		v.supersededBy = &from
+	}
+	return v.Superseded()
+}
+
+// AdmitVote reports whether a notification may take part in this server's elections.
+func (v *Voter) AdmitVote(from proto.ServerID, n *proto.Notification, f *Facts) bool {
+	otherOrigin := n.History.Exists && f.Applied > 0 && n.History.Origin != f.Origin
+	oldCandidate := n.Zxid > 0 && n.Zxid < f.Origin
+	if v.foreign.has(from) || otherOrigin || (oldCandidate && n.Leader == from) {
+		v.foreign.add(from, f.Now)
+		return false
+	}
+	return !oldCandidate && !v.Superseded()
+}
+
+// AdmitPacket returns false if a packet shows that a learner is foreign. The accepted epoch shows
+// that before the learner gets a new one, with which it would seem to be up to date.
+func (v *Voter) AdmitPacket(
+	from proto.ServerID, p *proto.QuorumPacket, origin proto.Zxid, now proto.Millis,
+) bool {
+	isForeign := false
+	switch p.Type {
+	case proto.PacketFollowerInfo, proto.PacketObserverInfo:
+		isForeign = p.Zxid > 0 && p.Zxid.Epoch() < origin.Epoch()
+	case proto.PacketAckEpoch:
+		isForeign = p.Zxid > 0 && p.Zxid < origin
+	}
+	if isForeign {
+		v.foreign.add(from, now)
+	}
+	return !isForeign
+}
+
+// Describe adds this server's history to its notifications. Foreign servers get only that.
+func (v *Voter) Describe(messages []election.Message, f *Facts) []election.Message {
+	for _, id := range v.foreign.toAnswer {
+		messages = append(messages, election.Message{To: id})
+	}
+	v.foreign.toAnswer = nil
+	isNotification := func(m election.Message) bool { return m.Heartbeat == nil }
+	if !slices.ContainsFunc(messages, isNotification) {
+		return messages
+	}
+	history := v.senderHistory(f)
+	// The configuration of an emptied server may be that of another history. None must adopt it.
+	hidesVersion := f.Applied == 0 && v.NeedsState()
+	for i := range messages {
+		message := &messages[i]
+		if message.Heartbeat != nil {
+			continue
+		}
+		if v.foreign.has(message.To) || message.Notification.Version == 0 {
+			message.Notification = withoutVote(f.Committed)
+		}
+		message.Notification.History = history
+		message.Notification.Heartbeats = v.opt.Heartbeats
+		if hidesVersion {
+			message.Notification.Config = withoutVersion(*f.Committed)
+		}
+	}
+	return messages
+}
+
+// withoutVote returns a notification that no server counts, and whose configuration none adopts.
+func withoutVote(committed *quorum.Config) proto.Notification {
+	return proto.Notification{
+		State:   proto.Observing,
+		Leader:  proto.NoServer,
+		Zxid:    -1,
+		Version: proto.NotificationVersion,
+		Config:  withoutVersion(*committed),
+	}
+}
+
+func withoutVersion(c quorum.Config) string {
+	c.Version = 0
+	return c.String()
+}

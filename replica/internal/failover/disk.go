@@ -1,0 +1,138 @@
+package failover
+
+import (
+	"zebu/proto"
+	"zebu/replica/internal/phase"
+)
+
+// A member concludes that its disk hangs only by comparison with the others. A transaction that is
+// committed but not in this member's log has been logged by a quorum of other servers. If the log
+// then completes no write for some time, the fault is here. A pause that all disks share commits
+// nothing, so it counts only for a member that was behind when it began. A slow disk still
+// completes writes.
+//
+// A quorum does not need this disk, so there is no hurry, and a short pause of the disk should not
+// disconnect clients. The member acts after diskLimit. It acts after diskPatience if its clients
+// wait, because too much is queued for the log. It then gives its caller leaveDelay to answer the
+// clients and send them away. After that a leader hands over, and a learner leaves its leader. The
+// member takes part in no election before the writes of that role are complete.
+//
+// An idle member cannot know that its disk hangs, and may be elected. It resigns if it cannot write
+// its epoch while a quorum waits for that. There is no comparison in this case, so it waits twice
+// as long each time, and an ensemble of slow disks still gets a leader.
+
+// Times for a disk that completes no write, in milliseconds.
+const (
+	diskPatience  proto.Millis = 600
+	diskLimit     proto.Millis = 2000
+	leaveDelay    proto.Millis = 200
+	epochPatience proto.Millis = 1000
+	// diskCheck is the interval between two checks. At most twice as much counts for one of them,
+	// because a process that was suspended has not seen its disk complete writes.
+	diskCheck proto.Millis = 100
+)
+
+// DiskFacts describe a member's disk at one moment.
+type DiskFacts struct {
+	Now     proto.Millis
+	Phase   phase.Phase
+	Leads   bool
+	Durable proto.Zxid // the end of the log on disk
+	Behind  bool       // a quorum of other servers is ahead of this member's disk
+	// ElectionIsCheap says that the role can end without harm to the clients of other servers.
+	// ZooKeeper and older releases close all connections in an election.
+	ElectionIsCheap bool
+}
+
+// DiskAction is what a member must do about its disk.
+type DiskAction uint8
+
+// The actions.
+const (
+	Stay     DiskAction = iota
+	HandOver            // a leader that serves avoids leading
+	Leave               // a learner ends its role
+	Resign              // a leader that cannot write its epoch ends its role
+)
+
+// DiskWatch measures how long the disk has kept a member behind the others.
+type DiskWatch struct {
+	// SyncTimeout is the time after which a leader drops a follower that acknowledges nothing.
+	SyncTimeout proto.Millis
+	// LogFull says that requests must wait, because too much is queued for the log.
+	LogFull bool
+
+	durable   proto.Zxid   // the end of the log at the last check
+	checkedAt proto.Millis // the time of the last check; 0 if the member was not behind
+	stalled   proto.Millis
+	leaveAt   proto.Millis // 0 unless the disk hangs
+	resigned  int          // how often in a row this member could not write its epoch in time
+}
+
+// Hangs reports whether the member gives up its role, or has done so, because its disk hangs.
+func (w *DiskWatch) Hangs() bool { return w.leaveAt != 0 }
+
+// Stalls reports whether the disk has been behind for so long that the member should not lead.
+func (w *DiskWatch) Stalls() bool { return w.stalled >= diskPatience }
+
+// Check measures the delay of the disk.
+func (w *DiskWatch) Check(f DiskFacts) DiskAction {
+	if !f.Behind || w.durable != f.Durable {
+		w.durable = f.Durable
+		w.checkedAt = 0
+		w.stalled = 0
+		w.leaveAt = 0
+	}
+	if f.Phase == phase.Serving {
+		w.resigned = 0
+	}
+	if !f.Behind {
+		return Stay
+	}
+	if w.checkedAt != 0 {
+		w.stalled += min(f.Now-w.checkedAt, 2*diskCheck)
+	}
+	w.checkedAt = f.Now
+	switch {
+	case f.Phase == phase.Serving:
+		return w.checkServing(f)
+	case f.Phase == phase.Syncing && w.stalled >= epochPatience<<w.resigned:
+		w.resigned++
+		return Resign
+	}
+	return Stay
+}
+
+func (w *DiskWatch) checkServing(f DiskFacts) DiskAction {
+	switch {
+	case w.LogFull && w.Stalls():
+		w.leaveAt = f.Now // requests in flight cannot be answered anyway
+	case w.leaveAt == 0 && w.stalled >= w.limit(f.Leads) && f.ElectionIsCheap:
+		w.leaveAt = f.Now + leaveDelay
+	}
+	switch {
+	case w.leaveAt == 0 || f.Now < w.leaveAt:
+		return Stay
+	case f.Leads:
+		return HandOver
+	}
+	return Leave
+}
+
+// limit returns how long the log may complete no write. A follower must leave before its leader
+// drops it, or its clients' requests in flight would get no answer.
+func (w *DiskWatch) limit(leads bool) proto.Millis {
+	if leads {
+		return diskLimit
+	}
+	return min(diskLimit, max(diskPatience, w.SyncTimeout-3*leaveDelay))
+}
+
+// Wake returns the time of the next check, or 0. It is a multiple of diskCheck, so that a busy
+// member does not move its timer all the time.
+func (w *DiskWatch) Wake(now proto.Millis, p phase.Phase) proto.Millis {
+	if w.checkedAt == 0 || !p.InRole() {
+		return 0
+	}
+	return (now/diskCheck + 1) * diskCheck
+}

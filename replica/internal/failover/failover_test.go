@@ -1,0 +1,79 @@
+package failover
+
+import (
+	"testing"
+
+	"zebu/election"
+	"zebu/proto"
+	"zebu/replica/internal/parttest"
+	"zebu/replica/internal/phase"
+)
+
+// checkUntil checks the disk every 100 ms, and returns the first action and its time.
+func checkUntil(w *DiskWatch, f DiskFacts, end proto.Millis) (DiskAction, proto.Millis) {
+	for ; f.Now <= end; f.Now += diskCheck {
+		if action := w.Check(f); action != Stay {
+			return action, f.Now
+		}
+	}
+	return Stay, 0
+}
+
+func TestActionsForADiskThatHangs(t *testing.T) {
+	for name, tt := range map[string]struct {
+		facts   DiskFacts
+		logFull bool
+		want    DiskAction
+		at      proto.Millis
+	}{
+		"follower":        {facts: DiskFacts{Phase: phase.Serving, ElectionIsCheap: true}, want: Leave, at: 1700},
+		"costly election": {facts: DiskFacts{Phase: phase.Serving, Leads: true}},
+		"clients wait":    {DiskFacts{Phase: phase.Serving, Leads: true}, true, HandOver, 700},
+		"new leader":      {facts: DiskFacts{Phase: phase.Syncing, Leads: true}, want: Resign, at: 1100},
+	} {
+		w := DiskWatch{SyncTimeout: 2000, LogFull: tt.logFull}
+		tt.facts.Now, tt.facts.Behind = 100, true
+		action, at := checkUntil(&w, tt.facts, 9000)
+		parttest.Equal(t, name, []any{action, at}, []any{tt.want, tt.at})
+		tt.facts.Durable++
+		parttest.Equal(t, name+", after a write", []any{w.Check(tt.facts), w.Hangs()}, []any{Stay, false})
+	}
+}
+
+func TestLeaderWaitsLongerAfterEachResignation(t *testing.T) {
+	var w DiskWatch
+	resignsAt := func() proto.Millis {
+		w.Check(DiskFacts{})
+		_, at := checkUntil(&w, DiskFacts{Now: 100, Phase: phase.Syncing, Behind: true}, 9000)
+		return at
+	}
+	parttest.Equal(t, "times", []proto.Millis{resignsAt(), resignsAt()}, []proto.Millis{1100, 2100})
+	w.Check(DiskFacts{Phase: phase.Serving})
+	parttest.Equal(t, "time after it has served", resignsAt(), 1100)
+}
+
+func TestOnlyANewReasonEndsThePause(t *testing.T) {
+	var a Avoidance
+	a.Set(DiskFull, true)
+	a.Attempted(10, true)
+	a.Set(DiskFull, true)
+	parttest.Equal(t, "same reason", a.NextAttempt(), 10+abortPause)
+	a.Set(Stopping, true)
+	parttest.Equal(t, "new reason", a.NextAttempt(), 0)
+}
+
+func TestFollowerLeavesALeadershipThatAVoterHasEnded(t *testing.T) {
+	el := election.New(election.Options{ID: 1, Committed: parttest.Config(t, 1, 1, 2, 3), Heartbeats: true})
+	m := NewMonitor(1, el)
+	s := &Status{Phase: phase.Serving, Leader: 3, Epoch: 5}
+	m.NotePhase(s.Phase, s.Leader, s.Epoch)
+	hear := func(from proto.ServerID, epoch proto.Epoch) error {
+		var h proto.Heartbeat
+		h.Ended = proto.Leadership{Leader: 3, Epoch: epoch}
+		m.HandleHeartbeat(from, &h, s)
+		return m.CheckLeader(s)
+	}
+	parttest.Equal(t, "an earlier leadership", hear(2, 4), nil)
+	parttest.Equal(t, "from a server that is no voter", hear(9, 5), nil)
+	parttest.Equal(t, "from a voter", hear(2, 5), errLeaderGone)
+}

@@ -1,0 +1,278 @@
+// Package failover decides when a member gives up its role before ZAB's timeouts would end it:
+// because heartbeats show that it is useless, because its disk hangs, or because it has another
+// reason not to lead. A role may end at any moment without harm to ZAB's guarantees, as it does
+// when a link breaks. So nothing here depends on clocks or on the truth of a heartbeat for safety.
+package failover
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"zebu/election"
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica/internal/learners"
+	"zebu/replica/internal/phase"
+	"zebu/zab"
+)
+
+// With heartbeats, a role ends as soon as it is known to be useless, and not only after syncLimit
+// (docs/protocol/election.md#heartbeats):
+//
+//   - A leader ends its role when it has no quorum of followers that it hears.
+//   - A learner leaves when a quorum cannot reach its leader, or the leader says that it leads no
+//     more. What one follower alone finds is not enough, because the fault may be its own.
+//   - A voter that knows that a leadership is over says so, and all others then leave it too.
+
+// Reasons why heartbeats end a role.
+var (
+	errLeaderSilent = fmt.Errorf("%w: a quorum does not reach the leader", zab.ErrSilence)
+	errLeaderGone   = errors.New("the leader has given up, or the others have left it")
+)
+
+// slowEnd is how long the last writes of a role may take before the member tells the others not to
+// wait for its vote.
+const slowEnd proto.Millis = 100
+
+// aloneInterval lets the only member of an ensemble sleep. A heartbeat from another wakes it.
+const aloneInterval proto.Millis = 60_000
+
+// Status describes the member at one moment.
+type Status struct {
+	Now     proto.Millis
+	Phase   phase.Phase
+	Leader  proto.ServerID // [proto.NoServer] during elections
+	Epoch   proto.Epoch    // the current one
+	Applied proto.Zxid
+	// Abstains says that the member will not vote in the current election.
+	Abstains bool
+	// Discovering says that a learner has not agreed on an epoch with its leader yet.
+	Discovering bool
+	// GetsPings says that this is a follower that serves, and whose leader pings it with heartbeats.
+	GetsPings bool
+}
+
+// Monitor applies the rules for heartbeats. It shares what is known about the peers with the
+// election.
+type Monitor struct {
+	self proto.ServerID
+	el   *election.Election
+
+	sent        proto.Report     // was in the last heartbeat
+	unreachable []proto.ServerID // was in the last heartbeat
+	nextAt      proto.Millis     // when the next one is due
+	checkAt     proto.Millis     // when the rules must be applied again
+	pingsNext   bool             // a leader pings its followers with every second heartbeat
+
+	phase  phase.Phase // the fields below hold for this phase and leader
+	leader proto.ServerID
+	served proto.Leadership // the last one under which this server has served
+	// since is when the phase began. confirmedAt is when a leader last had a quorum, or a learner
+	// last got something from its leader. Both are times of [election.Peers.Clock].
+	since, confirmedAt proto.Millis
+}
+
+// NewMonitor returns the monitor of a server that starts.
+func NewMonitor(self proto.ServerID, el *election.Election) *Monitor {
+	return &Monitor{self: self, el: el}
+}
+
+// Wake returns when the rules must be applied again. 0 means at the next opportunity.
+func (m *Monitor) Wake() proto.Millis { return m.checkAt }
+
+// CheckSoon reports news about a peer.
+func (m *Monitor) CheckSoon() { m.checkAt = 0 }
+
+// HeardLeader reports a sign of life of the leader.
+func (m *Monitor) HeardLeader() { m.confirmedAt = m.el.Peers().Clock() }
+
+// HandleHeartbeat handles a heartbeat.
+func (m *Monitor) HandleHeartbeat(from proto.ServerID, h *proto.Heartbeat, s *Status) {
+	busy := m.el.Peers().Recv(from, h)
+	if busy && from == s.Leader {
+		m.HeardLeader() // it cannot ping either
+	}
+	isNews := h.Ended.Epoch > m.el.Ended().Epoch
+	if s.Phase == phase.Serving {
+		isNews = h.Ended == m.served
+	}
+	if isNews && m.el.Voters().Has(from) {
+		m.el.SetEnded(h.Ended)
+	}
+	m.CheckSoon()
+}
+
+// NotePhase records the end of a phase, and the beginning of the next. epoch is the current one.
+func (m *Monitor) NotePhase(p phase.Phase, leader proto.ServerID, epoch proto.Epoch) {
+	if p == phase.ReadOnly {
+		p = phase.Looking // the others see no difference
+	}
+	if p == m.phase && leader == m.leader {
+		return
+	}
+	peers := m.el.Peers()
+	wasJoining := m.phase == phase.Dialing || m.phase == phase.Syncing
+	switch {
+	case p == phase.Serving:
+		m.served = proto.Leadership{Leader: leader, Epoch: epoch}
+		peers.Served(leader)
+	case m.phase == phase.Serving && m.leader == m.self:
+		m.el.SetEnded(m.served)
+	case wasJoining && p != phase.Syncing:
+		peers.Failed(m.leader)
+	}
+	m.phase, m.leader = p, leader
+	m.since = peers.Clock()
+	m.confirmedAt = peers.Clock()
+	m.CheckSoon()
+}
+
+// isOver reports whether a voter has said that the leadership under which this server serves is
+// over.
+func (m *Monitor) isOver(s *Status) bool {
+	return s.Phase == phase.Serving && m.el.Ended() == m.served
+}
+
+// CheckFollowers returns an error if a leader must end its role for lack of a quorum. Voters
+// without heartbeats always count here, because syncLimit applies to them. mayBeAlone says that the
+// leader needs no followers now.
+func (m *Monitor) CheckFollowers(s *Status, links *learners.Links, mayBeAlone bool) error {
+	if m.isOver(s) {
+		return fmt.Errorf("%w: a quorum does not reach this server", zab.ErrNoQuorum)
+	}
+	if mayBeAlone {
+		return nil
+	}
+	peers := m.el.Peers()
+	var heard, following []proto.ServerID
+	var patience proto.Millis
+	for _, id := range m.el.Voters().IDs() {
+		if id != m.self && peers.Silent(id) {
+			continue
+		}
+		heard = append(heard, id)
+		patience = max(patience, peers.Limit(id))
+		if m.follows(id, links.Has(id)) {
+			following = append(following, id)
+		}
+	}
+	switch {
+	case m.el.IsQuorum(following):
+		m.confirmedAt = peers.Clock()
+	case !m.el.IsQuorum(heard):
+		return fmt.Errorf("%w: it hears only from %s", zab.ErrNoQuorum, nameServers(heard))
+	case peers.Clock()-m.confirmedAt >= patience:
+		return fmt.Errorf("%w: it leads only %s", zab.ErrNoQuorum, nameServers(following))
+	}
+	return nil
+}
+
+// nameServers returns a text such as "server 2" or "the servers 1,2".
+func nameServers(ids []proto.ServerID) string {
+	if len(ids) == 1 {
+		return fmt.Sprintf("server %d", ids[0])
+	}
+	return "the servers " + quorum.NewSet(ids...).String()
+}
+
+// follows reports whether a server follows this leader, or may do so for all that is known.
+func (m *Monitor) follows(id proto.ServerID, linked bool) bool {
+	h := m.el.Peers().Last(id)
+	if h != nil && h.Serving && slices.Contains(h.Unreachable, m.self) {
+		return false // its link is dead, and it does not leave on its own finding
+	}
+	return id == m.self || linked || m.el.Peers().Plain(id) || (h != nil && h.Leader == m.self)
+}
+
+// CheckLeader returns an error if a learner must leave its leader, because it is of no more use.
+func (m *Monitor) CheckLeader(s *Status) error {
+	reason := m.reasonToLeave(s)
+	if reason != nil && m.isLinkSilent(s) && !m.el.Peers().Silent(s.Leader) {
+		m.el.Unreachable(s.Now, s.Leader) // its votes still arrive
+	}
+	return reason
+}
+
+func (m *Monitor) reasonToLeave(s *Status) error {
+	peers, leader := m.el.Peers(), s.Leader
+	h := peers.Last(leader)
+	// A server that has just been elected may not know it yet.
+	denies := h != nil && h.State != proto.Leading && m.LinkIdleFor() >= peers.Limit(leader)
+	switch {
+	case denies, m.isOver(s):
+		return errLeaderGone
+	case m.el.QuorumCannotReach(leader, peers.Silent(leader) || m.isLinkSilent(s)):
+		if s.Phase == phase.Serving && m.el.Voters().Has(m.self) { // the leader listens only to voters
+			m.el.SetEnded(m.served)
+		}
+		return errLeaderSilent
+	case s.Discovering && peers.Silent(leader):
+		return fmt.Errorf("%w: the elected server is silent", zab.ErrSilence)
+	}
+	return nil
+}
+
+// LinkIdleFor returns for how long a learner has got nothing from its leader.
+func (m *Monitor) LinkIdleFor() proto.Millis { return m.el.Peers().Clock() - m.confirmedAt }
+
+// isLinkSilent reports whether this follower's link should have carried pings, and has not.
+func (m *Monitor) isLinkSilent(s *Status) bool {
+	return s.GetsPings && m.LinkIdleFor() >= m.el.Peers().LinkLimit(s.Leader)
+}
+
+// Beat makes the election send a heartbeat if one is due, or if it differs from the last one. It
+// returns true if a leader must ping its followers too.
+func (m *Monitor) Beat(s *Status) (ping bool) {
+	report, unreachable := m.report(s), m.unreachableVoters(s)
+	due := s.Now >= m.nextAt
+	if due || report != m.sent || !slices.Equal(unreachable, m.unreachable) {
+		m.sent, m.unreachable = report, unreachable
+		m.el.SendHeartbeats(report, unreachable)
+	}
+	if due {
+		m.nextAt = s.Now + election.HeartbeatInterval
+		m.pingsNext = !m.pingsNext
+	}
+	m.checkAt = m.nextAt
+	if silence := m.el.Peers().NextSilence(); silence != 0 {
+		m.checkAt = min(m.checkAt, silence)
+	}
+	if m.el.Peers().Len() == 0 {
+		m.checkAt = s.Now + aloneInterval
+	}
+	return due && m.pingsNext
+}
+
+// report returns what this server says about itself.
+func (m *Monitor) report(s *Status) proto.Report {
+	r := proto.Report{
+		State:  proto.Looking,
+		Leader: proto.NoServer,
+		Epoch:  s.Epoch,
+		Ended:  m.el.Ended(),
+	}
+	switch {
+	case s.Phase.InElection():
+		r.Zxid = s.Applied
+		r.Abstains = s.Abstains
+		r.StandsBack = m.el.Obstacle().Exists()
+	case s.Phase == phase.Ending:
+		r.Abstains = m.el.Peers().Clock()-m.since >= slowEnd
+	default:
+		r.State = m.el.State()
+		r.Leader = s.Leader
+		r.Serving = s.Phase == phase.Serving
+	}
+	return r
+}
+
+// unreachableVoters returns the voters that this server cannot reach.
+func (m *Monitor) unreachableVoters(s *Status) (ids []proto.ServerID) {
+	for _, id := range m.el.Voters().IDs() {
+		if m.el.Peers().Unreachable(id) || (id == s.Leader && m.isLinkSilent(s)) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}

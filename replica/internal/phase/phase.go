@@ -1,0 +1,26 @@
+// Package phase has the state of service of a member.
+package phase
+
+// Phase is where a member is between two elections. It passes through them in this order, and may
+// leave out any but Looking.
+type Phase uint8
+
+// The phases.
+const (
+	Looking  Phase = iota // takes part in an election, or waits to begin one
+	ReadOnly              // the same, and serves reads meanwhile
+	Dialing               // has elected another server, and has no link to it yet
+	Syncing               // has a role whose epoch is not established on this server yet
+	Serving               // has a role, and serves clients
+	Ending                // the role has ended, but its writes are not complete
+)
+
+// InElection reports whether the member has no leader.
+func (p Phase) InElection() bool { return p == Looking || p == ReadOnly }
+
+// InRole reports whether the member has a role that has not ended.
+func (p Phase) InRole() bool { return p == Syncing || p == Serving }
+
+func (p Phase) String() string {
+	return [...]string{"looking", "read-only", "dialing", "syncing", "serving", "ending"}[p]
+}

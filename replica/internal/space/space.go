@@ -1,0 +1,110 @@
+// Package space decides whether an ensemble has disk space for more etcd keys.
+//
+// Every member must store what the ensemble commits. So it does not help a member with a nearly
+// full disk to refuse the writes of its own clients. Instead the leader decides for all:
+//
+//   - A follower tells the leader when it is low on space, and when that has ended.
+//   - While the voters with enough space are a quorum, all members accept writes. The ensemble goes
+//     on even if the others stop. A leader that is low on space hands over.
+//   - Otherwise the leader tells its learners that the space is exhausted, and all members refuse
+//     requests that add etcd keys.
+//
+// This only decides which requests are proposed, so ZAB's guarantees do not depend on it. A server
+// without [proto.ExtSpace] decides alone, and counts as having enough space.
+package space
+
+import (
+	"maps"
+
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica/internal/learners"
+)
+
+// SpaceState says whether an ensemble has disk space for more etcd keys.
+type SpaceState int32
+
+// States of the disk space.
+const (
+	SpaceUnknown   SpaceState = iota // each server decides by its own disk
+	SpaceEnough                      // a quorum is not known to be low on space
+	SpaceExhausted                   // the ensemble depends on a voter that is low on space
+)
+
+// Times for the leader's decisions about space, in milliseconds.
+const (
+	// spaceInterval is the time between two decisions while a member is low on space.
+	spaceInterval proto.Millis = 200
+	// spaceJoinTime is how long after an election voters may take to join and report.
+	spaceJoinTime proto.Millis = 1000
+)
+
+// Report returns the ASK of the given kind that says whether the space is exhausted.
+func Report(kind int32, exhausted bool) proto.Ask {
+	if exhausted {
+		return proto.Ask{Kind: kind, Value: int64(SpaceExhausted)}
+	}
+	return proto.Ask{Kind: kind, Value: int64(SpaceEnough)}
+}
+
+// SaysExhausted is the opposite of [Report].
+func SaysExhausted(a proto.Ask) bool { return a.Value == int64(SpaceExhausted) }
+
+// Decider makes the decisions of one leader.
+type Decider struct {
+	self         proto.ServerID
+	exhausted    bool // the last decision
+	lowFollowers map[proto.ServerID]*learners.Link
+	joinedAt     proto.Millis // from when absent voters count as absent
+	nextDecision proto.Millis
+}
+
+// NewDecider returns the decider of a leader that begins to serve.
+func NewDecider(self proto.ServerID, now proto.Millis) Decider {
+	return Decider{
+		self:         self,
+		lowFollowers: map[proto.ServerID]*learners.Link{},
+		joinedAt:     now + spaceJoinTime,
+	}
+}
+
+// Exhausted returns the last decision.
+func (d *Decider) Exhausted() bool { return d.exhausted }
+
+// HandleReport handles a follower's report.
+func (d *Decider) HandleReport(from *learners.Link, a proto.Ask) {
+	d.nextDecision = 0
+	if SaysExhausted(a) {
+		d.lowFollowers[from.ID] = from
+	} else {
+		delete(d.lowFollowers, from.ID)
+	}
+}
+
+// Due reports whether Decide must be called. low says that the leader's disk is nearly full.
+func (d *Decider) Due(now proto.Millis, low bool) bool {
+	concerned := low || d.exhausted || len(d.lowFollowers) > 0
+	return concerned && now >= d.nextDecision
+}
+
+// Decide decides whether the ensemble can go on, and reports whether the learners must be told.
+// While it cannot, they are told each time, because some may be new.
+func (d *Decider) Decide(now proto.Millis, low bool, c *quorum.Config, inSync quorum.Set) bool {
+	d.nextDecision = now + spaceInterval
+	maps.DeleteFunc(d.lowFollowers,
+		func(_ proto.ServerID, link *learners.Link) bool { return !link.Open() })
+	withSpace := c.Voters().Clone()
+	if now >= d.joinedAt {
+		withSpace = inSync.Clone()
+	}
+	for id := range d.lowFollowers {
+		withSpace.Remove(id)
+	}
+	if low {
+		withSpace.Remove(d.self)
+	}
+	before := d.exhausted
+	anyLow := low || len(d.lowFollowers) > 0
+	d.exhausted = anyLow && !c.Verifier().HasQuorum(withSpace)
+	return d.exhausted || before
+}
