@@ -11,6 +11,7 @@ import (
 // TestOnlyMembersLearn removes the connected learner of a single voter with etcd's flags.
 func TestOnlyMembersLearn(t *testing.T) {
 	const voter, learner = "server.1=a:1:2\n", "server.2=b:1:2:observer\n"
+	const readmissionTime = 14_000
 	parse := func(text string) *quorum.Config {
 		c, err := quorum.ParseConfig(text)
 		if err != nil {
@@ -37,8 +38,8 @@ func TestOnlyMembersLearn(t *testing.T) {
 		if !joins(2, link) || joins(3, link) {
 			t.Fatalf("%v: expected that only the member joins", link)
 		}
-		m.activate(committedReconfig{config: parse(voter + "version=1"), leader: 1})
-		if _, linked := m.owners[2]; linked != readmitted ||
+		m.activate(activation{config: parse(voter + "version=1"), leader: 1})
+		if linked := m.leader.links.Has(2); linked != readmitted ||
 			joins(2, proto.PacketFollowerInfo) != readmitted {
 			t.Errorf("%v: after the removal, linked is %v", link, linked)
 		}

@@ -35,20 +35,20 @@ func TestHandshakeDependsOnRoleAndHistory(t *testing.T) {
 	f.open("idle")
 	f.want(f.sent(), "idle: close")
 	epoch := proto.MakeZxid(3, 0)
-	f.ok(f.r.startForwarding(epoch))
+	f.ok(f.r.locked().start(forwarding, epoch))
 	f.handshake("level", proto.ConnectRequest{Timeout: 4000, LastZxidSeen: epoch})
 	f.want(f.sent(), "level"+accepted)
 	f.handshake("ahead", proto.ConnectRequest{Timeout: 4000, LastZxidSeen: epoch + 1})
 	f.want(f.sent(), "ahead: close")
 	f.endRole(0)
-	f.ok(f.r.startReadOnly())
+	f.ok(f.r.locked().start(readOnly, 0))
 	f.handshake("old epoch", proto.ConnectRequest{ReadOnly: true, LastZxidSeen: epoch})
 	f.want(f.sent(), "old epoch: close")
 }
 
 func TestReadOnlyServerRefusesWhatNeedsALeader(t *testing.T) {
 	f := idleFixture(t, withUpgrades)
-	f.ok(f.r.startReadOnly())
+	f.ok(f.r.locked().start(readOnly, 0))
 	f.open("writer")
 	f.want(f.sent(), "writer: close")
 	req := proto.ConnectRequest{Timeout: 4000, ReadOnly: true, HasReadOnly: true}
@@ -65,7 +65,7 @@ func TestReadOnlyServerRefusesWhatNeedsALeader(t *testing.T) {
 	f.want(f.sent(), "global: close")
 
 	f = idleFixture(t, nil)
-	f.ok(f.r.startReadOnly())
+	f.ok(f.r.locked().start(readOnly, 0))
 	f.handshake("new", req)
 	f.want(f.sent(), "new: reply 0 NOTREADONLY 0x0", "new: close")
 	f.equal("connections", len(slices.Collect(f.r.Conns)), 0)
@@ -83,7 +83,7 @@ func TestNewSessionGetsAnUnusedID(t *testing.T) {
 		if leads {
 			f.ok(f.r.Lead())
 		} else {
-			f.ok(f.r.startForwarding(0))
+			f.ok(f.r.locked().start(forwarding, 0))
 		}
 		f.equal("session", f.open("c").Session, used[1]+1)
 	}
@@ -103,13 +103,13 @@ func TestUnknownSessionIsRefusedOnlyAfterAConfirmation(t *testing.T) {
 		f.resume("a", s)
 		f.want(f.sent())
 	}
-	waiting := f.r.newRevalidations
-	f.r.Disconnect(waiting[0].conn)
+	waiting := f.r.planning.unknownSessions
+	f.r.Disconnect(waiting[0].Conn)
 	created := proto.ForwardedRequest{Session: 9, Op: proto.OpCreateSession}
 	created.Body = proto.AppendInt32(nil, 4000)
 	f.ok(f.r.planForwarded(-1, &created, nil))
 	for i, want := range [][]string{nil, {"a" + refused, "a: close"}, {"a" + accepted}} {
-		f.want(f.sentDuring(func() { f.r.resumeOrReject(waiting[i].conn, 0) }), want...)
+		f.want(f.sentDuring(func() { f.r.locked().resumeOrRefuse(waiting[i]) }), want...)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestResumedSessionGetsItsNewTimeoutAndOwner(t *testing.T) {
 		f := standaloneFixture(t, change)
 		old := f.handshake("old", proto.ConnectRequest{Timeout: 20000})
 		f.commit()
-		f.r.moveSession(-1, proto.Touch{Session: old.Session, Timeout: 20000})
+		f.moveSession(-1, proto.Touch{Session: old.Session, Timeout: 20000})
 		f.tickUntil(1500)
 		c := f.resume("a", old.Session)
 		f.want(f.sent(), "old: close", "a"+accepted)
@@ -178,7 +178,7 @@ func TestLocalSessionEndsWithoutATransaction(t *testing.T) {
 
 func TestLocalSessionExpires(t *testing.T) {
 	f := idleFixture(t, withLocalSessions)
-	f.ok(f.r.startForwarding(0))
+	f.ok(f.r.locked().start(forwarding, 0))
 	f.r.KeepEndings(1)
 	a, gone, alive := f.open("a"), f.open("gone"), f.open("alive")
 	f.r.Disconnect(gone)
@@ -255,8 +255,9 @@ func TestLeaderKnowsItsOwnLocalSessions(t *testing.T) {
 }
 
 func TestServerWithoutSessionIDsTakesNoRole(t *testing.T) {
-	forward := func(r *Replica) error { return r.startForwarding(0) }
-	roles := []func(*Replica) error{(*Replica).Lead, forward, (*Replica).startReadOnly}
+	forward := func(r *Replica) error { return r.locked().start(forwarding, 0) }
+	serveReads := func(r *Replica) error { return r.locked().start(readOnly, 0) }
+	roles := []func(*Replica) error{(*Replica).Lead, forward, serveReads}
 	for _, start := range roles {
 		f := idleFixture(t, func(o *Options) { o.ServerID = -1 })
 		f.equal("fails", start(f.r) != nil, true)

@@ -77,3 +77,13 @@ func (m *Member) TakeViews() []Snapshot { return m.TakeSnapshots() }
 //
 // Deprecated: use [Replica.TakeEtcdWatchResponses].
 func (r *Replica) TakeEtcdDeliveries() []mvcc.WatchResponse { return r.TakeEtcdWatchResponses() }
+
+// ReadPoint is the former name of [ReadIndex].
+//
+// Deprecated: use [ReadIndex].
+const ReadPoint = ReadIndex
+
+// SnapshotSent is the former name of [Member.Sent].
+//
+// Deprecated: use [Member.Sent].
+func (m *Member) SnapshotSent(id proto.ServerID) { m.Sent(id) }

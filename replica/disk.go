@@ -13,40 +13,30 @@ type pendingWrites struct {
 	buf        []zab.Write // memory for Ready.Writes
 }
 
-// trackWrites records the writes that are returned to the caller. It adds those that save the
-// proposed configuration, in the order that proposal.go explains. stateFirst says that the state
-// must be up to date before the writes are carried out.
+func (w *pendingWrites) complete() bool { return len(w.others) == 0 && w.lastLogged == w.durable }
+
+// trackWrites returns the writes of a role together with those of the membership, and records them
+// in order to know when they are complete. stateFirst says that the state must be up to date before
+// they are carried out.
 func (m *Member) trackWrites(writes []zab.Write) (issued []zab.Write, stateFirst bool) {
-	issued = m.writes.buf[:0]
-	if m.reconfig.mustSave {
-		issued = m.saveProposal(issued)
-	}
-	for i := range writes {
-		w := writes[i]
+	p := &m.writes
+	p.buf = m.members.Order(p.buf[:0], writes, m.accepted)
+	m.shareConfigs()
+	for i := range p.buf {
+		w := &p.buf[i]
 		switch w.Kind {
 		case zab.AppendTxn:
-			m.writes.lastLogged = w.Txn.Zxid
-			if text := reconfigTxn(w.Txn.Data); text != nil {
-				m.commitPreviousProposal(w.Txn.Zxid)
-				issued = m.recordProposal(issued, m.parseProposal(text))
-			}
-			issued = append(issued, w)
-			continue
-		case zab.SaveConfig:
-			m.reconfig.fromLeader = m.parseProposal(w.Config)
-			issued = m.recordProposal(issued, m.reconfig.fromLeader)
+			p.lastLogged = w.Txn.Zxid
 			continue
 		case zab.EnterEpoch:
-			issued = m.adoptLeadersProposal(issued)
+			m.voter.EnterEpoch()
 		case zab.Truncate, zab.InstallSnapshot:
 			stateFirst = true
-			m.writes.lastLogged, m.writes.durable = w.Zxid, w.Zxid
+			p.lastLogged, p.durable = w.Zxid, w.Zxid
 		}
-		m.writes.others = append(m.writes.others, w)
-		issued = append(issued, w)
+		p.others = append(p.others, *w)
 	}
-	m.writes.buf = issued
-	return issued, stateFirst
+	return p.buf, stateFirst
 }
 
 // Synced reports that the log is durable up to z.
@@ -57,16 +47,16 @@ func (m *Member) Synced(z proto.Zxid) {
 		m.leader.Synced(z)
 	case m.learner != nil:
 		m.learner.Synced(z)
-		if m.master != nil {
-			m.master.Logged(z)
+		if master := m.master(); master != nil {
+			master.Logged(z)
 		}
 	}
 }
 
-// Wrote reports that the oldest write that is not a transaction is durable. After a Truncate, state
-// is what has been read again from the disk, otherwise nil. Truncate and InstallSnapshot change the
-// member's state, so the caller must hold the state lock exclusively.
-func (m *Member) Wrote(state *Replica) {
+// Wrote reports that the oldest write that is not a transaction is durable. After a Truncate,
+// reread is what has been read again from the disk, otherwise nil. Truncate and InstallSnapshot
+// change the member's state, so the caller must hold the state lock exclusively.
+func (m *Member) Wrote(reread *Replica) {
 	w := m.writes.others[0]
 	m.writes.others = m.writes.others[1:]
 	switch w.Kind {
@@ -74,21 +64,22 @@ func (m *Member) Wrote(state *Replica) {
 		m.accepted = w.Epoch
 	case zab.EnterEpoch:
 		m.current = w.Epoch
-		m.needsSnapshot, m.lost = false, false
+		m.needsSnapshot = false
 		// The leader's history has all committed transactions, so it must contain those in the
 		// keys. It does not if servers have lost their disks, or if the keys are foreign.
-		if !m.r.EtcdFits() {
-			m.lost = true
+		m.voter.Damaged = !m.r.EtcdFits()
+		if m.voter.Damaged {
 			m.resign()
 		}
 	case zab.Truncate:
-		m.r.replaceState(state)
-		m.r.repairConfigNode(m.lastSeen)
+		m.r.locked().replaceState(reread, reread.Applied())
+		m.members.RepairNode(&m.r.state, m.r.now.Wall)
 	case zab.InstallSnapshot:
-		m.incoming.fuzzyUntil = m.incoming.applied
-		m.r.replaceState(m.incoming)
-		m.incoming = nil
-		m.keys.state = KeysUnchecked
+		incoming := m.learner.incoming
+		m.learner.incoming = nil
+		incoming.state.FuzzyUntil = incoming.Applied()
+		m.r.locked().replaceState(incoming, 0)
+		m.keys.State = KeysUnchecked
 	}
 	switch {
 	case m.leader != nil:
@@ -105,5 +96,12 @@ func (m *Member) CannotTruncate() {
 	m.writes.lastLogged = m.writes.durable
 	if m.learner != nil {
 		m.learner.CannotTruncate()
+	}
+}
+
+// Writing reports that the disk has advanced with a snapshot or a truncation.
+func (m *Member) Writing() {
+	if m.learner != nil {
+		m.learner.Writing()
 	}
 }

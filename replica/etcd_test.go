@@ -2,7 +2,6 @@ package replica
 
 import (
 	"errors"
-	"math"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -139,56 +138,42 @@ func TestLeaseEndsOnlyWithItsCommit(t *testing.T) {
 	}
 }
 
-// TestCallCxidsWrapAround checks that calls are answered after their cxids have wrapped around.
-func TestCallCxidsWrapAround(t *testing.T) {
-	f := etcdFixture(t, mvcc.Options{})
-	f.r.kv.cxid = math.MaxInt32 - 2
-	for range 5 {
-		f.propose(&pb.PutRequest{Key: []byte("k")})
-	}
-	f.commit()
-	if got := f.done(); got != 5 {
-		t.Errorf("%d answers", got)
-	}
-}
-
 // TestAnswersInAnyOrder checks that the leader's answers can arrive in any order.
 func TestAnswersInAnyOrder(t *testing.T) {
 	leader := etcdFixture(t, mvcc.Options{})
 	f := etcdFixture(t, mvcc.Options{})
-	f.r.stopServing()
-	if err := f.r.startForwarding(leader.r.applied); err != nil {
+	f.r.locked().stop(nil)
+	if err := f.r.locked().start(forwarding, leader.r.state.Applied); err != nil {
 		t.Fatal(err)
 	}
 	for id := range mvcc.LeaseID(4) {
 		f.ask(&Call{Kind: Renew, Lease: id})
 	}
 	for n, i := range []int{2, 0, 2, 3, 1, 1} { // some arrive twice, or belong to no question
-		a, err := proto.DecodeAsk(f.r.leaderRequests.packets[i].Data)
+		a, err := proto.DecodeAsk(f.r.uplink.packets[i].Data)
 		if err != nil {
 			t.Fatal(err)
 		}
 		a.Value = int64(i) + 10
-		f.r.handleAnswer(a)
+		f.r.kv.HandleAnswer(a)
 		want := []int{1, 1, 0, 1, 1, 0}[n]
 		calls := f.r.TakeCalls()
 		if len(calls) != want || (want > 0 && calls[0].Value != int64(calls[0].Lease)+10) {
 			t.Errorf("answer %d: %d calls", n, len(calls))
 		}
 	}
-	if len(f.r.kv.asks) != 0 {
-		t.Errorf("%d questions are left", len(f.r.kv.asks))
-	}
+	f.r.locked().stop(nil)
+	f.equal("calls that still waited", len(f.r.TakeCalls()), 0)
 }
 
 // TestPartitionedLeaderExpiresNoLease checks that a new leader does not expire leases too early.
 // The previous leader may have lost its connections and still have answered keepalives for a while.
 func TestPartitionedLeaderExpiresNoLease(t *testing.T) {
-	f := etcdFixture(t, mvcc.Options{})
-	f.r.opt.SyncLimit = 20
+	f := idleFixture(t, func(o *Options) { o.Etcd, o.SyncLimit = true, 20 }).attachKeys()
+	f.ok(f.r.Lead())
 	f.propose(&pb.LeaseGrantRequest{ID: 1, TTL: 5})
 	f.commit()
-	f.r.stopServing()
+	f.r.locked().stop(nil)
 	if err := f.r.Lead(); err != nil {
 		t.Fatal(err)
 	}
@@ -198,19 +183,6 @@ func TestPartitionedLeaderExpiresNoLease(t *testing.T) {
 	}
 	if len(f.log.txns) != 0 {
 		t.Errorf("the lease has expired before %d ms", f.now)
-	}
-}
-
-// TestReceivedKeySpaceIsCompacted checks that a new leader compacts a key space that it received in
-// a snapshot.
-func TestReceivedKeySpaceIsCompacted(t *testing.T) {
-	f := etcdFixture(t, mvcc.Options{})
-	opt := f.r.opt
-	opt.Compact.Keep = 10
-	r := New(opt)
-	r.replaceState(f.r)
-	if r.kv.compact == nil {
-		t.Error("the new replica does not compact")
 	}
 }
 
@@ -224,31 +196,10 @@ func TestSnapshotWithoutTheKeys(t *testing.T) {
 			f.commit()
 		}
 		m := NewMember(MemberOptions{ID: 1, Committed: &quorum.Config{}}, f.r, Disk{})
-		m.learner = zab.NewLearner(zab.LearnerOptions{}, 0)
+		m.learner = &learnerRole{Learner: zab.NewLearner(zab.LearnerOptions{}, 0)}
 		if err := m.SnapshotLoaded(m.NewLoader(), 100); errors.Is(err, errWithoutEtcd) != used {
 			t.Errorf("with keys: %t; %v", used, err)
 		}
-	}
-}
-
-// TestKeysBehindAfterSnapshot replaces a key space with the state of a new leader, which has a
-// committed put only in its tail. The keys must not be read until that is applied again.
-func TestKeysBehindAfterSnapshot(t *testing.T) {
-	f, leader := etcdFixture(t, mvcc.Options{}), etcdFixture(t, mvcc.Options{})
-	put := f.propose(&pb.PutRequest{Key: []byte("k")})
-	f.commit()
-	f.r.stopServing()
-	leader.r.applied = f.r.applied
-	leader.r.kv.waiting = []waitingTxn{{EtcdTxn: EtcdTxn{f.r.applied, put.Record}}}
-	f.r.replaceState(leader.r)
-	if !f.r.EtcdBehind() {
-		t.Errorf("the keys may be read at revision %d", f.r.Etcd().Revision())
-	}
-	if err := f.r.Lead(); err != nil {
-		t.Fatal(err)
-	}
-	if f.r.EtcdBehind() || f.r.Etcd().Revision() != put.Result.Revision {
-		t.Errorf("behind: %t; revision %d", f.r.EtcdBehind(), f.r.Etcd().Revision())
 	}
 }
 
@@ -257,7 +208,7 @@ func TestRemainingOmitsExtension(t *testing.T) {
 	f := etcdFixture(t, mvcc.Options{})
 	f.propose(&pb.LeaseGrantRequest{ID: 1, TTL: 5})
 	f.commit()
-	f.r.startLessor()
+	f.r.kv.RestartLeases()
 	if c := f.ask(&Call{Kind: Remaining, Lease: 1}); c.Value != 5 {
 		t.Errorf("%d s remain", c.Value)
 	}

@@ -20,8 +20,8 @@ func TestAnswerIsOnlyForTheLinkThatAsked(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		log := zab.NewCommitLog(1)
 		m := NewMember(MemberOptions{ID: 1, Committed: config}, etcdFixture(t, mvcc.Options{}).r, Disk{Log: log})
-		m.r.role = leading
-		m.leader = zab.NewLeader(zab.LeaderOptions{ID: 1, Committed: config, Log: log, Timing: timing}, 1)
+		m.leader = &leaderRole{}
+		m.leader.Leader = zab.NewLeader(zab.LeaderOptions{ID: 1, Committed: config, Log: log, Timing: timing}, 1)
 		m.leader.Wrote(zab.AcceptEpoch)
 		m.leader.Wrote(zab.EnterEpoch)
 		connectObserver(m, 2)
@@ -30,7 +30,7 @@ func TestAnswerIsOnlyForTheLinkThatAsked(t *testing.T) {
 		if restart {
 			connectObserver(m, 2)
 		}
-		m.answerAsks()
+		m.sendAsLeader()
 		answered := false
 		for _, message := range m.leader.Ready().Messages {
 			answered = answered || message.Packet.Type == proto.PacketAsk

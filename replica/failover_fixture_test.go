@@ -19,9 +19,9 @@ var (
 func failoverFixture(t *testing.T, change func(*Options)) *fixture {
 	t.Helper()
 	f := idleFixture(t, change)
-	f.r.keepsClients = true
-	f.r.startLeases(true)
-	f.ok(f.r.lead(0))
+	f.r.conns.KeepClients()
+	f.r.conns.StartLeases(true)
+	f.ok(f.r.locked().start(leading, 0))
 	return f
 }
 
@@ -29,9 +29,9 @@ func failoverFixture(t *testing.T, change func(*Options)) *fixture {
 func failoverLearner(t *testing.T) (f, leader *fixture) {
 	t.Helper()
 	f = idleFixture(t, func(o *Options) { o.ServerID = 2 })
-	f.r.keepsClients = true
-	f.r.startLeases(true)
-	f.ok(f.r.startForwarding(0))
+	f.r.conns.KeepClients()
+	f.r.conns.StartLeases(true)
+	f.ok(f.r.locked().start(forwarding, 0))
 	return f, leaderFixture(t, nil)
 }
 
@@ -41,10 +41,10 @@ func (f *fixture) endRole(surviving int) []string {
 	f.t.Helper()
 	f.r.LendBuffer(nil)
 	for _, txn := range f.log.txns[:surviving] {
-		f.ok(f.r.replayAtEnd(txn))
+		f.ok(f.r.locked().apply(txn, false))
 	}
 	f.log.txns = nil
-	f.r.stopServing()
+	f.r.locked().stop(nil)
 	f.ok(f.r.checkInvariants())
 	return f.sent()
 }
@@ -53,26 +53,25 @@ func (f *fixture) endRole(surviving int) []string {
 func (f *fixture) leadAgain() []string {
 	f.t.Helper()
 	f.r.LendBuffer(nil)
-	f.r.reportPostponed()
-	f.r.startLeases(f.r.keepsClients)
-	f.ok(f.r.lead(proto.MakeZxid(f.r.Applied().Epoch()+1, 0)))
-	if f.r.suspension.active {
-		f.r.continueService()
+	f.r.conns.StartLeases(f.r.conns.KeepsClients())
+	f.ok(f.r.locked().start(leading, proto.MakeZxid(f.r.Applied().Epoch()+1, 0)))
+	if f.r.conns.Suspended() {
+		f.r.locked().endSuspension()
 	}
 	f.sendKept()
 	f.ok(f.r.checkInvariants())
 	return f.sent()
 }
 
-func (f *fixture) sendKept() { (&Member{r: f.r}).sendKept() }
+func (f *fixture) sendKept() { f.r.conns.Resend(f.r.write) }
 
 // requestLeases makes the next request for leases, which must be waiting.
 func (f *fixture) requestLeases() proto.Renewal {
 	f.t.Helper()
-	if _, ok := f.r.nextRenewal(); !ok {
+	if _, ok := f.r.conns.NextRenewal(); !ok {
 		f.t.Fatal("got no request for leases, want one")
 	}
-	return f.r.askForLeases(1)
+	return f.r.conns.RequestLeases(f.r.now.Wall)
 }
 
 // grantLeases answers a request. The sessions of the given connections are not renewed.
@@ -81,13 +80,13 @@ func (f *fixture) grantLeases(request proto.Renewal, except ...*Conn) []string {
 	for _, c := range except {
 		answer.Sessions = append(answer.Sessions, proto.Touch{Session: c.Session})
 	}
-	f.r.leases.answer = &answer
-	return f.sentDuring(f.r.takeLeases)
+	f.r.conns.SetLeaseAnswer(answer)
+	return f.sentDuring(f.r.locked().conns.TakeLeases)
 }
 
 // renewalDue returns how long the next request for leases waits, or -1 if there is none.
 func (f *fixture) renewalDue() int {
-	at, ok := f.r.nextRenewal()
+	at, ok := f.r.conns.NextRenewal()
 	if !ok {
 		return -1
 	}
@@ -97,5 +96,5 @@ func (f *fixture) renewalDue() int {
 // checkAt checks at the given time whether clients have waited too long.
 func (f *fixture) checkAt(at proto.Millis) []string {
 	f.advance(at - f.now)
-	return f.sentDuring(f.r.checkClients)
+	return f.sentDuring(f.r.locked().conns.CloseOverdue)
 }

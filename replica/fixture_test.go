@@ -40,7 +40,7 @@ func standaloneFixture(t *testing.T, change func(*Options)) *fixture {
 func leaderFixture(t *testing.T, change func(*Options)) *fixture {
 	t.Helper()
 	f := idleFixture(t, change)
-	f.ok(f.r.lead(0))
+	f.ok(f.r.locked().start(leading, 0))
 	return f
 }
 
@@ -186,4 +186,9 @@ func (f *fixture) auditOnlyXids() (xids []int32) {
 		}
 	}
 	return xids
+}
+
+// moveSession gives a session to another owner, as a learner's revalidation does.
+func (f *fixture) moveSession(owner session.Owner, t proto.Touch) bool {
+	return f.r.planning.sessions.Move(t, owner, f.now)
 }

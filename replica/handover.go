@@ -2,83 +2,26 @@ package replica
 
 import (
 	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica/internal/failover"
+	"zebu/replica/internal/phase"
 	"zebu/zab"
 )
-
-// A member avoids leading while it has a reason to. As the leader, it then hands over; see
-// [zab.Leader.TransferToAny]. As a follower, it tells its leader, which then chooses another
-// successor. So the leadership does not go back and forth if all members have a reason.
-//
-// None of this affects safety. An election may still choose such a member, because it has the
-// newest history. The member then hands over as soon as the others have that history too.
-
-// Pauses between two attempts to hand over, in milliseconds.
-const (
-	// searchPause follows an attempt that could not start.
-	searchPause proto.Millis = 100
-	// abortPause follows the start of an attempt, because that may delay writes. It also applies if
-	// this member is elected again.
-	abortPause proto.Millis = 5000
-)
-
-// Reason is a reason for a member not to lead.
-type Reason uint8
-
-// The reasons. Several can apply at the same time.
-const (
-	Stopping    Reason = 1 << iota // the server is about to stop
-	DiskFull                       // a disk has little free space
-	KeysHang                       // a write of the etcd keys does not finish
-	diskHanging                    // see [Member.DiskHangs]
-)
-
-// handOverState is what a member keeps in order to avoid leading.
-type handOverState struct {
-	reasons Reason
-	retryAt proto.Millis // a leader does not try to hand over before this time
-	told    *zab.Learner // the role whose leader knows that this member avoids leading
-}
 
 // AvoidLeading says whether a reason not to lead applies. The next [Member.Run] acts on it.
 // Without [MemberOptions].FastFailover, it has no effect.
 func (m *Member) AvoidLeading(r Reason, applies bool) {
-	h := &m.handOver
-	switch {
-	case !m.o.FastFailover:
-	case !applies:
-		h.reasons &^= r
-	case h.reasons&r == 0:
-		h.reasons, h.retryAt = h.reasons|r, 0
+	if m.o.FastFailover {
+		m.avoidance.Set(r, applies)
 	}
 }
-
-// HasSuccessor reports whether the leader, perhaps this server, has just named its successor.
-func (m *Member) HasSuccessor() bool { return m.el.HasSuccessor(m.now(), m.current) }
-
-// ChangesRole reports whether a committed configuration ends the current role.
-func (m *Member) ChangesRole() bool { return m.reconfig.nextRole != nil }
 
 // ReasonsNotToLead returns the reasons that apply now.
-func (m *Member) ReasonsNotToLead() Reason { return m.handOver.reasons }
-
-// String describes the most important of the reasons, or returns "".
-func (r Reason) String() string {
-	switch {
-	case r&Stopping != 0:
-		return "it stops"
-	case r&diskHanging != 0:
-		return "a write to its transaction log does not finish"
-	case r&KeysHang != 0:
-		return "a write of its etcd keys does not finish"
-	case r&DiskFull != 0:
-		return "its disk is almost full"
-	}
-	return ""
-}
+func (m *Member) ReasonsNotToLead() Reason { return m.avoidance.Reasons() }
 
 // HandingOver reports whether this member leads, and has begun to transfer the leadership.
 func (m *Member) HandingOver() bool {
-	return m.leader != nil && m.serving && m.leader.TransferBegun()
+	return m.leader != nil && m.Serving() && m.leader.TransferBegun()
 }
 
 // continueHandOver acts on the state of the disk and on the reasons not to lead. It must run before
@@ -88,57 +31,102 @@ func (m *Member) continueHandOver() {
 		return
 	}
 	m.checkDisk()
-	m.tryHandOver()
-	m.tellLeader()
+	switch {
+	case m.wantsHandOver() && m.now() >= m.avoidance.NextAttempt():
+		m.avoidance.Attempted(m.now(), m.leader.TransferToAny() == nil)
+	case m.learner != nil && m.Serving():
+		m.avoidance.EndPause()
+		m.tellLeader()
+	}
 }
 
 func (m *Member) wantsHandOver() bool {
-	return m.handOver.reasons != 0 && m.leader != nil && m.serving && !m.leader.TransferBegun()
+	return m.avoidance.Reasons() != 0 && m.leader != nil && m.Serving() && !m.leader.TransferBegun()
 }
 
-func (m *Member) tryHandOver() {
-	if !m.wantsHandOver() || m.now() < m.handOver.retryAt {
-		return
-	}
-	m.handOver.retryAt = m.now() + abortPause
-	if err := m.leader.TransferToAny(); err != nil {
-		m.handOver.retryAt = m.now() + searchPause
-	}
-}
-
-// tellLeader tells the leader when this follower begins or ends to avoid leading.
+// tellLeader tells the leader when this follower begins or ends to avoid leading. An observer may
+// be connected to a follower, and is no candidate anyway.
 func (m *Member) tellLeader() {
-	h := &m.handOver
-	if m.learner == nil || !m.serving {
-		h.told = nil
+	l := m.learner
+	avoids := m.avoidance.Reasons() != 0 || m.disk.Stalls() || m.keys.State.Differs()
+	if avoids == l.avoids || l.Observer() || !m.peers.Has(m.leaderID, proto.ExtAvoidLeading) {
 		return
 	}
-	h.retryAt = 0
-	avoids := h.reasons != 0 || m.disk.stalled >= diskPatience || m.keys.state.Differs()
-	if avoids == (h.told == m.learner) || !m.peers.canAvoidLeading(m.leaderID) {
-		return
-	}
+	l.avoids = avoids
 	p := proto.QuorumPacket{Type: proto.PacketAvoidLeading}
-	h.told = nil
 	if avoids {
-		p.Zxid, h.told = 1, m.learner
+		p.Zxid = 1
 	}
-	// An observer may be connected to a follower, and is no candidate anyway.
-	if !m.learner.Observer() {
-		m.learner.Send(p)
-	}
-}
-
-// canAvoidLeading reports whether a server supports [proto.PacketAvoidLeading].
-func (i *peerInfo) canAvoidLeading(id proto.ServerID) bool {
-	return i.extensions[id]&proto.ExtAvoidLeading != 0
+	l.Send(p)
 }
 
 // handOverWake returns when [Member.continueHandOver] must run next, or 0.
 func (m *Member) handOverWake() proto.Millis {
-	at := m.diskWake()
+	at := m.disk.Wake(m.now(), m.phase)
 	if m.wantsHandOver() {
-		at = minDeadline(at, max(m.handOver.retryAt, m.now()+1))
+		at = earliest(at, max(m.avoidance.NextAttempt(), m.now()+1))
 	}
 	return at
+}
+
+// SetLogFull says whether requests must wait, because too much is queued for the log.
+func (m *Member) SetLogFull(full bool) { m.disk.LogFull = full }
+
+// DiskHangs reports whether this member gives up its role, or has done so, because its disk hangs.
+// Its clients should continue at other servers.
+func (m *Member) DiskHangs() bool { return m.disk.Hangs() }
+
+// checkDisk measures the delay of the disk, and acts on it.
+func (m *Member) checkDisk() {
+	facts := failover.DiskFacts{
+		Now:     m.now(),
+		Phase:   m.phase,
+		Leads:   m.leader != nil,
+		Durable: m.writes.durable,
+		Behind:  m.isBehindOthers(),
+	}
+	keepsClients := func(id proto.ServerID) bool { return m.peers.Has(id, proto.ExtAvoidLeading) }
+	facts.ElectionIsCheap = facts.Behind && (m.leader == nil || m.leader.links.All(keepsClients))
+	switch m.disk.Check(facts) {
+	case failover.HandOver:
+		m.avoidance.Set(failover.DiskHanging, true)
+	case failover.Leave:
+		m.learner.Leave(zab.ErrDiskHangs)
+	case failover.Resign:
+		m.leader.ResignForDisk()
+	}
+	if !m.disk.Hangs() {
+		m.avoidance.Set(failover.DiskHanging, false)
+	}
+}
+
+// isBehindOthers reports whether a quorum of other servers is ahead of this member's disk.
+func (m *Member) isBehindOthers() bool {
+	w := &m.writes
+	switch {
+	case m.Serving():
+		return min(m.r.Applied(), w.lastLogged) > w.durable
+	case m.phase == phase.Ending:
+		return m.DiskHangs() && w.lastLogged > w.durable
+	case m.leader == nil || len(w.others) == 0:
+		return false
+	}
+	waiting := quorum.NewSet(m.leader.links.IDs()...)
+	return m.Config().Verifier().HasQuorum(waiting)
+}
+
+// NeedsOwnDisk reports whether this member can do nothing useful until its disk writes finish. A
+// learner that serves clients can go on, and so can a leader whose followers are a quorum.
+func (m *Member) NeedsOwnDisk() bool {
+	return !m.Serving() || (m.leader != nil && m.leader.NeedsOwnDisk())
+}
+
+// ResignForDisk tells the member that it can take no more inputs, because its disk hangs. If it
+// leads, and its followers can continue without it, its role ends. It then stays out of the
+// election for a tick, so that it is not elected again.
+func (m *Member) ResignForDisk() {
+	if m.leader != nil && !m.NeedsOwnDisk() {
+		m.leader.ResignForDisk()
+		m.DelayElection(m.o.Timing.Tick)
+	}
 }

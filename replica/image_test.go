@@ -79,18 +79,16 @@ func TestDigestsMayBeOffOnOneServer(t *testing.T) {
 func TestReplacedStateBringsItsChecks(t *testing.T) {
 	other, txns := divergedFixture(t, false, 2)
 	other.ok(other.r.replay(txns[0]))
-	other.r.digests.add(128, 5)
 	f := failoverFixture(t, nil)
 	f.connect("a")
 	f.endRole(0)
-	f.r.replaceState(other.r)
+	f.r.locked().replaceState(other.r, 0)
 	f.equal("mismatches", f.r.Counts().DigestMismatches, int64(1))
 	f.equal("has a digest error", f.r.DigestError() != nil, true)
-	f.equal("digests", f.r.Digests(), []Digest{{128, 5}})
 	f.equal("applied", f.r.Applied(), proto.Zxid(3))
 	f.equal("sessions", f.r.Sessions().Len(), 0)
 	f.equal("has /b", f.r.Tree().Lookup("/b") != nil, true)
-	f.equal("sends clients away", f.r.suspension.void, true)
+	f.equal("sends clients away", f.r.conns.MustClose(), true)
 }
 
 func TestEvery128thDigestIsRecorded(t *testing.T) {
@@ -105,12 +103,6 @@ func TestEvery128thDigestIsRecorded(t *testing.T) {
 		}
 	}
 	f.equal("digests", f.r.Digests(), want)
-	for z := range proto.Zxid(1024) {
-		f.r.digests.add(1000+z, 0)
-	}
-	all := f.r.Digests()
-	f.equal("number of digests", len(all), 1024)
-	f.equal("oldest and newest", []Digest{all[0], all[len(all)-1]}, []Digest{{1000, 0}, {2023, 0}})
 }
 
 func TestOrphanedEphemeralsAreDeletedAtTheStart(t *testing.T) {

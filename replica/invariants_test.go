@@ -7,7 +7,8 @@ import (
 
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/session"
+	"zebu/replica/internal/etcdcalls"
+	"zebu/replica/internal/phase"
 	"zebu/zab"
 )
 
@@ -19,31 +20,26 @@ func TestInvariantsNoticeBrokenStates(t *testing.T) {
 	}
 	newer := *config
 	newer.Version = proto.MakeZxid(1, 5)
-	suspendWith := func(m *Member, c *Conn) {
-		m.r.suspension.active = true
-		m.r.attach(c)
+	propose := func(m *Member) {
+		m.members.Order(nil, []zab.Write{{Kind: zab.SaveConfig, Config: []byte(newer.String())}}, 1)
 	}
 	for want, breakState := range map[string]func(m *Member){
-		"having a role is false":         func(m *Member) { m.phase = inRole },
-		"the member serves in phase":     func(m *Member) { m.serving = true },
-		"the replica has role":           func(m *Member) { m.readOnly = true },
+		"having a role is false":         func(m *Member) { m.phase = phase.Syncing },
+		"the replica is idle":            func(m *Member) { m.phase = phase.ReadOnly },
 		"but has logged":                 func(m *Member) { m.writes.lastLogged++ },
 		"is accepted":                    func(m *Member) { m.current++ },
-		"the election has configuration": func(m *Member) { m.committed = &newer },
-		"which its history lacks":        func(m *Member) { m.setProposal(&newer) },
-		"is not saved":                   func(m *Member) { m.reconfig.mustSave = true },
-		"has outlived the leader":        func(m *Member) { m.owners[2] = -1 },
-		"a linearizable read waits":      func(m *Member) { m.readers = make([]pendingReadPoint, 1) },
-		"do not fit role":                func(m *Member) { m.r.tracker = session.NewTracker(1) },
-		"sessions have one":              func(m *Member) { m.r.bySession[7] = &Conn{} },
-		"that does not serve":            func(m *Member) { m.r.attach(&Conn{Session: 7}) },
-		"but 0 are queued":               func(m *Member) { suspendWith(m, &Conn{submitted: 1}) },
-		"the held output of session":     func(m *Member) { suspendWith(m, &Conn{held: &heldOutput{}}) },
-		"an etcd call waits":             func(m *Member) { m.r.kv.readers = []*Call{{}} },
+		"the election has configuration": func(m *Member) { m.members.Commit(&newer) },
+		"which its history lacks":        propose,
+		"is not saved":                   func(m *Member) { m.members.Commit(config) },
+		"a packet is not answered":       func(m *Member) { m.packets = make([]zab.Delivery, 1) },
+		"having a planner":               func(m *Member) { m.r.planning = &planning{} },
+		"requests wait for a leader":     func(m *Member) { m.r.uplink.send(proto.QuorumPacket{}) },
+		"that does not serve":            func(m *Member) { m.r.locked().conns.Attach(&Conn{Session: 7}) },
+		"an etcd call may wait":          func(m *Member) { _ = m.r.kv.Serve(etcdcalls.Learner, 1, nil) },
 	} {
 		o := MemberOptions{ID: 1, Committed: config, Reconfig: true, FastFailover: true}
 		m := NewMember(o, New(Options{}), Disk{Log: zab.NewCommitLog(10)})
-		m.r.applied = proto.MakeZxid(1, 1)
+		m.r.state.Applied = proto.MakeZxid(1, 1)
 		m.Start()
 		check := func() error { return errors.Join(m.checkCheapInvariants(), m.CheckInvariants()) }
 		if err := check(); err != nil {

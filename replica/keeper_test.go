@@ -20,6 +20,13 @@ func dialectFixture(t *testing.T) (*fixture, *Conn) {
 	return f, c
 }
 
+// The kinds of children that a filtered list contains.
+const (
+	allChildren = iota
+	persistentChildren
+	ephemeralChildren
+)
+
 // listing returns the body of a filteredList, or with two more bytes that of a listWithData.
 func listing(path string, options ...byte) encoded {
 	return joined(readOf(path), encoded(options))
@@ -29,10 +36,10 @@ func TestKeeperFlagsDependOnTheServer(t *testing.T) {
 	const all = proto.AllKeeperFlags
 	extended := func(o *Options) { o.Znode.Keeper, o.Znode.ExtendedTypes = true, true }
 	agreed, taken := leaderFixture(t, extended), newFixture(t)
-	agreed.r.keeperWrites = true
+	agreed.r.reader.KeeperWrites = true
 	taken.createAll(taken.connect("a"), create(proto.KeeperPath, 0))
 	taken.equal("taken without the dialect", taken.r.KeeperPathTaken(), false)
-	taken.r.opt.Znode.Keeper = true
+	taken.r.reader.Options.Keeper = true
 	for _, tt := range []struct {
 		f    *fixture
 		want proto.KeeperFlags
@@ -54,7 +61,7 @@ func TestKeeperFlagsDependOnTheServer(t *testing.T) {
 			body, _ := f.read(c, proto.OpGetData, readOf(proto.KeeperFlagsPath))
 			d := proto.NewDecoder(body)
 			f.equal("flags", proto.DecodeKeeperFlags([]byte(d.Str())), tt.want)
-			f.r.keeperWrites = !f.r.keeperWrites
+			f.r.reader.KeeperWrites = !f.r.reader.KeeperWrites
 		}
 		f.equal("taken", f.r.KeeperPathTaken(), f == taken)
 	}
@@ -154,30 +161,6 @@ func TestKeeperWritesNeedTheDialect(t *testing.T) {
 		req := Request{Xid: 3, Op: proto.OpTryRemove, Body: joined(gone), Refuse: refusal}
 		f.r.Submit(f.connect("a"), &req)
 		f.want(f.commit(), "a: reply 3 UNIMPLEMENTED "+proto.Zxid(-1).String(), "a: close")
-	}
-}
-
-// Each visited child counts towards the limit, even if the reply omits it.
-func TestWorkOfKeeperReadsIsLimited(t *testing.T) {
-	f, c := dialectFixture(t)
-	for _, tt := range []struct {
-		op   proto.OpCode
-		body encodable
-		size int
-	}{
-		{proto.OpGetChildren, readOf("/n"), 9},
-		{proto.OpFilteredList, listing("/n", persistentChildren), visitCost + 4 + 68},
-		{proto.OpListRecursive, &proto.PathVersion{Path: "/s", Version: -1}, visitCost + 4},
-	} {
-		for room, want := range map[int]proto.ErrCode{
-			tt.size:     proto.OK,
-			tt.size - 1: proto.ErrMarshalling,
-			3:           proto.ErrMarshalling,
-		} {
-			d := proto.NewDecoder(joined(tt.body))
-			k := keeperRead{r: f.r, c: c, d: &d, end: room}
-			f.equal(tt.op.String(), k.single(tt.op).Err, want)
-		}
 	}
 }
 

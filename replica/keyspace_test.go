@@ -26,7 +26,7 @@ func (f *fixture) attachKeys() *fixture {
 func keysLeader(t *testing.T) *fixture {
 	t.Helper()
 	f := idleFixture(t, withEtcd).attachKeys()
-	f.ok(f.r.lead(0))
+	f.ok(f.r.locked().start(leading, 0))
 	return f
 }
 
@@ -34,7 +34,7 @@ func keysLeader(t *testing.T) *fixture {
 func keysLearner(t *testing.T) *fixture {
 	t.Helper()
 	f := idleFixture(t, func(o *Options) { o.ServerID, o.Etcd = 2, true }).attachKeys()
-	f.ok(f.r.startForwarding(0))
+	f.ok(f.r.locked().start(forwarding, 0))
 	return f
 }
 
@@ -56,24 +56,25 @@ func (f *fixture) wantCalls(err error, want ...*Call) {
 
 // questions returns what a learner has asked its leader since the last call.
 func (f *fixture) questions() (asks []proto.Ask) {
-	f.r.askReadPoint()
-	for _, p := range f.r.leaderRequests.packets {
+	f.r.kv.AskReadIndex()
+	f.r.flushEtcd()
+	for _, p := range f.r.uplink.packets {
 		a, err := proto.DecodeAsk(p.Data)
 		f.ok(err)
 		asks = append(asks, a)
 	}
-	f.r.leaderRequests.packets = nil
+	f.r.uplink.packets = nil
 	return asks
 }
 
 // passWrites plans the etcd writes of a learner with the given indices, and drops the others.
 func (f *fixture) passWrites(leader *fixture, indices ...int) {
 	for _, i := range indices {
-		w, err := proto.DecodeForwardedRequest(f.r.leaderRequests.packets[i].Data)
+		w, err := proto.DecodeForwardedRequest(f.r.uplink.packets[i].Data)
 		f.ok(err)
 		leader.r.plan(nil, 0, w.Session, &Request{Xid: w.Cxid, Op: w.Op, Body: w.Body})
 	}
-	f.r.leaderRequests.packets = nil
+	f.r.uplink.packets = nil
 }
 
 func TestCallsNeedKeysAndALeader(t *testing.T) {
@@ -83,7 +84,7 @@ func TestCallsNeedKeysAndALeader(t *testing.T) {
 		f.equal("applied", f.r.EtcdApplied(), proto.Zxid(0))
 	}
 	f := etcdFixture(t, mvcc.Options{})
-	f.wantCalls(nil, f.ask(&Call{Kind: ReadPoint}))
+	f.wantCalls(nil, f.ask(&Call{Kind: ReadIndex}))
 	reconfig := f.ask(&Call{Kind: Reconfigure, Leaving: "2"})
 	f.commit()
 	f.wantCalls(nil, reconfig)
@@ -93,19 +94,19 @@ func TestCallsNeedKeysAndALeader(t *testing.T) {
 func TestReadPointsShareQuestionsAndWaitForTheirZxid(t *testing.T) {
 	f, leader := keysLearner(t), keysLeader(t)
 	f.equal("questions without calls", len(f.questions()), 0)
-	first, renew := f.ask(&Call{Kind: ReadPoint}), f.ask(&Call{Kind: Renew, Lease: 7})
+	first, renew := f.ask(&Call{Kind: ReadIndex}), f.ask(&Call{Kind: Renew, Lease: 7})
 	asks := f.questions()
 	f.equal("questions", asks, []proto.Ask{
-		{Kind: int32(Renew), ID: 1, Value: 7}, {Kind: int32(ReadPoint), ID: 2},
+		{Kind: int32(Renew), ID: 1, Value: 7}, {Kind: int32(ReadIndex), ID: 2},
 	})
-	second, third := f.ask(&Call{Kind: ReadPoint}), f.ask(&Call{Kind: ReadPoint})
-	f.r.handleAnswer(asks[0])
+	second, third := f.ask(&Call{Kind: ReadIndex}), f.ask(&Call{Kind: ReadIndex})
+	f.r.kv.HandleAnswer(asks[0])
 	f.wantCalls(nil, renew)
 	f.equal("questions while one is open", len(f.questions()), 0)
-	f.r.handleAnswer(asks[1])
+	f.r.kv.HandleAnswer(asks[1])
 	f.wantCalls(nil, first)
-	f.equal("next question", f.questions(), []proto.Ask{{Kind: int32(ReadPoint), ID: 3}})
-	f.r.handleAnswer(proto.Ask{ID: 3, Value: 2})
+	f.equal("next question", f.questions(), []proto.Ask{{Kind: int32(ReadIndex), ID: 3}})
+	f.r.kv.HandleAnswer(proto.Ask{ID: 3, Value: 2})
 	for _, want := range [][]*Call{nil, {second, third}, nil} {
 		leader.put()
 		f.commitFrom(leader)
@@ -117,15 +118,15 @@ func TestReadPointsShareQuestionsAndWaitForTheirZxid(t *testing.T) {
 
 func TestOpenReadsEndWithTheRole(t *testing.T) {
 	f := keysLearner(t)
-	waiting := f.ask(&Call{Kind: ReadPoint})
-	f.r.handleAnswer(proto.Ask{ID: f.questions()[0].ID, Value: 9})
-	asked := f.ask(&Call{Kind: ReadPoint})
+	waiting := f.ask(&Call{Kind: ReadIndex})
+	f.r.kv.HandleAnswer(proto.Ask{ID: f.questions()[0].ID, Value: 9})
+	asked := f.ask(&Call{Kind: ReadIndex})
 	f.questions()
-	next := f.ask(&Call{Kind: ReadPoint})
+	next := f.ask(&Call{Kind: ReadIndex})
 	f.endRole(0)
 	f.wantCalls(mvcc.ErrFenced, asked, next, waiting)
-	f.ok(f.r.startForwarding(0))
-	f.ask(&Call{Kind: ReadPoint})
+	f.ok(f.r.locked().start(forwarding, 0))
+	f.ask(&Call{Kind: ReadIndex})
 	f.equal("questions to the next leader", len(f.questions()), 1)
 }
 
@@ -152,7 +153,12 @@ func TestOpenWritesAtTheEndOfARole(t *testing.T) {
 		{false, true, mvcc.ErrNoLeader},
 	} {
 		f := keysLeader(t)
-		f.r.kv.keepsWrites, f.r.kv.transferComplete = tt.keeps, tt.transfers
+		if tt.keeps {
+			f.r.kv.KeepWrites()
+		}
+		if tt.transfers {
+			f.r.kv.TransferComplete()
+		}
 		found, lost, reconfig := f.put(), f.put(), f.ask(&Call{Kind: Reconfigure})
 		f.endRole(1)
 		f.equal("revision before the commit is known", f.r.Etcd().Revision(), int64(1))
@@ -176,16 +182,16 @@ func TestOpenWritesAtTheEndOfARole(t *testing.T) {
 
 func TestWriteIsNotRepeatedInTheSameEpoch(t *testing.T) {
 	f, leader := idleFixture(t, withEtcd).attachKeys(), keysLeader(t)
-	f.r.kv.keepsWrites = true
+	f.r.kv.KeepWrites()
 	epoch := proto.MakeZxid(1, 0)
-	f.ok(f.r.startForwarding(epoch))
-	f.equal("packets without open writes", len(f.r.leaderRequests.packets), 0)
+	f.ok(f.r.locked().start(forwarding, epoch))
+	f.equal("packets without open writes", len(f.r.uplink.packets), 0)
 	synced, late, lost := f.put(), f.put(), f.put()
 	f.passWrites(leader, 0, 1)
 	f.endRole(0)
 	f.ok(f.r.Apply(leader.log.txns[0]))
 	f.wantCalls(nil)
-	f.ok(f.r.startForwarding(epoch))
+	f.ok(f.r.locked().start(forwarding, epoch))
 	f.wantCalls(nil, synced)
 	f.passWrites(leader, 0)
 	f.ok(f.r.Apply(leader.log.txns[1]))
@@ -201,7 +207,7 @@ func TestCallIsAnsweredOnlyByItsOwnTransaction(t *testing.T) {
 	leader.put() // has the same cxid
 	f.commitFrom(leader)
 	f.wantCalls(nil)
-	leader.r.plan(nil, 0, f.r.kv.session, &Request{Xid: 1, Op: proto.OpError})
+	leader.r.plan(nil, 0, f.r.kv.Session(), &Request{Xid: 1, Op: proto.OpError})
 	f.commitFrom(leader)
 	f.wantCalls(mvcc.ErrMixedEnsemble, c)
 	f.equal("applied by the key space", f.r.EtcdApplied(), proto.Zxid(2))
@@ -256,14 +262,14 @@ func TestKeySpaceMustFitTheHistory(t *testing.T) {
 func TestReplacedStateDecidesAboutOpenWrites(t *testing.T) {
 	for _, snapshot := range []bool{false, true} {
 		f, other := keysLeader(t), idleFixture(t, withEtcd)
-		f.r.kv.keepsWrites = true
+		f.r.kv.KeepWrites()
 		first, second := f.put(), f.put()
 		other.ok(other.r.replay(f.log.txns[0]))
 		f.endRole(2)
 		if snapshot {
 			other.attachKeys()
 		}
-		f.r.replaceState(other.r)
+		f.r.locked().replaceState(other.r, 0)
 		f.equal("waiting", f.r.EtcdWaiting(), 1)
 		f.equal("behind", f.r.EtcdBehind(), false)
 		if snapshot {
@@ -321,10 +327,10 @@ func TestLostExpiryOfALeaseIsNotReported(t *testing.T) {
 	f.r.KeepEndings(1)
 	f.propose(&pb.LeaseGrantRequest{ID: 1, TTL: 5})
 	f.commit()
-	f.r.kv.leasesPaused = true
+	f.r.kv.PauseLeases(true)
 	f.tickUntil(6000)
 	f.equal("revocations while paused", len(f.log.txns), 0)
-	f.r.kv.leasesPaused = false
+	f.r.kv.PauseLeases(false)
 	f.tickUntil(6100)
 	f.equal("revocations", len(f.log.txns), 1)
 	f.endRole(0)
@@ -374,10 +380,10 @@ func TestCorruptEtcdRecordStopsTheServer(t *testing.T) {
 func TestKeySpaceIsUsedFromItsFirstWrite(t *testing.T) {
 	f := keysLeader(t)
 	f.connect("a")
-	f.equal("used at first", f.r.kv.used, false)
+	f.equal("used at first", f.r.kv.Used(), false)
 	f.put()
 	f.open("b")
-	f.equal("used with a planned write", f.r.kv.used, true)
+	f.equal("used with a planned write", f.r.kv.Used(), true)
 	f.commit()
 	attached, replaced, loaded := New(f.r.opt), New(f.r.opt), New(f.r.opt)
 	attached.AttachEtcd(f.r.Etcd())
@@ -385,17 +391,17 @@ func TestKeySpaceIsUsedFromItsFirstWrite(t *testing.T) {
 	l.Etcd = f.r.Etcd()
 	fill(t, l, f.r.Image())
 	f.ok(l.Finish(9))
-	replaced.replaceState(loaded)
+	replaced.locked().replaceState(loaded, 0)
 	f.equal("applied by the loaded key space", replaced.EtcdApplied(), proto.Zxid(9))
-	f.equal("used", []bool{attached.kv.used, replaced.kv.used}, []bool{true, true})
-	attached.replaceState(New(f.r.opt))
-	f.equal("used after a truncation", attached.kv.used, true)
+	f.equal("used", []bool{attached.kv.Used(), replaced.kv.Used()}, []bool{true, true})
+	attached.locked().replaceState(New(f.r.opt), 0)
+	f.equal("used after a truncation", attached.kv.Used(), true)
 }
 
 func TestTruncationDoesNotDelayCompaction(t *testing.T) {
 	f := idleFixture(t, func(o *Options) { o.Etcd, o.Compact.Keep = true, 1 }).attachKeys()
 	f.advance(5 * 60_000)
-	f.r.replaceState(New(f.r.opt))
+	f.r.locked().replaceState(New(f.r.opt), 0)
 	f.leadAgain()
 	f.put()
 	f.put()
@@ -411,7 +417,7 @@ func TestWatchCatchesUpWithAReceivedKeySpace(t *testing.T) {
 	leader.put()
 	leader.commit()
 	f.endRole(0)
-	f.r.replaceState(leader.r)
+	f.r.locked().replaceState(leader.r, 0)
 	f.equal("lagging watches", f.r.EtcdHub().Lagging(), 1)
 }
 

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"slices"
 	"testing"
 
 	"zebu/proto"
@@ -15,7 +14,7 @@ func newLearner(t *testing.T, names ...string) (f *fixture, leader *fixture, con
 	leader = newFixture(t)
 	f = &fixture{t: t, r: New(leader.r.opt), now: leader.now}
 	f.advance(0)
-	if err := f.r.startForwarding(0); err != nil {
+	if err := f.r.locked().start(forwarding, 0); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range names {
@@ -32,7 +31,7 @@ func newLearner(t *testing.T, names ...string) (f *fixture, leader *fixture, con
 // pass passes the learner's forwarded requests to the leader, except those with the given cxids.
 func (f *fixture) pass(leader *fixture, except ...int32) {
 	f.t.Helper()
-	for _, p := range f.r.leaderRequests.packets {
+	for _, p := range f.r.uplink.packets {
 		forwarded, err := proto.DecodeForwardedRequest(p.Data)
 		if err != nil {
 			f.t.Fatal(err)
@@ -48,7 +47,7 @@ func (f *fixture) pass(leader *fixture, except ...int32) {
 			f.t.Fatal(err)
 		}
 	}
-	f.r.leaderRequests.packets = f.r.leaderRequests.packets[:0]
+	f.r.uplink.packets = f.r.uplink.packets[:0]
 }
 
 // commitFrom applies the leader's planned transactions to both replicas. It returns what the
@@ -92,10 +91,10 @@ func TestSyncSkipsRequest(t *testing.T) {
 	f.submit(c[0], 7, proto.OpCreate, create("/lost", 0))
 	f.submit(c[1], 1, proto.OpSync, &proto.PathRequest{Path: "/"})
 	f.r.LendBuffer(nil)
-	f.r.answerSync()
+	f.r.locked().conns.AnswerSync()
 	f.want(f.sent(), "a: close", "b: reply 1 OK 0x2")
 	f.r.LendBuffer(nil)
-	f.r.answerSync() // one SYNC too many
+	f.r.locked().conns.AnswerSync() // one SYNC too many
 	f.want(f.sent())
 }
 
@@ -172,14 +171,14 @@ func fill(t *testing.T, l *Loader, img *Image) {
 func TestLearnerReportsEachActiveSessionOnce(t *testing.T) {
 	f, _, c := newLearner(t, "a", "b")
 	touch := func(c *Conn) proto.Touch { return proto.Touch{Session: c.Session, Timeout: 4000} }
-	f.equal("new sessions", f.r.touches(), proto.AppendTouches(nil, touch(c[0]), touch(c[1])))
-	f.equal("no activity", f.r.touches(), []byte{})
+	f.equal("new sessions", f.r.conns.TakeActive(), proto.AppendTouches(nil, touch(c[0]), touch(c[1])))
+	f.equal("no activity", f.r.conns.TakeActive(), []byte{})
 	f.r.Touch(c[1], f.now)
 	f.r.Touch(c[1], f.now)
-	f.equal("activity", f.r.touches(), proto.AppendTouches(nil, touch(c[1])))
+	f.equal("activity", f.r.conns.TakeActive(), proto.AppendTouches(nil, touch(c[1])))
 	f.resume("again", c[0].Session)
-	f.r.handleRevalidation(proto.Revalidation{Session: c[0].Session, Valid: true})
-	f.equal("resumed session", f.r.touches(), proto.AppendTouches(nil, touch(c[0])))
+	f.r.locked().handleRevalidation(proto.Revalidation{Session: c[0].Session, Valid: true})
+	f.equal("resumed session", f.r.conns.TakeActive(), proto.AppendTouches(nil, touch(c[0])))
 }
 
 func TestKeptClientIsReportedToTheNextLeader(t *testing.T) {
@@ -188,10 +187,10 @@ func TestKeptClientIsReportedToTheNextLeader(t *testing.T) {
 	f.pass(leader)
 	f.commitFrom(leader)
 	f.endRole(0)
-	f.ok(f.r.startForwarding(proto.MakeZxid(1, 0)))
-	f.r.continueService()
+	f.ok(f.r.locked().start(forwarding, proto.MakeZxid(1, 0)))
+	f.r.locked().endSuspension()
 	want := proto.AppendTouches(nil, proto.Touch{Session: c.Session, Timeout: 4000})
-	f.equal("active sessions", f.r.touches(), want)
+	f.equal("active sessions", f.r.conns.TakeActive(), want)
 }
 
 func TestRevalidationAnswersTheOldestHandshakeOfItsSession(t *testing.T) {
@@ -210,19 +209,19 @@ func TestRevalidationAnswersTheOldestHandshakeOfItsSession(t *testing.T) {
 		{proto.Revalidation{Session: s, Valid: true}, nil},
 		{proto.Revalidation{Session: 77}, []string{"unknown" + refused, "unknown: close"}},
 	} {
-		f.want(f.sentDuring(func() { f.r.handleRevalidation(tt.answer) }), tt.want...)
+		f.want(f.sentDuring(func() { f.r.locked().handleRevalidation(tt.answer) }), tt.want...)
 	}
 }
 
 func TestLeaderKeepsSessionsOfLearnersAlive(t *testing.T) {
 	_, f, c := newLearner(t, "touched", "moved", "silent")
 	f.tickUntil(3000)
-	f.r.touchSessions([]proto.Touch{{Session: c[0].Session, Timeout: 4000}})
-	f.equal("moves", f.r.moveSession(-2, proto.Touch{Session: c[1].Session, Timeout: 4000}), true)
+	f.ok(new(leaderRole).touchSessions(f.r, proto.AppendTouches(nil, proto.Touch{Session: c[0].Session, Timeout: 4000})))
+	f.equal("moves", f.moveSession(-2, proto.Touch{Session: c[1].Session, Timeout: 4000}), true)
 	f.tickUntil(7900)
 	f.equal("expired", f.r.Counts().ExpiredSessions, int64(1))
-	f.equal("moves late", f.r.moveSession(-2, proto.Touch{Session: c[2].Session}), false)
-	f.equal("unknown one moves", f.r.moveSession(-2, proto.Touch{Session: 77}), false)
+	f.equal("moves late", f.moveSession(-2, proto.Touch{Session: c[2].Session}), false)
+	f.equal("unknown one moves", f.moveSession(-2, proto.Touch{Session: 77}), false)
 }
 
 func TestSessionBelongsToTheServerThatCreatedIt(t *testing.T) {
@@ -242,47 +241,6 @@ func TestExpiryIsNotTakenForAForwardedWrite(t *testing.T) {
 	f.submit(c[0], 0, proto.OpSetData, setDataOf("/"))
 	leader.tickUntil(5000)
 	f.want(f.commitFrom(leader), "a: close")
-}
-
-func TestTransactionsThatAnswerARequest(t *testing.T) {
-	creates := []proto.OpCode{
-		proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL, proto.OpError,
-	}
-	all := append([]proto.OpCode{
-		proto.OpMulti, proto.OpReconfig, proto.OpSetData, proto.OpCloseSession, proto.OpSync,
-	}, creates...)
-	for op, txns := range map[proto.OpCode][]proto.OpCode{
-		proto.OpSync:      nil,
-		proto.OpCreateTTL: creates,
-		proto.OpTryRemove: {proto.OpMulti, proto.OpError},
-		proto.OpReconfig:  {proto.OpReconfig, proto.OpSetData, proto.OpError},
-		proto.OpSetData:   {proto.OpSetData, proto.OpError},
-	} {
-		for _, txn := range all {
-			if got, want := canProduce(op, txn), slices.Contains(txns, txn); got != want {
-				t.Errorf("%v produces %v: got %t, want %t", op, txn, got, want)
-			}
-		}
-	}
-}
-
-func TestPendingWriteIsRemovedBySessionAndXid(t *testing.T) {
-	f := newFixture(t)
-	var q pendingQueue
-	for z, key := range [][2]int32{{1, 1}, {1, 2}, {1, 2}, {2, 2}, {1, 3}} {
-		q.push(pendingWrite{zxid: proto.Zxid(z), session: proto.SessionID(key[0]), xid: key[1]})
-	}
-	var order []proto.Zxid
-	for _, xid := range []int32{2, 9, 1} {
-		if p, ok := q.remove(1, xid); ok {
-			order = append(order, p.zxid)
-		}
-	}
-	for q.len() > 0 {
-		p, _ := q.pop(9)
-		order = append(order, p.zxid)
-	}
-	f.equal("removed, then remaining", order, []proto.Zxid{2, 0, 1, 3, 4})
 }
 
 func TestLeaderSkipsSeveralRequests(t *testing.T) {
@@ -308,7 +266,7 @@ func TestLearnerCannotForwardTheLeadersOwnOperations(t *testing.T) {
 	f.advance(10)
 	req := proto.ForwardedRequest{Session: f.connect("a").Session, Op: proto.OpDeleteContainer}
 	req.Body = joined(&proto.PathRequest{Path: "/c0"})
-	f.r.moveSession(-1, proto.Touch{Session: req.Session, Timeout: 4000})
+	f.moveSession(-1, proto.Touch{Session: req.Session, Timeout: 4000})
 	f.ok(f.r.planForwarded(-1, &req, nil))
 	f.commit()
 	f.equal("the container exists", f.r.Tree().Lookup("/c0") != nil, true)

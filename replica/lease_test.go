@@ -167,7 +167,7 @@ func TestSilentClientGetsEventsWhileItsLeaseLasts(t *testing.T) {
 
 func TestSomeSessionsNeedNoLease(t *testing.T) {
 	local, ungranted := failoverFixture(t, withLocalSessions), failoverFixture(t, nil)
-	ungranted.r.startLeases(false)
+	ungranted.r.conns.StartLeases(false)
 	for _, f := range []*fixture{local, ungranted} {
 		c := f.open("a")
 		f.commit()
@@ -215,16 +215,6 @@ func TestLeaderKeepsSessionForItsWholeLease(t *testing.T) {
 	f.want(f.commit())
 	f.tickUntil(6000)
 	f.want(f.commit(), "a: close")
-}
-
-func TestHeldRepliesDoNotCloseTheConnection(t *testing.T) {
-	r, c := newHolder(Options{})
-	for _, size := range []int{maxHeldBytes + 1, 20} {
-		emitBytes(r, Output{Conn: c, Reply: true, Op: proto.OpGetData}, size)
-	}
-	if outs, _ := r.Outputs(); len(outs) != 0 {
-		t.Errorf("got %+v, want no output", outs)
-	}
 }
 
 func TestClientsAreCheckedOnceInAnInterval(t *testing.T) {

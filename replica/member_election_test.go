@@ -194,7 +194,7 @@ func TestMemberAsksOracleOnlyWhenAloneOfTwo(t *testing.T) {
 	})
 	e.pass(900)
 	e.wantNoEnd(1)
-	n.wantAnswer(n.call(replica.Call{Kind: replica.ReadPoint}), nil)
+	n.wantAnswer(n.call(replica.Call{Kind: replica.ReadIndex}), nil)
 }
 
 func TestMemberNeedsNewAnswerOfOracleInEachElection(t *testing.T) {

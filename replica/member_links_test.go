@@ -214,7 +214,7 @@ func TestMemberKeepsLogForLearnerThatFallsBehind(t *testing.T) {
 }
 
 // trioQuestions are the calls that the leader answers without a transaction.
-var trioQuestions = []replica.CallKind{replica.ReadPoint, replica.Renew, replica.Remaining}
+var trioQuestions = []replica.CallKind{replica.ReadIndex, replica.Renew, replica.Remaining}
 
 func TestMemberConfirmsItsLeadershipBeforeAnswers(t *testing.T) {
 	for _, kind := range trioQuestions {

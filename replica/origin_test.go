@@ -10,8 +10,8 @@ const testOrigin proto.Zxid = 1002<<32 | 7
 
 func startWithHistory(t *testing.T, origin, last proto.Zxid) *Member {
 	r := New(Options{})
-	r.tree.SetOrigin(origin)
-	r.applied = last
+	r.state.Tree.SetOrigin(origin)
+	r.state.Applied = last
 	return startLast(t, 3, r, Disk{})
 }
 

@@ -34,9 +34,9 @@ func TestProposalFollowsHistory(t *testing.T) {
 		"damaged history":           {file: z(1, 5), last: z(1, 4), lost: true, want: z(1, 5)},
 	} {
 		r := New(Options{})
-		r.applied = test.last
+		r.state.Applied = test.last
 		if test.tree != 0 {
-			r.tree.SetConfig(configAt(t, test.tree), 0, &r.res)
+			r.state.Tree.SetConfig(configAt(t, test.tree), 0, &r.state.Result)
 		}
 		o := MemberOptions{ID: 1, Committed: configAt(t, committed), Reconfig: true}
 		if test.file != 0 {
@@ -79,8 +79,8 @@ func TestProposalSurvivesSnapshotWithResetNode(t *testing.T) {
 		if err := loader.Finish(snapshot); err != nil {
 			t.Fatal(err)
 		}
-		r.tree.SetConfig(committed, 0, &r.res)
-		r.applied = last
+		r.state.Tree.SetConfig(committed, 0, &r.state.Result)
+		r.state.Applied = last
 		return r
 	}
 	start := func(r *Replica) *Member {
@@ -96,7 +96,7 @@ func TestProposalSurvivesSnapshotWithResetNode(t *testing.T) {
 		}
 	}
 	breakAfterDiff := func(m *Member) *Member {
-		m.r.applied = z(2, 3)
+		m.r.state.Applied = z(2, 3)
 		m.prepareElection()
 		return m
 	}
@@ -137,9 +137,9 @@ func TestOrderOfProposalAndSnapshot(t *testing.T) {
 		for _, w := range writes {
 			got = append(got, w.Kind)
 		}
-		if !slices.Equal(got, want) || m.newestConfig().Version != version {
+		if !slices.Equal(got, want) || m.members.Newest().Version != version {
 			t.Errorf("NEWLEADER with %v: writes %v and has %v, want %v and the same version",
-				version, got, m.newestConfig().Version, want)
+				version, got, m.members.Newest().Version, want)
 		}
 	}
 }

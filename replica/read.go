@@ -2,189 +2,86 @@ package replica
 
 import (
 	"zebu/proto"
+	"zebu/session"
 	"zebu/watch"
+	"zebu/znode"
 )
 
-// Watch is a one-shot watch that a read sets.
-type Watch struct {
-	Path  string // points into the request; "" if there is no watch
-	Child bool   // the watch is in the child table, not in the data table
-
-	next *Watch // Keeper's multiRead can set several
-}
-
-// Effect is what a read causes besides its reply.
-type Effect struct {
-	Err   proto.ErrCode
-	Watch Watch // must be registered before the state lock is released
-	Close bool  // the connection ends after the reply
-}
-
-// Exclusive reports whether an operation changes the watch registry in such a way that
-// [Replica.Read] needs exclusive access to the state.
-func Exclusive(op proto.OpCode) bool {
-	switch op {
-	case proto.OpSetWatches, proto.OpSetWatches2, proto.OpAddWatch, proto.OpRemoveWatches,
-		proto.OpCheckWatches:
-		return true
-	}
-	return false
-}
-
-// AnswerSize estimates the size of the answer to a read, in bytes. The caller can use it to limit
-// the answers in progress. Like [Replica.Read], it changes nothing.
-func (r *Replica) AnswerSize(req *Request) int {
-	const perChild = 40
-	d := proto.NewDecoder(req.Body)
-	switch req.Op {
-	case proto.OpGetData, proto.OpGetChildren, proto.OpGetChildren2, proto.OpFilteredList:
-		n := r.tree.Lookup(d.Str())
-		switch {
-		case n == nil:
-			return 0
-		case req.Op == proto.OpGetData:
-			return len(n.Data())
-		}
-		return n.NumChildren() * perChild
-	case proto.OpMultiRead, proto.OpListWithData, proto.OpListRecursive:
-		return maxMultiRead
-	}
-	return len(req.Body)
-}
-
-// Register registers the watches of a read that has just run.
-func (r *Replica) Register(c *Conn, first Watch) {
-	for w := &first; w != nil; w = w.next {
-		if w.Child {
-			r.watches.AddChild(w.Path, c.ID, watch.Standard)
-		} else {
-			r.watches.AddData(w.Path, c.ID, watch.Standard)
-		}
-	}
-}
+// The methods in this file need the state lock for reading, unless they say otherwise.
 
 // Read handles a request that is not a write, and appends its framed reply to dst. If the
 // connection's session has ended or moved to another connection, there is no reply and no watch,
 // because the connection's slot may belong to another one by now.
 func (r *Replica) Read(c *Conn, req *Request, dst []byte) ([]byte, Effect) {
-	if !c.open {
-		return dst, Effect{Close: true}
-	}
-	start := len(dst)
-	if req.Refuse != proto.OK {
-		dst = r.appendRefusal(dst, req)
-		endFrame(dst, start)
-		return dst, fail(req.Refuse)
-	}
-	if req.Op == proto.OpSetWatches || req.Op == proto.OpSetWatches2 {
-		return r.setWatches(c, req, dst)
-	}
-	if req.Op == proto.OpCloseSession { // the session is local
-		dst = appendReplyHeader(dst, req.Xid, r.applied, proto.OK)
-		endFrame(dst, start)
-		return dst, Effect{Close: true}
-	}
-	if req.Op == proto.OpPing {
-		// A ping's answer always has this xid.
-		dst = appendReplyHeader(dst, proto.XidPing, r.applied, proto.OK)
-		endFrame(dst, start)
-		return dst, Effect{}
-	}
-	dst = appendReplyHeader(dst, req.Xid, r.applied, proto.OK)
-	d := proto.NewDecoder(req.Body)
-	dst, effect := r.readBody(c, req.Op, &d, dst)
-	if effect.Err != proto.OK {
-		z := r.applied
-		if effect.Err == proto.ErrUnimplemented {
-			z = -1
-		}
-		dst = appendReplyHeader(dst[:start], req.Xid, z, effect.Err)
-	}
-	endFrame(dst, start)
-	return dst, effect
+	return r.conns.Read(c, req, dst)
 }
 
-// fail is an Effect with an error.
-func fail(code proto.ErrCode) Effect { return Effect{Err: code} }
-
-func (r *Replica) readBody(
-	c *Conn, op proto.OpCode, d *proto.Decoder, dst []byte,
-) ([]byte, Effect) {
-	switch op {
-	case proto.OpGetData, proto.OpExists, proto.OpGetChildren, proto.OpGetChildren2:
-		return r.readNode(c, op, d, dst)
-	case proto.OpGetACL:
-		return r.getACL(c, d, dst)
-	case proto.OpGetAllChildrenNumber:
-		return r.getAllChildrenNumber(c, d, dst)
-	case proto.OpGetEphemerals:
-		return r.getEphemerals(c, d, dst)
-	case proto.OpWhoAmI:
-		return whoAmI(c, dst), Effect{}
-	case proto.OpMultiRead:
-		if c.keeper == 0 {
-			return r.multiRead(c, d, dst)
-		}
-	case proto.OpAddWatch:
-		return r.addWatch(c, d, dst)
-	case proto.OpCheckWatches, proto.OpRemoveWatches:
-		return dst, r.matchWatches(c, op, d)
-	}
-	if c.keeper != 0 {
-		return r.readKeeper(c, op, d.Rest(), dst)
-	}
-	return dst, Effect{Err: proto.ErrUnimplemented, Close: true}
+// ReadChildren handles a getChildren, getChildren2 or filteredList request and registers its watch.
+// It needs exclusive access to the state, but does not visit the children. It returns nil if the
+// request would fail or has a filter; [Replica.Read] then makes the reply.
+func (r *Replica) ReadChildren(c *Conn, req *Request) *ChildrenReply {
+	return r.conns.ReadChildren(c, req)
 }
 
-// readNode handles the reads of one node that can set a watch (docs/protocol/client.md#reads).
-func (r *Replica) readNode(
-	c *Conn, op proto.OpCode, d *proto.Decoder, dst []byte,
-) ([]byte, Effect) {
-	var req proto.PathWatchRequest
-	req.Decode(d)
-	if d.Err() != nil {
-		return dst, fail(proto.ErrMarshalling)
-	}
-	var effect Effect
-	if req.Watch {
-		child := op == proto.OpGetChildren || op == proto.OpGetChildren2
-		effect.Watch = Watch{Path: req.Path, Child: child}
-	}
-	n := r.tree.Lookup(req.Path)
-	if n == nil {
-		if reply, ok := r.readKeeperNode(c, op, req.Path, dst); ok {
-			return reply, Effect{}
-		}
-		if op != proto.OpExists {
-			effect.Watch = Watch{}
-		} else if hasNUL(req.Path) {
-			return dst, fail(proto.ErrBadArguments)
-		}
-		effect.Err = proto.ErrNoNode
-		return dst, effect
-	}
-	if !r.tree.Permits(r.tree.ACL(n), proto.PermRead, c.IDs) {
-		return dst, fail(proto.ErrNoAuth)
-	}
-	switch op {
-	case proto.OpGetData:
-		dst = proto.AppendBuf(dst, n.Data())
-	case proto.OpGetChildren, proto.OpGetChildren2:
-		dst = r.tree.AppendChildren(dst, n)
-	}
-	if op != proto.OpGetChildren {
-		var st proto.Stat
-		r.tree.Stat(n, &st)
-		dst = st.Append(dst)
-	}
-	return dst, effect
+// Register registers the watches of a read that has just run.
+func (r *Replica) Register(c *Conn, first Watch) { r.reader.Register(c.ID, first) }
+
+// MayAnswer reports whether an answer may be sent to c at the given monotonic time. If not, a read
+// must be submitted instead of run at once. The caller must read the clock after it has got the
+// request.
+func (r *Replica) MayAnswer(c *Conn, now proto.Millis) bool { return r.conns.MayAnswer(c, now) }
+
+// AnswerSize estimates the size of the answer to a read, in bytes.
+func (r *Replica) AnswerSize(req *Request) int { return r.reader.AnswerSize(req) }
+
+// CountWatches returns the number of watches that c has, and of those that req would add. The
+// caller must have access to the watches.
+func (r *Replica) CountWatches(c *Conn, req *Request) (has, adds int) {
+	return r.conns.CountWatches(c, req)
 }
 
-func hasNUL(path string) bool {
-	for i := range len(path) {
-		if path[i] == 0 {
-			return true
-		}
-	}
-	return false
+// EphemeralPause returns how long the next write of c should wait, for the ephemeral nodes that its
+// session has got since the last call. Only one goroutine may call it for c.
+func (r *Replica) EphemeralPause(c *Conn, now proto.Millis) proto.Millis {
+	return r.conns.EphemeralPause(c, now)
 }
+
+// Applied returns the zxid of the newest transaction in the tree.
+func (r *Replica) Applied() proto.Zxid { return r.state.Applied }
+
+// Reached returns the zxid of the newest transaction in the tree, or the beginning of the epoch if
+// it has no transaction yet.
+func (r *Replica) Reached() proto.Zxid { return max(r.state.Applied, r.epochStart) }
+
+// Tree returns the tree. The caller must hold the lock while it uses it.
+func (r *Replica) Tree() *znode.Tree { return r.state.Tree }
+
+// Sessions returns the committed sessions.
+func (r *Replica) Sessions() *session.Table { return &r.state.Sessions }
+
+// Watches returns the watch registry. To register watches, the caller needs a separate lock besides
+// the state's read lock.
+func (r *Replica) Watches() *watch.Registry { return r.reader.Watches }
+
+// SessionWatches returns at most limit watches of a session that is connected to this server.
+func (r *Replica) SessionWatches(id proto.SessionID, limit int) []watch.Watch {
+	c := r.conns.OfSession(id)
+	if c == nil {
+		return nil
+	}
+	return r.reader.Watches.OfConn(c.ID, limit)
+}
+
+// Conns yields every connection with a session, in the order of their slots. yield must not connect
+// or disconnect any.
+func (r *Replica) Conns(yield func(*Conn) bool) { r.conns.All(yield) }
+
+// ConnOf returns the connection in the given slot, or nil if the slot is free.
+func (r *Replica) ConnOf(id watch.ConnID) *Conn { return r.conns.At(id) }
+
+// Digests returns the recorded digests, oldest first.
+func (r *Replica) Digests() []Digest { return r.state.Digests() }
+
+// KeeperPathTaken reports whether Keeper's dialect is configured but cannot be offered, because a
+// user has created /keeper.
+func (r *Replica) KeeperPathTaken() bool { return r.reader.KeeperPathTaken() }

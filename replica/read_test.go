@@ -170,7 +170,7 @@ func TestAnswerSizeIsEstimated(t *testing.T) {
 		{proto.OpGetData, "/n", 1},
 		{proto.OpGetData, "/none", 0},
 		{proto.OpGetChildren, "/n", 80},
-		{proto.OpMultiRead, "/n", maxMultiRead},
+		{proto.OpMultiRead, "/n", 64 << 20},
 		{proto.OpExists, "/n", 7},
 	} {
 		got := f.r.AnswerSize(&Request{Op: tt.op, Body: joined(readOf(tt.path))})

@@ -1,25 +1,14 @@
 package replica
 
 import (
-	"encoding/binary"
-
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/replica/internal/membership"
 	"zebu/znode"
 )
 
-// reconfigState is what a member keeps until a change of the configuration is complete.
-type reconfigState struct {
-	fromLeader  *quorum.Config     // received with NEWLEADER
-	toActivate  *committedReconfig // has been applied; Continue activates it
-	nextRole    *committedReconfig // decides the next role without an election; usually nil
-	mustResign  bool               // the role ends when the last Ready has been carried out
-	mustSave    bool               // the proposal has changed outside of a role, and is not saved
-	readmission readmission
-}
-
-// committedReconfig is a committed configuration with its designated leader.
-type committedReconfig struct {
+// activation is a committed configuration with its designated leader.
+type activation struct {
 	config *quorum.Config
 	leader proto.ServerID
 	zxid   proto.Zxid
@@ -28,13 +17,20 @@ type committedReconfig struct {
 	resignAt proto.Millis
 }
 
+// shareConfigs gives the election the configurations, if they have changed.
+func (m *Member) shareConfigs() {
+	if m.members.TakeChanged() {
+		m.el.SetConfigs(m.now(), m.members.Committed(), m.members.Proposed())
+	}
+}
+
 // updatePlanner gives the planner the data that it needs for a reconfiguration.
 func (m *Member) updatePlanner() {
-	if m.r.role != leading {
+	if m.r.mode != leading {
 		return
 	}
 	committed, lastSeen := m.leader.Configs()
-	m.r.planner.SetEnsemble(znode.Ensemble{
+	m.r.planning.planner.SetEnsemble(znode.Ensemble{
 		Config:       lastSeen,
 		Pending:      lastSeen.Version > committed.Version,
 		Synced:       m.leader.InSync(),
@@ -43,92 +39,36 @@ func (m *Member) updatePlanner() {
 	})
 }
 
-// typeOffset is the position of the type in an encoded [proto.TxnHeader]. headerSize is the size of
-// the header.
-const typeOffset, headerSize = 28, 32
-
-// reconfigTxn returns the text of the configuration that a transaction proposes, or nil if it
-// proposes none.
-func reconfigTxn(txn []byte) []byte {
-	if len(txn) < headerSize {
-		return nil
-	}
-	if proto.OpCode(int32(binary.BigEndian.Uint32(txn[typeOffset:]))) != proto.OpReconfig {
-		return nil
-	}
-	text, ok := znode.ConfigOf(proto.OpReconfig, txn[headerSize:])
-	if !ok {
-		return nil
-	}
-	return text
-}
-
-// setCommitted records a committed configuration, and has the caller save it.
-func (m *Member) setCommitted(c *quorum.Config) {
-	m.committed, m.nextReady.config = c, c
-	if m.lastSeen != nil && m.lastSeen.Version <= c.Version {
-		m.lastSeen = nil
-	}
-}
-
-// committedNewLeaderConfig returns the configuration that came with NEWLEADER, or nil if that is
-// only proposed. Its commit will activate it
-// (docs/protocol/reconfiguration.md#joining-during-a-change).
-func (m *Member) committedNewLeaderConfig() *quorum.Config {
-	c := m.reconfig.fromLeader
-	if c == nil || m.learner.PendingAtUpToDate(c.Version) {
-		return nil
-	}
-	return c
-}
-
-// newestConfig returns the last seen configuration.
-func (m *Member) newestConfig() *quorum.Config {
-	if m.lastSeen != nil {
-		return m.lastSeen
-	}
-	return m.committed
-}
-
 // activate puts a committed configuration into force. If it gives this server another role or
 // another leader, the current role ends, and the next one starts without an election
 // (docs/protocol/reconfiguration.md#commit).
-func (m *Member) activate(a committedReconfig) {
-	before := m.committed
-	if a.config.Version < before.Version {
-		return // a later configuration has been committed meanwhile
+func (m *Member) activate(a activation) {
+	before := m.Config()
+	if isNewest := m.members.Commit(a.config); !isNewest {
+		return
 	}
-	m.setCommitted(a.config)
-	m.el.SetConfigs(m.now(), m.committed, m.lastSeen)
-	if m.master != nil {
-		m.master.SetConfig(m.committed)
+	m.shareConfigs()
+	if m.leader != nil {
+		m.dismissRemoved(before)
+		if a.leader != m.o.ID {
+			m.nextRole = &a // see resignIfReplaced
+		}
+		return
+	}
+	if master := m.master(); master != nil {
+		master.SetConfig(a.config)
 	}
 	member := a.config.Member(m.o.ID)
 	observer := member != nil && member.Observer
-	observerLink := observer && !m.observersFollow()
-	if m.leader != nil {
-		m.dismissRemoved(before)
-	}
+	observerLink := observer && !m.admission.ObserversFollow()
 	switch {
-	case m.leader != nil && a.leader != m.o.ID:
-		m.reconfig.nextRole = &a // see resignIfReplaced
-	case m.learner != nil && (a.leader != m.leaderID || observerLink != m.learner.Observer()):
-		m.reconfig.nextRole, m.reconfig.mustResign = &a, true
-	case m.learner != nil && observer != (m.el.State() == proto.Observing):
+	case a.leader != m.leaderID || observerLink != m.learner.Observer():
+		m.nextRole = &a
+		m.mustResign = true
+	case observer != (m.el.State() == proto.Observing):
 		// The link is that of a follower already, and a leader of two cannot do without it.
 		m.el.Designate(a.leader, a.zxid)
 		m.el.Synced(m.learner.Epoch())
-	}
-}
-
-// resign ends a role that a configuration has taken away. It does not run at once, because the end
-// of the role changes memory that the last Ready still refers to.
-func (m *Member) resign() {
-	m.reconfig.mustResign = false
-	if m.leader != nil {
-		m.leader.Resign()
-	} else if m.learner != nil {
-		m.learner.LinkDown()
 	}
 }
 
@@ -136,8 +76,35 @@ func (m *Member) resign() {
 // learners close their links, which they do when they have handled the commit. A learner that
 // missed the commit would start an election, and the new leader would wait for it until initLimit.
 func (m *Member) resignIfReplaced() {
-	s := m.reconfig.nextRole
-	if s != nil && s.resignAt != 0 && (len(m.owners) == 0 || m.now() >= s.resignAt) {
+	next := m.nextRole
+	if next == nil || next.resignAt == 0 {
+		return
+	}
+	if m.leader.links.Len() == 0 || m.now() >= next.resignAt {
 		m.leader.Resign()
+	}
+}
+
+// dismissRemoved makes the leader send nothing more to learners that are no longer members. before
+// is the previous configuration. The links stay open, so that the commit of the removal arrives.
+func (m *Member) dismissRemoved(before *quorum.Config) {
+	l := m.leader
+	for i := range before.Members {
+		id := before.Members[i].ID
+		if l.links.Has(id) && m.admission.MustDismiss(id, m.peers.Of(id).Observer, before, m.now()) {
+			l.links.Down(id)
+			l.LinkDown(id)
+		}
+	}
+}
+
+// checkMembership handles a learner's answer to a ping, which shows that it is in sync.
+func (m *Member) checkMembership(id proto.ServerID) {
+	if !m.admission.MayLearn(id, m.now()) {
+		m.closeLink(id, membership.ErrNoMember)
+		return
+	}
+	if line := m.admission.Promotion(id, m.leader.Leader); line != "" {
+		m.Call(&Call{Kind: Reconfigure, Joining: line})
 	}
 }

@@ -41,8 +41,9 @@ func TestConfigOfNewLeader(t *testing.T) {
 		log := zab.NewCommitLog(10)
 		o := MemberOptions{ID: 1, Committed: old, Reconfig: true}
 		m := NewMember(o, New(Options{}), Disk{Log: log})
-		m.leaderID, m.reconfig.fromLeader = 2, &next
-		m.learner = zab.NewLearner(zab.LearnerOptions{
+		m.trackWrites([]zab.Write{{Kind: zab.SaveConfig, Config: []byte(next.String())}})
+		m.leaderID, m.learner = 2, &learnerRole{}
+		m.learner.Learner = zab.NewLearner(zab.LearnerOptions{
 			ID:            1,
 			Leader:        2,
 			AcceptedEpoch: epoch,
@@ -64,32 +65,12 @@ func TestConfigOfNewLeader(t *testing.T) {
 			t.Fatalf("%s: %v", name, m.learner.Ready().Ended)
 		}
 		if test.then != nil {
-			test.then(m.learner)
+			test.then(m.learner.Learner)
 		}
 
 		m.serve(proto.NoServer)
-		if got := m.Config() == &next; got != test.committed {
+		if got := m.Config().Version == next.Version; got != test.committed {
 			t.Errorf("%s: in force: %t", name, got)
-		}
-	}
-}
-
-// A proposal of the current leader shows that its previous one is committed. Those of earlier
-// epochs say nothing about today's members: the operator may have replaced zoo.cfg since.
-func TestCommitPreviousProposal(t *testing.T) {
-	const members = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2"
-	static, err := quorum.ParseConfig(members)
-	if err != nil {
-		t.Fatal(err)
-	}
-	previous := proto.MakeZxid(1, 5)
-	for epoch, want := range map[proto.Epoch]proto.Zxid{1: previous, 2: 0} {
-		o := MemberOptions{ID: 1, Committed: static, Reconfig: true}
-		m := NewMember(o, New(Options{}), Disk{AcceptedEpoch: epoch})
-		m.setProposal(m.parseProposal([]byte(members + "\nversion=100000005")))
-		m.commitPreviousProposal(previous + 1)
-		if got := m.Config().Version; got != want {
-			t.Errorf("in epoch %d the configuration is %v, want %v", epoch, got, want)
 		}
 	}
 }

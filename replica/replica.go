@@ -1,29 +1,13 @@
-// Package replica composes the cores (the znode tree and its planner, sessions, watches and others)
-// into the state machine of one server. It does no I/O, reads no clock and starts no goroutine. A
-// server calls it from one loop and, under a lock, from the goroutines that read from clients. The
-// simulator calls it from its event loop.
-// This package is a part of the zebu server, and is not meant for other modules.
-//
-// Writes go through [Replica.Submit] and [Replica.Connect]. They plan a transaction and append it
-// to the log batch that the caller lends. When that batch is durable and committed, the caller
-// passes the same bytes to [Replica.Apply]. Reads go through [Replica.Read]. What is to be sent to
-// clients is returned as bytes in a buffer that the caller lends, with a list of [Output].
-//
-// A [Member] adds elections and ZAB to a replica. Its example runs an ensemble of three.
-//
-// Locking is up to the caller. There are three groups of methods:
-//
-//   - Methods that only read the state, such as [Replica.Read] and the getters, may run
-//     concurrently.
-//   - Planning (Submit, Tick) changes nothing that the first group reads, so both may run at the
-//     same time.
-//   - All other methods need exclusive access to the state.
-//
-// Only one goroutine may plan and apply.
 package replica
 
 import (
 	"zebu/proto"
+	"zebu/replica/internal/conns"
+	"zebu/replica/internal/etcdcalls"
+	"zebu/replica/internal/expiry"
+	"zebu/replica/internal/reads"
+	"zebu/replica/internal/reports"
+	"zebu/replica/internal/state"
 	"zebu/session"
 	"zebu/watch"
 	"zebu/znode"
@@ -36,15 +20,17 @@ type Log interface {
 	End(buf []byte, z proto.Zxid)
 }
 
-// role is how the replica handles writes.
-type role uint8
+// mode is how the replica handles writes. On a member it follows the phase, in [Member.Deliver].
+type mode uint8
 
 const (
-	idle       role = iota // serves no clients
+	idle       mode = iota // serves no clients
 	leading                // plans them
 	forwarding             // forwards them to the leader
 	readOnly               // refuses them, because there is no leader
 )
+
+func (m mode) String() string { return [...]string{"idle", "leading", "forwarding", "read-only"}[m] }
 
 // Options configure a replica.
 type Options struct {
@@ -77,13 +63,6 @@ type Options struct {
 	MaxExpired int
 }
 
-// Compaction says how much history of the etcd key space is kept: that of a period, or a number of
-// revisions, or everything if both are 0.
-type Compaction struct {
-	Period proto.Millis
-	Keep   int64
-}
-
 // Clock is the current time, which the caller passes in.
 type Clock struct {
 	Mono proto.Millis // monotonic: for session expiry
@@ -92,103 +71,40 @@ type Clock struct {
 
 // Replica is the replicated state of one server, with its sessions, watches and unfinished writes.
 type Replica struct {
-	opt    Options
-	now    Clock
-	counts Counts
+	opt Options
+	now Clock
 
 	// The replicated state. It is the same on all servers that have applied the same zxid.
-	applied proto.Zxid // last zxid applied
-	tree    *znode.Tree
-	table   session.Table
-	kv      keySpace // also has this server's calls of the etcd API
-
-	keeperWrites bool // every voter can plan Keeper's writes; see [Member.updateKeeperFlags]
-
-	// Checks of the tree's digest.
-	digests digestRing
-	// digestError is set if the snapshot's digest was wrong. It is cleared when a transaction's
-	// digest is right.
-	digestError error
-	loadedAt    proto.Zxid // zxid of the snapshot from which the tree was loaded
-	fuzzyUntil  proto.Zxid // while replaying: the snapshot may contain effects up to here
-
-	// The role.
-	role       role
-	epochStart proto.Zxid // all transactions of earlier epochs are applied
-	standalone bool       // a standalone server: no other server can lead
-	// transferInProgress means that the leader transfers leadership. Planned transactions may never
-	// be proposed.
-	transferInProgress bool
-
-	// Writes that are not applied yet.
-	planner        *znode.Planner
-	log            Log
-	proposed       proto.Zxid // last zxid planned
-	pending        pendingQueue
-	leaderRequests leaderRequests // only a learner has any
-	// barrier is the transaction that syncs wait for. It was planned since the last
-	// [Replica.EndBatch]; 0 means that there is none.
-	barrier proto.Zxid
-
-	// The beginning and end of sessions, and the removal of containers and TTL nodes.
-	ids               *session.IDs
-	tracker           *session.Tracker
-	locals            *session.Tracker // tracks local sessions; nil if there are none
-	past              pastSessions     // a leader keeps them if there are local sessions
-	reap              reaper
-	lastTick          proto.Millis // last call of Tick
-	expiryPausedUntil proto.Millis // nothing expires before this time
+	state state.Machine
+	kv    *etcdcalls.KeySpace
 
 	// This server's clients.
-	conns     []*Conn // by slot; nil = free
-	free      []watch.ConnID
-	paceUntil proto.Millis   // see ephemeralpace.go
-	unswept   []watch.ConnID // slots that are not free yet; see sweep.go
-	bySession map[proto.SessionID]*Conn
-	watches   *watch.Registry
-	runnable  []*Conn // have queued reads that can run
-	// newRevalidations are clients that wait until this server is confirmed as the leader.
-	newRevalidations []pendingRevalidation
+	reader  reads.Reader
+	conns   *conns.Table
+	ids     *session.IDs
+	reports reports.Collector
 
-	// Clients that stay connected between two roles, and the leases of their sessions.
-	keepsClients    bool // see [MemberOptions].FastFailover
-	suspension      suspension
-	revalidateLater []revalidation // wait for the next leader
-	senders         []*Conn        // have kept requests that can be sent now
-	holders         []*Conn        // may have held output
-	bodies          []byte         // see keepBody
-	claims          uint16         // counts the claims
-	leases          leases
+	// The service. Its end drops planning and uplink whole.
+	mode       mode
+	epochStart proto.Zxid // all transactions of earlier epochs are applied
+	standalone bool       // no other server can lead
+	planning   *planning  // nil unless the mode is leading
+	uplink     uplink     // empty unless the mode is forwarding
 
-	// Outputs that the caller takes.
-	buf       []byte
-	out       []Output
-	ended     []Ended
-	triggered []TriggeredWatch
-	postponed []TriggeredWatch // become triggered when service begins
-	ttlCounts znode.TTLCounts
-	endings   endings
-
-	// Memory that is reused, to avoid allocations for each request.
-	request  znode.Request
-	res      znode.Result
-	watchers []watch.ConnID
-	due      []proto.SessionID
+	log      Log
+	proposed proto.Zxid // last zxid planned
+	pause    expiry.PauseDetector
+	counts   Counts // without those that the state has
 }
 
-// TriggeredWatch is a change, with the number of watches that it has triggered.
-type TriggeredWatch struct {
-	Type    proto.EventType // 0 if only the access control list has changed
-	Path    string          // may point into the transaction
-	Size    int             // the bytes of data that were written
-	Watches int
+// exclusive is a replica whose caller holds the state lock for writing.
+type exclusive struct {
+	*Replica
+	conns conns.Exclusive
 }
 
-// Ended is an ephemeral node that was deleted because its session ended.
-type Ended struct {
-	Session proto.SessionID
-	Path    string
-}
+// locked may be called only by the entry points that the package comment names. A test checks that.
+func (r *Replica) locked() exclusive { return exclusive{r, conns.Exclusive{Table: r.conns}} }
 
 // Counts are totals since the start, for metrics.
 type Counts struct {
@@ -204,88 +120,37 @@ type Counts struct {
 // and [Replica.Replay] for transactions. Then call [Replica.Lead], or pass the replica to a
 // [Member].
 func New(opt Options) *Replica {
-	return &Replica{
-		opt:       opt,
-		bySession: map[proto.SessionID]*Conn{},
-		watches:   watch.New(),
-		tree:      znode.New(opt.Znode),
-	}
+	r := &Replica{opt: opt}
+	r.state = state.Machine{Tree: znode.New(opt.Znode), StrictDigest: opt.StrictDigest}
+	r.reader = reads.Reader{State: &r.state, Watches: watch.New(), Options: opt.Znode}
+	r.conns = conns.New(conns.Options{
+		ServerID:     opt.ServerID,
+		Tick:         opt.Tick,
+		UpgradeLocal: opt.UpgradeLocal,
+		Audit:        opt.Audit,
+	}, &r.reader)
+	r.kv = etcdcalls.New(etcdcalls.Options{
+		Enabled:    opt.Etcd,
+		Compaction: opt.Compact,
+		Tick:       opt.Tick,
+		SyncLimit:  opt.SyncLimit,
+	}, &r.state, &r.reports)
+	return r
 }
 
 // Advance passes in the time. An earlier monotonic time than before is ignored.
 func (r *Replica) Advance(now Clock) {
 	now.Mono = max(now.Mono, r.now.Mono)
 	r.now = now
+	r.conns.Advance(now.Mono)
+	r.kv.Advance(now.Mono)
 }
 
 // LendLog sets the batch for the next planned transactions.
 func (r *Replica) LendLog(l Log) { r.log = l }
 
 // LendBuffer sets the buffer for replies and events, and removes all previous outputs.
-func (r *Replica) LendBuffer(b []byte) {
-	r.buf = b
-	clear(r.out)
-	r.out = r.out[:0]
-}
+func (r *Replica) LendBuffer(b []byte) { r.conns.LendBuffer(b) }
 
 // Outputs returns the outputs since LendBuffer, in order, and the buffer that they refer to.
-func (r *Replica) Outputs() ([]Output, []byte) { return r.out, r.buf }
-
-// Applied returns the zxid of the newest transaction in the tree.
-func (r *Replica) Applied() proto.Zxid { return r.applied }
-
-// Proposed returns the zxid of the newest planned transaction.
-func (r *Replica) Proposed() proto.Zxid { return r.proposed }
-
-// Tree returns the tree. The caller must hold the state lock while it uses it.
-func (r *Replica) Tree() *znode.Tree { return r.tree }
-
-// Sessions returns the committed sessions.
-func (r *Replica) Sessions() *session.Table { return &r.table }
-
-// Tracker returns the expiry tracker.
-func (r *Replica) Tracker() *session.Tracker { return r.tracker }
-
-// LocalSessions returns the number of local sessions. Planning changes it, so only the goroutine
-// that plans may call this.
-func (r *Replica) LocalSessions() int {
-	if r.locals == nil {
-		return 0
-	}
-	return r.locals.Len()
-}
-
-// Watches returns the watch registry. To register watches, the caller needs a separate lock besides
-// the state's read lock.
-func (r *Replica) Watches() *watch.Registry { return r.watches }
-
-// Conns yields every connection with a session, in the order of their slots. yield must not connect
-// or disconnect any.
-func (r *Replica) Conns(yield func(*Conn) bool) {
-	for _, c := range r.conns {
-		if c != nil && !yield(c) {
-			return
-		}
-	}
-}
-
-// ConnOf returns the connection in the given slot, or nil if the slot is free.
-func (r *Replica) ConnOf(id watch.ConnID) *Conn {
-	if int(id) >= len(r.conns) {
-		return nil
-	}
-	return r.conns[id]
-}
-
-// Counts returns the totals.
-func (r *Replica) Counts() Counts { return r.counts }
-
-// Outstanding returns the number of writes that are planned but not applied.
-func (r *Replica) Outstanding() int { return r.pending.len() }
-
-// TakeTTLCounts returns how many nodes with a TTL were created and deleted since the last call.
-func (r *Replica) TakeTTLCounts() znode.TTLCounts {
-	counts := r.ttlCounts
-	r.ttlCounts = znode.TTLCounts{}
-	return counts
-}
+func (r *Replica) Outputs() ([]Output, []byte) { return r.conns.Outputs() }

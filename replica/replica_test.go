@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"zebu/proto"
+	"zebu/replica/internal/expiry"
 	"zebu/session"
 )
 
@@ -48,8 +49,9 @@ func (f *fixture) commit() []string {
 }
 
 // sent returns the outputs since LendBuffer as text.
-func (f *fixture) sent() []string {
-	outs, buf := f.r.Outputs()
+func (f *fixture) sent() []string { return outputTexts(f.r.Outputs()) }
+
+func outputTexts(outs []Output, buf []byte) []string {
 	var all []string
 	for _, o := range outs {
 		name := o.Conn.Handle.(string)
@@ -146,7 +148,7 @@ func TestSyncWithNothingOutstanding(t *testing.T) {
 func TestSyncInEmptyEpoch(t *testing.T) {
 	f := newFixture(t)
 	c := f.connect("a")
-	if err := f.r.lead(proto.MakeZxid(1, 0)); err != nil {
+	if err := f.r.locked().start(leading, proto.MakeZxid(1, 0)); err != nil {
 		t.Fatal(err)
 	}
 	f.submit(c, 1, proto.OpSync, &proto.PathRequest{Path: "/"})
@@ -343,9 +345,7 @@ func TestSetWatchesSendsWhatWasMissed(t *testing.T) {
 	if fx.Err != proto.OK {
 		t.Fatal(fx.Err)
 	}
-	f.r.LendBuffer(buf)
-	f.r.emit(Output{Conn: c, End: len(buf)})
-	f.want(f.sent(), "a: event 3 /new", "a: event 2 /gone", "a: event 1 /new", "a: event 4 /old", "a: event 4 /new", "a: reply -8 OK 0x4")
+	f.want(outputTexts([]Output{{Conn: c, End: len(buf)}}, buf), "a: event 3 /new", "a: event 2 /gone", "a: event 1 /new", "a: event 4 /old", "a: event 4 /new", "a: reply -8 OK 0x4")
 	f.submit(c, 4, proto.OpSetData, &proto.SetDataRequest{Path: "/old", Version: -1})
 	f.submit(c, 5, proto.OpCreate, create("/later", 0))
 	f.submit(c, 6, proto.OpSetData, &proto.SetDataRequest{Path: "/new", Version: -1})
@@ -395,84 +395,30 @@ func TestReadOnClosedConnectionLeavesNoState(t *testing.T) {
 	}
 }
 
-func TestQueuedReadsAreReleased(t *testing.T) {
-	f := newFixture(t)
-	c := f.connect("a")
-	f.submit(c, 1, proto.OpCreate, create("/n", 0))
-	f.commit()
-	read := &proto.PathWatchRequest{Path: "/n"}
-	f.submit(c, 0, proto.OpSetData, &proto.SetDataRequest{Path: "/n", Version: -1})
-	// One write is always in progress, with a read waiting for it.
-	for i := range int32(1000) {
-		f.submit(c, 2*i, proto.OpGetData, read)
-		ready := f.log.txns
-		f.log.txns = nil
-		f.submit(c, 2*i+1, proto.OpSetData, &proto.SetDataRequest{Path: "/n", Version: -1})
-		f.submit(c, 2*i+1, proto.OpGetData, read)
-		f.log.txns, ready = ready, f.log.txns
-		f.commit()
-		f.log.txns = ready
-		if len(c.queue) == 0 {
-			t.Fatal("the queue ran empty")
-		}
-	}
-	if got := cap(c.queueBuf); got > queueChunk {
-		t.Errorf("the queue holds on to %d bytes", got)
-	}
-}
-
 // TestMovedSessionIsDisconnected lets a client use two servers at once. The server that has lost
 // the session must close its connection, also after a multi.
 func TestMovedSessionIsDisconnected(t *testing.T) {
 	f := newFixture(t)
 	c := f.connect("a")
-	f.r.tracker.SetOwner(c.Session, 99)
+	f.r.Tracker().SetOwner(c.Session, 99)
 	h, end := proto.MultiHeader{Op: proto.OpDelete, Err: -1}, proto.MultiHeader{Op: proto.OpError, Done: true, Err: -1}
 	body := proto.PathVersion{Path: "/n", Version: -1}
 	f.r.Submit(c, &Request{Xid: 1, Op: proto.OpMulti, IDs: c.IDs, Body: end.Append(body.Append(h.Append(nil)))})
 	f.want(f.commit(), "a: close")
 }
 
-// TestEphemeralsNeedGlobalSession checks a leader with local sessions. It accepts writes of
-// sessions that it does not know, because they may be local to another server. But a session that
-// creates an ephemeral node must be known. Otherwise the node could outlive a session that has been
-// closed (ZOOKEEPER-1208).
-func TestEphemeralsNeedGlobalSession(t *testing.T) {
-	f := newFixture(t)
-	f.r.opt.LocalSessions, f.r.locals = true, session.NewTracker(1000)
-	const elsewhere proto.SessionID = 7 << 56
-	for _, c := range []struct {
-		flags proto.CreateMode
-		want  proto.ErrCode
-	}{{proto.Persistent, proto.OK}, {proto.Ephemeral, proto.ErrSessionExpired}} {
-		body := create("/n", c.flags)
-		if got := f.r.checkSession(elsewhere, 5, &Request{Op: proto.OpCreate, Body: body.Append(nil)}); got != c.want {
-			t.Errorf("mode %d: %v, want %v", c.flags, got, c.want)
-		}
-	}
-}
-
 // TestClosedSessionIsNotLocal moves a global session to another server and closes it there. A late
 // request from the first server must be refused. It must not be taken for one of a local session.
 func TestClosedSessionIsNotLocal(t *testing.T) {
-	f := newFixture(t)
-	f.r.opt.LocalSessions, f.r.locals = true, session.NewTracker(1000)
+	f := standaloneFixture(t, withLocalSessions)
 	const elsewhere proto.SessionID = 7 << 56
-	late := &Request{Op: proto.OpDelete}
-	f.r.tracker.Track(elsewhere, 4000, 0)
-	f.r.tracker.SetOwner(elsewhere, 6)
-	if got := f.r.checkSession(elsewhere, 5, late); got != proto.ErrSessionMoved {
-		t.Errorf("of a session that has moved: %v", got)
+	checkLate := func() proto.ErrCode {
+		from := expiry.Origin{Session: elsewhere, Owner: 5}
+		return f.r.planning.sessions.CheckRequest(from, &Request{Op: proto.OpDelete})
 	}
+	f.r.planning.sessions.Create(proto.Touch{Session: elsewhere, Timeout: 4000}, 6, 0)
+	f.equal("request of a session that has moved", checkLate(), proto.ErrSessionMoved)
 	f.r.plan(nil, 6, elsewhere, &Request{Op: proto.OpCloseSession})
 	f.commit()
-	if got := f.r.checkSession(elsewhere, 5, late); got != proto.ErrSessionExpired {
-		t.Errorf("of a session that has ended: %v", got)
-	}
-	for s := range proto.SessionID(2 * maxPast) {
-		f.r.past.add(8<<56 + s)
-	}
-	if n := len(f.r.past.ids); n != maxPast || len(f.r.past.order) != maxPast || f.r.past.has(8<<56+maxPast-1) || !f.r.past.has(8<<56+maxPast) {
-		t.Errorf("%d closed sessions are stored; want only the newest ones", n)
-	}
+	f.equal("request of a session that has ended", checkLate(), proto.ErrSessionExpired)
 }

@@ -1,144 +1,170 @@
 package replica
 
 import (
-	"slices"
+	"errors"
 
+	"zebu/election"
 	"zebu/proto"
-	"zebu/session"
-	"zebu/znode"
+	"zebu/replica/internal/phase"
+	"zebu/replica/internal/space"
+	"zebu/zab"
 )
 
-// Lead makes a standalone server plan writes, after the last zxid applied. All known sessions start
-// with their full timeouts. Ephemeral nodes whose session does not exist are deleted
-// (docs/protocol/files.md#snapshots).
-func (r *Replica) Lead() error {
-	for _, s := range r.orphans() {
-		// As in ZooKeeper, there is no transaction for this. So if there were any such nodes
-		// ([Counts].Orphans), the caller must write a snapshot: later transactions in the log do
-		// not fit the state on disk.
-		r.tree.KillSession(s, r.applied)
-	}
-	r.standalone = true
-	return r.lead(r.applied)
+// Role tells the caller what the member does from now on. If State is Looking, the caller closes
+// all quorum links. If it is Leading, the caller accepts learners. If it is Following or Observing,
+// the caller connects to Leader.
+type Role struct {
+	State  proto.PeerState
+	Leader proto.ServerID
+	Err    error // why the previous role has ended, if State is Looking
 }
 
-// lead makes the replica plan writes after the given zxid.
-func (r *Replica) lead(after proto.Zxid) error {
-	if err := r.prepareSessions(); err != nil {
-		return err
-	}
-	r.role = leading
-	r.planner = znode.NewPlanner(r.tree)
-	r.planner.MaxNeverUsed = r.opt.MaxNeverUsed
-	r.tracker = session.NewTracker(r.opt.Tick)
-	if r.keepsClients {
-		r.tracker.GrantLeases()
-	}
-	r.proposed, r.epochStart = after, after
-	r.barrier = 0
-	r.reap = reaper{checkAt: r.now.Mono + r.opt.ReapInterval}
-	for id, timeout := range r.table.All {
-		r.tracker.Track(id, timeout, r.now.Mono)
-	}
-	return r.serveEtcd()
+// role is all that a member keeps from the end of an election until the next one. prepareElection
+// drops it whole. At most one of leader and learner is set; neither is while the member dials.
+type role struct {
+	leaderID proto.ServerID
+	leader   *leaderRole
+	learner  *learnerRole
+
+	// Work for [Member.Continue].
+	packets    []zab.Delivery // to be answered through the leader or learner
+	toActivate *activation    // has been applied
+	mustResign bool
+
+	nextRole *activation // decides the next role without an election; usually nil
 }
 
-// prepareSessions prepares the replica for new sessions: their ids, which come from one sequence as
-// long as the server runs, and the expiry of local sessions.
-func (r *Replica) prepareSessions() (err error) {
-	if r.opt.LocalSessions && r.locals == nil {
-		r.locals = session.NewTracker(r.opt.Tick)
+// master returns the observer master, or nil unless this is a follower that serves observers.
+func (r *role) master() *zab.ObserverMaster {
+	if r.learner == nil {
+		return nil
 	}
-	if r.ids == nil {
-		r.ids, err = session.NewIDs(r.opt.ServerID, r.now.Wall, r.opt.Znode.ExtendedTypes)
-	}
-	return err
+	return r.learner.master
 }
 
-// startForwarding makes the replica forward writes to the leader, in the epoch that begins with the
-// given zxid.
-func (r *Replica) startForwarding(beginning proto.Zxid) error {
-	if err := r.prepareSessions(); err != nil {
-		return err
-	}
-	r.role, r.epochStart = forwarding, beginning
-	return r.serveEtcd()
-}
+// transferring reports whether a leadership transfer holds back this leader's proposals.
+func (r *role) transferring() bool { return r.leader != nil && r.leader.Transferring() }
 
-// startReadOnly serves the state of this server without a leader, to clients that accept that
-// (docs/protocol/sessions.md#read-only-mode).
-func (r *Replica) startReadOnly() error {
-	if err := r.prepareSessions(); err != nil {
-		return err
-	}
-	r.role = readOnly
-	return nil
-}
-
-// stopServing ends the service of a role. It suspends the service for clients, or closes their
-// connections. The state remains.
-func (r *Replica) stopServing() {
-	r.suspend()
-	r.role, r.epochStart = idle, 0
-	r.stopEtcd()
-	r.revalidateLater = append(r.revalidateLater, r.leaderRequests.revalidations...)
-	for _, p := range r.newRevalidations {
-		r.revalidateLater = append(r.revalidateLater, revalidation{p.conn, p.receivedAt})
-	}
-	r.newRevalidations = nil
-	r.leaderRequests.clear()
-	r.planner, r.tracker, r.past = nil, nil, pastSessions{}
-	if !r.suspension.active {
-		r.closeClients()
+// resign ends a role that a configuration has taken away. It does not run at once, because the end
+// of the role changes memory that the last Ready still refers to.
+func (r *role) resign() {
+	r.mustResign = false
+	if r.leader != nil {
+		r.leader.Resign()
+	} else if r.learner != nil {
+		r.learner.LinkDown()
 	}
 }
 
-// closeClients closes all connections, and ends the local sessions and a suspension. It drops all
-// unfinished requests. It is unknown whether they will be committed, and clients get no answer.
-func (r *Replica) closeClients() {
-	for _, c := range slices.Concat(r.conns, r.holders) {
-		if c != nil && (c.open || c.held != nil) {
-			r.closeConn(c)
+// startRole starts the role that an election has decided on.
+func (m *Member) startRole(d *election.Decision) {
+	m.leaderID = d.Vote.Leader
+	m.newRole = &Role{State: d.State, Leader: m.leaderID}
+	if d.State != proto.Leading {
+		m.phase = phase.Dialing
+		return
+	}
+	m.phase = phase.Syncing
+	m.leader = &leaderRole{Leader: zab.NewLeader(zab.LeaderOptions{
+		ID:            m.o.ID,
+		AcceptedEpoch: m.accepted,
+		CurrentEpoch:  m.current,
+		Last:          m.r.Applied(),
+		Log:           m.log,
+		Committed:     m.members.Committed(),
+		LastSeen:      m.members.Proposed(),
+		Reconfig:      m.o.Reconfig,
+		LogSync:       m.o.LogSync,
+		SnapSync:      m.o.SnapSync,
+		Oracle:        m.o.Oracle,
+		Granted:       m.oracle.granted,
+		EpochWait:     m.o.EpochWait,
+		Timing:        m.o.Timing,
+		MaxSnapSyncs:  m.o.MaxSnapSyncs,
+		MaxDiffSyncs:  m.o.MaxDiffSyncs,
+		SendWindow:    m.o.SendWindow,
+		LastCounter:   m.o.LastCounter,
+		MaxBuffer:     m.o.MaxBuffer,
+		Extensions:    m.peers.Own() | m.keys.Extensions(false),
+	}, m.now())}
+}
+
+// startLearner starts the role of a learner, when it has a link to its leader.
+func (m *Member) startLearner() {
+	o := zab.LearnerOptions{
+		ID:            m.o.ID,
+		Leader:        m.leaderID,
+		Observer:      m.el.State() == proto.Observing && !m.admission.ObserversFollow(),
+		AcceptedEpoch: m.accepted,
+		CurrentEpoch:  m.current,
+		Last:          m.r.Applied(),
+		Log:           m.log,
+		Refetch:       m.needsSnapshot || m.Lost(),
+		Timing:        m.o.Timing,
+		Extensions:    m.peers.Own(),
+		MaxBuffer:     m.o.MaxBuffer,
+	}
+	if m.o.Reconfig {
+		o.ConfigVersion = m.Config().Version
+	}
+	m.phase = phase.Syncing
+	m.learner = &learnerRole{Learner: zab.NewLearner(o, m.now())}
+}
+
+// serve is called when the epoch is established. The next Deliver begins the service for clients.
+// designated is the leader that the configuration of this epoch names.
+func (m *Member) serve(designated proto.ServerID) {
+	m.phase = phase.Serving
+	if m.leader != nil {
+		m.el.Synced(m.leader.Epoch())
+		m.leader.space = space.NewDecider(m.o.ID, m.now())
+		if c, _ := m.leader.Configs(); m.o.Reconfig && c != m.Config() {
+			m.activate(activation{config: c, leader: designated, zxid: c.Version})
+		}
+		// Learners are not informed of the designated leader, as they would be with a commit. They
+		// find it with an election.
+		if designated != m.o.ID {
+			m.nextRole = nil
+			m.mustResign = true
+		}
+	} else {
+		m.el.Synced(m.learner.Epoch())
+		m.serveObservers()
+		// The configuration of NEWLEADER may be only proposed. Its commit will activate it then
+		// (docs/protocol/reconfiguration.md#joining-during-a-change). A committed one is activated
+		// even if a notification has brought it already, because only that completes it on disk.
+		if c := m.members.FromLeader(); c != nil && !m.learner.PendingAtUpToDate(c.Version) {
+			m.activate(activation{config: c, leader: m.leaderID, zxid: c.Version})
 		}
 	}
-	for _, v := range r.revalidateLater {
-		r.closeConn(v.conn)
+	m.voter.RecordVoters(m.Config())
+}
+
+// endRole handles the end of the role. The next Deliver ends the service for clients.
+func (m *Member) endRole(err error) {
+	m.phase = phase.Ending
+	m.newRole = &Role{State: proto.Looking, Err: err}
+	m.needsSnapshot = m.needsSnapshot || errors.Is(err, zab.ErrNoHistory)
+	m.members.EndRole()
+	if m.learner != nil {
+		m.learner.master = nil
 	}
-	r.pending.clear()
-	r.startLeases(false)
-	r.suspension = suspension{}
-	r.runnable, r.holders, r.revalidateLater, r.locals = nil, nil, nil, nil
-}
-
-// closeConn closes a connection without an answer.
-func (r *Replica) closeConn(c *Conn) {
-	r.emit(Output{Conn: c, Start: len(r.buf), End: len(r.buf), Close: true})
-	r.Disconnect(c)
-}
-
-// orphans returns the sessions that own ephemeral nodes but do not exist, in order. An owner that
-// encodes a time to live is not a session: the node was created with extendedTypesEnabled, and
-// stays.
-func (r *Replica) orphans() []proto.SessionID {
-	var orphans []proto.SessionID
-	for s := range r.tree.EphemeralOwners() {
-		if _, ok := r.table.Timeout(s); !ok && !znode.EncodesTTL(s) {
-			orphans = append(orphans, s)
-		}
+	if errors.Is(err, zab.ErrLeadershipTransferred) {
+		m.leader.transferComplete = true
+		m.setSuccessor(m.leader.Successor())
 	}
-	slices.Sort(orphans)
-	r.counts.Orphans += int64(len(orphans))
-	return orphans
 }
 
-// replaceState takes over the state of another replica, which must not be used after that. The
-// replica must not serve. Connections that it has kept get no more output.
-func (r *Replica) replaceState(o *Replica) {
-	r.voidSuspension()
-	r.tree, r.table = o.tree, o.table
-	r.applied, r.loadedAt, r.fuzzyUntil = o.applied, o.loadedAt, o.fuzzyUntil
-	r.digests, r.digestError = o.digests, o.digestError
-	r.kv.replaceWith(&o.kv, o.applied)
-	r.startAutoCompact()
-	r.counts.DigestMismatches += o.counts.DigestMismatches
+// dropRole leaves a role whose writes are all complete.
+func (m *Member) dropRole() {
+	m.r.kv.TakeRemoteAnswers() // their links end with the role
+	next := m.nextRole
+	m.prepareElection()
+	if next == nil {
+		m.scheduleElection()
+		return
+	}
+	m.electionTimer.delay = 0
+	m.el.Designate(next.leader, next.zxid)
+	m.startRole(&election.Decision{State: m.el.State(), Vote: m.el.Vote()})
 }

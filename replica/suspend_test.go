@@ -1,30 +1,62 @@
 package replica
 
 import (
-	"slices"
 	"testing"
 
 	"zebu/proto"
 )
 
-// Discovery follows the reported changes. It must get those of the end of a role, but only when the
-// server serves again.
-func TestChangesAtEndOfRoleAreReportedLater(t *testing.T) {
+// closingSession returns a leader that has planned the end of a session with the node /lock.
+func closingSession(t *testing.T, keepsClients bool) *fixture {
+	f := idleFixture(t, withAudit)
+	f.r.KeepEndings(1)
+	if keepsClients {
+		f.r.conns.KeepClients()
+	}
+	f.ok(f.r.locked().start(leading, 0))
+	c := f.connect("a")
+	f.createAll(c, create("/lock", proto.Ephemeral))
+	f.r.TakeTriggeredWatches()
+	f.submit(c, 2, proto.OpCloseSession, nil)
+	return f
+}
+
+// reported returns the numbers of changes, of deleted ephemeral nodes and of endings.
+func (f *fixture) reported() []int {
+	return []int{len(f.r.TakeTriggeredWatches()), len(f.r.TakeEnded()), len(f.r.TakeEndings())}
+}
+
+// Discovery, the audit log and the incidents must get a transaction that is in flight at the end of
+// a role, but only when it is known to be committed.
+func TestSessionEndInElectionIsReportedLater(t *testing.T) {
 	for _, keepsClients := range []bool{false, true} {
-		f := newFixture(t)
-		c := f.connect("a")
-		f.r.keepsClients = keepsClients
-		f.submit(c, 1, proto.OpCreate, create("/x", 0))
-		if err := f.r.replayAtEnd(f.log.txns[0]); err != nil {
-			t.Fatal(err)
-		}
-		if got := f.r.TakeTriggeredWatches(); len(got) > 0 {
-			t.Errorf("keepsClients=%t: reported without a leader: %+v", keepsClients, got)
-		}
-		f.r.reportPostponed()
-		created := TriggeredWatch{Type: proto.EventNodeCreated, Path: "/x", Size: 1}
-		if got := f.r.TakeTriggeredWatches(); !slices.Contains(got, created) {
-			t.Errorf("keepsClients=%t: got %+v", keepsClients, got)
+		f := closingSession(t, keepsClients)
+		f.endRole(1)
+		f.equal("reports without a leader", f.reported(), []int{0, 0, 0})
+		f.leadAgain()
+		f.equal("reports under the next leader", f.reported(), []int{2, 1, 1})
+	}
+}
+
+func TestTruncatedSessionEndIsNotAudited(t *testing.T) {
+	f := closingSession(t, true)
+	before := f.r.Applied()
+	f.endRole(1)
+	f.r.locked().replaceState(New(f.r.opt), before)
+	f.r.locked().conns.CloseMarked()
+	f.leadAgain()
+	f.equal("reports", f.reported(), []int{2, 0, 0})
+}
+
+// The caller releases the state lock between two calls of Deliver, and readers then use the tree.
+func TestNoReadSeesAnUncommittedTransaction(t *testing.T) {
+	for _, f := range []*fixture{leaderFixture(t, nil), failoverFixture(t, nil)} {
+		writer, reader := f.connect("writer"), f.connect("reader")
+		f.submit(writer, 1, proto.OpCreate, create("/x", 0))
+		f.ok(f.r.locked().apply(f.log.txns[0], false))
+		reply, _ := f.r.Read(reader, &Request{Op: proto.OpExists, Body: readOf("/x").Append(nil)}, nil)
+		if f.r.MayAnswer(reader, f.now) && len(reply) > 0 {
+			t.Errorf("got the reply %x, want none before the next leader has committed /x", reply)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"zebu/proto"
+	"zebu/replica/internal/conns"
 )
 
 func TestRequestsAreAnsweredOnceAcrossLeaders(t *testing.T) {
@@ -72,7 +73,7 @@ func TestNewLeaderDoesNotProlongTheWaitForALease(t *testing.T) {
 }
 
 func TestSuspensionIsLimited(t *testing.T) {
-	for timeout, limit := range map[int32]proto.Millis{3000: 1000, 20000: maxSuspension} {
+	for timeout, limit := range map[int32]proto.Millis{3000: 1000, 20000: 3000} {
 		for _, waited := range []proto.Millis{limit - 1, limit} {
 			f := failoverFixture(t, nil)
 			f.advance(5000)
@@ -146,7 +147,7 @@ func TestOnlyItsOwnTransactionAnswersAKeptWrite(t *testing.T) {
 		c := f.connect("a")
 		other := proto.ForwardedRequest{Session: c.Session, Cxid: tt.xid, Op: tt.op}
 		other.Body = tt.body.Append(nil)
-		f.ok(f.r.planForwarded(c.owner(), &other, nil))
+		f.ok(f.r.planForwarded(conns.Owner(c), &other, nil))
 		txn := f.log.txns[0]
 		if !tt.unsent {
 			f.submit(c, 1, proto.OpCreate, create("/n", 0))
@@ -155,7 +156,7 @@ func TestOnlyItsOwnTransactionAnswersAKeptWrite(t *testing.T) {
 		if tt.unsent {
 			f.submit(c, 1, proto.OpCreate, create("/n", 0))
 		}
-		f.ok(f.r.replayAtEnd(txn))
+		f.ok(f.r.locked().apply(txn, false))
 		f.equal(tt.name, f.leadAgain(), []string{"a: close"})
 	}
 }
@@ -166,7 +167,7 @@ func TestMovedSessionDoesNotOutlastTheEpoch(t *testing.T) {
 		c := f.connect("a")
 		var want []string
 		if moved {
-			f.r.moveSession(-1, proto.Touch{Session: c.Session, Timeout: 4000})
+			f.moveSession(-1, proto.Touch{Session: c.Session, Timeout: 4000})
 			want = []string{"a: close"}
 		}
 		claim := proto.ForwardedRequest{Session: c.Session, Op: proto.OpMulti, Body: multiOf()}
@@ -193,7 +194,7 @@ func TestInterruptedHandshakesContinueUnderTheNextLeader(t *testing.T) {
 	f.want(f.endRole(0))
 	f.want(f.leadAgain())
 	f.want(f.commit(), "new"+accepted, "other"+accepted, "claiming"+accepted)
-	f.equal("handshakes that wait for a quorum", len(f.r.newRevalidations), 1)
+	f.equal("handshakes that wait for a quorum", len(f.r.planning.unknownSessions), 1)
 	f.ok(f.r.checkInvariants())
 }
 
@@ -301,7 +302,7 @@ func TestConnectionWithRefusedClaimDoesNotOutlastTheEpoch(t *testing.T) {
 	s := f.connect("old").Session
 	f.resume("a", s)
 	const otherServer = -1
-	f.r.tracker.SetOwner(s, otherServer)
+	f.r.Tracker().SetOwner(s, otherServer)
 	f.sendKept()
 	f.want(f.commit(), "a"+accepted)
 	f.endRole(0)
@@ -345,8 +346,8 @@ func TestSessionMovesToALearnerWithAClaim(t *testing.T) {
 	s := leader.open("elsewhere").Session
 	f.commitFrom(leader)
 	f.resume("a", s)
-	f.r.leaderRequests.packets = nil
-	f.r.handleRevalidation(proto.Revalidation{Session: s, Valid: true})
+	f.r.uplink.packets = nil
+	f.r.locked().handleRevalidation(proto.Revalidation{Session: s, Valid: true})
 	f.want(f.sent())
 	f.sendKept()
 	f.pass(leader)

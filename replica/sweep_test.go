@@ -10,7 +10,7 @@ import (
 func TestWatchesOfClosedConnAreSwept(t *testing.T) {
 	f := newFixture(t)
 	old := f.connect("old")
-	for i := range 3 * sweepStep {
+	for i := range 10_000 {
 		f.r.Register(old, Watch{Path: fmt.Sprint("/n", i)})
 	}
 	f.r.Disconnect(old)

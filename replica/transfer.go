@@ -6,6 +6,8 @@ import (
 	"zebu/election"
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/replica/internal/etcdcalls"
+	"zebu/replica/internal/phase"
 )
 
 // successorTimeout is how long, in milliseconds, a server starts elections with a vote for the
@@ -17,53 +19,43 @@ const successorTimeout proto.Millis = 1500
 // The successor did not catch up in time, or a reconfiguration came in between.
 var ErrTransferAborted = errors.New("replica: the leadership transfer was aborted")
 
-// leaderTransfer is the state of a leadership transfer that this leader has started.
-type leaderTransfer struct {
-	call     *Call // the request, if the transfer has one
-	complete bool  // a successor has been announced since the request
-}
-
 // transferLeadership starts a leadership transfer. If the call names [proto.NoServer], the leader
 // chooses its successor.
 func (m *Member) transferLeadership(c *Call) {
-	if m.leader == nil || !m.serving {
-		m.r.kv.finish(c, mvcc.ErrNoLeader)
-		return
-	}
+	l, kv := m.leader, m.r.kv
 	var err error
-	if c.To == proto.NoServer {
-		err = m.leader.TransferToAny()
-	} else {
-		err = m.leader.TransferLeadership(c.To)
+	switch {
+	case l == nil || !m.Serving():
+		err = mvcc.ErrNoLeader
+	case c.To == proto.NoServer:
+		err = l.TransferToAny()
+	default:
+		err = l.TransferLeadership(c.To)
 	}
 	if err != nil {
-		m.r.kv.finish(c, err)
+		kv.Finish(c, err)
 		return
 	}
-	if old := m.transfer.call; old != nil { // it has been aborted since the last Ready
-		m.r.kv.finish(old, ErrTransferAborted)
+	if l.transfer != nil { // it has been aborted since the last Ready
+		kv.Finish(l.transfer, ErrTransferAborted)
 	}
-	m.transfer = leaderTransfer{call: c}
-	m.r.transferInProgress = m.leader.Transferring()
+	l.transfer = c
 }
 
 // finishTransfer answers the call when the transfer is complete or aborted. Once the role has
 // ended, the election decides which server leads next.
-func (m *Member) finishTransfer() {
-	leads := m.phase == inRole && m.leader != nil
-	m.r.transferInProgress = leads && m.leader.Transferring()
-	c := m.transfer.call
+func (l *leaderRole) finishTransfer(kv *etcdcalls.KeySpace, p phase.Phase) {
 	switch {
-	case c == nil, leads && m.leader.TransferBegun():
+	case l.transfer == nil, p.InRole() && l.TransferBegun():
 		return
-	case m.phase == inRole:
-		m.r.kv.finish(c, ErrTransferAborted)
-	case m.transfer.complete:
-		m.r.kv.finish(c, nil)
+	case p.InRole():
+		kv.Finish(l.transfer, ErrTransferAborted)
+	case l.transferComplete:
+		kv.Finish(l.transfer, nil)
 	default:
-		m.r.kv.finish(c, mvcc.ErrFenced)
+		kv.Finish(l.transfer, mvcc.ErrFenced)
 	}
-	m.transfer.call = nil
+	l.transfer = nil
 }
 
 // setSuccessor records that the leader, perhaps this server, has transferred leadership. last is
@@ -72,5 +64,5 @@ func (m *Member) finishTransfer() {
 func (m *Member) setSuccessor(successor proto.Successor, last proto.Zxid) {
 	vote := election.Vote{Leader: successor.ID, Zxid: last, Epoch: successor.Epoch}
 	m.el.SetSuccessor(vote, m.now()+successorTimeout)
-	m.transfer.complete, m.r.kv.transferComplete = true, true
+	m.r.kv.TransferComplete()
 }

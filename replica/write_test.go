@@ -219,11 +219,9 @@ func TestCorruptTransactionsAreErrors(t *testing.T) {
 		"short create":        txn(1, proto.OpCreate, 0),
 		"etcd without keys":   txn(1, proto.OpEtcd, 0, 0, 0, 1, 1),
 	} {
-		for _, apply := range []func(*Replica, []byte) error{
-			(*Replica).Apply, (*Replica).replayAtEnd,
-		} {
+		for _, committed := range []bool{true, false} {
 			for _, f := range []*fixture{newFixture(t), failoverFixture(t, nil)} {
-				if err := apply(f.r, bad); err == nil || f.r.Applied() != 0 {
+				if err := f.r.locked().apply(bad, committed); err == nil || f.r.Applied() != 0 {
 					t.Errorf("%s: got %v at %v, want an error at 0", name, err, f.r.Applied())
 				}
 			}

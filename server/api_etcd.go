@@ -105,7 +105,7 @@ func (a *etcdAPI) ReadPoint(ctx context.Context) error {
 	if !a.loop.isMember() {
 		return nil // a standalone server acknowledges nothing before it has applied it
 	}
-	_, err := a.call(ctx, replica.Call{Kind: replica.ReadPoint})
+	_, err := a.call(ctx, replica.Call{Kind: replica.ReadIndex})
 	return err
 }
 

@@ -100,7 +100,7 @@ func (u *etcdUser) choose(op *etcdOp) {
 	switch n := w.intn(20); {
 	// etcd's model needs to see the empty key space first
 	case n < 5 || len(c.ops) < 2*len(w.users):
-		op.kind, op.request = replica.ReadPoint, u.read(key)
+		op.kind, op.request = replica.ReadIndex, u.read(key)
 	case n == 5:
 		ttl := int64(1 + w.intn(3))
 		if w.chance(2) {

@@ -135,7 +135,7 @@ func TestKeysAreComparedBeforeTheyAreServed(t *testing.T) {
 			if s.now > deadline || s.Err() != nil {
 				t.Fatal("no repair:", s.Err(), s.describe())
 			}
-			err := s.call(wrong, replica.Call{Kind: replica.ReadPoint}).Err
+			err := s.call(wrong, replica.Call{Kind: replica.ReadIndex}).Err
 			if err == nil && spoiled(wrong) {
 				t.Fatalf("server %d serves wrong keys as %v", wrong.id, wrong.m.State())
 			}
@@ -161,7 +161,7 @@ func TestNoKeysAreReplacedWithoutAQuorum(t *testing.T) {
 		s.RunUntil(s.now + 10*Second)
 		s.write(s.clients[0], 0) // znodes are still served
 		for _, h := range []*Host{leader, follower} {
-			for _, kind := range []replica.CallKind{replica.ReadPoint, replica.Renew} {
+			for _, kind := range []replica.CallKind{replica.ReadIndex, replica.Renew} {
 				if err := s.call(h, replica.Call{Kind: kind}).Err; !errors.Is(err, mvcc.ErrKeysDiffer) {
 					t.Errorf("server %d answers call %d with %v", h.id, kind, err)
 				}

@@ -131,7 +131,7 @@ func (s *script) checkEveryServerWorks(m *mover) {
 		k.awaitKeys(replica.KeysEqual, h)
 		put := m.putAt(h)
 		s.await("a put", func() bool { return put.Result.Revision > 0 || put.Err != nil })
-		read := k.call(h, replica.Call{Kind: replica.ReadPoint})
+		read := k.call(h, replica.Call{Kind: replica.ReadIndex})
 		if put.Err != nil || read.Err != nil {
 			s.t.Fatalf("server %d: put: %v, read: %v", h.id, put.Err, read.Err)
 		}

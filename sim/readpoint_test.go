@@ -40,7 +40,7 @@ func twoOfFiveReadNothing(t testing.TB) {
 		s.await("the user", answered)
 		s.sendEtcdRequest(u, old, replica.Propose, &pb.PutRequest{Key: []byte("k0"), Value: []byte("old")})
 		s.await("a put", answered)
-		s.sendEtcdRequest(u, follower, replica.ReadPoint, &pb.RangeRequest{Key: []byte("k0")})
+		s.sendEtcdRequest(u, follower, replica.ReadIndex, &pb.RangeRequest{Key: []byte("k0")})
 		s.await("a read", answered)
 		s.suspendApart(old, follower)
 		s.awaitAnotherLeader(old)
@@ -53,7 +53,7 @@ func twoOfFiveReadNothing(t testing.TB) {
 		follower.Resume()
 		old.Resume()
 		u.idle = false // the user then continues
-		s.sendEtcdRequest(u, follower, replica.ReadPoint, &pb.RangeRequest{Key: []byte("k0")})
+		s.sendEtcdRequest(u, follower, replica.ReadIndex, &pb.RangeRequest{Key: []byte("k0")})
 		read := u.op
 		s.await("the end of the read", func() bool { return u.op != read })
 		s.finish()

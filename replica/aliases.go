@@ -1,0 +1,130 @@
+package replica
+
+import (
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica/internal/conns"
+	"zebu/replica/internal/eligibility"
+	"zebu/replica/internal/etcdcalls"
+	"zebu/replica/internal/extension"
+	"zebu/replica/internal/failover"
+	"zebu/replica/internal/keycheck"
+	"zebu/replica/internal/reads"
+	"zebu/replica/internal/reports"
+	"zebu/replica/internal/requests"
+	"zebu/replica/internal/space"
+	"zebu/replica/internal/state"
+)
+
+// The types, constants and functions of the parts that callers use. The parts describe the fields.
+
+type (
+	// Request is a client's request as received.
+	Request = requests.Request
+	// Demand is what a request counts towards the limits for clients.
+	Demand = requests.Demand
+	// Conn is the replica's part of a client connection.
+	Conn = conns.Conn
+	// Output is something to send to a connection.
+	Output = conns.Output
+	// Watch is a one-shot watch that a read sets.
+	Watch = reads.Watch
+	// Effect is what a read causes besides its reply.
+	Effect = reads.Effect
+	// ChildrenReply is the reply to a getChildren request, not yet encoded.
+	ChildrenReply = reads.ChildrenReply
+	// Image is the tree and the sessions at exactly one zxid. It never changes.
+	Image = state.Image
+	// Digest is the tree digest at a zxid.
+	Digest = state.Digest
+	// TriggeredWatch is a change, with the number of watches that it has triggered.
+	TriggeredWatch = reports.TriggeredWatch
+	// Ended is an ephemeral node that was deleted because its session ended.
+	Ended = reports.Ended
+	// Ending is the end of a session, or the expiry of a lease of the etcd API.
+	Ending = reports.Ending
+	// Call is a request of the etcd API. The caller passes it to [Member.Call], or to [Replica.Call]
+	// on a standalone server. When it is answered, [Replica.TakeCalls] returns it.
+	Call = etcdcalls.Call
+	// CallKind is the kind of a [Call].
+	CallKind = etcdcalls.CallKind
+	// EtcdTxn is a transaction of the etcd API.
+	EtcdTxn = etcdcalls.EtcdTxn
+	// Compaction says how much history of the etcd key space is kept.
+	Compaction = etcdcalls.Compaction
+	// LeaseCounts counts the operations on etcd's leases since the start.
+	LeaseCounts = etcdcalls.LeaseCounts
+	// KeyState is what a member knows about its etcd keys from comparing them with the others.
+	KeyState = keycheck.KeyState
+	// SpaceState says whether an ensemble has disk space for more etcd keys.
+	SpaceState = space.SpaceState
+	// Reason is a reason for a member not to lead.
+	Reason = failover.Reason
+	// Voting is what a member remembers across restarts, so that empty members vote only when that
+	// is safe. The caller saves it whenever it changes, before any later write.
+	Voting = eligibility.Voting
+	// Exclusions says which servers take no part in the ensemble, for the operator.
+	Exclusions = eligibility.Exclusions
+)
+
+// Kinds of calls.
+const (
+	Propose     = etcdcalls.Propose     // a mutation
+	ReadIndex   = etcdcalls.ReadIndex   // waits until all that was committed before it is applied
+	Renew       = etcdcalls.Renew       // keeps a lease alive
+	Remaining   = etcdcalls.Remaining   // the remaining time of a lease
+	Reconfigure = etcdcalls.Reconfigure // changes the configuration of the ensemble
+	// TransferLeadership transfers leadership. It is only for [Member.Call] on the leader, and is
+	// answered when the leader's role ends.
+	TransferLeadership = etcdcalls.TransferLeadership
+	// ClientURLs asks for the URLs of all servers' etcd APIs. It is only for [Member.Call].
+	ClientURLs = etcdcalls.ClientURLs
+)
+
+// States of a key space.
+const (
+	KeysUnchecked = keycheck.KeysUnchecked
+	KeysEqual     = keycheck.KeysEqual
+	KeysDisputed  = keycheck.KeysDisputed
+	KeysWrong     = keycheck.KeysWrong
+)
+
+// States of the disk space.
+const (
+	SpaceUnknown   = space.SpaceUnknown
+	SpaceEnough    = space.SpaceEnough
+	SpaceExhausted = space.SpaceExhausted
+)
+
+// Reasons not to lead. Several can apply at the same time.
+const (
+	Stopping = failover.Stopping
+	DiskFull = failover.DiskFull
+	KeysHang = failover.KeysHang
+)
+
+// ErrUncheckedKeys is the reason why a learner refuses a snapshot.
+var ErrUncheckedKeys = keycheck.ErrUncheckedKeys
+
+// IsWrite reports whether an operation becomes a transaction.
+func IsWrite(op proto.OpCode) bool { return requests.IsWrite(op) }
+
+// Exclusive reports whether an operation changes the watch registry in such a way that
+// [Replica.Read] needs exclusive access to the state.
+func Exclusive(op proto.OpCode) bool { return reads.Exclusive(op) }
+
+// DemandOf decodes a request as far as the limits for clients need.
+func DemandOf(req *Request) Demand { return requests.DemandOf(req) }
+
+// UserName returns the name of an identity for the client that has it. For a digest credential
+// without a colon that is the password, so logs must not use it.
+func UserName(id proto.ID) string { return reads.UserName(id) }
+
+// FormatIDs returns the ids separated by spaces.
+func FormatIDs(ids ...proto.ServerID) string { return eligibility.FormatIDs(ids...) }
+
+// ParseIDs reads the format of [FormatIDs]. The result is empty if the text has another format.
+func ParseIDs(text string) quorum.Set { return eligibility.ParseIDs(text) }
+
+// ParseClientURLs parses the field URLs of a [Call].
+func ParseClientURLs(text string) map[proto.ServerID]string { return extension.ParseURLs(text) }

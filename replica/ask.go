@@ -1,0 +1,68 @@
+package replica
+
+import (
+	"fmt"
+
+	"zebu/proto"
+	"zebu/replica/internal/etcdcalls"
+	"zebu/replica/internal/extension"
+	"zebu/replica/internal/keycheck"
+	"zebu/replica/internal/learners"
+	"zebu/replica/internal/space"
+)
+
+// This file has one switch for each direction of ASK packets. Package extension lists their kinds.
+
+// handleLearnerAsk handles an ASK packet on the leader.
+func (m *Member) handleLearnerAsk(from *learners.Link, data []byte) error {
+	a, err := proto.DecodeAsk(data)
+	if err != nil {
+		return err
+	}
+	switch l := m.leader; a.Kind {
+	case extension.AskReadIndex:
+		if c := etcdcalls.RemoteCall(from, a); l.ConfirmedBy(from.ID) {
+			m.r.kv.Confirmed(c, m.readIndex())
+		} else {
+			m.Call(c)
+		}
+	case extension.AskKeepAlive, extension.AskRemaining:
+		m.Call(etcdcalls.RemoteCall(from, a))
+	case extension.AskClientURLs:
+		m.peers.SetURL(from.ID, a.Text)
+		m.Call(etcdcalls.RemoteCall(from, a))
+	case extension.AskForDigest, extension.AskSameDigest, extension.AskOtherDigest:
+		if l.keys != nil {
+			l.keys.HandleReport(from, a)
+		}
+	case extension.AskOwnSpace:
+		l.space.HandleReport(from, a)
+	case extension.AskKeeper:
+		m.peers.Keeper.Asked()
+	default:
+		return fmt.Errorf("unknown question %d", a.Kind)
+	}
+	return nil
+}
+
+// handleLeaderAsk handles an ASK packet on a learner.
+func (m *Member) handleLeaderAsk(x exclusive, a proto.Ask) {
+	switch a.Kind {
+	case extension.AskLeaderDigest:
+		if x.Etcd() == nil {
+			return
+		}
+		if report, ok := keycheck.Compare(a, x.keyVersion()); ok {
+			x.uplink.send(extension.AskPacket(report))
+		}
+	case extension.AskKeyState:
+		m.learner.keysWrong = m.keys.HandleVerdict(a)
+	case extension.AskEnsembleSpace:
+		m.learner.spaceExhausted = space.SaysExhausted(a)
+	case extension.AskKeeper:
+		m.peers.Keeper.Record(proto.ServerID(a.ID), a.Value == 1)
+		m.updateKeeperFlags(x) // before the next delivery can open a session
+	default:
+		x.kv.HandleAnswer(a)
+	}
+}

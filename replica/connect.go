@@ -1,0 +1,158 @@
+package replica
+
+import (
+	"slices"
+
+	"zebu/proto"
+	"zebu/replica/internal/conns"
+	"zebu/session"
+)
+
+// Connect handles the first frame of a connection (docs/protocol/sessions.md#connecting): it
+// creates a session or resumes one. The answer is an Output with Op createSession. A refused client
+// gets an answer of zeros, and its connection is closed.
+func (r *Replica) Connect(c *Conn, req *proto.ConnectRequest, at proto.Millis) {
+	x := r.locked()
+	h := conns.BeginHandshake(c, req, at, r.mode == readOnly)
+	if r.reader.RefusesHandshake(req) {
+		x.conns.Refuse(h)
+		return
+	}
+	clientIsAhead := req.LastZxidSeen > r.Reached()
+	refusesReadOnly := r.mode == readOnly && !req.ReadOnly
+	if r.mode == idle || clientIsAhead || refusesReadOnly {
+		x.conns.Close(c)
+		return
+	}
+	c.Timeout = session.Negotiate(req.Timeout, r.opt.MinSessionTimeout, r.opt.MaxSessionTimeout)
+	switch {
+	case req.SessionID == 0:
+		x.open(h)
+	case !session.CheckPassword(req.SessionID, req.Passwd):
+		x.conns.Refuse(h)
+	case r.conns.IsLocal(req.SessionID):
+		c.Session = req.SessionID
+		x.conns.ServeLocal(h)
+	default:
+		c.Session = req.SessionID
+		x.resumeGlobal(h)
+	}
+}
+
+// open gives a client a new session.
+func (x exclusive) open(h conns.Handshake) {
+	c := h.Conn
+	c.Session = x.ids.Next()
+	for x.sessionExists(c.Session) {
+		c.Session = x.ids.Next()
+	}
+	switch {
+	case x.opt.LocalSessions:
+		x.conns.ServeLocal(h)
+	case x.mode == readOnly:
+		x.conns.RejectReadOnly(c)
+	default:
+		x.conns.Attach(c)
+		x.createSession(c, h.At)
+	}
+}
+
+func (r *Replica) sessionExists(id proto.SessionID) bool {
+	if r.mode == leading {
+		_, ok := r.planning.sessions.Timeout(id)
+		return ok
+	}
+	_, ok := r.state.Sessions.Timeout(id)
+	return ok || r.conns.OfSession(id) != nil
+}
+
+// createSession makes the transaction that creates the session of c.
+func (r *Replica) createSession(c *Conn, at proto.Millis) {
+	r.conns.BeginLease(c)
+	if r.mode == forwarding {
+		r.conns.MarkActive(c)
+	}
+	r.write(c, &Request{Op: proto.OpCreateSession, Body: proto.AppendInt32(nil, c.Timeout), At: at})
+}
+
+// resumeGlobal resumes a session that is not local to this server, if it is alive. Only a leader
+// knows that. The connection that had the session is closed.
+func (x exclusive) resumeGlobal(h conns.Handshake) {
+	x.conns.BeginLease(h.Conn)
+	switch {
+	case x.mode == readOnly:
+		x.conns.Close(h.Conn)
+	case x.mode == forwarding:
+		x.conns.CloseOld(h.Conn.Session)
+		data := proto.AppendTouches(nil, h.Touch())
+		x.uplink.send(proto.QuorumPacket{Type: proto.PacketRevalidate, Zxid: -1, Data: data})
+		x.uplink.revalidations = append(x.uplink.revalidations, h)
+	case x.standalone || x.planning.sessions.Alive(h.Conn.Session):
+		x.resumeOrRefuse(h)
+	default:
+		// ZooKeeper's leader reports every unknown session as expired. That is wrong if the leader
+		// was paused, another server was elected, and the client opened its session there.
+		x.planning.unknownSessions = append(x.planning.unknownSessions, h)
+	}
+}
+
+// resumeOrRefuse answers a client on a server that is known to lead, or that knows the session.
+func (x exclusive) resumeOrRefuse(h conns.Handshake) {
+	c, sessions := h.Conn, x.planning.sessions
+	switch {
+	case conns.IsGone(c):
+		return
+	case !sessions.Alive(c.Session):
+		x.conns.Refuse(h)
+	default:
+		x.conns.Replace(c)
+		sessions.Move(h.Touch(), conns.Owner(c), x.now.Mono)
+		x.conns.Accept(h)
+	}
+}
+
+// handleRevalidation handles the leader's answer on a learner. It is for the client that has waited
+// longest for that session.
+func (x exclusive) handleRevalidation(v proto.Revalidation) {
+	waiting := x.uplink.revalidations
+	i := slices.IndexFunc(waiting, func(h conns.Handshake) bool { return h.Conn.Session == v.Session })
+	if i < 0 {
+		return
+	}
+	h := waiting[i]
+	x.uplink.revalidations = slices.Delete(waiting, i, i+1)
+	switch {
+	case conns.IsGone(h.Conn):
+		return
+	case !v.Valid:
+		x.conns.Refuse(h)
+	default:
+		x.conns.Replace(h.Conn)
+		x.conns.MarkActive(h.Conn)
+		x.conns.Accept(h)
+	}
+}
+
+// Disconnect removes a connection and its watches. Its session continues until it expires. A second
+// call does nothing.
+func (r *Replica) Disconnect(c *Conn) { r.locked().conns.Disconnect(c) }
+
+// Touch records that the connection's client was active at the given monotonic time.
+func (r *Replica) Touch(c *Conn, at proto.Millis) {
+	if isGlobal := r.conns.Touch(c, at); !isGlobal {
+		return
+	}
+	switch r.mode {
+	case leading:
+		r.planning.sessions.Touch(c.Session, at)
+	case forwarding:
+		r.conns.MarkActive(c)
+	}
+}
+
+// MustSweep reports whether watches of closed connections are left. The caller then calls
+// [Replica.Sweep] between its other work.
+func (r *Replica) MustSweep() bool { return r.conns.MustSweep() }
+
+// Sweep removes some of these watches.
+func (r *Replica) Sweep() { r.locked().conns.Sweep() }

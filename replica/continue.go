@@ -1,0 +1,52 @@
+package replica
+
+import (
+	"zebu/proto"
+	"zebu/replica/internal/phase"
+)
+
+// Continue handles the results of the deliveries. The caller calls it when Deliver has nothing more
+// to do and everything in Ready has been passed on.
+func (m *Member) Continue() {
+	m.r.conns.Resend(m.resend)
+	m.continueHandOver()
+	for i := range m.packets {
+		if m.leader != nil {
+			m.serveLearner(&m.packets[i])
+		} else {
+			m.learner.answerLeader(m.packets[i].Packet, m.r.conns)
+		}
+	}
+	clear(m.packets)
+	m.packets = m.packets[:0]
+	if m.knowsSessions() {
+		m.leader.answerRevalidations(m.r)
+	}
+	if m.r.mode == leading {
+		m.leader.serveRenewals(m.r)
+	}
+	m.continueKeyCheck()
+	if m.r.mode == leading {
+		m.leader.closeOrphans(m.r)
+	}
+	if a := m.toActivate; a != nil && m.phase.InRole() {
+		m.activate(*a)
+		m.voter.RecordVoters(m.Config())
+	}
+	m.toActivate = nil
+	if m.mustResign {
+		m.resign()
+	}
+	if m.phase == phase.Ending && m.writes.complete() && m.delivered == len(m.deliveries) {
+		m.dropRole()
+	}
+	m.watchPeers()
+}
+
+// resend passes a request to the new leader that the one before has lost.
+func (m *Member) resend(c *Conn, req *Request) {
+	if req.Op == proto.OpReconfig {
+		m.updatePlanner()
+	}
+	m.r.write(c, req)
+}

@@ -1,0 +1,197 @@
+package replica
+
+import (
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/replica/internal/conns"
+	"zebu/replica/internal/phase"
+	"zebu/zab"
+	"zebu/znode"
+)
+
+// Snapshot is the state that follows a SNAP packet to a learner.
+type Snapshot struct {
+	To    proto.ServerID
+	Image *Image
+	// Etcd says that the learner gets the etcd key space too. This is the content of the storage
+	// once Marks are committed, followed by the transactions in Tail.
+	Etcd  bool
+	Marks []*mvcc.Batch
+	Tail  []EtcdTxn
+}
+
+// Deliver handles at most n of the deliveries of the last Ready, and starts or ends service for
+// clients. It reports whether there is more to do. It changes the state and appends outputs, so it
+// needs exclusive access to the state. An error means that the state is corrupt and the server must
+// stop.
+func (m *Member) Deliver(n int) (more bool, err error) {
+	x := m.r.locked()
+	x.conns.CloseMarked()
+	m.updateKeeperFlags(x)
+	if x.mode == idle && m.wantedMode() != idle {
+		if err := m.startService(x); err != nil {
+			return false, err
+		}
+	}
+	for ; n > 0 && m.delivered < len(m.deliveries); n-- {
+		next := m.deliveries[m.delivered:]
+		if m.delivered%znode.PrefetchSize == 0 {
+			x.Tree().PrefetchTxns(len(next), func(i int) []byte { return next[i].Txn.Data })
+		}
+		m.delivered++
+		if err := m.deliver(x, &next[0]); err != nil {
+			return false, err
+		}
+	}
+	if m.delivered < len(m.deliveries) {
+		return true, nil
+	}
+	if m.knowsSessions() {
+		m.leader.answerHandshakes(x)
+	}
+	x.conns.TakeLeases()
+	if x.mode != m.wantedMode() {
+		m.stopService(x)
+	}
+	if m.Serving() && x.conns.Suspended() {
+		x.endSuspension()
+	}
+	return false, nil
+}
+
+// wantedMode returns how the replica must handle writes in the member's phase.
+func (m *Member) wantedMode() mode {
+	switch {
+	case m.phase == phase.ReadOnly:
+		return readOnly
+	case m.phase != phase.Serving:
+		return idle
+	case m.leader != nil:
+		return leading
+	}
+	return forwarding
+}
+
+func (m *Member) startService(x exclusive) error {
+	mode, epochStart := m.wantedMode(), proto.Zxid(0)
+	switch mode {
+	case leading:
+		epochStart = m.leader.NextZxid() - 1
+		m.leader.orphans = x.orphans()
+	case forwarding:
+		epochStart = proto.MakeZxid(m.learner.Epoch(), 0)
+	}
+	// The epoch is the same as before if only the link to the leader was lost.
+	x.conns.CloseUnlessAfter(epochStart.Epoch())
+	// There is no transaction for the node of the configuration, so kept clients need an event.
+	changed := m.members.Publish(&x.state, x.now.Wall, mode == readOnly)
+	if changed && x.conns.Suspended() {
+		x.sendEvents()
+	}
+	x.conns.StartLeases(m.leaderGrantsLeases())
+	if mode == readOnly {
+		return x.start(mode, epochStart)
+	}
+	m.startKeyCheck()
+	if err := x.start(mode, epochStart); err != nil {
+		return err
+	}
+	x.kv.PauseLeases(true) // until the keys have been compared
+	if mode == forwarding && m.SharesEtcd(m.leaderID) {
+		x.kv.AnnounceURL()
+		x.flushEtcd()
+	}
+	return nil
+}
+
+// stopService ends the service, and the calls that have waited for this role. Handshakes wait for
+// the next one.
+func (m *Member) stopService(x exclusive) {
+	var handshakes []conns.Handshake
+	var calls []*Call
+	if x.mode == leading {
+		handshakes, calls = m.leader.handshakes.Drain(), m.leader.calls.Drain()
+	}
+	x.stop(handshakes)
+	x.kv.FinishAll(calls, mvcc.ErrFenced)
+	x.kv.FinishAll(m.keys.TakeHeld(), mvcc.ErrNoLeader)
+}
+
+func (m *Member) deliver(x exclusive, d *zab.Delivery) error {
+	switch {
+	case d.Kind == zab.Apply:
+		return m.deliverCommitted(x, d)
+	case d.Kind == zab.Replay:
+		return x.apply(d.Txn.Data, false)
+	case d.Kind == zab.TakeImage:
+		m.snapshots = append(m.snapshots, m.snapshotFor(d.From))
+	case m.leader != nil || d.Packet.Type == proto.PacketPing:
+		m.packets = append(m.packets, *d)
+	default:
+		m.handleFromLeader(x, d)
+	}
+	return nil
+}
+
+func (m *Member) deliverCommitted(x exclusive, d *zab.Delivery) error {
+	if m.learner != nil && m.learner.incoming != nil {
+		return m.learner.incoming.replay(d.Txn.Data)
+	}
+	if d.Activate {
+		if c := m.members.InTxn(d.Txn.Data); c != nil {
+			m.toActivate = &activation{config: c, leader: d.Leader, zxid: d.Txn.Zxid}
+		}
+	}
+	if err := x.apply(d.Txn.Data, true); err != nil {
+		return err
+	}
+	switch master := m.master(); {
+	case master != nil:
+		if x.kv.Used() { // observers that can apply etcd transactions connect to the leader
+			for _, id := range master.Observers() {
+				m.closeLink(id, errNoEtcdSupport)
+			}
+		}
+		return master.Committed(d)
+	case m.learner != nil:
+		return m.learner.confirmBacklog(x.kv, d.Txn.Zxid)
+	}
+	return nil
+}
+
+// snapshotFor returns the current state for a learner.
+func (m *Member) snapshotFor(to proto.ServerID) Snapshot {
+	s := Snapshot{To: to, Image: m.r.Image()}
+	if store := m.r.Etcd(); store != nil && m.SharesEtcd(to) {
+		s.Etcd, s.Tail = true, m.r.EtcdTail()
+		for b := store.ForceTake(); b != nil; b = store.ForceTake() {
+			s.Marks = append(s.Marks, b)
+		}
+	}
+	return s
+}
+
+// TakeSnapshots returns the snapshots that the last Deliver has taken for SNAP messages.
+func (m *Member) TakeSnapshots() []Snapshot {
+	taken := m.snapshots
+	m.snapshots = nil
+	return taken
+}
+
+// keeperFlagsDue reports whether updateKeeperFlags has work to do.
+func (m *Member) keeperFlagsDue() bool {
+	return m.r.opt.Znode.Keeper && m.peers.Keeper.MustDecide(m.Config(), m.members.Newest())
+}
+
+// updateKeeperFlags decides whether new connections are offered Keeper's writes. It closes those
+// that have them if a server that could lead is known to lack them.
+func (m *Member) updateKeeperFlags(x exclusive) {
+	if !m.keeperFlagsDue() {
+		return
+	}
+	all, lacking := m.peers.Keeper.Decide(m.Config(), m.members.Newest(), m.o.ID, m.leaderID)
+	x.reader.KeeperWrites = all
+	if lacking {
+		x.conns.CloseKeeperWriters()
+	}
+}

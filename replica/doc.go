@@ -1,0 +1,51 @@
+// Package replica composes the cores (the znode tree and its planner, sessions, watches and others)
+// into the state machine of one server. It does no I/O, reads no clock and starts no goroutine. A
+// server calls it from one loop and, under a lock, from the goroutines that read from clients. The
+// simulator calls it from its event loop.
+// This package is a part of the zebu server, and is not meant for other modules.
+//
+// Writes go through [Replica.Submit] and [Replica.Connect]. They plan a transaction and append it
+// to the log batch that the caller lends. When that batch is durable and committed, the caller
+// passes the same bytes to [Replica.Apply]. Reads go through [Replica.Read]. What is to be sent to
+// clients is returned as bytes in a buffer that the caller lends, with a list of [Output].
+//
+// A [Member] adds elections and ZAB to a replica. Its example runs an ensemble of three.
+//
+// # Parts
+//
+// This package has the order of steps. The rules are in the packages below replica/internal. Each
+// of them gets facts and returns decisions, and knows neither a Replica nor a Member.
+//
+//	requests     classifies requests, and encodes replies
+//	state        the tree and the session table, their digest and their images
+//	reads        replies to reads, in ZooKeeper's protocol and in Keeper's dialect
+//	conns        connections: order of requests, held output, session leases, suspension
+//	expiry       a leader's sessions, and the removal of containers and TTL nodes
+//	etcdcalls    the etcd key space, and the open calls of its API
+//	reports      what transactions have done, for metrics, audit and discovery
+//	phase        a member's state of service
+//	membership   the committed and the proposed configuration
+//	eligibility  who may vote
+//	failover     heartbeats, a hanging disk, and reasons not to lead
+//	learners     a leader's links, and the answers that wait for a quorum
+//	extension    our additions to the protocol between servers
+//	keycheck     comparing the members' etcd keys
+//	space        whether the ensemble has disk space for more keys
+//
+// # Locks
+//
+// Only one goroutine, the loop, may call the methods of a Member, or plan and apply. The caller has
+// a state lock, which readers share. There are three groups of methods:
+//
+//   - Those that only read the state, such as [Replica.Read] and the getters, need the lock for
+//     reading unless the loop calls them.
+//   - Those that change what readers see need it for writing. They are [Replica.Connect],
+//     [Replica.Disconnect], [Replica.Apply], [Replica.AnswerReadyRequests], [Replica.Tick],
+//     [Replica.Sweep], [Replica.Lead], [Member.Tick], [Member.Deliver], and [Member.Wrote] for a
+//     truncation or a snapshot.
+//   - All others, such as [Replica.Submit] and [Member.Ready], need no lock.
+//
+// In the code, the lock is the type exclusive. Only the second group makes such a value, and
+// without one no function can answer a client, send an event, close a connection or begin or end
+// service.
+package replica

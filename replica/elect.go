@@ -1,0 +1,176 @@
+package replica
+
+import (
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica/internal/eligibility"
+	"zebu/replica/internal/phase"
+)
+
+// electionTimer has the times of a member's current or next election.
+type electionTimer struct {
+	start    proto.Millis // when the member lost its last leader
+	delay    proto.Millis // before the next election; see [Member.DelayElection]
+	delayEnd proto.Millis // 0 if no delay is in progress
+}
+
+// prepareElection prepares the member for the next role. The state in memory equals the one on
+// disk.
+func (m *Member) prepareElection() {
+	applied := m.r.Applied()
+	m.phase = phase.Looking
+	m.role = role{leaderID: proto.NoServer}
+	m.electionTimer.start = m.now()
+	m.current = max(m.current, applied.Epoch())
+	m.accepted = max(m.accepted, m.current)
+	m.writes.lastLogged, m.writes.durable = applied, applied
+	m.members.BeforeElection(&m.r.state, m.voter.Damaged)
+	m.shareConfigs()
+	m.voter.BeforeElection()
+	m.el.SetOldest(0, 0)
+	m.oracle.granted = false
+	m.el.SetOracle(m.now(), quorum.Oracle{})
+}
+
+// DelayElection sets a delay between the end of the current or next role and the election that
+// follows. It keeps a large number of observers from returning all at once
+// (observer.election.DelayMs).
+func (m *Member) DelayElection(d proto.Millis) { m.electionTimer.delay = d }
+
+// scheduleElection starts an election, after the delay if there is one.
+func (m *Member) scheduleElection() {
+	if t := &m.electionTimer; t.delay > 0 {
+		t.delayEnd = m.now() + t.delay
+		t.delay = 0
+		return
+	}
+	m.elect()
+}
+
+// elect starts an election. A server with an incomplete history does not vote and is not a
+// candidate.
+func (m *Member) elect() {
+	zxid, epoch := m.r.Applied(), m.current
+	if m.voter.Abstains() {
+		zxid, epoch = -1, 0
+	}
+	m.el.Start(m.now(), zxid, epoch)
+}
+
+// restartElection starts a new round, unless an election is about to start anyway.
+func (m *Member) restartElection() {
+	if m.electionTimer.delayEnd == 0 {
+		m.elect()
+	}
+}
+
+func (m *Member) advanceElection() {
+	m.el.Tick(m.now())
+	if t := &m.electionTimer; t.delayEnd != 0 && m.now() >= t.delayEnd {
+		t.delayEnd = 0
+		m.elect()
+	}
+	if at := m.readOnlyAt(); at != 0 && m.now() >= at {
+		m.phase = phase.ReadOnly
+	}
+}
+
+// readOnlyAt returns when this server will serve reads if no leader is found until then, or 0 if it
+// will not. A server without any state has nothing to serve.
+func (m *Member) readOnlyAt() proto.Millis {
+	if !m.o.ReadOnly || m.phase != phase.Looking {
+		return 0
+	}
+	if noState := m.Lost() && m.r.Applied() == 0; noState || m.voter.Superseded() {
+		return 0
+	}
+	return m.electionTimer.start + max(2000, m.o.Timing.Tick)
+}
+
+func (m *Member) voterFacts() *eligibility.Facts {
+	return &eligibility.Facts{
+		Now:       m.now(),
+		Looking:   m.el.State() == proto.Looking,
+		Serving:   m.Serving(),
+		Accepted:  m.accepted,
+		Current:   m.current,
+		Applied:   m.r.Applied(),
+		Origin:    m.r.Tree().Origin(),
+		Committed: m.members.Committed(),
+		Proposed:  m.members.Proposed(),
+	}
+}
+
+// HandleNotification handles a notification. The error is only for the log.
+func (m *Member) HandleNotification(from proto.ServerID, n *proto.Notification) error {
+	if m.voter.NoticeSuperseded(from, n, m.voterFacts()) {
+		if m.phase == phase.ReadOnly {
+			m.phase = phase.Looking
+		}
+		m.restartElection()
+	}
+	if !m.voter.AdmitVote(from, n, m.voterFacts()) {
+		return nil
+	}
+	m.el.Peers().Announced(from, n.Heartbeats)
+	m.monitor.CheckSoon()
+	if limit, ok := m.voter.BeforeCount(from, n, m.voterFacts(), m.Silent); ok {
+		if votedTooOld := m.el.SetOldest(limit.Epoch, limit.Zxid); votedTooOld || limit.Abstain {
+			m.restartElection()
+		}
+	}
+	err := m.el.Recv(m.now(), from, n)
+	if m.voter.AfterCount(m.voterFacts()) {
+		m.restartElection()
+	}
+	if m.leader != nil && n.State == proto.Looking {
+		m.leader.Looking(from)
+	}
+	return err
+}
+
+// PeerUp reports that the mesh has a connection to a peer.
+func (m *Member) PeerUp(id proto.ServerID) {
+	m.voter.PeerUp(id)
+	m.el.PeerUp(m.now(), id)
+}
+
+// PeerDown reports that a peer's election port refuses connections.
+func (m *Member) PeerDown(id proto.ServerID) {
+	m.voter.SetAbsent(id, true)
+	m.el.PeerDown(m.now(), id)
+}
+
+// oracleState is what a member knows of its oracle.
+type oracleState struct {
+	askAt   proto.Millis // when to ask again
+	granted bool         // the last answer in this election
+}
+
+// AsksOracle reports whether the caller must now ask the oracle of a two-server ensemble
+// (oraclePath, docs/protocol/election.md#quorums) and call [Member.SetOracleAnswer]. The caller
+// checks this in each iteration of its loop, before [Member.Ready].
+func (m *Member) AsksOracle() bool {
+	if !m.o.Oracle {
+		return false
+	}
+	wanted := m.el.State() == proto.Looking && m.members.Voters().Len() <= 2
+	if m.leader != nil {
+		wanted = m.leader.AsksOracle()
+	}
+	if !wanted {
+		m.oracle.askAt = 0
+	}
+	return wanted && m.now() >= m.oracle.askAt
+}
+
+// SetOracleAnswer passes in the oracle's answer. It is valid until the next one.
+func (m *Member) SetOracleAnswer(grants bool) {
+	m.oracle.askAt = m.now() + m.o.Timing.Tick/2
+	if m.leader != nil {
+		m.leader.SetOracleAnswer(grants)
+		return
+	}
+	m.oracle.granted = grants
+	m.el.SetOracle(m.now(), quorum.Oracle{Needed: true, Grants: grants})
+}

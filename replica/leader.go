@@ -1,0 +1,189 @@
+package replica
+
+import (
+	"fmt"
+
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/replica/internal/conns"
+	"zebu/replica/internal/etcdcalls"
+	"zebu/replica/internal/extension"
+	"zebu/replica/internal/keycheck"
+	"zebu/replica/internal/learners"
+	"zebu/replica/internal/space"
+	"zebu/zab"
+)
+
+// leaderRole is the state of one leadership.
+type leaderRole struct {
+	*zab.Leader
+	links learners.Links
+
+	// Answers that wait until a quorum has confirmed that this server leads. Each kind is taken in
+	// another step.
+	confirmed     uint64                          // the last ticket that a quorum has confirmed
+	calls         learners.Queue[*Call]           // for a read index or about a lease; in Ready
+	handshakes    learners.Queue[conns.Handshake] // of this server's clients; in Deliver
+	revalidations learners.Queue[proto.Touch]     // for the learners' clients; in Continue
+	renewals      learners.Queue[proto.Renewal]   // session leases; in Continue
+
+	// Work for [Member.Continue].
+	renewalRequests []renewalRequest
+	orphans         []proto.SessionID // own ephemeral nodes but do not exist
+
+	keys *keycheck.Rounds // nil before service begins, and without a key space
+	// lastLeaseTxn is the last zxid that was proposed before etcd's leases were paused.
+	lastLeaseTxn proto.Zxid
+	space        space.Decider
+
+	transfer         *Call // has started a leadership transfer, and waits for its result
+	transferComplete bool
+
+	// Memory that is reused.
+	arena   []byte        // holds planned transactions
+	touches []proto.Touch // holds the sessions of the last packet
+}
+
+func (l *leaderRole) sendAll(messages []zab.Message) {
+	for i := range messages {
+		l.Send(messages[i].To, messages[i].Packet)
+	}
+}
+
+// sendAsLeader passes to the leader what has waited for it: requests to confirm that it leads,
+// answers to learners, and its reports.
+func (m *Member) sendAsLeader() {
+	l, kv := m.leader, m.r.kv
+	l.confirmLeaseAnswers(kv)
+	if m.Serving() && m.o.FastFailover {
+		m.decideSpace()
+	}
+	l.sendAll(kv.TakeRemoteAnswers())
+	if m.Serving() && m.r.opt.Znode.Keeper {
+		l.reportKeeperServers(&m.peers.Keeper, m.o.ID)
+	}
+	if p := m.r.planning; p != nil {
+		for _, h := range p.unknownSessions {
+			l.handshakes.Push(l.Confirm(), nil, h)
+		}
+		p.unknownSessions = nil
+	}
+}
+
+// confirmLeaseAnswers asks a quorum to confirm the new answers about etcd's leases, once for all of
+// them.
+func (l *leaderRole) confirmLeaseAnswers(kv *etcdcalls.KeySpace) {
+	var ticket uint64
+	for _, c := range kv.TakeLeaseAnswers() {
+		if asker := etcdcalls.Asker(c); asker != nil && l.ConfirmedBy(asker.ID) {
+			kv.Finish(c, nil)
+			continue
+		}
+		if ticket == 0 {
+			ticket = l.Confirm()
+		}
+		l.calls.Push(ticket, nil, c)
+	}
+}
+
+// confirm records that a quorum has confirmed the tickets up to this one, and answers the calls.
+func (l *leaderRole) confirm(ticket uint64, kv *etcdcalls.KeySpace, readIndex proto.Zxid) {
+	l.confirmed = ticket
+	l.calls.Pop(ticket, func(_ *learners.Link, c *Call) { kv.Confirmed(c, readIndex) })
+}
+
+func (m *Member) decideSpace() {
+	l, config := m.leader, m.Config()
+	if !l.space.Due(m.now(), m.lowOnSpace) {
+		return
+	}
+	if mustTell := l.space.Decide(m.now(), m.lowOnSpace, config, l.InSync()); !mustTell {
+		return
+	}
+	p := extension.AskPacket(space.Report(extension.AskEnsembleSpace, l.space.Exhausted()))
+	for i := range config.Members {
+		if id := config.Members[i].ID; m.peers.Shares(id, proto.ExtSpace) {
+			l.Send(id, p)
+		}
+	}
+}
+
+func (l *leaderRole) reportKeeperServers(k *extension.KeeperServers, self proto.ServerID) {
+	reports := k.TakeReports(self)
+	if len(reports) == 0 {
+		return
+	}
+	for _, to := range l.links.IDs() {
+		if !k.Has(to) {
+			continue
+		}
+		for _, report := range reports {
+			l.Send(to, extension.AskPacket(report))
+		}
+	}
+}
+
+// serveLearner handles a packet from a learner.
+func (m *Member) serveLearner(d *zab.Delivery) {
+	link := m.leader.links.Of(d.From)
+	if !link.Open() || m.r.mode != leading {
+		return
+	}
+	var err error
+	switch d.Packet.Type {
+	case proto.PacketPing:
+		m.checkMembership(d.From)
+		err = m.leader.touchSessions(m.r, d.Packet.Data)
+	case proto.PacketRevalidate:
+		err = m.leader.revalidate(m.r, link, d.Packet.Data)
+	case proto.PacketAsk:
+		err = m.handleLearnerAsk(link, d.Packet.Data)
+	default:
+		err = m.serveRequest(link, &d.Packet)
+	}
+	if err != nil {
+		// The packet is invalid. Without an answer, the learner's client would wait forever, so
+		// close the link.
+		err = fmt.Errorf("%v from server %d: %w", d.Packet.Type, d.From, err)
+		m.drops = append(m.drops, zab.Drop{ID: d.From, Err: err})
+		m.leader.LinkDown(d.From)
+	}
+}
+
+// serveRequest plans a request that a learner has forwarded.
+func (m *Member) serveRequest(from *learners.Link, p *proto.QuorumPacket) error {
+	f, err := proto.DecodeForwardedRequest(p.Data)
+	if err != nil {
+		return err
+	}
+	owner := from.Owner
+	switch f.Op {
+	case proto.OpEtcd:
+		return m.planForwardedEtcd(&f)
+	case proto.OpSync:
+		m.r.planBarrier()
+		m.leader.Sync(from.ID)
+		return nil
+	case proto.OpReconfig:
+		m.updatePlanner()
+		// A reconfig from the etcd gateway has no client session, so there is no owner to check.
+		if etcdcalls.IsFromGateway(p.AuthInfo) {
+			owner = 0
+		}
+	}
+	return m.r.planForwarded(owner, &f, p.AuthInfo)
+}
+
+// planForwardedEtcd plans a mutation that a learner has forwarded. A mutation that cannot be
+// applied must not get into the log.
+func (m *Member) planForwardedEtcd(f *proto.ForwardedRequest) error {
+	if _, err := mvcc.DecodeRecord(f.Body); err != nil {
+		return err
+	}
+	op := proto.OpEtcd
+	if !m.r.opt.Etcd || !m.allServeEtcd() {
+		op = proto.OpError
+	}
+	m.r.planOwn(f.Session, &Request{Xid: f.Cxid, Op: op, Body: f.Body})
+	return nil
+}

@@ -1,0 +1,203 @@
+package replica
+
+import (
+	"math"
+	"slices"
+
+	"zebu/proto"
+	"zebu/replica/internal/conns"
+	"zebu/replica/internal/etcdcalls"
+	"zebu/replica/internal/extension"
+	"zebu/replica/internal/space"
+	"zebu/zab"
+)
+
+// learnerRole is the state of a follower or an observer under one leader.
+type learnerRole struct {
+	*zab.Learner
+	incoming *Replica // loaded from the leader's snapshot, and not installed yet
+
+	master      *zab.ObserverMaster // nil unless this follower serves observers
+	toObservers []zab.Message       // the leader's answers about their session leases
+
+	// What the leader has been told.
+	askedKeeper bool // the question which servers speak Keeper's dialect
+	lowOnSpace  bool
+	avoids      bool // this follower avoids leading
+
+	// What the leader has said.
+	spaceExhausted bool
+	keysWrong      bool // this server must connect again, to ask for a snapshot
+}
+
+// sendAsLearner tells the leader what it does not know yet.
+func (m *Member) sendAsLearner() {
+	l := m.learner
+	if l.lowOnSpace != m.lowOnSpace && m.peers.Shares(m.leaderID, proto.ExtSpace) && !l.Observer() {
+		l.lowOnSpace = m.lowOnSpace
+		m.r.uplink.send(extension.AskPacket(space.Report(extension.AskOwnSpace, l.lowOnSpace)))
+	}
+	if m.r.opt.Znode.Keeper && !l.askedKeeper {
+		l.askedKeeper = true
+		if m.peers.Keeper.Has(m.leaderID) {
+			l.Send(extension.AskPacket(proto.Ask{Kind: extension.AskKeeper}))
+		}
+	}
+}
+
+// ready forwards the requests of the replica's clients, and returns the output of the learner and
+// of its observer master.
+func (l *learnerRole) ready(r *Replica) zab.Ready {
+	r.kv.AskReadIndex()
+	r.flushEtcd()
+	for i := range r.uplink.packets {
+		l.forward(&r.uplink.packets[i], r.conns)
+	}
+	clear(r.uplink.packets)
+	r.uplink.packets = r.uplink.packets[:0]
+
+	z := l.Ready()
+	if l.master == nil {
+		return z
+	}
+	// The master's images come first, because they must show the state before anything more is
+	// applied. Its slices are copied, because it gets the deliveries, and may overwrite its output.
+	o := l.master.Ready()
+	if len(o.Deliver) > 0 {
+		z.Deliver = slices.Concat(o.Deliver, z.Deliver)
+	}
+	z.Messages = append(append(z.Messages, o.Messages...), l.toObservers...)
+	l.toObservers = nil
+	z.Drop = slices.Clone(o.Drop)
+	z.Queries = slices.Clone(o.Queries)
+	z.Wake = earliest(z.Wake, o.Wake)
+	return z
+}
+
+// forward sends a packet of this server to the leader.
+func (l *learnerRole) forward(p *proto.QuorumPacket, clients *conns.Table) {
+	if l.master == nil || p.Type == proto.PacketAsk {
+		l.Send(*p)
+		return
+	}
+	// The master refuses a request whose session has moved to one of its observers. If a session has
+	// moved to any other server, the leader refuses the request. Both close the connection.
+	if accepted := l.master.Forward(*p); !accepted {
+		f, _ := proto.DecodeForwardedRequest(p.Data)
+		clients.Withdraw(f.Session, f.Cxid)
+	}
+}
+
+// handleFromLeader handles the packets of the leader that are not part of ZAB, in their order among
+// the commits.
+func (m *Member) handleFromLeader(x exclusive, d *zab.Delivery) {
+	p, master := &d.Packet, m.master()
+	switch p.Type {
+	case proto.PacketTransfer:
+		if successor, err := proto.DecodeSuccessor(p.Data); err == nil {
+			m.setSuccessor(successor, p.Zxid)
+			m.packets = append(m.packets, *d)
+		}
+	case proto.PacketAsk:
+		if a, err := proto.DecodeAsk(p.Data); err == nil {
+			m.handleLeaderAsk(x, a)
+		}
+	case proto.PacketSync:
+		if forObserver := master != nil && master.Synced(); !forObserver {
+			x.conns.AnswerSync()
+		}
+	case proto.PacketRevalidate:
+		if forObserver := master != nil && master.Revalidated(*p); forObserver {
+			return
+		}
+		if v, err := proto.DecodeRevalidation(p.Data); err == nil {
+			x.handleRevalidation(v)
+		}
+	}
+}
+
+// answerLeader returns a PING, with the sessions that were active, or a TRANSFER.
+func (l *learnerRole) answerLeader(p proto.QuorumPacket, clients *conns.Table) {
+	if p.Type == proto.PacketPing {
+		p.Data = clients.TakeActive()
+		if l.master != nil {
+			p.Data = l.master.AppendTouches(p.Data)
+		}
+	}
+	l.Send(p)
+}
+
+// confirmBacklog passes the etcd transactions that a learner has applied to its key space as soon
+// as they are known to be committed. Otherwise the whole backlog would wait in memory for UPTODATE.
+//
+// Transaction z has just been applied. A leader proposes only after its epoch is established, and
+// sends the COMMIT of such a proposal only when a quorum has it. So if z is of the leader's epoch,
+// it is committed, and so is the history before it.
+func (l *learnerRole) confirmBacklog(kv *etcdcalls.KeySpace, z proto.Zxid) error {
+	n := kv.Waiting()
+	if n == 0 || z.Epoch() != l.Epoch() || !kv.Fits() {
+		return nil
+	}
+	return kv.Confirm(n)
+}
+
+// serveObservers starts the observer master, if it is configured, on a follower that begins to
+// serve.
+func (m *Member) serveObservers() {
+	if m.o.ObserverCache <= 0 || m.el.State() != proto.Following {
+		return
+	}
+	extensions := m.peers.Own() & proto.ExtProgress
+	if m.leaderGrantsLeases() {
+		extensions |= proto.ExtRenew
+	}
+	m.learner.master = zab.NewObserverMaster(zab.ObserverMasterOptions{
+		ID:           m.o.ID,
+		Leader:       m.leaderID,
+		Epoch:        m.learner.Epoch(),
+		Applied:      m.r.Applied(),
+		Config:       m.Config(),
+		Log:          m.log,
+		Cache:        m.o.ObserverCache,
+		LogSync:      m.o.LogSync,
+		SnapSync:     m.o.SnapSync,
+		Timing:       m.o.Timing,
+		MaxSnapSyncs: m.o.MaxSnapSyncs,
+		MaxDiffSyncs: m.o.MaxDiffSyncs,
+		SendWindow:   m.o.SendWindow,
+		Extensions:   extensions,
+	}, m.now())
+	m.learner.master.Logged(m.writes.durable)
+}
+
+// NewLoader returns a loader for a snapshot from the leader.
+func (m *Member) NewLoader() *Loader { return New(m.r.opt).Loader() }
+
+// SnapshotLoaded passes in the snapshot that followed a SNAP packet with zxid z. After an error,
+// the snapshot is not used.
+func (m *Member) SnapshotLoaded(l *Loader, z proto.Zxid) error {
+	if m.learner == nil {
+		return nil
+	}
+	store := m.r.Etcd()
+	if l.Etcd == nil && store != nil && !store.Empty() {
+		return errWithoutEtcd
+	}
+	if err := m.keys.AdmitSnapshot(m.peers.Of(m.leaderID).Extensions, store, l.Etcd); err != nil {
+		m.DelayElection(m.disk.SyncTimeout)
+		return err
+	}
+	if err := l.Finish(z); err != nil {
+		return err
+	}
+	l.r.state.FuzzyUntil = math.MaxInt64 // it may contain later transactions than its zxid says
+	m.learner.incoming = l.r
+	m.learner.SnapshotLoaded()
+	return nil
+}
+
+// Staged returns the state that an InstallSnapshot write must make durable.
+func (m *Member) Staged() *Image { return m.learner.incoming.Image() }
+
+// StagedTail returns the etcd transactions of that state that are not in its key space yet.
+func (m *Member) StagedTail() []EtcdTxn { return m.learner.incoming.EtcdTail() }

@@ -1,0 +1,171 @@
+package replica
+
+import (
+	"zebu/proto"
+	"zebu/replica/internal/eligibility"
+	"zebu/replica/internal/membership"
+	"zebu/replica/internal/phase"
+	"zebu/zab"
+)
+
+// LinkUp reports a link to the leader or from a learner. It replaces an older link of the same
+// server.
+func (m *Member) LinkUp(id proto.ServerID) {
+	switch {
+	case m.leader != nil:
+		m.leader.links.Up(id)
+		m.leader.LinkUp(id)
+	case m.phase == phase.Dialing && id == m.leaderID:
+		m.startLearner()
+	case m.master() != nil && id != m.leaderID:
+		m.master().LinkUp(id)
+	}
+}
+
+// LinkDown reports that a link is closed, or that none to the leader could be opened.
+func (m *Member) LinkDown(id proto.ServerID, err error) {
+	switch {
+	case m.leader != nil:
+		m.leader.links.Down(id)
+		m.leader.LinkDown(id)
+		if next := m.nextRole; next != nil && next.leader == id && next.resignAt == 0 {
+			next.resignAt = m.now() + m.o.Timing.Tick/2
+		}
+		m.resignIfReplaced()
+	case m.learner != nil && id == m.leaderID:
+		m.learner.LinkDown()
+	case m.master() != nil:
+		m.master().LinkDown(id)
+	case m.phase == phase.Dialing && id == m.leaderID:
+		m.newRole = &Role{State: proto.Looking, Err: err}
+		m.prepareElection()
+		m.notePhase() // the election may end at once, with the same leader
+		m.scheduleElection()
+	}
+}
+
+// Unreachable reports that the elected leader cannot be reached: it neither answers nor refuses.
+func (m *Member) Unreachable(id proto.ServerID, err error) {
+	m.el.Unreachable(m.now(), id)
+	m.LinkDown(id, err)
+}
+
+func (m *Member) closeLink(id proto.ServerID, reason error) {
+	m.drops = append(m.drops, zab.Drop{ID: id, Err: reason})
+	m.LinkDown(id, reason)
+}
+
+// Recv handles a packet from a link. The member keeps the packet's data.
+func (m *Member) Recv(from proto.ServerID, p proto.QuorumPacket) {
+	m.peers.Record(from, &p)
+	m.LinkActive(from)
+	switch {
+	case !m.voter.AdmitPacket(from, &p, m.r.Tree().Origin(), m.now()):
+		m.closeLink(from, eligibility.ErrOtherOrigin)
+	case m.lacksEtcd(from, &p):
+		m.closeLink(from, errNoEtcdSupport)
+	case m.joinsNonMember(from, &p):
+		m.closeLink(from, membership.ErrNoMember)
+	case p.Type == proto.PacketRenew:
+		m.recvRenewal(from, p)
+	case m.leader != nil:
+		m.leader.Recv(from, p)
+	case m.learner != nil && from == m.leaderID:
+		if p.Type == proto.PacketLeaderInfo && m.keys.WantsSnapshot(m.peers.Of(from).Extensions) {
+			m.learner.RequestSnapshot()
+		}
+		m.learner.Recv(p)
+	case m.master() != nil:
+		m.master().Recv(from, p)
+	}
+}
+
+// joinsNonMember reports whether a packet begins a link whose learner is no member. The learner
+// checks that too, because leaders of earlier versions do not.
+func (m *Member) joinsNonMember(from proto.ServerID, p *proto.QuorumPacket) bool {
+	if p.Type == proto.PacketLeaderInfo {
+		return !m.admission.MayLearn(m.o.ID, m.now())
+	}
+	return p.Type.HasServerInfo() && !m.admission.MayLearn(from, m.now())
+}
+
+// learnerMaster is a role that serves learners: a [zab.Leader] or a [zab.ObserverMaster].
+type learnerMaster interface {
+	Sent(proto.ServerID)
+	Congested(proto.ServerID)
+	Receiving(proto.ServerID)
+	NeededLog() (after proto.Zxid, ok bool)
+	LimitBacklogs(int64)
+	BytesInMemory() int64
+	LogAnswer(zab.LogQuery, zab.LogAnswer)
+}
+
+// learnerMaster returns nil if this server serves no learners.
+func (r *role) learnerMaster() learnerMaster {
+	switch {
+	case r.leader != nil:
+		return r.leader.Leader
+	case r.master() != nil:
+		return r.master()
+	}
+	return nil
+}
+
+// LogAnswer passes in the answer to a query about the log on disk.
+func (m *Member) LogAnswer(q zab.LogQuery, a zab.LogAnswer) {
+	if s := m.learnerMaster(); s != nil {
+		s.LogAnswer(q, a)
+	}
+}
+
+// Sent reports that the link to a learner has sent a batch of messages; see [zab.Leader.Sent].
+func (m *Member) Sent(id proto.ServerID) {
+	if s := m.learnerMaster(); s != nil {
+		s.Sent(id)
+	}
+}
+
+// Congested reports that much waits for the link to a learner; see [zab.Leader.Congested].
+func (m *Member) Congested(id proto.ServerID) {
+	if s := m.learnerMaster(); s != nil {
+		s.Congested(id)
+	}
+}
+
+// Receiving reports that a part of a large packet or of a snapshot has arrived from a server.
+func (m *Member) Receiving(from proto.ServerID) {
+	if m.learner != nil && from == m.leaderID {
+		m.learner.Receiving()
+	} else if s := m.learnerMaster(); s != nil {
+		s.Receiving(from)
+	}
+}
+
+// Full reports whether packets must wait until a write has completed; see [zab.Learner.Full].
+func (m *Member) Full() bool { return m.learner != nil && m.learner.Full() }
+
+// NeededLog returns the zxid after which the log must not be purged, because learners need it. ok
+// is false if they need none.
+func (m *Member) NeededLog() (after proto.Zxid, ok bool) {
+	if s := m.learnerMaster(); s != nil {
+		return s.NeededLog()
+	}
+	return 0, false
+}
+
+// LimitBacklogs closes the links of learners that lack more bytes than limit; see
+// [zab.Leader.LimitBacklogs].
+func (m *Member) LimitBacklogs(limit int64) {
+	if s := m.learnerMaster(); s != nil {
+		s.LimitBacklogs(limit)
+	}
+}
+
+// BytesInMemory returns how many bytes a learner gets after the transactions on disk; see
+// [zab.Leader.BytesInMemory].
+func (m *Member) BytesInMemory() int64 {
+	if s := m.learnerMaster(); s != nil {
+		return s.BytesInMemory()
+	}
+	return 0
+}

@@ -1,0 +1,79 @@
+package replica
+
+import (
+	"zebu/proto"
+	"zebu/session"
+	"zebu/znode"
+)
+
+// Only the loop may call the methods in this file. They give what it reports to operators.
+
+// Counts returns the totals.
+func (r *Replica) Counts() Counts {
+	counts := r.counts
+	counts.Transactions = r.state.Transactions
+	counts.FailedTxns = r.state.FailedTxns
+	counts.DigestMismatches = r.state.DigestMismatches
+	return counts
+}
+
+// Proposed returns the zxid of the newest planned transaction.
+func (r *Replica) Proposed() proto.Zxid { return r.proposed }
+
+// Outstanding returns the number of writes that are planned but not applied.
+func (r *Replica) Outstanding() int { return r.conns.Outstanding() }
+
+// Tracker returns the expiry tracker of global sessions, or nil unless this server leads.
+func (r *Replica) Tracker() *session.Tracker {
+	if r.planning == nil {
+		return nil
+	}
+	return r.planning.sessions.Tracker
+}
+
+// LocalTracker returns the expiry tracker of local sessions, or nil if there are none.
+func (r *Replica) LocalTracker() *session.Tracker { return r.conns.Locals() }
+
+// LocalSessions returns the number of local sessions.
+func (r *Replica) LocalSessions() int {
+	if locals := r.conns.Locals(); locals != nil {
+		return locals.Len()
+	}
+	return 0
+}
+
+// TakeTriggeredWatches returns the changes since the last call, with the number of watches that
+// each has fired. The result is valid until the next Apply, and only as long as the transactions
+// are.
+func (r *Replica) TakeTriggeredWatches() []TriggeredWatch { return r.reports.TakeChanges() }
+
+// TakeEnded returns the ephemeral nodes that were deleted with their sessions since the last call.
+// It needs Options.Audit.
+func (r *Replica) TakeEnded() []Ended { return r.reports.TakeEphemerals() }
+
+// TakeTTLCounts returns how many nodes with a TTL were created and deleted since the last call.
+func (r *Replica) TakeTTLCounts() znode.TTLCounts { return r.reports.TakeTTLCounts() }
+
+// KeepEndings makes the replica keep endings, each with up to maxNames names. The caller must then
+// call TakeEndings regularly.
+func (r *Replica) KeepEndings(maxNames int) { r.reports.KeepEndings(maxNames) }
+
+// TakeEndings returns the endings since the last call. It lacks sessions whose end was part of a
+// snapshot, or of the log that was read at the start.
+func (r *Replica) TakeEndings() []Ending { return r.reports.TakeEndings() }
+
+// TakeOverQuota calls [znode.Planner.TakeOverQuota].
+func (r *Replica) TakeOverQuota() []string {
+	if r.planning == nil {
+		return nil
+	}
+	return r.planning.planner.TakeOverQuota()
+}
+
+// TakeOverLimit calls [znode.Planner.TakeOverLimit].
+func (r *Replica) TakeOverLimit() []znode.OverLimit {
+	if r.planning == nil {
+		return nil
+	}
+	return r.planning.planner.TakeOverLimit()
+}

@@ -1,0 +1,96 @@
+package replica
+
+import (
+	"zebu/election"
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica/internal/phase"
+	"zebu/zab"
+)
+
+// State returns the server's role, or Looking during elections.
+func (m *Member) State() proto.PeerState { return m.el.State() }
+
+// Serving reports whether clients are served by a leader or one of its learners.
+func (m *Member) Serving() bool { return m.phase == phase.Serving }
+
+// ReadOnly reports whether clients are served only reads, because there is no leader.
+func (m *Member) ReadOnly() bool { return m.phase == phase.ReadOnly }
+
+// Leader returns the elected leader, or [proto.NoServer] during elections.
+func (m *Member) Leader() proto.ServerID { return m.leaderID }
+
+// Vote returns the server's vote.
+func (m *Member) Vote() election.Vote { return m.el.Vote() }
+
+// Epochs returns the accepted and the current epoch.
+func (m *Member) Epochs() (accepted, current proto.Epoch) { return m.accepted, m.current }
+
+// Config returns the configuration in force.
+func (m *Member) Config() *quorum.Config { return m.members.Committed() }
+
+// LastSeen returns the last proposed configuration, or nil if that is in force.
+func (m *Member) LastSeen() *quorum.Config { return m.members.Proposed() }
+
+// ChangesRole reports whether a committed configuration ends the current role.
+func (m *Member) ChangesRole() bool { return m.nextRole != nil }
+
+// MaxBuffer returns the jute.maxbuffer that another server has reported, or 0.
+func (m *Member) MaxBuffer(of proto.ServerID) int32 { return m.peers.Of(of).MaxBuffer }
+
+// Lost reports whether this server needs a leader's state before it may vote.
+func (m *Member) Lost() bool { return m.voter.NeedsState() }
+
+// Voting returns what to pass in [Disk] at the next start.
+func (m *Member) Voting() Voting { return m.voter.Saved() }
+
+// Exclusions returns the current exclusions.
+func (m *Member) Exclusions() Exclusions { return m.voter.Exclusions() }
+
+// MajorityIsDown reports whether so many servers refuse connections or abstain that no leader can
+// be elected.
+func (m *Member) MajorityIsDown() bool { return m.voter.MajorityIsAbsent(m.Config()) }
+
+// HasWholeLog reports whether this server has no leader, and its state contains all of its log. The
+// last transactions may not be committed.
+func (m *Member) HasWholeLog() bool { return m.phase.InElection() && !m.Lost() && m.r.Applied() > 0 }
+
+// Obstacle returns why this server is no candidate in the current election.
+func (m *Member) Obstacle() *election.Obstacle { return m.el.Obstacle() }
+
+// HasSuccessor reports whether the leader, perhaps this server, has just named its successor.
+func (m *Member) HasSuccessor() bool { return m.el.HasSuccessor(m.now(), m.current) }
+
+// Stage returns the phase of the member's role. ok is false during elections.
+func (m *Member) Stage() (stage zab.Stage, ok bool) {
+	switch {
+	case m.phase.InElection() || m.phase == phase.Ending:
+		return 0, false
+	case m.leader != nil:
+		return m.leader.Stage(), true
+	case m.learner != nil:
+		return m.learner.Stage(), true
+	}
+	return zab.Discovery, true
+}
+
+// LearnerCounts counts the learners of a leader, or the observers that a follower serves.
+func (m *Member) LearnerCounts() zab.LearnerCounts {
+	switch {
+	case m.leader != nil:
+		return m.leader.LearnerCounts()
+	case m.master() != nil:
+		return m.master().LearnerCounts()
+	}
+	return zab.LearnerCounts{}
+}
+
+// ServesObservers reports whether this server is a follower that serves observers.
+func (m *Member) ServesObservers() bool { return m.master() != nil }
+
+// KeyState returns the result of comparing the etcd key space with those of the other members.
+func (m *Member) KeyState() KeyState { return m.keys.State }
+
+// RefusesKeys reports whether this server has refused a snapshot with [ErrUncheckedKeys], and has
+// not joined a leader since.
+func (m *Member) RefusesKeys() bool { return m.keys.Refused }
